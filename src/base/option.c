@@ -128,3 +128,11 @@ bool option_uri_has_secret(const char *text, size_t len)
 	       (!has_at(text, len, 0, "s3") &&
 		has_secret_parameter(colon, end));
 }
+
+bool option_proxy_has_login(const char *key, size_t key_len, const char *value,
+			    size_t len)
+{
+	return len && memchr(value, '@', len) &&
+	       (has(key, key_len, ".proxy.host") ||
+		(key_len >= 6 && has_at(key, key_len, key_len - 6, ".proxy")));
+}

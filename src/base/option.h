@@ -24,6 +24,15 @@ bool option_uri_has_secret(const char *text, size_t len);
 	"contains a password or token, which other users could see; pass it " \
 	"as a separate option (see STORAGES in acached(1))"
 
+/* Whether the option names a proxy, and its value includes a user or a
+ * password. It is refused in the same way. */
+bool option_proxy_has_login(const char *key, size_t key_len, const char *value,
+			    size_t len);
+#define OPTION_PROXY_HAS_LOGIN                                             \
+	"contains credentials, which other users could see; pass them in " \
+	"options such as s3.proxy-user and s3.proxy-password, or use the " \
+	"value environment"
+
 /* Whether the option names a file or a directory, judged by its name, that is
  * the same for all.  Those of "aws." are not: each role finds a relative one
  * from its own working directory. */

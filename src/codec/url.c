@@ -29,6 +29,15 @@ const char *url_path(const char *url)
 	return at + 3 + strcspn(at + 3, "/?#");
 }
 
+const char *url_host(const char *url)
+{
+	const char *at = url_path(url);
+
+	while (at > url && at[-1] != '/' && at[-1] != '@')
+		at--;
+	return at;
+}
+
 /* Returns the length of "scheme://host:port", without a default port. */
 static size_t origin_length(const char *url)
 {

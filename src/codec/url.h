@@ -14,6 +14,9 @@ bool url_is_web(const char *url);
  * scheme. */
 const char *url_path(const char *url);
 
+/* Returns the start of the host and port, which end at url_path(). */
+const char *url_host(const char *url);
+
 /* Returns whether scheme, host and port are equal; false when in doubt. */
 bool url_same_origin(const char *a, const char *b);
 

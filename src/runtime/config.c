@@ -393,6 +393,9 @@ static int check(const struct config *c, struct err *err)
 		return conflict(c, CONFIG_AT_http_key_file, err,
 				"requires http.cert-file; set that to the "
 				"certificate for this key");
+	if (c->storage_proxy_password_file[0] && !c->storage_proxy_user[0])
+		return conflict(c, CONFIG_AT_storage_proxy_password_file, err,
+				"requires storage.proxy-user; set that too");
 	if (strcmp(c->audit_opens, "on") == 0 &&
 	    strcmp(c->audit_level, "none") == 0)
 		return conflict(c, CONFIG_AT_audit_opens, err,

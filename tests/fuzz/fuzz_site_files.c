@@ -1,7 +1,7 @@
 /*
  * Fuzzes the readers of other systems' files: Hadoop's site files, and
- * Alluxio's site properties and mount tables, which are also translated.  Each
- * reader gets every input.
+ * Alluxio's site properties and mount tables, which are also translated, and
+ * proxy settings.  Each reader gets every input.
  */
 
 #include <assert.h>
@@ -14,6 +14,8 @@
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
 #include "ufs/hdfs/hdfs_site.h"
+#include "ufs/http/http_proxy.h"
+#include "ufs/http/no_proxy.h"
 
 enum { MAX_FILE = 1 << 20 };
 
@@ -75,6 +77,21 @@ static int try_import(const char *path)
 	return status;
 }
 
+static void try_proxy(const uint8_t *data, size_t size)
+{
+	char *text = mem_strn(size ? (const char *)data : "", size);
+	const struct ufs_option option = { "s3.proxy", text };
+	const struct ufs_options o = { .at = &option, .n = 1 };
+	struct http_proxies *p;
+	struct err err;
+
+	no_proxy_matches(text, "http://[::1]/");
+	no_proxy_matches("a.test,::/8", text);
+	if (!http_proxies_new(&p, &o, "s3", &err))
+		http_proxies_unref(p);
+	free(text);
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	const char *path = scratch_write("site", data, size);
@@ -82,6 +99,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	try_hadoop(path);
 	try_alluxio(path);
 	try_import(path);
+	try_proxy(data, size);
 	return 0;
 }
 
@@ -107,6 +125,8 @@ void fuzz_seeds(fuzz_seed_fn give)
 	GIVE_TEXT(give, "mounts",
 		  "s3://b/p  on  /a b  (s3, capacity=-1B, used=-1B, not "
 		  "read-only, shared, properties={k=******, l=m, n})\n");
+	GIVE_TEXT(give, "proxy", "http://u:%40@[::2]:1/");
+	GIVE_TEXT(give, "no-proxy", "*.a.:80, 1::/99");
 	GIVE_TEXT(give, "utf-16",
 		  "\xff\xfe"
 		  "a\0=\0\x3d\xd8\x00\xde\r\0");

@@ -120,7 +120,8 @@ def free_ports(n):
 def clean_env():
     """The environment without what would change S3 clients; who has no keys
     does not ask the machine for its own."""
-    return {**{k: v for k, v in os.environ.items() if not k.startswith("AWS_")},
+    return {**{k: v for k, v in os.environ.items() if not k.startswith("AWS_")
+               and not k.lower().endswith("_proxy")},
             "AWS_EC2_METADATA_DISABLED": "true"}
 
 

@@ -98,8 +98,10 @@ static void secrets_add_file(struct collection *c, const char *path)
 void collect_learn_secrets(struct collection *c, const struct config *config)
 {
 	secrets_add_environment(c);
-	if (config)
+	if (config) {
 		secrets_add_file(c, config->master_events_key_file);
+		secrets_add_file(c, config->storage_proxy_password_file);
+	}
 	if (!c->has_leader || !c->cli->has_key)
 		return;
 	collection_call(c, "the credentials to redact",

@@ -208,6 +208,7 @@ static bool is_away(int code, const struct err *err)
 		"give s3.ca-file",
 		"SSL certificate",
 		"certificate subject name",
+		"requires valid credentials", /* a proxy does */
 	};
 	size_t i;
 

@@ -64,6 +64,10 @@ static int add_option(struct cli *cli, struct mount_options *to, char *key,
 	o = &to->at[to->n++];
 	*o = (struct mount_option){ .key = text_str(key) };
 	if (!option_is_secret(key, strlen(key))) {
+		if (option_proxy_has_login(key, strlen(key), given,
+					   strlen(given)))
+			return cli_misuse(cli, "%s " OPTION_PROXY_HAS_LOGIN,
+					  key);
 		if (option_uri_has_secret(given, strlen(given)))
 			return cli_misuse(cli, "%s " OPTION_URI_HAS_SECRET,
 					  key);

@@ -464,6 +464,11 @@ static int check_options(const struct mount_request *req, struct err *err)
 		return err_set(err, -EINVAL, "the URI " OPTION_URI_HAS_SECRET);
 	for (i = 0; i < req->options.n; i++) {
 		o = &req->options.at[i];
+		if (option_proxy_has_login(o->key.ptr, o->key.len, o->value.ptr,
+					   o->value.len))
+			return err_set(err, -EINVAL,
+				       "%.*s " OPTION_PROXY_HAS_LOGIN,
+				       (int)o->key.len, o->key.ptr);
 		if (o->value.len && option_is_secret(o->key.ptr, o->key.len))
 			return err_set(err, -EINVAL,
 				       "option %.*s is a secret, but was sent "

@@ -267,6 +267,7 @@ int azure_identity_build_request(void *config, struct bearer_request *q,
 			"check that this machine has a managed identity, and "
 			"check azure.client-id; or set azure.key, azure.sas "
 			"or, for a public container, azure.auth=none";
+		q->direct = true;
 		bearer_add_field(q, c->identity_field, c->secret);
 		return 0;
 	}

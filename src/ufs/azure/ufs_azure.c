@@ -85,6 +85,7 @@ static int azure_open(struct ufs **out, const struct ufs_env *env,
 		a->bearer = bearer_new(&(struct bearer_config){
 			.loop = env->loop,
 			.ca_file = ufs_option_text(&o, "azure.ca-file", NULL),
+			.proxies = a->http.proxies,
 			.make = azure_identity_build_request,
 			.owner = c,
 		});

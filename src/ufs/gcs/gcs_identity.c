@@ -242,6 +242,7 @@ static int build_request(struct gcs_identity *id, bool writes,
 		&q->url,
 		"%s/computeMetadata/v1/instance/service-accounts/default/token",
 		id->metadata_url);
+	q->direct = true;
 	bearer_add_field(q, "Metadata-Flavor", "Google");
 	q->advice = "attach a service account to this machine or pod, set "
 		    "gs.credentials-file, or set gs.anonymous=true for a "

@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "codec/url.h"
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/gcs/gcs_jwt.h"
 
@@ -123,6 +124,8 @@ static void build_subject_request(const json_t *source, const char *member,
 	const char *name;
 
 	text_add(&q->url, gcs_json_text(source, "url"));
+	/* Without TLS, this is the metadata service of another cloud. */
+	q->direct = !url_is_https(q->url.at);
 	json_object_foreach(fields, name, value)
 	{
 		if (json_is_string(value))

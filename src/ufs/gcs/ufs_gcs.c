@@ -27,6 +27,11 @@ static int open_by_s3(struct ufs **out, const struct ufs_env *env,
 		{ "gs.min-requests", "s3.min-requests" },
 		{ "gs.max-requests", "s3.max-requests" },
 		{ "gs.ca-file", "s3.ca-file" },
+		/* These keep their names, which appear in messages. */
+		{ "gs.proxy", "gs.proxy" },
+		{ "gs.no-proxy", "gs.no-proxy" },
+		{ "gs.proxy-user", "gs.proxy-user" },
+		{ "gs.proxy-password", "gs.proxy-password" },
 	};
 	const struct ufs_options o = { env->options, env->n_options,
 				       gcs_aliases, NULL };
@@ -81,6 +86,7 @@ static int open_by_json(struct gcs *g, const struct ufs_env *env,
 	g->ufs = (struct ufs){ .ops = &ufs_gcs, .env = *env };
 	if (!tokens)
 		return 0;
+	config.proxies = g->http.proxies;
 	g->bearer = bearer_new(&config);
 	config.make = gcs_identity_write_token;
 	g->write_bearer = bearer_new(&config);

@@ -310,6 +310,7 @@ static void fetch_step(struct bearer *b, unsigned step, const char *previous)
 	}
 	b->req.method = q->body.len ? "POST" : "GET";
 	b->req.url = q->url.at;
+	b->req.direct = q->direct;
 	b->req.headers = b->headers;
 	b->req.body = q->body.at;
 	b->req.body_len = q->body.len;
@@ -350,7 +351,8 @@ static void on_answered(struct http_req *r, int rv)
 	if (b->state == BEARER_FREED) {
 		bearer_free(b);
 	} else if (rv) {
-		err_set(&err, r->retry ? -EAGAIN : -EACCES, "%s", r->error);
+		err_set(&err, r->retry ? -EAGAIN : -EACCES, "%s%s", r->error,
+			r->advice);
 		fetch_fail(b, &err);
 	} else if (read_answer(b, &token, &life, &err)) {
 		fetch_fail(b, &err);
@@ -377,6 +379,7 @@ struct bearer *bearer_new(const struct bearer_config *c)
 	b->http = http_client_new(&(struct http_config){
 		.loop = c->loop,
 		.ca_file = c->ca_file,
+		.proxies = c->proxies,
 		.max_in_flight = 1,
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 		.stall_s = STALL_S,

@@ -32,8 +32,9 @@ struct bearer_request {
 	struct text body;
 	/* JSON member that holds the token; NULL means "access_token". */
 	const char *member;
-	bool plain; /* the response is the bare token, not JSON */
-	bool more;  /* another step follows */
+	bool plain;  /* the response is the bare token, not JSON */
+	bool more;   /* another step follows */
+	bool direct; /* a metadata service: never use a proxy */
 	/* Lifetime if the response gives none; 0 means five minutes. */
 	unsigned life_s;
 	/* Appended to errors, such as "check azure.tenant". */
@@ -60,6 +61,7 @@ int bearer_add_file(struct bearer_request *q, const char *name,
 struct bearer_config {
 	struct loop *loop;
 	const char *ca_file; /* NULL for the system's CAs */
+	struct http_proxies *proxies;
 	/* Fills in the token request.  Returns 0 or an error code, which is
 	 * -EAGAIN if the error is transient. */
 	int (*make)(void *owner, struct bearer_request *q, struct err *err);

@@ -27,6 +27,7 @@
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
 #include "ufs/http/http_backoff.h"
+#include "ufs/http/http_proxy.h"
 
 enum {
 	MAX_ERROR_BODY = 64 << 10,
@@ -41,6 +42,7 @@ void http_storage_open(struct http_storage *s, const struct http_config *c,
 	*s = (struct http_storage){
 		.loop = c->loop,
 		.client = http_client_new(c),
+		.proxies = c->proxies,
 		.scheme = scheme,
 		.attempts = attempts,
 		.idle_timeout_ms = IDLE_TIMEOUT_MS,
@@ -116,6 +118,7 @@ static void http_call_make(struct http_call *c)
 	c->req.body = NULL;
 	c->req.body_len = 0;
 	c->req.upload = NULL;
+	c->req.proxy = NULL;
 	c->ops->make(c);
 }
 
@@ -403,8 +406,9 @@ static void on_no_answer(struct http_call *c, int rv)
 {
 	if (c->ops->explain)
 		rv = c->ops->explain(c, rv);
-	else
+	if (!c->ops->explain || c->req.explained)
 		rv = err_set(&c->err, -EIO, "%s", c->req.error);
+	err_set(&c->err, rv, "%s%s", c->err.msg, c->req.advice);
 	if (c->req.retry)
 		http_call_interrupted(c);
 	else
@@ -468,8 +472,12 @@ static void on_done(struct http_req *r, int rv)
 
 void http_call_end(struct http_call *c, int rv)
 {
-	if (!c->cancelled) /* otherwise on_delay_over() calls done() */
-		c->done(c, rv);
+	if (c->cancelled) /* on_delay_over() calls done() */
+		return;
+	if ((rv == -EIO || rv == -EACCES) && c->req.proxy && !c->req.explained)
+		err_set(&c->err, rv, "%s (through the proxy %s)", c->err.msg,
+			c->req.proxy->url);
+	c->done(c, rv);
 }
 
 void http_call_next(struct http_call *c)
@@ -553,7 +561,7 @@ void http_call_retry(struct http_call *c)
 	if (c->attempt >= max || now - c->since_ms >= s->idle_timeout_ms) {
 		err_set(&c->err, c->err.code, "%s (%u attempts)", c->err.msg,
 			c->attempt);
-		c->done(c, c->err.code);
+		http_call_end(c, c->err.code);
 		return;
 	}
 	delay = http_backoff_ms(&s->random, c->attempt,

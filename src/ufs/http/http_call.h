@@ -30,9 +30,10 @@
 struct http_storage {
 	struct loop *loop;
 	struct http_client *client;
-	const char *scheme; /* log module, such as "s3" */
-	unsigned attempts;  /* maximum per call */
-	const char *uri;    /* of the mount, for http_op.h */
+	struct http_proxies *proxies; /* the client's, for token services */
+	const char *scheme;           /* log module, such as "s3" */
+	unsigned attempts;            /* maximum per call */
+	const char *uri;              /* of the mount, for http_op.h */
 	/* A call is not retried after this long without data.  A driver may
 	 * raise it. */
 	unsigned idle_timeout_ms;

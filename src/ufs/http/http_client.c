@@ -18,21 +18,25 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "ufs/http/http_handle.h"
+#include "ufs/http/http_proxy.h"
 #include "ufs/http/http_slots.h"
 #include "ufs/http/http_sockets.h"
 
 enum {
 	TICK_MS = 500,
-	NAME_MS = 30000,         /* for the resolver */
-	DEAD_ADDRESS_MS = 30000, /* how long is remembered that there is one */
+	PROXY_CONNECT_MS = 10000, /* the proxy resolves and connects, too */
+	NAME_MS = 30000,          /* for the resolver */
+	DEAD_ADDRESS_MS = 30000,  /* how long is remembered that there is one */
 };
 
 struct http_client {
 	struct loop *loop;
 	struct http_sockets sockets;
 	struct http_slots_user slots;
-	char *ca_file;
+	struct http_trust *trust;
+	struct http_proxies *proxies;
 	unsigned connect_timeout_ms, stall_s;
 	/* Until then the time for a name is not added to that for connecting:
 	 * curl gives half of both to the first address, which is dead. */
@@ -58,14 +62,21 @@ static void start_tick(struct http_client *c)
 	loop_timer_start(c->loop, &c->tick, TICK_MS, on_tick);
 }
 
-/* Whether the host of this URL is an address of version 4 or 6. */
-static bool is_address(const char *url)
+/* Whether the request connects to an address of version 4 or 6. */
+static bool is_address(const struct http_req *r)
 {
+	const char *url = r->proxy ? r->proxy->url : r->url;
 	const char *host = strstr(url, "://");
 
 	host = host ? host + 3 : url;
 	host += strspn(host, "0123456789.");
 	return host[0] == '[' || host[0] == ':' || host[0] == '/';
+}
+
+static unsigned connect_limit_ms(const struct http_client *c,
+				 const struct http_req *r)
+{
+	return r->proxy ? PROXY_CONNECT_MS : c->connect_timeout_ms;
 }
 
 /* Gives a request to curl. */
@@ -74,11 +85,12 @@ static void http_start(struct http_client *c, struct http_req *r)
 	struct list *idle = list_pop_front(&c->idle);
 	struct http_handle *h =
 		idle ? list_entry(idle, struct http_handle, link)
-		     : http_handle_new(c->loop, &c->sockets, c->ca_file);
-	unsigned connect_ms = c->connect_timeout_ms;
+		     : http_handle_new(c->loop, &c->sockets, c->trust,
+				       c->proxies);
+	unsigned connect_ms = connect_limit_ms(c, r);
 
 	r->moved_ms = r->sent_ms = loop_now_ms(c->loop);
-	if (!is_address(r->url) && r->sent_ms >= c->dead_address_ms)
+	if (!is_address(r) && r->sent_ms >= c->dead_address_ms)
 		connect_ms += NAME_MS;
 	http_handle_set(h, r, connect_ms);
 	r->handle = h;
@@ -128,8 +140,8 @@ static uint64_t silence_limit_ms(const struct http_client *c,
 
 	if (r->handle->phase == HTTP_RESOLVING)
 		return NAME_MS + c->connect_timeout_ms;
-	if (r->handle->phase == HTTP_CONNECTING && c->connect_timeout_ms < ms)
-		return c->connect_timeout_ms;
+	if (r->handle->phase == HTTP_CONNECTING && connect_limit_ms(c, r) < ms)
+		return connect_limit_ms(c, r);
 	return ms;
 }
 
@@ -146,12 +158,49 @@ static void describe_silence(struct http_handle *h, uint64_t ms)
 			 (unsigned)ms);
 }
 
+/* Adds the server, the proxy and a fix to r->error.  `status` is that of the
+ * proxy's refusal, or 0. */
+static void explain_proxy(struct http_req *r, int status)
+{
+	const char *host = url_host(r->url);
+	const struct http_proxy *x = r->proxy;
+	struct text t = { 0 };
+
+	text_addf(&t, "could not connect to %.*s",
+		  (int)(url_path(r->url) - host), host);
+	if (!status)
+		text_addf(&t, " through the proxy %s: %s; check %s", x->url,
+			  r->error, x->url_source);
+	else if (status == 407 || status == 401)
+		text_addf(&t,
+			  ": the proxy %s requires valid credentials (%d); "
+			  "check %s",
+			  x->url, status, x->password_source);
+	else
+		text_addf(&t,
+			  ": the proxy %s answered with its own status %d; "
+			  "check that it allows and can reach this host and "
+			  "port, or change %s",
+			  x->url, status, x->url_source);
+	snprintf(r->error, sizeof(r->error), "%s", t.at);
+	text_close(&t);
+	r->explained = true;
+}
+
 /* The result of a request that curl has ended; sets r->retry and r->error. */
 static int to_result(const struct http_client *c, struct http_req *r,
 		     CURLcode code)
 {
 	struct http_handle *h = r->handle;
+	const int refusal = http_handle_proxy_refusal(h);
+	int rv;
 
+	if (refusal) {
+		http_answer_clear(&r->answer); /* It is not the server's. */
+		r->retry = refusal != 401 && refusal != 403 && refusal != 407;
+		explain_proxy(r, refusal);
+		return -ECONNREFUSED;
+	}
 	if (r->stalled && code == CURLE_OK) {
 		code = CURLE_OPERATION_TIMEDOUT;
 		describe_silence(h, silence_limit_ms(c, r));
@@ -162,7 +211,20 @@ static int to_result(const struct http_client *c, struct http_req *r,
 		return 0;
 	snprintf(r->error, sizeof(r->error), "%s",
 		 h->error[0] ? h->error : curl_easy_strerror(code));
-	return http_handle_code(h, code, &r->retry);
+	rv = http_handle_code(h, code, &r->retry);
+	if (code == CURLE_SSL_CACERT_BADFILE) {
+		snprintf(r->error, sizeof(r->error),
+			 "cannot load trusted SSL certificates from %s; "
+			 "install or repair this PEM file",
+			 http_trust_name(c->trust));
+		r->explained = true;
+	} else if (rv != -EPROTO && h->phase != HTTP_CONNECTED) {
+		if (r->proxy)
+			explain_proxy(r, 0);
+		else if (!r->direct)
+			r->advice = http_proxies_advice(c->proxies);
+	}
+	return rv;
 }
 
 /* Whether a request that got this answer may have been carried out, or may be
@@ -179,7 +241,8 @@ static void http_finish(struct http_req *r, CURLcode code)
 	struct http_handle *h = r->handle;
 	int rv;
 
-	r->retry = false;
+	r->retry = r->explained = false;
+	r->advice = "";
 	r->error[0] = '\0';
 	r->location = NULL;
 	rv = h ? to_result(c, r, code) : 0;
@@ -213,7 +276,7 @@ static void http_destroy(struct http_client *c)
 	loop_timer_stop(&c->tick);
 	curl_global_cleanup();
 	http_slots_leave(&c->slots);
-	free(c->ca_file);
+	http_proxies_unref(c->proxies);
 	free(c);
 }
 
@@ -314,7 +377,8 @@ struct http_client *http_client_new(const struct http_config *config)
 	c->loop = config->loop;
 	c->connect_timeout_ms = config->connect_timeout_ms;
 	c->stall_s = config->stall_s;
-	c->ca_file = config->ca_file ? mem_str(config->ca_file) : NULL;
+	c->trust = http_trust_get(config->ca_file);
+	c->proxies = http_proxies_ref(config->proxies);
 	list_init(&c->active);
 	list_init(&c->tick.link);
 	list_init(&c->ended);
@@ -346,12 +410,15 @@ static void run_work(struct task *t)
 void http_submit(struct http_client *c, struct http_req *r)
 {
 	r->client = c;
+	r->proxy = r->direct ? NULL
+			     : http_proxies_choose(c->proxies, r->url,
+						   loop_now_ms(c->loop));
 	r->paused = r->delivered = false;
 	r->uploaded = 0;
 	r->handle = NULL;
 	r->cancelled = r->head_ended = r->stalled = false;
 	http_answer_clear(&r->answer);
-	http_slots_queue(&c->slots, r, !is_address(r->url));
+	http_slots_queue(&c->slots, r, !is_address(r));
 	if (!c->busy) /* else we may be inside of curl; http_leave() does it */
 		http_start_queued(c);
 }

@@ -4,11 +4,12 @@
  *
  * One attempt each: who asks (http_call.h) decides what is worth another.
  * HTTP/1.1, connections are kept and reused, never more at once than limit.h
- * decides (the others wait in line), TLS is verified, proxies of the
- * environment are not used, redirects are not followed.  A request fails with
- * -ETIMEDOUT if it cannot connect in time or if nothing comes for `stall_s`.
- * Looking up a name is neither: the resolver waits 5 s for a name server that
- * is dead before it asks the next one, for each domain that it searches.
+ * decides (the others wait in line), TLS is verified (http_trust.h),
+ * http_proxy.h chooses the proxy, redirects are not followed.  A request fails
+ * with -ETIMEDOUT if it cannot connect in time or if nothing comes for
+ * `stall_s`. Looking up a name is neither: the resolver waits 5 s for a name
+ * server that is dead before it asks the next one, for each domain that it
+ * searches.
  *
  * All on the loop's thread; all callbacks too.  Times are in the unit of their
  * name.  Source of curl's traps: its documentation and measurement.
@@ -23,12 +24,14 @@
 #include "ufs/http/http_answer.h"
 
 struct http_client;
+struct http_proxies;
 struct http_req;
 struct http_slots;
 
 struct http_config {
 	struct loop *loop;
-	const char *ca_file; /* instead of the system's; NULL: those */
+	const char *ca_file;          /* instead of the system's; NULL: those */
+	struct http_proxies *proxies; /* the client takes a reference */
 	unsigned max_in_flight;
 	/* Between this and `max_in_flight` requests are sent at once, as many
 	 * as the storage takes (limit.h).  0: always `max_in_flight`. */
@@ -83,6 +86,8 @@ struct http_req {
 	bool urgent;
 	/* It waits in line behind other requests (runtime/background.h). */
 	bool background;
+	/* It asks a metadata service, and never goes through a proxy. */
+	bool direct;
 	/* Each field of the answer that `answer` has not: what this storage
 	 * alone tells.  One of over 64 KiB is cut.  May be NULL. */
 	void (*on_field)(struct http_req *r, const char *name,
@@ -100,8 +105,11 @@ struct http_req {
 	struct http_answer answer;
 	/* Where a redirect leads, made absolute, else NULL; valid in done(). */
 	const char *location;
-	char error[256]; /* a sentence, if rv is not 0 */
-	bool retry;      /* if rv is not 0: whether it may pass */
+	char error[384];    /* a sentence, if rv is not 0 */
+	bool retry;         /* if rv is not 0: whether it may pass */
+	bool explained;     /* `error` already names the server and the fix */
+	const char *advice; /* "" or "; ...", to append to the message */
+	const struct http_proxy *proxy; /* that was used, or NULL */
 
 	/* private */
 	struct list link;

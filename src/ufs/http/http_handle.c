@@ -9,6 +9,8 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
+#include "ufs/http/http_proxy.h"
 
 enum {
 	/* Servers close idle connections (S3 after about 20 s). */
@@ -31,6 +33,24 @@ static void set_ptr(CURL *easy, CURLoption option, const void *value)
 		abort();
 }
 
+static void add_field(struct curl_slist **fields, const char *line)
+{
+	*fields = curl_slist_append(*fields, line);
+	if (!*fields)
+		abort();
+}
+
+/* Whether a proxy sees the request, which it does not in a tunnel. */
+static bool is_forwarded(const struct http_req *r)
+{
+	return r->proxy && !url_is_https(r->url);
+}
+
+static bool is_read(const struct http_req *r)
+{
+	return strcmp(r->method, "GET") == 0 || strcmp(r->method, "HEAD") == 0;
+}
+
 static size_t on_header(char *data, size_t size, size_t n, void *owner)
 {
 	struct http_req *r = owner;
@@ -48,12 +68,23 @@ static size_t on_header(char *data, size_t size, size_t n, void *owner)
 		http_answer_clear(&r->answer);
 		r->answer.status = atoi(line + strcspn(line, " "));
 		r->head_ended = false;
+		r->handle->proxy_flags = 0;
 		r->handle->answered_us = loop_clock_us(r->handle->loop);
 	} else if (end == 0) {
 		r->head_ended = true;
+		if (is_forwarded(r) &&
+		    http_proxy_has_answered(r->handle->proxies,
+					    r->handle->proxy_flags,
+					    r->answer.status, is_read(r))) {
+			r->handle->proxy_status = r->answer.status;
+			return 0;
+		}
 	} else if ((value = strchr(line, ':'))) {
 		*value++ = '\0';
 		value += strspn(value, " \t");
+		if (is_forwarded(r))
+			r->handle->proxy_flags |=
+				http_proxy_classify(line, value);
 		if (!http_answer_take(&r->answer, line, value) && r->on_field &&
 		    r->answer.status >= 200)
 			r->on_field(r, line, value);
@@ -154,7 +185,8 @@ static int on_rewind(void *owner, curl_off_t offset, int origin ATTR_UNUSED)
 }
 
 struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
-				    const char *ca_file)
+				    struct http_trust *trust,
+				    const struct http_proxies *proxies)
 {
 	struct http_handle *h = mem_alloc(sizeof(*h));
 	CURL *e = curl_easy_init();
@@ -163,12 +195,15 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 		abort();
 	h->easy = e;
 	h->loop = loop;
+	h->trust = trust;
+	h->proxies = proxies;
 	set_ptr(e, CURLOPT_ERRORBUFFER, h->error);
 	set_long(e, CURLOPT_NOSIGNAL, 1);
 	/* Do not wait for a pending name lookup when a request is aborted. */
 	set_long(e, CURLOPT_QUICK_EXIT, 1);
 	set_ptr(e, CURLOPT_PROTOCOLS_STR, "http,https");
-	set_ptr(e, CURLOPT_PROXY, ""); /* ignore proxy variables too */
+	set_ptr(e, CURLOPT_NOPROXY, ""); /* ignore the variable */
+	set_long(e, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1);
 	set_long(e, CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1);
 	set_long(e, CURLOPT_PATH_AS_IS, 1);
 	set_long(e, CURLOPT_BUFFERSIZE, RECEIVE_BUFFER);
@@ -182,11 +217,8 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	set_long(e, CURLOPT_MAXAGE_CONN, MAX_IDLE_S);
 	set_long(e, CURLOPT_HAPPY_EYEBALLS_TIMEOUT_MS, HAPPY_EYEBALLS_MS);
 	set_ptr(e, CURLOPT_USERAGENT, PACKAGE_NAME "/" PACKAGE_VERSION);
-	if (ca_file) {
-		set_ptr(e, CURLOPT_CAINFO, ca_file);
-		/* Do not trust the system's CAs as well. */
-		set_ptr(e, CURLOPT_CAPATH, NULL);
-	}
+	set_ptr(e, CURLOPT_CAPATH, NULL);
+	set_ptr(e, CURLOPT_PROXY_CAPATH, NULL);
 	http_sockets_serve(s, e);
 	if (curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_header) ||
 	    curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_body) ||
@@ -231,19 +263,40 @@ static void set_method(struct http_handle *h, const struct http_req *r)
 	}
 }
 
+static void set_proxy(struct http_handle *h, const struct http_req *r)
+{
+	h->proxy_status = 0;
+	if (r->proxy && r->proxy->authorization)
+		add_field(&h->proxy_fields, r->proxy->authorization);
+	/* In a write, S3 would store the header with the object. */
+	if (is_forwarded(r) && is_read(r)) {
+		add_field(&h->fields,
+			  "Cache-Control: no-cache, no-store, no-transform");
+		add_field(&h->fields, "Pragma: no-cache");
+	}
+	/* With NULL, curl would use the environment's proxy. */
+	set_ptr(h->easy, CURLOPT_PROXY, r->proxy ? r->proxy->url : "");
+	set_ptr(h->easy, CURLOPT_PROXYHEADER, h->proxy_fields);
+}
+
+static void set_trust(struct http_handle *h, const struct http_req *r)
+{
+	char path[HTTP_TRUST_PATH_MAX];
+
+	if (!url_is_https(r->url) && !(r->proxy && url_is_https(r->proxy->url)))
+		return;
+	http_trust_path(h->trust, loop_now_ms(h->loop), path);
+	set_ptr(h->easy, CURLOPT_CAINFO, path);
+	set_ptr(h->easy, CURLOPT_PROXY_CAINFO, path);
+}
+
 void http_handle_set(struct http_handle *h, struct http_req *r,
 		     unsigned connect_timeout_ms)
 {
-	size_t i;
-
-	for (i = 0; r->headers[i]; i++) {
-		struct curl_slist *l =
-			curl_slist_append(h->fields, r->headers[i]);
-
-		if (!l)
-			abort();
-		h->fields = l;
-	}
+	for (size_t i = 0; r->headers[i]; i++)
+		add_field(&h->fields, r->headers[i]);
+	set_proxy(h, r);
+	set_trust(h, r);
 	h->error[0] = '\0';
 	h->req = r;
 	h->phase = HTTP_RESOLVING;
@@ -262,7 +315,8 @@ void http_handle_set(struct http_handle *h, struct http_req *r,
 void http_handle_clear(struct http_handle *h)
 {
 	curl_slist_free_all(h->fields);
-	h->fields = NULL;
+	curl_slist_free_all(h->proxy_fields);
+	h->fields = h->proxy_fields = NULL;
 }
 
 struct http_req *http_handle_req(CURL *easy)
@@ -285,8 +339,10 @@ int http_handle_code(const struct http_handle *h, CURLcode code, bool *retry)
 		curl_easy_getinfo(h->easy, CURLINFO_OS_ERRNO, &os);
 		return os > 0 ? -(int)os : -ECONNREFUSED;
 	case CURLE_COULDNT_RESOLVE_HOST:
+	case CURLE_COULDNT_RESOLVE_PROXY:
 		return -EHOSTUNREACH;
 	case CURLE_GOT_NOTHING:
+	case CURLE_PROXY:
 	case CURLE_RECV_ERROR:
 	case CURLE_SEND_ERROR:
 	case CURLE_PARTIAL_FILE:
@@ -298,10 +354,23 @@ int http_handle_code(const struct http_handle *h, CURLcode code, bool *retry)
 	case CURLE_ABORTED_BY_CALLBACK: /* may_publish() returned false */
 		*retry = false;
 		return -ECANCELED;
-	default: /* TLS verification, a bad URL, or on_body() returned false */
+	case CURLE_PEER_FAILED_VERIFICATION:
+	case CURLE_SSL_CACERT_BADFILE:
+		*retry = http_trust_is_changing(h->trust, loop_now_ms(h->loop));
+		return -EPROTO;
+	default: /* a bad URL, or on_body() returned false */
 		*retry = false;
 		return -EPROTO;
 	}
+}
+
+int http_handle_proxy_refusal(const struct http_handle *h)
+{
+	long status = 0;
+
+	if (h->req->proxy && h->phase == HTTP_CONNECTING)
+		curl_easy_getinfo(h->easy, CURLINFO_HTTP_CONNECTCODE, &status);
+	return status >= 300 ? (int)status : h->proxy_status;
 }
 
 const char *http_handle_location(const struct http_handle *h)

@@ -13,6 +13,7 @@
 #include "codec/text.h"
 #include "ufs/http/http_client.h"
 #include "ufs/http/http_sockets.h"
+#include "ufs/http/http_trust.h"
 
 /* How far a request has come.  Curl's callbacks set it: the meaning of the
  * CURLINFO_..._TIME_T values differs between its versions. */
@@ -31,15 +32,19 @@ struct http_handle {
 	/* private */
 	struct loop *loop;
 	struct http_req *req; /* the current request */
-	struct curl_slist *fields;
+	struct http_trust *trust;
+	const struct http_proxies *proxies;
+	unsigned proxy_flags; /* from http_proxy_classify() */
+	int proxy_status;     /* of a response by the proxy itself, or 0 */
+	struct curl_slist *fields, *proxy_fields;
 	struct text line; /* the response header being parsed */
 	bool custom;      /* the last request set CURLOPT_CUSTOMREQUEST */
 	uint64_t connected_us, answered_us;
 };
 
-/* `ca_file` as in http_config. */
 struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
-				    const char *ca_file);
+				    struct http_trust *trust,
+				    const struct http_proxies *proxies);
 void http_handle_free(struct http_handle *h);
 
 /* Prepares the handle for `r`.  It will fill r->answer and call r's
@@ -55,6 +60,10 @@ struct http_req *http_handle_req(CURL *easy);
 /* Translates curl's `code` into an error code for http_req's done().  Sets
  * *retry if the error is transient. */
 int http_handle_code(const struct http_handle *h, CURLcode code, bool *retry);
+
+/* Returns the status with which the proxy refused a tunnel or answered in place
+ * of the server, or 0. */
+int http_handle_proxy_refusal(const struct http_handle *h);
 
 /* Returns the redirect target of the response, or NULL.  It is valid until the
  * handle's next request. */

@@ -80,7 +80,10 @@ int http_storage_open_with(struct http_storage *s, const struct ufs_env *env,
 			       "%s.ca-file=%s: %m; every master and worker "
 			       "needs this file",
 			       prefix, c.ca_file);
+	if (http_proxies_new(&c.proxies, o, prefix, err))
+		return -EINVAL;
 	http_storage_open(s, &c, prefix, attempts);
+	http_proxies_unref(c.proxies);
 	s->uri = uri;
 	return 0;
 }

@@ -12,15 +12,18 @@
 #pragma once
 
 #include "ufs/http/http_call.h"
+#include "ufs/http/http_proxy.h"
 #include "ufs/ufs_option.h"
 
 /* The mount options that every HTTP-based storage has. */
-#define HTTP_OPTION_NAMES(prefix)                                      \
-	prefix ".timeout", prefix ".attempts", prefix ".min-requests", \
-		prefix ".max-requests", prefix ".ca-file"
+#define HTTP_OPTION_NAMES(prefix)                                           \
+	prefix ".timeout", prefix ".attempts", prefix ".min-requests",      \
+		prefix ".max-requests", prefix ".ca-file", prefix ".proxy", \
+		prefix ".no-proxy", prefix ".proxy-user",                   \
+		prefix ".proxy-password"
 
 /* Parses the numeric options into `c` and `attempts`.  Returns 0 or -EINVAL.
- * Leaves loop, name and ca_file unset. */
+ * Leaves loop, name, ca_file and proxies unset. */
 int http_config_read(struct http_config *c, unsigned *attempts,
 		     const struct ufs_options *o, const char *prefix,
 		     struct err *err) MUST_CHECK;

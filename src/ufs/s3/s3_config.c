@@ -58,7 +58,9 @@ static int set_requests(struct s3_config *c, const struct ufs_options *o,
 	if (read_bool(o, S3_OPTION_LIST_V1, &c->list_v1, err) ||
 	    read_bool(o, "s3.anonymous", &c->anonymous, err) ||
 	    read_bool(o, "s3.requester-pays", &c->requester_pays, err) ||
-	    http_config_read(&c->http, &c->attempts, o, "s3", err))
+	    http_config_read(&c->http, &c->attempts, o, "s3", err) ||
+	    http_proxies_new(&c->http.proxies, o,
+			     strcmp(c->scheme, "gs") == 0 ? "gs" : "s3", err))
 		return -EINVAL;
 	return set_verify(c, o, err);
 }
@@ -512,6 +514,7 @@ void s3_config_close(struct s3_config *c)
 	free(c->origin);
 	free(c->region);
 	free(c->ca_file);
+	http_proxies_unref(c->http.proxies);
 	free(c->kms_key);
 	*c = (struct s3_config){ 0 };
 }

@@ -25,6 +25,7 @@ enum {
 
 struct s3_credentials {
 	struct loop *loop;
+	struct http_proxies *proxies;
 	time_t (*wall)(void);
 	char *region, *ca_file;
 	struct s3_keys keys;
@@ -209,6 +210,7 @@ static void set_issuer(struct s3_credentials *c,
 	if (config) {
 		full = *config;
 		full.loop = c->loop;
+		full.proxies = c->proxies;
 		c->issuer = s3_issuer_new(&full, on_issued, c);
 	}
 	c->asking = false;
@@ -279,6 +281,7 @@ int s3_credentials_new(struct s3_credentials **out,
 	int rv = 0;
 
 	c->loop = config->loop;
+	c->proxies = config->proxies;
 	c->wall = config->wall ? config->wall : system_wall;
 	c->region = mem_str(config->region);
 	c->ca_file = config->ca_file ? mem_str(config->ca_file) : NULL;

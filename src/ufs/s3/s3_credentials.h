@@ -25,6 +25,7 @@ struct s3_credentials;
 
 struct s3_credentials_config {
 	struct loop *loop;
+	struct http_proxies *proxies; /* must outlive the credentials */
 	const struct ufs_options
 		*options; /* what is needed of them is copied */
 	const char *region;

@@ -79,6 +79,7 @@ struct s3_issuer *s3_issuer_new(const struct s3_issuer_config *c,
 	if (c->source) {
 		source = *c->source;
 		source.loop = c->loop;
+		source.proxies = c->proxies;
 		i->source = s3_issuer_new(&source, on_source, i);
 	}
 	i->issued = issued;
@@ -87,6 +88,7 @@ struct s3_issuer *s3_issuer_new(const struct s3_issuer_config *c,
 	i->http = http_client_new(&(struct http_config){
 		.loop = c->loop,
 		.ca_file = c->ca_file,
+		.proxies = c->proxies,
 		.max_in_flight = 1,
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 		.stall_s = STALL_S,
@@ -228,6 +230,7 @@ static void begin(struct s3_issuer *i, const char *method, const char *path)
 	text_clear(&i->answer);
 	memset(i->headers, 0, sizeof(i->headers));
 	i->req.method = method;
+	i->req.direct = i->kind == S3_CONTAINER || i->kind == S3_INSTANCE;
 	i->req.url = i->where.at;
 	i->req.headers = i->headers;
 	i->req.body = NULL;
@@ -480,7 +483,8 @@ static void on_done(struct http_req *req, int rv)
 		return;
 	}
 	if (rv)
-		code = err_set(&i->err, -EAGAIN, "%s", req->error);
+		code = err_set(&i->err, -EAGAIN, "%s%s", req->error,
+			       req->advice);
 	else if (status < 200 || status >= 300)
 		code = refusal(i, status);
 	else if (next_step(i))

@@ -23,6 +23,7 @@ enum s3_issuer_kind { S3_WEB_IDENTITY, S3_ROLE, S3_CONTAINER, S3_INSTANCE };
 /* Copied. */
 struct s3_issuer_config {
 	struct loop *loop;
+	struct http_proxies *proxies;
 	enum s3_issuer_kind kind;
 	const char *url;        /* of the service, without a slash at the end */
 	const char *ca_file;    /* NULL: the system's */

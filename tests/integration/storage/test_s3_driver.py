@@ -553,7 +553,8 @@ def test_a_ca_file_replaces_the_systems_authorities(bucket, workdir, tls):
         check=True, capture_output=True)
 
     def names_with(*options):
-        d = S3Driver(bucket, workdir, *KEYS, *options, endpoint=endpoint)
+        d = S3Driver(bucket, workdir, *KEYS, *options, endpoint=endpoint,
+                     env={"SSL_CERT_FILE": "", "SSL_CERT_DIR": ""})
         d.command_line = ["unshare", "--mount", "sh", "-c",
                           'mount --bind "$0" /etc/ssl/certs && exec "$@"',
                           system]

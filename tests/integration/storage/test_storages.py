@@ -27,6 +27,7 @@ from fault_cases import CASES
 from fault_table import FaultRow
 from odd_keys import KEYS, Expected, body, walk
 from storage_checks import WAIT_S, mounted, outcome, refusal
+from tinyproxy import tinyproxy
 
 ALL = storages.find_all()
 MIB = 1 << 20
@@ -363,6 +364,17 @@ def test_secrets_are_never_exposed(storage, proxy, clusters):
                     for where, output in [*seen, *exposed_texts(c)]
                     for text in texts if text.encode() in output]
         c.stop()
+
+
+def test_every_request_goes_through_a_forward_proxy(storage, proxy, cluster):
+    storage.put("forward/d/a b.html", b"<html>")
+    with tinyproxy() as forward:
+        option = {storage.prefix + ".proxy": forward.url}
+        top = mounted(cluster.start(), "m",
+                      storage.mount("forward", proxy.port).but(option))
+        assert not (top / "d/none").exists()
+        assert walk(bytes(top))[0] == {b"d/a b.html": b"<html>"}
+        assert 0 < len(proxy.log()) <= len(forward.requests())
 
 
 def test_a_mount_with_a_common_mistake_names_it(storage, cluster, closed_port):

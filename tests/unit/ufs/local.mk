@@ -9,6 +9,7 @@ check_PROGRAMS += \
 	%D%/http/test_http_backoff \
 	%D%/http/test_http_call \
 	%D%/http/test_http_client \
+	%D%/http/test_http_proxy \
 	%D%/http/test_keys \
 	%D%/http/test_limit \
 	%D%/hdfs/test_hdfs_response \
@@ -49,6 +50,7 @@ check_PROGRAMS += \
 %C%_http_test_http_backoff_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_http_call_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_http_client_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_http_test_http_proxy_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_keys_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_limit_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_response_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

@@ -120,7 +120,7 @@ static void every_alias_leads_to_an_option_as_secret_as_itself(
 				 option_is_secret(a->ours, strlen(a->ours)));
 	}
 	assert_false(ufs_option_is_known(&ufs_s3, "fs.s3a.assumed.role.arn"));
-	assert_false(ufs_option_is_known(&ufs_s3, "fs.s3a.proxy.host"));
+	assert_false(ufs_option_is_known(&ufs_s3, "fs.s3a.proxy.domain"));
 }
 
 TEST_MAIN(TEST(an_alias_is_found_by_our_name),
