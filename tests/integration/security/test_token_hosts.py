@@ -4,6 +4,7 @@ import json
 import os
 import re
 
+import acached
 import joined
 import pytest
 
@@ -34,6 +35,7 @@ def test_commands_act_as_the_role_that_runs(cluster, role):
 
     identity, = cluster.admin_json("identity list")
     cluster.admin("identity revoke", identity["id"])
+    acached.wait_for("it is refused", lambda: status()[0])
     code, health = status()
     assert (code, health["reasons"][0]["fault"]) == (4, "credential_refused")
     p = run("admin", "doctor")

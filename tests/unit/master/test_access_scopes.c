@@ -523,7 +523,31 @@ static void jobs_belong_to_their_owner(void **state ATTR_UNUSED)
 	namespace_check(master_namespace(f.master.master));
 }
 
+static void a_read_only_path_gives_no_write_ticket(void **state ATTR_UNUSED)
+{
+	struct actor *a = scoped("/m", "/m/out");
+	const uint64_t file = make("/m/f", S_IFREG | 0666, 0);
+
+	make("/m/out", S_IFDIR | 0777, 0);
+	assert_ok(CALL(admin, tls_policy, ORIGIN_NEXT, TLS_REQUIRE, true));
+	assert_ok(CALL(admin, create_token,
+		       .subject = { .role = PRINCIPAL_CLIENT,
+				    .paths = a->principal.paths,
+				    .read_only = true,
+				    .writable = 2 }));
+	a->principal.token = last.reply.create_token.subject.id;
+	restart_master();
+	assert_ok(ticket_as(a, TICKET_READ, file));
+	assert_int_equal(ticket_as(a, TICKET_WRITE, file), -EACCES);
+	assert_ok(CALL(a, plan_write, file));
+	assert_int_equal(last.reply.plan_write.plan.ticket, 0);
+	assert_int_equal(CALL(a, commit, ORIGIN_NEXT, .ino = file), -EROFS);
+	assert_ok(rename_as(admin, "/m/f", "/m/out/f"));
+	assert_ok(ticket_as(a, TICKET_WRITE, file));
+}
+
 TEST_MAIN(TEST_ACCESS(every_open_call_has_a_rule),
+	  TEST_ACCESS(a_read_only_path_gives_no_write_ticket),
 	  TEST_ACCESS(ancestors_hold_only_the_way),
 	  TEST_ACCESS(an_ancestor_never_changes),
 	  TEST_ACCESS(only_the_owner_adds_to_a_list),
