@@ -145,6 +145,17 @@ static void on_body(struct event_request *p)
 		answer(p->ex, 400, err.msg);
 		return;
 	}
+	/* SubscribeURL is not fetched, since the sender could name any host. */
+	if (p->event->token)
+		log_warn("an SNS subscription awaits confirmation",
+			 "fix=\"aws sns confirm-subscription --topic-arn %s "
+			 "--token %s\"",
+			 p->event->topic, p->event->token);
+	if (!p->event->n) {
+		s3_event_close(p->event);
+		answer(p->ex, 200, "ok");
+		return;
+	}
 	p->forwarding = true;
 	loop_post(p->e->loop, &p->task, forward_event);
 }

@@ -8,6 +8,8 @@
 
 #include "base/mem.h"
 
+enum { SNS_WORD_MAX = 700 }; /* so that a log line holds the token */
+
 static int digit(char c)
 {
 	if (c >= '0' && c <= '9')
@@ -73,24 +75,73 @@ static int add_record(struct s3_event *e, const json_t *record, struct err *err)
 	return 0;
 }
 
+static bool has_text(const json_t *object, const char *key, const char *text)
+{
+	const char *value = json_string_value(json_object_get(object, key));
+
+	return value && strcmp(value, text) == 0;
+}
+
+/* An administrator pastes it from the log into a shell. */
+static bool is_plain_word(const char *s)
+{
+	const size_t len = strspn(s, "abcdefghijklmnopqrstuvwxyz"
+				     "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+				     "0123456789-_.:");
+
+	return !s[len] && len <= SNS_WORD_MAX;
+}
+
+static int take_subscription(struct s3_event *e, const json_t *all,
+			     struct err *err)
+{
+	const char *topic = json_string_value(json_object_get(all, "TopicArn"));
+	const char *token = json_string_value(json_object_get(all, "Token"));
+
+	if (!token || !is_plain_word(token) || (topic && !is_plain_word(topic)))
+		return err_set(
+			err, -EINVAL,
+			"the subscription's Token or TopicArn is malformed");
+	e->topic = mem_str(topic ? topic : "TOPIC");
+	e->token = mem_str(token);
+	return 0;
+}
+
+static int take_message(struct s3_event *e, const json_t *all, struct err *err)
+{
+	const json_t *records = json_object_get(all, "Records");
+	int rv = 0;
+
+	if (has_text(all, "Type", "SubscriptionConfirmation"))
+		return take_subscription(e, all, err);
+	if (has_text(all, "Type", "UnsubscribeConfirmation") ||
+	    has_text(all, "Event", "s3:TestEvent"))
+		return 0;
+	if (!json_array_size(records))
+		return err_set(err, -EINVAL, "the event has no Records");
+	for (size_t i = 0; !rv && i < json_array_size(records); i++)
+		rv = add_record(e, json_array_get(records, i), err);
+	return rv;
+}
+
 int s3_event_parse(struct s3_event *e, const char *body, size_t len,
 		   struct err *err)
 {
 	json_error_t why;
-	json_t *all = json_loadb(body, len, 0, &why);
-	const json_t *records = json_object_get(all, "Records");
-	size_t i;
-	int rv = 0;
+	json_t *outer = json_loadb(body, len, 0, &why);
+	const char *inner =
+		json_string_value(json_object_get(outer, "Message"));
+	json_t *all = inner && has_text(outer, "Type", "Notification")
+			      ? json_loads(inner, 0, &why)
+			      : json_incref(outer);
+	int rv;
 
 	*e = (struct s3_event){ 0 };
-	if (!all)
-		rv = err_set(err, -EINVAL, "invalid JSON: line %d: %s",
-			     why.line, why.text);
-	else if (!json_array_size(records))
-		rv = err_set(err, -EINVAL, "the event has no Records");
-	for (i = 0; !rv && i < json_array_size(records); i++)
-		rv = add_record(e, json_array_get(records, i), err);
+	rv = all ? take_message(e, all, err)
+		 : err_set(err, -EINVAL, "invalid JSON: line %d: %s", why.line,
+			   why.text);
 	json_decref(all);
+	json_decref(outer);
 	if (rv)
 		s3_event_close(e);
 	return rv;
@@ -103,5 +154,7 @@ void s3_event_close(struct s3_event *e)
 	for (i = 0; i < e->n; i++)
 		free((void *)(uintptr_t)e->keys[i].ptr);
 	free(e->bucket);
+	free(e->topic);
+	free(e->token);
 	*e = (struct s3_event){ 0 };
 }

@@ -2,6 +2,9 @@
  * Parses an S3 event notification, as sent by Amazon S3 and Ceph:
  * {"Records": [{"s3": {"bucket": {"name": ...}, "object": {"key": ...}}}]}.
  *
+ * Amazon SNS may wrap it in a message of its own.  Its other messages, and the
+ * test event of S3, have no keys.
+ *
  * Amazon URL-encodes keys, with + for a space; Ceph's gateways do not always.
  * If decoding changes a key, both forms are returned.  That is harmless,
  * because the master only uses a key to check the storage.
@@ -19,7 +22,8 @@ struct s3_event {
 	char *bucket; /* the same for all records */
 	schema_bytes keys[EVENT_KEYS];
 	size_t n;
-	bool removed; /* some record reports a deleted object */
+	bool removed;        /* some record reports a deleted object */
+	char *topic, *token; /* of a subscription that SNS wants confirmed */
 };
 
 /* -EINVAL: the body is not an event, or has too many records. */

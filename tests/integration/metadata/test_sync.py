@@ -186,6 +186,30 @@ def test_events_without_the_key_are_refused(cluster, bucket, events):
     assert len(bucket.proxy.log()) == 2
 
 
+def test_an_sns_subscription_is_confirmed_from_the_log(cluster, bucket, events):
+    def send(**message):
+        return post(events + "?key=" + KEY, json.dumps(message).encode())[0]
+
+    bucket.put("d/x", b"")
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    assert names(cluster, "s3/d") == ["x"]
+    topic, token = "arn:aws:sns:eu-west-1:123456789012:a_b", "0f" * 200
+    confirmation = {"Type": "SubscriptionConfirmation", "TopicArn": topic,
+                    "SubscribeURL": bucket.proxy.endpoint + "/confirm"}
+    assert send(**confirmation, Token="$(id)") == 400
+    assert send(**confirmation, Token=token) == 200
+    command = '"aws sns confirm-subscription --topic-arn %s --token %s"'
+    acached.wait_for("the command is logged",
+                     lambda: command % (topic, token) in cluster.log_text())
+    assert send(Event="s3:TestEvent") == 200
+    assert send(Type="Notification", Message="hello") == 400
+    assert "/confirm" not in str(bucket.proxy.log())
+    bucket.put("d/y", b"")
+    assert send(Type="Notification",
+                Message=event(bucket.name, "d/y").decode()) == 200
+    assert "/s3/d/y" in cluster.fs("ls", "/s3/d").stdout
+
+
 def test_each_master_accepts_events(cluster, bucket, with_key):
     masters = Masters(cluster)
     masters.start("first", *with_key)
