@@ -17,12 +17,16 @@
 #include "runtime/log.h"
 #include "security/keyring.h"
 #include "security/login.h"
+#include "ufs/s3/s3_command.h"
+#include "ufs/s3/s3_process.h"
 #include "ufs/s3/s3_profile.h"
 
 static void try_profile(char *path)
 {
 	char name[] = "default";
-	const struct s3_profile_place at = { path, path, name, true };
+	const struct s3_profile_place at = {
+		path, path, name, true, true, true
+	};
 	struct s3_profile profile;
 	struct err err;
 
@@ -30,6 +34,20 @@ static void try_profile(char *path)
 		return;
 	assert(!profile.secret_key || profile.secret_key[0]);
 	s3_profile_close(&profile);
+}
+
+/* As the line of a credential_process, and as its output.  Nothing is run. */
+static void try_process(const uint8_t *data, size_t size)
+{
+	char *text = mem_strn((const char *)data, size);
+	struct s3_keys keys;
+	struct err err;
+
+	free(s3_command_split(text));
+	if (!s3_process_parse(&keys, text, &err))
+		assert(keys.access_key[0] && keys.secret_key[0]);
+	s3_keys_close(&keys);
+	free(text);
 }
 
 static void try_options(struct cli *cli, const char *path)
@@ -95,6 +113,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	cli.out = cli.errors = discard;
 	log_set_level(LOG_LEVEL_NONE);
 	try_profile(path);
+	try_process(data, size);
 	try_options(&cli, path);
 	try_user_keys(&cli, path);
 	try_key_ring(path);
@@ -115,6 +134,10 @@ void fuzz_seeds(fuzz_seed_fn give)
 	GIVE_TEXT(give, "options",
 		  "\xef\xbb\xbf# c\r\naws.secretKey=abc  # c\r\numask = 022\r\n"
 		  "\"x.file\"='a'\r\nendpoint=http://u:1/?a=b\r\n");
+	GIVE_TEXT(give, "command", "[default]\ncredential_process=a\\ '\n b'");
+	GIVE_TEXT(give, "output",
+		  "{\"Version\":1,\"AccessKeyId\":\"a\",\"SecretAccessKey\":"
+		  "\"b\"}");
 	GIVE_TEXT(give, "stored", "acached-credential 1f a:1,b:2\n\x90");
 	GIVE_TEXT(give, "cluster-key",
 		  "0123456789abcdef0123456789ABCDEF"

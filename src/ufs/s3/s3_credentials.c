@@ -203,9 +203,8 @@ static void set_issuer(struct s3_credentials *c,
 		       const struct s3_issuer_config *config)
 {
 	struct s3_issuer_config full;
+	struct s3_issuer *old = c->issuer;
 
-	if (c->issuer)
-		s3_issuer_free(c->issuer);
 	c->issuer = NULL;
 	if (config) {
 		full = *config;
@@ -213,6 +212,9 @@ static void set_issuer(struct s3_credentials *c,
 		full.proxies = c->proxies;
 		c->issuer = s3_issuer_new(&full, on_issued, c);
 	}
+	/* Only now, so that a command survives if it rewrites the files. */
+	if (old)
+		s3_issuer_free(old);
 	c->asking = false;
 	c->failures = 0;
 	c->pause_until_ms = c->asked_ms = 0;

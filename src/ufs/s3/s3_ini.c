@@ -71,6 +71,16 @@ static bool is_bare_secret(const char *name, const char *value)
 	       *value != '"' && *value != '\'';
 }
 
+static void set_value(struct s3_ini *i, const char *name, char *value)
+{
+	const bool is_command = strcmp(name, S3_INI_COMMAND) == 0;
+
+	if (!is_command && !is_bare_secret(name, value))
+		cut_comment(value);
+	i->has_comment = !is_command && textfile_has_comment(value);
+	i->value = is_command ? textfile_trim(value) : textfile_unquote(value);
+}
+
 /* Parses "name = value" or "name: value".  Returns false for anything else. */
 static bool set_setting(struct s3_ini *i, char *line, size_t indent)
 {
@@ -78,13 +88,10 @@ static bool set_setting(struct s3_ini *i, char *line, size_t indent)
 
 	if (!*equals)
 		return false;
-	if (!is_bare_secret(line, equals + 1))
-		cut_comment(equals + 1);
-	i->has_comment = textfile_has_comment(equals + 1);
-	i->value = textfile_unquote(equals + 1);
 	*equals = '\0';
 	name = textfile_trim(line);
 	lower(name);
+	set_value(i, name, equals + 1);
 	free(i->joined);
 	i->joined = NULL;
 	if (i->parent && indent > i->indent) {
@@ -111,6 +118,13 @@ bool s3_ini_next(struct s3_ini *i)
 		}
 		if (!at[0] || at[0] == '#' || at[0] == ';' || !i->section)
 			continue;
+		i->continues = i->name &&
+			       strcmp(i->name, S3_INI_COMMAND) == 0 &&
+			       (size_t)(at - line) > i->indent;
+		if (i->continues) {
+			i->value = at;
+			return true;
+		}
 		if (set_setting(i, at, (size_t)(at - line)))
 			return true;
 		log_warn("ignoring malformed line, expected name = value",

@@ -5,7 +5,8 @@
  * A setting without a value may be followed by indented settings, which get
  * names such as "s3.endpoint_url".  Names are converted to lower case.  Quotes
  * and trailing comments are removed from values, but an unquoted secret key
- * extends to the end of its line.
+ * extends to the end of its line.  The value of credential_process is taken as
+ * it is, and may go on in indented lines.
  *
  * Follows "Configuration and credential file settings" in the AWS CLI guide,
  * and the behaviour of botocore.
@@ -16,6 +17,8 @@
 
 #include "runtime/textfile.h"
 
+#define S3_INI_COMMAND "credential_process"
+
 struct s3_ini {
 	/* The current section, such as "profile a b" for [profile a b].  NULL
 	 * before the first section. */
@@ -24,6 +27,7 @@ struct s3_ini {
 	const char *name, *value;
 	/* The value is a secret that keeps what looks like a comment. */
 	bool has_comment;
+	bool continues; /* the value is a further line of credential_process */
 
 	/* private */
 	struct textfile file;

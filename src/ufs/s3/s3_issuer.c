@@ -11,6 +11,7 @@
 #include "runtime/loop.h"
 #include "runtime/textfile.h"
 #include "ufs/http/http_client.h"
+#include "ufs/s3/s3_process.h"
 
 #define LOG_MODULE "s3"
 #include "runtime/log.h"
@@ -21,6 +22,7 @@ enum {
 	MAX_ANSWER = 64 << 10,
 	MAX_TOKEN = 16 << 10,
 	MAX_HEADERS = 4,
+	PROCESS_POLL_MS = 20,
 };
 
 #define FORM  "application/x-www-form-urlencoded"
@@ -36,6 +38,10 @@ struct s3_issuer {
 	struct s3_signer *signer; /* of a role */
 	s3_issued_fn issued;
 	void *owner;
+
+	struct s3_process *process; /* if it is set, `http` is not */
+	uint64_t process_seen;
+	struct timer poll;
 
 	struct http_client *http;
 	struct http_req req;
@@ -85,6 +91,11 @@ struct s3_issuer *s3_issuer_new(const struct s3_issuer_config *c,
 	i->issued = issued;
 	i->owner = owner;
 	list_init(&i->fail.link);
+	list_init(&i->poll.link);
+	if (c->kind == S3_PROCESS) {
+		i->process = s3_process_open(c->command);
+		return i;
+	}
 	i->http = http_client_new(&(struct http_config){
 		.loop = c->loop,
 		.ca_file = c->ca_file,
@@ -121,7 +132,11 @@ static void destroy(struct s3_issuer *i)
 
 	forget(i);
 	loop_timer_stop(&i->fail);
-	http_client_free(i->http);
+	loop_timer_stop(&i->poll);
+	if (i->process)
+		s3_process_close(i->process);
+	else
+		http_client_free(i->http);
 	text_close(&i->where);
 	text_close(&i->answer);
 	text_close(&i->body);
@@ -494,6 +509,19 @@ static void on_done(struct http_req *req, int rv)
 	tell(i, code, &keys);
 }
 
+static void on_poll(struct timer *t)
+{
+	struct s3_issuer *i = container_of(t, struct s3_issuer, poll);
+	struct s3_keys keys = { 0 };
+	const int code =
+		s3_process_poll(i->process, &i->process_seen, &keys, &i->err);
+
+	if (code == -EINPROGRESS)
+		loop_timer_start(i->loop, t, PROCESS_POLL_MS, on_poll);
+	else
+		i->issued(i->owner, code, &keys, &i->err);
+}
+
 void s3_issuer_ask(struct s3_issuer *i)
 {
 	i->step = 0;
@@ -507,6 +535,9 @@ void s3_issuer_ask(struct s3_issuer *i)
 			s3_issuer_ask(i->source);
 		else
 			ask_role(i, &i->keys);
+		break;
+	case S3_PROCESS:
+		loop_timer_start(i->loop, &i->poll, 0, on_poll);
 		break;
 	case S3_CONTAINER:
 		ask_container(i);

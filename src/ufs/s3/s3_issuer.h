@@ -1,7 +1,8 @@
 /*
  * Who gives out keys for a while: the security token service in exchange for a
  * token that lies in a file (AssumeRoleWithWebIdentity) or for other keys
- * (AssumeRole), the metadata of a container, or that of a machine (IMDSv2).
+ * (AssumeRole), the metadata of a container, that of a machine (IMDSv2), or a
+ * command (s3_process.h).
  *
  * One question at a time, on the loop.  It holds no keys longer than its
  * answer; no error has any in it.
@@ -18,7 +19,13 @@
 struct loop;
 struct s3_issuer;
 
-enum s3_issuer_kind { S3_WEB_IDENTITY, S3_ROLE, S3_CONTAINER, S3_INSTANCE };
+enum s3_issuer_kind {
+	S3_WEB_IDENTITY,
+	S3_ROLE,
+	S3_CONTAINER,
+	S3_INSTANCE,
+	S3_PROCESS
+};
 
 /* Copied. */
 struct s3_issuer_config {
@@ -36,6 +43,8 @@ struct s3_issuer_config {
 	const char *region, *external_id, *duration; /* NULL: none but region */
 	struct s3_keys keys;
 	const struct s3_issuer_config *source;
+
+	const char *command; /* the only setting of S3_PROCESS */
 };
 
 /* `code` is 0, and the keys are the callee's; or a code with a sentence,

@@ -30,9 +30,9 @@ static const struct setting {
 	{ "web_identity_token_file", FIELD(token_file) },
 	{ "source_profile", FIELD(source) },
 	{ "credential_source", FIELD(source_kind) },
-	{ "credential_process", FIELD(other) },
-	{ "sso_session", FIELD(other) },
-	{ "sso_start_url", FIELD(other) },
+	{ S3_INI_COMMAND, FIELD(command) },
+	{ "sso_session", FIELD(sso) },
+	{ "sso_start_url", FIELD(sso) },
 	{ "region", FIELD(region) },
 	{ "ca_bundle", FIELD(ca_file) },
 	{ "endpoint_url", FIELD(endpoint) },
@@ -63,6 +63,14 @@ static void take(struct s3_profile *p, const struct s3_ini *i,
 			*field(p, s) = mem_str(i->value);
 			s3_ini_warn_of_comment(i);
 		}
+}
+
+static void continue_command(struct s3_profile *p, const char *more)
+{
+	char *whole = mem_printf("%s\n%s", p->command ? p->command : "", more);
+
+	s3_keys_wipe(&p->command);
+	p->command = whole;
 }
 
 /* What `p` does not have yet; `from` is empty then. */
@@ -106,7 +114,9 @@ static int read_file(struct s3_profile *p, const struct s3_profile_place *at,
 		return rv;
 	while (s3_ini_next(&i)) {
 		if (i.name) {
-			if (ours)
+			if (ours && i.continues)
+				continue_command(&part, i.value);
+			else if (ours)
 				take(&part, &i, settings, ARRAY_SIZE(settings));
 			continue;
 		}
@@ -122,6 +132,10 @@ static int read_file(struct s3_profile *p, const struct s3_profile_place *at,
 		part.found |= ours;
 	}
 	s3_ini_close(&i);
+	if (part.command && !(config ? at->own_config : at->own_credentials)) {
+		s3_keys_wipe(&part.command);
+		p->command_is_refused = true;
+	}
 	merge(p, &part);
 	return 0;
 }
@@ -153,6 +167,7 @@ int s3_profile_load(struct s3_profile *p, const struct s3_profile_place *at,
 
 	*p = (struct s3_profile){ 0 };
 	rv = read_file(p, at, false, err);
+	p->keys_come_first = s3_profile_has_keys(p);
 	if (s3_profile_has_keys(p) && !p->session_token) {
 		/* A token of the other file belongs to other keys. */
 		p->session_token = mem_str("");
@@ -248,6 +263,8 @@ void s3_profile_find(struct s3_profile_place *at, const struct ufs_options *o)
 			  "AWS_SHARED_CREDENTIALS_FILE", "credentials");
 	at->config =
 		find_file(o, "aws.configFile", "AWS_CONFIG_FILE", "config");
+	at->own_credentials = !ufs_option_text(o, "aws.credentialsFile", NULL);
+	at->own_config = !ufs_option_text(o, "aws.configFile", NULL);
 }
 
 void s3_profile_place_close(struct s3_profile_place *at)

@@ -23,13 +23,16 @@ struct s3_profile {
 	char *token_file;  /* of a web identity */
 	char *source;      /* source_profile: whose keys ask for the role */
 	char *source_kind; /* credential_source: or which place's */
-	char *other;       /* a way to keys that is not supported */
+	char *command;     /* credential_process, from a file of this process */
+	char *sso;         /* set if it uses single sign-on */
 	char *region, *ca_file;
 	char *endpoint, *s3_endpoint, *sts_endpoint;
 	char *nested_endpoint; /* below "s3 =" in the profile itself */
 	char *ignore_endpoints, *fips, *dualstack; /* "true" */
-	char *services; /* the section of the last but one */
-	bool found;     /* a section of the name */
+	char *services;          /* the section of the last but one */
+	bool found;              /* a section of the name */
+	bool command_is_refused; /* a file that a mount option names has one */
+	bool keys_come_first;    /* they are in the credentials file */
 };
 
 struct s3_profile_place;
@@ -57,6 +60,9 @@ bool s3_stamp_equal(const struct s3_stamp *a, const struct s3_stamp *b);
 struct s3_profile_place {
 	char *credentials, *config, *name;
 	bool by_name; /* it was asked for, and ought to be there */
+	/* The process uses the file without any mount option.  Only such a file
+	 * may name a command. */
+	bool own_credentials, own_config;
 };
 
 struct ufs_options;

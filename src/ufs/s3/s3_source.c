@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "runtime/validity.h"
+#include "ufs/s3/s3_command.h"
 #include "ufs/s3/s3_endpoint.h"
 
 #define LOG_MODULE "s3"
@@ -248,6 +249,47 @@ enum found { NOTHING, KEYS /* in the profile */, ISSUER };
 static int from_chain(struct s3_source *s, unsigned n, const char *name,
 		      const struct s3_source_config *c, struct err *err);
 
+static int set_command(struct s3_issuer_config *to, const char *line,
+		       struct err *err)
+{
+	char **argv = s3_command_split(line);
+
+	if (!argv)
+		return err_set(err, -EINVAL,
+			       "credential_process has an unclosed quote, or "
+			       "ends in a backslash");
+	free(argv);
+	*to = (struct s3_issuer_config){ .kind = S3_PROCESS, .command = line };
+	return ISSUER;
+}
+
+/* Finds the credentials that a profile has without any role. */
+static int from_profile_itself(const struct s3_profile *p, const char *name,
+			       struct s3_issuer_config *to, struct err *err)
+{
+	const char *quote = strpbrk(name, " \t'") ? "\"" : "";
+
+	if (p->command && !p->keys_come_first)
+		return set_command(to, p->command, err);
+	if (s3_profile_has_keys(p))
+		return KEYS;
+	if (p->command_is_refused)
+		return err_set(
+			err, -EINVAL,
+			"credential_process is not run from a file that a "
+			"mount option names: remove the option, and set "
+			"AWS_CONFIG_FILE or AWS_SHARED_CREDENTIALS_FILE for "
+			"the masters and workers");
+	if (p->sso)
+		return err_set(
+			err, -EINVAL,
+			"single sign-on needs the AWS CLI; add this line to "
+			"the profile: credential_process = aws configure "
+			"export-credentials --profile %s%s%s --format process",
+			quote, name, quote);
+	return NOTHING;
+}
+
 /* Sets up the role of profile `n` to be assumed with its credential_source. */
 static int set_credential_source(struct s3_source *s, unsigned n,
 				 const struct s3_source_config *c,
@@ -289,9 +331,11 @@ static int set_source_profile(struct s3_source *s, unsigned n, const char *name,
 	struct s3_profile *p = &s->profiles[n], *from = p;
 	struct s3_issuer_config *to = &s->issuers[n];
 	struct s3_profile_place place = *c->place;
-	int rv = KEYS;
+	int rv;
 
-	if (strcmp(p->source, name) != 0) {
+	if (strcmp(p->source, name) == 0) {
+		rv = from_profile_itself(p, name, to + 1, err);
+	} else {
 		if (n + 2 >= S3_MAX_ROLES)
 			return err_set(err, -ELOOP,
 				       "the chain of source profiles is too "
@@ -304,7 +348,7 @@ static int set_source_profile(struct s3_source *s, unsigned n, const char *name,
 		if (!rv)
 			rv = from_chain(s, n + 1, p->source, c, err);
 	}
-	if (rv == NOTHING || (rv == KEYS && !s3_profile_has_keys(from)))
+	if (rv == NOTHING)
 		return err_set(err, -EINVAL, "that profile has no credentials");
 	if (rv == KEYS)
 		set_keys(&to->keys, from->access_key, from->secret_key,
@@ -376,6 +420,7 @@ static int from_chain(struct s3_source *s, unsigned n, const char *name,
 		      const struct s3_source_config *c, struct err *err)
 {
 	const struct s3_profile *p = &s->profiles[n];
+	int rv;
 
 	if (p->role_arn && p->token_file) {
 		set_web_identity(s, &s->issuers[n], c, p->role_arn,
@@ -385,16 +430,12 @@ static int from_chain(struct s3_source *s, unsigned n, const char *name,
 	/* Only the first profile's role takes precedence over its own keys. */
 	if (p->role_arn && (n == 0 || !s3_profile_has_keys(p)))
 		return set_role_or_keys(s, n, name, c, err);
-	if (s3_profile_has_keys(p))
-		return KEYS;
-	if (p->other)
-		return err_set(err, -EINVAL,
-			       "credential_process and SSO are not supported");
-	if (p->source || p->source_kind)
+	rv = from_profile_itself(p, name, &s->issuers[n], err);
+	if (rv == NOTHING && (p->source || p->source_kind))
 		return err_set(err, -EINVAL,
 			       "source_profile and credential_source require "
 			       "role_arn, which is missing");
-	return NOTHING;
+	return rv;
 }
 
 static int from_profile(struct s3_source *s, const struct s3_source_config *c,

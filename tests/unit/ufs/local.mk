@@ -27,6 +27,7 @@ check_PROGRAMS += \
 	%D%/s3/test_s3_issuer \
 	%D%/s3/test_s3_keys \
 	%D%/s3/test_s3_options \
+	%D%/s3/test_s3_process \
 	%D%/s3/test_s3_profile \
 	%D%/s3/test_s3_services \
 	%D%/s3/test_s3_verify \
@@ -69,6 +70,7 @@ check_PROGRAMS += \
 %C%_s3_test_s3_endpoint_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_issuer_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_keys_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_s3_test_s3_process_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_options_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_profile_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_services_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

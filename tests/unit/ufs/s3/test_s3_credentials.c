@@ -573,8 +573,8 @@ static void roles_without_keys_are_refused_by_name(void **state ATTR_UNUSED)
 			"mfa_serial: roles that require an MFA code");
 	refuses_profile("[default]\nrole_arn=a\ncredential_source=Else\n",
 			"credential_source=Else: expected Environment, ");
-	refuses_profile("[default]\ncredential_process=a\n",
-			"credential_process and SSO are not supported");
+	refuses_profile("[default]\ncredential_process='a\n",
+			"credential_process has an unclosed quote");
 }
 
 /* As before there were roles. */

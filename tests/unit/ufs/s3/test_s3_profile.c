@@ -91,7 +91,9 @@ static void files_may_be_saved_in_any_form(void **state ATTR_UNUSED)
 static void what_is_no_text_is_refused_by_name(void **state ATTR_UNUSED)
 {
 	char nowhere[] = "/no/file", name[] = "default", *path;
-	struct s3_profile_place at = { nowhere, nowhere, name, false };
+	struct s3_profile_place at = { .credentials = nowhere,
+				       .config = nowhere,
+				       .name = name };
 
 	assert_int_equal(s3_profile_load(&p, &at, &err), 0);
 	assert_false(p.found);

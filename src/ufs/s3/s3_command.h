@@ -1,0 +1,41 @@
+/*
+ * Runs the command of a credential_process setting, and collects its output.
+ *
+ * The command inherits only the environment and the working directory.  It has
+ * no terminal and no input, so it cannot wait for a person.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdint.h>
+#include <sys/types.h>
+
+#include "base/err.h"
+
+enum { S3_COMMAND_OUTPUT_MAX = 64 << 10 };
+
+struct s3_command {
+	char **argv;
+
+	/* private; zero at first */
+	_Atomic pid_t pid;
+	atomic_bool cancelled;
+};
+
+/* Splits a line at white space, with the quotes and backslashes of a shell, but
+ * expands nothing.  The result is one allocation.  Returns NULL if the line has
+ * no word, or ends inside quotes or after a backslash. */
+char **s3_command_split(const char *line) MUST_CHECK;
+
+/* Blocks until the command has ended, or kills it after `limit_ms`.  `output`
+ * gets a string.  An error quotes the last line of standard error, but neither
+ * the output nor the arguments. */
+int s3_command_run(struct s3_command *c, uint64_t limit_ms,
+		   char output[S3_COMMAND_OUTPUT_MAX],
+		   struct err *err) MUST_CHECK;
+
+/* Kills the command and its children, also in later runs.  Any thread. */
+void s3_command_cancel(struct s3_command *c);
+
+/* The monotonic clock, for threads without a loop. */
+uint64_t s3_command_now_ms(void);
