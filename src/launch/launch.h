@@ -51,7 +51,8 @@ struct launch {
 	char *state_dir, *key_file;
 	config_list masters;
 	int locks[COMMAND_MAX_ROLES];
-	int api_lock; /* -1: this command runs no gateway or web UI */
+	int api_lock;  /* -1: this command runs no gateway or web UI */
+	int home_lock; /* or -1 */
 	struct fuse_mount mount;
 	bool detached;   /* No later start can take the mountpoint over. */
 	bool taken_over; /* The mountpoint came from systemd's store. */
@@ -64,6 +65,8 @@ struct launch {
 	struct handover handover;
 };
 
+/* Sets state_dir, key_file and masters from the configuration. */
+void launch_set_paths(struct launch *l);
 /* The caller frees the path. */
 char *launch_role_dir(const struct launch *l, const char *role);
 char *launch_log_file(const struct launch *l, const char *name);
@@ -72,6 +75,17 @@ int launch_take_state(struct launch *l, struct err *err) MUST_CHECK;
 bool launch_wants_api(const struct launch *l);
 /* Leaves l->api_lock at -1 if another command runs the gateways. */
 int launch_lock_api(struct launch *l, struct err *err) MUST_CHECK;
+
+/* ---- shared_home.c ---- */
+
+/* Changes the default state directory if another host has it.  Other starts
+ * wait until launch_unlock_home(), which must follow launch_take_state(). */
+int launch_choose_home(struct launch *l, struct err *err) MUST_CHECK;
+void launch_unlock_home(struct launch *l);
+/* Names this host in a role's locked folder, if other hosts may see it. */
+void launch_mark_folder(const struct launch *l, const char *folder);
+/* Puts a new default cache on a local disk, and warns of caches elsewhere. */
+int launch_place_cache(const struct launch *l, struct err *err) MUST_CHECK;
 
 /* ---- logins.c ---- */
 

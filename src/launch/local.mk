@@ -26,6 +26,7 @@ liblaunch_a_SOURCES += %D%/private_mount.c %D%/private_mount.h
 liblaunch_a_SOURCES += %D%/process.c %D%/process.h
 liblaunch_a_SOURCES += %D%/role.c %D%/role.h
 liblaunch_a_SOURCES += %D%/service.c %D%/service.h
+liblaunch_a_SOURCES += %D%/shared_home.c
 liblaunch_a_SOURCES += %D%/signals.c %D%/signals.h
 liblaunch_a_SOURCES += %D%/spawn.c %D%/spawn.h
 liblaunch_a_SOURCES += %D%/start.c %D%/start.h

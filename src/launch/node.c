@@ -21,6 +21,7 @@
 #include "launch/process.h"
 #include "launch/role.h"
 #include "launch/stop_files.h"
+#include "runtime/io.h"
 #include "runtime/mountpoint.h"
 #include "runtime/syscalls.h"
 #include "runtime/timeout.h"
@@ -79,14 +80,85 @@ static int read_lock(struct node_role *r)
 	return rv == -ENOENT ? 0 : rv;
 }
 
+/* Whether the process has this role's lock file open.  The recorded process ID
+ * may have been reused, or may belong to another PID namespace. */
+static bool has_lock(const struct node_role *r)
+{
+	char *fds = mem_printf("/proc/%d/fd", (int)r->pid);
+	char *lock = mem_printf("%s/lock", r->folder), *file;
+	DIR *d = opendir(fds);
+	struct stat wanted, st;
+	struct dirent *e;
+	bool has = false;
+
+	if (stat(lock, &wanted) < 0)
+		wanted = (struct stat){ 0 };
+	while (d && !has && (e = readdir(d))) {
+		file = mem_printf("%s/%s", fds, e->d_name);
+		has = stat(file, &st) == 0 && st.st_ino == wanted.st_ino &&
+		      st.st_dev == wanted.st_dev;
+		free(file);
+	}
+	if (d)
+		closedir(d);
+	free(lock);
+	free(fds);
+	return has;
+}
+
+static struct node_holder read_holder(const char *folder)
+{
+	char *file = mem_printf("%s/host", folder), ours[THIS_HOST_SIZE];
+	FILE *f = fopen(file, "re");
+	struct node_holder h = { 0 };
+
+	this_host_name(NULL, ours);
+	if (f && fgets(h.host, sizeof(h.host), f) && strcmp(h.host, ours) == 0)
+		h = (struct node_holder){ .is_this_host = true };
+	if (f)
+		fclose(f);
+	free(file);
+	return h;
+}
+
+struct node_holder node_holder_of(const char *folder)
+{
+	struct node_holder h = read_holder(folder);
+	struct node_role r = { .folder = mem_str(folder) };
+
+	if (!h.is_this_host && read_lock(&r) == 0 && r.runs) {
+		if (has_lock(&r)) /* The host may have been renamed. */
+			h = (struct node_holder){ .is_this_host = true };
+		else
+			h.runs_elsewhere = true;
+	}
+	free(r.folder);
+	return h;
+}
+
+/* A role must be able to start on a full disk, so this may fail. */
+void node_set_holder(const char *folder)
+{
+	char host[THIS_HOST_SIZE];
+
+	this_host_name(NULL, host);
+	if (!read_holder(folder).is_this_host)
+		(void)io_replace_file(folder, "host", host, strlen(host));
+}
+
 /* Adds the role if it is running or its mountpoint is still mounted.  Takes
  * ownership of `folder`. */
 static int add_role(struct local_node *n, const char *name, char *folder,
 		    const char *mountpoint)
 {
 	struct node_role r = { .name = name, .folder = folder };
+	const struct node_holder h = read_holder(folder);
 	const int rv = read_lock(&r);
 
+	if (r.runs && h.host[0] && !has_lock(&r)) {
+		memcpy(n->other_host, h.host, sizeof(h.host));
+		r.runs = false;
+	}
 	if (rv || (!r.runs && !mountpoint)) {
 		free(folder);
 		return rv;
@@ -295,6 +367,7 @@ int node_lock(const char *dir, const char *folder, int *fd, struct err *err)
 	const bool fuse = strcmp(strrchr(folder, '/'), "/master") != 0 &&
 			  strcmp(strrchr(folder, '/'), "/worker") != 0;
 	struct err why = { 0 };
+	struct node_holder h;
 	char *point = NULL;
 	unsigned ms;
 	int rv;
@@ -303,11 +376,16 @@ int node_lock(const char *dir, const char *folder, int *fd, struct err *err)
 		     ms < UNMOUNT_MS;
 	     ms += STEP_MS) {
 		point = mountpoint_of_folder(dir, folder);
-		if (point)
+		if (point || read_holder(folder).host[0])
 			break;
 		sleep_step();
 	}
-	if (rv == -EBUSY)
+	if (rv == -EBUSY && (h = node_holder_of(folder)).host[0])
+		err_set(err, rv,
+			"%s on the host %s; give each host its own directory "
+			"with --state",
+			why.msg, h.host);
+	else if (rv == -EBUSY)
 		err_set(err, rv, "%s; stop it with acached stop %s%s", why.msg,
 			point ? point : dir,
 			fuse ? ""
@@ -467,32 +545,6 @@ char **node_find_process(pid_t pid, const char *otherwise)
 	return dirs;
 }
 
-/* Whether the process has this role's lock file open.  The recorded process ID
- * may have been reused, or may belong to another PID namespace. */
-static bool has_lock(const struct node_role *r)
-{
-	char *fds = mem_printf("/proc/%d/fd", (int)r->pid);
-	char *lock = mem_printf("%s/lock", r->folder), *file;
-	DIR *d = opendir(fds);
-	struct stat wanted, st;
-	struct dirent *e;
-	bool has = false;
-
-	if (stat(lock, &wanted) < 0)
-		wanted = (struct stat){ 0 };
-	while (d && !has && (e = readdir(d))) {
-		file = mem_printf("%s/%s", fds, e->d_name);
-		has = stat(file, &st) == 0 && st.st_ino == wanted.st_ino &&
-		      st.st_dev == wanted.st_dev;
-		free(file);
-	}
-	if (d)
-		closedir(d);
-	free(lock);
-	free(fds);
-	return has;
-}
-
 static bool is_owned(pid_t pid)
 {
 	char *file = mem_printf("/proc/%d/cmdline", (int)pid), *word = NULL;
@@ -511,6 +563,11 @@ static bool is_owned(pid_t pid)
 
 int node_check_stoppable(const struct local_node *n, struct err *err)
 {
+	if (!n->n && n->other_host[0])
+		return err_set(
+			err, -EBUSY,
+			"%s is in use on the host %s; run acached stop there",
+			n->dir, n->other_host);
 	for (size_t i = 0; i < n->n; i++)
 		if (n->roles[i].runs && is_owned(n->roles[i].pid))
 			return err_set(

@@ -15,6 +15,7 @@
 #include <time.h>
 
 #include "base/err.h"
+#include "runtime/this_host.h"
 
 struct node_role {
 	const char *name; /* "master", "worker", "api", "fuse", or a CSI role */
@@ -30,7 +31,20 @@ struct local_node {
 	char *dir;
 	struct node_role *roles; /* master, worker, api, then mountpoints */
 	size_t n;
+	/* A host whose running roles are left out, or "". */
+	char other_host[THIS_HOST_SIZE];
 };
+
+/* The last user of a role's folder.  Only folders that hosts may share name it,
+ * and those of release 0.3.0 never do. */
+struct node_holder {
+	bool is_this_host;
+	char host[THIS_HOST_SIZE]; /* another host, or "" */
+	bool runs_elsewhere; /* It is locked, but by no process that we see. */
+};
+
+struct node_holder node_holder_of(const char *folder);
+void node_set_holder(const char *folder);
 
 /* Lists the roles in the state directory `dir`; an empty list is not an error.
  * Returns -ENOENT if `dir` is not a state directory, and -EACCES if it belongs
@@ -73,7 +87,7 @@ char **node_find(const char *first, bool own);
  * `otherwise` if that process shows none. */
 char **node_find_process(pid_t pid, const char *otherwise);
 
-/* Returns -EBUSY if its commands would ignore the signal of node_end(). */
+/* Returns -EBUSY if its commands belong to `acached run` or to another host. */
 int node_check_stoppable(const struct local_node *n,
 			 struct err *err) MUST_CHECK;
 

@@ -21,6 +21,7 @@
 #include "runtime/log.h"
 #include "runtime/permission.h"
 #include "runtime/syscalls.h"
+#include "runtime/this_host.h"
 #include "runtime/timeout.h"
 
 #define DEAD_HOLDER_WAIT_MS timeout_scaled(5000)
@@ -28,6 +29,24 @@
 #define END_MS              timeout_scaled(10000)
 
 static int tell_fd = -1; /* to the process that was started; see background */
+
+char *process_host_dir(const char *dir)
+{
+	char host[THIS_HOST_SIZE];
+
+	this_host_name(NULL, host);
+	return mem_printf("%s@%s", dir, host);
+}
+
+/* Takes ownership of `shared`. */
+static char *prefer_host_dir(char *shared)
+{
+	char *own = process_host_dir(shared);
+	const bool exists = access(own, F_OK) == 0;
+
+	free(exists ? shared : own);
+	return exists ? own : shared;
+}
 
 char *process_state_dir(const struct config *c)
 {
@@ -40,8 +59,9 @@ char *process_state_dir(const struct config *c)
 	if (geteuid() == 0)
 		return mem_str(ACCOUNT_STATE_DIR);
 	if (xdg && xdg[0] == '/')
-		return mem_printf("%s/acached", xdg);
-	own = mem_printf("%s/.local/state/acached", home ? home : "");
+		return prefer_host_dir(mem_printf("%s/acached", xdg));
+	own = prefer_host_dir(
+		mem_printf("%s/.local/state/acached", home ? home : ""));
 	if (access(own, F_OK) == 0 || stat(ACCOUNT_STATE_DIR, &st) < 0 ||
 	    st.st_uid != geteuid())
 		return own;

@@ -12,6 +12,8 @@
 
 /* state.dir, or the default; the caller frees it. */
 char *process_state_dir(const struct config *c);
+/* DIR@HOST, which replaces the default DIR of a user if it exists. */
+char *process_host_dir(const char *dir);
 
 /* The folder of a role; `mountpoint` is fuse's, else NULL. */
 char *process_role_dir(const char *state_dir, const char *role,

@@ -45,6 +45,7 @@ static void init(struct launch *l, const struct command *c)
 		.c = c,
 		.mount = { .fd = -1 },
 		.api_lock = -1,
+		.home_lock = -1,
 		.memory_fd = -1,
 		.options_fd = -1,
 		.abort_fd = -1,
@@ -55,6 +56,16 @@ static void init(struct launch *l, const struct command *c)
 	};
 	for (i = 0; i < COMMAND_MAX_ROLES; i++)
 		l->locks[i] = -1;
+}
+
+void launch_set_paths(struct launch *l)
+{
+	free(l->state_dir);
+	free(l->key_file);
+	config_list_free(l->masters);
+	l->state_dir = process_state_dir(&l->config);
+	l->key_file = process_key_file(&l->config, l->state_dir);
+	l->masters = process_masters(&l->config, l->state_dir);
 }
 
 static int load(struct launch *l, const char *config_file, struct err *err)
@@ -69,9 +80,7 @@ static int load(struct launch *l, const char *config_file, struct err *err)
 		log_set_volume(c->path);
 	core_dump_allow(strcmp(l->config.debug_core_dumps, "on") == 0);
 	timeout_set_scale(l->config.cluster_timeout_scale);
-	l->state_dir = process_state_dir(&l->config);
-	l->key_file = process_key_file(&l->config, l->state_dir);
-	l->masters = process_masters(&l->config, l->state_dir);
+	launch_set_paths(l);
 	l->mount.words = mem_str("");
 	return fuse_mount_options(&l->mount, c->mount_options, err);
 }
@@ -128,6 +137,8 @@ int launch_lock_api(struct launch *l, struct err *err)
 	char *dir = launch_role_dir(l, ROLE_API);
 	int rv = process_lock(dir, &l->api_lock, err);
 
+	if (rv == 0)
+		launch_mark_folder(l, dir);
 	free(dir);
 	if (rv != -EBUSY)
 		return rv;
@@ -146,12 +157,16 @@ int launch_take_state(struct launch *l, struct err *err)
 	for (i = 0; i < l->c->n_roles && rv == 0; i++) {
 		dir = launch_role_dir(l, l->c->roles[i]);
 		rv = node_lock(l->state_dir, dir, &l->locks[i], err);
+		if (rv == 0)
+			launch_mark_folder(l, dir);
 		free(dir);
 	}
 	if (rv == 0 && launch_wants_api(l))
 		rv = launch_lock_api(l, err);
 	if (rv == 0)
 		rv = launch_check_key(l, err);
+	if (rv == 0)
+		rv = launch_place_cache(l, err);
 	/* A mountpoint that is added to a node leaves the node its name. */
 	if (rv || (l->c->n_roles == 1 && l->c->mountpoint &&
 		   node_is_named(l->state_dir)))
@@ -521,6 +536,8 @@ static int start(struct launch *l, start_role_fn run)
 
 	if (l->c->mountpoint)
 		rv = fuse_mount_resolve(&l->mount, l->c->mountpoint, &err);
+	if (rv == 0)
+		rv = launch_choose_home(l, &err);
 	if (rv == 0 && l->c->background)
 		rv = go_to_background(l, alone ? alone : "acached", &err);
 	log_configure(l->config.log_level, l->config.log_format, alone);
@@ -540,6 +557,7 @@ static int start(struct launch *l, start_role_fn run)
 	}
 	if (rv == 0 && !l->c->stay)
 		rv = launch_take_state(l, &err);
+	launch_unlock_home(l);
 	if (rv == 0)
 		handover_listen(l);
 	if (rv == 0 && alone)
