@@ -4,10 +4,12 @@
 #include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "launch/signals.h"
 #include "launch/spawn.h"
 #include "lib/tempdir.h"
 
@@ -70,7 +72,7 @@ static void a_child_has_what_it_is_given(void **state ATTR_UNUSED)
 	assert_int_equal(f.status, 0);
 }
 
-static void its_signals_are_its_own(void **state ATTR_UNUSED)
+static void only_the_stop_signal_stays_blocked(void **state ATTR_UNUSED)
 {
 	struct spawn s = { 0 };
 	sigset_t all, before;
@@ -79,7 +81,7 @@ static void its_signals_are_its_own(void **state ATTR_UNUSED)
 	sigprocmask(SIG_BLOCK, &all, &before);
 	run(&s, "exec sed -n 's/^SigBlk:[^0-9a-f]*//p' /proc/self/status");
 	sigprocmask(SIG_SETMASK, &before, NULL);
-	assert_string_equal(f.text, "0000000000000000\n");
+	assert_int_equal(strtoull(f.text, NULL, 16), 1ull << (SIGNAL_STOP - 1));
 }
 
 static void a_variable_can_be_added(void **state ATTR_UNUSED)
@@ -119,7 +121,7 @@ static void it_dies_with_its_parent(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_child_has_what_it_is_given),
-	  TEST_WITH(its_signals_are_its_own),
+	  TEST_WITH(only_the_stop_signal_stays_blocked),
 	  TEST_WITH(a_variable_can_be_added),
 	  TEST_WITH(a_missing_program_is_127),
 	  TEST_WITH(it_dies_with_its_parent))
