@@ -25,7 +25,7 @@ SUITES = {
 }
 
 
-# These need a program that plain `make` does not build, and test the tests.
+# These test the tests, and not the platform.
 EXCLUDED = ["-k", "not planted_bug"]
 
 

@@ -49,7 +49,7 @@ static uint64_t slot_mtime_ms(const struct stat *st)
 
 static bool slot_has(const struct slot *slot, const char *name)
 {
-	return faccessat(slot->fd, name, F_OK, 0) == 0;
+	return fstatat(slot->fd, name, &(struct stat){ 0 }, 0) == 0;
 }
 
 static FTS *slot_walk(const char *dir, const char *below)

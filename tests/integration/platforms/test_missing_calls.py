@@ -78,6 +78,19 @@ def test_no_descriptor_of_the_caller_stays_open(filtered):
     c.stop()
 
 
+def test_a_job_runs_and_leaves_nothing_behind(filtered):
+    c, data = filtered, noise(300000)
+    os.mkdir(c.storage)
+    put(c.storage + "/in", data)
+    p = c.run("run", "--ufs", "file://" + c.storage, "-o", "writable",
+              "--cache-dir", c.dir + "/cache", c.mountpoint, "--", "sh", "-c",
+              'cp "$0/in" "$0/out"; ls /proc/$$/fd; exit 7', c.mountpoint,
+              check=False)
+    assert (p.returncode, p.stdout) == (7, "0\n1\n2\n"), p.stderr
+    assert get(c.storage + "/out") == data
+    c.stop()
+
+
 @pytest.mark.parametrize("filtered", ["ENOSYS"], indirect=True)
 def test_volumes_reach_the_kubelet_with_their_flags(filtered):
     mount("--bind", "--make-private", filtered.dir, filtered.dir)

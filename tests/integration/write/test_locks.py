@@ -11,6 +11,7 @@ import subprocess
 import sys
 
 import acached
+import kernels
 import pytest
 from quorum import Masters
 
@@ -61,8 +62,11 @@ class Program:
         return self.answer()
 
     def wait_blocked(self):
+        # Only root may read the stack, but older kernels show no wchan.
+        name = "wchan" if kernels.RUNNING >= (5, 16) else "stack"
+
         def blocked():
-            with open("/proc/%d/wchan" % self.process.pid) as f:
+            with open("/proc/%d/%s" % (self.process.pid, name)) as f:
                 return "request" in f.read()
         acached.wait_for("it waits for the mountpoint", blocked)
 
