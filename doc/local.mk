@@ -30,6 +30,7 @@ dist_doc_DATA += %D%/python.md
 dist_doc_DATA += %D%/s3-gateway.md
 dist_doc_DATA += %D%/security.md
 dist_doc_DATA += %D%/sizing.md
+dist_doc_DATA += %D%/slurm.md
 dist_doc_DATA += %D%/spot-nodes.md
 dist_doc_DATA += %D%/tokens.md
 dist_doc_DATA += %D%/keys.md

@@ -148,6 +148,9 @@ class Slurm:
         acached.wait_for("three idle nodes", lambda: self.login.sh(
             "sinfo -h -o '%D %t'").stdout == "3 idle\n", every=0.1)
 
+    def leftovers(self):
+        return [line for node in self.nodes for line in node.leftovers()]
+
     def spawn(self, script):
         return Script(self, script)
 
