@@ -15,12 +15,15 @@ from process import tied
 
 UID, PROJECT = 4322, 4400  # PROJECT is a supplementary group.
 
-BOOT = """
+# fusermount3 refuses a user without a name.
+BOOT = f"""
 hostname "$0"
 mount --make-rshared /
 mount -t tmpfs dev dev
 mknod -m 666 dev/fuse c 10 229
 mount --bind dev/fuse /dev/fuse
+(cat /etc/passwd; echo bob:x:{UID}:{UID}::/:/bin/sh) >dev/passwd
+mount --bind dev/passwd /etc/passwd
 echo
 exec bash -c 'sleep 600; true'
 """

@@ -1,0 +1,93 @@
+"""`acached run` for an ordinary account that cannot mount in the usual way."""
+
+import os
+
+import pytest
+
+from user_hosts import PROJECT, UID, UserHosts, finish
+
+NO_FUSERMOUNT = "mount --bind /dev/null /usr/bin/fusermount3"
+NOT_SETUID = "install -m 755 /usr/bin/fusermount3 ../bin"
+
+
+def job(storage, script):
+    return (f"acached run --quiet --cache-dir ~/cache -o writable "
+            f"--ufs file://$HOME/{storage} data -- sh -ec '{script}'")
+
+
+@pytest.fixture
+def site(cluster):
+    site = UserHosts(cluster)
+    site.sh("mkdir data a b c; for s in a b c; do echo $s >$s/name; done")
+    return site
+
+
+@pytest.mark.parametrize("fault", [NO_FUSERMOUNT, NOT_SETUID],
+                         ids=["missing", "not_setuid"])
+def test_without_fusermount3_the_user_keeps_the_same_rights(site, fault):
+    site.sh(f"""{fault}
+        install -d -m 2770 -g {PROJECT} a/team outside
+        install -m 660 -g {PROJECT} a/name a/team/shared
+        install -m 644 a/name a/roots""", root=True)
+    said = site.sh(job("a", """
+        id -u; id -g; pwd; grep -c "^Cap[PEA].*0000000000000000" /proc/self/status
+        cat data/team/shared data/roots; test ! -w data/roots
+        mkdir data/team/out; echo saved >data/team/out/new
+        mv data/team/out/new data/team/out/checkpoint
+        rm data/team/shared; touch outside/f"""))
+    assert said.split() == [str(UID), str(UID), str(site.home), "3", "a", "a"]
+    saved = site.home / "a/team/out/checkpoint"
+    assert (saved.read_text(), saved.stat().st_gid) == ("saved\n", PROJECT)
+    assert os.listdir(site.home / "a/team") == ["out"]
+    site.sh("! grep -s fuse.acached /proc/[0-9]*/mounts", root=True)
+
+
+def start(site, storage, root=False):
+    return site.spawn(job(storage, """
+        cat data/name; cat; cp data/name data/copy
+        env -i "$(which acached)" fs cat ./data/name"""), root=root)
+
+
+@pytest.mark.parametrize("root", [False, True])
+def test_jobs_come_and_go_on_one_mountpoint(site, root):
+    def begin(storage):
+        p = start(site, storage, root)
+        assert p.stdout.readline() == storage + "\n"
+        return p
+
+    a, b = begin("a"), begin("b")
+    assert site.sh("cat data/name", root=root) == "a\n"
+    assert finish(a) == "a\n"
+    c = begin("c")
+    assert finish(b) == "b\n"
+    assert finish(c) == "c\n"
+    assert site.sh("ls data; cat [abc]/copy", root=True).split() == list("abc")
+
+
+def test_jobs_that_start_at_once_see_their_own_data(site):
+    jobs = {storage: start(site, storage) for storage in "abc"}
+    for storage, p in jobs.items():
+        assert p.stdout.readline() == storage + "\n"
+    for storage, p in jobs.items():
+        assert finish(p) == storage + "\n"
+
+
+USER = f"--reuid={UID} --regid={UID} --clear-groups"
+# Each user namespace has its own limit, so the host's stays as it is.
+NO_NAMESPACES = f"""setpriv {USER} unshare -c --keep-caps sh -ec '
+    echo 0 >/proc/sys/user/max_user_namespaces
+    exec setpriv --inh-caps=-all "$@"' -"""
+# A chroot causes the same error as AppArmor.
+APPARMOR = f"""mount -t tmpfs fake /proc/sys/kernel
+    echo 1 >/proc/sys/kernel/apparmor_restrict_unprivileged_userns
+    mount --rbind / ../mnt; unshare -R ../mnt -w ~ setpriv {USER}"""
+
+
+@pytest.mark.parametrize("prefix, advice", [
+    (f"chmod 600 ../dev/fuse; setpriv {USER}", "mode 666"),
+    (NO_NAMESPACES, "user.max_user_namespaces"),
+    (APPARMOR, "AppArmor profile")], ids=["device", "sysctl", "apparmor"])
+def test_a_refusal_says_what_to_ask_for(site, prefix, advice):
+    said = site.sh(f"{NO_FUSERMOUNT}\n{prefix} {job('a', 'true')}", root=True,
+                   status=125)
+    assert "ask the administrator" in said and advice in said
