@@ -90,7 +90,8 @@ static void on_left(void *fs ATTR_UNUSED)
 	struct pollfd device = { .fd = server.env->fuse_fd };
 
 	/* SIGTERM may have come before we saw the mountpoint end. */
-	if (server.fs_options.snapshot && poll(&device, 1, 0) > 0)
+	if (server.fs_options.snapshot &&
+	    (server.unmounted || poll(&device, 1, 0) > 0))
 		snapshot_unlink(server.fs_options.snapshot);
 	audit_opens_finish(server.fs_options.audit);
 	_exit(server.unmounted ? ROLE_EXIT_UNMOUNTED : EXIT_SUCCESS);
@@ -164,6 +165,9 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 		return;
 	if (!s->session)
 		_exit(EXIT_SUCCESS);
+	/* The mountpoint of a job ends with this stop, but a private namespace
+	 * may keep it mounted until then. */
+	s->unmounted |= s->env->owned && role_phase() == ROLE_STOPPING;
 	log_info("draining", "in_flight=%u", session_in_flight(s->session));
 	watch_set(s->signals, 0);
 	session_stop(s->session);

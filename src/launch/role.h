@@ -52,6 +52,7 @@ struct role_env {
 	bool writable;       /* the kernel has mounted it so */
 	unsigned write_type; /* an enum write_type, by -o write_type */
 	bool is_volume;      /* --volume; see managed.h */
+	bool owned;          /* --owned; see private_mount.h */
 };
 
 /* The role serves.  `addresses`: "key=ADDRESS ..." for the `ready` line; they

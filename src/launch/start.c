@@ -370,6 +370,7 @@ static int call_role(struct launch *l, const char *role, start_role_fn run,
 		.writable = fuse_mount_is_writable(&l->mount),
 		.write_type = l->mount.write_type,
 		.is_volume = l->c->managed,
+		.owned = l->c->owned,
 	};
 	int status;
 

@@ -30,7 +30,8 @@ def test_without_fusermount3_the_user_keeps_the_same_rights(site, fault):
         install -m 660 -g {PROJECT} a/name a/team/shared
         install -m 644 a/name a/roots""", root=True)
     said = site.sh(job("a", """
-        id -u; id -g; pwd; grep -c "^Cap[PEA].*0000000000000000" /proc/self/status
+        id -u; id -g; pwd
+        grep -c "^Cap[PEA].*0000000000000000" /proc/self/status
         cat data/team/shared data/roots; test ! -w data/roots
         mkdir data/team/out; echo saved >data/team/out/new
         mv data/team/out/new data/team/out/checkpoint
@@ -40,6 +41,14 @@ def test_without_fusermount3_the_user_keeps_the_same_rights(site, fault):
     assert (saved.read_text(), saved.stat().st_gid) == ("saved\n", PROJECT)
     assert os.listdir(site.home / "a/team") == ["out"]
     site.sh("! grep -s fuse.acached /proc/[0-9]*/mounts", root=True)
+
+
+def test_the_next_job_waits_for_no_lease(site):
+    site.sh(NO_FUSERMOUNT, root=True)
+    for _ in range(2):
+        site.sh(job("a", "cp data/name data/copy"))
+    logs = "".join(f.read_text() for f in site.home.glob("cache/**/*.log"))
+    assert "elected leader" in logs and "changes were delayed" not in logs
 
 
 def start(site, storage, root=False):
