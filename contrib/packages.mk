@@ -1,5 +1,8 @@
 # The service account, and the packages for distributions.
 EXTRA_DIST += contrib/build-deb
+EXTRA_DIST += contrib/bundle/make-bundle
+EXTRA_DIST += contrib/bundle/install-services
+EXTRA_DIST += contrib/bundle/pack.py
 EXTRA_DIST += contrib/debian
 EXTRA_DIST += contrib/python/install-package
 EXTRA_DIST += contrib/rpm
@@ -32,3 +35,8 @@ install-exec-local: install-binPROGRAMS install-servicesSCRIPTS install-dist_sys
 .PHONY: deb
 deb: dist
 	$(srcdir)/contrib/build-deb $(distdir).tar.xz deb $(SUITES)
+
+# The archive and the wheel for any Linux.  They have their own compiler.
+.PHONY: bundle
+bundle:
+	$(srcdir)/contrib/bundle/make-bundle

@@ -53,6 +53,10 @@ def find_library(version: str, scratch: Path) -> Path | None:
 
 class BuildWithLibrary(build_py):
     def run(self) -> None:
+        if "LIBACACHED" not in os.environ and not shutil.which("acached"):
+            # pip hides our warnings, so let the command say why it is missing.
+            self.distribution.entry_points["console_scripts"] = [
+                "acached = acached.__main__:main"]
         super().run()
         if getattr(self, "editable_mode", False):
             return  # `pip install -e` uses the system's library.

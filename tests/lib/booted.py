@@ -1,10 +1,11 @@
 #!/usr/bin/python3
 """Boots Debian with systemd as process 1, to test the packages and units.
 
-    booted.py [SUITE...]
+    booted.py [--bare] [SUITE...]
 
 creates the images, which needs root and the Debian archive.  An image has
 acached's dependencies downloaded but not installed, so tests need no network.
+A bare image, for the bundle, lacks them.
 """
 
 import glob
@@ -19,6 +20,8 @@ import acached
 from process import die_with_parent
 
 SUITES = ("bookworm", "trixie")
+BARE_SUITES = ("bullseye", *SUITES)
+BARE_PACKAGES = "ca-certificates,fuse3,git,python3-pip,python3-venv,strace"
 CACHE = os.environ.get("DEB_CACHE", "/var/cache/acached-build")
 # No acached may look for a cloud's services.
 NO_CLOUD = ["AWS_EC2_METADATA_DISABLED=true",
@@ -34,30 +37,33 @@ def dependencies():
     return ["acl", "fuse3", "libraft0", *libraries]
 
 
-def image(suite):
+def image(suite, bare=False):
     """An image has the dependencies downloaded, so they are in its name."""
-    digest = hashlib.sha256(" ".join(dependencies()).encode()).hexdigest()
+    contents = BARE_PACKAGES if bare else " ".join(dependencies())
+    digest = hashlib.sha256(contents.encode()).hexdigest()
     return os.path.join(CACHE, "booted-%s-%s" % (suite, digest[:12]))
 
 
-def create_image(suite):
+def create_image(suite, bare):
     mirror = os.environ.get("DEB_MIRROR") or subprocess.check_output(
         ["apt-get", "indextargets", "--format", "$(REPO_URI)", "Label: Debian",
          "Created-By: Packages"], text=True).split()[0]
     suites = [suite] + ["bookworm-backports"] * (suite == "bookworm")
-    new = image(suite) + ".new"
+    new = image(suite, bare) + ".new"
+    contents = ["--include=" + BARE_PACKAGES] if bare else [
+        "--skip=cleanup/apt", "--include=lintian,python3",
+        '--customize-hook=chroot "$1" apt-get -qq --download-only install ' +
+        " ".join(dependencies())]
     os.makedirs(CACHE, exist_ok=True)
     subprocess.run(["rm", "-rf", "--one-file-system", new], check=True)
     subprocess.run(
         ["unshare", "--mount", "mmdebstrap", "--quiet", "--mode=root",
-         "--variant=apt", "--skip=cleanup/apt", "--dpkgopt=force-unsafe-io",
+         "--variant=apt", "--dpkgopt=force-unsafe-io",
          '--aptopt=APT::Install-Recommends "false"',
-         "--include=systemd,systemd-sysv,dbus,mount,lintian,python3",
-         '--customize-hook=chroot "$1" apt-get -qq --download-only install ' +
-         " ".join(dependencies()), suite, new,
+         "--include=systemd,systemd-sysv,dbus,mount", *contents, suite, new,
          *("deb %s %s main" % (mirror, s) for s in suites)],
         check=True)
-    os.rename(new, image(suite))
+    os.rename(new, image(suite, bare))
 
 
 def create_cgroups(name):
@@ -92,12 +98,12 @@ def remove_cgroup(path):
 class Machine:
     """A copy of an image.  It shares the test's network namespace."""
 
-    def __init__(self, suite, top):
+    def __init__(self, suite, top, bare=False):
         self.top = top
         self.root = os.path.join(top, "root")
         self.nspawn = self.init = None
         self.cgroups = []
-        subprocess.run(["cp", "-a", image(suite), self.root], check=True)
+        subprocess.run(["cp", "-a", image(suite, bare), self.root], check=True)
         os.mknod(top + "/fuse", 0o020000, os.makedev(10, 229))
         os.chmod(top + "/fuse", 0o666)
         self.write("/etc/systemd/system.conf.d/tests.conf",
@@ -186,7 +192,12 @@ class Machine:
                     self.write("/packages/" + os.path.basename(path), f.read())
 
 
+def main(arguments):
+    bare = arguments[:1] == ["--bare"]
+    for suite in arguments[bare:] or (BARE_SUITES if bare else SUITES):
+        if not os.path.isdir(image(suite, bare)):
+            create_image(suite, bare)
+
+
 if __name__ == "__main__":
-    for wanted in sys.argv[1:] or SUITES:
-        if not os.path.isdir(image(wanted)):
-            create_image(wanted)
+    main(sys.argv[1:])

@@ -40,7 +40,7 @@ TAIL = 60  # lines of a log that failed
 MADE = {"build", ".git", ".deps", ".dirstamp", "__pycache__", "build-aux"}
 MADE_AT_TOP = {"autom4te.cache", "aclocal.m4", "configure", "Makefile",
                "Makefile.in", "config.h", "config.h.in", "config.status",
-               "stamp-h1", "bench-results", "generated"}
+               "stamp-h1", "bench-results", "generated", "build-bundle"}
 
 # The folders of tests that `make check` knows, and the stage of each.
 FOLDERS = (("tests/lint/", "lint"), ("tests/unit/", "unit"),

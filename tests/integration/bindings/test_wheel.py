@@ -37,7 +37,8 @@ def run(*argv, **more):
 
 def pip_install(what, site):
     run(sys.executable, "-m", "pip", "--isolated", "install", "--no-index",
-        "--no-build-isolation", "--no-cache-dir", "--target", site, what)
+        "--no-build-isolation", "--no-cache-dir", "--target", site, what,
+        PATH="/usr/bin:/bin", MAMBA_EXE="")  # without micromamba
 
 
 def libraries_that_read(site, served, tree):

@@ -93,10 +93,11 @@ new_bytes: Callable[[None, int], bytes] = c.PYFUNCTYPE(
 def library() -> c.CDLL:
     """Loads libacached on first use: $LIBACACHED if that is set, otherwise the
     package's own copy, otherwise the system's."""
-    own = os.path.join(os.path.dirname(__file__), SONAME)
+    own = (os.path.join(os.path.dirname(__file__), directory, SONAME)
+           for directory in ("bundle/lib", ""))
     try:
         loaded = c.CDLL(os.environ.get("LIBACACHED") or
-                        (own if os.path.exists(own) else SONAME))
+                        next((p for p in own if os.path.exists(p)), SONAME))
     except OSError as e:
         raise ImportError(f"{e}: install acached and run ldconfig, or set "
                           f"LIBACACHED to the path of {SONAME}") from None
