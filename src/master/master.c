@@ -388,6 +388,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.changes = &m->changes,
 		.times = &m->times,
 		.member = m->o.member,
+		.most_workers = m->o.most_workers,
 		.forget_workers_ms = m->o.forget_workers_ms,
 		.negative_ttl_ms = m->o.negative_ttl_ms,
 		.memory_limit = m->o.memory_limit,

@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "http/admin.h"
 #include "launch/role.h"
+#include "launch/run_hints.h"
 #include "launch/signals.h"
 #include "master/events/events.h"
 #include "master/journal/arena.h"
@@ -715,7 +716,10 @@ static void start(struct process *p)
 		.waits = on_waits,
 		.broken = on_broken,
 	};
+	struct run_hints hints = { 0 };
 
+	run_hints_read(p->env->state_dir, &hints);
+	o.most_workers = hints.workers;
 	memcpy(o.uuid, member->uuid, sizeof(o.uuid));
 	raft_disk_on_failure(p->disk, on_broken, p);
 	p->own[0] = p->env->state_dir;

@@ -370,6 +370,7 @@ static void init_write_path(struct worker *w)
 		.budget = &w->budget,
 		.mounts = &w->mounts,
 		.drafts = &w->drafts,
+		.state_dir = w->o.own ? w->o.own[0] : NULL,
 	};
 
 	drafts_init(&w->drafts, &w->env, &drafts);

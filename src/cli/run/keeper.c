@@ -94,7 +94,10 @@ static bool keeper_start(struct keeper *k)
 		keeper_check(k, keeper_mount(k));
 	if (!keeper_barrier(k, meeting_sync))
 		return false;
-	if (keeper_check(k, keeper_start_role(k, KEEPER_WORKER)) && k->is_warm)
+	keeper_check(k, keeper_start_role(k, KEEPER_WORKER));
+	if (!keeper_barrier(k, meeting_sync))
+		return false;
+	if (k->is_warm && keeper_check(k, keeper_persist_leftovers(k)))
 		keeper_check(k, keeper_revalidate(k));
 	if (!keeper_barrier(k, meeting_sync))
 		return false;
@@ -144,7 +147,8 @@ static bool keeper_finish_writes(struct keeper *k)
 		rv = keeper_persist(k);
 	keeper_check(k, rv);
 	why = k->cli.err;
-	if (!meeting_drain(k->meeting, rv ? why.msg : NULL, &k->cli.err) && !rv)
+	if (!meeting_verdict(k->meeting, rv ? why.msg : NULL, &k->cli.err) &&
+	    !rv)
 		return true;
 	if (!k->failure.code)
 		keeper_check(k, -EIO);

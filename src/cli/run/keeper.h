@@ -52,3 +52,5 @@ int keeper_mount(struct keeper *k);
 int keeper_revalidate(struct keeper *k);
 /* Fails unless the storage has all files afterwards. */
 int keeper_persist(struct keeper *k);
+/* Persists the writes of an interrupted run, if there was one. */
+int keeper_persist_leftovers(struct keeper *k);

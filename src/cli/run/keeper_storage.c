@@ -13,6 +13,8 @@
 
 #define POLL_MS 20
 
+enum { RECOVER_RETRY_MS = 200, RECOVER_RETRIES = 300 };
+
 static int keeper_on_mounts(void *paths, const void *reply)
 {
 	const struct mounts_reply *r = reply;
@@ -117,7 +119,135 @@ int keeper_persist(struct keeper *k)
 		rv = persist_report_unstored(cli, "/", &left);
 	if (!rv &&
 	    (waited || left.stranded || left.uncommitted || left.waiting))
-		rv = err_set(&cli->err, -EIO, "see the warnings");
+		rv = err_set(&cli->err, ERR_REFUSED, "see the warnings");
 	return rv ? err_wrap(&cli->err, rv, "some writes are not persisted")
 		  : 0;
+}
+
+struct entry_facts {
+	uint64_t id, length;
+};
+
+static int keeper_on_stat(void *arg, const void *reply)
+{
+	const struct stat_reply *r = reply;
+
+	*(struct entry_facts *)arg =
+		(struct entry_facts){ r->attr.id, r->attr.length };
+	return 0;
+}
+
+static int keeper_on_unstored(void *paths, const void *reply)
+{
+	const struct unstored_reply *r = reply;
+
+	for (size_t i = 0; i < r->paths.n && i < r->reasons.n; i++)
+		if (r->reasons.at[i] == UNSTORED_UNCOMMITTED)
+			run_words_add(paths, "%.*s", (int)r->paths.at[i].len,
+				      (const char *)r->paths.at[i].ptr);
+	return 0;
+}
+
+/* An empty file would only hide the storage's.  Others may have synced bytes.
+ */
+static int keeper_settle_open_file(struct keeper *k, const char *path)
+{
+	struct entry_facts file = { 0 };
+	struct cli *cli = &k->cli;
+	int rv = cli_call(cli, client_stat(path, false), keeper_on_stat, &file);
+
+	if (rv)
+		return rv;
+	cli_warn(cli, "an interrupted run had not closed %s, which %s",
+		 TEXT_PATH(path),
+		 file.length ? "may be incomplete" : "is dropped");
+	if (!file.length)
+		return cli_call(cli, client_remove_cached(cli_at(path)), NULL,
+				NULL);
+	rv = persist_wait_unless_stalled(cli, path, 0, k->o->persist_ms);
+	return rv == ERR_REFUSED ? 0 : rv;
+}
+
+static int keeper_settle_open_files(struct keeper *k)
+{
+	struct entry_facts root = { 0 };
+	int rv = cli_call(&k->cli, client_stat("/", false), keeper_on_stat,
+			  &root);
+
+	for (bool found = true; !rv && found;) {
+		struct run_words paths = { 0 };
+
+		rv = keeper_check_wanted(k);
+		if (!rv)
+			rv = cli_call(&k->cli, client_unstored(root.id),
+				      keeper_on_unstored, &paths);
+		for (unsigned i = 0; !rv && i < paths.n; i++)
+			rv = keeper_settle_open_file(k, paths.at[i]);
+		found = paths.n > 0;
+		run_words_close(&paths);
+	}
+	return rv;
+}
+
+struct recovery {
+	struct cli *cli;
+	uint64_t lost, listed;
+};
+
+static int keeper_on_recovery(void *arg, const void *reply)
+{
+	const struct recover_reply *r = reply;
+	struct recovery *plan = arg;
+
+	plan->lost = r->counts.n ? r->counts.at[RECOVERED_LOST] : 0;
+	plan->listed = r->paths.n;
+	for (size_t i = 0; i < r->paths.n && i < r->kinds.n; i++)
+		cli_warn(plan->cli, "%s: the change of an interrupted run %s",
+			 TEXT_SHOWN(r->paths.at[i]),
+			 r->kinds.at[i] == RECOVERED_KEPT
+				 ? "is kept as .NAME.recovered-ID"
+			 : r->kinds.at[i] == RECOVERED_LOST
+				 ? "is lost, because no cache has it any more"
+				 : "is undone");
+	return 0;
+}
+
+static int keeper_recover(struct recovery *plan, bool confirm)
+{
+	for (unsigned i = 0;; i++) {
+		const int rv = cli_call(
+			plan->cli, client_recover("/", confirm, plan->lost),
+			confirm ? NULL : keeper_on_recovery, plan);
+
+		if (rv != -EBUSY || i == RECOVER_RETRIES)
+			return rv;
+		cli_wait(plan->cli, RECOVER_RETRY_MS);
+	}
+}
+
+/* The workers refuse to destroy newer objects meanwhile (launch/run_hints.h).
+ * A refused rename or removal leaves nothing to persist. */
+int keeper_persist_leftovers(struct keeper *k)
+{
+	struct recovery plan = { .cli = &k->cli };
+	struct err why;
+	int rv;
+
+	if (!k->plan->interrupted_ms)
+		return 0;
+	rv = keeper_settle_open_files(k);
+	if (!rv)
+		rv = keeper_persist(k);
+	why = k->cli.err;
+	if (rv && !keeper_recover(&plan, false) &&
+	    (plan.listed ? !keeper_recover(&plan, true) : rv == ERR_REFUSED)) {
+		rv = keeper_persist(k);
+		why = k->cli.err;
+	}
+	if (!rv)
+		return 0;
+	return err_set(&k->cli.err, rv,
+		       "an earlier run was interrupted, and %s; fix the cause, "
+		       "or remove %s to discard them",
+		       why.msg, k->plan->state_dir);
 }

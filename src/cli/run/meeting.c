@@ -16,6 +16,7 @@
 #include "cli/run/meeting_link.h"
 #include "cli/run/meeting_room.h"
 #include "cli/run/slots.h"
+#include "launch/run_hints.h"
 #include "runtime/io.h"
 #include "runtime/memory.h"
 
@@ -193,7 +194,15 @@ static void meeting_fill_plan(struct meeting *m)
 static int meeting_record_run(struct meeting *m, struct err *err)
 {
 	struct election_offer *own = &m->slots.own.offer;
+	const struct run_hints hints = {
+		.workers = m->o.launcher->nodes,
+		.interrupted_ms = m->began ? 0 : m->plan.interrupted_ms,
+	};
+	const int rv = run_hints_write(m->plan.state_dir, &hints);
 
+	if (rv)
+		return err_set(err, rv, "%s: %s; choose another --cache-dir",
+			       m->plan.state_dir, err_text(rv));
 	own->has_journal = m->plan.is_master;
 	if (!m->resumes || m->began) {
 		own->run = m->run;
@@ -307,6 +316,15 @@ int meeting_sync(struct meeting *m, const char *failure, struct err *err)
 int meeting_drain(struct meeting *m, const char *failure, struct err *err)
 {
 	struct room_round round = { .failure = failure, .patient = true };
+
+	return room_round(m->room, &round, err);
+}
+
+int meeting_verdict(struct meeting *m, const char *failure, struct err *err)
+{
+	struct room_round round = { .failure = failure,
+				    .patient = true,
+				    .hub_only = true };
 
 	return room_round(m->room, &round, err);
 }

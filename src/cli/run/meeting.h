@@ -53,6 +53,9 @@ int meeting_sync(struct meeting *m, const char *failure,
  * before it fails.  It may follow a barrier that has failed. */
 int meeting_drain(struct meeting *m, const char *failure,
 		  struct err *err) MUST_CHECK;
+/* Like meeting_drain(), but only the master's node can make it fail. */
+int meeting_verdict(struct meeting *m, const char *failure,
+		    struct err *err) MUST_CHECK;
 /* Like meeting_drain().  On the master's node, `fn` gets each node's `text`;
  * its own and those of dead nodes are empty. */
 int meeting_gather(struct meeting *m, const char *text,

@@ -176,6 +176,8 @@ int room_round(struct room *r, struct room_round *round, struct err *err)
 	else if (round->failure)
 		room_fail(r, r->self, round->failure);
 	room_collect(r, round->patient);
+	if (is_hub && round->hub_only && !round->failure)
+		r->failure.code = 0;
 	if (is_hub && round->decide && (round->patient || !r->failure.code))
 		round->decide(round->arg, r->texts, r->size);
 	round->answer = r->texts[r->o.hub];

@@ -28,6 +28,7 @@ struct room_round {
 	const char *text;    /* may be NULL */
 	const char *failure; /* if not NULL, the round fails for all */
 	bool patient;        /* wait for all live members even then */
+	bool hub_only;       /* ignore the failure or death of other members */
 	/* Runs on the hub, with the texts by member, unless the round has ended
 	 * early.  It may replace each with an allocated answer. */
 	void (*decide)(void *arg, char **texts, unsigned n);

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <fts.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -162,6 +163,19 @@ static bool slot_lock(struct slot *slot, const char *dir)
 static bool slot_is_drafts(const FTSENT *e)
 {
 	return strncmp(e->fts_name, DRAFTS, strlen(DRAFTS)) == 0;
+}
+
+static bool slot_has_drafts(const struct slot *slot)
+{
+	char pattern[64];
+	glob_t found;
+
+	snprintf(pattern, sizeof(pattern),
+		 "/proc/self/fd/%d/worker/cache/" DRAFTS "*/*", slot->fd);
+	if (glob(pattern, GLOB_NOSORT, NULL, &found))
+		return false;
+	globfree(&found);
+	return true;
 }
 
 /* Of a slot with unpersisted writes, removes only the cached blocks. */
@@ -380,12 +394,15 @@ void slots_clean(const struct slots *s)
 				  kept < IDLE_SLOTS_MAX &&
 				  (disk.f_bavail >= disk.f_blocks / 2 ||
 				   slot_fits(&slot, &budget));
+		const bool has_writes = idle && slot.offer.unpersisted &&
+					(slot_has_drafts(&slot) ||
+					 (keep && slot.offer.has_journal));
 
 		kept += keep;
 		if (keep)
 			slot_unlock(&slot);
 		close(lock);
-		if (idle && slot.offer.unpersisted && e->storage == s->storage)
+		if (has_writes && e->storage == s->storage)
 			slots_warn(s, e->dir,
 				   "may have unpersisted writes of an "
 				   "interrupted run; a writable run on all "

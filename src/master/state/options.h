@@ -30,6 +30,7 @@ struct master_options {
 	struct arena *arena;
 	uint64_t checkpoint_bytes;
 	const char *members_file; /* stores the peers' addresses; or NULL */
+	unsigned most_workers;    /* that will register; 0 if unknown */
 	const char *workers_file; /* stores the workers' names; or NULL */
 	const char *raft_dir; /* to dump entries no longer in memory; or NULL */
 	uint8_t uuid[16];

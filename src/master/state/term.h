@@ -44,6 +44,7 @@ struct term_options {
 	struct change_log *changes;          /* of the namespace */
 	const struct command_times *times;
 	uint64_t member;            /* this master */
+	unsigned most_workers;      /* that will register; 0 if unknown */
 	uint64_t forget_workers_ms; /* see departures.h; 0: never */
 	uint64_t negative_ttl_ms;
 	uint64_t memory_limit;   /* of the namespace, in bytes; 0: none */

@@ -135,7 +135,8 @@ static void check_registration(struct term *t)
 		return;
 	while (w->next <= w->known && !is_awaited(t, w->next))
 		w->next++;
-	if (w->next > w->known)
+	if (w->next > w->known ||
+	    (t->o.most_workers && t->workers.n_live >= t->o.most_workers))
 		end_registration(t);
 }
 

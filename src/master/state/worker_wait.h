@@ -7,7 +7,8 @@
  * 1. Calls for the worker set wait until the workers that were live under the
  *    previous leader have registered.  The leader fetches that set from the
  *    worker with the newest epoch.  If no worker has one, it waits for all
- *    workers in the journal that are not decommissioned.
+ *    workers in the journal that are not decommissioned.  Under `acached run`
+ *    the workers of the job are enough.
  * 2. Commands and jobs that depend on what is cached also wait for the workers'
  *    block reports.
  *

@@ -26,6 +26,7 @@ struct execution {
 	struct ufs_condition condition;
 	bool condition_unsure;     /* as in struct persist_op_condition */
 	bool guarded;              /* by REQUIRES_NO_LOSS */
+	uint64_t interrupted_ms;   /* see newer.c; or 0 */
 	bool streams;              /* The move needs execute_rename_copy(). */
 	struct ufs_stat moved_dir; /* as the storage has it */
 	/* Expiry of the fencing lease, or 0 after cancellation.  The storage's
@@ -92,6 +93,12 @@ void execute_hard_link(struct storage_call *parent, storage_call_fn done);
 /* Copies the source of a file rename that has failed with -EXDEV to its target,
  * and sets the results of the rename.  The source remains. */
 void execute_rename_copy(struct storage_call *parent, storage_call_fn done);
+
+/* Like execute_operation(), with the checks of newer.c. */
+void execute_unless_newer(struct execution *exec);
+/* Returns ERR_REFUSED if the operation must leave this object alone, or 0. */
+int execution_refuse_newer(const struct execution *exec, const char *path,
+			   const struct ufs_stat *found, struct err *err);
 
 /* Refuses a guarded operation because `path` exists.  Returns the code. */
 int execution_refuse_loss(struct execution *exec, const char *path,

@@ -246,7 +246,7 @@ static void execution_run(struct execution *exec)
 {
 	exec->state = EXECUTION_RUNNING;
 	exec->executor->budget->held += exec->share.len;
-	execute_operation(exec);
+	execute_unless_newer(exec);
 }
 
 /* One upload may always run, even if readers have taken all the memory. */
@@ -594,6 +594,9 @@ void serve_carry_out(struct executor *executor, struct rpc_call *call,
 	exec->path = path_copy(req->path);
 	exec->to = path_copy(req->to);
 	execution_set_condition(exec);
+	if (executor->hints.interrupted_ms) /* until the next command starts */
+		run_hints_read(executor->state_dir, &executor->hints);
+	exec->interrupted_ms = executor->hints.interrupted_ms;
 	exec->holds_draft = req->staged.draft &&
 			    drafts_hold(executor->drafts, req->staged.draft);
 	exec->mount_wait.done = on_mount;
@@ -623,6 +626,9 @@ void executor_init(struct executor *executor, struct worker_env *env,
 	executor->budget = o->budget;
 	executor->mounts = o->mounts;
 	executor->drafts = o->drafts;
+	executor->state_dir = o->state_dir;
+	if (o->state_dir)
+		run_hints_read(o->state_dir, &executor->hints);
 	list_init(&executor->executions);
 	list_init(&executor->renewal.link);
 	list_init(&executor->expiry.link);

@@ -6,6 +6,7 @@
  *	executor.c    the call, its fencing lease and its memory
  *	operations.c  the storage requests for each kind of operation
  *	conflict.c    preconditions, and conflicts with other writers
+ *	newer.c       protecting newer objects from an interrupted run
  *	hard_link.c   uploading or copying a hard link
  *	tree.c        renaming or deleting a directory file by file
  *	set_aside.c   renaming objects that would be silently overwritten
@@ -15,12 +16,14 @@
  */
 #pragma once
 
+#include "launch/run_hints.h"
 #include "worker/write/drafts.h"
 
 struct executor_options {
 	struct budget *budget;
 	struct open_mounts *mounts;
 	struct drafts *drafts; /* supply the bytes to upload */
+	const char *state_dir; /* may be NULL */
 };
 
 struct executor {
@@ -30,6 +33,8 @@ struct executor {
 	struct budget *budget;
 	struct open_mounts *mounts;
 	struct drafts *drafts;
+	const char *state_dir;
+	struct run_hints hints;
 
 	struct list executions;
 	struct shares memory;

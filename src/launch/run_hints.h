@@ -1,0 +1,22 @@
+/*
+ * What `acached run` tells its master and worker about the job, through a file
+ * in the state directory `dir`.  Without that file all fields are 0.
+ */
+#pragma once
+
+#include <stdint.h>
+
+#include "base/defs.h"
+
+struct run_hints {
+	/* No more workers than this will register. */
+	unsigned workers;
+	/* The unpersisted changes are those of a run that ended at this time
+	 * since 1970.  They must leave newer objects alone. */
+	uint64_t interrupted_ms;
+};
+
+/* Returns 0 or -errno. */
+int run_hints_write(const char *dir, const struct run_hints *hints) MUST_CHECK;
+/* Leaves *hints as it is if the file cannot be read. */
+void run_hints_read(const char *dir, struct run_hints *hints);

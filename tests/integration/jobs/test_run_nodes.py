@@ -1,0 +1,291 @@
+"""`acached run` on several hosts, with --rank and --size (doc/slurm.md)."""
+
+import contextlib
+import hashlib
+import os
+import shutil
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+import pytest
+
+import acached
+from hosts import ip
+from rgw import clean_env
+from s3proxy import S3Proxy
+
+FILES = {"f%02d" % i: b"%8d" % i * 4096 for i in range(30)}
+READ = "cat data/f* | md5sum"
+PAUSE = "echo paused; read line"
+REFUSE_WRITES = [{"fault": "status", "kind": kind}
+                 for kind in ("put", "post", "delete")]
+
+
+class Task:
+    """Runs `script` in the host's own directory."""
+
+    def __init__(self, site, host, rank, size, script, options):
+        self.dir = site.dir / site.hosts[host].name
+        self.dir.mkdir(exist_ok=True)
+        self.log = self.dir / ("out%d" % rank)
+        self.mark = "%s/%d/" % (site.dir, host)
+        argv = [site.program, "run", "--ufs", "s3://" + site.bucket.name,
+                *acached.s3_options(site.proxy.endpoint), "--job=a job",
+                "--rank=%d" % rank, "--size=%d" % size,
+                "--cache-dir", site.cache(host), *options,
+                "data", "--", "sh", "-ec", script]
+        env = {**clean_env(), "HOME": str(site.dir), "RANK": str(rank),
+               "AWS_ENDPOINT_URL": "http://127.0.0.1:9",
+               acached.MARK: self.mark}
+        with open(self.log, "w") as out:
+            self.process = subprocess.Popen(
+                site.hosts[host].argv(argv), cwd=self.dir, env=env,
+                stdin=subprocess.PIPE, stdout=out, stderr=out)
+
+    def wait_paused(self):
+        acached.wait_for("the pause", lambda: self.process.poll() is not None
+                         or "paused" in self.log.read_text())
+        assert self.process.poll() is None, self.log.read_text()
+
+    def resume(self):
+        os.write(self.process.stdin.fileno(), b"\n")
+
+    def finish(self, status=0):
+        with contextlib.suppress(subprocess.TimeoutExpired):
+            self.process.communicate(timeout=2 * acached.PATIENCE_S)
+        assert self.process.returncode == status, self.log.read_text()
+        return self.log.read_text()
+
+
+def kill(tasks):
+    """Kills all processes of these tasks' hosts, before any can react."""
+    def send(number):
+        pids = [pid for mark in {t.mark for t in tasks}
+                for pid in acached.marked(mark)]
+        for pid in pids:
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, number)
+        return not pids
+
+    send(signal.SIGSTOP)
+    acached.wait_for("the end", lambda: send(signal.SIGKILL))
+    for task in tasks:
+        task.process.wait()
+        task.process.stdin.close()
+
+
+class Site:
+    def __init__(self, workdir, program, hosts, bucket):
+        self.dir, self.program = Path(workdir), program
+        self.hosts, self.bucket = hosts, bucket
+        self.proxy = S3Proxy(bucket.server.endpoint, host=hosts.gateway)
+        self.s3 = bucket.server.client()
+        self.tasks = []
+        for name, content in FILES.items():
+            self.put(name, content)
+
+    def cache(self, host):
+        """Longer than the address of a Unix socket may be."""
+        return self.dir / ("cache%d" % host) / ("long" * 30)
+
+    def slots(self, host):
+        return list(self.cache(host).glob("*/*"))
+
+    def put(self, name, content):
+        self.s3.put_object(Bucket=self.bucket.name, Key=name, Body=content)
+
+    def stored(self):
+        where = {"Bucket": self.bucket.name}
+        return {o["Key"]:
+                self.s3.get_object(**where, Key=o["Key"])["Body"].read()
+                for o in self.s3.list_objects_v2(**where)["Contents"]}
+
+    def start(self, hosts, script, *options):
+        """`hosts` has the host of each rank, or None if it does not start."""
+        tasks = [Task(self, host, rank, len(hosts), script, options)
+                 for rank, host in enumerate(hosts) if host is not None]
+        self.tasks += tasks
+        return tasks
+
+    def pause(self, hosts, script, *options):
+        tasks = self.start(hosts, script, *options)
+        for task in tasks:
+            task.wait_paused()
+        return tasks
+
+    def run(self, hosts, script, *options, status=0):
+        return [t.finish(status) for t in self.start(hosts, script, *options)]
+
+    def read(self, hosts):
+        """Checks all files on all ranks, and returns the number of GETs."""
+        want = hashlib.md5(b"".join(self.stored().values())).hexdigest()
+        self.proxy.reset()
+        for out in self.run(hosts, READ):
+            assert want in out and "unpersisted" not in out, out
+        return self.proxy.gets()
+
+
+@pytest.fixture
+def site(workdir, program, make_hosts, bucket):
+    made = Site(workdir, program, make_hosts(3), bucket)
+    yield made
+    kill(made.tasks)
+    for log in sorted(made.dir.glob("node*/out*")):
+        print(log, log.read_text(), sep="\n")
+    made.proxy.close()
+
+
+def test_the_cache_is_warm_on_other_sets_of_nodes(site):
+    assert site.read([0, 1, 0]) == len(FILES)
+    assert len(site.slots(0)) == 1
+    site.put("f07", b"changed")
+    site.hosts[0].readdress()
+    assert site.read([1, 0]) == 1
+    assert site.read([2, 0]) < len(FILES)
+    assert site.read([0]) < len(FILES)
+    assert site.read([1, 2]) == len(FILES)  # The journal is on host 0.
+    assert site.read([2, 1, 0]) == 0
+    assert not list((site.dir / ".acached/meet").iterdir())
+
+
+def test_a_cleaner_has_removed_files(site):
+    site.read([0, 1])
+    slot, = site.slots(1)
+    blocks = sorted(p for p in slot.glob("worker/cache/*/**/*") if p.is_file())
+    for path in (*blocks[::2], slot / "cluster.key", slot / "worker/uuid"):
+        path.unlink()
+    assert site.read([0, 1]) < len(FILES)
+    shutil.rmtree(site.cache(1))
+    assert site.read([1, 0]) < len(FILES)
+    slot, = site.slots(0)
+    max(slot.glob("master/raft/0*")).unlink()
+    assert site.read([0, 1]) == len(FILES)
+
+
+def test_useless_names_and_addresses(site):
+    """The first address of each host is one that all hosts have."""
+    site.hosts.names.set({h.name: "127.0.1.1" for h in site.hosts.all})
+    for host in site.hosts.all:
+        ip("-n", host.netns, "addr", "flush", "dev", "eth0")
+        for address in ("192.0.2.1/32", host.address + "/24"):
+            ip("-n", host.netns, "addr", "add", address, "dev", "eth0")
+    assert site.read([0, 1]) == len(FILES)
+
+
+def test_an_absent_rank_and_the_file_of_a_killed_job(site):
+    first = site.start([0, None], "true")
+    meeting = site.dir / ".acached/meet"
+    left, = acached.wait_for("the file", lambda: list(meeting.glob("*.rank0")))
+    kill(first)
+    assert meeting.stat().st_mode & 0o77 == left.stat().st_mode & 0o77 == 0
+    for hosts in ([None, 1], [0, None]):
+        out, = site.run(hosts, "true", "--timeout=1s", status=125)
+        assert "rank %d did not arrive" % hosts.index(None) in out
+
+
+def test_all_nodes_report_the_failure_of_one(site):
+    site.cache(1).parent.touch()
+    for out in site.run([0, 1, 2], "true", status=125):
+        assert "node 1 (node2)" in out and "Not a directory" in out
+
+
+def test_the_master_crashes(site):
+    tasks = site.pause([0, 1], PAUSE + "; cp data/f00 data/copy$RANK")
+    master, = [pid for pid in acached.marked(tasks[0].mark)
+               if "--child=master" in acached.argv_of(pid)]
+    os.kill(master, signal.SIGKILL)
+    for task in tasks:
+        task.resume()
+    for task in tasks:
+        task.finish()
+    assert site.stored()["copy1"] == FILES["f00"]
+
+
+@pytest.mark.parametrize("how", [
+    "killed", pytest.param("unplugged", marks=pytest.mark.long)])
+@pytest.mark.timeout(300)
+def test_the_others_finish_without_a_dead_node(site, how):
+    *others, dead = site.pause(
+        [0, 1, 2], PAUSE + "; echo saved >data/f0$RANK", "--timeout=10s")
+    if how == "unplugged":
+        site.hosts[2].unplug()
+    kill([dead])
+    for task in others:
+        task.resume()
+    for task in others:
+        assert "node 2 (node3)" in task.finish(125)
+    assert site.stored()["f01"] == b"saved\n"
+    site.read([1, 0])
+
+
+def test_leftovers_of_a_killed_job_spare_newer_objects(site):
+    names = ("put/last", "move/last", "remove/last", "tree/step/last")
+    for name in names:
+        site.put(name, b"first")
+    site.proxy.inject(*REFUSE_WRITES)
+    kill(site.pause([0, 1], """cd data; [ $RANK = 0 ] || {
+        echo only >only
+        mkfifo ../fifo; dd if=../fifo of=open & exec 3>../fifo
+        until [ -e open ]; do :; done
+        echo put >put/last
+        echo moved >move/tmp; mv move/tmp move/last
+        rm -r remove/last tree/step; }; """ + PAUSE))
+    site.proxy.clear()
+    names += ("open",)
+    for name in (*names, "again1"):
+        site.put(name, b"newer")
+
+    before = site.stored()
+    out, _ = site.run([1, 2], "true")
+    assert "may have unpersisted writes" in out
+    assert site.stored() == before
+
+    outs = site.run([1, 0], "cd data; cat " + " ".join(names) +
+                    "; echo again >again$RANK")
+    assert all("newer" * len(names) in out for out in outs), outs
+    assert "put/last" in outs[1]
+    after = site.stored()
+    assert [after[name] for name in names] == [b"newer"] * len(names)
+    assert after["only"] == b"only\n" and after["again1"] == b"again\n"
+    assert {b"put\n", b"moved\n"} <= set(after.values())
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_leftover_removals_delete_only_older_objects(site):
+    for name in ("tree/old", "tree/new"):
+        site.put(name, b"first")
+    second = int(time.time())
+    acached.wait_for("a later time stamp", lambda: time.time() > second + 1)
+    site.proxy.inject(*REFUSE_WRITES)
+    kill(site.pause([0], "rm -r data/f0? data/tree; " + PAUSE))
+    site.proxy.clear()
+    for name in ("f05", "tree/new"):
+        site.put(name, b"newer")
+    out, = site.run([0], "cat data/f0? data/tree/*")
+    assert "\nnewernewer" in out
+    assert [name for name in site.stored() if name[:2] in ("f0", "tr")] == [
+        "f05", "tree/new"]
+
+
+@pytest.mark.long
+@pytest.mark.timeout(300)
+def test_large_files_that_a_killed_job_left_open(site):
+    """Rank 1 waits for their background commits."""
+    site.proxy.inject(*REFUSE_WRITES)
+    kill(site.pause([0, 1], """for name in a b; do
+        if [ $RANK = 0 ]; then
+            (head -c 17000000 /dev/zero; exec tail -f /dev/null) |
+                tee data/$name >/dev/null &
+        else
+            until [ "$(stat -c %s data/$name 2>&1)" = 17000000 ]; do :; done
+        fi; done; """ + PAUSE, "--set=fuse.commit-interval=1s"))
+    site.proxy.clear()
+    site.put("b", b"newer")
+    out, _ = site.run([0, 1], "true")
+    assert "/a, which may be incomplete" in out
+    after = site.stored()
+    assert len(after["a"]) == 17000000 and after["b"] == b"newer"
+    assert list(after.values()).count(after["a"]) == 2
