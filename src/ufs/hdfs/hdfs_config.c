@@ -25,7 +25,6 @@ const char *const hdfs_option_names[] = {
 	"hdfs.conf-dir",
 	"hdfs.endpoint",
 	"hdfs.user",
-	"hdfs.proxy-user",
 	"hdfs.principal",
 	"hdfs.keytab-file",
 	"hdfs.ticket-cache",
@@ -33,7 +32,8 @@ const char *const hdfs_option_names[] = {
 	"hdfs.token-file",
 	"hdfs.checksum",
 	"hdfs.by-name",
-	HTTP_OPTION_NAMES("hdfs"),
+	"hdfs.http-proxy-user",
+	HTTP_OPTION_NAMES("hdfs"), /* includes hdfs.proxy-user */
 	/* These override the same properties in the site files. */
 	"fs.defaultFS",
 	"dfs.http.policy",

@@ -177,14 +177,16 @@ static int proxies_load_login(struct http_proxies *p,
 			      const struct ufs_options *o, const char *prefix,
 			      const struct config *c, struct err *err)
 {
-	const char *user = proxy_option(o, prefix, "proxy-user");
+	/* hdfs.proxy-user is the user that Hadoop impersonates. */
+	const char *user_option =
+		strcmp(prefix, "hdfs") == 0 ? "http-proxy-user" : "proxy-user";
+	const char *user = proxy_option(o, prefix, user_option);
 	const char *password = proxy_option(o, prefix, "proxy-password");
 	const bool by_keys = c && !user;
 
 	if (password && !user)
-		return err_set(err, -EINVAL,
-			       "%s.proxy-password requires %s.proxy-user",
-			       prefix, prefix);
+		return err_set(err, -EINVAL, "%s.proxy-password requires %s.%s",
+			       prefix, prefix, user_option);
 	if (by_keys && c->storage_proxy_user[0])
 		user = c->storage_proxy_user;
 	for (struct http_proxy *x = p->by_scheme; x < p->by_scheme + 2; x++) {
@@ -196,9 +198,9 @@ static int proxies_load_login(struct http_proxies *p,
 				mem_str("storage.proxy-user and "
 					"storage.proxy-password-file");
 		else
-			x->password_source = mem_printf(
-				"%s.proxy-user and %s.proxy-password", prefix,
-				prefix);
+			x->password_source =
+				mem_printf("%s.%s and %s.proxy-password",
+					   prefix, user_option, prefix);
 		if (user)
 			proxy_set_login(x, user, password);
 	}

@@ -114,10 +114,10 @@ def test_a_password_in_a_shown_setting_is_refused(cluster, nowhere):
 
 def test_a_mount_overrides_the_keys_and_never_gets_their_password(
         cluster, fake, nowhere, tmp_path):
-    def logins(*more):
+    def logins(*more, scheme="http", prefix="http"):
         fake.seen.clear()
-        cluster.fs("mount", "/m", "http://" + nowhere,
-                   *options("http.attempts=1", *more), check=False)
+        cluster.fs("mount", "/m", scheme + "://" + nowhere,
+                   *options(prefix + ".attempts=1", *more), check=False)
         return {base64.b64decode(h.get("Proxy-Authorization", "")[6:]).decode()
                 for h in fake.seen}
 
@@ -133,6 +133,10 @@ def test_a_mount_overrides_the_keys_and_never_gets_their_password(
                   "http.proxy-password=" + odd) == {"bo:" + odd}
     assert logins("http.proxy=none") == set()
     assert logins("http.no-proxy=a.test, 127.0.0.0/8") == set()
+    hdfs = {"scheme": "webhdfs", "prefix": "hdfs"}
+    assert logins("hdfs.proxy-user=impersonated", **hdfs) == {"ann:" + odd}
+    assert logins("hdfs.http-proxy-user=bo", "hdfs.proxy-password=p",
+                  **hdfs) == {"bo:p"}
 
 
 def test_a_changed_password_file_needs_no_restart(cluster, bucket, tmp_path):
