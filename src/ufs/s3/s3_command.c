@@ -15,6 +15,9 @@
 #include "base/mem.h"
 #include "runtime/syscalls.h"
 
+#define LOG_MODULE "s3"
+#include "runtime/log.h"
+
 #define BLANKS " \t\r\n"
 
 enum { EXIT_CHECK_MS = 20 };
@@ -96,7 +99,8 @@ static _Noreturn void command_exec(char **argv, const int fds[STREAMS],
 }
 
 /* fork() would stall all threads while it copies a master's page tables, and
- * posix_spawn() of glibc 2.28 cannot close all descriptors. */
+ * posix_spawn() of glibc 2.28 cannot close all descriptors.  ThreadSanitizer
+ * substitutes fork(), so there a failed exec shows only as status 127. */
 static pid_t command_spawn(char **argv, const int fds[STREAMS])
 {
 	const pid_t parent = getpid();
@@ -171,7 +175,8 @@ static bool command_collect(struct command_run *r, int wait_ms)
 			r->column = 0;
 		} else if (text[i] >= ' ' && text[i] <= '~' &&
 			   r->column + 1 < sizeof(r->line)) {
-			r->line[r->column++] = text[i];
+			r->line[r->column++] =
+				(char)(text[i] == '"' ? '\'' : text[i]);
 			r->line[r->column] = '\0';
 		}
 	}
@@ -214,12 +219,11 @@ int s3_command_run(struct s3_command *c, uint64_t limit_ms,
 	struct command_run r = { .streams = { { .fd = -1 }, { .fd = -1 } },
 				 .output = output };
 	const pid_t pid = command_start(&r, c->argv);
-	struct err why;
 	int rv;
 
 	if (pid > 0) {
 		c->pid = pid;
-		rv = command_wait(c, &r, limit_ms, &why);
+		rv = command_wait(c, &r, limit_ms, err);
 		if (rv)
 			kill(-pid, SIGKILL);
 		c->pid = 0;
@@ -227,7 +231,7 @@ int s3_command_run(struct s3_command *c, uint64_t limit_ms,
 			;
 	} else {
 		rv = err_set(
-			&why, pid,
+			err, pid,
 			"cannot run it: %s; give the full path of a program",
 			err_text(pid));
 	}
@@ -235,9 +239,14 @@ int s3_command_run(struct s3_command *c, uint64_t limit_ms,
 		if (r.streams[i].fd >= 0)
 			close(r.streams[i].fd);
 	output[rv ? 0 : r.output_len] = '\0';
-	return rv ? err_set(err, rv, "%s%s%s", why.msg, r.line[0] ? ": " : "",
-			    r.line)
-		  : 0;
+	if (!rv || !r.line[0])
+		return rv;
+	/* Errors reach every client, and the line may have a login code. */
+	log_warn("credential_process failed", "message=\"%s\"", r.line);
+	return err_set(err, rv,
+		       "%s; log in again if its session has ended; to see its "
+		       "message, run it yourself or read the log",
+		       err->msg);
 }
 
 void s3_command_cancel(struct s3_command *c)

@@ -28,8 +28,8 @@ struct s3_command {
 char **s3_command_split(const char *line) MUST_CHECK;
 
 /* Blocks until the command has ended, or kills it after `limit_ms`.  `output`
- * gets a string.  An error quotes the last line of standard error, but neither
- * the output nor the arguments. */
+ * gets a string.  A failure logs the last line of standard error.  `err` quotes
+ * neither that, nor the output, nor the arguments. */
 int s3_command_run(struct s3_command *c, uint64_t limit_ms,
 		   char output[S3_COMMAND_OUTPUT_MAX],
 		   struct err *err) MUST_CHECK;

@@ -167,7 +167,6 @@ int s3_profile_load(struct s3_profile *p, const struct s3_profile_place *at,
 
 	*p = (struct s3_profile){ 0 };
 	rv = read_file(p, at, false, err);
-	p->keys_come_first = s3_profile_has_keys(p);
 	if (s3_profile_has_keys(p) && !p->session_token) {
 		/* A token of the other file belongs to other keys. */
 		p->session_token = mem_str("");

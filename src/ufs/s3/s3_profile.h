@@ -32,7 +32,6 @@ struct s3_profile {
 	char *services;          /* the section of the last but one */
 	bool found;              /* a section of the name */
 	bool command_is_refused; /* a file that a mount option names has one */
-	bool keys_come_first;    /* they are in the credentials file */
 };
 
 struct s3_profile_place;

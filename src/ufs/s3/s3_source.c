@@ -269,10 +269,12 @@ static int from_profile_itself(const struct s3_profile *p, const char *name,
 {
 	const char *quote = strpbrk(name, " \t'") ? "\"" : "";
 
-	if (p->command && !p->keys_come_first)
-		return set_command(to, p->command, err);
+	/* The AWS CLI prefers a command to keys in the configuration file, but
+	 * release 0.3.0 used those keys. */
 	if (s3_profile_has_keys(p))
 		return KEYS;
+	if (p->command)
+		return set_command(to, p->command, err);
 	if (p->command_is_refused)
 		return err_set(
 			err, -EINVAL,

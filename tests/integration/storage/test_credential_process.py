@@ -37,12 +37,12 @@ def aws(rgw, bucket, workdir):
     return a
 
 
-def test_the_precedence_is_that_of_the_aws_cli(aws):
+def test_keys_and_the_credentials_file_take_precedence(aws):
     keys = "aws_access_key_id=%s\naws_secret_access_key=%s\n"
     failing = "credential_process = false\n"
     for credentials, config in [
             ("", aws.line.replace('" "', '"\n  "')),
-            ("", keys % ("wrong", "wrong") + aws.line),
+            (failing, keys % (ceph.ACCESS_KEY, ceph.SECRET_KEY) + failing),
             (aws.line, failing),
             (failing + keys % (ceph.ACCESS_KEY, ceph.SECRET_KEY), "")]:
         aws.credentials.write_text("[default]\n" + credentials)
@@ -75,6 +75,16 @@ def test_no_mount_option_names_a_command(aws, option):
 def test_a_missing_program_is_named(aws):
     aws.script.unlink()
     assert "get keys: cannot run it: No such file" in list_error(aws.driver())
+
+
+def test_only_the_log_has_the_message_of_a_command(cluster, bucket, aws):
+    aws.script.write_text("#!/bin/sh\necho enter the code WXYZ >&2; exit 3")
+    cluster.spawn("--role=master", "--state", cluster.state,
+                  env=cluster.env(AWS_CONFIG_FILE=str(aws.config))).wait_ready()
+    p = cluster.fs("mount", "/a", bucket.uri, "--option",
+                   "s3.endpoint=" + bucket.proxy.endpoint, check=False)
+    assert "status 3" in p.stderr and "WXYZ" not in p.stderr
+    acached.wait_for("the message", lambda: "WXYZ" in cluster.log_text())
 
 
 def test_the_advice_for_single_sign_on_works_with_the_aws_cli(aws):

@@ -64,7 +64,7 @@ static void time_and_output_are_bounded(void **state ATTR_UNUSED)
 		run("sh -c 'echo hush; seq 30000 >&2; echo >&2; exit 3'",
 		    PATIENCE_MS),
 		-EIO);
-	assert_string_equal(err.msg, "it exited with status 3: 30000");
+	assert_non_null(strstr(err.msg, "it exited with status 3;"));
 }
 
 static void an_agent_may_keep_the_pipes(void **state ATTR_UNUSED)
@@ -137,15 +137,16 @@ static void users_share_each_run(void **state ATTR_UNUSED)
 	s3_process_close(b);
 }
 
-/* The message has the process ID, and so tells the runs apart. */
+/* The exit status tells the runs apart. */
 static void a_failure_delays_the_next_run(void **state ATTR_UNUSED)
 {
-	struct s3_process *p = s3_process_open("sh -c 'echo $$ >&2; false'");
+	struct s3_process *p = s3_process_open("sh -c 'exit ${CODE-1}'");
 	const uint64_t start_ms = s3_command_now_ms();
 	uint64_t seen = 0;
 	struct err first;
 
 	assert_int_equal(await(p, &seen), -EACCES);
+	setenv("CODE", "2", 1);
 	for (first = err; strcmp(first.msg, err.msg) == 0; poll(NULL, 0, 10))
 		assert_int_equal(await(p, &seen), -EACCES);
 	assert_true(s3_command_now_ms() - start_ms >= 1000);
