@@ -12,6 +12,7 @@
 #include <fnmatch.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -40,15 +41,18 @@ struct http_trust {
 	char *file;
 	char *dirs[MAX_DIRS + 1];
 
-	/* Protects the rest.  It is held while the files are read, because the
-	 * other threads need the result too. */
+	/* Held by the thread that checks the files.  The others go on with the
+	 * current copy, and wait only if there is none or it has failed. */
 	struct mutex mutex;
 	struct text bundle; /* the last complete contents of `file` */
 	struct text copy;   /* the contents of `fd` */
-	int fd; /* keeps its number, since other threads may open it; or -1 */
-	uint32_t generation;
-	uint64_t stamp;
-	uint64_t check_ms, reread_ms, changing_until_ms;
+	uint64_t stamp;     /* of the files at the last check */
+	uint64_t reread_ms, changing_until_ms;
+
+	/* Also read without the mutex. */
+	_Atomic int fd; /* keeps its number, since threads may open it; or -1 */
+	_Atomic uint32_t generation;
+	_Atomic uint64_t check_ms;
 };
 
 /* ---- reading ---- */
@@ -174,9 +178,8 @@ static void trust_check(struct http_trust *t, uint64_t now_ms)
 
 	for (size_t i = 0; t->dirs[i]; i++)
 		stamp += trust_stamp(t->dirs[i]);
-	changed = t->check_ms && stamp != t->stamp;
+	changed = t->reread_ms && stamp != t->stamp;
 	t->stamp = stamp;
-	t->check_ms = now_ms + CHECK_MS;
 	if (changed)
 		t->changing_until_ms = now_ms + CHANGING_MS;
 	if (changed || now_ms >= t->reread_ms)
@@ -253,15 +256,20 @@ void http_trust_path(struct http_trust *t, uint64_t now_ms,
 		     char path[HTTP_TRUST_PATH_MAX])
 {
 	char *at = stpcpy(path, "/proc/self/fd/");
+	uint64_t due_ms = t->check_ms;
 
-	mutex_lock(&t->mutex);
-	if (now_ms >= t->check_ms)
+	if ((now_ms >= due_ms &&
+	     atomic_compare_exchange_strong(&t->check_ms, &due_ms,
+					    now_ms + CHECK_MS)) ||
+	    !t->generation) {
+		mutex_lock(&t->mutex);
 		trust_check(t, now_ms);
+		mutex_unlock(&t->mutex);
+	}
 	/* Spell the generation in components that do not change the target. */
 	for (uint32_t bits = t->generation; bits; bits >>= 1)
 		at = stpcpy(at, bits & 1 ? "./" : "/");
 	snprintf(at, (size_t)(path + HTTP_TRUST_PATH_MAX - at), "%d", t->fd);
-	mutex_unlock(&t->mutex);
 }
 
 bool http_trust_is_changing(struct http_trust *t, uint64_t now_ms)
