@@ -86,6 +86,20 @@ static int collect_write(struct cli *cli, const char *file, const char *bytes,
 
 /* ---- collecting ---- */
 
+/* Takes the error of cli_connect(), whose advice to start a cluster is wrong on
+ * a host that has joined one. */
+static void collect_miss_cluster(struct collection *c)
+{
+	const char *why = c->cli->err.msg;
+
+	for (size_t i = 0; i < c->node.n; i++)
+		if (c->node.roles[i].runs && strstr(why, "no cluster runs in"))
+			why = "no master runs on this host; collect on a "
+			      "master's host too, or give --master and the "
+			      "cluster key";
+	collection_miss(c, "the cluster", "%s", why);
+}
+
 /* The local processes can be queried even if no cluster is found. */
 static void collect_connect(struct collection *c, const struct config *config)
 {
@@ -97,7 +111,7 @@ static void collect_connect(struct collection *c, const struct config *config)
 		collection_miss(c, "the processes of this host", "%s",
 				cli->err.msg);
 	if (cli_connect(cli))
-		collection_miss(c, "the cluster", "%s", cli->err.msg);
+		collect_miss_cluster(c);
 	if (!cli->client && !cli->has_key) {
 		free(cli->key_file);
 		cli->key_file = config ? process_key_file(config, dir)

@@ -14,9 +14,9 @@
 #include "cli/jobs.h"
 #include "cli/text.h"
 
-#define READ_ONLY                                                        \
-	"the path is on a read-only mount; use `acached fs updateMount " \
-	"--writable` to allow writes"
+#define READ_ONLY                                                          \
+	"the path is read-only for your credential, or is on a read-only " \
+	"mount; `acached fs updateMount --writable` makes a mount writable"
 
 static int on_from(void *arg, const void *reply)
 {

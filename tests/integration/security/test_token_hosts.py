@@ -32,6 +32,8 @@ def test_commands_act_as_the_role_that_runs(cluster, role):
     assert status() == (0, {"verdict": "healthy", "reasons": []})
     p = run("admin", "doctor")
     assert p.returncode == 0 and re.search("ok +cluster", p.stdout), p.stdout
+    p = run("admin", "collect", cluster.dir)
+    assert "no master runs on this host" in p.stderr, p.stderr
 
     identity, = cluster.admin_json("identity list")
     cluster.admin("identity revoke", identity["id"])
