@@ -217,6 +217,7 @@ void fs_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
 			   !leases_dir_is_contended(fs->leases, dir));
 	uint64_t ms = 0;
 
+	fs->root_is_new = false;
 	if (!n || n->s.version == a->id)
 		ms = lent ? leases_issue_ttl(fs->leases, a->id, stamp)
 			  : leases_issue_attr_ttl(fs->leases, a->id, stamp);
@@ -248,7 +249,8 @@ void fs_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 	struct stat st;
 
 	fs_stat_node(req, node, a, &st);
-	if (a->id == fs_id(fs, node) && is_named_node(fs, node, a->id))
+	if (a->id == fs_id(fs, node) && is_named_node(fs, node, a->id) &&
+	    !fs->root_is_new)
 		ms = is_writable_file(a)
 			     ? leases_issue_attr_ttl(fs->leases, a->id, stamp)
 			     : leases_issue_ttl(fs->leases, a->id, stamp);
@@ -411,6 +413,7 @@ static bool on_changed(void *owner, uint64_t id)
 	struct fs *fs = owner;
 	const struct node *n = nodes_of_version(&fs->nodes, id);
 	const bool expired =
+		(fs->root_is_new && id == fs->root) ||
 		session_expire_attrs(fs->o.device, fs_node(fs, id));
 
 	stale_announce_readers(fs, id);
@@ -496,7 +499,9 @@ static bool fs_is_open(void *open, uint64_t id)
 
 void fs_init(struct fs *fs, struct loop *loop, const struct fs_options *o)
 {
-	*fs = (struct fs){ .loop = loop, .o = *o };
+	*fs = (struct fs){ .loop = loop,
+			   .o = *o,
+			   .root_is_new = !o->successor };
 	fs_open_root(fs);
 	/* Handles of another process of this mountpoint are none of ours. */
 	secret_random(&fs->last_handle, sizeof(fs->last_handle));

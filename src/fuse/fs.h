@@ -84,6 +84,11 @@ struct fs {
 	struct fs_options o;
 	uint64_t root;         /* node 1; 0: not known yet */
 	uint64_t *stored_root; /* for the next process; may be NULL */
+	/* The kernel creates the root with mode 0, and keeps that for a
+	 * permission check if an invalidation overtakes the first GETATTR.  So
+	 * until it asks for a name, the root gets no TTL and no invalidation.
+	 */
+	bool root_is_new;
 
 	uint64_t last_handle;
 	struct map dirs;       /* struct dir, by handle */

@@ -128,6 +128,7 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	const enum intent intent =
 		k ? retry_intent(req, &k->attr) : INTENT_OTHER;
 
+	fs_of(req)->root_is_new = false;
 	if (control_lookup(fs_of(req)->control, req, parent, name))
 		return;
 	if (strlen(name) > NAME_LEN)

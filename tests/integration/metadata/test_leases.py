@@ -245,3 +245,22 @@ def test_nothing_stale_is_seen_in_a_partition_or_a_failover(
         watcher.over.set()
     watcher.join(30)
     assert not watcher.wrong
+
+
+@pytest.mark.root
+def test_the_first_access_while_the_root_changes(cluster):
+    """The kernel starts with mode 0 for the root, and ignores attributes that
+    an invalidation has overtaken.  The opens lack root's privileges."""
+    _, (writer, *fresh) = cluster.start_writable_nodes(1, 7)
+    changing = subprocess.Popen(
+        ["/usr/bin/python3", "-c", "import os, sys\n"
+         "while True: os.utime(sys.argv[1]); print(flush=True)", writer.at()],
+        stdout=subprocess.PIPE)
+    try:
+        assert changing.stdout.readline()
+        for node in fresh:
+            subprocess.run(["setpriv", "--bounding-set=-all",
+                            "sh", "-c", ': <"$0"', node.at()], check=True)
+    finally:
+        changing.kill()
+        changing.wait()
