@@ -59,7 +59,8 @@ def missing():
 class SlurmNode(Machine):
     def make_root(self):
         super().make_root()
-        for name in "etc/slurm home run/munge var/log var/spool var/tmp".split():
+        for name in ("etc/slurm", "home", "run/munge", "var/log", "var/spool",
+                     "var/tmp"):
             os.makedirs(os.path.join(self.dir, name))
         os.chmod(self.dir + "/var/tmp", 0o1777)
         os.symlink("/run", self.dir + "/var/run")
