@@ -17,7 +17,7 @@ struct cli_persist_wait {
 	struct progress progress;
 	const char *path;
 	uint64_t since; /* from the last reply, for the next request */
-	bool done;
+	bool done, uploading;
 	char left[64];       /* the remaining work, as text */
 	struct err error;    /* the error that was reported last */
 	bool failing;        /* the last reply also had an error */
@@ -38,6 +38,7 @@ static int on_persist(void *arg, const void *reply)
 	char bytes[32], moved[64] = "";
 
 	w->done = r->done;
+	w->uploading = r->uploading;
 	w->since = r->since;
 	w->failing = code;
 	if (r->done)
@@ -67,13 +68,14 @@ static int on_persist(void *arg, const void *reply)
 	return 0;
 }
 
+/* An upload may end, but one that fails again has not been progress. */
 static bool has_time(const struct cli_persist_wait *w, uint64_t end_ms,
 		     uint64_t stall_ms)
 {
 	const uint64_t now_ms = loop_now_ms(w->progress.cli->loop);
 
 	return (!end_ms || now_ms < end_ms) &&
-	       (!stall_ms || now_ms < w->changed_ms + stall_ms);
+	       (!stall_ms || w->uploading || now_ms < w->changed_ms + stall_ms);
 }
 
 static int wait_until(struct cli *cli, const char *path, bool all,

@@ -115,10 +115,19 @@ static void on_progress_look(struct timer *t)
 	loop_timer_start(s->loop, t, PROGRESS_LOOK_MS, on_progress_look);
 }
 
+/* `acached run` fails if a write is lost, even one whose close has failed:
+ * shells and exiting processes ignore that error. */
+static bool reports_all_losses(const struct server *s)
+{
+	return s->fs_options.writable && signals_for_stop() == SIGNAL_STOP;
+}
+
 static void on_committed(void *fs)
 {
 	if (server.fs_options.async_close)
 		report_uncommitted(&server);
+	if (reports_all_losses(&server) && !server.uncommitted)
+		closed_files_note(server.env->dir, (int)write_handles_lost(fs));
 	fs_leave(fs, server.unmounted, on_left);
 }
 
@@ -342,7 +351,9 @@ static void start_session(struct server *s)
 	struct err err = { 0 };
 
 	closed_files_note(s->env->dir,
-			  s->fs_options.async_close ? CLOSED_FILES_UNKNOWN : 0);
+			  s->fs_options.async_close || reports_all_losses(s)
+				  ? CLOSED_FILES_UNKNOWN
+				  : 0);
 	fs_ops(&ops, has_xattrs(s->env));
 	fs_init(&s->fs, s->loop, &s->fs_options);
 	if (s->fs_options.snapshot) {

@@ -1,6 +1,6 @@
 /*
- * Tells whoever stops a mountpoint with -o async_close whether its closed files
- * were committed.
+ * Tells whoever stops a mountpoint with -o async_close or --owned whether its
+ * closed files were committed.
  *
  * The fuse process keeps a status file in its role directory `folder`, and
  * removes it only once they are.  So the file also remains if that process

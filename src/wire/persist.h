@@ -100,6 +100,7 @@ enum persist_op_requirement {
  * - `moved`: the files that pending directory renames have copied so far.
  * - `stalled`: why an operation has made no progress for a long time, although
  *   no attempt has failed.
+ * - `uploading`: an attempt is advancing, whatever has failed before.
  *
  * If the storage has refused one of the changes, the call fails once the others
  * are persisted: with the cause's errno for a writer, else with ERR_REFUSED.
@@ -117,7 +118,8 @@ enum persist_op_requirement {
 	F(u32, trouble)  \
 	F(str, why)      \
 	F(u64, moved)    \
-	F(str, stalled)
+	F(str, stalled)  \
+	F(bool, uploading)
 
 /* Why an entry is missing from the storage and waiting will not help. */
 enum unstored_reason {

@@ -100,6 +100,8 @@ void fake_ufs_set(struct fake_ufs *f, const struct fake_ufs_faults *faults);
 void fake_ufs_fail(struct fake_ufs *f, unsigned after, unsigned n, int code);
 /* Holds all requests until released: none is answered meanwhile. */
 void fake_ufs_hold(struct fake_ufs *f, bool hold);
+/* Makes the writes in flight report progress. */
+void fake_ufs_advance(struct fake_ufs *f);
 
 struct fake_ufs_observer {
 	void *owner;

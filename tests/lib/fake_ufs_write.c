@@ -600,6 +600,12 @@ void fake_writes_release(struct fake_ufs *f)
 		wake(list_entry(link, struct write, link), 0);
 }
 
+void fake_ufs_advance(struct fake_ufs *f)
+{
+	for (struct list *l = f->writes.next; l != &f->writes; l = l->next)
+		list_entry(l, struct write, link)->w->advanced = true;
+}
+
 void fake_writes_drop(struct fake_handle *h)
 {
 	struct fake_ufs *f = h->f;

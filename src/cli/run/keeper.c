@@ -194,6 +194,8 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 		persisted = keeper_finish_writes(k);
 	}
 	keeper_check(k, keeper_stop_role(k, KEEPER_FUSE));
+	if (started && persisted && k->o->writable)
+		keeper_await_drafts(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
 	keeper_gather_summaries(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));

@@ -40,6 +40,8 @@ int keeper_check_wanted(struct keeper *k);
 int keeper_open_log(struct keeper *k, const char *name);
 /* Returns when the role is ready.  Stop it even after a failure. */
 int keeper_start_role(struct keeper *k, enum keeper_role role);
+/* Gives the worker a moment to turn persisted drafts into cached files. */
+void keeper_await_drafts(struct keeper *k);
 int keeper_stop_role(struct keeper *k, enum keeper_role role);
 /* Runs `acached` with these arguments, and with `fd` as its descriptor 3. */
 int keeper_run_command(struct keeper *k, const struct run_words *argv, int fd);

@@ -11,9 +11,12 @@
 #include "launch/process.h"
 #include "launch/signals.h"
 #include "launch/spawn.h"
+#include "runtime/timeout.h"
 
-#define WARNING  "warning: "
-#define RELAY_MS 1000
+#define WARNING        "warning: "
+#define RELAY_MS       1000
+#define DRAFTS_MS      timeout_scaled(500)
+#define DRAFTS_STEP_MS 20
 
 static const char *const role_names[] = { "master", "worker", "fuse" };
 
@@ -146,6 +149,37 @@ int keeper_start_role(struct keeper *k, enum keeper_role role)
 		return rv < 0 ? rv : 0;
 	child_wait(k, &k->roles[role], role_names[role]);
 	return -EIO;
+}
+
+static int keeper_on_metrics(void *drafts, const void *reply)
+{
+	static const char name[] = "\nacached_drafts ";
+	const struct metrics_reply *r = reply;
+	char *text = mem_strn(r->text.ptr, r->text.len);
+	const char *at = strstr(text, name);
+
+	*(uint64_t *)drafts = at ? strtoull(at + strlen(name), NULL, 10) : 0;
+	free(text);
+	return 0;
+}
+
+/* The next master would not know their versions, and have them deleted. */
+void keeper_await_drafts(struct keeper *k)
+{
+	char *address = mem_printf("unix:%s/worker/sock", k->plan->state_dir);
+	uint64_t drafts, last = 0;
+
+	for (unsigned ms = 0; ms < DRAFTS_MS; ms += DRAFTS_STEP_MS) {
+		if (cli_call_at(&k->cli, address, DRAFTS_MS, client_metrics(),
+				keeper_on_metrics, &drafts) ||
+		    !drafts)
+			break;
+		if (drafts < last)
+			ms = 0;
+		last = drafts;
+		cli_wait(&k->cli, DRAFTS_STEP_MS);
+	}
+	free(address);
 }
 
 int keeper_stop_role(struct keeper *k, enum keeper_role role)

@@ -83,6 +83,9 @@ static void task_on_message(struct run_task *t)
 				 "acached has ended unexpectedly on this node; "
 				 "the next run here persists any writes that "
 				 "it has left");
+		/* It would go on in the directory below the mountpoint. */
+		if (t->command.pid)
+			kill(t->command.pid, SIGTERM);
 	} else if (m.type == TASK_TEXT) {
 		fputs(m.text, stderr);
 	} else if (m.type == TASK_READY && t->state == RUN_STARTING) {

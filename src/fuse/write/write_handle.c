@@ -48,6 +48,7 @@ struct write_handles {
 	/* The handles with a weight, least recently written first. */
 	struct list heavy;
 	uint64_t weight; /* their sum */
+	unsigned lost;
 
 	/* State of write_handles_finish(). */
 	struct fs *fs;
@@ -559,6 +560,17 @@ static void on_last_commit(void *arg, int result)
 	p->commit_failed = result < 0 && result != -ETIMEDOUT;
 }
 
+static bool has_live_edits(const struct write_handle *p)
+{
+	return p->node && !node_is_removed(p->node) &&
+	       writer_has_edits(p->writer);
+}
+
+unsigned write_handles_lost(const struct fs *fs)
+{
+	return fs->write_handles->lost;
+}
+
 static void settle(struct write_handle *p)
 {
 	struct open_counts opens = { 0 };
@@ -573,8 +585,11 @@ static void settle(struct write_handle *p)
 		 p->node->base != NODE_BASE_TRUNCATING && !p->commit_failed &&
 		 writer_is_dirty(p->writer))
 		commit(p, true, on_last_commit, p);
-	else
+	else {
+		p->fs->write_handles->lost +=
+			p->commit_failed && has_live_edits(p);
 		write_handle_close(p);
+	}
 }
 
 static void on_mapping_committed(void *arg ATTR_UNUSED, int result ATTR_UNUSED)
@@ -748,9 +763,10 @@ static void close_all(struct task *t)
 	uint64_t *ids = all_nodes(fs, &count);
 	struct write_handle *p;
 
-	for (i = 0; i < count && write_handles->unmounted; i++) {
+	for (i = 0; i < count; i++) {
 		p = nodes_get(&fs->nodes, ids[i])->write_handle;
-		if (p && !p->ops)
+		write_handles->lost += p && has_live_edits(p);
+		if (p && !p->ops && write_handles->unmounted)
 			write_handle_close(p);
 	}
 	free(ids);

@@ -21,6 +21,8 @@ int write_handles_init(struct fs *fs) MUST_CHECK;
 /* Commits all dirty files before the process exits. */
 void write_handles_finish(struct fs *fs, bool unmounted,
 			  void (*done)(void *fs));
+/* The number of files whose last commit has failed. */
+unsigned write_handles_lost(const struct fs *fs);
 bool write_handles_exist(const struct fs *fs);
 
 enum write_handle_start {

@@ -339,6 +339,7 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 		assert(s->state == PERSIST_QUEUED && !s->has_end);
 		assert(!s->order.blocked && !s->hold.held);
 		s->state = PERSIST_RUNNING;
+		s->advancing_ms = 0;
 		s->call = call;
 		s->tried = true;
 	}
@@ -398,6 +399,9 @@ static bool is_obsolete(const struct persist_call *call,
 		namespace_get_ino(ns, v.ino, &entry));
 }
 
+/* A storage reports no progress while it completes a large file. */
+enum { SILENT_MS = 5000, SILENT_BYTES_PER_MS = 8 << 10 };
+
 /* An upload that has failed twice may keep resending the same bytes, so its
  * transfers do not count as progress. */
 static void call_advanced(struct persist_call *call)
@@ -407,6 +411,8 @@ static void call_advanced(struct persist_call *call)
 
 	for (l = call->ops.next; l != &call->ops; l = l->next) {
 		s = list_entry(l, struct scheduled_op, link);
+		s->advancing_ms = persister_now_ms(call->p) + SILENT_MS +
+				  call->bytes / SILENT_BYTES_PER_MS;
 		if (s->failures > 1)
 			continue;
 		call->storage->advanced_ms = persister_now_ms(call->p);

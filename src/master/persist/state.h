@@ -145,6 +145,8 @@ struct scheduled_op {
 	struct list watch; /* in its storage's `watched` */
 	/* Time of its last progress, or when watching began. */
 	uint64_t progress_ms;
+	/* The running attempt counts as advancing until this time. */
+	uint64_t advancing_ms;
 	uint64_t moved; /* files that a directory move has copied */
 
 	unsigned failures;

@@ -260,9 +260,11 @@ static void report_stall(struct persist_reply *reply, const char *why)
 static void report_op(void *owner, struct order_entry *e)
 {
 	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
+	struct persist_reply *reply = owner;
 
-	if (((struct persist_reply *)owner)->trouble &&
-	    s->state == PERSIST_BLOCKED)
+	reply->uploading |= s->state == PERSIST_RUNNING &&
+			    persister_now_ms(s->p) < s->advancing_ms;
+	if (reply->trouble && s->state == PERSIST_BLOCKED)
 		return;
 	if (s->state == PERSIST_BLOCKED && holds_is_stranded(s))
 		report_error(owner, ENODATA, holds_explain(s));

@@ -86,6 +86,7 @@ static void set_closed(struct worker_draft *d)
 	d->touched_ms = d->drafts->writer_ms = loop_now_ms(d->drafts->loop);
 	list_remove(&d->renewed);
 	draft_retention_queue(d->drafts, d->id);
+	drafts_update_metrics(d->drafts);
 }
 
 static void on_writer_timeout(struct timer *t)
@@ -295,6 +296,7 @@ void draft_run_next(struct worker_draft *d)
 	} else if (!store_draft_state(drafts->store, d->id, &st)) {
 		list_remove(&d->renewed);
 		list_remove(&d->leaving);
+		drafts_update_metrics(drafts);
 		if (!d->holds)
 			free(map_remove(&drafts->by_id, d->id));
 	} else if (drafts->env->drained) {

@@ -187,6 +187,15 @@ def test_writes_that_the_storage_denies_fail_the_run_and_are_kept(job, bucket):
 
 
 @full
+def test_an_ignored_error_of_close_fails_the_run(job):
+    (job.source / "f").write_text("old")
+    job.run("head -c 60M /dev/zero >data/f || :",
+            "--set", "worker.capacity=32M", status=125)
+    assert "1 closed file was not committed" in job.errors
+    assert job.run("cat data/f") == "old"
+
+
+@full
 def test_a_slow_upload_is_not_cut_off(job, bucket):
     job.use(bucket)
     bucket.proxy.inject({"fault": "latency", "kind": "put", "ms": 2500})
@@ -235,6 +244,9 @@ def test_a_start_can_be_interrupted_and_shows_no_secret(job, bucket):
     for pid in job.processes():
         assert acached.SECRET_KEY not in str(acached.argv_of(pid))
     task.terminate()
+    acached.wait_for("the end of fs mount", lambda: not any(
+        "mount" in acached.argv_of(pid) for pid in job.processes()))
+    bucket.proxy.clear()
     assert job.finish(task, 143) == job.errors == ""
 
 
@@ -247,6 +259,15 @@ def test_the_writes_of_a_killed_task_are_persisted(job):
     job.finish(task, -signal.SIGKILL, last=False)
     job.await_end()
     assert (job.source / "x").read_text() == "x\n"
+
+
+@full
+def test_the_command_does_not_outlive_its_mountpoint(job):
+    task = job.start("cat $ACACHED_STATE_DIR/master/lock; exec sleep 600")
+    os.kill(acached.parent_of(int(task.stdout.readline())), signal.SIGKILL)
+    job.finish(task, 143, last=False)
+    assert "ended unexpectedly" in job.errors
+    job.await_end()
 
 
 @full

@@ -70,6 +70,28 @@ static void a_storage_that_hangs_is_reported(void **state ATTR_UNUSED)
 	assert_recovers();
 }
 
+static void a_retry_is_uploading_while_it_advances(void **state ATTR_UNUSED)
+{
+	struct persist_reply r;
+
+	set_bucket(0, -EIO);
+	write_file("a", 1, 100, FIRST);
+	run(SHOWN_MS);
+	r = persist_once("", false, 0);
+	assert_false(r.uploading);
+	set_bucket(0, 0);
+	fake_ufs_hold(f.bucket, true);
+	for (unsigned i = 0; i < 100 && !r.uploading; i++) {
+		fake_ufs_advance(f.bucket);
+		r = persist_once("", false, 0);
+	}
+	assert_true(r.uploading && r.trouble);
+	run(10000);
+	assert_false(persist_once("", false, 0).uploading);
+	fake_ufs_hold(f.bucket, false);
+	assert_recovers();
+}
+
 static void a_slow_storage_is_not_reported(void **state ATTR_UNUSED)
 {
 	char path[32];
@@ -280,6 +302,7 @@ static int teardown_both(void **state)
 }
 
 TEST_MAIN(FLAT(a_storage_that_hangs_is_reported),
+	  FLAT(a_retry_is_uploading_while_it_advances),
 	  FLAT(a_slow_storage_is_not_reported),
 	  FLAT(a_log_on_a_failing_storage_stays_reported),
 	  FLAT(the_age_of_a_log_outlasts_the_leader),
