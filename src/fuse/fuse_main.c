@@ -119,7 +119,7 @@ static void on_progress_look(struct timer *t)
  * shells and exiting processes ignore that error. */
 static bool reports_all_losses(const struct server *s)
 {
-	return s->fs_options.writable && signals_for_stop() == SIGNAL_STOP;
+	return s->fs_options.writable && s->env->owned;
 }
 
 static void on_committed(void *fs)

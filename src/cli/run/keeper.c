@@ -154,7 +154,8 @@ static bool keeper_finish_writes(struct keeper *k)
 		keeper_check(k, -EIO);
 	if (k->o->writable)
 		cli_fail(&k->cli,
-			 "unpersisted writes are kept in %s; to persist them, "
+			 "any unpersisted writes are kept in %s; to persist "
+			 "them, "
 			 "remove the cause, and repeat this `acached run` on "
 			 "the same %s with the command `true`",
 			 k->plan->state_dir,

@@ -1,4 +1,4 @@
-/* Implements writers.h.  Reads only /proc, and never touches the mountpoint. */
+/* Implements writers.h.  It never waits for the mountpoint. */
 #include "cli/run/writers.h"
 
 #include <dirent.h>
@@ -27,10 +27,19 @@ static ino_t mount_namespace_of(int pid)
 	return stat(path, &st) == 0 ? st.st_ino : 0;
 }
 
+/* The link says "deleted" also if the kernel has merely dropped the name. */
+static bool is_removed(int fds, const char *name)
+{
+	struct statx st;
+
+	return !statx(fds, name, AT_STATX_DONT_SYNC, STATX_NLINK, &st) &&
+	       !st.stx_nlink;
+}
+
 static int writers_check_process(int pid, const char *point, struct err *err)
 {
 	const size_t n = strlen(point);
-	char path[PATH_MAX];
+	char path[PATH_MAX], *suffix;
 	struct dirent *e;
 	struct stat st;
 	int rv = 0;
@@ -43,10 +52,12 @@ static int writers_check_process(int pid, const char *point, struct err *err)
 					       sizeof(path) - 1);
 
 		path[len > 0 ? len : 0] = '\0';
+		if ((suffix = strstr(path, " (deleted)")))
+			*suffix = '\0';
 		if (strncmp(path, point, n) == 0 && path[n] == '/' &&
-		    !strstr(path, " (deleted)") &&
 		    !fstatat(dirfd(fds), e->d_name, &st, AT_SYMLINK_NOFOLLOW) &&
-		    (st.st_mode & S_IWUSR))
+		    (st.st_mode & S_IWUSR) &&
+		    !is_removed(dirfd(fds), e->d_name))
 			rv = err_set(err, -EBUSY,
 				     "%s is still open for writing in process "
 				     "%d, so only its present content is "

@@ -205,11 +205,12 @@ def test_a_slow_upload_is_not_cut_off(job, bucket):
 
 @full
 def test_a_file_that_is_left_open_fails_the_run(job):
-    task = job.start("(echo half; exec sleep 600) >data/log 2>&- & "
-                     "until test -s data/log; do :; done; echo $!")
+    task = job.start("exec 3>data/removed 4>data/log; echo half >&4; "
+                     "rm data/removed; $0 fs mv /log /moved >&2; "
+                     "test ! -e data/log; sleep 600 >&- 2>&- & echo $!")
     os.kill(int(job.finish(task, 125, last=False)), signal.SIGKILL)
     assert "data/log is still open for writing" in job.errors
-    assert (job.source / "log").read_text() == "half\n"
+    assert (job.source / "moved").read_text() == "half\n"
     job.await_end()
 
 
