@@ -50,6 +50,25 @@ enum reader_state {
 	READER_CANCELLED, /* the same, and the call ends when it has done so */
 };
 
+enum read_kind {
+	/* A program's read: it fetches, reads ahead and counts as use. */
+	READ_DEMAND,
+	/* Only bytes that are cached or on their way: for another worker's
+	 * fetch, a hedged read, or a check after a checksum mismatch. */
+	READ_IF_PRESENT,
+	/* For a chain broadcast.  Only the home fetches missing bytes. */
+	READ_CHAIN,
+};
+
+/* The ways to get bytes from the store, cheapest first.  A call that has tried
+ * one goes on with the next. */
+enum store_method {
+	BY_OFFER,      /* The sending thread opens the store's file. */
+	BY_OPEN_RANGE, /* A thread of the store opens it. */
+	BY_COPY,       /* The store reads into `buf`. */
+	BY_REFETCH,    /* The store has bytes that it cannot read now. */
+};
+
 /* One call of read, until its bytes have left. */
 struct read_call {
 	struct reads *reads;
@@ -58,18 +77,15 @@ struct read_call {
 	uint64_t id, offset, epoch;
 	size_t len, done; /* bytes wanted, and those in `buf` */
 	uint32_t instead_of, near;
-	bool peer;      /* the caller is a worker: he gets what is here */
+	enum read_kind kind;
 	bool checks;    /* The caller compares checksums, if it gets any. */
 	bool local;     /* The caller is on this host. */
-	bool passes;    /* he passes it on, and what is missing is fetched */
 	uint64_t bytes; /* of reads.bytes, for this one */
 
 	struct readahead_read ahead;
 
 	enum reader_state state;
-	bool skip_store;      /* it has bytes that it cannot read now */
-	bool offered;         /* That is tried once. */
-	bool skip_open_range; /* store_open_range() has failed */
+	enum store_method method;
 	bool asked_set;    /* whether the worker set is newer was asked once */
 	struct file *file; /* NULL: all was in the store so far */
 
@@ -146,6 +162,13 @@ static struct block_id reader_block(const struct read_call *r)
 	};
 }
 
+static enum read_kind read_kind_of(const struct read_request *req)
+{
+	if (!req->peer)
+		return READ_DEMAND;
+	return req->asker || req->sent ? READ_CHAIN : READ_IF_PRESENT;
+}
+
 void serve_read(struct reads *reads, struct rpc_call *call,
 		const struct read_request *req)
 {
@@ -177,15 +200,14 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->offset = req->offset;
 	r->len = req->len;
 	r->epoch = req->epoch;
-	r->peer = req->peer;
+	r->kind = read_kind_of(req);
 	r->checks = req->checks;
 	r->from_client = rpc_call_peer(call)->role != RPC_WORKER;
 	r->local = rpc_call_peer(call)->local;
-	r->passes = req->asker || req->sent;
 	r->instead_of = req->instead_of;
 	r->near = req->near;
 	r->accounted.from_this_host = r->near == reads->env->id;
-	if (!r->peer)
+	if (r->kind == READ_DEMAND)
 		readahead_classify(file_find(reads->fetcher, r->id), &r->ahead,
 				   r->offset, r->len);
 	list_init(&r->link);
@@ -194,7 +216,7 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	list_init(&r->fetched.link);
 	env_hold(reads->env);
 	rpc_call_on_cancel(call, on_cancel, r);
-	if (!r->peer) {
+	if (r->kind == READ_DEMAND) {
 		use_note(reads, &(struct use){ USE_READ, store_file_id(r->id),
 					       r->offset, r->len });
 		hot_replicas_note_read(reads->replicas, reader_block(r), call);
@@ -268,7 +290,7 @@ static bool reader_take_buffer(struct read_call *r, bool all_here)
 		which = r->caller;
 	} else {
 		f = file_find(r->reads->fetcher, r->id);
-		party = r->peer ? PARTY_PEER_MOUNT : PARTY_MOUNT;
+		party = r->kind != READ_DEMAND ? PARTY_PEER_MOUNT : PARTY_MOUNT;
 		which = f && f->has_info ? f->mount : 0;
 	}
 	r->buf.granted = on_buffer;
@@ -301,7 +323,8 @@ static bool read_stored(struct read_call *r)
 	prepare_store_request(r);
 	if (reader_offer(r, r->checks && !r->local))
 		return false;
-	if (!r->skip_open_range && r->done == 0 && r->len > OPEN_RANGE_MIN &&
+	if (r->method <= BY_OPEN_RANGE && r->done == 0 &&
+	    r->len > OPEN_RANGE_MIN &&
 	    store_present(s, r->id, r->offset, r->len) == r->len) {
 		r->state = READER_IN_STORE;
 		store_open_range(s, &r->store, &r->open_range, on_range_opened);
@@ -333,7 +356,7 @@ static void on_range_opened(struct store_req *req, ssize_t n)
 		reader_fail(r, -ECANCELED, NULL);
 	} else {
 		r->state = READER_WAITS;
-		r->skip_open_range = true;
+		r->method = BY_COPY;
 		reader_step(r);
 	}
 }
@@ -351,7 +374,7 @@ static void on_read(struct store_req *req, ssize_t n)
 	if (n > 0)
 		r->done += (size_t)n;
 	else if (n != -ENOENT)
-		r->skip_store = true;
+		r->method = BY_REFETCH;
 	reader_step(r);
 }
 
@@ -363,8 +386,9 @@ static bool may_fetch(struct read_call *r)
 	const uint64_t ours = r->reads->cluster->set.live.epoch;
 	struct err err;
 
-	if (r->peer &&
-	    !(r->passes && env_is_home(r->reads->env, reader_block(r), 0))) {
+	if (r->kind == READ_IF_PRESENT ||
+	    (r->kind == READ_CHAIN &&
+	     !env_is_home(r->reads->env, reader_block(r), 0))) {
 		reader_fail(r, -ENOENT, NULL);
 		return false;
 	}
@@ -413,7 +437,7 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 		return false;
 	}
 	/* The peer would cache it. */
-	if (r->peer && !r->passes && fetch->unsettled) {
+	if (r->kind == READ_IF_PRESENT && fetch->unsettled) {
 		reader_fail(r, -ENOENT, NULL);
 		return false;
 	}
@@ -441,17 +465,17 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 static bool prefers_store(const struct read_call *r, const struct fetch *fetch)
 {
 	return fetch->state == FETCH_ENDED && r->local && r->checks &&
-	       !r->offered && !r->skip_store && r->offset % STORE_PAGE == 0 &&
+	       r->method == BY_OFFER && r->offset % STORE_PAGE == 0 &&
 	       r->len % STORE_PAGE == 0 && r->len / STORE_PAGE <= MAX_SUMS &&
 	       r->offset + r->len <= fetch->end;
 }
 
-/* After a checksum mismatch the caller repeats its read with `peer`, so that
+/* After a checksum mismatch the caller sends a READ_IF_PRESENT, so that
  * the store finds the damage.  The fetch's buffer would hide it. */
 static bool verifies_store(const struct read_call *r, const struct fetch *fetch)
 {
-	return fetch->state == FETCH_ENDED && r->local && r->peer &&
-	       !r->passes && !r->skip_store &&
+	return fetch->state == FETCH_ENDED && r->local &&
+	       r->kind == READ_IF_PRESENT && r->method != BY_REFETCH &&
 	       store_present(r->reads->store, r->id, r->offset + r->done, 1);
 }
 
@@ -471,7 +495,7 @@ static bool read_held(struct read_call *r, struct fetch *fetch)
 	prepare_store_request(r);
 	/* This may end the stream and free the fetch. */
 	offered = reader_offer(r, true);
-	r->offered = true;
+	r->method = BY_OPEN_RANGE;
 	return !offered;
 }
 
@@ -496,7 +520,7 @@ static void reader_look_ahead(struct read_call *r, bool served)
 static bool reader_fetch(struct read_call *r)
 {
 	const uint64_t at = r->offset + r->done;
-	const bool is_advised = r->ahead.advice.run && !r->skip_store;
+	const bool is_advised = r->ahead.advice.run && r->method != BY_REFETCH;
 	uint64_t end = r->offset + r->len;
 
 	if (is_advised ? readahead_first_missing(r->file, at, end) >= end
@@ -504,15 +528,17 @@ static bool reader_fetch(struct read_call *r)
 		return true;
 	if (!may_fetch(r))
 		return false;
-	if (!r->peer && env_is_home(r->reads->env, reader_block(r), 0))
+	if (r->kind == READ_DEMAND &&
+	    env_is_home(r->reads->env, reader_block(r), 0))
 		first_reads_note_miss(r->reads->loads, r->file, r->offset,
 				      r->len);
-	if (r->passes && !r->skip_store)
+	if (r->kind == READ_CHAIN && r->method != BY_REFETCH)
 		end = (at / FETCH_UNIT + 1) * FETCH_UNIT;
 	if (is_advised)
 		readahead_fetch(r->file, &r->ahead, at, r->instead_of);
 	else
-		fetch_missing(r->file, at, end, r->instead_of, r->skip_store);
+		fetch_missing(r->file, at, end, r->instead_of,
+			      r->method == BY_REFETCH);
 	return true;
 }
 
@@ -525,11 +551,12 @@ static bool read_missing(struct read_call *r)
 	/* The local replica has been evicted, or was found to be damaged. */
 	if (store_is_replica(r->id)) {
 		r->id = store_file_id(r->id);
-		r->skip_store = false;
+		if (r->method == BY_REFETCH)
+			r->method = BY_COPY;
 		return true;
 	}
 	/* Of a file that nobody has asked for here nothing is on its way. */
-	if (!f && r->peer && !r->passes && !r->done &&
+	if (!f && r->kind == READ_IF_PRESENT && !r->done &&
 	    !file_is_known(r->reads->fetcher, r->id)) {
 		reader_fail(r, -ENOENT, NULL);
 		return false;
@@ -549,13 +576,13 @@ static bool read_missing(struct read_call *r)
 		return true;
 	fetch = fetch_find(f, r->offset + r->done);
 	/* Two that ask each other would wait for each other. */
-	if (fetch && r->peer && !r->passes &&
+	if (fetch && r->kind == READ_IF_PRESENT &&
 	    (fetch->state == FETCH_FROM_PEER ||
 	     (fetch->state == FETCH_QUEUED && fetch->relayed))) {
 		reader_fail(r, -ENOENT, NULL);
 		return false;
 	}
-	if (!r->peer)
+	if (r->kind == READ_DEMAND)
 		readahead_classify(f, &r->ahead, r->offset, r->len);
 	if (!reader_fetch(r))
 		return false;
@@ -609,7 +636,7 @@ static void reader_step(struct read_call *r)
 					  r->offset + r->done);
 		if (held)
 			more = read_held(r, held);
-		else if (!r->skip_store &&
+		else if (r->method != BY_REFETCH &&
 			 store_present(r->reads->store, r->id,
 				       r->offset + r->done, 1) > 0)
 			more = read_stored(r);
@@ -651,7 +678,8 @@ static struct read_reply begin_answer(struct read_call *r,
 {
 	const struct read_reply reply = {
 		.source = r->source,
-		.copies = { copies, r->peer ? 0
+		.copies = { copies, r->kind != READ_DEMAND
+					    ? 0
 					    : broadcast_recommend_workers(
 						      r->reads->replicas,
 						      reader_block(r), r->call,
@@ -664,7 +692,7 @@ static struct read_reply begin_answer(struct read_call *r,
 	};
 
 	reader_look_ahead(r, true);
-	if (!r->peer)
+	if (r->kind == READ_DEMAND)
 		first_reads_note_read(r->reads->loads, r->id, r->offset,
 				      r->len);
 	return reply;
@@ -705,10 +733,10 @@ static bool reader_offer(struct read_call *r, bool with_sums)
 	uint32_t copies[PLAN_REPLICAS_MAX], sums[MAX_SUMS];
 	struct read_reply reply;
 
-	if (r->offered || r->done || r->len < OFFER_LEAST ||
+	if (r->method != BY_OFFER || r->done || r->len < OFFER_LEAST ||
 	    store_present(r->reads->store, r->id, r->offset, r->len) < r->len)
 		return false;
-	r->offered = true;
+	r->method = BY_OPEN_RANGE;
 	r->offer = (struct rpc_offer){
 		.offset = r->offset,
 		.len = r->len,
@@ -759,7 +787,7 @@ static void reader_end(void *owner)
 	struct reads *reads = r->reads;
 
 	reads->bytes -= r->bytes;
-	if (!r->peer)
+	if (r->kind == READ_DEMAND)
 		hot_replicas_note_read_end(reads->replicas);
 	/* The home counts the opens of local replicas. */
 	if (r->from_client && !store_is_replica(r->id))
