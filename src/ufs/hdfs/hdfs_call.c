@@ -495,6 +495,9 @@ static void call_on_error(struct http_call *http)
 		return;
 	c->error = hdfs_error_parse(
 		status, http->refusal.len ? http->refusal.at : "", &http->err);
+	/* Our own gateway sends its challenge with a SecurityException. */
+	if (c->error == HDFS_DENIED && c->challenged && !c->sent_ticket)
+		c->error = HDFS_UNAUTHENTICATED;
 	if (c->request.step && http->refusal.len &&
 	    hdfs_error_of_write(http->refusal.at, &http->err)) {
 		c->error = HDFS_PERMANENT;

@@ -407,6 +407,13 @@ def java():
         pytest.skip("no Hadoop (contrib/install-deps --test)")
 
 
+def test_acached_answers_the_gateways_kerberos_challenge(realm):
+    realm.log_in("alice")
+    realm.cluster.fs("mount", "/again", "webhdfs://%s/all" % realm.gateway,
+                     "--option", "hdfs.ticket-cache=%s/tickets" % realm.dir)
+    realm.cluster.fs("unmount", "/again")
+
+
 def test_a_principal_maps_to_the_user_of_its_first_component(realm):
     url = WebHdfs(realm.gateway, "hdfs").url("GETHOMEDIRECTORY", "/")
     answer = request("GET", url)
