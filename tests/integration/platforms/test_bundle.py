@@ -283,6 +283,7 @@ def test_kerberos_uses_the_hosts_configuration_and_tickets(host, realm):
         strace -f -u alice -o /trace -e trace=%file sh -e /session""")
     paths = set(re.findall(r'\((?:AT_FDCWD, )?"(/[^"]+)',
                            pathlib.Path(host.root, "trace").read_text()))
+    print(*sorted(paths), sep="\n")
     assert {"/etc/krb5.conf", "/tmp/krb5cc_1000"} < paths
     assert [p for p in paths if re.search("conda|acached-build", p)] == []
 
