@@ -21,6 +21,7 @@
 #include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/tail.h"
 #include "fuse/dataset/dataset.h"
+#include "fuse/entries/entries.h"
 #include "fuse/fs.h"
 #include "fuse/metadata/root_squash.h"
 #include "fuse/read/readahead.h"
@@ -90,16 +91,16 @@ static void on_left(void *fs ATTR_UNUSED)
 	struct pollfd device = { .fd = server.env->fuse_fd };
 
 	/* SIGTERM may have come before we saw the mountpoint end. */
-	if (server.fs_options.snapshot &&
+	if (server.fs_options.view.snapshot &&
 	    (server.unmounted || poll(&device, 1, 0) > 0))
-		snapshot_unlink(server.fs_options.snapshot);
+		snapshot_unlink(server.fs_options.view.snapshot);
 	audit_opens_finish(server.fs_options.audit);
 	_exit(server.unmounted ? ROLE_EXIT_UNMOUNTED : EXIT_SUCCESS);
 }
 
 static void report_uncommitted(struct server *s)
 {
-	s->uncommitted = deferred_uncommitted(&s->fs);
+	s->uncommitted = deferred_uncommitted(&s->fs.writes);
 	closed_files_note(s->env->dir, (int)s->uncommitted);
 }
 
@@ -108,7 +109,7 @@ static void on_progress_look(struct timer *t)
 {
 	struct server *s = container_of(t, struct server, progress);
 
-	if (deferred_uncommitted(&s->fs) < s->uncommitted) {
+	if (deferred_uncommitted(&s->fs.writes) < s->uncommitted) {
 		report_uncommitted(s);
 		role_delay_stop(s->env);
 	}
@@ -119,16 +120,17 @@ static void on_progress_look(struct timer *t)
  * shells and exiting processes ignore that error. */
 static bool reports_all_losses(const struct server *s)
 {
-	return s->fs_options.writable && s->env->owned;
+	return s->fs_options.env.o.writable && s->env->owned;
 }
 
-static void on_committed(void *fs)
+static void on_committed(void *writes)
 {
-	if (server.fs_options.async_close)
+	if (server.fs_options.env.o.async_close)
 		report_uncommitted(&server);
 	if (reports_all_losses(&server) && !server.uncommitted)
-		closed_files_note(server.env->dir, (int)write_handles_lost(fs));
-	fs_leave(fs, server.unmounted, on_left);
+		closed_files_note(server.env->dir,
+				  (int)write_handles_lost(writes));
+	fs_leave(&server.fs, server.unmounted, on_left);
 }
 
 /* The supervisor ends a process that takes too long for this. */
@@ -141,15 +143,15 @@ static void leave(struct server *s)
 		audit_opens_finish(s->fs_options.audit);
 		_exit(EXIT_SUCCESS);
 	}
-	tails_stop(&s->fs);
-	if (s->fs_options.async_close) {
+	tails_stop(&s->fs.coherence);
+	if (s->fs_options.env.o.async_close) {
 		report_uncommitted(s);
 		on_progress_look(&s->progress);
 	}
-	if (s->fs_options.writable)
-		write_handles_finish(&s->fs, s->unmounted, on_committed);
+	if (s->fs_options.env.o.writable)
+		write_handles_finish(&s->fs.writes, s->unmounted, on_committed);
 	else
-		on_committed(&s->fs);
+		on_committed(&s->fs.writes);
 }
 
 /* What hangs for longer comes again to the next process, or was asked for by
@@ -186,9 +188,25 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 	on_drain(&s->timer);
 }
 
+static bool on_request(void *owner, struct session *s, void *request,
+		       size_t len)
+{
+	return squash_screen(&fs_from(owner)->view, s, request, len);
+}
+
+static void on_queue_empty(void *owner)
+{
+	pages_note_drained(&fs_from(owner)->coherence);
+}
+
+static void on_probed(void *owner, fuse_ino_t node, bool cached)
+{
+	prefetch_note_probe(fs_from(owner)->prefetch, node, cached);
+}
+
 static void on_mounted(void *owner)
 {
-	struct server *s = container_of(owner, struct server, fs);
+	struct server *s = container_of(owner, struct server, fs.modules);
 	int rv = readahead_set(s->env->mountpoint, READAHEAD_KIB, NULL, NULL);
 
 	if (rv)
@@ -238,11 +256,12 @@ static void start_client(struct server *s)
 		err_set(&err, -EAGAIN, "cannot start threads");
 		fail("cannot start", &err);
 	}
-	if (s->fs_options.snapshot)
-		o.identity.joined = snapshot_cluster(s->fs_options.snapshot);
+	if (s->fs_options.view.snapshot)
+		o.identity.joined =
+			snapshot_cluster(s->fs_options.view.snapshot);
 	s->client = client_new(s->loop, &o);
-	s->fs_options.disk = o.disk;
-	s->fs_options.client = s->client;
+	s->fs_options.env.disk = o.disk;
+	s->fs_options.env.client = s->client;
 }
 
 /* For acached admin: a mountpoint does well without it. */
@@ -312,7 +331,8 @@ static void open_snapshot(struct server *s)
 	if (!has_option(s->env, "dataset")) {
 		if (anew)
 			unlink(file);
-	} else if (snapshot_open(&s->fs_options.snapshot, file, anew, &err)) {
+	} else if (snapshot_open(&s->fs_options.view.snapshot, file, anew,
+				 &err)) {
 		fail("cannot open the snapshot file for -o dataset", &err);
 	}
 	free(file);
@@ -324,10 +344,15 @@ static void start_nodes(struct server *s, struct fuse_lowlevel_ops *ops)
 {
 	struct err err = { 0 };
 
-	if (tails_start(&s->fs, &err) ||
-	    (s->fs_options.writable && writable_start(&s->fs, ops, &err)))
+	if (view_load_nodes(&s->fs.view, &err))
 		fail("cannot serve the mountpoint", &err);
-	pages_take_over(&s->fs);
+	coherence_start(&s->fs.coherence);
+	if (s->fs_options.env.o.writable) {
+		entries_ops(ops);
+		if (writable_start(&s->fs.writes, ops, &err))
+			fail("cannot serve the mountpoint", &err);
+	}
+	pages_take_over(&s->fs.coherence);
 }
 
 static void start_session(struct server *s)
@@ -339,33 +364,33 @@ static void start_session(struct server *s)
 		.starts = s->env->starts,
 		.no_resend = kernel_is_disabled(KERNEL_RESEND),
 		.no_direct_mmap = kernel_is_disabled(KERNEL_DIRECT_MMAP),
-		.writable = s->fs_options.writable,
+		.writable = s->fs_options.env.o.writable,
 		.ops = &ops,
-		.owner = &s->fs,
-		.screen = s->fs_options.root_squash ? squash_screen : NULL,
-		.drained = s->fs_options.writable ? pages_note_drained : NULL,
-		.probed = prefetch_note_probe,
+		.owner = &s->fs.modules,
+		.screen = s->fs_options.env.o.root_squash ? on_request : NULL,
+		.drained = s->fs_options.env.o.writable ? on_queue_empty : NULL,
+		.probed = on_probed,
 		.mounted = on_mounted,
 		.ended = on_ended,
 	};
 	struct err err = { 0 };
 
-	closed_files_note(s->env->dir,
-			  s->fs_options.async_close || reports_all_losses(s)
-				  ? CLOSED_FILES_UNKNOWN
-				  : 0);
+	closed_files_note(s->env->dir, s->fs_options.env.o.async_close ||
+						       reports_all_losses(s)
+					       ? CLOSED_FILES_UNKNOWN
+					       : 0);
 	fs_ops(&ops, has_xattrs(s->env));
-	fs_init(&s->fs, s->loop, &s->fs_options);
-	if (s->fs_options.snapshot) {
+	fs_init(&s->fs, &s->fs_options);
+	if (s->fs_options.view.snapshot) {
 		dataset_ops(&ops);
-		dataset_retain_versions(&s->fs);
+		dataset_retain_versions(&s->fs.view);
 	} else {
 		start_nodes(s, &ops);
 	}
 	if (session_new(&s->session, s->loop, &o, &err))
 		fail("cannot serve the mountpoint", &err);
 	if (s->env->starts > 0)
-		control_take_over(s->fs.control);
+		control_take_over(prefetch_control(s->fs.prefetch));
 	tell_ready(s);
 }
 
@@ -380,7 +405,7 @@ static void on_path(struct cluster_call *call, int code, const void *reply)
 		err_wrap(&call->err, code, "%s", s->env->path);
 		fail("cannot mount this namespace path", &call->err);
 	}
-	s->fs_options.root = stat->attr.id;
+	s->fs_options.view.root = stat->attr.id;
 	start_session(s);
 }
 
@@ -456,6 +481,24 @@ static struct region_options names_space(const struct role_env *env)
 	};
 }
 
+static struct fs_settings settings_of(const struct role_env *env)
+{
+	return (struct fs_settings){
+		.path = env->path,
+		.mountpoint = env->mountpoint,
+		.ttl_ms = env->config->fuse_attr_ttl,
+		.passthrough = env->config->fuse_passthrough,
+		.is_volume = env->is_volume,
+		.writable = env->writable,
+		.async_close = env->writable && has_option(env, "async_close"),
+		.root_squash = has_option(env, "root_squash"),
+		.acl = has_option(env, "acl"),
+		.mount_group = mount_group_of(env),
+		.write_type = (enum write_type)env->write_type,
+		.commit_interval_ms = env->config->fuse_commit_interval,
+	};
+}
+
 int fuse_main(const struct role_env *env)
 {
 	const uint64_t buffers =
@@ -474,33 +517,23 @@ int fuse_main(const struct role_env *env)
 	s->signals = watch_new(s->loop, fd, on_signal, s);
 	watch_set(s->signals, WATCH_READ);
 	s->fs_options = (struct fs_options){
-		.path = env->path,
-		.ttl_ms = env->config->fuse_attr_ttl,
-		.passthrough = env->config->fuse_passthrough,
 		.loops = { .masters = env->masters,
 			   .most = loops ? loops : cores_usable(""),
 			   .always = loops > 0 },
 		.prefetch_memory = buffers / 2,
-		.memory = env->memory_fd,
-		.device = env->fuse_fd,
-		.lease_session = role_lease_session(env),
+		.env.loop = s->loop,
+		.env.o = settings_of(env),
+		.env.memory = env->memory_fd,
+		.env.device = env->fuse_fd,
+		.env.lease_session = role_lease_session(env),
 		.successor = env->starts > 0,
-		.is_volume = env->is_volume,
-		.mountpoint = env->mountpoint,
-		.writable = env->writable,
-		.async_close = env->writable && has_option(env, "async_close"),
-		.root_squash = has_option(env, "root_squash"),
-		.acl = has_option(env, "acl"),
-		.mount_group = mount_group_of(env),
-		.write_type = (enum write_type)env->write_type,
-		.commit_interval_ms = env->config->fuse_commit_interval,
-		.names = names_space(env),
+		.view.names = names_space(env),
 	};
 	open_snapshot(s);
 	start_client(s);
 	start_rpc(s);
 	s->fs_options.audit =
-		audit_opens_new(env, s->loop, s->fs_options.client);
+		audit_opens_new(env, s->loop, s->fs_options.env.client);
 	s->admin.state = probe_state;
 	s->admin.tls = (struct http_tls_options){ env->config, "fuse.http",
 						  env->starts > 0 };

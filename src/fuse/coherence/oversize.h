@@ -22,7 +22,7 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/common/env.h"
 
 enum { OVERSIZE_QUIET_MS = 100 };
 

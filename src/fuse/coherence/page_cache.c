@@ -45,7 +45,7 @@ struct pages {
 };
 
 struct node_cache {
-	struct fs *fs;
+	struct coherence *coherence;
 	fuse_ino_t node;
 	unsigned refs;       /* requests and callbacks that use it */
 	uint64_t cached_end; /* No page from here on is valid in the kernel. */
@@ -105,40 +105,42 @@ static uint64_t page_ceil(uint64_t offset)
 
 /* ---- the record of a node ---- */
 
-void pages_init(struct fs *fs)
+void pages_init(struct coherence *coherence)
 {
-	fs->pages = mem_alloc(sizeof(*fs->pages));
-	map_init(&fs->pages->caches);
-	fs->pages->queue.loop = fs->loop;
-	fs->pages->queue.device = fs->o.device;
+	coherence->pages = mem_alloc(sizeof(*coherence->pages));
+	map_init(&coherence->pages->caches);
+	coherence->pages->queue.loop = coherence->env->loop;
+	coherence->pages->queue.device = coherence->env->device;
 }
 
-void pages_note_drained(void *fs)
+void pages_note_drained(struct coherence *coherence)
 {
-	((struct fs *)fs)->pages->queue.drains++;
+	coherence->pages->queue.drains++;
 }
 
-void pages_take_over(struct fs *fs)
+void pages_take_over(struct coherence *coherence)
 {
-	struct node **old = mem_array(fs->nodes.by_id.used + 1, sizeof(*old));
+	struct node **old =
+		mem_array(coherence->view->nodes.by_id.used + 1, sizeof(*old));
 	const struct map_slot *slot;
 	size_t at = 0, count = 0;
 	struct node *n;
 
-	while ((slot = map_next(&fs->nodes.by_id, &at))) {
+	while ((slot = map_next(&coherence->view->nodes.by_id, &at))) {
 		n = slot->value;
 		if (node_has_outdated_pages(n) &&
-		    open_files_count(&fs->open, n->s.id).all)
+		    open_files_count(&coherence->view->open, n->s.id).all)
 			old[count++] = n;
 	}
 	while (count)
-		pages_drop(fs, old[--count], NULL, NULL);
+		pages_drop(coherence, old[--count], NULL, NULL);
 	free(old);
 }
 
-static struct node_cache *cache_find(const struct fs *fs, fuse_ino_t node)
+static struct node_cache *cache_find(const struct coherence *coherence,
+				     fuse_ino_t node)
 {
-	return map_get(&fs->pages->caches, node);
+	return map_get(&coherence->pages->caches, node);
 }
 
 static void cache_on_resumed(struct oversize *o)
@@ -151,24 +153,25 @@ static bool cache_is_busy(struct erased_writes *e)
 	return container_of(e, struct node_cache, erased)->refs != 0;
 }
 
-static struct node_cache *cache_get(struct fs *fs, fuse_ino_t node)
+static struct node_cache *cache_get(struct coherence *coherence,
+				    fuse_ino_t node)
 {
 	static const struct erased_writes_ops ops = { cache_is_busy,
 						      cache_on_erased };
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 
 	if (c)
 		return c;
 	c = mem_alloc(sizeof(*c));
-	c->fs = fs;
+	c->coherence = coherence;
 	c->node = node;
 	c->cached_end = c->safe_size = c->size_floor = NO_LIMIT;
 	list_init(&c->next_waiters);
 	list_init(&c->waiters);
 	list_init(&c->paused);
-	oversize_init(&c->oversize, &fs->pages->queue, cache_on_resumed);
-	erased_writes_init(&c->erased, fs->loop, &ops);
-	map_put(&fs->pages->caches, node, c);
+	oversize_init(&c->oversize, &coherence->pages->queue, cache_on_resumed);
+	erased_writes_init(&c->erased, coherence->env->loop, &ops);
+	map_put(&coherence->pages->caches, node, c);
 	return c;
 }
 
@@ -179,26 +182,26 @@ static bool cache_is_stale(const struct node_cache *c)
 
 static uint64_t cache_size(const struct node_cache *c)
 {
-	const struct node *n = nodes_get(&c->fs->nodes, c->node);
+	const struct node *n = nodes_get(&c->coherence->view->nodes, c->node);
 
 	return n ? n->s.size : 0;
 }
 
 static void cache_collect(struct node_cache *c)
 {
-	struct fs *fs = c->fs;
-	const struct node *n = nodes_get(&fs->nodes, c->node);
+	struct coherence *coherence = c->coherence;
+	const struct node *n = nodes_get(&coherence->view->nodes, c->node);
 
 	if (c->refs || cache_is_stale(c) || (n && n->write_handle) ||
-	    open_files_count(&fs->open, c->node).all ||
+	    open_files_count(&coherence->view->open, c->node).all ||
 	    !oversize_is_idle(&c->oversize))
 		return;
 	if (c->oversize.suspected) /* The next open makes the kernel request the
 				      size. */
-		session_expire_attrs(fs->o.device, c->node);
+		session_expire_attrs(coherence->env->device, c->node);
 	oversize_close(&c->oversize);
 	erased_writes_close(&c->erased);
-	map_remove(&fs->pages->caches, c->node);
+	map_remove(&coherence->pages->caches, c->node);
 	free(c);
 }
 
@@ -213,12 +216,13 @@ static void cache_note_filled(struct node_cache *c, uint64_t end)
 static void cache_mark_stale(struct node_cache *c, uint64_t from, uint64_t to,
 			     bool whole)
 {
-	struct node *n = nodes_get(&c->fs->nodes, c->node);
+	struct node *n = nodes_get(&c->coherence->view->nodes, c->node);
 	const uint64_t cached_end = c->cached_end;
 
 	from = page_floor(from);
 	/* Only a writable mountpoint notes the READs that follow. */
-	if (to >= cached_end && from < cached_end && c->fs->o.writable)
+	if (to >= cached_end && from < cached_end &&
+	    c->coherence->env->o.writable)
 		c->cached_end = from;
 	if (to > cached_end && !whole)
 		to = cached_end;
@@ -275,7 +279,7 @@ static void cache_resume_all(struct list *waiters)
 /* Lifts the limits of rule 1 if nothing is stale. */
 static void cache_note_clean(struct node_cache *c)
 {
-	struct node *n = nodes_get(&c->fs->nodes, c->node);
+	struct node *n = nodes_get(&c->coherence->view->nodes, c->node);
 
 	if (cache_is_stale(c))
 		return;
@@ -287,7 +291,7 @@ static void cache_note_clean(struct node_cache *c)
 	 * version meanwhile. */
 	if (n && c->old_version == n->s.version) {
 		node_pages_event(n, PAGES_DROPPED);
-		nodes_save(&c->fs->nodes, n);
+		nodes_save(&c->coherence->view->nodes, n);
 	}
 	c->old_version = 0;
 }
@@ -319,16 +323,17 @@ static struct workpool *pages_pool(struct pages *pages)
 
 static void cache_invalidate(struct node_cache *c)
 {
-	c->invalidation = (struct invalidation){ .device = c->fs->o.device,
-						 .node = c->node,
-						 .from = c->stale_from,
-						 .to = c->stale_to };
+	c->invalidation =
+		(struct invalidation){ .device = c->coherence->env->device,
+				       .node = c->node,
+				       .from = c->stale_from,
+				       .to = c->stale_to };
 	c->stale_from = c->stale_to = 0;
 	c->running = true;
 	list_take(&c->waiters, &c->next_waiters);
 	oversize_invalidation_begins(&c->oversize);
-	invalidate_start(&c->invalidation, pages_pool(c->fs->pages),
-			 c->fs->loop, cache_on_invalidated);
+	invalidate_start(&c->invalidation, pages_pool(c->coherence->pages),
+			 c->coherence->env->loop, cache_on_invalidated);
 }
 
 /* Resumes paused writes and starts the next invalidation.  May free `c`. */
@@ -406,12 +411,12 @@ static void waiter_await(struct page_waiter *w,
 
 /* ---- moves ---- */
 
-void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
+void pages_moved(struct coherence *coherence, struct node *n, uint64_t old_size,
 		 uint64_t kept)
 {
-	struct node_cache *c = cache_get(fs, n->s.id);
+	struct node_cache *c = cache_get(coherence, n->s.id);
 
-	session_expire_attrs(fs->o.device, n->s.id);
+	session_expire_attrs(coherence->env->device, n->s.id);
 	c->oversize.suspected |= n->s.size < old_size;
 	c->size_unreported = true;
 	c->size_differs |= n->s.size != old_size;
@@ -421,7 +426,7 @@ void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
 		c->size_floor = old_size;
 	if (n->s.size < c->size_floor)
 		c->size_floor = n->s.size;
-	if (open_files_count(&fs->open, n->s.id).all) {
+	if (open_files_count(&coherence->view->open, n->s.id).all) {
 		oversize_notified(&c->oversize);
 		cache_limit_size(c, kept);
 		cache_mark_stale(c, kept, NO_LIMIT, c->oversize.suspected);
@@ -431,31 +436,34 @@ void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
 	cache_advance(c);
 }
 
-void pages_adopt(struct fs *fs, struct node *n, const struct attr *a)
+void pages_adopt(struct coherence *coherence, struct node *n,
+		 const struct attr *a)
 {
 	const uint64_t old_size = n->s.size;
 	const bool extends = !node_is_dirty(n) && attr_extends(a, n->s.version);
 
-	nodes_adopt(&fs->nodes, n, a);
-	nodes_save(&fs->nodes, n);
-	pages_moved(fs, n, old_size, extends ? old_size : 0);
+	nodes_adopt(&coherence->view->nodes, n, a);
+	nodes_save(&coherence->view->nodes, n);
+	pages_moved(coherence, n, old_size, extends ? old_size : 0);
 }
 
-void pages_wait(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
+void pages_wait(struct coherence *coherence, struct node *n, fs_done_fn done,
+		void *arg)
 {
 	if (node_is_invalidating(n))
-		waiter_await(
-			waiter_new(cache_get(fs, n->s.id), NULL, done, arg),
-			waiter_succeed);
+		waiter_await(waiter_new(cache_get(coherence, n->s.id), NULL,
+					done, arg),
+			     waiter_succeed);
 	else
 		done(arg, 0);
 }
 
-void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
+void pages_drop(struct coherence *coherence, struct node *n, fs_done_fn done,
+		void *arg)
 {
-	pages_moved(fs, n, UINT64_MAX, 0);
+	pages_moved(coherence, n, UINT64_MAX, 0);
 	if (done)
-		pages_wait(fs, n, done, arg);
+		pages_wait(coherence, n, done, arg);
 }
 
 /* The reply to a write sets the size without zeroing anything.  So no other
@@ -463,22 +471,23 @@ void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg)
 static bool cache_awaits_size(const struct node_cache *c, const struct node *n)
 {
 	const struct open_counts opens =
-		open_files_count(&c->fs->open, c->node);
+		open_files_count(&c->coherence->view->open, c->node);
 
 	return c->pending_size && c->pending_size == n->s.size &&
 	       !c->size_differs && opens.writers > opens.direct_writers;
 }
 
-void pages_before_attrs(struct fs *fs, const struct node *n, pid_t thread)
+void pages_before_attrs(struct coherence *coherence, const struct node *n,
+			pid_t thread)
 {
-	struct node_cache *c = cache_find(fs, n->s.id);
+	struct node_cache *c = cache_find(coherence, n->s.id);
 
 	if (!c)
 		return;
 	if (n->s.size > c->safe_size || cache_awaits_size(c, n)) {
-		session_expire_attrs(fs->o.device, n->s.id);
+		session_expire_attrs(coherence->env->device, n->s.id);
 		oversize_notified(&c->oversize);
-	} else if (c->size_differs && fs->o.writable) {
+	} else if (c->size_differs && coherence->env->o.writable) {
 		c->raced |= n->write_handle != NULL;
 		erased_writes_note_size(
 			&c->erased, n->s.version, n->s.size, thread,
@@ -486,9 +495,9 @@ void pages_before_attrs(struct fs *fs, const struct node *n, pid_t thread)
 	}
 }
 
-bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node)
+bool pages_take_unreported_size(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 	const bool unreported = c && c->size_unreported;
 
 	if (unreported && !cache_is_stale(c))
@@ -496,18 +505,19 @@ bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node)
 	return unreported;
 }
 
-void pages_note_size_reported(struct fs *fs, fuse_ino_t node, pid_t thread)
+void pages_note_size_reported(struct coherence *coherence, fuse_ino_t node,
+			      pid_t thread)
 {
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 
 	if (c && !cache_is_stale(c) &&
 	    oversize_size_reported(&c->oversize, thread))
 		c->size_floor = NO_LIMIT;
 }
 
-void pages_note_truncation(struct fs *fs, fuse_ino_t node)
+void pages_note_truncation(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 
 	if (!c)
 		return;
@@ -523,77 +533,81 @@ static void truncation_on_deadline(struct timer *t)
 }
 
 /* The kernel leaves its pages alone if the new size is the one that it has. */
-void pages_truncated(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
+void pages_truncated(struct coherence *coherence, fuse_ino_t node,
+		     fs_done_fn done, void *arg)
 {
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 	const bool stale = c && cache_mark_gap(c, NO_LIMIT);
 	struct page_waiter *w;
 
-	pages_note_truncation(fs, node);
+	pages_note_truncation(coherence, node);
 	if (!stale) {
 		done(arg, 0);
 		return;
 	}
 	w = waiter_new(c, NULL, done, arg);
-	loop_timer_start(fs->loop, &w->deadline, LOCKED_PAGE_MS,
+	loop_timer_start(coherence->env->loop, &w->deadline, LOCKED_PAGE_MS,
 			 truncation_on_deadline);
 	waiter_await(w, waiter_succeed);
 }
 
-void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
-			    fs_done_fn done, void *arg)
+void pages_before_extension(struct coherence *coherence, fuse_ino_t node,
+			    uint64_t size, fs_done_fn done, void *arg)
 {
-	struct node_cache *c = cache_get(fs, node);
+	struct node_cache *c = cache_get(coherence, node);
 
 	(void)cache_mark_gap(c, size);
 	waiter_await(waiter_new(c, NULL, done, arg), waiter_succeed);
 }
 
-void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread)
+void pages_note_thread(struct coherence *coherence, fuse_ino_t node,
+		       pid_t thread)
 {
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 
 	if (c)
 		oversize_note_thread(&c->oversize, thread);
 }
 
-void pages_note_expiry(struct fs *fs, fuse_ino_t node)
+void pages_note_expiry(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 
 	if (c)
 		oversize_notified(&c->oversize);
 }
 
-bool pages_should_postpone_move(const struct fs *fs, fuse_ino_t node)
+bool pages_should_postpone_move(const struct coherence *coherence,
+				fuse_ino_t node)
 {
-	const struct node_cache *c = cache_find(fs, node);
+	const struct node_cache *c = cache_find(coherence, node);
 
 	return c && (c->cached_appends || oversize_is_paused(&c->oversize));
 }
 
-bool pages_are_shared(const struct fs *fs, fuse_ino_t node)
+bool pages_are_shared(const struct coherence *coherence, fuse_ino_t node)
 {
-	const struct node_cache *c = cache_find(fs, node);
+	const struct node_cache *c = cache_find(coherence, node);
 
 	return c && c->moved;
 }
 
-bool pages_may_be_cached(const struct fs *fs, fuse_ino_t node, uint64_t offset)
+bool pages_may_be_cached(const struct coherence *coherence, fuse_ino_t node,
+			 uint64_t offset)
 {
-	const struct node_cache *c = cache_find(fs, node);
+	const struct node_cache *c = cache_find(coherence, node);
 
 	return !c || cache_is_stale(c) || c->cached_end > page_floor(offset);
 }
 
-void pages_note_empty(struct fs *fs, fuse_ino_t node)
+void pages_note_empty(struct coherence *coherence, fuse_ino_t node)
 {
-	cache_get(fs, node)->cached_end = 0;
+	cache_get(coherence, node)->cached_end = 0;
 }
 
-void pages_collect(struct fs *fs, fuse_ino_t node)
+void pages_collect(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 
 	if (c)
 		cache_collect(c);
@@ -602,28 +616,29 @@ void pages_collect(struct fs *fs, fuse_ino_t node)
 /* Zeros that a race has left in the kernel must not outlive the descriptors.
  * Otherwise, unless an invalidation is pending, the pages were already outdated
  * when this descriptor was opened, and that open has dropped them. */
-void pages_released(struct fs *fs, struct node *n)
+void pages_released(struct coherence *coherence, struct node *n)
 {
-	struct node_cache *c = cache_find(fs, n->s.id);
+	struct node_cache *c = cache_find(coherence, n->s.id);
 
-	if (c && c->raced && !open_files_count(&fs->open, n->s.id).all) {
+	if (c && c->raced &&
+	    !open_files_count(&coherence->view->open, n->s.id).all) {
 		c->raced = false;
 		c->old_version = 0;
-		session_expire_attrs(fs->o.device, n->s.id);
+		session_expire_attrs(coherence->env->device, n->s.id);
 		node_pages_event(n, PAGES_CONTENT_REPLACED);
-		nodes_save(&fs->nodes, n);
+		nodes_save(&coherence->view->nodes, n);
 	} else if (n->pages == NODE_PAGES_OUTDATED) {
 		node_pages_event(n, PAGES_DROPPED);
-		nodes_save(&fs->nodes, n);
+		nodes_save(&coherence->view->nodes, n);
 	}
-	pages_collect(fs, n->s.id);
+	pages_collect(coherence, n->s.id);
 }
 
 /* ---- reads ---- */
 
-void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end)
+void pages_note_read(struct coherence *coherence, fuse_ino_t node, uint64_t end)
 {
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 
 	if (!c)
 		return;
@@ -647,10 +662,10 @@ void pages_read_ends(void *begun, int result)
 	oversize_read_ends(&w->cache->oversize, &w->read, result, end);
 }
 
-void *pages_read_begins(struct fs *fs, const struct pages_io *io,
+void *pages_read_begins(struct coherence *coherence, const struct pages_io *io,
 			fs_done_fn done, void *arg)
 {
-	struct node_cache *c = cache_get(fs, io->node);
+	struct node_cache *c = cache_get(coherence, io->node);
 	struct page_waiter *w = waiter_new(c, io, done, arg);
 
 	cache_note_filled(c, page_ceil(io->offset + io->len));
@@ -665,10 +680,10 @@ void *pages_read_begins(struct fs *fs, const struct pages_io *io,
 
 /* ---- writes ---- */
 
-bool pages_admit_write(struct fs *fs, const struct pages_io *io,
+bool pages_admit_write(struct coherence *coherence, const struct pages_io *io,
 		       const char *bytes)
 {
-	struct node_cache *c = cache_find(fs, io->node);
+	struct node_cache *c = cache_find(coherence, io->node);
 
 	if (!c || !io->cached)
 		return true;
@@ -690,14 +705,14 @@ static void refusal_on_deadline(struct timer *t)
 
 /* The kernel marks the pages of a failed write as invalid, so the next attempt
  * locks them.  They must not count as cached then. */
-void pages_refuse_write(struct fs *fs, const struct pages_io *io,
+void pages_refuse_write(struct coherence *coherence, const struct pages_io *io,
 			fs_done_fn done, void *arg)
 {
 	struct page_waiter *w =
-		waiter_new(cache_get(fs, io->node), io, done, arg);
+		waiter_new(cache_get(coherence, io->node), io, done, arg);
 
 	cache_mark_stale(w->cache, io->offset, NO_LIMIT, false);
-	loop_timer_start(fs->loop, &w->deadline, LOCKED_PAGE_MS,
+	loop_timer_start(coherence->env->loop, &w->deadline, LOCKED_PAGE_MS,
 			 refusal_on_deadline);
 	waiter_await(w, refusal_end);
 }
@@ -706,7 +721,8 @@ void pages_refuse_write(struct fs *fs, const struct pages_io *io,
  * a time. */
 static uint64_t write_offset(const struct page_waiter *w)
 {
-	const struct node *n = nodes_get(&w->cache->fs->nodes, w->io.node);
+	const struct node *n =
+		nodes_get(&w->cache->coherence->view->nodes, w->io.node);
 
 	return w->io.append && n ? n->s.appended_end - w->io.len : w->io.offset;
 }
@@ -747,10 +763,10 @@ void pages_write_ends(void *begun, int result)
 	waiter_end(w, result);
 }
 
-void *pages_write_begins(struct fs *fs, const struct pages_io *io,
+void *pages_write_begins(struct coherence *coherence, const struct pages_io *io,
 			 fs_done_fn done, void *arg)
 {
-	struct node_cache *c = cache_get(fs, io->node);
+	struct node_cache *c = cache_get(coherence, io->node);
 
 	oversize_note_thread(&c->oversize, io->thread);
 	if (io->cached && io->append) {
@@ -821,9 +837,9 @@ static void write_finish(struct page_waiter *w)
 	waiter_await(w, write_on_invalidated);
 }
 
-void pages_abandon_write(struct fs *fs, fuse_ino_t node)
+void pages_abandon_write(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node_cache *c = cache_find(fs, node);
+	struct node_cache *c = cache_find(coherence, node);
 
 	if (c && c->pending_size) {
 		c->pending_size = 0;
@@ -836,14 +852,14 @@ static void write_on_deadline(struct timer *t)
 	write_answer(container_of(t, struct page_waiter, deadline), -EIO);
 }
 
-void pages_finish_write(struct fs *fs, const struct pages_io *io,
+void pages_finish_write(struct coherence *coherence, const struct pages_io *io,
 			fs_done_fn done, void *arg)
 {
 	struct page_waiter *w =
-		waiter_new(cache_get(fs, io->node), io, done, arg);
+		waiter_new(cache_get(coherence, io->node), io, done, arg);
 
 	if (io->cached && w->cache->spoiled)
-		loop_timer_start(fs->loop, &w->deadline, LOCKED_PAGE_MS,
-				 write_on_deadline);
+		loop_timer_start(coherence->env->loop, &w->deadline,
+				 LOCKED_PAGE_MS, write_on_deadline);
 	write_finish(w);
 }

@@ -19,76 +19,84 @@
  * Rule 1 does not protect a read(2) that holds the old last page already: the
  * kernel reads the size afterwards, and an invalidation does not wait for it.
  * So a reader is opened with direct I/O if the size is likely to change
- * (open.c).  Appending through the page cache would avoid this race by filling
- * that page in place.  But it would open a longer race, in which the kernel
- * ignores the size from a short READ (rule 3).
+ * (coherence.c).  Appending through the page cache would avoid this race by
+ * filling that page in place.  But it would open a longer race, in which the
+ * kernel ignores the size from a short READ (rule 3).
  *
  * The invalidations of a node run one at a time.  Every `done` callback may be
  * called before the function returns.
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/coherence/coherence.h"
 
-void pages_init(struct fs *fs);
+void pages_init(struct coherence *coherence);
 /* Invalidates the stale pages that the previous process left behind. */
-void pages_take_over(struct fs *fs);
+void pages_take_over(struct coherence *coherence);
 
 /* Call after a move.  The node had `old_size` bytes, of which the first `kept`
  * are unchanged.  The caller has marked its pages as outdated, so that the next
  * open invalidates a node that is not open now. */
-void pages_moved(struct fs *fs, struct node *n, uint64_t old_size,
+void pages_moved(struct coherence *coherence, struct node *n, uint64_t old_size,
 		 uint64_t kept);
 /* nodes_adopt() and pages_moved(), for a node without uncommitted edits. */
-void pages_adopt(struct fs *fs, struct node *n, const struct attr *a);
+void pages_adopt(struct coherence *coherence, struct node *n,
+		 const struct attr *a);
 /* Calls `done` when no stale page is left.  A truncation must not wait for
  * this, as it blocks writeback, nor a cached write, as it locks a page. */
-void pages_wait(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
+void pages_wait(struct coherence *coherence, struct node *n, fs_done_fn done,
+		void *arg);
 /* pages_moved() and pages_wait(), when nothing is known about the old content.
  * `done` may be NULL. */
-void pages_drop(struct fs *fs, struct node *n, fs_done_fn done, void *arg);
+void pages_drop(struct coherence *coherence, struct node *n, fs_done_fn done,
+		void *arg);
 
 /* Call before a reply to `thread` with the node's attributes.  Makes the kernel
  * ignore a size that rule 1 forbids, or that could needlessly trigger rule 4;
  * stat(2) still returns it. */
-void pages_before_attrs(struct fs *fs, const struct node *n, pid_t thread);
+void pages_before_attrs(struct coherence *coherence, const struct node *n,
+			pid_t thread);
 /* For a GETATTR: whether it is the first one since the node switched versions.
  */
-bool pages_take_unreported_size(struct fs *fs, fuse_ino_t node);
+bool pages_take_unreported_size(struct coherence *coherence, fuse_ino_t node);
 /* Call when a GETATTR is answered without waiting. */
-void pages_note_size_reported(struct fs *fs, fuse_ino_t node, pid_t thread);
+void pages_note_size_reported(struct coherence *coherence, fuse_ino_t node,
+			      pid_t thread);
 /* The kernel is about to set the size itself, with no write in flight. */
-void pages_note_truncation(struct fs *fs, fuse_ino_t node);
+void pages_note_truncation(struct coherence *coherence, fuse_ino_t node);
 /* The same for a SETATTR that has truncated the file; it continues
  * in `done`. */
-void pages_truncated(struct fs *fs, fuse_ino_t node, fs_done_fn done,
-		     void *arg);
+void pages_truncated(struct coherence *coherence, fuse_ino_t node,
+		     fs_done_fn done, void *arg);
 /* The last step of a fallocate(2) that may raise the kernel's size
  * to `size`. */
-void pages_before_extension(struct fs *fs, fuse_ino_t node, uint64_t size,
-			    fs_done_fn done, void *arg);
+void pages_before_extension(struct coherence *coherence, fuse_ino_t node,
+			    uint64_t size, fs_done_fn done, void *arg);
 /* The thread syncs or closes the node, so its reads and writes
  * have returned. */
-void pages_note_thread(struct fs *fs, fuse_ino_t node, pid_t thread);
+void pages_note_thread(struct coherence *coherence, fuse_ino_t node,
+		       pid_t thread);
 /* As session_options.drained. */
-void pages_note_drained(void *fs);
+void pages_note_drained(struct coherence *coherence);
 /* The kernel was notified to expire the node's attributes. */
-void pages_note_expiry(struct fs *fs, fuse_ino_t node);
+void pages_note_expiry(struct coherence *coherence, fuse_ino_t node);
 /* Whether a move that no program has asked for should be postponed: it would
  * break rule 3, or misplace an append that is not direct. */
-bool pages_should_postpone_move(const struct fs *fs, fuse_ino_t node);
+bool pages_should_postpone_move(const struct coherence *coherence,
+				fuse_ino_t node);
 /* Whether the node has moved while its current descriptors were open. */
-bool pages_are_shared(const struct fs *fs, fuse_ino_t node);
+bool pages_are_shared(const struct coherence *coherence, fuse_ino_t node);
 
 /* Whether the kernel may have a page that contains `offset` or follows it. */
-bool pages_may_be_cached(const struct fs *fs, fuse_ino_t node, uint64_t offset);
+bool pages_may_be_cached(const struct coherence *coherence, fuse_ino_t node,
+			 uint64_t offset);
 
 /* The only open of the node is being answered without FOPEN_KEEP_CACHE. */
-void pages_note_empty(struct fs *fs, fuse_ino_t node);
+void pages_note_empty(struct coherence *coherence, fuse_ino_t node);
 /* A descriptor of the node was closed. */
-void pages_released(struct fs *fs, struct node *n);
+void pages_released(struct coherence *coherence, struct node *n);
 /* Frees the node's record if it has no write handle or descriptor any more. */
-void pages_collect(struct fs *fs, fuse_ino_t node);
+void pages_collect(struct coherence *coherence, fuse_ino_t node);
 
 /* A READ or WRITE as the kernel has sent it; not the writeback of a mapping. */
 struct pages_io {
@@ -100,25 +108,26 @@ struct pages_io {
 };
 
 /* Records a cached READ up to `end` that no write handle serves. */
-void pages_note_read(struct fs *fs, fuse_ino_t node, uint64_t end);
+void pages_note_read(struct coherence *coherence, fuse_ino_t node,
+		     uint64_t end);
 /* These wrap write_handle_run() for a cached READ: pass it pages_read_ends() as
  * the callback, and the result of pages_read_begins() as the argument.  `done`
  * gets -EAGAIN if rule 3 requires the READ to fail. */
-void *pages_read_begins(struct fs *fs, const struct pages_io *io,
+void *pages_read_begins(struct coherence *coherence, const struct pages_io *io,
 			fs_done_fn done, void *arg);
 void pages_read_ends(void *begun, int result);
 /* The same for a WRITE. */
-void *pages_write_begins(struct fs *fs, const struct pages_io *io,
+void *pages_write_begins(struct coherence *coherence, const struct pages_io *io,
 			 fs_done_fn done, void *arg);
 void pages_write_ends(void *begun, int result);
 /* The first step of a WRITE.  If it returns false (rule 4), the only other step
  * is pages_refuse_write(), whose `done` gets -EINTR. */
-bool pages_admit_write(struct fs *fs, const struct pages_io *io,
+bool pages_admit_write(struct coherence *coherence, const struct pages_io *io,
 		       const char *bytes) MUST_CHECK;
-void pages_refuse_write(struct fs *fs, const struct pages_io *io,
+void pages_refuse_write(struct coherence *coherence, const struct pages_io *io,
 			fs_done_fn done, void *arg);
 /* A WRITE fails, perhaps after its bytes were applied. */
-void pages_abandon_write(struct fs *fs, fuse_ino_t node);
+void pages_abandon_write(struct coherence *coherence, fuse_ino_t node);
 /* The last step of a WRITE.  `done` must send the reply. */
-void pages_finish_write(struct fs *fs, const struct pages_io *io,
+void pages_finish_write(struct coherence *coherence, const struct pages_io *io,
 			fs_done_fn done, void *arg);

@@ -5,37 +5,41 @@
 #include <errno.h>
 
 #include "fuse/coherence/intent.h"
+#include "fuse/coherence/tail.h"
 
 /* A re-created cluster also refuses the connection with ESTALE. */
 bool stale_is_reported(const struct request *r, int code)
 {
-	return code == -ESTALE && r->call.heard && r->fs->leases;
+	return code == -ESTALE && r->call.heard && r->view->leases;
 }
 
 /* The flags of an open file are lost when the fuse process restarts. */
-static bool stale_is_handled(const struct fs *fs, fuse_ino_t node,
+static bool stale_is_handled(const struct coherence *coherence, fuse_ino_t node,
 			     struct attr *last)
 {
-	if (!fs->leases || node == FUSE_ROOT_ID ||
-	    !fs_known_node(fs, node, last))
+	if (!coherence->view->leases || node == FUSE_ROOT_ID ||
+	    !view_known_node(coherence->view, node, last))
 		return false;
 	return (last->flags & ATTR_WRITABLE) || S_ISDIR(last->mode) ||
-	       (fs->o.writable && open_files_get(&fs->open, node));
+	       (coherence->env->o.writable &&
+		open_files_get(&coherence->view->open, node));
 }
 
 static bool stale_refuse(fuse_req_t req, fuse_ino_t node)
 {
-	return retry_refuse(&fs_of(req)->retries, fuse_req_ctx(req)->pid, node);
+	return retry_refuse(&coherence_of(req)->retries, fuse_req_ctx(req)->pid,
+			    node);
 }
 
 /* The kernel does not retry a call on a descriptor, and fstat(2) and fchmod(2)
  * look like stat(2) and chmod(2) to us. */
-static bool stale_is_open(const struct fs *fs, fuse_ino_t node)
+static bool stale_is_open(const struct coherence *coherence, fuse_ino_t node)
 {
-	const struct node *n = nodes_get(&fs->nodes, node);
+	const struct node *n = nodes_get(&coherence->view->nodes, node);
 
-	return open_files_count(&fs->open, node).all ||
-	       (n && n->write_handle) || fs_dirs_is_open(fs, node);
+	return open_files_count(&coherence->view->open, node).all ||
+	       (n && n->write_handle) ||
+	       view_dir_is_open(coherence->view, node);
 }
 
 /* If the kernel has not cached the name, the node has come from a lookup in the
@@ -43,41 +47,44 @@ static bool stale_is_open(const struct fs *fs, fuse_ino_t node)
  * working directory). */
 bool stale_must_serve(fuse_req_t req, fuse_ino_t node)
 {
-	struct fs *fs = fs_of(req);
-	const uint64_t id = fs_id(fs, node);
+	struct coherence *coherence = coherence_of(req);
+	const uint64_t id = view_id(coherence->view, node);
 	struct attr last;
 
-	if (!stale_is_handled(fs, node, &last))
+	if (!stale_is_handled(coherence, node, &last))
 		return false;
-	leases_invalidate(fs->leases, id);
-	return stale_is_open(fs, node) ||
-	       !leases_ttl_is_running(fs->leases, id) ||
+	leases_invalidate(coherence->view->leases, id);
+	return stale_is_open(coherence, node) ||
+	       !leases_ttl_is_running(coherence->view->leases, id) ||
 	       !stale_refuse(req, node);
 }
 
-void stale_announce_readers(struct fs *fs, uint64_t id)
+void stale_announce_readers(struct coherence *coherence, uint64_t id)
 {
-	const struct node *n = nodes_of_version(&fs->nodes, id);
+	const struct node *n = nodes_of_version(&coherence->view->nodes, id);
 	const fuse_ino_t node = n ? n->s.id : id;
 	struct attr a;
 
-	if ((open_files_count(&fs->open, node).all ||
-	     retry_has_found(&fs->retries, node)) &&
-	    !(n && node_was_emptied(n)) && stale_is_handled(fs, node, &a) &&
-	    a.id == id && S_ISREG(a.mode) && a.length)
-		client_opened(fs->o.client,
+	if ((open_files_count(&coherence->view->open, node).all ||
+	     retry_has_found(&coherence->retries, node)) &&
+	    !(n && node_was_emptied(n)) &&
+	    stale_is_handled(coherence, node, &a) && a.id == id &&
+	    S_ISREG(a.mode) && a.length)
+		client_opened(coherence->env->client,
 			      &(struct client_file){ id, a.length }, 1);
 }
 
 bool stale_refuses_open(fuse_req_t req, fuse_ino_t node)
 {
-	struct fs *fs = fs_of(req);
-	const uint64_t id = fs_id(fs, node);
+	struct coherence *coherence = coherence_of(req);
+	const uint64_t id = view_id(coherence->view, node);
 	struct known_name room;
-	const struct known_name *k = names_get_id(&fs->names, id, &room);
+	const struct known_name *k =
+		names_get_id(&coherence->view->names, id, &room);
 
-	return fs->leases && k && (k->attr.flags & ATTR_WRITABLE) &&
-	       leases_changed_since(fs->leases, id, k->stamp) &&
+	return coherence->view->leases && k &&
+	       (k->attr.flags & ATTR_WRITABLE) &&
+	       leases_changed_since(coherence->view->leases, id, k->stamp) &&
 	       stale_refuse(req, node);
 }
 
@@ -88,7 +95,7 @@ static void stale_reply_attr(struct request *r, const struct attr *live,
 	struct attr last, a;
 	struct stat st;
 
-	if (!fs_known_node(r->fs, r->node, &last)) {
+	if (!view_known_node(r->view, r->node, &last)) {
 		fuse_reply_err(r->req, ESTALE);
 		return;
 	}
@@ -98,7 +105,7 @@ static void stale_reply_attr(struct request *r, const struct attr *live,
 	a.length = last.length;
 	a.mtime_ns = last.mtime_ns;
 	a.ctime_ns = last.ctime_ns;
-	fs_stat_node(r->req, r->node, &a, &st);
+	coherence_stat_node(r->req, r->node, &a, &st);
 	if (unlinked)
 		st.st_nlink = 0;
 	fuse_reply_attr(r->req, &st, 0);
@@ -116,8 +123,8 @@ static void stale_probe_fail(struct request *r, int code)
 {
 	const bool removed = stale_is_reported(r, code);
 
-	if (removed && nodes_get(&r->fs->nodes, r->node))
-		stale_unlinked_node(r->fs, r->node);
+	if (removed && nodes_get(&r->view->nodes, r->node))
+		stale_unlinked_node(r->modules->coherence, r->node);
 	stale_reply_attr(r, NULL, removed || code == ERR_CHANGED);
 }
 
@@ -133,7 +140,7 @@ static bool stale_refuses_getattr(struct request *r, const struct attr *last,
 	if (S_ISDIR(last->mode) ||
 	    (intent != INTENT_STAT && intent != INTENT_READING))
 		return !stale_must_serve(r->req, r->node);
-	leases_invalidate(r->fs->leases, request_id(r));
+	leases_invalidate(r->view->leases, request_id(r));
 	return stale_refuse(r->req, r->node);
 }
 
@@ -146,10 +153,11 @@ bool stale_getattr(struct request *r)
 	enum intent intent = INTENT_OTHER;
 	struct attr last;
 
-	if (!stale_is_handled(r->fs, r->node, &last))
+	tail_watch(r->modules->coherence, r->node);
+	if (!stale_is_handled(r->modules->coherence, r->node, &last))
 		return false;
-	if (!stale_is_open(r->fs, r->node) &&
-	    leases_ttl_may_linger(r->fs->leases, request_id(r)))
+	if (!stale_is_open(r->modules->coherence, r->node) &&
+	    leases_ttl_may_linger(r->view->leases, request_id(r)))
 		intent = intent_of_getattr(fuse_req_ctx(r->req)->pid,
 					   attr_ino(&last));
 	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {
@@ -165,16 +173,16 @@ bool stale_getattr(struct request *r)
 	return true;
 }
 
-struct node *stale_unlinked_node(struct fs *fs, fuse_ino_t node)
+struct node *stale_unlinked_node(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node *n = nodes_get(&fs->nodes, node);
+	struct node *n = nodes_get(&coherence->view->nodes, node);
 	struct attr last;
 
-	if (!n && fs_known(fs, node, &last))
-		n = nodes_add(&fs->nodes, node, &last);
+	if (!n && view_known(coherence->view, node, &last))
+		n = nodes_add(&coherence->view->nodes, node, &last);
 	if (n) {
 		node_mark_removed(n);
-		nodes_save(&fs->nodes, n);
+		nodes_save(&coherence->view->nodes, n);
 	}
 	return n;
 }

@@ -13,13 +13,14 @@
  */
 #pragma once
 
-#include "fuse/request.h"
+#include "fuse/coherence/coherence.h"
+#include "fuse/view/request.h"
 
 /* Call when the version `id` has just been, or is about to be, replaced or
  * removed.  If it is open here, the open is reported to its workers at once:
  * they may not know of it yet, and a version is retained in the storage only
  * for readers that they know. */
-void stale_announce_readers(struct fs *fs, uint64_t id);
+void stale_announce_readers(struct coherence *coherence, uint64_t id);
 
 /* Whether an OPEN for reading must fail with ESTALE, because the version was
  * replaced or removed after the lookup and may not be retained. */
@@ -39,7 +40,7 @@ bool stale_getattr(struct request *r);
 /* Marks the node as removed on a writable mountpoint, and gives it an entry in
  * the node table to hold further changes.  Returns NULL if its attributes are
  * unknown or the table is full. */
-struct node *stale_unlinked_node(struct fs *fs, fuse_ino_t node);
+struct node *stale_unlinked_node(struct coherence *coherence, fuse_ino_t node);
 
 /* Fails a request for a name in the directory `dir`.  ESTALE becomes ENOENT if
  * the kernel would not retry. */

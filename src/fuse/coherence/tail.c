@@ -8,8 +8,8 @@
 #include "base/time_ns.h"
 #include "client/operations.h"
 #include "client/writer.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/page_cache.h"
+#include "fuse/view/name_cache.h"
 
 enum {
 	ROUND_MS = 200,
@@ -21,9 +21,10 @@ enum {
 #define GROWING_NS (600 * TIME_NS_S)
 
 struct tails {
-	struct fs *fs;
+	struct coherence *coherence;
 	const struct tail_writer_ops
 		*write_handles; /* NULL on a read-only mountpoint */
+	void *owner;            /* of those callbacks */
 	struct map by_node;
 	struct list all;
 	struct timer round;
@@ -36,7 +37,7 @@ enum tail_state {
 };
 
 struct tail {
-	struct fs *fs;
+	struct coherence *coherence;
 	fuse_ino_t node;
 	enum tail_state state;
 	uint64_t version; /* of the node when the master was asked */
@@ -62,10 +63,10 @@ bool tail_looks_complete(const struct attr *a)
 
 static bool tail_has_edits(const struct tail *t)
 {
-	const struct node *n = nodes_get(&t->fs->nodes, t->node);
+	const struct node *n = nodes_get(&t->coherence->view->nodes, t->node);
 
 	return n && n->write_handle &&
-	       t->fs->tails->write_handles->has_edits(n->write_handle);
+	       t->coherence->tails->write_handles->has_edits(n->write_handle);
 }
 
 /* Readers are left with a node of their own: a new open of this one could find
@@ -73,17 +74,19 @@ static bool tail_has_edits(const struct tail *t)
  * to open has to stay bound, so it switches in a later round. */
 static void tail_move(struct tail *t, const struct plan_write_reply *latest)
 {
-	struct fs *fs = t->fs;
-	struct node *n = fs_node_entry(fs, t->node, &latest->attr);
+	struct coherence *coherence = t->coherence;
+	struct node *n =
+		view_node_entry(coherence->view, t->node, &latest->attr);
 
-	if (!n || fs_has_backing(fs, t->node))
+	if (!n || view_has_backing(coherence->view, t->node))
 		return;
 	if (n->write_handle) {
-		fs->tails->write_handles->move(fs, n, latest);
+		coherence->tails->write_handles->move(coherence->tails->owner,
+						      n, latest);
 	} else if (!node_is_bound(n) ||
-		   !retry_awaits_writer(&fs->retries, n->s.ino)) {
-		nodes_bind(&fs->nodes, n, false);
-		pages_adopt(fs, n, &latest->attr);
+		   !retry_awaits_writer(&coherence->retries, n->s.ino)) {
+		nodes_bind(&coherence->view->nodes, n, false);
+		pages_adopt(coherence, n, &latest->attr);
 	}
 }
 
@@ -92,20 +95,21 @@ static void tail_on_latest(struct cluster_call *call, int code,
 {
 	struct tail *t = container_of(call, struct tail, call);
 	const struct plan_write_reply *p = reply;
-	const struct node *n = nodes_get(&t->fs->nodes, t->node);
+	const struct node *n = nodes_get(&t->coherence->view->nodes, t->node);
 
 	t->state = TAIL_WATCHING;
-	if (!t->fs->tails || t->version != fs_id(t->fs, t->node) ||
-	    !open_files_count(&t->fs->open, t->node).all ||
+	if (!t->coherence->tails ||
+	    t->version != view_id(t->coherence->view, t->node) ||
+	    !open_files_count(&t->coherence->view->open, t->node).all ||
 	    (code ? !call->heard : p->attr.id == t->version))
 		return;
 	if (code || !attr_extends(&p->attr, t->version)) {
 		t->state = code == -EAGAIN ? TAIL_WATCHING : TAIL_ENDED;
 	} else if (tail_has_edits(t)) {
 		/* A commit must apply the local edits to the new version. */
-		t->fs->tails->write_handles->expedite(n->write_handle);
-		t->next_ms = loop_now_ms(t->fs->loop) + EXPEDITE_MS;
-	} else if (!pages_should_postpone_move(t->fs, t->node)) {
+		t->coherence->tails->write_handles->expedite(n->write_handle);
+		t->next_ms = loop_now_ms(t->coherence->env->loop) + EXPEDITE_MS;
+	} else if (!pages_should_postpone_move(t->coherence, t->node)) {
 		tail_move(t, p);
 	}
 }
@@ -115,57 +119,60 @@ static void tail_on_attr(struct cluster_call *call, int code, const void *reply)
 {
 	struct tail *t = container_of(call, struct tail, call);
 	const struct getattr_reply *p = reply;
-	struct fs *fs = t->fs;
+	struct coherence *coherence = t->coherence;
 
-	if (!fs->tails) /* The leases have been given up. */
+	if (!coherence->tails) /* The leases have been given up. */
 		return;
 	if (code == -ESTALE && call->heard) {
-		client_run(fs->o.client, &t->call,
-			   client_plan_write(fs_ino(fs, t->node)),
-			   tail_on_latest);
+		client_run(
+			coherence->env->client, &t->call,
+			client_plan_write(view_ino(coherence->view, t->node)),
+			tail_on_latest);
 		return;
 	}
 	t->state = TAIL_WATCHING;
 	if (!code && p->leased)
-		names_put(&fs->names, p->attr.id, "", 0, &p->attr,
-			  leases_stamp_entry(fs->leases, p->parent, &p->attr,
-					     p->leased, true));
+		names_put(&coherence->view->names, p->attr.id, "", 0, &p->attr,
+			  leases_stamp_entry(coherence->view->leases, p->parent,
+					     &p->attr, p->leased, true));
 }
 
 static bool tail_should_ask(const struct tail *t, uint64_t version)
 {
 	const struct open_counts opens =
-		open_files_count(&t->fs->open, t->node);
-	const struct node *n = nodes_get(&t->fs->nodes, t->node);
+		open_files_count(&t->coherence->view->open, t->node);
+	const struct node *n = nodes_get(&t->coherence->view->nodes, t->node);
 
 	if ((t->state == TAIL_ENDED && t->version == version) ||
-	    loop_now_ms(t->fs->loop) < t->next_ms || (n && node_is_removed(n)))
+	    loop_now_ms(t->coherence->env->loop) < t->next_ms ||
+	    (n && node_is_removed(n)))
 		return false;
 	/* Without readers, the next regular commit is soon enough. */
 	if (tail_has_edits(t) && opens.all == opens.writers)
 		return false;
-	return !name_cache_has_attrs(t->fs, version) &&
-	       !fs_has_backing(t->fs, t->node);
+	return !name_cache_has_attrs(t->coherence->view, version) &&
+	       !view_has_backing(t->coherence->view, t->node);
 }
 
 static void tail_check(struct tail *t)
 {
-	struct fs *fs = t->fs;
-	const uint64_t version = fs_id(fs, t->node);
+	struct coherence *coherence = t->coherence;
+	const uint64_t version = view_id(coherence->view, t->node);
 
 	if (t->state == TAIL_ASKING)
 		return;
-	if (!open_files_count(&fs->open, t->node).all) {
-		pages_collect(fs, t->node);
-		map_remove(&fs->tails->by_node, t->node);
+	if (!open_files_count(&coherence->view->open, t->node).all) {
+		pages_collect(coherence, t->node);
+		map_remove(&coherence->tails->by_node, t->node);
 		list_remove(&t->link);
 		free(t);
 	} else if (tail_should_ask(t, version)) {
 		t->state = TAIL_ASKING;
 		t->version = version;
-		client_run(fs->o.client, &t->call,
-			   client_getattr(version, fs->o.lease_session),
-			   tail_on_attr);
+		client_run(
+			coherence->env->client, &t->call,
+			client_getattr(version, coherence->env->lease_session),
+			tail_on_attr);
 	}
 }
 
@@ -179,85 +186,63 @@ static void tails_on_round(struct timer *timer)
 		tail_check(list_entry(l, struct tail, link));
 	}
 	if (!list_empty(&all->all))
-		loop_timer_start(all->fs->loop, timer, ROUND_MS,
+		loop_timer_start(all->coherence->env->loop, timer, ROUND_MS,
 				 tails_on_round);
 }
 
-void tail_watch(struct fs *fs, fuse_ino_t node)
+void tail_watch(struct coherence *coherence, fuse_ino_t node)
 {
-	struct tails *all = fs->tails;
+	struct tails *all = coherence->tails;
 	struct tail *t;
 
-	if (!all || !open_files_count(&fs->open, node).all ||
-	    map_get(&all->by_node, node) || fs_has_backing(fs, node))
+	if (!all || !open_files_count(&coherence->view->open, node).all ||
+	    map_get(&all->by_node, node) ||
+	    view_has_backing(coherence->view, node))
 		return;
 	t = mem_alloc(sizeof(*t));
-	t->fs = fs;
+	t->coherence = coherence;
 	t->node = node;
 	map_put(&all->by_node, node, t);
 	list_push_back(&all->all, &t->link);
 	if (list_empty(&all->round.link))
-		loop_timer_start(fs->loop, &all->round, ROUND_MS,
+		loop_timer_start(coherence->env->loop, &all->round, ROUND_MS,
 				 tails_on_round);
 }
 
-static void tail_version_read(struct open_files *o, struct client_file *file)
+void tails_start(struct coherence *coherence)
 {
-	const struct fs *fs = container_of(o, struct fs, open);
-	const struct node *n = nodes_get(&fs->nodes, file->id);
-
-	if (n)
-		*file = (struct client_file){ node_was_emptied(n)
-						      ? 0
-						      : n->s.version,
-					      n->s.version_length };
-}
-
-int tails_start(struct fs *fs, struct err *err)
-{
-	const int rv = nodes_init(&fs->nodes, &fs->open, fs->o.memory);
 	const struct map_slot *slot;
 	size_t at = 0;
 
-	if (rv == -EPROTO)
-		return err_set(
-			err, rv,
-			"the mountpoint was created by an incompatible "
-			"version of acached: unmount it and mount it again");
-	if (rv)
-		return err_set(err, rv,
-			       "cannot map the mountpoint's memory file: %s",
-			       err_text(rv));
-	fs->open.reads = tail_version_read;
-	pages_init(fs);
-	fs->tails = mem_alloc(sizeof(*fs->tails));
-	fs->tails->fs = fs;
-	map_init(&fs->tails->by_node);
-	list_init(&fs->tails->all);
-	list_init(&fs->tails->round.link);
-	while ((slot = map_next(&fs->nodes.by_id, &at)))
-		tail_watch(fs, slot->key);
-	return 0;
+	coherence->tails = mem_alloc(sizeof(*coherence->tails));
+	coherence->tails->coherence = coherence;
+	map_init(&coherence->tails->by_node);
+	list_init(&coherence->tails->all);
+	list_init(&coherence->tails->round.link);
+	while ((slot = map_next(&coherence->view->nodes.by_id, &at)))
+		tail_watch(coherence, slot->key);
 }
 
-void tails_set_writer_ops(struct fs *fs,
-			  const struct tail_writer_ops *write_handles)
+void tails_set_writer_ops(struct coherence *coherence,
+			  const struct tail_writer_ops *write_handles,
+			  void *owner)
 {
-	fs->tails->write_handles = write_handles;
+	coherence->tails->write_handles = write_handles;
+	coherence->tails->owner = owner;
 }
 
-void tails_stop(struct fs *fs)
+void tails_stop(struct coherence *coherence)
 {
 	struct list *l;
 	struct tail *t;
 
-	if (!fs->tails)
+	if (!coherence->tails)
 		return;
-	loop_timer_stop(&fs->tails->round);
-	while ((l = list_pop_front(&fs->tails->all))) {
+	loop_timer_stop(&coherence->tails->round);
+	while ((l = list_pop_front(&coherence->tails->all))) {
 		t = list_entry(l, struct tail, link);
 		if (t->state == TAIL_ASKING)
 			client_cancel(&t->call);
 	}
-	fs->tails = NULL;
+	coherence->tails = NULL;
 }

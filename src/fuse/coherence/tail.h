@@ -14,29 +14,29 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/coherence/coherence.h"
 
-/* Call after fs_init(), except with -o dataset.  Sets up the node table, and
- * watches the nodes that were open under the previous process. */
-int tails_start(struct fs *fs, struct err *err) MUST_CHECK;
+/* Watches the nodes that were open under the previous process. */
+void tails_start(struct coherence *coherence);
 
 /* Callbacks of a writable mountpoint, for nodes that have a write handle. */
 struct tail_writer_ops {
 	bool (*has_edits)(const struct write_handle *p);
 	void (*expedite)(struct write_handle *p);
 	/* Moves a node without edits to a version that extends its own. */
-	void (*move)(struct fs *fs, struct node *n,
+	void (*move)(void *owner, struct node *n,
 		     const struct plan_write_reply *latest);
 };
 
-void tails_set_writer_ops(struct fs *fs,
-			  const struct tail_writer_ops *write_handles);
+void tails_set_writer_ops(struct coherence *coherence,
+			  const struct tail_writer_ops *write_handles,
+			  void *owner);
 /* Call before the process releases its leases and exits. */
-void tails_stop(struct fs *fs);
+void tails_stop(struct coherence *coherence);
 
 /* Call when the node's version may have been replaced.  Does nothing unless the
  * node is open. */
-void tail_watch(struct fs *fs, fuse_ino_t node);
+void tail_watch(struct coherence *coherence, fuse_ino_t node);
 
 /* Whether the file was recently appended to, like a log.  Such a file is opened
  * without passthrough, because a passthrough descriptor could not follow it. */

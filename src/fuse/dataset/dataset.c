@@ -17,7 +17,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "fuse/request.h"
+#include "fuse/prefetch/control_file.h"
+#include "fuse/read/audit_opens.h"
+#include "fuse/view/request.h"
 #include "runtime/buffer.h"
 
 #define TTL_S (365 * 86400.0)
@@ -28,7 +30,7 @@ _Static_assert(SNAPSHOT_ROOT == FUSE_ROOT_ID, "the root ids must match");
 
 static struct snapshot *snapshot_of(fuse_req_t req)
 {
-	return fs_of(req)->o.snapshot;
+	return view_of(req)->snapshot;
 }
 
 static struct fuse_entry_param kernel_entry(fuse_req_t req,
@@ -40,7 +42,7 @@ static struct fuse_entry_param kernel_entry(fuse_req_t req,
 		.entry_timeout = TTL_S,
 	};
 
-	fs_stat(fs_of(req), a, &e.attr);
+	view_stat(view_of(req), a, &e.attr);
 	return e;
 }
 
@@ -57,7 +59,8 @@ static bool reply_name(fuse_req_t req, fuse_ino_t dir, const char *name)
 	else if (!snapshot_get(snapshot_of(req), dir, &found) ||
 		 !found.complete)
 		return false;
-	else if (control_lookup_missing(fs_of(req)->control, req, dir, name))
+	else if (control_lookup_missing(dataset_of(req)->control, req, dir,
+					name))
 		return true;
 	fuse_reply_entry(req, &e);
 	return true;
@@ -75,7 +78,8 @@ static void name_end(struct request *r, int code)
 	if (reply_name(r->req, r->node, r->text))
 		return;
 	if (code != -ENOENT ||
-	    !control_lookup_missing(r->fs->control, r->req, r->node, r->text))
+	    !control_lookup_missing(r->modules->dataset->control, r->req,
+				    r->node, r->text))
 		fs_reply_error(r->req, r->node, "lookup", code, &r->call.err);
 }
 
@@ -84,7 +88,7 @@ static void name_answer(struct request *r, const void *reply)
 	const struct lookup_reply *p = reply;
 	const schema_bytes name = { r->text, strlen(r->text) };
 
-	name_end(r, snapshot_add(r->fs->o.snapshot, r->node, name, &p->attr));
+	name_end(r, snapshot_add(r->view->snapshot, r->node, name, &p->attr));
 }
 
 static void dataset_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
@@ -96,7 +100,7 @@ static void dataset_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
 		name_end,
 	};
 
-	if (control_lookup(fs_of(req)->control, req, dir, name))
+	if (control_lookup(dataset_of(req)->control, req, dir, name))
 		return;
 	if (strlen(name) > NAME_MAX)
 		fuse_reply_err(req, ENAMETOOLONG);
@@ -118,7 +122,7 @@ static bool reply_attr(fuse_req_t req, fuse_ino_t node)
 	}
 	if (!found.attr.id)
 		return false;
-	fs_stat(fs_of(req), &found.attr, &st);
+	view_stat(view_of(req), &found.attr, &st);
 	fuse_reply_attr(req, &st, TTL_S);
 	return true;
 }
@@ -132,7 +136,7 @@ static void root_answer(struct request *r, const void *reply)
 {
 	const struct getattr_reply *p = reply;
 
-	snapshot_set_root(r->fs->o.snapshot, &p->attr);
+	snapshot_set_root(r->view->snapshot, &p->attr);
 	reply_attr(r->req, r->node);
 }
 
@@ -177,7 +181,7 @@ static bool entry_at(const struct snapshot *s, uint64_t dir, uint64_t offset,
 /* Replies and returns true if the directory's listing is complete. */
 static bool reply_listing(const struct request *r)
 {
-	const struct snapshot *s = r->fs->o.snapshot;
+	const struct snapshot *s = r->view->snapshot;
 	struct snapshot_entry found;
 	struct fuse_entry_param e;
 	uint64_t offset = r->offset;
@@ -220,7 +224,7 @@ static void page_ask_after(struct request *r, const struct dirent *last)
 
 static void page_answer(struct request *r, const void *reply)
 {
-	struct snapshot *s = r->fs->o.snapshot;
+	struct snapshot *s = r->view->snapshot;
 	const struct list_reply *p = reply;
 	const struct dirent *e = p->entries.at;
 	size_t i;
@@ -276,19 +280,20 @@ static void dataset_open(fuse_req_t req, fuse_ino_t node ATTR_UNUSED,
 static void dataset_open_file(fuse_req_t req, fuse_ino_t node,
 			      struct fuse_file_info *fi)
 {
-	struct fs *fs = fs_of(req);
-	const uint64_t id = fs_id(fs, node);
+	struct fs_dataset *dataset = dataset_of(req);
+	const uint64_t id = view_id(dataset->view, node);
 	const struct fuse_file_info reply = { .keep_cache = true,
 					      .noflush = true };
 
-	if (!fs->o.audit) {
+	if (!dataset->audit) {
 		dataset_open(req, node, fi);
 		return;
 	}
-	audit_opens_add(fs->o.audit, req, id, fi->flags);
-	dataset_keep_ticket(fs, id);
-	client_note_use(fs->o.client,
-			(struct client_file){ id, fs_length(fs, id) });
+	audit_opens_add(dataset->audit, req, id, fi->flags);
+	view_keep_ticket(dataset->view, id);
+	client_note_use(
+		dataset->env->client,
+		(struct client_file){ id, view_length(dataset->view, id) });
 	fuse_reply_open(req, &reply);
 }
 

@@ -6,16 +6,23 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/view/view.h"
 
-/* Overrides some handlers of fs_ops().  They need fs_options.snapshot. */
+struct fs_dataset {
+	const struct fs_env *env;
+	struct fs_view *view; /* has the snapshot */
+	struct control *control;
+	struct audit_opens *audit; /* NULL unless audit.opens is on */
+};
+
+static inline struct fs_dataset *dataset_of(fuse_req_t req)
+{
+	return modules_of(req)->dataset;
+}
+
+/* Overrides some handlers of fs_ops(). */
 void dataset_ops(struct fuse_lowlevel_ops *ops);
 
 /* Until the process exits, makes workers retain the cached blocks of versions
  * that are in the snapshot but no longer in the storage. */
-void dataset_retain_versions(struct fs *fs);
-
-/* Gives the client the ticket that the snapshot has for a version, or saves the
- * client's if that is newer.  The snapshot has more files than the client's
- * table has room for.  Does nothing without a snapshot. */
-void dataset_keep_ticket(struct fs *fs, uint64_t id);
+void dataset_retain_versions(struct fs_view *view);

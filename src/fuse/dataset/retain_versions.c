@@ -18,7 +18,7 @@
 #include "client/operations.h"
 
 struct retainer {
-	struct fs *fs;
+	struct fs_view *view;
 	struct timer round;
 	struct map workers; /* struct retain_round, by id */
 	struct cluster_call call;
@@ -27,25 +27,12 @@ struct retainer {
 
 /* The state of the current round for one worker. */
 struct retain_round {
-	struct fs *fs;
+	struct fs_view *view;
 	uint32_t worker;
 	bool live;
 	bool calling;
 	struct cluster_call call;
 };
-
-void dataset_keep_ticket(struct fs *fs, uint64_t id)
-{
-	struct snapshot_entry e;
-	uint64_t ticket;
-
-	if (!fs->o.snapshot || !snapshot_get(fs->o.snapshot, id, &e) ||
-	    !e.attr.ticket)
-		return;
-	ticket = client_keep_ticket(fs->o.client, id, e.attr.ticket);
-	if (ticket != e.attr.ticket)
-		snapshot_set_ticket(fs->o.snapshot, id, ticket);
-}
 
 static void on_stale(struct cluster_call *call, int code, const void *reply)
 {
@@ -60,13 +47,13 @@ static void on_stale(struct cluster_call *call, int code, const void *reply)
 		return;
 	ours = mem_array(p->ids.n + 1, sizeof(*ours));
 	for (i = 0; i < p->ids.n; i++)
-		if (snapshot_get(k->fs->o.snapshot, p->ids.at[i], &e))
+		if (snapshot_get(k->view->snapshot, p->ids.at[i], &e))
 			ours[n++] = p->ids.at[i];
 	for (i = 0; i < n; i++)
-		dataset_keep_ticket(k->fs, ours[i]);
+		view_keep_ticket(k->view, ours[i]);
 	k->calling = n || p->more;
 	if (k->calling)
-		client_run(k->fs->o.client, call,
+		client_run(k->view->env->client, call,
 			   client_stale(k->worker, p->next, ours, n), on_stale);
 	free(ours);
 }
@@ -88,7 +75,7 @@ static void on_workers(struct cluster_call *call, int code, const void *reply)
 		k = map_get(&retainer->workers, p->workers.at[i].id);
 		if (!k) {
 			k = mem_alloc(sizeof(*k));
-			k->fs = retainer->fs;
+			k->view = retainer->view;
 			k->worker = p->workers.at[i].id;
 			map_put(&retainer->workers, k->worker, k);
 		}
@@ -97,20 +84,20 @@ static void on_workers(struct cluster_call *call, int code, const void *reply)
 }
 
 /* The leader must not forget the ids that the snapshot has. */
-static void keep_snapshot_tree(struct fs *fs)
+static void keep_snapshot_tree(struct fs_view *view)
 {
 	struct snapshot_entry root;
 
-	if (snapshot_get(fs->o.snapshot, SNAPSHOT_ROOT, &root) && root.attr.id)
-		client_keep_tree(fs->o.client, root.attr.id);
-	else if (fs->root)
-		client_keep_tree(fs->o.client, fs->root);
+	if (snapshot_get(view->snapshot, SNAPSHOT_ROOT, &root) && root.attr.id)
+		client_keep_tree(view->env->client, root.attr.id);
+	else if (view->root)
+		client_keep_tree(view->env->client, view->root);
 }
 
 static void on_round(struct timer *t)
 {
 	struct retainer *retainer = container_of(t, struct retainer, round);
-	struct client *client = retainer->fs->o.client;
+	struct client *client = retainer->view->env->client;
 	struct map_slot *slot;
 	struct retain_round *k;
 	size_t at = 0;
@@ -127,15 +114,16 @@ static void on_round(struct timer *t)
 		client_run(client, &retainer->call, client_workers(),
 			   on_workers);
 	retainer->calling = true;
-	keep_snapshot_tree(retainer->fs);
-	loop_timer_start(retainer->fs->loop, t, CLIENT_IN_USE_MS, on_round);
+	keep_snapshot_tree(retainer->view);
+	loop_timer_start(retainer->view->env->loop, t, CLIENT_IN_USE_MS,
+			 on_round);
 }
 
-void dataset_retain_versions(struct fs *fs)
+void dataset_retain_versions(struct fs_view *view)
 {
 	struct retainer *retainer = mem_alloc(sizeof(*retainer));
 
-	retainer->fs = fs;
+	retainer->view = view;
 	map_init(&retainer->workers);
 	list_init(&retainer->round.link);
 	on_round(&retainer->round);

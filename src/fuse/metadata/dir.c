@@ -17,9 +17,11 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/stale_node.h"
+#include "fuse/metadata/metadata.h"
+#include "fuse/view/name_cache.h"
 #include "runtime/buffer.h"
+#include "runtime/secret.h"
 
 enum {
 	LISTED_BITS = 15,
@@ -70,8 +72,9 @@ struct walker {
 
 /* An open directory. */
 struct dir {
+	struct open_dir open;
 	uint64_t handle;
-	uint64_t id, parent;
+	uint64_t parent;
 	uint64_t after; /* what the page comes after */
 	uint64_t made_ms;
 	struct lease_stamp stamp;
@@ -83,18 +86,22 @@ struct dir {
 	bool unread; /* the page came with the open, and was not used yet */
 };
 
-void fs_dirs_init(struct fs *fs)
+_Static_assert(offsetof(struct dir, open) == 0,
+	       "fs_view.dirs points to both structs");
+
+void fs_metadata_init(struct fs_metadata *meta)
 {
-	map_init(&fs->dirs);
-	list_init(&fs->kept_pages);
-	fs->listed = mem_array(LISTED, sizeof(*fs->listed));
-	fs->walkers = mem_array(WALKERS, sizeof(*fs->walkers));
+	/* Handles of another process of this mountpoint are none of ours. */
+	secret_random(&meta->last_handle, sizeof(meta->last_handle));
+	list_init(&meta->kept_pages);
+	meta->listed = mem_array(LISTED, sizeof(*meta->listed));
+	meta->walkers = mem_array(WALKERS, sizeof(*meta->walkers));
 }
 
-static struct listed *listed_slot(const struct fs *fs, uint64_t id)
+static struct listed *listed_slot(const struct fs_metadata *meta, uint64_t id)
 {
-	return &fs->listed[id * UINT64_C(0x9e3779b97f4a7c15) >>
-			   (64 - LISTED_BITS)];
+	return &meta->listed[id * UINT64_C(0x9e3779b97f4a7c15) >>
+			     (64 - LISTED_BITS)];
 }
 
 static void dir_free(struct dir *d)
@@ -105,55 +112,34 @@ static void dir_free(struct dir *d)
 	free(d);
 }
 
-static struct dir *dir_new(struct fs *fs, uint64_t handle)
+static struct dir *dir_new(struct fs_metadata *meta, uint64_t handle)
 {
 	struct dir *d = mem_alloc(sizeof(*d));
 
 	d->handle = handle;
-	map_put(&fs->dirs, handle, d);
+	map_put(&meta->view->dirs, handle, &d->open);
 	return d;
 }
 
 /* Who has the directory open may rewind it, of which the kernel
  * tells nobody. */
-void fs_dirs_changed(void *owner, uint64_t dir)
+void fs_dirs_changed(const struct fs_metadata *meta, uint64_t dir)
 {
-	const struct fs *fs = owner;
-	const struct listed *l = dir ? listed_slot(fs, dir) : fs->listed;
+	const struct listed *l = dir ? listed_slot(meta, dir) : meta->listed;
 	const struct listed *end = l + (dir ? 1 : LISTED);
 
 	for (; l < end; l++)
 		if (l->handles &&
-		    !leases_is_valid(fs->leases, lease_listing(l->id),
+		    !leases_is_valid(meta->view->leases, lease_listing(l->id),
 				     l->stamp))
-			session_drop_listing(fs->o.device, fs_node(fs, l->id));
-}
-
-bool fs_dirs_is_open(const struct fs *fs, fuse_ino_t node)
-{
-	const struct map_slot *slot;
-	size_t at = 0;
-
-	while ((slot = map_next(&fs->dirs, &at)))
-		if (((const struct dir *)slot->value)->id == fs_id(fs, node))
-			return true;
-	return false;
-}
-
-size_t fs_dirs_list_open(const struct fs *fs, uint64_t *ids, size_t max)
-{
-	const struct map_slot *slot;
-	size_t at = 0, n = 0;
-
-	while (n < max && (slot = map_next(&fs->dirs, &at)))
-		ids[n++] = ((const struct dir *)slot->value)->id;
-	return fs->dirs.used;
+			session_drop_listing(meta->env->device,
+					     view_node(meta->view, l->id));
 }
 
 void fs_releasedir(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
 		   struct fuse_file_info *fi)
 {
-	struct dir *d = map_remove(&fs_of(req)->dirs, fi->fh);
+	struct dir *d = map_remove(&view_of(req)->dirs, fi->fh);
 
 	if (d)
 		dir_free(d);
@@ -184,14 +170,15 @@ static bool dir_find(struct dir *d, uint64_t off, size_t *at)
 }
 
 /* With a TTL of nothing, a listing in progress is still one listing. */
-static bool is_fresh(const struct fs *fs, const struct dir *d, uint64_t from)
+static bool is_fresh(const struct fs_metadata *meta, const struct dir *d,
+		     uint64_t from)
 {
-	uint64_t age_ms = loop_now_ms(fs->loop) - d->made_ms;
+	uint64_t age_ms = loop_now_ms(meta->env->loop) - d->made_ms;
 
 	if (d->unread)
-		return leases_is_valid(fs->leases, lease_listing(d->id),
-				       d->stamp);
-	return from && (age_ms <= fs->o.ttl_ms || age_ms <= PAGE_MS);
+		return leases_is_valid(meta->view->leases,
+				       lease_listing(d->open.id), d->stamp);
+	return from && (age_ms <= meta->env->o.ttl_ms || age_ms <= PAGE_MS);
 }
 
 /* One answer under construction. */
@@ -211,9 +198,10 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 	size_t n;
 
 	/* A name of an old page may have been renamed or removed here since. */
-	if (with_attr && (!o->r->fs->o.writable ||
-			  leases_is_valid(o->r->fs->leases, a->id, o->stamp))) {
-		fs_entry(o->r->req, o->dir, a, o->stamp, &e);
+	if (with_attr &&
+	    (!o->r->env->o.writable ||
+	     leases_is_valid(o->r->view->leases, a->id, o->stamp))) {
+		coherence_entry(o->r->req, o->dir, a, o->stamp, &e);
 	} else {
 		e.attr.st_ino = attr_ino(a);
 		e.attr.st_mode = a->mode;
@@ -235,7 +223,7 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 /* "." and ".." without attributes: the kernel takes none for them. */
 static bool put_dots(struct out *o, const struct dir *d)
 {
-	const struct attr self = { .id = d->id, .mode = S_IFDIR };
+	const struct attr self = { .id = d->open.id, .mode = S_IFDIR };
 	const struct attr up = { .id = d->parent, .mode = S_IFDIR };
 
 	if (o->r->offset == 0 && !put(o, ".", &self, false, AFTER_DOT))
@@ -245,13 +233,13 @@ static bool put_dots(struct out *o, const struct dir *d)
 
 /* The kernel adds the page to its listing.  One of several pages is kept for a
  * TTL only: to learn there that attributes are wanted would cost too much. */
-static void note_page(struct fs *fs, const struct dir *d)
+static void note_page(struct fs_metadata *meta, const struct dir *d)
 {
-	struct listed *l = listed_slot(fs, d->id);
+	struct listed *l = listed_slot(meta, d->open.id);
 
 	if (d->listed && !d->listed->stamp.at_ms)
 		d->listed->stamp = d->stamp;
-	if (l->id == d->id && (d->more || !d->listed))
+	if (l->id == d->open.id && (d->more || !d->listed))
 		l->stamp.lasting = false;
 }
 
@@ -259,11 +247,11 @@ static void note_page(struct fs *fs, const struct dir *d)
 static void answer_from(struct request *r, struct dir *d, size_t at)
 {
 	struct out o = {
-		.r = r, .dir = d->id, .stamp = d->stamp, .room = r->size
+		.r = r, .dir = d->open.id, .stamp = d->stamp, .room = r->size
 	};
 	bool dots = r->offset == 0 || r->offset == AFTER_DOT;
 
-	note_page(r->fs, d);
+	note_page(r->modules->meta, d);
 	d->unread = false;
 	o.buf = buffer_get(r->size);
 	if (!dots || put_dots(&o, d)) {
@@ -278,37 +266,39 @@ static void answer_from(struct request *r, struct dir *d, size_t at)
 }
 
 /* `names`: the size of all names of the page, which has at least one. */
-static void keep_page(struct fs *fs, const struct dir *d, size_t names)
+static void keep_page(struct fs_metadata *meta, const struct dir *d,
+		      size_t names)
 {
 	const size_t size = d->n * sizeof(uint64_t) + names;
 	struct kept_page *k = mem_alloc(sizeof(*k) + size);
 	size_t i;
 
-	k->dir = d->id;
+	k->dir = d->open.id;
 	k->n = d->n;
 	k->bytes = size + KEPT_OVERHEAD;
 	for (i = 0; i < d->n; i++)
 		k->ids[i] = d->at[i].id;
 	memcpy(k->ids + k->n, d->at[0].name, names);
-	list_push_back(&fs->kept_pages, &k->link);
-	fs->kept_bytes += k->bytes;
-	while (fs->kept_bytes > KEPT_BYTES) {
-		k = list_entry(list_pop_front(&fs->kept_pages),
+	list_push_back(&meta->kept_pages, &k->link);
+	meta->kept_bytes += k->bytes;
+	while (meta->kept_bytes > KEPT_BYTES) {
+		k = list_entry(list_pop_front(&meta->kept_pages),
 			       struct kept_page, link);
-		fs->kept_bytes -= k->bytes;
+		meta->kept_bytes -= k->bytes;
 		free(k);
 	}
 }
 
 /* The name under which the entry was last cached; or NULL. */
-static const char *kept_name(const struct fs *fs, uint64_t dir, uint64_t id)
+static const char *kept_name(const struct fs_metadata *meta, uint64_t dir,
+			     uint64_t id)
 {
 	const struct kept_page *k;
 	const char *name;
 	struct list *l;
 	size_t i;
 
-	for (l = fs->kept_pages.prev; l != &fs->kept_pages; l = l->prev) {
+	for (l = meta->kept_pages.prev; l != &meta->kept_pages; l = l->prev) {
 		k = list_entry(l, struct kept_page, link);
 		name = (const char *)(k->ids + k->n);
 		for (i = 0; k->dir == dir && i < k->n; i++) {
@@ -321,15 +311,16 @@ static const char *kept_name(const struct fs *fs, uint64_t dir, uint64_t id)
 }
 
 /* Copies the master's page: the kernel takes it in small bites. */
-static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
-		 uint64_t after)
+static void load(struct fs_metadata *meta, struct dir *d,
+		 const struct list_reply *p, uint64_t after)
 {
 	size_t i, names = 0;
 	bool renamable = false, all_cached = !after && !p->more;
 	char *name;
 
-	d->stamp = leases_stamp(fs->leases, p->id, p->leased, p->change != 0);
-	fs->lists_at_open = d->stamp.lasting;
+	d->stamp = leases_stamp(meta->view->leases, p->id, p->leased,
+				p->change != 0);
+	meta->lists_at_open = d->stamp.lasting;
 	for (i = 0; i < p->entries.n; i++)
 		names += p->entries.at[i].name.len + 1;
 	free(d->at);
@@ -348,24 +339,24 @@ static void load(struct fs *fs, struct dir *d, const struct list_reply *p,
 		if (d->at[i].transient)
 			all_cached = false;
 		else
-			names_put(&fs->names, p->id, e->name.ptr, e->name.len,
-				  &e->attr, d->stamp);
+			names_put(&meta->view->names, p->id, e->name.ptr,
+				  e->name.len, &e->attr, d->stamp);
 		memcpy(name, e->name.ptr, e->name.len);
 		name += e->name.len;
 		*name++ = '\0';
 	}
-	if (fs->o.writable && all_cached)
-		name_cache_note_listing(fs, p->id, d->stamp);
+	if (meta->env->o.writable && all_cached)
+		name_cache_note_listing(meta->view, p->id, d->stamp);
 	d->n = p->entries.n;
 	d->next = 0;
-	d->id = p->id;
-	d->parent = p->id == fs->root ? p->id : p->parent;
+	d->open.id = p->id;
+	d->parent = p->id == meta->view->root ? p->id : p->parent;
 	d->after = after;
 	d->more = p->more;
-	d->made_ms = loop_now_ms(fs->loop);
+	d->made_ms = loop_now_ms(meta->env->loop);
 	d->loaded = true;
 	if (d->listed && renamable)
-		keep_page(fs, d, names);
+		keep_page(meta, d, names);
 }
 
 /* The offset as the master takes it. */
@@ -379,7 +370,7 @@ static uint64_t after_of(const struct request *r)
  * once the entry is renamed. */
 static const char *name_before(const struct request *r)
 {
-	const struct dir *d = map_get(&r->fs->dirs, r->fi.fh);
+	const struct dir *d = map_get(&r->view->dirs, r->fi.fh);
 	size_t i = d ? d->n : 0;
 
 	while (i--)
@@ -387,7 +378,7 @@ static const char *name_before(const struct request *r)
 			return d->at[i].name;
 	if (!d || !d->listed || !after_of(r))
 		return NULL;
-	return kept_name(r->fs, request_id(r), after_of(r));
+	return kept_name(r->modules->meta, request_id(r), after_of(r));
 }
 
 static void readdir_ask(struct request *r)
@@ -396,8 +387,8 @@ static void readdir_ask(struct request *r)
 				.id = request_id(r),
 				.after = after_of(r),
 				.after_name = name_before(r),
-				.session = r->fs->o.lease_session,
-				.writer = r->fs->o.writable,
+				.session = r->env->lease_session,
+				.writer = r->env->o.writable,
 				.transient_dirs = true,
 			}));
 }
@@ -405,11 +396,11 @@ static void readdir_ask(struct request *r)
 /* The handle may be closed by now, or be one of another process. */
 static void readdir_answer(struct request *r, const void *reply)
 {
-	struct dir *d = map_get(&r->fs->dirs, r->fi.fh);
+	struct dir *d = map_get(&r->view->dirs, r->fi.fh);
 
 	if (!d)
-		d = dir_new(r->fs, r->fi.fh);
-	load(r->fs, d, reply, after_of(r));
+		d = dir_new(r->modules->meta, r->fi.fh);
+	load(r->modules->meta, d, reply, after_of(r));
 	answer_from(r, d, 0);
 }
 
@@ -431,7 +422,7 @@ static void serve(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 		readdir_answer,
 		readdir_fail,
 	};
-	struct dir *d = map_get(&fs_of(req)->dirs, fi->fh);
+	struct dir *d = map_get(&view_of(req)->dirs, fi->fh);
 	uint64_t from = (uint64_t)off;
 	struct request *r;
 	size_t at;
@@ -445,8 +436,8 @@ static void serve(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	r->plus = plus;
 	if (from == AFTER_DOT)
 		from = 0;
-	if (d && is_fresh(r->fs, d, from) && dir_find(d, from, &at) &&
-	    (at < d->n || !d->more)) {
+	if (d && is_fresh(r->modules->meta, d, from) &&
+	    dir_find(d, from, &at) && (at < d->n || !d->more)) {
 		answer_from(r, d, at);
 		request_free(r);
 		return;
@@ -471,7 +462,7 @@ void fs_readdirplus(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 static struct walker *walker_of(fuse_req_t req)
 {
 	const pid_t pid = fuse_req_ctx(req)->pid;
-	struct walker *w = &fs_of(req)->walkers[(unsigned)pid % WALKERS];
+	struct walker *w = &meta_of(req)->walkers[(unsigned)pid % WALKERS];
 
 	if (w->pid != pid)
 		*w = (struct walker){ .pid = pid };
@@ -488,13 +479,13 @@ void fs_dirs_note_lookup(fuse_req_t req)
 /* Whether the kernel's listing is true, and of use to who opens it. */
 static bool may_keep(fuse_req_t req, uint64_t id)
 {
-	const struct listed *l = listed_slot(fs_of(req), id);
+	const struct listed *l = listed_slot(meta_of(req), id);
 	struct lease_stamp stamp = l->stamp;
 
 	if (walker_of(req)->looks >= LOOKS)
 		stamp.lasting = false;
 	return l->id == id &&
-	       leases_is_valid(fs_of(req)->leases, lease_listing(id), stamp);
+	       leases_is_valid(view_of(req)->leases, lease_listing(id), stamp);
 }
 
 /* The kernel begins another listing when no handle is left that could add old
@@ -503,11 +494,11 @@ static void reply_opendir(fuse_req_t req, uint64_t id,
 			  struct fuse_file_info *fi,
 			  const struct list_reply *first)
 {
-	struct fs *fs = fs_of(req);
-	struct listed *l = listed_slot(fs, id);
-	struct dir *d = dir_new(fs, ++fs->last_handle);
+	struct fs_metadata *meta = meta_of(req);
+	struct listed *l = listed_slot(meta, id);
+	struct dir *d = dir_new(meta, ++meta->last_handle);
 
-	d->id = id;
+	d->open.id = id;
 	fi->keep_cache = may_keep(req, id);
 	fi->cache_readdir = fi->keep_cache || !l->handles;
 	if (fi->cache_readdir) {
@@ -517,11 +508,11 @@ static void reply_opendir(fuse_req_t req, uint64_t id,
 		d->listed = l;
 	}
 	if (first)
-		load(fs, d, first, 0);
+		load(meta, d, first, 0);
 	d->unread = first != NULL;
 	fi->fh = d->handle;
 	if (fuse_reply_open(req, fi) == -ENOENT) { /* was interrupted */
-		map_remove(&fs->dirs, d->handle);
+		map_remove(&meta->view->dirs, d->handle);
 		dir_free(d);
 	}
 }
@@ -533,10 +524,11 @@ static void opendir_answer(struct request *r, const void *reply)
 {
 	const struct list_reply *p = reply;
 	struct known_name room;
-	const struct known_name *k = names_get_id(&r->fs->names, p->id, &room);
+	const struct known_name *k =
+		names_get_id(&r->view->names, p->id, &room);
 
 	if (k && p->change && p->mtime_ns && k->attr.mtime_ns != p->mtime_ns &&
-	    leases_is_valid(r->fs->leases, p->id, k->stamp) &&
+	    leases_is_valid(r->view->leases, p->id, k->stamp) &&
 	    r->asked++ < ASKS)
 		readdir_ask(r);
 	else
@@ -567,16 +559,17 @@ void fs_opendir(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		opendir_answer,
 		opendir_fail,
 	};
-	const struct fs *fs = fs_of(req);
-	const uint64_t id = fs_id(fs, ino);
+	const struct fs_metadata *meta = meta_of(req);
+	const uint64_t id = view_id(meta->view, ino);
 	struct request *r;
 
-	if (client_is_revoked(fs->o.client)) {
+	if (client_is_revoked(meta->env->client)) {
 		fuse_reply_err(req, EACCES);
 		return;
 	}
-	if (!fs->lists_at_open || !(fi->flags & O_NONBLOCK) ||
-	    listed_slot(fs, id)->id == id || !names_has_id(&fs->names, id)) {
+	if (!meta->lists_at_open || !(fi->flags & O_NONBLOCK) ||
+	    listed_slot(meta, id)->id == id ||
+	    !names_has_id(&meta->view->names, id)) {
 		reply_opendir(req, id, fi, NULL);
 		return;
 	}

@@ -23,7 +23,7 @@ bool kubelet_fail_getattr(fuse_req_t req, int code)
 {
 	const int number = fuse_errno(code);
 
-	if (!fs_of(req)->o.is_volume ||
+	if (!env_of(req)->o.is_volume ||
 	    (number != ETIMEDOUT && number != ENOENT) ||
 	    !kubelet_may_be_caller(req))
 		return false;

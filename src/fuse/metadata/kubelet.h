@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/common/env.h"
 
 /* Fails a GETATTR with an error that the kubelet accepts.  Returns false,
  * without a reply, unless the mountpoint is a Kubernetes volume, the caller is

@@ -4,11 +4,10 @@
 #include <string.h>
 #include <sys/statvfs.h>
 
-#include "fuse/coherence/intent.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/stale_node.h"
-#include "fuse/coherence/tail.h"
 #include "fuse/metadata/kubelet.h"
+#include "fuse/metadata/metadata.h"
+#include "fuse/view/name_cache.h"
 
 enum {
 	STATFS_TTL_MS = 1000,
@@ -23,11 +22,12 @@ enum {
 static enum intent retry_intent(fuse_req_t req, const struct attr *a)
 {
 	const pid_t thread = fuse_req_ctx(req)->pid;
-	struct fs *fs = fs_of(req);
+	struct fs_metadata *meta = meta_of(req);
 
-	return thread && fs->o.writable && S_ISREG(a->mode) &&
+	return thread && meta->env->o.writable && S_ISREG(a->mode) &&
 			       (a->flags & ATTR_WRITABLE) &&
-			       retry_is_running(&fs->retries, thread)
+			       retry_is_running(&meta->coherence->retries,
+						thread)
 		       ? intent_of(thread)
 		       : INTENT_OTHER;
 }
@@ -38,23 +38,25 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 			 const struct known_name *k, enum intent intent)
 {
 	struct fuse_entry_param e = { 0 };
-	struct fs *fs = fs_of(req);
+	struct fs_metadata *meta = meta_of(req);
 
 	if (k->attr.id && intent == INTENT_WRITING)
-		fs_reserve_node(fs, fuse_req_ctx(req)->pid, &k->attr);
+		coherence_reserve_node(meta->coherence, fuse_req_ctx(req)->pid,
+				       &k->attr);
 	if (k->attr.id) {
 		if (!S_ISDIR(k->attr.mode))
 			fs_dirs_note_lookup(req);
-		fs_entry(req, fs_id(fs, parent), &k->attr, k->stamp, &e);
+		coherence_entry(req, view_id(meta->view, parent), &k->attr,
+				k->stamp, &e);
 	}
 	if (S_ISREG(k->attr.mode) && (k->attr.flags & ATTR_WRITABLE) &&
-	    retry_is_running(&fs->retries, fuse_req_ctx(req)->pid))
+	    retry_is_running(&meta->coherence->retries, fuse_req_ctx(req)->pid))
 		e.entry_timeout = 0; /* estale_retry.h */
-	retry_note_lookup(&fs->retries, fuse_req_ctx(req)->pid, parent, e.ino,
-			  k->attr.target);
+	retry_note_lookup(&meta->coherence->retries, fuse_req_ctx(req)->pid,
+			  parent, e.ino, k->attr.target);
 	if (k->attr.id)
 		fuse_reply_entry(req, &e);
-	else if (!control_lookup_missing(fs->control, req, parent, name))
+	else if (!control_lookup_missing(meta->control, req, parent, name))
 		fuse_reply_err(req, ENOENT);
 }
 
@@ -63,12 +65,12 @@ static void lookup_ask(struct request *r)
 {
 	const struct client_operation lookup =
 		client_lookup(request_id(r), r->text, strlen(r->text),
-			      NAME_CACHE_NEXT, r->fs->o.lease_session);
+			      NAME_CACHE_NEXT, r->env->lease_session);
 
-	request_call(
-		r, r->fs->o.writable && !r->plus
-			   ? client_lookup_to_write(lookup, r->fs->o.write_type)
-			   : lookup);
+	request_call(r, r->env->o.writable && !r->plus
+				? client_lookup_to_write(lookup,
+							 r->env->o.write_type)
+				: lookup);
 }
 
 static void lookup_answer(struct request *r, const void *reply)
@@ -93,9 +95,9 @@ static void lookup_answer(struct request *r, const void *reply)
 		lookup_ask(r);
 		return;
 	}
-	k = name_cache_put_lookup(r->fs, parent, r->text, p);
+	k = name_cache_put_lookup(r->view, parent, r->text, p);
 	reply_lookup(r->req, r->node, r->text, &k, intent);
-	name_prefetch_note_lookup(r->fs->name_prefetch, parent, p);
+	name_prefetch_note_lookup(r->view->name_prefetch, parent, p);
 }
 
 static void lookup_fail(struct request *r, int code)
@@ -111,7 +113,8 @@ static void lookup_fail(struct request *r, int code)
 static bool needs_target(fuse_req_t req, const struct known_name *k)
 {
 	return S_ISLNK(k->attr.mode) &&
-	       retry_is_running(&fs_of(req)->retries, fuse_req_ctx(req)->pid);
+	       retry_is_running(&coherence_of(req)->retries,
+				fuse_req_ctx(req)->pid);
 }
 
 void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -124,12 +127,12 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	};
 	struct known_name room;
 	const struct known_name *k = name_cache_lookup(
-		fs_of(req), fs_id(fs_of(req), parent), name, &room);
+		view_of(req), view_id(view_of(req), parent), name, &room);
 	const enum intent intent =
 		k ? retry_intent(req, &k->attr) : INTENT_OTHER;
 
-	fs_of(req)->root_is_new = false;
-	if (control_lookup(fs_of(req)->control, req, parent, name))
+	coherence_of(req)->root_is_new = false;
+	if (control_lookup(meta_of(req)->control, req, parent, name))
 		return;
 	if (strlen(name) > NAME_LEN)
 		fuse_reply_err(req, ENAMETOOLONG);
@@ -141,7 +144,7 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 
 static void getattr_ask(struct request *r)
 {
-	request_call(r, client_getattr(request_id(r), r->fs->o.lease_session));
+	request_call(r, client_getattr(request_id(r), r->env->lease_session));
 }
 
 static void getattr_answer(struct request *r, const void *reply)
@@ -149,32 +152,30 @@ static void getattr_answer(struct request *r, const void *reply)
 	const struct getattr_reply *p = reply;
 	const struct known_name k = {
 		.attr = p->attr,
-		.stamp = leases_stamp_entry(r->fs->leases, p->parent, &p->attr,
-					    p->leased, true),
+		.stamp = leases_stamp_entry(r->view->leases, p->parent,
+					    &p->attr, p->leased, true),
 	};
 
 	if (p->leased)
-		names_put(&r->fs->names, p->attr.id, "", 0, &k.attr, k.stamp);
-	fs_reply_attr(r->req, r->node, &k.attr, k.stamp);
+		names_put(&r->view->names, p->attr.id, "", 0, &k.attr, k.stamp);
+	coherence_reply_attr(r->req, r->node, &k.attr, k.stamp);
 }
 
 /* An open file shows the attributes of the version that is being read, also
  * when the master has another one or cannot be reached. */
 static void getattr_fail(struct request *r, int code)
 {
-	const struct attr *a = open_files_get(&r->fs->open, r->node);
-	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	const struct attr *a = open_files_get(&r->view->open, r->node);
+	const struct node *n = nodes_get(&r->view->nodes, r->node);
 	struct attr last;
 	struct stat st;
 
-	if (stale_is_reported(r, code))
-		tail_watch(r->fs, r->node);
 	if (stale_is_reported(r, code) && stale_getattr(r))
 		return;
-	if (fs_known_node(r->fs, r->node, &last) && S_ISREG(last.mode) &&
+	if (view_known_node(r->view, r->node, &last) && S_ISREG(last.mode) &&
 	    (last.flags & ATTR_WRITABLE) && (a || (n && n->write_handle))) {
-		fs_reply_attr(r->req, r->node, &last,
-			      (struct lease_stamp){ 0 });
+		coherence_reply_attr(r->req, r->node, &last,
+				     (struct lease_stamp){ 0 });
 		return;
 	}
 	if (!a) {
@@ -183,9 +184,9 @@ static void getattr_fail(struct request *r, int code)
 				       &r->call.err);
 		return;
 	}
-	fs_stat(r->fs, a, &st);
+	view_stat(r->view, a, &st);
 	fuse_reply_attr(r->req, &st,
-			code == -ESTALE ? (double)r->fs->o.ttl_ms / 1000 : 0);
+			code == -ESTALE ? (double)r->env->o.ttl_ms / 1000 : 0);
 }
 
 void fs_getattr(fuse_req_t req, fuse_ino_t ino,
@@ -197,13 +198,13 @@ void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 		getattr_answer,
 		getattr_fail,
 	};
-	const struct fs *fs = fs_of(req);
+	const struct fs_metadata *meta = meta_of(req);
 	struct known_name room;
 	const struct known_name *k =
-		name_cache_attrs(fs, fs_id(fs, ino), &room);
+		name_cache_attrs(meta->view, view_id(meta->view, ino), &room);
 
 	if (k)
-		fs_reply_attr(req, ino, &k->attr, k->stamp);
+		coherence_reply_attr(req, ino, &k->attr, k->stamp);
 	else if (!control_getattr(req, ino))
 		request_start(request_new(req, &ops, ino, NULL));
 }
@@ -221,8 +222,9 @@ static void readlink_answer(struct request *r, const void *reply)
 /* The link was replaced or removed after its lookup. */
 static void readlink_fail(struct request *r, int code)
 {
-	const char *target = retry_link_target(
-		&r->fs->retries, fuse_req_ctx(r->req)->pid, r->node);
+	const char *target =
+		retry_link_target(&r->modules->coherence->retries,
+				  fuse_req_ctx(r->req)->pid, r->node);
 
 	if (target && stale_is_reported(r, code))
 		fuse_reply_readlink(r->req, target);
@@ -263,7 +265,7 @@ static uint64_t number(const struct report_reply *p, const char *name)
 
 static void statfs_reply(struct request *r, const struct space_reply *s)
 {
-	struct statvfs *out = r->fs->statfs;
+	struct statvfs *out = &r->modules->meta->statfs;
 	const uint64_t unused =
 		s->capacity > s->used ? s->capacity - s->used : 0;
 
@@ -277,8 +279,8 @@ static void statfs_reply(struct request *r, const struct space_reply *s)
 		.f_ffree = MOST_INODES - s->inodes,
 		.f_namemax = NAME_LEN,
 	};
-	r->fs->statfs_ms = loop_now_ms(r->fs->loop);
-	r->fs->statfs_node = r->node;
+	r->modules->meta->statfs_ms = loop_now_ms(r->env->loop);
+	r->modules->meta->statfs_node = r->node;
 	fuse_reply_statfs(r->req, out);
 }
 
@@ -309,8 +311,8 @@ static const struct request_ops statfs_ops = {
 
 static void space_ask(struct request *r)
 {
-	request_call(
-		r, client_space(r->fs->o.client, r->node ? request_id(r) : 0));
+	request_call(r,
+		     client_space(r->env->client, r->node ? request_id(r) : 0));
 }
 
 /* Only unpersisted bytes count as used.  Cached ones make way for new files, so
@@ -331,7 +333,7 @@ static void space_answer(struct request *r, const void *reply)
 {
 	struct space_reply s = *(const struct space_reply *)reply;
 
-	if (!r->fs->o.writable)
+	if (!r->env->o.writable)
 		s.available = s.quota ? s.quota : s.capacity;
 	if (s.quota)
 		space_apply_quota(&s);
@@ -358,14 +360,14 @@ void fs_statfs(fuse_req_t req, fuse_ino_t ino)
 		space_answer,
 		space_fail,
 	};
-	struct fs *fs = fs_of(req);
+	struct fs_metadata *meta = meta_of(req);
 	/* A read-only mountpoint shows the quota of its root everywhere. */
-	const fuse_ino_t node = fs->o.writable ? ino : FUSE_ROOT_ID;
+	const fuse_ino_t node = meta->env->o.writable ? ino : FUSE_ROOT_ID;
 
-	if (fs->statfs->f_bsize &&
-	    (!fs->statfs_node || fs->statfs_node == node) &&
-	    loop_now_ms(fs->loop) - fs->statfs_ms < STATFS_TTL_MS)
-		fuse_reply_statfs(req, fs->statfs);
+	if (meta->statfs.f_bsize &&
+	    (!meta->statfs_node || meta->statfs_node == node) &&
+	    loop_now_ms(meta->env->loop) - meta->statfs_ms < STATFS_TTL_MS)
+		fuse_reply_statfs(req, &meta->statfs);
 	else
 		request_start(request_new(req, &space_ops, node, NULL));
 }

@@ -14,13 +14,14 @@
 
 #include "base/mem.h"
 #include "client/operations.h"
-#include "fuse/coherence/name_cache.h"
-#include "fuse/metadata/squash_rules.h"
-#include "fuse/metadata/xattr.h"
+#include "fuse/common/open_access.h"
+#include "fuse/common/squash_rules.h"
+#include "fuse/prefetch/control_file.h"
 #include "fuse/session/errors.h"
+#include "fuse/view/name_cache.h"
 
 struct squash_check_state {
-	struct fs *fs;
+	struct fs_view *view;
 	struct session *session;
 	struct fuse_in_header *request; /* a copy */
 	size_t len;
@@ -64,8 +65,8 @@ static void on_xattrs(struct cluster_call *call, int code, const void *reply)
 static void take_attr(struct squash_check_state *c, const struct attr *a)
 {
 	c->attr = *a;
-	if (c->fs->o.acl && (a->flags & ATTR_HAS_XATTRS))
-		client_run(c->fs->o.client, &c->call, client_xattrs(a->id),
+	if (c->view->env->o.acl && (a->flags & ATTR_HAS_XATTRS))
+		client_run(c->view->env->client, &c->call, client_xattrs(a->id),
 			   on_xattrs);
 	else
 		take_rights(c, (schema_bytes){ 0 });
@@ -90,7 +91,7 @@ static void on_latest(struct cluster_call *call, int code, const void *reply)
 		take_attr(c, &p->attr);
 	else if ((code == -ESTALE || code == -ENOENT || code == ERR_CHANGED ||
 		  code == -EOPNOTSUPP) &&
-		 fs_known_node(c->fs, c->subjects[c->known].node, &c->attr))
+		 view_known_node(c->view, c->subjects[c->known].node, &c->attr))
 		take_removed(c);
 	else
 		check_end(c, fuse_errno(code));
@@ -108,8 +109,9 @@ static void on_getattr(struct cluster_call *call, int code, const void *reply)
 	if (!code)
 		take_attr(c, &p->attr);
 	else if (code == -ESTALE)
-		client_run(c->fs->o.client, &c->call,
-			   client_plan_write(fs_ino(c->fs, node)), on_latest);
+		client_run(c->view->env->client, &c->call,
+			   client_plan_write(view_ino(c->view, node)),
+			   on_latest);
 	else
 		check_end(c, fuse_errno(code));
 }
@@ -137,14 +139,14 @@ static void on_root(struct cluster_call *call, int code, const void *reply)
 		check_end(c, fuse_errno(code));
 		return;
 	}
-	fs_set_root(c->fs, p->attr.id);
+	view_set_root(c->view, p->attr.id);
 	check_next(c);
 }
 
 static void check_next(struct squash_check_state *c)
 {
 	const struct subject *s = &c->subjects[c->known];
-	struct client *client = c->fs->o.client;
+	struct client *client = c->view->env->client;
 	struct known_name k;
 	uint64_t id;
 
@@ -152,21 +154,22 @@ static void check_next(struct squash_check_state *c)
 		check_end(c, squash_check(c->request, c->rights));
 		return;
 	}
-	id = fs_id(c->fs, s->node);
+	id = view_id(c->view, s->node);
 	if (!id)
-		client_run(client, &c->call, client_stat(c->fs->o.path, false),
-			   on_root);
+		client_run(client, &c->call,
+			   client_stat(c->view->env->o.path, false), on_root);
 	else if (s->name)
 		client_run(client, &c->call,
 			   client_lookup(id, s->name, strlen(s->name), 0, 0),
 			   on_lookup);
-	else if (name_cache_attrs(c->fs, id, &k))
+	else if (name_cache_attrs(c->view, id, &k))
 		take_attr(c, &k.attr);
 	else
 		client_run(client, &c->call, client_getattr(id, 0), on_getattr);
 }
 
-bool squash_screen(void *fs, struct session *s, void *request, size_t len)
+bool squash_screen(struct fs_view *view, struct session *s, void *request,
+		   size_t len)
 {
 	const struct fuse_in_header *head = request;
 	struct subject subjects[SUBJECTS_MAX];
@@ -181,7 +184,7 @@ bool squash_screen(void *fs, struct session *s, void *request, size_t len)
 						      : NULL))
 		return false;
 	c = mem_alloc(sizeof(*c));
-	c->fs = fs;
+	c->view = view;
 	c->session = s;
 	c->request = mem_copy(request, len);
 	c->len = len;

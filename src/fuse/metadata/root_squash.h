@@ -9,6 +9,8 @@
 #pragma once
 
 #include "fuse/session/session.h"
+#include "fuse/view/view.h"
 
-/* As session_options.screen; `fs` is a struct fs. */
-bool squash_screen(void *fs, struct session *s, void *request, size_t len);
+/* As session_options.screen. */
+bool squash_screen(struct fs_view *view, struct session *s, void *request,
+		   size_t len);

@@ -13,7 +13,6 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "fuse/fs.h"
 #include "fuse/prefetch/lists.h"
 #include "fuse/prefetch/pull.h"
 #include "runtime/buffer.h"
@@ -113,7 +112,7 @@ static void file_drop_if_unseen(struct prefetch_file *a)
 {
 	struct prefetch *p = a->p;
 
-	if (!p->fs->o.snapshot || !a->list || !a->warm || a->pull ||
+	if (!p->view->snapshot || !a->list || !a->warm || a->pull ||
 	    !list_empty(&a->pull_link))
 		return;
 	prefetch_file_drop(a);
@@ -175,12 +174,12 @@ static void file_fetch(struct prefetch_file *a, int code)
 	a->fetch.id = attr->id;
 	a->fetch.len = a->len;
 	map_put(&p->by_id, attr->id, a);
-	client_keep_ticket(p->fs->o.client, attr->id, attr->ticket);
+	client_keep_ticket(p->env->client, attr->id, attr->ticket);
 	if (a->warm)
 		return;
 	a->state = FILE_FETCHING;
 	p->calls++;
-	client_fetch_ahead(p->fs->o.client, &a->fetch, on_fetched);
+	client_fetch_ahead(p->env->client, &a->fetch, on_fetched);
 }
 
 static void on_resolved(struct path_lookup *r, int code)
@@ -208,7 +207,8 @@ void prefetch_file_add(struct prefetch_list *o, const char *name, bool warm)
 	list_push_back(&o->files, &a->link);
 	o->n++;
 	o->resolving++;
-	code = path_lookup_start(o->p->fs, &a->name, o->dir, name, on_resolved);
+	code = path_lookup_start(o->p->view, &a->name, o->dir, name,
+				 on_resolved);
 	if (code != -EINPROGRESS)
 		file_fetch(a, code);
 }
@@ -219,10 +219,10 @@ void prefetch_file_add(struct prefetch_list *o, const char *name, bool warm)
  * not matter, because the kernel reports no opens. */
 static bool may_be_overwritten(const struct prefetch_file *a)
 {
-	const struct fs_options *o = &a->p->fs->o;
+	const struct prefetch *p = a->p;
 
 	return (a->name.attr.flags & ATTR_WRITABLE) ||
-	       (!o->snapshot && client_is_restricted(o->client));
+	       (!p->view->snapshot && client_is_restricted(p->env->client));
 }
 
 static void on_pulled(void *owner, enum pull_result result)
@@ -238,7 +238,7 @@ static void on_pulled(void *owner, enum pull_result result)
 	}
 	if (result == PULL_UNNEEDED || result == PULL_FAILED) {
 		file_drop_pull(a);
-		if (o && result == PULL_UNNEEDED && a->p->fs->o.snapshot)
+		if (o && result == PULL_UNNEEDED && a->p->view->snapshot)
 			prefetch_file_drop(a); /* No READ may ever come. */
 		else
 			file_drop_if_unseen(a);
@@ -277,13 +277,13 @@ static void file_pull(struct prefetch_file *a)
 	p->pulled_bytes += pull_cost(a);
 	a->list->pulled_bytes += pull_cost(a);
 	metric_set(METRIC_prefetch_bytes, p->pulled_bytes);
-	a->pull = pull_start(p->fs, &o);
+	a->pull = pull_start(p, &o);
 }
 
 /* Decides on the list's next file.  Returns false if that has to wait. */
 static bool pull_next(struct prefetch_list *o)
 {
-	struct client *client = o->p->fs->o.client;
+	struct client *client = o->p->env->client;
 	struct prefetch_file *a;
 	bool far;
 
@@ -312,7 +312,7 @@ static void start_pulls(struct timer *t)
 	struct prefetch *p = container_of(t, struct prefetch, pull_timer);
 	struct list *l;
 
-	if (p->n_lists && !client_knows_workers(p->fs->o.client)) {
+	if (p->n_lists && !client_knows_workers(p->env->client)) {
 		loop_timer_start(p->loop, t, WORKERS_MS, start_pulls);
 		return;
 	}
@@ -382,16 +382,16 @@ bool prefetch_serve(struct prefetch *p, fuse_req_t req, fuse_ino_t node,
 {
 	const struct prefetch_file *a;
 
-	if (!p->pulled_bytes || client_is_revoked(p->fs->o.client))
+	if (!p->pulled_bytes || client_is_revoked(p->env->client))
 		return false;
-	a = map_get(&p->by_id, fs_id(p->fs, node));
+	a = map_get(&p->by_id, view_id(p->view, node));
 	return a && a->pull && pull_serve(a->pull, req, node, size, offset, fi);
 }
 
-void prefetch_note_probe(void *fs, fuse_ino_t node, bool cached)
+void prefetch_note_probe(const struct prefetch *p, fuse_ino_t node, bool cached)
 {
-	const struct prefetch *p = ((struct fs *)fs)->prefetch;
-	const struct prefetch_file *a = map_get(&p->by_id, fs_id(fs, node));
+	const struct prefetch_file *a =
+		map_get(&p->by_id, view_id(p->view, node));
 
 	if (a && a->pull)
 		pull_note_probe(a->pull, cached);

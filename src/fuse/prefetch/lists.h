@@ -12,9 +12,11 @@ enum {
 };
 
 struct prefetch {
-	struct fs *fs;
+	const struct fs_env *env;
+	struct fs_view *view;
 	struct loop *loop;
 	struct prefetch_options o;
+	struct control *control;
 	struct list lists;
 	unsigned n_lists;
 	struct map by_id;    /* struct prefetch_file */

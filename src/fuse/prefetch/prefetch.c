@@ -15,7 +15,6 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "fuse/fs.h"
 #include "fuse/prefetch/lists.h"
 #include "runtime/syscalls.h"
 #include "runtime/watch.h"
@@ -51,7 +50,7 @@ enum {
 /* Returns `line` relative to the mountpoint, or NULL if it contains "..". */
 static const char *relative_path(const struct prefetch *p, const char *line)
 {
-	const char *mountpoint = p->fs->o.mountpoint;
+	const char *mountpoint = p->env->o.mountpoint;
 	const size_t len = strlen(mountpoint);
 	const char *at;
 
@@ -113,7 +112,7 @@ static void prefetch_list_end(struct prefetch_list *o)
 	p->n_lists--;
 	watch_free(o->watch);
 	close(o->fd);
-	p->o.closed(p->o.owner, o->pipe);
+	control_closed(p->control, o->pipe);
 	free(o->dir);
 	free(o);
 }
@@ -216,15 +215,17 @@ static void on_tick(struct timer *t)
 		loop_timer_start(p->loop, t, TICK_MS, on_tick);
 }
 
-void prefetch_list(struct prefetch *p, unsigned pipe, int fd, const char *dir,
-		   bool new)
+/* Starts to read a list; see control_fn. */
+static void prefetch_on_pipe(void *owner, unsigned pipe, int fd,
+			     const char *dir, bool new)
 {
+	struct prefetch *p = owner;
 	struct prefetch_list *o = mem_alloc(sizeof(*o));
 
 	o->p = p;
 	o->pipe = pipe;
 	o->fd = fd;
-	o->dir = mem_str(dir[0] ? dir : p->fs->o.path);
+	o->dir = mem_str(dir[0] ? dir : p->env->o.path);
 	o->watch = watch_new(p->loop, fd, on_readable, o);
 	o->begun_ms = o->read_ms = loop_now_ms(p->loop);
 	list_init(&o->files);
@@ -328,13 +329,22 @@ void prefetch_released(struct prefetch *p, uint64_t id)
 		prefetch_file_drop(a);
 }
 
-struct prefetch *prefetch_new(struct fs *fs, const struct prefetch_options *o)
+struct prefetch *prefetch_new(struct fs_view *view,
+			      const struct prefetch_options *o)
 {
 	struct prefetch *p = mem_alloc(sizeof(*p));
+	const struct control_options control = {
+		.client = view->env->client,
+		.mountpoint = view->env->o.mountpoint,
+		.memory = view->env->memory,
+		.opened = prefetch_on_pipe,
+		.owner = p,
+	};
 
-	p->fs = fs;
-	p->loop = fs->loop;
-	p->max_pulled = fs->o.prefetch_memory;
+	p->env = view->env;
+	p->view = view;
+	p->loop = view->env->loop;
+	p->max_pulled = o->memory;
 	p->o = *o;
 	p->opened = mem_array(PREFETCH_OPENED, sizeof(*p->opened));
 	list_init(&p->lists);
@@ -343,5 +353,20 @@ struct prefetch *prefetch_new(struct fs *fs, const struct prefetch_options *o)
 	list_init(&p->pulled);
 	list_init(&p->pull_timer.link);
 	map_init(&p->by_id);
+	if (control.mountpoint)
+		p->control = control_new(p->loop, &control);
 	return p;
+}
+
+struct control *prefetch_control(const struct prefetch *p)
+{
+	return p->control;
+}
+
+void prefetch_read_done(struct prefetch *p, uint64_t id, uint64_t end)
+{
+	if (!p->view->snapshot || end < view_length(p->view, id))
+		return;
+	view_keep_ticket(p->view, id); /* The read may have renewed it. */
+	prefetch_released(p, id);
 }

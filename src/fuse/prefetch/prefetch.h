@@ -21,26 +21,26 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "fuse/session/session.h"
+#include "fuse/common/loops.h"
+#include "fuse/prefetch/control_file.h"
+#include "fuse/view/view.h"
 
-struct fs;
 struct prefetch;
 
 struct prefetch_options {
-	/* Called when a list has ended and its pipe was closed. */
-	void (*closed)(void *owner, unsigned pipe);
-	void *owner;
+	struct loops *loops;
+	uint64_t memory; /* for pulls, in bytes; at least 4 MiB if it has lists
+			  */
+	/* Serves a READ that has waited for a pull in vain. */
+	void (*read)(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
+		     struct fuse_file_info *fi, bool opens);
 };
 
 /* The options are copied. */
-struct prefetch *prefetch_new(struct fs *fs, const struct prefetch_options *o);
-
-/* Reads a list from the pipe `fd`, and closes `fd` before calling closed().  If
- * `new`, a program is about to open the pipe; otherwise one may have
- * it open.  Its paths are relative to the namespace path `dir`, or to the
- * mountpoint if that is "". */
-void prefetch_list(struct prefetch *p, unsigned pipe, int fd, const char *dir,
-		   bool new);
+struct prefetch *prefetch_new(struct fs_view *view,
+			      const struct prefetch_options *o);
+/* NULL if the mountpoint has no control file. */
+struct control *prefetch_control(const struct prefetch *p);
 
 /* Call before the process exits for a successor.  A child process keeps the
  * pipes open for a few seconds, so that their writers get no SIGPIPE. */
@@ -53,6 +53,9 @@ void prefetch_released(struct prefetch *p, uint64_t id);
  * program starts to read the file.  `cached`: a list may have passed over it.
  */
 void prefetch_read(struct prefetch *p, uint64_t id, bool cached);
+/* Call when a worker has served a read up to `end`.  With -o dataset, reading
+ * the last byte of a file counts as closing it. */
+void prefetch_read_done(struct prefetch *p, uint64_t id, uint64_t end);
 
 /* Whether the file is being pulled or has been, and its open needs no call. */
 bool prefetch_has(const struct prefetch *p, uint64_t id);
@@ -62,4 +65,5 @@ bool prefetch_serve(struct prefetch *p, fuse_req_t req, fuse_ino_t node,
 		    size_t size, uint64_t offset,
 		    const struct fuse_file_info *fi);
 /* For session_options.probed. */
-void prefetch_note_probe(void *fs, fuse_ino_t node, bool cached);
+void prefetch_note_probe(const struct prefetch *p, fuse_ino_t node,
+			 bool cached);

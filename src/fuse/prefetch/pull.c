@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "fuse/fs.h"
+#include "fuse/prefetch/lists.h"
 #include "fuse/session/wait.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
@@ -19,7 +19,7 @@ enum pull_state {
 };
 
 struct pull {
-	struct fs *fs;
+	struct prefetch *prefetch;
 	struct pull_options o; /* `owner` is NULL after pull_free() */
 	enum pull_state state;
 	unsigned refs; /* the owner, the call in flight, and each READ */
@@ -91,15 +91,15 @@ static void on_copied(struct task *t)
 static void pull_read_answer(struct pull_read *r)
 {
 	struct pull *p = r->pull;
-	struct fs *fs = p->fs;
+	struct prefetch *prefetch = p->prefetch;
 
 	if (!p->served)
 		metric_add(METRIC_prefetch_read, 1);
 	p->served = true;
-	deferred_open_read_done(fs, p->o.id, r->offset + r->size);
+	prefetch_read_done(prefetch, p->o.id, r->offset + r->size);
 	if (r->size > FS_HOT) {
-		workpool_submit(fs->o.disk, fs->loop, &r->task, copy_to_kernel,
-				on_copied);
+		workpool_submit(prefetch->env->disk, prefetch->env->loop,
+				&r->task, copy_to_kernel, on_copied);
 		return;
 	}
 	copy_to_kernel(&r->task);
@@ -117,8 +117,8 @@ static void pull_read_resume(struct pull_read *r)
 		return;
 	}
 	if (r->req)
-		fs_read(r->req, r->node, r->size, (off_t)r->offset, &r->fi,
-			false);
+		r->pull->prefetch->o.read(r->req, r->node, r->size,
+					  (off_t)r->offset, &r->fi, false);
 	pull_read_free(r);
 }
 
@@ -136,7 +136,7 @@ static void on_read_cancel(struct wait *w)
 	struct pull_read *r = container_of(w, struct pull_read, wait);
 
 	list_remove(&r->link);
-	loop_post(r->pull->fs->loop, &r->task, on_interrupted);
+	loop_post(r->pull->prefetch->env->loop, &r->task, on_interrupted);
 }
 
 bool pull_has_begun(const struct pull *p)
@@ -162,7 +162,8 @@ bool pull_serve(struct pull *p, fuse_req_t req, fuse_ino_t node, size_t size,
 	p->refs++;
 	if (p->state == PULL_HOLDING) {
 		pull_read_answer(r);
-	} else if (wait_init(&r->wait, p->fs->loop, req, on_read_cancel)) {
+	} else if (wait_init(&r->wait, p->prefetch->env->loop, req,
+			     on_read_cancel)) {
 		list_push_back(&p->waiting, &r->link);
 		wait_read_begun(&r->wait, fi->flags);
 	} else {
@@ -214,13 +215,14 @@ static void pull_read_bytes(struct pull *p, bool opens)
 		.opens = opens,
 	};
 	p->remote.done = on_bytes;
-	loops_read(p->fs->loops, &p->remote);
+	loops_read(p->prefetch->o.loops, &p->remote);
 }
 
 static void on_opened(struct client_open *open, int code)
 {
 	struct pull *p = container_of(open, struct pull, open);
-	struct client_grant *g = client_grant_get(p->fs->o.client, p->o.id);
+	struct client_grant *g =
+		client_grant_get(p->prefetch->env->client, p->o.id);
 
 	if (g)
 		client_grant_put(g);
@@ -240,29 +242,31 @@ void pull_note_probe(struct pull *p, bool cached)
 	if (cached) {
 		metric_add(METRIC_prefetch_in_page_cache, 1);
 		pull_end(p, PULL_UNNEEDED);
-	} else if (deferred_open_by_reading(p->fs, p->o.id, p->o.length)) {
-		client_opens_without_replica(p->fs->o.client, p->o.id,
+	} else if (loops_read_can_open(p->prefetch->env->client, p->o.id,
+				       p->o.length)) {
+		client_opens_without_replica(p->prefetch->env->client, p->o.id,
 					     p->o.length);
 		pull_read_bytes(p, true);
 	} else {
 		p->state = PULL_OPENING;
 		p->open.id = p->o.id;
 		p->open.length = p->o.length;
-		client_open(p->fs->o.client, &p->open, on_opened);
+		client_open(p->prefetch->env->client, &p->open, on_opened);
 	}
 }
 
 /* The last byte is probed, since a program may have read only the header. */
-struct pull *pull_start(struct fs *fs, const struct pull_options *o)
+struct pull *pull_start(struct prefetch *prefetch, const struct pull_options *o)
 {
-	const struct node *n = nodes_of_version(&fs->nodes, o->id);
+	const struct node *n = nodes_of_version(&prefetch->view->nodes, o->id);
 	struct pull *p = mem_alloc(sizeof(*p));
 
-	p->fs = fs;
+	p->prefetch = prefetch;
 	p->o = *o;
 	p->refs = 1;
 	list_init(&p->waiting);
-	if (!session_probe_page(fs->o.device, n ? n->s.id : o->id, o->len - 1))
+	if (!session_probe_page(prefetch->env->device, n ? n->s.id : o->id,
+				o->len - 1))
 		pull_note_probe(p, false);
 	return p;
 }

@@ -13,7 +13,7 @@
 
 #include "fuse/session/session.h"
 
-struct fs;
+struct prefetch;
 struct pull;
 
 enum pull_result {
@@ -32,7 +32,8 @@ struct pull_options {
 	void *owner;
 };
 
-struct pull *pull_start(struct fs *fs, const struct pull_options *o);
+struct pull *pull_start(struct prefetch *prefetch,
+			const struct pull_options *o);
 /* READs that are waiting are still answered. */
 void pull_free(struct pull *p);
 

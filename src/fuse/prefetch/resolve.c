@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "client/operations.h"
-#include "fuse/coherence/name_cache.h"
+#include "fuse/view/name_cache.h"
 
 static int resolve_end(struct path_lookup *r, int code)
 {
@@ -32,7 +32,7 @@ static void on_stat(struct cluster_call *call, int code, const void *reply)
 
 static int resolve_by_stat(struct path_lookup *r)
 {
-	client_run(r->fs->o.client, &r->call, client_stat(r->path, false),
+	client_run(r->view->env->client, &r->call, client_stat(r->path, false),
 		   on_stat);
 	return -EINPROGRESS;
 }
@@ -56,8 +56,9 @@ static void on_lookup(struct cluster_call *call, int code, const void *reply)
 	const struct lookup_reply *p = reply;
 
 	if (!code) {
-		name_cache_put_lookup(r->fs, r->attr.id, r->name, p);
-		name_prefetch_note_lookup(r->fs->name_prefetch, r->attr.id, p);
+		name_cache_put_lookup(r->view, r->attr.id, r->name, p);
+		name_prefetch_note_lookup(r->view->name_prefetch, r->attr.id,
+					  p);
 		r->attr = p->attr;
 		code = walk_names(r);
 	}
@@ -73,13 +74,13 @@ static int walk_names(struct path_lookup *r)
 	while (r->attr.id && next_name(r)) {
 		if (!S_ISDIR(r->attr.mode))
 			return -ENOTDIR;
-		known = name_cache_lookup(r->fs, r->attr.id, r->name, &k);
+		known = name_cache_lookup(r->view, r->attr.id, r->name, &k);
 		if (!known) {
-			client_run(r->fs->o.client, &r->call,
+			client_run(r->view->env->client, &r->call,
 				   client_lookup(r->attr.id, r->name,
 						 strlen(r->name),
 						 NAME_CACHE_NEXT,
-						 r->fs->o.lease_session),
+						 r->view->env->lease_session),
 				   on_lookup);
 			return -EINPROGRESS;
 		}
@@ -95,7 +96,7 @@ static int walk_snapshot(struct path_lookup *r)
 	bool found = true;
 
 	for (r->rest = copy; found && next_name(r);)
-		found = snapshot_find(r->fs->o.snapshot, e.attr.id, r->name,
+		found = snapshot_find(r->view->snapshot, e.attr.id, r->name,
 				      &e);
 	free(copy);
 	if (!found)
@@ -104,22 +105,23 @@ static int walk_snapshot(struct path_lookup *r)
 	return 0;
 }
 
-int path_lookup_start(struct fs *fs, struct path_lookup *r, const char *dir,
-		      const char *name,
+int path_lookup_start(struct fs_view *view, struct path_lookup *r,
+		      const char *dir, const char *name,
 		      void (*done)(struct path_lookup *r, int code))
 {
-	const size_t root_len = fs->o.path[1] ? strlen(fs->o.path) : 0;
+	const size_t root_len =
+		view->env->o.path[1] ? strlen(view->env->o.path) : 0;
 
-	r->fs = fs;
+	r->view = view;
 	r->done = done;
 	r->path = mem_printf("%s/%s", dir[1] ? dir : "", name);
-	if (!fs->root || strncmp(r->path, fs->o.path, root_len) != 0 ||
+	if (!view->root || strncmp(r->path, view->env->o.path, root_len) != 0 ||
 	    r->path[root_len] != '/')
 		return resolve_by_stat(r);
 	r->rest = r->path + root_len;
-	r->attr = (struct attr){ .id = fs->root, .mode = S_IFDIR };
+	r->attr = (struct attr){ .id = view->root, .mode = S_IFDIR };
 	return resolve_end(r,
-			   fs->o.snapshot ? walk_snapshot(r) : walk_names(r));
+			   view->snapshot ? walk_snapshot(r) : walk_names(r));
 }
 
 void path_lookup_cancel(struct path_lookup *r)

@@ -11,8 +11,7 @@
 #pragma once
 
 #include "client/client.h"
-
-struct fs;
+#include "fuse/view/view.h"
 
 /* The caller keeps it allocated until the result. */
 struct path_lookup {
@@ -20,7 +19,7 @@ struct path_lookup {
 	struct attr attr;
 
 	/* private */
-	struct fs *fs;
+	struct fs_view *view;
 	void (*done)(struct path_lookup *r, int code);
 	char *path, *name, *rest; /* `name` is looked up in `attr` next */
 	struct cluster_call call;
@@ -28,8 +27,8 @@ struct path_lookup {
 
 /* Resolves `name` below the namespace path `dir`.  Returns the result at once
  * if it is cached.  Otherwise it returns -EINPROGRESS, and calls `done`. */
-int path_lookup_start(struct fs *fs, struct path_lookup *r, const char *dir,
-		      const char *name,
+int path_lookup_start(struct fs_view *view, struct path_lookup *r,
+		      const char *dir, const char *name,
 		      void (*done)(struct path_lookup *r, int code));
 /* `done` is still called. */
 void path_lookup_cancel(struct path_lookup *r);

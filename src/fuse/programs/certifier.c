@@ -43,12 +43,15 @@ static const struct limit_rule user_rule = { 20, 128, 16 };
 static const struct limit_rule total_rule = { 5, 512, 128 };
 
 struct certifier {
+	const struct fs_env *env;
+	struct fs_view *view;
+	const char *const *masters;
 	struct workpool *pool;
 	struct limit total, users[USER_LIMITS];
 };
 
 struct certification {
-	struct fs *fs;
+	struct certifier *certifier;
 	fuse_req_t req;
 	struct limit *limit;
 	struct timer deadline;
@@ -97,7 +100,7 @@ static void certification_end(struct certification *c, int code,
 	certifier_reply(c->req, &c->message, code, reason);
 	loop_timer_stop(&c->deadline);
 	c->limit->running--;
-	c->fs->certifier->total.running--;
+	c->certifier->total.running--;
 	caller_close(&c->rights.caller);
 	free(c->rights.path);
 	free(c);
@@ -203,7 +206,7 @@ static void certification_list_masters(struct certification *c,
 				    sizeof(c->message.masters), 0, false };
 	bool remote = false;
 
-	for (const char *const *m = c->fs->o.loops.masters; *m; m++) {
+	for (const char *const *m = c->certifier->masters; *m; m++) {
 		address_choice_add(&a, (schema_str){ *m, strlen(*m) });
 		remote |= !address_is_unix(*m) && !address_is_loopback(*m);
 	}
@@ -230,15 +233,15 @@ static void certification_on_quorum(struct cluster_call *call, int code,
 		.gid = who->gid,
 		.groups = { who->groups, who->n_groups },
 		.checks_root = c->rights.checks_root,
-		.has_mount_group = c->fs->o.mount_group.is_set,
-		.mount_group = c->fs->o.mount_group.gid,
+		.has_mount_group = c->certifier->env->o.mount_group.is_set,
+		.mount_group = c->certifier->env->o.mount_group.gid,
 	};
 
 	if (!certification_goes_on(c, code))
 		return;
 	certification_list_masters(c, reply);
 	c->calling = true;
-	client_certify(c->fs->o.client, call,
+	client_certify(c->certifier->env->client, call,
 		       (schema_bytes){ c->message.public_key,
 				       sizeof(c->message.public_key) },
 		       &to, certification_on_enrolled);
@@ -251,7 +254,7 @@ static void certification_on_rights(struct task *t)
 	if (!certification_goes_on(c, (int)t->status))
 		return;
 	c->calling = true;
-	client_run(c->fs->o.client, &c->call, client_quorum(),
+	client_run(c->certifier->env->client, &c->call, client_quorum(),
 		   certification_on_quorum);
 }
 
@@ -266,7 +269,7 @@ static ssize_t certification_find_rights(struct task *t)
 static void certification_use_path(struct certification *c, char *path)
 {
 	c->rights.path = path;
-	workpool_submit(c->fs->certifier->pool, c->fs->loop, &c->task,
+	workpool_submit(c->certifier->pool, c->certifier->env->loop, &c->task,
 			certification_find_rights, certification_on_rights);
 }
 
@@ -289,48 +292,54 @@ static void certification_on_path(struct cluster_call *call, int code,
 /* A bind mount may show a container only one directory of the mountpoint. */
 static void certification_start(struct certification *c, fuse_ino_t directory)
 {
-	const uint64_t id = fs_id(c->fs, directory);
+	const uint64_t id = view_id(c->certifier->view, directory);
 
 	list_init(&c->deadline.link);
-	loop_timer_start(c->fs->loop, &c->deadline, timeout_scaled(ANSWER_MS),
-			 certification_on_deadline);
+	loop_timer_start(c->certifier->env->loop, &c->deadline,
+			 timeout_scaled(ANSWER_MS), certification_on_deadline);
 	if (directory == FUSE_ROOT_ID) {
-		certification_use_path(c, mem_str(c->fs->o.path));
+		certification_use_path(c, mem_str(c->certifier->env->o.path));
 		return;
 	}
 	c->calling = true;
-	client_run(c->fs->o.client, &c->call, client_paths(&id, 1),
+	client_run(c->certifier->env->client, &c->call, client_paths(&id, 1),
 		   certification_on_path);
 }
 
 /* ---- admission ---- */
 
-/* Returns the user's limit, or NULL if the request must wait. */
-static struct limit *certifier_admit(struct fs *fs, uid_t uid)
+struct certifier *certifier_new(struct fs_view *view,
+				const char *const *masters)
 {
-	const uint64_t now_ms = loop_now_ms(fs->loop);
-	struct certifier *all;
+	struct certifier *certifier = mem_alloc(sizeof(*certifier));
+
+	certifier->env = view->env;
+	certifier->view = view;
+	certifier->masters = masters;
+	return certifier;
+}
+
+/* Returns the user's limit, or NULL if the request must wait. */
+static struct limit *certifier_admit(struct certifier *certifier, uid_t uid)
+{
+	const uint64_t now_ms = loop_now_ms(certifier->env->loop);
 	struct limit *user;
 
-	if (!fs->certifier)
-		fs->certifier = mem_alloc(sizeof(*fs->certifier));
-	all = fs->certifier;
-	user = &all->users[uid % USER_LIMITS];
+	user = &certifier->users[uid % USER_LIMITS];
 	if (!limit_allows(user, &user_rule, now_ms) ||
-	    !limit_allows(&all->total, &total_rule, now_ms) ||
-	    (!all->pool && workpool_new(&all->pool, "certify", 1)))
+	    !limit_allows(&certifier->total, &total_rule, now_ms) ||
+	    (!certifier->pool && workpool_new(&certifier->pool, "certify", 1)))
 		return NULL;
 	limit_take(user, &user_rule, now_ms);
-	limit_take(&all->total, &total_rule, now_ms);
+	limit_take(&certifier->total, &total_rule, now_ms);
 	return user;
 }
 
-void certifier_serve(fuse_req_t req, fuse_ino_t directory, const void *in,
-		     size_t size)
+void certifier_serve(struct certifier *certifier, fuse_req_t req,
+		     fuse_ino_t directory, const void *in, size_t size)
 {
 	const struct fuse_ctx *who = fuse_req_ctx(req);
 	struct local_certificate message = { 0 };
-	struct fs *fs = fs_of(req);
 	struct certification *c;
 	struct limit *limit;
 
@@ -339,14 +348,14 @@ void certifier_serve(fuse_req_t req, fuse_ino_t directory, const void *in,
 		return;
 	}
 	memcpy(message.public_key, in, sizeof(message.public_key));
-	limit = certifier_admit(fs, who->uid);
+	limit = certifier_admit(certifier, who->uid);
 	if (!limit) {
 		certifier_reply(req, &message, -EAGAIN,
 				"too many programs ask it for a certificate");
 		return;
 	}
 	c = mem_alloc(sizeof(*c));
-	c->fs = fs;
+	c->certifier = certifier;
 	c->req = req;
 	c->limit = limit;
 	c->message = message;
@@ -354,8 +363,10 @@ void certifier_serve(fuse_req_t req, fuse_ino_t directory, const void *in,
 		.thread = who->pid,
 		.uid = who->uid,
 		.gid = who->gid,
-		.root_squash = fs->o.root_squash,
-		.writable_point = fs->o.writable ? fs->o.mountpoint : NULL,
+		.root_squash = certifier->env->o.root_squash,
+		.writable_point = certifier->env->o.writable
+					  ? certifier->env->o.mountpoint
+					  : NULL,
 	};
 	certification_start(c, directory);
 }

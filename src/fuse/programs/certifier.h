@@ -4,8 +4,14 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/view/view.h"
+
+struct certifier;
+
+/* `masters` must stay valid. */
+struct certifier *certifier_new(struct fs_view *view,
+				const char *const *masters);
 
 /* `in` and `size` are the ioctl's input. */
-void certifier_serve(fuse_req_t req, fuse_ino_t directory, const void *in,
-		     size_t size);
+void certifier_serve(struct certifier *certifier, fuse_req_t req,
+		     fuse_ino_t directory, const void *in, size_t size);

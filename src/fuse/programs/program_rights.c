@@ -12,7 +12,7 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "fuse/metadata/squash_rules.h"
+#include "fuse/common/squash_rules.h"
 #include "runtime/mountpoint.h"
 
 /* The masters check either all modes for uid 0, or none. */

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "fuse/metadata/open_access.h"
+#include "fuse/common/open_access.h"
 
 struct program_rights {
 	/* Set these first.  The first three are from the FUSE request. */

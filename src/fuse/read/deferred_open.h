@@ -31,7 +31,7 @@
 #include "client/client.h"
 #include "fuse/session/session.h"
 
-struct fs;
+struct fs_reads;
 
 enum { DEFERRED_OPEN_SLOTS = 1 << 12, DEFERRED_OPEN_BATCH = 1 << 10 };
 
@@ -49,18 +49,13 @@ struct deferred_opens {
 };
 
 /* Counts an open that a worker or an existing grant has served. */
-void deferred_open_count(struct fs *fs, uint64_t id, bool cached);
-/* Whether the file's first `read` call can take the place of `open`. */
-bool deferred_open_by_reading(struct fs *fs, uint64_t id, uint64_t length);
+void deferred_open_count(struct fs_reads *reads, uint64_t id, bool cached);
 /* Returns true, and records the open, if it needs no call to the worker. */
-bool deferred_open_defer(struct fs *fs, uint64_t id);
-void deferred_open_release(struct fs *fs, uint64_t id);
+bool deferred_open_defer(struct fs_reads *reads, uint64_t id);
+void deferred_open_release(struct fs_reads *reads, uint64_t id);
 
 /* The handler for READ.  Completes a deferred open, then calls fs_read(). */
 void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 			struct fuse_file_info *fi);
 /* Call if the read that reported an open did not find the file cached. */
-void deferred_open_missed(struct fs *fs, uint64_t id);
-/* Call when a worker has served a read up to `end`.  With -o dataset, reading
- * the last byte of a file counts as closing it. */
-void deferred_open_read_done(struct fs *fs, uint64_t id, uint64_t end);
+void deferred_open_missed(struct fs_reads *reads, uint64_t id);

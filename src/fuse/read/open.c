@@ -5,22 +5,16 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "base/time_ns.h"
 #include "client/operations.h"
-#include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/stale_node.h"
-#include "fuse/coherence/tail.h"
+#include "fuse/read/reads.h"
 #include "fuse/session/wait.h"
 #include "runtime/metrics.h"
-
-/* A descriptor with passthrough can never see what is written later.  A file
- * that was written this recently is likely to be written again. */
-#define YOUNG_NS (10 * TIME_NS_S)
 
 /* An OPEN that waits: for the master, if the attributes of the file are not
  * known, then for the worker. */
 struct pending_open {
-	struct fs *fs;
+	struct fs_reads *reads;
 	struct wait wait;
 	struct fuse_file_info fi;
 	fuse_ino_t node;
@@ -30,58 +24,35 @@ struct pending_open {
 	struct client_open open;
 };
 
-static bool is_young(const struct fs *fs, const struct attr *a)
-{
-	return fs->o.writable && (a->flags & ATTR_WRITABLE) &&
-	       (a->mode & 0222) &&
-	       fs_time_ns() + YOUNG_NS - a->mtime_ns < 2 * YOUNG_NS;
-}
-
 /* The file handle is needed only for RELEASE; a READ needs just the node id. */
 void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 		   const struct fuse_file_info *fi, uint64_t unique)
 {
-	struct fs *fs = fs_of(req);
-	const struct node *n = nodes_get(&fs->nodes, node);
-	/* A disk refuses O_DIRECT reads that are not aligned, and we do not. */
-	struct passthrough_open o = { .node = node,
-				      .unique = unique,
-				      .never = fi->flags & O_DIRECT };
-	struct attr latest;
-	const bool follows =
-		fs->tails && fs_known(fs, fs_id(fs, node), &latest);
-	const bool grows = follows && tail_is_growing(&latest);
-	const bool empty =
-		follows && !latest.length && (latest.flags & ATTR_WRITABLE);
+	struct fs_reads *reads = reads_of(req);
+	struct passthrough_open o = { .node = node, .unique = unique };
 
-	if (!fs_known_node(fs, node, &o.attr))
+	if (!view_known_node(reads->view, node, &o.attr))
 		o.attr = (struct attr){ .id = node };
-	retry_end(&fs->retries, fuse_req_ctx(req)->pid);
-	o.not_first = grows || is_young(fs, &o.attr) ||
-		      retry_expects_writer(&fs->retries, attr_ino(&o.attr));
-	/* A cached read is not safe while the size changes (page_cache.h). */
-	o.direct = (grows && !tail_looks_complete(&latest)) || empty ||
-		   open_files_count(&fs->open, node).writers;
-	if (n) {
-		o.never |= n->write_handle != NULL;
-		o.not_first |=
-			loop_now_ms(fs->loop) < n->writer_expected_until_ms;
-		o.direct |= n->write_handle && pages_are_shared(fs, node);
-		o.pages_outdated = node_has_outdated_pages(n);
-	}
-	audit_opens_add(fs->o.audit, req, fs_id(fs, node), fi->flags);
-	passthrough_reply_open(&fs->passthrough, req, &o);
+	o.mode = coherence_open(reads->coherence, node, &o.attr,
+				fuse_req_ctx(req)->pid);
+	/* A disk refuses O_DIRECT reads that are not aligned, and we do not. */
+	o.mode.never |= (fi->flags & O_DIRECT) != 0;
+	audit_opens_add(reads->audit, req, view_id(reads->view, node),
+			fi->flags);
+	passthrough_reply_open(&reads->passthrough, req, &o);
 }
 
 /* On the kernel's last attempt, a version that was replaced after the lookup is
  * opened anyway: the master retains it for its readers. */
 static bool opens_ended(const struct pending_open *o, fuse_req_t req)
 {
-	struct fs *fs = o->fs;
+	struct fs_reads *reads = o->reads;
 	struct attr a;
 
-	return fs_known_node(fs, o->node, &a) && (a.flags & ATTR_WRITABLE) &&
-	       !retry_refuse(&fs->retries, fuse_req_ctx(req)->pid, o->node);
+	return view_known_node(reads->view, o->node, &a) &&
+	       (a.flags & ATTR_WRITABLE) &&
+	       !retry_refuse(&reads->coherence->retries, fuse_req_ctx(req)->pid,
+			     o->node);
 }
 
 static void on_open(struct client_open *open, int code)
@@ -91,12 +62,12 @@ static void on_open(struct client_open *open, int code)
 
 	wait_over(&o->wait);
 	if (req && code == -ESTALE && opens_ended(o, req)) {
-		leases_invalidate(o->fs->leases, open->id);
+		leases_invalidate(o->reads->view->leases, open->id);
 		fs_reply_open(req, o->node, &o->fi, o->unique);
 	} else if (req && code) {
 		fs_reply_error(req, o->node, "open", code, &open->err);
 	} else if (req) {
-		deferred_open_count(o->fs, open->id, open->complete);
+		deferred_open_count(o->reads, open->id, open->complete);
 		fs_reply_open(req, o->node, &o->fi, o->unique);
 	}
 	free(o);
@@ -106,10 +77,11 @@ static void open_at_worker(struct pending_open *o)
 {
 	struct attr a;
 
-	o->open.id = fs_id(o->fs, o->node);
-	o->open.length =
-		fs_known_node(o->fs, o->node, &a) ? a.length : UINT64_MAX;
-	client_open(o->fs->o.client, &o->open, on_open);
+	o->open.id = view_id(o->reads->view, o->node);
+	o->open.length = view_known_node(o->reads->view, o->node, &a)
+				 ? a.length
+				 : UINT64_MAX;
+	client_open(o->reads->env->client, &o->open, on_open);
 }
 
 /* The open can proceed without attributes, unless the version is stale. */
@@ -123,7 +95,7 @@ static void on_attr(struct cluster_call *call, int code, const void *reply)
 	o->asking = false;
 	if (o->wait.req && code != -ESTALE) {
 		if (!code)
-			fs_stat(o->fs, &p->attr, &st);
+			view_stat(o->reads->view, &p->attr, &st);
 		open_at_worker(o);
 		return;
 	}
@@ -145,35 +117,36 @@ static void on_open_cancel(struct wait *w)
 
 void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
-	struct fs *fs = fs_of(req);
+	struct fs_reads *reads = reads_of(req);
 	bool resent;
 	const uint64_t unique = session_unique(req, &resent);
-	const uint64_t id = fs_id(fs, ino);
+	const uint64_t id = view_id(reads->view, ino);
 	struct pending_open *o;
 	struct attr a;
-	const bool known = fs_known_node(fs, ino, &a);
+	const bool known = view_known_node(reads->view, ino, &a);
 
 	/* The kernel never received the previous process's file handle. */
 	if (resent)
-		passthrough_release(&fs->passthrough, ino,
-				    open_files_inherited(&fs->open, unique));
+		passthrough_release(
+			&reads->passthrough, ino,
+			open_files_inherited(&reads->view->open, unique));
 	if ((fi->flags & O_ACCMODE) != O_RDONLY) {
 		fuse_reply_err(req, EROFS);
 		return;
 	}
-	client_keep_ticket(fs->o.client, id,
+	client_keep_ticket(reads->env->client, id,
 			   known && a.id == id ? a.ticket : 0);
-	if (client_is_revoked(fs->o.client)) {
+	if (client_is_revoked(reads->env->client)) {
 		fuse_reply_err(req, EACCES);
 		return;
 	}
-	prefetch_opened(fs->prefetch, id);
-	if (known && client_grant_open(fs->o.client, id)) {
+	prefetch_opened(reads->prefetch, id);
+	if (known && client_grant_open(reads->env->client, id)) {
 		metric_add(METRIC_opens_local, 1);
 		fs_reply_open(req, ino, fi, unique);
 		return;
 	}
-	if (deferred_open_defer(fs, id)) {
+	if (deferred_open_defer(reads, id)) {
 		fs_reply_open(req, ino, fi, unique);
 		return;
 	}
@@ -182,29 +155,29 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		return;
 	}
 	o = mem_alloc(sizeof(*o));
-	o->fs = fs;
+	o->reads = reads;
 	o->fi = *fi;
 	o->node = ino;
 	o->unique = unique;
-	if (!wait_init(&o->wait, fs->loop, req, on_open_cancel)) {
+	if (!wait_init(&o->wait, reads->env->loop, req, on_open_cancel)) {
 		free(o);
 		return;
 	}
 	wait_begun(&o->wait);
 	o->asking = !known;
 	if (o->asking)
-		client_run(fs->o.client, &o->getattr, client_getattr(id, 0),
-			   on_attr);
+		client_run(reads->env->client, &o->getattr,
+			   client_getattr(id, 0), on_attr);
 	else
 		open_at_worker(o);
 }
 
 void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
-	const uint64_t id = fs_id(fs_of(req), ino);
+	const uint64_t id = view_id(view_of(req), ino);
 
-	deferred_open_release(fs_of(req), id);
-	prefetch_released(fs_of(req)->prefetch, id);
-	passthrough_release(&fs_of(req)->passthrough, ino, fi->fh);
+	deferred_open_release(reads_of(req), id);
+	prefetch_released(reads_of(req)->prefetch, id);
+	passthrough_release(&reads_of(req)->passthrough, ino, fi->fh);
 	fuse_reply_err(req, 0);
 }

@@ -139,7 +139,7 @@ static enum metric back_by(const struct passthrough *p,
 		return METRIC_passthrough_not_local;
 	if (is_backing(b, &st))
 		return METRIC_passthrough_used;
-	if (open_files_backing(p->open, o->node) || o->not_first ||
+	if (open_files_backing(p->open, o->node) || o->mode.not_first ||
 	    !open_files_knows_all(p->open))
 		return METRIC_passthrough_busy;
 	id = ioctl(p->device, BACKING_OPEN, &map);
@@ -188,16 +188,16 @@ void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
 	const struct backing *others = open_files_backing(p->open, o->node);
 	struct backing b = others ? *others : (struct backing){ 0 };
 	struct open_out out = { .flags = FOPEN_NOFLUSH };
-	const bool direct = o->direct && session_maps_direct(req);
+	const bool direct = o->mode.direct && session_maps_direct(req);
 	struct attr a = o->attr;
 
-	if (!o->never && passes(p, req, o, &b))
+	if (!o->mode.never && passes(p, req, o, &b))
 		out.flags |= OPEN_PASSTHROUGH;
 	else if (b.id) /* Name the backing file, but serve the reads here. */
 		out.flags |= OPEN_PASSTHROUGH | FOPEN_DIRECT_IO;
 	else if (direct)
 		out.flags |= FOPEN_DIRECT_IO;
-	if (!b.id && !o->pages_outdated)
+	if (!b.id && !o->mode.pages_outdated)
 		out.flags |= FOPEN_KEEP_CACHE;
 	out.backing = b.id;
 	a.id = o->node;

@@ -13,6 +13,7 @@
  */
 #pragma once
 
+#include "fuse/coherence/coherence.h"
 #include "fuse/nodes/open_files.h"
 #include "fuse/session/session.h"
 
@@ -44,13 +45,7 @@ struct passthrough_open {
 	fuse_ino_t node;
 	struct attr attr; /* of the version that the node stands for */
 	uint64_t unique;  /* of session_unique() */
-	/* not_first: use a backing file only if other opens already do.
-	 * never: do not read from a backing file even then. */
-	bool not_first, never;
-	/* Without a backing file, bypass the page cache, provided that the
-	 * kernel can map files opened for direct I/O. */
-	bool direct;
-	bool pages_outdated; /* The open must drop the cached pages. */
+	struct open_mode mode;
 };
 
 /* Replies to the OPEN, with passthrough if possible. */

@@ -14,9 +14,10 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
-#include "fuse/fs.h"
+#include "fuse/read/reads.h"
 #include "fuse/session/wait.h"
 #include "runtime/buffer.h"
 #include "runtime/io.h"
@@ -24,7 +25,7 @@
 
 /* A READ that was not answered at once. */
 struct reading {
-	struct fs *fs;
+	struct fs_reads *reads;
 	fuse_req_t req;
 	fuse_ino_t node;
 	uint64_t id, length; /* of the version that it stands for */
@@ -41,6 +42,19 @@ struct reading {
 	struct wait wait;
 	struct loops_read remote;
 };
+
+void fs_reads_init(struct fs_reads *reads)
+{
+	reads->passthrough = (struct passthrough){
+		.open = &reads->view->open,
+		.client = reads->env->client,
+		.device = reads->env->device,
+		.least = reads->env->o.passthrough,
+	};
+	passthrough_init(&reads->passthrough);
+	reads->hot = buffer_get(FS_HOT);
+	memset(reads->hot, 0, FS_HOT); /* present */
+}
 
 static void reading_free(struct reading *rd)
 {
@@ -82,8 +96,8 @@ static void on_read(struct loops_read *r, ssize_t n)
 
 	wait_over(&rd->wait);
 	if (r->read.opens && (n < 0 || r->read.missed))
-		deferred_open_missed(rd->fs, rd->id);
-	deferred_open_read_done(rd->fs, rd->id, rd->offset + rd->len);
+		deferred_open_missed(rd->reads, rd->id);
+	prefetch_read_done(rd->reads->prefetch, rd->id, rd->offset + rd->len);
 	if (n < 0)
 		count_remote(rd, false);
 	if (req)
@@ -103,14 +117,15 @@ static void read_through_client(struct reading *rd)
 	rd->remote.read.offset = rd->offset;
 	rd->remote.read.get_buffer = get_buffer;
 	rd->remote.read.len = rd->len;
-	if (!wait_init(&rd->wait, rd->fs->loop, rd->req, on_read_cancel)) {
+	if (!wait_init(&rd->wait, rd->reads->env->loop, rd->req,
+		       on_read_cancel)) {
 		reading_free(rd);
 		return;
 	}
 	wait_read_begun(&rd->wait, rd->flags);
 	rd->remote.arrived = on_arrived;
 	rd->remote.done = on_read;
-	loops_read(rd->fs->loops, &rd->remote);
+	loops_read(rd->reads->loops, &rd->remote);
 }
 
 static void count_local(size_t n)
@@ -153,14 +168,14 @@ static void on_granted(struct task *t)
 }
 
 /* Answers from the page cache, if all of it is there. */
-static bool read_hot(struct fs *fs, fuse_req_t req, struct client_grant *g,
-		     size_t len, uint64_t offset)
+static bool read_hot(struct fs_reads *reads, fuse_req_t req,
+		     struct client_grant *g, size_t len, uint64_t offset)
 {
 	if (len > FS_HOT ||
-	    nowait_read(&fs->nowait, client_grant_fd(g), client_grant_device(g),
-			fs->hot, len, offset) < 0)
+	    nowait_read(&reads->nowait, client_grant_fd(g),
+			client_grant_device(g), reads->hot, len, offset) < 0)
 		return false;
-	fuse_reply_buf(req, fs->hot, len);
+	fuse_reply_buf(req, reads->hot, len);
 	count_local(len);
 	return true;
 }
@@ -168,11 +183,11 @@ static bool read_hot(struct fs *fs, fuse_req_t req, struct client_grant *g,
 void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	     struct fuse_file_info *fi, bool opens)
 {
-	struct fs *fs = fs_of(req);
-	const uint64_t offset = (uint64_t)off, id = fs_id(fs, ino);
+	struct fs_reads *reads = reads_of(req);
+	const uint64_t offset = (uint64_t)off, id = view_id(reads->view, ino);
 	struct attr a;
 	const uint64_t length =
-		fs_known_node(fs, ino, &a) ? a.length : UINT64_MAX;
+		view_known_node(reads->view, ino, &a) ? a.length : UINT64_MAX;
 	struct client_grant *g;
 	struct reading *rd;
 
@@ -182,15 +197,15 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	}
 	if (size > length - offset)
 		size = (size_t)(length - offset);
-	if (prefetch_serve(fs->prefetch, req, ino, size, offset, fi))
+	if (prefetch_serve(reads->prefetch, req, ino, size, offset, fi))
 		return;
-	g = client_grant_get(fs->o.client, id);
-	if (g && read_hot(fs, req, g, size, offset)) {
+	g = client_grant_get(reads->env->client, id);
+	if (g && read_hot(reads, req, g, size, offset)) {
 		client_grant_put(g);
 		return;
 	}
 	rd = mem_alloc(sizeof(*rd));
-	rd->fs = fs;
+	rd->reads = reads;
 	rd->req = req;
 	rd->node = ino;
 	rd->id = id;
@@ -203,8 +218,8 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->grant = g;
 	rd->remote.read.opens = opens;
 	if (g)
-		workpool_submit(fs->o.disk, fs->loop, &rd->task, read_granted,
-				on_granted);
+		workpool_submit(reads->env->disk, reads->env->loop, &rd->task,
+				read_granted, on_granted);
 	else
 		read_through_client(rd);
 }

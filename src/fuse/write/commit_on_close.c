@@ -27,7 +27,7 @@ enum {
 
 /* A scan of a process's descriptors, which runs on a thread pool. */
 struct fd_scan {
-	struct fs *fs;
+	struct fs_writes *writes;
 	fuse_ino_t node;
 	uint64_t ino;
 	pid_t pid;
@@ -39,9 +39,10 @@ struct fd_scan {
 	struct timer timeout;
 };
 
-void commit_on_close_note_author(struct fs *fs, fuse_ino_t node, pid_t pid)
+void commit_on_close_note_author(struct fs_writes *writes, fuse_ino_t node,
+				 pid_t pid)
 {
-	struct node *n = nodes_get(&fs->nodes, node);
+	struct node *n = nodes_get(&writes->view->nodes, node);
 	unsigned i;
 
 	if (!n)
@@ -80,13 +81,13 @@ static bool is_bystander(const struct node *n, pid_t pid)
 }
 
 /* A deferred commit covers the edits of all authors so far. */
-static void commit_or_defer(struct fs *fs, fuse_ino_t node, fs_done_fn done,
-			    void *arg)
+static void commit_or_defer(struct fs_writes *writes, fuse_ino_t node,
+			    fs_done_fn done, void *arg)
 {
-	struct node *n = nodes_get(&fs->nodes, node);
+	struct node *n = nodes_get(&writes->view->nodes, node);
 
-	if (!n || !deferred_close(fs, n)) {
-		fs_commit(fs, node, done, arg);
+	if (!n || !deferred_close(writes, n)) {
+		fs_commit(writes, node, done, arg);
 		return;
 	}
 	n->n_authors = 0;
@@ -111,7 +112,7 @@ static ssize_t scan_on_pool(struct task *t)
 	int fd;
 
 	atomic_store(&l->thread, sys_gettid());
-	if (!identify(l->fs->o.mountpoint, &ours))
+	if (!identify(l->writes->env->o.mountpoint, &ours))
 		return false;
 	for (fd = 0; fd < SHELL_FDS; fd++) {
 		snprintf(path, sizeof(path), "/proc/%d/fd/%d", l->pid, fd);
@@ -150,11 +151,11 @@ static void on_scan_timeout(struct timer *t)
 	struct fd_scan *l = container_of(t, struct fd_scan, timeout);
 
 	if (l->extensions++ < SCAN_EXTENSIONS && !scan_is_blocked(l)) {
-		loop_timer_start(l->fs->loop, t, SCAN_TIMEOUT_MS,
+		loop_timer_start(l->writes->env->loop, t, SCAN_TIMEOUT_MS,
 				 on_scan_timeout);
 		return;
 	}
-	commit_or_defer(l->fs, l->node, l->done, l->arg);
+	commit_or_defer(l->writes, l->node, l->done, l->arg);
 	l->done = NULL;
 }
 
@@ -166,14 +167,14 @@ static void on_scanned(struct task *t)
 	if (l->done && t->status > 0)
 		l->done(l->arg, 0);
 	else if (l->done)
-		commit_or_defer(l->fs, l->node, l->done, l->arg);
+		commit_or_defer(l->writes, l->node, l->done, l->arg);
 	free(l);
 }
 
-void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
-		     void *arg)
+void commit_on_close(struct fs_writes *writes, fuse_ino_t node, pid_t pid,
+		     fs_done_fn done, void *arg)
 {
-	struct node *n = nodes_get(&fs->nodes, node);
+	struct node *n = nodes_get(&writes->view->nodes, node);
 	const bool dirty =
 		n && n->write_handle && write_handle_is_dirty(n->write_handle);
 	struct fd_scan *l;
@@ -183,25 +184,26 @@ void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
 		return;
 	}
 	if (!dirty || !node_was_emptied(n) || n->s.size || pid <= 0 ||
-	    !fs->o.mountpoint) {
+	    !writes->env->o.mountpoint) {
 		/* This commit may fail, and the author may never
 		 * close again. */
 		if (dirty) {
 			n->n_authors = NODE_AUTHORS + 1;
 			write_handle_save_authors(n);
 		}
-		commit_or_defer(fs, node, done, arg);
+		commit_or_defer(writes, node, done, arg);
 		return;
 	}
 	l = mem_alloc(sizeof(*l));
-	*l = (struct fd_scan){ .fs = fs,
+	*l = (struct fd_scan){ .writes = writes,
 			       .node = node,
 			       .ino = n->s.ino,
 			       .pid = pid,
 			       .done = done,
 			       .arg = arg };
 	list_init(&l->timeout.link);
-	loop_timer_start(fs->loop, &l->timeout, SCAN_TIMEOUT_MS,
+	loop_timer_start(writes->env->loop, &l->timeout, SCAN_TIMEOUT_MS,
 			 on_scan_timeout);
-	workpool_submit(fs->slow, fs->loop, &l->task, scan_on_pool, on_scanned);
+	workpool_submit(writes->slow, writes->env->loop, &l->task, scan_on_pool,
+			on_scanned);
 }

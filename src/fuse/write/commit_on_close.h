@@ -16,12 +16,13 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/write/writes.h"
 
 /* Records that the thread `pid` is about to edit the node. */
-void commit_on_close_note_author(struct fs *fs, fuse_ino_t node, pid_t pid);
+void commit_on_close_note_author(struct fs_writes *writes, fuse_ino_t node,
+				 pid_t pid);
 
 /* The thread `pid` closes a writing descriptor.  Calls fs_commit(), or `done`
  * with 0 if this close must not commit or its commit is deferred. */
-void commit_on_close(struct fs *fs, fuse_ino_t node, pid_t pid, fs_done_fn done,
-		     void *arg);
+void commit_on_close(struct fs_writes *writes, fuse_ino_t node, pid_t pid,
+		     fs_done_fn done, void *arg);

@@ -3,7 +3,7 @@
  * the attributes, which are one call to the master, and the commit of the
  * edits.  Both start together, but the writer holds its commit back until the
  * master has the attributes, or until that call times out.  The older
- * attributes never grant more access (metadata/setattr.c).
+ * attributes never grant more access (setattr.c).
  *
  * A node has at most one queued job, which later closes join, and any number of
  * started ones.  Only one of them has attributes.
@@ -19,9 +19,9 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/session/errors.h"
 #include "fuse/session/memory_file.h"
+#include "fuse/view/name_cache.h"
 #include "fuse/write/lock.h"
 #include "fuse/write/write_handle.h"
 #include "runtime/metrics.h"
@@ -52,7 +52,7 @@ struct saved_job {
 
 struct deferred_job {
 	struct list link; /* in `jobs` or `unused` */
-	struct fs *fs;
+	struct fs_writes *writes;
 	struct saved_job *saved;
 	struct node *node;
 	uint64_t number, bytes;
@@ -71,7 +71,7 @@ struct deferred_waiter {
 };
 
 struct deferred {
-	struct fs *fs;
+	struct fs_writes *writes;
 	struct list jobs; /* by number */
 	struct list unused, waiters;
 	unsigned n, queued;
@@ -118,7 +118,8 @@ static void deferred_wake(struct deferred *d,
 			w->done(w->arg, -ETIMEDOUT);
 			free(w);
 		} else if (waiter_is_ready(d, w)) {
-			late_errors_check(d->fs, &w->scope, w->done, w->arg);
+			late_errors_check(d->writes, &w->scope, w->done,
+					  w->arg);
 			free(w);
 		} else {
 			list_push_back(&d->waiters, l);
@@ -131,7 +132,7 @@ static void deferred_wake(struct deferred *d,
 static void job_end(struct task *t)
 {
 	struct deferred_job *job = container_of(t, struct deferred_job, end);
-	struct deferred *d = job->fs->deferred;
+	struct deferred *d = job->writes->deferred;
 
 	list_remove(&job->link);
 	list_push_front(&d->unused, &job->link);
@@ -145,7 +146,7 @@ static void job_end(struct task *t)
 static void job_end_step(struct deferred_job *job)
 {
 	if (--job->steps == 0)
-		loop_post(job->fs->loop, &job->end, job_end);
+		loop_post(job->writes->env->loop, &job->end, job_end);
 }
 
 /* ---- running a job ---- */
@@ -168,27 +169,27 @@ static void job_on_attrs(struct cluster_call *call, int code, const void *reply)
 		container_of(call, struct deferred_job, call);
 	const struct set_attr_reply *p = reply;
 	const bool timed_out = fuse_errno(code) == ETIMEDOUT;
-	struct fs *fs = job->fs;
+	struct fs_writes *writes = job->writes;
 
 	if (!code) {
-		name_cache_apply(fs, &p->applied);
+		name_cache_apply(writes->view, &p->applied);
 		if (p->attr.mode)
-			nodes_update(&fs->nodes, job->node, &p->attr);
+			nodes_update(&writes->view->nodes, job->node, &p->attr);
 	} else if (!call->heard) {
-		leases_invalidate_all(fs->leases);
+		leases_invalidate_all(writes->view->leases);
 	}
 	if (timed_out || code == -ETIME) {
 		job_send_attrs(job);
 		if (timed_out) {
 			write_handle_hold_commits(job->node->write_handle,
 						  false);
-			deferred_wake(fs->deferred, job);
+			deferred_wake(writes->deferred, job);
 		}
 		return;
 	}
 	if (code && code != -ESTALE && code != -ENOENT) { /* not if removed */
-		late_errors_add(fs, job->node, code, true);
-		session_expire_attrs(fs->o.device, job->node->s.id);
+		late_errors_add(writes, job->node, code, true);
+		session_expire_attrs(writes->env->device, job->node->s.id);
 	}
 	job_end_attrs(job);
 }
@@ -207,8 +208,8 @@ static void job_send_attrs(struct deferred_job *job)
 		client_change_for(client_set_attr(&set), job->saved->caller);
 
 	job->call = (struct cluster_call){ 0 };
-	client_run(job->fs->o.client, &job->call,
-		   client_change_as(change, job->fs->o.lease_session,
+	client_run(job->writes->env->client, &job->call,
+		   client_change_as(change, job->writes->env->lease_session,
 				    (struct origin){ 0 }),
 		   job_on_attrs);
 }
@@ -220,16 +221,16 @@ static void job_on_committed(void *arg, int result)
 	struct deferred_job *job = arg;
 
 	if (result < 0 && !node_is_removed(job->node))
-		late_errors_add(job->fs, job->node, result, false);
+		late_errors_add(job->writes, job->node, result, false);
 	job->saved->parts &= ~PART_COMMIT;
 	if (fuse_errno(result) == ETIMEDOUT)
-		deferred_wake(job->fs->deferred, job);
+		deferred_wake(job->writes->deferred, job);
 	job_end_step(job);
 }
 
 static void job_start(struct deferred_job *job)
 {
-	struct deferred *d = job->fs->deferred;
+	struct deferred *d = job->writes->deferred;
 	const unsigned parts = job->saved->parts;
 	struct node *n = job->node;
 
@@ -245,8 +246,8 @@ static void job_start(struct deferred_job *job)
 		job_send_attrs(job);
 	}
 	if (parts & PART_COMMIT)
-		write_handle_commit_no_wait(job->fs, n->s.id, job_on_committed,
-					    job);
+		write_handle_commit_no_wait(job->writes, n->s.id,
+					    job_on_committed, job);
 	job_end_step(job);
 }
 
@@ -262,9 +263,9 @@ void deferred_before_edit(struct node *n)
 		job_start(n->queued_job);
 }
 
-void deferred_start_all(struct fs *fs)
+void deferred_start_all(struct fs_writes *writes)
 {
-	struct deferred *d = fs->deferred;
+	struct deferred *d = writes->deferred;
 	const struct list *l;
 
 	for (l = d->jobs.next; l != &d->jobs && d->queued; l = l->next)
@@ -276,12 +277,12 @@ void deferred_start_all(struct fs *fs)
 
 static void deferred_on_batch(struct timer *t)
 {
-	deferred_start_all(container_of(t, struct deferred, batch)->fs);
+	deferred_start_all(container_of(t, struct deferred, batch)->writes);
 }
 
 static void job_queue(struct deferred_job *job, struct node *n, uint64_t number)
 {
-	struct deferred *d = job->fs->deferred;
+	struct deferred *d = job->writes->deferred;
 
 	list_remove(&job->link);
 	list_push_back(&d->jobs, &job->link);
@@ -293,25 +294,26 @@ static void job_queue(struct deferred_job *job, struct node *n, uint64_t number)
 	n->deferred_jobs++;
 	metric_set(METRIC_deferred_commits, ++d->n);
 	if (d->queued++ == 0)
-		loop_timer_start(d->fs->loop, &d->batch, BATCH_MS,
+		loop_timer_start(d->writes->env->loop, &d->batch, BATCH_MS,
 				 deferred_on_batch);
 }
 
 /* Each job may need an entry in the table of late errors.  After such an error
  * the next close waits, so that a program learns of a lasting cause. */
-static bool deferred_admits(const struct fs *fs, const struct node *n)
+static bool deferred_admits(const struct fs_writes *writes,
+			    const struct node *n)
 {
-	const struct deferred *d = fs->deferred;
+	const struct deferred *d = writes->deferred;
 
-	if (!fs->o.async_close || d->finishing || !n->write_handle ||
+	if (!writes->env->o.async_close || d->finishing || !n->write_handle ||
 	    !node_is_bound(n) || node_is_removed(n) ||
 	    !write_handle_may_defer(n->write_handle) ||
-	    lock_session(fs, n->s.ino) || late_errors_are_recent(fs))
+	    lock_session(writes, n->s.ino) || late_errors_are_recent(writes))
 		return false;
 	return d->bytes < BYTES_MAX &&
 	       (n->queued_job ||
 		(d->n < JOBS_MAX &&
-		 d->n + late_errors_count(fs) < LATE_ERRORS_MAX));
+		 d->n + late_errors_count(writes) < LATE_ERRORS_MAX));
 }
 
 static struct deferred_job *job_of(struct deferred *d, struct node *n)
@@ -321,13 +323,13 @@ static struct deferred_job *job_of(struct deferred *d, struct node *n)
 	return n->queued_job;
 }
 
-bool deferred_close(struct fs *fs, struct node *n)
+bool deferred_close(struct fs_writes *writes, struct node *n)
 {
-	struct deferred *d = fs->deferred;
+	struct deferred *d = writes->deferred;
 	struct deferred_job *job;
 	uint64_t more;
 
-	if (!deferred_admits(fs, n))
+	if (!deferred_admits(writes, n))
 		return false;
 	job = job_of(d, n);
 	job->saved->parts |= PART_COMMIT;
@@ -338,14 +340,15 @@ bool deferred_close(struct fs *fs, struct node *n)
 	if (d->queued >= BATCH_FILES ||
 	    d->queued_bytes >= BYTES_MAX / (JOBS_MAX / BATCH_FILES)) {
 		loop_timer_stop(&d->batch);
-		loop_timer_start(fs->loop, &d->batch, 0, deferred_on_batch);
+		loop_timer_start(writes->env->loop, &d->batch, 0,
+				 deferred_on_batch);
 	}
 	return true;
 }
 
 /* Other hosts can read the committed content of a file, so a change of its
  * permissions must not wait. */
-bool deferred_set_attrs(struct fs *fs, struct node *n,
+bool deferred_set_attrs(struct fs_writes *writes, struct node *n,
 			const struct client_set_attr *set, uint32_t caller)
 {
 	const bool are_sent =
@@ -354,51 +357,52 @@ bool deferred_set_attrs(struct fs *fs, struct node *n,
 	struct saved_job *saved;
 
 	assert(set->given && !(set->given & ~PART_ATTRS));
-	if (are_sent || n->s.version_length || !deferred_admits(fs, n))
+	if (are_sent || n->s.version_length || !deferred_admits(writes, n))
 		return false;
-	saved = job_of(fs->deferred, n)->saved;
+	saved = job_of(writes->deferred, n)->saved;
 	saved->caller = caller;
 	saved->parts |= set->given;
 	n->deferred_attrs |= set->given;
 	node_set_attrs(n, set->given, set->mode, set->uid, set->gid);
 	n->s.ctime_ns = fs_time_ns();
-	nodes_save(&fs->nodes, n);
+	nodes_save(&writes->view->nodes, n);
 	return true;
 }
 
 /* ---- waiting ---- */
 
-static struct node *deferred_node(const struct fs *fs, fuse_ino_t node)
+static struct node *deferred_node(const struct fs_writes *writes,
+				  fuse_ino_t node)
 {
 	struct node *n;
 
-	if (!fs->deferred || !fs->deferred->n)
+	if (!writes->deferred || !writes->deferred->n)
 		return NULL;
-	n = nodes_get(&fs->nodes, write_handle_node(fs, node));
+	n = nodes_get(&writes->view->nodes, write_handle_node(writes, node));
 	return n && n->deferred_jobs ? n : NULL;
 }
 
-bool deferred_has_file(const struct fs *fs, fuse_ino_t node)
+bool deferred_has_file(const struct fs_writes *writes, fuse_ino_t node)
 {
-	return deferred_node(fs, node) != NULL;
+	return deferred_node(writes, node) != NULL;
 }
 
-bool deferred_has_attrs(const struct fs *fs, fuse_ino_t node)
+bool deferred_has_attrs(const struct fs_writes *writes, fuse_ino_t node)
 {
-	const struct node *n = deferred_node(fs, node);
+	const struct node *n = deferred_node(writes, node);
 
 	return n && n->deferred_attrs;
 }
 
-bool deferred_has_any(const struct fs *fs)
+bool deferred_has_any(const struct fs_writes *writes)
 {
-	return fs->deferred->n || late_errors_count(fs);
+	return writes->deferred->n || late_errors_count(writes);
 }
 
-unsigned deferred_uncommitted(const struct fs *fs)
+unsigned deferred_uncommitted(const struct fs_writes *writes)
 {
-	unsigned n = late_errors_count(fs);
-	const struct list *jobs = &fs->deferred->jobs;
+	unsigned n = late_errors_count(writes);
+	const struct list *jobs = &writes->deferred->jobs;
 
 	for (const struct list *l = jobs->next; l != jobs; l = l->next)
 		n += !node_is_removed(job_at(l)->node);
@@ -419,59 +423,60 @@ static void deferred_await(struct deferred *d, uint64_t ino,
 	list_push_back(&d->waiters, &w->link);
 }
 
-static void deferred_await_file(struct fs *fs, fuse_ino_t node,
+static void deferred_await_file(struct fs_writes *writes, fuse_ino_t node,
 				const struct late_scope *scope, fs_done_fn done,
 				void *arg)
 {
-	struct node *n = deferred_node(fs, node);
+	struct node *n = deferred_node(writes, node);
 
 	if (!n) {
-		late_errors_check(fs, scope, done, arg);
+		late_errors_check(writes, scope, done, arg);
 		return;
 	}
 	deferred_before_commit(n);
-	deferred_await(fs->deferred, n->s.ino, scope, done, arg);
+	deferred_await(writes->deferred, n->s.ino, scope, done, arg);
 }
 
-void deferred_wait_file(struct fs *fs, fuse_ino_t node, fs_done_fn done,
-			void *arg)
+void deferred_wait_file(struct fs_writes *writes, fuse_ino_t node,
+			fs_done_fn done, void *arg)
 {
-	deferred_await_file(fs, node, &(struct late_scope){ 0 }, done, arg);
+	deferred_await_file(writes, node, &(struct late_scope){ 0 }, done, arg);
 }
 
-void deferred_sync_file(struct fs *fs, fuse_ino_t node, fs_done_fn done,
-			void *arg)
+void deferred_sync_file(struct fs_writes *writes, fuse_ino_t node,
+			fs_done_fn done, void *arg)
 {
-	const struct late_scope file = { .ino = fs_ino(fs, node),
-					 .version = fs_id(fs, node) };
+	const struct late_scope file = { .ino = view_ino(writes->view, node),
+					 .version =
+						 view_id(writes->view, node) };
 
-	deferred_await_file(fs, node, &file, done, arg);
+	deferred_await_file(writes, node, &file, done, arg);
 }
 
-void deferred_sync(struct fs *fs, const struct late_scope *scope,
+void deferred_sync(struct fs_writes *writes, const struct late_scope *scope,
 		   fs_done_fn done, void *arg)
 {
-	if (!fs->deferred->n) {
-		late_errors_check(fs, scope, done, arg);
+	if (!writes->deferred->n) {
+		late_errors_check(writes, scope, done, arg);
 		return;
 	}
-	deferred_start_all(fs);
-	deferred_await(fs->deferred, 0, scope, done, arg);
+	deferred_start_all(writes);
+	deferred_await(writes->deferred, 0, scope, done, arg);
 }
 
 void deferred_reply_status(fuse_req_t req)
 {
-	struct fs *fs = fs_of(req);
-	const struct deferred *d = fs->deferred;
+	struct fs_writes *writes = writes_of(req);
+	const struct deferred *d = writes->deferred;
 	struct deferred_status *out = mem_alloc(sizeof(*out));
 
 	out->oldest = UINT64_MAX;
 	if (d) {
-		deferred_start_all(fs);
+		deferred_start_all(writes);
 		out->newest = d->last_number;
 		if (d->n)
 			out->oldest = job_at(d->jobs.next)->number;
-		late_errors_list(fs, out);
+		late_errors_list(writes, out);
 	}
 	fuse_reply_ioctl(req, 0, out, sizeof(*out));
 	free(out);
@@ -479,39 +484,40 @@ void deferred_reply_status(fuse_req_t req)
 
 /* ---- startup and shutdown ---- */
 
-int deferred_init(struct fs *fs)
+int deferred_init(struct fs_writes *writes)
 {
-	struct saved_job *saved = memory_file_map(fs->o.memory, MEMORY_DEFERRED,
-						  JOBS_MAX * sizeof(*saved));
+	struct saved_job *saved =
+		memory_file_map(writes->env->memory, MEMORY_DEFERRED,
+				JOBS_MAX * sizeof(*saved));
 	struct deferred *d;
 
 	if (!saved)
 		return -errno;
-	d = fs->deferred = mem_alloc(sizeof(*d));
-	d->fs = fs;
-	d->last_number = loop_clock_us(fs->loop);
+	d = writes->deferred = mem_alloc(sizeof(*d));
+	d->writes = writes;
+	d->last_number = loop_clock_us(writes->env->loop);
 	list_init(&d->jobs);
 	list_init(&d->unused);
 	list_init(&d->waiters);
 	list_init(&d->batch.link);
 	list_init(&d->overdue.link);
 	for (unsigned i = 0; i < JOBS_MAX; i++) {
-		d->all[i].fs = fs;
+		d->all[i].writes = writes;
 		d->all[i].saved = &saved[i];
 		list_push_back(&d->unused, &d->all[i].link);
 	}
-	return late_errors_init(fs);
+	return late_errors_init(writes);
 }
 
 /* Jobs of one node are merged into one. */
 static void job_resume(struct deferred_job *job)
 {
 	struct saved_job *saved = job->saved, *first;
-	struct node *n = nodes_get(&job->fs->nodes, saved->node);
+	struct node *n = nodes_get(&job->writes->view->nodes, saved->node);
 
 	if (!n || !n->write_handle) { /* Its writer could not be resumed. */
 		if (n)
-			late_errors_add(job->fs, n, -EIO, true);
+			late_errors_add(job->writes, n, -EIO, true);
 		saved->parts = 0;
 		return;
 	}
@@ -527,14 +533,14 @@ static void job_resume(struct deferred_job *job)
 	saved->parts = 0;
 }
 
-void deferred_resume(struct fs *fs)
+void deferred_resume(struct fs_writes *writes)
 {
-	struct deferred *d = fs->deferred;
+	struct deferred *d = writes->deferred;
 
 	for (unsigned i = 0; i < JOBS_MAX; i++)
 		if (d->all[i].saved->parts)
 			job_resume(&d->all[i]);
-	deferred_start_all(fs);
+	deferred_start_all(writes);
 }
 
 static void deferred_on_overdue(struct timer *t)
@@ -547,13 +553,13 @@ static void deferred_on_overdue(struct timer *t)
 			  "ino=%" PRIu64, job_at(l)->node->s.ino);
 }
 
-void deferred_finish(struct fs *fs, fs_done_fn done, void *arg)
+void deferred_finish(struct fs_writes *writes, fs_done_fn done, void *arg)
 {
-	struct deferred *d = fs->deferred;
+	struct deferred *d = writes->deferred;
 
 	d->finishing = true;
 	loop_timer_stop(&d->overdue);
-	loop_timer_start(fs->loop, &d->overdue, OVERDUE_MS,
+	loop_timer_start(writes->env->loop, &d->overdue, OVERDUE_MS,
 			 deferred_on_overdue);
-	deferred_sync(fs, &(struct late_scope){ 0 }, done, arg);
+	deferred_sync(writes, &(struct late_scope){ 0 }, done, arg);
 }

@@ -44,7 +44,7 @@ struct late_errors {
 
 /* A `paths` call for the directories of a scope, and then all failed files. */
 struct late_query {
-	struct fs *fs;
+	struct fs_writes *writes;
 	struct cluster_call call;
 	fs_done_fn done;
 	void *arg;
@@ -52,12 +52,12 @@ struct late_query {
 	uint64_t ids[SCOPE_DIRS + LATE_ERRORS_MAX];
 };
 
-int late_errors_init(struct fs *fs)
+int late_errors_init(struct fs_writes *writes)
 {
 	struct late_errors *t = mem_alloc(sizeof(*t));
 
-	fs->late_errors = t;
-	t->at = memory_file_map(fs->o.memory, MEMORY_LATE_ERRORS,
+	writes->late_errors = t;
+	t->at = memory_file_map(writes->env->memory, MEMORY_LATE_ERRORS,
 				LATE_ERRORS_MAX * sizeof(*t->at));
 	if (!t->at)
 		return -errno;
@@ -66,14 +66,14 @@ int late_errors_init(struct fs *fs)
 	return 0;
 }
 
-unsigned late_errors_count(const struct fs *fs)
+unsigned late_errors_count(const struct fs_writes *writes)
 {
-	return fs->late_errors->n;
+	return writes->late_errors->n;
 }
 
-bool late_errors_are_recent(const struct fs *fs)
+bool late_errors_are_recent(const struct fs_writes *writes)
 {
-	return fs->late_errors->recent;
+	return writes->late_errors->recent;
 }
 
 static struct late_error *late_entry(const struct late_errors *t,
@@ -85,24 +85,25 @@ static struct late_error *late_entry(const struct late_errors *t,
 	return NULL;
 }
 
-static struct late_error *late_find(const struct fs *fs, uint64_t version)
+static struct late_error *late_find(const struct fs_writes *writes,
+				    uint64_t version)
 {
-	return fs->late_errors->n && version
-		       ? late_entry(fs->late_errors, version)
+	return writes->late_errors->n && version
+		       ? late_entry(writes->late_errors, version)
 		       : NULL;
 }
 
-static void late_drop(struct fs *fs, struct late_error *e)
+static void late_drop(struct fs_writes *writes, struct late_error *e)
 {
 	e->version = 0;
-	fs->late_errors->n--;
+	writes->late_errors->n--;
 }
 
-void late_errors_add(struct fs *fs, const struct node *n, int code,
+void late_errors_add(struct fs_writes *writes, const struct node *n, int code,
 		     bool is_final)
 {
-	struct late_errors *t = fs->late_errors;
-	struct late_error *e = late_find(fs, n->s.version);
+	struct late_errors *t = writes->late_errors;
+	struct late_error *e = late_find(writes, n->s.version);
 
 	log_error("a deferred commit has failed",
 		  "ino=%" PRIu64 " error=\"%s\"", n->s.ino, err_text(code));
@@ -116,51 +117,53 @@ void late_errors_add(struct fs *fs, const struct node *n, int code,
 	if (!e)
 		return;
 	e->ino = n->s.ino;
-	e->at_ms = loop_now_ms(fs->loop);
+	e->at_ms = loop_now_ms(writes->env->loop);
 	e->code = code;
 	e->is_final = is_final;
 	e->version = n->s.version;
 	t->n++;
 }
 
-void late_errors_note_commit(struct fs *fs, uint64_t version, uint64_t next)
+void late_errors_note_commit(struct fs_writes *writes, uint64_t version,
+			     uint64_t next)
 {
-	struct late_error *e = late_find(fs, version);
+	struct late_error *e = late_find(writes, version);
 
-	fs->late_errors->recent = false;
+	writes->late_errors->recent = false;
 	if (e && e->is_final) {
 		e->version = next;
 	} else if (e) {
 		log_info("a file is committed after a failed deferred commit",
 			 "ino=%" PRIu64, e->ino);
-		late_drop(fs, e);
+		late_drop(writes, e);
 	}
 }
 
-void late_errors_note_truncation(struct fs *fs, uint64_t version)
+void late_errors_note_truncation(struct fs_writes *writes, uint64_t version)
 {
-	struct late_error *e = late_find(fs, version);
+	struct late_error *e = late_find(writes, version);
 
 	if (e)
 		e->is_final = false;
 }
 
-void late_errors_note_removal(struct fs *fs, uint64_t version)
+void late_errors_note_removal(struct fs_writes *writes, uint64_t version)
 {
-	struct late_error *e = late_find(fs, version);
+	struct late_error *e = late_find(writes, version);
 
 	if (e)
-		late_drop(fs, e);
+		late_drop(writes, e);
 }
 
-void late_errors_note_close(struct fs *fs, uint64_t version, bool lost)
+void late_errors_note_close(struct fs_writes *writes, uint64_t version,
+			    bool lost)
 {
-	struct late_error *e = late_find(fs, version);
+	struct late_error *e = late_find(writes, version);
 
 	if (!e || e->is_final)
 		return;
 	if (!lost) {
-		late_drop(fs, e);
+		late_drop(writes, e);
 		return;
 	}
 	e->is_final = true;
@@ -180,13 +183,14 @@ static bool path_is_below(schema_bytes path, schema_bytes dir)
 }
 
 /* For an error whose version the master no longer has. */
-static bool late_is_obsolete(const struct fs *fs, const struct late_error *e)
+static bool late_is_obsolete(const struct fs_writes *writes,
+			     const struct late_error *e)
 {
-	const struct node *n = nodes_of_file(&fs->nodes, e->ino);
+	const struct node *n = nodes_of_file(&writes->view->nodes, e->ino);
 
 	return !(n && n->write_handle) &&
 	       (fuse_errno(e->code) != ESTALE ||
-		loop_now_ms(fs->loop) > e->at_ms + REPLACED_MS);
+		loop_now_ms(writes->env->loop) > e->at_ms + REPLACED_MS);
 }
 
 static void late_on_paths(struct cluster_call *call, int code,
@@ -201,10 +205,10 @@ static void late_on_paths(struct cluster_call *call, int code,
 	if (!code && !n)
 		code = -EPROTO;
 	for (size_t i = SCOPE_DIRS; i < n; i++) {
-		e = late_find(q->fs, q->ids[i]);
+		e = late_find(q->writes, q->ids[i]);
 		path = r->paths.at[i];
-		if (e && !path.len && late_is_obsolete(q->fs, e))
-			late_drop(q->fs, e);
+		if (e && !path.len && late_is_obsolete(q->writes, e))
+			late_drop(q->writes, e);
 		else if (e && (path_is_below(path, r->paths.at[0]) ||
 			       path_is_below(path, r->paths.at[1])))
 			code = e->code;
@@ -213,13 +217,14 @@ static void late_on_paths(struct cluster_call *call, int code,
 	free(q);
 }
 
-static void late_query_start(struct fs *fs, const struct late_scope *scope,
-			     fs_done_fn done, void *arg)
+static void late_query_start(struct fs_writes *writes,
+			     const struct late_scope *scope, fs_done_fn done,
+			     void *arg)
 {
-	const struct late_error *all = fs->late_errors->at;
+	const struct late_error *all = writes->late_errors->at;
 	struct late_query *q = mem_alloc(sizeof(*q));
 
-	q->fs = fs;
+	q->writes = writes;
 	q->done = done;
 	q->arg = arg;
 	for (q->n = 0; q->n < SCOPE_DIRS; q->n++)
@@ -227,15 +232,15 @@ static void late_query_start(struct fs *fs, const struct late_scope *scope,
 	for (unsigned i = 0; i < LATE_ERRORS_MAX; i++)
 		if (all[i].version)
 			q->ids[q->n++] = all[i].version;
-	client_run(fs->o.client, &q->call, client_paths(q->ids, q->n),
+	client_run(writes->env->client, &q->call, client_paths(q->ids, q->n),
 		   late_on_paths);
 }
 
 /* Later versions have higher ids, and may have come from another host. */
-void late_errors_check(struct fs *fs, const struct late_scope *scope,
+void late_errors_check(struct fs_writes *writes, const struct late_scope *scope,
 		       fs_done_fn done, void *arg)
 {
-	const struct late_errors *t = fs->late_errors;
+	const struct late_errors *t = writes->late_errors;
 	const struct late_error *e;
 
 	for (e = t->at; t->n && e < t->at + LATE_ERRORS_MAX; e++) {
@@ -246,7 +251,7 @@ void late_errors_check(struct fs *fs, const struct late_scope *scope,
 		}
 	}
 	if (t->n && (scope->dirs[0] || scope->dirs[1]))
-		late_query_start(fs, scope, done, arg);
+		late_query_start(writes, scope, done, arg);
 	else
 		done(arg, 0);
 }
@@ -256,9 +261,9 @@ static void late_on_pruned(void *errors, int result ATTR_UNUSED)
 	((struct late_errors *)errors)->pruning = false;
 }
 
-void late_errors_list(struct fs *fs, struct deferred_status *out)
+void late_errors_list(struct fs_writes *writes, struct deferred_status *out)
 {
-	struct late_errors *t = fs->late_errors;
+	struct late_errors *t = writes->late_errors;
 	const struct late_error *e;
 
 	for (e = t->at; e < t->at + LATE_ERRORS_MAX; e++)
@@ -269,7 +274,7 @@ void late_errors_list(struct fs *fs, struct deferred_status *out)
 			};
 	if (t->n && !t->pruning) {
 		t->pruning = true;
-		late_query_start(fs, &(struct late_scope){ 0 }, late_on_pruned,
-				 t);
+		late_query_start(writes, &(struct late_scope){ 0 },
+				 late_on_pruned, t);
 	}
 }

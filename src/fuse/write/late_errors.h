@@ -8,26 +8,28 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/write/writes.h"
 #include "wire/deferred_status.h"
 
 /* Returns 0 or -errno. */
-int late_errors_init(struct fs *fs) MUST_CHECK;
-unsigned late_errors_count(const struct fs *fs);
+int late_errors_init(struct fs_writes *writes) MUST_CHECK;
+unsigned late_errors_count(const struct fs_writes *writes);
 /* Whether no commit of any file has succeeded since the last late error. */
-bool late_errors_are_recent(const struct fs *fs);
+bool late_errors_are_recent(const struct fs_writes *writes);
 
 /* Logs, counts and records an error.  The caller sees to it that there are at
  * most LATE_ERRORS_MAX. */
-void late_errors_add(struct fs *fs, const struct node *n, int code,
+void late_errors_add(struct fs_writes *writes, const struct node *n, int code,
 		     bool is_final);
 
 /* The events that change an error.  `version` is the file's until then. */
-void late_errors_note_commit(struct fs *fs, uint64_t version, uint64_t next);
-void late_errors_note_truncation(struct fs *fs, uint64_t version);
-void late_errors_note_removal(struct fs *fs, uint64_t version);
+void late_errors_note_commit(struct fs_writes *writes, uint64_t version,
+			     uint64_t next);
+void late_errors_note_truncation(struct fs_writes *writes, uint64_t version);
+void late_errors_note_removal(struct fs_writes *writes, uint64_t version);
 /* The write handle is being closed.  `lost`: it has uncommitted edits. */
-void late_errors_note_close(struct fs *fs, uint64_t version, bool lost);
+void late_errors_note_close(struct fs_writes *writes, uint64_t version,
+			    bool lost);
 
 /* A set of files.  Fields that are 0 add nothing to it. */
 struct late_scope {
@@ -37,8 +39,8 @@ struct late_scope {
 
 /* Calls `done` with the error of a file in the scope, or with 0; perhaps before
  * it returns.  It asks the master only if there are errors and directories. */
-void late_errors_check(struct fs *fs, const struct late_scope *scope,
+void late_errors_check(struct fs_writes *writes, const struct late_scope *scope,
 		       fs_done_fn done, void *arg);
 
 /* Fills in the errors of `out`. */
-void late_errors_list(struct fs *fs, struct deferred_status *out);
+void late_errors_list(struct fs_writes *writes, struct deferred_status *out);

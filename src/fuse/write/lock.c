@@ -24,17 +24,17 @@
 
 #include "base/mem.h"
 #include "client/locks.h"
-#include "fuse/coherence/revalidate.h"
 #include "fuse/session/memory_file.h"
 #include "fuse/session/wait.h"
 #include "fuse/write/deferred.h"
+#include "fuse/write/revalidate.h"
 #include "fuse/write/write_handle.h"
 
 /* The handlers that lock_ops() has wrapped. */
 static struct fuse_lowlevel_ops inner;
 
 struct pending_lock {
-	struct fs *fs;
+	struct fs_writes *writes;
 	struct wait wait; /* its `req` is NULL when the program has ended */
 	fuse_ino_t node;
 	struct lock_op op;
@@ -72,7 +72,7 @@ static void run(struct pending_lock *k, enum lock_verb verb,
 	k->op.lock.range.type = type;
 	k->op.done = done;
 	k->running = true;
-	locks_run(k->fs->locks, &k->op);
+	locks_run(k->writes->locks, &k->op);
 }
 
 static struct pending_lock *pending_lock_of(struct lock_op *op)
@@ -116,13 +116,13 @@ static void on_refreshed(void *arg, int result)
  * invalidation has arrived.  The lock of a removed file carries no version. */
 static void refresh(struct pending_lock *k, fuse_ino_t node, fs_done_fn done)
 {
-	const uint64_t version = fs_id(k->fs, node);
+	const uint64_t version = view_id(k->writes->view, node);
 
 	if (k->op.version != version) {
-		leases_invalidate(k->fs->leases, version);
-		session_expire_attrs(k->fs->o.device, node);
+		leases_invalidate(k->writes->view->leases, version);
+		session_expire_attrs(k->writes->env->device, node);
 	}
-	revalidate_node(k->fs, node, done, k);
+	revalidate_node(k->writes, node, done, k);
 }
 
 static void on_writer_refreshed(void *arg, int result)
@@ -138,7 +138,7 @@ static void on_writer_refreshed(void *arg, int result)
 static void on_locked(struct lock_op *op, int code)
 {
 	struct pending_lock *k = pending_lock_of(op);
-	const fuse_ino_t written = write_handle_node(k->fs, k->node);
+	const fuse_ino_t written = write_handle_node(k->writes, k->node);
 
 	if (code)
 		pending_lock_end(k, code);
@@ -197,7 +197,8 @@ static void on_committed(void *arg, int result)
 	struct pending_lock *k = arg;
 
 	k->failure = result < 0 ? result : 0;
-	deferred_sync(k->fs, &(struct late_scope){ 0 }, on_all_committed, k);
+	deferred_sync(k->writes, &(struct late_scope){ 0 }, on_all_committed,
+		      k);
 }
 
 static void on_tested(struct lock_op *op, int code)
@@ -228,7 +229,7 @@ static struct lock_op op_of(fuse_req_t req, fuse_ino_t node,
 			    const struct flock *l)
 {
 	const struct range_lock range = {
-		.ino = fs_ino(fs_of(req), node),
+		.ino = view_ino(view_of(req), node),
 		.first = (uint64_t)l->l_start,
 		.last = l->l_len ? (uint64_t)(l->l_start + (l->l_len - 1))
 				 : INT64_MAX,
@@ -252,21 +253,21 @@ static void pending_lock_start(fuse_req_t req, fuse_ino_t node,
 {
 	struct pending_lock *k = mem_alloc(sizeof(*k));
 
-	k->fs = fs_of(req);
+	k->writes = writes_of(req);
 	k->node = node;
 	k->op = *op;
 	k->fi = *fi;
 	k->blocking = blocking;
 	k->type = op->lock.range.type;
 	k->wait.steadfast = true;
-	if (wait_init(&k->wait, k->fs->loop, req, on_cancel))
+	if (wait_init(&k->wait, k->writes->env->loop, req, on_cancel))
 		wait_begun(&k->wait);
 	if (op->verb == LOCKS_TEST)
 		run(k, LOCKS_TEST, k->type, on_tested);
 	else if (k->type == LOCK_EXCLUSIVE)
 		run(k, LOCKS_TRY, k->type, on_tried);
 	else
-		fs_commit(k->fs, node, on_committed, k);
+		fs_commit(k->writes, node, on_committed, k);
 }
 
 static void lock_getlk(fuse_req_t req, fuse_ino_t node,
@@ -316,7 +317,7 @@ static void lock_flush(fuse_req_t req, fuse_ino_t node,
 {
 	const struct lock_op op = op_of(req, node, fi, &unlock_all);
 
-	if (locks_has_work(fs_of(req)->locks, &op))
+	if (locks_has_work(writes_of(req)->locks, &op))
 		pending_lock_start(req, node, fi, &op, false);
 	else
 		inner.flush(req, node, fi);
@@ -328,7 +329,7 @@ static void lock_release(fuse_req_t req, fuse_ino_t node,
 	struct lock_op op = op_of(req, node, fi, &unlock_all);
 
 	op.verb = LOCKS_RELEASE;
-	if (locks_has_work(fs_of(req)->locks, &op))
+	if (locks_has_work(writes_of(req)->locks, &op))
 		pending_lock_start(req, node, fi, &op, false);
 	else
 		inner.release(req, node, fi);
@@ -337,8 +338,9 @@ static void lock_release(fuse_req_t req, fuse_ino_t node,
 /* Replies EIO and returns true if this host has lost a lock on the file. */
 static bool fail_if_lock_lost(fuse_req_t req, fuse_ino_t node)
 {
-	const struct fs *fs = fs_of(req);
-	const bool lost = locks_lost(fs->locks, fs_ino(fs, node));
+	const struct fs_writes *writes = writes_of(req);
+	const bool lost =
+		locks_lost(writes->locks, view_ino(writes->view, node));
 
 	if (lost)
 		fuse_reply_err(req, EIO);
@@ -371,18 +373,18 @@ void lock_ops(struct fuse_lowlevel_ops *ops)
 	ops->fsync = lock_fsync;
 }
 
-uint64_t lock_session(const struct fs *fs, uint64_t ino)
+uint64_t lock_session(const struct fs_writes *writes, uint64_t ino)
 {
-	return locks_session(fs->locks, ino);
+	return locks_session(writes->locks, ino);
 }
 
-int lock_start(struct fs *fs)
+int lock_start(struct fs_writes *writes)
 {
-	void *memory =
-		memory_file_map(fs->o.memory, MEMORY_LOCKS, LOCKS_MEMORY);
+	void *memory = memory_file_map(writes->env->memory, MEMORY_LOCKS,
+				       LOCKS_MEMORY);
 
 	if (!memory)
 		return -errno;
-	fs->locks = locks_new(fs->o.client, memory);
+	writes->locks = locks_new(writes->env->client, memory);
 	return 0;
 }

@@ -9,13 +9,13 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/write/writes.h"
 
 /* Takes over the locks of the previous process.  Returns 0 or -errno. */
-int lock_start(struct fs *fs) MUST_CHECK;
+int lock_start(struct fs_writes *writes) MUST_CHECK;
 /* Installs the lock handlers, and wraps the handlers that `ops` already has for
  * FLUSH, RELEASE, WRITE and FSYNC. */
 void lock_ops(struct fuse_lowlevel_ops *ops);
 
 /* The lock session to send with a commit of the file; see locks_session(). */
-uint64_t lock_session(const struct fs *fs, uint64_t ino);
+uint64_t lock_session(const struct fs_writes *writes, uint64_t ino);

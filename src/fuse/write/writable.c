@@ -4,8 +4,8 @@
 #include <errno.h>
 #include <malloc.h>
 
-#include "fuse/coherence/revalidate.h"
 #include "fuse/write/lock.h"
+#include "fuse/write/revalidate.h"
 #include "fuse/write/write_handle.h"
 
 /* Calls that carry written bytes are allocated on the heap.  malloc keeps this
@@ -14,25 +14,24 @@
 
 enum { SLOW_THREADS = 3 };
 
-int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
+int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 		   struct err *err)
 {
 	int rv;
 
 	mallopt(M_MMAP_THRESHOLD, HEAP_KEEPS / 4);
 	mallopt(M_TRIM_THRESHOLD, HEAP_KEEPS);
-	if (workpool_new(&fs->slow, "slow", SLOW_THREADS))
+	if (workpool_new(&writes->slow, "slow", SLOW_THREADS))
 		return err_set(err, -EAGAIN, "cannot start threads");
-	list_init(&fs->direct_writes);
-	rv = lock_start(fs);
+	list_init(&writes->direct_writes);
+	rv = lock_start(writes);
 	if (!rv)
-		rv = write_handles_init(fs);
+		rv = write_handles_init(writes);
 	if (rv)
 		return err_set(err, rv,
 			       "cannot map the mountpoint's memory file: %s",
 			       err_text(rv));
-	tails_set_writer_ops(fs, &revalidate_tail_ops);
-	entries_ops(ops);
+	tails_set_writer_ops(writes->coherence, &revalidate_tail_ops, writes);
 	write_ops(ops);
 	lock_ops(ops);
 	ops->setattr = fs_setattr;

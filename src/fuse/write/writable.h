@@ -1,25 +1,19 @@
 /*
  * The FUSE handlers of a mountpoint with -o writable.  They replace some of the
- * read-only handlers of fs.h, and delegate to those for files that are not
+ * read-only handlers of fs.c, and delegate to those for files that are not
  * being written on this mountpoint.
  */
 #pragma once
 
-#include "fuse/metadata/change.h"
+#include "fuse/write/change.h"
+#include "fuse/write/writes.h"
 
 /* Call after fs_init() and fs_ops().  Installs the handlers, and resumes the
  * writes of the previous process. */
-int writable_start(struct fs *fs, struct fuse_lowlevel_ops *ops,
+int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 		   struct err *err) MUST_CHECK;
 
 /* Shared between the handlers, grouped by source file. */
-
-void entries_ops(struct fuse_lowlevel_ops *ops);
-/* Answers a failed change of the name r->text in the request's directory. */
-void entry_fail(struct request *r, int code);
-
-void fs_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent,
-	     const char *name);
 
 void write_ops(struct fuse_lowlevel_ops *ops);
 /* Sets r->fi.fh to a new file handle for writing, or to the one that an earlier

@@ -20,18 +20,20 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/page_cache.h"
-#include "fuse/coherence/revalidate.h"
+#include "fuse/metadata/metadata.h"
+#include "fuse/read/reads.h"
+#include "fuse/view/name_cache.h"
 #include "fuse/write/commit_on_close.h"
 #include "fuse/write/deferred.h"
+#include "fuse/write/revalidate.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 #include "runtime/buffer.h"
 
 static struct node *written_node(fuse_req_t req, fuse_ino_t node)
 {
-	struct node *n = nodes_get(&fs_of(req)->nodes, node);
+	struct node *n = nodes_get(&view_of(req)->nodes, node);
 
 	return n && n->write_handle ? n : NULL;
 }
@@ -46,7 +48,7 @@ static void answer_done(struct request *r, const void *reply ATTR_UNUSED)
 
 static bool goes_direct(const struct request *r, fuse_ino_t node)
 {
-	const struct open_counts opens = open_files_count(&r->fs->open, node);
+	const struct open_counts opens = open_files_count(&r->view->open, node);
 	const bool write_only = (r->fi.flags & O_ACCMODE) == O_WRONLY;
 
 	if (!session_maps_direct(r->req))
@@ -54,12 +56,12 @@ static bool goes_direct(const struct request *r, fuse_ino_t node)
 		       (write_only || (r->fi.flags & O_DSYNC));
 	return (r->fi.flags & O_APPEND) || opens.direct_writers ||
 	       (write_only && opens.all == opens.direct &&
-		open_files_knows_all(&r->fs->open));
+		open_files_knows_all(&r->view->open));
 }
 
 bool write_take_file_handle(struct request *r, struct node *n)
 {
-	struct open_files *open = &r->fs->open;
+	struct open_files *open = &r->view->open;
 	struct attr a = node_attr(n);
 	const unsigned how =
 		OPEN_WRITES | (goes_direct(r, n->s.id) ? OPEN_DIRECT : 0);
@@ -73,20 +75,20 @@ bool write_take_file_handle(struct request *r, struct node *n)
 		open_files_mark(open, r->fi.fh, how);
 	if (!r->fi.fh)
 		return false;
-	retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
+	retry_end(&r->modules->coherence->retries, fuse_req_ctx(r->req)->pid);
 	if (r->fi.flags & (O_TRUNC | O_CREAT))
-		commit_on_close_note_author(r->fs, n->s.id,
+		commit_on_close_note_author(r->modules->writes, n->s.id,
 					    fuse_req_ctx(r->req)->pid);
 	if (n->base == NODE_BASE_TRUNCATING)
 		node_set_base(n, NODE_BASE_EMPTY);
-	nodes_save(&r->fs->nodes, n);
+	nodes_save(&r->view->nodes, n);
 	return true;
 }
 
 void write_reply_open(struct request *r, const struct node *n,
 		      const struct fuse_entry_param *entry)
 {
-	struct open_files *open = &r->fs->open;
+	struct open_files *open = &r->view->open;
 	const bool direct = open_files_how(open, r->fi.fh) & OPEN_DIRECT;
 	/* If the kernel drops the pages now, writes need not
 	 * invalidate them. */
@@ -100,14 +102,14 @@ void write_reply_open(struct request *r, const struct node *n,
 	};
 	int rv;
 
-	audit_opens_add(r->fs->o.audit, r->req, fs_id(r->fs, n->s.id),
-			r->fi.flags);
+	audit_opens_add(r->modules->reads->audit, r->req,
+			view_id(r->view, n->s.id), r->fi.flags);
 	rv = entry ? fuse_reply_create(r->req, entry, &fi)
 		   : fuse_reply_open(r->req, &fi);
 	if (empties && !rv)
-		pages_note_empty(r->fs, n->s.id);
+		pages_note_empty(r->modules->coherence, n->s.id);
 	if ((r->fi.flags & O_TRUNC) && !rv)
-		pages_note_truncation(r->fs, n->s.id);
+		pages_note_truncation(r->modules->coherence, n->s.id);
 	/* ENOENT means that the open was interrupted, or that the previous
 	 * process has already replied.  Only the kernel knows which, and it
 	 * does not resend a request that was answered. */
@@ -118,14 +120,14 @@ void write_reply_open(struct request *r, const struct node *n,
 
 static void open_ask(struct request *r)
 {
-	revalidate_for_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
-			     r->fi.flags & O_TRUNC, request_go_on,
-			     request_hold(r));
+	revalidate_for_write(r->modules->writes, r->node,
+			     fuse_req_ctx(r->req)->pid, r->fi.flags & O_TRUNC,
+			     request_go_on, request_hold(r));
 }
 
 static void open_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
-	struct node *n = nodes_get(&r->fs->nodes, r->node);
+	struct node *n = nodes_get(&r->view->nodes, r->node);
 
 	if (write_take_file_handle(r, n))
 		write_reply_open(r, n, NULL);
@@ -150,11 +152,12 @@ static void open_followed(struct request *r, const void *reply)
 {
 	static const struct request_ops next = { "open", NULL, open_dropped,
 						 NULL };
-	struct node *n = nodes_get(&r->fs->nodes, r->node);
+	struct node *n = nodes_get(&r->view->nodes, r->node);
 
 	if (node_is_invalidating(n) && !(r->fi.flags & O_TRUNC)) {
 		r->ops = &next;
-		pages_wait(r->fs, n, request_go_on, request_hold(r));
+		pages_wait(r->modules->coherence, n, request_go_on,
+			   request_hold(r));
 	} else {
 		open_answer(r, reply);
 	}
@@ -189,8 +192,9 @@ static void open_committed(struct request *r, const void *reply ATTR_UNUSED)
 /* Only a new write handle keeps the old content until the next close. */
 static void open_await_commit(struct request *r)
 {
-	if ((r->fi.flags & O_TRUNC) && deferred_has_file(r->fs, r->node))
-		deferred_wait_file(r->fs, r->node, request_go_on,
+	if ((r->fi.flags & O_TRUNC) &&
+	    deferred_has_file(r->modules->writes, r->node))
+		deferred_wait_file(r->modules->writes, r->node, request_go_on,
 				   request_hold(r));
 	else
 		open_committed(r, NULL);
@@ -198,15 +202,16 @@ static void open_await_commit(struct request *r)
 
 static void refresh_ask(struct request *r)
 {
-	revalidate_node(r->fs, r->node, request_go_on, request_hold(r));
+	revalidate_node(r->modules->writes, r->node, request_go_on,
+			request_hold(r));
 }
 
 static void reader_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
 	if (r->resent)
 		passthrough_release(
-			&r->fs->passthrough, r->node,
-			open_files_inherited(&r->fs->open, r->unique));
+			&r->modules->reads->passthrough, r->node,
+			open_files_inherited(&r->view->open, r->unique));
 	fs_reply_open(r->req, r->node, &r->fi, r->unique);
 }
 
@@ -242,9 +247,9 @@ static void getattr_fail(struct request *r, int code ATTR_UNUSED)
 {
 	const struct attr nothing = { 0 };
 
-	if (nodes_get(&r->fs->nodes, r->node))
-		fs_reply_attr(r->req, r->node, &nothing,
-			      (struct lease_stamp){ 0 });
+	if (nodes_get(&r->view->nodes, r->node))
+		coherence_reply_attr(r->req, r->node, &nothing,
+				     (struct lease_stamp){ 0 });
 	else
 		fuse_reply_err(r->req, ESTALE);
 }
@@ -253,7 +258,7 @@ static void reply_removed(fuse_req_t req, const struct attr *a)
 {
 	struct stat st;
 
-	fs_stat(fs_of(req), a, &st);
+	view_stat(view_of(req), a, &st);
 	st.st_nlink = 0;
 	fuse_reply_attr(req, &st, 0);
 }
@@ -266,26 +271,27 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 {
 	static const struct request_ops ops = { "getattr", refresh_ask,
 						getattr_answer, getattr_fail };
-	const struct node *n = nodes_get(&fs_of(req)->nodes, ino);
+	const struct node *n = nodes_get(&view_of(req)->nodes, ino);
 	struct known_name room;
 	const struct known_name *k =
-		names_get_id(&fs_of(req)->names, ino, &room);
+		names_get_id(&view_of(req)->names, ino, &room);
 	const bool stays =
-		n && pages_take_unreported_size(fs_of(req), ino) && fi;
+		n && pages_take_unreported_size(coherence_of(req), ino) && fi;
 	const struct attr nothing = { 0 };
 
 	if (n && n->write_handle &&
-	    name_cache_has_attrs(fs_of(req), n->s.version))
-		pages_note_size_reported(fs_of(req), ino,
+	    name_cache_has_attrs(view_of(req), n->s.version))
+		pages_note_size_reported(coherence_of(req), ino,
 					 fuse_req_ctx(req)->pid);
 	if (k && k->removed)
 		reply_removed(req, &k->attr);
 	else if (n && node_is_removed(n) &&
-		 open_files_count(&fs_of(req)->open, ino).all)
-		fs_reply_attr(req, ino, &nothing, (struct lease_stamp){ 0 });
+		 open_files_count(&view_of(req)->open, ino).all)
+		coherence_reply_attr(req, ino, &nothing,
+				     (struct lease_stamp){ 0 });
 	else if (n && n->write_handle && !stays &&
 		 !write_handle_is_dirty(n->write_handle) &&
-		 !name_cache_has_attrs(fs_of(req), n->s.version))
+		 !name_cache_has_attrs(view_of(req), n->s.version))
 		request_start(change_new(req, &ops, ino, NULL));
 	else
 		fs_getattr(req, ino, fi);
@@ -296,7 +302,7 @@ static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 /* Must run inside the handler, while the request's bytes are still valid. */
 static void work_ask(struct request *r)
 {
-	write_handle_run(r->fs, r->node, r->work, request_go_on,
+	write_handle_run(r->modules->writes, r->node, r->work, request_go_on,
 			 request_hold(r));
 }
 
@@ -327,12 +333,13 @@ static void read_ask(struct request *r)
 						.buf = r->buffer };
 
 	if (io.cached)
-		write_handle_run(r->fs, r->node, &work, pages_read_ends,
-				 pages_read_begins(r->fs, &io, request_go_on,
-						   request_hold(r)));
+		write_handle_run(
+			r->modules->writes, r->node, &work, pages_read_ends,
+			pages_read_begins(r->modules->coherence, &io,
+					  request_go_on, request_hold(r)));
 	else
-		write_handle_run(r->fs, r->node, &work, request_go_on,
-				 request_hold(r));
+		write_handle_run(r->modules->writes, r->node, &work,
+				 request_go_on, request_hold(r));
 }
 
 static void read_answer(struct request *r, const void *reply)
@@ -384,14 +391,15 @@ static void write_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 
 	if (!n) {
 		if (is_cached(fi))
-			pages_note_read(fs_of(req), ino, (uint64_t)off + size);
+			pages_note_read(coherence_of(req), ino,
+					(uint64_t)off + size);
 		deferred_open_read(req, ino, size, off, fi);
 		return;
 	}
 	r = change_new(req, &read_ops, ino, NULL);
 	if (!is_cached(fi) && (uint64_t)off + size > n->s.size &&
 	    !write_handle_is_dirty(n->write_handle) &&
-	    !name_cache_has_attrs(r->fs, n->s.version))
+	    !name_cache_has_attrs(r->view, n->s.version))
 		r->ops = &refreshing;
 	r->fi = *fi;
 	r->offset = (uint64_t)off;
@@ -407,16 +415,16 @@ static void write_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 static void direct_write_keep(struct request *r, const struct pages_io *io)
 {
 	if (io->cached || io->append ||
-	    !pages_may_be_cached(r->fs, r->node, r->offset))
+	    !pages_may_be_cached(r->modules->coherence, r->node, r->offset))
 		return;
 	assert(!r->buffer);
 	r->buffer = buffer_get(r->size);
 	memcpy(r->buffer, r->work->buf, r->size);
-	list_push_back(&r->fs->direct_writes, &r->link);
+	list_push_back(&r->modules->writes->direct_writes, &r->link);
 }
 
 /* Copies the kept bytes into the pages that are being written back. */
-static void direct_writes_overlay(struct fs *fs, fuse_ino_t node,
+static void direct_writes_overlay(struct fs_writes *writes, fuse_ino_t node,
 				  struct write_handle_work *pages)
 {
 	const uint64_t end = pages->offset + pages->len;
@@ -424,7 +432,8 @@ static void direct_writes_overlay(struct fs *fs, fuse_ino_t node,
 	uint64_t from, to;
 	struct list *l;
 
-	for (l = fs->direct_writes.next; l != &fs->direct_writes; l = l->next) {
+	for (l = writes->direct_writes.next; l != &writes->direct_writes;
+	     l = l->next) {
 		w = list_entry(l, struct request, link);
 		from = w->offset > pages->offset ? w->offset : pages->offset;
 		to = w->offset + w->size < end ? w->offset + w->size : end;
@@ -442,14 +451,16 @@ static void write_ask(struct request *r)
 	/* The previous process may have applied a resent append. */
 	const bool applied = n && n->s.appended == r->unique;
 
-	if (!applied && !pages_admit_write(r->fs, &io, r->work->buf)) {
-		pages_refuse_write(r->fs, &io, request_go_on, request_hold(r));
+	if (!applied &&
+	    !pages_admit_write(r->modules->coherence, &io, r->work->buf)) {
+		pages_refuse_write(r->modules->coherence, &io, request_go_on,
+				   request_hold(r));
 		return;
 	}
 	direct_write_keep(r, &io);
-	write_handle_run(
-		r->fs, r->node, r->work, pages_write_ends,
-		pages_write_begins(r->fs, &io, request_go_on, request_hold(r)));
+	write_handle_run(r->modules->writes, r->node, r->work, pages_write_ends,
+			 pages_write_begins(r->modules->coherence, &io,
+					    request_go_on, request_hold(r)));
 }
 
 static void write_answer(struct request *r, const void *reply ATTR_UNUSED)
@@ -459,7 +470,7 @@ static void write_answer(struct request *r, const void *reply ATTR_UNUSED)
 
 static void write_fail(struct request *r, int code)
 {
-	pages_abandon_write(r->fs, r->node);
+	pages_abandon_write(r->modules->coherence, r->node);
 	fs_reply_error(r->req, r->node, "write", code, &r->call.err);
 }
 
@@ -470,7 +481,8 @@ static void write_committed(struct request *r, const void *reply ATTR_UNUSED)
 	const struct pages_io io = io_of(r);
 
 	r->ops = &next;
-	pages_finish_write(r->fs, &io, request_go_on, request_hold(r));
+	pages_finish_write(r->modules->coherence, &io, request_go_on,
+			   request_hold(r));
 }
 
 /* With O_SYNC or O_DSYNC an FSYNC follows the last request of a cached write,
@@ -484,8 +496,8 @@ static void write_applied(struct request *r, const void *reply)
 		return;
 	r->ops = &next;
 	if ((r->fi.flags & O_DSYNC) && !is_cached(&r->fi))
-		write_handle_commit_no_wait(r->fs, r->node, request_go_on,
-					    request_hold(r));
+		write_handle_commit_no_wait(r->modules->writes, r->node,
+					    request_go_on, request_hold(r));
 	else
 		write_committed(r, reply);
 }
@@ -523,10 +535,10 @@ static void write_back_mapping(struct request *r,
 	}
 	if (n && work->len > n->s.size - work->offset)
 		work->len = n->s.size - work->offset;
-	direct_writes_overlay(r->fs, r->node, work);
+	direct_writes_overlay(r->modules->writes, r->node, work);
 	work->mapped = true;
 	r->ops = &ops;
-	commit_on_close_note_author(r->fs, r->node, 0);
+	commit_on_close_note_author(r->modules->writes, r->node, 0);
 	request_start(r);
 }
 
@@ -555,7 +567,8 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 	if (fi->flags & O_APPEND)
 		work.verb = WRITER_APPEND;
 	work.may_continue = write_may_continue(r);
-	commit_on_close_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
+	commit_on_close_note_author(r->modules->writes, ino,
+				    fuse_req_ctx(req)->pid);
 	request_start(r);
 }
 
@@ -567,8 +580,8 @@ static void extend_answer(struct request *r, const void *reply ATTR_UNUSED)
 						 NULL };
 
 	r->ops = &last;
-	pages_before_extension(r->fs, r->node, r->offset, request_go_on,
-			       request_hold(r));
+	pages_before_extension(r->modules->coherence, r->node, r->offset,
+			       request_go_on, request_hold(r));
 }
 
 static void extend_ask(struct request *r)
@@ -577,14 +590,14 @@ static void extend_ask(struct request *r)
 						 extend_answer, NULL };
 	const struct write_handle_work work = { .verb = WRITER_RESIZE,
 						.offset = r->offset };
-	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	const struct node *n = nodes_get(&r->view->nodes, r->node);
 
 	r->ops = &last;
 	if ((r->kind & FALLOC_FL_KEEP_SIZE) || (n && r->offset <= n->s.size))
 		extend_answer(r, NULL);
 	else
-		write_handle_run(r->fs, r->node, &work, request_go_on,
-				 request_hold(r));
+		write_handle_run(r->modules->writes, r->node, &work,
+				 request_go_on, request_hold(r));
 }
 
 static void zeroed_answer(struct request *r, const void *reply ATTR_UNUSED)
@@ -600,7 +613,7 @@ static void write_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off,
 						 zeroed_answer, NULL };
 	static const struct request_ops extend = { "fallocate", extend_ask,
 						   NULL, NULL };
-	const struct node *n = nodes_get(&fs_of(req)->nodes, ino);
+	const struct node *n = nodes_get(&view_of(req)->nodes, ino);
 	const uint64_t size = n ? n->s.size : 0,
 		       end = (uint64_t)off + (uint64_t)len;
 	struct write_handle_work work = { .verb = WRITER_ZERO,
@@ -614,7 +627,8 @@ static void write_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off,
 	if ((mode & ZEROES) && work.offset < size)
 		work.len = (end < size ? end : size) - work.offset;
 	r = change_new(req, work.len ? &zero : &extend, ino, NULL);
-	commit_on_close_note_author(r->fs, ino, fuse_req_ctx(req)->pid);
+	commit_on_close_note_author(r->modules->writes, ino,
+				    fuse_req_ctx(req)->pid);
 	r->kind = (unsigned)mode;
 	r->offset = end;
 	r->work = &work;
@@ -625,12 +639,12 @@ static void write_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t off,
 
 static void commit_ask(struct request *r)
 {
-	fs_commit(r->fs, r->node, request_go_on, request_hold(r));
+	fs_commit(r->modules->writes, r->node, request_go_on, request_hold(r));
 }
 
 static void flush_ask(struct request *r)
 {
-	commit_on_close(r->fs, r->node, fuse_req_ctx(r->req)->pid,
+	commit_on_close(r->modules->writes, r->node, fuse_req_ctx(r->req)->pid,
 			request_go_on, request_hold(r));
 }
 
@@ -640,8 +654,8 @@ static void write_flush(fuse_req_t req, fuse_ino_t ino,
 	static const struct request_ops ops = { "flush", flush_ask, answer_done,
 						NULL };
 
-	pages_note_thread(fs_of(req), ino, fuse_req_ctx(req)->pid);
-	if (open_files_how(&fs_of(req)->open, fi->fh) & OPEN_WRITES)
+	pages_note_thread(coherence_of(req), ino, fuse_req_ctx(req)->pid);
+	if (open_files_how(&view_of(req)->open, fi->fh) & OPEN_WRITES)
 		request_start(change_new(req, &ops, ino, NULL));
 	else
 		fuse_reply_err(req, 0);
@@ -653,11 +667,12 @@ static void synced(struct request *r, const void *reply)
 {
 	static const struct request_ops next = { "fsync", NULL, answer_done,
 						 NULL };
-	struct node *n = nodes_get(&r->fs->nodes, r->node);
+	struct node *n = nodes_get(&r->view->nodes, r->node);
 
 	r->ops = &next;
 	if (n && node_is_invalidating(n))
-		pages_wait(r->fs, n, request_go_on, request_hold(r));
+		pages_wait(r->modules->coherence, n, request_go_on,
+			   request_hold(r));
 	else
 		answer_done(r, reply);
 }
@@ -667,7 +682,8 @@ static void fsync_committed(struct request *r, const void *reply ATTR_UNUSED)
 	static const struct request_ops next = { "fsync", NULL, synced, NULL };
 
 	r->ops = &next;
-	deferred_sync_file(r->fs, r->node, request_go_on, request_hold(r));
+	deferred_sync_file(r->modules->writes, r->node, request_go_on,
+			   request_hold(r));
 }
 
 static void write_fsync(fuse_req_t req, fuse_ino_t ino,
@@ -677,20 +693,20 @@ static void write_fsync(fuse_req_t req, fuse_ino_t ino,
 	static const struct request_ops ops = { "fsync", commit_ask,
 						fsync_committed, NULL };
 
-	pages_note_thread(fs_of(req), ino, fuse_req_ctx(req)->pid);
+	pages_note_thread(coherence_of(req), ino, fuse_req_ctx(req)->pid);
 	request_start(change_new(req, &ops, ino, NULL));
 }
 
 static void write_release(fuse_req_t req, fuse_ino_t ino,
 			  struct fuse_file_info *fi)
 {
-	struct fs *fs = fs_of(req);
-	struct node *n = nodes_get(&fs->nodes, ino);
+	struct fs_writes *writes = writes_of(req);
+	struct node *n = nodes_get(&writes->view->nodes, ino);
 
 	fs_release(req, ino, fi);
 	if (!n)
 		return;
-	pages_released(fs, n);
+	pages_released(writes->coherence, n);
 	write_handle_settle(n);
 }
 

@@ -19,9 +19,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/session/memory_file.h"
+#include "fuse/view/name_cache.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/lock.h"
 #include "fuse/write/writeback.h"
@@ -51,15 +51,15 @@ struct write_handles {
 	unsigned lost;
 
 	/* State of write_handles_finish(). */
-	struct fs *fs;
+	struct fs_writes *writes;
 	size_t finishing; /* commits in flight */
 	struct task last;
 	bool unmounted;
-	void (*finished)(void *fs);
+	void (*finished)(void *writes);
 };
 
 struct write_handle {
-	struct fs *fs;
+	struct fs_writes *writes;
 	struct node *node; /* NULL: this handle was replaced, and is closing */
 	struct writer *writer;
 	struct writeback *writeback;
@@ -133,7 +133,7 @@ static void on_read(struct writer_op *op, ssize_t result)
 
 static void set_weight(struct write_handle *p, uint64_t weight)
 {
-	struct write_handles *write_handles = p->fs->write_handles;
+	struct write_handles *write_handles = p->writes->write_handles;
 
 	write_handles->weight -= p->weight;
 	p->weight = weight < WRITER_MEMORY ? weight : WRITER_MEMORY;
@@ -149,8 +149,9 @@ static void on_shed(struct writer_op *op, ssize_t result)
 		container_of(op, struct write_handle_op, op);
 
 	if (result == 0) {
-		writer_slots_trim(&o->write_handle->fs->write_handles->memory,
-				  o->write_handle->memory);
+		writer_slots_trim(
+			&o->write_handle->writes->write_handles->memory,
+			o->write_handle->memory);
 		set_weight(o->write_handle, 0);
 	}
 	op_end(o, o->result);
@@ -160,7 +161,7 @@ static void on_shed(struct writer_op *op, ssize_t result)
 static void reclaim_memory(struct write_handle_op *edit, int result)
 {
 	struct write_handles *write_handles =
-		edit->write_handle->fs->write_handles;
+		edit->write_handle->writes->write_handles;
 	struct write_handle_op *o;
 	struct list *l;
 	struct write_handle *p;
@@ -192,13 +193,13 @@ static void on_edited(struct writer_op *op, ssize_t result)
 	writeback_edit_ends(o->write_handle->writeback, o->may_continue);
 	if (result < 0 && op->verb == WRITER_APPEND) {
 		n->s.appended = 0;
-		nodes_save(&o->write_handle->fs->nodes, n);
+		nodes_save(&o->write_handle->writes->view->nodes, n);
 	}
 	if (result > 0)
 		set_weight(o->write_handle,
 			   o->write_handle->weight + (uint64_t)result);
 	if (result > 0 &&
-	    o->write_handle->fs->write_handles->weight > WEIGHT_MAX)
+	    o->write_handle->writes->write_handles->weight > WEIGHT_MAX)
 		reclaim_memory(o, (int)result);
 	op_end(o, result);
 }
@@ -217,7 +218,7 @@ static void run_edit(struct write_handle_op *o)
 	p->edits++;
 	node_set_content(n, NODE_DIRTY);
 	n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
-	nodes_save(&p->fs->nodes, n);
+	nodes_save(&p->writes->view->nodes, n);
 	o->op.done = on_edited;
 	writeback_edit_begins(p->writeback);
 	writer_run(p->writer, &o->op);
@@ -229,14 +230,14 @@ static bool may_join_commit(const struct write_handle *p,
 {
 	return work->verb == WRITER_READ ||
 	       (work->verb == WRITER_APPEND && !work->may_continue &&
-		!lock_session(p->fs, p->node->s.ino));
+		!lock_session(p->writes, p->node->s.ino));
 }
 
-void write_handle_run(struct fs *fs, fuse_ino_t node,
+void write_handle_run(struct fs_writes *writes, fuse_ino_t node,
 		      const struct write_handle_work *work, fs_done_fn done,
 		      void *arg)
 {
-	struct node *n = nodes_get(&fs->nodes, node);
+	struct node *n = nodes_get(&writes->view->nodes, node);
 	const bool appends = work->verb == WRITER_APPEND;
 	struct write_handle *p = n ? n->write_handle : NULL;
 	struct write_handle_op *o;
@@ -299,7 +300,8 @@ void write_handle_hold_commits(struct write_handle *p, bool hold)
 	writer_hold_commits(p->writer, hold);
 }
 
-bool write_handle_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
+bool write_handle_set_time(struct fs_writes *writes, struct node *n,
+			   uint64_t mtime_ns)
 {
 	const struct write_handle *p = n->write_handle;
 
@@ -310,7 +312,7 @@ bool write_handle_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
 		return false;
 	n->s.mtime_ns = mtime_ns;
 	n->s.ctime_ns = fs_time_ns();
-	nodes_save(&fs->nodes, n);
+	nodes_save(&writes->view->nodes, n);
 	return true;
 }
 
@@ -319,12 +321,12 @@ bool write_handle_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns)
 static void take_version(struct write_handle_op *o)
 {
 	const struct attr *a = &o->op.committed->attr;
-	struct fs *fs = o->write_handle->fs;
+	struct fs_writes *writes = o->write_handle->writes;
 	struct node *n = o->write_handle->node;
 
-	name_cache_apply_commit(fs, n->s.version, o->op.committed);
-	late_errors_note_commit(fs, n->s.version, a->id);
-	nodes_move(&fs->nodes, n, a->id, a->length);
+	name_cache_apply_commit(writes->view, n->s.version, o->op.committed);
+	late_errors_note_commit(writes, n->s.version, a->id);
+	nodes_move(&writes->view->nodes, n, a->id, a->length);
 	n->s.master_ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
 	node_set_base(n, NODE_BASE_VERSION);
 	if (o->op.merged)
@@ -345,7 +347,7 @@ static void on_committed(struct writer_op *op, ssize_t result)
 	if (op->committed)
 		take_version(o);
 	else if (result < 0) /* The master may have applied it anyway. */
-		leases_invalidate(p->fs->leases, n->s.version);
+		leases_invalidate(p->writes->view->leases, n->s.version);
 	else if (writer_is_dirty(p->writer) && !op->background)
 		node_mark_removed(n);
 	if (!op->committed && !node_is_removed(n) && writer_is_dirty(p->writer))
@@ -353,11 +355,11 @@ static void on_committed(struct writer_op *op, ssize_t result)
 	if (!writer_is_dirty(p->writer) && p->edits == o->edits)
 		node_set_content(n, NODE_CLEAN);
 	n->s.size = writer_length(p->writer);
-	nodes_save(&p->fs->nodes, n);
+	nodes_save(&p->writes->view->nodes, n);
 	if (op->merged)
-		pages_moved(p->fs, n, old_size, 0);
+		pages_moved(p->writes->coherence, n, old_size, 0);
 	if (op->merged && !o->skip_page_wait && result >= 0) {
-		pages_wait(p->fs, n, o->done, o->arg);
+		pages_wait(p->writes->coherence, n, o->done, o->arg);
 		o->done = NULL;
 	}
 	p->commits--;
@@ -372,7 +374,7 @@ static void run_commit(struct write_handle_op *o)
 
 	o->op.verb = WRITER_COMMIT;
 	o->op.mtime_ns = p->node->s.mtime_ns;
-	o->op.lock_session = lock_session(p->fs, p->node->s.ino);
+	o->op.lock_session = lock_session(p->writes, p->node->s.ino);
 	o->op.done = on_committed;
 	o->edits = p->committing = p->edits;
 	p->mapped = false;
@@ -398,10 +400,10 @@ static void commit(struct write_handle *p, bool skip_page_wait, fs_done_fn done,
 }
 
 /* A program that holds a lock decides itself when its edits are complete. */
-void write_handle_commit_in_background(struct fs *fs, fuse_ino_t node,
-				       bool upgraded)
+void write_handle_commit_in_background(struct fs_writes *writes,
+				       fuse_ino_t node, bool upgraded)
 {
-	struct node *n = nodes_get(&fs->nodes, node);
+	struct node *n = nodes_get(&writes->view->nodes, node);
 	struct write_handle *p = n ? n->write_handle : NULL;
 	struct write_handle_op *o;
 
@@ -409,7 +411,7 @@ void write_handle_commit_in_background(struct fs *fs, fuse_ino_t node,
 	    !writer_may_commit_in_background(p->writer, upgraded))
 		return;
 	deferred_before_commit(n);
-	if (p->commits || lock_session(fs, n->s.ino)) {
+	if (p->commits || lock_session(writes, n->s.ino)) {
 		writeback_schedule(p->writeback);
 		return;
 	}
@@ -427,7 +429,7 @@ bool write_handle_await_background(struct write_handle *p, fs_done_fn done,
 
 	if (!p->in_background)
 		return false;
-	write_handle_run(p->fs, p->node->s.id, &nothing, done, arg);
+	write_handle_run(p->writes, p->node->s.id, &nothing, done, arg);
 	return true;
 }
 
@@ -437,33 +439,36 @@ void write_handle_expedite(struct write_handle *p)
 		writeback_hurry(p->writeback);
 }
 
-fuse_ino_t write_handle_node(const struct fs *fs, fuse_ino_t node)
+fuse_ino_t write_handle_node(const struct fs_writes *writes, fuse_ino_t node)
 {
-	const struct node *n = nodes_of_file(&fs->nodes, fs_ino(fs, node));
+	const struct node *n = nodes_of_file(&writes->view->nodes,
+					     view_ino(writes->view, node));
 
 	return n && n->write_handle ? n->s.id : node;
 }
 
-static void commit_node(struct fs *fs, fuse_ino_t node, bool skip_page_wait,
-			fs_done_fn done, void *arg)
+static void commit_node(struct fs_writes *writes, fuse_ino_t node,
+			bool skip_page_wait, fs_done_fn done, void *arg)
 {
-	const struct node *n = nodes_get(&fs->nodes, node);
+	const struct node *n = nodes_get(&writes->view->nodes, node);
 
-	if (n && !n->write_handle && open_files_count(&fs->open, node).writers)
+	if (n && !n->write_handle &&
+	    open_files_count(&writes->view->open, node).writers)
 		done(arg, -EIO); /* it could not be taken over */
 	else
 		commit(n ? n->write_handle : NULL, skip_page_wait, done, arg);
 }
 
-void fs_commit(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
+void fs_commit(struct fs_writes *writes, fuse_ino_t node, fs_done_fn done,
+	       void *arg)
 {
-	commit_node(fs, write_handle_node(fs, node), false, done, arg);
+	commit_node(writes, write_handle_node(writes, node), false, done, arg);
 }
 
-void write_handle_commit_no_wait(struct fs *fs, fuse_ino_t node,
+void write_handle_commit_no_wait(struct fs_writes *writes, fuse_ino_t node,
 				 fs_done_fn done, void *arg)
 {
-	commit_node(fs, node, true, done, arg);
+	commit_node(writes, node, true, done, arg);
 }
 
 /* ---- authors ---- */
@@ -475,7 +480,7 @@ void write_handle_save_authors(const struct node *n)
 
 	if (!p)
 		return;
-	saved = &p->fs->write_handles->authors[p->memory];
+	saved = &p->writes->write_handles->authors[p->memory];
 	atomic_store(&saved->n, 0);
 	atomic_signal_fence(memory_order_seq_cst);
 	saved->node = n->s.id;
@@ -488,7 +493,7 @@ static void write_handle_load_authors(struct node *n)
 {
 	const struct write_handle *p = n->write_handle;
 	const struct saved_authors *saved =
-		&p->fs->write_handles->authors[p->memory];
+		&p->writes->write_handles->authors[p->memory];
 
 	memcpy(n->authors, saved->threads, sizeof(n->authors));
 	n->n_authors = atomic_load(&saved->n);
@@ -499,25 +504,27 @@ static void write_handle_load_authors(struct node *n)
 
 /* ---- opening and closing a write handle ---- */
 
-static struct write_handle *write_handle_new(struct fs *fs, struct node *n,
-					     struct writer *w, uint32_t memory)
+static struct write_handle *write_handle_new(struct fs_writes *writes,
+					     struct node *n, struct writer *w,
+					     uint32_t memory)
 {
 	struct write_handle *p = mem_alloc(sizeof(*p));
 
-	p->fs = fs;
+	p->writes = writes;
 	p->node = n;
 	p->writer = w;
-	p->writeback = writeback_new(fs, n->s.id);
+	p->writeback = writeback_new(writes, n->s.id);
 	p->memory = memory;
 	list_init(&p->appends);
 	list_init(&p->heavy);
-	fs->write_handles->n++;
+	writes->write_handles->n++;
 	n->write_handle = p;
 	return p;
 }
 
 /* Detaches the write handle from the node, and discards uncommitted edits. */
-static void detach_from_node(struct fs *fs, struct node *n, bool dirty)
+static void detach_from_node(struct fs_writes *writes, struct node *n,
+			     bool dirty)
 {
 	n->write_handle = NULL;
 	n->s.memory = 0;
@@ -527,10 +534,10 @@ static void detach_from_node(struct fs *fs, struct node *n, bool dirty)
 	node_set_base(n, NODE_BASE_VERSION);
 	if (dirty)
 		node_pages_event(n, PAGES_CONTENT_REPLACED);
-	nodes_save(&fs->nodes, n);
+	nodes_save(&writes->view->nodes, n);
 	if (dirty)
-		pages_drop(fs, n, NULL, NULL);
-	pages_collect(fs, n->s.id);
+		pages_drop(writes->coherence, n, NULL, NULL);
+	pages_collect(writes->coherence, n->s.id);
 }
 
 static void write_handle_close(struct write_handle *p)
@@ -538,18 +545,19 @@ static void write_handle_close(struct write_handle *p)
 	struct node *n = p->node;
 
 	if (n) {
-		late_errors_note_close(p->fs, n->s.version,
+		late_errors_note_close(p->writes, n->s.version,
 				       !node_is_removed(n) &&
 					       writer_has_edits(p->writer));
-		detach_from_node(p->fs, n,
+		detach_from_node(p->writes, n,
 				 node_is_dirty(n) &&
 					 writer_is_dirty(p->writer));
 	}
 	writeback_free(p->writeback);
 	writer_close(p->writer);
-	writer_slots_free(&p->fs->write_handles->memory, p->memory, p->weight);
+	writer_slots_free(&p->writes->write_handles->memory, p->memory,
+			  p->weight);
 	set_weight(p, 0);
-	p->fs->write_handles->n--;
+	p->writes->write_handles->n--;
 	free(p);
 }
 
@@ -566,9 +574,9 @@ static bool has_live_edits(const struct write_handle *p)
 	       writer_has_edits(p->writer);
 }
 
-unsigned write_handles_lost(const struct fs *fs)
+unsigned write_handles_lost(const struct fs_writes *writes)
 {
-	return fs->write_handles->lost;
+	return writes->write_handles->lost;
 }
 
 static void settle(struct write_handle *p)
@@ -578,7 +586,7 @@ static void settle(struct write_handle *p)
 	if (p->ops || (p->node && p->node->deferred_jobs))
 		return;
 	if (p->node)
-		opens = open_files_count(&p->fs->open, p->node->s.id);
+		opens = open_files_count(&p->writes->view->open, p->node->s.id);
 	if (opens.writers || (opens.all && node_is_removed(p->node)))
 		p->commit_failed = false;
 	else if (p->node && !node_is_removed(p->node) &&
@@ -586,7 +594,7 @@ static void settle(struct write_handle *p)
 		 writer_is_dirty(p->writer))
 		commit(p, true, on_last_commit, p);
 	else {
-		p->fs->write_handles->lost +=
+		p->writes->write_handles->lost +=
 			p->commit_failed && has_live_edits(p);
 		write_handle_close(p);
 	}
@@ -614,15 +622,15 @@ static enum node_base base_of(enum write_handle_start start)
 	return start == START_EMPTY ? NODE_BASE_EMPTY : NODE_BASE_VERSION;
 }
 
-int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
-		      const struct write_plan *plan,
+int write_handle_open(struct fs_writes *writes, struct node *n,
+		      const struct attr *a, const struct write_plan *plan,
 		      enum write_handle_start start)
 {
 	struct write_plan ours = *plan;
 	struct writer_options o = {
 		.attr = a,
 		.plan = &ours,
-		.session = fs->o.lease_session,
+		.session = writes->env->lease_session,
 		.anew = base_of(start) != NODE_BASE_VERSION,
 		.created = start == START_CREATED,
 		.owes_storage = n->write_handle &&
@@ -635,17 +643,18 @@ int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
 	struct write_handle *old = n->write_handle, *p;
 	uint32_t memory;
 
-	if (!writer_slots_alloc(&fs->write_handles->memory, &memory))
+	if (!writer_slots_alloc(&writes->write_handles->memory, &memory))
 		return -ENFILE;
-	if (fs->o.write_type != WRITE_INHERITED)
-		ours.type = fs->o.write_type;
-	o.memory = writer_slots_at(&fs->write_handles->memory, memory);
-	p = write_handle_new(fs, n, writer_new(fs->o.client, &o), memory);
+	if (writes->env->o.write_type != WRITE_INHERITED)
+		ours.type = writes->env->o.write_type;
+	o.memory = writer_slots_at(&writes->write_handles->memory, memory);
+	p = write_handle_new(writes, n, writer_new(writes->env->client, &o),
+			     memory);
 	write_handle_save_authors(n);
 	if (other)
-		nodes_adopt(&fs->nodes, n, a);
+		nodes_adopt(&writes->view->nodes, n, a);
 	if (o.anew)
-		late_errors_note_truncation(fs, a->id);
+		late_errors_note_truncation(writes, a->id);
 	n->s.memory = memory + 1;
 	n->s.size = writer_length(p->writer);
 	node_set_base(n, base_of(start));
@@ -655,9 +664,9 @@ int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
 	if (node_is_dirty(n))
 		n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
 	n->writer_expected_until_ms = 0;
-	nodes_save(&fs->nodes, n);
+	nodes_save(&writes->view->nodes, n);
 	if (other) /* The kernel empties the file itself. */
-		pages_moved(fs, n, o.anew ? 0 : old_size,
+		pages_moved(writes->coherence, n, o.anew ? 0 : old_size,
 			    extends ? old_size : 0);
 	if (old) {
 		old->node = NULL;
@@ -666,30 +675,30 @@ int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
 	return 0;
 }
 
-bool write_handles_exist(const struct fs *fs)
+bool write_handles_exist(const struct fs_writes *writes)
 {
-	return fs->write_handles->n != 0;
+	return writes->write_handles->n != 0;
 }
 
 /* ---- startup and shutdown ---- */
 
-static void resume(struct fs *fs, struct node *n)
+static void resume(struct fs_writes *writes, struct node *n)
 {
 	const uint32_t memory = n->s.memory - 1;
 	struct writer *w = writer_resume(
-		fs->o.client,
-		writer_slots_at(&fs->write_handles->memory, memory));
+		writes->env->client,
+		writer_slots_at(&writes->write_handles->memory, memory));
 
 	if (!w) {
 		log_error("uncommitted writes are lost",
 			  "ino=%" PRIu64 " why=\"%s\"", n->s.ino,
 			  "they were buffered by an incompatible version of "
 			  "acached");
-		detach_from_node(fs, n, true);
+		detach_from_node(writes, n, true);
 		return;
 	}
-	writer_slots_claim(&fs->write_handles->memory, memory);
-	set_weight(write_handle_new(fs, n, w, memory), writer_length(w));
+	writer_slots_claim(&writes->write_handles->memory, memory);
+	set_weight(write_handle_new(writes, n, w, memory), writer_length(w));
 	n->s.size = writer_length(w);
 	node_set_content(n, writer_is_dirty(w) ? NODE_DIRTY : NODE_CLEAN);
 	if (node_is_dirty(n))
@@ -698,57 +707,59 @@ static void resume(struct fs *fs, struct node *n)
 	if (n->s.size < n->s.appended_end)
 		n->s.appended = 0;
 	if (writer_version(w) != n->s.version) { /* perhaps a merged one */
-		nodes_move(&fs->nodes, n, writer_version(w), n->s.size);
+		nodes_move(&writes->view->nodes, n, writer_version(w),
+			   n->s.size);
 		node_set_base(n, NODE_BASE_VERSION);
 		node_pages_event(n, PAGES_CONTENT_REPLACED);
 	}
-	nodes_save(&fs->nodes, n);
+	nodes_save(&writes->view->nodes, n);
 }
 
 /* Returns a copy of all node ids.  Iterating over the table while nodes are
  * updated could skip a node or visit it twice. */
-static uint64_t *all_nodes(const struct fs *fs, size_t *n)
+static uint64_t *all_nodes(const struct fs_writes *writes, size_t *n)
 {
-	uint64_t *ids = mem_array(fs->nodes.by_id.used + 1, sizeof(*ids));
+	uint64_t *ids =
+		mem_array(writes->view->nodes.by_id.used + 1, sizeof(*ids));
 	const struct map_slot *slot;
 	size_t at = 0;
 
-	for (*n = 0; (slot = map_next(&fs->nodes.by_id, &at)); ++*n)
+	for (*n = 0; (slot = map_next(&writes->view->nodes.by_id, &at)); ++*n)
 		ids[*n] = slot->key;
 	return ids;
 }
 
-int write_handles_init(struct fs *fs)
+int write_handles_init(struct fs_writes *writes)
 {
 	struct node *n;
 	uint64_t *ids;
 	size_t count, i;
 	int rv;
 
-	fs->write_handles = mem_alloc(sizeof(*fs->write_handles));
-	list_init(&fs->write_handles->heavy);
-	fs->write_handles->authors =
-		memory_file_map(fs->o.memory, MEMORY_AUTHORS,
+	writes->write_handles = mem_alloc(sizeof(*writes->write_handles));
+	list_init(&writes->write_handles->heavy);
+	writes->write_handles->authors =
+		memory_file_map(writes->env->memory, MEMORY_AUTHORS,
 				WRITER_SLOTS * sizeof(struct saved_authors));
-	if (!fs->write_handles->authors)
+	if (!writes->write_handles->authors)
 		return -errno;
-	rv = writer_slots_init(&fs->write_handles->memory, fs->o.memory,
-			       fs->o.async_close);
+	rv = writer_slots_init(&writes->write_handles->memory,
+			       writes->env->memory, writes->env->o.async_close);
 	if (!rv)
-		rv = deferred_init(fs);
+		rv = deferred_init(writes);
 	if (rv)
 		return rv;
-	ids = all_nodes(fs, &count);
+	ids = all_nodes(writes, &count);
 	for (i = 0; i < count; i++) {
-		n = nodes_get(&fs->nodes, ids[i]);
+		n = nodes_get(&writes->view->nodes, ids[i]);
 		if (n->s.memory)
-			resume(fs, n);
+			resume(writes, n);
 	}
-	deferred_resume(fs);
+	deferred_resume(writes);
 	for (i = 0; i < count; i++)
-		write_handle_settle(nodes_get(&fs->nodes, ids[i]));
+		write_handle_settle(nodes_get(&writes->view->nodes, ids[i]));
 	free(ids);
-	writer_slots_sweep(&fs->write_handles->memory);
+	writer_slots_sweep(&writes->write_handles->memory);
 	return 0;
 }
 
@@ -758,40 +769,43 @@ static void close_all(struct task *t)
 {
 	struct write_handles *write_handles =
 		container_of(t, struct write_handles, last);
-	struct fs *fs = write_handles->fs;
+	struct fs_writes *writes = write_handles->writes;
 	size_t count, i;
-	uint64_t *ids = all_nodes(fs, &count);
+	uint64_t *ids = all_nodes(writes, &count);
 	struct write_handle *p;
 
 	for (i = 0; i < count; i++) {
-		p = nodes_get(&fs->nodes, ids[i])->write_handle;
+		p = nodes_get(&writes->view->nodes, ids[i])->write_handle;
 		write_handles->lost += p && has_live_edits(p);
 		if (p && !p->ops && write_handles->unmounted)
 			write_handle_close(p);
 	}
 	free(ids);
-	writers_finish(fs->o.client, write_handles->finished, fs);
+	writers_finish(writes->env->client, write_handles->finished, writes);
 }
 
 static void on_finished(void *arg, int result ATTR_UNUSED)
 {
-	struct fs *fs = arg;
+	struct fs_writes *writes = arg;
 
-	if (--fs->write_handles->finishing == 0)
-		loop_post(fs->loop, &fs->write_handles->last, close_all);
+	if (--writes->write_handles->finishing == 0)
+		loop_post(writes->env->loop, &writes->write_handles->last,
+			  close_all);
 }
 
-void write_handles_finish(struct fs *fs, bool unmounted, void (*done)(void *fs))
+void write_handles_finish(struct fs_writes *writes, bool unmounted,
+			  void (*done)(void *writes))
 {
 	size_t count, i;
-	uint64_t *ids = all_nodes(fs, &count);
+	uint64_t *ids = all_nodes(writes, &count);
 
-	fs->write_handles->fs = fs;
-	fs->write_handles->unmounted = unmounted;
-	fs->write_handles->finished = done;
-	fs->write_handles->finishing = count + 1;
+	writes->write_handles->writes = writes;
+	writes->write_handles->unmounted = unmounted;
+	writes->write_handles->finished = done;
+	writes->write_handles->finishing = count + 1;
 	for (i = 0; i < count; i++)
-		write_handle_commit_no_wait(fs, ids[i], on_finished, fs);
-	deferred_finish(fs, on_finished, fs);
+		write_handle_commit_no_wait(writes, ids[i], on_finished,
+					    writes);
+	deferred_finish(writes, on_finished, writes);
 	free(ids);
 }

@@ -14,16 +14,16 @@
 #pragma once
 
 #include "client/writer.h"
-#include "fuse/fs.h"
+#include "fuse/write/writes.h"
 
 /* Resumes the write handles of the previous process.  Returns 0 or -errno. */
-int write_handles_init(struct fs *fs) MUST_CHECK;
+int write_handles_init(struct fs_writes *writes) MUST_CHECK;
 /* Commits all dirty files before the process exits. */
-void write_handles_finish(struct fs *fs, bool unmounted,
-			  void (*done)(void *fs));
+void write_handles_finish(struct fs_writes *writes, bool unmounted,
+			  void (*done)(void *writes));
 /* The number of files whose last commit has failed. */
-unsigned write_handles_lost(const struct fs *fs);
-bool write_handles_exist(const struct fs *fs);
+unsigned write_handles_lost(const struct fs_writes *writes);
+bool write_handles_exist(const struct fs_writes *writes);
 
 enum write_handle_start {
 	START_FROM_VERSION, /* with the content of the version */
@@ -36,8 +36,8 @@ enum write_handle_start {
 /* Gives the node a write handle for the version `a`.  It replaces an existing
  * handle, which must have no edits.  Call write_handle_settle() afterwards.
  * Returns -ENFILE if there are too many write handles. */
-int write_handle_open(struct fs *fs, struct node *n, const struct attr *a,
-		      const struct write_plan *plan,
+int write_handle_open(struct fs_writes *writes, struct node *n,
+		      const struct attr *a, const struct write_plan *plan,
 		      enum write_handle_start start) MUST_CHECK;
 /* Commits and closes the node's write handle if no descriptor needs it.  Call
  * it after a close, and after an open that may have failed. */
@@ -68,24 +68,25 @@ struct write_handle_work {
 
 /* Runs a read or an edit.  `done` gets the writer's result, or -EIO if the node
  * has no write handle. */
-void write_handle_run(struct fs *fs, fuse_ino_t node,
+void write_handle_run(struct fs_writes *writes, fuse_ino_t node,
 		      const struct write_handle_work *work, fs_done_fn done,
 		      void *arg);
 
 /* Returns the node through which the file of `node` is being written.  That is
  * another node if readers have kept `node` at an old version.  Returns `node`
  * if the file is not being written. */
-fuse_ino_t write_handle_node(const struct fs *fs, fuse_ino_t node);
+fuse_ino_t write_handle_node(const struct fs_writes *writes, fuse_ino_t node);
 
 /* Commits the edits of the node's file, if it has a write handle. */
-void fs_commit(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg);
+void fs_commit(struct fs_writes *writes, fuse_ino_t node, fs_done_fn done,
+	       void *arg);
 /* Commits the node itself, and does not call pages_wait() afterwards. */
-void write_handle_commit_no_wait(struct fs *fs, fuse_ino_t node,
+void write_handle_commit_no_wait(struct fs_writes *writes, fuse_ino_t node,
 				 fs_done_fn done, void *arg);
 
 /* For writeback.h.  `upgraded`: as in struct write_plan. */
-void write_handle_commit_in_background(struct fs *fs, fuse_ino_t node,
-				       bool upgraded);
+void write_handle_commit_in_background(struct fs_writes *writes,
+				       fuse_ino_t node, bool upgraded);
 /* If a background commit is in flight, returns true and calls `done` after that
  * commit. */
 bool write_handle_await_background(struct write_handle *p, fs_done_fn done,
@@ -102,4 +103,5 @@ void write_handle_hold_commits(struct write_handle *p, bool hold);
 
 /* Sets the mtime locally if the next commit can carry it; a later write still
  * overrides it.  False: the caller must send the time to the master. */
-bool write_handle_set_time(struct fs *fs, struct node *n, uint64_t mtime_ns);
+bool write_handle_set_time(struct fs_writes *writes, struct node *n,
+			   uint64_t mtime_ns);

@@ -25,7 +25,7 @@ enum writeback_state {
 };
 
 struct writeback {
-	struct fs *fs;
+	struct fs_writes *writes;
 	fuse_ino_t node;
 	enum writeback_state state;
 	struct timer timer;
@@ -44,11 +44,11 @@ struct writeback_call {
 	struct writeback *owner; /* or NULL */
 };
 
-struct writeback *writeback_new(struct fs *fs, fuse_ino_t node)
+struct writeback *writeback_new(struct fs_writes *writes, fuse_ino_t node)
 {
 	struct writeback *w = mem_alloc(sizeof(*w));
 
-	w->fs = fs;
+	w->writes = writes;
 	w->node = node;
 	list_init(&w->timer.link);
 	return w;
@@ -78,12 +78,12 @@ static void writeback_on_gap(struct timer *t)
 	struct writeback *w = container_of(t, struct writeback, timer);
 
 	w->state = WRITEBACK_CLEAN;
-	write_handle_commit_in_background(w->fs, w->node, w->upgraded);
+	write_handle_commit_in_background(w->writes, w->node, w->upgraded);
 }
 
 static void writeback_await_gap(struct writeback *w)
 {
-	const uint64_t now_ms = loop_now_ms(w->fs->loop);
+	const uint64_t now_ms = loop_now_ms(w->writes->env->loop);
 	uint64_t at_ms = w->edited_ms;
 
 	if (w->state != WRITEBACK_DUE || w->edits)
@@ -92,7 +92,7 @@ static void writeback_await_gap(struct writeback *w)
 		at_ms += LONG_GAP_MS;
 	else if (now_ms < w->due_ms + GAP_AWAITED_MS)
 		at_ms += GAP_MS;
-	loop_timer_start(w->fs->loop, &w->timer,
+	loop_timer_start(w->writes->env->loop, &w->timer,
 			 at_ms > now_ms ? at_ms - now_ms : 0, writeback_on_gap);
 }
 
@@ -108,7 +108,7 @@ static void writeback_on_plan(struct cluster_call *call, int code,
 		w->call = NULL;
 		w->state = code ? WRITEBACK_CLEAN : WRITEBACK_DUE;
 		w->upgraded = !code && p->plan.upgraded;
-		w->due_ms = loop_now_ms(w->fs->loop);
+		w->due_ms = loop_now_ms(w->writes->env->loop);
 		if (code)
 			writeback_schedule(w);
 		else
@@ -124,17 +124,19 @@ static void writeback_on_interval(struct timer *t)
 	w->state = WRITEBACK_ASKING;
 	w->call = mem_alloc(sizeof(*w->call));
 	w->call->owner = w;
-	client_run(w->fs->o.client, &w->call->call,
-		   client_plan_write(fs_ino(w->fs, w->node)),
+	client_run(w->writes->env->client, &w->call->call,
+		   client_plan_write(view_ino(w->writes->view, w->node)),
 		   writeback_on_plan);
 }
 
 void writeback_schedule(struct writeback *w)
 {
-	if (w->state != WRITEBACK_CLEAN || !w->fs->o.commit_interval_ms)
+	if (w->state != WRITEBACK_CLEAN ||
+	    !w->writes->env->o.commit_interval_ms)
 		return;
 	w->state = WRITEBACK_WAITING;
-	loop_timer_start(w->fs->loop, &w->timer, w->fs->o.commit_interval_ms,
+	loop_timer_start(w->writes->env->loop, &w->timer,
+			 w->writes->env->o.commit_interval_ms,
 			 writeback_on_interval);
 }
 
@@ -158,6 +160,6 @@ void writeback_edit_ends(struct writeback *w, bool may_continue)
 {
 	w->edits--;
 	w->may_continue = may_continue;
-	w->edited_ms = loop_now_ms(w->fs->loop);
+	w->edited_ms = loop_now_ms(w->writes->env->loop);
 	writeback_await_gap(w);
 }

@@ -11,11 +11,11 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/write/writes.h"
 
 struct writeback;
 
-struct writeback *writeback_new(struct fs *fs, fuse_ino_t node);
+struct writeback *writeback_new(struct fs_writes *writes, fuse_ino_t node);
 void writeback_free(struct writeback *w);
 
 void writeback_edit_begins(struct writeback *w);

@@ -26,19 +26,20 @@ enum { TOO_LONG_S = 60 };
 /* The mountpoint is read-only.  These stubs keep the code for writing, which
  * needs the real client, out of the tests. */
 
-bool deferred_has_file(const struct fs *fs ATTR_UNUSED,
+bool deferred_has_file(const struct fs_writes *writes ATTR_UNUSED,
 		       fuse_ino_t node ATTR_UNUSED)
 {
 	return false;
 }
 
-bool deferred_has_attrs(const struct fs *fs ATTR_UNUSED,
+bool deferred_has_attrs(const struct fs_writes *writes ATTR_UNUSED,
 			fuse_ino_t node ATTR_UNUSED)
 {
 	return false;
 }
 
-void deferred_wait_file(struct fs *fs ATTR_UNUSED, fuse_ino_t node ATTR_UNUSED,
+void deferred_wait_file(struct fs_writes *writes ATTR_UNUSED,
+			fuse_ino_t node ATTR_UNUSED,
 			fs_done_fn done ATTR_UNUSED, void *arg ATTR_UNUSED)
 {
 	abort();
@@ -71,10 +72,10 @@ static void serve(const struct mounted *m)
 	static struct fs fs;
 	struct fuse_lowlevel_ops ops;
 	struct fs_options o = {
-		.path = m->path ? m->path : "/",
-		.ttl_ms = m->ttl_ms,
-		.memory = m->memory,
-		.names.memory = 32 << 20,
+		.env.o.path = m->path ? m->path : "/",
+		.env.o.ttl_ms = m->ttl_ms,
+		.env.memory = m->memory,
+		.view.names.memory = 32 << 20,
 	};
 	const struct session_options so = {
 		.device = m->device,
@@ -82,7 +83,7 @@ static void serve(const struct mounted *m)
 		.starts = m->starts,
 		.no_resend = m->no_resend,
 		.ops = &ops,
-		.owner = &fs,
+		.owner = &fs.modules,
 		.ended = on_ended,
 	};
 	struct session *session;
@@ -90,14 +91,15 @@ static void serve(const struct mounted *m)
 	struct err err = { 0 };
 
 	if (m->passthrough) {
-		o.passthrough = 1;
-		o.device = m->device;
+		o.env.o.passthrough = 1;
+		o.env.device = m->device;
 	}
-	o.client = fake_client_new(loop);
-	if (workpool_new(&o.disk, "disk", 2))
+	o.env.loop = loop;
+	o.env.client = fake_client_new(loop);
+	if (workpool_new(&o.env.disk, "disk", 2))
 		_exit(3);
 	fs_ops(&ops, m->xattr);
-	fs_init(&fs, loop, &o);
+	fs_init(&fs, &o);
 	if (session_new(&session, loop, &so, &err)) {
 		fprintf(stderr, "%s\n", err.msg);
 		_exit(4);

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "fuse/metadata/open_access.h"
+#include "fuse/common/open_access.h"
 
 enum { ANN = 4001, BOB = 4002, TEAM = 4100 };
 

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "fuse/dataset/snapshot.h"
+#include "fuse/view/snapshot.h"
 #include "lib/tempdir.h"
 
 enum { FIRST_ID = 2 };

@@ -15,12 +15,12 @@
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "core/ownership.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/page_cache.h"
-#include "fuse/coherence/revalidate.h"
 #include "fuse/coherence/stale_node.h"
+#include "fuse/view/name_cache.h"
 #include "fuse/write/commit_on_close.h"
 #include "fuse/write/deferred.h"
+#include "fuse/write/revalidate.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 #include "launch/private_mount.h"
@@ -51,7 +51,7 @@ static uint32_t mode_after_change(const struct request *r)
 	uint32_t mode;
 	struct attr a;
 
-	if (!r->drops_privileges || !fs_known_node(r->fs, r->node, &a) ||
+	if (!r->drops_privileges || !view_known_node(r->view, r->node, &a) ||
 	    S_ISDIR(a.mode))
 		return 0;
 	/* Membership is read from /proc, so check it only where it matters. */
@@ -71,13 +71,13 @@ bool setattr_drops_privileges(struct request *r)
 	if (!mode)
 		return false;
 	/* The entry keeps the mode if another host has removed the file. */
-	if (fs_known_node(r->fs, r->node, &a))
-		n = fs_node_entry(r->fs, r->node, &a);
+	if (view_known_node(r->view, r->node, &a))
+		n = view_node_entry(r->view, r->node, &a);
 	if (n) {
 		n->s.mode = mode;
-		nodes_save(&r->fs->nodes, n);
+		nodes_save(&r->view->nodes, n);
 	}
-	session_expire_attrs(r->fs->o.device, r->node);
+	session_expire_attrs(r->env->device, r->node);
 	if (n && node_is_removed(n))
 		return false;
 	r->may_be_gone = true;
@@ -99,8 +99,9 @@ static void set_removed(struct request *r, struct node *n)
 	if (set->given & GIVEN_TIME)
 		n->s.mtime_ns = set->mtime_ns;
 	n->s.ctime_ns = fs_time_ns();
-	nodes_save(&r->fs->nodes, n);
-	fs_reply_attr(r->req, r->node, &nothing, (struct lease_stamp){ 0 });
+	nodes_save(&r->view->nodes, n);
+	coherence_reply_attr(r->req, r->node, &nothing,
+			     (struct lease_stamp){ 0 });
 }
 
 /* Omits attributes that do not change, as tar(1) sets them on every file.  The
@@ -119,8 +120,8 @@ static void send_to_master(struct request *r, struct client_set_attr *set)
 {
 	struct known_name room;
 	const struct known_name *k =
-		name_cache_attrs(r->fs, request_id(r), &room);
-	struct node *n = nodes_get(&r->fs->nodes, r->node);
+		name_cache_attrs(r->view, request_id(r), &room);
+	struct node *n = nodes_get(&r->view->nodes, r->node);
 	const uint32_t mode = mode_after_change(r);
 
 	if (mode && !(set->given & GIVEN_MODE)) {
@@ -133,7 +134,7 @@ static void send_to_master(struct request *r, struct client_set_attr *set)
 	if (n && node_is_removed(n))
 		set_removed(r, n);
 	else if (k && !set->given && (k->attr.flags & ATTR_WRITABLE))
-		fs_reply_attr(r->req, r->node, &k->attr, k->stamp);
+		coherence_reply_attr(r->req, r->node, &k->attr, k->stamp);
 	else
 		change_call(r, client_set_attr(set));
 }
@@ -144,13 +145,13 @@ static void reply_with_result(struct request *r, const struct set_attr_reply *p)
 	struct attr a = p->attr, its;
 
 	if (a.id == request_id(r) && a.mode) {
-		fs_reply_attr(r->req, r->node, &a, r->stamp);
-	} else if (fs_known_node(r->fs, r->node, &its)) {
+		coherence_reply_attr(r->req, r->node, &a, r->stamp);
+	} else if (view_known_node(r->view, r->node, &its)) {
 		a.id = its.id;
 		a.length = its.length;
 		a.mtime_ns = its.mtime_ns;
-		fs_reply_attr(r->req, r->node, a.mode ? &a : &its,
-			      (struct lease_stamp){ 0 });
+		coherence_reply_attr(r->req, r->node, a.mode ? &a : &its,
+				     (struct lease_stamp){ 0 });
 	} else {
 		fs_reply_error(r->req, r->node, "setattr", -ESTALE, NULL);
 	}
@@ -159,13 +160,13 @@ static void reply_with_result(struct request *r, const struct set_attr_reply *p)
 /* A pending commit would overwrite an mtime that reached the master first. */
 static bool needs_commit(struct request *r, struct setattr_state *s)
 {
-	struct node *n = nodes_get(&r->fs->nodes, r->node);
+	struct node *n = nodes_get(&r->view->nodes, r->node);
 
 	if (s->set.given & GIVEN_TIME)
-		commit_on_close_note_author(r->fs, r->node,
+		commit_on_close_note_author(r->modules->writes, r->node,
 					    fuse_req_ctx(r->req)->pid);
 	if ((s->set.given & GIVEN_TIME) && n &&
-	    write_handle_set_time(r->fs, n, s->set.mtime_ns))
+	    write_handle_set_time(r->modules->writes, n, s->set.mtime_ns))
 		s->set.given &= ~(unsigned)GIVEN_TIME;
 	return (s->set.given & GIVEN_TIME) || (s->truncates && s->by_path);
 }
@@ -186,25 +187,27 @@ static bool setattr_restricts(const struct client_set_attr *set,
  * restriction must hold on all hosts when its call returns. */
 static bool setattr_defer(struct request *r, struct client_set_attr *set)
 {
-	struct fs *fs = r->fs;
+	struct fs_writes *writes = r->modules->writes;
 	struct known_name room;
-	const struct known_name *k = name_cache_attrs(fs, request_id(r), &room);
-	struct node *n = nodes_get(&fs->nodes, r->node);
+	const struct known_name *k =
+		name_cache_attrs(writes->view, request_id(r), &room);
+	struct node *n = nodes_get(&writes->view->nodes, r->node);
 	struct client_set_attr changed = *set;
 	struct attr shown;
 
-	if (!fs->o.async_close || fs->o.root_squash ||
-	    fs->o.mount_group.is_set || !k || !n || !node_is_dirty(n) ||
-	    (set->given & GIVEN_TIME) || setattr_restricts(set, &k->attr) ||
-	    (fs->o.acl && (k->attr.flags & ATTR_HAS_XATTRS)) ||
+	if (!writes->env->o.async_close || writes->env->o.root_squash ||
+	    writes->env->o.mount_group.is_set || !k || !n ||
+	    !node_is_dirty(n) || (set->given & GIVEN_TIME) ||
+	    setattr_restricts(set, &k->attr) ||
+	    (writes->env->o.acl && (k->attr.flags & ATTR_HAS_XATTRS)) ||
 	    ((k->attr.mode | (set->given & GIVEN_MODE ? set->mode : 0)) &
 	     (S_ISUID | S_ISGID)))
 		return false;
-	nodes_update(&fs->nodes, n, &k->attr);
+	nodes_update(&writes->view->nodes, n, &k->attr);
 	shown = node_attr(n);
 	leave_out_same(&changed, &shown);
 	if (changed.given &&
-	    !deferred_set_attrs(fs, n, &changed, fuse_req_ctx(r->req)->uid))
+	    !deferred_set_attrs(writes, n, &changed, fuse_req_ctx(r->req)->uid))
 		return false;
 	set->given = 0;
 	return true;
@@ -216,7 +219,7 @@ static void setattr_convert_mode(struct request *r, const struct attr *stored)
 	struct setattr_state *s = r->more;
 
 	s->set.mode = mount_group_mode_to_store(
-		&r->fs->o.mount_group, stored->mode, stored->gid, s->set.mode);
+		&r->env->o.mount_group, stored->mode, stored->gid, s->set.mode);
 	s->step = REPLY;
 	send_to_master(r, &s->set);
 }
@@ -226,8 +229,8 @@ static void setattr_find_stored_mode(struct request *r)
 {
 	struct known_name room;
 	const struct known_name *k =
-		name_cache_attrs(r->fs, request_id(r), &room);
-	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+		name_cache_attrs(r->view, request_id(r), &room);
+	const struct node *n = nodes_get(&r->view->nodes, r->node);
 	const struct setattr_state *s = r->more;
 	struct attr stored = { 0 };
 
@@ -235,7 +238,8 @@ static void setattr_find_stored_mode(struct request *r)
 		stored = node_attr(n);
 	} else if (k) {
 		stored = k->attr;
-	} else if (r->fs->o.mount_group.is_set && (s->set.given & GIVEN_MODE)) {
+	} else if (r->env->o.mount_group.is_set &&
+		   (s->set.given & GIVEN_MODE)) {
 		request_call(r, client_plan_write(request_id(r)));
 		return;
 	}
@@ -250,31 +254,35 @@ static void setattr_answer(struct request *r, const void *reply)
 
 	switch (s->step++) {
 	case OPEN_WRITE_HANDLE:
-		revalidate_for_write(r->fs, r->node, fuse_req_ctx(r->req)->pid,
-				     false, request_go_on, request_hold(r));
+		revalidate_for_write(r->modules->writes, r->node,
+				     fuse_req_ctx(r->req)->pid, false,
+				     request_go_on, request_hold(r));
 		break;
 	case TRUNCATE:
-		retry_end(&r->fs->retries, fuse_req_ctx(r->req)->pid);
-		commit_on_close_note_author(r->fs, r->node,
+		retry_end(&r->modules->coherence->retries,
+			  fuse_req_ctx(r->req)->pid);
+		commit_on_close_note_author(r->modules->writes, r->node,
 					    fuse_req_ctx(r->req)->pid);
-		write_handle_run(r->fs, r->node, &truncation, request_go_on,
-				 request_hold(r));
+		write_handle_run(r->modules->writes, r->node, &truncation,
+				 request_go_on, request_hold(r));
 		break;
 	case INVALIDATE:
-		pages_truncated(r->fs, r->node, request_go_on, request_hold(r));
+		pages_truncated(r->modules->coherence, r->node, request_go_on,
+				request_hold(r));
 		break;
 	case COMMIT:
 		if (needs_commit(r, s))
-			write_handle_commit_no_wait(
-				r->fs, r->node, request_go_on, request_hold(r));
+			write_handle_commit_no_wait(r->modules->writes, r->node,
+						    request_go_on,
+						    request_hold(r));
 		else
 			request_go_on(request_hold(r), 0);
 		break;
 	case DEFER: /* A change must not overtake a deferred one. */
 		if (s->set.given && !setattr_defer(r, &s->set) &&
-		    deferred_has_attrs(r->fs, r->node))
-			deferred_wait_file(r->fs, r->node, request_go_on,
-					   request_hold(r));
+		    deferred_has_attrs(r->modules->writes, r->node))
+			deferred_wait_file(r->modules->writes, r->node,
+					   request_go_on, request_hold(r));
 		else
 			request_go_on(request_hold(r), 0);
 		break;
@@ -308,7 +316,7 @@ static void setattr_fail(struct request *r, int code)
 
 	if (((struct setattr_state *)r->more)->step >= CONVERT_MODE &&
 	    stale_is_reported(r, code) && stale_must_serve(r->req, r->node))
-		n = stale_unlinked_node(r->fs, r->node);
+		n = stale_unlinked_node(r->modules->coherence, r->node);
 	if (n) {
 		set_removed(r, n);
 	} else {
@@ -333,7 +341,7 @@ void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
 						setattr_answer, setattr_fail };
 	struct request *r = change_new(req, &ops, ino, NULL);
 	struct setattr_state *s = mem_alloc(sizeof(*s));
-	const struct mount_group *group = &r->fs->o.mount_group;
+	const struct mount_group *group = &r->env->o.mount_group;
 
 	s->set = (struct client_set_attr){
 		.given = (to_set & FUSE_SET_ATTR_MODE ? GIVEN_MODE : 0) |

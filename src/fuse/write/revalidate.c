@@ -7,16 +7,16 @@
  * edited or committed in the meantime, the procedure starts again after that
  * commit.
  */
-#include "fuse/coherence/revalidate.h"
+#include "fuse/write/revalidate.h"
 
 #include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "client/operations.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/stale_node.h"
+#include "fuse/view/name_cache.h"
 #include "fuse/write/write_handle.h"
 
 enum {
@@ -28,9 +28,9 @@ enum {
 };
 
 struct node_revalidation {
-	struct fs *fs;
+	struct fs_writes *writes;
 	fuse_ino_t node;
-	bool writes, truncates;
+	bool for_write, truncates;
 	pid_t thread; /* that opens it for writing */
 	fs_done_fn done;
 	void *arg;
@@ -43,7 +43,7 @@ static void revalidate(struct node_revalidation *f);
 
 static struct node *node_of(const struct node_revalidation *f)
 {
-	return nodes_get(&f->fs->nodes, f->node);
+	return nodes_get(&f->writes->view->nodes, f->node);
 }
 
 static void revalidation_end(struct node_revalidation *f, int code)
@@ -52,9 +52,9 @@ static void revalidation_end(struct node_revalidation *f, int code)
 	struct node *n = node_of(f);
 
 	if (!code && f->truncates)
-		write_handle_run(f->fs, f->node, &empty, f->done, f->arg);
-	else if (!code && !f->writes && n && node_is_invalidating(n))
-		pages_wait(f->fs, n, f->done, f->arg);
+		write_handle_run(f->writes, f->node, &empty, f->done, f->arg);
+	else if (!code && !f->for_write && n && node_is_invalidating(n))
+		pages_wait(f->writes->coherence, n, f->done, f->arg);
 	else
 		f->done(f->arg, code);
 	n = node_of(f);
@@ -84,12 +84,12 @@ static void on_background_ended(void *arg, int result)
 
 static bool has_backing(const struct node_revalidation *f)
 {
-	return fs_has_backing(f->fs, f->node);
+	return view_has_backing(f->writes->view, f->node);
 }
 
 static bool may_refuse(const struct node_revalidation *f)
 {
-	return retry_refuse(&f->fs->retries, f->thread, f->node);
+	return retry_refuse(&f->writes->coherence->retries, f->thread, f->node);
 }
 
 /* The retry must find the node that is bound to the file now. */
@@ -97,7 +97,8 @@ static int send_to_bound(const struct node_revalidation *f,
 			 const struct attr *a)
 {
 	(void)may_refuse(f);
-	retry_expect_writer(&f->fs->retries, f->thread, attr_ino(a));
+	retry_expect_writer(&f->writes->coherence->retries, f->thread,
+			    attr_ino(a));
 	return -ESTALE;
 }
 
@@ -105,26 +106,26 @@ static int send_to_bound(const struct node_revalidation *f,
  * it repeats the lookup. */
 static int split_off(const struct node_revalidation *f, const struct attr *a)
 {
-	struct fs *fs = f->fs;
+	struct fs_writes *writes = f->writes;
 	struct node *n = node_of(f);
 
 	if (n)
-		nodes_bind(&fs->nodes, n, false);
-	n = nodes_add(&fs->nodes, 0, a);
+		nodes_bind(&writes->view->nodes, n, false);
+	n = nodes_add(&writes->view->nodes, 0, a);
 	if (!n)
 		return -ENFILE;
 	n->writer_expected_until_ms =
-		loop_now_ms(fs->loop) + WRITER_EXPECTED_MS;
-	nodes_bind(&fs->nodes, n, true);
+		loop_now_ms(writes->env->loop) + WRITER_EXPECTED_MS;
+	nodes_bind(&writes->view->nodes, n, true);
 	return send_to_bound(f, a);
 }
 
 static int begin_to_write(struct node_revalidation *f,
 			  const struct plan_write_reply *p)
 {
-	struct fs *fs = f->fs;
+	struct fs_writes *writes = f->writes;
 	const struct node *bound =
-		nodes_of_file(&fs->nodes, attr_ino(&p->attr));
+		nodes_of_file(&writes->view->nodes, attr_ino(&p->attr));
 	const enum write_handle_start start =
 		f->truncates ? START_TRUNCATING : START_FROM_VERSION;
 	struct node *n;
@@ -133,16 +134,17 @@ static int begin_to_write(struct node_revalidation *f,
 		return send_to_bound(f, &p->attr);
 	if (has_backing(f) ||
 	    (p->attr.id != f->version &&
-	     open_files_count(&fs->open, f->node).all &&
-	     !(bound && retry_awaits_writer(&fs->retries, bound->s.ino)) &&
+	     open_files_count(&writes->view->open, f->node).all &&
+	     !(bound && retry_awaits_writer(&writes->coherence->retries,
+					    bound->s.ino)) &&
 	     may_refuse(f)))
 		return split_off(f, &p->attr);
-	n = fs_node_entry(fs, f->node, &p->attr);
+	n = view_node_entry(writes->view, f->node, &p->attr);
 	if (!n)
 		return -ENFILE;
-	nodes_bind(&fs->nodes, n, true);
+	nodes_bind(&writes->view->nodes, n, true);
 	f->truncates = false;
-	return write_handle_open(fs, n, &p->attr, &p->plan, start);
+	return write_handle_open(writes, n, &p->attr, &p->plan, start);
 }
 
 /* The file was removed after the lookup.  Its edits are never committed. */
@@ -156,14 +158,14 @@ static int write_unlinked(struct node_revalidation *f)
 
 	if (may_refuse(f) || has_backing(f))
 		return -ESTALE;
-	n = stale_unlinked_node(f->fs, f->node);
+	n = stale_unlinked_node(f->writes->coherence, f->node);
 	if (!n)
 		return -ESTALE;
 	if (n->write_handle)
 		return 0;
 	a = node_attr(n);
 	f->truncates = false;
-	return write_handle_open(f->fs, n, &a, &plan, start);
+	return write_handle_open(f->writes, n, &a, &plan, start);
 }
 
 static int move_readers(struct node_revalidation *f, const struct attr *a)
@@ -172,12 +174,13 @@ static int move_readers(struct node_revalidation *f, const struct attr *a)
 
 	if (a->id == f->version || has_backing(f))
 		return 0;
-	n = fs_node_entry(f->fs, f->node, a);
+	n = view_node_entry(f->writes->view, f->node, a);
 	if (!n)
 		return -ENFILE;
-	pages_adopt(f->fs, n, a);
-	nodes_bind(&f->fs->nodes, n,
-		   node_is_bound(n) || !nodes_of_file(&f->fs->nodes, n->s.ino));
+	pages_adopt(f->writes->coherence, n, a);
+	nodes_bind(&f->writes->view->nodes, n,
+		   node_is_bound(n) ||
+			   !nodes_of_file(&f->writes->view->nodes, n->s.ino));
 	return 0;
 }
 
@@ -189,35 +192,35 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 	struct node *n = node_of(f);
 	struct write_handle *write_handle = n ? n->write_handle : NULL;
 
-	if (code == -ESTALE && call->heard && f->writes) {
+	if (code == -ESTALE && call->heard && f->for_write) {
 		revalidation_end(f, write_unlinked(f));
 		return;
 	}
 	if (code == -ENOENT || code == ERR_CHANGED)
 		code = -ESTALE;
-	if (!code && f->writes && !(p->attr.flags & ATTR_WRITABLE))
+	if (!code && f->for_write && !(p->attr.flags & ATTR_WRITABLE))
 		code = -EROFS;
 	if (code) { /* A node without a later version stays as it is. */
 		if ((code == -ESTALE && write_handle) ||
-		    (!f->writes && (code == -ESTALE || code == -EROFS)))
+		    (!f->for_write && (code == -ESTALE || code == -EROFS)))
 			code = 0;
 		revalidation_end(f, code);
-	} else if (f->version != fs_id(f->fs, f->node)) {
+	} else if (f->version != view_id(f->writes->view, f->node)) {
 		revalidate(f);
 	} else if (!write_handle) {
-		revalidation_end(f, f->writes ? begin_to_write(f, p)
-					      : move_readers(f, &p->attr));
+		revalidation_end(f, f->for_write ? begin_to_write(f, p)
+						 : move_readers(f, &p->attr));
 	} else if (p->attr.id == f->version || node_was_emptied(n)) {
 		revalidation_end(f, 0);
 	} else if (write_handle_is_dirty(write_handle)) {
 		if (!write_handle_await_background(write_handle,
 						   on_background_ended, f))
-			write_handle_commit_no_wait(f->fs, f->node,
+			write_handle_commit_no_wait(f->writes, f->node,
 						    on_committed, f);
 	} else {
-		revalidation_end(f,
-				 write_handle_open(f->fs, n, &p->attr, &p->plan,
-						   START_FROM_VERSION));
+		revalidation_end(f, write_handle_open(f->writes, n, &p->attr,
+						      &p->plan,
+						      START_FROM_VERSION));
 	}
 }
 
@@ -228,30 +231,33 @@ static void revalidate(struct node_revalidation *f)
 	const bool unsure =
 		has_write_handle && write_handle_is_committing(n->write_handle);
 
-	f->version = fs_id(f->fs, f->node);
-	if (f->writes && n && node_is_removed(n)) {
+	f->version = view_id(f->writes->view, f->node);
+	if (f->for_write && n && node_is_removed(n)) {
 		revalidation_end(f, write_unlinked(f));
 		return;
 	}
 	if ((has_write_handle &&
 	     (f->truncates || node_was_emptied(n) || node_is_removed(n))) ||
-	    ((has_write_handle || !f->writes) &&
+	    ((has_write_handle || !f->for_write) &&
 	     (f->calls >= CALLS_MAX ||
-	      (!unsure && name_cache_has_attrs(f->fs, f->version))))) {
+	      (!unsure &&
+	       name_cache_has_attrs(f->writes->view, f->version))))) {
 		revalidation_end(f, 0);
 		return;
 	}
 	f->calls++;
-	client_run(f->fs->o.client, &f->call,
-		   client_plan_write(fs_ino(f->fs, f->node)), on_plan);
+	client_run(f->writes->env->client, &f->call,
+		   client_plan_write(view_ino(f->writes->view, f->node)),
+		   on_plan);
 }
 
-void revalidate_for_write(struct fs *fs, fuse_ino_t node, pid_t thread,
-			  bool truncates, fs_done_fn done, void *arg)
+void revalidate_for_write(struct fs_writes *writes, fuse_ino_t node,
+			  pid_t thread, bool truncates, fs_done_fn done,
+			  void *arg)
 {
-	const struct node_revalidation f = { .fs = fs,
+	const struct node_revalidation f = { .writes = writes,
 					     .node = node,
-					     .writes = true,
+					     .for_write = true,
 					     .thread = thread,
 					     .truncates = truncates,
 					     .done = done,
@@ -260,19 +266,20 @@ void revalidate_for_write(struct fs *fs, fuse_ino_t node, pid_t thread,
 	revalidate(mem_copy(&f, sizeof(f)));
 }
 
-void revalidate_node(struct fs *fs, fuse_ino_t node, fs_done_fn done, void *arg)
+void revalidate_node(struct fs_writes *writes, fuse_ino_t node, fs_done_fn done,
+		     void *arg)
 {
 	const struct node_revalidation f = {
-		.fs = fs, .node = node, .done = done, .arg = arg
+		.writes = writes, .node = node, .done = done, .arg = arg
 	};
 
 	revalidate(mem_copy(&f, sizeof(f)));
 }
 
-static void follow_appends(struct fs *fs, struct node *n,
+static void follow_appends(void *writes, struct node *n,
 			   const struct plan_write_reply *latest)
 {
-	if (!write_handle_open(fs, n, &latest->attr, &latest->plan,
+	if (!write_handle_open(writes, n, &latest->attr, &latest->plan,
 			       START_FROM_VERSION))
 		write_handle_settle(n);
 }

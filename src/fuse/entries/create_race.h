@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "fuse/metadata/change.h"
+#include "fuse/write/change.h"
 
 /* Takes over a CREATE that has failed with -EEXIST, and answers it.  If the
  * name is missing by now, `create_again` is called instead. */

@@ -15,8 +15,8 @@
 
 #include "base/mem.h"
 #include "fuse/coherence/stale_node.h"
-#include "fuse/metadata/xattr.h"
 #include "fuse/write/deferred.h"
+#include "fuse/xattr/xattr.h"
 
 enum {
 	XATTR_VERSION,
@@ -173,10 +173,11 @@ static void plan_ask(struct request *r)
 static void plan_answer(struct request *r, const void *reply)
 {
 	const struct plan_write_reply *p = reply;
-	const enum write_type own = r->fs->o.write_type;
+	const enum write_type own = r->env->o.write_type;
 	enum persistence state = p->attr.persistence;
 
-	if (state == PERSISTED && deferred_has_file(r->fs, r->node))
+	if (state == PERSISTED &&
+	    deferred_has_file(r->modules->writes, r->node))
 		state = TO_BE_PERSISTED;
 	if (r->kind == XATTR_PERSISTENCE)
 		reply_word(r, persistence_name(state));

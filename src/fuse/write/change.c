@@ -1,15 +1,15 @@
 /* Sends a FUSE request's change to the master, and applies the reply to the
  * name cache. */
-#include "fuse/metadata/change.h"
+#include "fuse/write/change.h"
 
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/stale_node.h"
-#include "fuse/metadata/squash_rules.h"
+#include "fuse/common/squash_rules.h"
+#include "fuse/view/name_cache.h"
 
 struct request *change_new(fuse_req_t req, const struct request_ops *ops,
 			   fuse_ino_t node, const char *text)
@@ -53,21 +53,23 @@ static void on_changed(struct request *r, int code, const void *reply)
 {
 	r->wait.binding = false;
 	if (!code)
-		r->stamp = name_cache_apply(r->fs, applied_of(r, reply));
+		r->stamp = name_cache_apply(r->view, applied_of(r, reply));
 	else if (!r->call.heard)
-		leases_invalidate_all(r->fs->leases);
+		leases_invalidate_all(r->view->leases);
 }
 
 /* The change may remove or replace the file with that name.  Leases do not
  * report our own changes, and the reply would come too late for its readers. */
-static void announce_readers(struct fs *fs, const struct path_at *at)
+static void announce_readers(struct coherence *coherence,
+			     const struct path_at *at)
 {
 	struct known_name room;
-	const struct known_name *k = names_get(
-		&fs->names, at->dir, at->path.ptr, at->path.len, &room);
+	const struct known_name *k =
+		names_get(&coherence->view->names, at->dir, at->path.ptr,
+			  at->path.len, &room);
 
 	if (k && k->attr.id)
-		stale_announce_readers(fs, k->attr.id);
+		stale_announce_readers(coherence, k->attr.id);
 }
 
 static void change_send(struct request *r, struct client_operation change,
@@ -75,14 +77,16 @@ static void change_send(struct request *r, struct client_operation change,
 {
 	r->change = change.method->number;
 	if (r->change == MASTER_CALL_remove)
-		announce_readers(r->fs, &change.request.remove.at);
+		announce_readers(r->modules->coherence,
+				 &change.request.remove.at);
 	else if (r->change == MASTER_CALL_rename)
-		announce_readers(r->fs, &change.request.rename.to);
+		announce_readers(r->modules->coherence,
+				 &change.request.rename.to);
 	change = client_change_for(change, fuse_req_ctx(r->req)->uid);
 	r->changed = on_changed;
 	r->wait.binding = true;
 	request_call(r,
-		     client_change_as(change, r->fs->o.lease_session, origin));
+		     client_change_as(change, r->env->lease_session, origin));
 }
 
 void change_call(struct request *r, struct client_operation change)
@@ -105,7 +109,7 @@ bool change_is_by_member(const struct request *r, uint32_t gid)
 	bool member = false;
 	int n;
 
-	if (r->fs->o.root_squash && (who->uid == 0 || who->uid == NOBODY))
+	if (r->env->o.root_squash && (who->uid == 0 || who->uid == NOBODY))
 		return gid == NOBODY;
 	if (who->gid == gid)
 		return true;
@@ -119,6 +123,6 @@ bool change_is_by_member(const struct request *r, uint32_t gid)
 
 bool change_may_keep_group_id(const struct request *r, uint32_t gid)
 {
-	return (fuse_req_ctx(r->req)->uid == 0 && !r->fs->o.root_squash) ||
+	return (fuse_req_ctx(r->req)->uid == 0 && !r->env->o.root_squash) ||
 	       change_is_by_member(r, gid);
 }

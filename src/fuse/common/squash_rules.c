@@ -1,6 +1,6 @@
 /* Applies the POSIX permission checks for the user `nobody` to raw FUSE
  * requests, for -o root_squash. */
-#include "fuse/metadata/squash_rules.h"
+#include "fuse/common/squash_rules.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -37,3 +37,7 @@ int caller_protection_level(void);
  * O_CREAT.  Does no I/O. */
 enum verdict caller_may_reuse(const struct caller *c, const struct attr *file,
 			      const struct attr *dir, int level);
+
+/* Finds an ACL or another extended attribute.  NULL: there is none. */
+const struct xattr *xattr_find(const struct xattrs_reply *all,
+			       const char *name);

@@ -8,8 +8,8 @@
 #pragma once
 
 #include "client/operations.h"
-#include "fuse/fs.h"
 #include "fuse/session/wait.h"
+#include "fuse/view/view.h"
 
 struct request;
 
@@ -26,7 +26,9 @@ struct request_ops {
 };
 
 struct request {
-	struct fs *fs;
+	const struct fs_env *env;
+	struct fs_view *view;
+	const struct fs_modules *modules; /* valid after the reply, too */
 	fuse_req_t req; /* in its callbacks; while it waits, `wait` has it */
 	struct wait wait;
 	const struct request_ops *ops;

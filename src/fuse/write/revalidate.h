@@ -12,6 +12,7 @@
 #pragma once
 
 #include "fuse/coherence/tail.h"
+#include "fuse/write/writes.h"
 
 /* Prepares an open for writing.  If `done` gets 0, the node has a write handle,
  * which stays open only if `done` allocates a file handle or starts an
@@ -21,11 +22,12 @@
  * readers keep this node at its old version.  On the last attempt of `thread`
  * (estale_retry.h) the removed file is opened instead, or the readers move to
  * the new version too. */
-void revalidate_for_write(struct fs *fs, fuse_ino_t node, pid_t thread,
-			  bool truncates, fs_done_fn done, void *arg);
+void revalidate_for_write(struct fs_writes *writes, fuse_ino_t node,
+			  pid_t thread, bool truncates, fs_done_fn done,
+			  void *arg);
 
 /* After `done`, the node's open descriptors see the latest version. */
-void revalidate_node(struct fs *fs, fuse_ino_t node, fs_done_fn done,
+void revalidate_node(struct fs_writes *writes, fuse_ino_t node, fs_done_fn done,
 		     void *arg);
 
 /* For tails_set_writer_ops(). */

@@ -11,10 +11,11 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/stale_node.h"
-#include "fuse/metadata/confirm_create.h"
-#include "fuse/metadata/create_race.h"
+#include "fuse/entries/confirm_create.h"
+#include "fuse/entries/create_race.h"
+#include "fuse/entries/entries.h"
+#include "fuse/view/name_cache.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
@@ -35,10 +36,11 @@ static void invalidate_name(const struct request *r, uint64_t dir,
 			    const char *name)
 {
 	struct known_name room;
-	const struct known_name *k = name_cache_lookup(r->fs, dir, name, &room);
+	const struct known_name *k =
+		name_cache_lookup(r->view, dir, name, &room);
 
 	if (k)
-		leases_invalidate(r->fs->leases,
+		leases_invalidate(r->view->leases,
 				  k->attr.id ? k->attr.id : lease_listing(dir));
 }
 
@@ -62,7 +64,7 @@ static struct client_operation make_operation(const struct request *r)
 		.mode = r->kind,
 		.uid = who->uid,
 		/* With -o mount_group, each directory is set-group-ID. */
-		.gid = mount_group_shown_gid(&r->fs->o.mount_group, who->gid),
+		.gid = mount_group_shown_gid(&r->env->o.mount_group, who->gid),
 		.umask = who->umask,
 		.target = r->more,
 		.writing = r->plus,
@@ -84,9 +86,9 @@ static bool cache_created(struct request *r, const struct create_reply *p)
 		fuse_reply_err(r->req, ESTALE);
 		return false;
 	}
-	name_cache_set(r->fs, request_id(r), r->text, &p->attr, r->stamp);
+	name_cache_set(r->view, request_id(r), r->text, &p->attr, r->stamp);
 	if (S_ISDIR(p->attr.mode) && !(p->attr.flags & ATTR_UNCHECKED))
-		name_cache_note_empty_dir(r->fs, p->attr.id, &p->applied);
+		name_cache_note_empty_dir(r->view, p->attr.id, &p->applied);
 	return true;
 }
 
@@ -97,7 +99,7 @@ static void make_answer(struct request *r, const void *reply)
 
 	if (!cache_created(r, p))
 		return;
-	fs_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
+	coherence_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
 	fuse_reply_entry(r->req, &e);
 }
 
@@ -142,7 +144,7 @@ static void create_answer(struct request *r, const void *reply)
 	const struct create_reply *p = reply;
 	const enum write_handle_start start =
 		r->fi.flags & O_TRUNC ? START_EMPTY : START_CREATED;
-	struct nodes *nodes = &r->fs->nodes;
+	struct nodes *nodes = &r->view->nodes;
 	struct fuse_entry_param e;
 	struct node *n;
 
@@ -153,13 +155,14 @@ static void create_answer(struct request *r, const void *reply)
 		n = nodes_add(nodes, p->attr.id, &p->attr);
 	if (!n || !write_take_file_handle(r, n) ||
 	    (!n->write_handle &&
-	     write_handle_open(r->fs, n, &p->attr, &p->plan, start))) {
-		open_files_remove(&r->fs->open, r->fi.fh);
+	     write_handle_open(r->modules->writes, n, &p->attr, &p->plan,
+			       start))) {
+		open_files_remove(&r->view->open, r->fi.fh);
 		fuse_reply_err(r->req, ENFILE);
 		return;
 	}
 	nodes_bind(nodes, n, true);
-	fs_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
+	coherence_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
 	write_reply_open(r, n, &e);
 	write_handle_settle(n);
 }
@@ -200,19 +203,19 @@ static void entries_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 /* ---- removing ---- */
 
 /* Open descriptors keep working, but their edits stay on this mountpoint. */
-static void note_removed(struct fs *fs, uint64_t id)
+static void note_removed(struct fs_writes *writes, uint64_t id)
 {
-	const struct attr *a = open_files_get(&fs->open, id);
-	struct node *n = nodes_of_version(&fs->nodes, id);
+	const struct attr *a = open_files_get(&writes->view->open, id);
+	struct node *n = nodes_of_version(&writes->view->nodes, id);
 
-	name_cache_note_removed(fs, id);
-	late_errors_note_removal(fs, id);
-	if (!n && a && !nodes_get(&fs->nodes, id))
-		n = nodes_add(&fs->nodes, id, a);
+	name_cache_note_removed(writes->view, id);
+	late_errors_note_removal(writes, id);
+	if (!n && a && !nodes_get(&writes->view->nodes, id))
+		n = nodes_add(&writes->view->nodes, id, a);
 	if (!n)
 		return;
 	node_mark_removed(n);
-	nodes_save(&fs->nodes, n);
+	nodes_save(&writes->view->nodes, n);
 }
 
 static void remove_ask(struct request *r)
@@ -224,8 +227,8 @@ static void remove_answer(struct request *r, const void *reply)
 {
 	const struct remove_reply *p = reply;
 
-	note_removed(r->fs, p->id);
-	name_cache_set(r->fs, request_id(r), r->text, NULL, r->stamp);
+	note_removed(r->modules->writes, p->id);
+	name_cache_set(r->view, request_id(r), r->text, NULL, r->stamp);
 	fuse_reply_err(r->req, 0);
 }
 
@@ -270,10 +273,10 @@ static void note_renamed(struct request *r, uint64_t dir, const char *name,
 {
 	struct known_name k;
 
-	if (name_cache_attrs(r->fs, id, &k))
-		name_cache_set(r->fs, dir, name, &k.attr, r->stamp);
+	if (name_cache_attrs(r->view, id, &k))
+		name_cache_set(r->view, dir, name, &k.attr, r->stamp);
 	else
-		name_cache_invalidate(r->fs, dir, name);
+		name_cache_invalidate(r->view, dir, name);
 }
 
 static void rename_reply(struct request *r, const void *reply ATTR_UNUSED)
@@ -291,12 +294,12 @@ static void rename_on_loan_end(struct timer *t)
 static bool renamed_another(const struct request *r, uint64_t from, uint64_t id)
 {
 	struct known_name room;
-	const struct known_name *k =
-		names_get(&r->fs->names, from, r->text, strlen(r->text), &room);
+	const struct known_name *k = names_get(&r->view->names, from, r->text,
+					       strlen(r->text), &room);
 
 	return k && k->attr.id && k->attr.id != id &&
-	       r->fs->o.ttl_ms <= LEASE_MS &&
-	       leases_ttl_is_running(r->fs->leases, k->attr.id);
+	       r->env->o.ttl_ms <= LEASE_MS &&
+	       leases_ttl_is_running(r->view->leases, k->attr.id);
 }
 
 /* The kernel gives the new name to the entry that it has cached.  If that is
@@ -309,8 +312,9 @@ static void rename_reply_later(struct request *r)
 
 	r->ops = &last;
 	m->held = request_hold(r);
-	loop_timer_start(r->fs->loop, &m->loan_end,
-			 r->fs->o.ttl_ms + KERNEL_TICKS_MS, rename_on_loan_end);
+	loop_timer_start(r->env->loop, &m->loan_end,
+			 r->env->o.ttl_ms + KERNEL_TICKS_MS,
+			 rename_on_loan_end);
 }
 
 static void rename_confirmed(struct request *r, int code)
@@ -318,8 +322,10 @@ static void rename_confirmed(struct request *r, int code)
 	const struct rename_state *m = r->more;
 
 	if (code) {
-		name_cache_invalidate(r->fs, fs_id(r->fs, m->from), r->text);
-		name_cache_invalidate(r->fs, fs_id(r->fs, m->to), m->name);
+		name_cache_invalidate(r->view, view_id(r->view, m->from),
+				      r->text);
+		name_cache_invalidate(r->view, view_id(r->view, m->to),
+				      m->name);
 		fs_reply_error(r->req, r->node, "rename", code, &r->call.err);
 	} else if (m->another) {
 		rename_reply_later(r);
@@ -332,7 +338,7 @@ static void rename_answer(struct request *r, const void *reply)
 {
 	const struct rename_reply *p = reply;
 	struct rename_state *m = r->more;
-	const uint64_t from = fs_id(r->fs, m->from);
+	const uint64_t from = view_id(r->view, m->from);
 	const struct change *c;
 	size_t i;
 
@@ -341,13 +347,13 @@ static void rename_answer(struct request *r, const void *reply)
 	     i++) {
 		c = &p->applied.changes.at[i];
 		if (c->gone && c->id != p->id)
-			note_removed(r->fs, c->id);
+			note_removed(r->modules->writes, c->id);
 	}
 	if (m->how == CLIENT_RENAME_EXCHANGE)
-		name_cache_invalidate(r->fs, from, r->text);
+		name_cache_invalidate(r->view, from, r->text);
 	else
-		name_cache_set(r->fs, from, r->text, NULL, r->stamp);
-	note_renamed(r, fs_id(r->fs, m->to), m->name, p->id);
+		name_cache_set(r->view, from, r->text, NULL, r->stamp);
+	note_renamed(r, view_id(r->view, m->to), m->name, p->id);
 	if (p->unconfirmed)
 		confirm_start(r, p->id, rename_confirmed);
 	else
@@ -359,8 +365,8 @@ static void rename_fail(struct request *r, int code)
 	const struct rename_state *m = r->more;
 
 	if (code == -EEXIST || code == -ENOENT) {
-		invalidate_name(r, fs_id(r->fs, m->from), r->text);
-		invalidate_name(r, fs_id(r->fs, m->to), m->name);
+		invalidate_name(r, view_id(r->view, m->from), r->text);
+		invalidate_name(r, view_id(r->view, m->to), m->name);
 	}
 	stale_fail_in(r, m->to, code);
 }
@@ -370,12 +376,12 @@ static void rename_ask(struct request *r)
 	static const struct request_ops last = { "rename", rename_ask,
 						 rename_answer, rename_fail };
 	const struct rename_state *m = r->more;
-	const struct client_at from = { fs_id(r->fs, m->from), r->text };
-	const struct client_at to = { fs_id(r->fs, m->to), m->name };
+	const struct client_at from = { view_id(r->view, m->from), r->text };
+	const struct client_at to = { view_id(r->view, m->to), m->name };
 
 	r->ops = &last;
 	change_call(r, client_rename_confirmed(client_rename(from, to, m->how),
-					       r->fs->o.write_type));
+					       r->env->o.write_type));
 }
 
 static void synced_answer(struct request *r, const void *reply ATTR_UNUSED)
@@ -392,7 +398,8 @@ static void committed_answer(struct request *r, const void *reply ATTR_UNUSED)
 	const struct rename_state *m = r->more;
 
 	r->ops = &next;
-	deferred_sync(r->fs, &m->moved, request_go_on, request_hold(r));
+	deferred_sync(r->modules->writes, &m->moved, request_go_on,
+		      request_hold(r));
 }
 
 /* A program that writes a file and renames it expects the new name to have the
@@ -402,7 +409,7 @@ static void commit_source(struct request *r, const struct attr *a)
 {
 	static const struct request_ops next = { "rename", rename_ask,
 						 committed_answer, NULL };
-	const struct node *n = nodes_of_file(&r->fs->nodes, attr_ino(a));
+	const struct node *n = nodes_of_file(&r->view->nodes, attr_ino(a));
 	struct rename_state *m = r->more;
 
 	m->moved = (struct late_scope){ .ino = attr_ino(a), .version = a->id };
@@ -410,12 +417,12 @@ static void commit_source(struct request *r, const struct attr *a)
 		m->moved.dirs[0] = a->id;
 	/* The target is not looked up, so its directory stands for it. */
 	if (m->how == CLIENT_RENAME_EXCHANGE)
-		m->moved.dirs[1] = fs_id(r->fs, m->to);
+		m->moved.dirs[1] = view_id(r->view, m->to);
 	r->ops = &next;
-	deferred_start_all(r->fs);
+	deferred_start_all(r->modules->writes);
 	if (n)
-		write_handle_commit_no_wait(r->fs, n->s.id, request_go_on,
-					    request_hold(r));
+		write_handle_commit_no_wait(r->modules->writes, n->s.id,
+					    request_go_on, request_hold(r));
 	else
 		committed_answer(r, NULL);
 }
@@ -436,13 +443,14 @@ static void source_fail(struct request *r, int code)
 static void source_ask(struct request *r)
 {
 	const uint64_t dir =
-		fs_id(r->fs, ((struct rename_state *)r->more)->from);
+		view_id(r->view, ((struct rename_state *)r->more)->from);
 	const size_t len = strlen(r->text);
 	struct known_name room;
 	const struct known_name *k =
-		names_get(&r->fs->names, dir, r->text, len, &room);
+		names_get(&r->view->names, dir, r->text, len, &room);
 
-	if (!write_handles_exist(r->fs) && !deferred_has_any(r->fs))
+	if (!write_handles_exist(r->modules->writes) &&
+	    !deferred_has_any(r->modules->writes))
 		rename_ask(r);
 	else if (k && k->attr.id)
 		commit_source(r, &k->attr);
@@ -486,7 +494,7 @@ static void entries_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 static void persist_answer(struct request *r, const void *reply)
 {
 	const struct persist_reply *p = reply;
-	const uint64_t now_ms = loop_now_ms(r->fs->loop) + 1;
+	const uint64_t now_ms = loop_now_ms(r->env->loop) + 1;
 
 	if (!p->trouble || !r->offset)
 		r->offset = p->trouble ? now_ms : 0;
@@ -520,8 +528,8 @@ static void plan_answer(struct request *r, const void *reply)
 						 persist_answer,
 						 fsyncdir_fail };
 	const struct plan_write_reply *p = reply;
-	const uint32_t type = r->fs->o.write_type != WRITE_INHERITED
-				      ? r->fs->o.write_type
+	const uint32_t type = r->env->o.write_type != WRITE_INHERITED
+				      ? r->env->o.write_type
 				      : p->plan.type;
 
 	if (type != WRITE_CACHE_THROUGH && type != WRITE_THROUGH) {
@@ -546,7 +554,8 @@ static void fsyncdir_sync(struct request *r)
 {
 	const struct late_scope below = { .dirs = { request_id(r) } };
 
-	deferred_sync(r->fs, &below, request_go_on, request_hold(r));
+	deferred_sync(r->modules->writes, &below, request_go_on,
+		      request_hold(r));
 }
 
 static void entries_fsyncdir(fuse_req_t req, fuse_ino_t ino,

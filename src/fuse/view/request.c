@@ -1,4 +1,4 @@
-#include "fuse/request.h"
+#include "fuse/view/request.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -11,7 +11,9 @@ struct request *request_new(fuse_req_t req, const struct request_ops *ops,
 {
 	struct request *r = mem_alloc(sizeof(*r));
 
-	r->fs = fs_of(req);
+	r->env = env_of(req);
+	r->view = view_of(req);
+	r->modules = modules_of(req);
 	r->req = req;
 	r->ops = ops;
 	r->node = node;
@@ -44,7 +46,7 @@ static void on_cancel(struct wait *w)
 
 uint64_t request_id(const struct request *r)
 {
-	return fs_id(r->fs, r->node);
+	return view_id(r->view, r->node);
 }
 
 static void fail(struct request *r, int code)
@@ -82,9 +84,9 @@ static void on_reply(struct cluster_call *call, int code, const void *reply)
 		return;
 	}
 	if (code == -ESTALE && r->node == FUSE_ROOT_ID && !r->retried &&
-	    r->fs->o.path[1]) {
+	    r->env->o.path[1]) {
 		r->retried = true; /* the directory was made anew? */
-		fs_set_root(r->fs, 0);
+		view_set_root(r->view, 0);
 		begin(r);
 	} else if (code) {
 		fail(r, code);
@@ -114,7 +116,7 @@ void request_call(struct request *r, struct client_operation operation)
 {
 	r->calling = true;
 	wait_begun(&r->wait);
-	client_run(r->fs->o.client, &r->call, operation, on_reply);
+	client_run(r->env->client, &r->call, operation, on_reply);
 }
 
 static void on_root(struct cluster_call *call, int code, const void *reply)
@@ -126,7 +128,7 @@ static void on_root(struct cluster_call *call, int code, const void *reply)
 	if (!code && !S_ISDIR(stat->attr.mode))
 		code = -ENOTDIR;
 	if (!code)
-		fs_set_root(r->fs, stat->attr.id);
+		view_set_root(r->view, stat->attr.id);
 	if (still_wanted(r)) {
 		if (code)
 			fail(r, code);
@@ -139,20 +141,20 @@ static void on_root(struct cluster_call *call, int code, const void *reply)
 /* Node 1 may have to be found first. */
 static void begin(struct request *r)
 {
-	if (r->node != FUSE_ROOT_ID || r->fs->root) {
+	if (r->node != FUSE_ROOT_ID || r->view->root) {
 		r->ops->ask(r);
 		return;
 	}
 	r->calling = true;
 	wait_begun(&r->wait);
-	client_run(r->fs->o.client, &r->call, client_stat(r->fs->o.path, false),
+	client_run(r->env->client, &r->call, client_stat(r->env->o.path, false),
 		   on_root);
 }
 
 void request_start(struct request *r)
 {
 	r->depth++;
-	if (wait_init(&r->wait, r->fs->loop, r->req, on_cancel))
+	if (wait_init(&r->wait, r->env->loop, r->req, on_cancel))
 		begin(r); /* else the interrupt was quicker */
 	leave(r);
 }

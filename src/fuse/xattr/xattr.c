@@ -5,7 +5,7 @@
  * A writable mountpoint answers EOPNOTSUPP for other names than user.* and
  * ACLs, after which ls -l asks for them of no other file.
  */
-#include "fuse/metadata/xattr.h"
+#include "fuse/xattr/xattr.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -14,12 +14,13 @@
 
 #include "base/mem.h"
 #include "core/acl.h"
-#include "fuse/coherence/name_cache.h"
 #include "fuse/coherence/stale_node.h"
-#include "fuse/metadata/change.h"
-#include "fuse/metadata/squash_rules.h"
+#include "fuse/common/open_access.h"
+#include "fuse/common/squash_rules.h"
+#include "fuse/prefetch/control_file.h"
+#include "fuse/view/name_cache.h"
+#include "fuse/write/change.h"
 #include "fuse/write/deferred.h"
-#include "fuse/write/writable.h"
 
 /* A writable mountpoint lists none of its own: cp -a would try to set them. */
 static const char own_listed[] =
@@ -30,23 +31,11 @@ static bool begins_with(const char *name, const char *prefix)
 	return strncmp(name, prefix, strlen(prefix)) == 0;
 }
 
-static bool is_kept(const struct fs *fs, const char *name)
+static bool is_kept(const struct fs_view *view, const char *name)
 {
 	return begins_with(name, "user.") ||
-	       (fs->o.acl &&
+	       (view->env->o.acl &&
 		(!strcmp(name, ACL_ACCESS) || !strcmp(name, ACL_DEFAULT)));
-}
-
-const struct xattr *xattr_find(const struct xattrs_reply *all, const char *name)
-{
-	const struct xattr *x = all->xattrs.at;
-	size_t i;
-
-	for (i = 0; i < all->xattrs.n; i++)
-		if (x[i].name.len == strlen(name) &&
-		    memcmp(x[i].name.ptr, name, x[i].name.len) == 0)
-			return &x[i];
-	return NULL;
 }
 
 void xattr_reply(fuse_req_t req, size_t size, const void *at, size_t len)
@@ -64,7 +53,7 @@ void xattr_reply(fuse_req_t req, size_t size, const void *at, size_t len)
 static void reply_list(struct request *r, const struct xattrs_reply *all)
 {
 	const struct xattr *x = all->xattrs.at;
-	size_t i, len = S_ISREG(r->kind) && !r->fs->o.writable
+	size_t i, len = S_ISREG(r->kind) && !r->env->o.writable
 				? sizeof(own_listed)
 				: 0;
 	char *list = mem_copy(own_listed, sizeof(own_listed));
@@ -73,7 +62,7 @@ static void reply_list(struct request *r, const struct xattrs_reply *all)
 		list = mem_resize(list, len + x[i].name.len + 1, 1);
 		memcpy(list + len, x[i].name.ptr, x[i].name.len);
 		list[len + x[i].name.len] = '\0';
-		if (is_kept(r->fs, list + len))
+		if (is_kept(r->view, list + len))
 			len += x[i].name.len + 1;
 	}
 	xattr_reply(r->req, r->size, list, len);
@@ -82,7 +71,7 @@ static void reply_list(struct request *r, const struct xattrs_reply *all)
 
 static void reply_access_acl(struct request *r, schema_bytes value)
 {
-	const struct node *n = nodes_get(&r->fs->nodes, r->node);
+	const struct node *n = nodes_get(&r->view->nodes, r->node);
 	const bool is_valid = acl_is_valid(value.ptr, value.len);
 	void *acl = mem_copy(value.ptr, value.len);
 
@@ -90,7 +79,7 @@ static void reply_access_acl(struct request *r, schema_bytes value)
 	if (is_valid && n && node_is_removed(n))
 		acl_set_mode(acl, value.len, n->s.mode);
 	if (is_valid)
-		mount_group_show_acl(&r->fs->o.mount_group, r->kind, acl,
+		mount_group_show_acl(&r->env->o.mount_group, r->kind, acl,
 				     value.len);
 	xattr_reply(r->req, r->size, acl, value.len);
 	free(acl);
@@ -151,7 +140,7 @@ static void attr_answer(struct request *r, const void *reply)
 
 	r->kind = p->attr.mode;
 	r->ops = &with_xattrs;
-	if ((p->attr.flags & ATTR_HAS_XATTRS) && !r->fs->o.snapshot)
+	if ((p->attr.flags & ATTR_HAS_XATTRS) && !r->view->snapshot)
 		xattrs_ask(r);
 	else
 		xattrs_answer(r, &(struct xattrs_reply){ 0 });
@@ -184,11 +173,12 @@ static void read_kept(fuse_req_t req, fuse_ino_t node, const char *name,
 		attr_answer,
 		attr_fail,
 	};
-	const struct fs *fs = fs_of(req);
+	const struct fs_view *view = view_of(req);
 	struct known_name room;
 	const struct known_name *k =
-		fs->leases ? name_cache_attrs(fs, fs_id(fs, node), &room)
-			   : NULL;
+		view->leases
+			? name_cache_attrs(view, view_id(view, node), &room)
+			: NULL;
 	struct request *r =
 		request_new(req, k ? &with_xattrs : &ops, node, name);
 
@@ -205,16 +195,17 @@ static void read_kept(fuse_req_t req, fuse_ino_t node, const char *name,
 
 void fs_getxattr(fuse_req_t req, fuse_ino_t ino, const char *name, size_t size)
 {
-	const struct fs *fs = fs_of(req);
+	const struct fs_view *view = view_of(req);
 
 	if (begins_with(name, XATTR_VIRTUAL))
 		xattr_virtual_get(req, ino, name, size);
-	else if (is_kept(fs, name) && !fs->o.snapshot)
+	else if (is_kept(view, name) && !view->snapshot)
 		read_kept(req, ino, name, size);
-	else if (!fs->o.acl && !strcmp(name, ACL_ACCESS))
+	else if (!view->env->o.acl && !strcmp(name, ACL_ACCESS))
 		fuse_reply_err(req, EOPNOTSUPP); /* `fs setfacl` asks */
 	else
-		fuse_reply_err(req, fs->o.writable ? EOPNOTSUPP : ENODATA);
+		fuse_reply_err(req,
+			       view->env->o.writable ? EOPNOTSUPP : ENODATA);
 }
 
 void fs_listxattr(fuse_req_t req, fuse_ino_t ino, size_t size)
@@ -284,7 +275,7 @@ static void convert_on_xattrs(struct request *r, const void *reply)
 	const struct xattr *x = xattr_find(reply, ACL_ACCESS);
 	const schema_bytes stored = x ? x->value : (schema_bytes){ 0 };
 
-	mount_group_acl_to_store(&r->fs->o.mount_group, (uint32_t)r->offset,
+	mount_group_acl_to_store(&r->env->o.mount_group, (uint32_t)r->offset,
 				 stored.ptr, stored.len,
 				 r->text + sizeof(ACL_ACCESS), r->size);
 	r->ops = &set_ops;
@@ -312,7 +303,7 @@ static void set_begin(struct request *r, const void *reply ATTR_UNUSED)
 							convert_on_attr,
 							set_fail };
 	const void *value = r->text + strlen(r->text) + 1;
-	const bool converts = r->fs->o.mount_group.is_set &&
+	const bool converts = r->env->o.mount_group.is_set &&
 			      !strcmp(r->text, ACL_ACCESS) &&
 			      acl_is_valid(value, r->size);
 
@@ -323,8 +314,9 @@ static void set_begin(struct request *r, const void *reply ATTR_UNUSED)
 /* An ACL sets the mode too, so it must not overtake a deferred chmod. */
 static void set_await_attrs(struct request *r)
 {
-	if (!strcmp(r->text, ACL_ACCESS) && deferred_has_attrs(r->fs, r->node))
-		deferred_wait_file(r->fs, r->node, request_go_on,
+	if (!strcmp(r->text, ACL_ACCESS) &&
+	    deferred_has_attrs(r->modules->writes, r->node))
+		deferred_wait_file(r->modules->writes, r->node, request_go_on,
 				   request_hold(r));
 	else
 		set_begin(r, NULL);
@@ -338,7 +330,7 @@ static void change_kept(fuse_req_t req, fuse_ino_t node, const char *name,
 	const size_t at = strlen(name) + 1;
 	struct request *r;
 
-	if (!is_kept(fs_of(req), name)) {
+	if (!is_kept(view_of(req), name)) {
 		fuse_reply_err(req, EOPNOTSUPP);
 		return;
 	}

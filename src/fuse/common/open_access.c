@@ -1,6 +1,6 @@
 /* Reads a caller's groups and capabilities from /proc, and applies the
  * permission rules of open(2) to them. */
-#include "fuse/metadata/open_access.h"
+#include "fuse/common/open_access.h"
 
 #include <fcntl.h>
 #include <linux/capability.h>
@@ -159,4 +159,16 @@ enum verdict caller_may_reuse(const struct caller *c, const struct attr *file,
 	    file->uid == dir->uid || file->uid == c->who.uid)
 		return VERDICT_ALLOWED;
 	return level < 0 ? VERDICT_UNKNOWN : VERDICT_DENIED;
+}
+
+const struct xattr *xattr_find(const struct xattrs_reply *all, const char *name)
+{
+	const struct xattr *x = all->xattrs.at;
+	size_t i;
+
+	for (i = 0; i < all->xattrs.n; i++)
+		if (x[i].name.len == strlen(name) &&
+		    memcmp(x[i].name.ptr, name, x[i].name.len) == 0)
+			return &x[i];
+	return NULL;
 }

@@ -2,7 +2,7 @@
  * Delays the reply to a link or rename request until the storage has the new
  * name.
  */
-#include "fuse/metadata/confirm_create.h"
+#include "fuse/entries/confirm_create.h"
 
 #include <errno.h>
 #include <stdlib.h>
@@ -44,7 +44,7 @@ void confirm_start(struct request *r, uint64_t id,
 {
 	struct confirming *c = mem_alloc(sizeof(*c));
 
-	c->client = r->fs->o.client;
+	c->client = r->env->client;
 	c->id = id;
 	c->ops = (struct request_ops){ r->ops->name, NULL, confirmed, done };
 	r->ops = &c->ops;

@@ -9,44 +9,46 @@
  */
 #pragma once
 
-#include "fuse/fs.h"
+#include "fuse/view/view.h"
 
 enum { NAME_CACHE_NEXT = 16 }; /* further names that a lookup requests */
 
 /* Returns the valid cached entry for the name; an id of 0 means that the name
  * does not exist.  NULL is a cache miss.  `out` is room for the result. */
-const struct known_name *name_cache_lookup(const struct fs *fs, uint64_t dir,
-					   const char *name,
+const struct known_name *name_cache_lookup(const struct fs_view *view,
+					   uint64_t dir, const char *name,
 					   struct known_name *out);
 /* The same for the attributes of a version. */
-const struct known_name *name_cache_attrs(const struct fs *fs, uint64_t id,
-					  struct known_name *out);
-bool name_cache_has_attrs(const struct fs *fs, uint64_t id);
+const struct known_name *name_cache_attrs(const struct fs_view *view,
+					  uint64_t id, struct known_name *out);
+bool name_cache_has_attrs(const struct fs_view *view, uint64_t id);
 
 /* Stores the master's reply to a lookup, and returns the name's entry. */
-struct known_name name_cache_put_lookup(struct fs *fs, uint64_t dir,
+struct known_name name_cache_put_lookup(struct fs_view *view, uint64_t dir,
 					const char *name,
 					const struct lookup_reply *p);
 /* Call when a listing has put all names of the directory into the cache. */
-void name_cache_note_listing(struct fs *fs, uint64_t dir,
+void name_cache_note_listing(struct fs_view *view, uint64_t dir,
 			     struct lease_stamp stamp);
 
 /* Applies the result of a local change to the entries that existed before it.
  * Returns the lease stamp for the attributes in its reply. */
-struct lease_stamp name_cache_apply(struct fs *fs, const struct applied *a);
+struct lease_stamp name_cache_apply(struct fs_view *view,
+				    const struct applied *a);
 /* The same for a commit, which has replaced the version `from`. */
-void name_cache_apply_commit(struct fs *fs, uint64_t from,
+void name_cache_apply_commit(struct fs_view *view, uint64_t from,
 			     const struct commit_reply *p);
 /* Records that a local change created the name, or removed it if `a`
  * is NULL. */
-void name_cache_set(struct fs *fs, uint64_t dir, const char *name,
+void name_cache_set(struct fs_view *view, uint64_t dir, const char *name,
 		    const struct attr *a, struct lease_stamp stamp);
 /* Records that the name now refers to an entry with unknown attributes. */
-void name_cache_invalidate(struct fs *fs, uint64_t dir, const char *name);
+void name_cache_invalidate(struct fs_view *view, uint64_t dir,
+			   const char *name);
 /* Keeps the attributes of a removed entry that is not a regular file: pipes and
  * directories may be open without the kernel reporting it.  Call it before
  * name_cache_set(). */
-void name_cache_note_removed(struct fs *fs, uint64_t id);
+void name_cache_note_removed(struct fs_view *view, uint64_t id);
 /* Records that a local change created this directory, which is thus empty. */
-void name_cache_note_empty_dir(struct fs *fs, uint64_t dir,
+void name_cache_note_empty_dir(struct fs_view *view, uint64_t dir,
 			       const struct applied *a);

@@ -13,8 +13,9 @@
 #include <sys/ioctl.h>
 
 #include "base/mem.h"
+#include "fuse/fs.h"
 #include "fuse/programs/certifier.h"
-#include "fuse/request.h"
+#include "fuse/view/request.h"
 #include "fuse/write/deferred.h"
 #include "wire/file_cached.h"
 #include "wire/local_certificate.h"
@@ -115,10 +116,10 @@ static void workers_answer(struct request *r, const void *reply)
 
 static void ioctl_reply_host(fuse_req_t req)
 {
-	struct local_host out = { .is_read_only = !fs_of(req)->o.writable };
+	struct local_host out = { .is_read_only = !env_of(req)->o.writable };
 
 	snprintf(out.name, sizeof(out.name), "%s",
-		 client_host(fs_of(req)->o.client));
+		 client_host(env_of(req)->client));
 	fuse_reply_ioctl(req, 0, &out, sizeof(out));
 }
 
@@ -126,15 +127,15 @@ static void ioctl_reply_host(fuse_req_t req)
  * mountpoint is writable, an open node can only grow (tail.h). */
 static void ioctl_reply_version(fuse_req_t req, fuse_ino_t node)
 {
-	const struct fs *fs = fs_of(req);
-	const struct node *n = nodes_get(&fs->nodes, node);
+	const struct fs_view *view = view_of(req);
+	const struct node *n = nodes_get(&view->nodes, node);
 	struct local_version out = {
 		.unchanged_us = n ? node_unchanged_us(n) : UINT64_MAX,
-		.is_final = !fs->o.writable,
+		.is_final = !view->env->o.writable,
 	};
 
-	if (out.unchanged_us && !open_files_count(&fs->open, node).writers)
-		out.id = fs_id(fs, node);
+	if (out.unchanged_us && !open_files_count(&view->open, node).writers)
+		out.id = view_id(view, node);
 	fuse_reply_ioctl(req, 0, &out, sizeof(out));
 }
 
@@ -150,7 +151,8 @@ void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 	};
 
 	if (cmd == (unsigned)LOCAL_CERTIFICATE_IOCTL && flags & FUSE_IOCTL_DIR)
-		certifier_serve(req, ino, in, in_size);
+		certifier_serve(fs_from(modules_of(req))->certifier, req, ino,
+				in, in_size);
 	else if (cmd == (unsigned)LOCAL_HOST_IOCTL && flags & FUSE_IOCTL_DIR)
 		ioctl_reply_host(req);
 	else if (cmd == (unsigned)DEFERRED_STATUS_IOCTL &&

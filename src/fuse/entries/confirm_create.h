@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "fuse/request.h"
+#include "fuse/view/request.h"
 
 /* Waits until the file `id` is persisted.  Then `done` must reply:
  * `code` is 0, -EEXIST if the name was taken, or another error. */

@@ -10,7 +10,7 @@
  * A record is written, then recorded as the newest, then linked.  Opening the
  * file links the newest record again, in case a kill interrupted that step.
  */
-#include "fuse/dataset/snapshot.h"
+#include "fuse/view/snapshot.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -1,6 +1,6 @@
 /* Opens the existing file when a CREATE loses the race for its name to another
  * host: looks the name up, checks permissions, and opens the file. */
-#include "fuse/metadata/create_race.h"
+#include "fuse/entries/create_race.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -8,11 +8,10 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "fuse/coherence/revalidate.h"
 #include "fuse/coherence/stale_node.h"
-#include "fuse/metadata/open_access.h"
-#include "fuse/metadata/squash_rules.h"
-#include "fuse/metadata/xattr.h"
+#include "fuse/common/open_access.h"
+#include "fuse/common/squash_rules.h"
+#include "fuse/write/revalidate.h"
 #include "fuse/write/writable.h"
 #include "launch/private_mount.h"
 
@@ -39,7 +38,8 @@ static pid_t thread_of(const struct request *r)
 
 static void race_leave_to_kernel(struct request *r)
 {
-	(void)retry_refuse(&r->fs->retries, thread_of(r), r->node);
+	(void)retry_refuse(&r->modules->coherence->retries, thread_of(r),
+			   r->node);
 	fuse_reply_err(r->req, ESTALE);
 }
 
@@ -47,7 +47,7 @@ static void race_leave_to_kernel(struct request *r)
 static void race_opened(struct request *r, const void *reply ATTR_UNUSED)
 {
 	const struct create_race *c = r->more;
-	struct node *n = nodes_get(&r->fs->nodes, c->node);
+	struct node *n = nodes_get(&r->view->nodes, c->node);
 	const struct attr a = node_attr(n);
 	struct fuse_entry_param e = { .ino = c->node };
 
@@ -55,7 +55,7 @@ static void race_opened(struct request *r, const void *reply ATTR_UNUSED)
 		fuse_reply_err(r->req, ENFILE);
 		return;
 	}
-	fs_stat_node(r->req, c->node, &a, &e.attr);
+	coherence_stat_node(r->req, c->node, &a, &e.attr);
 	write_reply_open(r, n, &e);
 }
 
@@ -129,8 +129,9 @@ static void race_identify(const struct request *r, struct caller *caller)
 	const struct fuse_ctx *who = fuse_req_ctx(r->req);
 
 	caller_init(caller, who->pid, who->uid, who->gid);
-	caller->who.mount_group = r->fs->o.mount_group;
-	if (r->fs->o.root_squash && who->uid == NOBODY && !caller->groups_known)
+	caller->who.mount_group = r->env->o.mount_group;
+	if (r->env->o.root_squash && who->uid == NOBODY &&
+	    !caller->groups_known)
 		caller->groups_known = caller->capabilities_known = true;
 }
 
@@ -141,12 +142,13 @@ static void race_open(struct request *r, const struct attr *a)
 	struct create_race *c = r->more;
 	struct fuse_entry_param e;
 
-	fs_entry(r->req, request_id(r), a, (struct lease_stamp){ 0 }, &e);
+	coherence_entry(r->req, request_id(r), a, (struct lease_stamp){ 0 },
+			&e);
 	c->node = e.ino;
-	retry_note_lookup(&r->fs->retries, thread_of(r), r->node, e.ino,
-			  (schema_bytes){ 0 });
+	retry_note_lookup(&r->modules->coherence->retries, thread_of(r),
+			  r->node, e.ino, (schema_bytes){ 0 });
 	r->ops = &next;
-	revalidate_for_write(r->fs, c->node, thread_of(r),
+	revalidate_for_write(r->modules->writes, c->node, thread_of(r),
 			     r->fi.flags & O_TRUNC, request_go_on,
 			     request_hold(r));
 }
@@ -165,8 +167,8 @@ static void race_decide(struct request *r, const struct attr *a,
 	struct caller caller;
 	enum verdict verdict;
 
-	dir.mode = mount_group_shown_mode(&r->fs->o.mount_group, dir.mode);
-	file.mode = mount_group_shown_mode(&r->fs->o.mount_group, file.mode);
+	dir.mode = mount_group_shown_mode(&r->env->o.mount_group, dir.mode);
+	file.mode = mount_group_shown_mode(&r->env->o.mount_group, file.mode);
 	private_mount_show(&dir.uid, &dir.gid, &dir.mode);
 	private_mount_show(&file.uid, &file.gid, &file.mode);
 	race_identify(r, &caller);
@@ -200,7 +202,7 @@ static void race_found(struct request *r, const void *reply)
 	const struct attr *a = &((const struct lookup_reply *)reply)->attr;
 	const bool owns = fuse_req_ctx(r->req)->uid == a->uid;
 	const bool has_acl =
-		!owns && r->fs->o.acl && (a->flags & ATTR_HAS_XATTRS);
+		!owns && r->env->o.acl && (a->flags & ATTR_HAS_XATTRS);
 	const int level = owns ? 0 : caller_protection_level();
 	struct create_race *c = r->more;
 

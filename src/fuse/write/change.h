@@ -1,6 +1,6 @@
 /*
  * FUSE requests that modify the namespace.  Each is a request as in
- * fuse/request.h that also makes one modifying call to the master.
+ * fuse/view/request.h that also makes one modifying call to the master.
  *
  * The change is applied exactly once, even if the kernel resends the request to
  * a restarted fuse process.  The leases and the name cache (name_cache.h) are
@@ -16,7 +16,7 @@
  */
 #pragma once
 
-#include "fuse/request.h"
+#include "fuse/view/request.h"
 
 /* Like request_new().  Call it inside the handler, then request_start(). */
 struct request *change_new(fuse_req_t req, const struct request_ops *ops,

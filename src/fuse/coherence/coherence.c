@@ -1,0 +1,220 @@
+/* Implements coherence.h. */
+#include "fuse/coherence/coherence.h"
+
+#include "base/time_ns.h"
+#include "fuse/coherence/page_cache.h"
+#include "fuse/coherence/stale_node.h"
+#include "fuse/coherence/tail.h"
+
+/* A descriptor with passthrough can never see what is written later.  A file
+ * that was written this recently is likely to be written again. */
+#define YOUNG_NS (10 * TIME_NS_S)
+
+void coherence_init(struct coherence *coherence, struct fs_view *view,
+		    bool successor)
+{
+	*coherence = (struct coherence){ .env = view->env,
+					 .view = view,
+					 .root_is_new = !successor };
+	retries_init(&coherence->retries, view->env->loop);
+}
+
+void coherence_start(struct coherence *coherence)
+{
+	pages_init(coherence);
+	tails_start(coherence);
+}
+
+/*
+ * The kernel needs the attributes for the next use of the entry.  For one that
+ * is gone it gets ESTALE then, and looks the name up again.
+ *
+ * Names are not taken from it: that waits for the lock of their directory,
+ * which a lookup may hold that waits for us, and a process that waits there
+ * cannot be killed and replaced.
+ */
+bool coherence_note_change(struct coherence *coherence, uint64_t id)
+{
+	const struct node *n = nodes_of_version(&coherence->view->nodes, id);
+	const bool expired =
+		(coherence->root_is_new && id == coherence->view->root) ||
+		session_expire_attrs(coherence->env->device,
+				     view_node(coherence->view, id));
+
+	stale_announce_readers(coherence, id);
+	tail_watch(coherence, id);
+	if (n) {
+		tail_watch(coherence, n->s.id);
+		pages_note_expiry(coherence, n->s.id);
+	}
+	if (n && n->s.id != id)
+		return session_expire_attrs(coherence->env->device, n->s.id);
+	return expired;
+}
+
+/* ---- entries and attributes ---- */
+
+static bool is_writable_file(const struct attr *a)
+{
+	return S_ISREG(a->mode) && (a->flags & ATTR_WRITABLE);
+}
+
+static void stat_node(fuse_req_t req, const struct node *n, struct stat *st)
+{
+	struct coherence *coherence = coherence_of(req);
+	const struct attr a = node_attr(n);
+
+	view_fill_stat(coherence->view, &a, st);
+	if (node_is_removed(n))
+		st->st_nlink = 0;
+	pages_before_attrs(coherence, n, fuse_req_ctx(req)->pid);
+}
+
+void coherence_stat_node(fuse_req_t req, fuse_ino_t node, const struct attr *a,
+			 struct stat *st)
+{
+	struct coherence *coherence = coherence_of(req);
+	struct node *n = nodes_get(&coherence->view->nodes, node);
+
+	if (n) {
+		nodes_update(&coherence->view->nodes, n, a);
+		stat_node(req, n, st);
+	} else {
+		view_stat(coherence->view, a, st);
+	}
+}
+
+/* As nodes_resolve().  A writer that was sent to look the name up again must
+ * find the node that was bound for it, so that one takes the new version even
+ * if readers have it open. */
+static struct node *resolve_node(struct coherence *coherence,
+				 const struct attr *a)
+{
+	struct node *n = nodes_of_file(&coherence->view->nodes, attr_ino(a));
+
+	if (n && a->id > n->s.version && !n->write_handle &&
+	    retry_expects_writer(&coherence->retries, n->s.ino) &&
+	    !view_has_backing(coherence->view, n->s.id)) {
+		nodes_adopt(&coherence->view->nodes, n, a);
+		nodes_save(&coherence->view->nodes, n);
+		pages_drop(coherence, n, NULL, NULL);
+	}
+	return nodes_resolve(&coherence->view->nodes, a);
+}
+
+void coherence_reserve_node(struct coherence *coherence, pid_t thread,
+			    const struct attr *a)
+{
+	struct node *n = resolve_node(coherence, a);
+
+	if (view_has_backing(coherence->view, n ? n->s.id : a->id)) {
+		if (n)
+			nodes_bind(&coherence->view->nodes, n, false);
+		n = nodes_add(&coherence->view->nodes, 0, a);
+	} else if (!n) {
+		n = nodes_add(&coherence->view->nodes, a->id, a);
+	}
+	if (n && !node_is_removed(n))
+		nodes_bind(&coherence->view->nodes, n, true);
+	retry_expect_writer(&coherence->retries, thread, attr_ino(a));
+}
+
+/* Each commit of another host waits until the kernel has forgotten the file's
+ * name.  So where others write, the kernel asks us at each use. */
+void coherence_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
+		     struct lease_stamp stamp, struct fuse_entry_param *e)
+{
+	struct coherence *coherence = coherence_of(req);
+	const struct node *n =
+		S_ISREG(a->mode) ? resolve_node(coherence, a) : NULL;
+	const bool lent =
+		!coherence->env->o.root_squash && /* root_squash.h */
+		(!is_writable_file(a) ||
+		 !leases_dir_is_contended(coherence->view->leases, dir));
+	uint64_t ms = 0;
+
+	coherence->root_is_new = false;
+	if (!n || n->s.version == a->id)
+		ms = lent ? leases_issue_ttl(coherence->view->leases, a->id,
+					     stamp)
+			  : leases_issue_attr_ttl(coherence->view->leases,
+						  a->id, stamp);
+	*e = (struct fuse_entry_param){
+		.ino = n ? n->s.id : a->id,
+		.attr_timeout = (double)ms / 1000,
+		.entry_timeout = lent ? (double)ms / 1000 : 0,
+	};
+	if (n)
+		stat_node(req, n, &e->attr);
+	else
+		view_stat(coherence->view, a, &e->attr);
+}
+
+/* Whether the names of the version lead to this node.  The kernel learns of
+ * changes only for that one, and not for a node that was left to readers. */
+static bool is_named_node(const struct coherence *coherence, fuse_ino_t node,
+			  uint64_t id)
+{
+	const struct node *bound =
+		nodes_of_version(&coherence->view->nodes, id);
+
+	return node == (bound ? bound->s.id : view_node(coherence->view, id));
+}
+
+void coherence_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
+			  struct lease_stamp stamp)
+{
+	struct coherence *coherence = coherence_of(req);
+	uint64_t ms = 0;
+	struct stat st;
+
+	coherence_stat_node(req, node, a, &st);
+	if (a->id == view_id(coherence->view, node) &&
+	    is_named_node(coherence, node, a->id) && !coherence->root_is_new)
+		ms = is_writable_file(a)
+			     ? leases_issue_attr_ttl(coherence->view->leases,
+						     a->id, stamp)
+			     : leases_issue_ttl(coherence->view->leases, a->id,
+						stamp);
+	fuse_reply_attr(req, &st, (double)ms / 1000);
+}
+
+/* ---- opens ---- */
+
+static bool is_young(const struct coherence *coherence, const struct attr *a)
+{
+	return coherence->env->o.writable && (a->flags & ATTR_WRITABLE) &&
+	       (a->mode & 0222) &&
+	       fs_time_ns() + YOUNG_NS - a->mtime_ns < 2 * YOUNG_NS;
+}
+
+struct open_mode coherence_open(struct coherence *coherence, fuse_ino_t node,
+				const struct attr *a, pid_t thread)
+{
+	const struct node *n = nodes_get(&coherence->view->nodes, node);
+	struct open_mode o = { 0 };
+	struct attr latest;
+	const bool follows =
+		coherence->tails &&
+		view_known(coherence->view, view_id(coherence->view, node),
+			   &latest);
+	const bool grows = follows && tail_is_growing(&latest);
+	const bool empty =
+		follows && !latest.length && (latest.flags & ATTR_WRITABLE);
+
+	retry_end(&coherence->retries, thread);
+	o.not_first = grows || is_young(coherence, a) ||
+		      retry_expects_writer(&coherence->retries, attr_ino(a));
+	/* A cached read is not safe while the size changes (page_cache.h). */
+	o.direct = (grows && !tail_looks_complete(&latest)) || empty ||
+		   open_files_count(&coherence->view->open, node).writers;
+	if (n) {
+		o.never = n->write_handle != NULL;
+		o.not_first |= loop_now_ms(coherence->env->loop) <
+			       n->writer_expected_until_ms;
+		o.direct |=
+			n->write_handle && pages_are_shared(coherence, node);
+		o.pages_outdated = node_has_outdated_pages(n);
+	}
+	return o;
+}

@@ -1,0 +1,14 @@
+/*
+ * The handlers that create, link, rename and remove names on a writable
+ * mountpoint.  They keep no state beyond their requests.
+ */
+#pragma once
+
+#include "fuse/write/change.h"
+
+void entries_ops(struct fuse_lowlevel_ops *ops);
+/* Answers a failed change of the name r->text in the request's directory. */
+void entry_fail(struct request *r, int code);
+
+void fs_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent,
+	     const char *name);

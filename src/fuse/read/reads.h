@@ -1,0 +1,50 @@
+/*
+ * Serves read-only OPEN, READ and RELEASE requests.  struct fs_reads is all the
+ * state that they use.  They never call write/ or metadata/.
+ *
+ * The handlers run on the event loop's thread.  A thread pool reads granted
+ * files, and additional loops receive data from workers (common/loops.h).
+ */
+#pragma once
+
+#include "fuse/prefetch/prefetch.h"
+#include "fuse/read/audit_opens.h"
+#include "fuse/read/deferred_open.h"
+#include "fuse/read/nowait.h"
+#include "fuse/read/passthrough.h"
+
+struct fs_reads {
+	const struct fs_env *env;
+
+	/* Shared with other modules. */
+	struct fs_view *view;
+	struct coherence *coherence; /* used only by OPEN */
+	struct prefetch *prefetch;
+	struct loops *loops;
+	struct audit_opens *audit; /* NULL unless audit.opens is on */
+
+	/* State by file, which all requests for that file must see. */
+	struct passthrough passthrough;
+	struct deferred_opens deferred_opens;
+
+	/* State of the serving thread, on which no other request depends. */
+	void *hot; /* FS_HOT bytes, for reads that are answered on the loop */
+	struct nowait nowait;
+};
+
+static inline struct fs_reads *reads_of(fuse_req_t req)
+{
+	return modules_of(req)->reads;
+}
+
+/* The caller has set the fields above `passthrough`, and zeroed the others. */
+void fs_reads_init(struct fs_reads *reads);
+
+void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
+/* Answers an OPEN for reading; `unique` is that of session_unique(). */
+void fs_reply_open(fuse_req_t req, fuse_ino_t node,
+		   const struct fuse_file_info *fi, uint64_t unique);
+/* `opens`: the worker has not heard of the open yet (deferred_open.h). */
+void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
+	     struct fuse_file_info *fi, bool opens);
+void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);

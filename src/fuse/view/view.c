@@ -1,0 +1,324 @@
+/* Implements view.h. */
+#include "fuse/view/view.h"
+
+#include <inttypes.h>
+#include <string.h>
+
+#include "base/time_ns.h"
+#include "fuse/session/errors.h"
+#include "fuse/session/memory_file.h"
+#include "launch/private_mount.h"
+
+#define LOG_MODULE "fuse"
+#include "runtime/log.h"
+
+enum { LOGGED_A_SECOND = 10 };
+
+/* What programs like Python read at once, however little they want.  More would
+ * cost those who jump about, and saves nothing: who reads in order has the
+ * kernel's read-ahead. */
+#define READ_SIZE (32 << 10)
+
+/* ---- nodes and ids ---- */
+
+void view_set_root(struct fs_view *view, uint64_t id)
+{
+	view->root = id;
+	if (view->stored_root)
+		*view->stored_root = id;
+}
+
+uint64_t view_id(const struct fs_view *view, fuse_ino_t node)
+{
+	const struct node *n = nodes_get(&view->nodes, node);
+
+	if (n)
+		return n->s.version;
+	return node == FUSE_ROOT_ID ? view->root : node;
+}
+
+uint64_t view_ino(const struct fs_view *view, fuse_ino_t node)
+{
+	const uint64_t id = view_id(view, node);
+	struct attr a;
+
+	return view_known_node(view, node, &a) && a.ino ? a.ino : id;
+}
+
+fuse_ino_t view_node(const struct fs_view *view, uint64_t id)
+{
+	return id == view->root ? FUSE_ROOT_ID : id;
+}
+
+struct node *view_node_entry(struct fs_view *view, fuse_ino_t node,
+			     const struct attr *a)
+{
+	struct node *n = nodes_get(&view->nodes, node);
+	struct attr its = *a, known;
+
+	if (n)
+		return n;
+	its.id = node;
+	if (view_known(view, node, &known))
+		its.length = known.length;
+	return nodes_add(&view->nodes, node, &its);
+}
+
+/* ---- attributes ---- */
+
+bool view_known(const struct fs_view *view, uint64_t id, struct attr *out)
+{
+	struct known_name room;
+	const struct known_name *k = names_get_id(&view->names, id, &room);
+	const struct attr *a = k ? &k->attr : open_files_get(&view->open, id);
+	struct snapshot_entry e;
+
+	if (view->snapshot && snapshot_get(view->snapshot, id, &e))
+		a = &e.attr;
+	if (a)
+		*out = *a;
+	return a != NULL;
+}
+
+bool view_known_node(const struct fs_view *view, fuse_ino_t node,
+		     struct attr *out)
+{
+	const struct node *n = nodes_get(&view->nodes, node);
+
+	if (!n)
+		return view_known(view, node, out);
+	*out = node_attr(n);
+	out->length = n->s.version_length;
+	return true;
+}
+
+uint64_t view_length(const struct fs_view *view, uint64_t id)
+{
+	struct attr a;
+
+	return view_known(view, id, &a) ? a.length : UINT64_MAX;
+}
+
+static struct timespec timespec_of(uint64_t ns)
+{
+	return (struct timespec){ (time_t)time_ns_in(ns, TIME_NS_S),
+				  (long)time_ns_rest(ns, TIME_NS_S) };
+}
+
+void view_fill_stat(const struct fs_view *view, const struct attr *a,
+		    struct stat *st)
+{
+	*st = (struct stat){
+		.st_ino = attr_ino(a),
+		.st_mode = mount_group_shown_mode(&view->env->o.mount_group,
+						  a->mode),
+		.st_nlink =
+			1 + a->other_names, /* subdirectories do not count */
+		.st_uid = a->uid,
+		.st_gid = mount_group_shown_gid(&view->env->o.mount_group,
+						a->gid),
+		.st_size = (off_t)a->length,
+		.st_blksize = READ_SIZE,
+		.st_blocks = (blkcnt_t)((a->length + 511) / 512),
+	};
+	private_mount_show(&st->st_uid, &st->st_gid, &st->st_mode);
+	st->st_atim = st->st_mtim = timespec_of(a->mtime_ns);
+	st->st_ctim = timespec_of(a->ctime_ns ? a->ctime_ns : a->mtime_ns);
+	if (S_ISLNK(a->mode))
+		st->st_size = (off_t)a->target.len;
+}
+
+void view_stat(struct fs_view *view, const struct attr *a, struct stat *st)
+{
+	view_fill_stat(view, a, st);
+	if (S_ISREG(a->mode) && !view->snapshot &&
+	    !names_has_id(&view->names, a->id))
+		names_put(&view->names, a->id, "", 0, a,
+			  (struct lease_stamp){ 0 });
+}
+
+void view_keep_ticket(struct fs_view *view, uint64_t id)
+{
+	struct snapshot_entry e;
+	uint64_t ticket;
+
+	if (!view->snapshot || !snapshot_get(view->snapshot, id, &e) ||
+	    !e.attr.ticket)
+		return;
+	ticket = client_keep_ticket(view->env->client, id, e.attr.ticket);
+	if (ticket != e.attr.ticket)
+		snapshot_set_ticket(view->snapshot, id, ticket);
+}
+
+/* ---- open files and directories ---- */
+
+bool view_has_backing(const struct fs_view *view, fuse_ino_t node)
+{
+	const struct backing *b = open_files_backing(&view->open, node);
+
+	return b && b->id;
+}
+
+bool view_dir_is_open(const struct fs_view *view, fuse_ino_t node)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while ((slot = map_next(&view->dirs, &at)))
+		if (((const struct open_dir *)slot->value)->id ==
+		    view_id(view, node))
+			return true;
+	return false;
+}
+
+static size_t view_list_open_dirs(const struct fs_view *view, uint64_t *ids,
+				  size_t max)
+{
+	const struct map_slot *slot;
+	size_t at = 0, n = 0;
+
+	while (n < max && (slot = map_next(&view->dirs, &at)))
+		ids[n++] = ((const struct open_dir *)slot->value)->id;
+	return view->dirs.used;
+}
+
+size_t view_list_open(const struct fs_view *view, uint64_t *inos, size_t max)
+{
+	size_t n = view_list_open_dirs(view, inos, max), at = 0;
+	const struct map_slot *slot;
+
+	for (; (slot = map_next(&view->open.by_id, &at)); n++)
+		if (n < max)
+			inos[n] = view_ino(view, slot->key);
+	return n;
+}
+
+/* ---- errors ---- */
+
+/* An under-storage that is down fails thousands of reads a second. */
+static void log_eio(struct fs_view *view, uint64_t node, const char *what,
+		    int code, const struct err *err)
+{
+	uint64_t second = loop_now_ms(view->env->loop) / 1000;
+
+	if (second != view->logged_second) {
+		view->logged_second = second;
+		view->logged = 0;
+	}
+	if (view->logged++ < LOGGED_A_SECOND)
+		log_warn("FUSE request failed",
+			 "request=%s node=%" PRIu64 " code=%d error=\"%s\"",
+			 what, node, code,
+			 err && err->msg[0] ? err->msg : err_text(code));
+	else if (view->logged == LOGGED_A_SECOND + 1)
+		log_warn("further failed FUSE requests are not logged in this "
+			 "second",
+			 "limit_per_second=%d", LOGGED_A_SECOND);
+}
+
+void fs_reply_error(fuse_req_t req, uint64_t node, const char *what, int code,
+		    const struct err *err)
+{
+	int number = fuse_errno(code);
+
+	if (number == EIO)
+		log_eio(view_of(req), node, what, code, err);
+	/* The kernel looks its name up again. */
+	if (number == ESTALE && view_of(req)->leases)
+		leases_invalidate(view_of(req)->leases,
+				  view_id(view_of(req), node));
+	fuse_reply_err(req, number);
+}
+
+/* ---- startup and shutdown ---- */
+
+/* The next process needs them for open files that the leader no longer has. */
+static void view_store_tickets(const struct fs_env *env)
+{
+	void *memory = memory_file_map(env->memory, MEMORY_TICKETS,
+				       MEMORY_TICKETS_BYTES);
+
+	if (memory)
+		client_store_tickets(env->client, memory, MEMORY_TICKETS_BYTES);
+}
+
+/* The directory may have been renamed, so a successor must not look its path up
+ * again. */
+static void view_open_root(struct fs_view *view, uint64_t root)
+{
+	if (strcmp(view->env->o.path, "/") == 0) {
+		view->root = root ? root : FUSE_ROOT_ID;
+		return;
+	}
+	view->stored_root = memory_file_map(view->env->memory, MEMORY_ROOT,
+					    sizeof(view->root));
+	view_set_root(view,
+		      root || !view->stored_root ? root : *view->stored_root);
+}
+
+static bool view_is_open(void *open, uint64_t id)
+{
+	return open_files_count(open, id).all > 0;
+}
+
+void view_init(struct fs_view *view, const struct fs_env *env,
+	       const struct view_options *o)
+{
+	*view = (struct fs_view){ .env = env, .snapshot = o->snapshot };
+	view_open_root(view, o->root);
+	view_store_tickets(env);
+	open_files_init(&view->open, env->loop, env->client, env->memory,
+			SESSION_MEMORY);
+	client_set_open_files(env->client, view_is_open, &view->open);
+	map_init(&view->dirs);
+	names_init(&view->names, &o->names);
+	view->names.keeps_replaced = true;
+}
+
+void view_open_leases(struct fs_view *view, const struct leases_options *o)
+{
+	view->leases = leases_new(view->env->loop, o);
+	view->name_prefetch = name_prefetch_new(&(struct name_prefetch_options){
+		.client = o->client,
+		.leases = view->leases,
+		.session = o->session,
+		.names = &view->names,
+	});
+}
+
+static void view_version_read(struct open_files *o, struct client_file *file)
+{
+	const struct fs_view *view = container_of(o, struct fs_view, open);
+	const struct node *n = nodes_get(&view->nodes, file->id);
+
+	if (n)
+		*file = (struct client_file){ node_was_emptied(n)
+						      ? 0
+						      : n->s.version,
+					      n->s.version_length };
+}
+
+int view_load_nodes(struct fs_view *view, struct err *err)
+{
+	const int rv = nodes_init(&view->nodes, &view->open, view->env->memory);
+
+	if (rv == -EPROTO)
+		return err_set(
+			err, rv,
+			"the mountpoint was created by an incompatible "
+			"version of acached: unmount it and mount it again");
+	if (rv)
+		return err_set(err, rv,
+			       "cannot map the mountpoint's memory file: %s",
+			       err_text(rv));
+	view->open.reads = view_version_read;
+	return 0;
+}
+
+void view_close_leases(struct fs_view *view, bool unmounted,
+		       void (*closed)(void *owner))
+{
+	name_prefetch_free(view->name_prefetch);
+	view->name_prefetch = NULL;
+	leases_close(view->leases, unmounted, closed);
+}

@@ -1,0 +1,27 @@
+/*
+ * The state of writing on a mountpoint.  Each part is private to the file of
+ * the same name.  Use it on the event loop's thread.
+ */
+#pragma once
+
+#include "fuse/coherence/coherence.h"
+
+struct fs_writes {
+	const struct fs_env *env;
+	struct fs_view *view;
+	struct coherence *coherence;
+	struct fs_reads *reads; /* serves files that are not being written */
+
+	/* Set by writable_start(); zero on a read-only mountpoint. */
+	struct write_handles *write_handles;
+	struct deferred *deferred;
+	struct late_errors *late_errors;
+	struct locks *locks;
+	struct list direct_writes; /* unanswered requests; see write.c */
+	struct workpool *slow; /* for work that may wait for our own replies */
+};
+
+static inline struct fs_writes *writes_of(fuse_req_t req)
+{
+	return modules_of(req)->writes;
+}
