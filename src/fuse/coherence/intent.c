@@ -6,6 +6,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <sys/syscall.h>
 
 #include "runtime/kernel.h"
@@ -91,15 +92,28 @@ enum intent intent_of(pid_t thread)
 	return intent_of_call(&call);
 }
 
-/* Linux shows the inode number since 5.14. */
+/* Uses cached attributes only, so it sends no request to this mountpoint. */
+static bool descriptor_has_ino(pid_t thread, int fd, uint64_t ino)
+{
+	struct statx st;
+	char path[48];
+
+	snprintf(path, sizeof(path), "/proc/%d/fd/%d", (int)thread, fd);
+	return !statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, &st) &&
+	       st.stx_ino == ino;
+}
+
+/* From Linux 5.14 on, fdinfo tells without entering any file system. */
 static bool is_descriptor_of(pid_t thread, int fd, uint64_t ino)
 {
 	char path[48], line[256];
 	bool same = false;
 	FILE *f;
 
+	if (kernel_is_disabled(KERNEL_FDINFO_INO) || kernel_is_before(5, 14))
+		return descriptor_has_ino(thread, fd, ino);
 	snprintf(path, sizeof(path), "/proc/%d/fdinfo/%d", (int)thread, fd);
-	f = kernel_is_disabled(KERNEL_FDINFO_INO) ? NULL : fopen(path, "re");
+	f = fopen(path, "re");
 	if (!f)
 		return false;
 	while (!same && fgets(line, sizeof(line), f))

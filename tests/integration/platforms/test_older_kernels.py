@@ -12,7 +12,7 @@ from acached import TOP
 from doctor import Doctor
 from fileio import errno_of, get, noise, put
 
-RELEASES = {"6.8": (6, 8), "6.1": (6, 1)}
+RELEASES = {"6.8": (6, 8), "5.10": (5, 10)}
 EVERY_FALLBACK = (5, 4)
 
 SAMPLE = [
@@ -61,6 +61,10 @@ def test_a_sample_of_the_tests_passes_with_every_fallback(monkeypatch):
 @pytest.mark.parametrize("release", RELEASES)
 def test_the_tests_pass_with_the_fallbacks_of(release, suite):
     run_tests(RELEASES[release], kernels.SUITES[suite] + kernels.EXCLUDED)
+
+
+def test_a_descriptor_is_recognized_with_the_fallbacks_of_5_10():
+    run_tests((5, 10), ["write/test_estale_last_attempt.py", "-k", "fstat_of"])
 
 
 def test_every_switch_is_listed_here():
