@@ -481,6 +481,7 @@ struct client_gateway {
 	uint32_t worker; /* from the reply to the last announcement */
 	bool https;
 	const char *name; /* as in announce_face_request; may be NULL */
+	bool needs_proof; /* it does not trust a bare user name */
 };
 
 /* Registers a gateway with the master for about one second: struct

@@ -126,6 +126,7 @@ struct client_operation client_announce_gateway(
 			.worker = gateway->worker,
 			.https = gateway->https,
 			.name = str_of(gateway->name ? gateway->name : ""),
+			.needs_proof = gateway->needs_proof,
 		},
 	};
 }
@@ -143,6 +144,7 @@ struct client_operation client_choose_gateway(
 			.host = str_of(asked->host),
 			.worker = asked->worker,
 			.https = asked->https,
+			.trusts_names = !asked->needs_proof,
 		},
 	};
 }

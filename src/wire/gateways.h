@@ -22,7 +22,7 @@
  * addresses of that host, excluding loopback.  `worker` is the value from the
  * previous reply.  Requires the cluster key.  With `https`, a `name` that is
  * not empty replaces the host in redirects, because the certificate is valid
- * for it.
+ * for it.  With `needs_proof`, it does not trust a bare user name.
  *
  * The reply has the worker's id, and is delayed like a long poll.  The leader
  * forgets a gateway as soon as its call is cancelled or its connection closes,
@@ -36,7 +36,8 @@
 	F(str_array, ips)        \
 	F(u32, worker)           \
 	F(bool, https)           \
-	F(str, name)
+	F(str, name)             \
+	F(bool, needs_proof)
 #define ANNOUNCE_FACE_REPLY(F) F(u32, worker)
 
 /*
@@ -46,7 +47,8 @@
  * `worker` (0 for none).  `address` in the reply is the HOST:PORT of another
  * gateway, or empty if the client should not be redirected.  Only a gateway
  * with the same value of `https` is chosen.  The reply repeats that field,
- * which a master of release 0.2.0 ignores.
+ * which a master of release 0.2.0 ignores.  If the caller `trusts_names`, no
+ * gateway that needs proof is chosen.
  */
 #define CHOOSE_FACE_REQUEST(F) \
 	F(u64, id)             \
@@ -54,7 +56,8 @@
 	F(str, client)         \
 	F(str, host)           \
 	F(u32, worker)         \
-	F(bool, https)
+	F(bool, https)         \
+	F(bool, trusts_names)
 #define CHOOSE_FACE_REPLY(F) \
 	F(str, address)      \
 	F(bool, https)

@@ -28,6 +28,11 @@ enum {
 #define SCOPE_VERIFIED   ""
 #define SCOPE_UNVERIFIED "named"
 
+/* The renewer in the redirect tokens of a gateway in simple mode.  No other
+ * token can have it.  It is signed like a scope, but gateways of release 0.3.0
+ * would refuse a new scope. */
+#define RENEWER_UNVERIFIED "/named"
+
 static void auth_sign_token(const struct webhdfs_auth *auth,
 			    struct delegation_token *t, const char *secret,
 			    const char *scope)
@@ -93,6 +98,11 @@ static int check_signature(struct api_request *req,
 
 	if (code && code != -ENOENT)
 		return code;
+	if (auth->mode != AUTH_SIMPLE &&
+	    strcmp(t->renewer, RENEWER_UNVERIFIED) == 0)
+		return invalid(req, "is from the redirect of a gateway that "
+				    "does not verify user names; log in at "
+				    "this gateway");
 	if (!code &&
 	    (auth_has_signed(auth, t, owner->secret, redirect_scope(req)) ||
 	     auth_has_signed(auth, t, owner->secret, SCOPE_VERIFIED)))
@@ -191,6 +201,8 @@ const char *webhdfs_redirect_token(struct webhdfs_auth *auth,
 		a->by_token ? a->token : token_of_request(req, LOGIN_MS);
 	struct text query = { 0 };
 
+	if (auth->mode == AUTH_SIMPLE)
+		snprintf(t.renewer, sizeof(t.renewer), RENEWER_UNVERIFIED);
 	auth_sign_token(auth, &t, req->user->secret, redirect_scope(req));
 	text_add(&query, "delegation=");
 	token_add(&query, &t, token_kind_of(req), "");

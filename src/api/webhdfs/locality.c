@@ -145,6 +145,8 @@ struct locality *locality_new(const struct webhdfs *gateway)
 		.ips.at = p->ips,
 		.https = p->certificate != NULL,
 		.name = "",
+		.needs_proof = strcmp(p->api->env->config->api_webhdfs_auth,
+				      "simple") != 0,
 	};
 	if (getifaddrs(&interfaces) == 0) {
 		add_ips(p, interfaces, AF_INET);
@@ -173,6 +175,7 @@ void locality_redirect(struct api_request *req, const struct attr *file,
 	const struct locality *p = webhdfs_of(req)->gateway->locality;
 	const struct client_gateway self = { .host = p->self.host,
 					     .https = p->self.https,
+					     .needs_proof = p->self.needs_proof,
 					     .worker = p->worker };
 
 	/* The Hadoop client sends excludedatanodes after it failed to use a

@@ -17,7 +17,7 @@ struct registered_gateway {
 	struct list link;
 	const struct known_worker *worker;
 	char *address; /* where it listens */
-	bool https;
+	bool https, needs_proof;
 	char *name; /* the host for redirects; "": one of its addresses */
 	char *ips[GATEWAY_IPS_MAX];
 	size_t n_ips;
@@ -256,6 +256,7 @@ void gateways_announce(struct gateways *all_gateways, struct rpc_call *call,
 	forget_addresses(gw);
 	gw->address = mem_strn(req->address.ptr, req->address.len);
 	gw->https = req->https;
+	gw->needs_proof = req->needs_proof;
 	gw->name = mem_strn(req->name.ptr, req->name.len);
 	while (gw->n_ips < req->ips.n && gw->n_ips < GATEWAY_IPS_MAX) {
 		ip = &req->ips.at[gw->n_ips];
@@ -317,7 +318,8 @@ static enum nearness nearness_of(const struct gateway_client *a,
 {
 	bool asked, local;
 
-	if (!gw || !gw->worker->live || gw->https != a->req->https)
+	if (!gw || !gw->worker->live || gw->https != a->req->https ||
+	    (gw->needs_proof && a->req->trusts_names))
 		return OUT_OF_REACH;
 	asked = gw->worker->id == a->req->worker;
 	local = is_on_host_of(a, gw);

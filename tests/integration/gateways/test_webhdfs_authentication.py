@@ -174,6 +174,22 @@ def test_a_token_from_a_bare_name_is_valid_in_simple_mode_only(two):
                                                        fields)) == "bob"
 
 
+def test_a_redirect_from_simple_mode_is_valid_in_simple_mode_only(two):
+    WebHdfs(two.simple, "bob").put("/all/his", b"his", permission="600")
+    token = token_of(two.simple, **named("bob"))
+    for login in (named("bob"), {"delegation": token},
+                  named("hue") | {"doas": "bob"}):
+        for op in ("OPEN", "APPEND"):
+            url = ask(two.simple, op, path="/all/his", **login).fields[
+                "Location"]
+            for data in ("true", "false"):
+                answer = ask(two.secret, op, path="/all/his", data=data,
+                             delegation=url.partition("delegation=")[2])
+                assert answer.status == 403
+                assert "does not verify user names" in answer.message
+            assert url.startswith("http://%s/" % two.simple)
+
+
 def test_a_page_of_another_site_needs_a_token(two):
     token = token_of(two.secret, two.keys["bob"])
     for page in ({"Origin": "http://elsewhere.invalid"}, {"Origin": "null"},
