@@ -622,20 +622,23 @@ static void open_journal(struct master *m)
 	m->journal = m->roster.journal = journal_start(&j);
 }
 
-static bool find_psk(void *owner, const char *name, uint8_t psk[SECRET_KEY_LEN],
-		     struct principal *p, msgpack_zone *zone,
-		     struct err *refusal)
+static enum credential_psk_kind find_psk(void *owner, const char *name,
+					 uint8_t psk[SECRET_KEY_LEN],
+					 struct principal *p,
+					 msgpack_zone *zone,
+					 struct err *refusal)
 {
 	struct master *m = owner;
 	const struct namespace *ns = journal_namespace(m->journal);
+	const enum credential_psk_kind kind =
+		psk_find(&m->identity, ns, name, psk, p, zone);
 	struct rights rights;
 	struct err err;
 
-	if (!psk_find(&m->identity, ns, name, psk, p, zone))
-		return false;
-	if (rights_of(&rights, ns, p, wall_ms(m), &err))
+	if (kind != CREDENTIAL_PSK_UNKNOWN &&
+	    rights_of(&rights, ns, p, wall_ms(m), &err))
 		*refusal = err;
-	return true;
+	return kind;
 }
 
 static void open_security(struct master *m)

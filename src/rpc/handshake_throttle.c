@@ -1,7 +1,7 @@
 /*
  * Throttles wrong secrets in a server's handshakes (runtime/throttle.h).
  *
- * A user may have chosen a weak secret.  So a pre-shared key is not even
+ * A user may have chosen a weak secret.  Such a pre-shared key is not even
  * checked while its name is throttled at the client's address.  That client
  * gets -EAGAIN, and retries.
  *

@@ -48,6 +48,11 @@ static const struct throttle_budget source_budget = {
 	THROTTLE_SOURCE_BURST, THROTTLE_SOURCE_INTERVAL_MS
 };
 
+bool throttle_secret_is_strong(const char *secret)
+{
+	return strlen(secret) >= THROTTLE_STRONG_LEN;
+}
+
 struct throttle *throttle_new(uint64_t seed)
 {
 	struct throttle *t = mem_alloc(sizeof(*t));

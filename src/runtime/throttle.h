@@ -29,6 +29,14 @@ enum {
 	THROTTLE_PENALTY = 10,
 };
 
+/* A secret of this length is taken to be random.  Even in hexadecimal it has
+ * 128 bits, which cannot be guessed at any rate. */
+enum { THROTTLE_STRONG_LEN = 32 };
+
+/* Callers check a strong secret whatever the budgets say, so wrong secrets
+ * cannot lock it out. */
+bool throttle_secret_is_strong(const char *secret);
+
 struct throttle;
 
 /* `seed` must be unpredictable, so that clients cannot aim at table slots. */
@@ -43,7 +51,7 @@ struct throttle_attempt {
 	uint64_t now_ms; /* monotonic */
 };
 
-/* Returns 0 if the secret may be checked now.  Otherwise the caller refuses the
+/* Returns 0 if a weak secret may be checked.  Otherwise the caller refuses the
  * attempt without checking it, or else a right guess would still stand out. */
 uint64_t throttle_wait_ms(const struct throttle *t,
 			  const struct throttle_attempt *a);
@@ -52,10 +60,10 @@ uint64_t throttle_wait_ms(const struct throttle *t,
 uint64_t throttle_source_wait_ms(const struct throttle *t,
 				 const struct throttle_attempt *a);
 
-/* Record the result of a check that throttle_wait_ms() has allowed.  A success
- * does not refill a budget.  throttle_note_failure() returns true if the source
- * has just become throttled, at most once a minute for all sources together, so
- * that the caller can log it. */
+/* Record the result of a check.  A success does not refill a budget.
+ * throttle_note_failure() returns true if the source has just become throttled,
+ * at most once a minute for all sources together, so that the caller can log
+ * it. */
 bool throttle_note_failure(struct throttle *t,
 			   const struct throttle_attempt *a);
 void throttle_note_success(struct throttle *t,

@@ -93,14 +93,19 @@ int credential_issue(struct credential *c, const struct principal *p,
 void credential_describe_trust(struct credential *c, msgpack_zone *zone,
 			       struct trust_state *out);
 
+enum credential_psk_kind {
+	CREDENTIAL_PSK_UNKNOWN,
+	CREDENTIAL_PSK_WEAK,
+	CREDENTIAL_PSK_STRONG, /* it cannot be guessed */
+};
+
 /* Makes a master accept pre-shared keys.  `find` runs on the connection's loop.
- * It returns false for an unknown name.  Otherwise it sets `psk`, and the
- * enrolling principal `p`, with strings in `zone`.  It also sets `refusal` if
- * the peer must be refused once it has proved the key. */
-typedef bool (*credential_psk_fn)(void *owner, const char *name,
-				  uint8_t psk[SECRET_KEY_LEN],
-				  struct principal *p, msgpack_zone *zone,
-				  struct err *refusal);
+ * For a known name it sets `psk`, and the enrolling principal `p`, with strings
+ * in `zone`.  It also sets `refusal` if the peer must be refused once it has
+ * proved the key. */
+typedef enum credential_psk_kind (*credential_psk_fn)(
+	void *owner, const char *name, uint8_t psk[SECRET_KEY_LEN],
+	struct principal *p, msgpack_zone *zone, struct err *refusal);
 void credential_accept_psk(struct credential *c, credential_psk_fn find,
 			   void *owner);
 
@@ -131,8 +136,8 @@ int credential_start_tls(struct credential *c, bool server, struct ssl_st **out,
 			 struct err *err) MUST_CHECK;
 
 enum credential_psk_event {
-	CREDENTIAL_PSK_OFFERED,
-	CREDENTIAL_PSK_WRONG, /* the name is unknown, or the key differs */
+	CREDENTIAL_PSK_OFFERED, /* not reported for a strong key */
+	CREDENTIAL_PSK_WRONG,   /* the name is unknown, or the key differs */
 	CREDENTIAL_PSK_PROVED,
 };
 

@@ -225,6 +225,7 @@ static int tls_find_psk(SSL *ssl, const uint8_t *name, size_t name_len,
 	struct tls_session *s = tls_session_of(ssl);
 	struct credential_peer *peer;
 	uint8_t psk[SECRET_KEY_LEN];
+	enum credential_psk_kind kind;
 	credential_psk_fn find;
 	void *owner;
 
@@ -242,12 +243,14 @@ static int tls_find_psk(SSL *ssl, const uint8_t *name, size_t name_len,
 		return 1;
 	memcpy(s->psk_name, name, name_len);
 	s->psk_name[name_len] = '\0';
-	s->psk_was_declined = !tls_report_psk(s, CREDENTIAL_PSK_OFFERED);
-	if (s->psk_was_declined)
-		return 0;
 	peer = credential_peer_new();
-	if (find(owner, s->psk_name, psk, &peer->principal, &peer->zone,
-		 &s->psk_refusal)) {
+	kind = find(owner, s->psk_name, psk, &peer->principal, &peer->zone,
+		    &s->psk_refusal);
+	s->psk_was_declined = kind != CREDENTIAL_PSK_STRONG &&
+			      !tls_report_psk(s, CREDENTIAL_PSK_OFFERED);
+	if (s->psk_was_declined) {
+		credential_peer_free(peer);
+	} else if (kind != CREDENTIAL_PSK_UNKNOWN) {
 		*session = tls_psk_session(ssl, psk);
 		s->psk_peer = peer;
 	} else {
@@ -255,7 +258,7 @@ static int tls_find_psk(SSL *ssl, const uint8_t *name, size_t name_len,
 		tls_report_psk(s, CREDENTIAL_PSK_WRONG);
 	}
 	secret_wipe(psk, sizeof(psk));
-	return 1;
+	return !s->psk_was_declined;
 }
 
 static SSL_CTX *tls_context_new(void)

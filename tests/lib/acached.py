@@ -460,6 +460,13 @@ class Cluster:
         return json.loads(self.admin("user", "add", name, "--json",
                                      *more).stdout)
 
+    def add_weak_user(self, name):
+        """The same, with a secret key that is short enough to guess."""
+        keys = {"access_key": name + "-key", "secret_key": "password"}
+        path = os.path.join(self.dir, name + ".keys")
+        write_key(path, "".join("%s=%s\n" % pair for pair in keys.items()))
+        return self.add_user(name, "--keys", path) | keys
+
     def workers(self):
         """What `admin report` says of them, by id."""
         return {w["id"]: w for w in self.report()["workers"]}

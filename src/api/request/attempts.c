@@ -42,12 +42,15 @@ static int attempts_refuse(struct api_request *req, uint64_t wait_ms)
 		       req->head.peer, wait_s);
 }
 
-int attempts_check(struct api_request *req, const char *account)
+int attempts_check(struct api_request *req, const char *account,
+		   const char *secret)
 {
 	const struct throttle_attempt a = attempts_of(req, account);
 	struct attempts *all = req->api->attempts;
 	uint64_t wait_ms;
 
+	if (throttle_secret_is_strong(secret))
+		return 0;
 	mutex_lock(&all->lock);
 	wait_ms = throttle_wait_ms(all->throttle, &a);
 	mutex_unlock(&all->lock);

@@ -14,16 +14,17 @@
 /* The budgets live as long as the process. */
 struct attempts *attempts_new(uint64_t seed);
 
-/* Returns ERR_THROTTLED if no secret may be accepted now.  The service
- * then refuses the request, which already has its Retry-After header. */
-int attempts_check(struct api_request *req, const char *account) MUST_CHECK;
+/* Returns ERR_THROTTLED if the account's `secret` may not be accepted now,
+ * which never happens to a strong one.  The service then refuses the request,
+ * which already has its Retry-After header.  Pass "" for an unknown account. */
+int attempts_check(struct api_request *req, const char *account,
+		   const char *secret) MUST_CHECK;
 
 /* The same for a secret that has proved wrong, before that is noted.  It tells
  * a client that tries many accounts to slow down. */
 int attempts_check_source(struct api_request *req) MUST_CHECK;
 
-/* Does attempts_check() and, if that passes, counts the failure, in one step.
- */
+/* Counts the failure, or returns ERR_THROTTLED if the budget is spent. */
 int attempts_note_failure(struct api_request *req,
 			  const char *account) MUST_CHECK;
 void attempts_note_success(struct api_request *req, const char *account);

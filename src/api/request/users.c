@@ -382,7 +382,7 @@ static int verify_basic(const struct users_waiter *w, const struct user *u)
 	    !secret_equal(u->secret, w->secret, strlen(u->secret)))
 		return err_set(&req->err, -EKEYREJECTED,
 			       "wrong user name or secret");
-	if (!w->counted && attempts_check(req, w->word))
+	if (!w->counted && attempts_check(req, w->word, u->secret))
 		return ERR_THROTTLED;
 	req->user = u;
 	req->err = (struct err){ 0 };
@@ -426,8 +426,8 @@ static void authenticate_basic(struct api_request *req, const char *encoded,
 	*colon = '\0';
 	req->claimed = w.word = pair.at;
 	w.secret = colon + 1;
-	rv = attempts_check(req, w.word);
 	u = claimed_user(&w);
+	rv = attempts_check(req, w.word, u ? u->secret : "");
 	if (!rv)
 		rv = verify_basic(&w, u);
 	/* The user may be new, or have new keys since the last poll.  If its

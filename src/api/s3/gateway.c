@@ -127,6 +127,8 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 {
 	struct s3_request *s = s3_of(req);
 
+	if (!code)
+		code = attempts_check(req, s->auth.access_key, user->secret);
 	if (code == -ENOENT) {
 		gateway_refuse_keys(
 			s, S3_InvalidAccessKeyId,
@@ -141,7 +143,7 @@ static void on_user(struct api_request *req, int code, const struct user *user)
 			"the signature does not match the request; check the "
 			"secret key, and that no proxy changes the path or a "
 			"signed header such as Host");
-	} else if (attempts_check(req, s->auth.access_key)) {
+	} else if (attempts_check(req, s->auth.access_key, user->secret)) {
 		s3_fail_code(s, ERR_THROTTLED);
 	} else {
 		attempts_note_success(req, s->auth.access_key);
@@ -214,8 +216,6 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 		req->claimed = s->auth.access_key;
 	if (error)
 		s3_fail(s, error, "%s", req->err.msg);
-	else if (attempts_check(req, s->auth.access_key))
-		s3_fail_code(s, ERR_THROTTLED);
 	else
 		users_find(req, USERS_BY_KEY, s->auth.access_key, on_user);
 }

@@ -204,6 +204,8 @@ static bool events_authenticate(struct events *e, struct http_exchange *ex)
 {
 	struct throttle_attempt a = { http_client_host(ex), "", 0 };
 
+	if (throttle_secret_is_strong(e->key) && has_valid_key(e, ex))
+		return true;
 	a.now_ms = loop_now_ms(e->http->loop);
 	if (throttle_wait_ms(e->throttle, &a)) {
 		http_field(ex, "Retry-After", "1");

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "core/namespace/users.h"
+#include "runtime/throttle.h"
 #include "security/keyring.h"
 
 #define ID_DIGITS 16
@@ -69,7 +70,8 @@ static bool psk_find_token(const struct rpc_identity *self,
 
 static bool psk_find_user(const struct rpc_identity *self,
 			  const struct namespace *ns, const char *access_key,
-			  uint8_t psk[SECRET_KEY_LEN], struct principal *p)
+			  uint8_t psk[SECRET_KEY_LEN], struct principal *p,
+			  bool *strong)
 {
 	const schema_str wanted = { access_key, strlen(access_key) };
 	char name[CREDENTIAL_PSK_NAME_MAX], user[USER_NAME_MAX + 1];
@@ -86,6 +88,7 @@ static bool psk_find_user(const struct rpc_identity *self,
 	found = psk_open(self, USER_SEAL_PURPOSE, user, u.sealed, secret);
 	if (found)
 		user_key_psk(access_key, secret, name, psk);
+	*strong = throttle_secret_is_strong(secret);
 	secret_wipe(secret, sizeof(secret));
 	p->name = u.name;
 	p->user = user_subject_id(&u);
@@ -98,21 +101,23 @@ static const char *after_prefix(const char *s, const char *prefix)
 	return strncmp(s, prefix, strlen(prefix)) ? NULL : s + strlen(prefix);
 }
 
-bool psk_find(const struct rpc_identity *self, const struct namespace *ns,
-	      const char *name, uint8_t psk[SECRET_KEY_LEN],
-	      struct principal *p, msgpack_zone *zone)
+enum credential_psk_kind psk_find(const struct rpc_identity *self,
+				  const struct namespace *ns, const char *name,
+				  uint8_t psk[SECRET_KEY_LEN],
+				  struct principal *p, msgpack_zone *zone)
 {
 	const char *token = after_prefix(name, PSK_TOKEN_PREFIX);
 	const char *user = after_prefix(name, PSK_USER_PREFIX);
+	bool strong = true; /* as the secret of every token is */
 	char *copy;
 
 	*p = (struct principal){ .role = PRINCIPAL_ENROLLING };
 	if (!(token && psk_find_token(self, ns, token, psk, p)) &&
-	    !(user && psk_find_user(self, ns, user, psk, p)))
-		return false;
+	    !(user && psk_find_user(self, ns, user, psk, p, &strong)))
+		return CREDENTIAL_PSK_UNKNOWN;
 	copy = msgpack_zone_malloc(zone, p->name.len + 1);
 	if (!copy)
 		abort();
 	p->name.ptr = memcpy(copy, p->name.ptr, p->name.len);
-	return true;
+	return strong ? CREDENTIAL_PSK_STRONG : CREDENTIAL_PSK_WEAK;
 }

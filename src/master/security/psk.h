@@ -6,6 +6,7 @@
 
 #include "core/namespace/subjects.h"
 #include "rpc/auth.h"
+#include "security/credential.h"
 #include "security/token.h"
 
 #define TOKEN_SEALED_LEN (SECRET_KEY_LEN + SECRET_OVERHEAD)
@@ -20,6 +21,7 @@ bool psk_open_token(const struct rpc_identity *self,
 
 /* Looks up a pre-shared key, as credential_psk_fn does.  rights_of() says
  * whether `p` may enroll. */
-bool psk_find(const struct rpc_identity *self, const struct namespace *ns,
-	      const char *name, uint8_t psk[SECRET_KEY_LEN],
-	      struct principal *p, msgpack_zone *zone);
+enum credential_psk_kind psk_find(const struct rpc_identity *self,
+				  const struct namespace *ns, const char *name,
+				  uint8_t psk[SECRET_KEY_LEN],
+				  struct principal *p, msgpack_zone *zone);

@@ -111,12 +111,14 @@ def test_a_new_user_is_known_on_every_loop(gateway):
 
 
 def test_the_loops_share_the_budget_of_wrong_secrets(gateway):
-    wrong = dict(gateway.root, secret_key="wrong")
+    weak = gateway.cluster.add_weak_user("weak")
+    wrong = dict(weak, secret_key="wrong")
     with one_for_each_loop(gateway, source="127.0.4.1") as (first, *others):
         def right_secret_is_refused():
             while s3(gateway, first, "GET", "/", user=wrong).status == 403:
                 pass
-            return {s3(gateway, c, "GET", "/").status for c in others} == {503}
+            return {s3(gateway, c, "GET", "/", user=weak).status
+                    for c in others} == {503}
 
         wait_for("all loops throttle", right_secret_is_refused, 60)
 

@@ -15,7 +15,7 @@ import joined
 import s3_gateway
 from acached import wait_for
 
-EVENTS_KEY = "0123456789abcdefgh"
+EVENTS_KEY = "0123456789abcdef" * 2
 BURST = 20
 
 
@@ -27,7 +27,7 @@ def gateway(program):
                 program, "--set", "api.webhdfs=0", "--set", "api.web=0",
                 "--set", "master.http=127.0.0.1:0",
                 "--set", "master.events-key-file=" + key.name):
-            g.ann = g.cluster.add_user("ann")
+            g.ann = g.cluster.add_weak_user("ann")
             yield g
 
 
@@ -117,6 +117,24 @@ def test_many_names_are_throttled_but_not_neighbours(gateway, ask, source):
     assert ask(gateway, source, gateway.ann).status == 200
 
 
+def by_events(gateway, source, user):
+    """After a successful login, the empty event gets status 400."""
+    key = EVENTS_KEY if user is gateway.root else user["secret_key"]
+    return send(gateway, source, "master.http", "POST", "/events",
+                {"Authorization": "Bearer " + key})
+
+
+@pytest.mark.parametrize("ask, source, accepted", [
+    (by_s3, "127.0.5.1", 200), (by_webhdfs, "127.0.5.2", 200),
+    (by_web, "127.0.5.3", 200), (by_events, "127.0.5.4", 400)])
+def test_wrong_secrets_do_not_lock_out_a_long_one(gateway, ask, source,
+                                                  accepted):
+    wrong = dict(gateway.root, secret_key="outdated")
+    for _ in range(3):
+        until_throttled(lambda _: ask(gateway, source, wrong))
+        assert ask(gateway, source, gateway.root).status == accepted
+
+
 def test_a_throttled_user_gets_in_again(gateway):
     source = "127.0.3.2"
     until_throttled(lambda _: by_web(gateway, source,
@@ -154,7 +172,7 @@ def test_wrong_bearer_keys_do_not_lock_out_the_cluster_key(gateway):
 @pytest.mark.timeout(300)
 def test_commands_with_wrong_secrets_are_throttled_at_the_master(cluster):
     cluster.master_node()
-    ann = cluster.add_user("ann")
+    ann = cluster.add_weak_user("ann")
 
     def ls(secret):
         return joined.run(cluster, "fs", "ls", "--master", cluster.master, "/",

@@ -723,15 +723,19 @@ static void a_missing_certificate_is_no_refusal(void **state ATTR_UNUSED)
 
 /* ---- pre-shared keys ---- */
 
-static bool find_psk(void *owner ATTR_UNUSED, const char *name,
-		     uint8_t psk[SECRET_KEY_LEN], struct principal *p,
-		     msgpack_zone *zone ATTR_UNUSED, struct err *refusal)
+static enum credential_psk_kind find_psk(void *owner ATTR_UNUSED,
+					 const char *name,
+					 uint8_t psk[SECRET_KEY_LEN],
+					 struct principal *p,
+					 msgpack_zone *zone ATTR_UNUSED,
+					 struct err *refusal)
 {
 	memset(psk, 5, SECRET_KEY_LEN);
 	*p = (struct principal){ .role = PRINCIPAL_ENROLLING };
 	if (strcmp(name, "expired") == 0)
 		err_set(refusal, -EACCES, "the token has expired");
-	return strcmp(name, "unknown") != 0;
+	return strcmp(name, "unknown") != 0 ? CREDENTIAL_PSK_WEAK
+					    : CREDENTIAL_PSK_UNKNOWN;
 }
 
 static void start_with_psk(const char *name, uint8_t byte)

@@ -17,7 +17,7 @@ static struct fixture {
 	struct rpc_pair pair;
 	struct rpc_pending calls[CROWD];
 	int done, code;
-	unsigned lookups;
+	unsigned checked; /* attempts that were not told to retry */
 } f;
 
 static void serve_leader(void *role ATTR_UNUSED, struct rpc_call *call,
@@ -26,15 +26,20 @@ static void serve_leader(void *role ATTR_UNUSED, struct rpc_call *call,
 	rpc_reply(call, &(struct leader_reply){ 0 });
 }
 
-static bool find_psk(void *owner ATTR_UNUSED, const char *name,
-		     uint8_t psk[SECRET_KEY_LEN], struct principal *p,
-		     msgpack_zone *zone ATTR_UNUSED,
-		     struct err *refusal ATTR_UNUSED)
+static enum credential_psk_kind find_psk(void *owner ATTR_UNUSED,
+					 const char *name,
+					 uint8_t psk[SECRET_KEY_LEN],
+					 struct principal *p,
+					 msgpack_zone *zone ATTR_UNUSED,
+					 struct err *refusal ATTR_UNUSED)
 {
-	f.lookups++;
 	memset(psk, RIGHT, SECRET_KEY_LEN);
 	*p = (struct principal){ .role = PRINCIPAL_ENROLLING };
-	return strncmp(name, "unknown", strlen("unknown")) != 0;
+	if (strcmp(name, "strong") == 0)
+		return CREDENTIAL_PSK_STRONG;
+	return strncmp(name, "unknown", strlen("unknown")) != 0
+		       ? CREDENTIAL_PSK_WEAK
+		       : CREDENTIAL_PSK_UNKNOWN;
 }
 
 static int setup(void **state)
@@ -66,6 +71,7 @@ static void on_done(struct rpc_pending *p ATTR_UNUSED, int code,
 		    const void *reply ATTR_UNUSED)
 {
 	f.code = code;
+	f.checked += code != -EAGAIN;
 	f.done++;
 }
 
@@ -119,7 +125,7 @@ static void parallel_guesses_share_one_budget(void **state ATTR_UNUSED)
 	const uint64_t start_ms = now_ms();
 
 	connect_by_psk("ann", WRONG, CROWD);
-	assert_in_range(f.lookups, THROTTLE_ACCOUNT_BURST,
+	assert_in_range(f.checked, THROTTLE_ACCOUNT_BURST,
 			allowed_since(start_ms));
 	assert_int_equal(connect_by_psk("bob", RIGHT, 1), 0);
 	assert_int_equal(connect_as(&f.pair.client_me, 1), 0);
@@ -153,10 +159,16 @@ static void unknown_names_do_not_lock_out_a_known_one(void **state ATTR_UNUSED)
 	assert_int_equal(connect_by_psk("ann", RIGHT, 1), 0);
 }
 
+static void a_strong_key_is_never_locked_out(void **state ATTR_UNUSED)
+{
+	assert_int_equal(connect_by_psk("strong", WRONG, CROWD), -EACCES);
+	assert_int_equal(connect_by_psk("strong", RIGHT, 1), 0);
+}
+
 static void right_keys_are_never_throttled(void **state ATTR_UNUSED)
 {
 	assert_int_equal(connect_by_psk("ann", RIGHT, CROWD), 0);
-	assert_int_equal(f.lookups, CROWD);
+	assert_int_equal(f.checked, CROWD);
 }
 
 static void on_nothing(void *owner ATTR_UNUSED)
@@ -211,5 +223,6 @@ static void wrong_cluster_keys_are_refused_slowly(void **state ATTR_UNUSED)
 TEST_MAIN(TLS(parallel_guesses_share_one_budget),
 	  TLS(a_throttled_client_is_told_to_retry),
 	  TLS(unknown_names_do_not_lock_out_a_known_one),
+	  TLS(a_strong_key_is_never_locked_out),
 	  TLS(right_keys_are_never_throttled),
 	  PAIR_TEST(wrong_cluster_keys_are_refused_slowly, PAIR_TCP, "(tcp)"))

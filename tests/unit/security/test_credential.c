@@ -368,15 +368,19 @@ static void a_skewed_clock_is_named(void **state ATTR_UNUSED)
 	assert_error(&err, -EACCES, "clock is 10 minutes ahead");
 }
 
-static bool find_psk(void *owner ATTR_UNUSED, const char *name,
-		     uint8_t psk[SECRET_KEY_LEN], struct principal *p,
-		     msgpack_zone *zone ATTR_UNUSED, struct err *refusal)
+static enum credential_psk_kind find_psk(void *owner ATTR_UNUSED,
+					 const char *name,
+					 uint8_t psk[SECRET_KEY_LEN],
+					 struct principal *p,
+					 msgpack_zone *zone ATTR_UNUSED,
+					 struct err *refusal)
 {
 	if (strcmp(name, "old") == 0)
 		err_set(refusal, -EKEYEXPIRED, "the token has expired");
 	memset(psk, 5, SECRET_KEY_LEN);
 	*p = (struct principal){ .role = PRINCIPAL_ENROLLING, .token = 4 };
-	return strcmp(name, "unknown") != 0;
+	return strcmp(name, "unknown") != 0 ? CREDENTIAL_PSK_WEAK
+					    : CREDENTIAL_PSK_UNKNOWN;
 }
 
 static struct credential *token(const char *name, int secret)
