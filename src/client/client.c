@@ -108,6 +108,12 @@ bool client_is_restricted(const struct client *c)
 	return principal_is_restricted(&p);
 }
 
+bool client_is_user(const struct client *c)
+{
+	return !c->identity.key && c->identity.credential &&
+	       credential_role(c->identity.credential) == PRINCIPAL_USER;
+}
+
 bool client_knows_workers(struct client *c)
 {
 	if (!c->cluster.set.live.workers)

@@ -46,6 +46,8 @@ const char *client_host(const struct client *c); /* client_options.host */
 bool client_is_revoked(const struct client *c);
 /* Whether the masters check this client's access to files. */
 bool client_is_restricted(const struct client *c);
+/* Whether it has a user's keys, so that the master applies modes to it. */
+bool client_is_user(const struct client *c);
 
 /* Whether a read would need no master to find its worker.  If not, one is
  * asked. */

@@ -299,6 +299,8 @@ static void op_open(struct fetch_op *op)
 
 /* ---- resolving the path ---- */
 
+/* A ticket or grant from an earlier open would outlast a chmod, so the new
+ * attributes must have a ticket too. */
 static void op_found(struct fetch_op *op)
 {
 	const struct fetch_item *item = op->item;
@@ -308,6 +310,9 @@ static void op_found(struct fetch_op *op)
 		op_end(op, 0, NULL);
 	else if (!S_ISREG(mode))
 		op_end(op, S_ISDIR(mode) ? -EISDIR : -EINVAL, NULL);
+	else if (!item->attr.ticket &&
+		 client_is_restricted(op->batch->engine->client))
+		op_end(op, -EACCES, NULL);
 	else if (item->buf && item->room < item->attr.length)
 		op_end(op, -ENOBUFS, NULL);
 	else if (item->attr.length == 0)

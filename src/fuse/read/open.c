@@ -84,7 +84,8 @@ static void open_at_worker(struct pending_open *o)
 	client_open(o->reads->env->client, &o->open, on_open);
 }
 
-/* The open can proceed without attributes, unless the version is stale. */
+/* The open can proceed without attributes, unless the version is stale or the
+ * master denies access. */
 static void on_attr(struct cluster_call *call, int code, const void *reply)
 {
 	struct pending_open *o =
@@ -93,7 +94,10 @@ static void on_attr(struct cluster_call *call, int code, const void *reply)
 	struct stat st;
 
 	o->asking = false;
-	if (o->wait.req && code != -ESTALE) {
+	if (!code && !p->attr.ticket && client_is_user(o->reads->env->client))
+		code = err_set(&call->err, -EACCES,
+			       "no permission to read the file");
+	if (o->wait.req && code != -ESTALE && code != -EACCES) {
 		if (!code)
 			view_stat(o->reads->view, &p->attr, &st);
 		open_at_worker(o);
@@ -115,6 +119,18 @@ static void on_open_cancel(struct wait *w)
 		client_open_cancel(&o->open);
 }
 
+/* The kernel checks modes for the caller, but not for the user whose keys the
+ * mountpoint has.  A ticket or grant from an earlier open would outlast a
+ * chmod, so the latest attributes must have a ticket too. */
+static bool open_is_known_to_be_allowed(const struct fs_reads *reads,
+					uint64_t id)
+{
+	struct known_name k;
+
+	return !client_is_user(reads->env->client) ||
+	       (names_get_id(&reads->view->names, id, &k) && k.attr.ticket);
+}
+
 void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs_reads *reads = reads_of(req);
@@ -123,7 +139,8 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	const uint64_t id = view_id(reads->view, ino);
 	struct pending_open *o;
 	struct attr a;
-	const bool known = view_known_node(reads->view, ino, &a);
+	const bool known = view_known_node(reads->view, ino, &a) &&
+			   open_is_known_to_be_allowed(reads, id);
 
 	/* The kernel never received the previous process's file handle. */
 	if (resent)
@@ -146,7 +163,7 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		fs_reply_open(req, ino, fi, unique);
 		return;
 	}
-	if (deferred_open_defer(reads, id)) {
+	if (known && deferred_open_defer(reads, id)) {
 		fs_reply_open(req, ino, fi, unique);
 		return;
 	}

@@ -7,6 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/subjects.h"
 #include "master/jobs/admission.h"
 
 SCHEMA_MESSAGE(principal)
@@ -31,7 +32,7 @@ void job_owner_encode(const struct principal *p, msgpack_sbuffer *out)
 	msgpack_packer packer;
 
 	msgpack_packer_init(&packer, out, msgpack_sbuffer_write);
-	if (principal_is_restricted(p))
+	if (principal_is_restricted(p) || p->token)
 		principal_encode(p, &packer);
 }
 
@@ -86,7 +87,7 @@ static schema_bytes job_owner_bytes(const struct jobs *j, uint64_t job)
 	return namespace_job_owner(journal_namespace(j->o.journal), job);
 }
 
-struct job_owner *job_owner_load(const struct jobs *j, uint64_t job)
+static struct job_owner *job_owner_decode(const struct jobs *j, uint64_t job)
 {
 	const schema_bytes stored = job_owner_bytes(j, job);
 	struct job_owner *o;
@@ -100,6 +101,36 @@ struct job_owner *job_owner_load(const struct jobs *j, uint64_t job)
 	o->is_valid = principal_decode(&o->principal, o->bytes, stored.len,
 				       &o->zone, NULL) == 0;
 	return o;
+}
+
+struct job_owner *job_owner_load(const struct jobs *j, uint64_t job)
+{
+	struct job_owner *o = job_owner_decode(j, job);
+
+	if (!o || !o->is_valid || principal_is_restricted(&o->principal))
+		return o;
+	job_owner_free(o);
+	return NULL;
+}
+
+static bool subject_is_revoked(const struct jobs *j, uint64_t id)
+{
+	struct subject_view v;
+
+	return id &&
+	       namespace_subject(journal_namespace(j->o.journal), id, &v) &&
+	       v.info.revoked_ms;
+}
+
+bool job_owner_is_revoked(const struct jobs *j, uint64_t job)
+{
+	struct job_owner *o = job_owner_decode(j, job);
+	const bool revoked = o && o->is_valid &&
+			     (subject_is_revoked(j, o->principal.token) ||
+			      subject_is_revoked(j, o->principal.identity));
+
+	job_owner_free(o);
+	return revoked;
 }
 
 void job_owner_free(struct job_owner *o)

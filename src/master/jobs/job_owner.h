@@ -2,7 +2,8 @@
  * The owner of a job is the restricted caller that has submitted it.  The
  * journal keeps its principal, so that any leader walks the job's paths with
  * the owner's permissions, and shows the job to nobody else.  The jobs of
- * administrators have no owner.
+ * administrators have no owner.  Nor have those of a worker's token, whose
+ * principal is kept only for job_owner_is_revoked().
  *
  * The format of release 0.2.0 has no room for the owner.  Until an upgrade is
  * finalized, only the leader holds it.  The next leader finishes the job as an
@@ -15,7 +16,7 @@
 
 struct job_owner;
 
-/* Writes the `owner` of a job's record: nothing if `p` is unrestricted. */
+/* Writes the `owner` of a job's record: nothing for an administrator. */
 void job_owner_encode(const struct principal *p, msgpack_sbuffer *out);
 
 /* Keeps the encoded owner of a job whose record has none, until
@@ -32,6 +33,9 @@ void job_owner_free(struct job_owner *o);
  * one owner, and each uid on them as another. */
 bool job_owner_is(const struct jobs *j, uint64_t job,
 		  const struct principal *p);
+
+/* Whether the token or identity that submitted the job has been revoked. */
+bool job_owner_is_revoked(const struct jobs *j, uint64_t job);
 
 /* The job's client, as in admission.h; 0 if it has no owner. */
 uint64_t job_owner_client(const struct jobs *j, uint64_t job);

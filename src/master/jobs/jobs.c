@@ -307,6 +307,16 @@ static void job_claim(struct running_job *job, uint64_t client)
 	list_push_back(&job->jobs->claims, &job->claim.link);
 }
 
+static void job_cancel_if_revoked(struct running_job *job)
+{
+	if (job->ended || job->cancelled ||
+	    !job_owner_is_revoked(job->jobs, job->id))
+		return;
+	job_keep_error(job, -EKEYREVOKED,
+		       "the token or identity that started it was revoked");
+	job_cancel(job);
+}
+
 static void start_job(struct jobs *j, const struct job_info *info, bool resumed,
 		      uint64_t client)
 {
@@ -335,6 +345,7 @@ static void start_job(struct jobs *j, const struct job_info *info, bool resumed,
 	log_info("job started", "job=%" PRIu64 " kind=%s path=%.*s", job->id,
 		 kind->name, (int)info->path.len, (const char *)info->path.ptr);
 	kind->begin(job, info);
+	job_cancel_if_revoked(job);
 	job_schedule(job);
 }
 
@@ -365,6 +376,12 @@ void jobs_renamed(struct jobs *j)
 		if (job->walk)
 			job_walk_read_renames(job->walk);
 	}
+}
+
+void jobs_revoked(struct jobs *j)
+{
+	for (struct list *l = j->running.next; l != &j->running; l = l->next)
+		job_cancel_if_revoked(list_entry(l, struct running_job, link));
 }
 
 void jobs_resume(struct jobs *j)

@@ -60,6 +60,8 @@ void jobs_start(struct jobs *j, uint64_t id, uint64_t client);
 void jobs_wake(struct jobs *j, uint64_t id);
 /* Call it after each record that may have renamed an entry. */
 void jobs_renamed(struct jobs *j);
+/* Cancels the jobs of revoked tokens and identities. */
+void jobs_revoked(struct jobs *j);
 /* Begins all that the journal says run: after a restart. */
 void jobs_resume(struct jobs *j);
 /* The job begins nothing more, and `done` comes when the journal says that it

@@ -80,6 +80,9 @@ struct client_session {
 	struct list returning;    /* in sessions.returning, if there are any */
 
 	struct scoped_changes *scoped; /* NULL if its client has no scope */
+	/* From the principal, if its client has a user's keys; else NULL. */
+	char *user_name;
+	uint64_t user;
 	/* A restricted client must acknowledge position `due` by `due_ms`. */
 	uint64_t due, due_ms;
 };

@@ -56,6 +56,23 @@ void session_trim_queue(struct client_session *s)
 		drop_queue(s);
 }
 
+/* Whether `id` is a directory that the session's user may not search.  The
+ * client must then forget the names below it, which its kernel would still let
+ * root open. */
+static bool session_is_denied(const struct client_session *s, uint64_t id)
+{
+	const struct namespace *ns = sessions_tree(s->t);
+	struct principal p = { .role = PRINCIPAL_USER, .user = s->user };
+	struct access_caller caller;
+	struct inode_view v;
+
+	if (!s->user_name || namespace_get(ns, id, &v) || !S_ISDIR(v.mode))
+		return false;
+	p.name = (schema_str){ s->user_name, strlen(s->user_name) };
+	return access_caller_init(&caller, ns, &p, NULL) ||
+	       !access_permits(ns, &caller, &v, ACCESS_SEARCH);
+}
+
 void session_list_changes(const struct client_session *s, struct change *space,
 			  struct renew_reply *reply)
 {
@@ -68,6 +85,8 @@ void session_list_changes(const struct client_session *s, struct change *space,
 	if (s->scoped)
 		n = scoped_changes_filter(s->scoped, sessions_tree(s->t), space,
 					  n, &reply->all);
+	for (size_t i = 0; i < n && !reply->all; i++)
+		reply->all = session_is_denied(s, space[i].id);
 	if (reply->all)
 		return;
 	for (size_t i = 0; i < s->n_queued; i++)
@@ -198,6 +217,29 @@ static void apply_departure(struct sessions *t,
 	sessions_dir_left(t, id);
 }
 
+static bool may_change_permissions(const struct journal_record *r)
+{
+	return r->type == JOURNAL_set_xattr ||
+	       (r->type == JOURNAL_set_attr && r->set_attr.given != GIVEN_TIME);
+}
+
+static void apply_permissions(struct sessions *t, uint64_t id)
+{
+	struct holder_set holders;
+
+	if (!is_directory(t, id))
+		return;
+	holders.words = 0;
+	holder_set_merge(&holders, &t->table.filtered);
+	lease_table_collect(&t->table, id, LEASE_ENTRIES, &holders);
+	lease_table_collect(&t->table, id, LEASE_BELOW, &holders);
+	for (int h = 0; (h = holder_set_next(&holders, (unsigned)h)) >= 0; h++)
+		if (session_is_denied(t->holders[h], id)) {
+			reset_session(t->holders[h]);
+			holder_set_add(&t->concerned, (unsigned)h);
+		}
+}
+
 /* The command has changed more than it lists. */
 static void apply_unlisted(struct sessions *t,
 			   const struct namespace_result *res)
@@ -225,7 +267,8 @@ static void apply_unlisted(struct sessions *t,
 	sessions_plan_sweep(t);
 }
 
-void sessions_applied(struct sessions *t, const struct namespace_result *res)
+void sessions_applied(struct sessions *t, const struct journal_record *record,
+		      const struct namespace_result *res)
 {
 	struct client_session *s;
 	size_t i;
@@ -240,6 +283,8 @@ void sessions_applied(struct sessions *t, const struct namespace_result *res)
 	for (i = 0; i < res->n_changes; i++)
 		if (res->changes[i].gone)
 			apply_departure(t, res, res->changes[i].id);
+		else if (may_change_permissions(record))
+			apply_permissions(t, res->changes[i].id);
 	holder_set_merge(&t->concerned, &t->unreported);
 	for (int h = 0; (h = holder_set_next(&t->concerned, (unsigned)h)) >= 0;
 	     h++) {

@@ -134,6 +134,7 @@ static void session_free(struct client_session *s)
 {
 	session_free_leases(s);
 	scoped_changes_free(s->scoped);
+	free(s->user_name);
 	free(s->queue);
 	free(s->acks);
 	free(s);
@@ -307,6 +308,10 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 	}
 	if (principal_is_restricted(caller) && caller->paths.n && !s->scoped)
 		s->scoped = scoped_changes_new(sessions_tree(t), caller->paths);
+	if (caller->role == PRINCIPAL_USER && !s->user_name) {
+		s->user_name = mem_strn(caller->name.ptr, caller->name.len);
+		s->user = caller->user;
+	}
 	fail_renew(s, -EAGAIN);
 	s->renew = call;
 	s->reply_by_ms = loop_now_ms(t->o.loop) + RENEW_WAIT_MS;

@@ -90,7 +90,8 @@ uint64_t sessions_position(const struct sessions *t);
 bool sessions_have_received(const struct sessions *t, uint64_t position);
 
 /* Call for each applied command, after change_log_add(). */
-void sessions_applied(struct sessions *t, const struct namespace_result *res);
+void sessions_applied(struct sessions *t, const struct journal_record *record,
+		      const struct namespace_result *res);
 
 /* Holds the reply to this call, whenever it is made, until all changes up to
  * that moment are visible on every mountpoint. */

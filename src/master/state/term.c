@@ -84,7 +84,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 
 	if (res->code)
 		return;
-	sessions_applied(&t->sessions, res);
+	sessions_applied(&t->sessions, record, res);
 	retention_applied(&t->retention, record, res);
 	reclaimer_run(&t->reclaimer);
 	forgetter_applied(&t->forgetter, record, res);
@@ -114,6 +114,8 @@ void term_applied(struct term *t, const struct journal_record *record,
 	if (record->type == JOURNAL_rename || record->type == JOURNAL_persist ||
 	    record->type == JOURNAL_recover)
 		renamed(t, res);
+	if (record->type == JOURNAL_revoke)
+		jobs_revoked(&t->jobs);
 	if (res->n_stale) {
 		t->workers.revocations++;
 		workers_drop_stale(&t->workers);

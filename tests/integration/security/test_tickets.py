@@ -2,6 +2,8 @@
 cluster key do without them."""
 
 import contextlib
+import errno
+import json
 import os
 import signal
 import struct
@@ -212,6 +214,70 @@ def test_open_files_survive_a_rotation_of_the_cluster_key(team):
     assert get(b.at("team/2")) == team.content(2)
     # The old ticket of "2", unless the worker has yet to learn of `retire`.
     assert b.metrics("fuse")[FETCHED] <= 1
+
+
+@pytest.mark.parametrize("options", [(), ("-o", "writable")])
+def test_new_opens_fail_after_a_chmod(team, monkeypatch, options):
+    """The kernel would let the test's account read all of these files."""
+    monkeypatch.undo()
+    cluster = team.cluster
+    ann = cluster.add_weak_user("ann")
+    host = team.mountpoint("a", *options, "--set",
+                           "cluster.user-key-file=%s/ann.keys" % cluster.dir)
+    monkeypatch.setenv("ACACHED_ACCESS_KEY", ann["access_key"])
+    monkeypatch.setenv("ACACHED_SECRET_KEY", ann["secret_key"])
+    lib = library.Library(library.beside(cluster.program),
+                          masters=cluster.master)
+    team.load()
+    for i, changed in enumerate(("/team/0", "/team")):
+        name, content = "team/%d" % i, team.content(i)
+        assert get(host.at(name)) == content
+        with open(host.at(name), "rb") as f, \
+                contextlib.closing(lib.open("/" + name)) as by_library:
+            cluster.fs("chmod", "700", changed)
+            with pytest.raises(PermissionError):
+                get(host.at(name))
+            assert lib.read_many(["/" + name]) == [-errno.EACCES]
+            assert read_uncached(f.fileno()) == content
+            assert by_library.read(2 * SIZE, 0) == content
+        cluster.fs("chmod", "755", changed)
+        assert get(host.at(name)) == content
+    lib.disconnect()
+
+
+def test_new_opens_fail_after_a_move_out_of_the_scope(team):
+    a = team.mountpoint("a")
+    for i, moved in enumerate(("/team/0", "/team")):
+        name = a.at("team/%d" % i)
+        assert get(name) == team.content(i)
+        with open(name, "rb") as f:
+            team.cluster.fs("mv", moved, "/other%d" % i)
+            with pytest.raises(FileNotFoundError):
+                get(name)
+            assert read_uncached(f.fileno()) == team.content(i)
+
+
+def test_the_jobs_of_a_revoked_token_end(team):
+    cluster = team.cluster
+    roles = ("client", "worker", "client")
+    for i in range(len(roles)):
+        os.mkdir(team.stored("job%d" % i))
+        for n in range(3):
+            put(team.stored("job%d" % i, str(n)), bytes(4 << 20))
+    for i, role in enumerate(roles):
+        token = joined.token(cluster, role, "--name", "t%d" % i)
+        joined.run(cluster, "fs", "load", "--submit", "--bandwidth", "1000",
+                   "/team/job%d" % i, ACACHED_TOKEN=token)
+
+    def states():
+        return [json.loads(cluster.fs(
+            "load", "--progress", "--json", "/team/job%d" % i,
+            check=False).stdout)["state"] for i in range(len(roles))]
+
+    cluster.admin("token revoke", "t0")
+    cluster.admin("token revoke", "t1")
+    acached.wait_for("their jobs end", lambda: states() == [
+        "cancelled", "cancelled", "running"])
 
 
 FORKS = """

@@ -260,6 +260,11 @@ bool client_is_restricted(const struct client *c ATTR_UNUSED)
 	return false;
 }
 
+bool client_is_user(const struct client *c ATTR_UNUSED)
+{
+	return false;
+}
+
 bool client_is_revoked(const struct client *c ATTR_UNUSED)
 {
 	return false;
