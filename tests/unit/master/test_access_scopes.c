@@ -9,6 +9,7 @@
 #include "master/jobs/kind.h"
 #include "master/state/state.h"
 #include "wire/call_access.h"
+#include "wire/format.h"
 #include "wire/path_list.h"
 
 #define NO_ID UINT64_C(999999)
@@ -529,6 +530,7 @@ static void a_read_only_path_gives_no_write_ticket(void **state ATTR_UNUSED)
 	const uint64_t file = make("/m/f", S_IFREG | 0666, 0);
 
 	make("/m/out", S_IFDIR | 0777, 0);
+	assert_ok(CALL(admin, upgrade, .format = FORMAT_0_4));
 	assert_ok(CALL(admin, tls_policy, ORIGIN_NEXT, TLS_REQUIRE, true));
 	assert_ok(CALL(admin, create_token,
 		       .subject = { .role = PRINCIPAL_CLIENT,
