@@ -31,6 +31,7 @@
 /* For a fuse process to exit after an unmount. */
 #define UNMOUNT_MS timeout_scaled(5000)
 #define STEP_MS    20
+#define SCOPE_SIZE 64
 
 static const char *const servers[] = { "master", "worker", ROLE_API };
 static const char *const csi_roles[] = { ROLE_CSI, ROLE_CSI_STANDBY };
@@ -106,15 +107,36 @@ static bool has_lock(const struct node_role *r)
 	return has;
 }
 
+/* Processes with the same scope see each other's locks on any file system. */
+static void lock_scope(const char *folder, char out[SCOPE_SIZE])
+{
+	FILE *f = fopen("/proc/sys/kernel/random/boot_id", "re");
+	struct stat st;
+	char boot[40];
+
+	out[0] = '\0';
+	if (f && fscanf(f, "%39s", boot) == 1 && stat(folder, &st) == 0)
+		snprintf(out, SCOPE_SIZE, "%s/%llx", boot,
+			 (unsigned long long)st.st_dev);
+	if (f)
+		fclose(f);
+}
+
 static struct node_holder read_holder(const char *folder)
 {
 	char *file = mem_printf("%s/host", folder), ours[THIS_HOST_SIZE];
 	FILE *f = fopen(file, "re");
 	struct node_holder h = { 0 };
+	char scope[SCOPE_SIZE];
 
+	if (f && fscanf(f, "%255[^\n] %63s", h.host, scope) == 2) {
+		lock_scope(folder, ours);
+		h.shares_locks = strcmp(scope, ours) == 0;
+	}
 	this_host_name(NULL, ours);
-	if (f && fgets(h.host, sizeof(h.host), f) && strcmp(h.host, ours) == 0)
-		h = (struct node_holder){ .is_this_host = true };
+	h.is_this_host = f && strcmp(h.host, ours) == 0;
+	if (h.is_this_host)
+		h.host[0] = '\0';
 	if (f)
 		fclose(f);
 	free(file);
@@ -139,11 +161,16 @@ struct node_holder node_holder_of(const char *folder)
 /* A role must be able to start on a full disk, so this may fail. */
 void node_set_holder(const char *folder)
 {
-	char host[THIS_HOST_SIZE];
+	const struct node_holder h = read_holder(folder);
+	char host[THIS_HOST_SIZE], scope[SCOPE_SIZE], *text;
 
+	if (h.is_this_host && h.shares_locks)
+		return;
 	this_host_name(NULL, host);
-	if (!read_holder(folder).is_this_host)
-		(void)io_replace_file(folder, "host", host, strlen(host));
+	lock_scope(folder, scope);
+	text = mem_printf("%s\n%s\n", host, scope);
+	(void)io_replace_file(folder, "host", text, strlen(text));
+	free(text);
 }
 
 /* Adds the role if it is running or its mountpoint is still mounted.  Takes

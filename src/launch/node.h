@@ -40,6 +40,7 @@ struct local_node {
 struct node_holder {
 	bool is_this_host;
 	char host[THIS_HOST_SIZE]; /* another host, or "" */
+	bool shares_locks; /* It had our kernel and our mount of the folder. */
 	bool runs_elsewhere; /* It is locked, but by no process that we see. */
 };
 

@@ -7,6 +7,7 @@
  */
 #include <errno.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <glob.h>
 #include <limits.h>
 #include <stdio.h>
@@ -54,19 +55,29 @@ static void warn_and_free(char *text)
 
 /* ---- the state directory ---- */
 
+static bool cache_is_our_link(const char *folder)
+{
+	char *cache = mem_printf("%s/cache", folder), target[PATH_MAX] = "";
+	const bool is_link = readlink(cache, target, sizeof(target) - 1) > 0;
+
+	free(cache);
+	return is_link && fnmatch("*/acached-*/cache-????????", target, 0) == 0;
+}
+
 /*
  * On a local disk, another name is probably a container or a renamed host, so
  * only a collision counts.  On a network, locks may not reach other hosts, so
- * acached.pid counts too, as does a cache on the other host's disk.
+ * acached.pid counts too, as does a cache that we put on the other host's disk.
  */
 static bool home_is_taken_by(const struct launch *l, const char *folder,
 			     const struct node_holder *h, bool wanted)
 {
 	if (!is_remote(l->state_dir))
 		return wanted && h->host[0] && h->runs_elsewhere;
-	return h->runs_elsewhere ||
-	       (h->host[0] && (mode_of(l->state_dir, "acached.pid") ||
-			       S_ISLNK(mode_of(folder, "cache"))));
+	if (h->runs_elsewhere || !h->host[0])
+		return h->runs_elsewhere;
+	return (!h->shares_locks && mode_of(l->state_dir, "acached.pid")) ||
+	       cache_is_our_link(folder);
 }
 
 /* A host never leaves a master's or worker's state behind that may be its own.
@@ -179,6 +190,15 @@ void launch_mark_folder(const struct launch *l, const char *folder)
 
 /* ---- the cache ---- */
 
+/* Unpersisted writes must not vanish with a container's own file system. */
+static bool disk_is_lasting(const char *dir)
+{
+	const char *type;
+
+	return disk_kind_of(dir, &type) == DISK_LOCAL &&
+	       strcmp(type, "overlay") != 0;
+}
+
 /* Creates the link, or the target of an earlier one: scratch space may have
  * been cleaned, and another user may then have taken the name. */
 static int cache_link_to_local_disk(const char *cache, bool create,
@@ -195,7 +215,7 @@ static int cache_link_to_local_disk(const char *cache, bool create,
 		*own = '\0';
 		rv = local_disk_use(&top, old, err);
 	} else if (!create || local_disk_choose(&top, err) ||
-		   disk_kind_of(top, NULL) != DISK_LOCAL) {
+		   !disk_is_lasting(top)) {
 		free(top);
 		return 0;
 	}

@@ -5,7 +5,7 @@ import subprocess
 
 import pytest
 
-from user_hosts import UserHosts, finish
+from user_hosts import UID, UserHosts, finish
 
 START = "acached --role=master,worker --background"
 STATE = ".local/state/acached"
@@ -26,7 +26,7 @@ def remote(site, cluster):
     cluster.destroy()
     for link in site.home.glob(STATE + "*/worker/cache"):
         if link.is_symlink():
-            shutil.rmtree(link.resolve().parent, ignore_errors=True)
+            shutil.rmtree(link.resolve(), ignore_errors=True)
 
 
 def test_hosts_that_start_at_once_get_their_own_state(site):
@@ -68,3 +68,18 @@ def test_earlier_state_in_a_remote_home_stays_there(remote):
                   rm {STATE}/*/host""")
     said = remote.sh(f"{START}; acached fs ls /kept", "node2")
     assert "worker/cache is not on a local disk (FUSE)" in said
+
+
+def test_a_new_container_continues_after_a_crash(remote):
+    """Its /var/tmp is an overlay, and its home a volume."""
+    remote.sh(f"""cd {remote.top}/dev; mkdir low up work; chmod 777 up
+        mount -t overlay -o lowerdir=low,upperdir=up,workdir=work none low
+        for d in /var/tmp /tmp /local /localscratch /scratch /raid; do
+            [ -d $d ] || continue
+            mkdir -p $d/acached-{UID} low/own
+            chown {UID} $d/acached-{UID} low/own
+            mount --bind low/own $d/acached-{UID}
+        done""", root=True)
+    remote.sh(f"""{START}; acached fs mkdir /kept; cp {STATE}/acached.pid .
+                  acached stop; mv acached.pid {STATE}""")
+    remote.sh(f"{START}; acached fs ls /kept", "node2")
