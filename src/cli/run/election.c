@@ -7,15 +7,21 @@ static size_t election_score(const struct election_offer *journal,
 			     const struct election_offer *offers, size_t n,
 			     bool writable)
 {
+	const struct election_offer *counted = NULL;
 	size_t members = 0, of_last_run = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		if (offers[i].cluster != journal->cluster)
 			continue;
-		/* A journal from a snapshot of the disk would give the IDs of
-		 * cached files to other files. */
-		if (offers[i].run > journal->run)
+		/* A journal from a snapshot or copy of the disk would give the
+		 * IDs of cached files to other files. */
+		if (offers[i].run > journal->run ||
+		    (offers[i].has_journal && &offers[i] != journal))
 			return 0;
+		/* A node starts only one worker. */
+		if (counted && counted->node == offers[i].node)
+			continue;
+		counted = &offers[i];
 		members++;
 		of_last_run += offers[i].run == journal->run;
 	}

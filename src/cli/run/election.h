@@ -19,7 +19,8 @@ struct election_offer {
 };
 
 /*
- * Returns the offer of the master, or NULL to start a new cluster.
+ * Returns the offer of the master, or NULL to start a new cluster.  The offers
+ * are ordered by node.
  *
  * A cluster with unpersisted writes wins if the job can persist them: it must
  * be `writable`, and have all nodes of that run.  Otherwise that cluster is

@@ -5,15 +5,17 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "cli/jobs.h"
 #include "cli/persist_wait.h"
 #include "cli/progress.h"
 #include "cli/run/keeper.h"
 #include "cli/text.h"
+#include "runtime/secret.h"
 
 #define POLL_MS 20
 
-enum { RECOVER_RETRY_MS = 200, RECOVER_RETRIES = 300 };
+enum { RECOVER_RETRY_MS = 200, RECOVER_RETRIES = 300, KEPT_NAME_MAX = 200 };
 
 static int keeper_on_mounts(void *paths, const void *reply)
 {
@@ -148,24 +150,48 @@ static int keeper_on_unstored(void *paths, const void *reply)
 	return 0;
 }
 
-/* An empty file would only hide the storage's.  Others may have synced bytes.
- */
+static char *keeper_incomplete_path(const char *path)
+{
+	const char *name = strrchr(path, '/') + 1;
+	int len = (int)strnlen(name, KEPT_NAME_MAX);
+	uint32_t id;
+
+	secret_random(&id, sizeof(id));
+	while (len && (unsigned char)name[len] >> 6 == 2) /* within UTF-8 */
+		len--;
+	return mem_printf("%.*s.%.*s.incomplete-%08x", (int)(name - path), path,
+			  len, name, id);
+}
+
+/* Under its own name, the file could pass for a whole checkpoint.  It is kept,
+ * because it may have synced bytes.  A rename would move the stored object. */
 static int keeper_settle_open_file(struct keeper *k, const char *path)
 {
 	struct entry_facts file = { 0 };
 	struct cli *cli = &k->cli;
 	int rv = cli_call(cli, client_stat(path, false), keeper_on_stat, &file);
+	char *kept = NULL;
 
-	if (rv)
-		return rv;
-	cli_warn(cli, "an interrupted run had not closed %s, which %s",
-		 TEXT_PATH(path),
-		 file.length ? "may be incomplete" : "is dropped");
-	if (!file.length)
-		return cli_call(cli, client_remove_cached(cli_at(path)), NULL,
-				NULL);
-	rv = persist_wait_unless_stalled(cli, path, 0, k->o->persist_ms);
-	return rv == ERR_REFUSED ? 0 : rv;
+	if (!rv && file.length) {
+		kept = keeper_incomplete_path(path);
+		rv = cli_call(cli,
+			      client_link(cli_at(path), cli_at(kept),
+					  WRITE_ASYNC_THROUGH),
+			      NULL, NULL);
+	}
+	if (!rv && kept)
+		rv = persist_wait_unless_stalled(cli, kept, 0,
+						 k->o->persist_ms);
+	if (!rv || rv == ERR_REFUSED)
+		rv = cli_call(cli, client_remove_cached(cli_at(path)), NULL,
+			      NULL);
+	if (!rv)
+		cli_warn(cli,
+			 "an interrupted run had not closed %s, which is %s%s",
+			 TEXT_PATH(path), kept ? "kept as " : "dropped",
+			 TEXT_PATH(kept ? kept : ""));
+	free(kept);
+	return rv;
 }
 
 static int keeper_settle_open_files(struct keeper *k)

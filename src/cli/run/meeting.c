@@ -84,7 +84,8 @@ static bool meeting_parse_offer(const char **text, struct election_offer *o)
 }
 
 /* A run that resumes an interrupted one keeps its number, so that it can be
- * interrupted too. */
+ * interrupted too.  Otherwise the number grows by a random step, so that copies
+ * of a journal have different histories. */
 static void meeting_decide(void *arg, char **texts, unsigned nodes)
 {
 	const size_t max = (size_t)nodes * SLOTS_OFFERED_MAX;
@@ -93,6 +94,7 @@ static void meeting_decide(void *arg, char **texts, unsigned nodes)
 	const struct election_offer *won;
 	const struct meeting *m = arg;
 	char result[LINK_TEXT_MAX];
+	uint32_t step;
 	size_t n = 0;
 
 	for (unsigned node = 0; node < nodes; node++) {
@@ -106,8 +108,10 @@ static void meeting_decide(void *arg, char **texts, unsigned nodes)
 		secret_random(&fresh.cluster, sizeof(fresh.cluster));
 		won = &fresh;
 	}
+	secret_random(&step, sizeof(step));
 	snprintf(result, sizeof(result), RESULT_FORMAT, m->slots.storage,
-		 won->node, won->cluster, won->run + !won->unpersisted,
+		 won->node, won->cluster,
+		 won->unpersisted ? won->run : won->run + step + 1,
 		 won->unpersisted);
 	meeting_broadcast(result, texts, nodes);
 	free(offers);
@@ -149,6 +153,38 @@ static int meeting_elect(struct meeting *m, struct err *err)
 		rv = slots_acquire(&m->slots, m->cluster, &own);
 	if (!rv)
 		slots_clean(&m->slots);
+	return meeting_sync(m, rv ? own.msg : NULL, err);
+}
+
+/* Answers with an empty text if the journal knows the node's last run. */
+static void meeting_compare_runs(void *slots, char **texts, unsigned n)
+{
+	for (unsigned i = 0; i < n; i++)
+		if (slots_knows_run(slots, strtoull(texts[i], NULL, 10)))
+			texts[i][0] = '\0';
+}
+
+/* Drops caches that were filled under another copy of the journal. */
+static int meeting_check_history(struct meeting *m, struct err *err)
+{
+	char last[24] = "";
+	struct room_round round = { .text = last,
+				    .decide = meeting_compare_runs,
+				    .arg = &m->slots };
+	struct err own;
+	int rv;
+
+	m->plan.is_master = m->o.launcher->node == m->master_node;
+	if (m->plan.is_master && slots_add_run(&m->slots, m->run, &own))
+		round.failure = own.msg;
+	if (!m->plan.is_master && m->slots.own.offer.run)
+		snprintf(last, sizeof(last), "%" PRIu64,
+			 m->slots.own.offer.run);
+	rv = room_round(m->room, &round, err);
+	if (rv)
+		return rv;
+	if (*round.answer)
+		rv = slots_renew(&m->slots, &own);
 	return meeting_sync(m, rv ? own.msg : NULL, err);
 }
 
@@ -260,7 +296,6 @@ static int meeting_introduce_master(struct meeting *m, struct err *err)
 	struct err own;
 	int rv = 0;
 
-	m->plan.is_master = m->o.launcher->node == m->master_node;
 	m->plan.state_dir = m->slots.own.dir;
 	if (m->o.launcher->nodes > 1)
 		rv = m->port_fd = link_bind(&m->bound, &own);
@@ -289,6 +324,8 @@ int meeting_open(struct meeting **out, const struct meeting_options *o,
 	/* The job can then outlive any node but the master's. */
 	if (!rv && m->master_node)
 		rv = meeting_enter(m, m->master_node, err);
+	if (!rv)
+		rv = meeting_check_history(m, err);
 	if (!rv)
 		rv = meeting_introduce_master(m, err);
 	if (rv)

@@ -4,7 +4,7 @@
 #include "runtime/address.h"
 #include "runtime/secret.h"
 
-#define LINK_TEXT_MAX 1024 /* with the NUL; longer texts are truncated */
+#define LINK_TEXT_MAX 4096 /* with the NUL; longer texts are truncated */
 
 struct meeting_link {
 	int fd; /* does not block; -1 once closed */

@@ -305,6 +305,8 @@ static int room_publish(struct room *r, const char *file, int port)
 
 static void room_host(struct room *r)
 {
+	/* poll(2) refuses more entries than the limit, even unused ones. */
+	const unsigned needed = r->size + 2 * SPARE_GUESTS;
 	struct address bound;
 	const int listener = link_bind(&bound, &r->failure);
 	char *file;
@@ -315,7 +317,11 @@ static void room_host(struct room *r)
 		setrlimit(RLIMIT_NOFILE, &(struct rlimit){ r->files.rlim_max,
 							   r->files.rlim_max });
 	file = mem_printf("%s/%s", r->dir, r->name);
-	if (listen(listener, (int)r->size + SPARE_GUESTS) < 0) {
+	if (r->files.rlim_max < needed) {
+		err_set(&r->failure, -EMFILE,
+			"%u %ss need %u open files; raise `ulimit -Hn`",
+			r->size, r->o.member, needed);
+	} else if (listen(listener, (int)r->size + SPARE_GUESTS) < 0) {
 		err_set(&r->failure, -errno, "cannot listen on a port: %m");
 	} else if (room_publish(r, file, bound.port) == 0) {
 		room_await_members(r, listener);

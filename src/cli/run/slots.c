@@ -29,8 +29,9 @@
 #define RECORD "slot"
 #define RECORD_FORMAT \
 	"1 %" PRIx64 " %" PRIu64 " %u %d %" PRIx64 " %" PRIx64 " %" PRIu64 "\n"
-#define MARKER "unpersisted"
-#define DRAFTS "drafts-" /* begins the names of the worker's draft folders */
+#define HISTORY "runs"
+#define MARKER  "unpersisted"
+#define DRAFTS  "drafts-" /* begins the names of the worker's draft folders */
 
 enum {
 	HASH_LEN = 16,
@@ -364,13 +365,47 @@ int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
 	return rv;
 }
 
-int slots_save(struct slots *s, struct err *err)
+int slots_renew(struct slots *s, struct err *err)
 {
-	const int rv = slot_store(&s->own, 0);
+	slot_remove(&s->own);
+	slot_unlock(&s->own);
+	return slots_acquire(s, s->own.offer.cluster, err);
+}
 
+static int slots_check_write(const struct slots *s, int rv, struct err *err)
+{
 	return rv ? err_set(err, rv, "%s: %s; choose another --cache-dir",
 			    s->own.dir, err_text(rv))
 		  : 0;
+}
+
+int slots_save(struct slots *s, struct err *err)
+{
+	return slots_check_write(s, slot_store(&s->own, 0), err);
+}
+
+int slots_add_run(struct slots *s, uint64_t run, struct err *err)
+{
+	const int fd = openat(s->own.fd, HISTORY, O_RDONLY | O_CLOEXEC);
+	int rv;
+
+	s->history[0] = run;
+	if (fd >= 0) {
+		io_read_at(fd, s->history + 1, sizeof(s->history) - sizeof(run),
+			   0);
+		close(fd);
+	}
+	rv = io_replace_file(s->own.dir, HISTORY, s->history,
+			     sizeof(s->history));
+	return slots_check_write(s, rv, err);
+}
+
+bool slots_knows_run(const struct slots *s, uint64_t run)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(s->history); i++)
+		if (s->history[i] == run)
+			return true;
+	return false;
 }
 
 /* While more than half of the disk is used, idle slots may take only half as

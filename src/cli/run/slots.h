@@ -13,7 +13,7 @@
 #include "cli/run/meeting.h"
 #include "launch/local_disk.h"
 
-#define SLOTS_OFFERED_MAX 16
+#define SLOTS_OFFERED_MAX 80 /* as many as fit into LINK_TEXT_MAX */
 
 struct slot {
 	char *dir;
@@ -32,6 +32,7 @@ struct slots {
 	struct slot offered[SLOTS_OFFERED_MAX]; /* the most recent first */
 	unsigned n_offered;
 	struct slot own;
+	uint64_t history[4096]; /* the latest run first */
 };
 
 /* Locks the idle slots of the storage.  Call slots_unlock() even after an
@@ -42,6 +43,13 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 /* Makes the cluster's slot `own`, or a new one, and unlocks the others. */
 int slots_acquire(struct slots *s, uint64_t cluster,
 		  struct err *err) MUST_CHECK;
+/* Replaces `own` with a new slot of the same cluster. */
+int slots_renew(struct slots *s, struct err *err) MUST_CHECK;
+/* Adds a run to the history of the journal in `own`, which it loads. */
+int slots_add_run(struct slots *s, uint64_t run, struct err *err) MUST_CHECK;
+/* Whether that history has the run.  Only then do its caches fit the journal.
+ */
+bool slots_knows_run(const struct slots *s, uint64_t run);
 /* Makes the fields of `own` durable. */
 int slots_save(struct slots *s, struct err *err) MUST_CHECK;
 /* Removes idle slots that are old or in the way, and warns of those that have

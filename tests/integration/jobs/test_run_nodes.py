@@ -34,7 +34,8 @@ class Task:
         argv = [site.program, "run", "--ufs", "s3://" + site.bucket.name,
                 *acached.s3_options(site.proxy.endpoint), "--job=a job",
                 "--rank=%d" % rank, "--size=%d" % size,
-                "--cache-dir", site.cache(host), *options,
+                "--cache-dir", site.cache(host),
+                "--set=worker.capacity=500M", *options,
                 "data", "--", "sh", "-ec", script]
         env = {**clean_env(), "HOME": str(site.dir), "RANK": str(rank),
                "AWS_ENDPOINT_URL": "http://127.0.0.1:9",
@@ -164,6 +165,36 @@ def test_a_cleaner_has_removed_files(site):
     assert site.read([0, 1]) == len(FILES)
 
 
+def test_a_journal_returns_from_a_snapshot(site):
+    """It gives the IDs of the files in host 1's cache to other files."""
+    saved = site.dir / "snapshot"
+    site.run([0, 1], "true")
+    subprocess.run(["cp", "-a", site.cache(0), saved], check=True)
+    for name, content in FILES.items():
+        site.put(name, content.replace(b" ", b"o"))
+    site.read([0, 1])
+    shutil.rmtree(site.cache(0))
+    saved.rename(site.cache(0))
+    for name, content in FILES.items():
+        site.put(name, content.replace(b" ", b"x"))
+
+    # Further runs would take its number past that of host 1.
+    record = site.slots(0)[0] / "slot"
+    version, cluster, _, rest = record.read_text().split(" ", 3)
+    record.write_text(" ".join([version, cluster, str(1 << 40), rest]))
+    site.read([0, 1])
+
+
+def test_the_limit_of_open_files_is_too_low(program, workdir):
+    Path(workdir, "source").mkdir()
+    done = subprocess.run(
+        ["prlimit", "--nofile=1024", program, "run", "--ufs", "./source",
+         "--meeting-dir=.", "--job=j", "--rank=0", "--size=1000",
+         "--timeout=1s", "data", "--", "true"],
+        cwd=workdir, stderr=subprocess.PIPE, text=True)
+    assert done.returncode == 125 and "ulimit -Hn" in done.stderr
+
+
 def test_useless_names_and_addresses(site):
     """The first address of each host is one that all hosts have."""
     site.hosts.names.set({h.name: "127.0.1.1" for h in site.hosts.all})
@@ -208,7 +239,8 @@ def test_the_master_crashes(site):
 @pytest.mark.timeout(300)
 def test_the_others_finish_without_a_dead_node(site, how):
     *others, dead = site.pause(
-        [0, 1, 2], PAUSE + "; echo saved >data/f0$RANK", "--timeout=10s")
+        [0, 1, 2], PAUSE + "; echo saved >data/f0$RANK",
+        "--timeout=" + ("30s" if how == "unplugged" else "5m"))
     if how == "unplugged":
         site.hosts[2].unplug()
     kill([dead])
@@ -242,6 +274,11 @@ def test_leftovers_of_a_killed_job_spare_newer_objects(site):
     assert "may have unpersisted writes" in out
     assert site.stored() == before
 
+    # Old slots lose their cached blocks, but not their writes.
+    for slot in site.slots(0) + site.slots(1):
+        os.utime(slot, (1, 1))
+    site.run([0, 1], "true", "-o", "ro")
+
     outs = site.run([1, 0], "cd data; cat " + " ".join(names) +
                     "; echo again >again$RANK")
     assert all("newer" * len(names) in out for out in outs), outs
@@ -270,22 +307,29 @@ def test_leftover_removals_delete_only_older_objects(site):
         "f05", "tree/new"]
 
 
-@pytest.mark.long
-@pytest.mark.timeout(300)
+@pytest.mark.full
 def test_large_files_that_a_killed_job_left_open(site):
-    """Rank 1 waits for their background commits."""
+    """Rank 1 waits for their background commits.  The storage has f00."""
     site.proxy.inject(*REFUSE_WRITES)
-    kill(site.pause([0, 1], """for name in a b; do
+    kill(site.pause([0, 1], """for name in a b f00; do
         if [ $RANK = 0 ]; then
-            (head -c 17000000 /dev/zero; exec tail -f /dev/null) |
-                tee data/$name >/dev/null &
+            python3 -c "if True:
+                import os, signal
+                fd = os.open('data/$name', os.O_WRONLY | os.O_CREAT, 0o644)
+                os.write(fd, bytes(17000000 - os.lseek(fd, 0, os.SEEK_END)))
+                signal.pause()" &
         else
-            until [ "$(stat -c %s data/$name 2>&1)" = 17000000 ]; do :; done
+            until [ "$(stat -c %s data/$name 2>&1)" = 17000000 ]; do
+                sleep 0.1; done
         fi; done; """ + PAUSE, "--set=fuse.commit-interval=1s"))
     site.proxy.clear()
     site.put("b", b"newer")
-    out, _ = site.run([0, 1], "true")
-    assert "/a, which may be incomplete" in out
+    before = site.stored()
+    out, _ = site.run([0, 1], "test ! -e data/a; cat data/b; wc -c data/f00")
+    assert "/a, which is kept as /.a.incomplete-" in out
+    assert "newer%d " % len(FILES["f00"]) in out
     after = site.stored()
-    assert len(after["a"]) == 17000000 and after["b"] == b"newer"
-    assert list(after.values()).count(after["a"]) == 2
+    kept = [after.pop(name) for name in sorted(after) if name[0] == "."]
+    assert after == before
+    assert [(len(data), data.rstrip(b"\0")) for data in kept] == [
+        (17000000, b""), (17000000, b""), (17000000, FILES["f00"])]

@@ -90,6 +90,9 @@ static void the_journal_of_most_nodes_wins(void **state ATTR_UNUSED)
 
 	assert_null(election_choose(offers, 1, true));
 	assert_ptr_equal(election_choose(offers, 3, true), &offers[2]);
+	offers[0].has_journal = true; /* a copy of the disk */
+	assert_ptr_equal(election_choose(offers, 3, true), &offers[1]);
+	offers[0].has_journal = false;
 	offers[2].run = 3; /* restored from a snapshot */
 	assert_ptr_equal(election_choose(offers, 3, true), &offers[1]);
 }
@@ -99,7 +102,7 @@ static void unpersisted_writes_need_all_their_nodes(void **state ATTR_UNUSED)
 	struct election_offer offers[] = {
 		{ .node = 0, .cluster = 1, .has_journal = true },
 		{ .node = 1, .cluster = 1 },
-		{ .node = 2, .cluster = 1 },
+		{ .node = 1, .cluster = 3 },
 		{ 1, 2, .run = 7, .nodes = 2, .has_journal = true,
 		  .unpersisted = true },
 		{ .node = 2, .cluster = 2, .run = 7 },
@@ -107,6 +110,9 @@ static void unpersisted_writes_need_all_their_nodes(void **state ATTR_UNUSED)
 
 	assert_ptr_equal(election_choose(offers, 5, true), &offers[3]);
 	assert_ptr_equal(election_choose(offers, 5, false), &offers[0]);
+	offers[4].node = 1; /* Two containers had shared its disk. */
+	assert_ptr_equal(election_choose(offers, 5, true), &offers[0]);
+	offers[4].node = 2;
 	offers[4].run = 6;
 	assert_ptr_equal(election_choose(offers, 5, true), &offers[0]);
 }
@@ -187,6 +193,7 @@ static void only_unpersisted_writes_never_expire(void **state ATTR_UNUSED)
 	struct meeting *m;
 
 	cache = tempdir_make();
+	warnings = 0;
 	meeting_close(begin("b", false, clean), false);
 	meeting_close(begin("a", true, dirty), false);
 	utimensat(AT_FDCWD, clean, long_ago, 0);
@@ -204,9 +211,29 @@ static void only_unpersisted_writes_never_expire(void **state ATTR_UNUSED)
 	tempdir_remove(cache);
 }
 
+static void unpersisted_writes_are_found_among_many_slots(
+	void **state ATTR_UNUSED)
+{
+	const struct timespec long_ago[2] = { { 1, 0 }, { 1, 0 } };
+	char dirty[512], next[512];
+	struct meeting *others[17];
+
+	cache = tempdir_make();
+	meeting_close(begin("a", true, dirty), false);
+	utimensat(AT_FDCWD, dirty, long_ago, 0);
+	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
+		others[i] = begin("a", false, next);
+	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
+		meeting_close(others[i], true);
+	meeting_close(begin("a", true, next), true);
+	assert_string_equal(next, dirty);
+	tempdir_remove(cache);
+}
+
 TEST_MAIN(TEST(only_a_slurm_step_has_several_nodes),
 	  TEST(wrong_options_are_refused), TEST(host_lists_are_expanded),
 	  TEST(the_journal_of_most_nodes_wins),
 	  TEST(unpersisted_writes_need_all_their_nodes),
 	  TEST(a_slot_is_reused_if_idle_and_whole),
+	  TEST(unpersisted_writes_are_found_among_many_slots),
 	  TEST(only_unpersisted_writes_never_expire))
