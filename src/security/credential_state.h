@@ -1,7 +1,4 @@
-/*
- * The state of a credential.  Private to src/security: credential.c changes it,
- * credential_files.c loads it, and credential_tls.c uses it for connections.
- */
+/* The state of a credential.  Private to src/security/credential*.c. */
 #pragma once
 
 #include <openssl/ssl.h>
@@ -90,10 +87,21 @@ uint64_t credential_uptime_ms(void);
 /* For qsort() and bsearch(). */
 int credential_compare_ids(const void *a, const void *b);
 bool credential_id_is_in(const uint64_t *ids, size_t n, uint64_t id);
+struct trust_copy *trust_copy_new(const struct trust_state *state);
+void trust_copy_free(struct trust_copy *t);
 
 /* These require the lock. */
 
 EVP_PKEY *credential_private_key(struct credential *c);
+/* Writes CREDENTIAL_PUBLIC_KEY_LEN bytes. */
+void credential_raw_public_key(struct credential *c, uint8_t *out);
+void credential_drop_certificates(struct credential *c);
+/* Copies `t`, unless the credential has that version already. */
+void credential_take_trust(struct credential *c, const struct trust_state *t);
+/* Copies the cluster keys that `state` has not retired. */
+void credential_keys_locked(struct credential *c,
+			    const struct key_rotation *state,
+			    struct keyring *out);
 /* The result is valid until the lock is released. */
 void credential_view(struct credential *c, const struct key_rotation *state,
 		     struct credential_view *out);
