@@ -16,6 +16,10 @@ libmaster_a_SOURCES += %D%/leases/scoped_changes.c %D%/leases/scoped_changes.h
 libmaster_a_SOURCES += %D%/audit_calls.c %D%/audit_calls.h
 libmaster_a_SOURCES += %D%/master.c %D%/master.h
 libmaster_a_SOURCES += %D%/master_main.c
+libmaster_a_SOURCES += %D%/master_member.c
+libmaster_a_SOURCES += %D%/master_private.h
+libmaster_a_SOURCES += %D%/master_server.c
+libmaster_a_SOURCES += %D%/master_status.c
 
 libmaster_a_SOURCES += %D%/events/events.c %D%/events/events.h
 libmaster_a_SOURCES += %D%/events/s3_event.c %D%/events/s3_event.h
