@@ -118,14 +118,20 @@ int list_directory(struct cli *cli, const char *path,
 			  (struct page){ .fn = fn, .arg = arg });
 }
 
-int list_tree_directory(struct cli *cli, struct walk_check *check,
-			struct list_dir dir, enum client_entries entries,
-			list_entry_fn fn, void *arg)
+static int add_to_tree(void *tree, const struct dirent *e)
 {
-	return list_pages(
-		cli, dir.path, entries,
-		(struct page){
-			.check = check, .id = dir.id, .fn = fn, .arg = arg });
+	walk_add(tree, e);
+	return 0;
+}
+
+int list_tree_directory(struct cli *cli, struct walk *tree,
+			struct walk_check *check, enum client_entries entries)
+{
+	return list_pages(cli, tree->at->path, entries,
+			  (struct page){ .check = check,
+					 .id = tree->at->id,
+					 .fn = add_to_tree,
+					 .arg = tree });
 }
 
 struct self {
@@ -171,11 +177,6 @@ char *list_join(const char *dir, const schema_bytes *name)
 
 /* Walks. */
 
-struct list_below {
-	char *path;
-	uint64_t id;
-};
-
 struct list_item {
 	struct dirent entry; /* name and target are its own; no more pointers */
 	struct rules rules;
@@ -187,13 +188,8 @@ static int visit(struct list_walk *w, const struct dirent *e)
 	char *path = list_join(w->dir, &e->name);
 	int rv = w->visit(w->arg, e, path);
 
-	if (!rv && w->recursive && S_ISDIR(e->attr.mode)) {
-		w->below =
-			mem_resize(w->below, w->n_below + 1, sizeof(*w->below));
-		w->below[w->n_below++] =
-			(struct list_below){ path, e->attr.id };
-		return 0;
-	}
+	if (!rv && w->recursive)
+		walk_add(&w->tree, e);
 	free(path);
 	return rv;
 }
@@ -259,19 +255,6 @@ static int visit_items(struct list_walk *w)
 	return rv;
 }
 
-/* The last `n` in the opposite order, so that the first comes off first. */
-static void turn(struct list_walk *w, size_t n)
-{
-	size_t i = w->n_below - n, j = w->n_below;
-	struct list_below dir;
-
-	for (; j > i + 1; i++) {
-		dir = w->below[i];
-		w->below[i] = w->below[--j];
-		w->below[j] = dir;
-	}
-}
-
 static int on_walk_self(void *arg, const struct dirent *e)
 {
 	const struct list_walk *w = arg;
@@ -288,9 +271,10 @@ int list_walk_self(struct list_walk *w, const char *path)
 	return cli_call(w->cli, client_stat(path, w->refresh), on_stat, &self);
 }
 
-static int walk_one(struct list_walk *w, const char *path, uint64_t id)
+static int walk_one(void *arg)
 {
-	const size_t before = w->n_below;
+	struct list_walk *w = arg;
+	const char *path = w->tree.at->path;
 	int rv, sorted;
 
 	w->dir = path;
@@ -300,19 +284,18 @@ static int walk_one(struct list_walk *w, const char *path, uint64_t id)
 		: w->refresh ? CLIENT_ENTRIES_REFRESHED
 			     : CLIENT_ENTRIES_ALL,
 		(struct page){ .check = w->recursive ? &w->check : NULL,
-			       .id = id,
+			       .id = w->tree.at->id,
 			       .fn = on_walk_entry,
 			       .arg = w,
 			       .partly_cached = &w->partly_cached,
 			       .rules = w->with_rules ? &w->rules : NULL });
 	sorted = visit_items(w);
-	turn(w, w->n_below - before);
 	if (rv == -ENOTDIR)
 		return list_walk_self(w, path);
 	return rv ? rv : sorted;
 }
 
-int list_leave_out(struct cli *cli, const char *dir, int code)
+static int list_leave_out(struct cli *cli, const char *dir, int code)
 {
 	switch (code) {
 	case -EACCES:
@@ -329,27 +312,32 @@ int list_leave_out(struct cli *cli, const char *dir, int code)
 	}
 }
 
+int list_tree(struct cli *cli, struct walk *tree, int (*step)(void *arg),
+	      void *arg, bool *left_out)
+{
+	int rv = step(arg);
+
+	while (!rv && walk_next(tree)) {
+		rv = step(arg);
+		*left_out |= rv != 0;
+		rv = list_leave_out(cli, tree->at->path, rv);
+	}
+	walk_close(tree);
+	return rv;
+}
+
 static int walk_all(struct list_walk *w, const char *path)
 {
-	int rv = walk_one(w, path, 0), code;
-	struct list_below dir;
+	bool left_out = false;
+	int rv;
 
-	w->left_out = false;
-	while (w->n_below) {
-		dir = w->below[--w->n_below];
-		code = rv ? 0 : walk_one(w, dir.path, dir.id);
-		if (code) {
-			rv = list_leave_out(w->cli, dir.path, code);
-			w->left_out = true;
-		}
-		free(dir.path);
-	}
-	free(w->below);
+	w->tree.in_order = true;
+	walk_open(&w->tree, path, NULL);
+	rv = list_tree(w->cli, &w->tree, walk_one, w, &left_out);
 	free(w->items);
-	w->below = NULL;
 	w->items = NULL;
 	w->room = 0;
-	return rv ? rv : w->left_out ? CLI_PARTLY : 0;
+	return rv ? rv : left_out ? CLI_PARTLY : 0;
 }
 
 int list_walk(struct list_walk *w, const char *path)

@@ -3,6 +3,7 @@
 #pragma once
 
 #include "cli/cli.h"
+#include "client/walk.h"
 #include "client/walk_check.h"
 
 /* `e` is valid during the call; 0 to go on. */
@@ -13,16 +14,10 @@ typedef int (*list_entry_fn)(void *arg, const struct dirent *e);
 int list_directory(struct cli *cli, const char *path,
 		   enum client_entries entries, list_entry_fn fn, void *arg);
 
-/* A directory that a walk has met, and will list. */
-struct list_dir {
-	const char *path;
-	uint64_t id; /* finds it after a rename; 0: unknown */
-};
-
-/* list_directory() as one step of a walk over a tree.  `check` may be NULL. */
-int list_tree_directory(struct cli *cli, struct walk_check *check,
-			struct list_dir dir, enum client_entries entries,
-			list_entry_fn fn, void *arg);
+/* Lists the walk's current directory, and adds its entries to the walk. `check`
+ * may be NULL. */
+int list_tree_directory(struct cli *cli, struct walk *tree,
+			struct walk_check *check, enum client_entries entries);
 /* Ends such a walk of `path`, whose result is `rv`, and closes `check`. Returns
  * `rv` or an error.  If renames have made the walk wrong, it reports that and
  * returns CLI_PARTLY. */
@@ -64,11 +59,9 @@ struct list_walk {
 	/* private */
 	const char *dir;
 	struct walk_check check;
-	struct list_below *below; /* a stack of directories to be walked */
-	size_t n_below;
+	struct walk tree;
 	struct list_item *items; /* to be sorted */
 	size_t n_items, room;
-	bool left_out; /* a directory was */
 };
 
 /* CLI_PARTLY: entries were left out, which has been reported. */
@@ -77,9 +70,10 @@ int list_walk(struct list_walk *w, const char *path);
 /* Visits only that file or directory itself. */
 int list_walk_self(struct list_walk *w, const char *path);
 
-/* For a walk that got `code` for one directory among others.  0: only that one
- * is concerned, it was told of, and the walk goes on; else `code`. */
-int list_leave_out(struct cli *cli, const char *dir, int code);
+/* Calls `step` at each directory of the open walk, and closes it.  An error
+ * that concerns only one subdirectory is reported, and sets *left_out. */
+int list_tree(struct cli *cli, struct walk *tree, int (*step)(void *arg),
+	      void *arg, bool *left_out);
 
 /* By the bytes of the names. */
 int list_compare_names(const struct dirent *a, const struct dirent *b);

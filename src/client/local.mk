@@ -29,6 +29,7 @@ libclient_a_SOURCES = \
 	%D%/certify.c %D%/certify.h \
 	%D%/run.c \
 	%D%/checksums.c %D%/checksums.h \
+	%D%/walk.c %D%/walk.h \
 	%D%/walk_check.c %D%/walk_check.h \
 	%D%/writer.c %D%/writer.h %D%/writer_private.h \
 	%D%/writer_commit.c \

@@ -14,44 +14,15 @@
 
 #include "api/files/owner.h"
 #include "api/request/users.h"
+#include "client/walk.h"
 
 enum { PAGE = 1000 };
 
-struct subtree_dir {
-	struct subtree_dir *next;
-	struct attr attr;
-	char *path;
-	char *after; /* the last name listed; NULL before the first page */
-	bool more;
-};
-
 struct subtree_check {
-	struct subtree_dir *current, *waiting;
+	struct walk walk;
 	int refusal; /* sticky-bit error in the current page, or 0 */
 	api_request_fn done;
 };
-
-static void push_dir(struct subtree_check *s, const struct attr *attr,
-		     char *path)
-{
-	struct subtree_dir *d = mem_alloc(sizeof(*d));
-
-	*d = (struct subtree_dir){ s->waiting, *attr, path, NULL, true };
-	d->attr.version = d->attr.target = (schema_bytes){ 0 };
-	s->waiting = d;
-}
-
-static void next_dir(struct subtree_check *s)
-{
-	if (s->current) {
-		free(s->current->path);
-		free(s->current->after);
-		free(s->current);
-	}
-	s->current = s->waiting;
-	if (s->current)
-		s->waiting = s->current->next;
-}
 
 static void on_page(struct api_request *req, int code,
 		    const struct list_reply *page);
@@ -59,10 +30,10 @@ static void on_page(struct api_request *req, int code,
 static void on_dir_checked(struct api_request *req, int code)
 {
 	struct subtree_check *s = req->subtree;
-	const struct subtree_dir *d;
+	const struct walk_item *d;
 
 	if (code == -ENOENT || code == -ESTALE) {
-		s->current->more = false;
+		s->walk.more = false;
 		code = s->refusal = 0;
 	}
 	if (!code)
@@ -70,11 +41,13 @@ static void on_dir_checked(struct api_request *req, int code)
 	if (code && req->denial.path)
 		req->denial.path =
 			api_request_printf(req, "%s", req->denial.path);
-	while (s->current && (code || !s->current->more))
-		next_dir(s);
-	d = s->current;
+	if (code)
+		walk_close(&s->walk);
+	else
+		walk_next(&s->walk);
+	d = s->walk.at;
 	if (d)
-		files_list_all(req, &d->attr, d->after ? d->after : "", PAGE,
+		files_list_all(req, d->attr, d->after ? d->after : "", PAGE,
 			       on_page);
 	else
 		s->done(req, code);
@@ -83,18 +56,17 @@ static void on_dir_checked(struct api_request *req, int code)
 static void take_entry(struct api_request *req, const struct dirent *e)
 {
 	struct subtree_check *s = req->subtree;
-	const struct attr *dir = &s->current->attr;
+	const struct attr *dir = s->walk.at->attr;
 	char *path;
 
+	walk_add(&s->walk, e);
 	if (!S_ISDIR(e->attr.mode) && !(dir->mode & S_ISVTX))
 		return;
-	path = mem_printf("%s/%.*s", s->current->path, (int)e->name.len,
+	path = mem_printf("%s/%.*s", s->walk.at->path, (int)e->name.len,
 			  (const char *)e->name.ptr);
 	s->refusal = owner_check_sticky(req, dir, &e->attr, path);
 	if (s->refusal)
 		api_request_own(req, path);
-	else if (S_ISDIR(e->attr.mode))
-		push_dir(s, &e->attr, path);
 	else
 		free(path);
 }
@@ -103,23 +75,19 @@ static void on_page(struct api_request *req, int code,
 		    const struct list_reply *page)
 {
 	struct subtree_check *s = req->subtree;
-	struct subtree_dir *d = s->current;
-	const struct dirent *last;
+	const struct walk_item *d = s->walk.at;
 	const bool first = !d->after;
 	size_t i;
 
-	d->more = !code && page->more;
 	if (code || page->entries.n == 0) {
 		on_dir_checked(req, code);
 		return;
 	}
 	for (i = 0; i < page->entries.n && !s->refusal; i++)
 		take_entry(req, &page->entries.at[i]);
-	last = &page->entries.at[page->entries.n - 1];
-	free(d->after);
-	d->after = mem_strn(last->name.ptr, last->name.len);
+	walk_page(&s->walk, page);
 	if (first)
-		files_check(req, &d->attr, d->path, R_OK | W_OK | X_OK,
+		files_check(req, d->attr, d->path, R_OK | W_OK | X_OK,
 			    on_dir_checked);
 	else
 		on_dir_checked(req, 0);
@@ -135,8 +103,8 @@ void subtree_check_removal(struct api_request *req,
 	if (!req->subtree)
 		req->subtree =
 			api_request_own(req, mem_alloc(sizeof(*req->subtree)));
-	*req->subtree = (struct subtree_check){ .done = done };
-	push_dir(req->subtree, &top->attr, mem_str(top->path));
-	next_dir(req->subtree);
-	on_dir_checked(req, 0);
+	*req->subtree = (struct subtree_check){ .walk.keeps_attrs = true,
+						.done = done };
+	walk_open(&req->subtree->walk, top->path, &top->attr);
+	files_list_all(req, &top->attr, "", PAGE, on_page);
 }

@@ -8,23 +8,15 @@
  * If renames may have made the totals wrong, the client is told to retry.
  */
 #include <errno.h>
-#include <stdlib.h>
-#include <string.h>
 #include <sys/stat.h>
 
 #include "api/webhdfs/operations.h"
+#include "client/walk.h"
 #include "client/walk_check.h"
-
-/* A directory whose listing has not started or is not finished. */
-struct pending_directory {
-	struct pending_directory *next;
-	struct attr attr;
-	char *path, *after;
-};
 
 struct summary_walk {
 	void (*respond)(struct api_request *req, const struct summary_walk *w);
-	struct pending_directory *stack;
+	struct walk tree;
 	struct walk_check check;
 	json_int_t files, directories, bytes;
 };
@@ -34,44 +26,11 @@ static struct summary_walk *walk_of(struct api_request *req)
 	return webhdfs_state(req, sizeof(struct summary_walk));
 }
 
-static void walk_push(struct summary_walk *w, const struct attr *attr,
-		      char *path, char *after)
+static void walk_count(struct summary_walk *w, const struct attr *attr)
 {
-	struct pending_directory *p = mem_alloc(sizeof(*p));
-
-	p->next = w->stack;
-	p->attr = *attr;
-	p->attr.version = p->attr.target = (schema_bytes){ 0 };
-	p->path = path;
-	p->after = after;
-	w->stack = p;
-}
-
-/* Frees `p` and returns its successor. */
-static struct pending_directory *pending_free(struct pending_directory *p)
-{
-	struct pending_directory *next = p->next;
-
-	free(p->path);
-	free(p->after);
-	free(p);
-	return next;
-}
-
-static void walk_count(struct summary_walk *w, const struct attr *attr,
-		       const char *directory, schema_bytes name)
-{
-	if (!S_ISDIR(attr->mode)) {
-		w->files++;
-		w->bytes += S_ISREG(attr->mode) ? (json_int_t)attr->length : 0;
-		return;
-	}
-	w->directories++;
-	walk_push(w, attr,
-		  mem_printf("%s%s%.*s", directory,
-			     name.len && directory[1] ? "/" : "", (int)name.len,
-			     (const char *)name.ptr),
-		  mem_str(""));
+	w->directories += S_ISDIR(attr->mode);
+	w->files += !S_ISDIR(attr->mode);
+	w->bytes += S_ISREG(attr->mode) ? (json_int_t)attr->length : 0;
 }
 
 static void walk_fail(struct api_request *req, int code)
@@ -80,8 +39,7 @@ static void walk_fail(struct api_request *req, int code)
 
 	walk_check_close(&w->check);
 	webhdfs_fail(req, code);
-	while (w->stack)
-		w->stack = pending_free(w->stack);
+	walk_close(&w->tree);
 }
 
 static void walk_continue(struct api_request *req);
@@ -90,7 +48,6 @@ static void on_page(struct api_request *req, int code,
 		    const struct list_reply *page)
 {
 	struct summary_walk *w = walk_of(req);
-	struct pending_directory *dir = w->stack;
 	const struct dirent *e;
 
 	/* Skip a directory that was removed in the meantime. */
@@ -98,30 +55,28 @@ static void on_page(struct api_request *req, int code,
 		walk_fail(req, code);
 		return;
 	}
-	w->stack = dir->next;
-	if (!code)
+	if (!code) {
 		walk_check_page(&w->check, page);
-	if (!code && page->more) {
-		e = &page->entries.at[page->entries.n - 1];
-		walk_push(w, &dir->attr, mem_str(dir->path),
-			  mem_strn(e->name.ptr, e->name.len));
+		walk_page(&w->tree, page);
 	}
 	for (size_t i = 0; !code && i < page->entries.n; i++) {
 		e = &page->entries.at[i];
-		walk_count(w, &e->attr, dir->path, e->name);
+		walk_count(w, &e->attr);
+		walk_add(&w->tree, e);
 	}
-	pending_free(dir);
+	walk_next(&w->tree);
 	walk_continue(req);
 }
 
 static void on_readable(struct api_request *req, int code)
 {
-	const struct pending_directory *dir = walk_of(req)->stack;
+	const struct walk_item *dir = walk_of(req)->tree.at;
 
 	if (code)
 		walk_fail(req, code);
 	else
-		files_list(req, &dir->attr, dir->after, 1000, on_page);
+		files_list(req, dir->attr, dir->after ? dir->after : "", 1000,
+			   on_page);
 }
 
 static void on_renames(struct api_request *req, int code, const void *reply)
@@ -138,11 +93,11 @@ static void walk_continue(struct api_request *req)
 	struct summary_walk *w = walk_of(req);
 	struct client_operation op;
 
-	if (walk_check_next(&w->check, !w->stack, &op)) {
+	if (walk_check_next(&w->check, !w->tree.at, &op)) {
 		api_request_run(req, op, on_renames);
-	} else if (w->stack) {
-		files_check(req, &w->stack->attr, w->stack->path, R_OK | X_OK,
-			    on_readable);
+	} else if (w->tree.at) {
+		files_check(req, w->tree.at->attr, w->tree.at->path,
+			    R_OK | X_OK, on_readable);
 	} else if (w->check.has_gap || walk_check_wrong(&w->check)) {
 		walk_fail(req, err_set(&req->err, -EAGAIN,
 				       "entries may have been renamed while "
@@ -156,10 +111,14 @@ static void walk_continue(struct api_request *req)
 static void on_found(struct api_request *req, int code,
 		     const struct files_found *found)
 {
+	struct summary_walk *w = walk_of(req);
+
 	if (!webhdfs_is_found(req, code))
 		return;
-	walk_count(walk_of(req), &found->attr, found->path,
-		   (schema_bytes){ "", 0 });
+	walk_count(w, &found->attr);
+	w->tree = (struct walk){ .by_page = true, .keeps_attrs = true };
+	if (S_ISDIR(found->attr.mode))
+		walk_open(&w->tree, found->path, &found->attr);
 	walk_continue(req);
 }
 

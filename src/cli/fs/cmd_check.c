@@ -22,8 +22,7 @@ static const char *const kinds[] = {
 struct check {
 	struct cli *cli;
 	const char *path; /* what is being compared */
-	char **dirs;      /* to be compared later, the last one first */
-	size_t n_dirs;
+	struct walk tree;
 	struct walk_check renames;
 	bool repair, is_file, differs;
 	bool left_out;  /* a directory could not be compared */
@@ -69,17 +68,6 @@ static int on_checked(void *arg, const void *reply)
 	return 0;
 }
 
-static int on_known(void *arg, const struct dirent *e)
-{
-	struct check *c = arg;
-
-	if (!S_ISDIR(e->attr.mode))
-		return 0;
-	c->dirs = mem_resize(c->dirs, c->n_dirs + 1, sizeof(*c->dirs));
-	c->dirs[c->n_dirs++] = list_join(c->path, &e->name);
-	return 0;
-}
-
 static int on_nothing(void *arg ATTR_UNUSED, const struct dirent *e ATTR_UNUSED)
 {
 	return 0;
@@ -94,18 +82,21 @@ static int refresh(struct check *c)
 			      on_nothing, NULL);
 }
 
-static int check_one(struct check *c, const char *path)
+static int check_one(void *arg)
 {
+	struct check *c = arg;
+	const char *path = c->tree.at->path;
 	int rv;
 
 	c->path = path;
+	c->tree.at->id =
+		0; /* list the path that is compared, even after a rename */
 	rv = cli_call(c->cli, client_check(path), on_checked, c);
 	if (!rv && c->differs && c->repair)
 		rv = refresh(c);
 	if (!rv && !c->is_file)
-		rv = list_tree_directory(c->cli, &c->renames,
-					 (struct list_dir){ path, 0 },
-					 CLIENT_ENTRIES_KNOWN, on_known, c);
+		rv = list_tree_directory(c->cli, &c->tree, &c->renames,
+					 CLIENT_ENTRIES_KNOWN);
 	/* What was removed is a difference, and told by its parent. */
 	return rv == -ENOENT && c->found ? 0 : rv;
 }
@@ -127,21 +118,12 @@ static int on_root(void *arg, const void *reply)
 
 static int check_tree(struct check *c, const char *path)
 {
-	int rv = cli_call(c->cli, client_stat(path, false), on_root, c), code;
-	char *dir;
+	int rv = cli_call(c->cli, client_stat(path, false), on_root, c);
 
-	if (!rv)
-		rv = check_one(c, path);
-	while (c->n_dirs) {
-		dir = c->dirs[--c->n_dirs];
-		code = rv ? 0 : check_one(c, dir);
-		if (code) {
-			rv = list_leave_out(c->cli, dir, code);
-			c->left_out = true;
-		}
-		free(dir);
-	}
-	free(c->dirs);
+	if (rv)
+		return rv;
+	walk_open(&c->tree, path, NULL);
+	rv = list_tree(c->cli, &c->tree, check_one, c, &c->left_out);
 	rv = list_tree_end(c->cli, &c->renames, path, rv);
 	c->left_out |= rv == CLI_PARTLY;
 	return rv < 0 ? rv : 0;

@@ -93,40 +93,14 @@ struct set_attr_command {
 		*symbolic; /* a mode that depends on the current one, or NULL */
 
 	struct walk_check check;
-	const char *listed; /* the directory that is being listed */
-	/* With -R: a stack of the entries that remain to be changed. */
-	struct pending_entry {
-		uint64_t id;
-		uint32_t mode;
-		char *path;
-	} * below;
-	size_t n, capacity;
+	struct walk tree; /* with -R: the entries that remain to be changed */
 };
 
-static int keep_entry(void *arg, const struct dirent *e)
+static int list_below(struct set_attr_command *c)
 {
-	struct set_attr_command *c = arg;
+	const int rv = list_tree_directory(c->cli, &c->tree, &c->check,
+					   CLIENT_ENTRIES_ALL);
 
-	if (c->n == c->capacity) {
-		c->capacity = c->capacity ? 2 * c->capacity : 256;
-		c->below = mem_resize(c->below, c->capacity, sizeof(*c->below));
-	}
-	c->below[c->n++] = (struct pending_entry){
-		.id = e->attr.id,
-		.mode = e->attr.mode,
-		.path = list_join(c->listed, &e->name),
-	};
-	return 0;
-}
-
-static int list_below(struct set_attr_command *c, const char *path, uint64_t id)
-{
-	int rv;
-
-	c->listed = path;
-	rv = list_tree_directory(c->cli, &c->check,
-				 (struct list_dir){ path, id },
-				 CLIENT_ENTRIES_ALL, keep_entry, c);
 	return rv == -ENOTDIR || rv == -ENOENT ? 0 : rv;
 }
 
@@ -144,8 +118,7 @@ static int on_current_mode(void *arg, const struct dirent *e)
 
 /* The id follows a rename.  The path finds an entry that was replaced, or
  * forgotten by the leader. */
-static int change_entry(struct set_attr_command *c,
-			const struct pending_entry *e)
+static int change_entry(struct set_attr_command *c, const struct walk_item *e)
 {
 	int rv;
 
@@ -162,21 +135,19 @@ static int change_entry(struct set_attr_command *c,
  * and read-only mounts, which are not even listed. */
 static int change_below(struct set_attr_command *c, const char *path)
 {
-	int rv = list_below(c, path, 0);
-	struct pending_entry b;
+	int rv;
 
-	while (c->n) {
-		b = c->below[--c->n];
-		if (!rv) {
-			rv = change_entry(c, &b);
-			if (!rv && S_ISDIR(b.mode))
-				rv = list_below(c, b.path, b.id);
-			else if (rv == -ENOENT || rv == -ENOTDIR ||
-				 rv == -EROFS)
-				rv = 0;
-		}
-		free(b.path);
+	c->tree.with_files = true;
+	walk_open(&c->tree, path, NULL);
+	rv = list_below(c);
+	while (!rv && walk_next(&c->tree)) {
+		rv = change_entry(c, c->tree.at);
+		if (!rv && S_ISDIR(c->tree.at->mode))
+			rv = list_below(c);
+		else if (rv == -ENOENT || rv == -ENOTDIR || rv == -EROFS)
+			rv = 0;
 	}
+	walk_close(&c->tree);
 	return list_tree_end(c->cli, &c->check, path, rv);
 }
 
@@ -202,7 +173,6 @@ static int change_all(struct set_attr_command *c, int argc, char **argv)
 {
 	int rv = cli_each_path(c->cli, argc - 1, argv + 1, change_one, c);
 
-	free(c->below);
 	free(c->text);
 	return cli_end_paths(c->cli, rv);
 }

@@ -23,9 +23,7 @@ struct rm_command {
 
 	/* State for the current argument. */
 	const char *path;
-	bool is_top;  /* / or the root of a mount: only emptied */
-	char **below; /* the paths of its entries */
-	size_t n_below;
+	bool is_top;                /* / or the root of a mount: only emptied */
 	struct walk_check *renames; /* if `is_top` */
 };
 
@@ -95,17 +93,6 @@ static int may_remove(struct rm_command *r)
 		       : 0;
 }
 
-static int keep_entry(void *arg, const struct dirent *e)
-{
-	struct rm_command *r = arg;
-
-	if ((r->n_below & (r->n_below - 1)) == 0)
-		r->below = mem_resize(r->below, 2 * r->n_below + 1,
-				      sizeof(*r->below));
-	r->below[r->n_below++] = list_join(r->path, &e->name);
-	return 0;
-}
-
 /* The master removes no whole tree for a caller whose modes it checks, so that
  * is done entry by entry. */
 static int remove_path(const struct rm_command *r, const char *path)
@@ -125,27 +112,24 @@ static int remove_path(const struct rm_command *r, const char *path)
  * remove, are reported and left unchanged. */
 static int remove_content(struct rm_command *r)
 {
-	int rv = list_tree_directory(
-		r->cli, r->renames, (struct list_dir){ r->path, 0 },
-		r->cache_only ? CLIENT_ENTRIES_KNOWN : CLIENT_ENTRIES_ALL,
-		keep_entry, r);
-	int code;
-	size_t i;
+	struct walk tree = { .in_order = true, .with_files = true };
+	int rv, code;
 
-	for (i = 0; i < r->n_below; i++) {
-		code = rv < 0 ? 0 : remove_path(r, r->below[i]);
+	walk_open(&tree, r->path, NULL);
+	rv = list_tree_directory(r->cli, &tree, r->renames,
+				 r->cache_only ? CLIENT_ENTRIES_KNOWN
+					       : CLIENT_ENTRIES_ALL);
+	while (rv >= 0 && walk_next(&tree)) {
+		code = remove_path(r, tree.at->path);
 		if (code == -EBUSY || code == -EROFS || code == -EACCES ||
 		    code == -EPERM) {
-			cli_failed_at(r->cli, r->below[i]);
+			cli_failed_at(r->cli, tree.at->path);
 			rv = CLI_PARTLY;
 		} else if (code && code != -ENOENT) {
 			rv = code;
 		}
-		free(r->below[i]);
 	}
-	free(r->below);
-	r->below = NULL;
-	r->n_below = 0;
+	walk_close(&tree);
 	return rv;
 }
 

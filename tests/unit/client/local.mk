@@ -27,3 +27,5 @@ check_PROGRAMS += %D%/test_name_prefetch
 check_PROGRAMS += %D%/test_names
 %C%_test_names_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
 %C%_test_names_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_walk
+%C%_test_walk_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
