@@ -355,6 +355,8 @@ static void serve(int listener)
 		int n = epoll_pwait2(polled, ev, EVENTS, us < 0 ? NULL : &wait,
 				     NULL);
 
+		if (n < 0 && errno == ENOSYS) /* before Linux 5.11 */
+			n = epoll_wait(polled, ev, EVENTS, us < 0 ? -1 : 1);
 		for (int i = 0; i < n; i++) {
 			if (ev[i].data.ptr == &input)
 				return;

@@ -26,8 +26,9 @@ INSTALLED = pathlib.Path("/opt/acached-servers")
 
 # `unpacked` has the kernel and busybox; `root` has the programs.
 Machine = collections.namedtuple("Machine", "unpacked root qemu console")
+# Lance needs AVX2.
 LINUX_5_10 = Machine(INSTALLED / "guest_amd64/root", pathlib.Path("/"),
-                    ["qemu-system-x86_64", "-cpu", "Westmere"], "ttyS0")
+                     ["qemu-system-x86_64", "-cpu", "Haswell"], "ttyS0")
 # The Neoverse N1 is one of the few models that have pages of 16 KiB.
 ARM64_16K = Machine(INSTALLED / "guest_arm64/root",
                     INSTALLED / "guest_arm64/root",

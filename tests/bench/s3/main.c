@@ -298,9 +298,11 @@ static void serve(void)
 	for (;;) {
 		struct epoll_event ev[EVENTS];
 		struct timespec wait;
-		int n = epoll_pwait2(epoll_fd, ev, EVENTS, send_due(&wait),
-				     NULL);
+		const struct timespec *due = send_due(&wait);
+		int n = epoll_pwait2(epoll_fd, ev, EVENTS, due, NULL);
 
+		if (n < 0 && errno == ENOSYS) /* before Linux 5.11 */
+			n = epoll_wait(epoll_fd, ev, EVENTS, due ? 1 : -1);
 		for (int i = 0; i < n; i++) {
 			if (!ev[i].data.ptr)
 				return;
