@@ -180,6 +180,7 @@ static int on_unstored(void *arg, const void *reply)
 			 "`acached fs ls -R` shows the state of each",
 			 r->more);
 	n->out->entries = r->paths.n + r->more;
+	n->out->unlisted = r->more;
 	n->out->waiting = r->waiting;
 	return 0;
 }

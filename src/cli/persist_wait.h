@@ -25,6 +25,7 @@ struct unstored {
 	uint64_t stranded;    /* of those: files in no mount, or with a refused
 				 name */
 	uint64_t uncommitted; /* of those: files that were never closed */
+	uint64_t unlisted;    /* of those: beyond the report, so of any kind */
 	uint64_t waiting;     /* changed during the wait */
 };
 

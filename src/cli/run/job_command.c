@@ -193,6 +193,7 @@ int job_command_reap(struct job_command *c)
 	if (waitpid(c->pid, &status, WNOHANG) <= 0)
 		return -1;
 	c->pid = 0;
+	c->was_interrupted = WIFSIGNALED(status) && WTERMSIG(status) == SIGINT;
 	for (size_t i = 0; i < ARRAY_SIZE(c->witnesses); i++)
 		if (c->witnesses[i].pid > 0 &&
 		    kill(c->witnesses[i].pid, SIGKILL) == 0)

@@ -17,6 +17,7 @@ struct job_command {
 	pid_t pid;     /* 0 unless it is running */
 	sigset_t mask; /* as the task has inherited them */
 	void (*on_child)(int number);
+	bool was_interrupted; /* SIGINT has killed it, or ended the start. */
 	struct witness {
 		pid_t pid;
 		int fd;

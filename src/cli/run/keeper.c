@@ -97,7 +97,8 @@ static bool keeper_start(struct keeper *k)
 	keeper_check(k, keeper_start_role(k, KEEPER_WORKER));
 	if (!keeper_barrier(k, meeting_sync))
 		return false;
-	if (k->is_warm && keeper_check(k, keeper_persist_leftovers(k)))
+	if (k->is_warm && keeper_check(k, keeper_persist_leftovers(k)) &&
+	    keeper_check(k, keeper_excuse_losses(k)))
 		keeper_check(k, keeper_revalidate(k));
 	if (!keeper_barrier(k, meeting_sync))
 		return false;
@@ -154,10 +155,10 @@ static bool keeper_finish_writes(struct keeper *k)
 		keeper_check(k, -EIO);
 	if (k->o->writable)
 		cli_fail(&k->cli,
-			 "any unpersisted writes are kept in %s; to persist "
-			 "them, "
-			 "remove the cause, and repeat this `acached run` on "
-			 "the same %s with the command `true`",
+			 "the storage may lack some writes. The cache is kept "
+			 "in %s; to persist those that it has, remove the "
+			 "cause, and repeat this `acached run` on the same %s "
+			 "with the command `true`",
 			 k->plan->state_dir,
 			 k->launcher->nodes > 1 ? "nodes" : "node");
 	return false;
@@ -193,6 +194,9 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 		keeper_serve(k, begin_ms + k->launcher->timeout_ms);
 		end_ms = supervisor_now_ms();
 		persisted = keeper_finish_writes(k);
+		if (persisted && k->plan->is_master)
+			keeper_check(k, keeper_check_losses(k));
+		keeper_barrier(k, meeting_drain);
 	}
 	keeper_check(k, keeper_stop_role(k, KEEPER_FUSE));
 	if (started && persisted && k->o->writable)

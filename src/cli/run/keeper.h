@@ -24,6 +24,8 @@ struct keeper {
 	struct summary summary;
 	struct err failure; /* the first one, on any node */
 	bool is_warm;       /* An earlier run has mounted the storage. */
+	bool has_lost_links;
+	struct run_words old_conflicts; /* paths */
 };
 
 /* Call it in a new child of a task, with signals blocked. */
@@ -54,5 +56,10 @@ int keeper_mount(struct keeper *k);
 int keeper_revalidate(struct keeper *k);
 /* Fails unless the storage has all files afterwards. */
 int keeper_persist(struct keeper *k);
+/* After that, fails for changes that no later run can persist either: symbolic
+ * links, and files that a conflict has renamed. */
+int keeper_check_losses(struct keeper *k);
+/* Makes that check ignore the losses of earlier runs. */
+int keeper_excuse_losses(struct keeper *k);
 /* Persists the writes of an interrupted run, if there was one. */
 int keeper_persist_leftovers(struct keeper *k);

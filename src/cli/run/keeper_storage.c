@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -109,23 +110,6 @@ int keeper_revalidate(struct keeper *k)
 	return rv;
 }
 
-int keeper_persist(struct keeper *k)
-{
-	struct cli *cli = &k->cli;
-	struct unstored left = { 0 };
-	const int waited =
-		persist_wait_unless_stalled(cli, "/", 0, k->o->persist_ms);
-	int rv = waited;
-
-	if (!rv || rv == ERR_REFUSED)
-		rv = persist_report_unstored(cli, "/", &left);
-	if (!rv &&
-	    (waited || left.stranded || left.uncommitted || left.waiting))
-		rv = err_set(&cli->err, ERR_REFUSED, "see the warnings");
-	return rv ? err_wrap(&cli->err, rv, "some writes are not persisted")
-		  : 0;
-}
-
 struct entry_facts {
 	uint64_t id, length;
 };
@@ -139,15 +123,130 @@ static int keeper_on_stat(void *arg, const void *reply)
 	return 0;
 }
 
-static int keeper_on_unstored(void *paths, const void *reply)
+struct unstored_list {
+	enum unstored_reason reason;
+	struct run_words paths;
+	uint32_t modes[UNSTORED_MAX];
+};
+
+static int keeper_on_unstored(void *arg, const void *reply)
 {
 	const struct unstored_reply *r = reply;
+	struct unstored_list *l = arg;
 
-	for (size_t i = 0; i < r->paths.n && i < r->reasons.n; i++)
-		if (r->reasons.at[i] == UNSTORED_UNCOMMITTED)
-			run_words_add(paths, "%.*s", (int)r->paths.at[i].len,
+	for (size_t i = 0; i < r->paths.n && i < r->reasons.n &&
+			   i < r->modes.n && i < UNSTORED_MAX;
+	     i++)
+		if (r->reasons.at[i] == l->reason) {
+			l->modes[l->paths.n] = r->modes.at[i];
+			run_words_add(&l->paths, "%.*s",
+				      (int)r->paths.at[i].len,
 				      (const char *)r->paths.at[i].ptr);
+		}
 	return 0;
+}
+
+/* Lists the first entries that have l->reason. */
+static int keeper_list_unstored(struct keeper *k, struct unstored_list *l)
+{
+	struct entry_facts root = { 0 };
+	const int rv = cli_call(&k->cli, client_stat("/", false),
+				keeper_on_stat, &root);
+
+	return rv ? rv
+		  : cli_call(&k->cli, client_unstored(root.id),
+			     keeper_on_unstored, l);
+}
+
+/* An entry that the storage cannot hold would hide its name there from all
+ * later runs. */
+static int keeper_drop_unstorable(struct keeper *k)
+{
+	int rv = 0;
+
+	for (bool dropped = true; !rv && dropped;) {
+		struct unstored_list l = { .reason = UNSTORED_KIND };
+
+		dropped = false;
+		rv = keeper_list_unstored(k, &l);
+		for (unsigned i = l.paths.n; i-- > 0;) {
+			struct client_operation op = client_remove(
+				cli_at(l.paths.at[i]),
+				S_ISDIR(l.modes[i]) ? REMOVE_DIRECTORY
+						    : REMOVE_FILE);
+
+			op.request.remove.cache_only = true;
+			dropped |= !cli_call(&k->cli, op, NULL, NULL);
+			k->has_lost_links |= S_ISLNK(l.modes[i]);
+		}
+		run_words_close(&l.paths);
+	}
+	return rv;
+}
+
+static int keeper_check_stored(struct keeper *k, int waited,
+			       struct unstored *left)
+{
+	const int rv = persist_report_unstored(&k->cli, "/", left);
+
+	if (!rv &&
+	    (waited || left->stranded || left->uncommitted || left->waiting))
+		return err_set(&k->cli.err, ERR_REFUSED, "see the warnings");
+	return rv;
+}
+
+int keeper_persist(struct keeper *k)
+{
+	struct cli *cli = &k->cli;
+	struct unstored left = { 0 };
+	int rv = persist_wait_unless_stalled(cli, "/", 0, k->o->persist_ms);
+
+	if (!rv || rv == ERR_REFUSED)
+		rv = keeper_check_stored(k, rv, &left);
+	if (!rv && left.entries)
+		rv = keeper_drop_unstorable(k);
+	if (!rv && left.unlisted)
+		rv = keeper_check_stored(k, 0, &left);
+	return rv ? err_wrap(&cli->err, rv, "some writes are not persisted")
+		  : 0;
+}
+
+int keeper_excuse_losses(struct keeper *k)
+{
+	struct unstored_list l = { .reason = UNSTORED_CONFLICT };
+	const int rv = keeper_list_unstored(k, &l);
+
+	k->old_conflicts = l.paths;
+	k->has_lost_links = false;
+	return rv;
+}
+
+static bool keeper_is_old_conflict(const struct keeper *k, const char *path)
+{
+	for (unsigned i = 0; i < k->old_conflicts.n; i++)
+		if (strcmp(k->old_conflicts.at[i], path) == 0)
+			return true;
+	return false;
+}
+
+int keeper_check_losses(struct keeper *k)
+{
+	struct unstored_list l = { .reason = UNSTORED_CONFLICT };
+	int rv = keeper_list_unstored(k, &l);
+
+	for (unsigned i = 0; !rv && i < l.paths.n; i++)
+		if (!keeper_is_old_conflict(k, l.paths.at[i]))
+			rv = err_set(&k->cli.err, -ESTALE,
+				     "a file is not persisted under its own "
+				     "name, but as %s",
+				     l.paths.at[i]);
+	run_words_close(&l.paths);
+	if (!rv && k->has_lost_links)
+		rv = err_set(&k->cli.err, -EOPNOTSUPP,
+			     "all files are persisted, but the storage cannot "
+			     "hold the symbolic links; make the command remove "
+			     "them, or write files in their place");
+	return rv;
 }
 
 static char *keeper_incomplete_path(const char *path)
@@ -196,21 +295,18 @@ static int keeper_settle_open_file(struct keeper *k, const char *path)
 
 static int keeper_settle_open_files(struct keeper *k)
 {
-	struct entry_facts root = { 0 };
-	int rv = cli_call(&k->cli, client_stat("/", false), keeper_on_stat,
-			  &root);
+	int rv = 0;
 
 	for (bool found = true; !rv && found;) {
-		struct run_words paths = { 0 };
+		struct unstored_list l = { .reason = UNSTORED_UNCOMMITTED };
 
 		rv = keeper_check_wanted(k);
 		if (!rv)
-			rv = cli_call(&k->cli, client_unstored(root.id),
-				      keeper_on_unstored, &paths);
-		for (unsigned i = 0; !rv && i < paths.n; i++)
-			rv = keeper_settle_open_file(k, paths.at[i]);
-		found = paths.n > 0;
-		run_words_close(&paths);
+			rv = keeper_list_unstored(k, &l);
+		for (unsigned i = 0; !rv && i < l.paths.n; i++)
+			rv = keeper_settle_open_file(k, l.paths.at[i]);
+		found = l.paths.n > 0;
+		run_words_close(&l.paths);
 	}
 	return rv;
 }

@@ -94,8 +94,10 @@ const struct cli_command run_usage = {
 		"it is not found, and 126 if it cannot be executed; 2 on a "
 		"usage error. 125 if acached cannot start, or if COMMAND "
 		"succeeds but a write is not persisted or a file is left open "
-		"for writing. A symbolic link or empty directory that the "
-		"storage cannot hold causes only a warning.",
+		"for writing. That includes a file that a conflict with "
+		"another writer has renamed, and a symbolic link that the "
+		"storage cannot hold. An empty directory, pipe or socket that "
+		"it cannot hold causes only a warning.",
 	.flags = flags,
 };
 
@@ -314,6 +316,10 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 	cli_add_flags(flags, letters, longs);
 	while (!rv && !o->help &&
 	       (letter = getopt_long(argc, argv, letters, longs, NULL)) >= 0) {
+		if (letter == '?' && optopt > 0 && optopt <= '~' &&
+		    !strchr(letters, optopt))
+			return err_set(err, -EINVAL, "-%c: no such option",
+				       optopt);
 		if (letter == '?' || letter == ':' || (letter == 1 && point))
 			return err_set(err, -EINVAL, "%s: %s", argv[optind - 1],
 				       letter == 1 ? "put -- before the command"

@@ -12,7 +12,7 @@
 #include "launch/node.h"
 #include "runtime/timeout.h"
 
-#define ASK_MS timeout_scaled(3000)
+#define ASK_MS timeout_scaled(10000)
 
 /* Sums a metric over its labels. */
 static double summary_metric(const char *text, const char *name)

@@ -119,8 +119,10 @@ static void task_on_signal(struct run_task *t)
 	if (number != SIGCHLD && number != SIGWINCH)
 		task_linger(t, SIGNAL_LINGER_MS);
 	if (t->state == RUN_STARTING) {
-		if (ends_the_start(number))
+		if (ends_the_start(number)) {
+			t->command.was_interrupted = number == SIGINT;
 			task_end_command(t, 128 + number);
+		}
 	} else if (t->state == RUN_RUNNING) {
 		if (number != SIGCHLD)
 			job_command_forward(&t->command, number);
@@ -152,6 +154,17 @@ static void task_leave_early(struct run_task *t)
 	t->state = RUN_LEAVING;
 }
 
+/* A shell goes on with its loop or script after a mere status of 130. */
+static void task_die_of_interrupt(void)
+{
+	sigset_t set;
+
+	sigemptyset(&set);
+	sigaddset(&set, SIGINT);
+	raise(SIGINT);
+	sigprocmask(SIG_UNBLOCK, &set, NULL);
+}
+
 static int task_run(struct run_task *t)
 {
 	while (t->state == RUN_RUNNING ||
@@ -169,6 +182,8 @@ static int task_run(struct run_task *t)
 		else if (lingers && supervisor_now_ms() >= t->linger_end_ms)
 			task_leave_early(t);
 	}
+	if (t->command.was_interrupted)
+		task_die_of_interrupt();
 	if (t->status > 0)
 		return t->status;
 	if (t->keeper_status > 0)

@@ -36,6 +36,38 @@ static bool is_removed(int fds, const char *name)
 	       !st.stx_nlink;
 }
 
+static int writers_refuse(const char *path, int pid, struct err *err)
+{
+	return err_set(err, -EBUSY,
+		       "%s is still open for writing in process %d, so it may "
+		       "be incomplete; make the command wait for its "
+		       "background processes",
+		       path, pid);
+}
+
+/* A mapping outlives its descriptor. */
+static int writers_check_mappings(int pid, const char *point, struct err *err)
+{
+	const size_t n = strlen(point);
+	char line[PATH_MAX + 128], mode[5], *path;
+	int rv = 0;
+	FILE *maps;
+
+	snprintf(line, sizeof(line), "/proc/%d/maps", pid);
+	maps = fopen(line, "re");
+	while (maps && !rv && fgets(line, sizeof(line), maps)) {
+		line[strcspn(line, "\n")] = '\0';
+		path = strchr(line, '/');
+		if (path && strncmp(path, point, n) == 0 && path[n] == '/' &&
+		    sscanf(line, "%*s %4c", mode) == 1 && mode[1] == 'w' &&
+		    mode[3] == 's')
+			rv = writers_refuse(path, pid, err);
+	}
+	if (maps)
+		fclose(maps);
+	return rv;
+}
+
 static int writers_check_process(int pid, const char *point, struct err *err)
 {
 	const size_t n = strlen(point);
@@ -58,16 +90,11 @@ static int writers_check_process(int pid, const char *point, struct err *err)
 		    !fstatat(dirfd(fds), e->d_name, &st, AT_SYMLINK_NOFOLLOW) &&
 		    (st.st_mode & S_IWUSR) &&
 		    !is_removed(dirfd(fds), e->d_name))
-			rv = err_set(err, -EBUSY,
-				     "%s is still open for writing in process "
-				     "%d, so only its present content is "
-				     "persisted; make the command wait for its "
-				     "background processes",
-				     path, pid);
+			rv = writers_refuse(path, pid, err);
 	}
 	if (fds)
 		closedir(fds);
-	return rv;
+	return rv ? rv : writers_check_mappings(pid, point, err);
 }
 
 static int writers_check_all(pid_t fuse_command, const char *point,

@@ -89,7 +89,9 @@ def test_a_second_run_is_warm_and_sees_changes(job, bucket):
     job.use(bucket)
     for name in "changed", "deleted", "same":
         bucket.put("d/" + name, name.encode() + b"\n")
-    assert job.run("cat data/d/*; echo result >data/out") == \
+    # The stop caches `out` only if the worker responds within a scaled timeout.
+    assert job.run("cat data/d/*; echo result >data/out",
+                   "--set", "cluster.timeout-scale=10") == \
         "changed\ndeleted\nsame\n"
     assert "from the storage" in job.errors
     assert stored(bucket, "out") == b"result\n"
@@ -184,6 +186,60 @@ def test_writes_that_the_storage_denies_fail_the_run_and_are_kept(job, bucket):
     bucket.proxy.clear()
     job.run(["true"])
     assert stored(bucket, "out") == b"input"
+
+
+@full
+def test_a_permanent_refusal_fails_the_run(job, bucket):
+    job.use(bucket)
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 400,
+                         "code": "EntityTooLarge"})
+    job.run("echo x >data/x", "--persist-timeout", "0", status=125)
+    assert "/x is not persisted: the storage refuses it" in job.errors
+    bucket.proxy.clear()
+    job.run(["true"])
+    assert stored(bucket, "x") == b"x\n"
+
+
+@full
+def test_a_conflict_fails_only_the_run_that_has_it(job):
+    (job.source / "f").write_text("old\n")
+    job.run("echo ours >>data/f; echo theirs >source/f",
+            "-o", "write_type=must_cache", status=125)
+    assert "but as /f.conflict-" in job.errors and "kept" not in job.errors
+    assert job.run("cat data/f data/f.conflict-*") == "theirs\nold\nours\n"
+
+
+@full
+def test_a_lost_link_fails_the_run_and_hides_no_object(job, bucket):
+    job.use(bucket)
+    job.run("cd data; mkdir -p d e/e; echo 1 >d/f; ln -s f d/latest",
+            status=125)
+    assert "/d/latest is not persisted" in job.errors
+    bucket.put("d/latest", b"2\n")
+    bucket.put("e", b"3\n")
+    assert job.run("cd data; cat d/* e; mkdir empty") == "1\n2\n3\n"
+
+
+@full
+def test_a_file_that_is_left_mapped_fails_the_run(job):
+    (job.source / "f").write_text("old")
+    task = job.start(["/usr/bin/python3", "-c", """if True:
+        import mmap, os, signal
+        mapped = mmap.mmap(os.open("data/f", os.O_RDWR), 0)
+        if not (child := os.fork()):
+            os.closerange(0, 100)
+            signal.pause()
+        print(child)"""])
+    os.kill(int(job.finish(task, 125, last=False)), signal.SIGKILL)
+    assert "is still open for writing" in job.errors
+    job.await_end()
+
+
+@full
+def test_a_shell_can_tell_that_the_command_was_interrupted(job):
+    job.run("echo x >data/x; kill -INT $$", status=-signal.SIGINT,
+            before=["env", "--default-signal=INT"])
+    assert (job.source / "x").read_text() == "x\n"
 
 
 @full
