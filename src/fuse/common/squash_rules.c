@@ -12,8 +12,6 @@
 #include "core/access_bits.h"
 #include "core/ownership.h"
 
-#define OPEN_TO_EXECUTE 040 /* the kernel's __FMODE_EXEC */
-
 struct rights squash_rights(const struct attr *a, schema_bytes acl)
 {
 	static const struct access_user nobody = { .uid = NOBODY,

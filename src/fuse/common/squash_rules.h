@@ -9,6 +9,8 @@
 
 #include "wire/messages.h"
 
+#define OPEN_TO_EXECUTE 040 /* the kernel's __FMODE_EXEC */
+
 #define NOBODY 65534
 
 #define ACL_ACCESS  "system.posix_acl_access"

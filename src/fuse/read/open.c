@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "client/operations.h"
 #include "fuse/coherence/stale_node.h"
+#include "fuse/common/squash_rules.h"
 #include "fuse/read/reads.h"
 #include "fuse/session/wait.h"
 #include "runtime/metrics.h"
@@ -84,6 +85,15 @@ static void open_at_worker(struct pending_open *o)
 	client_open(o->reads->env->client, &o->open, on_open);
 }
 
+/* Running a program needs no right to read it, so an earlier ticket will do.
+ * The kernel lets root run all programs, even those that the user may not. */
+static bool open_may_execute(const struct pending_open *o, const struct attr *a)
+{
+	return (o->fi.flags & OPEN_TO_EXECUTE) && o->wait.req &&
+	       ((a->mode & 0111) == 0111 ||
+		(a->uid && a->uid == fuse_req_ctx(o->wait.req)->uid));
+}
+
 /* The open can proceed without attributes, unless the version is stale or the
  * master denies access. */
 static void on_attr(struct cluster_call *call, int code, const void *reply)
@@ -91,13 +101,16 @@ static void on_attr(struct cluster_call *call, int code, const void *reply)
 	struct pending_open *o =
 		container_of(call, struct pending_open, getattr);
 	const struct getattr_reply *p = reply;
+	/* Such a file can be reopened through /proc after its removal. */
+	const bool is_open = open_files_get(&o->reads->view->open, o->node);
 	struct stat st;
 
 	o->asking = false;
-	if (!code && !p->attr.ticket && client_is_user(o->reads->env->client))
+	if (!code && !p->attr.ticket && client_is_user(o->reads->env->client) &&
+	    !open_may_execute(o, &p->attr))
 		code = err_set(&call->err, -EACCES,
 			       "no permission to read the file");
-	if (o->wait.req && code != -ESTALE && code != -EACCES) {
+	if (o->wait.req && (code != -ESTALE || is_open) && code != -EACCES) {
 		if (!code)
 			view_stat(o->reads->view, &p->attr, &st);
 		open_at_worker(o);

@@ -130,6 +130,10 @@ static int begin_to_write(struct node_revalidation *f,
 		f->truncates ? START_TRUNCATING : START_FROM_VERSION;
 	struct node *n;
 
+	/* Otherwise O_RDWR would read with a ticket from before a chmod. */
+	if (!p->attr.ticket && !p->plan.ticket &&
+	    client_is_user(writes->env->client))
+		return -EACCES;
 	if (bound && bound->s.id != f->node)
 		return send_to_bound(f, &p->attr);
 	if (has_backing(f) ||

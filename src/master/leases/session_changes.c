@@ -2,6 +2,7 @@
  * Finds the sessions that a command concerns, and queues its changes for their
  * next `renew` reply (session.h).  No other session is visited.
  */
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -56,21 +57,24 @@ void session_trim_queue(struct client_session *s)
 		drop_queue(s);
 }
 
-/* Whether `id` is a directory that the session's user may not search.  The
- * client must then forget the names below it, which its kernel would still let
- * root open. */
-static bool session_is_denied(const struct client_session *s, uint64_t id)
+/* Whether `c` concerns a directory that the session's user may not search, or
+ * has moved one out of its reach.  The client must then forget the names below
+ * it, which its kernel would still let programs open. */
+static bool session_is_denied(const struct client_session *s,
+			      const struct change *c)
 {
 	const struct namespace *ns = sessions_tree(s->t);
 	struct principal p = { .role = PRINCIPAL_USER, .user = s->user };
 	struct access_caller caller;
+	struct access_place place;
 	struct inode_view v;
 
-	if (!s->user_name || namespace_get(ns, id, &v) || !S_ISDIR(v.mode))
+	if (!s->user_name || namespace_get(ns, c->id, &v) || !S_ISDIR(v.mode))
 		return false;
 	p.name = (schema_str){ s->user_name, strlen(s->user_name) };
 	return access_caller_init(&caller, ns, &p, NULL) ||
-	       !access_permits(ns, &caller, &v, ACCESS_SEARCH);
+	       !access_permits(ns, &caller, &v, ACCESS_SEARCH) ||
+	       (c->gone && access_reach(ns, &caller, c->id, &place) == -EACCES);
 }
 
 void session_list_changes(const struct client_session *s, struct change *space,
@@ -86,7 +90,7 @@ void session_list_changes(const struct client_session *s, struct change *space,
 		n = scoped_changes_filter(s->scoped, sessions_tree(s->t), space,
 					  n, &reply->all);
 	for (size_t i = 0; i < n && !reply->all; i++)
-		reply->all = session_is_denied(s, space[i].id);
+		reply->all = session_is_denied(s, &space[i]);
 	if (reply->all)
 		return;
 	for (size_t i = 0; i < s->n_queued; i++)
@@ -223,8 +227,9 @@ static bool may_change_permissions(const struct journal_record *r)
 	       (r->type == JOURNAL_set_attr && r->set_attr.given != GIVEN_TIME);
 }
 
-static void apply_permissions(struct sessions *t, uint64_t id)
+static void apply_permissions(struct sessions *t, const struct change *c)
 {
+	const uint64_t id = c->id;
 	struct holder_set holders;
 
 	if (!is_directory(t, id))
@@ -234,7 +239,7 @@ static void apply_permissions(struct sessions *t, uint64_t id)
 	lease_table_collect(&t->table, id, LEASE_ENTRIES, &holders);
 	lease_table_collect(&t->table, id, LEASE_BELOW, &holders);
 	for (int h = 0; (h = holder_set_next(&holders, (unsigned)h)) >= 0; h++)
-		if (session_is_denied(t->holders[h], id)) {
+		if (session_is_denied(t->holders[h], c)) {
 			reset_session(t->holders[h]);
 			holder_set_add(&t->concerned, (unsigned)h);
 		}
@@ -280,11 +285,12 @@ void sessions_applied(struct sessions *t, const struct journal_record *record,
 		apply_unlisted(t, res);
 	for (i = 0; i < res->n_changes; i++)
 		apply_change(t, res, &res->changes[i]);
-	for (i = 0; i < res->n_changes; i++)
+	for (i = 0; i < res->n_changes; i++) {
+		if (res->changes[i].gone || may_change_permissions(record))
+			apply_permissions(t, &res->changes[i]);
 		if (res->changes[i].gone)
 			apply_departure(t, res, res->changes[i].id);
-		else if (may_change_permissions(record))
-			apply_permissions(t, res->changes[i].id);
+	}
 	holder_set_merge(&t->concerned, &t->unreported);
 	for (int h = 0; (h = holder_set_next(&t->concerned, (unsigned)h)) >= 0;
 	     h++) {

@@ -216,14 +216,53 @@ def test_open_files_survive_a_rotation_of_the_cluster_key(team):
     assert b.metrics("fuse")[FETCHED] <= 1
 
 
+def mountpoint_of_user(team, monkeypatch, *options):
+    monkeypatch.undo()
+    return team.cluster.add_weak_user("ann"), team.mountpoint(
+        "a", *options, "--set",
+        "cluster.user-key-file=%s/ann.keys" % team.cluster.dir)
+
+
+def test_a_user_reopens_a_removed_file_in_a_new_fuse_process(team, monkeypatch):
+    team.cluster.fs("chmod", "777", "/team")
+    _, host = mountpoint_of_user(team, monkeypatch, "-o", "writable")
+    team.load()
+    with open(host.at("team/0"), "rb") as f:
+        os.unlink(f.name)
+        kill_fuse(host)
+        assert get("/proc/self/fd/%d" % f.fileno()) == team.content(0)
+
+
+def test_a_user_runs_a_program_that_it_made_execute_only(team, monkeypatch):
+    team.cluster.fs("chmod", "777", "/team")
+    _, host = mountpoint_of_user(team, monkeypatch, "-o", "writable")
+    program = host.at("team/true")
+    put(program, get("/bin/true"))
+    os.chmod(program, 0o111)
+    subprocess.run([program], check=True)
+    with pytest.raises(PermissionError):
+        get(program)
+
+
+def test_new_opens_fail_after_a_move_to_a_private_directory(team, monkeypatch):
+    """The path from a working directory does not cross the private one."""
+    _, host = mountpoint_of_user(team, monkeypatch)
+    team.cluster.fs("mkdir", "/private", "/team/below")
+    team.cluster.fs("mv", "/team/0", "/team/below/0")
+    team.cluster.fs("chmod", "700", "/private")
+    with monkeypatch.context() as inside:
+        inside.chdir(host.at("team/below"))
+        assert get("0") == team.content(0)
+        team.cluster.fs("mv", "/team", "/private/team")
+        with pytest.raises(PermissionError):
+            get("0")
+
+
 @pytest.mark.parametrize("options", [(), ("-o", "writable")])
 def test_new_opens_fail_after_a_chmod(team, monkeypatch, options):
     """The kernel would let the test's account read all of these files."""
-    monkeypatch.undo()
     cluster = team.cluster
-    ann = cluster.add_weak_user("ann")
-    host = team.mountpoint("a", *options, "--set",
-                           "cluster.user-key-file=%s/ann.keys" % cluster.dir)
+    ann, host = mountpoint_of_user(team, monkeypatch, *options)
     monkeypatch.setenv("ACACHED_ACCESS_KEY", ann["access_key"])
     monkeypatch.setenv("ACACHED_SECRET_KEY", ann["secret_key"])
     lib = library.Library(library.beside(cluster.program),
@@ -237,6 +276,9 @@ def test_new_opens_fail_after_a_chmod(team, monkeypatch, options):
             cluster.fs("chmod", "700", changed)
             with pytest.raises(PermissionError):
                 get(host.at(name))
+            if options:
+                with pytest.raises(PermissionError):
+                    os.close(os.open(host.at(name), os.O_RDWR))
             assert lib.read_many(["/" + name]) == [-errno.EACCES]
             assert read_uncached(f.fileno()) == content
             assert by_library.read(2 * SIZE, 0) == content
