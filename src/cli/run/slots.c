@@ -311,6 +311,12 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 		return err_set(err, why.code,
 			       "%s; give a local disk with --cache-dir",
 			       why.msg);
+	/* The slot's sockets appear in lists of addresses. */
+	if (strchr(s->root, ','))
+		return err_set(err, -EINVAL,
+			       "%s: the path of the cache must not contain a "
+			       "comma; choose another --cache-dir",
+			       s->root);
 	s->kind = disk_kind_of(s->root, NULL);
 	if (s->kind == DISK_NETWORK)
 		slots_warn(s, s->root,

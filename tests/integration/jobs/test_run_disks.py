@@ -36,6 +36,11 @@ def test_the_directory_of_another_user_is_refused(site):
                                            status=125)
 
 
+def test_a_comma_in_the_path_is_refused(site):
+    assert "must not contain a comma" in site.sh(
+        "acached run --cache-dir a,b --ufs ./next data -- true", status=125)
+
+
 def test_large_idle_caches_leave_a_crowded_tmpfs(site):
     site.sh("mount -t tmpfs -o size=256M none disk", root=True)
     for name in ("small", "large"):
