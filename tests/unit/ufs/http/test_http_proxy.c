@@ -38,8 +38,12 @@ static void no_proxy_is_read_as_people_write_it(void **state ATTR_UNUSED)
 static int load(struct http_proxies **p, const char *variable, struct err *err)
 {
 	const struct ufs_option option = { "s3.proxy", "environment" };
+	static const char *const others[] = { "http_proxy", "HTTP_PROXY",
+					      "https_proxy", "no_proxy",
+					      "NO_PROXY" };
 
-	clearenv();
+	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
+		unsetenv(others[i]);
 	setenv("HTTPS_PROXY", variable, 1);
 	return http_proxies_new(
 		p, &(struct ufs_options){ .at = &option, .n = 1 }, "s3", err);
