@@ -148,6 +148,16 @@ def adapt_development_files(tree: Path) -> None:
     file.write_text(text.replace("/usr/local", "${pcfiledir}/../.."))
 
 
+def add_installer(tree: Path) -> None:
+    """It gets a list, because the bundle may be unpacked among other files.
+    The libraries come before the program that needs them."""
+    files = sorted((f for f in tree.glob("*/**/*") if f.is_file()),
+                   key=lambda f: (f.parent != tree / "lib/acached", f))
+    (tree / "share/acached/bundle-files").write_text(
+        "".join(f"{f.relative_to(tree)}\n" for f in files))
+    shutil.copy(TOP / "contrib/bundle/install-services", tree)
+
+
 def write_archive(tree: Path, path: Path) -> None:
     def owned_by_root(entry: tarfile.TarInfo) -> tarfile.TarInfo:
         entry.uid = entry.gid = 0
@@ -207,7 +217,7 @@ def main(tools: Path, tree: Path, glibc: str, out: Path) -> None:
     wheel = out / f"{NAME}-{tag}.whl"
     add_licences(tree, tools, add_libraries(tree, tools / "environment", glibc))
     adapt_development_files(tree)
-    shutil.copy(TOP / "contrib/bundle/install-services", tree)
+    add_installer(tree)
     write_archive(tree, archive)
     write_wheel(tree, tag, wheel)
     print(archive, wheel, sep="\n")

@@ -308,6 +308,18 @@ def test_root_installs_upgrades_and_removes_the_services(host):
     assert host.sh("find /usr /sbin/ /etc/systemd -name '*acached*'") == ""
 
 
+@pytest.mark.parametrize("host", ["bullseye"], indirect=True)
+def test_the_installer_leaves_other_files_alone(host):
+    host.alice("""mkdir .local; tar -xf /*.tar.gz -C .local --strip-components=1
+        echo private >.local/bin/tool""")
+    others = ["/usr/local/bin/tool", "/usr/local/share/acached/notes"]
+    for file in others:
+        host.write(file, "kept\n")
+    for option in "", " --remove":
+        host.sh(HOME + "/.local/install-services" + option)
+        assert host.sh("cat " + " ".join(others)) == "kept\nkept\n"
+
+
 @pytest.fixture
 def install_from_git(tmp_path):
     """Installs this tree, and returns the result of `acached --version`."""
