@@ -15,6 +15,7 @@ import urllib.request
 
 import acached
 import data
+import kernels
 import pytest
 from fuse_counters import (cost_of, glob_one, metrics, requests, settle,
                            wait_sessions)
@@ -61,6 +62,11 @@ def test_up_calls_a_file_costs(cluster, local):
         assert read_like_c(cluster.mountpoint, names) == size
 
     cold = cost_of(cluster, epoch)
+    if kernels.RUNNING < (5, 16):
+        # These kernels try one FLUSH, and read a page that starts at EOF.
+        assert cold.pop("flush", 0) <= 1
+        cold["read"] -= sum(os.path.getsize(os.path.join(top, n)) %
+                            mmap.PAGESIZE == 0 for n in names)
     assert cold.pop("read") <= len(filled) + 4  # the largest needs more
     assert cold.pop("open") == len(names)
     assert cold.pop("release") <= len(names)
