@@ -42,7 +42,7 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 #   make bench [BENCH="NAME..."] [ROUNDS=N] [SYSTEMS=NAME,...] [QUICK=1]
 #              [PROFILE=1] [STORAGES=NAME,...] [WORKLOADS=NAME,...]
 #              [NODES=N,...] [FILES=N] [MASTERS=N] [EVENTS=NAME,...]
-# bench-readme measures the tables of doc/performance.md and README.md, and writes
+# bench-readme measures the tables of doc/reference/performance.md and README.md, and writes
 # them there.
 .PHONY: bench bench-readme doc
 run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
@@ -64,12 +64,12 @@ check-local: $(bench_needs)
 bench: $(bench_needs)
 	$(run_bench) $(BENCH)
 bench-readme: $(bench_needs)
-	$(run_bench) --published --readme $(top_srcdir)/doc/performance.md \
+	$(run_bench) --published --readme $(top_srcdir)/doc/reference/performance.md \
 		--readme $(top_srcdir)/README.md $(BENCH)
 
 # The tables of doc/development/protocol.md and doc/development/journal-format.md, from src/wire; the
 # keys of acached.conf(5) and of its example, from src/runtime/config_keys.h;
-# doc/metrics.md, from src/runtime/metrics.h; the manual pages of the commands,
+# doc/reference/metrics.md, from src/runtime/metrics.h; the manual pages of the commands,
 # from src/cli/commands_*.c.
 doc: tests/unit/wire/test_doc$(EXEEXT) \
 		tests/unit/runtime/test_config_text$(EXEEXT) \

@@ -73,4 +73,3 @@ libfuse_a_SOURCES += %D%/write/writes.h
 libfuse_a_SOURCES += %D%/xattr/xattr.c %D%/xattr/xattr.h
 libfuse_a_SOURCES += %D%/xattr/xattr_virtual.c
 libfuse_a_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS) $(MSGPACK_CFLAGS)
-EXTRA_DIST += doc/errors.md

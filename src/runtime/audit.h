@@ -1,6 +1,7 @@
 /*
  * The audit log records which user did what, from where, and with what result.
- * Each event is one line of JSON; doc/monitoring.md describes the fields.
+ * Each event is one line of JSON; doc/operators/monitoring.md describes the
+ * fields.
  *
  * audit_write() only copies the line to memory.  A dedicated thread writes the
  * buffered lines 100 ms later, without syncing.  If the disk fails or is too

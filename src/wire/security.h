@@ -1,8 +1,8 @@
 /*
  * Principals, and the calls that issue, distribute and revoke credentials.
  *
- * doc/security.md describes the model.  wire/call_access.h says which roles may
- * make each call.
+ * doc/operators/security.md describes the model.  wire/call_access.h says which
+ * roles may make each call.
  */
 
 #pragma once

@@ -1,7 +1,7 @@
 /*
  * The calls with which an administrator manages join tokens and identities, and
- * requires TLS (doc/tokens.md).  The delegation tokens of wire/users.h are
- * unrelated.
+ * requires TLS (doc/operators/tokens.md).  The delegation tokens of
+ * wire/users.h are unrelated.
  *
  * A *subject* is a token, or an identity that has joined by a token.  Both have
  * their ids in one space of random, non-zero numbers.

@@ -1,4 +1,5 @@
-"""A model of the consistency guarantees of writable mountpoints (doc/posix.md),
+"""A model of the consistency guarantees of writable mountpoints
+(doc/reference/posix.md),
 and a seeded random sequence of system calls that is checked against it.
 
 One thread makes the calls on several mountpoints ("hosts") and keeps

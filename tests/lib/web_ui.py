@@ -106,8 +106,8 @@ class Web:
 
 
 def documented(section):
-    """The fields in the tables below a heading of doc/web-ui.md."""
-    with open(os.path.join(acached.TOP, "doc", "web-ui.md")) as f:
+    """The fields in the tables below a heading of doc/reference/web-ui.md."""
+    with open(os.path.join(acached.TOP, "doc", "reference/web-ui.md")) as f:
         text = f.read().split("\n### %s\n" % section)[1].split("\n#")[0]
     cells = [line.split("|")[-2 if section == "changes" else 1]
              for line in text.splitlines() if line.startswith("|")]

@@ -5,7 +5,7 @@
 #       --set storage.uri=s3://BUCKET --set storage.secret=NAME
 #
 # FULL stands for the prefix of all object names: the name of the release,
-# followed by "-acached" unless it contains that word.  doc/kubernetes.md
+# followed by "-acached" unless it contains that word.  doc/operators/kubernetes.md
 # explains how to install and operate the chart.
 
 # For the `condition` of a parent chart.  This chart ignores it.
@@ -56,7 +56,7 @@ storage:
   path: /
   # Web servers are always read-only.
   writable: true
-  # async_through, cache_through, through or must_cache; see doc/writing.md.
+  # async_through, cache_through, through or must_cache; see doc/guides/writing.md.
   writeType: async_through
   # Mount options that are not secret, such as {s3.region: eu-west-1}.  On the
   # command line: --set storage.options.s3.endpoint=https://s3.example.com
@@ -101,7 +101,7 @@ claim:
   # A missing directory is created.
   path: ""
   readOnly: false
-  # The attributes of the volume; see doc/kubernetes-volumes.md.
+  # The attributes of the volume; see doc/guides/kubernetes-volumes.md.
   profile: general
   writeType: ""
   preload: false
@@ -154,7 +154,7 @@ clusterKey:
   # A Secret with the key cluster.key: 64 hexadecimal digits.  If empty, the
   # masters create the Secret FULL-key.  Keep a copy of it with your backups.
   # To rotate the key, append a line with a new one to the Secret, in place of
-  # `acached admin key add`; see doc/keys.md.
+  # `acached admin key add`; see doc/operators/keys.md.
   existingSecret: ""
 
 master:
@@ -171,7 +171,7 @@ master:
     # on the first node, and so on.  The chart chooses nodes by itself if the
     # cluster has neither a StorageClass nor an available PersistentVolume.
     nodes: []
-  # A master keeps all file names in memory; see doc/performance.md.
+  # A master keeps all file names in memory; see doc/reference/performance.md.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
   config: {}
@@ -203,7 +203,7 @@ worker:
   # How many nodes are upgraded at a time: a number or a percentage.
   maxUnavailable: 10%
   # If not 0, this many nodes at a time start the new pod beside the old one
-  # instead.  See "Upgrading workers without a stop" in doc/kubernetes.md.
+  # instead.  See "Upgrading workers without a stop" in doc/operators/kubernetes.md.
   maxSurge: 0
   # The node label whose value becomes the key worker.zone.  If empty, none.
   zoneLabel: topology.kubernetes.io/zone

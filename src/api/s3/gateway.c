@@ -92,7 +92,8 @@ static void dispatch_request(struct s3_request *s)
 	if (!o)
 		s3_fail(s, S3_NotImplemented,
 			"acached does not support %s on %s with %s; "
-			"doc/s3-gateway.md lists the supported S3 operations",
+			"doc/reference/s3-gateway.md lists the supported S3 "
+			"operations",
 			req->head.method,
 			s->at.key[0]      ? "an object"
 			: s->at.bucket[0] ? "a bucket"

@@ -1,6 +1,6 @@
 /*
  * The HTTP service of the web UI: a REST API for scripts, and HTML pages for
- * browsers (doc/web-ui.md).
+ * browsers (doc/reference/web-ui.md).
  *
  * Each request is routed, authenticated, and checked for the user right that
  * its route requires.

@@ -13,10 +13,10 @@
 struct cluster_snapshot *web_snapshot_new(struct api *api);
 
 /*
- * `result` is the "cluster" document of doc/web-ui.md, without jobs and not yet
- * redacted.  It is shared, so no part of it may be modified.  It is NULL if no
- * master responds; r->base.err then holds the message.  `done` may run before
- * web_snapshot_get() returns.
+ * `result` is the "cluster" document of doc/reference/web-ui.md, without jobs
+ * and not yet redacted.  It is shared, so no part of it may be modified.  It is
+ * NULL if no master responds; r->base.err then holds the message.  `done` may
+ * run before web_snapshot_get() returns.
  */
 typedef void (*web_snapshot_fn)(struct web_request *r, json_t *result);
 void web_snapshot_get(struct web_request *r, web_snapshot_fn done);

@@ -1,6 +1,6 @@
 /*
  * Computes the cluster-wide totals, rates and storage costs that the web UI
- * shows.  doc/web-ui.md describes the resulting JSON.
+ * shows.  doc/reference/web-ui.md describes the resulting JSON.
  */
 #pragma once
 

@@ -1,6 +1,6 @@
 /*
  * Parses what a pod's author says about a volume: its attributes, capability,
- * mount options and Secret.  doc/kubernetes-volumes.md describes them.
+ * mount options and Secret.  doc/guides/kubernetes-volumes.md describes them.
  *
  * The input is not trusted.  Each function fails with -EINVAL, and a message
  * that has the cause and the fix, but never a secret.  None does I/O.

@@ -8,7 +8,8 @@
  *
  * A code that is known counts more than the status it came with.
  *
- * -ETIMEDOUT is kept for the wait for a role that is missing (doc/errors.md).
+ * -ETIMEDOUT is kept for the wait for a role that is missing
+ * (doc/reference/errors.md).
  */
 #pragma once
 

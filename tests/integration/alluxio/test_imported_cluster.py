@@ -51,7 +51,7 @@ def test_three_masters_start_and_each_host_loads_locally(machines):
         for m in machines[1:]:
             os.link(f.name, os.path.join(m.dir, "backup", name))
 
-    # As in doc/deployment.md.
+    # As in doc/operators/deployment.md.
     first.sh("acached --role=master --bootstrap --background; acached stop")
     for m in masters:
         m.sh("systemctl enable --now acached-master")

@@ -93,7 +93,7 @@ def test_the_example_reads_a_bucket(served, installed, workdir):
 
 
 def test_the_example_in_the_manual_works(served, installed, workdir):
-    with open(os.path.join(acached.TOP, "doc", "library.md")) as f:
+    with open(os.path.join(acached.TOP, "doc", "reference/library.md")) as f:
         program = re.search("```c\n(.*?)```", f.read(), re.S).group(1)
     source = os.path.join(workdir, "page.c")
     with open(source, "w") as f:

@@ -370,7 +370,7 @@ def test_the_examples_print_what_the_manual_shows(
             shutil.copy(picture, tmp_path / "images" / name / (n + ".png"))
     (tmp_path / "images" / "labels.csv").write_text("path,label\n")
     cluster.start("--ufs", "file://%s" % tmp_path)
-    with open(os.path.join(acached.TOP, "doc", "python.md")) as f:
+    with open(os.path.join(acached.TOP, "doc", "guides/python.md")) as f:
         example = re.search("## %s\n\n```python\n(.*?)```" % section, f.read(),
                             re.S).group(1)
     assert output_of(start_script(example)) == re.findall("  # (.*)", example)

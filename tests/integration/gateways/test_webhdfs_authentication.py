@@ -528,7 +528,8 @@ def test_the_client_of_httpfs_logs_in_by_kerberos(realm, java):
 
 def test_hadoop_without_kerberos_authenticates_with_a_token(
         two, tmp_path, java):
-    WebHdfs(two.simple, "bob").put("/all/delegated", b"by a token", permission="600")
+    WebHdfs(two.simple, "bob").put("/all/delegated", b"by a token",
+                                   permission="600")
     client = Realm(tmp_path)
     client.configure("simple")
     client.env["HADOOP_TOKEN"] = token_of(two.secret, two.keys["bob"])

@@ -1,4 +1,5 @@
-"""`acached run` on several hosts, with --rank and --size (doc/slurm.md)."""
+"""`acached run` on several hosts, with --rank and --size
+(doc/guides/slurm.md)."""
 
 import contextlib
 import hashlib

@@ -1,4 +1,5 @@
-"""`acached run` under Debian's Slurm, as an ordinary account (doc/slurm.md)."""
+"""`acached run` under Debian's Slurm, as an ordinary account
+(doc/guides/slurm.md)."""
 
 import hashlib
 import os
@@ -219,7 +220,7 @@ def test_the_next_run_persists_the_writes_of_a_killed_step(slurm, bucket,
 
 
 def test_the_examples_of_the_manual(slurm, bucket):
-    with open(os.path.join(acached.TOP, "doc", "slurm.md")) as f:
+    with open(os.path.join(acached.TOP, "doc", "guides/slurm.md")) as f:
         text = f.read().replace("BUCKET", bucket.name)
     slurm.write("python", "#!/bin/sh\n./digest >>trained\n")
     for example in re.findall(r"^```sh\n(.*?)^```$", text, re.M | re.S):

@@ -1,9 +1,10 @@
-"""The steps of doc/deployment.md are executed in order, on six machines."""
+"""The steps of doc/operators/deployment.md are executed in order, on six
+machines."""
 
 import runbooks
 from acached import wait_for
 
-STEPS = runbooks.load("deployment.md")
+STEPS = runbooks.load("operators/deployment.md")
 TRAINERS = "node4", "node5", "node6"
 
 

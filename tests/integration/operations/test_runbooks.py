@@ -1,5 +1,5 @@
-"""Each runbook of doc/operations.md is executed as it stands, on separate
-machines."""
+"""Each runbook of doc/operators/operations.md is executed as it stands, on
+separate machines."""
 
 import os
 import shutil
@@ -9,7 +9,7 @@ import pytest
 import runbooks
 from acached import wait_for, write_key
 
-RUNBOOKS = runbooks.load("operations.md")
+RUNBOOKS = runbooks.load("operators/operations.md")
 
 
 @pytest.fixture

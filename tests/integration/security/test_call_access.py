@@ -19,7 +19,7 @@ COLUMNS = {
     "worker": {"BY_WORKER", "BY_READER", "BY_WRITER", "BY_ANYONE"},
 }
 
-# What doc/security.md promises, whatever the table says.
+# What doc/operators/security.md promises, whatever the table says.
 ADMINISTRATION = set("""
     mount unmount update_mount set_user users create_token revoke tls_policy
     backup checkpoint journal_dump raft join remove_member hand_over upgrade

@@ -1,5 +1,5 @@
-"""The cluster key and the CA rotate as doc/keys.md says, under readers that
-compare every byte."""
+"""The cluster key and the CA rotate as doc/operators/keys.md says, under
+readers that compare every byte."""
 
 import contextlib
 import hashlib
@@ -21,7 +21,7 @@ from rgw import free_ports
 from webhdfs import request
 from webhdfs_auth import ask, basic, user_of
 
-MANUAL = runbooks.load("keys.md")
+MANUAL = runbooks.load("operators/keys.md")
 # Runs in place of scp: all "hosts" are directories.
 SCP = 'scp() { local to=${*: -1}; cp -p "${@:2:$#-2}" "$TOP/${to%%:*}/etc"; }\n'
 

@@ -50,7 +50,7 @@ static void what_nobody_thought_of_is_eio(void **state ATTR_UNUSED)
 	assert_int_equal(fuse_errno(7), EIO);
 }
 
-/* doc/errors.md has each row, with its errno and cause. */
+/* doc/reference/errors.md has each row, with its errno and cause. */
 static void the_document_says_the_same(void **state ATTR_UNUSED)
 {
 	const char *top = getenv("top_srcdir");
@@ -58,7 +58,8 @@ static void the_document_says_the_same(void **state ATTR_UNUSED)
 	size_t i, len;
 	FILE *f;
 
-	snprintf(path, sizeof(path), "%s/doc/errors.md", top ? top : ".");
+	snprintf(path, sizeof(path), "%s/doc/reference/errors.md",
+		 top ? top : ".");
 	f = fopen(path, "r");
 	assert_non_null(f);
 	text = calloc(1, 64 << 10);
@@ -69,7 +70,7 @@ static void the_document_says_the_same(void **state ATTR_UNUSED)
 		snprintf(want, sizeof(want), "| %s | %s |", rows[i].cause,
 			 rows[i].name);
 		if (!strstr(text, want))
-			fail_msg("doc/errors.md lacks: %s", want);
+			fail_msg("doc/reference/errors.md lacks: %s", want);
 	}
 	free(text);
 }

@@ -10,8 +10,9 @@
 #include "runtime/metrics.h"
 
 /*
- * doc/metrics.md says what the table says, and no document names a metric that
- * is not in it.  After a change of the table, `make doc` writes it anew.
+ * doc/reference/metrics.md says what the table says, and no document names a
+ * metric that is not in it.  After a change of the table, `make doc` writes it
+ * anew.
  */
 
 static const char head[] =
@@ -24,7 +25,7 @@ static const char head[] =
 	"Every role exports all metrics; those that belong to another role "
 	"stay at 0.\n"
 	"Only the leader has the [metrics of "
-	"mounts](monitoring.md#reads-of-each-mount).\n"
+	"mounts](../operators/monitoring.md#reads-of-each-mount).\n"
 	"Counters restart from 0 with the process. Histograms are in seconds.\n"
 	"In metric names and labels, `ufs` means a storage, and `face` means "
 	"a gateway\n"
@@ -41,7 +42,8 @@ static const char head[] =
 static const char tail[] =
 	"\n"
 	"The CSI driver's `/metrics` also has the gauge `" VOLUME_UP "`, and\n"
-	"the [metrics of its volumes](monitoring.md#metrics-of-volumes).\n";
+	"the [metrics of its "
+	"volumes](../operators/monitoring.md#metrics-of-volumes).\n";
 
 enum kind {
 	COUNTER,
@@ -125,7 +127,7 @@ static void the_document_is_the_table(void **state ATTR_UNUSED)
 	}
 	fputs(tail, f);
 	fclose(f);
-	committed_compare("doc/metrics.md", text);
+	committed_compare("doc/reference/metrics.md", text);
 	free(text);
 }
 
@@ -148,10 +150,10 @@ static void no_document_names_another(void **state ATTR_UNUSED)
 {
 	static const char *const docs[] = { "README.md",
 					    "doc/development/architecture.md",
-					    "doc/consistency.md",
-					    "doc/errors.md",
-					    "doc/operations.md",
-					    "doc/performance.md",
+					    "doc/reference/consistency.md",
+					    "doc/reference/errors.md",
+					    "doc/operators/operations.md",
+					    "doc/reference/performance.md",
 					    "doc/storage/README.md",
 					    "doc/storage/azure.md",
 					    "doc/storage/file.md",
@@ -160,8 +162,8 @@ static void no_document_names_another(void **state ATTR_UNUSED)
 					    "doc/storage/http.md",
 					    "doc/storage/s3-compatible.md",
 					    "doc/storage/s3.md",
-					    "doc/troubleshooting.md",
-					    "doc/monitoring.md" };
+					    "doc/reference/troubleshooting.md",
+					    "doc/operators/monitoring.md" };
 	static const char prefix[] = "acached_";
 	size_t i, len, found = 0;
 	const char *at;
