@@ -43,6 +43,7 @@ dist_referencedoc_DATA += %D%/reference/metrics.md
 dist_referencedoc_DATA += %D%/reference/namespace-memory.md
 dist_referencedoc_DATA += %D%/reference/performance.md
 dist_referencedoc_DATA += %D%/reference/posix.md
+dist_referencedoc_DATA += %D%/reference/risks.md
 dist_referencedoc_DATA += %D%/reference/s3-gateway.md
 dist_referencedoc_DATA += %D%/reference/troubleshooting.md
 dist_referencedoc_DATA += %D%/reference/web-ui.md
@@ -62,6 +63,7 @@ developmentdocdir = $(docdir)/development
 dist_developmentdoc_DATA = %D%/development/HACKING.md
 dist_developmentdoc_DATA += %D%/development/architecture.md
 dist_developmentdoc_DATA += %D%/development/csi.md
+dist_developmentdoc_DATA += %D%/development/guarantees.md
 dist_developmentdoc_DATA += %D%/development/journal-format.md
 dist_developmentdoc_DATA += %D%/development/protocol.md
 
