@@ -1,7 +1,7 @@
 """Emulates RetinaNet and U-Net3D workloads of MLPerf Storage v3.0 on a B200
 accelerator, using PyTorch's DataLoader (readers/trainer.py).
-doc/guides/training.md
-describes the measurement and how it differs from MLPerf."""
+doc/development/benchmarks.md describes the measurement and how it differs from
+MLPerf."""
 
 import collections
 import os

@@ -171,7 +171,7 @@ master:
     # on the first node, and so on.  The chart chooses nodes by itself if the
     # cluster has neither a StorageClass nor an available PersistentVolume.
     nodes: []
-  # A master keeps all file names in memory; see doc/reference/performance.md.
+  # A master keeps all file names in memory; see doc/operators/sizing.md.
   resources:
     requests: {cpu: 100m, memory: 256Mi}
   config: {}

@@ -1,8 +1,8 @@
 /*
  * The safe order of write-back: a removal, a rename or a small file is *held*
  * until the earlier changes in its tree are in the storage
- * (doc/guides/writing.md). Private to recovery and to the four files that
- * implement it:
+ * (doc/reference/write-path.md). Private to recovery and to the four files
+ * that implement it:
  *
  * - pending.c indexes the pending uploads and moves by directory and position.
  * - holds.c holds small files and moves, and breaks cycles with order.h.

@@ -209,6 +209,8 @@ def test_a_team_cannot_name_another_teams_path_secret_or_volume(node, job):
 def test_the_examples_of_the_manual(node, release, job):
     with open(acached.TOP + "/doc/guides/kubernetes-volumes.md") as f:
         page = f.read()
+    with open(acached.TOP + "/doc/reference/volumes.md") as f:
+        page += f.read()
     pod, volumes, values, static = (
         next(block for block in re.findall(r"```yaml\n(.*?)```", page, re.S)
              if word in block)

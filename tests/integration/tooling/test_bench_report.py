@@ -83,6 +83,6 @@ def test_the_published_benchmarks_are_those_that_the_pages_show():
             return [name for block in publish.BLOCK.findall(f.read())
                     for name in block[1].split()]
 
-    assert sorted(names_in("doc/reference/performance.md")) == \
+    assert sorted(names_in("doc/development/benchmarks.md")) == \
         sorted(publish.PLAN)
     assert names_in("README.md") == ["headline", "losses"]

@@ -150,7 +150,8 @@ static void no_document_names_another(void **state ATTR_UNUSED)
 {
 	static const char *const docs[] = { "README.md",
 					    "doc/development/architecture.md",
-					    "doc/reference/consistency.md",
+					    "doc/reference/prefetching.md",
+					    "doc/reference/write-path.md",
 					    "doc/reference/errors.md",
 					    "doc/operators/operations.md",
 					    "doc/reference/performance.md",

@@ -306,4 +306,4 @@ groups:
           description: >-
             Run `acached status` in the CSI driver's pod on that node to see the
             volume's path and process, and check the log of that pod.
-          runbook: guides/kubernetes-volumes.md#inspect-the-volumes-of-a-node
+          runbook: reference/volumes.md#inspect-the-volumes-of-a-node
