@@ -1,5 +1,5 @@
 /*
- * The rotation of the cluster key and of the CA (doc/operators/keys.md).
+ * The rotation of the cluster key and of the CA (doc/runbooks/keys.md).
  *
  * Keys and CAs are named by 64-bit ids, which are no secrets.
  */

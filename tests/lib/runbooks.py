@@ -1,6 +1,6 @@
 """Executes the runbooks of the manual on separate machines.
 
-A runbook is a `### ` section with one `sh` block and one `text` block, which is
+A runbook is a section with one `sh` block and one `text` block, which is
 the output to expect.  The commands run on node1, unless a comment such as
 `# On node2 and node3` precedes them.  Only the bucket's name and endpoint are
 replaced.
@@ -20,17 +20,20 @@ ON_HOSTS = re.compile(r"^# On (.*)\n", re.M)
 SCP = re.compile(r"^scp -p (\S+) (node\d):(\S+)\n", re.M)
 
 
-def load(page):
-    """Returns {title: (script, expected output)} of a page in doc/."""
-    with open(os.path.join(acached.TOP, "doc", page)) as f:
-        text = f.read()
+def load(*pages):
+    """Returns {title: (script, expected output)} of pages in doc/."""
+    text = ""
+    for page in pages:
+        with open(os.path.join(acached.TOP, "doc", page)) as f:
+            text += f.read()
     found = {}
-    for section in re.split(r"^### ", text, flags=re.M)[1:]:
+    for section in re.split(r"^###? ", text, flags=re.M)[1:]:
         title = section.partition("\n")[0]
         sh = re.findall(r"^```sh\n(.*?)^```$", section, re.M | re.S)
         out = re.findall(r"^```text\n(.*?)^```$", section, re.M | re.S)
-        assert len(sh) == len(out) == 1, title
-        found[title] = sh[0], out[0]
+        if sh or out:
+            assert len(sh) == len(out) == 1 and title not in found, title
+            found[title] = sh[0], out[0]
     return found
 
 

@@ -154,7 +154,7 @@ clusterKey:
   # A Secret with the key cluster.key: 64 hexadecimal digits.  If empty, the
   # masters create the Secret FULL-key.  Keep a copy of it with your backups.
   # To rotate the key, append a line with a new one to the Secret, in place of
-  # `acached admin key add`; see doc/operators/keys.md.
+  # `acached admin key add`; see doc/runbooks/keys.md.
   existingSecret: ""
 
 master:
@@ -203,7 +203,7 @@ worker:
   # How many nodes are upgraded at a time: a number or a percentage.
   maxUnavailable: 10%
   # If not 0, this many nodes at a time start the new pod beside the old one
-  # instead.  See "Upgrading workers without a stop" in doc/operators/kubernetes.md.
+  # instead.  See "Upgrading workers without a stop" in doc/runbooks/pods.md.
   maxSurge: 0
   # The node label whose value becomes the key worker.zone.  If empty, none.
   zoneLabel: topology.kubernetes.io/zone

@@ -1,5 +1,5 @@
 /* The commands and options of Alluxio 2.9 that acached does not have under the
- * same name.  doc/operators/alluxio.md summarizes these tables. */
+ * same name.  doc/reference/alluxio-mappings.md summarizes them. */
 
 #include "cli/alluxio/dialect.h"
 

@@ -119,7 +119,7 @@ unsigned hot_replicas_list_replicas(struct hot_replicas *replicas,
 
 /* The texts of this section are the values of "copies" in the JSON of
  * `fs explain` and `admin report`.  Scripts match them, so do not reword them.
- * doc/operators/operations.md explains them. */
+ * doc/runbooks/workers.md explains them. */
 static const char *const reasons[] = {
 	[REPLICAS_ENOUGH] = "it is used here only",
 	[REPLICAS_RULE] = "a rule says so",

@@ -1,5 +1,5 @@
-"""Each runbook of doc/operators/operations.md is executed as it stands, on
-separate machines."""
+"""Each runbook of doc/runbooks is executed as it stands, on separate machines.
+Those of keys.md are in test_key_rotation.py."""
 
 import os
 import shutil
@@ -9,7 +9,9 @@ import pytest
 import runbooks
 from acached import wait_for, write_key
 
-RUNBOOKS = runbooks.load("operators/operations.md")
+RUNBOOKS = runbooks.load(*("runbooks/%s.md" % page for page in (
+    "cache", "lost-files", "masters", "mounts", "nodes", "persisting",
+    "workers")))
 
 
 @pytest.fixture

@@ -1,4 +1,4 @@
-"""The cluster key and the CA rotate as doc/operators/keys.md says, under
+"""The cluster key and the CA rotate as doc/runbooks/keys.md says, under
 readers that compare every byte."""
 
 import contextlib
@@ -21,7 +21,7 @@ from rgw import free_ports
 from webhdfs import request
 from webhdfs_auth import ask, basic, user_of
 
-MANUAL = runbooks.load("operators/keys.md")
+MANUAL = runbooks.load("runbooks/keys.md")
 # Runs in place of scp: all "hosts" are directories.
 SCP = 'scp() { local to=${*: -1}; cp -p "${@:2:$#-2}" "$TOP/${to%%:*}/etc"; }\n'
 

@@ -25,7 +25,7 @@ static const char head[] =
 	"Every role exports all metrics; those that belong to another role "
 	"stay at 0.\n"
 	"Only the leader has the [metrics of "
-	"mounts](../operators/monitoring.md#reads-of-each-mount).\n"
+	"mounts](health.md#reads-of-each-mount).\n"
 	"Counters restart from 0 with the process. Histograms are in seconds.\n"
 	"In metric names and labels, `ufs` means a storage, and `face` means "
 	"a gateway\n"
@@ -43,7 +43,7 @@ static const char tail[] =
 	"\n"
 	"The CSI driver's `/metrics` also has the gauge `" VOLUME_UP "`, and\n"
 	"the [metrics of its "
-	"volumes](../operators/monitoring.md#metrics-of-volumes).\n";
+	"volumes](health.md#metrics-of-volumes).\n";
 
 enum kind {
 	COUNTER,
@@ -153,7 +153,13 @@ static void no_document_names_another(void **state ATTR_UNUSED)
 					    "doc/reference/prefetching.md",
 					    "doc/reference/write-path.md",
 					    "doc/reference/errors.md",
-					    "doc/operators/operations.md",
+					    "doc/reference/audit-log.md",
+					    "doc/reference/health.md",
+					    "doc/runbooks/cache.md",
+					    "doc/runbooks/lost-files.md",
+					    "doc/runbooks/nodes.md",
+					    "doc/runbooks/pods.md",
+					    "doc/runbooks/workers.md",
 					    "doc/reference/performance.md",
 					    "doc/storage/README.md",
 					    "doc/storage/azure.md",

@@ -21,7 +21,7 @@ groups:
           description: >-
             Run `acached admin report`, which starts with the reasons and their
             fixes.
-          runbook: operators/operations.md#check-the-health-of-a-cluster
+          runbook: runbooks/nodes.md#check-the-health-of-a-cluster
 
       - alert: AcachedClusterDegraded
         expr: |
@@ -36,7 +36,7 @@ groups:
           description: >-
             Run `acached admin report`, which starts with the reasons and their
             fixes.
-          runbook: operators/operations.md#check-the-health-of-a-cluster
+          runbook: runbooks/nodes.md#check-the-health-of-a-cluster
 
       - alert: AcachedNoLeader
         expr: |
@@ -51,7 +51,7 @@ groups:
           description: >-
             Start the masters that are down. `acached admin quorum` shows which
             ones are missing.
-          runbook: operators/operations.md#a-majority-of-the-masters-is-lost
+          runbook: runbooks/masters.md#a-majority-of-the-masters-is-lost
 
       - alert: AcachedMasterDown
         expr: up{job="acached",role="master"} == 0
@@ -63,7 +63,7 @@ groups:
           description: >-
             Restart it with the same state directory and options before another
             master fails.
-          runbook: operators/operations.md#a-master-is-down
+          runbook: runbooks/masters.md#a-master-is-down
 
       - alert: AcachedMastersDiffer
         expr: acached_masters_differ{job="acached"} > 0
@@ -76,7 +76,7 @@ groups:
           description: >-
             Run `acached admin fsck` to identify the master. Replace it as if
             its disk had been lost.
-          runbook: operators/operations.md#check-that-the-masters-agree
+          runbook: runbooks/masters.md#check-that-the-masters-agree
 
       - alert: AcachedCheckpointsFail
         expr: |
@@ -92,7 +92,7 @@ groups:
           description: >-
             Check the master's log for the cause, and free space on the disk
             that holds its state directory.
-          runbook: operators/operations.md#get-debug-logs-and-metrics
+          runbook: runbooks/nodes.md#get-debug-logs-and-metrics
 
       - alert: AcachedWorkerDown
         expr: up{job="acached",role="worker"} == 0
@@ -104,7 +104,7 @@ groups:
           description: >-
             Restart it with the same cache directories. Until then, unpersisted
             files that only this worker holds are LOST and cannot be read.
-          runbook: operators/operations.md#a-worker-is-down
+          runbook: runbooks/workers.md#a-worker-is-down
 
       - alert: AcachedNoWorker
         expr: |
@@ -119,7 +119,7 @@ groups:
           description: >-
             Start the workers. If they are running, check their logs to see why
             they cannot reach the master.
-          runbook: operators/operations.md#a-worker-is-down
+          runbook: runbooks/workers.md#a-worker-is-down
 
       - alert: AcachedMountpointDown
         expr: up{job="acached",role="fuse"} == 0
@@ -131,7 +131,7 @@ groups:
             responding.
           description: >-
             Start acached on that mountpoint again.
-          runbook: operators/operations.md#remove-a-dead-mountpoint
+          runbook: runbooks/nodes.md#remove-a-dead-mountpoint
 
       - alert: AcachedFacesDown
         expr: up{job="acached",role="api"} == 0
@@ -144,7 +144,7 @@ groups:
           description: >-
             Run `acached status` on that host, and start the master or worker
             that the gateways run with.
-          runbook: operators/operations.md#check-the-health-of-a-cluster
+          runbook: runbooks/nodes.md#check-the-health-of-a-cluster
 
       - alert: AcachedFacesFail
         expr: |
@@ -159,7 +159,7 @@ groups:
           description: >-
             Run `acached admin doctor` and `acached admin logs` to find the
             cause.
-          runbook: operators/operations.md#check-the-health-of-a-cluster
+          runbook: runbooks/nodes.md#check-the-health-of-a-cluster
 
       - alert: AcachedStorageFails
         expr: |
@@ -173,7 +173,7 @@ groups:
             its storages fail.
           description: >-
             Run `acached admin doctor` to find the mount and the cause.
-          runbook: operators/operations.md#check-the-health-of-a-cluster
+          runbook: runbooks/nodes.md#check-the-health-of-a-cluster
 
       - alert: AcachedPersistingFails
         expr: |
@@ -190,7 +190,7 @@ groups:
           description: >-
             Run `acached admin report` to find the mount and the cause, and fix
             it. Keep the workers' disks, which hold the unpersisted data.
-          runbook: operators/operations.md#the-storage-does-not-accept-writes
+          runbook: runbooks/persisting.md#the-storage-does-not-accept-writes
 
       - alert: AcachedWriteConflicts
         expr: increase(acached_persist_conflicts_total{job="acached"}[10m]) > 0
@@ -204,7 +204,7 @@ groups:
             The versions written through acached were renamed to
             NAME.conflict-ID. List them with `acached fs persist /`, then merge
             or remove them.
-          runbook: operators/operations.md#a-file-has-a-conflict-name
+          runbook: runbooks/persisting.md#a-file-has-a-conflict-name
 
       - alert: AcachedWritersWait
         expr: acached_writes_waiting{job="acached"} > 0
@@ -216,7 +216,7 @@ groups:
             full of unpersisted data.
           description: >-
             Persist or remove the unpersisted files.
-          runbook: operators/operations.md#the-cache-is-full-of-unpersisted-files
+          runbook: runbooks/persisting.md#the-cache-is-full-of-unpersisted-files
 
       - alert: AcachedCredentialExpires
         expr: max by (cluster) (acached_credentials_expiring{job="acached"}) > 0
@@ -228,7 +228,7 @@ groups:
             expires soon, or has expired.
           description: >-
             Renew it. `acached admin report` names it and its host.
-          runbook: operators/monitoring.md#credentials-that-expire
+          runbook: reference/health.md#credentials-that-expire
 
       - alert: AcachedCacheTooSmall
         expr: |
@@ -258,7 +258,7 @@ groups:
           description: >-
             Run `acached admin logs` to find the cause. Free space in audit.dir,
             or move it to a faster disk.
-          runbook: operators/operations.md#get-debug-logs-and-metrics
+          runbook: runbooks/nodes.md#get-debug-logs-and-metrics
 
       # The last three are for Kubernetes.  The chart's PodMonitor sets the label
       # `node`, and the roles `csi` and `standby`.
@@ -277,7 +277,7 @@ groups:
           description: >-
             Check the events and the log of the driver's pod on that node. Do
             not delete the standby's pod, which serves the running pods.
-          runbook: operators/kubernetes.md#troubleshooting
+          runbook: runbooks/pods.md#troubleshooting
 
       - alert: AcachedCsiStandbyDown
         expr: |
@@ -293,7 +293,7 @@ groups:
           description: >-
             Check the events and the log of the standby's pod on that node. Do
             not upgrade or delete the driver's pod until the standby is ready.
-          runbook: operators/kubernetes.md#the-standby
+          runbook: runbooks/pods.md#the-standby
 
       - alert: AcachedVolumeDown
         expr: acached_csi_volume_up{job="acached"} == 0
