@@ -19,6 +19,7 @@
  *	the caller  may cancel at any time; fetches continue
  */
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -34,10 +35,10 @@
  * A call that has had to wait for a fetch or a buffer does not count. */
 #define MAX_READING (UINT64_C(512) << 20)
 
-/* From here on bytes of the store are sent from its files, if they are in the
- * page cache and if they are not; what is less costs less to read. */
-#define OFFER_LEAST    (UINT64_C(16) << 10)
-#define OPEN_RANGE_MIN (UINT64_C(256) << 10)
+/* The shortest ranges that are sent from the store's files.  Shorter ones are
+ * cheaper to copy. */
+#define OFFER_LEAST    (UINT64_C(16) << 10)  /* in the page cache */
+#define OPEN_RANGE_MIN (UINT64_C(256) << 10) /* not in it */
 
 #define MAX_SUMS 32 /* with one answer */
 /* NOLINTNEXTLINE(misc-redundant-expression): they are defined apart. */
@@ -69,35 +70,46 @@ enum store_method {
 	BY_REFETCH,    /* The store has bytes that it cannot read now. */
 };
 
-/* One call of read, until its bytes have left. */
+/* What the reply is sent from. */
+enum read_payload {
+	PAYLOAD_BUFFER, /* `buf`, which is taken when it is needed */
+	PAYLOAD_FETCH,  /* the buffer of `sending` */
+	PAYLOAD_FILE,   /* `open_range` */
+};
+
+/* Who compares stored bytes with their checksums. */
+enum read_verifier {
+	VERIFIED_HERE,
+	VERIFIED_BY_REMOTE_CALLER,
+	VERIFIED_BY_LOCAL_CALLER, /* only for read-ahead: prefers_store() */
+};
+
+/* One `read` call, until its bytes have been sent. */
 struct read_call {
 	struct reads *reads;
 	struct rpc_call *call;
 	uint64_t caller; /* the same for all connections of a client */
+	enum rpc_role caller_role;
 	uint64_t id, offset, epoch;
 	size_t len, done; /* bytes wanted, and those in `buf` */
 	uint32_t instead_of, near;
 	enum read_kind kind;
-	bool checks;    /* The caller compares checksums, if it gets any. */
-	bool local;     /* The caller is on this host. */
-	uint64_t bytes; /* of reads.bytes, for this one */
+	enum read_verifier verifier;
+	uint64_t bytes; /* its part of reads.bytes */
 
 	struct readahead_read ahead;
 
 	enum reader_state state;
 	enum store_method method;
-	bool asked_set;    /* whether the worker set is newer was asked once */
+	bool asked_set;    /* It has waited once for the caller's epoch. */
 	struct file *file; /* NULL: all was in the store so far */
 
-	/* What is sent: `buf`, which is taken when it is needed, or the buffer
-	 * of a fetch, or a file of the store. */
+	enum read_payload payload;
 	struct read_buffer buf;
 	struct fetch *sending;
-	bool range_is_open; /* `open_range` must be closed */
-	bool unsettled;     /* some of it is: as a fetch has it */
-	enum read_source source;
+	enum read_source source; /* for the reply */
+	bool unsettled;          /* likewise */
 
-	bool from_client;
 	struct accounted_read accounted;
 	struct fetch *awaited; /* NULL unless `fetched` is waiting */
 	uint64_t wait_began_us;
@@ -112,7 +124,7 @@ struct read_call {
 	struct fetch_wait fetched;
 };
 
-/* The way of a call, in this order. */
+/* The steps of a call, in order. */
 static void begin_readers(struct reads *reads);
 static void reader_step(struct read_call *r);
 static bool reader_offer(struct read_call *r, bool with_sums);
@@ -169,6 +181,15 @@ static enum read_kind read_kind_of(const struct read_request *req)
 	return req->asker || req->sent ? READ_CHAIN : READ_IF_PRESENT;
 }
 
+static enum read_verifier read_verifier_of(const struct rpc_call *call,
+					   const struct read_request *req)
+{
+	if (!req->checks)
+		return VERIFIED_HERE;
+	return rpc_call_peer(call)->local ? VERIFIED_BY_LOCAL_CALLER
+					  : VERIFIED_BY_REMOTE_CALLER;
+}
+
 void serve_read(struct reads *reads, struct rpc_call *call,
 		const struct read_request *req)
 {
@@ -201,9 +222,8 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->len = req->len;
 	r->epoch = req->epoch;
 	r->kind = read_kind_of(req);
-	r->checks = req->checks;
-	r->from_client = rpc_call_peer(call)->role != RPC_WORKER;
-	r->local = rpc_call_peer(call)->local;
+	r->verifier = read_verifier_of(call, req);
+	r->caller_role = rpc_call_peer(call)->role;
 	r->instead_of = req->instead_of;
 	r->near = req->near;
 	r->accounted.from_this_host = r->near == reads->env->id;
@@ -225,13 +245,12 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	begin_readers(reads);
 }
 
-/* In the order in which they came, as far as there is room for their bytes. One
- * that needs more than there is waits until nothing else is read. */
+/* Starts waiting calls in order, up to MAX_READING. */
 static void begin_readers(struct reads *reads)
 {
 	struct read_call *r;
 
-	if (reads->starting) /* by who has called us */
+	if (reads->starting) /* A caller up the stack is doing it. */
 		return;
 	reads->starting = true;
 	while (!list_empty(&reads->waiting)) {
@@ -246,7 +265,7 @@ static void begin_readers(struct reads *reads)
 	reads->starting = false;
 }
 
-/* He may have to wait for long, so others begin.  He may be gone afterwards. */
+/* Lets other calls start while this one waits.  This may free `r`. */
 static void reader_stand_aside(struct read_call *r)
 {
 	r->reads->bytes -= r->bytes;
@@ -254,9 +273,9 @@ static void reader_stand_aside(struct read_call *r)
 	begin_readers(r->reads);
 }
 
-/* ---- a buffer of his own ---- */
+/* ---- the call's own buffer ---- */
 
-/* What may hold a reader up while he has a buffer. */
+/* What may delay a call while it has a buffer. */
 enum party {
 	PARTY_CALLER = 1, /* All bytes are here, but may not be taken. */
 	PARTY_MOUNT,      /* Some bytes have to be fetched. */
@@ -279,7 +298,7 @@ static void on_buffer(struct read_buffer *b)
 	reader_step(container_of(b, struct read_call, buf));
 }
 
-/* Whether he has it now; else he waits for it. */
+/* Returns false if the call has to wait for the buffer. */
 static bool reader_take_buffer(struct read_call *r, bool all_here)
 {
 	enum party party = PARTY_CALLER;
@@ -321,7 +340,7 @@ static bool read_stored(struct read_call *r)
 	ssize_t n;
 
 	prepare_store_request(r);
-	if (reader_offer(r, r->checks && !r->local))
+	if (reader_offer(r, r->verifier == VERIFIED_BY_REMOTE_CALLER))
 		return false;
 	if (r->method <= BY_OPEN_RANGE && r->done == 0 &&
 	    r->len > OPEN_RANGE_MIN &&
@@ -349,8 +368,8 @@ static void on_range_opened(struct store_req *req, ssize_t n)
 	struct read_call *r = container_of(req, struct read_call, store);
 
 	if (n >= 0) {
-		/* Of a call that was cancelled nothing is sent. */
-		r->range_is_open = true;
+		/* The reply to a cancelled call is discarded. */
+		r->payload = PAYLOAD_FILE;
 		reader_answer(r, NULL);
 	} else if (r->state == READER_CANCELLED) {
 		reader_fail(r, -ECANCELED, NULL);
@@ -370,7 +389,7 @@ static void on_read(struct store_req *req, ssize_t n)
 		return;
 	}
 	r->state = READER_WAITS;
-	/* What was damaged is fetched again. */
+	/* Damaged bytes are fetched again. */
 	if (n > 0)
 		r->done += (size_t)n;
 	else if (n != -ENOENT)
@@ -421,7 +440,7 @@ static void note_source(struct read_call *r, const struct fetch *fetch)
 		r->source = fetch->source;
 }
 
-/* Takes what has come, or waits for it; whether there is more to do at once. */
+/* Takes or awaits the bytes of a fetch.  Returns whether to go on at once. */
 static bool read_fetch(struct read_call *r, struct fetch *fetch)
 {
 	const uint64_t at = r->offset + r->done, all = r->offset + r->len;
@@ -446,6 +465,7 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 	note_source(r, fetch);
 	if (r->done == 0 && end == all && fetch_send_begin(fetch)) {
 		fetch_note_delivery(fetch, end - at);
+		r->payload = PAYLOAD_FETCH;
 		r->sending = fetch;
 		reader_answer(r, bytes);
 		return false;
@@ -464,7 +484,8 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
  * them.  Checksums cover whole pages. */
 static bool prefers_store(const struct read_call *r, const struct fetch *fetch)
 {
-	return fetch->state == FETCH_ENDED && r->local && r->checks &&
+	return fetch->state == FETCH_ENDED &&
+	       r->verifier == VERIFIED_BY_LOCAL_CALLER &&
 	       r->method == BY_OFFER && r->offset % STORE_PAGE == 0 &&
 	       r->len % STORE_PAGE == 0 && r->len / STORE_PAGE <= MAX_SUMS &&
 	       r->offset + r->len <= fetch->end;
@@ -474,7 +495,7 @@ static bool prefers_store(const struct read_call *r, const struct fetch *fetch)
  * the store finds the damage.  The fetch's buffer would hide it. */
 static bool verifies_store(const struct read_call *r, const struct fetch *fetch)
 {
-	return fetch->state == FETCH_ENDED && r->local &&
+	return fetch->state == FETCH_ENDED && rpc_call_peer(r->call)->local &&
 	       r->kind == READ_IF_PRESENT && r->method != BY_REFETCH &&
 	       store_present(r->reads->store, r->id, r->offset + r->done, 1);
 }
@@ -542,7 +563,7 @@ static bool reader_fetch(struct read_call *r)
 	return true;
 }
 
-/* What the store does not have; whether there is more to do at once. */
+/* Gets bytes that the store lacks.  Returns whether to go on at once. */
 static bool read_missing(struct read_call *r)
 {
 	struct file *f = r->file;
@@ -555,7 +576,7 @@ static bool read_missing(struct read_call *r)
 			r->method = BY_COPY;
 		return true;
 	}
-	/* Of a file that nobody has asked for here nothing is on its way. */
+	/* An unknown file has no fetch in flight. */
 	if (!f && r->kind == READ_IF_PRESENT && !r->done &&
 	    !file_is_known(r->reads->fetcher, r->id)) {
 		reader_fail(r, -ENOENT, NULL);
@@ -575,7 +596,7 @@ static bool read_missing(struct read_call *r)
 	if (r->done >= r->len)
 		return true;
 	fetch = fetch_find(f, r->offset + r->done);
-	/* Two that ask each other would wait for each other. */
+	/* Two workers that ask each other would deadlock. */
 	if (fetch && r->kind == READ_IF_PRESENT &&
 	    (fetch->state == FETCH_FROM_PEER ||
 	     (fetch->state == FETCH_QUEUED && fetch->relayed))) {
@@ -627,6 +648,7 @@ static void reader_step(struct read_call *r)
 	struct fetch *held;
 	bool more = true;
 
+	assert(r->state == READER_WAITS);
 	while (more) {
 		if (r->done >= r->len) {
 			reader_answer(r, r->buf.at);
@@ -672,7 +694,7 @@ static bool is_rest_cached(const struct read_call *r)
 	return rest >= block - r->offset % block || r->offset + rest == st.size;
 }
 
-/* What goes with the bytes, which are about to leave. */
+/* Builds the reply, and continues the read-ahead. */
 static struct read_reply begin_answer(struct read_call *r,
 				      uint32_t copies[PLAN_REPLICAS_MAX])
 {
@@ -706,7 +728,7 @@ static int on_offer_taken(struct rpc_offer *offer)
 	if (store_try_open_range(r->reads->store, &r->store, &r->open_range) <
 	    0)
 		return -1;
-	r->range_is_open = true;
+	r->payload = PAYLOAD_FILE;
 	count_answer(r);
 	return r->open_range.fd;
 }
@@ -716,7 +738,7 @@ static void on_offer_done(struct rpc_offer *offer, int code)
 	struct read_call *r = container_of(offer, struct read_call, offer);
 
 	if (code != -EAGAIN) {
-		if (code && r->range_is_open && code != -ECONNRESET)
+		if (code && r->payload == PAYLOAD_FILE && code != -ECONNRESET)
 			store_range_send_failed(&r->open_range);
 		reader_end(r);
 	} else if (r->state == READER_CANCELLED) {
@@ -761,7 +783,7 @@ static void reader_answer(struct read_call *r, const char *bytes)
 	const struct read_reply reply = begin_answer(r, copies);
 
 	count_answer(r);
-	if (r->range_is_open)
+	if (r->payload == PAYLOAD_FILE)
 		rpc_reply_file(r->call, &reply, r->open_range.fd, r->offset,
 			       r->len, reader_end, r);
 	else
@@ -790,11 +812,11 @@ static void reader_end(void *owner)
 	if (r->kind == READ_DEMAND)
 		hot_replicas_note_read_end(reads->replicas);
 	/* The home counts the opens of local replicas. */
-	if (r->from_client && !store_is_replica(r->id))
+	if (r->caller_role != RPC_WORKER && !store_is_replica(r->id))
 		accounting_note_read(reads->fetcher, r->id, &r->accounted);
-	if (r->range_is_open)
+	if (r->payload == PAYLOAD_FILE)
 		store_close_range(&r->open_range);
-	if (r->sending)
+	else if (r->payload == PAYLOAD_FETCH)
 		fetch_send_end(r->sending);
 	if (r->file)
 		file_put(r->file);
