@@ -167,3 +167,35 @@ json_t *mount_json(const struct mount_info *m)
 	json_object_set_new(o, "options", options);
 	return o;
 }
+
+char *replicas_text(schema_str copies)
+{
+	static const char *const words[][2] = {
+		{ " copies, on workers", " replicas, on workers" },
+		{ " copy, on worker", " replica, on worker" },
+		{ "(coming)", "(being copied)" },
+		{ "it is used here only", "the home worker is enough" },
+		{ "a rule says so",
+		  "limited by --max or the number of workers" },
+		{ "readers waited for those that there were",
+		  "reads were queuing at the existing replicas" },
+		{ "a copy, as many read it", "a replica of a hot block" },
+		{ "many read it", "many clients read the block" },
+		{ "fewer read it than before", "demand has dropped" },
+		{ "a copy, loaded", "a replica, loaded" },
+		{ "a spare copy: the first to go when room is needed",
+		  "a spare replica, which is evicted first" },
+	};
+	char *text = mem_strn(copies.ptr, copies.len), *at, *next;
+
+	for (size_t i = 0; i < ARRAY_SIZE(words); i++) {
+		while ((at = strstr(text, words[i][0]))) {
+			next = mem_printf("%.*s%s%s", (int)(at - text), text,
+					  words[i][1],
+					  at + strlen(words[i][0]));
+			free(text);
+			text = next;
+		}
+	}
+	return text;
+}

@@ -11,6 +11,10 @@ json_t *report_json(const struct report_reply *r);
 /* Adds a worker's own report to that worker's object from report_json(). */
 void worker_json_add(json_t *worker, const struct worker_report_reply *r);
 
+/* Returns a worker's description of replicas in words for people.  The caller
+ * frees it.  JSON has the worker's own words, which scripts match. */
+char *replicas_text(schema_str copies);
+
 /* Returns an array with one object per master, as in `admin quorum info`. */
 json_t *masters_json(const struct quorum_reply *q);
 

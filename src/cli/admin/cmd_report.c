@@ -175,9 +175,13 @@ static void on_worker(void *arg, const void *reply)
 		worker_json_add(json_of(a), r);
 		return;
 	}
-	for (i = 0; i < r->copies.n; i++)
+	for (i = 0; i < r->copies.n; i++) {
+		char *text = replicas_text(r->copies.at[i]);
+
 		fprintf(a->report->cli->out, "%-12s%s\n",
-			"copies:", TEXT_SHOWN(r->copies.at[i]));
+			"copies:", TEXT_PATH(text));
+		free(text);
+	}
 	for (i = 0; i < r->warnings.n; i++)
 		fprintf(a->report->cli->out, "%-12sworker %u: %s\n",
 			"warning:", a->worker->id,

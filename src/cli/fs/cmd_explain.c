@@ -11,6 +11,7 @@
 #include "cli/fs/via_mountpoint.h"
 #include "cli/text.h"
 #include "runtime/timeout.h"
+#include "show/cluster.h"
 
 /* A worker that does not answer is part of the explanation. */
 #define EXPLAIN_WAIT_MS timeout_scaled(5000)
@@ -166,8 +167,12 @@ static int on_explain(void *arg, const void *reply)
 	fputc('\n', out);
 	if (r->why.len)
 		fprintf(out, "  not cached whole: %s\n", TEXT_SHOWN(r->why));
-	if (r->copies.len)
-		fprintf(out, "  copies: %s\n", TEXT_SHOWN(r->copies));
+	if (r->copies.len) {
+		char *text = replicas_text(r->copies);
+
+		fprintf(out, "  copies: %s\n", TEXT_PATH(text));
+		free(text);
+	}
 	for (i = 0; i < r->blocks.n; i++)
 		fprintf(out, "  block %zu: %llu bytes cached\n", i,
 			(unsigned long long)r->blocks.at[i]);

@@ -275,6 +275,12 @@ static void forget_lost(const struct hot_replicas *replicas,
 static void decide_known(struct hot_replicas *replicas, struct replica_plan *p,
 			 struct fresh_neighbours fresh, uint64_t now_ms)
 {
+	static const char *const reasons[] = {
+		[REPLICAS_RULE] = "at the limit",
+		[REPLICAS_WAITS] = "reads are queuing",
+		[REPLICAS_HEAT] = "many readers",
+		[REPLICAS_COOLED] = "demand has dropped",
+	};
 	struct replicas_worker *all;
 	enum replicas_why why;
 	unsigned i, n, wanted;
@@ -296,7 +302,7 @@ static void decide_known(struct hot_replicas *replicas, struct replica_plan *p,
 			 "file=%" PRIu64 " block=%" PRIu32
 			 " from=%u to=%u uses=%u waits=%u why=\"%s\"",
 			 p->block.file, p->block.index, p->state.copies, wanted,
-			 p->state.heat, p->state.waits, plan_reason_text(why));
+			 p->state.heat, p->state.waits, reasons[why]);
 	}
 	if (wanted > p->state.copies)
 		add_replicas(replicas, p, wanted - p->state.copies, all, n);

@@ -119,7 +119,7 @@ unsigned hot_replicas_list_replicas(struct hot_replicas *replicas,
 
 /* The texts of this section are the values of "copies" in the JSON of
  * `fs explain` and `admin report`.  Scripts match them, so do not reword them.
- * doc/runbooks/workers.md explains them. */
+ * replicas_text() in show/cluster.h rewords them for people. */
 static const char *const reasons[] = {
 	[REPLICAS_ENOUGH] = "it is used here only",
 	[REPLICAS_RULE] = "a rule says so",
@@ -127,11 +127,6 @@ static const char *const reasons[] = {
 	[REPLICAS_HEAT] = "many read it",
 	[REPLICAS_COOLED] = "fewer read it than before",
 };
-
-const char *plan_reason_text(enum replicas_why why)
-{
-	return reasons[why];
-}
 
 /* Appends to the first `len` bytes of `out`. */
 static void describe(const struct hot_replicas *replicas,

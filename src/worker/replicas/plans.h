@@ -39,8 +39,6 @@ void plan_remove(struct hot_replicas *replicas, struct replica_plan *p);
 struct planned_replica *plan_find_replica(struct replica_plan *p,
 					  uint32_t worker);
 void plan_remove_replica(struct replica_plan *p, struct planned_replica *at);
-/* Returns the reason as text. */
-const char *plan_reason_text(enum replicas_why why);
 
 /* ---- neighbours.c ---- */
 

@@ -207,7 +207,7 @@ def test_a_hot_file_is_read_from_replicas(
                 break
         # Over a saturated link, a worker may reply too late for a command.
         why = wait_for("the report", lambda: replicas(cluster)[1], 60)[0]
-        wait_for("explain names them", explains("copies, on workers"), 60)
+        wait_for("explain names them", explains("replicas, on workers"), 60)
     finally:
         readers.end()
     with capsys.disabled():
@@ -216,7 +216,7 @@ def test_a_hot_file_is_read_from_replicas(
               % (CLIENTS, RATE, one, all_of_them, HOSTS, took, gain, why))
     assert gain >= 2.5
     wait_for("the copies are spare", lambda: replicas(cluster)[0] == 1, 120, 1)
-    wait_for("explain says so", explains("a spare copy"), 30)
+    wait_for("explain says so", explains("a spare replica"), 30)
 
 
 class Cached:

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "cli/text.h"
+#include "show/cluster.h"
 
 static const char *size(uint64_t bytes)
 {
@@ -102,7 +103,20 @@ static void a_user_is_looked_up_by_number(void **state ATTR_UNUSED)
 	assert_string_equal(text_group(4000000000u), "4000000000");
 }
 
-TEST_MAIN(TEST(sizes_are_in_binary_units), TEST(sizes_are_read),
+static void replicas_are_described_in_plain_words(void **state ATTR_UNUSED)
+{
+	char *text = replicas_text(
+		text_str("3 copies, on workers 1, 2 (coming), 3 (coming): "
+			 "readers waited for those that there were (30 uses)"));
+
+	assert_string_equal(text, "3 replicas, on workers 1, 2 (being copied), "
+				  "3 (being copied): reads were queuing at the "
+				  "existing replicas (30 uses)");
+	free(text);
+}
+
+TEST_MAIN(TEST(replicas_are_described_in_plain_words),
+	  TEST(sizes_are_in_binary_units), TEST(sizes_are_read),
 	  TEST(modes_look_as_ls_shows_them), TEST(a_name_cannot_forge_a_line),
 	  TEST(json_does_nothing_to_a_terminal),
 	  TEST(a_user_is_looked_up_by_number))
