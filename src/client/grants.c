@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "client/granted.h"
 
 #define SWEEP_MS    100
 #define TELLS       3    /* reports of opens per client_in_use_ms() */
@@ -13,24 +14,6 @@
 #define RELEASE_MAX 1024 /* ids of one call */
 
 #define TELL_OPEN_MS 100 /* for who is told of an open, and grants nothing */
-
-/*
- * The map holds one reference, each reader one.  Only the loop takes the first
- * away, so a grant with one reference is idle and stays so while the loop looks
- * at it.
- */
-struct client_grant {
-	struct list link;   /* in c->lru, where the wanted ones come first */
-	struct list opened; /* in c->opened */
-	uint64_t id, length;
-	uint32_t worker;
-	int fd;
-	dev_t device;
-	bool wanted;  /* by the worker, as soon as it is idle */
-	bool doubted; /* It is wanted for more than its room. */
-	bool replica; /* It is of a local replica. */
-	atomic_uint refs;
-};
 
 struct release {
 	struct cluster_call call;
@@ -76,14 +59,6 @@ static void release(struct client *c, uint32_t worker, const uint64_t *ids,
 		grants_tell(c, worker, &req);
 }
 
-void client_grant_put(struct client_grant *g)
-{
-	if (atomic_fetch_sub(&g->refs, 1) > 1)
-		return;
-	close(g->fd);
-	free(g);
-}
-
 /* Forgets it; readers that hold it may go on reading. */
 static void drop(struct client *c, struct client_grant *g)
 {
@@ -94,6 +69,8 @@ static void drop(struct client *c, struct client_grant *g)
 	client_grant_put(g);
 }
 
+/* The map holds one reference, and each reader one.  Only the loop adds any, so
+ * an idle grant stays idle while the loop looks at it. */
 static bool is_idle(struct client_grant *g)
 {
 	return atomic_load(&g->refs) == 1;
@@ -150,13 +127,12 @@ static void grants_add(struct client *c, uint64_t id, struct cluster_call *call,
 	}
 	g = mem_alloc(sizeof(*g));
 	g->id = id;
+	g->length = reply->length; /* The reply to a late request has none. */
+	if (!g->length && fstat(fd, &st) == 0)
+		g->length = (uint64_t)st.st_size;
 	g->worker = worker;
 	g->fd = fd;
 	g->replica = reply->replica != LOCAL_REPLICA_OFF;
-	if (fstat(fd, &st) == 0) {
-		g->device = st.st_dev;
-		g->length = (uint64_t)st.st_size;
-	}
 	atomic_init(&g->refs, 1);
 	list_init(&g->opened);
 	list_push_back(&c->lru, &g->link);
@@ -243,21 +219,6 @@ bool client_grant_open(struct client *c, uint64_t id)
 		return false;
 	note_open(c, g);
 	return true;
-}
-
-int client_grant_fd(const struct client_grant *g)
-{
-	return g->fd;
-}
-
-dev_t client_grant_device(const struct client_grant *g)
-{
-	return g->device;
-}
-
-uint32_t client_grant_worker(const struct client_grant *g)
-{
-	return g->worker;
 }
 
 /* `worker` 0: of all. */

@@ -11,6 +11,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "client/granted.h"
 #include "client/internal.h"
 
 #define IDS_MAX       4096 /* file ids per call */
@@ -146,7 +147,7 @@ static void add_copy(struct client *c, struct file_reports *all, size_t from,
 		     uint64_t file)
 {
 	const struct client_grant *g = map_get(&c->grants, file);
-	uint32_t worker = g ? client_grant_worker(g) : 0;
+	uint32_t worker = g ? g->worker : 0;
 
 	if (!g && client_reads_locally(c, file))
 		worker = peer_set_near(&c->cluster.set);

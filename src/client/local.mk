@@ -7,6 +7,7 @@ libclient_a_SOURCES = \
 	%D%/draft_move.c \
 	%D%/draft_send.c \
 	%D%/draft_workers.c \
+	%D%/granted.c %D%/granted.h \
 	%D%/grants.c \
 	%D%/local_replicas.c %D%/local_replicas.h \
 	%D%/in_use.c \

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "client/granted.h"
 
 /* A read in flight: from a granted file, or in pieces from workers. */
 struct read_state {
@@ -168,18 +168,14 @@ static size_t clip(const struct client_read *read)
 	return read->len < left ? read->len : (size_t)left;
 }
 
-/* On a disk thread.  A file that ends before its length is damaged. */
+/* On a disk thread. */
 static ssize_t granted_work(struct task *t)
 {
 	struct read_state *s = container_of(t, struct read_state, task);
 	const struct client_read *read = s->read;
-	size_t len = clip(read);
-	ssize_t n = io_read_at(client_grant_fd(s->grant), read->buf, len,
-			       (off_t)read->offset);
 
-	if (n >= 0 && (size_t)n < len && read->length != UINT64_MAX)
-		return -EIO;
-	return n;
+	return client_grant_read(s->grant, read->buf, clip(read), read->offset,
+				 read->length);
 }
 
 static void on_granted(struct task *t)

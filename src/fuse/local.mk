@@ -41,7 +41,6 @@ libfuse_a_SOURCES += %D%/programs/certifier.c %D%/programs/certifier.h
 libfuse_a_SOURCES += %D%/programs/program_rights.c %D%/programs/program_rights.h
 libfuse_a_SOURCES += %D%/read/audit_opens.c %D%/read/audit_opens.h
 libfuse_a_SOURCES += %D%/read/deferred_open.c %D%/read/deferred_open.h
-libfuse_a_SOURCES += %D%/read/nowait.c %D%/read/nowait.h
 libfuse_a_SOURCES += %D%/read/open.c
 libfuse_a_SOURCES += %D%/read/passthrough.c %D%/read/passthrough.h
 libfuse_a_SOURCES += %D%/read/read.c

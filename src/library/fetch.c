@@ -29,10 +29,10 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "client/granted.h"
 #include "client/operations.h"
 #include "core/path_walk.h"
 #include "library/memory.h"
-#include "runtime/io.h"
 #include "runtime/lock.h"
 
 enum {
@@ -510,8 +510,8 @@ static bool read_granted(const struct fetch_batch *b, struct fetch_item *item)
 	}
 	buf = item->buf ? item->buf : memory_get(len);
 	if (item->grant) {
-		ok = buf && io_read_at(client_grant_fd(item->grant), buf, len,
-				       0) == (ssize_t)len;
+		ok = buf &&
+		     client_grant_read(item->grant, buf, len, 0, len) >= 0;
 		client_grant_put(item->grant);
 		item->grant = NULL;
 	} else {

@@ -23,10 +23,10 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "client/granted.h"
 #include "library/fetch.h"
 #include "library/library.h"
 #include "library/memory.h"
-#include "runtime/io.h"
 
 #define WINDOW_MAX (4u << 20)
 
@@ -150,7 +150,7 @@ void files_abandon(struct engine *e)
 	for (at = e->open.next; at != &e->open; at = at->next) {
 		f = list_entry(at, struct acached_file, link);
 		if (f->grant)
-			close(client_grant_fd(f->grant));
+			close(atomic_load(&f->grant)->fd);
 	}
 }
 
@@ -257,7 +257,7 @@ static bool read_granted(struct acached_file *f, void *buf, size_t len,
 					       readers + 1));
 	g = atomic_load(&f->grant);
 	if (g)
-		n = io_read_at(client_grant_fd(g), buf, len, (off_t)offset);
+		n = client_grant_read(g, buf, len, offset, f->attr.length);
 	atomic_store(&f->used, true);
 	atomic_fetch_sub(&f->readers, 1);
 	return n == (ssize_t)len;

@@ -19,14 +19,13 @@
 #include "api/files/download.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <stdlib.h>
 
 #include "api/files/files_state.h"
 #include "base/backoff.h"
+#include "client/granted.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
-#include "runtime/page_cache.h"
 
 enum {
 	PART_MIN = 256 << 10,
@@ -342,22 +341,15 @@ static void on_file_sent(struct api_body_source *source)
 	client_grant_put(s->grant);
 }
 
-/* Uses sendfile only if the range is `in_memory`; otherwise it would block the
- * event loop on the disk. */
-static void send_granted(struct api_download *s, bool in_memory)
+/* `fd` is the result of check_page_cache(). */
+static void send_granted(struct api_download *s, int fd)
 {
-	const int fd =
-		in_memory ? fcntl(client_grant_fd(s->grant), F_DUPFD_CLOEXEC, 0)
-			  : -1;
-
 	if (fd < 0) {
 		client_grant_put(s->grant);
 		s->grant = NULL;
 		send_in_parts(s);
 		return;
 	}
-	metric_add(METRIC_reads_local, 1);
-	metric_add(METRIC_bytes_local, s->d.len);
 	s->source.ended = on_file_sent;
 	download_start_reports(s);
 	download_begin_response(s);
@@ -371,8 +363,7 @@ static ssize_t check_page_cache(struct task *t)
 	const struct api_download *s =
 		container_of(t, struct api_download, cache_check);
 
-	return page_cache_seems_to_have(client_grant_fd(s->grant), s->d.offset,
-					s->d.len);
+	return client_grant_try_send(s->grant, s->d.len, s->d.offset);
 }
 
 static void on_page_cache_checked(struct task *t)
@@ -380,7 +371,7 @@ static void on_page_cache_checked(struct task *t)
 	struct api_download *s =
 		container_of(t, struct api_download, cache_check);
 
-	send_granted(s, t->status > 0);
+	send_granted(s, (int)t->status);
 	api_request_release(s->request);
 }
 
@@ -398,7 +389,7 @@ static void send_opened(struct api_download *s, bool cached)
 	if (!s->grant) {
 		send_in_parts(s);
 	} else if (s->d.len <= INLINE_CHECK_MAX) {
-		send_granted(s, check_page_cache(&s->cache_check));
+		send_granted(s, (int)check_page_cache(&s->cache_check));
 	} else {
 		api_request_hold(s->request);
 		workpool_submit(api->pool, api->loop, &s->cache_check,

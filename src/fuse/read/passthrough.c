@@ -11,6 +11,7 @@
 #include <sys/ioctl.h>
 #include <sys/stat.h>
 
+#include "client/granted.h"
 #include "runtime/metrics.h"
 
 /* The kernel's ABI 7.40, which is newer than the header of Debian 12. */
@@ -52,8 +53,8 @@ static void hold_again(struct passthrough *p, uint64_t id)
 		  : NULL;
 	struct stat st;
 
-	if (g && g != map_get(&p->held, id) &&
-	    fstat(client_grant_fd(g), &st) == 0 && is_backing(b, &st))
+	if (g && g != map_get(&p->held, id) && fstat(g->fd, &st) == 0 &&
+	    is_backing(b, &st))
 		g = map_put(&p->held, id, g);
 	if (g)
 		client_grant_put(g);
@@ -129,13 +130,12 @@ static enum metric back_by(const struct passthrough *p,
 			   const struct passthrough_open *o,
 			   const struct client_grant *g, struct backing *b)
 {
-	const int fd = client_grant_fd(g);
-	const struct backing_map map = { .fd = fd };
+	const struct backing_map map = { .fd = g->fd };
 	struct stat st;
 	int id;
 
 	/* The kernel would end a read where the backing file ends. */
-	if (fstat(fd, &st) || (uint64_t)st.st_size != o->attr.length)
+	if (fstat(g->fd, &st) || (uint64_t)st.st_size != o->attr.length)
 		return METRIC_passthrough_not_local;
 	if (is_backing(b, &st))
 		return METRIC_passthrough_used;
@@ -147,7 +147,7 @@ static enum metric back_by(const struct passthrough *p,
 		return errno == EPERM ? METRIC_passthrough_no_privilege
 				      : METRIC_passthrough_file_system;
 	*b = (struct backing){ .id = id,
-			       .worker = client_grant_worker(g),
+			       .worker = g->worker,
 			       .device = st.st_dev,
 			       .inode = st.st_ino };
 	return METRIC_passthrough_used;

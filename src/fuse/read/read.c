@@ -12,15 +12,14 @@
  * cache.
  */
 
-#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
+#include "client/granted.h"
 #include "fuse/read/reads.h"
 #include "fuse/session/wait.h"
 #include "runtime/buffer.h"
-#include "runtime/io.h"
 #include "runtime/metrics.h"
 
 /* A READ that was not answered at once. */
@@ -30,7 +29,6 @@ struct reading {
 	fuse_ino_t node;
 	uint64_t id, length; /* of the version that it stands for */
 	int flags;           /* of open(2) */
-	bool exact; /* `len` ends within the file: that many must come */
 	size_t len;
 	uint64_t offset, began_us;
 
@@ -128,27 +126,16 @@ static void read_through_client(struct reading *rd)
 	loops_read(rd->reads->loops, &rd->remote);
 }
 
-static void count_local(size_t n)
-{
-	metric_add(METRIC_reads_local, 1);
-	metric_add(METRIC_bytes_local, n);
-}
-
-/* On a pool's thread: answers by itself if all came that should. */
+/* On a pool's thread: replies to the kernel unless the read fails. */
 static ssize_t read_granted(struct task *t)
 {
 	struct reading *rd = container_of(t, struct reading, task);
 	void *buf = buffer_get(rd->len);
-	ssize_t n = io_read_at(client_grant_fd(rd->grant), buf, rd->len,
-			       (off_t)rd->offset);
+	const ssize_t n = client_grant_read(rd->grant, buf, rd->len, rd->offset,
+					    rd->length);
 
-	if (n < 0 || (rd->exact && (size_t)n < rd->len)) {
-		n = -EIO;
-	} else {
-		/* First, so that the reader finds its read in the metrics. */
-		count_local((size_t)n);
+	if (n >= 0)
 		fuse_reply_buf(rd->req, buf, (size_t)n);
-	}
 	buffer_put(buf, rd->len);
 	return n;
 }
@@ -159,7 +146,7 @@ static void on_granted(struct task *t)
 
 	client_grant_put(rd->grant);
 	rd->grant = NULL;
-	if (t->status < 0) { /* the disk failed: the worker has ways */
+	if (t->status < 0) {
 		read_through_client(rd);
 		return;
 	}
@@ -171,12 +158,9 @@ static void on_granted(struct task *t)
 static bool read_hot(struct fs_reads *reads, fuse_req_t req,
 		     struct client_grant *g, size_t len, uint64_t offset)
 {
-	if (len > FS_HOT ||
-	    nowait_read(&reads->nowait, client_grant_fd(g),
-			client_grant_device(g), reads->hot, len, offset) < 0)
+	if (len > FS_HOT || !client_grant_try_read(g, reads->hot, len, offset))
 		return false;
 	fuse_reply_buf(req, reads->hot, len);
-	count_local(len);
 	return true;
 }
 
@@ -213,7 +197,6 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->flags = fi->flags;
 	rd->offset = offset;
 	rd->len = size;
-	rd->exact = length != UINT64_MAX;
 	rd->began_us = session_now_us();
 	rd->grant = g;
 	rd->remote.read.opens = opens;

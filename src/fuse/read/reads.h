@@ -10,7 +10,6 @@
 #include "fuse/prefetch/prefetch.h"
 #include "fuse/read/audit_opens.h"
 #include "fuse/read/deferred_open.h"
-#include "fuse/read/nowait.h"
 #include "fuse/read/passthrough.h"
 
 struct fs_reads {
@@ -29,7 +28,6 @@ struct fs_reads {
 
 	/* State of the serving thread, on which no other request depends. */
 	void *hot; /* FS_HOT bytes, for reads that are answered on the loop */
-	struct nowait nowait;
 };
 
 static inline struct fs_reads *reads_of(fuse_req_t req)

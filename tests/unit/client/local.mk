@@ -5,6 +5,9 @@ check_PROGRAMS += %D%/test_read
 %C%_test_read_SOURCES = %D%/test_read.c %D%/fake.c %D%/fake.h
 %C%_test_read_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
 %C%_test_read_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=placement_home
+check_PROGRAMS += %D%/test_granted
+%C%_test_granted_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
+%C%_test_granted_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=preadv2
 check_PROGRAMS += %D%/test_operations
 %C%_test_operations_SOURCES = %D%/test_operations.c %D%/fake.c %D%/fake.h
 %C%_test_operations_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)

@@ -4,6 +4,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "client/granted.h"
 #include "client/internal.h"
 #include "fake.h"
 #include "lib/sim.h"
@@ -611,7 +612,7 @@ static void a_grant_in_use_is_let_go_after_use(void **state ATTR_UNUSED)
 	fake_run(&f.fake, 1000);
 	assert_int_equal(f.fake.worker[0].released, 0);
 	assert_null(client_grant_get(f.fake.client, FAKE_GRANTED));
-	assert_int_equal(pread(client_grant_fd(g), &byte, 1, 9), 1);
+	assert_int_equal(client_grant_read(g, &byte, 1, 9, FAKE_CONTENT), 1);
 	assert_int_equal((uint8_t)byte, f.fake.content[9]);
 	client_grant_put(g);
 	fake_run(&f.fake, 200);
@@ -628,7 +629,7 @@ static void a_lost_worker_takes_its_grants_along(void **state ATTR_UNUSED)
 	fake_stop(&f.fake.worker[0]);
 	fake_run(&f.fake, 100);
 	assert_null(client_grant_get(f.fake.client, FAKE_GRANTED));
-	assert_int_equal(pread(client_grant_fd(g), &byte, 1, 9), 1);
+	assert_int_equal(client_grant_read(g, &byte, 1, 9, FAKE_CONTENT), 1);
 	assert_int_equal((uint8_t)byte, f.fake.content[9]);
 	client_grant_put(g);
 	fake_start(&f.fake.worker[0]);

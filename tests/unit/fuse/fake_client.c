@@ -11,15 +11,12 @@
 
 #include "base/mem.h"
 #include "client/certify.h"
+#include "client/granted.h"
 #include "client/operations.h"
 
 struct client {
 	struct loop *loop;
 	int granted, broken;
-};
-
-struct client_grant {
-	int fd;
 };
 
 bool fake_replaced;
@@ -528,9 +525,12 @@ void client_open_cancel(struct client_open *open)
 
 struct client_grant *client_grant_get(struct client *c ATTR_UNUSED, uint64_t id)
 {
-	return id == FAKE_GRANTED  ? &grants[0]
-	       : id == FAKE_BROKEN ? &grants[1]
-				   : NULL;
+	struct client_grant *g = &grants[id == FAKE_BROKEN];
+
+	if (id != FAKE_GRANTED && id != FAKE_BROKEN)
+		return NULL;
+	g->refs++;
+	return g;
 }
 
 bool client_grant_open(struct client *c, uint64_t id)
@@ -554,26 +554,6 @@ void client_grant_late(struct client *c ATTR_UNUSED,
 {
 }
 
-uint32_t client_grant_worker(const struct client_grant *g ATTR_UNUSED)
-{
-	return 1;
-}
-
-int client_grant_fd(const struct client_grant *g)
-{
-	return g->fd;
-}
-
-dev_t client_grant_device(const struct client_grant *g ATTR_UNUSED)
-{
-	return 1;
-}
-
-void client_grant_put(struct client_grant *g)
-{
-	assert(g->fd >= 0);
-}
-
 /* So a mountpoint over this double has one loop. */
 bool client_knows_workers(struct client *c ATTR_UNUSED)
 {
@@ -593,8 +573,12 @@ struct client *fake_client_new(struct loop *loop)
 	char *bytes = mem_alloc(FAKE_BIG_LEN);
 
 	c->loop = loop;
-	grants[0].fd = memfd_create("granted", MFD_CLOEXEC);
-	grants[1].fd = memfd_create("broken", MFD_CLOEXEC);
+	for (size_t i = 0; i < ARRAY_SIZE(grants); i++)
+		grants[i] = (struct client_grant){
+			.worker = 1,
+			.fd = memfd_create("granted", MFD_CLOEXEC),
+			.refs = 1,
+		};
 	fake_bytes(FAKE_GRANTED, 0, bytes, FAKE_BIG_LEN);
 	if (write(grants[0].fd, bytes, FAKE_BIG_LEN) != FAKE_BIG_LEN)
 		abort();

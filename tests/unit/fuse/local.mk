@@ -34,10 +34,6 @@ check_PROGRAMS += %D%/test_nodes
 %C%_test_nodes_LDADD = $(TESTFUSE_LIBS)
 %C%_test_nodes_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 
-check_PROGRAMS += %D%/test_nowait
-%C%_test_nowait_LDADD = $(TESTFUSE_LIBS)
-%C%_test_nowait_LDFLAGS = -Wl,--wrap=preadv2
-
 check_PROGRAMS += %D%/test_open_files
 %C%_test_open_files_LDADD = $(TESTFUSE_LIBS)
 %C%_test_open_files_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
