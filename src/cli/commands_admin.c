@@ -142,7 +142,8 @@ static const struct cli_flag metrics_flags[] = {
 
 static const struct cli_flag key_flags[] = {
 	{ 'f', "force", NULL,
-	  "go ahead although processes are not ready, and cut those off" },
+	  "continue even if some processes are not ready; they lose access to "
+	  "the cluster" },
 	{ 't', "timeout", "TIME",
 	  "with activate or retire, wait up to TIME for the cluster to become "
 	  "ready (default: 15s)" },

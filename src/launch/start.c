@@ -720,7 +720,7 @@ int start_child(const struct command *c, start_role_fn run)
 			l.mount.point = mem_str(c->mountpoint);
 		status = run_role(&l, c->child, run, SUPERVISOR_CTL_FD);
 	} else {
-		log_error("bad configuration", "why=%s", err.msg);
+		log_error("invalid configuration", "why=%s", err.msg);
 	}
 	unload(&l);
 	return status;

@@ -84,7 +84,8 @@ static bool others_remain(struct supervisor *s, const struct child *c)
 /* The role is not needed any more. */
 static void on_over(struct supervisor *s, struct child *c)
 {
-	log_info("role ended", "child=%s", c->spec->name);
+	log_info("child process is no longer needed", "child=%s",
+		 c->spec->name);
 	c->state = CHILD_OVER;
 	s->o->ending(s->o->owner);
 	if (!others_remain(s, c))
@@ -463,8 +464,9 @@ static void tell_slow(struct supervisor *s)
 			"%s is not ready after %u s; still waiting%s%s",
 			c->spec->name, (unsigned)((now - c->started_ms) / 1000),
 			c->reason[0] ? ": " : "", c->reason);
-		log_warn("slow start", "child=%s last_error=\"%s\"",
-			 c->spec->name, c->reason);
+		log_warn("child process is slow to start",
+			 "child=%s last_error=\"%s\"", c->spec->name,
+			 c->reason);
 		if (!s->announced)
 			s->o->warn(s->o->owner, what);
 		free(what);

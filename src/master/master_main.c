@@ -507,7 +507,8 @@ static int map_arena(struct process *p, struct err *err)
 		rv = arena_map(&p->arena, size, err);
 	}
 	if (!rv && size < wanted)
-		log_warn("address space is limited",
+		log_warn("the namespace's size is limited by the address "
+			 "space; raise ulimit -v",
 			 "namespace_bytes_max=%" PRIu64, size);
 	if (!rv)
 		arena_populate(&p->arena, p->arena_pool, p->loop);

@@ -311,7 +311,7 @@ static int on_bundle(struct rpc_session *s, const struct frame *f,
 	int i, rv = 0;
 
 	if (n < 0)
-		return err_set(err, n, "bad bundle");
+		return err_set(err, n, "malformed bundle of calls");
 	metric_add(METRIC_rpc_bundles, 1);
 	for (i = 0; i < n && !rv && s->conn.phase == CONN_READY; i++)
 		rv = on_call(s, &(struct frame){ .e = calls[i] }, err);

@@ -26,7 +26,8 @@ int worker_idle_main(const struct role_env *env)
 	struct err err;
 
 	if (http_admin_start(&admin, loop, env->config->worker_http, &err))
-		log_warn("cannot answer probes", "error=\"%s\"", err.msg);
+		log_warn("cannot serve health probes on worker.http",
+			 "error=\"%s\"", err.msg);
 	else
 		loop_uv_run(loop);
 	return EXIT_FAILURE;

@@ -593,7 +593,8 @@ static void watch_spills(struct worker_process *p)
 		log_warn("cannot create the spill lock",
 			 "dir=%s error=\"%s\" effect=\"%s\"", p->env->dir,
 			 err_text(p->spill_lock),
-			 "a handover will abort spills");
+			 "a handover will abort uploads of files that are "
+			 "larger than the cache");
 	p->worker->drafts.spills.on_change = on_spills_changed;
 	p->worker->drafts.spills.owner = p;
 }

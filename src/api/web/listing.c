@@ -346,7 +346,8 @@ static void listing_on_page(struct api_request *req, int code,
 	char *after;
 
 	if (!code && api_request_is_abandoned(req))
-		code = err_set(&req->err, -ECANCELED, "the client has left");
+		code = err_set(&req->err, -ECANCELED,
+			       "the client disconnected");
 	if (code) {
 		web_fail(r, code);
 		return;

@@ -278,7 +278,9 @@ static int key_refuse(const struct key_command *c)
 	return cli_fail(c->cli,
 			"the cluster is not ready, and nothing was changed: "
 			"%s; --force goes ahead anyway",
-			first ? first : "the leader is new");
+			first ? first
+			      : "the leader was just elected, and has not "
+				"heard from all processes yet");
 }
 
 /* ---- this host's key file ---- */
@@ -496,7 +498,10 @@ static int key_take_step(struct key_command *c)
 		return cli_fail(cli, "the new key or CA is not active yet: run "
 				     "`acached admin key activate` first");
 	if (c->step == KEY_STEP_RETIRE && key_clean_file(c))
-		cli_warn(cli, "the key file was not cleaned: %s", cli->err.msg);
+		cli_warn(cli,
+			 "cannot remove the retired key from this host's key "
+			 "file: %s",
+			 cli->err.msg);
 	return key_tell_done(c);
 }
 

@@ -222,7 +222,7 @@ static void print_screen(const struct top *t)
 	print_source(t, out, "under-storage", READS_UFS, BYTES_UFS);
 	print_hits(t, out);
 	fprintf(out,
-		"S3 requests      %10.1f/s %12s   %llu failed, %llu again\n",
+		"S3 requests      %10.1f/s %12s   %llu failed, %llu retried\n",
 		rate(t, counts_ufs_requests(s)), size_rate(t, s->at[UFS_BYTES]),
 		(unsigned long long)counts_ufs_errors(s),
 		(unsigned long long)s->at[UFS_RETRIES]);

@@ -398,7 +398,8 @@ static void import_root_flag(struct import *im, const char *key, bool listed,
 	if (!listed)
 		*flag = value;
 	p->used = *flag == value;
-	property_refuse(p, "the mount table says otherwise");
+	property_refuse(
+		p, "it conflicts with the mount table, which takes precedence");
 }
 
 /* Adds the root mount of the site file to the table, unless the table has one.
@@ -427,7 +428,8 @@ static struct property *import_root(struct import *im)
 
 		p->used = len == path_trimmed(root->uri, strlen(root->uri)) &&
 			  strncmp(p->value, root->uri, len) == 0;
-		property_refuse(p, "the mount table has another root");
+		property_refuse(p, "the mount table has a different storage at "
+				   "/, which takes precedence");
 	}
 	return listed ? NULL : p;
 }

@@ -38,7 +38,8 @@ static int upgrade_on_status(void *arg, const void *reply)
 		f->fix = "when you no longer want to roll back, run `acached "
 			 "admin upgrade finalize`";
 	} else {
-		upgrade_append(f, "; ", "no feature waits");
+		upgrade_append(f, "; ",
+			       "no feature is waiting for the new format");
 	}
 	return 0;
 }

@@ -195,8 +195,10 @@ static int restart_select(struct restart_command *c, const char *arg,
 	if (status || !all->dirs[0] || !all->dirs[1])
 		return status;
 	if (!all->certain)
-		return cli_misuse(c->cli, "several nodes run here, as acached "
-					  "status shows: which one?");
+		return cli_misuse(c->cli,
+				  "several nodes run on this host: give the "
+				  "state directory or mountpoint of one, as "
+				  "`acached status` lists them");
 	for (size_t i = 1; all->dirs[i]; i++)
 		free(all->dirs[i]);
 	all->dirs[1] = NULL;

@@ -348,16 +348,18 @@ int cmd_stop(struct cli *cli, int argc, char **argv)
 	if (limit && !cli_flag(cli, 'p'))
 		return cli_misuse(cli, "--timeout needs --persist");
 	if (limit && text_parse_time(limit, &limit_ms))
-		return cli_misuse(cli,
-				  "--timeout %s: want a time such as 90s, 30m, "
-				  "12h, or a number of milliseconds",
-				  limit);
+		return cli_misuse(
+			cli,
+			"--timeout %s: expected a duration such as 90s, 30m or "
+			"12h, or a number of milliseconds",
+			limit);
 	rv = nodes_find(cli, argc ? argv[0] : NULL, NODES_TO_CHANGE, &all);
 	if (!rv && !all.dirs[0])
 		print_stopped(cli, "", false, (struct unpersisted){ 0 });
 	else if (!rv && !all.certain && all.dirs[1])
-		rv = cli_misuse(cli, "several nodes run here, as acached "
-				     "status shows: which one?");
+		rv = cli_misuse(cli, "several nodes run on this host: give the "
+				     "state directory or mountpoint of one, as "
+				     "`acached status` lists them");
 	else if (!rv)
 		rv = stop(cli, all.dirs[0], all.mountpoint, limit_ms);
 	nodes_free(&all);

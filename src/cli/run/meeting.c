@@ -147,8 +147,9 @@ static int meeting_elect(struct meeting *m, struct err *err)
 		rv = meeting_malformed(&own);
 	else if (storage != m->slots.storage)
 		rv = err_set(&own, -EINVAL,
-			     "its storage is not that of node 0: give all the "
-			     "same --ufs, or run each alone with --size 1");
+			     "its storage differs from that of node 0: give "
+			     "all nodes the same --ufs, or run each alone with "
+			     "--size 1");
 	else
 		rv = slots_acquire(&m->slots, m->cluster, &own);
 	if (!rv)

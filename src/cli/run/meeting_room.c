@@ -96,7 +96,8 @@ static void room_receive(struct room *r, unsigned from)
 	rv = link_receive(&p->link, r->key, context, line);
 	if (rv && rv != -EAGAIN)
 		room_fail(r, from,
-			  "its acached has ended, or the host is unreachable");
+			  "its acached process has exited, or its host is "
+			  "unreachable");
 	if (rv || p->received++ != r->round)
 		return;
 	if (line[0] == '+')
@@ -224,7 +225,7 @@ static bool room_admit(struct room *r, struct meeting_link *guest)
 	}
 	if (i == r->self || r->peers[i].link.fd >= 0) {
 		room_fail(r, i,
-			  "it has arrived twice; give each task its own "
+			  "two tasks have this rank; give each task its own "
 			  "--rank, and each job its own --job");
 		link_close(guest);
 		return false;
@@ -413,8 +414,8 @@ static void room_join(struct room *r)
 			 to.port, to.ips);
 	if (r->hub_ip && to.size != r->size)
 		err_set(&r->failure, -EINVAL,
-			"%s %u has the size %u, not %u: give all the same "
-			"--size",
+			"%s %u was started with --size %u, not %u: give all "
+			"tasks the same --size",
 			r->o.member, r->o.hub, to.size, r->size);
 	if (r->failure.code)
 		return;

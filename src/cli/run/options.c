@@ -45,14 +45,17 @@ static const struct cli_flag flags[] = {
 	{ OPT_CACHE_DIR, "cache-dir", "DIR",
 	  "keep the cache below DIR (default: choose a local disk)" },
 	{ OPT_SET, "set", "KEY=VALUE", "set a key of acached.conf(5)" },
-	{ OPT_CONFIG, "config", "FILE", "read such keys from FILE" },
+	{ OPT_CONFIG, "config", "FILE", "read configuration keys from FILE" },
 	{ OPT_PERSIST_TIMEOUT, "persist-timeout", "TIME",
 	  "fail once persisting has had errors and no progress for this long; "
 	  "0 waits forever (default: 1m)" },
 	{ OPT_RANK, "rank", "N",
-	  "the number of this task, from 0, for launchers other than Slurm" },
+	  "the rank of this task, counted from 0, for launchers other than "
+	  "Slurm" },
 	{ OPT_SIZE, "size", "N", "the number of tasks on all nodes" },
-	{ OPT_JOB, "job", "NAME", "a name that only these tasks use" },
+	{ OPT_JOB, "job", "NAME",
+	  "a name that identifies this job; all its tasks must give the same "
+	  "one" },
 	{ OPT_MEETING_DIR, "meeting-dir", "DIR",
 	  "a directory that all nodes share (default: in the home directory)" },
 	{ OPT_TIMEOUT, "timeout", "TIME",

@@ -222,7 +222,7 @@ static void create_on_renamed(struct controller_job *j, int code,
 {
 	struct create_job *c = create_job_of(j);
 
-	if (!create_goes_on(c, code, "name its directory"))
+	if (!create_goes_on(c, code, "rename its temporary directory"))
 		return;
 	log_info("volume created", "volume=\"%s\" quota=%" PRIu64, j->id,
 		 c->quota);
@@ -248,7 +248,7 @@ static void create_on_marked(struct controller_job *j, int code,
 {
 	struct create_job *c = create_job_of(j);
 
-	if (create_goes_on(c, code, "mark its directory"))
+	if (create_goes_on(c, code, "mark its directory as a volume"))
 		controller_job_run(j,
 				   controller_set_quota(c->temporary, c->quota),
 				   create_on_quota);

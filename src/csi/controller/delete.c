@@ -52,7 +52,8 @@ static void delete_on_freed(struct controller_job *j, int code ATTR_UNUSED,
 static void delete_on_unmarked(struct controller_job *j, int code,
 			       const void *reply ATTR_UNUSED)
 {
-	if (!delete_goes_on(j, code, "unmark its directory"))
+	if (!delete_goes_on(j, code,
+			    "remove the volume mark from its directory"))
 		return;
 	log_info("volume deleted, and its files kept", "volume=\"%s\"", j->id);
 	controller_job_run(j, client_free_cached(j->id, false),

@@ -197,7 +197,7 @@ static void mirror_on_listed(struct csi_mountpoints *m)
 			 "own_version=%u peer_version=%u effect=\"%s\" "
 			 "fix=\"%s\"",
 			 handover_version(), m->peer_version,
-			 "they pause for as long as no driver runs",
+			 "mountpoints pause while no driver runs",
 			 "delete the standby's pod while the driver runs");
 }
 

@@ -111,7 +111,8 @@ static bool certification_goes_on(struct certification *c, int code)
 {
 	c->calling = false;
 	if (c->late || code == -ETIMEDOUT || code == -ECANCELED)
-		certification_end(c, -EAGAIN, "the leader does not answer it");
+		certification_end(c, -EAGAIN,
+				  "it gets no reply from the leader");
 	else if (code)
 		certification_end(c, code == -EOPNOTSUPP ? code : -EACCES,
 				  c->call.err.msg[0] ? c->call.err.msg

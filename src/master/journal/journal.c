@@ -194,7 +194,7 @@ void journal_broken(struct journal *j)
 	if (j->broken)
 		return;
 	j->broken = true;
-	log_error("journal broken", "error=\"%s\"", j->err.msg);
+	log_error("the journal has failed", "error=\"%s\"", j->err.msg);
 	loop_post(j->o.loop, &j->tell, on_broken);
 }
 

@@ -88,9 +88,9 @@ static const char *refusal_cause(const struct memory_limit *m)
 		       "run `acached admin upgrade finalize`, or raise "
 		       "master.memory-limit";
 	if (m->lacks_reports)
-		return "an absent worker may have its files cached: start the "
-		       "worker, run `acached admin removeWorker`, or raise "
-		       "master.memory-limit";
+		return "cannot forget entries while a worker that may cache "
+		       "them is absent: start the worker, run `acached admin "
+		       "removeWorker`, or raise master.memory-limit";
 	return "its entries are cached, changed or in use, or are directories "
 	       "that programs have visited: raise master.memory-limit, free "
 	       "or remove files, or unmount a storage";

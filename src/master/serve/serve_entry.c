@@ -353,8 +353,9 @@ static bool awaits_drained_journal(struct entry_op *op)
 		return true;
 	} else {
 		rpc_fail(op->call, -EBUSY,
-			 "until the upgrade is finalized, a change without the "
-			 "cluster key needs a pause in other changes: use a "
+			 "the master is busy with other changes, and until the "
+			 "upgrade is finalized it cannot apply a change "
+			 "without the cluster key at the same time: use a "
 			 "mountpoint, or ask an administrator to run `acached "
 			 "admin upgrade finalize`");
 	}

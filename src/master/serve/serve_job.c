@@ -146,9 +146,9 @@ static int check_list(const struct term *t,
 	const struct list_size *list = &req->list;
 
 	if (!list->parts || list->paths < list->parts || req->paths.n)
-		return err_set(
-			err, -EINVAL,
-			"a list needs at least one part, and a path in each");
+		return err_set(err, -EINVAL,
+			       "a list of paths needs at least one part, and "
+			       "each part at least one path");
 	if (path_list_cost(list->parts, list->paths) > PATH_LIST_COST_MAX)
 		return err_set(
 			err, -E2BIG,

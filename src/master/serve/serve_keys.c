@@ -518,7 +518,9 @@ void serve_keys(void *role, struct rpc_call *call, const void *request)
 	struct key_op *op;
 
 	if (!t->o.identity->credential || req->step > KEY_STEP_RETIRE) {
-		rpc_fail(call, -EINVAL, "this master cannot take that step");
+		rpc_fail(call, -EINVAL,
+			 "this master does not support that step of a key "
+			 "rotation: upgrade it");
 		return;
 	}
 	op = mem_alloc(sizeof(*op));

@@ -156,8 +156,8 @@ static void on_page_turn(struct timer *timer)
 			continue;
 		} else {
 			rpc_fail(c->call, -EAGAIN,
-				 "this master does not keep up with a leader: "
-				 "list the directory at the leader");
+				 "this master lags behind the leader: list the "
+				 "directory at the leader");
 		}
 		list_remove(l);
 		free(c);

@@ -186,7 +186,8 @@ void serve_usage(void *role, struct rpc_call *call, const void *request)
 		return;
 	if (!usage_request_is_valid(req)) {
 		rpc_fail(call, -EINVAL,
-			 "too many walks, or a cursor is too long");
+			 "the usage request has too many directories, or a "
+			 "cursor that is too long");
 		return;
 	}
 	paths = mem_resize(NULL, req->walks.n + 1, USAGE_CURSOR_MAX);

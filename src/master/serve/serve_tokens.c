@@ -120,7 +120,8 @@ static void create_on_applied(struct journal_req *journal,
 				      &v) ||
 		   !psk_open_token(t->o.identity, &v, &op->token)) {
 		rpc_fail(op->call, -ENOENT,
-			 "the new token cannot be read back: create another");
+			 "the new token was removed or cannot be decrypted: "
+			 "create another");
 	} else {
 		text = join_token_format(&op->token);
 		rpc_reply(op->call,

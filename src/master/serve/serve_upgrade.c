@@ -37,7 +37,8 @@ bool masters_all_know(void *owner, enum journal_type type)
 		/* One that cannot read the format applies no record at all. */
 		if (records < (uint32_t)type &&
 		    !master_is_too_old(owner, member.id)) {
-			log_warn("a master is too old for a command",
+			log_warn("a master runs a release that does not "
+				 "support a journal command",
 				 "member=%016llx command=%s", member.id,
 				 journal_type_name(type));
 			return false;

@@ -96,7 +96,7 @@ bool root_wait_delays(struct master *m, unsigned number, struct rpc_call *call,
 	if (m->root_wait.over || !call_needs_root(number, request))
 		return false;
 	if (list_empty(&m->root_wait.calls))
-		log_info("calls wait until --ufs is mounted", "uri=%s",
+		log_info("delaying requests until --ufs is mounted", "uri=%s",
 			 m->o.root_uri);
 	c = mem_alloc(sizeof(*c));
 	c->call = call;

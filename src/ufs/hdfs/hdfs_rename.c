@@ -142,9 +142,9 @@ static void check_and_rename(struct hdfs_write *x)
 static void on_parent_seen(struct http_step *s, int code)
 {
 	if (!code && hdfs_step_of(s)->stat.stat.erasure_coded)
-		code = err_set(
-			&s->write->w->err, -EXDEV,
-			"only a copy gets the erasure coding of its directory");
+		code = err_set(&s->write->w->err, -EXDEV,
+			       "a rename would not apply the erasure coding of "
+			       "the destination, so the file must be copied");
 	if (code)
 		hdfs_write_finish(hdfs_write_of(s),
 				  code == -ENOENT ? -EIO : code);

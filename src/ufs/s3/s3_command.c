@@ -203,7 +203,8 @@ static int command_wait(struct s3_command *c, struct command_run *r,
 				       (unsigned)(limit_ms / 1000));
 		if (waitid(P_PID, (id_t)c->pid, &end,
 			   WEXITED | WNOHANG | WNOWAIT))
-			return err_set(err, -ECHILD, "its exit status is lost");
+			return err_set(err, -ECHILD,
+				       "cannot get its exit status");
 	}
 	if (!end.si_status)
 		return 0;

@@ -156,7 +156,8 @@ static int learn(struct file *f, const struct file_info *info, struct err *err)
 {
 	if (info->version.len > sizeof(f->version.bytes))
 		return err_set(err, -EOVERFLOW,
-			       "the file's version in the storage is too long");
+			       "the storage reports a version (ETag) for the "
+			       "file that is too long");
 	if (info->length > INT64_MAX) /* Sums of offsets would overflow. */
 		return err_set(err, -EOVERFLOW,
 			       "the storage reports an impossible length for "

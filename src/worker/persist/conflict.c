@@ -44,8 +44,9 @@ int execution_refuse_loss(struct execution *exec, const char *path,
 {
 	exec->result = PERSIST_OP_REFUSED;
 	return err_set(err, -EEXIST,
-		       "%s is kept, because the storage has refused an earlier "
-		       "change there: check it, and repeat this change",
+		       "%s was not replaced or removed, because the storage "
+		       "refused an earlier change to that path: check the "
+		       "path, and repeat this change",
 		       path);
 }
 

@@ -530,7 +530,8 @@ static void on_cut_off(struct storage_use *use)
 	for (struct list *l = exec->ops.next; l != &exec->ops; l = l->next)
 		list_entry(l, struct storage_call, link)->write.skip_cleanup =
 			true;
-	execution_cancel(exec, "only other workers can use the storage");
+	execution_cancel(
+		exec, "this worker cannot reach the storage, but others can");
 }
 
 static char *path_copy(schema_bytes path)

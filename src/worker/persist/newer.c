@@ -37,7 +37,8 @@ int execution_refuse_newer(const struct execution *exec, const char *path,
 		    time_ns_in(exec->interrupted_ms * TIME_NS_MS, unit))
 		return 0;
 	return err_set(err, ERR_REFUSED,
-		       "%s is newer than the interrupted run that changed it",
+		       "%s was modified in the storage after the interrupted "
+		       "run, so the change of that run is not applied",
 		       path);
 }
 

@@ -119,7 +119,7 @@ def test_probes_are_answered_while_the_state_loads(site):
     worker = site.worker(site.hosts[1], volume).wait("starting")
     assert probe(worker.http, "healthz")[0] == 503
     acached.wait_for("a slow start", lambda:
-                     "slow start" in worker.started.tail(), 60)
+                     "slow to start" in worker.started.tail(), 60)
     worker.wait("starting")
     with open(pipe, "wb") as f:
         f.write(os.urandom(16))

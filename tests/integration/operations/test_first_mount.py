@@ -22,7 +22,7 @@ def ufs(bucket):
 
 
 def delays_calls(master):
-    return "calls wait" in master.started.tail(1 << 20)
+    return "delaying requests" in master.started.tail(1 << 20)
 
 
 @pytest.mark.parametrize("way", ["mountpoint", "library", "gateway"])
