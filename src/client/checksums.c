@@ -30,7 +30,7 @@ static void request_verification(const struct cluster_call *bad)
 		.id = bad->how.file,
 		.offset = bad->how.offset,
 		.len = (uint32_t)bad->pending.data_got,
-		.peer = true,
+		.if_present = true,
 	};
 	struct cluster_call *call = mem_alloc(sizeof(*call));
 

@@ -303,7 +303,7 @@ static bool send_hedge(struct read_piece *p)
 		.offset = how.offset,
 		.len = p->wanted,
 		.epoch = c->cluster.set.live.epoch,
-		.peer = true,
+		.if_present = true,
 	};
 	struct peer *peer = NULL;
 	struct hedge *s;

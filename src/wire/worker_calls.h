@@ -64,9 +64,9 @@ enum local_replica {
  * payload, and is short only at the end of the file.
  *
  * Request:
- * - `peer`: serve only data that is cached or already being fetched, and
+ * - `if_present`: serve only data that is cached or already being fetched, and
  *   otherwise fail with -ENOENT.  Workers set this to avoid request loops, and
- *   clients set it for hedged reads.
+ *   clients for hedged reads.  A home still fetches for a chain broadcast.
  * - `instead_of`: the id of the unresponsive home worker, which must not be
  *   contacted, or 0.
  * - `asker`: the id of the calling worker, if it takes part in a chain
@@ -97,7 +97,7 @@ enum local_replica {
 	F(u64, offset)        \
 	F(u32, len)           \
 	F(u64, epoch)         \
-	F(bool, peer)         \
+	F(bool, if_present)   \
 	F(u32, instead_of)    \
 	F(u32, asker)         \
 	F(u32, range)         \

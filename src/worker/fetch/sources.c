@@ -127,7 +127,7 @@ static void source_next(struct fetch *fetch)
 		.offset = fetch->offset + fetch->got,
 		.len = (uint32_t)(fetch->len - fetch->got),
 		.epoch = fetcher->cluster->set.live.epoch,
-		.peer = true,
+		.if_present = true,
 	};
 	const struct file *f = fetch->file;
 	struct store_draft_state st;

@@ -176,7 +176,7 @@ static struct block_id reader_block(const struct read_call *r)
 
 static enum read_kind read_kind_of(const struct read_request *req)
 {
-	if (!req->peer)
+	if (!req->if_present)
 		return READ_DEMAND;
 	return req->asker || req->sent ? READ_CHAIN : READ_IF_PRESENT;
 }

@@ -172,7 +172,7 @@ static void serve_read(void *role, struct rpc_call *call, const void *request)
 	struct fake *f = n->fake;
 	size_t len = 0;
 
-	if (req->peer && !has_copy(n, req)) {
+	if (req->if_present && !has_copy(n, req)) {
 		n->refused++;
 		rpc_fail(call, -ENOENT, "not here");
 		return;

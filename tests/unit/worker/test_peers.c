@@ -444,10 +444,10 @@ static void what_is_unsettled_stays_so_when_it_is_passed_on(
 	run(3000);
 	put_file(1, 10 * MIB);
 	for (i = 0; i < 4; i++) {
-		as_peer = i >= 2;
+		if_present = i >= 2;
 		read_begin(&r, i % 2, 1, 0, MIB);
 		run(500);
-		as_peer = false;
+		if_present = false;
 		assert_int_equal(r.code, i < 2 ? 0 : -ENOENT);
 		read_end(&r);
 	}

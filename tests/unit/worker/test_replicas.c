@@ -248,9 +248,10 @@ static void on_peer_read(struct rpc_pending *p ATTR_UNUSED, int code,
 /* Replicas are made by reads.  Counting those would cause more replicas. */
 static void reads_by_workers_do_not_count_as_load(void **state ATTR_UNUSED)
 {
-	const struct read_request req = {
-		.id = N_FILES - 1, .len = KIB, .epoch = f.epoch, .peer = true
-	};
+	const struct read_request req = { .id = N_FILES - 1,
+					  .len = KIB,
+					  .epoch = f.epoch,
+					  .if_present = true };
 	struct rpc_pending peers[10] = { 0 };
 	char buf[ARRAY_SIZE(peers)][KIB];
 	struct reading r;

@@ -188,7 +188,7 @@ static void damaged_read_ahead_is_dropped_on_request(void **state ATTR_UNUSED)
 	start_stream(1);
 	flip(1, 5 * MIB + 7);
 	read_mib((struct read_request){
-		.id = 1, .offset = 5 * MIB, .peer = true });
+		.id = 1, .offset = 5 * MIB, .if_present = true });
 	assert_true(checked.correct);
 	assert_int_equal(store_present(f.nodes[0].store, 1, 5 * MIB, 1), 0);
 }

@@ -69,9 +69,9 @@ static void loads_scrubs_and_peers_are_not_use(void **state ATTR_UNUSED)
 {
 	load(1, KIB);
 	store_scrub(f.nodes[0].store, 0);
-	as_peer = true;
+	if_present = true;
 	assert_int_equal(read_file(1), KIB);
-	as_peer = false;
+	if_present = false;
 	assert_uses(1, 0, 0, 0);
 }
 

@@ -14,7 +14,7 @@
 
 struct fixture f;
 uint32_t instead_of;
-bool as_peer;
+bool if_present;
 
 static const uint8_t key[32] = "the key of the tests, 32 bytes";
 static const char *const masters[] = { MASTER, NULL };
@@ -460,7 +460,7 @@ void read_begin(struct reading *r, unsigned node, uint64_t id, uint64_t offset,
 		.offset = offset,
 		.len = (uint32_t)len,
 		.epoch = f.epoch,
-		.peer = as_peer,
+		.if_present = if_present,
 		.instead_of = instead_of,
 	};
 
