@@ -21,6 +21,7 @@
 #include "api/request/attempts.h"
 #include "api/request/users.h"
 #include "base/mem.h"
+#include "client/operations.h"
 #include "codec/text.h"
 #include "http/admin.h"
 #include "launch/signals.h"
@@ -32,11 +33,15 @@
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
 #include "runtime/textfile.h"
+#include "runtime/timeout.h"
 #include "runtime/watch.h"
 #include "security/login.h"
 
 #define LOG_MODULE "api"
 #include "runtime/log.h"
+
+/* The longest wait for the masters at the start. */
+#define ADMISSION_MS timeout_scaled(3000)
 
 enum {
 	CONNECTIONS = 8192, /* per service */
@@ -62,6 +67,9 @@ static struct api_process {
 	struct http_admin admin;
 	struct api_health health;
 	struct rpc_server *rpc; /* only the calls that every process serves */
+	char *addresses; /* for role_ready(); NULL once that was called */
+	struct cluster_call admission;
+	struct timer admission_timeout;
 	struct watch *signals;
 	struct timer stop_timeout;
 	unsigned stops_pending; /* shutdown tasks that have not finished */
@@ -321,8 +329,53 @@ static void start_services(struct api_process *p)
 		fail("cannot start the api process", &err);
 	if (p->admin.http)
 		text_addf(&ready, " api.http=%s", http_address(p->admin.http));
-	role_ready(p->first.api.env, ready.at + 1);
+	p->addresses = mem_str(ready.at + 1);
 	text_close(&ready);
+}
+
+static void say_ready(struct api_process *p)
+{
+	if (p->addresses && !p->stops_pending)
+		role_ready(p->first.api.env, p->addresses);
+	free(p->addresses);
+	p->addresses = NULL;
+}
+
+static void on_admission_timeout(struct timer *t)
+{
+	struct api_process *p =
+		container_of(t, struct api_process, admission_timeout);
+
+	log_warn("no master answers yet", "waited_ms=%u",
+		 (unsigned)ADMISSION_MS);
+	say_ready(p);
+}
+
+static void on_admission(struct cluster_call *call, int code,
+			 const void *reply ATTR_UNUSED)
+{
+	struct api_process *p =
+		container_of(call, struct api_process, admission);
+
+	loop_timer_stop(&p->admission_timeout);
+	if (p->addresses && role_is_refused(p->first.api.env, code, &call->err))
+		fail("the masters refuse the gateways", &call->err);
+	say_ready(p);
+}
+
+/* Only the masters know whether a token is for gateways.  If it is not, the
+ * command that starts the node should fail. */
+static void await_admission(struct api_process *p)
+{
+	struct api *api = &p->first.api;
+
+	if (p->identity.key || api->env->starts) {
+		say_ready(p);
+		return;
+	}
+	loop_timer_start(api->loop, &p->admission_timeout, ADMISSION_MS,
+			 on_admission_timeout);
+	client_run(api->client, &p->admission, client_users(0), on_admission);
 }
 
 int api_main(const struct role_env *env)
@@ -347,6 +400,7 @@ int api_main(const struct role_env *env)
 	p->first.api.files = files_new(&p->first.api);
 	start_rpc(p);
 	start_services(p);
+	await_admission(p);
 	loop_uv_run(p->first.api.loop);
 	return EXIT_FAILURE;
 }

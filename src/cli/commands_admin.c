@@ -157,8 +157,9 @@ static const struct cli_flag tls_flags[] = {
 };
 
 static const struct cli_flag token_flags[] = {
-	{ 'r', "role", "worker|client|provisioner",
+	{ 'r', "role", "worker|gateway|client|provisioner",
 	  "worker for a host that caches data, and may access all paths; "
+	  "gateway for a worker's host that also runs gateways or the web UI; "
 	  "client for a mountpoint, the library or commands; provisioner for a "
 	  "client that may also set quotas below its paths" },
 	{ 'n', "name", "NAME", "name the token in lists and audit logs" },

@@ -566,11 +566,10 @@ struct client_operation client_metrics(void);
 struct client_operation client_log_level(const char *module, const char *level);
 
 /* The last `limit` log lines, or all buffered lines if `limit` is 0: struct
- * log_lines_reply.  Fails with -EACCES without the cluster key. */
+ * log_lines_reply. */
 struct client_operation client_log_lines(uint32_t limit);
 
-/* The process's configuration: struct settings_reply.  Fails with -EACCES
- * without the cluster key. */
+/* The process's configuration: struct settings_reply. */
 struct client_operation client_settings(void);
 
 /* Directs one of these four operations to a worker.  It times out after two

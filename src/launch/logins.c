@@ -19,6 +19,9 @@
 #include "security/login.h"
 
 #define KEY_FILE_ENV "ACACHED_CLUSTER_KEY_FILE"
+/* Tells the api process that its command runs no master.  Beside a master it
+ * uses the cluster key, even if the configuration has a token for a worker. */
+#define NO_MASTER_ENV "_ACACHED_NO_MASTER"
 
 static const char *const file_variables[] = {
 	KEY_FILE_ENV,
@@ -52,6 +55,10 @@ void launch_export_secrets(const struct launch *l)
 	}
 	if (l->c->ufs && l->config.cluster_key_file[0])
 		setenv(KEY_FILE_ENV, once_path(l->key_file), 1);
+	if (command_has_role(l->c, "master"))
+		unsetenv(NO_MASTER_ENV);
+	else
+		setenv(NO_MASTER_ENV, "1", 1);
 }
 
 /* A key that is created here would not be that of masters on other hosts, nor
@@ -67,6 +74,15 @@ static bool launch_may_create_key(const struct launch *l)
 	       (!*a || strcmp(l->c->roles[0], "master") == 0);
 }
 
+static enum login_use launch_login_use(const char *role)
+{
+	if (strcmp(role, "worker") == 0 ||
+	    (strcmp(role, ROLE_API) == 0 && getenv(NO_MASTER_ENV)))
+		return LOGIN_FOR_WORKER;
+	return strcmp(role, "fuse") == 0 ? LOGIN_FOR_MOUNTPOINT
+					 : LOGIN_FOR_ADMIN;
+}
+
 static int launch_open_login(const struct launch *l, const char *role,
 			     bool create_key, struct login **out,
 			     struct err *err)
@@ -74,9 +90,7 @@ static int launch_open_login(const struct launch *l, const char *role,
 	const bool fuse = strcmp(role, "fuse") == 0;
 	char *dir = launch_role_dir(l, role);
 	const struct login_options o = {
-		.use = fuse                          ? LOGIN_FOR_MOUNTPOINT
-		       : strcmp(role, "worker") == 0 ? LOGIN_FOR_WORKER
-						     : LOGIN_FOR_ADMIN,
+		.use = launch_login_use(role),
 		.config = &l->config,
 		.key_file = l->key_file,
 		.create_key = create_key,
@@ -104,23 +118,13 @@ static int launch_open_login(const struct launch *l, const char *role,
 static int launch_check_login(const struct launch *l, const struct login *login,
 			      struct err *err)
 {
-	if (login->key)
+	if (login->key || !command_has_role(l->c, "master"))
 		return 0;
-	if (command_has_role(l->c, "master"))
-		return err_set(err, -EINVAL,
-			       "a master's node uses the cluster key, not %s; "
-			       "remove that setting, or start the other roles "
-			       "with a separate command",
-			       login->source);
-	if (launch_wants_api(l))
-		return err_set(
-			err, -EINVAL,
-			"the gateways and the web UI act for all users, so "
-			"they need the cluster key, but this host has %s; "
-			"unset api.s3, api.webhdfs and api.web here, and run "
-			"them on a master",
-			login->source);
-	return 0;
+	return err_set(err, -EINVAL,
+		       "a master's node uses the cluster key, not %s; remove "
+		       "that setting, or start the other roles with a separate "
+		       "command",
+		       login->source);
 }
 
 int launch_check_key(const struct launch *l, struct err *err)

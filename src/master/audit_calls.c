@@ -356,7 +356,8 @@ static bool audit_is_upload(const struct audited_call *d)
 	const struct rpc_peer *peer = rpc_call_peer(d->call);
 	const char *slash = strrchr(d->path, '/');
 
-	return peer->has_key && peer->role == RPC_CLIENT && slash &&
+	return (peer->has_key || peer->principal->gateway) &&
+	       peer->role == RPC_CLIENT && slash &&
 	       temp_name_is_upload(slash + 1, strlen(slash + 1));
 }
 

@@ -96,7 +96,8 @@ static unsigned access_of(const struct principal *p)
 {
 	switch (p->role) {
 	case PRINCIPAL_WORKER: /* Its host can have a mountpoint too. */
-		return BY_WORKER | BY_READER | BY_WRITER;
+		return BY_WORKER | BY_READER | BY_WRITER |
+		       (p->gateway ? BY_GATEWAY : 0);
 	case PRINCIPAL_CLIENT:
 	case PRINCIPAL_USER:
 		return p->read_only ? BY_READER : BY_READER | BY_WRITER;
@@ -117,6 +118,10 @@ int rpc_method_permit(const struct rpc_method *method,
 		return err_set(err, -EROFS, "the credential is read-only");
 	return err_set(
 		err, -EACCES,
-		"the role %s may not make the call %s: use the cluster key",
-		principal_role_name(caller->role), method->name);
+		"the role %s may not make the call %s: use the cluster key%s",
+		caller->gateway ? "gateway" : principal_role_name(caller->role),
+		method->name,
+		access & BY_WORKER && method->access & BY_GATEWAY
+			? ", or give gateways a token with --role gateway"
+			: "");
 }

@@ -66,15 +66,6 @@ static void serve_log_level(void *role ATTR_UNUSED, struct rpc_call *call,
 	rpc_reply(call, &reply);
 }
 
-/* Logs name files, and the configuration says where keys lie. */
-static bool may_look(struct rpc_call *call)
-{
-	if (rpc_call_peer(call)->has_key)
-		return true;
-	rpc_fail(call, -EACCES, "this operation requires the cluster key");
-	return false;
-}
-
 static void serve_log_lines(void *role ATTR_UNUSED, struct rpc_call *call,
 			    const void *request)
 {
@@ -84,8 +75,6 @@ static void serve_log_lines(void *role ATTR_UNUSED, struct rpc_call *call,
 	schema_str *lines;
 	size_t n = 0;
 
-	if (!may_look(call))
-		return;
 	text = log_last_lines(req->limit);
 	for (line = text; *line; line++)
 		n += *line == '\n';
@@ -106,8 +95,6 @@ static void serve_settings(void *role ATTR_UNUSED, struct rpc_call *call,
 	const struct settings_reply reply = { { all, c ? CONFIG_N_KEYS : 0 } };
 	size_t i;
 
-	if (!may_look(call))
-		return;
 	for (i = 0; i < reply.settings.n; i++) {
 		all[i] = (struct key_setting){ str_of(config_docs[i].name),
 					       str_of(c->sources[i].text),

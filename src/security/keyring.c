@@ -114,6 +114,18 @@ int keyring_open(const struct keyring *r, const char *purpose,
 	return rv < 0 ? rv : 0;
 }
 
+bool keyring_open_user(const struct keyring *r, const struct user_info *u,
+		       char *out)
+{
+	char *name = mem_strn(u->name.ptr, u->name.len);
+	const bool opened = u->sealed.len <= USER_KEY_MAX + SECRET_OVERHEAD &&
+			    !keyring_open(r, USER_SEAL_PURPOSE, name,
+					  u->sealed.ptr, u->sealed.len, out);
+
+	free(name);
+	return opened;
+}
+
 int keyring_reseal(const struct keyring *r, const char *purpose,
 		   const char *context, const void *sealed, size_t len,
 		   uint8_t *out)

@@ -9,6 +9,7 @@
 #include "runtime/secret.h"
 
 struct credential;
+struct user_info;
 
 struct keyring {
 	unsigned n;
@@ -48,6 +49,10 @@ void keyring_seal(const struct keyring *r, const char *purpose,
 int keyring_open(const struct keyring *r, const char *purpose,
 		 const char *context, const void *sealed, size_t len,
 		 void *out) MUST_CHECK;
+/* Decrypts a user's secret key, of at most USER_KEY_MAX bytes, without a NUL.
+ * Returns false if no key fits. */
+bool keyring_open_user(const struct keyring *r, const struct user_info *u,
+		       char *out);
 /* Encrypts a sealed value again, with the active key, into the `len` bytes at
  * `out`.  Returns -EALREADY if it has that key already, and -EBADMSG if no key
  * fits. */

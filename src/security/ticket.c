@@ -39,7 +39,7 @@ static void ticket_encode_subject(msgpack_sbuffer *out,
 	schema_put_str(&packer, &(schema_str){ DERIVATION_LABEL,
 					       strlen(DERIVATION_LABEL) });
 	schema_put_bytes(&packer, &(schema_bytes){ cluster, 16 });
-	schema_put_principal(&packer, &rights);
+	principal_put_hashed(&packer, &rights);
 }
 
 struct ticket_signer *ticket_signer_new(struct credential *c,

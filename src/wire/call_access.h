@@ -13,6 +13,7 @@ enum {
 	BY_READER = 2, /* any client or user */
 	BY_WRITER = 4, /* a client or user that is not read-only */
 	BY_ENROLLING = 8,
+	BY_GATEWAY = 16, /* a worker's host that may also run the gateways */
 	BY_ANYONE = BY_WORKER | BY_READER | BY_ENROLLING,
 };
 
@@ -34,15 +35,7 @@ enum {
 #define CALL_ACCESS_decommission  BY_ADMIN_ONLY
 #define CALL_ACCESS_replication   BY_ADMIN_ONLY
 #define CALL_ACCESS_upgrade       BY_ADMIN_ONLY
-#define CALL_ACCESS_usage         BY_ADMIN_ONLY
-#define CALL_ACCESS_block_hosts   BY_ADMIN_ONLY
-#define CALL_ACCESS_activity      BY_ADMIN_ONLY
-#define CALL_ACCESS_users         BY_ADMIN_ONLY
 #define CALL_ACCESS_set_user      BY_ADMIN_ONLY
-#define CALL_ACCESS_set_token     BY_ADMIN_ONLY
-#define CALL_ACCESS_token         BY_ADMIN_ONLY
-#define CALL_ACCESS_announce_face BY_ADMIN_ONLY
-#define CALL_ACCESS_choose_face   BY_ADMIN_ONLY
 #define CALL_ACCESS_create_token  BY_ADMIN_ONLY
 #define CALL_ACCESS_subjects      BY_ADMIN_ONLY
 #define CALL_ACCESS_revoke        BY_ADMIN_ONLY
@@ -77,6 +70,16 @@ enum {
 #define CALL_ACCESS_storage_root     BY_WORKER
 #define CALL_ACCESS_spill_place      BY_WORKER
 #define CALL_ACCESS_spill_state      BY_WORKER
+
+/* Calls to a master by the gateways and the web UI. */
+#define CALL_ACCESS_users         BY_GATEWAY
+#define CALL_ACCESS_set_token     BY_GATEWAY
+#define CALL_ACCESS_token         BY_GATEWAY
+#define CALL_ACCESS_announce_face BY_GATEWAY
+#define CALL_ACCESS_choose_face   BY_GATEWAY
+#define CALL_ACCESS_block_hosts   BY_GATEWAY
+#define CALL_ACCESS_usage         BY_GATEWAY
+#define CALL_ACCESS_activity      BY_GATEWAY
 
 /* Calls to a master by clients and users.  Each also needs a rule in
  * master/access, which checks the paths and ids. */
@@ -122,10 +125,8 @@ enum {
 #define CALL_ACCESS_load           BY_ADMIN_ONLY
 #define CALL_ACCESS_load_files     BY_ADMIN_ONLY
 #define CALL_ACCESS_drop           BY_ADMIN_ONLY
-#define CALL_ACCESS_worker_report  BY_ADMIN_ONLY
 #define CALL_ACCESS_scrub          BY_ADMIN_ONLY
 #define CALL_ACCESS_fsck_store     BY_ADMIN_ONLY
-#define CALL_ACCESS_busiest        BY_ADMIN_ONLY
 #define CALL_ACCESS_heed           BY_ADMIN_ONLY
 #define CALL_ACCESS_worker_probe   BY_ADMIN_ONLY
 #define CALL_ACCESS_list_storage   BY_ADMIN_ONLY
@@ -151,7 +152,11 @@ enum {
 #define CALL_ACCESS_draft_edits BY_WRITER
 #define CALL_ACCESS_draft_use   BY_WRITER
 #define CALL_ACCESS_draft_copy  BY_WRITER
-#define CALL_ACCESS_draft_join  BY_ADMIN_ONLY
+
+/* Calls to a worker by the gateways and the web UI. */
+#define CALL_ACCESS_worker_report BY_GATEWAY
+#define CALL_ACCESS_busiest       BY_GATEWAY
+#define CALL_ACCESS_draft_join    BY_GATEWAY
 
 /* The call of a worker that cannot reach a storage. */
 #define CALL_ACCESS_storage_read BY_WORKER
@@ -161,8 +166,8 @@ enum {
 #define CALL_ACCESS_check_primaries  BY_WORKER
 #define CALL_ACCESS_drop_replicas    BY_ADMIN_ONLY
 
-/* Calls to any process. */
-#define CALL_ACCESS_metrics   BY_ADMIN_ONLY
-#define CALL_ACCESS_log_level BY_ADMIN_ONLY
-#define CALL_ACCESS_log_lines BY_ADMIN_ONLY
-#define CALL_ACCESS_settings  BY_ADMIN_ONLY
+/* Calls to any process.  The web UI makes them too. */
+#define CALL_ACCESS_metrics   BY_GATEWAY
+#define CALL_ACCESS_log_level BY_GATEWAY
+#define CALL_ACCESS_log_lines BY_GATEWAY
+#define CALL_ACCESS_settings  BY_GATEWAY

@@ -20,6 +20,7 @@ static const char *const features_0_4[] = {
 	"forgetting departed workers permanently",
 	"recovering from lost files",
 	"tokens with both read-only and writable paths",
+	"tokens for gateways",
 	NULL,
 };
 

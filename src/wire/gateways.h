@@ -20,9 +20,9 @@
  * Announces that a gateway serves WebHDFS at `address`, a numeric HOST:PORT,
  * next to the worker that listens on `socket` on `host`.  `ips` are the numeric
  * addresses of that host, excluding loopback.  `worker` is the value from the
- * previous reply.  Requires the cluster key.  With `https`, a `name` that is
- * not empty replaces the host in redirects, because the certificate is valid
- * for it.  With `needs_proof`, it does not trust a bare user name.
+ * previous reply.  With `https`, a `name` that is not empty replaces the host
+ * in redirects, because the certificate is valid for it.  With `needs_proof`,
+ * it does not trust a bare user name.
  *
  * The reply has the worker's id, and is delayed like a long poll.  The leader
  * forgets a gateway as soon as its call is cancelled or its connection closes,

@@ -105,7 +105,8 @@ enum journal_type journal_record_needs(const struct journal_record *r)
 	     i++)
 		if (r->persist.ends.at[i].result == PERSIST_OP_REFUSED)
 			return JOURNAL_finalize;
-	if (r->type == JOURNAL_join_token && r->join_token.subject.writable)
+	if (r->type == JOURNAL_join_token &&
+	    (r->join_token.subject.writable || r->join_token.subject.gateway))
 		return JOURNAL_finalize;
 	if (r->type == JOURNAL_worker && r->worker.forget)
 		return JOURNAL_finalize;

@@ -21,7 +21,7 @@
 #define LOG_LEVEL_REPLY(F) F(named_text_array, levels)
 
 /* Returns the last `limit` log lines, oldest first, or all buffered lines if
- * `limit` is 0.  Fails with -EACCES without the cluster key. */
+ * `limit` is 0. */
 #define LOG_LINES_REQUEST(F) F(u32, limit)
 #define LOG_LINES_REPLY(F)   F(str_array, lines)
 

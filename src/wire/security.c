@@ -19,6 +19,12 @@ const char *principal_role_name(enum principal_role role)
 	return "unknown";
 }
 
+void principal_put_hashed(msgpack_packer *out, const struct principal *m)
+{
+	msgpack_pack_array(out, 0 PRINCIPAL_HASHED(SCHEMA_COUNT));
+	PRINCIPAL_HASHED(SCHEMA_PUT)
+}
+
 bool principal_is_restricted(const struct principal *p)
 {
 	return p->role != PRINCIPAL_ADMIN && p->role != PRINCIPAL_WORKER;

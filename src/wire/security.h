@@ -34,8 +34,13 @@ enum principal_role {
  * - `has_mount_group`: for a program on a mountpoint with -o mount_group, modes
  *   and ACLs count as that mountpoint shows them (core/mount_group.h).
  * - `checks_root`: the program has uid 0 but no capabilities, so modes apply.
+ * - `gateway`: a worker that may also make the calls of the gateways and the
+ *   web UI.  Release 0.3.0 takes it for a plain worker.
+ *
+ * Tickets and private ids are hashes of PRINCIPAL_HASHED, on which all releases
+ * must agree.  So new fields go after it.
  */
-#define PRINCIPAL(F)             \
+#define PRINCIPAL_HASHED(F)      \
 	F(u32, role)             \
 	F(str, name)             \
 	F(u64, identity)         \
@@ -51,6 +56,7 @@ enum principal_role {
 	F(bool, has_mount_group) \
 	F(u32, mount_group)      \
 	F(bool, checks_root)
+#define PRINCIPAL(F) PRINCIPAL_HASHED(F) F(bool, gateway)
 
 /*
  * Everything that a process needs to verify its peers without a master.
@@ -131,6 +137,9 @@ extern const struct principal principal_admin;
 
 /* Returns "admin", "worker", "client", "user" or "enrolling". */
 const char *principal_role_name(enum principal_role role);
+
+/* Encodes the fields of PRINCIPAL_HASHED. */
+void principal_put_hashed(msgpack_packer *out, const struct principal *m);
 
 /* Whether masters and workers must check this principal's access to files. */
 bool principal_is_restricted(const struct principal *p);

@@ -36,6 +36,8 @@ bool subject_path_is_read_only(const struct subject_info *s, size_t i)
 
 const char *subject_role_name(const struct subject_info *s)
 {
+	if (s->gateway)
+		return "gateway";
 	return s->provisioner ? "provisioner" : principal_role_name(s->role);
 }
 
@@ -43,9 +45,14 @@ const char *subject_validate_token(const struct subject_info *s)
 {
 	size_t bytes = 0;
 
-	if (s->role != PRINCIPAL_WORKER && s->role != PRINCIPAL_CLIENT)
-		return "the role of a token must be worker, client or "
+	if (s->role != PRINCIPAL_WORKER &&
+	    (s->role != PRINCIPAL_CLIENT || s->gateway))
+		return "the role of a token must be worker, gateway, client or "
 		       "provisioner";
+	if (s->gateway && subject_is_scoped(s))
+		return "a gateway serves all users and paths, so its token "
+		       "cannot have paths or be read-only; limit its users "
+		       "with rights and file modes";
 	if (s->role == PRINCIPAL_WORKER && subject_is_scoped(s))
 		return "a worker serves all paths, so only a client's token "
 		       "can have paths or be read-only";

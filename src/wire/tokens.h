@@ -37,6 +37,7 @@
  * - `provisioner`: a client that may also set quotas strictly below its paths.
  * - `writable`: exceptions to `read_only`; bit i stands for paths[i].  The most
  *   specific path wins.  Release 0.3.0 thus reads such a token as read-only.
+ * - `gateway`: a worker whose host may also run the gateways and the web UI.
  */
 #define SUBJECT_INFO(F)       \
 	F(u64, id)            \
@@ -52,7 +53,8 @@
 	F(u32, identities)    \
 	F(u32, worker)        \
 	F(bool, provisioner)  \
-	F(u32, writable)
+	F(u32, writable)      \
+	F(bool, gateway)
 
 /*
  * Creates a token with the role, name and rights of `subject`.  It
@@ -64,7 +66,7 @@
  * - -EPERM: it has paths or is read-only, and TLS is not required.
  * - -EDQUOT: there are already TOKENS_MAX tokens.
  * - -EOPNOTSUPP: a master is too old.
- * - ERR_NOT_FINALIZED: `writable` needs FORMAT_0_4.
+ * - ERR_NOT_FINALIZED: `writable` and `gateway` need FORMAT_0_4.
  */
 #define CREATE_TOKEN_REQUEST(F)  \
 	F(origin, origin)        \
@@ -128,7 +130,7 @@ struct subject_info;
  * they are valid. */
 const char *subject_validate_token(const struct subject_info *s);
 bool subject_name_ok(schema_str name);
-/* Returns "worker", "client" or "provisioner". */
+/* Returns "worker", "gateway", "client" or "provisioner". */
 const char *subject_role_name(const struct subject_info *s);
 /* Whether it has paths or is read-only. */
 bool subject_is_scoped(const struct subject_info *s);

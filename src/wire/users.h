@@ -1,8 +1,6 @@
 /*
  * The calls that manage the user accounts of the gateways (S3, WebHDFS) and the
  * web UI, and their delegation tokens.
- *
- * All of these calls fail with -EACCES without the cluster key.
  */
 
 #pragma once
@@ -21,6 +19,11 @@
 /* The purpose string for encrypting users' secrets (runtime/secret.h).  The
  * encryption context is the user's name. */
 #define USER_SEAL_PURPOSE "users"
+
+/* The purposes of the keys with which the gateways sign: WebHDFS tokens and
+ * cookies, and the forms of the web UI. */
+#define USER_WEBHDFS_PURPOSE "webhdfs"
+#define USER_FORMS_PURPOSE   "web forms"
 
 /* A user's rights.  File permissions apply in addition. */
 enum user_rights {
@@ -53,11 +56,23 @@ enum user_given {
 	USER_GIVEN_KEYS = 16, /* access_key, sealed */
 };
 
-/* Lists all users in order of creation.  `change` is a version number that
+/*
+ * Lists all users in order of creation.  `change` is a version number that
  * differs after every change to a user, and is 0 before the first.  The list is
- * omitted if `change` equals `known`. */
+ * omitted if `change` equals `known`.
+ *
+ * Only a gateway with a token gets the other fields.  `secrets` has the
+ * decrypted `sealed` of each user, or an empty item if no key fits.  The keys
+ * are derived from each cluster key, the active one first, and are in every
+ * reply.
+ */
 #define USERS_REQUEST(F) F(u64, known)
-#define USERS_REPLY(F)   F(u64, change) F(user_info_array, users)
+#define USERS_REPLY(F)               \
+	F(u64, change)               \
+	F(user_info_array, users)    \
+	F(bytes_array, secrets)      \
+	F(bytes_array, webhdfs_keys) \
+	F(bytes_array, form_keys)
 
 /*
  * Adds, changes or removes a user.  `deed` is the action (enum user_action).

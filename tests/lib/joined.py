@@ -72,3 +72,19 @@ def mountpoint(cluster, name, text, *more, path=None, host=None, wait=True):
     node = Node(cluster, name, text, host)
     where = [node.mountpoint, path] if path else []
     return node.start("fuse", *more, *where, wait=wait)
+
+
+def failed_start(node):
+    """What a role says when it ends instead of becoming ready.  If the masters
+    take more than 3 s to refuse it, it is ready already, and only logs that."""
+    started = node.started
+    assert started.seen.wait(acached.PATIENCE_S)
+    if started.line:
+        assert "no master answers yet" in started.tail()
+        acached.wait_for("the refusal",
+                         lambda: "level=error" in started.tail())
+        node.kill()
+    else:
+        assert started.process.wait(acached.PATIENCE_S) != 0
+        node.cluster.started.remove(started)
+    return started.tail()

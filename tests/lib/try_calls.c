@@ -4,8 +4,8 @@
  *     try_calls master|worker ADDRESS KEY-FILE ROLE
  *     try_calls master ADDRESS TOKEN enrolling
  *
- * ROLE is admin, worker, client, read-only or user.  Its certificate is issued
- * with the cluster key.  Prints "CALL CODE MESSAGE" for each call.
+ * ROLE is admin, worker, gateway, client, read-only or user.  Its certificate
+ * is issued with the cluster key.  Prints "CALL CODE MESSAGE" for each call.
  */
 
 #include <stdio.h>
@@ -66,7 +66,8 @@ static struct credential *credential_of_role(const char *key_file,
 	if (strcmp(role, "admin") == 0)
 		return admin;
 	p.read_only = strcmp(role, "read-only") == 0;
-	if (strcmp(role, "worker") == 0)
+	p.gateway = strcmp(role, "gateway") == 0;
+	if (strcmp(role, "worker") == 0 || p.gateway)
 		p.role = PRINCIPAL_WORKER;
 	if (strcmp(role, "user") == 0) {
 		p.role = PRINCIPAL_USER;

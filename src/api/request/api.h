@@ -3,8 +3,8 @@
  * S3 gateway, the WebHDFS gateway and the web UI.
  *
  * A service exposes the namespace through one HTTP protocol.  The process is an
- * ordinary client of the cluster and has the cluster key, so permissions are
- * enforced here and not by the master.
+ * unrestricted client of the cluster, with the cluster key or a gateway's
+ * token. So permissions are enforced here and not by the master.
  *
  * The process has one or more event loops (api/loops.h), each with a struct
  * api. A request stays on the loop of its connection.  All code in api/ runs on
@@ -21,7 +21,7 @@
 struct api {
 	struct loop *loop;
 	const struct role_env *env;
-	const struct rpc_identity *identity; /* includes the cluster key */
+	const struct rpc_identity *identity;
 	struct client *client;
 	struct workpool *pool;     /* for blocking work: disks, name service */
 	struct audit *audit;       /* runtime/audit.h; NULL if disabled */

@@ -56,18 +56,20 @@ struct user_list {
 	struct api *api; /* of the first loop */
 	struct host_names *host;
 
-	struct mutex lock; /* protects the next four fields */
+	struct mutex lock; /* protects the next five fields */
 	struct cached_user *accounts;
 	size_t n;
 	struct user **sorted[2]; /* by enum users_by */
 	/* By uid: the first user with that uid.  By gid: the first user whose
 	 * uid and gid both equal it, which then names the group. */
 	struct map named[HOST_KINDS];
+	struct keyring keys[USERS_KEYS_KINDS]; /* for a process with a token */
 
 	/* Used only on the first loop. */
 	uint64_t change; /* the master's change number for the cached list */
 	struct cluster_call call;
 	bool in_flight;
+	bool refused;                /* the last call */
 	struct list waiting;         /* for the next call */
 	struct list waiting_current; /* for the call in flight */
 	struct timer poll_timer;
@@ -92,12 +94,13 @@ static const struct user *cached_user_bind(struct cached_user *a)
 	return &a->user;
 }
 
-static bool cached_user_decrypt(struct cached_user *a,
-				const struct user_info *u,
-				const struct keyring *ring)
+/* `plain` is the secret if the master has decrypted it, and else NULL. */
+static bool cached_user_init(struct cached_user *a, const struct user_info *u,
+			     const schema_bytes *plain,
+			     const struct keyring *ring)
 {
 	if (user_validate(u, UINT32_MAX) ||
-	    u->sealed.len > USER_KEY_MAX + SECRET_OVERHEAD)
+	    (plain && (!plain->len || plain->len > USER_KEY_MAX)))
 		return false;
 	*a = (struct cached_user){ .user = { .uid = u->uid,
 					     .gid = u->gid,
@@ -108,8 +111,9 @@ static bool cached_user_decrypt(struct cached_user *a,
 	memcpy(a->name, u->name.ptr, u->name.len);
 	memcpy(a->access_key, u->access_key.ptr, u->access_key.len);
 	cached_user_bind(a);
-	return !keyring_open(ring, USER_SEAL_PURPOSE, a->name, u->sealed.ptr,
-			     u->sealed.len, a->secret);
+	if (plain)
+		memcpy(a->secret, plain->ptr, plain->len);
+	return plain || keyring_open_user(ring, u, a->secret);
 }
 
 static int compare_names(const void *a, const void *b)
@@ -160,7 +164,9 @@ static void take_users(struct user_list *us, const struct users_reply *r)
 
 	rpc_identity_keys(us->api->identity, &ring);
 	for (size_t i = 0; i < r->users.n; i++)
-		if (cached_user_decrypt(&accounts[n], &r->users.at[i], &ring))
+		if (cached_user_init(
+			    &accounts[n], &r->users.at[i],
+			    i < r->secrets.n ? &r->secrets.at[i] : NULL, &ring))
 			n++;
 		else
 			log_warn(
@@ -180,6 +186,38 @@ static void take_users(struct user_list *us, const struct users_reply *r)
 	us->n = n;
 	index_users_locked(us);
 	mutex_unlock(&us->lock);
+}
+
+static void take_keys(struct user_list *us, enum users_keys kind,
+		      schema_bytes_array keys)
+{
+	struct keyring *ring = &us->keys[kind];
+
+	mutex_lock(&us->lock);
+	keyring_wipe(ring);
+	for (size_t i = 0; i < keys.n && ring->n < SECRET_KEYS_MAX; i++)
+		if (keys.at[i].len == SECRET_KEY_LEN)
+			memcpy(ring->keys[ring->n++], keys.at[i].ptr,
+			       SECRET_KEY_LEN);
+	mutex_unlock(&us->lock);
+}
+
+void users_signing_keys(const struct api *api, enum users_keys kind,
+			struct keyring *out)
+{
+	static const char *const purposes[] = {
+		[USERS_KEYS_WEBHDFS] = USER_WEBHDFS_PURPOSE,
+		[USERS_KEYS_FORMS] = USER_FORMS_PURPOSE,
+	};
+	struct user_list *us = api->users->list;
+
+	mutex_lock(&us->lock);
+	*out = us->keys[kind];
+	mutex_unlock(&us->lock);
+	if (out->n)
+		return;
+	rpc_identity_keys(api->identity, out);
+	keyring_derive(out, purposes[kind]);
 }
 
 static const struct user *find_user_locked(const struct user_list *us,
@@ -230,15 +268,35 @@ static void on_waiter_back(struct task *t)
 	api_request_release(w->request);
 }
 
+static void take_reply(struct user_list *us, const struct users_reply *r)
+{
+	take_keys(us, USERS_KEYS_WEBHDFS, r->webhdfs_keys);
+	take_keys(us, USERS_KEYS_FORMS, r->form_keys);
+	if (r->change != us->change)
+		take_users(us, r);
+}
+
+/* Replaces `err` by a message for clients that have not authenticated. */
+static void take_refusal(struct user_list *us, struct err *err)
+{
+	if (!us->refused)
+		log_error("refusing all users", "why=\"%s\"", err->msg);
+	take_reply(us, &(struct users_reply){ 0 });
+	err_set(err, -EACCES,
+		"the masters refuse this gateway's credential: see its log");
+}
+
 static void on_users(struct cluster_call *call, int code, const void *reply)
 {
 	struct user_list *us = container_of(call, struct user_list, call);
-	const struct users_reply *r = reply;
 	struct users_waiter *w;
 	struct list *link;
 
-	if (!code && r->change != us->change)
-		take_users(us, r);
+	if (!code)
+		take_reply(us, reply);
+	else if (code == -EACCES)
+		take_refusal(us, &call->err);
+	us->refused = code == -EACCES;
 	/* After an error, fail the queued requests too, so that none of them
 	 * waits for two timeouts. */
 	while (code && (link = list_pop_front(&us->waiting)))
@@ -463,6 +521,10 @@ static int authenticate_bearer(struct api_request *req, const char *word)
 					    .secret = "" };
 
 	req->claimed = holder.name;
+	if (!req->api->identity->key)
+		return err_set(&req->err, -EACCES,
+			       "this host has no cluster key, and must not be "
+			       "sent one: log in as a user");
 	/* A cluster key cannot be guessed, so the right one always passes. */
 	if (!is_cluster_key(req->api, word)) {
 		if (attempts_note_failure(req, holder.name))

@@ -4,7 +4,8 @@
  *
  * The user list is cached.  The master is polled for changes every second, and
  * immediately when a user is not found.  While the master is unreachable, the
- * cached users remain valid.
+ * cached users remain valid.  If it refuses this process, as after the
+ * revocation of its token, they are dropped, and so every request is refused.
  */
 #pragma once
 
@@ -40,10 +41,11 @@ void users_refresh(struct api_request *req, api_request_fn done);
 /*
  * Sets req->claimed and req->user from the Authorization header.  "Basic" takes
  * a user name or an access key, and the secret.  "Bearer" takes the cluster key
- * as written in its file, and grants all rights.
+ * as written in its file, and grants all rights, unless this process has only a
+ * token.
  *
  * -ENOKEY: neither scheme is present.  -EKEYREJECTED: wrong credentials.
- * ERR_THROTTLED: see attempts.h.
+ * -EACCES: this process cannot check them.  ERR_THROTTLED: see attempts.h.
  */
 void users_authenticate(struct api_request *req, api_request_fn done);
 
@@ -51,6 +53,13 @@ void users_authenticate(struct api_request *req, api_request_fn done);
  * missing or has another scheme. */
 const char *users_credentials(const struct api_request *req,
 			      const char *scheme);
+
+enum users_keys { USERS_KEYS_WEBHDFS, USERS_KEYS_FORMS, USERS_KEYS_KINDS };
+
+/* Gets the keys for signatures that are valid at every gateway.  The active one
+ * signs, and all verify.  Wipe them after use. */
+void users_signing_keys(const struct api *api, enum users_keys kind,
+			struct keyring *out);
 
 bool user_is_in_group(const struct user *u, uint32_t gid);
 

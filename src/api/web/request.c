@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "api/request/users.h"
 #include "api/web/page.h"
 #include "base/utf8.h"
 #include "runtime/secret.h"
@@ -63,8 +64,7 @@ const char *web_csrf_token(struct web_request *r)
 	char *token = api_request_own(&r->base, mem_alloc(2 * sizeof(mac) + 1));
 	size_t i;
 
-	rpc_identity_keys(r->web->api->identity, &ring);
-	keyring_derive(&ring, "web forms");
+	users_signing_keys(r->web->api, USERS_KEYS_FORMS, &ring);
 	secret_mac(keyring_active(&ring), identity, strlen(identity), mac);
 	keyring_wipe(&ring);
 	for (i = 0; i < sizeof(mac); i++)

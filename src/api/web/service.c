@@ -177,8 +177,8 @@ static void on_authenticated(struct api_request *req, int code)
 			   code == -ENOKEY
 				   ? "a user name and secret are required"
 				   : "wrong user name or secret");
-	} else if (code == ERR_THROTTLED) {
-		web_refuse(r, 429, "%s",
+	} else if (code == ERR_THROTTLED || code == -EACCES) {
+		web_refuse(r, code == -EACCES ? 403 : 429, "%s",
 			   api_request_printf(req, "%s", req->err.msg));
 	} else if (code) {
 		web_refuse(r, 503,

@@ -97,12 +97,6 @@ void auth_complete(struct api_request *req, int code, const struct user *user)
 			NULL);
 }
 
-void auth_keys(const struct webhdfs_auth *auth, struct keyring *out)
-{
-	rpc_identity_keys(auth->identity, out);
-	keyring_derive(out, "webhdfs");
-}
-
 /* ---- the cookie, in Hadoop's format because its clients parse it ---- */
 
 static char *cookie_for(struct api_request *req, const struct user *u,
@@ -125,7 +119,7 @@ static void logged_in(struct api_request *req, int code, const struct user *u,
 {
 	struct keyring keys;
 
-	auth_keys(attempt_of(req)->auth, &keys);
+	users_signing_keys(req->api, USERS_KEYS_WEBHDFS, &keys);
 	attempt_of(req)->by_name = how == AUTH_SIMPLE;
 	if (!code)
 		api_response_header(
@@ -179,7 +173,7 @@ static bool cookie_is_valid(struct api_request *req, const struct user *u,
 	struct keyring keys;
 	bool valid = false;
 
-	auth_keys(attempt_of(req)->auth, &keys);
+	users_signing_keys(req->api, USERS_KEYS_WEBHDFS, &keys);
 	for (unsigned i = 0; i < keys.n && !valid; i++)
 		valid = cookie_is_signed(req, u, expires_ms, keys.keys[i]);
 	keyring_wipe(&keys);
@@ -419,7 +413,6 @@ struct webhdfs_auth *webhdfs_auth_new(struct api *api, const char *address,
 	}
 	map_init(&auth->valid_tokens);
 	auth->cancellations = mem_alloc(sizeof(*auth->cancellations));
-	auth->identity = api->identity;
 	url = mem_printf("http://%s", address);
 	auth->on_loopback = url_is_private(url);
 	if (auth->mode == AUTH_SIMPLE && !auth->on_loopback)

@@ -39,7 +39,7 @@ static void auth_sign_token(const struct webhdfs_auth *auth,
 {
 	struct keyring keys;
 
-	auth_keys(auth, &keys);
+	users_signing_keys(auth->api, USERS_KEYS_WEBHDFS, &keys);
 	token_sign(t, keyring_active(&keys), secret, scope);
 	keyring_wipe(&keys);
 }
@@ -51,7 +51,7 @@ static bool auth_has_signed(const struct webhdfs_auth *auth,
 	struct keyring keys;
 	bool has_signed = false;
 
-	auth_keys(auth, &keys);
+	users_signing_keys(auth->api, USERS_KEYS_WEBHDFS, &keys);
 	for (unsigned i = 0; i < keys.n && !has_signed; i++)
 		has_signed = token_is_signed(t, keys.keys[i], secret, scope);
 	keyring_wipe(&keys);

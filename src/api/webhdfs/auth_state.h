@@ -24,7 +24,6 @@ struct webhdfs_auth {
 	bool on_loopback; /* the gateway listens only on loopback */
 	const char *keytab;
 	uint64_t token_life_ms;
-	const struct rpc_identity *identity; /* see auth_keys() */
 
 	/* Cache of the token numbers that the master has confirmed as valid.
 	 * It is cleared, and `round` incremented, after two seconds or when a
@@ -78,10 +77,6 @@ uint64_t auth_now_ms(void);
 /* Reports that the client is authenticated as `user`, or that it failed with
  * `code`.  Applies doas, and completes the authentication. */
 void auth_complete(struct api_request *req, int code, const struct user *user);
-
-/* Gets the keys for cookies and tokens.  The active one signs, and all verify.
- * Wipe them after use. */
-void auth_keys(const struct webhdfs_auth *auth, struct keyring *out);
 
 /* Call when a signature is wrong, because the cached keys of the user may be
  * stale.  The first call for a request reloads the users, restarts the

@@ -14,7 +14,12 @@
 #include "security/token.h"
 
 /* The choices of --role, in the order of its help. */
-enum token_role { TOKEN_WORKER, TOKEN_CLIENT, TOKEN_PROVISIONER };
+enum token_role {
+	TOKEN_WORKER,
+	TOKEN_GATEWAY,
+	TOKEN_CLIENT,
+	TOKEN_PROVISIONER
+};
 
 struct token_command {
 	struct cli *cli;
@@ -112,10 +117,12 @@ static int token_take_options(struct token_command *c)
 	if (role == CLI_NO_SUCH_CHOICE)
 		return CLI_USAGE;
 	if (role == CLI_NO_CHOICE)
-		return cli_misuse(cli, "create needs --role worker, --role "
-				       "client or --role provisioner");
-	c->token.role =
-		role == TOKEN_WORKER ? PRINCIPAL_WORKER : PRINCIPAL_CLIENT;
+		return cli_misuse(cli, "create needs --role worker, gateway, "
+				       "client or provisioner");
+	c->token.gateway = role == TOKEN_GATEWAY;
+	c->token.role = role == TOKEN_WORKER || c->token.gateway
+				? PRINCIPAL_WORKER
+				: PRINCIPAL_CLIENT;
 	c->token.provisioner = role == TOKEN_PROVISIONER;
 	c->token.read_only = cli_flag(cli, 'R') || cli_flag(cli, 'P');
 	for (unsigned i = 0; !status && i < cli->n_values; i++) {
@@ -167,11 +174,12 @@ static int token_on_created(void *arg, const void *reply)
 	const struct create_token_reply *r = reply;
 	const struct token_command *c = arg;
 
-	if (r->subject.writable != c->token.writable)
+	if (r->subject.writable != c->token.writable ||
+	    r->subject.gateway != c->token.gateway)
 		return err_set(&c->cli->err, -EPROTO,
-			       "the leader's release cannot combine read-only "
-			       "and writable paths: upgrade the masters, and "
-			       "revoke the unused read-only token %016" PRIx64,
+			       "the leader's release does not know this kind "
+			       "of token: upgrade the masters, and revoke the "
+			       "unused token %016" PRIx64,
 			       r->subject.id);
 	token_print(c, r);
 	return 0;

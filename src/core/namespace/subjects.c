@@ -32,6 +32,9 @@ struct subject_table {
 	uint32_t bucket[SUBJECT_BUCKETS];
 };
 
+/* What a token may do beyond its role. */
+enum subject_extra { EXTRA_NONE, EXTRA_PROVISIONER, EXTRA_GATEWAY };
+
 /* `bytes` has the name, the encrypted secret, and each path followed by a NUL.
  * WRITABLE_MARK precedes each path that is in subject_info.writable.
  * An identity has only a name; its rights are in its token. */
@@ -43,7 +46,8 @@ struct stored_subject {
 	uint16_t paths_len;
 	uint8_t name_len, sealed_len;
 	uint32_t role;
-	uint16_t read_only, provisioner;
+	uint16_t read_only;
+	uint16_t extra; /* enum subject_extra */
 	char bytes[];
 };
 
@@ -135,7 +139,9 @@ static struct stored_subject *subject_add(struct namespace *ns,
 		.sealed_len = (uint8_t)sealed.len,
 		.role = info->role,
 		.read_only = info->read_only,
-		.provisioner = info->provisioner,
+		.extra = info->provisioner ? EXTRA_PROVISIONER
+			 : info->gateway   ? EXTRA_GATEWAY
+					   : EXTRA_NONE,
 	};
 	char *to;
 
@@ -396,7 +402,8 @@ static bool subject_get_view(const struct namespace *ns,
 		.revoked_ms = s->revoked_ms,
 		.identities = s->identities,
 		.worker = s->worker,
-		.provisioner = token->provisioner,
+		.provisioner = token->extra == EXTRA_PROVISIONER,
+		.gateway = token->extra == EXTRA_GATEWAY,
 	};
 	out->sealed = (schema_bytes){ s->bytes + s->name_len, s->sealed_len };
 	out->kept_ms = s->kept_ms;

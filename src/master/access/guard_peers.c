@@ -55,7 +55,7 @@ static void guard_digest(const struct principal *p,
 
 	msgpack_sbuffer_init(&bytes);
 	msgpack_packer_init(&packer, &bytes, msgpack_sbuffer_write);
-	schema_put_principal(&packer, &lasting);
+	principal_put_hashed(&packer, &lasting);
 	SHA256((const uint8_t *)bytes.data, bytes.size, out);
 	msgpack_sbuffer_destroy(&bytes);
 }

@@ -99,6 +99,7 @@ static int rights_of_subject(struct rights *out, const struct namespace *ns,
 		.token = caller->token,
 		.paths = s->paths,
 		.read_only = subject_is_read_only(s),
+		.gateway = s->gateway,
 	};
 	return 0;
 }
@@ -178,6 +179,7 @@ int rights_narrow(struct rights *r, const struct principal *to, struct err *err)
 			       RIGHTS_GROUPS_MAX);
 	/* `user` stays, so that the user's permissions apply as well. */
 	p->role = PRINCIPAL_CLIENT;
+	p->gateway = false;
 	p->read_only |= to->read_only;
 	p->has_uid = true;
 	p->uid = to->uid;

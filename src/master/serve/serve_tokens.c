@@ -91,9 +91,9 @@ static void create_refuse(struct rpc_call *call, int code)
 			 "rights: run `acached admin tls require` first");
 	else if (code == ERR_NOT_FINALIZED)
 		rpc_fail(call, code,
-			 "a token with both read-only and writable paths needs "
-			 "the format of release 0.4.0: run `acached admin "
-			 "upgrade finalize` first");
+			 "a token for gateways, or with both read-only and "
+			 "writable paths, needs the format of release 0.4.0: "
+			 "run `acached admin upgrade finalize` first");
 	else if (code == -EDQUOT)
 		rpc_fail(call, code,
 			 "the cluster has reached the limit of %d tokens: "
@@ -152,7 +152,8 @@ static void create_submit(struct create_op *op,
 					     .read_only =
 						     req->subject.read_only,
 					     .provisioner =
-						     req->subject.provisioner },
+						     req->subject.provisioner,
+					     .gateway = req->subject.gateway },
 				.sealed = { sealed, sizeof(sealed) },
 				.ttl_ms = req->ttl_ms },
 	};

@@ -1,6 +1,4 @@
-/* Serves the calls about gateway users and their tokens (wire/users.h).  All
- * require the cluster key.  A secret is decrypted here only to verify that the
- * gateways will be able to. */
+/* Serves the calls about gateway users and their tokens (wire/users.h). */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -9,6 +7,7 @@
 #include "core/namespace/users.h"
 #include "master/serve/serve.h"
 #include "runtime/secret.h"
+#include "security/keyring.h"
 
 struct user_op {
 	struct journal_req journal;
@@ -60,6 +59,59 @@ static void refuse(const struct user_op *op, int code)
 		rpc_fail(op->call, code, "%s", err_text(code));
 }
 
+/* Holds what the reply to a gateway with a token points to. */
+struct gateway_secrets {
+	struct keyring ring;
+	struct signing_keys {
+		struct keyring ring;
+		schema_bytes at[SECRET_KEYS_MAX];
+	} webhdfs, forms;
+	char plain[][USER_KEY_MAX];
+};
+
+static schema_bytes_array signing_keys_derive(struct signing_keys *out,
+					      const struct keyring *ring,
+					      const char *purpose)
+{
+	out->ring = *ring;
+	keyring_derive(&out->ring, purpose);
+	for (unsigned i = 0; i < ring->n; i++)
+		out->at[i] = (schema_bytes){
+			out->ring.keys[(ring->active + i) % ring->n],
+			SECRET_KEY_LEN
+		};
+	return (schema_bytes_array){ out->at, ring->n };
+}
+
+/* The gateway gets no key that decrypts anything, so it cannot read the secrets
+ * of later backups once it is revoked.  It has its role from a certificate, so
+ * its connection is encrypted or local. */
+static void users_reply_decrypted(const struct term *t, struct rpc_call *call,
+				  struct users_reply *reply)
+{
+	const struct user_info *users = reply->users.at;
+	const size_t n = reply->users.n;
+	const size_t size = sizeof(struct gateway_secrets) + n * USER_KEY_MAX;
+	schema_bytes *secrets = mem_array(n + 1, sizeof(*secrets));
+	struct gateway_secrets *s = mem_alloc(size);
+
+	rpc_identity_keys(t->o.identity, &s->ring);
+	for (size_t i = 0; i < n; i++)
+		if (keyring_open_user(&s->ring, &users[i], s->plain[i]))
+			secrets[i] = (schema_bytes){ s->plain[i],
+						     users[i].sealed.len -
+							     SECRET_OVERHEAD };
+	reply->secrets = (schema_bytes_array){ secrets, n };
+	reply->webhdfs_keys = signing_keys_derive(&s->webhdfs, &s->ring,
+						  USER_WEBHDFS_PURPOSE);
+	reply->form_keys =
+		signing_keys_derive(&s->forms, &s->ring, USER_FORMS_PURPOSE);
+	rpc_reply(call, reply);
+	secret_wipe(s, size);
+	free(s);
+	free(secrets);
+}
+
 void serve_users(void *role, struct rpc_call *call, const void *request)
 {
 	const struct users_request *req = request;
@@ -69,15 +121,16 @@ void serve_users(void *role, struct rpc_call *call, const void *request)
 	struct user_info *users = NULL;
 	uint32_t place = 0;
 
-	if (!require_cluster_key(call))
-		return;
 	if (req->known != reply.change) {
 		reply.users.at = users = mem_array(USERS_MAX, sizeof(*users));
 		while (reply.users.n < USERS_MAX &&
 		       namespace_next_user(ns, &place, &users[reply.users.n]))
 			reply.users.n++;
 	}
-	rpc_reply(call, &reply);
+	if (rpc_call_principal(call)->gateway)
+		users_reply_decrypted(t, call, &reply);
+	else
+		rpc_reply(call, &reply);
 	free(users);
 }
 
@@ -110,8 +163,6 @@ void serve_set_user(void *role, struct rpc_call *call, const void *request)
 	};
 	msgpack_zone zone;
 
-	if (!require_cluster_key(call))
-		return;
 	if (!msgpack_zone_init(&zone, 512))
 		abort();
 	/* A local command is trusted without proving its key, so it may have
@@ -160,8 +211,6 @@ void serve_set_token(void *role, struct rpc_call *call, const void *request)
 		.token = { req->deed, req->user, req->number, req->life_ms },
 	};
 
-	if (!require_cluster_key(call))
-		return;
 	if (fault)
 		rpc_fail(call, -EINVAL, "%s", fault);
 	else
@@ -179,6 +228,5 @@ void serve_token(void *role, struct rpc_call *call, const void *request)
 		.left_ms = expires_ms > now_ms ? expires_ms - now_ms : 0,
 	};
 
-	if (require_cluster_key(call))
-		rpc_reply(call, &reply);
+	rpc_reply(call, &reply);
 }

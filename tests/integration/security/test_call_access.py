@@ -17,6 +17,8 @@ COLUMNS = {
     "client": {"BY_READER", "BY_WRITER", "BY_ANYONE"},
     "user": {"BY_READER", "BY_WRITER", "BY_ANYONE"},
     "worker": {"BY_WORKER", "BY_READER", "BY_WRITER", "BY_ANYONE"},
+    "gateway": {"BY_GATEWAY", "BY_WORKER", "BY_READER", "BY_WRITER",
+                "BY_ANYONE"},
 }
 
 # What doc/operators/security.md promises, whatever the table says.
@@ -24,7 +26,7 @@ ADMINISTRATION = set("""
     mount unmount update_mount set_user users create_token revoke tls_policy
     backup checkpoint journal_dump raft join remove_member hand_over upgrade
     decommission log_lines settings carry_out carry_out_if drop load
-    load_files""".split())
+    load_files keys master_keys subjects""".split())
 WORKERS_WORK = set("register_worker heartbeat holds permit copy".split())
 CHANGES = set("""
     create rename rename_if link remove set_attr set_xattr commit
@@ -69,6 +71,8 @@ def test_each_role_can_make_exactly_the_calls_of_its_rows(cluster):
             tried.update(answers)
         assert role == "enrolling" or tried == set(table)
     assert refused["worker"] >= ADMINISTRATION
+    assert ADMINISTRATION - refused["gateway"] == {"users", "log_lines",
+                                                   "settings"}
     for role in ("client", "user"):
         assert refused[role] >= ADMINISTRATION | WORKERS_WORK
     assert refused["read-only"] >= ADMINISTRATION | WORKERS_WORK | CHANGES

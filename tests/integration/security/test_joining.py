@@ -19,6 +19,7 @@ import library
 import released
 from acached import wait_for
 from clock import Clock
+from joined import failed_start
 from quorum import Masters
 from readtree import read_whole
 
@@ -66,21 +67,6 @@ def refusal(cluster, **variables):
     assert p.returncode == 1, p.stdout
     line, = p.stderr.splitlines()
     return line
-
-
-def failed_start(node):
-    """What a role says when it ends instead of becoming ready.  If the masters
-    take more than 3 s to refuse it, it is ready already, and only logs that."""
-    started = node.started
-    assert started.seen.wait(acached.PATIENCE_S)
-    if started.line:
-        assert "no master answers yet" in started.tail()
-        wait_for("the refusal", lambda: "level=error" in started.tail())
-        node.kill()
-    else:
-        assert started.process.wait(acached.PATIENCE_S) != 0
-        node.cluster.started.remove(started)
-    return started.tail()
 
 
 def stored(node):
@@ -167,9 +153,6 @@ def test_each_unusable_credential_gives_one_message(clusters):
         ACACHED_MASTER=cluster.master)
     assert "--role worker" in failed_start(
         joined.worker(cluster, "w", good, wait=False))
-    assert "need the cluster key" in failed_start(
-        joined.worker(cluster, "g", good, "--set", "api.s3=127.0.0.1:0",
-                      wait=False))
     assert "cannot join with a token" in failed_start(
         joined.Node(cluster, "m", good).start("master", wait=False))
     for mistake in ("--token=" + good, "--set=cluster.token-file=" + good):

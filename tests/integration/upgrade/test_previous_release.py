@@ -177,7 +177,9 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
                     "key activate"):
         cluster.admin(command)
     mixed = "token create --role=client --path=/a --read-only-path=/b"
-    assert "upgrade finalize" in cluster.admin(mixed, check=False).stderr
+    gateway = "token create --role=gateway"
+    for command in (mixed, gateway):
+        assert "upgrade finalize" in cluster.admin(command, check=False).stderr
     subprocess.run([old, "admin", "upgrade", "finalize", "--state",
                     cluster.state], env=cluster.env(), check=True, timeout=60)
     cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
@@ -190,8 +192,9 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     crash_and_start(old)
     assert_files()
     assert len(cluster.admin_json("token list")) == 1
-    p = cluster.admin(mixed, check=False)
-    assert not p.stdout and "upgrade the masters" in p.stderr
+    for command in (mixed, gateway):
+        p = cluster.admin(command, check=False)
+        assert not p.stdout and "upgrade the masters" in p.stderr
     assert [t["read_only"] for t in cluster.admin_json("token list")
             if t["paths"]] == [True]
     cluster.admin("fsck")

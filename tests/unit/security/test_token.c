@@ -120,7 +120,25 @@ static void pre_shared_keys_depend_on_the_secret(void **state ATTR_UNUSED)
 	assert_memory_not_equal(a, b, sizeof(a));
 }
 
+/* Otherwise a worker of release 0.3.0 would refuse the leader's tickets. */
+static void principals_are_hashed_as_in_0_3_0(void **state ATTR_UNUSED)
+{
+	static const uint8_t released[] = { 0x9f, 1,    0xa0, 0,   0,    0x90,
+					    0xc2, 0xc2, 0,    0,   0x90, 0,
+					    0,    0xc2, 0,    0xc2 };
+	msgpack_sbuffer bytes;
+	msgpack_packer packer;
+
+	msgpack_sbuffer_init(&bytes);
+	msgpack_packer_init(&packer, &bytes, msgpack_sbuffer_write);
+	principal_put_hashed(&packer, &principal_admin);
+	assert_int_equal(bytes.size, sizeof(released));
+	assert_memory_equal(bytes.data, released, sizeof(released));
+	msgpack_sbuffer_destroy(&bytes);
+}
+
 TEST_MAIN(TEST(any_addresses_survive_in_one_plain_word),
 	  TEST(tokens_are_read_as_people_save_them),
 	  TEST(each_fault_has_its_message),
-	  TEST(pre_shared_keys_depend_on_the_secret))
+	  TEST(pre_shared_keys_depend_on_the_secret),
+	  TEST(principals_are_hashed_as_in_0_3_0))
