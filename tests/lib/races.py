@@ -11,6 +11,16 @@ from fileio import put
 fork = multiprocessing.get_context("fork")
 
 
+class OwnPidNamespace:
+    """A `host` for fuse_node() to which the tests' requests appear with PID
+    0."""
+    address = "127.0.0.1"
+
+    @staticmethod
+    def argv(argv):
+        return ["unshare", "--pid", "--fork", "--kill-child", *argv]
+
+
 def repeat(action, directory, rounds, leaders, results):
     seen = collections.Counter()
     try:

@@ -75,6 +75,14 @@ static enum intent intent_of_call(const struct syscall_info *call)
 		return INTENT_WRITING;
 	case SYS_openat:
 		return intent_of_open(call->args[2]);
+#ifdef SYS_rename
+	case SYS_rename:
+#endif
+#ifdef SYS_renameat
+	case SYS_renameat:
+#endif
+	case SYS_renameat2:
+		return INTENT_RENAMING;
 	case SYS_execve:
 		return INTENT_READING;
 	default:
@@ -127,9 +135,9 @@ static bool is_descriptor_of(pid_t thread, int fd, uint64_t ino)
 static enum intent intent_of_stat_at(pid_t thread, int fd,
 				     unsigned long long flags, uint64_t ino)
 {
-	if (!(flags & AT_EMPTY_PATH))
-		return INTENT_STAT;
-	return is_descriptor_of(thread, fd, ino) ? INTENT_FSTAT : INTENT_OTHER;
+	return (flags & AT_EMPTY_PATH) && is_descriptor_of(thread, fd, ino)
+		       ? INTENT_FSTAT
+		       : INTENT_OTHER;
 }
 
 enum intent intent_of_getattr(pid_t thread, uint64_t ino)
@@ -142,11 +150,6 @@ enum intent intent_of_getattr(pid_t thread, uint64_t ino)
 	switch (call.number) {
 	case SYS_fstat:
 		return INTENT_FSTAT;
-#ifdef SYS_stat
-	case SYS_stat:
-	case SYS_lstat:
-		return INTENT_STAT;
-#endif
 #ifdef SYS_newfstatat
 	case SYS_newfstatat:
 		return intent_of_stat_at(thread, (int)call.args[0],
@@ -156,6 +159,6 @@ enum intent intent_of_getattr(pid_t thread, uint64_t ino)
 		return intent_of_stat_at(thread, (int)call.args[0],
 					 call.args[2], ino);
 	default:
-		return intent_of_call(&call);
+		return INTENT_OTHER;
 	}
 }

@@ -1,11 +1,15 @@
 /*
  * Finds out from /proc which system call caused a FUSE request.
  *
- * The kernel sends the same LOOKUP before an open for reading and before a
- * create.  While the storage is down, a create needs ENOENT for a name that
- * cannot be checked, but a reader must not get ENOENT.  The kernel also sends
- * the same GETATTR for stat, which it retries after ESTALE, and for fstat,
- * which it does not retry.
+ * The answer serves only to choose an errno, or to avoid ESTALE.  It must never
+ * decide which version a call gets, since it is unknown for many callers.  The
+ * kernel sends the same request for calls that need different answers:
+ *
+ * - While the storage is down, a create needs ENOENT from its LOOKUP of a name
+ *   that cannot be checked, but a reader is better off with EIO.
+ * - The kernel retries a stat after ESTALE from GETATTR, but not an fstat.
+ * - A last attempt to open a file for writing needs a node without passthrough,
+ *   and a rename needs one without a dentry (view/moved_dirs.h).
  */
 #pragma once
 
@@ -25,10 +29,10 @@ enum intent {
 	INTENT_RUNNING,
 	/* The thread is blocked in an open for writing, or in truncate. */
 	INTENT_WRITING,
+	/* The thread is blocked in rename. */
+	INTENT_RENAMING,
 	/* Only from intent_of_getattr(): fstat on a descriptor of the file. */
 	INTENT_FSTAT,
-	/* Only from intent_of_getattr(): stat or lstat of a path. */
-	INTENT_STAT,
 };
 
 enum intent intent_of(pid_t thread);

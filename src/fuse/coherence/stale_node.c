@@ -128,17 +128,25 @@ static void stale_probe_fail(struct request *r, int code)
 	stale_reply_attr(r, NULL, removed || code == ERR_CHANGED);
 }
 
-/* A stat or a read-only open is refused even if the TTL should have expired,
- * because the kernel may have started it late, and it retries these calls.
- * That is not safe for a directory: a path from a removed working directory may
- * lead through several stale ones, and the kernel retries only once. */
+/* Whether a cached name may have led to the node.  That is so even if the TTL
+ * should have expired, because the kernel may have started it late. */
+static bool stale_name_may_linger(const struct request *r)
+{
+	return !stale_is_open(r->modules->coherence, r->node) &&
+	       leases_ttl_may_linger(r->view->leases, request_id(r));
+}
+
+/* Any call that is not known to be fstat is sent back to its lookup.  That is
+ * not safe for a directory: a path from a removed working directory may lead
+ * through several stale ones, and the kernel retries only once.  Nor is it for
+ * a pipe, which may be open without our knowledge. */
 static bool stale_refuses_getattr(struct request *r, const struct attr *last,
 				  enum intent intent)
 {
 	if (intent == INTENT_FSTAT)
 		return false;
-	if (S_ISDIR(last->mode) ||
-	    (intent != INTENT_STAT && intent != INTENT_READING))
+	if (S_ISDIR(last->mode) || S_ISFIFO(last->mode) ||
+	    !stale_name_may_linger(r))
 		return !stale_must_serve(r->req, r->node);
 	leases_invalidate(r->view->leases, request_id(r));
 	return stale_refuse(r->req, r->node);
@@ -156,8 +164,7 @@ bool stale_getattr(struct request *r)
 	tail_watch(r->modules->coherence, r->node);
 	if (!stale_is_handled(r->modules->coherence, r->node, &last))
 		return false;
-	if (!stale_is_open(r->modules->coherence, r->node) &&
-	    leases_ttl_may_linger(r->view->leases, request_id(r)))
+	if (stale_name_may_linger(r))
 		intent = intent_of_getattr(fuse_req_ctx(r->req)->pid,
 					   attr_ino(&last));
 	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {

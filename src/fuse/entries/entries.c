@@ -15,6 +15,7 @@
 #include "fuse/entries/confirm_create.h"
 #include "fuse/entries/create_race.h"
 #include "fuse/entries/entries.h"
+#include "fuse/view/moved_dirs.h"
 #include "fuse/view/name_cache.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
@@ -100,6 +101,7 @@ static void make_answer(struct request *r, const void *reply)
 	if (!cache_created(r, p))
 		return;
 	coherence_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
+	moved_dirs_note(r->view, r->node, r->text, &p->attr);
 	fuse_reply_entry(r->req, &e);
 }
 
@@ -259,7 +261,7 @@ static void entries_rmdir(fuse_req_t req, fuse_ino_t parent, const char *name)
 struct rename_state {
 	fuse_ino_t from, to; /* the directories */
 	enum client_rename how;
-	bool another;         /* the result of renamed_another() */
+	bool another;         /* the kernel may have a wrong name */
 	struct request *held; /* while `loan_end` runs */
 	struct timer loan_end;
 	struct late_scope moved; /* the files that get another path */
@@ -281,6 +283,10 @@ static void note_renamed(struct request *r, uint64_t dir, const char *name,
 
 static void rename_reply(struct request *r, const void *reply ATTR_UNUSED)
 {
+	const struct rename_state *m = r->more;
+
+	moved_dirs_rename(r->view, m->from, r->text, m->to, m->name,
+			  m->how == CLIENT_RENAME_EXCHANGE);
 	fuse_reply_err(r->req, 0);
 }
 
@@ -300,6 +306,23 @@ static bool renamed_another(const struct request *r, uint64_t from, uint64_t id)
 	return k && k->attr.id && k->attr.id != id &&
 	       r->env->o.ttl_ms <= LEASE_MS &&
 	       leases_ttl_is_running(r->view->leases, k->attr.id);
+}
+
+/* After a rename through a stand-in, the kernel may still have the old names
+ * under the directory's real node. */
+static bool renamed_unseen(const struct request *r, const struct applied *a)
+{
+	const struct rename_state *m = r->more;
+
+	if (r->env->o.ttl_ms > LEASE_MS ||
+	    (!moved_dirs_is_stand_in(r->view, m->from) &&
+	     !moved_dirs_is_stand_in(r->view, m->to)))
+		return false;
+	for (size_t i = 0; i < a->changes.n; i++)
+		if (a->changes.at[i].gone &&
+		    leases_ttl_is_running(r->view->leases, a->changes.at[i].id))
+			return true;
+	return false;
 }
 
 /* The kernel gives the new name to the entry that it has cached.  If that is
@@ -342,7 +365,8 @@ static void rename_answer(struct request *r, const void *reply)
 	const struct change *c;
 	size_t i;
 
-	m->another = renamed_another(r, from, p->id);
+	m->another = renamed_another(r, from, p->id) ||
+		     renamed_unseen(r, &p->applied);
 	for (i = 0; i < p->applied.changes.n && m->how == CLIENT_RENAME_OVER;
 	     i++) {
 		c = &p->applied.changes.at[i];

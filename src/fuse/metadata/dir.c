@@ -19,6 +19,7 @@
 #include "base/mem.h"
 #include "fuse/coherence/stale_node.h"
 #include "fuse/metadata/metadata.h"
+#include "fuse/view/moved_dirs.h"
 #include "fuse/view/name_cache.h"
 #include "runtime/buffer.h"
 #include "runtime/secret.h"
@@ -197,8 +198,9 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 	struct fuse_entry_param e = { 0 };
 	size_t n;
 
-	/* A name of an old page may have been renamed or removed here since. */
-	if (with_attr &&
+	/* A name of an old page may have been renamed or removed here since.  A
+	 * moved directory is left to its lookup. */
+	if (with_attr && !moved_dirs_is_elsewhere(o->r->view, o->r->node, a) &&
 	    (!o->r->env->o.writable ||
 	     leases_is_valid(o->r->view->leases, a->id, o->stamp))) {
 		coherence_entry(o->r->req, o->dir, a, o->stamp, &e);
@@ -216,6 +218,8 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 				      (off_t)off);
 	if (n > o->room - o->len)
 		return false;
+	if (o->r->plus && e.ino)
+		moved_dirs_note(o->r->view, o->r->node, name, a);
 	o->len += n;
 	return true;
 }

@@ -7,6 +7,7 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/metadata/kubelet.h"
 #include "fuse/metadata/metadata.h"
+#include "fuse/view/moved_dirs.h"
 #include "fuse/view/name_cache.h"
 
 enum {
@@ -47,7 +48,11 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 		if (!S_ISDIR(k->attr.mode))
 			fs_dirs_note_lookup(req);
 		coherence_entry(req, view_id(meta->view, parent), &k->attr,
-				k->stamp, &e);
+				moved_dirs_is_stand_in(meta->view, parent)
+					? (struct lease_stamp){ 0 }
+					: k->stamp,
+				&e);
+		moved_dirs_note(meta->view, parent, name, &k->attr);
 	}
 	if (S_ISREG(k->attr.mode) && (k->attr.flags & ATTR_WRITABLE) &&
 	    retry_is_running(&meta->coherence->retries, fuse_req_ctx(req)->pid))
@@ -73,13 +78,46 @@ static void lookup_ask(struct request *r)
 				: lookup);
 }
 
+static void lookup_answer(struct request *r, const void *reply);
+static void lookup_fail(struct request *r, int code);
+
+static const struct request_ops lookup_ops = { "lookup", lookup_ask,
+					       lookup_answer, lookup_fail };
+
+/* The directory may have been moved again during the wait. */
+static void lookup_dropped(struct request *r, const void *reply ATTR_UNUSED)
+{
+	r->ops = &lookup_ops;
+	r->wait.steadfast = false;
+	lookup_ask(r);
+}
+
+/* The lookup has found a directory that the kernel has under another parent. */
+static void lookup_moved(struct request *r, const struct attr *a,
+			 enum intent intent)
+{
+	static const struct request_ops next = { "lookup", NULL, lookup_dropped,
+						 NULL };
+	struct fuse_entry_param e;
+
+	if (intent == INTENT_RENAMING &&
+	    moved_dirs_stand_in(r->view, r->node, r->text, a, &e)) {
+		fuse_reply_entry(r->req, &e);
+		return;
+	}
+	r->ops = &next;
+	r->wait.steadfast = true;
+	moved_dirs_drop(r->view, a->id, request_go_on, request_hold(r));
+}
+
 static void lookup_answer(struct request *r, const void *reply)
 {
 	const struct lookup_reply *p = reply;
 	const uint64_t parent = request_id(r);
+	const bool moved = moved_dirs_is_elsewhere(r->view, r->node, &p->attr);
 	const enum intent intent =
-		p->unchecked ? intent_of(fuse_req_ctx(r->req)->pid)
-			     : retry_intent(r->req, &p->attr);
+		p->unchecked || moved ? intent_of(fuse_req_ctx(r->req)->pid)
+				      : retry_intent(r->req, &p->attr);
 	struct known_name k;
 
 	/* A caller that has been preempted gets the time of another call to the
@@ -93,6 +131,10 @@ static void lookup_answer(struct request *r, const void *reply)
 	}
 	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {
 		lookup_ask(r);
+		return;
+	}
+	if (moved) {
+		lookup_moved(r, &p->attr, intent);
 		return;
 	}
 	k = name_cache_put_lookup(r->view, parent, r->text, p);
@@ -119,12 +161,6 @@ static bool needs_target(fuse_req_t req, const struct known_name *k)
 
 void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 {
-	static const struct request_ops ops = {
-		"lookup",
-		lookup_ask,
-		lookup_answer,
-		lookup_fail,
-	};
 	struct known_name room;
 	const struct known_name *k = name_cache_lookup(
 		view_of(req), view_id(view_of(req), parent), name, &room);
@@ -136,10 +172,11 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		return;
 	if (strlen(name) > NAME_LEN)
 		fuse_reply_err(req, ENAMETOOLONG);
-	else if (k && !needs_target(req, k) && intent != INTENT_RUNNING)
+	else if (k && !needs_target(req, k) && intent != INTENT_RUNNING &&
+		 !moved_dirs_is_elsewhere(view_of(req), parent, &k->attr))
 		reply_lookup(req, parent, name, k, intent);
 	else
-		request_start(request_new(req, &ops, parent, name));
+		request_start(request_new(req, &lookup_ops, parent, name));
 }
 
 static void getattr_ask(struct request *r)

@@ -1,4 +1,4 @@
-/* Sends a page cache invalidation to the kernel from a short-lived helper
+/* Sends an invalidation to the kernel from a short-lived helper
  * process; invalidate.h explains why. */
 #include "fuse/session/invalidate.h"
 
@@ -11,8 +11,11 @@
 
 static void invalidate_notify(const struct invalidation *i)
 {
-	session_drop_pages(i->device, i->node, i->from,
-			   i->to == UINT64_MAX ? 0 : i->to - i->from);
+	if (i->name)
+		session_drop_name(i->device, i->node, i->name);
+	else
+		session_drop_pages(i->device, i->node, i->from,
+				   i->to == UINT64_MAX ? 0 : i->to - i->from);
 }
 
 /* The helper shares our memory.  It must not keep our sockets open. */

@@ -1,11 +1,11 @@
 /*
- * Invalidates a range of a node's page cache, off the event loop.
+ * Invalidates a range of a node's page cache, or a name, off the event loop.
  *
- * The kernel waits for each locked page, and thus for our own reply to a READ
- * or WRITE; no signal interrupts that wait.  A thread in that state would keep
- * the fuse process from being killed and restarted, so a helper process sends
- * the notification.  At the end of a stop the supervisor aborts the FUSE
- * connection, which releases any remaining helper.
+ * The kernel waits for each locked page, or for the lock of the directory, and
+ * thus for our own replies; no signal interrupts that wait.  A thread in that
+ * state would keep the fuse process from being killed and restarted, so a
+ * helper process sends the notification.  At the end of a stop the supervisor
+ * aborts the FUSE connection, which releases any remaining helper.
  */
 #pragma once
 
@@ -17,6 +17,7 @@ struct invalidation {
 	int device;
 	fuse_ino_t node;
 	uint64_t from, to; /* bytes; a `to` of UINT64_MAX has no limit */
+	const char *name;  /* If set, this name in `node` is dropped instead. */
 	struct task task;
 };
 

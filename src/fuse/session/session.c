@@ -705,6 +705,24 @@ void session_drop_listing(int device, fuse_ino_t dir)
 	invalidate(device, dir, 0, 0);
 }
 
+void session_drop_name(int device, fuse_ino_t dir, const char *name)
+{
+	const uint32_t len = (uint32_t)strlen(name);
+	struct {
+		struct fuse_out_header head;
+		struct fuse_notify_inval_entry_out inval;
+	} notice = {
+		{ .len = sizeof(notice) + len + 1,
+		  .error = FUSE_NOTIFY_INVAL_ENTRY },
+		{ .parent = dir, .namelen = len },
+	};
+	const struct iovec iov[] = { { &notice, sizeof(notice) },
+				     { (void *)(uintptr_t)name, len + 1 } };
+
+	/* It fails if the kernel does not have the name. */
+	(void)!writev(device, iov, ARRAY_SIZE(iov));
+}
+
 void session_drop_pages(int device, fuse_ino_t node, uint64_t offset,
 			uint64_t len)
 {

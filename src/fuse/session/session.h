@@ -100,6 +100,8 @@ bool session_probe_page(int device, fuse_ino_t node, uint64_t offset);
 bool session_expire_attrs(int device, fuse_ino_t node);
 /* The same for a directory, and for the listing that it keeps of it. */
 void session_drop_listing(int device, fuse_ino_t dir);
+/* Blocks while the directory is locked: see invalidate.h. */
+void session_drop_name(int device, fuse_ino_t dir, const char *name);
 /* The same for a file and the pages of `len` bytes, or with 0 of all, from
  * `offset` on.  It waits for those that are being read or written. */
 void session_drop_pages(int device, fuse_ino_t node, uint64_t offset,

@@ -37,6 +37,8 @@ struct fs_view {
 	struct map dirs;    /* struct open_dir, by handle */
 	struct nodes nodes; /* empty with a snapshot */
 
+	struct moved_dirs *moved_dirs; /* NULL until it is needed */
+
 	uint64_t logged_second; /* in which so many errors were logged */
 	unsigned logged;
 };
