@@ -105,7 +105,7 @@ struct node {
 		*write_handle; /* NULL unless the node is being written */
 	/* An open for writing is expected until this time; 0: none is. */
 	uint64_t writer_expected_until_ms;
-	/* The threads that made the uncommitted edits (commit_on_close.h).  A
+	/* The authors of the uncommitted edits (commit_on_close.h).  A
 	 * count above NODE_AUTHORS means that any thread may have. */
 	pid_t authors[NODE_AUTHORS];
 	unsigned n_authors;

@@ -77,7 +77,7 @@ bool write_take_file_handle(struct request *r, struct node *n)
 		return false;
 	retry_end(&r->modules->coherence->retries, fuse_req_ctx(r->req)->pid);
 	if (r->fi.flags & (O_TRUNC | O_CREAT))
-		commit_on_close_note_author(r->modules->writes, n->s.id,
+		commit_on_close_note_opener(r->modules->writes, n,
 					    fuse_req_ctx(r->req)->pid);
 	if (n->base == NODE_BASE_TRUNCATING)
 		node_set_base(n, NODE_BASE_EMPTY);
@@ -568,7 +568,7 @@ static void write_write(fuse_req_t req, fuse_ino_t ino, const char *buf,
 		work.verb = WRITER_APPEND;
 	work.may_continue = write_may_continue(r);
 	commit_on_close_note_author(r->modules->writes, ino,
-				    fuse_req_ctx(req)->pid);
+				    commit_on_close_author(req, fi));
 	request_start(r);
 }
 
@@ -644,8 +644,9 @@ static void commit_ask(struct request *r)
 
 static void flush_ask(struct request *r)
 {
-	commit_on_close(r->modules->writes, r->node, fuse_req_ctx(r->req)->pid,
-			request_go_on, request_hold(r));
+	commit_on_close(r->modules->writes, r->node,
+			commit_on_close_author(r->req, &r->fi), request_go_on,
+			request_hold(r));
 }
 
 static void write_flush(fuse_req_t req, fuse_ino_t ino,
@@ -655,10 +656,14 @@ static void write_flush(fuse_req_t req, fuse_ino_t ino,
 						NULL };
 
 	pages_note_thread(coherence_of(req), ino, fuse_req_ctx(req)->pid);
-	if (open_files_how(&view_of(req)->open, fi->fh) & OPEN_WRITES)
-		request_start(change_new(req, &ops, ino, NULL));
-	else
+	if (open_files_how(&view_of(req)->open, fi->fh) & OPEN_WRITES) {
+		struct request *r = change_new(req, &ops, ino, NULL);
+
+		r->fi = *fi;
+		request_start(r);
+	} else {
 		fuse_reply_err(req, 0);
+	}
 }
 
 /* An earlier commit may have merged another host's changes without waiting for

@@ -245,7 +245,7 @@ def test_a_shell_can_tell_that_the_command_was_interrupted(job):
 @full
 def test_an_ignored_error_of_close_fails_the_run(job):
     (job.source / "f").write_text("old")
-    job.run("head -c 60M /dev/zero >data/f || :",
+    job.run("head -c 60M /dev/zero | tee data/f >/dev/null || :",
             "--set", "worker.capacity=32M", status=125)
     assert "1 closed file was not committed" in job.errors
     assert job.run("cat data/f") == "old"

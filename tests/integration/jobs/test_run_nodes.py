@@ -260,7 +260,7 @@ def test_leftovers_of_a_killed_job_spare_newer_objects(site):
     site.proxy.inject(*REFUSE_WRITES)
     kill(site.pause([0, 1], """cd data; [ $RANK = 0 ] || {
         echo only >only
-        mkfifo ../fifo; dd if=../fifo of=open & exec 3>../fifo
+        mkfifo ../fifo; tee open <../fifo >/dev/null & exec 3>../fifo
         until [ -e open ]; do :; done
         echo put >put/last
         echo moved >move/tmp; mv move/tmp move/last

@@ -9,6 +9,7 @@ import contextlib
 import io
 import os
 import pathlib
+import subprocess
 import threading
 
 import boto3.s3.transfer
@@ -73,6 +74,15 @@ class Site:
 @pytest.fixture
 def site(cluster):
     return Site(cluster)
+
+
+def test_a_shell_redirect_spills_after_it_has_emptied_the_file(cluster, site):
+    source = os.path.join(cluster.dir, "source")
+    put(source, BODY)
+    put(site.a("old"), b"old")
+    subprocess.run(["sh", "-c", 'cat "$0" >"$1"', source, site.a("old")],
+                   check=True, timeout=120)
+    site.assert_is("old", BODY)
 
 
 def test_a_file_larger_than_the_cache_arrives_whole(cluster, site):

@@ -6,12 +6,12 @@ CONTRACT_SEEDS=FIRST-LAST selects the seeds of the long test.
 
 import os
 import signal
-import subprocess
 
 import contract
 import pytest
 from fileio import get, put
 from fuse_counters import wait_sessions
+from races import OwnPidNamespace
 
 STEPS = 250
 WRITE_TYPES = ["async_through", "cache_through", "through"]
@@ -20,9 +20,9 @@ WRITE_TYPES = ["async_through", "cache_through", "through"]
 OPTIONS = ("-o", "writable", "--set", "fuse.attr-ttl=150ms")
 
 
-def start_nodes(cluster, workers=1):
+def start_nodes(cluster, workers=1, **where):
     cluster.start_writable_nodes(workers, 0)
-    return [cluster.fuse_node("f%d" % i, *OPTIONS) for i in range(3)]
+    return [cluster.fuse_node("f%d" % i, *OPTIONS, **where) for i in range(3)]
 
 
 def run_seed(nodes, seed, disturbed=False):
@@ -64,6 +64,11 @@ def test_three_mountpoints_keep_the_contract(cluster):
     check_seeds(cluster, start_nodes(cluster), range(1, 4))
 
 
+@pytest.mark.root
+def test_the_contract_holds_for_callers_in_another_pid_namespace(cluster):
+    check_seeds(cluster, start_nodes(cluster, host=OwnPidNamespace), [4])
+
+
 @pytest.mark.long
 @pytest.mark.timeout(3600)
 @pytest.mark.parametrize("disturbed,seeds", [(False, "4-150"), (True, "1-30")],
@@ -98,11 +103,16 @@ def test_the_model_finds_a_planted_bug(cluster, bug):
     print(str(violation.value).splitlines()[0])
 
 
-def test_a_name_that_the_kernel_keeps_too_long_shows_no_old_file(cluster):
+@pytest.mark.parametrize("where", [
+    pytest.param({}, id="visible"),
+    pytest.param({"host": OwnPidNamespace}, id="hidden",
+                 marks=pytest.mark.root)])
+def test_a_name_that_the_kernel_keeps_too_long_shows_no_old_file(cluster,
+                                                                 where):
     """Each file has its own directory, because the kernel gets no TTL in one
     that another host has just changed."""
     cluster.plant("names-expire-late")
-    a, b, _ = start_nodes(cluster)
+    a, b, _ = start_nodes(cluster, **where)
     wait_sessions(cluster, 3)
 
     def looked_up(directory):
@@ -117,12 +127,3 @@ def test_a_name_that_the_kernel_keeps_too_long_shows_no_old_file(cluster):
     here, there = looked_up("removed")
     os.unlink(here)
     assert not os.path.exists(there)
-
-
-def test_a_slow_look_at_a_shell_does_not_commit_its_redirect(cluster):
-    cluster.plant("descriptor-scan-is-slow")
-    a, b, _ = start_nodes(cluster)
-    put(a.at("f"), b"old\n")
-    subprocess.run(["sh", "-c", 'cat "$1" "$1" > "$0"', a.at("f"), b.at("f")],
-                   check=True, timeout=30)
-    assert get(b.at("f")) == b"old\nold\n"

@@ -4,26 +4,17 @@ also for callers whose process IDs the mountpoint cannot see."""
 import contextlib
 import itertools
 import os
+import subprocess
 import tempfile
 
 import acached
 import library
 import pytest
 from fileio import get, put
-from races import content, race, save
+from races import OwnPidNamespace, content, race, save
 
 TEAM = 4100
 numbers = itertools.count()
-
-
-class OwnPidNamespace:
-    """A `host` for fuse_node() to which the tests' requests appear with PID
-    0."""
-    address = "127.0.0.1"
-
-    @staticmethod
-    def argv(argv):
-        return ["unshare", "--pid", "--fork", "--kill-child", *argv]
 
 
 @pytest.fixture(scope="module")
@@ -90,6 +81,28 @@ def test_callers_without_a_process_id_win_or_lose_races_cleanly(dirs):
     save(dirs["a"], 0)
     assert race((save, dirs["a"], 100), (use, dirs["hidden"], 0),
                 (use, dirs["hidden"], 0)) == {"ok"}
+
+
+@pytest.mark.parametrize("caller", ["visible", "hidden"])
+def test_a_shell_redirect_empties_the_file_at_once(dirs, caller):
+    here, there = dirs[caller] + "/f", dirs["a"] + "/f"
+    put(here, b"old\n")
+    subprocess.run(["sh", "-c", '{ cat "$1"; echo new; } > "$0"', here, there],
+                   check=True, timeout=30)
+    assert get(there) == b"new\n"
+
+
+@pytest.mark.parametrize("caller", ["visible", "hidden"])
+def test_the_close_of_a_child_that_wrote_nothing_does_not_commit(dirs, caller):
+    """With O_APPEND, writes bypass the page cache on every kernel."""
+    here, there = dirs[caller] + "/f", dirs["a"] + "/f"
+    put(here, b"old")
+    fd = os.open(here, os.O_WRONLY | os.O_TRUNC | os.O_APPEND)
+    os.write(fd, b"new")
+    subprocess.run(["true"], check=True)
+    during = get(there)
+    os.close(fd)
+    assert (during, get(there)) == (b"old", b"new")
 
 
 def test_squashed_root_is_checked_against_the_latest_mode(dirs):
