@@ -7,10 +7,12 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
 #include "master/audit_calls.h"
+#include "master/metadata/precheck.h"
 #include "master/quorum/reachable.h"
 #include "master/serve/serve.h"
 #include "runtime/address.h"
@@ -56,6 +58,28 @@ static void learn_cluster(struct master *m)
 	rpc_server_joined(m->server, t.uuid);
 	check_block_size(m, t.block_size);
 	trust_publisher_update(&m->trust);
+}
+
+/* Notes what the record is about to remove from the namespace. */
+static void on_applying(void *owner, const struct namespace *ns,
+			const struct journal_record *record)
+{
+	struct master *m = owner;
+	struct replaced *replaced =
+		m->term ? &m->term->retention.replaced : NULL;
+	const struct list *first;
+	struct inode_view v;
+
+	if (replaced)
+		replaced_applying(replaced, record);
+	if (record->type != JOURNAL_remove ||
+	    record->remove.what != REMOVE_ALL ||
+	    precheck_follow(ns, &record->remove.at, &v, NULL) ||
+	    !S_ISDIR(v.mode))
+		return;
+	first = ended_log_add_tree(&m->ended, record->stamp.time_ms, ns, v.id);
+	if (replaced)
+		replaced_add_notes(replaced, first);
 }
 
 static void on_applied(void *owner, const struct journal_record *record,
@@ -418,6 +442,7 @@ void master_open_journal(struct master *m)
 		.follows = on_follows,
 		.send = send_message,
 		.fetch = fetch,
+		.applying = on_applying,
 		.applied = on_applied,
 		.finalized = on_finalized,
 		.times = &m->times,

@@ -111,8 +111,9 @@
 /* Returns those of the given file versions that may be open.  A version
  * qualifies if a client has reported it as in use within READERS_MS; `named_ms`
  * is the age of that report.  It also qualifies if it was opened too recently
- * for a report; `named_ms` is then UINT32_MAX. */
-#define READERS_MS         10000
+ * for a report; `named_ms` is then UINT32_MAX.  READERS_MS covers the interval
+ * of the reports, and a client that is then frozen for 10 s. */
+#define READERS_MS         14000
 #define READERS_REQUEST(F) F(u64_array, ids)
 #define READERS_REPLY(F)   F(u64_array, ids) F(u32_array, named_ms)
 

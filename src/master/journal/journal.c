@@ -65,6 +65,8 @@ static void apply_record(struct journal *j, const struct journal_record *r,
 	struct list *link;
 	struct journal_req *req;
 
+	if (j->o.applying)
+		j->o.applying(j->o.owner, j->ns, r);
 	namespace_apply(j->ns, r, &res);
 	j->n.records++;
 	metric_add(METRIC_journal_records, 1);

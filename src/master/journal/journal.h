@@ -72,6 +72,9 @@ struct journal_options {
 	/* Whether the disk has enough free space to start Raft.  Polled until
 	 * it has.  NULL: it has. */
 	bool (*has_space)(void *owner);
+	/* Before each command; replays too.  May be NULL. */
+	void (*applying)(void *owner, const struct namespace *ns,
+			 const struct journal_record *record);
 	/* After each command, before its own callback; replays too. */
 	void (*applied)(void *owner, const struct journal_record *record,
 			const struct namespace_result *res);

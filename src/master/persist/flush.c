@@ -39,6 +39,8 @@ enum {
 	ENTRIES_PER_MS = 200, /* entries that delay the next walk by 1 ms */
 	/* A retry that has advanced this recently may still succeed. */
 	ADVANCING_MS = 3000,
+	/* How long a stop waits for old versions to be cached for readers. */
+	READERS_WAIT_MS = 2000,
 };
 
 /* The counts of one walk for one worker. */
@@ -54,7 +56,7 @@ struct stopping_worker {
 	uint32_t id;
 	bool all;
 	uint64_t since;
-	uint64_t progress_ms;
+	uint64_t began_ms, progress_ms;
 	struct probe_rounds rounds;
 	bool undecided; /* the last reply awaited the result of a probe */
 	struct rpc_call *call; /* NULL after the reply */
@@ -145,19 +147,31 @@ static void count_pending(const struct persister *p, struct flush_tally *t,
 		t->failing_mount = mount;
 }
 
-static void expedite_entry(struct persister *p, struct flush_tally *t,
+/* Unpersisted data matters more than the readers of an old version. */
+static void limit_wait_for_readers(const struct stopping_worker *w,
+				   struct scheduled_op *s)
+{
+	if (!s->readers_until_ms)
+		s->readers_until_ms = w->began_ms + READERS_WAIT_MS;
+}
+
+static void expedite_entry(struct persister *p, struct stopping_worker *w,
 			   const struct backlog_view *b, struct scheduled_op *s)
 {
+	if (s)
+		limit_wait_for_readers(w, s);
 	if (s && s->storage->failing) {
 		op_await(s, false);
 		return;
 	}
-	if (t->expedited++ >= URGENT_MAX)
+	if (w->tally.expedited++ >= URGENT_MAX)
 		return;
-	if (s)
-		op_await(s, true);
-	else
+	if (!s) {
 		number_add(&p->flushes.claims, b->ino);
+		return;
+	}
+	op_await(s, true);
+	limit_wait_for_readers(w, holds_cause(s));
 }
 
 /* The context of one slice of the walk. */
@@ -195,7 +209,7 @@ static void count_entry(const struct flush_slice *slice,
 	     !(w->all && b->hold_reason == HELD_MUST_CACHE)))
 		return;
 	count_pending(p, &w->tally, &w->progress_ms, v->mount, s);
-	expedite_entry(p, &w->tally, b, s);
+	expedite_entry(p, w, b, s);
 }
 
 /* Returns the draft with the entry's data.  For a hard link, that is the draft
@@ -253,6 +267,8 @@ static void visit_ops(const struct flush_slice *slice)
 		if (last ||
 		    (!s->order.blocked && order_blocks_others(&s->order)))
 			op_await(s, false);
+		if (last)
+			limit_wait_for_readers(last, s);
 		if (last && s->since <= last->since &&
 		    (last->all || !holds_is_stranded(s)))
 			count_pending(p, &last->tally, &last->progress_ms,
@@ -462,6 +478,7 @@ void persister_flush(struct persister *p, struct rpc_call *call,
 	if (!w) {
 		w = mem_alloc(sizeof(*w));
 		w->id = req->worker;
+		w->began_ms = persister_now_ms(p);
 		map_put(&p->flushes.by_worker, w->id, w);
 	}
 	if (w->call)

@@ -50,7 +50,8 @@ static const char *const stall_texts[STALLS] = {
 			 "the storage and the workers' connection to it",
 	[STALL_WORKERLESS] = "no worker is live; start one",
 	[STALL_READERS] = "a program still reads a version that the change "
-			  "replaces; `acached fs persist` ends the wait",
+			  "replaces; wait until that version is cached, or "
+			  "close the file",
 	[STALL_JOURNAL] = "the journal rejects new records; check the masters' "
 			  "disks, memory and logs",
 };

@@ -59,6 +59,7 @@ enum {
 
 	HELD_MS = 250, /* poll interval for an operation held for readers */
 	AWAITED_HELD_MS = 5,
+	BRIEF_HOLD_MS = 2000,
 
 	DELETES_MS = 50, /* time to collect deletes for one call */
 	DELETES_BYTES = 256 << 10,
@@ -510,13 +511,20 @@ static bool is_held(struct scheduled_op *s, const struct persist_op_view *v)
 {
 	const struct persister_options *o = &s->p->o;
 	const bool was_held = s->held;
+	const bool may_wait =
+		o->holds && (!s->readers_until_ms ||
+			     persister_now_ms(s->p) < s->readers_until_ms);
 
-	s->held = s->undoing || (o->holds && o->holds(o->owner, v, s->awaited));
+	s->held = s->undoing || (may_wait && o->holds(o->owner, v, s->awaited));
 	if (list_empty(&s->watch) || (was_held && !s->held))
 		health_progress(s);
 	if (!s->held)
 		return false;
-	op_schedule(s, s->awaited ? AWAITED_HELD_MS : HELD_MS);
+	/* Most holds last only for a round trip. */
+	op_schedule(s, s->awaited && persister_now_ms(s->p) <
+					       s->progress_ms + BRIEF_HOLD_MS
+			       ? AWAITED_HELD_MS
+			       : HELD_MS);
 	return true;
 }
 

@@ -142,6 +142,9 @@ struct scheduled_op {
 	bool in_backlog;
 	bool undoing; /* a recovery is about to end it, so it must not start */
 	bool held;    /* its last start was deferred because of readers */
+	/* If a stopping worker waits for it: when it ceases to wait for
+	 * readers.  Otherwise 0. */
+	uint64_t readers_until_ms;
 	struct list watch; /* in its storage's `watched` */
 	/* Time of its last progress, or when watching began. */
 	uint64_t progress_ms;

@@ -4,8 +4,10 @@
 
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/subtree.h"
 
 static const void *append(char **at, const void *bytes, size_t len)
 {
@@ -35,15 +37,18 @@ struct file_info *file_info_copy(const struct file_info *info)
 	return copy;
 }
 
-static void forget_oldest(struct ended_log *log)
+static void note_free(struct ended_log *log, struct ended_note *note)
 {
-	struct ended_note *note =
-		list_entry(list_pop_front(&log->all), struct ended_note, link);
-
-	log->n--;
+	list_remove(&note->link);
+	map_remove(&log->by_id, note->info->id);
 	free(note->info);
 	free(note->entry);
 	free(note);
+}
+
+static struct ended_note *oldest_note(const struct ended_log *log)
+{
+	return list_entry(log->all.next, struct ended_note, link);
 }
 
 void ended_log_add(struct ended_log *log, uint64_t time_ms,
@@ -53,30 +58,62 @@ void ended_log_add(struct ended_log *log, uint64_t time_ms,
 	struct ended_note *note;
 
 	if (ended && ended->length) {
+		/* It may have been in a tree whose removal failed. */
+		if ((note = map_get(&log->by_id, ended->id)))
+			note_free(log, note);
 		note = mem_alloc(sizeof(*note));
 		note->time_ms = time_ms;
 		note->info = file_info_copy(ended);
 		note->entry = former_entry_copy(entry);
 		list_push_back(&log->all, &note->link);
-		log->n++;
+		map_put(&log->by_id, ended->id, note);
 	}
-	while (log->n) {
-		note = list_entry(log->all.next, struct ended_note, link);
-		if (log->n <= ENDED_LOG_MAX &&
-		    note->time_ms + ENDED_LOG_MS > time_ms)
-			return;
-		forget_oldest(log);
+	while (log->by_id.used > ENDED_LOG_MAX ||
+	       (log->by_id.used &&
+		oldest_note(log)->time_ms + ENDED_LOG_MS <= time_ms))
+		note_free(log, oldest_note(log));
+}
+
+const struct list *ended_log_add_tree(struct ended_log *log, uint64_t time_ms,
+				      const struct namespace *ns, uint64_t root)
+{
+	const struct list *first = &log->all;
+	char path[FORMER_PATH_BYTES];
+	struct former_entry entry;
+	struct file_strings strings;
+	struct subtree walk = { 0 };
+	struct file_info info;
+	struct inode_view v;
+
+	subtree_start(&walk, root);
+	for (unsigned i = 0; i < ENDED_TREE_MAX && subtree_next(&walk, ns, &v);
+	     i++) {
+		if (!S_ISREG(v.mode) || !v.length ||
+		    namespace_locate(ns, &v, &info, &strings))
+			continue;
+		entry = former_entry_of(ns, &v, path);
+		ended_log_add(log, time_ms, &info, &entry);
+		if (first == &log->all)
+			first = log->all.prev;
 	}
+	subtree_end(&walk);
+	return first;
+}
+
+const struct ended_note *ended_log_get(const struct ended_log *log, uint64_t id)
+{
+	return log ? map_get(&log->by_id, id) : NULL;
 }
 
 void ended_log_init(struct ended_log *log)
 {
 	list_init(&log->all);
-	log->n = 0;
+	map_init(&log->by_id);
 }
 
 void ended_log_close(struct ended_log *log)
 {
-	while (log->n)
-		forget_oldest(log);
+	while (log->by_id.used)
+		note_free(log, oldest_note(log));
+	map_close(&log->by_id);
 }

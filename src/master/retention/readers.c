@@ -24,7 +24,8 @@ enum {
 	 * announced it, or after the set has changed. */
 	KNOWN_MS = ANNOUNCE_MS + READERS_MS,
 	SILENT_MS = 2 * WORKERS_HEARTBEAT_MS, /* makes a worker unsettled */
-	DIVIDE_MS = 250, /* how long the division of the workers is reused */
+	REPORT_MS = 4000, /* in this time, every running client reports */
+	DIVIDE_MS = 250,  /* how long the division of the workers is reused */
 	ANNOUNCED_MAX = 1 << 20, /* versions */
 };
 
@@ -36,6 +37,8 @@ struct polled_worker {
 	bool live;
 	uint64_t weight, life;
 	uint64_t settles_ms;
+	/* Until then, the reports that it has lost are not repeated yet. */
+	uint64_t blind_until_ms;
 	/* The process with `announcer_life` makes announcements. */
 	bool announces;
 	uint64_t announcer_life;
@@ -110,6 +113,8 @@ void readers_workers_changed(struct readers *r)
 		if (w->live == k->live && w->life == k->life &&
 		    w->weight == workers_weight(k))
 			continue;
+		if (w->live && (!k->live || w->life != k->life))
+			w->blind_until_ms = now_ms(r) + REPORT_MS;
 		w->live = k->live;
 		w->life = k->life;
 		w->weight = workers_weight(k);
@@ -127,24 +132,28 @@ static bool is_settled(const struct polled_worker *w)
 
 static void divide_workers(struct readers *r)
 {
+	const size_t n = r->workers->n;
+	const struct polled_worker *w;
+	struct placement_worker place;
 	struct known_worker *k;
 
 	if (r->divided_ms && now_ms(r) < r->divided_ms + DIVIDE_MS)
 		return;
 	r->divided_ms = now_ms(r);
-	r->settled =
-		mem_resize(r->settled, r->workers->n + 1, sizeof(*r->settled));
-	r->n_settled = r->unsettled.n = 0;
-	for (size_t i = 0; i < r->workers->n; i++) {
+	r->settled = mem_resize(r->settled, n + 1, sizeof(*r->settled));
+	r->homes = mem_resize(r->homes, n + 1, sizeof(*r->homes));
+	r->n_settled = r->n_homes = r->unsettled.n = 0;
+	for (size_t i = 0; i < n; i++) {
 		k = r->workers->at[i];
-		if (!k->live)
-			continue;
-		if (is_settled(polled_worker_get(r, k)))
-			r->settled[r->n_settled++] = (struct placement_worker){
-				.id = k->id,
-				.weight = workers_weight(k),
-			};
-		else
+		w = polled_worker_get(r, k);
+		place = (struct placement_worker){ .id = k->id,
+						   .weight =
+							   workers_weight(k) };
+		if (k->live || now_ms(r) < w->blind_until_ms)
+			r->homes[r->n_homes++] = place;
+		if (k->live && is_settled(w))
+			r->settled[r->n_settled++] = place;
+		else if (k->live)
 			worker_ids_append(&r->unsettled, k->id);
 	}
 }
@@ -189,14 +198,22 @@ void readers_poll(struct readers *r, struct reader_poll *p)
 {
 	const struct announcement *a = map_get(&r->announced, p->id);
 	const struct block_id first = { .file = p->id };
-	struct worker_set settled;
+	const struct polled_worker *home;
+	struct worker_set settled, all;
 
 	divide_workers(r);
 	settled =
 		(struct worker_set){ .workers = r->settled, .n = r->n_settled };
-	p->open = p->failed = false;
+	all = (struct worker_set){ .workers = r->homes, .n = r->n_homes };
+	p->home = placement_home(&all, first);
+	home = p->home ? map_get(&r->polled_workers, p->home) : NULL;
+	p->failed = p->blind = !r->workers->n_live ||
+			       (home && now_ms(r) < home->blind_until_ms);
+	p->open = false;
 	p->reported_ms = 0;
-	poll_add_worker(r, p, placement_home(&settled, first));
+	poll_add_worker(r, p,
+			all.n == settled.n ? p->home
+					   : placement_home(&settled, first));
 	poll_add_workers(r, p, &p->concerned);
 	poll_add_workers(r, p, &r->unsettled);
 	if (a && now_ms(r) < a->until_ms)
@@ -207,7 +224,6 @@ void readers_poll(struct readers *r, struct reader_poll *p)
 		map_put(&r->polls, p->id, p);
 		return;
 	}
-	p->failed = !r->workers->n_live;
 	r->polled(r, p);
 }
 
@@ -235,11 +251,14 @@ static void take_reply(struct polled_worker *w,
 static void end_questions(struct polled_worker *w, bool failed)
 {
 	struct readers *r = w->r;
+	/* Later, its clients have turned to another worker. */
+	const bool blind = failed && now_ms(r) < w->known->seen_ms + READERS_MS;
 	struct reader_poll *p;
 
 	for (size_t i = 0; i < w->n_sent; i++) {
 		p = map_get(&r->polls, w->ids[i]);
 		p->failed |= failed;
+		p->blind |= blind && p->home == w->known->id;
 		r->questions--;
 		if (--p->unanswered == 0)
 			r->polled(r, map_remove(&r->polls, p->id));
@@ -404,5 +423,6 @@ void readers_close(struct readers *r)
 	map_close(&r->polls);
 	map_close(&r->announced);
 	free(r->settled);
+	free(r->homes);
 	free(r->unsettled.at);
 }

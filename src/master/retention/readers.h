@@ -34,9 +34,13 @@ struct reader_poll {
 	bool open;            /* A worker knows of a reader. */
 	uint64_t reported_ms; /* the time of the latest report; 0: none */
 	bool failed;          /* A worker has not replied, or there is none. */
+	/* It is the home worker, to which every reader reports; or that has
+	 * just lost the reports.  Implies `failed`. */
+	bool blind;
 
 	/* private */
 	uint64_t id;
+	uint32_t home;
 	struct worker_ids concerned; /* its holders, and past informants */
 	bool concerns_all;           /* It had too many holders to list. */
 	unsigned unanswered;
@@ -55,6 +59,9 @@ struct readers {
 	struct placement_worker *settled;
 	unsigned n_settled;
 	struct worker_ids unsettled;
+	/* All live workers, and those that have just left. */
+	struct placement_worker *homes;
+	unsigned n_homes;
 	uint64_t divided_ms;
 
 	struct map announced; /* struct announcement, by version */

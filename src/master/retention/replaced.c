@@ -10,17 +10,18 @@
  * waits for the invalidations to arrive.
  *
  * Failures: while a worker does not reply, nothing is forgotten for up to 30 s.
- * A failed load is retried a few times while the storage still has the version.
- * A reader of a version that is gone gets ESTALE.
+ * A failed load is retried every second while the storage still has the
+ * version.  A reader of a version that is gone gets ESTALE.
  */
 #include "master/retention/replaced.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/subtree.h"
 #include "runtime/timeout.h"
 
 #define VERSIONS_MAX (1 << 18) /* further versions are not remembered */
@@ -28,17 +29,25 @@
 #define READ_MS      1000      /* polling interval for an open version */
 /* A silent worker may have a reader for this long. */
 #define UNKNOWN_MS timeout_scaled(30000)
-#define LOADS_MAX  3 /* attempts per version */
+/* A load is given up after so many failures, or so many for lack of space. */
+#define FAILURES_MAX 30
+#define NO_SPACE_MAX 3
 
-/* The longest delay of a poll by a silent mountpoint.  The rest of
- * REPLACED_HURRIED_MS is left for the load. */
+/* The longest delay of a poll by a silent mountpoint. */
 #define INVALIDATION_WAIT_MS 1500
+/* When writers lack space, a draft waits this long for a reader's report. */
+#define CROWDED_MS 6000
 
-/* A version up to this size is loaded if it may be open.  A larger one is
- * loaded only if a client has reported it open after it was replaced. */
-#define SMALL_BYTES (UINT64_C(256) << 20)
-
+/* CERTAIN: a client has reported the version open after it was replaced. */
 enum evidence { READERS_NONE, READERS_PERHAPS, READERS_CERTAIN };
+
+enum load_state {
+	LOAD_IDLE,
+	LOAD_RUNNING,
+	LOAD_FAILING, /* a call has failed, and others may still run */
+	LOAD_GIVEN_UP,
+	LOAD_NEEDLESS, /* it is cached, or the storage no longer has it */
+};
 
 struct old_version {
 	struct list link;
@@ -53,13 +62,14 @@ struct old_version {
 	enum evidence readers; /* the result of the last poll */
 	bool holds[HOLDS];
 
-	unsigned tries;   /* attempts to load it */
-	unsigned loading; /* calls of the last attempt still in flight */
-	bool loaded;      /* none of those calls has failed */
+	enum load_state load;
+	struct list calls; /* struct replaced_call, in flight */
+	unsigned failures, no_space;
 };
 
 /* A `load` call to one worker. */
 struct replaced_call {
+	struct list link;
 	struct rpc_pending pending;
 	struct replaced *r;
 	struct known_worker *worker;
@@ -97,14 +107,18 @@ static uint64_t key_with(uint64_t key, uint8_t byte)
 	return (key ^ byte) * UINT64_C(0x100000001b3);
 }
 
+static uint64_t key_with_all(uint64_t key, const void *bytes, size_t len)
+{
+	for (size_t i = 0; i < len; i++)
+		key = key_with(key, ((const uint8_t *)bytes)[i]);
+	return key;
+}
+
 static uint64_t key_of(uint32_t mount, schema_bytes path, size_t len)
 {
-	uint64_t key = UINT64_C(0xcbf29ce484222325) + ((uint64_t)mount << 32);
-	size_t i;
-
-	for (i = 0; i < len; i++)
-		key = key_with(key, ((const uint8_t *)path.ptr)[i]);
-	return key;
+	return key_with_all(UINT64_C(0xcbf29ce484222325) +
+				    ((uint64_t)mount << 32),
+			    path.ptr, len);
 }
 
 /* Sets or clears the hold on the version's path and its ancestors.  `next_path`
@@ -127,11 +141,30 @@ static void set_hold(struct replaced *r, struct old_version *v,
 				     holds ? 1 : -1);
 }
 
+/* A version that does not fit into the cache is still read from the storage for
+ * a while, unless a client waits for the change or writers need the space. */
+static void update_holds(struct replaced *r, struct old_version *v)
+{
+	const bool at_risk = !v->info->staged.draft && v->load != LOAD_NEEDLESS;
+	const uint64_t age_ms = now_ms(r) - v->ended_ms;
+	const bool may_be_open =
+		v->readers || (v->poll.blind && age_ms < READERS_MS);
+
+	set_hold(r, v, HOLD_AWAITED,
+		 at_risk && may_be_open && v->load != LOAD_GIVEN_UP &&
+			 !v->no_space);
+	set_hold(r, v, HOLD_PATIENT,
+		 at_risk && (v->load != LOAD_GIVEN_UP ||
+			     (v->holds[HOLD_PATIENT] &&
+			      age_ms < REPLACED_PATIENT_MS &&
+			      now_ms(r) >= r->crowded_until_ms)));
+}
+
 bool replaced_holds(const struct replaced *r, const struct persist_op_view *op,
-		    bool hurried)
+		    bool awaited)
 {
 	const struct map *paths =
-		&r->paths[hurried ? HOLD_HURRIED : HOLD_PATIENT];
+		&r->paths[awaited ? HOLD_AWAITED : HOLD_PATIENT];
 	const bool is_dir = S_ISDIR(op->mode);
 
 	if (!paths->used || (is_dir && op->kind != PERSIST_OP_MOVE &&
@@ -154,19 +187,37 @@ const struct file_info *replaced_get(const struct replaced *r, uint64_t id)
 	return v ? v->info : NULL;
 }
 
+static bool is_recent(const struct replaced *r, const struct ended_note *note)
+{
+	const struct workers_options *o = &r->workers->o;
+
+	return note->time_ms + ENDED_RECENT_MS > o->wall_ms(o->owner);
+}
+
 const struct former_entry *replaced_entry(const struct replaced *r, uint64_t id)
 {
 	const struct old_version *v = map_get(&r->by_id, id);
+	const struct ended_note *note = v ? NULL : ended_log_get(r->log, id);
 
+	if (note && is_recent(r, note))
+		return note->entry;
 	return v ? v->entry : NULL;
+}
+
+static uint64_t moving_key(const struct file_info *info)
+{
+	return key_of(info->mount, info->path, info->path.len);
 }
 
 static void version_forget(struct replaced *r, struct old_version *v)
 {
 	const struct staged *staged = &v->info->staged;
 
-	set_hold(r, v, HOLD_HURRIED, false);
+	assert(list_empty(&v->calls));
+	set_hold(r, v, HOLD_AWAITED, false);
 	set_hold(r, v, HOLD_PATIENT, false);
+	if (map_get(&r->moving, moving_key(v->info)) == v)
+		map_remove(&r->moving, moving_key(v->info));
 	if (staged->draft) {
 		adjust_count(&r->drafts, staged->draft, -1);
 		if (!r->stopped && !replaced_is_in(r, staged->draft))
@@ -180,18 +231,71 @@ static void version_forget(struct replaced *r, struct old_version *v)
 	free(v);
 }
 
+/* ---- moves that were under way when a version was replaced ---- */
+
+/* The storage has given the object at `key` another version string. */
+static void version_moved(struct replaced *r, uint64_t key, schema_bytes was,
+			  schema_bytes version)
+{
+	struct old_version *v = map_get(&r->moving, key);
+	struct file_info info, *old;
+
+	if (!v || !was.len || was.len != v->info->version.len ||
+	    memcmp(was.ptr, v->info->version.ptr, was.len) != 0)
+		return;
+	map_remove(&r->moving, key);
+	old = v->info;
+	info = *old;
+	info.version = version;
+	if (info.next_path.len)
+		info.path = info.next_path;
+	info.changing = false;
+	v->info = file_info_copy(&info);
+	free(old);
+}
+
+static void directory_moved(struct replaced *r, const struct moved_record *m)
+{
+	struct persist_op_view op;
+	uint64_t dir;
+
+	if (!persist_ops_get(tree(r), m->step, &op) ||
+	    m->were.n != m->paths.n || m->versions.n != m->paths.n)
+		return;
+	dir = key_with(key_of(op.mount, op.path, op.path.len), '/');
+	for (size_t i = 0; i < m->paths.n; i++)
+		version_moved(r,
+			      key_with_all(dir, m->paths.at[i].ptr,
+					   m->paths.at[i].len),
+			      m->were.at[i], m->versions.at[i]);
+}
+
+void replaced_applying(struct replaced *r, const struct journal_record *record)
+{
+	const schema_persist_op_end_array *ends = &record->persist.ends;
+	struct persist_op_view op;
+
+	if (!r->moving.used)
+		return;
+	if (record->type == JOURNAL_moved)
+		directory_moved(r, &record->moved);
+	for (size_t i = 0; record->type == JOURNAL_persist && i < ends->n; i++)
+		if (ends->at[i].result == PERSIST_OP_DONE &&
+		    persist_ops_get(tree(r), ends->at[i].step, &op))
+			version_moved(r, key_of(op.mount, op.path, op.path.len),
+				      ends->at[i].was, ends->at[i].version);
+}
+
 /* ---- loading ---- */
 
-static struct replaced_call *call_new(struct replaced *r, uint32_t worker,
-				      struct old_version *v)
+static void load_ended(struct old_version *v)
 {
-	struct replaced_call *c = mem_alloc(sizeof(*c));
-
-	c->pending.fd = -1;
-	c->r = r;
-	c->worker = workers_get(r->workers, worker);
-	c->version = v;
-	return c;
+	if (v->load != LOAD_FAILING)
+		v->load = LOAD_NEEDLESS;
+	else if (++v->failures < FAILURES_MAX && v->no_space < NO_SPACE_MAX)
+		v->load = LOAD_IDLE;
+	else
+		v->load = LOAD_GIVEN_UP;
 }
 
 static void on_loaded(struct rpc_pending *p, int code, const void *reply)
@@ -201,59 +305,74 @@ static void on_loaded(struct rpc_pending *p, int code, const void *reply)
 	const struct load_reply *loaded = reply;
 	struct old_version *v = c->version;
 	struct replaced *r = c->r;
-	const bool lost = p->answered && code == -ESTALE;
 
-	if (!p->answered)
+	if (!p->answered && code != -ECANCELED)
 		peer_unreached(&c->worker->peer, p, code);
+	if (p->answered && code == -ESTALE)
+		v->load = LOAD_NEEDLESS;
+	else if (v->load == LOAD_RUNNING && (code || !loaded->complete))
+		v->load = LOAD_FAILING;
+	v->no_space += !code && loaded->full;
+	list_remove(&c->link);
 	free(c);
 	r->loads--;
-	v->loaded &= !code && loaded->complete;
-	if (lost) /* the storage already has another version */
-		set_hold(r, v, HOLD_PATIENT, false);
-	if (--v->loading)
-		return;
-	set_hold(r, v, HOLD_HURRIED, false);
-	if (v->loaded)
-		set_hold(r, v, HOLD_PATIENT, false);
+	if (list_empty(&v->calls))
+		load_ended(v);
+	update_holds(r, v);
+}
+
+static void load_call(struct replaced *r, struct old_version *v,
+		      uint32_t worker)
+{
+	const struct load_request req = { .id = v->info->id,
+					  .epoch = r->workers->epoch };
+	struct replaced_call *c = mem_alloc(sizeof(*c));
+
+	c->pending.fd = -1;
+	c->r = r;
+	c->worker = workers_get(r->workers, worker);
+	c->version = v;
+	list_push_back(&v->calls, &c->link);
+	v->load = LOAD_RUNNING;
+	r->loads++;
+	rpc_call(peer_rpc(&c->worker->peer), RPC_WORKER_METHOD(load),
+		 &c->pending, &req, on_loaded);
 }
 
 static void version_load(struct replaced *r, struct old_version *v)
 {
 	const struct worker_set set = workers_set(r->workers);
-	const struct load_request req = { .id = v->info->id };
 	uint32_t *homes = mem_array(set.n + 1, sizeof(*homes));
 	struct block_id block = { .file = v->info->id };
 	struct namespace_totals totals;
-	struct replaced_call *c;
-	unsigned i;
+	unsigned i, n = 0;
 
 	namespace_totals(tree(r), &totals);
-	v->tries++;
 	do {
-		homes[v->loading] = placement_home(&set, block);
-		for (i = 0; homes[i] != homes[v->loading]; i++)
+		homes[n] = placement_home(&set, block);
+		for (i = 0; homes[i] != homes[n]; i++)
 			;
-		if (i < v->loading || !homes[i])
-			continue;
-		v->loading++;
-		r->loads++;
-		c = call_new(r, homes[i], v);
-		c->pending.deadline_ms = now_ms(r) + REPLACED_PATIENT_MS;
-		rpc_call(peer_rpc(&c->worker->peer), RPC_WORKER_METHOD(load),
-			 &c->pending, &req, on_loaded);
-	} while (totals.block_size && v->loading < set.n &&
+		if (i == n && homes[n])
+			load_call(r, v, homes[n++]);
+	} while (totals.block_size && n < set.n &&
 		 ++block.index * totals.block_size < v->info->length);
-	v->loaded = v->loading > 0;
 	free(homes);
 }
 
-static bool wants_load(const struct old_version *v)
+/* A load has no time limit.  It ends with its last reader, or its worker. */
+static void version_update_load(struct replaced *r, struct old_version *v)
 {
-	if (v->loading || v->loaded || v->tries == LOADS_MAX)
-		return false;
-	return v->readers == READERS_CERTAIN ||
-	       (v->readers == READERS_PERHAPS && v->holds[HOLD_HURRIED] &&
-		v->info->length <= SMALL_BYTES);
+	struct replaced_call *c;
+
+	for (struct list *l = v->calls.next; l != &v->calls; l = l->next) {
+		c = list_entry(l, struct replaced_call, link);
+		if (!c->worker->live || (!v->readers && !v->poll.failed))
+			rpc_cancel(&c->pending);
+	}
+	if (v->load == LOAD_IDLE &&
+	    (v->info->staged.draft ? v->readers == READERS_CERTAIN
+				   : v->readers != READERS_NONE))
+		version_load(r, v);
 }
 
 /* ---- polling for readers ---- */
@@ -307,26 +426,23 @@ static void version_answered(struct replaced *r, struct old_version *v)
 	struct inode_view there;
 
 	/* It was in a tree whose removal failed. */
-	if (age_ms >= REPLACED_MS && !v->loading &&
+	if (list_empty(&v->calls) &&
 	    !namespace_get(tree(r), v->info->id, &there)) {
 		version_forget(r, v);
 		return;
 	}
-	if (wants_load(v))
-		version_load(r, v);
-	if (!v->loading || age_ms >= REPLACED_HURRIED_MS)
-		set_hold(r, v, HOLD_HURRIED, false);
-	if (age_ms >= REPLACED_PATIENT_MS ||
-	    (v->tries == LOADS_MAX && !v->loading &&
-	     now_ms(r) < r->crowded_until_ms))
-		set_hold(r, v, HOLD_PATIENT, false);
+	if (v->readers == READERS_PERHAPS && v->info->staged.draft &&
+	    age_ms >= CROWDED_MS && now_ms(r) < r->crowded_until_ms)
+		v->readers = READERS_NONE;
+	version_update_load(r, v);
+	update_holds(r, v);
 	if (v->readers == READERS_CERTAIN)
 		v->named_ms = now_ms(r);
 	/* A restarted worker needs time to learn of its readers again. */
 	if (v->readers == READERS_CERTAIN || unknown)
 		v->until_ms = now_ms(r) + REPLACED_MS;
 
-	if (v->readers || v->loading || unknown)
+	if (v->readers || !list_empty(&v->calls) || unknown)
 		version_queue(r, v, QUEUE_READ);
 	else if (now_ms(r) >= v->until_ms && !unreported)
 		version_forget(r, v);
@@ -406,52 +522,42 @@ void replaced_add(struct replaced *r, const struct file_info *ended,
 	v->ended_ms = v->named_ms = now_ms(r);
 	v->until_ms = v->ended_ms + REPLACED_MS;
 	v->position = r->invalidations.position(r->invalidations.owner);
+	list_init(&v->calls);
 	reader_poll_init(&v->poll, &r->readers, ended->id);
 	map_put(&r->by_id, ended->id, v);
 	if (ended->staged.draft) {
 		adjust_count(&r->drafts, ended->staged.draft, 1);
 		version_queue(r, v, QUEUE_UNREAD);
 	} else {
-		set_hold(r, v, HOLD_HURRIED, true);
+		if (ended->changing)
+			map_put(&r->moving, moving_key(ended), v);
+		set_hold(r, v, HOLD_AWAITED, true);
 		set_hold(r, v, HOLD_PATIENT, true);
 		version_queue(r, v, QUEUE_NEW);
 	}
 	schedule_polls(r);
 }
 
-void replaced_resume(struct replaced *r, const struct ended_log *log)
+/* The load of an older version may still have been holding an operation. */
+void replaced_add_notes(struct replaced *r, const struct list *from)
 {
-	const struct workers_options *o = &r->workers->o;
+	struct persist_op_view op;
+	const bool pending = persist_ops_next(tree(r), 0, &op);
 	const struct ended_note *note;
-	const struct list *l;
 
-	for (l = log->all.next; l != &log->all; l = l->next) {
-		note = list_entry(l, struct ended_note, link);
-		if (note->time_ms + ENDED_LOG_MS > o->wall_ms(o->owner))
+	for (; from != &r->log->all; from = from->next) {
+		note = list_entry((struct list *)(uintptr_t)from,
+				  struct ended_note, link);
+		if (is_recent(r, note) ||
+		    (pending && !note->info->staged.draft))
 			replaced_add(r, note->info, note->entry);
 	}
 }
 
-void replaced_add_tree(struct replaced *r, uint64_t root)
+void replaced_resume(struct replaced *r, const struct ended_log *log)
 {
-	const struct namespace *ns = tree(r);
-	char path[FORMER_PATH_BYTES];
-	struct former_entry entry;
-	struct file_strings strings;
-	struct subtree walk = { 0 };
-	struct file_info info;
-	struct inode_view v;
-	unsigned i;
-
-	subtree_start(&walk, root);
-	for (i = 0; i < REPLACED_TREE_MAX && subtree_next(&walk, ns, &v); i++) {
-		if (!S_ISREG(v.mode) || !v.length ||
-		    namespace_locate(ns, &v, &info, &strings))
-			continue;
-		entry = former_entry_of(ns, &v, path);
-		replaced_add(r, &info, &entry);
-	}
-	subtree_end(&walk);
+	r->log = log;
+	replaced_add_notes(r, log->all.next);
 }
 
 void replaced_workers_changed(struct replaced *r)
@@ -512,5 +618,6 @@ void replaced_close(struct replaced *r)
 		map_close(&r->paths[i]);
 	readers_close(&r->readers);
 	map_close(&r->drafts);
+	map_close(&r->moving);
 	map_close(&r->by_id);
 }

@@ -27,14 +27,12 @@ struct invalidation_progress {
 };
 
 #define REPLACED_MS 4000
-/* The longest hold on a persist operation, with and without a waiting client.
- */
-#define REPLACED_HURRIED_MS 2000
+/* The longest hold for a version that could not be loaded. */
 #define REPLACED_PATIENT_MS 300000
 
-#define REPLACED_TREE_MAX 10000 /* entries visited in a removed tree: 10 ms */
-
-enum replaced_hold { HOLD_HURRIED, HOLD_PATIENT, HOLDS };
+/* The persist operations that a version holds: those that a client waits for,
+ * and the others, which also wait for late reports of readers. */
+enum replaced_hold { HOLD_AWAITED, HOLD_PATIENT, HOLDS };
 
 /* Where versions wait for the next poll of the workers.  Each is ordered by
  * time. */
@@ -49,7 +47,9 @@ struct replaced {
 	struct workers *workers;
 	struct reclaimable *reclaimable;
 	struct invalidation_progress invalidations;
+	const struct ended_log *log;
 	struct map by_id;
+	struct map moving; /* versions with a pending move, by their path */
 	/* The number of versions per draft, and at or below each path. */
 	struct map drafts, paths[HOLDS];
 
@@ -73,10 +73,13 @@ void replaced_close(struct replaced *r);
 /* Call when a version has just been replaced. */
 void replaced_add(struct replaced *r, const struct file_info *ended,
 		  const struct former_entry *entry);
-/* Adds the versions that were replaced before this master became leader. */
+/* Adds the versions that were replaced before this master became leader.  `log`
+ * must stay valid. */
 void replaced_resume(struct replaced *r, const struct ended_log *log);
-/* Call before a recursive removal, whose record does not list the files. */
-void replaced_add_tree(struct replaced *r, uint64_t root);
+/* Adds the versions in that log from this link on. */
+void replaced_add_notes(struct replaced *r, const struct list *from);
+/* Call before a record is applied. */
+void replaced_applying(struct replaced *r, const struct journal_record *record);
 /* Call when a worker has registered or left.  Clients need time to report their
  * open files to the worker that now serves them. */
 void replaced_workers_changed(struct replaced *r);
@@ -86,12 +89,13 @@ void replaced_crowded(struct replaced *r);
 /* Returns the version's location, valid for this loop iteration; NULL if it is
  * not remembered. */
 const struct file_info *replaced_get(const struct replaced *r, uint64_t id);
-/* Likewise for the entry that it belonged to. */
+/* Likewise for the entry that it belonged to.  That is known for at least
+ * ENDED_RECENT_MS: a snapshot learns only later that it needs a ticket. */
 const struct former_entry *replaced_entry(const struct replaced *r,
 					  uint64_t id);
 /* Whether this draft holds a remembered version. */
 bool replaced_is_in(const struct replaced *r, uint64_t draft);
-/* Whether a persist operation must be held.  `hurried`: a client waits for it.
+/* Whether a persist operation must be held.  `awaited`: a client waits for it.
  */
 bool replaced_holds(const struct replaced *r, const struct persist_op_view *op,
-		    bool hurried);
+		    bool awaited);

@@ -463,10 +463,6 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 	if (r->type == JOURNAL_link && !r->link.type &&
 	    precheck_follow(tree(t), &r->link.to, &v, NULL) == -ENOENT)
 		r->link.type = write_type_of(tree(t), &v);
-	if (r->type == JOURNAL_remove && r->remove.what == REMOVE_ALL &&
-	    !precheck_follow(tree(t), &r->remove.at, &v, NULL) &&
-	    S_ISDIR(v.mode))
-		replaced_add_tree(&t->retention.replaced, v.id);
 	journal_submit(t->o.journal, r, &op->journal,
 		       op->counted ? on_committed : on_changed);
 }

@@ -43,8 +43,9 @@ struct file {
 		unsigned n_workers;
 	} staged;
 	bool changing; /* as in file_info */
-	/* An old version, whose moves the master does not track. */
-	bool replaced;
+	bool replaced; /* It is an old version. */
+	/* When the storage first lacked it during a move; or 0. */
+	uint64_t missed_ms;
 	bool gone;       /* as in the last file_reply */
 	char *next_path; /* target of a pending rename, or NULL */
 	unsigned moves;  /* counts the changes of location */

@@ -24,10 +24,6 @@
 /* Ten times the interval of the clients' reports (CLIENT_IN_USE_MS). */
 #define KEEP_MS 30000
 
-/* Maximum time from an open to the client's first report, even on a busy
- * host. */
-#define UNREPORTED_MS 6000
-
 /* Versions expired per loop iteration. */
 #define EXPIRE_BATCH 1000
 
@@ -40,6 +36,7 @@ struct used_version {
 	uint64_t until_ms;
 	bool open;  /* A client has reported it as open. */
 	bool stale; /* It is outdated, and cannot be fetched again. */
+	bool named; /* The leader was last told that it may be open. */
 	bool sure;  /* The master has confirmed that. */
 };
 
@@ -103,9 +100,10 @@ static struct used_version *renew(struct fetcher *fetcher, uint64_t file)
 static void set_eviction(struct fetcher *fetcher, const struct used_version *v)
 {
 	store_set_eviction(fetcher->store, v->file,
-			   !v->stale ? STORE_EVICTS_BY_POLICY
-			   : v->open ? STORE_EVICTS_NEVER
-				     : STORE_EVICTS_FIRST);
+			   !v->stale  ? STORE_EVICTS_BY_POLICY
+			   : v->open  ? STORE_EVICTS_NEVER
+			   : v->named ? STORE_EVICTS_BY_POLICY
+				      : STORE_EVICTS_FIRST);
 }
 
 /* Whether the leader counts this worker among the version's holders. */
@@ -201,8 +199,8 @@ static bool was_just_opened(const struct fetcher *fetcher, uint64_t file)
 		&fetcher->in_use.opens[open_slot(file)];
 	const uint64_t now_ms = loop_now_ms(fetcher->loop);
 
-	return (o->file == file && o->at_ms + UNREPORTED_MS > now_ms) ||
-	       (h && h->open_ms && h->open_loop_ms + UNREPORTED_MS > now_ms);
+	return (o->file == file && o->at_ms + READERS_MS > now_ms) ||
+	       (h && h->open_ms && h->open_loop_ms + READERS_MS > now_ms);
 }
 
 /* Returns the time since a client has reported the version as open, or
@@ -222,18 +220,22 @@ void in_use_note_uncached(struct fetcher *fetcher, uint64_t file)
 		announcer_note(&fetcher->in_use.announcer, file);
 }
 
-/* The master asks only about replaced versions, and loads them next. */
-static void note_replaced(struct fetcher *fetcher, const uint64_t *ids,
-			  size_t n)
+/* The leader asks only about replaced versions, and loads those that may be
+ * open.  Their readers may not have reported yet. */
+static void note_replaced(struct fetcher *fetcher, uint64_t file, bool named)
 {
-	struct file *f;
-	size_t i;
+	struct used_version *v = map_get(&fetcher->in_use.by_file, file);
+	struct file *f = map_get(&fetcher->files.by_id, file);
 
-	for (i = 0; i < n; i++) {
-		f = map_get(&fetcher->files.by_id, ids[i]);
-		if (f)
-			f->replaced = true;
-	}
+	if (f && named)
+		f->replaced = true;
+	if (!v && named)
+		v = renew(fetcher, file);
+	if (!v || v->named == named)
+		return;
+	v->named = named;
+	if (v->stale)
+		set_eviction(fetcher, v);
 }
 
 void serve_readers(struct fetcher *fetcher, struct rpc_call *call,
@@ -241,17 +243,18 @@ void serve_readers(struct fetcher *fetcher, struct rpc_call *call,
 {
 	uint64_t *ids = mem_array(req->ids.n + 1, sizeof(*ids)), ago_ms;
 	uint32_t *named_ms = mem_array(req->ids.n + 1, sizeof(*named_ms));
-	size_t i, n = 0;
+	size_t n = 0;
+	bool named;
 
-	for (i = 0; i < req->ids.n; i++) {
+	for (size_t i = 0; i < req->ids.n; i++) {
 		ids[n] = req->ids.at[i];
 		ago_ms = report_age_ms(fetcher, ids[n]);
-		if (ago_ms < READERS_MS)
-			named_ms[n++] = (uint32_t)ago_ms;
-		else if (was_just_opened(fetcher, ids[n]))
-			named_ms[n++] = UINT32_MAX;
+		named = ago_ms < READERS_MS || was_just_opened(fetcher, ids[n]);
+		named_ms[n] =
+			ago_ms < READERS_MS ? (uint32_t)ago_ms : UINT32_MAX;
+		note_replaced(fetcher, ids[n], named);
+		n += named;
 	}
-	note_replaced(fetcher, ids, n);
 	rpc_reply(call, &(struct readers_reply){ { ids, n }, { named_ms, n } });
 	free(ids);
 	free(named_ms);

@@ -43,6 +43,11 @@
 /* After this many misses the fetch fails, and its readers retry. */
 #define MISSES_MAX 8
 
+/* How long a miss of an old version is not final: after its home was declared
+ * lost, and while the storage moves it. */
+#define RETURN_MS 5000
+#define MOVE_MS   5000
+
 /* The steps of a fetch, in order. */
 static void on_holders(struct file_wait *wait, int code, const struct err *err);
 static void source_next(struct fetch *fetch);
@@ -657,12 +662,43 @@ static void source_retry(struct fetch *fetch)
 	store_read(fetcher->store, &fetch->fill, on_own_store);
 }
 
+/* Whether the block's home is out of reach, but may soon be back. */
+static bool source_awaits_home(const struct fetch *fetch)
+{
+	const struct fetcher *fetcher = fetch->file->fetcher;
+	const struct peer_set *set = &fetcher->cluster->set;
+	const struct block_id block = fetch_block(fetch);
+	uint32_t home = peer_set_lasting_home(set, block);
+
+	if (!env_is_lasting_home(fetcher->env, block) &&
+	    (fetch->is_home || fetch->instead_of ||
+	     !peer_set_get_live(set, home)))
+		return true;
+	home = placement_home(&set->before, block);
+	return home && !peer_set_get_live(set, home) &&
+	       loop_now_ms(fetcher->loop) < set->changed_ms + RETURN_MS;
+}
+
+/* Whether the master may be about to learn where an old version has been moved.
+ * It may also never learn that. */
+static bool source_awaits_move(struct file *f)
+{
+	const uint64_t now_ms = loop_now_ms(f->fetcher->loop);
+
+	if (!f->missed_ms)
+		f->missed_ms = now_ms;
+	return f->changing && now_ms < f->missed_ms + MOVE_MS;
+}
+
 /* The master has confirmed the location that was tried, so the miss is real. */
 static void source_accept_miss(struct fetch *fetch)
 {
 	struct err *err = fetch->tried.missed;
 
-	if (!fetch->tried.staged) {
+	if (fetch->file->replaced && source_awaits_home(fetch)) {
+		source_defer(fetch, "the worker that caches this old version "
+				    "is not reachable");
+	} else if (!fetch->tried.staged) {
 		ufs_failed(fetch, err->code, err);
 	} else if (err->code == -EHOSTUNREACH && fetch->file->gone) {
 		source_lost(fetch);
@@ -708,7 +744,8 @@ static void on_info_refreshed(struct file_wait *wait, int code,
 		   !fetch->tried.at_next) {
 		fetch->tried.at_next = true;
 		source_read_storage(fetch);
-	} else if (f->replaced && may_continue) {
+	} else if (f->replaced && may_continue &&
+		   !source_awaits_move(fetch->file)) {
 		source_accept_miss(fetch);
 	} else {
 		source_defer(

@@ -2,6 +2,7 @@
 replicas, until it is persisted, and keep a replaced version while it is
 open."""
 
+import concurrent.futures
 import os
 import random
 import signal
@@ -170,6 +171,35 @@ def test_a_drain_reports_why_it_is_not_finished(cluster, workdir):
     assert "1 files are not persisted" in p.stderr
     cluster.fs("persist", "/data")
     assert s.stored("a") == content
+
+
+@pytest.mark.long
+@pytest.mark.failover
+@pytest.mark.timeout(300)
+@pytest.mark.parametrize("outage", ["frozen", "killed"])
+def test_an_old_version_is_read_through_an_outage(cluster, workdir, outage):
+    """One of its workers is away for 9.5 s, and is declared lost after 9."""
+    s = Site(cluster, workdir, 2, write_type="cache_through")
+    content = s.rng.randbytes(64 * MIB)
+    overwrite(os.path.join(s.storage, "a"), content)
+    reader = cluster.fuse_node("reader")
+    worker = s.workers[1]
+    with open(reader.at("data", "a"), "rb", buffering=0) as f:
+        cluster.fs("rm", "/data/a")
+        cluster.fs("persist", "/data")
+        assert s.stored("a") is None
+        if outage == "frozen":
+            worker.signal(signal.SIGSTOP)
+        else:
+            worker.kill()
+        with concurrent.futures.ThreadPoolExecutor() as pool:
+            read = pool.submit(f.readall)
+            time.sleep(9.5)
+            if outage == "frozen":
+                worker.signal(signal.SIGCONT)
+            else:
+                worker.restart()
+            assert read.result() == content
 
 
 def overwrite(path, content):

@@ -9,6 +9,7 @@ import signal
 import struct
 import subprocess
 import sys
+import time
 
 import acached
 import joined
@@ -214,6 +215,16 @@ def test_open_files_survive_a_rotation_of_the_cluster_key(team):
     assert get(b.at("team/2")) == team.content(2)
     # The old ticket of "2", unless the worker has yet to learn of `retire`.
     assert b.metrics("fuse")[FETCHED] <= 1
+
+    # The leader keeps a version without readers for only 4 s.
+    fuse = b.child("fuse")
+    os.kill(fuse, signal.SIGSTOP)
+    try:
+        team.cluster.fs("rm", "/team/5")
+        time.sleep(8)
+    finally:
+        os.kill(fuse, signal.SIGCONT)
+    assert get(b.at("team/5")) == team.content(5)
 
 
 def mountpoint_of_user(team, monkeypatch, *options):

@@ -196,7 +196,7 @@ static void removals_are_released_for_a_full_storage(void **state ATTR_UNUSED)
 	assert_non_null(strstr(warnings(), "fs persist --release /m"));
 	worker_crash(0);
 	fake_ufs_fail(f.bucket, 0, 0, 0);
-	run(SOON_MS);
+	run(SOON_MS + READERS_MS); /* that worker may have known a reader */
 	assert_first_checkpoint();
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(persist), &f.pending, &req,

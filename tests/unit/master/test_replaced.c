@@ -4,6 +4,8 @@
 #include "retention_fixture.h"
 
 #include <errno.h>
+#include <stdio.h>
+#include <string.h>
 
 #include "master/retention/replaced.h"
 #include "master/state/state.h"
@@ -29,7 +31,9 @@ static void keep_both_open(const struct written *a, const struct written *b,
 	for (uint64_t t = 0; t < ms; t += NAME_MS) {
 		run(NAME_MS);
 		for (unsigned i = 1; i <= N_WORKERS; i++)
-			ask(i, RPC_WORKER_METHOD(release), &req, NULL, 0);
+			if (f.workers[i].loop)
+				ask(i, RPC_WORKER_METHOD(release), &req, NULL,
+				    0);
 	}
 }
 
@@ -56,6 +60,28 @@ static bool is_in_bucket(const char *name)
 	struct ufs_stat st;
 
 	return fake_ufs_stat(f.bucket, name, &st) == 0;
+}
+
+/* Makes the pending operations awaited, as `fs persist` does. */
+static void start_persisting(void)
+{
+	const struct persist_request req = { .at = at_path("/data") };
+
+	assert_int_equal(ask(0, RPC_MASTER_METHOD(persist), &req, NULL, 0), 0);
+}
+
+static void set_latency(unsigned ms)
+{
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .min_ms = ms, .max_ms = ms });
+}
+
+static unsigned home_of(const struct written *w)
+{
+	const struct worker_set set =
+		workers_set(&f.master.master->term->workers);
+
+	return placement_home(&set, (struct block_id){ .file = w->id });
 }
 
 static void a_draft_stays_for_its_reader(void **state ATTR_UNUSED)
@@ -199,12 +225,204 @@ static void a_load_without_space_delays_for_a_while(void **state ATTR_UNUSED)
 	assert_int_equal(read_by(1, &old), -ESTALE);
 }
 
-static unsigned home_of(const struct written *w)
+static void a_load_without_space_delays_no_client(void **state ATTR_UNUSED)
 {
-	for (unsigned i = 1; i <= N_WORKERS; i++)
-		if (store_present(f.workers[i].store, w->id, 0, 1))
-			return i;
-	return 0;
+	const struct written old = put_object("a", 128 * MIB);
+
+	open_file(&old);
+	remove_path(old.path, REMOVE_FILE);
+	start_persisting();
+	keep_open(&old, NAME_MS);
+	assert_false(is_in_bucket("a"));
+}
+
+/* Returns an open version whose load does not end until the bucket is released.
+ * Its successor has a draft on worker 1. */
+static struct written overwrite_during_stall(void)
+{
+	const struct written old = put_object("a", SIZE);
+	struct written w = draft_file(old.path, MIB, ON(1));
+
+	keep_open(&old, NAME_MS);
+	fake_ufs_hold(f.bucket, true);
+	commit(&w, WRITE_ASYNC_THROUGH);
+	close_draft(&w);
+	start_persisting();
+	return old;
+}
+
+static void persisting_waits_for_a_load_of_any_length(void **state ATTR_UNUSED)
+{
+	const struct written old = overwrite_during_stall();
+
+	keep_open(&old, 2 * REPLACED_PATIENT_MS);
+	restart_master();
+	keep_open(&old, 30000);
+	assert_int_equal(fake_ufs_numbers(f.bucket)->most_writing, 0);
+	fake_ufs_hold(f.bucket, false);
+	persist(old.path);
+	assert_readable(&old);
+}
+
+static void a_load_ends_with_its_last_reader(void **state ATTR_UNUSED)
+{
+	overwrite_during_stall();
+	assert_within(READERS_MS + 2000,
+		      fake_ufs_numbers(f.bucket)->most_writing);
+	fake_ufs_hold(f.bucket, false);
+}
+
+static void a_stopping_worker_waits_for_no_load(void **state ATTR_UNUSED)
+{
+	struct rpc_identity worker = f.me;
+	struct rpc_client *client = f.to[0];
+	const struct flush_worker_request req = { .worker = 1 };
+
+	overwrite_during_stall();
+	worker.role = RPC_WORKER;
+	f.to[0] = rpc_client_new(f.loop, SIM_MASTER_TCP, &worker);
+	for (unsigned i = 0; i < 3; i++)
+		assert_int_equal(
+			ask(0, RPC_MASTER_METHOD(flush_worker), &req, NULL, 0),
+			0);
+	rpc_client_close(f.to[0]);
+	f.to[0] = client;
+	assert_int_equal(fake_ufs_numbers(f.bucket)->most_writing, 1);
+	fake_ufs_hold(f.bucket, false);
+}
+
+static void a_load_outlasts_errors_of_the_storage(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("a", SIZE);
+
+	open_file(&old);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .fail_per_million = 1000000 });
+	remove_path(old.path, REMOVE_FILE);
+	start_persisting();
+	keep_open(&old, 6000);
+	set_latency(0);
+	keep_open(&old, 15000);
+	assert_false(is_in_bucket("a"));
+	assert_readable(&old);
+}
+
+static void a_frozen_reader_keeps_its_version(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("a", SIZE);
+
+	open_file(&old);
+	run(NAME_MS + 9900);
+	remove_path(old.path, REMOVE_FILE);
+	persist("/data");
+	assert_readable(&old);
+}
+
+static void a_version_is_not_evicted_before_its_report(void **s ATTR_UNUSED)
+{
+	const struct written old = put_object("a", MIB);
+	const struct open_request req = { .id = old.id };
+	const unsigned home = home_of(&old);
+	const struct written filler = put_object("b", 128 * MIB);
+
+	assert_int_equal(read_by(home, &filler), 0);
+	assert_int_equal(ask(home, RPC_WORKER_METHOD(open), &req, NULL, 0), 0);
+	remove_path(old.path, REMOVE_FILE);
+	persist("/data");
+	run(2500);
+	write_file("/data/c", 8 * MIB, ON(home), WRITE_MUST_CACHE);
+	assert_int_equal(read_by(home, &old), 0);
+}
+
+/* Only the home worker knows of the reader. */
+static void remove_in_outage_of_home(uint64_t before_ms, uint64_t after_ms)
+{
+	const struct written old = put_object("a", SIZE);
+	const struct release_request req = { .in_use = { &old.id, 1 } };
+	const unsigned home = home_of(&old);
+
+	ask(home, RPC_WORKER_METHOD(release), &req, NULL, 0);
+	sim_worker_crash(&f.workers[home]);
+	if (!after_ms)
+		sim_worker_start(&f.workers[home]);
+	run(before_ms);
+	remove_path(old.path, REMOVE_FILE);
+	start_persisting();
+	keep_open(&old, after_ms);
+	if (after_ms)
+		sim_worker_start(&f.workers[home]);
+	run(after_ms ? 1000 : 0);
+	keep_open(&old, 15000);
+	assert_false(is_in_bucket("a"));
+	assert_readable(&old);
+}
+
+static void a_change_waits_for_an_absent_home(void **state ATTR_UNUSED)
+{
+	remove_in_outage_of_home(0, 6000);
+}
+
+static void a_change_waits_for_reports_to_a_new_home(void **state ATTR_UNUSED)
+{
+	remove_in_outage_of_home(500, 0);
+}
+
+/* Clients retry after -ESHUTDOWN. */
+static void a_substitute_waits_for_the_only_copy(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("a", MIB);
+	const unsigned home = home_of(&old), other = home % N_WORKERS + 1;
+	const struct read_request req = { .id = old.id,
+					  .len = 1,
+					  .instead_of = home };
+
+	open_file(&old);
+	remove_path(old.path, REMOVE_FILE);
+	keep_open(&old, 6000);
+	assert_false(is_in_bucket("a"));
+	sim_worker_crash(&f.workers[home]);
+	assert_int_equal(ask(other, RPC_WORKER_METHOD(read), &req, NULL, 0),
+			 -ESHUTDOWN);
+	keep_open(&old, 9000);
+	run(900);
+	assert_int_equal(read_by(other, &old), -ESHUTDOWN);
+	keep_open(&old, 9000);
+	assert_int_equal(read_by(other, &old), -ESTALE);
+}
+
+/* The removal comes at each stage of the move, which changes the version. */
+static void remove_during_move(bool directory)
+{
+	char name[32], from[32], to[32], path[64];
+	struct written old;
+
+	for (unsigned i = 0; i < 12; i++) {
+		set_latency(0);
+		snprintf(name, sizeof(name), "d%u/a", i);
+		snprintf(from, sizeof(from), "/data/d%u%s", i,
+			 directory ? "" : "/a");
+		snprintf(to, sizeof(to), "/data/e%u", i);
+		snprintf(path, sizeof(path), "%s%s", to, directory ? "/a" : "");
+		old = put_object(name, MIB);
+		set_latency(400);
+		rename_path(from, to);
+		run(200 * i);
+		remove_path(path, REMOVE_FILE);
+		keep_open(&old, 12000);
+		assert_false(is_in_bucket(name));
+		assert_false(is_in_bucket(path + strlen("/data/")));
+		assert_readable(&old);
+	}
+}
+
+static void a_version_follows_the_move_of_its_file(void **state ATTR_UNUSED)
+{
+	remove_during_move(false);
+}
+
+static void a_version_follows_the_move_of_its_directory(void **s ATTR_UNUSED)
+{
+	remove_during_move(true);
 }
 
 static void an_open_version_outlasts_the_leader(void **state ATTR_UNUSED)
@@ -217,22 +435,21 @@ static void an_open_version_outlasts_the_leader(void **state ATTR_UNUSED)
 	restart_master();
 	keep_open(&old, 60000);
 	assert_int_equal(drafted_on(&old), 0);
-	assert_int_not_equal(home_of(&old), 0);
 	assert_int_equal(read_by(home_of(&old), &old), 0);
 }
 
 static void the_next_leader_serves_open_versions(void **state ATTR_UNUSED)
 {
-	const struct written stored = put_object("a", SIZE);
+	const struct written stored = put_object("d/a", SIZE);
 	const struct written staged =
 		write_file("/data/b", SIZE, ON(2), WRITE_MUST_CACHE);
 
-	remove_path(stored.path, REMOVE_FILE);
+	remove_path("/data/d", REMOVE_ALL);
 	remove_path(staged.path, REMOVE_FILE);
 	sim_master_crash(&f.master);
 	sim_master_start(&f.master);
 	keep_both_open(&stored, &staged, 30000);
-	assert_false(is_in_bucket("a"));
+	assert_false(is_in_bucket("d/a"));
 	assert_readable(&stored);
 	assert_readable(&staged);
 }
@@ -288,6 +505,18 @@ TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(a_closed_file_is_not_loaded),
 	  TEST_WITH(a_closed_file_delays_no_persisting),
 	  TEST_WITH(a_load_without_space_delays_for_a_while),
+	  TEST_WITH(a_load_without_space_delays_no_client),
+	  TEST_WITH(persisting_waits_for_a_load_of_any_length),
+	  TEST_WITH(a_load_ends_with_its_last_reader),
+	  TEST_WITH(a_stopping_worker_waits_for_no_load),
+	  TEST_WITH(a_load_outlasts_errors_of_the_storage),
+	  TEST_WITH(a_frozen_reader_keeps_its_version),
+	  TEST_WITH(a_version_is_not_evicted_before_its_report),
+	  TEST_WITH(a_change_waits_for_an_absent_home),
+	  TEST_WITH(a_change_waits_for_reports_to_a_new_home),
+	  TEST_WITH(a_substitute_waits_for_the_only_copy),
+	  TEST_WITH(a_version_follows_the_move_of_its_file),
+	  TEST_WITH(a_version_follows_the_move_of_its_directory),
 	  TEST_WITH(an_open_version_outlasts_the_leader),
 	  TEST_WITH(the_next_leader_serves_open_versions),
 	  TEST_WITH(readers_get_time_to_report_after_a_worker_restarts),
