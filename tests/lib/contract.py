@@ -15,8 +15,10 @@ import errno
 import fcntl
 import os
 import random
+import time
 
 NAMES = ["a", "b", "c", "d/a", "d/b"]
+PAUSE_S = 0.3  # longer than the TTL of the kernel's caches in the tests
 DESCRIPTORS_MAX = 7
 PASSTHROUGH = 64 << 10  # A reader of a file this long may keep its version.
 READ_ALL = 1 << 20
@@ -31,6 +33,10 @@ EMPTIED = Edit("empty", 0, b"")
 
 class Violation(AssertionError):
     pass
+
+
+def resize(size):
+    return Edit("resize", size, b"") if size else EMPTIED
 
 
 def edited(data, edits):
@@ -166,11 +172,11 @@ class Run:
         self.open = []
         self.log = []
         weights = {self.do_open: 16, self.do_close: 10, self.do_write: 20,
-                   self.do_ftruncate: 4, self.do_fsync: 6, self.do_pread: 16,
+                   self.do_ftruncate: 5, self.do_fsync: 6, self.do_pread: 16,
                    self.do_fstat: 4, self.do_lock: 10, self.do_read: 10,
-                   self.do_stat: 5, self.do_list: 2, self.do_truncate: 2,
+                   self.do_stat: 5, self.do_list: 2, self.do_truncate: 4,
                    self.do_rename: 3, self.do_unlink: 2,
-                   self.do_link: 3}
+                   self.do_link: 3, self.do_pause: 0.5}
         self.calls, self.weights = zip(*weights.items())
 
     def run(self, steps, disturb=None):
@@ -261,6 +267,17 @@ class Run:
         return self.random.randint(1, self.random.choices(
             [100, 5000, 20000, 80000], [8, 8, 3, 1])[0])
 
+    def any_size(self, f):
+        """A size for a truncation.  It often removes the end, or all."""
+        size = max(map(len, f.committed())) if f else 0
+        return self.random.choice([0, self.random.randint(0, size),
+                                   self.any_length(), self.any_length()])
+
+    def do_pause(self):
+        """Lets names, attributes and delayed invalidations expire."""
+        self.note("pause")
+        time.sleep(PAUSE_S)
+
     # calls on names
 
     def do_open(self):
@@ -334,8 +351,8 @@ class Run:
 
     def do_truncate(self):
         host, name = self.any_name()
-        edit = Edit("resize", self.any_length(), b"")
         f = self.names.get(name)
+        edit = resize(self.any_size(f))
         if f:
             self.prepare_edit(f, host, edit)
         self.note("truncate", host, name, edit.offset)
@@ -412,7 +429,7 @@ class Run:
         d = self.any_descriptor(lambda d: d.writes)
         if not d:
             return
-        edit = Edit("resize", self.any_length(), b"")
+        edit = resize(self.any_size(d.file))
         self.prepare_edit(d.file, d.host, edit)
         self.note("ftruncate", d, edit.offset)
         os.ftruncate(d.fd, edit.offset)

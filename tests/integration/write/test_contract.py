@@ -6,15 +6,19 @@ CONTRACT_SEEDS=FIRST-LAST selects the seeds of the long test.
 
 import os
 import signal
+import threading
 
 import contract
 import pytest
+from acached import argv_of
 from fileio import get, put
 from fuse_counters import wait_sessions
 from races import OwnPidNamespace
 
 STEPS = 250
 WRITE_TYPES = ["async_through", "cache_through", "through"]
+# A host loses its locks if it cannot reach a master for 5 s.
+FREEZE_S = {"master": 2, "fuse": 2, "worker": 9.5}
 # A change waits until the other hosts have dropped the name, so the TTL is
 # short.  The kernel's caches still last for dozens of calls.
 OPTIONS = ("-o", "writable", "--set", "fuse.attr-ttl=150ms")
@@ -25,13 +29,32 @@ def start_nodes(cluster, workers=1, **where):
     return [cluster.fuse_node("f%d" % i, *OPTIONS, **where) for i in range(3)]
 
 
+def freeze(pid, seconds):
+    """Returns the thread that lets the process continue."""
+    thaw = threading.Timer(seconds, os.kill, (pid, signal.SIGCONT))
+    os.kill(pid, signal.SIGSTOP)
+    thaw.start()
+    return thaw
+
+
 def run_seed(nodes, seed, disturbed=False):
     cluster, name = nodes[0].cluster, "seed%d" % seed
+    thaws = []
 
     def disturb(random):
-        if random.random() < 0.5:
+        for thaw in thaws:
+            thaw.join()
+        choice = random.random()
+        if choice < 0.35:
             cluster.fs("persist", "/" + name)
             return "persist"
+        if choice < 0.7:
+            role = random.choice(["master", "worker", "fuse"])
+            seconds = random.uniform(0.2, FREEZE_S[role])
+            thaws.append(freeze(random.choice(
+                [pid for pid in sorted(cluster.pids())
+                 if cluster.role_of(pid, argv_of(pid)) == role]), seconds))
+            return "freeze a %s process for %.1f s" % (role, seconds)
         host = random.randrange(len(nodes))
         # waits for a fuse process that is starting
         os.stat(nodes[host].at(name))
@@ -42,7 +65,11 @@ def run_seed(nodes, seed, disturbed=False):
     if disturbed:
         cluster.fs("setWriteType", "/" + name, WRITE_TYPES[seed % 3])
     run = contract.Run([node.at(name) for node in nodes], seed)
-    run.run(STEPS, disturb if disturbed else None)
+    try:
+        run.run(STEPS, disturb if disturbed else None)
+    finally:
+        for thaw in thaws:
+            thaw.join()
     return {os.path.join(name, n): c for n, c in run.contents().items()}
 
 
