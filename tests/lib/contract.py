@@ -18,6 +18,9 @@ import random
 import time
 
 NAMES = ["a", "b", "c", "d/a", "d/b"]
+# The directory "d" of these names moves between its places.
+PARENTS = ["todo", "done"]
+PLACES = ["d", "e", "todo/d", "done/d"]
 PAUSE_S = 0.3  # longer than the TTL of the kernel's caches in the tests
 DESCRIPTORS_MAX = 7
 PASSTHROUGH = 64 << 10  # A reader of a file this long may keep its version.
@@ -169,6 +172,7 @@ class Run:
         self.seed = seed
         self.random = random.Random(seed)
         self.names = {}
+        self.place = "d"
         self.open = []
         self.log = []
         weights = {self.do_open: 16, self.do_close: 10, self.do_write: 20,
@@ -176,14 +180,16 @@ class Run:
                    self.do_fstat: 4, self.do_lock: 10, self.do_read: 10,
                    self.do_stat: 5, self.do_list: 2, self.do_truncate: 4,
                    self.do_rename: 3, self.do_unlink: 2,
-                   self.do_link: 3, self.do_pause: 0.5}
+                   self.do_link: 3, self.do_pause: 0.5,
+                   self.do_move_directory: 2}
         self.calls, self.weights = zip(*weights.items())
 
     def run(self, steps, disturb=None):
         """Makes `steps` calls.  Raises Violation with the calls that led to it.
         `disturb` is called periodically with a random generator; it injects a
         fault that programs must not notice, and returns a description."""
-        os.mkdir(os.path.join(self.roots[0], "d"))
+        for name in [self.place, *PARENTS]:
+            os.mkdir(os.path.join(self.roots[0], name))
         try:
             for step in range(1, steps + 1):
                 if disturb and step % DISTURB_EVERY == 0:
@@ -205,7 +211,8 @@ class Run:
 
     def contents(self):
         """After run(): the contents that each name may have."""
-        return {name: f.committed() for name, f in self.names.items()}
+        return {self.located(name): f.committed()
+                for name, f in self.names.items()}
 
     def let_time_pass(self):
         for f in {d.file for d in self.open}:
@@ -251,8 +258,11 @@ class Run:
 
     # choosing
 
+    def located(self, name):
+        return self.place + name[1:] if name.startswith("d/") else name
+
     def path(self, host, name):
-        return os.path.join(self.roots[host], name)
+        return os.path.join(self.roots[host], self.located(name))
 
     def any_name(self):
         """A host and a name.  Open files are preferred."""
@@ -343,11 +353,22 @@ class Run:
 
     def do_list(self):
         host, name = self.any_name()
-        top = os.path.dirname(name)
+        top = self.random.choice(
+            [os.path.dirname(self.located(name))] * 4 + PARENTS)
         self.note("list", host, top or ".")
-        self.check("the listing", sorted(os.listdir(self.path(host, top))), [
-            sorted(os.path.basename(n) for n in [*self.names, "d"]
-                   if os.path.dirname(n) == top)])
+        paths = [*map(self.located, self.names), self.place, *PARENTS]
+        self.check("the listing",
+                   sorted(os.listdir(os.path.join(self.roots[host], top))),
+                   [sorted(os.path.basename(p) for p in paths
+                           if os.path.dirname(p) == top)])
+
+    def do_move_directory(self):
+        host = self.random.randrange(len(self.roots))
+        new = self.random.choice([p for p in PLACES if p != self.place])
+        self.note("move", host, self.place, new)
+        os.rename(os.path.join(self.roots[host], self.place),
+                  os.path.join(self.roots[host], new))
+        self.place = new
 
     def do_truncate(self):
         host, name = self.any_name()
