@@ -1,14 +1,15 @@
 /*
  * Deliberate bugs that tests/integration/write/test_contract.py must detect, to
- * prove that its model checks what it claims to check.  "names-expire-late"
- * instead imitates a busy machine, and "high-slots" a namespace of two billion
- * entries.
+ * prove that its model checks what it claims to check.  "names-expire-late" and
+ * "descriptor-scan-is-slow" instead imitate a busy machine, and "high-slots"
+ * a namespace of two billion entries.
  *
  * acached_planted is acached linked with these replacements (--wrap).  The
  * environment variable PLANTED_BUG names the one that is active.
  */
 
 #include <fcntl.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -28,6 +29,7 @@ WRAPS(fuse_reply_entry);
 WRAPS(leases_is_valid);
 WRAPS(locks_run);
 WRAPS(namespace_apply);
+WRAPS(statx);
 WRAPS(writer_new);
 WRAPS(writer_run);
 
@@ -71,6 +73,18 @@ void __wrap_locks_run(struct locks *l, struct lock_op *op)
 	    op->lock.range.type == LOCK_EXCLUSIVE)
 		op->lock.range.type = LOCK_SHARED;
 	__real_locks_run(l, op);
+}
+
+/* Delays the first scan of fuse/write/commit_on_close.c. */
+int __wrap_statx(int dir, const char *path, int flags, unsigned mask,
+		 struct statx *out)
+{
+	static atomic_bool delayed;
+
+	if (is_planted("descriptor-scan-is-slow") &&
+	    flags == AT_STATX_DONT_SYNC && !atomic_exchange(&delayed, true))
+		usleep(700000);
+	return __real_statx(dir, path, flags, mask, out);
 }
 
 struct writer *__wrap_writer_new(struct client *c,

@@ -1,13 +1,43 @@
-/* Records who made a node's uncommitted edits, and compares each process that
- * closes it with them. */
+/* Inspects the closing process to decide whether its close(2) commits. */
 #include "fuse/write/commit_on_close.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <sched.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
+#include "base/mem.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/write_handle.h"
 #include "runtime/syscalls.h"
+
+enum {
+	SHELL_FDS = 10,
+	/* /proc blocks for a process in execve(2) until its close returns. */
+	SCAN_TIMEOUT_MS = 500,
+	/* A scan that only lacks CPU time gets this many more timeouts. */
+	SCAN_EXTENSIONS = 2,
+};
+
+/* A scan of a process's descriptors, which runs on a thread pool. */
+struct fd_scan {
+	struct fs_writes *writes;
+	fuse_ino_t node;
+	uint64_t ino;
+	pid_t pid;
+	fs_done_fn done; /* NULL: the scan timed out, and the close continued */
+	void *arg;
+	_Atomic pid_t thread; /* that runs the scan, or 0 */
+	unsigned extensions;
+	struct task task;
+	struct timer timeout;
+};
 
 /* The kernel's lock owner is a scrambled address of the descriptor table. */
 pid_t commit_on_close_author(fuse_req_t req, const struct fuse_file_info *fi)
@@ -72,26 +102,130 @@ static bool is_bystander(const struct node *n, pid_t closer)
 	return true;
 }
 
+/* A deferred commit covers the edits of all authors so far. */
+static void commit_or_defer(struct fs_writes *writes, fuse_ino_t node,
+			    fs_done_fn done, void *arg)
+{
+	struct node *n = nodes_get(&writes->view->nodes, node);
+
+	if (!n || !deferred_close(writes, n)) {
+		fs_commit(writes, node, done, arg);
+		return;
+	}
+	n->n_authors = 0;
+	write_handle_save_authors(n);
+	done(arg, 0);
+}
+
+/* Uses cached attributes only, so it sends no request to this mountpoint. */
+static bool identify(const char *path, struct statx *out)
+{
+	return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_INO, out) == 0;
+}
+
+/* Whether the process has the file open for writing, which the mode of the link
+ * in /proc shows. */
+static ssize_t scan_on_pool(struct task *t)
+{
+	struct fd_scan *l = container_of(t, struct fd_scan, task);
+	struct statx ours, its;
+	struct stat link;
+	char path[48];
+	int fd;
+
+	atomic_store(&l->thread, sys_gettid());
+	if (!identify(l->writes->env->o.mountpoint, &ours))
+		return false;
+	for (fd = 0; fd < SHELL_FDS; fd++) {
+		snprintf(path, sizeof(path), "/proc/%d/fd/%d", l->pid, fd);
+		if (lstat(path, &link) == 0 && (link.st_mode & S_IWUSR) &&
+		    identify(path, &its) && its.stx_ino == l->ino &&
+		    its.stx_dev_major == ours.stx_dev_major &&
+		    its.stx_dev_minor == ours.stx_dev_minor)
+			return true;
+	}
+	return false;
+}
+
+/* Whether the scan's thread waits for a lock in the kernel, or its state is
+ * unknown. */
+static bool scan_is_blocked(struct fd_scan *l)
+{
+	const pid_t thread = atomic_load(&l->thread);
+	const char *name_end = NULL;
+	char path[48], line[64];
+	FILE *f;
+
+	if (!thread)
+		return false;
+	snprintf(path, sizeof(path), "/proc/self/task/%d/stat", thread);
+	f = fopen(path, "re");
+	if (!f)
+		return true;
+	if (fgets(line, sizeof(line), f))
+		name_end = strrchr(line, ')');
+	fclose(f);
+	return !name_end || strncmp(name_end, ") D", 3) == 0;
+}
+
+static void on_scan_timeout(struct timer *t)
+{
+	struct fd_scan *l = container_of(t, struct fd_scan, timeout);
+
+	if (l->extensions++ < SCAN_EXTENSIONS && !scan_is_blocked(l)) {
+		loop_timer_start(l->writes->env->loop, t, SCAN_TIMEOUT_MS,
+				 on_scan_timeout);
+		return;
+	}
+	commit_or_defer(l->writes, l->node, l->done, l->arg);
+	l->done = NULL;
+}
+
+static void on_scanned(struct task *t)
+{
+	struct fd_scan *l = container_of(t, struct fd_scan, task);
+
+	loop_timer_stop(&l->timeout);
+	if (l->done && t->status > 0)
+		l->done(l->arg, 0);
+	else if (l->done)
+		commit_or_defer(l->writes, l->node, l->done, l->arg);
+	free(l);
+}
+
 void commit_on_close(struct fs_writes *writes, fuse_ino_t node, pid_t closer,
 		     fs_done_fn done, void *arg)
 {
 	struct node *n = nodes_get(&writes->view->nodes, node);
 	const bool dirty =
 		n && n->write_handle && write_handle_is_dirty(n->write_handle);
+	struct fd_scan *l;
 
 	if (dirty && is_bystander(n, closer)) {
 		done(arg, 0);
-	} else if (n && deferred_close(writes, n)) {
-		/* That commit covers the edits of all authors so far. */
-		n->n_authors = 0;
-		write_handle_save_authors(n);
-		done(arg, 0);
-	} else {
-		/* The commit may fail, and the author may never close again. */
+		return;
+	}
+	if (!dirty || !node_was_emptied(n) || n->s.size || closer <= 0 ||
+	    !writes->env->o.mountpoint) {
+		/* This commit may fail, and the author may never
+		 * close again. */
 		if (dirty) {
 			n->n_authors = NODE_AUTHORS + 1;
 			write_handle_save_authors(n);
 		}
-		fs_commit(writes, node, done, arg);
+		commit_or_defer(writes, node, done, arg);
+		return;
 	}
+	l = mem_alloc(sizeof(*l));
+	*l = (struct fd_scan){ .writes = writes,
+			       .node = node,
+			       .ino = n->s.ino,
+			       .pid = closer,
+			       .done = done,
+			       .arg = arg };
+	list_init(&l->timeout.link);
+	loop_timer_start(writes->env->loop, &l->timeout, SCAN_TIMEOUT_MS,
+			 on_scan_timeout);
+	workpool_submit(writes->slow, writes->env->loop, &l->task, scan_on_pool,
+			on_scanned);
 }

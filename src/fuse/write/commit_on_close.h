@@ -2,13 +2,17 @@
  * Decides whether a close(2) commits the file, that is, publishes its edits as
  * a new version.
  *
- * The kernel reports every close, but not whether it is the last one.  A close
- * by a process that made none of the uncommitted edits, such as a child that
- * closes an inherited descriptor, would show a half-written file to other
- * hosts.  So it does not commit.
+ * The kernel reports every close, but not whether it is the last one.  Two
+ * kinds of close would show a half-written file to other hosts, so they do not
+ * commit:
  *
- * In any doubt the close commits.  So does every close after one whose commit
- * has not succeeded yet.
+ * - a close by a process that made none of the uncommitted edits, such as a
+ *   child that closes an inherited descriptor;
+ * - a close by a shell that has truncated the file for `command > file`, and
+ *   still has it open under another descriptor number.
+ *
+ * If the process cannot be inspected, the close commits.  So does every close
+ * after one whose commit has not succeeded yet.
  */
 #pragma once
 

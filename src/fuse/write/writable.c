@@ -1,6 +1,7 @@
-/* Sets up a writable mountpoint: locks, write handles and handlers. */
+/* Sets up a writable mountpoint: threads, locks, write handles and handlers. */
 #include "fuse/write/writable.h"
 
+#include <errno.h>
 #include <malloc.h>
 
 #include "fuse/write/lock.h"
@@ -11,6 +12,8 @@
  * much freed memory for reuse, as a page fault costs more than the copy. */
 #define HEAP_KEEPS (16 << 20)
 
+enum { SLOW_THREADS = 3 };
+
 int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 		   struct err *err)
 {
@@ -18,6 +21,8 @@ int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 
 	mallopt(M_MMAP_THRESHOLD, HEAP_KEEPS / 4);
 	mallopt(M_TRIM_THRESHOLD, HEAP_KEEPS);
+	if (workpool_new(&writes->slow, "slow", SLOW_THREADS))
+		return err_set(err, -EAGAIN, "cannot start threads");
 	list_init(&writes->direct_writes);
 	rv = lock_start(writes);
 	if (!rv)

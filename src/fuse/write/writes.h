@@ -18,6 +18,7 @@ struct fs_writes {
 	struct late_errors *late_errors;
 	struct locks *locks;
 	struct list direct_writes; /* unanswered requests; see write.c */
+	struct workpool *slow; /* for work that may wait for our own replies */
 };
 
 static inline struct fs_writes *writes_of(fuse_req_t req)

@@ -76,7 +76,7 @@ def site(cluster):
     return Site(cluster)
 
 
-def test_a_shell_redirect_spills_after_it_has_emptied_the_file(cluster, site):
+def test_a_shell_redirect_spills(cluster, site):
     source = os.path.join(cluster.dir, "source")
     put(source, BODY)
     put(site.a("old"), b"old")

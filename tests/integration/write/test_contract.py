@@ -6,6 +6,7 @@ CONTRACT_SEEDS=FIRST-LAST selects the seeds of the long test.
 
 import os
 import signal
+import subprocess
 import threading
 
 import contract
@@ -154,3 +155,12 @@ def test_a_name_that_the_kernel_keeps_too_long_shows_no_old_file(cluster,
     here, there = looked_up("removed")
     os.unlink(here)
     assert not os.path.exists(there)
+
+
+def test_a_slow_look_at_a_shell_does_not_commit_its_redirect(cluster):
+    cluster.plant("descriptor-scan-is-slow")
+    a, b, _ = start_nodes(cluster)
+    put(a.at("f"), b"old\n")
+    subprocess.run(["sh", "-c", 'cat "$1" "$1" > "$0"', a.at("f"), b.at("f")],
+                   check=True, timeout=30)
+    assert get(b.at("f")) == b"old\nold\n"

@@ -83,9 +83,8 @@ def test_callers_without_a_process_id_win_or_lose_races_cleanly(dirs):
                 (use, dirs["hidden"], 0)) == {"ok"}
 
 
-@pytest.mark.parametrize("caller", ["visible", "hidden"])
-def test_a_shell_redirect_empties_the_file_at_once(dirs, caller):
-    here, there = dirs[caller] + "/f", dirs["a"] + "/f"
+def test_the_redirect_of_a_hidden_shell_empties_the_file_at_once(dirs):
+    here, there = dirs["hidden"] + "/f", dirs["a"] + "/f"
     put(here, b"old\n")
     subprocess.run(["sh", "-c", '{ cat "$1"; echo new; } > "$0"', here, there],
                    check=True, timeout=30)

@@ -83,6 +83,16 @@ def test_other_hosts_keep_the_old_content_until_the_close(two):
     assert get(two.b("f")) == b"new"
 
 
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+def test_other_hosts_keep_the_old_content_during_a_shell_redirect(two, shell):
+    put(two.a("f"), b"old\n")
+    subprocess.run([shell, "-c", 'cat "$1" > "$0"; cat "$1" "$1" > "$0"',
+                    two.a("f"), two.b("f")], check=True, timeout=30)
+    assert get(two.b("f")) == b"old\nold\n"
+    subprocess.run([shell, "-c", ': > "$0"; test ! -s "$1"', two.a("f"),
+                    two.b("f")], check=True, timeout=30)
+
+
 def test_a_close_commits_what_another_thread_has_written(two, opened):
     fd = opened(two.a("f"), os.O_WRONLY | os.O_CREAT)
     os.fsync(fd)
