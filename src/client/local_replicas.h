@@ -1,5 +1,5 @@
 /*
- * The client's part of local replicas (worker/local/local_replicas.h): when to
+ * The client's part of local replicas (worker/replicas/replicas.h): when to
  * ask the worker on this host for one, and what to report about its use.
  */
 #pragma once

@@ -111,6 +111,7 @@ void dir_replace_locked(struct entry *old, struct entry *by)
 	origin_set_locked(by, entry_place(old));
 	unlist_locked(old);
 	by->requested_eviction = old->requested_eviction;
+	by->role = old->role;
 	by->mount = old->mount;
 	by->purpose = old->purpose;
 	by->node.used_ms = old->node.used_ms;

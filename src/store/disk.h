@@ -87,10 +87,11 @@ struct entry {
 	bool may_cut;       /* While it is partial, no client has it open. */
 	bool pinned, never; /* as struct store_rules has them */
 	uint8_t purpose;    /* enum store_purpose; STORE_FOR_READ once used */
+	uint8_t role;       /* enum store_role */
 	uint8_t tiers;
 	uint16_t max_replicas;
 	/* The value from store_set_eviction(), and the effective value once the
-	 * path policy is applied. */
+	 * role and the path policy are applied. */
 	enum store_eviction requested_eviction, eviction;
 	struct quota_member *member; /* NULL: no quota counts it */
 	/* A checksum a page, then a bit a page. */

@@ -45,6 +45,7 @@ struct entry *entry_new(struct dir *d, uint64_t file, uint64_t size)
 	e->dir = d;
 	e->size = size;
 	e->node.id = file;
+	e->role = store_is_replica(file) ? STORE_LOCAL_REPLICA : STORE_PRIMARY;
 	return e;
 }
 

@@ -140,17 +140,38 @@ void replicas_leave_quota_locked(struct store *s, struct quota_group *g,
 
 struct store_walk {
 	struct store *store;
+	enum store_walk_kind kind;
 	unsigned dir;
 	struct place at; /* in that directory's entries, once it has begun */
 };
 
-struct store_walk *store_walk_begin(struct store *s)
+struct store_walk *store_walk_begin(struct store *s, enum store_walk_kind kind)
 {
 	struct store_walk *w = mem_alloc(sizeof(*w));
 
 	w->store = s;
+	w->kind = kind;
 	list_init(&w->at.link);
 	return w;
+}
+
+static bool walk_may_find_locked(const struct store_walk *w)
+{
+	const struct store_totals *t = &w->store->totals;
+	const uint64_t local = t->roles[STORE_LOCAL_REPLICA];
+
+	if (w->kind == STORE_WALK_LOCAL)
+		return local > 0;
+	return t->pinned ||
+	       t->roles[STORE_PRIMARY] + local < w->store->files.used;
+}
+
+static bool walk_finds(const struct store_walk *w, const struct entry *e)
+{
+	if (e->role == STORE_LOCAL_REPLICA)
+		return w->kind == STORE_WALK_LOCAL;
+	return w->kind == STORE_WALK_ROLES &&
+	       (e->pinned || e->role != STORE_PRIMARY);
 }
 
 bool store_walk_next(struct store_walk *w, uint64_t *files, size_t max,
@@ -162,7 +183,7 @@ bool store_walk_next(struct store_walk *w, uint64_t *files, size_t max,
 
 	*n = 0;
 	mutex_lock(&s->mutex);
-	if (!s->totals.replicas)
+	if (!walk_may_find_locked(w))
 		w->dir = s->n_dirs;
 	while (max > 0 && w->dir < s->n_dirs) {
 		d = &s->dirs[w->dir];
@@ -175,7 +196,7 @@ bool store_walk_next(struct store_walk *w, uint64_t *files, size_t max,
 		}
 		list_push_back(e->place.link.next, &w->at.link);
 		max--;
-		if (store_is_replica(e->node.id))
+		if (walk_finds(w, e))
 			files[(*n)++] = store_file_id(e->node.id);
 	}
 	mutex_unlock(&s->mutex);

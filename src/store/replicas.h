@@ -48,13 +48,18 @@ static inline uint64_t store_file_id(uint64_t id)
 bool store_admits_replica(struct store *s, uint64_t file, uint64_t size,
 			  const struct store_rules *rules);
 
-/* A walk over the replicas that exist throughout it; it may also find newer
- * ones.  End it before the store is closed. */
+/* A walk over the files that exist throughout it; it may also find newer ones.
+ * End it before the store is closed. */
 struct store_walk;
 
-struct store_walk *store_walk_begin(struct store *s);
-/* Examines up to `max` cached files, and stores the file ids of the replicas
- * among them, and their number.  Returns false at the end of the walk. */
+enum store_walk_kind {
+	STORE_WALK_LOCAL, /* finds the local replicas */
+	STORE_WALK_ROLES, /* finds pinned files, and those of all other roles */
+};
+
+struct store_walk *store_walk_begin(struct store *s, enum store_walk_kind kind);
+/* Examines up to `max` cached files, and stores the file ids of those that it
+ * finds, and their number.  Returns false at the end of the walk. */
 bool store_walk_next(struct store_walk *w, uint64_t *files, size_t max,
 		     size_t *n);
 void store_walk_end(struct store_walk *w);

@@ -14,6 +14,7 @@
  * the quota.  So a scan of one group does not evict the files of others.
  */
 
+#include <assert.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -26,12 +27,11 @@
 
 static enum store_eviction eviction_of(const struct entry *e)
 {
-	if (e->requested_eviction == STORE_EVICTS_RECLAIMABLE)
-		return STORE_EVICTS_FIRST;
-	if (e->requested_eviction == STORE_EVICTS_UNPINNED)
-		return e->never ? STORE_EVICTS_FIRST : STORE_EVICTS_BY_POLICY;
-	if (e->pinned || e->requested_eviction == STORE_EVICTS_NEVER)
+	if (e->requested_eviction == STORE_EVICTS_NEVER ||
+	    (e->pinned && e->role == STORE_PRIMARY))
 		return STORE_EVICTS_NEVER;
+	if (e->role == STORE_SPARE_REPLICA || e->role == STORE_LOCAL_REPLICA)
+		return STORE_EVICTS_FIRST;
 	return e->never ? STORE_EVICTS_FIRST : e->requested_eviction;
 }
 
@@ -55,12 +55,11 @@ static struct evictor *group_evictor_of(const struct entry *e)
 
 void rules_rank_locked(struct entry *e)
 {
-	const bool is_replica = store_is_replica(e->node.id);
 	struct dir *d = e->dir;
 
 	if (d->store->opening)
 		return;
-	e->eviction = is_replica ? STORE_EVICTS_FIRST : eviction_of(e);
+	e->eviction = eviction_of(e);
 	e->node = (struct evict_node){
 		.id = e->node.id,
 		.size = e->used,
@@ -71,7 +70,7 @@ void rules_rank_locked(struct entry *e)
 		e->member->node = e->node;
 		evictor_insert(group_evictor_of(e), &e->member->node,
 			       entry_place(e));
-	} else if (is_replica && e->member) {
+	} else if (store_is_replica(e->node.id) && e->member) {
 		list_push_back(&e->member->group->replicas,
 			       &e->member->node.link);
 	}
@@ -199,7 +198,7 @@ void rules_charge_locked(struct entry *e, uint64_t more)
 void rules_list_locked(struct entry *e)
 {
 	e->listed = true;
-	e->dir->store->totals.replicas += store_is_replica(e->node.id);
+	e->dir->store->totals.roles[e->role]++;
 	rules_charge_locked(e, e->used);
 	rules_rank_locked(e);
 }
@@ -208,7 +207,7 @@ void rules_unlist_locked(struct entry *e)
 {
 	rules_unrank_locked(e);
 	rules_charge_locked(e, -e->used);
-	e->dir->store->totals.replicas -= store_is_replica(e->node.id);
+	e->dir->store->totals.roles[e->role]--;
 	e->listed = false;
 }
 
@@ -429,30 +428,20 @@ bool store_set_rules(struct store *s, uint64_t file,
 	return e != NULL;
 }
 
-size_t store_list_pinned(struct store *s, uint64_t **files)
-{
-	struct buffer b = { 0 };
-	const struct entry *e;
-	struct map_slot *slot;
-	size_t at = 0;
-
-	mutex_lock(&s->mutex);
-	while (s->totals.pinned && (slot = map_next(&s->files, &at))) {
-		e = slot->value;
-		if (e->pinned)
-			*(uint64_t *)buffer_add(&b, sizeof(uint64_t)) =
-				slot->key;
-	}
-	mutex_unlock(&s->mutex);
-	*files = (uint64_t *)(void *)b.at;
-	return b.len / sizeof(uint64_t);
-}
-
 void store_set_cluster_capacity(struct store *s, uint64_t bytes)
 {
 	mutex_lock(&s->mutex);
 	s->cluster_capacity = bytes;
 	mutex_unlock(&s->mutex);
+}
+
+/* Applies a change of the role or of the requested eviction. */
+static void rerank_locked(struct entry *e, struct buffer *ask)
+{
+	rules_unrank_locked(e);
+	rules_rank_locked(e);
+	if (e->eviction == STORE_EVICTS_FIRST && e->grants && !e->asked)
+		space_ask_locked(e, ask);
 }
 
 void store_set_eviction(struct store *s, uint64_t file,
@@ -464,11 +453,26 @@ void store_set_eviction(struct store *s, uint64_t file,
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, file);
 	if (e && e->requested_eviction != eviction) {
-		rules_unrank_locked(e);
 		e->requested_eviction = eviction;
-		rules_rank_locked(e);
-		if (e->eviction == STORE_EVICTS_FIRST && e->grants && !e->asked)
-			space_ask_locked(e, &ask);
+		rerank_locked(e, &ask);
+	}
+	mutex_unlock(&s->mutex);
+	space_recall_grants(s, &ask);
+}
+
+void store_set_role(struct store *s, uint64_t file, enum store_role role)
+{
+	struct buffer ask = { 0 };
+	struct entry *e;
+
+	assert(role != STORE_LOCAL_REPLICA);
+	mutex_lock(&s->mutex);
+	e = map_get(&s->files, file);
+	if (e && e->role != role && e->role != STORE_LOCAL_REPLICA) {
+		s->totals.roles[e->role]--;
+		s->totals.roles[role]++;
+		e->role = (uint8_t)role;
+		rerank_locked(e, &ask);
 	}
 	mutex_unlock(&s->mutex);
 	space_recall_grants(s, &ask);

@@ -406,6 +406,7 @@ int store_file_state(struct store *s, uint64_t file,
 			.stays = e->eviction == STORE_EVICTS_NEVER,
 			.unread = e->purpose != STORE_FOR_READ,
 			.mount = e->mount,
+			.role = e->role,
 			.dir = e->dir->path,
 			.tier = e->dir->tier,
 		};

@@ -96,8 +96,8 @@ void store_close(struct store *s);
 struct store_rules {
 	/* It is not evicted, and whatever can go goes for it. */
 	bool pinned;
-	/* It is not written, and goes before all others if it is here.  Then
-	 * nothing else is said. */
+	/* It is not written, and goes before all others if it is here.  It
+	 * then has no pin and no quota. */
 	bool never;
 	/* Where it is pinned: bits 1 << enum tier; 0: anywhere. */
 	uint8_t tiers;
@@ -271,18 +271,31 @@ void store_on_recall(struct store *s,
 		     void (*fn)(void *owner, const uint64_t *files, size_t n),
 		     void *owner);
 
-/* Overrides how a file is evicted. */
+/*
+ * Why this worker has a file, which decides when the file is evicted.  A pin
+ * applies only to a primary copy.  After a restart, every file but a local
+ * replica is a primary copy again.
+ */
+enum store_role {
+	STORE_PRIMARY,
+	/* The eviction policy ranks these among the primary copies. */
+	STORE_FORMER_PRIMARY, /* pinned, but its home is elsewhere now */
+	STORE_HOT_REPLICA,    /* The home directs readers to it. */
+	STORE_LOADED_REPLICA, /* loaded for a restarting home */
+	/* These are evicted before all files in use. */
+	STORE_SPARE_REPLICA, /* cooled down, or read for a restarting home */
+	STORE_LOCAL_REPLICA, /* follows from the id: see store/replicas.h */
+	STORE_ROLES
+};
+void store_set_role(struct store *s, uint64_t file, enum store_role role);
+
+/* Overrides how a file is evicted, whatever its role. */
 enum store_eviction {
 	STORE_EVICTS_BY_POLICY, /* no override */
 	/* For a stale version: evict it before all others, unless pinned. */
 	STORE_EVICTS_FIRST,
 	/* For a stale version that is still being read: do not evict it. */
 	STORE_EVICTS_NEVER,
-	/* For a pinned file that belongs on other workers: evict it before all
-	 * others. */
-	STORE_EVICTS_RECLAIMABLE,
-	/* For such a file: evict it as if it were not pinned. */
-	STORE_EVICTS_UNPINNED,
 };
 void store_set_eviction(struct store *s, uint64_t file,
 			enum store_eviction eviction);
@@ -294,8 +307,6 @@ bool store_set_rules(struct store *s, uint64_t file,
 		     const struct store_rules *rules);
 /* Whether there is a quota, and it has no room for the last file that came. */
 bool store_quota_is_full(struct store *s, const struct store_rules *rules);
-/* Those that are pinned, in an array to be freed; how many. */
-size_t store_list_pinned(struct store *s, uint64_t **files);
 /* Bytes of capacity that all workers have together: a quota is divided by it.
  * 0: there is only this one, as far as is known. */
 void store_set_cluster_capacity(struct store *s, uint64_t bytes);
@@ -312,6 +323,7 @@ struct store_file_state {
 	bool stays;     /* no eviction takes it */
 	bool unread;    /* It was preloaded or written, and not used since. */
 	uint32_t mount; /* 0: not known */
+	enum store_role role;
 	enum tier tier;
 	const char *dir;
 	struct store_rules rules;
@@ -334,8 +346,9 @@ struct store_totals {
 		used;      /* bytes on disk: allocated blocks and inodes */
 	uint64_t withheld; /* of the capacity, to keep disk space free */
 	uint64_t files, granted;
-	uint64_t pinned;                  /* bytes on disk */
-	uint64_t replicas, replica_bytes; /* see store/replicas.h */
+	uint64_t pinned;             /* bytes on disk */
+	uint64_t roles[STORE_ROLES]; /* files */
+	uint64_t replica_bytes;      /* of the local replicas */
 	uint64_t evictions, evicted_bytes, not_admitted;
 	uint64_t evicted_unread_bytes;          /* of preloaded files */
 	uint64_t refused_bytes[STORE_REFUSALS]; /* of fills for readers */

@@ -164,7 +164,7 @@ bool store_note_read(struct store *s, uint64_t file, uint64_t offset,
 
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, file);
-	if (s->totals.replicas)
+	if (s->totals.roles[STORE_LOCAL_REPLICA])
 		replica = map_get(&s->files, store_replica_id(file));
 	if (replica)
 		use_entry_locked(replica, 0, 0);

@@ -21,8 +21,6 @@ void serve_heed(void *role, struct rpc_call *call, const void *request)
 	if (req->others)
 		files_note_policy_change(&w->fetcher);
 	for (i = 0; i < req->ids.n && i < req->rules.n; i++) {
-		hot_replicas_apply_policy(&w->replicas, req->ids.at[i],
-					  &req->rules.at[i]);
 		rules = file_rules(&req->rules.at[i]);
 		f = file_find(&w->fetcher, req->ids.at[i]);
 		if (f)
@@ -31,7 +29,7 @@ void serve_heed(void *role, struct rpc_call *call, const void *request)
 			continue;
 		reply.files++;
 		if (rules.pinned)
-			pins_check(&w->replicas, req->ids.at[i]);
+			replicas_update_role(&w->replicas, req->ids.at[i]);
 	}
 	rpc_reply(call, &reply);
 }

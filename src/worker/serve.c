@@ -78,10 +78,6 @@ static schema_str str_of(const char *s)
 	return (schema_str){ s, strlen(s) };
 }
 
-#define LOCAL_REPLICA_TEXT                                                  \
-	"a local replica in spare space, because this host reads the file " \
-	"repeatedly"
-
 /* Returns the id of the local replica if that has more of the file. */
 static uint64_t explained_id(struct worker *w, uint64_t file)
 {
@@ -95,7 +91,7 @@ static uint64_t explained_id(struct worker *w, uint64_t file)
 void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 {
 	const struct history_entry *r = history_get(&w->fetcher.history, id);
-	char open[HISTORY_TEXT], why[HISTORY_TEXT], copies[HOT_REPLICAS_TEXT];
+	char open[HISTORY_TEXT], why[HISTORY_TEXT], copies[REPLICAS_TEXT];
 	struct store_file_state st = { .dir = "" };
 	const uint64_t stored = explained_id(w, id);
 	struct explain_reply reply = { 0 };
@@ -118,8 +114,8 @@ void explain(struct worker *w, struct rpc_call *call, uint64_t id)
 	history_state(&w->fetcher, id, st.present > 0, why);
 	if (!st.complete)
 		reply.why = str_of(why);
-	hot_replicas_explain(&w->replicas, id, copies);
-	reply.copies = str_of(stored == id ? copies : LOCAL_REPLICA_TEXT);
+	replicas_explain(&w->replicas, id, st.role, copies);
+	reply.copies = str_of(copies);
 	rpc_reply(call, &reply);
 	free((uint64_t *)(uintptr_t)reply.blocks.at);
 }
@@ -204,9 +200,9 @@ static schema_str_array list_replicas(const struct worker *w, char **texts)
 	char *text;
 	size_t n = 0;
 
-	*texts = mem_array(REPLICAS_REPORTED, HOT_REPLICAS_TEXT);
+	*texts = mem_array(REPLICAS_REPORTED, REPLICAS_TEXT);
 	for (; n < REPLICAS_REPORTED; n++) {
-		text = *texts + n * HOT_REPLICAS_TEXT;
+		text = *texts + n * REPLICAS_TEXT;
 		if (!hot_replicas_describe_next(&w->replicas, &at, text))
 			break;
 		all[n] = str_of(text);
@@ -243,8 +239,10 @@ static void serve_worker_report(void *role, struct rpc_call *call,
 		{ str_of("copies made elsewhere"), w->replicas.made },
 		{ str_of("bytes of them"), w->replicas.made_bytes },
 		{ str_of("copies that have cooled"), w->replicas.released },
-		{ str_of("copies kept for others"), w->replicas.kept.used },
-		{ str_of("local replicas"), t.replicas },
+		{ str_of("copies kept for others"),
+		  t.roles[STORE_HOT_REPLICA] + t.roles[STORE_LOADED_REPLICA] +
+			  t.roles[STORE_SPARE_REPLICA] },
+		{ str_of("local replicas"), t.roles[STORE_LOCAL_REPLICA] },
 		{ str_of("bytes of local replicas"), t.replica_bytes },
 		{ str_of("drafts"), drafts.drafts },
 		{ str_of("bytes of drafts"), drafts.bytes },
@@ -306,9 +304,9 @@ FORWARD(load_files, loads)
 FORWARD(known_set, heartbeat)
 FORWARD(copy, replicas)
 FORWARD(busy, replicas)
-FORWARD(describe_primary, local)
-FORWARD(check_primaries, local)
-FORWARD(drop_replicas, local)
+FORWARD(describe_primary, replicas)
+FORWARD(check_primaries, replicas)
+FORWARD(drop_replicas, replicas)
 FORWARD(readers, fetcher)
 FORWARD(carry_out, executor)
 FORWARD(drafts_spare, drafts)
@@ -329,7 +327,7 @@ static void forward_read(void *role, struct rpc_call *call, const void *request)
 		rpc_fail(call, -ESTALE, "read: %s", err_text(-ESTALE));
 		return;
 	}
-	local_replicas_redirect(&w->local, &req);
+	local_replicas_redirect(&w->replicas, &req);
 	serve_read(&w->reads, call, &req);
 }
 
@@ -340,7 +338,7 @@ static void forward_fetch_ahead(void *role, struct rpc_call *call,
 	struct worker *w = role;
 
 	if (!req->window &&
-	    local_replicas_find(&w->local, req->id, 0, req->len))
+	    local_replicas_find(&w->replicas, req->id, 0, req->len))
 		rpc_reply(call, &(struct fetch_ahead_reply){ .cached = true });
 	else
 		serve_fetch_ahead(&w->fetcher, call, req);

@@ -11,8 +11,7 @@
  *	heartbeat/  registration, heartbeats and block reports
  *	fetch/      brings ranges into the cache, from peers or the storage
  *	load/       preloads files
- *	replicas/   places extra replicas of hot blocks
- *	local/      keeps replicas of the files that this host reads
+ *	replicas/   keeps the copies that reads leave on other workers
  *	read/       serves opens and reads
  *	write/      holds written data until it is persisted
  *	persist/    writes changes back to the storage
@@ -41,8 +40,7 @@ struct worker {
 	struct heartbeat heartbeat;
 	struct fetcher fetcher;
 	struct loads loads;
-	struct hot_replicas replicas;
-	struct local_replicas local;
+	struct replicas replicas;
 	struct reads reads;
 	struct drafts drafts;
 	struct executor executor;

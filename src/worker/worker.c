@@ -45,11 +45,8 @@ static void on_workers_learned(void *owner, const struct workers_reply *reply)
 {
 	struct worker *w = owner;
 
-	if (!known_set_update(&w->heartbeat, reply))
-		return;
-	pins_workers_changed(&w->replicas);
-	hot_replicas_workers_changed(&w->replicas);
-	w->local.check_due = true;
+	if (known_set_update(&w->heartbeat, reply))
+		replicas_workers_changed(&w->replicas);
 }
 
 static void on_new_leader(void *owner)
@@ -140,10 +137,8 @@ static void on_store_changed(void *owner, uint64_t file, enum store_change what)
 	struct worker *w = owner;
 
 	history_note_store_change(&w->fetcher, file, what);
-	if (what != STORE_REMOVED)
-		return;
-	hot_replicas_note_removed(&w->replicas, file);
-	in_use_note_uncached(&w->fetcher, file);
+	if (what == STORE_REMOVED)
+		in_use_note_uncached(&w->fetcher, file);
 }
 
 static void free_addresses(char **addresses)
@@ -202,7 +197,7 @@ static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
 	}
 	open_mounts_note_changes(&w->mounts, reply->mounts);
 	drafts_heartbeat(&w->drafts);
-	local_replicas_heartbeat(&w->local, reply->revocations);
+	replicas_heartbeat(&w->replicas, reply->revocations);
 	announcer_heartbeat(&w->fetcher.in_use.announcer);
 }
 
@@ -221,26 +216,19 @@ static void on_storage_fault(struct open_mounts *mounts)
 
 static void on_arrived(void *owner, struct fetch *fetch)
 {
-	local_replicas_note_fetched(&((struct worker *)owner)->local, fetch);
+	local_replicas_note_fetched(&((struct worker *)owner)->replicas, fetch);
 }
 
 static void on_filled(void *owner, struct block_id block, bool is_stand_in_copy)
 {
-	hot_replicas_note_filled(&((struct worker *)owner)->replicas, block,
-				 is_stand_in_copy);
+	replicas_note_filled(&((struct worker *)owner)->replicas, block,
+			     is_stand_in_copy);
 	on_cache_changed(owner);
 }
 
-static void on_loaded(void *owner, uint64_t file)
+static void on_loaded(void *owner, uint64_t file, bool is_hot)
 {
-	hot_replicas_note_loaded(&((struct worker *)owner)->replicas, file);
-}
-
-static void on_policy_changed(void *owner, uint64_t file,
-			      const struct rules *rules)
-{
-	hot_replicas_apply_policy(&((struct worker *)owner)->replicas, file,
-				  rules);
+	replicas_note_loaded(&((struct worker *)owner)->replicas, file, is_hot);
 }
 
 static void on_draft_damaged(void *owner, uint64_t draft)
@@ -261,7 +249,7 @@ static bool get_draft_touched(void *owner, uint64_t draft, uint64_t *ms)
 
 static void on_pinned(void *owner, uint64_t file)
 {
-	pins_check(&((struct worker *)owner)->replicas, file);
+	replicas_update_role(&((struct worker *)owner)->replicas, file);
 }
 
 /* ---- startup ---- */
@@ -333,7 +321,6 @@ static void init_read_path(struct worker *w)
 		.owner = w,
 		.arrived = on_arrived,
 		.cached = on_filled,
-		.policy_changed = on_policy_changed,
 		.draft_damaged = on_draft_damaged,
 		.draft_touched = get_draft_touched,
 	};
@@ -342,15 +329,13 @@ static void init_read_path(struct worker *w)
 		.fetcher = &w->fetcher,
 		.loads = &w->loads,
 		.replicas = &w->replicas,
-		.local = &w->local,
 	};
 
 	fetcher_init(&w->fetcher, &w->env, &fetcher);
 	loads_init(&w->loads, &w->env, &w->fetcher,
 		   w->budget.limits.max_fetching, on_loaded, w);
-	hot_replicas_init(&w->replicas, &w->env, &w->fetcher, &w->loads);
-	local_replicas_init(&w->local, &w->env, &w->fetcher,
-			    w->o.local_replicas);
+	replicas_init(&w->replicas, &w->env, &w->fetcher, &w->loads,
+		      w->o.local_replicas);
 	reads_init(&w->reads, &w->env, &reads);
 }
 
@@ -556,7 +541,7 @@ static void worker_begin_stop(struct worker *w,
 	w->stopped = stopped;
 	w->stopped_owner = owner;
 	fetcher_stop_readahead(&w->fetcher);
-	local_replicas_stop(&w->local);
+	replicas_stop_checks(&w->replicas);
 	drafts_stop(&w->drafts);
 	executor_stop(&w->executor);
 	storage_watches_stop(&w->mounts);
@@ -586,8 +571,7 @@ void worker_free(struct worker *w)
 	fsck_close(w);
 	guard_close(&w->guard);
 	drafts_close(&w->drafts);
-	hot_replicas_close(&w->replicas);
-	local_replicas_close(&w->local);
+	replicas_close(&w->replicas);
 	open_mounts_close(&w->mounts);
 	fetcher_close(&w->fetcher);
 	mount_counts_close(&w->env.mount_counts);

@@ -56,7 +56,7 @@ struct worker_options {
 	uint64_t scan_rate;  /* bytes per second (fetch/scans.h); 0: no limit */
 	const char *zone;    /* worker.zone; may be NULL */
 	uint64_t restart_ms; /* see WORKER_INFO */
-	bool local_replicas; /* see local/local_replicas.h */
+	bool local_replicas; /* see replicas/replicas.h */
 	unsigned lanes;      /* connections that one client may use; 0: one */
 	const struct worker_lineage *lineage; /* may be NULL */
 	/* May be NULL: another worker has the uuid.  Returns whether it has

@@ -49,9 +49,6 @@ struct fetcher_options {
 	/* A range has been written to the store. */
 	void (*cached)(void *owner, struct block_id block,
 		       bool is_stand_in_copy);
-	/* The master has sent the current policy of a known file. */
-	void (*policy_changed)(void *owner, uint64_t file,
-			       const struct rules *rules);
 	/* A read has found a local draft damaged. */
 	void (*draft_damaged)(void *owner, uint64_t draft);
 	/* Gets the loop time at which a local draft last changed.  Returns

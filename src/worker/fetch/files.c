@@ -43,13 +43,14 @@ void files_init(struct fetcher *fetcher)
 
 struct store_rules file_rules(const struct rules *policy)
 {
+	const uint32_t max = policy->never ? 1 : policy->max;
+
 	if (policy->never && !policy->pinned)
-		return (struct store_rules){ .never = true };
+		return (struct store_rules){ .never = true, .max_replicas = 1 };
 	return (struct store_rules){
 		.pinned = policy->pinned,
 		.tiers = policy->pinned ? (uint8_t)policy->tiers : 0,
-		.max_replicas = policy->max < UINT16_MAX ? (uint16_t)policy->max
-							 : UINT16_MAX,
+		.max_replicas = max < UINT16_MAX ? (uint16_t)max : UINT16_MAX,
 		.group = policy->quota ? policy->quota_dir : 0,
 		.quota = policy->quota,
 	};
@@ -102,11 +103,6 @@ void file_put(struct file *f)
 		return;
 	files->n_idle--;
 	forget(list_entry(list_pop_front(&files->idle), struct file, link));
-}
-
-unsigned file_max_replicas(const struct rules *rules)
-{
-	return rules->never ? 1 : rules->max;
 }
 
 static bool is_same(schema_bytes said, const void *bytes, size_t len)
@@ -164,7 +160,6 @@ static int learn(struct file *f, const struct file_info *info, struct err *err)
 			       "the file");
 	f->mount = info->mount;
 	f->length = info->length;
-	f->max_replicas = file_max_replicas(&info->rules);
 	f->must_cache = info->rules.write_type == WRITE_MUST_CACHE;
 	learn_place(f, info);
 	f->rules = file_rules(&info->rules);
@@ -264,12 +259,6 @@ static int learn_first(struct file *f, const struct file_reply *r,
 	return 0;
 }
 
-static void learn_rules(struct file *f, const struct rules *rules)
-{
-	f->rules = file_rules(rules);
-	f->fetcher->o.policy_changed(f->fetcher->o.owner, f->id, rules);
-}
-
 /* Completes the lookup of one file, and drops the lookup's reference. */
 static void file_answer(struct file *f, const struct file_lookup *l, int code,
 			const struct file_reply *r)
@@ -283,7 +272,7 @@ static void file_answer(struct file *f, const struct file_lookup *l, int code,
 	} else if (!code) {
 		/* A policy update that arrived meanwhile may be newer. */
 		if (l->rule_changes == f->fetcher->files.rule_changes)
-			learn_rules(f, &r->file.rules);
+			f->rules = file_rules(&r->file.rules);
 		learn_again(f, r);
 	} else if (f->has_info) {
 		f->epoch = f->fetcher->cluster->set.live.epoch;
@@ -419,7 +408,7 @@ static bool take_prefetched(struct file *f)
 		return false;
 	}
 	if (f->has_info)
-		learn_rules(f, &c.file.rules);
+		f->rules = file_rules(&c.file.rules);
 	else if (learn(f, &c.file, &err))
 		return false;
 	learn_holders(f, &(struct file_reply){ .holders = c.holders,

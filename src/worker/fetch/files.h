@@ -30,7 +30,6 @@ struct file {
 	bool has_info;
 	uint32_t mount;
 	uint64_t length;
-	unsigned max_replicas; /* from its policy; 0: no limit */
 	/* Its write type is must_cache: it is not persisted. */
 	bool must_cache;
 	char *path;
@@ -64,7 +63,7 @@ struct file {
 	bool was_home; /* This worker is known to have been its home then. */
 	/* First source to try while making a replica; or 0. */
 	uint32_t replicate_from;
-	/* For worker/local: relayed ranges are written to a local replica, as
+	/* Relayed ranges are written to a local replica, as
 	 * allowed at this count of revocations. */
 	bool copies_locally, copies_own_blocks;
 	uint64_t copy_revocations;
@@ -137,8 +136,6 @@ bool file_await_holders(struct file *f, bool exact, struct file_wait *wait);
 /* For bytes that were not found at the recorded location.  `wait` completes
  * when a lookup that is sent after this call succeeds or fails. */
 void file_refresh_info(struct file *f, struct file_wait *wait);
-/* Returns the policy's limit on replicas, or 0 if there is no limit. */
-unsigned file_max_replicas(const struct rules *rules);
 /* Records that the storage could not be read despite all retries.  An immediate
  * new read gets the same error; the kernel sends one for each page whose
  * read-ahead failed.  Do not call it for a fetch that no reader waited for. */

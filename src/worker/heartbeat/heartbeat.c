@@ -63,7 +63,7 @@ static void count_store(struct heartbeat *hb, const struct store_totals *t)
 	metric_set(METRIC_cache_withheld, t->withheld);
 	metric_set(METRIC_cache_used, t->used);
 	metric_set(METRIC_cache_pinned, t->pinned);
-	metric_set(METRIC_local_replicas, t->replicas);
+	metric_set(METRIC_local_replicas, t->roles[STORE_LOCAL_REPLICA]);
 	metric_set(METRIC_local_replica_bytes, t->replica_bytes);
 	metric_add(METRIC_damaged_files, t->corrupt - hb->damaged);
 	metric_add(METRIC_scrubbed_files,
@@ -122,7 +122,7 @@ static schema_named_number_array heartbeat_numbers(
 					totals->dirs_failed };
 	if (hb->handover)
 		out[n++] = (struct named_number){ str_of(NUMBER_HANDOVER), 1 };
-	if (hb->env->has_local_replicas || totals->replicas)
+	if (hb->env->has_local_replicas || totals->roles[STORE_LOCAL_REPLICA])
 		out[n++] = (struct named_number){ str_of(NUMBER_LOCAL_REPLICAS),
 						  1 };
 	return (schema_named_number_array){ out, n };

@@ -69,7 +69,8 @@ static void loader_end(struct file_load *l, const struct file_loaded *loaded)
 	if (l->limit)
 		job_limit_put(&loads->limits, l->limit);
 	l->file->replicate_from = 0;
-	loads->loaded(loads->owner, l->file->id);
+	loads->loaded(loads->owner, l->file->id,
+		      l->order->kind == LOAD_BLOCK && loaded->complete);
 	file_put(l->file);
 	load_order_finish(l->order, l->item, loaded);
 	free(l);

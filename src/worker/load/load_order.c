@@ -1,5 +1,6 @@
 /*
- * Serves the calls `load_files` and `load`, which is a batch of one file.
+ * Serves the calls `load_files`, `load` and `copy`.  The last two are batches
+ * of one file, of which `copy` wants one block.
  *
  * The call first waits until this worker knows the caller's set of workers.
  * All its files then start at once (load.c), and the reply is sent when the
@@ -24,7 +25,8 @@
 
 void loads_init(struct loads *loads, struct worker_env *env,
 		struct fetcher *fetcher, uint64_t max_fetching,
-		void (*loaded)(void *owner, uint64_t file), void *owner)
+		void (*loaded)(void *owner, uint64_t file, bool is_hot),
+		void *owner)
 {
 	loads->env = env;
 	loads->loop = env->loop;
@@ -96,7 +98,9 @@ bool load_order_wants(const struct load_order *o, struct block_id block,
 	uint32_t order[REPLICAS_MAX];
 	unsigned i, n;
 
-	*first = 0;
+	*first = o->from;
+	if (o->kind == LOAD_BLOCK)
+		return block.index == o->block;
 	if (!self || !(o->ids.n ? live->n : chosen.n))
 		return true; /* as far as is known */
 	copies = copies < 1 ? 1 : copies < REPLICAS_MAX ? copies : REPLICAS_MAX;
@@ -171,12 +175,19 @@ static void order_answer(struct load_order *o)
 {
 	const struct load_result *r = o->results;
 
-	if (o->items.at != &o->only)
+	if (o->kind == LOAD_BATCH)
 		rpc_reply(o->call, &(struct load_files_reply){
 					   { r, o->items.n },
 					   { o->fetched, o->preload.n } });
 	else if (r->error)
 		rpc_fail(o->call, -(int)r->error, "%s", r->message.ptr);
+	else if (o->kind == LOAD_BLOCK &&
+		 o->block * o->loads->env->block_size >= o->length)
+		rpc_fail(o->call, -EINVAL, "copy: the file has no such block");
+	else if (o->kind == LOAD_BLOCK)
+		rpc_reply(o->call,
+			  &(struct copy_reply){ .fetched = o->fetched[0],
+						.complete = r->complete });
 	else
 		rpc_reply(o->call,
 			  &(struct load_reply){ .bytes = o->length,
@@ -268,7 +279,7 @@ static void order_start_item(struct load_order *o, const struct load_item *item)
 static void order_start(struct load_order *o)
 {
 	const uint64_t ours = o->loads->cluster->set.live.epoch;
-	const bool is_batch = o->items.at != &o->only;
+	const bool is_batch = o->kind == LOAD_BATCH;
 
 	if (o->epoch && (o->epoch < ours || (is_batch && o->epoch != ours))) {
 		rpc_fail(o->call, ERR_WRONG_EPOCH,
@@ -335,6 +346,7 @@ void serve_load_files(struct loads *loads, struct rpc_call *call,
 		return;
 	}
 	o = mem_alloc(sizeof(*o));
+	o->kind = LOAD_BATCH;
 	o->items = req->files;
 	o->preload = req->preload;
 	o->epoch = req->epoch;
@@ -350,6 +362,7 @@ void serve_load(struct loads *loads, struct rpc_call *call,
 {
 	struct load_order *o = mem_alloc(sizeof(*o));
 
+	o->kind = LOAD_FILE;
 	if (req->file.id == req->id)
 		o->only.file = req->file;
 	o->only.file.id = req->id;
@@ -359,5 +372,18 @@ void serve_load(struct loads *loads, struct rpc_call *call,
 	o->ids = req->workers;
 	o->job = req->job;
 	o->bandwidth = req->bandwidth;
+	order_begin(o, loads, call);
+}
+
+void serve_load_block(struct loads *loads, struct rpc_call *call,
+		      const struct copy_request *req)
+{
+	struct load_order *o = mem_alloc(sizeof(*o));
+
+	o->kind = LOAD_BLOCK;
+	o->only.file.id = req->id;
+	o->items = (schema_load_item_array){ &o->only, 1 };
+	o->block = req->block;
+	o->from = req->from;
 	order_begin(o, loads, call);
 }

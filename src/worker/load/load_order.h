@@ -1,13 +1,20 @@
 /*
- * One `load` or `load_files` call on this worker.  load_order.c receives and
- * answers it, and load.c fetches each of its files.
+ * One `load_files`, `load` or `copy` call on this worker.  load_order.c
+ * receives and answers it, and load.c fetches each of its files.
  */
 #pragma once
 
 #include "worker/load/loads.h"
 
+enum load_kind {
+	LOAD_BATCH, /* `load_files` */
+	LOAD_FILE,  /* `load` */
+	LOAD_BLOCK, /* `copy`: one hot block, wherever its home is */
+};
+
 struct load_order {
 	struct loads *loads;
+	enum load_kind kind;
 	uint64_t job, bandwidth; /* as in LOAD_REQUEST */
 	unsigned requests_per_file;
 	schema_u64_array preload; /* as in LOAD_FILES_REQUEST */
@@ -17,10 +24,11 @@ struct load_order {
 	struct rpc_call *call;
 	uint64_t epoch;
 	schema_load_item_array items; /* valid until the call is answered */
-	struct load_item only;        /* the item of a `load` call */
+	struct load_item only;        /* the item, unless LOAD_BATCH */
+	uint32_t block, from;         /* as in COPY_REQUEST */
 	struct load_result *results;
 	uint64_t *fetched; /* by item */
-	uint64_t length;   /* for the reply to `load` */
+	uint64_t length;   /* of `only` */
 	size_t unfinished;
 	schema_u32_array ids;            /* of the workers that take part, */
 	struct placement_worker *chosen; /* and those of them that are live */
@@ -39,8 +47,8 @@ struct file_loaded {
 
 /* load_order.c */
 
-/* Whether this worker should have the block.  If so, *first is the block's home
- * if that is another worker, and otherwise 0. */
+/* Whether this worker should have the block.  If so, *first is the other worker
+ * to ask first, or 0. */
 bool load_order_wants(const struct load_order *o, struct block_id block,
 		      unsigned copies, uint32_t *first);
 /* The first byte from `at` on that this worker should have and lacks, or

@@ -2,7 +2,7 @@
  * The load module preloads files into this worker's cache, for `acached fs
  * load` and for other jobs of the master.
  *
- *	load_order.h the calls `load_files` and `load`
+ *	load_order.h the calls `load_files`, `load` and `copy`
  *	load.c       fetches one file
  *	job_limit.h  the bandwidth limit of a job
  *	throttle.h   gives client reads priority over jobs that have no limit
@@ -26,8 +26,9 @@ struct loads {
 	struct cluster *cluster;
 	struct fetcher *fetcher;
 	uint64_t max_fetching; /* bytes of all fetches in flight, at most */
-	/* The load of a file has ended, with any result. */
-	void (*loaded)(void *owner, uint64_t file);
+	/* A load has ended, with any result.  `is_hot`: it was a `copy` call,
+	 * and the block is complete. */
+	void (*loaded)(void *owner, uint64_t file, bool is_hot);
 	void *owner;
 
 	/* Calls that follow each other closely count as one load. */
@@ -43,7 +44,8 @@ struct loads {
 /* `loads` must be zeroed. */
 void loads_init(struct loads *loads, struct worker_env *env,
 		struct fetcher *fetcher, uint64_t max_fetching,
-		void (*loaded)(void *owner, uint64_t file), void *owner);
+		void (*loaded)(void *owner, uint64_t file, bool is_hot),
+		void *owner);
 
 /* Bracket a call that preloads data.  Its fetches carry `number`, which lets
  * the store prefer their bytes to those that were not used since the load
@@ -51,6 +53,9 @@ void loads_init(struct loads *loads, struct worker_env *env,
 void load_begin(struct loads *loads);
 void load_end(struct loads *loads);
 
+/* Serves a `copy` call that asks for a replica. */
+void serve_load_block(struct loads *loads, struct rpc_call *call,
+		      const struct copy_request *req);
 void serve_load(struct loads *loads, struct rpc_call *call,
 		const struct load_request *req);
 void serve_load_files(struct loads *loads, struct rpc_call *call,

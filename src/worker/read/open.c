@@ -239,7 +239,7 @@ static void on_replica(struct local_open *open, enum local_replica result)
 		.length = open->length,
 		.complete = result >= LOCAL_REPLICA_COPYING,
 		.replica = result,
-		.quiet = o->reads->local->quiet,
+		.quiet = o->reads->replicas->quiet,
 		.report_ms = use_report_ms(o->reads),
 		.epoch = o->reads->cluster->set.live.epoch,
 	};
@@ -263,7 +263,7 @@ static void open_replica(struct reads *reads, struct rpc_call *call,
 	o->id = store_replica_id(req->id);
 	o->grant = req->grant;
 	o->open.done = on_replica;
-	local_replicas_open(reads->local, &o->open, req->id);
+	local_replicas_open(reads->replicas, &o->open, req->id);
 }
 
 /* For somebody who has it open: the descriptor, if it can be had by now. */
@@ -276,7 +276,7 @@ static void grant_late(struct reads *reads, struct rpc_call *call, uint64_t id)
 
 	if (fd >= 0)
 		accounting_note_late_grant(reads->fetcher, id);
-	if (local && fd < 0 && reads->local->enabled) {
+	if (local && fd < 0 && reads->replicas->local_enabled) {
 		fd = grant_take(reads, session, store_replica_id(id), true);
 		reply.replica = LOCAL_REPLICA_PRESENT;
 	}
@@ -354,8 +354,8 @@ void serve_release(struct reads *reads, struct rpc_call *call,
 	size_t i;
 
 	if (req->replicas) {
-		local_replicas_note_opens(reads->local, req->opened);
-		reply.quiet = reads->local->quiet;
+		local_replicas_note_opens(reads->replicas, req->opened);
+		reply.quiet = reads->replicas->quiet;
 		rpc_reply(call, &reply);
 		return;
 	}

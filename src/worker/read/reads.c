@@ -13,7 +13,6 @@ void reads_init(struct reads *reads, struct worker_env *env,
 	reads->fetcher = o->fetcher;
 	reads->loads = o->loads;
 	reads->replicas = o->replicas;
-	reads->local = o->local;
 	list_init(&reads->waiting);
 	mappings_init(&reads->mappings);
 }

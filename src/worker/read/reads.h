@@ -15,19 +15,17 @@
 
 #include "worker/fetch/fetcher.h"
 #include "worker/load/loads.h"
-#include "worker/local/local_replicas.h"
 #include "worker/read/busiest.h"
 #include "worker/read/grants.h"
 #include "worker/read/mappings.h"
 #include "worker/read/use.h"
-#include "worker/replicas/hot_replicas.h"
+#include "worker/replicas/replicas.h"
 
 struct reads_options {
 	struct budget *budget;
 	struct fetcher *fetcher;
-	struct loads *loads;           /* slowed down while clients read */
-	struct hot_replicas *replicas; /* counts the uses of each block */
-	struct local_replicas *local;
+	struct loads *loads;       /* slowed down while clients read */
+	struct replicas *replicas; /* counts the uses of each block */
 };
 
 struct reads {
@@ -38,8 +36,7 @@ struct reads {
 	struct budget *budget;
 	struct fetcher *fetcher;
 	struct loads *loads;
-	struct hot_replicas *replicas;
-	struct local_replicas *local;
+	struct replicas *replicas;
 
 	uint64_t bytes;      /* requested by the `read` calls in progress */
 	struct list waiting; /* calls that would exceed the limit on `bytes` */

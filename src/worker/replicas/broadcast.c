@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "worker/fetch/broadcast_fetch.h"
-#include "worker/replicas/hot_replicas.h"
+#include "worker/replicas/replicas.h"
 
 #define SLOTS       1024  /* a power of two */
 #define TOGETHER_MS 2000  /* Readers this close in time are concurrent. */
@@ -41,13 +41,13 @@ static unsigned slot_of(uint64_t file, uint64_t part)
 	       SLOTS;
 }
 
-void broadcasts_close(struct hot_replicas *replicas)
+void broadcasts_close(struct replicas *replicas)
 {
 	free(replicas->broadcast.units);
 	free(replicas->broadcast.blocks);
 }
 
-static bool is_large(const struct hot_replicas *replicas, uint64_t file)
+static bool is_large(const struct replicas *replicas, uint64_t file)
 {
 	const struct file *f = file_find(replicas->fetcher, file);
 	struct store_file_state st = { 0 };
@@ -59,7 +59,7 @@ static bool is_large(const struct hot_replicas *replicas, uint64_t file)
 }
 
 /* Records a read, and returns whether several clients are reading the block. */
-static bool is_shared(struct hot_replicas *replicas, struct block_id block,
+static bool is_shared(struct replicas *replicas, struct block_id block,
 		      uint64_t reader)
 {
 	const uint64_t now_ms = loop_now_ms(replicas->loop);
@@ -89,7 +89,7 @@ static uint32_t broadcast_worker_beside(const struct peer_set *set,
 	return p && !p->away ? near : by_address;
 }
 
-unsigned broadcast_recommend_workers(struct hot_replicas *replicas,
+unsigned broadcast_recommend_workers(struct replicas *replicas,
 				     struct block_id block,
 				     const struct rpc_call *call, uint32_t near,
 				     uint32_t *out)
@@ -113,7 +113,7 @@ unsigned broadcast_recommend_workers(struct hot_replicas *replicas,
 	return out[0] != 0;
 }
 
-static bool is_sent(const struct hot_replicas *replicas,
+static bool is_sent(const struct replicas *replicas,
 		    const struct broadcast_range *r,
 		    const struct broadcast_range *wanted)
 {
@@ -125,7 +125,7 @@ static bool is_sent(const struct hot_replicas *replicas,
 	       wanted->at_ms < r->at_ms + SENT_MS;
 }
 
-uint32_t broadcast_join_chain(struct hot_replicas *replicas, uint64_t file,
+uint32_t broadcast_join_chain(struct replicas *replicas, uint64_t file,
 			      uint64_t offset, uint32_t len, uint32_t asker)
 {
 	const struct broadcast_range wanted = {

@@ -20,7 +20,7 @@
 #include "core/policy/placement.h"
 
 struct rpc_call;
-struct hot_replicas;
+struct replicas;
 
 /* Zero it to initialize it. */
 struct broadcasts {
@@ -28,17 +28,17 @@ struct broadcasts {
 	struct shared_block *blocks;  /* likewise */
 };
 
-void broadcasts_close(struct hot_replicas *replicas);
+void broadcasts_close(struct replicas *replicas);
 
 /* Lists the workers to recommend to a client that opens or reads the block, and
  * returns their number.  These are the workers with a replica, or else the
  * worker on the client's host if the client should join a broadcast.
  * `near` is that of the request. */
-unsigned broadcast_recommend_workers(struct hot_replicas *replicas,
+unsigned broadcast_recommend_workers(struct replicas *replicas,
 				     struct block_id block,
 				     const struct rpc_call *call, uint32_t near,
 				     uint32_t *out);
 /* The worker `asker` requests a range, and becomes the end of its chain.
  * Returns the worker to read it from, or 0 for this one. */
-uint32_t broadcast_join_chain(struct hot_replicas *replicas, uint64_t file,
+uint32_t broadcast_join_chain(struct replicas *replicas, uint64_t file,
 			      uint64_t offset, uint32_t len, uint32_t asker);

@@ -14,14 +14,11 @@
  * existing replicas are found again when they are needed.
  */
 
-#include "worker/replicas/hot_replicas.h"
-
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
-#include "store/replicas.h"
 #include "worker/replicas/plans.h"
 
 #define LOG_MODULE "worker"
@@ -38,13 +35,13 @@ struct fresh_neighbours {
 	unsigned n;
 };
 
-static void start_tick(struct hot_replicas *replicas);
+static void start_tick(struct replicas *replicas);
 
 /* ---- plans ---- */
 
 /* Returns whether we plan the block's replicas.  An outdated version needs
  * none. */
-static bool is_ours(const struct hot_replicas *replicas, struct block_id block)
+static bool is_ours(const struct replicas *replicas, struct block_id block)
 {
 	const struct peer_set *set = &replicas->cluster->set;
 
@@ -56,7 +53,7 @@ static bool is_ours(const struct hot_replicas *replicas, struct block_id block)
 
 /* Creates plans for our blocks that are used enough.  Returns whether any block
  * has been used recently. */
-static bool plan_hot(struct hot_replicas *replicas, uint64_t now_ms)
+static bool plan_hot(struct replicas *replicas, uint64_t now_ms)
 {
 	const struct warm_block *at = replicas->heat.at;
 	const struct warm_block *end = at + (at ? HEAT_BLOCKS : 0);
@@ -68,7 +65,7 @@ static bool plan_hot(struct hot_replicas *replicas, uint64_t now_ms)
 		warm |= uses > 0;
 		if (uses < REPLICAS_HOT / 2 || !is_ours(replicas, at->block) ||
 		    plan_find(replicas, at->block) ||
-		    !hot_replicas_has_block(replicas, at->block))
+		    !replicas_has_block(replicas, at->block))
 			continue;
 		plan_add(replicas, at->block, uses);
 	}
@@ -79,7 +76,7 @@ static bool plan_hot(struct hot_replicas *replicas, uint64_t now_ms)
 
 struct copy_request_call {
 	struct cluster_call call;
-	struct hot_replicas *replicas;
+	struct replicas *replicas;
 	struct block_id block;
 	bool spare; /* The call only marks a replica as reclaimable. */
 };
@@ -90,7 +87,7 @@ static void on_copy_reply(struct cluster_call *call, int code,
 	struct copy_request_call *m =
 		container_of(call, struct copy_request_call, call);
 	const struct copy_reply *r = reply;
-	struct hot_replicas *replicas = m->replicas;
+	struct replicas *replicas = m->replicas;
 	struct replica_plan *p = plan_find(replicas, m->block);
 	struct planned_replica *at =
 		p ? plan_find_replica(p, call->worker) : NULL;
@@ -118,9 +115,8 @@ static void on_copy_reply(struct cluster_call *call, int code,
 	free(m);
 }
 
-static void send_copy(struct hot_replicas *replicas,
-		      const struct replica_plan *p, uint32_t worker,
-		      uint32_t from, bool spare)
+static void send_copy(struct replicas *replicas, const struct replica_plan *p,
+		      uint32_t worker, uint32_t from, bool spare)
 {
 	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
@@ -155,9 +151,9 @@ static bool has_some(const struct file *f, uint32_t worker)
 }
 
 /* Appends a worker to `out` if it has a replica or could take one. */
-static void list_worker(const struct hot_replicas *replicas,
-			struct replica_plan *p, const struct neighbour *n,
-			struct replicas_worker *out, unsigned *n_out)
+static void list_worker(const struct replicas *replicas, struct replica_plan *p,
+			const struct neighbour *n, struct replicas_worker *out,
+			unsigned *n_out)
 {
 	const struct peer *peer =
 		peer_set_get_live(&replicas->cluster->set, n->id);
@@ -174,15 +170,14 @@ static void list_worker(const struct hot_replicas *replicas,
 	};
 }
 
-static bool is_fresh(const struct hot_replicas *replicas,
-		     const struct neighbour *n)
+static bool is_fresh(const struct replicas *replicas, const struct neighbour *n)
 {
 	return n->heard_ms &&
 	       loop_now_ms(replicas->loop) < n->heard_ms + FRESH_MS;
 }
 
 /* Finds the workers whose load is known, once for all plans. */
-static struct fresh_neighbours find_fresh(const struct hot_replicas *replicas)
+static struct fresh_neighbours find_fresh(const struct replicas *replicas)
 {
 	const struct worker_set *live = &replicas->cluster->set.live;
 	struct fresh_neighbours fresh = { 0 };
@@ -202,8 +197,7 @@ static struct fresh_neighbours find_fresh(const struct hot_replicas *replicas)
 /* Lists the workers that have a replica or could take one, and returns their
  * number.  Each block starts at a different worker, which spreads the replicas
  * when all workers are idle. */
-static unsigned list_workers(struct hot_replicas *replicas,
-			     struct replica_plan *p,
+static unsigned list_workers(struct replicas *replicas, struct replica_plan *p,
 			     struct fresh_neighbours fresh,
 			     struct replicas_worker *out)
 {
@@ -222,7 +216,7 @@ static unsigned list_workers(struct hot_replicas *replicas,
 	return k;
 }
 
-static void add_replicas(struct hot_replicas *replicas, struct replica_plan *p,
+static void add_replicas(struct replicas *replicas, struct replica_plan *p,
 			 unsigned more, const struct replicas_worker *all,
 			 unsigned n_all)
 {
@@ -243,9 +237,9 @@ static void add_replicas(struct hot_replicas *replicas, struct replica_plan *p,
 	}
 }
 
-static void release_replicas(struct hot_replicas *replicas,
-			     struct replica_plan *p, unsigned fewer,
-			     struct replicas_worker *all, unsigned n_all)
+static void release_replicas(struct replicas *replicas, struct replica_plan *p,
+			     unsigned fewer, struct replicas_worker *all,
+			     unsigned n_all)
 {
 	uint32_t id;
 	unsigned i;
@@ -261,8 +255,7 @@ static void release_replicas(struct hot_replicas *replicas,
 }
 
 /* Removes the replicas of workers that have left or failed. */
-static void forget_lost(const struct hot_replicas *replicas,
-			struct replica_plan *p)
+static void forget_lost(const struct replicas *replicas, struct replica_plan *p)
 {
 	unsigned i;
 
@@ -272,7 +265,7 @@ static void forget_lost(const struct hot_replicas *replicas,
 			plan_remove_replica(p, &p->at[i]);
 }
 
-static void decide_known(struct hot_replicas *replicas, struct replica_plan *p,
+static void decide_known(struct replicas *replicas, struct replica_plan *p,
 			 struct fresh_neighbours fresh, uint64_t now_ms)
 {
 	static const char *const reasons[] = {
@@ -288,6 +281,7 @@ static void decide_known(struct hot_replicas *replicas, struct replica_plan *p,
 	all = mem_array(fresh.n + p->n + 1, sizeof(*all));
 	n = list_workers(replicas, p, fresh, all);
 	p->state.copies = p->n + 1;
+	p->state.max = p->file->rules.max_replicas;
 	p->state.live = n < PLAN_REPLICAS_MAX ? n + 1 : PLAN_REPLICAS_MAX + 1;
 	p->state.heat = heat_uses(&replicas->heat, p->block, now_ms);
 	p->state.waits = replicas->reads;
@@ -313,11 +307,11 @@ static void decide_known(struct hot_replicas *replicas, struct replica_plan *p,
 		plan_remove(replicas, p);
 }
 
-static void decide(struct hot_replicas *replicas, struct replica_plan *p,
+static void decide(struct replicas *replicas, struct replica_plan *p,
 		   struct fresh_neighbours fresh, uint64_t now_ms)
 {
 	forget_lost(replicas, p);
-	if (!hot_replicas_has_block(replicas, p->block))
+	if (!replicas_has_block(replicas, p->block))
 		plan_remove(replicas, p); /* The block has been dropped. */
 	else if (!p->file->has_info && list_empty(&p->info.link))
 		plan_remove(replicas,
@@ -331,8 +325,7 @@ static void decide(struct hot_replicas *replicas, struct replica_plan *p,
 
 static void on_tick(struct timer *t)
 {
-	struct hot_replicas *replicas =
-		container_of(t, struct hot_replicas, tick);
+	struct replicas *replicas = container_of(t, struct replicas, tick);
 	const uint64_t now_ms = loop_now_ms(replicas->loop);
 	struct fresh_neighbours fresh;
 	struct list *l, *next;
@@ -360,7 +353,7 @@ static void on_tick(struct timer *t)
 		start_tick(replicas);
 }
 
-static void start_tick(struct hot_replicas *replicas)
+static void start_tick(struct replicas *replicas)
 {
 	if (replicas->ticking || replicas->env->stopping)
 		return;
@@ -368,66 +361,34 @@ static void start_tick(struct hot_replicas *replicas)
 	loop_timer_start(replicas->loop, &replicas->tick, TICK_MS, on_tick);
 }
 
-void hot_replicas_note_open(struct hot_replicas *replicas, uint64_t file)
+void hot_replicas_note_open(struct replicas *replicas, uint64_t file)
 {
 	heat_opened(&replicas->heat, file, loop_now_ms(replicas->loop));
 	start_tick(replicas);
 }
 
-void hot_replicas_note_read(struct hot_replicas *replicas,
-			    struct block_id block, const struct rpc_call *call)
+void hot_replicas_note_read(struct replicas *replicas, struct block_id block,
+			    const struct rpc_call *call)
 {
 	replicas->reads++;
 	heat_read(&replicas->heat, block, call, loop_now_ms(replicas->loop));
 	start_tick(replicas);
 }
 
-void hot_replicas_note_read_end(struct hot_replicas *replicas)
+void hot_replicas_note_read_end(struct replicas *replicas)
 {
 	replicas->reads--;
 }
 
-void hot_replicas_init(struct hot_replicas *replicas, struct worker_env *env,
-		       struct fetcher *fetcher, struct loads *loads)
-{
-	replicas->env = env;
-	replicas->loop = env->loop;
-	replicas->store = env->store;
-	replicas->cluster = env->cluster;
-	replicas->fetcher = fetcher;
-	replicas->loads = loads;
-	list_init(&replicas->plans);
-	list_init(&replicas->tick.link);
-	map_init(&replicas->by_block);
-	map_init(&replicas->kept);
-	map_init(&replicas->neighbours);
-}
-
-void hot_replicas_stop(struct hot_replicas *replicas)
+void hot_replicas_stop(struct replicas *replicas)
 {
 	loop_timer_stop(&replicas->tick);
 }
 
-void hot_replicas_forget(struct hot_replicas *replicas)
+void hot_replicas_forget(struct replicas *replicas)
 {
 	while (!list_empty(&replicas->plans))
 		plan_remove(replicas, list_entry(replicas->plans.next,
 						 struct replica_plan, link));
-	map_close(&replicas->kept);
-	map_init(&replicas->kept);
 	heat_close(&replicas->heat);
-}
-
-void hot_replicas_close(struct hot_replicas *replicas)
-{
-	struct map_slot *slot;
-	size_t at = 0;
-
-	hot_replicas_forget(replicas);
-	map_close(&replicas->by_block);
-	while ((slot = map_next(&replicas->neighbours, &at)))
-		free(slot->value);
-	map_close(&replicas->neighbours);
-	pins_close(replicas);
-	broadcasts_close(replicas);
 }

@@ -7,13 +7,13 @@
 
 #include "base/mem.h"
 #include "runtime/timeout.h"
-#include "worker/replicas/hot_replicas.h"
 #include "worker/replicas/plans.h"
+#include "worker/replicas/replicas.h"
 
 #define OTHERS          8 /* workers without a replica that each round polls */
 #define POLL_TIMEOUT_MS timeout_scaled(2000)
 
-struct neighbour *neighbour_get(struct hot_replicas *replicas, uint32_t id)
+struct neighbour *neighbour_get(struct replicas *replicas, uint32_t id)
 {
 	struct neighbour *n = map_get(&replicas->neighbours, id);
 
@@ -27,7 +27,7 @@ struct neighbour *neighbour_get(struct hot_replicas *replicas, uint32_t id)
 
 struct load_poll {
 	struct cluster_call call;
-	struct hot_replicas *replicas;
+	struct replicas *replicas;
 	uint64_t *ids;
 	uint32_t *blocks;
 	size_t n, capacity;
@@ -36,7 +36,7 @@ struct load_poll {
 static void on_busy(struct cluster_call *call, int code, const void *reply)
 {
 	struct load_poll *ask = container_of(call, struct load_poll, call);
-	struct hot_replicas *replicas = ask->replicas;
+	struct replicas *replicas = ask->replicas;
 	const struct busy_reply *r = reply;
 	struct neighbour *n;
 	struct planned_replica *at;
@@ -66,7 +66,7 @@ static void on_busy(struct cluster_call *call, int code, const void *reply)
 
 /* Returns the request for a worker.  Blocks are added to it until it is
  * sent. */
-static struct load_poll *poll_for(struct hot_replicas *replicas,
+static struct load_poll *poll_for(struct replicas *replicas,
 				  struct neighbour *n)
 {
 	if (!n->ask) {
@@ -89,7 +89,7 @@ static void poll_add_block(struct load_poll *ask, struct block_id block)
 	ask->blocks[ask->n++] = block.index;
 }
 
-static void poll_send(struct hot_replicas *replicas, struct neighbour *n)
+static void poll_send(struct replicas *replicas, struct neighbour *n)
 {
 	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
@@ -108,7 +108,7 @@ static void poll_send(struct hot_replicas *replicas, struct neighbour *n)
 
 /* Each worker starts at a different position in the set.  Otherwise all would
  * place their replicas on the same few workers. */
-void neighbours_poll(struct hot_replicas *replicas)
+void neighbours_poll(struct replicas *replicas)
 {
 	const struct worker_set *live = &replicas->cluster->set.live;
 	const unsigned first =

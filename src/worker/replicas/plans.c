@@ -10,14 +10,14 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/replicas/hot_replicas.h"
+#include "worker/replicas/replicas.h"
 
 static uint64_t key_of(struct block_id block)
 {
 	return block.file + block.index * UINT64_C(0x9e3779b97f4a7c15);
 }
 
-struct replica_plan *plan_find(const struct hot_replicas *replicas,
+struct replica_plan *plan_find(const struct replicas *replicas,
 			       struct block_id block)
 {
 	struct replica_plan *p = map_get(&replicas->by_block, key_of(block));
@@ -27,7 +27,7 @@ struct replica_plan *plan_find(const struct hot_replicas *replicas,
 		       : NULL;
 }
 
-void plan_remove(struct hot_replicas *replicas, struct replica_plan *p)
+void plan_remove(struct replicas *replicas, struct replica_plan *p)
 {
 	map_remove(&replicas->by_block, key_of(p->block));
 	list_remove(&p->link);
@@ -36,17 +36,13 @@ void plan_remove(struct hot_replicas *replicas, struct replica_plan *p)
 	free(p);
 }
 
-static void on_info(struct file_wait *wait, int code,
+/* The next decision finds the result in the file. */
+static void on_info(struct file_wait *wait ATTR_UNUSED, int code ATTR_UNUSED,
 		    const struct err *err ATTR_UNUSED)
 {
-	struct replica_plan *p = container_of(wait, struct replica_plan, info);
-
-	if (!code)
-		p->state.max = p->file->max_replicas;
 }
 
-void plan_add(struct hot_replicas *replicas, struct block_id block,
-	      unsigned uses)
+void plan_add(struct replicas *replicas, struct block_id block, unsigned uses)
 {
 	struct replica_plan *p;
 
@@ -60,24 +56,7 @@ void plan_add(struct hot_replicas *replicas, struct block_id block,
 	p->file = file_get(replicas->fetcher, block.file);
 	p->info.done = on_info;
 	list_init(&p->info.link);
-	if (file_await_info(p->file, &p->info))
-		on_info(&p->info, 0, NULL);
-}
-
-void hot_replicas_apply_policy(struct hot_replicas *replicas, uint64_t file,
-			       const struct rules *rules)
-{
-	struct list *l = replicas->plans.next;
-	struct file *f = file_find(replicas->fetcher, file);
-	struct replica_plan *p;
-
-	if (f)
-		f->max_replicas = file_max_replicas(rules);
-	for (; f && l != &replicas->plans; l = l->next) {
-		p = list_entry(l, struct replica_plan, link);
-		if (p->file == f)
-			p->state.max = f->max_replicas;
-	}
+	(void)file_await_info(p->file, &p->info);
 }
 
 struct planned_replica *plan_find_replica(struct replica_plan *p,
@@ -97,7 +76,7 @@ void plan_remove_replica(struct replica_plan *p, struct planned_replica *at)
 	*at = p->at[--p->n];
 }
 
-unsigned hot_replicas_list_replicas(struct hot_replicas *replicas,
+unsigned hot_replicas_list_replicas(struct replicas *replicas,
 				    struct block_id block,
 				    uint32_t out[PLAN_REPLICAS_MAX])
 {
@@ -129,47 +108,50 @@ static const char *const reasons[] = {
 };
 
 /* Appends to the first `len` bytes of `out`. */
-static void describe(const struct hot_replicas *replicas,
-		     const struct replica_plan *p, char out[HOT_REPLICAS_TEXT],
+static void describe(const struct replicas *replicas,
+		     const struct replica_plan *p, char out[REPLICAS_TEXT],
 		     size_t len)
 {
 	unsigned i;
 
-	len += (size_t)snprintf(out + len, HOT_REPLICAS_TEXT - len,
+	len += (size_t)snprintf(out + len, REPLICAS_TEXT - len,
 				"%u %s, on worker%s %" PRIu32, p->n + 1,
 				p->n ? "copies" : "copy", p->n ? "s" : "",
 				replicas->env->id);
-	for (i = 0; i < p->n && len + 100 < HOT_REPLICAS_TEXT; i++)
-		len += (size_t)snprintf(out + len, HOT_REPLICAS_TEXT - len,
+	for (i = 0; i < p->n && len + 100 < REPLICAS_TEXT; i++)
+		len += (size_t)snprintf(out + len, REPLICAS_TEXT - len,
 					", %" PRIu32 "%s", p->at[i].worker,
 					p->at[i].here ? "" : " (coming)");
-	snprintf(out + len, HOT_REPLICAS_TEXT - len, "%s: %s (%u uses)",
+	snprintf(out + len, REPLICAS_TEXT - len, "%s: %s (%u uses)",
 		 i < p->n ? " and others" : "", reasons[p->why], p->state.heat);
 }
 
-void hot_replicas_explain(const struct hot_replicas *replicas, uint64_t file,
-			  char out[HOT_REPLICAS_TEXT])
+void replicas_explain(const struct replicas *replicas, uint64_t file,
+		      enum store_role role, char out[REPLICAS_TEXT])
 {
-	const struct block_id first = { .file = file };
-	const struct replica_plan *p = plan_find(replicas, first);
-	const uintptr_t kept = (uintptr_t)map_get(&replicas->kept, file);
+	static const char *const roles[STORE_ROLES] = {
+		[STORE_HOT_REPLICA] = "a copy, as many read it",
+		[STORE_LOADED_REPLICA] =
+			"a copy, loaded while its home worker was restarting",
+		[STORE_SPARE_REPLICA] =
+			"a spare copy: the first to go when room is needed",
+		[STORE_LOCAL_REPLICA] =
+			"a local replica in spare space, because "
+			"this host reads the file repeatedly",
+	};
+	const struct replica_plan *p =
+		plan_find(replicas, (struct block_id){ .file = file });
 
-	out[0] = '\0';
-	if (p)
+	if (p && role != STORE_LOCAL_REPLICA)
 		describe(replicas, p, out, 0);
-	else if (kept == REPLICA_IN_USE)
-		snprintf(out, HOT_REPLICAS_TEXT, "a copy, as many read it");
-	else if (kept == REPLICA_LOADED)
-		snprintf(out, HOT_REPLICAS_TEXT,
-			 "a copy, loaded while its home worker was restarting");
-	else if (kept == REPLICA_RECLAIMABLE)
-		snprintf(out, HOT_REPLICAS_TEXT,
-			 "a spare copy: the first to go when room is needed");
+	else
+		snprintf(out, REPLICAS_TEXT, "%s",
+			 roles[role] ? roles[role] : "");
 }
 
-bool hot_replicas_describe_next(const struct hot_replicas *replicas,
+bool hot_replicas_describe_next(const struct replicas *replicas,
 				const struct replica_plan **at,
-				char out[HOT_REPLICAS_TEXT])
+				char out[REPLICAS_TEXT])
 {
 	const struct list *l = *at ? (*at)->link.next : replicas->plans.next;
 	int len;
@@ -178,7 +160,7 @@ bool hot_replicas_describe_next(const struct hot_replicas *replicas,
 		*at = list_entry(l, const struct replica_plan, link);
 		if (!(*at)->n)
 			continue;
-		len = snprintf(out, HOT_REPLICAS_TEXT,
+		len = snprintf(out, REPLICAS_TEXT,
 			       "file %" PRIu64 ", block %" PRIu32 ": ",
 			       (*at)->block.file, (*at)->block.index);
 		describe(replicas, *at, out, (size_t)len);

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "worker/fetch/files.h"
-#include "worker/replicas/hot_replicas.h"
+#include "worker/replicas/replicas.h"
 
 /* A replica on another worker; complete if `here`, and otherwise being made. */
 struct planned_replica {
@@ -30,11 +30,10 @@ struct replica_plan {
 };
 
 /* Returns the block's plan, or NULL. */
-struct replica_plan *plan_find(const struct hot_replicas *replicas,
+struct replica_plan *plan_find(const struct replicas *replicas,
 			       struct block_id block);
-void plan_add(struct hot_replicas *replicas, struct block_id block,
-	      unsigned uses);
-void plan_remove(struct hot_replicas *replicas, struct replica_plan *p);
+void plan_add(struct replicas *replicas, struct block_id block, unsigned uses);
+void plan_remove(struct replicas *replicas, struct replica_plan *p);
 /* Returns the worker's replica, or NULL. */
 struct planned_replica *plan_find_replica(struct replica_plan *p,
 					  uint32_t worker);
@@ -51,7 +50,7 @@ struct neighbour {
 };
 
 /* Finds or creates the worker's entry. */
-struct neighbour *neighbour_get(struct hot_replicas *replicas, uint32_t id);
+struct neighbour *neighbour_get(struct replicas *replicas, uint32_t id);
 /* Polls the load and the use counts of all workers that have replicas of our
  * blocks, and of a few others in rotation. */
-void neighbours_poll(struct hot_replicas *replicas);
+void neighbours_poll(struct replicas *replicas);

@@ -137,7 +137,7 @@ static void a_pin_overrides_evict_first(void **state ATTR_UNUSED)
 	assert_int_equal(count_cached(20, 40), 20);
 	/* A reclaimable replica is evicted even though it is pinned. */
 	for (i = 30; i < 40; i++)
-		store_set_eviction(f.store, i, STORE_EVICTS_RECLAIMABLE);
+		store_set_role(f.store, i, STORE_SPARE_REPLICA);
 	fill_small(1200, 1260, &no_rules);
 	assert_int_equal(count_cached(20, 30), 10);
 	assert_int_equal(count_cached(30, 40), 0);
@@ -153,7 +153,7 @@ static void a_reclaimable_replica_does_not_evict_itself(
 	f.rules = pinned;
 	assert_int_equal(fill_range(0, 4 * MIB, 0, MIB), MIB);
 	fill_small(1000, 1100, &pinned);
-	store_set_eviction(f.store, 0, STORE_EVICTS_RECLAIMABLE);
+	store_set_role(f.store, 0, STORE_SPARE_REPLICA);
 	f.rules = pinned;
 	assert_int_equal(fill_range(0, 4 * MIB, MIB, MIB), ERR_NOT_ADMITTED);
 	f.rules = no_rules;

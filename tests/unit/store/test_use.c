@@ -242,7 +242,7 @@ static void replicas_displace_only_idle_files(void **state ATTR_UNUSED)
 	for (; store_admits_replica(f.store, id, SIZE, &f.rules); id++)
 		assert_int_equal(fill(store_replica_id(id), SIZE), SIZE);
 	assert_int_equal(fill(store_replica_id(id), SIZE), ERR_NOT_ADMITTED);
-	assert_int_equal(totals().replicas, 5);
+	assert_int_equal(totals().roles[STORE_LOCAL_REPLICA], 5);
 	assert_int_equal(cached(BUSY), 9);
 	assert_int_equal(close(store_grant(f.store, store_replica_id(NEW))), 0);
 	/* The last idle file goes before the replicas do. */

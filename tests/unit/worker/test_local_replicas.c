@@ -336,13 +336,14 @@ static uint64_t overfill(void)
 	start_with(4 * MIB);
 	for (unsigned i = 0; i < 20; i++)
 		id = read_twice(id, (struct rules){ 0 });
-	assert_in_range(totals().replicas, 12, 14);
+	assert_in_range(totals().roles[STORE_LOCAL_REPLICA], 12, 14);
 	return id;
 }
 
 static void a_full_cache_keeps_its_replicas(void **state ATTR_UNUSED)
 {
-	const uint64_t last = overfill(), replicas = totals().replicas;
+	const uint64_t last = overfill(),
+		       replicas = totals().roles[STORE_LOCAL_REPLICA];
 	uint64_t hits = 0;
 
 	for (unsigned epoch = 0; epoch < 6; epoch++)
@@ -380,7 +381,7 @@ static void replicas_go_first_and_displace_nothing(void **state ATTR_UNUSED)
 	}
 	for (unsigned i = 0; i < 3; i++)
 		assert_int_equal(use(last), LOCAL_REPLICA_NONE);
-	assert_int_equal(totals().replicas, 0);
+	assert_int_equal(totals().roles[STORE_LOCAL_REPLICA], 0);
 	assert_int_equal(totals().files, 15);
 }
 
@@ -401,7 +402,9 @@ static void granted_replicas_are_recalled_ahead(void **state ATTR_UNUSED)
 	for (unsigned i = 0; i < 15 && !f.n_let_go; i++) {
 		put_file(id = next_id(id, READER), SIZE);
 		read_blocks(id, true);
-		assert_int_equal(totals().files - totals().replicas, i + 1);
+		assert_int_equal(totals().files -
+					 totals().roles[STORE_LOCAL_REPLICA],
+				 i + 1);
 	}
 	assert_int_equal(f.let_go[0], req.id);
 	assert_int_equal(
@@ -476,13 +479,13 @@ static void replicas_count_towards_a_quota(void **state ATTR_UNUSED)
 	first = next_id(0, HOME);
 	for (unsigned i = 0; i < 2; i++)
 		id = read_twice(id, quota);
-	assert_int_equal(totals().replicas, 2);
+	assert_int_equal(totals().roles[STORE_LOCAL_REPLICA], 2);
 	for (uint64_t i = 0, own = 0; i < 3; i++) {
 		put_file(own = next_id(own, READER), SIZE);
 		f.files[own].rules = quota;
 		read_blocks(own, true);
 		assert_int_equal(totals().files, 3);
-		assert_int_equal(totals().replicas, 2 - i);
+		assert_int_equal(totals().roles[STORE_LOCAL_REPLICA], 2 - i);
 	}
 	assert_int_equal(use(first), LOCAL_REPLICA_NONE);
 }
@@ -521,10 +524,10 @@ static void a_replica_ends_with_its_primary(void **state ATTR_UNUSED)
 		never = replicated(stale = replicated(freed = replicated(0))));
 	drop_at_home(freed, false);
 	drop_at_home(stale, true);
-	assert_int_equal(totals().replicas,
+	assert_int_equal(totals().roles[STORE_LOCAL_REPLICA],
 			 4); /* An idle worker asks nothing. */
 	set_policy(never, (struct rules){ .never = true });
-	assert_int_equal(totals().replicas, 1);
+	assert_int_equal(totals().roles[STORE_LOCAL_REPLICA], 1);
 	assert_true(has_replica(kept));
 }
 
@@ -549,7 +552,7 @@ static void the_leader_has_replicas_dropped_at_once(void **state ATTR_UNUSED)
 	call_worker(READER, RPC_WORKER_METHOD(drop_replicas), &req, &reply,
 		    sizeof(reply));
 	assert_false(has_replica(ids[1]));
-	assert_int_equal(totals().replicas, 2);
+	assert_int_equal(totals().roles[STORE_LOCAL_REPLICA], 2);
 }
 
 static void a_restart_makes_up_for_missed_drops(void **state ATTR_UNUSED)
@@ -589,9 +592,10 @@ static void a_check_spans_slices_and_calls(void **state ATTR_UNUSED)
 		store_fill(f.nodes[READER].store, &fills[i], on_filled);
 	}
 	run(1000);
-	assert_int_equal(totals().replicas, ARRAY_SIZE(fills) + 1);
+	assert_int_equal(totals().roles[STORE_LOCAL_REPLICA],
+			 ARRAY_SIZE(fills) + 1);
 	revoke_and_wait();
-	assert_int_equal(totals().replicas, 1);
+	assert_int_equal(totals().roles[STORE_LOCAL_REPLICA], 1);
 	assert_true(has_replica(kept));
 }
 

@@ -12,51 +12,53 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "worker/local/local_replicas.h"
+#include "worker/replicas/replicas.h"
 
 #define OWN_COPY_BYTES (UINT64_C(1) << 20) /* per step */
 
 /* Returns whether ranges of the file may be written to its replica now. */
-static bool copy_is_wanted(const struct local_replicas *l, const struct file *f)
+static bool copy_is_wanted(const struct replicas *replicas,
+			   const struct file *f)
 {
 	return f->copies_locally && !f->dropped && !f->replaced &&
-	       !l->env->stopping &&
-	       local_replicas_allowed(l, f->rules.never, f->max_replicas);
+	       !replicas->env->stopping &&
+	       local_replicas_allowed(replicas, f->rules.never,
+				      f->rules.max_replicas);
 }
 
-static void copy_write(struct local_replicas *l, const struct file *f,
+static void copy_write(struct replicas *replicas, const struct file *f,
 		       struct store_req *req, store_done_fn done)
 {
-	req->loop = l->env->loop;
+	req->loop = replicas->loop;
 	req->file = store_replica_id(f->id);
 	req->mount = f->mount;
 	req->place = f->place;
 	req->file_size = f->length;
 	req->rules = (struct store_rules){ .group = f->rules.group,
 					   .quota = f->rules.quota };
-	store_fill(l->env->store, req, done);
+	store_fill(replicas->store, req, done);
 }
 
 /* A revocation may have missed the range that was just written. */
-static void copy_written(struct local_replicas *l, const struct file *f)
+static void copy_written(struct replicas *replicas, const struct file *f)
 {
 	if (!f->copies_locally)
-		store_drop(l->env->store, store_replica_id(f->id));
-	l->check_due |= f->copy_revocations != l->revocations;
+		store_drop(replicas->store, store_replica_id(f->id));
+	replicas->check_due |= f->copy_revocations != replicas->revocations;
 }
 
 /* ---- blocks that are cached here ---- */
 
 struct own_copy {
 	struct list link;
-	struct local_replicas *replicas;
+	struct replicas *replicas;
 	struct file *file;
 	uint64_t at;
 	struct store_req req;
 	char *buf;
 };
 
-static void own_copy_continue(struct local_replicas *l);
+static void own_copy_continue(struct replicas *replicas);
 
 static void on_own_written(struct store_req *req, ssize_t n)
 {
@@ -108,48 +110,49 @@ static bool own_copy_read(struct own_copy *c)
 	return true;
 }
 
-static void own_copy_continue(struct local_replicas *l)
+static void own_copy_continue(struct replicas *replicas)
 {
 	struct own_copy *c;
 
-	while (!list_empty(&l->own_copies)) {
-		c = list_entry(l->own_copies.next, struct own_copy, link);
+	while (!list_empty(&replicas->own_copies)) {
+		c = list_entry(replicas->own_copies.next, struct own_copy,
+			       link);
 		if (own_copy_read(c))
 			return;
-		list_pop_front(&l->own_copies);
+		list_pop_front(&replicas->own_copies);
 		c->file->copies_own_blocks = false;
 		file_put(c->file);
 		free(c->buf);
 		free(c);
 	}
-	env_release(l->env);
+	env_release(replicas->env);
 }
 
-static void own_copy_start(struct local_replicas *l, struct file *f)
+static void own_copy_start(struct replicas *replicas, struct file *f)
 {
-	const bool idle = list_empty(&l->own_copies);
+	const bool idle = list_empty(&replicas->own_copies);
 	struct store_file_state st;
 	struct own_copy *c;
 
-	if (f->copies_own_blocks || !f->has_info || !l->env->block_size ||
-	    !copy_is_wanted(l, f) ||
-	    store_file_state(l->env->store, f->id, &st))
+	if (f->copies_own_blocks || !f->has_info ||
+	    !replicas->env->block_size || !copy_is_wanted(replicas, f) ||
+	    store_file_state(replicas->store, f->id, &st))
 		return;
 	f->copies_own_blocks = true;
 	c = mem_alloc(sizeof(*c));
-	c->replicas = l;
-	c->file = file_get(l->fetcher, f->id);
-	list_push_back(&l->own_copies, &c->link);
+	c->replicas = replicas;
+	c->file = file_get(replicas->fetcher, f->id);
+	list_push_back(&replicas->own_copies, &c->link);
 	if (!idle)
 		return;
-	env_hold(l->env);
-	own_copy_continue(l);
+	env_hold(replicas->env);
+	own_copy_continue(replicas);
 }
 
 /* ---- relayed ranges ---- */
 
 struct relayed_range {
-	struct local_replicas *replicas;
+	struct replicas *replicas;
 	struct fetch *fetch;
 	struct store_req req;
 	bool is_first; /* The replica did not exist. */
@@ -158,47 +161,49 @@ struct relayed_range {
 static void on_relayed_written(struct store_req *req, ssize_t n)
 {
 	struct relayed_range *r = container_of(req, struct relayed_range, req);
-	struct local_replicas *l = r->replicas;
+	struct replicas *replicas = r->replicas;
 	struct fetch *fetch = r->fetch;
 	struct file *f = fetch->file;
 
-	l->filling -= fetch->len;
-	copy_written(l, f);
+	replicas->filling -= fetch->len;
+	copy_written(replicas, f);
 	if (n >= 0 && r->is_first)
-		own_copy_start(l, f);
+		own_copy_start(replicas, f);
 	/* Parts of a larger file stay in memory for a chain broadcast. */
 	if (n >= 0 && fetch->state == FETCH_KEPT && fetch->len == f->length)
 		fetch_forget(fetch);
 	fetch_put(fetch);
 	free(r);
-	env_release(l->env);
+	env_release(replicas->env);
 }
 
-void local_replicas_note_fetched(struct local_replicas *l, struct fetch *fetch)
+void local_replicas_note_fetched(struct replicas *replicas, struct fetch *fetch)
 {
 	const struct file *f = fetch->file;
 	struct store_file_state st;
 	struct relayed_range *r;
 
 	/* A slow disk must leave buffers for the primary copies. */
-	if (fetch->is_home || fetch->unsettled || !copy_is_wanted(l, f) ||
-	    l->filling + fetch->len > l->fetcher->fetches.max_filling / 2)
+	if (fetch->is_home || fetch->unsettled ||
+	    !copy_is_wanted(replicas, f) ||
+	    replicas->filling + fetch->len >
+		    replicas->fetcher->fetches.max_filling / 2)
 		return;
 	r = mem_alloc(sizeof(*r));
-	r->replicas = l;
+	r->replicas = replicas;
 	r->fetch = fetch;
-	r->is_first = store_file_state(l->env->store, store_replica_id(f->id),
+	r->is_first = store_file_state(replicas->store, store_replica_id(f->id),
 				       &st) != 0;
 	r->req.offset = fetch->offset;
 	r->req.buf = fetch->buf;
 	r->req.len = fetch->len;
-	l->filling += fetch->len;
+	replicas->filling += fetch->len;
 	fetch_get(fetch);
-	env_hold(l->env);
-	copy_write(l, f, &r->req, on_relayed_written);
+	env_hold(replicas->env);
+	copy_write(replicas, f, &r->req, on_relayed_written);
 }
 
-void local_replicas_start_copy(struct local_replicas *l, struct file *f,
+void local_replicas_start_copy(struct replicas *replicas, struct file *f,
 			       uint64_t revocations)
 {
 	const bool was_copying = f->copies_locally;
@@ -207,28 +212,28 @@ void local_replicas_start_copy(struct local_replicas *l, struct file *f,
 
 	f->copies_locally = true;
 	f->copy_revocations = revocations;
-	if (!store_file_state(l->env->store, store_replica_id(f->id), &st))
-		own_copy_start(l, f);
+	if (!store_file_state(replicas->store, store_replica_id(f->id), &st))
+		own_copy_start(replicas, f);
 	/* Ranges that are still in memory will not be fetched again. */
 	for (struct list *at = f->fetches.next;
 	     !was_copying && at != &f->fetches; at = at->next) {
 		fetch = list_entry(at, struct fetch, link);
 		if (fetch->state == FETCH_KEPT)
-			local_replicas_note_fetched(l, fetch);
+			local_replicas_note_fetched(replicas, fetch);
 	}
 }
 
 /* ---- reads ---- */
 
-uint64_t local_replicas_find(const struct local_replicas *l, uint64_t file,
+uint64_t local_replicas_find(const struct replicas *replicas, uint64_t file,
 			     uint64_t offset, uint64_t len)
 {
-	const struct worker_env *env = l->env;
+	const struct worker_env *env = replicas->env;
 	const uint64_t replica = store_replica_id(file);
 	struct store_file_state st;
 	struct block_id block = { .file = file };
 
-	if (!l->enabled || !env->block_size ||
+	if (!replicas->local_enabled || !env->block_size ||
 	    store_file_state(env->store, replica, &st) || offset >= st.size)
 		return 0;
 	if (len > st.size - offset)
@@ -241,14 +246,15 @@ uint64_t local_replicas_find(const struct local_replicas *l, uint64_t file,
 	return len;
 }
 
-void local_replicas_redirect(struct local_replicas *l, struct read_request *req)
+void local_replicas_redirect(struct replicas *replicas,
+			     struct read_request *req)
 {
 	const uint64_t len =
-		local_replicas_find(l, req->id, req->offset, req->len);
+		local_replicas_find(replicas, req->id, req->offset, req->len);
 
 	/* Read-ahead continues only while its reader takes what it fetched. */
 	if (!len || req->asker ||
-	    streams_find_fetch(l->fetcher, req->id, req->offset))
+	    streams_find_fetch(replicas->fetcher, req->id, req->offset))
 		return;
 	req->id = store_replica_id(req->id);
 	req->len = (uint32_t)len;

@@ -1,11 +1,14 @@
 /*
- * Drops the local replicas that are no longer allowed.
+ * Re-examines the copies on this worker after a change.  A check walks over the
+ * store in slices.
  *
- * A check walks over the replicas in slices, and asks their homes whether they
- * still cache those files, and under which policy.  So its cost falls on the
- * workers, and no missed message can leave a replica behind for good.
+ * When the set of workers changes, one check updates the roles at once.
  *
- * A paced check of all replicas runs after a start, after a change of the set
+ * A check of the local replicas asks their homes whether they still cache those
+ * files, and under which policy.  So its cost falls on the workers, and no
+ * missed message can leave a replica behind for good.
+ *
+ * A paced check of all of them runs after a start, after a change of the set
  * of workers, and whenever the leader's count of revocations has changed.  For
  * `fs free` and TTLs the leader also calls `drop_replicas`, and waits.
  *
@@ -18,7 +21,7 @@
 
 #include "base/mem.h"
 #include "runtime/timeout.h"
-#include "worker/local/local_replicas.h"
+#include "worker/replicas/replicas.h"
 
 #define SLICE       1024 /* cached files examined at once */
 #define QUERY_FILES 256  /* per call */
@@ -31,8 +34,9 @@
 
 struct replica_check {
 	struct list link;
-	struct local_replicas *replicas;
-	struct rpc_call *call; /* NULL for the paced check */
+	struct replicas *replicas;
+	enum store_walk_kind kind;
+	struct rpc_call *call; /* `drop_replicas`, or NULL */
 	uint32_t first_slot, last_slot;
 	struct store_walk *walk;
 	bool more;
@@ -54,18 +58,18 @@ struct home_query {
 static void on_slice(struct timer *t);
 
 /* Returns whether there was a replica. */
-static bool replica_drop(struct local_replicas *l, uint64_t file)
+static bool replica_drop(struct replicas *replicas, uint64_t file)
 {
-	struct file *f = file_find(l->fetcher, file);
+	struct file *f = file_find(replicas->fetcher, file);
 
 	if (f)
 		f->copies_locally = false;
-	return store_drop(l->env->store, store_replica_id(file)) > 0;
+	return store_drop(replicas->store, store_replica_id(file)) > 0;
 }
 
 static void check_end(struct replica_check *c)
 {
-	struct local_replicas *l = c->replicas;
+	struct replicas *replicas = c->replicas;
 	const struct map_slot *slot;
 	size_t at = 0;
 
@@ -74,8 +78,8 @@ static void check_end(struct replica_check *c)
 	map_close(&c->filling);
 	if (c->call)
 		rpc_reply(c->call, &(struct drop_replicas_reply){ c->dropped });
-	else
-		l->background = NULL;
+	if (c == replicas->background)
+		replicas->background = NULL;
 	loop_timer_stop(&c->next);
 	list_remove(&c->link);
 	store_walk_end(c->walk);
@@ -89,21 +93,24 @@ static void check_continue(struct replica_check *c, bool pause)
 	if (!c->more || env->stopping)
 		check_end(c);
 	else
-		loop_timer_start(env->loop, &c->next,
-				 pause && !c->call ? PAUSE_MS : 0, on_slice);
+		loop_timer_start(
+			env->loop, &c->next,
+			pause && c == c->replicas->background ? PAUSE_MS : 0,
+			on_slice);
 }
 
 static void check_apply(struct replica_check *c, uint64_t file,
 			const struct rules *rules)
 {
-	struct local_replicas *l = c->replicas;
+	struct replicas *replicas = c->replicas;
 	const struct store_rules quota = { .group = rules->quota_dir,
 					   .quota = rules->quota };
 
-	if (local_replicas_allowed(l, rules->never, rules->max))
-		store_set_rules(l->env->store, store_replica_id(file), &quota);
+	if (local_replicas_allowed(replicas, rules->never, rules->max))
+		store_set_rules(replicas->store, store_replica_id(file),
+				&quota);
 	else
-		c->dropped += replica_drop(l, file);
+		c->dropped += replica_drop(replicas, file);
 }
 
 static void on_checked(struct cluster_call *call, int code, const void *reply)
@@ -127,7 +134,7 @@ static void on_checked(struct cluster_call *call, int code, const void *reply)
 
 static void query_send(struct home_query *q)
 {
-	struct local_replicas *l = q->check->replicas;
+	struct replicas *replicas = q->check->replicas;
 	const struct cluster_call_options how = {
 		.target = CLUSTER_WORKER_NOW,
 		.worker = q->home,
@@ -136,9 +143,9 @@ static void query_send(struct home_query *q)
 	};
 
 	q->check->calls++;
-	if (!q->check->call)
-		l->check_from_ms += CALL_MS;
-	cluster_send(l->env->cluster, &q->call, &how,
+	if (q->check == replicas->background)
+		replicas->check_from_ms += CALL_MS;
+	cluster_send(replicas->cluster, &q->call, &how,
 		     RPC_WORKER_METHOD(check_primaries),
 		     &(struct check_primaries_request){ { q->files, q->n } },
 		     on_checked);
@@ -175,17 +182,17 @@ static void check_send_rest(struct replica_check *c)
 /* Returns the home to ask about a replica, or 0. */
 static uint32_t check_find_home(struct replica_check *c, uint64_t file)
 {
-	struct local_replicas *l = c->replicas;
-	const struct peer_set *set = &l->env->cluster->set;
+	struct replicas *replicas = c->replicas;
+	const struct peer_set *set = &replicas->cluster->set;
 	struct store_file_state st;
 	uint32_t home;
 
 	if ((uint32_t)file < c->first_slot || (uint32_t)file > c->last_slot)
 		return 0;
 	/* A load or a hot replica may have made this one redundant. */
-	if (!l->enabled ||
-	    (!store_file_state(l->env->store, file, &st) && st.complete)) {
-		c->dropped += replica_drop(l, file);
+	if (!replicas->local_enabled ||
+	    (!store_file_state(replicas->store, file, &st) && st.complete)) {
+		c->dropped += replica_drop(replicas, file);
 		return 0;
 	}
 	/* The return of a restarting home starts another check. */
@@ -202,8 +209,9 @@ static void on_slice(struct timer *t)
 
 	c->more = store_walk_next(c->walk, files, SLICE, &n);
 	for (size_t i = 0; i < n; i++) {
-		home = check_find_home(c, files[i]);
-		if (home)
+		if (c->kind == STORE_WALK_ROLES)
+			replicas_update_role(c->replicas, files[i]);
+		else if ((home = check_find_home(c, files[i])))
 			check_add(c, home, files[i]);
 	}
 	if (!c->more)
@@ -212,47 +220,51 @@ static void on_slice(struct timer *t)
 		check_continue(c, n > 0);
 }
 
-static struct replica_check *check_start(struct local_replicas *l,
-					 uint32_t first_slot,
-					 uint32_t last_slot)
+static struct replica_check *check_start(struct replicas *replicas,
+					 enum store_walk_kind kind)
 {
 	struct replica_check *c = mem_alloc(sizeof(*c));
 
-	c->replicas = l;
-	c->first_slot = first_slot;
-	c->last_slot = last_slot;
-	c->walk = store_walk_begin(l->env->store);
+	c->replicas = replicas;
+	c->kind = kind;
+	c->last_slot = UINT32_MAX;
+	c->walk = store_walk_begin(replicas->store, kind);
 	map_init(&c->filling);
 	list_init(&c->next.link);
-	list_push_back(&l->checks, &c->link);
-	loop_timer_start(l->env->loop, &c->next, 0, on_slice);
+	list_push_back(&replicas->checks, &c->link);
+	loop_timer_start(replicas->loop, &c->next, 0, on_slice);
 	return c;
 }
 
-void local_replicas_heartbeat(struct local_replicas *l, uint64_t revocations)
+void replicas_heartbeat(struct replicas *replicas, uint64_t revocations)
 {
-	const uint64_t now_ms = loop_now_ms(l->env->loop);
-	struct store_totals t;
+	const uint64_t now_ms = loop_now_ms(replicas->loop);
 
 	/* A leader of release 0.2.0 does not count them. */
-	l->check_due |= !revocations || revocations != l->revocations;
-	l->revocations = revocations;
-	if (!l->check_due || l->background || now_ms < l->check_from_ms ||
-	    l->env->stopping)
+	replicas->check_due |=
+		!revocations || revocations != replicas->revocations;
+	replicas->revocations = revocations;
+	if (!replicas->check_due || replicas->background ||
+	    now_ms < replicas->check_from_ms || replicas->env->stopping)
 		return;
-	l->check_due = false;
-	l->check_from_ms = now_ms;
-	store_totals(l->env->store, &t);
-	if (t.replicas)
-		l->background = check_start(l, 0, UINT32_MAX);
+	replicas->check_due = false;
+	replicas->check_from_ms = now_ms;
+	replicas->background = check_start(replicas, STORE_WALK_LOCAL);
 }
 
-void local_replicas_stop(struct local_replicas *l)
+void replicas_workers_changed(struct replicas *replicas)
+{
+	replicas->check_due = true;
+	if (!replicas->env->stopping)
+		check_start(replicas, STORE_WALK_ROLES);
+}
+
+void replicas_stop_checks(struct replicas *replicas)
 {
 	struct replica_check *c;
 	struct list *at, *next;
 
-	for (at = l->checks.next; at != &l->checks; at = next) {
+	for (at = replicas->checks.next; at != &replicas->checks; at = next) {
 		next = at->next;
 		c = list_entry(at, struct replica_check, link);
 		if (!c->calls)
@@ -260,16 +272,20 @@ void local_replicas_stop(struct local_replicas *l)
 	}
 }
 
-void serve_drop_replicas(struct local_replicas *l, struct rpc_call *call,
+void serve_drop_replicas(struct replicas *replicas, struct rpc_call *call,
 			 const struct drop_replicas_request *req)
 {
 	struct drop_replicas_reply reply = { 0 };
+	struct replica_check *c;
 
-	if (!req->ids.n && !l->env->stopping) {
-		check_start(l, req->first_slot, req->last_slot)->call = call;
+	if (!req->ids.n && !replicas->env->stopping) {
+		c = check_start(replicas, STORE_WALK_LOCAL);
+		c->first_slot = req->first_slot;
+		c->last_slot = req->last_slot;
+		c->call = call;
 		return;
 	}
 	for (size_t i = 0; i < req->ids.n; i++)
-		reply.files += replica_drop(l, req->ids.at[i]);
+		reply.files += replica_drop(replicas, req->ids.at[i]);
 	rpc_reply(call, &reply);
 }

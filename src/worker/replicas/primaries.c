@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "worker/fetch/broadcast_fetch.h"
-#include "worker/local/local_replicas.h"
+#include "worker/replicas/replicas.h"
 
 struct describe_call {
 	struct worker_env *env;
@@ -59,7 +59,7 @@ static struct file_info primary_info(const struct file *f)
 
 	/* Release 0.2.0 did not store the limit with the cached file. */
 	if (!info.rules.max)
-		info.rules.max = f->max_replicas;
+		info.rules.max = f->rules.max_replicas;
 	if (f->must_cache)
 		info.rules.write_type = WRITE_MUST_CACHE;
 	return info;
@@ -101,39 +101,39 @@ static bool can_supply(const struct worker_env *env, uint64_t file)
 			env->block_size);
 }
 
-void serve_describe_primary(struct local_replicas *l, struct rpc_call *call,
+void serve_describe_primary(struct replicas *replicas, struct rpc_call *call,
 			    const struct describe_primary_request *req)
 {
 	struct describe_call *d;
 
-	if (primary_rules(l->fetcher, req->id).never ||
-	    !can_supply(l->env, req->id)) {
+	if (primary_rules(replicas->fetcher, req->id).never ||
+	    !can_supply(replicas->env, req->id)) {
 		rpc_fail(call, -ENOENT, "the file is not cached at its home");
 		return;
 	}
 	/* The version must be retained if it is replaced before the client has
 	 * reported its open. */
-	in_use_note_open(l->fetcher, req->id);
+	in_use_note_open(replicas->fetcher, req->id);
 	d = mem_alloc(sizeof(*d));
-	d->env = l->env;
+	d->env = replicas->env;
 	d->call = call;
-	d->file = file_get(l->fetcher, req->id);
+	d->file = file_get(replicas->fetcher, req->id);
 	d->info.done = on_info;
 	list_init(&d->info.link);
-	env_hold(l->env);
+	env_hold(replicas->env);
 	if (file_await_info(d->file, &d->info))
 		on_info(&d->info, 0, NULL);
 	else
 		rpc_call_on_cancel(call, on_cancel, d);
 }
 
-void serve_check_primaries(struct local_replicas *l, struct rpc_call *call,
+void serve_check_primaries(struct replicas *replicas, struct rpc_call *call,
 			   const struct check_primaries_request *req)
 {
 	struct rules *rules = mem_array(req->ids.n + 1, sizeof(*rules));
 
 	for (size_t i = 0; i < req->ids.n; i++)
-		rules[i] = primary_rules(l->fetcher, req->ids.at[i]);
+		rules[i] = primary_rules(replicas->fetcher, req->ids.at[i]);
 	rpc_reply(call,
 		  &(struct check_primaries_reply){ { rules, req->ids.n } });
 	free(rules);

@@ -2,6 +2,9 @@
  * Decides whether an open on this host finds a local replica, starts one, or
  * goes to the file's home.
  *
+ * A client asks the worker on its host before it opens a file at its home.  If
+ * a replica is started, the client reads through this worker (copy.c).
+ *
  * A replica is started at a repeated open, if the store has room and the home
  * has cached the file.  The home also supplies the file's metadata, so that the
  * masters get no call from each host.
@@ -14,63 +17,42 @@
 #include <errno.h>
 
 #include "runtime/timeout.h"
-#include "worker/local/local_replicas.h"
+#include "worker/replicas/replicas.h"
 
 #define HOME_MS  timeout_scaled(500) /* for the home's answer */
 #define PAUSE_MS 5000                /* after a timeout */
 
-/* Asking this worker costs a client about an eighth of what a replica saves.
- * CREDIT_MAX useless opens in a row make the clients quiet, and CREDIT_ASK ends
- * that. */
-enum { CREDIT_USEFUL = 7, CREDIT_ASK = 64, CREDIT_MAX = 4096 };
-
 /* The size assumed before the home has told the real one. */
 #define USUAL_SIZE STORE_PAGE
 
-void local_replicas_init(struct local_replicas *l, struct worker_env *env,
-			 struct fetcher *fetcher, bool enabled)
-{
-	l->env = env;
-	l->fetcher = fetcher;
-	l->enabled = enabled;
-	l->credit = CREDIT_MAX;
-	l->check_due = true;
-	list_init(&l->own_copies);
-	list_init(&l->checks);
-}
-
-void local_replicas_close(struct local_replicas *l)
-{
-	sightings_close(&l->sightings);
-}
-
 /* Nobody counts the replicas, so a limit must allow one on every worker. */
-bool local_replicas_allowed(const struct local_replicas *l, bool never,
+bool local_replicas_allowed(const struct replicas *replicas, bool never,
 			    unsigned max_replicas)
 {
-	return l->enabled && !never &&
-	       (!max_replicas || max_replicas >= l->env->cluster->set.homes.n);
+	return replicas->local_enabled && !never &&
+	       (!max_replicas ||
+		max_replicas >= replicas->cluster->set.homes.n);
 }
 
-static void count_open(struct local_replicas *l, bool useful)
+static void count_open(struct replicas *replicas, bool useful)
 {
 	if (useful)
-		l->credit += CREDIT_USEFUL;
-	else if (l->credit)
-		l->credit--;
-	if (l->credit > CREDIT_MAX)
-		l->credit = CREDIT_MAX;
-	l->quiet = l->credit < (l->quiet ? CREDIT_ASK : 1);
+		replicas->credit += CREDIT_USEFUL;
+	else if (replicas->credit)
+		replicas->credit--;
+	if (replicas->credit > CREDIT_MAX)
+		replicas->credit = CREDIT_MAX;
+	replicas->quiet = replicas->credit < (replicas->quiet ? CREDIT_ASK : 1);
 }
 
 /* Records an open.  Returns whether the file has a replica or may get one. */
-static bool note_open(struct local_replicas *l, uint64_t file,
+static bool note_open(struct replicas *replicas, uint64_t file,
 		      struct store_file_state *st)
 {
-	struct store *store = l->env->store;
-	const bool repeat = sightings_note(&l->sightings, file);
+	struct store *store = replicas->store;
+	const bool repeat = sightings_note(&replicas->sightings, file);
 
-	l->env->has_local_replicas = true;
+	replicas->env->has_local_replicas = true;
 	store_touch(store, store_replica_id(file));
 	*st = (struct store_file_state){ 0 };
 	return !store_file_state(store, store_replica_id(file), st) ||
@@ -78,12 +60,13 @@ static bool note_open(struct local_replicas *l, uint64_t file,
 					       &(struct store_rules){ 0 }));
 }
 
-void local_replicas_note_opens(struct local_replicas *l, schema_u64_array files)
+void local_replicas_note_opens(struct replicas *replicas,
+			       schema_u64_array files)
 {
 	struct store_file_state st;
 
-	for (size_t i = 0; l->enabled && i < files.n; i++)
-		count_open(l, note_open(l, files.at[i], &st));
+	for (size_t i = 0; replicas->local_enabled && i < files.n; i++)
+		count_open(replicas, note_open(replicas, files.at[i], &st));
 }
 
 static void open_end(struct local_open *o, enum local_replica result)
@@ -95,20 +78,22 @@ static void open_end(struct local_open *o, enum local_replica result)
 /* Returns whether the file is being copied now. */
 static bool open_start_copy(struct local_open *o, const struct file_info *info)
 {
-	struct local_replicas *l = o->replicas;
+	struct replicas *replicas = o->replicas;
 	const struct store_rules rules = file_rules(&info->rules);
 	struct store_file_state st;
 	struct file *f;
 
 	if (info->id != o->file ||
-	    !local_replicas_allowed(l, info->rules.never, info->rules.max) ||
-	    (store_file_state(l->env->store, store_replica_id(o->file), &st) &&
-	     !store_admits_replica(l->env->store, o->file, info->length,
+	    !local_replicas_allowed(replicas, info->rules.never,
+				    info->rules.max) ||
+	    (store_file_state(replicas->store, store_replica_id(o->file),
+			      &st) &&
+	     !store_admits_replica(replicas->store, o->file, info->length,
 				   &rules)))
 		return false;
-	f = file_get(l->fetcher, o->file);
-	file_take_info(f, info, l->env->cluster->set.live.epoch);
-	local_replicas_start_copy(l, f, o->revocations);
+	f = file_get(replicas->fetcher, o->file);
+	file_take_info(f, info, replicas->cluster->set.live.epoch);
+	local_replicas_start_copy(replicas, f, o->revocations);
 	file_put(f);
 	o->length = info->length;
 	return true;
@@ -117,8 +102,8 @@ static bool open_start_copy(struct local_open *o, const struct file_info *info)
 static void on_described(struct cluster_call *call, int code, const void *reply)
 {
 	struct local_open *o = container_of(call, struct local_open, call);
-	struct local_replicas *l = o->replicas;
-	struct peer *home = peer_set_get(&l->env->cluster->set, call->worker);
+	struct replicas *replicas = o->replicas;
+	struct peer *home = peer_set_get(&replicas->cluster->set, call->worker);
 	const struct describe_primary_reply *r = reply;
 
 	if (!code && open_start_copy(o, &r->file)) {
@@ -127,9 +112,9 @@ static void on_described(struct cluster_call *call, int code, const void *reply)
 	}
 	/* A policy, a quota or the home's release will not change soon. */
 	if (!code || code == -EOPNOTSUPP)
-		sightings_defer(&l->sightings, o->file);
+		sightings_defer(&replicas->sightings, o->file);
 	if (code == -ETIMEDOUT)
-		l->ask_from_ms = loop_now_ms(l->env->loop) + PAUSE_MS;
+		replicas->ask_from_ms = loop_now_ms(replicas->loop) + PAUSE_MS;
 	if (code == -ETIMEDOUT && home)
 		peer_suspect(home, o->sent_ms);
 	open_end(o, LOCAL_REPLICA_NONE);
@@ -160,19 +145,19 @@ static bool open_ask_home(struct local_open *o)
 	return true;
 }
 
-void local_replicas_open(struct local_replicas *l, struct local_open *o,
+void local_replicas_open(struct replicas *replicas, struct local_open *o,
 			 uint64_t file)
 {
 	struct store_file_state st;
 	bool wanted;
 
-	o->replicas = l;
+	o->replicas = replicas;
 	o->file = file;
-	if (!l->enabled) {
+	if (!replicas->local_enabled) {
 		o->done(o, LOCAL_REPLICA_OFF);
 		return;
 	}
-	wanted = note_open(l, file, &st);
+	wanted = note_open(replicas, file, &st);
 	o->length = st.size;
 	if (st.complete)
 		open_end(o, LOCAL_REPLICA_PRESENT);
