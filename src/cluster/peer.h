@@ -49,7 +49,7 @@ struct peer {
 
 	/* When it last asked writers to move their drafts; 0: it has not. */
 	uint64_t stopping_ms;
-	/* Until then, writers prefer other workers: it was full or failing. */
+	/* Until then, new copies go elsewhere: it was full or failing. */
 	uint64_t avoided_until_ms;
 
 	/* Maintained by struct peer_set. */

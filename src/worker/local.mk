@@ -73,7 +73,6 @@ libworker_a_SOURCES += %D%/replicas/admit.c
 libworker_a_SOURCES += %D%/replicas/broadcast.c %D%/replicas/broadcast.h
 libworker_a_SOURCES += %D%/replicas/copy.c
 libworker_a_SOURCES += %D%/replicas/heat.c %D%/replicas/heat.h
-libworker_a_SOURCES += %D%/replicas/neighbours.c
 libworker_a_SOURCES += %D%/replicas/plans.c %D%/replicas/plans.h
 libworker_a_SOURCES += %D%/replicas/primaries.c
 libworker_a_SOURCES += %D%/replicas/replicas.c %D%/replicas/replicas.h

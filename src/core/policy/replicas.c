@@ -1,15 +1,12 @@
 /*
- * Tracks the heat of blocks, and sizes and places their replicas (replicas.h).
+ * Tracks the heat of blocks, and sizes their replicas (replicas.h).
  */
 
 #include "core/policy/replicas.h"
 
-#include <stddef.h>
-
 enum {
 	HOT_PER_REPLICA = 48, /* uses per replica that trigger more replicas */
-	WAITS_LONG = 3,  /* concurrent reads at which a worker counts as busy */
-	PLACES_MAX = 64, /* workers chosen in one call */
+	WAITS_LONG = 3, /* concurrent reads at which a worker counts as busy */
 };
 
 /* ---- heat ---- */
@@ -101,15 +98,14 @@ static unsigned follow_heat(const struct replicas_block *b,
 unsigned replicas_wanted(struct replicas_block *b, enum replicas_why *why)
 {
 	const unsigned max = b->max && b->max < b->live ? b->max : b->live;
-	const unsigned min = b->min < max ? b->min : max;
 	unsigned n;
 
 	if (b->heat / b->copies > b->each)
 		b->each = b->heat / b->copies;
 	n = follow_heat(b, why);
 	b->before = b->heat;
-	if (n < min || n > max) {
-		n = n < min ? min : max;
+	if (n > max) {
+		n = max;
 		*why = REPLICAS_RULE;
 	}
 	if (n == b->copies)
@@ -117,41 +113,4 @@ unsigned replicas_wanted(struct replicas_block *b, enum replicas_why *why)
 	else if (n > b->copies)
 		b->each = b->heat / n;
 	return n;
-}
-
-/* ---- placement ---- */
-
-unsigned replicas_place(const struct replicas_worker *all, unsigned n_all,
-			uint32_t *out, unsigned n)
-{
-	const struct replicas_worker *best[PLACES_MAX];
-	unsigned i, at, k = 0;
-
-	if (n > PLACES_MAX)
-		n = PLACES_MAX;
-	for (i = 0; n && i < n_all; i++) {
-		if (all[i].holds ||
-		    (k == n && all[i].waits >= best[k - 1]->waits))
-			continue;
-		if (k < n)
-			k++;
-		for (at = k - 1; at > 0 && all[i].waits < best[at - 1]->waits;
-		     at--)
-			best[at] = best[at - 1];
-		best[at] = &all[i];
-	}
-	for (i = 0; i < k; i++)
-		out[i] = best[i]->id;
-	return k;
-}
-
-uint32_t replicas_reclaimable(const struct replicas_worker *all, unsigned n_all)
-{
-	const struct replicas_worker *least = NULL;
-	unsigned i;
-
-	for (i = 0; i < n_all; i++)
-		if (all[i].holds && (!least || all[i].heat < least->heat))
-			least = &all[i];
-	return least ? least->id : 0;
 }

@@ -1,5 +1,5 @@
 /*
- * Decides how many replicas a popular block should have, and on which workers.
+ * Decides how many replicas a popular block should have.
  *
  * The home worker, which hashing assigns to the block, decides once per second,
  * based on *heat*: a count of uses that halves every REPLICAS_HALF_MS.  A use
@@ -46,7 +46,6 @@ unsigned replicas_heat_now(const struct replicas_heat *h, uint64_t now_ms);
 struct replicas_block {
 	/* Replicas, including the home worker's and those being made. */
 	unsigned copies;
-	unsigned min;   /* from the policy; 0: one is enough */
 	unsigned max;   /* 0: no limit */
 	unsigned live;  /* workers that could hold a replica */
 	unsigned heat;  /* uses, summed over all replicas */
@@ -58,7 +57,7 @@ struct replicas_block {
 
 enum replicas_why {
 	REPLICAS_ENOUGH, /* no change */
-	REPLICAS_RULE,   /* a policy requires more or fewer */
+	REPLICAS_RULE,   /* `max` or `live` limits the number */
 	REPLICAS_WAITS,  /* reads queue up at the existing replicas */
 	REPLICAS_HEAT,   /* each replica has many uses */
 	REPLICAS_COOLED,
@@ -67,19 +66,3 @@ enum replicas_why {
 /* Returns the target number of replicas, including the home worker's, and why.
  */
 unsigned replicas_wanted(struct replicas_block *b, enum replicas_why *why);
-
-struct replicas_worker {
-	uint32_t id;
-	unsigned waits; /* reads in progress */
-	unsigned heat;  /* uses of its replica, if it has one */
-	bool holds;
-};
-
-/* Chooses up to `n` workers for new replicas, and returns their number.  It
- * prefers the least busy, and breaks ties by their order in `all`. */
-unsigned replicas_place(const struct replicas_worker *all, unsigned n_all,
-			uint32_t *out, unsigned n);
-/* Returns the worker whose replica is used least and should be dropped first,
- * or 0 if there is none. */
-uint32_t replicas_reclaimable(const struct replicas_worker *all,
-			      unsigned n_all);

@@ -4,36 +4,33 @@
  *
  * Once per second, while any block is in use, each hot block gets a plan.  For
  * each plan, core/policy/replicas.h computes the number of replicas from the
- * uses and the load at all workers that cache the block.  Those workers are
- * polled every time, along with a few others, to find the least busy.  A chosen
- * worker fetches the block from an existing replica, and is announced to
- * readers once it has all of it.
+ * uses and the load at all workers that cache the block, which are polled every
+ * time.  The next worker in the block's placement order fetches it from an
+ * existing replica, and is announced to readers once it has all of it.
  *
  * Failures: if a worker fails to make a replica or loses it, the next decision
  * starts from one replica fewer.  Plans exist only in memory.  After a restart,
- * existing replicas are found again when they are needed.
+ * the placement order leads to the existing replicas again.
  */
 
+#include <assert.h>
 #include <inttypes.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
+#include "runtime/timeout.h"
 #include "worker/replicas/plans.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/log.h"
 
-#define TICK_MS  1000
-#define FRESH_MS 3500 /* how long a polled load stays valid */
+#define TICK_MS 1000
+#define POLL_MS timeout_scaled(2000)
 
-/* A worker that had no free space gets no replica for this long. */
-#define FULL_MS 60000
-
-struct fresh_neighbours {
-	const struct neighbour **at;
-	unsigned n;
-};
+/* How long a worker gets no replica after it had no space, or has failed. */
+#define FULL_MS   60000
+#define FAILED_MS 5000
 
 static void start_tick(struct replicas *replicas);
 
@@ -91,6 +88,7 @@ static void on_copy_reply(struct cluster_call *call, int code,
 	struct replica_plan *p = plan_find(replicas, m->block);
 	struct planned_replica *at =
 		p ? plan_find_replica(p, call->worker) : NULL;
+	struct peer *peer = peer_set_get(&replicas->cluster->set, call->worker);
 
 	if (m->spare) {
 		free(m);
@@ -100,9 +98,9 @@ static void on_copy_reply(struct cluster_call *call, int code,
 		replicas->made++;
 		metric_add(METRIC_copies_made, 1);
 		replicas->made_bytes += r->fetched;
-	} else if (!code) {
-		neighbour_get(replicas, call->worker)->full_until_ms =
-			loop_now_ms(replicas->loop) + FULL_MS;
+	} else if (peer) {
+		peer->avoided_until_ms = loop_now_ms(replicas->loop) +
+					 (code ? FAILED_MS : FULL_MS);
 	}
 	if (at && !at->here) {
 		if (!code && r->complete) {
@@ -138,120 +136,57 @@ static void send_copy(struct replicas *replicas, const struct replica_plan *p,
 		     &req, on_copy_reply);
 }
 
-/* Returns whether the master lists the worker as caching part of the file.  A
- * replica there may need no transfer. */
-static bool has_some(const struct file *f, uint32_t worker)
-{
-	unsigned i;
+struct replica_search {
+	struct replicas *replicas;
+	struct replica_plan *plan;
+};
 
-	for (i = 0; i < f->n_holders; i++)
-		if (f->holders[i].worker == worker)
-			return true;
-	return false;
-}
-
-/* Appends a worker to `out` if it has a replica or could take one. */
-static void list_worker(const struct replicas *replicas, struct replica_plan *p,
-			const struct neighbour *n, struct replicas_worker *out,
-			unsigned *n_out)
+static unsigned replica_cost(const void *context,
+			     const struct placement_worker *worker)
 {
+	const struct replica_search *s = context;
 	const struct peer *peer =
-		peer_set_get_live(&replicas->cluster->set, n->id);
-	const struct planned_replica *at = plan_find_replica(p, n->id);
+		peer_set_get_live(&s->replicas->cluster->set, worker->id);
 
-	if (!peer || !peer->weight ||
-	    (!at && loop_now_ms(replicas->loop) < n->full_until_ms))
-		return;
-	out[(*n_out)++] = (struct replicas_worker){
-		.id = n->id,
-		.waits = !at && has_some(p->file, n->id) ? 0 : n->waits,
-		.heat = at ? at->uses : 0,
-		.holds = at != NULL,
-	};
+	if (!peer || peer->away || worker->id == s->replicas->env->id ||
+	    loop_now_ms(s->replicas->loop) < peer->avoided_until_ms ||
+	    plan_find_replica(s->plan, worker->id))
+		return COST_EXCLUDED;
+	return 0;
 }
 
-static bool is_fresh(const struct replicas *replicas, const struct neighbour *n)
+/* Returns false if no further worker can take a replica.  The `had` complete
+ * replicas and the home share the transfers. */
+static bool add_replica(struct replicas *replicas, struct replica_plan *p,
+			unsigned had)
 {
-	return n->heard_ms &&
-	       loop_now_ms(replicas->loop) < n->heard_ms + FRESH_MS;
+	const unsigned source = (p->n - had) % (had + 1);
+	const struct placement_worker *to = placement_cheapest(
+		&replicas->cluster->set.live, p->block, replica_cost,
+		&(struct replica_search){ replicas, p });
+
+	if (!to)
+		return false;
+	assert(p->n < PLAN_REPLICAS_MAX);
+	p->at[p->n++] = (struct planned_replica){ .worker = to->id };
+	p->n_pending++;
+	send_copy(replicas, p, to->id,
+		  source ? p->at[source - 1].worker : replicas->env->id, false);
+	return true;
 }
 
-/* Finds the workers whose load is known, once for all plans. */
-static struct fresh_neighbours find_fresh(const struct replicas *replicas)
+static void release_least_used(struct replicas *replicas,
+			       struct replica_plan *p)
 {
-	const struct worker_set *live = &replicas->cluster->set.live;
-	struct fresh_neighbours fresh = { 0 };
-	const struct neighbour *n;
+	struct planned_replica *least = p->at;
 
-	if (list_empty(&replicas->plans))
-		return fresh;
-	fresh.at = mem_array(live->n + 1, sizeof(struct neighbour *));
-	for (unsigned i = 0; i < live->n; i++) {
-		n = map_get(&replicas->neighbours, live->workers[i].id);
-		if (n && is_fresh(replicas, n))
-			fresh.at[fresh.n++] = n;
-	}
-	return fresh;
-}
-
-/* Lists the workers that have a replica or could take one, and returns their
- * number.  Each block starts at a different worker, which spreads the replicas
- * when all workers are idle. */
-static unsigned list_workers(struct replicas *replicas, struct replica_plan *p,
-			     struct fresh_neighbours fresh,
-			     struct replicas_worker *out)
-{
-	const uint64_t first = p->block.file + p->block.index;
-	const struct neighbour *n;
-	unsigned i, k = 0;
-
-	for (i = 0; i < fresh.n; i++)
-		list_worker(replicas, p, fresh.at[(first + i) % fresh.n], out,
-			    &k);
-	for (i = 0; i < p->n; i++) {
-		n = neighbour_get(replicas, p->at[i].worker);
-		if (!is_fresh(replicas, n))
-			list_worker(replicas, p, n, out, &k);
-	}
-	return k;
-}
-
-static void add_replicas(struct replicas *replicas, struct replica_plan *p,
-			 unsigned more, const struct replicas_worker *all,
-			 unsigned n_all)
-{
-	const unsigned had = p->n;
-	uint32_t ids[PLAN_REPLICAS_MAX], from;
-	unsigned i, n;
-
-	if (more > PLAN_REPLICAS_MAX - had)
-		more = PLAN_REPLICAS_MAX - had;
-	n = replicas_place(all, n_all, ids, more);
-	for (i = 0; i < n; i++) {
-		/* Spread the transfers over all existing replicas. */
-		from = i % (had + 1) ? p->at[i % (had + 1) - 1].worker
-				     : replicas->env->id;
-		p->at[p->n++] = (struct planned_replica){ .worker = ids[i] };
-		p->n_pending++;
-		send_copy(replicas, p, ids[i], from, false);
-	}
-}
-
-static void release_replicas(struct replicas *replicas, struct replica_plan *p,
-			     unsigned fewer, struct replicas_worker *all,
-			     unsigned n_all)
-{
-	uint32_t id;
-	unsigned i;
-
-	while (fewer-- && (id = replicas_reclaimable(all, n_all))) {
-		for (i = 0; i < n_all; i++)
-			all[i].holds &= all[i].id != id;
-		plan_remove_replica(p, plan_find_replica(p, id));
-		send_copy(replicas, p, id, 0, true);
-		replicas->released++;
-		metric_add(METRIC_copies_spared, 1);
-	}
+	for (unsigned i = 1; i < p->n; i++)
+		if (p->at[i].uses <= least->uses)
+			least = &p->at[i];
+	send_copy(replicas, p, least->worker, 0, true);
+	plan_remove_replica(p, least);
+	replicas->released++;
+	metric_add(METRIC_copies_spared, 1);
 }
 
 /* Removes the replicas of workers that have left or failed. */
@@ -266,7 +201,7 @@ static void forget_lost(const struct replicas *replicas, struct replica_plan *p)
 }
 
 static void decide_known(struct replicas *replicas, struct replica_plan *p,
-			 struct fresh_neighbours fresh, uint64_t now_ms)
+			 uint64_t now_ms)
 {
 	static const char *const reasons[] = {
 		[REPLICAS_RULE] = "at the limit",
@@ -274,41 +209,39 @@ static void decide_known(struct replicas *replicas, struct replica_plan *p,
 		[REPLICAS_HEAT] = "many readers",
 		[REPLICAS_COOLED] = "demand has dropped",
 	};
-	struct replicas_worker *all;
+	const unsigned had = p->n, live = replicas->cluster->set.live.n;
 	enum replicas_why why;
-	unsigned i, n, wanted;
+	unsigned wanted;
 
-	all = mem_array(fresh.n + p->n + 1, sizeof(*all));
-	n = list_workers(replicas, p, fresh, all);
-	p->state.copies = p->n + 1;
+	p->state.copies = had + 1;
 	p->state.max = p->file->rules.max_replicas;
-	p->state.live = n < PLAN_REPLICAS_MAX ? n + 1 : PLAN_REPLICAS_MAX + 1;
+	p->state.live =
+		live <= PLAN_REPLICAS_MAX ? live : PLAN_REPLICAS_MAX + 1;
 	p->state.heat = heat_uses(&replicas->heat, p->block, now_ms);
 	p->state.waits = replicas->reads;
-	for (i = 0; i < n; i++) {
-		p->state.heat += all[i].heat;
-		p->state.waits += all[i].holds ? all[i].waits : 0;
+	for (unsigned i = 0; i < had; i++) {
+		p->state.heat += p->at[i].uses;
+		p->state.waits += p->at[i].waits;
 	}
 	wanted = replicas_wanted(&p->state, &why);
-	if (wanted != p->state.copies) {
+	while (p->n + 1 < wanted && add_replica(replicas, p, had))
+		continue;
+	while (p->n + 1 > wanted)
+		release_least_used(replicas, p);
+	if (p->n != had) {
 		p->why = why;
 		log_info("changing the number of replicas",
 			 "file=%" PRIu64 " block=%" PRIu32
 			 " from=%u to=%u uses=%u waits=%u why=\"%s\"",
-			 p->block.file, p->block.index, p->state.copies, wanted,
+			 p->block.file, p->block.index, had + 1, p->n + 1,
 			 p->state.heat, p->state.waits, reasons[why]);
 	}
-	if (wanted > p->state.copies)
-		add_replicas(replicas, p, wanted - p->state.copies, all, n);
-	else
-		release_replicas(replicas, p, p->state.copies - wanted, all, n);
-	free(all);
 	if (!p->n && p->state.heat < REPLICAS_HOT / 2)
 		plan_remove(replicas, p);
 }
 
 static void decide(struct replicas *replicas, struct replica_plan *p,
-		   struct fresh_neighbours fresh, uint64_t now_ms)
+		   uint64_t now_ms)
 {
 	forget_lost(replicas, p);
 	if (!replicas_has_block(replicas, p->block))
@@ -318,7 +251,97 @@ static void decide(struct replicas *replicas, struct replica_plan *p,
 			    /* The lookup has failed; a new plan retries it. */
 			    p);
 	else if (!p->n_pending && p->file->has_info)
-		decide_known(replicas, p, fresh, now_ms);
+		decide_known(replicas, p, now_ms);
+}
+
+/* ---- polling ---- */
+
+/* One `busy` call. */
+struct holder_poll {
+	struct cluster_call call;
+	struct replicas *replicas;
+	uint64_t *ids;
+	uint32_t *blocks;
+	size_t n, capacity;
+};
+
+static void on_busy(struct cluster_call *call, int code, const void *reply)
+{
+	struct holder_poll *poll = container_of(call, struct holder_poll, call);
+	const struct busy_reply *r = reply;
+	struct planned_replica *at;
+	struct replica_plan *p;
+
+	for (size_t i = 0; !code && i < poll->n && i < r->uses.n; i++) {
+		p = plan_find(
+			poll->replicas,
+			(struct block_id){ poll->ids[i], poll->blocks[i] });
+		at = p ? plan_find_replica(p, call->worker) : NULL;
+		if (!at)
+			continue;
+		at->waits = r->waits;
+		if (r->uses.at[i] != LOST_REPLICA)
+			at->uses = r->uses.at[i];
+		else if (at->here)
+			plan_remove_replica(p, at);
+	}
+	free(poll->ids);
+	free(poll->blocks);
+	free(poll);
+}
+
+static void poll_add(struct map *polls, uint32_t worker, struct block_id block)
+{
+	struct holder_poll *poll = map_get(polls, worker);
+
+	if (!poll) {
+		poll = mem_alloc(sizeof(*poll));
+		map_put(polls, worker, poll);
+	}
+	if (poll->n == poll->capacity) {
+		poll->capacity = 2 * poll->capacity + 16;
+		poll->ids = mem_resize(poll->ids, poll->capacity,
+				       sizeof(*poll->ids));
+		poll->blocks = mem_resize(poll->blocks, poll->capacity,
+					  sizeof(*poll->blocks));
+	}
+	poll->ids[poll->n] = block.file;
+	poll->blocks[poll->n++] = block.index;
+}
+
+/* Sends one call to each worker that has replicas of our blocks. */
+static void poll_holders(struct replicas *replicas)
+{
+	struct cluster_call_options how = {
+		.target = CLUSTER_WORKER_NOW,
+		.once = true,
+		.answer_ms = POLL_MS,
+	};
+	const struct replica_plan *p;
+	const struct map_slot *slot;
+	struct holder_poll *poll;
+	struct map polls;
+	size_t at = 0;
+
+	map_init(&polls);
+	for (struct list *l = replicas->plans.next; l != &replicas->plans;
+	     l = l->next) {
+		p = list_entry(l, struct replica_plan, link);
+		for (unsigned i = 0; i < p->n; i++)
+			poll_add(&polls, p->at[i].worker, p->block);
+	}
+	while ((slot = map_next(&polls, &at))) {
+		poll = slot->value;
+		poll->replicas = replicas;
+		how.worker = (uint32_t)slot->key;
+		cluster_send(
+			replicas->cluster, &poll->call, &how,
+			RPC_WORKER_METHOD(busy),
+			&(struct busy_request){ { poll->ids, poll->n },
+						{ poll->blocks, poll->n } },
+			on_busy);
+	}
+	map_close(&polls);
 }
 
 /* ---- the timer ---- */
@@ -327,7 +350,6 @@ static void on_tick(struct timer *t)
 {
 	struct replicas *replicas = container_of(t, struct replicas, tick);
 	const uint64_t now_ms = loop_now_ms(replicas->loop);
-	struct fresh_neighbours fresh;
 	struct list *l, *next;
 	struct replica_plan *p;
 	bool warm;
@@ -335,20 +357,17 @@ static void on_tick(struct timer *t)
 	replicas->ticking = false;
 	if (replicas->env->stopping)
 		return;
-	fresh = find_fresh(replicas);
 	for (l = replicas->plans.next; l != &replicas->plans; l = next) {
 		next = l->next;
 		p = list_entry(l, struct replica_plan, link);
 		if (is_ours(replicas, p->block))
-			decide(replicas, p, fresh, now_ms);
+			decide(replicas, p, now_ms);
 		else if (!p->n_pending)
 			/* The block has another home now. */
 			plan_remove(replicas, p);
 	}
-	free(fresh.at);
 	warm = plan_hot(replicas, now_ms);
-	if (!list_empty(&replicas->plans))
-		neighbours_poll(replicas);
+	poll_holders(replicas);
 	if (warm || !list_empty(&replicas->plans))
 		start_tick(replicas);
 }

@@ -13,7 +13,7 @@
 /* A replica on another worker; complete if `here`, and otherwise being made. */
 struct planned_replica {
 	uint32_t worker;
-	unsigned uses;
+	unsigned uses, waits; /* as last polled */
 	bool here;
 };
 
@@ -38,19 +38,3 @@ void plan_remove(struct replicas *replicas, struct replica_plan *p);
 struct planned_replica *plan_find_replica(struct replica_plan *p,
 					  uint32_t worker);
 void plan_remove_replica(struct replica_plan *p, struct planned_replica *at);
-
-/* ---- neighbours.c ---- */
-
-struct neighbour {
-	uint32_t id;
-	unsigned waits;
-	uint64_t heard_ms;      /* time of its last reply; 0: never */
-	uint64_t full_until_ms; /* It gets no new replica until then. */
-	struct load_poll *ask;  /* the request being built, or NULL */
-};
-
-/* Finds or creates the worker's entry. */
-struct neighbour *neighbour_get(struct replicas *replicas, uint32_t id);
-/* Polls the load and the use counts of all workers that have replicas of our
- * blocks, and of a few others in rotation. */
-void neighbours_poll(struct replicas *replicas);

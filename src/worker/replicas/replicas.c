@@ -30,19 +30,12 @@ void replicas_init(struct replicas *replicas, struct worker_env *env,
 	list_init(&replicas->tick.link);
 	list_init(&replicas->own_copies);
 	map_init(&replicas->by_block);
-	map_init(&replicas->neighbours);
 }
 
 void replicas_close(struct replicas *replicas)
 {
-	struct map_slot *slot;
-	size_t at = 0;
-
 	hot_replicas_forget(replicas);
 	map_close(&replicas->by_block);
-	while ((slot = map_next(&replicas->neighbours, &at)))
-		free(slot->value);
-	map_close(&replicas->neighbours);
 	sightings_close(&replicas->sightings);
 	broadcasts_close(replicas);
 }
@@ -173,14 +166,21 @@ void replicas_note_loaded(struct replicas *replicas, uint64_t file, bool is_hot)
 void serve_copy(struct replicas *replicas, struct rpc_call *call,
 		const struct copy_request *req)
 {
-	if (!req->spare) {
+	const struct block_id block = { req->id, req->block };
+	const enum store_role role = role_of(replicas, req->id);
+
+	if (req->spare) {
+		if (role == STORE_HOT_REPLICA &&
+		    !has_used_block(replicas, block))
+			assign_role(replicas, req->id, STORE_SPARE_REPLICA);
+		rpc_reply(call, &(struct copy_reply){ 0 });
+	} else if (role != STORE_SPARE_REPLICA &&
+		   replicas_has_block(replicas, block)) {
+		/* It keeps its role: a policy may require this copy. */
+		rpc_reply(call, &(struct copy_reply){ .complete = true });
+	} else {
 		serve_load_block(replicas->loads, call, req);
-		return;
 	}
-	if (role_of(replicas, req->id) == STORE_HOT_REPLICA &&
-	    !has_used_block(replicas, (struct block_id){ req->id, req->block }))
-		assign_role(replicas, req->id, STORE_SPARE_REPLICA);
-	rpc_reply(call, &(struct copy_reply){ 0 });
 }
 
 void serve_busy(struct replicas *replicas, struct rpc_call *call,

@@ -59,11 +59,9 @@ struct replicas {
 	/* Client reads in progress.  Reads by workers do not count: they create
 	 * replicas, and would cause even more. */
 	unsigned reads;
-	struct list plans;     /* of hot blocks whose home is here */
-	struct map by_block;   /* the same plans, by block */
-	unsigned rotation;     /* rotates the list given to readers */
-	struct map neighbours; /* the other workers, by id */
-	unsigned next_asked;
+	struct list plans;   /* of hot blocks whose home is here */
+	struct map by_block; /* the same plans, by block */
+	unsigned rotation;   /* rotates the list given to readers */
 	struct timer tick;
 	bool ticking;
 	/* Totals since the start: replicas made, their bytes, and replicas

@@ -1,5 +1,5 @@
 /*
- * Tests how many replicas a popular block gets and where they are placed,
+ * Tests how many replicas a popular block gets,
  * including a simulation of a large cluster.
  */
 
@@ -78,16 +78,11 @@ static void one_reader_adds_no_replica(void **state ATTR_UNUSED)
 
 static void policies_limit_the_replicas(void **state ATTR_UNUSED)
 {
-	struct replicas_block b = { .copies = 1, .live = 4, .min = 3 };
-	enum replicas_why why;
-
-	assert_int_equal(replicas_wanted(&b, &why), 3);
-	assert_int_equal(why, REPLICAS_RULE);
-	b.min = 9; /* more than the number of workers */
-	assert_int_equal(replicas_wanted(&b, &why), 4);
-	b = (struct replicas_block){
+	struct replicas_block b = {
 		.copies = 1, .live = 8, .max = 3, .heat = 9000, .waits = 100
 	};
+	enum replicas_why why;
+
 	assert_int_equal(replicas_wanted(&b, &why), 2);
 	b.copies = 2;
 	assert_int_equal(replicas_wanted(&b, &why), 3);
@@ -97,28 +92,6 @@ static void policies_limit_the_replicas(void **state ATTR_UNUSED)
 	assert_int_equal(why, REPLICAS_ENOUGH);
 	b.max = 1;
 	assert_int_equal(replicas_wanted(&b, &why), 1);
-	b = (struct replicas_block){ .copies = 3, .live = 8, .min = 2 };
-	assert_int_equal(replicas_wanted(&b, &why), 2); /* it has cooled */
-}
-
-static void the_least_busy_workers_get_replicas(void **state ATTR_UNUSED)
-{
-	static const struct replicas_worker all[] = {
-		{ .id = 1, .waits = 5 }, { .id = 2, .holds = true, .heat = 9 },
-		{ .id = 3, .waits = 1 }, { .id = 4, .holds = true, .heat = 3 },
-		{ .id = 5, .waits = 1 }, { .id = 6, .waits = 0 },
-	};
-	uint32_t out[6];
-
-	assert_int_equal(replicas_place(all, 6, out, 3), 3);
-	assert_int_equal(out[0], 6);
-	assert_int_equal(out[1], 3);
-	assert_int_equal(out[2], 5);
-	assert_int_equal(replicas_place(all, 6, out, 6), 4);
-	assert_int_equal(out[3], 1);
-	assert_int_equal(replicas_place(all, 6, out, 0), 0);
-	assert_int_equal(replicas_reclaimable(all, 6), 4);
-	assert_int_equal(replicas_reclaimable(all, 1), 0);
 }
 
 /* Simulates 100 workers and 10,000 clients that repeatedly read one block of
@@ -199,32 +172,29 @@ static void worker_answers(unsigned w, unsigned thinks_ms)
 	}
 }
 
+static unsigned heat_of(unsigned w)
+{
+	return replicas_heat_now(&sim.workers[w].heat, sim.now_ms);
+}
+
+/* The placement order is a permutation of the workers, with the home first. */
 static void make_copies(unsigned wanted)
 {
-	struct replicas_worker all[WORKERS];
-	uint32_t ids[WORKERS];
-	unsigned i, n;
+	unsigned w, least;
 
-	for (i = 0; i < WORKERS; i++)
-		all[i] = (struct replicas_worker){
-			.id = i + 1,
-			.waits = sim.workers[i].n,
-			.heat = replicas_heat_now(&sim.workers[i].heat,
-						  sim.now_ms),
-			.holds = sim.workers[i].here_ms != 0,
-		};
-	n = wanted > sim.copies
-		    ? replicas_place(all, WORKERS, ids, wanted - sim.copies)
-		    : 0;
-	for (i = 0; i < n; i++)
-		sim.workers[ids[i] - 1].here_ms = sim.now_ms + COPY_MS;
-	sim.copies += n;
-	sim.copied += n * BLOCK;
-	all[0].holds = false; /* the home always keeps its replica */
+	for (w = 0; sim.copies < wanted; w = (w + 37) % WORKERS) {
+		if (sim.workers[w].here_ms)
+			continue;
+		sim.workers[w].here_ms = sim.now_ms + COPY_MS;
+		sim.copies++;
+		sim.copied += BLOCK;
+	}
 	for (; sim.copies > wanted; sim.copies--) {
-		i = replicas_reclaimable(all, WORKERS) - 1;
-		all[i].holds = false;
-		sim.workers[i].here_ms = 0;
+		for (least = 0, w = 1; w < WORKERS; w++)
+			if (sim.workers[w].here_ms &&
+			    (!least || heat_of(w) < heat_of(least)))
+				least = w;
+		sim.workers[least].here_ms = 0;
 	}
 }
 
@@ -245,7 +215,7 @@ static void home_decides(void)
 			continue;
 		if (!has_copy(i))
 			return; /* a replica is being made */
-		b.heat += replicas_heat_now(&sim.workers[i].heat, sim.now_ms);
+		b.heat += heat_of(i);
 		b.waits += sim.workers[i].n;
 	}
 	wanted = replicas_wanted(&b, &why);
@@ -351,6 +321,5 @@ static void a_load_that_stays_the_same_moves_nothing(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST(heat_halves_and_is_gone), TEST(a_finished_burst_adds_no_replica),
 	  TEST(one_reader_adds_no_replica), TEST(policies_limit_the_replicas),
-	  TEST(the_least_busy_workers_get_replicas),
 	  TEST(a_hot_block_soon_has_enough_replicas),
 	  TEST(a_load_that_stays_the_same_moves_nothing))

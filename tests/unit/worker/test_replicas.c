@@ -385,6 +385,52 @@ static void a_cold_block_does_not_evict_a_hot_one(void **state ATTR_UNUSED)
 			 2 * BLOCK);
 }
 
+/* `fs setReplication --min` uses the same workers as hot replicas do. */
+static void a_required_replica_does_not_become_spare(void **state ATTR_UNUSED)
+{
+	struct load_request req = { .copies = 2 };
+	struct store_file_state st;
+	struct load_reply reply;
+
+	node_start(1);
+	req.id = file_at_home();
+	assert_int_equal(call_worker(1, RPC_WORKER_METHOD(load), &req, &reply,
+				     sizeof(reply)),
+			 0);
+	ask_copy(req.id, 0, false);
+	ask_copy(req.id, 0, true);
+	assert_int_equal(store_file_state(f.nodes[1].store, req.id, &st), 0);
+	assert_int_equal(st.role, STORE_PRIMARY);
+}
+
+static void the_next_home_gets_the_first_replica(void **state ATTR_UNUSED)
+{
+	const struct placement_worker all[] = { { 1, 0, f.capacity },
+						{ 2, 0, f.capacity },
+						{ 3, 0, f.capacity } };
+	const struct worker_set set = { .workers = all, .n = 3 };
+	struct block_id block = { 0 };
+	uint32_t order[2];
+
+	node_start(1);
+	node_start(2);
+	for (unsigned found = 0; found < 4;) {
+		block.file++;
+		placement_order(&set, block, order, 2);
+		if (order[0] != 1)
+			continue;
+		found++;
+		put_file(block.file, KIB);
+		f.files[block.file].rules.max = 2;
+		read_file(block.file);
+		open_for_long(block.file);
+		run(1000);
+		assert_int_equal(store_present(f.nodes[order[1] - 1].store,
+					       block.file, 0, KIB),
+				 KIB);
+	}
+}
+
 static void a_single_worker_makes_no_replica(void **state ATTR_UNUSED)
 {
 	uint64_t id = file_at_home();
@@ -406,4 +452,6 @@ TEST_MAIN(TEST_WITH(a_hot_file_is_replicated_and_announced),
 	  TEST_WITH(a_block_that_is_hot_again_is_replicated_again),
 	  TEST_WITH(a_replica_of_a_pinned_file_is_not_pinned),
 	  TEST_WITH(a_cold_block_does_not_evict_a_hot_one),
+	  TEST_WITH(a_required_replica_does_not_become_spare),
+	  TEST_WITH(the_next_home_gets_the_first_replica),
 	  TEST_WITH(a_single_worker_makes_no_replica))
