@@ -7,6 +7,7 @@
 
 #include "core/policy/placement.h"
 #include "runtime/metrics.h"
+#include "store/replicas.h"
 
 #define SIZE (9 * MIB)
 
@@ -204,6 +205,38 @@ static void fill_for_good(unsigned node, uint64_t id)
 		read_end(&r);
 		store_set_rules(f.nodes[node].store, id, &pinned);
 	}
+}
+
+/* In both respects it differs from a local replica. */
+static void a_replica_enters_a_full_cache_and_outlives_its_home(
+	void **state ATTR_UNUSED)
+{
+	const struct store_rules none = { 0 };
+	uint64_t id, reads;
+	struct reading r;
+
+	node_start(1);
+	id = file_at_home();
+	for (uint64_t other = id + 1;
+	     store_admits_replica(f.nodes[1].store, id, SIZE, &none); other++) {
+		put_file(other, SIZE);
+		read_begin(&r, 1, other, 0, SIZE);
+		run(500);
+		read_end(&r);
+	}
+	open_for_long(id);
+	run(1000);
+	assert_int_equal(copied(id), SIZE);
+
+	reads = numbers()->reads;
+	node_stop(0);
+	f.epoch++;
+	run(20000);
+	read_begin(&r, 1, id, 0, SIZE);
+	run(500);
+	read_end(&r);
+	assert_int_equal(r.code, 0);
+	assert_int_equal(numbers()->reads, reads);
 }
 
 static void a_full_worker_is_not_asked_repeatedly(void **state ATTR_UNUSED)
@@ -446,6 +479,7 @@ TEST_MAIN(TEST_WITH(a_hot_file_is_replicated_and_announced),
 	  TEST_WITH(a_lost_replica_is_no_longer_announced),
 	  TEST_WITH(a_policy_limits_the_replicas),
 	  TEST_WITH(queued_fetches_of_a_replica_are_cached_too),
+	  TEST_WITH(a_replica_enters_a_full_cache_and_outlives_its_home),
 	  TEST_WITH(a_full_worker_is_not_asked_repeatedly),
 	  TEST_WITH(a_freed_file_is_not_replicated),
 	  TEST_WITH(reads_by_workers_do_not_count_as_load),
