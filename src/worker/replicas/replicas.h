@@ -53,6 +53,7 @@ struct replicas {
 	struct list checks;               /* struct replica_check */
 	struct replica_check *background; /* the one for `check_due`, or NULL */
 	uint64_t check_from_ms;           /* The next one starts no earlier. */
+	struct replica_check *roles;      /* the one for roles, or NULL */
 
 	/* Hot replicas */
 	struct heat_table heat;

@@ -2,7 +2,8 @@
  * Re-examines the copies on this worker after a change.  A check walks over the
  * store in slices.
  *
- * When the set of workers changes, one check updates the roles at once.
+ * When the set of workers changes, a check updates the roles at once.  Changes
+ * during that check share one further check.
  *
  * A check of the local replicas asks their homes whether they still cache those
  * files, and under which policy.  So its cost falls on the workers, and no
@@ -40,6 +41,7 @@ struct replica_check {
 	uint32_t first_slot, last_slot;
 	struct store_walk *walk;
 	bool more;
+	bool again;         /* Another walk follows this one. */
 	struct map filling; /* home -> struct home_query, not yet sent */
 	unsigned calls;     /* in flight */
 	uint64_t dropped;
@@ -80,6 +82,8 @@ static void check_end(struct replica_check *c)
 		rpc_reply(c->call, &(struct drop_replicas_reply){ c->dropped });
 	if (c == replicas->background)
 		replicas->background = NULL;
+	if (c == replicas->roles)
+		replicas->roles = NULL;
 	loop_timer_stop(&c->next);
 	list_remove(&c->link);
 	store_walk_end(c->walk);
@@ -90,6 +94,12 @@ static void check_continue(struct replica_check *c, bool pause)
 {
 	const struct worker_env *env = c->replicas->env;
 
+	if (!c->more && c->again) {
+		store_walk_end(c->walk);
+		c->walk = store_walk_begin(c->replicas->store, c->kind);
+		c->more = true;
+		c->again = false;
+	}
 	if (!c->more || env->stopping)
 		check_end(c);
 	else
@@ -255,8 +265,10 @@ void replicas_heartbeat(struct replicas *replicas, uint64_t revocations)
 void replicas_workers_changed(struct replicas *replicas)
 {
 	replicas->check_due = true;
-	if (!replicas->env->stopping)
-		check_start(replicas, STORE_WALK_ROLES);
+	if (replicas->roles)
+		replicas->roles->again = true;
+	else if (!replicas->env->stopping)
+		replicas->roles = check_start(replicas, STORE_WALK_ROLES);
 }
 
 void replicas_stop_checks(struct replicas *replicas)
