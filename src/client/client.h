@@ -158,7 +158,7 @@ bool client_reads_locally(const struct client *c, uint64_t id);
 
 /*
  * The granted descriptor of a file that lies whole and verified on this host,
- * if it is held already: pread() it on any thread, then put it back, on any
+ * if it is held already: read it with granted.h, then put it back, on any
  * thread.  NULL: read through client_read().
  */
 struct client_grant;
@@ -169,10 +169,6 @@ struct client_grant *client_grant_share(struct client *c, uint64_t id);
 /* Somebody opens a file: whether client_grant_get() gives something.  Its
  * worker hears within a second that it was wanted. */
 bool client_grant_open(struct client *c, uint64_t id);
-int client_grant_fd(const struct client_grant *g);
-/* The file system in which it lies: st_dev. */
-dev_t client_grant_device(const struct client_grant *g);
-uint32_t client_grant_worker(const struct client_grant *g);
 void client_grant_put(struct client_grant *g);
 
 /* Asks a worker for the grant of a file that is open already. */
