@@ -15,8 +15,7 @@ Release:        1%{?dist}
 Summary:        Distributed cache between training jobs and their storage
 License:        Apache-2.0
 Group:          System/Filesystems
-URL:            https://example.org/acached
-Source0:        %{url}/releases/%{name}-%{version}.tar.xz
+Source0:        %{name}-%{version}.tar.xz
 
 BuildRequires:  gcc
 BuildRequires:  make
@@ -139,8 +138,8 @@ fi
 %{python3_sitelib}/acached-%{version}.dist-info
 
 %changelog
-* Mon Dec 28 2026 acached maintainers <maintainers@example.org> - 0.4.0-1
+* Mon Dec 28 2026 acached maintainers - 0.4.0-1
 - Release 0.4.0.
 
-* Sat Dec 26 2026 acached maintainers <maintainers@example.org> - 0.3.0-1
+* Sat Dec 26 2026 acached maintainers - 0.3.0-1
 - Release 0.3.0.
