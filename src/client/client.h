@@ -156,20 +156,16 @@ void client_opens_without_replica(struct client *c, uint64_t id,
 /* Whether the last open has found or started a replica on this host. */
 bool client_reads_locally(const struct client *c, uint64_t id);
 
-/*
- * The granted descriptor of a file that lies whole and verified on this host,
- * if it is held already: read it with granted.h, then put it back, on any
- * thread.  NULL: read through client_read().
- */
-struct client_grant;
+/* A reference to the grant of a file (granted.h), or NULL if the client has
+ * none or its worker has recalled it. */
 struct client_grant *client_grant_get(struct client *c, uint64_t id);
-/* The same for who cannot let go of the file anyway: also if its worker wants
- * it back, but only for its room. */
+/* The same for a caller that cannot release the file anyway: it also returns a
+ * grant that was recalled only to free space. */
 struct client_grant *client_grant_share(struct client *c, uint64_t id);
-/* Somebody opens a file: whether client_grant_get() gives something.  Its
- * worker hears within a second that it was wanted. */
+/* Call when a file is opened.  Returns whether client_grant_get() would
+ * succeed.  If so, the worker learns of the open within a second. */
 bool client_grant_open(struct client *c, uint64_t id);
-void client_grant_put(struct client_grant *g);
+void client_grant_put(struct client_grant *g); /* on any thread */
 
 /* Asks a worker for the grant of a file that is open already. */
 struct client_grant_ask {

@@ -2,8 +2,8 @@
  * Declarations shared by the files of client/.
  *
  * run.c sends operations, and referrals.c follows the leader's referrals.
- *  read.c splits reads into pieces (piece.c).  grants.c
- * caches the file descriptors of short-circuit reads.  in_use.c reports open
+ * read.c splits reads into pieces (piece.c).  grants.c caches the descriptors
+ * of short-circuit reads, and granted.c reads them.  in_use.c reports open
  * files to workers.  writer.c writes files, with draft.c and merge.c, and
  * open_drafts.c reports their drafts to workers.
  */
