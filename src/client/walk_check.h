@@ -1,6 +1,6 @@
 /*
  * Finds out whether renames have made a client's walk over a tree wrong: it has
- * missed an entry, or met one twice (core/namespace/rename_log.h).
+ * missed an entry, or met one twice (core/namespace/tree/rename_log.h).
  *
  * The caller lists the directories, and passes each page to walk_check_page().
  * Between pages, and at the end, it runs the calls that walk_check_next() asks

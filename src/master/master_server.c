@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/namespace/subjects.h"
+#include "core/namespace/security/subjects.h"
 #include "master/access/guard.h"
 #include "master/audit_calls.h"
 #include "master/serve/serve.h"

@@ -6,7 +6,7 @@
  * unlink(2), rmdir(2) and chmod(2).  -EROFS means that the entry is on a
  * read-only mount.  -EBUSY means that it is the root, a mount point, or an
  * ancestor of one.  The namespace changes immediately, and the change is
- * written back to the storage later (core/namespace/persist_ops.h).
+ * written back to the storage later (core/namespace/persist/persist_ops.h).
  *
  * Wherever a call takes a file id, it also accepts the file's `ino`, or the id
  * of an earlier version that was written through acached.
@@ -176,7 +176,7 @@ enum attr_given {
  *   directory already exists.
  * - `writing`: a commit will follow; do not persist the file before it.
  * - `exclusive`: do not overwrite a file that another writer has put into the
- *   storage (core/namespace/condition.h).
+ *   storage (core/namespace/conditions/condition.h).
  */
 #define CREATE_REQUEST(F) \
 	F(origin, origin) \

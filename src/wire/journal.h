@@ -15,7 +15,7 @@
 /* When the leader took the command (wall clock, ms), and whose it was: a retry
  * carries the same (client, sequence) and gets the first answer.  Client 0: the
  * master's own, never a retry.  `expected` is empty unless the caller is
- * restricted (core/namespace/expected.h). */
+ * restricted (core/namespace/security/expected.h). */
 #define JOURNAL_STAMP(F) \
 	F(u64, time_ms)  \
 	F(u64, client)   \
@@ -83,7 +83,7 @@ SCHEMA_ARRAY(found)
 
 /* `paths`, `verify`, `load` as in SUBMIT_JOB_REQUEST.  `owner` is the encoded
  * principal of a restricted caller, and is otherwise empty.  `list_parts` and
- * `list_paths` declare a long list (core/namespace/job_list.h). */
+ * `list_paths` declare a long list (core/namespace/cluster/job_list.h). */
 #define JOB_RECORD(F)         \
 	F(str, kind)          \
 	F(bytes, path)        \
@@ -110,7 +110,7 @@ SCHEMA_ARRAY(found)
 	F(str, error)
 
 /* Gives the worker with this uuid an id, or else forgets the worker with the id
- * `forget` (core/namespace/worker_ids.h). */
+ * `forget` (core/namespace/cluster/worker_ids.h). */
 #define WORKER_RECORD(F) \
 	F(bytes, uuid)   \
 	F(u32, forget)
@@ -183,12 +183,12 @@ SCHEMA_ARRAY(found)
  * that was removed or replaced, `op` is its pending persist operation. */
 #define RESTAGE_RECORD(F) F(u64, id) F(u32_array, workers) F(u64, op)
 
-/* Advances persisting (core/namespace/persist_ops.h).  The lists have at most
- * 1,000 elements each, and are applied in this order.  `ends` are finished
- * persist operations.  The entries in `wanted` are queued although they were
- * NOT_PERSISTED.  Each queued entry in `claimed` gets a persist operation.  The
- * operations in `orphaned` wait for a lost file that has been removed, so later
- * leaders must hold them too. */
+/* Advances persisting (core/namespace/persist/persist_ops.h).  The lists have
+ * at most 1,000 elements each, and are applied in this order.  `ends` are
+ * finished persist operations.  The entries in `wanted` are queued although
+ * they were NOT_PERSISTED.  Each queued entry in `claimed` gets a persist
+ * operation.  The operations in `orphaned` wait for a lost file that has been
+ * removed, so later leaders must hold them too. */
 #define PERSIST_RECORD(F)             \
 	F(persist_op_end_array, ends) \
 	F(u64_array, wanted)          \
@@ -294,13 +294,13 @@ SCHEMA_ARRAY(found)
 	F(bytes, sealed)
 
 /* Forgets entries that a listing of the storage can bring back, to save memory
- * (core/namespace/forget_ids.h).  Their directories are no longer known in
- * full.  Entries that have changed since the leader chose them stay. */
+ * (core/namespace/changes/forget_ids.h).  Their directories are no longer known
+ * in full.  Entries that have changed since the leader chose them stay. */
 #define FORGET_IDS_RECORD(F) F(u64_array, ids)
 
-/* Steps of a recovery (core/namespace/recover.h): one of `actions` for each of
- * `ids`.  The leader planned them when `made` persist operations had been
- * created, and the journal had applied `applied` commands. */
+/* Steps of a recovery (core/namespace/persist/recover.h): one of `actions` for
+ * each of `ids`.  The leader planned them when `made` persist operations had
+ * been created, and the journal had applied `applied` commands. */
 #define RECOVER_RECORD(F) \
 	F(u64, made) F(u64, applied) F(u32_array, actions) F(u64_array, ids)
 

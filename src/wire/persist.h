@@ -3,8 +3,8 @@
  * the storage.
  *
  * The leader turns each change into a *persist operation*, such as an upload, a
- * rename or a delete (core/namespace/persist_ops.h), and has a worker execute
- * it.  Names on the wire are older than these terms:
+ * rename or a delete (core/namespace/persist/persist_ops.h), and has a worker
+ * execute it.  Names on the wire are older than these terms:
  * - `step` is the number of a persist operation.
  * - `carry_out` is the call that executes one.
  * - `permit` is the fencing lease under which a worker does so.
@@ -25,7 +25,7 @@ enum persist_op_result {
 	/* The operation's condition has failed, and nothing was changed. */
 	PERSIST_OP_CONFLICT,
 	/* The storage will never accept the operation, or a part of it
-	 * (core/namespace/refusals.h).  Needs FORMAT_0_4. */
+	 * (core/namespace/persist/refusals.h).  Needs FORMAT_0_4. */
 	PERSIST_OP_REFUSED,
 };
 
@@ -215,7 +215,7 @@ enum unstored_reason {
 /*
  * Executes a persist operation.  The worker replies when it has stopped working
  * on it.  Most fields are those of struct persist_op_view
- * (core/namespace/persist_ops.h).  The others are:
+ * (core/namespace/persist/persist_ops.h).  The others are:
  *
  * - `others`: more files for a PERSIST_OP_DELETE to delete.
  * - `tag`: see struct ufs_write.
@@ -225,9 +225,10 @@ enum unstored_reason {
  *   cleanup.
  * - `urgent`: a client is waiting for the operation.
  * - `source`, unless its id is 0: the put is for a hard link, and takes its
- *   data from this file version instead of a draft (core/namespace/links.h).
- *   A move or a retried attribute change has only `source.version`: the
- *   file's version in the storage before the first attempt, if it is known.
+ *   data from this file version instead of a draft
+ *   (core/namespace/links/links.h).
+ * A move or a retried attribute change has only `source.version`: the file's
+ * version in the storage before the first attempt, if it is known.
  * - `condition`: requires the call carry_out_if, so that an older worker
  *   rejects the request instead of ignoring the condition.
  *

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "core/namespace/tree.h"
+#include "core/namespace/tree/tree.h"
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
 #include "master/journal/backup.h"

@@ -2,7 +2,7 @@
 
 #pragma once
 
-#include "core/namespace/tree.h"
+#include "core/namespace/tree/tree.h"
 
 /* Retires all unused slots below `slot`, so that the next inode gets it.  The
  * namespace must be upgraded if `slot` is above UNZONED_SLOTS_MAX. */

@@ -17,7 +17,7 @@ static enum {
 	APPLIED_TWICE, /* retries are not deduplicated */
 } planted;
 
-struct dedup_result; /* core/namespace/tree.h */
+struct dedup_result; /* core/namespace/tree/tree.h */
 struct peers;        /* master/quorum/peers.h */
 
 const struct dedup_result *__real_dedup_find(const struct namespace *ns,

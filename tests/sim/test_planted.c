@@ -18,7 +18,7 @@ static enum {
 
 struct file;         /* worker/fetch/fetches.h */
 struct fetch;        /* the same */
-struct dedup_result; /* core/namespace/tree.h */
+struct dedup_result; /* core/namespace/tree/tree.h */
 
 bool __real_ufs_version_equal(const struct ufs_version *a,
 			      const struct ufs_version *b);

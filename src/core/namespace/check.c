@@ -1,10 +1,10 @@
 /* Whether a tree is consistent; every byte of the arena accounted for. */
 
-#include "core/namespace/arena_pool.h"
-#include "core/namespace/index.h"
-#include "core/namespace/job_list.h"
-#include "core/namespace/link_table.h"
-#include "core/namespace/written.h"
+#include "core/namespace/arena/arena_pool.h"
+#include "core/namespace/cluster/job_list.h"
+#include "core/namespace/links/link_table.h"
+#include "core/namespace/persist/written.h"
+#include "core/namespace/tree/index.h"
 
 struct sums {
 	uint64_t bytes; /* live in the arena */

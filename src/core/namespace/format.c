@@ -2,8 +2,8 @@
 
 #include "core/namespace/format.h"
 
-#include "core/namespace/persist_ops.h"
-#include "core/namespace/written.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/persist/written.h"
 
 uint32_t namespace_format(const struct namespace *ns)
 {

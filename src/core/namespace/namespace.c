@@ -1,7 +1,7 @@
 /* The namespace's face: the image, applying, looking. */
 
 #include "core/namespace/namespace.h"
-#include "core/namespace/job_list.h"
+#include "core/namespace/cluster/job_list.h"
 
 #include <errno.h>
 #include <string.h>
@@ -10,12 +10,12 @@
 #include <xxhash.h>
 
 #include "base/path.h"
-#include "core/namespace/departed.h"
-#include "core/namespace/expected.h"
-#include "core/namespace/forget_ids.h"
-#include "core/namespace/index.h"
-#include "core/namespace/link_ops.h"
-#include "core/namespace/recover.h"
+#include "core/namespace/changes/forget_ids.h"
+#include "core/namespace/links/link_ops.h"
+#include "core/namespace/persist/recover.h"
+#include "core/namespace/security/expected.h"
+#include "core/namespace/tree/departed.h"
+#include "core/namespace/tree/index.h"
 
 #define BYTE_ORDER_MARK 0x01020304U
 #define LEAST_ARENA     (16U << 20)

@@ -23,7 +23,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "core/namespace/version.h"
+#include "core/namespace/tree/version.h"
 #include "wire/journal.h"
 
 struct former_entry;
@@ -95,9 +95,9 @@ struct namespace_result {
  * image too, but for -EAGAIN.
  *
  * -EAGAIN: a directory that is to go is not known in full; a listing is of a
- * directory that persist operations hide (core/namespace/persist_ops.h); too
- * many moves are pending; the stamp expects other entries
- * (core/namespace/expected.h).
+ * directory that persist operations hide
+ * (core/namespace/persist/persist_ops.h); too many moves are pending; the stamp
+ * expects other entries (core/namespace/security/expected.h).
  */
 void namespace_apply(struct namespace *ns, const struct journal_record *record,
 		     struct namespace_result *res);
@@ -131,7 +131,7 @@ struct inode_view {
 	struct staged staged;
 	/* The id and ino by which clients know the file.  They differ from
 	 * those of the entry only if it has other names
-	 * (core/namespace/links.h). */
+	 * (core/namespace/links/links.h). */
 	uint64_t file_id, file_ino;
 	uint32_t other_names;
 };

@@ -3,10 +3,10 @@
  * leader's handlers.
  *
  * It has one rule per call, and refuses a call that has none.  A rule checks
- * the request by core/namespace/access.h, and removes from the reply what the
- * caller must not see.  The handlers therefore need not know who calls.  Calls
- * of administrators and workers do not pass through here.  Runs on the master's
- * loop.
+ * the request by core/namespace/security/access.h, and removes from the reply
+ * what the caller must not see.  The handlers therefore need not know who
+ * calls.  Calls of administrators and workers do not pass through here.  Runs
+ * on the master's loop.
  */
 #pragma once
 

@@ -3,8 +3,8 @@
  * writer prepares and awaits its changes.
  *
  * A change is authorized as a journal record, right before serve_entry.c
- * submits it (core/namespace/access_change.h).  The rules here give it a
- * private origin and session, and edit its reply.
+ * submits it (core/namespace/security/access_change.h).  The rules here give it
+ * a private origin and session, and edit its reply.
  */
 #include "master/access/guarded.h"
 
@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/namespace/spill.h"
+#include "core/namespace/changes/spill.h"
 #include "ufs/ufs_temporary.h"
 
 /* ---- parts of requests and replies ---- */

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/subjects.h"
+#include "core/namespace/security/subjects.h"
 #include "master/serve/serve_page.h"
 
 static void list_prepare(struct guarded *g)

@@ -2,7 +2,7 @@
  * master/access. */
 #pragma once
 
-#include "core/namespace/access.h"
+#include "core/namespace/security/access.h"
 #include "master/access/guard.h"
 #include "master/serve/serve.h"
 

@@ -8,7 +8,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "core/namespace/subjects.h"
+#include "core/namespace/security/subjects.h"
 #include "runtime/metrics.h"
 #include "runtime/validity.h"
 

@@ -11,8 +11,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/namespace/cluster/worker_ids.h"
 #include "core/namespace/format.h"
-#include "core/namespace/worker_ids.h"
 #include "master/health/mount_reads.h"
 #include "master/health/worker_names.h"
 #include "runtime/metrics.h"

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/subjects.h"
+#include "core/namespace/security/subjects.h"
 #include "master/jobs/admission.h"
 
 SCHEMA_MESSAGE(principal)

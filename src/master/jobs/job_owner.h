@@ -11,7 +11,7 @@
  */
 #pragma once
 
-#include "core/namespace/access.h"
+#include "core/namespace/security/access.h"
 #include "master/jobs/jobs.h"
 
 struct job_owner;

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/job_list.h"
+#include "core/namespace/cluster/job_list.h"
 #include "wire/path_list.h"
 
 static const struct namespace *tree(const struct job_paths *p)

@@ -8,12 +8,13 @@
  * whose entry is removed while the job runs.
  *
  * Entries that a rename has taken behind the walk are returned at its end
- * (core/namespace/rename_log.h).  One that was taken ahead is returned twice.
+ * (core/namespace/tree/rename_log.h).  One that was taken ahead is returned
+ * twice.
  */
 #pragma once
 
 #include "core/entry_set.h"
-#include "core/namespace/rename_log.h"
+#include "core/namespace/tree/rename_log.h"
 #include "master/jobs/job_paths.h"
 #include "master/metadata/tree_walk.h"
 

@@ -19,7 +19,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/namespace/job_list.h"
+#include "core/namespace/cluster/job_list.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"

@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
-#include "core/namespace/links.h"
+#include "core/namespace/links/links.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"

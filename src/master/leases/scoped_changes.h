@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "core/namespace/access.h"
+#include "core/namespace/security/access.h"
 
 struct scoped_changes;
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/forget_ids.h"
+#include "core/namespace/changes/forget_ids.h"
 
 enum { WINDOW = 4096 };
 

@@ -14,7 +14,7 @@
 #pragma once
 
 #include "base/path.h"
-#include "core/namespace/forget_ids.h"
+#include "core/namespace/changes/forget_ids.h"
 #include "master/leases/sessions.h"
 #include "master/memory/candidates.h"
 

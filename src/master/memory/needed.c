@@ -4,9 +4,9 @@
 
 #include <sys/stat.h>
 
-#include "core/namespace/forget_ids.h"
-#include "core/namespace/job_list.h"
-#include "core/namespace/worker_ids.h"
+#include "core/namespace/changes/forget_ids.h"
+#include "core/namespace/cluster/job_list.h"
+#include "core/namespace/cluster/worker_ids.h"
 #include "master/metadata/own_options.h"
 
 /* A job with more paths than this needs the whole namespace. */

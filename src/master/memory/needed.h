@@ -1,6 +1,6 @@
 /*
  * The leader's knowledge of which entries must not be forgotten, beyond what
- * the namespace knows itself (core/namespace/forget_ids.h).
+ * the namespace knows itself (core/namespace/changes/forget_ids.h).
  *
  * A forgotten entry gets a new id when it is listed again.  So an entry is
  * needed as long as something may depend on its id:

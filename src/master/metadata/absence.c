@@ -10,8 +10,8 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/namespace/forget_ids.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/changes/forget_ids.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "core/policy/listing_policy.h"
 #include "master/metadata/listing.h"
 

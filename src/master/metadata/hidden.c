@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/metadata/loader.h"
 
 enum { POLL_MS = 20, SETTLE_WAIT_MS = 10000, TIMEOUT_MS = 120000 };

@@ -1,7 +1,7 @@
 /*
  * Handles lookups and listings of paths with unpersisted changes.  The storage
  * is out of date for such a path, so its state there is ignored, or *hidden*
- * (core/namespace/persist_ops.h).
+ * (core/namespace/persist/persist_ops.h).
  *
  * Normally the request is answered from the master's own metadata, in the next
  * loop iteration.  If the directory is being renamed in the storage and its

@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 
-#include "core/namespace/forget_ids.h"
+#include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/format.h"
 #include "runtime/metrics.h"
 

@@ -23,7 +23,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
-#include "core/namespace/route.h"
+#include "core/namespace/persist/route.h"
 #include "master/metadata/listing.h"
 
 enum {

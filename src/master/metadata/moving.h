@@ -3,7 +3,7 @@
  * files in the storage (the *move*) is still in progress.
  *
  * The source of the move is read first, then its target
- * (core/namespace/route.h).  Only names that the namespace lacks are
+ * (core/namespace/persist/route.h).  Only names that the namespace lacks are
  * journalled, because its own entries are newer than anything in the storage.
  * Runs on the master's loop.
  */

@@ -15,7 +15,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 
 #define PATH_BYTES 8192
 

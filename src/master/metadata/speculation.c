@@ -6,8 +6,8 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/forget_ids.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/changes/forget_ids.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/metadata/listing.h"
 
 enum {

@@ -6,8 +6,8 @@
 #include "master/metadata/write_plan.h"
 
 #include "core/namespace/format.h"
-#include "core/namespace/persist_ops.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/policy/rules.h"
 #include "master/metadata/own_options.h"
 
 static struct rules rules_of(const struct namespace *ns, uint64_t id)

@@ -23,7 +23,7 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "core/namespace/conflicts.h"
+#include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
 #include "master/persist/refusals.h"
 #include "master/persist/state.h"
@@ -215,7 +215,7 @@ static void note_failed_move(struct scheduled_op *s,
 /* For an operation without a condition, the worker does not check what earlier
  * attempts have left.  If they may have changed the stored version, record that
  * in the result, so that the conditions of later operations allow for it
- * (core/namespace/condition.h). */
+ * (core/namespace/conditions/condition.h). */
 static void record_result(struct scheduled_op *s, struct persist_op_end end,
 			  uint64_t clear_ms)
 {

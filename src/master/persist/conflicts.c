@@ -1,10 +1,10 @@
 /*
  * Reports conflicts with other writers of a storage
- * (core/namespace/conflicts.h) in the log, in a metric and in the cluster
- * report.
+ * (core/namespace/conditions/conflicts.h) in the log, in a metric and in the
+ * cluster report.
  */
 
-#include "core/namespace/conflicts.h"
+#include "core/namespace/conditions/conflicts.h"
 
 #include <inttypes.h>
 #include <string.h>

@@ -1,6 +1,6 @@
 /*
  * Orders persist operations by their paths: an operation may start only when it
- * overlaps no earlier one (core/namespace/persist_ops.h).
+ * overlaps no earlier one (core/namespace/persist/persist_ops.h).
  *
  * Each path of an operation, and each directory above it, has a queue of the
  * operations at or below it.  An operation may start when it is first in the

@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/namespace/links.h"
+#include "core/namespace/links/links.h"
 #include "master/persist/holds.h"
 
 enum {

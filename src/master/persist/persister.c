@@ -18,7 +18,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/conflicts.h"
+#include "core/namespace/conditions/conflicts.h"
 #include "master/persist/recovery.h"
 #include "master/persist/refusals.h"
 #include "master/persist/state.h"

@@ -3,7 +3,7 @@
  * to date with the namespace.
  *
  * It *claims* changed entries, which turns them into persist operations such as
- * uploads (core/namespace/persist_ops.h).  It has workers execute the
+ * uploads (core/namespace/persist/persist_ops.h).  It has workers execute the
  * operations in order, and journals their results.  All of its state derives
  * from the namespace, so the next leader continues where this one stopped.
  * Failed operations are retried, unless the storage will never accept them.
@@ -26,7 +26,7 @@
  */
 #pragma once
 
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/journal/command_times.h"
 #include "master/metadata/loader.h"
 #include "master/persist/order.h"

@@ -29,8 +29,8 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
-#include "core/namespace/conflicts.h"
-#include "core/namespace/links.h"
+#include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/links/links.h"
 #include "master/persist/refusals.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"

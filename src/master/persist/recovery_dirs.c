@@ -14,8 +14,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/subjects.h"
-#include "core/namespace/subtree.h"
+#include "core/namespace/security/subjects.h"
+#include "core/namespace/tree/subtree.h"
 #include "master/persist/recovery_plan.h"
 
 #define UNIT_ENTRIES_MAX 100000 /* a larger directory is no checkpoint */

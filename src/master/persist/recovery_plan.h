@@ -1,7 +1,7 @@
 /*
  * Plans a recovery: finds the lost and refused files below a path and the
  * operations that are held behind them, and turns them into the steps of
- * `recover` records (core/namespace/recover.h).
+ * `recover` records (core/namespace/persist/recover.h).
  *
  * Operations are undone latest first, and lost files are dropped after them.
  * So whatever remains of an interrupted plan is still held, and is planned
@@ -9,8 +9,8 @@
  */
 #pragma once
 
-#include "core/namespace/access.h"
-#include "core/namespace/recover.h"
+#include "core/namespace/persist/recover.h"
+#include "core/namespace/security/access.h"
 #include "master/persist/state.h"
 
 /* Why a directory or file matters to a plan. */

@@ -1,8 +1,8 @@
-/* Reports the changes that a storage has refused (core/namespace/refusals.h).
- * Private to master/persist/. */
+/* Reports the changes that a storage has refused
+ * (core/namespace/persist/refusals.h). Private to master/persist/. */
 #pragma once
 
-#include "core/namespace/refusals.h"
+#include "core/namespace/persist/refusals.h"
 #include "master/persist/state.h"
 
 /* An iteration over the refusals that still matter, latest first. */

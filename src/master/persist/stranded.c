@@ -15,9 +15,9 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/conflicts.h"
+#include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
-#include "core/namespace/refusals.h"
+#include "core/namespace/persist/refusals.h"
 #include "master/persist/holds.h"
 
 #define LOG_MODULE "master"

@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/subtree.h"
+#include "core/namespace/tree/subtree.h"
 #include "master/persist/refusals.h"
 #include "master/persist/state.h"
 

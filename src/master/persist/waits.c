@@ -21,9 +21,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/conflicts.h"
-#include "core/namespace/links.h"
-#include "core/namespace/subtree.h"
+#include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/links/links.h"
+#include "core/namespace/tree/subtree.h"
 #include "master/persist/state.h"
 #include "wire/persist_errors.h"
 
@@ -367,8 +367,8 @@ static void expedite_all(struct persist_wait *w)
 }
 
 /* The name of a hard link passes to another entry when the primary loses its
- * own (core/namespace/links.h).  So a directory is searched again before the
- * wait ends. */
+ * own (core/namespace/links/links.h).  So a directory is searched again before
+ * the wait ends. */
 static void list_again(struct persist_wait *w)
 {
 	struct inode_view v;

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 #include "master/journal/journal.h"
 #include "master/workers/drop.h"
 

@@ -11,8 +11,8 @@
  */
 #pragma once
 
-#include "core/namespace/rules.h"
-#include "core/namespace/subtree.h"
+#include "core/namespace/policy/rules.h"
+#include "core/namespace/tree/subtree.h"
 #include "master/metadata/tree_walk.h"
 #include "master/workers/workers.h"
 

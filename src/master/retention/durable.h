@@ -10,7 +10,7 @@
  */
 #pragma once
 
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/retention/repairs.h"
 
 struct durable {

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/subtree.h"
+#include "core/namespace/tree/subtree.h"
 
 static const void *append(char **at, const void *bytes, size_t len)
 {

@@ -10,7 +10,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
-#include "core/namespace/former.h"
+#include "core/namespace/security/former.h"
 
 #define ENDED_RECENT_MS 60000
 #define ENDED_LOG_MS    3600000 /* enough for a long load */

@@ -15,7 +15,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/workers/draft_targets.h"
 
 #define LOG_MODULE "master"

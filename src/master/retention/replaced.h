@@ -13,7 +13,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/retention/ended_log.h"
 #include "master/retention/readers.h"
 #include "master/retention/reclaimable.h"

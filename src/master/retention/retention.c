@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 
 /* Within this time, even a dead writer's draft is closed and asked about. */
 #define PERSISTED_MS (2 * (uint64_t)DRAFT_SILENT_MS)

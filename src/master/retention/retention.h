@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/retention/durable.h"
 #include "master/retention/reclaimable.h"
 #include "master/retention/replaced.h"

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/namespace/users.h"
+#include "core/namespace/security/users.h"
 #include "runtime/throttle.h"
 #include "security/keyring.h"
 

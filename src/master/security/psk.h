@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "core/namespace/subjects.h"
+#include "core/namespace/security/subjects.h"
 #include "rpc/auth.h"
 #include "security/credential.h"
 #include "security/token.h"

@@ -8,7 +8,7 @@
 #include <time.h>
 
 #include "base/path.h"
-#include "core/namespace/users.h"
+#include "core/namespace/security/users.h"
 
 #define SHOWN(s) (int)(s).len, (s).len ? (const char *)(s).ptr : ""
 

@@ -7,7 +7,7 @@
  */
 #pragma once
 
-#include "core/namespace/subjects.h"
+#include "core/namespace/security/subjects.h"
 
 #define RIGHTS_GROUPS_MAX 1024 /* of a local program */
 

@@ -6,9 +6,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/namespace/keys.h"
-#include "core/namespace/subjects.h"
-#include "core/namespace/users.h"
+#include "core/namespace/security/keys.h"
+#include "core/namespace/security/subjects.h"
+#include "core/namespace/security/users.h"
 #include "security/credential.h"
 
 enum {

@@ -13,7 +13,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/serve/serve.h"
 
 #define TURN       1000

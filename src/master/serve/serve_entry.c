@@ -10,7 +10,7 @@
  *
  * The command of a restricted caller is authorized twice: its paths before the
  * precheck, and everything before it is submitted.  It also fails with -EAGAIN
- * if its paths have changed since (core/namespace/expected.h).
+ * if its paths have changed since (core/namespace/security/expected.h).
  */
 
 #include <errno.h>
@@ -18,10 +18,10 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/access_change.h"
-#include "core/namespace/conflicts.h"
+#include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/security/access_change.h"
 #include "master/metadata/precheck.h"
 #include "master/metadata/write_plan.h"
 #include "master/serve/serve.h"
@@ -295,7 +295,8 @@ static void on_changed(struct journal_req *journal,
 
 /* An entry that is removed only from the cache should be found in the storage
  * again.  But a name is not looked up there until its persist operations have
- * settled (core/namespace/persist_ops.h), so the removal waits for that. */
+ * settled (core/namespace/persist/persist_ops.h), so the removal waits for
+ * that. */
 static bool awaits_settling(const struct entry_op *op)
 {
 	const struct journal_record *r = &op->record;

@@ -7,9 +7,9 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/cluster/job_list.h"
 #include "core/namespace/format.h"
-#include "core/namespace/job_list.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 #include "master/jobs/admission.h"
 #include "master/jobs/job_owner.h"
 #include "master/serve/serve.h"

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/keys.h"
+#include "core/namespace/security/keys.h"
 #include "master/serve/serve.h"
 #include "security/credential.h"
 

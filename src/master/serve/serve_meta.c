@@ -8,9 +8,9 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/persist_ops.h"
-#include "core/namespace/rename_log.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/policy/rules.h"
+#include "core/namespace/tree/rename_log.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
 #include "runtime/metrics.h"
@@ -37,7 +37,7 @@ static bool is_lost(const struct term *t, const struct staged *staged)
 }
 
 /* Of a file with several names only the primary has a draft
- * (core/namespace/links.h). */
+ * (core/namespace/links/links.h). */
 static const struct inode_view *content_of(const struct term *t,
 					   const struct inode_view *v,
 					   struct inode_view *primary)

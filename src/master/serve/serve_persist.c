@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/namespace/conflicts.h"
+#include "core/namespace/conditions/conflicts.h"
 #include "master/serve/serve.h"
 
 #define PATH_BYTES 8192

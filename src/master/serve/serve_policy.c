@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "base/size.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 #include "master/policy/pin_space.h"
 #include "master/serve/serve.h"
 

@@ -10,7 +10,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/write_plan.h"
 #include "master/serve/serve.h"

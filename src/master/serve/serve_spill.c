@@ -3,7 +3,7 @@
 
 #include <errno.h>
 
-#include "core/namespace/spill.h"
+#include "core/namespace/changes/spill.h"
 #include "master/serve/serve.h"
 
 void serve_spill_place(void *role, struct rpc_call *call, const void *request)

@@ -13,7 +13,7 @@
 
 #include "base/mem.h"
 #include "cluster/activity_counters.h"
-#include "core/namespace/access.h"
+#include "core/namespace/security/access.h"
 #include "master/health/mount_reads.h"
 #include "master/serve/serve.h"
 

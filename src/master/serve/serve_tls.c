@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/subjects.h"
+#include "core/namespace/security/subjects.h"
 #include "master/serve/serve.h"
 #include "runtime/address.h"
 

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/users.h"
+#include "core/namespace/security/users.h"
 #include "master/serve/serve.h"
 #include "runtime/secret.h"
 #include "security/keyring.h"

@@ -7,8 +7,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "core/namespace/cluster/worker_ids.h"
 #include "core/namespace/format.h"
-#include "core/namespace/worker_ids.h"
 #include "master/state/term.h"
 
 #define LOG_MODULE "master"

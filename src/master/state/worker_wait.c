@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "core/namespace/worker_ids.h"
+#include "core/namespace/cluster/worker_ids.h"
 #include "master/state/term.h"
 #include "runtime/timeout.h"
 

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "core/namespace/subtree.h"
+#include "core/namespace/tree/subtree.h"
 #include "master/workers/workers.h"
 
 /* A file, and the workers that are to drop it. */

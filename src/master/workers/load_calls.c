@@ -10,7 +10,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 
 #define CHECK_MS 30000
 

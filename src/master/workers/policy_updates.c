@@ -10,7 +10,7 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 #include "master/workers/slot_set.h"
 
 #define LOG_MODULE "master"

@@ -20,7 +20,7 @@
  */
 #pragma once
 
-#include "core/namespace/subtree.h"
+#include "core/namespace/tree/subtree.h"
 #include "master/workers/workers.h"
 
 struct policy_updater {

@@ -23,7 +23,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/tree_walk.h"
 #include "runtime/metrics.h"

@@ -4,7 +4,7 @@
 
 #include <sys/stat.h>
 
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 #include "runtime/timeout.h"
 
 #define VERSIONS_MAX 64

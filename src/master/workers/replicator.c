@@ -10,7 +10,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 
 #define SLICE          2000 /* files or inodes per walk and loop iteration */
 #define POLICIES_SLICE 200

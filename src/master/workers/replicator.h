@@ -25,7 +25,7 @@
  */
 #pragma once
 
-#include "core/namespace/subtree.h"
+#include "core/namespace/tree/subtree.h"
 #include "master/workers/replica_queue.h"
 
 enum replicator_phase {

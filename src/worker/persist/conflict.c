@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 
 #include "base/time_ns.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "worker/persist/execution.h"
 
 bool execution_condition_is_valid(const struct persist_op_condition *c)

@@ -22,7 +22,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "ufs/ufs_temporary.h"
 #include "worker/common/storage_access.h"
 #include "worker/persist/execution.h"

@@ -1,6 +1,6 @@
 /*
- * Persists a hard link (core/namespace/links.h) as a separate file with the
- * same content as its source.
+ * Persists a hard link (core/namespace/links/links.h) as a separate file with
+ * the same content as its source.
  *
  * If the storage has the source and supports copying, the object is copied on
  * the server.  Otherwise the source is read as for a client, from its draft,

@@ -13,7 +13,7 @@
 
 #include "base/mem.h"
 #include "base/time_ns.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "ufs/ufs_temporary.h"
 #include "worker/persist/execution.h"
 

@@ -26,7 +26,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
 #include "worker/persist/execution.h"

@@ -13,9 +13,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/conflicts.h"
-#include "core/namespace/link_table.h"
-#include "core/namespace/links.h"
+#include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/links/link_table.h"
+#include "core/namespace/links/links.h"
 #include "lib/tree.h"
 #include "storage_model.h"
 

@@ -9,7 +9,7 @@
 
 #pragma once
 
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 
 #define MODEL_PATH    160
 #define MODEL_OBJECTS 600

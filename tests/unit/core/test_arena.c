@@ -3,7 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/namespace/arena.h"
+#include "core/namespace/arena/arena.h"
 
 static struct {
 	struct arena arena;

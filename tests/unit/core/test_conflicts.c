@@ -13,7 +13,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/conflicts.h"
+#include "core/namespace/conditions/conflicts.h"
 #include "lib/tree.h"
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers"

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/tree.h"
+#include "core/namespace/tree/tree.h"
 #include "lib/tree.h"
 
 #define MS UINT64_C(1000000)

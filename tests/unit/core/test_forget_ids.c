@@ -2,7 +2,7 @@
  * be used by names of other lengths. */
 #include "writing_fixture.h"
 
-#include "core/namespace/forget_ids.h"
+#include "core/namespace/changes/forget_ids.h"
 
 /* Returns how many entries were forgotten. */
 static uint64_t forget(const char *path)

@@ -8,8 +8,8 @@
 #include <string.h>
 
 #include "core/namespace/format.h"
-#include "core/namespace/persist_ops.h"
-#include "core/namespace/rules.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/policy/rules.h"
 #include "lib/tree.h"
 
 /* An operator mounts a storage again to change its options. */

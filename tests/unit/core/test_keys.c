@@ -6,8 +6,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/namespace/keys.h"
-#include "core/namespace/users.h"
+#include "core/namespace/security/keys.h"
+#include "core/namespace/security/users.h"
 #include "lib/tree.h"
 
 static struct tree t;

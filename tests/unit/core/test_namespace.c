@@ -6,7 +6,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/tree.h"
+#include "core/namespace/tree/tree.h"
 #include "lib/tree.h"
 
 static struct tree t;

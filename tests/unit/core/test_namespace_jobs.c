@@ -7,10 +7,10 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "core/namespace/tree.h"
+#include "core/namespace/tree/tree.h"
 #include "lib/tree.h"
 
-#include "core/namespace/worker_ids.h"
+#include "core/namespace/cluster/worker_ids.h"
 
 static struct tree t;
 

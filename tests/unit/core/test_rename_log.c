@@ -1,12 +1,12 @@
 /* Tests which renames concern a walk, and walks of a subtree that changes. */
 
-#include "core/namespace/rename_log.h"
+#include "core/namespace/tree/rename_log.h"
 
 #include <errno.h>
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/subtree.h"
+#include "core/namespace/tree/subtree.h"
 #include "lib/test.h"
 #include "lib/tree.h"
 

@@ -10,8 +10,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/rules.h"
-#include "core/namespace/subtree.h"
+#include "core/namespace/policy/rules.h"
+#include "core/namespace/tree/subtree.h"
 #include "lib/cpu_time.h"
 #include "lib/tree.h"
 

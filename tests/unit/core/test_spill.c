@@ -9,9 +9,9 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/conflicts.h"
-#include "core/namespace/persist_ops.h"
-#include "core/namespace/spill.h"
+#include "core/namespace/changes/spill.h"
+#include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "lib/tree.h"
 
 /* Record initializers list only the fields that matter. */

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "core/namespace/format.h"
-#include "core/namespace/subjects.h"
+#include "core/namespace/security/subjects.h"
 #include "lib/tree.h"
 
 #define DAY_MS   SUBJECT_USE_MS

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/namespace/users.h"
+#include "core/namespace/security/users.h"
 #include "lib/tree.h"
 
 static struct tree t;

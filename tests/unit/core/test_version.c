@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-#include "core/namespace/version.h"
+#include "core/namespace/tree/version.h"
 
 #define MD5 "d41d8cd98f00b204e9800998ecf8427e"
 

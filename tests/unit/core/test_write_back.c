@@ -5,7 +5,7 @@
 
 #include "writing_fixture.h"
 
-#include "core/namespace/rules.h"
+#include "core/namespace/policy/rules.h"
 
 static void a_temporary_file_over_another_costs_one_put(
 	void **state ATTR_UNUSED)

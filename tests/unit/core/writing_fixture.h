@@ -12,7 +12,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/written.h"
+#include "core/namespace/persist/written.h"
 #include "lib/tree.h"
 
 /* Record initializers list only the fields that matter. */

@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "core/namespace/tree.h"
+#include "core/namespace/tree/tree.h"
 #include "fuse/nodes/nodes.h"
 #include "lib/sim.h"
 

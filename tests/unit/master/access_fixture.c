@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/namespace/subjects.h"
+#include "core/namespace/security/subjects.h"
 #include "master/state/state.h"
 #include "security/ticket.h"
 

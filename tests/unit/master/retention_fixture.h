@@ -9,7 +9,7 @@
 #include "lib/test.h"
 #undef fail /* the simulation has one of its own */
 
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "lib/sim.h"
 #include "lib/worker_drafts.h"
 #include "sim/sim.h"

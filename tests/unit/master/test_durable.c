@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "core/namespace/worker_ids.h"
+#include "core/namespace/cluster/worker_ids.h"
 #include "master/state/state.h"
 #include "wire/format.h"
 

@@ -6,7 +6,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "core/namespace/tree.h"
+#include "core/namespace/tree/tree.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
 #include "master/inspect/fsck.h"

@@ -102,7 +102,8 @@ static void a_move_waits_for_descendants_and_blocks_both_paths(
 	drop_all(s, 4);
 }
 
-/* A direct implementation of the rule in core/namespace/persist_ops.h. */
+/* A direct implementation of the rule in core/namespace/persist/persist_ops.h.
+ */
 
 static bool is_at_or_below(const char *path, const char *dir)
 {

@@ -11,8 +11,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/conflicts.h"
-#include "core/namespace/persist_ops.h"
+#include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/state/state.h"
 
 static void set_bucket(unsigned ms, int code)

@@ -4,7 +4,7 @@
 
 #include <sys/stat.h>
 
-#include "core/namespace/links.h"
+#include "core/namespace/links/links.h"
 #include "master/state/state.h"
 
 static struct flush_worker_reply flushed;

@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "core/namespace/refusals.h"
+#include "core/namespace/persist/refusals.h"
 #include "master/state/state.h"
 #include "wire/format.h"
 

@@ -7,7 +7,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "core/namespace/users.h"
+#include "core/namespace/security/users.h"
 #include "lib/tree.h"
 #include "master/security/rights.h"
 

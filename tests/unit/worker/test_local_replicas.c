@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "core/namespace/tree.h"
+#include "core/namespace/tree/tree.h"
 #include "core/policy/placement.h"
 #include "core/policy/sightings.h"
 #include "runtime/metrics.h"

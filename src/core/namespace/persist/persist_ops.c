@@ -1,0 +1,442 @@
+/*
+ * The life cycle of a persist operation, which writes one change back to the
+ * storage: it is created, is pending, ends, and is settled (persist_ops.h).
+ *
+ * A pending operation is in a list ordered by number, and in a hash table.  A
+ * move (a rename in the storage) is also in the list of moves, which locate.c
+ * follows.  An ended operation waits in a queue until a `settle` record frees
+ * it.  It holds references to its path nodes until then.
+ */
+
+#include <string.h>
+
+#include "core/namespace/conditions/condition.h"
+#include "core/namespace/links/link_ops.h"
+
+#define LINKS offsetof(struct persist_op, links)
+#define MOVES offsetof(struct persist_op, moves)
+
+static const schema_bytes no_path = { "", 0 };
+
+static struct persist_op *op_at(const struct namespace *ns, uint32_t ref)
+{
+	return ref ? at_ref(ns, ref) : NULL;
+}
+
+static uint32_t *op_bucket(const struct namespace *ns, uint64_t number)
+{
+	return &writing_of(ns)->op_bucket[number & (OP_BUCKETS - 1)];
+}
+
+size_t persist_op_size(const struct persist_op *s)
+{
+	return sizeof(*s) + s->path_len + s->to_len + s->target_len;
+}
+
+struct persist_op *persist_op_find(const struct namespace *ns, uint64_t number)
+{
+	struct persist_op *s;
+
+	if (!ns->image->writing)
+		return NULL;
+	s = op_at(ns, *op_bucket(ns, number));
+	while (s && s->number != number)
+		s = op_at(ns, s->next);
+	return s;
+}
+
+uint64_t persist_op_space(const struct namespace *ns, uint32_t slot)
+{
+	uint64_t depth = 1, len = 0;
+
+	for (; slot != ROOT_SLOT; slot = inode_at(ns, slot)->parent, depth++)
+		len += 1 + inode_name(ns, slot).len;
+	return depth * (1024 + 2 * len) + 8 * PATH_BYTES_MAX;
+}
+
+static void op_link(struct namespace *ns, uint32_t ref)
+{
+	struct writing *w = writing_of(ns);
+	struct persist_op *s = op_at(ns, ref);
+
+	s->number = ++w->made;
+	s->next = *op_bucket(ns, s->number);
+	*op_bucket(ns, s->number) = ref;
+	chain_append(ns, &w->waiting, ref, LINKS);
+	s->node = node_get(ns, s->mount, persist_op_path(s));
+	node_of(ns, s->node)->covers += persist_op_covers(s);
+	if (s->kind != PERSIST_OP_MOVE)
+		return;
+	chain_append(ns, &w->moves, ref, MOVES);
+	w->n_moves++;
+	node_of(ns, s->node)->moves_out++;
+	s->to_node = node_get(ns, s->mount, persist_op_to(s));
+	node_of(ns, s->to_node)->covers++;
+	node_of(ns, s->to_node)->move_in = ref;
+}
+
+static struct persist_op *op_create_from(struct namespace *ns, uint32_t slot,
+					 enum persist_op_kind kind,
+					 schema_bytes path, schema_bytes to,
+					 struct content c)
+{
+	const struct own *o = own_of(ns, slot);
+	const struct dirty_state *l = dirty_of(ns, slot);
+	const uint32_t ref =
+		arena_alloc(&ns->arena, sizeof(struct persist_op) + path.len +
+						to.len + c.target.len);
+	struct persist_op *s = op_at(ns, ref);
+
+	s->kind = (uint8_t)kind;
+	s->type = l ? l->type : WRITE_ASYNC_THROUGH;
+	s->guarded = own_has(ns, slot, OWN_SHADOWS) && kind != PERSIST_OP_ATTRS;
+	s->mount = mount_of(ns, slot)->id;
+	s->id = inode_id(ns, slot);
+	s->ino = o ? o->ino : s->id;
+	s->mode = c.mode;
+	s->uid = c.uid;
+	s->gid = c.gid;
+	s->length = c.length;
+	s->mtime_ns = c.mtime_ns;
+	if (l && kind == PERSIST_OP_PUT)
+		s->staged = l->staged;
+	s->path_len = (uint16_t)path.len;
+	s->to_len = (uint16_t)to.len;
+	s->target_len = (uint16_t)c.target.len;
+	memcpy(s->bytes, path.ptr, path.len);
+	memcpy(s->bytes + path.len, to.ptr, to.len);
+	memcpy(s->bytes + path.len + to.len, c.target.ptr, c.target.len);
+	op_link(ns, ref);
+	return s;
+}
+
+static struct persist_op *op_create(struct namespace *ns, uint32_t slot,
+				    enum persist_op_kind kind,
+				    schema_bytes path, schema_bytes to)
+{
+	char version[VERSION_MAX];
+
+	return op_create_from(ns, slot, kind, path, to,
+			      inode_content(ns, slot, version));
+}
+
+/* Creates an operation on the entry's current path.  The path fits, because
+ * commands reject changes to entries with longer paths. */
+static struct persist_op *op_create_in_place(struct namespace *ns,
+					     uint32_t slot,
+					     enum persist_op_kind kind,
+					     schema_bytes to)
+{
+	struct storage_path path;
+	const bool fits = storage_path_of(ns, slot, &path);
+
+	assert(fits);
+	return op_create(ns, slot, kind, path_bytes(&path), to);
+}
+
+static void claim_one(struct namespace *ns, uint32_t slot, schema_bytes to)
+{
+	struct dirty_state *l = dirty_of(ns, slot);
+
+	if (l->type == WRITE_MUST_CACHE) {
+		l->type = WRITE_ASYNC_THROUGH;
+		note_attrs(ns, slot);
+	}
+	l->op = op_create_in_place(ns, slot,
+				   l->needs & NEEDS_PUT ? PERSIST_OP_PUT
+							: PERSIST_OP_ATTRS,
+				   to)
+			->number;
+	l->claimed = l->needs;
+	if (l->needs & NEEDS_PUT)
+		condition_claimed(ns, slot, l->op);
+	l->needs = 0;
+	l->renamed = l->refused = false;
+	l->first = !may_be_stored(ns, slot);
+	own_of(ns, slot)->flags &= ~(uint32_t)OWN_NOT_STORED;
+	backlog_requeue(ns, slot);
+}
+
+/* Claims the ancestors of an entry that still need a put, from the top down. */
+static void claim_above(struct namespace *ns, uint32_t slot)
+{
+	uint32_t dirs[PATH_BYTES_MAX / 2 + 1];
+	const struct dirty_state *l;
+	size_t n = 0;
+
+	while (!tree_is_mount_point(ns, slot)) {
+		slot = inode_at(ns, slot)->parent;
+		l = dirty_of(ns, slot);
+		assert(n < ARRAY_SIZE(dirs));
+		if (l && !l->op && (l->needs & NEEDS_PUT))
+			dirs[n++] = slot;
+	}
+	while (n > 0)
+		claim_one(ns, dirs[--n], no_path);
+}
+
+void persist_op_claim(struct namespace *ns, uint32_t slot)
+{
+	struct storage_path source;
+
+	links_claim_source(ns, slot, &source);
+	claim_above(ns, slot);
+	claim_one(ns, slot, path_bytes(&source));
+}
+
+void persist_op_move(struct namespace *ns, uint32_t slot, schema_bytes from,
+		     schema_bytes to)
+{
+	claim_above(ns, slot);
+	op_create(ns, slot, PERSIST_OP_MOVE, from, to);
+}
+
+/* An operation that had claimed the entry continues, but its end no longer
+ * affects the entry. */
+void persist_op_put_and_delete(struct namespace *ns, uint32_t slot,
+			       schema_bytes from, schema_bytes to)
+{
+	struct dirty_state *l = dirty_of(ns, slot);
+
+	l->needs |= l->claimed;
+	claim_above(ns, slot);
+	claim_one(ns, slot, from);
+	persist_op_delete_source(ns, slot, from, to);
+}
+
+void persist_op_delete_source(struct namespace *ns, uint32_t slot,
+			      schema_bytes from, schema_bytes to)
+{
+	op_create(ns, slot, PERSIST_OP_DELETE, from, to);
+}
+
+void persist_op_delete(struct namespace *ns, uint32_t slot,
+		       enum persist_op_kind kind)
+{
+	op_create_in_place(ns, slot, kind, no_path);
+}
+
+void persist_op_delete_version(struct namespace *ns, uint32_t slot)
+{
+	char version[VERSION_MAX];
+	struct content c = inode_content(ns, slot, version);
+	struct storage_path path;
+	const bool fits = storage_path_of(ns, slot, &path);
+
+	assert(fits);
+	c.target = c.version;
+	op_create_from(ns, slot, PERSIST_OP_DELETE, path_bytes(&path), no_path,
+		       c);
+}
+
+void persist_op_set_aside(struct namespace *ns, uint32_t slot,
+			  schema_bytes source)
+{
+	op_create_in_place(ns, slot, PERSIST_OP_SET_ASIDE, source);
+}
+
+void persist_op_end(struct namespace *ns, struct persist_op *s)
+{
+	struct writing *w = writing_of(ns);
+	uint32_t *at = op_bucket(ns, s->number), ref;
+
+	while (op_at(ns, *at) != s)
+		at = &op_at(ns, *at)->next;
+	ref = *at;
+	*at = s->next;
+	chain_remove(ns, &w->waiting, ref, LINKS);
+	chain_append(ns, &w->unsettled, ref, LINKS);
+	s->end_order = ++w->ended;
+	if (s->kind != PERSIST_OP_MOVE)
+		return;
+	chain_remove(ns, &w->moves, ref, MOVES);
+	w->n_moves--;
+	node_of(ns, s->node)->moves_out--;
+	/* Earlier moves to that path overlap this one, so they have ended. */
+	if (node_of(ns, s->to_node)->move_in == ref)
+		node_of(ns, s->to_node)->move_in = 0;
+}
+
+/* Replaces a member of the list by `ref`, which is a copy of it. */
+static void chain_take_place(struct namespace *ns, struct chain *c,
+			     uint32_t ref, size_t at)
+{
+	const struct list_links *l =
+		(const void *)((char *)at_ref(ns, ref) + at);
+	struct list_links *before, *behind;
+
+	before =
+		l->before ? (void *)((char *)at_ref(ns, l->before) + at) : NULL;
+	behind =
+		l->behind ? (void *)((char *)at_ref(ns, l->behind) + at) : NULL;
+	*(before ? &before->behind : &c->first) = ref;
+	*(behind ? &behind->before : &c->last) = ref;
+}
+
+void persist_op_redirect(struct namespace *ns, struct persist_op *s,
+			 schema_bytes to)
+{
+	const uint32_t ref =
+		arena_alloc(&ns->arena, sizeof(*s) + s->path_len + to.len);
+	uint32_t *at = op_bucket(ns, s->number), old;
+	struct persist_op *n = op_at(ns, ref);
+
+	assert(s->kind == PERSIST_OP_MOVE && !s->target_len);
+	memcpy(n, s, offsetof(struct persist_op, bytes) + s->path_len);
+	memcpy(n->bytes + n->path_len, to.ptr, to.len);
+	n->to_len = (uint16_t)to.len;
+	while (op_at(ns, *at) != s)
+		at = &op_at(ns, *at)->next;
+	old = *at;
+	*at = ref;
+	chain_take_place(ns, &writing_of(ns)->waiting, ref, LINKS);
+	chain_take_place(ns, &writing_of(ns)->moves, ref, MOVES);
+	n->to_node = node_get(ns, n->mount, to);
+	node_of(ns, n->to_node)->covers++;
+	node_of(ns, n->to_node)->move_in = ref;
+	node_of(ns, s->to_node)->covers--;
+	if (node_of(ns, s->to_node)->move_in == old)
+		node_of(ns, s->to_node)->move_in = 0;
+	node_put(ns, s->to_node);
+	arena_free(&ns->arena, old, persist_op_size(s));
+}
+
+static void op_put_nodes(struct namespace *ns, const struct persist_op *s)
+{
+	node_of(ns, s->node)->covers -= persist_op_covers(s);
+	if (s->to_node)
+		node_of(ns, s->to_node)->covers--;
+	node_put(ns, s->node);
+	node_put(ns, s->to_node);
+}
+
+/* An attribute change of the root hides no name. */
+void persist_op_unhide(struct namespace *ns, struct persist_op *s)
+{
+	assert(s->end_order);
+	if (s->leaves) /* refusals.h needs its paths */
+		return;
+	op_put_nodes(ns, s);
+	s->kind = PERSIST_OP_ATTRS;
+	s->node = node_get(ns, s->mount, no_path);
+	s->to_node = 0;
+}
+
+static void op_free(struct namespace *ns, uint32_t ref)
+{
+	const struct persist_op *s = op_at(ns, ref);
+
+	if (s->leaves)
+		refusals_settle(ns, ref);
+	chain_remove(ns, &writing_of(ns)->unsettled, ref, LINKS);
+	op_put_nodes(ns, s);
+	arena_free(&ns->arena, ref, persist_op_size(s));
+}
+
+int settle_apply(struct namespace *ns, const struct settle_record *r)
+{
+	struct writing *w = writing_of(ns);
+	const uint64_t ended = r->ended < w->ended ? r->ended : w->ended;
+
+	while (w->unsettled.first &&
+	       op_at(ns, w->unsettled.first)->end_order <= ended)
+		op_free(ns, w->unsettled.first);
+	if (ended > w->settled)
+		w->settled = ended;
+	return 0;
+}
+
+/* Returns the mount's first pending operation, starting at `ref`. */
+static struct persist_op *next_of_mount(const struct namespace *ns,
+					uint32_t ref, uint32_t mount)
+{
+	struct persist_op *s = op_at(ns, ref);
+
+	while (s && s->mount != mount)
+		s = op_at(ns, s->links.behind);
+	return s;
+}
+
+bool persist_ops_of_mount(const struct namespace *ns, uint32_t mount)
+{
+	return next_of_mount(ns, writing_of(ns)->waiting.first, mount) != NULL;
+}
+
+/* The operations count as ended, and are settled like any others. */
+void persist_ops_drop_mount(struct namespace *ns, uint32_t mount)
+{
+	uint32_t ref = writing_of(ns)->waiting.first;
+	struct persist_op *s;
+
+	while ((s = next_of_mount(ns, ref, mount))) {
+		ref = s->links.behind;
+		persist_op_end(ns, s);
+	}
+}
+
+/* ---- views ---- */
+
+static bool persist_op_view(const struct persist_op *s,
+			    struct persist_op_view *out)
+{
+	if (!s)
+		return false;
+	*out = (struct persist_op_view){
+		.number = s->number,
+		.kind = s->kind,
+		.mount = s->mount,
+		.path = persist_op_path(s),
+		.to = persist_op_to(s),
+		.id = s->id,
+		.ino = s->ino,
+		.mode = s->mode,
+		.uid = s->uid,
+		.gid = s->gid,
+		.length = s->length,
+		.mtime_ns = s->mtime_ns,
+		.target = { s->bytes + s->path_len + s->to_len, s->target_len },
+		.orphaned = s->orphaned,
+		.staged = staged_view(&s->staged),
+		.type = s->type,
+		.guarded = s->guarded,
+	};
+	return true;
+}
+
+bool persist_ops_get(const struct namespace *ns, uint64_t number,
+		     struct persist_op_view *out)
+{
+	return persist_op_view(persist_op_find(ns, number), out);
+}
+
+bool persist_ops_next(const struct namespace *ns, uint64_t after,
+		      struct persist_op_view *out)
+{
+	const struct persist_op *s, *next = NULL;
+
+	if (!ns->image->writing || after >= writing_of(ns)->made)
+		return false;
+	s = op_at(ns, writing_of(ns)->waiting.first);
+	if (!s || s->number > after)
+		return persist_op_view(s, out);
+	s = persist_op_find(ns, after + 1);
+	if (s)
+		return persist_op_view(s, out);
+	s = persist_op_find(ns, after);
+	if (s)
+		return persist_op_view(op_at(ns, s->links.behind), out);
+	for (s = op_at(ns, writing_of(ns)->waiting.last); s->number > after;
+	     s = op_at(ns, s->links.before))
+		next = s;
+	return persist_op_view(next, out);
+}
+
+struct persist_ops_totals persist_ops_totals(const struct namespace *ns)
+{
+	const struct writing *w;
+
+	if (!ns->image->writing)
+		return (struct persist_ops_totals){ 0 };
+	w = writing_of(ns);
+	return (struct persist_ops_totals){ w->made, w->ended, w->settled };
+}

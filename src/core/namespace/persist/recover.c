@@ -1,0 +1,300 @@
+/* Applies the `recover` record (recover.h). */
+
+#include "core/namespace/persist/recover.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "core/namespace/changes/target.h"
+#include "core/namespace/conditions/condition.h"
+#include "core/namespace/links/link_table.h"
+
+#define SUFFIX_MAX 40
+
+bool recover_is_new(const struct namespace *ns, uint64_t id)
+{
+	uint32_t slot;
+
+	return inode_lookup(ns, id, &slot) == 0 && is_unpersisted(ns, slot) &&
+	       (!may_be_stored(ns, slot) || dirty_of(ns, slot)->first);
+}
+
+bool recover_was_renamed(const struct namespace *ns, uint64_t dir)
+{
+	uint32_t slot;
+
+	return inode_lookup(ns, dir, &slot) == 0 && is_dir(ns, slot) &&
+	       (dir_of(ns, slot)->flags & DIR_RENAMED);
+}
+
+/* ---- names ---- */
+
+/* Lets the storage's object of this name appear. */
+static void reveal_name(struct namespace *ns, uint32_t dir, schema_bytes name)
+{
+	dir_written(ns, dir);
+	if (mount_of(ns, dir))
+		dir_invalidate(ns, dir, name);
+}
+
+static void reveal_entry(struct namespace *ns, uint32_t slot)
+{
+	reveal_name(ns, inode_at(ns, slot)->parent, inode_name(ns, slot));
+}
+
+/* Removes the last component of `path`, and returns it. */
+static schema_bytes pop_name(schema_bytes *path)
+{
+	const char *bytes = path->ptr;
+	const size_t end = path->len;
+	size_t at = end;
+
+	while (at && bytes[at - 1] != '/')
+		at--;
+	path->len = at ? at - 1 : 0;
+	return (schema_bytes){ bytes + at, end - at };
+}
+
+/* The directories above the path may have been removed too. */
+static void reveal_path(struct namespace *ns, uint32_t mount, schema_bytes path)
+{
+	while (path.len) {
+		const schema_bytes name = pop_name(&path);
+		const uint32_t dir = entry_at(ns, mount, path);
+
+		if (dir && is_dir(ns, dir)) {
+			reveal_name(ns, dir, name);
+			return;
+		}
+	}
+}
+
+static bool path_fits(const struct namespace *ns, uint32_t slot, uint32_t dir,
+		      schema_bytes name)
+{
+	const struct own_dir *d = own_dir_of(ns, slot);
+
+	return path_length(ns, dir) + 1 + name.len + (d ? d->longest : 0) <=
+	       PATH_BYTES_MAX;
+}
+
+/* Renames an entry to .NAME.recovered-ID, but not in the storage. */
+static int keep_entry(struct namespace *ns, uint32_t slot)
+{
+	const uint32_t dir = inode_at(ns, slot)->parent;
+	schema_bytes name = inode_name(ns, slot);
+	const unsigned char *old = name.ptr, *uuid = ns->image->uuid;
+	char text[NEW_NAME_MAX + 1];
+
+	if (name.len > NEW_NAME_MAX - SUFFIX_MAX) {
+		name.len = NEW_NAME_MAX - SUFFIX_MAX;
+		while (name.len && old[name.len] >> 6 == 2) /* within UTF-8 */
+			name.len--;
+	}
+	name.len = (size_t)snprintf(text, sizeof(text),
+				    ".%.*s" RECOVERED_INFIX "%02x%02x%" PRIx64,
+				    (int)name.len, (const char *)old, uuid[0],
+				    uuid[1], inode_id(ns, slot));
+	name.ptr = text;
+	if (may_leave(ns, slot))
+		return -EBUSY;
+	if (tree_child(ns, dir, name.ptr, name.len))
+		return -EEXIST;
+	if (!path_fits(ns, slot, dir, name))
+		return -ENAMETOOLONG;
+	reveal_entry(ns, slot);
+	conditions_drop(ns, slot);
+	tree_move(ns, slot, dir, name);
+	entry_changed(ns, slot);
+	return 0;
+}
+
+/* ---- undoing operations ---- */
+
+static bool paths_overlap(schema_bytes a, schema_bytes b)
+{
+	return a.len && b.len && (is_at_or_below(a, b) || is_at_or_below(b, a));
+}
+
+/* Whether an operation that the leader has not planned for uses the path. */
+static bool has_newer_op(const struct namespace *ns, uint64_t made,
+			 uint32_t mount, schema_bytes path)
+{
+	const struct persist_op *s;
+
+	for (uint32_t ref = writing_of(ns)->waiting.last;
+	     ref && (s = at_ref(ns, ref))->number > made; ref = s->links.before)
+		if (s->mount == mount &&
+		    (paths_overlap(path, persist_op_path(s)) ||
+		     paths_overlap(path, persist_op_to(s))))
+			return true;
+	return false;
+}
+
+static bool is_only_cached(const struct namespace *ns, uint32_t slot)
+{
+	return own_has(ns, slot, OWN_NEW | OWN_NOT_STORED) ||
+	       (!is_dir(ns, slot) && is_unpersisted(ns, slot));
+}
+
+/* Frees the name that a move or delete would have freed in the storage. */
+static int vacate_source(struct namespace *ns, const struct persist_op *s,
+			 uint64_t planned)
+{
+	const uint32_t slot = entry_at(ns, s->mount, persist_op_path(s));
+
+	if (!slot || !is_only_cached(ns, slot))
+		return 0;
+	if (dirty_of(ns, slot) && dirty_of(ns, slot)->since_claim > planned)
+		return -EAGAIN;
+	return keep_entry(ns, slot);
+}
+
+static int move_back(struct namespace *ns, const struct persist_op *s)
+{
+	schema_bytes above = persist_op_path(s);
+	const schema_bytes name = pop_name(&above);
+	const uint32_t dir = entry_at(ns, s->mount, above);
+	const uint32_t slot = entry_at(ns, s->mount, persist_op_to(s));
+	uint32_t moved;
+	bool stays;
+
+	if (!slot)
+		return 0;
+	if (may_leave(ns, slot))
+		return -EBUSY;
+	if (inode_lookup_ino(ns, s->ino, &moved) || moved != slot) {
+		if (is_only_cached(ns, slot)) /* it has replaced that entry */
+			return 0;
+	} else if (dir && is_dir(ns, dir) && may_be_stored(ns, dir) &&
+		   !tree_child(ns, dir, name.ptr, name.len) &&
+		   path_fits(ns, slot, dir, name)) {
+		conditions_drop(ns, slot);
+		rules_move(ns, slot, dir, name);
+		tree_move(ns, slot, dir, name);
+		return 0;
+	}
+	/* Its stored files are found again at the source. */
+	stays = is_dir(ns, slot) ? sums_of(ns, slot).kept != 0
+				 : is_unpersisted(ns, slot);
+	if (!stays) {
+		tree_remove(ns, slot);
+		return 0;
+	}
+	tree_prune(ns, slot);
+	return keep_entry(ns, slot);
+}
+
+static int undo_op(struct namespace *ns, const struct recover_record *r,
+		   struct persist_op *s)
+{
+	const struct persist_op_end end = { .step = s->number,
+					    .result = PERSIST_OP_ABANDONED };
+	const bool moves = s->kind == PERSIST_OP_MOVE;
+	int rv = 0;
+
+	if (persist_op_moves_spill(s))
+		return -EBUSY;
+	if (has_newer_op(ns, r->made, s->mount, persist_op_path(s)) ||
+	    has_newer_op(ns, r->made, s->mount, persist_op_to(s)))
+		return -EAGAIN;
+	if (persist_op_covers(s))
+		rv = vacate_source(ns, s, r->applied);
+	if (!rv && moves)
+		rv = move_back(ns, s);
+	if (!rv)
+		rv = persist_apply(
+			ns, &(struct persist_record){ .ends = { &end, 1 } });
+	if (rv)
+		return rv;
+	persist_op_unhide(ns, s);
+	reveal_path(ns, s->mount, persist_op_path(s));
+	if (moves)
+		reveal_path(ns, s->mount, persist_op_to(s));
+	return 0;
+}
+
+/* ---- entries ---- */
+
+static int keep_file(struct namespace *ns, uint32_t slot)
+{
+	struct dirty_state *l = dirty_of(ns, slot);
+	const int rv = l->op ? -EAGAIN : keep_entry(ns, slot);
+
+	if (rv)
+		return rv;
+	l->refused = false;
+	backlog_requeue(ns, slot);
+	return 0;
+}
+
+static void drop_file(struct namespace *ns, uint32_t slot)
+{
+	const uint32_t primary = link_primary(ns, slot);
+
+	do {
+		slot = is_linked(ns, primary) ? link_next(ns, primary)
+					      : primary;
+		reveal_entry(ns, slot);
+		tree_remove(ns, slot);
+	} while (slot != primary);
+}
+
+static int keep_dir(struct namespace *ns, uint32_t slot)
+{
+	struct storage_path was;
+	int rv = may_leave(ns, slot);
+
+	if (rv || !mount_of(ns, slot) || !storage_path_of(ns, slot, &was))
+		return rv;
+	rv = keep_entry(ns, slot);
+	if (!rv && may_be_stored(ns, slot))
+		rename_in_storage(ns, slot, &was);
+	return rv;
+}
+
+static int apply_step(struct namespace *ns, const struct recover_record *r,
+		      size_t i, struct namespace_result *res)
+{
+	const uint32_t action = r->actions.at[i];
+	struct persist_op *s;
+	uint32_t slot;
+	int rv;
+
+	if (!tree_has_space(ns, CHANGE_SPACE, 2))
+		return -ENOSPC;
+	if (action == RECOVER_UNDO) {
+		s = persist_op_find(ns, r->ids.at[i]);
+		return s ? undo_op(ns, r, s) : 0;
+	}
+	if (inode_lookup(ns, r->ids.at[i], &slot) || is_read_only(ns, slot))
+		return 0;
+	rv = may_change(ns, slot);
+	if (rv)
+		return rv;
+	if (is_dir(ns, slot))
+		return action == RECOVER_KEEP_DIR ? keep_dir(ns, slot) : 0;
+	if (!is_unpersisted(ns, slot))
+		return 0;
+	if (action != RECOVER_DROP)
+		return action == RECOVER_KEEP_FILE ? keep_file(ns, slot) : 0;
+	drop_file(ns, slot);
+	res->id++;
+	return 0;
+}
+
+int recover_apply(struct namespace *ns, const struct recover_record *r,
+		  struct namespace_result *res)
+{
+	if (r->actions.n != r->ids.n)
+		return -EINVAL;
+	for (size_t i = 0; i < r->ids.n; i++) {
+		const int rv = apply_step(ns, r, i, res);
+
+		if (rv)
+			return i || ns->n_changes ? 0 : rv;
+	}
+	res->updated = true;
+	return 0;
+}

@@ -1,0 +1,42 @@
+/*
+ * The `recover` record returns paths to the state that their storage has, after
+ * unpersisted data was lost.  The leader plans its steps
+ * (master/persist/recovery_plan.h).
+ *
+ * No step deletes or overwrites a stored file.  An entry that is in the way is
+ * *kept*: it is renamed to .NAME.recovered-ID, and persisted there.  The
+ * leading dot and the suffix hide it from patterns such as step-* and *.pt.
+ */
+#pragma once
+
+#include "core/namespace/persist/persist_ops.h"
+
+#define RECOVERED_INFIX ".recovered-"
+
+/* A step whose operation has ended, or whose id is stale, does nothing. */
+enum recover_action {
+	/* Ends the operation with this number, which must not be running.
+	 * Later overlapping operations must be undone first.  The entry of a
+	 * put or an attribute change is queued again. */
+	RECOVER_UNDO,
+	RECOVER_KEEP_FILE, /* an unpersisted file */
+	RECOVER_DROP,      /* removes an unpersisted file with all its names */
+	RECOVER_KEEP_DIR,  /* also renames it in the storage */
+};
+
+/* Whether the file is unpersisted, and has replaced nothing in the storage. */
+bool recover_is_new(const struct namespace *ns, uint64_t id);
+/* Whether the directory was renamed with unpersisted files in it, and has had
+ * the same names since. */
+bool recover_was_renamed(const struct namespace *ns, uint64_t dir);
+
+/*
+ * Stops at the first step that fails.  res->id counts the dropped files.
+ * The result is 0 even then, because earlier steps have taken effect, unless
+ * it was the first step.  res->updated says that all steps were done.
+ *
+ * -EAGAIN: a newer change depends on the step's paths.  -EBUSY: the operation
+ * moves a spilled upload, which is the only copy of its file.
+ */
+int recover_apply(struct namespace *ns, const struct recover_record *r,
+		  struct namespace_result *res);

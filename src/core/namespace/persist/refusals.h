@@ -1,0 +1,54 @@
+/*
+ * Persist operations that the storage will never accept.  Such an operation
+ * ends with PERSIST_OP_REFUSED, and no data is discarded:
+ *
+ * - The entry of a refused put keeps its draft, and is held (HELD_REFUSED)
+ *   until it is renamed, committed or explicitly persisted.
+ * - A refused move or delete has *leftovers*: objects that stay at its path.
+ *   They reappear there in the namespace.
+ *
+ * Changes that were made while the leftovers were invisible are *guarded*: they
+ * are refused where they would replace or delete an object.  A new file whose
+ * name a leftover has is persisted under a conflict name (conflicts.h).
+ *
+ * A log keeps the causes of the latest refusals.
+ */
+#pragma once
+
+#include "core/namespace/persist/persist_ops.h"
+
+#define REFUSALS_KEPT   256
+#define REFUSAL_WHY_MAX 512
+
+/* Stored in checkpoints, so its layout must not change. */
+struct refusal {
+	uint64_t ino;
+	uint64_t applied, time_ms; /* of the record that ended the operation */
+	uint32_t mount, trouble;
+	uint16_t path_len, why_len;
+	uint8_t kind; /* enum persist_op_kind */
+	char path[];  /* in the storage; the cause follows after a NUL */
+};
+
+static inline const char *refusal_why(const struct refusal *r)
+{
+	return r->path + r->path_len + 1;
+}
+
+/* Counts the refusals over the cluster's life. */
+uint64_t refusals_count(const struct namespace *ns);
+/* Returns refusal number `n`, from 0.  Returns NULL if it is no longer kept, or
+ * if a later operation has superseded it. */
+const struct refusal *refusals_get(const struct namespace *ns, uint64_t n);
+/* Returns the latest refusal of this entry, or NULL. */
+const struct refusal *refusals_find(const struct namespace *ns, uint64_t ino);
+/* Returns its cause, or "". */
+const char *refusals_cause(const struct namespace *ns, uint64_t ino);
+
+/* Whether the pending operation may get the result PERSIST_OP_REFUSED.  The
+ * move of a spilled file then continues to its conflict name, but only once. */
+bool refusals_may_end(const struct namespace *ns, uint64_t op);
+/* Whether the operation must not start yet, because it may become guarded when
+ * a refused one is settled. */
+bool refusals_delay(const struct namespace *ns,
+		    const struct persist_op_view *op);

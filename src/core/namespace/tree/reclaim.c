@@ -1,0 +1,85 @@
+/*
+ * Frees large removed directory trees incrementally, so that no single command
+ * blocks the master for long.
+ *
+ * Removing a directory detaches ("cuts off") its index of children and pushes
+ * it on a list, in constant time.  The children are then unreachable by path,
+ * and their ids are stale: while the list is not empty, an inode is valid only
+ * if it is still linked all the way up to the root.  The removing command frees
+ * the first batch of inodes.  The leader writes `reclaim` records, one at a
+ * time, to free the rest.
+ *
+ * Incremental freeing is enabled by the first `reclaim` record, which the
+ * leader writes even if there is nothing to free.  Before that record, a
+ * removal frees everything at once.  Older releases did so, and replaying their
+ * journals must assign the same ids.
+ *
+ * The list is a stack.  When a subdirectory is reached, its index is pushed on
+ * top, so the stack is never deeper than the removed tree.
+ */
+
+#include "core/namespace/tree/index.h"
+
+void cut_off(struct namespace *ns, struct dir *d)
+{
+	struct dir *cut;
+	uint32_t ref;
+
+	d->n_seen = 0;
+	if (!d->index)
+		return;
+	ref = arena_alloc(&ns->arena, sizeof(*cut));
+	cut = at_ref(ns, ref);
+	cut->index = d->index;
+	cut->n_children = d->n_children;
+	cut->next_cut = ns->image->cut;
+	ns->image->cut = ref;
+	d->index = 0;
+	d->n_children = 0;
+}
+
+void reclaim(struct namespace *ns, uint32_t n)
+{
+	struct image *im = ns->image;
+	struct dir *cut;
+	uint32_t ref, slot;
+
+	while (im->cut && n) {
+		ref = im->cut;
+		cut = at_ref(ns, ref);
+		slot = index_pop(ns, cut);
+		if (!slot) {
+			im->cut = cut->next_cut;
+			arena_free(&ns->arena, ref, sizeof(*cut));
+			continue;
+		}
+		if (is_dir(ns, slot))
+			cut_off(ns, dir_of(ns, slot));
+		inode_free(ns, slot);
+		n--;
+	}
+}
+
+bool is_cut_off(const struct namespace *ns, uint32_t slot)
+{
+	schema_bytes name;
+	uint32_t up;
+
+	if (!ns->image->cut)
+		return false;
+	for (; slot != ROOT_SLOT; slot = up) {
+		up = inode_at(ns, slot)->parent;
+		name = inode_name(ns, slot);
+		if (!is_dir(ns, up) ||
+		    tree_child(ns, up, name.ptr, name.len) != slot)
+			return true;
+	}
+	return false;
+}
+
+int reclaim_apply(struct namespace *ns, const struct reclaim_record *r)
+{
+	ns->image->sliced = 1;
+	reclaim(ns, r->inodes);
+	return 0;
+}
