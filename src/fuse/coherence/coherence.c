@@ -1,6 +1,8 @@
 /* Implements coherence.h. */
 #include "fuse/coherence/coherence.h"
 
+#include <fcntl.h>
+
 #include "base/time_ns.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/stale_node.h"
@@ -212,9 +214,15 @@ struct open_mode coherence_open(struct coherence *coherence, fuse_ino_t node,
 		o.never = n->write_handle != NULL;
 		o.not_first |= loop_now_ms(coherence->env->loop) <
 			       n->writer_expected_until_ms;
-		o.direct |=
-			n->write_handle && pages_are_shared(coherence, node);
 		o.pages_outdated = node_has_outdated_pages(n);
 	}
 	return o;
+}
+
+/* Before Linux 6.6 a direct descriptor allows no shared mapping.  A write-only
+ * one never does, and programs do not map a synchronous appender. */
+bool coherence_writes_direct(fuse_req_t req, int flags)
+{
+	return session_maps_direct(req) || (flags & O_ACCMODE) == O_WRONLY ||
+	       ((flags & O_APPEND) && (flags & O_DSYNC));
 }

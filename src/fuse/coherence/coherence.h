@@ -70,3 +70,5 @@ struct open_mode {
 /* Call when a read-only open by `thread` succeeds.  `a` is its version. */
 struct open_mode coherence_open(struct coherence *coherence, fuse_ino_t node,
 				const struct attr *a, pid_t thread);
+/* Whether an open for writing with these flags bypasses the page cache. */
+bool coherence_writes_direct(fuse_req_t req, int flags);

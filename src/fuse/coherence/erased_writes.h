@@ -2,6 +2,10 @@
  * Detects a write whose bytes the kernel may have replaced with zeros before we
  * received them.
  *
+ * The rule of page_cache.h cannot replace this before Linux 6.6: an O_RDWR
+ * descriptor may be mapped, so it has to write through the page cache.  The
+ * descriptors that release 0.3.0 has opened may do so on any kernel.
+ *
  * A write through the page cache copies its bytes into a page.  If the page is
  * valid, the kernel unlocks it, and copies the bytes from there when we read
  * the WRITE request.  A thread that gets a new size in a reply with attributes

@@ -2,6 +2,10 @@
  * Keeps reads through the page cache from returning false zeros after another
  * host has shortened a file, while the kernel still has the old, larger size.
  *
+ * The rule of page_cache.h cannot replace this.  A descriptor that was opened
+ * on a file at rest cannot change to direct I/O, and yet it must follow a lock
+ * or a writer of its mountpoint to the shorter version.
+ *
  * FUSE has no notification for a smaller size.  The kernel learns it from a
  * short READ, unless that READ was *disturbed*: a write ended or a notification
  * arrived while it was in flight.  Then the kernel shows zeros up to its size.
@@ -16,7 +20,7 @@
  * the same thread sends another request, and assumed OVERSIZE_QUIET_MS after
  * the reply otherwise.
  *
- * One race remains.  An append through the page cache that waits for the READ's
+ * One race remains before Linux 6.6.  A cached append that waits for the READ's
  * page lock is invisible to us, and also makes the kernel ignore the size.
  * Failing the READ would not help, as its retry may take the lock first.
  */

@@ -1,15 +1,14 @@
 /*
  * Invalidates stale ranges of the kernel's page cache, and delays replies until
- * that is done.  page_cache.h explains the numbered rules.
+ * that is done.  page_cache.h explains the rule.
  *
  * Each node that is written or has changed version gets a record of the range
  * that the kernel may have cached, so most direct writes need no invalidation.
  * Stale ranges are merged while an invalidation runs.  The record is freed with
  * the node's last descriptor.
  *
- * An append through the page cache still occurs after fcntl(F_SETFL), and
- * before Linux 6.6 on a descriptor that has to allow shared mappings.  If it
- * lands at another offset than the kernel has assumed, the pages that it has
+ * If an append through the page cache lands at another offset than the kernel
+ * has assumed, the pages that it has
  * filled are invalidated.  The kernel keeps the last page locked during the
  * WRITE, unless that page was read before.  Invalidating a locked page would
  * deadlock, so that page is left out.  If the page was read but has been
@@ -49,15 +48,15 @@ struct node_cache {
 	fuse_ino_t node;
 	unsigned refs;       /* requests and callbacks that use it */
 	uint64_t cached_end; /* No page from here on is valid in the kernel. */
-	uint64_t safe_size;  /* for rule 1; NO_LIMIT while nothing is stale */
+	/* The largest size that exposes no stale page, or NO_LIMIT. */
+	uint64_t safe_size;
 	/* The kernel's size may be too small, but is at least this; or
 	 * NO_LIMIT. */
 	uint64_t size_floor;
 	unsigned unmarked; /* direct writes whose range is not stale yet */
 	/* The version whose outdated pages are being invalidated, or 0. */
 	uint64_t old_version;
-	bool moved;           /* to a version of another host, while open */
-	bool size_unreported; /* No GETATTR has arrived since that move. */
+	bool size_unreported; /* No GETATTR has arrived since the last move. */
 	bool cached_appends;  /* An append has used the page cache. */
 	bool spoiled; /* The cached write in flight has left wrong bytes. */
 
@@ -70,7 +69,6 @@ struct node_cache {
 	struct oversize oversize;
 	struct list paused; /* writes that wait for the end of its pause */
 
-	/* For rule 4. */
 	struct erased_writes erased;
 	bool size_differs; /* The kernel's size may not be the node's. */
 	bool raced;        /* The node was being written at such a time. */
@@ -276,7 +274,7 @@ static void cache_resume_all(struct list *waiters)
 	}
 }
 
-/* Lifts the limits of rule 1 if nothing is stale. */
+/* Lifts the limit on the size if nothing is stale. */
 static void cache_note_clean(struct node_cache *c)
 {
 	struct node *n = nodes_get(&c->coherence->view->nodes, c->node);
@@ -431,7 +429,6 @@ void pages_moved(struct coherence *coherence, struct node *n, uint64_t old_size,
 		cache_limit_size(c, kept);
 		cache_mark_stale(c, kept, NO_LIMIT, c->oversize.suspected);
 		c->old_version = n->s.version;
-		c->moved = true;
 	}
 	cache_advance(c);
 }
@@ -474,7 +471,7 @@ static bool cache_awaits_size(const struct node_cache *c, const struct node *n)
 		open_files_count(&c->coherence->view->open, c->node);
 
 	return c->pending_size && c->pending_size == n->s.size &&
-	       !c->size_differs && opens.writers > opens.direct_writers;
+	       !c->size_differs && opens.page_writers;
 }
 
 void pages_before_attrs(struct coherence *coherence, const struct node *n,
@@ -583,13 +580,6 @@ bool pages_should_postpone_move(const struct coherence *coherence,
 	const struct node_cache *c = cache_find(coherence, node);
 
 	return c && (c->cached_appends || oversize_is_paused(&c->oversize));
-}
-
-bool pages_are_shared(const struct coherence *coherence, fuse_ino_t node)
-{
-	const struct node_cache *c = cache_find(coherence, node);
-
-	return c && c->moved;
 }
 
 bool pages_may_be_cached(const struct coherence *coherence, fuse_ino_t node,
@@ -734,6 +724,8 @@ void pages_write_ends(void *begun, int result)
 	const struct pages_io *io = &w->io;
 	const uint64_t at = write_offset(w);
 	const bool gap = !io->append && cache_mark_gap(c, io->offset);
+	/* While any page may be cached, each write needs an invalidation. */
+	const bool to_the_end = io->append || c->cached_end == NO_LIMIT;
 
 	c->spoiled = io->cached && (gap || at != io->offset);
 	if (!io->cached)
@@ -753,7 +745,7 @@ void pages_write_ends(void *begun, int result)
 		c->oversize.suspected = io->offset > at;
 	if (!io->cached)
 		cache_mark_stale(
-			c, at, io->append ? NO_LIMIT : page_ceil(at + io->len),
+			c, at, to_the_end ? NO_LIMIT : page_ceil(at + io->len),
 			c->oversize.suspected && io->append);
 	else if (at != io->offset)
 		cache_mark_stale(c, at < io->offset ? at : io->offset, NO_LIMIT,

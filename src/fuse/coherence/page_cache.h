@@ -1,27 +1,29 @@
 /*
- * Keeps the kernel's page cache of a node (an inode) coherent when the content
- * changes without passing through that cache: by a direct write, or because the
- * node switches to a version from another host (called a *move* here).
+ * Keeps the kernel's page cache of a node (an inode) coherent.
  *
- * There are four rules:
+ * The rule: only a file at rest is read through the page cache.  A descriptor
+ * that can write, or that is opened while the file is likely to change, uses
+ * direct I/O (coherence_open(), coherence_writes_direct()).  Its reads and
+ * writes depend neither on cached pages nor on the size that the kernel has.
  *
- * 1. Stale pages are invalidated before the kernel learns a larger size, which
- *    would expose the zeros behind the old end.  So a direct write is answered,
- *    and a new size is reported to the kernel, only after the invalidation.
- * 2. Appends are direct writes (write.c), because the kernel picks their offset
- *    from a size that may be stale.  A direct write locks no page, so it can
- *    wait for an invalidation.
- * 3. While the kernel's size may be too large, a READ that ends short is
- *    answered only if the kernel will take the new size from it (oversize.h).
- * 4. A cached write is refused if the kernel may have zeroed its bytes while it
- *    applied a new size (erased_writes.h).
+ * The kernel fixes the mode at the open, so a file that changes may still have
+ * *cached users*:
  *
- * Rule 1 does not protect a read(2) that holds the old last page already: the
- * kernel reads the size afterwards, and an invalidation does not wait for it.
- * So a reader is opened with direct I/O if the size is likely to change
- * (coherence.c).  Appending through the page cache would avoid this race by
- * filling that page in place.  But it would open a longer race, in which the
- * kernel ignores the size from a short READ (rule 3).
+ * - mappings, and splice(2);
+ * - read-only descriptors that were opened while the file was at rest;
+ * - O_RDWR descriptors before Linux 6.6, and those that release 0.3.0 opened.
+ *
+ * For them, a change that has bypassed the pages is published in two steps. The
+ * stale pages are invalidated.  Only then may the kernel learn a larger size,
+ * which would expose the zeros behind the old end.  Such a change is a direct
+ * write, or a *move*: the node switches to a version from another host.
+ *
+ * FUSE has no notification that sets the size, and the kernel applies the size
+ * from a reply without locking out reads and writes.  So cached users need two
+ * repairs: oversize.h for reads, and erased_writes.h for writes.
+ *
+ * One race remains.  A cached read(2) checks the size after it has taken the
+ * last page, and an invalidation does not wait for it.
  *
  * The invalidations of a node run one at a time.  Every `done` callback may be
  * called before the function returns.
@@ -52,8 +54,8 @@ void pages_drop(struct coherence *coherence, struct node *n, fs_done_fn done,
 		void *arg);
 
 /* Call before a reply to `thread` with the node's attributes.  Makes the kernel
- * ignore a size that rule 1 forbids, or that could needlessly trigger rule 4;
- * stat(2) still returns it. */
+ * ignore a size that would expose stale pages, or that could needlessly erase a
+ * write; stat(2) still returns it. */
 void pages_before_attrs(struct coherence *coherence, const struct node *n,
 			pid_t thread);
 /* For a GETATTR: whether it is the first one since the node switched versions.
@@ -81,11 +83,9 @@ void pages_note_drained(struct coherence *coherence);
 /* The kernel was notified to expire the node's attributes. */
 void pages_note_expiry(struct coherence *coherence, fuse_ino_t node);
 /* Whether a move that no program has asked for should be postponed: it would
- * break rule 3, or misplace an append that is not direct. */
+ * disturb a READ (oversize.h), or misplace a cached append. */
 bool pages_should_postpone_move(const struct coherence *coherence,
 				fuse_ino_t node);
-/* Whether the node has moved while its current descriptors were open. */
-bool pages_are_shared(const struct coherence *coherence, fuse_ino_t node);
 
 /* Whether the kernel may have a page that contains `offset` or follows it. */
 bool pages_may_be_cached(const struct coherence *coherence, fuse_ino_t node,
@@ -112,7 +112,7 @@ void pages_note_read(struct coherence *coherence, fuse_ino_t node,
 		     uint64_t end);
 /* These wrap write_handle_run() for a cached READ: pass it pages_read_ends() as
  * the callback, and the result of pages_read_begins() as the argument.  `done`
- * gets -EAGAIN if rule 3 requires the READ to fail. */
+ * gets -EAGAIN if oversize.h requires the READ to fail. */
 void *pages_read_begins(struct coherence *coherence, const struct pages_io *io,
 			fs_done_fn done, void *arg);
 void pages_read_ends(void *begun, int result);
@@ -120,8 +120,8 @@ void pages_read_ends(void *begun, int result);
 void *pages_write_begins(struct coherence *coherence, const struct pages_io *io,
 			 fs_done_fn done, void *arg);
 void pages_write_ends(void *begun, int result);
-/* The first step of a WRITE.  If it returns false (rule 4), the only other step
- * is pages_refuse_write(), whose `done` gets -EINTR. */
+/* The first step of a WRITE.  If it returns false (erased_writes.h), the only
+ * other step is pages_refuse_write(), whose `done` gets -EINTR. */
 bool pages_admit_write(struct coherence *coherence, const struct pages_io *io,
 		       const char *bytes) MUST_CHECK;
 void pages_refuse_write(struct coherence *coherence, const struct pages_io *io,

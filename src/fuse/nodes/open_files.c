@@ -121,10 +121,8 @@ static void count_how(struct open_files *o, const struct open_entry *e,
 
 	if (e->how & OPEN_WRITES)
 		f->opens.writers += (size_t)step;
-	if (e->how & OPEN_DIRECT)
-		f->opens.direct += (size_t)step;
-	if (e->how == (OPEN_WRITES | OPEN_DIRECT))
-		f->opens.direct_writers += (size_t)step;
+	if (e->how == OPEN_WRITES || (e->how & OPEN_MAPPABLE))
+		f->opens.page_writers += (size_t)step;
 }
 
 static void note_unused(struct open_files *o, uint32_t index)

@@ -31,11 +31,13 @@ struct backing {
 	uint64_t device, inode;
 };
 
-/* Flags of a file handle.  OPEN_DIRECT bypasses the kernel's page cache. */
-enum { OPEN_WRITES = 1, OPEN_DIRECT = 2 };
+/* Flags of a file handle.  OPEN_DIRECT bypasses the kernel's page cache, and
+ * OPEN_MAPPABLE may write to it through a mapping. */
+enum { OPEN_WRITES = 1, OPEN_DIRECT = 2, OPEN_MAPPABLE = 4 };
 
 struct open_counts {
-	size_t all, writers, direct, direct_writers;
+	size_t all, writers;
+	size_t page_writers; /* whose bytes may be in the page cache only */
 };
 
 struct open_files {
@@ -66,7 +68,7 @@ void open_files_close(struct open_files *o);
  * number of the FUSE request. */
 uint64_t open_files_add(struct open_files *o, const struct attr *a,
 			struct backing backing, uint64_t unique);
-/* Set and get a handle's OPEN_WRITES and OPEN_DIRECT flags, at first 0. */
+/* Set and get a handle's flags, at first 0. */
 void open_files_mark(struct open_files *o, uint64_t handle, unsigned how);
 unsigned open_files_how(const struct open_files *o, uint64_t handle);
 /* The handle that an earlier process allocated for this request, or 0. */

@@ -3,14 +3,7 @@
  * read, fallocate, fsync and close.
  *
  * The kernel sends every write at once, except writes through a mapping.
- * Appends bypass the page cache (direct I/O), which keeps each write(2) in one
- * piece and caches nothing at a stale offset.  A write-only descriptor is also
- * direct if no other descriptor of the file uses the page cache, which saves a
- * copy.  While a file has a direct writer, every later open is direct too.
- * Before Linux 6.6 a direct descriptor allows no shared mapping, so only
- * appenders that are write-only or synchronous are direct there.  Programs do
- * not map the latter.  Through the page cache, each of their appends could race
- * with another host's, and fail or show zeros to a reader (page_cache.h).
+ * Descriptors use direct I/O wherever the kernel allows it (page_cache.h).
  */
 
 #include <assert.h>
@@ -46,25 +39,14 @@ static void answer_done(struct request *r, const void *reply ATTR_UNUSED)
 
 /* ---- opening ---- */
 
-static bool goes_direct(const struct request *r, fuse_ino_t node)
-{
-	const struct open_counts opens = open_files_count(&r->view->open, node);
-	const bool write_only = (r->fi.flags & O_ACCMODE) == O_WRONLY;
-
-	if (!session_maps_direct(r->req))
-		return (r->fi.flags & O_APPEND) &&
-		       (write_only || (r->fi.flags & O_DSYNC));
-	return (r->fi.flags & O_APPEND) || opens.direct_writers ||
-	       (write_only && opens.all == opens.direct &&
-		open_files_knows_all(&r->view->open));
-}
-
 bool write_take_file_handle(struct request *r, struct node *n)
 {
 	struct open_files *open = &r->view->open;
 	struct attr a = node_attr(n);
-	const unsigned how =
-		OPEN_WRITES | (goes_direct(r, n->s.id) ? OPEN_DIRECT : 0);
+	const bool direct = coherence_writes_direct(r->req, r->fi.flags);
+	const bool mappable = (r->fi.flags & O_ACCMODE) == O_RDWR;
+	const unsigned how = OPEN_WRITES | (direct ? OPEN_DIRECT : 0) |
+			     (mappable ? OPEN_MAPPABLE : 0);
 
 	a.id = n->s.id;
 	r->fi.fh = open_files_inherited(open, r->unique);

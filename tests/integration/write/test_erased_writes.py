@@ -1,7 +1,9 @@
 """The kernel zeroes the end of a cached page when it learns a new size, even if
-a write has just put its bytes there.  Those zeros must not last."""
+a write has just put its bytes there.  Those zeros must not last.  Only kernels
+before Linux 6.6 write through the page cache."""
 
 import ctypes
+import fcntl
 import mmap
 import os
 import signal
@@ -10,6 +12,7 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 
 import acached
+import kernels
 import pytest
 from acached import wait_for
 from fileio import get, put
@@ -22,7 +25,7 @@ libc = ctypes.CDLL(None)
 
 @pytest.fixture(scope="module")
 def shared(program):
-    """The second mountpoint runs with late_size.c."""
+    """The second mountpoint runs with late_size.c, as before Linux 6.6."""
     c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     library = os.path.join(c.dir, "late_size.so")
     try:
@@ -32,6 +35,7 @@ def shared(program):
         with pytest.MonkeyPatch.context() as patch:
             patch.setenv("LD_PRELOAD", library, prepend=" ")
             patch.setenv("LATE_SIZE", c.dir)
+            patch.setenv("ACACHED_TEST_NO_DIRECT_MMAP", "1")
             nodes.append(c.fuse_node("late", "-o", "writable"))
         yield c, nodes
         c.stop()
@@ -100,6 +104,24 @@ def test_zeros_are_not_refused_without_a_second_thread(two, shortened):
 def size_seen_by_another_process(path, cached):
     return int(subprocess.check_output(
         ["stat", "--cached=" + cached, "--format=%s", path]))
+
+
+@pytest.mark.parametrize("host", [0, 1], ids=["this kernel", "no direct mmap"])
+def test_a_write_that_bypasses_the_page_cache_is_never_refused(
+        two, opened, host):
+    here, there = [at("f") for at in ((two.b, two.a) if host else
+                                      (two.a, two.b))]
+    mappable = not host and kernels.has("DIRECT_MMAP")
+    put(here, b"x" * 2 * SHORT)
+    reader = opened(here, os.O_RDONLY)
+    fd = opened(here, os.O_RDWR if mappable else os.O_WRONLY)
+    put(there, b"y" * SHORT)
+    fcntl.flock(fd, fcntl.LOCK_EX)
+    assert size_seen_by_another_process(here, "never") == SHORT
+    assert os.pread(reader, PAGE, 0) == b"y" * SHORT
+    os.lseek(fd, SHORT, os.SEEK_SET)
+    assert libc.write(fd, bytes(300), ctypes.c_size_t(300)) == 300
+    assert os.pread(reader, PAGE, 0) == b"y" * SHORT + bytes(300)
 
 
 def test_zeros_are_not_refused_without_a_second_host(clusters):

@@ -1,9 +1,12 @@
 """A file whose size is likely to change is read without the page cache, in
 which a read at its end could find zeros."""
 
+import fcntl
 import mmap
 import os
 import tempfile
+import threading
+from concurrent.futures import ThreadPoolExecutor
 
 import acached
 import kernels
@@ -56,19 +59,46 @@ def test_only_empty_and_growing_files_bypass_the_page_cache(two, opened, host):
 
 
 def test_a_reader_beside_a_writer_bypasses_the_page_cache(two, opened):
-    """Its open keeps the cached pages, and it sees writes to a mapping."""
+    """So does the writer.  Both see writes to a mapping."""
     node = two.nodes[0]
     put(two.a("f"), LINES)
     writer = opened(two.a("f"), os.O_RDWR)
-    assert count_reads(node, writer) == 0
-    before = node.metrics("fuse")[READS]
     reader = opened(two.a("f"), os.O_RDONLY)
-    assert os.pread(writer, len(LINES), 0) == LINES
-    assert node.metrics("fuse")[READS] == before
-    assert count_reads(node, reader) == 10
+    assert count_reads(node, writer) == count_reads(node, reader) == 10
     with mmap.mmap(writer, 0) as m:
         m[:3] = b"ONE"
-        assert os.pread(reader, 4, 0) == b"ONE\n"
+        assert os.pread(reader, 4, 0) == os.pread(writer, 4, 0) == b"ONE\n"
+
+
+def test_a_log_that_another_host_keeps_shortening_shows_no_zeros(two, opened):
+    """As with logrotate's copytruncate.  The kernel does not tell acached when
+    fcntl sets O_APPEND."""
+    put(two.a("f"), b"x" * 3000)
+    writer, *readers = [opened(two.b("f"), os.O_RDWR) for _ in range(3)]
+    fcntl.fcntl(writer, fcntl.F_SETFL, os.O_APPEND)
+    done = threading.Event()
+
+    def append():
+        while not done.wait(0.005):
+            os.write(writer, b"y" * 300)
+
+    def read(fd):
+        while not done.wait(0.001):
+            assert b"\0" not in os.pread(fd, 1 << 20, 0)
+
+    with ThreadPoolExecutor(3) as pool:
+        jobs = [pool.submit(append), *(pool.submit(read, r) for r in readers)]
+        try:
+            for _ in range(20):
+                wait_for("appends", lambda: jobs[0].done() or
+                         os.fstat(writer).st_size > 1000, 60)
+                os.fsync(writer)
+                os.truncate(two.a("f"), 100)
+                os.fsync(writer)
+        finally:
+            done.set()
+    for job in jobs:
+        job.result()
 
 
 def reads_for_ten(node, fd):

@@ -64,10 +64,10 @@ def test_synchronous_records_longer_than_a_page_stay_whole(two, opened, access):
 @pytest.mark.parametrize("how", ["open", "fcntl"])
 def test_an_append_after_any_change_is_read_in_its_place(two, opened, how):
     """The kernel picks the offset from a size that is too small or too large.
-    After fcntl() the append goes through the page cache on every kernel."""
+    Before Linux 6.6 the append goes through the page cache too."""
     rng = random.Random(1)
     put(two.a("f"), noise(50000))
-    held = opened(two.a("f"), os.O_RDWR)
+    held = opened(two.a("f"), os.O_RDONLY)  # It uses the page cache.
     fd = opened(two.a("f"), os.O_RDWR | (os.O_APPEND if how == "open" else 0))
     fcntl.fcntl(fd, fcntl.F_SETFL, os.O_APPEND)
     for i in range(20):
@@ -123,7 +123,8 @@ def test_a_log_truncated_by_another_host_shows_nothing_beyond_its_end(
         two, opened):
     """Each append again gives the kernel a size that is too large."""
     put(two.a("f"), b"x" * 300000)
-    held = opened(two.a("f"), os.O_RDWR)
+    held = opened(two.a("f"), os.O_RDONLY)  # It uses the page cache.
+    opened(two.a("f"), os.O_RDWR)
     appender = python(APPENDER, two.a("f"), stdin=subprocess.PIPE)
 
     def read_all():
@@ -185,11 +186,12 @@ def test_a_read_after_a_lock_does_not_end_at_an_older_size(two, opened):
 def test_extending_from_a_stale_size_clears_no_byte(two, opened, call):
     """The kernel treats everything beyond its cached size of 48 as a hole."""
     put(two.a("f"), b"." * 48)
+    cached = opened(two.a("f"), os.O_RDONLY)
     fd = opened(two.a("f"), os.O_RDWR)
     want = bytearray(noise(3000))
     put(two.b("f"), want)
     fcntl.flock(fd, fcntl.LOCK_EX)
-    assert os.pread(fd, 10, 0) == want[:10]
+    assert os.pread(cached, 10, 0) == want[:10]
     if call == "pwrite":
         os.pwrite(fd, b"new", 800)
         want[800:803] = b"new"
@@ -201,12 +203,13 @@ def test_extending_from_a_stale_size_clears_no_byte(two, opened, call):
         want[48:803] = bytes(752) + b"new"
     else:
         os.ftruncate(fd, 2000)
-    assert os.pread(fd, 803, 0) == want[:803]
+    assert os.pread(cached, 803, 0) == os.pread(fd, 803, 0) == want[:803]
 
 
 READER = """
 import os, sys
-fd = os.open(sys.argv[1], os.O_RDWR)
+fd = os.open(sys.argv[1], os.O_RDONLY)
+os.open(sys.argv[1], os.O_RDWR)
 print(flush=True)
 input()
 os.pread(fd, 10, 0)
@@ -257,7 +260,7 @@ while True:
 
 
 def test_a_mapping_does_not_undo_a_write_to_its_page(two, opened):
-    """From Linux 6.6 on, these descriptors bypass the page cache."""
+    """The write bypasses the page cache."""
     writer = opened(two.a("f"), os.O_WRONLY | os.O_CREAT)
     os.write(writer, bytes(4096))
     fd = opened(two.a("f"), os.O_RDWR)
