@@ -219,10 +219,13 @@ struct open_mode coherence_open(struct coherence *coherence, fuse_ino_t node,
 	return o;
 }
 
-/* Before Linux 6.6 a direct descriptor allows no shared mapping.  A write-only
- * one never does, and programs do not map a synchronous appender. */
+/* Before Linux 6.6 a direct descriptor allows no shared mapping, and before 6.9
+ * writes to one may be lost.  A write-only descriptor cannot be mapped, and
+ * programs hardly write through a mapping of an appender. */
 bool coherence_writes_direct(fuse_req_t req, int flags)
 {
-	return session_maps_direct(req) || (flags & O_ACCMODE) == O_WRONLY ||
-	       ((flags & O_APPEND) && (flags & O_DSYNC));
+	if (session_saves_direct_maps(req) || (flags & O_ACCMODE) == O_WRONLY)
+		return true;
+	return (flags & O_APPEND) &&
+	       (session_maps_direct(req) || (flags & O_DSYNC));
 }

@@ -2,7 +2,7 @@
  * Detects a write whose bytes the kernel may have replaced with zeros before we
  * received them.
  *
- * The rule of page_cache.h cannot replace this before Linux 6.6: an O_RDWR
+ * The rule of page_cache.h cannot replace this before Linux 6.9: an O_RDWR
  * descriptor may be mapped, so it has to write through the page cache.  The
  * descriptors that release 0.3.0 has opened may do so on any kernel.
  *

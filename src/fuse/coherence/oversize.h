@@ -20,7 +20,7 @@
  * the same thread sends another request, and assumed OVERSIZE_QUIET_MS after
  * the reply otherwise.
  *
- * One race remains before Linux 6.6.  A cached append that waits for the READ's
+ * One race remains before Linux 6.9.  A cached append that waits for the READ's
  * page lock is invisible to us, and also makes the kernel ignore the size.
  * Failing the READ would not help, as its retry may take the lock first.
  */

@@ -246,6 +246,15 @@ bool session_maps_direct(fuse_req_t req)
 	return maps_direct(fuse_req_userdata(req));
 }
 
+/* The fix (Linux commit 9511176bbaee) has no flag.  It is in 6.9, as is this
+ * one. */
+bool session_saves_direct_maps(fuse_req_t req)
+{
+	const struct session *s = fuse_req_userdata(req);
+
+	return maps_direct(s) && kernel_offers(s, INIT2_HAS_RESEND);
+}
+
 static void ask_for_direct_mmap(const struct session *s, struct iovec *body)
 {
 	struct fuse_init_out *out = body->iov_base;

@@ -87,6 +87,8 @@ void session_origin(fuse_req_t req, uint64_t unique, struct origin *out);
 /* Whether files that are open past the page cache can be mapped, and their
  * writes end its pages (Linux 6.6). */
 bool session_maps_direct(fuse_req_t req);
+/* Whether writes to such a mapping are sure to be written back (Linux 6.9). */
+bool session_saves_direct_maps(fuse_req_t req);
 /* Whether the kernel has agreed to read backing files by itself. */
 bool session_has_passthrough(fuse_req_t req);
 

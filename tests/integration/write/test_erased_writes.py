@@ -1,6 +1,6 @@
 """The kernel zeroes the end of a cached page when it learns a new size, even if
 a write has just put its bytes there.  Those zeros must not last.  Only kernels
-before Linux 6.6 write through the page cache."""
+before Linux 6.9 write through the page cache."""
 
 import ctypes
 import fcntl
@@ -111,7 +111,8 @@ def test_a_write_that_bypasses_the_page_cache_is_never_refused(
         two, opened, host):
     here, there = [at("f") for at in ((two.b, two.a) if host else
                                       (two.a, two.b))]
-    mappable = not host and kernels.has("DIRECT_MMAP")
+    mappable = (not host and kernels.has("DIRECT_MMAP") and
+                kernels.RUNNING >= (6, 9))
     put(here, b"x" * 2 * SHORT)
     reader = opened(here, os.O_RDONLY)
     fd = opened(here, os.O_RDWR if mappable else os.O_WRONLY)

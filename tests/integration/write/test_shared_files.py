@@ -21,7 +21,7 @@ MIB = 1 << 20
 
 @pytest.fixture(scope="module", params=["this kernel", "no direct mmap"])
 def shared(request, program):
-    """Before Linux 6.6 a descriptor that may be mapped uses the page cache."""
+    """Before Linux 6.9 a descriptor that may be mapped uses the page cache."""
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     if request.param != "this kernel":
         env = cluster.env
@@ -64,7 +64,7 @@ def test_synchronous_records_longer_than_a_page_stay_whole(two, opened, access):
 @pytest.mark.parametrize("how", ["open", "fcntl"])
 def test_an_append_after_any_change_is_read_in_its_place(two, opened, how):
     """The kernel picks the offset from a size that is too small or too large.
-    Before Linux 6.6 the append goes through the page cache too."""
+    Before Linux 6.9 the append goes through the page cache too."""
     rng = random.Random(1)
     put(two.a("f"), noise(50000))
     held = opened(two.a("f"), os.O_RDONLY)  # It uses the page cache.
