@@ -357,6 +357,10 @@ static void version_load(struct replaced *r, struct old_version *v)
 	} while (totals.block_size && n < set.n &&
 		 ++block.index * totals.block_size < v->info->length);
 	free(homes);
+	if (!n) { /* Every live worker is decommissioned. */
+		v->load = LOAD_FAILING;
+		load_ended(v);
+	}
 }
 
 /* A load has no time limit.  It ends with its last reader, or its worker. */
