@@ -70,6 +70,8 @@ struct persister_options {
 	 * for the operation.  May be NULL. */
 	bool (*holds)(void *owner, const struct persist_op_view *op,
 		      bool awaited);
+	/* Whether such a version is being cached.  Required with `holds`. */
+	bool (*is_loading)(void *owner, const struct persist_op_view *op);
 	void *owner;
 };
 

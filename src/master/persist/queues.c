@@ -511,18 +511,22 @@ static bool is_held(struct scheduled_op *s, const struct persist_op_view *v)
 {
 	const struct persister_options *o = &s->p->o;
 	const bool was_held = s->held;
-	const bool may_wait =
-		o->holds && (!s->readers_until_ms ||
-			     persister_now_ms(s->p) < s->readers_until_ms);
+	const uint64_t now_ms = persister_now_ms(s->p);
+	const bool may_wait = o->holds && (!s->readers_until_ms ||
+					   now_ms < s->readers_until_ms);
+	bool loading;
 
 	s->held = s->undoing || (may_wait && o->holds(o->owner, v, s->awaited));
-	if (list_empty(&s->watch) || (was_held && !s->held))
+	loading = s->held && !s->undoing && o->is_loading(o->owner, v);
+	s->advancing_ms = loading ? now_ms + 2 * (uint64_t)HELD_MS : 0;
+	if (list_empty(&s->watch) || (was_held && !s->held) || loading)
 		health_progress(s);
 	if (!s->held)
 		return false;
+	if (!was_held)
+		s->held_ms = now_ms;
 	/* Most holds last only for a round trip. */
-	op_schedule(s, s->awaited && persister_now_ms(s->p) <
-					       s->progress_ms + BRIEF_HOLD_MS
+	op_schedule(s, s->awaited && now_ms < s->held_ms + BRIEF_HOLD_MS
 			       ? AWAITED_HELD_MS
 			       : HELD_MS);
 	return true;

@@ -142,13 +142,15 @@ struct scheduled_op {
 	bool in_backlog;
 	bool undoing; /* a recovery is about to end it, so it must not start */
 	bool held;    /* its last start was deferred because of readers */
+	uint64_t held_ms; /* when that wait began */
 	/* If a stopping worker waits for it: when it ceases to wait for
 	 * readers.  Otherwise 0. */
 	uint64_t readers_until_ms;
 	struct list watch; /* in its storage's `watched` */
 	/* Time of its last progress, or when watching began. */
 	uint64_t progress_ms;
-	/* The running attempt counts as advancing until this time. */
+	/* The running attempt, or the load for which it is held, counts as
+	 * advancing until this time. */
 	uint64_t advancing_ms;
 	uint64_t moved; /* files that a directory move has copied */
 

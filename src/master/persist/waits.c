@@ -262,7 +262,7 @@ static void report_op(void *owner, struct order_entry *e)
 	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
 	struct persist_reply *reply = owner;
 
-	reply->uploading |= s->state == PERSIST_RUNNING &&
+	reply->uploading |= (s->state == PERSIST_RUNNING || s->held) &&
 			    persister_now_ms(s->p) < s->advancing_ms;
 	if (reply->trouble && s->state == PERSIST_BLOCKED)
 		return;

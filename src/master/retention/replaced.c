@@ -32,10 +32,13 @@
 /* A load is given up after so many failures, or so many for lack of space. */
 #define FAILURES_MAX 30
 #define NO_SPACE_MAX 3
+/* After so many failures, a further attempt does not count as progress. */
+#define FAILURES_STALLED 2
 
 /* The longest delay of a poll by a silent mountpoint. */
 #define INVALIDATION_WAIT_MS 1500
-/* When writers lack space, a draft waits this long for a reader's report. */
+/* When writers lack space, a version waits this long for a reader's report or
+ * for its load. */
 #define CROWDED_MS 6000
 
 /* CERTAIN: a client has reported the version open after it was replaced. */
@@ -141,12 +144,20 @@ static void set_hold(struct replaced *r, struct old_version *v,
 				     holds ? 1 : -1);
 }
 
+static bool must_yield(const struct replaced *r, const struct old_version *v)
+{
+	return now_ms(r) >= v->ended_ms + CROWDED_MS &&
+	       now_ms(r) < r->crowded_until_ms;
+}
+
 /* A version that does not fit into the cache is still read from the storage for
- * a while, unless a client waits for the change or writers need the space. */
+ * a while, unless a client waits for the change.  A held operation keeps drafts
+ * in the cache, so every hold yields to writers that need the space. */
 static void update_holds(struct replaced *r, struct old_version *v)
 {
-	const bool at_risk = !v->info->staged.draft && v->load != LOAD_NEEDLESS;
 	const uint64_t age_ms = now_ms(r) - v->ended_ms;
+	const bool at_risk = !v->info->staged.draft &&
+			     v->load != LOAD_NEEDLESS && !must_yield(r, v);
 	const bool may_be_open =
 		v->readers || (v->poll.blind && age_ms < READERS_MS);
 
@@ -156,15 +167,16 @@ static void update_holds(struct replaced *r, struct old_version *v)
 	set_hold(r, v, HOLD_PATIENT,
 		 at_risk && (v->load != LOAD_GIVEN_UP ||
 			     (v->holds[HOLD_PATIENT] &&
-			      age_ms < REPLACED_PATIENT_MS &&
-			      now_ms(r) >= r->crowded_until_ms)));
+			      age_ms < REPLACED_PATIENT_MS)));
+	set_hold(r, v, HOLD_LOADING,
+		 at_risk && v->load == LOAD_RUNNING &&
+			 v->failures < FAILURES_STALLED);
 }
 
 bool replaced_holds(const struct replaced *r, const struct persist_op_view *op,
-		    bool awaited)
+		    enum replaced_hold hold)
 {
-	const struct map *paths =
-		&r->paths[awaited ? HOLD_AWAITED : HOLD_PATIENT];
+	const struct map *paths = &r->paths[hold];
 	const bool is_dir = S_ISDIR(op->mode);
 
 	if (!paths->used || (is_dir && op->kind != PERSIST_OP_MOVE &&
@@ -214,8 +226,8 @@ static void version_forget(struct replaced *r, struct old_version *v)
 	const struct staged *staged = &v->info->staged;
 
 	assert(list_empty(&v->calls));
-	set_hold(r, v, HOLD_AWAITED, false);
-	set_hold(r, v, HOLD_PATIENT, false);
+	for (unsigned hold = 0; hold < HOLDS; hold++)
+		set_hold(r, v, hold, false);
 	if (map_get(&r->moving, moving_key(v->info)) == v)
 		map_remove(&r->moving, moving_key(v->info));
 	if (staged->draft) {
@@ -233,9 +245,9 @@ static void version_forget(struct replaced *r, struct old_version *v)
 
 /* ---- moves that were under way when a version was replaced ---- */
 
-/* The storage has given the object at `key` another version string. */
-static void version_moved(struct replaced *r, uint64_t key, schema_bytes was,
-			  schema_bytes version)
+/* An operation has given the object at `key` another version string. */
+static void version_follow(struct replaced *r, enum persist_op_kind kind,
+			   uint64_t key, schema_bytes was, schema_bytes version)
 {
 	struct old_version *v = map_get(&r->moving, key);
 	struct file_info info, *old;
@@ -243,13 +255,16 @@ static void version_moved(struct replaced *r, uint64_t key, schema_bytes was,
 	if (!v || !was.len || was.len != v->info->version.len ||
 	    memcmp(was.ptr, v->info->version.ptr, was.len) != 0)
 		return;
-	map_remove(&r->moving, key);
 	old = v->info;
 	info = *old;
 	info.version = version;
-	if (info.next_path.len)
-		info.path = info.next_path;
-	info.changing = false;
+	/* A change of attributes may precede the move. */
+	info.changing = info.next_path.len && kind != PERSIST_OP_MOVE;
+	if (!info.changing) {
+		map_remove(&r->moving, key);
+		if (info.next_path.len)
+			info.path = info.next_path;
+	}
 	v->info = file_info_copy(&info);
 	free(old);
 }
@@ -264,10 +279,10 @@ static void directory_moved(struct replaced *r, const struct moved_record *m)
 		return;
 	dir = key_with(key_of(op.mount, op.path, op.path.len), '/');
 	for (size_t i = 0; i < m->paths.n; i++)
-		version_moved(r,
-			      key_with_all(dir, m->paths.at[i].ptr,
-					   m->paths.at[i].len),
-			      m->were.at[i], m->versions.at[i]);
+		version_follow(r, op.kind,
+			       key_with_all(dir, m->paths.at[i].ptr,
+					    m->paths.at[i].len),
+			       m->were.at[i], m->versions.at[i]);
 }
 
 void replaced_applying(struct replaced *r, const struct journal_record *record)
@@ -282,8 +297,9 @@ void replaced_applying(struct replaced *r, const struct journal_record *record)
 	for (size_t i = 0; record->type == JOURNAL_persist && i < ends->n; i++)
 		if (ends->at[i].result == PERSIST_OP_DONE &&
 		    persist_ops_get(tree(r), ends->at[i].step, &op))
-			version_moved(r, key_of(op.mount, op.path, op.path.len),
-				      ends->at[i].was, ends->at[i].version);
+			version_follow(r, op.kind,
+				       key_of(op.mount, op.path, op.path.len),
+				       ends->at[i].was, ends->at[i].version);
 }
 
 /* ---- loading ---- */
@@ -436,7 +452,7 @@ static void version_answered(struct replaced *r, struct old_version *v)
 		return;
 	}
 	if (v->readers == READERS_PERHAPS && v->info->staged.draft &&
-	    age_ms >= CROWDED_MS && now_ms(r) < r->crowded_until_ms)
+	    must_yield(r, v))
 		v->readers = READERS_NONE;
 	version_update_load(r, v);
 	update_holds(r, v);

@@ -7,8 +7,8 @@
  * seconds.  During that time workers can look up its location, and its draft is
  * retained.  An open version is loaded into the cache, where it survives a
  * change of leader (worker/fetch/in_use.h).  Persist operations that would
- * destroy it in the storage are delayed until it is cached or has no reader.
- * Runs on the master's loop.
+ * destroy it in the storage are delayed until it is cached or has no reader, or
+ * until writers need the space.  Runs on the master's loop.
  */
 #pragma once
 
@@ -31,8 +31,9 @@ struct invalidation_progress {
 #define REPLACED_PATIENT_MS 300000
 
 /* The persist operations that a version holds: those that a client waits for,
- * and the others, which also wait for late reports of readers. */
-enum replaced_hold { HOLD_AWAITED, HOLD_PATIENT, HOLDS };
+ * and the others, which also wait for late reports of readers.  HOLD_LOADING
+ * marks the operations whose wait counts as progress. */
+enum replaced_hold { HOLD_AWAITED, HOLD_PATIENT, HOLD_LOADING, HOLDS };
 
 /* Where versions wait for the next poll of the workers.  Each is ordered by
  * time. */
@@ -83,8 +84,8 @@ void replaced_applying(struct replaced *r, const struct journal_record *record);
 /* Call when a worker has registered or left.  Clients need time to report their
  * open files to the worker that now serves them. */
 void replaced_workers_changed(struct replaced *r);
-/* Writers are short of cache space: releases the holds of versions that could
- * not be loaded. */
+/* Writers are short of cache space: ends the holds that have lasted a few
+ * seconds. */
 void replaced_crowded(struct replaced *r);
 /* Returns the version's location, valid for this loop iteration; NULL if it is
  * not remembered. */
@@ -95,7 +96,6 @@ const struct former_entry *replaced_entry(const struct replaced *r,
 					  uint64_t id);
 /* Whether this draft holds a remembered version. */
 bool replaced_is_in(const struct replaced *r, uint64_t draft);
-/* Whether a persist operation must be held.  `awaited`: a client waits for it.
- */
+/* Whether a version has this hold on the persist operation. */
 bool replaced_holds(const struct replaced *r, const struct persist_op_view *op,
-		    bool awaited);
+		    enum replaced_hold hold);

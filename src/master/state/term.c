@@ -249,7 +249,15 @@ static bool delays_persist_op(void *owner, const struct persist_op_view *op,
 {
 	const struct term *t = owner;
 
-	return replaced_holds(&t->retention.replaced, op, awaited);
+	return replaced_holds(&t->retention.replaced, op,
+			      awaited ? HOLD_AWAITED : HOLD_PATIENT);
+}
+
+static bool loads_for_persist_op(void *owner, const struct persist_op_view *op)
+{
+	const struct term *t = owner;
+
+	return replaced_holds(&t->retention.replaced, op, HOLD_LOADING);
 }
 
 static void begin_persisting(struct term *t)
@@ -261,6 +269,7 @@ static void begin_persisting(struct term *t)
 		.workers = &t->workers,
 		.times = t->o.times,
 		.holds = delays_persist_op,
+		.is_loading = loads_for_persist_op,
 		.owner = t,
 	};
 

@@ -63,11 +63,15 @@ static bool is_in_bucket(const char *name)
 }
 
 /* Makes the pending operations awaited, as `fs persist` does. */
-static void start_persisting(void)
+static struct persist_reply start_persisting(void)
 {
 	const struct persist_request req = { .at = at_path("/data") };
+	struct persist_reply reply;
 
-	assert_int_equal(ask(0, RPC_MASTER_METHOD(persist), &req, NULL, 0), 0);
+	assert_int_equal(
+		ask(0, RPC_MASTER_METHOD(persist), &req, &reply, sizeof(reply)),
+		0);
+	return reply;
 }
 
 static void set_latency(unsigned ms)
@@ -238,10 +242,10 @@ static void a_load_without_space_delays_no_client(void **state ATTR_UNUSED)
 
 /* Returns an open version whose load does not end until the bucket is released.
  * Its successor has a draft on worker 1. */
-static struct written overwrite_during_stall(void)
+static struct written overwrite_during_stall(uint64_t length)
 {
 	const struct written old = put_object("a", SIZE);
-	struct written w = draft_file(old.path, MIB, ON(1));
+	struct written w = draft_file(old.path, length, ON(1));
 
 	keep_open(&old, NAME_MS);
 	fake_ufs_hold(f.bucket, true);
@@ -253,7 +257,7 @@ static struct written overwrite_during_stall(void)
 
 static void persisting_waits_for_a_load_of_any_length(void **state ATTR_UNUSED)
 {
-	const struct written old = overwrite_during_stall();
+	const struct written old = overwrite_during_stall(MIB);
 
 	keep_open(&old, 2 * REPLACED_PATIENT_MS);
 	restart_master();
@@ -264,9 +268,87 @@ static void persisting_waits_for_a_load_of_any_length(void **state ATTR_UNUSED)
 	assert_readable(&old);
 }
 
+static void a_running_load_is_progress(void **state ATTR_UNUSED)
+{
+	const struct written old = overwrite_during_stall(MIB);
+	struct persist_reply reply;
+
+	keep_open(&old, 45000);
+	reply = start_persisting();
+	assert_false(reply.done);
+	assert_int_equal(reply.stalled.len, 0);
+	assert_true(reply.uploading);
+	assert_int_equal(
+		persister_numbers(&f.master.master->term->persister).stalls, 0);
+	fake_ufs_hold(f.bucket, false);
+}
+
+/* Each attempt runs for a while before it fails. */
+static void a_failing_load_is_reported_and_ends(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("a", MIB);
+	const struct persister *p = &f.master.master->term->persister;
+	const unsigned readers = 1u << STALL_READERS;
+
+	open_file(&old);
+	remove_path(old.path, REMOVE_FILE);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .min_ms = 2000,
+						.max_ms = 2000,
+						.fail_per_million = 1000000 });
+	start_persisting();
+	keep_open(&old, 45000);
+	assert_int_equal(persister_numbers(p).stalls, readers);
+	assert_false(start_persisting().uploading);
+	for (unsigned i = 0; i < 100 && persister_numbers(p).stalls == readers;
+	     i++)
+		keep_open(&old, NAME_MS);
+	set_latency(0);
+	keep_open(&old, 6000);
+	assert_false(is_in_bucket("a"));
+	assert_int_equal(read_by(1, &old), -ESTALE);
+}
+
+static void a_load_without_a_home_is_given_up(void **state ATTR_UNUSED)
+{
+	const struct written old = put_object("a", SIZE);
+
+	for (unsigned i = 1; i < N_WORKERS; i++) {
+		const struct decommission_request req = { .origin =
+								  next_origin(),
+							  .worker = i };
+
+		assert_int_equal(
+			ask(0, RPC_MASTER_METHOD(decommission), &req, NULL, 0),
+			0);
+	}
+	keep_open(&old, NAME_MS);
+	fake_ufs_hold(f.bucket, true);
+	remove_path(old.path, REMOVE_FILE);
+	start_persisting();
+	keep_open(&old, NAME_MS);
+	sim_worker_crash(&f.workers[N_WORKERS]);
+	fake_ufs_hold(f.bucket, false);
+	keep_open(&old, 15000);
+	assert_true(is_in_bucket("a"));
+	keep_open(&old, 30000);
+	assert_false(is_in_bucket("a"));
+}
+
+static void a_long_load_yields_to_writers(void **state ATTR_UNUSED)
+{
+	const struct written old = overwrite_during_stall(26 * MIB);
+
+	keep_open(&old, NAME_MS);
+	assert_int_equal(fake_ufs_numbers(f.bucket)->most_writing, 0);
+	keep_open(&old, 6000);
+	assert_int_not_equal(fake_ufs_numbers(f.bucket)->most_writing, 0);
+	fake_ufs_hold(f.bucket, false);
+}
+
 static void a_load_ends_with_its_last_reader(void **state ATTR_UNUSED)
 {
-	overwrite_during_stall();
+	overwrite_during_stall(MIB);
 	assert_within(READERS_MS + 2000,
 		      fake_ufs_numbers(f.bucket)->most_writing);
 	fake_ufs_hold(f.bucket, false);
@@ -278,7 +360,7 @@ static void a_stopping_worker_waits_for_no_load(void **state ATTR_UNUSED)
 	struct rpc_client *client = f.to[0];
 	const struct flush_worker_request req = { .worker = 1 };
 
-	overwrite_during_stall();
+	overwrite_during_stall(MIB);
 	worker.role = RPC_WORKER;
 	f.to[0] = rpc_client_new(f.loop, SIM_MASTER_TCP, &worker);
 	for (unsigned i = 0; i < 3; i++)
@@ -425,13 +507,42 @@ static void a_version_follows_the_move_of_its_directory(void **s ATTR_UNUSED)
 	remove_during_move(true);
 }
 
+/* The change of attributes is running when the file is moved and removed. */
+static void a_version_follows_a_chmod_and_a_move(void **state ATTR_UNUSED)
+{
+	struct set_attr_request req = { .at = at_path("/data/a"),
+					.given = GIVEN_MODE,
+					.mode = 0600 };
+	struct written old, target;
+
+	fake_ufs_set_directories(f.bucket);
+	old = write_file("/data/a", SIZE, ON(1), WRITE_ASYNC_THROUGH);
+	target = put_object("b", 1);
+	persist(old.path);
+	for (unsigned i = 1; i <= N_WORKERS; i++)
+		wipe_worker(i);
+	keep_open(&old, 15000);
+	req.origin = next_origin();
+	assert_int_equal(ask(0, RPC_MASTER_METHOD(set_attr), &req, NULL, 0), 0);
+	fake_ufs_hold(f.bucket, true);
+	start_persisting();
+	rename_path(old.path, target.path);
+	remove_path(target.path, REMOVE_FILE);
+	fake_ufs_hold(f.bucket, false);
+	keep_open(&old, 30000);
+	assert_int_equal(fake_ufs_numbers(f.bucket)->set_attrs, 1);
+	assert_false(is_in_bucket("a"));
+	assert_false(is_in_bucket("b"));
+	assert_readable(&old);
+}
+
 static void an_open_version_outlasts_the_leader(void **state ATTR_UNUSED)
 {
 	const struct written old =
 		write_file("/data/a", MIB, ON(2), WRITE_MUST_CACHE);
 
 	remove_path(old.path, REMOVE_FILE);
-	keep_open(&old, ENDED_LOG_MS + 6000);
+	keep_open(&old, ENDED_RECENT_MS + 6000);
 	restart_master();
 	keep_open(&old, 60000);
 	assert_int_equal(drafted_on(&old), 0);
@@ -507,6 +618,10 @@ TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(a_load_without_space_delays_for_a_while),
 	  TEST_WITH(a_load_without_space_delays_no_client),
 	  TEST_WITH(persisting_waits_for_a_load_of_any_length),
+	  TEST_WITH(a_running_load_is_progress),
+	  TEST_WITH(a_failing_load_is_reported_and_ends),
+	  TEST_WITH(a_load_without_a_home_is_given_up),
+	  TEST_WITH(a_long_load_yields_to_writers),
 	  TEST_WITH(a_load_ends_with_its_last_reader),
 	  TEST_WITH(a_stopping_worker_waits_for_no_load),
 	  TEST_WITH(a_load_outlasts_errors_of_the_storage),
@@ -517,6 +632,7 @@ TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(a_substitute_waits_for_the_only_copy),
 	  TEST_WITH(a_version_follows_the_move_of_its_file),
 	  TEST_WITH(a_version_follows_the_move_of_its_directory),
+	  TEST_WITH(a_version_follows_a_chmod_and_a_move),
 	  TEST_WITH(an_open_version_outlasts_the_leader),
 	  TEST_WITH(the_next_leader_serves_open_versions),
 	  TEST_WITH(readers_get_time_to_report_after_a_worker_restarts),
