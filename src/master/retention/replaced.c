@@ -37,8 +37,7 @@
 
 /* The longest delay of a poll by a silent mountpoint. */
 #define INVALIDATION_WAIT_MS 1500
-/* When writers lack space, a version waits this long for a reader's report or
- * for its load. */
+/* When writers lack space, a draft waits this long for a reader's report. */
 #define CROWDED_MS 6000
 
 /* CERTAIN: a client has reported the version open after it was replaced. */
@@ -144,20 +143,21 @@ static void set_hold(struct replaced *r, struct old_version *v,
 				     holds ? 1 : -1);
 }
 
-static bool must_yield(const struct replaced *r, const struct old_version *v)
+static bool is_crowded(const struct replaced *r)
 {
-	return now_ms(r) >= v->ended_ms + CROWDED_MS &&
-	       now_ms(r) < r->crowded_until_ms;
+	return now_ms(r) < r->crowded_until_ms;
 }
 
 /* A version that does not fit into the cache is still read from the storage for
  * a while, unless a client waits for the change.  A held operation keeps drafts
- * in the cache, so every hold yields to writers that need the space. */
+ * in the cache, so no hold is unlimited while writers need the space. */
 static void update_holds(struct replaced *r, struct old_version *v)
 {
 	const uint64_t age_ms = now_ms(r) - v->ended_ms;
+	const bool overdue = age_ms >= REPLACED_PATIENT_MS;
 	const bool at_risk = !v->info->staged.draft &&
-			     v->load != LOAD_NEEDLESS && !must_yield(r, v);
+			     v->load != LOAD_NEEDLESS &&
+			     !(overdue && is_crowded(r));
 	const bool may_be_open =
 		v->readers || (v->poll.blind && age_ms < READERS_MS);
 
@@ -166,8 +166,8 @@ static void update_holds(struct replaced *r, struct old_version *v)
 			 !v->no_space);
 	set_hold(r, v, HOLD_PATIENT,
 		 at_risk && (v->load != LOAD_GIVEN_UP ||
-			     (v->holds[HOLD_PATIENT] &&
-			      age_ms < REPLACED_PATIENT_MS)));
+			     (v->holds[HOLD_PATIENT] && !overdue &&
+			      !is_crowded(r))));
 	set_hold(r, v, HOLD_LOADING,
 		 at_risk && v->load == LOAD_RUNNING &&
 			 v->failures < FAILURES_STALLED);
@@ -452,7 +452,7 @@ static void version_answered(struct replaced *r, struct old_version *v)
 		return;
 	}
 	if (v->readers == READERS_PERHAPS && v->info->staged.draft &&
-	    must_yield(r, v))
+	    age_ms >= CROWDED_MS && is_crowded(r))
 		v->readers = READERS_NONE;
 	version_update_load(r, v);
 	update_holds(r, v);

@@ -84,8 +84,8 @@ void replaced_applying(struct replaced *r, const struct journal_record *record);
 /* Call when a worker has registered or left.  Clients need time to report their
  * open files to the worker that now serves them. */
 void replaced_workers_changed(struct replaced *r);
-/* Writers are short of cache space: ends the holds that have lasted a few
- * seconds. */
+/* Writers are short of cache space: ends the holds of versions that could not
+ * be loaded, and all that have lasted REPLACED_PATIENT_MS. */
 void replaced_crowded(struct replaced *r);
 /* Returns the version's location, valid for this loop iteration; NULL if it is
  * not remembered. */

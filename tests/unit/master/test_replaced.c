@@ -339,7 +339,7 @@ static void a_long_load_yields_to_writers(void **state ATTR_UNUSED)
 {
 	const struct written old = overwrite_during_stall(26 * MIB);
 
-	keep_open(&old, NAME_MS);
+	keep_open(&old, REPLACED_PATIENT_MS - 3000);
 	assert_int_equal(fake_ufs_numbers(f.bucket)->most_writing, 0);
 	keep_open(&old, 6000);
 	assert_int_not_equal(fake_ufs_numbers(f.bucket)->most_writing, 0);
