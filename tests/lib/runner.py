@@ -690,6 +690,8 @@ def parse_arguments(argv):
 
 def main():
     os.environ["CCACHE_DEPEND"] = "1"  # A miss then preprocesses once.
+    # Checkouts in different directories share their compiled files.
+    os.environ.update(CCACHE_BASEDIR=TOP, CCACHE_NOHASHDIR="1")
     return Run(parse_arguments(sys.argv[1:])).all()
 
 
