@@ -53,6 +53,7 @@ class State:
         self.status = collections.Counter()
         self.injected = collections.Counter()
         self.log = collections.deque(maxlen=LOG_LENGTH)
+        self.sources = collections.Counter()  # by the client's address
         self.keys = set()  # the objects that GETs have requested
         self.copies = 0  # puts that are server-side copies
 
@@ -79,7 +80,7 @@ class State:
         return {"requests": self.requests, "bytes": self.bytes,
                 "status": self.status, "injected": self.injected,
                 "objects": len(self.keys), "held": len(self.held),
-                "copies": self.copies}
+                "copies": self.copies, "sources": self.sources}
 
 
 class Server(asyncio.Protocol):
@@ -210,6 +211,7 @@ class Client(asyncio.Protocol):
         self.upstream = upstream  # overrides state.upstream
         self.method = None
         self.transport = None
+        self.source = None
         self.server = None
         self.connecting = False
         self.buffer = b""
@@ -225,6 +227,7 @@ class Client(asyncio.Protocol):
 
     def connection_made(self, transport):
         self.transport = transport
+        self.source = (transport.get_extra_info("peername") or ["gone"])[0]
         transport.set_write_buffer_limits(HIGH_WATER)
 
     def connection_lost(self, exc):
@@ -267,6 +270,7 @@ class Client(asyncio.Protocol):
         self.body_left = int(length or 0)
         self.busy = True
         self.state.requests[self.kind] += 1
+        self.state.sources[self.source] += 1
         if self.kind == "put" and header(head, b"x-amz-copy-source"):
             self.state.copies += 1
         if self.kind == "get":

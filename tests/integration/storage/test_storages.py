@@ -367,14 +367,15 @@ def test_secrets_are_never_exposed(storage, proxy, clusters):
 
 
 def test_every_request_goes_through_a_forward_proxy(storage, proxy, cluster):
+    """tinyproxy logs only the first request of each connection."""
     storage.put("forward/d/a b.html", b"<html>")
-    with tinyproxy() as forward:
+    with tinyproxy("Bind 127.0.0.2") as forward:
         option = {storage.prefix + ".proxy": forward.url}
         top = mounted(cluster.start(), "m",
                       storage.mount("forward", proxy.port).but(option))
         assert not (top / "d/none").exists()
         assert walk(bytes(top))[0] == {b"d/a b.html": b"<html>"}
-        assert 0 < len(proxy.log()) <= len(forward.requests())
+        assert list(proxy.counts()["sources"]) == ["127.0.0.2"]
 
 
 def test_a_mount_with_a_common_mistake_names_it(storage, cluster, closed_port):
