@@ -29,9 +29,11 @@ def hidden(storage):
 
 
 def write(fd, data):
-    for at in range(0, len(data), MIB):
-        piece = data[at:at + MIB]
-        assert os.write(fd, piece) == len(piece)
+    """If the second request of a direct write fails, the write is short, and
+    the next one gets the error."""
+    at = 0
+    while at < len(data):
+        at += os.write(fd, data[at:at + MIB])
 
 
 class Site:

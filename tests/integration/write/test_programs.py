@@ -13,7 +13,7 @@ import acached
 import clients
 import pytest
 
-SOURCE = os.path.join(acached.TOP, "src", "core", "namespace")
+SOURCE = os.path.join(acached.TOP, "src", "core", "namespace", "tree")
 GIT = "git -c user.name=t -c user.email=t@example.org -c safe.directory='*' "
 
 
@@ -64,12 +64,12 @@ def hosts(cluster):
 @needs("git")
 def test_git_clones_commits_and_finds_nothing_changed(hosts, workdir):
     origin = shutil.copytree(SOURCE, os.path.join(workdir, "origin"))
-    sh("ln -s tree.h link; chmod +x arena.c; {0}init -q; {0}add .; "
+    sh("ln -s tree.h link; chmod +x inode.c; {0}init -q; {0}add .; "
        "{0}commit -qm one".format(GIT), origin)
     sh(GIT + "clone -q '%s' clone" % origin, hosts.here)
     clone = os.path.join(hosts.here, "clone")
     assert sh(GIT + "status --porcelain", clone) == ""
-    sh("{0}checkout -qb b; echo more >>tree.h; {0}mv arena.c x.c; "
+    sh("{0}checkout -qb b; echo more >>tree.h; {0}mv inode.c x.c; "
        "{0}commit -qam two; {0}gc -q; {0}checkout -q -".format(GIT), clone)
     hosts.assert_same_everywhere()
     assert sh(GIT + "status --porcelain", clone) == ""
@@ -80,7 +80,7 @@ def test_git_clones_commits_and_finds_nothing_changed(hosts, workdir):
 def test_tar_extracts_owners_modes_times_and_links(hosts, workdir):
     top = shutil.copytree(SOURCE, os.path.join(workdir, "t", "core"))
     sh("mkdir -p empty a/b; ln -s ../tree.h a/link; chmod 750 a; "
-       "chown 1234:4321 arena.c; chmod 400 arena.h; touch -d 2001-02-03 tree.h;"
+       "chown 1234:4321 inode.c; chmod 400 index.h; touch -d 2001-02-03 tree.h;"
        "truncate -s 30M sparse; tar -cSf ../../t.tar -C .. core", top)
     archive = os.path.join(workdir, "t.tar")
     sh("tar -xf '%s'" % archive, hosts.here)
@@ -95,9 +95,9 @@ def test_rsync_copies_nothing_the_second_time(hosts):
     assert "tree.h" in sh(rsync, hosts.here)
     assert sh(rsync, hosts.here) == ""
     hosts.assert_same_everywhere()
-    hosts.cluster.fs("ls", "-f", "/namespace")
+    hosts.cluster.fs("ls", "-f", "/tree")
     assert sh(rsync, hosts.there) == ""
-    sh("diff -r '%s' namespace" % SOURCE, hosts.there)
+    sh("diff -r '%s' tree" % SOURCE, hosts.there)
 
 
 def count_up(path, times, errors):
