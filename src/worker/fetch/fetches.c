@@ -530,6 +530,13 @@ static bool is_standing_in(const struct fetch *fetch)
 	       !note_unreachable_home(fetcher, home);
 }
 
+/* Whether a program has read a range that the store was offered only as a
+ * preload, for which it evicts nothing that is in use. */
+static bool was_read_after_preload(const struct fetch *fetch)
+{
+	return fetch->fill.purpose == STORE_FOR_PRELOAD && fetch->use.read_ms;
+}
+
 static void fetch_fill(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
@@ -631,7 +638,8 @@ void fetch_note_delivery(struct fetch *fetch, size_t bytes)
 	fetch->use.bytes += bytes;
 	if (fetch->kept_until_ms &&
 	    (fetch_is_overdue(fetch) ||
-	     (is_reused && fetch_was_refused(fetch))) &&
+	     ((is_reused || was_read_after_preload(fetch)) &&
+	      fetch_was_refused(fetch))) &&
 	    fetch_outcome(fetch) == OUTCOME_CACHED)
 		fetch_fill_again(fetch);
 }
@@ -653,6 +661,12 @@ static void on_filled(struct store_req *req, ssize_t result)
 		(result == -ENOSPC || result == ERR_NOT_ADMITTED);
 	struct store_totals t;
 
+	if ((result == -ENOSPC || result == ERR_NOT_ADMITTED) &&
+	    was_read_after_preload(fetch) && !fetcher->env->stopping) {
+		req->purpose = STORE_FOR_READ;
+		store_fill(fetcher->store, req, on_filled);
+		return;
+	}
 	if (result == -ENOSPC && (req->space_is_coming || f->rules.pinned) &&
 	    !lacks_spare_space && !fetcher->env->stopping &&
 	    fetch->fills < FILLS_MAX) {

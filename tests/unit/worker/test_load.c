@@ -188,6 +188,39 @@ static void on_loaded(struct rpc_pending *p, int code,
 	container_of(p, struct loading, pending)->ended++;
 }
 
+/* The cache fills while the preload fetches, so the range stays in memory. */
+static void a_refused_preload_is_cached_by_its_read(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults slow = { .min_ms = 8000, .max_ms = 8000 };
+	const struct load_item item = { .file.id = 1, .check = true };
+	const uint64_t offset = 0;
+	struct load_files_request req = { .files = { &item, 1 },
+					  .preload = { &offset, 1 } };
+	struct loading loading = { 0 };
+
+	node_stop(0);
+	f.evictor = "lru";
+	node_start(0);
+	put_file(1, MIB);
+	req.epoch = f.epoch;
+	fake_ufs_set(f.ufs, &slow);
+	rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(load_files),
+		 &loading.pending, &req, on_loaded);
+	run(100);
+	fake_ufs_set(f.ufs, &(struct fake_ufs_faults){ 0 });
+	for (uint64_t id = 2; id < N_FILES; id++) {
+		put_file(id, MIB + 128 * KIB);
+		read_file(id);
+	}
+	assert_int_equal(loading.ended, 0);
+	run(5000);
+	assert_int_equal(loading.ended, 1);
+	assert_int_equal(in_store(1), 0);
+	assert_int_equal(read_file(1), MIB);
+	run(100);
+	assert_int_equal(in_store(1), MIB);
+}
+
 static void a_load_is_as_fast_as_it_may_be(void **state ATTR_UNUSED)
 {
 	struct load_request req = { .job = 7, .bandwidth = 4 * MIB };
@@ -400,5 +433,6 @@ TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
 	  TEST_WITH(who_is_not_named_loads_nothing),
 	  TEST_WITH(a_batch_has_a_result_for_each_file),
 	  TEST_WITH(a_preload_fetches_only_what_is_kept),
+	  TEST_WITH(a_refused_preload_is_cached_by_its_read),
 	  TEST_WITH(a_file_that_does_not_fit_is_not_loaded),
 	  TEST_WITH(a_load_replaces_what_is_not_used))
