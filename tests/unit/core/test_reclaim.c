@@ -224,7 +224,7 @@ static uint64_t remove_a_million_files(void)
 
 static void no_command_on_a_million_files_takes_long(void **state ATTR_UNUSED)
 {
-	assert_true(measure_until_below(10000, remove_a_million_files) < 10000);
+	assert_true(measures_below(10000, remove_a_million_files));
 }
 
 TEST_MAIN(TEST_WITH(a_large_directory_is_gone_at_once),

@@ -397,7 +397,7 @@ static void no_slice_of_a_million_files_takes_long(void **state ATTR_UNUSED)
 {
 	learn_many("/s3/a/c");
 	pin("/s3/a", true);
-	assert_true(measure_until_below(10000, walk_in_slices) < 10000);
+	assert_true(measures_below(10000, walk_in_slices));
 }
 
 TEST_MAIN(TEST_WITH(a_policy_covers_current_and_future_descendants),

@@ -314,7 +314,7 @@ static void a_restart_is_fast(void **state ATTR_UNUSED)
 	store_start();
 	for (uint64_t i = 0; i < 20000; i++)
 		fill(i, 16);
-	assert_true(measure_until_below(100, restart_ms) < 100);
+	assert_true(measures_below(100, restart_ms));
 }
 
 /* A store that the released program has left, which wrote version 1: whole
