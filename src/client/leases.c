@@ -114,6 +114,11 @@ uint64_t leases_epoch(const struct leases *l)
 	return l->epoch;
 }
 
+size_t leases_count(const struct leases *l)
+{
+	return l->held.by_dir.used;
+}
+
 static struct lease_stamp make_stamp(const struct leases *l, uint32_t lease,
 				     uint64_t leased, bool lasting)
 {

@@ -41,6 +41,9 @@ struct leases_options {
 	/* Optional.  Copies the inos of up to `max` open files and directories,
 	 * whose leases must stay.  Returns how many are open. */
 	size_t (*list_open)(void *owner, uint64_t *inos, size_t max);
+	/* Only for the session of a program (wire/leases.h).  Called after each
+	 * renewal, with 0 or the leader's refusal.  It may close the leases. */
+	void (*program_renewed)(void *owner, int code);
 	void *owner;
 	/* Optional.  Any thread that holds it may check, stamp and invalidate
 	 * replies.  It is also held during `changed`, `relisted` and
@@ -60,6 +63,9 @@ void leases_close(struct leases *l, bool kernel_cache_gone,
  * know its lease.  So cache it only if this has not changed since its call was
  * sent. */
 uint64_t leases_epoch(const struct leases *l);
+
+/* The number of directories that have a lease. */
+size_t leases_count(const struct leases *l);
 
 /* Stored with each cached reply.  A zeroed stamp is invalid. */
 struct lease_stamp {

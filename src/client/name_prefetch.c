@@ -88,7 +88,7 @@ static struct dir_state *dir_state_of(struct name_prefetch *p, uint64_t dir)
 
 static void on_page(struct cluster_call *call, int code, const void *reply);
 
-static void fetch_if_earned(struct name_prefetch *p, struct dir_state *d)
+static bool fetch_if_earned(struct name_prefetch *p, struct dir_state *d)
 {
 	struct page_fetch *fetch;
 	uint32_t price;
@@ -98,7 +98,7 @@ static void fetch_if_earned(struct name_prefetch *p, struct dir_state *d)
 	mutex_unlock_optional(p->o.lock);
 	if (d->lookups < price || p->fetches.used == PAGES_IN_FLIGHT ||
 	    map_get(&p->fetches, d->id))
-		return;
+		return false;
 	d->lookups -= price;
 	fetch = mem_alloc(sizeof(*fetch));
 	fetch->owner = p;
@@ -113,6 +113,7 @@ static void fetch_if_earned(struct name_prefetch *p, struct dir_state *d)
 			   .session = p->o.session,
 		   }),
 		   on_page);
+	return true;
 }
 
 /* Whether the cache has this entry, or a later reply about its name. */
@@ -174,7 +175,8 @@ static void continue_after(struct name_prefetch *p, uint64_t dir,
 		return;
 	}
 	d->after = last->cursor ? last->cursor : last->attr.id;
-	fetch_if_earned(p, d);
+	if (!p->o.paged)
+		fetch_if_earned(p, d);
 }
 
 /* A failure counts as an empty last page. */
@@ -182,24 +184,36 @@ static void on_page(struct cluster_call *call, int code, const void *reply)
 {
 	struct page_fetch *fetch = container_of(call, struct page_fetch, call);
 	static const struct list_reply empty;
+	const struct list_reply *page = code ? &empty : reply;
+	struct name_prefetch *p = fetch->owner;
 
-	if (fetch->owner) {
-		map_remove(&fetch->owner->fetches, fetch->dir);
-		continue_after(fetch->owner, fetch->dir, code ? &empty : reply);
+	if (p) {
+		map_remove(&p->fetches, fetch->dir);
+		continue_after(p, fetch->dir, page);
+		if (p->o.paged)
+			p->o.paged(p->o.owner, page->entries.n);
 	}
 	free(fetch);
+}
+
+bool name_prefetch_note_miss(struct name_prefetch *p, uint64_t dir)
+{
+	struct dir_state *d = dir_state_of(p, dir);
+
+	d->lookups++;
+	return fetch_if_earned(p, d);
+}
+
+bool name_prefetch_is_fetching(const struct name_prefetch *p, uint64_t dir)
+{
+	return map_get(&p->fetches, dir) != NULL;
 }
 
 /* Lookups of subdirectories do not count, because a page saves none of them. */
 void name_prefetch_note_lookup(struct name_prefetch *p, uint64_t dir,
 			       const struct lookup_reply *reply)
 {
-	struct dir_state *d;
-
-	if (!p || !reply->attr.id || S_ISDIR(reply->attr.mode) ||
-	    !reply->change || !reply->leased)
-		return;
-	d = dir_state_of(p, dir);
-	d->lookups++;
-	fetch_if_earned(p, d);
+	if (p && reply->attr.id && !S_ISDIR(reply->attr.mode) &&
+	    reply->change && reply->leased)
+		name_prefetch_note_miss(p, dir);
 }

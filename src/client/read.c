@@ -80,6 +80,14 @@ bool client_is_far(struct client *c, uint64_t id)
 	return true;
 }
 
+/* For a longer file the `open` call costs little, and its reply names the
+ * replicas to read from. */
+bool client_read_can_open(struct client *c, uint64_t id, uint64_t length)
+{
+	return length && length <= 1 << 20 && client_is_far(c, id) &&
+	       !client_may_have_replica(c, id, length);
+}
+
 static char *piece_buffer(struct read_piece *p)
 {
 	const struct read_state *s = p->owner;

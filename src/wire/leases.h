@@ -55,6 +55,11 @@
  * of `recalled` that it does not need.  The leader ends each with a change,
  * unless the directory or one of its entries is among the inos in `open`.
  *
+ * A program that uses the library sends its session id in `program`, and 0 in
+ * `session`.  Release 0.3.0, which would treat it as a mountpoint, then fails
+ * with -EINVAL.  `pid` is valid in `pid_space` (runtime/pid_space.h).  Fails
+ * with -EUSERS if the leader has too many sessions.
+ *
  * Unless `leave_ms` is 0, the session ends after that time.  Fails with
  * -EOPNOTSUPP if a master in the cluster is too old to support leases.
  */
@@ -69,7 +74,10 @@
 	F(bytes, covers)     \
 	F(bool, reported)    \
 	F(u64_array, unused) \
-	F(u64_array, open)
+	F(u64_array, open)   \
+	F(u64, program)      \
+	F(u64, pid_space)    \
+	F(u32, pid)
 /* `late` means that a mount has fallen out of sync with its storage.  The
  * client must then revalidate cached replies when they expire, even if their
  * `change` counter is still current. */

@@ -32,6 +32,7 @@ struct sessions {
 	struct map by_id;
 	struct list all;
 	size_t n_begun;     /* sessions that the journal has */
+	size_t n_programs;  /* sessions of programs that use the library */
 	struct list behind; /* sessions with unacknowledged changes */
 	unsigned records;   /* journal requests in flight */
 
