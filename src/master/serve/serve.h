@@ -1,6 +1,6 @@
 /*
  * Declares the handlers of the master's RPC calls, and the helpers that they
- * share.  master.c dispatches to them.  All run on the master's loop.
+ * share.  master_server.c calls them.  All run on the master's loop.
  */
 #pragma once
 
