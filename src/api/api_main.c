@@ -30,6 +30,7 @@
 #include "runtime/audit.h"
 #include "runtime/buffer.h"
 #include "runtime/cores.h"
+#include "runtime/loop_pool.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
 #include "runtime/textfile.h"
@@ -60,6 +61,7 @@ static struct api_process {
 	struct api_loop first;
 	struct api_loop **loops; /* the first, and those that were added */
 	unsigned n_loops, max_loops;
+	struct loop_pool *pool;      /* runs all but the first */
 	uint64_t grow_after_ms;      /* after a loop has failed to start */
 	char keys[API_SERVICES][16]; /* of the services, such as "api.s3" */
 	struct client_options client;
@@ -192,23 +194,30 @@ static void start_client(struct api_process *p)
 	api->users = users_new(api);
 }
 
+static int prepare_loop(void *owner, struct loop *loop, unsigned index)
+{
+	struct api_process *p = owner;
+	struct err err = { 0 };
+
+	p->loops[1 + index] = api_loop_new(loop, &p->first, &p->client, &err);
+	return p->loops[1 + index] ? 0 : err.code;
+}
+
 /* Until a master has answered, a second client might join another cluster. */
 static void add_loop(void *owner)
 {
 	static const uint8_t unknown[sizeof(process.first.cluster)];
 	struct api_process *p = owner;
 	const uint64_t now_ms = loop_now_ms(p->first.api.loop);
-	struct err err = { 0 };
 
 	if (now_ms < p->grow_after_ms ||
 	    memcmp(p->first.cluster, unknown, sizeof(unknown)) == 0)
 		return;
-	p->loops[p->n_loops] = api_loop_start(&p->first, &p->client, &err);
-	if (p->loops[p->n_loops]) {
+	if (loop_pool_at(p->pool, p->n_loops - 1)) {
 		p->n_loops++;
 		return;
 	}
-	log_warn("cannot start another event loop", "why=\"%s\"", err.msg);
+	log_warn("cannot start another event loop", "why=\"%m\"");
 	p->grow_after_ms = now_ms + GROW_RETRY_MS;
 }
 
@@ -389,6 +398,13 @@ int api_main(const struct role_env *env)
 	p->loops[p->n_loops++] = &p->first;
 	p->first.api.env = env;
 	p->first.api.loop = loop_uv_new();
+	p->pool = loop_pool_new(p->first.api.loop,
+				&(struct loop_pool_options){
+					.name = "gateway",
+					.most = p->max_loops - 1,
+					.prepare = prepare_loop,
+					.arg = p,
+				});
 	transport_real_init(p->first.api.loop);
 	buffer_pool_start(
 		p->first.api.loop,

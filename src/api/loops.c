@@ -1,8 +1,6 @@
-/* Starts and drains the event loops of the `api` process (loops.h). */
+/* Sets up and drains the event loops of the `api` process (loops.h). */
 #include "api/loops.h"
 
-#include <errno.h>
-#include <pthread.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -10,7 +8,6 @@
 #include "api/request/users.h"
 #include "client/writer.h"
 #include "rpc/transport.h"
-#include "runtime/loop_uv.h"
 
 enum { DRAIN_POLL_MS = 2 };
 
@@ -71,56 +68,33 @@ static void open_services(struct api_loop *l, const struct api_loop *first,
 				first->servers[i].state, &l->api);
 }
 
-/* Lets the thread be created before the things that cannot be undone. */
-static struct mutex setup_lock = { PTHREAD_MUTEX_INITIALIZER };
-
-static void *api_loop_main(void *arg)
+/* Prefetches the list of workers, which multipart uploads need. */
+static void on_started(struct task *t)
 {
-	struct api_loop *l = arg;
+	struct api_loop *l = container_of(t, struct api_loop, start);
 
-	mutex_lock(&setup_lock);
-	mutex_unlock(&setup_lock);
-	/* Prefetch the list of workers, which multipart uploads need. */
 	(void)client_knows_workers(l->api.client);
-	loop_uv_run(l->api.loop);
-	return NULL;
 }
 
-struct api_loop *api_loop_start(struct api_loop *first,
-				const struct client_options *options,
-				struct err *err)
+struct api_loop *api_loop_new(struct loop *loop, struct api_loop *first,
+			      const struct client_options *options,
+			      struct err *err)
 {
-	struct loop *loop = loop_uv_try_new();
-	struct api_loop *l;
-	pthread_t thread;
-	int rv;
+	struct api_loop *l = mem_alloc(sizeof(*l));
 
-	if (!loop) {
-		err_set(err, -errno, "%m");
-		return NULL;
-	}
-	l = mem_alloc(sizeof(*l));
 	l->api.loop = loop;
 	l->api.env = first->api.env;
 	l->api.identity = first->api.identity;
 	l->api.pool = first->api.pool;
 	l->api.audit = first->api.audit;
 	l->api.attempts = first->api.attempts;
-	rv = start_servers(l, first, err);
-	mutex_lock(&setup_lock);
-	if (!rv && (rv = -pthread_create(&thread, NULL, api_loop_main, l)))
-		err_set(err, rv, "cannot start a thread: %s", err_text(rv));
-	if (!rv) {
-		pthread_setname_np(thread, "gateway");
-		open_services(l, first, options);
-	}
-	mutex_unlock(&setup_lock);
-	if (rv) {
+	if (start_servers(l, first, err)) {
 		stop_servers(l);
-		loop_uv_free(loop);
 		free(l);
 		return NULL;
 	}
+	open_services(l, first, options);
+	loop_post(loop, &l->start, on_started);
 	for (size_t i = 0; i < API_SERVICES; i++)
 		if (l->servers[i].http)
 			http_share(first->servers[i].http, l->servers[i].http);

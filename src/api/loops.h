@@ -5,7 +5,7 @@
  * the work that a process needs only once: it renews the leases, polls the
  * users, expires uploads and announces the gateway.
  *
- * Each further loop is a thread that serves a share of the gateways'
+ * Each further loop (runtime/loop_pool.h) serves a share of the gateways'
  * connections, including their TLS, hashes and copies.  It has its own client,
  * and so its own connections to the cluster, and its own grants.  A loop starts
  * when a client connects while each running loop has a connection, and runs
@@ -34,19 +34,19 @@ struct api_loop {
 	/* private */
 	struct loop *first;
 	void (*stopped)(void *api);
-	struct task task;
+	struct task start, task;
 	struct timer drain_poll;
 };
 
 /* The handler of a route whose owner is a struct api_server. */
 void api_server_serve(void *server, struct http_exchange *ex);
 
-/* Starts a thread beside `first`, whose client has `options` and knows its
- * cluster.  Returns NULL, with `err` set, for lack of descriptors or threads.
- */
-struct api_loop *api_loop_start(struct api_loop *first,
-				const struct client_options *options,
-				struct err *err);
+/* Sets up the services on `loop`, which does not run yet.  The client of
+ * `first` has `options` and knows its cluster.  Returns NULL, with `err` set,
+ * for lack of descriptors. */
+struct api_loop *api_loop_new(struct loop *loop, struct api_loop *first,
+			      const struct client_options *options,
+			      struct err *err);
 
 /* Resets the connections of `l`, and waits for its requests and its writers.
  * Then calls `stopped` on the loop of `first`, which must be stopped first. */

@@ -26,6 +26,7 @@ libruntime_a_SOURCES += %D%/memory.c %D%/memory.h
 libruntime_a_SOURCES += %D%/metrics.c %D%/metrics.h
 libruntime_a_SOURCES += %D%/mountpoint.c %D%/mountpoint.h
 libruntime_a_SOURCES += %D%/once.c %D%/once.h
+libruntime_a_SOURCES += %D%/outbox.c %D%/outbox.h
 libruntime_a_SOURCES += %D%/page_cache.c %D%/page_cache.h
 libruntime_a_SOURCES += %D%/parallel.c %D%/parallel.h
 libruntime_a_SOURCES += %D%/permission.c %D%/permission.h

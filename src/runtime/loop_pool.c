@@ -1,6 +1,8 @@
 /* Starts event loops as the CPU load grows, and balances jobs among them. */
 #include "runtime/loop_pool.h"
 
+#include <assert.h>
+#include <errno.h>
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -24,6 +26,8 @@ enum {
 struct pool_loop {
 	struct loop *loop;
 	pthread_t thread;
+	struct mutex preparing; /* holds the thread back */
+	int error;              /* of prepare() */
 	clockid_t cpu;
 	unsigned jobs;
 	struct task stop;
@@ -61,23 +65,47 @@ struct loop_pool *loop_pool_new(struct loop *owner,
 	return p;
 }
 
-static void *pool_loop_main(void *loop)
+static void *pool_loop_main(void *arg)
 {
-	loop_uv_run(loop);
+	struct pool_loop *l = arg;
+
+	mutex_lock(&l->preparing);
+	mutex_unlock(&l->preparing);
+	if (!l->error)
+		loop_uv_run(l->loop);
 	return NULL;
 }
 
-/* Returns false if the process is out of descriptors or threads. */
+/* The thread comes first, because prepare() cannot be undone. */
+static int pool_start_thread(struct loop_pool *p, struct pool_loop *l)
+{
+	int rv;
+
+	mutex_lock(&l->preparing);
+	rv = -pthread_create(&l->thread, NULL, pool_loop_main, l);
+	if (!rv && p->o.prepare)
+		l->error = p->o.prepare(p->o.arg, l->loop, p->started);
+	mutex_unlock(&l->preparing);
+	if (l->error)
+		lock_must(pthread_join(l->thread, NULL));
+	return rv ? rv : l->error;
+}
+
+/* Returns false and sets errno on failure. */
 static bool pool_start_loop(struct loop_pool *p)
 {
 	struct pool_loop *l = &p->at[p->started];
 	char name[16];
+	int rv;
 
-	l->loop = loop_uv_try_new();
+	*l = (struct pool_loop){ .loop = loop_uv_try_new(),
+				 .preparing = { PTHREAD_MUTEX_INITIALIZER } };
 	if (!l->loop)
 		return false;
-	if (pthread_create(&l->thread, NULL, pool_loop_main, l->loop)) {
+	rv = pool_start_thread(p, l);
+	if (rv) {
 		loop_uv_free(l->loop);
+		errno = -rv;
 		return false;
 	}
 	snprintf(name, sizeof(name), "%.8s/%u", p->o.name, p->started % 10000);
@@ -109,14 +137,27 @@ static void pool_adapt_to_load(struct loop_pool *p)
 	p->loops_us = loops_us;
 }
 
+unsigned loop_pool_wanted(struct loop_pool *p)
+{
+	if (!p->o.always)
+		pool_adapt_to_load(p);
+	return p->used;
+}
+
+struct loop *loop_pool_at(struct loop_pool *p, unsigned index)
+{
+	assert(index < p->o.most);
+	while (p->started <= index)
+		if (!pool_start_loop(p))
+			return NULL;
+	return p->at[index].loop;
+}
+
 struct loop *loop_pool_begin_job(struct loop_pool *p, bool is_long)
 {
 	struct pool_loop *best = NULL;
-	unsigned used;
+	unsigned used = loop_pool_wanted(p);
 
-	if (!p->o.always)
-		pool_adapt_to_load(p);
-	used = p->used;
 	if (!used && is_long && p->takes_long_jobs)
 		used = 1;
 	for (unsigned i = 0; i < used && i < p->started; i++)

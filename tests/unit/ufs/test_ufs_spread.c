@@ -117,7 +117,9 @@ static void on_poll(struct timer *t)
 
 static int setup(void **state ATTR_UNUSED)
 {
-	const struct loop_pool_options o = { "fetch", LOOPS, true };
+	const struct loop_pool_options o = { .name = "fetch",
+					     .most = LOOPS,
+					     .always = true };
 
 	signal(SIGPIPE, SIG_IGN);
 	memset(&f, 0, sizeof(f));
@@ -337,7 +339,8 @@ static void the_number_of_loops_follows_the_load(void **state ATTR_UNUSED)
 {
 	loop_pool_free(f.loops);
 	f.loops = loop_pool_new(
-		f.loop, &(struct loop_pool_options){ "fetch", LOOPS, false });
+		f.loop,
+		&(struct loop_pool_options){ .name = "fetch", .most = LOOPS });
 	assert_int_equal(loops_in_use(), 0);
 	f.owner_s += 1000;
 	assert_int_equal(loops_in_use(), 1);
@@ -355,8 +358,8 @@ static bool hands_over(unsigned percent, bool is_long)
 	bool handed;
 
 	f.owner_percent = percent;
-	pool = loop_pool_new(
-		f.loop, &(struct loop_pool_options){ "fetch", LOOPS, false });
+	pool = loop_pool_new(f.loop, &(struct loop_pool_options){
+					     .name = "fetch", .most = LOOPS });
 	RUN_UNTIL(loop_now_ms(f.loop) >= sample_ms);
 	handed = loop_pool_begin_job(pool, is_long) != NULL;
 	loop_pool_stop(pool);
