@@ -242,16 +242,44 @@ static ssize_t copy_part(const struct send_queue *q,
 	return n < 0 ? -errno : n;
 }
 
-/* Many small writes share a record.  A record ends before clear text. */
+/* The bytes in memory that are next in the first write, `w`, if they fill a
+ * record. */
+static struct iovec long_part(const struct send_queue *q,
+			      const struct connection_write *w)
+{
+	struct iovec parts[2];
+
+	if (gather(w, q->done, parts) && parts[0].iov_len >= TLS_STREAM_RECORD)
+		return parts[0];
+	return (struct iovec){ 0 };
+}
+
+static int encrypt_long_part(struct send_queue *q, struct iovec part)
+{
+	const size_t len = part.iov_len < TLS_STREAM_CHUNK ? part.iov_len
+							   : TLS_STREAM_CHUNK;
+
+	advance(q, len, &q->encrypted);
+	return tls_stream_encrypt(q->tls, part.iov_base, len);
+}
+
+/* Many small writes share a record.  A record ends before clear text, and
+ * before a long part, which is not copied. */
 static int encrypt_chunk(struct send_queue *q)
 {
 	uint8_t plain[TLS_STREAM_CHUNK];
 	const struct connection_write *w;
+	struct iovec part;
 	size_t len = 0;
 	ssize_t n;
 
 	while (len < sizeof(plain) && !is_clear(q) && (w = next_write(q))) {
 		assert(w->pass_fd < 0);
+		part = long_part(q, w);
+		if (part.iov_len && !len)
+			return encrypt_long_part(q, part);
+		if (part.iov_len)
+			break;
 		n = copy_part(q, w, plain + len, sizeof(plain) - len);
 		if (n < 0)
 			return (int)n;

@@ -11,8 +11,14 @@
 
 #include "base/mem.h"
 
-#define RECORD_MAX  SSL3_RT_MAX_PLAIN_LENGTH
-#define OUTPUT_SIZE (2 * TLS_STREAM_CHUNK + 1024)
+/* Holds a batch, the chunk that completes it, and their framing. */
+#define BUFFER_SIZE (TLS_STREAM_BATCH + TLS_STREAM_CHUNK + 1024)
+/* A large block from malloc() starts 16 bytes into a page.  On AMD Zen 3, the
+ * kernel copies whole pages to such an address 20 times more slowly. */
+#define BUFFER_ALIGNMENT 4096
+
+static_assert(TLS_STREAM_RECORD == SSL3_RT_MAX_PLAIN_LENGTH, "full records");
+static_assert(TLS_STREAM_INPUT <= BUFFER_SIZE, "input fits into a buffer");
 
 /* RFC 8446, section 5.5, allows 2^24.5 records for one AES-GCM key.  A busy
  * connection sends that many within minutes, and OpenSSL does not count. */
@@ -33,13 +39,50 @@ struct tls_stream {
 	unsigned long error;
 };
 
+/* ---- buffers ---- */
+
+/* Each thread keeps one free buffer of BUFFER_SIZE.  Its streams use it in
+ * turn, so it stays in the CPU cache, and needs no lock. */
+static pthread_key_t spare_key;
+
+static void tls_buffer_acquire(struct tls_buffer *b)
+{
+	void *at = pthread_getspecific(spare_key);
+
+	assert(!b->at);
+	if (at)
+		pthread_setspecific(spare_key, NULL);
+	else if (posix_memalign(&at, BUFFER_ALIGNMENT, BUFFER_SIZE))
+		abort();
+	*b = (struct tls_buffer){ .at = at, .size = BUFFER_SIZE };
+}
+
+static void tls_buffer_release(struct tls_buffer *b)
+{
+	if (b->size != BUFFER_SIZE || pthread_getspecific(spare_key) ||
+	    pthread_setspecific(spare_key, b->at))
+		free(b->at);
+	*b = (struct tls_buffer){ 0 };
+}
+
+/* Moves a few bytes that may wait for long out of their large buffer. */
+static void tls_buffer_shrink(struct tls_buffer *b)
+{
+	const size_t len = b->end - b->start;
+	uint8_t *at;
+
+	if (b->size < BUFFER_SIZE || len > TLS_STREAM_RECORD)
+		return;
+	at = mem_copy(b->at + b->start, len);
+	tls_buffer_release(b);
+	*b = (struct tls_buffer){ .at = at, .end = len, .size = len };
+}
+
 static void tls_buffer_consume(struct tls_buffer *b, size_t len)
 {
 	b->start += len;
-	if (b->start < b->end)
-		return;
-	free(b->at);
-	*b = (struct tls_buffer){ 0 };
+	if (b->start == b->end)
+		tls_buffer_release(b);
 }
 
 static size_t tls_buffer_take(struct tls_buffer *b, void *to, size_t len)
@@ -62,6 +105,12 @@ static int tls_bio_read(BIO *bio, char *to, size_t len, size_t *got)
 
 	BIO_clear_retry_flags(bio);
 	*got = tls_buffer_take(&s->in, to, len);
+	/* OpenSSL may keep its own buffer only between the records of a burst.
+	 */
+	if (*got > TLS_STREAM_RECORD && s->in.at)
+		SSL_clear_mode(s->ssl, SSL_MODE_RELEASE_BUFFERS);
+	else
+		SSL_set_mode(s->ssl, SSL_MODE_RELEASE_BUFFERS);
 	if (*got)
 		return 1;
 	s->starved = true;
@@ -73,10 +122,10 @@ static int tls_bio_write(BIO *bio, const char *bytes, size_t len, size_t *put)
 {
 	struct tls_buffer *b = &((struct tls_stream *)BIO_get_data(bio))->out;
 
+	if (!b->at)
+		tls_buffer_acquire(b);
 	if (b->end + len > b->size) {
-		b->size = b->end + len + (b->at ? TLS_STREAM_CHUNK : 0);
-		if (b->size < OUTPUT_SIZE && len > RECORD_MAX)
-			b->size = OUTPUT_SIZE;
+		b->size = b->end + len + TLS_STREAM_RECORD;
 		b->at = mem_resize(b->at, b->size, 1);
 	}
 	memcpy(b->at + b->end, bytes, len);
@@ -91,8 +140,10 @@ static long tls_bio_control(BIO *bio ATTR_UNUSED, int command,
 	return command == BIO_CTRL_FLUSH;
 }
 
-static void tls_bio_define(void)
+static void tls_stream_init_once(void)
 {
+	if (pthread_key_create(&spare_key, free))
+		abort();
 	bio_method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK,
 				  "acached");
 	if (!bio_method || !BIO_meth_set_read_ex(bio_method, tls_bio_read) ||
@@ -114,7 +165,7 @@ struct tls_stream *tls_stream_new(SSL *ssl)
 	struct tls_stream *s = mem_alloc(sizeof(*s));
 	BIO *bio;
 
-	pthread_once(&once, tls_bio_define);
+	pthread_once(&once, tls_stream_init_once);
 	bio = BIO_new(bio_method);
 	if (!bio)
 		abort();
@@ -164,19 +215,19 @@ bool tls_stream_has_input(const struct tls_stream *s)
 /* The kernel closes any descriptor that comes along on a unix socket. */
 ssize_t tls_stream_receive(struct tls_stream *s, int fd, size_t max)
 {
-	uint8_t *at = mem_resize(NULL, max, 1);
 	ssize_t n;
 
-	assert(!s->in.at);
+	assert(max <= BUFFER_SIZE);
+	tls_buffer_acquire(&s->in);
 	do
-		n = recv(fd, at, max, 0);
+		n = recv(fd, s->in.at, max, 0);
 	while (n < 0 && errno == EINTR);
 	if (n > 0) {
-		s->in = (struct tls_buffer){ at, 0, (size_t)n, max };
+		s->in.end = (size_t)n;
 		return n;
 	}
 	n = n ? -errno : -ECONNRESET;
-	free(at);
+	tls_buffer_release(&s->in);
 	return n;
 }
 
@@ -208,7 +259,8 @@ int tls_stream_encrypt(struct tls_stream *s, const void *bytes, size_t len)
 			return tls_stream_fail(s, -ECONNRESET);
 		s->records = 0;
 	}
-	s->records += (len + RECORD_MAX - 1) / RECORD_MAX;
+	s->records += (len + TLS_STREAM_RECORD - 1) / TLS_STREAM_RECORD;
+	SSL_set_mode(s->ssl, SSL_MODE_RELEASE_BUFFERS);
 	if (!SSL_write_ex(s->ssl, bytes, len, &put))
 		return tls_stream_fail(s, -ECONNRESET);
 	assert(put == len);
@@ -223,16 +275,18 @@ size_t tls_stream_output_len(const struct tls_stream *s)
 int tls_stream_send(struct tls_stream *s, int fd, int flags)
 {
 	ssize_t n;
+	int rv = 0;
 
-	while (s->out.at) {
+	while (s->out.at && !rv) {
 		n = send(fd, s->out.at + s->out.start, tls_stream_output_len(s),
 			 flags | MSG_NOSIGNAL);
 		if (n >= 0)
 			tls_buffer_consume(&s->out, (size_t)n);
 		else if (errno != EINTR)
-			return -errno;
+			rv = -errno;
 	}
-	return 0;
+	tls_buffer_shrink(&s->out);
+	return rv;
 }
 
 /* ---- the handshake ---- */
@@ -253,6 +307,7 @@ int tls_stream_handshake(struct tls_stream *s, int fd)
 		if (SSL_do_handshake(s->ssl) != 1)
 			rv = s->starved ? -EAGAIN : tls_stream_fail(s, -EPROTO);
 	}
+	tls_buffer_shrink(&s->in);
 	sent = tls_stream_send(s, fd, 0); /* after a failure, the alert */
 	if (sent == -EPIPE)
 		sent = -ECONNRESET;

@@ -2,10 +2,11 @@
  * The TLS records of one connection, between a non-blocking socket and OpenSSL.
  *
  * OpenSSL never touches the socket.  It reads from and writes to two buffers
- * here, which exist only while they hold bytes.  So one system call moves many
- * records, no write raises SIGPIPE, and bytes that follow a record can be taken
- * in clear text.  No close_notify alert is sent, since frames have lengths; a
- * forked child therefore has nothing to suppress.
+ * here, which a stream has only while they hold bytes.  So one system call
+ * moves many records, which saves more than the copy costs; no write raises
+ * SIGPIPE; and bytes that follow a record can be taken in clear text.  No
+ * close_notify alert is sent, since frames have lengths; a forked child
+ * therefore has nothing to suppress.
  *
  * A stream is not thread-safe.  One thread at a time may use it.
  */
@@ -18,12 +19,14 @@
 
 #include "base/defs.h"
 
+/* The bytes in a full record. */
+#define TLS_STREAM_RECORD (16u << 10)
 /* Stop encrypting and send when this much output is waiting. */
 #define TLS_STREAM_BATCH (96u << 10)
 /* The most that one call of tls_stream_encrypt() should get. */
 #define TLS_STREAM_CHUNK (64u << 10)
 
-/* A good size for tls_stream_receive(): four full records. */
+/* The most for tls_stream_receive(): four full records. */
 #define TLS_STREAM_INPUT (65u << 10)
 
 struct ssl_st;
