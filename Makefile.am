@@ -42,13 +42,14 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 #   make bench [BENCH="NAME..."] [ROUNDS=N] [SYSTEMS=NAME,...] [QUICK=1]
 #              [PROFILE=1] [STORAGES=NAME,...] [WORKLOADS=NAME,...]
 #              [NODES=N,...] [FILES=N] [MASTERS=N] [EVENTS=NAME,...]
-# bench-readme measures the tables of doc/development/benchmarks.md and
-# README.md, and writes them there.
+#              [ROWS=NAME,...]
+# bench-readme measures the tables of doc/development/benchmarks.md,
+# doc/operators/sizing.md and README.md, and writes them there.
 .PHONY: bench bench-readme doc
 run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
 	--program ./acached --out bench-results $${QUICK:+--size=quick} \
 	$${PROFILE:+--profile} $${STORAGES:+"--storages=$$STORAGES"} \
-	$${WORKLOADS:+--workloads=$$WORKLOADS} \
+	$${WORKLOADS:+--workloads=$$WORKLOADS} $${ROWS:+--rows=$$ROWS} \
 	$${NODES:+--nodes=$$NODES} $${FILES:+--files=$$FILES} \
 	$${MASTERS:+--masters=$$MASTERS} $${EVENTS:+--events=$$EVENTS} \
 	$${ROUNDS:+--rounds=$$ROUNDS} $${SYSTEMS:+"--systems=$$SYSTEMS"}
@@ -65,6 +66,7 @@ bench: $(bench_needs)
 	$(run_bench) $(BENCH)
 bench-readme: $(bench_needs)
 	$(run_bench) --published --readme $(top_srcdir)/doc/development/benchmarks.md \
+		--readme $(top_srcdir)/doc/operators/sizing.md \
 		--readme $(top_srcdir)/README.md $(BENCH)
 
 # The tables of doc/development/protocol.md and doc/development/journal-format.md, from src/wire; the

@@ -1,8 +1,8 @@
 """Benchmarks reading one large file, sequentially and at random."""
 
 import acached
-from measure import (RAW, best_of, in_turns, medians, pick, ratio, raw,
-                     repeated, target, together, warm)
+from measure import (RAW, best_of, in_turns, medians, no_slower, pick, ratio,
+                     raw, repeated, target, together, warm)
 from report import show
 from settle import settle
 from systems import RIVALS, find
@@ -71,7 +71,7 @@ class Turn:
         self.row(SEQUENTIAL + "warm", self.stream)
         add(world, self.rows, RANDOM + "warm", system.name, warm(
             world, system, RANDOM + "warm", lambda n: self.random(n * reads)))
-        if system.restarts:
+        if system.restarts and not world.brief:
             self.row(RESTARTED, self.stream, self.restart)
         self.row(DROPPED, self.stream, self.drop)
         if not world.brief:
@@ -102,6 +102,7 @@ def targets(rows):
             target(what, ratio(ours(case), best_of(rows, RIVALS, case=case),
                                "MB/s"), 1.4)
             for what, case in (("with 20 ms", DELAYED), ("without", COLD)))),
+        *(no_slower(rows, case=how + "warm") for how in (SEQUENTIAL, RANDOM)),
         target("first read after a restart ÷ page cache dropped",
                ratio(ours(RESTARTED), ours(DROPPED), "MB/s"), 0.8)]
 
@@ -120,7 +121,7 @@ def bench(world):
         one = Turn(world, system, turn, rows)
         (one.run_remote if system.remote else one.run_local)()
 
-    in_turns(world, find(world, remote=True), run, run_raw)
+    in_turns(world, find(world, remote=not world.brief), run, run_raw)
     rows = medians(rows, KEYS)
     for r in rows:
         r["shown"] = shown(r)

@@ -1,8 +1,8 @@
 """Benchmarks reading many small files in random order."""
 
 import acached
-from measure import (RAW, best_of, in_turns, medians, pick, ratio, raw,
-                     repeated, target, together, value, warm)
+from measure import (RAW, best_of, in_turns, medians, no_slower, pick, ratio,
+                     raw, repeated, target, together, value, warm)
 from settle import settle
 from systems import RIVALS, find
 
@@ -64,7 +64,7 @@ class Turn:
             self.add(WARM, threads, warm(
                 self.world, self.system, "%s %d" % (WARM, threads),
                 lambda passes: self.read(threads, passes)))
-        if self.system.restarts:
+        if self.system.restarts and not self.world.brief:
             self.row(RESTARTED, self.restart)
         self.row(DROPPED, self.drop)
 
@@ -91,6 +91,10 @@ def targets(rows):
                  target("÷ best rival", ratio(cold, best, "per s"), 2),
                  target("CPU time ÷ geesefs", ratio(
                      cold, of("geesefs", COLD), "system CPU us"), 0.333, True)),
+        target("page cache dropped ÷ best rival", ratio(
+            of("acached", DROPPED),
+            best_of(rows, RIVALS, case=DROPPED, threads=THREADS), "per s"), 1),
+        *(no_slower(rows, case=WARM, threads=n) for n in (1, THREADS)),
         target("first read after a restart ÷ page cache dropped", ratio(
             of("acached", RESTARTED), of("acached", DROPPED), "per s"), 0.8),
         target("CPU µs of the S3 endpoint per GET",
@@ -109,6 +113,6 @@ def bench(world):
         one = Turn(world, system, turn, rows)
         (one.run_remote if system.remote else one.run_local)()
 
-    in_turns(world, find(world, remote=True), run, run_raw)
+    in_turns(world, find(world, remote=not world.brief), run, run_raw)
     rows = medians(rows, KEYS)
     return rows, targets(rows)

@@ -1,4 +1,4 @@
-"""Benchmarks a cold load of model weights with 20 ms of S3 latency.
+"""Benchmarks loading model weights, with 20 ms of S3 latency.
 
 Every tensor of a safetensors file is read in random order.  The baseline is a
 parallel download of the file to disk."""
@@ -7,18 +7,21 @@ import importlib.util
 import os
 import sys
 
-from measure import (RAW, in_turns, measured, medians, pick, ratio, target,
-                     words_of)
+import acached
+from measure import (RAW, in_turns, measured, medians, no_slower, pick, ratio,
+                     repeated, target, words_of)
 from report import show
+from settle import settle
 from systems import find
 from world import MIB, PART, Problem
 
-TITLE = "Model weights, tensors in random order, cold with 20 ms S3 latency"
+TITLE = "Model weights, tensors in random order: throughput, CPU time"
 KEYS = ("case", "system")
 NAME = "model.safetensors"
 MS = 20
 CONNECTIONS = 16
 DOWNLOAD = "download only"
+WARM, REMOTE = "mmap, warm", "mmap, cached on another host"
 TENSORS = os.path.join(os.path.dirname(__file__), "lib", "tensors.py")
 
 
@@ -37,7 +40,8 @@ def make(data):
     return data.upload()
 
 
-def load(world, how, top, seed):
+def load(world, case, top, seed):
+    how = case.partition(",")[0]
     got = world.ask(sys.executable, TENSORS, how, os.path.join(top, NAME), seed)
     if got["wrong"]:
         raise Problem("%s: %d tensors are wrong" % (how, got["wrong"]))
@@ -68,7 +72,9 @@ def bench(world):
     if not has(world, "numpy"):
         return [], []
     importlib.import_module("tensors")  # It adds safetensors to the path.
-    cases = ["mmap"] + ["safe_open"] * has(world, "safetensors")
+    cases = ["mmap, cold"]
+    if not world.brief and has(world, "safetensors"):
+        cases.append("safe_open, cold")
     data = world.data("weights", [NAME], make)
     rows = []
 
@@ -86,20 +92,37 @@ def bench(world):
                 {**then, **{k: got[k] + then[k] for k in ("seconds", "cpu")}}))
         os.unlink(os.path.join(top, NAME))
 
+    def cached(turn, system, case, prepare=None):
+        def action():
+            return load(world, case, system.top, turn)
+
+        settle(world, system)
+        action()
+        add(turn, case, system.name,
+            repeated(world, system, case, action, prepare))
+
     def run(turn, system):
+        if system.remote:
+            system.start(data)
+            cached(turn, system, REMOTE,
+                   lambda: acached.forget_pages(system.top, [NAME]))
+            return
         for case in cases:
             system.start(data)
             add(turn, case, system.name, measured(
                 world, system, "weights " + case,
                 lambda how=case: load(world, how, system.top, turn)))
+        cached(turn, system, WARM)
 
     world.relay.delay(MS)
     try:
-        in_turns(world, [s for s in find(world) if s.cold], run, bare)
+        in_turns(world, [s for s in find(world, remote=True) if s.cold], run,
+                 bare)
     finally:
         world.relay.delay(0)
     rows = medians(rows, KEYS)
     for r in rows:
         r["shown"] = "%s MB/s, %s µs CPU/MiB" % (show(
             r["MB/s"]), show(r["CPU us"]))
-    return rows, targets(rows, cases)
+    return rows, targets(rows, cases) + [
+        no_slower(rows, case=case) for case in (*cases, WARM, REMOTE)]

@@ -30,6 +30,8 @@ COLD, WARM = "cold", "warm"
 FULL_COLD, FULL_WARM = "cold in a full cache", "warm in a full cache"
 LOADED = "cold beside fs load"
 FILLER_BYTES = MIB // 2
+# The manual shows a full cache only for these, of small and of large files.
+PUBLISHED_FULL = ("pictures", "WebDataset")
 
 
 def case_of(workload, state):
@@ -72,6 +74,7 @@ class Bench:
             shutil.copyfile(os.path.join(PICTURES, source), self.world.path(
                 "native", BUCKET, TRAINING, names[-1]))
         DataSet.write(self.pictures.list, names)
+        self.epoch(workload, self.top)  # PyTorch's first steps are slow.
 
     def epoch(self, workload, top, **more):
         top = os.path.join(top, workload)
@@ -114,21 +117,26 @@ class Bench:
             self.world.read("files", system.top, self.filler, 4, 1, 1)
             time.sleep(system.idle_s)
 
-    def run_format(self, system, workload):
+    def run_format(self, system, workload, turn):
+        brief, ours = self.world.brief, isinstance(system, systems.Acached)
+        if brief and turn and not ours:
+            return
         self.start(system)
         if system.cold:
             self.measure(system, workload, COLD)
         if not isinstance(system, systems.Direct):
             self.measure(system, workload, WARM)
-        if system.limits_cache:
+        if system.limits_cache and (
+                not brief or ours and not turn and workload in PUBLISHED_FULL):
             self.start(system, full=True)
             self.measure(system, workload, FULL_COLD)
             self.measure(system, workload, FULL_WARM)
 
     def run_training(self, system):
         """Only first epochs, since each takes up to two minutes."""
-        states = (COLD, FULL_COLD, LOADED) if system.name == "acached" else \
-            (COLD if system.cold else WARM,)
+        states = [COLD if system.cold else WARM]
+        if system.name == "acached" and not self.world.brief:
+            states += [FULL_COLD, LOADED]
         for state in states:
             self.start(system, full=state == FULL_COLD)
             self.measure(system, TRAINING, state)
@@ -136,15 +144,16 @@ class Bench:
     def run(self):
         world = self.world
         found = [cls(world) for cls in systems.available(
-            world, systems.BASELINES + systems.ALL)]
+            world, systems.ALL + systems.BASELINES)]
         for workload in self.workloads:
-            if workload == TRAINING:
-                in_turns(world, [s for s in found
-                                 if not isinstance(s, systems.Direct)],
-                         lambda _, s: self.run_training(s), rounds=1)
-            else:
-                in_turns(world, found,
-                         lambda _, s, w=workload: self.run_format(s, w))
+            with world.part(workload):
+                if workload == TRAINING:
+                    in_turns(world, [s for s in found
+                                     if not isinstance(s, systems.Direct)],
+                             lambda _, s: self.run_training(s), rounds=1)
+                else:
+                    in_turns(world, found, lambda turn, s, w=workload:
+                             self.run_format(s, w, turn))
         return [{**r, "shown": shown(r)} for r in medians(self.rows, KEYS)]
 
 

@@ -8,7 +8,7 @@ import time
 
 from profile_of import profiled
 from settle import settle
-from systems import Raw, cpu_of
+from systems import PreviousRelease, Raw, cpu_of
 from world import FAILURES, MIB, remove
 
 RAW = Raw.name
@@ -254,6 +254,13 @@ def best_of(rows, names, **want):
 
 def ratio(a, b, field):
     return a[field] / b[field] if a and b and b.get(field) else None
+
+
+def no_slower(rows, **case):
+    """The target that a case takes at most 10 % longer than it used to."""
+    return target("× time of " + PreviousRelease.name, ratio(
+        pick(rows, system=PreviousRelease.name, **case),
+        pick(rows, system="acached", **case), "per s"), 1.1, True, **case)
 
 
 def value(row, field):

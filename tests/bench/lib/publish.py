@@ -7,6 +7,7 @@ with the tables of those benchmarks.  SUMMARIES has further names.
 
 import glob
 import json
+import math
 import os
 import re
 import sys
@@ -16,23 +17,20 @@ from measure import best_of, pick, rate
 from systems import RIVALS
 from world import Problem
 
-# s3fs and rclone are left out to save time.  They are not the fastest readers,
-# and rclone does not sync what it writes.
-SYSTEMS = {"systems": ["native", "acached", "alluxio", "juicefs",
-                       "mountpoint-s3", "geesefs"]}
-# For the benchmarks that alternate between their cases within a round.
-ONE_ROUND = {"size": "quick", "rounds": 1}
-# Options by benchmark.  All of them together may take an hour on two cores.
-PLAN = {"workloads": {"systems": [
-            "direct S3", "acached 0.3.0", "native", "acached", "juicefs",
-            "mountpoint-s3", "geesefs"]},
-        "small": SYSTEMS, "latency": SYSTEMS, "big": SYSTEMS,
-        "listing": SYSTEMS, "epochs": SYSTEMS, "writing": SYSTEMS,
-        "mlperf": {"systems": ["native", "acached"]},
-        "storages": {"size": "quick"}, "mountpoint": {},
-        "many": {"size": "quick"},
-        "loading": ONE_ROUND, "neighbours": ONE_ROUND, "gateway": ONE_ROUND,
-        "tls": {"size": "quick"}}
+RELEASES = ["acached", "acached 0.3.0"]
+# Alluxio, s3fs and rclone are left out to save time.  They read more slowly.
+SYSTEMS = [*RELEASES, "native", "juicefs", "mountpoint-s3", "geesefs"]
+SHORT = {"least_ms": 500}
+# Options by benchmark, for a quarter of an hour on two cores in all.  The text
+# of benchmarks.md and README.md states these sizes.
+PLAN = {"datapath": {"sizes": SHORT},
+        "disk": {"size": "quick", "rounds": 1},
+        "small": {"systems": SYSTEMS, "sizes": SHORT},
+        "big": {"systems": SYSTEMS, "sizes": SHORT},
+        "weights": {"systems": RELEASES, "sizes": SHORT},
+        "workloads": {"systems": [*SYSTEMS, "direct S3"],
+                      "sizes": {**SHORT, "trained_pictures": 1600}}}
+GBITS = (25, 100)
 
 BLOCK = re.compile(
     r"(<!-- bench: (?!end)([\w ]+) -->\n).*?(<!-- bench: end -->)", re.S)
@@ -56,8 +54,8 @@ def headline(results):
         lines.append({
             "seconds per epoch": workload,
             "first epoch": seconds("acached", "cold"),
-            "first, cache full": seconds("acached", "cold in a full cache"),
             "second epoch": seconds("acached", "warm"),
+            "0.3.0, first epoch": seconds("acached 0.3.0", "cold"),
             "direct S3": seconds("direct S3", "cold"),
             "best rival, first epoch":
                 "%(seconds).2f (%(system)s)" % rival if rival else "",
@@ -77,15 +75,30 @@ def lost_rows(results):
                     "faster rival": best["system"],
                     "acached ÷ rival": "%.2f" % (rate(ours) / rate(best))})
     if not lines:
-        return "No rival was faster in any row of the other benchmarks.\n"
-    return "A rival was faster in these rows of the other benchmarks:\n\n" + \
+        return "No rival was faster in any row of `small` and `big`.\n"
+    return "A rival was faster in these rows of `small` and `big`:\n\n" + \
         report.table(lines)
+
+
+def cores(results):
+    """Scales the CPU time of the rows that read whole files to faster links."""
+    def needed(row, gbits):
+        per_s = row["per s"] * gbits * 125 / row["MB/s"]
+        parts = [row[part + " CPU us"] * per_s / 1e6
+                 for part in ("reader", "fuse", "worker")]
+        return "%d (%.1f + %.1f + %.1f)" % (math.ceil(sum(parts)), *parts)
+
+    return "%s\nCalculated from a run on %s.\n" % (report.table([
+        {"cores, calculated (reader + fuse + worker)": row["case"],
+         **{"%d Gbit/s" % n: needed(row, n) for n in GBITS}}
+        for row, _ in our_rows(results[0]) if "disk bytes / data" in row]),
+        results[0]["machine"])
 
 
 # name: (the function that formats it, the benchmarks that it needs)
 SUMMARIES = {"headline": (headline, ("workloads",)),
-             "losses": (lost_rows, ("epochs", "small", "latency", "big",
-                                    "listing", "writing"))}
+             "losses": (lost_rows, ("small", "big")),
+             "cores": (cores, ("datapath",))}
 
 
 def load(out):

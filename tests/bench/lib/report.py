@@ -41,17 +41,21 @@ def skipped(result):
                    for i in result["skipped"].items())
 
 
+def least_s(result):
+    return result.get("least_s") or LEAST_S
+
+
 def is_rough(result, row):
     """Whether a row of a comparing benchmark rests on too little."""
     return result["compares"] and (row.get("rounds", 1) < LEAST_ROUNDS or
-                                   row.get("shortest s", 0) < LEAST_S)
+                                   row.get("shortest s", 0) < least_s(result))
 
 
 def rough_note(result):
     if not any(is_rough(result, r) for r in result["rows"]):
         return ""
-    return "%s Measured for less than %d s, or in fewer than %d rounds.\n" % (
-        ROUGH, LEAST_S, LEAST_ROUNDS)
+    return "%s Measured for less than %g s, or in fewer than %d rounds.\n" % (
+        ROUGH, least_s(result), LEAST_ROUNDS)
 
 
 def targets_table(results):

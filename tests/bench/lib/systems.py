@@ -347,6 +347,10 @@ class RemoteAcached(Acached):
         self.top, self.http = fuse.mountpoint, fuse.ready["fuse.http"]
 
 
+class RemotePreviousRelease(RemoteAcached, PreviousRelease):
+    pass
+
+
 class Alluxio(System):
     """One cluster serves the whole run, so that its JVMs stay compiled.  A cold
     start mounts the bucket again, which drops its metadata and its blocks."""
@@ -500,10 +504,11 @@ class JuiceFS(System):
         self.wait_mounted()
 
 
-ALL = (Native, Acached, Alluxio, S3fs, Rclone, JuiceFS, MountS3, Geesefs)
-BASELINES = (Direct, PreviousRelease)
+ALL = (Native, Acached, PreviousRelease, Alluxio, S3fs, Rclone, JuiceFS,
+       MountS3, Geesefs)
+BASELINES = (Direct,)
 # The other systems cannot read from the cache of another host.
-REMOTE = (RemoteAcached, RemoteAlluxio)
+REMOTE = (RemoteAcached, RemotePreviousRelease, RemoteAlluxio)
 RIVALS = {cls.name: cls for cls in ALL if cls.rival}
 
 

@@ -11,6 +11,7 @@ import shutil
 import struct
 import subprocess
 import time
+import traceback
 import types
 
 import rgw
@@ -40,12 +41,14 @@ SIZES = {name: {n: of[i] for n, of in {
     "latency_files": (2000, 1000, 40),
     # one big file
     "big_mb": (512, 256, 16), "random_reads": (2000, 2000, 100),
+    # for `datapath`: which rows (none means all), a host's memory, a data set
+    "rows": ((), (), ()), "memory_mb": (512, 256, 256),
+    "beyond_memory_mb": (768, 384, 12),
+    "round_trips": (16, 16, 4), "samples": (150, 150, 10),
     # of 10 bytes, to be listed
     "tree_files": (10000, 3000, 200),
     # for each load of metadata
     "load_ms": (3000, 1000, 100),
-    # every nth of 6,882 pictures
-    "picture_step": (12, 16, 60),
     # for `workloads`: which of them (none means all), and records of 64 KiB
     "workloads": ((), (), ()), "records": (1024, 512, 32),
     "trained_pictures": (9600, 2400, 64), "full_cache_mb": (320, 160, 32),
@@ -234,6 +237,7 @@ class World:
         self.brief = False  # whether to measure only the rows of the manual
         self.started = time.monotonic()
         self.skipped = {}  # system: why
+        self.failures = []  # the names of the parts that have failed
         self.profiles = None  # a directory, if there shall be some
         self.made = {}
         self.services = {}  # name: an object to close() at the end of the run
@@ -258,6 +262,17 @@ class World:
     def failed(self, system, error):
         self.say("%s failed: %s" % (system.name, error))
         self.skipped[system.name] = "failed: " + str(error).partition("\n")[0]
+
+    @contextlib.contextmanager
+    def part(self, name):
+        """If it fails, so does the run, but only after the other parts."""
+        try:
+            yield
+        except Exception as e:
+            if not isinstance(e, FAILURES):
+                traceback.print_exc()
+            self.failed(types.SimpleNamespace(name=name), e)
+            self.failures.append(name)
 
     def say(self, text):
         s = int(time.monotonic() - self.started)
@@ -335,10 +350,10 @@ class World:
         for top in directories:
             drop_pages_below(top)
 
-    def ask(self, program, *argv, json_out=True):
+    def ask(self, program, *argv, json_out=True, wrap=list):
         """What a program of tests/bench says of itself."""
-        p = subprocess.run([os.path.join(self.tools, program)] +
-                           [str(a) for a in argv], stdin=subprocess.DEVNULL,
+        p = subprocess.run(wrap([os.path.join(self.tools, program),
+                                 *map(str, argv)]), stdin=subprocess.DEVNULL,
                            capture_output=True, text=True, check=False,
                            timeout=READER_S, preexec_fn=die_with_parent)
         if p.returncode:
@@ -346,9 +361,9 @@ class World:
                                          p.stderr.strip()[-300:]))
         return json.loads(p.stdout) if json_out else None
 
-    def read(self, *argv, json_out=True):
+    def read(self, *argv, **how):
         """What the reader says of itself; every byte it got was checked."""
-        got = self.ask("reader", *argv, json_out=json_out)
+        got = self.ask("reader", *argv, **how)
         if got and got["wrong"]:
             raise Problem("reader %s: %d pages are wrong" % (
                 argv[0], got["wrong"]))

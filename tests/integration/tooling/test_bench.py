@@ -23,7 +23,7 @@ pytestmark = [pytest.mark.long, pytest.mark.failover,
 BENCHES = {"serving": 5, "tls": 3,
            "small": 6, "latency": 1, "big": 9, "listing": 3, "many": 3,
            "neighbours": 5, "loading": 5, "masters": 6, "failover": 2,
-           "mountpoint": 1, "eviction": 38}
+           "datapath": 8, "eviction": 38}
 
 
 @pytest.fixture(scope="module")
@@ -161,8 +161,8 @@ def test_weights_are_loaded_beside_a_download(tmp_path):
     pytest.importorskip("numpy")
     result = run_tiny("weights", tmp_path)
     mine = {r["case"]: r for r in rows_of(result, system="acached")}
-    assert 0.99 < mine["mmap"]["S3 bytes / data"] < 1.01
-    assert ("safe_open" in mine) != ("safetensors" in result["skipped"])
+    assert 0.99 < mine["mmap, cold"]["S3 bytes / data"] < 1.01
+    assert ("safe_open, cold" in mine) != ("safetensors" in result["skipped"])
     assert "× time of a download" in [t["target"] for t in result["targets"]]
 
 

@@ -52,7 +52,24 @@ def test_the_headline_has_each_workload_with_its_best_rival():
         ("direct S3", "cold", 4), ("geesefs", "cold", 6),
         ("juicefs", "cold", 5), ("geesefs", "warm", 0.5))]
     assert publish.headline([{"rows": rows}]).endswith(
-        "|\n| zip | 3.00 |  | 2.00 | 4.00 | 5.00 (juicefs) | 1.00 |\n")
+        "|\n| zip | 3.00 | 2.00 |  | 4.00 | 5.00 (juicefs) | 1.00 |\n")
+
+
+def test_cores_are_calculated_from_the_cpu_time_per_byte():
+    result = result_of("datapath", {"acached": [1000.0]})
+    result["rows"][0].update({
+        "MB/s": 100, "disk bytes / data": 1, "reader CPU us": 16,
+        "fuse CPU us": 32, "worker CPU us": 64})
+    assert "| 4 (0.5 + 1.0 + 2.0) | 14 (2.0 + 4.0 + 8.0) |" in \
+        publish.cores([result])
+
+
+def test_a_failed_part_is_recorded_and_the_run_goes_on(tmp_path):
+    world = bench_module("world").World(tmp_path, None, None)
+    with world.part("zip"):
+        raise ValueError("a bug")
+    assert world.failures == ["zip"]
+    assert world.skipped == {"zip": "failed: a bug"}
 
 
 def test_the_readme_names_lost_rows_and_mixes_no_commits(tmp_path):
@@ -86,3 +103,4 @@ def test_the_published_benchmarks_are_those_that_the_pages_show():
     assert sorted(names_in("doc/development/benchmarks.md")) == \
         sorted(publish.PLAN)
     assert names_in("README.md") == ["headline", "losses"]
+    assert names_in("doc/operators/sizing.md") == ["cores"]
