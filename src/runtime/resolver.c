@@ -26,10 +26,11 @@ struct resolver_name {
 /* One lookup.  It may outlive the resolver. */
 struct resolver_job {
 	struct task task; /* its link is in `queue` until a thread takes it */
-	struct resolver_name *entry; /* NULL once the resolver is freed */
+	struct resolver_name *entry; /* invalid once the resolver is freed */
 	struct loop *loop;
 	char *name;
 	struct resolver_answer answer;
+	bool posted; /* protected by the resolver's mutex */
 };
 
 struct resolver {
@@ -144,10 +145,6 @@ static void resolver_on_answer(struct task *t)
 	struct resolver_wait *wait;
 	struct list waits, *link;
 
-	if (!e) {
-		resolver_job_free(job);
-		return;
-	}
 	/* A DNS server that fails does not invalidate the last addresses. */
 	if (!failure || failure == EAI_NONAME || failure == EAI_NODATA)
 		e->answer = job->answer;
@@ -161,6 +158,20 @@ static void resolver_on_answer(struct task *t)
 		wait = list_entry(link, struct resolver_wait, link);
 		wait->answered(wait);
 	}
+}
+
+static void resolver_job_post(struct resolver_job *job)
+{
+	job->posted = true;
+	loop_post(job->loop, &job->task, resolver_on_answer);
+}
+
+/* Takes a posted answer back from the loop. */
+static void resolver_job_withdraw(struct resolver_job *job)
+{
+	mutex_lock(&job->loop->mutex);
+	list_remove(&job->task.link);
+	mutex_unlock(&job->loop->mutex);
 }
 
 /* Releases the lock, and frees the resolver if nothing uses it any more. */
@@ -193,7 +204,7 @@ static void *resolver_thread(void *arg)
 		if (r->closed)
 			resolver_job_free(job);
 		else
-			loop_post(r->loop, &job->task, resolver_on_answer);
+			resolver_job_post(job);
 	}
 	r->threads--;
 	resolver_unlock(r);
@@ -220,7 +231,7 @@ static void resolver_start(struct resolver *r, struct resolver_name *e)
 		list_push_back(&r->queue, &job->task.link);
 	} else {
 		job->answer.failure = EAI_AGAIN;
-		loop_post(r->loop, &job->task, resolver_on_answer);
+		resolver_job_post(job);
 	}
 	mutex_unlock(&r->mutex);
 }
@@ -230,8 +241,10 @@ static void resolver_start(struct resolver *r, struct resolver_name *e)
 static void resolver_name_free(struct resolver_name *e)
 {
 	assert(list_empty(&e->waits));
-	if (e->job)
-		e->job->entry = NULL;
+	if (e->job && e->job->posted) { /* the loop may not run again */
+		resolver_job_withdraw(e->job);
+		resolver_job_free(e->job);
+	}
 	list_remove(&e->link);
 	free(e->name);
 	free(e);
@@ -275,6 +288,20 @@ const struct resolver_answer *resolver_lookup(struct resolver *r,
 	return &e->answer;
 }
 
+void resolver_collect(struct resolver *r, const char *name)
+{
+	struct resolver_job *job = resolver_find(r, name)->job;
+	bool posted;
+
+	mutex_lock(&r->mutex);
+	posted = job && job->posted;
+	mutex_unlock(&r->mutex);
+	if (!posted)
+		return;
+	resolver_job_withdraw(job);
+	resolver_on_answer(&job->task);
+}
+
 struct resolver *resolver_new(struct loop *loop)
 {
 	struct resolver *r = mem_alloc(sizeof(*r));
@@ -290,10 +317,10 @@ void resolver_free(struct resolver *r)
 {
 	struct list *link;
 
+	mutex_lock(&r->mutex);
 	while ((link = list_pop_front(&r->names)))
 		resolver_name_free(
 			list_entry(link, struct resolver_name, link));
-	mutex_lock(&r->mutex);
 	r->closed = true;
 	resolver_unlock(r);
 }

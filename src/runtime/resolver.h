@@ -45,8 +45,7 @@ struct resolver_wait {
 struct resolver;
 
 struct resolver *resolver_new(struct loop *loop);
-/* Does not wait for running lookups.  Cancel all waits before, and let the loop
- * run its posted tasks afterwards. */
+/* Does not wait for running lookups.  Cancel all waits before. */
 void resolver_free(struct resolver *r);
 
 /*
@@ -58,6 +57,10 @@ void resolver_free(struct resolver *r);
 const struct resolver_answer *resolver_lookup(struct resolver *r,
 					      const char *name,
 					      struct resolver_wait *wait);
+
+/* If a lookup of `name` has just ended, takes its answer and ends its waits
+ * now, and not in the loop's next iteration. */
+void resolver_collect(struct resolver *r, const char *name);
 
 /* Resolves `name` on this thread.  Blocks, unless the name is an IP literal. */
 void resolver_query(const char *name, struct resolver_answer *out);

@@ -37,6 +37,7 @@ libufs_a_SOURCES += %D%/hdfs/hdfs_token.c %D%/hdfs/hdfs_token.h
 libufs_a_SOURCES += %D%/hdfs/hdfs_write.c %D%/hdfs/hdfs_write.h
 libufs_a_SOURCES += %D%/hdfs/ufs_hdfs.c
 libufs_a_SOURCES += %D%/http/bearer.c %D%/http/bearer.h
+libufs_a_SOURCES += %D%/http/http_addresses.c %D%/http/http_addresses.h
 libufs_a_SOURCES += %D%/http/http_answer.c %D%/http/http_answer.h
 libufs_a_SOURCES += %D%/http/http_backoff.c %D%/http/http_backoff.h
 libufs_a_SOURCES += %D%/http/http_call.c %D%/http/http_call.h

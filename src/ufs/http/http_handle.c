@@ -46,6 +46,12 @@ static bool is_forwarded(const struct http_req *r)
 	return r->proxy && !url_is_https(r->url);
 }
 
+/* The URL of the host to which curl connects. */
+static const char *next_hop(const struct http_req *r)
+{
+	return r->proxy ? r->proxy->url : r->url;
+}
+
 static bool is_read(const struct http_req *r)
 {
 	return strcmp(r->method, "GET") == 0 || strcmp(r->method, "HEAD") == 0;
@@ -120,15 +126,26 @@ static int on_resolve(void *resolver ATTR_UNUSED, void *reserved ATTR_UNUSED,
 
 	if (h->phase == HTTP_CONNECTED)
 		http_handle_enter(h, HTTP_RESOLVING);
+	http_addresses_refresh(h->sockets->addresses, next_hop(h->req));
 	return 0;
 }
 
 /* Called for each address that curl tries. */
-static int on_socket(void *owner, curl_socket_t fd ATTR_UNUSED,
-		     curlsocktype purpose ATTR_UNUSED)
+static curl_socket_t on_socket(void *owner, curlsocktype purpose ATTR_UNUSED,
+			       struct curl_sockaddr *address)
 {
-	http_handle_enter(owner, HTTP_CONNECTING);
-	return CURL_SOCKOPT_OK;
+	struct http_handle *h = owner;
+
+	http_handle_enter(h, HTTP_CONNECTING);
+	return http_sockets_open(h->sockets, next_hop(h->req), &h->dial,
+				 address);
+}
+
+/* Called before each TLS handshake, with a server or a proxy. */
+static CURLcode on_tls(CURL *easy ATTR_UNUSED, void *context, void *trust)
+{
+	http_trust_apply(trust, context);
+	return CURLE_OK;
 }
 
 /* Called again if curl finds that a reused connection was closed. */
@@ -141,6 +158,7 @@ static int on_connected(void *owner, char *to ATTR_UNUSED,
 	struct http_upload *u = r->upload;
 
 	http_handle_enter(h, HTTP_CONNECTED);
+	h->dial = (struct http_dial){ 0 };
 	h->connected_us = h->answered_us = loop_clock_us(h->loop);
 	if (!u || !u->may_publish)
 		return CURL_PREREQFUNC_OK;
@@ -195,6 +213,7 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 		abort();
 	h->easy = e;
 	h->loop = loop;
+	h->sockets = s;
 	h->trust = trust;
 	h->proxies = proxies;
 	set_ptr(e, CURLOPT_ERRORBUFFER, h->error);
@@ -209,7 +228,7 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	set_long(e, CURLOPT_BUFFERSIZE, RECEIVE_BUFFER);
 	set_long(e, CURLOPT_UPLOAD_BUFFERSIZE, SEND_BUFFER);
 	set_ptr(e, CURLOPT_RESOLVER_START_DATA, h);
-	set_ptr(e, CURLOPT_SOCKOPTDATA, h);
+	set_ptr(e, CURLOPT_OPENSOCKETDATA, h);
 	set_ptr(e, CURLOPT_PREREQDATA, h);
 	set_ptr(e, CURLOPT_READDATA, h);
 	set_ptr(e, CURLOPT_SEEKDATA, h);
@@ -219,11 +238,14 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	set_ptr(e, CURLOPT_USERAGENT, PACKAGE_NAME "/" PACKAGE_VERSION);
 	set_ptr(e, CURLOPT_CAPATH, NULL);
 	set_ptr(e, CURLOPT_PROXY_CAPATH, NULL);
+	/* These fail if curl has another TLS library, which needs neither. */
+	curl_easy_setopt(e, CURLOPT_SSL_CTX_DATA, trust);
+	curl_easy_setopt(e, CURLOPT_SSL_CTX_FUNCTION, on_tls);
 	http_sockets_serve(s, e);
 	if (curl_easy_setopt(e, CURLOPT_HEADERFUNCTION, on_header) ||
 	    curl_easy_setopt(e, CURLOPT_WRITEFUNCTION, on_body) ||
 	    curl_easy_setopt(e, CURLOPT_RESOLVER_START_FUNCTION, on_resolve) ||
-	    curl_easy_setopt(e, CURLOPT_SOCKOPTFUNCTION, on_socket) ||
+	    curl_easy_setopt(e, CURLOPT_OPENSOCKETFUNCTION, on_socket) ||
 	    curl_easy_setopt(e, CURLOPT_PREREQFUNCTION, on_connected) ||
 	    curl_easy_setopt(e, CURLOPT_READFUNCTION, on_send) ||
 	    curl_easy_setopt(e, CURLOPT_SEEKFUNCTION, on_rewind))
@@ -314,6 +336,9 @@ void http_handle_set(struct http_handle *h, struct http_req *r,
 
 void http_handle_clear(struct http_handle *h)
 {
+	if (!h->req->cancelled && h->phase == HTTP_CONNECTING)
+		http_addresses_fail(h->sockets->addresses, &h->dial);
+	h->dial = (struct http_dial){ 0 };
 	curl_slist_free_all(h->fields);
 	curl_slist_free_all(h->proxy_fields);
 	h->fields = h->proxy_fields = NULL;

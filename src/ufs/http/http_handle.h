@@ -32,6 +32,8 @@ struct http_handle {
 	/* private */
 	struct loop *loop;
 	struct http_req *req; /* the current request */
+	struct http_sockets *sockets;
+	struct http_dial dial;
 	struct http_trust *trust;
 	const struct http_proxies *proxies;
 	unsigned proxy_flags; /* from http_proxy_classify() */

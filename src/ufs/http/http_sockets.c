@@ -1,8 +1,11 @@
 /*
  * Connects libcurl's multi-socket interface to the event loop.
  */
+#define CURL_DISABLE_DEPRECATION /* for curl_multi_socket_all() */
 #include "ufs/http/http_sockets.h"
 
+#include <netinet/in.h>
+#include <netinet/tcp.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/socket.h>
@@ -14,19 +17,24 @@
 /* CURLMOPT_QUICK_EXIT.  The library may be newer than its headers were. */
 #define MULTI_QUICK_EXIT ((CURLMoption)21)
 
+/* While other addresses remain, the kernel gives up on a silent one after this
+ * time.  Curl 7.88 would wait for half of its connect timeout. */
+#define ATTEMPT_MS 900
+
 /*
  * A curl socket and its watch.
  *
  * Curl asks to watch a socket again for each request.  We keep watching between
  * requests, so that a request on a reused connection needs no epoll_ctl(2).
  * This is safe only if curl will report closing the socket, which it does for
- * connected sockets created by open_socket().  Curl 7.88 closes sockets that
+ * connected sockets from http_sockets_open().  Curl 7.88 closes sockets that
  * are still connecting, and its resolver's sockets, without notice.
  */
 struct http_socket {
 	struct http_sockets *all;
 	struct watch *watch; /* NULL if not watched */
-	bool made;           /* by open_socket() */
+	bool made;           /* by http_sockets_open() */
+	unsigned timeout_ms; /* for connecting, or 0 */
 	bool connected;
 	bool wanted;  /* curl is interested in events */
 	bool sending; /* curl waits to both write and read */
@@ -36,6 +44,21 @@ void http_must(CURLMcode code)
 {
 	if (code != CURLM_OK)
 		abort();
+}
+
+static const curl_version_info_data *version;
+
+static void version_init(void)
+{
+	version = curl_version_info(CURLVERSION_NOW);
+}
+
+const curl_version_info_data *http_curl_version(void)
+{
+	static pthread_once_t once = PTHREAD_ONCE_INIT;
+
+	pthread_once(&once, version_init);
+	return version;
 }
 
 static void stop_watch(struct http_socket *s)
@@ -66,20 +89,44 @@ static struct http_socket *add_socket(struct http_sockets *all,
 	return s;
 }
 
-static curl_socket_t open_socket(void *owner, curlsocktype purpose ATTR_UNUSED,
-				 struct curl_sockaddr *a)
+static void set_timeout(struct http_socket *s, int fd, unsigned ms)
+{
+	s->timeout_ms = ms;
+	setsockopt(fd, IPPROTO_TCP, TCP_USER_TIMEOUT, &ms, sizeof(ms));
+}
+
+/* The timeout would also end an established connection that is congested. */
+static void clear_timeout_if_connected(struct http_socket *s, int fd)
+{
+	struct sockaddr peer;
+	socklen_t len = sizeof(peer);
+
+	if (s->timeout_ms && getpeername(fd, &peer, &len) == 0)
+		set_timeout(s, fd, 0);
+}
+
+curl_socket_t http_sockets_open(struct http_sockets *all, const char *url,
+				struct http_dial *dial, struct curl_sockaddr *a)
 {
 	int fd = socket(a->family, a->socktype | SOCK_CLOEXEC, a->protocol);
+	struct http_socket *s;
 
 	if (fd < 0)
 		return CURL_SOCKET_BAD;
-	add_socket(owner, fd)->made = true;
+	s = add_socket(all, fd);
+	s->made = true;
+	if (http_addresses_choose(all->addresses, url, dial, &a->addr))
+		set_timeout(s, fd, ATTEMPT_MS);
 	return fd;
 }
 
 static int close_socket(void *owner, curl_socket_t fd)
 {
-	drop_socket(owner, fd);
+	struct http_sockets *all = owner;
+	const struct http_socket *s = map_get(&all->by_fd, (uint64_t)fd);
+
+	all->attempt_failed |= s && s->timeout_ms;
+	drop_socket(all, fd);
 	return close(fd);
 }
 
@@ -100,11 +147,14 @@ static void on_ready(void *owner, int fd, unsigned events)
 		watch_set(s->watch, 0);
 		return;
 	}
+	clear_timeout_if_connected(s, fd);
 	if (events & WATCH_READ)
 		what |= CURL_CSELECT_IN;
 	if (events & WATCH_WRITE)
 		what |= CURL_CSELECT_OUT;
-	if (events & WATCH_ERROR)
+	/* Curl finds a failed attempt itself.  If told, 7.88 would apply the
+	 * error to its connection to the next address. */
+	if ((events & WATCH_ERROR) && !s->timeout_ms)
 		what |= CURL_CSELECT_ERR;
 	/* A server may reject a request before the end of its body, and reset
 	 * the connection.  Make curl read the response before a write fails. */
@@ -155,6 +205,7 @@ static int set_socket(CURL *easy ATTR_UNUSED, curl_socket_t fd, int what,
 		s = add_socket(all, fd);
 	if (!s->watch)
 		s->watch = watch_new(all->loop, fd, on_ready, s);
+	clear_timeout_if_connected(s, fd);
 	s->wanted = true;
 	s->sending = what == CURL_POLL_INOUT;
 	watch_set(s->watch, (what & CURL_POLL_IN ? WATCH_READ : 0) |
@@ -169,6 +220,7 @@ void http_sockets_init(struct http_sockets *s, struct loop *loop,
 	*s = (struct http_sockets){ .loop = loop, .wake = wake };
 	list_init(&s->timer.link);
 	map_init(&s->by_fd);
+	s->addresses = http_addresses_new(loop);
 	s->multi = curl_multi_init();
 	if (!s->multi)
 		abort();
@@ -197,15 +249,14 @@ void http_sockets_close(struct http_sockets *s)
 		stop_watch(slot->value); /* closed while connecting */
 		free(slot->value);
 	}
+	http_addresses_free(s->addresses);
 	map_close(&s->by_fd);
 	loop_timer_stop(&s->timer);
 }
 
 void http_sockets_serve(struct http_sockets *s, CURL *easy)
 {
-	if (curl_easy_setopt(easy, CURLOPT_OPENSOCKETDATA, s) ||
-	    curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, s) ||
-	    curl_easy_setopt(easy, CURLOPT_OPENSOCKETFUNCTION, open_socket) ||
+	if (curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, s) ||
 	    curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, close_socket))
 		abort();
 }
@@ -215,4 +266,10 @@ void http_sockets_act(struct http_sockets *s, int fd, int what)
 	int running;
 
 	http_must(curl_multi_socket_action(s->multi, fd, what, &running));
+	/* Before 8.4, curl sets no timer to go on with the next address. */
+	while (s->attempt_failed) {
+		s->attempt_failed = false;
+		if (http_curl_version()->version_num < 0x080400)
+			http_must(curl_multi_socket_all(s->multi, &running));
+	}
 }

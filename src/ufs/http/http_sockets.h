@@ -8,14 +8,17 @@
 
 #include "base/map.h"
 #include "runtime/loop.h"
+#include "ufs/http/http_addresses.h"
 
 struct http_sockets {
 	CURLM *multi;
+	struct http_addresses *addresses;
 
 	/* private */
 	struct loop *loop;
 	struct timer timer;
 	struct map by_fd;
+	bool attempt_failed; /* and another address remains */
 	void (*wake)(struct http_sockets *s, int fd, int what);
 };
 
@@ -30,8 +33,15 @@ void http_sockets_close(struct http_sockets *s);
 /* Aborts unless `code` is CURLM_OK.  For curl_multi calls that can fail only
  * from lack of memory or a bug. */
 void http_must(CURLMcode code);
+/* Like curl_version_info(), which rewrites static data, but thread-safe. */
+const curl_version_info_data *http_curl_version(void);
 
-/* Makes `easy` open and close its sockets through `s`. */
+/* For CURLOPT_OPENSOCKETFUNCTION: makes a socket for the next attempt to reach
+ * `url`, and may change the address. */
+curl_socket_t http_sockets_open(struct http_sockets *all, const char *url,
+				struct http_dial *dial,
+				struct curl_sockaddr *a);
+/* Makes `easy` close its sockets through `s`. */
 void http_sockets_serve(struct http_sockets *s, CURL *easy);
 
 /* Lets curl handle an event.  It may invoke the callbacks of any request. */

@@ -1,9 +1,11 @@
 /*
- * Copies the trusted certificates into one file in memory, which libcurl reads.
+ * Parses the trusted certificates into one store, with which the connections of
+ * all threads verify their peers.
  *
- * Curl keys its parsed certificates, connections and TLS sessions by the name
- * of the CA file, so each copy gets a new name.  Directories are copied too:
- * given CURLOPT_CAPATH, curl would parse the whole bundle for every connection.
+ * Curl still loads a CA file for each multi handle.  It gets a file in memory
+ * with only the first certificate, or with all if there is no store.  Curl keys
+ * its connections and TLS sessions by the name of that file, so the name
+ * changes with the authorities.
  */
 #include "ufs/http/http_trust.h"
 
@@ -12,6 +14,7 @@
 #include <fnmatch.h>
 #include <openssl/err.h>
 #include <openssl/pem.h>
+#include <openssl/ssl.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +26,7 @@
 #include "codec/text.h"
 #include "runtime/lock.h"
 #include "runtime/textfile.h"
+#include "ufs/http/http_sockets.h"
 
 #define LOG_MODULE "ufs"
 #include "runtime/log.h"
@@ -45,11 +49,14 @@ struct http_trust {
 	 * current copy, and wait only if there is none or it has failed. */
 	struct mutex mutex;
 	struct text bundle; /* the last complete contents of `file` */
-	struct text copy;   /* the contents of `fd` */
+	struct text copy;   /* all certificates that are in use */
 	uint64_t stamp;     /* of the files at the last check */
 	uint64_t reread_ms, changing_until_ms;
 
-	/* Also read without the mutex. */
+	struct mutex store_mutex;
+	X509_STORE *store; /* NULL: curl parses `copy` */
+
+	/* Also read without a mutex. */
 	_Atomic int fd; /* keeps its number, since threads may open it; or -1 */
 	_Atomic uint32_t generation;
 	_Atomic uint64_t check_ms;
@@ -113,11 +120,48 @@ static void pem_append_dir(struct text *to, const char *path)
 	closedir(dir);
 }
 
-static bool trust_publish(struct http_trust *t, const struct text *copy)
+static bool curl_shares_openssl(void)
+{
+	const char *its = http_curl_version()->ssl_version;
+
+	return its && strncmp(its, "OpenSSL/", 8) == 0 &&
+	       atoi(its + 8) == OPENSSL_VERSION_MAJOR;
+}
+
+/* Also writes the first certificate to `first`.  Returns NULL if there is none
+ * or one is invalid, which curl then reports. */
+static X509_STORE *pem_parse(const struct text *pem, BIO *first)
+{
+	BIO *in = BIO_new_mem_buf(pem->at, (int)pem->len);
+	char no_password[] = "";
+	STACK_OF(X509_INFO) *all =
+		PEM_X509_INFO_read_bio(in, NULL, NULL, no_password);
+	X509_STORE *store = X509_STORE_new();
+	/* As in curl, an intermediate authority needs no root. */
+	bool ok =
+		store && X509_STORE_set_flags(store, X509_V_FLAG_PARTIAL_CHAIN);
+	X509 *x;
+
+	for (int i = 0; ok && i < sk_X509_INFO_num(all); i++) {
+		x = sk_X509_INFO_value(all, i)->x509;
+		if (x)
+			ok = X509_STORE_add_cert(store, x) &&
+			     (BIO_pending(first) ||
+			      PEM_write_bio_X509_AUX(first, x));
+	}
+	sk_X509_INFO_pop_free(all, X509_INFO_free);
+	BIO_free(in);
+	ERR_clear_error();
+	if (ok && BIO_pending(first))
+		return store;
+	X509_STORE_free(store);
+	return NULL;
+}
+
+static bool trust_write_file(struct http_trust *t, const char *pem, size_t len)
 {
 	const int fd = memfd_create("certificates", MFD_CLOEXEC);
-	bool ok =
-		fd >= 0 && write(fd, copy->at, copy->len) == (ssize_t)copy->len;
+	bool ok = fd >= 0 && write(fd, pem, len) == (ssize_t)len;
 
 	if (ok && t->fd < 0) {
 		t->fd = fd;
@@ -125,8 +169,28 @@ static bool trust_publish(struct http_trust *t, const struct text *copy)
 		ok = ok && dup3(fd, t->fd, O_CLOEXEC) >= 0;
 		close(fd);
 	}
-	if (!ok)
+	return ok;
+}
+
+static bool trust_publish(struct http_trust *t, const struct text *copy)
+{
+	BIO *first = BIO_new(BIO_s_mem());
+	X509_STORE *store =
+		curl_shares_openssl() ? pem_parse(copy, first) : NULL;
+	char *pem = copy->at;
+	const size_t len =
+		store ? (size_t)BIO_get_mem_data(first, &pem) : copy->len;
+	const bool written = trust_write_file(t, pem, len);
+
+	BIO_free(first);
+	if (!written) {
+		X509_STORE_free(store);
 		return false;
+	}
+	mutex_lock(&t->store_mutex);
+	X509_STORE_free(t->store); /* connections have their own references */
+	t->store = store;
+	mutex_unlock(&t->store_mutex);
 	text_clear(&t->copy);
 	text_add(&t->copy, copy->at);
 	if (t->generation++)
@@ -214,6 +278,7 @@ static struct http_trust *trust_new(const char *ca_file)
 	const char *dirs = getenv("SSL_CERT_DIR");
 
 	mutex_init(&t->mutex);
+	mutex_init(&t->store_mutex);
 	t->fd = -1;
 	t->of_host = !ca_file;
 	t->file = mem_str(ca_file ? ca_file : trust_host_bundle());
@@ -270,6 +335,15 @@ void http_trust_path(struct http_trust *t, uint64_t now_ms,
 	for (uint32_t bits = t->generation; bits; bits >>= 1)
 		at = stpcpy(at, bits & 1 ? "./" : "/");
 	snprintf(at, (size_t)(path + HTTP_TRUST_PATH_MAX - at), "%d", t->fd);
+}
+
+/* Curl changes or replaces the context's ordinary store, but not this one. */
+void http_trust_apply(struct http_trust *t, SSL_CTX *context)
+{
+	mutex_lock(&t->store_mutex);
+	if (t->store && !SSL_CTX_set1_verify_cert_store(context, t->store))
+		abort();
+	mutex_unlock(&t->store_mutex);
 }
 
 bool http_trust_is_changing(struct http_trust *t, uint64_t now_ms)

@@ -15,6 +15,7 @@
 #include <stdint.h>
 
 struct http_trust;
+struct ssl_ctx_st;
 
 enum { HTTP_TRUST_PATH_MAX = 96 };
 
@@ -28,6 +29,8 @@ const char *http_trust_name(const struct http_trust *t);
 /* Gives the value for CURLOPT_CAINFO.  It changes with the authorities. */
 void http_trust_path(struct http_trust *t, uint64_t now_ms,
 		     char path[HTTP_TRUST_PATH_MAX]);
+/* For CURLOPT_SSL_CTX_FUNCTION, which must accompany that path. */
+void http_trust_apply(struct http_trust *t, struct ssl_ctx_st *context);
 
 /* Checks the files at once.  Returns whether they have just changed, so that a
  * rejected certificate may be accepted in another attempt. */

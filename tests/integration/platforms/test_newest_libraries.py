@@ -20,6 +20,8 @@ SAMPLE = ["storage/test_s3_driver.py::test_" + name for name in (
     "retries_end_with_what_the_storage_said", "cancel_ends_what_is_in_flight",
     "tls_is_verified")] + [
     "storage/test_http_storage.py::test_a_broken_download_restarts",
+    "storage/test_storage_addresses.py::test_dead_addresses_fail_no_request",
+    "storage/test_trust.py::test_mounts_share_only_the_same_authorities",
     "upgrade/test_takeover.py::test_a_new_pod_takes_the_mountpoint_over"]
 
 SUITES = {

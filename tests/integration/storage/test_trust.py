@@ -74,6 +74,46 @@ def test_a_renewed_bundle_needs_no_restart(cluster, site, tmp_path, source):
     wait_for("the removed CA to be distrusted", lambda: not lists())
 
 
+def test_mounts_share_only_the_same_authorities(cluster, site, tmp_path):
+    def mount(name, *bundle):
+        (tmp_path / "www" / name).mkdir()
+        return cluster.fs(
+            "mount", "/" + name, site.url + name, "--option=http.attempts=1",
+            *("--option=http.ca-file=%s" % (tmp_path / b) for b in bundle),
+            check=False)
+
+    def bytes_read():
+        with open("/proc/%d/io" % cluster.child("master")) as f:
+            return int(f.readline().split()[1])
+
+    stranger = site.renew()
+    (tmp_path / "wrong").write_text(stranger)
+    size = (tmp_path / "right").write_text(300 * stranger + site.renew())
+    cluster.start()
+    assert mount("first", "right").returncode == 0
+    before = bytes_read()
+    for name in "abcd":
+        assert mount(name, "right").returncode == 0
+    assert bytes_read() - before < 2 * size  # it is checked every minute
+    assert "certificate" in mount("other", "wrong").stderr
+    assert "certificate" in mount("host").stderr
+
+
+def test_the_whole_bundle_verifies_an_https_proxy(site, tmp_path):
+    def stat():
+        return subprocess.run(
+            [ufs_tool(), "http://behind.test/", "http.proxy=" + site.url,
+             "http.ca-file=%s/bundle" % tmp_path], input="stat\tf\n", text=True,
+            env=clean_env(), capture_output=True, timeout=60, check=True).stdout
+
+    (tmp_path / "www/http:").mkdir()  # the server takes the URL for a path
+    (tmp_path / "www/http:/behind.test").symlink_to("..")
+    (tmp_path / "bundle").write_text(site.renew() + site.renew())
+    assert stat().startswith("0\t0\t")
+    site.renew()
+    assert "certificate" in stat()
+
+
 @pytest.mark.parametrize("path, env", [
     ("ssl/certs/ca-certificates.crt", {}), ("pki/tls/certs/ca-bundle.crt", {}),
     ("ssl/ca-bundle.pem", {}), ("ssl/certs/0123abcd.0", {}),

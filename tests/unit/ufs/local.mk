@@ -8,6 +8,7 @@ check_PROGRAMS += \
 	%D%/http/test_bearer \
 	%D%/http/test_http_backoff \
 	%D%/http/test_http_call \
+	%D%/http/test_http_addresses \
 	%D%/http/test_http_client \
 	%D%/http/test_http_proxy \
 	%D%/http/test_keys \
@@ -50,6 +51,7 @@ check_PROGRAMS += \
 %C%_http_test_bearer_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_http_backoff_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_http_call_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_http_test_http_addresses_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_http_client_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_http_proxy_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_keys_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
