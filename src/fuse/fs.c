@@ -2,6 +2,7 @@
 #include "fuse/fs.h"
 
 #include "fuse/programs/certifier.h"
+#include "fuse/session/replies.h"
 #include "fuse/xattr/xattr.h"
 
 static void fs_forget(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
@@ -49,9 +50,18 @@ void fs_ops(struct fuse_lowlevel_ops *ops, bool xattr)
 	ops->removexattr = NULL;
 }
 
+bool fs_is_at_rest(void *modules, fuse_ino_t node)
+{
+	return !nodes_get(&fs_from(modules)->view.nodes, node);
+}
+
 static bool on_changed(void *owner, uint64_t id)
 {
-	return coherence_note_change(&((struct fs *)owner)->coherence, id);
+	struct fs *fs = owner;
+
+	/* The invalidation must not overtake a reply with the old state. */
+	replies_flush(fs->env.replies);
+	return coherence_note_change(&fs->coherence, id);
 }
 
 static void on_relisted(void *owner, uint64_t dir)

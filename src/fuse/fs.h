@@ -51,6 +51,9 @@ void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg,
 	      struct fuse_file_info *fi, unsigned flags, const void *in,
 	      size_t in_size, size_t out_size);
 
+/* As session_options.is_at_rest. */
+bool fs_is_at_rest(void *modules, fuse_ino_t node);
+
 void fs_init(struct fs *fs, const struct fs_options *o);
 /* Gives up the leases, so that no change waits for them; then `left` comes with
  * `fs`, and ends the process. */

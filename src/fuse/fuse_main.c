@@ -25,6 +25,7 @@
 #include "fuse/fs.h"
 #include "fuse/metadata/root_squash.h"
 #include "fuse/read/readahead.h"
+#include "fuse/session/replies.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
@@ -367,6 +368,8 @@ static void start_session(struct server *s)
 		.writable = s->fs_options.env.o.writable,
 		.ops = &ops,
 		.owner = &s->fs.modules,
+		.replies = s->fs_options.env.replies,
+		.is_at_rest = fs_is_at_rest,
 		.screen = s->fs_options.env.o.root_squash ? on_request : NULL,
 		.drained = s->fs_options.env.o.writable ? on_queue_empty : NULL,
 		.probed = on_probed,
@@ -504,6 +507,7 @@ int fuse_main(const struct role_env *env)
 	const uint64_t buffers =
 		memory_budget(env->config->memory_limit, "").mountpoint;
 	const unsigned loops = env->config->fuse_loops;
+	const unsigned most = loops ? loops : cores_usable("");
 	struct server *s = &server;
 	struct err err = { 0 };
 	int fd = signals_open(ROLE_RESTART_SIGNAL);
@@ -518,10 +522,11 @@ int fuse_main(const struct role_env *env)
 	watch_set(s->signals, WATCH_READ);
 	s->fs_options = (struct fs_options){
 		.loops = { .masters = env->masters,
-			   .most = loops ? loops : cores_usable(""),
+			   .most = most,
 			   .always = loops > 0 },
 		.prefetch_memory = buffers / 2,
 		.env.loop = s->loop,
+		.env.replies = replies_new(s->loop, most - 1, loops > 0),
 		.env.o = settings_of(env),
 		.env.memory = env->memory_fd,
 		.env.device = env->fuse_fd,

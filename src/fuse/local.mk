@@ -50,6 +50,7 @@ libfuse_a_SOURCES += %D%/session/errors.c %D%/session/errors.h
 libfuse_a_SOURCES += %D%/session/in_flight.c %D%/session/in_flight.h
 libfuse_a_SOURCES += %D%/session/invalidate.c %D%/session/invalidate.h
 libfuse_a_SOURCES += %D%/session/memory_file.c %D%/session/memory_file.h
+libfuse_a_SOURCES += %D%/session/replies.c %D%/session/replies.h
 libfuse_a_SOURCES += %D%/session/session.c %D%/session/session.h
 libfuse_a_SOURCES += %D%/session/wait.c %D%/session/wait.h
 libfuse_a_SOURCES += %D%/view/moved_dirs.c %D%/view/moved_dirs.h

@@ -3,7 +3,7 @@
  * the descriptors from the supervisor, and the mount's settings.
  *
  * It never changes after startup, and has no pointers to the modules.  Any
- * thread may read it, but `client` belongs to the thread of `loop`.
+ * thread may read it, but `client` and `replies` belong to `loop`.
  */
 #pragma once
 
@@ -34,7 +34,8 @@ struct fs_settings {
 struct fs_env {
 	struct loop *loop;
 	struct client *client;
-	struct workpool *disk;  /* for reads of granted files */
+	struct workpool *disk; /* for reads of granted files */
+	struct replies *replies;
 	int memory;             /* the session's memory file */
 	int device;             /* its descriptor of /dev/fuse */
 	uint64_t lease_session; /* the same after a restart */

@@ -6,7 +6,7 @@
  * one core to a few gigabytes per second.  So the first loop, which receives
  * all FUSE requests, hands reads to other loops.  Each is a thread with its own
  * client and connections.  The number of loops in use grows with their total
- * CPU load, by one for every half core.  Reads of the same 256 MiB of a file
+ * CPU load, as runtime/loop_pool.h says.  Reads of the same 256 MiB of a file
  * stay on one loop, so that the worker sees one sequential reader.
  *
  * The first loop bounds the rate of a large host, so it does as little as

@@ -8,9 +8,8 @@
  *
  * The table is in the memory file, so it survives a restart of the fuse
  * process.  A process that is killed between allocating a file handle and
- * replying leaves an entry behind.  The next process finds it when the kernel
- * resends the request; before Linux 6.9 it stays until the unmount.  Use the
- * table from one event loop only.
+ * replying leaves an entry behind.  The next process finds it when it gets the
+ * request again.  Use the table from one event loop only.
  */
 #pragma once
 

@@ -206,9 +206,13 @@ void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
 		open_files_mark(p->open, out.handle, OPEN_DIRECT);
 	if (b.id)
 		round_later(p);
+	/* A request that is replayed from the in-flight log may have two
+	 * handles. The kernel takes only the first reply that reaches it. */
 	if (fuse_reply_buf(req, (const char *)&out, sizeof(out)) == -ENOENT)
+		passthrough_release(p, o->node, out.handle);
+	else
 		passthrough_release(p, o->node,
-				    out.handle); /* was interrupted */
+				    open_files_inherited(p->open, o->unique));
 }
 
 void passthrough_release(struct passthrough *p, uint64_t id, uint64_t handle)

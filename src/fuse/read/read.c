@@ -13,11 +13,11 @@
  */
 
 #include <stdlib.h>
-#include <string.h>
 
 #include "base/mem.h"
 #include "client/granted.h"
 #include "fuse/read/reads.h"
+#include "fuse/session/replies.h"
 #include "fuse/session/wait.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
@@ -50,8 +50,6 @@ void fs_reads_init(struct fs_reads *reads)
 		.least = reads->env->o.passthrough,
 	};
 	passthrough_init(&reads->passthrough);
-	reads->hot = buffer_get(FS_HOT);
-	memset(reads->hot, 0, FS_HOT); /* present */
 }
 
 static void reading_free(struct reading *rd)
@@ -154,14 +152,43 @@ static void on_granted(struct task *t)
 	reading_free(rd);
 }
 
-/* Answers from the page cache, if all of it is there. */
-static bool read_hot(struct fs_reads *reads, fuse_req_t req,
-		     struct client_grant *g, size_t len, uint64_t offset)
+/* On any loop: answers from the page cache, or else passes the READ on to the
+ * disk threads. */
+static void read_hot(void *state)
 {
-	if (len > FS_HOT || !client_grant_try_read(g, reads->hot, len, offset))
-		return false;
-	fuse_reply_buf(req, reads->hot, len);
-	return true;
+	struct reading *rd = *(struct reading **)state;
+	const struct fs_env *env = rd->reads->env;
+	void *buf = buffer_get(rd->len);
+	const bool cached =
+		client_grant_try_read(rd->grant, buf, rd->len, rd->offset);
+
+	if (cached)
+		fuse_reply_buf(rd->req, buf, rd->len);
+	buffer_put(buf, rd->len);
+	if (!cached) {
+		workpool_submit(env->disk, env->loop, &rd->task, read_granted,
+				on_granted);
+		return;
+	}
+	client_grant_put(rd->grant);
+	free(rd);
+}
+
+static void read_from_grant(struct reading *rd)
+{
+	const struct fs_env *env = rd->reads->env;
+	struct reading **queued;
+
+	if (rd->len > FS_HOT) {
+		workpool_submit(env->disk, env->loop, &rd->task, read_granted,
+				on_granted);
+		return;
+	}
+	queued = replies_add(env->replies, read_hot, rd->len);
+	if (queued)
+		*queued = rd;
+	else
+		read_hot(&rd);
 }
 
 void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
@@ -184,10 +211,6 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	if (prefetch_serve(reads->prefetch, req, ino, size, offset, fi))
 		return;
 	g = client_grant_get(reads->env->client, id);
-	if (g && read_hot(reads, req, g, size, offset)) {
-		client_grant_put(g);
-		return;
-	}
 	rd = mem_alloc(sizeof(*rd));
 	rd->reads = reads;
 	rd->req = req;
@@ -201,8 +224,7 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->grant = g;
 	rd->remote.read.opens = opens;
 	if (g)
-		workpool_submit(reads->env->disk, reads->env->loop, &rd->task,
-				read_granted, on_granted);
+		read_from_grant(rd);
 	else
 		read_through_client(rd);
 }

@@ -25,9 +25,6 @@ struct fs_reads {
 	/* State by file, which all requests for that file must see. */
 	struct passthrough passthrough;
 	struct deferred_opens deferred_opens;
-
-	/* State of the serving thread, on which no other request depends. */
-	void *hot; /* FS_HOT bytes, for reads that are answered on the loop */
 };
 
 static inline struct fs_reads *reads_of(fuse_req_t req)

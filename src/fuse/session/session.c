@@ -13,8 +13,10 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/time_ns.h"
 #include "fuse/session/in_flight.h"
 #include "fuse/session/memory_file.h"
+#include "fuse/session/replies.h"
 #include "runtime/kernel.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
@@ -88,6 +90,23 @@ struct session {
 	atomic_uint in_flight;
 	_Atomic uint64_t busy_since_us; /* when `in_flight` last left 0 */
 };
+
+/* A reply that waits in a batch (replies.h). */
+struct late_reply {
+	struct session *session;
+	uint64_t made_us; /* only if it has TTLs */
+	uint32_t opcode;
+	struct fuse_out_header head;
+	union {
+		struct fuse_entry_out entry;
+		struct fuse_attr_out attr;
+	} body;
+};
+
+_Static_assert(sizeof(struct late_reply) <= REPLY_STATE_MAX, "it is too large");
+
+/* The request that this thread has just read, while its handler runs. */
+static _Thread_local const struct fuse_in_header *received;
 
 void *session_owner(fuse_req_t req)
 {
@@ -326,9 +345,8 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 }
 
 /* Any thread. */
-static ssize_t io_writev(int fd, struct iovec *iov, int n, void *userdata)
+static ssize_t reply_send(struct session *s, struct iovec *iov, int n)
 {
-	struct session *s = userdata;
 	const struct fuse_out_header *head = iov[0].iov_base;
 	/* Taken first, because the woken program may preempt this thread. */
 	const uint64_t busy_us = session_now_us() - s->busy_since_us;
@@ -336,8 +354,8 @@ static ssize_t io_writev(int fd, struct iovec *iov, int n, void *userdata)
 
 	if (!s->memory->answer_len || s->replaying)
 		if ((head->unique & ~UNIQUE_RESENT) == init_unique(s))
-			return answer_init(s, fd, iov, n);
-	rv = writev(fd, iov, n);
+			return answer_init(s, s->device, iov, n);
+	rv = writev(s->device, iov, n);
 	if (!head->unique || (head->unique & UNIQUE_INTERRUPT))
 		return rv; /* a notification; or "ask again" to INTERRUPT */
 	if (s->logs_requests)
@@ -348,6 +366,79 @@ static ssize_t io_writev(int fd, struct iovec *iov, int n, void *userdata)
 	if (atomic_fetch_sub(&s->in_flight, 1) == 1)
 		metric_observe_us(METRIC_fuse_busy_us, busy_us);
 	return rv;
+}
+
+/* The kernel starts a TTL when it gets the reply, but the lease that covers it
+ * has been running since the reply was made. */
+static void reply_shorten_ttl(const struct late_reply *r, uint64_t *seconds,
+			      uint32_t *ns)
+{
+	const uint64_t waited = (session_now_us() - r->made_us) * 1000,
+		       ttl = *seconds * TIME_NS_S + *ns,
+		       left = ttl > waited ? ttl - waited : 0;
+
+	*seconds = left / TIME_NS_S;
+	*ns = (uint32_t)(left % TIME_NS_S);
+}
+
+static void reply_send_late(void *state)
+{
+	struct late_reply *r = state;
+	struct fuse_entry_out *e = &r->body.entry;
+	struct fuse_attr_out *a = &r->body.attr;
+
+	if (r->opcode == FUSE_LOOKUP) {
+		reply_shorten_ttl(r, &e->entry_valid, &e->entry_valid_nsec);
+		reply_shorten_ttl(r, &e->attr_valid, &e->attr_valid_nsec);
+	} else if (r->opcode == FUSE_GETATTR) {
+		reply_shorten_ttl(r, &a->attr_valid, &a->attr_valid_nsec);
+	}
+	reply_send(r->session, &(struct iovec){ &r->head, r->head.len }, 1);
+}
+
+/*
+ * Whether other replies may overtake this one.  The kernel applies these when
+ * the program wakes up, so their order was never certain.  The handlers need no
+ * result either: a request that was just read stays until it is answered.
+ */
+static bool reply_can_wait(const struct session *s, const struct iovec *iov)
+{
+	const struct fuse_out_header *head = iov[0].iov_base;
+	const struct fuse_entry_out *entry;
+
+	if (!received || received->unique != head->unique || head->error)
+		return false;
+	switch (received->opcode) {
+	case FUSE_LOOKUP:
+		entry = iov[1].iov_base;
+		return s->o.is_at_rest(s->o.owner, entry->nodeid);
+	case FUSE_GETATTR:
+	case FUSE_OPEN:
+	case FUSE_FLUSH:
+	case FUSE_RELEASE:
+		return s->o.is_at_rest(s->o.owner, received->nodeid);
+	default:
+		return false;
+	}
+}
+
+/* Any thread. */
+static ssize_t io_writev(int fd ATTR_UNUSED, struct iovec *iov, int n,
+			 void *userdata)
+{
+	const size_t at = offsetof(struct late_reply, head);
+	struct session *s = userdata;
+	struct late_reply *r = NULL;
+
+	if (reply_can_wait(s, iov))
+		r = replies_add(s->o.replies, reply_send_late, 0);
+	if (!r)
+		return reply_send(s, iov, n);
+	r->session = s;
+	r->opcode = received->opcode;
+	if (r->opcode == FUSE_LOOKUP || r->opcode == FUSE_GETATTR)
+		r->made_us = session_now_us();
+	return (ssize_t)flatten((char *)r + at, sizeof(*r) - at, iov, n);
 }
 
 /* Never called: we read ourselves. */
@@ -444,7 +535,7 @@ void session_refuse(struct session *s, const void *request, int refusal)
 	};
 	struct iovec iov = { &out, sizeof(out) };
 
-	io_writev(s->device, &iov, 1, s);
+	reply_send(s, &iov, 1);
 }
 
 void session_handle(struct session *s, void *request, size_t len)
@@ -496,6 +587,7 @@ static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)
 	ssize_t n;
 	int i;
 
+	replies_begin(s->o.replies);
 	for (i = 0; i < DRAIN && s->watch; i++) {
 		n = read(fd, m->rx, sizeof(m->rx));
 		if (n < 0 && (errno == EINTR || errno == ENOENT))
@@ -516,8 +608,11 @@ static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)
 		if (s->logs_requests && is_answered(head_of(m->rx)))
 			in_flight_keep(&m->in_flight_log, s->long_requests,
 				       m->rx, (size_t)n);
+		received = head_of(m->rx);
 		process(s, m->rx, (size_t)n);
+		received = NULL;
 	}
+	replies_end(s->o.replies);
 	metric_set(METRIC_upcalls_in_flight, atomic_load(&s->in_flight));
 }
 

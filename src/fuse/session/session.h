@@ -25,6 +25,7 @@
 #include "runtime/loop.h"
 
 struct origin;
+struct replies;
 struct session;
 
 /* Bytes of the memory file that are the session's; others may use what is
@@ -42,7 +43,11 @@ struct session_options {
 	bool writable;       /* else each change is answered with EROFS */
 	const struct fuse_lowlevel_ops *ops;
 	void *owner; /* session_owner() */
+	struct replies *replies;
 
+	/* Whether the node's file is neither written nor followed.  Only then
+	 * may a reply about it be queued in `replies`. */
+	bool (*is_at_rest)(void *owner, fuse_ino_t node);
 	/* May be NULL.  Sees each request before its handler; true: it is given
 	 * to session_handle() or session_refuse(), now or as a copy later. */
 	bool (*screen)(void *owner, struct session *s, void *request,

@@ -103,6 +103,27 @@ def mapped(f):
         return m[:]
 
 
+@pytest.mark.parametrize("name,requests", [("small", 4), ("large", 3)])
+def test_other_threads_send_the_replies(host, name, requests):
+    """The requests are LOOKUP, OPEN, RELEASE, and without passthrough READ."""
+    def sent():
+        tasks = pathlib.Path("/proc/%d/task" % host.cluster.child("fuse"))
+        return sum(int((t / "io").read_text().split("syscw:")[1].split()[0])
+                   for t in tasks.iterdir()
+                   if (t / "comm").read_text().startswith("reply/"))
+
+    def all_come_from_other_threads():
+        before = sent()
+        for _ in range(20):
+            with host.open(name) as f:
+                assert f.read() == BYTES[name]
+                os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        return sent() - before >= 19 * requests
+
+    host.start("--set", "fuse.loops=3", "--set", "fuse.attr-ttl=0")
+    acached.wait_for("other threads reply", all_come_from_other_threads, 10)
+
+
 def test_a_large_file_is_read_without_the_fuse_process(host):
     host.start()
     f = host.open()

@@ -146,7 +146,8 @@ def test_open_files_survive_a_handover_from_0_3_0_and_back(cluster, installed,
     os.mkdir(os.path.join(cluster.storage, "many"))
     for name in MANY:
         pathlib.Path(cluster.storage, "many", name).touch()
-    cluster.start_writable("--set", "fuse.commit-interval=0")
+    cluster.start_writable("--set", "fuse.commit-interval=0",
+                           "--set", "fuse.loops=3")
     with open_files(cluster, "upgrade"):
         assert ": 0.3.0 -> " in hand_over(cluster, installed, cluster.program)
     with open_files(cluster, "rollback"):

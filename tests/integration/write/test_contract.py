@@ -92,6 +92,11 @@ def test_three_mountpoints_keep_the_contract(cluster):
     check_seeds(cluster, start_nodes(cluster), range(1, 4))
 
 
+def test_the_contract_holds_while_threads_send_replies(cluster, monkeypatch):
+    monkeypatch.setenv("FUSE_LOOPS", "3")
+    check_seeds(cluster, start_nodes(cluster), [5])
+
+
 @pytest.mark.root
 def test_the_contract_holds_for_callers_in_another_pid_namespace(cluster):
     check_seeds(cluster, start_nodes(cluster, host=OwnPidNamespace), [4])

@@ -55,3 +55,7 @@ check_PROGRAMS += %D%/test_snapshot
 check_PROGRAMS += %D%/test_wait
 %C%_test_wait_LDADD = $(TESTFUSE_LIBS)
 %C%_test_wait_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
+
+check_PROGRAMS += %D%/test_replies
+%C%_test_replies_LDADD = $(TESTFUSE_LIBS)
+%C%_test_replies_LDFLAGS = -Wl,--wrap=replies_end,--wrap=writev

@@ -17,6 +17,7 @@
 
 #include "fake_client.h"
 #include "fuse/fs.h"
+#include "fuse/session/replies.h"
 #include "fuse/write/deferred.h"
 #include "lib/tempdir.h"
 #include "runtime/loop_uv.h"
@@ -71,7 +72,9 @@ static void serve(const struct mounted *m)
 {
 	static struct fs fs;
 	struct fuse_lowlevel_ops ops;
+	struct loop *loop = loop_uv_new();
 	struct fs_options o = {
+		.env.replies = replies_new(loop, m->reply_threads, true),
 		.env.o.path = m->path ? m->path : "/",
 		.env.o.ttl_ms = m->ttl_ms,
 		.env.memory = m->memory,
@@ -84,10 +87,11 @@ static void serve(const struct mounted *m)
 		.no_resend = m->no_resend,
 		.ops = &ops,
 		.owner = &fs.modules,
+		.replies = o.env.replies,
+		.is_at_rest = fs_is_at_rest,
 		.ended = on_ended,
 	};
 	struct session *session;
-	struct loop *loop = loop_uv_new();
 	struct err err = { 0 };
 
 	if (m->passthrough) {

@@ -16,7 +16,7 @@ struct mounted {
 
 	/* before mounted_setup() */
 	const char *path; /* NULL: "/" */
-	unsigned ttl_ms;
+	unsigned ttl_ms, reply_threads;
 	bool no_resend, xattr, passthrough;
 };
 

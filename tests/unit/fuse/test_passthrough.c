@@ -115,10 +115,17 @@ static void a_kill_within_open_leaves_no_backing(void **state ATTR_UNUSED)
 	check_death(BEFORE_ANSWER);
 }
 
+static void nor_where_the_kernel_cannot_resend(void **state ATTR_UNUSED)
+{
+	m.no_resend = true;
+	check_death(BEFORE_ANSWER);
+}
+
 static void a_kill_within_release_leaves_no_backing(void **state ATTR_UNUSED)
 {
 	check_death(BEFORE_CLOSE);
 }
 
 TEST_MAIN(TEST_WITH(a_kill_within_open_leaves_no_backing),
+	  TEST_WITH(nor_where_the_kernel_cannot_resend),
 	  TEST_WITH(a_kill_within_release_leaves_no_backing))
