@@ -44,4 +44,5 @@ libruntime_a_SOURCES += %D%/validity.c %D%/validity.h
 libruntime_a_SOURCES += %D%/timers.c %D%/timers.h
 libruntime_a_SOURCES += %D%/watch.c %D%/watch.h
 libruntime_a_SOURCES += %D%/workpool.c %D%/workpool.h %D%/background.h
+libruntime_a_SOURCES += %D%/workpool_growing.h
 libruntime_a_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS) $(CRYPTO_CFLAGS) $(YAML_CFLAGS)

@@ -78,7 +78,7 @@ void check_passed(struct entry *e)
 	mutex_unlock(&e->dir->store->mutex);
 }
 
-static int open_file(const struct entry *e, bool *direct)
+static int open_file(struct entry *e, bool *direct)
 {
 	int fd = *direct ? entry_open_file(e, O_RDONLY | O_DIRECT) : -EINVAL;
 

@@ -17,6 +17,7 @@
 #include "base/mem.h"
 #include "runtime/memory.h"
 #include "runtime/permission.h"
+#include "runtime/workpool_growing.h"
 #include "store/disk.h"
 #include "store/index.h"
 #include "store/medium.h"
@@ -80,6 +81,7 @@ static int open_path(struct dir *d, struct err *err)
 		return err_set(err, -errno, "%s: open: %m", d->path);
 	set_flags(d);
 	d->in_memory = medium_is_memory(d->fd);
+	d->reads_direct = medium_suits_direct_reads(d->fd);
 	if (d->tier == TIER_AUTO)
 		d->tier = medium_tier(d->fd);
 	return take_lock(d, err);
@@ -261,7 +263,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	list_init(&d->recency.timer.link);
 	list_init(&d->scrub.at.link);
 	list_init(&d->scrub.timer.link);
-	rv = workpool_new(&d->pool, "disk", s->threads);
+	rv = workpool_new_growing(&d->pool, "disk", s->threads, s->max_threads);
 	if (!rv)
 		rv = workpool_new(&d->fills, "fill", s->threads);
 	if (rv)

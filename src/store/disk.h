@@ -89,12 +89,13 @@ struct entry {
 	uint8_t purpose;    /* enum store_purpose; STORE_FOR_READ once used */
 	uint8_t role;       /* enum store_role */
 	uint8_t tiers;
+	atomic_uchar opened; /* a stamp of residency.c */
 	uint16_t max_replicas;
 	/* The value from store_set_eviction(), and the effective value once the
 	 * role and the path policy are applied. */
 	enum store_eviction requested_eviction, eviction;
 	struct quota_member *member; /* NULL: no quota counts it */
-	/* A checksum a page, then a bit a page. */
+	/* A checksum a page, then a bit a page, then entry_stamps(). */
 	uint32_t words[];
 };
 
@@ -173,7 +174,8 @@ struct dir {
 	struct store *store;
 	char *path;
 	enum tier tier;
-	bool in_memory; /* its file system is */
+	bool in_memory;    /* its file system is */
+	bool reads_direct; /* see medium_suits_direct_reads() */
 	int fd, lock_fd;
 	uint64_t capacity;
 	unsigned percent; /* of its disk, if the capacity is that; or 0 */
@@ -252,7 +254,8 @@ struct store {
 	uint64_t min_free;
 	unsigned min_free_percent;
 	uint64_t spare_history; /* evictor.spare_memory of all its evictors */
-	unsigned threads;
+	unsigned threads, max_threads; /* of each directory's `pool` */
+	uint64_t page_cache_bytes;
 	uint64_t move_rate; /* bytes a second and directory; 0: no limit */
 	uint64_t scrub_rate, scrub_interval_ms;
 	void (*failed)(void *owner, const char *dir, const struct err *err);
@@ -260,7 +263,8 @@ struct store {
 
 	struct draft_table *drafts; /* of the thread that has opened it */
 
-	atomic_bool full; /* a directory has been, once */
+	atomic_bool full;              /* a directory has been, once */
+	_Atomic uint64_t disk_traffic; /* bytes filled, or read from disks */
 
 	struct mutex mutex;
 
@@ -312,6 +316,12 @@ static inline const struct evict_place *entry_place(const struct entry *e)
 
 struct entry *entry_new(struct dir *d, uint64_t file, uint64_t size);
 void entry_free(struct entry *e);
+/* For each page, the stamp of its last direct read (residency.c). */
+atomic_uchar *entry_stamps(struct entry *e);
+/* Whether a range is shorter than a page, and does not cover the short last
+ * page of the file. */
+bool entry_is_less_than_a_page(const struct entry *e, uint64_t offset,
+			       uint64_t len);
 bool entry_has(const struct entry *e, uint64_t page);
 /* The first page from `page` on that is present, or that is not;
  * entry_pages() if there is none. */
@@ -342,7 +352,7 @@ uint64_t entry_disk_bytes(uint64_t size, const struct stat *st);
 void entry_resize_locked(struct entry *e, uint64_t used);
 void entry_path(const struct entry *e, char path[40]);
 /* An open backing file or -errno. */
-int entry_open_file(const struct entry *e, int flags);
+int entry_open_file(struct entry *e, int flags);
 /* A new one, for writing. */
 int entry_create_file(struct entry *e);
 int entry_make_subdir(struct entry *e);
@@ -516,7 +526,7 @@ uint64_t recency_reserve_locked(const struct dir *d);
 
 /* mapped.c: true only if it is certain that no process, including this one, has
  * the backing file open or mapped. */
-bool mapped_is_surely_closed(const struct entry *e);
+bool mapped_is_surely_closed(struct entry *e);
 
 /* tail.c */
 /* Finds the files of earlier processes that may be cut.  Call it at the start,
@@ -528,9 +538,29 @@ struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,
 				struct list *gone);
 void tail_remove(struct entry *tail, struct list *gone);
 
+/* residency.c: for any thread that uses the entry. */
+enum residency { RESIDENT, NOT_RESIDENT, RESIDENCY_UNKNOWN };
+
+void residency_note_open(struct entry *e);
+/* Opens the backing file for reading.  -EAGAIN: that may wait for the disk. */
+int residency_try_open(struct entry *e);
+/* Whether the page cache has all of a range.  Unlike a read with RWF_NOWAIT,
+ * this starts no read-ahead. */
+enum residency residency_of(const struct entry *e, int fd, uint64_t offset,
+			    uint64_t len);
+/* Records that a range is about to be read from the disk.  Returns whether it
+ * should enter the page cache. */
+bool residency_admits(struct entry *e, uint64_t offset, uint64_t len);
+
+/* read_pages.c: reads `len` present bytes of `req` from `fd`, whose flags it
+ * may change.  Returns 0, -ENODATA if the file is damaged at *bad, or -errno.
+ */
+int read_pages(struct entry *e, int fd, const struct store_req *req, size_t len,
+	       uint64_t *bad);
+
 /* read.c */
 /* Becomes a user of the file; *len is what of the request is present.  NULL:
- * nothing. */
+ * the file is unknown, or lacks the first byte that is asked for. */
 struct entry *store_use(struct store *s, const struct store_req *req,
 			size_t *len, bool *verified);
 /* The last user of a file that is gone removes it; with `at_once` he leaves

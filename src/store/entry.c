@@ -34,12 +34,17 @@ void buffer_close(struct buffer *b)
 	*b = (struct buffer){ 0 };
 }
 
+static size_t entry_words(uint64_t size)
+{
+	return entry_pages(size) + (entry_pages(size) + 31) / 32;
+}
+
 struct entry *entry_new(struct dir *d, uint64_t file, uint64_t size)
 {
-	size_t words = entry_pages(size) + (entry_pages(size) + 31) / 32;
 	struct entry *e;
 
-	e = mem_alloc(sizeof(*e) + words * sizeof(e->words[0]));
+	e = mem_alloc(sizeof(*e) + entry_words(size) * sizeof(e->words[0]) +
+		      entry_pages(size) * sizeof(atomic_uchar));
 	list_init(&e->place.link);
 	e->place.is_entry = true;
 	e->dir = d;
@@ -53,6 +58,19 @@ void entry_free(struct entry *e)
 {
 	free(e->member);
 	free(e);
+}
+
+atomic_uchar *entry_stamps(struct entry *e)
+{
+	return (atomic_uchar *)(e->words + entry_words(e->size));
+}
+
+bool entry_is_less_than_a_page(const struct entry *e, uint64_t offset,
+			       uint64_t len)
+{
+	return len < STORE_PAGE &&
+	       (offset + len < e->size ||
+		offset > (e->size - 1) / STORE_PAGE * STORE_PAGE);
 }
 
 bool entry_has(const struct entry *e, uint64_t page)
@@ -204,7 +222,7 @@ void entry_path(const struct entry *e, char path[40])
 		 e->node.id, e->seq);
 }
 
-int entry_open_file(const struct entry *e, int flags)
+static int entry_openat(const struct entry *e, int flags)
 {
 	char path[40];
 	int fd;
@@ -214,4 +232,17 @@ int entry_open_file(const struct entry *e, int flags)
 		fd = openat(e->dir->fd, path, flags | O_CLOEXEC, 0600);
 	while (fd < 0 && errno == EINTR);
 	return fd < 0 ? -errno : fd;
+}
+
+/* Updating the access time may wait for the disk, even if the data is in
+ * memory.  Only the file's owner may turn that off. */
+int entry_open_file(struct entry *e, int flags)
+{
+	int fd = entry_openat(e, flags | O_NOATIME);
+
+	if (fd == -EPERM)
+		fd = entry_openat(e, flags);
+	if (fd >= 0)
+		residency_note_open(e);
+	return fd;
 }

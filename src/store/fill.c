@@ -412,6 +412,7 @@ static ssize_t fill_work(struct task *t)
 	if (rv)
 		return rv < 0 ? rv : (ssize_t)req->len;
 	sum_pages(&f);
+	atomic_fetch_add(&req->store->disk_traffic, req->len);
 	rv = write_file(&f);
 	end(&f, rv);
 	free(f.sums);

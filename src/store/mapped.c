@@ -55,7 +55,7 @@ static bool mapped_is_open_elsewhere(int fd)
 	return mapped_try_lease(fd) == -EAGAIN && mapped_has_local_leases(fd);
 }
 
-bool mapped_is_surely_closed(const struct entry *e)
+bool mapped_is_surely_closed(struct entry *e)
 {
 	const int fd = entry_open_file(e, O_RDONLY);
 	bool closed;

@@ -8,12 +8,23 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#define XFS_TYPE 0x58465342 /* Older kernel headers lack it. */
+
 bool medium_is_memory(int dir_fd)
 {
 	struct statfs fs;
 
 	return fstatfs(dir_fd, &fs) == 0 &&
 	       (fs.f_type == TMPFS_MAGIC || fs.f_type == RAMFS_MAGIC);
+}
+
+bool medium_suits_direct_reads(int dir_fd)
+{
+	struct statfs fs;
+
+	return fstatfs(dir_fd, &fs) == 0 &&
+	       (fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_TYPE ||
+		fs.f_type == BTRFS_SUPER_MAGIC);
 }
 
 /* The first byte of a file of /sys about the device; 0: there is none. */

@@ -12,6 +12,9 @@
 
 /* Its files take memory, whatever its tier is called. */
 bool medium_is_memory(int dir_fd);
+/* Whether the file system has O_DIRECT, and shows which data it has in memory.
+ * overlayfs and ZFS, for example, keep theirs where cachestat(2) misses it. */
+bool medium_suits_direct_reads(int dir_fd);
 
 /* TIER_SSD where the kernel does not tell: a volume manager, a network. */
 enum tier medium_tier(int dir_fd);

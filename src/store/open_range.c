@@ -11,13 +11,12 @@
 #include <unistd.h>
 
 #include "runtime/io.h"
-#include "runtime/page_cache.h"
 #include "store/disk.h"
 
 /* ---- the descriptor ---- */
 
 /* Returns the descriptor that all open ranges of the file share, or -1. */
-static int range_fd_get(struct entry *e, bool *send_failed)
+static int range_fd_get(struct entry *e, bool at_once, bool *send_failed)
 {
 	struct mutex *mutex = &e->dir->store->mutex;
 	int fd, own = -1;
@@ -25,7 +24,8 @@ static int range_fd_get(struct entry *e, bool *send_failed)
 	mutex_lock(mutex);
 	if (!e->open_ranges) {
 		mutex_unlock(mutex);
-		own = entry_open_file(e, O_RDONLY);
+		own = at_once ? residency_try_open(e)
+			      : entry_open_file(e, O_RDONLY);
 		if (own < 0)
 			return -1;
 		mutex_lock(mutex);
@@ -75,6 +75,9 @@ static ssize_t compare(struct entry *e, int fd, const struct store_req *req,
 	_Alignas(64) char buf[STORE_PAGE];
 	ssize_t n = 0;
 
+	if (!at_once && req->len > STORE_PAGE)
+		(void)posix_fadvise(fd, (off_t)at, (off_t)(end - at),
+				    POSIX_FADV_WILLNEED);
 	for (; at < end && n >= 0; at += len) {
 		len = e->size - at < STORE_PAGE ? (size_t)(e->size - at)
 						: STORE_PAGE;
@@ -94,35 +97,34 @@ static ssize_t compare(struct entry *e, int fd, const struct store_req *req,
 	return n < 0 ? n : (ssize_t)req->len;
 }
 
-/* The last page of a file may be short. */
-static bool is_less_than_a_page(const struct entry *e,
-				const struct store_req *req)
-{
-	return req->len < STORE_PAGE &&
-	       (req->offset + req->len < e->size ||
-		req->offset > (e->size - 1) / STORE_PAGE * STORE_PAGE);
-}
-
-/* The page cache also counts what is still being read ahead, of which the last
- * byte comes last. */
-static bool is_in_memory(const struct entry *e, int fd,
-			 const struct store_req *req)
-{
-	char last;
-
-	return page_cache_has(fd, req->offset, req->len) &&
-	       read_at_once(e, fd, &last, 1, req->offset + req->len - 1) == 1;
-}
-
 /* Whether less than a page can be sent without a wait for the disk. */
-static ssize_t probe(const struct entry *e, int fd, const struct store_req *req,
-		     bool send_failed)
+static ssize_t probe(const struct entry *e, int fd, const struct store_req *req)
 {
 	_Alignas(64) char buf[STORE_PAGE];
 
-	if (!send_failed && is_in_memory(e, fd, req))
-		return (ssize_t)req->len;
 	return read_at_once(e, fd, buf, req->len, req->offset);
+}
+
+/* Verifies as much as is needed of a range that is in memory, else -EAGAIN. */
+static ssize_t check_at_once(struct entry *e, int fd,
+			     const struct store_req *req, bool verified,
+			     bool send_failed)
+{
+	const enum residency residency =
+		residency_of(e, fd, req->offset, req->len);
+	const bool is_part =
+		verified && entry_is_less_than_a_page(e, req->offset, req->len);
+	char last;
+
+	if (residency == NOT_RESIDENT)
+		return -EAGAIN;
+	/* The page cache also counts what is still being read ahead, of which
+	 * the last byte comes last. */
+	if (residency == RESIDENT && (req->sums_sent || is_part) &&
+	    !send_failed &&
+	    read_at_once(e, fd, &last, 1, req->offset + req->len - 1) == 1)
+		return (ssize_t)req->len;
+	return is_part ? probe(e, fd, req) : compare(e, fd, req, true);
 }
 
 /* ---- opening and closing ranges ---- */
@@ -135,16 +137,11 @@ static ssize_t open_range(struct entry *e, const struct store_req *req,
 	bool send_failed;
 	ssize_t n;
 
-	range->fd = range_fd_get(e, &send_failed);
+	range->fd = range_fd_get(e, at_once, &send_failed);
 	if (range->fd < 0)
 		return -EAGAIN; /* a read finds out why */
-	if (at_once && req->sums_sent && !send_failed &&
-	    is_in_memory(e, range->fd, req))
-		n = (ssize_t)req->len;
-	else if (at_once && verified && is_less_than_a_page(e, req))
-		n = probe(e, range->fd, req, send_failed);
-	else
-		n = compare(e, range->fd, req, at_once);
+	n = at_once ? check_at_once(e, range->fd, req, verified, send_failed)
+		    : compare(e, range->fd, req, false);
 	if (n < 0) {
 		range_fd_put(e);
 		return n;

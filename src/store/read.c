@@ -10,7 +10,6 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/buffer.h"
 #include "runtime/io.h"
 #include "store/disk.h"
 
@@ -28,12 +27,14 @@ struct entry *store_use(struct store *s, const struct store_req *req,
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, req->file);
 	*len = e ? (size_t)entry_present(e, req->offset, req->len) : 0;
-	if (*len) {
+	if (!*len && req->len)
+		e = NULL;
+	if (e) {
 		e->users++;
 		*verified = e->verified;
 	}
 	mutex_unlock(&s->mutex);
-	return *len ? e : NULL;
+	return e;
 }
 
 void store_unuse(struct entry *e, bool at_once)
@@ -79,27 +80,16 @@ static ssize_t checked(struct entry *e, const void *buf, uint64_t offset,
 	return n;
 }
 
-/* Whole pages around what was asked for, so that all of it is checked. */
 static ssize_t read_around(struct entry *e, int fd, const struct store_req *req,
 			   size_t len)
 {
-	uint64_t from = req->offset / STORE_PAGE * STORE_PAGE;
-	uint64_t to =
-		(req->offset + len + STORE_PAGE - 1) / STORE_PAGE * STORE_PAGE;
-	char *buf;
-	ssize_t n;
+	uint64_t bad;
+	const int rv = read_pages(e, fd, req, len, &bad);
 
-	if (to > e->size)
-		to = e->size;
-	buf = buffer_get(to - from);
-	n = io_read_at(fd, buf, to - from, (off_t)from);
-	n = checked(e, buf, from, to - from, n, false);
-	if (n >= 0) {
-		memcpy(req->buf, buf + (req->offset - from), len);
-		n = (ssize_t)len;
-	}
-	buffer_put(buf, to - from);
-	return n;
+	if (rv != -ENODATA)
+		return rv ? failed(e, rv, bad) : (ssize_t)len;
+	check_bad(e, bad);
+	return -ENOENT;
 }
 
 static bool is_whole(const struct entry *e, const struct store_req *req,
@@ -119,7 +109,8 @@ static ssize_t read_entry(struct entry *e, const struct store_req *req,
 
 	if (fd < 0)
 		return failed(e, fd, req->offset);
-	if (verified || is_whole(e, req, len)) {
+	/* Short reads depend on the kernel's read-ahead. */
+	if (verified && entry_is_less_than_a_page(e, req->offset, len)) {
 		n = io_read_at(fd, req->buf, len, (off_t)req->offset);
 		n = checked(e, req->buf, req->offset, len, n, verified);
 	} else {
@@ -161,18 +152,19 @@ void store_submit(struct store *s, struct store_req *req, task_work_fn work,
 		loop_post(req->loop, &req->task, on_missing);
 }
 
-/* Out of the page cache, or -EAGAIN. */
-static ssize_t read_cached(struct entry *e, const struct store_req *req,
+/* Out of the page cache, or -EAGAIN.  Closes `fd`, which may be an error. */
+static ssize_t read_cached(struct entry *e, int fd, const struct store_req *req,
 			   size_t len, bool verified)
 {
 	struct iovec to = { .iov_base = req->buf, .iov_len = len };
 	struct dir *d = e->dir;
-	int fd = entry_open_file(e, O_RDONLY);
-	ssize_t n;
+	ssize_t n = 0;
 
 	if (fd < 0)
 		return -EAGAIN; /* the long way finds out why */
-	n = preadv2(fd, &to, 1, (off_t)req->offset, RWF_NOWAIT);
+	if (entry_is_less_than_a_page(e, req->offset, len) ||
+	    residency_of(e, fd, req->offset, len) != NOT_RESIDENT)
+		n = preadv2(fd, &to, 1, (off_t)req->offset, RWF_NOWAIT);
 	if (n < 0 && (errno == EOPNOTSUPP || errno == ENOSYS))
 		atomic_store_explicit(&d->may_not_wait, false,
 				      memory_order_relaxed);
@@ -191,7 +183,7 @@ bool read_verifies(struct entry *e)
 	    !atomic_load_explicit(&e->dir->may_not_wait, memory_order_relaxed))
 		return false;
 	req.buf = mem_alloc(e->size);
-	n = read_cached(e, &req, e->size, false);
+	n = read_cached(e, entry_open_file(e, O_RDONLY), &req, e->size, false);
 	free(req.buf);
 	return n == (ssize_t)e->size;
 }
@@ -202,7 +194,7 @@ static ssize_t read_present(struct store *s, const struct store_req *req,
 	ssize_t n = -EAGAIN;
 	bool verified;
 	size_t len;
-	struct entry *e = store_use(s, req, &len, &verified);
+	struct entry *e = req->len ? store_use(s, req, &len, &verified) : NULL;
 
 	if (!e)
 		return -ENOENT;
@@ -211,7 +203,7 @@ static ssize_t read_present(struct store *s, const struct store_req *req,
 	else if (len <= AT_ONCE && (verified || is_whole(e, req, len)) &&
 		 atomic_load_explicit(&e->dir->may_not_wait,
 				      memory_order_relaxed))
-		n = read_cached(e, req, len, verified);
+		n = read_cached(e, residency_try_open(e), req, len, verified);
 	store_unuse(e, at_once);
 	return n;
 }

@@ -15,6 +15,8 @@
 
 #define DEFAULT_IDLE_MS 3600000
 
+#define MAX_MORE_THREADS 60 /* per directory */
+
 /* What moves touches two directories: first all threads end. */
 static void close_dirs(struct store *s)
 {
@@ -68,6 +70,18 @@ static int check_memory(const struct store *s, struct err *err)
 		       largest->path, sum >> 20, limit >> 20);
 }
 
+/* A read takes up to two pages of scratch memory (read_pages.c). */
+static unsigned store_max_threads(const struct store_options *o)
+{
+	uint64_t more;
+
+	if (!o->threads || !o->n_dirs)
+		return 0;
+	more = o->thread_memory / o->n_dirs / (2 * STORE_PAGE);
+	return o->threads +
+	       (more < MAX_MORE_THREADS ? (unsigned)more : MAX_MORE_THREADS);
+}
+
 int store_open(struct store **out, const struct store_options *options,
 	       struct err *err)
 {
@@ -93,6 +107,10 @@ int store_open(struct store **out, const struct store_options *options,
 	s->min_free = options->min_free;
 	s->min_free_percent = options->min_free_percent;
 	s->threads = options->threads;
+	s->max_threads = store_max_threads(options);
+	s->page_cache_bytes = options->page_cache_bytes
+				      ? options->page_cache_bytes
+				      : memory_limit("");
 	s->move_rate = options->move_rate;
 	s->scrub_rate = options->scrub_rate;
 	s->scrub_interval_ms = options->scrub_interval_ms;
@@ -299,7 +317,7 @@ static int grant(struct store *s, uint64_t file, bool check)
 	if (rv)
 		return rv;
 	/* The grant keeps the entry. */
-	fd = entry_open_file(e, O_RDONLY);
+	fd = check ? entry_open_file(e, O_RDONLY) : residency_try_open(e);
 	if (fd >= 0)
 		return fd;
 	mutex_lock(&s->mutex);

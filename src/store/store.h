@@ -23,7 +23,7 @@
 #define STORE_PAGE (UINT64_C(128) << 10)
 
 /* Larger files are not cached.  The checksums of a file are one array in
- * memory, which takes 2 GiB of address space at this size. */
+ * memory, which takes 2.5 GiB of address space at this size. */
 #define STORE_FILE_MAX (UINT64_C(64) << 40)
 
 struct store;
@@ -55,6 +55,11 @@ struct store_options {
 	/* Bytes for the eviction policies' history of reads; 0: no limit. */
 	uint64_t history_memory;
 	unsigned threads; /* disk threads a directory; 0: simulated */
+	/* Bytes for the scratch buffers of further disk threads, which start on
+	 * demand. */
+	uint64_t thread_memory;
+	/* The most that the page cache can hold; 0: the process's memory. */
+	uint64_t page_cache_bytes;
 	/* Bytes a second that may move between the tiers of each directory that
 	 * is not of the slowest; 0: any number. */
 	uint64_t move_rate;
@@ -158,14 +163,20 @@ struct store_req {
 	unsigned binding;
 };
 
-/* The bytes read, each page that lies in them whole checked against its
- * checksum, and the others too until all of the file was written or checked
- * since the start; -ENOENT if the first page is not present (a later one that
- * is not ends the read early), or proves to be damaged and so is no more. */
+/*
+ * Reads on a disk thread, up to the first page that is not present.  The result
+ * is the number of bytes, or -ENOENT if there are none, or if the file proves
+ * to be damaged and is dropped.  It verifies all pages that the range touches,
+ * except for less than a page of a file that was written or verified since
+ * startup.
+ *
+ * Data that is neither in the page cache nor read often bypasses it.  That
+ * takes no copy if the offset and the buffer are aligned to 4 KiB.
+ */
 void store_read(struct store *s, struct store_req *req, store_done_fn done);
 
-/* The same at once, if that takes no waiting for a disk, else -EAGAIN; no
- * callback comes. */
+/* The same at once, if that takes no waiting for a disk, else -EAGAIN.  Of a
+ * verified file, it verifies only the pages that are entirely in the range. */
 ssize_t store_try_read(struct store *s, struct store_req *req);
 
 /* An open range of a backing file, for sendfile. */
@@ -179,7 +190,7 @@ struct store_range {
  * pages, so opening a whole file verifies the file.  Until store_close_range(),
  * the bytes can be sent from `range->fd` and do not change, even if the file is
  * evicted.  -EAGAIN: only part of the range is cached.  -ENOENT: store_read()
- * would fail too. */
+ * would fail too.  An empty range at offset 0 only opens the file. */
 void store_open_range(struct store *s, struct store_req *req,
 		      struct store_range *range, store_done_fn done);
 /* Like store_open_range(), but synchronous and for any thread.  It fails unless
@@ -256,9 +267,9 @@ void store_set_mount(struct store *s, uint64_t file, uint32_t mount);
  * evicted or not, and nothing in it changes.
  */
 int store_grant(struct store *s, uint64_t file);
-/* Like store_grant(), but does not touch an unverified file: after a reboot
- * even opening it waits for the disk.  The caller verifies it by reading all of
- * it, or with store_open_range(). */
+/* Like store_grant(), but never waits for the disk: it also returns -EAGAIN if
+ * the inode is not in memory, and verifies nothing.  store_open_range() does
+ * both on a disk thread. */
 int store_try_grant(struct store *s, uint64_t file);
 void store_release(struct store *s, uint64_t file);
 

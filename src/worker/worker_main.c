@@ -359,6 +359,7 @@ static int open_store(struct worker_process *p, struct err *err)
 		.min_free_percent = p->env->config->worker_min_free.percent,
 		.history_memory = p->memory / 2,
 		.threads = DISK_THREADS,
+		.thread_memory = p->memory / 32,
 		.move_rate = p->env->config->worker_move_rate,
 		.scrub_rate = p->env->config->worker_scrub_rate,
 		.scrub_interval_ms = p->env->config->worker_scrub_interval,

@@ -6,7 +6,8 @@
  * If nothing of the file is cached, the master supplies the length, along with
  * the metadata that the following read needs.  A cached file is answered at
  * once, except that a small one is verified against its checksums first, once
- * per run of the worker.
+ * per run of the worker.  A disk thread does that, and also opens a file whose
+ * inode is not in memory.
  *
  * Failures: an error of the master becomes the reply.  If verification fails,
  * the file is opened without a descriptor.
@@ -134,7 +135,7 @@ static void answer(struct reads *reads, struct rpc_call *call, uint64_t id,
 	send_reply(call, reply, fd);
 }
 
-/* A call of open that waits for the file to be compared. */
+/* A call of open that waits for a disk thread. */
 struct checker {
 	struct reads *reads;
 	struct rpc_call *call;
@@ -164,14 +165,15 @@ static void on_checked(struct store_req *req, ssize_t n)
 			st.complete;
 	if (n >= 0 && !c->cancelled && !reads->env->drained)
 		fd = grant_take(reads, rpc_call_session(c->call), req->file,
-				false);
+				true);
 	answer(reads, c->call, req->file, &c->reply, fd);
 	free(c);
 	env_release(reads->env);
 }
 
+/* Opens the file on a disk thread, and verifies its first `len` bytes. */
 static void check_first(struct reads *reads, struct rpc_call *call, uint64_t id,
-			const struct open_reply *reply)
+			uint64_t len, const struct open_reply *reply)
 {
 	struct checker *c = mem_alloc(sizeof(*c));
 
@@ -181,7 +183,7 @@ static void check_first(struct reads *reads, struct rpc_call *call, uint64_t id,
 	c->reply.copies.n = 0; /* the caller's */
 	c->store.loop = reads->loop;
 	c->store.file = id;
-	c->store.len = reply->length;
+	c->store.len = len;
 	env_hold(reads->env);
 	rpc_call_on_cancel(call, on_check_cancel, c);
 	store_open_range(reads->store, &c->store, &c->open_range, on_checked);
@@ -192,13 +194,15 @@ static void open_stored(struct reads *reads, struct rpc_call *call, uint64_t id,
 			bool grant, const struct store_file_state *st,
 			struct open_reply *reply)
 {
-	const bool small = st->size <= CHECK_MAX;
+	/* The store verifies such a file in the background. */
+	const bool later = !st->verified && st->size > CHECK_MAX;
 	int fd = -1;
 
 	if (st->complete && grant && rpc_call_peer(call)->local)
-		fd = grant_take(reads, rpc_call_session(call), id, !small);
-	if (fd == -EAGAIN && small && !st->verified)
-		check_first(reads, call, id, reply);
+		fd = grant_take(reads, rpc_call_session(call), id, later);
+	if (fd == -EAGAIN && !later)
+		check_first(reads, call, id, st->verified ? 0 : st->size,
+			    reply);
 	else
 		answer(reads, call, id, reply, fd);
 }

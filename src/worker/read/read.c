@@ -3,7 +3,7 @@
  *
  * A cached range is offered to the connection, whose sending thread verifies it
  * and sends it from the store's file.  A range that is short, or not in the
- * page cache, is first read or opened in the store.  Otherwise the file's
+ * page cache, is first read into a buffer.  Otherwise the file's
  * metadata and the set of workers are looked up, and all missing ranges are
  * fetched in parallel (fetch/fetches.c).  The reply is sent from the fetch's
  * buffer before the fetch ends.  Bytes from several places are assembled in a
@@ -37,8 +37,7 @@
 
 /* The shortest ranges that are sent from the store's files.  Shorter ones are
  * cheaper to copy. */
-#define OFFER_LEAST    (UINT64_C(16) << 10)  /* in the page cache */
-#define OPEN_RANGE_MIN (UINT64_C(256) << 10) /* not in it */
+#define OFFER_LEAST (UINT64_C(16) << 10)
 
 #define MAX_SUMS 32 /* with one answer */
 /* NOLINTNEXTLINE(misc-redundant-expression): they are defined apart. */
@@ -64,10 +63,10 @@ enum read_kind {
 /* The ways to get bytes from the store, cheapest first.  A call that has tried
  * one goes on with the next. */
 enum store_method {
-	BY_OFFER,      /* The sending thread opens the store's file. */
-	BY_OPEN_RANGE, /* A thread of the store opens it. */
-	BY_COPY,       /* The store reads into `buf`. */
-	BY_REFETCH,    /* The store has bytes that it cannot read now. */
+	BY_OFFER,   /* The sending thread opens the store's file. */
+	BY_COPY,    /* The store copies from the page cache into `buf`. */
+	BY_THREAD,  /* A disk thread reads into `buf`. */
+	BY_REFETCH, /* The store has bytes that it cannot read now. */
 };
 
 /* What the reply is sent from. */
@@ -128,7 +127,6 @@ struct read_call {
 static void begin_readers(struct reads *reads);
 static void reader_step(struct read_call *r);
 static bool reader_offer(struct read_call *r, bool with_sums);
-static void on_range_opened(struct store_req *req, ssize_t n);
 static void on_read(struct store_req *req, ssize_t n);
 static void on_info(struct file_wait *wait, int code, const struct err *err);
 static void on_set(struct peer_set_wait *wait, int code, const struct err *err);
@@ -342,17 +340,10 @@ static bool read_stored(struct read_call *r)
 	prepare_store_request(r);
 	if (reader_offer(r, r->verifier == VERIFIED_BY_REMOTE_CALLER))
 		return false;
-	if (r->method <= BY_OPEN_RANGE && r->done == 0 &&
-	    r->len > OPEN_RANGE_MIN &&
-	    store_present(s, r->id, r->offset, r->len) == r->len) {
-		r->state = READER_IN_STORE;
-		store_open_range(s, &r->store, &r->open_range, on_range_opened);
-		return false;
-	}
 	if (!r->buf.at && !reader_take_buffer(r, is_stored(r)))
 		return false;
 	r->store.buf = r->buf.at + r->done;
-	n = store_try_read(s, &r->store);
+	n = r->method == BY_THREAD ? -EAGAIN : store_try_read(s, &r->store);
 	if (n == -EAGAIN) {
 		r->state = READER_IN_STORE;
 		store_read(s, &r->store, on_read);
@@ -361,23 +352,6 @@ static bool read_stored(struct read_call *r)
 	if (n > 0)
 		r->done += (size_t)n;
 	return true;
-}
-
-static void on_range_opened(struct store_req *req, ssize_t n)
-{
-	struct read_call *r = container_of(req, struct read_call, store);
-
-	if (n >= 0) {
-		/* The reply to a cancelled call is discarded. */
-		r->payload = PAYLOAD_FILE;
-		reader_answer(r, NULL);
-	} else if (r->state == READER_CANCELLED) {
-		reader_fail(r, -ECANCELED, NULL);
-	} else {
-		r->state = READER_WAITS;
-		r->method = BY_COPY;
-		reader_step(r);
-	}
 }
 
 static void on_read(struct store_req *req, ssize_t n)
@@ -516,7 +490,7 @@ static bool read_held(struct read_call *r, struct fetch *fetch)
 	prepare_store_request(r);
 	/* This may end the stream and free the fetch. */
 	offered = reader_offer(r, true);
-	r->method = BY_OPEN_RANGE;
+	r->method = BY_COPY;
 	return !offered;
 }
 
@@ -745,6 +719,7 @@ static void on_offer_done(struct rpc_offer *offer, int code)
 		reader_fail(r, -ECANCELED, NULL);
 	} else {
 		r->state = READER_WAITS;
+		r->method = BY_THREAD;
 		reader_step(r);
 	}
 }
@@ -758,7 +733,7 @@ static bool reader_offer(struct read_call *r, bool with_sums)
 	if (r->method != BY_OFFER || r->done || r->len < OFFER_LEAST ||
 	    store_present(r->reads->store, r->id, r->offset, r->len) < r->len)
 		return false;
-	r->method = BY_OPEN_RANGE;
+	r->method = BY_COPY;
 	r->offer = (struct rpc_offer){
 		.offset = r->offset,
 		.len = r->len,
@@ -783,11 +758,7 @@ static void reader_answer(struct read_call *r, const char *bytes)
 	const struct read_reply reply = begin_answer(r, copies);
 
 	count_answer(r);
-	if (r->payload == PAYLOAD_FILE)
-		rpc_reply_file(r->call, &reply, r->open_range.fd, r->offset,
-			       r->len, reader_end, r);
-	else
-		rpc_reply_data(r->call, &reply, bytes, r->len, reader_end, r);
+	rpc_reply_data(r->call, &reply, bytes, r->len, reader_end, r);
 }
 
 static void reader_fail(struct read_call *r, int code, const struct err *err)

@@ -28,6 +28,7 @@ WRAP(store_fill);
 WRAP(store_has_any);
 WRAP(store_list_files);
 WRAP(store_present);
+WRAP(store_read);
 WRAP(store_set_rules);
 WRAP(store_take_changes);
 WRAP(store_totals);
@@ -147,6 +148,25 @@ ssize_t __wrap_store_try_read(struct store *s, struct store_req *req)
 	len = __wrap_store_present(s, req->file, req->offset, req->len);
 	memset(req->buf, 0, len);
 	return (ssize_t)len;
+}
+
+static void on_read(struct task *t)
+{
+	struct store_req *req = container_of(t, struct store_req, task);
+
+	req->done(req, __wrap_store_try_read(req->store, req));
+}
+
+void __wrap_store_read(struct store *s, struct store_req *req,
+		       store_done_fn done)
+{
+	if (!disk_length(s, req->file)) {
+		__real_store_read(s, req, done);
+		return;
+	}
+	req->store = s;
+	req->done = done;
+	loop_post(req->loop, &req->task, on_read);
 }
 
 uint64_t __wrap_store_drop(struct store *s, uint64_t file)

@@ -15,4 +15,4 @@ EXTRA_PROGRAMS += %D%/emulator
 	-Wl,--wrap=store_has_any -Wl,--wrap=store_list_files \
 	-Wl,--wrap=store_present -Wl,--wrap=store_set_rules \
 	-Wl,--wrap=store_take_changes -Wl,--wrap=store_totals \
-	-Wl,--wrap=store_try_read
+	-Wl,--wrap=store_read -Wl,--wrap=store_try_read

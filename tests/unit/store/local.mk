@@ -61,6 +61,11 @@ POWERCUT_WRAPS = \
 %C%_test_scrub_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_store_SOURCES = %D%/test_store.c $(STORE_FIXTURE)
 %C%_test_store_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_direct
+%C%_test_direct_SOURCES = %D%/test_direct.c $(STORE_FIXTURE)
+%C%_test_direct_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_direct_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=preadv \
+	-Wl,--wrap=medium_suits_direct_reads,--wrap=page_cache_seems_to_have
 check_PROGRAMS += %D%/test_threads
 %C%_test_threads_SOURCES = %D%/test_threads.c $(STORE_FIXTURE)
 %C%_test_threads_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)

@@ -45,6 +45,8 @@ void store_start(void)
 		.cluster = f.cluster,
 		.evictor = f.evictor,
 		.idle_ms = f.idle_ms,
+		.page_cache_bytes = f.page_cache_bytes,
+		.thread_memory = MIB,
 		.threads = f.threads,
 		.scrub_rate = f.scrub_rate,
 		.scrub_interval_ms = f.scrub_interval_ms,

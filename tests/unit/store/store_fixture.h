@@ -14,7 +14,7 @@ struct fixture {
 	struct store *store;
 	char *dir; /* of the cache: below the fresh directory */
 	char *parent;
-	uint64_t capacity, block_size;
+	uint64_t capacity, block_size, page_cache_bytes;
 	const char *evictor;
 	uint64_t idle_ms;
 	const uint8_t *cluster; /* NULL: as the directory knows */

@@ -1,0 +1,107 @@
+/*
+ * Finds out whether a file's inode and data are in memory, and decides which
+ * data enters the page cache.
+ *
+ * Most data is read again only long after the page cache has dropped it.  It is
+ * read with O_DIRECT, which takes less CPU time and displaces nothing.  A range
+ * that is read from the disk twice within a memory's worth of disk traffic goes
+ * through the page cache the second time.
+ *
+ * The clock is that traffic.  A stamp is one byte of it, so 2 % of the old
+ * stamps look recent.  That costs a buffered read.
+ */
+
+#include <errno.h>
+#include <fcntl.h>
+#include <sys/param.h>
+#include <unistd.h>
+
+#include "runtime/kernel.h"
+#include "runtime/page_cache.h"
+#include "runtime/syscalls.h"
+#include "store/disk.h"
+
+enum {
+	TICKS_PER_MEMORY = 4,
+	STAMPS = 255,    /* 0 means never. */
+	HOW_CACHED = 32, /* RESOLVE_CACHED, of Linux 5.12 */
+};
+
+static uint8_t residency_now(const struct store *s)
+{
+	const uint64_t tick = s->page_cache_bytes / TICKS_PER_MEMORY + 1;
+
+	return (uint8_t)(atomic_load(&s->disk_traffic) / tick % STAMPS + 1);
+}
+
+static bool residency_is_recent(uint8_t stamp, uint8_t now)
+{
+	return stamp && (now + STAMPS - stamp) % STAMPS <= TICKS_PER_MEMORY;
+}
+
+/* ---- inodes ---- */
+
+void residency_note_open(struct entry *e)
+{
+	atomic_store(&e->opened, residency_now(e->dir->store));
+}
+
+static int residency_open_cached(const struct entry *e)
+{
+	const struct {
+		uint64_t flags, mode, resolve;
+	} how = { O_RDONLY | O_CLOEXEC | O_NOATIME, 0, HOW_CACHED };
+	char path[40];
+	long fd;
+
+	/* A simulation must not depend on the kernel's state. */
+	if (!e->dir->store->threads || kernel_is_disabled(KERNEL_OPENAT2))
+		return -ENOSYS;
+	entry_path(e, path);
+	fd = syscall(SYSCALL_OPENAT2, e->dir->fd, path, &how, sizeof(how));
+	return fd < 0 ? -errno : (int)fd;
+}
+
+int residency_try_open(struct entry *e)
+{
+	const int fd = residency_open_cached(e);
+
+	if (fd != -EINVAL && !sys_is_missing(fd))
+		return fd;
+	/* The kernel cannot tell.  It probably still has a recent inode. */
+	if (e->dir->in_memory ||
+	    residency_is_recent(atomic_load(&e->opened),
+				residency_now(e->dir->store)))
+		return entry_open_file(e, O_RDONLY);
+	return -EAGAIN;
+}
+
+/* ---- data ---- */
+
+enum residency residency_of(const struct entry *e, int fd, uint64_t offset,
+			    uint64_t len)
+{
+	if (!e->dir->reads_direct)
+		return page_cache_has(fd, offset, len) ? RESIDENT
+						       : RESIDENCY_UNKNOWN;
+	return page_cache_seems_to_have(fd, offset, len) ? RESIDENT
+							 : NOT_RESIDENT;
+}
+
+bool residency_admits(struct entry *e, uint64_t offset, uint64_t len)
+{
+	/* A page that two consecutive reads share counts for the first. */
+	const uint64_t end = entry_pages(offset + len),
+		       first = MIN(entry_pages(offset), end - 1);
+	struct store *s = e->dir->store;
+	const uint8_t now = residency_now(s);
+	atomic_uchar *stamps = entry_stamps(e);
+	bool reused = true;
+
+	for (uint64_t page = first; page < end; page++)
+		reused &= residency_is_recent(atomic_load(&stamps[page]), now);
+	/* If the page cache drops the range, it has to qualify again. */
+	for (uint64_t page = first; page < end; page++)
+		atomic_store(&stamps[page], reused ? 0 : now);
+	return reused;
+}

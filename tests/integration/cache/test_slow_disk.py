@@ -1,0 +1,108 @@
+"""A cache disk whose reads do not return until the test allows it."""
+
+import concurrent.futures
+import glob
+import os
+
+import data
+import kernels
+import pytest
+import readtree
+from slow_disk import FOREVER, MIB, SlowDisk
+
+import acached
+
+READERS = 16
+SIZE = 100000
+GRANTS = 'acached_opens_total{mode="local"}'
+
+
+class OtherHost(acached.NamedHost):
+    address = "127.0.0.1"
+
+
+class Cache:
+    """A worker that has all files on its disk, and nothing in memory."""
+
+    def __init__(self, cluster, bucket, workdir, disk):
+        self.disk = disk
+        self.top = os.path.join(workdir, "source")
+        self.names = ["f%d" % i for i in range(READERS)]
+        for i, name in enumerate(self.names):
+            data.fill(os.path.join(self.top, name), SIZE, i)
+        bucket.upload(self.top, self.names)
+        cluster.master_node()
+        self.worker = cluster.worker_node(
+            "worker", "--set", "worker.dirs=%s/cache=32M" % disk.top)
+        cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+        cluster.fs("load", "/s3")
+        disk.restart(self.worker)
+        self.remote = cluster.fuse_node("remote", host=OtherHost("other"))
+
+    def read(self, node, name):
+        assert not readtree.compare(node.at("s3"), self.top, name)[1]
+        acached.forget_pages(node.at("s3"), [name])
+
+    def epoch(self):
+        """Returns the bytes that were read from the disk."""
+        before = self.disk.counters().read_bytes
+        for name in self.names:
+            self.read(self.remote, name)
+        return self.disk.counters().read_bytes - before
+
+    def read_while_stalled(self, node, looked_up):
+        """Opening a cache file reads its directory, unless the file matches the
+        pattern `looked_up`.  Some files share a directory."""
+        self.disk.forget_names()
+        for path in glob.glob(self.disk.top + "/cache/" + looked_up):
+            os.stat(path)
+        with concurrent.futures.ThreadPoolExecutor(READERS) as pool:
+            self.disk.delay(FOREVER)
+            try:
+                reads = [pool.submit(self.read, node, n) for n in self.names]
+                acached.wait_for(
+                    "reads reach the disk",
+                    lambda: self.disk.counters().reads >= READERS // 2)
+            finally:
+                self.disk.delay(0)
+        for read in reads:
+            read.result()
+
+
+@pytest.fixture
+def disk(workdir):
+    with SlowDisk(os.path.join(workdir, "disk"), 128 * MIB) as slow:
+        yield slow
+
+
+@pytest.fixture
+def cache(cluster, bucket, workdir, disk):
+    try:
+        yield Cache(cluster, bucket, workdir, disk)
+    finally:
+        cluster.destroy()
+
+
+@pytest.fixture(params=[kernels.RUNNING, (5, 5)], ids=["new", "fallbacks"])
+def any_kernel(request, monkeypatch):
+    for name, value in kernels.switches(request.param).items():
+        monkeypatch.setenv(name, value)
+
+
+def test_data_enters_memory_when_it_is_read_again(any_kernel, cache):
+    cache.read_while_stalled(cache.remote, "*")
+    assert cache.epoch() >= READERS * SIZE
+    assert cache.epoch() == 0
+
+
+def test_each_reader_has_a_read_in_flight(cache):
+    cache.read_while_stalled(cache.remote, "*/*")
+
+
+@pytest.mark.skipif(kernels.RUNNING < (5, 12) or not kernels.has("OPENAT2"),
+                    reason="needs RESOLVE_CACHED")
+def test_a_grant_waits_for_its_inode_on_a_thread(cache, cluster):
+    cache.epoch()  # This verifies the files.
+    local = cluster.fuse_node("local")
+    cache.read_while_stalled(local, "*")
+    assert cache.worker.metrics()[GRANTS] >= READERS
