@@ -100,6 +100,9 @@ struct client_read {
 	/* When done: the worker that has sent cached bytes of a long file, and
 	 * may be able to grant it by now; else 0. */
 	uint32_t cached_by;
+	/* When done: the bytes after the read are cached up to here; or 0. */
+	uint64_t cached_to;
+	bool unsettled; /* When done: the bytes may change, so keep no copy. */
 	uint64_t epoch; /* When done: that of the client's set of workers. */
 
 	/* private */

@@ -113,7 +113,7 @@ static uint32_t piece_lane(const struct read_piece *p)
 	if (*cached_slot(p) != block_hash(p))
 		return block_hash(p);
 	p->client->cached_bytes += p->wanted;
-	return (uint32_t)(p->client->cached_bytes / CLIENT_READ_MAX);
+	return (uint32_t)(p->client->cached_bytes / LONG);
 }
 
 /* ---- completion ---- */
@@ -154,6 +154,10 @@ static void record_reply(struct read_piece *p, struct cluster_call *call,
 	hedge_budget_earn(&p->client->hedge_budget, bytes);
 	cluster_note_epoch(call, reply->epoch);
 	p->missed |= reply->source != SOURCE_LOCAL;
+	p->unsettled |= reply->unsettled;
+	if (reply->rest_cached)
+		p->cached_to = (piece_block(p).index + UINT64_C(1)) *
+			       p->client->cluster.set.block_size;
 	*cached_slot(p) = reply->rest_cached ? block_hash(p) : 0;
 	if (reply->rest_cached && p->offset >= CLIENT_READ_MAX / 2)
 		p->cached_by = call->worker;

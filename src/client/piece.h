@@ -25,8 +25,9 @@ struct read_piece {
 	void (*done)(struct read_piece *p, int code, const struct err *err);
 
 	size_t got;
-	uint32_t cached_by; /* see struct client_read */
-	bool missed;        /* the same */
+	uint32_t cached_by;     /* see struct client_read */
+	uint64_t cached_to;     /* the same */
+	bool missed, unsettled; /* the same */
 
 	/* private */
 	uint32_t wanted; /* length of the request in flight, from `got` on */

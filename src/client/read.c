@@ -129,6 +129,9 @@ static void on_piece(struct read_piece *p, int code, const struct err *err)
 		s->read->err = *err;
 	}
 	s->read->missed |= p->missed;
+	s->read->unsettled |= p->unsettled;
+	if (p == &s->pieces[s->n - 1])
+		s->read->cached_to = p->cached_to;
 	if (p->cached_by) {
 		s->read->cached_by = p->cached_by;
 		client_grant_late(s->client, s->read);
@@ -222,7 +225,8 @@ void client_read(struct client *c, struct client_read *read,
 	read->client = c;
 	read->done = done;
 	read->cached_by = 0;
-	read->missed = false;
+	read->cached_to = 0;
+	read->missed = read->unsettled = false;
 	read->err.code = 0;
 	read->err.msg[0] = '\0';
 	if (clip(read) == 0) {

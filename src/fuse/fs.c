@@ -144,7 +144,7 @@ void fs_init(struct fs *fs, const struct fs_options *o)
 	prefetch.loops = fs->loops;
 	fs->prefetch = prefetch_new(&fs->view, &prefetch);
 	connect_handlers(fs, o->audit);
-	fs_reads_init(&fs->reads);
+	fs_reads_init(&fs->reads, o->stream_memory);
 	fs_metadata_init(&fs->meta);
 	if (!o->view.snapshot)
 		open_leases(fs, o->successor);

@@ -22,6 +22,7 @@ struct fs_options {
 	struct loops_options loops; /* without their client */
 	bool successor; /* Another process has served the mountpoint before. */
 	uint64_t prefetch_memory;  /* as prefetch_options.memory */
+	uint64_t stream_memory;    /* for read-ahead, in bytes */
 	struct audit_opens *audit; /* NULL unless audit.opens is on */
 };
 

@@ -24,7 +24,6 @@
 #include "fuse/entries/entries.h"
 #include "fuse/fs.h"
 #include "fuse/metadata/root_squash.h"
-#include "fuse/read/readahead.h"
 #include "fuse/session/replies.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
@@ -57,7 +56,6 @@ enum {
 	PROGRESS_LOOK_MS = 100,
 	DISK_THREADS = 4,
 	MAX_GRANTS = 1 << 17,
-	READAHEAD_KIB = 1024,
 };
 
 /* The process. */
@@ -203,17 +201,6 @@ static void on_queue_empty(void *owner)
 static void on_probed(void *owner, fuse_ino_t node, bool cached)
 {
 	prefetch_note_probe(fs_from(owner)->prefetch, node, cached);
-}
-
-static void on_mounted(void *owner)
-{
-	struct server *s = container_of(owner, struct server, fs.modules);
-	int rv = readahead_set(s->env->mountpoint, READAHEAD_KIB, NULL, NULL);
-
-	if (rv)
-		log_info("cannot set the kernel's read-ahead size",
-			 "mountpoint=%s why=\"%s\"", s->env->mountpoint,
-			 err_text(rv));
 }
 
 static void on_ended(void *owner ATTR_UNUSED)
@@ -373,7 +360,6 @@ static void start_session(struct server *s)
 		.screen = s->fs_options.env.o.root_squash ? on_request : NULL,
 		.drained = s->fs_options.env.o.writable ? on_queue_empty : NULL,
 		.probed = on_probed,
-		.mounted = on_mounted,
 		.ended = on_ended,
 	};
 	struct err err = { 0 };
@@ -525,6 +511,7 @@ int fuse_main(const struct role_env *env)
 			   .most = most,
 			   .always = loops > 0 },
 		.prefetch_memory = buffers / 2,
+		.stream_memory = buffers / 8 * 3,
 		.env.loop = s->loop,
 		.env.replies = replies_new(s->loop, most - 1, loops > 0),
 		.env.o = settings_of(env),

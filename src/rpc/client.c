@@ -196,6 +196,7 @@ static int on_reply(struct rpc_lane *lane, struct frame *f, struct err *err)
 		p->fd = f->fd;
 		f->fd = -1;
 	}
+	lanes_note_call(&c->meter, loop_now_ms(c->loop) - p->sent_ms);
 	if (p->lane)
 		add_lanes(c, f->payload_len);
 	p->done(p, rv, rv ? NULL : c->reply);

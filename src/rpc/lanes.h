@@ -5,7 +5,8 @@
  * A single connection is limited to one core at each end, and to one path
  * through the network.  But if the link is the bottleneck, more connections
  * only take bandwidth from other users.  The number of connections therefore
- * doubles only while each of them carries more than 1 Gbit/s.
+ * doubles only while each of them carries more than 1 Gbit/s, or so much
+ * per round trip that TCP's window is about to limit it.
  */
 #pragma once
 
@@ -19,8 +20,11 @@
 /* Initialize to zero. */
 struct lanes_meter {
 	uint64_t since_ms, bytes;
+	uint64_t trip_ms; /* 1 + the duration of the quickest call; or 0 */
 };
 
+/* Records the time from a call to its reply. */
+void lanes_note_call(struct lanes_meter *m, uint64_t took_ms);
 /* Records that `bytes` arrived on one of `n` connections.  Returns the number
  * of connections to use.  `most` is the number that the server accepts. */
 unsigned lanes_wanted(struct lanes_meter *m, uint64_t now_ms, size_t bytes,

@@ -15,6 +15,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/crc32c.h"
 #include "base/mem.h"
 
 /* A mounted hierarchy. */
@@ -47,10 +48,11 @@ static bool cgroup_list_has(const char *list, const char *word)
 	}
 }
 
-/* Returns this process's cgroup, such as "/a/b", or NULL if it has none. */
-static char *cgroup_own(const char *root, const char *controller)
+/* Returns a process's cgroup, such as "/a/b", or NULL if it has none. */
+static char *cgroup_named_in(const char *root, const char *name,
+			     const char *controller)
 {
-	FILE *file = cgroup_open(root, "/proc/self/cgroup");
+	FILE *file = cgroup_open(root, name);
 	char line[4096], *group = NULL, *list, *path;
 
 	while (file && !group && fgets(line, sizeof(line), file)) {
@@ -152,26 +154,45 @@ static char *cgroup_dir(const char *mount, const char *top, const char *group)
 }
 
 /* A cgroup is also bound by the limits of all its ancestors. */
-uint64_t cgroup_limit(const char *root, const char *controller,
-		      const char *name, uint64_t (*limit_in)(const char *path))
+struct cgroup_bound cgroup_bound_of(const char *root, int pid,
+				    const char *controller, const char *name,
+				    uint64_t (*limit_in)(const char *path))
 {
-	char *group = cgroup_own(root, controller), *mount, *dir, *path;
-	uint64_t least = UINT64_MAX, n;
+	char proc[32] = "/proc/self/cgroup", *group, *mount, *dir, *path;
+	struct cgroup_bound least = { .limit = UINT64_MAX };
+	uint64_t n;
 	struct cgroup_mount m;
 
+	if (pid)
+		snprintf(proc, sizeof(proc), "/proc/%d/cgroup", pid);
+	group = cgroup_named_in(root, proc, controller);
 	if (!group)
 		return least;
 	cgroup_find_mount(root, controller, &m);
+	/* In a container, the groups of others may be hidden. */
+	if (pid && (strstr(group, "/..") ||
+		    strncmp(group, m.top, strlen(m.top)) != 0)) {
+		free(group);
+		return least;
+	}
 	mount = mem_printf("%s%s", root, m.point);
 	dir = cgroup_dir(mount, m.top, group);
 	for (; strlen(dir) >= strlen(mount); *strrchr(dir, '/') = '\0') {
 		path = mem_printf("%s/%s", dir, name);
 		n = limit_in(path);
-		least = n < least ? n : least;
+		if (n <= least.limit)
+			least = (struct cgroup_bound){ n, crc32c(0, dir,
+								 strlen(dir)) };
 		free(path);
 	}
 	free(dir);
 	free(mount);
 	free(group);
 	return least;
+}
+
+uint64_t cgroup_limit(const char *root, const char *controller,
+		      const char *name, uint64_t (*limit_in)(const char *path))
+{
+	return cgroup_bound_of(root, 0, controller, name, limit_in).limit;
 }

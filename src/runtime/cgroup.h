@@ -9,3 +9,13 @@
  * is a cgroup v1 controller, or "" for cgroup v2. */
 uint64_t cgroup_limit(const char *root, const char *controller,
 		      const char *name, uint64_t (*limit_in)(const char *path));
+
+struct cgroup_bound {
+	uint64_t limit;
+	uint32_t group; /* a hash of the name of the cgroup that sets it */
+};
+
+/* The same for the process `pid`, or for this one if that is 0. */
+struct cgroup_bound cgroup_bound_of(const char *root, int pid,
+				    const char *controller, const char *name,
+				    uint64_t (*limit_in)(const char *path));

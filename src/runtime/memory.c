@@ -51,6 +51,22 @@ uint64_t memory_limit(const char *root)
 	return group < total ? group : total;
 }
 
+uint64_t memory_for_pages(const char *root, int pid, uint32_t *group)
+{
+	char *path = mem_printf("%s/proc/meminfo", root);
+	const uint64_t total = number_in(path, "MemTotal:", 1024);
+	struct cgroup_bound b = { .limit = total };
+
+	free(path);
+	if (pid)
+		b = cgroup_bound_of(root, pid, "", "memory.max", bytes_in);
+	if (pid && b.limit >= total)
+		b = cgroup_bound_of(root, pid, "memory",
+				    "memory.limit_in_bytes", bytes_in);
+	*group = b.limit < total ? b.group : 0;
+	return b.limit < total ? b.limit : total;
+}
+
 struct memory_budget memory_budget(uint64_t limit, const char *root)
 {
 	if (!limit) {

@@ -14,6 +14,11 @@
  * and sys/. */
 uint64_t memory_limit(const char *root);
 
+/* The most bytes of page cache that the process `pid` can fill.  Processes that
+ * share them get the same *group.  Returns the machine's memory if `pid` is 0,
+ * or its cgroup is not visible. */
+uint64_t memory_for_pages(const char *root, int pid, uint32_t *group);
+
 /* The least value of memory.limit, and the most that "auto" comes to. */
 #define MEMORY_LEAST (UINT64_C(64) << 20)
 #define MEMORY_USUAL (UINT64_C(2) << 30)

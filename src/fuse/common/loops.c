@@ -113,7 +113,7 @@ static unsigned loop_for_new_reader(struct loops *l, unsigned used,
 }
 
 static struct read_loop *choose_loop(struct loops *l,
-				     const struct client_read *r)
+				     const struct client_read *r, bool striped)
 {
 	const uint64_t stretch = (r->id ^ r->offset >> STRETCH_BITS << 48) *
 				 UINT64_C(0x9e3779b97f4a7c15);
@@ -121,7 +121,7 @@ static struct read_loop *choose_loop(struct loops *l,
 	const unsigned used = 1 + loop_pool_wanted(l->pool);
 
 	/* A read at offset 0 is treated as a new reader. */
-	if (p->stretch != stretch || r->offset == 0)
+	if (p->stretch != stretch || r->offset == 0 || striped)
 		*p = (struct loop_affinity){
 			stretch, loop_for_new_reader(l, used, r->length)
 		};
@@ -174,7 +174,7 @@ static void on_work(struct task *t)
 
 void loops_read(struct loops *l, struct loops_read *r)
 {
-	r->on = choose_loop(l, &r->read);
+	r->on = choose_loop(l, &r->read, r->striped);
 	r->outstanding = 1;
 	if (is_first(r->on)) {
 		on_work(&r->work);

@@ -40,6 +40,7 @@ struct loops *loops_new(struct loop *first, const struct loops_options *o);
 /* The caller zeroes it, and keeps it allocated until `done`. */
 struct loops_read {
 	struct client_read read;
+	bool striped; /* Its order does not matter, so any loop may take it. */
 	/* May be NULL.  Called on any loop when `n` bytes have arrived. */
 	void (*arrived)(struct loops_read *r, size_t n);
 	/* Called last, on the first loop, with the result of client_read().

@@ -8,7 +8,9 @@
 #include "client/operations.h"
 #include "fuse/coherence/stale_node.h"
 #include "fuse/common/squash_rules.h"
+#include "fuse/read/direct_io.h"
 #include "fuse/read/reads.h"
+#include "fuse/read/streams.h"
 #include "fuse/session/wait.h"
 #include "runtime/metrics.h"
 
@@ -38,6 +40,8 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 				fuse_req_ctx(req)->pid);
 	/* A disk refuses O_DIRECT reads that are not aligned, and we do not. */
 	o.mode.never |= (fi->flags & O_DIRECT) != 0;
+	o.mode.direct |= direct_io_choose(reads->direct_io, req, node,
+					  o.attr.length, fi->flags);
 	audit_opens_add(reads->audit, req, view_id(reads->view, node),
 			fi->flags);
 	passthrough_reply_open(&reads->passthrough, req, &o);
@@ -209,5 +213,7 @@ void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	deferred_open_release(reads_of(req), id);
 	prefetch_released(reads_of(req)->prefetch, id);
 	passthrough_release(&reads_of(req)->passthrough, ino, fi->fh);
+	if (!open_files_count(&view_of(req)->open, ino).all)
+		read_streams_forget(reads_of(req)->streams, id);
 	fuse_reply_err(req, 0);
 }

@@ -3,7 +3,7 @@
  *
  * A file that lies whole on this host is read from its granted descriptor: at
  * once, if it is short and in the page cache, else on a pool.  All else is
- * read through client/.
+ * read through client/, unless it has been read ahead (streams.h).
  *
  * No READ waits for a buffer, or those that wait for a storage that hangs would
  * hold up all others.  A READ takes its buffer when the first byte arrives,
@@ -12,11 +12,14 @@
  * cache.
  */
 
+#include <fcntl.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "client/granted.h"
+#include "fuse/read/direct_io.h"
 #include "fuse/read/reads.h"
+#include "fuse/read/streams.h"
 #include "fuse/session/replies.h"
 #include "fuse/session/wait.h"
 #include "runtime/buffer.h"
@@ -39,9 +42,11 @@ struct reading {
 	/* Through client/. */
 	struct wait wait;
 	struct loops_read remote;
+
+	struct stream_read ahead; /* also uses `wait` and `task` */
 };
 
-void fs_reads_init(struct fs_reads *reads)
+void fs_reads_init(struct fs_reads *reads, uint64_t stream_memory)
 {
 	reads->passthrough = (struct passthrough){
 		.open = &reads->view->open,
@@ -50,6 +55,9 @@ void fs_reads_init(struct fs_reads *reads)
 		.least = reads->env->o.passthrough,
 	};
 	passthrough_init(&reads->passthrough);
+	reads->streams =
+		read_streams_new(reads->env->loop, reads->loops, stream_memory);
+	reads->direct_io = direct_io_new(reads->view);
 }
 
 static void reading_free(struct reading *rd)
@@ -96,6 +104,8 @@ static void on_read(struct loops_read *r, ssize_t n)
 	prefetch_read_done(rd->reads->prefetch, rd->id, rd->offset + rd->len);
 	if (n < 0)
 		count_remote(rd, false);
+	else
+		read_streams_note_reply(rd->reads->streams, &r->read);
 	if (req)
 		fs_reply_error(req, rd->node, "read", (int)n, &r->read.err);
 	reading_free(rd);
@@ -123,6 +133,108 @@ static void read_through_client(struct reading *rd)
 	rd->remote.done = on_read;
 	loops_read(rd->reads->loops, &rd->remote);
 }
+
+/* ---- with read-ahead ---- */
+
+/* On any thread. */
+static void copy_from_stream(const struct reading *rd)
+{
+	count_remote(rd, !rd->ahead.missed);
+	fuse_reply_iov(rd->req, rd->ahead.parts, (int)rd->ahead.n_parts);
+}
+
+static void on_stream_over(struct task *t)
+{
+	struct reading *rd = container_of(t, struct reading, task);
+
+	stream_read_end(&rd->ahead);
+	if (rd->ahead.opens && rd->ahead.missed)
+		deferred_open_missed(rd->reads, rd->id);
+	prefetch_read_done(rd->reads->prefetch, rd->id, rd->offset + rd->len);
+	reading_free(rd);
+}
+
+/* On any loop. */
+static void send_from_stream(void *state)
+{
+	struct reading *rd = *(struct reading **)state;
+
+	copy_from_stream(rd);
+	loop_post(rd->reads->env->loop, &rd->task, on_stream_over);
+}
+
+static void reply_from_stream(struct reading *rd)
+{
+	struct reading **queued =
+		replies_add(rd->reads->env->replies, send_from_stream, rd->len);
+
+	if (queued) {
+		*queued = rd;
+		return;
+	}
+	copy_from_stream(rd);
+	on_stream_over(&rd->task);
+}
+
+static void on_stream(struct stream_read *r, enum stream_result result)
+{
+	struct reading *rd = container_of(r, struct reading, ahead);
+	struct replies *replies = rd->reads->env->replies;
+
+	wait_over(&rd->wait);
+	fuse_req_interrupt_func(rd->req, NULL, NULL);
+	if (result == STREAM_DECLINED) {
+		read_through_client(rd);
+		return;
+	}
+	replies_begin(replies);
+	reply_from_stream(rd);
+	replies_end(replies);
+}
+
+static void on_stream_cancel(struct wait *w)
+{
+	struct reading *rd = container_of(w, struct reading, wait);
+
+	wait_over(w);
+	stream_read_end(&rd->ahead);
+	loop_post(rd->reads->env->loop, &rd->task, on_stream_over);
+}
+
+/* With O_DIRECT, a program asks for exactly its own reads. */
+static bool may_read_ahead(const struct reading *rd)
+{
+	return rd->len && rd->length > STREAM_PAGE &&
+	       rd->length != UINT64_MAX && !(rd->flags & O_DIRECT) &&
+	       !client_is_revoked(rd->reads->env->client);
+}
+
+static void read_from_stream(struct reading *rd,
+			     const struct fuse_file_info *fi)
+{
+	struct fs_reads *reads = rd->reads;
+	enum stream_result result;
+
+	rd->ahead.id = rd->id;
+	rd->ahead.length = rd->length;
+	rd->ahead.offset = rd->offset;
+	rd->ahead.len = rd->len;
+	rd->ahead.opens = rd->remote.read.opens;
+	rd->ahead.done = on_stream;
+	result = stream_read_begin(reads->streams, &rd->ahead);
+	direct_io_note_read(reads->direct_io, &rd->ahead, fi);
+	if (result == STREAM_DECLINED)
+		read_through_client(rd);
+	else if (result == STREAM_READY)
+		reply_from_stream(rd);
+	else if (wait_init(&rd->wait, reads->env->loop, rd->req,
+			   on_stream_cancel))
+		wait_read_begun(&rd->wait, rd->flags);
+	else
+		on_stream_over(&rd->task);
+}
+
+/* ---- from a grant ---- */
 
 /* On a pool's thread: replies to the kernel unless the read fails. */
 static ssize_t read_granted(struct task *t)
@@ -225,6 +337,8 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->remote.read.opens = opens;
 	if (g)
 		read_from_grant(rd);
+	else if (may_read_ahead(rd))
+		read_from_stream(rd, fi);
 	else
 		read_through_client(rd);
 }

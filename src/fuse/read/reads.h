@@ -25,6 +25,8 @@ struct fs_reads {
 	/* State by file, which all requests for that file must see. */
 	struct passthrough passthrough;
 	struct deferred_opens deferred_opens;
+	struct read_streams *streams;
+	struct direct_io *direct_io;
 };
 
 static inline struct fs_reads *reads_of(fuse_req_t req)
@@ -33,7 +35,7 @@ static inline struct fs_reads *reads_of(fuse_req_t req)
 }
 
 /* The caller has set the fields above `passthrough`, and zeroed the others. */
-void fs_reads_init(struct fs_reads *reads);
+void fs_reads_init(struct fs_reads *reads, uint64_t stream_memory);
 
 void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 /* Answers an OPEN for reading; `unique` is that of session_unique(). */

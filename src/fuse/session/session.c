@@ -339,8 +339,6 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 		log_info("recording FUSE requests to replay them after a "
 			 "restart",
 			 "why=\"%s\"", "the kernel cannot resend requests");
-	if (s->o.mounted)
-		s->o.mounted(s->o.owner);
 	return (ssize_t)len;
 }
 

@@ -56,8 +56,7 @@ struct session_options {
 	void (*drained)(void *owner);
 	/* May be NULL.  The answer to session_probe_page(). */
 	void (*probed)(void *owner, fuse_ino_t node, bool cached);
-	void (*mounted)(void *owner); /* INIT was answered; may be NULL */
-	void (*ended)(void *owner);   /* the mountpoint is no more */
+	void (*ended)(void *owner); /* the mountpoint is no more */
 };
 
 /* Fails if a predecessor agreed on features with the kernel that we cannot

@@ -122,9 +122,6 @@ def test_files_are_read_and_written_without_the_network(node):
                              counted(node, PASSTHROUGH) > before)
         assert traffic(node, write) < LARGE / 4
         assert job(hashed("read('new')")) == digest("plain/0")
-        device = job("os.stat(DATA).st_dev")
-        with open("/sys/class/bdi/0:%d/read_ahead_kb" % os.minor(device)) as f:
-            assert f.read() == "1024\n"
 
 
 @pytest.mark.parametrize("uid", [JOB_UID, 0])

@@ -118,8 +118,6 @@ def test_files_are_read_and_written_on_the_node(node, release, job):
     before = network_bytes(driver)
     pod.sh("cd /data; cat set/large >out/copy; cmp set/large out/copy")
     assert network_bytes(driver) - before < LARGE / 4
-    assert pod.sh("cat /sys/class/bdi/$(mountpoint -d /data)/read_ahead_kb") \
-        == "1024\n"
 
 
 def test_two_pods_share_the_page_cache(release, job):

@@ -45,12 +45,13 @@ check_PROGRAMS += %D%/test_passthrough
 check_PROGRAMS += %D%/test_read
 %C%_test_read_LDADD = $(TESTFUSE_LIBS)
 
-check_PROGRAMS += %D%/test_readahead
-%C%_test_readahead_LDADD = $(TESTFUSE_LIBS)
-
 check_PROGRAMS += %D%/test_snapshot
 %C%_test_snapshot_LDADD = $(TESTFUSE_LIBS)
 %C%_test_snapshot_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+
+check_PROGRAMS += %D%/test_streams
+%C%_test_streams_LDADD = $(TESTFUSE_LIBS)
+%C%_test_streams_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 
 check_PROGRAMS += %D%/test_wait
 %C%_test_wait_LDADD = $(TESTFUSE_LIBS)

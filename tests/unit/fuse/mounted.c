@@ -79,6 +79,7 @@ static void serve(const struct mounted *m)
 		.env.o.ttl_ms = m->ttl_ms,
 		.env.memory = m->memory,
 		.view.names.memory = 32 << 20,
+		.stream_memory = 16 << 20,
 	};
 	const struct session_options so = {
 		.device = m->device,

@@ -268,6 +268,18 @@ static void only_a_fast_link_gets_more_connections(void **state ATTR_UNUSED)
 	assert_int_equal(f.failed, 0);
 }
 
+static void a_full_window_gets_more_connections(void **state ATTR_UNUSED)
+{
+	struct lanes_meter far = { 0 }, near = { 0 };
+
+	lanes_note_call(&far, 80);
+	assert_int_equal(lanes_wanted(&far, 1, MIB, 1, 8), 1);
+	assert_int_equal(lanes_wanted(&far, 2, 2 * MIB, 1, 8), 2);
+	lanes_note_call(&near, 0);
+	lanes_note_call(&near, 80);
+	assert_int_equal(lanes_wanted(&near, 1, 3 * MIB, 1, 8), 1);
+}
+
 static void lanes_close_together_and_reopen(void **state ATTR_UNUSED)
 {
 	start(2);
@@ -395,6 +407,7 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  ON_ALL(a_bundle_keeps_its_place),
 	  SIMULATED(a_bundle_has_a_limit_and_only_calls),
 	  SIMULATED(only_a_fast_link_gets_more_connections),
+	  SIMULATED(a_full_window_gets_more_connections),
 	  SIMULATED(lanes_close_together_and_reopen),
 	  SIMULATED(bulk_data_counts_as_a_ping),
 	  SIMULATED(an_old_server_gets_plain_calls),

@@ -55,6 +55,24 @@ static void the_machines_with_its_swap(void **state ATTR_UNUSED)
 	assert_int_equal(memory_limit(f.root), 9 * GIB);
 }
 
+static void a_reader_has_the_limit_of_its_job(void **state ATTR_UNUSED)
+{
+	uint32_t one, two;
+
+	write_file("proc/self/cgroup", "0::/job\n");
+	write_file("proc/1/cgroup", "0::/job/one\n");
+	write_file("proc/2/cgroup", "0::/job/two\n");
+	write_file("proc/3/cgroup", "0::/../hidden\n");
+	write_file("sys/fs/cgroup/memory.max", "2147483648\n");
+	write_file("sys/fs/cgroup/job/memory.max", "1073741824\n");
+	assert_int_equal(memory_for_pages(f.root, 1, &one), GIB);
+	assert_int_equal(memory_for_pages(f.root, 2, &two), GIB);
+	assert_int_equal(one, two);
+	assert_int_equal(memory_for_pages(f.root, 3, &two), 8 * GIB);
+	assert_int_equal(memory_for_pages(f.root, 0, &two), 8 * GIB);
+	assert_int_not_equal(one, two);
+}
+
 static void a_control_group_may_leave_less(void **state ATTR_UNUSED)
 {
 	write_file("proc/self/cgroup", "1:cpu:/x\n0::/pods/one\n");
@@ -155,6 +173,7 @@ static void a_container_finds_itself_in_the_hosts_hierarchy(
 TEST_MAIN(TEST_WITH(a_quota_of_version_1_counts),
 	  TEST_WITH(a_container_finds_itself_in_the_hosts_hierarchy),
 	  TEST_WITH(a_quota_may_leave_fewer_cores),
+	  TEST_WITH(a_reader_has_the_limit_of_its_job),
 	  TEST_WITH(the_machines_with_its_swap),
 	  TEST_WITH(a_control_group_may_leave_less),
 	  TEST_WITH(the_budget_follows_a_group_of_version_1),

@@ -1,0 +1,50 @@
+/*
+ * Decides which opens bypass the kernel's page cache.  Filling it is nearly
+ * half of the cost of a remote read, and is wasted if the pages are evicted
+ * before the file is read again.
+ *
+ * A *job* is the processes that share a memory limit.  An open bypasses the
+ * cache if its job has been streaming more than fits into that memory, unless
+ * the file was used so recently that its pages would have stayed.  So data that
+ * fits is cached by its second reading at the latest.  Random reads, and direct
+ * reads that are too short to gain, count against streaming.
+ *
+ * Pure.  Sizes are in bytes.
+ */
+#pragma once
+
+#include <stdbool.h>
+#include <stdint.h>
+
+/* Zero it; the fields are private. */
+struct page_bypass {
+	struct bypass_job {
+		uint64_t key, memory;
+		uint64_t clock;    /* all bytes that it has read */
+		uint64_t streamed; /* the evidence for streaming */
+		uint64_t used_ms;
+	} jobs[64];
+	struct bypass_file {
+		uint64_t id;
+		uint64_t used_at;                   /* the reader's clock */
+		struct bypass_job *opener, *reader; /* the latest, or NULL */
+	} files[1 << 16];
+};
+
+struct bypass_open {
+	uint64_t id, length;  /* of the file */
+	uint64_t job, memory; /* a number that names the job, and its limit */
+	uint64_t now_ms;
+};
+
+/* Records an open, and returns whether it should use direct I/O. */
+bool page_bypass_open(struct page_bypass *b, const struct bypass_open *o);
+
+struct bypass_read {
+	uint64_t id, len;
+	bool in_order, direct;
+	uint64_t now_ms;
+};
+
+/* Records a read that the page cache has not served. */
+void page_bypass_note_read(struct page_bypass *b, const struct bypass_read *r);

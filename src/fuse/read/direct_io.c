@@ -1,0 +1,96 @@
+/* Implements direct_io.h. */
+#include "fuse/read/direct_io.h"
+
+#include <fcntl.h>
+
+#include "base/mem.h"
+#include "core/policy/page_bypass.h"
+#include "fuse/common/squash_rules.h"
+#include "fuse/read/streams.h"
+#include "runtime/memory.h"
+
+enum { READER_MS = 60000 }; /* until a thread's limit is read again */
+enum { LOOKUPS_PER_SECOND = 64 };
+
+struct direct_io {
+	const struct fs_view *view;
+	struct direct_reader {
+		pid_t thread;
+		uint32_t job;
+		uint64_t memory, until_ms;
+	} readers[4096];
+	uint64_t second, lookups; /* of limits, in that second */
+	struct page_bypass policy;
+};
+
+struct direct_io *direct_io_new(const struct fs_view *view)
+{
+	struct direct_io *d = mem_alloc(sizeof(*d));
+
+	d->view = view;
+	return d;
+}
+
+/* A lookup reads a dozen files.  Returns NULL if there are too many,
+ * as with a new process for each file. */
+static const struct direct_reader *direct_io_reader(struct direct_io *d,
+						    pid_t thread)
+{
+	struct direct_reader *r =
+		&d->readers[(size_t)thread % ARRAY_SIZE(d->readers)];
+	const uint64_t now_ms = loop_now_ms(d->view->env->loop);
+
+	if (r->thread == thread && now_ms < r->until_ms)
+		return r;
+	if (d->second != now_ms / 1000) {
+		d->second = now_ms / 1000;
+		d->lookups = 0;
+	}
+	if (++d->lookups > LOOKUPS_PER_SECOND)
+		return NULL;
+	r->thread = thread;
+	r->memory = memory_for_pages("", thread, &r->job);
+	r->until_ms = now_ms + READER_MS;
+	return r;
+}
+
+bool direct_io_choose(struct direct_io *d, fuse_req_t req, fuse_ino_t node,
+		      uint64_t length, int flags)
+{
+	struct bypass_open o = { .length = length };
+	const struct direct_reader *r;
+	struct client_grant *g;
+
+	if (length <= SMALL_FILE_MAX || (flags & (O_DIRECT | OPEN_TO_EXECUTE)))
+		return false;
+	o.id = view_id(d->view, node);
+	g = client_grant_get(d->view->env->client, o.id);
+	if (g) {
+		client_grant_put(g);
+		return false;
+	}
+	r = direct_io_reader(d, fuse_req_ctx(req)->pid);
+	if (!r)
+		return false;
+	o.job = r->job;
+	o.memory = r->memory;
+	o.now_ms = loop_now_ms(d->view->env->loop);
+	/* Concurrent readers share pages, and the kernel would drop those when
+	 * a direct descriptor is mapped. */
+	return page_bypass_open(&d->policy, &o) &&
+	       !open_files_count(&d->view->open, node).all;
+}
+
+void direct_io_note_read(struct direct_io *d, const struct stream_read *r,
+			 const struct fuse_file_info *fi)
+{
+	const struct bypass_read read = {
+		.id = r->id,
+		.len = r->len,
+		.in_order = r->in_order,
+		.direct = fi->lock_owner != 0, /* Only direct I/O names one. */
+		.now_ms = loop_now_ms(d->view->env->loop),
+	};
+
+	page_bypass_note_read(&d->policy, &read);
+}

@@ -1,0 +1,21 @@
+/*
+ * Chooses direct I/O for large files that arrive through a socket and would not
+ * stay in the page cache.  core/policy/page_bypass.h has the rule; this module
+ * finds the job of a process, and excludes the opens that need the cache.
+ *
+ * Runs on the first loop.
+ */
+#pragma once
+
+#include "fuse/view/view.h"
+
+struct stream_read;
+
+struct direct_io *direct_io_new(const struct fs_view *view);
+/* Call for each read-only OPEN, with the flags of open(2).  Returns a value for
+ * open_mode.direct. */
+bool direct_io_choose(struct direct_io *d, fuse_req_t req, fuse_ino_t node,
+		      uint64_t length, int flags);
+/* Call after stream_read_begin(). */
+void direct_io_note_read(struct direct_io *d, const struct stream_read *r,
+			 const struct fuse_file_info *fi);

@@ -1,0 +1,575 @@
+/*
+ * Implements streams.h.
+ *
+ * A file's window doubles whenever a reader has to wait for a chunk that was
+ * requested ahead of it.  Cached ranges are striped over loops and connections.
+ * The others are requested in order, and less far ahead, because the worker
+ * takes each request for a program's read and adds its own read-ahead.
+ */
+#include "fuse/read/streams.h"
+
+#include <stdlib.h>
+
+#include "base/map.h"
+#include "base/mem.h"
+#include "core/policy/access_pattern.h"
+#include "runtime/buffer.h"
+
+#define CHUNK_MAX  (8 * STREAM_PAGE)
+#define WINDOW_MIN (2 * CHUNK_MAX)
+#define WINDOW_MAX (32 * CHUNK_MAX)
+/* A read may arrive after reads that are this far ahead of it. */
+#define LAG (4 * CHUNK_MAX)
+
+enum {
+	UNCACHED_SHARE = 8, /* The window is at most this part of such a run. */
+	STREAMS_MAX = 2048,
+	IDLE_MS = 10000,    /* frees a chunk */
+	FORGET_MS = 120000, /* frees a stream, which remembers such losses */
+	SWEEP_MS = 1000,
+	PAUSE_MS = 1000, /* without read-ahead, after a chunk has failed */
+};
+
+struct read_streams {
+	struct loop *loop;
+	struct loops *loops;
+	uint64_t memory, held; /* bytes: the limit, and those of all chunks */
+	uint64_t clock;        /* the bytes of all reads so far */
+	struct map by_id;
+	struct list streams, chunks; /* least recently used first */
+	struct timer sweep;          /* runs while there are streams */
+	/* Names are not known here, so files of similar size count as alike. */
+	struct access_history histories[32];
+};
+
+/* One version of a file. */
+struct read_stream {
+	struct read_streams *all;
+	struct list link;
+	uint64_t id, length;
+	struct access_pattern pattern;
+	struct map pages; /* the chunk of each page */
+	struct list chunks;
+	uint64_t window, longest_read;
+	uint64_t cached_from, cached_to; /* according to the latest reply */
+	uint64_t used_ms, paused_until_ms;
+};
+
+enum chunk_state { CHUNK_READING, CHUNK_CANCELLED, CHUNK_READY, CHUNK_FAILED };
+
+struct stream_chunk {
+	struct read_streams *all;
+	struct read_stream *stream; /* NULL once new reads cannot find it */
+	struct list link, of_stream;
+	enum chunk_state state;
+	unsigned refs; /* the stream, and each read */
+	uint64_t run, offset, end;
+	uint64_t unread;    /* bytes */
+	uint64_t cached_to; /* as in struct client_read, as far as is known */
+	uint64_t began_at, used_at; /* values of all->clock */
+	uint64_t used_ms;
+	struct list waiting;      /* struct stream_read */
+	struct loops_read remote; /* has the buffer */
+};
+
+static uint64_t least(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+static uint64_t most(uint64_t a, uint64_t b)
+{
+	return a > b ? a : b;
+}
+
+/* Returns by how much `a` exceeds `b`. */
+static uint64_t excess(uint64_t a, uint64_t b)
+{
+	return a - least(a, b);
+}
+
+/* ---- chunks ---- */
+
+static struct stream_chunk *chunk_at(const struct read_stream *s, uint64_t at)
+{
+	return map_get(&s->pages, at / STREAM_PAGE);
+}
+
+static void chunk_put(struct stream_chunk *c)
+{
+	assert(c->refs && c->state != CHUNK_CANCELLED);
+	if (--c->refs > 0)
+		return;
+	if (c->state == CHUNK_READING) {
+		c->state = CHUNK_CANCELLED;
+		loops_cancel(&c->remote);
+		return;
+	}
+	c->all->held -= buffer_cost(c->remote.read.len);
+	buffer_put(c->remote.read.buf, c->remote.read.len);
+	free(c);
+}
+
+/* Reads that have the chunk keep it. */
+static void chunk_drop(struct stream_chunk *c)
+{
+	for (uint64_t at = c->offset; at < c->end; at += STREAM_PAGE)
+		map_remove(&c->stream->pages, at / STREAM_PAGE);
+	list_remove(&c->link);
+	list_remove(&c->of_stream);
+	c->stream = NULL;
+	chunk_put(c);
+}
+
+static void chunk_touch(struct stream_chunk *c)
+{
+	c->used_at = c->all->clock;
+	c->used_ms = c->stream->used_ms;
+	list_remove(&c->link);
+	list_push_back(&c->all->chunks, &c->link);
+}
+
+/* Drops idle chunks.  Until `wanted` bytes are free, it also drops those that
+ * were not used while others read as much as the whole memory. */
+static void chunks_reclaim(struct read_streams *all, uint64_t wanted)
+{
+	struct list *l, *next;
+	struct stream_chunk *c;
+
+	for (l = all->chunks.next; l != &all->chunks; l = next) {
+		next = l->next;
+		c = list_entry(l, struct stream_chunk, link);
+		if (loop_now_ms(all->loop) < c->used_ms + IDLE_MS &&
+		    (all->held + wanted <= all->memory ||
+		     all->clock <= c->used_at + all->memory))
+			break;
+		access_pattern_note_loss(&c->stream->pattern, c->run);
+		chunk_drop(c);
+	}
+}
+
+/* ---- reads that have chunks ---- */
+
+void stream_read_end(struct stream_read *r)
+{
+	list_remove(&r->link);
+	while (r->n_parts)
+		chunk_put(r->chunks[--r->n_parts]);
+}
+
+/* Fills in the parts, or queues the read at the first chunk in flight. */
+static enum stream_result stream_read_poll(struct stream_read *r)
+{
+	struct stream_chunk *c;
+	uint64_t at = r->offset;
+
+	for (unsigned i = 0; i < r->n_parts; i++) {
+		c = r->chunks[i];
+		if (c->state == CHUNK_READING) {
+			list_push_back(&c->waiting, &r->link);
+			return STREAM_PENDING;
+		}
+		if (c->state != CHUNK_READY) {
+			stream_read_end(r);
+			return STREAM_DECLINED;
+		}
+		assert(c->offset <= at && at < c->end);
+		r->missed |= c->remote.read.missed;
+		r->parts[i] = (struct iovec){
+			(char *)c->remote.read.buf + (at - c->offset),
+			least(c->end, r->offset + r->len) - at,
+		};
+		at += r->parts[i].iov_len;
+	}
+	assert(at == r->offset + r->len);
+	return STREAM_READY;
+}
+
+/* Counts the bytes as read even if some are missing, since the caller then gets
+ * all of them elsewhere. */
+static enum stream_result stream_read_attach(struct read_stream *s,
+					     struct stream_read *r)
+{
+	const uint64_t end = r->offset + r->len;
+	uint64_t at = r->offset, found = 0, len;
+	struct stream_chunk *c;
+
+	for (; at < end && r->n_parts < STREAM_PARTS; at += len) {
+		c = chunk_at(s, at);
+		len = c ? least(c->end, end) - at
+			: STREAM_PAGE - at % STREAM_PAGE;
+		if (!c)
+			continue;
+		if (c->state == CHUNK_READING && list_empty(&c->waiting) &&
+		    c->began_at < s->all->clock)
+			s->window = least(2 * s->window, WINDOW_MAX);
+		found += len;
+		r->chunks[r->n_parts++] = c;
+		c->refs++;
+		c->unread = excess(c->unread, len);
+		if (c->unread)
+			chunk_touch(c);
+		else
+			chunk_drop(c);
+	}
+	if (found == r->len)
+		return stream_read_poll(r);
+	stream_read_end(r);
+	return STREAM_DECLINED;
+}
+
+/* ---- requesting chunks ---- */
+
+void read_streams_note_reply(struct read_streams *all,
+			     const struct client_read *read)
+{
+	struct read_stream *s = map_get(&all->by_id, read->id);
+	const uint64_t from = read->offset, to = read->cached_to;
+	struct stream_chunk *c;
+
+	if (!s)
+		return;
+	s->cached_from = from;
+	s->cached_to = to;
+	for (struct list *l = s->chunks.next; l != &s->chunks; l = l->next) {
+		c = list_entry(l, struct stream_chunk, of_stream);
+		if (c->offset >= from && c->offset < to)
+			c->cached_to = to;
+	}
+}
+
+/* Unsettled bytes may change without a new version, so they are not kept. */
+static void chunk_on_read(struct loops_read *remote, ssize_t n)
+{
+	struct stream_chunk *c =
+		container_of(remote, struct stream_chunk, remote);
+	struct read_stream *s = map_get(&c->all->by_id, remote->read.id);
+	const bool ok =
+		n == (ssize_t)remote->read.len && !remote->read.unsettled;
+	enum stream_result result;
+	struct stream_read *r;
+	struct list *l;
+
+	if (ok)
+		read_streams_note_reply(c->all, &remote->read);
+	else if (s && c->state != CHUNK_CANCELLED)
+		s->paused_until_ms = loop_now_ms(c->all->loop) + PAUSE_MS;
+	c->state = ok ? CHUNK_READY : CHUNK_FAILED;
+	c->refs++;
+	if (!ok && c->stream)
+		chunk_drop(c);
+	while ((l = list_pop_front(&c->waiting))) {
+		r = list_entry(l, struct stream_read, link);
+		result = stream_read_poll(r);
+		if (result != STREAM_PENDING)
+			r->done(r, result);
+	}
+	chunk_put(c);
+}
+
+/* On any loop. */
+static void *chunk_get_buffer(struct client_read *read)
+{
+	return buffer_get(read->len);
+}
+
+/* A pass over a read and the bytes ahead of it, in the run's direction. */
+struct stream_plan {
+	struct read_stream *stream;
+	const struct stream_read *read;
+	struct access_advice advice;
+	bool backward;
+	uint64_t lead;      /* The bytes up to this distance have chunks. */
+	uint64_t cached_to; /* the greatest of those chunks */
+};
+
+/* Returns the offset of the first byte beyond the lead. */
+static uint64_t plan_next(const struct stream_plan *p)
+{
+	return p->backward ? p->read->offset + p->read->len - p->lead - 1
+			   : p->read->offset + p->lead;
+}
+
+/* Returns the distance to the far end of a range. */
+static uint64_t plan_distance(const struct stream_plan *p, uint64_t from,
+			      uint64_t to)
+{
+	return p->backward ? excess(p->read->offset + p->read->len, from)
+			   : excess(to, p->read->offset);
+}
+
+static bool plan_is_cached(const struct stream_plan *p)
+{
+	return !p->backward && plan_next(p) < p->cached_to;
+}
+
+/* Drops the chunks of the run that its reader has skipped. */
+static void plan_drop_passed(const struct stream_plan *p)
+{
+	const struct list *chunks = &p->stream->chunks;
+	const uint64_t at = p->read->offset;
+	struct list *l, *next;
+	struct stream_chunk *c;
+
+	for (l = chunks->next; l != chunks; l = next) {
+		next = l->next;
+		c = list_entry(l, struct stream_chunk, of_stream);
+		if (c->run == p->advice.run &&
+		    (p->backward ? c->offset > at + LAG : c->end + LAG < at))
+			chunk_drop(c);
+	}
+}
+
+static struct stream_chunk *chunk_start(const struct stream_plan *p,
+					uint64_t from, uint64_t to)
+{
+	struct stream_chunk *c = mem_alloc(sizeof(*c));
+	struct read_stream *s = p->stream;
+
+	c->all = s->all;
+	c->stream = s;
+	c->refs = 1;
+	c->run = p->advice.run;
+	c->offset = from;
+	c->end = to;
+	c->unread = plan_distance(p, from, to) - p->lead;
+	c->cached_to = p->cached_to;
+	c->began_at = s->all->clock;
+	list_init(&c->link);
+	list_init(&c->waiting);
+	list_push_back(&s->chunks, &c->of_stream);
+	for (uint64_t at = from; at < to; at += STREAM_PAGE)
+		map_put(&s->pages, at / STREAM_PAGE, c);
+	s->all->held += buffer_cost(to - from);
+	c->remote.read = (struct client_read){
+		.id = s->id,
+		.length = s->length,
+		.offset = from,
+		.len = to - from,
+		.get_buffer = chunk_get_buffer,
+		.opens = p->read->opens && !p->lead,
+	};
+	c->remote.striped = plan_is_cached(p);
+	c->remote.done = chunk_on_read;
+	loops_read(s->all->loops, &c->remote);
+	return c;
+}
+
+/* Returns the distance up to which the window and the memory allow chunks. */
+static uint64_t plan_limit(const struct stream_plan *p)
+{
+	struct read_streams *all = p->stream->all;
+	const struct access_advice *a = &p->advice;
+	/* The worker would learn too great a length for the next records. */
+	const bool may_end = !a->ends && !p->backward && a->span < a->edge;
+	uint64_t window = p->stream->window;
+	const uint64_t uncached = most(a->span / UNCACHED_SHARE,
+				       may_end ? CHUNK_MAX / 2 : WINDOW_MIN);
+
+	if (!plan_is_cached(p))
+		window = least(window, uncached);
+	plan_drop_passed(p);
+	chunks_reclaim(all, p->lead + 2 * CHUNK_MAX);
+	/* Rounding adds up to a page at each end of a chunk. */
+	return least(
+		p->read->len + window,
+		excess(all->memory - all->held + p->lead, 4 * STREAM_PAGE) / 2);
+}
+
+/* Requests the next chunk within the distance `advised`, if one is due. */
+static struct stream_chunk *plan_extend(const struct stream_plan *p,
+					uint64_t advised)
+{
+	const struct read_stream *s = p->stream;
+	const uint64_t reach = least(advised, plan_limit(p));
+	const bool is_last = p->advice.ends && reach == advised;
+	uint64_t from = plan_next(p) / STREAM_PAGE * STREAM_PAGE;
+	uint64_t to = from + STREAM_PAGE;
+
+	if (reach <= p->lead || reach < p->read->len)
+		return NULL;
+	while (p->backward
+		       ? from % CHUNK_MAX && !chunk_at(s, from - 1)
+		       : to % CHUNK_MAX && to < s->length && !chunk_at(s, to)) {
+		if (plan_distance(p, from, to) >= reach) {
+			/* While the lead lasts, wait for a larger request. */
+			if (!is_last && p->lead > (p->read->len + reach) / 2)
+				return NULL;
+			break;
+		}
+		if (p->backward)
+			from -= STREAM_PAGE;
+		else
+			to += STREAM_PAGE;
+	}
+	return chunk_start(p, from, least(to, s->length));
+}
+
+/* Returns how many bytes beyond the run's edge are worth requesting. */
+static uint64_t plan_ahead(const struct stream_plan *p)
+{
+	const struct access_advice *a = &p->advice;
+	const struct stream_read *r = p->read;
+
+	/* The gaps would be most of what crosses the network. */
+	if (a->kind == ACCESS_GAPS && r->len < STREAM_PAGE / 2)
+		return 0;
+	/* Long reads of an uncached record need no help, and would end up with
+	 * the kernel's, our and the worker's excess. */
+	if (p->stream->longest_read > STREAM_PAGE && !p->stream->cached_to &&
+	    !p->backward &&
+	    a->span < least(a->edge, UNCACHED_SHARE * WINDOW_MIN))
+		return 0;
+	/* The kernel may split a program's long read into reads of this size.
+	 */
+	if (!r->offset && r->len >= STREAM_PAGE && !p->backward)
+		return most(a->ahead,
+			    excess(least(r->length, CHUNK_MAX), a->edge));
+	return a->ahead;
+}
+
+static void plan_run(struct stream_plan *p)
+{
+	const uint64_t ahead = plan_ahead(p), edge = p->advice.edge;
+	const uint64_t advised = p->read->len + ahead;
+	struct stream_chunk *c;
+
+	/* The bytes after a late read have been read already. */
+	if (plan_distance(p, edge, edge) != p->read->len ||
+	    (!ahead && !chunk_at(p->stream, plan_next(p))))
+		return;
+	while (p->lead < advised) {
+		c = chunk_at(p->stream, plan_next(p));
+		if (!c)
+			c = plan_extend(p, advised);
+		if (!c)
+			break;
+		chunk_touch(c);
+		p->lead = plan_distance(p, c->offset, c->end);
+		p->cached_to = most(p->cached_to, c->cached_to);
+	}
+	assert(p->stream->all->held <= p->stream->all->memory);
+}
+
+/* ---- streams ---- */
+
+static void stream_free(struct read_stream *s)
+{
+	struct list *l;
+
+	map_remove(&s->all->by_id, s->id);
+	list_remove(&s->link);
+	while ((l = list_pop_front(&s->chunks)))
+		chunk_drop(list_entry(l, struct stream_chunk, of_stream));
+	access_pattern_close(&s->pattern);
+	map_close(&s->pages);
+	free(s);
+}
+
+/* Frees idle streams, and the oldest ones beyond the number `kept`. */
+static void streams_trim(struct read_streams *all, size_t kept)
+{
+	struct list *l, *next;
+	struct read_stream *s;
+
+	for (l = all->streams.next; l != &all->streams; l = next) {
+		next = l->next;
+		s = list_entry(l, struct read_stream, link);
+		if (all->by_id.used <= kept &&
+		    loop_now_ms(all->loop) < s->used_ms + FORGET_MS)
+			break;
+		stream_free(s);
+	}
+}
+
+static void streams_on_sweep(struct timer *t)
+{
+	struct read_streams *all = container_of(t, struct read_streams, sweep);
+
+	chunks_reclaim(all, 0);
+	streams_trim(all, STREAMS_MAX);
+	if (all->by_id.used)
+		loop_timer_start(all->loop, t, SWEEP_MS, streams_on_sweep);
+}
+
+static struct read_stream *stream_new(struct read_streams *all, uint64_t id,
+				      uint64_t length)
+{
+	struct read_stream *s = mem_alloc(sizeof(*s));
+
+	read_streams_forget(all, id);
+	streams_trim(all, STREAMS_MAX - 1);
+	s->all = all;
+	s->id = id;
+	s->length = length;
+	s->window = WINDOW_MIN;
+	access_pattern_init(&s->pattern,
+			    &all->histories[__builtin_clzll(length) / 2], "",
+			    length, 0);
+	map_init(&s->pages);
+	list_init(&s->chunks);
+	list_init(&s->link);
+	map_put(&all->by_id, id, s);
+	if (list_empty(&all->sweep.link))
+		loop_timer_start(all->loop, &all->sweep, SWEEP_MS,
+				 streams_on_sweep);
+	return s;
+}
+
+enum stream_result stream_read_begin(struct read_streams *all,
+				     struct stream_read *r)
+{
+	struct read_stream *s = map_get(&all->by_id, r->id);
+	struct stream_plan p = { .read = r };
+
+	/* An open has to reach the worker. */
+	if (!s || s->length != r->length || r->opens)
+		s = stream_new(all, r->id, r->length);
+	all->clock += r->len;
+	s->longest_read = most(s->longest_read, r->len);
+	s->used_ms = loop_now_ms(all->loop);
+	list_remove(&s->link);
+	list_push_back(&all->streams, &s->link);
+	list_init(&r->link);
+	p.stream = s;
+	p.cached_to = r->offset >= s->cached_from ? s->cached_to : 0;
+	p.advice = access_pattern_note_read(&s->pattern, r->offset, r->len);
+	p.backward = p.advice.kind == ACCESS_BACKWARD;
+	r->in_order = p.advice.kind == ACCESS_SEQUENTIAL &&
+		      p.advice.span >= least(p.advice.edge, CHUNK_MAX);
+	if (s->used_ms >= s->paused_until_ms)
+		plan_run(&p);
+	return stream_read_attach(s, r);
+}
+
+void read_streams_forget(struct read_streams *all, uint64_t id)
+{
+	struct read_stream *s = map_get(&all->by_id, id);
+
+	if (s)
+		stream_free(s);
+}
+
+struct read_streams *read_streams_new(struct loop *loop, struct loops *loops,
+				      uint64_t memory)
+{
+	struct read_streams *all = mem_alloc(sizeof(*all));
+
+	all->loop = loop;
+	all->loops = loops;
+	all->memory = memory;
+	map_init(&all->by_id);
+	list_init(&all->streams);
+	list_init(&all->chunks);
+	list_init(&all->sweep.link);
+	return all;
+}
+
+void read_streams_free(struct read_streams *all)
+{
+	streams_trim(all, 0);
+	assert(!all->held);
+	loop_timer_stop(&all->sweep);
+	map_close(&all->by_id);
+	free(all);
+}

@@ -1,0 +1,71 @@
+/*
+ * Read-ahead from workers into the memory of the fuse process.
+ *
+ * The kernel's own window stays small, because it also reads that much around
+ * each page fault, and direct I/O has none.  Here the reads of each version of
+ * a file are classified (core/policy/access_pattern.h), and the bytes that will
+ * follow are requested in parallel, in *chunks*.  A version never changes, so
+ * chunks need no invalidation.
+ *
+ * A chunk is freed when it has been read, when the file is closed, and when its
+ * reader has left.  A run of reads gets no more memory than stays free, so busy
+ * readers end up with equal shares.
+ *
+ * No error is reported from here: the caller then reads for itself.
+ *
+ * Call all functions on the first loop.
+ */
+#pragma once
+
+#include <sys/uio.h>
+
+#include "fuse/common/loops.h"
+
+/* Chunks consist of whole pages, as workers fetch and verify them. */
+#define STREAM_PAGE (UINT64_C(128) << 10)
+
+enum { STREAM_PARTS = 9 }; /* the pages that a read of 1 MiB can touch */
+
+struct read_streams;
+
+/* `memory` is the limit for all chunks, in bytes. */
+struct read_streams *read_streams_new(struct loop *loop, struct loops *loops,
+				      uint64_t memory);
+/* All reads must have ended. */
+void read_streams_free(struct read_streams *all);
+/* Call when the last descriptor of a version is closed. */
+void read_streams_forget(struct read_streams *all, uint64_t id);
+
+/* Call when a declined read has succeeded, since it shows what is cached. */
+void read_streams_note_reply(struct read_streams *all,
+			     const struct client_read *read);
+
+enum stream_result {
+	STREAM_DECLINED, /* The read has ended without the bytes. */
+	STREAM_READY,    /* `parts` has them until stream_read_end(). */
+	STREAM_PENDING,  /* `done` will be called with one of the others. */
+};
+
+/* The caller zeroes it, and sets the fields down to `done`. */
+struct stream_read {
+	uint64_t id, length; /* of the version */
+	uint64_t offset;
+	size_t len; /* not 0, and within the file */
+	bool opens; /* as in struct client_read */
+	void (*done)(struct stream_read *r, enum stream_result result);
+
+	bool in_order; /* It belongs to a long or complete pass over the file.
+			*/
+	bool missed;   /* as in struct client_read */
+	unsigned n_parts;
+	struct iovec parts[STREAM_PARTS]; /* Any thread may read the bytes. */
+
+	/* private */
+	struct stream_chunk *chunks[STREAM_PARTS];
+	struct list link;
+};
+
+enum stream_result stream_read_begin(struct read_streams *all,
+				     struct stream_read *r) MUST_CHECK;
+/* Releases the parts of a ready read, or cancels a pending one. */
+void stream_read_end(struct stream_read *r);

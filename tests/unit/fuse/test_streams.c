@@ -1,0 +1,261 @@
+/* Read-ahead in the fuse process, over a double of common/loops.h. */
+#include "lib/test.h"
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "fuse/read/streams.h"
+#include "lib/sim.h"
+
+#define KIB    UINT64_C(1024)
+#define MIB    (KIB * KIB)
+#define PAGE   STREAM_PAGE
+#define MEMORY (96 * MIB)
+
+enum { MARK = 4096 }; /* Only the first word of this many bytes is set. */
+
+static struct fixture {
+	struct loop *loop;
+	struct read_streams *all;
+	uint64_t length;
+	bool uncached, unsettled, failing;
+	struct loops_read *flying[1024];
+	unsigned n_flying, calls, striped, cancelled, trips, declined;
+	uint64_t bytes;
+} f;
+
+void loops_read(struct loops *l ATTR_UNUSED, struct loops_read *r)
+{
+	assert_true(r->read.offset + r->read.len <= f.length);
+	f.flying[f.n_flying++] = r;
+	f.calls++;
+	f.striped += r->striped;
+	f.bytes += r->read.len;
+}
+
+void loops_cancel(struct loops_read *r ATTR_UNUSED)
+{
+	f.cancelled++;
+}
+
+static void answer(unsigned i)
+{
+	struct loops_read *r = f.flying[i];
+	uint64_t *words = r->read.buf = r->read.get_buffer(&r->read);
+
+	f.flying[i] = f.flying[--f.n_flying];
+	for (size_t at = 0; at < r->read.len; at += MARK)
+		words[at / 8] =
+			f.failing ? 0 : r->read.id + r->read.offset + at;
+	r->read.cached_to = f.uncached ? 0 : f.length;
+	r->read.unsettled = f.unsettled;
+	r->done(r, f.failing ? -EIO : (ssize_t)r->read.len);
+}
+
+static void round_trip(void)
+{
+	f.trips++;
+	while (f.n_flying)
+		answer(0);
+}
+
+static void on_done(struct stream_read *r, enum stream_result result)
+{
+	uint64_t at = r->offset;
+
+	r->done = NULL;
+	if (result == STREAM_DECLINED) {
+		f.declined++;
+		return;
+	}
+	for (unsigned i = 0; i < r->n_parts; i++)
+		for (size_t n = 0; n < r->parts[i].iov_len;
+		     n += MARK, at += MARK)
+			assert_int_equal(
+				((uint64_t *)r->parts[i].iov_base)[n / 8],
+				r->id + at);
+	assert_int_equal(at, r->offset + r->len);
+	stream_read_end(r);
+}
+
+/* r->done is NULL once the read has ended. */
+static void begin(struct stream_read *r, uint64_t id, uint64_t at, size_t len)
+{
+	enum stream_result result;
+
+	*r = (struct stream_read){ .id = id,
+				   .length = f.length,
+				   .offset = at,
+				   .len = len,
+				   .done = on_done };
+	result = stream_read_begin(f.all, r);
+	if (result != STREAM_PENDING)
+		on_done(r, result);
+}
+
+static void read_range(uint64_t id, uint64_t at, uint64_t len, size_t step)
+{
+	struct stream_read r;
+
+	for (size_t n; len; at += n, len -= n) {
+		n = len < step ? len : step;
+		begin(&r, id, at, n);
+		if (r.done)
+			round_trip();
+		assert_null(r.done);
+	}
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	f = (struct fixture){ .loop = sim_new(), .length = 256 * MIB + MARK };
+	f.all = read_streams_new(f.loop, NULL, MEMORY);
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	round_trip();
+	read_streams_free(f.all);
+	sim_free(f.loop);
+	return 0;
+}
+
+static void a_stream_gets_12_mib_per_round_trip(void **state ATTR_UNUSED)
+{
+	static const size_t steps[] = { PAGE, MIB, MIB - MARK, 32 * KIB };
+
+	for (unsigned i = 0; i < ARRAY_SIZE(steps); i++) {
+		f.bytes = f.trips = f.declined = f.calls = f.striped = 0;
+		read_range(1 + i, 0, f.length, steps[i]);
+		assert_in_range(f.trips + f.declined, 8, 256 / 12);
+		assert_int_equal(f.bytes, f.length);
+		assert_in_range(f.calls, 257, 270);
+		assert_true(f.striped > 240);
+	}
+}
+
+static void uncached_bytes_are_requested_in_order(void **state ATTR_UNUSED)
+{
+	f.uncached = true;
+	read_range(1, 0, 16 * MIB, PAGE);
+	assert_int_equal(f.striped, 0);
+	assert_in_range(f.bytes, 17 * MIB, 18 * MIB);
+}
+
+static void a_backward_reader_gets_read_ahead(void **state ATTR_UNUSED)
+{
+	for (uint64_t at = 32 * MIB; at; at -= PAGE / 2)
+		read_range(1, at - PAGE / 2, PAGE / 2, PAGE);
+	assert_in_range(f.trips + f.declined, 1, 32);
+	assert_in_range(f.bytes, 31 * MIB, 32 * MIB);
+}
+
+static void a_medium_file_takes_one_call(void **state ATTR_UNUSED)
+{
+	f.length = 700 * KIB;
+	read_range(1, 0, f.length, PAGE);
+	assert_int_equal(f.calls + f.declined, 1);
+}
+
+static void random_reads_get_none(void **state ATTR_UNUSED)
+{
+	unsigned seed = 1;
+
+	f.length = 100000 * MIB;
+	for (unsigned i = 0; i < 1000; i++)
+		read_range(1, (uint64_t)(rand_r(&seed) % 700000) * PAGE, PAGE,
+			   PAGE);
+	assert_int_equal(f.calls, 0);
+}
+
+static void failed_and_unsettled_chunks_serve_nobody(void **state ATTR_UNUSED)
+{
+	for (unsigned id = 1; id <= 2; id++) {
+		f.calls = f.declined = 0;
+		*(id == 1 ? &f.failing : &f.unsettled) = true;
+		read_range(id, 0, 32 * PAGE, PAGE);
+		assert_int_equal(f.declined, 32);
+		assert_in_range(f.calls, 1, 3);
+		f.failing = f.unsettled = false;
+		sim_run(f.loop, 1000);
+		read_range(id, 32 * PAGE, 32 * PAGE, PAGE);
+		assert_int_equal(f.declined, 32);
+	}
+}
+
+static void closed_and_idle_files_lose_their_chunks(void **state ATTR_UNUSED)
+{
+	read_range(1, 0, 8 * MIB, PAGE);
+	read_streams_forget(f.all, 1);
+	assert_true(f.cancelled && f.cancelled == f.n_flying);
+	round_trip();
+	f.cancelled = 0;
+	read_range(2, 0, 8 * MIB, PAGE);
+	sim_run(f.loop, 12000);
+	assert_true(f.cancelled && f.cancelled == f.n_flying);
+}
+
+static void many_streams_share_the_memory(void **state ATTR_UNUSED)
+{
+	for (uint64_t at = 0; at < 48 * MIB; at += PAGE) {
+		if (at == 40 * MIB)
+			f.declined = 0;
+		for (unsigned id = 1; id <= 32; id++)
+			read_range(id, at, PAGE, PAGE);
+	}
+	assert_int_equal(f.declined, 0);
+	assert_true(f.bytes <= 48 * MIB * 32 + MEMORY);
+}
+
+static void abandoned_chunks_give_way(void **state ATTR_UNUSED)
+{
+	for (unsigned id = 1; id <= 32; id++)
+		read_range(id, 0, 8 * MIB, PAGE);
+	read_range(99, 0, 128 * MIB, PAGE);
+	f.trips = f.declined = 0;
+	read_range(99, 128 * MIB, 128 * MIB, PAGE);
+	assert_in_range(f.trips + f.declined, 1, 10);
+}
+
+static void any_order_of_events_gives_the_right_bytes(void **state ATTR_UNUSED)
+{
+	struct stream_read reads[12] = { 0 }, *r;
+	unsigned seed = 1, who, event;
+	uint64_t at, len;
+
+	for (unsigned i = 0; i < 40000; i++) {
+		who = (unsigned)rand_r(&seed) % ARRAY_SIZE(reads);
+		event = (unsigned)rand_r(&seed) % 200;
+		r = &reads[who];
+		len = (uint64_t)(1 + rand_r(&seed) % (who % 2 ? 256 : 32)) *
+		      MARK;
+		at = who < 3 ? r->offset - len : r->offset + r->len;
+		if (event < 4 || at > f.length - len)
+			at = (uint64_t)(rand_r(&seed) % 60000) * MARK;
+		f.failing = event == 4;
+		if (event == 5)
+			read_streams_forget(f.all, 1 + who % 3);
+		if (event < 12)
+			sim_run(f.loop, 500);
+		if (event > 190 && r->done)
+			stream_read_end(r);
+		if (event > 190 || !r->done)
+			begin(r, 1 + who % 3, at, len);
+		else
+			answer((unsigned)rand_r(&seed) % f.n_flying);
+	}
+	round_trip();
+	assert_true(f.calls > 1000);
+}
+
+TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
+	  TEST_WITH(uncached_bytes_are_requested_in_order),
+	  TEST_WITH(a_backward_reader_gets_read_ahead),
+	  TEST_WITH(a_medium_file_takes_one_call),
+	  TEST_WITH(random_reads_get_none),
+	  TEST_WITH(failed_and_unsettled_chunks_serve_nobody),
+	  TEST_WITH(closed_and_idle_files_lose_their_chunks),
+	  TEST_WITH(many_streams_share_the_memory),
+	  TEST_WITH(abandoned_chunks_give_way),
+	  TEST_WITH(any_order_of_events_gives_the_right_bytes))
