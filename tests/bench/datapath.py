@@ -171,7 +171,7 @@ class Bench:
                 system.cluster.fs("load", "/" + case.data, seconds=300)
                 settle(self.world, system)
         runs = [(s, case.measure(self, s, case, self.sets[case.data]))
-                for s in systems]
+                for s in reversed(systems)]
         for turn in range(1 + self.world.rounds):
             for system, run in runs:
                 if (row := next(run, None)) and turn:

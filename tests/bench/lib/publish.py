@@ -64,6 +64,8 @@ def headline(results):
 
 
 def lost_rows(results):
+    if not any(best_of(result["rows"], RIVALS) for result in results):
+        return "No rival was measured.\n"
     lines = []
     for result in results:
         for ours, case in our_rows(result):

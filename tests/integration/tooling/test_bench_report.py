@@ -92,6 +92,8 @@ def test_the_readme_names_lost_rows_and_mixes_no_commits(tmp_path):
     text = page.read_text()
     assert "| big | cold | geesefs | 0.50 |" in text and "| small |" not in text
     assert "stale" not in text and text.endswith(kept)
+    assert publish.lost_rows([result_of("big", {"acached": [1.0]})]) == \
+        "No rival was measured.\n"
 
 
 def test_the_published_benchmarks_are_those_that_the_pages_show():
