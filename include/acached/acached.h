@@ -191,6 +191,19 @@ struct acached_item {
 int64_t acached_read_many(struct acached *cluster, struct acached_item *items,
 			  size_t size, size_t n);
 
+/* The bytes from `start` up to, but not including, `end`.  A negative value
+ * counts from the end of the file.  Both are clipped to the file. */
+struct acached_range {
+	int64_t start, end;
+};
+
+/* Like acached_read_many(), but reads only ranges[i] of items[i], whose
+ * `length` is then that of the clipped range.  Two items with the same path may
+ * see different versions.  Available since 0.4.0. */
+int64_t acached_read_ranges(struct acached *cluster, struct acached_item *items,
+			    size_t size, const struct acached_range *ranges,
+			    size_t n);
+
 /* Releases a buffer that acached_read_many() allocated; does nothing for NULL.
  * The library keeps up to 64 MiB of released buffers for reuse. */
 void acached_free(void *buf);
@@ -252,6 +265,14 @@ int acached_list_next(struct acached_list *list, const char **name,
 
 /* Closes the listing; does nothing for NULL. */
 void acached_list_close(struct acached_list *list);
+
+/* ---- leases ---- */
+
+/* A process that looks up many paths caches names under leases.  This gives
+ * them back, as exit() and acached_disconnect() do.  Call it before _exit() or
+ * exec, or else a change of those names may wait for 5 s.  All objects stay
+ * usable.  Not for signal handlers.  Available since 0.4.0. */
+void acached_release_leases(void);
 
 /* ---- errors ---- */
 

@@ -20,10 +20,12 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "client/held_leases.h"
 #include "client/operations.h"
+#include "runtime/pid_space.h"
 #include "runtime/timeout.h"
 
 #define LOG_MODULE "client"
@@ -55,10 +57,11 @@ struct key_state {
 struct leases {
 	struct loop *loop;
 	struct leases_options o;
-	uint64_t until_ms; /* when the lease expires */
-	bool unsupported;  /* the masters are too old for leases */
-	bool refused;      /* a rejected renewal has been logged */
-	bool late;         /* renew_reply.late of the last reply */
+	uint64_t pid_space; /* of a program */
+	uint64_t until_ms;  /* when the lease expires */
+	bool unsupported;   /* the masters are too old for leases */
+	bool refused;       /* a rejected renewal has been logged */
+	bool late;          /* renew_reply.late of the last reply */
 
 	struct key_state all; /* applies to every key */
 	struct key_state *keys;
@@ -461,12 +464,18 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply);
 static void send_renew(struct leases *l, struct renew_request req,
 		       cluster_done_fn done)
 {
-	const struct client_operation operation = {
+	struct client_operation operation = {
 		.method = RPC_MASTER_METHOD(renew),
 		.endless = true,
-		.request.renew = req,
 	};
 
+	if (l->o.program_renewed) {
+		req.program = req.session;
+		req.session = 0;
+		req.pid_space = l->pid_space;
+		req.pid = (uint32_t)getpid();
+	}
+	operation.request.renew = req;
 	l->calling = true;
 	l->sent_ms = now_ms(l);
 	client_run(l->o.client, &l->call, operation, done);
@@ -581,6 +590,10 @@ static void on_renewed(struct cluster_call *call, int code, const void *reply)
 		l->until_ms = 0;
 	}
 	mutex_unlock_optional(l->o.lock);
+	if (l->o.program_renewed)
+		l->o.program_renewed(l->o.owner, code);
+	if (l->closed)
+		return;
 	if (!code || code == -ECANCELED) {
 		renew(l);
 		return;
@@ -599,6 +612,7 @@ struct leases *leases_new(struct loop *loop, const struct leases_options *o)
 
 	l->loop = loop;
 	l->o = *o;
+	l->pid_space = o->program_renewed ? pid_space() : 0;
 	l->keys = mem_array(LEASE_SLOTS, sizeof(*l->keys));
 	held_leases_init(&l->held);
 	list_init(&l->ack_timer.link);

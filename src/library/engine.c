@@ -17,7 +17,9 @@
 
 #include "base/mem.h"
 #include "library/file.h"
+#include "library/library.h"
 #include "library/memory.h"
+#include "library/path_cache.h"
 #include "rpc/transport.h"
 #include "runtime/lock.h"
 #include "runtime/loop_uv.h"
@@ -127,12 +129,19 @@ static void on_disconnected(struct timer *t)
 }
 
 /* The timer gives the connections a loop iteration to free their TLS state. */
+static void on_released_for_exit(void *engine)
+{
+	struct engine *e = engine;
+
+	client_stop(e->client);
+	loop_timer_start(e->loop, &e->exit_timer, 1, on_disconnected);
+}
+
 static void on_exit_task(struct task *t)
 {
 	struct engine *e = container_of(t, struct engine, exit);
 
-	client_stop(e->client);
-	loop_timer_start(e->loop, &e->exit_timer, 1, on_disconnected);
+	path_cache_release(e->paths, on_released_for_exit, e);
 }
 
 /*
@@ -160,6 +169,35 @@ static void before_openssl_cleanup(void)
 			;
 	}
 	mutex_unlock(&lock);
+}
+
+static void on_released(void *semaphore)
+{
+	sem_post(semaphore);
+}
+
+static void on_release(struct task *t)
+{
+	struct engine *e = container_of(t, struct engine, release);
+
+	path_cache_release(e->paths, on_released, &e->released);
+}
+
+/* Call with engine_lock() held. */
+static void engine_release_leases(struct engine *e)
+{
+	loop_post(e->loop, &e->release, on_release);
+	engine_must_wait(&e->released);
+}
+
+void acached_release_leases(void)
+{
+	LIBRARY_DEFERS_CANCEL;
+
+	engine_lock();
+	for (struct list *at = engines.next; at != &engines; at = at->next)
+		engine_release_leases(list_entry(at, struct engine, link));
+	engine_unlock();
 }
 
 /* ---- the thread ---- */
@@ -240,6 +278,7 @@ static void make_client(struct engine *e, const char *host, uint64_t wait_ms)
 	     one = strtok_r(NULL, ",", &save))
 		list[n++] = one;
 	e->client = client_new(e->loop, &options);
+	e->paths = path_cache_new(e->loop, e->client);
 	free(addresses);
 }
 
@@ -295,6 +334,7 @@ struct engine *engine_new(const char *masters, struct login *login,
 	list_init(&e->idle);
 	sem_init(&e->paused, 0, 0);
 	sem_init(&e->resume, 0, 0);
+	sem_init(&e->released, 0, 0);
 	sem_init(&e->disconnected, 0, 0);
 	list_init(&e->exit_timer.link);
 	/* No disk threads: the calling threads read granted files. */
@@ -323,6 +363,7 @@ void engine_free(struct engine *e)
 
 	if (e->thread) {
 		list_remove(&e->link);
+		engine_release_leases(e);
 		loop_post(e->loop, &e->stop, on_stop);
 		workpool_close(e->thread);
 	}
@@ -331,11 +372,13 @@ void engine_free(struct engine *e)
 	client_close(e->client);
 	transport_real_close(e->loop);
 	loop_uv_free(e->loop);
+	path_cache_free(e->paths);
 	workpool_close(e->disk);
 	while ((link = list_pop_front(&e->idle)))
 		free(link);
 	sem_destroy(&e->paused);
 	sem_destroy(&e->resume);
+	sem_destroy(&e->released);
 	sem_destroy(&e->disconnected);
 	if (!engine_is_exiting()) /* It would use OpenSSL. */
 		login_free(e->login);

@@ -17,6 +17,7 @@
 struct engine {
 	struct loop *loop;
 	struct client *client;
+	struct path_cache *paths;
 	char *masters;       /* comma-separated addresses */
 	struct login *login; /* NULL: only the uid, on Unix sockets */
 	/* If the certificate is from a mountpoint: its device, and the path of
@@ -36,6 +37,8 @@ struct engine {
 	struct timer in_use_timer; /* reports open files to workers */
 	struct task pause;         /* during fork() */
 	sem_t paused, resume;
+	struct task release;
+	sem_t released;
 	struct task exit; /* during exit() */
 	struct timer exit_timer;
 	sem_t disconnected;

@@ -1,12 +1,12 @@
 /*
  * Looks up, opens and reads batches of files for libacached.
  *
- * The library's background thread (the engine) looks up the paths at the
- * master, with a limited number of lookups in flight, and then opens each file
- * at its worker.  For a file cached on this host the worker returns a grant (a
- * descriptor), which the calling thread reads.  In a container, that thread
- * opens the file on the mountpoint instead (mountpoint_file.h).  The engine's
- * thread reads all other files from their workers.
+ * The library's background thread (the engine) looks up the paths
+ * (path_cache.h), with a limited number of lookups in flight, and then opens
+ * each file at its worker.  For a file cached on this host the worker returns a
+ * grant (a descriptor), which the calling thread reads.  In a container, that
+ * thread opens the file on the mountpoint instead (mountpoint_file.h).  The
+ * engine's thread reads all other files from their workers.
  *
  * Failures: if a file is replaced meanwhile, its path is revalidated against
  * the storage and the fetch restarts.  If a descriptor cannot be read, the data
@@ -30,9 +30,10 @@
 
 #include "base/mem.h"
 #include "client/granted.h"
-#include "client/operations.h"
 #include "core/path_walk.h"
+#include "library/library.h"
 #include "library/memory.h"
+#include "library/path_cache.h"
 #include "runtime/lock.h"
 
 enum {
@@ -83,11 +84,12 @@ struct fetch_op {
 	uint64_t stale;        /* the id of the last version that was stale */
 	struct path_walk walk; /* its path is item->path */
 	bool name_by_name;     /* searching the path's directories for a link */
-	uint64_t wanted;       /* bytes to read, from the start of the file */
+	uint64_t wanted;       /* bytes to read, from the start of the range */
+	bool read_opens;       /* the next read takes the place of the open */
 	bool owns_buf;         /* item->buf was allocated here */
 	enum { OP_STAT, OP_OPEN, OP_READ } at;
 	union {
-		struct cluster_call stat;
+		struct path_lookup stat;
 		struct client_open open;
 		struct client_read read;
 	};
@@ -220,10 +222,12 @@ static void op_read(struct fetch_op *op)
 	op->read = (struct client_read){
 		.id = item->attr.id,
 		.length = item->attr.length,
-		.offset = item->got,
+		.offset = item->offset + item->got,
 		.buf = (char *)item->buf + item->got,
 		.len = left < READ_BYTES ? left : READ_BYTES,
+		.opens = op->read_opens,
 	};
+	op->read_opens = false;
 	client_read(op->batch->engine->client, &op->read, on_read);
 }
 
@@ -232,7 +236,7 @@ static void op_read_first(struct fetch_op *op)
 	struct fetch_item *item = op->item;
 
 	op->at = OP_READ;
-	op->wanted = item->attr.length;
+	op->wanted = item->len;
 	if (op->batch->what == FETCH_OPEN && op->wanted > FETCH_FIRST)
 		op->wanted = FETCH_FIRST;
 	op->batch->bytes += op->wanted;
@@ -280,6 +284,18 @@ static void on_open(struct client_open *open, int code)
 		op_opened(op, open->near);
 }
 
+/* Only an `open` keeps an uncached version that is being replaced.  So a file
+ * needs one if it has been stale before, or if more will be read later. */
+static bool op_read_can_open(const struct fetch_op *op)
+{
+	const struct attr *a = &op->item->attr;
+
+	return !op->stale &&
+	       (op->batch->what == FETCH_BYTES || a->length <= FETCH_FIRST) &&
+	       client_read_can_open(op->batch->engine->client, a->id,
+				    a->length);
+}
+
 static void op_open(struct fetch_op *op)
 {
 	const struct fetch_item *item = op->item;
@@ -287,6 +303,13 @@ static void op_open(struct fetch_op *op)
 
 	if (client_grant_open(c, item->attr.id)) {
 		op_opened(op, false);
+		return;
+	}
+	if (op_read_can_open(op)) {
+		client_opens_without_replica(c, item->attr.id,
+					     item->attr.length);
+		op->read_opens = true;
+		op_read_first(op);
 		return;
 	}
 	op->at = OP_OPEN;
@@ -298,6 +321,26 @@ static void op_open(struct fetch_op *op)
 }
 
 /* ---- resolving the path ---- */
+
+static uint64_t clip_bound(int64_t bound, uint64_t length)
+{
+	const uint64_t far = bound < 0 ? -(uint64_t)bound : (uint64_t)bound;
+	const uint64_t clipped = far < length ? far : length;
+
+	return bound < 0 ? length - clipped : clipped;
+}
+
+static void item_set_attr(struct fetch_item *item, const struct attr *a)
+{
+	const struct acached_range *r = item->range;
+	const uint64_t end = r ? clip_bound(r->end, a->length) : a->length;
+
+	item->attr = *a;
+	item->attr.version = (schema_bytes){ 0 };
+	item->attr.target = (schema_bytes){ 0 };
+	item->offset = r ? clip_bound(r->start, a->length) : 0;
+	item->len = end > item->offset ? end - item->offset : 0;
+}
 
 /* A ticket or grant from an earlier open would outlast a chmod, so the new
  * attributes must have a ticket too. */
@@ -313,9 +356,9 @@ static void op_found(struct fetch_op *op)
 	else if (!item->attr.ticket &&
 		 client_is_restricted(op->batch->engine->client))
 		op_end(op, -EACCES, NULL);
-	else if (item->buf && item->room < item->attr.length)
+	else if (item->buf && item->room < item->len)
 		op_end(op, -ENOBUFS, NULL);
-	else if (item->attr.length == 0)
+	else if (item->len == 0)
 		op_end(op, 0, NULL);
 	else
 		op_open(op);
@@ -348,11 +391,9 @@ static size_t op_lookup_len(const struct fetch_op *op)
 
 /* The master follows no links, so -ENOTDIR may mean that a directory of the
  * path is a link.  The names are then looked up one by one, from the root. */
-static void on_stat(struct cluster_call *call, int code, const void *reply)
+static void on_stat(struct path_lookup *l, int code, const struct attr *a)
 {
-	struct fetch_op *op = container_of(call, struct fetch_op, stat);
-	const struct stat_reply *r = reply;
-	struct fetch_item *item = op->item;
+	struct fetch_op *op = container_of(l, struct fetch_op, stat);
 	const size_t end = op_lookup_len(op);
 
 	if (code == -ENOTDIR && !op->name_by_name) {
@@ -360,40 +401,33 @@ static void on_stat(struct cluster_call *call, int code, const void *reply)
 		path_walk_rewind(&op->walk);
 		op_stat(op, false);
 	} else if (code) {
-		op_end(op, code, &call->err);
-	} else if (S_ISLNK(r->attr.mode)) {
+		op_end(op, code, &l->call.err);
+	} else if (S_ISLNK(a->mode)) {
 		op->name_by_name = false;
-		op_walk_on(op,
-			   path_walk_follow(&op->walk, end, r->attr.target.ptr,
-					    r->attr.target.len));
+		op_walk_on(op, path_walk_follow(&op->walk, end, a->target.ptr,
+						a->target.len));
 	} else if ((code = path_walk_advance(&op->walk, end,
-					     S_ISDIR(r->attr.mode))) <= 0) {
+					     S_ISDIR(a->mode))) <= 0) {
 		op_walk_on(op, code);
 	} else {
 		op->name_by_name = false;
-		item->attr = r->attr;
-		item->attr.version = (schema_bytes){ 0 };
-		item->attr.target = (schema_bytes){ 0 };
+		item_set_attr(op->item, a);
 		op_found(op);
 	}
 }
 
 static void op_stat(struct fetch_op *op, bool refresh)
 {
-	struct client *c = op->batch->engine->client;
-	const size_t len = op_lookup_len(op);
-	char *dir;
-
 	if (op->batch->stopped) {
 		op_end(op, -ECANCELED, NULL);
 		return;
 	}
-	dir = op->item->path[len] ? mem_strn(op->item->path, len) : NULL;
 	op->at = OP_STAT;
-	refresh |= op->item->refresh;
-	client_run(c, &op->stat,
-		   client_stat(dir ? dir : op->item->path, refresh), on_stat);
-	free(dir);
+	op->stat.path = op->item->path;
+	op->stat.len = op_lookup_len(op);
+	op->stat.refresh = refresh || op->item->refresh;
+	op->stat.done = on_stat;
+	path_cache_lookup(op->batch->engine->paths, &op->stat);
 }
 
 /* ---- the batch ---- */
@@ -402,7 +436,7 @@ static void op_cancel(struct fetch_op *op)
 {
 	switch (op->at) {
 	case OP_STAT:
-		client_cancel(&op->stat);
+		path_cache_cancel(&op->stat);
 		return;
 	case OP_OPEN:
 		client_open_cancel(&op->open);
@@ -424,7 +458,7 @@ static struct fetch_op *op_new(struct fetch_batch *b, struct fetch_item *item)
 	op->stale = 0;
 	path_walk_start(&op->walk, item->path);
 	op->name_by_name = false;
-	op->owns_buf = false;
+	op->owns_buf = op->read_opens = false;
 	op->at = OP_STAT;
 	list_push_back(&b->ops, &op->link);
 	return op;
@@ -455,6 +489,8 @@ static void batch_start_items(struct fetch_batch *b, size_t in_flight,
 		item->by_worker = true;
 		op_read_first(op_new(b, item));
 	}
+	if (b->next == 0 && !engine_is_exiting())
+		path_cache_expect(b->engine->paths, b->n);
 	for (; b->next < b->n &&
 	       (b->stopped || (in_flight < MAX_FILES && b->bytes < MAX_BYTES));
 	     in_flight++)
@@ -496,10 +532,25 @@ static void batch_advance(struct task *t)
 
 /* ---- the calling thread ---- */
 
+static bool read_by_mountpoint(const struct engine *e,
+			       const struct fetch_item *item, void *buf)
+{
+	struct mountpoint_file *f;
+	bool ok;
+
+	if (item->len == item->attr.length)
+		return mountpoint_file_read_whole(e, item->path, &item->attr,
+						  buf);
+	f = mountpoint_file_open(e, item->path, &item->attr);
+	ok = f && mountpoint_file_read(f, buf, item->len, item->offset);
+	mountpoint_file_close(f);
+	return ok;
+}
+
 /* Returns false if the data has to be read from the worker instead. */
 static bool read_granted(const struct fetch_batch *b, struct fetch_item *item)
 {
-	const size_t len = item->attr.length;
+	const size_t len = item->len;
 	void *buf;
 	bool ok;
 
@@ -511,12 +562,12 @@ static bool read_granted(const struct fetch_batch *b, struct fetch_item *item)
 	buf = item->buf ? item->buf : memory_get(len);
 	if (item->grant) {
 		ok = buf &&
-		     client_grant_read(item->grant, buf, len, 0, len) >= 0;
+		     client_grant_read(item->grant, buf, len, item->offset,
+				       item->attr.length) >= 0;
 		client_grant_put(item->grant);
 		item->grant = NULL;
 	} else {
-		ok = buf && mountpoint_file_read_whole(b->engine, item->path,
-						       &item->attr, buf);
+		ok = buf && read_by_mountpoint(b->engine, item, buf);
 	}
 	if (ok) {
 		item->buf = buf;

@@ -11,7 +11,7 @@
 enum fetch_what {
 	FETCH_STAT,  /* its attributes */
 	FETCH_OPEN,  /* also a local descriptor, or else its first bytes */
-	FETCH_BYTES, /* also all its bytes */
+	FETCH_BYTES, /* also the bytes of its range */
 };
 
 #define FETCH_FIRST (256u << 10) /* bytes that FETCH_OPEN reads */
@@ -24,11 +24,13 @@ struct fetch_item {
 	 * memory_get(), and the caller owns it on success. */
 	void *buf;
 	uint64_t room;
+	const struct acached_range *range; /* NULL: the whole file */
 	bool refresh; /* the master checks the storage first */
 
-	int code;         /* 0, or a negative error code */
-	struct attr attr; /* `version` and `target` are empty */
-	uint64_t got;     /* bytes in `buf` */
+	int code;             /* 0, or a negative error code */
+	struct attr attr;     /* `version` and `target` are empty */
+	uint64_t offset, len; /* of the range in this version */
+	uint64_t got;         /* bytes in `buf` */
 	/* FETCH_OPEN: a descriptor of the file, if it is cached on this host.
 	 * The caller releases it. */
 	struct client_grant *grant;

@@ -8,7 +8,9 @@ liblibrary_a_SOURCES += %D%/list.c
 liblibrary_a_SOURCES += %D%/many.c
 liblibrary_a_SOURCES += %D%/memory.c %D%/memory.h
 liblibrary_a_SOURCES += %D%/mountpoint_file.c %D%/mountpoint_file.h
-liblibrary_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(CRYPTO_CFLAGS)
+liblibrary_a_SOURCES += %D%/path_cache.c %D%/path_cache.h
+liblibrary_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(CRYPTO_CFLAGS) \
+	$(XXHASH_CFLAGS)
 
 acachedincludedir = $(includedir)/acached
 acachedinclude_HEADERS = include/acached/acached.h

@@ -1,5 +1,5 @@
 /* The functions of libacached that take paths and keep no handle:
- * acached_stat() and acached_read_many(). */
+ * acached_stat(), acached_read_many() and acached_read_ranges(). */
 
 #include <errno.h>
 #include <stdlib.h>
@@ -99,6 +99,13 @@ static void read_all(struct read_many *m, struct acached *c,
 int64_t acached_read_many(struct acached *c, struct acached_item *items,
 			  size_t size, size_t n)
 {
+	return acached_read_ranges(c, items, size, NULL, n);
+}
+
+int64_t acached_read_ranges(struct acached *c, struct acached_item *items,
+			    size_t size, const struct acached_range *ranges,
+			    size_t n)
+{
 	LIBRARY_DEFERS_CANCEL;
 	struct read_many m = { 0 };
 	struct acached_item *item;
@@ -117,11 +124,13 @@ int64_t acached_read_many(struct acached *c, struct acached_item *items,
 					    "that needs a newer libacached");
 	}
 	m.at = mem_array(n, sizeof(*m.at));
+	for (i = 0; ranges && i < n; i++)
+		m.at[i].range = &ranges[i];
 	read_all(&m, c, items, size, n);
 	for (i = 0; i < n; i++) {
 		item = item_at(items, size, i);
 		item->buf = m.at[i].buf;
-		item->length = m.at[i].attr.length;
+		item->length = m.at[i].len;
 		item->error = m.at[i].code ? library_errno(m.at[i].code) : 0;
 		free(m.at[i].path);
 	}

@@ -17,6 +17,7 @@ static void renew_prepare(struct guarded *g)
 	struct renew_request *req = &g->request.renew;
 
 	req->session = guard_private_id(g, GUARD_ID_SESSION, req->session);
+	req->program = guard_private_id(g, GUARD_ID_SESSION, req->program);
 }
 
 const struct guard_rule guard_rule_renew = {

@@ -42,6 +42,10 @@ struct client_session {
 	struct timer expiry; /* runs once the journal has the session */
 	uint64_t connection; /* of the last renewal */
 
+	bool program; /* its client is the library */
+	pid_t pid;    /* of a program whose exit the leader can see; else 0 */
+	struct timer exit_check;
+
 	struct journal_req record;
 	bool beginning; /* its record is not yet applied */
 
@@ -96,6 +100,8 @@ static inline const struct namespace *sessions_tree(const struct sessions *t)
 
 /* Answers the pending `renew` at once if there is news, and else in time. */
 void session_plan_reply(struct client_session *s);
+/* While the session is behind, ends it as soon as its program has exited. */
+void session_watch_exit(struct client_session *s);
 
 /* session_leases.c */
 

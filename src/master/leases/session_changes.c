@@ -104,6 +104,7 @@ void session_fall_behind(struct client_session *s)
 	s->owed = s->t->o.log->position;
 	if (list_empty(&s->behind))
 		list_push_back(&s->t->behind, &s->behind);
+	session_watch_exit(s);
 	session_plan_reply(s);
 }
 
@@ -272,6 +273,24 @@ static void apply_unlisted(struct sessions *t,
 	sessions_plan_sweep(t);
 }
 
+/* What a program has cached depends on its user's groups and rights. */
+static void apply_user(struct sessions *t, const schema_str *name)
+{
+	struct client_session *s;
+	schema_str own;
+
+	for (struct list *l = t->all.next; l != &t->all; l = l->next) {
+		s = list_entry(l, struct client_session, link);
+		if (!s->program || !s->user_name)
+			continue;
+		own = (schema_str){ s->user_name, strlen(s->user_name) };
+		if (schema_str_same(&own, name)) {
+			reset_session(s);
+			holder_set_add(&t->concerned, s->holder);
+		}
+	}
+}
+
 void sessions_applied(struct sessions *t, const struct journal_record *record,
 		      const struct namespace_result *res)
 {
@@ -279,7 +298,9 @@ void sessions_applied(struct sessions *t, const struct journal_record *record,
 	size_t i;
 
 	t->concerned.words = 0;
-	if (!res->n_changes && !res->changed_all)
+	if (record->type == JOURNAL_user)
+		apply_user(t, &record->user.user.name);
+	else if (!res->n_changes && !res->changed_all)
 		return;
 	if (res->changed_all)
 		apply_unlisted(t, res);

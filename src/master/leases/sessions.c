@@ -9,7 +9,8 @@
  * A client that has not renewed for LEASE_MS has stopped using its cache, by
  * its own clock.  Its session then ends, which counts as acknowledging
  * everything.  A broken connection does not end a session, since the client may
- * still use its cache.
+ * still use its cache.  Only the kernel can tell that a program has exited, and
+ * only on this host.
  *
  * A restricted client is not trusted to acknowledge.  If it does not within
  * ACKNOWLEDGE_MS, its renewals are refused, so that its session ends.
@@ -22,11 +23,21 @@
 #include "base/mem.h"
 #include "master/leases/session.h"
 #include "runtime/metrics.h"
+#include "runtime/pid_space.h"
+#include "runtime/syscalls.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
-enum { RENEW_WAIT_MS = LEASE_MS / 5, ACKNOWLEDGE_MS = LEASE_MS };
+enum {
+	RENEW_WAIT_MS = LEASE_MS / 5,
+	ACKNOWLEDGE_MS = LEASE_MS,
+	EXIT_CHECK_MS = 20,
+	/* A program gets a session only while fewer holders are taken.  Those
+	 * include ended sessions until the next sweep, so this also bounds the
+	 * journal records of short programs. */
+	PROGRAM_HOLDERS = 4096,
+};
 
 /* ---- replies to `renew` ---- */
 
@@ -123,6 +134,7 @@ static struct client_session *session_new(struct sessions *t, uint64_t id)
 	list_init(&s->returning);
 	list_init(&s->expiry.link);
 	list_init(&s->reply.link);
+	list_init(&s->exit_check.link);
 	map_init(&s->endings);
 	list_push_back(&t->all, &s->link);
 	map_put(&t->by_id, id, s);
@@ -145,6 +157,8 @@ static void session_unlink(struct client_session *s, int code)
 	struct sessions *t = s->t;
 
 	fail_renew(s, code);
+	loop_timer_stop(&s->exit_check);
+	t->n_programs -= s->program;
 	map_remove(&t->by_id, s->id);
 	list_remove(&s->link);
 	list_remove(&s->behind);
@@ -178,7 +192,10 @@ static void on_expired(struct timer *timer)
 	};
 
 	if (s->n_acks)
-		log_info("changes were delayed by an unreachable mountpoint",
+		log_info(s->program ? "changes were delayed by a program that "
+				      "has stopped or exited"
+				    : "changes were delayed by an unreachable "
+				      "mountpoint",
 			 "session=%016" PRIx64, s->id);
 	session_unlink(s, -EAGAIN);
 	s->t->n_begun--;
@@ -196,6 +213,36 @@ static void expire_in(struct client_session *s, uint64_t ms)
 	if (!s->beginning && !s->t->stopped)
 		loop_timer_start(loop, &s->expiry, at_ms - loop_now_ms(loop),
 				 on_expired);
+}
+
+static bool process_has_exited(pid_t pid)
+{
+	struct sys_process p;
+	const int rv = sys_process_open(&p, pid);
+	const bool exited = rv ? rv == -ESRCH : sys_process_wait(&p, 0);
+
+	sys_process_close(&p);
+	return exited;
+}
+
+static void on_exit_check(struct timer *timer)
+{
+	struct client_session *s =
+		container_of(timer, struct client_session, exit_check);
+
+	if (!s->pid || list_empty(&s->behind))
+		return;
+	if (process_has_exited(s->pid))
+		expire_in(s, 0);
+	else
+		session_watch_exit(s);
+}
+
+void session_watch_exit(struct client_session *s)
+{
+	if (s->pid && !s->t->stopped && list_empty(&s->exit_check.link))
+		loop_timer_start(s->t->o.loop, &s->exit_check, EXIT_CHECK_MS,
+				 on_exit_check);
 }
 
 static void on_begun(struct journal_req *req,
@@ -277,12 +324,44 @@ static bool postpones_expiry(const struct client_session *s,
 	       loop_now_ms(s->t->o.loop) + req->leave_ms > s->expiry.at_ms;
 }
 
+static bool sessions_admit(const struct sessions *t, bool program)
+{
+	const struct holder_set *taken = &t->table.taken;
+	int n = 0;
+
+	if (!program)
+		return t->by_id.used - t->n_programs < SESSIONS_MAX;
+	for (unsigned i = 0; i < taken->words; i++)
+		n += __builtin_popcountll(taken->bits[i]);
+	return n < PROGRAM_HOLDERS;
+}
+
+/* Call for the first renewal on each connection of a program. */
+static void take_program(struct client_session *s, const struct rpc_call *call,
+			 const struct renew_request *req)
+{
+	const pid_t pid = (pid_t)req->pid;
+	const bool visible = rpc_call_peer(call)->local && pid > 0 &&
+			     req->pid_space && req->pid_space == pid_space() &&
+			     !process_has_exited(pid);
+
+	s->pid = visible ? pid : 0;
+	if (s->program)
+		return;
+	s->program = true;
+	s->t->n_programs++;
+	/* Its user may have changed since the last leader told it. */
+	if (s->user_name)
+		s->reset = s->t->o.log->position;
+}
+
 void sessions_renew(struct sessions *t, struct rpc_call *call,
 		    const struct renew_request *req)
 {
 	const uint64_t connection = rpc_session_number(rpc_call_session(call));
 	const struct principal *caller = rpc_call_principal(call);
-	struct client_session *s = map_get(&t->by_id, req->session);
+	const uint64_t id = req->program ? req->program : req->session;
+	struct client_session *s = map_get(&t->by_id, id);
 
 	if (req->leave_ms) {
 		/* A successor of the fuse process may have taken the session
@@ -294,24 +373,29 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 		rpc_reply(call, &(struct renew_reply){ 0 });
 		return;
 	}
-	if (!req->session) {
+	if (!id) {
 		rpc_fail(call, -EINVAL, "0 is not a valid session id");
 		return;
 	}
-	if (!s && t->by_id.used < SESSIONS_MAX)
-		s = session_begin(t, req->session);
+	if (!s && sessions_admit(t, req->program != 0))
+		s = session_begin(t, id);
 	if (!s) {
 		rpc_fail(call, -EUSERS,
-			 "the limit of %d mountpoints with leases is reached",
-			 SESSIONS_MAX);
+			 "the limit of %d %s with leases is reached",
+			 req->program ? PROGRAM_HOLDERS : SESSIONS_MAX,
+			 req->program ? "clients" : "mountpoints");
 		return;
 	}
 	if (principal_is_restricted(caller) && caller->paths.n && !s->scoped)
 		s->scoped = scoped_changes_new(sessions_tree(t), caller->paths);
-	if (caller->role == PRINCIPAL_USER && !s->user_name) {
+	if ((caller->role == PRINCIPAL_USER ||
+	     (req->program && caller->user)) &&
+	    !s->user_name) {
 		s->user_name = mem_strn(caller->name.ptr, caller->name.len);
 		s->user = caller->user;
 	}
+	if (req->program && (!s->program || s->connection != connection))
+		take_program(s, call, req);
 	fail_renew(s, -EAGAIN);
 	s->renew = call;
 	s->reply_by_ms = loop_now_ms(t->o.loop) + RENEW_WAIT_MS;
@@ -334,7 +418,7 @@ static void inherit(void *owner, uint64_t id)
 
 	if (is_lock_session(id))
 		return;
-	/* The journal has about SESSIONS_MAX at most. */
+	/* The journal has about SESSIONS_MAX + PROGRAM_HOLDERS at most. */
 	s = session_new(t, id);
 	assert(s);
 	t->n_begun++;
@@ -376,6 +460,7 @@ void sessions_stop(struct sessions *t)
 	for (l = t->all.next; l != &t->all; l = l->next) {
 		s = list_entry(l, struct client_session, link);
 		loop_timer_stop(&s->expiry);
+		loop_timer_stop(&s->exit_check);
 		fail_renew(s, -ESHUTDOWN);
 		session_release_replies(s, -ESHUTDOWN);
 	}

@@ -145,6 +145,7 @@ static void on_user_set(struct journal_req *journal,
 	} else {
 		namespace_user(journal_namespace(op->term->o.journal),
 			       str_of(op->name), &reply.user);
+		sessions_hold_answer(&op->term->sessions, op->call);
 		rpc_reply(op->call, &reply);
 	}
 	free(op->name);

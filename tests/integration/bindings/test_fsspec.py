@@ -197,3 +197,34 @@ def test_a_failed_read_leaves_nothing_in_a_local_cache(run, cluster, bucket):
     run(script % "errno.EACCES")
     bucket.proxy.clear()
     run(script % "('no error', True)")
+
+
+def test_ranges_are_exact(run, cluster, bucket, tmp_path):
+    data = os.urandom(12 << 20)
+    (tmp_path / "data").write_bytes(data)
+    for name in ("seek", "batch"):
+        bucket.put(name, data)
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    run("""
+        data, starts = Path("data").read_bytes(), [9000001, 3000001, 6000001]
+        wanted = [data[at:at + 200000] for at in starts]
+        with fs.open("/s3/seek") as f:
+            assert [f.seek(at) and f.read(200000) for at in starts] == wanted
+        assert fs.cat_ranges(["/s3/batch"] * 3, starts,
+                             [at + 200000 for at in starts]) == wanted
+        assert fs.cat_file("/s3/batch", -8) == data[-8:]
+
+        small = store("small", data[:300000])
+        with fs.open("/small") as f:
+            assert f.read(3) + f.read(200000) + f.read(200000) == small
+        bounds = [None, 0, 5, -5, 300000, 2**70, -2**70]
+        for end in bounds:
+            wanted = [small[start:end] for start in bounds]
+            assert fs.cat_ranges(["/small"] * 7, bounds, end) == wanted
+            assert [fs.cat_file("/small", at, end) for at in bounds] == wanted
+        found = fs.cat_ranges(["/none", "/small"], 1, 2, on_error="return")
+        assert found[0].errno == errno.ENOENT and found[1] == small[1:2]
+        assert errno_of(fs.cat_ranges, ["/none"], 1, 2,
+                        on_error="raise") == errno.ENOENT
+        """)
+    assert bucket.proxy.counts()["requests"]["get"] <= 1 + 3 + 3 + 1

@@ -354,6 +354,7 @@ def test_an_unreachable_cluster_is_waited_for_up_to_wait_ms(served, opened):
         return found == want
     wait_for("all is read", is_connected)
     served.cluster.kill_tree()
+    lib.so.acached_release_leases()  # or names stay cached for 5 s
     begun = time.monotonic()
     assert error_of(lib.stat, paths[0]) == errno.ETIMEDOUT
     assert lib.read_many(paths) == [-errno.ETIMEDOUT] * len(paths)

@@ -9,8 +9,8 @@ from collections.abc import Iterable
 from typing import Literal, overload
 
 from ._file import File, RawFile
-from ._library import (Block, CItem, COptions, CStat, Handle, Path, Stat, alive,
-                       call, encode, last_error, library)
+from ._library import (Block, CItem, COptions, CRange, CStat, Handle, Path,
+                       Stat, alive, call, encode, last_error, library)
 
 FOR_EVER_MS = 2**64 - 1
 
@@ -127,29 +127,36 @@ class Cluster:
             views.append(result)
         return views
 
-    def _fetch(self, paths: Iterable[Path]) -> list[memoryview | OSError]:
+    def _fetch(self, paths: Iterable[Path], ranges: list[CRange] | None = None
+               ) -> list[memoryview | OSError]:
         """Reads a batch, and retries the files that a signal interrupted."""
         if isinstance(paths, (str, bytes)):
             raise TypeError("expected a list of paths, not a single path")
         names = [encode(path) for path in paths]
-        results = self._fetch_once(names)
+        results = self._fetch_once(names, ranges)
         while again := [i for i, result in enumerate(results)
                         if isinstance(result, InterruptedError)]:
-            for i, result in zip(again,
-                                 self._fetch_once([names[i] for i in again])):
+            retried = self._fetch_once([names[i] for i in again],
+                                       ranges and [ranges[i] for i in again])
+            for i, result in zip(again, retried):
                 results[i] = result
         return results
 
-    def _fetch_once(self, names: list[bytes]) -> list[memoryview | OSError]:
+    def _fetch_once(self, names: list[bytes], ranges: list[CRange] | None
+                    ) -> list[memoryview | OSError]:
         array = (CItem * len(names))()
         items = array[:]
         for item, name in zip(items, names):
             item.path = name
         results: list[memoryview | OSError] = []
         explained = False  # The library has a message for the first error only.
+        batch = alive(self._handle, "cluster"), array, c.sizeof(CItem)
         try:
-            call(library().acached_read_many, alive(self._handle, "cluster"),
-                 array, c.sizeof(CItem), len(items))
+            if ranges:
+                call(library().acached_read_ranges, *batch,
+                     (CRange * len(items))(*ranges), len(items))
+            else:
+                call(library().acached_read_many, *batch, len(items))
             for item in items:
                 if not item.error:
                     results.append(Block.take(item))

@@ -90,6 +90,15 @@ class File(io.BufferedReader):
         return _reopen, (self.raw.cluster, self.raw.name, self.raw.stat.version,
                          self.tell())
 
+    def read(self, size: int | None = -1, /) -> bytes:
+        # BufferedReader splits a long read in two, and the second part would
+        # start read-ahead.  With an empty buffer, read1() makes one exact read.
+        if size is None or size <= io.DEFAULT_BUFFER_SIZE or \
+                self.tell() != self.raw._position:
+            return super().read(size)
+        data = self.read1(size)
+        return data + super().read(size - len(data))
+
     @property
     def size(self) -> int:
         return self.raw.stat.size

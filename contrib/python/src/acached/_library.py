@@ -8,6 +8,7 @@ from __future__ import annotations
 import ctypes as c
 import errno
 import functools
+import multiprocessing.util
 import os
 import stat
 import sys
@@ -63,6 +64,10 @@ class CItem(c.Structure):
                 ("error", c.c_int32), ("reserved", c.c_int32)]
 
 
+class CRange(c.Structure):
+    _fields_ = [("start", c.c_int64), ("end", c.c_int64)]
+
+
 POINTER, SIZE = c.c_void_p, c.c_size_t
 
 # Each entry is the result type followed by the argument types.
@@ -71,6 +76,8 @@ PROTOTYPES: dict[str, tuple[Any, ...]] = {
     "acached_disconnect": (None, POINTER),
     "acached_stat": (c.c_int, POINTER, c.c_char_p, POINTER, SIZE),
     "acached_read_many": (c.c_int64, POINTER, POINTER, SIZE, SIZE),
+    "acached_read_ranges": (c.c_int64, POINTER, POINTER, SIZE, POINTER, SIZE),
+    "acached_release_leases": (None,),
     "acached_free": (None, POINTER),
     "acached_open": (c.c_int, POINTER, c.c_char_p, POINTER),
     "acached_read": (c.c_int64, POINTER, POINTER, SIZE, c.c_uint64),
@@ -89,6 +96,13 @@ new_bytes: Callable[[None, int], bytes] = c.PYFUNCTYPE(
         ("PyBytes_FromStringAndSize", c.pythonapi))
 
 
+def _release_leases_at_exit(loaded: c.CDLL) -> None:
+    """A child of multiprocessing, such as a DataLoader worker, ends with
+    os._exit(), which skips the library's own exit handler."""
+    multiprocessing.util.Finalize(None, loaded.acached_release_leases,
+                                  exitpriority=0)
+
+
 @functools.cache
 def library() -> c.CDLL:
     """Loads libacached on first use: $LIBACACHED if that is set, otherwise the
@@ -105,6 +119,10 @@ def library() -> c.CDLL:
         # A function that an older library lacks fails only when it is used.
         if function := getattr(loaded, name, None):
             function.restype, function.argtypes = result, arguments
+    if hasattr(loaded, "acached_release_leases"):
+        _release_leases_at_exit(loaded)
+        multiprocessing.util.register_after_fork(loaded,
+                                                 _release_leases_at_exit)
     return loaded
 
 

@@ -14,7 +14,7 @@ import errno
 import fnmatch
 import os
 import posixpath
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, NoReturn
 
 from fsspec import AbstractFileSystem
@@ -22,12 +22,15 @@ from fsspec import AbstractFileSystem
 from ._blockcache import CachedFile, RawCachedFile
 from ._cluster import Cluster
 from ._file import File
-from ._library import Path, Stat
+from ._library import CRange, Path, Stat, library
 
 # This prefix stops the library from resolving a path through local mountpoints.
 NAMESPACE = "acached:"
 # These errors mean that the path does not exist.
 ABSENT = (errno.ENOENT, errno.ENOTDIR, errno.ELOOP, errno.EXDEV)
+INT64_MAX = 2**63 - 1
+# A longer range is not worth the copy that a batch makes.
+BATCHED_MAX = 4 << 20
 
 
 def _describe(path: str, stat: Stat) -> dict[str, Any]:
@@ -36,6 +39,12 @@ def _describe(path: str, stat: Stat) -> dict[str, Any]:
     return {"name": path, "type": kind, "size": stat.size, "mode": stat.mode,
             "mtime": stat.mtime_ns / 1e9, "uid": stat.uid, "gid": stat.gid,
             "version": stat.version}
+
+
+def _range(start: int | None, end: int | None) -> CRange:
+    """ctypes would wrap huge bounds around."""
+    return CRange(*(max(-INT64_MAX, min(bound, INT64_MAX)) for bound in
+                    (start or 0, INT64_MAX if end is None else end)))
 
 
 def _may_contain(directory: str, pattern: str) -> bool:
@@ -206,14 +215,44 @@ class AcachedFileSystem(AbstractFileSystem):
 
     def cat_file(self, path: str, start: int | None = None,
                  end: int | None = None, **options: Any) -> bytes:
+        wanted = _range(start, end)
+        longest = -wanted.start if wanted.start < 0 else \
+            INT64_MAX if wanted.end < 0 else wanted.end - wanted.start
+        # Opening the file would also read its first bytes.
+        if longest <= BATCHED_MAX and hasattr(library(), "acached_read_ranges"):
+            [data] = self.cat_ranges([path], start, end, on_error="raise")
+            return bytes(data)
         with self._open(path) as file:
             start, end, _ = slice(start, end).indices(file.size)
             return file.pread(max(0, end - start), start)
 
+    def cat_ranges(self, paths: list[str], starts: Any, ends: Any,
+                   max_gap: int | None = None, on_error: str = "return",
+                   **options: Any) -> Any:
+        """Reads exactly these ranges, as one batch."""
+        if not hasattr(library(), "acached_read_ranges"):
+            return super().cat_ranges(paths, starts, ends, max_gap,
+                                      on_error=on_error, **options)
+        if not isinstance(paths, list):
+            raise TypeError("expected a list of paths")
+        starts, ends = (list(bounds) if isinstance(bounds, Iterable) else
+                        [bounds] * len(paths) for bounds in (starts, ends))
+        if not len(paths) == len(starts) == len(ends):
+            raise ValueError("paths, starts and ends differ in length")
+        results: list[Any] = self.cluster._fetch(
+            [NAMESPACE + self._strip_protocol(path) for path in paths],
+            list(map(_range, starts, ends)))
+        for i, result in enumerate(results):
+            if not isinstance(result, OSError):
+                results[i] = bytes(result)
+            elif on_error != "return":
+                raise result
+        return results
+
     def cat(self, path: str | list[str], recursive: bool = False,
             on_error: str = "raise", **options: Any) -> Any:
         """Reads the files of a list or a pattern as one batch."""
-        if options:  # These select a range, but a batch reads only whole files.
+        if options:  # These select a range.
             return super().cat(path, recursive, on_error, **options)
         paths = self.expand_path(path, recursive=recursive)
         if paths == [self._strip_protocol(path)]:
