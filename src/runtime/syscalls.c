@@ -20,6 +20,7 @@ enum {
 	DEFAULT_NR_OPEN = 1 << 20,
 	STAT_STATE = 3, /* fields of /proc/PID/stat */
 	STAT_THREADS = 20,
+	HOW_CACHED = 32, /* RESOLVE_CACHED of linux/openat2.h */
 };
 
 bool sys_is_missing(int code)
@@ -51,6 +52,18 @@ int sys_access(const char *path, int mode)
 }
 
 /* ---- descriptors ---- */
+
+int sys_open_cached(int dir, const char *path, int flags)
+{
+	const struct {
+		uint64_t flags, mode, resolve;
+	} how = { (uint64_t)(flags | O_CLOEXEC), 0, HOW_CACHED };
+	const long fd = syscall(SYSCALL_OPENAT2, dir, path, &how, sizeof(how));
+
+	if (fd >= 0)
+		return (int)fd;
+	return errno == EINVAL || sys_is_missing(-errno) ? -ENOSYS : -errno;
+}
 
 /* Returns false if /proc cannot list the descriptors. */
 static bool sys_close_listed(unsigned first, unsigned last)

@@ -43,6 +43,11 @@ ssize_t sys_getdents64(int dir, void *buf, size_t size);
 /* Like access(2), but with the effective IDs where the host allows it. */
 int sys_access(const char *path, int mode);
 
+/* Like openat(2) with O_CLOEXEC, but returns -errno.  -EAGAIN: the path is not
+ * in the kernel's caches.  -ENOSYS: the call was refused, as before Linux 5.12.
+ */
+int sys_open_cached(int dir, const char *path, int flags);
+
 /* Closes the descriptors from `first` to `last`, inclusive.  It cannot fail. */
 void sys_close_range(unsigned first, unsigned last);
 

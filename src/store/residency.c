@@ -14,7 +14,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/param.h>
-#include <unistd.h>
 
 #include "runtime/kernel.h"
 #include "runtime/page_cache.h"
@@ -23,8 +22,7 @@
 
 enum {
 	TICKS_PER_MEMORY = 4,
-	STAMPS = 255,    /* 0 means never. */
-	HOW_CACHED = 32, /* RESOLVE_CACHED, of Linux 5.12 */
+	STAMPS = 255, /* 0 means never. */
 };
 
 static uint8_t residency_now(const struct store *s)
@@ -48,25 +46,20 @@ void residency_note_open(struct entry *e)
 
 static int residency_open_cached(const struct entry *e)
 {
-	const struct {
-		uint64_t flags, mode, resolve;
-	} how = { O_RDONLY | O_CLOEXEC | O_NOATIME, 0, HOW_CACHED };
 	char path[40];
-	long fd;
 
 	/* A simulation must not depend on the kernel's state. */
 	if (!e->dir->store->threads || kernel_is_disabled(KERNEL_OPENAT2))
 		return -ENOSYS;
 	entry_path(e, path);
-	fd = syscall(SYSCALL_OPENAT2, e->dir->fd, path, &how, sizeof(how));
-	return fd < 0 ? -errno : (int)fd;
+	return sys_open_cached(e->dir->fd, path, O_RDONLY | O_NOATIME);
 }
 
 int residency_try_open(struct entry *e)
 {
 	const int fd = residency_open_cached(e);
 
-	if (fd != -EINVAL && !sys_is_missing(fd))
+	if (fd != -ENOSYS)
 		return fd;
 	/* The kernel cannot tell.  It probably still has a recent inode. */
 	if (e->dir->in_memory ||
