@@ -8,6 +8,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "rpc/send_queue.h"
 #include "rpc/serving.h"
 #include "runtime/metrics.h"
 
@@ -138,19 +139,38 @@ void rpc_reply_file(struct rpc_call *call, const void *reply, int fd,
 	answer(call, o, len);
 }
 
-static bool open_offered(struct connection_write *w)
+static void release_offered(struct connection_write *w)
 {
 	struct rpc_offer *offer = container_of(w, struct out, write)->owner;
 
-	w->file = offer->open(offer);
-	return w->file >= 0;
+	offer->release(offer);
+}
+
+static enum write_opening open_offered(struct connection_write *w,
+				       struct loop *loop)
+{
+	struct rpc_offer *offer = container_of(w, struct out, write)->owner;
+	const enum write_opening opening = offer->open(offer, loop);
+
+	if (opening != WRITE_READY)
+		return opening;
+	w->open = NULL;
+	w->release = offer->release ? release_offered : NULL;
+	if (offer->data) {
+		w->buf2 = offer->data;
+		w->len2 = offer->len;
+		w->file_len = 0;
+	} else {
+		w->file = offer->fd;
+	}
+	return WRITE_READY;
 }
 
 static void on_offer_sent(struct connection_write *w, int code)
 {
 	struct out *o = container_of(w, struct out, write);
 	struct rpc_offer *offer = o->owner;
-	const bool declined = !code && w->file < 0;
+	const bool declined = !code && w->open;
 
 	out_free(o);
 	if (!declined)
@@ -171,6 +191,7 @@ bool rpc_offer_file(struct rpc_call *call, const void *reply,
 		return false;
 	}
 	offer->call = call;
+	offer->out = o;
 	o->owner = offer;
 	o->write.file_offset = offer->offset;
 	o->write.file_len = offer->len;
@@ -179,6 +200,25 @@ bool rpc_offer_file(struct rpc_call *call, const void *reply,
 	metric_add_for(METRIC_call_bytes_sent, call->method->name, o->len);
 	conn_send(conn, o);
 	return true;
+}
+
+static void on_offer_disowned(struct task *t)
+{
+	struct out *o = container_of(t, struct out, task);
+	const struct rpc_offer *offer = o->owner;
+	struct conn *conn = &offer->call->session->conn;
+
+	if (conn->phase == CONN_CLOSED)
+		on_offer_sent(&o->write, -ECONNRESET);
+	else
+		conn_send(conn, o);
+}
+
+void rpc_offer_resume(struct rpc_offer *offer)
+{
+	if (!send_queue_resume(&offer->out->write))
+		loop_post(rpc_call_loop(offer->call), &offer->out->task,
+			  on_offer_disowned);
 }
 
 static void close_passed(void *fd)

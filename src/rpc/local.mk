@@ -21,7 +21,7 @@ librpc_a_SOURCES = \
 	%D%/process.c \
 	%D%/out.c %D%/out.h \
 	%D%/send_queue.c %D%/send_queue.h \
-	%D%/senders.c %D%/senders.h \
+	%D%/spread.c %D%/connection.h \
 	%D%/server.c %D%/server.h \
 	%D%/serving.h \
 	%D%/socket.c %D%/socket.h \

@@ -92,6 +92,7 @@ struct out *out_new(struct out_pool *pool, const struct envelope *e,
 	o->write.file = o->write.pass_fd = -1;
 	o->write.file_len = 0;
 	o->write.open = NULL;
+	o->write.release = NULL;
 	o->write.sent = on_sent;
 	o->len = FRAME_LENGTHS + envelope_put(e, o->buf + FRAME_LENGTHS);
 	msgpack_packer_init(body, o, out_append);

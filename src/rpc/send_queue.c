@@ -22,6 +22,7 @@ void send_queue_init(struct send_queue *q, int fd)
 	*q = (struct send_queue){ .fd = fd };
 	list_init(&q->writes);
 	list_init(&q->sent);
+	list_init(&q->deferred);
 	list_init(&q->encrypted);
 }
 
@@ -50,9 +51,26 @@ unsigned send_queue_costly(const struct send_queue *q, unsigned most)
 	return n;
 }
 
-static bool is_unopened(const struct connection_write *w)
+bool send_queue_resume(struct connection_write *w)
 {
-	return w->open && w->file < 0;
+	struct send_queue *q = w->deferred_by;
+
+	if (!q)
+		return false;
+	w->deferred_by = NULL;
+	list_remove(&w->link);
+	send_queue_push(q, w);
+	q->resumed(q);
+	return true;
+}
+
+void send_queue_disown_deferred(struct send_queue *q)
+{
+	struct list *l;
+
+	while ((l = list_pop_front(&q->deferred)))
+		list_entry(l, struct connection_write, link)->deferred_by =
+			NULL;
 }
 
 /* Adds what is left of a write's bytes in memory, of which `skip` are sent. */
@@ -83,8 +101,7 @@ static int gather_all(struct send_queue *q, struct iovec *iov, bool *more)
 	*more = false;
 	for (l = q->writes.next; l != &q->writes; l = l->next) {
 		w = list_entry(l, struct connection_write, link);
-		if (n > 0 &&
-		    (w->pass_fd >= 0 || is_unopened(w) || n > MAX_IOV - 2))
+		if (n > 0 && (w->pass_fd >= 0 || w->open || n > MAX_IOV - 2))
 			break;
 		n += gather(w, skip, iov + n);
 		skip = 0;
@@ -169,14 +186,18 @@ static void set_cork(struct send_queue *q, int on)
 /* Returns the first write, with its file open, or NULL. */
 static struct connection_write *next_write(struct send_queue *q)
 {
+	enum write_opening opening;
 	struct connection_write *w;
 
 	while (!list_empty(&q->writes)) {
 		w = list_entry(q->writes.next, struct connection_write, link);
-		if (!is_unopened(w) || w->open(w))
+		opening = w->open ? w->open(w, q->loop) : WRITE_READY;
+		if (opening == WRITE_READY)
 			return w;
 		list_remove(&w->link);
-		list_push_back(&q->sent, &w->link);
+		w->deferred_by = opening == WRITE_DEFERRED ? q : NULL;
+		list_push_back(w->deferred_by ? &q->deferred : &q->sent,
+			       &w->link);
 	}
 	return NULL;
 }
@@ -354,6 +375,7 @@ void send_queue_tell_sent(struct send_queue *q)
 
 void send_queue_end(struct send_queue *q, int code)
 {
+	send_queue_disown_deferred(q);
 	tell(&q->sent, 0);
 	tell(&q->encrypted, code);
 	tell(&q->writes, code);

@@ -20,6 +20,10 @@ struct send_queue {
 	struct list sent;   /* not yet told so */
 	uint64_t done;      /* bytes of the first write that are sent */
 
+	struct loop *loop; /* on which it is flushed */
+	struct list deferred;
+	void (*resumed)(struct send_queue *q); /* It needs another flush. */
+
 	struct tls_stream
 		*tls;          /* or NULL.  `done` counts encrypted bytes too */
 	bool clear_payloads;   /* only `buf` of each write is encrypted */
@@ -35,6 +39,13 @@ unsigned send_queue_costly(const struct send_queue *q, unsigned most);
 /* Sends until there is nothing left, or no room in the socket (`full`), or an
  * error, which it returns.  Calls nothing back but `open`. */
 int send_queue_flush(struct send_queue *q);
+
+/* Queues a deferred write again, on the loop that was passed to its `open`.
+ * Returns false if the connection has ended or left that loop.  The write is
+ * then the owner's again. */
+bool send_queue_resume(struct connection_write *w) MUST_CHECK;
+/* Call this before the queue leaves its loop. */
+void send_queue_disown_deferred(struct send_queue *q);
 
 /* Calls `sent` of what has been sent; of all, with `code` for the rest.  The
  * queue may be pushed to inside. */

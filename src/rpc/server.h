@@ -11,7 +11,7 @@
 
 #include "rpc/auth.h"
 #include "rpc/method.h"
-#include "runtime/loop.h"
+#include "rpc/transport.h"
 
 #define RPC_ADDRESSES_LEN 1024
 
@@ -103,9 +103,14 @@ void rpc_fail_err(struct rpc_call *call, int code, const struct err *err);
 struct rpc_offer {
 	uint64_t offset;
 	size_t len; /* not 0 */
-	/* On the thread that sends, once at most: a descriptor that stays until
-	 * `done`, or -1 to decline. */
-	int (*open)(struct rpc_offer *offer);
+	/* On the loop that sends.  For WRITE_READY it sets `fd` or `data`,
+	 * which stay valid until `release` or `done`.  After WRITE_DEFERRED,
+	 * call rpc_offer_resume() in a later task of `loop`. */
+	enum write_opening (*open)(struct rpc_offer *offer, struct loop *loop);
+	int fd;
+	const void *data; /* the `len` bytes, if it is not NULL */
+	/* May be NULL.  See struct connection_write. */
+	void (*release)(struct rpc_offer *offer);
 	/* On the call's loop.  -EAGAIN: it was declined, and the call is still
 	 * to be answered.  Else the call is over, and `code` says why not all
 	 * bytes have left. */
@@ -113,11 +118,15 @@ struct rpc_offer {
 
 	/* private */
 	struct rpc_call *call;
+	struct out *out;
 };
 
 /* False: no offer can be made, since nobody waits for it; answer otherwise. */
 bool rpc_offer_file(struct rpc_call *call, const void *reply,
 		    struct rpc_offer *offer) MUST_CHECK;
+/* `open` is called again, perhaps on another loop, unless the connection ends.
+ */
+void rpc_offer_resume(struct rpc_offer *offer);
 
 /* For a handler, before it returns: so many bytes of the request are plain
  * bytes, and may wait long.  They do not keep further calls of the connection

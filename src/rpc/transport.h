@@ -22,6 +22,7 @@
 
 struct connection;
 struct listener;
+struct loop_pool;
 struct tls_stream;
 
 /* Who is at the other end, as the system says. */
@@ -51,6 +52,14 @@ struct connection_events {
 	void (*closed)(void *owner, int code);
 };
 
+enum write_opening {
+	WRITE_READY,
+	WRITE_DECLINED, /* Nothing of it is sent, and `sent` comes. */
+	/* Later writes overtake it, and `sent` does not come, until the owner
+	 * calls send_queue_resume(). */
+	WRITE_DEFERRED,
+};
+
 /* The transport's until `sent`.  The range of `file`, unless -1, follows the
  * bytes by sendfile; `pass_fd`, unless -1, goes along as a descriptor. */
 struct connection_write {
@@ -62,10 +71,19 @@ struct connection_write {
 	int file;
 	uint64_t file_offset, file_len;
 	int pass_fd;
-	/* May be NULL.  Sets `file` just before the write's turn, on any
-	 * thread.  After false nothing of it is sent, and `sent` comes. */
-	bool (*open)(struct connection_write *w);
+	/* May be NULL.  Sets `file` or `buf2` just before the write's turn, on
+	 * the loop that has the socket.  With WRITE_READY it clears `open`. */
+	enum write_opening (*open)(struct connection_write *w,
+				   struct loop *loop);
+	/* May be NULL.  Another loop that has sent the payload calls it, so
+	 * that less is left for `sent` to do. */
+	void (*release)(struct connection_write *w);
 	void (*sent)(struct connection_write *w, int code);
+
+	/* private */
+	struct send_queue *deferred_by; /* must be NULL at first */
+	struct relay *relay;
+	struct task task;
 };
 
 struct connection_tls {
@@ -103,8 +121,8 @@ struct transport_ops {
 
 	/* The rest may be NULL, for a network whose addresses never change. */
 	void (*describe)(const struct listener *l, struct listener_info *out);
-	/* The server is the right one.  Unless this is called, the next
-	 * connection prefers the server's other addresses. */
+	/* The handshake is over, and the peer is the right one.  Unless this is
+	 * called, the next connection prefers the server's other addresses. */
 	void (*confirm)(struct connection *c);
 	/* Whether this host or the server has changed its IP address since the
 	 * connection was made.  Call it repeatedly while the server is silent.
@@ -138,10 +156,10 @@ struct transport {
  * left, and its callbacks come inside. */
 void transport_real_init(struct loop *l);
 void transport_real_close(struct loop *l);
-/* While sending files takes `busy_percent` of the time of a core or more, up
- * to `most` threads do it (rpc/senders.h).  0 ends that, and waits for them. */
-void transport_real_spread(struct loop *l, unsigned most,
-			   unsigned busy_percent);
+/* Accepted connections that send payloads move to the loops of `pool`, while it
+ * takes jobs (rpc/spread.c).
+ * Stop the pool before transport_real_close(), and free it afterwards. */
+void transport_real_spread(struct loop *l, struct loop_pool *pool);
 /* From now on, connections that send payloads share a saturated link fairly
  * (rpc/link_share.h). */
 void transport_real_share_link(struct loop *l);

@@ -8,11 +8,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "rpc/dial.h"
-#include "rpc/link_share.h"
+#include "rpc/connection.h"
 #include "rpc/listener.h"
-#include "rpc/pacer.h"
-#include "rpc/senders.h"
 #include "rpc/socket.h"
 #include "rpc/tls_stream.h"
 #include "runtime/watch.h"
@@ -31,7 +28,7 @@ struct real {
 	struct turn_end *turn_end;
 	struct resolver *resolver;
 	struct dialer dialer;
-	struct senders *senders; /* NULL: the loop sends all itself */
+	struct spread *spread; /* NULL: no connection leaves this loop */
 	struct pacer *pacer;
 	struct link_share share;
 	bool shares_link;
@@ -46,49 +43,6 @@ struct listener {
 	void (*accepted)(void *owner, struct connection *c,
 			 const struct peer_credentials *peer);
 	void *owner;
-};
-
-enum state {
-	CONNECTING,
-	SECURING, /* in the TLS handshake */
-	OPEN,
-	CLOSED, /* the last callbacks are on their way */
-};
-
-struct connection {
-	struct list link, dirty;
-	struct real *real;
-	const struct connection_events *events; /* NULL: not started */
-	void *owner;
-	struct watch *watch;
-	int fd;
-	enum state state;
-	bool local, accepted, paused;
-	struct send_queue out;
-	struct link_flow flow;
-	int code; /* why it is closed */
-	struct task end;
-
-	/* While `out` is lent to a sender, new writes wait in `later`, and the
-	 * socket is not closed.  The TLS stream is lent with it, so nothing is
-	 * decrypted meanwhile.  The pacer borrows both in the same way. */
-	bool lent;
-	struct list later;
-	struct send_job job;
-
-	/* Of a connection with TLS; the stream is out.tls. */
-	struct pacer_job step;
-	enum pacer_priority priority;
-	bool read_deferred;  /* input waits for the sender to return */
-	struct timer reread; /* for input that the socket no longer shows */
-	size_t clear_left;   /* see receive_clear() */
-	bool header_likely;
-
-	/* Of an outgoing TCP connection. */
-	char *address;
-	struct dial *dial; /* while CONNECTING */
-	struct dial_result dialed;
-	bool unconfirmed; /* connected, but perhaps to the wrong server */
 };
 
 static struct real *to_real(struct transport *t)
@@ -134,19 +88,7 @@ static void release_socket(struct connection *c)
 	c->fd = -1;
 }
 
-/* Ends the loan of the queue. */
-static void take_back(struct connection *c)
-{
-	struct list *link;
-
-	c->lent = false;
-	while ((link = list_pop_front(&c->later)))
-		send_queue_push(
-			&c->out,
-			list_entry(link, struct connection_write, link));
-}
-
-static void fail(struct connection *c, int code)
+void connection_fail(struct connection *c, int code)
 {
 	if (c->state == CLOSED)
 		return;
@@ -157,8 +99,13 @@ static void fail(struct connection *c, int code)
 				    &c->dialed.remote);
 	list_remove(&c->dirty);
 	loop_timer_stop(&c->reread);
+	if (c->relay) { /* It fails again at home. */
+		watch_set(c->watch, 0);
+		c->events->closed(c->owner, code);
+		return;
+	}
 	if (pacer_cancel(&c->step))
-		take_back(c);
+		c->lent = false;
 	if (c->lent) { /* its return does the rest */
 		watch_set(c->watch, 0);
 		shutdown(c->fd, SHUT_RDWR);
@@ -174,7 +121,7 @@ static void set_watch(struct connection *c)
 
 	if (!c->lent && c->out.full)
 		events |= WATCH_WRITE;
-	if (c->state == OPEN && c->events && !c->paused && !c->read_deferred)
+	if (c->state == OPEN && c->events && !c->paused)
 		events |= WATCH_READ;
 	if (c->state == SECURING && !c->lent)
 		events |= WATCH_READ;
@@ -185,7 +132,10 @@ static void read_some(struct connection *c);
 
 static void after_flush(struct connection *c, int rv)
 {
-	send_queue_tell_sent(&c->out);
+	if (c->relay)
+		relay_report_sent(c->relay);
+	else
+		send_queue_tell_sent(&c->out);
 	if (c->state != OPEN)
 		return;
 	if (!rv) {
@@ -194,45 +144,25 @@ static void after_flush(struct connection *c, int rv)
 	}
 	if (c->events) /* it may have said why */
 		read_some(c);
-	fail(c, rv == -EPIPE ? -ECONNRESET : rv);
+	connection_fail(c, rv == -EPIPE ? -ECONNRESET : rv);
 }
 
-static void on_returned(struct send_job *job, int code)
+/* Returns false if the connection has moved to another loop instead. */
+static bool send_queued(struct connection *c)
 {
-	struct connection *c = container_of(job, struct connection, job);
-	const bool read_deferred = c->read_deferred;
-
-	c->read_deferred = false;
-	take_back(c);
-	if (c->state == CLOSED) {
-		release_socket(c);
-		finish(c);
-		return;
-	}
-	if (!c->out.full && !list_empty(&c->out.writes))
-		mark_dirty(c);
-	after_flush(c, code);
-	if (read_deferred) /* now, before the queue is lent again */
-		read_some(c);
-}
-
-static void send_queued(struct connection *c)
-{
-	struct real *r = c->real;
-	int rv;
+	const struct real *r = c->real;
 
 	list_remove(&c->dirty);
 	if (c->state == SECURING) { /* only the hello has been sent */
 		send_queue_tell_sent(&c->out);
-		return;
+		return true;
 	}
 	c->out.tcp = !c->local;
-	rv = r->senders ? senders_flush(r->senders, &c->job,
-					!list_empty(&r->dirty))
-			: send_queue_flush(&c->out);
-	c->lent = rv == -EINPROGRESS;
-	if (!c->lent)
-		after_flush(c, rv);
+	if (r->spread && c->movable &&
+	    spread_take(r->spread, c, !list_empty(&r->dirty)))
+		return false;
+	after_flush(c, send_queue_flush(&c->out));
+	return true;
 }
 
 /* At the end of a turn: many small frames of a connection in one message. */
@@ -248,18 +178,29 @@ static void flush_all(void *owner)
 	}
 }
 
+static void on_queued(struct send_queue *q)
+{
+	struct connection *c = container_of(q, struct connection, out);
+
+	if (c->state == OPEN && !q->full)
+		mark_dirty(c);
+}
+
+void connection_push(struct connection *c, struct connection_write *w)
+{
+	send_queue_push(&c->out, w);
+	on_queued(&c->out);
+}
+
 static void real_write(struct connection *c, struct connection_write *w)
 {
-	if (c->real->shares_link && c->state == OPEN && !c->local &&
-	    (w->len2 || w->file_len))
-		link_share_note_write(&c->real->share, &c->flow, c->fd);
-	if (c->lent) {
-		list_push_back(&c->later, &w->link);
-		return;
-	}
-	send_queue_push(&c->out, w);
-	if (c->state == OPEN && !c->out.full)
-		mark_dirty(c);
+	if (c->home->shares_link && (c->relay || c->state == OPEN) &&
+	    !c->local && (w->len2 || w->file_len))
+		link_share_note_write(&c->home->share, &c->flow, c->fd);
+	if (c->relay)
+		relay_write(c->relay, w);
+	else
+		connection_push(c, w);
 }
 
 /* ---- receiving ---- */
@@ -296,7 +237,7 @@ static void read_clear(struct connection *c)
 			    bytes >= BYTES_A_TURN)
 				return;
 		} else if (n == 0 || (errno != EAGAIN && errno != EINTR)) {
-			fail(c, n ? -errno : -ECONNRESET);
+			connection_fail(c, n ? -errno : -ECONNRESET);
 		} else if (errno == EAGAIN) {
 			return;
 		}
@@ -323,7 +264,7 @@ static void deliver_input(struct connection *c)
 	if (n > 0)
 		c->events->received(c->owner, (size_t)n, -1);
 	else if (n < 0)
-		fail(c, (int)n);
+		connection_fail(c, (int)n);
 }
 
 /* Receives into the TLS stream.  Returns the number of bytes or a negative
@@ -381,7 +322,7 @@ static void read_encrypted(struct connection *c)
 		if (n == -EAGAIN)
 			return;
 		if (n < 0)
-			fail(c, (int)n);
+			connection_fail(c, (int)n);
 		else
 			bytes += (size_t)n;
 	}
@@ -389,14 +330,10 @@ static void read_encrypted(struct connection *c)
 
 static void read_some(struct connection *c)
 {
-	if (!c->out.tls) {
-		read_clear(c);
-	} else if (!c->lent) {
+	if (c->out.tls)
 		read_encrypted(c);
-	} else {
-		c->read_deferred = true;
-		set_watch(c);
-	}
+	else
+		read_clear(c);
 }
 
 static void on_reread(struct timer *t)
@@ -404,7 +341,7 @@ static void on_reread(struct timer *t)
 	read_some(container_of(t, struct connection, reread));
 }
 
-static void real_resume(struct connection *c)
+void connection_resume(struct connection *c)
 {
 	if (!c->paused)
 		return;
@@ -414,6 +351,14 @@ static void real_resume(struct connection *c)
 	set_watch(c);
 	if (c->out.tls && list_empty(&c->reread.link))
 		loop_timer_start(c->real->loop, &c->reread, 0, on_reread);
+}
+
+static void real_resume(struct connection *c)
+{
+	if (c->relay)
+		relay_resume(c->relay);
+	else
+		connection_resume(c);
 }
 
 /* ---- TLS ---- */
@@ -430,14 +375,14 @@ static void on_handshake_step(struct pacer_job *job, int code)
 {
 	struct connection *c = container_of(job, struct connection, step);
 
-	take_back(c);
+	c->lent = false;
 	if (c->state == CLOSED) {
 		release_socket(c);
 		finish(c);
 		return;
 	}
 	if (code && code != -EAGAIN) {
-		fail(c, code);
+		connection_fail(c, code);
 		return;
 	}
 	c->out.full = tls_stream_output_len(c->out.tls) > 0;
@@ -468,9 +413,9 @@ static bool flush_before_switch(struct connection *c)
 
 	if (c->state != OPEN)
 		return false;
-	rv = c->lent ? -EBUSY : send_queue_flush(&c->out);
+	rv = send_queue_flush(&c->out);
 	if (rv || c->out.full)
-		fail(c, -ECONNRESET);
+		connection_fail(c, -ECONNRESET);
 	return c->state == OPEN;
 }
 
@@ -495,7 +440,7 @@ static void real_stop_tls(struct connection *c)
 {
 	assert(!c->lent);
 	if (flush_before_switch(c) && tls_stream_has_input(c->out.tls))
-		fail(c, -EPROTO);
+		connection_fail(c, -EPROTO);
 	c->out.tls = NULL;
 }
 
@@ -522,7 +467,7 @@ static void on_ready(void *owner, int fd, unsigned events)
 	if (events & WATCH_ERROR) {
 		getsockopt(fd, SOL_SOCKET, SO_ERROR, &code, &len);
 		if (code) {
-			fail(c, -code);
+			connection_fail(c, -code);
 			return;
 		}
 		events |= WATCH_READ; /* which says what is the matter */
@@ -532,9 +477,10 @@ static void on_ready(void *owner, int fd, unsigned events)
 			queue_handshake_step(c);
 		return;
 	}
-	if ((events & WATCH_WRITE) && !c->lent) {
+	if (events & WATCH_WRITE) {
 		c->out.full = false;
-		send_queued(c);
+		if (!send_queued(c))
+			return;
 	}
 	if ((events & WATCH_READ) && c->state == OPEN)
 		read_some(c);
@@ -548,7 +494,7 @@ static void on_dialed(void *owner, int fd, const struct dial_result *result)
 
 	c->dial = NULL;
 	if (fd < 0) {
-		fail(c, fd);
+		connection_fail(c, fd);
 		return;
 	}
 	c->state = OPEN;
@@ -566,15 +512,15 @@ static struct connection *connection_new(struct real *r, int fd)
 {
 	struct connection *c = mem_alloc(sizeof(*c));
 
-	c->real = r;
+	c->home = c->real = r;
 	c->fd = fd;
 	c->state = OPEN;
 	list_init(&c->dirty);
 	send_queue_init(&c->out, fd);
 	link_flow_init(&c->flow);
-	list_init(&c->later);
 	list_init(&c->reread.link);
-	c->job = (struct send_job){ .queue = &c->out, .done = on_returned };
+	c->out.loop = r->loop;
+	c->out.resumed = on_queued;
 	list_push_back(&r->connections, &c->link);
 	if (fd >= 0)
 		c->watch = watch_new(r->loop, fd, on_ready, c);
@@ -593,7 +539,7 @@ static struct connection *real_connect(struct transport *t, const char *address)
 		c = connection_new(r, fd);
 		c->local = true;
 		if (rv)
-			fail(c, rv);
+			connection_fail(c, rv);
 		return c;
 	}
 	c = connection_new(r, -1);
@@ -609,6 +555,7 @@ static void real_confirm(struct connection *c)
 		dialer_forget_failure(&c->real->dialer, c->address,
 				      &c->dialed.remote);
 	c->unconfirmed = false;
+	c->movable = c->accepted;
 }
 
 static bool real_has_moved(struct connection *c)
@@ -620,7 +567,8 @@ static bool real_has_moved(struct connection *c)
 
 static bool real_is_retransmitting(struct connection *c)
 {
-	return c->state == OPEN && socket_is_retransmitting(c->fd);
+	return (c->relay || c->state == OPEN) &&
+	       socket_is_retransmitting(c->fd);
 }
 
 static void real_start(struct connection *c,
@@ -634,9 +582,37 @@ static void real_start(struct connection *c,
 
 static void real_close(struct connection *c)
 {
-	if (c->state == OPEN && !c->lent)
+	if (c->relay) {
+		relay_close(c->relay);
+		return;
+	}
+	if (c->state == OPEN)
 		send_queue_flush(&c->out);
-	fail(c, -ECANCELED);
+	connection_fail(c, -ECANCELED);
+}
+
+/* ---- moving between loops ---- */
+
+void connection_detach(struct connection *c)
+{
+	list_remove(&c->dirty);
+	loop_timer_stop(&c->reread);
+	send_queue_disown_deferred(&c->out);
+	watch_free(c->watch);
+	c->watch = NULL;
+	c->real = NULL;
+}
+
+void connection_attach(struct connection *c, struct loop *loop)
+{
+	assert(!c->real);
+	c->real = to_real(loop->transport);
+	c->out.loop = loop;
+	c->watch = watch_new(loop, c->fd, on_ready, c);
+	c->state = OPEN;
+	c->paused = true; /* The TLS stream may hold input. */
+	connection_resume(c);
+	mark_dirty(c);
 }
 
 /* ---- listening ---- */
@@ -734,13 +710,12 @@ void transport_real_init(struct loop *l)
 	l->transport = &r->transport;
 }
 
-void transport_real_spread(struct loop *l, unsigned most, unsigned busy_percent)
+void transport_real_spread(struct loop *l, struct loop_pool *pool)
 {
 	struct real *r = to_real(l->transport);
 
-	if (r->senders)
-		senders_close(r->senders);
-	r->senders = most ? senders_new(l, most, busy_percent) : NULL;
+	assert(!r->spread);
+	r->spread = spread_new(l, pool);
 }
 
 void transport_real_share_link(struct loop *l)
@@ -755,7 +730,9 @@ void transport_real_close(struct loop *l)
 	while (!list_empty(&r->listeners))
 		real_unlisten(l->transport, list_entry(r->listeners.next,
 						       struct listener, link));
-	transport_real_spread(l, 0, 0);
+	if (r->spread)
+		spread_free(r->spread);
+	r->spread = NULL;
 	pacer_stop_threads(r->pacer);
 	flush_all(r);
 	do { /* what a callback posts is done too */

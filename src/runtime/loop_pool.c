@@ -21,6 +21,9 @@ enum {
 	LOOP_PERCENT = 50,
 	/* The load at which the owner hands over long jobs. */
 	LONG_JOB_PERCENT = 25,
+	/* A loop is overloaded if it is this far above the mean load, and above
+	   LOOP_PERCENT. */
+	UNEVEN_PERCENT = 20,
 };
 
 struct pool_loop {
@@ -29,6 +32,10 @@ struct pool_loop {
 	struct mutex preparing; /* holds the thread back */
 	int error;              /* of prepare() */
 	clockid_t cpu;
+	uint64_t cpu_us; /* at the last sample, like the next three */
+	unsigned percent;
+	bool overloaded;
+	unsigned surplus; /* jobs that it has yet to shed */
 	unsigned jobs;
 	struct task stop;
 };
@@ -37,9 +44,9 @@ struct loop_pool {
 	struct loop *owner;
 	struct loop_pool_options o;
 	unsigned started, used;
-	bool takes_long_jobs; /* even if `used` is 0 */
+	unsigned percent; /* of the owner and all loops */
 	/* The last sample: its time, and the CPU time used until then. */
-	uint64_t sampled_ms, owner_us, loops_us;
+	uint64_t sampled_ms, owner_us;
 	struct pool_loop at[];
 };
 
@@ -115,32 +122,59 @@ static bool pool_start_loop(struct loop_pool *p)
 	return true;
 }
 
+/* Returns the total load of the loops. */
+static unsigned pool_sample_loops(struct loop_pool *p, uint64_t passed_ms)
+{
+	unsigned total = 0;
+
+	for (struct pool_loop *l = p->at; l < p->at + p->started; l++) {
+		const uint64_t us = cpu_us(l->cpu);
+
+		l->percent = (unsigned)((us - l->cpu_us) / passed_ms / 10);
+		l->cpu_us = us;
+		total += l->percent;
+	}
+	return total;
+}
+
+/* Jobs differ in cost, so equal numbers of them do not mean equal loads. */
+static void pool_find_overloaded(struct loop_pool *p, unsigned mean)
+{
+	for (struct pool_loop *l = p->at; l < p->at + p->started; l++) {
+		l->overloaded = l->jobs && l->percent > LOOP_PERCENT &&
+				l->percent > mean + UNEVEN_PERCENT;
+		l->surplus = l->overloaded
+				     ? l->jobs - 1 - l->jobs * mean / l->percent
+				     : 0;
+		if (l->overloaded && l->jobs > 1 && !l->surplus)
+			l->surplus = 1;
+	}
+}
+
 static void pool_adapt_to_load(struct loop_pool *p)
 {
 	const uint64_t passed_ms = loop_now_ms(p->owner) - p->sampled_ms;
-	uint64_t owner_us, loops_us = 0, loops_percent, percent, wanted;
+	unsigned loops_percent, wanted;
+	uint64_t owner_us;
 
 	if (passed_ms < SAMPLE_MS)
 		return;
 	owner_us = cpu_us(CLOCK_THREAD_CPUTIME_ID);
-	for (unsigned i = 0; i < p->started; i++)
-		loops_us += cpu_us(p->at[i].cpu);
-	loops_percent = (loops_us - p->loops_us) / passed_ms / 10;
-	percent = loops_percent + (owner_us - p->owner_us) / passed_ms / 10;
+	loops_percent = pool_sample_loops(p, passed_ms);
+	p->percent = loops_percent +
+		     (unsigned)((owner_us - p->owner_us) / passed_ms / 10);
 	wanted = 1 + loops_percent / LOOP_PERCENT;
-	if (percent < (p->used ? RETURN_PERCENT : SPREAD_PERCENT))
+	if (p->percent < (p->used ? RETURN_PERCENT : SPREAD_PERCENT))
 		wanted = 0;
-	p->used = wanted < p->o.most ? (unsigned)wanted : p->o.most;
-	p->takes_long_jobs = percent >= LONG_JOB_PERCENT;
+	p->used = wanted < p->o.most && !p->o.always ? wanted : p->o.most;
+	pool_find_overloaded(p, loops_percent / (p->used ? p->used : 1));
 	p->sampled_ms += passed_ms;
 	p->owner_us = owner_us;
-	p->loops_us = loops_us;
 }
 
 unsigned loop_pool_wanted(struct loop_pool *p)
 {
-	if (!p->o.always)
-		pool_adapt_to_load(p);
+	pool_adapt_to_load(p);
 	return p->used;
 }
 
@@ -153,15 +187,22 @@ struct loop *loop_pool_at(struct loop_pool *p, unsigned index)
 	return p->at[index].loop;
 }
 
+static bool has_more_room(const struct pool_loop *a, const struct pool_loop *b)
+{
+	if (a->jobs && b->jobs && a->overloaded != b->overloaded)
+		return b->overloaded;
+	return a->jobs < b->jobs;
+}
+
 struct loop *loop_pool_begin_job(struct loop_pool *p, bool is_long)
 {
 	struct pool_loop *best = NULL;
 	unsigned used = loop_pool_wanted(p);
 
-	if (!used && is_long && p->takes_long_jobs)
+	if (!used && is_long && p->percent >= LONG_JOB_PERCENT)
 		used = 1;
 	for (unsigned i = 0; i < used && i < p->started; i++)
-		if (!best || p->at[i].jobs < best->jobs)
+		if (!best || has_more_room(&p->at[i], best))
 			best = &p->at[i];
 	if ((!best || best->jobs) && p->started < used && pool_start_loop(p))
 		best = &p->at[p->started - 1];
@@ -176,6 +217,19 @@ void loop_pool_end_job(struct loop_pool *p, const struct loop *loop)
 	for (unsigned i = 0; i < p->started; i++)
 		if (p->at[i].loop == loop)
 			p->at[i].jobs--;
+}
+
+bool loop_pool_sheds_job(struct loop_pool *p, const struct loop *loop)
+{
+	const unsigned used = loop_pool_wanted(p);
+	struct pool_loop *l = p->at;
+
+	while (l->loop != loop)
+		l++;
+	if (!l->surplus)
+		return l >= p->at + used;
+	l->surplus--;
+	return true;
 }
 
 static void on_stop(struct task *t)

@@ -44,7 +44,10 @@ unsigned loop_pool_wanted(struct loop_pool *p);
  * Returns NULL and sets errno if one of them cannot be started. */
 struct loop *loop_pool_at(struct loop_pool *p, unsigned index);
 
-/* Returns the loop that has the fewest jobs, and counts one more for it.
- * Returns NULL if the owner should do the job itself. */
+/* Returns the loop that has the fewest jobs and is not overloaded, and counts
+ * one more for it.  Returns NULL if the owner should do the job itself. */
 struct loop *loop_pool_begin_job(struct loop_pool *p, bool is_long);
 void loop_pool_end_job(struct loop_pool *p, const struct loop *loop);
+/* For jobs that can move.  Returns true if the caller should end one job on
+ * `loop`, which is overloaded or no longer wanted. */
+bool loop_pool_sheds_job(struct loop_pool *p, const struct loop *loop);

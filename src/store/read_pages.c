@@ -153,12 +153,12 @@ int read_pages(struct entry *e, int fd, const struct store_req *req, size_t len,
 					    POSIX_FADV_WILLNEED);
 		rv = page_read_buffered(&r, fd, bad);
 	}
-	if (!rv && !page_read_verify(&r, e, bad))
+	if (!rv && !req->sums_sent && !page_read_verify(&r, e, bad))
 		rv = -ENODATA;
 	if (!rv)
 		page_read_assemble(&r);
 	buffer_put(r.scratch, r.scratch_len);
-	if (!rv && span == e->size)
+	if (!rv && !req->sums_sent && span == e->size)
 		check_passed(e);
 	return rv;
 }

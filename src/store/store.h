@@ -151,7 +151,7 @@ struct store_req {
 	bool space_is_coming;
 	/* fill: evicts only files that are to be evicted first anyway. */
 	bool spare_space_only;
-	/* For store_try_open_range(): the receiver verifies the checksums. */
+	/* The receiver verifies the checksums, so a read need not. */
 	bool sums_sent;
 	struct err err;
 

@@ -65,6 +65,7 @@ libworker_a_SOURCES += %D%/persist/tree.c
 libworker_a_SOURCES += %D%/read/busiest.c %D%/read/busiest.h
 libworker_a_SOURCES += %D%/read/grants.c %D%/read/grants.h
 libworker_a_SOURCES += %D%/read/mappings.c %D%/read/mappings.h
+libworker_a_SOURCES += %D%/read/offer.c %D%/read/offer.h
 libworker_a_SOURCES += %D%/read/use.c %D%/read/use.h
 libworker_a_SOURCES += %D%/read/open.c
 libworker_a_SOURCES += %D%/read/read.c

@@ -4,8 +4,8 @@
  * storage, and holds written data until it is persisted.
  *
  * Everything runs on one event loop, real or simulated.  The store's disk
- * threads do the blocking I/O, and sender threads may verify and send replies
- * (rpc/senders.h).  Cached data is served even without a master or the storage.
+ * threads do the blocking I/O, and further loops may take over busy connections
+ * (rpc/spread.c).  Cached data is served even without a master or the storage.
  */
 #pragma once
 

@@ -44,11 +44,6 @@
  * malloc() no longer raises it by itself, to as much as 64 MiB. */
 #define HEAP_KEEPS (1 << 20)
 
-/* Further loops send once that takes so much of a core, and sooner if their
- * number was configured. */
-#define SPREAD_PERCENT            70
-#define SPREAD_CONFIGURED_PERCENT 10
-
 /* Several connections use several paths, however few cores there are. */
 #define LANES_LEAST 4
 
@@ -64,8 +59,8 @@
 struct worker_process {
 	const struct role_env *env;
 	struct loop *loop;
-	unsigned loops;                /* that may send */
-	struct loop_pool *fetch_loops; /* NULL if there is only one loop */
+	unsigned loops;               /* that may send */
+	struct loop_pool *data_loops; /* NULL if there is only one loop */
 	struct workpool *ufs_pool;
 	struct {
 		uint32_t mount;
@@ -313,19 +308,16 @@ static int open_loop(struct worker_process *p, struct err *err)
 	p->loops = p->env->config->worker_loops;
 	if (!p->loops)
 		p->loops = cores_usable("");
-	if (p->loops > 1)
-		transport_real_spread(p->loop, p->loops,
-				      p->env->config->worker_loops
-					      ? SPREAD_CONFIGURED_PERCENT
-					      : SPREAD_PERCENT);
-	if (p->loops > 1)
-		p->fetch_loops = loop_pool_new(
+	if (p->loops > 1) {
+		p->data_loops = loop_pool_new(
 			p->loop,
 			&(struct loop_pool_options){
-				.name = "fetch",
+				.name = "data",
 				.most = p->loops,
 				.always = p->env->config->worker_loops != 0,
 			});
+		transport_real_spread(p->loop, p->data_loops);
+	}
 	p->signals = watch_new(p->loop, p->signal_fd, on_signal, p);
 	watch_set(p->signals, WATCH_READ);
 	rv = workpool_new(&p->ufs_pool, "ufs", UFS_THREADS);
@@ -551,7 +543,7 @@ static int start(struct worker_process *p, struct err *err)
 		.renew_uuid = renew_uuid,
 		.host = p->host,
 		.pool = p->ufs_pool,
-		.fetch_loops = p->fetch_loops,
+		.fetch_loops = p->data_loops,
 		.mount_pool = mount_pool,
 		.own = p->own,
 		.info_dir = p->env->dir,
@@ -608,15 +600,17 @@ static void close_all(struct worker_process *p)
 		workpool_close(p->mount_pools[--p->n_mount_pools].pool);
 	if (p->all_stopped)
 		workpool_close(p->ufs_pool);
-	transport_real_spread(p->loop, 0, 0); /* Senders use the store. */
+	if (p->data_loops && !p->all_stopped) /* Its reads use the store. */
+		loop_pool_stop(p->data_loops);
 	store_close(p->store);
 	cache_dirs_save(&p->dirs, p->env,
 			role_phase() == ROLE_RESTARTING ? CACHE_DIRS_HANDED_OVER
 							: CACHE_DIRS_STOPPED);
 	if (p->all_stopped)
 		worker_free(p->worker);
-	if (p->fetch_loops) /* exit() frees the state of OpenSSL. */
-		loop_pool_stop(p->fetch_loops);
+	/* worker_free() needs them, and exit() frees the state of OpenSSL. */
+	if (p->data_loops && p->all_stopped)
+		loop_pool_stop(p->data_loops);
 	buffer_pool_stop();
 	http_admin_stop(&p->http);
 	watch_free(p->signals);

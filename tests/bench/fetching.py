@@ -46,7 +46,7 @@ def load(world, server, loops, mib):
               for name, used in (threads_cpu(pid) - before).items()}
     finally:
         system.destroy()
-    fetch = [n for name, n in us.items() if name.startswith("fetch/")]
+    fetch = [n for name, n in us.items() if name.startswith("data/")]
     return {"case": CASE, "loops": loops, "system": system.name,
             "MB/s": mib * MIB / seconds / 1e6, "seconds": seconds,
             "main CPU us": us["main"], "fetch CPU us": sum(fetch),

@@ -6,6 +6,7 @@
 
 #include "lib/sim.h"
 #include "lib/tempdir.h"
+#include "runtime/loop_pool.h"
 #include "runtime/loop_uv.h"
 #include "security/credential.h"
 
@@ -71,7 +72,11 @@ void rpc_pair_close(struct rpc_pair *p)
 		sim_free(p->client_loop);
 		sim_free(p->server_loop);
 	} else {
+		if (p->pool)
+			loop_pool_stop(p->pool);
 		transport_real_close(p->server_loop);
+		if (p->pool)
+			loop_pool_free(p->pool);
 		loop_uv_free(p->server_loop);
 	}
 	if (p->credential)

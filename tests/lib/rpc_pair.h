@@ -25,6 +25,7 @@ struct rpc_pair {
 	struct credential *credential; /* of `key`, for TLS; or NULL */
 	struct rpc_server *server;     /* may be closed by the test: NULL */
 	struct rpc_client *client;
+	struct loop_pool *pool; /* or NULL; rpc_pair_close() ends it */
 
 	bool stopped;
 	struct timer guard, tick;

@@ -393,12 +393,16 @@ static struct chunk *copy(const struct connection_write *w)
 static void net_write(struct connection *c, struct connection_write *w)
 {
 	struct sim_net *net = c->node->net;
+	const enum write_opening opening =
+		w->open && !c->ended ? w->open(w, c->node->loop) : WRITE_READY;
 	struct chunk *chunk;
 
+	if (opening == WRITE_DEFERRED) /* Its owner writes it again. */
+		return;
 	list_push_back(&c->sent, &w->link);
 	if (c->ended || !c->other || !is_parted(c->other->node, c->node))
 		post_task(c);
-	if (c->ended || (w->open && !w->open(w)))
+	if (c->ended || opening == WRITE_DECLINED)
 		return;
 	chunk = copy(w);
 	if (!chunk || draw(net) % 1000000 < net->faults.cut_per_million) {

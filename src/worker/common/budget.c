@@ -28,6 +28,7 @@ void budget_open(struct budget *budget, uint64_t memory,
 
 	budget->limits = *limits;
 	budget->max_held = fetches;
+	mutex_init(&budget->mutex);
 	shares_open(&budget->reads, reads);
 	if (!o->max_fetching)
 		o->max_fetching = least(256 * unit, fetches / 2);
@@ -42,40 +43,84 @@ void budget_open(struct budget *budget, uint64_t memory,
 void budget_close(struct budget *budget)
 {
 	shares_close(&budget->reads);
+	mutex_close(&budget->mutex);
+}
+
+static bool read_buffer_begin(struct budget *budget, struct read_buffer *b,
+			      uint64_t party, size_t len, bool may_wait)
+{
+	bool granted;
+
+	mutex_lock(&budget->mutex);
+	granted = shares_begin(&budget->reads, &b->share, party,
+			       buffer_cost(len));
+	if (!granted && !may_wait)
+		shares_cancel(&budget->reads, &b->share);
+	mutex_unlock(&budget->mutex);
+	b->len = granted || may_wait ? len : 0;
+	if (granted)
+		b->at = buffer_get(len);
+	else if (may_wait)
+		metric_add(METRIC_read_waits, 1);
+	return granted;
 }
 
 bool read_buffer_take(struct budget *budget, struct read_buffer *b,
 		      uint64_t party, size_t len)
 {
-	b->len = len;
-	if (!shares_begin(&budget->reads, &b->share, party, buffer_cost(len))) {
-		metric_add(METRIC_read_waits, 1);
-		return false;
-	}
-	b->at = buffer_get(len);
-	return true;
+	return read_buffer_begin(budget, b, party, len, true);
+}
+
+bool read_buffer_try_take(struct budget *budget, struct read_buffer *b,
+			  uint64_t party, size_t len)
+{
+	return read_buffer_begin(budget, b, party, len, false);
+}
+
+static struct read_buffer *read_buffer_next(struct budget *budget)
+{
+	struct share_wait *share;
+
+	mutex_lock(&budget->mutex);
+	share = shares_next(&budget->reads);
+	mutex_unlock(&budget->mutex);
+	return share ? container_of(share, struct read_buffer, share) : NULL;
 }
 
 void read_buffer_close(struct budget *budget, struct read_buffer *b)
 {
-	struct shares *reads = &budget->reads;
-	struct share_wait *share;
 	struct read_buffer *next;
 
 	if (!b->len)
 		return;
+	mutex_lock(&budget->mutex);
 	if (b->at)
-		shares_done(reads, &b->share);
+		shares_done(&budget->reads, &b->share);
 	else
-		shares_cancel(reads, &b->share);
+		shares_cancel(&budget->reads, &b->share);
+	mutex_unlock(&budget->mutex);
 	buffer_put(b->at, b->len);
 	if (budget->granting)
 		return;
 	budget->granting = true;
-	while ((share = shares_next(reads))) {
-		next = container_of(share, struct read_buffer, share);
+	while ((next = read_buffer_next(budget))) {
 		next->at = buffer_get(next->len);
 		next->granted(next);
 	}
 	budget->granting = false;
+}
+
+void read_buffer_try_close(struct budget *budget, struct read_buffer *b)
+{
+	bool done;
+
+	mutex_lock(&budget->mutex);
+	done = list_empty(&budget->reads.backlogged);
+	if (done)
+		shares_done(&budget->reads, &b->share);
+	mutex_unlock(&budget->mutex);
+	if (!done)
+		return;
+	buffer_put(b->at, b->len);
+	*b = (struct read_buffer){ 0 };
 }

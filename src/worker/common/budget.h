@@ -22,7 +22,7 @@
  * is fetched data that is only in memory, because it was not written to the
  * cache.
  *
- * Sizes are in bytes.  Runs on the worker's loop.
+ * Sizes are in bytes.  Runs on the worker's loop, except where noted.
  */
 #pragma once
 
@@ -41,6 +41,7 @@ struct budget {
 	/* Buffers of fetches and uploads.  Their owners add to `held`. */
 	uint64_t held, max_held;
 
+	struct mutex mutex; /* protects `reads` */
 	struct shares reads;
 	bool granting; /* A caller up the stack is waking the waiting reads. */
 };
@@ -67,3 +68,10 @@ bool read_buffer_take(struct budget *budget, struct read_buffer *b,
 /* Frees the buffer or cancels the wait.  Does nothing if read_buffer_take() was
  * never called. */
 void read_buffer_close(struct budget *budget, struct read_buffer *b);
+
+/* The same for any thread.  The first does nothing if the read would have to
+ * wait, and the second if another read is waiting.  read_buffer_close() must
+ * follow in any case. */
+bool read_buffer_try_take(struct budget *budget, struct read_buffer *b,
+			  uint64_t party, size_t len);
+void read_buffer_try_close(struct budget *budget, struct read_buffer *b);

@@ -1,14 +1,14 @@
 /*
  * Serves the `read` call: a byte range of one version of a file.
  *
- * A cached range is offered to the connection, whose sending thread verifies it
- * and sends it from the store's file.  A range that is short, or not in the
- * page cache, is first read into a buffer.  Otherwise the file's
- * metadata and the set of workers are looked up, and all missing ranges are
- * fetched in parallel (fetch/fetches.c).  The reply is sent from the fetch's
- * buffer before the fetch ends.  Bytes from several places are assembled in a
- * buffer of the call's own.  A caller on this host gets read-ahead from the
- * store's file once it has been written there, which saves a copy.
+ * A cached range is offered to the connection, whose loop gets it from the
+ *store (offer.h).  If that is declined, it is read into a buffer here.
+ *Otherwise the file's metadata and the set of workers are looked up, and all
+ *missing ranges are fetched in parallel (fetch/fetches.c).  The reply is sent
+ *from the fetch's buffer before the fetch ends.  Bytes from several places are
+ *assembled in a buffer of the call's own.  A caller on this host gets
+ *read-ahead from the store's file once it has been written there, which saves a
+ *copy.
  *
  * Failures:
  *	the store   damaged or unreadable bytes are fetched again
@@ -27,6 +27,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
+#include "worker/read/offer.h"
 #include "worker/read/reads.h"
 
 #define MAX_READ (16u << 20) /* bytes of one call */
@@ -34,10 +35,6 @@
 /* What calls may ask for together, which bounds the files that they hold open.
  * A call that has had to wait for a fetch or a buffer does not count. */
 #define MAX_READING (UINT64_C(512) << 20)
-
-/* The shortest ranges that are sent from the store's files.  Shorter ones are
- * cheaper to copy. */
-#define OFFER_LEAST (UINT64_C(16) << 10)
 
 #define MAX_SUMS 32 /* with one answer */
 /* NOLINTNEXTLINE(misc-redundant-expression): they are defined apart. */
@@ -63,7 +60,7 @@ enum read_kind {
 /* The ways to get bytes from the store, cheapest first.  A call that has tried
  * one goes on with the next. */
 enum store_method {
-	BY_OFFER,   /* The sending thread opens the store's file. */
+	BY_OFFER,   /* See offer.h. */
 	BY_COPY,    /* The store copies from the page cache into `buf`. */
 	BY_THREAD,  /* A disk thread reads into `buf`. */
 	BY_REFETCH, /* The store has bytes that it cannot read now. */
@@ -73,7 +70,6 @@ enum store_method {
 enum read_payload {
 	PAYLOAD_BUFFER, /* `buf`, which is taken when it is needed */
 	PAYLOAD_FETCH,  /* the buffer of `sending` */
-	PAYLOAD_FILE,   /* `open_range` */
 };
 
 /* Who compares stored bytes with their checksums. */
@@ -116,8 +112,7 @@ struct read_call {
 	/* One for each thing that a reader waits for. */
 	struct list link; /* in reads.waiting */
 	struct store_req store;
-	struct rpc_offer offer;
-	struct store_range open_range;
+	struct read_offer offer;
 	struct file_wait info;
 	struct peer_set_wait set;
 	struct fetch_wait fetched;
@@ -126,7 +121,7 @@ struct read_call {
 /* The steps of a call, in order. */
 static void begin_readers(struct reads *reads);
 static void reader_step(struct read_call *r);
-static bool reader_offer(struct read_call *r, bool with_sums);
+static bool reader_offer(struct read_call *r, bool is_held);
 static void on_read(struct store_req *req, ssize_t n);
 static void on_info(struct file_wait *wait, int code, const struct err *err);
 static void on_set(struct peer_set_wait *wait, int code, const struct err *err);
@@ -281,6 +276,12 @@ enum party {
 			   */
 };
 
+/* Sessions are counted from 1, so the shift loses nothing of them. */
+static uint64_t party_key(enum party party, uint64_t which)
+{
+	return which << 2 | party;
+}
+
 static bool is_stored(const struct read_call *r)
 {
 	struct store_file_state st;
@@ -311,8 +312,7 @@ static bool reader_take_buffer(struct read_call *r, bool all_here)
 		which = f && f->has_info ? f->mount : 0;
 	}
 	r->buf.granted = on_buffer;
-	/* Sessions are counted from 1, so the shift loses nothing of them. */
-	if (read_buffer_take(r->reads->budget, &r->buf, which << 2 | party,
+	if (read_buffer_take(r->reads->budget, &r->buf, party_key(party, which),
 			     r->len))
 		return true;
 	reader_stand_aside(r);
@@ -338,7 +338,7 @@ static bool read_stored(struct read_call *r)
 	ssize_t n;
 
 	prepare_store_request(r);
-	if (reader_offer(r, r->verifier == VERIFIED_BY_REMOTE_CALLER))
+	if (reader_offer(r, false))
 		return false;
 	if (!r->buf.at && !reader_take_buffer(r, is_stored(r)))
 		return false;
@@ -694,27 +694,27 @@ static struct read_reply begin_answer(struct read_call *r,
 	return reply;
 }
 
-/* On the thread that sends. */
-static int on_offer_taken(struct rpc_offer *offer)
+/* On the loop that sends. */
+static enum write_opening on_offer_open(struct rpc_offer *offer,
+					struct loop *loop)
 {
-	struct read_call *r = container_of(offer, struct read_call, offer);
+	struct read_call *r = container_of(offer, struct read_call, offer.rpc);
+	const enum write_opening opening = read_offer_open(&r->offer, loop);
 
-	if (store_try_open_range(r->reads->store, &r->store, &r->open_range) <
-	    0)
-		return -1;
-	r->payload = PAYLOAD_FILE;
-	count_answer(r);
-	return r->open_range.fd;
+	if (opening == WRITE_READY)
+		count_answer(r);
+	return opening;
 }
 
 static void on_offer_done(struct rpc_offer *offer, int code)
 {
-	struct read_call *r = container_of(offer, struct read_call, offer);
+	struct read_call *r = container_of(offer, struct read_call, offer.rpc);
 
+	read_offer_close(&r->offer, code);
 	if (code != -EAGAIN) {
-		if (code && r->payload == PAYLOAD_FILE && code != -ECONNRESET)
-			store_range_send_failed(&r->open_range);
 		reader_end(r);
+	} else if (r->offer.result < 0) {
+		on_read(&r->store, r->offer.result);
 	} else if (r->state == READER_CANCELLED) {
 		reader_fail(r, -ECANCELED, NULL);
 	} else {
@@ -724,29 +724,39 @@ static void on_offer_done(struct rpc_offer *offer, int code)
 	}
 }
 
-/* Whether the bytes of `store` were offered. */
-static bool reader_offer(struct read_call *r, bool with_sums)
+/* Whether the bytes of `store` were offered.  `is_held` says that a fetch has
+ * them too.  Short replies on a Unix socket are not offered, because several of
+ * them then share a system call. */
+static bool reader_offer(struct read_call *r, bool is_held)
 {
+	const bool is_short = r->len < OFFER_FILE_MIN;
 	uint32_t copies[PLAN_REPLICAS_MAX], sums[MAX_SUMS];
 	struct read_reply reply;
 
-	if (r->method != BY_OFFER || r->done || r->len < OFFER_LEAST ||
+	if (r->method != BY_OFFER || r->done ||
+	    (is_short && rpc_call_peer(r->call)->local) ||
 	    store_present(r->reads->store, r->id, r->offset, r->len) < r->len)
 		return false;
 	r->method = BY_COPY;
-	r->offer = (struct rpc_offer){
-		.offset = r->offset,
-		.len = r->len,
-		.open = on_offer_taken,
-		.done = on_offer_done,
+	r->offer = (struct read_offer){
+		.rpc = { .offset = r->offset,
+			 .len = r->len,
+			 .open = on_offer_open,
+			 .release = read_offer_release,
+			 .done = on_offer_done },
+		.store = r->reads->store,
+		.req = r->store,
+		.budget = r->reads->budget,
+		.buf = is_held ? NULL : &r->buf,
+		.party = party_key(PARTY_CALLER, r->caller),
 	};
 	reply = begin_answer(r, copies);
 	reply.sums.at = sums;
-	if (with_sums)
+	if (is_held || (r->verifier == VERIFIED_BY_REMOTE_CALLER && !is_short))
 		reply.sums.n =
 			store_sums(r->reads->store, &r->store, sums, MAX_SUMS);
-	r->store.sums_sent = reply.sums.n > 0;
-	if (!rpc_offer_file(r->call, &reply, &r->offer))
+	r->offer.req.sums_sent = reply.sums.n > 0;
+	if (!rpc_offer_file(r->call, &reply, &r->offer.rpc))
 		return false;
 	r->state = READER_IN_STORE;
 	return true;
@@ -785,9 +795,7 @@ static void reader_end(void *owner)
 	/* The home counts the opens of local replicas. */
 	if (r->caller_role != RPC_WORKER && !store_is_replica(r->id))
 		accounting_note_read(reads->fetcher, r->id, &r->accounted);
-	if (r->payload == PAYLOAD_FILE)
-		store_close_range(&r->open_range);
-	else if (r->payload == PAYLOAD_FETCH)
+	if (r->payload == PAYLOAD_FETCH)
 		fetch_send_end(r->sending);
 	if (r->file)
 		file_put(r->file);

@@ -4,6 +4,7 @@
  *
  *	open.c     the `open` and `release` calls
  *	read.c     the `read` call
+ *	offer.h    its part on the loop that has the connection
  *	grants.h   descriptors passed to clients for short-circuit reads
  *	use.h      passes on what programs use
  *	mappings.h files that are mapped but no longer open

@@ -22,12 +22,16 @@ def tool(name):
     return path
 
 
-def corrupt(worker):
+def corrupt(worker, on_disk=False):
     for path in glob.glob(worker.state + "/worker/cache/*/*"):
         with open(path, "r+b") as f:
             f.read()  # Bring it into the page cache.
             f.seek(0)
             f.write(b"rotten")
+            if on_disk:
+                f.flush()
+                os.fsync(f.fileno())
+                os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
 
 
 def cached(cluster, tmp_path, size):
@@ -45,14 +49,16 @@ def cached(cluster, tmp_path, size):
     return worker, names
 
 
-@pytest.mark.parametrize("size", (100000, MIB))
-def test_a_remote_reader_accepts_no_corrupt_byte(cluster, tmp_path, size):
+@pytest.mark.parametrize("size, on_disk", (
+    (8192, False), (100000, False), (100000, True), (MIB, False)))
+def test_a_remote_reader_accepts_no_corrupt_byte(cluster, tmp_path, size,
+                                                 on_disk):
     worker, names = cached(cluster, tmp_path, size)
     argv = [tool("remote"), cluster.master, cluster.key, names, str(size),
             "1", "16", "0", "check"]
     assert not subprocess.run(argv, check=True, timeout=60,
                               capture_output=True).stderr.count(b"wrong")
-    corrupt(worker)
+    corrupt(worker, on_disk)
     subprocess.run(argv, check=True, timeout=60)
     wait_for("the damage is dropped", lambda: cluster.log_text().count(
         "cached file is corrupt") >= 2, 60)

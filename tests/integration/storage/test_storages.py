@@ -91,7 +91,7 @@ def test_fetches_use_several_loops(storage, proxy, cluster):
     mark = storage.mark_of("loops/f100000") or "f100000"
     assert sum(mark in entry[1] for entry in proxy.log("get")) == 1
     threads = pathlib.Path("/proc/%d/task" % cluster.child("worker"))
-    assert "fetch/0\n" in {p.read_text() for p in threads.glob("*/comm")}
+    assert "data/0\n" in {p.read_text() for p in threads.glob("*/comm")}
     cluster.stop()
 
 

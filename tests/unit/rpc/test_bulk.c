@@ -1,7 +1,7 @@
 /*
  * Tests the RPC features for many concurrent reads: replies sent from files
- * (offers), batched calls (bundles), parallel connections (lanes) and sender
- * threads.
+ * (offers), batched calls (bundles), parallel connections (lanes) and
+ * connections that move to other loops.
  */
 
 #include "lib/test.h"
@@ -20,17 +20,32 @@
 #include "lib/sim.h"
 #include "rpc/bundle.h"
 #include "rpc/lanes.h"
+#include "runtime/loop_pool.h"
 #include "runtime/metrics.h"
 
 enum { MIB = 1 << 20, CONTENT = 2 * MIB, CLIENTS = 4 };
 
 /* The id in a read selects the server's behaviour. */
-enum { SENT = 1, DECLINED, MISSING, HELD, SLOW_DISK };
+enum {
+	SENT = 1,
+	DECLINED,
+	MISSING,
+	HELD,
+	SLOW_DISK,
+	DEFERRED,
+	PARKED,
+	KEPT,
+	PASSED
+};
+
+enum { CALLS_MAX = 4096 }; /* of one connection; see server.c */
 
 struct served {
 	struct rpc_offer offer;
 	struct rpc_call *call;
 	uint64_t id;
+	struct loop *deferred_on;
+	struct task resume;
 };
 
 static struct fixture {
@@ -44,21 +59,50 @@ static struct fixture {
 	uint64_t last_offset;
 	bool overtaken;
 	struct rpc_call *slow;
-	atomic_int by_senders, held;
+	struct rpc_call *kept[CALLS_MAX + FRAME_BUNDLE_MAX];
+	int n_kept, descriptors;
+	struct served *_Atomic parked;
+	atomic_int away, released, held;
 	atomic_bool let_go;
 } f;
 
-static int on_open(struct rpc_offer *offer)
+static void on_resume(struct task *t)
 {
-	const struct served *s = container_of(offer, struct served, offer);
+	rpc_offer_resume(&container_of(t, struct served, resume)->offer);
+}
+
+static void resume(struct served *s)
+{
+	loop_post(s->deferred_on, &s->resume, on_resume);
+}
+
+static enum write_opening on_open(struct rpc_offer *offer, struct loop *loop)
+{
+	struct served *s = container_of(offer, struct served, offer);
 
 	if (!pthread_equal(pthread_self(), f.home)) {
-		f.by_senders++;
+		f.away++;
 		f.held += s->id == HELD;
 		while (s->id == HELD && !f.let_go)
 			usleep(1000);
 	}
-	return s->id == DECLINED ? -1 : f.file;
+	if (s->deferred_on) {
+		offer->data = f.content + offer->offset;
+	} else if (s->id == DEFERRED || s->id == PARKED) {
+		s->deferred_on = loop;
+		if (s->id == PARKED)
+			f.parked = s;
+		else
+			resume(s);
+		return WRITE_DEFERRED;
+	}
+	offer->fd = f.file;
+	return s->id == DECLINED ? WRITE_DECLINED : WRITE_READY;
+}
+
+static void on_release(struct rpc_offer *offer ATTR_UNUSED)
+{
+	f.released++;
 }
 
 static void on_offer_done(struct rpc_offer *offer, int code)
@@ -89,6 +133,14 @@ static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 		f.slow = call;
 		return;
 	}
+	if (req->id == KEPT) {
+		f.kept[f.n_kept++] = call;
+		return;
+	}
+	if (req->id == PASSED) {
+		rpc_reply_fd(call, &(struct read_reply){ 0 }, f.file);
+		return;
+	}
 	if (req->id == MISSING) {
 		rpc_fail(call, -ENOENT, "not here");
 		return;
@@ -100,6 +152,7 @@ static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 		.offset = req->offset,
 		.len = req->len,
 		.open = on_open,
+		.release = on_release,
 		.done = on_offer_done,
 	};
 	f.offers++;
@@ -122,6 +175,8 @@ static void on_read(struct rpc_pending *p, int code,
 		assert_true(memcmp(r->buf, f.content + r->offset,
 				   p->data_len) == 0);
 	}
+	if (!code && p->fd >= 0)
+		f.descriptors += !close(p->fd);
 	f.failed += code != 0;
 	f.ended++;
 	free(r);
@@ -304,51 +359,137 @@ static void an_old_server_gets_plain_calls(void **state ATTR_UNUSED)
 	assert_int_equal(f.failed, 0);
 }
 
-/* ---- senders ---- */
+/* ---- other loops ---- */
 
-static void a_lightly_loaded_loop_starts_no_sender(void **state ATTR_UNUSED)
+static void spread(unsigned loops)
 {
-	transport_real_spread(f.pair.server_loop, 64, 100000);
+	const struct loop_pool_options o = { .name = "data",
+					     .most = loops,
+					     .always = true };
+
+	f.pair.pool = loop_pool_new(f.pair.server_loop, &o);
+	transport_real_spread(f.pair.server_loop, f.pair.pool);
+}
+
+/* Makes `n` concurrent reads, and returns whether another loop served them. */
+static bool is_served_away(int n)
+{
+	const int before = f.away;
+
+	ask_many(n, 1000);
+	rpc_pair_run(&f.pair, &f.ended, f.ended + n);
+	return f.away > before;
+}
+
+static void start_away(void)
+{
+	spread(2);
+	start(1);
+	assert_false(is_served_away(1));
+	assert_true(is_served_away(2));
+	wait_for_all();
+	assert_int_equal(f.released, 2);
+}
+
+static void connections_stay_if_the_pool_takes_no_job(void **state ATTR_UNUSED)
+{
+	spread(0);
 	start(1);
 	ask_many(20, 1000);
 	wait_for_all();
-	assert_int_equal(f.by_senders, 0);
+	assert_int_equal(f.away, 0);
 }
 
-static void senders_send_every_byte_in_its_place(void **state ATTR_UNUSED)
+static void loops_send_every_byte_in_its_place(void **state ATTR_UNUSED)
 {
 	struct rpc_pair *p = &f.pair;
 	/* TLS copies each byte several times, which sanitizers make slow. */
 	const int reads = p->credential ? 200 : 600;
 	struct rpc_client *c[CLIENTS];
 
-	transport_real_spread(p->server_loop, CLIENTS - 1, 0);
+	spread(CLIENTS - 1);
 	start(1);
 	for (int i = 0; i < CLIENTS; i++)
 		c[i] = rpc_client_new(p->client_loop, p->address,
 				      &p->client_me);
 	for (int i = 0; i < reads; i++) {
-		ask(c[i % CLIENTS], i % 7 ? SENT : DECLINED,
+		ask(c[i % CLIENTS], i % 7 ? i % 3 ? SENT : DEFERRED : DECLINED,
 		    i % 9 ? 20000 : MIB);
 		if (i % 100 == 99)
 			rpc_pair_settle(p);
 	}
 	wait_for_all();
 	assert_int_equal(f.failed, 0);
-	assert_true(f.by_senders > 0);
+	assert_true(f.away > 0);
 	for (int i = 0; i < CLIENTS; i++)
 		rpc_client_close(c[i]);
 }
 
-/* A connection with TLS is not read while a sender has it. */
-static int offers_while_held(void)
+static void park_a_read(void)
 {
-	return f.pair.credential ? 2 : 4;
+	ask(f.pair.client, PARKED, 1000);
+	is_served_away(1); /* It overtakes. */
+	assert_non_null(f.parked);
 }
 
-static void hold_a_sender(void)
+static void a_deferred_reply_follows_its_connection(void **state ATTR_UNUSED)
 {
-	transport_real_spread(f.pair.server_loop, 2, 0);
+	start_away();
+	park_a_read();
+	for (int i = 0; is_served_away(1); i++) { /* A lone reader returns. */
+		assert_true(i < 2000);
+		rpc_pair_settle(&f.pair);
+	}
+	resume(f.parked);
+	wait_for_all();
+	assert_true(is_served_away(2));
+	assert_int_equal(f.failed, 0);
+}
+
+static void a_deferred_reply_outlives_its_connection(void **state ATTR_UNUSED)
+{
+	start_away();
+	park_a_read();
+	rpc_client_close(f.pair.client);
+	f.pair.client = NULL;
+	rpc_pair_settle(&f.pair);
+	resume(f.parked);
+	wait_for_all();
+}
+
+/* The calls exceed the relay's window, and wait beyond a recall. */
+static void a_full_session_is_read_no_further(void **state ATTR_UNUSED)
+{
+	struct rpc_pair *p = &f.pair;
+
+	start_away();
+	for (int i = 0; i < 5 * CALLS_MAX; i++)
+		ask(p->client, i < CALLS_MAX ? KEPT : MISSING, 0);
+	rpc_pair_run(p, &f.n_kept, CALLS_MAX);
+	const uint64_t recalled_ms = loop_now_ms(p->server_loop) + 1300;
+
+	while (loop_now_ms(p->server_loop) < recalled_ms)
+		rpc_pair_settle(p);
+	assert_int_equal(f.failed, 0);
+	while (f.n_kept)
+		rpc_reply_data(f.kept[--f.n_kept], &(struct read_reply){ 0 },
+			       NULL, 0, NULL, NULL);
+	wait_for_all();
+	assert_int_equal(f.failed, 4 * CALLS_MAX);
+	assert_false(f.overtaken);
+}
+
+static void another_loop_passes_descriptors(void **state ATTR_UNUSED)
+{
+	start_away();
+	ask(f.pair.client, PASSED, 0);
+	wait_for_all();
+	assert_int_equal(f.descriptors, 1);
+}
+
+static void hold_a_loop(void)
+{
+	spread(2);
 	start(1);
 	ask(f.pair.client, HELD, 1000);
 	ask_many(1, 1000);
@@ -356,18 +497,18 @@ static void hold_a_sender(void)
 		rpc_pair_settle(&f.pair);
 	assert_int_equal(f.held, 1);
 	ask_many(2, 1000);
-	rpc_pair_run(&f.pair, &f.offers, offers_while_held());
 }
 
-static void senders_work_in_parallel(void **state ATTR_UNUSED)
+static void loops_work_in_parallel(void **state ATTR_UNUSED)
 {
 	struct rpc_pair *p = &f.pair;
 	struct rpc_client *other;
 
-	hold_a_sender();
+	hold_a_loop();
 	other = rpc_client_new(p->client_loop, p->address, &p->client_me);
-	ask(other, SENT, MIB);
-	rpc_pair_run(p, &f.ended, 2);
+	ask(other, SENT, 1000);
+	ask(other, SENT, 1000);
+	rpc_pair_run(p, &f.ended, 3);
 	assert_int_equal(metric_value(METRIC_senders), 2);
 	f.let_go = true;
 	wait_for_all();
@@ -375,14 +516,14 @@ static void senders_work_in_parallel(void **state ATTR_UNUSED)
 	rpc_client_close(other);
 }
 
-/* By the time the sender continues, file ids may belong to another cluster. */
+/* By the time the loop continues, file ids may belong to another cluster. */
 static void nothing_is_sent_after_a_close(void **state ATTR_UNUSED)
 {
-	hold_a_sender();
+	hold_a_loop();
 	rpc_server_close(f.pair.server);
 	f.pair.server = NULL;
 	rpc_pair_run(&f.pair, &f.failed, 4);
-	assert_int_equal(f.offers, offers_while_held());
+	assert_int_equal(f.offers, 2);
 }
 
 /* The client's ping could be far behind its data.  Here it sends none yet. */
@@ -411,6 +552,10 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  SIMULATED(lanes_close_together_and_reopen),
 	  SIMULATED(bulk_data_counts_as_a_ping),
 	  SIMULATED(an_old_server_gets_plain_calls),
-	  REAL(a_lightly_loaded_loop_starts_no_sender),
-	  REAL(senders_send_every_byte_in_its_place),
-	  REAL(senders_work_in_parallel), REAL(nothing_is_sent_after_a_close))
+	  REAL(connections_stay_if_the_pool_takes_no_job),
+	  PAIR_TEST(a_deferred_reply_follows_its_connection, PAIR_TLS, "(tls)"),
+	  REAL(a_deferred_reply_outlives_its_connection),
+	  PAIR_TEST(a_full_session_is_read_no_further, PAIR_TLS, "(tls)"),
+	  PAIR_TEST(another_loop_passes_descriptors, PAIR_UNIX, "(unix)"),
+	  REAL(loops_send_every_byte_in_its_place),
+	  REAL(loops_work_in_parallel), REAL(nothing_is_sent_after_a_close))

@@ -350,6 +350,33 @@ static void the_number_of_loops_follows_the_load(void **state ATTR_UNUSED)
 	assert_int_equal(loops_in_use(), 0);
 }
 
+static void an_overloaded_loop_sheds_jobs(void **state ATTR_UNUSED)
+{
+	const uint64_t sample_ms = loop_now_ms(f.loop) + 100;
+	struct loop *first;
+	unsigned shed = 0;
+
+	loop_pool_free(f.loops);
+	f.loops = loop_pool_new(f.loop, &(struct loop_pool_options){
+						.name = "data", .most = 2 });
+	f.owner_s += 1000;
+	RUN_UNTIL(loop_now_ms(f.loop) >= sample_ms);
+	first = loop_pool_begin_job(f.loops, false);
+	for (unsigned i = 1; i < 9; i++)
+		assert_ptr_equal(loop_pool_begin_job(f.loops, false), first);
+	assert_false(loop_pool_sheds_job(f.loops, first));
+	const uint64_t next_ms = loop_now_ms(f.loop) + 100;
+
+	f.others_s += 1000;
+	RUN_UNTIL(loop_now_ms(f.loop) >= next_ms);
+	for (; loop_pool_sheds_job(f.loops, first); shed++) {
+		loop_pool_end_job(f.loops, first);
+		assert_ptr_not_equal(loop_pool_begin_job(f.loops, false),
+				     first);
+	}
+	assert_int_equal(shed, 4);
+}
+
 /* Returns whether the owner hands over a job at this load. */
 static bool hands_over(unsigned percent, bool is_long)
 {
@@ -382,4 +409,5 @@ TEST_MAIN(TEST_WITH(all_loops_share_one_limit),
 	  TEST_WITH(errors_of_a_working_secondary_are_final),
 	  TEST_WITH(a_read_is_declined_after_its_first_bytes),
 	  TEST_WITH(the_number_of_loops_follows_the_load),
+	  TEST_WITH(an_overloaded_loop_sheds_jobs),
 	  TEST_WITH(long_jobs_are_handed_over_at_a_lower_load))

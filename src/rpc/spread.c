@@ -1,0 +1,467 @@
+/*
+ * Moves the connections of a busy server to the loops of a pool.
+ *
+ * The pool's loop, the host, then does all that touches the socket: it
+ * receives, decrypts, opens payloads, encrypts and sends.  The connection's
+ * owner stays on the home loop and notices nothing, so requests need no locks.
+ * A relay stands between the two, and passes tasks in batches and in order:
+ *
+ *	to the host   arrival, writes, credit for more input, recall
+ *	to the home   input, sent writes, failure, return
+ *
+ * Recall and return are the last tasks in their directions.  A connection is
+ * recalled when the load has fallen, when its host is overloaded, and to be
+ * closed: its descriptor is always valid on the home loop.
+ */
+#include "rpc/connection.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/socket.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "runtime/loop_pool.h"
+#include "runtime/metrics.h"
+#include "runtime/outbox.h"
+
+enum {
+	INPUT_MAX = 64 << 10, /* bytes of one struct input */
+	/* The host stops receiving when the owner is this far behind. */
+	INPUT_WINDOW = 256 << 10,
+	/* A write that holds no payload any more waits this long for other
+	 * tasks, rather than wake the home loop. */
+	SENT_WITHIN_MS = 2,
+	REVIEW_MS = 200,
+	IDLE_MS = 1000, /* without concurrent replies; then it is recalled */
+};
+
+/* Received bytes on their way home.  Some go back as credit. */
+struct input {
+	struct task task;
+	struct relay *relay;
+	size_t len, used;
+	int fd;
+	char bytes[];
+};
+
+struct host {
+	struct host *next;
+	struct loop *loop;
+	struct outbox to_host; /* belongs to the home loop */
+	struct outbox to_home; /* belongs to `loop`, like `spare` */
+	struct input *spare;   /* of INPUT_MAX bytes, or NULL */
+};
+
+struct spread {
+	struct loop *home;
+	struct loop_pool *pool;
+	struct host *hosts;
+	unsigned n_hosts;
+	struct list relays;
+	struct timer review;
+	/* The latest payload, until it is sent.  It is only compared. */
+	const struct connection_write *sending;
+};
+
+enum relay_state {
+	RELAY_AWAY,
+	RELAY_RECALLED,
+	RELAY_CLOSING, /* recalled, and it fails with `code` at home */
+};
+
+struct relay {
+	struct spread *spread;
+	struct connection *connection;
+	struct host *host;
+	struct task arrival, recall, failure;
+
+	/* The home loop's. */
+	struct list link;
+	enum relay_state state;
+	int code;
+	const struct connection_events *events; /* of the real owner */
+	void *owner;
+	struct list input;  /* for which the owner has had no room yet */
+	size_t consumed;    /* cost of input, not yet given back as credit */
+	struct timer retry; /* delivers `input` */
+	struct list later;  /* writes since the recall */
+	uint64_t needed_ms; /* when one of its replies overlapped another */
+
+	/* The host's. */
+	size_t unconsumed;
+};
+
+static void on_returned(struct task *t);
+
+/* ---- input ---- */
+
+static size_t input_cost(const struct input *in)
+{
+	return sizeof(*in) + in->len;
+}
+
+/* On the host. */
+static void on_credit(struct task *t)
+{
+	struct input *credit = container_of(t, struct input, task);
+
+	credit->relay->unconsumed -= credit->len;
+	connection_resume(credit->relay->connection);
+	free(credit);
+}
+
+static void input_finish(struct relay *r, struct input *in)
+{
+	list_remove(&in->task.link);
+	if (in->fd >= 0)
+		close(in->fd);
+	r->consumed += input_cost(in);
+	if (r->state != RELAY_AWAY || r->consumed < INPUT_WINDOW / 2) {
+		free(in);
+		return;
+	}
+	in->len = r->consumed;
+	r->consumed = 0;
+	outbox_add(&r->host->to_host, &in->task, on_credit, 0);
+}
+
+static struct input *input_first(const struct relay *r)
+{
+	return list_empty(&r->input)
+		       ? NULL
+		       : list_entry(r->input.next, struct input, task.link);
+}
+
+static void relay_deliver(struct relay *r)
+{
+	struct input *in;
+	size_t len;
+	void *to;
+	int fd;
+
+	while (r->state != RELAY_CLOSING && (in = input_first(r)) &&
+	       (to = r->events->room(r->owner, &len))) {
+		if (len > in->len - in->used)
+			len = in->len - in->used;
+		memcpy(to, in->bytes + in->used, len);
+		in->used += len;
+		fd = in->fd;
+		in->fd = -1;
+		if (in->used == in->len)
+			input_finish(r, in);
+		r->events->received(r->owner, len, fd);
+	}
+}
+
+static void on_input(struct task *t)
+{
+	struct relay *r = container_of(t, struct input, task)->relay;
+
+	list_push_back(&r->input, &t->link);
+	relay_deliver(r);
+}
+
+static void on_retry(struct timer *t)
+{
+	relay_deliver(container_of(t, struct relay, retry));
+}
+
+void relay_resume(struct relay *r)
+{
+	if (list_empty(&r->retry.link))
+		loop_timer_start(r->spread->home, &r->retry, 0, on_retry);
+}
+
+static void *on_host_room(void *owner, size_t *len)
+{
+	const struct relay *r = owner;
+	struct host *h = r->host;
+
+	if (r->unconsumed >= INPUT_WINDOW)
+		return NULL;
+	if (!h->spare)
+		h->spare = mem_resize(NULL, sizeof(*h->spare) + INPUT_MAX, 1);
+	*len = INPUT_MAX;
+	return h->spare->bytes;
+}
+
+static void on_host_received(void *owner, size_t len, int fd)
+{
+	struct relay *r = owner;
+	struct input *in = mem_resize(r->host->spare, sizeof(*in) + len, 1);
+
+	r->host->spare = NULL;
+	in->relay = r;
+	in->len = len;
+	in->used = 0;
+	in->fd = fd;
+	r->unconsumed += input_cost(in);
+	outbox_add(&r->host->to_home, &in->task, on_input, 0);
+}
+
+/* ---- writes ---- */
+
+/* On the host. */
+static void on_write(struct task *t)
+{
+	struct connection_write *w =
+		container_of(t, struct connection_write, task);
+
+	connection_push(w->relay->connection, w);
+}
+
+void relay_write(struct relay *r, struct connection_write *w)
+{
+	struct spread *s = r->spread;
+
+	if (r->state != RELAY_AWAY) {
+		list_push_back(&r->later, &w->link);
+		return;
+	}
+	if (w->len2 || w->file_len) {
+		if (s->sending)
+			r->needed_ms = loop_now_ms(s->home);
+		s->sending = w;
+	}
+	w->relay = r;
+	outbox_add(&r->host->to_host, &w->task, on_write, 0);
+}
+
+static void on_sent(struct task *t)
+{
+	struct connection_write *w =
+		container_of(t, struct connection_write, task);
+
+	if (w->relay->spread->sending == w)
+		w->relay->spread->sending = NULL;
+	w->sent(w, 0);
+}
+
+void relay_report_sent(struct relay *r)
+{
+	struct connection_write *w;
+	struct list *link;
+	bool can_wait;
+
+	while ((link = list_pop_front(&r->connection->out.sent))) {
+		w = list_entry(link, struct connection_write, link);
+		can_wait = w->release || !(w->len2 || w->file_len);
+		if (w->release)
+			w->release(w);
+		w->relay = r;
+		outbox_add(&r->host->to_home, &w->task, on_sent,
+			   can_wait ? SENT_WITHIN_MS : 0);
+	}
+}
+
+/* ---- recalling ---- */
+
+/* On the host. */
+static void on_recall(struct task *t)
+{
+	struct relay *r = container_of(t, struct relay, recall);
+
+	connection_detach(r->connection);
+	outbox_add(&r->host->to_home, t, on_returned, 0);
+}
+
+static void relay_recall(struct relay *r)
+{
+	assert(r->state == RELAY_AWAY);
+	r->state = RELAY_RECALLED;
+	outbox_add(&r->host->to_host, &r->recall, on_recall, 0);
+}
+
+static void relay_fail(struct relay *r, int code)
+{
+	if (r->state == RELAY_CLOSING)
+		return;
+	if (r->state == RELAY_AWAY)
+		relay_recall(r);
+	r->state = RELAY_CLOSING;
+	r->code = code;
+}
+
+/* The peer may have lost its rights, so the host must send nothing more. */
+void relay_close(struct relay *r)
+{
+	shutdown(r->connection->fd, SHUT_RDWR);
+	relay_fail(r, -ECANCELED);
+}
+
+static void on_failure(struct task *t)
+{
+	relay_fail(container_of(t, struct relay, failure), (int)t->status);
+}
+
+static void on_host_closed(void *owner, int code)
+{
+	struct relay *r = owner;
+
+	r->failure.status = code;
+	outbox_add(&r->host->to_home, &r->failure, on_failure, 0);
+}
+
+static void on_review(struct timer *t)
+{
+	struct spread *s = container_of(t, struct spread, review);
+	struct relay *r;
+
+	for (struct list *l = s->relays.next; l != &s->relays; l = l->next) {
+		r = list_entry(l, struct relay, link);
+		if (r->state == RELAY_AWAY &&
+		    (loop_now_ms(s->home) - r->needed_ms >= IDLE_MS ||
+		     loop_pool_sheds_job(s->pool, r->host->loop)))
+			relay_recall(r);
+	}
+	if (!list_empty(&s->relays))
+		loop_timer_start(s->home, t, REVIEW_MS, on_review);
+}
+
+/* ---- leaving and returning ---- */
+
+/* On the host. */
+static void on_arrival(struct task *t)
+{
+	const struct relay *r = container_of(t, struct relay, arrival);
+
+	if (!r->host->loop->transport)
+		transport_real_init(r->host->loop);
+	connection_attach(r->connection, r->host->loop);
+}
+
+static void relay_leave(struct relay *r)
+{
+	r->state = RELAY_AWAY;
+	r->needed_ms = loop_now_ms(r->spread->home);
+	outbox_add(&r->host->to_host, &r->arrival, on_arrival, 0);
+}
+
+static void on_returned(struct task *t)
+{
+	struct relay *r = container_of(t, struct relay, recall);
+	struct connection *c = r->connection;
+	struct list *link;
+	struct input *in;
+
+	while ((link = list_pop_front(&r->later)))
+		send_queue_push(
+			&c->out,
+			list_entry(link, struct connection_write, link));
+	/* Only a relay can hold input for which the owner has no room. */
+	if (r->state == RELAY_RECALLED && input_first(r)) {
+		relay_leave(r);
+		return;
+	}
+	while ((in = input_first(r)))
+		input_finish(r, in);
+	r->spread->sending = NULL; /* It may be one of ours. */
+	c->relay = NULL;
+	c->events = r->events;
+	c->owner = r->owner;
+	connection_attach(c, r->spread->home);
+	if (r->state == RELAY_CLOSING)
+		connection_fail(c, r->code);
+	loop_pool_end_job(r->spread->pool, r->host->loop);
+	loop_timer_stop(&r->retry);
+	list_remove(&r->link);
+	free(r);
+}
+
+static struct host *host_get(struct spread *s, struct loop *loop)
+{
+	struct host *h;
+
+	for (h = s->hosts; h; h = h->next)
+		if (h->loop == loop)
+			return h;
+	h = mem_alloc(sizeof(*h));
+	h->loop = loop;
+	outbox_init(&h->to_host, s->home, loop);
+	outbox_init(&h->to_home, loop, s->home);
+	h->next = s->hosts;
+	s->hosts = h;
+	metric_set(METRIC_senders, ++s->n_hosts);
+	return h;
+}
+
+/* A client that waits for each reply before its next call, with no other client
+ * beside it, would only be slowed down by the wake-ups. */
+static bool spread_pays(const struct spread *s, const struct connection *c,
+			bool more)
+{
+	const unsigned costly = send_queue_costly(&c->out, 2);
+
+	return costly > 1 || (costly && (more || s->sending));
+}
+
+bool spread_take(struct spread *s, struct connection *c, bool more)
+{
+	static const struct connection_events host_events = {
+		.room = on_host_room,
+		.received = on_host_received,
+		.closed = on_host_closed,
+	};
+	struct loop *loop;
+	struct relay *r;
+
+	assert(c->state == OPEN && !c->relay);
+	if (!spread_pays(s, c, more))
+		return false;
+	loop = loop_pool_begin_job(s->pool, false);
+	if (!loop)
+		return false;
+	r = mem_alloc(sizeof(*r));
+	r->spread = s;
+	r->connection = c;
+	r->host = host_get(s, loop);
+	r->events = c->events;
+	r->owner = c->owner;
+	list_init(&r->input);
+	list_init(&r->later);
+	list_init(&r->retry.link);
+	list_push_back(&s->relays, &r->link);
+	connection_detach(c);
+	c->relay = c->owner = r;
+	c->events = &host_events;
+	relay_leave(r);
+	if (list_empty(&s->review.link))
+		loop_timer_start(s->home, &s->review, REVIEW_MS, on_review);
+	return true;
+}
+
+struct spread *spread_new(struct loop *home, struct loop_pool *pool)
+{
+	struct spread *s = mem_alloc(sizeof(*s));
+
+	s->home = home;
+	s->pool = pool;
+	list_init(&s->relays);
+	list_init(&s->review.link);
+	return s;
+}
+
+/* The hosts have no threads any more, so their tasks run here. */
+void spread_free(struct spread *s)
+{
+	struct host *h;
+
+	for (struct list *l = s->relays.next; l != &s->relays; l = l->next)
+		relay_close(list_entry(l, struct relay, link));
+	while ((h = s->hosts)) {
+		outbox_flush(&h->to_host);
+		loop_turn(h->loop);
+		outbox_flush(&h->to_home);
+		loop_turn(s->home);
+		transport_real_close(h->loop);
+		s->hosts = h->next;
+		free(h->spare);
+		free(h);
+	}
+	assert(list_empty(&s->relays));
+	loop_timer_stop(&s->review);
+	free(s);
+}
