@@ -488,6 +488,13 @@ static struct fs_settings settings_of(const struct role_env *env)
 	};
 }
 
+static enum replies_mode reply_mode(const struct role_env *env)
+{
+	if (getenv("ACACHED_TEST_REPLY_THREADS"))
+		return REPLIES_ALL;
+	return env->config->fuse_loops ? REPLIES_BATCHES : REPLIES_BY_LOAD;
+}
+
 int fuse_main(const struct role_env *env)
 {
 	const uint64_t buffers =
@@ -513,7 +520,7 @@ int fuse_main(const struct role_env *env)
 		.prefetch_memory = buffers / 2,
 		.stream_memory = buffers / 8 * 3,
 		.env.loop = s->loop,
-		.env.replies = replies_new(s->loop, most - 1, loops > 0),
+		.env.replies = replies_new(s->loop, most - 1, reply_mode(env)),
 		.env.o = settings_of(env),
 		.env.memory = env->memory_fd,
 		.env.device = env->fuse_fd,

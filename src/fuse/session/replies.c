@@ -29,22 +29,26 @@ struct reply_batch {
 
 struct replies {
 	struct loop_pool *pool;
-	bool always;
+	enum replies_mode mode;
 	unsigned loops; /* in use; 0 while replies are not collected */
-	unsigned next_loop;
+	/* All that was posted.  A loop gets a full batch's worth before the
+	 * next one, so small batches often find it awake. */
+	uint64_t posted_replies, posted_bytes;
 	struct reply_batch *filling; /* may be NULL */
 	struct reply_batch batches[BATCHES];
 };
 
-struct replies *replies_new(struct loop *first, unsigned threads, bool always)
+struct replies *replies_new(struct loop *first, unsigned threads,
+			    enum replies_mode mode)
 {
 	const struct loop_pool_options o = { .name = "reply",
 					     .most = threads,
-					     .always = always };
+					     .always =
+						     mode != REPLIES_BY_LOAD };
 	struct replies *r = mem_alloc(sizeof(*r));
 
 	r->pool = loop_pool_new(first, &o);
-	r->always = always;
+	r->mode = mode;
 	for (unsigned i = 0; i < BATCHES; i++)
 		mutex_init(&r->batches[i].sending);
 	return r;
@@ -72,15 +76,20 @@ static void batch_on_pool(struct task *t)
 static void replies_post(struct replies *r)
 {
 	struct reply_batch *b = r->filling;
+	const uint64_t turn = r->posted_replies / BATCH_REPLIES +
+			      r->posted_bytes / BATCH_BYTES;
 	struct loop *to = NULL;
 
-	if (r->always || b->n >= BATCH_LEAST || b->bytes >= BATCH_BYTES)
-		to = loop_pool_at(r->pool, r->next_loop++ % r->loops);
+	if (r->mode == REPLIES_ALL || b->n >= BATCH_LEAST ||
+	    b->bytes >= BATCH_BYTES)
+		to = loop_pool_at(r->pool, (unsigned)(turn % r->loops));
 	r->filling = NULL;
 	if (!to) {
 		batch_send(b);
 		return;
 	}
+	r->posted_replies += b->n;
+	r->posted_bytes += b->bytes;
 	atomic_store(&b->posted, true);
 	loop_post(to, &b->task, batch_on_pool);
 }

@@ -1,10 +1,10 @@
 /*
  * Sends replies to the kernel from other threads while the first loop is busy.
  *
- * A reply wakes a program, which costs several times as much as receiving the
- * request and answering it from the caches.  So the first loop collects replies
- * in batches, and the loops of a pool send them.  The handlers need no lock,
- * and see the requests in the kernel's order.
+ * A reply wakes a program, which is a third of the first loop's work for a
+ * small file.  So the first loop collects replies in batches, and the loops of
+ * a pool send them.  The handlers need no lock, and see the requests in the
+ * kernel's order.
  *
  * All threads write to the same descriptor.  A clone of /dev/fuse has its own
  * list of unanswered requests, which the kernel fails when the clone is closed.
@@ -26,8 +26,15 @@ enum { REPLY_STATE_MAX = 184 }; /* bytes */
 /* Runs on any thread, and must not wait for the first loop. */
 typedef void (*reply_fn)(void *state);
 
-/* `always`: use the threads regardless of the load. */
-struct replies *replies_new(struct loop *first, unsigned threads, bool always);
+/* What the threads send. */
+enum replies_mode {
+	REPLIES_BY_LOAD, /* batches, while the first loop is busy */
+	REPLIES_BATCHES, /* batches, at any load */
+	REPLIES_ALL,     /* for tests: single replies too */
+};
+
+struct replies *replies_new(struct loop *first, unsigned threads,
+			    enum replies_mode mode);
 
 /* Replies are collected only between these two calls. */
 void replies_begin(struct replies *r);

@@ -104,7 +104,7 @@ def mapped(f):
 
 
 @pytest.mark.parametrize("name,requests", [("small", 4), ("large", 3)])
-def test_other_threads_send_the_replies(host, name, requests):
+def test_other_threads_send_the_replies(host, monkeypatch, name, requests):
     """The requests are LOOKUP, OPEN, RELEASE, and without passthrough READ."""
     def sent():
         tasks = pathlib.Path("/proc/%d/task" % host.cluster.child("fuse"))
@@ -120,7 +120,8 @@ def test_other_threads_send_the_replies(host, name, requests):
                 os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
         return sent() - before >= 19 * requests
 
-    host.start("--set", "fuse.loops=3", "--set", "fuse.attr-ttl=0")
+    monkeypatch.setenv("FUSE_LOOPS", "3")
+    host.start("--set", "fuse.attr-ttl=0")
     acached.wait_for("other threads reply", all_come_from_other_threads, 10)
 
 

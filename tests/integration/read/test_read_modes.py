@@ -21,7 +21,7 @@ MODES = {
     "passthrough": (),
     "page-cache": ("--set", "fuse.passthrough=off"),
     "dataset": ("-o", "dataset"),
-    "loops": ("--set", "fuse.loops=3", "--set", "worker.capacity=4M"),
+    "loops": ("--set", "worker.capacity=4M"),
 }
 
 
@@ -88,7 +88,9 @@ def tree(workdir):
 @pytest.mark.parametrize("rounds", [3, pytest.param(100, marks=[
     pytest.mark.long, pytest.mark.timeout(900)])])
 @pytest.mark.parametrize("mode", MODES)
-def test_no_kill_is_seen_in_any_mode(serve, mode, rounds):
+def test_no_kill_is_seen_in_any_mode(serve, monkeypatch, mode, rounds):
+    if mode == "loops":
+        monkeypatch.setenv("FUSE_LOOPS", "3")
     served = serve(*MODES[mode])
     cluster, want = served.cluster, {}
     for name in served.names:

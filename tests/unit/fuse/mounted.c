@@ -74,7 +74,7 @@ static void serve(const struct mounted *m)
 	struct fuse_lowlevel_ops ops;
 	struct loop *loop = loop_uv_new();
 	struct fs_options o = {
-		.env.replies = replies_new(loop, m->reply_threads, true),
+		.env.replies = replies_new(loop, m->reply_threads, REPLIES_ALL),
 		.env.o.path = m->path ? m->path : "/",
 		.env.o.ttl_ms = m->ttl_ms,
 		.env.memory = m->memory,

@@ -85,7 +85,7 @@ static void the_queue_is_bounded_and_a_flush_empties_it(
 {
 	unsigned *slot, n = 0, sum = 0;
 
-	replies = replies_new(loop_uv_new(), 3, true);
+	replies = replies_new(loop_uv_new(), 3, REPLIES_ALL);
 	assert_null(replies_add(replies, send_behind_gate, 0));
 	for (unsigned round = 0; round < 200; round++) {
 		mutex_lock(&gate);
