@@ -90,9 +90,17 @@ def cores(results):
                  for part in ("reader", "fuse", "worker")]
         return "%d (%.1f + %.1f + %.1f)" % (math.ceil(sum(parts)), *parts)
 
+    def bound(row):
+        us = max(row[role + "'s main thread CPU us"]
+                 for role in ("fuse", "worker"))
+        return "%.0f Gbit/s" % (row["MB/s"] / 125 / row["per s"] * 1e6 / us)
+
     return "%s\nCalculated from a run on %s.\n" % (report.table([
         {"cores, calculated (reader + fuse + worker)": row["case"],
-         **{"%d Gbit/s" % n: needed(row, n) for n in GBITS}}
+         **{"%d Gbit/s" % n: needed(row, n) for n in GBITS},
+         # Only that row has enough loops to take all other work off them.
+         "a main thread is full at":
+             bound(row) if "local read CPU us" in row else ""}
         for row, _ in our_rows(results[0]) if "disk bytes / data" in row]),
         results[0]["machine"])
 

@@ -59,8 +59,9 @@ def test_cores_are_calculated_from_the_cpu_time_per_byte():
     result = result_of("datapath", {"acached": [1000.0]})
     result["rows"][0].update({
         "MB/s": 100, "disk bytes / data": 1, "reader CPU us": 16,
-        "fuse CPU us": 32, "worker CPU us": 64})
-    assert "| 4 (0.5 + 1.0 + 2.0) | 14 (2.0 + 4.0 + 8.0) |" in \
+        "fuse CPU us": 32, "worker CPU us": 64, "local read CPU us": 10,
+        "fuse's main thread CPU us": 20, "worker's main thread CPU us": 5})
+    assert "| 4 (0.5 + 1.0 + 2.0) | 14 (2.0 + 4.0 + 8.0) | 40 Gbit/s |" in \
         publish.cores([result])
 
 
