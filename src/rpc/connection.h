@@ -70,9 +70,10 @@ void connection_fail(struct connection *c, int code);
 struct spread *spread_new(struct loop *home, struct loop_pool *pool);
 /* Brings all connections home and fails them.  The pool has been stopped. */
 void spread_free(struct spread *s);
-/* Moves `c`, which is about to send, if that pays.  `more` says that other
- * connections wait to send. */
-bool spread_take(struct spread *s, struct connection *c, bool more);
+/* Moves `c`, which is about to send, if that pays.  `next` is another
+ * connection that waits to send, or NULL. */
+bool spread_take(struct spread *s, struct connection *c,
+		 const struct connection *next);
 
 /* The operations of struct transport_ops, while the connection is away. */
 void relay_write(struct relay *r, struct connection_write *w);

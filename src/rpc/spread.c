@@ -17,6 +17,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -62,8 +63,9 @@ struct spread {
 	unsigned n_hosts;
 	struct list relays;
 	struct timer review;
-	/* The latest payload, until it is sent.  It is only compared. */
-	const struct connection_write *sending;
+	/* The latest payload, until its host has sent it.  It is only compared.
+	 */
+	const struct connection_write *_Atomic sending;
 };
 
 enum relay_state {
@@ -88,7 +90,8 @@ struct relay {
 	size_t consumed;    /* cost of input, not yet given back as credit */
 	struct timer retry; /* delivers `input` */
 	struct list later;  /* writes since the recall */
-	uint64_t needed_ms; /* when one of its replies overlapped another */
+	unsigned payloads, overlaps; /* since the last review */
+	uint64_t needed_ms; /* when its replies last overlapped others often */
 
 	/* The host's. */
 	size_t unconsumed;
@@ -222,9 +225,8 @@ void relay_write(struct relay *r, struct connection_write *w)
 		return;
 	}
 	if (w->len2 || w->file_len) {
-		if (s->sending)
-			r->needed_ms = loop_now_ms(s->home);
-		s->sending = w;
+		r->payloads++;
+		r->overlaps += atomic_exchange(&s->sending, w) != NULL;
 	}
 	w->relay = r;
 	outbox_add(&r->host->to_host, &w->task, on_write, 0);
@@ -235,8 +237,6 @@ static void on_sent(struct task *t)
 	struct connection_write *w =
 		container_of(t, struct connection_write, task);
 
-	if (w->relay->spread->sending == w)
-		w->relay->spread->sending = NULL;
 	w->sent(w, 0);
 }
 
@@ -248,10 +248,11 @@ void relay_report_sent(struct relay *r)
 
 	while ((link = list_pop_front(&r->connection->out.sent))) {
 		w = list_entry(link, struct connection_write, link);
+		if (r->spread->sending == w)
+			r->spread->sending = NULL;
 		can_wait = w->release || !(w->len2 || w->file_len);
 		if (w->release)
 			w->release(w);
-		w->relay = r;
 		outbox_add(&r->host->to_home, &w->task, on_sent,
 			   can_wait ? SENT_WITHIN_MS : 0);
 	}
@@ -312,6 +313,9 @@ static void on_review(struct timer *t)
 
 	for (struct list *l = s->relays.next; l != &s->relays; l = l->next) {
 		r = list_entry(l, struct relay, link);
+		if (r->overlaps > r->payloads / 4)
+			r->needed_ms = loop_now_ms(s->home);
+		r->payloads = r->overlaps = 0;
 		if (r->state == RELAY_AWAY &&
 		    (loop_now_ms(s->home) - r->needed_ms >= IDLE_MS ||
 		     loop_pool_sheds_job(s->pool, r->host->loop)))
@@ -391,14 +395,17 @@ static struct host *host_get(struct spread *s, struct loop *loop)
 /* A client that waits for each reply before its next call, with no other client
  * beside it, would only be slowed down by the wake-ups. */
 static bool spread_pays(const struct spread *s, const struct connection *c,
-			bool more)
+			const struct connection *next)
 {
 	const unsigned costly = send_queue_costly(&c->out, 2);
 
-	return costly > 1 || (costly && (more || s->sending));
+	return costly > 1 ||
+	       (costly &&
+		(s->sending || (next && send_queue_costly(&next->out, 1))));
 }
 
-bool spread_take(struct spread *s, struct connection *c, bool more)
+bool spread_take(struct spread *s, struct connection *c,
+		 const struct connection *next)
 {
 	static const struct connection_events host_events = {
 		.room = on_host_room,
@@ -409,7 +416,7 @@ bool spread_take(struct spread *s, struct connection *c, bool more)
 	struct relay *r;
 
 	assert(c->state == OPEN && !c->relay);
-	if (!spread_pays(s, c, more))
+	if (!spread_pays(s, c, next))
 		return false;
 	loop = loop_pool_begin_job(s->pool, false);
 	if (!loop)

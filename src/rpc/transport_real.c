@@ -147,6 +147,13 @@ static void after_flush(struct connection *c, int rv)
 	connection_fail(c, rv == -EPIPE ? -ECONNRESET : rv);
 }
 
+static struct connection *first_dirty(const struct real *r)
+{
+	return list_empty(&r->dirty)
+		       ? NULL
+		       : list_entry(r->dirty.next, struct connection, dirty);
+}
+
 /* Returns false if the connection has moved to another loop instead. */
 static bool send_queued(struct connection *c)
 {
@@ -159,7 +166,7 @@ static bool send_queued(struct connection *c)
 	}
 	c->out.tcp = !c->local;
 	if (r->spread && c->movable &&
-	    spread_take(r->spread, c, !list_empty(&r->dirty)))
+	    spread_take(r->spread, c, first_dirty(r)))
 		return false;
 	after_flush(c, send_queue_flush(&c->out));
 	return true;
