@@ -44,8 +44,9 @@
  * malloc() no longer raises it by itself, to as much as 64 MiB. */
 #define HEAP_KEEPS (1 << 20)
 
-/* Several connections use several paths, however few cores there are. */
-#define LANES_LEAST 4
+/* Several connections use several paths and TCP windows, however few cores
+ * there are. */
+#define LANES_LEAST 8
 
 /* How long `ready` waits for a master to know us. */
 #define READY_MS timeout_scaled(3000)

@@ -2,7 +2,10 @@
  * Implements streams.h.
  *
  * A file's window doubles whenever a reader has to wait for a chunk that was
- * requested ahead of it.  Cached ranges are striped over loops and connections.
+ * requested ahead of it.  It stays near GAIN times the bandwidth-delay product,
+ * since more would only queue up before other reads.
+ *
+ * Cached ranges are striped over loops and connections.
  * The others are requested in order, and less far ahead, because the worker
  * takes each request for a program's read and adds its own read-ahead.
  */
@@ -22,6 +25,7 @@
 #define LAG (4 * CHUNK_MAX)
 
 enum {
+	GAIN = 4,
 	UNCACHED_SHARE = 8, /* The window is at most this part of such a run. */
 	STREAMS_MAX = 2048,
 	IDLE_MS = 10000,    /* frees a chunk */
@@ -50,7 +54,8 @@ struct read_stream {
 	struct access_pattern pattern;
 	struct map pages; /* the chunk of each page */
 	struct list chunks;
-	uint64_t window, longest_read;
+	uint64_t window, window_max, longest_read;
+	uint64_t quickest_ms;            /* of a chunk */
 	uint64_t cached_from, cached_to; /* according to the latest reply */
 	uint64_t used_ms, paused_until_ms;
 };
@@ -67,8 +72,9 @@ struct stream_chunk {
 	uint64_t unread;    /* bytes */
 	uint64_t cached_to; /* as in struct client_read, as far as is known */
 	uint64_t began_at, used_at; /* values of all->clock */
-	uint64_t used_ms;
-	struct list waiting;      /* struct stream_read */
+	uint64_t began_ms, used_ms;
+	uint64_t distance;   /* from the reader to its far end, when it began */
+	struct list waiting; /* struct stream_read */
 	struct loops_read remote; /* has the buffer */
 };
 
@@ -238,6 +244,20 @@ void read_streams_note_reply(struct read_streams *all,
 	}
 }
 
+/* A near chunk has not queued behind many others.  If it is slow, the file now
+ * comes from a more distant worker. */
+static void stream_note_latency(struct read_stream *s,
+				const struct stream_chunk *c)
+{
+	const uint64_t took_ms = loop_now_ms(s->all->loop) - c->began_ms + 1;
+
+	if (took_ms < s->quickest_ms ||
+	    c->distance <= WINDOW_MIN + CHUNK_MAX + STREAM_PAGE)
+		s->quickest_ms = took_ms;
+	s->window_max =
+		most(GAIN * c->distance * s->quickest_ms / took_ms, WINDOW_MIN);
+}
+
 /* Unsettled bytes may change without a new version, so they are not kept. */
 static void chunk_on_read(struct loops_read *remote, ssize_t n)
 {
@@ -250,6 +270,8 @@ static void chunk_on_read(struct loops_read *remote, ssize_t n)
 	struct stream_read *r;
 	struct list *l;
 
+	if (ok && s)
+		stream_note_latency(s, c);
 	if (ok)
 		read_streams_note_reply(c->all, &remote->read);
 	else if (s && c->state != CHUNK_CANCELLED)
@@ -332,7 +354,9 @@ static struct stream_chunk *chunk_start(const struct stream_plan *p,
 	c->run = p->advice.run;
 	c->offset = from;
 	c->end = to;
-	c->unread = plan_distance(p, from, to) - p->lead;
+	c->distance = plan_distance(p, from, to);
+	c->unread = c->distance - p->lead;
+	c->began_ms = s->used_ms;
 	c->cached_to = p->cached_to;
 	c->began_at = s->all->clock;
 	list_init(&c->link);
@@ -362,7 +386,7 @@ static uint64_t plan_limit(const struct stream_plan *p)
 	const struct access_advice *a = &p->advice;
 	/* The worker would learn too great a length for the next records. */
 	const bool may_end = !a->ends && !p->backward && a->span < a->edge;
-	uint64_t window = p->stream->window;
+	uint64_t window = least(p->stream->window, p->stream->window_max);
 	const uint64_t uncached = most(a->span / UNCACHED_SHARE,
 				       may_end ? CHUNK_MAX / 2 : WINDOW_MIN);
 
@@ -503,6 +527,8 @@ static struct read_stream *stream_new(struct read_streams *all, uint64_t id,
 	s->id = id;
 	s->length = length;
 	s->window = WINDOW_MIN;
+	s->window_max = GAIN * WINDOW_MIN;
+	s->quickest_ms = UINT64_MAX;
 	access_pattern_init(&s->pattern,
 			    &all->histories[__builtin_clzll(length) / 2], "",
 			    length, 0);

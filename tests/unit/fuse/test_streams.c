@@ -43,7 +43,8 @@ static void answer(unsigned i)
 	struct loops_read *r = f.flying[i];
 	uint64_t *words = r->read.buf = r->read.get_buffer(&r->read);
 
-	f.flying[i] = f.flying[--f.n_flying];
+	for (f.n_flying--; i < f.n_flying; i++)
+		f.flying[i] = f.flying[i + 1];
 	for (size_t at = 0; at < r->read.len; at += MARK)
 		words[at / 8] =
 			f.failing ? 0 : r->read.id + r->read.offset + at;
@@ -133,6 +134,25 @@ static void a_stream_gets_12_mib_per_round_trip(void **state ATTR_UNUSED)
 		assert_in_range(f.calls, 257, 270);
 		assert_true(f.striped > 240);
 	}
+}
+
+static void the_window_follows_the_link(void **state ATTR_UNUSED)
+{
+	struct stream_read r;
+
+	for (uint64_t at = 0; at < f.length - MIB; at += MIB) {
+		begin(&r, 1, at, MIB);
+		if (at < 64 * MIB) { /* 1 Gbit/s */
+			sim_run(f.loop, 8);
+			answer(0);
+			assert_true(f.n_flying <= 12);
+		} else if (r.done) { /* fast, but distant */
+			sim_run(f.loop, 500);
+			round_trip();
+		}
+		assert_null(r.done);
+	}
+	assert_in_range(f.trips, 1, 192 / 12);
 }
 
 static void uncached_bytes_are_requested_in_order(void **state ATTR_UNUSED)
@@ -250,6 +270,7 @@ static void any_order_of_events_gives_the_right_bytes(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
+	  TEST_WITH(the_window_follows_the_link),
 	  TEST_WITH(uncached_bytes_are_requested_in_order),
 	  TEST_WITH(a_backward_reader_gets_read_ahead),
 	  TEST_WITH(a_medium_file_takes_one_call),
