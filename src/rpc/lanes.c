@@ -26,8 +26,12 @@ unsigned lanes_wanted(struct lanes_meter *m, uint64_t now_ms, size_t bytes,
 		return n;
 	}
 	m->bytes += bytes;
-	if (n >= max || (m->bytes < n * LANES_BYTES &&
-			 m->bytes * m->trip_ms < n * TRIP_BYTES * window_ms))
+	if (n >= max)
 		return n;
-	return 2 * n < max ? 2 * n : max;
+	if (m->bytes >= n * LANES_BYTES)
+		return 2 * n < max ? 2 * n : max;
+	/* Each step would cost the many round trips of TCP's slow start. */
+	if (m->bytes * m->trip_ms >= n * TRIP_BYTES * window_ms)
+		return max;
+	return n;
 }

@@ -5,8 +5,8 @@
  * A single connection is limited to one core at each end, and to one path
  * through the network.  But if the link is the bottleneck, more connections
  * only take bandwidth from other users.  The number of connections therefore
- * doubles only while each of them carries more than 1 Gbit/s, or so much
- * per round trip that TCP's window is about to limit it.
+ * doubles only while each of them carries more than 1 Gbit/s.  If the round
+ * trip is so long that TCP's window prevents that, all are opened at once.
  */
 #pragma once
 

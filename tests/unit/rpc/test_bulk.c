@@ -329,7 +329,7 @@ static void a_full_window_gets_more_connections(void **state ATTR_UNUSED)
 
 	lanes_note_call(&far, 80);
 	assert_int_equal(lanes_wanted(&far, 1, MIB, 1, 8), 1);
-	assert_int_equal(lanes_wanted(&far, 2, 2 * MIB, 1, 8), 2);
+	assert_int_equal(lanes_wanted(&far, 2, 2 * MIB, 1, 8), 8);
 	lanes_note_call(&near, 0);
 	lanes_note_call(&near, 80);
 	assert_int_equal(lanes_wanted(&near, 1, 3 * MIB, 1, 8), 1);
