@@ -222,9 +222,30 @@ def test_ranges_are_exact(run, cluster, bucket, tmp_path):
             wanted = [small[start:end] for start in bounds]
             assert fs.cat_ranges(["/small"] * 7, bounds, end) == wanted
             assert [fs.cat_file("/small", at, end) for at in bounds] == wanted
-        found = fs.cat_ranges(["/none", "/small"], 1, 2, on_error="return")
-        assert found[0].errno == errno.ENOENT and found[1] == small[1:2]
-        assert errno_of(fs.cat_ranges, ["/none"], 1, 2,
-                        on_error="raise") == errno.ENOENT
+
+        def outcome(fs, top, **options):
+            try:
+                return [getattr(x, "errno", x) for x in fs.cat_ranges(
+                    [top + "/none", top + "/small"], [1, 1], [2, 2], **options)]
+            except OSError as e:
+                return e.errno
+        for options in {}, {"on_error": "return"}, {"on_error": "raise"}:
+            assert outcome(fs, "", **options) == \\
+                outcome(fsspec.filesystem("file"), "storage", **options)
+        assert errno_of(fs.cat_file, "/none", 1, 2) == errno.ENOENT
         """)
     assert bucket.proxy.counts()["requests"]["get"] <= 1 + 3 + 3 + 1
+
+
+def test_threads_that_share_a_file_get_whole_records(run):
+    run("""
+        import sys
+        from concurrent.futures import ThreadPoolExecutor
+        records = [b"%05d" % i * 2000 for i in range(1000)]
+        store("records", b"".join(records))
+        sys.setswitchinterval(1e-6)
+        with fs.open("/records") as f, ThreadPoolExecutor(8) as pool:
+            for _ in range(5):
+                f.seek(0)
+                assert sorted(pool.map(f.read, [10000] * 1000)) == records
+        """)

@@ -7,6 +7,7 @@ import errno
 import io
 import operator
 import os
+import threading
 from typing import TYPE_CHECKING, Any
 
 from ._library import (CStat, Handle, Path, Stat, alive, call, encode, library,
@@ -85,6 +86,10 @@ class File(io.BufferedReader):
 
     raw: RawFile
 
+    def __init__(self, raw: RawFile) -> None:
+        super().__init__(raw)
+        self._reading = threading.RLock()  # read() takes several steps
+
     def __reduce_ex__(self, protocol: object) -> tuple[Any, ...]:
         """A pickled copy opens the same version at the same position."""
         return _reopen, (self.raw.cluster, self.raw.name, self.raw.stat.version,
@@ -93,11 +98,12 @@ class File(io.BufferedReader):
     def read(self, size: int | None = -1, /) -> bytes:
         # BufferedReader splits a long read in two, and the second part would
         # start read-ahead.  With an empty buffer, read1() makes one exact read.
-        if size is None or size <= io.DEFAULT_BUFFER_SIZE or \
-                self.tell() != self.raw._position:
-            return super().read(size)
-        data = self.read1(size)
-        return data + super().read(size - len(data))
+        with self._reading:
+            if size is None or size <= io.DEFAULT_BUFFER_SIZE or \
+                    self.tell() != self.raw._position:
+                return super().read(size)
+            data = self.read1(size)
+            return data + super().read(size - len(data))
 
     @property
     def size(self) -> int:

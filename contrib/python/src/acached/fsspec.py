@@ -12,6 +12,7 @@ from __future__ import annotations
 import datetime
 import errno
 import fnmatch
+import functools
 import os
 import posixpath
 from collections.abc import Callable, Iterable, Iterator
@@ -45,6 +46,20 @@ def _range(start: int | None, end: int | None) -> CRange:
     """ctypes would wrap huge bounds around."""
     return CRange(*(max(-INT64_MAX, min(bound, INT64_MAX)) for bound in
                     (start or 0, INT64_MAX if end is None else end)))
+
+
+@functools.cache
+def _cat_ranges_returns_errors() -> bool:
+    """Older releases of fsspec raise them, whatever `on_error` says."""
+    class Failing(AbstractFileSystem):
+        def cat_file(self, *args: Any, **options: Any) -> NoReturn:
+            raise FileNotFoundError
+
+    try:
+        Failing().cat_ranges(["/"], [0], [1])
+    except FileNotFoundError:
+        return False
+    return True
 
 
 def _may_contain(directory: str, pattern: str) -> bool:
@@ -245,7 +260,7 @@ class AcachedFileSystem(AbstractFileSystem):
         for i, result in enumerate(results):
             if not isinstance(result, OSError):
                 results[i] = bytes(result)
-            elif on_error != "return":
+            elif on_error != "return" or not _cat_ranges_returns_errors():
                 raise result
         return results
 
