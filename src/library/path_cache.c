@@ -64,6 +64,7 @@ struct path_cache {
 	struct client *client;
 	enum { CACHE_OFF, CACHE_BEGINNING, CACHE_ON, CACHE_ENDING } state;
 	uint64_t paid_until_ms, refused_until_ms;
+	uint64_t awaited_until_ms; /* lookups wait for the session to begin */
 	uint64_t session;
 	struct leases *leases;
 	void (*released)(void *owner);
@@ -394,7 +395,8 @@ static void lookup_step(struct path_lookup *l)
 	const bool may_wait = loop_now_ms(c->loop) < l->deadline_ms;
 	struct cached_path p;
 
-	if (c->state == CACHE_BEGINNING && may_wait) {
+	if (c->state == CACHE_BEGINNING &&
+	    loop_now_ms(c->loop) < c->awaited_until_ms) {
 		lookup_wait(l, ANY_EVENT);
 		return;
 	}
@@ -524,6 +526,7 @@ static void session_begin(struct path_cache *c)
 	secret_random(&c->session, sizeof(c->session));
 	c->session |= 1; /* neither 0 nor a lock session */
 	c->state = CACHE_BEGINNING;
+	c->awaited_until_ms = loop_now_ms(c->loop) + timeout_scaled(WAIT_MS);
 	c->leases = leases_new(c->loop, &(struct leases_options){
 						.client = c->client,
 						.session = c->session,

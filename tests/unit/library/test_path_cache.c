@@ -241,6 +241,23 @@ static void a_lookup_can_be_cancelled_at_any_time(void **state ATTR_UNUSED)
 	}
 }
 
+static void delay_disks(uint64_t ms)
+{
+	for (unsigned i = 0; i < MASTERS; i++)
+		sim_disk_delay(f.masters.at[i].disk, ms);
+}
+
+/* A session needs a journal record, but a lookup does not. */
+static void a_slow_journal_delays_only_one_lookup(void **state ATTR_UNUSED)
+{
+	delay_disks(2000);
+	path_cache_expect(f.cache, BUSY);
+	assert_false(is_hit("/data/a"));
+	start_lookup("/data/a");
+	assert_in_range(await(), 1, 100);
+	delay_disks(1);
+}
+
 static struct client_operation renewal(uint64_t session, uint64_t program)
 {
 	return (struct client_operation){
@@ -287,5 +304,6 @@ TEST_MAIN(TEST_WITH(only_a_busy_program_has_a_session),
 	  TEST_WITH(a_partition_delays_a_change_by_one_lease),
 	  TEST_WITH(the_cache_outlives_the_leader),
 	  TEST_WITH(a_lookup_can_be_cancelled_at_any_time),
+	  TEST_WITH(a_slow_journal_delays_only_one_lookup),
 	  TEST_WITH(programs_leave_sessions_for_mountpoints),
 	  TEST_WITH(a_sparse_reader_fetches_few_pages))
