@@ -12,6 +12,10 @@
 #include "ufs/http/no_proxy.h"
 
 enum {
+	/* Curl 7.88 would wait for half of its connect timeout. */
+	ATTEMPT_MS = 900,
+	/* If all addresses have failed, the network may just be slow. */
+	SLOW_ATTEMPT_MS = 2900,
 	AVOID_MS = 30000,
 	/* Redirects can name any number of hosts.  Further ones are left to
 	 * curl. */
@@ -144,8 +148,8 @@ static void address_replace(struct sockaddr *address, union ip_address ip)
 	memcpy(address, &ip, len);
 }
 
-bool http_addresses_choose(struct http_addresses *all, const char *url,
-			   struct http_dial *dial, struct sockaddr *address)
+unsigned http_addresses_choose(struct http_addresses *all, const char *url,
+			       struct http_dial *dial, struct sockaddr *address)
 {
 	const uint64_t now_ms = loop_now_ms(all->loop);
 	unsigned good[RESOLVER_IPS_MAX], avoided[RESOLVER_IPS_MAX];
@@ -166,12 +170,14 @@ bool http_addresses_choose(struct http_addresses *all, const char *url,
 			good[n_good++] = i;
 	}
 	if (!n_good && !n_avoided)
-		return false;
+		return 0;
 	chosen = n_good ? good[dial->turn % n_good]
 			: avoided[dial->turn % n_avoided];
 	dial->tried |= 1u << chosen;
 	address_replace(address, h->answer.at[chosen]);
-	return n_good + n_avoided > 1;
+	if (n_good + n_avoided == 1)
+		return 0;
+	return n_good ? ATTEMPT_MS : SLOW_ATTEMPT_MS;
 }
 
 void http_addresses_fail(struct http_addresses *all,

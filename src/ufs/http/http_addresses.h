@@ -32,9 +32,11 @@ void http_addresses_free(struct http_addresses *all);
 void http_addresses_refresh(struct http_addresses *all, const char *url);
 
 /* May replace `address`, which curl is about to try for `url`, by one of the
- * same family.  Returns whether an untried one remains. */
-bool http_addresses_choose(struct http_addresses *all, const char *url,
-			   struct http_dial *dial, struct sockaddr *address);
+ * same family.  Returns after how many ms of silence the attempt should end, or
+ * 0 if no untried address remains. */
+unsigned http_addresses_choose(struct http_addresses *all, const char *url,
+			       struct http_dial *dial,
+			       struct sockaddr *address);
 
 /* No attempt has succeeded.  Their addresses are avoided for a while. */
 void http_addresses_fail(struct http_addresses *all,

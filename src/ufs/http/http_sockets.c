@@ -17,10 +17,6 @@
 /* CURLMOPT_QUICK_EXIT.  The library may be newer than its headers were. */
 #define MULTI_QUICK_EXIT ((CURLMoption)21)
 
-/* While other addresses remain, the kernel gives up on a silent one after this
- * time.  Curl 7.88 would wait for half of its connect timeout. */
-#define ATTEMPT_MS 900
-
 /*
  * A curl socket and its watch.
  *
@@ -110,13 +106,15 @@ curl_socket_t http_sockets_open(struct http_sockets *all, const char *url,
 {
 	int fd = socket(a->family, a->socktype | SOCK_CLOEXEC, a->protocol);
 	struct http_socket *s;
+	unsigned timeout_ms;
 
 	if (fd < 0)
 		return CURL_SOCKET_BAD;
 	s = add_socket(all, fd);
 	s->made = true;
-	if (http_addresses_choose(all->addresses, url, dial, &a->addr))
-		set_timeout(s, fd, ATTEMPT_MS);
+	timeout_ms = http_addresses_choose(all->addresses, url, dial, &a->addr);
+	if (timeout_ms)
+		set_timeout(s, fd, timeout_ms);
 	return fd;
 }
 

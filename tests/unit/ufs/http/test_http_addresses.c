@@ -15,6 +15,7 @@ enum { CURLS = 1 << 9, PORT = 9000 };
 static struct loop loop;
 static struct http_addresses *all;
 static uint64_t time_ms;
+static unsigned timeout_ms; /* of the last attempt */
 static atomic_bool dns_hangs;
 static atomic_uint dns; /* the name's addresses; 0: the lookup fails */
 
@@ -98,7 +99,7 @@ static unsigned attempt(struct http_dial *dial)
 					.sin_addr.s_addr =
 						htonl(0x7f000009) } };
 
-	http_addresses_choose(all, URL, dial, &ip.any);
+	timeout_ms = http_addresses_choose(all, URL, dial, &ip.any);
 	assert_int_equal(ip.v4.sin_port, PORT);
 	return 1u << (ntohl(ip.v4.sin_addr.s_addr) & 0xff);
 }
@@ -151,6 +152,20 @@ static void all_addresses_are_tried_after_an_outage(void **state ATTR_UNUSED)
 	assert_int_equal(first_choices(), 0x06);
 }
 
+static void a_slow_network_gets_longer_attempts(void **state ATTR_UNUSED)
+{
+	struct http_dial dial = { 0 };
+
+	look_up(0xff);
+	for (int i = 0; i < 8; i++) {
+		attempt(&dial);
+		assert_true(timeout_ms <= 1000);
+	}
+	http_addresses_fail(all, &dial);
+	attempt(&(struct http_dial){ 0 });
+	assert_true(timeout_ms >= 2500);
+}
+
 static void freeing_leaves_no_task_on_the_loop(void **state ATTR_UNUSED)
 {
 	start_lookup(0x0f);
@@ -163,4 +178,5 @@ static void freeing_leaves_no_task_on_the_loop(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(only_the_current_answer_is_used),
 	  TEST_WITH(a_failed_address_is_avoided_for_a_while),
 	  TEST_WITH(all_addresses_are_tried_after_an_outage),
+	  TEST_WITH(a_slow_network_gets_longer_attempts),
 	  TEST_WITH(freeing_leaves_no_task_on_the_loop))
