@@ -207,12 +207,3 @@ void loops_cancel(struct loops_read *r)
 	r->outstanding++;
 	outbox_add(&r->on->work, &r->cancel, on_cancel, 0);
 }
-
-/* For a longer file the `open` call costs little, and its reply names the
- * replicas to read from. */
-bool loops_read_can_open(struct client *client, uint64_t id, uint64_t length)
-{
-	return length && length <= SMALL_FILE_MAX &&
-	       client_is_far(client, id) &&
-	       !client_may_have_replica(client, id, length);
-}

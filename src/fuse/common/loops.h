@@ -60,6 +60,3 @@ void loops_read(struct loops *l, struct loops_read *r);
 void loops_cancel(struct loops_read *r);
 
 enum { SMALL_FILE_MAX = 1 << 20 }; /* bytes */
-
-/* Whether the file's first `read` call can take the place of `open`. */
-bool loops_read_can_open(struct client *client, uint64_t id, uint64_t length);

@@ -242,8 +242,8 @@ void pull_note_probe(struct pull *p, bool cached)
 	if (cached) {
 		metric_add(METRIC_prefetch_in_page_cache, 1);
 		pull_end(p, PULL_UNNEEDED);
-	} else if (loops_read_can_open(p->prefetch->env->client, p->o.id,
-				       p->o.length)) {
+	} else if (client_read_can_open(p->prefetch->env->client, p->o.id,
+					p->o.length)) {
 		client_opens_without_replica(p->prefetch->env->client, p->o.id,
 					     p->o.length);
 		pull_read_bytes(p, true);

@@ -71,7 +71,7 @@ bool deferred_open_defer(struct fs_reads *reads, uint64_t id)
 		return false;
 	if (!k->warm && !prefetch_has(reads->prefetch, id) &&
 	    ((k->attr.flags & ATTR_WRITABLE) ||
-	     !loops_read_can_open(reads->env->client, id, k->attr.length) ||
+	     !client_read_can_open(reads->env->client, id, k->attr.length) ||
 	     client_is_restricted(reads->env->client)))
 		return false;
 	if (slot->id)
@@ -181,7 +181,7 @@ void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 		return;
 	}
 	length = view_length(reads->view, id);
-	if (loops_read_can_open(reads->env->client, id, length)) {
+	if (client_read_can_open(reads->env->client, id, length)) {
 		client_opens_without_replica(reads->env->client, id, length);
 		if (reads->view->snapshot)
 			prefetch_read(reads->prefetch, id, false);

@@ -448,9 +448,8 @@ bool client_is_far(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED)
 	return false;
 }
 
-bool client_may_have_replica(const struct client *c ATTR_UNUSED,
-			     uint64_t id ATTR_UNUSED,
-			     uint64_t length ATTR_UNUSED)
+bool client_read_can_open(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED,
+			  uint64_t length ATTR_UNUSED)
 {
 	return false;
 }
