@@ -19,6 +19,8 @@ enum {
 	SPREAD_PERCENT = 70,
 	RETURN_PERCENT = 35,
 	LOOP_PERCENT = 50,
+	/* A thread that has to wait for a core does not reach this load. */
+	FULL_PERCENT = 85,
 	/* The load at which the owner hands over long jobs. */
 	LONG_JOB_PERCENT = 25,
 	/* A loop is overloaded if it is this far above the mean load, and above
@@ -164,7 +166,8 @@ static void pool_adapt_to_load(struct loop_pool *p)
 	p->percent = loops_percent +
 		     (unsigned)((owner_us - p->owner_us) / passed_ms / 10);
 	wanted = 1 + loops_percent / LOOP_PERCENT;
-	if (p->percent < (p->used ? RETURN_PERCENT : SPREAD_PERCENT))
+	if (p->percent < (p->used ? RETURN_PERCENT : SPREAD_PERCENT) ||
+	    (p->o.last_resort && p->percent < FULL_PERCENT))
 		wanted = 0;
 	p->used = wanted < p->o.most && !p->o.always ? wanted : p->o.most;
 	pool_find_overloaded(p, loops_percent / (p->used ? p->used : 1));

@@ -23,6 +23,9 @@ struct loop_pool_options {
 	const char *name; /* of the threads; it is not copied */
 	unsigned most;    /* maximum number of loops */
 	bool always;      /* Use all loops regardless of the load. */
+	/* For jobs that cost hardly more than handing them over: use the loops
+	 * only while they and the owner together fill a core. */
+	bool last_resort;
 	/* May be NULL.  Sets up a new loop, which does not run yet: it may be
 	 * used as if it were the caller's.  After a negative code the loop is
 	 * freed.  After 0 it is certain to run. */

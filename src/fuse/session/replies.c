@@ -41,10 +41,12 @@ struct replies {
 struct replies *replies_new(struct loop *first, unsigned threads,
 			    enum replies_mode mode)
 {
-	const struct loop_pool_options o = { .name = "reply",
-					     .most = threads,
-					     .always =
-						     mode != REPLIES_BY_LOAD };
+	const struct loop_pool_options o = {
+		.name = "reply",
+		.most = threads,
+		.always = mode != REPLIES_BY_LOAD,
+		.last_resort = true,
+	};
 	struct replies *r = mem_alloc(sizeof(*r));
 
 	r->pool = loop_pool_new(first, &o);

@@ -28,7 +28,7 @@ typedef void (*reply_fn)(void *state);
 
 /* What the threads send. */
 enum replies_mode {
-	REPLIES_BY_LOAD, /* batches, while the first loop is busy */
+	REPLIES_BY_LOAD, /* batches, while one core is not enough */
 	REPLIES_BATCHES, /* batches, at any load */
 	REPLIES_ALL,     /* for tests: single replies too */
 };

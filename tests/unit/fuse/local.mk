@@ -59,4 +59,5 @@ check_PROGRAMS += %D%/test_wait
 
 check_PROGRAMS += %D%/test_replies
 %C%_test_replies_LDADD = $(TESTFUSE_LIBS)
-%C%_test_replies_LDFLAGS = -Wl,--wrap=replies_end,--wrap=writev
+%C%_test_replies_LDFLAGS = -Wl,--wrap=replies_end,--wrap=writev \
+	-Wl,--wrap=clock_gettime,--wrap=leases_new,--wrap=session_expire_attrs
