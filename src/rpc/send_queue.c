@@ -23,6 +23,7 @@ void send_queue_init(struct send_queue *q, int fd)
 	list_init(&q->writes);
 	list_init(&q->sent);
 	list_init(&q->deferred);
+	list_init(&q->withheld);
 	list_init(&q->encrypted);
 }
 
@@ -191,13 +192,18 @@ static struct connection_write *next_write(struct send_queue *q)
 
 	while (!list_empty(&q->writes)) {
 		w = list_entry(q->writes.next, struct connection_write, link);
-		opening = w->open ? w->open(w, q->loop) : WRITE_READY;
-		if (opening == WRITE_READY)
+		if (!w->open)
+			return w;
+		opening = q->closing ? WRITE_DECLINED : w->open(w, q->loop);
+		if (opening == WRITE_READY && !q->closing)
 			return w;
 		list_remove(&w->link);
 		w->deferred_by = opening == WRITE_DEFERRED ? q : NULL;
-		list_push_back(w->deferred_by ? &q->deferred : &q->sent,
-			       &w->link);
+		if (w->deferred_by)
+			list_push_back(&q->deferred, &w->link);
+		else
+			list_push_back(q->closing ? &q->withheld : &q->sent,
+				       &w->link);
 	}
 	return NULL;
 }
@@ -378,5 +384,6 @@ void send_queue_end(struct send_queue *q, int code)
 	send_queue_disown_deferred(q);
 	tell(&q->sent, 0);
 	tell(&q->encrypted, code);
+	tell(&q->withheld, code);
 	tell(&q->writes, code);
 }

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include <stdatomic.h>
 #include <stdbool.h>
 
 #include "rpc/transport.h"
@@ -23,6 +24,11 @@ struct send_queue {
 	struct loop *loop; /* on which it is flushed */
 	struct list deferred;
 	void (*resumed)(struct send_queue *q); /* It needs another flush. */
+
+	/* Any thread may set it.  A write whose `open` has not returned by then
+	 * is withheld, and fails when the queue ends. */
+	atomic_bool closing;
+	struct list withheld;
 
 	struct tls_stream
 		*tls;          /* or NULL.  `done` counts encrypted bytes too */

@@ -20,7 +20,6 @@
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/socket.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -260,11 +259,18 @@ void relay_report_sent(struct relay *r)
 
 /* ---- recalling ---- */
 
+static void send_last_replies(struct connection *c)
+{
+	if (c->out.closing && c->state == OPEN)
+		send_queue_flush(&c->out);
+}
+
 /* On the host. */
 static void on_recall(struct task *t)
 {
 	struct relay *r = container_of(t, struct relay, recall);
 
+	send_last_replies(r->connection);
 	connection_detach(r->connection);
 	outbox_add(&r->host->to_home, t, on_returned, 0);
 }
@@ -286,11 +292,13 @@ static void relay_fail(struct relay *r, int code)
 	r->code = code;
 }
 
-/* The peer may have lost its rights, so the host must send nothing more. */
+/* Finished replies still leave, even if the home loop stops now.  No further
+ * payload is opened, because its file id may get another meaning. */
 void relay_close(struct relay *r)
 {
-	shutdown(r->connection->fd, SHUT_RDWR);
+	r->connection->out.closing = true;
 	relay_fail(r, -ECANCELED);
+	outbox_flush(&r->host->to_host);
 }
 
 static void on_failure(struct task *t)
@@ -367,6 +375,7 @@ static void on_returned(struct task *t)
 	c->events = r->events;
 	c->owner = r->owner;
 	connection_attach(c, r->spread->home);
+	send_last_replies(c);
 	if (r->state == RELAY_CLOSING)
 		connection_fail(c, r->code);
 	loop_pool_end_job(r->spread->pool, r->host->loop);

@@ -517,13 +517,28 @@ static void loops_work_in_parallel(void **state ATTR_UNUSED)
 }
 
 /* By the time the loop continues, file ids may belong to another cluster. */
-static void nothing_is_sent_after_a_close(void **state ATTR_UNUSED)
+static void no_offer_is_sent_after_a_close(void **state ATTR_UNUSED)
 {
 	hold_a_loop();
 	rpc_server_close(f.pair.server);
 	f.pair.server = NULL;
-	rpc_pair_run(&f.pair, &f.failed, 4);
 	assert_int_equal(f.offers, 2);
+	f.let_go = true;
+	wait_for_all();
+	assert_int_equal(f.failed, 4);
+}
+
+/* A worker that stops closes its server right after the last reply. */
+static void a_reply_before_a_close_arrives(void **state ATTR_UNUSED)
+{
+	start_away();
+	ask(f.pair.client, KEPT, 0);
+	rpc_pair_run(&f.pair, &f.n_kept, 1);
+	rpc_reply(f.kept[0], &(struct read_reply){ 0 });
+	rpc_server_close(f.pair.server);
+	f.pair.server = NULL;
+	wait_for_all();
+	assert_int_equal(f.failed, 0);
 }
 
 /* The client's ping could be far behind its data.  Here it sends none yet. */
@@ -558,4 +573,5 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  PAIR_TEST(a_full_session_is_read_no_further, PAIR_TLS, "(tls)"),
 	  PAIR_TEST(another_loop_passes_descriptors, PAIR_UNIX, "(unix)"),
 	  REAL(loops_send_every_byte_in_its_place),
-	  REAL(loops_work_in_parallel), REAL(nothing_is_sent_after_a_close))
+	  REAL(loops_work_in_parallel), REAL(no_offer_is_sent_after_a_close),
+	  REAL(a_reply_before_a_close_arrives))
