@@ -125,20 +125,6 @@ void rpc_reply_data(struct rpc_call *call, const void *reply, const void *data,
 	answer(call, o, len);
 }
 
-void rpc_reply_file(struct rpc_call *call, const void *reply, int fd,
-		    uint64_t offset, size_t len, void (*sent)(void *owner),
-		    void *owner)
-{
-	struct out *o = begin_reply(call, reply, 0);
-
-	o->write.file = fd;
-	o->write.file_offset = offset;
-	o->write.file_len = len;
-	o->sent = sent;
-	o->owner = owner;
-	answer(call, o, len);
-}
-
 static void release_offered(struct connection_write *w)
 {
 	struct rpc_offer *offer = container_of(w, struct out, write)->owner;

@@ -21,7 +21,7 @@ struct rpc_session; /* one connection, until `lost` */
 
 /*
  * `req` is the decoded request, valid until the call is answered.  Answer with
- * rpc_reply(), rpc_reply_data(), rpc_reply_file(), rpc_reply_fd() or
+ * rpc_reply(), rpc_reply_data(), rpc_offer_file(), rpc_reply_fd() or
  * rpc_fail(), exactly once, now or later, on the call's loop.  A call whose
  * peer has gone must be answered all the same.
  */
@@ -88,10 +88,6 @@ void rpc_reply(struct rpc_call *call, const void *reply);
 /* With `len` raw bytes; `sent` comes when `data` may go. */
 void rpc_reply_data(struct rpc_call *call, const void *reply, const void *data,
 		    size_t len, void (*sent)(void *owner), void *owner);
-/* With raw bytes of a file, by sendfile; fd must stay until `sent`. */
-void rpc_reply_file(struct rpc_call *call, const void *reply, int fd,
-		    uint64_t offset, size_t len, void (*sent)(void *owner),
-		    void *owner);
 /* With a descriptor (unix sockets; it is duplicated, the caller keeps his). */
 void rpc_reply_fd(struct rpc_call *call, const void *reply, int fd);
 void rpc_fail(struct rpc_call *call, int code, const char *fmt, ...)

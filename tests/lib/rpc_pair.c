@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
 #include "runtime/loop_pool.h"
@@ -128,4 +129,41 @@ void rpc_pair_settle(struct rpc_pair *p)
 
 	for (i = 0; i < 20; i++)
 		run_some(p);
+}
+
+struct file_offer {
+	struct rpc_offer offer;
+	void (*sent)(void *owner);
+};
+
+static enum write_opening on_file_open(struct rpc_offer *offer ATTR_UNUSED,
+				       struct loop *loop ATTR_UNUSED)
+{
+	return WRITE_READY;
+}
+
+static void on_file_done(struct rpc_offer *offer, int code ATTR_UNUSED)
+{
+	struct file_offer *r = container_of(offer, struct file_offer, offer);
+
+	if (r->sent)
+		r->sent(NULL);
+	free(r);
+}
+
+void rpc_pair_reply_file(struct rpc_call *call, const void *reply, int fd,
+			 uint64_t offset, size_t len, void (*sent)(void *owner))
+{
+	struct file_offer *r = mem_alloc(sizeof(*r));
+
+	r->offer = (struct rpc_offer){
+		.offset = offset,
+		.len = len,
+		.fd = fd,
+		.open = on_file_open,
+		.done = on_file_done,
+	};
+	r->sent = sent;
+	if (!rpc_offer_file(call, reply, &r->offer))
+		abort();
 }

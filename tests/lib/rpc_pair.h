@@ -42,6 +42,11 @@ void rpc_pair_run(struct rpc_pair *p, const int *count, int n);
 /* Lets everything happen that is on its way. */
 void rpc_pair_settle(struct rpc_pair *p);
 
+/* Replies with a range of `fd`.  `sent` may be NULL, and gets NULL. */
+void rpc_pair_reply_file(struct rpc_call *call, const void *reply, int fd,
+			 uint64_t offset, size_t len,
+			 void (*sent)(void *owner));
+
 #define PAIR_TEST(fn, kind, name)                                         \
 	{                                                                 \
 #fn " " name, fn, setup, teardown, (void *)(intptr_t)kind \

@@ -95,8 +95,8 @@ static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 
 	f.session = rpc_call_session(call);
 	if (req->id == ID_FD)
-		rpc_reply_file(call, &reply, f.file, req->offset, req->len,
-			       on_sent, NULL);
+		rpc_pair_reply_file(call, &reply, f.file, req->offset, req->len,
+				    on_sent);
 	else
 		rpc_reply_data(call, &reply, f.content + req->offset,
 			       req->len + (req->id == ID_TOO_MUCH), on_sent,

@@ -70,7 +70,7 @@ static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 	f.peer = *rpc_call_peer(call);
 	f.principal = rpc_call_principal(call)->role;
 	if (req->id == FROM_FILE)
-		rpc_reply_file(call, &reply, f.file, 0, FILE_LEN, NULL, NULL);
+		rpc_pair_reply_file(call, &reply, f.file, 0, FILE_LEN, NULL);
 	else if (req->id == DESCRIPTOR)
 		rpc_reply_fd(call, &reply, f.file);
 	else if (req->id == HELD)
