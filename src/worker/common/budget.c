@@ -124,3 +124,13 @@ void read_buffer_try_close(struct budget *budget, struct read_buffer *b)
 	buffer_put(b->at, b->len);
 	*b = (struct read_buffer){ 0 };
 }
+
+bool read_buffers_are_exhausted(struct budget *budget, size_t len)
+{
+	bool exhausted;
+
+	mutex_lock(&budget->mutex);
+	exhausted = budget->reads.bytes + buffer_cost(len) > budget->reads.max;
+	mutex_unlock(&budget->mutex);
+	return exhausted;
+}

@@ -75,3 +75,5 @@ void read_buffer_close(struct budget *budget, struct read_buffer *b);
 bool read_buffer_try_take(struct budget *budget, struct read_buffer *b,
 			  uint64_t party, size_t len);
 void read_buffer_try_close(struct budget *budget, struct read_buffer *b);
+/* For any thread: whether no party at all could get `len` bytes now. */
+bool read_buffers_are_exhausted(struct budget *budget, size_t len);

@@ -4,8 +4,8 @@
  *
  * A range in the page cache is sent from the store's file, or copied if it is
  * short.  Any other range is read by a disk thread, while later replies
- * overtake it.  The offer is declined if the store fails or no buffer is free,
- * and the worker's loop then takes over.
+ * overtake it.  The offer is declined if the store fails or it has to wait for
+ * a buffer, and the worker's loop then takes over.
  */
 #pragma once
 
@@ -20,7 +20,7 @@ enum offer_state {
 	OFFER_UNREAD,
 	OFFER_IN_FILE,   /* `range` is open */
 	OFFER_IN_BUFFER, /* the store has read into `buf`, with `result` */
-	OFFER_RELEASED,
+	OFFER_RELEASED,  /* or the range could not be opened */
 };
 
 /* From rpc_offer_file() until rpc.done, all of this belongs to the connection's

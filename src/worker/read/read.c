@@ -2,13 +2,13 @@
  * Serves the `read` call: a byte range of one version of a file.
  *
  * A cached range is offered to the connection, whose loop gets it from the
- *store (offer.h).  If that is declined, it is read into a buffer here.
- *Otherwise the file's metadata and the set of workers are looked up, and all
- *missing ranges are fetched in parallel (fetch/fetches.c).  The reply is sent
- *from the fetch's buffer before the fetch ends.  Bytes from several places are
- *assembled in a buffer of the call's own.  A caller on this host gets
- *read-ahead from the store's file once it has been written there, which saves a
- *copy.
+ * store (offer.h).  If that is declined, it is read into a buffer here.
+ * Otherwise the file's metadata and the set of workers are looked up, and all
+ * missing ranges are fetched in parallel (fetch/fetches.c).  The reply is sent
+ * from the fetch's buffer before the fetch ends.  Bytes from several places are
+ * assembled in a buffer of the call's own.  A caller on this host gets
+ * read-ahead from the store's file once it has been written there, which saves
+ * a copy.
  *
  * Failures:
  *	the store   damaged or unreadable bytes are fetched again

@@ -28,7 +28,7 @@ check_PROGRAMS += %D%/test_readahead
 check_PROGRAMS += %D%/test_budget
 %C%_test_budget_SOURCES = %D%/test_budget.c $(WORKER_FIXTURE) $(SLOW_DISK)
 %C%_test_budget_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)
-%C%_test_budget_LDFLAGS = -Wl,--wrap=store_fill
+%C%_test_budget_LDFLAGS = -Wl,--wrap=store_fill,--wrap=store_try_open_range
 check_PROGRAMS += %D%/test_file_lookups
 %C%_test_file_lookups_SOURCES = %D%/test_file_lookups.c $(WORKER_FIXTURE)
 %C%_test_file_lookups_LDADD = libtest.a $(WORKER_LIBS) $(CMOCKA_LIBS)

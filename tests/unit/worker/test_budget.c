@@ -17,12 +17,25 @@
 enum { FILES = 20 };
 
 static struct reading r[2 * FILES];
+static bool only_on_disk;
+
+extern __typeof__(store_try_open_range) __wrap_store_try_open_range,
+	__real_store_try_open_range;
+
+ssize_t __wrap_store_try_open_range(struct store *s,
+				    const struct store_req *req,
+				    struct store_range *range)
+{
+	return only_on_disk ? -EAGAIN
+			    : __real_store_try_open_range(s, req, range);
+}
 
 static void begin(uint64_t file_size, bool cached)
 {
 	unsigned id;
 
 	node_stop(0);
+	only_on_disk = false;
 	f.memory = MEMORY;
 	f.capacity = 100 * MIB;
 	node_start(0);
@@ -238,6 +251,42 @@ static void a_stalled_client_cannot_take_all_buffers(void **state ATTR_UNUSED)
 	assert_int_equal(waits, FILES - 2 - 8);
 }
 
+/* Together they take all 16 MiB of read buffers. */
+static void stalled_clients_block_no_long_disk_read(void **state ATTR_UNUSED)
+{
+	struct rpc_client *own, *clients[FILES];
+	struct rpc_identity identity = f.identity;
+	uint64_t answered;
+	unsigned i;
+
+	begin(MIB, true);
+	own = f.nodes[0].client;
+	for (i = 0; i < FILES; i++) {
+		identity.session = UINT32_MAX - i;
+		f.nodes[0].client = clients[i] =
+			rpc_client_new(f.loop, f.nodes[0].address, &identity);
+		assert_int_equal(read_some(i + 1, 0, MIB), MIB);
+	}
+	run(30000);
+	only_on_disk = true;
+	answered = metric_value(METRIC_reads_local);
+	sim_net_part_way(f.net, f.nodes[0].loop, f.loop, true);
+	for (i = 0; i < FILES; i++) {
+		f.nodes[0].client = clients[i];
+		read_begin(&r[i], 0, i + 1, 0, MIB);
+	}
+	f.nodes[0].client = own;
+	run(500);
+	assert_int_equal(metric_value(METRIC_buffers_used), 16 * MIB);
+	answered = metric_value(METRIC_reads_local) - answered;
+	sim_net_part_way(f.net, f.nodes[0].loop, f.loop, false);
+	run(500);
+	for (i = 0; i < FILES; i++)
+		rpc_client_close(clients[i]);
+	end(FILES, 1);
+	assert_int_equal(answered, FILES);
+}
+
 /* Each worker is the home worker of some files, and fetches the rest from the
  * other. */
 static void two_workers_do_not_wait_for_each_other(void **state ATTR_UNUSED)
@@ -264,4 +313,5 @@ TEST_MAIN(TEST_WITH(uncached_ranges_are_discarded_for_fetches),
 	  TEST_WITH(reads_that_hang_leave_buffers_to_others),
 	  TEST_WITH(a_stalled_client_blocks_no_fetch),
 	  TEST_WITH(a_stalled_client_cannot_take_all_buffers),
+	  TEST_WITH(stalled_clients_block_no_long_disk_read),
 	  TEST_WITH(two_workers_do_not_wait_for_each_other))
