@@ -323,6 +323,8 @@ static void on_ready(void *owner)
 	lane->ready = true;
 	if (lane != &c->first)
 		return;
+	/* Unlike a call, the handshake never waits for a storage. */
+	lanes_note_call(&c->meter, loop_now_ms(c->loop) - c->connect_ms);
 	rpc_keepalive_reset(c);
 	while ((link = list_pop_front(&c->waiting)))
 		conn_send(&c->first.conn,
@@ -424,6 +426,7 @@ static void lane_connect(struct rpc_client *c, struct rpc_lane *lane,
 void rpc_client_connect(struct rpc_client *c)
 {
 	c->heard = 0;
+	c->connect_ms = loop_now_ms(c->loop);
 	lane_connect(c, &c->first, &c->identity);
 }
 

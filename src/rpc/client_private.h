@@ -43,6 +43,7 @@ struct rpc_client {
 	struct rpc_lane *lanes[LANES_MAX];
 	unsigned n_lanes;
 	struct lanes_meter meter;
+	uint64_t connect_ms;        /* when `first` began to connect */
 	struct rpc_identity beside; /* the identity sent on further lanes */
 
 	struct timer keepalive; /* runs while calls are in flight */

@@ -335,6 +335,30 @@ static void a_full_window_gets_more_connections(void **state ATTR_UNUSED)
 	assert_int_equal(lanes_wanted(&near, 1, 3 * MIB, 1, 8), 1);
 }
 
+static void slow_storage_is_no_distant_link(void **state ATTR_UNUSED)
+{
+	struct rpc_client *c;
+
+	start(8);
+	memset(f.content, 0, sizeof(f.content));
+	c = rpc_client_new(f.pair.client_loop, f.pair.address,
+			   &f.pair.client_me);
+	f.sessions = 0;
+	for (int round = 0; round < 3; round++) {
+		for (int i = 0; i < 4; i++)
+			ask(c, KEPT, MIB);
+		sim_run(f.pair.client_loop, 200);
+		for (; f.n_kept; f.n_kept--)
+			rpc_reply_data(f.kept[f.n_kept - 1],
+				       &(struct read_reply){ 0 }, f.content,
+				       MIB, NULL, NULL);
+		wait_for_all();
+	}
+	rpc_client_close(c);
+	rpc_pair_settle(&f.pair);
+	assert_int_equal(__builtin_popcountll(f.sessions), 1);
+}
+
 static void lanes_close_together_and_reopen(void **state ATTR_UNUSED)
 {
 	start(2);
@@ -563,6 +587,7 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  ON_ALL(a_bundle_keeps_its_place),
 	  SIMULATED(a_bundle_has_a_limit_and_only_calls),
 	  SIMULATED(only_a_fast_link_gets_more_connections),
+	  SIMULATED(slow_storage_is_no_distant_link),
 	  SIMULATED(a_full_window_gets_more_connections),
 	  SIMULATED(lanes_close_together_and_reopen),
 	  SIMULATED(bulk_data_counts_as_a_ping),
