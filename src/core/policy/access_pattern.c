@@ -446,6 +446,25 @@ struct access_advice access_pattern_note_read(struct access_pattern *p,
 	return a;
 }
 
+void access_pattern_stop_at_read(const struct access_pattern *p,
+				 struct access_advice *a)
+{
+	const bool backward = a->kind == ACCESS_BACKWARD;
+	const struct access_run *r;
+	uint64_t gap;
+
+	for (unsigned i = 0; i < p->n_runs && a->ahead; i++) {
+		r = &p->runs[i];
+		if (backward ? r->end > a->edge : r->start < a->edge)
+			continue;
+		gap = run_gap(r, a->edge, 0);
+		if (gap < a->ahead && run_span(r) > a->span / 16) {
+			a->ahead = gap;
+			a->ends = true;
+		}
+	}
+}
+
 struct access_advice access_pattern_expect(struct access_pattern *p,
 					   uint64_t offset, uint64_t len)
 {

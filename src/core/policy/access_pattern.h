@@ -74,6 +74,11 @@ void access_pattern_close(struct access_pattern *p);
 /* Records a read, which must be within the file and not empty. */
 struct access_advice access_pattern_note_read(struct access_pattern *p,
 					      uint64_t offset, uint64_t len);
+/* Ends the advice before bytes that another run has read, for a caller whose
+ * readers keep those.  Runs that are much shorter than this one do not count.
+ */
+void access_pattern_stop_at_read(const struct access_pattern *p,
+				 struct access_advice *a);
 /* Records that a run in another block will continue at `offset`, for `len`
  * bytes or, with UINT64_MAX, indefinitely. */
 struct access_advice access_pattern_expect(struct access_pattern *p,

@@ -560,6 +560,7 @@ enum stream_result stream_read_begin(struct read_streams *all,
 	p.stream = s;
 	p.cached_to = r->offset >= s->cached_from ? s->cached_to : 0;
 	p.advice = access_pattern_note_read(&s->pattern, r->offset, r->len);
+	access_pattern_stop_at_read(&s->pattern, &p.advice);
 	p.backward = p.advice.kind == ACCESS_BACKWARD;
 	r->in_order = p.advice.kind == ACCESS_SEQUENTIAL &&
 		      p.advice.span >= least(p.advice.edge, CHUNK_MAX);

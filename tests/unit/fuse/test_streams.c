@@ -171,6 +171,19 @@ static void a_backward_reader_gets_read_ahead(void **state ATTR_UNUSED)
 	assert_in_range(f.bytes, 31 * MIB, 32 * MIB);
 }
 
+static void shuffled_tensors_are_requested_once(void **state ATTR_UNUSED)
+{
+	static const unsigned starts[] = { 1,  9,  11, 13, 21,  43,  65,
+					   87, 95, 97, 99, 107, 129, 151 };
+	const unsigned n = ARRAY_SIZE(starts) - 1;
+
+	f.length = starts[n] * MIB;
+	for (unsigned i = 0, t = 4; i < n; i++, t = (t + 5) % n)
+		read_range(1, starts[t] * MIB,
+			   (starts[t + 1] - starts[t]) * MIB, PAGE);
+	assert_in_range(f.bytes, 140 * MIB, 156 * MIB);
+}
+
 static void a_medium_file_takes_one_call(void **state ATTR_UNUSED)
 {
 	f.length = 700 * KIB;
@@ -273,6 +286,7 @@ TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
 	  TEST_WITH(the_window_follows_the_link),
 	  TEST_WITH(uncached_bytes_are_requested_in_order),
 	  TEST_WITH(a_backward_reader_gets_read_ahead),
+	  TEST_WITH(shuffled_tensors_are_requested_once),
 	  TEST_WITH(a_medium_file_takes_one_call),
 	  TEST_WITH(random_reads_get_none),
 	  TEST_WITH(failed_and_unsettled_chunks_serve_nobody),
