@@ -38,6 +38,7 @@ struct reading {
 	/* From a grant, on a pool. */
 	struct client_grant *grant;
 	struct task task;
+	uint64_t disk_ahead; /* bytes to have read from `offset` on */
 
 	/* Through client/. */
 	struct wait wait;
@@ -236,14 +237,49 @@ static void read_from_stream(struct reading *rd,
 
 /* ---- from a grant ---- */
 
+/* The kernel's window alone would keep too few bytes in flight to the disk. */
+enum {
+	DISK_AHEAD_EVERY = 1 << 20, /* bytes of a run */
+	DISK_AHEAD_MAX = 3 << 20,
+	ADVICE_MAX = 128 << 10, /* Linux may ignore the rest of a range. */
+};
+
+static struct granted_run *granted_run_at(const struct reading *rd,
+					  uint64_t end)
+{
+	const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
+
+	return &rd->reads->granted_runs[(rd->id * odd + end) * odd >>
+					(64 - GRANTED_RUN_BITS)];
+}
+
+/* Returns how far the disk should read ahead now.  The classifier of streams.h
+ * would cost too much for reads that mostly hit the page cache. */
+static uint64_t granted_run_extend(const struct reading *rd)
+{
+	const struct granted_run *r = granted_run_at(rd, rd->offset);
+	const uint64_t end = rd->offset + rd->len;
+	const uint64_t len =
+		r->id == rd->id && r->end == rd->offset ? r->len : 0;
+
+	*granted_run_at(rd, end) =
+		(struct granted_run){ rd->id, end, len + rd->len };
+	if (len / DISK_AHEAD_EVERY == (len + rd->len) / DISK_AHEAD_EVERY)
+		return 0;
+	return len < DISK_AHEAD_MAX ? len : DISK_AHEAD_MAX;
+}
+
 /* On a pool's thread: replies to the kernel unless the read fails. */
 static ssize_t read_granted(struct task *t)
 {
 	struct reading *rd = container_of(t, struct reading, task);
 	void *buf = buffer_get(rd->len);
-	const ssize_t n = client_grant_read(rd->grant, buf, rd->len, rd->offset,
-					    rd->length);
+	ssize_t n;
 
+	for (uint64_t at = 0; at < rd->disk_ahead; at += ADVICE_MAX)
+		(void)posix_fadvise(rd->grant->fd, (off_t)(rd->offset + at),
+				    ADVICE_MAX, POSIX_FADV_WILLNEED);
+	n = client_grant_read(rd->grant, buf, rd->len, rd->offset, rd->length);
 	if (n >= 0)
 		fuse_reply_buf(rd->req, buf, (size_t)n);
 	buffer_put(buf, rd->len);
@@ -291,7 +327,9 @@ static void read_from_grant(struct reading *rd)
 	const struct fs_env *env = rd->reads->env;
 	struct reading **queued;
 
-	if (rd->len > FS_HOT) {
+	if (rd->length > DISK_AHEAD_EVERY && !(rd->flags & O_DIRECT))
+		rd->disk_ahead = granted_run_extend(rd);
+	if (rd->len > FS_HOT || rd->disk_ahead) {
 		workpool_submit(env->disk, env->loop, &rd->task, read_granted,
 				on_granted);
 		return;

@@ -12,6 +12,8 @@
 #include "fuse/read/deferred_open.h"
 #include "fuse/read/passthrough.h"
 
+enum { GRANTED_RUN_BITS = 12 };
+
 struct fs_reads {
 	const struct fs_env *env;
 
@@ -27,6 +29,10 @@ struct fs_reads {
 	struct deferred_opens deferred_opens;
 	struct read_streams *streams;
 	struct direct_io *direct_io;
+	/* Sequential reads of granted files, by a hash of `id` and `end`. */
+	struct granted_run {
+		uint64_t id, end, len;
+	} granted_runs[1 << GRANTED_RUN_BITS];
 };
 
 static inline struct fs_reads *reads_of(fuse_req_t req)

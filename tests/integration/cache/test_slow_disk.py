@@ -25,7 +25,7 @@ class Cache:
     """A worker that has all files on its disk, and nothing in memory."""
 
     def __init__(self, cluster, bucket, workdir, disk):
-        self.disk = disk
+        self.disk, self.bucket = disk, bucket
         self.top = os.path.join(workdir, "source")
         self.names = ["f%d" % i for i in range(READERS)]
         for i, name in enumerate(self.names):
@@ -106,3 +106,24 @@ def test_a_grant_waits_for_its_inode_on_a_thread(cache, cluster):
     local = cluster.fuse_node("local")
     cache.read_while_stalled(local, "*")
     assert cache.worker.metrics()[GRANTS] >= READERS
+
+
+def test_the_disk_reads_ahead_of_a_local_stream(cache, cluster, workdir, disk):
+    top = os.path.join(workdir, "large")
+    data.fill(os.path.join(top, "f"), 12 * MIB, 1)
+    cache.bucket.upload(top, ["f"])
+    cluster.mount_s3("/large", cache.bucket.name, cache.bucket.proxy.endpoint)
+    cluster.fs("load", "/large/f")
+    local = cluster.fuse_node("local", "--set", "fuse.passthrough=off")
+    for path in glob.glob(disk.top + "/cache/*/*"):
+        if os.path.getsize(path) >= 12 * MIB:
+            with open(path, "rb") as f:
+                os.fsync(f.fileno())
+                os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    before = disk.delay(0.02).read_bytes
+    with open(local.at("large", "f"), "rb", 0) as f:
+        assert cache.worker.metrics()[GRANTS] == 1
+        lead = 0
+        while f.read(MIB // 16):
+            lead = max(lead, disk.counters().read_bytes - before - f.tell())
+    assert 2 * MIB <= lead <= 6 * MIB
