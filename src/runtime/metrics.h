@@ -584,6 +584,9 @@
 	  "outcome=\"no_privilege\"", "")                                      \
 	M(COUNTER, passthrough_file_system, "acached_fuse_passthrough_total",  \
 	  "outcome=\"file_system\"", "")                                       \
+	M(COUNTER, fuse_read_bytes, "acached_fuse_read_bytes_total", "",       \
+	  "Bytes of committed files that the kernel has requested. It leaves " \
+	  "out the fuse process's own read-ahead.")                            \
 	M(COUNTER, passthrough_bytes, "acached_fuse_passthrough_bytes_total",  \
 	  "", "Total size of the files that were opened with passthrough.")    \
 	M(COUNTER, prefetch_read, "acached_prefetch_remote_files_total",       \

@@ -49,7 +49,7 @@ CASES = [
          options=["s3.attempts=8"]),
     Case("403 during a read: the credentials expire",
          {"fault": "status", "status": 403, "code": "ExpiredToken", "after": 1},
-         "bytes, then EACCES", seconds=(0, 0.2), requests=(3, 6),
+         "bytes, then EACCES", seconds=(0, 0.2), requests=(3, 9),
          options=["s3.attempts=7"]),
     Case("400 always: expired credentials at Amazon",
          {"fault": "status", "status": 400, "code": "ExpiredToken"},

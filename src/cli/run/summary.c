@@ -32,7 +32,7 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 	if (strcmp(role, "fuse") == 0) {
 		s->mountpoints++;
 		s->read_bytes += (uint64_t)summary_metric(
-			text, "acached_read_bytes_total");
+			text, "acached_fuse_read_bytes_total");
 		s->read_bytes += (uint64_t)summary_metric(
 			text, "acached_fuse_passthrough_bytes_total");
 		s->wait_ms +=

@@ -12,6 +12,7 @@
  * cache.
  */
 
+#include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 
@@ -188,6 +189,12 @@ static void on_stream(struct stream_read *r, enum stream_result result)
 		read_through_client(rd);
 		return;
 	}
+	if (result == STREAM_TIMED_OUT) {
+		count_remote(rd, false);
+		fs_reply_error(rd->req, rd->node, "read", -ETIMEDOUT, r->err);
+		on_stream_over(&rd->task);
+		return;
+	}
 	replies_begin(replies);
 	reply_from_stream(rd);
 	replies_end(replies);
@@ -358,6 +365,7 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	}
 	if (size > length - offset)
 		size = (size_t)(length - offset);
+	metric_add(METRIC_fuse_read_bytes, size);
 	if (prefetch_serve(reads->prefetch, req, ino, size, offset, fi))
 		return;
 	g = client_grant_get(reads->env->client, id);

@@ -11,6 +11,7 @@
  */
 #include "fuse/read/streams.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/map.h"
@@ -283,6 +284,12 @@ static void chunk_on_read(struct loops_read *remote, ssize_t n)
 	while ((l = list_pop_front(&c->waiting))) {
 		r = list_entry(l, struct stream_read, link);
 		result = stream_read_poll(r);
+		if (n == -ETIMEDOUT) {
+			assert(result == STREAM_DECLINED);
+			result = STREAM_TIMED_OUT;
+			r->missed = true;
+			r->err = &remote->read.err;
+		}
 		if (result != STREAM_PENDING)
 			r->done(r, result);
 	}

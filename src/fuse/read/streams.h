@@ -11,7 +11,7 @@
  * reader has left.  A run of reads gets no more memory than stays free, so busy
  * readers end up with equal shares.
  *
- * No error is reported from here: the caller then reads for itself.
+ * After any error but a timeout, the caller reads for itself.
  *
  * Call all functions on the first loop.
  */
@@ -44,6 +44,9 @@ enum stream_result {
 	STREAM_DECLINED, /* The read has ended without the bytes. */
 	STREAM_READY,    /* `parts` has them until stream_read_end(). */
 	STREAM_PENDING,  /* `done` will be called with one of the others. */
+	/* Only for `done`: the cluster was unreachable for the whole timeout,
+	 * which another attempt would double. */
+	STREAM_TIMED_OUT,
 };
 
 /* The caller zeroes it, and sets the fields down to `done`. */
@@ -57,6 +60,7 @@ struct stream_read {
 	bool in_order; /* It belongs to a long or complete pass over the file.
 			*/
 	bool missed;   /* as in struct client_read */
+	const struct err *err; /* with STREAM_TIMED_OUT, during `done` */
 	unsigned n_parts;
 	struct iovec parts[STREAM_PARTS]; /* Any thread may read the bytes. */
 

@@ -20,7 +20,9 @@ static struct fixture {
 	uint64_t length;
 	bool uncached, unsettled, failing;
 	struct loops_read *flying[1024];
-	unsigned n_flying, calls, striped, cancelled, trips, declined;
+	unsigned n_flying, calls, striped, cancelled, trips, declined,
+		timed_out;
+	int error; /* while failing; 0: EIO */
 	uint64_t bytes;
 } f;
 
@@ -50,7 +52,8 @@ static void answer(unsigned i)
 			f.failing ? 0 : r->read.id + r->read.offset + at;
 	r->read.cached_to = f.uncached ? 0 : f.length;
 	r->read.unsettled = f.unsettled;
-	r->done(r, f.failing ? -EIO : (ssize_t)r->read.len);
+	r->done(r,
+		f.failing ? -(f.error ? f.error : EIO) : (ssize_t)r->read.len);
 }
 
 static void round_trip(void)
@@ -65,6 +68,10 @@ static void on_done(struct stream_read *r, enum stream_result result)
 	uint64_t at = r->offset;
 
 	r->done = NULL;
+	if (result == STREAM_TIMED_OUT) {
+		f.timed_out++;
+		return;
+	}
 	if (result == STREAM_DECLINED) {
 		f.declined++;
 		return;
@@ -282,6 +289,19 @@ static void any_order_of_events_gives_the_right_bytes(void **state ATTR_UNUSED)
 	assert_true(f.calls > 1000);
 }
 
+static void a_reader_waits_for_one_timeout_only(void **state ATTR_UNUSED)
+{
+	uint64_t at = 8 * MIB;
+
+	read_range(1, 0, at, PAGE);
+	f.failing = true;
+	f.error = ETIMEDOUT;
+	for (f.declined = 0; !f.timed_out; at += PAGE) {
+		read_range(1, at, PAGE, PAGE);
+		assert_int_equal(f.declined, 0);
+	}
+}
+
 TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
 	  TEST_WITH(the_window_follows_the_link),
 	  TEST_WITH(uncached_bytes_are_requested_in_order),
@@ -289,6 +309,7 @@ TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
 	  TEST_WITH(shuffled_tensors_are_requested_once),
 	  TEST_WITH(a_medium_file_takes_one_call),
 	  TEST_WITH(random_reads_get_none),
+	  TEST_WITH(a_reader_waits_for_one_timeout_only),
 	  TEST_WITH(failed_and_unsettled_chunks_serve_nobody),
 	  TEST_WITH(closed_and_idle_files_lose_their_chunks),
 	  TEST_WITH(many_streams_share_the_memory),
