@@ -11,6 +11,7 @@ libbase_a_SOURCES += %D%/map.c %D%/map.h
 libbase_a_SOURCES += %D%/mem.c %D%/mem.h
 libbase_a_SOURCES += %D%/option.c %D%/option.h
 libbase_a_SOURCES += %D%/path.c %D%/path.h
+libbase_a_SOURCES += %D%/pinned_version.h
 libbase_a_SOURCES += %D%/rate_limiter.c %D%/rate_limiter.h
 libbase_a_SOURCES += %D%/size.c %D%/size.h
 libbase_a_SOURCES += %D%/utf8.c %D%/utf8.h
