@@ -28,10 +28,18 @@
  * blocks of a fully cached file may be on different workers. */
 enum cached_share { CACHED_NOTHING, CACHED_PART, CACHED_ALL };
 
+/* A file of another mount that has the same content, and a worker that caches
+ * some of it, or 0.  A list repeats the id for further holders. */
+#define FILE_DUPLICATES 6
+#define DUPLICATE(F) \
+	F(u64, id)   \
+	F(u32, holder)
+
 /* What a worker needs to fetch one version of a file.  The data is at `path`,
  * relative to the root of the mount's storage, or in the draft `staged` if it
  * is unpersisted.  `changing` means that acached is about to move the object to
- * `next_path` or to change its attributes, which may change its `version`. */
+ * `next_path` or to change its attributes, which may change its `version`.
+ * The cached bytes of up to FILE_DUPLICATES `duplicates` may be copied. */
 #define FILE_INFO(F)        \
 	F(u64, id)          \
 	F(u32, mount)       \
@@ -41,7 +49,8 @@ enum cached_share { CACHED_NOTHING, CACHED_PART, CACHED_ALL };
 	F(rules, rules)     \
 	F(staged, staged)   \
 	F(bytes, next_path) \
-	F(bool, changing)
+	F(bool, changing)   \
+	F(duplicate_array, duplicates)
 
 /* A name whose cached metadata differs from the storage; see CHECK_REQUEST. */
 #define DIFFERENCE(F)  \

@@ -78,6 +78,8 @@ enum local_replica {
  * - `near`: the id of a worker on the caller's host, or 0.  In containers the
  *   two have different IP addresses.
  * - `opens`: a program has opened the file, and no `open` call was sent.
+ * - `copy_for`: with `if_present`, the id of the file that the calling worker
+ * is fetching, if `id` is a duplicate of it.  Data in flight is not awaited.
  *
  * Reply:
  * - `source`: an enum read_source.
@@ -105,7 +107,8 @@ enum local_replica {
 	F(bool, checks)       \
 	F(u64_array, tickets) \
 	F(u32, near)          \
-	F(bool, opens)
+	F(bool, opens)        \
+	F(u64, copy_for)
 #define READ_REPLY(F)        \
 	F(u32, source)       \
 	F(u32_array, copies) \
