@@ -198,10 +198,10 @@
 	  "starts again within this time, no cached data moves. If 0, its "    \
 	  "blocks get new homes as soon as it stops.")                         \
 	K("worker.loops", count, worker_loops, "auto", "auto, or 1 to 1024",   \
-	  "Maximum number of event loops (threads) that verify and send "      \
-	  "cached data, and of those that fetch from HTTP storages. auto "     \
-	  "means one for each CPU core that the worker's affinity and cgroup " \
-	  "quota allow.")                                                      \
+	  "Number of event loops (threads) that serve busy connections and "   \
+	  "fetch from HTTP storages. auto adds loops as the load requires, "   \
+	  "up to one for each CPU core that the worker's affinity and "        \
+	  "cgroup quota allow. A number above 1 applies at any load.")         \
 	K("worker.http", endpoint, worker_http, "", "HOST:PORT",               \
 	  "Address on which the worker serves /metrics, /healthz, /livez "     \
 	  "and /readyz over HTTP. Disabled if empty.")                         \
@@ -221,8 +221,9 @@
 	  "only close and fsync commit.")                                      \
 	K("fuse.loops", count, fuse_loops, "auto", "auto, or 1 to 1024",       \
 	  "Number of event loops (threads) with which the fuse process "       \
-	  "reads from workers. auto adds loops as the load requires, up to "   \
-	  "one per CPU core.")                                                 \
+	  "reads from workers. One thread fewer, and at most 8, serve the "    \
+	  "kernel's read-only requests. auto adds both as the load "           \
+	  "requires, up to one per CPU core. A number applies at any load.")   \
 	K("fuse.passthrough", least, fuse_passthrough, "64K",                  \
 	  "a size in K, M or G, or off",                                       \
 	  "Minimum file size for FUSE passthrough, with which the kernel "     \

@@ -605,6 +605,12 @@
 	M(COUNTER, fuse_handed, "acached_fuse_handed_total", "",               \
 	  "FUSE reads that the main event loop passed to one of the "          \
 	  "fuse.loops threads, to use more cores.")                            \
+	M(COUNTER, fuse_threaded, "acached_fuse_threaded_total", "",           \
+	  "FUSE requests that other threads than the main one have received "  \
+	  "and handled, to use more cores.")                                   \
+	M(HISTOGRAM, fuse_lock_us, "acached_fuse_lock_seconds", "",            \
+	  "CPU time for which those threads exclude each other. One in 16 "    \
+	  "such periods is measured.")                                         \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "FUSE requests that have not been answered yet.")                    \
 	M(HISTOGRAM, fuse_busy_us, "acached_fuse_busy_seconds", "",            \
