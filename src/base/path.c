@@ -47,3 +47,19 @@ size_t path_trimmed(const char *path, size_t len)
 		len--;
 	return len;
 }
+
+const char *path_inside(const char *top, size_t top_len, const char *path)
+{
+	const size_t len = strlen(path);
+
+	while (top_len && top[top_len - 1] == '/')
+		top_len--;
+	if (len < top_len || memcmp(path, top, top_len) != 0)
+		return NULL;
+	path += top_len;
+	if (*path && !path_ok(path, len - top_len))
+		return NULL;
+	while (*path == '/')
+		path++;
+	return path;
+}

@@ -31,3 +31,8 @@ const char *path_component(const void *path, size_t path_len, size_t *at,
 
 /* The length of a path or URI without the slashes at its end. */
 size_t path_trimmed(const char *path, size_t len);
+
+/* The part of the string `path` that lies below `top`, without leading slashes;
+ * "" for `top` itself.  Both are paths, or both are URIs.  Returns NULL if
+ * `path` is elsewhere, or if that part has a component such as "..". */
+const char *path_inside(const char *top, size_t top_len, const char *path);

@@ -99,6 +99,7 @@ libmaster_a_SOURCES += %D%/metadata/list_groups.c %D%/metadata/list_groups.h
 libmaster_a_SOURCES += %D%/metadata/listing.c %D%/metadata/listing.h
 libmaster_a_SOURCES += %D%/metadata/loader.c %D%/metadata/loader.h
 libmaster_a_SOURCES += %D%/metadata/memory_limit.c %D%/metadata/memory_limit.h
+libmaster_a_SOURCES += %D%/metadata/mount_origin.c %D%/metadata/mount_origin.h
 libmaster_a_SOURCES += %D%/metadata/mounts.c %D%/metadata/mounts.h
 libmaster_a_SOURCES += %D%/metadata/moving.c %D%/metadata/moving.h
 libmaster_a_SOURCES += %D%/metadata/negative.c %D%/metadata/negative.h

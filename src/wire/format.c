@@ -21,6 +21,7 @@ static const char *const features_0_4[] = {
 	"recovering from lost files",
 	"tokens with both read-only and writable paths",
 	"tokens for gateways",
+	"mounting snapshots",
 	NULL,
 };
 

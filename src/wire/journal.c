@@ -1,5 +1,7 @@
 #include "wire/journal.h"
 
+#include "base/snapshot_mount.h"
+
 SCHEMA_STRUCT_DEFINE(journal_stamp, JOURNAL_STAMP)
 SCHEMA_STRUCT_DEFINE(found, FOUND_ENTRY)
 SCHEMA_ARRAY_DEFINE(found)
@@ -107,6 +109,9 @@ enum journal_type journal_record_needs(const struct journal_record *r)
 			return JOURNAL_finalize;
 	if (r->type == JOURNAL_join_token &&
 	    (r->join_token.subject.writable || r->join_token.subject.gateway))
+		return JOURNAL_finalize;
+	if (r->type == JOURNAL_mount &&
+	    uri_is_snapshot(r->mount.uri.ptr, r->mount.uri.len))
 		return JOURNAL_finalize;
 	if (r->type == JOURNAL_worker && r->worker.forget)
 		return JOURNAL_finalize;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/snapshot_mount.h"
 #include "master/metadata/own_options.h"
 
 void mounts_init(struct mounts *m, const struct storage_env *env,
@@ -24,12 +25,21 @@ void mounts_end(struct mounts *m)
 	map_close(&m->by_id);
 }
 
-void mounts_forget(struct mounts *m, uint32_t id)
+static void mounts_close_storage(struct mounts *m, uint32_t id)
 {
 	struct storage *s = map_remove(&m->by_id, id);
 
 	if (s)
 		storage_put(s);
+}
+
+void mounts_forget(struct mounts *m, const struct namespace *ns, uint32_t id)
+{
+	struct mount_view snapshot = { 0 };
+
+	mounts_close_storage(m, id);
+	while (mounts_next_dependent(ns, id, &snapshot))
+		mounts_close_storage(m, snapshot.id);
 }
 
 /* The value in clear: the caller's. */
@@ -82,32 +92,80 @@ static void wipe(struct ufs_option *options, size_t n)
 	free(options);
 }
 
-int mounts_open(struct mounts *m, const schema_str *uri,
-		const struct mount_option *options, size_t n,
-		const struct storage_look *look, struct storage **out,
+/* Decrypted options for a driver. */
+struct clear_options {
+	struct ufs_option *at;
+	unsigned n;
+};
+
+/* Takes ownership of `key` and `value`. */
+static void clear_append(struct clear_options *to, const char *key,
+			 const char *value)
+{
+	to->at = mem_resize(to->at, to->n + 1, sizeof(*to->at));
+	to->at[to->n++] = (struct ufs_option){ key, value };
+}
+
+static int clear_add(const struct mounts *m, struct clear_options *to,
+		     const char *prefix, const struct mount_option *o,
+		     struct err *err)
+{
+	char *key, *value = NULL;
+	int rv;
+
+	if (own_option(&o->key))
+		return 0;
+	key = mem_printf("%s%.*s", prefix, (int)o->key.len, o->key.ptr);
+	rv = clear_value(m, key + strlen(prefix), o, &value, err);
+	clear_append(to, key, value);
+	return rv;
+}
+
+/* Adds the options of the mounts that a snapshot refers to. */
+static int clear_inherit(const struct mounts *m, const struct namespace *ns,
+			 schema_mount_option_array given,
+			 struct clear_options *to, struct err *err)
+{
+	struct snapshot_mounts from;
+	struct mount_option o;
+	int rv = snapshot_mounts_find(ns, given, &from, err);
+
+	if (rv)
+		return rv;
+	clear_append(to, mem_str(SNAPSHOT_MANIFEST_STORAGE),
+		     mem_strn(from.manifest.uri.ptr, from.manifest.uri.len));
+	for (uint32_t i = 0; i < from.manifest.n_options && !rv; i++) {
+		namespace_mount_option(ns, from.manifest.id, i, &o);
+		rv = clear_add(m, to, SNAPSHOT_MANIFEST_OPTIONS, &o, err);
+	}
+	for (uint32_t i = 0; i < from.source.n_options && !rv; i++) {
+		namespace_mount_option(ns, from.source.id, i, &o);
+		rv = clear_add(m, to, "", &o, err);
+	}
+	return rv;
+}
+
+int mounts_open(struct mounts *m, const struct namespace *ns,
+		const schema_str *uri, const struct mount_option *options,
+		size_t n, const struct storage_look *look, struct storage **out,
 		struct err *err)
 {
-	struct ufs_option *clear = mem_array(n ? n : 1, sizeof(*clear));
-	char *key, *value, *uri_text;
+	struct clear_options clear = { 0 };
+	char *uri_text;
 	int rv = 0;
-	size_t i, n_clear = 0;
 
-	for (i = 0; i < n && !rv; i++) {
-		if (own_option(&options[i].key))
-			continue;
-		key = mem_strn(options[i].key.ptr, options[i].key.len);
-		value = NULL;
-		rv = clear_value(m, key, &options[i], &value, err);
-		clear[n_clear].key = key;
-		clear[n_clear++].value = value;
-	}
+	if (uri_is_snapshot(uri->ptr, uri->len))
+		rv = clear_inherit(m, ns,
+				   (schema_mount_option_array){ options, n },
+				   &clear, err);
+	for (size_t i = 0; i < n && !rv; i++)
+		rv = clear_add(m, &clear, "", &options[i], err);
 	if (!rv) {
 		uri_text = mem_strn(uri->ptr, uri->len);
-		*out = storage_new(&m->env, uri_text, clear, (unsigned)n_clear,
-				   look);
+		*out = storage_new(&m->env, uri_text, clear.at, clear.n, look);
 		free(uri_text);
 	}
-	wipe(clear, n_clear);
+	wipe(clear.at, clear.n);
 	return rv;
 }
 
@@ -130,7 +188,7 @@ int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
 	for (i = 0; i < v.n_options; i++)
 		namespace_mount_option(ns, id, i, &options[i]);
 	look = (struct storage_look){ v.uid, v.gid, v.umask };
-	rv = mounts_open(m, &v.uri, options, v.n_options, &look, out, err);
+	rv = mounts_open(m, ns, &v.uri, options, v.n_options, &look, out, err);
 	free(options);
 	if (rv)
 		return rv;

@@ -8,6 +8,7 @@
 
 #include "base/map.h"
 #include "core/namespace/namespace.h"
+#include "master/metadata/mount_origin.h"
 #include "master/metadata/storage.h"
 #include "security/keyring.h"
 
@@ -29,13 +30,14 @@ void mounts_end(struct mounts *m);
 int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
 		   struct storage **out, struct err *err) MUST_CHECK;
 
-/* The mount is gone or has other options: what was opened is let go. */
-void mounts_forget(struct mounts *m, uint32_t id);
+/* The mount is gone or has other options: its storage is closed, with those of
+ * the snapshots that use its options. */
+void mounts_forget(struct mounts *m, const struct namespace *ns, uint32_t id);
 
 /* A storage by itself, as a mount would have it; one reference. */
-int mounts_open(struct mounts *m, const schema_str *uri,
-		const struct mount_option *options, size_t n,
-		const struct storage_look *look, struct storage **out,
+int mounts_open(struct mounts *m, const struct namespace *ns,
+		const schema_str *uri, const struct mount_option *options,
+		size_t n, const struct storage_look *look, struct storage **out,
 		struct err *err) MUST_CHECK;
 
 /* The bulk listings of a mount's storage, valid for this loop iteration; NULL

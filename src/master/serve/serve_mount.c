@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "base/path.h"
+#include "base/snapshot_mount.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
 #include "master/serve/serve.h"
@@ -246,11 +247,7 @@ static void on_mounted(struct journal_req *journal,
 static bool find_mount(struct term *t, const schema_str *path,
 		       struct mount_view *out)
 {
-	struct inode_view at;
-	size_t rest;
-
-	return !namespace_find(tree(t), path->ptr, path->len, &at, &rest) &&
-	       at.is_mount_point && !namespace_mount(tree(t), at.mount, out);
+	return mounts_find(tree(t), *path, out);
 }
 
 /* `uri` as the mount at `path` has it, if only slashes at the end differ. */
@@ -279,7 +276,7 @@ static bool option_stays(const struct update_mount_request *req,
 	for (i = 0; i < req->unset.n; i++)
 		if (schema_str_same(&req->unset.at[i], key))
 			return false;
-	return !req->replace;
+	return !req->replace || option_is_of_snapshot(key->ptr, key->len);
 }
 
 static struct mount_option copy_option(const struct mount_option *o)
@@ -346,17 +343,26 @@ static bool adopt_options(const struct term *t, msgpack_zone *zone,
 static void submit_mount(struct mount_op *op, struct journal_record *r)
 {
 	struct term *t = op->term;
+	struct snapshot_mounts used;
 	msgpack_zone zone;
+	struct err err;
+	int rv = 0;
 
 	if (!msgpack_zone_init(&zone, 1024))
 		abort();
-	if (adopt_options(t, &zone, &r->mount.options) ||
-	    is_done(t, &op->req->origin)) {
+	if (!adopt_options(t, &zone, &r->mount.options))
+		rv = err_set(
+			&err, -EBADMSG,
+			"an option is encrypted with a retired cluster key: "
+			"check cluster.key-file");
+	/* They may have been unmounted while the manifest was checked. */
+	if (!rv && uri_is_snapshot(r->mount.uri.ptr, r->mount.uri.len))
+		rv = snapshot_mounts_find(tree(t), r->mount.options, &used,
+					  &err);
+	if (!rv || is_done(t, &op->req->origin)) {
 		journal_submit(t->o.journal, r, &op->journal, on_mounted);
 	} else {
-		rpc_fail(op->call, -EBADMSG,
-			 "an option is encrypted with a retired cluster key: "
-			 "check cluster.key-file");
+		rpc_fail_err(op->call, rv, &err);
 		turn_over(t);
 		mount_end(op);
 	}
@@ -502,8 +508,9 @@ static void mount_begin(struct term *t, struct rpc_call *call,
 	}
 	rv = check_options(req, &err);
 	if (!rv)
-		rv = mounts_open(&t->mounts, &req->uri, req->options.at,
-				 req->options.n, &look, &op->storage, &err);
+		rv = mounts_open(&t->mounts, tree(t), &req->uri,
+				 req->options.at, req->options.n, &look,
+				 &op->storage, &err);
 	if (rv) {
 		rpc_fail_err(call, rv, &err);
 		mount_end(op);
@@ -645,7 +652,15 @@ static void on_unmount_turn(struct mount_turn *turn)
 {
 	struct unmount_op *op = container_of(turn, struct unmount_op, turn);
 	struct journal_record r = { .type = JOURNAL_unmount };
+	struct err err;
 
+	if (!is_done(op->term, &op->req->origin) &&
+	    mounts_check_unused(tree(op->term), op->req->path, &err)) {
+		rpc_fail_err(op->call, err.code, &err);
+		turn_over(op->term);
+		free(op);
+		return;
+	}
 	r.stamp.client = op->req->origin.client;
 	r.stamp.sequence = op->req->origin.sequence;
 	r.unmount.path = op->req->path;
@@ -670,11 +685,19 @@ void serve_unmount(void *role, struct rpc_call *call, const void *request)
 static void describe_mount(struct term *t, const struct mount_view *v,
 			   bool keys, struct mount_info *out)
 {
-	struct mount_option *options =
-		mem_array(v->n_options ? v->n_options : 1, sizeof(*options));
 	char *path = mem_alloc(PATH_BYTES);
+	struct mount_view source = { 0 };
+	struct mount_option *options;
 	uint32_t i, n = 0;
 
+	if (keys)
+		source = snapshot_source(tree(t), v);
+	options = mem_array(v->n_options + source.n_options + 1,
+			    sizeof(*options));
+	for (i = 0; i < source.n_options; i++) {
+		namespace_mount_option(tree(t), source.id, i, &options[n]);
+		n += !own_option(&options[n].key);
+	}
 	if (namespace_path(tree(t), v->root, path, PATH_BYTES) < 0)
 		path[0] = '\0';
 	for (i = 0; i < v->n_options; i++) {

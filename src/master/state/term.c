@@ -101,7 +101,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 	    (record->rule.given & (GIVEN_MIN | GIVEN_MAX)))
 		replicator_policy_changed(&t->replicator, res->id);
 	if (record->type == JOURNAL_mount || record->type == JOURNAL_unmount) {
-		mounts_forget(&t->mounts, (uint32_t)res->id);
+		mounts_forget(&t->mounts, tree(t), (uint32_t)res->id);
 		freshness_forget(&t->loader.fresh, (uint32_t)res->id);
 		t->mount_changes++;
 		if (t->state == TERM_SERVES)
