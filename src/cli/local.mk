@@ -104,6 +104,7 @@ libcli_a_SOURCES += %D%/fs/load_list.c %D%/fs/load_list.h
 libcli_a_SOURCES += %D%/fs/mode_text.c %D%/fs/mode_text.h
 libcli_a_SOURCES += %D%/fs/mount_options.c %D%/fs/mount_options.h
 libcli_a_SOURCES += %D%/fs/policy_text.c %D%/fs/policy_text.h
+libcli_a_SOURCES += %D%/fs/snapshot_source.c %D%/fs/snapshot_source.h
 libcli_a_SOURCES += %D%/fs/via_mountpoint.c %D%/fs/via_mountpoint.h
 libcli_a_SOURCES += %D%/node/cmd_restart.c
 libcli_a_SOURCES += %D%/node/cmd_status.c
