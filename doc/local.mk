@@ -49,6 +49,7 @@ dist_referencedoc_DATA += %D%/reference/authentication.md
 dist_referencedoc_DATA += %D%/reference/consistency.md
 dist_referencedoc_DATA += %D%/reference/errors.md
 dist_referencedoc_DATA += %D%/reference/glossary.md
+dist_referencedoc_DATA += %D%/reference/manifest-format.md
 dist_referencedoc_DATA += %D%/reference/health.md
 dist_referencedoc_DATA += %D%/reference/kernels.md
 dist_referencedoc_DATA += %D%/reference/library.md

@@ -101,6 +101,7 @@ libcli_a_SOURCES += %D%/fs/content.c %D%/fs/content.h
 libcli_a_SOURCES += %D%/fs/copy_plan.c %D%/fs/copy_plan.h
 libcli_a_SOURCES += %D%/fs/load_options.c %D%/fs/load_options.h
 libcli_a_SOURCES += %D%/fs/load_list.c %D%/fs/load_list.h
+libcli_a_SOURCES += %D%/fs/manifest_file.c %D%/fs/manifest_file.h
 libcli_a_SOURCES += %D%/fs/mode_text.c %D%/fs/mode_text.h
 libcli_a_SOURCES += %D%/fs/mount_options.c %D%/fs/mount_options.h
 libcli_a_SOURCES += %D%/fs/policy_text.c %D%/fs/policy_text.h

@@ -30,8 +30,8 @@ struct manifest_sorter_options {
 	int (*progress)(void *arg, unsigned percent);
 };
 
-struct manifest_sorter *
-manifest_sorter_new(const struct manifest_sorter_options *options);
+struct manifest_sorter *manifest_sorter_new(
+	const struct manifest_sorter_options *options);
 void manifest_sorter_free(struct manifest_sorter *s);
 
 /* Copies the entry.  The path of a directory may end in a slash.  After any

@@ -46,6 +46,7 @@ check_PROGRAMS += %D%/replay_s3_request
 FUZZ_FILES = %D%/scratch.c %D%/scratch.h
 FUZZ_RECORDS = $(FUZZ_FILES) %D%/no_checksum.c
 FUZZ_NO_CHECKSUM = -Wl,--wrap=crc32c
+FUZZ_NO_HASH = -Wl,--wrap=SHA256
 FUZZ_NO_SIGNATURE = -Wl,--wrap=s3_signature_verify
 
 check_PROGRAMS += %D%/replay_delegation
@@ -57,6 +58,12 @@ check_PROGRAMS += %D%/replay_listing
 %C%_replay_listing_SOURCES = %D%/fuzz_listing.c $(FUZZ_REPLAY)
 %C%_replay_listing_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"listing"'
 %C%_replay_listing_LDADD = $(MASTER_LIBS)
+
+check_PROGRAMS += %D%/replay_manifest
+%C%_replay_manifest_SOURCES = %D%/fuzz_manifest.c $(FUZZ_REPLAY)
+%C%_replay_manifest_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"manifest"'
+%C%_replay_manifest_LDADD = $(MANIFEST_LIBS)
+%C%_replay_manifest_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_HASH)
 
 check_PROGRAMS += %D%/replay_path_list
 %C%_replay_path_list_SOURCES = %D%/fuzz_path_list.c $(FUZZ_REPLAY)
@@ -151,6 +158,10 @@ noinst_PROGRAMS += %D%/fuzz_delegation
 noinst_PROGRAMS += %D%/fuzz_listing
 %C%_fuzz_listing_LDADD = $(%C%_replay_listing_LDADD)
 %C%_fuzz_listing_LDFLAGS = $(FUZZER_LINK)
+
+noinst_PROGRAMS += %D%/fuzz_manifest
+%C%_fuzz_manifest_LDADD = $(MANIFEST_LIBS)
+%C%_fuzz_manifest_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_HASH)
 
 noinst_PROGRAMS += %D%/fuzz_path_list
 %C%_fuzz_path_list_LDADD = $(WIRE_LIBS)

@@ -69,7 +69,7 @@ static ssize_t read_chunk(struct content *c, void *buf, size_t len,
 int content_read(struct content *c, uint64_t from, uint64_t to, content_fn fn,
 		 void *arg)
 {
-	char *buf = mem_alloc(CHUNK);
+	char *buf = mem_resize(NULL, CHUNK, 1);
 	ssize_t n;
 	int rv = 0;
 

@@ -1,0 +1,9 @@
+noinst_LIBRARIES += libmanifest.a
+libmanifest_a_SOURCES =
+libmanifest_a_SOURCES += %D%/entry_sort.c %D%/entry_sort.h
+libmanifest_a_SOURCES += %D%/format.c %D%/format.h
+libmanifest_a_SOURCES += %D%/manifest.h
+libmanifest_a_SOURCES += %D%/reader.c
+libmanifest_a_SOURCES += %D%/sorter.c %D%/sorter.h
+libmanifest_a_SOURCES += %D%/writer.c
+libmanifest_a_CFLAGS = $(AM_CFLAGS) $(CRYPTO_CFLAGS)
