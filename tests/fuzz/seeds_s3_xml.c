@@ -11,6 +11,13 @@ static const char page[] =
 	"</Contents><CommonPrefixes><Prefix>d/</Prefix></CommonPrefixes>"
 	"</ListBucketResult>";
 
+static const char versions[] =
+	"<ListVersionsResult><EncodingType>url</EncodingType>"
+	"<NextKeyMarker>b%25</NextKeyMarker>"
+	"<NextVersionIdMarker>2</NextVersionIdMarker><Version><Key>a</Key>"
+	"<VersionId>1</VersionId><IsLatest>true</IsLatest></Version>"
+	"<DeleteMarker><Key>b%25</Key></DeleteMarker></ListVersionsResult>";
+
 static const char error[] = "<Error><Code>SlowDown</Code><Message>&#x6d;"
 			    "</Message><Region>r</Region></Error>";
 
@@ -26,6 +33,7 @@ static const char odd[] =
 void fuzz_seeds(fuzz_seed_fn give)
 {
 	give("page", (const uint8_t *)page, strlen(page));
+	give("versions", (const uint8_t *)versions, strlen(versions));
 	give("odd", (const uint8_t *)odd, strlen(odd));
 	give("error", (const uint8_t *)error, strlen(error));
 }

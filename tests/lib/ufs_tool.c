@@ -9,9 +9,11 @@
  *
  *	stat PATH
  *		number, result, type, size, mtime_ns, version
- *	list PATH LIMIT
+ *	list PATH LIMIT [pinned|readable]
  *		the whole directory: "entry", number, type, size, mtime_ns,
- *		version, name; then number, result, pages, skipped
+ *		version, name; then number, result, pages, skipped;
+ *		with the last word it is recursive, and `pinned` adds the
+ *		versioning state and its note
  *	read PATH VERSION OFFSET LENGTH [FILE]
  *		number, result; the bytes go to FILE
  *	put|discard|make|set_attrs|rename|copy|remove PATH [KEY=VALUE...]
@@ -139,6 +141,9 @@ static void on_list(struct ufs_req *req, ssize_t rv)
 		return;
 	}
 	printf("%lu\t%zd\t%u\t%u", c->number, rv, c->pages, c->skipped);
+	if (req->listing == UFS_LIST_PINNED)
+		printf("\t%d\t%s", req->versioning,
+		       req->versioning_note ? req->versioning_note : "");
 	finish(c, rv);
 }
 
@@ -248,6 +253,12 @@ static void start(char *line)
 		ufs->ops->stat(ufs, &c->req, on_stat);
 	} else if (strcmp(field[0], "list") == 0) {
 		c->req.limit = n > 2 ? (unsigned)atoi(field[2]) : 0;
+		if (n > 3) {
+			c->req.stem = "";
+			c->req.listing = strcmp(field[3], "pinned") == 0
+						 ? UFS_LIST_PINNED
+						 : UFS_LIST_READABLE;
+		}
 		ufs->ops->list(ufs, &c->req, on_list);
 	} else if (strcmp(field[0], "read") == 0 && n >= 5) {
 		start_read(c, field, n);

@@ -63,16 +63,16 @@ static void make_url(struct azure_op *op)
 
 	text_clear(url);
 	text_add(url, config->url);
-	if (listing) {
-		text_addf(url, "?%s", op->query.at);
-	} else {
+	if (!listing) {
 		text_add(url, "/");
 		text_encode(url, op->key.at, op->key.len, true);
 	}
+	if (listing || op->pinned)
+		text_addf(url, "?%s", op->query.at);
 	if (has_query)
 		text_addf(url, "?%s", op->step->query.at);
 	if (config->auth == AZURE_SAS)
-		text_addf(url, "%c%s", listing || has_query ? '&' : '?',
+		text_addf(url, "%c%s", strchr(url->at, '?') ? '&' : '?',
 			  config->secret);
 	op->http.call.req.url = url->at;
 }
@@ -236,6 +236,17 @@ struct azure_op *azure_op_new(struct ufs *u, struct ufs_req *req,
 	return op;
 }
 
+void azure_op_set_version(struct azure_op *op, const struct ufs_version *v)
+{
+	const struct ufs_version id = ufs_version_id(v);
+
+	op->pinned = id.len > 0;
+	if (op->pinned) {
+		text_add(&op->query, "versionid=");
+		text_encode(&op->query, id.bytes, id.len, false);
+	}
+}
+
 /* The query parameters are sorted by name, as azure_sign() requires. */
 void azure_op_list(struct azure_op *op, const char *cursor, unsigned limit,
 		   http_op_fn then)
@@ -249,6 +260,8 @@ void azure_op_list(struct azure_op *op, const char *cursor, unsigned limit,
 	if (!op->http.req->stem)
 		text_add(q, "&delimiter=%2F");
 	text_add(q, "&include=metadata");
+	if (op->http.req->listing == UFS_LIST_READABLE)
+		text_add(q, "%2Cversions");
 	if (from.len) {
 		text_add(q, "&marker=");
 		text_encode(q, from.at, from.len, false);

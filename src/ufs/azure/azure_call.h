@@ -46,7 +46,8 @@ struct azure_op {
 	char *listing_error; /* error message of a rejected listing */
 
 	/* private */
-	struct text query; /* of a listing */
+	struct text query; /* of a listing, or of a pinned read */
+	bool pinned;
 	struct bearer_use token;
 	int64_t signed_s;   /* date of the last request */
 	bool clock_adopted; /* already resent once because of clock skew */
@@ -63,6 +64,9 @@ static inline struct azure_op *azure_op_of(struct http_op *http)
 /* http_op_answer() frees it. */
 struct azure_op *azure_op_new(struct ufs *u, struct ufs_req *req,
 			      ufs_done_fn done);
+
+/* If `v` is pinned, addresses that version instead of the current blob. */
+void azure_op_set_version(struct azure_op *op, const struct ufs_version *v);
 
 /* Fills `listing` with a page of up to `limit` names that begin with `prefix`.
  * `cursor` is a cursor (keys.h), or NULL for the first page. */

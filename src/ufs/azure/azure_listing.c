@@ -20,6 +20,7 @@ struct azure_listing_parser {
 	struct keys_object item;
 	bool has_nul; /* its name contains a NUL, and stays encoded */
 	bool marked;  /* its metadata marks it as a directory */
+	bool current; /* IsCurrentVersion, which old versions lack */
 
 	bool has_blobs; /* the element Blobs has ended */
 	bool damaged;
@@ -70,6 +71,10 @@ static void parse_blob_field(struct azure_listing_parser *r, const char *path,
 		r->marked |= azure_marks_directory(metadata, e->text);
 	} else if (strcmp(path, "Name") == 0) {
 		take_name(r, e);
+	} else if (strcmp(path, "VersionId") == 0 && e->len) {
+		keep_text(&o->version_id, e);
+	} else if (strcmp(path, "IsCurrentVersion") == 0) {
+		r->current = strcmp(e->text, "true") == 0;
 	} else if (strcmp(path, "Properties/Etag") == 0) {
 		keep_text(&o->etag, e);
 	} else if (strcmp(path, "Properties/Last-Modified") == 0) {
@@ -85,10 +90,9 @@ static void parse_blob_field(struct azure_listing_parser *r, const char *path,
 
 static void drop_item(struct azure_listing_parser *r)
 {
-	free(r->item.key);
-	free(r->item.etag);
+	keys_object_close(&r->item);
 	r->item = (struct keys_object){ 0 };
-	r->has_nul = r->marked = false;
+	r->has_nul = r->marked = r->current = false;
 }
 
 static bool add_blob(struct azure_listing_parser *r)
@@ -98,7 +102,8 @@ static bool add_blob(struct azure_listing_parser *r)
 	if (!o)
 		return false;
 	*o = r->item;
-	r->item.key = r->item.etag = NULL;
+	r->item.key = r->item.etag = r->item.version_id = NULL;
+	o->noncurrent = o->version_id && !r->current;
 	o->directory |= r->marked && o->size == 0;
 	if (!o->etag)
 		o->etag = mem_str("");

@@ -198,6 +198,10 @@ static void on_listed(struct http_op *http, int rv)
 		on_listing_failed(op, rv);
 		return;
 	}
+	/* Other listings have only current blobs, marked as such or not. */
+	if (http->req->listing != UFS_LIST_READABLE)
+		for (size_t i = 0; i < op->listing.n_objects; i++)
+			op->listing.objects[i].noncurrent = false;
 	op->page.module = "azure";
 	op->page.bucket = op->azure->config.container;
 	op->page.prefix = op->prefix.at;
@@ -217,6 +221,13 @@ static void azure_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	set_prefix(op, "/");
 	if (req->stem)
 		text_add(&op->prefix, req->stem);
+	if (req->listing == UFS_LIST_PINNED) {
+		/* Blobs keep their IDs after versioning has been disabled. */
+		req->versioning = UFS_VERSIONING_UNKNOWN;
+		req->versioning_note =
+			"Azure keeps old bytes only while the account has blob "
+			"versioning, which acached cannot check";
+	}
 	azure_op_list(op, req->token, fewer ? req->limit : MAX_PAGE, on_listed);
 }
 
@@ -339,7 +350,11 @@ static void azure_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 
 static void azure_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
-	http_op_read(&azure_op_new(u, req, done)->http, NULL);
+	struct azure_op *op = azure_op_new(u, req, done);
+
+	if (req->version)
+		azure_op_set_version(op, req->version);
+	http_op_read(&op->http, NULL);
 }
 
 static const char *const other_schemes[] = { "abfss", "wasb", "wasbs", NULL };
@@ -351,6 +366,7 @@ const struct ufs_ops ufs_azure = {
 	.aliases = azure_aliases,
 	.distant = true,
 	.lists_recursively = true,
+	.lists_versions = true,
 	.open = azure_open,
 	.close = azure_close,
 	.stat = azure_stat,

@@ -49,10 +49,14 @@ static bool read_object(const json_t *item, struct keys_object *o)
 
 	if (!name || size < 0 || gcs_number(generation) < 0)
 		return false;
-	*o = (struct keys_object){ .key = mem_str(name),
-				   .etag = mem_str(generation),
-				   .size = (uint64_t)size,
-				   .sized = true };
+	*o = (struct keys_object){
+		.key = mem_str(name),
+		.etag = mem_str(generation),
+		.version_id = mem_str(generation),
+		.noncurrent = gcs_json_text(item, "timeDeleted") != NULL,
+		.size = (uint64_t)size,
+		.sized = true
+	};
 	if (updated && strptime(updated, "%Y-%m-%dT%H:%M:%S", &tm))
 		o->mtime_s = timegm(&tm);
 	return true;
@@ -68,8 +72,7 @@ bool gcs_json_object(const char *text, const char *key, struct ufs_stat *st)
 		ufs_stat_file(st, o.size, o.mtime_s);
 		good = http_version(&st->version, o.etag) == 0;
 	}
-	free(o.key);
-	free(o.etag);
+	keys_object_close(&o);
 	json_decref(json);
 	return good;
 }
@@ -140,6 +143,23 @@ bool gcs_json_page(const char *text, struct keys_listing *l)
 	l->next = next ? mem_str(next) : NULL;
 	json_decref(json);
 	return good;
+}
+
+/* ---- buckets ---- */
+
+enum ufs_versioning gcs_json_versioning(const char *text)
+{
+	json_t *json = json_loads(text, 0, NULL);
+	const json_t *config = json_object_get(json, "versioning");
+	const char *kind = gcs_json_text(json, "kind");
+	enum ufs_versioning state = UFS_VERSIONING_OFF;
+
+	if (!kind || strcmp(kind, "storage#bucket") != 0)
+		state = UFS_VERSIONING_UNKNOWN;
+	else if (json_is_true(json_object_get(config, "enabled")))
+		state = UFS_VERSIONING_ON;
+	json_decref(json);
+	return state;
 }
 
 /* ---- errors ---- */

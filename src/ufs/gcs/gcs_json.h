@@ -11,7 +11,7 @@
 /* The fields that the parser uses.  Requests need not select any others. */
 #define GCS_OBJECT_FIELDS "name,size,generation,updated"
 #define GCS_PAGE_FIELDS \
-	"kind,nextPageToken,prefixes,items(" GCS_OBJECT_FIELDS ")"
+	"kind,nextPageToken,prefixes,items(" GCS_OBJECT_FIELDS ",timeDeleted)"
 
 /* Returns the member `name` if it is a non-empty string, else NULL.  `object`
  * may be any JSON value, or NULL. */
@@ -25,6 +25,9 @@ bool gcs_json_object(const char *text, const char *key, struct ufs_stat *st);
 
 /* Fills the empty listing `l`.  Returns false if `text` is not a valid page. */
 bool gcs_json_page(const char *text, struct keys_listing *l);
+
+/* Parses a bucket's metadata.  Any other text gives UFS_VERSIONING_UNKNOWN. */
+enum ufs_versioning gcs_json_versioning(const char *text);
 
 /* The properties of a request that affect the meaning of an error response. */
 struct gcs_request_info {

@@ -20,6 +20,7 @@ struct gcs_lookup {
 	struct gcs_op op;
 	struct keys_listing listing;
 	struct keys_page page;
+	bool of_bucket;     /* the call asks for the versioning state */
 	struct text cursor; /* cursor of a stat that got an empty page */
 	struct err no_file; /* result of a stat if no directory exists either */
 };
@@ -35,6 +36,10 @@ static void lookup_parse(struct http_call *c)
 	const char *text = gcs_op_document(&l->op);
 	struct ufs_stat *st = &l->op.http.req->stat;
 
+	if (l->of_bucket) {
+		http_call_end(c, 0);
+		return;
+	}
 	keys_listing_close(&l->listing);
 	gcs_op_end_document(
 		c, l->op.listing ? gcs_json_page(text, &l->listing)
@@ -81,6 +86,8 @@ static void lookup_page(struct gcs_lookup *l, const char *token, unsigned max,
 			       : "prettyPrint=false&delimiter=%2F");
 	text_add(&l->op.http.url, "&fields=" GCS_PAGE_FIELDS);
 	text_addf(&l->op.http.url, "&maxResults=%u", max);
+	if (l->op.http.req->listing == UFS_LIST_READABLE)
+		text_add(&l->op.http.url, "&versions=true");
 	keys_cursor_read(&cursor, token);
 	if (cursor.len)
 		gcs_op_add_param(&l->op, "pageToken", cursor.at, cursor.len);
@@ -102,17 +109,51 @@ static void on_listed(struct http_op *http, int rv)
 	http_op_answer(http, rv);
 }
 
+static void list_page(struct gcs_lookup *l)
+{
+	const struct ufs_req *req = l->op.http.req;
+	const bool limited = req->limit && req->limit < MAX_RESULTS;
+
+	lookup_page(l, req->token, limited ? req->limit : MAX_RESULTS,
+		    on_listed);
+}
+
+static void on_bucket_described(struct http_op *http, int rv)
+{
+	static const char *const notes[] = {
+		[UFS_VERSIONING_OFF] =
+			"the bucket has no Object Versioning; enable it",
+		[UFS_VERSIONING_UNKNOWN] =
+			"the storage did not report the bucket's versioning; "
+			"that needs the permission storage.buckets.get",
+	};
+	struct gcs_lookup *l = lookup_of(http);
+	struct ufs_req *req = http->req;
+
+	if (rv == -ECANCELED || (rv && !http->call.req.answer.status)) {
+		http_op_answer(http, rv);
+		return;
+	}
+	req->versioning = gcs_json_versioning(gcs_op_document(&l->op));
+	req->versioning_note = notes[req->versioning];
+	l->of_bucket = false;
+	list_page(l);
+}
+
 void gcs_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
-	const bool limited = req->limit && req->limit < MAX_RESULTS;
 	struct gcs_lookup *l = lookup_new(u, req, done);
 
 	if (req->path[0])
 		text_add(&l->op.key, "/");
 	if (req->stem)
 		text_add(&l->op.key, req->stem);
-	lookup_page(l, req->token, limited ? req->limit : MAX_RESULTS,
-		    on_listed);
+	l->of_bucket = req->listing == UFS_LIST_PINNED &&
+		       !(req->token && req->token[0]);
+	if (l->of_bucket)
+		gcs_op_get_bucket(&l->op, on_bucket_described);
+	else
+		list_page(l);
 }
 
 /* ---- stat ---- */

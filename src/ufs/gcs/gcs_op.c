@@ -32,6 +32,14 @@ void gcs_op_add_param(struct gcs_op *op, const char *name, const char *value,
 	text_encode(&op->http.url, value, len, false);
 }
 
+static void add_user_project(struct gcs_op *op)
+{
+	const char *project = op->gcs->config.user_project;
+
+	if (project)
+		gcs_op_add_param(op, "userProject", project, strlen(project));
+}
+
 void gcs_op_set_url(struct gcs_op *op, bool listing, const char *query)
 {
 	const struct gcs_config *c = &op->gcs->config;
@@ -46,11 +54,24 @@ void gcs_op_set_url(struct gcs_op *op, bool listing, const char *query)
 		text_encode(url, op->key.at, op->key.len, false);
 	}
 	text_addf(url, "?%s", query);
+	if (op->pinned.len)
+		gcs_op_add_param(op, "generation", op->pinned.bytes,
+				 op->pinned.len);
 	if (listing && op->key.len)
 		gcs_op_add_param(op, "prefix", op->key.at, op->key.len);
-	if (c->user_project)
-		gcs_op_add_param(op, "userProject", c->user_project,
-				 strlen(c->user_project));
+	add_user_project(op);
+}
+
+void gcs_op_get_bucket(struct gcs_op *op, http_op_fn then)
+{
+	const struct gcs_config *c = &op->gcs->config;
+
+	op->listing = op->http.call.single_object = true;
+	text_clear(&op->http.url);
+	text_addf(&op->http.url, "%s/storage/v1/b/%s?fields=kind,versioning",
+		  c->endpoint, c->bucket);
+	add_user_project(op);
+	http_op_document(&op->http, then);
 }
 
 void gcs_op_get_metadata(struct gcs_op *op, http_op_fn then)

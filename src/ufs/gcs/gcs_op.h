@@ -24,7 +24,8 @@ struct gcs_op {
 	struct gcs *gcs;
 	struct text key; /* the mount's prefix and the request's path */
 	bool listing;    /* the URL is that of a listing, not of the object */
-	struct bearer *bearer; /* one of the mount's two */
+	struct ufs_version pinned; /* the generation to read, or empty */
+	struct bearer *bearer;     /* one of the mount's two */
 	struct bearer_use token;
 };
 
@@ -39,6 +40,8 @@ void gcs_op_add_param(struct gcs_op *op, const char *name, const char *value,
 		      size_t len);
 /* Requests the object's metadata with http_op_document(). */
 void gcs_op_get_metadata(struct gcs_op *op, http_op_fn then);
+/* Likewise for the bucket's versioning state. */
+void gcs_op_get_bucket(struct gcs_op *op, http_op_fn then);
 /* Returns the body of the completed response. */
 const char *gcs_op_document(const struct gcs_op *op);
 

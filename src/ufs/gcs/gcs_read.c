@@ -6,7 +6,8 @@
  * report the same generation.  The request accepts gzip, because the server
  * would otherwise decompress objects that are stored compressed.  A whole
  * object is requested without a range, and its data is withheld from the caller
- * until the CRC32C has been verified.
+ * until the CRC32C has been verified.  A pinned version is requested with the
+ * parameter `generation`, which also finds noncurrent objects.
  *
  * An interrupted GET resumes at the first missing byte.  The JSON API does not
  * guarantee HEAD, so a metadata request checks whether a range starts beyond
@@ -101,7 +102,7 @@ static void download_make(struct http_call *c)
 		return;
 	}
 	gcs_op_set_url(&d->op, false, "alt=media");
-	if (is_generation(&d->generation))
+	if (!d->op.pinned.len && is_generation(&d->generation))
 		gcs_op_add_param(&d->op, "ifGenerationMatch",
 				 d->generation.bytes, d->generation.len);
 	c->unranged = d->mode == DOWNLOAD_WHOLE && c->from == 0;
@@ -204,7 +205,9 @@ void gcs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 
 	gcs_op_init(&d->op, u, &ops, req, done);
 	d->mode = req->whole ? DOWNLOAD_WHOLE : DOWNLOAD_RANGE;
-	if (req->version)
-		d->generation = *req->version;
+	if (req->version) {
+		d->generation = ufs_version_live(req->version);
+		d->op.pinned = ufs_version_id(req->version);
+	}
 	http_op_read(&d->op.http, NULL);
 }

@@ -136,6 +136,7 @@ const struct ufs_ops ufs_gcs = {
 	.aliases = gcs_aliases,
 	.distant = true,
 	.lists_recursively = true,
+	.lists_versions = true,
 	.open = gcs_open,
 	.close = gcs_close,
 	.stat = gcs_stat,

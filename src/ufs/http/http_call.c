@@ -22,6 +22,7 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/pinned_version.h"
 #include "codec/url.h"
 #include "runtime/log.h"
 #include "runtime/metrics.h"
@@ -78,7 +79,7 @@ int http_version(struct ufs_version *v, const char *etag)
 		etag++;
 		len -= 2;
 	}
-	if (len == 0)
+	if (len == 0 || strpbrk(etag, "\r\n"))
 		return -EBADMSG;
 	if (len > sizeof(v->bytes))
 		return -EOVERFLOW;
@@ -196,12 +197,14 @@ void http_call_add_conditions(struct http_call *c)
 			 c->from, c->to);
 		http_call_add(c, "Range", value);
 	}
-	if (!v)
+	/* A version from a manifest may be unfit for a header.  No response
+	 * then matches it. */
+	if (!v || memchr(v->bytes, '\r', v->len))
 		return;
 	/* A weak ETag is stored with its quotes, so none are added. */
 	quote = v->bytes[0] == 'W' && v->bytes[1] == '/' ? "" : "\"";
-	snprintf(value, sizeof(value), "%s%.*s%s", quote, (int)v->len, v->bytes,
-		 quote);
+	snprintf(value, sizeof(value), "%s%.*s%s", quote,
+		 (int)version_live_len(v->bytes, v->len), v->bytes, quote);
 	http_call_add(c, "If-Match", value);
 }
 
@@ -270,7 +273,9 @@ static int check_answer(struct http_call *c)
 		return err_set(&c->err, -EIO,
 			       "the response does not give the object's size");
 	if (c->version && !c->ops->check &&
-	    (http_version(&v, a->etag) || !ufs_version_equal(&v, c->version)))
+	    (http_version(&v, a->etag) ||
+	     !version_same_content(v.bytes, v.len, c->version->bytes,
+				   c->version->len)))
 		return err_set(&c->err, ERR_CHANGED, "%s",
 			       err_text(ERR_CHANGED));
 	if (!c->ranged)
@@ -415,6 +420,15 @@ static void on_no_answer(struct http_call *c, int rv)
 		http_call_end(c, rv);
 }
 
+static void on_range_rejected(struct http_call *c)
+{
+	if (c->version && c->storage->strict_versions)
+		http_call_end(c, err_set(&c->err, ERR_CHANGED, "%s",
+					 err_text(ERR_CHANGED)));
+	else
+		http_call_check_eof(c);
+}
+
 static void on_error_response(struct http_call *c)
 {
 	const int status = c->req.answer.status;
@@ -463,7 +477,7 @@ static void on_done(struct http_req *r, int rv)
 	else if (is_success(&r->answer))
 		on_success(c);
 	else if (r->answer.status == 416 && c->ranged)
-		http_call_check_eof(c);
+		on_range_rejected(c);
 	else
 		on_error_response(c);
 }

@@ -37,6 +37,7 @@ struct http_storage {
 	/* A call is not retried after this long without data.  A driver may
 	 * raise it. */
 	unsigned idle_timeout_ms;
+	bool strict_versions; /* see struct ufs_env */
 
 	/* private */
 	uint64_t random;
@@ -207,5 +208,5 @@ void http_call_refetch(struct http_call *c);
 int http_call_stat(struct http_call *c, struct ufs_stat *st) MUST_CHECK;
 
 /* Converts an ETag to a version, dropping its quotes.  Returns -EOVERFLOW if it
- * is too long, or -EBADMSG if it is empty. */
+ * is too long, or -EBADMSG if it is empty or has a line break. */
 int http_version(struct ufs_version *v, const char *etag) MUST_CHECK;

@@ -85,6 +85,7 @@ int http_storage_open_with(struct http_storage *s, const struct ufs_env *env,
 	http_storage_open(s, &c, prefix, attempts);
 	http_proxies_unref(c.proxies);
 	s->uri = uri;
+	s->strict_versions = env->strict_versions;
 	return 0;
 }
 

@@ -71,14 +71,19 @@ const char *keys_listing_last(const struct keys_listing *l)
 	return strcmp(prefix, key) > 0 ? prefix : key;
 }
 
+void keys_object_close(struct keys_object *o)
+{
+	free(o->key);
+	free(o->etag);
+	free(o->version_id);
+}
+
 void keys_listing_close(struct keys_listing *l)
 {
 	size_t i;
 
-	for (i = 0; i < l->n_objects; i++) {
-		free(l->objects[i].key);
-		free(l->objects[i].etag);
-	}
+	for (i = 0; i < l->n_objects; i++)
+		keys_object_close(&l->objects[i]);
 	for (i = 0; i < l->n_prefixes; i++)
 		free(l->prefixes[i]);
 	for (i = 0; i < l->n_nuls; i++)
@@ -90,8 +95,8 @@ void keys_listing_close(struct keys_listing *l)
 	*l = (struct keys_listing){ 0 };
 }
 
-/* Cursors.  The text form is "PAGES EARLIER m|t LENGTH:TOKEN", followed by the
- * carried names, each preceded by its `enum taken` letter. */
+/* Cursors.  The text form is "PAGES EARLIER m|t|v LENGTH:TOKEN", followed by
+ * the carried names, each preceded by its `enum taken` letter. */
 
 void keys_cursor_read(struct keys_cursor *p, const char *text)
 {
@@ -108,6 +113,7 @@ void keys_cursor_read(struct keys_cursor *p, const char *text)
 		return;
 	}
 	p->by_marker = kind == 'm';
+	p->of_versions = kind == 'v';
 	p->at = text + used;
 	p->carried = p->at + p->len;
 }
@@ -137,7 +143,10 @@ int keys_cursor_next(struct text *next, const struct keys_cursor *p,
 			       "page and its continuation token");
 	text_clear(next);
 	text_addf(next, "%u %" PRIx64 " %c %zu:%s", pages, earlier,
-		  l->by_marker ? 'm' : 't', strlen(l->next), l->next);
+		  l->of_versions ? 'v'
+		  : l->by_marker ? 'm'
+				 : 't',
+		  strlen(l->next), l->next);
 	return 0;
 }
 
@@ -413,36 +422,57 @@ static void add_children(struct keys_page *page, const struct keys_listing *l,
 	cut_names(page);
 }
 
-/* Adds a key of a recursive listing, without its first `top` bytes. */
-static void add_descendant(struct keys_page *page, struct keys_object *o,
-			   size_t top)
+/* Converts a key of a recursive listing, without its first `top` bytes. */
+static struct ufs_entry descendant_entry(struct keys_object *o, size_t top)
 {
 	const size_t len = strlen(o->key);
 	const bool is_marker = len && o->key[len - 1] == '/';
-	struct ufs_stat *st;
+	struct ufs_entry e;
+	struct ufs_stat *st = &e.stat;
 
 	if (o->directory && !is_marker) {
 		o->key = mem_resize(o->key, len + 2, 1);
 		memcpy(o->key + len, "/", 2);
 	}
-	st = &add_entry(page, o->key + top)->stat;
+	e.name = o->key + top;
 	ufs_stat_file(st, o->size, o->mtime_s);
 	if (is_marker ? !o->size : o->directory)
 		ufs_stat_directory(st);
 	else if (is_marker || !o->sized || http_version(&st->version, o->etag))
 		*st = (struct ufs_stat){ 0 };
+	return e;
+}
+
+/* Adds the entries that `listing` has for one version of a key. */
+static void add_version(struct keys_page *page, struct keys_object *o,
+			size_t top, enum ufs_listing listing)
+{
+	struct ufs_entry live, pinned;
+	bool has_id;
+
+	if (o->noncurrent && listing != UFS_LIST_READABLE)
+		return;
+	live = pinned = descendant_entry(o, top);
+	has_id = listing != UFS_LIST_LIVE && S_ISREG(live.stat.mode) &&
+		 o->version_id &&
+		 ufs_version_pin(&pinned.stat.version, o->version_id);
+	if (has_id)
+		page->entries[page->n_entries++] = pinned;
+	if (!o->noncurrent && (!has_id || listing == UFS_LIST_READABLE))
+		page->entries[page->n_entries++] = live;
 }
 
 /* Nothing is logged: that is left to the listing of the key's directory. */
 static void add_descendants(struct keys_page *page,
-			    const struct keys_listing *l, const char *stem)
+			    const struct keys_listing *l,
+			    const struct ufs_req *req)
 {
-	const size_t top = strlen(page->prefix) - strlen(stem);
+	const size_t top = strlen(page->prefix) - strlen(req->stem);
 
 	page->skipped = (unsigned)(l->n_prefixes + l->n_nuls);
 	for (size_t i = 0; i < l->n_objects; i++) {
 		if (is_below(page, l->objects[i].key))
-			add_descendant(page, &l->objects[i], top);
+			add_version(page, &l->objects[i], top, req->listing);
 		else
 			page->skipped++;
 	}
@@ -451,6 +481,7 @@ static void add_descendants(struct keys_page *page,
 int keys_page_take(struct keys_page *page, const struct keys_listing *l,
 		   struct ufs_req *req, struct err *err)
 {
+	const size_t per_object = req->listing == UFS_LIST_READABLE ? 2 : 1;
 	struct keys_cursor cursor;
 
 	keys_cursor_read(&cursor, req->token);
@@ -463,10 +494,10 @@ int keys_page_take(struct keys_page *page, const struct keys_listing *l,
 			       "requested prefix");
 	if (l->truncated && keys_cursor_next(&page->next, &cursor, l, err))
 		return -EIO;
-	page->entries = mem_array(l->n_objects + l->n_prefixes,
+	page->entries = mem_array(per_object * l->n_objects + l->n_prefixes,
 				  sizeof(page->entries[0]));
 	if (req->stem)
-		add_descendants(page, l, req->stem);
+		add_descendants(page, l, req);
 	else
 		add_children(page, l, cursor.carried);
 	req->entries = page->entries;

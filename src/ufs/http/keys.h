@@ -13,7 +13,8 @@
  * not fail the listing.
  *
  * For a recursive listing (ufs_req.stem), the driver appends the stem to the
- * prefix and sends no delimiter.  Each key then becomes one entry.
+ * prefix and sends no delimiter.  Each key then becomes one entry, or as many
+ * as ufs_req.listing asks for.
  */
 #pragma once
 
@@ -26,6 +27,8 @@ struct keys_object {
 	/* The version, such as an ETag or a generation, with or without quotes;
 	 * "" if missing. */
 	char *etag;
+	char *version_id; /* NULL if the storage lists none */
+	bool noncurrent;  /* overwritten or deleted */
 	uint64_t size;
 	bool sized;
 	int64_t mtime_s; /* since the epoch */
@@ -33,6 +36,9 @@ struct keys_object {
 	 * directory may also be listed as a prefix. */
 	bool directory;
 };
+
+/* Frees the strings. */
+void keys_object_close(struct keys_object *o);
 
 /* One page as the storage returned it.  Objects and prefixes are each sorted
  * bytewise.  A zeroed struct is an empty page.  It owns all its strings. */
@@ -48,6 +54,7 @@ struct keys_listing {
 	 * continuation token or, with `by_marker`, a key. */
 	char *next;
 	bool by_marker;
+	bool of_versions; /* `next` continues S3's ListObjectVersions */
 };
 
 /* Appends a zeroed object, whose key and etag the caller must set.  The pointer
@@ -69,7 +76,7 @@ struct keys_cursor {
 	/* The `next` of the previous page; not NUL-terminated. */
 	const char *at;
 	size_t len; /* 0 for the first page */
-	bool by_marker;
+	bool by_marker, of_versions;
 	/* Names already listed that a later page may repeat as a prefix. */
 	const char *carried;
 	unsigned pages;   /* number of earlier pages */

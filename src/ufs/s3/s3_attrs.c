@@ -146,6 +146,8 @@ static void lookup_complete(struct attrs_lookup *l)
 		req->n_entries = l->n_entries;
 		req->more = l->plain.more;
 		req->skipped = l->plain.skipped;
+		req->versioning = l->plain.versioning;
+		req->versioning_note = l->plain.versioning_note;
 	} else if (!l->code) {
 		req->stat = l->entries[0].stat;
 	}
@@ -182,7 +184,7 @@ static void start_next_head(struct attrs_head *h)
 	h->stat = &e->stat;
 	h->attrs = (struct object_attrs){ -1, -1, -1, -1 };
 	h->call.key = h->key;
-	h->call.http.version = &e->stat.version;
+	s3_call_set_version(&h->call, &e->stat.version);
 	l->busy++;
 	s3_call_start(&h->call);
 }
@@ -204,13 +206,16 @@ static void on_head(struct s3_call *call, int rv)
 	struct attrs_head *h = container_of(call, struct attrs_head, call);
 	struct attrs_lookup *l = h->lookup;
 	const int status = call->http.req.answer.status;
+	/* A snapshot would keep the wrong attributes for good. */
+	const bool pin_refused = rv == -EACCES && call->query[0];
 
 	if (!rv)
 		apply(&h->attrs, h->stat);
 	h->stat = NULL;
 	l->busy--;
 	if (rv && rv != ERR_CHANGED && !l->code &&
-	    (status / 100 != 4 || http_status_is_transient(status)))
+	    (pin_refused || status / 100 != 4 ||
+	     http_status_is_transient(status)))
 		lookup_fail(l,
 			    err_set(&l->req->err, rv, "%s://%s/%s: %s",
 				    l->s3->config.scheme, l->s3->config.bucket,
@@ -247,7 +252,6 @@ static void on_plain(struct ufs_req *plain, ssize_t rv)
 		h->lookup = l;
 		h->call.http.head = h->call.http.unsized = true;
 		h->call.http.max_attempts = plain->attempts;
-		h->call.query = "";
 		h->call.on_field = take_field;
 		h->call.done = on_head;
 		start_next_head(h);
@@ -280,9 +284,19 @@ static void attrs_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 
 static void attrs_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
-	struct attrs_lookup *l = lookup_new(u, req, done);
+	struct attrs_lookup *l;
 
+	if (req->listing == UFS_LIST_READABLE) { /* Only the versions matter. */
+		req->driver = NULL;
+		ufs_s3.list(u, req, done);
+		return;
+	}
+	l = lookup_new(u, req, done);
 	l->listing = true;
+	l->plain.stem = req->stem;
+	l->plain.listing = req->listing;
+	l->plain.versioning = req->versioning;
+	l->plain.versioning_note = req->versioning_note;
 	l->plain.limit = req->limit;
 	l->plain.token = req->token ? mem_str(req->token) : NULL;
 	ufs_s3.list(u, &l->plain, on_plain);
@@ -313,6 +327,7 @@ static void attrs_close(struct ufs *u)
 const struct ufs_ops s3_with_attrs = {
 	.scheme = "s3",
 	.distant = true,
+	.lists_versions = true,
 	.close = attrs_close,
 	.stat = attrs_stat,
 	.list = attrs_list,

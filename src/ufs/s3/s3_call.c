@@ -175,10 +175,29 @@ static int s3_call_explain(struct http_call *http, int rv)
 				  http->req.error);
 }
 
+static int explain_pinned(struct http_call *http, int rv)
+{
+	const int status = http->req.answer.status;
+	const char *code = to_call(http)->refused;
+
+	/* While versioning is suspended, a delete marker takes the ID "null".
+	 */
+	if (rv == -EIO && status == 405)
+		return err_set(&http->err, -ENOENT, "this version was deleted");
+	if (rv == -EACCES && status == 403 &&
+	    (!code[0] || strcmp(code, "AccessDenied") == 0))
+		return err_set(&http->err, rv,
+			       "%s; a snapshot also needs s3:GetObjectVersion",
+			       http->err.msg);
+	return rv;
+}
+
 static void on_done(struct http_call *http, int rv)
 {
 	struct s3_call *call = to_call(http);
 
+	if (call->query == call->version_query.at)
+		rv = explain_pinned(http, rv);
 	call->done(call, rv);
 }
 
@@ -205,6 +224,22 @@ void s3_call_close(struct s3_call *call)
 	text_close(&call->path);
 	text_close(&call->url);
 	text_close(&call->signature);
+	text_close(&call->version_query);
+}
+
+void s3_call_set_version(struct s3_call *call, const struct ufs_version *v)
+{
+	const struct ufs_version id = ufs_version_id(v);
+
+	call->live = ufs_version_live(v);
+	call->http.version = &call->live;
+	call->query = "";
+	if (!id.len)
+		return;
+	text_clear(&call->version_query);
+	text_add(&call->version_query, "versionId=");
+	text_encode(&call->version_query, id.bytes, id.len, false);
+	call->query = call->version_query.at;
 }
 
 void s3_call_start(struct s3_call *call)

@@ -95,11 +95,16 @@ struct s3_call {
 	bool sent_packed; /* the last attempt took what is compressed */
 	unsigned moves;   /* the bucket's, when the URL was made */
 	int64_t signed_s; /* the time in the signature */
-	struct text path, url, signature;
+	struct ufs_version live; /* what http.version points to */
+	struct text path, url, signature, version_query;
 };
 
 void s3_call_init(struct s3_call *call, struct s3 *s3);
 void s3_call_close(struct s3_call *call);
+
+/* Sets the version and the query of a GET or HEAD of `v`, which may be pinned.
+ * The ETag is checked even then, because some servers ignore the ID. */
+void s3_call_set_version(struct s3_call *call, const struct ufs_version *v);
 
 void s3_call_start(struct s3_call *call);
 /* done() comes with -ECANCELED, or its result if that was too late. */

@@ -65,6 +65,9 @@ static const struct meaning {
 	{ "NoSuchBucket", NULL, -EIO, FINAL,
 	  "check the bucket's name and s3.endpoint" },
 	{ "NoSuchKey", NULL, -ENOENT, FINAL, NULL },
+	{ "NoSuchVersion", NULL, -ENOENT, FINAL,
+	  "this version has expired or was deleted: check the bucket's "
+	  "lifecycle rules" },
 	{ "InvalidBucketName", NULL, 0, FINAL,
 	  "check the bucket's name and s3.path-style" },
 	{ "RequestTimeTooSkewed", NULL, 0, FINAL,

@@ -14,7 +14,13 @@
 /* A key has at most 1,024 bytes, thrice that encoded, in &amp;s five times. */
 enum { MAX_TEXT = 16 << 10, MAX_DEPTH = 16 };
 
-enum section { SECTION_TOP, SECTION_CONTENTS, SECTION_PREFIXES, SECTION_OTHER };
+enum section {
+	SECTION_TOP,
+	SECTION_CONTENTS,
+	SECTION_DELETE_MARKER,
+	SECTION_PREFIXES,
+	SECTION_OTHER,
+};
 
 struct s3_xml {
 	XML_Parser parser;
@@ -25,7 +31,10 @@ struct s3_xml {
 	bool wants_text; /* of the element that is open */
 	bool bad, whole, encoded;
 	bool ends; /* IsTruncated says that there is no other page */
-	char *marker;
+	char *marker, *version_marker;
+	struct text last_key; /* of a version or a delete marker, as sent */
+	size_t n_ranked; /* versions that say whether they are the latest */
+	enum s3_versioning versioning;
 
 	struct xml_repair repair;
 	struct keys_listing listing;
@@ -46,20 +55,30 @@ static bool same_text(const char *a, const char *b)
 static void start_root(struct s3_xml *x, const char *name)
 {
 	x->section = SECTION_TOP;
-	x->root = same_text(name, "ListBucketResult") ? S3_ROOT_LISTING
-		  : same_text(name, "Error")          ? S3_ROOT_ERROR
-						      : S3_ROOT_OTHER;
+	x->listing.of_versions = same_text(name, "ListVersionsResult");
+	if (x->listing.of_versions || same_text(name, "ListBucketResult"))
+		x->root = S3_ROOT_LISTING;
+	else if (same_text(name, "VersioningConfiguration"))
+		x->root = S3_ROOT_VERSIONING;
+	else
+		x->root = same_text(name, "Error") ? S3_ROOT_ERROR
+						   : S3_ROOT_OTHER;
 }
 
 static void start_section(struct s3_xml *x, const char *name)
 {
-	if (x->root == S3_ROOT_LISTING && same_text(name, "Contents")) {
+	const bool versions = x->listing.of_versions;
+
+	if (x->root == S3_ROOT_LISTING &&
+	    same_text(name, versions ? "Version" : "Contents")) {
 		x->section = SECTION_CONTENTS;
 		if (!keys_listing_add_object(&x->listing))
 			stop(x);
 	} else if (x->root == S3_ROOT_LISTING &&
 		   same_text(name, "CommonPrefixes")) {
 		x->section = SECTION_PREFIXES;
+	} else if (versions && same_text(name, "DeleteMarker")) {
+		x->section = SECTION_DELETE_MARKER;
 	} else {
 		x->section = SECTION_OTHER;
 		x->wants_text = true;
@@ -117,6 +136,12 @@ static void end_content(struct s3_xml *x, const char *name, const char *text)
 		o->sized = take_size(&o->size, text);
 	else if (same_text(name, "LastModified"))
 		o->mtime_s = s3_xml_time(text);
+	else if (same_text(name, "VersionId") && !o->version_id)
+		o->version_id = mem_str(text);
+	if (same_text(name, "IsLatest")) {
+		o->noncurrent = strcasecmp(text, "true") != 0;
+		x->n_ranked++;
+	}
 }
 
 static void end_prefix(struct s3_xml *x, const char *name, const char *text)
@@ -124,6 +149,18 @@ static void end_prefix(struct s3_xml *x, const char *name, const char *text)
 	if (same_text(name, "Prefix") &&
 	    !keys_listing_add_prefix(&x->listing, text))
 		stop(x);
+}
+
+static void end_versioning(struct s3_xml *x, const char *name, const char *text)
+{
+	const bool status = same_text(name, "Status");
+
+	if (same_text(name, "ExcludedPrefixes") ||
+	    (status && same_text(text, "Suspended")))
+		x->versioning = S3_VERSIONING_PARTIAL;
+	else if (status && same_text(text, "Enabled") &&
+		 x->versioning == S3_VERSIONING_NEVER)
+		x->versioning = S3_VERSIONING_ENABLED;
 }
 
 static void end_top(struct s3_xml *x, const char *name, const char *text)
@@ -139,11 +176,18 @@ static void end_top(struct s3_xml *x, const char *name, const char *text)
 		} else if (same_text(name, "NextContinuationToken") &&
 			   !x->listing.next) {
 			x->listing.next = mem_str(text);
-		} else if (same_text(name, "NextMarker") && !x->marker) {
+		} else if ((same_text(name, "NextMarker") ||
+			    same_text(name, "NextKeyMarker")) &&
+			   !x->marker) {
 			x->marker = mem_str(text);
+		} else if (same_text(name, "NextVersionIdMarker") &&
+			   !x->version_marker) {
+			x->version_marker = mem_str(text);
 		} else if (same_text(name, "EncodingType")) {
 			x->encoded = same_text(text, "url");
 		}
+	} else if (x->root == S3_ROOT_VERSIONING) {
+		end_versioning(x, name, text);
 	} else if (x->root == S3_ROOT_ERROR) {
 		if (same_text(name, "Code"))
 			snprintf(e->code, sizeof(e->code), "%s", text);
@@ -159,6 +203,10 @@ static void on_end(void *owner, const XML_Char *name)
 	struct s3_xml *x = owner;
 	const char *text = x->text.len ? x->text.at : "";
 
+	if (x->listing.of_versions && same_text(name, "Key")) {
+		text_clear(&x->last_key);
+		text_add(&x->last_key, text);
+	}
 	if (x->depth == 3 && x->section == SECTION_CONTENTS)
 		end_content(x, name, text);
 	else if (x->depth == 3 && x->section == SECTION_PREFIXES)
@@ -224,7 +272,11 @@ static void clear(struct s3_xml *x)
 {
 	keys_listing_close(&x->listing);
 	free(x->marker);
-	x->marker = NULL;
+	free(x->version_marker);
+	x->marker = x->version_marker = NULL;
+	text_clear(&x->last_key);
+	x->n_ranked = 0;
+	x->versioning = S3_VERSIONING_NEVER;
 	x->error = (struct s3_error){ 0 };
 }
 
@@ -232,6 +284,7 @@ void s3_xml_free(struct s3_xml *x)
 {
 	clear(x);
 	text_close(&x->text);
+	text_close(&x->last_key);
 	xml_repair_close(&x->repair);
 	XML_ParserFree(x->parser);
 	free(x);
@@ -295,8 +348,8 @@ static void decode_all(struct s3_xml *x)
 		if (decode(l->objects[i].key)) {
 			l->objects[n++] = l->objects[i];
 		} else {
-			add_nul(x, l->objects[i].key);
-			free(l->objects[i].etag);
+			keys_listing_add_nul(l, l->objects[i].key);
+			keys_object_close(&l->objects[i]);
 		}
 	}
 	l->n_objects = n;
@@ -327,6 +380,33 @@ static void find_next(struct s3_xml *x)
 		l->next = mem_str(keys_listing_last(l));
 }
 
+/* Ceph encodes the keys but not the marker, which repeats the last key. */
+static bool marker_is_encoded(struct s3_xml *x)
+{
+	return x->encoded && !(x->last_key.len && decode(x->last_key.at) &&
+			       same_text(x->last_key.at, x->marker));
+}
+
+static void find_next_version(struct s3_xml *x)
+{
+	const char *id = x->version_marker ? x->version_marker : "";
+	struct keys_listing *l = &x->listing;
+	struct text next = { 0 };
+	size_t len;
+
+	l->truncated |= x->marker && !x->ends;
+	if (l->truncated && x->marker) {
+		len = strlen(x->marker);
+		if (marker_is_encoded(x))
+			len = text_decode(x->marker, len, true);
+		text_encode(&next, x->marker, len, false);
+		text_add(&next, "/");
+		text_encode(&next, id, strlen(id), false);
+	}
+	free(l->next);
+	l->next = next.at;
+}
+
 enum s3_root s3_xml_finish(struct s3_xml *x)
 {
 	struct keys_listing *l = &x->listing;
@@ -335,7 +415,8 @@ enum s3_root s3_xml_finish(struct s3_xml *x)
 	/* expat may defer the last elements until it is told of the end. */
 	if (!x->bad && XML_Parse(x->parser, "", 0, 1) != XML_STATUS_OK)
 		x->bad = true;
-	if (x->bad || !x->whole)
+	if (x->bad || !x->whole ||
+	    (l->of_versions && x->n_ranked != l->n_objects))
 		return S3_ROOT_NONE;
 	for (o = l->objects; o < l->objects + l->n_objects; o++) {
 		o->key = o->key ? o->key : mem_str("");
@@ -343,7 +424,10 @@ enum s3_root s3_xml_finish(struct s3_xml *x)
 	}
 	if (x->encoded)
 		decode_all(x);
-	find_next(x);
+	if (l->of_versions)
+		find_next_version(x);
+	else
+		find_next(x);
 	if (l->truncated && !l->next)
 		return S3_ROOT_NONE; /* could not be gone on with */
 	return x->root;
@@ -357,6 +441,11 @@ const struct keys_listing *s3_xml_listing(const struct s3_xml *x)
 const struct s3_error *s3_xml_error(const struct s3_xml *x)
 {
 	return &x->error;
+}
+
+enum s3_versioning s3_xml_versioning(const struct s3_xml *x)
+{
+	return x->versioning;
 }
 
 int64_t s3_xml_time(const char *s)

@@ -1,6 +1,6 @@
 /*
  * What an S3 server answers in XML: a page of ListObjects, of either version,
- * or an error.
+ * or of ListObjectVersions; the bucket's versioning state; or an error.
  *
  * A push parser: bytes go in as they arrive.  Names come out decoded if the
  * server says that it encoded them; nothing is judged here, but that a name
@@ -26,7 +26,19 @@ struct s3_error {
 	bool silent; /* to a HEAD: it could not say more than its status */
 };
 
-enum s3_root { S3_ROOT_NONE, S3_ROOT_LISTING, S3_ROOT_ERROR, S3_ROOT_OTHER };
+enum s3_root {
+	S3_ROOT_NONE,
+	S3_ROOT_LISTING,
+	S3_ROOT_VERSIONING,
+	S3_ROOT_ERROR,
+	S3_ROOT_OTHER,
+};
+
+enum s3_versioning {
+	S3_VERSIONING_NEVER,
+	S3_VERSIONING_ENABLED,
+	S3_VERSIONING_PARTIAL, /* suspended, or MinIO excludes some prefixes */
+};
 
 struct s3_xml;
 
@@ -43,9 +55,11 @@ int s3_xml_feed(struct s3_xml *x, const void *data, size_t len);
 /* Once, after the last byte: what it was; S3_ROOT_NONE if it was not whole. */
 enum s3_root s3_xml_finish(struct s3_xml *x);
 
-/* The parser's, until s3_xml_reset(). */
+/* The parser's, until s3_xml_reset().  A listing of versions has no delete
+ * markers.  Its `next` is "KEY/ID", with both parts percent-encoded. */
 const struct keys_listing *s3_xml_listing(const struct s3_xml *x);
 const struct s3_error *s3_xml_error(const struct s3_xml *x);
+enum s3_versioning s3_xml_versioning(const struct s3_xml *x);
 
 /* "2009-10-12T17:50:30.000Z" in seconds since the epoch; 0 if it is none. */
 int64_t s3_xml_time(const char *s);

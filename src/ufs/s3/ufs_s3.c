@@ -10,6 +10,9 @@
  * tells whether it is a directory; and if nothing is, but the HEAD was refused,
  * a listing of the key itself whether it is there.  A HEAD that fails without
  * saying why is followed by a GET of one byte, which says it.
+ *
+ * A pinned listing begins with GetBucketVersioning, and uses ListObjectVersions
+ * unless the bucket never had versions or the storage refuses that call.
  */
 
 #include <errno.h>
@@ -122,6 +125,7 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 	s3->config.http.name = s3->config.bucket;
 	http_storage_open(&s3->http, &s3->config.http, ufs_s3.scheme,
 			  s3->config.attempts);
+	s3->http.strict_versions = env->strict_versions;
 	s3->signer = s3_signer_new();
 	s3->packed = s3->config.dialect->decompresses || is_google(&s3->config);
 	s3->plain = s3->config.dialect->no_checksum_mode;
@@ -267,6 +271,19 @@ static void add_param(struct text *t, const char *name, const char *value,
 	text_encode(t, value, len, false);
 }
 
+static void start_bucket_get(struct op *op, const char *query,
+			     void (*done)(struct s3_call *call, int rv))
+{
+	op->call.http.head = op->call.http.ranged = false;
+	op->call.key = NULL;
+	op->call.query = query;
+	op->call.on_data = on_xml;
+	op->call.on_whole = on_whole_xml;
+	op->root = S3_ROOT_NONE;
+	op->call.done = done;
+	s3_call_start(&op->call);
+}
+
 /* Lists what has op->key in front, from `p` on (NULL: the beginning), up to the
  * next slash unless `deep`.  Parameters are in the order of their names. */
 static void start_list(struct op *op, unsigned max_keys, bool deep,
@@ -291,14 +308,7 @@ static void start_list(struct op *op, unsigned max_keys, bool deep,
 		add_param(q, "marker", p->at, p->len);
 	text_addf(q, "%smax-keys=%u", q->len ? "&" : "", max_keys);
 	add_param(q, "prefix", op->key.at, op->key.len);
-	op->call.http.head = op->call.http.ranged = false;
-	op->call.key = NULL;
-	op->call.query = q->at;
-	op->call.on_data = on_xml;
-	op->call.on_whole = on_whole_xml;
-	op->root = S3_ROOT_NONE;
-	op->call.done = done;
-	s3_call_start(&op->call);
+	start_bucket_get(op, q->at, done);
 }
 
 static ssize_t take_page(struct op *op)
@@ -327,6 +337,112 @@ static void on_listed(struct s3_call *call, int result)
 	op_free(op); /* not before: it has the entries */
 }
 
+static unsigned page_size(const struct ufs_req *req)
+{
+	return req->limit && req->limit < MAX_KEYS ? req->limit : MAX_KEYS;
+}
+
+static void list_current(struct op *op, const struct keys_cursor *p)
+{
+	start_list(op, page_size(op->req), op->req->stem != NULL, p, on_listed);
+}
+
+/* Whether the storage has answered, and would give the same answer again. */
+static bool is_final_answer(const struct s3_call *call, int rv)
+{
+	const int status = call->http.req.answer.status;
+
+	return !rv || (rv != -ECANCELED && status >= 400 &&
+		       !http_status_is_transient(status));
+}
+
+static void on_versions_listed(struct s3_call *call, int rv)
+{
+	struct op *op = container_of(call, struct op, call);
+	struct ufs_req *req = op->req;
+	const bool listed = !rv && op->root == S3_ROOT_LISTING &&
+			    s3_xml_listing(op->xml)->of_versions;
+	const char *why =
+		rv == -EACCES
+			? "listing versions needs the permission "
+			  "s3:ListBucketVersions"
+			: "the storage does not support ListObjectVersions";
+	struct err *err = &call->http.err;
+
+	if (listed || !is_final_answer(call, rv)) {
+		on_listed(call, rv);
+	} else if (req->listing == UFS_LIST_PINNED &&
+		   !(req->token && req->token[0])) {
+		req->versioning = UFS_VERSIONING_OFF;
+		req->versioning_note = why;
+		list_current(op, NULL);
+	} else if (!rv) {
+		on_listed(call, err_set(err, -EIO, "%s", why));
+	} else if (rv == -EACCES || call->http.req.answer.status == 501) {
+		on_listed(call, err_set(err, rv, "%s; %s", err->msg, why));
+	} else {
+		on_listed(call, rv);
+	}
+}
+
+/* A token may have passed through a client, so it is encoded anew. */
+static void add_marker(struct text *query, const char *name, char *encoded)
+{
+	if (encoded && encoded[0])
+		add_param(query, name, encoded,
+			  text_decode(encoded, strlen(encoded), false));
+}
+
+static void list_versions(struct op *op, const struct keys_cursor *p)
+{
+	char *id = p ? mem_strn(p->at, p->len) : NULL;
+	char *key = strsep(&id, "/");
+	struct text *q = &op->query;
+
+	text_clear(q);
+	text_addf(q, "versions=&max-keys=%u", page_size(op->req));
+	if (!op->call.s3->config.dialect->list_unencoded)
+		add_param(q, "encoding-type", "url", 3);
+	add_param(q, "prefix", op->key.at, op->key.len);
+	add_marker(q, "key-marker", key);
+	add_marker(q, "version-id-marker", id);
+	free(key);
+	start_bucket_get(op, q->at, on_versions_listed);
+}
+
+static void on_versioning(struct s3_call *call, int rv)
+{
+	struct op *op = container_of(call, struct op, call);
+	struct ufs_req *req = op->req;
+
+	if (!is_final_answer(call, rv)) {
+		on_listed(call, rv);
+		return;
+	}
+	req->versioning = UFS_VERSIONING_UNKNOWN;
+	if (rv == -EACCES) {
+		req->versioning_note = "checking the bucket's versioning needs "
+				       "the permission s3:GetBucketVersioning";
+	} else if (rv || op->root != S3_ROOT_VERSIONING) {
+		req->versioning_note =
+			"the storage does not support GetBucketVersioning";
+	} else if (s3_xml_versioning(op->xml) == S3_VERSIONING_PARTIAL) {
+		req->versioning_note =
+			"the bucket's versioning is suspended or excludes some "
+			"prefixes; enable it for all objects";
+	} else if (s3_xml_versioning(op->xml) == S3_VERSIONING_ENABLED) {
+		req->versioning = UFS_VERSIONING_ON;
+		req->versioning_note = NULL;
+	} else {
+		req->versioning = UFS_VERSIONING_OFF;
+		req->versioning_note = "the bucket has no versioning; enable "
+				       "it before you create a snapshot";
+		list_current(op, NULL);
+		return;
+	}
+	list_versions(op, NULL);
+}
+
 static void s3_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	struct op *op = op_get(to_s3(u), req, done);
@@ -341,9 +457,13 @@ static void s3_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	if (req->stem)
 		text_add(&op->key, req->stem);
 	keys_cursor_read(&place, req->token);
-	start_list(op,
-		   req->limit && req->limit < MAX_KEYS ? req->limit : MAX_KEYS,
-		   req->stem != NULL, &place, on_listed);
+	if (req->listing == UFS_LIST_PINNED && !place.len)
+		start_bucket_get(op, "versioning=", on_versioning);
+	else if (req->listing == UFS_LIST_READABLE ||
+		 (req->listing == UFS_LIST_PINNED && place.of_versions))
+		list_versions(op, &place);
+	else
+		list_current(op, &place);
 }
 
 /* What a path is: the answer to a HEAD; or a directory, if keys are below it.
@@ -569,7 +689,8 @@ static void s3_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	struct op *op = op_get(to_s3(u), req, done);
 
-	op->call.http.version = req->version;
+	if (req->version)
+		s3_call_set_version(&op->call, req->version);
 	req->stat = (struct ufs_stat){ 0 };
 	op->call.key = op->key.at;
 	op->call.http.ranged = true;
@@ -597,6 +718,7 @@ const struct ufs_ops ufs_s3 = {
 	.aliases = s3_option_aliases,
 	.distant = true,
 	.lists_recursively = true,
+	.lists_versions = true,
 	.open = s3_open,
 	.close = s3_close,
 	.stat = s3_stat,

@@ -148,6 +148,17 @@ static int take_options(struct web_mount *w, const struct ufs_options *o,
 			       err);
 }
 
+int web_check_strict(const struct web_mount *w, struct err *err)
+{
+	if (w->trust != WEB_BY_SIZE && w->recheck)
+		return 0;
+	return err_set(err, -EINVAL,
+		       "with %s, a snapshot could read a changed file without "
+		       "noticing; mount the storage without that option",
+		       w->trust == WEB_BY_SIZE ? "http.version=size"
+					       : "http.recheck=false");
+}
+
 static void web_free(struct web_mount *w)
 {
 	if (w->catalog)
@@ -175,6 +186,7 @@ static int web_open(struct ufs **out, const struct ufs_env *env,
 	if (ufs_options_check(&o, err) ||
 	    take_root(w, env->scheme, root, err) ||
 	    take_credentials(w, &o, err) || take_options(w, &o, err) ||
+	    (env->strict_versions && web_check_strict(w, err)) ||
 	    take_list(w, ufs_option_text(&o, "http.list", NULL), err) ||
 	    http_storage_open_with(&w->http, env, &o, "http", w->uri, err)) {
 		web_free(w);

@@ -46,6 +46,8 @@ struct web_mount {
 };
 
 void web_unref(struct web_mount *w);
+/* Returns -EINVAL if the options let a read miss a change of its file. */
+int web_check_strict(const struct web_mount *w, struct err *err) MUST_CHECK;
 
 /* The purpose of an op's current HTTP call. */
 enum web_query {

@@ -337,6 +337,9 @@ static void on_list_begun(struct task *t)
 	op->has_task = false;
 	if (op->cancelled)
 		web_op_fail(op, -ECANCELED);
+	else if (op->http.req->listing != UFS_LIST_LIVE &&
+		 web_check_strict(op->web, &op->http.call.err))
+		http_op_answer(&op->http, -EINVAL);
 	else if (op->web->catalog)
 		web_catalog_refresh(op, list_by_catalog);
 	else if (l)

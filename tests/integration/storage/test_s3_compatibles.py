@@ -15,11 +15,10 @@ import pytest
 import acached
 import s3_dialects
 import doctable
-import storages
-from rgw import ACCESS_KEY, SECRET_KEY, Rgw, free_ports
+from rgw import ACCESS_KEY, SECRET_KEY
+from storages.s3 import Minio
 
 DOC = "storage/s3-compatible.md"
-MINIO = storages.SERVERS + "/minio/env/bin/minio"
 BUCKET = "pictures-1250000000"
 FILES = {"train/0001.jpg": random.Random(1).randbytes(5000),
          "train/labels.gz": gzip.compress(b"cat\n" * 1000), "train/empty": b"",
@@ -107,24 +106,16 @@ def test_cephs_gateway_is_read_in_each_dialect(rgw, bucket, cluster):
     check_empty_directories(cluster, bucket.s3, bucket.name, rgw.endpoint)
 
 
-@pytest.mark.skipif(not os.path.exists(MINIO), reason="no MinIO: "
-                    "contrib/install-deps --test gets it by micromamba")
+@pytest.mark.skipif(bool(Minio.missing()), reason=Minio.absent)
 def test_minio_itself_is_read(cluster, workdir, request):
-    server = storages.Storage(os.path.join(workdir, "minio"))
+    server = Minio(os.path.join(workdir, "minio"))
     request.addfinalizer(server.stop)
-    port, = free_ports(1)
-    endpoint = "http://127.0.0.1:%d" % port
-    server.spawn([MINIO, "server", "--quiet", "--address",
-                  "127.0.0.1:%d" % port, server.dir + "/data"], port, {
-        "MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": SECRET_KEY,
-        "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "HOME": server.dir})
-    # It returns 503 while it starts.
-    client = Rgw(workdir).client(endpoint, attempts=9)
+    server.start()
+    client, endpoint = server.client(), server.endpoint
     client.create_bucket(Bucket=BUCKET)
     fill(client, BUCKET)
     assert quick_start(cluster, "minio", endpoint) == FILES
-    check_empty_directories(cluster, Rgw(workdir).client(endpoint), BUCKET,
-                            endpoint)
+    check_empty_directories(cluster, server.client(), BUCKET, endpoint)
 
 
 # (dialect, URI, common prefix of the options, the options without it)

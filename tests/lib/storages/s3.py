@@ -1,4 +1,4 @@
-"""A test server for S3: Ceph's RADOS gateway."""
+"""Test servers for S3: Ceph's RADOS gateway, and MinIO."""
 
 import os
 import urllib.parse
@@ -7,7 +7,7 @@ import pages
 import rgw
 import s3proxy_relay
 from sigv4 import Presigner
-from storages import Mount, Storage
+from storages import SERVERS, Mount, Storage
 
 BUCKET = "storage"
 
@@ -94,6 +94,30 @@ class S3(Storage):
 
     def raw_target(self, key):
         return self.signer.target("GET", BUCKET, key)
+
+
+class Minio(Storage):
+    """Only the server, without a bucket; the common tests run on Ceph."""
+
+    name = "minio"
+    needs = (SERVERS + "/minio/env/bin/minio",)
+    absent = "no MinIO: contrib/install-deps --test gets it by micromamba"
+
+    @property
+    def endpoint(self):
+        return "http://127.0.0.1:%d" % self.port
+
+    def start(self):
+        self.port, = rgw.free_ports(1)
+        self.spawn([self.needs[0], "server", "--quiet", "--address",
+                    "127.0.0.1:%d" % self.port, self.dir + "/data"], self.port,
+                   {"MINIO_ROOT_USER": rgw.ACCESS_KEY, "MINIO_UPDATE": "off",
+                    "MINIO_ROOT_PASSWORD": rgw.SECRET_KEY,
+                    "MINIO_BROWSER": "off", "HOME": self.dir})
+
+    def client(self):
+        """MinIO returns 503 while it starts."""
+        return rgw.boto_client(self.endpoint, attempts=9)
 
 
 STORAGES = [S3]

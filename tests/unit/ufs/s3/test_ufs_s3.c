@@ -151,6 +151,39 @@ static void a_server_without_if_match_is_found_out(void **state ATTR_UNUSED)
 	}
 }
 
+static void a_server_that_ignores_the_id_is_found_out(void **state ATTR_UNUSED)
+{
+	assert_true(ufs_version_pin(&f.version, "a+/&"));
+	answer("206 Partial", "ETag: \"w\"\r\n" RANGE);
+	run(f.ufs->ops->read);
+	check_refused(ERR_CHANGED);
+	assert_non_null(
+		strstr(http_fake_head(f.server), "/k?versionId=a%2B%2F%26 "));
+	assert_non_null(
+		strstr(http_fake_head(f.server), "If-Match: \"v\"\r\n"));
+}
+
+static void an_id_is_never_cut(void **state ATTR_UNUSED)
+{
+	char id[127] = "";
+
+	memset(id, 'i', 126);
+	assert_false(ufs_version_pin(&f.version, id));
+	assert_int_equal(f.version.len, 1);
+	assert_true(ufs_version_pin(&f.version, id + 1));
+	assert_int_equal(ufs_version_id(&f.version).len, 125);
+	assert_int_equal(ufs_version_live(&f.version).len, 1);
+}
+
+static void a_version_cannot_add_a_header(void **state ATTR_UNUSED)
+{
+	f.version = (struct ufs_version){ 11, "v\rX: 1\nX: 1" };
+	answer("206 Partial", ETAG RANGE);
+	run(f.ufs->ops->read);
+	check_refused(ERR_CHANGED);
+	assert_null(strstr(http_fake_head(f.server), "X: 1"));
+}
+
 static void an_etag_without_quotes_is_the_same(void **state ATTR_UNUSED)
 {
 	answer("206 Partial", "ETag: v\r\n" RANGE);
@@ -655,5 +688,8 @@ TEST_MAIN(TEST_WITH(tokens_and_payers_are_signed),
 	  TEST_WITH(bytes_that_stay_wrong_are_an_error),
 	  TEST_WITH(what_broke_off_is_checked_as_one),
 	  TEST_WITH(a_part_of_an_object_has_no_checksum),
+	  TEST_WITH(a_server_that_ignores_the_id_is_found_out),
+	  TEST_WITH(an_id_is_never_cut),
+	  TEST_WITH(a_version_cannot_add_a_header),
 	  TEST_WITH(statuses_have_their_errno),
 	  TEST_WITH(a_stat_without_a_version_fails))
