@@ -45,6 +45,35 @@ const struct cli_command *cli_find(const char *group, const char *name)
 	return NULL;
 }
 
+const char *cli_subcommand_word(const struct cli_command *parent,
+				const struct cli_command *c)
+{
+	const size_t len = strlen(parent->name);
+
+	return strncmp(c->name, parent->name, len) == 0 && c->name[len] == ' '
+		       ? c->name + len + 1
+		       : NULL;
+}
+
+const struct cli_command *cli_find_subcommand(const struct cli_command *parent,
+					      const char *word)
+{
+	const struct cli_command *c;
+	const char *own;
+
+	for (c = cli_commands(parent->group); c->group; c++) {
+		own = cli_subcommand_word(parent, c);
+		if (own && strcmp(own, word) == 0)
+			return c;
+	}
+	return NULL;
+}
+
+int cmd_parent(struct cli *cli, int argc ATTR_UNUSED, char **argv)
+{
+	return cli_misuse(cli, "no such subcommand: \"%s\"", argv[0]);
+}
+
 /* Updates *best if `group` has a command that is fewer than *least edits away
  * from `word`. */
 static void find_nearer(const char *group, const char *word,

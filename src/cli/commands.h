@@ -68,6 +68,15 @@ const struct cli_command *cli_commands(const char *group);
 /* Returns NULL if there is no such command. */
 const struct cli_command *cli_find(const char *group, const char *name);
 
+/* A subcommand has a row of its own, named "PARENT WORD".  These return that
+ * word or that row, or NULL. */
+const char *cli_subcommand_word(const struct cli_command *parent,
+				const struct cli_command *c);
+const struct cli_command *cli_find_subcommand(const struct cli_command *parent,
+					      const char *word);
+/* The `run` of a parent, which is reached only without a valid subcommand. */
+int cmd_parent(struct cli *cli, int argc, char **argv);
+
 /* Returns the command that a misspelled `word` most resembles, or NULL.
  * Commands of `group`, which may be NULL, are preferred. */
 const struct cli_command *cli_nearest(const char *group, const char *word);

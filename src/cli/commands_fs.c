@@ -626,6 +626,12 @@ const struct cli_command cli_fs_commands[] = {
 	  "would not enforce. It cannot check the mountpoints of other "
 	  "hosts.\n" WHERE_WRITABLE,
 	  EXIT_PATHS, setfacl_flags, 1, INT_MAX, cmd_setfacl },
+	{ "fs", "snapshot", "[create|diff|mount|verify] ARGUMENT...",
+	  "record a data set, to read the same data later",
+	  "A snapshot is one file, the manifest, which lists the files of a "
+	  "directory tree with their versions in the storage. It copies no "
+	  "data.",
+	  NULL, cli_no_flags, 1, INT_MAX, cmd_parent },
 	{ "fs", "stat", "PATH",
 	  "show the attributes and policies of a file or directory",
 	  "Prints the attributes twice: as one line in Alluxio's format, "

@@ -91,6 +91,20 @@ static void print_flags(FILE *out, const struct cli_flag *flags)
 	}
 }
 
+static void print_subcommands(FILE *out, const struct cli_command *parent)
+{
+	const struct cli_command *c;
+	const char *word;
+
+	fputs("\nSubcommands, each with its own --help:\n", out);
+	for (c = cli_commands(parent->group); c->group; c++) {
+		word = cli_subcommand_word(parent, c);
+		if (word)
+			fprintf(out, "  %s %s\n      %s\n", word, c->synopsis,
+				c->summary);
+	}
+}
+
 void cli_help_command(FILE *out, const struct cli_command *c)
 {
 	fprintf(out, "usage: acached %s%s%s [OPTION...]%s%s\n\n", c->group,
@@ -101,6 +115,8 @@ void cli_help_command(FILE *out, const struct cli_command *c)
 		fputc('\n', out);
 		wrap(out, c->details, 0, false);
 	}
+	if (c->run == cmd_parent)
+		print_subcommands(out, c);
 	if (c->flags->letter)
 		fputs("\nOptions:\n", out);
 	print_flags(out, c->flags);
@@ -137,7 +153,8 @@ static json_t *commands_json(const char *group, const struct cli_command *only)
 	const struct cli_command *c;
 
 	for (c = cli_commands(group); c->group; c++)
-		if (!only || c == only)
+		if (only ? c == only || cli_subcommand_word(only, c)
+			 : !strchr(c->name, ' '))
 			json_array_append_new(
 				all,
 				json_pack("{s:s, s:s, s:s}", "command", c->name,
@@ -347,11 +364,14 @@ int cli_complete(FILE *out, int argc, char **argv)
 	}
 	if (argc == 2) {
 		for (c = cli_commands(group); c->group; c++)
-			if (strncmp(c->name, last, strlen(last)) == 0)
+			if (strncmp(c->name, last, strlen(last)) == 0 &&
+			    !strchr(c->name, ' '))
 				fprintf(out, "%s\n", c->name);
 		return CLI_DONE;
 	}
 	c = argc > 2 ? cli_find(group, argv[1]) : NULL;
+	if (c && c->run == cmd_parent && argc > 3)
+		c = cli_find_subcommand(c, argv[2]);
 	if (!c || complete_value(out, c->flags, argv[argc - 2], last))
 		return CLI_DONE;
 	if (strncmp(last, "--", 2) == 0) {

@@ -299,6 +299,17 @@ struct client_operation client_probe(uint32_t mount);
 /* The same test from one worker: struct worker_probe_reply. */
 struct client_operation client_worker_probe(uint32_t worker, uint32_t mount);
 
+struct client_scan {
+	uint32_t mount;
+	const char *path;  /* below the root of the mount's storage */
+	const char *token; /* of the previous page, or "" */
+	uint32_t limit;
+	enum scan_what what;
+};
+
+/* Lists a page of a storage (wire/mounts.h): struct scan_reply. */
+struct client_operation client_scan(const struct client_scan *s);
+
 /*
  * Jobs.
  */
@@ -644,6 +655,7 @@ struct client_operation {
 		struct replication_request replication;
 		struct report_request report;
 		struct revoke_request revoke;
+		struct scan_request scan;
 		struct scrub_request scrub;
 		struct set_attr_request set_attr;
 		struct set_locks_request set_locks;

@@ -436,3 +436,15 @@ struct client_operation client_worker_probe(uint32_t worker, uint32_t mount)
 		.request.worker_probe = { .mount = mount },
 	};
 }
+
+struct client_operation client_scan(const struct client_scan *s)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(scan),
+		.request.scan = { .mount = s->mount,
+				  .path = { s->path, strlen(s->path) },
+				  .token = { s->token, strlen(s->token) },
+				  .limit = s->limit,
+				  .what = s->what },
+	};
+}

@@ -60,6 +60,20 @@ uint32_t acl_mode(const unsigned char *acl, size_t len)
 			  acl[OF_OTHERS(len)]);
 }
 
+uint32_t acl_safe_mode(const unsigned char *acl, size_t len)
+{
+	uint32_t mode = acl_mode(acl, len), allowed;
+
+	for (size_t at = ACL_HEAD_BYTES; at < len; at += ENTRY_BYTES) {
+		allowed = acl[at + PERMISSIONS] & acl[OF_GROUP(len)];
+		if (acl[at] & TAGS_NAMED)
+			mode &= 0700 | allowed << 3 | allowed;
+		else if (acl[at] == TAG_OWNING_GROUP)
+			mode &= 0707 | allowed << 3;
+	}
+	return mode;
+}
+
 void acl_set_mode(unsigned char *acl, size_t len, uint32_t mode)
 {
 	acl[OF_OWNER] = mode >> 6 & 7;

@@ -26,5 +26,7 @@ bool acl_is_extended(size_t len);
 
 /* Returns the nine permission bits that correspond to the ACL. */
 uint32_t acl_mode(const unsigned char *acl, size_t len);
+/* Returns permission bits that allow nobody more than the ACL does. */
+uint32_t acl_safe_mode(const unsigned char *acl, size_t len);
 /* Updates the ACL as chmod(2) does: the group bits set its mask. */
 void acl_set_mode(unsigned char *acl, size_t len, uint32_t mode);

@@ -188,6 +188,7 @@ libmaster_a_SOURCES += %D%/serve/serve_policy.c
 libmaster_a_SOURCES += %D%/serve/serve_quorum.c
 libmaster_a_SOURCES += %D%/serve/serve_replicas.c
 libmaster_a_SOURCES += %D%/serve/serve_retention.c
+libmaster_a_SOURCES += %D%/serve/serve_scan.c
 libmaster_a_SOURCES += %D%/serve/serve_space.c
 libmaster_a_SOURCES += %D%/serve/serve_spill.c
 libmaster_a_SOURCES += %D%/serve/serve_statistics.c

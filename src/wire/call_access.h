@@ -22,6 +22,7 @@ enum {
 #define CALL_ACCESS_unmount       BY_ADMIN_ONLY
 #define CALL_ACCESS_update_mount  BY_ADMIN_ONLY
 #define CALL_ACCESS_probe         BY_ADMIN_ONLY
+#define CALL_ACCESS_scan          BY_ADMIN_ONLY
 #define CALL_ACCESS_journal_dump  BY_ADMIN_ONLY
 #define CALL_ACCESS_fsck_tree     BY_ADMIN_ONLY
 #define CALL_ACCESS_holdings      BY_ADMIN_ONLY

@@ -82,3 +82,65 @@
  * worker checks with it that its host has mounted the same file system. */
 #define STORAGE_ROOT_REQUEST(F) F(u32, mount)
 #define STORAGE_ROOT_REPLY(F)   F(bytes, version)
+
+/* The first three are as in enum ufs_listing. */
+enum scan_what {
+	SCAN_LIVE,
+	SCAN_PINNED,
+	SCAN_READABLE,
+	SCAN_SELF, /* only the namespace's entry at `path`, without a name */
+};
+
+/* As enum ufs_versioning. */
+enum scan_versioning {
+	SCAN_VERSIONING_OFF,
+	SCAN_VERSIONING_ON,
+	SCAN_VERSIONING_UNKNOWN,
+};
+
+enum scanned_flags {
+	SCANNED_INVALID = 1, /* a key that cannot be shown as a file */
+	SCANNED_HIDDEN = 2,  /* a temporary file, or below another mount */
+	SCANNED_LEAVING = 4, /* its rename or removal is not persisted yet */
+	SCANNED_ACL = 8,     /* `mode` is narrowed in place of an ACL */
+};
+
+/* `name` is relative to the scanned path.  A `uid` of UINT32_MAX means that the
+ * entry has no owner, and needs none. */
+#define SCANNED(F)        \
+	F(bytes, name)    \
+	F(u32, mode)      \
+	F(u32, uid)       \
+	F(u32, gid)       \
+	F(u64, length)    \
+	F(u64, mtime_ns)  \
+	F(bytes, version) \
+	F(bytes, target)  \
+	F(u32, flags)
+
+/*
+ * Lists one page of `path` in a mount's storage, for snapshots.  The leader
+ * keeps no state, and nothing enters the namespace.  An entry that the
+ * namespace knows has its owner, and no wider mode.
+ *
+ * `token` is empty for the first page, and in the reply of the last one.  A
+ * `recursive` page also has the directories that lead to its entries, so these
+ * can repeat.  `skipped` counts names that are left out.  Fails
+ * with -EMSGSIZE if `limit` entries do not fit into a reply.
+ */
+#define SCAN_REQUEST(F) \
+	F(u32, mount)   \
+	F(bytes, path)  \
+	F(bytes, token) \
+	F(u32, limit)   \
+	F(u32, what)
+/* `unsettled`: some file is, as in struct ufs_stat.  The first page of
+ * SCAN_PINNED has `versioning`, and may explain it in `note`. */
+#define SCAN_REPLY(F)             \
+	F(scanned_array, entries) \
+	F(bytes, token)           \
+	F(bool, recursive)        \
+	F(u32, skipped)           \
+	F(bool, unsettled)        \
+	F(u32, versioning)        \
+	F(str, note)

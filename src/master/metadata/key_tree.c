@@ -8,7 +8,6 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "ufs/ufs_temporary.h"
 
 void key_tree_add(struct key_tree *t, struct storage_page *page)
 {
@@ -89,15 +88,6 @@ bool key_tree_has_directory(const struct key_tree *t, const char *name)
 	return has_keys && !is_key_at(t, find_prefix(t, file, false), file);
 }
 
-static bool is_spill(schema_bytes name)
-{
-	char text[NAME_MAX + 1];
-
-	memcpy(text, name.ptr, name.len);
-	text[name.len] = '\0';
-	return ufs_is_spill(text);
-}
-
 /* Adds the entry whose keys begin at *at, and moves past them.  The directory's
  * prefix has `top` bytes.  Returns false if the entry is not a regular one. */
 static bool add_entry(const struct key_tree *t, const struct storage *s,
@@ -123,7 +113,7 @@ static bool add_entry(const struct key_tree *t, const struct storage *s,
 	if (!f.mode || f.name.len > NAME_MAX ||
 	    !path_name_ok(name, f.name.len) || is_key_at(t, rival, path))
 		return false;
-	if (is_spill(f.name))
+	if (storage_hides(f.name))
 		return true;
 	if (!(page->n & (page->n - 1)))
 		page->at = mem_resize(page->at, 2 * page->n + 1, sizeof(f));

@@ -1,5 +1,6 @@
 #include "master/metadata/storage.h"
 
+#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -126,6 +127,17 @@ struct found storage_prefix_entry(const struct storage *s, schema_bytes name)
 	return f;
 }
 
+bool storage_hides(schema_bytes name)
+{
+	char text[NAME_MAX + 1];
+
+	if (name.len > NAME_MAX)
+		return false;
+	memcpy(text, name.ptr, name.len);
+	text[name.len] = '\0';
+	return ufs_is_spill(text);
+}
+
 static schema_bytes keep(char **to, const void *from, size_t len)
 {
 	schema_bytes b = { *to, len };
@@ -165,6 +177,9 @@ static void fill_page(struct storage_req *r, const struct ufs_entry *entries,
 		f->target = keep(&to, st->target, target_len(st));
 		if (r->stem && !st->mode)
 			f->mode = 0;
+		if (r->scans)
+			f->uid = st->uid;
+		r->unsettled |= st->unsettled && S_ISREG(f->mode);
 	}
 }
 
@@ -317,6 +332,17 @@ static void go_list_root(struct task *t)
 	go_list(t);
 }
 
+static void go_scan(struct task *t)
+{
+	struct storage_req *r = container_of(t, struct storage_req, task);
+
+	if (!open_storage(r))
+		return;
+	if (r->recursive || r->storage->ufs->ops->lists_versions)
+		r->ufs.stem = r->stem = mem_str("");
+	go_list(t);
+}
+
 /* On the master's loop again. */
 
 static void begin(struct storage *s, struct storage_req *r, const char *path,
@@ -388,6 +414,32 @@ void storage_list_recursive(struct storage *s, struct storage_req *r,
 	r->ufs.limit = PAGE_NAMES;
 	r->ufs.attempts = CHECK_ATTEMPTS; /* The caller has another way. */
 	loop_post(s->env.ufs_loop, &r->task, go_list);
+}
+
+void storage_scan(struct storage *s, struct storage_req *r,
+		  const struct storage_scan *scan,
+		  void (*done)(struct storage_req *r))
+{
+	char *path = mem_strn(scan->path.ptr, scan->path.len);
+
+	begin(s, r, path, done);
+	free(path);
+	r->scans = true;
+	r->ufs.limit = scan->limit;
+	r->ufs.listing = scan->listing;
+	if (scan->token.len)
+		r->ufs.token = mem_strn(scan->token.ptr, scan->token.len);
+	loop_post(s->env.ufs_loop, &r->task, go_scan);
+}
+
+struct storage_scanned storage_scanned(const struct storage_req *r)
+{
+	return (struct storage_scanned){
+		.token = r->more ? r->ufs.token : "",
+		.recursive = r->stem,
+		.versioning = r->ufs.versioning,
+		.note = r->ufs.versioning_note,
+	};
 }
 
 void storage_list_more(struct storage_req *r)

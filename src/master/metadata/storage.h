@@ -63,6 +63,7 @@ struct storage_req {
 	struct storage_page page; /* the caller's: storage_page_free() */
 	bool more;                /* list: storage_list_more() has more */
 	unsigned skipped;         /* list: names that this page has not */
+	bool unsettled;           /* some file is, as in struct ufs_stat */
 	bool distant;             /* as struct ufs_ops says */
 	bool writes;              /* its kind of storage can be written */
 	void (*done)(struct storage_req *r);
@@ -71,7 +72,7 @@ struct storage_req {
 	bool recursive; /* the storage can list recursively */
 	struct storage *storage;
 	char *path, *to, *stem;
-	bool both_ways;
+	bool both_ways, scans;
 	struct ufs_req ufs;
 	struct task task;
 };
@@ -109,3 +110,27 @@ void storage_page_free(struct storage_page *p);
 
 /* The entry of a directory that exists only as a prefix of keys. */
 struct found storage_prefix_entry(const struct storage *s, schema_bytes name);
+/* Whether a direct listing would leave out this component of a key. */
+bool storage_hides(schema_bytes name);
+
+struct storage_scan {
+	schema_bytes path, token;
+	unsigned limit;
+	enum ufs_listing listing;
+};
+
+/* Lists the page after `token`, recursively if the storage can.  Entries
+ * without an owner have the uid UINT32_MAX. */
+void storage_scan(struct storage *s, struct storage_req *r,
+		  const struct storage_scan *scan,
+		  void (*done)(struct storage_req *r));
+
+/* The rest of its result; see struct ufs_req. */
+struct storage_scanned {
+	const char *token; /* empty after the last page */
+	bool recursive;
+	enum ufs_versioning versioning;
+	const char *note;
+};
+
+struct storage_scanned storage_scanned(const struct storage_req *r);

@@ -20,6 +20,7 @@ void serve_list(void *role, struct rpc_call *call, const void *req);
 void serve_file(void *role, struct rpc_call *call, const void *req);
 void serve_storage_root(void *role, struct rpc_call *call, const void *request);
 void serve_probe(void *role, struct rpc_call *call, const void *req);
+void serve_scan(void *role, struct rpc_call *call, const void *request);
 void serve_check(void *role, struct rpc_call *call, const void *req);
 void serve_paths(void *role, struct rpc_call *call, const void *req);
 void serve_suspect(void *role, struct rpc_call *call, const void *req);

@@ -473,7 +473,7 @@ WORDS = {
         "copyFromLocal": ["/none", "/new"], "copyToLocal": ["/none", "/new"],
         "cp": ["/none", "/new"], "distributedCp": ["/none", "/new"],
         "distributedMv": ["/none", "/new"], "getCmdStatus": ["1"],
-        "recover": ["/cli"],
+        "recover": ["/cli"], "snapshot": ["verify", "/none"],
         "persist": ["/cli"], "setWriteType": ["/none", "through"],
         "unsetWriteType": ["/none"],
         "unmount": ["/none"], "updateMount": ["/"],

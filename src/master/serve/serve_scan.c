@@ -1,0 +1,301 @@
+/*
+ * Serves the call `scan`: one page of a storage's listing, for snapshots.
+ *
+ * Each listed path is followed in the namespace as far as that knows it.  The
+ * namespace supplies the owners and modes that the storage cannot hold, and
+ * hides what a live mount hides.
+ */
+
+#include <errno.h>
+#include <limits.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "base/path.h"
+#include "core/acl.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "core/temp_name.h"
+#include "master/serve/serve.h"
+
+enum { SCAN_LIMIT = 1000, ENTRY_OVERHEAD = 56 };
+
+struct scan_op {
+	struct term *term;
+	struct rpc_call *call;
+	const struct scan_request *req;
+	struct storage *storage;
+	struct storage_req list;
+};
+
+/* What the namespace says about a path. */
+struct scan_place {
+	enum {
+		PLACE_KNOWN,
+		PLACE_UNKNOWN,
+		PLACE_HIDDEN, /* by another mount, or as a temporary file */
+		PLACE_LEAVING,
+	} state;
+	struct inode_view at; /* if it is known */
+};
+
+/* A reply that is being built, within one loop iteration. */
+struct scan_page {
+	const struct namespace *ns;
+	struct mount_view mount;
+	struct scan_place top;
+	struct scanned *entries;
+	size_t n, bytes;
+	schema_bytes last; /* its directories have been added */
+};
+
+static void scan_descend(const struct scan_page *p, struct scan_place *place,
+			 schema_bytes name)
+{
+	const uint64_t dir = place->at.id;
+
+	if (temp_name_is_upload(name.ptr, name.len) || storage_hides(name))
+		place->state = PLACE_HIDDEN;
+	if (place->state != PLACE_KNOWN)
+		return;
+	if (!S_ISDIR(place->at.mode))
+		place->state = PLACE_UNKNOWN;
+	else if (namespace_child(p->ns, dir, name.ptr, name.len, &place->at))
+		place->state = persist_ops_hide_name(p->ns, dir, name)
+				       ? PLACE_LEAVING
+				       : PLACE_UNKNOWN;
+	else if (place->at.is_mount_point)
+		place->state = PLACE_HIDDEN;
+}
+
+static int scan_page_init(struct scan_page *p, const struct term *t,
+			  const struct scan_request *req, struct err *err)
+{
+	schema_bytes name;
+
+	*p = (struct scan_page){ .ns = journal_namespace(t->o.journal) };
+	if (namespace_mount(p->ns, req->mount, &p->mount) ||
+	    namespace_get(p->ns, p->mount.root, &p->top.at))
+		return err_set(err, -ENODEV, "the storage has been unmounted");
+	for (size_t at = 0;
+	     (name.ptr = path_component(req->path.ptr, req->path.len, &at,
+					&name.len));
+	     at += name.len)
+		scan_descend(p, &p->top, name);
+	return 0;
+}
+
+static void scan_append(struct scan_page *p, const struct scanned *e)
+{
+	if (!(p->n & (p->n - 1)))
+		p->entries = mem_resize(p->entries, 2 * p->n + 1, sizeof(*e));
+	p->entries[p->n++] = *e;
+	p->bytes +=
+		ENTRY_OVERHEAD + e->name.len + e->version.len + e->target.len;
+}
+
+/* Whether everybody may read and search the entry as its owner may. */
+static bool is_same_for_all(uint32_t mode)
+{
+	return (mode & 0555) == (mode & 05) * 0111;
+}
+
+static void scan_add(struct scan_page *p, const struct found *f,
+		     const struct scan_place *place)
+{
+	const bool has_owner = f->uid != UINT32_MAX;
+	const struct inode_view *v = &place->at;
+	struct scanned e = {
+		.name = f->name,
+		.mode = f->mode,
+		.uid = has_owner ? f->uid : p->mount.uid,
+		.gid = f->gid,
+		.length = f->length,
+		.mtime_ns = f->mtime_ns,
+		.version = f->version,
+		.target = f->target,
+	};
+	schema_bytes acl;
+
+	if (place->state == PLACE_HIDDEN)
+		e.flags = SCANNED_HIDDEN;
+	if (place->state == PLACE_LEAVING)
+		e.flags = SCANNED_LEAVING;
+	if (place->state == PLACE_KNOWN && !((v->mode ^ f->mode) & S_IFMT)) {
+		/* The namespace may have missed a chmod in the storage. */
+		e.mode = has_owner ? v->mode & f->mode : v->mode;
+		e.uid = v->uid;
+		e.gid = v->gid;
+		acl = namespace_access_acl(p->ns, v->id);
+		if (acl_is_extended(acl.len)) {
+			e.mode &= S_IFMT | acl_safe_mode(acl.ptr, acl.len);
+			e.flags = SCANNED_ACL;
+		}
+	}
+	/* The digest should not depend on who has mounted a bucket. */
+	if (!has_owner && is_same_for_all(e.mode))
+		e.uid = e.gid = UINT32_MAX;
+	scan_append(p, &e);
+}
+
+/* Adds a listed entry, after those of its directories that are new.  The key of
+ * a directory marker is empty or ends in a slash. */
+static void scan_add_key(struct scan_page *p, const struct storage *s,
+			 const struct found *f)
+{
+	const char *key = f->name.ptr, *slash;
+	struct scan_place place = p->top;
+	bool valid = f->mode;
+	struct found dir;
+	size_t end;
+
+	for (size_t at = 0; at < f->name.len; at = end + 1) {
+		slash = memchr(key + at, '/', f->name.len - at);
+		end = slash ? (size_t)(slash - key) : f->name.len;
+		if (end - at > NAME_MAX || !path_name_ok(key + at, end - at)) {
+			valid = false;
+			break;
+		}
+		scan_descend(p, &place, (schema_bytes){ key + at, end - at });
+		if (!slash && valid)
+			scan_add(p, f, &place);
+		if (!slash || (end < p->last.len &&
+			       memcmp(p->last.ptr, key, end + 1) == 0))
+			continue;
+		dir = storage_prefix_entry(s, (schema_bytes){ key, end });
+		dir.uid = UINT32_MAX;
+		scan_add(p, &dir, &place);
+	}
+	if (!valid)
+		scan_append(p, &(struct scanned){ .name = f->name,
+						  .flags = SCANNED_INVALID });
+	p->last = f->name;
+}
+
+static int scan_reply(const struct scan_op *op, struct err *err)
+{
+	const struct storage_req *list = &op->list;
+	const struct storage_scanned found = storage_scanned(list);
+	struct scan_reply reply = {
+		.token = { found.token, strlen(found.token) },
+		.recursive = found.recursive,
+		.skipped = list->skipped,
+		.unsettled = list->unsettled,
+		.versioning = found.versioning == UFS_VERSIONING_ON
+				      ? SCAN_VERSIONING_ON
+			      : found.versioning == UFS_VERSIONING_OFF
+				      ? SCAN_VERSIONING_OFF
+				      : SCAN_VERSIONING_UNKNOWN,
+		.note = str_of(found.note),
+	};
+	struct scan_page p;
+	int rv = scan_page_init(&p, op->term, op->req, err);
+
+	for (size_t i = 0; !rv && i < list->page.n; i++) {
+		scan_add_key(&p, op->storage, &list->page.at[i]);
+		if (p.bytes > REPLY_BYTES)
+			rv = err_set(err, -EMSGSIZE,
+				     "a page of the listing is too large");
+	}
+	reply.entries = (schema_scanned_array){ p.entries, p.n };
+	if (!rv)
+		rpc_reply(op->call, &reply);
+	free(p.entries);
+	return rv;
+}
+
+static void scan_on_listed(struct storage_req *list)
+{
+	struct scan_op *op = container_of(list, struct scan_op, list);
+	struct err err = list->err;
+
+	if (op->term->state == TERM_ENDED)
+		rpc_fail_err(op->call, ERR_NOT_LEADER, NULL);
+	else if (list->code)
+		rpc_fail_err(op->call, list->code, &err);
+	else if (scan_reply(op, &err))
+		rpc_fail_err(op->call, err.code, &err);
+	storage_req_close(list);
+	storage_put(op->storage);
+	free(op);
+}
+
+static int scan_storage(struct term *t, struct rpc_call *call,
+			const struct scan_request *req, struct err *err)
+{
+	const struct storage_scan scan = {
+		.path = req->path,
+		.token = req->token,
+		.limit = req->limit && req->limit < SCAN_LIMIT ? req->limit
+							       : SCAN_LIMIT,
+		.listing = req->what == SCAN_PINNED     ? UFS_LIST_PINNED
+			   : req->what == SCAN_READABLE ? UFS_LIST_READABLE
+							: UFS_LIST_LIVE,
+	};
+	struct storage *s;
+	struct scan_op *op;
+	const int rv =
+		mounts_storage(&t->mounts, journal_namespace(t->o.journal),
+			       req->mount, &s, err);
+
+	if (rv)
+		return rv;
+	op = mem_alloc(sizeof(*op));
+	*op = (struct scan_op){
+		.term = t, .call = call, .req = req, .storage = s
+	};
+	storage_get(s);
+	storage_scan(s, &op->list, &scan, scan_on_listed);
+	return 0;
+}
+
+static int scan_self(struct scan_page *p, struct rpc_call *call)
+{
+	const struct inode_view *v = &p->top.at;
+	const struct found f = { .mode = v->mode,
+				 .uid = UINT32_MAX,
+				 .length = v->length,
+				 .mtime_ns = v->mtime_ns,
+				 .target = v->target };
+
+	if (p->top.state != PLACE_KNOWN)
+		return -ENOENT;
+	scan_add(p, &f, &p->top);
+	rpc_reply(call,
+		  &(struct scan_reply){ .entries = { p->entries, p->n } });
+	free(p->entries);
+	return 0;
+}
+
+/* Drivers rely on a path that is relative and has only names. */
+static bool scan_path_ok(schema_bytes path)
+{
+	const char *text = path.ptr;
+	size_t from = 0;
+
+	for (size_t at = 0; path.len && at <= path.len; at++) {
+		if (at < path.len && text[at] != '/')
+			continue;
+		if (!path_name_ok(text + from, at - from))
+			return false;
+		from = at + 1;
+	}
+	return path.len < PATH_MAX;
+}
+
+void serve_scan(void *role, struct rpc_call *call, const void *request)
+{
+	const struct scan_request *req = request;
+	struct err err = { 0 };
+	struct scan_page p;
+	int rv = -EINVAL;
+
+	if (scan_path_ok(req->path) && req->what <= SCAN_SELF)
+		rv = scan_page_init(&p, role, req, &err);
+	if (!rv)
+		rv = req->what == SCAN_SELF
+			     ? scan_self(&p, call)
+			     : scan_storage(role, call, req, &err);
+	if (rv)
+		rpc_fail_err(call, rv, &err);
+}
