@@ -86,7 +86,7 @@ doc: tests/unit/wire/test_doc$(EXEEXT) \
 	./acached __man run >$(top_srcdir)/doc/man/acached-run.1
 
 EXTRA_DIST += .ci/run \
-	examples/acached_sampler.py \
+	examples/acached_sampler.py examples/hub \
 	examples/kubernetes examples/kubernetes_job.py \
 	examples/kubernetes_train.py \
 	examples/local-cluster examples/mainjob.py examples/quickstart \

@@ -75,6 +75,7 @@ dist_storagedoc_DATA = %D%/storage/README.md
 dist_storagedoc_DATA += %D%/storage/azure.md
 dist_storagedoc_DATA += %D%/storage/file.md
 dist_storagedoc_DATA += %D%/storage/gcs.md
+dist_storagedoc_DATA += %D%/storage/hub.md
 dist_storagedoc_DATA += %D%/storage/hdfs.md
 dist_storagedoc_DATA += %D%/storage/http.md
 dist_storagedoc_DATA += %D%/storage/s3-compatible.md

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
 #include "master/events/s3_event.h"
@@ -18,6 +19,7 @@
 #include "ufs/azure/azure_listing.h"
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/hdfs/hdfs_response.h"
+#include "ufs/hub/hub_parse.h"
 #include "ufs/web/web_names.h"
 
 #define DIRECTORY_URL "http://host/d/"
@@ -117,6 +119,30 @@ static void try_web(char kind, const char *text)
 	web_names_close(&names);
 }
 
+static void try_hub(const char *text)
+{
+	struct text page = { 0 }, next = { 0 };
+	struct hub_revision revision;
+	struct hub_entry e;
+	struct hub_uri uri;
+
+	if (!hub_uri_parse(&uri, text, NULL))
+		assert(!strpbrk(uri.repo, "?#%@") &&
+		       !strstr(uri.folder, "/../"));
+	hub_uri_close(&uri);
+	if (hub_revision_parse(&revision, text))
+		assert(hub_is_commit(revision.commit));
+	if (hub_page_parse(&page, text, "d"))
+		for (size_t at = 0; hub_page_next(&page, &at, &e);)
+			assert(e.name[0] && !strchr(e.name, '/') &&
+			       e.size >= -1);
+	hub_link_parse(&next, text, DIRECTORY_URL);
+	assert(!next.len || url_same_origin(next.at, DIRECTORY_URL));
+	assert(hub_rate_limit_parse(text) >= -1);
+	text_close(&page);
+	text_close(&next);
+}
+
 static void try_event(const char *text, size_t len)
 {
 	struct s3_event e = { 0 };
@@ -141,6 +167,8 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 		try_gcs(text);
 	else if (data[0] == 'h')
 		try_hdfs(text);
+	else if (data[0] == 'f')
+		try_hub(text);
 	else if (data[0] == 'e')
 		try_event(text, size - 1);
 	else
@@ -181,6 +209,17 @@ void fuzz_seeds(fuzz_seed_fn give)
 	GIVE_TEXT(give, "hdfs-error",
 		  "h{\"RemoteException\":{\"exception\":\"StandbyException\","
 		  "\"message\":\"Permission denied\\n\\tat org\"}}");
+	GIVE_TEXT(give, "hub-uri", "fdatasets/o/n@refs/pr/1%2Fa/b/c/");
+	GIVE_TEXT(give, "hub-revision",
+		  "f{\"sha\":\"0123456789abcdef0123456789abcdef01234567\","
+		  "\"gated\":\"auto\","
+		  "\"lastModified\":\"2009-10-12T17:50:30Z\"}");
+	GIVE_TEXT(give, "hub-page",
+		  "f[{\"type\":\"file\",\"size\":7,\"path\":\"d/a\"},"
+		  "{\"type\":\"directory\",\"path\":\"d/e\"}]");
+	GIVE_TEXT(give, "hub-link",
+		  "f<a>; rel=prev, <http://host/d?c=1>; rel=\"next\"");
+	GIVE_TEXT(give, "hub-limit", "f\"api\";r=1;t=9, \"b\"; r=0; t=55");
 	GIVE_TEXT(give, "index-html",
 		  "i<html><title>Index of /d/</title><!-- x --><a href=\"../\">"
 		  "</a><A HREF='a%20b&amp;&#x63;'>a</A><a href=/d/e/>e</a>"

@@ -10,9 +10,9 @@ Python process.
 
 A script receives its arguments as variables and sets `result`; both are passed
 as JSON.  Variables persist between scripts, so a client starts only once.  The
-clients are boto3, deltalake, duckdb, hadoop_tools, lance, pyarrow, pyspark and
-s3torch.  `contrib/install-deps --test` installs them; a test is skipped if its
-client is missing.
+clients are boto3, deltalake, duckdb, hadoop_tools, lance, pyarrow, pyspark,
+s3torch and transformers.  `contrib/install-deps --test` installs them; a test
+is skipped if its client is missing.
 """
 
 import contextlib
@@ -80,6 +80,9 @@ class Client:
         duckdb = names == ("duckdb",)
         argv = [home("duckdb/env/bin/python") if duckdb else sys.executable,
                 "-c", SERVE]
+        if "transformers" in names:
+            skip_without("frameworks")
+            argv[0] = home("frameworks/env/bin/python")
         self.dir = tempfile.TemporaryDirectory(prefix="acached-client-")
         self.log = os.path.join(self.dir.name, "log")
         plain = {k: v for k, v in clean_env().items()

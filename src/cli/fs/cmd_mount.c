@@ -7,6 +7,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/hub_options.h"
 #include "base/mem.h"
 #include "base/option.h"
 #include "base/path.h"
@@ -19,6 +20,9 @@
  */
 #define KEEP_MS  5000
 #define FIRST_MS 45000
+
+/* While a rate limit lasts, the leader answers without asking the Hub. */
+enum { LIMIT_POLL_MS = 500, LIMIT_POLLS = 1800, POLLS_PER_WARNING = 60 };
 
 /* The columns are those of Alluxio, which knows no more of a bucket's
  * capacity than we do; `uri` and `path` are as wide as these. */
@@ -87,24 +91,53 @@ struct mounted {
 	struct mount_options *options;
 	uint32_t id; /* if `uri` is mounted at `path` already; else 0 */
 	bool has_own_options; /* the command was given some */
+	bool is_hub;
+	struct mount_reply reply;
+	char commit[64]; /* of hf:// */
 };
 
 static int on_mounted(void *arg, const void *reply)
 {
-	const struct mount_reply *r = reply;
-	const struct mounted *m = arg;
+	((struct mounted *)arg)->reply = *(const struct mount_reply *)reply;
+	return 0;
+}
 
+static int on_mounts_for_commit(void *arg, const void *reply)
+{
+	const struct mounts_reply *r = reply;
+	struct mounted *m = arg;
+
+	for (size_t i = 0; i < r->mounts.n; i++) {
+		const struct mount_option *o = mount_options_find(
+			r->mounts.at[i].options, HUB_COMMIT_OPTION);
+
+		if (o && r->mounts.at[i].id == m->reply.id)
+			snprintf(m->commit, sizeof(m->commit), "%s",
+				 TEXT_SHOWN(o->value));
+	}
+	return 0;
+}
+
+static int print_mounted(struct mounted *m)
+{
+	const struct mount_reply *r = &m->reply;
+
+	if (m->is_hub &&
+	    cli_call(m->cli, client_mounts(), on_mounts_for_commit, m))
+		return cli_failed(m->cli);
 	if (m->cli->json)
 		cli_print_json(
 			m->cli,
-			json_pack("{s:o, s:o, s:I, s:b}", "path",
+			json_pack("{s:o, s:o, s:I, s:b, s:s*}", "path",
 				  text_json(m->path, strlen(m->path)), "uri",
 				  text_json(m->uri, strlen(m->uri)), "id",
-				  (json_int_t)r->id, "updated", r->updated));
+				  (json_int_t)r->id, "updated", r->updated,
+				  "commit", m->is_hub ? m->commit : NULL));
 	else
-		fprintf(m->cli->out, "%s %s at %s\n",
+		fprintf(m->cli->out, "%s %s at %s%s%s\n",
 			r->updated ? "Updated the options of" : "Mounted",
-			TEXT_PATH(m->uri), TEXT_PATH(m->path));
+			TEXT_PATH(m->uri), TEXT_PATH(m->path),
+			m->is_hub ? ", commit " : "", m->commit);
 	if (r->empty && !mount_options_writable((schema_mount_option_array){
 				m->options->at, m->options->n }))
 		cli_warn(m->cli,
@@ -161,12 +194,31 @@ static int on_mounts_before(void *arg, const void *reply)
 	return 0;
 }
 
+/* Returns true, after a pause, if the Hub's rate limit has refused a call. */
+static bool await_rate_limit(struct cli *cli, int rv, unsigned *polls)
+{
+	if (rv != -EAGAIN || *polls == LIMIT_POLLS)
+		return false;
+	if ((*polls)++ % POLLS_PER_WARNING == 0)
+		cli_warn(cli, "waiting: %s", TEXT_PATH(cli->err.msg));
+	cli_wait(cli, LIMIT_POLL_MS);
+	return true;
+}
+
 /* `ms`: 0 for as long as it takes. */
 static int ask_mount(struct cli *cli, uint64_t ms,
 		     const struct client_mount *what, struct mounted *m)
 {
-	return ms ? cli_call_within(cli, ms, client_mount(what), on_mounted, m)
-		  : cli_call(cli, client_mount(what), on_mounted, m);
+	const bool waits = m->is_hub && !(ms && m->id);
+	unsigned polls = 0;
+	int rv;
+
+	do
+		rv = ms ? cli_call_within(cli, ms, client_mount(what),
+					  on_mounted, m)
+			: cli_call(cli, client_mount(what), on_mounted, m);
+	while (waits && await_rate_limit(cli, rv, &polls));
+	return rv;
 }
 
 /* Another URI may be mounted at the path: with --replace that goes, once the
@@ -213,7 +265,7 @@ static bool is_away(int code, const struct err *err)
 	size_t i;
 
 	if (code != -EIO)
-		return code == -ETIMEDOUT;
+		return code == -ETIMEDOUT || code == -EAGAIN;
 	for (i = 0; i < ARRAY_SIZE(refusals); i++)
 		if (strstr(err->msg, refusals[i]))
 			return false;
@@ -323,14 +375,20 @@ static int mount_one(struct cli *cli, const char *path, const char *uri)
 {
 	struct mount_options options = { .uid = geteuid(), .gid = getegid() };
 	struct mounted m = {
-		.cli = cli, .path = path, .uri = uri, .options = &options
+		.cli = cli,
+		.path = path,
+		.uri = uri,
+		.options = &options,
+		.is_hub = hub_has_uri(uri, strlen(uri)),
 	};
 	struct client_mount what;
 	int rv = mount_options_take(cli, &options);
 
+	if (!rv && m.is_hub)
+		rv = mount_options_add_hub(cli, &options);
 	/* Alluxio's mounts are writable by default, but web servers cannot be.
 	 */
-	if (cli->as_alluxio && !cli_flag(cli, 'r') &&
+	if (cli->as_alluxio && !cli_flag(cli, 'r') && !m.is_hub &&
 	    strncmp(uri, "http", 4) != 0 && strncmp(uri, "webdav", 6) != 0)
 		mount_options_set(&options, WRITABLE_OPTION, "true");
 	if (!rv && cli_call(cli, client_mounts(), on_mounts_before, &m))
@@ -345,9 +403,8 @@ static int mount_one(struct cli *cli, const char *path, const char *uri)
 			.options = { options.at, options.n },
 			.unchecked = cli_flag(cli, 'n'),
 		};
-		rv = call_mount(cli, &what, &m);
-		if (rv)
-			rv = cli_failed(cli);
+		rv = call_mount(cli, &what, &m) ? cli_failed(cli)
+						: print_mounted(&m);
 	}
 	mount_options_free(&options);
 	return rv;
@@ -385,7 +442,7 @@ int cmd_mount(struct cli *cli, int argc, char **argv)
 struct updated {
 	struct cli *cli;
 	const char *path;
-	bool was_writable;
+	bool was_writable, is_hub;
 };
 
 static int on_updated(void *arg, const void *reply)
@@ -440,6 +497,7 @@ static int on_mounts_to_update(void *arg, const void *reply)
 					       "%s: the option %s is not set "
 					       "on this mount",
 					       u->path, v->value);
+		u->is_hub = hub_has_uri(m->uri.ptr, m->uri.len);
 		u->was_writable = mount_options_writable(m->options);
 	}
 	return 0;
@@ -458,10 +516,9 @@ static int update(struct updated *u, struct mount_options *options)
 		.umask = options->umask,
 		.unchecked = cli_flag(cli, 'n'),
 	};
-	int rv = cli_call(cli, client_mounts(), on_mounts_to_update, u);
+	unsigned polls = 0;
+	int rv;
 
-	if (rv)
-		return rv;
 	if (cli_flag(cli, 'r'))
 		mount_options_set(options, WRITABLE_OPTION, NULL);
 	else if (what.replace && u->was_writable &&
@@ -469,7 +526,9 @@ static int update(struct updated *u, struct mount_options *options)
 		mount_options_set(options, WRITABLE_OPTION, "true");
 	what.options = (schema_mount_option_array){ options->at, options->n };
 	what.unset = unset_keys(cli);
-	rv = cli_call(cli, client_update_mount(&what), on_updated, u);
+	do
+		rv = cli_call(cli, client_update_mount(&what), on_updated, u);
+	while (u->is_hub && await_rate_limit(cli, rv, &polls));
 	free((void *)(uintptr_t)what.unset.at);
 	return rv;
 }
@@ -480,6 +539,10 @@ static int update_one(struct cli *cli, const char *path)
 	struct updated u = { .cli = cli, .path = path };
 	int rv = mount_options_take(cli, &options);
 
+	if (!rv && cli_call(cli, client_mounts(), on_mounts_to_update, &u))
+		rv = cli_failed_at(cli, path);
+	if (!rv && u.is_hub && cli_flag(cli, OPT_REPLACE))
+		rv = mount_options_add_hub(cli, &options);
 	if (!rv && update(&u, &options))
 		rv = cli_failed_at(cli, path);
 	mount_options_free(&options);

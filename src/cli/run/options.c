@@ -213,6 +213,7 @@ static void options_add_mount_words(struct run_options *o, const char *words)
 static int options_check_mount_words(struct run_options *o, struct err *err)
 {
 	const bool is_web = strncmp(o->ufs, "http", 4) == 0 ||
+			    strncmp(o->ufs, "hf:", 3) == 0 ||
 			    strncmp(o->ufs, "webdav", 6) == 0;
 	struct fuse_mount m = { .words = mem_str(""), .fd = -1 };
 	int rv;

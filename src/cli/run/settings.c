@@ -120,6 +120,8 @@ static void settings_identify_storage(struct run_settings *s, const char *uri)
 		settings_add_endpoint(s, getenv("AWS_ENDPOINT_URL_S3"));
 	if (!s->storage[len] && matches("s3*", uri))
 		settings_add_endpoint(s, getenv("AWS_ENDPOINT_URL"));
+	if (!s->storage[len] && matches("hf:*", uri))
+		settings_add_endpoint(s, getenv("HF_ENDPOINT"));
 }
 
 int settings_load(struct run_settings *s, const struct run_options *o,

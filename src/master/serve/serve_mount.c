@@ -21,6 +21,7 @@
 #include "base/snapshot_mount.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
+#include "master/serve/mount_pin.h"
 #include "master/serve/serve.h"
 
 #define LOG_MODULE "master"
@@ -46,6 +47,7 @@ struct mount_op {
 	const struct mount_request *req;
 	struct storage *storage;
 	struct storage_req probe;
+	struct mount_pin pin;
 	struct journal_req journal;
 	struct mount_request *update; /* `req` is this one; or NULL */
 	const struct update_mount_request *changes; /* which it is made of */
@@ -112,6 +114,7 @@ static void mount_end(struct mount_op *op)
 		storage_put(op->storage);
 	if (op->update)
 		update_free(op->update);
+	free(op->pin.options);
 	storage_page_free(&op->root);
 	free(op);
 }
@@ -369,6 +372,16 @@ static void submit_mount(struct mount_op *op, struct journal_record *r)
 	msgpack_zone_destroy(&zone);
 }
 
+static int mount_keep_pin(struct mount_op *op, struct err *err)
+{
+	struct mount_view v;
+
+	if (is_done(op->term, &op->req->origin) ||
+	    !find_mount(op->term, &op->req->path, &v))
+		return 0;
+	return mount_pin_keep(&op->pin, tree(op->term), &v, op->req, err);
+}
+
 static void on_mount_turn(struct mount_turn *turn)
 {
 	struct mount_op *op = container_of(turn, struct mount_op, turn);
@@ -379,6 +392,12 @@ static void on_mount_turn(struct mount_turn *turn)
 	if (op->changes && find_mount(op->term, &op->req->path, &v)) {
 		update_free(op->update);
 		op->req = op->update = update_merge(op->term, op->changes, &v);
+	}
+	if (mount_keep_pin(op, &op->probe.err)) {
+		rpc_fail_err(op->call, -EINVAL, &op->probe.err);
+		turn_over(op->term);
+		mount_end(op);
+		return;
 	}
 	req = op->req;
 	/* A first try was quicker, and newer names may be known by now. */
@@ -391,7 +410,7 @@ static void on_mount_turn(struct mount_turn *turn)
 	r.mount.uid = req->uid;
 	r.mount.gid = req->gid;
 	r.mount.umask = req->umask;
-	r.mount.options = req->options;
+	r.mount.options = mount_pin_options(&op->pin, req);
 	r.mount.update = op->update != NULL;
 	submit_mount(op, &r);
 }
@@ -408,7 +427,8 @@ static void mount_refuse(struct mount_op *op, struct storage_req *probe)
 	if (strncmp(probe->err.msg, "mount ", 6) != 0)
 		err_wrap(&probe->err, probe->code, "mount %.*s", (int)uri->len,
 			 uri->ptr);
-	log_warn("mount rejected", "error=\"%s\"", probe->err.msg);
+	if (probe->code != -EAGAIN) /* The command waits out a rate limit. */
+		log_warn("mount rejected", "error=\"%s\"", probe->err.msg);
 	rpc_fail_err(op->call, probe->code, &probe->err);
 	mount_end(op);
 }
@@ -484,6 +504,50 @@ static int check_options(const struct mount_request *req, struct err *err)
 	return own_options_read(req->options.at, req->options.n, &own, err);
 }
 
+static void mount_probe(struct mount_op *op);
+
+static void on_pin_found(struct storage_req *probe)
+{
+	struct mount_op *op = container_of(probe, struct mount_op, probe);
+
+	if (!probe->code)
+		mount_pin_take(&op->pin, &probe->page.at[0]);
+	storage_req_close(probe);
+	storage_put(op->storage);
+	op->storage = NULL;
+	if (probe->code)
+		mount_refuse(op, probe);
+	else
+		mount_probe(op);
+}
+
+static void mount_probe(struct mount_op *op)
+{
+	const struct mount_request *req = op->req;
+	const struct storage_look look = { req->uid, req->gid, req->umask };
+	const schema_mount_option_array options =
+		mount_pin_options(&op->pin, req);
+	struct term *t = op->term;
+	struct err err = { 0 };
+	struct mount_view there;
+	const int rv = mounts_open(&t->mounts, tree(t), &req->uri, options.at,
+				   options.n, &look, &op->storage, &err);
+
+	if (rv) {
+		rpc_fail_err(op->call, rv, &err);
+		mount_end(op);
+		return;
+	}
+	if (mount_pin_is_missing(&op->pin, req))
+		storage_stat(op->storage, &op->probe, "", on_pin_found);
+	else if (req->check && !find_mount(t, &req->path, &there))
+		storage_list_root(op->storage, &op->probe, on_probed);
+	else if (req->check)
+		storage_list(op->storage, &op->probe, "", 1, on_probed);
+	else
+		storage_check(op->storage, &op->probe, on_probed);
+}
+
 /* Opens it and asks it something; then it is journalled.  `changes`, or NULL:
  * `req` is made of them, and taken. */
 static void mount_begin(struct term *t, struct rpc_call *call,
@@ -491,10 +555,8 @@ static void mount_begin(struct term *t, struct rpc_call *call,
 			struct mount_request *update,
 			const struct update_mount_request *changes)
 {
-	const struct storage_look look = { req->uid, req->gid, req->umask };
 	struct mount_op *op = mem_alloc(sizeof(*op));
 	struct err err = { 0 };
-	struct mount_view there;
 	int rv;
 
 	op->term = t;
@@ -508,20 +570,13 @@ static void mount_begin(struct term *t, struct rpc_call *call,
 	}
 	rv = check_options(req, &err);
 	if (!rv)
-		rv = mounts_open(&t->mounts, tree(t), &req->uri,
-				 req->options.at, req->options.n, &look,
-				 &op->storage, &err);
+		rv = mount_keep_pin(op, &err);
 	if (rv) {
 		rpc_fail_err(call, rv, &err);
 		mount_end(op);
 		return;
 	}
-	if (req->check && !find_mount(t, &req->path, &there))
-		storage_list_root(op->storage, &op->probe, on_probed);
-	else if (req->check)
-		storage_list(op->storage, &op->probe, "", 1, on_probed);
-	else
-		storage_check(op->storage, &op->probe, on_probed);
+	mount_probe(op);
 }
 
 void serve_mount(void *role, struct rpc_call *call, const void *request)

@@ -494,6 +494,11 @@ void http_call_end(struct http_call *c, int rv)
 	c->done(c, rv);
 }
 
+void http_call_note_progress(struct http_call *c)
+{
+	c->since_ms = loop_now_ms(c->storage->loop);
+}
+
 void http_call_next(struct http_call *c)
 {
 	c->attempt--;

@@ -177,6 +177,9 @@ void http_call_add_conditions(struct http_call *c);
 const char *http_call_field(const struct http_call *c, const char *name);
 void http_call_send(struct http_call *c);
 
+/* Restarts the idle timeout, for a driver that waits or resumes by itself. */
+void http_call_note_progress(struct http_call *c);
+
 /* Completes the call with 0, or with the code in `err`. */
 void http_call_end(struct http_call *c, int rv);
 /* Retries after a backoff, because `err` is transient.  Fails the call if no

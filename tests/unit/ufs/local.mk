@@ -41,6 +41,7 @@ check_PROGRAMS += \
 	%D%/test_ufs_write \
 	%D%/web/test_ufs_web \
 	%D%/web/test_web_names \
+	%D%/hub/test_hub \
 	%D%/web/test_web_version
 %C%_azure_test_azure_config_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_azure_test_azure_listing_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
@@ -87,6 +88,7 @@ check_PROGRAMS += \
 %C%_test_ufs_option_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_web_test_ufs_web_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_web_test_web_names_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_hub_test_hub_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_web_test_web_version_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 
 noinst_HEADERS += tests/lib/environment.h

@@ -1,0 +1,269 @@
+"""hf:// against a mock of the Hub.  tests/hub/test_real_hub.py uses the Hub."""
+
+import concurrent.futures
+import os
+import pathlib
+import random
+import subprocess
+
+import clients
+import pytest
+from acached import Node, wait_for
+from hub import MTIME, Hub
+from ufs_read import ECANCELED, EIO, S3Driver
+
+TOKEN = "hf_NeverShowThis"
+MIB = 1 << 20
+BIG = random.Random(1).randbytes(20 * MIB + 5)
+FILES = {"config.json": b"{}", "empty": b"", "a b/ü#?%2F+.txt": b"odd",
+         "a b/c/d": b"deep", "weights": BIG[:MIB]}
+
+
+@pytest.fixture
+def hub(monkeypatch, workdir):
+    made = Hub()
+    for name in list(os.environ):
+        if name.startswith(("HF_", "HUGGING", "XDG_CACHE")):
+            monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", workdir)
+    monkeypatch.setenv("HF_ENDPOINT", made.url + "/")
+    yield made
+    made.close()
+    assert not any(r.token for r in made.requests if r.kind == "cdn")
+
+
+def read(*path):
+    return pathlib.Path(*path).read_bytes()
+
+
+def contents(top):
+    return {str(p.relative_to(top)): p.read_bytes()
+            for p in pathlib.Path(top).rglob("*") if p.is_file()}
+
+
+def together(function, arguments):
+    with concurrent.futures.ThreadPoolExecutor(16) as pool:
+        return list(pool.map(function, arguments))
+
+
+def test_uri_forms(cluster, hub):
+    cluster.start()
+    hub.renamed["old"] = "o/n"
+    hub.page = 2
+    for i, (uri, repo, ref, folder) in enumerate([
+            ("o/n", "models/o/n", "main", ""),
+            ("models/o/n@v1.0/", "models/o/n", "v1.0", ""),
+            ("old", "models/o/n", "main", ""),
+            ("datasets/old@dev/x", "datasets/o/n", "dev", "x/"),
+            ("spaces/o/n/x/y@z", "spaces/o/n", "main", "x/y@z/"),
+            ("o/n@refs/pr/12/x", "models/o/n", "refs/pr/12", "x/"),
+            ("o/n@a%2Fb", "models/o/n", "a/b", ""),
+            ("datasets/o/n@refs/convert/parquet", "datasets/o/n",
+             "refs/convert/parquet", "")]):
+        commit = hub.push(repo, {folder + k: v for k, v in FILES.items()}, ref)
+        assert commit in cluster.fs("mount", "/%d" % i, "hf://" + uri).stdout
+        assert contents(cluster.at(str(i))) == FILES
+    assert os.stat(cluster.at("0/weights")).st_mtime == MTIME
+
+
+def test_refusals_name_the_fix(cluster, hub):
+    cluster.start(mountpoint=False)
+    for name in ("n", "gated", "private"):
+        hub.push("models/o/" + name, FILES)
+    hub.gated["models/o/gated"] = hub.private["models/o/private"] = "right"
+    token = "--option=hf.token=" + TOKEN
+    for *argv, message in [
+            ("o/gated", "request access at %s/o/gated" % hub.url),
+            ("o/gated", token, "request access"),
+            ("o/private", "set HF_TOKEN"),
+            ("o/private", token, "the token may read it"),
+            ("o/missing", "hf://datasets/"),
+            ("o/n@nope", "no such revision"),
+            ("o/n/nope", "no such folder"),
+            ("o/n", "--writable", "omit --writable"),
+            ("o/n", token + "\nX: y", "hf.token"),
+            ("o/n", "--option=hf.endpoint=host", "https://"),
+            ("o/n/a b", "--option=hf.by-name=true", "whole repository"),
+            ("buckets/o/n", "no commits"),
+            *((bad, "expected hf://") for bad in (
+                "", "datasets", "o/n@", "o/..", "o/n/../x", "o/n@%2E%2E",
+                "o/n?x", "o/n@a%00"))]:
+        p = cluster.fs("mount", "/m", "hf://" + argv[0], *argv[1:], check=False)
+        assert p.returncode and message in p.stderr, argv
+        assert TOKEN not in p.stderr
+    cluster.fs("mount", "/m", "hf://o/gated", "--option=hf.token=right")
+
+
+def test_commit_is_kept(cluster, hub):
+    commit = hub.push("models/o/n", FILES)
+    cluster.start("--ufs", "hf://o/n")
+    newer = hub.push("models/o/n", {"new": b"new"})
+    cluster.stop()
+    cluster.start("--ufs", "hf://o/n/")
+    hub.private["models/o/n"] = TOKEN
+    cluster.fs("updateMount", "/", "--replace", "--option=hf.token=" + TOKEN)
+    cluster.fs("updateMount", "/", "--unset=hf.commit")
+    assert "unmount" in cluster.fs(
+        "updateMount", "/", "--option=hf.commit=" + newer, check=False).stderr
+    assert "hf.commit=" + commit in cluster.fs("mount").stdout
+    assert contents(cluster.mountpoint) == FILES
+    assert len(hub.seen("revision")) == 1
+    cluster.fs("unmount", "/")
+    assert cluster.fs_json("mount", "--no-check", "/", "hf://o/n",
+                           env=cluster.env(HF_TOKEN=TOKEN))["commit"] == newer
+    assert contents(cluster.mountpoint) == {"new": b"new"}
+
+
+def test_warm_run_keeps_the_commit(cluster, hub):
+    for name, data in (("a", b"first"), ("b", b"later")):
+        hub.push("datasets/o/n", {"a": data, "b": data})
+        hub.private["datasets/o/n"] = TOKEN + name
+        assert cluster.run(
+            "run", "--cache-dir", cluster.state, "--ufs", "hf://datasets/o/n",
+            cluster.mountpoint, "--", "cat", cluster.at(name),
+            env=cluster.env(HF_TOKEN=TOKEN + name)).stdout == "first"
+
+
+def test_token_of_the_user_who_mounts(cluster, hub, workdir):
+    cluster.start()
+    hub.push("models/o/n", FILES)
+    hub.page, hub.link_origin = 2, hub.cdn.url
+    env = cluster.env()
+    for i, (name, value, file) in enumerate([  # Each overrides those before.
+            ("HF_TOKEN", "", ".cache/huggingface/token"),
+            ("XDG_CACHE_HOME", workdir + "/x", "x/huggingface/token"),
+            ("HF_HOME", "~/h", "h/token"),
+            ("HF_TOKEN_PATH", workdir + "/t", "t"),
+            ("HF_TOKEN", TOKEN + "4\n", "unused")]):
+        path = pathlib.Path(workdir, file)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_text("%s%d\r\n" % (TOKEN, i))
+        env[name] = value
+        hub.private["models/o/n"] = TOKEN + str(i)
+        cluster.fs("mount", "/%d" % i, "hf://o/n", env=env)
+        assert contents(cluster.at(str(i))) == FILES
+    env["HF_HUB_DISABLE_IMPLICIT_TOKEN"] = "1"
+    assert cluster.fs("mount", "/x", "hf://o/n", env=env, check=False).returncode
+    assert TOKEN not in (cluster.fs("mount").stdout +
+                         cluster.fs("mount", "--json").stdout)
+    cluster.stop()
+    assert subprocess.run(["grep", "-rq", TOKEN, cluster.dir]).returncode == 1
+
+
+def test_lookups_share_the_pages_of_a_listing(cluster, hub):
+    hub.push("models/o/n", {"d/%d" % i: b"xx" for i in range(30)})
+    hub.page = 10
+    cluster.start("--ufs", "hf://o/n")
+    assert together(lambda i: os.path.exists(cluster.at("d/%d" % i)),
+                    range(60)) == [True] * 30 + [False] * 30
+    assert len(os.listdir(cluster.at("d"))) == 30
+    assert len(hub.seen("tree")) == 1 + 3
+
+
+def test_one_resolve_until_the_url_expires(cluster, hub):
+    hub.push("models/o/n", {"big": BIG})
+    cluster.start("--set", "worker.loops=3", "--ufs", "hf://o/n")
+    for i, (hub.signature, resolves) in enumerate([(0, 1), (0, 1), (1, 2)]):
+        cluster.fs("load", "/big")
+        assert read(cluster.at("big")) == BIG
+        assert len(hub.seen("resolve")) == resolves
+        assert hub.sent == (i + 1) * len(BIG)
+        cluster.fs("free", "/big")
+    assert "signed" not in cluster.log_text()
+
+
+@pytest.mark.parametrize("wait_s", [0, pytest.param(300, marks=[
+    pytest.mark.long, pytest.mark.timeout(600)])])
+def test_three_hosts_fetch_each_byte_once(cluster, hub, wait_s):
+    files = {"big": BIG * (4 if wait_s else 1), **FILES}
+    hub.push("models/o/n", files)
+    cluster.master_node()
+    nodes = [Node(cluster, name, None).start(
+        "worker,fuse", "--set", "worker.listen=127.0.0.1:0",
+        "--set", "host.name=" + name) for name in "abc"]
+    cluster.wait_workers(3)
+    cluster.fs("mount", "/m", "hf://o/n")
+    hub.limit(wait_s)
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        big = [pool.submit(read, n.at("m/big")) for n in nodes]
+        trees = [pool.submit(contents, n.at("m")) for n in nodes]
+        if wait_s:
+            wait_for("the report", lambda: "rate limit" in cluster.admin(
+                "doctor", check=False).stdout, 100, every=2)
+        cluster.fs("mount", "--keep", "/other", "hf://o/n", seconds=400)
+        assert all(f.result() == files["big"] for f in big)
+        assert all(f.result() == files for f in trees)
+    assert hub.sent == sum(map(len, files.values()))
+
+
+def test_rate_limit_is_waited_out(cluster, hub):
+    hub.push("models/o/n", FILES)
+    cluster.start()
+    hub.limit(1, "Retry-After")
+    assert "rate limit" in cluster.fs("mount", "/", "hf://o/n",
+                                      "--option=hf.attempts=1").stderr
+    assert len(hub.seen("limited")) == 1
+    hub.limit(2)
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        first = pool.submit(read, cluster.at("weights"))
+        wait_for("the worker's warning", lambda: cluster.started[0].tail(
+            MIB).count("waiting for the Hub's rate limit") == 2)
+        assert read(cluster.at("config.json")) == b"{}"
+        assert first.result() == FILES["weights"]
+    assert len(hub.seen("limited")) == 2
+
+
+def test_wrong_answers_give_no_wrong_bytes(hub, workdir):
+    data = BIG[:MIB]
+    commit = hub.push("models/o/n", {"f": data})
+    driver = S3Driver(None, workdir, uri="hf://o/n", endpoint=hub.url)
+    driver.options = ["hf.endpoint=" + hub.url, "hf.commit=" + commit,
+                      "hf.mtime=0", "hf.attempts=2"]
+    version = driver.stat("f").version
+    unsized = {"Content-Length": None}
+    for good, *hub.tamper in [
+            (True, lambda s, h, b: (200, {}, data)),
+            (True, lambda s, h, b: (200, unsized, data)),
+            (True, lambda s, h, b: (200, unsized, b"x" * 5000)),
+            (True, lambda s, h, b: (s, h | {"Content-Length": 900}, b[:99])),
+            (True, lambda s, h, b: (503, {}, b"")),
+            (False, lambda s, h, b: (200, {}, b"x" * 5000)),
+            (True, lambda s, h, b: (s, h, b"x" + b)),
+            (False, lambda s, h, b: (s, h | {"X-Repo-Commit": "0" * 40}, b)),
+            (False, lambda s, h, b: (
+                s, {"Content-Range": "bytes 0-899/%d" % MIB}, b)),
+            (False, *[lambda s, h, b: (404, {}, b"")] * 9)]:
+        assert driver.read("f", version, 100, 900)[:2] == (
+            (900, data[100:1000]) if good else (EIO, None))
+    hub.tamper = []
+    assert driver.read("f", version, MIB - 3, 9)[1] == data[-3:]
+    assert driver.read("f", version, MIB, 9)[1] == b""
+    hub.limit(300)
+    assert set(driver.run(*[driver.command("f", version, 0, 9, "out")] * 3,
+                          "stat\tf", "stat\tg", "cancel").results.values()) == {
+                              ECANCELED}
+
+
+def test_transformers_by_path_and_by_name(cluster, hub, workdir):
+    cluster.start()
+    with clients.Client("transformers", env={
+            "HF_HUB_CACHE": cluster.at("m"), "HF_HUB_OFFLINE": "1"}) as c:
+        c.run("""
+            from transformers import BertConfig, BertModel
+            made = BertModel(BertConfig(
+                hidden_size=12, num_hidden_layers=1, intermediate_size=8))
+            made.save_pretrained(path)
+            def check(name, **more):
+                got = BertModel.from_pretrained(name, **more).state_dict()
+                assert all(v.equal(got[k]) for k, v in made.state_dict().items())
+            """, path=workdir + "/model")
+        files = contents(workdir + "/model")
+        hub.push("models/o/n", files, "refs/pr/1")
+        for path in ("/m", "/hub/models--o--n"):
+            cluster.fs("mount", path, "hf://o/n@refs/pr/1",
+                       "--option=hf.by-name=true")
+        c.run("check(path); check('o/n'); check('o/n', revision='refs/pr/1')",
+              path=cluster.at("m"))
+        assert hub.sent == sum(map(len, files.values()))
+        c.run("check('o/n', cache_dir=path)", path=cluster.at("hub"))
+    subprocess.run(["find", "-L", cluster.at("m")], check=True)  # no cycle

@@ -1,0 +1,170 @@
+"""A mock of the Hugging Face Hub, and of the CDN to which it redirects."""
+
+import collections
+import hashlib
+import http.server
+import json
+import re
+import threading
+import time
+import urllib.parse
+
+LARGE = 1 << 20  # Files of this size are on the CDN.
+MTIME = 1700000000
+Request = collections.namedtuple("Request", "kind path token range time")
+
+
+class Handler(http.server.BaseHTTPRequestHandler):
+    protocol_version = "HTTP/1.1"
+    disable_nagle_algorithm = True
+
+    def log_message(self, *_):
+        pass
+
+    def do_GET(self):
+        hub = self.server.hub
+        with hub.lock:
+            status, headers, body = hub.answer(self)
+        self.send_response(status)
+        headers = {"Content-Length": len(body), **headers}
+        for name, value in headers.items():
+            if value is not None:
+                self.send_header(name, str(value))
+        self.end_headers()
+        if self.command == "GET":
+            self.wfile.write(body)
+        self.close_connection = headers["Content-Length"] != len(body)
+
+    do_HEAD = do_GET
+
+
+class Server(http.server.ThreadingHTTPServer):
+    request_queue_size = 256
+
+    def __init__(self, hub):
+        super().__init__(("127.0.0.1", 0), Handler)
+        self.hub = hub
+        self.url = "http://127.0.0.1:%d" % self.server_port
+        threading.Thread(target=self.serve_forever, args=(0.01,),
+                         daemon=True).start()
+
+
+def refusal(status, code):
+    return status, {"X-Error-Code": code}, b""
+
+
+class Hub:
+    """Repositories are named as in "models/OWNER/NAME"."""
+
+    def __init__(self):
+        self.lock = threading.Lock()
+        self.refs = collections.defaultdict(dict)
+        self.commits, self.renamed = {}, {}
+        self.private, self.gated = {}, {}  # the token of each repository
+        self.requests = []
+        self.sent = 0  # bytes of files
+        self.page = 1000
+        self.signature = 0  # Other signatures have expired.
+        self.tamper = []  # functions that each change one answer with a file
+        self.limit(0)
+        self.front, self.cdn = Server(self), Server(self)
+        self.url = self.link_origin = self.front.url
+
+    def close(self):
+        for server in (self.front, self.cdn):
+            server.shutdown()
+            server.server_close()
+
+    def push(self, repo, files, ref="main"):
+        commit = hashlib.sha1(b"%d" % len(self.commits)).hexdigest()
+        self.commits[commit] = files
+        self.refs[repo].update({ref: commit, commit: commit})
+        return commit
+
+    def limit(self, seconds, header="RateLimit"):
+        """Answers 429 for so long, counted from the next request."""
+        self.limit_s, self.limit_header, self.until = seconds, header, None
+
+    def seen(self, kind):
+        """Leaves out the probes of one byte that a slow answer causes."""
+        return [r for r in self.requests if r.kind == kind and
+                not re.fullmatch(r"bytes=(\d+)-\1", r.range)]
+
+    def answer(self, h):
+        path, _, query = h.path.partition("?")
+        token = h.headers.get("Authorization", "").removeprefix("Bearer ")
+        wanted, now = h.headers.get("Range", ""), time.monotonic()
+
+        def note(kind):
+            self.requests.append(Request(kind, path, token, wanted, now))
+
+        if h.server is self.cdn:
+            note("cdn")
+            if query != "Signature=signed%d" % self.signature:
+                return 403, {}, b"expired"
+            _, commit, name = urllib.parse.unquote(path).split("/", 2)
+            return self.content(self.commits[commit][name], wanted)
+        self.until = self.until or now + self.limit_s
+        if now < self.until:
+            note("limited")
+            form = '"api";r=0;t=%d' if self.limit_header == "RateLimit" else "%d"
+            return 429, {self.limit_header: form % round(self.until - now)}, b""
+        kind, name, call, ref, rest = re.fullmatch(
+            r"(?:/api)?/(?:(models|datasets|spaces)/)?(.+?)/"
+            r"(revision|tree|resolve)/([^/]+)/?(.*)", path).groups()
+        repo = "%s/%s" % (kind or "models", name)
+        if name in self.renamed:
+            return 307, {"Location": h.path.replace(name, self.renamed[name],
+                                                    1)}, b""
+        note(call)
+        if repo not in self.refs or self.private.get(repo, token) != token:
+            return 404 if token else 401, {
+                "X-Error-Code": "RepoNotFound",
+                "X-Error-Message": "Not for " + token}, b""
+        commit = self.refs[repo].get(urllib.parse.unquote(ref))
+        if not commit:
+            return refusal(404, "RevisionNotFound")
+        if call == "revision":
+            return 200, {}, json.dumps({
+                "sha": commit, "lastModified": "2023-11-14T22:13:20.000Z",
+                "gated": repo in self.gated and "manual"}).encode()
+        if call == "tree":
+            return self.tree(commit, urllib.parse.unquote(rest), path, query)
+        if self.gated.get(repo, token) != token:
+            return refusal(403 if token else 401, "GatedRepo")
+        data = self.commits[commit].get(urllib.parse.unquote(rest))
+        if data is None:
+            return refusal(404, "EntryNotFound")
+        if len(data) < LARGE:
+            return self.content(data, wanted)
+        return 302, {"X-Repo-Commit": commit,
+                     "Location": "%s/%s/%s?Signature=signed%d" % (
+                         self.cdn.url, commit, rest, self.signature)}, b""
+
+    def tree(self, commit, folder, path, query):
+        prefix, entries = folder + "/" if folder else "", {}
+        for name, data in self.commits[commit].items():
+            if name.startswith(prefix):
+                first, below, _ = name[len(prefix):].partition("/")
+                entries[first] = {"type": "directory" if below else "file",
+                                  "size": 0 if below else len(data),
+                                  "path": prefix + first}
+        if not entries:
+            return refusal(404, "EntryNotFound")
+        start = int(query.removeprefix("cursor=") or 0)
+        end = start + self.page
+        link = '<%s%s?cursor=%d>; rel="next"' % (self.link_origin, path, end)
+        return (200, {"Link": link if end < len(entries) else None},
+                json.dumps(list(entries.values())[start:end]).encode())
+
+    def content(self, data, wanted):
+        answer = 200, {}, data
+        if wanted:
+            first, last = map(int, wanted.removeprefix("bytes=").split("-"))
+            answer = 206, {"Content-Range": "bytes %d-%d/%d" % (
+                first, last, len(data))}, data[first:last + 1]
+        if self.tamper:
+            answer = self.tamper.pop(0)(*answer)
+        if len(answer[2]) > 1:
+            self.sent += len(answer[2])
+        return answer
