@@ -632,6 +632,17 @@ const struct cli_command cli_fs_commands[] = {
 	  "directory tree with their versions in the storage. It copies no "
 	  "data.",
 	  NULL, cli_no_flags, 1, INT_MAX, cmd_parent },
+	{ "fs", "snapshot diff", "OLD NEW", "compare two snapshots",
+	  "Reads and checks the manifests OLD and NEW, and prints each entry "
+	  "that was added, removed or changed. It does not need the storage "
+	  "of their files. A changed entry is followed by the fields that "
+	  "differ: type, size, mtime, mode, owner, group, etag, version or "
+	  "target.\n"
+	  "With --json, it prints an array of objects with the members path, "
+	  "change, type and fields.",
+	  "0 if the entries are equal, 1 if they differ, 2 on a usage error, "
+	  "3 if an error left the comparison incomplete.",
+	  cli_no_flags, 2, 2, cmd_snapshot_diff },
 	{ "fs", "stat", "PATH",
 	  "show the attributes and policies of a file or directory",
 	  "Prints the attributes twice: as one line in Alluxio's format, "

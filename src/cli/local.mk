@@ -94,6 +94,7 @@ libcli_a_SOURCES += %D%/fs/cmd_recover.c
 libcli_a_SOURCES += %D%/fs/cmd_policy.c
 libcli_a_SOURCES += %D%/fs/cmd_prefetch.c
 libcli_a_SOURCES += %D%/fs/cmd_rm.c
+libcli_a_SOURCES += %D%/fs/cmd_snapshot_diff.c
 libcli_a_SOURCES += %D%/fs/cmd_stat.c
 libcli_a_SOURCES += %D%/fs/cmd_sync.c
 libcli_a_SOURCES += %D%/fs/cmd_test.c
