@@ -93,6 +93,20 @@ static const struct cli_flag unmount_flags[] = {
 	{ 0 },
 };
 
+static const struct cli_flag snapshot_create_flags[] = {
+	{ 'f', "force", NULL, "replace MANIFEST if it exists" },
+	{ 'p', "partial", NULL,
+	  "go on without nested mounts and without changes that cannot be "
+	  "persisted" },
+	{ 0 },
+};
+
+static const struct cli_flag snapshot_verify_flags[] = {
+	{ 'm', "from", "MOUNT",
+	  "list the storage through the mount at this path" },
+	{ 0 },
+};
+
 static const struct cli_flag persist_flags[] = {
 	{ 's', "strict", NULL, "fail if anything is left unpersisted" },
 	{ 't', "timeout", "TIME",
@@ -632,6 +646,18 @@ const struct cli_command cli_fs_commands[] = {
 	  "directory tree with their versions in the storage. It copies no "
 	  "data.",
 	  NULL, cli_no_flags, 1, INT_MAX, cmd_parent },
+	{ "fs", "snapshot create", "PATH MANIFEST",
+	  "record the files below a directory in a manifest",
+	  "Persists everything below PATH, including must_cache files, lists "
+	  "the storage, and prints the digest of the new manifest. "
+	  "A listing is not one instant, so stop writers first. The command "
+	  "says whether the storage keeps the old bytes of files that change "
+	  "later.\n"
+	  "MANIFEST must be on a writable mount. It appears only when it is "
+	  "complete, and is persisted when the command ends. "
+	  "Temporary files of about twice its size go to $TMPDIR, or else "
+	  "/var/tmp. You need the right to mount.",
+	  NULL, snapshot_create_flags, 2, 2, cmd_snapshot_create },
 	{ "fs", "snapshot diff", "OLD NEW", "compare two snapshots",
 	  "Reads and checks the manifests OLD and NEW, and prints each entry "
 	  "that was added, removed or changed. It does not need the storage "
@@ -643,6 +669,17 @@ const struct cli_command cli_fs_commands[] = {
 	  "0 if the entries are equal, 1 if they differ, 2 on a usage error, "
 	  "3 if an error left the comparison incomplete.",
 	  cli_no_flags, 2, 2, cmd_snapshot_diff },
+	{ "fs", "snapshot verify", "MANIFEST",
+	  "list the files of a snapshot that the storage has lost",
+	  "Checks the whole manifest, and compares it with a listing of the "
+	  "storage. A file is \"expired\" if its version ID is gone. "
+	  "A file without a version ID is \"changed\" or \"missing\". No "
+	  "contents are read.\n"
+	  "The snapshot need not be mounted, but its storage must be, at any "
+	  "path. You need the right to mount.",
+	  "0 if the storage has all files, 1 if it does not, 2 on a usage "
+	  "error, 3 on any other error.",
+	  snapshot_verify_flags, 1, 1, cmd_snapshot_verify },
 	{ "fs", "stat", "PATH",
 	  "show the attributes and policies of a file or directory",
 	  "Prints the attributes twice: as one line in Alluxio's format, "

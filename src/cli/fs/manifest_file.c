@@ -1,5 +1,6 @@
 #include "cli/fs/manifest_file.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -63,8 +64,14 @@ int manifest_file_open(struct manifest_file *f, struct cli *cli,
 
 	*f = (struct manifest_file){ 0 };
 	rv = content_open(&f->content, cli, path);
+	/* Another cluster may have just created it. */
+	if (rv == -ENOENT &&
+	    !cli_call(cli, client_stat(path, true), NULL, NULL))
+		rv = content_open(&f->content, cli, path);
 	if (rv)
-		return rv;
+		return strstr(cli->err.msg, path)
+			       ? rv
+			       : err_wrap(&cli->err, rv, "%s", path);
 	f->reader = manifest_new(f->content.length, CACHE_BYTES);
 	do {
 		rv = manifest_find(f->reader, "", &root, &need, &cli->err);
