@@ -50,6 +50,18 @@
 
 /* ---- options ---- */
 
+static const struct cli_flag snapshot_mount_flags[] = {
+	{ 'd', "digest", "DIGEST", "refuse a manifest with any other digest" },
+	{ 'm', "from", "SOURCE",
+	  "read the files through the mount at the path SOURCE, or from the "
+	  "storage with the URI SOURCE" },
+	{ 'o', "option", "KEY=VALUE", "set a mount option; may be repeated" },
+	{ 'f', "option-file", "FILE",
+	  "read mount options from FILE, one KEY=VALUE per line; - is standard "
+	  "input" },
+	{ 0 },
+};
+
 static const struct cli_flag mount_flags[] = {
 	{ 'o', "option", "KEY=VALUE", "set a mount option; may be repeated" },
 	{ 'f', "option-file", "FILE",
@@ -669,6 +681,15 @@ const struct cli_command cli_fs_commands[] = {
 	  "0 if the entries are equal, 1 if they differ, 2 on a usage error, "
 	  "3 if an error left the comparison incomplete.",
 	  cli_no_flags, 2, 2, cmd_snapshot_diff },
+	{ "fs", "snapshot mount", "PATH MANIFEST",
+	  "show a snapshot's files, read-only",
+	  "The snapshot uses the current options and credentials of the mount "
+	  "that contains its storage, unless you give options of that storage. "
+	  "That mount and the manifest's cannot be unmounted before the "
+	  "snapshot. Keep the manifest while it is mounted.\n"
+	  "If the original directory is private, so is PATH. The options uid, "
+	  "gid and umask override that.",
+	  NULL, snapshot_mount_flags, 2, 2, cmd_snapshot_mount },
 	{ "fs", "snapshot verify", "MANIFEST",
 	  "list the files of a snapshot that the storage has lost",
 	  "Checks the whole manifest, and compares it with a listing of the "

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "base/pinned_version.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/policy/rules.h"
 #include "core/namespace/tree/rename_log.h"
@@ -65,6 +66,8 @@ static uint64_t sum_cached_blocks(const struct term *t,
 
 struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX])
 {
+	const schema_bytes text = version_text(v->version, version);
+
 	return (struct attr){
 		.id = v->file_id,
 		.length = v->length,
@@ -72,7 +75,7 @@ struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX])
 		.uid = v->uid,
 		.gid = v->gid,
 		.mtime_ns = v->mtime_ns,
-		.version = version_text(v->version, version),
+		.version = { text.ptr, version_live_len(text.ptr, text.len) },
 		.target = v->target,
 		.ino = v->file_ino == v->file_id ? 0 : v->file_ino,
 		.ctime_ns = v->ctime_ns == v->mtime_ns ? 0 : v->ctime_ns,

@@ -16,6 +16,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/snapshot_mount.h"
 #include "security/keyring.h"
 #include "worker/common/storage_watch.h"
 
@@ -116,14 +117,25 @@ static int clear_options(struct open_mounts *mounts, const struct mount_info *m,
 	return 0;
 }
 
+static bool is_directory(const struct mount_info *m)
+{
+	static const char scheme[] = "file:";
+	const schema_str key = { SNAPSHOT_STORAGE, strlen(SNAPSHOT_STORAGE) };
+	schema_str uri = m->uri;
+
+	for (size_t i = 0; i < m->options.n; i++)
+		if (schema_str_same(&m->options.at[i].key, &key))
+			uri = m->options.at[i].value;
+	return uri.len >= strlen(scheme) &&
+	       memcmp(uri.ptr, scheme, strlen(scheme)) == 0;
+}
+
 static struct workpool *pool_for(struct open_mounts *mounts,
 				 const struct mount_info *m)
 {
-	static const char scheme[] = "file:";
 	struct workpool *pool = NULL;
 
-	if (mounts->o.mount_pool && m->uri.len >= strlen(scheme) &&
-	    memcmp(m->uri.ptr, scheme, strlen(scheme)) == 0)
+	if (mounts->o.mount_pool && is_directory(m))
 		pool = mounts->o.mount_pool(mounts->o.owner, m->id);
 	return pool ? pool : mounts->o.pool;
 }
@@ -191,6 +203,8 @@ static void mount_learn(struct open_mounts *mounts,
 				  .spread = spread,
 				  .ufs = ufs_spread_primary(spread),
 				  .digest = d };
+	m->local = m->ufs->ops == &ufs_local ||
+		   (m->ufs->ops == &ufs_snapshot && is_directory(info));
 	map_put(&mounts->by_id, m->id, m);
 	if (old)
 		mount_retire(old);
@@ -348,6 +362,13 @@ void mount_put(struct open_mount *m)
 void open_mounts_forget(struct open_mounts *mounts)
 {
 	mounts_keep(mounts, &(struct mounts_reply){ 0 });
+}
+
+bool mount_is_snapshot(const struct open_mounts *mounts, uint32_t id)
+{
+	const struct open_mount *m = map_get(&mounts->by_id, id);
+
+	return m && m->ufs->ops == &ufs_snapshot;
 }
 
 bool mount_path_is_missing(int code)

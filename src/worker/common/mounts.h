@@ -19,7 +19,8 @@ struct open_mount {
 	 * of that call. */
 	uint64_t checked_ms, checked_call;
 	uint64_t root_inode, verified_until_ms; /* see mount_get_verified() */
-	bool gone; /* unmounted, or replaced by a newer one with the same id */
+	bool local; /* Its files are read by system calls. */
+	bool gone;  /* unmounted, or replaced by a newer one with the same id */
 };
 
 struct mount_wait {
@@ -85,6 +86,9 @@ bool mount_refresh(struct open_mounts *mounts, struct mount_wait *wait,
 /* Forgets all mounts, because the worker has joined another cluster. */
 void open_mounts_forget(struct open_mounts *mounts);
 void open_mounts_close(struct open_mounts *mounts);
+
+/* Returns false if the mount is not open. */
+bool mount_is_snapshot(const struct open_mounts *mounts, uint32_t id);
 
 /* Returns whether an error from a storage means that the path does not exist.
  */

@@ -463,7 +463,7 @@ static bool use_has_failed(const struct storage_use *use, int code)
 	const struct open_mount *m = map_get(&w->mounts->by_id, w->mount);
 
 	return probe_result_of(code) == PROBE_FAILED ||
-	       (code && use->read && m && m->ufs->ops == &ufs_local);
+	       (code && use->read && m && m->local);
 }
 
 void storage_use_end(struct storage_use *use, int code)

@@ -380,7 +380,14 @@ static void ufs_failed(struct fetch *fetch, int code, struct err *err)
 {
 	struct file *f = fetch->file;
 
-	if (is_miss(code)) {
+	if (is_miss(code) && mount_is_snapshot(f->fetcher->mounts, f->mount)) {
+		/* Opening it again would find the same version. */
+		code = err_set(err, -EIO,
+			       "%s was changed or deleted after the snapshot, "
+			       "and the storage no longer has that version; "
+			       "`acached fs snapshot verify` lists such files",
+			       f->path);
+	} else if (is_miss(code)) {
 		source_changed(fetch);
 		code = -ESTALE;
 	} else if (code == -ECANCELED && !f->fetcher->env->stopping) {
@@ -491,7 +498,7 @@ static void on_rerouted(struct storage_use *use)
 		return;
 	}
 	ufs_spread_cancel(fetch->mount->spread, &fetch->ufs);
-	if (fetch->mount->ufs->ops == &ufs_local) {
+	if (fetch->mount->local) {
 		fetch_get(fetch);
 		env_hold(fetch->file->fetcher->env);
 		source_give_up(fetch);
