@@ -79,6 +79,16 @@ def test_attributes_and_capabilities_reach_the_mountpoint(volumes):
     assert_read_only(target)
 
 
+def test_a_volume_on_a_snapshot(volumes):
+    cluster = volumes.cluster
+    cluster.fs("snapshot", "create", "/team-a/other", "/manifest")
+    cluster.fs("snapshot", "mount", "/v1", "/manifest")
+    target = volumes.publish(path="/v1", profile="dataset", readonly=True,
+                             token=volumes.create_token("v1", "--path", "/v1"))
+    assert read(target, "two") == FILES["team-a/other/two"]
+    assert_read_only(target)
+
+
 def test_repeated_and_overlapping_calls_make_one_mount(volumes):
     target = volumes.new_target()
     with ThreadPoolExecutor(6) as pool:

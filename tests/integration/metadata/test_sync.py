@@ -9,6 +9,7 @@ import urllib.error
 import urllib.request
 
 import acached
+import manifest
 import pytest
 from quorum import Masters
 from rgw import ACCESS_KEY, SECRET_KEY, free_ports
@@ -208,6 +209,17 @@ def test_an_sns_subscription_is_confirmed_from_the_log(cluster, bucket, events):
     assert send(Type="Notification",
                 Message=event(bucket.name, "d/y").decode()) == 200
     assert "/s3/d/y" in cluster.fs("ls", "/s3/d").stdout
+
+
+def test_events_leave_a_snapshot_alone(cluster, bucket, events):
+    bucket.put("m", manifest.write(bucket.uri, [manifest.Entry("d/x")]))
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    cluster.fs("snapshot", "mount", "/v1", "/s3/m")
+    assert names(cluster, "v1/d") == ["x"]
+    bucket.put("d/y", b"")
+    assert post(events + "?key=" + KEY,
+                event(bucket.name, "d/x", "d/y"))[0] == 200
+    assert names(cluster, "v1/d") == ["x"]
 
 
 def test_each_master_accepts_events(cluster, bucket, with_key):

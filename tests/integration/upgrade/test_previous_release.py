@@ -181,6 +181,9 @@ def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     gateway = "token create --role=gateway"
     for command in (mixed, gateway):
         assert "upgrade finalize" in cluster.admin(command, check=False).stderr
+    cluster.fs("snapshot", "create", "/", "/manifest")
+    assert "upgrade finalize" in cluster.fs(
+        "snapshot", "mount", "/v1", "/manifest", check=False).stderr
     subprocess.run([old, "admin", "upgrade", "finalize", "--state",
                     cluster.state], env=cluster.env(), check=True, timeout=60)
     cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
