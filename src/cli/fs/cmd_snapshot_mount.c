@@ -23,7 +23,7 @@
 #include "cli/text.h"
 
 /* Larger manifests take too long; their blocks are checked at first use. */
-enum { CHECKED_ENTRIES_MAX = 1000000 };
+enum { CHECKED_ENTRIES_MAX = 500000 };
 
 struct snapshot_mount {
 	struct cli *cli;
