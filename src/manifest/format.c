@@ -97,6 +97,29 @@ size_t manifest_parent_len(const char *path)
 	return slash ? (size_t)(slash - path) : 0;
 }
 
+/* A ".." after a name counts as leaving, since that name may be a link too. */
+bool manifest_link_leaves(const struct manifest_entry *e)
+{
+	const size_t target_len = strlen(e->target);
+	size_t depth = 0, at = 0, len;
+	const char *name;
+
+	if (!S_ISLNK(e->mode))
+		return false;
+	for (const char *c = e->path; *c; c++)
+		depth += *c == '/';
+	for (; (name = path_component(e->target, target_len, &at, &len));
+	     at += len) {
+		if (len == 2 && memcmp(name, "..", 2) == 0) {
+			if (depth-- == 0)
+				return true;
+		} else if (len != 1 || name[0] != '.') {
+			depth = 0;
+		}
+	}
+	return e->target[0] == '/';
+}
+
 const char *manifest_name(const struct manifest_entry *e)
 {
 	const char *slash = strrchr(e->path, '/');

@@ -59,6 +59,10 @@ int manifest_compare(const char *path_a, const char *path_b);
 /* The last component of the entry's path. */
 const char *manifest_name(const struct manifest_entry *e);
 
+/* Whether the entry is a link that could lead out of the tree.  Mounts hide
+ * such links. */
+bool manifest_link_leaves(const struct manifest_entry *e);
+
 /* ---- writing; see manifest/sorter.h for unsorted entries ---- */
 
 /* Takes the next bytes of the manifest.  Returns 0, or a code with `err`. */

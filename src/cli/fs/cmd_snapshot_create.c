@@ -49,6 +49,7 @@ struct creation {
 
 	uint64_t skipped;  /* names that the live mount does not show either */
 	uint64_t left_out; /* names that it does show */
+	uint64_t hidden_links;
 	bool has_acls;
 	bool private; /* some directory cannot be listed by everybody */
 	enum {
@@ -294,6 +295,9 @@ static int create_add(struct creation *c, const char *path,
 		entry.version_id =
 			live < e->version.len ? version + live + 1 : NULL;
 	}
+	if (manifest_link_leaves(&entry))
+		create_warn(c, &c->hidden_links, "a mounted snapshot hides",
+			    path, "this link could lead out of it");
 	c->has_acls |= (e->flags & SCANNED_ACL) != 0;
 	c->private |= S_ISDIR(e->mode) && (e->mode & 055) != 055;
 	rv = manifest_sorter_add(c->sorter, &entry, &c->cli->err);

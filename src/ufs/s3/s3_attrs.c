@@ -286,7 +286,8 @@ static void attrs_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	struct attrs_lookup *l;
 
-	if (req->listing == UFS_LIST_READABLE) { /* Only the versions matter. */
+	/* Only the versions matter when a snapshot is verified. */
+	if (req->stem && req->listing != UFS_LIST_PINNED) {
 		req->driver = NULL;
 		ufs_s3.list(u, req, done);
 		return;

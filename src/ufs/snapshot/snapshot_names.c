@@ -18,7 +18,6 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/mem.h"
-#include "base/path.h"
 #include "manifest/manifest.h"
 
 #define LOG_MODULE "ufs"
@@ -59,29 +58,6 @@ static void query_run(struct query *q);
 
 /* ---- entries ---- */
 
-/* A ".." after a name counts as leaving, since that name may be a link too. */
-static bool link_leaves_root(const struct manifest_entry *e)
-{
-	const size_t target_len = strlen(e->target);
-	size_t depth = 0, at = 0, len;
-	const char *name;
-
-	if (!S_ISLNK(e->mode))
-		return false;
-	for (const char *c = e->path; *c; c++)
-		depth += *c == '/';
-	for (; (name = path_component(e->target, target_len, &at, &len));
-	     at += len) {
-		if (len == 2 && memcmp(name, "..", 2) == 0) {
-			if (depth-- == 0)
-				return true;
-		} else if (len != 1 || name[0] != '.') {
-			depth = 0;
-		}
-	}
-	return e->target[0] == '/';
-}
-
 static struct ufs_stat entry_stat(const struct snapshot_names *n,
 				  const struct manifest_entry *e)
 {
@@ -111,7 +87,7 @@ static int query_stat(struct query *q, struct manifest_range *need)
 
 	if (rv)
 		return rv;
-	if (link_leaves_root(e))
+	if (manifest_link_leaves(e))
 		return -ENOENT;
 	req->stat = entry_stat(q->names, e);
 	return 0;
@@ -137,7 +113,7 @@ static int query_list(struct query *q, struct manifest_range *need)
 	for (size_t i = 0; i < page.n; i++) {
 		const struct manifest_entry *e = &page.entries[i];
 
-		if (link_leaves_root(e)) {
+		if (manifest_link_leaves(e)) {
 			req->skipped++;
 			log_warn("name skipped",
 				 "manifest=%s name=%s reason=\"the symbolic "

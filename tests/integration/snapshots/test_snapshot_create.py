@@ -117,10 +117,11 @@ def test_writes_and_permissions_are_recorded(snap, bucket):
     fs("chown", "1234:99", "/s3/private", "/s3/secret")
     fs("setfacl", "--force", "-m", "user:77:---", "/s3/acl")
     (top / "new").write_text("new")
-    snap.create("/s3", "v1")
+    (top / "out").symlink_to("../x")
+    assert "hides out: " in snap.run("create", "/s3", "/manifests/v1").stderr
     got = entries(snap, "v1")
     assert sorted(got) == ["", "acl", "after", "after/f", "cached", "cached/f",
-                           "cached/link", "empty", "new", "private",
+                           "cached/link", "empty", "new", "out", "private",
                            "private/f", "secret"]
     assert (got["cached/f"].size, got["cached/link"].target) == (6, "f")
     assert [stat.S_IMODE(got[name].mode) for name in (
@@ -131,11 +132,42 @@ def test_writes_and_permissions_are_recorded(snap, bucket):
     fs("chmod", "600", "/s3/after/f")
     assert "after/f has a wider" in snap.run("verify", "/manifests/v1").stderr
 
+    assert (snap.mount("v1") / "cached/link").read_text() == "cached"
+    assert "in a snapshot" in snap.refusal("create", "/v1", "/manifests/v2")
+    assert "is mounted at /v1" in \
+        snap.refusal("create", "--force", "/s3", "/manifests/v1")
+
     # Another process holds it, since every close of a descriptor commits.
     with subprocess.Popen(["tee", top / "unclosed"], stdin=subprocess.PIPE):
         acached.wait_for("the file", (top / "unclosed").exists)
         assert "/s3/unclosed: its writer has not closed it" in \
             snap.refusal("create", "/s3", "/manifests/v2")
+
+
+def test_deferred_closes_and_many_links(cluster, workdir, bucket):
+    cluster.start("-o", "writable,async_close")
+    snap = Snapshots(cluster, os.path.join(workdir, "manifests"))
+    snap.mount_bucket("/s3", bucket, "--writable")
+    top = pathlib.Path(cluster.at("s3"))
+    for i in range(1010):  # more than one reply names
+        (top / str(i)).symlink_to("f0")
+    for i in range(10):
+        (top / ("f%d" % i)).write_text("x")
+    made = snap.create(top, "v1")
+    assert (made["links"], made["files"], made["bytes"]) == (1010, 10, 10)
+
+
+def test_modes_in_object_metadata(snap, bucket):
+    for key in "a", "d/b":
+        bucket.s3.put_object(Bucket=bucket.name, Key=key, Metadata={
+            "uid": "12", "gid": "34", "mode": str(0o100640)})
+    snap.mount_bucket("/s3", bucket, "-o", "s3.metadata=s3fs")
+    snap.create("/s3", "v1")
+    e = entries(snap, "v1")["d/b"]
+    assert (e.mode, e.uid, e.gid) == (0o100640, 12, 34)
+    bucket.proxy.reset()
+    assert problems(snap, "v1") == {}
+    assert not bucket.proxy.log("head")
 
 
 def test_mistakes_are_refused_before_the_listing(snap, bucket):
