@@ -41,7 +41,6 @@ struct web_mount {
 
 	struct web_catalog *catalog; /* NULL without http.list */
 	struct list listings;        /* listings that have more pages */
-	uint64_t n_listings;         /* started so far; numbers the listings */
 	struct list spools;          /* least recently used first */
 };
 

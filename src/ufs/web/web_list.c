@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/secret.h"
 #include "ufs/web/web.h"
 
 #define LOG_MODULE "http"
@@ -319,7 +320,10 @@ static void listing_begin(struct web_op *op)
 {
 	struct web_listing *l = mem_alloc(sizeof(*l));
 
-	op->listing = l->number = ++op->web->n_listings;
+	/* A token of an earlier leader must not match this listing. */
+	secret_random(&l->number, sizeof(l->number));
+	l->number |= 1;
+	op->listing = l->number;
 	l->path = mem_str(op->http.req->path);
 	list_init(&l->expiry.link);
 	list_push_back(&op->web->listings, &l->link);

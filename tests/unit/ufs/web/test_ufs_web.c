@@ -174,6 +174,32 @@ static void a_lookup_overtakes_the_stats_of_a_page(void **state ATTR_UNUSED)
 	run(0);
 }
 
+static void a_token_outlives_its_instance(void **state ATTR_UNUSED)
+{
+	static const char mine[] =
+		"<title>Index of</title><a href=a/><a href=b/></html>";
+	static const char others[] =
+		"<title>Index of</title><a href=x/><a href=y/></html>";
+	struct ufs_req first = { .path = "d", .limit = 1 },
+		       other = { .path = "e", .limit = 1 };
+
+	assert_int_equal(open_with("http.max-requests", "1"), 0);
+	answer(strlen(mine), mine);
+	web_list(f.ufs, &first, on_done);
+	run(0);
+	f.ufs->ops->close(f.ufs);
+	assert_int_equal(open_with("http.max-requests", "1"), 0);
+	answer(strlen(others), others);
+	web_list(f.ufs, &other, on_done);
+	run(0);
+	answer(strlen(mine), mine);
+	web_list(f.ufs, &first, on_done);
+	run(0);
+	assert_int_equal(http_fake_requests(f.server), 3);
+	ufs_req_close(&first);
+	ufs_req_close(&other);
+}
+
 static void a_download_serves_before_it_ends(void **state ATTR_UNUSED)
 {
 	struct ufs_req req = { .path = "f",
@@ -232,6 +258,7 @@ TEST_MAIN(TEST_WITH(a_lookup_invalidates_the_cached_listing),
 	  TEST_WITH(a_page_is_cancelled_with_its_stats),
 	  TEST_WITH(a_list_is_read_once_without_head),
 	  TEST_WITH(a_lookup_overtakes_the_stats_of_a_page),
+	  TEST_WITH(a_token_outlives_its_instance),
 	  TEST_WITH(a_download_serves_before_it_ends),
 	  TEST_WITH(a_file_too_large_to_spool_fails),
 	  TEST_WITH(bad_options_are_refused))
