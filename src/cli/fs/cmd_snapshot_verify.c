@@ -12,6 +12,8 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+
+#define XXH_INLINE_ALL
 #include <xxhash.h>
 
 #include "base/path.h"
