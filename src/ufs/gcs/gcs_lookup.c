@@ -46,6 +46,15 @@ static void lookup_parse(struct http_call *c)
 				 : gcs_json_object(text, l->op.key.at, st));
 }
 
+/* A server without buckets.get returns a 404 that would be retried. */
+static void lookup_on_error(struct http_call *c)
+{
+	if (lookup_of(http_op_of(c))->of_bucket && c->req.answer.status == 404)
+		http_call_end(c, err_set(&c->err, -EIO, "404"));
+	else
+		gcs_op_on_error(c);
+}
+
 static void lookup_free(struct http_op *http)
 {
 	struct gcs_lookup *l = lookup_of(http);
@@ -62,7 +71,7 @@ static struct gcs_lookup *lookup_new(struct ufs *u, struct ufs_req *req,
 {
 	static const struct http_op_ops ops = {
 		.call = { .make = gcs_op_send,
-			  .on_error = gcs_op_on_error,
+			  .on_error = lookup_on_error,
 			  .whole = lookup_parse,
 			  .explain = gcs_op_explain },
 		.free = lookup_free,

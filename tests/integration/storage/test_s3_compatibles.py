@@ -15,7 +15,7 @@ import pytest
 import acached
 import s3_dialects
 import doctable
-from rgw import ACCESS_KEY, SECRET_KEY
+from rgw import ACCESS_KEY, SECRET_KEY, free_ports
 from storages.s3 import Minio
 
 DOC = "storage/s3-compatible.md"

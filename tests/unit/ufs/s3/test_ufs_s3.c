@@ -163,6 +163,24 @@ static void a_server_that_ignores_the_id_is_found_out(void **state ATTR_UNUSED)
 		strstr(http_fake_head(f.server), "If-Match: \"v\"\r\n"));
 }
 
+static void a_strict_read_sends_no_head(void **state ATTR_UNUSED)
+{
+	const struct ufs_option options[] = {
+		{ "s3.endpoint", f.endpoint },
+		{ "s3.anonymous", "true" },
+	};
+	struct ufs_env env = f.env;
+
+	env.options = options;
+	env.strict_versions = true;
+	f.ufs->ops->close(f.ufs);
+	assert_int_equal(ufs_open(&f.ufs, &env, "s3://bucket", NULL), 0);
+	answer("416 Range", "");
+	run(f.ufs->ops->read);
+	check_refused(ERR_CHANGED);
+	assert_int_equal(http_fake_requests(f.server), 1);
+}
+
 static void an_id_is_never_cut(void **state ATTR_UNUSED)
 {
 	char id[127] = "";
@@ -689,7 +707,7 @@ TEST_MAIN(TEST_WITH(tokens_and_payers_are_signed),
 	  TEST_WITH(what_broke_off_is_checked_as_one),
 	  TEST_WITH(a_part_of_an_object_has_no_checksum),
 	  TEST_WITH(a_server_that_ignores_the_id_is_found_out),
-	  TEST_WITH(an_id_is_never_cut),
+	  TEST_WITH(a_strict_read_sends_no_head), TEST_WITH(an_id_is_never_cut),
 	  TEST_WITH(a_version_cannot_add_a_header),
 	  TEST_WITH(statuses_have_their_errno),
 	  TEST_WITH(a_stat_without_a_version_fails))
