@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hub_options.h"
 #include "base/mem.h"
 #include "launch/launch.h"
 #include "launch/process.h"
@@ -73,6 +74,12 @@ static char **ufs_argv(const struct launch *l)
 	argv[n++] = mem_str("/");
 	argv[n++] = mem_str(c->ufs);
 	return argv;
+}
+
+/* The command itself limits its wait for the Hub's rate limit. */
+static unsigned ufs_ready_ms(const char *uri)
+{
+	return hub_has_uri(uri, strlen(uri)) ? LOADING_MS : 0;
 }
 
 #define UFS_CHILD "mounting --ufs"
@@ -183,6 +190,7 @@ void launch_plan(struct launch *l, bool continues)
 				.argv = ufs_argv(l),
 				.fds = { l->options_fd },
 				.n_fds = 1,
+				.ready_ms = ufs_ready_ms(c->ufs),
 				.drain_ms = UFS_DRAIN_MS,
 				.after = "master",
 				.command = true,

@@ -34,8 +34,8 @@ def check_hashes(top, commit):
         print(len(files), "files have the Hub's hash")
         assert c.run("""
             from transformers import AutoModel, AutoTokenizer
-            words = AutoTokenizer.from_pretrained(top)("hi", return_tensors="pt")
-            result = AutoModel.from_pretrained(top)(**words)[0].shape
+            ids = AutoTokenizer.from_pretrained(top)("hi", return_tensors="pt")
+            result = AutoModel.from_pretrained(top)(**ids)[0].shape
             """, 600, top=top) == [1, 3, 384]
 
 
@@ -53,7 +53,8 @@ def test_example():
     out = subprocess.check_output(
         [os.path.join(acached.TOP, "examples/hub"), MODEL], text=True,
         timeout=900, env=os.environ | {
-            "PATH": os.path.dirname(acached.binary()) + ":" + os.environ["PATH"],
+            "PATH": os.path.dirname(acached.binary()) + ":" +
+            os.environ["PATH"],
             "PYTHON": clients.home("frameworks/env/bin/python"),
             "PYTHONPATH": clients.home("transformers")})
     print(out)

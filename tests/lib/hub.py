@@ -107,7 +107,7 @@ class Hub:
         self.until = self.until or now + self.limit_s
         if now < self.until:
             note("limited")
-            form = '"api";r=0;t=%d' if self.limit_header == "RateLimit" else "%d"
+            form = {"RateLimit": '"api";r=0;t=%d'}.get(self.limit_header, "%d")
             return 429, {self.limit_header: form % round(self.until - now)}, b""
         kind, name, call, ref, rest = re.fullmatch(
             r"(?:/api)?/(?:(models|datasets|spaces)/)?(.+?)/"

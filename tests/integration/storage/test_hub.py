@@ -143,7 +143,8 @@ def test_token_of_the_user_who_mounts(cluster, hub, workdir):
         cluster.fs("mount", "/%d" % i, "hf://o/n", env=env)
         assert contents(cluster.at(str(i))) == FILES
     env["HF_HUB_DISABLE_IMPLICIT_TOKEN"] = "1"
-    assert cluster.fs("mount", "/x", "hf://o/n", env=env, check=False).returncode
+    assert cluster.fs("mount", "/x", "hf://o/n", env=env,
+                      check=False).returncode
     assert TOKEN not in (cluster.fs("mount").stdout +
                          cluster.fs("mount", "--json").stdout)
     cluster.stop()
@@ -173,7 +174,7 @@ def test_one_resolve_until_the_url_expires(cluster, hub):
 
 
 @pytest.mark.parametrize("wait_s", [0, pytest.param(300, marks=[
-    pytest.mark.long, pytest.mark.timeout(600)])])
+    pytest.mark.long, pytest.mark.failover, pytest.mark.timeout(600)])])
 def test_three_hosts_fetch_each_byte_once(cluster, hub, wait_s):
     files = {"big": BIG * (4 if wait_s else 1), **FILES}
     hub.push("models/o/n", files)
@@ -194,6 +195,23 @@ def test_three_hosts_fetch_each_byte_once(cluster, hub, wait_s):
         assert all(f.result() == files["big"] for f in big)
         assert all(f.result() == files for f in trees)
     assert hub.sent == sum(map(len, files.values()))
+
+
+@pytest.mark.long
+@pytest.mark.failover
+@pytest.mark.timeout(600)
+def test_starts_outlast_the_longest_wait(clusters, hub):
+    hub.push("models/o/n", FILES)
+    hub.limit(300)
+    a, b = clusters("a"), clusters("b")
+    job, _ = together(lambda argv: a.run(*argv, seconds=400), [
+        ("run", "--cache-dir", a.state, "--ufs", "hf://o/n", a.mountpoint,
+         "--", "cat", a.at("config.json")),
+        ("--role=master,worker,fuse", "--background", "--state", b.state,
+         "--ufs", "hf://o/n", b.mountpoint)])
+    assert job.stdout == "{}" and "rate limit" in job.stderr
+    assert contents(b.mountpoint) == FILES
+    b.run("stop", b.state)
 
 
 def test_rate_limit_is_waited_out(cluster, hub):
@@ -255,13 +273,17 @@ def test_transformers_by_path_and_by_name(cluster, hub, workdir):
             made.save_pretrained(path)
             def check(name, **more):
                 got = BertModel.from_pretrained(name, **more).state_dict()
-                assert all(v.equal(got[k]) for k, v in made.state_dict().items())
+                assert all(v.equal(got[k])
+                           for k, v in made.state_dict().items())
             """, path=workdir + "/model")
         files = contents(workdir + "/model")
         hub.push("models/o/n", files, "refs/pr/1")
+        cluster.fs("mount", "/m", "hf://o/n@refs/pr/1")
+        assert contents(cluster.at("m")) == files
         for path in ("/m", "/hub/models--o--n"):
             cluster.fs("mount", path, "hf://o/n@refs/pr/1",
                        "--option=hf.by-name=true")
+        cluster.fs("ls", "-f", "/m")
         c.run("check(path); check('o/n'); check('o/n', revision='refs/pr/1')",
               path=cluster.at("m"))
         assert hub.sent == sum(map(len, files.values()))
