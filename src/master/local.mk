@@ -209,6 +209,7 @@ libmaster_a_SOURCES += %D%/state/worker_wait.c %D%/state/worker_wait.h
 libmaster_a_SOURCES += %D%/workers/activity.c %D%/workers/activity.h
 libmaster_a_SOURCES += %D%/workers/draft_targets.c %D%/workers/draft_targets.h
 libmaster_a_SOURCES += %D%/workers/drop.c %D%/workers/drop.h
+libmaster_a_SOURCES += %D%/workers/duplicates.c %D%/workers/duplicates.h
 libmaster_a_SOURCES += %D%/workers/epochs.c %D%/workers/epochs.h
 libmaster_a_SOURCES += %D%/workers/gateways.c %D%/workers/gateways.h
 libmaster_a_SOURCES += %D%/workers/held_blocks.c %D%/workers/held_blocks.h

@@ -332,6 +332,7 @@ void dir_close(struct dir *d)
 	recency_close(d);
 	free_entries(d);
 	map_close(&d->origins);
+	buffer_close(&d->copied);
 	d->evictor->ops->destroy(d->evictor);
 	d->replicas->ops->destroy(d->replicas);
 	if (d->lock_fd >= 0)

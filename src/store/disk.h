@@ -71,6 +71,7 @@ struct entry {
 	uint32_t asked_ms;  /* the low bits of the time of `asked` */
 	uint32_t cut_at;    /* the first page of a tail being removed, or 0 */
 	uint32_t n_present; /* pages */
+	uint32_t n_copied;  /* pages, since its last use: see copied.c */
 	uint32_t n_runs;    /* of pages that lie side by side */
 	bool verified;      /* all that is present was written or compared
 			       since the start */
@@ -198,8 +199,9 @@ struct dir {
 	 * files pinned to this tier that lie in others. */
 	struct list first_to_go, to_come;
 	uint64_t first_to_go_bytes;
-	uint64_t evicted_ms; /* when space was last made by eviction */
-	struct map origins;  /* by a hash of their place */
+	uint64_t evicted_ms;  /* when space was last made by eviction */
+	struct map origins;   /* by a hash of their place */
+	struct buffer copied; /* ids, the latest last: see copied.c */
 	struct recency recency;
 	uint64_t n_entries;
 	uint64_t max_entries; /* that the disk has inodes for, as last seen */
@@ -651,3 +653,9 @@ void scrub_close(struct dir *d);
 /* blocks.c: whether the range overlaps one of the store_whole_blocks(). */
 bool store_touches_whole_block_locked(const struct entry *e, uint64_t offset,
 				      uint64_t len);
+
+/* copied.c: finds copied files, other than `except`, that free `need` in place
+ * of `victim`.  Returns their number, or 0 if they do not suffice. */
+#define COPIED_SEARCHED 64
+size_t copied_find_locked(const struct entry *victim, struct space need,
+			  uint64_t except, struct entry *out[COPIED_SEARCHED]);

@@ -280,14 +280,31 @@ static int check_victims(const struct search *s, struct space need,
 
 /* ---- evicting ---- */
 
+static void count_evicted(struct space *have, struct entry *e,
+			  uint64_t promised)
+{
+	const uint64_t rest = less(promised, have->bytes);
+
+	e->promised = rest < e->used ? rest : e->used;
+	e->dir->promised_bytes += e->promised;
+	count_in(have, e);
+}
+
 /* Of what goes, `promised` bytes are room for the file that comes. */
 static void evict(const struct search *s, struct space need, uint64_t promised,
 		  struct list *gone)
 {
 	struct entry *next = next_victim(s, NULL), *e, *tail;
 	struct space have = { 0 };
-	uint64_t rest;
+	struct entry *copied[COPIED_SEARCHED];
+	size_t n = 0;
 
+	if (s->dir->copied.len && !s->group && !covers(have, need))
+		n = copied_find_locked(next, need, s->file, copied);
+	for (size_t i = 0; i < n; i++) {
+		dir_evict_locked(copied[i], gone);
+		count_evicted(&have, copied[i], promised);
+	}
 	while (!covers(have, need)) {
 		e = next;
 		assert(e); /* check_victims() has found enough. */
@@ -303,10 +320,7 @@ static void evict(const struct search *s, struct space need, uint64_t promised,
 			e = tail;
 		else
 			dir_evict_locked(e, gone);
-		rest = less(promised, have.bytes);
-		e->promised = rest < e->used ? rest : e->used;
-		s->dir->promised_bytes += e->promised;
-		count_in(&have, e);
+		count_evicted(&have, e, promised);
 	}
 	s->dir->evicted_ms = use_now_ms(s->dir->store);
 }

@@ -242,6 +242,9 @@ bool store_note_still_open(struct store *s, uint64_t file);
 /* `req` describes the file as for a fill, with the range that was read. */
 void store_note_use(struct store *s, const struct store_req *req);
 uint64_t store_idle_ms(const struct store *s);
+/* Bytes of the file were read for a copy with another id, which is no use of
+ * it. Once all are copied, it is evicted before other files of its mount. */
+void store_note_copied(struct store *s, uint64_t file, uint64_t bytes);
 
 /* Returns the free and idle bytes that fills with STORE_FOR_PRELOAD could take,
  * within the quota of `rules`.  Call it per batch of files, not per file. */

@@ -233,10 +233,10 @@ static int guard_check_rule(struct worker *w, const struct rpc_call *call,
 	case WORKER_CALL_known_set:
 		return 0;
 	case WORKER_CALL_read:
-		return guard_refuse_peer_fields(REQUEST(read)->asker ||
-							REQUEST(read)->range ||
-							REQUEST(read)->sent,
-						err);
+		return guard_refuse_peer_fields(
+			REQUEST(read)->asker || REQUEST(read)->range ||
+				REQUEST(read)->sent || REQUEST(read)->copy_for,
+			err);
 	case WORKER_CALL_fetch_ahead:
 		return guard_refuse_peer_fields(
 			REQUEST(fetch_ahead)->stream_at ||

@@ -22,6 +22,7 @@ libworker_a_SOURCES += %D%/common/storage_access.c %D%/common/storage_access.h
 libworker_a_SOURCES += %D%/common/storage_watch.c %D%/common/storage_watch.h
 libworker_a_SOURCES += %D%/fetch/broadcast_fetch.c %D%/fetch/broadcast_fetch.h
 libworker_a_SOURCES += %D%/fetch/draft_reader.c %D%/fetch/draft_reader.h
+libworker_a_SOURCES += %D%/fetch/duplicates.c %D%/fetch/duplicates.h
 libworker_a_SOURCES += %D%/fetch/fetcher.c %D%/fetch/fetcher.h
 libworker_a_SOURCES += %D%/fetch/fetches.c %D%/fetch/fetches.h
 libworker_a_SOURCES += %D%/fetch/files.c %D%/fetch/files.h

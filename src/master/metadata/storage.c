@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "base/snapshot_mount.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
 
@@ -56,6 +57,33 @@ void storage_get(struct storage *s)
 struct storage_bulk *storage_bulk(struct storage *s)
 {
 	return &s->bulk;
+}
+
+/* Skips the options that only select a snapshot. */
+static const struct ufs_option *storage_next_option(const struct storage *s,
+						    unsigned *at)
+{
+	while (*at < s->n_options) {
+		const struct ufs_option *o = &s->options[(*at)++];
+
+		if (!option_is_of_snapshot(o->key, strlen(o->key)))
+			return o;
+	}
+	return NULL;
+}
+
+/* The order counts, since it decides between two names of one option. */
+bool storage_same_options(const struct storage *a, const struct storage *b)
+{
+	const struct ufs_option *x, *y;
+	unsigned in_a = 0, in_b = 0;
+
+	do {
+		x = storage_next_option(a, &in_a);
+		y = storage_next_option(b, &in_b);
+	} while (x && y && strcmp(x->key, y->key) == 0 &&
+		 strcmp(x->value, y->value) == 0);
+	return !x && !y;
 }
 
 /* Values may be keys: not left in freed memory. */

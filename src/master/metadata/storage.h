@@ -35,6 +35,9 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 			    const struct storage_look *look);
 void storage_get(struct storage *s);
 void storage_put(struct storage *s);
+/* Whether both have the same endpoint, credentials and other options, apart
+ * from those that select a snapshot. */
+bool storage_same_options(const struct storage *a, const struct storage *b);
 
 /* How a storage may be listed in bulk, by tree walks and ahead of programs. */
 struct storage_bulk {

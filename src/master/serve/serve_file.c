@@ -19,6 +19,7 @@ static struct namespace *tree(const struct term *t)
 struct file_infos {
 	struct file_info at[1 + NEXT_MAX];
 	struct file_strings strings[1 + NEXT_MAX];
+	struct duplicate duplicates[1 + NEXT_MAX][FILE_DUPLICATES];
 	size_t n;
 };
 
@@ -33,6 +34,7 @@ static int add_file(struct term *t, struct file_infos *infos,
 	if (rv)
 		return rv;
 	info->rules = rules_of(t, v);
+	duplicates_find(&t->duplicates, v, info, infos->duplicates[infos->n]);
 	infos->n++;
 	return 0;
 }
@@ -57,7 +59,7 @@ struct other_files {
 	struct file_info at[FILE_OTHERS_MAX];
 	uint32_t holders[FILE_OTHERS_MAX * FILE_HOLDERS];
 	size_t n, used;
-	uint32_t text[REPLY_BYTES / sizeof(uint32_t)];
+	uint64_t text[REPLY_BYTES / sizeof(uint64_t)];
 };
 
 enum { OTHER_OVERHEAD = 100 }; /* most encoded bytes apart from the strings */
@@ -75,6 +77,7 @@ static void others_add(struct term *t, struct other_files *o, uint64_t id)
 {
 	uint32_t *holders = &o->holders[o->n * FILE_HOLDERS];
 	struct file_info *f = &o->at[o->n];
+	struct duplicate duplicates[FILE_DUPLICATES];
 	struct file_strings strings;
 	struct inode_view v;
 
@@ -82,6 +85,9 @@ static void others_add(struct term *t, struct other_files *o, uint64_t id)
 	    !S_ISREG(v.mode) || namespace_locate(tree(t), &v, f, &strings))
 		return;
 	f->rules = rules_of(t, &v);
+	duplicates_find(&t->duplicates, &v, f, duplicates);
+	f->duplicates.at = others_copy(o, duplicates,
+				       f->duplicates.n * sizeof(*duplicates));
 	f->path.ptr = others_copy(o, f->path.ptr, f->path.len);
 	f->next_path.ptr = others_copy(o, f->next_path.ptr, f->next_path.len);
 	f->version.ptr = others_copy(o, f->version.ptr, f->version.len);

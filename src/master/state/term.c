@@ -103,6 +103,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 	if (record->type == JOURNAL_mount || record->type == JOURNAL_unmount) {
 		mounts_forget(&t->mounts, tree(t), (uint32_t)res->id);
 		freshness_forget(&t->loader.fresh, (uint32_t)res->id);
+		duplicates_reset(&t->duplicates);
 		t->mount_changes++;
 		if (t->state == TERM_SERVES)
 			syncer_update(&t->syncer);
@@ -227,7 +228,10 @@ static void init_parts(struct term *t)
 	sessions_init(&t->sessions, &sessions);
 	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
 	workers_init(&t->workers, &workers);
-	load_dispatcher_init(&t->dispatcher, &t->workers, storage_limit, t);
+	t->duplicates = (struct duplicates){ .mounts = &t->mounts,
+					     .workers = &t->workers };
+	load_dispatcher_init(&t->dispatcher, &t->workers, &t->duplicates,
+			     storage_limit, t);
 	replicator_init(&t->replicator, &t->workers, &t->dispatcher);
 	gateways_init(&t->gateways, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
@@ -417,6 +421,7 @@ void term_free(struct term *t)
 	workers_close(&t->workers);
 	departures_close(&t->departures);
 	loader_close(&t->loader);
+	duplicates_reset(&t->duplicates);
 	mounts_end(&t->mounts);
 	free(t);
 }

@@ -79,6 +79,7 @@ struct term {
 	struct mount_sums mount_sums;
 	struct expiry expiry;
 	struct pin_estimate pin_estimate;
+	struct duplicates duplicates;
 	struct load_dispatcher dispatcher;
 	struct jobs jobs;
 	struct preloader preloader;

@@ -67,6 +67,8 @@ int load_describe(struct load_dispatcher *d, const struct file_load *file,
 		rv = namespace_rules(ns, v.id, &item->file.rules);
 	if (rv)
 		return rv;
+	duplicates_find(d->duplicates, &v, &item->file,
+			d->scratch->duplicates[index]);
 	item->holders.at = holders;
 	item->holders.n =
 		workers_holders(d->workers, v.id, holders, LOAD_HOLDERS);

@@ -725,12 +725,14 @@ void load_stream_cancel(struct load_stream *s)
 /* The dispatcher. */
 
 void load_dispatcher_init(struct load_dispatcher *d, struct workers *workers,
+			  struct duplicates *duplicates,
 			  unsigned (*storage_limit)(void *owner,
 						    uint32_t mount),
 			  void *owner)
 {
 	*d = (struct load_dispatcher){
 		.workers = workers,
+		.duplicates = duplicates,
 		.storage_limit = storage_limit,
 		.owner = owner,
 		.scratch = mem_alloc(sizeof(*d->scratch)),

@@ -19,6 +19,7 @@
 #pragma once
 
 #include "base/map.h"
+#include "master/workers/duplicates.h"
 #include "master/workers/workers.h"
 
 #define LOAD_WINDOW       1024
@@ -29,6 +30,7 @@
 struct load_dispatcher {
 	/* private */
 	struct workers *workers;
+	struct duplicates *duplicates;
 	unsigned (*storage_limit)(void *owner, uint32_t mount);
 	void *owner;
 	struct map by_worker; /* struct load_worker */
@@ -113,6 +115,7 @@ uint64_t load_bytes(const struct file_load *file);
 
 /* `storage_limit` returns a mount's acached.background-requests, or 0. */
 void load_dispatcher_init(struct load_dispatcher *d, struct workers *workers,
+			  struct duplicates *duplicates,
 			  unsigned (*storage_limit)(void *owner,
 						    uint32_t mount),
 			  void *owner);

@@ -81,6 +81,7 @@ struct load_scratch {
 	uint64_t offsets[LOAD_BATCH];
 	struct file_strings strings[LOAD_BATCH];
 	uint32_t holders[LOAD_BATCH][LOAD_HOLDERS];
+	struct duplicate duplicates[LOAD_BATCH][FILE_DUPLICATES];
 };
 
 /* load_dispatcher.c */

@@ -8,6 +8,7 @@
  *	memory.h           admission against the memory budget
  *	sources.h          choice of a peer, a draft or the storage
  *	broadcast_fetch.h  receiving in a chain broadcast
+ *	duplicates.h       cached files of other mounts with the same bytes
  *	draft_reader.h     reading bytes that are not persisted yet
  *	readahead.h        read-ahead, with streams.h and sweep.h
  *	prefetch.h         read-ahead that a client requests

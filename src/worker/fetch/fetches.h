@@ -26,7 +26,7 @@ enum fetch_state {
 	FETCH_FROM_PEER,  /* reading from another worker */
 	FETCH_FROM_UFS,   /* reading from the storage, using `mount` */
 	FETCH_FROM_RELAY, /* the same through another worker */
-	FETCH_FROM_DRAFT, /* reading a draft, or the cached file it became */
+	FETCH_FROM_DRAFT, /* reading a draft, or from this worker's store */
 	FETCH_ARRIVED,    /* complete, and being written to the store */
 	FETCH_KEPT,       /* complete, but only in memory: see `outcome` */
 	FETCH_ENDED,      /* over; references to it may remain */
@@ -86,7 +86,8 @@ struct fetch {
 	/* The peers that were tried. */
 	uint32_t asked[PEERS_ASKED];
 	unsigned n_asked;
-	uint32_t asking; /* the peer, in FETCH_FROM_PEER */
+	uint32_t asking;         /* the peer, in FETCH_FROM_PEER */
+	unsigned duplicate_step; /* the position of duplicates_next() */
 	enum broadcast_state broadcast;
 	uint32_t instead_of; /* an unreachable home, not to be tried */
 

@@ -85,6 +85,7 @@ static void forget(struct file *f)
 	free(f->why);
 	free(f->path);
 	free(f->next_path);
+	free(f->duplicates);
 	free(f);
 }
 
@@ -148,6 +149,20 @@ static void learn_place(struct file *f, const struct file_info *info)
 					   : NULL;
 }
 
+static void learn_duplicates(struct file *f, const struct file_info *info)
+{
+	const size_t n = info->duplicates.n < FILE_DUPLICATES
+				 ? info->duplicates.n
+				 : FILE_DUPLICATES;
+
+	free(f->duplicates);
+	f->duplicates =
+		n ? mem_copy(info->duplicates.at, n * sizeof(*f->duplicates))
+		  : NULL;
+	f->n_duplicates = (unsigned)n;
+	f->lacks_duplicate = false;
+}
+
 static int learn(struct file *f, const struct file_info *info, struct err *err)
 {
 	if (info->version.len > sizeof(f->version.bytes))
@@ -162,6 +177,7 @@ static int learn(struct file *f, const struct file_info *info, struct err *err)
 	f->length = info->length;
 	f->must_cache = info->rules.write_type == WRITE_MUST_CACHE;
 	learn_place(f, info);
+	learn_duplicates(f, info);
 	f->rules = file_rules(&info->rules);
 	f->has_info = true;
 	return 0;
@@ -185,6 +201,7 @@ static void learn_again(struct file *f, const struct file_reply *r)
 	unsigned i;
 
 	learn_holders(f, r);
+	learn_duplicates(f, &r->file);
 	f->replaced = !r->live;
 	f->gone = r->gone;
 	for (i = 0; !r->file.staged.draft && i < f->staged.n_workers &&
@@ -276,6 +293,7 @@ static void file_answer(struct file *f, const struct file_lookup *l, int code,
 		learn_again(f, r);
 	} else if (f->has_info) {
 		f->epoch = f->fetcher->cluster->set.live.epoch;
+		f->lacks_duplicate = false;
 	}
 	f->rule_changes = l->rule_changes;
 	f->asking = false;
@@ -407,10 +425,12 @@ static bool take_prefetched(struct file *f)
 		info_cache_note_miss(&fetcher->infos, f->id);
 		return false;
 	}
-	if (f->has_info)
+	if (f->has_info) {
 		f->rules = file_rules(&c.file.rules);
-	else if (learn(f, &c.file, &err))
+		learn_duplicates(f, &c.file);
+	} else if (learn(f, &c.file, &err)) {
 		return false;
+	}
 	learn_holders(f, &(struct file_reply){ .holders = c.holders,
 					       .epoch = c.epoch });
 	f->was_home = true;
@@ -431,6 +451,7 @@ static bool holders_are_current(const struct file *f, bool exact)
 	const struct worker_set *set = &f->fetcher->cluster->set.live;
 
 	return f->rule_changes == f->fetcher->files.rule_changes &&
+	       !f->lacks_duplicate &&
 	       (f->epoch >= set->epoch || set->n < 2 ||
 		(f->was_home && !exact));
 }
@@ -452,9 +473,12 @@ void file_take_info(struct file *f, const struct file_info *info,
 	struct err err;
 
 	/* While we register, ids may still be those of another cluster. */
-	if (!info->id || info->id != f->id || f->has_info || f->asking ||
-	    !fetcher->env->id || epoch != fetcher->cluster->set.live.epoch ||
-	    learn(f, info, &err))
+	if (!info->id || info->id != f->id || f->asking || !fetcher->env->id ||
+	    epoch != fetcher->cluster->set.live.epoch)
+		return;
+	if (f->has_info && info->duplicates.n)
+		learn_duplicates(f, info);
+	if (f->has_info || learn(f, info, &err))
 		return;
 	f->epoch = epoch;
 	f->rule_changes = fetcher->files.rule_changes;

@@ -61,6 +61,9 @@ struct file {
 	unsigned n_holders;
 	uint64_t epoch;
 	bool was_home; /* This worker is known to have been its home then. */
+	bool lacks_duplicate; /* see duplicates_note_request() */
+	unsigned n_duplicates;
+	struct duplicate *duplicates;
 	/* First source to try while making a replica; or 0. */
 	uint32_t replicate_from;
 	/* Relayed ranges are written to a local replica, as

@@ -30,13 +30,13 @@ enum {
 	TEXT_MAX = 8192, /* bytes of a path and a version */
 };
 
-/* Followed by struct rules if `has_rules`, the holders, the version and the
- * path. */
+/* Followed by struct rules if `has_rules`, the duplicates, the holders, the
+ * version and the path. */
 struct info {
 	uint64_t id, length, epoch;
 	uint32_t mount, generation;
 	uint16_t path_len, version_len;
-	uint8_t n_holders;
+	uint8_t n_holders, n_duplicates;
 	bool has_rules;
 };
 
@@ -112,6 +112,7 @@ bool info_cache_get(struct info_cache *c, uint64_t id, struct cached_info *out)
 {
 	struct info *i = info_find_valid(c, id);
 	const struct rules *rules;
+	const struct duplicate *duplicates;
 	const uint32_t *holders;
 	const char *text;
 
@@ -119,14 +120,16 @@ bool info_cache_get(struct info_cache *c, uint64_t id, struct cached_info *out)
 		return false;
 	record_cache_note_use(i);
 	rules = (const void *)(i + 1);
-	holders = (const void *)(rules + i->has_rules);
+	duplicates = (const void *)(rules + i->has_rules);
+	holders = (const void *)(duplicates + i->n_duplicates);
 	text = (const void *)(holders + i->n_holders);
 	*out = (struct cached_info){
 		.file = { .id = id,
 			  .mount = i->mount,
 			  .length = i->length,
 			  .version = { text, i->version_len },
-			  .path = { text + i->version_len, i->path_len } },
+			  .path = { text + i->version_len, i->path_len },
+			  .duplicates = { duplicates, i->n_duplicates } },
 		.holders = { holders, i->n_holders },
 		.epoch = i->epoch,
 	};
@@ -170,7 +173,8 @@ static bool info_may_be_kept(const struct info_cache *c,
 {
 	return f->version.len && f->path.len &&
 	       f->version.len + f->path.len <= TEXT_MAX && !f->staged.draft &&
-	       !f->changing && f->length <= c->env->block_size;
+	       f->duplicates.n <= FILE_DUPLICATES && !f->changing &&
+	       f->length <= c->env->block_size;
 }
 
 static void info_store(struct info_cache *c, const struct file_info *f,
@@ -178,13 +182,16 @@ static void info_store(struct info_cache *c, const struct file_info *f,
 {
 	const size_t rules_bytes = has_rules(&f->rules) * sizeof(f->rules);
 	const size_t holders_bytes = holders.n * sizeof(*holders.at);
+	const size_t duplicates_bytes =
+		f->duplicates.n * sizeof(*f->duplicates.at);
 	struct info *i;
 	char *to;
 
 	info_cache_invalidate(c, f->id);
 	i = record_cache_add(&c->infos,
-			     sizeof(*i) + rules_bytes + holders_bytes +
-				     f->version.len + f->path.len,
+			     sizeof(*i) + rules_bytes + duplicates_bytes +
+				     holders_bytes + f->version.len +
+				     f->path.len,
 			     true);
 	*i = (struct info){
 		.id = f->id,
@@ -195,9 +202,12 @@ static void info_store(struct info_cache *c, const struct file_info *f,
 		.path_len = (uint16_t)f->path.len,
 		.version_len = (uint16_t)f->version.len,
 		.n_holders = (uint8_t)holders.n,
+		.n_duplicates = (uint8_t)f->duplicates.n,
 		.has_rules = rules_bytes > 0,
 	};
 	to = mempcpy(i + 1, &f->rules, rules_bytes);
+	if (duplicates_bytes)
+		to = mempcpy(to, f->duplicates.at, duplicates_bytes);
 	if (holders_bytes)
 		to = mempcpy(to, holders.at, holders_bytes);
 	to = mempcpy(to, f->version.ptr, f->version.len);

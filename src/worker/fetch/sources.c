@@ -1,11 +1,12 @@
 /*
  * Finds the bytes of a range that this worker is fetching.
  *
- * The workers that may cache the range are tried one after another, and then
- * the storage.  Bytes from the storage reach readers as they arrive, and a
- * peer's only when complete.  A file that several hosts read at once tries a
- * chain broadcast first (broadcast_fetch.h).  For an unpersisted file, its
- * draft replaces the storage, and is tried first if it is on this worker.
+ * The workers that may cache the range are tried one after another, then those
+ * that may cache a duplicate (duplicates.h), and then the storage.  Bytes from
+ * the storage reach readers as they arrive, and a peer's only when complete.  A
+ * file that several hosts read at once tries a chain broadcast first
+ * (broadcast_fetch.h).  For an unpersisted file, its draft replaces the
+ * storage, and is tried first if it is on this worker.
  *
  * Failures:
  * - A peer fails: the next peer is tried, and then the storage.
@@ -33,6 +34,7 @@
 #include "runtime/timeout.h"
 #include "store/drafts.h"
 #include "worker/fetch/draft_reader.h"
+#include "worker/fetch/duplicates.h"
 #include "worker/fetch/fetcher.h"
 
 #define LOG_MODULE "worker"
@@ -52,6 +54,7 @@
 static void on_holders(struct file_wait *wait, int code, const struct err *err);
 static void source_next(struct fetch *fetch);
 static void on_peer(struct rpc_pending *p, int code, const void *reply);
+static bool source_read_store(struct fetch *fetch, uint64_t id);
 static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		     const struct err *err);
 static void on_ufs_progress(struct ufs_req *req, size_t n);
@@ -78,20 +81,25 @@ static void on_holders(struct file_wait *wait, int code ATTR_UNUSED,
 	source_next(container_of(wait, struct fetch, holders));
 }
 
-/* Returns the peer if this fetch may try it, or else NULL. */
-static struct peer *usable_peer(const struct fetcher *fetcher,
-				const struct fetch *fetch, uint32_t id)
+static struct peer *reachable_peer(const struct fetcher *fetcher,
+				   const struct fetch *fetch, uint32_t id)
 {
 	struct peer *p = peer_set_get_live(&fetcher->cluster->set, id);
-	unsigned i;
 
 	if (!p || id == fetcher->env->id || id == fetch->instead_of ||
 	    p->away || !peer_has_address(p))
 		return NULL;
-	for (i = 0; i < fetch->n_asked; i++)
+	return p;
+}
+
+/* Returns the peer if this fetch may try it, or else NULL. */
+static struct peer *usable_peer(const struct fetcher *fetcher,
+				const struct fetch *fetch, uint32_t id)
+{
+	for (unsigned i = 0; i < fetch->n_asked; i++)
 		if (fetch->asked[i] == id)
 			return NULL;
-	return p;
+	return reachable_peer(fetcher, fetch, id);
 }
 
 /* Returns the next worker that may have the range, or NULL.  The order is: the
@@ -122,18 +130,59 @@ static struct peer *next_peer(const struct fetcher *fetcher,
 	return p;
 }
 
+/* `id` is the file's, or a duplicate's. */
+static void source_read_peer(struct fetch *fetch, struct peer *peer,
+			     uint64_t id)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+	const struct read_request req = {
+		.id = id,
+		.offset = fetch->offset + fetch->got,
+		.len = (uint32_t)(fetch->len - fetch->got),
+		.epoch = fetcher->cluster->set.live.epoch,
+		.if_present = true,
+		.copy_for = id == fetch->file->id ? 0 : fetch->file->id,
+	};
+
+	fetch->state = FETCH_FROM_PEER;
+	fetch->asking = peer->id;
+	fetch->source = SOURCE_PEER;
+	fetch->peer = (struct rpc_pending){
+		.deadline_ms = loop_now_ms(fetcher->loop) + PEER_MS,
+		.data = fetch->buf + fetch->kept,
+		.data_len = req.len,
+		.lane = (uint32_t)(req.id + req.offset / FETCH_UNIT),
+	};
+	rpc_call(peer_rpc(peer), RPC_WORKER_METHOD(read), &fetch->peer, &req,
+		 on_peer);
+}
+
+/* Returns false if no duplicate is left to try. */
+static bool source_read_duplicate(struct fetch *fetch)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+	struct duplicate_place at;
+	struct peer *peer;
+
+	while (!fetch->cancelled && duplicates_next(fetch, &at)) {
+		if (at.worker == fetcher->env->id) {
+			duplicates_note_request(fetcher, at.id,
+						fetch->file->id);
+			if (source_read_store(fetch, at.id))
+				return true;
+		} else if ((peer = reachable_peer(fetcher, fetch, at.worker))) {
+			source_read_peer(fetch, peer, at.id);
+			return true;
+		}
+	}
+	return false;
+}
+
 /* Tries the next worker that may have the range.  If there is none, reads the
  * draft or the storage. */
 static void source_next(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
-	const struct read_request req = {
-		.id = fetch->file->id,
-		.offset = fetch->offset + fetch->got,
-		.len = (uint32_t)(fetch->len - fetch->got),
-		.epoch = fetcher->cluster->set.live.epoch,
-		.if_present = true,
-	};
 	const struct file *f = fetch->file;
 	struct store_draft_state st;
 	const bool is_here =
@@ -152,23 +201,15 @@ static void source_next(struct fetch *fetch)
 		source_read_draft(fetch);
 		return;
 	}
+	if (!peer && source_read_duplicate(fetch))
+		return;
 	if (!peer) {
 		fetch->source = SOURCE_UFS;
 		fetch->needs_storage = true;
 		source_read_storage(fetch);
 		return;
 	}
-	fetch->state = FETCH_FROM_PEER;
-	fetch->asking = peer->id;
-	fetch->source = SOURCE_PEER;
-	fetch->peer = (struct rpc_pending){
-		.deadline_ms = loop_now_ms(fetcher->loop) + PEER_MS,
-		.data = fetch->buf + fetch->kept,
-		.data_len = req.len,
-		.lane = (uint32_t)(req.id + req.offset / FETCH_UNIT),
-	};
-	rpc_call(peer_rpc(peer), RPC_WORKER_METHOD(read), &fetch->peer, &req,
-		 on_peer);
+	source_read_peer(fetch, peer, f->id);
 }
 
 void source_continue(struct fetch *fetch)
@@ -180,7 +221,7 @@ static void on_peer(struct rpc_pending *p, int code, const void *reply)
 {
 	struct fetch *fetch = container_of(p, struct fetch, peer);
 	const struct read_reply *r = reply;
-	const uint32_t worker = fetch->asked[fetch->n_asked - 1];
+	const uint32_t worker = fetch->asking;
 	struct file *f = fetch->file;
 	struct peer *peer = peer_set_get(&f->fetcher->cluster->set, worker);
 	unsigned i;
@@ -193,7 +234,7 @@ static void on_peer(struct rpc_pending *p, int code, const void *reply)
 	}
 	if (p->answered) {
 		/* A holder may have only some blocks of the file. */
-		for (i = 0; i < f->n_holders; i++)
+		for (i = 0; i < f->n_holders && !fetch->duplicate_step; i++)
 			if (f->holders[i].worker == worker)
 				f->holders[i].lacks =
 					fetch_block(fetch).index + 1;
@@ -638,35 +679,45 @@ static void on_own_store(struct store_req *req, ssize_t n)
 	struct fetch *fetch = container_of(req, struct fetch, fill);
 
 	fetch->state = FETCH_LOCATING;
-	if (n == (ssize_t)req->len)
-		fetch_arrived(fetch);
-	else
+	if (n != (ssize_t)req->len) {
 		source_next(fetch);
+		return;
+	}
+	if (req->file != fetch->file->id)
+		store_note_copied(fetch->file->fetcher->store, req->file,
+				  req->len);
+	fetch_arrived(fetch);
+}
+
+/* Returns false unless this worker caches the range under `id`. */
+static bool source_read_store(struct fetch *fetch, uint64_t id)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+
+	fetch->fill = (struct store_req){
+		.loop = fetcher->loop,
+		.file = id,
+		.offset = fetch->offset + fetch->kept,
+		.buf = fetch->buf + fetch->kept,
+		.len = fetch->len - fetch->kept,
+	};
+	if (store_present(fetcher->store, id, fetch->fill.offset,
+			  fetch->fill.len) < fetch->fill.len)
+		return false;
+	fetch->state = FETCH_FROM_DRAFT;
+	fetch->source = SOURCE_LOCAL;
+	store_read(fetcher->store, &fetch->fill, on_own_store);
+	return true;
 }
 
 /* Retries at the new location.  A local draft may have become the cached file
  * meanwhile. */
 static void source_retry(struct fetch *fetch)
 {
-	struct fetcher *fetcher = fetch->file->fetcher;
-
-	fetch->n_asked = 0;
+	fetch->n_asked = fetch->duplicate_step = 0;
 	fetch->tried.at_next = false;
-	fetch->fill = (struct store_req){
-		.loop = fetcher->loop,
-		.file = fetch->file->id,
-		.offset = fetch->offset + fetch->kept,
-		.buf = fetch->buf + fetch->kept,
-		.len = fetch->len - fetch->kept,
-	};
-	if (store_present(fetcher->store, fetch->file->id, fetch->fill.offset,
-			  fetch->fill.len) < fetch->fill.len) {
+	if (!source_read_store(fetch, fetch->file->id))
 		source_next(fetch);
-		return;
-	}
-	fetch->state = FETCH_FROM_DRAFT;
-	fetch->source = SOURCE_LOCAL;
-	store_read(fetcher->store, &fetch->fill, on_own_store);
 }
 
 /* Whether the block's home is out of reach, but may soon be back. */

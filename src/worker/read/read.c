@@ -27,6 +27,7 @@
 
 #include "base/mem.h"
 #include "runtime/metrics.h"
+#include "worker/fetch/duplicates.h"
 #include "worker/read/offer.h"
 #include "worker/read/reads.h"
 
@@ -89,6 +90,7 @@ struct read_call {
 	size_t len, done; /* bytes wanted, and those in `buf` */
 	uint32_t instead_of, near;
 	enum read_kind kind;
+	bool is_copy; /* a READ_IF_PRESENT for a duplicate of the file */
 	enum read_verifier verifier;
 	uint64_t bytes; /* its part of reads.bytes */
 
@@ -215,6 +217,9 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->len = req->len;
 	r->epoch = req->epoch;
 	r->kind = read_kind_of(req);
+	r->is_copy = r->kind == READ_IF_PRESENT && req->copy_for;
+	if (r->is_copy)
+		duplicates_note_request(reads->fetcher, r->id, req->copy_for);
 	r->verifier = read_verifier_of(call, req);
 	r->caller_role = rpc_call_peer(call)->role;
 	r->instead_of = req->instead_of;
@@ -421,6 +426,11 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 	const uint64_t end = all < fetch->end ? all : fetch->end;
 	const char *bytes;
 
+	/* The bytes may yet fail a check, or wait for the caller's fetches. */
+	if (r->is_copy && !fetch->complete) {
+		reader_fail(r, -ENOENT, NULL);
+		return false;
+	}
 	if (fetch->offset + fetch->got < end) {
 		r->fetched.done = on_fetched;
 		r->awaited = fetch;
@@ -435,10 +445,12 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 		return false;
 	}
 	bytes = fetch->buf + (at - fetch->offset);
-	fetch->use.read_ms = loop_now_ms(r->reads->loop);
+	if (!r->is_copy)
+		fetch->use.read_ms = loop_now_ms(r->reads->loop);
 	note_source(r, fetch);
 	if (r->done == 0 && end == all && fetch_send_begin(fetch)) {
-		fetch_note_delivery(fetch, end - at);
+		if (!r->is_copy)
+			fetch_note_delivery(fetch, end - at);
 		r->payload = PAYLOAD_FETCH;
 		r->sending = fetch;
 		reader_answer(r, bytes);
@@ -447,7 +459,8 @@ static bool read_fetch(struct read_call *r, struct fetch *fetch)
 	if (!r->buf.at && !reader_take_buffer(r, end == all))
 		return false;
 	memcpy(r->buf.at + r->done, bytes, end - at);
-	fetch_note_delivery(fetch, end - at);
+	if (!r->is_copy)
+		fetch_note_delivery(fetch, end - at);
 	r->done += end - at;
 	return true;
 }
@@ -795,6 +808,8 @@ static void reader_end(void *owner)
 	/* The home counts the opens of local replicas. */
 	if (r->caller_role != RPC_WORKER && !store_is_replica(r->id))
 		accounting_note_read(reads->fetcher, r->id, &r->accounted);
+	if (r->is_copy && r->accounted.bytes)
+		store_note_copied(reads->store, r->id, r->accounted.bytes);
 	if (r->payload == PAYLOAD_FETCH)
 		fetch_send_end(r->sending);
 	if (r->file)

@@ -330,7 +330,44 @@ static void a_full_cache_still_rewrites_its_index(void **state ATTR_UNUSED)
 	assert_true(totals().files > files - 50);
 }
 
-TEST_MAIN(TEST_WITH(use_survives_a_long_stop), TEST_WITH(use_survives_a_crash),
+static void a_copy_displaces_the_files_already_copied(void **state ATTR_UNUSED)
+{
+	unsigned n;
+
+	start_with(4 * MIB);
+	n = add(OLD, 20, STORE_FOR_READ);
+	pass_minutes(120);
+	choose(NEW, STORE_FOR_READ);
+	for (unsigned i = 0; i < n; i++) {
+		const unsigned k = (17 * i + 5) % n;
+
+		assert_true(is_complete(OLD + k));
+		store_note_copied(f.store, OLD + k, SIZE / 2);
+		store_note_copied(f.store, OLD + k, SIZE / 2);
+		assert_int_equal(fill(NEW + k, SIZE), SIZE);
+	}
+	assert_int_equal(cached(NEW), n);
+}
+
+static void copied_files_in_use_outlast_idle_ones(void **state ATTR_UNUSED)
+{
+	start_with(4 * MIB);
+	add(OLD, 10, STORE_FOR_READ);
+	pass_minutes(120);
+	choose(BUSY, STORE_FOR_READ);
+	f.mount = OLD;
+	for (unsigned i = 0; i < 5; i++) {
+		fill(BUSY + i, SIZE);
+		store_note_copied(f.store, BUSY + i, SIZE);
+	}
+	add(NEW, 20, STORE_FOR_READ);
+	assert_int_equal(cached(OLD), 0);
+	assert_int_equal(cached(BUSY), 5);
+}
+
+TEST_MAIN(TEST_WITH(a_copy_displaces_the_files_already_copied),
+	  TEST_WITH(copied_files_in_use_outlast_idle_ones),
+	  TEST_WITH(use_survives_a_long_stop), TEST_WITH(use_survives_a_crash),
 	  TEST_WITH(use_is_saved_in_several_batches),
 	  TEST_WITH(saves_write_at_a_limited_rate),
 	  TEST_WITH(lost_origins_are_learnt_at_the_next_use),

@@ -132,6 +132,9 @@ static void a_client_cannot_act_as_a_worker(void **state ATTR_UNUSED)
 	const struct read_request chain = { .id = 1,
 					    .asker = 2,
 					    .tickets = SHOWS(ticket) };
+	const struct read_request copy = { .id = 1,
+					   .copy_for = 2,
+					   .tickets = SHOWS(ticket) };
 	const struct read_request sent = { .id = 1,
 					   .sent = true,
 					   .tickets = SHOWS(ticket) };
@@ -142,6 +145,7 @@ static void a_client_cannot_act_as_a_worker(void **state ATTR_UNUSED)
 	struct read_reply reply;
 
 	assert_int_equal(CALL(read, &chain, &reply), -EACCES);
+	assert_int_equal(CALL(read, &copy, &reply), -EACCES);
 	assert_int_equal(CALL(read, &sent, &reply), -EACCES);
 	assert_int_equal(CALL(fetch_ahead, &stream, &ahead), -EACCES);
 	f.identity.role = RPC_WORKER;

@@ -470,7 +470,71 @@ static void a_home_that_is_gone_is_no_obstacle(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST_WITH(the_home_is_asked_before_under_storage),
+/* Makes `id` another name for the object of `of`. */
+static void put_duplicate(uint64_t id, uint64_t of)
+{
+	struct file_info info;
+
+	say_file(&info, of);
+	f.files[id] = f.files[of];
+	f.files[id].path = info.path.ptr;
+	f.files[id].duplicate.id = of;
+}
+
+static void a_duplicate_is_evicted_during_the_copy(void **state ATTR_UNUSED)
+{
+	uint64_t reads;
+
+	put_file(1, 9 * MIB);
+	read_file(1);
+	put_duplicate(2, 1);
+	reads = numbers()->reads;
+	assert_int_equal(read_some(2, 5 * MIB, KIB), KIB);
+	assert_int_equal(numbers()->reads, reads);
+	store_drop(f.nodes[0].store, 1);
+	assert_int_equal(read_file(2), 9 * MIB);
+	assert_int_equal(in_store(1), 0);
+}
+
+static void a_duplicate_in_flight_is_not_awaited(void **state ATTR_UNUSED)
+{
+	struct reading slow;
+	uint64_t id;
+
+	node_start(1);
+	f.epoch++;
+	run(3000);
+	files_at_home(&id, 1);
+	put_duplicate(N_FILES - 1, id);
+	fake_ufs_set(f.ufs, &(struct fake_ufs_faults){ .min_ms = 3000,
+						       .max_ms = 3000 });
+	read_begin(&slow, 1, id, 0, 100 * KIB);
+	run(10);
+	fake_ufs_set(f.ufs, &(struct fake_ufs_faults){ 0 });
+	assert_int_equal(read_file(N_FILES - 1), 100 * KIB);
+	run(4000);
+	read_end(&slow);
+}
+
+static void a_new_duplicate_costs_one_lookup(void **state ATTR_UNUSED)
+{
+	put_file(1, 100 * KIB);
+	read_file(1);
+	put_duplicate(2, 1);
+	f.files[1].duplicate.id = 2;
+	for (unsigned i = 0; i < 6; i++) {
+		assert_int_equal(read_file(2 - i % 2), 100 * KIB);
+		store_drop(f.nodes[0].store, 1 + i % 2);
+	}
+	assert_int_equal(numbers()->reads, 1);
+	/* The third lookup also prefetches the info of other files. */
+	assert_int_equal(f.files_asked, 3 + 1);
+}
+
+TEST_MAIN(TEST_WITH(a_duplicate_is_evicted_during_the_copy),
+	  TEST_WITH(a_duplicate_in_flight_is_not_awaited),
+	  TEST_WITH(a_new_duplicate_costs_one_lookup),
+	  TEST_WITH(the_home_is_asked_before_under_storage),
 	  TEST_WITH(what_the_home_before_has_is_not_fetched),
 	  TEST_WITH(who_holds_it_by_the_masters_word_is_asked),
 	  TEST_WITH(a_file_that_is_known_has_its_holders_of_each_set),

@@ -154,6 +154,8 @@ void say_file(struct file_info *out, uint64_t id)
 		.rules = f.files[id].rules,
 		.staged = f.files[id].staged,
 		.changing = f.files[id].changing,
+		.duplicates = { &f.files[id].duplicate,
+				f.files[id].duplicate.id != 0 },
 	};
 	if (f.files[id].path)
 		out->path = (schema_bytes){ f.files[id].path,

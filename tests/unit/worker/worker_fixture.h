@@ -82,6 +82,7 @@ struct fixture {
 		struct staged staged;
 		const char *path, *next_path; /* NULL: by its id; none */
 		bool changing;
+		struct duplicate duplicate; /* none if its id is 0 */
 	} files[N_FILES];
 
 	uint64_t let_go[8];
