@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 
 /* The first pieces are not indexed by region, so small files need no map. */
@@ -20,16 +21,6 @@
 #define WIDE_REGIONS 8
 /* pieces_hole_end() probes this many regions before it scans the whole map. */
 #define PROBED_REGIONS 4096
-
-static uint64_t min_u64(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
-static uint64_t max_u64(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
-}
 
 void piece_numbers_add(struct piece_numbers *list, uint32_t number)
 {
@@ -157,9 +148,9 @@ static void layers_add(struct layers *out, const struct piece *piece,
 			layer->flags |= PIECE_CLIPPED;
 		return;
 	}
-	layer->offset = max_u64(piece->offset, range.from);
+	layer->offset = most(piece->offset, range.from);
 	layer->len =
-		min_u64(piece->offset + piece->len, range.to) - layer->offset;
+		least(piece->offset + piece->len, range.to) - layer->offset;
 }
 
 /* Adds the layers of a range that is within one region, newest first. */
@@ -206,7 +197,7 @@ void pieces_find(const struct pieces *p, const struct view *view,
 	*out = (struct layers){ 0 };
 	while (range.from > offset) {
 		range.to = range.from;
-		range.from = max_u64((range.to - 1) / REGION * REGION, offset);
+		range.from = most((range.to - 1) / REGION * REGION, offset);
 		find_in_region(p, view, range, &gaps, out);
 	}
 	free(gaps.at);
@@ -225,20 +216,19 @@ uint64_t pieces_hole_end(const struct pieces *p, uint64_t offset)
 	uint64_t end = UINT64_MAX;
 	size_t i, at = 0;
 
-	for (i = 0; i < min_u64(p->n, UNINDEXED_PIECES); i++) {
+	for (i = 0; i < least(p->n, UNINDEXED_PIECES); i++) {
 		piece = &p->at[i];
 		if (piece->kind == STORE_WRITE &&
 		    piece->offset + piece->len > offset)
-			end = min_u64(end, piece->offset);
+			end = least(end, piece->offset);
 	}
 	for (i = 0; p->regions.used > PROBED_REGIONS && i < PROBED_REGIONS; i++)
 		if (map_get(&p->regions, region + i))
-			return max_u64(min_u64(end, (region + i) * REGION),
-				       offset);
+			return most(least(end, (region + i) * REGION), offset);
 	while (end > offset && (slot = map_next(&p->regions, &at)))
 		if (slot->key >= region)
-			end = min_u64(end, slot->key * REGION);
-	return max_u64(end, offset);
+			end = least(end, slot->key * REGION);
+	return most(end, offset);
 }
 
 uint64_t pieces_max_bytes(const struct pieces *p)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -54,22 +55,6 @@ struct access_run {
 	unsigned evidence;
 	bool backward;
 };
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
-static uint64_t most(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
-}
-
-/* Returns by how much `a` exceeds `b`. */
-static uint64_t excess(uint64_t a, uint64_t b)
-{
-	return a - least(a, b);
-}
 
 static bool is_named_like_weights(const char *name)
 {

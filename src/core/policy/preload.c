@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 
 #define ORDER_WINDOW 16 /* moves; 15 in 17 random ones stay inside the last */
@@ -12,11 +13,6 @@
 #define RUNS_MIN (PRELOAD_MISSES / 2)
 /* Bounds the survey of a tree of directories and tiny files. */
 #define ENTRIES_PER_MISS (UINT64_C(8) * PRELOAD_COVERAGE)
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
 
 /* Nodes. */
 

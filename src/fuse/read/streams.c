@@ -14,6 +14,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/map.h"
 #include "base/mem.h"
 #include "core/policy/access_pattern.h"
@@ -78,22 +79,6 @@ struct stream_chunk {
 	struct list waiting; /* struct stream_read */
 	struct loops_read remote; /* has the buffer */
 };
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
-static uint64_t most(uint64_t a, uint64_t b)
-{
-	return a > b ? a : b;
-}
-
-/* Returns by how much `a` exceeds `b`. */
-static uint64_t excess(uint64_t a, uint64_t b)
-{
-	return a - least(a, b);
-}
 
 /* ---- chunks ---- */
 

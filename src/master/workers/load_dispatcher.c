@@ -15,6 +15,7 @@
  * epoch is checked when it reaches the head of its queue, and its file is
  * placed again only if its workers have changed.
  */
+#include "base/amount.h"
 #include "master/workers/load_queue.h"
 
 #include <assert.h>
@@ -45,11 +46,6 @@ static void load_turn(struct task *t);
 static uint64_t at_least_one(uint64_t n)
 {
 	return n ? n : 1;
-}
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
 }
 
 struct namespace *load_tree(const struct load_dispatcher *d)

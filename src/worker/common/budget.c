@@ -2,6 +2,7 @@
 
 #include "worker/common/budget.h"
 
+#include "base/amount.h"
 #include "runtime/buffer.h"
 #include "runtime/memory.h"
 #include "runtime/metrics.h"
@@ -9,11 +10,6 @@
 #define MIB (UINT64_C(1) << 20)
 
 #define READS_LEAST (16 * MIB) /* the size of the largest read */
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
 
 void budget_open(struct budget *budget, uint64_t memory,
 		 const struct fetch_limits *limits)

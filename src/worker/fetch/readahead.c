@@ -9,6 +9,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/amount.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
@@ -29,11 +30,6 @@ struct file_pattern {
 	struct file_family *family;
 	struct access_pattern access;
 };
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
 
 /* ---- patterns ---- */
 

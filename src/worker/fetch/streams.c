@@ -19,6 +19,7 @@
 
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
 
@@ -72,17 +73,6 @@ struct stream_hold {
 	struct list link;
 	struct fetch *fetch;
 };
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
-/* Returns by how much `a` exceeds `b`. */
-static uint64_t excess(uint64_t a, uint64_t b)
-{
-	return a - least(a, b);
-}
 
 static bool stream_is_backward(const struct readahead_stream *s)
 {

@@ -15,14 +15,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/amount.h"
 #include "worker/write/spill_state.h"
 
 #define EDITS_PAGE 1024
-
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
 
 /* Returns the offset before which bytes can no longer be changed. */
 static uint64_t spill_released(const struct spill *s)
