@@ -11,6 +11,7 @@ check_PROGRAMS += %D%/test_sim_net
 check_PROGRAMS += %D%/test_process
 %C%_test_process_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_bulk
+%C%_test_bulk_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=uv_now,--wrap=connection_detach
 %C%_test_bulk_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_tls
 %C%_test_tls_LDADD = libtest.a $(RPC_LIBS) $(CMOCKA_LIBS)

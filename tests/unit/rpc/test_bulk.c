@@ -66,6 +66,25 @@ static struct fixture {
 	atomic_bool let_go;
 } f;
 
+static _Atomic uint64_t skipped_ms; /* on the clocks of all loops */
+static atomic_uint detached;        /* connections that have left a loop */
+
+uint64_t __real_uv_now(const void *loop);
+uint64_t __wrap_uv_now(const void *loop);
+void __real_connection_detach(void *c);
+void __wrap_connection_detach(void *c);
+
+uint64_t __wrap_uv_now(const void *loop)
+{
+	return __real_uv_now(loop) + skipped_ms;
+}
+
+void __wrap_connection_detach(void *c)
+{
+	__real_connection_detach(c);
+	detached++;
+}
+
 static void on_resume(struct task *t)
 {
 	rpc_offer_resume(&container_of(t, struct served, resume)->offer);
@@ -486,14 +505,15 @@ static void a_full_session_is_read_no_further(void **state ATTR_UNUSED)
 {
 	struct rpc_pair *p = &f.pair;
 
+	detached = 0;
 	start_away();
 	for (int i = 0; i < 5 * CALLS_MAX; i++)
 		ask(p->client, i < CALLS_MAX ? KEPT : MISSING, 0);
 	rpc_pair_run(p, &f.n_kept, CALLS_MAX);
-	const uint64_t recalled_ms = loop_now_ms(p->server_loop) + 1300;
-
-	while (loop_now_ms(p->server_loop) < recalled_ms)
+	skipped_ms += 1000;  /* IDLE_MS of spread.c */
+	while (detached < 2) /* to the host, and back */
 		rpc_pair_settle(p);
+	rpc_pair_settle(p);
 	assert_int_equal(f.failed, 0);
 	while (f.n_kept)
 		rpc_reply_data(f.kept[--f.n_kept], &(struct read_reply){ 0 },

@@ -83,7 +83,8 @@ check_PROGRAMS += \
 %C%_s3_test_xml_repair_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_write_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_spread_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
-%C%_test_ufs_spread_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=clock_gettime
+%C%_test_ufs_spread_LDFLAGS = $(AM_LDFLAGS) \
+	-Wl,--wrap=clock_gettime,--wrap=uv_now
 %C%_test_ufs_parts_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_option_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_web_test_ufs_web_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

@@ -12,6 +12,7 @@
 #include "ufs/ufs_spread.h"
 
 enum { LOOPS = 3, READS = 12 };
+enum { SAMPLE_MS = 100 }; /* as in loop_pool.c */
 
 #define HEAD                                                            \
 	"HTTP/1.1 206 Partial\r\nContent-Length: 10\r\nETag: \"v\"\r\n" \
@@ -41,6 +42,16 @@ static struct fixture {
 	atomic_uint owner_s, others_s;
 	unsigned owner_percent; /* a constant load, instead of `owner_s` */
 } f;
+
+static _Atomic uint64_t skipped_ms; /* on the clocks of all loops */
+
+uint64_t __real_uv_now(const void *loop);
+uint64_t __wrap_uv_now(const void *loop);
+
+uint64_t __wrap_uv_now(const void *loop)
+{
+	return __real_uv_now(loop) + skipped_ms;
+}
 
 int __real_clock_gettime(clockid_t clock, struct timespec *t);
 int __wrap_clock_gettime(clockid_t clock, struct timespec *t);
@@ -320,11 +331,10 @@ static void a_read_is_declined_after_its_first_bytes(void **state ATTR_UNUSED)
 /* Returns how many different loops get jobs after the next sample. */
 static unsigned loops_in_use(void)
 {
-	const uint64_t sample_ms = loop_now_ms(f.loop) + 100;
 	struct loop *loops[READS];
 	unsigned n = 0;
 
-	RUN_UNTIL(loop_now_ms(f.loop) >= sample_ms);
+	skipped_ms += SAMPLE_MS;
 	for (unsigned i = 0; i < READS; i++) {
 		loops[i] = loop_pool_begin_job(f.loops, false);
 		if (loops[i] && !n && i && loops[i] == loops[0])
@@ -352,7 +362,6 @@ static void the_number_of_loops_follows_the_load(void **state ATTR_UNUSED)
 
 static void an_overloaded_loop_sheds_jobs(void **state ATTR_UNUSED)
 {
-	const uint64_t sample_ms = loop_now_ms(f.loop) + 100;
 	struct loop *first;
 	unsigned shed = 0;
 
@@ -360,15 +369,14 @@ static void an_overloaded_loop_sheds_jobs(void **state ATTR_UNUSED)
 	f.loops = loop_pool_new(f.loop, &(struct loop_pool_options){
 						.name = "data", .most = 2 });
 	f.owner_s += 1000;
-	RUN_UNTIL(loop_now_ms(f.loop) >= sample_ms);
+	skipped_ms += SAMPLE_MS;
 	first = loop_pool_begin_job(f.loops, false);
 	for (unsigned i = 1; i < 9; i++)
 		assert_ptr_equal(loop_pool_begin_job(f.loops, false), first);
 	assert_false(loop_pool_sheds_job(f.loops, first));
-	const uint64_t next_ms = loop_now_ms(f.loop) + 100;
 
 	f.others_s += 1000;
-	RUN_UNTIL(loop_now_ms(f.loop) >= next_ms);
+	skipped_ms += SAMPLE_MS;
 	for (; loop_pool_sheds_job(f.loops, first); shed++) {
 		loop_pool_end_job(f.loops, first);
 		assert_ptr_not_equal(loop_pool_begin_job(f.loops, false),
@@ -380,14 +388,13 @@ static void an_overloaded_loop_sheds_jobs(void **state ATTR_UNUSED)
 /* Returns whether the owner hands over a job at this load. */
 static bool hands_over(unsigned percent, bool is_long)
 {
-	const uint64_t sample_ms = loop_now_ms(f.loop) + 100;
 	struct loop_pool *pool;
 	bool handed;
 
 	f.owner_percent = percent;
 	pool = loop_pool_new(f.loop, &(struct loop_pool_options){
 					     .name = "fetch", .most = LOOPS });
-	RUN_UNTIL(loop_now_ms(f.loop) >= sample_ms);
+	skipped_ms += SAMPLE_MS;
 	handed = loop_pool_begin_job(pool, is_long) != NULL;
 	loop_pool_stop(pool);
 	loop_pool_free(pool);
