@@ -106,11 +106,17 @@ class Library:
         self.so.acached_list_close(at)
         return found
 
-    def read_many(self, paths):
-        """The bytes of each file, or its negative errno."""
+    def read_many(self, paths, ranges=None):
+        """The bytes of each file, or its negative errno.  `ranges` has a
+        (start, end) for each."""
         items = (Item * len(paths))(*[Item(path=p.encode()) for p in paths])
-        failed = self.must(self.so.acached_read_many(
-            self.handle, items, c.c_size_t(c.sizeof(Item)),
+        read, more = self.so.acached_read_many, []
+        if ranges:
+            read = self.so.acached_read_ranges
+            read.restype = c.c_int64
+            more = [(c.c_int64 * 2 * len(ranges))(*ranges)]
+        failed = self.must(read(
+            self.handle, items, c.c_size_t(c.sizeof(Item)), *more,
             c.c_size_t(len(paths))))
         found = [i.error or c.string_at(i.buf, i.length) if i.length else
                  i.error or b"" for i in items]

@@ -239,6 +239,20 @@ def test_bytes_are_read_into_the_buffer_of_the_caller(served, opened):
                                               -errno.ENOBUFS)
 
 
+def test_ranges_are_clipped_like_slices(served, opened):
+    lib = opened()
+    want = os.urandom(300000)
+    served.bucket.put("ranges", want)
+    bounds = (-1 << 63, -300001, -7, 0, 1, 131073, 300000, (1 << 63) - 1)
+    ranges = [(start, end) for start in bounds for end in bounds]
+    for _ in range(2):  # uncached, then cached
+        assert lib.read_many(["/s3/ranges"] * len(ranges), ranges) == [
+            want[start:end] for start, end in ranges]
+    assert lib.read_many(["/s3/none", "/s3", "relative", "/s3/ranges"],
+                         [(0, 0), (0, 1), (1, 2), (2, 5)]) == [
+        -errno.ENOENT, -errno.EISDIR, -errno.EINVAL, want[2:5]]
+
+
 def test_unknown_fields_set_by_a_newer_program_are_refused(installed, workdir):
     """Ignoring them could return other bytes than the program requested."""
     class Newer(ctypes.Structure):
