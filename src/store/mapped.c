@@ -97,3 +97,16 @@ bool store_is_mapped(struct store *s, uint64_t file, unsigned closed_grants)
 	dir_reap(d, &gone);
 	return mapped;
 }
+
+static ssize_t mapped_work(struct task *t)
+{
+	const struct store_req *req = container_of(t, struct store_req, task);
+
+	return store_is_mapped(req->store, req->file, 0);
+}
+
+void store_check_mapped(struct store *s, struct store_req *req,
+			store_done_fn done)
+{
+	store_submit(s, req, mapped_work, done);
+}

@@ -11,3 +11,7 @@
  * that cannot be known: the file has other grants, or
  * its file system has no leases. */
 bool store_is_mapped(struct store *s, uint64_t file, unsigned closed_grants);
+/* The same on a disk thread, for a file without grants, whose inode may have
+ * left memory.  The result is positive if `req->file` is mapped. */
+void store_check_mapped(struct store *s, struct store_req *req,
+			store_done_fn done);

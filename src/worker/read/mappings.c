@@ -2,11 +2,10 @@
 
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "store/mapped.h"
 #include "worker/read/reads.h"
-
-#define CHECK_BATCH 64 /* files per loop iteration */
 
 struct mapping {
 	struct list link; /* in mappings.all */
@@ -29,21 +28,22 @@ static void mappings_schedule(struct reads *reads)
 	const uint64_t now_ms = loop_now_ms(reads->loop);
 	uint64_t due_ms;
 
-	if (list_empty(&m->all))
+	if (m->checking || list_empty(&m->all))
 		return;
 	due_ms = list_entry(m->all.next, struct mapping, link)->due_ms;
 	loop_timer_stop(&m->timer);
-	loop_timer_start(reads->loop, &m->timer,
-			 due_ms > now_ms ? due_ms - now_ms : 1,
+	loop_timer_start(reads->loop, &m->timer, excess(due_ms, now_ms),
 			 mappings_on_timer);
 }
 
 void mappings_check_later(struct reads *reads, uint64_t id)
 {
 	struct mappings *m = &reads->mappings;
+	struct store_file_state st;
 	struct mapping *file;
 
-	if (map_get(&m->by_id, id))
+	if (map_get(&m->by_id, id) || store_file_state(reads->store, id, &st) ||
+	    st.size < STORE_MAPPED_MIN)
 		return;
 	file = mem_alloc(sizeof(*file));
 	file->id = id;
@@ -67,24 +67,32 @@ void mappings_check(struct reads *reads, uint64_t id)
 }
 
 /* A file that has been granted again leaves the list until its release. */
+static void mappings_on_checked(struct store_req *req, ssize_t mapped)
+{
+	struct reads *reads = container_of(req, struct reads, mappings.check);
+
+	reads->mappings.checking = false;
+	if (mapped > 0 && !reads->env->drained)
+		mappings_note_use(reads, req->file);
+	mappings_schedule(reads);
+	env_release(reads->env);
+}
+
 static void mappings_on_timer(struct timer *t)
 {
 	struct reads *reads = container_of(t, struct reads, mappings.timer);
 	struct mappings *m = &reads->mappings;
 	struct mapping *file;
 
-	for (unsigned i = 0; i < CHECK_BATCH && !list_empty(&m->all); i++) {
-		file = list_entry(m->all.next, struct mapping, link);
-		if (file->due_ms > loop_now_ms(reads->loop))
-			break;
-		list_remove(&file->link);
-		map_remove(&m->by_id, file->id);
-		if (!reads->env->drained &&
-		    store_is_mapped(reads->store, file->id, 0))
-			mappings_note_use(reads, file->id);
-		free(file);
-	}
-	mappings_schedule(reads);
+	if (reads->env->drained)
+		return;
+	file = list_entry(list_pop_front(&m->all), struct mapping, link);
+	map_remove(&m->by_id, file->id);
+	m->check = (struct store_req){ .loop = reads->loop, .file = file->id };
+	free(file);
+	m->checking = true;
+	env_hold(reads->env);
+	store_check_mapped(reads->store, &m->check, mappings_on_checked);
 }
 
 void mappings_close(struct mappings *m)

@@ -12,18 +12,22 @@
 
 #include "base/map.h"
 #include "runtime/loop.h"
+#include "store/store.h"
 
 struct reads;
 
 struct mappings {
 	struct map by_id;
 	struct list all;    /* ordered by the time of the next check */
-	struct timer timer; /* runs while `all` is not empty */
+	struct timer timer; /* runs between checks */
+	struct store_req check;
+	bool checking;
 };
 
 void mappings_init(struct mappings *m);
 /* A client has closed a granted descriptor.  Call it before store_release(),
- * which allows eviction.  `id` is the file's id in the store. */
+ * which allows eviction.  `id` is the file's id in the store.  The inode is
+ * still in memory, so this waits for no disk. */
 void mappings_check(struct reads *reads, uint64_t id);
 /* The same for a client that has disconnected, and may not have closed its
  * descriptor yet. */

@@ -117,10 +117,12 @@ static void send_reply(struct rpc_call *call, struct open_reply *reply, int fd)
 }
 
 static void answer(struct reads *reads, struct rpc_call *call, uint64_t id,
-		   struct open_reply *reply, int fd)
+		   struct open_reply *reply, int fd, bool late)
 {
-	/* The client reports this open to the home, which counts it. */
-	if (reply->replica) {
+	if (late && fd >= 0 && !reply->replica)
+		accounting_note_late_grant(reads->fetcher, id);
+	/* The client reports a replica's open to the home, which counts it. */
+	if (late || reply->replica) {
 		send_reply(call, reply, fd);
 		return;
 	}
@@ -142,7 +144,7 @@ struct checker {
 	struct open_reply reply;
 	struct store_req store;
 	struct store_range open_range;
-	bool cancelled;
+	bool late, cancelled;
 };
 
 static void on_check_cancel(void *owner)
@@ -166,19 +168,20 @@ static void on_checked(struct store_req *req, ssize_t n)
 	if (n >= 0 && !c->cancelled && !reads->env->drained)
 		fd = grant_take(reads, rpc_call_session(c->call), req->file,
 				true);
-	answer(reads, c->call, req->file, &c->reply, fd);
+	answer(reads, c->call, req->file, &c->reply, fd, c->late);
 	free(c);
 	env_release(reads->env);
 }
 
 /* Opens the file on a disk thread, and verifies its first `len` bytes. */
 static void check_first(struct reads *reads, struct rpc_call *call, uint64_t id,
-			uint64_t len, const struct open_reply *reply)
+			uint64_t len, const struct open_reply *reply, bool late)
 {
 	struct checker *c = mem_alloc(sizeof(*c));
 
 	c->reads = reads;
 	c->call = call;
+	c->late = late;
 	c->reply = *reply;
 	c->reply.copies.n = 0; /* the caller's */
 	c->store.loop = reads->loop;
@@ -189,22 +192,23 @@ static void check_first(struct reads *reads, struct rpc_call *call, uint64_t id,
 	store_open_range(reads->store, &c->store, &c->open_range, on_checked);
 }
 
-/* `id` is the file's id in the store. */
+/* `id` is the file's id in the store.  A `late` call is not counted as an open.
+ */
 static void open_stored(struct reads *reads, struct rpc_call *call, uint64_t id,
 			bool grant, const struct store_file_state *st,
-			struct open_reply *reply)
+			struct open_reply *reply, bool late)
 {
 	/* The store verifies such a file in the background. */
-	const bool later = !st->verified && st->size > CHECK_MAX;
+	const bool scrubbed = !st->verified && st->size > CHECK_MAX;
 	int fd = -1;
 
 	if (st->complete && grant && rpc_call_peer(call)->local)
-		fd = grant_take(reads, rpc_call_session(call), id, later);
-	if (fd == -EAGAIN && !later)
-		check_first(reads, call, id, st->verified ? 0 : st->size,
-			    reply);
+		fd = grant_take(reads, rpc_call_session(call), id, scrubbed);
+	if (fd == -EAGAIN && !scrubbed)
+		check_first(reads, call, id, st->verified ? 0 : st->size, reply,
+			    late);
 	else
-		answer(reads, call, id, reply, fd);
+		answer(reads, call, id, reply, fd, late);
 }
 
 static void open_here(struct reads *reads, struct rpc_call *call,
@@ -223,7 +227,7 @@ static void open_here(struct reads *reads, struct rpc_call *call,
 					    req->near, copies) },
 	};
 
-	open_stored(reads, call, req->id, req->grant, st, &reply);
+	open_stored(reads, call, req->id, req->grant, st, &reply, false);
 }
 
 /* ---- local replicas ---- */
@@ -251,7 +255,8 @@ static void on_replica(struct local_open *open, enum local_replica result)
 
 	if (result == LOCAL_REPLICA_PRESENT &&
 	    !store_file_state(o->reads->store, o->id, &st))
-		open_stored(o->reads, o->call, o->id, o->grant, &st, &reply);
+		open_stored(o->reads, o->call, o->id, o->grant, &st, &reply,
+			    false);
 	else
 		rpc_reply(o->call, &reply);
 	free(o);
@@ -271,20 +276,17 @@ static void open_replica(struct reads *reads, struct rpc_call *call,
 }
 
 /* For somebody who has it open: the descriptor, if it can be had by now. */
-static void grant_late(struct reads *reads, struct rpc_call *call, uint64_t id)
+static void grant_late(struct reads *reads, struct rpc_call *call, uint64_t id,
+		       struct store_file_state st)
 {
-	struct rpc_session *session = rpc_call_session(call);
-	const bool local = rpc_call_peer(call)->local;
 	struct open_reply reply = { 0 };
-	int fd = local ? grant_take(reads, session, id, true) : -1;
 
-	if (fd >= 0)
-		accounting_note_late_grant(reads->fetcher, id);
-	if (local && fd < 0 && reads->replicas->local_enabled) {
-		fd = grant_take(reads, session, store_replica_id(id), true);
+	if (!st.complete && reads->replicas->local_enabled &&
+	    !store_file_state(reads->store, store_replica_id(id), &st)) {
+		id = store_replica_id(id);
 		reply.replica = LOCAL_REPLICA_PRESENT;
 	}
-	send_reply(call, &reply, fd);
+	open_stored(reads, call, id, true, &st, &reply, true);
 }
 
 static void note_open(struct reads *reads, uint64_t id,
@@ -320,7 +322,7 @@ void serve_open(struct reads *reads, struct rpc_call *call,
 		return;
 	}
 	if (req->again) {
-		grant_late(reads, call, req->id);
+		grant_late(reads, call, req->id, st);
 		return;
 	}
 	if (req->replica && !st.complete) {
