@@ -82,6 +82,7 @@ static int open_path(struct dir *d, struct err *err)
 	set_flags(d);
 	d->in_memory = medium_is_memory(d->fd);
 	d->reads_direct = medium_suits_direct_reads(d->fd);
+	d->streams.window = medium_read_ahead(d->fd);
 	if (d->tier == TIER_AUTO)
 		d->tier = medium_tier(d->fd);
 	return take_lock(d, err);

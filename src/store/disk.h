@@ -160,6 +160,18 @@ struct recency {
 	struct timer timer; /* of the store's loop */
 };
 
+/* The latest sequential readers of a directory: residency.c. */
+struct disk_streams {
+	uint64_t window; /* see medium_read_ahead() */
+
+	/* Protected by store->mutex. */
+	struct disk_stream {
+		uint64_t file, end;
+	} at[4];
+	unsigned next;          /* to be replaced */
+	_Atomic uint64_t bytes; /* that they read; halved by any other read */
+};
+
 enum service {
 	IN_SERVICE,
 	NO_FILLS, /* the disk is full: what is there is still read */
@@ -187,6 +199,7 @@ struct dir {
 	struct evictor *evictor;
 	struct evictor *replicas; /* of the local replicas; always `retain` */
 	atomic_bool may_not_wait; /* RWF_NOWAIT works here, as far as known */
+	struct disk_streams streams;
 	struct chore *reaper, *checker, *measurer, *saver;
 	struct mover *mover; /* of what comes up to it, and goes down from */
 
@@ -553,6 +566,10 @@ enum residency residency_of(const struct entry *e, int fd, uint64_t offset,
 /* Records that a range is about to be read from the disk.  Returns whether it
  * should enter the page cache. */
 bool residency_admits(struct entry *e, uint64_t offset, uint64_t len);
+/* Records any read, also one from memory. */
+void residency_note_read_locked(struct entry *e, uint64_t offset, uint64_t len);
+/* Whether the disk needs the kernel's read-ahead to stay busy. */
+bool residency_wants_read_ahead(const struct dir *d);
 
 /* read_pages.c: reads `len` present bytes of `req` from `fd`, whose flags it
  * may change.  Returns 0, -ENODATA if the file is damaged at *bad, or -errno.

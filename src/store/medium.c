@@ -3,6 +3,7 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
 #include <sys/vfs.h>
@@ -27,34 +28,38 @@ bool medium_suits_direct_reads(int dir_fd)
 		fs.f_type == BTRFS_SUPER_MAGIC);
 }
 
-/* The first byte of a file of /sys about the device; 0: there is none. */
-static char attribute(dev_t device, const char *name)
+/* Returns a number from the queue of the directory's device, or 0. */
+static uint64_t medium_queue_value(int dir_fd, const char *name)
 {
-	char path[80], byte = 0;
-	int fd;
+	char path[80], text[24] = "";
+	struct stat st;
+	int fd = -1;
 
-	snprintf(path, sizeof(path), "/sys/dev/block/%u:%u/%s", major(device),
-		 minor(device), name);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fstat(dir_fd, &st) < 0)
+		return 0;
+	/* A partition has the queue of its disk. */
+	for (int up = 0; up < 2 && fd < 0; up++) {
+		snprintf(path, sizeof(path), "/sys/dev/block/%u:%u/%squeue/%s",
+			 major(st.st_dev), minor(st.st_dev), up ? "../" : "",
+			 name);
+		fd = open(path, O_RDONLY | O_CLOEXEC);
+	}
 	if (fd < 0)
 		return 0;
-	if (read(fd, &byte, 1) != 1)
-		byte = 0;
+	if (read(fd, text, sizeof(text) - 1) < 0)
+		text[0] = '\0';
 	close(fd);
-	return byte;
+	return strtoull(text, NULL, 10);
+}
+
+uint64_t medium_read_ahead(int dir_fd)
+{
+	return medium_queue_value(dir_fd, "read_ahead_kb") << 10;
 }
 
 enum tier medium_tier(int dir_fd)
 {
-	struct stat st;
-	char rotational;
-
 	if (medium_is_memory(dir_fd))
 		return TIER_MEMORY;
-	if (fstat(dir_fd, &st) < 0)
-		return TIER_SSD;
-	rotational = attribute(st.st_dev, "queue/rotational");
-	if (!rotational) /* a partition has its disk's */
-		rotational = attribute(st.st_dev, "../queue/rotational");
-	return rotational == '1' ? TIER_HDD : TIER_SSD;
+	return medium_queue_value(dir_fd, "rotational") ? TIER_HDD : TIER_SSD;
 }

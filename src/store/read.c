@@ -32,6 +32,7 @@ struct entry *store_use(struct store *s, const struct store_req *req,
 	if (e) {
 		e->users++;
 		*verified = e->verified;
+		residency_note_read_locked(e, req->offset, *len);
 	}
 	mutex_unlock(&s->mutex);
 	return e;

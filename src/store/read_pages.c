@@ -139,7 +139,8 @@ int read_pages(struct entry *e, int fd, const struct store_req *req, size_t len,
 	};
 	const uint64_t span = r.to - r.from;
 	const enum residency residency = residency_of(e, fd, r.from, span);
-	const bool direct = residency == NOT_RESIDENT &&
+	const bool ahead = residency_wants_read_ahead(e->dir);
+	const bool direct = residency == NOT_RESIDENT && !ahead &&
 			    !residency_admits(e, r.offset, len);
 	int rv = 0;
 
@@ -148,7 +149,8 @@ int read_pages(struct entry *e, int fd, const struct store_req *req, size_t len,
 		atomic_fetch_add(&e->dir->store->disk_traffic, len);
 	page_read_divide(&r, direct ? DISK_UNIT : 1);
 	if (!direct || !page_read_direct(&r, fd)) {
-		if (residency != RESIDENT)
+		/* The advice keeps the kernel from reading further. */
+		if (residency != RESIDENT && !ahead)
 			(void)posix_fadvise(fd, (off_t)r.from, (off_t)span,
 					    POSIX_FADV_WILLNEED);
 		rv = page_read_buffered(&r, fd, bad);

@@ -9,12 +9,17 @@
  *
  * The clock is that traffic.  A stamp is one byte of it, so 2 % of the old
  * stamps look recent.  That costs a buffered read.
+ *
+ * O_DIRECT has no read-ahead, so a few streams would leave the disk idle
+ * between their requests.  While a disk with a large read-ahead window serves
+ * nothing else, it is read through the page cache.  CPU time is not scarce
+ * then.
  */
 
 #include <errno.h>
 #include <fcntl.h>
-#include <sys/param.h>
 
+#include "base/amount.h"
 #include "runtime/kernel.h"
 #include "runtime/page_cache.h"
 #include "runtime/syscalls.h"
@@ -23,6 +28,9 @@
 enum {
 	TICKS_PER_MEMORY = 4,
 	STAMPS = 255, /* 0 means never. */
+	LARGE_WINDOW = 1 << 20,
+	STREAM_REORDER = 8 << 20, /* A stream's reads are this near its end. */
+	STREAMS_ALONE = 16 << 20, /* more than one of many sends in a burst */
 };
 
 static uint8_t residency_now(const struct store *s)
@@ -85,7 +93,7 @@ bool residency_admits(struct entry *e, uint64_t offset, uint64_t len)
 {
 	/* A page that two consecutive reads share counts for the first. */
 	const uint64_t end = entry_pages(offset + len),
-		       first = MIN(entry_pages(offset), end - 1);
+		       first = least(entry_pages(offset), end - 1);
 	struct store *s = e->dir->store;
 	const uint8_t now = residency_now(s);
 	atomic_uchar *stamps = entry_stamps(e);
@@ -97,4 +105,33 @@ bool residency_admits(struct entry *e, uint64_t offset, uint64_t len)
 	for (uint64_t page = first; page < end; page++)
 		atomic_store(&stamps[page], reused ? 0 : now);
 	return reused;
+}
+
+/* ---- streams ---- */
+
+void residency_note_read_locked(struct entry *e, uint64_t offset, uint64_t len)
+{
+	struct disk_streams *all = &e->dir->streams;
+	const uint64_t end = offset + len;
+	struct disk_stream *s;
+
+	if (all->window < LARGE_WINDOW)
+		return;
+	for (s = all->at; s < all->at + ARRAY_SIZE(all->at); s++) {
+		if (s->file != e->node.id || offset > s->end + STREAM_REORDER ||
+		    end + STREAM_REORDER < s->end)
+			continue;
+		all->bytes = least(all->bytes + least(len, excess(end, s->end)),
+				   4 * STREAMS_ALONE);
+		s->end = most(s->end, end);
+		return;
+	}
+	all->at[all->next++ % ARRAY_SIZE(all->at)] =
+		(struct disk_stream){ e->node.id, end };
+	all->bytes /= 2;
+}
+
+bool residency_wants_read_ahead(const struct dir *d)
+{
+	return d->streams.bytes >= STREAMS_ALONE;
 }

@@ -56,7 +56,7 @@ class SlowDisk:
         name = run("losetup", "--find", "--show", "--direct-io=on", self.file)
         self.device = open(name, "rb", buffering=0)
         run("losetup", "--detach", name)  # once its last user has gone
-        run("blockdev", "--setra", "256", name)
+        self.set_read_ahead(MIB // 8)
         self.mount()
         return self
 
@@ -70,6 +70,9 @@ class SlowDisk:
 
     def mount(self):
         run("mount", "-onoinit_itable", self.device.name, self.top)
+
+    def set_read_ahead(self, size):
+        run("blockdev", "--setra", str(size // 512), self.device.name)
 
     def forget(self):
         """Drops its data and inodes from memory.  No file may be open."""

@@ -2,13 +2,14 @@
 
 import concurrent.futures
 import glob
+import mmap
 import os
 
 import data
 import kernels
 import pytest
 import readtree
-from slow_disk import FOREVER, MIB, SlowDisk
+from slow_disk import FOREVER, MIB, SlowDisk, run
 
 import acached
 
@@ -33,7 +34,7 @@ class Cache:
         bucket.upload(self.top, self.names)
         cluster.master_node()
         self.worker = cluster.worker_node(
-            "worker", "--set", "worker.dirs=%s/cache=32M" % disk.top)
+            "worker", "--set", "worker.dirs=%s/cache=80M" % disk.top)
         cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
         cluster.fs("load", "/s3")
         disk.restart(self.worker)
@@ -42,6 +43,15 @@ class Cache:
     def read(self, node, name):
         assert not readtree.compare(node.at("s3"), self.top, name)[1]
         acached.forget_pages(node.at("s3"), [name])
+
+    def load_large(self, cluster, size):
+        """Caches /large/f, and returns the path of its source."""
+        top = self.top + "-large"
+        data.fill(os.path.join(top, "f"), size, 1)
+        self.bucket.upload(top, ["f"])
+        cluster.mount_s3("/large", self.bucket.name, self.bucket.proxy.endpoint)
+        cluster.fs("load", "/large/f")
+        return os.path.join(top, "f")
 
     def epoch(self):
         """Returns the bytes that were read from the disk."""
@@ -108,12 +118,31 @@ def test_a_grant_waits_for_its_inode_on_a_thread(cache, cluster):
     assert cache.worker.metrics()[GRANTS] >= READERS
 
 
-def test_the_disk_reads_ahead_of_a_local_stream(cache, cluster, workdir, disk):
-    top = os.path.join(workdir, "large")
-    data.fill(os.path.join(top, "f"), 12 * MIB, 1)
-    cache.bucket.upload(top, ["f"])
-    cluster.mount_s3("/large", cache.bucket.name, cache.bucket.proxy.endpoint)
-    cluster.fs("load", "/large/f")
+@pytest.mark.parametrize("streams", [1, 8])
+def test_only_few_remote_streams_get_read_ahead(cache, cluster, disk, streams):
+    source = readtree.read_whole(cache.load_large(cluster, 40 * MIB))
+    disk.set_read_ahead(4 * MIB)
+    disk.restart(cache.worker)
+    fd = os.open(cache.remote.at("large", "f"), os.O_RDONLY | os.O_DIRECT)
+    with open(fd, "rb", 0) as f, mmap.mmap(-1, 2 * MIB) as aligned:
+        for at in range(0, 28 * MIB, 2 * MIB):
+            f.readinto(aligned)
+            assert aligned[:] == source[at:at + 2 * MIB]
+            for name in cache.names[1:streams]:
+                cache.read(cache.remote, name)
+    path = max(glob.glob(disk.top + "/cache/*/*"), key=os.path.getsize)
+
+    def resident():
+        return int(run("fincore", "--bytes", "--noheadings", "-oRES", path))
+
+    if streams == 1:  # The first 16 MiB were read directly.
+        acached.wait_for("read-ahead", lambda: resident() >= 15 * MIB)
+    else:
+        assert resident() == 0
+
+
+def test_the_disk_reads_ahead_of_a_local_stream(cache, cluster, disk):
+    cache.load_large(cluster, 12 * MIB)
     local = cluster.fuse_node("local", "--set", "fuse.passthrough=off")
     for path in glob.glob(disk.top + "/cache/*/*"):
         if os.path.getsize(path) >= 12 * MIB:
