@@ -9,6 +9,10 @@
  * fits is cached by its second reading at the latest.  Random reads, and direct
  * reads that are too short to gain, count against streaming.
  *
+ * Small files are too many to remember.  A sample of them shows how often the
+ * job reuses one in time, and only the latest are known individually.  They
+ * gain only if the program reads them in one piece.
+ *
  * Pure.  Sizes are in bytes.
  */
 #pragma once
@@ -22,6 +26,7 @@ struct page_bypass {
 		uint64_t key, memory;
 		uint64_t clock;    /* all bytes that it has read */
 		uint64_t streamed; /* the evidence for streaming */
+		uint64_t scanned;  /* the same, from small files */
 		uint64_t used_ms;
 	} jobs[64];
 	struct bypass_file {
@@ -29,6 +34,7 @@ struct page_bypass {
 		uint64_t used_at;                   /* the reader's clock */
 		struct bypass_job *opener, *reader; /* the latest, or NULL */
 	} files[1 << 16];
+	struct bypass_file latest[1 << 14], sample[1 << 14]; /* small files */
 };
 
 struct bypass_open {
@@ -39,6 +45,8 @@ struct bypass_open {
 
 /* Records an open, and returns whether it should use direct I/O. */
 bool page_bypass_open(struct page_bypass *b, const struct bypass_open *o);
+/* The same for a file that one read can cover. */
+bool page_bypass_open_small(struct page_bypass *b, const struct bypass_open *o);
 
 struct bypass_read {
 	uint64_t id, len;
@@ -48,3 +56,6 @@ struct bypass_read {
 
 /* Records a read that the page cache has not served. */
 void page_bypass_note_read(struct page_bypass *b, const struct bypass_read *r);
+/* The same for a small file.  `in_order` says that the read covers it. */
+void page_bypass_note_small_read(struct page_bypass *b,
+				 const struct bypass_read *r);

@@ -11,6 +11,8 @@
 
 enum { READER_MS = 60000 }; /* until a thread's limit is read again */
 enum { LOOKUPS_PER_SECOND = 64 };
+/* A smaller file saves less than the additional READ at its end costs. */
+enum { DIRECT_MIN = 64 << 10 };
 
 struct direct_io {
 	const struct fs_view *view;
@@ -58,12 +60,17 @@ bool direct_io_choose(struct direct_io *d, fuse_req_t req, fuse_ino_t node,
 		      uint64_t length, int flags)
 {
 	struct bypass_open o = { .length = length };
+	const bool is_small = length <= SMALL_FILE_MAX;
 	const struct direct_reader *r;
 	struct client_grant *g;
 
-	if (length <= SMALL_FILE_MAX || (flags & (O_DIRECT | OPEN_TO_EXECUTE)))
+	if (length < DIRECT_MIN || (flags & (O_DIRECT | OPEN_TO_EXECUTE)))
 		return false;
 	o.id = view_id(d->view, node);
+	/* A deferred open has no grant yet. */
+	if (is_small && (!client_is_far(d->view->env->client, o.id) ||
+			 client_reads_locally(d->view->env->client, o.id)))
+		return false;
 	g = client_grant_get(d->view->env->client, o.id);
 	if (g) {
 		client_grant_put(g);
@@ -77,7 +84,8 @@ bool direct_io_choose(struct direct_io *d, fuse_req_t req, fuse_ino_t node,
 	o.now_ms = loop_now_ms(d->view->env->loop);
 	/* Concurrent readers share pages, and the kernel would drop those when
 	 * a direct descriptor is mapped. */
-	return page_bypass_open(&d->policy, &o) &&
+	return (is_small ? page_bypass_open_small(&d->policy, &o)
+			 : page_bypass_open(&d->policy, &o)) &&
 	       !open_files_count(&d->view->open, node).all;
 }
 
@@ -93,4 +101,18 @@ void direct_io_note_read(struct direct_io *d, const struct stream_read *r,
 	};
 
 	page_bypass_note_read(&d->policy, &read);
+}
+
+void direct_io_note_small_read(struct direct_io *d, struct client_file file,
+			       size_t len, const struct fuse_file_info *fi)
+{
+	const struct bypass_read read = {
+		.id = file.id,
+		.len = len,
+		.in_order = len == file.length,
+		.direct = fi->lock_owner != 0,
+		.now_ms = loop_now_ms(d->view->env->loop),
+	};
+
+	page_bypass_note_small_read(&d->policy, &read);
 }

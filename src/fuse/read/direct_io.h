@@ -1,5 +1,5 @@
 /*
- * Chooses direct I/O for large files that arrive through a socket and would not
+ * Chooses direct I/O for files that arrive through a socket and would not
  * stay in the page cache.  core/policy/page_bypass.h has the rule; this module
  * finds the job of a process, and excludes the opens that need the cache.
  *
@@ -19,3 +19,6 @@ bool direct_io_choose(struct direct_io *d, fuse_req_t req, fuse_ino_t node,
 /* Call after stream_read_begin(). */
 void direct_io_note_read(struct direct_io *d, const struct stream_read *r,
 			 const struct fuse_file_info *fi);
+/* Call for each READ of a file of up to SMALL_FILE_MAX. */
+void direct_io_note_small_read(struct direct_io *d, struct client_file file,
+			       size_t len, const struct fuse_file_info *fi);

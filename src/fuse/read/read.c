@@ -366,6 +366,10 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	if (size > length - offset)
 		size = (size_t)(length - offset);
 	metric_add(METRIC_fuse_read_bytes, size);
+	if (length <= SMALL_FILE_MAX)
+		direct_io_note_small_read(reads->direct_io,
+					  (struct client_file){ id, length },
+					  size, fi);
 	if (prefetch_serve(reads->prefetch, req, ino, size, offset, fi))
 		return;
 	g = client_grant_get(reads->env->client, id);

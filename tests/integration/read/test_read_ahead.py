@@ -117,3 +117,26 @@ def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(remote):
     if kernels.has("DIRECT_MMAP"):
         assert remote.bytes_to_read(names[-3]) >= SHARD
         assert remote.bytes_to_read(names[-3]) == 0
+
+
+@pytest.mark.skipif(not kernels.has("DIRECT_MMAP"), reason="needs Linux 6.6")
+def test_small_files_beyond_a_jobs_memory_bypass_the_page_cache(remote):
+    def read(names, size):
+        script = 'for f; do dd status=none bs=%d if="$f"; done' % size
+        assert subprocess.check_output(
+            job.argv(["sh", "-c", script, "sh", *names]), timeout=60,
+            cwd=remote.node.at("s3")) == b"".join(
+                readtree.read_whole(os.path.join(remote.top, n)) for n in names)
+
+    names = remote.load(24, 900001)
+    try:
+        job = cgroup.MemoryGroup(16 * MIB)
+    except cgroup.Unavailable as e:
+        pytest.skip("cannot create a memory cgroup: %s" % e)
+    try:
+        read(names[:-2], MIB)
+        read(names[-2:], 8 * KIB)
+    finally:
+        job.remove()
+    assert remote.bytes_to_read(names[-1]) < 900001
+    assert remote.bytes_to_read(names[-3]) == 900001

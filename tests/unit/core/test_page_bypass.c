@@ -1,5 +1,6 @@
 #include "lib/test.h"
 
+#include <stdlib.h>
 #include <string.h>
 
 #include "core/policy/page_bypass.h"
@@ -72,6 +73,48 @@ static void short_and_random_reads_stay_cached(void **state ATTR_UNUSED)
 	assert_int_equal(epoch(4000, 2, SHARD), 0);
 }
 
-TEST_MAIN(TEST_WITH(only_data_beyond_memory_is_direct),
+enum { FITTING = 500000 }; /* small files: far more than there are slots */
+
+/* Opens `n` random files of a set, and returns the percentage of direct opens.
+ */
+static unsigned draw(unsigned set, unsigned n, unsigned parts)
+{
+	static unsigned seed;
+	struct bypass_read r = { .len = 100 * KIB / parts,
+				 .in_order = parts == 1 };
+	unsigned direct = 0;
+
+	o.length = 100 * KIB;
+	o.memory = FITTING * o.length;
+	for (unsigned i = 0; i < n; i++) {
+		o.id = 1 + (unsigned)rand_r(&seed) % set;
+		r.id = o.id;
+		r.direct = page_bypass_open_small(&b, &o);
+		direct += r.direct;
+		for (unsigned k = 0; k < parts; k++)
+			page_bypass_note_small_read(&b, &r);
+	}
+	return (direct * 100 + n - 1) / n;
+}
+
+static void small_files_are_direct_if_hits_are_rare(void **state ATTR_UNUSED)
+{
+	assert_int_equal(draw(FITTING, 3 * FITTING, 1), 0);
+	assert_int_equal(draw(2 * FITTING, 3 * FITTING, 1), 0);
+	draw(20 * FITTING, 2 * FITTING, 1);
+	assert_in_range(draw(20 * FITTING, FITTING, 1), 99, 100);
+	assert_in_range(draw(10, 1000, 1), 0, 1);
+	draw(FITTING / 2, FITTING / 2, 1);
+	assert_int_equal(draw(FITTING / 2, FITTING, 1), 0);
+}
+
+static void small_files_read_in_parts_stay_cached(void **state ATTR_UNUSED)
+{
+	assert_int_equal(draw(20 * FITTING, 4 * FITTING, 2), 1);
+}
+
+TEST_MAIN(TEST_WITH(small_files_are_direct_if_hits_are_rare),
+	  TEST_WITH(small_files_read_in_parts_stay_cached),
+	  TEST_WITH(only_data_beyond_memory_is_direct),
 	  TEST_WITH(other_and_later_jobs_start_cached),
 	  TEST_WITH(short_and_random_reads_stay_cached))
