@@ -162,6 +162,17 @@ static void on_cancel(struct wait *w)
 	client_open_cancel(&container_of(w, struct first_read, wait)->open);
 }
 
+/* A worker on this host may grant a file only after its first read, as after a
+ * preload.  The next open then has to ask again to get passthrough. */
+static void deferred_open_expect_grant(struct fs_reads *reads, uint64_t id)
+{
+	const uint64_t least = reads->env->o.passthrough;
+
+	if (least && view_length(reads->view, id) >= least &&
+	    !client_is_far(reads->env->client, id))
+		deferred_open_missed(reads, id);
+}
+
 void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 			struct fuse_file_info *fi)
 {
@@ -173,6 +184,8 @@ void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 
 	if (opens)
 		view_keep_ticket(reads->view, id);
+	else if (!off)
+		deferred_open_expect_grant(reads, id);
 	if (!opens || client_grant_open(reads->env->client, id) ||
 	    prefetch_has(reads->prefetch, id)) {
 		if (opens)

@@ -7,6 +7,7 @@ import os
 import random
 import time
 
+import kernels
 import pytest
 from acached import wait_for
 
@@ -213,3 +214,15 @@ def test_idle_data_gives_way(cluster, bucket):
     wait_for("the old data is idle", lambda: time.monotonic() > idle_at)
     p.read(names[:100])
     assert p.fetched("set", 300 * 64 * KIB) == 300 * 64 * KIB
+
+
+@pytest.mark.skipif(not kernels.has("PASSTHROUGH"), reason="needs Linux 6.9")
+def test_preloaded_files_get_passthrough_in_the_second_epoch(p):
+    names = p.put("set", 1, 300, 64 * KIB)
+    p.list()
+    p.read(names[:80])
+    p.fetched("set", 300 * 64 * KIB)
+    p.wait_reported(300 * 64 * KIB)
+    p.read(names[-20:] * 2)
+    assert p.fuse.metrics("fuse")[
+        'acached_fuse_passthrough_total{outcome="used"}'] >= 20
