@@ -7,6 +7,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/mem.h"
 #include "runtime/metrics.h"
 
 enum { BY_NAME, BY_ID }; /* A missing name is not indexed by id. */
@@ -177,6 +178,13 @@ const struct known_name *names_get_id(const struct names *n, uint64_t id,
 bool names_has_id(const struct names *n, uint64_t id)
 {
 	return find_id(n, id, NULL) != NULL;
+}
+
+char *names_copy_name(const struct names *n, uint64_t id)
+{
+	const struct name *s = find_id(n, id, NULL);
+
+	return s ? mem_strn(text_of(s), s->len) : NULL;
 }
 
 /* ---- storing ---- */

@@ -128,8 +128,10 @@ class ContainerNode:
             os.chmod(name, 0o755)
 
     def mountpoint(self, name, *options, path="/", masters=None, setup=()):
-        """As in the driver's pod, /sys is read-only."""
+        """As in the driver's pod, /sys is read-only but for one directory."""
+        bdi = "/sys/devices/virtual/bdi"
         driver = Container(self.hosts[1], own_pids=False, setup=[
+            ["mount", "--bind", bdi, bdi],
             ["mount", "-o", "remount,bind,ro", "/sys"], *setup])
         return joined.mountpoint(
             self.cluster, name,

@@ -56,7 +56,7 @@ struct access_run {
 	bool backward;
 };
 
-static bool is_named_like_weights(const char *name)
+bool access_is_named_like_weights(const char *name)
 {
 	static const char *const suffixes[] = {
 		".safetensors", ".gguf", ".pt", ".pth", ".ckpt",
@@ -77,7 +77,7 @@ void access_pattern_init(struct access_pattern *p,
 		.history = history,
 		.length = length,
 		.block_size = block_size ? block_size : UINT64_MAX,
-		.is_weights = is_named_like_weights(name),
+		.is_weights = access_is_named_like_weights(name),
 	};
 }
 

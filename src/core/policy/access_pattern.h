@@ -63,6 +63,8 @@ struct access_advice {
 	bool whole;     /* The whole file will be read, in no useful order. */
 };
 
+bool access_is_named_like_weights(const char *name);
+
 /* The suffix of `name` gives the first guess.  A caller that sees the reads of
  * only some blocks passes their size, and otherwise 0.  `history` must outlive
  * the pattern. */

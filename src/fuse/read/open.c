@@ -9,6 +9,7 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/common/squash_rules.h"
 #include "fuse/read/direct_io.h"
+#include "fuse/read/kernel_window.h"
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
 #include "fuse/session/wait.h"
@@ -42,6 +43,7 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 	o.mode.never |= (fi->flags & O_DIRECT) != 0;
 	o.mode.direct |= direct_io_choose(reads->direct_io, req, node,
 					  o.attr.length, fi->flags);
+	kernel_window_choose(reads->kernel_window, &o.attr);
 	audit_opens_add(reads->audit, req, view_id(reads->view, node),
 			fi->flags);
 	passthrough_reply_open(&reads->passthrough, req, &o);

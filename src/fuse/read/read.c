@@ -16,15 +16,18 @@
 #include <fcntl.h>
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "client/granted.h"
 #include "fuse/read/direct_io.h"
+#include "fuse/read/kernel_window.h"
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
 #include "fuse/session/replies.h"
 #include "fuse/session/wait.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
+#include "runtime/page_cache.h"
 
 /* A READ that was not answered at once. */
 struct reading {
@@ -60,6 +63,7 @@ void fs_reads_init(struct fs_reads *reads, uint64_t stream_memory)
 	reads->streams =
 		read_streams_new(reads->env->loop, reads->loops, stream_memory);
 	reads->direct_io = direct_io_new(reads->view);
+	reads->kernel_window = kernel_window_new(reads->view);
 }
 
 static void reading_free(struct reading *rd)
@@ -268,12 +272,17 @@ static uint64_t granted_run_extend(const struct reading *rd)
 	const uint64_t end = rd->offset + rd->len;
 	const uint64_t len =
 		r->id == rd->id && r->end == rd->offset ? r->len : 0;
+	const uint64_t ahead =
+		least(least(len, DISK_AHEAD_MAX), rd->length - rd->offset);
 
 	*granted_run_at(rd, end) =
 		(struct granted_run){ rd->id, end, len + rd->len };
 	if (len / DISK_AHEAD_EVERY == (len + rd->len) / DISK_AHEAD_EVERY)
 		return 0;
-	return len < DISK_AHEAD_MAX ? len : DISK_AHEAD_MAX;
+	return ahead && !page_cache_has(rd->grant->fd, rd->offset + ahead - 1,
+					1)
+		       ? ahead
+		       : 0;
 }
 
 /* On a pool's thread: replies to the kernel unless the read fails. */

@@ -29,6 +29,7 @@ struct fs_reads {
 	struct deferred_opens deferred_opens;
 	struct read_streams *streams;
 	struct direct_io *direct_io;
+	struct kernel_window *kernel_window;
 	/* Sequential reads of granted files, by a hash of `id` and `end`. */
 	struct granted_run {
 		uint64_t id, end, len;

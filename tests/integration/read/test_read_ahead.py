@@ -17,6 +17,7 @@ import acached
 KIB, MIB = 1 << 10, 1 << 20
 SHARD = 8 * MIB + 123
 CALLS = 'acached_rpc_calls_made_total{call="read"}'
+READS = 'acached_fuse_upcalls_total{kind="read"}'
 BUFFERS = 'acached_buffer_bytes{state="used"}'
 
 # Prints the checksum of each file, and then that of a mapping of the last.
@@ -47,8 +48,8 @@ class Remote:
         self.node = cluster.fuse_node("fuse", "--set", "fuse.loops=3",
                                       host=OtherHost("other"))
 
-    def load(self, count, size):
-        names = ["f%d" % i for i in range(count)]
+    def load(self, count, size, *more):
+        names = ["f%d" % i for i in range(count)] + list(more)
         for i, name in enumerate(names):
             data.fill(os.path.join(self.top, name), size, i)
         self.bucket.upload(self.top, names)
@@ -95,6 +96,21 @@ def test_only_a_stream_is_read_ahead(remote):
         f.read(8 * MIB)
         acached.wait_for("read-ahead", lambda: remote.metric(BUFFERS) > idle)
     acached.wait_for("free buffers", lambda: remote.metric(BUFFERS) == idle)
+
+
+def test_only_weights_are_mapped_with_a_large_window(remote):
+    def reads(file):
+        before = remote.metric(READS)
+        with mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as mapped:
+            assert mapped[:] == readtree.read_whole(
+                os.path.join(remote.top, os.path.basename(file.name)))
+        return remote.metric(READS) - before
+
+    remote.load(1, 16 * MIB, "m.safetensors")
+    with open(remote.node.at("s3", "m.safetensors"), "rb") as weights, \
+            open(remote.node.at("s3", "f0"), "rb") as tokens:
+        assert reads(weights) <= 32
+        assert reads(tokens) >= 100
 
 
 def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(remote):

@@ -88,6 +88,7 @@ spec:
             - {name: config, mountPath: /etc/acached, readOnly: true}
             - {name: state, mountPath: {{ quote $state }}, mountPropagation: Bidirectional}
             - {name: fuse, mountPath: /dev/fuse}
+            - {name: read-ahead, mountPath: /sys/devices/virtual/bdi}
             {{- if $isDriver }}
             - {name: pods, mountPath: {{ print $kubelet "/pods" | quote }}, mountPropagation: Bidirectional}
             - {name: pod-logs, mountPath: /var/log/pods, readOnly: true}
@@ -99,6 +100,7 @@ spec:
         {{- include "acached.configVolume" (list $ "csi") | nindent 8 }}
         - {name: state, hostPath: {path: {{ quote $state }}, type: DirectoryOrCreate}}
         - {name: fuse, hostPath: {path: /dev/fuse, type: CharDevice}}
+        - {name: read-ahead, hostPath: {path: /sys/devices/virtual/bdi, type: Directory}}
         {{- if $isDriver }}
         - {name: pods, hostPath: {path: {{ print $kubelet "/pods" | quote }}, type: Directory}}
         - {name: pod-logs, hostPath: {path: /var/log/pods, type: DirectoryOrCreate}}

@@ -1,0 +1,19 @@
+/*
+ * Chooses the kernel's read-ahead window for each open file.
+ *
+ * A mapping is read one window at a time.  Random samples need a small window,
+ * but model weights are read whole, and would take eight times as many READs.
+ * The kernel has one setting for the mountpoint, which it copies at the end of
+ * each open.  So the setting is raised while weights are being opened.  Of two
+ * simultaneous opens, one may get the other's window, which only costs time.
+ *
+ * Nothing changes if /sys is not writable, or if an administrator has chosen
+ * another size.  Runs on the first loop.
+ */
+#pragma once
+
+#include "fuse/view/view.h"
+
+struct kernel_window *kernel_window_new(const struct fs_view *view);
+/* Call before the reply to a read-only OPEN. */
+void kernel_window_choose(struct kernel_window *w, const struct attr *file);
