@@ -2,7 +2,7 @@
 #include "fuse/fs.h"
 
 #include "fuse/programs/certifier.h"
-#include "fuse/session/replies.h"
+#include "fuse/session/receivers.h"
 #include "fuse/xattr/xattr.h"
 
 static void fs_forget(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
@@ -60,7 +60,7 @@ static bool on_changed(void *owner, uint64_t id)
 	struct fs *fs = owner;
 
 	/* The invalidation must not overtake a reply with the old state. */
-	replies_flush(fs->env.replies);
+	receivers_flush(fs->env.receivers);
 	return coherence_note_change(&fs->coherence, id);
 }
 

@@ -24,7 +24,7 @@
 #include "fuse/entries/entries.h"
 #include "fuse/fs.h"
 #include "fuse/metadata/root_squash.h"
-#include "fuse/session/replies.h"
+#include "fuse/session/receivers.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
@@ -355,7 +355,7 @@ static void start_session(struct server *s)
 		.writable = s->fs_options.env.o.writable,
 		.ops = &ops,
 		.owner = &s->fs.modules,
-		.replies = s->fs_options.env.replies,
+		.receivers = s->fs_options.env.receivers,
 		.is_at_rest = fs_is_at_rest,
 		.screen = s->fs_options.env.o.root_squash ? on_request : NULL,
 		.drained = s->fs_options.env.o.writable ? on_queue_empty : NULL,
@@ -488,11 +488,11 @@ static struct fs_settings settings_of(const struct role_env *env)
 	};
 }
 
-static enum replies_mode reply_mode(const struct role_env *env)
+static enum receivers_mode receivers_mode_of(const struct role_env *env)
 {
-	if (getenv("ACACHED_TEST_REPLY_THREADS"))
-		return REPLIES_ALL;
-	return env->config->fuse_loops ? REPLIES_BATCHES : REPLIES_BY_LOAD;
+	if (getenv("ACACHED_TEST_EAGER_RECEIVERS"))
+		return RECEIVERS_EAGER;
+	return env->config->fuse_loops ? RECEIVERS_ALWAYS : RECEIVERS_BY_LOAD;
 }
 
 int fuse_main(const struct role_env *env)
@@ -520,7 +520,8 @@ int fuse_main(const struct role_env *env)
 		.prefetch_memory = buffers / 2,
 		.stream_memory = buffers / 8 * 3,
 		.env.loop = s->loop,
-		.env.replies = replies_new(s->loop, most - 1, reply_mode(env)),
+		.env.receivers = receivers_new(s->loop, most - 1,
+					       receivers_mode_of(env)),
 		.env.o = settings_of(env),
 		.env.memory = env->memory_fd,
 		.env.device = env->fuse_fd,
@@ -545,6 +546,5 @@ int fuse_main(const struct role_env *env)
 		loop_timer_start(s->loop, &s->patience,
 				 timeout_scaled(READY_MS), on_no_master);
 	}
-	loop_uv_run(s->loop);
-	_exit(EXIT_FAILURE); /* nothing stops the loop */
+	loop_uv_serve(s->loop);
 }

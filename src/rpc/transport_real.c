@@ -12,6 +12,7 @@
 #include "rpc/listener.h"
 #include "rpc/socket.h"
 #include "rpc/tls_stream.h"
+#include "runtime/loop_uv.h"
 #include "runtime/watch.h"
 
 #define READS_A_TURN 64         /* then the other connections' turn */
@@ -54,6 +55,7 @@ static void mark_dirty(struct connection *c)
 {
 	if (list_empty(&c->dirty))
 		list_push_back(&c->real->dirty, &c->dirty);
+	loop_uv_need_turn(c->real->loop);
 }
 
 /* ---- the end of a connection ---- */

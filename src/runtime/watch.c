@@ -9,6 +9,7 @@
 
 struct watch {
 	uv_poll_t poll;
+	struct loop *loop;
 	int fd;
 	unsigned events; /* what is watched for */
 	watch_fn ready;
@@ -19,6 +20,7 @@ struct watch *watch_new(struct loop *l, int fd, watch_fn ready, void *owner)
 {
 	struct watch *w = mem_alloc(sizeof(*w));
 
+	w->loop = l;
 	w->fd = fd;
 	w->ready = ready;
 	w->owner = owner;
@@ -50,6 +52,7 @@ void watch_set(struct watch *w, unsigned events)
 	if (events == w->events)
 		return;
 	w->events = events;
+	loop_uv_need_turn(w->loop);
 	if (events & WATCH_READ)
 		uv |= UV_READABLE;
 	if (events & WATCH_WRITE)

@@ -4,12 +4,15 @@
  *
  * Some decisions require a quiet period, without writes or invalidations.  That
  * period is counted in timer ticks, so that it excludes a stall of this
- * process, during which READs queue up unseen.
+ * process, during which READs queue up unseen.  A receiver could stall alone,
+ * so each tick recalls them.
  */
 #include "fuse/coherence/oversize.h"
 
 #include <errno.h>
 #include <poll.h>
+
+#include "fuse/session/receivers.h"
 
 enum {
 	QUIET_TICKS = 5,
@@ -23,6 +26,7 @@ static void oversize_on_tick(struct timer *t);
 
 static void oversize_start_ticking(struct oversize *o)
 {
+	receivers_recall(o->queue->receivers);
 	if (list_empty(&o->tick.link))
 		loop_timer_start(o->queue->loop, &o->tick, TICK_MS,
 				 oversize_on_tick);
@@ -117,7 +121,8 @@ void oversize_notified(struct oversize *o)
 	struct pollfd queue = { .fd = o->queue->device, .events = POLLIN };
 
 	o->disturbances++;
-	if (!o->invalidating && poll(&queue, 1, 0) == 0) {
+	if (!o->invalidating && !receivers_are_active(o->queue->receivers) &&
+	    poll(&queue, 1, 0) == 0) {
 		o->notice_ticks = 0;
 		return;
 	}

@@ -34,6 +34,7 @@ enum { OVERSIZE_QUIET_MS = 100 };
 struct oversize_queue {
 	struct loop *loop;
 	int device;
+	struct receivers *receivers;
 	uint64_t drains; /* how often it has been read to its end */
 };
 

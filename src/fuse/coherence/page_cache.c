@@ -109,6 +109,7 @@ void pages_init(struct coherence *coherence)
 	map_init(&coherence->pages->caches);
 	coherence->pages->queue.loop = coherence->env->loop;
 	coherence->pages->queue.device = coherence->env->device;
+	coherence->pages->queue.receivers = coherence->env->receivers;
 }
 
 void pages_note_drained(struct coherence *coherence)

@@ -3,7 +3,7 @@
  * the descriptors from the supervisor, and the mount's settings.
  *
  * It never changes after startup, and has no pointers to the modules.  Any
- * thread may read it, but `client` and `replies` belong to `loop`.
+ * thread may read it, but `client` and `receivers` belong to `loop`.
  */
 #pragma once
 
@@ -35,7 +35,7 @@ struct fs_env {
 	struct loop *loop;
 	struct client *client;
 	struct workpool *disk; /* for reads of granted files */
-	struct replies *replies;
+	struct receivers *receivers;
 	int memory;             /* the session's memory file */
 	int device;             /* its descriptor of /dev/fuse */
 	uint64_t lease_session; /* the same after a restart */

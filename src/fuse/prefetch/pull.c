@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "fuse/prefetch/lists.h"
+#include "fuse/session/receivers.h"
 #include "fuse/session/wait.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
@@ -88,6 +89,14 @@ static void on_copied(struct task *t)
 	pull_read_free(container_of(t, struct pull_read, task));
 }
 
+static void copy_on_receiver(struct task *t)
+{
+	const struct pull_read *r = container_of(t, struct pull_read, task);
+
+	copy_to_kernel(t);
+	receivers_post(r->pull->prefetch->env->receivers, t, on_copied);
+}
+
 static void pull_read_answer(struct pull_read *r)
 {
 	struct pull *p = r->pull;
@@ -97,6 +106,8 @@ static void pull_read_answer(struct pull_read *r)
 		metric_add(METRIC_prefetch_read, 1);
 	p->served = true;
 	prefetch_read_done(prefetch, p->o.id, r->offset + r->size);
+	if (receiver_defer_task(&r->task, copy_on_receiver))
+		return;
 	if (r->size > FS_HOT) {
 		workpool_submit(prefetch->env->disk, prefetch->env->loop,
 				&r->task, copy_to_kernel, on_copied);

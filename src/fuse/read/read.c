@@ -23,7 +23,7 @@
 #include "fuse/read/kernel_window.h"
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
-#include "fuse/session/replies.h"
+#include "fuse/session/receivers.h"
 #include "fuse/session/wait.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
@@ -160,24 +160,23 @@ static void on_stream_over(struct task *t)
 	reading_free(rd);
 }
 
-/* On any loop. */
-static void send_from_stream(void *state)
+/* Outside the first loop. */
+static void send_from_stream(struct task *t)
 {
-	struct reading *rd = *(struct reading **)state;
+	struct reading *rd = container_of(t, struct reading, task);
 
 	copy_from_stream(rd);
-	loop_post(rd->reads->env->loop, &rd->task, on_stream_over);
+	receivers_post(rd->reads->env->receivers, t, on_stream_over);
 }
 
+/* A copy inside the first loop would hold up all receivers. */
 static void reply_from_stream(struct reading *rd)
 {
-	struct reading **queued =
-		replies_add(rd->reads->env->replies, send_from_stream, rd->len);
-
-	if (queued) {
-		*queued = rd;
+	if (receiver_defer_task(&rd->task, send_from_stream) ||
+	    (receivers_are_active(rd->reads->env->receivers) &&
+	     loops_offload(rd->reads->loops, &rd->task, send_from_stream,
+			   rd->len)))
 		return;
-	}
 	copy_from_stream(rd);
 	on_stream_over(&rd->task);
 }
@@ -185,7 +184,6 @@ static void reply_from_stream(struct reading *rd)
 static void on_stream(struct stream_read *r, enum stream_result result)
 {
 	struct reading *rd = container_of(r, struct reading, ahead);
-	struct replies *replies = rd->reads->env->replies;
 
 	wait_over(&rd->wait);
 	fuse_req_interrupt_func(rd->req, NULL, NULL);
@@ -199,9 +197,7 @@ static void on_stream(struct stream_read *r, enum stream_result result)
 		on_stream_over(&rd->task);
 		return;
 	}
-	replies_begin(replies);
 	reply_from_stream(rd);
-	replies_end(replies);
 }
 
 static void on_stream_cancel(struct wait *w)
@@ -316,12 +312,19 @@ static void on_granted(struct task *t)
 	reading_free(rd);
 }
 
-/* On any loop: answers from the page cache, or else passes the READ on to the
- * disk threads. */
-static void read_hot(void *state)
+/* On any thread. */
+static void read_on_disk_thread(struct task *t)
 {
-	struct reading *rd = *(struct reading **)state;
-	const struct fs_env *env = rd->reads->env;
+	const struct fs_env *env =
+		container_of(t, struct reading, task)->reads->env;
+
+	workpool_submit(env->disk, env->loop, t, read_granted, on_granted);
+}
+
+/* On any thread: answers from the page cache, if that has the bytes. */
+static void read_hot(struct task *t)
+{
+	struct reading *rd = container_of(t, struct reading, task);
 	void *buf = buffer_get(rd->len);
 	const bool cached =
 		client_grant_try_read(rd->grant, buf, rd->len, rd->offset);
@@ -330,8 +333,7 @@ static void read_hot(void *state)
 		fuse_reply_buf(rd->req, buf, rd->len);
 	buffer_put(buf, rd->len);
 	if (!cached) {
-		workpool_submit(env->disk, env->loop, &rd->task, read_granted,
-				on_granted);
+		read_on_disk_thread(t);
 		return;
 	}
 	client_grant_put(rd->grant);
@@ -340,21 +342,14 @@ static void read_hot(void *state)
 
 static void read_from_grant(struct reading *rd)
 {
-	const struct fs_env *env = rd->reads->env;
-	struct reading **queued;
+	task_fn read;
 
 	if (rd->length > DISK_AHEAD_EVERY && !(rd->flags & O_DIRECT))
 		rd->disk_ahead = granted_run_extend(rd);
-	if (rd->len > FS_HOT || rd->disk_ahead) {
-		workpool_submit(env->disk, env->loop, &rd->task, read_granted,
-				on_granted);
-		return;
-	}
-	queued = replies_add(env->replies, read_hot, rd->len);
-	if (queued)
-		*queued = rd;
-	else
-		read_hot(&rd);
+	read = rd->len > FS_HOT || rd->disk_ahead ? read_on_disk_thread
+						  : read_hot;
+	if (!receiver_defer_task(&rd->task, read))
+		read(&rd->task);
 }
 
 void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,

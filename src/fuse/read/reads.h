@@ -2,8 +2,9 @@
  * Serves read-only OPEN, READ and RELEASE requests.  struct fs_reads is all the
  * state that they use.  They never call write/ or metadata/.
  *
- * The handlers run on the event loop's thread.  A thread pool reads granted
- * files, and additional loops receive data from workers (common/loops.h).
+ * The handlers run inside the first loop (session/receivers.h).  A thread pool
+ * reads granted files, and additional loops receive data from workers
+ * (common/loops.h).
  */
 #pragma once
 

@@ -75,6 +75,14 @@ void in_flight_keep_if_new(struct in_flight_log *j, struct in_flight_long *more,
 		in_flight_keep(j, more, request, len);
 }
 
+bool in_flight_has(const struct in_flight_log *j, uint64_t unique)
+{
+	for (unsigned i = 0; i < IN_FLIGHT_SLOTS; i++)
+		if (atomic_load(&j->slots[i].unique) == unique)
+			return true;
+	return false;
+}
+
 void in_flight_forget(struct in_flight_log *j, struct in_flight_long *more,
 		      uint64_t unique)
 {

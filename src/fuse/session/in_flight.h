@@ -10,10 +10,11 @@
  * mountpoint gets them, lies in one of a few long ones.  If these are all in
  * use, its head alone is kept, so that the next process can fail it.
  *
- * in_flight_forget() on any thread, the rest on the loop's.
+ * in_flight_forget() on any thread, the rest on one at a time.
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -41,6 +42,7 @@ void in_flight_keep(struct in_flight_log *j, struct in_flight_long *more,
 /* What was read last, unless it got that far before. */
 void in_flight_keep_if_new(struct in_flight_log *j, struct in_flight_long *more,
 			   const void *request, size_t len);
+bool in_flight_has(const struct in_flight_log *j, uint64_t unique);
 void in_flight_forget(struct in_flight_log *j, struct in_flight_long *more,
 		      uint64_t unique);
 

@@ -14,6 +14,7 @@
 /* Offsets of the regions.  The session's region (session.h) and the table of
  * open files come before these. */
 #define MEMORY_LONG_REQUESTS (INT64_C(64) << 20)
+#define MEMORY_RECEIVERS     (INT64_C(224) << 20)
 #define MEMORY_NODES         (INT64_C(256) << 20)
 #define MEMORY_TICKETS       (INT64_C(640) << 20)
 #define MEMORY_ROOT          (INT64_C(700) << 20)

@@ -16,7 +16,8 @@
 #include "base/time_ns.h"
 #include "fuse/session/in_flight.h"
 #include "fuse/session/memory_file.h"
-#include "fuse/session/replies.h"
+#include "fuse/session/opcodes.h"
+#include "fuse/session/receivers.h"
 #include "runtime/kernel.h"
 #include "runtime/metrics.h"
 #include "runtime/secret.h"
@@ -30,7 +31,6 @@
 #define INIT2_HAS_RESEND  (1u << 7) /* FUSE_HAS_RESEND, of flags2 */
 #define INIT2_PASSTHROUGH (1u << 5) /* FUSE_PASSTHROUGH, of flags2 */
 #define INIT2_DIRECT_MMAP (1u << 4) /* FUSE_DIRECT_IO_ALLOW_MMAP, of flags2 */
-#define UNIQUE_RESENT     (UINT64_C(1) << 63) /* FUSE_UNIQUE_RESEND */
 enum { NOTIFY_RESEND = 7, UNIQUE_INTERRUPT = 1 };
 
 /* Flags of the answer to INIT that the handlers or libfuse's parser rely on. */
@@ -69,9 +69,19 @@ struct memory {
 	uint64_t client, last_change, changes[CHANGES];
 };
 
+/* A receiver's counterpart of memory.rx. */
+struct receiver_memory {
+	/* If the request has another unique, it may be missing from the log. */
+	_Atomic uint64_t logged;
+	char rx[IN_FLIGHT_LONG_REQUEST];
+};
+
+_Static_assert(RECEIVERS_MAX * sizeof(struct receiver_memory) <=
+		       MEMORY_NODES - MEMORY_RECEIVERS,
+	       "the receivers overlap the next region");
 _Static_assert(sizeof(struct memory) <= SESSION_MEMORY, "it does not fit");
 _Static_assert(sizeof(struct in_flight_long) <=
-		       MEMORY_NODES - MEMORY_LONG_REQUESTS,
+		       MEMORY_RECEIVERS - MEMORY_LONG_REQUESTS,
 	       "nor do they");
 
 struct session {
@@ -81,6 +91,9 @@ struct session {
 	struct watch *watch;
 	struct memory *memory;
 	struct in_flight_long *long_requests; /* NULL unless they are kept */
+	struct receiver_memory *receivers;    /* NULL if it cannot be mapped */
+	bool populated[RECEIVERS_MAX];
+	struct mutex logging; /* for receivers that add to the in-flight log */
 	struct session_options o;
 	bool replaying; /* INIT's answer is not the kernel's business */
 	struct fuse_init_out wanted; /* our answer to the replayed INIT */
@@ -91,7 +104,7 @@ struct session {
 	_Atomic uint64_t busy_since_us; /* when `in_flight` last left 0 */
 };
 
-/* A reply that waits in a batch (replies.h). */
+/* A reply that a receiver has deferred. */
 struct late_reply {
 	struct session *session;
 	uint64_t made_us; /* only if it has TTLs */
@@ -103,9 +116,10 @@ struct late_reply {
 	} body;
 };
 
-_Static_assert(sizeof(struct late_reply) <= REPLY_STATE_MAX, "it is too large");
+_Static_assert(sizeof(struct late_reply) <= RECEIVER_STATE_MAX,
+	       "it is too large");
 
-/* The request that this thread has just read, while its handler runs. */
+/* The request that this receiver has just read, while its handler runs. */
 static _Thread_local const struct fuse_in_header *received;
 
 void *session_owner(fuse_req_t req)
@@ -361,8 +375,10 @@ static ssize_t reply_send(struct session *s, struct iovec *iov, int n)
 				 head->unique);
 	if (head->error && head->error != -ENOENT && head->error != -ENOSYS)
 		metric_add(METRIC_upcall_errors, 1);
-	if (atomic_fetch_sub(&s->in_flight, 1) == 1)
+	if (atomic_fetch_sub(&s->in_flight, 1) == 1) {
 		metric_observe_us(METRIC_fuse_busy_us, busy_us);
+		metric_set(METRIC_upcalls_in_flight, session_in_flight(s));
+	}
 	return rv;
 }
 
@@ -404,8 +420,10 @@ static bool reply_can_wait(const struct session *s, const struct iovec *iov)
 	const struct fuse_out_header *head = iov[0].iov_base;
 	const struct fuse_entry_out *entry;
 
-	if (!received || received->unique != head->unique || head->error)
+	if (!received || received->unique != head->unique)
 		return false;
+	if (head->error)
+		return head->error == -ENOTTY || head->error == -ENODATA;
 	switch (received->opcode) {
 	case FUSE_LOOKUP:
 		entry = iov[1].iov_base;
@@ -414,7 +432,7 @@ static bool reply_can_wait(const struct session *s, const struct iovec *iov)
 	case FUSE_OPEN:
 	case FUSE_FLUSH:
 	case FUSE_RELEASE:
-		return s->o.is_at_rest(s->o.owner, received->nodeid);
+		return true;
 	default:
 		return false;
 	}
@@ -429,7 +447,7 @@ static ssize_t io_writev(int fd ATTR_UNUSED, struct iovec *iov, int n,
 	struct late_reply *r = NULL;
 
 	if (reply_can_wait(s, iov))
-		r = replies_add(s->o.replies, reply_send_late, 0);
+		r = receiver_defer(reply_send_late);
 	if (!r)
 		return reply_send(s, iov, n);
 	r->session = s;
@@ -446,82 +464,12 @@ static ssize_t io_read(int fd, void *buf, size_t len,
 	return read(fd, buf, len);
 }
 
-static const enum metric upcalls[] = {
-	[FUSE_LOOKUP] = METRIC_upcalls_lookup,
-	[FUSE_FORGET] = METRIC_upcalls_forget,
-	[FUSE_BATCH_FORGET] = METRIC_upcalls_forget,
-	[FUSE_GETATTR] = METRIC_upcalls_getattr,
-	[FUSE_READLINK] = METRIC_upcalls_readlink,
-	[FUSE_OPEN] = METRIC_upcalls_open,
-	[FUSE_READ] = METRIC_upcalls_read,
-	[FUSE_RELEASE] = METRIC_upcalls_release,
-	[FUSE_STATFS] = METRIC_upcalls_statfs,
-	[FUSE_OPENDIR] = METRIC_upcalls_opendir,
-	[FUSE_READDIR] = METRIC_upcalls_readdir,
-	[FUSE_READDIRPLUS] = METRIC_upcalls_readdirplus,
-	[FUSE_RELEASEDIR] = METRIC_upcalls_releasedir,
-	[FUSE_GETXATTR] = METRIC_upcalls_getxattr,
-	[FUSE_LISTXATTR] = METRIC_upcalls_listxattr,
-	[FUSE_ACCESS] = METRIC_upcalls_access,
-	[FUSE_FLUSH] = METRIC_upcalls_flush,
-	[FUSE_INTERRUPT] = METRIC_upcalls_interrupt,
-	[FUSE_IOCTL] = METRIC_upcalls_ioctl,
-	[FUSE_WRITE] = METRIC_upcalls_write,
-};
-
-static void count(const struct fuse_in_header *head)
-{
-	enum metric m =
-		head->opcode < ARRAY_SIZE(upcalls) ? upcalls[head->opcode] : 0;
-
-	metric_add(m ? m : METRIC_upcalls_other, 1);
-	if (head->unique & UNIQUE_RESENT)
-		metric_add(METRIC_upcalls_resent, 1);
-}
-
-/* FORGETs and NOTIFY_REPLY have no answer; an INTERRUPT has one only if it
- * comes too early. */
-static bool is_answered(const struct fuse_in_header *head)
-{
-	return head->opcode != FUSE_FORGET &&
-	       head->opcode != FUSE_BATCH_FORGET &&
-	       head->opcode != FUSE_NOTIFY_REPLY &&
-	       head->opcode != FUSE_INTERRUPT;
-}
-
 static void keep_init(struct session *s, const void *request, size_t len)
 {
 	assert(len <= INIT_MAX);
 	memcpy(s->memory->init, request, len);
 	atomic_signal_fence(memory_order_seq_cst);
 	s->memory->init_len = (uint32_t)len;
-}
-
-/* The kernel refuses writes by itself, but not if somebody remounted what is
- * read-only. */
-static bool is_write(const struct fuse_in_header *head)
-{
-	switch (head->opcode) {
-	case FUSE_SETATTR:
-	case FUSE_SYMLINK:
-	case FUSE_MKNOD:
-	case FUSE_MKDIR:
-	case FUSE_UNLINK:
-	case FUSE_RMDIR:
-	case FUSE_RENAME:
-	case FUSE_LINK:
-	case FUSE_WRITE:
-	case FUSE_SETXATTR:
-	case FUSE_REMOVEXATTR:
-	case FUSE_CREATE:
-	case FUSE_FALLOCATE:
-	case FUSE_RENAME2:
-	case FUSE_COPY_FILE_RANGE:
-	case FUSE_TMPFILE:
-		return true;
-	default:
-		return false;
-	}
 }
 
 void session_refuse(struct session *s, const void *request, int refusal)
@@ -558,19 +506,25 @@ static void note_probe(struct session *s, const struct fuse_in_header *head)
 		s->o.probed(s->o.owner, head->nodeid, in->size > 0);
 }
 
+/* Any thread. */
+static void session_count(struct session *s, const struct fuse_in_header *head)
+{
+	opcode_count(head);
+	if (head->opcode != FUSE_INIT && opcode_is_answered(head) &&
+	    atomic_fetch_add(&s->in_flight, 1) == 0)
+		s->busy_since_us = session_now_us();
+}
+
 /* A request, just read or replayed from the in-flight log. */
 static void process(struct session *s, void *request, size_t len)
 {
 	const struct fuse_in_header *head = head_of(request);
 
-	count(head);
 	if (head->opcode == FUSE_INIT)
 		keep_init(s, request, len);
-	else if (is_answered(head) && atomic_fetch_add(&s->in_flight, 1) == 0)
-		s->busy_since_us = session_now_us();
 	if (head->opcode == FUSE_NOTIFY_REPLY)
 		note_probe(s, head);
-	else if (!s->o.writable && is_write(head))
+	else if (!s->o.writable && opcode_is_write(head))
 		session_refuse(s, request, EROFS);
 	else if (len < head->len) /* the log had no space for it */
 		session_refuse(s, request, EIO);
@@ -578,41 +532,137 @@ static void process(struct session *s, void *request, size_t len)
 		session_handle(s, request, len);
 }
 
-static void on_readable(void *owner, int fd, unsigned events ATTR_UNUSED)
+/* Any thread.  Returns NULL and sets errno if there is no request. */
+static struct fuse_in_header *session_read(struct session *s, void *rx)
+{
+	ssize_t n;
+
+	do /* ENOENT: the request was taken back meanwhile. */
+		n = read(s->device, rx, sizeof(s->memory->rx));
+	while (n < 0 && (errno == EINTR || errno == ENOENT));
+	if (n >= (ssize_t)sizeof(struct fuse_in_header)) {
+		session_count(s, rx);
+		return rx;
+	}
+	if (n >= 0)
+		errno = EPROTO;
+	return NULL;
+}
+
+static bool session_needs_order(void *session,
+				const struct fuse_in_header *head)
+{
+	const struct session *s = session;
+
+	return !opcode_commutes(head) || (head->unique & UNIQUE_RESENT) ||
+	       !s->o.is_at_rest(s->o.owner, head->nodeid);
+}
+
+static void on_readable(void *owner, int fd ATTR_UNUSED,
+			unsigned events ATTR_UNUSED)
 {
 	struct session *s = owner;
 	struct memory *m = s->memory;
-	ssize_t n;
-	int i;
+	struct fuse_in_header *head;
 
-	replies_begin(s->o.replies);
-	for (i = 0; i < DRAIN && s->watch; i++) {
-		n = read(fd, m->rx, sizeof(m->rx));
-		if (n < 0 && (errno == EINTR || errno == ENOENT))
-			continue; /* ENOENT: was taken back meanwhile */
-		if (n < 0 && errno == EAGAIN) {
+	for (int i = 0; i < DRAIN && s->watch; i++) {
+		head = session_read(s, m->rx);
+		if (!head && errno == EAGAIN) {
 			if (s->o.drained)
 				s->o.drained(s->o.owner);
 			break;
 		}
-		if (n < (ssize_t)sizeof(struct fuse_in_header)) {
-			if (n >= 0 || errno != ENODEV)
+		if (!head) {
+			if (errno != ENODEV)
 				log_error("cannot read FUSE requests",
-					  "n=%zd errno=%d", n, errno);
+					  "errno=%d", errno);
 			session_stop(s);
 			s->o.ended(s->o.owner);
 			break;
 		}
-		if (s->logs_requests && is_answered(head_of(m->rx)))
+		if (s->logs_requests && opcode_is_answered(head))
 			in_flight_keep(&m->in_flight_log, s->long_requests,
-				       m->rx, (size_t)n);
-		received = head_of(m->rx);
-		process(s, m->rx, (size_t)n);
-		received = NULL;
+				       head, head->len);
+		if (session_needs_order(s, head))
+			receivers_recall(s->o.receivers);
+		process(s, head, head->len);
 	}
-	replies_end(s->o.replies);
 	metric_set(METRIC_upcalls_in_flight, atomic_load(&s->in_flight));
+	if (s->watch && m->answer_len && receivers_try_start(s->o.receivers))
+		watch_set(s->watch, 0);
 }
+
+/* ---- receivers ---- */
+
+/* A page fault while the process is being killed would fail the request. */
+static void session_populate(struct session *s, unsigned index)
+{
+	struct receiver_memory *m = &s->receivers[index];
+	const size_t len = s->o.writable ? sizeof(m->rx) : FUSE_MIN_READ_BUFFER;
+
+	/* The old header must stay whole for session_log_received(). */
+	m->logged = head_of(m->rx)->unique;
+	memset(m->rx + sizeof(struct fuse_in_header), 0,
+	       len - sizeof(struct fuse_in_header));
+	s->populated[index] = true;
+}
+
+static struct fuse_in_header *session_receive(void *session, unsigned index)
+{
+	struct session *s = session;
+	struct receiver_memory *m = &s->receivers[index];
+	struct fuse_in_header *head;
+
+	if (!s->populated[index])
+		session_populate(s, index);
+	head = session_read(s, m->rx);
+	if (head && s->logs_requests && opcode_is_answered(head)) {
+		mutex_lock(&s->logging);
+		in_flight_keep(&s->memory->in_flight_log, s->long_requests,
+			       head, head->len);
+		mutex_unlock(&s->logging);
+		m->logged = head->unique;
+	}
+	metric_set(METRIC_upcalls_in_flight, session_in_flight(s));
+	return head;
+}
+
+static void session_on_received(void *session, struct fuse_in_header *head)
+{
+	received = receiver_is_this_thread() ? head : NULL;
+	process(session, head, head->len);
+	received = NULL;
+}
+
+static void session_on_recalled(void *session)
+{
+	watch_set(((struct session *)session)->watch, WATCH_READ);
+}
+
+static const struct receivers_ops session_receivers_ops = {
+	.read = session_receive,
+	.needs_order = session_needs_order,
+	.handle = session_on_received,
+	.recalled = session_on_recalled,
+};
+
+/* Logs the requests that the previous process's receivers had only read. */
+static void session_log_received(struct session *s)
+{
+	struct in_flight_log *log = &s->memory->in_flight_log;
+	const struct fuse_in_header *head;
+
+	for (unsigned i = 0; s->receivers && i < RECEIVERS_MAX; i++) {
+		head = head_of(s->receivers[i].rx);
+		if (head->unique != s->receivers[i].logged &&
+		    opcode_is_answered(head) &&
+		    !in_flight_has(log, head->unique))
+			in_flight_keep(log, s->long_requests, head, head->len);
+		s->receivers[i].logged = head->unique;
+	}
+}
+
+/* ---- startup ---- */
 
 static uint64_t init_flags(const struct fuse_init_out *out)
 {
@@ -655,6 +705,7 @@ static int replay_init(struct session *s, struct err *err)
 
 static void replay_one(void *owner, void *request, size_t len)
 {
+	session_count(owner, request);
 	process(owner, request, len);
 }
 
@@ -671,9 +722,11 @@ static void take_over(struct session *s)
 	if (!m->init_len && rx->len && rx->opcode == FUSE_INIT)
 		process(s, m->rx, rx->len); /* was read, and no more */
 	if (s->logs_requests) {
-		if (rx->len && is_answered(rx) && rx->opcode != FUSE_INIT)
+		if (rx->len && opcode_is_answered(rx) &&
+		    rx->opcode != FUSE_INIT)
 			in_flight_keep_if_new(&m->in_flight_log,
 					      s->long_requests, m->rx, rx->len);
+		session_log_received(s);
 		in_flight_replay(&m->in_flight_log, s->long_requests,
 				 replay_one, s);
 	} else if (write(s->device, &ask, sizeof(ask)) < 0) {
@@ -708,6 +761,8 @@ static int map_memory(struct session *s, struct err *err)
 		s->long_requests =
 			memory_file_map(s->o.memory, MEMORY_LONG_REQUESTS,
 					sizeof(*s->long_requests));
+	s->receivers = memory_file_map(s->o.memory, MEMORY_RECEIVERS,
+				       RECEIVERS_MAX * sizeof(*s->receivers));
 	while (!m->client)
 		secret_random(&m->client, sizeof(m->client));
 	for (i = 0; i < CHANGES; i++)
@@ -748,6 +803,7 @@ int session_new(struct session **out, struct loop *loop,
 	s->loop = loop;
 	s->device = o->device;
 	s->o = *o;
+	mutex_init(&s->logging);
 	rv = map_memory(s, err);
 	if (!rv)
 		rv = open_fuse(s, err);
@@ -759,12 +815,16 @@ int session_new(struct session **out, struct loop *loop,
 		take_over(s);
 	s->watch = watch_new(loop, s->device, on_readable, s);
 	watch_set(s->watch, WATCH_READ);
+	if (s->receivers)
+		receivers_attach(o->receivers, s->device,
+				 &session_receivers_ops, s);
 	*out = s;
 	return 0;
 }
 
 void session_stop(struct session *s)
 {
+	receivers_stop(s->o.receivers);
 	if (s->watch)
 		watch_free(s->watch);
 	s->watch = NULL;

@@ -12,9 +12,9 @@
  * carried out before: handlers must not mind.
  *
  * Requests are read and handed to the handlers (libfuse's, low level) on the
- * loop; replies may be sent from any thread.  Answers must lie in memory that
- * is present: a page fault during the copy, while the process is being killed,
- * ends the request with EIO.
+ * loop, or by receivers.h; replies may be sent from any thread.  Answers must
+ * lie in memory that is present: a page fault during the copy, while the
+ * process is being killed, ends the request with EIO.
  */
 #pragma once
 
@@ -25,7 +25,7 @@
 #include "runtime/loop.h"
 
 struct origin;
-struct replies;
+struct receivers;
 struct session;
 
 /* Bytes of the memory file that are the session's; others may use what is
@@ -43,10 +43,10 @@ struct session_options {
 	bool writable;       /* else each change is answered with EROFS */
 	const struct fuse_lowlevel_ops *ops;
 	void *owner; /* session_owner() */
-	struct replies *replies;
+	struct receivers *receivers;
 
 	/* Whether the node's file is neither written nor followed.  Only then
-	 * may a reply about it be queued in `replies`. */
+	 * may receivers serve it. */
 	bool (*is_at_rest)(void *owner, fuse_ino_t node);
 	/* May be NULL.  Sees each request before its handler; true: it is given
 	 * to session_handle() or session_refuse(), now or as a copy later. */

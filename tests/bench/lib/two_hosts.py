@@ -88,13 +88,17 @@ class TwoHosts(Acached):
             return int(dict(line.split(": ") for line in f)["read_bytes"])
 
     def thread_cpu(self):
-        """{(role, "main" or a thread's id): seconds}"""
+        """{(role, "main" or a thread's id): seconds}
+
+        "main" includes the time for which other threads hold its lock."""
         found = collections.Counter()
+        found["fuse", "main"] = 16 * self.fuse.metrics("fuse").get(
+            "acached_fuse_lock_seconds_sum", 0)  # It samples one in 16.
         for role, pid in (("fuse", self.fuse.child("fuse")),
                           ("worker", self.worker.pid)):
             for tid in map(int, os.listdir("/proc/%d/task" % pid)):
                 with contextlib.suppress(OSError), \
                         open("/proc/%d/task/%d/schedstat" % (pid, tid)) as f:
-                    found[role, "main" if tid == pid else tid] = \
+                    found[role, "main" if tid == pid else tid] += \
                         int(f.read().split()[0]) / 1e9
         return found

@@ -110,7 +110,7 @@ def test_other_threads_send_the_replies(host, monkeypatch, name, requests):
         tasks = pathlib.Path("/proc/%d/task" % host.cluster.child("fuse"))
         return sum(int((t / "io").read_text().split("syscw:")[1].split()[0])
                    for t in tasks.iterdir()
-                   if (t / "comm").read_text().startswith("reply/"))
+                   if (t / "comm").read_text().startswith("receive/"))
 
     def all_come_from_other_threads():
         before = sent()

@@ -57,7 +57,8 @@ check_PROGRAMS += %D%/test_wait
 %C%_test_wait_LDADD = $(TESTFUSE_LIBS)
 %C%_test_wait_CFLAGS = $(AM_CFLAGS) $(FUSE_CFLAGS)
 
-check_PROGRAMS += %D%/test_replies
-%C%_test_replies_LDADD = $(TESTFUSE_LIBS)
-%C%_test_replies_LDFLAGS = -Wl,--wrap=replies_end,--wrap=writev \
+check_PROGRAMS += %D%/test_receivers
+%C%_test_receivers_LDADD = $(TESTFUSE_LIBS)
+%C%_test_receivers_LDFLAGS = -Wl,--wrap=receivers_flush,--wrap=writev \
+	-Wl,--wrap=loop_uv_enter,--wrap=loop_uv_leave,--wrap=in_flight_keep \
 	-Wl,--wrap=clock_gettime,--wrap=leases_new,--wrap=session_expire_attrs

@@ -17,7 +17,7 @@
 
 #include "fake_client.h"
 #include "fuse/fs.h"
-#include "fuse/session/replies.h"
+#include "fuse/session/receivers.h"
 #include "fuse/write/deferred.h"
 #include "lib/tempdir.h"
 #include "runtime/loop_uv.h"
@@ -74,7 +74,10 @@ static void serve(const struct mounted *m)
 	struct fuse_lowlevel_ops ops;
 	struct loop *loop = loop_uv_new();
 	struct fs_options o = {
-		.env.replies = replies_new(loop, m->reply_threads, REPLIES_ALL),
+		.env.receivers =
+			receivers_new(loop, m->receivers,
+				      m->receivers_by_load ? RECEIVERS_BY_LOAD
+							   : RECEIVERS_EAGER),
 		.env.o.path = m->path ? m->path : "/",
 		.env.o.ttl_ms = m->ttl_ms,
 		.env.memory = m->memory,
@@ -88,7 +91,7 @@ static void serve(const struct mounted *m)
 		.no_resend = m->no_resend,
 		.ops = &ops,
 		.owner = &fs.modules,
-		.replies = o.env.replies,
+		.receivers = o.env.receivers,
 		.is_at_rest = fs_is_at_rest,
 		.ended = on_ended,
 	};
@@ -109,8 +112,7 @@ static void serve(const struct mounted *m)
 		fprintf(stderr, "%s\n", err.msg);
 		_exit(4);
 	}
-	loop_uv_run(loop);
-	_exit(5);
+	loop_uv_serve(loop);
 }
 
 void mounted_serve(struct mounted *m)

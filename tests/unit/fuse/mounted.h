@@ -16,7 +16,8 @@ struct mounted {
 
 	/* before mounted_setup() */
 	const char *path; /* NULL: "/" */
-	unsigned ttl_ms, reply_threads;
+	unsigned ttl_ms, receivers;
+	bool receivers_by_load;
 	bool no_resend, xattr, passthrough;
 };
 

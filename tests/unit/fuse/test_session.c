@@ -148,9 +148,9 @@ static void nor_where_the_kernel_cannot_resend(void **state ATTR_UNUSED)
 	kill_children(25);
 }
 
-static void nor_while_threads_send_the_replies(void **state)
+static void nor_while_threads_receive(void **state)
 {
-	m.reply_threads = 3;
+	m.receivers = 3;
 	a_killed_child_costs_readers_no_error(state);
 	nor_where_the_kernel_cannot_resend(state);
 }
@@ -375,7 +375,7 @@ static void an_unmounted_child_ends_by_itself(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(a_file_is_read_through_the_mountpoint),
 	  TEST_WITH(a_killed_child_costs_readers_no_error),
 	  TEST_WITH(nor_where_the_kernel_cannot_resend),
-	  TEST_WITH(nor_while_threads_send_the_replies),
+	  TEST_WITH(nor_while_threads_receive),
 	  TEST_WITH(the_first_child_may_die_at_once),
 	  TEST_WITH(an_open_file_outlives_its_child),
 	  TEST_WITH(a_stuck_reader_can_be_killed),

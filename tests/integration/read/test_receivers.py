@@ -1,0 +1,143 @@
+"""Several threads serve a mountpoint's read-only requests."""
+
+import concurrent.futures
+import contextlib
+import fcntl
+import os
+import pathlib
+import random
+import threading
+
+import pytest
+
+import acached
+
+THREADED = "acached_fuse_threaded_total"
+UPCALLS = "acached_fuse_upcalls_total"
+SIZES = [3000, 30000, 100000, 300000] * 8
+READERS = 8
+
+
+class OtherHost:
+    address = "127.0.0.1"
+
+    @staticmethod
+    def argv(argv):
+        return ["unshare", "--uts", "sh", "-c", 'hostname other && exec "$@"',
+                "-", *argv]
+
+
+class Site:
+    def __init__(self, cluster, options, host=OtherHost):
+        self.files = {"f%d" % i: os.urandom(n) for i, n in enumerate(SIZES)}
+        self.reads, self.jobs = 0, []
+        writer = cluster.start_writable_nodes(1, 1)[1][0]
+        self.other = pathlib.Path(writer.mountpoint)
+        for name, content in self.files.items():
+            (self.other / name).write_bytes(content)
+        self.node = cluster.fuse_node(
+            "fuse", "-o", options, "--set", "fuse.loops=4", "--set",
+            "fuse.attr-ttl=10ms", host=host)
+        self.top = pathlib.Path(self.node.mountpoint)
+
+    def read_one(self):
+        name = random.choice(list(self.files))
+        with open(self.top / name, "rb") as f:
+            assert f.read() == self.files[name]
+            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        self.reads += 1
+
+    @contextlib.contextmanager
+    def load(self, *more):
+        def repeat(step):
+            while not stop.is_set():
+                step()
+
+        stop, steps = threading.Event(), [self.read_one] * READERS + list(more)
+        with concurrent.futures.ThreadPoolExecutor(len(steps)) as pool:
+            self.jobs = [pool.submit(repeat, step) for step in steps]
+            try:
+                yield
+            finally:
+                stop.set()
+        for job in self.jobs:
+            job.result()
+
+    def wait_reads(self, n):
+        goal = self.reads + n
+        acached.wait_for("files are read", lambda: self.reads >= goal or
+                         any(job.done() for job in self.jobs), 60)
+
+    def threads_that_replied(self):
+        tasks = pathlib.Path("/proc/%d/task" % self.node.child("fuse"))
+        return sum("syscw: 0" not in (t / "io").read_text()
+                   for t in tasks.iterdir()
+                   if (t / "comm").read_text().startswith("receive/"))
+
+    def counts(self):
+        m = self.node.metrics("fuse")
+        return m[THREADED], sum(n for name, n in m.items() if UPCALLS in name)
+
+
+@pytest.mark.parametrize("options,host", [
+    ("general", OtherHost), ("dataset", OtherHost), ("writable", None)])
+def test_other_threads_serve_all_requests_of_readers(cluster, options, host):
+    site = Site(cluster, options, host)
+    with site.load():
+        acached.wait_for("three threads reply",
+                         lambda: site.threads_that_replied() == 3, 20)
+    before = site.counts()
+    with site.load():
+        site.wait_reads(300)
+    threaded, requests = (b - a for a, b in zip(before, site.counts()))
+    assert threaded >= 0.95 * requests > 200
+
+
+@pytest.mark.parametrize("kernel", ["resends", "does not resend"])
+def test_no_request_is_lost_in_a_crash_or_a_handover(cluster, monkeypatch,
+                                                     kernel):
+    if kernel != "resends":
+        monkeypatch.setenv("ACACHED_TEST_NO_RESEND", "1")
+    site = Site(cluster, "writable")
+    with site.load():
+        for i in range(3):
+            site.wait_reads(50)
+            acached.wait_for("threads reply", site.threads_that_replied)
+            if i % 2:
+                cluster.run("restart", site.node.state)
+            else:
+                os.kill(site.node.child("fuse"), 9)
+        site.wait_reads(50)
+
+
+def test_an_overwrite_on_another_host_is_seen_at_once(cluster):
+    def read_latest():
+        least = closed
+        content = (site.top / "changing").read_bytes()
+        assert content[0] >= least and content == version(content[0])
+
+    def version(n):
+        return bytes([n]) * (50000 + n)
+
+    site, closed = Site(cluster, "general"), 0
+    (site.other / "changing").write_bytes(version(0))
+    with site.load(read_latest, read_latest):
+        for n in range(1, 20):
+            (site.other / "changing").write_bytes(version(n))
+            closed = n
+            read_latest()
+    assert site.counts()[0]
+
+
+def test_a_lock_does_not_overtake_the_release_before_it(cluster, monkeypatch):
+    """The kernel does not wait for the RELEASE that ends a flock."""
+    monkeypatch.setenv("FUSE_LOOPS", "4")
+    site = Site(cluster, "writable")
+    with site.load(), open(site.top / "log", "ab", 0) as log:
+        for _ in range(100):
+            with open(site.top / "f0", "rb") as f:
+                fcntl.flock(f, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        for content in site.files.values():
+            log.write(content)
+    assert (site.other / "log").read_bytes() == b"".join(site.files.values())
+    assert site.counts()[0]

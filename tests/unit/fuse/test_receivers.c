@@ -1,0 +1,317 @@
+/* Tests the threads that receive requests, by stalling them at bad moments. */
+#include "lib/test.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <linux/fuse.h>
+#include <sched.h>
+#include <signal.h>
+#include <stdatomic.h>
+#include <sys/mman.h>
+#include <sys/uio.h>
+#include <sys/wait.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "client/leases.h"
+#include "fuse/session/in_flight.h"
+#include "fuse/session/receivers.h"
+#include "mounted.h"
+#include "runtime/loop_uv.h"
+
+enum { TTL_MS = 1000, LATE_MS = 100 };
+
+enum fault { FAULT_NONE, FAULT_LATE, FAULT_CHANGE, FAULT_KILL };
+enum verdict { UNDECIDED, IN_ORDER, OVERTAKEN };
+
+static struct mounted m;
+
+/* Shared with m.child. */
+static struct shared {
+	_Atomic enum fault fault;
+	_Atomic enum verdict verdict;
+	_Atomic uint64_t entry_ms, attr_ms; /* of the last deferred LOOKUP */
+	atomic_bool replying, flushing;
+	atomic_bool full; /* The first loop seems to fill a core. */
+} * shared;
+
+/* In m.child */
+static struct leases_options leases;
+static struct loop *first;
+static _Thread_local bool has_left; /* the loop */
+
+ssize_t __real_writev(int fd, const struct iovec *iov, int n);
+ssize_t __wrap_writev(int fd, const struct iovec *iov, int n);
+int __real_clock_gettime(clockid_t clock, struct timespec *t);
+int __wrap_clock_gettime(clockid_t clock, struct timespec *t);
+bool __wrap_session_expire_attrs(int device, uint64_t node);
+typeof(leases_new) __real_leases_new, __wrap_leases_new;
+typeof(loop_uv_enter) __real_loop_uv_enter, __wrap_loop_uv_enter;
+typeof(loop_uv_leave) __real_loop_uv_leave, __wrap_loop_uv_leave;
+typeof(receivers_flush) __real_receivers_flush, __wrap_receivers_flush;
+typeof(in_flight_keep) __real_in_flight_keep, __wrap_in_flight_keep;
+
+void __wrap_loop_uv_enter(struct loop *l)
+{
+	has_left = false;
+	__real_loop_uv_enter(l);
+}
+
+void __wrap_loop_uv_leave(struct loop *l)
+{
+	__real_loop_uv_leave(l);
+	has_left = true;
+}
+
+int __wrap_clock_gettime(clockid_t clock, struct timespec *t)
+{
+	const int rv = __real_clock_gettime(clock, t);
+	static time_t cpu_s;
+
+	if (clock == CLOCK_THREAD_CPUTIME_ID && m.receivers_by_load &&
+	    !receiver_is_this_thread()) {
+		cpu_s += shared->full;
+		*t = (struct timespec){ .tv_sec = cpu_s };
+	}
+	if (has_left && shared && shared->fault == FAULT_LATE)
+		t->tv_nsec += LATE_MS * 1000000L;
+	return rv;
+}
+
+struct leases *__wrap_leases_new(struct loop *loop,
+				 const struct leases_options *o)
+{
+	first = loop;
+	leases = *o;
+	return __real_leases_new(loop, o);
+}
+
+void __wrap_receivers_flush(struct receivers *all)
+{
+	shared->flushing = true;
+	__real_receivers_flush(all);
+}
+
+bool __wrap_session_expire_attrs(int device ATTR_UNUSED,
+				 uint64_t node ATTR_UNUSED)
+{
+	shared->verdict = shared->replying ? OVERTAKEN : IN_ORDER;
+	return true;
+}
+
+static void announce_change(struct task *t ATTR_UNUSED)
+{
+	leases.changed(leases.owner, FUSE_ROOT_ID + 1);
+}
+
+ssize_t __wrap_writev(int fd, const struct iovec *iov, int n)
+{
+	const struct fuse_out_header *head = iov->iov_base;
+	const struct fuse_entry_out *e = (const void *)(head + 1);
+	static struct task change;
+
+	if (iov->iov_len != sizeof(*head) + sizeof(*e))
+		return __real_writev(fd, iov, n);
+	shared->entry_ms =
+		e->entry_valid * 1000 + e->entry_valid_nsec / 1000000;
+	shared->attr_ms = e->attr_valid * 1000 + e->attr_valid_nsec / 1000000;
+	if (shared->fault == FAULT_CHANGE) {
+		shared->fault = FAULT_NONE;
+		shared->replying = true;
+		loop_post(first, &change, announce_change);
+		while (!shared->flushing && !shared->verdict)
+			sched_yield();
+		shared->replying = false;
+	}
+	return __real_writev(fd, iov, n);
+}
+
+void __wrap_in_flight_keep(struct in_flight_log *j, struct in_flight_long *more,
+			   const void *request, size_t len)
+{
+	if (receiver_is_this_thread() && shared->fault == FAULT_KILL) {
+		shared->fault = FAULT_NONE;
+		raise(SIGKILL);
+	}
+	__real_in_flight_keep(j, more, request, len);
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	shared = mmap(NULL, sizeof(*shared), PROT_READ | PROT_WRITE,
+		      MAP_SHARED | MAP_ANONYMOUS, -1, 0);
+	m = (struct mounted){ .ttl_ms = TTL_MS,
+			      .receivers = 2,
+			      .no_resend = true };
+	mounted_setup(&m);
+	return 0;
+}
+
+static int teardown(void **state ATTR_UNUSED)
+{
+	mounted_teardown(&m);
+	return munmap(shared, sizeof(*shared));
+}
+
+/* The kernel repeats the lookup for each attempt to create the name. */
+static bool look_up(void)
+{
+	return symlink("x", mounted_path(&m, "big")) && errno == EEXIST;
+}
+
+static void a_late_reply_has_a_shorter_ttl(void **state ATTR_UNUSED)
+{
+	if (!m.dir)
+		skip();
+	shared->fault = FAULT_LATE;
+	while (!shared->attr_ms)
+		assert_true(look_up());
+	assert_in_range(shared->entry_ms, 0, TTL_MS - LATE_MS);
+	assert_in_range(shared->attr_ms, 0, TTL_MS - LATE_MS);
+}
+
+static void no_invalidation_overtakes_a_reply(void **state ATTR_UNUSED)
+{
+	if (!m.dir)
+		skip();
+	shared->fault = FAULT_CHANGE;
+	while (!shared->verdict)
+		assert_true(look_up());
+	assert_int_equal(shared->verdict, IN_ORDER);
+}
+
+static bool receiver_replies(void)
+{
+	shared->attr_ms = 0;
+	for (unsigned i = 0; i < 10; i++)
+		assert_true(look_up());
+	return shared->attr_ms != 0;
+}
+
+static void receivers_come_and_go_with_the_load(void **state ATTR_UNUSED)
+{
+	if (!m.dir)
+		skip();
+	mounted_kill(&m);
+	m.receivers_by_load = true;
+	mounted_serve(&m);
+	assert_false(receiver_replies());
+	for (unsigned i = 0; i < 4; i++) {
+		shared->full = !shared->full;
+		while (receiver_replies() != shared->full)
+			;
+	}
+}
+
+static void a_request_that_was_only_read_survives(void **state ATTR_UNUSED)
+{
+	pid_t reader;
+	int status;
+
+	if (!m.dir)
+		skip();
+	shared->fault = FAULT_KILL;
+	reader = fork();
+	if (!reader) {
+		mounted_forked(&m);
+		while (shared->fault)
+			if (!look_up())
+				_exit(1);
+		_exit(0);
+	}
+	assert_int_equal(waitpid(m.child, NULL, 0), m.child);
+	mounted_serve(&m);
+	assert_int_equal(waitpid(reader, &status, 0), reader);
+	assert_int_equal(status, 0);
+}
+
+/* ---- the order after a recall, with a pipe in place of the kernel ---- */
+
+enum { REQUESTS = 1000, ORDERED_EVERY = 50 };
+
+static struct receivers *receivers;
+static int queue[2], stalled[2];
+static atomic_uint reads;
+static uint64_t handled, highest_ordered;
+
+static struct fuse_in_header *queue_read(void *owner ATTR_UNUSED,
+					 unsigned index)
+{
+	static struct fuse_in_header rx[RECEIVERS_MAX];
+
+	if (read(queue[0], &rx[index], sizeof(*rx)) < 0)
+		return NULL;
+	/* Stalls with a request until another thread has read the next one. */
+	reads++;
+	if (rx[index].unique == ORDERED_EVERY - 1) {
+		close(stalled[1]);
+		while (reads < ORDERED_EVERY)
+			sched_yield();
+	}
+	return &rx[index];
+}
+
+static bool queue_needs_order(void *owner ATTR_UNUSED,
+			      const struct fuse_in_header *head)
+{
+	return head->unique % ORDERED_EVERY == 0;
+}
+
+static void queue_handle(void *owner, struct fuse_in_header *head)
+{
+	if (head->unique <= highest_ordered)
+		_exit(1);
+	if (queue_needs_order(owner, head))
+		highest_ordered = head->unique;
+	if (++handled == REQUESTS)
+		_exit(0);
+}
+
+static void queue_start(void *owner ATTR_UNUSED)
+{
+	if (!receivers_try_start(receivers))
+		_exit(2);
+}
+
+static void queue_on_start(struct task *t ATTR_UNUSED)
+{
+	queue_start(NULL);
+}
+
+static void an_ordered_request_follows_all_before_it(void **state ATTR_UNUSED)
+{
+	static const struct receivers_ops ops = { queue_read, queue_needs_order,
+						  queue_handle, queue_start };
+	struct fuse_in_header head = { .len = sizeof(head) };
+	pid_t child;
+	int status;
+
+	assert_int_equal(pipe2(queue, O_NONBLOCK), 0);
+	assert_int_equal(pipe(stalled), 0);
+	child = fork();
+	if (!child) {
+		static struct task start;
+
+		alarm(60);
+		first = loop_uv_new();
+		receivers = receivers_new(first, 4, RECEIVERS_EAGER);
+		receivers_attach(receivers, queue[0], &ops, NULL);
+		loop_post(first, &start, queue_on_start);
+		loop_uv_serve(first);
+	}
+	close(stalled[1]);
+	while (++head.unique <= REQUESTS) {
+		if (head.unique == ORDERED_EVERY)
+			assert_int_equal(read(stalled[0], &status, 1), 0);
+		assert_int_equal(write(queue[1], &head, sizeof(head)),
+				 sizeof(head));
+	}
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, 0);
+}
+
+TEST_MAIN(TEST(an_ordered_request_follows_all_before_it),
+	  TEST_WITH(a_late_reply_has_a_shorter_ttl),
+	  TEST_WITH(no_invalidation_overtakes_a_reply),
+	  TEST_WITH(receivers_come_and_go_with_the_load),
+	  TEST_WITH(a_request_that_was_only_read_survives))
