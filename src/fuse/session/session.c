@@ -332,6 +332,7 @@ static size_t flatten(char *to, size_t room, const struct iovec *iov, int n)
 static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 {
 	struct memory *m = s->memory;
+	struct fuse_init_out *out = iov[n - 1].iov_base;
 	char answer[INIT_MAX] = { 0 };
 	const size_t head = sizeof(struct fuse_out_header);
 	size_t len;
@@ -339,6 +340,9 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 	ask_for_passthrough(s, &iov[n - 1]);
 	ask_for_direct_mmap(s, &iov[n - 1]);
 	ask_for_writing(s, &iov[n - 1]);
+	/* libfuse 3.14 drops it, which serializes a directory's lookups. */
+	if (iov[n - 1].iov_len == sizeof(*out))
+		out->flags |= FUSE_PARALLEL_DIROPS;
 	len = flatten(answer, sizeof(answer), iov, n);
 	memcpy(&s->wanted, answer + head, sizeof(s->wanted));
 	if (m->answer_len)

@@ -6,6 +6,7 @@ import fcntl
 import os
 import pathlib
 import random
+import signal
 import threading
 
 import pytest
@@ -106,7 +107,7 @@ def test_no_request_is_lost_in_a_crash_or_a_handover(cluster, monkeypatch,
             if i % 2:
                 cluster.run("restart", site.node.state)
             else:
-                os.kill(site.node.child("fuse"), 9)
+                os.kill(site.node.child("fuse"), signal.SIGKILL)
         site.wait_reads(50)
 
 
@@ -141,3 +142,21 @@ def test_a_lock_does_not_overtake_the_release_before_it(cluster, monkeypatch):
             log.write(content)
     assert (site.other / "log").read_bytes() == b"".join(site.files.values())
     assert site.counts()[0]
+
+
+def test_lookups_in_one_directory_do_not_wait_for_each_other(cluster):
+    def lookups():
+        return node.metrics("fuse")[UPCALLS + '{kind="lookup"}']
+
+    master = cluster.master_node()
+    node = cluster.fuse_node("fuse", "-o", "dataset")
+    assert not os.path.exists(node.at("first"))
+    goal = lookups() + READERS
+    with concurrent.futures.ThreadPoolExecutor(READERS) as pool:
+        master.signal(signal.SIGSTOP)
+        try:
+            for i in range(READERS):
+                pool.submit(os.path.exists, node.at(str(i)))
+            acached.wait_for("all have arrived", lambda: lookups() >= goal, 10)
+        finally:
+            master.signal(signal.SIGCONT)
