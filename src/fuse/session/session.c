@@ -432,6 +432,8 @@ static bool reply_can_wait(const struct session *s, const struct iovec *iov)
 	case FUSE_LOOKUP:
 		entry = iov[1].iov_base;
 		return s->o.is_at_rest(s->o.owner, entry->nodeid);
+	case FUSE_READ: /* at the end of the file */
+		return head->len == sizeof(*head);
 	case FUSE_GETATTR:
 	case FUSE_OPEN:
 	case FUSE_FLUSH:
