@@ -228,6 +228,7 @@ static void read_from_stream(struct reading *rd,
 	rd->ahead.offset = rd->offset;
 	rd->ahead.len = rd->len;
 	rd->ahead.opens = rd->remote.read.opens;
+	rd->ahead.paged = !fi->lock_owner;
 	rd->ahead.done = on_stream;
 	result = stream_read_begin(reads->streams, &rd->ahead);
 	direct_io_note_read(reads->direct_io, &rd->ahead, fi);

@@ -436,6 +436,9 @@ static uint64_t plan_ahead(const struct stream_plan *p)
 	    !p->backward &&
 	    a->span < least(a->edge, UNCACHED_SHARE * WINDOW_MIN))
 		return 0;
+	/* This may be a large window around a fault on the file's header. */
+	if (!r->offset && r->paged && r->len >= CHUNK_MAX)
+		return 0;
 	/* The kernel may split a program's long read into reads of this size.
 	 */
 	if (!r->offset && r->len >= STREAM_PAGE && !p->backward)

@@ -55,6 +55,7 @@ struct stream_read {
 	uint64_t offset;
 	size_t len; /* not 0, and within the file */
 	bool opens; /* as in struct client_read */
+	bool paged; /* It fills the page cache, so the kernel reads ahead. */
 	void (*done)(struct stream_read *r, enum stream_result result);
 
 	bool in_order; /* It belongs to a long or complete pass over the file.
