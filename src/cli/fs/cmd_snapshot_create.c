@@ -313,8 +313,7 @@ static int create_visit(void *arg, const char *path, const struct scanned *e)
 	if (e->flags & SCANNED_INVALID)
 		create_skip(c, path, "this key cannot be shown as a file");
 	else if (e->flags & SCANNED_LEAVING)
-		create_skip(c, path,
-			    "it was renamed or removed during the listing");
+		create_leave_out(c, path, "a rename or removal is in progress");
 	else if (!(e->flags & SCANNED_HIDDEN) &&
 		 !(c->itself && strcmp(path, c->itself) == 0))
 		return create_add(c, path, e);
@@ -333,8 +332,10 @@ static int create_on_unstored(void *arg, const void *reply)
 
 	if (r->more)
 		c->unstored = UNSTORED_TOO_MANY;
-	for (size_t i = 0; !r->more && i < r->paths.n && i < r->reasons.n;
-	     i++) {
+	for (size_t i = 0; i < r->paths.n && i < r->reasons.n; i++) {
+		/* The walk will find all others. */
+		if (r->more && r->reasons.at[i] != UNSTORED_STAYED)
+			continue;
 		path = mem_strn(r->paths.at[i].ptr, r->paths.at[i].len);
 		if (r->reasons.at[i] == UNSTORED_KIND)
 			c->unstored = UNSTORED_ALSO_LINKS;
@@ -497,7 +498,13 @@ static int create_copy(struct creation *c)
 
 static int create_persist_manifest(struct creation *c)
 {
-	return persist_wait_unless_stalled(c->cli, c->manifest, 0, STALL_MS);
+	const int rv =
+		persist_wait_unless_stalled(c->cli, c->manifest, 0, STALL_MS);
+
+	if (rv != ERR_REFUSED)
+		return rv;
+	return err_wrap(&c->cli->err, rv, "%s is only in the cache",
+			c->manifest);
 }
 
 /* ---- the result ---- */

@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "base/pinned_version.h"
 #include "core/acl.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/temp_name.h"
@@ -43,13 +44,50 @@ struct scan_place {
 struct scan_page {
 	const struct namespace *ns;
 	struct mount_view mount;
+	schema_bytes path;
+	enum { REMOVALS_UNCHECKED, REMOVALS_NONE, REMOVALS_PENDING } removals;
 	struct scan_place top;
 	struct scanned *entries;
 	size_t n, bytes;
 	schema_bytes last; /* its directories have been added */
 };
 
-static void scan_descend(const struct scan_page *p, struct scan_place *place,
+static bool paths_overlap(schema_bytes a, schema_bytes b)
+{
+	const size_t len = a.len < b.len ? a.len : b.len;
+	const char *longer = a.len < b.len ? b.ptr : a.ptr;
+
+	return !len || (memcmp(a.ptr, b.ptr, len) == 0 &&
+			(a.len == b.len || longer[len] == '/'));
+}
+
+static bool scan_find_removal(const struct scan_page *p)
+{
+	struct persist_op_view op = { 0 };
+
+	while (persist_ops_next(p->ns, op.number, &op))
+		if (op.mount == p->mount.id && op.kind != PERSIST_OP_PUT &&
+		    op.kind != PERSIST_OP_ATTRS &&
+		    paths_overlap(op.path, p->path))
+			return true;
+	return false;
+}
+
+/* Whether an unknown name may have been renamed or removed, so that its mode is
+ * lost.  Being hidden is not enough: the destination of a finished rename stays
+ * hidden until that is settled. */
+static bool scan_is_leaving(struct scan_page *p, uint64_t dir,
+			    schema_bytes name)
+{
+	if (!persist_ops_hide_name(p->ns, dir, name))
+		return false;
+	if (p->removals == REMOVALS_UNCHECKED)
+		p->removals =
+			scan_find_removal(p) ? REMOVALS_PENDING : REMOVALS_NONE;
+	return p->removals == REMOVALS_PENDING;
+}
+
+static void scan_descend(struct scan_page *p, struct scan_place *place,
 			 schema_bytes name)
 {
 	const uint64_t dir = place->at.id;
@@ -61,9 +99,8 @@ static void scan_descend(const struct scan_page *p, struct scan_place *place,
 	if (!S_ISDIR(place->at.mode))
 		place->state = PLACE_UNKNOWN;
 	else if (namespace_child(p->ns, dir, name.ptr, name.len, &place->at))
-		place->state = persist_ops_hide_name(p->ns, dir, name)
-				       ? PLACE_LEAVING
-				       : PLACE_UNKNOWN;
+		place->state = scan_is_leaving(p, dir, name) ? PLACE_LEAVING
+							     : PLACE_UNKNOWN;
 	else if (place->at.is_mount_point)
 		place->state = PLACE_HIDDEN;
 }
@@ -73,7 +110,8 @@ static int scan_page_init(struct scan_page *p, const struct term *t,
 {
 	schema_bytes name;
 
-	*p = (struct scan_page){ .ns = journal_namespace(t->o.journal) };
+	*p = (struct scan_page){ .ns = journal_namespace(t->o.journal),
+				 .path = req->path };
 	if (namespace_mount(p->ns, req->mount, &p->mount) ||
 	    namespace_get(p->ns, p->mount.root, &p->top.at))
 		return err_set(err, -ENODEV, "the storage has been unmounted");
@@ -94,10 +132,10 @@ static void scan_append(struct scan_page *p, const struct scanned *e)
 		ENTRY_OVERHEAD + e->name.len + e->version.len + e->target.len;
 }
 
-/* Whether everybody may read and search the entry as its owner may. */
-static bool is_same_for_all(uint32_t mode)
+/* Whether everybody may read the entry, and search it as its owner may. */
+static bool is_public(uint32_t mode)
 {
-	return (mode & 0555) == (mode & 05) * 0111;
+	return (mode & 0555) == 0444 || (mode & 0555) == 0555;
 }
 
 static void scan_add(struct scan_page *p, const struct found *f,
@@ -115,6 +153,9 @@ static void scan_add(struct scan_page *p, const struct found *f,
 		.version = f->version,
 		.target = f->target,
 	};
+	const schema_bytes live = {
+		f->version.ptr, version_live_len(f->version.ptr, f->version.len)
+	};
 	schema_bytes acl;
 
 	if (place->state == PLACE_HIDDEN)
@@ -122,19 +163,24 @@ static void scan_add(struct scan_page *p, const struct found *f,
 	if (place->state == PLACE_LEAVING)
 		e.flags = SCANNED_LEAVING;
 	if (place->state == PLACE_KNOWN && !((v->mode ^ f->mode) & S_IFMT)) {
-		/* The namespace may have missed a chmod in the storage. */
-		e.mode = has_owner ? v->mode & f->mode : v->mode;
-		e.uid = v->uid;
-		e.gid = v->gid;
+		if (!has_owner || persist_ops_keep_owner(p->ns, v->id, live)) {
+			e.mode = has_owner ? v->mode & f->mode : v->mode;
+			e.uid = v->uid;
+			e.gid = v->gid;
+		}
 		acl = namespace_access_acl(p->ns, v->id);
 		if (acl_is_extended(acl.len)) {
 			e.mode &= S_IFMT | acl_safe_mode(acl.ptr, acl.len);
 			e.flags = SCANNED_ACL;
 		}
 	}
-	/* The digest should not depend on who has mounted a bucket. */
-	if (!has_owner && is_same_for_all(e.mode))
+	/* The digest should not depend on who has mounted a bucket, or on the
+	 * umask of a writer. */
+	if (!has_owner && is_public(e.mode)) {
 		e.uid = e.gid = UINT32_MAX;
+		if (!S_ISLNK(e.mode))
+			e.mode = (e.mode & ~022u) | 0200;
+	}
 	scan_append(p, &e);
 }
 

@@ -144,6 +144,103 @@ def test_writes_and_permissions_are_recorded(snap, bucket):
             snap.refusal("create", "/s3", "/manifests/v2")
 
 
+def test_a_mode_of_zero_stays_closed(snap, bucket):
+    for key in "f", "d/f":
+        bucket.put(key, b"x")
+    snap.mount_bucket("/s3", bucket, "--writable")
+    snap.cluster.fs("chmod", "000", "/s3/f", "/s3/d")
+    snap.create("/s3", "v1")
+    top = snap.mount("v1")
+    assert [(top / name).stat().st_mode & 0o777 for name in "fd"] == [0, 0]
+
+
+def test_the_writer_gets_the_digest_that_others_get(snap, bucket):
+    snap.mount_bucket("/s3", bucket, "--writable")
+    subprocess.run("umask 002; mkdir -p new/set/d; touch new/set/d/f",
+                   shell=True, check=True, cwd=snap.cluster.at("s3"))
+    snap.cluster.fs("persist", "/s3")
+    bucket.proxy.inject({"fault": "latency", "kind": "put", "ms": 200})
+    snap.cluster.fs("mv", "/s3/new", "/s3/final")
+    made = snap.create("/s3/final/set", "v1")
+    assert made["files"] == 1
+    snap.cluster.fs("persist", "/s3")
+    snap.cluster.fs("unmount", "/s3")
+    snap.mount_bucket("/other", bucket)
+    assert snap.create("/other/final/set", "v2")["digest"] == made["digest"]
+
+
+def test_a_renamed_directory_is_complete(snap, bucket):
+    for key in "new/f", "new/d/f", "slow/f":
+        bucket.put(key, b"x")
+    snap.mount_bucket("/s3", bucket, "--writable")
+    c = snap.cluster
+    c.fs("ls", "/s3")
+    # This listing keeps the rename from being settled.
+    bucket.proxy.inject({"fault": "stall", "kind": "list", "count": 1})
+    with subprocess.Popen([c.program, "fs", "ls", "/s3/slow"], env=c.env()):
+        acached.wait_for("the listing", bucket.proxy.held)
+        c.fs("mv", "/s3/new", "/s3/final")
+        made = snap.create("/s3", "v1")
+        bucket.proxy.release()
+    assert (made["files"], made["skipped"]) == (3, 0)
+
+
+def test_a_rename_out_of_the_tree_is_awaited(snap, bucket):
+    for key in "set/f", "set/d/f":
+        bucket.put(key, b"x")
+    snap.mount_bucket("/s3", bucket, "--writable")
+    bucket.proxy.inject({"fault": "latency", "kind": "put", "ms": 500})
+    snap.cluster.fs("mv", "/s3/set/d", "/s3/out")
+    assert snap.create("/s3/set", "v1")["files"] == 1
+
+
+def test_a_rename_during_the_listing_is_an_error(snap, bucket):
+    bucket.put("d/f", b"x")
+    snap.mount_bucket("/s3", bucket, "--writable")
+    snap.cluster.fs("ls", "-R", "/s3")
+    bucket.proxy.inject({"fault": "stall", "kind": "list", "count": 1},
+                        {"fault": "status", "kind": "put"})
+    with start_create(snap.cluster, "/s3", "/manifests/v1") as p:
+        acached.wait_for("the listing", bucket.proxy.held)
+        snap.cluster.fs("mv", "/s3/d", "/s3/e")
+        bucket.proxy.release()
+        p.communicate()
+    bucket.proxy.inject()
+    assert p.returncode == 1 and not os.listdir(snap.manifests)
+
+
+def test_outdated_owners_are_not_recorded(snap, bucket):
+    def put(key, uid, mode):
+        bucket.s3.put_object(Bucket=bucket.name, Key=key, Body=uid, Metadata={
+            "uid": uid, "gid": uid, "mode": str(stat.S_IFREG | mode)})
+
+    for key in "seen", "given":
+        put(key, "12", 0o600)
+    snap.mount_bucket("/s3", bucket, "--writable", "-o", "s3.metadata=s3fs")
+    snap.cluster.fs("ls", "/s3")
+    snap.cluster.fs("chown", "13", "/s3/given")
+    snap.cluster.fs("persist", "/s3")
+    for key in "seen", "given":
+        put(key, "56", 0o640)
+    snap.create("/s3", "v1")
+    assert {(e.uid, e.gid, e.mode) for e in entries(snap, "v1").values()
+            if e.path} == {(56, 56, 0o100640)}
+
+
+def test_refused_changes(snap, bucket):
+    bucket.put("set/f", b"x")
+    snap.mount_bucket("/s3", bucket, "--writable")
+    bucket.proxy.inject({"fault": "status", "kind": "put", "key": "refused",
+                         "status": 400, "code": "KeyTooLongError"})
+    assert "/s3/refused is only in the cache" in \
+        snap.refusal("create", "/s3/set", "/s3/refused")
+    pathlib.Path(snap.cluster.at("s3/set/refused")).write_text("x")
+    assert "cannot include /s3/set/refused" in \
+        snap.refusal("create", "/s3/set", "/manifests/v1")
+    made = snap.create("/s3/set", "v1", "--partial")
+    assert (made["files"], made["left_out"]) == (1, 1)
+
+
 def test_deferred_closes_and_many_links(cluster, workdir, bucket):
     cluster.start("-o", "writable,async_close")
     snap = Snapshots(cluster, os.path.join(workdir, "manifests"))

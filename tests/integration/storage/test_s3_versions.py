@@ -164,3 +164,17 @@ def test_only_a_missing_call_gives_a_plain_listing(rgw, bucket, workdir):
         bucket.proxy.inject({**fault, "count": 1, "after": after,
                              "status": status})
         assert d.run("list\t\t1\tpinned").results[0] == EIO
+
+
+def test_pages_may_end_at_any_key(b, workdir):
+    """Servers differ in whether they encode the marker of the next page."""
+    keys = ["%", "%20", "%25", "%2B", "%7E", "%zz", "_a", "__a", "a\tb", "a\nb",
+            "a\rb", "a\x01b", "a ", "a b", "a!", "a%20b", "a+", "a+b", "a[b]",
+            "z", "\u00fc+"]
+    set_versioning(b)
+    for key in keys:
+        b.put(key, b"x")
+    for key in keys[::3]:
+        delete(b, key)
+    del keys[::3]
+    assert sorted(pin(S3Driver(b, workdir))[0]) == sorted(keys)

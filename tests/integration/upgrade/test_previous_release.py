@@ -310,3 +310,11 @@ def test_a_takeover_with_other_cache_directories_is_refused(cluster, old):
     with pytest.raises(acached.Failed, match="other cache directories"):
         start("b")
     assert committed(cluster, "f") == pathlib.Path(__file__).read_bytes()
+
+
+def test_snapshots_need_a_new_leader(cluster, old):
+    new, cluster.program = cluster.program, old
+    cluster.master_node()
+    cluster.program = new
+    p = cluster.fs("snapshot", "create", "/a", "/b", check=False)
+    assert p.returncode == 1 and "upgrade the masters" in p.stderr

@@ -62,6 +62,23 @@ static struct content with_own(const struct namespace *ns, uint32_t slot,
 	return c;
 }
 
+bool persist_ops_keep_owner(const struct namespace *ns, uint64_t id,
+			    schema_bytes version)
+{
+	struct stored_version known;
+	schema_bytes target;
+	uint32_t slot;
+
+	if (inode_lookup(ns, id, &slot) || !own_of(ns, slot) ||
+	    !(own_of(ns, slot)->flags & (OWN_OWNER | OWN_LINKED)))
+		return false;
+	if (is_dir(ns, slot) || dirty_of(ns, slot) ||
+	    own_has(ns, slot, OWN_UNSURE))
+		return true;
+	inode_strings(ns, slot, &known, &target);
+	return version_is(known, version);
+}
+
 /* Whether a persist operation refers to this name, or to one below it. `node`
  * is the directory's path node. */
 static bool has_ops(const struct namespace *ns, uint32_t node,

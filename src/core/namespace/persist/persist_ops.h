@@ -147,3 +147,8 @@ bool persist_ops_dir_waits(const struct namespace *ns, uint64_t dir);
  * the name exists.  A name with unpersisted entries below it is hidden too. */
 bool persist_ops_hide_name(const struct namespace *ns, uint64_t dir,
 			   schema_bytes name);
+
+/* Returns true if the entry's owner and mode count instead of those that the
+ * storage reports with `version`. */
+bool persist_ops_keep_owner(const struct namespace *ns, uint64_t id,
+			    schema_bytes version);
