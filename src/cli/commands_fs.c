@@ -684,9 +684,10 @@ const struct cli_command cli_fs_commands[] = {
 	{ "fs", "snapshot mount", "PATH MANIFEST",
 	  "show a snapshot's files, read-only",
 	  "The snapshot uses the current options and credentials of the mount "
-	  "that contains its storage, unless you give options of that storage. "
-	  "That mount and the manifest's cannot be unmounted before the "
-	  "snapshot. Keep the manifest while it is mounted.\n"
+	  "that contains its files. If you give any storage option, such as "
+	  "s3.endpoint, it inherits none.\n"
+	  "Unmount the snapshot before the mounts that hold its files and its "
+	  "manifest. Keep the manifest while it is mounted.\n"
 	  "If the original directory is private, so is PATH. The options uid, "
 	  "gid and umask override that.",
 	  NULL, snapshot_mount_flags, 2, 2, cmd_snapshot_mount },
@@ -694,8 +695,8 @@ const struct cli_command cli_fs_commands[] = {
 	  "list the files of a snapshot that the storage has lost",
 	  "Checks the whole manifest, and compares it with a listing of the "
 	  "storage. A file is \"expired\" if its version ID is gone. "
-	  "A file without a version ID is \"changed\" or \"missing\". No "
-	  "contents are read.\n"
+	  "If no ID was recorded, an overwritten file is \"changed\" and a "
+	  "deleted one is \"missing\". No contents are read.\n"
 	  "The snapshot need not be mounted, but its storage must be, at any "
 	  "path. You need the right to mount.",
 	  "0 if the storage has all files, 1 if it does not, 2 on a usage "
