@@ -41,10 +41,10 @@ class Handler(http.server.BaseHTTPRequestHandler):
 class Server(http.server.ThreadingHTTPServer):
     request_queue_size = 256
 
-    def __init__(self, hub):
-        super().__init__(("127.0.0.1", 0), Handler)
+    def __init__(self, hub, host):
+        super().__init__((host, 0), Handler)
         self.hub = hub
-        self.url = "http://127.0.0.1:%d" % self.server_port
+        self.url = "http://%s:%d" % self.server_address
         threading.Thread(target=self.serve_forever, args=(0.01,),
                          daemon=True).start()
 
@@ -56,7 +56,7 @@ def refusal(status, code):
 class Hub:
     """Repositories are named as in "models/OWNER/NAME"."""
 
-    def __init__(self):
+    def __init__(self, host="127.0.0.1"):
         self.lock = threading.Lock()
         self.refs = collections.defaultdict(dict)
         self.commits, self.renamed = {}, {}
@@ -67,7 +67,7 @@ class Hub:
         self.signature = 0  # Other signatures have expired.
         self.tamper = []  # functions that each change one answer with a file
         self.limit(0)
-        self.front, self.cdn = Server(self), Server(self)
+        self.front, self.cdn = Server(self, host), Server(self, host)
         self.url = self.link_origin = self.front.url
 
     def close(self):
@@ -100,8 +100,11 @@ class Hub:
 
         if h.server is self.cdn:
             note("cdn")
-            if query != "Signature=signed%d" % self.signature:
+            signature, _, signed_range = query.partition("&")
+            if signature != "Signature=signed%d" % self.signature:
                 return 403, {}, b"expired"
+            if signed_range not in ("", wanted):
+                return 403, {}, b"invalid range"
             _, commit, name = urllib.parse.unquote(path).split("/", 2)
             return self.content(self.commits[commit][name], wanted)
         self.until = self.until or now + self.limit_s
@@ -109,9 +112,11 @@ class Hub:
             note("limited")
             form = {"RateLimit": '"api";r=0;t=%d'}.get(self.limit_header, "%d")
             return 429, {self.limit_header: form % round(self.until - now)}, b""
+        redirected = path.startswith("/api/resolve-cache/")
         kind, name, call, ref, rest = re.fullmatch(
-            r"(?:/api)?/(?:(models|datasets|spaces)/)?(.+?)/"
-            r"(revision|tree|resolve)/([^/]+)/?(.*)", path).groups()
+            r"(?:/api(?:/resolve-cache)?)?/(?:(models|datasets|spaces)/)?"
+            r"(.+?)(?:/(revision|tree|resolve)/([^/]+)/?(.*))?", path).groups()
+        call, ref = call or "revision", ref or "main"
         repo = "%s/%s" % (kind or "models", name)
         if name in self.renamed:
             return 307, {"Location": h.path.replace(name, self.renamed[name],
@@ -119,14 +124,15 @@ class Hub:
         note(call)
         if repo not in self.refs or self.private.get(repo, token) != token:
             return 404 if token else 401, {
-                "X-Error-Code": "RepoNotFound",
+                "X-Error-Code": "RepoNotFound" if token else None,
                 "X-Error-Message": "Not for " + token}, b""
         commit = self.refs[repo].get(urllib.parse.unquote(ref))
         if not commit:
             return refusal(404, "RevisionNotFound")
         if call == "revision":
             return 200, {}, json.dumps({
-                "sha": commit, "lastModified": "2023-11-14T22:13:20.000Z",
+                "id": name, "sha": commit,
+                "lastModified": "2023-11-14T22:13:20.000Z",
                 "gated": repo in self.gated and "manual"}).encode()
         if call == "tree":
             return self.tree(commit, urllib.parse.unquote(rest), path, query)
@@ -135,11 +141,17 @@ class Hub:
         data = self.commits[commit].get(urllib.parse.unquote(rest))
         if data is None:
             return refusal(404, "EntryNotFound")
-        if len(data) < LARGE:
+        found = {"X-Repo-Commit": commit, "ETag": '"%s"' % commit}
+        if redirected and h.command == "HEAD":
+            return 200, found, data
+        if redirected:
             return self.content(data, wanted)
-        return 302, {"X-Repo-Commit": commit,
-                     "Location": "%s/%s/%s?Signature=signed%d" % (
-                         self.cdn.url, commit, rest, self.signature)}, b""
+        if len(data) < LARGE:
+            return 307, {**found, "Location": "/api/resolve-cache" + path}, b"."
+        return 302, {**found, "X-Linked-Size": len(data),
+                     "Location": "%s/%s/%s?Signature=signed%d&%s" % (
+                         self.cdn.url, commit, rest, self.signature,
+                         wanted)}, b"."
 
     def tree(self, commit, folder, path, query):
         prefix, entries = folder + "/" if folder else "", {}
@@ -148,10 +160,10 @@ class Hub:
                 first, below, _ = name[len(prefix):].partition("/")
                 entries[first] = {"type": "directory" if below else "file",
                                   "size": 0 if below else len(data),
-                                  "path": prefix + first}
+                                  "path": prefix + first, "oid": commit}
         if not entries:
             return refusal(404, "EntryNotFound")
-        start = int(query.removeprefix("cursor=") or 0)
+        start = int(query.partition("cursor=")[2] or 0)
         end = start + self.page
         link = '<%s%s?cursor=%d>; rel="next"' % (self.link_origin, path, end)
         return (200, {"Link": link if end < len(entries) else None},

@@ -3,6 +3,8 @@
  *
  * The first read of a file follows the Hub's redirects, and caches the URL at
  * which they end.  Other reads wait for that URL, and use it until it fails.
+ * A read of a part asks with HEAD and no Range, as the standard client does, or
+ * the URL might be signed for that range only.
  *
  * Failures: an interrupted range resumes.  If the server ignores the range, the
  * whole file is received, and the range counts only if the length was right.
@@ -55,6 +57,20 @@ static uint64_t read_end(const struct hub_op *op)
 	return op->http.req->offset + op->read.wanted;
 }
 
+static void read_send(struct hub_op *op, bool only_for_url)
+{
+	struct http_call *c = &op->http.call;
+	char range[64];
+
+	c->head = only_for_url;
+	c->req.method = c->head ? "HEAD" : "GET";
+	snprintf(range, sizeof(range), "bytes=%" PRIu64 "-%" PRIu64,
+		 read_from(op), read_end(op) - 1);
+	if (!c->head)
+		http_call_add(c, "Range", range);
+	hub_op_send(op);
+}
+
 static void read_choose_url(struct hub_op *op)
 {
 	const enum hub_cache_result found = hub_op_look_up(op, read_choose_url);
@@ -62,7 +78,8 @@ static void read_choose_url(struct hub_op *op)
 	op->http.call.req.url =
 		found == HUB_CACHE_HIT ? op->cached.at : op->http.url.at;
 	if (found != HUB_CACHE_WAIT)
-		hub_op_send(op);
+		read_send(op, found == HUB_CACHE_MISS &&
+				      op->read.wanted < op->read.size);
 }
 
 static void read_share_url(struct hub_op *op)
@@ -78,19 +95,15 @@ static void read_share_url(struct hub_op *op)
 static void read_make(struct http_call *c)
 {
 	struct hub_op *op = hub_op_of(c);
-	char range[64];
 
 	if (op->read.got == op->read.wanted) { /* cut after the last byte */
 		http_call_end(c, 0);
 		return;
 	}
-	snprintf(range, sizeof(range), "bytes=%" PRIu64 "-%" PRIu64,
-		 read_from(op), read_end(op) - 1);
-	http_call_add(c, "Range", range);
 	if (c->foreign)
 		read_share_url(op);
 	if (c->redirects) {
-		hub_op_send(op);
+		read_send(op, c->head && !c->foreign);
 		return;
 	}
 	if (++op->read.attempts % ATTEMPTS_PER_URL == 0)
@@ -134,13 +147,14 @@ static int read_check(struct http_call *c)
 {
 	struct hub_op *op = hub_op_of(c);
 
-	if (op->other_commit || !read_fits(op, &c->req.answer)) {
+	if (op->other_commit || (!c->head && !read_fits(op, &c->req.answer))) {
 		hub_cache_drop(op->key.at, c->req.url);
 		return err_set(&c->err, -EIO,
 			       "the response is for another commit, size or "
 			       "range; check the proxy or HF_ENDPOINT");
 	}
-	if (c->req.answer.status == 200 && op->read.size > MAX_UNRANGED_BYTES)
+	if (!c->head && c->req.answer.status == 200 &&
+	    op->read.size > MAX_UNRANGED_BYTES)
 		return err_set(&c->err, -EIO,
 			       "the server ignores Range, which files over %d "
 			       "MiB need; check the proxy or HF_ENDPOINT",
@@ -180,6 +194,10 @@ static void read_whole(struct http_call *c)
 {
 	const struct hub_op *op = hub_op_of(c);
 
+	if (c->head) { /* The Hub itself serves the file. */
+		http_call_next(c);
+		return;
+	}
 	if (op->read.got == op->read.wanted || c->received == op->read.size) {
 		http_call_end(c, 0);
 		return;
