@@ -12,6 +12,7 @@
 #include <strings.h>
 
 #include "base/backoff.h"
+#include "base/hub_options.h"
 #include "base/mem.h"
 #include "codec/url.h"
 #include "ufs/hub/hub.h"
@@ -24,7 +25,6 @@ enum {
 	ROUNDING_MS = 1000,   /* The Hub gives whole seconds. */
 	FIRST_WAIT_MS = 2000, /* if the Hub names no time */
 	LAST_WAIT_MS = 60000,
-	MAX_HELD_MS = 900000, /* for one request in total */
 };
 
 static void on_wake(struct task *t)
@@ -198,7 +198,7 @@ static void hub_op_hold(struct hub_op *op, uint64_t ms)
 {
 	const int code = op->is_check ? -EAGAIN : -EIO;
 
-	if (!op->is_check && op->held_ms < MAX_HELD_MS) {
+	if (!op->is_check && op->held_ms < HUB_MAX_HELD_MS) {
 		op->held_ms += ms;
 		loop_timer_start(op->user.loop, &op->hold, ms, on_hold_over);
 		return;

@@ -97,7 +97,8 @@ static int hub_take_commit(struct hub_mount *h, const struct ufs_options *o,
 		return err_set(err, -EINVAL,
 			       "hf.commit: expected 40 hexadecimal digits; a "
 			       "branch or tag follows @ in the URI");
-	if (ufs_option_bool(ufs_option_find(o, "hf.by-name"), &by_name, err))
+	if (ufs_option_bool(ufs_option_find(o, HUB_BY_NAME_OPTION), &by_name,
+			    err))
 		return -EINVAL;
 	if (by_name && h->uri.folder[0])
 		return err_set(err, -EINVAL,
@@ -136,7 +137,7 @@ static const char *const hub_options[] = {
 	HUB_ENDPOINT_OPTION,
 	HUB_COMMIT_OPTION,
 	HUB_MTIME_OPTION,
-	"hf.by-name",
+	HUB_BY_NAME_OPTION,
 	HTTP_OPTION_NAMES("hf"),
 	NULL,
 };

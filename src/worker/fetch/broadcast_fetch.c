@@ -6,7 +6,11 @@
 
 #include "worker/fetch/broadcast_fetch.h"
 
+#include <errno.h>
+
+#include "base/hub_options.h"
 #include "runtime/timeout.h"
+#include "ufs/driver.h"
 #include "worker/fetch/fetcher.h"
 #include "worker/fetch/sources.h"
 
@@ -71,6 +75,29 @@ bool broadcast_fetch_start(struct fetch *fetch)
 	return request_part(fetch, home, BROADCAST_LOCATING);
 }
 
+static void leave_chain(struct fetch *fetch)
+{
+	fetch->broadcast = BROADCAST_OVER;
+	source_continue(fetch);
+}
+
+/* The home is silent.  If it may be waiting out a rate limit, stay with it, or
+ * every worker in the chain would download the range. */
+static void on_mount(struct mount_wait *wait, struct open_mount *m,
+		     int code ATTR_UNUSED, const struct err *err ATTR_UNUSED)
+{
+	struct fetch *fetch = container_of(wait, struct fetch, mount_wait);
+	const bool may_be_held = m && m->ufs->ops == &ufs_hub &&
+				 loop_now_ms(fetch->file->fetcher->loop) <
+					 fetch->started_ms + HUB_MAX_HELD_MS;
+
+	if (m)
+		mount_put(m);
+	if (!may_be_held ||
+	    !request_part(fetch, fetch->asking, BROADCAST_FROM_HOME))
+		leave_chain(fetch);
+}
+
 static void on_part(struct rpc_pending *p, int code, const void *reply)
 {
 	struct fetch *fetch = container_of(p, struct fetch, peer);
@@ -102,7 +129,12 @@ static void on_part(struct rpc_pending *p, int code, const void *reply)
 	} else if (state == BROADCAST_FROM_PEER &&
 		   request_part(fetch, home, BROADCAST_FROM_HOME)) {
 		return;
+	} else if (code == -ETIMEDOUT && !p->answered &&
+		   fetch->asking == home && !fetch->file->staged.draft) {
+		fetch->mount_wait.done = on_mount;
+		mount_get(fetcher->mounts, &fetch->mount_wait,
+			  fetch->file->mount);
+		return;
 	}
-	fetch->broadcast = BROADCAST_OVER;
-	source_continue(fetch);
+	leave_chain(fetch);
 }
