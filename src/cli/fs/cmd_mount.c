@@ -385,7 +385,7 @@ static int mount_one(struct cli *cli, const char *path, const char *uri)
 	int rv = mount_options_take(cli, &options);
 
 	if (!rv && m.is_hub)
-		rv = mount_options_add_hub(cli, &options);
+		rv = mount_options_add_hub(cli, &options, path);
 	/* Alluxio's mounts are writable by default, but web servers cannot be.
 	 */
 	if (cli->as_alluxio && !cli_flag(cli, 'r') && !m.is_hub &&
@@ -542,7 +542,7 @@ static int update_one(struct cli *cli, const char *path)
 	if (!rv && cli_call(cli, client_mounts(), on_mounts_to_update, &u))
 		rv = cli_failed_at(cli, path);
 	if (!rv && u.is_hub && cli_flag(cli, OPT_REPLACE))
-		rv = mount_options_add_hub(cli, &options);
+		rv = mount_options_add_hub(cli, &options, path);
 	if (!rv && update(&u, &options))
 		rv = cli_failed_at(cli, path);
 	mount_options_free(&options);

@@ -280,7 +280,8 @@ static char *hub_token(struct cli *cli)
 	return token;
 }
 
-int mount_options_add_hub(struct cli *cli, struct mount_options *to)
+int mount_options_add_hub(struct cli *cli, struct mount_options *to,
+			  const char *path)
 {
 	const schema_mount_option_array given = { to->at, to->n };
 	char *token = NULL, *endpoint = NULL;
@@ -290,6 +291,10 @@ int mount_options_add_hub(struct cli *cli, struct mount_options *to)
 		token = hub_token(cli);
 	if (!mount_options_find(given, HUB_ENDPOINT_OPTION))
 		endpoint = variable_copy("HF_ENDPOINT");
+	if (!mount_options_find(given, HUB_BY_NAME_OPTION) &&
+	    fnmatch("*/@(models|datasets|spaces)--+([!/])?(/)", path,
+		    FNM_EXTMATCH) == 0)
+		mount_options_set(to, HUB_BY_NAME_OPTION, "true");
 	if (token && token[0])
 		rv = add_option(cli, to, mem_str(HUB_TOKEN_OPTION), token);
 	if (!rv && endpoint)

@@ -20,8 +20,9 @@ int mount_options_take(struct cli *cli, struct mount_options *to);
 /* The same for the options in one --option-file. */
 int mount_options_read(struct cli *cli, struct mount_options *to,
 		       const char *path);
-/* For hf://: adds this user's token and endpoint, unless options give them. */
-int mount_options_add_hub(struct cli *cli, struct mount_options *to);
+/* For hf://: adds the defaults of base/hub_options.h that are not given. */
+int mount_options_add_hub(struct cli *cli, struct mount_options *to,
+			  const char *path);
 /* Sets an option that is not a secret, or removes it if `value` is NULL. */
 void mount_options_set(struct mount_options *to, const char *key,
 		       const char *value);

@@ -111,6 +111,7 @@ static bool keeper_start(struct keeper *k)
 static void keeper_serve(struct keeper *k, uint64_t arrival_end_ms)
 {
 	struct task_message m = { .type = TASK_READY,
+				  .is_hub_cache = k->settings.is_hub_cache,
 				  .fuse_command = k->roles[KEEPER_FUSE].pid };
 	struct tasks *t = &k->tasks;
 

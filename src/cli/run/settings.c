@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/hub_options.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "runtime/config.h"
@@ -56,6 +57,24 @@ void settings_export(const char *master, const char *state_dir,
 	if (*host_name)
 		setenv("ACACHED_HOST_NAME", host_name, 1);
 	free(key_file);
+}
+
+void settings_export_hub_cache(const char *mountpoint)
+{
+	setenv("HF_HUB_CACHE", mountpoint, 1);
+	setenv("HF_HUB_OFFLINE", "1", 0); /* A job that uploads has set 0. */
+}
+
+static bool has_by_name(const struct run_words *options)
+{
+	bool on = false;
+
+	for (unsigned i = 0; i < options->n; i++)
+		if (matches("*([ \t])" HUB_BY_NAME_OPTION "*([ \t])=*",
+			    options->at[i]))
+			on = strcasestr(options->at[i], "true") ||
+			     strchr(options->at[i], '1');
+	return on;
 }
 
 static int settings_load_keys(struct run_settings *s,
@@ -143,5 +162,6 @@ int settings_load(struct run_settings *s, const struct run_options *o,
 	for (unsigned i = 0; i < o->ufs_options.n; i++)
 		run_words_add(&s->ufs_options, "%s", o->ufs_options.at[i]);
 	settings_identify_storage(s, o->ufs);
+	s->is_hub_cache = has_by_name(&s->ufs_options);
 	return settings_load_keys(s, o, err);
 }

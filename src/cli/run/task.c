@@ -60,6 +60,8 @@ static void task_end_command(struct run_task *t, int status)
 static void task_start_command(struct run_task *t, const struct task_message *m)
 {
 	settings_export(m->master, m->text, m->host_name);
+	if (m->is_hub_cache)
+		settings_export_hub_cache(t->o.mountpoint);
 	t->state = RUN_RUNNING;
 	if (job_command_start(&t->command, &t->o, m->fuse_command,
 			      &t->cli.err)) {

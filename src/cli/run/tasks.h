@@ -24,6 +24,7 @@ struct task_message {
 	} type;
 	int status; /* of TASK_RESULT */
 	pid_t fuse_command;
+	bool is_hub_cache; /* as in struct run_settings */
 	/* For TASK_READY, the state directory. */
 	char text[4096];
 	char master[4096], host_name[256];

@@ -4,12 +4,14 @@ import concurrent.futures
 import os
 import pathlib
 import random
+import signal
 import subprocess
 
 import clients
 import pytest
 from acached import Node, wait_for
 from hub import MTIME, Hub
+from quorum import Masters
 from ufs_read import ECANCELED, EIO, S3Driver
 
 TOKEN = "hf_NeverShowThis"
@@ -44,6 +46,13 @@ def contents(top):
 def together(function, arguments):
     with concurrent.futures.ThreadPoolExecutor(16) as pool:
         return list(pool.map(function, arguments))
+
+
+def start_host(cluster, name, host=None):
+    address = host.address if host else "127.0.0.1"
+    return Node(cluster, name, host).start(
+        "worker,fuse", "--set", "worker.listen=%s:0" % address,
+        "--set", "host.name=" + name)
 
 
 def test_uri_forms(cluster, hub):
@@ -114,6 +123,45 @@ def test_commit_is_kept(cluster, hub):
     assert contents(cluster.mountpoint) == {"new": b"new"}
 
 
+@pytest.mark.failover
+def test_new_leader_keeps_commit_and_token(cluster, hub):
+    commit = hub.push("models/o/n", FILES)
+    hub.private["models/o/n"] = TOKEN
+    masters = Masters(cluster).start_all()
+    masters.run("fs", "mount", "/m", "hf://o/n", "--option=hf.token=" + TOKEN)
+    hub.push("models/o/n", {"new": b"new"})
+    leader = masters[masters.leader()]
+    leader.signal(signal.SIGKILL)
+    leader.started.process.wait()
+    cluster.started.remove(leader.started)
+    assert contents(start_host(cluster, "a").at("m")) == FILES
+    assert commit in masters.run("fs", "mount").stdout
+    assert len(hub.seen("revision")) == 1
+
+
+def test_run_finds_models_by_name(cluster, hub, workdir):
+    clients.skip_without("frameworks", "transformers")
+    for name in "ab":
+        hub.push("models/o/" + name, {"f": name.encode()})
+
+    def run(script, *options):
+        return cluster.run(
+            "run", "--cache-dir", cluster.state, "--ufs", "hf://o/a", *options,
+            cluster.mountpoint, "--", "sh", "-ec", script, cluster.program,
+            clients.home("frameworks/env/bin/python"), env=cluster.env(
+                HF_HUB_CACHE=workdir,
+                PYTHONPATH=clients.home("transformers"))).stdout
+
+    assert run("echo $HF_HUB_CACHE$HF_HUB_OFFLINE") == workdir + "\n"
+    hub.push("models/o/a", {"f": b"newer"})
+    for _ in range(2):
+        assert run("""$0 fs mount /models--o--b hf://o/b >&2; $1 -c 'if True:
+            from huggingface_hub import hf_hub_download
+            for name in "o/a", "o/b":
+                print(open(hf_hub_download(name, "f")).read())'
+            """, "--option=hf.by-name=true") == "a\nb\n"
+
+
 def test_warm_run_keeps_the_commit(cluster, hub):
     for name, data in (("a", b"first"), ("b", b"later")):
         hub.push("datasets/o/n", {"a": data, "b": data})
@@ -179,9 +227,7 @@ def test_three_hosts_fetch_each_byte_once(cluster, hub, wait_s):
     files = {"big": BIG * (4 if wait_s else 1), **FILES}
     hub.push("models/o/n", files)
     cluster.master_node()
-    nodes = [Node(cluster, name, None).start(
-        "worker,fuse", "--set", "worker.listen=127.0.0.1:0",
-        "--set", "host.name=" + name) for name in "abc"]
+    nodes = [start_host(cluster, name) for name in "abc"]
     cluster.wait_workers(3)
     cluster.fs("mount", "/m", "hf://o/n")
     hub.limit(wait_s)
@@ -195,6 +241,33 @@ def test_three_hosts_fetch_each_byte_once(cluster, hub, wait_s):
         assert all(f.result() == files["big"] for f in big)
         assert all(f.result() == files for f in trees)
     assert hub.sent == sum(map(len, files.values()))
+
+
+@pytest.mark.long
+@pytest.mark.failover
+@pytest.mark.timeout(400)
+def test_chain_broadcast_outlasts_a_rate_limit(cluster, make_hosts, request):
+    data, hosts = BIG * 3, make_hosts(3)
+    hub = Hub(hosts.gateway)
+    request.addfinalizer(hub.close)
+    hub.push("models/o/n", {"big": data})
+    cluster.master_node(listen=hosts.gateway + ":0")
+    nodes = [start_host(cluster, h.name, h) for h in hosts.all]
+    cluster.wait_workers(3)
+    cluster.fs("mount", "/m", "hf://o/n",
+               env=cluster.env(HF_ENDPOINT=hub.url, HF_TOKEN=TOKEN))
+    fds = [os.open(n.at("m/big"), os.O_RDONLY) for n in nodes]
+    try:
+        for offset in (3 * MIB, 2 * MIB, MIB):  # The chain forms.
+            for fd in fds:
+                os.pread(fd, 1, offset)
+        with hub.lock:
+            hub.signature += 1
+            hub.limit(60)
+        assert all(together(lambda fd: os.read(fd, len(data)) == data, fds))
+    finally:
+        together(os.close, fds)
+    assert hub.seen("limited") and hub.sent == len(data)
 
 
 @pytest.mark.long
@@ -233,7 +306,7 @@ def test_rate_limit_is_waited_out(cluster, hub):
 
 def test_wrong_answers_give_no_wrong_bytes(hub, workdir):
     data = BIG[:MIB]
-    commit = hub.push("models/o/n", {"f": data})
+    commit = hub.push("models/o/n", {"f": data, "small": b"small"})
     driver = S3Driver(None, workdir, uri="hf://o/n", endpoint=hub.url)
     driver.options = ["hf.endpoint=" + hub.url, "hf.commit=" + commit,
                       "hf.mtime=0", "hf.attempts=2"]
@@ -256,6 +329,7 @@ def test_wrong_answers_give_no_wrong_bytes(hub, workdir):
     hub.tamper = []
     assert driver.read("f", version, MIB - 3, 9)[1] == data[-3:]
     assert driver.read("f", version, MIB, 9)[1] == b""
+    assert driver.read("small", driver.stat("small").version, 1, 2)[1] == b"ma"
     hub.limit(300)
     assert set(driver.run(*[driver.command("f", version, 0, 9, "out")] * 3,
                           "stat\tf", "stat\tg", "cancel").results.values()) == {
@@ -265,7 +339,7 @@ def test_wrong_answers_give_no_wrong_bytes(hub, workdir):
 def test_transformers_by_path_and_by_name(cluster, hub, workdir):
     cluster.start()
     with clients.Client("transformers", env={
-            "HF_HUB_CACHE": cluster.at("m"), "HF_HUB_OFFLINE": "1"}) as c:
+            "HF_HUB_CACHE": cluster.at("m"), "HF_ENDPOINT": hub.url}) as c:
         c.run("""
             from transformers import BertConfig, BertModel
             made = BertModel(BertConfig(
@@ -277,12 +351,12 @@ def test_transformers_by_path_and_by_name(cluster, hub, workdir):
                            for k, v in made.state_dict().items())
             """, path=workdir + "/model")
         files = contents(workdir + "/model")
-        hub.push("models/o/n", files, "refs/pr/1")
+        hub.refs["models/o/n"]["main"] = hub.push("models/o/n", files,
+                                                  "refs/pr/1")
         cluster.fs("mount", "/m", "hf://o/n@refs/pr/1")
         assert contents(cluster.at("m")) == files
-        for path in ("/m", "/hub/models--o--n"):
-            cluster.fs("mount", path, "hf://o/n@refs/pr/1",
-                       "--option=hf.by-name=true")
+        cluster.fs("updateMount", "/m", "--option=hf.by-name=true")
+        cluster.fs("mount", "/hub/models--o--n", "hf://o/n")
         cluster.fs("ls", "-f", "/m")
         c.run("check(path); check('o/n'); check('o/n', revision='refs/pr/1')",
               path=cluster.at("m"))
