@@ -124,30 +124,33 @@ static bool is_in_storage(const struct inode_view *v, const struct file_info *f)
 	       !f->staged.draft && !f->changing;
 }
 
-/* Returns the id of the file at `path` below `root` if it has the content of
- * `file`, or else 0. */
-static uint64_t duplicate_at(const struct namespace *ns,
-			     const struct mount_root *root, const char *path,
-			     const struct file_info *file)
+static bool root_find(const struct namespace *ns, const struct mount_root *root,
+		      const char *path, struct inode_view *v)
 {
 	const size_t path_len = strlen(path);
-	struct inode_view v = { .id = root->dir };
-	struct file_strings strings;
-	struct file_info found;
 	const char *name;
 
+	*v = (struct inode_view){ .id = root->dir };
 	for (size_t at = 0, len;
 	     (name = path_component(path, path_len, &at, &len)); at += len)
-		if (namespace_child(ns, v.id, name, len, &v))
-			return 0;
-	if (v.mount != root->mount || v.length != file->length ||
-	    namespace_locate(ns, &v, &found, &strings) ||
-	    !is_in_storage(&v, &found) || strcmp(strings.path, path) != 0 ||
-	    !version_same_content(found.version.ptr, found.version.len,
-				  file->version.ptr, file->version.len))
-		return 0;
+		if (namespace_child(ns, v->id, name, len, v))
+			return false;
+	return v->mount == root->mount;
+}
+
+/* Whether `v` is the object at `path`, and has the content of `file`. */
+static bool is_duplicate(const struct namespace *ns, const struct inode_view *v,
+			 const char *path, const struct file_info *file)
+{
+	struct file_strings strings;
+	struct file_info found;
+
 	/* With hard links, another name's object has supplied the bytes. */
-	return v.id == v.file_id ? v.id : 0;
+	return v->id == v->file_id && v->length == file->length &&
+	       !namespace_locate(ns, v, &found, &strings) &&
+	       is_in_storage(v, &found) && strcmp(strings.path, path) == 0 &&
+	       version_same_content(found.version.ptr, found.version.len,
+				    file->version.ptr, file->version.len);
 }
 
 /* Returns one holder that has all of the file, or else several with parts. */
@@ -169,7 +172,8 @@ void duplicates_find(struct duplicates *d, const struct inode_view *v,
 	const struct namespace *ns = d->workers->o.tree(d->workers->o.owner);
 	const struct mount_root *own = root_get(d, ns, file->mount), *other;
 	unsigned n = 0, n_uncached = 0, n_holders, searched = 0;
-	uint64_t id, uncached[UNCACHED_MAX];
+	struct inode_view at;
+	uint64_t uncached[UNCACHED_MAX];
 	uint32_t holders[PARTIAL_HOLDERS];
 	char *uri;
 
@@ -184,14 +188,16 @@ void duplicates_find(struct duplicates *d, const struct inode_view *v,
 		if (strncmp(uri, other->uri, other->len) != 0)
 			continue;
 		searched++;
-		id = duplicate_at(ns, other, uri + other->len, file);
-		if (!id)
+		if (!root_find(ns, other, uri + other->len, &at))
 			continue;
-		n_holders = duplicate_holders(d->workers, id, holders);
+		n_holders = duplicate_holders(d->workers, at.id, holders);
+		if ((!n_holders && n_uncached == UNCACHED_MAX) ||
+		    !is_duplicate(ns, &at, uri + other->len, file))
+			continue;
 		for (unsigned k = 0; k < n_holders && n < FILE_DUPLICATES; k++)
-			room[n++] = (struct duplicate){ id, holders[k] };
-		if (!n_holders && n_uncached < UNCACHED_MAX)
-			uncached[n_uncached++] = id;
+			room[n++] = (struct duplicate){ at.id, holders[k] };
+		if (!n_holders)
+			uncached[n_uncached++] = at.id;
 	}
 	for (unsigned i = 0; i < n_uncached && n < FILE_DUPLICATES; i++)
 		room[n++] = (struct duplicate){ .id = uncached[i] };
