@@ -504,6 +504,27 @@ static int check_options(const struct mount_request *req, struct err *err)
 	return own_options_read(req->options.at, req->options.n, &own, err);
 }
 
+/* Up to release 0.3.0, a worker has no place, and cannot read a snapshot. */
+static int check_workers(struct term *t, const struct mount_request *req,
+			 struct err *err)
+{
+	struct mount_view there;
+
+	if (!uri_is_snapshot(req->uri.ptr, req->uri.len) ||
+	    find_mount(t, &req->path, &there))
+		return 0;
+	for (size_t i = 0; i < t->workers.n; i++) {
+		const struct known_worker *k = t->workers.at[i];
+
+		if (k->live && !k->retired && !k->place)
+			return err_set(err, -EINVAL,
+				       "worker %u on %s is too old to read "
+				       "snapshots: upgrade or decommission it",
+				       k->id, k->host);
+	}
+	return 0;
+}
+
 static void mount_probe(struct mount_op *op);
 
 static void on_pin_found(struct storage_req *probe)
@@ -569,6 +590,8 @@ static void mount_begin(struct term *t, struct rpc_call *call,
 		return;
 	}
 	rv = check_options(req, &err);
+	if (!rv)
+		rv = check_workers(t, req, &err);
 	if (!rv)
 		rv = mount_keep_pin(op, &err);
 	if (rv) {

@@ -233,7 +233,9 @@ def test_a_worker_of_the_previous_release_supplies_its_files(cluster, bucket):
     s.read("live/set")
     s.gets()
     s.wait_cached("/live/set")
-    # It cannot be the home of a snapshot's file.
+    s.command("create", "/live/set", "/live/early")
+    assert "upgrade or decommission" in cluster.fs(
+        "snapshot", "mount", "/early", "/live/early", check=False).stderr
     cluster.admin("decommission", max(cluster.workers()))
     s.fuse = cluster.fuse_node("later")  # It knows the new set of workers.
     s.snapshot("v1")
