@@ -51,7 +51,9 @@
 /* ---- options ---- */
 
 static const struct cli_flag snapshot_mount_flags[] = {
-	{ 'd', "digest", "DIGEST", "refuse a manifest with any other digest" },
+	{ 'd', "digest", "DIGEST",
+	  "refuse a manifest with any other digest; required if a user other "
+	  "than you and root owns it or can write it" },
 	{ 'm', "from", "SOURCE",
 	  "read the files through the mount at the path SOURCE, or from the "
 	  "storage with the URI SOURCE" },

@@ -3,7 +3,8 @@
  * mount in the form of base/snapshot_mount.h.
  *
  * The manifest is untrusted.  Its URI selects a directory in a storage that an
- * administrator has named, and never a host.
+ * administrator has named, and never a host.  Its modes decide who may read the
+ * files, so it needs --digest if another user could have written it.
  */
 
 #include <errno.h>
@@ -34,6 +35,7 @@ struct snapshot_mount {
 	bool has_storage_options;
 
 	struct manifest_file manifest;
+	uint64_t trusted_id; /* its id if only we and root can write it, or 0 */
 	struct manifest_entry root; /* only its numbers are valid */
 	char *live; /* the same directory in a live mount, or NULL */
 	struct audience audience;
@@ -61,6 +63,9 @@ static int on_manifest_found(void *arg, const void *reply)
 			       "%s is not in a storage yet: run `acached fs "
 			       "persist` on it",
 			       m->manifest_path);
+	if ((r->attr.uid == 0 || r->attr.uid == geteuid()) &&
+	    !(r->attr.mode & (S_IWGRP | S_IWOTH)))
+		m->trusted_id = r->attr.id;
 	snprintf(size, sizeof(size), "%" PRIu64, r->attr.length);
 	set_option(m, SNAPSHOT_MANIFEST, r->path.ptr, r->path.len);
 	set_option(m, SNAPSHOT_MANIFEST_MOUNT, r->mount_path.ptr,
@@ -91,6 +96,12 @@ static int check_manifest(struct snapshot_mount *m)
 	if (rv)
 		return rv;
 	info = m->manifest.info;
+	if (!digest && m->manifest.content.id != m->trusted_id)
+		return err_set(&cli->err, -EPERM,
+			       "another user owns it or can write it, and its "
+			       "modes could expose private files: give "
+			       "--digest with the digest that `acached fs "
+			       "snapshot create` printed");
 	if (digest && strcasecmp(digest, info->digest) != 0)
 		return err_set(&cli->err, -EBADMSG,
 			       "its digest is %s, not %s: check that it is the "

@@ -8,9 +8,9 @@
 
 struct manifest_file {
 	const struct manifest_info *info;
+	struct content content;
 
 	/* private */
-	struct content content;
 	struct manifest *reader;
 };
 

@@ -225,6 +225,46 @@ def test_private_data_stays_private(snap, cluster, bucket):
     assert root_of("denied", uri + "/acl") == (0, 0, 0o700)
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+def test_a_manifest_that_others_can_write_needs_its_digest(snap):
+    data = save(snap, "v1", "file://%s" % snap.manifests)
+    digest = manifest.read(data).digest
+    for owner, mode in (7, 0o444), (0, 0o664), (0, 0o646):
+        os.chown(snap.manifests / "v1", owner, 0)
+        (snap.manifests / "v1").chmod(mode)
+        message = refusal(snap, "v1")
+        assert "--digest" in message and digest not in message
+    snap.mount("v1", "--digest", digest)
+
+
+def test_a_token_cannot_mount(cluster, workdir):
+    cluster.master_node()
+    cluster.worker_node("worker")
+    snap = Snapshots(cluster, workdir + "/manifests")
+    save(snap, "v1", "file://%s" % snap.manifests)
+    token = cluster.admin("token create", "--role", "client").stdout.strip()
+    env = cluster.env(ACACHED_TOKEN=token)
+    del env["ACACHED_CLUSTER_KEY_FILE"]
+    for more in [], ["--from", "file://%s" % snap.manifests]:
+        p = cluster.run("fs", "snapshot", "mount", "/v1", "/manifests/v1",
+                        *more, env=env, check=False)
+        assert p.returncode == 1 and "may not make the call mount" in p.stderr
+    assert "/v1" not in cluster.fs("mount").stdout
+
+
+def test_local_files_are_copied_from_the_cache(snap, cluster):
+    path = snap.manifests / "set/f"
+    path.parent.mkdir()
+    path.write_text("old")
+    snap.create("/manifests/set", "v1")
+    cluster.fs("load", "/manifests/set")
+    top = snap.mount("v1")
+    path.write_text("new")
+    assert (top / "f").read_text() == "old"
+    cluster.fs("ls", "-f", "/manifests/set")
+    assert cluster.fs("cat", "/manifests/set/f").stdout == "new"
+
+
 def test_a_damaged_manifest_gives_errors_and_no_other_names(snap, cluster):
     uri, path = "file://%s" % snap.manifests, snap.manifests / "v1"
     entries = [Entry("%s/%s%d" % (d, d * 4, i), etag="e")
