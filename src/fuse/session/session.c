@@ -340,10 +340,11 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 	ask_for_passthrough(s, &iov[n - 1]);
 	ask_for_direct_mmap(s, &iov[n - 1]);
 	ask_for_writing(s, &iov[n - 1]);
-	/* libfuse 3.14 drops it, which serializes a directory's lookups. */
+	len = flatten(answer, sizeof(answer), iov, n);
+	/* libfuse 3.14 drops it, which serializes a directory's lookups.  It is
+	 * not recorded, because release 0.3.0 compares every byte. */
 	if (iov[n - 1].iov_len == sizeof(*out))
 		out->flags |= FUSE_PARALLEL_DIROPS;
-	len = flatten(answer, sizeof(answer), iov, n);
 	memcpy(&s->wanted, answer + head, sizeof(s->wanted));
 	if (m->answer_len)
 		return (ssize_t)len;

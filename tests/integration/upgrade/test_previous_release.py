@@ -155,6 +155,17 @@ def test_open_files_survive_a_handover_from_0_3_0_and_back(cluster, installed,
     cluster.stop()
 
 
+def test_0_3_0_takes_over_a_mountpoint_of_this_release(cluster, installed, old):
+    cluster.start_writable()
+    cluster.stop()
+    installed.install(cluster.program)
+    cluster.start_writable()
+    with open(cluster.at("log"), "wb", 0) as log:
+        assert " -> 0.3.0" in hand_over(cluster, installed, old)
+        log.write(b"kept")
+    assert committed(cluster, "log") == b"kept"
+
+
 def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     top = pathlib.Path(cluster.mountpoint)
 
