@@ -112,6 +112,7 @@ static void connect_handlers(struct fs *fs, struct audit_opens *audit)
 		.control = prefetch_control(fs->prefetch),
 		.audit = audit,
 	};
+	map_init(&fs->dataset.listings);
 	fs->writes = (struct fs_writes){
 		.env = &fs->env,
 		.view = &fs->view,

@@ -7,7 +7,7 @@
  *
  * A directory is listed completely and marked as complete before its first
  * entry is returned.  If that fails or the process is killed, the next readdir
- * starts over.
+ * starts over.  Concurrent readdirs share one listing.
  */
 #include "fuse/dataset/dataset.h"
 
@@ -204,8 +204,37 @@ static bool reply_listing(const struct request *r)
 	return true;
 }
 
+/* If the listing is not complete, the first waiter starts over. */
+static void listing_end(struct request *r)
+{
+	struct list *link;
+
+	map_remove(&r->modules->dataset->listings, r->node);
+	while ((link = list_pop_front(&r->link)))
+		request_go_on(list_entry(link, struct request, link), 0);
+}
+
+static void page_on_end(struct request *r, int code,
+			const void *reply ATTR_UNUSED)
+{
+	if (code || !r->wait.req)
+		listing_end(r);
+}
+
 static void page_ask(struct request *r)
 {
+	struct map *listings = &r->modules->dataset->listings;
+	struct request *first = map_get(listings, r->node);
+
+	r->wait.steadfast = first != NULL;
+	if (first) {
+		list_push_back(&first->link, &r->link);
+		request_hold(r);
+		return;
+	}
+	list_init(&r->link);
+	map_put(listings, r->node, r);
+	r->changed = page_on_end;
 	request_call(r,
 		     client_list(&(struct client_list){ .id = request_id(r) }));
 }
@@ -214,6 +243,7 @@ static void page_ask_after(struct request *r, const struct dirent *last)
 {
 	char *name = mem_strn(last->name.ptr, last->name.len);
 
+	r->changed = page_on_end;
 	request_call(r, client_list(&(struct client_list){
 				.id = request_id(r),
 				.after = last->attr.id,
@@ -222,10 +252,9 @@ static void page_ask_after(struct request *r, const struct dirent *last)
 	free(name);
 }
 
-static void page_answer(struct request *r, const void *reply)
+static void page_add(struct request *r, const struct list_reply *p)
 {
 	struct snapshot *s = r->view->snapshot;
-	const struct list_reply *p = reply;
 	const struct dirent *e = p->entries.at;
 	size_t i;
 	int rv = 0;
@@ -234,13 +263,22 @@ static void page_answer(struct request *r, const void *reply)
 		rv = snapshot_add(s, r->node, e[i].name, &e[i].attr);
 	if (!rv && !p->more)
 		rv = snapshot_complete(s, r->node);
-	if (reply_listing(r))
+	if (!rv && p->more && i) {
+		page_ask_after(r, &e[i - 1]);
 		return;
-	if (rv || !i)
+	}
+	if (!reply_listing(r))
 		fs_reply_error(r->req, r->node, "readdir", rv ? rv : -EPROTO,
 			       NULL);
-	else
-		page_ask_after(r, &e[i - 1]);
+	listing_end(r);
+}
+
+static void page_answer(struct request *r, const void *reply)
+{
+	if (map_get(&r->modules->dataset->listings, r->node) == r)
+		page_add(r, reply);
+	else if (!reply_listing(r)) /* It has waited. */
+		page_ask(r);
 }
 
 static void dataset_readdirplus(fuse_req_t req, fuse_ino_t dir, size_t size,

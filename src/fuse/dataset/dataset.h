@@ -13,6 +13,9 @@ struct fs_dataset {
 	struct fs_view *view; /* has the snapshot */
 	struct control *control;
 	struct audit_opens *audit; /* NULL unless audit.opens is on */
+	/* By directory, the request that lists it.  Its `link` heads the
+	 * requests that wait for it. */
+	struct map listings;
 };
 
 static inline struct fs_dataset *dataset_of(fuse_req_t req)

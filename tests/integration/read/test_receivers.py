@@ -7,6 +7,7 @@ import os
 import pathlib
 import random
 import signal
+import subprocess
 import threading
 
 import pytest
@@ -160,3 +161,29 @@ def test_lookups_in_one_directory_do_not_wait_for_each_other(cluster):
             acached.wait_for("all have arrived", lambda: lookups() >= goal, 10)
         finally:
             master.signal(signal.SIGCONT)
+
+
+@pytest.mark.parametrize("killed", [0, 2])
+def test_readers_of_a_dataset_share_one_listing(cluster, killed):
+    def count(name):
+        return node.metrics("fuse").get(name, 0)
+
+    master = cluster.master_node()
+    node = cluster.fuse_node("fuse", "-o", "dataset")
+    assert not os.path.exists(node.at("first"))
+    readers = []
+    master.signal(signal.SIGSTOP)
+    try:
+        for _ in range(READERS):
+            readers.append(subprocess.Popen(["ls", "-a", node.mountpoint],
+                                            stdout=subprocess.PIPE))
+            acached.wait_for("it has arrived", lambda: count(
+                UPCALLS + '{kind="readdirplus"}') == len(readers), 10)
+        for reader in reversed(readers[:killed]):
+            reader.kill()
+            reader.communicate(timeout=10)
+    finally:
+        master.signal(signal.SIGCONT)
+    for reader in readers[killed:]:
+        assert reader.communicate(timeout=10)[0] == b".\n..\n"
+    assert 0 < count('acached_rpc_calls_made_total{call="list"}') <= 2
