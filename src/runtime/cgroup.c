@@ -8,6 +8,7 @@
 
 #include "runtime/cgroup.h"
 
+#include <fcntl.h>
 #include <glob.h>
 #include <stdbool.h>
 #include <stdio.h>
@@ -195,4 +196,21 @@ uint64_t cgroup_limit(const char *root, const char *controller,
 		      const char *name, uint64_t (*limit_in)(const char *path))
 {
 	return cgroup_bound_of(root, 0, controller, name, limit_in).limit;
+}
+
+uint32_t cgroup_membership(int pid)
+{
+	char path[32], text[4096];
+	uint32_t hash = 0;
+	ssize_t n;
+	int fd;
+
+	snprintf(path, sizeof(path), "/proc/%d/cgroup", pid);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return 0;
+	while ((n = read(fd, text, sizeof(text))) > 0)
+		hash = crc32c(hash, text, (size_t)n);
+	close(fd);
+	return hash;
 }

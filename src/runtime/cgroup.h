@@ -19,3 +19,5 @@ struct cgroup_bound {
 struct cgroup_bound cgroup_bound_of(const char *root, int pid,
 				    const char *controller, const char *name,
 				    uint64_t (*limit_in)(const char *path));
+/* A hash of the names of all cgroups of `pid`.  It reads only one file. */
+uint32_t cgroup_membership(int pid);

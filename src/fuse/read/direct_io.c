@@ -7,9 +7,10 @@
 #include "core/policy/page_bypass.h"
 #include "fuse/common/squash_rules.h"
 #include "fuse/read/streams.h"
+#include "runtime/cgroup.h"
 #include "runtime/memory.h"
 
-enum { READER_MS = 60000 }; /* until a thread's limit is read again */
+enum { READER_MS = 60000 }; /* until a limit is read again */
 enum { LOOKUPS_PER_SECOND = 64 };
 /* A smaller file saves less than the additional READ at its end costs. */
 enum { DIRECT_MIN = 64 << 10 };
@@ -18,10 +19,11 @@ struct direct_io {
 	const struct fs_view *view;
 	struct direct_reader {
 		pid_t thread;
-		uint32_t job;
+		uint32_t cgroups, job;
 		uint64_t memory, until_ms;
 	} readers[4096];
-	uint64_t second, lookups; /* of limits, in that second */
+	struct direct_reader by_cgroups[1024]; /* without `thread` */
+	uint64_t second, lookups;              /* of limits, in that second */
 	struct page_bypass policy;
 };
 
@@ -33,8 +35,25 @@ struct direct_io *direct_io_new(const struct fs_view *view)
 	return d;
 }
 
-/* A lookup reads a dozen files.  Returns NULL if there are too many,
- * as with a new process for each file. */
+/* Finding a limit reads a dozen files, including the mount table.  So all
+ * threads in the same cgroups share the result. */
+static struct direct_reader direct_io_look_up(struct direct_io *d, pid_t thread)
+{
+	const uint32_t cgroups = cgroup_membership(thread);
+	struct direct_reader *r =
+		&d->by_cgroups[cgroups % ARRAY_SIZE(d->by_cgroups)];
+	const uint64_t now_ms = loop_now_ms(d->view->env->loop);
+
+	if (r->cgroups != cgroups || now_ms >= r->until_ms) {
+		r->cgroups = cgroups;
+		r->memory = memory_for_pages("", thread, &r->job);
+		r->until_ms = now_ms + READER_MS;
+	}
+	return *r;
+}
+
+/* Returns NULL if there are too many lookups, as with a new process for each
+ * file. */
 static const struct direct_reader *direct_io_reader(struct direct_io *d,
 						    pid_t thread)
 {
@@ -50,8 +69,8 @@ static const struct direct_reader *direct_io_reader(struct direct_io *d,
 	}
 	if (++d->lookups > LOOKUPS_PER_SECOND)
 		return NULL;
+	*r = direct_io_look_up(d, thread);
 	r->thread = thread;
-	r->memory = memory_for_pages("", thread, &r->job);
 	r->until_ms = now_ms + READER_MS;
 	return r;
 }
