@@ -8,9 +8,9 @@
 #include "base/mem.h"
 
 #define ORDER_WINDOW 16 /* moves; 15 in 17 random ones stay inside the last */
-/* Fewer runs are parallel scans, such as a data loader that does not shuffle.
- */
-#define RUNS_MIN (PRELOAD_MISSES / 2)
+#define MISSES_MIN   (ORDER_WINDOW * 3 / 2) /* Fewer do not show an order. */
+/* An object store sends this much in the time that a miss waits for it. */
+#define MISS_BYTES (UINT64_C(2) << 20)
 /* Bounds the survey of a tree of directories and tiny files. */
 #define ENTRIES_PER_MISS (UINT64_C(8) * PRELOAD_COVERAGE)
 
@@ -65,6 +65,7 @@ static struct preload_node *node_new(struct preload_policy *p,
 	node->id = id;
 	node->parent = parent;
 	node->first_ms = now_ms;
+	node->misses_needed = PRELOAD_MISSES;
 	list_init(&node->recent);
 	list_init(&node->sibling);
 	list_init(&node->children);
@@ -177,6 +178,10 @@ struct preload_node *preload_note_read(struct preload_policy *p,
 	bytes = lowest ? bytes_to_count(lowest, read) : 0;
 	if (!bytes)
 		return NULL;
+	if (lowest->id == read->path[0])
+		lowest->misses_needed =
+			least(most(read->length / MISS_BYTES, MISSES_MIN),
+			      PRELOAD_MISSES);
 	for (struct preload_node *n = lowest; n; child = n, n = n->parent) {
 		list_remove(&n->recent);
 		list_push_back(&p->recent, &n->recent);
@@ -195,14 +200,16 @@ struct preload_node *preload_note_read(struct preload_policy *p,
 
 bool preload_is_candidate(const struct preload_node *node)
 {
-	unsigned inside = 0;
+	uint64_t inside = 0;
 
-	if (node->misses < PRELOAD_MISSES || node->misses < node->retry_at ||
+	if (node->misses < node->misses_needed ||
+	    node->misses < node->retry_at ||
 	    2 * node->busiest_child >= node->misses || started_above(node))
 		return false;
 	for (uint64_t bits = node->order.inside; bits; bits &= bits - 1)
 		inside++;
-	return inside >= 32;
+	return 3 * inside >=
+	       2 * (least(node->misses, PRELOAD_MISSES) - ORDER_WINDOW);
 }
 
 bool preload_includes(const struct preload_policy *p, uint64_t dir,
@@ -257,7 +264,8 @@ static void find_busiest_child(struct preload_node *node)
 bool preload_try_start(struct preload_node *node,
 		       const struct preload_survey *s)
 {
-	if (!preload_is_candidate(node) || s->runs < RUNS_MIN)
+	/* Few runs are parallel scans, as of a loader that does not shuffle. */
+	if (!preload_is_candidate(node) || s->runs < node->misses_needed / 2)
 		return false;
 	node->started = true;
 	for (struct preload_node *n = node->parent; n; n = n->parent) {

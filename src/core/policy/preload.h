@@ -9,6 +9,8 @@
  * scattered and cover 2 % of the bytes, the caller starts a preload.  From then
  * on, reads below that node count for no node above it, so one data set never
  * pays for another.
+ *
+ * A file needs fewer misses if they have taken as long as fetching all of it.
  */
 #pragma once
 
@@ -47,6 +49,7 @@ struct preload_node {
 
 	/* private */
 	struct list recent, sibling, children;
+	uint64_t misses_needed;
 	uint64_t busiest_child;   /* its misses */
 	uint64_t since_new_child; /* misses */
 	uint64_t retry_at;        /* misses */

@@ -485,7 +485,9 @@ static void preload_begin(struct preloader *p, struct preload_node *node,
 	l->stream.done = on_piece_done;
 	load_stream_open(&l->stream, p->dispatcher);
 	list_init(&l->link);
-	loop_timer_start(p->loop, &l->timer, settle_ms(p), on_settled);
+	/* The survey of one file needs no reports about its neighbours. */
+	loop_timer_start(p->loop, &l->timer,
+			 node->id == file->id ? 0 : settle_ms(p), on_settled);
 	node->user = l;
 	p->n_preloads++;
 }

@@ -178,6 +178,15 @@ def test_one_large_file(p):
     assert sum(p.gets("large")) == 64 * MIB
 
 
+def test_a_few_dozen_faults_preload_a_mapped_file(p):
+    name, = p.put("tokens", 1, 1, 16 * MIB)
+    with open(p.fuse.at("s3", name), "rb") as f, \
+            mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as m:
+        for at in random.Random(1).sample(range(MIB, 16 * MIB, 384 * KIB), 36):
+            assert m[at] == p.contents[name][at]
+    assert p.fetched("tokens", 16 * MIB) == 16 * MIB
+
+
 def test_policies_and_permissions_hold(p):
     names = p.put("set", 1, 300)
     for top in ("never", "private", "quota"):

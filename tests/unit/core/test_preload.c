@@ -186,6 +186,42 @@ static void large_files_start_only_if_read_at_random(void **state ATTR_UNUSED)
 	}
 }
 
+/* Returns after how many random page faults a preload starts, or `limit`. */
+static unsigned faults_until_start(unsigned file, unsigned limit)
+{
+	const uint64_t window = 128 * KIB;
+	unsigned n;
+
+	for (n = 0; n < limit && !started; n++)
+		miss_at(1, file,
+			window * random_below((unsigned)(length / window)),
+			window);
+	return n;
+}
+
+static void a_shorter_file_needs_fewer_misses(void **state ATTR_UNUSED)
+{
+	static const struct {
+		unsigned mib, misses;
+	} cases[] = { { 16, 24 }, { 64, 32 }, { 256, 64 }, { 1000, 160 } };
+
+	for (size_t i = 0; i < ARRAY_SIZE(cases); i++) {
+		begin(1, 1, cases[i].mib * KIB * KIB);
+		assert_int_equal(faults_until_start(0, 1000), cases[i].misses);
+	}
+}
+
+static void samples_of_many_shards_start_nothing(void **state ATTR_UNUSED)
+{
+	begin(1, 1000, 64 * KIB * KIB);
+	for (unsigned i = 0; i < 100; i++)
+		faults_until_start(i * 37 % 1000, 31);
+	for (unsigned i = 0; i < 100; i++) /* with gaps, after the footer */
+		miss_at(2, 0, i ? 512 * KIB * i : length - 128 * KIB,
+			128 * KIB);
+	assert_null(started);
+}
+
 static void credit_follows_the_distinct_bytes(void **state ATTR_UNUSED)
 {
 	uint64_t credit;
@@ -230,5 +266,7 @@ TEST_MAIN(TEST(any_layout_starts_at_two_percent),
 	  TEST(a_small_tree_needs_64_misses), TEST(scans_start_nothing),
 	  TEST(two_jobs_get_a_preload_each), TEST(unread_siblings_are_left_out),
 	  TEST(large_files_start_only_if_read_at_random),
+	  TEST(a_shorter_file_needs_fewer_misses),
+	  TEST(samples_of_many_shards_start_nothing),
 	  TEST(credit_follows_the_distinct_bytes),
 	  TEST(a_huge_tree_costs_little))
