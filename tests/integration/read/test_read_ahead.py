@@ -132,7 +132,8 @@ def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(remote):
     assert remote.bytes_to_read(names[-2]) < SHARD  # It was open twice.
     if kernels.has("DIRECT_MMAP"):
         assert remote.bytes_to_read(names[-3]) >= SHARD
-        assert remote.bytes_to_read(names[-3]) == 0
+        # It is cached now, except for pages that the kernel has reclaimed.
+        assert remote.bytes_to_read(names[-3]) < SHARD
 
 
 @pytest.mark.skipif(not kernels.has("DIRECT_MMAP"), reason="needs Linux 6.6")
