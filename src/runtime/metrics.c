@@ -19,7 +19,7 @@ enum kind {
 	HISTOGRAM,
 	FAMILY,
 	BY_MOUNT_COUNTER,
-	BY_MOUNT_MICROS,
+	MICROS,
 	BY_MOUNT_GAUGE
 };
 
@@ -164,6 +164,15 @@ static void put_series(FILE *out, const char *name, const char *suffix,
 		*labels && *more ? "," : "", more, any ? "}" : "");
 }
 
+static void put_value(FILE *out, enum kind kind, uint64_t value)
+{
+	if (kind == MICROS)
+		fprintf(out, "%" PRIu64 ".%06u\n", value / 1000000,
+			(unsigned)(value % 1000000));
+	else
+		fprintf(out, "%" PRIu64 "\n", value);
+}
+
 /* Observations may come between two lines: +Inf must not be less than what the
  * buckets already said. */
 static void put_histogram(FILE *out, const struct row *r, enum metric m)
@@ -184,8 +193,7 @@ static void put_histogram(FILE *out, const struct row *r, enum metric m)
 	put_series(out, r->name, "_bucket", r->labels, "le=\"+Inf\"");
 	fprintf(out, "%" PRIu64 "\n", n);
 	put_series(out, r->name, "_sum", r->labels, "");
-	fprintf(out, "%" PRIu64 ".%06u\n", sum_us / 1000000,
-		(unsigned)(sum_us % 1000000));
+	put_value(out, MICROS, sum_us);
 	put_series(out, r->name, "_count", r->labels, "");
 	fprintf(out, "%" PRIu64 "\n", n);
 }
@@ -263,11 +271,7 @@ static void put_mounts(FILE *out, enum metric m, bool with_paths)
 			fprintf(out, "%s{mount=\"#%" PRIu32, r->name,
 				mount->id);
 		fprintf(out, "\"%s} ", strchrnul(r->labels, ','));
-		if (r->kind == BY_MOUNT_MICROS)
-			fprintf(out, "%" PRIu64 ".%06u\n", value / 1000000,
-				(unsigned)(value % 1000000));
-		else
-			fprintf(out, "%" PRIu64 "\n", value);
+		put_value(out, r->kind, value);
 	}
 	mutex_unlock(&by_mount.mutex);
 }
@@ -294,7 +298,7 @@ static char *metrics_format(bool with_paths)
 			put_mounts(out, (enum metric)m, with_paths);
 		} else {
 			put_series(out, r->name, "", r->labels, "");
-			fprintf(out, "%" PRIu64 "\n", get(&cells[m].value));
+			put_value(out, r->kind, get(&cells[m].value));
 		}
 	}
 	if (fclose(out))

@@ -1,6 +1,7 @@
 /*
  * Counters, gauges and histograms of this process: one table gives their names,
  * labels and help, and the Prometheus text (exposition format 0.0.4).
+ * A MICROS row counts microseconds, and is shown in seconds.
  *
  * Any thread; each update is one relaxed atomic addition, of a histogram three.
  */
@@ -118,8 +119,8 @@
 	M(BY_MOUNT_COUNTER, mount_fetched,                                     \
 	  "acached_mount_fetched_bytes_total", "mount=\"MOUNT\"",              \
 	  "Bytes fetched from the storage, including read-ahead and loads.")   \
-	M(BY_MOUNT_MICROS, mount_wait,                                         \
-	  "acached_mount_storage_wait_seconds_total", "mount=\"MOUNT\"",       \
+	M(MICROS, mount_wait, "acached_mount_storage_wait_seconds_total",      \
+	  "mount=\"MOUNT\"",                                                   \
 	  "Time that reads have waited for the storage, summed over "          \
 	  "concurrent reads.")                                                 \
 	M(BY_MOUNT_COUNTER, mount_overflow_capacity,                           \
@@ -608,9 +609,9 @@
 	M(COUNTER, fuse_threaded, "acached_fuse_threaded_total", "",           \
 	  "FUSE requests that other threads than the main one have received "  \
 	  "and handled, to use more cores.")                                   \
-	M(HISTOGRAM, fuse_lock_us, "acached_fuse_lock_seconds", "",            \
-	  "CPU time for which those threads exclude each other. One in 16 "    \
-	  "such periods is measured.")                                         \
+	M(MICROS, fuse_lock_us, "acached_fuse_lock_seconds_total", "",         \
+	  "CPU time for which those threads exclude each other, estimated "    \
+	  "from samples.")                                                     \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "FUSE requests that have not been answered yet.")                    \
 	M(HISTOGRAM, fuse_busy_us, "acached_fuse_busy_seconds", "",            \
@@ -663,8 +664,7 @@ uint64_t metric_value(enum metric m); /* of a histogram: how many */
 void metric_add_for(enum metric m, const char *value, uint64_t n);
 uint64_t metric_value_for(enum metric m, const char *value);
 
-/* The BY_MOUNT rows are adjacent, and have one series for each mount.
- * BY_MOUNT_MICROS counts microseconds, and is shown in seconds. */
+/* The rows from mount_hits to mount_cached have one series for each mount. */
 enum { METRICS_BY_MOUNT = METRIC_mount_cached - METRIC_mount_hits + 1 };
 
 struct metric_mount {

@@ -225,8 +225,8 @@ static void receiver_serve(struct receiver *r, bool failed)
 		receivers_recall(r->all);
 	mutex_lock(&r->busy); /* so that no flush misses the deferred calls */
 	if (timed)
-		metric_observe_us(METRIC_fuse_lock_us,
-				  thread_cpu_us() - began_us);
+		metric_add(METRIC_fuse_lock_us,
+			   TIMED_EVERY * (thread_cpu_us() - began_us));
 	loop_uv_leave(r->all->first);
 
 	for (unsigned i = 0; i < r->n_deferred; i++)

@@ -92,8 +92,8 @@ class TwoHosts(Acached):
 
         "main" includes the time for which other threads hold its lock."""
         found = collections.Counter()
-        found["fuse", "main"] = 16 * self.fuse.metrics("fuse").get(
-            "acached_fuse_lock_seconds_sum", 0)  # It samples one in 16.
+        found["fuse", "main"] = self.fuse.metrics("fuse").get(
+            "acached_fuse_lock_seconds_total", 0)
         for role, pid in (("fuse", self.fuse.child("fuse")),
                           ("worker", self.worker.pid)):
             for tid in map(int, os.listdir("/proc/%d/task" % pid)):
