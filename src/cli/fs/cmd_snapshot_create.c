@@ -569,6 +569,8 @@ static void create_print(const struct creation *c)
 		create_print_text(c);
 		return;
 	}
+	cli_warn(c->cli, "a listing is not one instant: changes during this "
+			 "command may be included in part");
 	cli_print_json(c->cli,
 		       json_pack("{s:o, s:o, s:s, s:o, s:o, s:o, s:o, s:o, "
 				 "s:s, s:o, s:o}",

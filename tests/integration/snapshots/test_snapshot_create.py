@@ -53,7 +53,9 @@ def test_verify_finds_what_the_storage_has_lost(snap, bucket, clusters):
     said = snap.run("create", "/s3/set", "/manifests/plain").stdout
     assert "not one instant" in said and "does not keep old bytes" in said
     snap.cluster.fs("ls", "-R", "/s3")
-    assert snap.create("/s3/set", "again")["digest"] in said
+    again = snap.run("create", "/s3/set", "/manifests/again", "--json")
+    assert json.loads(again.stdout)["digest"] in said
+    assert "not one instant" in again.stderr
     assert problems(snap, "plain") == {}
 
     snap.mount_bucket("/s3", bucket, versioned=True)
