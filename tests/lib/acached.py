@@ -317,6 +317,19 @@ class Node:
         return os.path.join(self.mountpoint, *parts)
 
 
+def wait_cache_metrics(workers):
+    """Waits until the metrics of the workers' caches (space, evictions, tiers)
+    include all that has happened.  A worker updates them with heartbeats."""
+    def heartbeats():
+        name = 'acached_rpc_calls_made_total{call="heartbeat"}'
+        return [w.metrics().get(name, 0) for w in workers]
+
+    before = heartbeats()
+    # The first one may have been prepared before this call.
+    wait_for("two heartbeats of each worker", lambda: all(
+        now >= then + 2 for now, then in zip(heartbeats(), before)))
+
+
 class NamedHost:
     """Runs a node's processes under their own host name."""
 
