@@ -7,6 +7,7 @@
 #include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/stale_node.h"
 #include "fuse/coherence/tail.h"
+#include "fuse/view/moved_dirs.h"
 
 /* A descriptor with passthrough can never see what is written later.  A file
  * that was written this recently is likely to be written again. */
@@ -146,6 +147,8 @@ void coherence_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
 		.attr_timeout = (double)ms / 1000,
 		.entry_timeout = lent ? (double)ms / 1000 : 0,
 	};
+	if (moved_dirs_is_overdue(coherence->view, e->ino))
+		e->attr_timeout = 0;
 	if (n)
 		stat_node(req, n, &e->attr);
 	else
@@ -172,7 +175,8 @@ void coherence_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 
 	coherence_stat_node(req, node, a, &st);
 	if (a->id == view_id(coherence->view, node) &&
-	    is_named_node(coherence, node, a->id) && !coherence->root_is_new)
+	    is_named_node(coherence, node, a->id) && !coherence->root_is_new &&
+	    !moved_dirs_is_overdue(coherence->view, node))
 		ms = is_writable_file(a)
 			     ? leases_issue_attr_ttl(coherence->view->leases,
 						     a->id, stamp)

@@ -107,7 +107,8 @@ static void lookup_moved(struct request *r, const struct attr *a,
 	}
 	r->ops = &next;
 	r->wait.steadfast = true;
-	moved_dirs_drop(r->view, a->id, request_go_on, request_hold(r));
+	moved_dirs_drop(r->view, a->id, fuse_req_ctx(r->req)->pid,
+			request_go_on, request_hold(r));
 }
 
 static void lookup_answer(struct request *r, const void *reply)
@@ -226,13 +227,30 @@ static void getattr_fail(struct request *r, int code)
 			code == -ESTALE ? (double)r->env->o.ttl_ms / 1000 : 0);
 }
 
+static const struct request_ops getattr_ops = { "getattr", getattr_ask,
+						getattr_answer, getattr_fail };
+
+static void getattr_await_drop(struct request *r)
+{
+	r->wait.steadfast = true;
+	moved_dirs_await(r->view, r->node, fuse_req_ctx(r->req)->pid,
+			 request_go_on, request_hold(r));
+}
+
+static void getattr_dropped(struct request *r, const void *reply ATTR_UNUSED)
+{
+	r->ops = &getattr_ops;
+	r->wait.steadfast = false;
+	getattr_ask(r);
+}
+
 void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 		struct fuse_file_info *fi ATTR_UNUSED)
 {
-	static const struct request_ops ops = {
+	static const struct request_ops after_drop = {
 		"getattr",
-		getattr_ask,
-		getattr_answer,
+		getattr_await_drop,
+		getattr_dropped,
 		getattr_fail,
 	};
 	const struct fs_metadata *meta = meta_of(req);
@@ -240,10 +258,12 @@ void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 	const struct known_name *k =
 		name_cache_attrs(meta->view, view_id(meta->view, ino), &room);
 
-	if (k)
+	if (moved_dirs_is_overdue(meta->view, ino))
+		request_start(request_new(req, &after_drop, ino, NULL));
+	else if (k)
 		coherence_reply_attr(req, ino, &k->attr, k->stamp);
 	else if (!control_getattr(req, ino))
-		request_start(request_new(req, &ops, ino, NULL));
+		request_start(request_new(req, &getattr_ops, ino, NULL));
 }
 
 static void readlink_answer(struct request *r, const void *reply)

@@ -13,6 +13,7 @@ enum {
 	THREADS = 3,
 	/* The holder of the old parent's lock may be waiting for the lookup. */
 	DROP_TIMEOUT_MS = 1000,
+	ANY_THREAD = -1,
 };
 
 struct dentry {
@@ -26,13 +27,22 @@ struct moved_dirs {
 	struct map by_id, by_name;
 	struct list all;       /* least recently used first */
 	struct workpool *pool; /* NULL until the first drop */
+	struct list overdue;   /* struct dentry_drop */
 };
 
 struct dentry_drop {
 	struct invalidation invalidation;
 	char *name;
+	struct fs_view *view;
+	pid_t thread;
 	struct timer timeout;
-	fs_done_fn done; /* NULL after the timeout */
+	struct list overdue_link;
+	struct list waiters;
+};
+
+struct drop_waiter {
+	struct list link;
+	fs_done_fn done;
 	void *arg;
 };
 
@@ -88,6 +98,7 @@ void moved_dirs_note(struct fs_view *view, fuse_ino_t parent, const char *name,
 		map_init(&m->by_id);
 		map_init(&m->by_name);
 		list_init(&m->all);
+		list_init(&m->overdue);
 	}
 	d = map_get(&m->by_id, a->id);
 	if (d) {
@@ -127,12 +138,46 @@ bool moved_dirs_is_elsewhere(const struct fs_view *view, fuse_ino_t parent,
 	return d && d->parent != parent;
 }
 
-static void drop_on_timeout(struct timer *t)
+static void drop_add_waiter(struct dentry_drop *drop, fs_done_fn done,
+			    void *arg)
+{
+	struct drop_waiter *w = mem_alloc(sizeof(*w));
+
+	w->done = done;
+	w->arg = arg;
+	list_push_back(&drop->waiters, &w->link);
+}
+
+static void drop_wake_waiters(struct dentry_drop *drop)
+{
+	struct drop_waiter *w;
+	struct list *l;
+
+	while ((l = list_pop_front(&drop->waiters))) {
+		w = list_entry(l, struct drop_waiter, link);
+		w->done(w->arg, 0);
+		free(w);
+	}
+}
+
+/* The lock is still taken, perhaps by one of the waiters. */
+static void drop_on_second_timeout(struct timer *t)
 {
 	struct dentry_drop *drop = container_of(t, struct dentry_drop, timeout);
 
-	drop->done(drop->arg, 0);
-	drop->done = NULL;
+	list_remove(&drop->overdue_link);
+	drop_wake_waiters(drop);
+}
+
+static void drop_on_timeout(struct timer *t)
+{
+	struct dentry_drop *drop = container_of(t, struct dentry_drop, timeout);
+	const struct fs_env *env = drop->view->env;
+
+	list_push_back(&drop->view->moved_dirs->overdue, &drop->overdue_link);
+	session_expire_attrs(env->device, drop->invalidation.node);
+	loop_timer_start(env->loop, t, DROP_TIMEOUT_MS, drop_on_second_timeout);
+	drop_wake_waiters(drop);
 }
 
 static void drop_on_invalidated(struct task *t)
@@ -141,14 +186,14 @@ static void drop_on_invalidated(struct task *t)
 		container_of(t, struct dentry_drop, invalidation.task);
 
 	loop_timer_stop(&drop->timeout);
-	if (drop->done)
-		drop->done(drop->arg, 0);
+	list_remove(&drop->overdue_link);
+	drop_wake_waiters(drop);
 	free(drop->name);
 	free(drop);
 }
 
-void moved_dirs_drop(struct fs_view *view, uint64_t id, fs_done_fn done,
-		     void *arg)
+void moved_dirs_drop(struct fs_view *view, uint64_t id, pid_t thread,
+		     fs_done_fn done, void *arg)
 {
 	struct moved_dirs *m = view->moved_dirs;
 	struct dentry *d = map_get(&m->by_id, id);
@@ -166,14 +211,50 @@ void moved_dirs_drop(struct fs_view *view, uint64_t id, fs_done_fn done,
 	drop->invalidation = (struct invalidation){ .device = view->env->device,
 						    .node = d->parent,
 						    .name = drop->name };
-	drop->done = done;
-	drop->arg = arg;
+	drop->view = view;
+	drop->thread = thread;
+	list_init(&drop->overdue_link);
+	list_init(&drop->waiters);
+	drop_add_waiter(drop, done, arg);
 	dentry_free(m, d);
 	list_init(&drop->timeout.link);
 	loop_timer_start(view->env->loop, &drop->timeout, DROP_TIMEOUT_MS,
 			 drop_on_timeout);
 	invalidate_start(&drop->invalidation, m->pool, view->env->loop,
 			 drop_on_invalidated);
+}
+
+static struct dentry_drop *drop_find_overdue(const struct moved_dirs *m,
+					     fuse_ino_t parent, pid_t thread)
+{
+	struct dentry_drop *drop;
+
+	if (!m)
+		return NULL;
+	for (struct list *l = m->overdue.next; l != &m->overdue; l = l->next) {
+		drop = list_entry(l, struct dentry_drop, overdue_link);
+		if (drop->invalidation.node == parent &&
+		    (thread == ANY_THREAD || thread == drop->thread))
+			return drop;
+	}
+	return NULL;
+}
+
+bool moved_dirs_is_overdue(const struct fs_view *view, fuse_ino_t parent)
+{
+	return drop_find_overdue(view->moved_dirs, parent, ANY_THREAD) != NULL;
+}
+
+void moved_dirs_await(struct fs_view *view, fuse_ino_t parent, pid_t thread,
+		      fs_done_fn done, void *arg)
+{
+	struct dentry_drop *drop =
+		drop_find_overdue(view->moved_dirs, parent, thread);
+
+	if (drop)
+		drop_add_waiter(drop, done, arg);
+	else
+		done(arg, 0);
 }
 
 bool moved_dirs_stand_in(struct fs_view *view, fuse_ino_t parent,

@@ -13,6 +13,12 @@
  * second node for the directory, which the kernel does not cache.  Other calls
  * must not get one, because they may keep it as their working directory.
  *
+ * A rename that /proc does not show gets no stand-in.  If it holds the lock of
+ * the old parent, the drop becomes *overdue* and the first attempt fails.  The
+ * kernel's only retry must not take that lock before the drop does.  So the old
+ * parent's attributes stay expired, and the GETATTR of the retry's permission
+ * check, which holds no lock, waits for the drop.
+ *
  * Nothing is recorded on a read-only mountpoint, where nothing holds those
  * locks.  The records end with the process.  Use it on the event loop's thread.
  */
@@ -30,10 +36,17 @@ void moved_dirs_rename(struct fs_view *view, fuse_ino_t from, const char *name,
 /* Whether `a` is a directory that the kernel may have under another parent. */
 bool moved_dirs_is_elsewhere(const struct fs_view *view, fuse_ino_t parent,
 			     const struct attr *a);
-/* Drops the dentry and the record of such a directory.  Calls `done` with 0
- * within a second, possibly at once. */
-void moved_dirs_drop(struct fs_view *view, uint64_t id, fs_done_fn done,
-		     void *arg);
+/* Drops the dentry and the record of such a directory, for a lookup by
+ * `thread`.  Calls `done` with 0 within a second, possibly at once. */
+void moved_dirs_drop(struct fs_view *view, uint64_t id, pid_t thread,
+		     fs_done_fn done, void *arg);
+
+/* If true, the kernel must not cache the attributes of `parent`. */
+bool moved_dirs_is_overdue(const struct fs_view *view, fuse_ino_t parent);
+/* Calls `done` with 0 after the overdue drop that `thread` has caused in
+ * `parent`: within a second, or at once if there is none. */
+void moved_dirs_await(struct fs_view *view, fuse_ino_t parent, pid_t thread,
+		      fs_done_fn done, void *arg);
 
 /* Fills in the reply to a lookup.  False: the table of nodes is full. */
 bool moved_dirs_stand_in(struct fs_view *view, fuse_ino_t parent,

@@ -26,7 +26,10 @@ def shared(program):
         yield {"a": cluster.fuse_node("a", *options),
                "visible": cluster.fuse_node("visible", *options),
                "hidden": cluster.fuse_node("hidden", *options,
-                                           host=OwnPidNamespace)}
+                                           host=OwnPidNamespace),
+               "long_ttl": cluster.fuse_node("long_ttl", "-o", "writable",
+                                             "--set", "fuse.attr-ttl=10s",
+                                             host=OwnPidNamespace)}
     finally:
         cluster.remove()
 
@@ -71,6 +74,23 @@ def test_a_moved_directory_is_moved_back(dirs, caller):
     move(a, "todo/x", "running/x")
     move(b, "running/x", "todo/x")
     assert get(b + "/todo/x/f") == b"job"
+
+
+def test_a_moved_directory_is_moved_back_without_a_path_walk(dirs):
+    """With descriptors and cached attributes, the kernel's retry takes the lock
+    of the old parent again at once, unless the fuse process delays it."""
+    a, b = dirs["a"], dirs["long_ttl"]
+    todo = os.open(b + "/todo", os.O_PATH)
+    running = os.open(b + "/running", os.O_PATH)
+    try:
+        for _ in range(3):
+            get(b + "/todo/x/f")
+            move(a, "todo/x", "running/x")
+            os.rename("x", "x", src_dir_fd=running, dst_dir_fd=todo)
+            assert get(a + "/todo/x/f") == b"job"
+    finally:
+        os.close(todo)
+        os.close(running)
 
 
 def test_a_moved_directory_with_an_open_file_is_moved_on(dirs):
