@@ -7,6 +7,7 @@
 #include "base/crc64nvme.h"
 #include "base/mem.h"
 #include "fuse/session/invalidate.h"
+#include "fuse/session/receivers.h"
 
 enum {
 	DENTRIES_MAX = 1 << 17,
@@ -175,6 +176,7 @@ static void drop_on_timeout(struct timer *t)
 	const struct fs_env *env = drop->view->env;
 
 	list_push_back(&drop->view->moved_dirs->overdue, &drop->overdue_link);
+	receivers_flush(env->receivers);
 	session_expire_attrs(env->device, drop->invalidation.node);
 	loop_timer_start(env->loop, t, DROP_TIMEOUT_MS, drop_on_second_timeout);
 	drop_wake_waiters(drop);

@@ -14,10 +14,11 @@
  * must not get one, because they may keep it as their working directory.
  *
  * A rename that /proc does not show gets no stand-in.  If it holds the lock of
- * the old parent, the drop becomes *overdue* and the first attempt fails.  The
- * kernel's only retry must not take that lock before the drop does.  So the old
- * parent's attributes stay expired, and the GETATTR of the retry's permission
- * check, which holds no lock, waits for the drop.
+ * the old parent, the drop is still pending after a second (*overdue*), and the
+ * first attempt fails.  The kernel's only retry must not take that lock before
+ * the drop does.  So the old parent's attributes stay expired, and the GETATTR
+ * of the retry's path walk waits for the drop.  That wait ends after another
+ * second, because a caller with the same PID, such as 0, may hold the lock.
  *
  * Nothing is recorded on a read-only mountpoint, where nothing holds those
  * locks.  The records end with the process.  Use it on the event loop's thread.
