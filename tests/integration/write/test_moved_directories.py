@@ -7,6 +7,7 @@ import itertools
 import os
 import random
 import tempfile
+import time
 
 import acached
 import pytest
@@ -91,6 +92,19 @@ def test_a_moved_directory_is_moved_back_without_a_path_walk(dirs):
     finally:
         os.close(todo)
         os.close(running)
+
+
+def test_a_rename_stops_waiting_for_its_own_lock(dirs):
+    """Without the old dentry, the first attempt continues.  Its permission
+    check waits for an invalidation that needs the rename's lock."""
+    a, b = dirs["a"], dirs["hidden"]
+    get(b + "/todo/x/f")
+    move(a, "todo/x", "running/x")
+    assert not os.path.exists(b + "/todo/x")
+    began = time.monotonic()
+    move(b, "running/x", "todo/x")
+    assert time.monotonic() - began < 20  # 2 s on an idle machine
+    assert get(a + "/todo/x/f") == b"job"
 
 
 def test_a_moved_directory_with_an_open_file_is_moved_on(dirs):
