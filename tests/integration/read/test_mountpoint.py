@@ -149,7 +149,9 @@ def test_small_reads_at_random_fetch_little(cluster, bucket, workdir):
     data.fill(os.path.join(top, "large"), size, 5)
     bucket.upload(top, ["large"])
     cluster.start()
-    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    # These reads cover enough of the file to start a preload.
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint,
+                     "--option", "acached.preload=false")
     path = cluster.at("s3/large")
     assert os.stat(path).st_size == size
     bucket.proxy.reset()
