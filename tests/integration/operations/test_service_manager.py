@@ -74,6 +74,19 @@ def notified(manager, what):
     acached.wait_for(what, lambda: what in manager.notified)
 
 
+def kill_supervisor(cluster, started):
+    """Also waits until its roles have ended.  A helper of the fuse process may
+    remain, since it can be waiting for a reply from the next one."""
+    roles = [pid for pid in acached.descendants(started.pid)
+             if acached.parent_of(pid) == started.pid]
+    assert roles
+    os.kill(started.pid, signal.SIGKILL)
+    started.process.wait(10)
+    cluster.started.remove(started)
+    acached.wait_for("the roles have ended",
+                     lambda: not any(map(acached.alive, roles)))
+
+
 def test_systemd_is_notified(cluster, manager):
     s = manager.start(cluster, "--role=master,worker", "--state",
                       cluster.state)
@@ -126,18 +139,12 @@ def test_a_mountpoint_survives_a_killed_supervisor(
         holder = Holder(cluster, top, names)
         mount = acached.mounts_below(cluster.mountpoint)
         reader = acached.Reader(cluster.mountpoint, top, "--times", 10)
-        below = acached.descendants(s.pid)
-        os.kill(s.pid, signal.SIGKILL)
-        s.process.wait(10)
-        cluster.started.remove(s)
-        acached.wait_for("the children are gone", lambda: not any(
-            acached.alive(p) for p in below))
+        kill_supervisor(cluster, s)
         manager.start(cluster, *argv)
         holder.finish()
         assert not reader.result()["failed"]
         assert acached.mounts_below(cluster.mountpoint) == mount
-        os.kill(cluster.started[-1].pid, signal.SIGKILL)
-        cluster.started.pop().process.wait(10)
+        kill_supervisor(cluster, cluster.started[-1])
     manager.start(cluster, *argv)
     cluster.stop()
     acached.wait_for("nothing is kept", lambda: not manager.kept)
@@ -150,9 +157,7 @@ def test_stored_descriptors_of_another_mountpoint_are_released(
             "file://" + top, cluster.mountpoint]
     s = manager.start(cluster, *argv)
     acached.wait_for("it is kept", lambda: len(manager.kept) == 2)
-    os.kill(s.pid, signal.SIGKILL)
-    s.process.wait(10)
-    cluster.started.remove(s)
+    kill_supervisor(cluster, s)
     # Mount another path of the namespace at the same mountpoint.
     sub = next(n for n in sorted(os.listdir(top))
                if os.path.isdir(os.path.join(top, n)))
@@ -172,11 +177,7 @@ def test_only_the_same_profile_is_taken_over(cluster, tree, manager):
                           "-o", profile, cluster.mountpoint)
         notified(manager, "READY=1")
         acached.read_all(cluster.mountpoint, top)
-        below = acached.descendants(s.pid)
-        os.kill(s.pid, signal.SIGKILL)
-        cluster.started.pop().process.wait(10)
-        acached.wait_for("the children are gone", lambda: not any(
-            acached.alive(p) for p in below))
+        kill_supervisor(cluster, s)
         (name,) = [n for n in manager.kept if "-fuse-" not in n]
         return name, os.fstat(manager.kept[name]).st_ino
 
