@@ -17,10 +17,13 @@ POSIX_LOCKS, WRITEBACK_CACHE = 1 << 1, 1 << 16
 
 def flip_agreed_flag(cluster, flag):
     """Makes the mountpoint look like that of an incompatible release."""
+    # "ready" may precede the answer to INIT.  Any request waits for it.
+    os.statvfs(cluster.mountpoint)
     for path in glob.glob("/proc/%d/fd/*" % cluster.started[0].pid):
         if "memfd:acached-fuse" in os.readlink(path):
             with open(path, "r+b") as f:
                 (flags,) = struct.unpack("I", os.pread(f.fileno(), 4, FLAGS_AT))
+                assert flags, "the answer to INIT is not recorded yet"
                 os.pwrite(f.fileno(), struct.pack("I", flags ^ flag), FLAGS_AT)
 
 
