@@ -450,6 +450,16 @@ void access_pattern_stop_at_read(const struct access_pattern *p,
 	}
 }
 
+void access_advice_limit_head(struct access_advice *a)
+{
+	const bool from_start =
+		a->kind != ACCESS_BACKWARD && a->edge == a->span;
+	const uint64_t limit = a->span <= HEADER_MAX ? HEADER_MAX : STREAM_MIN;
+
+	if (from_start && !a->ends && a->span <= limit)
+		a->ahead = least(a->ahead, limit - a->span);
+}
+
 struct access_advice access_pattern_expect(struct access_pattern *p,
 					   uint64_t offset, uint64_t len)
 {

@@ -81,6 +81,9 @@ struct access_advice access_pattern_note_read(struct access_pattern *p,
  */
 void access_pattern_stop_at_read(const struct access_pattern *p,
 				 struct access_advice *a);
+/* Limits the advice for a caller whose requests are classified again, so that
+ * its own read-ahead does not make the head of a file look like a stream. */
+void access_advice_limit_head(struct access_advice *a);
 /* Records that a run in another block will continue at `offset`, for `len`
  * bytes or, with UINT64_MAX, indefinitely. */
 struct access_advice access_pattern_expect(struct access_pattern *p,

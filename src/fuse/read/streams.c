@@ -440,8 +440,9 @@ static uint64_t plan_ahead(const struct stream_plan *p)
 	if (!r->offset && r->paged && r->len >= CHUNK_MAX)
 		return 0;
 	/* The kernel may split a program's long read into reads of this size.
-	 */
-	if (!r->offset && r->len >= STREAM_PAGE && !p->backward)
+	 * The worker fetches a file of up to ACCESS_UNIT whole in any case. */
+	if (!r->offset && r->len >= STREAM_PAGE && !p->backward &&
+	    r->length <= ACCESS_UNIT)
 		return most(a->ahead,
 			    excess(least(r->length, CHUNK_MAX), a->edge));
 	return a->ahead;
@@ -556,6 +557,7 @@ enum stream_result stream_read_begin(struct read_streams *all,
 	p.cached_to = r->offset >= s->cached_from ? s->cached_to : 0;
 	p.advice = access_pattern_note_read(&s->pattern, r->offset, r->len);
 	access_pattern_stop_at_read(&s->pattern, &p.advice);
+	access_advice_limit_head(&p.advice);
 	p.backward = p.advice.kind == ACCESS_BACKWARD;
 	r->in_order = p.advice.kind == ACCESS_SEQUENTIAL &&
 		      p.advice.span >= least(p.advice.edge, CHUNK_MAX);

@@ -2,6 +2,7 @@
 
 import mmap
 import os
+import time
 
 import pytest
 
@@ -102,11 +103,27 @@ def test_parts_of_a_large_file(cluster, bucket, workdir):
     fd = os.open(cluster.at("s3/big.bin"), os.O_RDONLY)
     try:
         for offset, n in ((5 << 20, 4096), ((1 << 20) - 10, 20), (size - 5, 99),
-                          (size, 10), (3, 1), (0, 1 << 20)):
+                          (size, 10), (3, 1)):
             assert os.pread(fd, n, offset) == want[offset:offset + n]
+        assert bucket.proxy.counts()["bytes"]["get"] < 1 << 20
+        # The kernel extends this read beyond 2 MiB, which starts a stream.
+        assert os.pread(fd, 1 << 20, 0) == want[:1 << 20]
     finally:
         os.close(fd)
-    assert bucket.proxy.counts()["bytes"]["get"] < size
+
+
+@pytest.mark.parametrize("length, limit", [(64 << 10, 128 << 10),
+                                           (512 << 10, 4 << 20)])
+def test_the_head_of_a_large_file_starts_no_stream(cluster, bucket, length,
+                                                   limit):
+    body = os.urandom(24 << 20)
+    bucket.put("big.bin", body)
+    cluster.start()
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    with open(cluster.at("s3/big.bin"), "rb", 0) as f:
+        assert f.read(length) == body[:length]
+        time.sleep(0.5)  # Any read-ahead has started by then.
+    assert bucket.proxy.counts()["bytes"]["get"] <= limit
 
 
 def test_mapped_weights_are_fetched_whole_and_once(cluster, bucket, workdir):

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "fuse/read/streams.h"
 #include "lib/sim.h"
 
@@ -23,7 +24,7 @@ static struct fixture {
 	unsigned n_flying, calls, striped, cancelled, trips, declined,
 		timed_out;
 	int error; /* while failing; 0: EIO */
-	uint64_t bytes;
+	uint64_t bytes, furthest;
 } f;
 
 void loops_read(struct loops *l ATTR_UNUSED, struct loops_read *r)
@@ -33,6 +34,7 @@ void loops_read(struct loops *l ATTR_UNUSED, struct loops_read *r)
 	f.calls++;
 	f.striped += r->striped;
 	f.bytes += r->read.len;
+	f.furthest = most(f.furthest, r->read.offset + r->read.len);
 }
 
 void loops_cancel(struct loops_read *r ATTR_UNUSED)
@@ -137,7 +139,8 @@ static void a_stream_gets_12_mib_per_round_trip(void **state ATTR_UNUSED)
 		f.bytes = f.trips = f.declined = f.calls = f.striped = 0;
 		read_range(1 + i, 0, f.length, steps[i]);
 		assert_in_range(f.trips + f.declined, 8, 256 / 12);
-		assert_int_equal(f.bytes, f.length);
+		/* Without a precedent, the first page is declined. */
+		assert_int_equal(f.bytes, f.length - (i ? 0 : PAGE));
 		assert_in_range(f.calls, 257, 270);
 		assert_true(f.striped > 240);
 	}
@@ -196,6 +199,28 @@ static void a_medium_file_takes_one_call(void **state ATTR_UNUSED)
 	f.length = 700 * KIB;
 	read_range(1, 0, f.length, PAGE);
 	assert_int_equal(f.calls + f.declined, 1);
+}
+
+static void a_header_gets_none(void **state ATTR_UNUSED)
+{
+	read_range(1, 0, PAGE, PAGE);
+	read_range(2, 0, PAGE, PAGE / 4);
+	assert_true(f.furthest <= PAGE);
+}
+
+static void a_short_run_does_not_look_like_a_stream(void **state ATTR_UNUSED)
+{
+	for (unsigned id = 1; id <= 3; id++)
+		read_range(id, 0, 2 * MIB, PAGE);
+	assert_int_equal(f.furthest, 2 * MIB);
+}
+
+static void the_next_shard_is_read_ahead_at_once(void **state ATTR_UNUSED)
+{
+	read_range(1, 0, f.length, PAGE);
+	f.furthest = 0;
+	read_range(2, 0, PAGE, PAGE);
+	assert_true(f.furthest >= 2 * MIB);
 }
 
 static void random_reads_get_none(void **state ATTR_UNUSED)
@@ -308,6 +333,9 @@ TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
 	  TEST_WITH(a_backward_reader_gets_read_ahead),
 	  TEST_WITH(shuffled_tensors_are_requested_once),
 	  TEST_WITH(a_medium_file_takes_one_call),
+	  TEST_WITH(a_header_gets_none),
+	  TEST_WITH(a_short_run_does_not_look_like_a_stream),
+	  TEST_WITH(the_next_shard_is_read_ahead_at_once),
 	  TEST_WITH(random_reads_get_none),
 	  TEST_WITH(a_reader_waits_for_one_timeout_only),
 	  TEST_WITH(failed_and_unsettled_chunks_serve_nobody),
