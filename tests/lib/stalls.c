@@ -9,6 +9,7 @@
 #include <errno.h>
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
@@ -30,7 +31,8 @@ __attribute__((constructor)) static void stalls_init(int argc, char **argv)
 	int i;
 
 	for (i = 1; i < argc; i++)
-		is_role |= !strncmp(argv[i], "--child=", strlen("--child="));
+		is_role |= !strncmp(argv[i], "--child=", strlen("--child=")) ||
+			   !strncmp(argv[i], "--role=", strlen("--role="));
 }
 
 /* Pauses the calling thread in one call out of `odds`.  Preserves errno. */
@@ -80,7 +82,40 @@ WRAP(ssize_t, write, 24, (int fd, const void *buf, size_t n), (fd, buf, n))
 WRAP(ssize_t, writev, 24, (int fd, const struct iovec *v, int n), (fd, v, n))
 WRAP(ssize_t, sendmsg, 24, (int fd, const struct msghdr *m, int flags),
      (fd, m, flags))
-WRAP(ssize_t, send, 24, (int fd, const void *buf, size_t n, int flags),
-     (fd, buf, n, flags))
 WRAP(int, epoll_wait, 48, (int fd, struct epoll_event *v, int n, int ms),
      (fd, v, n, ms))
+
+static bool stalls_is_packet_socket(int fd)
+{
+	int type;
+	socklen_t len = sizeof(type);
+
+	return !getsockopt(fd, SOL_SOCKET, SO_TYPE, &type, &len) &&
+	       type == SOCK_SEQPACKET;
+}
+
+/* Always pauses after the packet of role_ready(), which is sent only once. */
+ssize_t send(int fd, const void *buf, size_t n, int flags)
+{
+	ssize_t result;
+
+	stalls_pause(24);
+	result = sendto(fd, buf, n, flags, NULL, 0);
+	if (is_role && result > 0 && *(const char *)buf == 'R' &&
+	    stalls_is_packet_socket(fd))
+		usleep(LONGEST_PAUSE_US);
+	else
+		stalls_pause(48);
+	return result;
+}
+
+/* A role without a supervisor prints that it is ready. */
+int fflush(FILE *stream)
+{
+	__typeof__(fflush) *real = dlsym(RTLD_NEXT, "fflush");
+	const int result = real(stream);
+
+	if (is_role && !result && stream == stdout)
+		usleep(LONGEST_PAUSE_US);
+	return result;
+}

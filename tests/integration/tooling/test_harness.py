@@ -315,12 +315,30 @@ print(waits() - before)
 """
 
 
-def test_stalls_pause_a_role():
-    p = subprocess.run(
+TIME_READY = """
+import ctypes, socket, time
+libc = ctypes.CDLL(None)
+role, supervisor = socket.socketpair(type=socket.SOCK_SEQPACKET)
+start = time.monotonic()
+role.send(b"R")
+libc.fflush(ctypes.c_void_p.in_dll(libc, "stdout"))
+print(time.monotonic() - start)
+"""
+
+
+def output_with_stalls(script, flag):
+    return subprocess.check_output(
         [sys.executable, os.path.join(acached.HERE, "stalls.py"),
-         sys.executable, "-c", COUNT_PAUSES, "--child=worker"],
-        capture_output=True, text=True, check=True)
-    assert int(p.stdout) >= 2
+         sys.executable, "-c", script, flag], text=True)
+
+
+@pytest.mark.parametrize("flag", ["--child=worker", "--role=worker"])
+def test_stalls_pause_a_role(flag):
+    assert int(output_with_stalls(COUNT_PAUSES, flag)) >= 2
+
+
+def test_stalls_follow_both_kinds_of_ready_message():
+    assert float(output_with_stalls(TIME_READY, "--child=worker")) >= 2 * 0.2
 
 
 def test_a_file_formatted_otherwise_is_seen(workdir, monkeypatch):
