@@ -204,6 +204,7 @@ static void load_ahead(struct file_load *l)
 		if (!is_preload(l))
 			fetch->load = l->loads->number;
 		fetch->is_home = true; /* a copy is kept as well */
+		fetch_retry_refused(fetch);
 		at = fetch->end;
 	}
 }

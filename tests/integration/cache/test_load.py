@@ -1,5 +1,6 @@
 """fs load: a job that says how far it is, and is checked at its end."""
 
+import concurrent.futures
 import json
 import os
 import pty
@@ -444,3 +445,22 @@ def test_more_empty_files_are_loaded_than_a_worker_remembers(cluster, workdir):
     cluster.start("--ufs", "file://" + top, mountpoint=False)
     job = cluster.fs_json("load", "/", seconds=120)
     assert (job["files_done"], job["failed"]) == (70000, 0)
+
+
+def test_a_freed_file_is_loaded_once_its_reader_has_closed_it(cluster, bucket):
+    bucket.put("f", b"x" * (2 << 20))
+    cluster.master_node()
+    worker = cluster.worker_node("worker")
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    fuse = cluster.fuse_node("fuse")
+    cluster.fs("load", "/s3/f")
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        with open(fuse.at("s3/f"), "rb") as f:
+            assert f.read(1) == b"x"
+            cluster.fs("free", "/s3/f")
+            load = pool.submit(cluster.fs, "load", "/s3/f")
+            acached.wait_for(
+                "the load meets the old copy", lambda: load.done() or
+                worker.metrics()["acached_not_admitted_total"])
+        load.result()
+    assert bucket.proxy.gets() == 2
