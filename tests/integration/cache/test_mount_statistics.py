@@ -152,8 +152,11 @@ def test_the_epoch_that_copies_local_replicas_counts_once(clusters, bucket,
         mounts_when(c, "the epoch is counted", lambda m, n=epoch: m["/a"][
             "hit_bytes"] >= n * 6 * MIB)
     c.fs("free", "/a")
-    assert mounts_when(c, "both have reported again", lambda m: not m["/a"][
-        "cached"])["/a"]["hit_bytes"] == 12 * MIB
+    hit_bytes = mounts_when(c, "both have reported again", lambda m: not m[
+        "/a"]["cached"])["/a"]["hit_bytes"]
+    # Both workers may serve a hedged read, and count it.
+    hedges = fuse.metrics("fuse")["acached_second_reads_total"]
+    assert 12 * MIB <= hit_bytes <= 12 * MIB + hedges * MIB // 4
 
 
 def test_a_file_that_is_loaded_while_it_is_open(cluster, bucket, workdir):
