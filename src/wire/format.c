@@ -25,6 +25,10 @@ static const char *const features_0_4[] = {
 	NULL,
 };
 
+static const char *const features_0_5[] = {
+	NULL,
+};
+
 static const struct format_step steps[] = {
 	{ .format = FORMAT_0_3,
 	  .record = JOURNAL_upgrade,
@@ -35,6 +39,10 @@ static const struct format_step steps[] = {
 	  .record = JOURNAL_finalize,
 	  .old_release = "0.3.0",
 	  .features = features_0_4 },
+	{ .format = FORMAT_0_5,
+	  .record = JOURNAL_finalize_0_5,
+	  .old_release = "0.4.0",
+	  .features = features_0_5 },
 };
 
 const struct format_step *format_last_step(uint32_t format)
@@ -69,8 +77,10 @@ struct journal_record format_step_record(const struct format_step *step,
 
 	if (r.type == JOURNAL_upgrade)
 		r.upgrade.reason = reason;
-	else
+	else if (r.type == JOURNAL_finalize)
 		r.finalize.reason = reason;
+	else
+		r.finalize_0_5.reason = reason;
 	return r;
 }
 
@@ -106,6 +116,8 @@ schema_str format_reason(const struct journal_record *r)
 {
 	const char *implied = format_implied_reason(r);
 
+	if (r->type == JOURNAL_finalize_0_5)
+		return r->finalize_0_5.reason;
 	if (r->type == JOURNAL_finalize)
 		return r->finalize.reason;
 	if (r->type == JOURNAL_upgrade && r->upgrade.reason.len)

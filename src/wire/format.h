@@ -16,7 +16,8 @@
 enum {
 	FORMAT_0_3 = 6,
 	FORMAT_0_4 = 7,
-	FORMAT_NEWEST = FORMAT_0_4,
+	FORMAT_0_5 = 8,
+	FORMAT_NEWEST = FORMAT_0_5,
 };
 
 struct format_step {

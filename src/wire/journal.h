@@ -250,8 +250,8 @@ SCHEMA_ARRAY(found)
 	F(u64, number)  \
 	F(u64, life_ms)
 
-/* These raise the format to FORMAT_0_3 and to FORMAT_0_4 (wire/format.h).
- * `reason` is only logged; release 0.3.0 ignores it.  `reserved` is 0. */
+/* These raise the format (wire/format.h).  `reason` is only logged; release
+ * 0.3.0 ignores it.  `reserved` is 0. */
 #define UPGRADE_RECORD(F)  F(u32, reserved) F(str, reason)
 #define FINALIZE_RECORD(F) F(str, reason)
 
@@ -343,7 +343,8 @@ SCHEMA_ARRAY(found)
 	R(36, forget_ids, FORGET_IDS_RECORD)     \
 	R(38, job_paths, JOB_PATHS_RECORD)       \
 	R(39, finalize, FINALIZE_RECORD)         \
-	R(45, recover, RECOVER_RECORD)
+	R(45, recover, RECOVER_RECORD)           \
+	R(46, finalize_0_5, FINALIZE_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

@@ -280,6 +280,7 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return apply_security(ns, r, res);
 	case JOURNAL_upgrade:
 	case JOURNAL_finalize:
+	case JOURNAL_finalize_0_5:
 		return 0;
 	case JOURNAL_recover:
 		return recover_apply(ns, &r->recover, res);
