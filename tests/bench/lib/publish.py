@@ -31,6 +31,8 @@ PLAN = {"datapath": {"sizes": SHORT},
         "workloads": {"systems": [*SYSTEMS, "direct S3"],
                       "sizes": {**SHORT, "trained_pictures": 1600}}}
 GBITS = (25, 100)
+HEADLINE_WORKLOADS = ("pictures", "WebDataset", "np.memmap", "pyarrow", "HDF5")
+RIVAL_COLUMN = "best rival, first epoch"
 
 BLOCK = re.compile(
     r"(<!-- bench: (?!end)([\w ]+) -->\n).*?(<!-- bench: end -->)", re.S)
@@ -44,22 +46,22 @@ def our_rows(result):
 
 
 def headline(results):
-    def seconds(system, state):
-        row = pick(rows, system=system, case="%s, %s" % (workload, state))
-        return "%.2f" % row["seconds"] if row else ""
-
+    """Leaves out a workload that lacks a figure, so no cell is blank."""
     rows, lines = results[0]["rows"], []
-    for workload in dict.fromkeys(r["case"].partition(", ")[0] for r in rows):
-        rival = best_of(rows, RIVALS, case=workload + ", cold")
-        lines.append({
-            "seconds per epoch": workload,
-            "first epoch": seconds("acached", "cold"),
-            "second epoch": seconds("acached", "warm"),
-            "0.3.0, first epoch": seconds("acached 0.3.0", "cold"),
-            "direct S3": seconds("direct S3", "cold"),
-            "best rival, first epoch":
-                "%(seconds).2f (%(system)s)" % rival if rival else "",
-            "local files": seconds("native", "warm")})
+    for workload in HEADLINE_WORKLOADS:
+        cold, warm = workload + ", cold", workload + ", warm"
+        cells = {"first epoch": pick(rows, system="acached", case=cold),
+                 "second epoch": pick(rows, system="acached", case=warm),
+                 "direct S3": pick(rows, system="direct S3", case=cold),
+                 RIVAL_COLUMN: best_of(rows, RIVALS, case=cold),
+                 "local files": pick(rows, system="native", case=warm)}
+        if not all(cells.values()):
+            continue
+        line = {title: "%.2f" % row["seconds"] for title, row in cells.items()}
+        line[RIVAL_COLUMN] += " (%s)" % cells[RIVAL_COLUMN]["system"]
+        lines.append({"seconds per epoch": workload, **line})
+    if not lines:
+        return "No workload was measured with a rival and with direct S3.\n"
     return report.table(lines)
 
 

@@ -45,14 +45,15 @@ def test_tables_show_the_spread_and_flag_rough_rows():
         assert "† Measured for less" in report.full(rough)
 
 
-def test_the_headline_has_each_workload_with_its_best_rival():
-    rows = [{"case": "zip, " + state, "system": system, "seconds": seconds,
+def test_the_headline_has_the_best_rival_and_no_blank_cell():
+    rows = [{"case": "HDF5, " + state, "system": system, "seconds": seconds,
              "per s": 1 / seconds} for system, state, seconds in (
         ("acached", "cold", 3), ("acached", "warm", 2), ("native", "warm", 1),
         ("direct S3", "cold", 4), ("geesefs", "cold", 6),
         ("juicefs", "cold", 5), ("geesefs", "warm", 0.5))]
+    rows.append({**rows[0], "case": "pictures, cold"})
     assert publish.headline([{"rows": rows}]).endswith(
-        "|\n| zip | 3.00 | 2.00 |  | 4.00 | 5.00 (juicefs) | 1.00 |\n")
+        "---|\n| HDF5 | 3.00 | 2.00 | 4.00 | 5.00 (juicefs) | 1.00 |\n")
 
 
 def test_cores_are_calculated_from_the_cpu_time_per_byte():
