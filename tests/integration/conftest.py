@@ -19,6 +19,7 @@ import hosts as net  # noqa: E402
 import lanes  # noqa: E402
 import process  # noqa: E402
 import rgw as ceph  # noqa: E402
+import sanitizers  # noqa: E402
 import suites  # noqa: E402
 import timeout_scale  # noqa: E402
 from light_s3 import LightS3  # noqa: E402
@@ -36,17 +37,19 @@ process.keep_freed_memory()
 
 def pytest_configure(config):
     config.pluginmanager.register(timeout_scale)
+    if config.getoption("--sanitized"):
+        config.pluginmanager.register(sanitizers.Plugin())
     config.addinivalue_line("markers", "basic: set by suites.py")
+    config.addinivalue_line("markers", "ci: set by suites.py")
     config.addinivalue_line("markers", "root: skipped for other users")
-    config.addinivalue_line("markers", "full: not in the basic suite")
+    config.addinivalue_line("markers", "full: only in tests/run --full")
     config.addinivalue_line("markers", "long: only in tests/run --long")
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m selects by the marks
 def pytest_collection_modifyitems(items):
     for item in items:
-        if suites.is_basic(item):
-            item.add_marker(pytest.mark.basic)
+        item.add_marker(suites.suite_of(item))
         if item.get_closest_marker("root") and os.geteuid() != 0:
             item.add_marker(pytest.mark.skip(reason="needs root"))
         if item.get_closest_marker("long") and \
@@ -60,6 +63,8 @@ def pytest_addoption(parser):
                      help="keep the directories of failed tests")
     parser.addoption("--lanes", metavar="DIRECTORY",
                      help="share the modules with other runs: see lanes.py")
+    parser.addoption("--sanitized", action="store_true",
+                     help="fail on any report of a sanitizer: see sanitizers.py")
 
 
 def pytest_runtestloop(session):

@@ -49,13 +49,15 @@ FOLDERS = (("tests/lint/", "lint"), ("tests/unit/", "unit"),
 SANITIZERS = ("asan", "tsan")
 BASIC_STAGES = ("unit", "simulation", "fuzz", "cli")
 PYTEST_STAGES = ("integration", "failover")
-REST_STAGES = ("format", "lint", *SANITIZERS, "distcheck")
-STAGES = (*BASIC_STAGES, *PYTEST_STAGES, *REST_STAGES, "fuzzing")
-# The stages of each suite, and the marks that its integration tests must have.
-SUITES = {"basic": (BASIC_STAGES + PYTEST_STAGES, ["basic"]),
-          "rest": (PYTEST_STAGES + REST_STAGES, ["not basic", "not long"]),
-          "full": (BASIC_STAGES + PYTEST_STAGES + REST_STAGES, ["not long"]),
-          "long": (STAGES, [])}
+# The stages that each suite adds.  Each also adds tests to PYTEST_STAGES.
+ADDED_STAGES = {"basic": BASIC_STAGES,
+                "ci": ("format", "lint", *SANITIZERS, "asan-roles"),
+                "full": ("tsan-roles", "distcheck"),
+                "long": ("fuzzing",)}
+STAGES = sum(ADDED_STAGES.values(), PYTEST_STAGES)
+# A substring of test names selects tests in these stages.
+MATCHED_STAGES = (*BASIC_STAGES, *PYTEST_STAGES, "lint")
+SANITIZED_STAGES = (*SANITIZERS, "asan-roles", "tsan-roles")
 SANITIZER_ENV = {
     "ASAN_OPTIONS": "detect_stack_use_after_return=1",
     "LSAN_OPTIONS": "print_suppressions=0 suppressions=%s/tests/lsan.supp" %
@@ -64,8 +66,10 @@ SANITIZER_ENV = {
     "TSAN_OPTIONS": "die_after_fork=0 suppressions=%s/tests/tsan.supp" % MIRROR}
 
 # Most integration tests wait, so they run in more lanes than there are cores.
-# A failover test has the real timeouts, and gets two cores to itself.
+# A failover test has the real timeouts, and gets two cores to itself.  Under a
+# sanitizer, tests need several times the processor time.
 LANES = {"integration": min(2 * int(JOBS), 8),
+         "asan-roles": min(int(JOBS), 4), "tsan-roles": min(int(JOBS), 4),
          "failover": min(max(int(JOBS) // 2, 1), 8)}
 # -O2 would take longer.  At -Og gcc has false warnings; build/ci has none.
 SANITIZER_CFLAGS = "CFLAGS=-Og -g1 -Wno-error"
@@ -191,6 +195,20 @@ def from_disk():
     return [n for n in found if not is_made(os.path.join(TOP, n))]
 
 
+def changed_since_release():
+    """The files that differ from the last release; None without its commit."""
+    with open(os.path.join(TOP, "contrib/install-deps")) as f:
+        release = re.search(r"^PREVIOUS_RELEASE=(\w+)", f.read(), re.M)[1]
+    try:
+        return [name for argv in (["diff", "--name-only", release, "--"],
+                                  ["ls-files", "--others", "--exclude-standard"])
+                for name in subprocess.check_output(
+                    ["git", *argv], cwd=TOP, text=True,
+                    stderr=subprocess.DEVNULL).splitlines()]
+    except (OSError, subprocess.CalledProcessError):
+        return None
+
+
 def source_files():
     """The files of the source tree, without what is made from them."""
     names = from_git()
@@ -271,13 +289,18 @@ def sanitized_tests(name):
             if stage_of(t) in ("unit", "simulation", "fuzz")]
 
 
-def make_all(name, log):
+def make_tests(name, log):
     """Builds what the tests of build/NAME need, without running them."""
-    make = ["make", "-k", "-j" + JOBS]
-    where = os.path.join(BUILD, name)
-    if name in SANITIZERS:
-        return not quietly(make + sanitized_tests(name), log, where)
-    return not quietly(make + ["check", "TESTS="], log, where)
+    targets = sanitized_tests(name) if name in SANITIZERS else \
+        ["check", "TESTS="]
+    return not quietly(["make", "-k", "-j" + JOBS, *targets], log,
+                       os.path.join(BUILD, name))
+
+
+def make_roles(name, log):
+    """Builds only the programs that run as roles."""
+    return not quietly(["make", "-k", "-j" + JOBS, "acached"], log,
+                       os.path.join(BUILD, name))
 
 
 def is_stale(log):
@@ -286,7 +309,7 @@ def is_stale(log):
         return "No rule to make target" in f.read()
 
 
-def build(name, results):
+def build(name, results, make_all=make_tests):
     """Configures and builds in build/NAME; returns that directory or None."""
     where = os.path.join(BUILD, name)
     log = os.path.join(BUILD, "log", name + ".make")
@@ -384,15 +407,20 @@ def take_lowest_priority():
         f.write("19")
 
 
-def prepare_sanitizer(name):
+def prepare_sanitizer(stage):
     results = Results()
-    build(name, results)
+    name, _, roles = stage.partition("-")
+    build(name, results, make_roles if roles else make_tests)
     return results
 
 
 def check_faults(where):
     results = Results()
-    run_checks(where, [CLANG_TIDY], results, env={"TEST_TIMEOUT_S": "7200"})
+    env = {"TEST_TIMEOUT_S": "7200"}
+    if (changed := changed_since_release()) is not None:
+        env["CHANGED_FILES"] = " ".join(
+            name for name in changed if name.endswith((".c", ".h", "-tidy")))
+    run_checks(where, [CLANG_TIDY], results, env=env)
     return results
 
 
@@ -426,6 +454,8 @@ class Run:
         self.args = args
         names = args.names
         self.suite = args.suite or ("full" if names else "basic")
+        last = suites.SUITES.index(self.suite)
+        self.suites = suites.SUITES[last if args.rest else 0:last + 1]
         self.stages = [n for n in names if n in STAGES]
         self.patterns = [n for n in names if n not in STAGES]
         self.results = Results()
@@ -433,12 +463,21 @@ class Run:
         self.ahead = {}  # by stage, the futures of work_ahead()
 
     def wants(self, stage):
-        if "asan" in self.stages or "tsan" in self.stages:
+        if not self.stages and not self.patterns:
+            return stage in PYTEST_STAGES or any(
+                stage in ADDED_STAGES[suite] for suite in self.suites)
+        if set(self.stages) & set(SANITIZED_STAGES):
             return stage in self.stages
-        if self.stages or self.patterns:
-            return stage in self.stages or (self.patterns and stage not in (
-                "format", "asan", "tsan", "distcheck", "fuzzing"))
-        return stage in SUITES[self.suite][0]
+        return stage in self.stages or bool(
+            self.patterns and stage in MATCHED_STAGES)
+
+    def marks(self, stage):
+        """The expression that selects a stage's integration tests."""
+        if stage not in PYTEST_STAGES:
+            return "not long"
+        return "(%s) and %s" % (
+            " or ".join(self.suites),
+            "failover" if stage == "failover" else "not failover")
 
     def matching(self, stage, tests):
         if stage in self.stages or not self.patterns:
@@ -485,8 +524,8 @@ class Run:
         """Starts what needs only processor time."""
         if self.wants("lint") and self.matching("lint", [CLANG_TIDY]):
             self.ahead["lint"] = pool.submit(check_faults, self.ci)
-        for name in filter(self.wants, SANITIZERS):
-            self.ahead[name] = pool.submit(prepare_sanitizer, name)
+        for stage in filter(self.wants, SANITIZED_STAGES):
+            self.ahead[stage] = pool.submit(prepare_sanitizer, stage)
         if self.wants("distcheck"):
             self.ahead["distcheck"] = pool.submit(distcheck, self.ci)
 
@@ -525,38 +564,41 @@ class Run:
         """Starts pytest in namespaces of its own; its results will be in
         build/log/NAME.xml."""
         report = os.path.join(BUILD, "log", name + ".xml")
-        marks = [*SUITES[self.suite][1],
-                 "failover" if stage == "failover" else "not failover"]
-        # The other modules may import packages that are not installed.
-        paths = suites.BASIC_MODULES if self.suite == "basic" else [""]
+        where, paths = self.ci, suites.modules_of(self.suite)
+        if stage not in PYTEST_STAGES:
+            sanitizer = stage.partition("-")[0]
+            where = os.path.join(BUILD, sanitizer)
+            paths, more = suites.SANITIZED[sanitizer], ["--sanitized", *more]
         stalls = [sys.executable, "tests/lib/stalls.py"] \
             if self.args.stall else []
         argv = [sys.executable, "tests/lib/apart.py", *stalls, sys.executable,
                 "-m", "pytest", "-p", "no:cacheprovider", "-q", "-rfE",
                 "--durations=5", "--timeout=300", "--junitxml=" + report,
-                "-m", " and ".join(marks), *more,
+                "-m", self.marks(stage), *more,
                 *("tests/integration/" + path for path in paths)]
         if self.patterns and stage not in self.stages:
             argv += ["-k", " or ".join(" and ".join(re.findall(r"\w+", p))
                                        for p in self.patterns)]
         if os.path.exists(report):
             os.unlink(report)
-        env = dict(os.environ, ACACHED=os.path.join(self.ci, "acached"),
-                   PYTHONDONTWRITEBYTECODE="1", top_builddir=self.ci)
+        env = dict(os.environ, ACACHED=os.path.join(where, "acached"),
+                   PYTHONDONTWRITEBYTECODE="1", top_builddir=self.ci,
+                   **SANITIZER_ENV)
         return subprocess.Popen(argv, cwd=TOP, env=env, stdout=out, stderr=out,
                                 stdin=subprocess.DEVNULL)
 
-    def take_report(self, name, status):
+    def take_report(self, stage, name, status):
         report = os.path.join(BUILD, "log", name + ".xml")
         if status == 5 and self.patterns:
             return
         if status not in (0, 1) or not os.path.exists(report):
-            self.results.add("FAIL", "integration: pytest exit code %d" %
-                             status)
+            self.results.add("FAIL", "%s: pytest exit code %d" %
+                             (stage, status))
             return
         for case in ElementTree.parse(report).iter("testcase"):
-            test = "integration: %s::%s" % (
-                case.get("classname").rpartition(".")[2], case.get("name"))
+            test = "%s: %s::%s" % (
+                stage, case.get("classname").rpartition(".")[2],
+                case.get("name"))
             skip = case.find("skipped")
             if case.find("failure") is not None or \
                     case.find("error") is not None:
@@ -582,7 +624,7 @@ class Run:
                                             out)
         with progress(lambda: "%d modules started" % len(os.listdir(taken))):
             for name, process in running.items():
-                self.take_report(name, process.wait())
+                self.take_report(stage, name, process.wait())
         for name in running:
             with open(os.path.join(BUILD, "log", name), errors="replace") as f:
                 say("-- %s\n%s" % (name, f.read()))
@@ -591,13 +633,15 @@ class Run:
 
     def integration(self, stage):
         def work():
+            if not self.join(stage):
+                return
             missing = [m for m in ("pytest", "pytest_timeout", "boto3")
                        if not importlib.util.find_spec(m)]
             if missing:
                 self.results.add("SKIP", stage, "missing Python packages: " +
                                  ", ".join(missing))
             elif self.patterns and stage not in self.stages:
-                self.take_report(stage, self.pytest(stage, stage).wait())
+                self.take_report(stage, stage, self.pytest(stage, stage).wait())
             else:
                 self.run_lanes(stage)
         return work
@@ -654,6 +698,8 @@ class Run:
             self.timed("lint", self.checks("lint"))
             for name in SANITIZERS:
                 self.timed(name, self.sanitized(name))
+            for stage in ("asan-roles", "tsan-roles"):
+                self.timed(stage, self.integration(stage))
             self.timed("distcheck", lambda: self.join("distcheck"))
         self.timed("fuzzing", self.fuzzing)
         return self.report()
@@ -679,13 +725,16 @@ class Run:
 
 def parse_arguments(argv):
     p = argparse.ArgumentParser(prog="tests/run")
-    for option, suite in (("--quick", "basic"), ("--full", "full"),
-                          ("--rest", "rest"), ("--long", "long")):
+    for option, suite in (("--quick", "basic"), ("--ci", "ci"),
+                          ("--full", "full"), ("--long", "long")):
         p.add_argument(option, dest="suite", action="store_const", const=suite)
-    for option in ("--strict", "--stall", "--no-install"):
+    for option in ("--rest", "--strict", "--stall", "--no-install"):
         p.add_argument(option, action="store_true")
     p.add_argument("names", nargs="*", metavar="NAME")
-    return p.parse_intermixed_args(argv)
+    args = p.parse_intermixed_args(argv)
+    if args.rest and args.suite in (None, "basic"):
+        p.error("--rest needs --ci, --full or --long")
+    return args
 
 
 def main():

@@ -1,13 +1,23 @@
 """Decides which tests a run has, and which of them CI may skip.
 
-The basic suite is what plain tests/run runs.  Its tests may use only the
-packages of `contrib/install-deps --basic-test`.  The rest is what --full adds.
+Each suite includes the one before it.  An integration test belongs to the first
+suite that runs it, and may use only what contrib/install-deps installs for that
+suite: --basic-test, --ci-test or --test.
 """
 
+import fnmatch
+import functools
+import glob
+import os
 import re
 
-# The integration modules of the basic suite.  Their tests that are marked
-# `full` or use Ceph belong to the rest.
+TESTS = os.path.dirname(os.path.dirname(os.path.abspath(__file__)))
+GUARANTEES = os.path.join(TESTS, "../doc/development/guarantees.md")
+
+SUITES = ("basic", "ci", "full", "long")
+
+# The integration modules of the basic suite.  Their tests that use Ceph belong
+# to the suite ci.
 BASIC_MODULES = (
     # reading from S3
     "read/test_read.py",
@@ -32,6 +42,41 @@ BASIC_MODULES = (
     "gateways/test_webhdfs.py",
 )
 
+# The suite ci has every test that guarantees.md names.  It also has these
+# modules, except for their failover tests, which cannot run side by side.
+CI_MODULES = (
+    "jobs/test_run*.py",
+    "operations/test_released*.py",
+    "persist/*",
+    "security/*",
+    "tooling/test_sanitizers.py",
+    "tooling/test_suites.py",
+    "upgrade/*",
+    "write/*",
+)
+
+# Tests that match one of those two rules, but need a large installation.  The
+# pattern is searched in "FOLDER/MODULE.py::TEST[PARAMETERS]".
+LARGE = re.compile(r"test_hdfs\.py|test_webhdfs_matches_hdfs\.py|"
+                   r"test_storages_write\.py::.*\[(azure|gcs|hdfs|minio)|"
+                   r"test_programs\.py::test_(?!rsync)")
+
+# The tests that also run with the sanitizers' builds of acached.
+THREADED = (
+    "write/test_contract.py::test_the_contract_holds_while_threads_send_replies",
+    "read/test_receivers.py",
+    "read/test_remote_reads.py",
+    "gateways/test_gateway_loops.py",
+)
+SANITIZED = {
+    "asan": (
+        *THREADED,
+        "write/test_contract.py::test_three_mountpoints_keep_the_contract",
+        "gateways/test_s3_gateway_multipart.py",
+        "faults/test_crash.py::test_a_role_is_killed_in_mid_epoch"),
+    "tsan": (*THREADED, "cluster/test_sender_loops.py"),
+}
+
 # The tests in these folders need a bucket only as a source of files.  In the
 # others, tests depend on how S3 checks credentials and applies writes.
 LIGHT_S3_FOLDERS = ("bindings", "cache", "cluster", "metadata", "read")
@@ -45,17 +90,56 @@ EXPECTED_SKIPS = (
 )
 
 
-def is_basic(item):
-    """Whether a test that pytest has collected belongs to the basic suite."""
-    return ("/".join(item.path.parts[-2:]) in BASIC_MODULES and
-            "rgw" not in item.fixturenames and
-            not any(map(item.get_closest_marker, ("full", "long"))))
+@functools.cache
+def guaranteed():
+    """The names of the tests that guarantees.md lists."""
+    with open(GUARANTEES) as f:
+        return frozenset(re.findall(r"`(\w+)`", f.read()))
+
+
+def is_ci_module(module):
+    return any(fnmatch.fnmatch(module, pattern)
+               for pattern in BASIC_MODULES + CI_MODULES)
+
+
+def suite_of(item):
+    """The first suite that has a test which pytest has collected."""
+    module = "/".join(item.path.parts[-2:])
+    for suite in ("long", "full"):
+        if item.get_closest_marker(suite):
+            return suite
+    if module in BASIC_MODULES and "rgw" not in item.fixturenames:
+        return "basic"
+    if LARGE.search("%s::%s" % (module, item.name)):
+        return "full"
+    if item.originalname in guaranteed() or (
+            is_ci_module(module) and not item.get_closest_marker("failover")):
+        return "ci"
+    return "full"
+
+
+def all_modules():
+    return sorted(glob.glob("*/test_*.py", root_dir=TESTS + "/integration"))
+
+
+def has_guarantee(module):
+    with open(os.path.join(TESTS, "integration", module)) as f:
+        return not guaranteed().isdisjoint(
+            re.findall(r"^def (\w+)", f.read(), re.M))
+
+
+def modules_of(suite):
+    """The modules to collect.  Others may import packages that are missing."""
+    if suite == "basic":
+        return BASIC_MODULES
+    return [m for m in all_modules() if suite != "ci" or (
+        not LARGE.search(m) and (is_ci_module(m) or has_guarantee(m)))]
 
 
 def needs_ceph(item):
     """Whether the test's bucket is in Ceph, and not in the light S3 server."""
     return "rgw" in item.fixturenames or not (
-        is_basic(item) or item.path.parent.name in LIGHT_S3_FOLDERS)
+        suite_of(item) == "basic" or item.path.parent.name in LIGHT_S3_FOLDERS)
 
 
 def is_expected_skip(name, reason):

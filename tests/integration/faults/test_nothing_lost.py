@@ -228,11 +228,7 @@ def test_a_rename_whose_program_is_killed_leaves_no_second_name(cluster):
     assert read(old) == new.encode()
 
 
-def test_a_checkpoint_is_the_old_or_the_new_one(cluster):
-    kill_while_saving(cluster, 20)
-
-
-@pytest.mark.long
-@pytest.mark.timeout(7200)
-def test_a_checkpoint_is_whole_after_2000_kills(cluster):
-    kill_while_saving(cluster, 2000)
+@pytest.mark.parametrize("kills", [20, pytest.param(2000, marks=[
+    pytest.mark.long, pytest.mark.timeout(7200)])])
+def test_a_checkpoint_is_the_old_or_the_new_one(cluster, kills):
+    kill_while_saving(cluster, kills)

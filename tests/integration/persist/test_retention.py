@@ -173,10 +173,10 @@ def test_a_drain_reports_why_it_is_not_finished(cluster, workdir):
     assert s.stored("a") == content
 
 
-@pytest.mark.long
 @pytest.mark.failover
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize("outage", ["frozen", "killed"])
+@pytest.mark.parametrize("outage", [
+    "frozen", pytest.param("killed", marks=pytest.mark.long)])
 def test_an_old_version_is_read_through_an_outage(cluster, workdir, outage):
     """One of its workers is away for 9.5 s, and is declared lost after 9."""
     s = Site(cluster, workdir, 2, write_type="cache_through")

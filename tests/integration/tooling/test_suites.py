@@ -1,6 +1,7 @@
 """tests/run divides the tests into suites without losing or repeating one."""
 
 import os
+import re
 import subprocess
 import sys
 
@@ -14,29 +15,53 @@ def run_of(*argv):
     return runner.Run(runner.parse_arguments(argv))
 
 
-def test_ci_runs_each_stage_of_the_full_suite_once():
-    basic, rest, full = (set(filter(run_of(*argv).wants, runner.STAGES))
-                         for argv in ([], ["--rest"], ["--full"]))
-    assert basic | rest == full == set(runner.STAGES) - {"fuzzing"}
-    assert basic & rest == set(runner.PYTEST_STAGES)
+STEPS = ([], ["--ci", "--rest"], ["--full", "--rest"])
 
 
-def test_ci_runs_each_integration_test_of_the_full_suite_once():
-    def collect(suite):
-        out = subprocess.run(
-            [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q",
-             "--collect-only", "-m", " and ".join(runner.SUITES[suite][1]),
-             "faults/test_crash.py", "cluster/test_replicas.py",
-             "cache/test_scrub.py"],
-            cwd=os.path.join(runner.TOP, "tests/integration"), check=True,
-            capture_output=True, text=True).stdout
-        return [line for line in out.splitlines() if "::" in line]
+def test_the_steps_run_each_stage_of_the_full_suite_once():
+    def stages(argv):
+        return [s for s in runner.STAGES
+                if run_of(*argv).wants(s) and s not in runner.PYTEST_STAGES]
 
-    basic, rest = collect("basic"), collect("rest")
-    assert sorted(basic + rest) == sorted(collect("full"))
-    assert {name.partition("::")[0] for name in basic} == {
-        "faults/test_crash.py", "cluster/test_replicas.py"}
-    assert any("test_the_s3_server_is_killed" in name for name in rest)
+    assert sum(map(stages, STEPS), []) == stages(["--full"])
+    assert stages(["--long"]) == stages(["--full"]) + ["fuzzing"]
+    assert {"format", "lint", "asan", "tsan", "asan-roles"} <= \
+        set(stages(["--ci"]))
+
+
+def collect(argv, modules):
+    run = run_of(*argv)
+    marks = " or ".join("(%s)" % run.marks(s) for s in runner.PYTEST_STAGES)
+    out = subprocess.run(
+        [sys.executable, "-m", "pytest", "-p", "no:cacheprovider", "-q",
+         "--collect-only", "-m", marks, *modules],
+        cwd=os.path.join(runner.TOP, "tests/integration"), check=True,
+        capture_output=True, text=True).stdout
+    return [line for line in out.splitlines() if "::" in line]
+
+
+def test_the_steps_run_each_integration_test_of_the_full_suite_once():
+    modules = ["faults/test_crash.py", "cluster/test_replicas.py",
+               "cache/test_scrub.py"]
+    basic, ci, full = (collect(argv, modules) for argv in STEPS)
+    assert sorted(basic + ci + full) == sorted(collect(["--full"], modules))
+    assert {name.partition("::")[0] for name in basic} == set(modules[:2])
+    assert any("test_the_s3_server_is_killed" in name for name in ci)
+    assert any(name.startswith(modules[2]) for name in full)
+
+
+def test_ci_has_the_tests_of_all_guarantees_but_those_with_hadoop():
+    def functions(module):
+        with open(os.path.join(suites.TESTS, "integration", module)) as f:
+            return re.findall(r"^def (test_\w+)", f.read(), re.M)
+
+    wanted = {"%s::%s" % (module, name) for module in suites.all_modules()
+              for name in functions(module) if name in suites.guaranteed()}
+    run = {name.partition("[")[0]
+           for name in collect(["--ci"], suites.modules_of("ci"))}
+    assert len(wanted) > 100
+    assert {name.partition("::")[0] for name in wanted - run} == {
+        "storage/test_hdfs.py", "gateways/test_webhdfs_matches_hdfs.py"}
 
 
 @pytest.mark.parametrize("argv, reason, status", [
