@@ -17,6 +17,7 @@
 #include "runtime/address.h"
 #include "runtime/once.h"
 #include "security/login.h"
+#include "security/token_file.h"
 
 #define KEY_FILE_ENV "ACACHED_CLUSTER_KEY_FILE"
 /* Tells the api process that its command runs no master.  Beside a master it
@@ -178,9 +179,13 @@ int launch_login(struct launch *l, const char *role, struct login **out,
 		 struct err *err)
 {
 	const int rv = launch_open_login(l, role, false, out, err);
+	char *dir;
 
 	if (rv)
 		return rv;
+	dir = launch_role_dir(l, role);
+	token_file_note(dir, (*out)->token_file);
+	free(dir);
 	(*out)->transient = l->c->managed;
 	launch_take_masters(l, *out);
 	return 0;

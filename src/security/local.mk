@@ -15,4 +15,5 @@ libsecurity_a_SOURCES += %D%/login.c %D%/login.h
 libsecurity_a_SOURCES += %D%/ticket.c %D%/ticket.h
 libsecurity_a_SOURCES += %D%/ticket_needs.c %D%/ticket_needs.h
 libsecurity_a_SOURCES += %D%/token.c %D%/token.h
+libsecurity_a_SOURCES += %D%/token_file.c %D%/token_file.h
 libsecurity_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(CRYPTO_CFLAGS)

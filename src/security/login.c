@@ -300,6 +300,7 @@ static int login_by_token(struct login *l, const struct login_choice *c,
 	l->masters = mem_str(t.masters);
 	memcpy(l->cluster, t.cluster, sizeof(l->cluster));
 	l->source = mem_printf("the token in %s", place);
+	l->token_file = c->file ? mem_str(c->file) : NULL;
 	secret_wipe(&t, sizeof(t));
 	return 0;
 }
@@ -527,6 +528,7 @@ void login_free(struct login *l)
 		credential_free(l->psk);
 	free(l->masters);
 	free(l->source);
+	free(l->token_file);
 	free(l->name);
 	free(l->host);
 	free(l->file);

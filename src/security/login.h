@@ -59,6 +59,7 @@ struct login {
 	uint8_t cluster[16]; /* from a token, or zero */
 	char *source;        /* for messages, such as "the token in FILE" */
 	char *name;          /* of this process, such as "worker on HOST" */
+	char *token_file;    /* that has the token, or NULL */
 	char *file;          /* where the credential is stored, or NULL */
 	/* A role uses its token directly, as a program does, and creates no
 	 * identity.  The caller may set it. */

@@ -21,6 +21,7 @@ static const struct check {
 	{ "clock", doctor_clock },
 	{ "config", doctor_config },
 	{ "key", doctor_key },
+	{ "token", doctor_token },
 	{ "ports", doctor_ports },
 	{ "state", doctor_state },
 	{ "cache", doctor_cache },

@@ -12,9 +12,11 @@
 
 #include "base/mem.h"
 #include "cli/doctor/doctor.h"
+#include "launch/node.h"
 #include "launch/process.h"
 #include "rpc/socket.h"
 #include "runtime/cache_space.h"
+#include "security/token_file.h"
 
 /* Below this a journal soon has no room. */
 #define LEAST_FREE_MIB 2048
@@ -83,6 +85,48 @@ void doctor_key(struct cli *cli, struct finding *f)
 		FOUND(f, GOOD, NULL, "%.150s is a valid key", file);
 	secret_wipe(key, sizeof(key));
 	free(file);
+}
+
+/* ---- token files ---- */
+
+static void check_token_file(const char *file, struct finding *f)
+{
+	unsigned mode = 0;
+	const char *fix;
+
+	if (!file || !file[0] || f->level != GOOD)
+		return;
+	fix = token_file_fix(file, &mode);
+	if (fix)
+		FOUND(f, WARN, fix,
+		      "other users can read the token file %.500s (mode %03o)",
+		      file, mode);
+	else if (access(file, F_OK) == 0)
+		FOUND(f, GOOD, NULL, "other users cannot read %.500s", file);
+}
+
+/* Checks this command's file, the configured one, and those of the roles that
+ * run in the state directory. */
+void doctor_token(struct cli *cli, struct finding *f)
+{
+	char *dir = cli_state_dir(cli), *file;
+	struct local_node node;
+	struct config c;
+
+	check_token_file(cli->token_file, f);
+	if (load(cli, &c)) {
+		check_token_file(c.cluster_token_file, f);
+		config_close(&c);
+	}
+	if (node_read(&node, dir, NULL) == 0) {
+		for (size_t i = 0; i < node.n; i++) {
+			file = token_file_of_role(node.roles[i].folder);
+			check_token_file(file, f);
+			free(file);
+		}
+	}
+	node_close(&node);
+	free(dir);
 }
 
 /* ---- ports ---- */

@@ -43,6 +43,7 @@ void doctor_passthrough(struct cli *cli, struct finding *f);
 /* What is configured on it. */
 void doctor_config(struct cli *cli, struct finding *f);
 void doctor_key(struct cli *cli, struct finding *f);
+void doctor_token(struct cli *cli, struct finding *f);
 void doctor_ports(struct cli *cli, struct finding *f);
 void doctor_state(struct cli *cli, struct finding *f);
 void doctor_cache(struct cli *cli, struct finding *f);
