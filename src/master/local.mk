@@ -64,6 +64,7 @@ libmaster_a_SOURCES += %D%/journal/journal_receive.c
 libmaster_a_SOURCES += %D%/journal/journal_state.h
 libmaster_a_SOURCES += %D%/journal/journal_write.c
 libmaster_a_SOURCES += %D%/journal/members.c
+libmaster_a_SOURCES += %D%/journal/newer_state.c %D%/journal/newer_state.h
 libmaster_a_SOURCES += %D%/journal/only_voter.c
 libmaster_a_SOURCES += %D%/journal/raft_restore.c %D%/journal/raft_restore.h
 libmaster_a_SOURCES += %D%/journal/raft_truncate.c %D%/journal/raft_truncate.h

@@ -607,6 +607,9 @@ void store_changed_locked(struct store *s, uint64_t file,
 void store_recall_grants(struct store *s, const uint64_t *files, size_t n);
 
 /* draft_load.c */
+/* Returns -EPROTONOSUPPORT if the cache directory `path` has drafts of a newer
+ * release, and otherwise 0. */
+int draft_check_format(const char *path, struct err *err) MUST_CHECK;
 void draft_tables_open(struct store *s, uint64_t memory);
 /* Those of the cluster that the store has now, in place of all others. */
 void draft_load_all(struct store *s);

@@ -28,6 +28,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/too_new.h"
 #include "runtime/io.h"
 #include "runtime/memory.h"
 #include "store/draft_table.h"
@@ -35,7 +36,9 @@
 #define LOG_MODULE "store"
 #include "runtime/log.h"
 
-#define FOLDER "drafts-1-"
+/* The number is the version of the format of all logs in the folder. */
+#define FOLDER_PREFIX "drafts-"
+#define FOLDER        FOLDER_PREFIX "1-"
 
 /* A record read from the log, and the offset of the next record. */
 struct loaded_record {
@@ -374,6 +377,34 @@ bool store_path_has_drafts(const char *path)
 			folder_has_files(dirfd(stream), de->d_name);
 	closedir(stream);
 	return found;
+}
+
+static bool folder_is_too_new(const char *name)
+{
+	const size_t len = strlen(FOLDER_PREFIX);
+	char *end;
+
+	return strncmp(name, FOLDER_PREFIX, len) == 0 &&
+	       strtoul(name + len, &end, 10) > 1 && *end == '-';
+}
+
+int draft_check_format(const char *path, struct err *err)
+{
+	DIR *stream = open_folder(AT_FDCWD, path);
+	const struct dirent *de;
+	int rv = 0;
+
+	if (!stream)
+		return 0;
+	while (!rv && (de = readdir(stream)))
+		if (folder_is_too_new(de->d_name) &&
+		    folder_has_files(dirfd(stream), de->d_name))
+			rv = err_set(err, -EPROTONOSUPPORT,
+				     "%s/%s has unpersisted data in an unknown "
+				     "format: " FORMAT_TOO_NEW,
+				     path, de->d_name);
+	closedir(stream);
+	return rv;
 }
 
 /* Removes the empty draft folders of other clusters, and warns of the rest. */

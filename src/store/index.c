@@ -12,6 +12,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/too_new.h"
 #include "runtime/io.h"
 #include "store/file_io.h"
 
@@ -21,7 +22,9 @@
 #define NAME     "index"
 #define NEW_NAME "index.new"
 
-#define HEADER_MAGIC "acached store 2"
+/* A later version keeps the header's layout, and raises this number. */
+#define MAGIC_PREFIX "acached store "
+#define HEADER_MAGIC MAGIC_PREFIX "2"
 /* The version before had pages of eight checksums.  Its records mean the same
  * here; to the program that wrote them ours do not, hence another header. */
 #define MAGIC_OF_1   "acached store 1"
@@ -562,6 +565,26 @@ static int check_header(struct store *s, const struct header *h)
 	return h->block_size != s->block_size ||
 	       h->page != (is_of_1(h) ? PAGE_OF_1 : STORE_PAGE) ||
 	       h->summed != STORE_PAGE;
+}
+
+int index_check_format(const char *path, struct err *err)
+{
+	char *name = mem_printf("%s/" NAME, path);
+	const int fd = open(name, O_RDONLY | O_CLOEXEC);
+	struct header h;
+	int rv = 0;
+
+	if (fd >= 0 && io_read_at(fd, &h, sizeof(h), 0) == sizeof(h) &&
+	    h.crc == crc32c(0, &h, offsetof(struct header, crc)) &&
+	    memcmp(h.magic, MAGIC_PREFIX, strlen(MAGIC_PREFIX)) == 0 &&
+	    memcmp(h.magic, HEADER_MAGIC, sizeof(h.magic)) != 0 && !is_of_1(&h))
+		rv = err_set(err, -EPROTONOSUPPORT,
+			     "%s has the format \"%.16s\": " FORMAT_TOO_NEW,
+			     name, h.magic);
+	if (fd >= 0)
+		close(fd);
+	free(name);
+	return rv;
 }
 
 /* In place: one sector, for which a full disk has room. */

@@ -17,6 +17,9 @@
 /* Reads the index, if there is one, into the directory's entries, and starts a
  * new one if not, or if it is of another layout.  *clean: the last stop was. */
 int index_open(struct dir *d, bool *clean, struct err *err) MUST_CHECK;
+/* Returns -EPROTONOSUPPORT if a newer release has written the index of the
+ * cache directory `path`, and otherwise 0. */
+int index_check_format(const char *path, struct err *err) MUST_CHECK;
 
 /* With `clean`, leaves the mark of a clean stop. */
 void index_close(struct dir *d, bool clean);

@@ -82,6 +82,19 @@ static unsigned store_max_threads(const struct store_options *o)
 	       (more < MAX_MORE_THREADS ? (unsigned)more : MAX_MORE_THREADS);
 }
 
+/* Opening a directory changes it, so all are checked first. */
+static int store_check_formats(const struct store_options *o, struct err *err)
+{
+	int rv = 0;
+
+	for (unsigned i = 0; i < o->n_dirs && !rv; i++) {
+		rv = index_check_format(o->dirs[i].path, err);
+		if (!rv)
+			rv = draft_check_format(o->dirs[i].path, err);
+	}
+	return rv;
+}
+
 int store_open(struct store **out, const struct store_options *options,
 	       struct err *err)
 {
@@ -89,12 +102,15 @@ int store_open(struct store **out, const struct store_options *options,
 	struct err unheard;
 	struct store *s;
 	unsigned i;
-	int rv = 0;
+	int rv;
 
 	err = err ? err : &unheard;
 	if (!policy)
 		return err_set(err, -EINVAL, "no such eviction policy: \"%s\"",
 			       options->evictor);
+	rv = store_check_formats(options, err);
+	if (rv)
+		return rv;
 	s = mem_alloc(sizeof(*s) + options->n_dirs * sizeof(s->dirs[0]));
 	s->loop = options->loop;
 	s->block_size = options->block_size;

@@ -17,6 +17,5 @@
 #define RPC_VERSION        (1 + NEXT_VERSION)
 #define RPC_OLDEST_VERSION 1
 
-/* The journal entry version that this build writes, and the newest it reads. */
+/* The version of ordinary journal entries (master/journal/entry.h). */
 #define ENTRY_VERSION 2
-#define ENTRY_NEWEST  (ENTRY_VERSION + NEXT_VERSION)

@@ -9,6 +9,9 @@ one state directory after a clean stop and one after kill -9.  Each contains a
 checkpoint followed by journal entries, fully cached files, and one partly
 cached file.  The storage no longer exists, so every byte that a test reads must
 come from the state directory.
+
+The state records the host's name and the binary's path, so run these scripts
+with an installed binary, and with `unshare --uts` under another host name.
 """
 
 import fcntl
@@ -25,8 +28,10 @@ import acached
 import rgw
 
 STATES = os.path.join(acached.TOP, "tests", "state")
-# contrib/install-deps builds the previous release here.
-INSTALLED = pathlib.Path("/opt/acached-servers/previous_release")
+PREVIOUS = "b4a727e6"  # the commit of release 0.4.0
+# contrib/install-deps builds the last two releases here.
+INSTALLED = [pathlib.Path("/opt/acached-servers", name)
+             for name in ("previous_release", "older_release")]
 KEY = hashlib.sha256(b"the key of the clusters in tests/state").hexdigest()
 
 FILES = {"empty": 0, "one byte": 1, "a/4096": 4096, "a/100000": 100000,
@@ -70,11 +75,19 @@ def build(top, log, *commands):
                        stderr=f, check=True)
 
 
+def installed(commit):
+    """The binary that contrib/install-deps has built, or None."""
+    for directory in INSTALLED:
+        versions = directory / "versions"
+        if versions.exists() and commit in versions.read_text().split():
+            return str(directory / "acached")
+    return None
+
+
 def program(commit):
     """Builds a release once.  Returns (its binary, "") or (None, a reason)."""
-    versions = INSTALLED / "versions"
-    if versions.exists() and commit in versions.read_text().split():
-        return str(INSTALLED / "acached"), ""
+    if found := installed(commit):
+        return found, ""
     top = os.path.join(acached.TOP, "build", "released", commit)
     os.makedirs(top, exist_ok=True)
     with open(top + ".lock", "w") as lock:  # Parallel lanes share the build.
@@ -112,6 +125,14 @@ def unpack(name, to):
     os.makedirs(to)
     subprocess.run(["tar", "-C", to, "-xJf",
                     os.path.join(STATES, name + ".tar.xz")], check=True)
+
+
+def install_state(cluster, name, how="killed"):
+    """Gives a cluster the state that keep() has left."""
+    unpack(name, os.path.join(cluster.dir, "kept"))
+    os.rename(os.path.join(cluster.dir, "kept", how), cluster.state)
+    cluster.key = os.path.join(cluster.dir, "key")
+    write_key(cluster.key)
 
 
 def assert_same(old, new, where=""):

@@ -44,6 +44,10 @@ static void upgrade_print(FILE *out, const struct upgrade_reply *r)
 			next->old_release);
 	if (r->newest < FORMAT_NEWEST)
 		fputs("the leader runs an older release\n", out);
+	if (r->newest > FORMAT_NEWEST)
+		fputs("the leader runs a newer release; use its command to "
+		      "finalize\n",
+		      out);
 	for (size_t i = 0; i < r->older.n; i++)
 		fprintf(out, "master %s runs an older release\n",
 			TEXT_SHOWN(r->older.at[i]));

@@ -5,6 +5,11 @@
 #include "core/namespace/namespace.h"
 #include "wire/format.h"
 
+/* Returns -EPROTONOSUPPORT if these bytes begin an image of a newer release,
+ * and otherwise 0. */
+int namespace_check_format(const void *image, size_t len,
+			   struct err *err) MUST_CHECK;
+
 uint32_t namespace_format(const struct namespace *ns);
 
 /* Returns true if the namespace has that format or a later one. */

@@ -10,7 +10,9 @@
 #include <xxhash.h>
 
 #include "base/path.h"
+#include "base/too_new.h"
 #include "core/namespace/changes/forget_ids.h"
+#include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/persist/recover.h"
 #include "core/namespace/security/expected.h"
@@ -106,18 +108,31 @@ static bool root_ok(const struct namespace *ns)
 	       is_dir(ns, ROOT_SLOT);
 }
 
+int namespace_check_format(const void *image, size_t len, struct err *err)
+{
+	const struct image *im = image;
+
+	if (len < sizeof(*im) || memcmp(im->magic, magic, sizeof(magic)) != 0 ||
+	    im->byte_order != BYTE_ORDER_MARK || im->version <= FORMAT_NEWEST)
+		return 0;
+	return err_set(err, -EPROTONOSUPPORT,
+		       "the namespace has format %u: " FORMAT_TOO_NEW,
+		       im->version);
+}
+
 int namespace_open(struct namespace **out, void *arena, size_t size,
 		   size_t image_len, struct err *err)
 {
 	struct image *im = arena;
 	struct namespace *ns;
 
+	if (namespace_check_format(im, image_len, err))
+		return -EPROTONOSUPPORT;
 	if (image_len < sizeof(*im) ||
 	    memcmp(im->magic, magic, sizeof(magic)) != 0)
 		return err_set(err, -EBADMSG,
 			       "the data is not a namespace checkpoint");
-	if (im->version < TREE_OLDEST || im->version > FORMAT_NEWEST ||
-	    im->byte_order != BYTE_ORDER_MARK)
+	if (im->version < TREE_OLDEST || im->byte_order != BYTE_ORDER_MARK)
 		return err_set(err, -EPROTONOSUPPORT,
 			       "the namespace checkpoint has an unsupported "
 			       "byte order or format (its format is %u; "

@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "master/journal/image_file.h"
+#include "master/journal/newer_state.h"
 #include "runtime/syscalls.h"
 
 /* From this size on, freeing a file's pages and blocks would stall the loop. */
@@ -346,7 +347,9 @@ static int files_keep(struct checkpoints *c, uint64_t index, struct err *err)
 
 	if (fd < 0)
 		return fd;
-	len = image_file_verify(fd, index, err);
+	len = newer_state_check_checkpoint(fd, index, err);
+	if (!len)
+		len = image_file_verify(fd, index, err);
 	if (len < 0)
 		rv = err_wrap(err, (int)len,
 			      "checkpoint received from another master");
@@ -377,9 +380,27 @@ static const struct checkpoint_ops files_ops = {
 	.keep = files_keep,
 };
 
+/* Sets the error `arg` for the first checkpoint of a newer release. */
+static void find_too_new(struct files *f, void *arg, const char *name,
+			 uint64_t index, bool part)
+{
+	struct err *found = arg;
+	int fd;
+
+	if (part || found->code)
+		return;
+	fd = openat(f->dir_fd, name, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return;
+	if (newer_state_check_checkpoint(fd, index, found))
+		err_wrap(found, found->code, "%s/%s", f->dir, name);
+	close(fd);
+}
+
 int checkpoints_open(struct checkpoints **out, const char *dir, struct err *err)
 {
 	int fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	struct err too_new = { 0 };
 	struct files *f;
 
 	if (fd < 0)
@@ -388,6 +409,11 @@ int checkpoints_open(struct checkpoints **out, const char *dir, struct err *err)
 	f->c.ops = &files_ops;
 	f->dir = mem_str(dir);
 	f->dir_fd = fd;
+	each_file(f, find_too_new, &too_new);
+	if (too_new.code) {
+		checkpoints_close(&f->c);
+		return err_set(err, too_new.code, "%s", too_new.msg);
+	}
 	each_file(f, remove_part, NULL);
 	*out = &f->c;
 	return 0;

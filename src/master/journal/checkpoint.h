@@ -56,7 +56,8 @@ struct checkpoints {
 	const struct checkpoint_ops *ops;
 };
 
-/* Those in a directory, made by fork.  Removes what a crash left half done. */
+/* Those in a directory, made by fork.  Removes what a crash left half done.
+ * Fails with -EPROTONOSUPPORT if a newer release has written one of them. */
 int checkpoints_open(struct checkpoints **out, const char *dir,
 		     struct err *err) MUST_CHECK;
 void checkpoints_close(struct checkpoints *c); /* none under way */

@@ -1,10 +1,13 @@
 #include "master/journal/entry.h"
 
 #include <endian.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <string.h>
 
 #include "base/crc32c.h"
+#include "base/too_new.h"
+#include "wire/format.h"
 
 #define ENTRY_MAGIC 0x314a4341u /* "ACJ1" */
 #define END_MAGIC   0x456a6341u /* "AcjE" */
@@ -26,6 +29,7 @@ void entry_init(struct entry *e)
 {
 	msgpack_sbuffer_init(&e->payload);
 	e->n = 0;
+	e->version = ENTRY_VERSION;
 }
 
 void entry_close(struct entry *e)
@@ -35,6 +39,8 @@ void entry_close(struct entry *e)
 
 void entry_add(struct entry *e, const struct journal_record *record)
 {
+	const struct format_step *step =
+		format_missing_step(FORMAT_0_4, record->type);
 	size_t at = e->payload.size;
 	uint32_t len = 0;
 	msgpack_packer pk;
@@ -45,6 +51,8 @@ void entry_add(struct entry *e, const struct journal_record *record)
 	len = htole32((uint32_t)(e->payload.size - at - sizeof(len)));
 	memcpy(e->payload.data + at, &len, sizeof(len));
 	e->n++;
+	if (step && step->record == record->type && step->format > e->version)
+		e->version = step->format;
 }
 
 static size_t padded(size_t n)
@@ -72,7 +80,7 @@ void entry_write(const struct entry *e, const uint8_t uuid[16], uint64_t index,
 	struct trailer t;
 	struct header h = {
 		.magic = htole32(ENTRY_MAGIC),
-		.version = htole32(ENTRY_VERSION),
+		.version = htole32(e->version),
 		.n = htole32(e->n),
 		.payload = htole32((uint32_t)e->payload.size),
 		.index = htole64(index),
@@ -107,6 +115,12 @@ static int check_whole(const void *buf, size_t len, const struct header *h,
 	return 0;
 }
 
+static bool entry_version_is_known(uint32_t version)
+{
+	return version == ENTRY_VERSION ||
+	       (version >= FORMAT_0_5 && version <= FORMAT_NEWEST);
+}
+
 int entry_open(struct entry_reader *r, const void *buf, size_t len,
 	       struct err *err)
 {
@@ -117,15 +131,15 @@ int entry_open(struct entry_reader *r, const void *buf, size_t len,
 		return err_set(err, ERR_BAD_MESSAGE,
 			       "journal: truncated entry");
 	memcpy(&h, buf, sizeof(h));
-	if (le32toh(h.magic) != ENTRY_MAGIC)
+	if (le32toh(h.magic) != ENTRY_MAGIC ||
+	    le32toh(h.version) < ENTRY_VERSION)
 		return err_set(err, ERR_BAD_MESSAGE,
 			       "journal: invalid entry header");
-	if (le32toh(h.version) < ENTRY_VERSION ||
-	    le32toh(h.version) > ENTRY_NEWEST)
-		return err_set(err, ERR_BAD_MESSAGE,
-			       "journal: an entry has format version %u, but "
-			       "this release supports version %d",
-			       le32toh(h.version), ENTRY_VERSION);
+	if (!entry_version_is_known(le32toh(h.version)))
+		return err_set(err, -EPROTONOSUPPORT,
+			       "journal: an entry has format version "
+			       "%u: " FORMAT_TOO_NEW,
+			       le32toh(h.version));
 	rv = check_whole(buf, len, &h, err);
 	if (rv)
 		return rv;
@@ -137,27 +151,62 @@ int entry_open(struct entry_reader *r, const void *buf, size_t len,
 	return 0;
 }
 
+/* A record is a short msgpack array that begins with the number of its type.
+ * Each known number takes one byte. */
+static bool entry_record_is_unknown(const uint8_t *record, size_t len)
+{
+	enum { FIXARRAY = 0x90, FIXARRAY_MASK = 0xf0, FIXINT_MAX = 0x7f };
+
+	_Static_assert(JOURNAL_LAST <= FIXINT_MAX, "a type takes one byte");
+	return len >= 2 && (record[0] & FIXARRAY_MASK) == FIXARRAY &&
+	       strcmp(journal_type_name(record[1]), "?") == 0;
+}
+
+/* Moves past the next record, whose `*len` bytes then end at r->next. */
+static int entry_skip(struct entry_reader *r, uint32_t *len, struct err *err)
+{
+	if ((size_t)(r->end - r->next) < sizeof(*len))
+		return err_set(err, ERR_BAD_MESSAGE,
+			       "journal: truncated entry");
+	memcpy(len, r->next, sizeof(*len));
+	*len = le32toh(*len);
+	r->next += sizeof(*len);
+	if (*len > (size_t)(r->end - r->next))
+		return err_set(err, ERR_BAD_MESSAGE,
+			       "journal: truncated entry");
+	if (entry_record_is_unknown(r->next, *len))
+		return err_set(
+			err, -EPROTONOSUPPORT,
+			"journal: entry %" PRIu64
+			" has a record in an unknown format: " FORMAT_TOO_NEW,
+			r->index);
+	r->next += *len;
+	r->n--;
+	return 0;
+}
+
 int entry_next(struct entry_reader *r, struct journal_record *record,
 	       msgpack_zone *zone, struct err *err)
 {
-	uint32_t len;
+	uint32_t len = 0;
 	int rv;
 
 	if (r->n == 0)
 		return 0;
-	if ((size_t)(r->end - r->next) < sizeof(len))
-		return err_set(err, ERR_BAD_MESSAGE,
-			       "journal: truncated entry");
-	memcpy(&len, r->next, sizeof(len));
-	len = le32toh(len);
-	r->next += sizeof(len);
-	if (len > (size_t)(r->end - r->next))
-		return err_set(err, ERR_BAD_MESSAGE,
-			       "journal: truncated entry");
-	rv = journal_record_decode(record, r->next, len, zone, err);
-	if (rv)
-		return rv;
-	r->next += len;
-	r->n--;
-	return 1;
+	rv = entry_skip(r, &len, err);
+	if (!rv)
+		rv = journal_record_decode(record, r->next - len, len, zone,
+					   err);
+	return rv ? rv : 1;
+}
+
+bool entry_is_too_new(const void *buf, size_t len, struct err *err)
+{
+	struct entry_reader r = { 0 };
+	uint32_t record_len;
+	int rv = entry_open(&r, buf, len, err);
+
+	while (!rv && r.n)
+		rv = entry_skip(&r, &record_len, err);
+	return rv == -EPROTONOSUPPORT;
 }

@@ -7,6 +7,10 @@
  * of 8, which libraft needs, and 8 bytes that end it: the CRC32C of all before
  * and a magic, so that an entry never ends in zeros.
  * doc/development/journal-format.md describes it.
+ *
+ * The version is ENTRY_VERSION.  But an entry that raises the cluster's format
+ * to FORMAT_0_5 or later has that format as its version, because older releases
+ * name an unknown version in their error, and an unknown record only as bad.
  */
 #pragma once
 
@@ -24,7 +28,7 @@
 /* A batch being filled. */
 struct entry {
 	msgpack_sbuffer payload;
-	uint32_t n;
+	uint32_t n, version;
 };
 
 void entry_init(struct entry *e);
@@ -43,10 +47,14 @@ struct entry_reader {
 	const uint8_t *next, *end;
 };
 
-/* ERR_BAD_MESSAGE: damaged, or of a version that is not known. */
+/* ERR_BAD_MESSAGE: damaged.  -EPROTONOSUPPORT: of a newer release. */
 int entry_open(struct entry_reader *r, const void *buf, size_t len,
 	       struct err *err) MUST_CHECK;
 /* 1: a record, which points into the entry and the zone; 0: the end.  A record
- * of an unknown type is ERR_BAD_MESSAGE too: it cannot be skipped. */
+ * of an unknown type is -EPROTONOSUPPORT: it cannot be skipped. */
 int entry_next(struct entry_reader *r, struct journal_record *record,
 	       msgpack_zone *zone, struct err *err) MUST_CHECK;
+
+/* Whether reading the entry would fail with -EPROTONOSUPPORT, which `err` then
+ * explains.  It decodes no record. */
+bool entry_is_too_new(const void *buf, size_t len, struct err *err);

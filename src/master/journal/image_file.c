@@ -17,6 +17,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/too_new.h"
 #include "runtime/io.h"
 #include "runtime/lock.h"
 #include "runtime/parallel.h"
@@ -170,8 +171,12 @@ static int read_header(struct image_reader *r, uint64_t index, size_t size,
 	if (h->magic != IMAGE_MAGIC || crc != h->header_crc ||
 	    h->index != index)
 		return err_set(err, -EBADMSG, "byte 0: damaged header");
-	if (h->version < IMAGE_OLDEST || h->version > IMAGE_VERSION ||
-	    h->piece != PIECE)
+	if (h->version > IMAGE_VERSION)
+		return err_set(err, -EPROTONOSUPPORT,
+			       "the checkpoint file has format version "
+			       "%u: " FORMAT_TOO_NEW,
+			       h->version);
+	if (h->version < IMAGE_OLDEST || h->piece != PIECE)
 		return err_set(
 			err, -EBADMSG,
 			"format version %u, but this release supports %d to %d",
@@ -350,6 +355,28 @@ ssize_t image_file_read(int fd, uint64_t index, void *arena, size_t size,
 	mutex_close(&l.lock);
 	free(l.at);
 	return rv ? rv : (ssize_t)l.r.header.len;
+}
+
+ssize_t image_file_read_start(int fd, uint64_t index, void **start,
+			      struct err *err)
+{
+	struct image_reader r = { .fd = fd };
+	const off_t from = sizeof(r.header);
+	int rv = read_header(&r, index, SIZE_MAX, err);
+	struct stored_piece *buf;
+	off_t to;
+
+	*start = NULL;
+	if (rv || !r.n)
+		return rv;
+	*start = mem_alloc(PIECE);
+	buf = mem_alloc(sizeof(*buf));
+	rv = find_end(&r, 0, from, &to);
+	if (!rv)
+		rv = read_piece(&r, 0, from, to, buf, *start);
+	free(buf);
+	return rv ? piece_failed(from, to, rv, err)
+		  : (ssize_t)piece_length(&r, 0);
 }
 
 ssize_t image_file_verify(int fd, uint64_t index, struct err *err)

@@ -23,6 +23,13 @@ bool image_file_write(int fd, uint64_t index, const void *image, size_t len);
 ssize_t image_file_read(int fd, uint64_t index, void *arena, size_t size,
 			struct err *err);
 
+/* Reads only the first piece, into `*start`, which the caller frees even after
+ * an error.  Returns its length, or a negative code.  In all of these
+ * functions, -EPROTONOSUPPORT means that a newer release has written the file.
+ */
+ssize_t image_file_read_start(int fd, uint64_t index, void **start,
+			      struct err *err);
+
 /* Verifies all checksums.  Returns the image's length, or a negative code.
  * Safe in a forked child.  Uses a static buffer, so a process may run only one
  * call at a time. */

@@ -21,6 +21,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/too_new.h"
 #include "master/journal/raft_files.h"
 
 #define LOG_MODULE "master"
@@ -59,6 +60,10 @@ void install_begin(struct journal *j, struct raft_message *m)
 	const struct raft_buffer *data = &m->install_snapshot.data;
 	struct raft_marker marker;
 
+	if (raft_marker_is_too_new(data->base, data->len))
+		log_warn("cannot install the leader's checkpoint",
+			 "error=\"%s\"",
+			 "it has an unknown format: " FORMAT_TOO_NEW);
 	if (j->install.state != INSTALL_NOTHING || !j->o.fetch || j->closing ||
 	    !raft_marker_ok(data->base, data->len)) {
 		journal_message_free(m);

@@ -14,6 +14,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/too_new.h"
 #include "master/journal/raft_format.h"
 #include "master/journal/raft_meta.h"
 #include "runtime/io.h"
@@ -475,7 +476,11 @@ static int check_marker(const struct listing *l, const char *name,
 
 	if (rv)
 		return rv;
-	if (!raft_marker_ok(b.at, b.len))
+	if (raft_marker_is_too_new(b.at, b.len))
+		rv = err_set(err, -EPROTONOSUPPORT,
+			     "%s/%s has an unknown format: " FORMAT_TOO_NEW,
+			     l->dir, name);
+	else if (!raft_marker_ok(b.at, b.len))
 		rv = damaged(l, name, 0, "damaged snapshot", err);
 	free(b.at);
 	return rv;
@@ -658,12 +663,23 @@ struct raft_marker raft_marker(uint64_t index)
 	return m;
 }
 
-bool raft_marker_ok(const void *marker, size_t len)
+/* Returns 0 if the marker is damaged. */
+static uint64_t marker_version(const void *marker, size_t len)
 {
 	struct raft_marker m;
 
 	if (len != sizeof(m))
-		return false;
+		return 0;
 	memcpy(&m, marker, sizeof(m));
-	return m.version == MARKER_VERSION && m.crc == marker_crc(&m);
+	return m.crc == marker_crc(&m) ? m.version : 0;
+}
+
+bool raft_marker_ok(const void *marker, size_t len)
+{
+	return marker_version(marker, len) == MARKER_VERSION;
+}
+
+bool raft_marker_is_too_new(const void *marker, size_t len)
+{
+	return marker_version(marker, len) > MARKER_VERSION;
 }

@@ -52,3 +52,5 @@ struct raft_marker {
 
 struct raft_marker raft_marker(uint64_t index);
 bool raft_marker_ok(const void *marker, size_t len);
+/* Whether the marker is intact, but of a newer release. */
+bool raft_marker_is_too_new(const void *marker, size_t len);

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "master/journal/newer_state.h"
 #include "master/journal/raft_files.h"
 #include "runtime/io.h"
 
@@ -64,7 +65,7 @@ int raft_format_check_files(const char *dir, struct err *err)
 			     dir, e->d_name, format, RAFT_FILES_FORMAT);
 	}
 	closedir(d);
-	return rv;
+	return rv ? rv : newer_state_check_log(dir, err);
 }
 
 /* ---- the library ---- */

@@ -13,8 +13,8 @@
 /* The first u64 of each segment, metadata file and snapshot description. */
 #define RAFT_FILES_FORMAT 1
 
-/* Returns -EPROTONOSUPPORT if a file in `dir` has another format.  Missing,
- * unreadable and damaged files are left to raft_files_check(). */
+/* Returns -EPROTONOSUPPORT if a file or an entry in `dir` has another format.
+ * Missing, unreadable and damaged files are left to raft_files_check(). */
 int raft_format_check_files(const char *dir, struct err *err) MUST_CHECK;
 
 /* Returns -EPROTONOSUPPORT if the loaded libraft writes another format.  The

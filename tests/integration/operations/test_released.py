@@ -26,7 +26,7 @@ def read_everything(cluster):
 
 
 def directory_times(cluster):
-    """The released versions stored no times for directories in S3."""
+    """Early releases stored no times for directories in S3."""
     times = [os.stat(cluster.at(d)).st_mtime_ns
              for d in ("", "s3", "s3/a", "s3/a/b")]
     assert min(times) > 1700000000 * 10**9
@@ -34,16 +34,13 @@ def directory_times(cluster):
 
 
 def test_there_is_state_of_a_release():
-    assert released.names() == ["080668f", "8b01c33d", "a02107b"]
+    assert released.names() == ["080668f", "8b01c33d", "a02107b", "b4a727e6"]
 
 
 @pytest.mark.parametrize("how", ["stopped", "killed"])
 @pytest.mark.parametrize("name", released.names())
-def test_the_state_of_a_release_opens_without_loss(cluster, workdir, name, how):
-    released.unpack(name, os.path.join(workdir, "kept"))
-    os.rename(os.path.join(workdir, "kept", how), cluster.state)
-    cluster.key = os.path.join(workdir, "key")
-    released.write_key(cluster.key)
+def test_the_state_of_a_release_opens_without_loss(cluster, name, how):
+    released.install_state(cluster, name, how)
     cluster.start()
     mounts = [m["path"] for m in cluster.fs_json("mount")]
     assert mounts == ["/s3"]

@@ -305,6 +305,32 @@ static void one_of_another_master_is_kept_if_it_is_whole(
 	free(path);
 }
 
+static void one_of_a_newer_release_is_refused(void **state ATTR_UNUSED)
+{
+	char *path = mem_printf("%s/ckpt-%020d", f.dir, 7), *bytes;
+	struct checkpoints *other;
+	size_t len = 1 << 20;
+
+	/* The start of an image: its magic, format and byte order mark. */
+	memcpy(f.arena.base, "acached", 8);
+	memcpy((char *)f.arena.base + 8, (uint32_t[]){ 99, 0x01020304 }, 8);
+	assert_int_equal(take(7, f.arena.base, len), 0);
+	assert_int_equal(checkpoints_open(&other, f.dir, &f.err),
+			 -EPROTONOSUPPORT);
+	assert_non_null(strstr(f.err.msg, path));
+
+	/* If the leader sends it, it is not kept. */
+	bytes = mem_alloc(len);
+	len = read_pieces(7, bytes);
+	assert_int_equal(unlink(path), 0);
+	assert_int_equal(put(7, 0, bytes, len), 0);
+	assert_int_equal(f.c->ops->keep(f.c, 7, &f.err), -EPROTONOSUPPORT);
+	assert_non_null(strstr(f.err.msg, "a newer release"));
+	assert_int_equal(files_like("ckpt-"), 0);
+	free(bytes);
+	free(path);
+}
+
 /* Its master fell, and the next one sends its own, or the log. */
 static void what_came_of_one_in_vain_does_not_stay(void **state ATTR_UNUSED)
 {
@@ -454,6 +480,7 @@ TEST_MAIN(TEST_WITH(an_image_comes_back),
 	  TEST_WITH(of_much_damage_the_first_is_named),
 	  TEST_WITH(a_cancelled_one_leaves_nothing),
 	  TEST_WITH(one_of_another_master_is_kept_if_it_is_whole),
+	  TEST_WITH(one_of_a_newer_release_is_refused),
 	  TEST_WITH(what_came_of_one_in_vain_does_not_stay),
 	  TEST_WITH(one_for_which_there_is_no_room_takes_none),
 	  TEST_WITH(the_child_keeps_nothing_open_but_its_file),

@@ -1,9 +1,11 @@
 #include "lib/test.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
 #include "master/journal/entry.h"
+#include "wire/format.h"
 
 static const uint8_t uuid[16] = "0123456789abcdef";
 
@@ -117,9 +119,29 @@ static void a_newer_version_is_refused(void **state ATTR_UNUSED)
 {
 	add_unmount("/a");
 	write_entry();
-	f.bytes[4] = 7;
-	assert_int_equal(open_entry(), ERR_BAD_MESSAGE);
-	assert_non_null(strstr(f.err.msg, "version 7"));
+	assert_false(entry_is_too_new(f.bytes, f.len, NULL));
+	f.bytes[4] = 77;
+	assert_true(entry_is_too_new(f.bytes, f.len, NULL));
+	assert_int_equal(open_entry(), -EPROTONOSUPPORT);
+	assert_non_null(strstr(f.err.msg, "version 77: a newer release"));
+}
+
+/* Release 0.4.0 names the version in its error.  It must still read the entries
+ * of earlier steps. */
+static void a_step_to_a_new_format_is_the_version(void **state ATTR_UNUSED)
+{
+	for (uint32_t format = FORMAT_0_3; format <= FORMAT_NEWEST; format++) {
+		const struct journal_record step = format_step_record(
+			format_last_step(format), (schema_str){ "test", 4 });
+
+		entry_add(&f.entry, &step);
+		add_unmount("/a");
+		free(f.bytes);
+		write_entry();
+		assert_int_equal(f.bytes[4],
+				 format < FORMAT_0_5 ? ENTRY_VERSION : format);
+		assert_int_equal(open_entry(), 0);
+	}
 }
 
 static void an_entry_cut_off_is_refused(void **state ATTR_UNUSED)
@@ -141,7 +163,10 @@ static void every_flipped_bit_is_seen(void **state ATTR_UNUSED)
 	write_entry();
 	for (i = 0; i < 8 * f.len; i++) {
 		f.bytes[i / 8] ^= (uint8_t)(1 << i % 8);
-		assert_int_equal(open_entry(), ERR_BAD_MESSAGE);
+		assert_int_equal(open_entry(),
+				 i / 32 == 1 && i != 33 /* a higher version */
+					 ? -EPROTONOSUPPORT
+					 : ERR_BAD_MESSAGE);
 		f.bytes[i / 8] ^= (uint8_t)(1 << i % 8);
 	}
 	assert_int_equal(open_entry(), 0);
@@ -153,8 +178,10 @@ static void an_unknown_record_cannot_be_skipped(void **state ATTR_UNUSED)
 	assert_int_equal(f.entry.payload.data[5], JOURNAL_unmount);
 	f.entry.payload.data[5] = 0x7f;
 	write_entry();
+	assert_true(entry_is_too_new(f.bytes, f.len, NULL));
 	assert_int_equal(open_entry(), 0);
-	assert_int_equal(next(), ERR_BAD_MESSAGE);
+	assert_int_equal(next(), -EPROTONOSUPPORT);
+	assert_non_null(strstr(f.err.msg, "a newer release"));
 }
 
 static void a_record_longer_than_its_entry_is_refused(void **state ATTR_UNUSED)
@@ -170,6 +197,7 @@ TEST_MAIN(TEST_WITH(records_come_back_in_order),
 	  TEST_WITH(the_bytes_on_disk_are_these),
 	  TEST_WITH(the_bytes_of_the_release_are_read),
 	  TEST_WITH(a_newer_version_is_refused),
+	  TEST_WITH(a_step_to_a_new_format_is_the_version),
 	  TEST_WITH(an_entry_cut_off_is_refused),
 	  TEST_WITH(every_flipped_bit_is_seen),
 	  TEST_WITH(an_unknown_record_cannot_be_skipped),

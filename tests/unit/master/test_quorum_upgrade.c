@@ -15,7 +15,11 @@ __typeof__(peers_records) __real_peers_records, __wrap_peers_records;
 __typeof__(journal_record_needs) __real_journal_record_needs,
 	__wrap_journal_record_needs;
 
-enum { RECORDS_0_2_0 = JOURNAL_token, RECORDS_0_3_0 = JOURNAL_job_paths };
+enum {
+	RECORDS_0_2_0 = JOURNAL_token,
+	RECORDS_0_3_0 = JOURNAL_job_paths,
+	RECORDS_0_4_0 = JOURNAL_recover,
+};
 
 static raft_id old_member;   /* 0: none */
 static uint32_t old_records; /* that it reports; 0: it has been silent */
@@ -31,7 +35,7 @@ uint32_t __wrap_peers_records(const struct peers *p, raft_id id)
 enum journal_type __wrap_journal_record_needs(const struct journal_record *r)
 {
 	return r->type == JOURNAL_mount && r->mount.uid == NEW_FEATURE_UID
-		       ? JOURNAL_finalize
+		       ? format_last_step(FORMAT_NEWEST)->record
 		       : __real_journal_record_needs(r);
 }
 
@@ -243,6 +247,7 @@ static void a_master_that_cannot_read_the_format_gets_no_vote(
 {
 	assert_no_vote(FORMAT_0_3, RECORDS_0_2_0);
 	assert_no_vote(FORMAT_0_4, RECORDS_0_3_0);
+	assert_no_vote(FORMAT_0_5, RECORDS_0_4_0);
 }
 
 static void a_new_feature_is_refused_until_finalizing(void **state ATTR_UNUSED)
@@ -260,9 +265,12 @@ static void a_new_feature_is_refused_until_finalizing(void **state ATTR_UNUSED)
 	assert_int_equal(result_of(feature), ERR_NOT_FINALIZED);
 	assert_format(FORMAT_0_3);
 	assert_int_equal(finalize_to(FORMAT_0_4), 0);
+	assert_int_equal(result_of(feature), ERR_NOT_FINALIZED);
+	assert_format(FORMAT_0_4);
+	assert_int_equal(finalize_to(FORMAT_NEWEST), 0);
 	assert_int_equal(result_of(feature), 0);
 	assert_int_equal(finalize_to(FORMAT_0_3), 0);
-	assert_format(FORMAT_0_4);
+	assert_format(FORMAT_NEWEST);
 }
 
 static void an_older_or_silent_master_prevents_finalizing(
@@ -275,7 +283,12 @@ static void an_older_or_silent_master_prevents_finalizing(
 	old_records = 0;
 	assert_int_equal(finalize_to(FORMAT_0_4), -EOPNOTSUPP);
 	assert_format(FORMAT_0_3);
+	old_records = RECORDS_0_4_0;
+	assert_int_equal(finalize_to(FORMAT_0_5), -EOPNOTSUPP);
+	assert_format(FORMAT_0_3);
 	old_member = 0;
+	assert_int_equal(finalize_to(FORMAT_0_5), 0);
+	assert_format(FORMAT_0_5);
 }
 
 TEST_MAIN(TEST_WITH(a_command_that_a_master_does_not_know_is_refused),
