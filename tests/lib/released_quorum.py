@@ -140,7 +140,7 @@ def keep(program, top, how):
         write(site, server)
         (kept / "described.json").write_text(json.dumps(site.described()))
         site.run("admin", "backup", kept / "backup")
-        cluster.stop() if how == "stopped" else cluster.kill_tree()
+        cluster.stop(120) if how == "stopped" else cluster.kill_tree()
         for node in site.kept_nodes():
             shutil.rmtree(os.path.join(node.state, "log"), True)
             os.rename(node.state, kept / node.name)

@@ -13,7 +13,7 @@ import acached
 import released_quorum as kept
 from released import assert_same
 
-FORMATS = {"080668f": 5, "8b01c33d": 6}
+FORMATS = {"080668f": 5, "8b01c33d": 6, "b4a727e6": 7}
 
 pytestmark = pytest.mark.parametrize("release", FORMATS)
 
@@ -59,7 +59,7 @@ def test_a_released_quorum_opens_without_loss_and_persists(cluster, rgw, how,
         f.write(b"ordinary writes keep the format")
     site.run("fs", "persist", "/s3/exclusive")
     assert site.json("admin", "upgrade")["format"] == FORMATS[release]
-    assert site.json("admin", "upgrade", "finalize")["format"] == 7
+    assert site.json("admin", "upgrade", "finalize")["format"] == 8
     (site.top / "exclusive").unlink()
     site.run("admin", "fsck")
     cluster.stop()
