@@ -68,6 +68,13 @@ def binaries(cluster):
     return found
 
 
+def hand_over(cluster, installed, program):
+    installed.install(program)
+    said = cluster.run("restart", cluster.state).stdout
+    assert binaries(cluster) == {os.stat(installed.path).st_ino}
+    return said
+
+
 def is_locked(path):
     with open(path, "rb") as f:
         try:

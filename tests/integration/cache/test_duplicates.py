@@ -225,7 +225,7 @@ def test_a_full_cache_keeps_what_is_not_copied_yet(cluster, bucket):
 
 @pytest.mark.long
 @pytest.mark.timeout(900)
-def test_a_worker_of_the_previous_release_supplies_its_files(cluster, bucket):
+def test_a_worker_of_0_3_0_supplies_its_files(cluster, bucket):
     old, why = released.program("8b01c33d")
     if not old:
         pytest.skip(why)

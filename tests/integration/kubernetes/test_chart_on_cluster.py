@@ -10,13 +10,13 @@ import acached
 import kubernetes
 import kubernetes_cluster
 import pytest
+import released
 from kubernetes_load import READERS, WRITERS, Load
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(1200)]
 
 NODE = kubernetes_cluster.FirstNode
-PREVIOUS_COMMIT = "8b01c33d"
-PREVIOUS_PROGRAM = "/opt/acached-servers/previous_release/acached"
+RELEASE_0_3 = "8b01c33d"
 
 
 @pytest.fixture
@@ -97,17 +97,20 @@ def test_the_node_of_a_master_is_replaced_with_host_network(node, bucket):
     assert node.job(release.claim, ["cat", "/data/x"]).wait_succeeded() == "x\n"
 
 
-@pytest.mark.parametrize("reuse", ["--reset-then-reuse-values",
-                                   "--reuse-values"])
-def test_an_upgrade_from_the_previous_release(node, bucket, monkeypatch, reuse):
+@pytest.mark.parametrize("commit, reuse", [
+    (released.PREVIOUS, "--reuse-values"),
+    (RELEASE_0_3, "--reset-then-reuse-values"),
+    (RELEASE_0_3, "--reuse-values")])
+def test_an_upgrade_from_a_release(node, bucket, monkeypatch, commit, reuse):
+    program = released.installed(commit)
     archive = subprocess.run(
-        ["git", "-C", acached.TOP, "archive", PREVIOUS_COMMIT, "contrib/helm",
+        ["git", "-C", acached.TOP, "archive", commit, "contrib/helm",
          "contrib/container"], capture_output=True, check=False)
-    if archive.returncode or not os.path.exists(PREVIOUS_PROGRAM):
-        pytest.skip("it needs the previous release, and its commit")
+    if archive.returncode or not program:
+        pytest.skip("it needs the release's binary, and its commit")
     subprocess.run(["tar", "-xC", node.dir], input=archive.stdout, check=True)
     files = {}
-    for path in [PREVIOUS_PROGRAM,
+    for path in [program,
                  *glob.glob(node.dir + "/contrib/container/acached-*")]:
         with open(path, "rb") as f:
             files["usr/bin/" + os.path.basename(path)] = f.read()
@@ -141,4 +144,5 @@ def test_an_upgrade_from_the_previous_release(node, bucket, monkeypatch, reuse):
         load.advance()
     load.verify_storage()
     assert release.acached("fs", "cat", "/kept/x") == "x\n"
-    node.wait("the guard is removed", guard.is_gone)
+    if commit == RELEASE_0_3:
+        node.wait("the guard is removed", guard.is_gone)

@@ -15,13 +15,6 @@ import released_quorum
 BY_COMMAND = "an administrator ran `admin upgrade finalize`"
 
 
-def install_state(cluster, release):
-    released.unpack(release, os.path.join(cluster.dir, "kept"))
-    os.rename(os.path.join(cluster.dir, "kept", "killed"), cluster.state)
-    cluster.key = os.path.join(cluster.dir, "key")
-    released.write_key(cluster.key)
-
-
 def doctor(cluster):
     return next(c for c in cluster.admin_json("doctor", check=False)
                 if c["check"] == "upgrade")
@@ -47,14 +40,14 @@ def assert_traces(cluster, *expected):
 
 def test_a_new_cluster_needs_no_finalizing(cluster):
     cluster.start(mountpoint=False)
-    assert cluster.admin_json("upgrade")["format"] == 7
+    assert cluster.admin_json("upgrade")["format"] == 8
     assert doctor(cluster)["found"] == "finalized"
     assert cluster.admin_json("upgrade finalize")["finalized"]
     assert_traces(cluster)
 
 
 def test_each_step_from_0_2_0_is_logged_once(cluster):
-    install_state(cluster, "080668f")
+    released.install_state(cluster, "080668f")
     cluster.start(mountpoint=False)
     found = doctor(cluster)
     assert found["level"] == "warning" and "upgrade finalize" in found["mend"]
@@ -66,24 +59,35 @@ def test_each_step_from_0_2_0_is_logged_once(cluster):
         "these features wait: ")
     cluster.admin("upgrade finalize")
     acached.wait_for("the worker knows it", lambda:
-                     '"cluster format" format=7' in cluster.log_text())
+                     '"cluster format" format=8' in cluster.log_text())
     cluster.stop()
     cluster.start(mountpoint=False)  # It applies the same records again.
-    assert_traces(cluster, (6, "the TLS policy was set"), (7, BY_COMMAND))
+    assert_traces(cluster, (6, "the TLS policy was set"), (8, BY_COMMAND))
 
 
-def test_automatic_finalizing_writes_what_0_3_0_reads(cluster):
-    old, why = released.program("8b01c33d")
-    if not old:
-        pytest.skip(why)
-    install_state(cluster, "080668f")
+def test_the_first_writable_mount_finalizes_with_a_trace(cluster):
+    released.install_state(cluster, "080668f")
     cluster.start(mountpoint=False)
     os.mkdir(cluster.storage)
     cluster.fs("mount", "--writable", "/w", "file://" + cluster.storage)
     assert_traces(cluster, (6, "the first writable mount was requested"))
-    cluster.program = old
+
+
+@pytest.mark.parametrize("release, before, rollback_to", [
+    ("8b01c33d", 6, "0.3.0"), ("b4a727e6", 7, "0.4.0")])
+def test_one_command_reaches_the_newest_format(cluster, release, before,
+                                               rollback_to):
+    released.install_state(cluster, release)
     cluster.start(mountpoint=False)
-    assert sorted(m["path"] for m in cluster.fs_json("mount")) == ["/s3", "/w"]
+    status = cluster.admin_json("upgrade")
+    assert (status["format"], status["rollback_to"]) == (before, rollback_to)
+    assert doctor(cluster)["found"].startswith(
+        "format %d is not finalized, so a rollback to %s is possible; " %
+        (before + 1, rollback_to))
+    status = cluster.admin_json("upgrade finalize")
+    assert (status["format"], status["rollback_to"]) == (8, None)
+    assert doctor(cluster)["found"] == "finalized"
+    assert_traces(cluster, (8, BY_COMMAND))
 
 
 def test_a_hard_link_finalizes_with_a_trace_on_every_master(cluster):
@@ -106,7 +110,7 @@ def test_a_hard_link_finalizes_with_a_trace_on_every_master(cluster):
 @pytest.mark.parametrize("kind", ["metadata1", "0*-0*", "open-*",
                                   "snapshot-*.meta"])
 def test_an_unknown_libraft_format_is_refused_and_left_alone(cluster, kind):
-    install_state(cluster, "8b01c33d")
+    released.install_state(cluster, "8b01c33d")
     master = pathlib.Path(cluster.state, "master")
     path = min((master / "raft").glob(kind))
     with open(path, "r+b") as f:

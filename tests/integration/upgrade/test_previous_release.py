@@ -1,27 +1,23 @@
-"""Upgrades from the real binary of release 0.3.0, and rollbacks to it.  Every
+"""Upgrades from the real binary of release 0.4.0, and rollbacks to it.  Every
 change must keep these tests passing."""
 
-import concurrent.futures
-import contextlib
-import fcntl
 import json
-import mmap
 import os
 import pathlib
 import subprocess
-import sys
 
 import pytest
 
 import acached
 import released
-from handover import Installed, Jobs, binaries, is_locked
+from handover import Installed, Jobs, binaries, hand_over
+from open_files import committed, open_files, start_for_open_files
 from quorum import Masters
 
 
 @pytest.fixture
 def old():
-    program, why = released.program("8b01c33d")
+    program, why = released.program(released.PREVIOUS)
     if not program:
         pytest.skip(why)
     return program
@@ -35,133 +31,29 @@ def installed(cluster, old):
     return made
 
 
-def hand_over(cluster, installed, program):
-    installed.install(program)
-    said = cluster.run("restart", cluster.state).stdout
-    assert binaries(cluster) == {os.stat(installed.path).st_ino}
-    return said
+def admin(cluster, program, *args):
+    return subprocess.run(
+        [program, "admin", *args, "--state", cluster.state], timeout=60,
+        env=cluster.env(), capture_output=True, text=True, check=False)
 
 
-def committed(cluster, name):
-    return cluster.fs("cat", "/" + name, text=False).stdout
-
-
-# Each of these opens something in the directory `top`, and uses it after the
-# block.
-
-@contextlib.contextmanager
-def uncommitted_writes(cluster, top):
-    (top / "small").write_bytes(b"old")
-    with open(top / "small", "wb", 0) as small, \
-            open(top / "large", "wb", 0) as large:
-        small.write(b"first ")
-        large.write(6 * Jobs.DATA)  # more than the fuse process buffers
-        yield
-        assert committed(cluster, top.name + "/small") == b"old"
-        small.write(b"second")
-        large.write(b"end")
-    assert committed(cluster, top.name + "/small") == b"first second"
-    assert committed(cluster, top.name + "/large") == 6 * Jobs.DATA + b"end"
-
-
-@contextlib.contextmanager
-def readers_of_old_versions(_, top):
-    for name in ("removed", "replaced", "other"):
-        (top / name).write_text(name)
-    with open(top / "removed") as removed, open(top / "replaced") as replaced:
-        (top / "removed").unlink()
-        (top / "other").replace(top / "replaced")
-        yield
-        for f in removed, replaced:
-            os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-            assert f.read() == os.path.basename(f.name)
-
-
-def range_is_locked(path):
-    """A process does not conflict with itself, so another one tries."""
-    return b"BlockingIOError" in subprocess.run(
-        [sys.executable, "-c", "import fcntl, sys; fcntl.lockf("
-         "open(sys.argv[1]), fcntl.LOCK_SH | fcntl.LOCK_NB)", path],
-        capture_output=True, timeout=60).stderr
-
-
-@contextlib.contextmanager
-def locks(_, top):
-    with open(top / "lock", "wb") as holder, open(top / "lock") as waiter, \
-            open(top / "range", "wb") as ranged:
-        fcntl.lockf(ranged, fcntl.LOCK_EX, 10, 5)
-        fcntl.flock(holder, fcntl.LOCK_EX)
-        waiting = concurrent.futures.ThreadPoolExecutor().submit(
-            fcntl.flock, waiter, fcntl.LOCK_EX)
-        yield
-        assert is_locked(top / "lock") and not waiting.done()
-        assert range_is_locked(top / "range")
-        holder.close()
-        waiting.result(60)
-    assert not range_is_locked(top / "range")
-
-
-@contextlib.contextmanager
-def mappings(cluster, top):
-    (top / "mapped").write_bytes(Jobs.DATA)
-    with open(cluster.at("data"), "rb") as f, \
-            mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ) as read, \
-            open(top / "mapped", "r+b") as g, \
-            mmap.mmap(g.fileno(), 0) as written:
-        written[:6] = b"before"
-        yield
-        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        assert read[:] == Jobs.DATA
-        written[-5:] = b"after"
-        written.flush()
-    assert committed(cluster, top.name + "/mapped") == \
-        b"before" + Jobs.DATA[6:-5] + b"after"
-
-
-MANY = ["%0200d" % i for i in range(400)]  # more than one getdents() returns
-
-
-@contextlib.contextmanager
-def a_listing(cluster, _):
-    with os.scandir(cluster.at("many")) as listing:
-        first = next(listing)
-        yield
-        assert sorted(e.name for e in (first, *listing)) == MANY
-
-
-@contextlib.contextmanager
-def open_files(cluster, name):
-    top = pathlib.Path(cluster.at(name))
-    top.mkdir()
-    with contextlib.ExitStack() as stack:
-        for kind in (uncommitted_writes, readers_of_old_versions, locks,
-                     mappings, a_listing):
-            stack.enter_context(kind(cluster, top))
-        with Jobs(cluster.mountpoint, name):
-            yield
-
-
-def test_open_files_survive_a_handover_from_0_3_0_and_back(cluster, installed,
-                                                           old):
-    os.mkdir(os.path.join(cluster.storage, "many"))
-    for name in MANY:
-        pathlib.Path(cluster.storage, "many", name).touch()
-    cluster.start_writable("--set", "fuse.commit-interval=0",
-                           "--set", "fuse.loops=3")
+def test_open_files_survive_a_handover_and_back(cluster, installed, old):
+    start_for_open_files(cluster)
     with open_files(cluster, "upgrade"):
-        assert ": 0.3.0 -> " in hand_over(cluster, installed, cluster.program)
+        assert ": 0.4.0 -> " in hand_over(cluster, installed, cluster.program)
     with open_files(cluster, "rollback"):
-        assert " -> 0.3.0" in hand_over(cluster, installed, old)
+        assert " -> 0.4.0" in hand_over(cluster, installed, old)
+    cluster.admin("fsck")
     cluster.stop()
 
 
-def test_0_3_0_takes_over_a_mountpoint_of_this_release(cluster, installed, old):
+def test_0_4_0_takes_over_a_mountpoint_of_this_release(cluster, installed, old):
     cluster.start_writable()
     cluster.stop()
     installed.install(cluster.program)
     cluster.start_writable()
     with open(cluster.at("log"), "wb", 0) as log:
-        assert " -> 0.3.0" in hand_over(cluster, installed, old)
+        assert " -> 0.4.0" in hand_over(cluster, installed, old)
         log.write(b"kept")
     assert committed(cluster, "log") == b"kept"
 
@@ -169,97 +61,84 @@ def test_0_3_0_takes_over_a_mountpoint_of_this_release(cluster, installed, old):
 def test_only_the_command_ends_the_option_to_roll_back(cluster, installed, old):
     top = pathlib.Path(cluster.mountpoint)
 
-    def crash_and_start(program):
+    def crash(next_program):
         cluster.kill_tree()
         acached.clear_mounts(cluster.dir)
-        installed.install(program)
+        installed.install(next_program)
+
+    def crash_and_start(program):
+        crash(program)
         cluster.start_writable("-o", "write_type=must_cache")
 
     def assert_files():
-        for name in ("data", "checkpointed", "link", "journaled"):
+        for name in ("data", "checkpointed", "link", "symlink", "journaled"):
             assert (top / name).read_bytes() == Jobs.DATA
         assert (top / "link").samefile(top / "checkpointed")
 
     crash_and_start(old)
     crash_and_start(cluster.program)
-    # These finalize an upgrade from 0.2.0.
     (top / "checkpointed").write_bytes((top / "data").read_bytes())
     os.link(top / "checkpointed", top / "link")
-    for command in ("tls require", "token create --role=client", "key add",
+    (top / "symlink").symlink_to("data")
+    for command in ("tls require", "token create --role=gateway", "key add",
                     "key activate"):
         cluster.admin(command)
-    mixed = "token create --role=client --path=/a --read-only-path=/b"
-    gateway = "token create --role=gateway"
-    for command in (mixed, gateway):
-        assert "upgrade finalize" in cluster.admin(command, check=False).stderr
-    cluster.fs("snapshot", "create", "/", "/manifest")
-    assert "upgrade finalize" in cluster.fs(
-        "snapshot", "mount", "/v1", "/manifest", check=False).stderr
-    subprocess.run([old, "admin", "upgrade", "finalize", "--state",
-                    cluster.state], env=cluster.env(), check=True, timeout=60)
+    assert admin(cluster, old, "upgrade", "finalize").returncode == 0
     cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
     (top / "journaled").write_bytes(Jobs.DATA)
     assert cluster.admin("upgrade").stdout == (
-        "format 6: finalized; masters of 0.2.0 cannot read it\n"
-        "a rollback to 0.3.0 is possible until `acached admin upgrade "
+        "format 7: finalized; masters of 0.3.0 cannot read it\n"
+        "a rollback to 0.4.0 is possible until `acached admin upgrade "
         "finalize` switches to the next format\n")
 
     crash_and_start(old)
     assert_files()
     assert len(cluster.admin_json("token list")) == 1
-    for command in (mixed, gateway):
-        p = cluster.admin(command, check=False)
-        assert not p.stdout and "upgrade the masters" in p.stderr
-    assert [t["read_only"] for t in cluster.admin_json("token list")
-            if t["paths"]] == [True]
     cluster.admin("fsck")
 
     crash_and_start(cluster.program)
     assert cluster.admin("upgrade finalize").stdout == \
-        "format 7: finalized; masters of 0.3.0 cannot read it\n"
+        "format 8: finalized; masters of 0.4.0 cannot read it\n"
+    assert admin(cluster, old, "upgrade").stdout.startswith(
+        "format 8: finalized")
     running = binaries(cluster)
     installed.install(old)
     assert cluster.run("restart", cluster.state, check=False).returncode == 1
     assert binaries(cluster) == running
     assert_files()
 
+    crash(old)
+    with pytest.raises(acached.Failed, match="has format version 8"):
+        cluster.start_writable()
+    crash_and_start(cluster.program)
+    assert_files()
+
 
 def test_scripts_see_the_same_status_after_the_upgrade(cluster, installed, old):
-    def admin(program, *args):
-        return subprocess.run(
-            [program, "admin", *args, "--state", cluster.state], timeout=60,
-            env=cluster.env(), capture_output=True, text=True, check=False)
-
     cluster.start_writable()
-    text = admin(old, "upgrade").stdout
-    fields = json.loads(admin(old, "upgrade", "--json").stdout)
-    status = admin(old, "doctor").returncode
+    text = admin(cluster, old, "upgrade").stdout
+    fields = json.loads(admin(cluster, old, "upgrade", "--json").stdout)
+    status = admin(cluster, old, "doctor").returncode
+    p = cluster.admin("upgrade finalize", check=False)
+    assert p.returncode == 1 and "the leader runs an older release" in p.stderr
+
     hand_over(cluster, installed, cluster.program)
+    assert admin(cluster, old, "upgrade").stdout == text
     assert cluster.admin("upgrade").stdout.splitlines(True)[0] == text
-    assert cluster.admin_json("upgrade") == {**fields, "rollback_to": "0.3.0"}
-    assert admin(cluster.program, "doctor").returncode == status
+    assert cluster.admin_json("upgrade") == {**fields, "rollback_to": "0.4.0"}
+    for program in old, cluster.program:
+        assert admin(cluster, program, "doctor").returncode == status
     assert cluster.admin_json("upgrade finalize")["rollback_to"] is None
 
 
-def test_a_removal_that_aborts_0_3_0_is_not_journaled(cluster, installed, old):
-    deep = "d/" + 15 * (255 * "x" + "/") + "f"
-    stored = pathlib.Path(cluster.storage, deep)
-    stored.parent.mkdir(parents=True)
-    stored.write_bytes(b"kept")
-    # The new link is not persisted, so the removal would move the stored file.
-    cluster.start_writable("-o", "write_type=must_cache")
-    hand_over(cluster, installed, cluster.program)
-    os.link(cluster.at(deep), cluster.at("link"))
-    longer = "/" + 255 * "y"
-    cluster.fs("mv", "/d", longer)
-    p = cluster.fs("rm", "-R", longer, check=False)
-    assert p.returncode == 1 and "too long" in p.stderr, p.stderr
-
-    cluster.kill_tree()
-    acached.clear_mounts(cluster.dir)
-    installed.install(old)
-    cluster.start_writable()
-    assert os.stat(cluster.at("link")).st_nlink == 2
+def test_the_command_of_0_4_0_finalizes_only_to_its_own_format(cluster, old):
+    released.install_state(cluster, "8b01c33d")
+    cluster.start(mountpoint=False)
+    assert admin(cluster, old, "upgrade", "finalize").returncode == 0
+    cluster.stop()
+    cluster.program = old
+    cluster.start(mountpoint=False)
+    assert cluster.admin_json("upgrade")["format"] == 7
 
 
 @pytest.mark.failover
@@ -277,55 +156,30 @@ def test_finalizing_waits_for_every_master_but_no_worker(cluster, installed):
         masters.start(name)
         masters.wait_voters(3)
 
-    p = finalize()
-    assert p.returncode == 1 and "the leader runs an older release" in p.stderr
     installed.install(cluster.program)
     upgrade("second")
     upgrade("third")
     masters.transfer("second")
     masters.run("fs", "mount", "--writable", "/d", "file://" + cluster.storage)
-    (top / "d/mixed").write_bytes(Jobs.DATA)
+    (top / "d/dir").mkdir()
+    (top / "d/dir/new").write_bytes(Jobs.DATA)
+    (top / "d/dir/new").rename(top / "d/mixed")
     os.link(top / "d/mixed", top / "d/link")
+    (top / "d/symlink").symlink_to("mixed")
+    (top / "d/dir").rmdir()
     masters.run("admin", "fsck")  # It compares the masters' namespaces.
     p = finalize()
     assert p.returncode == 1
     assert json.loads(p.stdout) == {
-        "format": 6, "finalized": True, "rollback_to": "0.3.0",
+        "format": 7, "finalized": True, "rollback_to": "0.4.0",
         "older": [masters["first"].address], "silent": []}
 
     upgrade("first")
     acached.wait_for("the master has reported its release",
                      lambda: finalize().returncode == 0, 30, 0.2)
     acached.wait_for("every master has logged it", lambda: all(
-        "to=0.3.0 format=7" in pathlib.Path(node.started.log).read_text()
+        "to=0.4.0 format=8" in pathlib.Path(node.started.log).read_text()
         for node in masters.nodes.values()))
     (top / "d/finalized").write_bytes((top / "d/link").read_bytes())
     masters.run("fs", "persist", "/d/finalized")
     assert pathlib.Path(cluster.storage, "finalized").read_bytes() == Jobs.DATA
-    masters.transfer("third")  # It still knows that the cluster is old.
-    p = masters.run("admin", "report", "--json", check=False)
-    assert json.loads(p.stdout)["numbers"]["durable_replicas"] == 1
-
-
-def test_a_takeover_with_other_cache_directories_is_refused(cluster, old):
-    def start(*disks):
-        dirs = ",".join("%s/%s=50M" % (cluster.dir, d) for d in disks)
-        worker.start("worker", "--takeover", "--set", "worker.dirs=" + dirs)
-
-    new, cluster.program = cluster.program, old
-    cluster.master_node()
-    worker = acached.Node(cluster, "w", None)
-    start("a")
-    cluster.fs("copyFromLocal", __file__, "/f")
-    cluster.program = new
-    with pytest.raises(acached.Failed, match="other cache directories"):
-        start("b")
-    assert committed(cluster, "f") == pathlib.Path(__file__).read_bytes()
-
-
-def test_snapshots_need_a_new_leader(cluster, old):
-    new, cluster.program = cluster.program, old
-    cluster.master_node()
-    cluster.program = new
-    p = cluster.fs("snapshot", "create", "/a", "/b", check=False)
-    assert p.returncode == 1 and "upgrade the masters" in p.stderr
