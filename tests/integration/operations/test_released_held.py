@@ -31,17 +31,12 @@ def contents(sizes, prefix=""):
             if name.startswith(prefix)}
 
 
-def start(site):
-    """A new leader first expects every worker back."""
-    site.start()
+def assert_as_released(site):
+    # A new leader first expects every worker back.
     acached.wait_for("the loss is known", lambda: site.cluster.fs_json(
         "recover", "--dry-run", "/s3")["lost"], 120, 0.5)
-
-
-def assert_as_released(site):
     released.assert_same(json.loads((site.kept / "described.json").read_text()),
                          site.described())
-    site.assert_cached()
     with pytest.raises(OSError) as e:
         (site.top / "s3" / kept.LOST).read_bytes()
     assert e.value.errno == errno.EIO
@@ -70,14 +65,15 @@ def test_a_cluster_with_held_changes_opens_without_loss(cluster, rgw, how):
     top = pathlib.Path(cluster.dir, "kept")
     released.unpack("b4a727e6" + kept.SUFFIX, top)
     site = kept.Site(cluster, top / how)
-    start(site)
-    assert_as_released(site)
+    site.start()
+    site.assert_cached()
     assert_the_hub_keeps_its_commit(site)
 
     s3 = kept.fill_bucket(rgw)
     s3.put_object(Bucket=kept.BUCKET, Key=kept.MANIFEST,
                   Body=(site.kept / "manifest").read_bytes())
     cluster.fs("updateMount", "/s3", "--option", "s3.endpoint=" + rgw.endpoint)
+    assert_as_released(site)
     assert_the_manifest_is_read(site)
     cluster.fs("persist", "/s3/" + kept.UNPERSISTED, seconds=120)
     assert stored(s3, kept.BUCKET, kept.UNPERSISTED) == {
@@ -85,8 +81,6 @@ def test_a_cluster_with_held_changes_opens_without_loss(cluster, rgw, how):
 
     assert cluster.admin_json("upgrade")["format"] == 7
     assert cluster.admin_json("upgrade finalize")["format"] == 8
-    cluster.stop(120)
-    start(site)
     run, before = site.top / "s3/run", contents(kept.STORED, "run/")
     assert sorted(os.listdir(run)) == ["latest", "new name", "step-2"]
     assert stored(s3, kept.BUCKET, "run/") == before

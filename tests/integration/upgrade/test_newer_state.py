@@ -150,6 +150,7 @@ def test_a_backup_and_a_manifest_are_refused(cluster):
     data = bytearray(pathlib.Path(cluster.at("v1")).read_bytes())
     put32(data, 8, 99)
     pathlib.Path(cluster.at("v2")).write_bytes(data)
+    cluster.fs("persist", "/v2")
     p = cluster.fs("snapshot", "mount", "/m", "/v2", check=False)
     assert p.returncode == 1
     assert "has format 99" in p.stderr and "upgrade acached" in p.stderr
