@@ -2,10 +2,11 @@
  * Caches the master's list of gateway users, with their secrets decrypted, and
  * authenticates requests against it.
  *
- * At most one call to the master is in flight.  A request for an unknown user
- * waits for a call that starts after the request, so a user can be used as soon
- * as the command that created it has finished.  Each request gets its own copy
- * of its user, which later changes do not affect.
+ * At most one call to the master is in flight, and RELOAD_GAP_MS pass between
+ * their starts, however many unknown keys arrive.  A request for an unknown
+ * user waits for a call that starts after the request, so a user can be used as
+ * soon as the command that created it has finished.  Each request gets its own
+ * copy of its user, which later changes do not affect.
  *
  * All loops share the list, and the first one makes the calls.
  */
@@ -27,7 +28,7 @@
 #define LOG_MODULE "api"
 #include "runtime/log.h"
 
-enum { POLL_MS = 1000 };
+enum { POLL_MS = 1000, RELOAD_GAP_MS = 10 };
 
 /* A user together with the memory that its pointers refer to. */
 struct cached_user {
@@ -69,6 +70,7 @@ struct user_list {
 	uint64_t change; /* the master's change number for the cached list */
 	struct cluster_call call;
 	bool in_flight;
+	uint64_t next_call_ms;       /* the earliest start of the next call */
 	bool refused;                /* the last call */
 	struct list waiting;         /* for the next call */
 	struct list waiting_current; /* for the call in flight */
@@ -317,10 +319,18 @@ static void on_users(struct cluster_call *call, int code, const void *reply)
 
 static void reload_users(struct user_list *us)
 {
+	const uint64_t now_ms = loop_now_ms(us->api->loop);
+
 	if (us->in_flight)
 		return;
-	us->in_flight = true;
 	loop_timer_stop(&us->poll_timer);
+	if (now_ms < us->next_call_ms) {
+		loop_timer_start(us->api->loop, &us->poll_timer,
+				 us->next_call_ms - now_ms, on_poll_timer);
+		return;
+	}
+	us->in_flight = true;
+	us->next_call_ms = now_ms + RELOAD_GAP_MS;
 	list_take(&us->waiting_current, &us->waiting);
 	client_run(us->api->client, &us->call, client_users(us->change),
 		   on_users);

@@ -71,6 +71,7 @@ bool user_is_in_group(const struct user *u, uint32_t gid);
  */
 const char *users_owner_name(struct users *users, uint32_t uid);
 const char *users_group_name(struct users *users, uint32_t gid);
-/* The reverse mapping.  Return false if the name is unknown. */
+/* The reverse mapping.  Return false if the name is unknown.  Call
+ * users_refresh() first, since the user may be new. */
 bool users_owner_id(struct users *users, const char *name, uint32_t *uid);
 bool users_group_id(struct users *users, const char *name, uint32_t *gid);

@@ -153,6 +153,15 @@ static void edit_lists(struct api_request *req, struct acls *a)
 		write_next(req, code);
 }
 
+static void edit_find(struct api_request *req, int code)
+{
+	if (code)
+		webhdfs_fail(req, code);
+	else
+		files_find(req, &(struct files_query){ .path = req->path },
+			   on_found);
+}
+
 static void edit_start(struct api_request *req, enum acl_edit edit)
 {
 	struct acls *a = acls_of(req);
@@ -164,7 +173,10 @@ static void edit_start(struct api_request *req, enum acl_edit edit)
 	}
 	a->read = edit_lists;
 	a->edit = edit;
-	files_find(req, &(struct files_query){ .path = req->path }, on_found);
+	if (a->spec) /* It may name a user who was added since the last poll. */
+		users_refresh(req, edit_find);
+	else
+		edit_find(req, 0);
 }
 
 void webhdfs_setacl(struct api_request *req)

@@ -43,14 +43,16 @@ void webhdfs_setpermission(struct api_request *req)
 		change_attr(req, req->path, &s, webhdfs_done);
 }
 
-void webhdfs_setowner(struct api_request *req)
+static void set_owner(struct api_request *req, int code)
 {
 	const char *owner = webhdfs_text(req, "owner");
 	const char *group = webhdfs_text(req, "group");
 	struct client_set_attr s = { .given = (owner ? GIVEN_UID : 0) |
 					      (group ? GIVEN_GID : 0) };
 
-	if (!s.given)
+	if (code)
+		webhdfs_fail(req, code);
+	else if (!s.given)
 		webhdfs_throw(req, THROW_ILLEGAL_ARGUMENT,
 			      "Both owner and group are empty.");
 	else if (owner && !users_owner_id(req->api->users, owner, &s.uid))
@@ -65,6 +67,12 @@ void webhdfs_setowner(struct api_request *req)
 			      group);
 	else
 		change_attr(req, req->path, &s, webhdfs_done);
+}
+
+/* A name may be that of a user who was added since the last poll. */
+void webhdfs_setowner(struct api_request *req)
+{
+	users_refresh(req, set_owner);
 }
 
 /* The access time is validated but not stored. */

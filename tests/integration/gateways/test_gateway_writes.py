@@ -7,8 +7,10 @@ import hashlib
 import http.client
 import os
 import random
+import re
 import socket
 import threading
+import time
 import urllib.parse
 
 import acached
@@ -250,6 +252,33 @@ def test_a_read_only_user_cannot_change_its_own_files(cluster, root):
                    reader.ask("DELETE", "/d/f")):
         assert answer.exception == "AccessControlException"
     assert reader.names("/d") == ["f"] and reader.get("/d/f") == b"1"
+
+
+def test_a_new_user_can_be_named_at_once(cluster, root):
+    """Each name is used before the gateway's next poll, with few exceptions."""
+    root.put("/f", b"1")
+    for uid in range(3000, 3009, 3):
+        cluster.add_user("u%d" % uid, "--uid", str(uid), "--gid", str(uid))
+        root.call("SETOWNER", "/f", owner="u%d" % uid, group="u%d" % uid)
+        cluster.add_user("v%d" % uid, "--uid", str(uid + 1))
+        root.call("MODIFYACLENTRIES", "/f", aclspec="user:v%d:r--" % uid)
+    owner = cluster.fs_json("stat", "/f")
+    assert (owner["uid"], owner["gid"]) == (3006, 3006)
+
+
+def test_unknown_users_cause_few_calls_to_the_leader(cluster, root):
+    def calls():
+        return int(re.search(r'served_total{call="users"} (\d+)', cluster.admin(
+            "metrics", "--target", "master").stdout)[1])
+
+    def ask(i):
+        return root.as_user("nobody%d" % i).ask("GETFILESTATUS", "/").status
+
+    root.put("/f", b"1")
+    start, before = time.monotonic(), calls()
+    with concurrent.futures.ThreadPoolExecutor(4) as pool:
+        assert 200 not in set(pool.map(ask, range(200)))
+    assert calls() - before <= 2 + 100 * (time.monotonic() - start)
 
 
 def test_an_append_clears_the_setuid_bit(cluster, root):
