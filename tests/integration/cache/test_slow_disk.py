@@ -1,6 +1,8 @@
 """A cache disk whose reads do not return until the test allows it."""
 
 import concurrent.futures
+import contextlib
+import ctypes
 import glob
 import mmap
 import os
@@ -16,6 +18,8 @@ import acached
 READERS = 16
 SIZE = 100000
 GRANTS = 'acached_opens_total{mode="local"}'
+LIBC = ctypes.CDLL(None)
+SYS_CACHESTAT, MAP_LOCKED = 451, 0x2000  # on x86-64 and arm64
 
 
 class OtherHost(acached.NamedHost):
@@ -99,18 +103,30 @@ def any_kernel(request, monkeypatch):
         monkeypatch.setenv(name, value)
 
 
-def reclaimed_pages():
-    with open("/proc/vmstat") as f:
-        return sum(int(line.split()[1]) for line in f
-                   if line.startswith("pgsteal_"))
+def pages_that_entered_memory(f):
+    """Includes those that the kernel has reclaimed since, if it can tell."""
+    whole, counts = (ctypes.c_uint64 * 2)(), (ctypes.c_uint64 * 5)()
+    if LIBC.syscall(SYS_CACHESTAT, f.fileno(), whole, counts, 0) == 0:
+        cached, _, _, evicted, _ = counts
+        return cached + evicted
+    return int(run("fincore", "--noheadings", "-oPAGES", f.name))
 
 
 def test_data_enters_memory_when_it_is_read_again(any_kernel, cache):
     cache.read_while_stalled(cache.remote, "*")
-    before = reclaimed_pages()
     assert cache.epoch() >= READERS * SIZE
-    # Some hosts reclaim pages even if they have free memory.
-    assert cache.epoch() == 0 or reclaimed_pages() > before
+    paths = [p for p in glob.glob(cache.disk.top + "/cache/??/*")
+             if os.path.getsize(p) == SIZE]
+    assert len(paths) == READERS
+    with contextlib.ExitStack() as stack:
+        # Some hosts reclaim pages even if they have free memory, so lock them.
+        for path in paths:
+            with open(path, "rb") as f:
+                assert pages_that_entered_memory(f) * mmap.PAGESIZE >= SIZE
+                stack.enter_context(mmap.mmap(
+                    f.fileno(), 0, mmap.MAP_SHARED | MAP_LOCKED,
+                    mmap.PROT_READ))
+        assert cache.epoch() == 0
 
 
 def test_each_reader_has_a_read_in_flight(cache):

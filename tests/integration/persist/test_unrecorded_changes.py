@@ -1,7 +1,7 @@
 """A host dies after its worker has changed a file:// storage, and before the
 master has recorded the result."""
 
-import contextlib
+import errno
 import os
 import signal
 
@@ -39,9 +39,13 @@ def test_files_are_readable_after_an_unrecorded_rename_or_chmod(cluster):
             open(c.at("private"), "rb") as private, \
             open(c.at("replaced2"), "rb") as replaced:
         assert (moved.read(), private.read()) == (b"ours", b"ours")
-        # On a slow machine the open comes later, and finds the other file.
-        with contextlib.suppress(OSError):
-            assert replaced.read() == b"your"
+        # The open finds the replaced version, or on a slow machine the other
+        # file.  That file's bytes must not pass for the replaced version.
+        try:
+            outcome = replaced.read()
+        except OSError as e:
+            outcome = errno.errorcode[e.errno]
+        assert outcome in ("ESTALE", b"your")
     c.fs("persist", "/")
     wait_for("a new version", lambda: c.fs(
         "cat", "/replaced2", check=False).stdout == "your", 30)
