@@ -26,8 +26,7 @@ static bool should_cache_locked(const struct log_files *f,
 	const struct entry *e = map_get(&d->store->files, req->file);
 
 	return !f->folder->inactive && d->service != OUT_OF_SERVICE &&
-	       !req->rules.never && !(e && entry_complete(e)) &&
-	       !map_get(&d->store->held, req->file);
+	       !req->rules.never && !(e && entry_complete(e));
 }
 
 /* The file reuses the draft's disk space, but it may still exceed a quota.  It

@@ -209,8 +209,6 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 		return -ESTALE;
 	if (e && is_present(e, req))
 		return 1;
-	if (!e && map_get(&s->held, req->file))
-		return ERR_NOT_ADMITTED; /* until the dropped one is let go */
 	if (e && e->dir->service != IN_SERVICE)
 		return -ENOSPC;
 	if (e && e->cut_at)

@@ -413,16 +413,6 @@ uint64_t store_drop(struct store *s, uint64_t file)
 	return freed;
 }
 
-bool store_awaits_release(struct store *s, uint64_t file)
-{
-	bool awaits;
-
-	mutex_lock(&s->mutex);
-	awaits = !map_get(&s->files, file) && map_get(&s->held, file);
-	mutex_unlock(&s->mutex);
-	return awaits;
-}
-
 int store_file_state(struct store *s, uint64_t file,
 		     struct store_file_state *out)
 {

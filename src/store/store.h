@@ -326,10 +326,9 @@ bool store_quota_is_full(struct store *s, const struct store_rules *rules);
 void store_set_cluster_capacity(struct store *s, uint64_t bytes);
 
 /* Forgets a file, pinned or not; the bytes that come free, now or after its
- * last release. */
+ * last release.  It can be filled again at once, but is not granted before
+ * that release. */
 uint64_t store_drop(struct store *s, uint64_t file);
-/* Whether the file was dropped, but is still granted.  Fills refuse it. */
-bool store_awaits_release(struct store *s, uint64_t file);
 
 struct store_file_state {
 	uint64_t size, present; /* bytes */

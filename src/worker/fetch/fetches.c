@@ -628,14 +628,6 @@ static void fetch_fill_again(struct fetch *fetch)
 	fetch_fill(fetch);
 }
 
-void fetch_retry_refused(struct fetch *fetch)
-{
-	if (fetch->state == FETCH_KEPT && fetch_was_refused(fetch) &&
-	    fetch->fill.refusal == STORE_NOT_REFUSED &&
-	    fetch_outcome(fetch) == OUTCOME_CACHED)
-		fetch_fill_again(fetch);
-}
-
 void fetch_note_delivery(struct fetch *fetch, size_t bytes)
 {
 	const uint64_t passes =

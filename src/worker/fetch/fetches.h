@@ -182,9 +182,6 @@ bool fetch_is_overdue(const struct fetch *fetch);
  * offers it to the store again, since the policy admits data that is reused.
  * So does a read of an overdue range. */
 void fetch_note_delivery(struct fetch *fetch, size_t bytes);
-/* Offers a kept range to the store again, if the store refused it for a reason
- * other than space, such as a dropped copy that was still open. */
-void fetch_retry_refused(struct fetch *fetch);
 /* Discards a fetch in FETCH_KEPT.  The next read fetches the range again. */
 void fetch_forget(struct fetch *fetch);
 

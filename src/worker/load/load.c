@@ -87,7 +87,8 @@ static bool load_is_full(const struct file_load *l)
 	const struct fetch *fetch = fetch_find(l->file, l->at);
 
 	return fetch && fetch->state == FETCH_KEPT &&
-	       (fetch->outcome == OUTCOME_NOT_ADMITTED ||
+	       ((fetch->outcome == OUTCOME_NOT_ADMITTED &&
+		 fetch->fill.refusal != STORE_NOT_REFUSED) ||
 		fetch->outcome == OUTCOME_NO_SPACE);
 }
 
@@ -204,7 +205,6 @@ static void load_ahead(struct file_load *l)
 		if (!is_preload(l))
 			fetch->load = l->loads->number;
 		fetch->is_home = true; /* a copy is kept as well */
-		fetch_retry_refused(fetch);
 		at = fetch->end;
 	}
 }
@@ -247,7 +247,7 @@ static void load_step(struct file_load *l)
 
 static bool load_reserve(struct file_load *l)
 {
-	if (!l->reserved && !store_awaits_release(l->loads->store, l->file->id))
+	if (!l->reserved)
 		l->reserved = preload_room_reserve(l->loads, &l->file->rules,
 						   l->end - l->at);
 	return l->reserved > 0;

@@ -1,6 +1,5 @@
 """fs load: a job that says how far it is, and is checked at its end."""
 
-import concurrent.futures
 import json
 import os
 import pty
@@ -447,20 +446,25 @@ def test_more_empty_files_are_loaded_than_a_worker_remembers(cluster, workdir):
     assert (job["files_done"], job["failed"]) == (70000, 0)
 
 
-def test_a_freed_file_is_loaded_once_its_reader_has_closed_it(cluster, bucket):
-    bucket.put("f", b"x" * (2 << 20))
+def test_a_freed_file_is_loaded_while_it_is_still_open(cluster, bucket):
+    body = os.urandom(2 << 20)
+    bucket.put("f", body)
     cluster.master_node()
     worker = cluster.worker_node("worker")
     cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
     fuse = cluster.fuse_node("fuse")
     cluster.fs("load", "/s3/f")
-    with concurrent.futures.ThreadPoolExecutor() as pool:
-        with open(fuse.at("s3/f"), "rb") as f:
-            assert f.read(1) == b"x"
+    with open(fuse.at("s3/f"), "rb", 0) as f:
+        assert f.read(1) == body[:1]
+        assert worker.metrics()['acached_opens_total{mode="local"}'] == 1
+        for _ in range(2):
             cluster.fs("free", "/s3/f")
-            load = pool.submit(cluster.fs, "load", "/s3/f")
-            acached.wait_for(
-                "the load meets the old copy", lambda: load.done() or
-                worker.metrics()["acached_not_admitted_total"])
-        load.result()
-    assert bucket.proxy.gets() == 2
+            cluster.fs("load", "/s3/f")
+            with open(fuse.at("s3/f"), "rb") as other:
+                assert other.read() == body
+        assert f.read() == body[1:]
+    cluster.wait_idle()
+    assert cluster.fs_json("stat", "/s3/f")["cached"] == "all"
+    assert cluster.fs("cat", "/s3/f", text=False).stdout == body
+    assert bucket.proxy.gets() == 3
+    cluster.admin("fsck")

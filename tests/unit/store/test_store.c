@@ -216,12 +216,17 @@ static void a_dropped_file_counts_until_released(void **state ATTR_UNUSED)
 	assert_int_equal(pread(fd, buf, sizeof(buf), MIB), 4096);
 	pattern(1, MIB, want, sizeof(want));
 	assert_memory_equal(buf, want, sizeof(buf));
-	/* And nothing comes under its name meanwhile. */
-	assert_int_equal(fill(1, 10 * MIB), ERR_NOT_ADMITTED);
+	/* A new copy may come meanwhile, but a release could mean either. */
+	assert_int_equal(fill(1, 10 * MIB), 10 * MIB);
+	assert_true(used() > 20 * MIB);
+	assert_int_equal(store_grant(f.store, 1), -EAGAIN);
 	close(fd);
 	store_release(f.store, 1);
-	assert_true(used() < MIB);
-	assert_int_equal(fill(1, 10 * MIB), 10 * MIB);
+	assert_in_range(used(), 10 * MIB, 11 * MIB);
+	assert_int_equal(close(store_grant(f.store, 1)), 0);
+	store_release(f.store, 1);
+	store_stop();
+	store_start();
 	assert_int_equal(read_all(1, 10 * MIB), 10 * MIB);
 }
 

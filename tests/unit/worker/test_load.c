@@ -132,7 +132,8 @@ static void a_preload_fetches_only_what_is_kept(void **state ATTR_UNUSED)
 	assert_int_equal(preload(1, 0), MIB);
 	assert_int_equal(close(store_grant(store, 1)), 0);
 	store_drop(store, 1);
-	assert_int_equal(preload(1, 0), 0);
+	assert_int_equal(preload(1, 0), MIB);
+	assert_int_equal(in_store(1), MIB);
 	store_release(store, 1);
 
 	put_file(2, 100 * MIB);
