@@ -62,7 +62,8 @@ size_t store_whole_blocks(struct store *s, uint64_t file, uint32_t *out,
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, file);
 	size = s->cluster_block_size;
-	if (e && size >= STORE_PAGE && e->size > size)
+	if (e && size >= STORE_PAGE && e->size > size &&
+	    entry_is_indexed_locked(e))
 		n = store_whole_blocks_locked(e, size / STORE_PAGE, out, max);
 	mutex_unlock(&s->mutex);
 	return n;

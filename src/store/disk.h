@@ -60,6 +60,8 @@ struct entry {
 	uint64_t used;         /* bytes on disk, with room kept for fills */
 	uint64_t on_disk;  /* the most that fills saw which are not settled */
 	uint64_t promised; /* bytes of `used` for who had it evicted */
+	/* Its queued changes wait until the index is written up to here. */
+	uint64_t index_position;
 	uint32_t seq;
 	uint32_t mount;  /* 0: not known */
 	uint32_t users;  /* reads, fills and checks under way */
@@ -294,6 +296,7 @@ struct store {
 	uint64_t cluster_block_size; /* likewise */
 	struct store_totals totals;
 	struct buffer changes; /* struct change */
+	uint64_t n_changes;    /* since the start */
 	unsigned binding;      /* to how many clusters, one after another */
 	bool opening;          /* The files are in no evictor yet. */
 	bool closing;
@@ -600,9 +603,13 @@ void dir_fit(struct dir *d);
 /* No work may be in flight.  Lets its threads end. */
 void dir_close(struct dir *d);
 
-/* store.c */
+/* changes.c */
+/* Call it after queueing the change's index records. */
 void store_changed_locked(struct store *s, uint64_t file,
 			  enum store_change what);
+bool entry_is_indexed_locked(const struct entry *e);
+
+/* store.c */
 /* Asks the clients that hold grants of these files to release them. */
 void store_recall_grants(struct store *s, const uint64_t *files, size_t n);
 
@@ -641,6 +648,7 @@ void mover_open(struct dir *d);
 /* It is to come up to `d`, when that is its turn. */
 void mover_want_locked(struct dir *d, struct entry *e);
 uint64_t mover_wanted_locked(const struct dir *d); /* bytes */
+bool mover_is_busy_locked(const struct dir *d);
 /* Begins what there is to do. */
 void mover_kick_locked(struct dir *d);
 /* All threads have ended. */

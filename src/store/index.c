@@ -391,6 +391,12 @@ void index_flush(struct dir *d)
 		rv = flush_once(d);
 		mutex_lock(&s->mutex);
 	}
+	/* Reports wait for the records that came during a failed rewrite. */
+	while (!index_is_written_locked(d, index_position_locked(d))) {
+		mutex_unlock(&s->mutex);
+		(void)write_pending(d); /* A failure sets `index_torn`. */
+		mutex_lock(&s->mutex);
+	}
 	d->flushing = false;
 	mutex_unlock(&s->mutex);
 	if (rv)

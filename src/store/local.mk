@@ -1,6 +1,7 @@
 noinst_LIBRARIES += libstore.a
 libstore_a_SOURCES =
 libstore_a_SOURCES += %D%/blocks.c
+libstore_a_SOURCES += %D%/changes.c
 libstore_a_SOURCES += %D%/check.c
 libstore_a_SOURCES += %D%/copied.c
 libstore_a_SOURCES += %D%/dir.c %D%/disk.h

@@ -54,6 +54,11 @@ void mover_open(struct dir *d)
 	list_init(&d->mover->timer.link);
 }
 
+bool mover_is_busy_locked(const struct dir *d)
+{
+	return d->mover && d->mover->busy;
+}
+
 uint64_t mover_wanted_locked(const struct dir *d)
 {
 	return d->mover ? d->mover->wanted_bytes : 0;

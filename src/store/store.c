@@ -217,17 +217,6 @@ bool store_bind(struct store *s, const uint8_t cluster[16])
 	return empty;
 }
 
-void store_changed_locked(struct store *s, uint64_t file,
-			  enum store_change what)
-{
-	struct change *c;
-
-	if (store_is_replica(file))
-		return;
-	c = buffer_add(&s->changes, sizeof(*c));
-	*c = (struct change){ .file = file, .what = what };
-}
-
 uint64_t store_present(struct store *s, uint64_t file, uint64_t offset,
 		       uint64_t len)
 {
@@ -472,55 +461,4 @@ void store_totals(struct store *s, struct store_totals *out)
 		if (s->dirs[i].service != OUT_OF_SERVICE)
 			add_dir_locked(&s->dirs[i], out);
 	mutex_unlock(&s->mutex);
-}
-
-static void tell(struct buffer *changes,
-		 void (*fn)(void *owner, uint64_t file,
-			    enum store_change change),
-		 void *owner)
-{
-	const struct change *c = (const struct change *)(void *)changes->at;
-	size_t i;
-
-	for (i = 0; i < changes->len / sizeof(*c); i++)
-		fn(owner, c[i].file, c[i].what);
-	buffer_close(changes);
-}
-
-void store_take_changes(struct store *s,
-			void (*fn)(void *owner, uint64_t file,
-				   enum store_change change),
-			void *owner)
-{
-	struct buffer taken;
-
-	mutex_lock(&s->mutex);
-	taken = s->changes;
-	s->changes = (struct buffer){ 0 };
-	mutex_unlock(&s->mutex);
-	tell(&taken, fn, owner);
-}
-
-void store_list_files(struct store *s,
-		      void (*fn)(void *owner, uint64_t file,
-				 enum store_change change),
-		      void *owner)
-{
-	struct buffer files = { 0 };
-	const struct map_slot *slot;
-	const struct entry *e;
-	struct change *c;
-	size_t at = 0;
-
-	mutex_lock(&s->mutex);
-	while ((slot = map_next(&s->files, &at))) {
-		e = slot->value;
-		if (!e->n_present || store_is_replica(slot->key))
-			continue;
-		c = buffer_add(&files, sizeof(*c));
-		c->file = slot->key;
-		c->what = entry_complete(e) ? STORE_COMPLETE : STORE_ADDED;
-	}
-	mutex_unlock(&s->mutex);
-	tell(&files, fn, owner);
 }

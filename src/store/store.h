@@ -398,23 +398,36 @@ void store_scrub_state(struct store *s, struct store_scrub_state *out);
  * became complete, or lost its last since the previous call.  STORE_ADDED
  * also comes for an incomplete file that gained or lost a whole block.
  * STORE_DAMAGED comes before the loss of one whose bytes were found to be
- * wrong. */
+ * wrong.  The changes of a file wait until store_is_indexed(). */
 enum store_change { STORE_ADDED, STORE_COMPLETE, STORE_DAMAGED, STORE_REMOVED };
 void store_take_changes(struct store *s,
 			void (*fn)(void *owner, uint64_t file,
 				   enum store_change change),
 			void *owner);
 /* The same for each file there is, complete or not; what has changed is told
- * all the same. */
+ * all the same.  It omits the files whose changes still wait. */
 void store_list_files(struct store *s,
 		      void (*fn)(void *owner, uint64_t file,
 				 enum store_change change),
 		      void *owner);
 
+/* False from a change of a cached file until its index record is written. */
+bool store_is_indexed(struct store *s, uint64_t file);
+
+/* The work that the store has left after its requests are done. */
+struct store_backlog {
+	bool writes_index; /* or removes files, which it will record there */
+	bool moves;        /* files between tiers */
+	bool has_changes;  /* for store_take_changes() */
+	uint64_t version;  /* grows with each change and each index record */
+};
+struct store_backlog store_backlog(struct store *s);
+
 /* Sets the size of the blocks that are reported to the masters. */
 void store_set_cluster_block_size(struct store *s, uint64_t bytes);
 /* Gets the indexes of up to `max` blocks of a file that are entirely present,
- * and returns their number.  A file of a single block has none. */
+ * and returns their number.  A file of a single block has none, nor has one
+ * whose changes still wait. */
 size_t store_whole_blocks(struct store *s, uint64_t file, uint32_t *out,
 			  size_t max);
 

@@ -144,8 +144,9 @@ static void heartbeat_send(struct heartbeat *hb)
 		heartbeat_schedule(hb, SOON_MS);
 		return;
 	}
-	hb->changes_pending = false;
 	store_take_changes(hb->store, on_change, hb);
+	/* Some may wait for the index. */
+	hb->changes_pending = store_backlog(hb->store).has_changes;
 	block_report_build_full_list(&master->changes, hb->store);
 	store_totals(hb->store, &t);
 	count_store(hb, &t);

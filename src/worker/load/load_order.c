@@ -4,7 +4,7 @@
  *
  * The call first waits until this worker knows the caller's set of workers.
  * All its files then start at once (load.c), and the reply is sent when the
- * last has ended.
+ * last has ended, and the index has them all.
  *
  * Failures: an outdated epoch or a cancellation fails the whole call.  Any
  * other error is the result of one file.
@@ -21,7 +21,8 @@
 #define REPLICAS_MAX 16 /* the limit of placement_order() */
 
 /* Calls that come less than this after each other are one load. */
-#define LOAD_GAP_MS 10000
+#define LOAD_GAP_MS   10000
+#define INDEX_POLL_MS 2
 
 void loads_init(struct loads *loads, struct worker_env *env,
 		struct fetcher *fetcher, uint64_t max_fetching,
@@ -197,10 +198,25 @@ static void order_answer(struct load_order *o)
 	order_free(o, o->items.n);
 }
 
+/* A job expects the loaded files in the next block report. */
+static void order_answer_once_indexed(struct timer *t)
+{
+	struct load_order *o = container_of(t, struct load_order, index_poll);
+
+	for (size_t i = 0; i < o->items.n; i++)
+		if (!store_is_indexed(o->loads->store,
+				      o->items.at[i].file.id)) {
+			loop_timer_start(o->loads->loop, t, INDEX_POLL_MS,
+					 order_answer_once_indexed);
+			return;
+		}
+	order_answer(o);
+}
+
 static void order_release(struct load_order *o)
 {
 	if (--o->unfinished == 0)
-		order_answer(o);
+		order_answer_once_indexed(&o->index_poll);
 }
 
 void load_order_finish(struct load_order *o, const struct load_item *item,
@@ -307,6 +323,7 @@ static void on_order_cancel(void *owner)
 	struct load_order *o = owner;
 
 	list_remove(&o->set.link);
+	loop_timer_stop(&o->index_poll);
 	o->unfinished++;
 	while (!list_empty(&o->files))
 		file_load_cancel_first(o);
@@ -327,6 +344,7 @@ static void order_begin(struct load_order *o, struct loads *loads,
 		o->requests_per_file = LOAD_REQUESTS_PER_FILE;
 	o->set.done = on_order_set;
 	list_init(&o->set.link);
+	list_init(&o->index_poll.link);
 	list_init(&o->files);
 	env_hold(loads->env);
 	rpc_call_on_cancel(call, on_order_cancel, o);

@@ -35,6 +35,7 @@ struct load_order {
 	unsigned n_chosen;
 	uint64_t rule_changes; /* as counted when the call arrived */
 	struct peer_set_wait set;
+	struct timer index_poll;
 };
 
 /* What became of one file. */

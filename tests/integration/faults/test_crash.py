@@ -9,7 +9,6 @@ import time
 import pytest
 
 import acached
-import fuse_counters
 from process import die_with_parent
 
 SLOW = {"fault": "latency", "ms": 40}
@@ -76,7 +75,7 @@ def test_the_s3_server_is_killed_in_mid_epoch(served):
 
 
 def test_everything_is_killed_and_the_cache_is_warm_afterwards(serve):
-    served = serve("--set", "worker.http=127.0.0.1:0")
+    served = serve()
     served.read_all()
     gets = served.proxy.gets()
     assert gets
@@ -84,9 +83,6 @@ def test_everything_is_killed_and_the_cache_is_warm_afterwards(serve):
     acached.wait_for("all is cached", lambda: all(
         e["cached"] == "all" for e in served.cluster.fs_json("ls", "-R", "/s3")
         if e["type"] == "file" and e["length"]), 30)
-    # The fill that appends to the index keeps its buffer until it is done.
-    acached.wait_for("the index is written", lambda: not fuse_counters.metrics(
-        served.cluster, "worker")['acached_buffer_bytes{state="used"}'])
     served.cluster.kill_tree()
     served.cluster.start()
     served.proxy.reset()

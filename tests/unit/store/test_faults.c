@@ -22,6 +22,8 @@ static struct {
 	int error;
 } fault;
 
+static void (*before_write)(void); /* called once */
+
 static void fail_from_now(enum call call, unsigned after, int error)
 {
 	fault.on = true;
@@ -66,6 +68,11 @@ int __wrap_openat(int dir, const char *path, int flags, unsigned mode)
 
 ssize_t __wrap_write(int fd, const void *buf, size_t len)
 {
+	void (*hook)(void) = before_write;
+
+	before_write = NULL;
+	if (hook)
+		hook();
 	if (!strikes(WRITE))
 		return __real_write(fd, buf, len);
 	return fault.error ? -1 : __real_write(fd, buf, len > 7 ? 7 : len);
@@ -367,6 +374,43 @@ static void any_failure_anywhere(void **state)
 	setup(state);
 }
 
+static void count_change(void *counts, uint64_t file,
+			 enum store_change what ATTR_UNUSED)
+{
+	((unsigned *)counts)[file]++;
+}
+
+/* File 1 is in the index, and the record of file 2 is about to be written. */
+static void only_the_first_file_is_reported(void)
+{
+	unsigned changed[3] = { 0 }, listed[3] = { 0 };
+	uint32_t block;
+
+	store_take_changes(f.store, count_change, changed);
+	store_list_files(f.store, count_change, listed);
+	assert_true(changed[1] && listed[1]);
+	assert_false(changed[2] || listed[2]);
+	assert_int_equal(store_whole_blocks(f.store, 2, &block, 1), 0);
+	/* Readers do not wait. */
+	assert_int_equal(store_present(f.store, 2, 0, MIB), MIB);
+}
+
+static void a_block_is_reported_after_its_record(void **state ATTR_UNUSED)
+{
+	unsigned changed[3] = { 0 };
+	uint32_t block;
+
+	store_set_cluster_block_size(f.store, MIB);
+	fill(1, 4096);
+	before_write = only_the_first_file_is_reported;
+	fill_range(2, 2 * MIB, 0, MIB);
+	assert_null(before_write);
+	store_take_changes(f.store, count_change, changed);
+	assert_int_equal(changed[1], 0);
+	assert_int_equal(changed[2], 1);
+	assert_int_equal(store_whole_blocks(f.store, 2, &block, 1), 1);
+}
+
 TEST_MAIN(FAULT_TEST(a_disk_that_was_full_is_tried_again),
 	  FAULT_TEST(no_space_to_write), FAULT_TEST(no_space_to_create),
 	  FAULT_TEST(no_space_in_the_middle_of_a_write),
@@ -378,4 +422,5 @@ TEST_MAIN(FAULT_TEST(a_disk_that_was_full_is_tried_again),
 	  FAULT_TEST(eio_at_the_start), FAULT_TEST(no_space_at_the_start),
 	  FAULT_TEST(too_many_files_is_not_the_disks_fault),
 	  FAULT_TEST(granted_files_of_a_failed_disk_can_be_let_go),
+	  FAULT_TEST(a_block_is_reported_after_its_record),
 	  FAULT_TEST(any_failure_anywhere))
