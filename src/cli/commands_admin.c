@@ -93,6 +93,12 @@ static const struct cli_flag scrub_flags[] = {
 	{ 0 },
 };
 
+static const struct cli_flag wait_idle_flags[] = {
+	{ 't', "timeout", "TIME",
+	  "fail after TIME, such as 10s or 2m (default: 1m)" },
+	{ 0 },
+};
+
 static const struct cli_flag config_flags[] = {
 	{ 'e', "explain", NULL, "also print the description of each key" },
 	{ 's', "set", "KEY=VALUE",
@@ -525,5 +531,18 @@ const struct cli_command cli_admin_commands[] = {
 	  "of the user's delegation tokens.\n"
 	  "remove deletes the user and keeps the user's files.",
 	  NULL, user_flags, 0, 2, cmd_user },
+	{ "admin", "waitIdle", "", "wait until background work has finished",
+	  "Returns when the leader and all live workers have finished their "
+	  "fills, index writes, block reports, jobs, preloads and replica "
+	  "repairs. Their metrics and statistics are then up to date. After "
+	  "the timeout, it names each process that is busy, with its work, or "
+	  "that does not answer.\n"
+	  "It does not wait for mountpoints, for scrubs, or for files to be "
+	  "persisted; use fs persist for that. A replica that was evicted is "
+	  "restored up to a minute later, and counts only from then on.",
+	  "0 if the cluster is idle, 1 after the timeout or on failure, 2 on a "
+	  "usage error, 3 if it is idle except for workers of an older "
+	  "release, which cannot be checked.",
+	  wait_idle_flags, 0, 0, cmd_wait_idle },
 	{ 0 },
 };

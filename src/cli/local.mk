@@ -38,6 +38,7 @@ libcli_a_SOURCES += %D%/admin/cmd_token.c
 libcli_a_SOURCES += %D%/admin/cmd_top.c
 libcli_a_SOURCES += %D%/admin/cmd_upgrade.c
 libcli_a_SOURCES += %D%/admin/cmd_user.c
+libcli_a_SOURCES += %D%/admin/cmd_wait_idle.c
 libcli_a_SOURCES += %D%/admin/top_mounts.c %D%/admin/top_mounts.h
 libcli_a_SOURCES += %D%/admin/user_keys.c %D%/admin/user_keys.h
 libcli_a_SOURCES += %D%/alluxio/alluxio.h

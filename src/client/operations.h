@@ -413,6 +413,11 @@ struct client_operation client_replication(void);
  * bytes per second.  A rate of 0 stops the moving. */
 struct client_operation client_rebalance(uint64_t rate);
 
+/* The unfinished background work of the leader, or of a worker: struct
+ * leader_work_reply and struct worker_work_reply. */
+struct client_operation client_leader_work(void);
+struct client_operation client_worker_work(uint32_t worker, bool heartbeat);
+
 /* The progress of a scrub, which verifies cached data against its checksums:
  * struct scrub_reply.  `start` first starts one in each cache directory that
  * has none, at `rate` bytes per second each, or the configured rate if 0. */
@@ -657,6 +662,8 @@ struct client_operation {
 		struct revoke_request revoke;
 		struct scan_request scan;
 		struct scrub_request scrub;
+		struct leader_work_request leader_work;
+		struct worker_work_request worker_work;
 		struct set_attr_request set_attr;
 		struct set_locks_request set_locks;
 		struct set_rule_request set_rule;

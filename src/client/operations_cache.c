@@ -204,6 +204,22 @@ struct client_operation client_rebalance(uint64_t rate)
 	};
 }
 
+struct client_operation client_leader_work(void)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(leader_work),
+	};
+}
+
+struct client_operation client_worker_work(uint32_t worker, bool heartbeat)
+{
+	return (struct client_operation){
+		.method = RPC_WORKER_METHOD(worker_work),
+		.worker = worker,
+		.request.worker_work = { .heartbeat = heartbeat },
+	};
+}
+
 struct client_operation client_scrub(uint32_t worker, bool start, uint64_t rate)
 {
 	return (struct client_operation){

@@ -169,6 +169,7 @@ libmaster_a_SOURCES += %D%/security/trust.c %D%/security/trust.h
 
 libmaster_a_SOURCES += %D%/serve/serve.h
 libmaster_a_SOURCES += %D%/serve/serve_admin.c
+libmaster_a_SOURCES += %D%/serve/serve_background.c
 libmaster_a_SOURCES += %D%/serve/serve_backup.c
 libmaster_a_SOURCES += %D%/serve/serve_check.c
 libmaster_a_SOURCES += %D%/serve/serve_checkpoint.c

@@ -167,6 +167,10 @@ enum {
 #define CALL_ACCESS_check_primaries  BY_WORKER
 #define CALL_ACCESS_drop_replicas    BY_ADMIN_ONLY
 
+/* Calls about background work. */
+#define CALL_ACCESS_leader_work BY_ADMIN_ONLY
+#define CALL_ACCESS_worker_work BY_ADMIN_ONLY
+
 /* Calls to any process.  The web UI makes them too. */
 #define CALL_ACCESS_metrics   BY_GATEWAY
 #define CALL_ACCESS_log_level BY_GATEWAY

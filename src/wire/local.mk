@@ -27,6 +27,7 @@ libwire_a_SOURCES += %D%/quorum_calls.h
 libwire_a_SOURCES += %D%/persist_errors.h
 libwire_a_SOURCES += %D%/users.c %D%/users.h
 libwire_a_SOURCES += %D%/admin.h
+libwire_a_SOURCES += %D%/background.h
 libwire_a_SOURCES += %D%/common.h
 libwire_a_SOURCES += %D%/handshake.h
 libwire_a_SOURCES += %D%/jobs.h

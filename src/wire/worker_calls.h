@@ -501,6 +501,7 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	  DESCRIBE_PRIMARY_REPLY)                                              \
 	C(64, check_primaries, CHECK_PRIMARIES_REQUEST, CHECK_PRIMARIES_REPLY) \
 	C(65, drop_replicas, DROP_REPLICAS_REQUEST, DROP_REPLICAS_REPLY)       \
+	BACKGROUND_WORKER_CALLS(C)                                             \
 	DRAFT_CALLS(C)                                                         \
 	PERSIST_WORKER_CALLS(C)                                                \
 	RETENTION_WORKER_CALLS(C)

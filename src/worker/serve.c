@@ -376,6 +376,7 @@ static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_worker_report] = serve_worker_report,
 	[WORKER_CALL_busiest] = forward_busiest,
 	[WORKER_CALL_scrub] = serve_scrub,
+	[WORKER_CALL_worker_work] = serve_worker_work,
 	[WORKER_CALL_known_set] = forward_known_set,
 	[WORKER_CALL_fsck_store] = serve_fsck_store,
 	[WORKER_CALL_heed] = serve_heed,

@@ -317,19 +317,6 @@ class Node:
         return os.path.join(self.mountpoint, *parts)
 
 
-def wait_cache_metrics(workers):
-    """Waits until the metrics of the workers' caches (space, evictions, tiers)
-    include all that has happened.  A worker updates them with heartbeats."""
-    def heartbeats():
-        name = 'acached_rpc_calls_made_total{call="heartbeat"}'
-        return [w.metrics().get(name, 0) for w in workers]
-
-    before = heartbeats()
-    # The first one may have been prepared before this call.
-    wait_for("two heartbeats of each worker", lambda: all(
-        now >= then + 2 for now, then in zip(heartbeats(), before)))
-
-
 class NamedHost:
     """Runs a node's processes under their own host name."""
 
@@ -499,6 +486,15 @@ class Cluster:
         def count():
             return sum(w["live"] for w in self.workers().values()) == live
         wait_for("%d workers live" % live, count, seconds)
+
+    def wait_idle(self, seconds=2 * PATIENCE_S):
+        """Waits for fills, index writes, block reports, jobs, preloads and
+        replica repairs, and for the metrics that heartbeats update.  It fails
+        with a list of what is still busy.  Older workers are not checked."""
+        p = self.admin("waitIdle", "--timeout", "%ds" % seconds, check=False,
+                       seconds=seconds + 2 * PATIENCE_S)
+        if p.returncode not in (0, 3):
+            raise Failed(p.stderr + p.stdout)
 
     def pids(self):
         return marked(self.mark)

@@ -575,6 +575,7 @@ static void run_queued_repairs(struct timer *t)
 		cost += all->workers->n_live / WORKERS_PER_COST;
 		if (repair_step(list_entry(link, struct repair, link))) {
 			all->running++;
+			all->steps++;
 			cost += STEP_COST;
 		}
 	}

@@ -37,6 +37,7 @@ struct repairs {
 	struct list queue, failed;
 	struct list retrying; /* failed ones that are moving to the queue */
 	unsigned running;
+	uint64_t steps; /* started since the term began */
 	struct timer next, retry;
 	struct timer op_scan;
 	uint64_t op_cursor; /* the last persist operation that it has checked */

@@ -86,6 +86,7 @@ void serve_free(void *role, struct rpc_call *call, const void *req);
 
 void serve_decommission(void *role, struct rpc_call *call, const void *req);
 void serve_replication(void *role, struct rpc_call *call, const void *req);
+void serve_leader_work(void *role, struct rpc_call *call, const void *request);
 void serve_spill_place(void *role, struct rpc_call *call, const void *request);
 void serve_spill_state(void *role, struct rpc_call *call, const void *request);
 void serve_keep(void *role, struct rpc_call *call, const void *req);

@@ -697,6 +697,7 @@ void load_stream_submit(struct load_stream *s, struct file_load *file)
 		list_push_back(&d->streams, &s->link);
 		d->n_streams++;
 	}
+	d->submitted++;
 	d->expects_files = true;
 	file->fetched = 0;
 	file->is_outdated = false;

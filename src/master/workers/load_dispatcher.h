@@ -28,6 +28,8 @@
 #define LOAD_REPLICAS_MAX 16  /* the limit of placement_order() */
 
 struct load_dispatcher {
+	uint64_t submitted; /* files, since the term began */
+
 	/* private */
 	struct workers *workers;
 	struct duplicates *duplicates;

@@ -404,6 +404,20 @@ struct replicator_state replicator_state(const struct replicator *r)
 	return s;
 }
 
+bool replicator_awaits_worker(const struct replicator *r)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	while (holders_matter(r) && (slot = map_next(&r->by_worker, &at))) {
+		const struct worker_walk *w = slot->value;
+
+		if (w->standing == REPLICAS_EXPECTED)
+			return true;
+	}
+	return false;
+}
+
 /* ---- lifecycle ---- */
 
 void replicator_init(struct replicator *r, struct workers *workers,

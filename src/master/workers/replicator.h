@@ -99,3 +99,5 @@ void replicator_retry(struct replicator *r);
 void replicator_rebalance(struct replicator *r, uint64_t rate);
 
 struct replicator_state replicator_state(const struct replicator *r);
+/* Whether repairs are put off because a worker is expected back. */
+bool replicator_awaits_worker(const struct replicator *r);

@@ -41,6 +41,21 @@ static void begin_queued(struct fetcher *fetcher);
 static void retry_queued(struct fetcher *fetcher, uint64_t delay_ms);
 static void on_filled(struct store_req *req, ssize_t result);
 
+/* These bracket the time in which a fetch is neither kept nor ended. */
+static void fetches_hold(struct fetcher *fetcher)
+{
+	fetcher->fetches.started++;
+	fetcher->fetches.unfinished++;
+	env_hold(fetcher->env);
+}
+
+static void fetches_release(struct fetcher *fetcher)
+{
+	assert(fetcher->fetches.unfinished > 0);
+	fetcher->fetches.unfinished--;
+	env_release(fetcher->env);
+}
+
 /* ---- waiters ---- */
 
 struct fetch *fetch_find(const struct file *f, uint64_t at)
@@ -144,7 +159,7 @@ static void fetch_end(struct fetch *fetch, int code, const struct err *err)
 	list_remove(&fetch->link);
 	fetch_wake(fetch, true, code, err);
 	fetch_put(fetch);
-	env_release(fetcher->env);
+	fetches_release(fetcher);
 }
 
 void fetch_forget(struct fetch *fetch)
@@ -210,7 +225,7 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 	loop_timer_start(fetcher->loop, &fetch->forget, KEEP_MS,
 			 on_kept_expired);
 	fetches_trim(fetcher);
-	env_release(fetcher->env);
+	fetches_release(fetcher);
 	fetch_wake(fetch, true, 0, NULL);
 	fetch_put(fetch);
 }
@@ -306,7 +321,7 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	list_init(&fetch->queue);
 	list_init(&fetch->holders.link);
 	list_push_back(&f->fetches, &fetch->link);
-	env_hold(fetcher->env);
+	fetches_hold(fetcher);
 	fetch->state = FETCH_QUEUED;
 	delay_ms = scans_delay_ms(fetcher, &f->rules, fetch->len);
 	if (delay_ms && !fetch->cancelled) {
@@ -622,7 +637,7 @@ static void fetch_fill_again(struct fetch *fetch)
 		list_push_back(&fetch->file->fetches, &fetch->link);
 	}
 	list_push_back(&fetcher->fetches.active, &fetch->queue);
-	env_hold(fetcher->env);
+	fetches_hold(fetcher);
 	fetch->state = FETCH_ARRIVED;
 	fetch->kept_until_ms = 0;
 	fetch_fill(fetch);

@@ -135,6 +135,8 @@ struct fetches {
 	struct list delayed;  /* fetches delayed by scans.h */
 	struct list active;   /* fetches that are neither queued nor kept */
 	struct list kept;     /* in FETCH_KEPT, oldest first */
+	uint64_t started;     /* fetches, and further offers to the store */
+	unsigned unfinished;  /* those that are neither kept nor ended */
 	uint64_t kept_bytes, max_kept;
 	uint64_t filling, max_filling; /* bytes waiting to be written to disk */
 	/* When a write to the store last ended, or the only one began. */

@@ -168,6 +168,8 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.removed = changes.removed;
 	req.blocks = block_lists_next(&master->lists, hb->store, &req.added);
 	mount_report_build(&hb->mounts, hb->env, &req);
+	if (hb->flush == FLUSH_DUE && !hb->env->mount_counts.first_changed)
+		hb->flush = FLUSH_SENT;
 	req.storage_faults = storage_watches_report(hb->o.mounts, faults);
 	activity_counters_read(activity);
 	req.activity = (schema_u64_array){ activity, ACTIVITY_COUNTERS };
@@ -193,6 +195,8 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 	hb->calling = false;
 	if (hb->handover == HANDOVER_SENT)
 		hb->handover = HANDOVER_TOLD;
+	if (hb->flush == FLUSH_SENT)
+		hb->flush = taken ? FLUSH_NONE : FLUSH_DUE;
 	block_report_answered(changes, taken);
 	mount_report_answered(&hb->mounts, hb->env, code ? NULL : r);
 	block_lists_answered(&hb->targets.leader->lists, taken);
@@ -220,8 +224,9 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 		report_targets_send(hb);
 	hb->o.replied(hb->o.owner, r);
 	heartbeat_schedule(hb, block_report_count(changes) || !taken ? 0
-			       : hb->changes_pending ? CHANGE_DELAY_MS
-						     : hb->heartbeat_ms);
+			       : hb->changes_pending || hb->flush
+				       ? CHANGE_DELAY_MS
+				       : hb->heartbeat_ms);
 }
 
 /* ---- registration ---- */
@@ -348,6 +353,12 @@ void heartbeat_hurry(struct heartbeat *hb)
 		return;
 	loop_timer_stop(&hb->next_beat);
 	heartbeat_schedule(hb, 0);
+}
+
+void heartbeat_flush(struct heartbeat *hb)
+{
+	hb->flush = FLUSH_DUE;
+	heartbeat_hurry(hb);
 }
 
 void heartbeat_note_new_leader(struct heartbeat *hb)

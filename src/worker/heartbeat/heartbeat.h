@@ -94,6 +94,9 @@ struct heartbeat {
 	} handover;
 	uint64_t handover_until_ms;
 
+	/* The progress of heartbeat_flush(). */
+	enum { FLUSH_NONE, FLUSH_DUE, FLUSH_SENT } flush;
+
 	struct worker_table known_set;
 	uint64_t homes_version; /* of the cluster's set, as last handled */
 
@@ -127,6 +130,9 @@ void heartbeat_set_addresses(struct heartbeat *hb, char *const *addresses);
 void heartbeat_note_new_leader(struct heartbeat *hb);
 /* Sends the next heartbeat without a delay. */
 void heartbeat_hurry(struct heartbeat *hb);
+/* The same, and `flush` returns to FLUSH_NONE once the leader has the present
+ * statistics. */
+void heartbeat_flush(struct heartbeat *hb);
 /* Saves the set of workers that the master has sent, for the `known_set` call.
  * Returns whether blocks have got new homes; a restart does not count. */
 bool known_set_update(struct heartbeat *hb, const struct workers_reply *reply);

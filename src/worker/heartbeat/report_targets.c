@@ -74,6 +74,21 @@ void report_targets_add_change(struct report_targets *l, uint64_t file,
 			file, what);
 }
 
+bool report_targets_are_behind(const struct report_targets *all)
+{
+	for (const struct list *at = all->all.next; at != &all->all;
+	     at = at->next) {
+		const struct report_target *l =
+			list_entry(at, struct report_target, link);
+
+		if ((l == all->leader || !l->unreachable) &&
+		    (l->changes.full_list_due || l->lists.due.used ||
+		     block_report_count(&l->changes)))
+			return true;
+	}
+	return !all->leader;
+}
+
 /* ---- followers ---- */
 
 static void send_report(struct report_target *l);

@@ -47,3 +47,5 @@ void report_targets_add_change(struct report_targets *l, uint64_t file,
 			       enum store_change what);
 /* Sends a report to each follower for which one is due. */
 void report_targets_send(struct heartbeat *hb);
+/* Whether the leader, or a follower that is reachable, lacks some changes. */
+bool report_targets_are_behind(const struct report_targets *all);

@@ -92,6 +92,7 @@ static void on_send(struct timer *t)
 	if (!loads->env->id || loads->env->stopping)
 		return;
 	r->calling = true;
+	r->calls++;
 	cluster_send(loads->cluster, &r->call,
 		     &(struct cluster_call_options){ .once = true },
 		     RPC_MASTER_METHOD(first_reads), &req, on_sent);

@@ -24,6 +24,7 @@ struct first_reads {
 
 	struct read_report queued[FIRST_READS_MAX];
 	size_t n_queued;
+	uint64_t calls; /* since the start */
 	bool calling;
 	uint64_t next_call_ms;
 	struct timer send;

@@ -8,7 +8,7 @@ import manifest
 import pytest
 import released
 import s3proxy
-from acached import forget_pages, s3_options, wait_cache_metrics, wait_for
+from acached import forget_pages, s3_options, wait_for
 from scoped_tokens import restrict_mountpoints
 
 KIB, MIB = 1 << 10, 1 << 20
@@ -218,7 +218,7 @@ def test_a_full_cache_keeps_what_is_not_copied_yet(cluster, bucket):
     s.snapshot("v1", "--option", "acached.preload=false")
     cat = cluster.fs("cat", *["/v1/" + n for n in names], text=False)
     assert cat.stdout == b"".join(s.contents[n] for n in names)
-    wait_cache_metrics(s.workers)
+    cluster.wait_idle()
     assert s.total("evictions_total") > 50
     assert s.gets() == []
 

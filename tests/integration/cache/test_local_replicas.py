@@ -10,7 +10,7 @@ import data
 import library
 import pytest
 import scoped_tokens
-from acached import wait_cache_metrics, wait_for
+from acached import wait_for
 
 MIB = 1 << 20
 SIZES = [100000] * 60 + [20000] * 10 + [3 * MIB, 9 * MIB + 1]
@@ -234,7 +234,7 @@ def test_the_hit_ratio_of_a_larger_data_set_does_not_fall(two):
     before = two.total(fetched)
     shares = [two.epoch() for _ in range(5)]
     assert two.total(fetched) == before
-    wait_cache_metrics(two.workers)
+    two.cluster.wait_idle()
     assert two.total("acached_evictions_total") == 0
     assert 0.3 < shares[-1] < shares[0] - 0.1, shares
 

@@ -9,7 +9,7 @@ import time
 
 import kernels
 import pytest
-from acached import wait_cache_metrics, wait_for
+from acached import wait_for
 
 KIB, MIB = 1 << 10, 1 << 20
 SIZE = 8 * KIB
@@ -209,7 +209,7 @@ def test_only_what_fits_is_fetched(cluster, bucket):
     p.fetched("set", 16 * MIB)
     p.read(names[100:])
     assert (p.proxy.gets(), p.started()) == (800, 1)
-    wait_cache_metrics(p.workers)
+    cluster.wait_idle()
     assert not p.total("evicted_unread_bytes_total")
 
 

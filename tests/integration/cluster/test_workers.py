@@ -501,7 +501,7 @@ def test_load_asks_the_home_of_each_block(several, bucket, workdir):
     job = s.cluster.fs_json("load", "/s3")
     assert job["state"] == "done" and job["files_done"] == 3
     assert s.proxy.counts()["bytes"]["get"] == sum(sizes.values())
-    acached.wait_cache_metrics(s.workers)
+    s.cluster.wait_idle()
     used = [w.metrics()["acached_cache_used_bytes"] for w in s.workers]
     assert all(u > MIB for u in used), used
     assert sum(used) < sum(sizes.values()) + 2 * MIB

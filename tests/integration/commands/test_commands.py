@@ -490,6 +490,7 @@ WORDS = {
         "restart": ["/none"],
         "stop": ["/none"], "top": ["-n", "1", "-i", "0.1"], "upgrade": [],
         "user": [], "identity": [], "tls": [], "token": [], "key": [],
+        "waitIdle": [],
     },
 }
 

@@ -105,6 +105,7 @@ def test_parts_of_a_large_file(cluster, bucket, workdir):
         for offset, n in ((5 << 20, 4096), ((1 << 20) - 10, 20), (size - 5, 99),
                           (size, 10), (3, 1)):
             assert os.pread(fd, n, offset) == want[offset:offset + n]
+        cluster.wait_idle()
         assert bucket.proxy.counts()["bytes"]["get"] < 1 << 20
         # The kernel extends this read beyond 2 MiB, which starts a stream.
         assert os.pread(fd, 1 << 20, 0) == want[:1 << 20]

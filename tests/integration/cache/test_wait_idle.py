@@ -1,0 +1,128 @@
+"""admin waitIdle.  After it, every check must hold at the first look."""
+
+import json
+import os
+import random
+import shutil
+import signal
+import subprocess
+
+import pytest
+import released
+from acached import wait_for
+
+MIB = 1 << 20
+
+
+def start(cluster, bucket, workers):
+    master = cluster.master_node("--set", "master.http=127.0.0.1:0")
+    nodes = [cluster.worker_node("w%d" % i) for i in range(workers)]
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
+    return master, nodes
+
+
+def not_idle(cluster, what, condition):
+    """Waits until the command's JSON after a timeout meets the condition."""
+    def check():
+        p = cluster.admin("waitIdle", "--json", "--timeout", "1s", check=False)
+        assert p.returncode == 1
+        state = json.loads(p.stdout)
+        return "error" not in state and not state["idle"] and condition(state)
+
+    wait_for(what, check)
+
+
+def test_reads_lead_to_reports_and_then_to_replicas(cluster, bucket):
+    contents = {"f%d" % i: os.urandom(100000) for i in range(8)}
+    for name, body in contents.items():
+        bucket.put(name, body)
+    _, workers = start(cluster, bucket, 3)
+    cluster.fs("setReplication", "--min", "2", "/s3")
+    cat = cluster.fs("cat", *["/s3/" + n for n in contents], text=False)
+    assert cat.stdout == b"".join(contents.values())
+    cluster.wait_idle()
+    used = [w.metrics()["acached_cache_used_bytes"] for w in workers]
+    assert sum(used) > 2 * len(cat.stdout)
+    assert sorted(w["used"] for w in cluster.workers().values()) == sorted(used)
+    assert [len(cluster.fs_json("stat", "/s3/" + n)["holders"])
+            for n in contents] == [2] * len(contents)
+
+    cluster.fs("setReplication", "--min", "0", "/s3")
+    cluster.fs("free", "/s3")
+    cluster.wait_idle()
+    assert sum(w.metrics()["acached_cache_used_bytes"]
+               for w in workers) < sum(used) - 2 * len(cat.stdout)
+
+
+def test_no_preload_follows(cluster, bucket):
+    body = os.urandom(16 * MIB)
+    bucket.put("f", body)
+    master, _ = start(cluster, bucket, 2)
+    fuse = cluster.fuse_node("fuse")
+    bucket.proxy.inject({"fault": "latency", "ms": 20})
+    with open(fuse.at("s3/f"), "rb", 0) as f:
+        for at in random.Random(1).sample(range(0, len(body), MIB // 4), 48):
+            assert os.pread(f.fileno(), 32768, at) == body[at:at + 32768]
+    cluster.wait_idle()
+    metrics = master.metrics("master")
+    assert metrics["acached_preloads_total"] == 1
+    assert metrics["acached_preloads_active"] == 0
+    assert bucket.proxy.counts()["bytes"]["get"] == len(body)
+    assert cluster.fs_json("stat", "/s3/f")["cached"] == "all"
+
+
+def test_busy_and_silent_workers_are_named(cluster, bucket):
+    bucket.put("f", b"x" * MIB)
+    _, (worker,) = start(cluster, bucket, 1)
+    bucket.proxy.inject({"fault": "stall"})
+    with subprocess.Popen(
+            [cluster.program, "fs", "load", "--state", cluster.state, "/s3/f"],
+            env=cluster.env(), stdout=subprocess.DEVNULL) as load:
+        try:
+            wait_for("the fill begins", bucket.proxy.held)
+            not_idle(cluster, "the fill and its job are named", lambda s: (
+                "fills" in s["busy"].get("worker:1", ()) and
+                s["busy"]["master"]["jobs"] == 1))
+            with pytest.raises(AssertionError, match=r"worker:1: fills \(\d"):
+                cluster.wait_idle(3)
+        finally:
+            bucket.proxy.clear()
+    assert load.returncode == 0
+    assert cluster.admin_json("waitIdle") == {
+        "idle": True, "busy": {}, "unreachable": {}, "older": []}
+
+    worker.signal(signal.SIGSTOP)
+    not_idle(cluster, "the silent worker is named",
+             lambda s: list(s["unreachable"]) == ["worker:1"])
+    worker.signal(signal.SIGCONT)
+    cluster.wait_idle()
+
+
+@pytest.mark.parametrize("timeout", ["0", "soon"])
+def test_a_bad_timeout_is_refused(cluster, timeout):
+    assert cluster.admin("waitIdle", "--timeout", timeout,
+                         check=False).returncode == 2
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_older_processes_are_named(cluster, bucket):
+    old, why = released.program("b4a727e6")
+    if not old:
+        pytest.skip(why)
+    master, _ = start(cluster, bucket, 1)
+    new, cluster.program = cluster.program, old
+    cluster.worker_node("old")
+    cluster.program = new
+    p = cluster.admin("waitIdle", check=False)
+    assert (p.returncode, p.stdout) == (
+        3, "worker:2: not checked, because it runs an older release\n")
+
+    cluster.destroy()
+    shutil.rmtree(master.dir)
+    shutil.rmtree(cluster.state)
+    cluster.program = old
+    cluster.master_node()
+    cluster.program = new
+    p = cluster.admin("waitIdle", check=False)
+    assert p.returncode == 1 and "upgrade all masters" in p.stderr
