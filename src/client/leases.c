@@ -38,6 +38,7 @@ enum {
 	RETRY_MS = 1000,      /* after the master has rejected a renewal */
 	LEAVE_MS = 200,       /* timeout of the call that ends the session */
 	CONTENDED_MS = 10000, /* see leases_dir_is_contended() */
+	PROBATION_MS = 30000, /* see leases_on_probation() */
 
 	/* A lease is given back if it has been unused for so long. */
 	IDLE_MS = 6 * 3600 * 1000,
@@ -52,6 +53,8 @@ struct key_state {
 	uint64_t invalidated_ms; /* earlier replies are invalid */
 	uint64_t ttl_until_ms;   /* when the last kernel TTL expires */
 	uint64_t contended_until_ms; /* only for the key of a listing */
+	/* The last new entry with this slot, and the end of its probation. */
+	uint64_t newcomer, probation_until_ms;
 };
 
 struct leases {
@@ -258,6 +261,25 @@ bool leases_dir_is_contended(const struct leases *l, uint64_t dir)
 {
 	return loop_now_ms(l->loop) <
 	       l->keys[lease_slot(lease_listing(dir))].contended_until_ms;
+}
+
+bool leases_on_probation(struct leases *l, uint64_t id)
+{
+	struct key_state *k = &l->keys[lease_slot(id)];
+
+	if (k->newcomer != id) {
+		k->newcomer = id;
+		k->probation_until_ms = loop_now_ms(l->loop) + PROBATION_MS;
+	}
+	return loop_now_ms(l->loop) < k->probation_until_ms;
+}
+
+void leases_waive_probation(struct leases *l, uint64_t id)
+{
+	struct key_state *k = &l->keys[lease_slot(id)];
+
+	k->newcomer = id;
+	k->probation_until_ms = 0;
 }
 
 void leases_invalidate(struct leases *l, uint64_t id)

@@ -121,6 +121,12 @@ bool leases_ttl_may_linger(const struct leases *l, uint64_t key);
  * the directory.  Their next change would have to wait for any TTL that is
  * issued there. */
 bool leases_dir_is_contended(const struct leases *l, uint64_t dir);
+/* For an entry that has just been created or changed.  Like a lock file, it may
+ * soon be removed by another client, which would have to wait for its TTL.
+ * Returns true for a short time from the first call. */
+bool leases_on_probation(struct leases *l, uint64_t id);
+/* For an entry that this session has created or changed itself. */
+void leases_waive_probation(struct leases *l, uint64_t id);
 
 /*
  * Changes made by this session.  The kernel already knows about them, so the

@@ -12,6 +12,8 @@
 /* A descriptor with passthrough can never see what is written later.  A file
  * that was written this recently is likely to be written again. */
 #define YOUNG_NS (10 * TIME_NS_S)
+/* An entry is new for so long after its last change. */
+#define NEW_NS (30 * TIME_NS_S)
 
 void coherence_init(struct coherence *coherence, struct fs_view *view,
 		    bool successor)
@@ -56,11 +58,6 @@ bool coherence_note_change(struct coherence *coherence, uint64_t id)
 }
 
 /* ---- entries and attributes ---- */
-
-static bool is_writable_file(const struct attr *a)
-{
-	return S_ISREG(a->mode) && (a->flags & ATTR_WRITABLE);
-}
 
 static void stat_node(fuse_req_t req, const struct node *n, struct stat *st)
 {
@@ -122,18 +119,37 @@ void coherence_reserve_node(struct coherence *coherence, pid_t thread,
 	retry_expect_writer(&coherence->retries, thread, attr_ino(a));
 }
 
-/* Each commit of another host waits until the kernel has forgotten the file's
- * name.  So where others write, the kernel asks us at each use. */
+/* The clocks of the hosts may differ either way. */
+static bool is_new(const struct attr *a)
+{
+	const uint64_t ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
+
+	return fs_time_ns() + NEW_NS - ctime_ns < 2 * NEW_NS;
+}
+
+/* Another host's commit, rename or removal waits until the kernel has forgotten
+ * the name.  So where one is likely, the kernel asks us at each use.  Many
+ * paths lead through a directory, so a change beside it is no reason. */
+static bool may_cache_name(struct coherence *coherence, uint64_t dir,
+			   const struct attr *a)
+{
+	struct leases *leases = coherence->view->leases;
+
+	if (coherence->env->o.root_squash) /* root_squash.h */
+		return false;
+	if (!(a->flags & ATTR_WRITABLE))
+		return true;
+	return !(is_new(a) && leases_on_probation(leases, a->id)) &&
+	       (S_ISDIR(a->mode) || !leases_dir_is_contended(leases, dir));
+}
+
 void coherence_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
 		     struct lease_stamp stamp, struct fuse_entry_param *e)
 {
 	struct coherence *coherence = coherence_of(req);
 	const struct node *n =
 		S_ISREG(a->mode) ? resolve_node(coherence, a) : NULL;
-	const bool lent =
-		!coherence->env->o.root_squash && /* root_squash.h */
-		(!is_writable_file(a) ||
-		 !leases_dir_is_contended(coherence->view->leases, dir));
+	const bool lent = may_cache_name(coherence, dir, a);
 	uint64_t ms = 0;
 
 	coherence->root_is_new = false;
@@ -177,7 +193,7 @@ void coherence_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 	if (a->id == view_id(coherence->view, node) &&
 	    is_named_node(coherence, node, a->id) && !coherence->root_is_new &&
 	    !moved_dirs_is_overdue(coherence->view, node))
-		ms = is_writable_file(a)
+		ms = a->flags & ATTR_WRITABLE
 			     ? leases_issue_attr_ttl(coherence->view->leases,
 						     a->id, stamp)
 			     : leases_issue_ttl(coherence->view->leases, a->id,

@@ -140,6 +140,8 @@ static void update_entry(struct entry_update *m, uint64_t id)
 {
 	struct known_name k;
 
+	if (m->attr)
+		leases_waive_probation(m->view->leases, id);
 	names_each_of(&m->view->names, id, update_name, m);
 	if (m->attr && (!names_get_id(&m->view->names, id, &k) ||
 			k.stamp.position < m->stamp.position))
@@ -205,11 +207,13 @@ void name_cache_set(struct fs_view *view, uint64_t dir, const char *name,
 		complete.at_ms = stamp.at_ms;
 		names_set_complete(&view->names, dir, complete);
 	}
-	if (a)
+	if (a) {
+		leases_waive_probation(view->leases, a->id);
 		names_put(&view->names, dir, name, strlen(name), a, stamp);
-	else
+	} else {
 		names_put(&view->names, dir, name, strlen(name),
 			  &(struct attr){ 0 }, (struct lease_stamp){ 0 });
+	}
 }
 
 void name_cache_invalidate(struct fs_view *view, uint64_t dir, const char *name)
