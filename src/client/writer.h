@@ -115,7 +115,7 @@ struct writer_op {
 	uint64_t offset, len;
 	void *buf; /* data to write is copied before writer_run() returns */
 
-	/* The next four fields are for WRITER_COMMIT only. */
+	/* The next five fields are for WRITER_COMMIT only. */
 	uint64_t mtime_ns; /* 0: the current time */
 	/* From locks_session().  If these locks are lost, all uncommitted edits
 	 * are lost too. */
@@ -128,6 +128,7 @@ struct writer_op {
 	 * other changes not at all, until the next explicit commit.  A
 	 * background commit may complete without creating a version. */
 	bool background;
+	bool ctime_is_mtime; /* see COMMIT_CTIME_IS_MTIME */
 
 	/* `result` is a byte count, 0, or -ENOSPC, -EDQUOT, -EFBIG, -ETIMEDOUT
 	 * or -EIO.  May be called before writer_run() returns, and may close

@@ -286,6 +286,8 @@ static void save_intent(struct writer *w, const struct draft *d)
 		.flags = flags_of_commit(s, merged,
 					 writer_first_op(w)->background),
 	};
+	if (writer_first_op(w)->ctime_is_mtime)
+		s->intent.flags |= COMMIT_CTIME_IS_MTIME;
 	if (d->s.length)
 		s->intent.place = draft_location_now(d);
 	save(w);

@@ -86,6 +86,8 @@ enum attr_flags {
 	 * and has not been listed since.  The storage may have more entries in
 	 * it. */
 	ATTR_UNCHECKED = 128,
+	/* Its last change was a commit with COMMIT_CTIME_IS_MTIME. */
+	ATTR_CTIME_IS_MTIME = 256,
 	ATTR_GROWING = 1 << 18, /* Its last commit had COMMIT_GROWING. */
 	ATTR_PACED = 1 << 19,   /* Its last commit had COMMIT_PACED. */
 };
@@ -105,6 +107,9 @@ enum commit_flags {
 	 * persisted.  HELD postpones persisting until the next commit. */
 	COMMIT_PACED = 4,
 	COMMIT_HELD = 8,
+	/* Clients are to see `mtime_ns` as the ctime, as the writer has.  This
+	 * is ignored before FORMAT_0_5. */
+	COMMIT_CTIME_IS_MTIME = 16,
 };
 
 /* What a remove call may remove: like unlink(2), rmdir(2) and `rm -r`. */

@@ -26,6 +26,7 @@ static const char *const features_0_4[] = {
 };
 
 static const char *const features_0_5[] = {
+	"one ctime on all hosts for files that were examined while written",
 	NULL,
 };
 

@@ -387,6 +387,7 @@ static void view_links(const struct namespace *ns, uint32_t slot,
 	out->ctime_ns = o->ctime_ns;
 	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
 	out->flags |= growth_flags(ns, primary);
+	out->flags |= o->flags & OWN_CTIME_IS_MTIME ? ATTR_CTIME_IS_MTIME : 0;
 }
 
 static void view_own(const struct namespace *ns, uint32_t slot,
@@ -400,6 +401,7 @@ static void view_own(const struct namespace *ns, uint32_t slot,
 	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
 	out->flags |= o->flags & OWN_ASSUMED ? ATTR_UNCHECKED : 0;
 	out->flags |= growth_flags(ns, slot);
+	out->flags |= o->flags & OWN_CTIME_IS_MTIME ? ATTR_CTIME_IS_MTIME : 0;
 	if (o->dirty)
 		out->staged = staged_view(&dirty_of(ns, slot)->staged);
 	if (o->flags & OWN_LINKED)

@@ -59,12 +59,13 @@ bool coherence_note_change(struct coherence *coherence, uint64_t id)
 
 /* ---- entries and attributes ---- */
 
-static void stat_node(fuse_req_t req, const struct node *n, struct stat *st)
+static void stat_node(fuse_req_t req, struct node *n, struct stat *st)
 {
 	struct coherence *coherence = coherence_of(req);
 	const struct attr a = node_attr(n);
 
 	view_fill_stat(coherence->view, &a, st);
+	n->seen_ctime_ns = n->s.ctime_ns;
 	if (node_is_removed(n))
 		st->st_nlink = 0;
 	pages_before_attrs(coherence, n, fuse_req_ctx(req)->pid);
@@ -147,8 +148,7 @@ void coherence_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
 		     struct lease_stamp stamp, struct fuse_entry_param *e)
 {
 	struct coherence *coherence = coherence_of(req);
-	const struct node *n =
-		S_ISREG(a->mode) ? resolve_node(coherence, a) : NULL;
+	struct node *n = S_ISREG(a->mode) ? resolve_node(coherence, a) : NULL;
 	const bool lent = may_cache_name(coherence, dir, a);
 	uint64_t ms = 0;
 

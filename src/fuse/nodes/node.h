@@ -76,7 +76,7 @@ struct node_state {
 	uint64_t version, version_length;
 
 	/* The attributes that stat(2) shows.  A commit from this mountpoint
-	 * changes only `master_ctime_ns`, not `ctime_ns`. */
+	 * does not change a `ctime_ns` that a program has seen. */
 	uint64_t size, mtime_ns, ctime_ns, master_ctime_ns;
 	uint32_t mode, uid, gid;
 
@@ -102,7 +102,8 @@ struct node {
 	enum node_pages pages;
 
 	struct write_handle
-		*write_handle; /* NULL unless the node is being written */
+		*write_handle;  /* NULL unless the node is being written */
+	uint64_t seen_ctime_ns; /* the last one that a program may have seen */
 	/* An open for writing is expected until this time; 0: none is. */
 	uint64_t writer_expected_until_ms;
 	/* The authors of the uncommitted edits (commit_on_close.h).  A
@@ -152,6 +153,11 @@ static inline bool node_is_removed(const struct node *n)
 static inline bool node_is_dirty(const struct node *n)
 {
 	return n->content == NODE_DIRTY;
+}
+
+static inline bool node_ctime_was_seen(const struct node *n)
+{
+	return n->seen_ctime_ns == n->s.ctime_ns;
 }
 
 static inline bool node_was_emptied(const struct node *n)

@@ -104,6 +104,23 @@ static void set_removed(struct request *r, struct node *n)
 			     (struct lease_stamp){ 0 });
 }
 
+/* The commit may still change the ctime unless a program sees it.  So the
+ * kernel must not answer a stat from this reply. */
+static void setattr_reply(struct request *r, const struct attr *a,
+			  struct lease_stamp stamp)
+{
+	struct node *n = nodes_get(&r->view->nodes, r->node);
+	uint64_t seen_ns;
+
+	if (!n || !node_is_dirty(n)) {
+		coherence_reply_attr(r->req, r->node, a, stamp);
+		return;
+	}
+	seen_ns = n->seen_ctime_ns;
+	coherence_reply_attr(r->req, r->node, a, (struct lease_stamp){ 0 });
+	n->seen_ctime_ns = seen_ns;
+}
+
 /* Omits attributes that do not change, as tar(1) sets them on every file.  The
  * pending commit updates ctime anyway. */
 static void leave_out_same(struct client_set_attr *set, const struct attr *a)
@@ -134,7 +151,7 @@ static void send_to_master(struct request *r, struct client_set_attr *set)
 	if (n && node_is_removed(n))
 		set_removed(r, n);
 	else if (k && !set->given && (k->attr.flags & ATTR_WRITABLE))
-		coherence_reply_attr(r->req, r->node, &k->attr, k->stamp);
+		setattr_reply(r, &k->attr, k->stamp);
 	else
 		change_call(r, client_set_attr(set));
 }
@@ -145,7 +162,7 @@ static void reply_with_result(struct request *r, const struct set_attr_reply *p)
 	struct attr a = p->attr, its;
 
 	if (a.id == request_id(r) && a.mode) {
-		coherence_reply_attr(r->req, r->node, &a, r->stamp);
+		setattr_reply(r, &a, r->stamp);
 	} else if (view_known_node(r->view, r->node, &its)) {
 		a.id = its.id;
 		a.length = its.length;

@@ -89,6 +89,7 @@ struct write_handle_op {
 	int result;          /* of the edit that waits for WRITER_DRAIN */
 	bool skip_page_wait; /* a commit that does not wait for pages */
 	bool may_continue;   /* of an edit, as in writeback.h */
+	bool ctime_seen;     /* before the commit began */
 };
 
 static void settle(struct write_handle *p);
@@ -318,6 +319,24 @@ bool write_handle_set_time(struct fs_writes *writes, struct node *n,
 
 /* ---- commits ---- */
 
+/* All hosts should show one ctime.  But git records it before the close, and
+ * takes the file for modified if it changes.  So if a program has seen the
+ * node's, that stays, and the master is asked to show it too. */
+static void take_ctime(const struct write_handle_op *o, const struct attr *a)
+{
+	const struct write_handle *p = o->write_handle;
+	struct node *n = p->node;
+	const bool seen = p->writes->env->o.async_close ? node_ctime_was_seen(n)
+							: o->ctime_seen;
+
+	n->s.master_ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
+	if (seen || p->edits != o->edits || n->deferred_attrs)
+		return;
+	if (node_ctime_was_seen(n))
+		session_expire_attrs(p->writes->env->device, n->s.id);
+	n->s.ctime_ns = n->s.master_ctime_ns;
+}
+
 static void take_version(struct write_handle_op *o)
 {
 	const struct attr *a = &o->op.committed->attr;
@@ -327,7 +346,7 @@ static void take_version(struct write_handle_op *o)
 	name_cache_apply_commit(writes->view, n->s.version, o->op.committed);
 	late_errors_note_commit(writes, n->s.version, a->id);
 	nodes_move(&writes->view->nodes, n, a->id, a->length);
-	n->s.master_ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
+	take_ctime(o, a);
 	node_set_base(n, NODE_BASE_VERSION);
 	if (o->op.merged)
 		node_pages_event(n, PAGES_CONTENT_REPLACED);
@@ -374,6 +393,11 @@ static void run_commit(struct write_handle_op *o)
 
 	o->op.verb = WRITER_COMMIT;
 	o->op.mtime_ns = p->node->s.mtime_ns;
+	o->ctime_seen = node_ctime_was_seen(p->node);
+	/* A program may yet see it before the file's last commit. */
+	o->op.ctime_is_mtime = (o->ctime_seen || o->op.background ||
+				p->writes->env->o.async_close) &&
+			       p->node->s.ctime_ns == p->node->s.mtime_ns;
 	o->op.lock_session = lock_session(p->writes, p->node->s.ino);
 	o->op.done = on_committed;
 	o->edits = p->committing = p->edits;
@@ -700,6 +724,7 @@ static void resume(struct fs_writes *writes, struct node *n)
 	writer_slots_claim(&writes->write_handles->memory, memory);
 	set_weight(write_handle_new(writes, n, w, memory), writer_length(w));
 	n->s.size = writer_length(w);
+	n->seen_ctime_ns = n->s.ctime_ns;
 	node_set_content(n, writer_is_dirty(w) ? NODE_DIRTY : NODE_CLEAN);
 	if (node_is_dirty(n))
 		writeback_schedule(n->write_handle->writeback);

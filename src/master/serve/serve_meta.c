@@ -78,7 +78,10 @@ struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX])
 		.version = { text.ptr, version_live_len(text.ptr, text.len) },
 		.target = v->target,
 		.ino = v->file_ino == v->file_id ? 0 : v->file_ino,
-		.ctime_ns = v->ctime_ns == v->mtime_ns ? 0 : v->ctime_ns,
+		.ctime_ns = v->ctime_ns == v->mtime_ns ||
+					    (v->flags & ATTR_CTIME_IS_MTIME)
+				    ? 0
+				    : v->ctime_ns,
 		.persistence = v->persistence,
 		.flags = v->flags,
 		.other_names = v->other_names,

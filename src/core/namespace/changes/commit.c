@@ -100,7 +100,10 @@ int commit_apply(struct namespace *ns, const struct commit_record *r,
 	condition_before_commit(ns, slot, r);
 	inode_renew(ns, slot, &c);
 	o->ctime_ns = time_after(ns, o->ctime_ns);
-	o->flags |= OWN_TIME | growth;
+	o->flags = (o->flags & ~OWN_CTIME_IS_MTIME) | OWN_TIME | growth;
+	if ((r->flags & COMMIT_CTIME_IS_MTIME) &&
+	    namespace_has_format(ns, FORMAT_0_5))
+		o->flags |= OWN_CTIME_IS_MTIME;
 	l = backlog_mark_dirty(ns, slot, NEEDS_PUT);
 	l->staged = (struct draft_ref){ 0 };
 	if (r->staged.draft) {

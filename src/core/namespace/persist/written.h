@@ -60,6 +60,9 @@ enum own_flags {
 	/* This new file may hide an object that a refused operation has left
 	 * at its path, so its put is guarded (refusals.h). */
 	OWN_SHADOWS = 512,
+	/* As ATTR_CTIME_IS_MTIME.  `ctime_ns` is still the master's time, by
+	 * which write-back is ordered. */
+	OWN_CTIME_IS_MTIME = 1 << 13,
 	/* It is one of several names of a file (link_table.h). */
 	OWN_LINKED = 1 << 16,
 	/* A hard link is, or once was, below this directory. */

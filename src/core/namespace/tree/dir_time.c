@@ -144,6 +144,7 @@ struct own *entry_changed(struct namespace *ns, uint32_t slot)
 	struct own *o = inode_own(ns, slot);
 
 	o->ctime_ns = time_after(ns, o->ctime_ns);
+	o->flags &= ~OWN_CTIME_IS_MTIME;
 	note_attrs(ns, slot);
 	return o;
 }
