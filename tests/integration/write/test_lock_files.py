@@ -20,8 +20,10 @@ def shared(program):
     os.chmod(top, 0o755)
     cluster = acached.Cluster(top, program)
     try:
-        yield cluster, cluster.start_writable_nodes(
-            "--set", f"fuse.attr-ttl={TTL_S}s")[1]
+        cluster.start_writable_nodes(mountpoints=0)
+        yield cluster, [cluster.fuse_node(name, "-o", "writable", "--set",
+                                          f"fuse.attr-ttl={TTL_S}s")
+                        for name in "ab"]
         cluster.stop()
     finally:
         cluster.remove()
