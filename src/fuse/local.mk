@@ -66,6 +66,7 @@ libfuse_a_SOURCES += %D%/write/commit_on_close.c %D%/write/commit_on_close.h
 libfuse_a_SOURCES += %D%/write/deferred.c %D%/write/deferred.h
 libfuse_a_SOURCES += %D%/write/late_errors.c %D%/write/late_errors.h
 libfuse_a_SOURCES += %D%/write/lock.c %D%/write/lock.h
+libfuse_a_SOURCES += %D%/write/mappings.c %D%/write/mappings.h
 libfuse_a_SOURCES += %D%/write/revalidate.c %D%/write/revalidate.h
 libfuse_a_SOURCES += %D%/write/setattr.c
 libfuse_a_SOURCES += %D%/write/writable.c %D%/write/writable.h

@@ -18,6 +18,7 @@
 #include "fuse/view/moved_dirs.h"
 #include "fuse/view/name_cache.h"
 #include "fuse/write/deferred.h"
+#include "fuse/write/mappings.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 
@@ -50,6 +51,41 @@ void entry_fail(struct request *r, int code)
 	if (code == -EEXIST || code == -ENOENT)
 		invalidate_name(r, request_id(r), r->text);
 	stale_fail_in(r, r->node, code);
+}
+
+static void unmapped_ask(struct request *r)
+{
+	mappings_commit_unmapped(r->modules->writes, request_go_on,
+				 request_hold(r));
+}
+
+static void unmapped_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	r->ops = r->next_ops;
+	r->ops->ask(r);
+}
+
+/* Other errors, such as EEXIST, would seem to be about the name. */
+static void unmapped_fail(struct request *r, int code)
+{
+	fs_reply_error(r->req, r->node, r->next_ops->name,
+		       code == -ENOSPC || code == -EDQUOT || code == -ETIMEDOUT
+			       ? code
+			       : -EIO,
+		       NULL);
+}
+
+void entry_start(struct request *r)
+{
+	static const struct request_ops first = { "commit", unmapped_ask,
+						  unmapped_answer,
+						  unmapped_fail };
+
+	if (r->modules->writes->mapped_nodes.used) {
+		r->next_ops = r->ops;
+		r->ops = &first;
+	}
+	request_start(r);
 }
 
 /* ---- creating ---- */
@@ -114,7 +150,7 @@ static void make(fuse_req_t req, fuse_ino_t parent, const char *name,
 
 	r->kind = mode;
 	r->more = target ? mem_str(target) : NULL;
-	request_start(r);
+	entry_start(r);
 }
 
 static void entries_mknod(fuse_req_t req, fuse_ino_t parent, const char *name,
@@ -199,7 +235,7 @@ static void entries_create(fuse_req_t req, fuse_ino_t parent, const char *name,
 	r->kind = mode | S_IFREG;
 	r->plus = true;
 	r->fi = *fi;
-	request_start(r);
+	entry_start(r);
 }
 
 /* ---- removing ---- */
@@ -242,7 +278,7 @@ static void remove_entry(fuse_req_t req, fuse_ino_t parent, const char *name,
 	struct request *r = change_new(req, &ops, parent, name);
 
 	r->kind = what;
-	request_start(r);
+	entry_start(r);
 }
 
 static void entries_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -509,7 +545,7 @@ static void entries_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 	r = change_new(req, &ops,
 		       new_parent == FUSE_ROOT_ID ? new_parent : parent, name);
 	r->more = m;
-	request_start(r);
+	entry_start(r);
 }
 
 /* ---- fsync of a directory ---- */

@@ -7,6 +7,9 @@
 #include "fuse/write/change.h"
 
 void entries_ops(struct fuse_lowlevel_ops *ops);
+/* Replaces request_start() for a change of a name, which must follow the commit
+ * of unmapped files (write/mappings.h). */
+void entry_start(struct request *r);
 /* Answers a failed change of the name r->text in the request's directory. */
 void entry_fail(struct request *r, int code);
 

@@ -109,5 +109,5 @@ void fs_link(fuse_req_t req, fuse_ino_t ino, fuse_ino_t parent,
 	struct request *r = change_new(req, &ops, parent, name);
 
 	r->offset = ino;
-	request_start(r);
+	entry_start(r);
 }

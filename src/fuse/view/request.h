@@ -47,6 +47,7 @@ struct request {
 	struct lease_stamp stamp;
 
 	/* The rest is for the ops, which use what they need. */
+	const struct request_ops *next_ops;
 	char *text;
 	size_t size;
 	uint64_t offset;

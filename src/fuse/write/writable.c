@@ -24,6 +24,7 @@ int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 	if (workpool_new(&writes->slow, "slow", SLOW_THREADS))
 		return err_set(err, -EAGAIN, "cannot start threads");
 	list_init(&writes->direct_writes);
+	map_init(&writes->mapped_nodes);
 	rv = lock_start(writes);
 	if (!rv)
 		rv = write_handles_init(writes);

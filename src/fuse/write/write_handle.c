@@ -39,6 +39,8 @@ struct saved_authors {
 	uint64_t node;
 	_Atomic uint32_t n; /* 0 while the other fields change */
 	pid_t threads[NODE_AUTHORS];
+	uint32_t
+		mapped; /* It is in `mapped_nodes`; padding in release 0.4.0. */
 };
 
 struct write_handles {
@@ -93,6 +95,16 @@ struct write_handle_op {
 };
 
 static void settle(struct write_handle *p);
+
+/* Records whether the node has uncommitted writes to a mapping. */
+static void set_mapped(const struct write_handle *p, bool mapped)
+{
+	p->writes->write_handles->authors[p->memory].mapped = mapped;
+	if (mapped)
+		map_put(&p->writes->mapped_nodes, p->node->s.id, p->node);
+	else
+		map_remove(&p->writes->mapped_nodes, p->node->s.id);
+}
 
 /* ---- operations ---- */
 
@@ -257,6 +269,8 @@ void write_handle_run(struct fs_writes *writes, fuse_ino_t node,
 	o->unique = work->unique;
 	o->may_continue = work->may_continue;
 	p->mapped |= work->mapped;
+	if (work->mapped)
+		set_mapped(p, true);
 	if (work->verb == WRITER_READ) {
 		o->op.done = on_read;
 		writer_run(p->writer, &o->op);
@@ -382,6 +396,10 @@ static void on_committed(struct writer_op *op, ssize_t result)
 		o->done = NULL;
 	}
 	p->commits--;
+	/* A failure that a retry is unlikely to cure fails names only once. */
+	if (!p->mapped && !p->commits &&
+	    (op->committed || (!op->background && result != -ETIMEDOUT)))
+		set_mapped(p, false);
 	while (!p->commits && (l = list_pop_front(&p->appends)))
 		run_edit(list_entry(l, struct write_handle_op, link));
 	op_end(o, result);
@@ -495,6 +513,16 @@ void write_handle_commit_no_wait(struct fs_writes *writes, fuse_ino_t node,
 	commit_node(writes, node, true, done, arg);
 }
 
+void write_handle_commit_mapped(struct fs_writes *writes, fuse_ino_t node,
+				fs_done_fn done, void *arg)
+{
+	const struct node *n = map_get(&writes->mapped_nodes, node);
+
+	if (n && !write_handle_is_dirty(n->write_handle))
+		set_mapped(n->write_handle, false);
+	commit(n ? n->write_handle : NULL, true, done, arg);
+}
+
 /* ---- authors ---- */
 
 void write_handle_save_authors(const struct node *n)
@@ -569,6 +597,7 @@ static void write_handle_close(struct write_handle *p)
 	struct node *n = p->node;
 
 	if (n) {
+		set_mapped(p, false);
 		late_errors_note_close(p->writes, n->s.version,
 				       !node_is_removed(n) &&
 					       writer_has_edits(p->writer));
@@ -675,6 +704,7 @@ int write_handle_open(struct fs_writes *writes, struct node *n,
 	p = write_handle_new(writes, n, writer_new(writes->env->client, &o),
 			     memory);
 	write_handle_save_authors(n);
+	set_mapped(p, false);
 	if (other)
 		nodes_adopt(&writes->view->nodes, n, a);
 	if (o.anew)
@@ -729,6 +759,9 @@ static void resume(struct fs_writes *writes, struct node *n)
 	if (node_is_dirty(n))
 		writeback_schedule(n->write_handle->writeback);
 	write_handle_load_authors(n);
+	set_mapped(n->write_handle,
+		   node_is_dirty(n) &&
+			   writes->write_handles->authors[memory].mapped);
 	if (n->s.size < n->s.appended_end)
 		n->s.appended = 0;
 	if (writer_version(w) != n->s.version) { /* perhaps a merged one */

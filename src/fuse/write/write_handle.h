@@ -84,6 +84,10 @@ void fs_commit(struct fs_writes *writes, fuse_ino_t node, fs_done_fn done,
 void write_handle_commit_no_wait(struct fs_writes *writes, fuse_ino_t node,
 				 fs_done_fn done, void *arg);
 
+/* The same, but only if the node has uncommitted writes to a mapping. */
+void write_handle_commit_mapped(struct fs_writes *writes, fuse_ino_t node,
+				fs_done_fn done, void *arg);
+
 /* For writeback.h.  `upgraded`: as in struct write_plan. */
 void write_handle_commit_in_background(struct fs_writes *writes,
 				       fuse_ino_t node, bool upgraded);

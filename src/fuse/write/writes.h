@@ -18,6 +18,10 @@ struct fs_writes {
 	struct late_errors *late_errors;
 	struct locks *locks;
 	struct list direct_writes; /* unanswered requests; see write.c */
+	/* The nodes with uncommitted writes to a mapping (mappings.h), and the
+	 * process that last had one of them mapped. */
+	struct map mapped_nodes;
+	pid_t mapper;
 	struct workpool *slow; /* for work that may wait for our own replies */
 };
 
