@@ -344,11 +344,10 @@ static void take_ctime(const struct write_handle_op *o, const struct attr *a)
 							: o->ctime_seen;
 
 	n->s.master_ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
-	if (seen || p->edits != o->edits || n->deferred_attrs)
-		return;
-	if (node_ctime_was_seen(n))
-		session_expire_attrs(p->writes->env->device, n->s.id);
-	n->s.ctime_ns = n->s.master_ctime_ns;
+	/* A stat during the commit may stay cached for its TTL.  Expiring it
+	 * would make the kernel ignore the end that a short READ reports. */
+	if (!seen && p->edits == o->edits && !n->deferred_attrs)
+		n->s.ctime_ns = n->s.master_ctime_ns;
 }
 
 static void take_version(struct write_handle_op *o)
