@@ -175,8 +175,7 @@ uint64_t index_position_locked(const struct dir *d)
 
 bool index_is_written_locked(const struct dir *d, uint64_t position)
 {
-	return d->written >= position || d->index_torn ||
-	       d->service == OUT_OF_SERVICE;
+	return d->written >= position || d->service == OUT_OF_SERVICE;
 }
 
 /* Records for all that is present of `e`. */
@@ -340,7 +339,7 @@ static int write_pending(struct dir *d)
 		mutex_unlock(&s->mutex);
 		rv = file_append(d->index_fd, b.at, b.len);
 		mutex_lock(&s->mutex);
-		d->written += rv ? 0 : b.len;
+		d->written += b.len; /* or lost: nobody may wait for it */
 		d->index_torn |= rv != 0;
 		if (d->pending.at) {
 			buffer_close(&b);

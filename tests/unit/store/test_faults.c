@@ -411,6 +411,17 @@ static void a_block_is_reported_after_its_record(void **state ATTR_UNUSED)
 	assert_int_equal(store_whole_blocks(f.store, 2, &block, 1), 1);
 }
 
+static void reports_still_wait_after_a_lost_record(void **state)
+{
+	fail_from_now(WRITE, 0, ENOSPC);
+	fill(3, 4096);
+	fault.on = false;
+	store_drop(f.store, 3);
+	sim_run(f.loop, 61000);
+	store_take_changes(f.store, count_change, (unsigned[4]){ 0 });
+	a_block_is_reported_after_its_record(state);
+}
+
 TEST_MAIN(FAULT_TEST(a_disk_that_was_full_is_tried_again),
 	  FAULT_TEST(no_space_to_write), FAULT_TEST(no_space_to_create),
 	  FAULT_TEST(no_space_in_the_middle_of_a_write),
@@ -423,4 +434,5 @@ TEST_MAIN(FAULT_TEST(a_disk_that_was_full_is_tried_again),
 	  FAULT_TEST(too_many_files_is_not_the_disks_fault),
 	  FAULT_TEST(granted_files_of_a_failed_disk_can_be_let_go),
 	  FAULT_TEST(a_block_is_reported_after_its_record),
+	  FAULT_TEST(reports_still_wait_after_a_lost_record),
 	  FAULT_TEST(any_failure_anywhere))
