@@ -64,7 +64,7 @@ def pytest_addoption(parser):
     parser.addoption("--lanes", metavar="DIRECTORY",
                      help="share the modules with other runs: see lanes.py")
     parser.addoption("--sanitized", action="store_true",
-                     help="fail on any report of a sanitizer: see sanitizers.py")
+                     help="fail on a sanitizer's report: see sanitizers.py")
 
 
 def pytest_runtestloop(session):

@@ -201,7 +201,7 @@ def changed_since_release():
         release = re.search(r"^PREVIOUS_RELEASE=(\w+)", f.read(), re.M)[1]
     try:
         return [name for argv in (["diff", "--name-only", release, "--"],
-                                  ["ls-files", "--others", "--exclude-standard"])
+                                  ["ls-files", "-o", "--exclude-standard"])
                 for name in subprocess.check_output(
                     ["git", *argv], cwd=TOP, text=True,
                     stderr=subprocess.DEVNULL).splitlines()]
