@@ -64,6 +64,15 @@ static uint64_t sum_cached_blocks(const struct term *t,
 	return 0;
 }
 
+/* 0 stands for the mtime.  Tree walks also take it to mean that the entry was
+ * never renamed, so a commit must not bring it back. */
+static uint64_t shown_ctime(const struct inode_view *v)
+{
+	if (v->ctime_ns == v->mtime_ns)
+		return 0;
+	return v->flags & ATTR_CTIME_IS_MTIME ? v->mtime_ns : v->ctime_ns;
+}
+
 struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX])
 {
 	const schema_bytes text = version_text(v->version, version);
@@ -78,10 +87,7 @@ struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX])
 		.version = { text.ptr, version_live_len(text.ptr, text.len) },
 		.target = v->target,
 		.ino = v->file_ino == v->file_id ? 0 : v->file_ino,
-		.ctime_ns = v->ctime_ns == v->mtime_ns ||
-					    (v->flags & ATTR_CTIME_IS_MTIME)
-				    ? 0
-				    : v->ctime_ns,
+		.ctime_ns = shown_ctime(v),
 		.persistence = v->persistence,
 		.flags = v->flags,
 		.other_names = v->other_names,
