@@ -533,13 +533,13 @@ const struct cli_command cli_admin_commands[] = {
 	  NULL, user_flags, 0, 2, cmd_user },
 	{ "admin", "waitIdle", "", "wait until background work has finished",
 	  "Returns when the leader and all live workers have finished their "
-	  "fills, index writes, block reports, jobs, preloads and replica "
-	  "repairs. Their metrics and statistics are then up to date. After "
-	  "the timeout, it names each process that is busy, with its work, or "
-	  "that does not answer.\n"
+	  "writes to the cache and its index, block reports, jobs, preloads "
+	  "and replica repairs. Their metrics and statistics are then up to "
+	  "date. After the timeout, it names each process that is busy, with "
+	  "its work, or that does not answer.\n"
 	  "It does not wait for mountpoints, for scrubs, or for files to be "
 	  "persisted; use fs persist for that. A replica that was evicted is "
-	  "restored up to a minute later, and counts only from then on.",
+	  "restored up to a minute later; it does not wait for that either.",
 	  "0 if the cluster is idle, 1 after the timeout or on failure, 2 on a "
 	  "usage error, 3 if it is idle except for workers of an older "
 	  "release, which cannot be checked.",
