@@ -1,8 +1,8 @@
 /*
  * Fuzzes the index of a worker's cache directory, behind the checksums
  * (no_checksum.c).  The input is the index file, or the file `recency` beside
- * the index of the seed.  The store must open, unless it is another cluster's,
- * and must be able to read and drop what it lists.
+ * the index of the seed.  The store must open, unless it is another cluster's
+ * or a newer release's, and must be able to read and drop what it lists.
  */
 
 #include <assert.h>
@@ -61,7 +61,7 @@ static bool open_store(void)
 
 	log_set_level(LOG_LEVEL_NONE);
 	rv = store_open(&store, &o, &err);
-	assert(rv == 0 || rv == -EEXIST);
+	assert(rv == 0 || rv == -EEXIST || rv == -EPROTONOSUPPORT);
 	if (rv)
 		sim_free(loop);
 	return rv == 0;
