@@ -475,7 +475,7 @@ static void an_unknown_record_stops_the_master(void **state ATTR_UNUSED)
 	start();
 	assert_true(f.broken);
 	assert_false(f.ready);
-	assert_non_null(strstr(f.err.msg, "type"));
+	assert_non_null(strstr(f.err.msg, "a newer release"));
 	entry_close(&e);
 	free(bytes);
 }
