@@ -416,7 +416,7 @@ static void reports_still_wait_after_a_lost_record(void **state)
 	fail_from_now(WRITE, 0, ENOSPC);
 	fill(3, 4096);
 	fault.on = false;
-	store_drop(f.store, 3);
+	assert_int_equal(fill(1, 4096), -ENOSPC);
 	sim_run(f.loop, 61000);
 	store_take_changes(f.store, count_change, (unsigned[4]){ 0 });
 	a_block_is_reported_after_its_record(state);
