@@ -4,6 +4,9 @@ A supervisor restarts a role that has crashed, and tests expect some commands to
 fail, so neither an exit status nor a log shows every report.  All sanitized
 processes therefore write their reports into one directory, which is checked
 after each test.  A failed assertion counts as a report.
+
+Leaks are left to the unit tests and simulations, because a role exits without
+freeing the objects that it needs for all its life, such as its credential.
 """
 
 import os
@@ -20,7 +23,7 @@ class Plugin:
         self.reports.chmod(0o1777)  # Some roles run as other users.
         # Beside ASan, gcc's UBSan writes only to standard error.  So it aborts,
         # and ASan reports the abort.
-        for name, option in (("ASAN_OPTIONS", "handle_abort=1"),
+        for name, option in (("ASAN_OPTIONS", "handle_abort=1 detect_leaks=0"),
                              ("TSAN_OPTIONS", "handle_abort=1"),
                              ("UBSAN_OPTIONS", "abort_on_error=1")):
             os.environ[name] = "%s %s log_path=%s/report" % (
