@@ -383,7 +383,7 @@ static void count_change(void *counts, uint64_t file,
 /* File 1 is in the index, and the record of file 2 is about to be written. */
 static void only_the_first_file_is_reported(void)
 {
-	unsigned changed[3] = { 0 }, listed[3] = { 0 };
+	unsigned changed[4] = { 0 }, listed[4] = { 0 };
 	uint32_t block;
 
 	store_take_changes(f.store, count_change, changed);
@@ -397,7 +397,7 @@ static void only_the_first_file_is_reported(void)
 
 static void a_block_is_reported_after_its_record(void **state ATTR_UNUSED)
 {
-	unsigned changed[3] = { 0 };
+	unsigned changed[4] = { 0 };
 	uint32_t block;
 
 	store_set_cluster_block_size(f.store, MIB);
