@@ -543,6 +543,10 @@ struct client_operation client_hand_over(const char *master);
  * for and all masters are ready: struct upgrade_reply. */
 struct client_operation client_upgrade(bool finalize);
 
+/* Removes what earlier jobs of `acached run` have left in the namespace
+ * (wire/admin.h).  The reply is empty. */
+struct client_operation client_reset(enum reset_step step);
+
 /* Takes a checkpoint for a backup: struct backup_reply.  Fails with -EACCES
  * without the cluster key. */
 struct client_operation client_backup(void);
@@ -659,6 +663,7 @@ struct client_operation {
 		struct renew_request renew;
 		struct replication_request replication;
 		struct report_request report;
+		struct reset_request reset;
 		struct revoke_request revoke;
 		struct scan_request scan;
 		struct scrub_request scrub;

@@ -208,6 +208,14 @@ struct client_operation client_upgrade(bool finalize)
 	};
 }
 
+struct client_operation client_reset(enum reset_step step)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(reset),
+		.request.reset.step = step,
+	};
+}
+
 struct client_operation client_backup(void)
 {
 	return (struct client_operation){

@@ -19,6 +19,7 @@ libcore_a_SOURCES += %D%/namespace/arena/arena_pool.c %D%/namespace/arena/arena_
 libcore_a_SOURCES += %D%/namespace/changes/commit.c
 libcore_a_SOURCES += %D%/namespace/changes/entries.c
 libcore_a_SOURCES += %D%/namespace/changes/forget_ids.c %D%/namespace/changes/forget_ids.h
+libcore_a_SOURCES += %D%/namespace/changes/reset.c %D%/namespace/changes/reset.h
 libcore_a_SOURCES += %D%/namespace/changes/learn.c
 libcore_a_SOURCES += %D%/namespace/changes/rename.c
 libcore_a_SOURCES += %D%/namespace/changes/spill.c %D%/namespace/changes/spill.h

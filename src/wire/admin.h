@@ -46,6 +46,13 @@
 	F(str_array, records) \
 	F(bool, more)
 
+enum reset_step { RESET_ENTRIES = 1, RESET_TIMES };
+
+/* Prepares the cluster of an earlier `acached run` for the next job
+ * (core/namespace/changes/reset.h).  Other clusters refuse with -EPERM. */
+#define RESET_REQUEST(F) F(u32, step)
+#define RESET_REPLY(F)   F(bool, done)
+
 /* Checks the consistency of the namespace, in a forked process, and of the
  * checkpoints on disk.  `findings` has one message per problem, and `found` is
  * the total number of problems. */

@@ -36,6 +36,7 @@ enum {
 #define CALL_ACCESS_decommission  BY_ADMIN_ONLY
 #define CALL_ACCESS_replication   BY_ADMIN_ONLY
 #define CALL_ACCESS_upgrade       BY_ADMIN_ONLY
+#define CALL_ACCESS_reset         BY_ADMIN_ONLY
 #define CALL_ACCESS_set_user      BY_ADMIN_ONLY
 #define CALL_ACCESS_create_token  BY_ADMIN_ONLY
 #define CALL_ACCESS_subjects      BY_ADMIN_ONLY

@@ -304,6 +304,9 @@ SCHEMA_ARRAY(found)
 #define RECOVER_RECORD(F) \
 	F(u64, made) F(u64, applied) F(u32_array, actions) F(u64_array, ids)
 
+/* As in RESET_REQUEST. */
+#define RESET_RECORD(F) F(u32, step)
+
 /* number, name, fields */
 #define JOURNAL_RECORDS(R)                       \
 	R(1, cluster, CLUSTER_RECORD)            \
@@ -344,7 +347,8 @@ SCHEMA_ARRAY(found)
 	R(38, job_paths, JOB_PATHS_RECORD)       \
 	R(39, finalize, FINALIZE_RECORD)         \
 	R(45, recover, RECOVER_RECORD)           \
-	R(46, finalize_0_5, FINALIZE_RECORD)
+	R(46, finalize_0_5, FINALIZE_RECORD)     \
+	R(50, reset, RESET_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

@@ -12,6 +12,7 @@
 #include "base/path.h"
 #include "base/too_new.h"
 #include "core/namespace/changes/forget_ids.h"
+#include "core/namespace/changes/reset.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/persist/recover.h"
@@ -236,6 +237,30 @@ static int apply_security(struct namespace *ns, const struct journal_record *r,
 	}
 }
 
+/* The records about jobs, workers and sessions. */
+static int apply_activity(struct namespace *ns, const struct journal_record *r,
+			  struct namespace_result *res)
+{
+	const uint64_t time_ms = r->stamp.time_ms;
+
+	switch (r->type) {
+	case JOURNAL_job:
+		return job_apply(ns, &r->job, time_ms, res);
+	case JOURNAL_job_paths:
+		return job_paths_apply(ns, &r->job_paths);
+	case JOURNAL_job_end:
+		return job_end_apply(ns, &r->job_end, time_ms, res);
+	case JOURNAL_worker:
+		return worker_apply(ns, &r->worker, res);
+	case JOURNAL_decommission:
+		return decommission_apply(ns, &r->decommission);
+	case JOURNAL_session:
+		return session_apply(ns, &r->session);
+	default:
+		return -EINVAL;
+	}
+}
+
 static int apply(struct namespace *ns, const struct journal_record *r,
 		 struct namespace_result *res)
 {
@@ -257,17 +282,12 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_forget:
 		return forget_apply(ns, &r->forget, time_ms);
 	case JOURNAL_job:
-		return job_apply(ns, &r->job, time_ms, res);
 	case JOURNAL_job_paths:
-		return job_paths_apply(ns, &r->job_paths);
 	case JOURNAL_job_end:
-		return job_end_apply(ns, &r->job_end, time_ms, res);
 	case JOURNAL_worker:
-		return worker_apply(ns, &r->worker, res);
 	case JOURNAL_decommission:
-		return decommission_apply(ns, &r->decommission);
 	case JOURNAL_session:
-		return session_apply(ns, &r->session);
+		return apply_activity(ns, r, res);
 	case JOURNAL_commit:
 		return commit_apply(ns, &r->commit, res);
 	case JOURNAL_set_xattr:
@@ -299,6 +319,8 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return 0;
 	case JOURNAL_recover:
 		return recover_apply(ns, &r->recover, res);
+	case JOURNAL_reset:
+		return reset_apply(ns, &r->reset);
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:

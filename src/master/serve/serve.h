@@ -112,6 +112,7 @@ void serve_compare(void *role, struct rpc_call *call, const void *req);
 void serve_join(void *role, struct rpc_call *call, const void *req);
 void serve_remove_member(void *role, struct rpc_call *call, const void *req);
 void serve_hand_over(void *role, struct rpc_call *call, const void *req);
+void serve_reset(void *role, struct rpc_call *call, const void *req);
 void serve_upgrade(void *role, struct rpc_call *call, const void *req);
 void serve_keys(void *role, struct rpc_call *call, const void *request);
 

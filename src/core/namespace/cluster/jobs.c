@@ -303,6 +303,12 @@ static void forget_ended(struct namespace *ns)
 	ns->image->n_ended--;
 }
 
+void jobs_forget_ended(struct namespace *ns)
+{
+	while (ns->image->n_ended)
+		forget_ended(ns);
+}
+
 int job_end_apply(struct namespace *ns, const struct job_end_record *r,
 		  uint64_t time_ms, struct namespace_result *res)
 {

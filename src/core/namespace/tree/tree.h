@@ -501,6 +501,7 @@ int unmount_apply(struct namespace *ns, const struct unmount_record *r,
 		  uint64_t time_ms, struct namespace_result *res);
 int job_apply(struct namespace *ns, const struct job_record *r,
 	      uint64_t time_ms, struct namespace_result *res);
+void jobs_forget_ended(struct namespace *ns);
 int job_end_apply(struct namespace *ns, const struct job_end_record *r,
 		  uint64_t time_ms, struct namespace_result *res);
 int decommission_apply(struct namespace *ns,

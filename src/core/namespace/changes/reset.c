@@ -1,0 +1,177 @@
+/* Implements reset.h. */
+
+#include "core/namespace/changes/reset.h"
+
+#include <errno.h>
+
+#include "base/time_ns.h"
+#include "core/namespace/links/link_ops.h"
+#include "core/namespace/persist/written.h"
+#include "core/namespace/policy/rule_tree.h"
+#include "core/namespace/tree/index.h"
+
+typedef bool (*reset_filter_fn)(const struct namespace *ns, uint32_t slot);
+
+/* Returns the first child that passes the filter and follows the name of
+ * `after`, which may be 0 or have just been removed.  Returns 0 at the end. */
+static uint32_t reset_next_child(const struct namespace *ns, uint32_t dir,
+				 uint32_t after, reset_filter_fn filter)
+{
+	const schema_bytes name =
+		after ? inode_name(ns, after) : (schema_bytes){ "", 0 };
+	struct index_place p;
+	uint32_t slot;
+
+	if (index_seek(ns, dir_of(ns, dir), name.ptr, name.len, &p))
+		index_step(&p);
+	while ((slot = index_at(ns, &p)) && !filter(ns, slot))
+		index_step(&p);
+	return slot;
+}
+
+/* Visits the root and the entries that pass the filter, children first. */
+static void reset_walk(struct namespace *ns, reset_filter_fn filter,
+		       void (*visit)(struct namespace *ns, uint32_t slot))
+{
+	uint32_t dir = ROOT_SLOT, slot = 0;
+
+	while (slot != ROOT_SLOT) {
+		slot = reset_next_child(ns, dir, slot, filter);
+		if (slot && is_dir(ns, slot)) {
+			dir = slot;
+			slot = 0;
+			continue;
+		}
+		if (!slot) {
+			slot = dir;
+			dir = inode_at(ns, dir)->parent;
+		}
+		visit(ns, slot);
+	}
+}
+
+/* ---- RESET_ENTRIES ---- */
+
+static int reset_check(const struct namespace *ns)
+{
+	const struct writing *w = writing_of(ns);
+	const struct upgraded *u = &w->upgraded;
+	const struct worker_id *worker;
+
+	if (w->made != w->ended)
+		return -EINPROGRESS;
+	for (unsigned i = 0; i < BACKLOGS; i++)
+		if (w->backlog[i].first)
+			return -EINPROGRESS;
+	if (ns->image->users || u->subjects || u->keys || u->conflicts ||
+	    u->refusals || !tree_has_space(ns, CHANGE_SPACE, 0))
+		return -ENOTEMPTY;
+	for (uint32_t ref = ns->image->workers; ref; ref = worker->next) {
+		worker = at_ref(ns, ref);
+		if (worker->retired)
+			return -ENOTEMPTY;
+	}
+	return 0;
+}
+
+static bool reset_is_modified(const struct namespace *ns, uint32_t slot)
+{
+	return own_of(ns, slot) != NULL;
+}
+
+static void reset_entry(struct namespace *ns, uint32_t slot)
+{
+	const bool is_stored =
+		may_be_stored(ns, slot) && !own_has(ns, slot, OWN_JOURNAL_ONLY);
+	char version[VERSION_MAX];
+	struct content c;
+
+	if (!is_stored && slot != ROOT_SLOT && !tree_leads_to_mount(ns, slot)) {
+		dir_of(ns, inode_at(ns, slot)->parent)->complete_ms = 0;
+		tree_remove(ns, slot);
+		return;
+	}
+	inode_disown(ns, slot);
+	if (!is_dir(ns, slot))
+		return;
+	/* As if it were found just now, by a storage that has no times. */
+	c = inode_content(ns, slot, version);
+	c.mtime_ns = ns->now_ms * (uint64_t)TIME_NS_MS;
+	if (!c.mount)
+		c.mode = MODE_DIR | 0755;
+	inode_set_attrs(ns, slot, &c);
+	dir_of(ns, slot)->flags |= DIR_TIME_OURS;
+}
+
+static int reset_entries(struct namespace *ns)
+{
+	const int rv = reset_check(ns);
+	const struct mount *m;
+
+	if (rv)
+		return rv;
+	if (ns->image->rules) {
+		rule_free_all(ns, rule_table(ns)->top);
+		ns->image->ruled_ms = ns->now_ms;
+	}
+	jobs_forget_ended(ns);
+	for (uint32_t ref = ns->image->mounts; ref; ref = m->next) {
+		m = at_ref(ns, ref);
+		if (links_split(ns, m->root) != m->root)
+			assert(!"a directory keeps its slot");
+	}
+	reset_walk(ns, reset_is_modified, reset_entry);
+	return 0;
+}
+
+/* ---- RESET_TIMES ---- */
+
+static bool reset_is_dir(const struct namespace *ns, uint32_t slot)
+{
+	return is_dir(ns, slot);
+}
+
+/* Repeats what the first listing does to the time (dir_time.c). */
+static void reset_time(struct namespace *ns, uint32_t dir)
+{
+	struct dir *d = dir_of(ns, dir);
+	const struct dir was = *d;
+	uint32_t slot, first;
+	struct index_place p;
+
+	if (!(d->flags & DIR_TIME_OURS))
+		return;
+	d->flags &= (uint8_t)~DIR_TIME_LISTED;
+	if (!was.complete_ms)
+		return;
+	d->complete_ms = 0;
+	d->n_seen = 0;
+	index_seek(ns, d, "", 0, &p);
+	first = index_at(ns, &p);
+	for (; (slot = index_at(ns, &p)); index_step(&p)) {
+		d->n_seen++;
+		if (!is_dir(ns, slot))
+			dir_time_listed(ns, dir, inode_at(ns, slot)->mtime_ns);
+	}
+	d->n_seen = 0;
+	if (!(d->flags & DIR_TIME_LISTED) && first && is_dir(ns, first) &&
+	    (dir_of(ns, first)->flags & DIR_TIME_LISTED))
+		dir_time_listed(ns, dir, dir_time(ns, first));
+	d->complete_ms = was.complete_ms;
+	d->n_seen = was.n_seen;
+}
+
+int reset_apply(struct namespace *ns, const struct reset_record *r)
+{
+	int rv = 0;
+
+	if (r->step == RESET_ENTRIES)
+		rv = reset_entries(ns);
+	else if (r->step == RESET_TIMES)
+		reset_walk(ns, reset_is_dir, reset_time);
+	else
+		rv = -EINVAL;
+	if (!rv)
+		ns->changed_all = true;
+	return rv;
+}

@@ -1,0 +1,45 @@
+/* Serves the `reset` call (core/namespace/changes/reset.h). */
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "master/serve/serve.h"
+
+struct reset_op {
+	struct rpc_call *call;
+	struct journal_req journal;
+};
+
+static void reset_on_applied(struct journal_req *journal,
+			     const struct namespace_result *res)
+{
+	struct reset_op *op = container_of(journal, struct reset_op, journal);
+
+	if (res->code)
+		rpc_fail(op->call, res->code, "cannot reset the namespace: %s",
+			 err_text(res->code));
+	else
+		rpc_reply(op->call, &(struct reset_reply){ true });
+	free(op);
+}
+
+void serve_reset(void *role, struct rpc_call *call, const void *req)
+{
+	struct journal_record r = {
+		.type = JOURNAL_reset,
+		.reset.step = ((const struct reset_request *)req)->step,
+	};
+	struct term *t = role;
+	struct reset_op *op;
+
+	/* Only `acached run` knows the number of workers in advance. */
+	if (!t->o.most_workers) {
+		rpc_fail(call, -EPERM,
+			 "only the cluster of `acached run` can be reset");
+		return;
+	}
+	op = mem_alloc(sizeof(*op));
+	op->call = call;
+	journal_submit(t->o.journal, &r, &op->journal, reset_on_applied);
+}
