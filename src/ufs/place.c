@@ -1,0 +1,55 @@
+/* Implements place.h. */
+#include "ufs/place.h"
+
+#include <fnmatch.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "base/path.h"
+#include "ufs/driver.h"
+
+/* The options that choose a server, and the variables that stand in. */
+static const struct {
+	const struct ufs_ops *driver;
+	const char *option, *variable;
+} choices[] = {
+	{ &ufs_azure, "azure.endpoint", NULL },
+	{ &ufs_azure, "azure.account", "AZURE_STORAGE_ACCOUNT" },
+	{ &ufs_gcs, "gs.endpoint", "STORAGE_EMULATOR_HOST" },
+	{ &ufs_hdfs, "hdfs.endpoint", NULL },
+	{ &ufs_hdfs, "hdfs.conf-dir", "HADOOP_CONF_DIR" },
+	{ &ufs_hub, "hf.endpoint", "HF_ENDPOINT" },
+};
+
+static void place_add(char **place, const char *text)
+{
+	char *old = *place;
+
+	if (!text)
+		return;
+	*place = mem_printf("%s %.*s", old,
+			    (int)path_trimmed(text, strlen(text)), text);
+	free(old);
+}
+
+char *ufs_place(const char *uri, const struct ufs_option *options, unsigned n)
+{
+	const struct ufs_ops *driver = ufs_driver_for(uri);
+	const struct ufs_options o = { options, n,
+				       driver ? driver->aliases : NULL, NULL };
+	char *place;
+
+	if (driver == &ufs_s3)
+		return s3_place(uri, &o);
+	place = mem_str("");
+	for (size_t i = 0; i < ARRAY_SIZE(choices); i++)
+		if (choices[i].driver == driver)
+			place_add(&place, ufs_option_text(&o, choices[i].option,
+							  choices[i].variable));
+	for (unsigned i = 0; i < n; i++)
+		if (fnmatch("@(dfs.namenode.*-address*|fs.defaultFS)",
+			    options[i].key, FNM_EXTMATCH) == 0)
+			place_add(&place, options[i].value);
+	return place;
+}

@@ -1,0 +1,14 @@
+/* Finds the server that a URI leads to, without contacting it. */
+#pragma once
+
+#include "ufs/ufs_option.h"
+
+/*
+ * Returns a text that differs between two servers with the same URI, whether
+ * the options, the environment or a file chooses them.  Credentials do not
+ * count.  The caller frees it.
+ */
+char *ufs_place(const char *uri, const struct ufs_option *options, unsigned n);
+
+/* The S3 driver's part of it. */
+char *s3_place(const char *uri, const struct ufs_options *o);
