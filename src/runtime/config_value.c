@@ -171,7 +171,8 @@ static int size_from(const char *text, struct config_size *size,
 	}
 	if (*unit != '\0') {
 		at = strchr(letters, toupper((unsigned char)*unit));
-		if (!at || unit[1] != '\0')
+		if (!at || (unit[1] != '\0' && strcasecmp(unit + 1, "B") != 0 &&
+			    strcasecmp(unit + 1, "iB") != 0))
 			return -EINVAL;
 		shift = 10 * (unsigned)(at - letters + 1);
 	}

@@ -148,7 +148,7 @@ static void sizes_are_binary(void **state ATTR_UNUSED)
 					   "size in K, M, G, T, or %");
 	refuses_set("worker.capacity=", "expected a size");
 	refuses_set("worker.capacity=-1G", "expected a size");
-	refuses_set("worker.capacity=1GB", "expected a size");
+	refuses_set("worker.capacity=1GBs", "expected a size");
 	refuses_set("worker.capacity=0", "must be greater than zero");
 	refuses_set("worker.capacity=101%", "more than the whole disk");
 	refuses_set("worker.capacity=99999999T", "too large");
