@@ -76,7 +76,8 @@ static void groups_export(void)
 
 	for (int i = 0; i < n; i++)
 		end += sprintf(end, "%u,", groups[i]);
-	setenv(GROUPS_VARIABLE, text, 1);
+	setenv(GROUPS_VARIABLE, text,
+	       0); /* An outer namespace has hidden them. */
 	free(text);
 	free(groups);
 }
@@ -205,12 +206,35 @@ static int private_mount_create(struct fuse_mount *m, const char *refusal,
 	return 0;
 }
 
+static ino_t user_namespace_of(pid_t pid)
+{
+	struct stat st;
+	char path[48];
+
+	snprintf(path, sizeof(path), "/proc/%d/ns/user", (int)pid);
+	return stat(path, &st) ? 0 : st.st_ino;
+}
+
+static int private_mount_follow(struct err *err)
+{
+	const char *text = getenv(PRIVATE_MOUNT_FOLLOW);
+	const pid_t pid = text ? (pid_t)strtol(text, NULL, 10) : 0;
+
+	if (!pid)
+		return 0;
+	if (user_namespace_of(pid) != user_namespace_of(getpid()))
+		groups_export();
+	return private_mount_join(pid, err);
+}
+
 int private_mount_attach(struct fuse_mount *m, struct err *err)
 {
 	struct err refusal = { 0 };
 	int lock, rv = device_check(err);
 	bool in_use, refused;
 
+	if (!rv)
+		rv = private_mount_follow(err);
 	if (rv)
 		return rv;
 	lock = point_lock(m->point);

@@ -14,6 +14,10 @@
 
 #include "launch/fuse_mount.h"
 
+/* If this variable has the ID of a process, private_mount_attach() first enters
+ * its namespaces. */
+#define PRIVATE_MOUNT_FOLLOW "_ACACHED_FOLLOW"
+
 /* Like fuse_mount_prepare() and fuse_mount_attach().  If the mount is refused,
  * or another acached has the directory, this process moves into new namespaces
  * and mounts there.  It must have one thread. */

@@ -20,3 +20,9 @@ struct run_hints {
 int run_hints_write(const char *dir, const struct run_hints *hints) MUST_CHECK;
 /* Leaves *hints as it is if the file cannot be read. */
 void run_hints_read(const char *dir, struct run_hints *hints);
+
+/* A task holds this shared lock as long as processes of its job may run.
+ * Returns a descriptor to close, or -1. */
+int run_job_lock(const char *dir);
+/* Blocks until no task holds that lock. */
+void run_job_await_end(const char *dir);

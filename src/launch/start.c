@@ -20,6 +20,7 @@
 #include "launch/node.h"
 #include "launch/private_mount.h"
 #include "launch/process.h"
+#include "launch/run_hints.h"
 #include "launch/service.h"
 #include "launch/supervisor.h"
 #include "runtime/core_dump.h"
@@ -283,13 +284,16 @@ static void on_warning(void *owner ATTR_UNUSED, const char *what)
 }
 
 /* All commands of a dead owner stop at once, but a mountpoint needs the worker
- * until it has ended, and the worker needs the master. */
+ * until it has ended, and the worker needs the master.  The job's processes
+ * must end first, or they would write into the directory below the mountpoint.
+ */
 static void on_orphaned(void *owner)
 {
 	const struct launch *l = owner;
 	const bool worker = command_has_role(l->c, "worker");
 	struct err err = { 0 };
 
+	run_job_await_end(l->state_dir);
 	if ((worker || command_has_role(l->c, "master")) &&
 	    node_end(l->state_dir, worker ? NODE_MOUNTPOINT : NODE_WORKER,
 		     &err))

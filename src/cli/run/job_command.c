@@ -6,13 +6,14 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/run/processes.h"
+#include "cli/run/storages.h"
 #include "cli/text.h"
 #include "launch/private_mount.h"
 #include "launch/spawn.h"
@@ -27,15 +28,15 @@ struct witness_question {
 	unsigned wait_ms;
 };
 
-static int job_command_refuse(const char *name, int code)
+static int job_command_refuse(const char *name, int code, struct err *err)
 {
-	fprintf(stderr, "acached run: %s: %s\n", TEXT_PATH(name),
+	err_set(err, -code, "%s: %s", TEXT_PATH(name),
 		code == ENOENT && !strchr(name, '/') ? "command not found"
 						     : strerror(code));
 	return code == ENOENT ? RUN_NOT_FOUND : RUN_CANNOT_EXECUTE;
 }
 
-int job_command_check(const struct run_options *o)
+int job_command_check(const struct run_options *o, struct err *err)
 {
 	const char *name = o->command[0];
 	const char *dirs = strchr(name, '/') ? "" : getenv("PATH");
@@ -46,14 +47,14 @@ int job_command_check(const struct run_options *o)
 		char *file =
 			mem_printf("%.*s%s%s", len, dirs, len ? "/" : "", name);
 
-		if (access(file, X_OK) == 0 || run_options_may_cover(o, file))
+		if (access(file, X_OK) == 0 || storages_may_cover(o, file))
 			code = 0;
 		else if (access(file, F_OK) == 0)
 			code = EACCES;
 		free(file);
 		dirs = dirs[len] ? dirs + len + 1 : NULL;
 	}
-	return code ? job_command_refuse(name, code) : 0;
+	return code ? job_command_refuse(name, code, err) : 0;
 }
 
 /* Job control acts on the whole process group, and must suspend the task. */
@@ -78,10 +79,7 @@ static void witness_serve(int fd, char **command)
 	struct witness_question q;
 	sigset_t set;
 
-	prctl(PR_SET_NAME, "signal-witness");
-	memset(program_invocation_name, 0,
-	       (size_t)(command[0] - program_invocation_name));
-	strcpy(program_invocation_name, "signal-witness");
+	processes_rename("signal-witness", command[0]);
 	dup2(fd, STDIN_FILENO);
 	sys_close_range(STDOUT_FILENO, ~0u);
 	while (read(STDIN_FILENO, &q, sizeof(q)) == sizeof(q)) {
@@ -128,26 +126,20 @@ static bool witness_has_seen(const struct witness *w, int number, unsigned ms)
 /* Returns only after a failure, with the exit status. */
 static int job_command_execute(const struct job_command *c,
 			       const struct run_options *o, pid_t fuse_command,
-			       pid_t task)
+			       struct err *err)
 {
-	struct err err = { 0 };
 	char cwd[PATH_MAX];
 
-	if (private_mount_join(fuse_command, &err)) {
-		fprintf(stderr, "acached run: %s\n", err.msg);
+	if (private_mount_join(fuse_command, err))
 		return RUN_FAILED;
-	}
 	/* The working directory may be the one that the mountpoint hides. */
-	if (getcwd(cwd, sizeof(cwd)) && run_options_may_cover(o, cwd) &&
+	if (getcwd(cwd, sizeof(cwd)) && storages_may_cover(o, cwd) &&
 	    chdir(cwd) < 0 && errno != EACCES)
-		return job_command_refuse(cwd, errno);
-	prctl(PR_SET_PDEATHSIG, SIGKILL);
-	if (getppid() != task)
-		return RUN_FAILED;
+		return job_command_refuse(cwd, errno, err);
 	signal(SIGCHLD, c->on_child);
 	sigprocmask(SIG_SETMASK, &c->mask, NULL);
 	execvp(o->command[0], o->command);
-	return job_command_refuse(o->command[0], errno);
+	return job_command_refuse(o->command[0], errno, err);
 }
 
 /* The child exists before the witnesses, so it misses no signal that they see.
@@ -155,19 +147,21 @@ static int job_command_execute(const struct job_command *c,
 int job_command_start(struct job_command *c, const struct run_options *o,
 		      pid_t fuse_command, struct err *err)
 {
-	const pid_t task = getpid();
-	int gate[2];
-	const pid_t pid = pipe2(gate, O_CLOEXEC) < 0 ? -1 : fork();
+	int gate[2], status = RUN_FAILED;
+	const pid_t pid =
+		pipe2(gate, O_CLOEXEC) < 0
+			? -1
+			: job_guard_fork(&c->guard, gate[1], o->command);
 	char none;
 
 	if (pid < 0)
 		return err_set(err, -errno, "cannot start %s: %m",
 			       o->command[0]);
 	if (pid == 0) {
-		close(gate[1]);
-		_exit(read(gate[0], &none, 1) < 0
-			      ? RUN_FAILED
-			      : job_command_execute(c, o, fuse_command, task));
+		if (read(gate[0], &none, 1) == 0)
+			status = job_command_execute(c, o, fuse_command, err);
+		fprintf(stderr, "acached run: %s\n", err->msg);
+		_exit(status);
 	}
 	c->pid = pid;
 	for (size_t i = 0; i < ARRAY_SIZE(c->witnesses); i++)
@@ -186,16 +180,17 @@ void job_command_forward(struct job_command *c, int number)
 	witness_has_seen(&c->witnesses[!outside], number, 0);
 }
 
-int job_command_reap(struct job_command *c)
+int job_command_reap(struct job_command *c, pid_t keeper)
 {
 	int status;
 
-	if (waitpid(c->pid, &status, WNOHANG) <= 0)
+	if (!job_guard_reap(&c->guard, keeper, &status))
 		return -1;
 	c->pid = 0;
 	c->was_interrupted = WIFSIGNALED(status) && WTERMSIG(status) == SIGINT;
 	for (size_t i = 0; i < ARRAY_SIZE(c->witnesses); i++)
 		if (c->witnesses[i].pid > 0 &&
+		    waitpid(c->witnesses[i].pid, NULL, WNOHANG) == 0 &&
 		    kill(c->witnesses[i].pid, SIGKILL) == 0)
 			spawn_wait(c->witnesses[i].pid);
 	return WIFSIGNALED(status) ? 128 + WTERMSIG(status)

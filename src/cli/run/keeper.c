@@ -1,6 +1,11 @@
 /*
  * Takes a node through the phases of a job, in step with the other nodes.
  *
+ * The nodes may form several clusters, one after the other.  Each cluster with
+ * leftovers of an interrupted run gets a *pass* that only persists them.  So
+ * the job itself always gets a cluster in which everything is persisted, and
+ * leftovers that cannot be persisted stay behind in theirs.
+ *
  * A failure skips the rest of the start, but no part of the stop.  The next
  * barrier makes it the failure of all nodes.
  */
@@ -10,9 +15,12 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <unistd.h>
 
+#include "cli/run/meeting_room.h"
 #include "cli/run/run.h"
+#include "cli/run/slurm.h"
 #include "cli/run/writers.h"
 #include "launch/process.h"
 #include "launch/signals.h"
@@ -21,7 +29,13 @@
 #include "runtime/environment.h"
 #include "runtime/syscalls.h"
 
-enum { LISTENER_FD = STDERR_FILENO + 1, ARRIVAL_STEP_MS = 100 };
+enum {
+	LISTENER_FD = STDERR_FILENO + 1,
+	SERVE_STEP_MS = 250,
+	/* After so many failures or passes, a run leaves leftovers alone. */
+	FAILED_PASSES_MAX = 3,
+	PASSES_MAX = 32,
+};
 
 /* Reports the error in k->cli.err if `rv` is one.  Returns whether it is 0. */
 static bool keeper_check(struct keeper *k, int rv)
@@ -33,14 +47,36 @@ static bool keeper_check(struct keeper *k, int rv)
 	return !rv;
 }
 
+/* This node's failure, or NULL.  A task's counts only during the start. */
+static const char *keeper_failure(struct keeper *k)
+{
+	if (!k->failure.code && k->tasks.failure.code &&
+	    k->tasks.last.type == TASK_TEXT) {
+		k->cli.err = k->tasks.failure;
+		keeper_check(k, k->cli.err.code);
+	}
+	return k->failure.code ? k->failure.msg : NULL;
+}
+
 /* Returns whether no node has failed so far. */
 static bool keeper_barrier(struct keeper *k,
 			   int (*barrier)(struct meeting *, const char *,
 					  struct err *))
 {
-	const char *failure = k->failure.code ? k->failure.msg : NULL;
+	const char *failure = keeper_failure(k);
 	const int rv = barrier(k->meeting, failure, &k->cli.err);
 
+	return !failure && keeper_check(k, rv);
+}
+
+/* The same, and gives all nodes the *end that the master's node has found. */
+static bool keeper_share(struct keeper *k, enum meeting_end *end)
+{
+	const char *failure = keeper_failure(k);
+	int value = (int)*end;
+	const int rv = meeting_share(k->meeting, failure, &value, &k->cli.err);
+
+	*end = rv ? MEETING_UNCHANGED : (enum meeting_end)value;
 	return !failure && keeper_check(k, rv);
 }
 
@@ -57,21 +93,22 @@ static void keeper_warn(void *owner, const char *text)
 	cli_warn(&((struct keeper *)owner)->cli, "%s", text);
 }
 
-static int keeper_meet(struct keeper *k)
+static int keeper_meet(struct keeper *k, bool recovers)
 {
 	const struct meeting_options o = {
 		.launcher = k->launcher,
 		.cache_dir = k->o->cache_dir,
-		.storage = k->settings.storage,
+		.use = &k->settings.use,
 		.writable = k->o->writable,
+		.recovers = recovers,
+		.skipped = k->skipped,
 		.owner = k,
 		.cancelled = keeper_is_cancelled,
 		.warn = keeper_warn,
 	};
-	int log, rv = crypto_check(CRYPTO_REQUIRED, &k->cli.err);
+	int log;
+	const int rv = meeting_open(&k->meeting, &o, &k->cli.err);
 
-	if (!rv)
-		rv = meeting_open(&k->meeting, &o, &k->cli.err);
 	if (rv)
 		return rv;
 	k->plan = meeting_plan(k->meeting);
@@ -85,43 +122,169 @@ static int keeper_meet(struct keeper *k)
 	return 0;
 }
 
+static void keeper_init_cli(struct keeper *k)
+{
+	k->cli = (struct cli){ .out = k->tasks.errors,
+			       .errors = k->tasks.errors,
+			       .group = run_usage.group,
+			       .command = &run_usage };
+}
+
+/* Ends a pass that has not run the job.  All workers must have stopped. */
+static void keeper_leave(struct keeper *k, enum meeting_end end)
+{
+	cli_close(&k->cli);
+	keeper_init_cli(k);
+	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));
+	meeting_close(k->meeting, end);
+	memset(k->is_warm, 0, sizeof(k->is_warm));
+	k->has_lost_links = false;
+}
+
+/* ---- a pass for leftovers ---- */
+
+/* A failure to persist leftovers does not fail the job. */
+static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
+{
+	if (rv == -ECANCELED)
+		keeper_check(k, rv);
+	else if (rv)
+		cli_warn(&k->cli,
+			 "the writes of an earlier run cannot be persisted, "
+			 "and this job does not see them: %s. They are kept "
+			 "in %s, and the next run tries again",
+			 k->cli.err.msg, k->plan->state_dir);
+	return rv ? MEETING_UNPERSISTED : MEETING_PERSISTED;
+}
+
+static void keeper_recover(struct keeper *k)
+{
+	enum meeting_end end = MEETING_UNCHANGED;
+	const bool is_master = k->plan->is_master;
+
+	if (is_master) {
+		const int rv = keeper_start_role(k, KEEPER_MASTER);
+
+		end = keeper_judge_leftovers(k,
+					     rv ? rv : keeper_adopt_mounts(k));
+	}
+	if (keeper_share(k, &end) && end == MEETING_PERSISTED) {
+		keeper_check(k, keeper_start_role(k, KEEPER_WORKER));
+		if (keeper_barrier(k, meeting_sync) && is_master)
+			end = keeper_judge_leftovers(
+				k, keeper_persist_leftovers(k));
+		if (keeper_share(k, &end) && end == MEETING_PERSISTED)
+			keeper_await_drafts(k);
+		keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
+		keeper_barrier(k, meeting_drain);
+	}
+	if (end != MEETING_PERSISTED) {
+		end = MEETING_UNCHANGED;
+		k->skipped[k->n_skipped++] = k->plan->cluster;
+	}
+	keeper_leave(k, end);
+}
+
+/* ---- the pass for the job ---- */
+
+/* Returns MEETING_UNCHANGED unless the job needs another cluster. */
+static enum meeting_end keeper_start_master(struct keeper *k)
+{
+	int rv = 0;
+
+	if (!keeper_check(k, keeper_start_role(k, KEEPER_MASTER)))
+		return MEETING_UNCHANGED;
+	if (k->plan->previous.n)
+		rv = keeper_reset(k);
+	if (rv == -EINPROGRESS)
+		return MEETING_UNPERSISTED;
+	if (rv == -ENOTEMPTY || rv == -EBUSY)
+		return MEETING_USELESS;
+	if (keeper_check(k, rv))
+		keeper_check(k, keeper_mount(k));
+	return MEETING_UNCHANGED;
+}
+
 static bool keeper_start(struct keeper *k)
 {
-	if (keeper_check(
-		    k, process_make_dir(k->o->mountpoint, 0777, &k->cli.err)) &&
-	    k->plan->is_master &&
-	    keeper_check(k, keeper_start_role(k, KEEPER_MASTER)))
-		keeper_check(k, keeper_mount(k));
-	if (!keeper_barrier(k, meeting_sync))
-		return false;
+	bool ok = true;
+
 	keeper_check(k, keeper_start_role(k, KEEPER_WORKER));
 	if (!keeper_barrier(k, meeting_sync))
 		return false;
-	if (k->is_warm && keeper_check(k, keeper_persist_leftovers(k)) &&
-	    keeper_check(k, keeper_excuse_losses(k)))
-		keeper_check(k, keeper_revalidate(k));
+	if (k->plan->is_master && keeper_check(k, keeper_revalidate(k)))
+		keeper_check(k, keeper_warn_if_empty(k));
 	if (!keeper_barrier(k, meeting_sync))
 		return false;
-	keeper_check(k, keeper_start_role(k, KEEPER_FUSE));
+	for (unsigned i = 0; ok && i < k->o->n_storages; i++)
+		ok = keeper_check(k,
+				  process_make_dir(k->o->storages[i].mountpoint,
+						   0777, &k->cli.err)) &&
+		     keeper_check(k, keeper_start_role(k, KEEPER_FUSE + i));
 	return keeper_barrier(k, meeting_sync) &&
 	       keeper_check(k, meeting_begin_writes(k->meeting, &k->cli.err));
 }
 
+static void keeper_say_cluster(struct keeper *k)
+{
+	const struct launcher *l = k->launcher;
+	FILE *out = k->cli.errors;
+
+	fprintf(out, "acached: started a cluster of %u node%s", l->nodes,
+		l->nodes == 1 ? "" : "s");
+	if (l->is_step)
+		fprintf(out, " for this Slurm step");
+	else if (l->nodes == 1 && slurm_job_nodes() > 1)
+		fprintf(out, ", although the Slurm job has %u",
+			slurm_job_nodes());
+	fprintf(out, ", with %u task%s on this node\n", l->local_tasks,
+		l->local_tasks == 1 ? "" : "s");
+}
+
+static pid_t keeper_last_mountpoint(const struct keeper *k)
+{
+	return k->roles[KEEPER_FUSE + k->o->n_storages - 1].pid;
+}
+
+static void keeper_watch_roles(struct keeper *k)
+{
+	static const struct task_message kill_job = { .type = TASK_KILL };
+
+	keeper_relay(k);
+	if (k->tasks.last.type == TASK_READY && keeper_has_killed_mountpoint(k))
+		tasks_announce(&k->tasks, &kill_job);
+}
+
 /* Returns when the commands of this node have ended. */
-static void keeper_serve(struct keeper *k, uint64_t arrival_end_ms)
+static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 {
 	struct task_message m = { .type = TASK_READY,
-				  .is_hub_cache = k->settings.is_hub_cache,
-				  .fuse_command = k->roles[KEEPER_FUSE].pid };
+				  .hub_cache = k->settings.hub_cache,
+				  .fuse_command = keeper_last_mountpoint(k) };
+	const uint64_t end_ms = begin_ms + k->launcher->timeout_ms;
 	struct tasks *t = &k->tasks;
+	bool has_said = false;
 
+	if (k->plan->is_master && !k->o->quiet)
+		keeper_say_cluster(k);
 	snprintf(m.text, sizeof(m.text), "%s", k->plan->state_dir);
 	snprintf(m.master, sizeof(m.master), "%s", k->plan->master);
 	snprintf(m.host_name, sizeof(m.host_name), "%s", k->settings.host_name);
 	tasks_announce(t, &m);
-	while (tasks_remain(t) || (t->arrived < t->expected &&
-				   supervisor_now_ms() < arrival_end_ms))
-		tasks_poll(t, -1, t->ended < t->arrived ? -1 : ARRIVAL_STEP_MS);
+	while (tasks_remain(t) ||
+	       (t->arrived < t->expected && supervisor_now_ms() < end_ms)) {
+		tasks_poll(t, -1, SERVE_STEP_MS);
+		keeper_watch_roles(k);
+		if (has_said || t->arrived == t->expected ||
+		    supervisor_now_ms() < begin_ms + ROOM_NOTICE_MS)
+			continue;
+		has_said = true;
+		cli_warn(&k->cli,
+			 "waiting until all %u tasks on this node have started "
+			 "`acached run`; to run it alone, give --size 1",
+			 t->expected);
+	}
+	keeper_relay(k);
 	tasks_stop_listening(t);
 	if (t->arrived < t->expected)
 		cli_warn(&k->cli,
@@ -139,14 +302,17 @@ static bool keeper_finish_writes(struct keeper *k)
 
 	if (k->launcher->nodes == 1)
 		tasks_announce(&k->tasks, &ending);
-	if (k->o->writable)
-		keeper_check(k, writers_await(k->roles[KEEPER_FUSE].pid,
-					      k->o->mountpoint, &k->cli.err));
-	keeper_check(k, keeper_stop_role(k, KEEPER_FUSE));
+	for (unsigned i = 0; i < k->o->n_storages; i++)
+		if (k->o->storages[i].writable)
+			keeper_check(k,
+				     writers_await(keeper_last_mountpoint(k),
+						   k->o->storages[i].mountpoint,
+						   &k->cli.err));
+	keeper_check(k, keeper_stop_mountpoints(k));
 	keeper_barrier(k, meeting_drain);
 	tasks_announce(&k->tasks, &ending);
 	if (k->plan->is_master)
-		rv = keeper_persist(k);
+		rv = keeper_persist(k, k->o->persist_ms);
 	keeper_check(k, rv);
 	why = k->cli.err;
 	if (!meeting_verdict(k->meeting, rv ? why.msg : NULL, &k->cli.err) &&
@@ -159,7 +325,8 @@ static bool keeper_finish_writes(struct keeper *k)
 			 "the storage may lack some writes. The cache is kept "
 			 "in %s; to persist those that it has, remove the "
 			 "cause, and repeat this `acached run` on the same %s "
-			 "with the command `true`",
+			 "with the command `true`. If the job should not write "
+			 "there, give --read-only",
 			 k->plan->state_dir,
 			 k->launcher->nodes > 1 ? "nodes" : "node");
 	return false;
@@ -188,19 +355,19 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 {
 	const bool started = keeper_start(k);
 	const uint64_t start_ms = supervisor_now_ms() - begin_ms;
-	bool persisted = !k->plan->interrupted_ms;
+	bool persisted = false;
 	uint64_t end_ms = 0;
 
 	if (started) {
-		keeper_serve(k, begin_ms + k->launcher->timeout_ms);
+		keeper_serve(k, begin_ms);
 		end_ms = supervisor_now_ms();
 		persisted = keeper_finish_writes(k);
 		if (persisted && k->plan->is_master)
 			keeper_check(k, keeper_check_losses(k));
 		keeper_barrier(k, meeting_drain);
 	}
-	keeper_check(k, keeper_stop_role(k, KEEPER_FUSE));
-	if (started && persisted && k->o->writable)
+	keeper_check(k, keeper_stop_mountpoints(k));
+	if (persisted && k->o->writable)
 		keeper_await_drafts(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
 	keeper_gather_summaries(k);
@@ -213,7 +380,64 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 		fputs(text, k->cli.errors);
 		free(text);
 	}
-	meeting_close(k->meeting, persisted);
+	meeting_close(k->meeting,
+		      persisted ? MEETING_PERSISTED : MEETING_UNCHANGED);
+}
+
+/* Returns false if the job is still to be run, in another cluster. */
+static bool keeper_try_job(struct keeper *k, uint64_t begin_ms)
+{
+	enum meeting_end end = MEETING_UNCHANGED;
+
+	if (k->plan->is_master)
+		end = keeper_start_master(k);
+	if (keeper_share(k, &end) && end == MEETING_UNCHANGED) {
+		keeper_run_job(k, begin_ms);
+		return true;
+	}
+	keeper_leave(k, end);
+	return false;
+}
+
+/* ---- the process ---- */
+
+/* All nodes get the same results, so they make the same passes. */
+static void keeper_make_passes(struct keeper *k, uint64_t begin_ms)
+{
+	for (unsigned pass = 0; !k->failure.code; pass++) {
+		const bool recovers =
+			k->n_skipped < FAILED_PASSES_MAX && pass < PASSES_MAX;
+
+		if (!keeper_check(k, keeper_meet(k, recovers)))
+			return;
+		if (k->plan->interrupted_ms)
+			keeper_recover(k);
+		else if (keeper_try_job(k, begin_ms))
+			return;
+	}
+}
+
+/* Keeps the other nodes from waiting for this one. */
+static void keeper_refuse(struct keeper *k, const char *failure)
+{
+	struct launcher launcher = *k->launcher;
+	const struct meeting_options o = { .launcher = &launcher,
+					   .owner = k,
+					   .cancelled = keeper_is_cancelled };
+
+	launcher.timeout_ms = MIN(launcher.timeout_ms, KEEPER_TELL_MS);
+	meeting_refuse(&o, failure);
+}
+
+/* A task that came after a failed start would start the node again. */
+static void keeper_await_late_tasks(struct keeper *k)
+{
+	const uint64_t end_ms = supervisor_now_ms() +
+				MIN(k->launcher->timeout_ms, KEEPER_TELL_MS);
+
+	while (k->tasks.listener >= 0 && tasks_remain(&k->tasks) &&
+	       supervisor_now_ms() < end_ms)
+		tasks_poll(&k->tasks, -1, SERVE_STEP_MS);
 }
 
 /* Leaves the job's session, signals and descriptors. */
@@ -236,21 +460,33 @@ void keeper_main(const struct run_options *o, const struct launcher *l,
 {
 	const uint64_t begin_ms = supervisor_now_ms();
 	struct task_message result = { .type = TASK_RESULT };
-	struct keeper k = {
-		.o = o,
-		.launcher = l,
-		.cli = { .group = run_usage.group, .command = &run_usage },
-	};
-	int misused;
+	struct keeper k = { .o = o, .launcher = l };
+	struct err err = { 0 };
+	int misused = 0;
 
 	environment_clean();
-	misused = settings_load(&k.settings, o, &k.cli.err);
+	if (!o->launcher.failure)
+		misused = settings_load(&k.settings, o, &err);
 	keeper_detach(listener);
 	tasks_init(&k.tasks, LISTENER_FD, l->local_tasks);
-	k.cli.out = k.cli.errors = k.tasks.errors;
-	if (keeper_check(&k, misused) && keeper_check(&k, keeper_meet(&k)))
-		keeper_run_job(&k, begin_ms);
+	keeper_init_cli(&k);
+	k.cli.err = err;
+	if (o->launcher.failure) {
+		err_set(&k.failure, -EIO, "a task cannot start: %s",
+			o->launcher.failure);
+		keeper_refuse(&k, o->launcher.failure);
+	} else if (keeper_check(&k, misused) &&
+		   keeper_check(&k,
+				crypto_check(CRYPTO_REQUIRED, &k.cli.err))) {
+		settings_identify(&k.settings, o);
+		keeper_make_passes(&k, begin_ms);
+	} else {
+		keeper_refuse(&k, k.failure.msg);
+	}
 	if (k.failure.code)
 		result.status = misused ? CLI_USAGE : RUN_FAILED;
+	if (k.failure.code && k.failure.code != -ECANCELED)
+		snprintf(result.text, sizeof(result.text), "%s", k.failure.msg);
 	tasks_announce(&k.tasks, &result);
+	keeper_await_late_tasks(&k);
 }

@@ -2,12 +2,17 @@
 #pragma once
 
 #include "cli/cli.h"
+#include "cli/run/log_watch.h"
 #include "cli/run/meeting.h"
 #include "cli/run/settings.h"
 #include "cli/run/summary.h"
 #include "cli/run/tasks.h"
 
-enum keeper_role { KEEPER_MASTER, KEEPER_WORKER, KEEPER_FUSE, KEEPER_ROLES };
+/* How long a failed start waits for the other tasks, to tell them. */
+#define KEEPER_TELL_MS 20000
+
+/* Storage `i` has the role KEEPER_FUSE + i. */
+enum { KEEPER_MASTER, KEEPER_WORKER, KEEPER_FUSE };
 
 struct keeper {
 	const struct run_options *o;
@@ -19,16 +24,23 @@ struct keeper {
 	struct keeper_child {
 		pid_t pid; /* 0 unless it has been started */
 		FILE *log; /* for reading */
-	} roles[KEEPER_ROLES];
+	} roles[KEEPER_FUSE + RUN_STORAGES_MAX];
 	struct cli cli;
 	struct summary summary;
 	struct err failure; /* the first one, on any node */
-	bool is_warm;       /* An earlier run has mounted the storage. */
+	struct log_watch log_watch;
+	/* The clusters that this run has given up.  Ends with 0. */
+	uint64_t skipped[8];
+	unsigned n_skipped;
+
+	/* On the master's node, about the present cluster. */
+	uint32_t format;
+	bool is_warm[RUN_STORAGES_MAX]; /* An earlier run has mounted it. */
 	bool has_lost_links;
-	struct run_words old_conflicts; /* paths */
 };
 
-/* Call it in a new child of a task, with signals blocked. */
+/* Call it in a new child of a task, with signals blocked.  With
+ * o->launcher.failure, it only tells the other tasks. */
 void keeper_main(const struct run_options *o, const struct launcher *l,
 		 int listener);
 
@@ -41,25 +53,57 @@ int keeper_check_wanted(struct keeper *k);
 /* Replaces log/NAME.log, and keeps the last one.  Returns a descriptor. */
 int keeper_open_log(struct keeper *k, const char *name);
 /* Returns when the role is ready.  Stop it even after a failure. */
-int keeper_start_role(struct keeper *k, enum keeper_role role);
+int keeper_start_role(struct keeper *k, unsigned role);
 /* Gives the worker a moment to turn persisted drafts into cached files. */
 void keeper_await_drafts(struct keeper *k);
-int keeper_stop_role(struct keeper *k, enum keeper_role role);
+int keeper_stop_role(struct keeper *k, unsigned role);
+int keeper_stop_mountpoints(struct keeper *k);
+/* Shows the roles' new warnings and storage errors. */
+void keeper_relay(struct keeper *k);
+bool keeper_has_killed_mountpoint(const struct keeper *k);
 /* Runs `acached` with these arguments, and with `fd` as its descriptor 3. */
 int keeper_run_command(struct keeper *k, const struct run_words *argv, int fd);
 
+/* ---- keeper_mounts.c, for the master's node before the workers start ---- */
+
+/* Finalizes the cluster of an earlier job, and removes what that job has added,
+ * except for this job's storages.  Returns -EINPROGRESS if it has unpersisted
+ * writes. */
+int keeper_reset(struct keeper *k);
+/* Mounts the storages, or replaces the options of their mounts. */
+int keeper_mount(struct keeper *k);
+/* Prepares the mounts of an interrupted run for persisting.  Fails if writes
+ * might go to another server than the one that they were meant for. */
+int keeper_adopt_mounts(struct keeper *k);
+/* Call this one after keeper_revalidate(). */
+int keeper_warn_if_empty(struct keeper *k);
+
 /* ---- keeper_storage.c, for the master's node ---- */
 
-/* Mounts the storage at /, or replaces the options of that mount. */
-int keeper_mount(struct keeper *k);
-/* Compares the metadata that earlier runs have left with the storage. */
+/* Compares the metadata that earlier runs have left with the storages. */
 int keeper_revalidate(struct keeper *k);
-/* Fails unless the storage has all files afterwards. */
-int keeper_persist(struct keeper *k);
+/* Fails unless the storages have all files afterwards.  Gives up after errors
+ * and no progress for `stall_ms`, unless that is 0. */
+int keeper_persist(struct keeper *k, uint64_t stall_ms);
 /* After that, fails for changes that no later run can persist either: symbolic
  * links, and files that a conflict has renamed. */
 int keeper_check_losses(struct keeper *k);
-/* Makes that check ignore the losses of earlier runs. */
-int keeper_excuse_losses(struct keeper *k);
-/* Persists the writes of an interrupted run, if there was one. */
+
+struct entry_facts {
+	uint64_t id, length;
+};
+
+struct unstored_list {
+	enum unstored_reason reason;
+	struct run_words paths;
+	uint32_t modes[UNSTORED_MAX];
+};
+
+int keeper_stat(struct keeper *k, const char *path, struct entry_facts *out);
+/* Lists the first entries that have l->reason. */
+int keeper_list_unstored(struct keeper *k, struct unstored_list *l);
+
+/* ---- keeper_leftovers.c, for the master's node ---- */
+
+/* Persists the writes of an interrupted run. */
 int keeper_persist_leftovers(struct keeper *k);

@@ -8,17 +8,36 @@
 
 #include "base/mem.h"
 #include "cli/run/keeper.h"
+#include "cli/text.h"
+#include "launch/fuse_mount.h"
+#include "launch/private_mount.h"
 #include "launch/process.h"
 #include "launch/signals.h"
 #include "launch/spawn.h"
 #include "runtime/timeout.h"
 
-#define WARNING        "warning: "
+#define WARNING "warning: "
+/* keeper_warn_if_empty() replaces this warning of `fs mount`. */
+#define EMPTY_WARNING  " is empty: check the prefix"
 #define RELAY_MS       1000
 #define DRAFTS_MS      timeout_scaled(500)
 #define DRAFTS_STEP_MS 20
 
-static const char *const role_names[] = { "master", "worker", "fuse" };
+static const char *role_name(unsigned role)
+{
+	return role == KEEPER_MASTER   ? "master"
+	       : role == KEEPER_WORKER ? "worker"
+				       : "fuse";
+}
+
+/* Further mountpoints log to fuse2.log and so on. */
+static void role_log_name(unsigned role, char name[24])
+{
+	if (role > KEEPER_FUSE)
+		snprintf(name, 24, "fuse%u", role - KEEPER_FUSE + 1);
+	else
+		snprintf(name, 24, "%s", role_name(role));
+}
 
 int keeper_check_wanted(struct keeper *k)
 {
@@ -47,6 +66,18 @@ int keeper_open_log(struct keeper *k, const char *name)
 	return fd;
 }
 
+/* Before and after the job, the keeper's own calls report these errors. */
+static void keeper_relay_log_line(struct keeper *k, const char *line)
+{
+	char *text = k->tasks.last.type == TASK_READY
+			     ? log_watch_line(&k->log_watch, line)
+			     : NULL;
+
+	if (text)
+		cli_warn(&k->cli, "%s", TEXT_PATH(text));
+	free(text);
+}
+
 /* Lines for the user begin with "acached...: ", unlike those of the log.  Shows
  * the new warnings among them, and keeps the last error in k->cli.err. */
 static void child_relay(struct keeper *k, struct keeper_child *c)
@@ -56,26 +87,36 @@ static void child_relay(struct keeper *k, struct keeper_child *c)
 
 	while (c->log && getline(&line, &size, c->log) > 0) {
 		text = strstr(line, ": ");
-		if (strncmp(line, "acached", strlen("acached")) != 0 || !text)
+		if (strncmp(line, "acached", strlen("acached")) != 0 || !text) {
+			keeper_relay_log_line(k, line);
 			continue;
+		}
 		text += strlen(": ");
 		text[strcspn(text, "\n")] = '\0';
-		if (strncmp(text, WARNING, strlen(WARNING)) == 0)
-			cli_warn(&k->cli, "%s", text + strlen(WARNING));
-		else
+		if (strncmp(text, WARNING, strlen(WARNING)) != 0)
 			err_set(&k->cli.err, -EIO, "%s", text);
+		else if (!strstr(text, EMPTY_WARNING))
+			cli_warn(&k->cli, "%s", text + strlen(WARNING));
 	}
 	if (c->log)
 		clearerr(c->log);
 	free(line);
 }
 
+void keeper_relay(struct keeper *k)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(k->roles); i++)
+		child_relay(k, &k->roles[i]);
+}
+
 /* Returns 1 when the child has printed something, and 0 when it has exited. */
 static int child_start(struct keeper *k, struct keeper_child *c,
-		       const char *name, const struct run_words *argv, int fd)
+		       const char *name, const struct run_words *argv,
+		       const char *variable, int fd)
 {
 	struct spawn how = { .program = "/proc/self/exe",
 			     .argv = argv->at,
+			     .variable = variable,
 			     .fds = { fd },
 			     .n_fds = 1,
 			     .err_fd = keeper_open_log(k, name) };
@@ -126,28 +167,38 @@ static int child_wait(struct keeper *k, struct keeper_child *c,
 	return status ? k->cli.err.code : 0;
 }
 
-int keeper_start_role(struct keeper *k, enum keeper_role role)
+int keeper_start_role(struct keeper *k, unsigned role)
 {
 	struct run_words argv = { 0 };
+	char name[24], follow[64];
 	int rv;
 
 	run_words_add(&argv, "acached");
-	run_words_add(&argv, "--role=%s", role_names[role]);
+	run_words_add(&argv, "--role=%s", role_name(role));
 	run_words_add(&argv, "--owned");
 	run_words_add(&argv, "--state=%s", k->plan->state_dir);
 	for (char *const *set = k->plan->sets; *set; set++)
 		run_words_add(&argv, "--set=%s", *set);
 	for (char *const *set = k->settings.sets.at; *set; set++)
 		run_words_add(&argv, "--set=%s", *set);
-	if (role == KEEPER_FUSE) {
-		run_words_add(&argv, "-o%s", k->o->mount_options);
-		run_words_add(&argv, "%s", k->o->mountpoint);
+	if (role >= KEEPER_FUSE) {
+		const struct run_storage *s =
+			&k->o->storages[role - KEEPER_FUSE];
+
+		run_words_add(&argv, "-o%s", s->mount_options);
+		run_words_add(&argv, "%s", s->mountpoint);
+		run_words_add(&argv, "%s", s->path);
 	}
-	rv = child_start(k, &k->roles[role], role_names[role], &argv, -1);
+	/* So the last mountpoint's namespace has all of them. */
+	snprintf(follow, sizeof(follow), PRIVATE_MOUNT_FOLLOW "=%d",
+		 role > KEEPER_FUSE ? (int)k->roles[role - 1].pid : 0);
+	role_log_name(role, name);
+	rv = child_start(k, &k->roles[role], name, &argv,
+			 role > KEEPER_FUSE ? follow : NULL, -1);
 	run_words_close(&argv);
 	if (rv)
 		return rv < 0 ? rv : 0;
-	child_wait(k, &k->roles[role], role_names[role]);
+	child_wait(k, &k->roles[role], name);
 	return -EIO;
 }
 
@@ -182,27 +233,79 @@ void keeper_await_drafts(struct keeper *k)
 	free(address);
 }
 
-int keeper_stop_role(struct keeper *k, enum keeper_role role)
+static bool keeper_has_served(const struct keeper *k)
+{
+	return k->tasks.last.type != TASK_TEXT;
+}
+
+int keeper_stop_role(struct keeper *k, unsigned role)
 {
 	struct keeper_child *c = &k->roles[role];
-	const bool has_served = k->tasks.last.type != TASK_TEXT;
+	char name[24];
 	int rv;
 
 	if (!c->pid)
 		return 0;
-	if (has_served)
+	if (keeper_has_served(k) && role < KEEPER_FUSE)
 		summary_collect(&k->summary, k->plan->state_dir,
-				role_names[role]);
+				role_name(role));
 	k->cli.err = (struct err){ 0 };
 	kill(c->pid, SIGNAL_STOP);
-	rv = child_wait(k, c, role_names[role]);
-	return has_served ? rv : 0;
+	role_log_name(role, name);
+	rv = child_wait(k, c, name);
+	return keeper_has_served(k) ? rv : 0;
+}
+
+static bool child_is_killed(const struct keeper_child *c)
+{
+	siginfo_t info = { 0 };
+
+	return c->pid &&
+	       !waitid(P_PID, (id_t)c->pid, &info,
+		       WEXITED | WNOHANG | WNOWAIT) &&
+	       info.si_pid && info.si_code != CLD_EXITED;
+}
+
+bool keeper_has_killed_mountpoint(const struct keeper *k)
+{
+	for (unsigned i = 0; i < k->o->n_storages; i++)
+		if (child_is_killed(&k->roles[KEEPER_FUSE + i]))
+			return true;
+	return false;
+}
+
+static int keeper_stop_mountpoint(struct keeper *k, unsigned i)
+{
+	struct fuse_mount m = { .point = k->o->storages[i].mountpoint,
+				.nonempty = true,
+				.fd = -1 };
+	const bool is_killed = child_is_killed(&k->roles[KEEPER_FUSE + i]);
+	const int rv = keeper_stop_role(k, KEEPER_FUSE + i);
+	struct err err;
+
+	/* This removes only a dead mountpoint. */
+	if (is_killed && fuse_mount_prepare(&m, &err))
+		cli_warn(&k->cli, "%s", err.msg);
+	return rv;
+}
+
+int keeper_stop_mountpoints(struct keeper *k)
+{
+	struct err first = { 0 };
+
+	if (keeper_has_served(k) && k->roles[KEEPER_FUSE].pid)
+		summary_collect(&k->summary, k->plan->state_dir, "fuse");
+	for (unsigned i = k->o->n_storages; i-- > 0;)
+		if (keeper_stop_mountpoint(k, i) && !first.code)
+			first = k->cli.err;
+	k->cli.err = first;
+	return first.code;
 }
 
 int keeper_run_command(struct keeper *k, const struct run_words *argv, int fd)
 {
 	struct keeper_child c = { 0 };
-	const int rv = child_start(k, &c, "fs", argv, fd);
+	const int rv = child_start(k, &c, "fs", argv, NULL, fd);
 
 	if (!c.pid)
 		return rv;

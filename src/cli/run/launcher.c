@@ -14,12 +14,11 @@
 
 #include "base/mem.h"
 #include "cli/run/meeting_room.h"
+#include "cli/run/slurm.h"
 #include "runtime/secret.h"
 #include "runtime/this_host.h"
 
 #define TASKS_MAX 65536
-/* Higher IDs are those of a batch script, or of the shell of salloc. */
-#define SLURM_STEP_MAX 0xffffffefu
 
 static const char *launcher_variable(const char *name)
 {
@@ -107,16 +106,6 @@ static unsigned launcher_tasks_of(const char *list, unsigned long node)
 	return 0;
 }
 
-/* With `srun --pty`, a user types the command on one node. */
-static bool launcher_in_slurm_step(void)
-{
-	unsigned step;
-
-	return launcher_number(launcher_variable("SLURM_STEP_ID"),
-			       SLURM_STEP_MAX, &step) &&
-	       getenv("SLURM_STEP_NUM_NODES") && !getenv("SLURM_PTY_PORT");
-}
-
 static int launcher_from_slurm(struct launcher *l, struct err *err)
 {
 	char name[256];
@@ -133,6 +122,7 @@ static int launcher_from_slurm(struct launcher *l, struct err *err)
 			       "SLURM_NODEID, SLURM_STEP_NUM_NODES and "
 			       "SLURM_STEP_TASKS_PER_NODE do not describe a "
 			       "step: give --rank, --size and --job");
+	l->is_step = true;
 	if (l->nodes == 1 && l->local_tasks == 1)
 		return 0;
 	l->hosts = getenv("SLURM_STEP_NODELIST");
@@ -194,8 +184,12 @@ static int launcher_from_options(struct launcher *l,
 				 const struct launcher_options *o,
 				 struct err *err)
 {
-	struct room_options ranks = { .job = *l, .member = "rank" };
-	struct room_round round = { .decide = launcher_assign_nodes, .arg = l };
+	struct room_options ranks = {
+		.job = *l, .member = "rank", .owner = o->owner, .warn = o->warn
+	};
+	struct room_round round = { .failure = o->failure,
+				    .decide = launcher_assign_nodes,
+				    .arg = l };
 	struct room *room;
 	char *host;
 	int rv;
@@ -244,5 +238,5 @@ int launcher_detect(struct launcher *out, const struct launcher_options *o,
 	launcher_invent_job(out);
 	if (o->rank || o->size || o->job)
 		return launcher_from_options(out, o, err);
-	return launcher_in_slurm_step() ? launcher_from_slurm(out, err) : 0;
+	return slurm_in_step() ? launcher_from_slurm(out, err) : 0;
 }

@@ -47,6 +47,7 @@ static int meeting_enter(struct meeting *m, unsigned hub, struct err *err)
 		.hub = hub,
 		.owner = m->o.owner,
 		.cancelled = m->o.cancelled,
+		.warn = m->o.warn,
 	};
 
 	if (m->room)
@@ -83,6 +84,17 @@ static bool meeting_parse_offer(const char **text, struct election_offer *o)
 	return true;
 }
 
+/* All nodes must have the same storages, in the same order. */
+static uint64_t meeting_storages(const struct meeting *m)
+{
+	uint64_t sum = 0;
+
+	for (unsigned i = 0; i < m->o.use->n; i++)
+		sum = sum * 31 + m->o.use->storages[i].identity +
+		      m->o.use->storages[i].path;
+	return sum;
+}
+
 /* A run that resumes an interrupted one keeps its number, so that it can be
  * interrupted too.  Otherwise the number grows by a random step, so that copies
  * of a journal have different histories. */
@@ -103,13 +115,13 @@ static void meeting_decide(void *arg, char **texts, unsigned nodes)
 		while (n < max && meeting_parse_offer(&text, &offers[n]))
 			offers[n++].node = node;
 	}
-	won = election_choose(offers, n, m->o.writable);
+	won = election_choose(offers, n, m->o.writable && m->o.recovers);
 	if (!won) {
 		secret_random(&fresh.cluster, sizeof(fresh.cluster));
 		won = &fresh;
 	}
 	secret_random(&step, sizeof(step));
-	snprintf(result, sizeof(result), RESULT_FORMAT, m->slots.storage,
+	snprintf(result, sizeof(result), RESULT_FORMAT, meeting_storages(m),
 		 won->node, won->cluster,
 		 won->unpersisted ? won->run : won->run + step + 1,
 		 won->unpersisted);
@@ -145,14 +157,15 @@ static int meeting_elect(struct meeting *m, struct err *err)
 		   &m->cluster, &m->run, &m->resumes) != 5 ||
 	    m->master_node >= m->o.launcher->nodes)
 		rv = meeting_malformed(&own);
-	else if (storage != m->slots.storage)
-		rv = err_set(&own, -EINVAL,
-			     "its storage differs from that of node 0: give "
-			     "all nodes the same --ufs, or run each alone with "
-			     "--size 1");
+	else if (storage != meeting_storages(m))
+		rv = err_set(
+			&own, -EINVAL,
+			"its storage differs from that of node 0: give "
+			"all nodes the same --ufs, endpoint and name of the "
+			"mountpoint, or run each alone with --size 1");
 	else
 		rv = slots_acquire(&m->slots, m->cluster, &own);
-	if (!rv)
+	if (!rv && !m->resumes)
 		slots_clean(&m->slots);
 	return meeting_sync(m, rv ? own.msg : NULL, err);
 }
@@ -233,7 +246,7 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 	struct election_offer *own = &m->slots.own.offer;
 	const struct run_hints hints = {
 		.workers = m->o.launcher->nodes,
-		.interrupted_ms = m->began ? 0 : m->plan.interrupted_ms,
+		.interrupted_ms = m->plan.interrupted_ms,
 	};
 	const int rv = run_hints_write(m->plan.state_dir, &hints);
 
@@ -241,7 +254,9 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 		return err_set(err, rv, "%s: %s; choose another --cache-dir",
 			       m->plan.state_dir, err_text(rv));
 	own->has_journal = m->plan.is_master;
-	if (!m->resumes || m->began) {
+	if (!m->resumes) {
+		m->slots.own.use = *m->o.use;
+		m->slots.own.is_old = false;
 		own->run = m->run;
 		own->nodes = m->o.launcher->nodes;
 		own->unpersisted = m->began && m->o.writable;
@@ -297,7 +312,9 @@ static int meeting_introduce_master(struct meeting *m, struct err *err)
 	struct err own;
 	int rv = 0;
 
+	m->plan.cluster = m->cluster;
 	m->plan.state_dir = m->slots.own.dir;
+	m->plan.previous = m->slots.own.use;
 	if (m->o.launcher->nodes > 1)
 		rv = m->port_fd = link_bind(&m->bound, &own);
 	if (rv >= 0 && m->plan.is_master)
@@ -330,11 +347,24 @@ int meeting_open(struct meeting **out, const struct meeting_options *o,
 	if (!rv)
 		rv = meeting_introduce_master(m, err);
 	if (rv)
-		meeting_close(m, false);
+		meeting_close(m, MEETING_UNCHANGED);
 	else
 		meeting_fill_plan(m);
 	*out = rv ? NULL : m;
 	return rv;
+}
+
+void meeting_refuse(const struct meeting_options *o, const char *failure)
+{
+	struct meeting *m = mem_alloc(sizeof(*m));
+	struct err err;
+
+	m->o = *o;
+	m->o.warn = NULL;
+	if (!meeting_enter(m, 0, &err) && !meeting_sync(m, failure, &err))
+		assert(!"a round with a failure fails");
+	room_close(m->room);
+	free(m);
 }
 
 const struct meeting_plan *meeting_plan(const struct meeting *m)
@@ -367,6 +397,23 @@ int meeting_verdict(struct meeting *m, const char *failure, struct err *err)
 	return room_round(m->room, &round, err);
 }
 
+int meeting_share(struct meeting *m, const char *failure, int *value,
+		  struct err *err)
+{
+	char text[16];
+	struct room_round round = { .failure = failure,
+				    .patient = true,
+				    .decide = meeting_broadcast,
+				    .arg = text };
+	int rv;
+
+	snprintf(text, sizeof(text), "%d", *value);
+	rv = room_round(m->room, &round, err);
+	if (!rv)
+		*value = (int)strtol(round.answer, NULL, 10);
+	return rv;
+}
+
 int meeting_gather(struct meeting *m, const char *text,
 		   void (*fn)(void *arg, char **texts, unsigned n), void *arg,
 		   struct err *err)
@@ -386,18 +433,26 @@ int meeting_begin_writes(struct meeting *m, struct err *err)
 {
 	struct err own;
 
+	assert(!m->resumes);
 	m->began = true;
 	return meeting_sync(m, meeting_record_run(m, &own) ? own.msg : NULL,
 			    err);
 }
 
-void meeting_close(struct meeting *m, bool persisted)
+void meeting_close(struct meeting *m, enum meeting_end end)
 {
+	struct slot *own;
+
 	if (!m)
 		return;
-	if (persisted && m->began)
-		m->slots.own.offer.unpersisted = false;
-	slots_unlock(&m->slots, m->began);
+	own = &m->slots.own;
+	if (end == MEETING_UNPERSISTED)
+		own->use = m->plan.previous;
+	if (end != MEETING_UNCHANGED)
+		own->offer.unpersisted = end == MEETING_UNPERSISTED;
+	if (end == MEETING_USELESS)
+		slots_discard(&m->slots);
+	slots_unlock(&m->slots, m->began || end != MEETING_UNCHANGED);
 	room_close(m->room);
 	if (m->port_fd >= 0)
 		close(m->port_fd);

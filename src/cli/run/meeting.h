@@ -13,13 +13,27 @@
 
 #include <stdbool.h>
 
-#include "cli/run/launcher.h"
+#include "cli/run/options.h"
+
+/* The storages of a job, as its slots record them.  The numbers are hashes. */
+struct slot_use {
+	uint64_t key;         /* equal for jobs that may share a cache */
+	uint64_t old_key;     /* the same in release 0.4.0; not recorded */
+	uint64_t environment; /* the servers that it gives to further mounts */
+	unsigned n;
+	struct slot_storage {
+		uint64_t identity, uri, path; /* see settings.h */
+		bool writable;
+	} storages[RUN_STORAGES_MAX];
+};
 
 struct meeting_options {
 	const struct launcher *launcher;
 	const char *cache_dir; /* NULL: choose a local disk */
-	const char *storage;   /* equal for runs that may share a cache */
+	const struct slot_use *use;
 	bool writable;
+	bool recovers; /* may choose a cluster that has unpersisted writes */
+	const uint64_t *skipped; /* clusters not to choose; ends with 0 */
 	void *owner;
 	/* Called every 100 ms of a wait, which true ends with -ECANCELED. */
 	bool (*cancelled)(void *owner);
@@ -27,14 +41,18 @@ struct meeting_options {
 };
 
 struct meeting_plan {
+	uint64_t cluster;
 	bool is_master;
+	/* The last job that has used the slot; `n` is 0 for a new one. */
+	struct slot_use previous;
 	const char *state_dir; /* locked, and has cluster.key */
 	const char *master;    /* the address for commands on this node */
 	/* KEY=VALUE for --set of every role, ahead of the user's.  Ends with
 	 * NULL. */
 	char *sets[12];
 	/* If not 0, the cluster may have unpersisted writes of an earlier run,
-	 * which ended at this time since 1970. */
+	 * which ended at this time since 1970.  It then serves only to persist
+	 * them, and no job may begin. */
 	uint64_t interrupted_ms;
 };
 
@@ -43,6 +61,8 @@ struct meeting;
 /* A failure on one node fails it on all.  Sets *out to NULL then. */
 int meeting_open(struct meeting **out, const struct meeting_options *o,
 		 struct err *err) MUST_CHECK;
+/* Instead, makes that call fail on the other nodes, if they arrive in time. */
+void meeting_refuse(const struct meeting_options *o, const char *failure);
 const struct meeting_plan *meeting_plan(const struct meeting *m);
 
 /* A barrier of the start.  `failure` is this node's, or NULL.  Fails as soon as
@@ -56,6 +76,9 @@ int meeting_drain(struct meeting *m, const char *failure,
 /* Like meeting_drain(), but only the master's node can make it fail. */
 int meeting_verdict(struct meeting *m, const char *failure,
 		    struct err *err) MUST_CHECK;
+/* Like meeting_drain().  Gives all nodes the *value of the master's node. */
+int meeting_share(struct meeting *m, const char *failure, int *value,
+		  struct err *err) MUST_CHECK;
 /* Like meeting_drain().  On the master's node, `fn` gets each node's `text`;
  * its own and those of dead nodes are empty. */
 int meeting_gather(struct meeting *m, const char *text,
@@ -63,8 +86,16 @@ int meeting_gather(struct meeting *m, const char *text,
 		   struct err *err) MUST_CHECK;
 
 /* The last barrier before the command starts.  From then on the state directory
- * of a writable run is kept until a run closes it with `persisted`. */
+ * of a writable run is kept until a run closes it as MEETING_PERSISTED. */
 int meeting_begin_writes(struct meeting *m, struct err *err) MUST_CHECK;
-/* Call this after the roles have ended.  `persisted`: the whole cluster is
- * known to have nothing left to persist.  `m` may be NULL. */
-void meeting_close(struct meeting *m, bool persisted);
+
+/* What a run has found out about its cluster. */
+enum meeting_end {
+	MEETING_UNCHANGED,
+	MEETING_PERSISTED,   /* Nothing is left to persist. */
+	MEETING_UNPERSISTED, /* The last job has left writes after all. */
+	MEETING_USELESS,     /* It has no writes, and no job can use it. */
+};
+
+/* Call this after the roles have ended.  `m` may be NULL. */
+void meeting_close(struct meeting *m, enum meeting_end end);

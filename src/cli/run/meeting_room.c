@@ -48,6 +48,7 @@ struct room_peer {
 struct room {
 	struct room_options o;
 	unsigned self, size, round;
+	uint64_t notice_ms; /* when to say that it waits; 0: never */
 	char *dir, *name;
 	uint8_t key[SECRET_KEY_LEN];
 	char *hub_ip;
@@ -108,10 +109,24 @@ static void room_receive(struct room *r, unsigned from)
 		room_fail(r, from, line + 1);
 }
 
+static void room_say_waiting(struct room *r)
+{
+	char *text = mem_printf(
+		"waiting up to %" PRIu64 " s until all %u %ss of this job have "
+		"started `acached run`; to run it alone, give --size 1",
+		r->o.job.timeout_ms / 1000, r->size, r->o.member);
+
+	r->notice_ms = 0;
+	r->o.warn(r->o.owner, text);
+	free(text);
+}
+
 /* Returns false if the wait was cancelled. */
 static bool room_poll(struct room *r, struct pollfd *fds, size_t n)
 {
 	poll(fds, n, POLL_MS);
+	if (!r->round && r->notice_ms && supervisor_now_ms() >= r->notice_ms)
+		room_say_waiting(r);
 	if (!r->o.cancelled || !r->o.cancelled(r->o.owner))
 		return true;
 	err_set(&r->failure, -ECANCELED,
@@ -446,6 +461,7 @@ int room_open(struct room **out, const struct room_options *o, struct err *err)
 	r->o = *o;
 	r->self = o->job.node;
 	r->size = o->job.nodes;
+	r->notice_ms = o->warn ? supervisor_now_ms() + ROOM_NOTICE_MS : 0;
 	r->peers = mem_array(r->size, sizeof(*r->peers));
 	r->texts = mem_array(r->size, sizeof(*r->texts));
 	for (unsigned i = 0; i < r->size; i++) {

@@ -14,6 +14,9 @@
 
 #include "cli/run/launcher.h"
 
+/* After this long, a task says that it is waiting for others. */
+#define ROOM_NOTICE_MS 5000
+
 struct room_options {
 	/* Its `node` and `nodes` are this member and the number of members. */
 	struct launcher job;
@@ -21,6 +24,7 @@ struct room_options {
 	unsigned hub;
 	void *owner;
 	bool (*cancelled)(void *owner); /* may be NULL; true leaves the room */
+	void (*warn)(void *owner, const char *text); /* may be NULL */
 };
 
 /* One barrier: each member sends a text to the hub, and gets one back. */

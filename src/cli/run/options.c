@@ -3,27 +3,26 @@
 
 #include <errno.h>
 #include <getopt.h>
-#include <limits.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 
 #include "base/mem.h"
-#include "base/option.h"
-#include "base/path.h"
 #include "cli/commands.h"
 #include "cli/run/run.h"
 #include "cli/text.h"
-#include "launch/fuse_mount.h"
 
-#define FILE_SCHEME "file://"
+#define MISSING_UFS                                                \
+	"put --ufs before each storage, as in `acached run --ufs " \
+	"s3://BUCKET/PREFIX ./data -- COMMAND`"
 
 enum {
 	OPT_UFS = 500,
 	OPT_OPTION,
 	OPT_OPTION_FILE,
+	OPT_READ_ONLY,
 	OPT_CACHE_DIR,
+	OPT_CACHE_SIZE,
 	OPT_PERSIST_TIMEOUT,
 	OPT_RANK,
 	OPT_SIZE,
@@ -35,15 +34,20 @@ enum {
 
 static const struct cli_flag flags[] = {
 	{ OPT_UFS, "ufs", "URI",
-	  "the storage, such as s3://BUCKET/PREFIX, or a directory" },
+	  "the storage, such as s3://BUCKET/PREFIX, or a directory; "
+	  "repeat it for further storages" },
 	{ OPT_OPTION, "option", "KEY=VALUE", "an option for the storage" },
 	{ OPT_OPTION_FILE, "option-file", "FILE",
 	  "read options for the storage from FILE, one per line" },
 	{ 'o', NULL, "WORD[,WORD...]",
 	  "options for the mountpoint, as in acached(1); it is writable "
 	  "unless you give ro or dataset" },
+	{ OPT_READ_ONLY, "read-only", NULL, "the same as -o ro" },
 	{ OPT_CACHE_DIR, "cache-dir", "DIR",
 	  "keep the cache below DIR (default: choose a local disk)" },
+	{ OPT_CACHE_SIZE, "cache-size", "SIZE",
+	  "the most that the cache takes on each node, such as 200GB or 80% "
+	  "(default: half of the disk)" },
 	{ OPT_SET, "set", "KEY=VALUE", "set a key of acached.conf(5)" },
 	{ OPT_CONFIG, "config", "FILE", "read configuration keys from FILE" },
 	{ OPT_PERSIST_TIMEOUT, "persist-timeout", "TIME",
@@ -64,25 +68,44 @@ static const struct cli_flag flags[] = {
 	  "how long a task whose command has failed waits for the other "
 	  "commands; once it returns, the launcher may kill its node's acached "
 	  "(default: 10s, but at least until 5m after a signal)" },
-	{ 'q', "quiet", NULL, "print no summary" },
-	{ OPT_HELP, "help", NULL, "show the help" },
+	{ 'q', "quiet", NULL, "print only warnings and errors" },
+	{ 'h', "help", NULL, "show the help" },
 	{ 0 },
+};
+
+/* All but the last were unambiguous abbreviations in release 0.4.0. */
+static const struct option other_names[] = {
+	{ "ca", required_argument, NULL, OPT_CACHE_DIR },
+	{ "cac", required_argument, NULL, OPT_CACHE_DIR },
+	{ "cach", required_argument, NULL, OPT_CACHE_DIR },
+	{ "cache", required_argument, NULL, OPT_CACHE_DIR },
+	{ "cache-", required_argument, NULL, OPT_CACHE_DIR },
+	{ "r", required_argument, NULL, OPT_RANK },
+	{ "readonly", no_argument, NULL, OPT_READ_ONLY },
 };
 
 const struct cli_command run_usage = {
 	.group = "run",
 	.name = "",
-	.synopsis = "--ufs URI MOUNTPOINT -- COMMAND [ARGUMENT...]",
+	.synopsis = "--ufs URI MOUNTPOINT [--ufs URI MOUNTPOINT]... -- COMMAND "
+		    "[ARGUMENT...]",
 	.summary = "run a command with a storage mounted and cached",
 	.details =
 		"Starts acached, shows the storage at MOUNTPOINT, and runs "
 		"COMMAND. Then it persists all writes, including must_cache "
 		"files, stops, and prints a summary on standard error. "
 		"MOUNTPOINT is created if it is missing.\n"
+		"With several storages, each --ufs is followed by its own "
+		"MOUNTPOINT, -o, --read-only, --option and --option-file. They "
+		"share one cluster and one cache. `acached fs` sees a single "
+		"storage at /, and each of several at /NAME, where NAME is the "
+		"last name of its MOUNTPOINT.\n"
 		"The cache stays on the local disk. The next run on the same "
 		"storage compares the cached names with the storage, and then "
-		"starts warm. It also persists writes that a failed or killed "
-		"run has left.\n"
+		"starts warm. It sees no mount, policy or attribute that only "
+		"the earlier job had. It first persists the writes that a "
+		"failed or killed run has left; if it cannot, it keeps them, "
+		"warns, and goes on without them.\n"
 		"Under srun, or with --rank, --size and --job, the nodes form "
 		"one cluster, and the tasks on a node share one acached. "
 		"Signals reach COMMAND, and do not stop acached.\n"
@@ -126,110 +149,15 @@ void run_words_close(struct run_words *w)
 	w->at = NULL;
 }
 
-/* ---- paths ---- */
-
-static bool is_within(const char *path, const char *dir)
+void run_storage_add_words(struct run_storage *s, const char *words)
 {
-	const size_t n = strlen(dir);
+	char *all = mem_printf("%s%s,", s->mount_options, words);
 
-	return strncmp(path, dir, n) == 0 &&
-	       (n == 1 || !path[n] || path[n] == '/');
+	free(s->mount_options);
+	s->mount_options = all;
 }
 
-/* Like realpath(), but the last names may be missing. */
-static char *resolve_missing(const char *path)
-{
-	char *all = mem_printf("%s/%s", *path == '/' ? "/" : ".", path);
-	char *known = mem_str(all), *real, *slash, *out = NULL;
-	struct stat st;
-
-	while (lstat(known, &st) < 0 && (slash = strrchr(known, '/')))
-		*slash = '\0';
-	real = realpath(known, NULL);
-	if (real)
-		out = mem_printf("%s%s", real[1] ? real : "",
-				 all + strlen(known));
-	free(real);
-	free(known);
-	free(all);
-	return out;
-}
-
-bool run_options_may_cover(const struct run_options *o, const char *path)
-{
-	char *real = resolve_missing(path);
-	const bool may = !real || is_within(real, o->mountpoint);
-
-	free(real);
-	return may;
-}
-
-/* Another job's mountpoint may be there, which lstat() would wait for. */
-static int options_resolve_mountpoint(struct run_options *o, const char *arg,
-				      struct err *err)
-{
-	struct fuse_mount m = { .fd = -1 };
-	const int rv = fuse_mount_resolve(&m, arg, err);
-
-	o->mountpoint = rv ? resolve_missing(arg) : mem_str(m.point);
-	fuse_mount_close(&m);
-	if (!o->mountpoint)
-		return rv;
-	o->mountpoint[path_trimmed(o->mountpoint, strlen(o->mountpoint))] = 0;
-	return 0;
-}
-
-static int options_resolve_ufs(struct run_options *o, struct err *err)
-{
-	const char *path = o->ufs;
-	char real[PATH_MAX];
-
-	if (option_uri_has_secret(o->ufs, strlen(o->ufs)))
-		return err_set(err, -EINVAL, "--ufs " OPTION_URI_HAS_SECRET);
-	if (strncmp(path, FILE_SCHEME, strlen(FILE_SCHEME)) == 0)
-		path += strlen(FILE_SCHEME);
-	else if (strstr(path, "://"))
-		return 0;
-	if (!realpath(path, real))
-		return err_set(err, -errno, "--ufs %s: %m", o->ufs);
-	if (is_within(o->mountpoint, real) || is_within(real, o->mountpoint))
-		return err_set(err, -EINVAL,
-			       "the mountpoint %s and the storage %s overlap; "
-			       "choose a mountpoint outside the storage",
-			       o->mountpoint, real);
-	o->ufs = mem_printf(FILE_SCHEME "%s", real);
-	return 0;
-}
-
-/* ---- options ---- */
-
-/* Each word has a comma on both sides. */
-static void options_add_mount_words(struct run_options *o, const char *words)
-{
-	char *all = mem_printf("%s%s,", o->mount_options, words);
-
-	free(o->mount_options);
-	o->mount_options = all;
-}
-
-static int options_check_mount_words(struct run_options *o, struct err *err)
-{
-	const bool is_web = strncmp(o->ufs, "http", 4) == 0 ||
-			    strncmp(o->ufs, "hf:", 3) == 0 ||
-			    strncmp(o->ufs, "webdav", 6) == 0;
-	struct fuse_mount m = { .words = mem_str(""), .fd = -1 };
-	int rv;
-
-	if (!is_web && !strstr(o->mount_options, ",ro,") &&
-	    !strstr(o->mount_options, ",dataset,"))
-		options_add_mount_words(o, "writable");
-	rv = fuse_mount_options(&m, o->mount_options, err);
-	o->writable = fuse_mount_is_writable(&m);
-	fuse_mount_close(&m);
-	return rv;
-}
-
-static int options_take_ufs_option(struct run_options *o, char *option,
+static int options_take_ufs_option(struct run_storage *s, char *option,
 				   struct err *err)
 {
 	char *equals = strchr(option, '=');
@@ -237,7 +165,7 @@ static int options_take_ufs_option(struct run_options *o, char *option,
 	if (!equals || strchr(option, '\n'))
 		return err_set(err, -EINVAL,
 			       "--option requires KEY=VALUE, on one line");
-	run_words_add(&o->ufs_options, "%s", option);
+	run_words_add(&s->ufs_options, "%s", option);
 	memset(equals + 1, 'x', strlen(equals + 1));
 	return 0;
 }
@@ -254,22 +182,59 @@ static int options_take_time(const char *text, uint64_t *ms, struct err *err)
 	return 0;
 }
 
+/* With a single storage, its options may also precede --ufs. */
+static int options_take_ufs(struct run_options *o, char *uri, bool *misplaced,
+			    struct err *err)
+{
+	struct run_storage *s = &o->storages[o->n_storages - 1];
+
+	if (!s->ufs) {
+		*misplaced = s->mountpoint || s->mount_options[1] ||
+			     s->ufs_options.n || s->option_files.n;
+		s->ufs = uri;
+		return 0;
+	}
+	if (*misplaced)
+		return err_set(err, -EINVAL,
+			       "with several storages, put each --ufs before "
+			       "its mountpoint, -o and --option");
+	if (o->n_storages == RUN_STORAGES_MAX)
+		return err_set(err, -EINVAL, "give at most %d storages",
+			       RUN_STORAGES_MAX);
+	o->storages[o->n_storages++] = (struct run_storage){
+		.ufs = uri,
+		.mount_options = mem_str(","),
+	};
+	return 0;
+}
+
 static int options_take(struct run_options *o, int letter, char *value,
 			struct err *err)
 {
+	struct run_storage *s = &o->storages[o->n_storages - 1];
+
 	switch (letter) {
-	case OPT_UFS:
-		if (o->ufs)
-			return err_set(err, -EINVAL, "give --ufs only once");
-		o->ufs = value;
+	case 1:
+		if (s->mountpoint && (!s->ufs || strstr(value, "://")))
+			return err_set(err, -EINVAL, MISSING_UFS);
+		if (s->mountpoint)
+			return err_set(err, -EINVAL,
+				       "%s: put -- before the command", value);
+		s->mountpoint = value;
 		break;
 	case OPT_OPTION:
-		return options_take_ufs_option(o, value, err);
+		return options_take_ufs_option(s, value, err);
 	case OPT_OPTION_FILE:
-		run_words_add(&o->option_files, "%s", value);
+		run_words_add(&s->option_files, "%s", value);
 		break;
 	case 'o':
-		options_add_mount_words(o, value);
+		run_storage_add_words(s, value);
+		break;
+	case OPT_READ_ONLY:
+		run_storage_add_words(s, "ro");
+		break;
+	case OPT_CACHE_SIZE:
+		run_words_add(&o->sets, "worker.capacity=%s", value);
 		break;
 	case OPT_CACHE_DIR:
 		o->cache_dir = value;
@@ -301,8 +266,22 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case 'q':
 		o->quiet = true;
 		break;
-	case OPT_HELP:
+	case 'h':
 		o->help = true;
+	}
+	return 0;
+}
+
+static int options_check_complete(const struct run_options *o, struct err *err)
+{
+	for (unsigned i = 0; i < o->n_storages; i++) {
+		const struct run_storage *s = &o->storages[i];
+
+		if (!s->ufs)
+			return err_set(err, -EINVAL, MISSING_UFS);
+		if (!s->mountpoint || !*s->mountpoint || !*o->command)
+			return err_set(err, -EINVAL, "expected %s",
+				       run_usage.synopsis);
 	}
 	return 0;
 }
@@ -310,15 +289,19 @@ static int options_take(struct run_options *o, int letter, char *value,
 int run_options_parse(struct run_options *o, int argc, char **argv,
 		      struct err *err)
 {
-	struct option longs[ARRAY_SIZE(flags)] = { { 0 } };
+	struct option longs[ARRAY_SIZE(other_names) + ARRAY_SIZE(flags)] = {
+		{ 0 }
+	};
 	char letters[8] = "-:";
-	const char *point = NULL;
+	bool misplaced = false;
 	int letter, rv = 0;
 
-	*o = (struct run_options){ .mount_options = mem_str(","),
+	*o = (struct run_options){ .storages[0].mount_options = mem_str(","),
+				   .n_storages = 1,
 				   .launcher.timeout_ms = 300000,
 				   .persist_ms = 60000,
 				   .linger_ms = 10000 };
+	memcpy(longs, other_names, sizeof(other_names));
 	cli_add_flags(flags, letters, longs);
 	while (!rv && !o->help &&
 	       (letter = getopt_long(argc, argv, letters, longs, NULL)) >= 0) {
@@ -326,23 +309,14 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 		    !strchr(letters, optopt))
 			return err_set(err, -EINVAL, "-%c: no such option",
 				       optopt);
-		if (letter == '?' || letter == ':' || (letter == 1 && point))
+		if (letter == '?' || letter == ':')
 			return err_set(err, -EINVAL, "%s: %s", argv[optind - 1],
-				       letter == 1 ? "put -- before the command"
-				       : letter == '?' ? "no such option"
-						       : "a value is required");
-		if (letter == 1)
-			point = optarg;
-		else
-			rv = options_take(o, letter, optarg, err);
+				       letter == '?' ? "no such option"
+						     : "a value is required");
+		rv = letter == OPT_UFS
+			     ? options_take_ufs(o, optarg, &misplaced, err)
+			     : options_take(o, letter, optarg, err);
 	}
-	if (rv || o->help)
-		return rv;
-	if (!o->ufs || !point || !*point || optind == argc)
-		return err_set(err, -EINVAL, "expected %s", run_usage.synopsis);
 	o->command = argv + optind;
-	rv = options_resolve_mountpoint(o, point, err);
-	if (!rv)
-		rv = options_resolve_ufs(o, err);
-	return rv ? rv : options_check_mount_words(o, err);
+	return rv || o->help ? rv : options_check_complete(o, err);
 }

@@ -17,13 +17,27 @@ struct run_words {
 void run_words_add(struct run_words *w, const char *fmt, ...) ATTR_PRINTF(2, 3);
 void run_words_close(struct run_words *w);
 
+#define RUN_STORAGES_MAX 32
+
+/* The comments hold after storages_resolve(). */
+struct run_storage {
+	char *ufs;           /* a URI */
+	char *mountpoint;    /* absolute, without symbolic links */
+	char *path;          /* in the namespace; "/" for the only storage */
+	char *mount_options; /* each word has a comma on both sides */
+	bool writable;
+	struct run_words ufs_options, option_files;
+};
+
+void run_storage_add_words(struct run_storage *s, const char *words);
+
 /* Lives as long as the process. */
 struct run_options {
-	char *ufs;        /* a URI */
-	char *mountpoint; /* absolute, without symbolic links */
-	char *mount_options;
-	bool writable, quiet, help;
-	struct run_words ufs_options, option_files, sets;
+	struct run_storage storages[RUN_STORAGES_MAX];
+	unsigned n_storages;
+	bool writable; /* any storage is */
+	bool quiet, help;
+	struct run_words sets;
 	const char *config, *cache_dir;
 	struct launcher_options launcher;
 	uint64_t persist_ms, linger_ms;
@@ -33,6 +47,3 @@ struct run_options {
 /* Overwrites the values of --option in `argv`, which other users can read. */
 int run_options_parse(struct run_options *o, int argc, char **argv,
 		      struct err *err) MUST_CHECK;
-
-/* Whether `path`, which need not exist, may be at or below the mountpoint. */
-bool run_options_may_cover(const struct run_options *o, const char *path);

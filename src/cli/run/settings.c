@@ -6,6 +6,9 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
 #include "base/hub_options.h"
 #include "base/mem.h"
 #include "base/path.h"
@@ -14,6 +17,7 @@
 #include "runtime/textfile.h"
 #include "runtime/timeout.h"
 #include "security/login.h"
+#include "ufs/place.h"
 
 #define OPTION_FILE_MAX (1 << 20)
 
@@ -113,55 +117,170 @@ static int settings_load_keys(struct run_settings *s,
 	return rv;
 }
 
-static void settings_add_endpoint(struct run_settings *s, const char *endpoint)
-{
-	char *copy = mem_str(endpoint ? endpoint : ""), *old = s->storage;
-
-	s->storage = mem_printf("%s%s%s", old, *copy ? " " : "",
-				textfile_unquote(copy));
-	free(old);
-	free(copy);
-}
-
-/* One URI can name different storages at different endpoints.  Credentials do
- * not count, so that better ones can persist what a run has left. */
-static void settings_identify_storage(struct run_settings *s, const char *uri)
-{
-	const size_t len = path_trimmed(uri, strlen(uri));
-
-	s->storage = mem_strn(uri, len);
-	for (unsigned i = 0; i < s->ufs_options.n; i++)
-		if (matches("*([!#=]).endpoint*([ \t])=*",
-			    s->ufs_options.at[i]))
-			settings_add_endpoint(
-				s, strchr(s->ufs_options.at[i], '=') + 1);
-	if (!s->storage[len] && matches("s3*", uri))
-		settings_add_endpoint(s, getenv("AWS_ENDPOINT_URL_S3"));
-	if (!s->storage[len] && matches("s3*", uri))
-		settings_add_endpoint(s, getenv("AWS_ENDPOINT_URL"));
-	if (!s->storage[len] && matches("hf:*", uri))
-		settings_add_endpoint(s, getenv("HF_ENDPOINT"));
-}
-
-int settings_load(struct run_settings *s, const struct run_options *o,
-		  struct err *err)
+static int settings_load_options(struct run_words *lines,
+				 const struct run_storage *s, struct err *err)
 {
 	struct textfile f;
 	const char *line;
 
-	for (unsigned i = 0; i < o->option_files.n; i++) {
-		const int rv = textfile_open(&f, o->option_files.at[i],
+	for (unsigned i = 0; i < s->option_files.n; i++) {
+		const int rv = textfile_open(&f, s->option_files.at[i],
 					     OPTION_FILE_MAX, err);
 
 		if (rv)
 			return rv;
 		while ((line = textfile_line(&f)))
-			run_words_add(&s->ufs_options, "%s", line);
+			run_words_add(lines, "%s", line);
 		textfile_close(&f);
 	}
-	for (unsigned i = 0; i < o->ufs_options.n; i++)
-		run_words_add(&s->ufs_options, "%s", o->ufs_options.at[i]);
-	settings_identify_storage(s, o->ufs);
-	s->is_hub_cache = has_by_name(&s->ufs_options);
+	for (unsigned i = 0; i < s->ufs_options.n; i++)
+		run_words_add(lines, "%s", s->ufs_options.at[i]);
+	return 0;
+}
+
+int settings_load(struct run_settings *s, const struct run_options *o,
+		  struct err *err)
+{
+	s->hub_cache = -1;
+	for (unsigned i = 0; i < o->n_storages; i++) {
+		const int rv = settings_load_options(&s->ufs_options[i],
+						     &o->storages[i], err);
+
+		if (rv)
+			return rv;
+		if (!has_by_name(&s->ufs_options[i]))
+			continue;
+		if (s->hub_cache >= 0)
+			return err_set(
+				err, -EINVAL,
+				"only one storage can have " HUB_BY_NAME_OPTION
+				"; for several models, omit it, "
+				"use the mountpoints DIR/models--OWNER--NAME, "
+				"and set HF_HUB_CACHE=DIR");
+		s->hub_cache = (int)i;
+	}
 	return settings_load_keys(s, o, err);
+}
+
+bool settings_has_option(const struct run_words *options, const char *key)
+{
+	char *pattern = mem_printf("*([ \t])%s*([ \t])=*", key);
+	bool found = false;
+
+	for (unsigned i = 0; i < options->n; i++)
+		found |= matches(pattern, options->at[i]);
+	free(pattern);
+	return found;
+}
+
+/* ---- identities ---- */
+
+uint64_t settings_hash(const char *text)
+{
+	return XXH3_64bits(text, path_trimmed(text, strlen(text)));
+}
+
+uint64_t settings_identity(const char *uri, const struct run_words *options)
+{
+	struct ufs_option *parsed = mem_array(options->n + 1, sizeof(*parsed));
+	struct run_words copies = { 0 };
+	uint64_t identity;
+	char *place;
+
+	for (unsigned i = 0; i < options->n; i++) {
+		char *value;
+
+		if (!matches("+([!#=])=*", options->at[i]))
+			continue;
+		run_words_add(&copies, "%s", options->at[i]);
+		value = copies.at[copies.n - 1];
+		parsed[copies.n - 1].key =
+			textfile_unquote(strsep(&value, "="));
+		parsed[copies.n - 1].value = textfile_unquote(value);
+	}
+	place = ufs_place(uri, parsed, copies.n);
+	identity =
+		XXH3_64bits_withSeed(place, strlen(place), settings_hash(uri));
+	free(place);
+	run_words_close(&copies);
+	free(parsed);
+	return identity;
+}
+
+/* Sums up where the environment leads a mount whose options name no server. */
+static uint64_t settings_environment(void)
+{
+	static const char *const uris[] = { "s3://bucket", "gs://bucket",
+					    "abfs://container", "hdfs://host" };
+	const char *profiles = getenv("AWS_CONFIG_FILE");
+	const struct run_words none = { 0 };
+	uint64_t sum = settings_hash(profiles ? profiles : "");
+
+	for (size_t i = 0; i < ARRAY_SIZE(uris); i++)
+		sum += settings_identity(uris[i], &none);
+	return sum;
+}
+
+static void settings_add_endpoint(char **name, const char *endpoint)
+{
+	char *copy = mem_str(endpoint ? endpoint : ""), *old = *name;
+
+	*name = mem_printf("%s%s%s", old, *copy ? " " : "",
+			   textfile_unquote(copy));
+	free(old);
+	free(copy);
+}
+
+/* The hash with which release 0.4.0 names the slots of a storage. */
+static uint64_t settings_old_key(const char *uri,
+				 const struct run_words *options)
+{
+	const size_t len = path_trimmed(uri, strlen(uri));
+	char *name = mem_strn(uri, len);
+	uint64_t key;
+
+	for (unsigned i = 0; i < options->n; i++)
+		if (matches("*([!#=]).endpoint*([ \t])=*", options->at[i]))
+			settings_add_endpoint(&name,
+					      strchr(options->at[i], '=') + 1);
+	if (!name[len] && matches("s3*", uri))
+		settings_add_endpoint(&name, getenv("AWS_ENDPOINT_URL_S3"));
+	if (!name[len] && matches("s3*", uri))
+		settings_add_endpoint(&name, getenv("AWS_ENDPOINT_URL"));
+	if (!name[len] && matches("hf:*", uri))
+		settings_add_endpoint(&name, getenv("HF_ENDPOINT"));
+	key = XXH3_64bits(name, strlen(name));
+	free(name);
+	return key;
+}
+
+/* The output and the model change more often than the data set. */
+static unsigned settings_data_set(const struct run_options *o)
+{
+	for (unsigned i = 0; i < o->n_storages; i++)
+		if (!o->storages[i].writable &&
+		    !matches("hf://!(datasets/*)", o->storages[i].ufs))
+			return i;
+	return 0;
+}
+
+void settings_identify(struct run_settings *s, const struct run_options *o)
+{
+	struct slot_use *use = &s->use;
+
+	use->n = o->n_storages;
+	for (unsigned i = 0; i < use->n; i++)
+		use->storages[i] = (struct slot_storage){
+			.identity = settings_identity(o->storages[i].ufs,
+						      &s->ufs_options[i]),
+			.uri = settings_hash(o->storages[i].ufs),
+			.path = settings_hash(o->storages[i].path),
+			.writable = o->storages[i].writable,
+		};
+	use->environment = settings_environment();
+	/* A single storage has another path, so its cache is of no use. */
+	use->key = use->storages[settings_data_set(o)].identity + (use->n > 1);
+	if (use->n == 1)
+		use->old_key = settings_old_key(o->storages[0].ufs,
+						&s->ufs_options[0]);
 }

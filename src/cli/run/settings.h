@@ -1,14 +1,16 @@
 /* The configuration of a job's cluster, apart from any other on the host. */
 #pragma once
 
+#include "cli/run/meeting.h"
 #include "cli/run/options.h"
 
 struct run_settings {
-	struct run_words sets;        /* KEY=VALUE for each role */
-	struct run_words ufs_options; /* lines of an option file */
-	char *storage;                /* as in struct meeting_options */
+	struct run_words sets; /* KEY=VALUE for each role */
+	/* For each storage, the lines of an option file. */
+	struct run_words ufs_options[RUN_STORAGES_MAX];
 	char *host_name;
-	bool is_hub_cache; /* The storage has hf.by-name. */
+	int hub_cache;       /* the storage that has hf.by-name, or -1 */
+	struct slot_use use; /* set by settings_identify() */
 };
 
 /* Removes all from the environment that may lead to another cluster. */
@@ -22,3 +24,12 @@ void settings_export_hub_cache(const char *mountpoint);
 /* Reads the files that `o` names, which may be pipes. */
 int settings_load(struct run_settings *s, const struct run_options *o,
 		  struct err *err) MUST_CHECK;
+/* Finds the servers of the storages.  It may log. */
+void settings_identify(struct run_settings *s, const struct run_options *o);
+
+/* The hash of a path or URI in struct slot_use. */
+uint64_t settings_hash(const char *text);
+/* Equal for the same directory on the same server.  Credentials do not count,
+ * so that better ones can persist what a run has left. */
+uint64_t settings_identity(const char *uri, const struct run_words *options);
+bool settings_has_option(const struct run_words *options, const char *key);

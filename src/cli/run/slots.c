@@ -28,12 +28,16 @@
 
 #define RECORD "slot"
 #define RECORD_FORMAT \
-	"1 %" PRIx64 " %" PRIu64 " %u %d %" PRIx64 " %" PRIx64 " %" PRIu64 "\n"
-#define HISTORY "runs"
-#define MARKER  "unpersisted"
-#define DRAFTS  "drafts-" /* begins the names of the worker's draft folders */
+	"%d %" PRIx64 " %" PRIu64 " %u %d %" PRIx64 " %" PRIx64 " %" PRIu64 "\n"
+/* From version 2 on, the record continues with struct slot_use. */
+#define USE_FORMAT     "%" PRIx64 " %" PRIx64 "\n"
+#define STORAGE_FORMAT "%" PRIx64 " %" PRIx64 " %" PRIx64 " %d\n"
+#define HISTORY        "runs"
+#define MARKER         "unpersisted"
+#define DRAFTS         "drafts-" /* begins the names of the worker's draft folders */
 
 enum {
+	RECORD_MAX = 256 + 64 * RUN_STORAGES_MAX,
 	HASH_LEN = 16,
 	NAME_LEN = HASH_LEN + 7,
 	IDLE_SECONDS = 14 * 24 * 3600,
@@ -85,23 +89,50 @@ static uint64_t slot_digest(const struct slot *slot, uint64_t *changed_ms)
 	return sum | 1;
 }
 
-/* Returns false if the slot cannot be used. */
-static bool slot_load(struct slot *slot)
+static bool slot_parse_use(struct slot_use *use, const char *text)
 {
+	int len, writable;
+
+	if (sscanf(text, USE_FORMAT "%n", &use->key, &use->environment, &len) !=
+	    2)
+		return false;
+	for (use->n = 0; use->n < RUN_STORAGES_MAX; use->n++) {
+		struct slot_storage *s = &use->storages[use->n];
+
+		text += len;
+		if (sscanf(text, STORAGE_FORMAT "%n", &s->identity, &s->uri,
+			   &s->path, &writable, &len) != 4)
+			break;
+		s->writable = writable;
+	}
+	return true;
+}
+
+/* Returns false if the slot cannot be used.  A slot whose record does not name
+ * its storages gets those of `job`, if its name fits them. */
+static bool slot_load(struct slot *slot, const struct slot_use *job)
+{
+	const uint64_t name = strtoull(strrchr(slot->dir, '/') + 1, NULL, 16);
 	const int fd = openat(slot->fd, RECORD, O_RDONLY | O_CLOEXEC);
 	struct election_offer *o = &slot->offer;
 	uint64_t digest, changed_ms;
-	char line[160] = "";
-	int has_journal;
+	char text[RECORD_MAX] = "";
+	int version, has_journal, len;
 
 	o->unpersisted = slot_has(slot, MARKER);
+	if (name == job->old_key || name == job->key)
+		slot->use = *job;
 	if (fd < 0)
 		return false;
-	io_read_at(fd, line, sizeof(line) - 1, 0);
+	io_read_at(fd, text, sizeof(text) - 1, 0);
 	close(fd);
-	if (sscanf(line, RECORD_FORMAT, &o->cluster, &o->run, &o->nodes,
-		   &has_journal, &slot->host, &slot->digest,
-		   &slot->interrupted_ms) != 7)
+	if (sscanf(text, RECORD_FORMAT "%n", &version, &o->cluster, &o->run,
+		   &o->nodes, &has_journal, &slot->host, &slot->digest,
+		   &slot->interrupted_ms, &len) != 8)
+		return false;
+	slot->is_old = version == 1;
+	if (!slot->is_old &&
+	    (version != 2 || !slot_parse_use(&slot->use, text + len)))
 		return false;
 	o->has_journal = has_journal;
 	if (!has_journal)
@@ -117,17 +148,45 @@ static bool slot_load(struct slot *slot)
 static int slot_store(const struct slot *slot, uint64_t digest)
 {
 	const struct election_offer *o = &slot->offer;
-	char line[160];
+	const struct slot_use *use = &slot->use;
+	char text[RECORD_MAX], *end = text;
 	int rv = 0;
 
 	if (!o->unpersisted)
 		unlinkat(slot->fd, MARKER, 0);
 	else if (!slot_has(slot, MARKER))
 		rv = io_make_file(slot->fd, MARKER, "", 0);
-	snprintf(line, sizeof(line), RECORD_FORMAT, o->cluster, o->run,
-		 o->nodes, o->has_journal, slot->host, digest,
-		 slot->interrupted_ms);
-	return rv ? rv : io_replace_file(slot->dir, RECORD, line, strlen(line));
+	end += sprintf(end, RECORD_FORMAT, slot->is_old ? 1 : 2, o->cluster,
+		       o->run, o->nodes, o->has_journal, slot->host, digest,
+		       slot->interrupted_ms);
+	if (!slot->is_old)
+		end += sprintf(end, USE_FORMAT, use->key, use->environment);
+	for (unsigned i = 0; !slot->is_old && i < use->n; i++) {
+		const struct slot_storage *s = &use->storages[i];
+
+		end += sprintf(end, STORAGE_FORMAT, s->identity, s->uri,
+			       s->path, s->writable);
+	}
+	return rv ? rv
+		  : io_replace_file(slot->dir, RECORD, text,
+				    (size_t)(end - text));
+}
+
+/* Whether the slot's job could write to a storage of this job.  With
+ * `any_server`, one with the same URI counts too. */
+static bool slot_wrote_to(const struct slot *slot, const struct slot_use *job,
+			  bool any_server)
+{
+	for (unsigned i = 0; i < slot->use.n; i++) {
+		const struct slot_storage *s = &slot->use.storages[i];
+
+		for (unsigned k = 0; s->writable && k < job->n; k++)
+			if (any_server
+				    ? s->uri == job->storages[k].uri
+				    : s->identity == job->storages[k].identity)
+				return true;
+	}
+	return false;
 }
 
 static void slot_unlock(struct slot *slot)
@@ -220,7 +279,7 @@ static bool slot_fits(const struct slot *slot, uint64_t *budget)
 
 struct slot_entry {
 	char *dir;
-	uint64_t storage, used_ms;
+	uint64_t used_ms;
 };
 
 static int slots_compare(const void *a, const void *b)
@@ -247,7 +306,6 @@ static struct slot_entry *slots_list(const struct slots *s)
 		all = mem_resize(all, n + 2, sizeof(*all));
 		all[n++] = (struct slot_entry){
 			.dir = mem_printf("%s/%s", s->root, e->d_name),
-			.storage = strtoull(e->d_name, NULL, 16),
 			.used_ms = slot_mtime_ms(&st),
 		};
 	}
@@ -278,18 +336,42 @@ static void slots_warn(const struct slots *s, const char *dir, const char *what)
 	free(text);
 }
 
-/* The nodes of a job may be containers that share a disk. */
-static void slots_offer(struct slots *s, const char *dir)
+static bool slots_is_wanted(const struct slots *s, const struct slot *slot)
+{
+	for (const uint64_t *c = s->o->skipped; c && *c; c++)
+		if (*c == slot->offer.cluster)
+			return false;
+	/* The nodes of a job may be containers that share a disk. */
+	if (slot->host != s->host && s->o->launcher->nodes > 1)
+		return false;
+	return slot->use.key == s->o->use->key ||
+	       (slot->offer.unpersisted &&
+		slot_wrote_to(slot, s->o->use, false));
+}
+
+static void slots_offer(struct slots *s, const struct slot_entry *e)
 {
 	struct slot *slot = &s->offered[s->n_offered];
 
-	if (s->n_offered == SLOTS_OFFERED_MAX || !slot_lock(slot, dir))
+	if (s->n_offered == SLOTS_OFFERED_MAX || !slot_lock(slot, e->dir))
 		return;
-	if (slot_load(slot) &&
-	    (slot->host == s->host || s->o->launcher->nodes == 1))
-		s->n_offered++;
-	else
+	if (!slot_load(slot, s->o->use) || !slots_is_wanted(s, slot)) {
 		slot_unlock(slot);
+		return;
+	}
+	/* The latest writes must be persisted first, or they would seem older
+	 * than the objects.  A failed attempt must not change that order. */
+	slot->used_ms = slot->offer.unpersisted && slot->offer.has_journal
+				? slot->interrupted_ms
+				: e->used_ms;
+	s->n_offered++;
+}
+
+static int slots_compare_offered(const void *a, const void *b)
+{
+	const struct slot *x = a, *y = b;
+
+	return (x->used_ms < y->used_ms) - (x->used_ms > y->used_ms);
 }
 
 int slots_open(struct slots *s, const struct meeting_options *o,
@@ -303,7 +385,6 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 	this_host_name(NULL, host);
 	*s = (struct slots){
 		.o = o,
-		.storage = XXH3_64bits(o->storage, strlen(o->storage)),
 		.host = XXH3_64bits(host, strlen(host)),
 	};
 	if (o->cache_dir ? local_disk_use(&s->root, o->cache_dir, &why)
@@ -329,10 +410,11 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 	lock = slots_lock_root(s);
 	all = slots_list(s);
 	for (const struct slot_entry *e = all; e->dir; e++) {
-		if (e->storage == s->storage)
-			slots_offer(s, e->dir);
+		slots_offer(s, e);
 		free(e->dir);
 	}
+	qsort(s->offered, s->n_offered, sizeof(*s->offered),
+	      slots_compare_offered);
 	free(all);
 	close(lock);
 	return 0;
@@ -356,7 +438,7 @@ int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
 	}
 	if (!s->own.dir) {
 		dir = mem_printf("%s/%016" PRIx64 "-XXXXXX", s->root,
-				 s->storage);
+				 s->o->use->key);
 		lock = slots_lock_root(s);
 		if (!mkdtemp(dir) || !slot_lock(&s->own, dir))
 			rv = err_set(err, -EIO,
@@ -371,10 +453,15 @@ int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
 	return rv;
 }
 
-int slots_renew(struct slots *s, struct err *err)
+void slots_discard(struct slots *s)
 {
 	slot_remove(&s->own);
 	slot_unlock(&s->own);
+}
+
+int slots_renew(struct slots *s, struct err *err)
+{
+	slots_discard(s);
 	return slots_acquire(s, s->own.offer.cluster, err);
 }
 
@@ -430,7 +517,7 @@ void slots_clean(const struct slots *s)
 	for (const struct slot_entry *e = all; e->dir; e++) {
 		const int lock = slots_lock_root(s);
 		const bool idle = slot_lock(&slot, e->dir);
-		const bool keep = idle && slot_load(&slot) &&
+		const bool keep = idle && slot_load(&slot, s->o->use) &&
 				  e->used_ms >= oldest_ms &&
 				  kept < IDLE_SLOTS_MAX &&
 				  (disk.f_bavail >= disk.f_blocks / 2 ||
@@ -443,12 +530,15 @@ void slots_clean(const struct slots *s)
 		if (keep)
 			slot_unlock(&slot);
 		close(lock);
-		if (has_writes && e->storage == s->storage)
-			slots_warn(s, e->dir,
-				   "may have unpersisted writes of an "
-				   "interrupted run; a writable run on all "
-				   "nodes of that run persists them, and "
-				   "removing the directory discards them");
+		if (has_writes && (slot.use.key == s->o->use->key ||
+				   slot_wrote_to(&slot, s->o->use, true)))
+			slots_warn(
+				s, e->dir,
+				"may have unpersisted writes of an "
+				"interrupted run; a writable run with the same "
+				"storage and server, on all nodes of that run, "
+				"persists them, and "
+				"removing the directory discards them");
 		if (idle && !keep)
 			slot_remove(&slot);
 		slot_unlock(&slot);

@@ -1,7 +1,7 @@
 /*
  * Manages the state directories, or slots, of `acached run` on one node.
  *
- * A slot belongs to one user, storage and cluster for all its life.  A run
+ * A slot belongs to one user and cluster for all its life.  A run
  * locks the directory itself, which also keeps systemd-tmpfiles out.  The file
  * `slot` describes it, and the file `unpersisted` protects it from removal.
  *
@@ -19,7 +19,10 @@ struct slot {
 	char *dir;
 	int fd; /* holds the lock */
 	struct election_offer offer;
-	uint64_t host;
+	struct slot_use use;
+	/* Release 0.4.0 can still use it.  Only its name tells its storage. */
+	bool is_old;
+	uint64_t host, used_ms;
 	uint64_t digest; /* of the journal's files; 0 while they may change */
 	uint64_t interrupted_ms; /* when the last command ended; 0 if unknown */
 };
@@ -28,21 +31,22 @@ struct slots {
 	const struct meeting_options *o;
 	char *root;
 	enum disk_kind kind;
-	uint64_t storage, host;
+	uint64_t host;
 	struct slot offered[SLOTS_OFFERED_MAX]; /* the most recent first */
 	unsigned n_offered;
 	struct slot own;
 	uint64_t history[4096]; /* the latest run first */
 };
 
-/* Locks the idle slots of the storage.  Call slots_unlock() even after an
- * error.
- */
+/* Locks the idle slots that have the job's key, or unpersisted writes to one of
+ * its storages.  Call slots_unlock() even after an error. */
 int slots_open(struct slots *s, const struct meeting_options *o,
 	       struct err *err) MUST_CHECK;
 /* Makes the cluster's slot `own`, or a new one, and unlocks the others. */
 int slots_acquire(struct slots *s, uint64_t cluster,
 		  struct err *err) MUST_CHECK;
+/* Removes `own`, except for any unpersisted writes. */
+void slots_discard(struct slots *s);
 /* Replaces `own` with a new slot of the same cluster. */
 int slots_renew(struct slots *s, struct err *err) MUST_CHECK;
 /* Adds a run to the history of the journal in `own`, which it loads. */

@@ -5,6 +5,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "base/size.h"
@@ -114,7 +115,7 @@ char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 	const bool is_complete =
 		s->mountpoints >= nodes && s->workers >= nodes && s->masters;
 	const uint64_t wait_ms =
-		s->mountpoints ? s->wait_ms / s->mountpoints : 0;
+		s->mountpoints ? s->wait_ms / MIN(s->mountpoints, nodes) : 0;
 	char read[32], fetched[32], persisted[32], who[32] = "";
 
 	text_size(read, sizeof(read), s->read_bytes);

@@ -1,16 +1,21 @@
 /* Implements run.h: one task, from its arguments to its exit status. */
 #include <errno.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "cli/commands.h"
 #include "cli/persist_wait.h"
 #include "cli/run/job_command.h"
 #include "cli/run/keeper.h"
 #include "cli/run/run.h"
+#include "cli/run/slurm.h"
+#include "cli/run/storages.h"
 #include "launch/process.h"
+#include "launch/run_hints.h"
 #include "launch/spawn.h"
 #include "launch/supervisor.h"
 #include "runtime/core_dump.h"
@@ -33,8 +38,10 @@ struct run_task {
 	} state;
 	int keeper_fd; /* -1 once the keeper has exited */
 	int signal_fd;
+	int lock_fd;  /* held while the command runs (launch/run_hints.h) */
 	pid_t keeper; /* if it is our child */
 	bool is_alone;
+	bool has_text; /* The keeper has printed through this task. */
 	int status, keeper_status; /* -1 until known */
 	uint64_t linger_end_ms;
 	unsigned interrupts; /* from the terminal, while waiting */
@@ -53,6 +60,9 @@ static void task_end_command(struct run_task *t, int status)
 			   : RUN_WAITING;
 	t->status = status;
 	task_linger(t, t->o.linger_ms);
+	if (t->lock_fd >= 0)
+		close(t->lock_fd);
+	t->lock_fd = -1;
 	if (t->keeper_fd >= 0)
 		shutdown(t->keeper_fd, SHUT_WR);
 }
@@ -60,8 +70,10 @@ static void task_end_command(struct run_task *t, int status)
 static void task_start_command(struct run_task *t, const struct task_message *m)
 {
 	settings_export(m->master, m->text, m->host_name);
-	if (m->is_hub_cache)
-		settings_export_hub_cache(t->o.mountpoint);
+	if (m->hub_cache >= 0)
+		settings_export_hub_cache(
+			t->o.storages[m->hub_cache].mountpoint);
+	t->lock_fd = run_job_lock(m->text);
 	t->state = RUN_RUNNING;
 	if (job_command_start(&t->command, &t->o, m->fuse_command,
 			      &t->cli.err)) {
@@ -85,17 +97,25 @@ static void task_on_message(struct run_task *t)
 				 "acached has ended unexpectedly on this node; "
 				 "the next run here persists any writes that "
 				 "it has left");
-		/* It would go on in the directory below the mountpoint. */
 		if (t->command.pid)
-			kill(t->command.pid, SIGTERM);
+			job_guard_kill(&t->command.guard);
+	} else if (m.type == TASK_KILL && t->command.pid) {
+		job_guard_kill(&t->command.guard);
+	} else if (m.type == TASK_KILL && t->state == RUN_STARTING) {
+		task_end_command(t, RUN_FAILED);
 	} else if (m.type == TASK_TEXT) {
-		fputs(m.text, stderr);
+		t->has_text = true;
+		if (!t->o.launcher.failure)
+			fputs(m.text, stderr);
 	} else if (m.type == TASK_READY && t->state == RUN_STARTING) {
 		task_start_command(t, &m);
 	} else if (m.type == TASK_ENDING && t->state == RUN_LINGERING) {
 		t->state = RUN_WAITING;
 	} else if (m.type == TASK_RESULT) {
 		t->keeper_status = m.status;
+		if (t->state == RUN_STARTING && m.text[0] && !t->has_text &&
+		    !t->o.launcher.failure)
+			cli_fail(&t->cli, "%s", m.text);
 	}
 }
 
@@ -128,7 +148,8 @@ static void task_on_signal(struct run_task *t)
 	} else if (t->state == RUN_RUNNING) {
 		if (number != SIGCHLD)
 			job_command_forward(&t->command, number);
-		else if ((status = job_command_reap(&t->command)) >= 0)
+		else if ((status = job_command_reap(&t->command, t->keeper)) >=
+			 0)
 			task_end_command(t, status);
 	} else if (number == SIGINT && info.ssi_code == SI_KERNEL) {
 		if (t->interrupts++)
@@ -218,9 +239,61 @@ static int task_find_keeper(struct run_task *t, const struct launcher *l,
 	return 0;
 }
 
+static void task_warn(void *owner, const char *text)
+{
+	cli_warn(&((struct run_task *)owner)->cli, "%s", text);
+}
+
+static void task_warn_of_launcher(struct run_task *t, const struct launcher *l)
+{
+	const char *name = slurm_job_nodes() > 1 && !l->is_step && l->nodes == 1
+				   ? slurm_find_launcher(t->o.command)
+				   : NULL;
+
+	if (name)
+		cli_warn(&t->cli,
+			 "only this one of the job's %u nodes gets the "
+			 "mountpoint, "
+			 "but the command seems to use %s: on the other nodes, "
+			 "it would read "
+			 "and write the bare directory %s. Put srun first: "
+			 "`srun acached run --ufs URI MOUNTPOINT -- COMMAND`",
+			 slurm_job_nodes(), name, t->o.storages[0].mountpoint);
+}
+
+/* Makes the other tasks fail too, so that they do not wait for this one. */
+static void task_tell_failure(struct run_task *t)
+{
+	struct launcher_options *o = &t->o.launcher;
+	struct launcher l;
+	struct err ignored;
+
+	o->failure = mem_str(t->cli.err.msg);
+	o->timeout_ms = MIN(o->timeout_ms, KEEPER_TELL_MS);
+	if (!launcher_detect(&l, o, &ignored) &&
+	    (l.nodes > 1 || l.local_tasks > 1) &&
+	    !task_find_keeper(t, &l, &ignored) && t->keeper)
+		task_run(t);
+}
+
+/* Returns 0, or the exit status after a message. */
+static int task_check(struct run_task *t)
+{
+	int status;
+
+	if (storages_resolve(&t->o, &t->cli.err))
+		return cli_misuse(&t->cli, "%s", t->cli.err.msg);
+	status = job_command_check(&t->o, &t->cli.err);
+	if (status)
+		cli_failed(&t->cli);
+	return status;
+}
+
 int run_main(int argc, char **argv)
 {
-	static struct run_task t = { .status = -1, .keeper_status = -1 };
+	static struct run_task t = { .lock_fd = -1,
+				     .status = -1,
+				     .keeper_status = -1 };
 	struct err *err = &t.cli.err;
 	struct launcher launcher;
 	int rv;
@@ -234,14 +307,20 @@ int run_main(int argc, char **argv)
 		cli_help_command(stdout, &run_usage);
 		return 0;
 	}
-	rv = job_command_check(&t.o);
-	if (rv)
-		return rv;
 	settings_isolate();
 	config_load_timeout_scale(NULL);
+	rv = task_check(&t);
+	if (rv) {
+		task_tell_failure(&t);
+		return rv;
+	}
+	t.o.launcher.owner = &t;
+	t.o.launcher.warn = task_warn;
 	rv = launcher_detect(&launcher, &t.o.launcher, err);
 	if (rv == -EINVAL)
 		return cli_misuse(&t.cli, "%s", err->msg);
+	if (!rv)
+		task_warn_of_launcher(&t, &launcher);
 	if (rv || task_find_keeper(&t, &launcher, err)) {
 		cli_failed(&t.cli);
 		return RUN_FAILED;

@@ -9,8 +9,14 @@
 
 #include "base/crc64nvme.h"
 #include "base/mem.h"
+#include "cli/run/processes.h"
 
 enum { FIRST_TASK = 2, CONNECT_TRIES = 3000, CONNECT_PAUSE_US = 10000 };
+
+struct task_greeting {
+	cpu_set_t cpus;
+	char failure[512]; /* or empty */
+};
 
 static bool is_our_user(int fd)
 {
@@ -24,12 +30,16 @@ static bool is_our_user(int fd)
 static struct sockaddr_un tasks_address(const struct launcher *l,
 					const struct run_options *o)
 {
-	const char *const parts[] = { l->job, o->mountpoint, o->ufs };
 	struct sockaddr_un a = { .sun_family = AF_UNIX };
-	uint64_t hash = 0;
+	uint64_t hash = crc64nvme(0, l->job, strlen(l->job) + 1);
 
-	for (size_t i = 0; i < ARRAY_SIZE(parts); i++)
-		hash = crc64nvme(hash, parts[i], strlen(parts[i]) + 1);
+	for (unsigned i = 0; i < o->n_storages; i++) {
+		const struct run_storage *s = &o->storages[i];
+
+		hash = crc64nvme(hash, s->mountpoint,
+				 strlen(s->mountpoint) + 1);
+		hash = crc64nvme(hash, s->ufs, strlen(s->ufs) + 1);
+	}
 	snprintf(a.sun_path + 1, sizeof(a.sun_path) - 1,
 		 "acached-run/%u/%016llx/%u", (unsigned)geteuid(),
 		 (unsigned long long)hash, l->node);
@@ -53,6 +63,16 @@ static int tasks_listen(struct sockaddr_un *a, socklen_t *len)
 	return fd;
 }
 
+static int tasks_greet(int fd, const char *failure)
+{
+	struct task_greeting g = { 0 };
+
+	sched_getaffinity(0, sizeof(g.cpus), &g.cpus);
+	snprintf(g.failure, sizeof(g.failure), "%s", failure ? failure : "");
+	send(fd, &g, sizeof(g), MSG_NOSIGNAL);
+	return fd;
+}
+
 int tasks_connect(const struct launcher *l, const struct run_options *o,
 		  int *listener, struct err *err)
 {
@@ -72,7 +92,7 @@ int tasks_connect(const struct launcher *l, const struct run_options *o,
 				       "cannot connect to the socket @%s: %m",
 				       a.sun_path + 1);
 	}
-	return is_our_user(fd) ? fd
+	return is_our_user(fd) ? tasks_greet(fd, o->launcher.failure)
 			       : err_set(err, -EACCES,
 					 "another user has taken the socket "
 					 "@%s; submit the job again",
@@ -115,6 +135,7 @@ void tasks_init(struct tasks *t, int listener, unsigned expected)
 			(cookie_io_functions_t){ .write = tasks_write }),
 	};
 	setlinebuf(t->errors);
+	sched_getaffinity(0, sizeof(t->cpus), &t->cpus);
 	tasks_poll(t, -1, 0);
 }
 
@@ -145,6 +166,23 @@ static void tasks_accept(struct tasks *t)
 	}
 }
 
+/* Returns false if the task has ended instead. */
+static bool tasks_receive(struct tasks *t, int fd)
+{
+	struct task_greeting g;
+
+	if (recv(fd, &g, sizeof(g), MSG_DONTWAIT) != sizeof(g))
+		return false;
+	if (g.failure[0] && !t->failure.code)
+		err_set(&t->failure, -EIO, "a task cannot start: %.*s",
+			(int)sizeof(g.failure), g.failure);
+	CPU_OR(&g.cpus, &g.cpus, &t->cpus);
+	if (!CPU_EQUAL(&g.cpus, &t->cpus))
+		processes_set_cpus(&g.cpus);
+	t->cpus = g.cpus;
+	return true;
+}
+
 bool tasks_poll(struct tasks *t, int fd, int ms)
 {
 	struct pollfd *p = t->running;
@@ -154,7 +192,7 @@ bool tasks_poll(struct tasks *t, int fd, int ms)
 	if (poll(p, FIRST_TASK + t->arrived, ms) <= 0)
 		return false;
 	for (unsigned i = FIRST_TASK; i < FIRST_TASK + t->arrived; i++)
-		if (p[i].revents) {
+		if (p[i].revents && !tasks_receive(t, p[i].fd)) {
 			p[i].fd = -1;
 			t->ended++;
 		}

@@ -3,12 +3,13 @@
  *
  * They meet at an abstract Unix socket, which only one process can bind and
  * which leaves nothing behind.  Both sides check the other's uid.  A task sends
- * nothing: it shuts its side down when its command has ended, which to the
- * keeper is the same as its death.
+ * one greeting.  It shuts its side down when its command has ended, which to
+ * the keeper is the same as its death.
  */
 #pragma once
 
 #include <poll.h>
+#include <sched.h>
 #include <stdio.h>
 #include <sys/types.h>
 
@@ -19,19 +20,22 @@ struct task_message {
 	enum {
 		TASK_TEXT,   /* for standard error */
 		TASK_READY,  /* start the command */
+		TASK_KILL,   /* a mountpoint has died: kill the job */
 		TASK_ENDING, /* the commands of all nodes have ended */
 		TASK_RESULT, /* the keeper is about to exit */
 	} type;
-	int status; /* of TASK_RESULT */
-	pid_t fuse_command;
-	bool is_hub_cache; /* as in struct run_settings */
-	/* For TASK_READY, the state directory. */
+	int status;         /* of TASK_RESULT */
+	pid_t fuse_command; /* the last one, which sees all mountpoints */
+	int hub_cache;      /* as in struct run_settings */
+	/* For TASK_READY, the state directory.  For TASK_RESULT, the failure.
+	 */
 	char text[4096];
 	char master[4096], host_name[256];
 };
 
 /* Returns a task's connection, or an error.  If the node has no keeper yet,
- * *listener is the socket for one; otherwise it is -1. */
+ * *listener is the socket for one; otherwise it is -1.  The keeper gets this
+ * process's CPUs, and o->launcher.failure. */
 int tasks_connect(const struct launcher *l, const struct run_options *o,
 		  int *listener, struct err *err) MUST_CHECK;
 
@@ -40,6 +44,8 @@ int tasks_connect(const struct launcher *l, const struct run_options *o,
 struct tasks {
 	int listener; /* -1 once all have arrived */
 	unsigned expected, arrived, ended;
+	cpu_set_t cpus; /* of all tasks; the keeper and its roles use them */
+	struct err failure; /* of the first task that cannot start */
 	int *fds;
 	struct pollfd *running;   /* the listener, another descriptor, tasks */
 	struct task_message last; /* repeated for late tasks */

@@ -43,6 +43,14 @@ def test_without_fusermount3_the_user_keeps_the_same_rights(site, fault):
     site.sh("! grep -s fuse.acached /proc/[0-9]*/mounts", root=True)
 
 
+def test_several_storages_without_fusermount3(site):
+    site.sh(f"""{NO_FUSERMOUNT}
+        install -m 660 -g {PROJECT} c/name b/shared""", root=True)
+    assert site.sh("""acached run --quiet --cache-dir ~/cache --ufs a data \
+        --ufs b out -- sh -ec 'cat data/name out/name >out/shared'
+        cat b/shared""").split() == ["a", "b"]
+
+
 def test_the_next_job_waits_for_no_lease(site):
     site.sh(NO_FUSERMOUNT, root=True)
     for _ in range(2):

@@ -322,7 +322,7 @@ def test_the_writes_of_a_killed_task_are_persisted(job):
 def test_the_command_does_not_outlive_its_mountpoint(job):
     task = job.start("cat $ACACHED_STATE_DIR/master/lock; exec sleep 600")
     os.kill(acached.parent_of(int(task.stdout.readline())), signal.SIGKILL)
-    job.finish(task, 143, last=False)
+    job.finish(task, 137, last=False)
     assert "ended unexpectedly" in job.errors
     job.await_end()
 

@@ -219,6 +219,70 @@ def test_the_next_run_persists_the_writes_of_a_killed_step(slurm, bucket,
         assert stored(bucket, "data/saved%d" % rank) == FILES["f00"]
 
 
+# Each task prints a checksum of its cluster's key.
+REPORT = f"""#!/bin/sh
+exec {RUN} sh -c 'echo "$0 $(hostname) $(cksum <$ACACHED_CLUSTER_KEY_FILE)"' $1
+"""
+
+
+def clusters(out, name):
+    """The sorted numbers of tasks in the clusters that `report NAME` formed."""
+    keys = re.findall(name + r" node\d (\d+) \d+", out)
+    return sorted(keys.count(key) for key in set(keys))
+
+
+@pytest.mark.parametrize("shell", ["srun -N 2 --pty", "salloc -N 2"])
+def test_commands_in_an_interactive_shell(slurm, shell):
+    slurm.write("report", REPORT)
+    slurm.write("typed", "./report alone\nsrun --overlap -N 2 ./report step\n")
+    out = slurm.sh(f"""python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' \
+        {shell} bash --norc -ic '. ./typed; exit'""")
+    assert (clusters(out, "alone"), clusters(out, "step")) == ([1], [2]), out
+    assert "a cluster of 2 nodes for this Slurm step" in out
+
+
+@pytest.mark.parametrize("option, starts", [
+    ("", 1), ("--array=0-1", 2),
+    pytest.param("--requeue", 2, marks=pytest.mark.long)])
+@pytest.mark.timeout(400)
+def test_a_job_that_a_step_has_submitted(slurm, option, starts):
+    """The batch script inherits the variables of a step of the same size."""
+    slurm.write("report", REPORT)
+    slurm.write("batch", f"""#!/bin/sh
+        ./report alone; srun ./report step
+        [ "{option}$SLURM_RESTART_COUNT" != --requeue ] ||
+            {{ scontrol requeue $SLURM_JOB_ID; ./await never; }}""")
+    slurm.sh(f"""srun -N 2 sh -c '[ $SLURM_PROCID = 1 ] ||
+        sbatch -N 2 {option} --open-mode=append -o out%a batch'""")
+
+    def output():
+        return slurm.sh("cat out* 2>/dev/null || :")
+
+    def is_over():
+        slurm.login.sh("for job in $(squeue -h -t PD -o %A); do "
+                       "scontrol update job=$job StartTime=now; done || :")
+        return not slurm.sh("squeue -h")
+
+    acached.wait_for("the end of the job", is_over, seconds=300, every=0.5)
+    out = output()
+    assert len(re.findall("alone node", out)) == starts, out
+    assert sum(clusters(out, "step")) == 2 * starts, out
+    assert out.count("a cluster of 2 nodes for this Slurm step") == starts, out
+    assert out.count("although the Slurm job has 2") == starts, out
+
+
+def test_srun_inside_the_command_causes_a_warning(slurm):
+    slurm.write("script", "#!/bin/sh\nsrun true\n")
+    assert "Put srun first" in slurm.sh(
+        f"sbatch --wait -N 2 -o out --wrap '{RUN} ./script'; cat out")
+
+
+def test_a_task_that_cannot_start_tells_the_others(slurm):
+    out = slurm.sh(f"""srun -N 2 -n 3 sh -c 'exec {RUN} \
+        $([ $SLURM_PROCID = 2 ] && echo pyhton || echo true)'""", status=127)
+    assert re.search(r"node 1 \(node.\): pyhton: command not found", out), out
+
+
 def test_the_examples_of_the_manual(slurm, bucket):
     with open(os.path.join(acached.TOP, "doc", "guides/slurm.md")) as f:
         text = f.read().replace("BUCKET", bucket.name)

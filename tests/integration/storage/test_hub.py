@@ -159,17 +159,17 @@ def test_run_finds_models_by_name(cluster, hub, workdir):
             from huggingface_hub import hf_hub_download
             for name in "o/a", "o/b":
                 print(open(hf_hub_download(name, "f")).read())'
-            """, "--option=hf.by-name=true") == "a\nb\n"
+            """, "--option=hf.by-name=true") == "newer\nb\n"
 
 
-def test_warm_run_keeps_the_commit(cluster, hub):
+def test_warm_run_follows_the_branch(cluster, hub):
     for name, data in (("a", b"first"), ("b", b"later")):
         hub.push("datasets/o/n", {"a": data, "b": data})
         hub.private["datasets/o/n"] = TOKEN + name
         assert cluster.run(
             "run", "--cache-dir", cluster.state, "--ufs", "hf://datasets/o/n",
             cluster.mountpoint, "--", "cat", cluster.at(name),
-            env=cluster.env(HF_TOKEN=TOKEN + name)).stdout == "first"
+            env=cluster.env(HF_TOKEN=TOKEN + name)).stdout == data.decode()
 
 
 def test_token_of_the_user_who_mounts(cluster, hub, workdir):

@@ -42,6 +42,9 @@ static void only_a_slurm_step_has_several_nodes(void **state ATTR_UNUSED)
 	assert_place(3, 5, 8);
 	setenv("SLURM_NODEID", "4", 1);
 	assert_place(4, 5, 1);
+	setenv("SLURM_JOB_NUM_NODES", "4", 1); /* The step is inherited. */
+	assert_place(0, 1, 1);
+	unsetenv("SLURM_JOB_NUM_NODES");
 	setenv("SLURM_STEP_ID", "4294967290", 1);
 	assert_place(0, 1, 1);
 }
@@ -149,18 +152,26 @@ static bool exists(const char *dir, const char *name)
 static struct meeting *begin(const char *storage, bool writable, char dir[512])
 {
 	static const struct launcher alone = { .nodes = 1 };
-	const struct meeting_options o = { &alone, cache, storage, writable,
+	static struct slot_use uses[2];
+	struct slot_use *use = &uses[*storage - 'a'];
+	const struct meeting_options o = { &alone,
+					   cache,
+					   use,
+					   writable,
+					   .recovers = true,
 					   .warn = on_warning };
 	struct meeting *m;
 	struct err err;
 
+	use->key = (uint64_t)*storage;
 	assert_int_equal(meeting_open(&m, &o, &err), 0);
 	snprintf(dir, 512, "%s", meeting_plan(m)->state_dir);
 	make_file(dir, "master/raft", "member");
 	make_file(dir, "master/raft", "segment");
 	make_file(dir, "worker/cache/00", "block");
 	make_file(dir, "worker/cache/drafts-1-ab", "draft");
-	assert_int_equal(meeting_begin_writes(m, &err), 0);
+	if (!meeting_plan(m)->interrupted_ms)
+		assert_int_equal(meeting_begin_writes(m, &err), 0);
 	return m;
 }
 
@@ -170,18 +181,18 @@ static void a_slot_is_reused_if_idle_and_whole(void **state ATTR_UNUSED)
 	struct meeting *m;
 
 	cache = tempdir_make();
-	meeting_close(begin("a", true, first), true);
-	meeting_close(begin("b", true, next), true);
+	meeting_close(begin("a", true, first), MEETING_PERSISTED);
+	meeting_close(begin("b", true, next), MEETING_PERSISTED);
 	assert_string_not_equal(next, first);
 	m = begin("a", false, next);
 	assert_string_equal(next, first);
 	assert_int_equal(meeting_plan(m)->interrupted_ms, 0);
-	meeting_close(begin("a", false, next), true);
+	meeting_close(begin("a", false, next), MEETING_PERSISTED);
 	assert_string_not_equal(next, first);
-	meeting_close(m, true);
+	meeting_close(m, MEETING_PERSISTED);
 
 	unlink(path_of(first, "master/raft/segment"));
-	meeting_close(begin("a", false, next), true);
+	meeting_close(begin("a", false, next), MEETING_PERSISTED);
 	assert_false(exists(first, "."));
 	tempdir_remove(cache);
 }
@@ -194,11 +205,11 @@ static void only_unpersisted_writes_never_expire(void **state ATTR_UNUSED)
 
 	cache = tempdir_make();
 	warnings = 0;
-	meeting_close(begin("b", false, clean), false);
-	meeting_close(begin("a", true, dirty), false);
+	meeting_close(begin("b", false, clean), MEETING_UNCHANGED);
+	meeting_close(begin("a", true, dirty), MEETING_UNCHANGED);
 	utimensat(AT_FDCWD, clean, long_ago, 0);
 	utimensat(AT_FDCWD, dirty, long_ago, 0);
-	meeting_close(begin("a", false, next), true);
+	meeting_close(begin("a", false, next), MEETING_PERSISTED);
 	assert_int_equal(warnings, 1);
 	assert_false(exists(clean, "."));
 	assert_false(exists(dirty, "worker/cache/00"));
@@ -207,7 +218,7 @@ static void only_unpersisted_writes_never_expire(void **state ATTR_UNUSED)
 	m = begin("a", true, next);
 	assert_string_equal(next, dirty);
 	assert_int_not_equal(meeting_plan(m)->interrupted_ms, 0);
-	meeting_close(m, true);
+	meeting_close(m, MEETING_PERSISTED);
 	tempdir_remove(cache);
 }
 
@@ -219,13 +230,13 @@ static void unpersisted_writes_are_found_among_many_slots(
 	struct meeting *others[17];
 
 	cache = tempdir_make();
-	meeting_close(begin("a", true, dirty), false);
+	meeting_close(begin("a", true, dirty), MEETING_UNCHANGED);
 	utimensat(AT_FDCWD, dirty, long_ago, 0);
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
 		others[i] = begin("a", false, next);
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
-		meeting_close(others[i], true);
-	meeting_close(begin("a", true, next), true);
+		meeting_close(others[i], MEETING_PERSISTED);
+	meeting_close(begin("a", true, next), MEETING_PERSISTED);
 	assert_string_equal(next, dirty);
 	tempdir_remove(cache);
 }

@@ -1,0 +1,168 @@
+/* Persists the writes that an interrupted run has left in its cluster. */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "cli/persist_wait.h"
+#include "cli/run/keeper.h"
+#include "cli/text.h"
+#include "runtime/secret.h"
+#include "wire/persist_errors.h"
+
+enum { RECOVER_RETRY_MS = 200, RECOVER_RETRIES = 300, KEPT_NAME_MAX = 200 };
+
+/* How long a job waits for leftovers that the storage denies. */
+#define DENIED_MS 1000
+
+static int keeper_on_trouble(void *is_denied, const void *reply)
+{
+	const struct persist_reply *r = reply;
+
+	*(bool *)is_denied =
+		r->trouble && !persist_error_is_transient(r->trouble);
+	return 0;
+}
+
+/* Only an error that may clear by itself gets all of --persist-timeout. */
+static int keeper_await_leftovers(struct keeper *k, const char *path)
+{
+	const int rv = persist_wait_unless_stalled(&k->cli, path, 0, DENIED_MS);
+	const struct err why = k->cli.err;
+	bool is_denied = false;
+
+	if (rv != -ETIMEDOUT)
+		return rv;
+	if (!cli_call(&k->cli, client_persist(cli_at(path), true, 0),
+		      keeper_on_trouble, &is_denied) &&
+	    !is_denied)
+		return persist_wait_unless_stalled(&k->cli, path, 0,
+						   k->o->persist_ms);
+	k->cli.err = why;
+	return rv;
+}
+
+static int keeper_persist_all(struct keeper *k)
+{
+	const int rv = keeper_await_leftovers(k, "/");
+
+	return rv && rv != ERR_REFUSED ? rv : keeper_persist(k, DENIED_MS);
+}
+
+static char *keeper_incomplete_path(const char *path)
+{
+	const char *name = strrchr(path, '/') + 1;
+	int len = (int)strnlen(name, KEPT_NAME_MAX);
+	uint32_t id;
+
+	secret_random(&id, sizeof(id));
+	while (len && (unsigned char)name[len] >> 6 == 2) /* within UTF-8 */
+		len--;
+	return mem_printf("%.*s.%.*s.incomplete-%08x", (int)(name - path), path,
+			  len, name, id);
+}
+
+/* Under its own name, the file could pass for a whole checkpoint.  It is kept,
+ * because it may have synced bytes.  A rename would move the stored object. */
+static int keeper_settle_open_file(struct keeper *k, const char *path)
+{
+	struct entry_facts file = { 0 };
+	struct cli *cli = &k->cli;
+	int rv = keeper_stat(k, path, &file);
+	char *kept = NULL;
+
+	if (!rv && file.length) {
+		kept = keeper_incomplete_path(path);
+		rv = cli_call(cli,
+			      client_link(cli_at(path), cli_at(kept),
+					  WRITE_ASYNC_THROUGH),
+			      NULL, NULL);
+	}
+	if (!rv && kept)
+		rv = keeper_await_leftovers(k, kept);
+	if (!rv || rv == ERR_REFUSED)
+		rv = cli_call(cli, client_remove_cached(cli_at(path)), NULL,
+			      NULL);
+	if (!rv)
+		cli_warn(cli,
+			 "an interrupted run had not closed %s, which is %s%s",
+			 TEXT_PATH(path), kept ? "kept as " : "dropped",
+			 TEXT_PATH(kept ? kept : ""));
+	free(kept);
+	return rv;
+}
+
+static int keeper_settle_open_files(struct keeper *k)
+{
+	int rv = 0;
+
+	for (bool found = true; !rv && found;) {
+		struct unstored_list l = { .reason = UNSTORED_UNCOMMITTED };
+
+		rv = keeper_check_wanted(k);
+		if (!rv)
+			rv = keeper_list_unstored(k, &l);
+		for (unsigned i = 0; !rv && i < l.paths.n; i++)
+			rv = keeper_settle_open_file(k, l.paths.at[i]);
+		found = l.paths.n > 0;
+		run_words_close(&l.paths);
+	}
+	return rv;
+}
+
+struct recovery {
+	struct cli *cli;
+	uint64_t lost, listed;
+};
+
+static int keeper_on_recovery(void *arg, const void *reply)
+{
+	const struct recover_reply *r = reply;
+	struct recovery *plan = arg;
+
+	plan->lost = r->counts.n ? r->counts.at[RECOVERED_LOST] : 0;
+	plan->listed = r->paths.n;
+	for (size_t i = 0; i < r->paths.n && i < r->kinds.n; i++)
+		cli_warn(plan->cli, "%s: the change of an interrupted run %s",
+			 TEXT_SHOWN(r->paths.at[i]),
+			 r->kinds.at[i] == RECOVERED_KEPT
+				 ? "is kept as .NAME.recovered-ID"
+			 : r->kinds.at[i] == RECOVERED_LOST
+				 ? "is lost, because no cache has it any more"
+				 : "is undone");
+	return 0;
+}
+
+static int keeper_recover(struct recovery *plan, bool confirm)
+{
+	for (unsigned i = 0;; i++) {
+		const int rv = cli_call(
+			plan->cli, client_recover("/", confirm, plan->lost),
+			confirm ? NULL : keeper_on_recovery, plan);
+
+		if (rv != -EBUSY || i == RECOVER_RETRIES)
+			return rv;
+		cli_wait(plan->cli, RECOVER_RETRY_MS);
+	}
+}
+
+/* The workers refuse to destroy newer objects meanwhile (launch/run_hints.h).
+ * A refused rename or removal leaves nothing to persist. */
+int keeper_persist_leftovers(struct keeper *k)
+{
+	struct recovery plan = { .cli = &k->cli };
+	struct err why;
+	int rv;
+
+	rv = keeper_settle_open_files(k);
+	if (!rv)
+		rv = keeper_persist_all(k);
+	why = k->cli.err;
+	if (rv && !keeper_recover(&plan, false) &&
+	    (plan.listed ? !keeper_recover(&plan, true) : rv == ERR_REFUSED)) {
+		rv = keeper_persist_all(k);
+		why = k->cli.err;
+	}
+	k->cli.err = why;
+	return rv;
+}

@@ -1,0 +1,91 @@
+/* Implements log_watch.h, for logfmt and JSON. */
+#include "cli/run/log_watch.h"
+
+#include <stdbool.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/crc64nvme.h"
+#include "base/mem.h"
+
+#define NOT_STORED "a write has not reached the storage"
+
+static const struct {
+	const char *event, *effect;
+} events[] = {
+	{ "\"change not persisted\"", NOT_STORED },
+	{ "\"the storage refuses a change\"", NOT_STORED },
+	{ "\"fetch failed\"", "cannot read from the storage" },
+	{ "\"storage is down\"", "the storage is down" },
+	{ "\"storage is unreachable\"", "the storage is unreachable" },
+	{ "\"cannot open the storage of a mount\"", "cannot use the storage" },
+	{ "\"cannot renew storage credentials\"", "cannot renew credentials" },
+	{ "\"cannot renew the storage token\"", "cannot renew credentials" },
+	{ "\"cannot write file\"", "cannot write a file" },
+	{ "\"a deferred commit has failed\"", "cannot write a file" },
+	{ "\"FUSE request failed\"", "a file operation has failed" },
+	{ "\"directory out of service\"", "the cache's disk has failed" },
+};
+
+/* Returns a copy of the value of the key `error`, without its quotes. */
+static char *log_watch_error(const char *line)
+{
+	const char *key = *line == '{' ? "\"error\":" : " error=";
+	const char *at = strstr(line, key);
+	char *error, *to;
+	bool quoted;
+
+	if (!at)
+		return NULL;
+	at += strlen(key);
+	quoted = *at == '"';
+	at += quoted;
+	to = error = mem_alloc(strlen(at) + 1);
+	for (; *at && !strchr(quoted ? "\"\n" : " \n", *at); at++) {
+		at += at[0] == '\\' && (at[1] == '"' || at[1] == '\\');
+		*to++ = *at;
+	}
+	return error;
+}
+
+/* Leaves out the words that may be names of files, sizes or IDs. */
+static uint64_t log_watch_cause(const char *error)
+{
+	uint64_t hash = 0;
+
+	while (*error) {
+		const size_t len = strcspn(error, " ");
+
+		if (strcspn(error, "/._0123456789") >= len)
+			hash = crc64nvme(hash, error, len);
+		error += len + (error[len] == ' ');
+	}
+	return hash;
+}
+
+static bool log_watch_is_new(struct log_watch *w, const char *error)
+{
+	const uint64_t cause = log_watch_cause(error);
+
+	for (unsigned i = 0; i < w->n; i++)
+		if (w->causes[i] == cause)
+			return false;
+	if (w->n == ARRAY_SIZE(w->causes))
+		return false;
+	w->causes[w->n++] = cause;
+	return true;
+}
+
+char *log_watch_line(struct log_watch *w, const char *line)
+{
+	char *error, *text = NULL;
+	size_t i = 0;
+
+	while (i < ARRAY_SIZE(events) && !strstr(line, events[i].event))
+		i++;
+	error = i < ARRAY_SIZE(events) ? log_watch_error(line) : NULL;
+	if (error && log_watch_is_new(w, error))
+		text = mem_printf("%s: %s", events[i].effect, error);
+	free(error);
+	return text;
+}

@@ -1,0 +1,129 @@
+/* Implements processes.h. */
+#include "cli/run/processes.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <signal.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/prctl.h>
+#include <sys/wait.h>
+#include <unistd.h>
+
+#define KILL_STEP_US 5000
+
+pid_t processes_parent(pid_t pid)
+{
+	char text[256];
+	const char *name_end;
+	size_t len;
+	FILE *f;
+
+	snprintf(text, sizeof(text), "/proc/%d/stat", (int)pid);
+	f = fopen(text, "re");
+	if (!f)
+		return 0;
+	len = fread(text, 1, sizeof(text) - 1, f);
+	fclose(f);
+	text[len] = '\0';
+	name_end = strrchr(text, ')');
+	if (!name_end || strlen(name_end) < strlen(") S 1"))
+		return 0;
+	return (pid_t)strtol(name_end + strlen(") S "), NULL, 10);
+}
+
+bool processes_is_descendant(pid_t pid)
+{
+	const pid_t self = getpid();
+
+	while (pid > 0) {
+		pid = processes_parent(pid);
+		if (pid == self)
+			return true;
+	}
+	return false;
+}
+
+/* Returns the next number in a directory of /proc, or 0.  `d` may be NULL. */
+static pid_t processes_next(DIR *d)
+{
+	const struct dirent *e;
+	pid_t pid = 0;
+
+	while (d && pid <= 0 && (e = readdir(d)))
+		pid = (pid_t)strtol(e->d_name, NULL, 10);
+	return pid;
+}
+
+/* The ID of a child is not reused before we reap it. */
+static bool processes_kill_children(pid_t spared)
+{
+	DIR *all = opendir("/proc");
+	bool found = false;
+	pid_t pid;
+
+	while ((pid = processes_next(all))) {
+		if (processes_parent(pid) != getpid() ||
+		    (spared && getsid(pid) == spared))
+			continue;
+		found = true;
+		kill(pid, SIGKILL);
+		waitpid(pid, NULL, WNOHANG);
+	}
+	if (all)
+		closedir(all);
+	return found;
+}
+
+void processes_kill_descendants(pid_t spared)
+{
+	while (processes_kill_children(spared))
+		usleep(KILL_STEP_US);
+}
+
+/* Returns whether any thread had other CPUs. */
+static bool processes_set_threads(pid_t pid, const cpu_set_t *cpus)
+{
+	bool changed = false;
+	cpu_set_t was, is;
+	char path[32];
+	DIR *threads;
+	pid_t id;
+
+	snprintf(path, sizeof(path), "/proc/%d/task", (int)pid);
+	threads = opendir(path);
+	while ((id = processes_next(threads)))
+		changed |= sched_getaffinity(id, sizeof(was), &was) == 0 &&
+			   sched_setaffinity(id, sizeof(*cpus), cpus) == 0 &&
+			   sched_getaffinity(id, sizeof(is), &is) == 0 &&
+			   !CPU_EQUAL(&was, &is);
+	if (threads)
+		closedir(threads);
+	return changed;
+}
+
+/* A thread that starts during a pass may inherit the old set. */
+void processes_set_cpus(const cpu_set_t *cpus)
+{
+	for (bool changed = true; changed;) {
+		DIR *all = opendir("/proc");
+		pid_t pid;
+
+		changed = processes_set_threads(getpid(), cpus);
+		while ((pid = processes_next(all)))
+			if (processes_is_descendant(pid))
+				changed |= processes_set_threads(pid, cpus);
+		if (all)
+			closedir(all);
+	}
+}
+
+void processes_rename(const char *name, const char *end)
+{
+	const size_t size = (size_t)(end - program_invocation_name);
+
+	prctl(PR_SET_NAME, name);
+	memset(program_invocation_name, 0, size);
+	snprintf(program_invocation_name, size, "%s", name);
+}

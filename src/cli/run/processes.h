@@ -1,0 +1,21 @@
+/* Finds the relatives of this process in /proc. */
+#pragma once
+
+#include <sched.h>
+#include <stdbool.h>
+#include <sys/types.h>
+
+/* Returns 0 if the process is gone or hidden. */
+pid_t processes_parent(pid_t pid);
+bool processes_is_descendant(pid_t pid);
+
+/* Kills and reaps all children, until a subreaper has no descendants left.
+ * Spares the session `spared`, unless that is 0. */
+void processes_kill_descendants(pid_t spared);
+
+/* Sets the affinity of all threads of this process and of its descendants. */
+void processes_set_cpus(const cpu_set_t *cpus);
+
+/* Replaces the name and the arguments before `end`, so that a search for
+ * "acached" does not find this process. */
+void processes_rename(const char *name, const char *end);

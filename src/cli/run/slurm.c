@@ -1,0 +1,156 @@
+/* Implements slurm.h. */
+#include "cli/run/slurm.h"
+
+#include <ctype.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/run/processes.h"
+#include "runtime/io.h"
+
+/* Higher IDs are those of a batch script, or of the shell of salloc. */
+#define STEP_MAX   0xffffffefLL
+#define SCRIPT_MAX 65536
+
+/* Returns -1 unless the variable begins with a number. */
+static long long slurm_number(const char *name)
+{
+	const char *value = getenv(name);
+
+	return value && isdigit((unsigned char)*value)
+		       ? strtoll(value, NULL, 10)
+		       : -1;
+}
+
+/* Reads the beginning of a regular file, or else nothing. */
+static void slurm_read(const char *path, char *text, size_t size)
+{
+	struct stat st;
+	const int fd = stat(path, &st) == 0 && S_ISREG(st.st_mode)
+			       ? open(path, O_RDONLY | O_CLOEXEC)
+			       : -1;
+
+	memset(text, 0, size);
+	if (fd < 0)
+		return;
+	io_read_at(fd, text, size - 1, 0);
+	close(fd);
+}
+
+/* ---- the step ---- */
+
+/* Finds the name of the job's step that contains this process, such as "3" or
+ * "batch", in the title of its slurmstepd, or else in its cgroup. */
+static bool slurm_find_step(long long job, char step[32])
+{
+	char path[32], text[4096], start[48];
+	const char *at = NULL;
+
+	snprintf(start, sizeof(start), "slurmstepd: [%lld.", job);
+	for (pid_t pid = getppid(); pid > 0; pid = processes_parent(pid)) {
+		snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
+		slurm_read(path, text, sizeof(text));
+		if (strncmp(text, start, strlen(start)) == 0)
+			return sscanf(text + strlen(start), "%31[a-z0-9]",
+				      step) == 1;
+	}
+	snprintf(start, sizeof(start), "/job_%lld/step_", job);
+	slurm_read("/proc/self/cgroup", text, sizeof(text));
+	at = strstr(text, start);
+	return at && sscanf(at + strlen(start), "%31[a-z0-9]", step) == 1;
+}
+
+/* Slurm sets SLURM_JOB_NUM_NODES and SLURM_GTIDS for a batch script too. */
+static bool slurm_step_is_plausible(void)
+{
+	const long long job_nodes = slurm_job_nodes();
+	const char *tasks = getenv("SLURM_GTIDS");
+
+	if (job_nodes && slurm_number("SLURM_STEP_NUM_NODES") > job_nodes &&
+	    !getenv("SLURM_HET_SIZE"))
+		return false;
+	return !tasks || strcmp(tasks, "0") != 0 ||
+	       slurm_number("SLURM_NODEID") != 0 ||
+	       slurm_number("SLURM_STEP_TASKS_PER_NODE") <= 1;
+}
+
+static bool slurm_has_terminal_of(pid_t task)
+{
+	const int fd =
+		getsid(0) == task ? open("/dev/tty", O_RDONLY | O_CLOEXEC) : -1;
+
+	if (fd >= 0)
+		close(fd);
+	return fd >= 0 || isatty(STDIN_FILENO);
+}
+
+/* `srun --pty` gives task 0 a terminal.  A shell on it runs each command that
+ * the user types in a new process group. */
+static bool slurm_is_typed(void)
+{
+	const pid_t task = (pid_t)slurm_number("SLURM_TASK_PID");
+
+	return getenv("SLURM_PTY_PORT") && slurm_number("SLURM_PROCID") <= 0 &&
+	       getpgrp() != task && slurm_has_terminal_of(task);
+}
+
+bool slurm_in_step(void)
+{
+	const long long id = slurm_number("SLURM_STEP_ID");
+	char step[32];
+
+	if (id < 0 || id > STEP_MAX || !getenv("SLURM_STEP_NUM_NODES") ||
+	    slurm_is_typed())
+		return false;
+	if (!slurm_find_step(slurm_number("SLURM_JOB_ID"), step))
+		return slurm_step_is_plausible();
+	return isdigit((unsigned char)*step) && strtoll(step, NULL, 10) == id;
+}
+
+unsigned slurm_job_nodes(void)
+{
+	const long long nodes = slurm_number("SLURM_JOB_NUM_NODES");
+
+	return nodes > 0 ? (unsigned)nodes : 0;
+}
+
+/* ---- launchers within the command ---- */
+
+/* Looks at each word outside comments.  Modifies the text. */
+static const char *slurm_launcher_in(char *text)
+{
+	static const char *const names[] = { "srun", "mpirun", "mpiexec" };
+	char *line, *word;
+
+	while ((line = strsep(&text, "\n"))) {
+		if (line[strspn(line, " \t")] == '#')
+			continue;
+		while ((word = strsep(&line, " \t/;&|()[]`'\",=")))
+			for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+				if (strcmp(word, names[i]) == 0)
+					return names[i];
+	}
+	return NULL;
+}
+
+const char *slurm_find_launcher(char *const *command)
+{
+	char *text = mem_alloc(SCRIPT_MAX);
+	const char *name = NULL;
+
+	for (; *command && !name; command++) {
+		snprintf(text, SCRIPT_MAX, "%s", *command);
+		name = slurm_launcher_in(text);
+		if (name)
+			break;
+		slurm_read(*command, text, SCRIPT_MAX);
+		name = slurm_launcher_in(text);
+	}
+	free(text);
+	return name;
+}

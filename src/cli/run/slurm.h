@@ -1,0 +1,20 @@
+/*
+ * Tells which of Slurm's variables describe this process.
+ *
+ * Slurm never removes a variable.  So a batch script has those of the step that
+ * submitted it, and a step those of the interactive shell that started it.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+/* Whether all tasks of the step in SLURM_STEP_ID run this command. */
+bool slurm_in_step(void);
+
+/* The number of nodes of the job, or 0 outside Slurm. */
+unsigned slurm_job_nodes(void);
+
+/* Returns the name of a program such as srun that the command, or a script
+ * among its arguments, may use to start processes on other nodes.  Otherwise
+ * NULL. */
+const char *slurm_find_launcher(char *const *command);
