@@ -137,11 +137,11 @@ static const char *reason_text(uint32_t reason, uint32_t mode)
 		return "the storage refused to rename or remove it, or a part "
 		       "of it";
 	default:
-		return S_ISLNK(mode)
-			       ? "the storage does not support symbolic links"
+		return S_ISLNK(mode) ? "the storage does not support symbolic "
+				       "links without " LINKS_OPTION
 		       : S_ISDIR(mode)
 			       ? "the storage does not support empty "
-				 "directories"
+				 "directories without " LINKS_OPTION
 			       : "the storage does not support this file type";
 	}
 }

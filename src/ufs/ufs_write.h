@@ -94,6 +94,12 @@ struct ufs_write {
 	const char *original;
 	/* For a copy: store the tag even if there is no condition. */
 	bool tagged;
+	/* For a new directory: it is empty, so an object store writes a marker
+	 * whatever its options say. */
+	bool marker;
+	/* For a put: no link is known at `path`, so none is looked for
+	 * (ufs_links.h). */
+	bool vacant;
 	/* Applies to `path` for a put, and to `to` for a copy or a file
 	 * rename. */
 	struct ufs_condition condition;
@@ -134,6 +140,7 @@ struct ufs_write {
 	ufs_written_fn done;
 	struct task task;
 	void *driver, *state;
+	void *layer; /* of ufs_links.h */
 };
 
 /* For a copy that has another group than its original: the group and others get

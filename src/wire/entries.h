@@ -29,6 +29,10 @@
 /* The mount option that makes a mount writable if its value is "true". */
 #define WRITABLE_OPTION "acached.writable"
 
+/* The mount option that has symbolic links and empty directories stored in any
+ * writable storage if its value is "true".  Needs FORMAT_0_5. */
+#define LINKS_OPTION "acached.links-and-dirs"
+
 /* The mount option that sets the mount's write type, by write_type_name(). */
 #define WRITE_TYPE_OPTION "acached.write-type"
 
@@ -88,8 +92,10 @@ enum attr_flags {
 	ATTR_UNCHECKED = 128,
 	/* Its last change was a commit with COMMIT_CTIME_IS_MTIME. */
 	ATTR_CTIME_IS_MTIME = 256,
-	ATTR_GROWING = 1 << 18, /* Its last commit had COMMIT_GROWING. */
-	ATTR_PACED = 1 << 19,   /* Its last commit had COMMIT_PACED. */
+	ATTR_LINKS_MOUNT = 1 << 12, /* Its mount has LINKS_OPTION. */
+	ATTR_LINKS_ROOT = 1 << 13,  /* It is the root of such a mount. */
+	ATTR_GROWING = 1 << 18,     /* Its last commit had COMMIT_GROWING. */
+	ATTR_PACED = 1 << 19,       /* Its last commit had COMMIT_PACED. */
 };
 
 /* The bits from this position up count how many of the file's latest commits

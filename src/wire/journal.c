@@ -1,5 +1,7 @@
 #include "wire/journal.h"
 
+#include <string.h>
+
 #include "base/snapshot_mount.h"
 
 SCHEMA_STRUCT_DEFINE(journal_stamp, JOURNAL_STAMP)
@@ -69,16 +71,27 @@ int schema_get_journal_record(struct schema_cursor *from,
 
 SCHEMA_MESSAGE_DEFINE(journal_record)
 
-bool options_take_writes(const schema_mount_option_array *options)
+static bool option_is_true(const schema_mount_option_array *options,
+			   const char *name)
 {
-	const schema_str key = { WRITABLE_OPTION, sizeof(WRITABLE_OPTION) - 1 };
+	const schema_str key = { name, strlen(name) };
 	const schema_str yes = { "true", 4 };
-	bool writable = false;
+	bool is_true = false;
 
 	for (size_t i = 0; i < options->n; i++)
 		if (schema_str_same(&options->at[i].key, &key))
-			writable = schema_str_same(&options->at[i].value, &yes);
-	return writable;
+			is_true = schema_str_same(&options->at[i].value, &yes);
+	return is_true;
+}
+
+bool options_take_writes(const schema_mount_option_array *options)
+{
+	return option_is_true(options, WRITABLE_OPTION);
+}
+
+bool options_store_links(const schema_mount_option_array *options)
+{
+	return option_is_true(options, LINKS_OPTION);
 }
 
 static bool uses_writing(const struct journal_record *r)
@@ -103,6 +116,8 @@ static bool uses_conditions(const struct journal_record *r)
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
+	if (r->type == JOURNAL_mount && options_store_links(&r->mount.options))
+		return JOURNAL_finalize_0_5;
 	for (size_t i = 0; r->type == JOURNAL_persist && i < r->persist.ends.n;
 	     i++)
 		if (r->persist.ends.at[i].result == PERSIST_OP_REFUSED)

@@ -231,33 +231,40 @@ enum unstored_reason {
  * version in the storage before the first attempt, if it is known.
  * - `condition`: requires the call carry_out_if, so that an older worker
  *   rejects the request instead of ignoring the condition.
+ * - `links`: the mount has LINKS_OPTION.  Requires the call carry_out_links in
+ *   the same way, except for the put of a file.
+ * - `empty`, with `links`: the put is for a directory without known entries.
+ * - `vacant`, with `links`: the put replaces no known entry.
  *
  * If `trouble` is set in the reply, the attempt has failed and `end` is not
  * valid, except that its result is PERSIST_OP_REFUSED if a retry cannot
  * succeed.  `unsure` means that a storage request got no reply, and may still
  * take effect within LANDING_MS.
  */
-#define CARRY_OUT_REQUEST(F)   \
-	F(u64, permit)         \
-	F(u64, step)           \
-	F(u64, tag)            \
-	F(u32, kind)           \
-	F(u32, mount)          \
-	F(bytes, path)         \
-	F(bytes, to)           \
-	F(bytes_array, others) \
-	F(u32, mode)           \
-	F(u32, uid)            \
-	F(u32, gid)            \
-	F(u64, length)         \
-	F(u64, mtime_ns)       \
-	F(bytes, target)       \
-	F(staged, staged)      \
-	F(bool, again)         \
-	F(bool, give_up)       \
-	F(bool, urgent)        \
-	F(file_info, source)   \
-	F(persist_op_condition, condition)
+#define CARRY_OUT_REQUEST(F)               \
+	F(u64, permit)                     \
+	F(u64, step)                       \
+	F(u64, tag)                        \
+	F(u32, kind)                       \
+	F(u32, mount)                      \
+	F(bytes, path)                     \
+	F(bytes, to)                       \
+	F(bytes_array, others)             \
+	F(u32, mode)                       \
+	F(u32, uid)                        \
+	F(u32, gid)                        \
+	F(u64, length)                     \
+	F(u64, mtime_ns)                   \
+	F(bytes, target)                   \
+	F(staged, staged)                  \
+	F(bool, again)                     \
+	F(bool, give_up)                   \
+	F(bool, urgent)                    \
+	F(file_info, source)               \
+	F(persist_op_condition, condition) \
+	F(bool, links)                     \
+	F(bool, empty)                     \
+	F(bool, vacant)
 #define CARRY_OUT_REPLY(F)     \
 	F(persist_op_end, end) \
 	F(u32, trouble)        \
@@ -299,6 +306,7 @@ enum recovered_kind {
 	C(160, recover, RECOVER_REQUEST, RECOVER_REPLY)
 
 /* Call numbers 28 to 31 are reserved for this table. */
-#define PERSIST_WORKER_CALLS(C)                              \
-	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY) \
-	C(29, carry_out_if, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)
+#define PERSIST_WORKER_CALLS(C)                                 \
+	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)    \
+	C(29, carry_out_if, CARRY_OUT_REQUEST, CARRY_OUT_REPLY) \
+	C(30, carry_out_links, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)

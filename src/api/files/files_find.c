@@ -142,6 +142,10 @@ struct files_walk {
 
 	struct path_walk at; /* the resolved part is the path of found.parent */
 	unsigned restarts;
+	/* The length of the path of the last ATTR_LINKS_ROOT.  Once a link of
+	 * that mount has been followed, the walk is confined to the mount. */
+	size_t mount_len;
+	bool confined;
 };
 
 struct walk_call {
@@ -208,6 +212,8 @@ static void attr_copy(struct api_request *req, struct attr *to,
 static int walk_take_root(struct files_walk *w, const struct attr *root)
 {
 	path_walk_rewind(&w->at);
+	if (!w->confined)
+		w->mount_len = 0;
 	attr_copy(w->request, &w->found.parent, root);
 	w->stage = CHECK_SEARCH;
 	if (path_walk_at_end(&w->at)) {
@@ -217,12 +223,12 @@ static int walk_take_root(struct files_walk *w, const struct attr *root)
 	return 0;
 }
 
-/* A link leaves the namespace: its target can be neither found nor created. */
+/* The target of such a link can be neither found nor created. */
 static int walk_leave(struct files_walk *w)
 {
 	return err_set(&w->request->err, w->s.parent_access ? -EXDEV : -ENOENT,
-		       "%s: a symbolic link leads out of the namespace",
-		       w->s.path);
+		       "%s: a symbolic link leads out of %s", w->s.path,
+		       w->confined ? "its mount" : "the namespace");
 }
 
 /* Replaces the next name, which is a symbolic link, by its target. */
@@ -236,7 +242,7 @@ static int walk_follow(struct files_walk *w, schema_bytes target)
 		return err_set(&w->request->err, code,
 			       "%s: too many levels of symbolic links",
 			       w->s.path);
-	if (code)
+	if (code || (w->confined && w->at.resolved < w->mount_len))
 		return walk_leave(w);
 	/* Only one directory's attributes are kept, so finding an ancestor of
 	 * found.parent means starting again. */
@@ -251,8 +257,16 @@ static int walk_take_entry(struct files_walk *w, const struct attr *a)
 	const size_t end = path_walk_name_end(&w->at);
 	int rv;
 
-	if (a->id && S_ISLNK(a->mode) && (w->at.path[end] || !w->s.link))
+	if (a->id && w->confined && end > w->mount_len &&
+	    (a->flags & (ATTR_LINKS_MOUNT | ATTR_LINKS_ROOT)) !=
+		    ATTR_LINKS_MOUNT)
+		return walk_leave(w); /* into a nested mount */
+	if (!w->confined && (a->flags & ATTR_LINKS_ROOT))
+		w->mount_len = end;
+	if (a->id && S_ISLNK(a->mode) && (w->at.path[end] || !w->s.link)) {
+		w->confined |= (a->flags & ATTR_LINKS_MOUNT) != 0;
 		return walk_follow(w, a->target);
+	}
 	rv = a->id ? path_walk_advance(&w->at, end, S_ISDIR(a->mode)) : 1;
 	if (rv > 0) {
 		attr_copy(w->request, &w->found.attr, a);
@@ -271,7 +285,8 @@ static int walk_take_entry(struct files_walk *w, const struct attr *a)
 /* The next name is a ".." from the target of a link. */
 static int walk_up(struct files_walk *w)
 {
-	if (path_walk_up(&w->at))
+	if (path_walk_up(&w->at) ||
+	    (w->confined && w->at.resolved < w->mount_len))
 		return walk_leave(w);
 	w->stage = FIND_ROOT;
 	return 0;

@@ -455,6 +455,9 @@ static void view(const struct namespace *ns, uint32_t slot,
 	out->ctime_ns = 0;
 	out->persistence = m ? PERSISTED : NOT_PERSISTED;
 	out->flags = !m || m->writable ? ATTR_WRITABLE : 0;
+	if (m && m->stores_links)
+		out->flags |= ATTR_LINKS_MOUNT |
+			      (out->is_mount_point ? ATTR_LINKS_ROOT : 0);
 	out->staged = (struct staged){ 0 };
 	if (!a->refs)
 		view_own(ns, slot, out);

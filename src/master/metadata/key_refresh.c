@@ -11,6 +11,8 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "ufs/ufs_links.h"
 
 #define MOUNT_PATH_MAX 8192 /* for the path of a mount */
 
@@ -130,19 +132,39 @@ static bool refresh_in_mount(struct key_refresh *k,
 	return asked;
 }
 
+/* The same for the link whose object the key may be. */
+static bool refresh_link(struct key_refresh *k)
+{
+	struct mount_view mount;
+	schema_bytes below;
+
+	if (!k->link_next)
+		return false;
+	k->link_next = false;
+	if (namespace_mount(tree(k), k->mount, &mount) ||
+	    !is_mounted(k, &mount.uri, &below))
+		return false;
+	below.len = ufs_link_path_len(below.ptr, below.len);
+	return below.len && refresh_in_mount(k, &mount, &below);
+}
+
 /* Continues with the next mount that contains the key, or finishes. */
 static void next_mount(struct key_refresh *k)
 {
 	struct mount_view mount = { .id = k->mount };
 	schema_bytes below;
 
-	while (namespace_next_mount(tree(k), mount.id, &mount) == 0) {
+	while (!refresh_link(k)) {
+		if (namespace_next_mount(tree(k), mount.id, &mount)) {
+			k->done(k, k->code);
+			return;
+		}
 		k->mount = mount.id;
+		k->link_next = persist_ops_store_links(tree(k), mount.id);
 		if (is_mounted(k, &mount.uri, &below) &&
 		    refresh_in_mount(k, &mount, &below))
 			return;
 	}
-	k->done(k, k->code);
 }
 
 static void on_lookup_done(struct loader_wait *w, int code,

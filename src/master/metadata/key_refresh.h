@@ -25,6 +25,7 @@ struct key_refresh {
 	schema_bytes key;
 	bool removed;
 	uint32_t mount; /* the mount being processed */
+	bool link_next; /* That mount may show the key as a link. */
 	uint64_t dir;   /* the parent of the name being looked up */
 	int code;
 };

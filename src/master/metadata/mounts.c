@@ -164,6 +164,9 @@ int mounts_open(struct mounts *m, const struct namespace *ns,
 		uri_text = mem_strn(uri->ptr, uri->len);
 		*out = storage_new(&m->env, uri_text, clear.at, clear.n, look);
 		free(uri_text);
+		if (options_store_links(
+			    &(schema_mount_option_array){ options, n }))
+			storage_show_links(*out);
 	}
 	wipe(clear.at, clear.n);
 	return rv;

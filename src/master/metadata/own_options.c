@@ -89,6 +89,10 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 		out->writable = str_equals(&o->value, "true");
 		if (!out->writable && !str_equals(&o->value, "false"))
 			expected = "true or false";
+	} else if (str_equals(&o->key, LINKS_OPTION)) {
+		out->stores_links = str_equals(&o->value, "true");
+		if (!out->stores_links && !str_equals(&o->value, "false"))
+			expected = "true or false";
 	} else if (str_equals(&o->key, WRITE_TYPE_OPTION)) {
 		out->write_type = write_type_named(o->value.ptr, o->value.len);
 		if (!out->write_type)
@@ -98,8 +102,9 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 		return err_set(
 			err, -EINVAL,
 			"unknown option %.*s: the valid options are " INTERVAL
-			", " REQUESTS ", " PRELOAD ", " RECOVER
-			", " WRITABLE_OPTION " and " WRITE_TYPE_OPTION,
+			", " REQUESTS ", " LINKS_OPTION ", " PRELOAD
+			", " RECOVER ", " WRITABLE_OPTION
+			" and " WRITE_TYPE_OPTION,
 			(int)o->key.len, o->key.ptr);
 	}
 	if (!expected)

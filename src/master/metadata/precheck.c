@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "ufs/ufs_links.h"
 
 #define PATH_BYTES 8192
 
@@ -317,12 +318,85 @@ static bool check_link(struct precheck *g, const struct link_record *r)
 	return true;
 }
 
+/* Checks the name that `at` gives to an entry of this mode, in a storage that
+ * has link objects (ufs/ufs_links.h).  With `into`, the name stays. */
+static int check_link_name(const struct precheck *g, const struct path_at *at,
+			   uint32_t mode, bool into, struct err *err)
+{
+	struct storage *storage;
+	struct inode_view v;
+	schema_bytes name = { "", 0 };
+	const int rv = precheck_follow(tree(g), at, &v, NULL);
+	const char *next;
+
+	if ((rv && rv != -ENOENT) || !(v.flags & ATTR_LINKS_MOUNT) ||
+	    !is_writable(&v) || (!rv && into && S_ISDIR(v.mode)) ||
+	    mounts_storage(g->loader->o.mounts, tree(g), v.mount, &storage,
+			   err) ||
+	    !storage_has_link_objects(storage))
+		return 0;
+	for (size_t i = 0, len;
+	     (next = path_component(at->path.ptr, at->path.len, &i, &len));
+	     i += len)
+		name = (schema_bytes){ next, len };
+	if (!rv && g->record->type != JOURNAL_rename)
+		return 0; /* The name exists, which the namespace reports. */
+	if (S_ISLNK(mode) ? ufs_link_name_is_reserved(name.ptr, name.len)
+			  : ufs_link_path_len(name.ptr, name.len) > 0)
+		return err_set(err, -EINVAL, UFS_LINK_RESERVED);
+	if (S_ISLNK(mode) && name.len > UFS_LINK_NAME_MAX)
+		return err_set(err, -ENAMETOOLONG,
+			       "the name of a symbolic link is limited to %d "
+			       "bytes on this mount",
+			       UFS_LINK_NAME_MAX);
+	return 0;
+}
+
+/* The same for the entry at `from`. */
+static int check_link_rename(const struct precheck *g,
+			     const struct path_at *from,
+			     const struct path_at *to, bool into,
+			     struct err *err)
+{
+	struct inode_view v;
+
+	return precheck_follow(tree(g), from, &v, NULL)
+		       ? 0
+		       : check_link_name(g, to, v.mode, into, err);
+}
+
+static int check_link_names(const struct precheck *g, struct err *err)
+{
+	const struct journal_record *r = g->record;
+	int rv;
+
+	if (r->type == JOURNAL_create)
+		return check_link_name(g, &r->create.at, r->create.mode, false,
+				       err);
+	if (r->type == JOURNAL_link)
+		return check_link_rename(g, &r->link.from, &r->link.to, false,
+					 err);
+	if (r->type != JOURNAL_rename)
+		return 0;
+	rv = check_link_rename(g, &r->rename.from, &r->rename.to,
+			       r->rename.into, err);
+	return rv || !r->rename.exchange
+		       ? rv
+		       : check_link_rename(g, &r->rename.to, &r->rename.from,
+					   false, err);
+}
+
 static void precheck_advance(struct precheck *g)
 {
 	const struct journal_record *r = g->record;
+	struct err err;
 
 	if (load_missing(g))
 		return;
+	if (check_link_names(g, &err)) {
+		g->done(g, err.code, &err);
+		return;
+	}
 	if ((g->checked & NEW_NAME) ||
 	    (!(r->type == JOURNAL_rename && check_move(g, &r->rename)) &&
 	     !(r->type == JOURNAL_link && check_link(g, &r->link))))

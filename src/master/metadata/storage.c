@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
+#include "ufs/ufs_links.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
 
@@ -23,9 +24,12 @@ struct storage {
 	char *uri;
 	struct ufs_option *options;
 	unsigned n_options;
+	bool has_link_objects;
 
 	/* the other loop's */
-	struct ufs *ufs; /* NULL until the first request */
+	struct ufs *driver; /* NULL until the first request */
+	struct ufs *ufs;    /* `driver`, or `links` around it */
+	struct ufs_links links;
 	struct task task;
 };
 
@@ -47,6 +51,16 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 		s->options[i].value = mem_str(options[i].value);
 	}
 	return s;
+}
+
+void storage_show_links(struct storage *s)
+{
+	s->has_link_objects = ufs_links_needed(s->uri);
+}
+
+bool storage_has_link_objects(const struct storage *s)
+{
+	return s->has_link_objects;
 }
 
 void storage_get(struct storage *s)
@@ -101,8 +115,8 @@ static void on_close(struct task *t)
 	struct storage *s = container_of(t, struct storage, task);
 	unsigned i;
 
-	if (s->ufs)
-		s->ufs->ops->close(s->ufs);
+	if (s->driver)
+		s->driver->ops->close(s->driver);
 	for (i = 0; i < s->n_options; i++)
 		free_option(&s->options[i]);
 	free(s->options);
@@ -275,12 +289,16 @@ static bool open_storage(struct storage_req *r)
 				     .own = s->env.own };
 	int rv;
 
-	rv = s->ufs ? 0 : s->env.open(&s->ufs, &env, s->uri, &r->err);
+	rv = s->driver ? 0 : s->env.open(&s->driver, &env, s->uri, &r->err);
 	if (rv) {
-		s->ufs = NULL;
+		s->driver = NULL;
 		answer(r, rv);
 		return false;
 	}
+	if (!s->ufs)
+		s->ufs = s->has_link_objects
+				 ? ufs_links_wrap(&s->links, s->driver)
+				 : s->driver;
 	r->writes = s->ufs->ops->write != NULL;
 	r->distant = s->ufs->ops->distant;
 	r->recursive = s->ufs->ops->lists_recursively;

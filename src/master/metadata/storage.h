@@ -33,6 +33,10 @@ struct storage;
 struct storage *storage_new(const struct storage_env *env, const char *uri,
 			    const struct ufs_option *options, unsigned n,
 			    const struct storage_look *look);
+/* Shows link objects as links, if the storage has none of its own
+ * (ufs/ufs_links.h).  Call it before the first request. */
+void storage_show_links(struct storage *s);
+bool storage_has_link_objects(const struct storage *s);
 void storage_get(struct storage *s);
 void storage_put(struct storage *s);
 /* Whether both have the same endpoint, credentials and other options, apart

@@ -57,6 +57,8 @@ struct persist_call {
 	uint64_t token, clear_ms; /* the worker's last values for this call */
 	uint64_t bytes;           /* to upload */
 	bool abandons;
+	/* A file hides a link of its name, so any worker can upload one. */
+	bool needs_links;
 };
 
 /* Lease times use the real clock instead of the loop's cached time, because the
@@ -270,9 +272,10 @@ static void on_executed(struct rpc_pending *pending, int code,
 	if (code == -EOPNOTSUPP && pending->answered) {
 		clear_ms = 0;
 		err_set(&err, -EPROTO,
-			"worker %" PRIu32
-			" is too old for conditional writes: upgrade it",
-			call->executor->id);
+			"worker %" PRIu32 " is too old for %s: upgrade it",
+			call->executor->id,
+			call->needs_links ? LINKS_OPTION
+					  : "conditional writes");
 	} else if (code) {
 		call_unanswered(call, code, &err);
 	} else {
@@ -332,6 +335,8 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 		.clear_ms = c->clear_ms,
 		.bytes = req->staged.draft ? req->length : 0,
 		.abandons = req->give_up,
+		.needs_links = req->links && (req->kind != PERSIST_OP_PUT ||
+					      !S_ISREG(req->mode)),
 	};
 	list_take(&call->ops, ops);
 	for (l = call->ops.next; l != &call->ops; l = l->next) {
@@ -353,8 +358,9 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	req->tag = XXH3_64bits_withSeed(totals.uuid, sizeof(totals.uuid),
 					req->tag);
 	rpc_call(peer_rpc(&k->peer),
-		 req->condition.kind ? RPC_WORKER_METHOD(carry_out_if)
-				     : RPC_WORKER_METHOD(carry_out),
+		 call->needs_links     ? RPC_WORKER_METHOD(carry_out_links)
+		 : req->condition.kind ? RPC_WORKER_METHOD(carry_out_if)
+				       : RPC_WORKER_METHOD(carry_out),
 		 &call->pending, req, on_executed);
 }
 

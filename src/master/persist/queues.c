@@ -576,9 +576,21 @@ static size_t collect_deletes(struct persister *p, struct persist_storage *st,
 	return n;
 }
 
+static bool is_empty_directory(const struct namespace *ns, uint64_t ino)
+{
+	struct inode_view dir, child;
+
+	return !namespace_get_ino(ns, ino, &dir) && S_ISDIR(dir.mode) &&
+	       namespace_next(ns, dir.id, 0, &child) == -ENOENT;
+}
+
 static struct carry_out_request request_for(const struct scheduled_op *s,
 					    const struct persist_op_view *v)
 {
+	const struct namespace *ns = persister_tree(s->p);
+	const bool links = persist_ops_store_links(ns, v->mount);
+	const bool puts = links && v->kind == PERSIST_OP_PUT;
+
 	return (struct carry_out_request){
 		.step = v->number,
 		.kind = v->kind,
@@ -597,6 +609,9 @@ static struct carry_out_request request_for(const struct scheduled_op *s,
 		.target = v->target,
 		.again = s->tried,
 		.urgent = s->urgent,
+		.links = links,
+		.empty = puts && is_empty_directory(ns, v->ino),
+		.vacant = puts && persist_op_is_first(ns, v),
 	};
 }
 

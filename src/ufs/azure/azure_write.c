@@ -458,8 +458,8 @@ static void azure_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	struct http_step *s;
 	int rv = 0;
 
-	if (!S_ISDIR(w->stat.mode) || !x->azure->config.directory_markers ||
-	    !w->path[0])
+	if (!S_ISDIR(w->stat.mode) ||
+	    !(w->marker || x->azure->config.directory_markers) || !w->path[0])
 		rv = err_set(&w->err, -EOPNOTSUPP,
 			     "the storage can store only regular files");
 	if (!rv)

@@ -327,8 +327,8 @@ static void gcs_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct gcs_write *x = gcs_write_new(u, w, done);
 
-	if (!S_ISDIR(w->stat.mode) || !x->gcs->config.directory_markers ||
-	    !w->path[0])
+	if (!S_ISDIR(w->stat.mode) ||
+	    !(w->marker || x->gcs->config.directory_markers) || !w->path[0])
 		http_write_end_soon(
 			&x->http,
 			err_set(&w->err, -EOPNOTSUPP,

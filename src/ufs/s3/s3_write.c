@@ -465,8 +465,8 @@ static void s3_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	struct s3_step *s;
 	int rv = 0;
 
-	if (!S_ISDIR(w->stat.mode) || !x->s3->config.directory_markers ||
-	    !w->path[0])
+	if (!S_ISDIR(w->stat.mode) ||
+	    !(w->marker || x->s3->config.directory_markers) || !w->path[0])
 		rv = err_set(&w->err, -EOPNOTSUPP,
 			     "the storage can store only regular files");
 	if (!rv)

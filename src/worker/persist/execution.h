@@ -6,7 +6,7 @@
 
 #include <stdatomic.h>
 
-#include "ufs/ufs_write.h"
+#include "ufs/ufs_links.h"
 #include "worker/common/storage_watch.h"
 #include "worker/persist/executor.h"
 
@@ -22,7 +22,8 @@ struct execution {
 	struct executor *executor;
 	const struct carry_out_request *req;
 	char *path, *to;
-	struct ufs *ufs;
+	struct ufs *ufs; /* the mount's storage, or `links` around it */
+	struct ufs_links links;
 	struct ufs_condition condition;
 	bool condition_unsure;     /* as in struct persist_op_condition */
 	bool guarded;              /* by REQUIRES_NO_LOSS */

@@ -498,7 +498,8 @@ static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 			      m ? &exec->cancelled : err);
 		return;
 	}
-	exec->ufs = m->ufs;
+	exec->ufs = exec->req->links ? ufs_links_wrap(&exec->links, m->ufs)
+				     : m->ufs;
 	if (!exec->ufs->ops->write) {
 		code = err_set(&refusal, -EROFS,
 			       "%s:// storage does not support writes",

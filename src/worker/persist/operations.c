@@ -100,6 +100,8 @@ static void operation_prepare(struct storage_call *op)
 		.to = exec->to,
 		.tag = req->tag,
 		.condition = exec->condition,
+		.marker = req->empty,
+		.vacant = req->vacant,
 		.stat = { .size = req->length,
 			  .mtime_ns = req->mtime_ns,
 			  .mode = req->mode,
@@ -489,6 +491,9 @@ static void on_source(struct storage_call *op, int code)
 	}
 	operation_prepare(op);
 	op->exec->moved_dir = *found;
+	/* The source may be a file or link that this entry has replaced. */
+	op->write.stat.mode = (op->write.stat.mode & ~(uint32_t)S_IFMT) |
+			      (found->mode & S_IFMT);
 	if (is_dir) /* A rename never replaces a directory that has files. */
 		op->write.condition.kind = UFS_ALWAYS;
 	if (write_ops(op)->rename) {

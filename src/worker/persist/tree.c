@@ -200,7 +200,8 @@ static void request_end(struct storage_call *op, int code)
 
 static unsigned wave_of(const struct ufs_entry *file)
 {
-	if (!file->stat.size || file->name[0] == '.' || file->name[0] == '_')
+	if (!file->stat.size || file->name[0] == '.' || file->name[0] == '_' ||
+	    ufs_link_path_len(file->name, strlen(file->name)))
 		return WAVE_HIDDEN;
 	if (file->stat.size >= SMALL_BYTES)
 		return WAVE_LARGE;
@@ -560,8 +561,10 @@ static void make_some(struct tree_operation *t)
 		if (dir->has_entries || t->exec->streams)
 			continue;
 		r = request_new(t, dir);
-		r->op.write = (struct ufs_write){ .path = dir->to,
-						  .stat = dir->stat };
+		r->op.write =
+			(struct ufs_write){ .path = dir->to,
+					    .stat = dir->stat,
+					    .marker = t->exec->req->links };
 		storage_call_write(&r->op, write_ops(t)->make, on_dir_made);
 	}
 }
@@ -656,6 +659,8 @@ void execute_tree(struct execution *exec)
 {
 	struct tree_operation *t = mem_alloc(sizeof(*t));
 
+	/* Link objects are moved and deleted like any others. */
+	exec->ufs = exec->mount->ufs;
 	t->exec = exec;
 	t->moves = exec->req->kind == PERSIST_OP_MOVE;
 	list_init(&t->unlisted);

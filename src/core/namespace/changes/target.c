@@ -126,9 +126,13 @@ int check_quota(const struct namespace *ns, uint32_t slot, uint32_t from,
 void dir_left(struct namespace *ns, uint32_t dir)
 {
 	const struct dir *d = dir_of(ns, dir);
+	const bool is_prefix = d->flags & DIR_TIME_OURS;
 
-	if (!d->n_children && (d->flags & DIR_TIME_OURS) &&
-	    may_be_stored(ns, dir) && !tree_is_mount_point(ns, dir) &&
-	    !own_has(ns, dir, OWN_JOURNAL_ONLY))
+	if (d->n_children || !may_be_stored(ns, dir) ||
+	    tree_is_mount_point(ns, dir))
+		return;
+	if (mount_of(ns, dir)->stores_links
+		    ? is_prefix || own_has(ns, dir, OWN_NEW)
+		    : is_prefix && !own_has(ns, dir, OWN_JOURNAL_ONLY))
 		backlog_add(ns, dir, NEEDS_PUT);
 }

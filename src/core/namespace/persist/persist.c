@@ -85,7 +85,11 @@ static void put_done(struct namespace *ns, uint32_t slot, struct dirty_state *l,
 	o->flags &= ~(uint32_t)(OWN_NEW | OWN_UNSURE | OWN_FOREIGN);
 	l->first &= !namespace_has_format(ns, FORMAT_0_4);
 	set_journal_only(ns, slot, false);
-	if (is_dir(ns, slot)) {
+	if (is_dir(ns, slot) && mount_of(ns, slot)->stores_links) {
+		/* It may have no marker when it is emptied later: dir_left().
+		 */
+		dir_of(ns, slot)->flags |= DIR_TIME_OURS;
+	} else if (is_dir(ns, slot)) {
 		dir_of(ns, slot)->flags &= (uint8_t)~DIR_TIME_OURS;
 	} else if (!(l->needs & NEEDS_PUT)) {
 		l->staged = (struct draft_ref){ 0 };
@@ -103,6 +107,10 @@ static void put_not_storable(struct namespace *ns, uint32_t slot,
 		dir_of(ns, slot)->flags |= DIR_TIME_OURS;
 		set_journal_only(ns, slot, true);
 		l->needs = 0;
+		/* Its entries have left since the put began. */
+		if (mount_of(ns, slot)->stores_links &&
+		    !dir_of(ns, slot)->n_children)
+			l->needs = NEEDS_PUT;
 	} else if (l->renamed) {
 		/* The file that it has replaced is still there. */
 		l->needs |= NEEDS_PUT;
@@ -223,7 +231,10 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 			inode_set_version(ns, slot, end->version);
 		else
 			follow_op(ns, slot, end);
-		if (end->version.len && !is_dir(ns, slot))
+		if (is_dir(ns, slot)
+			    ? mount_of(ns, slot)->stores_links &&
+				      !own_has(ns, slot, OWN_JOURNAL_ONLY)
+			    : end->version.len > 0)
 			stored_below(ns, slot);
 	}
 	persist_op_end(ns, s);

@@ -409,6 +409,24 @@ bool persist_ops_get(const struct namespace *ns, uint64_t number,
 	return persist_op_view(persist_op_find(ns, number), out);
 }
 
+bool persist_ops_store_links(const struct namespace *ns, uint32_t mount)
+{
+	struct mount_view m;
+
+	return !namespace_mount(ns, mount, &m) &&
+	       mount_of(ns, (uint32_t)m.root)->stores_links;
+}
+
+bool persist_op_is_first(const struct namespace *ns,
+			 const struct persist_op_view *put)
+{
+	const struct dirty_state *l;
+	uint32_t slot;
+
+	l = inode_lookup_ino(ns, put->ino, &slot) ? NULL : dirty_of(ns, slot);
+	return l && l->op == put->number && l->first;
+}
+
 bool persist_ops_next(const struct namespace *ns, uint64_t after,
 		      struct persist_op_view *out)
 {

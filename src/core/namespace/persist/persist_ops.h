@@ -76,6 +76,12 @@ bool persist_ops_next(const struct namespace *ns, uint64_t after,
 bool persist_ops_get(const struct namespace *ns, uint64_t number,
 		     struct persist_op_view *out);
 
+/* Whether the mount has LINKS_OPTION. */
+bool persist_ops_store_links(const struct namespace *ns, uint32_t mount);
+/* Whether the put is known to find nothing at its path. */
+bool persist_op_is_first(const struct namespace *ns,
+			 const struct persist_op_view *put);
+
 /* Every entry with unpersisted changes is in one of these lists. */
 enum backlog {
 	BACKLOG_NONE,

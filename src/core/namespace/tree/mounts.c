@@ -72,6 +72,7 @@ static void set_options(struct namespace *ns, struct mount *m,
 	m->options_size = (uint32_t)options_size(options);
 	m->options = 0;
 	m->writable = options_take_writes(options);
+	m->stores_links = options_store_links(options);
 	if (!options->n)
 		return;
 	m->options = arena_alloc(&ns->arena, m->options_size);

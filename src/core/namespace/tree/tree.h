@@ -136,7 +136,8 @@ struct mount {
 	uint32_t uid, gid, umask;
 	uint32_t uri, uri_len;
 	uint32_t options, options_size, n_options;
-	uint32_t writable;
+	uint16_t writable;
+	uint16_t stores_links; /* LINKS_OPTION; 0 before FORMAT_0_5 */
 };
 
 struct job {
