@@ -26,6 +26,7 @@ static const struct {
 	uint32_t format;
 } default_options[] = {
 	{ "umask", "0", 0 }, /* `fs updateMount --replace` would keep it. */
+	{ LINKS_OPTION, "true", FORMAT_0_5 },
 };
 
 struct known_mount {

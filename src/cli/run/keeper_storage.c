@@ -94,27 +94,37 @@ int keeper_list_unstored(struct keeper *k, struct unstored_list *l)
 			     keeper_on_unstored, l);
 }
 
-/* Entries that the storage cannot hold may crowd others out of the list. */
-static int keeper_drop_unstorable(struct keeper *k)
+/* Entries that the storage cannot hold may crowd others out of the list.
+ * Directories go last: with LINKS_OPTION, one that held only a pipe or a socket
+ * is stored once it is empty. */
+static int keeper_drop_unstorable(struct keeper *k, uint64_t stall_ms)
 {
 	int rv = 0;
 
 	for (bool dropped = true; !rv && dropped;) {
 		struct unstored_list l = { .reason = UNSTORED_KIND };
+		bool only_dirs = true;
 
 		dropped = false;
 		rv = keeper_list_unstored(k, &l);
+		for (unsigned i = 0; i < l.paths.n; i++)
+			only_dirs &= S_ISDIR(l.modes[i]);
 		for (unsigned i = l.paths.n; i-- > 0;) {
 			struct client_operation op = client_remove(
 				cli_at(l.paths.at[i]),
 				S_ISDIR(l.modes[i]) ? REMOVE_DIRECTORY
 						    : REMOVE_FILE);
 
+			if (S_ISDIR(l.modes[i]) && !only_dirs)
+				continue;
 			op.request.remove.cache_only = true;
 			dropped |= !cli_call(&k->cli, op, NULL, NULL);
 			k->has_lost_links |= S_ISLNK(l.modes[i]);
 		}
 		run_words_close(&l.paths);
+		if (dropped && !only_dirs)
+			rv = persist_wait_unless_stalled(&k->cli, "/", 0,
+							 stall_ms);
 	}
 	return rv;
 }
@@ -139,7 +149,7 @@ int keeper_persist(struct keeper *k, uint64_t stall_ms)
 	if (!rv || rv == ERR_REFUSED)
 		rv = keeper_check_stored(k, rv, &left);
 	if (!rv && left.entries)
-		rv = keeper_drop_unstorable(k);
+		rv = keeper_drop_unstorable(k, stall_ms);
 	if (!rv && left.unlisted)
 		rv = keeper_check_stored(k, 0, &left);
 	return rv ? err_wrap(&cli->err, rv, "some writes are not persisted")
@@ -161,6 +171,6 @@ int keeper_check_losses(struct keeper *k)
 		rv = err_set(&k->cli.err, -EOPNOTSUPP,
 			     "all files are persisted, but the storage cannot "
 			     "hold the symbolic links; make the command remove "
-			     "them, or write files in their place");
+			     "them, or do not turn off " LINKS_OPTION);
 	return rv;
 }

@@ -124,8 +124,8 @@ const struct cli_command run_usage = {
 		"succeeds but a write is not persisted or a file is left open "
 		"for writing. That includes a file that a conflict with "
 		"another writer has renamed, and a symbolic link that the "
-		"storage cannot hold. An empty directory, pipe or socket that "
-		"it cannot hold causes only a warning.",
+		"storage cannot hold with acached.links-and-dirs=false. A pipe "
+		"or socket causes only a warning.",
 	.flags = flags,
 };
 

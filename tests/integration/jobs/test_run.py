@@ -210,8 +210,19 @@ def test_a_conflict_fails_only_the_run_that_has_it(job):
 
 
 @full
+def test_links_and_empty_directories_are_there_next_time(job, bucket):
+    job.use(bucket)
+    job.run("cd data; mkdir -p d e/e p; echo 1 >d/f; ln -s f d/latest; "
+            "mkfifo p/pipe")
+    for _ in "warm", "cold":
+        assert job.run("cd data; cat d/latest; find e p") == "1\ne\ne/e\np\n"
+        shutil.rmtree(job.dir / "cache")
+
+
+@full
 def test_a_lost_link_fails_the_run_and_hides_no_object(job, bucket):
     job.use(bucket)
+    job.storage += ["--option", "acached.links-and-dirs=false"]
     job.run("cd data; mkdir -p d e/e; echo 1 >d/f; ln -s f d/latest",
             status=125)
     assert "/d/latest is not persisted" in job.errors
