@@ -187,6 +187,23 @@ static void explain_proxy(struct http_req *r, int status)
 	r->explained = true;
 }
 
+static bool has_bad_proxy(const struct http_req *r)
+{
+	return r->proxy && r->proxy->problem;
+}
+
+static int explain_bad_proxy(struct http_req *r)
+{
+	const char *host = url_host(r->url);
+
+	snprintf(r->error, sizeof(r->error),
+		 "could not connect to %.*s: %s; change it, or add this server "
+		 "to no_proxy",
+		 (int)(url_path(r->url) - host), host, r->proxy->problem);
+	r->explained = true;
+	return -ECONNREFUSED;
+}
+
 /* The result of a request that curl has ended; sets r->retry and r->error. */
 static int to_result(const struct http_client *c, struct http_req *r,
 		     CURLcode code)
@@ -245,7 +262,10 @@ static void http_finish(struct http_req *r, CURLcode code)
 	r->advice = "";
 	r->error[0] = '\0';
 	r->location = NULL;
-	rv = h ? to_result(c, r, code) : 0;
+	if (has_bad_proxy(r))
+		rv = explain_bad_proxy(r);
+	else
+		rv = h ? to_result(c, r, code) : 0;
 	if (r->cancelled) {
 		rv = -ECANCELED;
 		r->retry = false;
@@ -407,6 +427,16 @@ static void run_work(struct task *t)
 	http_leave(c);
 }
 
+/* The request is in no list. */
+static void end_later(struct http_client *c, struct http_req *r)
+{
+	list_push_back(&c->ended, &r->link);
+	if (!c->work_posted) {
+		c->work_posted = true;
+		loop_post(c->loop, &c->work, run_work);
+	}
+}
+
 void http_submit(struct http_client *c, struct http_req *r)
 {
 	r->client = c;
@@ -418,6 +448,10 @@ void http_submit(struct http_client *c, struct http_req *r)
 	r->handle = NULL;
 	r->cancelled = r->head_ended = r->stalled = false;
 	http_answer_clear(&r->answer);
+	if (has_bad_proxy(r)) {
+		end_later(c, r);
+		return;
+	}
 	http_slots_queue(&c->slots, r, !is_address(r));
 	if (!c->busy) /* else we may be inside of curl; http_leave() does it */
 		http_start_queued(c);
@@ -444,13 +478,9 @@ void http_cancel(struct http_req *r)
 	if (r->cancelled)
 		return;
 	r->cancelled = true;
-	if (r->handle)
+	if (r->handle || has_bad_proxy(r))
 		list_remove(&r->link);
 	else
 		http_slots_withdraw(&c->slots, r);
-	list_push_back(&c->ended, &r->link);
-	if (!c->work_posted) {
-		c->work_posted = true;
-		loop_post(c->loop, &c->work, run_work);
-	}
+	end_later(c, r);
 }

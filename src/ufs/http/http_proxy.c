@@ -42,9 +42,10 @@ struct http_proxies {
 static const char *const variables[][2] = {
 	{ "http_proxy", "HTTP_PROXY" },
 	{ "https_proxy", "HTTPS_PROXY" },
+	{ "all_proxy", "ALL_PROXY" },
 	{ "no_proxy", "NO_PROXY" },
 };
-enum { HTTP_VARIABLE, HTTPS_VARIABLE, NO_PROXY_VARIABLE };
+enum { HTTP_VARIABLE, HTTPS_VARIABLE, ALL_VARIABLE, NO_PROXY_VARIABLE };
 
 /* Returns the value or NULL, and the spelling that is set in *name. */
 static const char *proxy_variable(unsigned which, const char **name)
@@ -123,6 +124,29 @@ static void proxy_set_url(struct http_proxy *x, const char *scheme,
 	free(url);
 }
 
+/* Whether a proxy of any kind is on this host.  `text` is its URL. */
+static bool proxy_is_local(const char *text)
+{
+	const char *at = strrchr(text, '@'), *slashes = strstr(text, "://");
+	char *url = mem_printf("http://%s", at        ? at + 1
+					    : slashes ? slashes + 3
+						      : text);
+	const bool local = no_proxy_matches(LOOPBACK, url);
+
+	free(url);
+	return local;
+}
+
+static void proxy_close(struct http_proxy *x)
+{
+	free(x->url);
+	free_secret(x->authorization);
+	free(x->url_source);
+	free(x->password_source);
+	free(x->problem);
+	*x = (struct http_proxy){ 0 };
+}
+
 /* Passwords are often not encoded, so they extend to the last `@`. */
 static int proxy_parse(struct http_proxy *x, const char *value,
 		       const char *port, const char *source, struct err *err)
@@ -133,6 +157,7 @@ static int proxy_parse(struct http_proxy *x, const char *value,
 	char *at = strrchr(rest, '@');
 
 	x->url_source = mem_str(source);
+	x->is_local = proxy_is_local(text);
 	if (url_is_web(text) || url_path(text) == text)
 		proxy_set_url(x, url_is_https(text) ? "https" : "http",
 			      at ? at + 1 : rest, port);
@@ -210,19 +235,37 @@ static int proxies_load_login(struct http_proxies *p,
 	return proxies_read_password(p, err);
 }
 
-static int proxies_load_environment(struct http_proxies *p, struct err *err)
+/* Many programs ignore all_proxy, which often names a SOCKS proxy.  So requests
+ * go directly if it is of no use. */
+static void proxies_load_fallback(struct http_proxies *p, struct http_proxy *x)
+{
+	const char *name, *value = proxy_variable(ALL_VARIABLE, &name);
+	struct err err;
+
+	if (!value || !proxy_parse(x, value, NULL, name, &err))
+		return;
+	proxy_close(x);
+	if (!p->advice)
+		p->advice = mem_printf("; %s", err.msg);
+}
+
+/* A bad value fails only the requests that would use it. */
+static void proxies_load_environment(struct http_proxies *p)
 {
 	const char *name, *value = proxy_variable(NO_PROXY_VARIABLE, &name);
+	struct err err;
 
 	if (value)
 		text_addf(&p->no_proxy, ",%s", value);
 	for (unsigned i = 0; i < 2; i++) {
+		struct http_proxy *x = &p->by_scheme[i];
+
 		value = proxy_variable(i, &name);
-		if (value &&
-		    proxy_parse(&p->by_scheme[i], value, NULL, name, err))
-			return -EINVAL;
+		if (!value)
+			proxies_load_fallback(p, x);
+		else if (proxy_parse(x, value, NULL, name, &err))
+			x->problem = mem_str(err.msg);
 	}
-	return 0;
 }
 
 static int proxies_load(struct http_proxies *p, const struct ufs_options *o,
@@ -240,7 +283,8 @@ static int proxies_load(struct http_proxies *p, const struct ufs_options *o,
 	if (!no_proxy)
 		no_proxy = c ? c->storage_no_proxy : "";
 	if (!value[0] && (proxy_variable(HTTPS_VARIABLE, &name) ||
-			  proxy_variable(HTTP_VARIABLE, &name)))
+			  proxy_variable(HTTP_VARIABLE, &name) ||
+			  proxy_variable(ALL_VARIABLE, &name)))
 		p->advice = mem_printf("; to use the proxy in %s, set the "
 				       "option %s.proxy=environment or the key "
 				       "storage.proxy=environment",
@@ -250,7 +294,7 @@ static int proxies_load(struct http_proxies *p, const struct ufs_options *o,
 	text_addf(&p->no_proxy, METADATA ",%s", no_proxy);
 	snprintf(source, sizeof(source), "%s.proxy", c ? "storage" : prefix);
 	if (strcasecmp(value, "environment") == 0)
-		rv = proxies_load_environment(p, err);
+		proxies_load_environment(p);
 	else
 		for (unsigned i = 0; i < 2 && !rv; i++)
 			rv = proxy_parse(&p->by_scheme[i], value, port, source,
@@ -284,12 +328,8 @@ void http_proxies_unref(struct http_proxies *p)
 {
 	if (!p || --p->references)
 		return;
-	for (struct http_proxy *x = p->by_scheme; x < p->by_scheme + 2; x++) {
-		free(x->url);
-		free_secret(x->authorization);
-		free(x->url_source);
-		free(x->password_source);
-	}
+	for (unsigned i = 0; i < 2; i++)
+		proxy_close(&p->by_scheme[i]);
 	text_close(&p->no_proxy);
 	text_close(&p->last_origin);
 	free(p->advice);
@@ -305,16 +345,16 @@ const struct http_proxy *http_proxies_choose(struct http_proxies *p,
 		p ? &p->by_scheme[url_is_https(url)] : NULL;
 	struct err ignored; /* The earlier password stays. */
 
-	if (!x || !x->url)
+	if (!x || !(x->url || x->problem))
 		return NULL;
 	if (!p->last_origin.len || !url_same_origin(p->last_origin.at, url)) {
 		text_clear(&p->last_origin);
 		text_addn(&p->last_origin, url, (size_t)(url_path(url) - url));
 		/* Requests for this host may carry tokens without TLS, so they
 		 * must not leave it. */
-		p->last_is_direct = no_proxy_matches(p->no_proxy.at, url) ||
-				    (no_proxy_matches(LOOPBACK, url) &&
-				     !no_proxy_matches(LOOPBACK, x->url));
+		p->last_is_direct =
+			no_proxy_matches(p->no_proxy.at, url) ||
+			(no_proxy_matches(LOOPBACK, url) && !x->is_local);
 	}
 	if (p->last_is_direct)
 		return NULL;

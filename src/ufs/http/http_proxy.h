@@ -17,6 +17,9 @@ struct http_proxy {
 	char *authorization; /* the whole header line, or NULL */
 	/* The settings that these two came from, for messages. */
 	char *url_source, *password_source;
+	/* If set, there is no `url`, and requests must fail with this text. */
+	char *problem;
+	bool is_local; /* It has a loopback address. */
 };
 
 /* `prefix`, such as "s3", is that of the options.  Returns 0 or -EINVAL. */

@@ -33,6 +33,7 @@ static const struct setting {
 	{ S3_INI_COMMAND, FIELD(command) },
 	{ "sso_session", FIELD(sso) },
 	{ "sso_start_url", FIELD(sso) },
+	{ "login_session", FIELD(login) },
 	{ "region", FIELD(region) },
 	{ "ca_bundle", FIELD(ca_file) },
 	{ "endpoint_url", FIELD(endpoint) },

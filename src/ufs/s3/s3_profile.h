@@ -25,6 +25,7 @@ struct s3_profile {
 	char *source_kind; /* credential_source: or which place's */
 	char *command;     /* credential_process, from a file of this process */
 	char *sso;         /* set if it uses single sign-on */
+	char *login;       /* set if it comes from `aws login` */
 	char *region, *ca_file;
 	char *endpoint, *s3_endpoint, *sts_endpoint;
 	char *nested_endpoint; /* below "s3 =" in the profile itself */

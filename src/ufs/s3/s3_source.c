@@ -282,13 +282,14 @@ static int from_profile_itself(const struct s3_profile *p, const char *name,
 			"mount option names: remove the option, and set "
 			"AWS_CONFIG_FILE or AWS_SHARED_CREDENTIALS_FILE for "
 			"the masters and workers");
-	if (p->sso)
+	if (p->sso || p->login)
 		return err_set(
 			err, -EINVAL,
-			"single sign-on needs the AWS CLI; add this line to "
+			"%s needs the AWS CLI; add this line to "
 			"the profile: credential_process = aws configure "
 			"export-credentials --profile %s%s%s --format process",
-			quote, name, quote);
+			p->sso ? "single sign-on" : "`aws login`", quote, name,
+			quote);
 	return NOTHING;
 }
 

@@ -103,6 +103,12 @@ def test_the_advice_for_single_sign_on_works_with_the_aws_cli(aws):
     assert names(driver.list()) == ["k"]
 
 
+def test_a_profile_of_aws_login_gets_the_same_advice(aws):
+    aws.config.write_text("[default]\nlogin_session = arn:aws:iam::1:user/u\n")
+    refused = aws.driver().list().refused
+    assert "`aws login`" in refused and "export-credentials" in refused
+
+
 def test_mounts_share_a_command_and_go_on_while_it_hangs(cluster, bucket, aws):
     cluster.spawn("--role=master,worker", "--state", cluster.state,
                   env=cluster.env(AWS_CONFIG_FILE=str(aws.config))).wait_ready()

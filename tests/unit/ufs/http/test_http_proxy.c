@@ -38,9 +38,10 @@ static void no_proxy_is_read_as_people_write_it(void **state ATTR_UNUSED)
 static int load(struct http_proxies **p, const char *variable, struct err *err)
 {
 	const struct ufs_option option = { "s3.proxy", "environment" };
-	static const char *const others[] = { "http_proxy", "HTTP_PROXY",
+	static const char *const others[] = { "http_proxy",  "HTTP_PROXY",
 					      "https_proxy", "no_proxy",
-					      "NO_PROXY" };
+					      "NO_PROXY",    "all_proxy",
+					      "ALL_PROXY" };
 
 	for (size_t i = 0; i < ARRAY_SIZE(others); i++)
 		unsetenv(others[i]);
@@ -84,13 +85,17 @@ static void a_bad_value_is_not_repeated(void **state ATTR_UNUSED)
 					      "u:hush", "http://u:hush@",
 					      "http://p.test/hush.pac",
 					      "p.test:99999" };
+	const char *problem;
 	struct http_proxies *p;
 	struct err err;
 
 	for (size_t i = 0; i < ARRAY_SIZE(values); i++) {
-		assert_int_equal(load(&p, values[i], &err), -EINVAL);
-		assert_non_null(strstr(err.msg, "HTTPS_PROXY"));
-		assert_null(strstr(err.msg, "hush"));
+		assert_int_equal(load(&p, values[i], &err), 0);
+		assert_null(http_proxies_choose(p, "http://a.test/", 0));
+		problem = http_proxies_choose(p, "https://a.test/", 0)->problem;
+		assert_non_null(strstr(problem, "HTTPS_PROXY"));
+		assert_null(strstr(problem, "hush"));
+		http_proxies_unref(p);
 	}
 }
 
