@@ -20,6 +20,7 @@
 #include "launch/service.h"
 #include "runtime/log.h"
 #include "runtime/permission.h"
+#include "runtime/rlimits.h"
 #include "runtime/syscalls.h"
 #include "runtime/this_host.h"
 #include "runtime/timeout.h"
@@ -423,6 +424,7 @@ void process_init(const char *role)
 	struct rlimit files;
 	char name[16];
 
+	rlimits_adapt();
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
 		files.rlim_cur = files.rlim_max;
 		setrlimit(RLIMIT_NOFILE, &files);

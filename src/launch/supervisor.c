@@ -19,6 +19,7 @@
 #include "launch/child.h"
 #include "launch/service.h"
 #include "launch/signals.h"
+#include "runtime/rlimits.h"
 #include "runtime/timeout.h"
 
 #define LOG_MODULE "supervisor"
@@ -105,8 +106,9 @@ static void give_up(struct supervisor *s, struct child *c, const char *how)
 		return;
 	}
 	if (s->rv == 0) {
-		s->rv = err_set(s->err, -ECHILD, "%s %s%s%s", c->spec->name,
-				how, c->reason[0] ? ": " : "", c->reason);
+		s->rv = err_set(s->err, -ECHILD, "%s %s%s%s%s", c->spec->name,
+				how, c->reason[0] ? ": " : "", c->reason,
+				c->spec->command ? "" : rlimits_advice());
 		log_error("giving up on a child process", "child=%s how=%s",
 			  c->spec->name, how);
 	}

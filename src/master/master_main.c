@@ -28,6 +28,7 @@
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
 #include "runtime/metrics.h"
+#include "runtime/rlimits.h"
 #include "runtime/secret.h"
 #include "runtime/this_host.h"
 #include "runtime/timeout.h"
@@ -495,13 +496,18 @@ static uint64_t arena_size_wanted(void)
 	return size;
 }
 
-/* As much of that as the system's limits let us have. */
+/* As much of that as the system's limits let us have.  A quarter of the address
+ * space is left for the heap and the threads. */
 static int map_arena(struct process *p, struct err *err)
 {
 	const uint64_t wanted = arena_size_wanted();
+	const uint64_t space = rlimits_address_space();
 	uint64_t size = wanted;
-	int rv = arena_map(&p->arena, size, err);
+	int rv;
 
+	while (size > space - space / 4 && size > ARENA_LEAST)
+		size /= 2;
+	rv = arena_map(&p->arena, size, err);
 	while (rv == -ENOMEM && size > ARENA_LEAST) {
 		size /= 2;
 		rv = arena_map(&p->arena, size, err);

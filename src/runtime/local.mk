@@ -34,6 +34,7 @@ libruntime_a_SOURCES += %D%/pid_space.c %D%/pid_space.h
 libruntime_a_SOURCES += %D%/record_cache.c %D%/record_cache.h
 libruntime_a_SOURCES += %D%/region.c %D%/region.h
 libruntime_a_SOURCES += %D%/resolver.c %D%/resolver.h
+libruntime_a_SOURCES += %D%/rlimits.c %D%/rlimits.h
 libruntime_a_SOURCES += %D%/secret.c %D%/secret.h
 libruntime_a_SOURCES += %D%/syscalls.c %D%/syscalls.h
 libruntime_a_SOURCES += %D%/task.h

@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/rlimits.h"
 
 #define LOG_MODULE "role"
 #include "runtime/log.h"
@@ -27,6 +28,7 @@ enum {
 	 * The journal needs room for a checkpoint of the whole namespace, and
 	 * a kubelet evicts pods if less than 10 or 15 % are free. */
 	SPARE_DIVISOR = 6,
+	ADDRESS_SPACE_SHARE = 8, /* for the file */
 };
 #define SPARE_MAX (UINT64_C(64) << 30)
 
@@ -45,9 +47,11 @@ static char *region_reserve(size_t size)
 
 void region_init(struct region *r, const struct region_options *o)
 {
+	const uint64_t most = rlimits_address_space() / ADDRESS_SPACE_SHARE;
+
 	*r = (struct region){ .o = *o, .fd = -1 };
 	r->size = r->o.memory = align_up(o->memory);
-	r->o.disk = o->dir ? align_up(o->disk) : 0;
+	r->o.disk = o->dir ? align_up(o->disk < most ? o->disk : most) : 0;
 	r->base = region_reserve(r->size + r->o.disk);
 	if (!r->base) { /* The address space may be limited. */
 		r->o.disk = 0;

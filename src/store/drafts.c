@@ -474,7 +474,9 @@ static ssize_t job_work(struct task *t)
 			       dir);
 	/* Report -EIO, since a writer would misinterpret EROFS, ESTALE and
 	 * ENODATA. */
-	return rv ? err_set(&req->err, -EIO, "%s: write: %s", dir, err_text(rv))
+	return rv ? err_set(&req->err, -EIO, "%s: write: %s%s", dir,
+			    err_text(rv),
+			    rv == -EFBIG ? "; raise `ulimit -f`" : "")
 		  : 0;
 }
 

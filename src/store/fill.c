@@ -10,6 +10,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "runtime/rlimits.h"
 #include "store/disk.h"
 #include "store/file_io.h"
 #include "store/index.h"
@@ -400,12 +401,26 @@ static void end(struct fill *f, int rv)
 	index_flush(d);
 }
 
+/* A cache file has the size of the whole file.  Failing to create it would take
+ * its directory out of service. */
+static bool exceeds_size_limit(const struct store_req *req)
+{
+	static atomic_flag logged = ATOMIC_FLAG_INIT;
+
+	if (req->file_size <= rlimits_file_size())
+		return false;
+	if (!atomic_flag_test_and_set(&logged))
+		log_warn("a file is not cached because it exceeds `ulimit -f`",
+			 "bytes=%llu", (unsigned long long)req->file_size);
+	return true;
+}
+
 static ssize_t fill_work(struct task *t)
 {
 	struct store_req *req = container_of(t, struct store_req, task);
 	struct fill f = { .req = req,
 			  .data_bytes = sparse_data_bytes(req->buf, req->len) };
-	int rv = begin(&f);
+	int rv = exceeds_size_limit(req) ? ERR_NOT_ADMITTED : begin(&f);
 
 	if (rv)
 		return rv < 0 ? rv : (ssize_t)req->len;

@@ -1,7 +1,8 @@
 /*
  * The layout of a mountpoint's memory file: shared memory that the supervisor
  * holds open, so that its contents survive a restart of the fuse process.  The
- * file is sparse: only pages that were touched use memory.
+ * file is sparse: only pages that were touched use memory.  The last region is
+ * as long as the process's limits allow (write/writer_slots.h).
  *
  * A change to the layout of any region needs a new handover version
  * (launch/handover/version.h).

@@ -3,21 +3,52 @@
 
 #include <errno.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "client/writer.h"
 #include "fuse/session/memory_file.h"
+#include "runtime/rlimits.h"
 
-#define WARM_LARGE 8
-#define WARM_BYTES (WARM_LARGE * (uint64_t)WRITER_MEMORY)
+#define LOG_MODULE "fuse"
+#include "runtime/log.h"
+
+#define LEAST_SLOTS 64
+#define WARM_LARGE  8
+#define WARM_BYTES  (WARM_LARGE * (uint64_t)WRITER_MEMORY)
 /* A writer's state and its list of edits take at most this much. */
 #define OVERHEAD_BYTES (48 << 10)
+
+/* The number of slots in a memory file of this size. */
+static uint64_t slots_within(uint64_t bytes)
+{
+	return bytes > MEMORY_WRITERS ? (bytes - MEMORY_WRITERS) / WRITER_MEMORY
+				      : 0;
+}
+
+/* As many as the process's limits allow, with half of the address space.  But a
+ * predecessor may have used all that the file has. */
+static uint32_t count_slots(int memory)
+{
+	const uint64_t by_space = rlimits_address_space() / 2 / WRITER_MEMORY;
+	uint64_t n = slots_within(rlimits_file_size());
+	struct stat st;
+
+	if (n > by_space)
+		n = by_space;
+	if (n < LEAST_SLOTS)
+		n = LEAST_SLOTS;
+	if (!fstat(memory, &st) && n < slots_within((uint64_t)st.st_size))
+		n = slots_within((uint64_t)st.st_size);
+	return n < WRITER_SLOTS ? (uint32_t)n : WRITER_SLOTS;
+}
 
 int writer_slots_init(struct writer_slots *m, int memory, bool for_batches)
 {
 	m->warm_max = for_batches ? WRITER_SLOTS_WARM : WARM_LARGE;
+	m->n = count_slots(memory);
 	m->bytes = memory_file_map(memory, MEMORY_WRITERS,
-				   (size_t)WRITER_SLOTS * WRITER_MEMORY);
+				   (size_t)m->n * WRITER_MEMORY);
 	return m->bytes ? 0 : -errno;
 }
 
@@ -51,8 +82,8 @@ void writer_slots_sweep(struct writer_slots *m)
 {
 	uint32_t first = 0, i;
 
-	for (i = 0; i <= WRITER_SLOTS; i++) {
-		if (i < WRITER_SLOTS && !m->used[i])
+	for (i = 0; i <= m->n; i++) {
+		if (i < m->n && !m->used[i])
 			continue;
 		if (first < i)
 			give_back(m, first, i - first);
@@ -67,10 +98,16 @@ bool writer_slots_alloc(struct writer_slots *m, uint32_t *number)
 		m->warm_bytes -= m->touched[*number];
 		return true;
 	}
-	while (m->first_free < WRITER_SLOTS && m->used[m->first_free])
+	while (m->first_free < m->n && m->used[m->first_free])
 		m->first_free++;
-	if (m->first_free == WRITER_SLOTS)
+	if (m->first_free == m->n) {
+		if (m->n < WRITER_SLOTS && !m->has_run_out)
+			log_error("too many files are open for writing: raise "
+				  "`ulimit -v` and `ulimit -f`",
+				  "most=%u", (unsigned)m->n);
+		m->has_run_out = true;
 		return false;
+	}
 	*number = m->first_free;
 	m->used[*number] = true;
 	return true;
