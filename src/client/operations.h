@@ -56,6 +56,10 @@ struct client_operation client_stat(const char *path, bool refresh);
 
 /* The attributes of a version: struct getattr_reply. */
 struct client_operation client_getattr(uint64_t id, uint64_t session);
+/* The same, after the listings that clear the flags `settle` of a directory,
+ * which are bits of ATTR_TIME_PENDING. */
+struct client_operation client_getattr_settled(uint64_t id, uint64_t session,
+					       uint32_t settle);
 
 /* Looks up a name in a directory: struct lookup_reply, which also has up to
  * `next` of the known entries that follow the name.  A missing name gives

@@ -23,6 +23,15 @@ struct client_operation client_getattr(uint64_t id, uint64_t session)
 	};
 }
 
+struct client_operation client_getattr_settled(uint64_t id, uint64_t session,
+					       uint32_t settle)
+{
+	struct client_operation op = client_getattr(id, session);
+
+	op.request.getattr.settle = settle;
+	return op;
+}
+
 struct client_operation client_lookup(uint64_t directory, const char *name,
 				      size_t len, uint32_t next,
 				      uint64_t session)

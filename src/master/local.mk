@@ -109,6 +109,7 @@ libmaster_a_SOURCES += %D%/metadata/own_options.c %D%/metadata/own_options.h
 libmaster_a_SOURCES += %D%/metadata/precheck.c %D%/metadata/precheck.h
 libmaster_a_SOURCES += %D%/metadata/resolve.c %D%/metadata/resolve.h
 libmaster_a_SOURCES += %D%/metadata/skipped.c %D%/metadata/skipped.h
+libmaster_a_SOURCES += %D%/metadata/settle_time.c %D%/metadata/settle_time.h
 libmaster_a_SOURCES += %D%/metadata/speculation.c %D%/metadata/speculation.h
 libmaster_a_SOURCES += %D%/metadata/storage.c %D%/metadata/storage.h
 libmaster_a_SOURCES += %D%/metadata/sync.c %D%/metadata/sync.h

@@ -92,6 +92,11 @@ enum attr_flags {
 	ATTR_UNCHECKED = 128,
 	/* Its last change was a commit with COMMIT_CTIME_IS_MTIME. */
 	ATTR_CTIME_IS_MTIME = 256,
+	/* The time of a directory is provisional, until the directory itself or
+	 * its first subdirectory has been listed (tree/dir_time.c). */
+	ATTR_TIME_UNLISTED = 1 << 10,
+	ATTR_TIME_NESTED = 1 << 11,
+	ATTR_TIME_PENDING = ATTR_TIME_UNLISTED | ATTR_TIME_NESTED,
 	ATTR_LINKS_MOUNT = 1 << 12, /* Its mount has LINKS_OPTION. */
 	ATTR_LINKS_ROOT = 1 << 13,  /* It is the root of such a mount. */
 	ATTR_GROWING = 1 << 18,     /* Its last commit had COMMIT_GROWING. */

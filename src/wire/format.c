@@ -28,6 +28,7 @@ static const char *const features_0_4[] = {
 static const char *const features_0_5[] = {
 	"one ctime on all hosts for files that were examined while written",
 	"storing symbolic links and empty directories",
+	"stable times for mount roots and for nested or large directories",
 	NULL,
 };
 

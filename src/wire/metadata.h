@@ -102,8 +102,10 @@ enum difference_kind {
 	F(bool, unchecked)    \
 	F(referral, referral)
 
-/* Returns the attributes of a version, or -ESTALE if it no longer exists. */
-#define GETATTR_REQUEST(F) F(u64, id) F(u64, session)
+/* Returns the attributes of a version, or -ESTALE if it no longer exists.
+ * `settle` has bits of ATTR_TIME_PENDING.  While a directory has one of them,
+ * the master lists the storage first.  They stay set if the storage is down. */
+#define GETATTR_REQUEST(F) F(u64, id) F(u64, session) F(u32, settle)
 #define GETATTR_REPLY(F)   F(attr, attr) F(u64, leased) F(u64, parent)
 
 /*

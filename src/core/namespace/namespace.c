@@ -23,23 +23,20 @@
 #define BYTE_ORDER_MARK 0x01020304U
 #define LEAST_ARENA     (16U << 20)
 /* What dedup, jobs' ends and the like may take when learning is refused. */
-#define RESERVE              (4U << 20)
-#define BYTES_PER_FIRST_TIME (256U << 10) /* of the arena */
+#define RESERVE (4U << 20)
 
 static const char magic[8] = "acached";
 
 /* The handle, at the end of the arena. */
 static struct namespace *handle(void *arena, size_t size)
 {
-	const size_t n_times = size / BYTES_PER_FIRST_TIME;
 	const size_t n_departures = departed_capacity(size);
 	struct rename_log renames;
 	struct namespace *ns;
 
 	assert(size >= LEAST_ARENA);
 	renames = rename_log_reserve(arena, &size);
-	size -= sizeof(*ns) + n_times * sizeof(uint64_t) +
-		n_departures * DEPARTURE_SIZE;
+	size -= sizeof(*ns) + n_departures * DEPARTURE_SIZE;
 	size &= ~(size_t)63;
 	ns = (void *)((unsigned char *)arena + size);
 	memset(ns, 0, sizeof(*ns));
@@ -49,10 +46,7 @@ static struct namespace *handle(void *arena, size_t size)
 	ns->arena.zones = &ns->image->zones;
 	ns->room = size - RESERVE;
 	ns->cursor = &ns->cursor_space;
-	ns->first_times = (uint64_t *)(void *)(ns + 1);
-	ns->n_first_times = n_times;
-	ns->departures =
-		(struct departure *)(void *)(ns->first_times + n_times);
+	ns->departures = (struct departure *)(void *)(ns + 1);
 	ns->departures_max = n_departures;
 	ns->renames = renames;
 	return ns;
@@ -461,8 +455,8 @@ static void view(const struct namespace *ns, uint32_t slot,
 	out->staged = (struct staged){ 0 };
 	if (!a->refs)
 		view_own(ns, slot, out);
-	if (dir && !out->ctime_ns)
-		out->ctime_ns = dir_ctime(ns, slot);
+	if (dir)
+		out->flags |= dir_time_pending(ns, slot);
 }
 
 int namespace_get(const struct namespace *ns, uint64_t id,

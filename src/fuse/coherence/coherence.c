@@ -163,7 +163,8 @@ void coherence_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
 		.attr_timeout = (double)ms / 1000,
 		.entry_timeout = lent ? (double)ms / 1000 : 0,
 	};
-	if (moved_dirs_is_overdue(coherence->view, e->ino))
+	if (moved_dirs_is_overdue(coherence->view, e->ino) ||
+	    (a->flags & ATTR_TIME_PENDING)) /* metadata/dir_times.h */
 		e->attr_timeout = 0;
 	if (n)
 		stat_node(req, n, &e->attr);
@@ -192,7 +193,8 @@ void coherence_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 	coherence_stat_node(req, node, a, &st);
 	if (a->id == view_id(coherence->view, node) &&
 	    is_named_node(coherence, node, a->id) && !coherence->root_is_new &&
-	    !moved_dirs_is_overdue(coherence->view, node))
+	    !moved_dirs_is_overdue(coherence->view, node) &&
+	    !(a->flags & ATTR_TIME_PENDING))
 		ms = a->flags & ATTR_WRITABLE
 			     ? leases_issue_attr_ttl(coherence->view->leases,
 						     a->id, stamp)

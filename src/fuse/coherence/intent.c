@@ -11,12 +11,6 @@
 
 #include "runtime/kernel.h"
 
-/* A system call, as /proc shows it. */
-struct syscall_info {
-	long number;
-	unsigned long long args[4];
-};
-
 /* Before Linux 5.7, reading /proc/PID/syscall takes a mutex that execve holds
  * while it waits for our answer to its lookup. */
 static bool may_deadlock(void)
@@ -25,8 +19,7 @@ static bool may_deadlock(void)
 	       kernel_is_before(5, 7);
 }
 
-/* False: the call is not known, and *instead is the answer. */
-static bool read_call(pid_t thread, struct syscall_info *call,
+bool intent_read_call(pid_t thread, struct syscall_info *call,
 		      enum intent *instead)
 {
 	char path[32], line[256], *at;
@@ -95,7 +88,7 @@ enum intent intent_of(pid_t thread)
 	enum intent instead;
 	struct syscall_info call;
 
-	if (!read_call(thread, &call, &instead))
+	if (!intent_read_call(thread, &call, &instead))
 		return instead;
 	return intent_of_call(&call);
 }
@@ -145,7 +138,7 @@ enum intent intent_of_getattr(pid_t thread, uint64_t ino)
 	enum intent instead;
 	struct syscall_info call;
 
-	if (!read_call(thread, &call, &instead))
+	if (!intent_read_call(thread, &call, &instead))
 		return instead;
 	switch (call.number) {
 	case SYS_fstat:

@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "fuse/metadata/dir_times.h"
 #include "fuse/prefetch/control_file.h"
 #include "fuse/read/audit_opens.h"
 #include "fuse/view/request.h"
@@ -33,12 +34,18 @@ static struct snapshot *snapshot_of(fuse_req_t req)
 	return view_of(req)->snapshot;
 }
 
+/* See metadata/dir_times.h. */
+static double attr_ttl(const struct attr *a)
+{
+	return a->flags & ATTR_TIME_PENDING ? 0 : TTL_S;
+}
+
 static struct fuse_entry_param kernel_entry(fuse_req_t req,
 					    const struct attr *a)
 {
 	struct fuse_entry_param e = {
 		.ino = a->id,
-		.attr_timeout = TTL_S,
+		.attr_timeout = attr_ttl(a),
 		.entry_timeout = TTL_S,
 	};
 
@@ -110,34 +117,63 @@ static void dataset_lookup(fuse_req_t req, fuse_ino_t dir, const char *name)
 
 /* ---- attributes ---- */
 
-/* Answers, unless this is the root and its attributes are not known yet. */
-static bool reply_attr(fuse_req_t req, fuse_ino_t node)
+/* The id is 0 for the root until the master has been asked. */
+static struct attr attr_of(const struct request *r)
 {
 	struct snapshot_entry found;
+
+	return snapshot_get(r->view->snapshot, r->node, &found)
+		       ? found.attr
+		       : (struct attr){ 0 };
+}
+
+static void reply_attr(fuse_req_t req, struct attr a)
+{
 	struct stat st;
 
-	if (!snapshot_get(snapshot_of(req), node, &found)) {
-		fuse_reply_err(req, ESTALE);
-		return true;
-	}
-	if (!found.attr.id)
-		return false;
-	view_stat(view_of(req), &found.attr, &st);
-	fuse_reply_attr(req, &st, TTL_S);
-	return true;
+	view_stat(view_of(req), &a, &st);
+	fuse_reply_attr(req, &st, attr_ttl(&a));
 }
 
-static void root_ask(struct request *r)
+/* r->plus and r->kind are set by dir_times_inspect(). */
+static void attr_ask(struct request *r)
 {
-	request_call(r, client_getattr(request_id(r), 0));
+	const struct attr a = attr_of(r);
+
+	if (!a.id || (a.flags & r->kind))
+		request_call(r,
+			     client_getattr_settled(request_id(r), 0, r->kind));
+	else if ((a.flags & ATTR_TIME_PENDING) && !r->plus)
+		dir_times_inspect(r);
+	else
+		reply_attr(r->req, a);
 }
 
-static void root_answer(struct request *r, const void *reply)
+static void attr_answer(struct request *r, const void *reply)
 {
 	const struct getattr_reply *p = reply;
 
-	snapshot_set_root(r->view->snapshot, &p->attr);
-	reply_attr(r->req, r->node);
+	if (r->node == SNAPSHOT_ROOT)
+		snapshot_set_root(r->view->snapshot, &p->attr);
+	snapshot_set_time(r->view->snapshot, r->node, &p->attr);
+	r->kind = 0;
+	attr_ask(r);
+}
+
+/* The snapshot also serves a directory that the master no longer has. */
+static void attr_fail(struct request *r, int code)
+{
+	struct attr a = attr_of(r);
+
+	if (!a.id) {
+		fs_reply_error(r->req, r->node, "getattr", code, &r->call.err);
+		return;
+	}
+	if (code == -ESTALE) {
+		a.flags = 0;
+		snapshot_set_time(r->view->snapshot, r->node, &a);
+	}
+	reply_attr(r->req, a);
 }
 
 static void dataset_getattr(fuse_req_t req, fuse_ino_t node,
@@ -145,12 +181,19 @@ static void dataset_getattr(fuse_req_t req, fuse_ino_t node,
 {
 	static const struct request_ops ops = {
 		"getattr",
-		root_ask,
-		root_answer,
-		NULL,
+		attr_ask,
+		attr_answer,
+		attr_fail,
 	};
+	struct snapshot_entry found;
 
-	if (!control_getattr(req, node) && !reply_attr(req, node))
+	if (control_getattr(req, node))
+		return;
+	if (!snapshot_get(snapshot_of(req), node, &found))
+		fuse_reply_err(req, ESTALE);
+	else if (found.attr.id && !(found.attr.flags & ATTR_TIME_PENDING))
+		reply_attr(req, found.attr);
+	else
 		request_start(request_new(req, &ops, node, NULL));
 }
 

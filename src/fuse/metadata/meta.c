@@ -5,6 +5,7 @@
 #include <sys/statvfs.h>
 
 #include "fuse/coherence/stale_node.h"
+#include "fuse/metadata/dir_times.h"
 #include "fuse/metadata/kubelet.h"
 #include "fuse/metadata/metadata.h"
 #include "fuse/view/moved_dirs.h"
@@ -180,23 +181,31 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 		request_start(request_new(req, &lookup_ops, parent, name));
 }
 
+/* r->plus and r->kind are set by dir_times_inspect(). */
 static void getattr_ask(struct request *r)
 {
-	request_call(r, client_getattr(request_id(r), r->env->lease_session));
+	struct known_name k;
+	const bool pending = name_cache_attrs(r->view, request_id(r), &k) &&
+			     (k.attr.flags & ATTR_TIME_PENDING);
+
+	if (pending && !r->plus)
+		dir_times_inspect(r);
+	else if (pending && !(k.attr.flags & r->kind))
+		coherence_reply_attr(r->req, r->node, &k.attr, k.stamp);
+	else
+		request_call(r, client_getattr_settled(request_id(r),
+						       r->env->lease_session,
+						       r->kind));
 }
 
 static void getattr_answer(struct request *r, const void *reply)
 {
-	const struct getattr_reply *p = reply;
-	const struct known_name k = {
-		.attr = p->attr,
-		.stamp = leases_stamp_entry(r->view->leases, p->parent,
-					    &p->attr, p->leased, true),
-	};
+	const struct known_name k = name_cache_put_attrs(r->view, reply);
 
-	if (p->leased)
-		names_put(&r->view->names, p->attr.id, "", 0, &k.attr, k.stamp);
-	coherence_reply_attr(r->req, r->node, &k.attr, k.stamp);
+	if ((k.attr.flags & ATTR_TIME_PENDING) && !r->plus)
+		dir_times_inspect(r);
+	else
+		coherence_reply_attr(r->req, r->node, &k.attr, k.stamp);
 }
 
 /* An open file shows the attributes of the version that is being read, also
@@ -260,7 +269,7 @@ void fs_getattr(fuse_req_t req, fuse_ino_t ino,
 
 	if (moved_dirs_is_overdue(meta->view, ino))
 		request_start(request_new(req, &after_drop, ino, NULL));
-	else if (k)
+	else if (k && !(k->attr.flags & ATTR_TIME_PENDING))
 		coherence_reply_attr(req, ino, &k->attr, k->stamp);
 	else if (!control_getattr(req, ino))
 		request_start(request_new(req, &getattr_ops, ino, NULL));

@@ -74,6 +74,20 @@ struct known_name name_cache_put_lookup(struct fs_view *view, uint64_t dir,
 	return k;
 }
 
+struct known_name name_cache_put_attrs(struct fs_view *view,
+				       const struct getattr_reply *p)
+{
+	const struct known_name k = {
+		.attr = p->attr,
+		.stamp = leases_stamp_entry(view->leases, p->parent, &p->attr,
+					    p->leased, true),
+	};
+
+	if (p->leased)
+		names_put(&view->names, p->attr.id, "", 0, &k.attr, k.stamp);
+	return k;
+}
+
 const struct known_name *name_cache_attrs(const struct fs_view *view,
 					  uint64_t id, struct known_name *out)
 {

@@ -27,6 +27,9 @@ bool name_cache_has_attrs(const struct fs_view *view, uint64_t id);
 struct known_name name_cache_put_lookup(struct fs_view *view, uint64_t dir,
 					const char *name,
 					const struct lookup_reply *p);
+/* The same for its reply to a getattr. */
+struct known_name name_cache_put_attrs(struct fs_view *view,
+				       const struct getattr_reply *p);
 /* Call when a listing has put all names of the directory into the cache. */
 void name_cache_note_listing(struct fs_view *view, uint64_t dir,
 			     struct lease_stamp stamp);

@@ -53,7 +53,7 @@ struct snapshot_record {
 	uint32_t listing; /* not 0: the directory is complete */
 	uint32_t name_len, target_len;
 	/* The name, a NUL, the target.  A regular file may have its ticket in
-	 * place of a target. */
+	 * place of a target.  A directory may have time_flags_of(). */
 	char text[];
 };
 
@@ -176,6 +176,20 @@ static void link_newest(struct snapshot *s)
 	publish(&record_of(s, r->parent)->last_child, ref);
 }
 
+/* The directory's ATTR_TIME_PENDING, in units of ATTR_TIME_UNLISTED.  NULL if
+ * its time was never pending. */
+static char *time_flags_of(const struct snapshot_record *r)
+{
+	return S_ISDIR(r->mode) && r->target_len
+		       ? (char *)(uintptr_t)r->text + r->name_len + 1
+		       : NULL;
+}
+
+static char time_flags_in(const struct attr *a)
+{
+	return (char)((a->flags & ATTR_TIME_PENDING) / ATTR_TIME_UNLISTED);
+}
+
 static void set_attr(struct snapshot_record *r, const struct attr *a)
 {
 	r->length = a->length;
@@ -191,8 +205,23 @@ void snapshot_set_root(struct snapshot *s, const struct attr *a)
 {
 	struct snapshot_record *root = record_of(s, SNAPSHOT_ROOT);
 
-	if (!root->id)
-		set_attr(root, a);
+	if (root->id)
+		return;
+	root->target_len = 1; /* load_file() has left room for it */
+	root->text[1] = time_flags_in(a);
+	set_attr(root, a);
+}
+
+void snapshot_set_time(struct snapshot *s, uint64_t node, const struct attr *a)
+{
+	struct snapshot_record *r = record_of(s, node);
+	char *flags = r ? time_flags_of(r) : NULL;
+
+	if (!flags || !*flags)
+		return;
+	r->mtime_ns = a->mtime_ns;
+	atomic_signal_fence(memory_order_seq_cst);
+	*flags = time_flags_in(a);
 }
 
 static bool has_ticket(const struct snapshot_record *r)
@@ -212,7 +241,8 @@ int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 		 const struct attr *a)
 {
 	const struct snapshot_record *parent = record_of(s, dir);
-	const schema_bytes target =
+	const char time_flags = time_flags_in(a);
+	schema_bytes target =
 		S_ISREG(a->mode) && a->ticket
 			? (schema_bytes){ &a->ticket, sizeof(a->ticket) }
 			: a->target;
@@ -224,6 +254,8 @@ int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 		return -ESTALE;
 	if (parent->listing || *name_link(s, dir, name.ptr, name.len))
 		return 0;
+	if (time_flags)
+		target = (schema_bytes){ &time_flags, 1 };
 	sibling = parent->last_child;
 	rv = allocate(s, sizeof(*r) + name.len + 1 + target.len, &ref);
 	if (rv)
@@ -299,6 +331,11 @@ static bool entry_of(const struct snapshot_record *r,
 	};
 	if (has_ticket(r)) {
 		memcpy(&out->attr.ticket, out->attr.target.ptr, r->target_len);
+		out->attr.target.len = 0;
+	}
+	if (time_flags_of(r)) {
+		out->attr.flags =
+			(uint32_t)*time_flags_of(r) * ATTR_TIME_UNLISTED;
 		out->attr.target.len = 0;
 	}
 	return true;

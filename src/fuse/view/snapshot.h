@@ -1,7 +1,8 @@
 /*
  * The snapshot of a mountpoint with -o dataset: every name that it has shown,
- * with the version that the name had at that time.  An entry never changes, and
- * a directory that is marked as complete gets no more names.
+ * with the version that the name had at that time.  An entry never changes,
+ * except for a time that is still pending.  A directory that is marked as
+ * complete gets no more names.
  *
  * The snapshot is a memory-mapped file of about 120 bytes per name, so the
  * kernel decides how much of it stays in memory.  The process may be killed at
@@ -44,6 +45,9 @@ void snapshot_set_root(struct snapshot *s, const struct attr *a);
 int snapshot_add(struct snapshot *s, uint64_t dir, schema_bytes name,
 		 const struct attr *a) MUST_CHECK;
 int snapshot_complete(struct snapshot *s, uint64_t dir) MUST_CHECK;
+
+/* Gives a directory whose time is pending the time and flags of `a`. */
+void snapshot_set_time(struct snapshot *s, uint64_t node, const struct attr *a);
 
 /* Replaces the ticket of a file that was added with one. */
 void snapshot_set_ticket(struct snapshot *s, uint64_t node, uint64_t ticket);

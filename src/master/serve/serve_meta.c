@@ -12,6 +12,7 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/policy/rules.h"
 #include "core/namespace/tree/rename_log.h"
+#include "master/metadata/settle_time.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
 #include "runtime/metrics.h"
@@ -358,26 +359,69 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 			    on_looked_up);
 }
 
+/* getattr */
+
+struct getattr_op {
+	struct term *term;
+	struct rpc_call *call;
+	const struct getattr_request *req;
+};
+
+/* Returns false if the call has been failed or deferred. */
+static bool getattr_find(const struct getattr_op *op, struct inode_view *v)
+{
+	const int rv = namespace_get(tree(op->term), op->req->id, v);
+
+	if (rv)
+		rpc_fail_err(op->call, rv, NULL);
+	return !rv &&
+	       !is_deferred(op->term, S_ISDIR(v->mode) ? v->id : v->parent,
+			    true, serve_getattr, op->call, op->req);
+}
+
+static void reply_getattr(const struct getattr_op *op,
+			  const struct inode_view *v)
+{
+	char version[VERSION_MAX];
+	const struct getattr_reply reply = {
+		.attr = attr_of(op->term, v, version),
+		.leased = sessions_lease_entry(&op->term->sessions,
+					       op->req->session, v),
+		.parent = v->parent,
+	};
+
+	rpc_reply(op->call, &reply);
+}
+
+/* A directory that the storage refuses to list keeps the time that it has. */
+static void on_time_settled(void *owner, int code)
+{
+	struct getattr_op *op = owner;
+	struct inode_view v;
+
+	if (code == -ESHUTDOWN) {
+		rpc_fail_err(op->call, code, NULL);
+	} else if (getattr_find(op, &v)) {
+		if (code == -EACCES || code == -EPERM || code == -EOPNOTSUPP ||
+		    code == -ENOENT)
+			v.flags &= ~(uint32_t)ATTR_TIME_PENDING;
+		reply_getattr(op, &v);
+	}
+	free(op);
+}
+
 void serve_getattr(void *role, struct rpc_call *call, const void *request)
 {
-	const struct getattr_request *req = request;
-	struct term *t = role;
-	struct getattr_reply reply;
-	char version[VERSION_MAX];
+	const struct getattr_op op = { role, call, request };
 	struct inode_view v;
-	int rv = namespace_get(tree(t), req->id, &v);
 
-	if (rv) {
-		rpc_fail_err(call, rv, NULL);
+	if (!getattr_find(&op, &v))
 		return;
-	}
-	if (is_deferred(t, S_ISDIR(v.mode) ? v.id : v.parent, true,
-			serve_getattr, call, req))
-		return;
-	reply.attr = attr_of(t, &v, version);
-	reply.leased = sessions_lease_entry(&t->sessions, req->session, &v);
-	reply.parent = v.parent;
-	rpc_reply(call, &reply);
+	if (v.flags & op.req->settle & ATTR_TIME_PENDING)
+		settle_time(&op.term->loader, v.id, op.req->settle,
+			    on_time_settled, mem_copy(&op, sizeof(op)));
+	else
+		reply_getattr(&op, &v);
 }
 
 /* stat */

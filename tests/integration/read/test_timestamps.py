@@ -33,22 +33,17 @@ def modified(cluster, path):
 
 def test_the_mtime_of_an_s3_directory_is_that_of_its_newest_change(
         cluster, bucket):
-    before = time.time_ns()
     bucket.put("d/e/one", b"1")
     start(cluster, bucket)
-    first_seen = modified(cluster, "d/e")
-    assert before - 10**9 <= first_seen <= time.time_ns()
+    unlisted = os.stat(cluster.at("s3", "d/e"))
+    file = modified(cluster, "d/e/one")
+    assert unlisted.st_mtime_ns == unlisted.st_ctime_ns == file
     cluster.stop()
     start(cluster, bucket)
-    assert modified(cluster, "d/e") == first_seen
-    changed = os.stat(cluster.at("s3", "d/e")).st_ctime_ns
-    assert changed == first_seen
     assert os.listdir(cluster.at("s3/d/e")) == ["one"]
-    file = modified(cluster, "d/e/one")
-    acached.wait_for("its newest file's time",
-                     lambda: modified(cluster, "d/e") == file, 10)
+    assert modified(cluster, "d/e") == file
     # Otherwise tar would report "file changed as we read it".
-    assert os.stat(cluster.at("s3", "d/e")).st_ctime_ns == changed
+    assert os.stat(cluster.at("s3", "d/e")).st_ctime_ns == file
     bucket.put("d/e/two", b"2")
     cluster.fs("loadMetadata", "/s3/d/e")
     acached.wait_for("a later time", lambda: modified(cluster, "d/e") > file,

@@ -2,11 +2,13 @@
 
 #include "lib/test.h"
 
+#include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "core/namespace/tree/tree.h"
 #include "lib/tree.h"
+#include "wire/format.h"
 
 #define MS UINT64_C(1000000)
 
@@ -176,6 +178,76 @@ static void mounting_updates_the_time_of_the_parent(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/"), 40000);
 }
 
+static void finalize(void)
+{
+	const struct format_step *step;
+	struct journal_record r;
+	uint32_t format = 0;
+
+	for (; (step = format_next_step(format)); format = step->format) {
+		r = format_step_record(step, (schema_str){ "test", 4 });
+		tree_apply(&t, &r, 0);
+	}
+}
+
+static uint32_t pending(const char *path)
+{
+	return dir_time_pending(t.ns, (uint32_t)tree_id(&t, path));
+}
+
+static void a_time_is_inherited_only_after_finalizing(void **state ATTR_UNUSED)
+{
+	assert_int_equal(pending("/m/d"), ATTR_TIME_UNLISTED);
+	tree_learn(&t, "/m/d", true, true, 0, "e/", "f/");
+	list("/m/d/e", files, 3);
+	assert_int_equal(pending("/m/d"), 0);
+	assert_int_equal(time_ms("/m/d"), 5000);
+	finalize();
+	assert_int_equal(pending("/m/d"), ATTR_TIME_NESTED);
+	learn("/m/d", false, false, NULL, 0);
+	assert_int_equal(pending("/m/d"), 0);
+	assert_int_equal(time_ms("/m/d"), 4000);
+}
+
+static void the_first_subdirectory_passes_its_time_up(void **state ATTR_UNUSED)
+{
+	finalize();
+	tree_learn(&t, "/m/d", true, true, 0, "e/", "f/");
+	tree_learn(&t, "/m/d/e", true, true, 0, "g/");
+	list("/m/d/f", files, 1);
+	assert_int_equal(pending("/m/d"), ATTR_TIME_NESTED);
+	list("/m/d/e/g", files, 3);
+	assert_int_equal(pending("/m/d"), 0);
+	assert_int_equal(time_ms("/m/d"), 4000);
+	assert_int_equal(time_ms("/m/d/e"), 4000);
+	assert_int_equal(time_ms("/m"), 1000);
+}
+
+static void a_new_file_gives_its_own_time(void **state ATTR_UNUSED)
+{
+	const struct what later = { "z", "1", 4500 * MS, 0 };
+
+	finalize();
+	list("/m/d", files, 3);
+	t.now_ms = 9000;
+	learn("/m/d", false, false, &later, 1);
+	assert_int_equal(time_ms("/m/d"), 4500);
+}
+
+static void only_the_first_entries_count(void **state ATTR_UNUSED)
+{
+	char name[16];
+
+	finalize();
+	for (unsigned i = 1; i <= 10001; i++) {
+		snprintf(name, sizeof(name), "%05u", i);
+		learn("/m/d", i == 1, i == 10001,
+		      &(struct what){ name, "1", i * MS, 0 }, 1);
+		assert_int_equal(pending("/m/d") != 0, i < 10000);
+	}
+	assert_int_equal(time_ms("/m/d"), 10000);
+}
+
 static void forget_time(const char *path)
 {
 	const uint32_t slot = (uint32_t)tree_id(&t, path);
@@ -213,4 +285,8 @@ TEST_MAIN(TEST_WITH(the_time_starts_as_when_it_was_first_seen),
 	  TEST_WITH(a_file_system_reports_the_time_itself),
 	  TEST_WITH(times_before_1970_are_older),
 	  TEST_WITH(mounting_updates_the_time_of_the_parent),
+	  TEST_WITH(a_time_is_inherited_only_after_finalizing),
+	  TEST_WITH(the_first_subdirectory_passes_its_time_up),
+	  TEST_WITH(a_new_file_gives_its_own_time),
+	  TEST_WITH(only_the_first_entries_count),
 	  TEST_WITH(an_image_without_times_gets_defaults))

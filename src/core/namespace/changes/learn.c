@@ -473,8 +473,10 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 		uint64_t time_ms)
 {
 	bool changed = false;
+	const struct found *f;
+	int64_t newest_ns = 0;
 	struct dir *d;
-	uint32_t slot, node;
+	uint32_t slot, node, pending;
 	size_t i;
 	int rv;
 
@@ -490,21 +492,28 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 		return -EINVAL;
 	if (!inode_at(ns, slot)->mtime_ns)
 		dir_time_found(ns, slot, 0);
+	pending = dir_time_pending(ns, slot);
 	if (r->first)
 		begin_sweep(ns, d);
 	if (r->first && own_of(ns, slot))
 		own_of(ns, slot)->flags &= ~(uint32_t)OWN_LISTING_STALE;
-	for (i = 0; i < r->found.n; i++)
-		changed |=
-			learn_one(ns, slot, node, r, &r->found.at[i], time_ms);
+	for (i = 0; i < r->found.n; i++) {
+		f = &r->found.at[i];
+		if (!learn_one(ns, slot, node, r, f, time_ms))
+			continue;
+		changed = true;
+		if (!mode_is_dir(f->mode) && (int64_t)f->mtime_ns > newest_ns)
+			newest_ns = (int64_t)f->mtime_ns;
+	}
 	if (r->last)
 		changed |= end_sweep(ns, slot, node);
 	if (changed && d->complete_ms)
-		dir_time_changed(ns, slot, time_ms);
+		dir_time_differs(ns, slot, (uint64_t)newest_ns, time_ms);
 	if (r->whole)
 		d->flags &= (uint8_t)~DIR_SWEEPING;
 	if (r->last || r->whole)
 		dir_listed(ns, slot, time_ms);
+	dir_time_learned(ns, slot, pending);
 	return 0;
 }
 

@@ -2,30 +2,38 @@
  * Maintains the modification and change times of directories.
  *
  * A file system reports directory times, but an object store has none and
- * reports 0.  Such a directory (DIR_TIME_OURS) gets the time at which it was
- * first seen.  Its first listing then sets the time to that of its newest file.
+ * reports 0.  Such a directory (DIR_TIME_OURS) gets its time from its entries,
+ * so that every cluster finds the same:
+ *
+ * - It is the time of the newest file among the first DIR_TIME_ENTRIES entries.
+ * - Without a file, it is the time of the first subdirectory.
+ * - An empty directory keeps the time at which it was first seen, and the root
+ *   of a mount the time at which it was mounted.
+ *
+ * Until the listings that this takes are done, the time is *pending*: it is
+ * that at which the directory was first seen, and mountpoints do not show it.
+ * Before FORMAT_0_5, the time is that of the newest file in the whole listing.
  *
  * When a fully listed directory is found to have changed in the storage, it
- * gets the time of the journal command that records the change, and always a
- * later time than before.  Programs that cache directory contents rely on this.
+ * always gets a later time than before.  Programs that cache directory contents
+ * rely on this.  That is the time of the newest new file if possible, and else
+ * that of the journal command that records the change.
  *
  * When a name is created or removed through acached, the directory gets the
  * time of that change, not the time at which it was persisted (OWN_TIME).
  *
- * The ctime of an unmodified directory equals its mtime, except that the first
- * listing does not change it; otherwise tar would report a change while
- * reading.  The checkpoint format has no field for the time before that
- * listing, so it is stored in a direct-mapped cache that is not checkpointed.
- * After a restart or a cache collision, the ctime falls back to the mtime.
+ * The ctime of an unmodified directory equals its mtime.
  */
 
 #include "base/time_ns.h"
+#include "core/namespace/format.h"
 #include "core/namespace/persist/written.h"
+#include "core/namespace/tree/index.h"
 
 #define MS (uint64_t) TIME_NS_MS
 
-/* An element of `first_times` is a time in ms, followed by TAG_BITS of tag. */
-enum { TAG_BITS = 20, TAG_MASK = (1 << TAG_BITS) - 1 };
+/* This bounds the cost of a stat.  It is part of the format. */
+enum { DIR_TIME_ENTRIES = 10000 };
 
 /* Times before 1970 are negative. */
 static bool is_later(uint64_t a, uint64_t b)
@@ -51,45 +59,48 @@ uint64_t dir_time(const struct namespace *ns, uint32_t slot)
 		->mtime_ns;
 }
 
-static uint64_t *first_time_of(const struct namespace *ns, uint32_t slot)
-{
-	return &ns->first_times[slot % ns->n_first_times];
-}
-
-static uint64_t tag_of(const struct namespace *ns, uint32_t slot)
-{
-	return (slot / ns->n_first_times) & TAG_MASK;
-}
-
-uint64_t dir_ctime(const struct namespace *ns, uint32_t slot)
-{
-	const uint64_t entry = *first_time_of(ns, slot);
-
-	if (!(dir_of(ns, slot)->flags & DIR_TIME_LISTED) ||
-	    (entry & TAG_MASK) != tag_of(ns, slot))
-		return 0;
-	return (entry >> TAG_BITS) * MS;
-}
-
-static void keep_first_time(struct namespace *ns, uint32_t slot)
-{
-	*first_time_of(ns, slot) =
-		(dir_time(ns, slot) / MS) << TAG_BITS | tag_of(ns, slot);
-}
-
-static void store_time(struct namespace *ns, uint32_t slot, uint64_t time_ns)
+static void set_time(struct namespace *ns, uint32_t slot, uint64_t time_ns)
 {
 	if (dir_time(ns, slot) != time_ns)
 		note_attrs(ns, slot);
 	inode_at(ns, slot)->mtime_ns = time_ns;
 }
 
-/* Sets the mtime, and resets the ctime to it. */
-static void set_time(struct namespace *ns, uint32_t slot, uint64_t time_ns)
+/* Whether the directory takes its time from its entries. */
+static bool is_derived(const struct namespace *ns, uint32_t slot)
 {
-	if (dir_ctime(ns, slot))
-		*first_time_of(ns, slot) = 0;
-	store_time(ns, slot, time_ns);
+	return (dir_of(ns, slot)->flags & DIR_TIME_OURS) &&
+	       !own_has(ns, slot, OWN_TIME) &&
+	       !(tree_is_mount_point(ns, slot) &&
+		 namespace_has_format(ns, FORMAT_0_5));
+}
+
+/* Returns 0 unless the first entry is a directory. */
+static uint32_t first_subdirectory(const struct namespace *ns, uint32_t slot)
+{
+	struct index_place p;
+	uint32_t first;
+
+	index_seek(ns, dir_of(ns, slot), "", 0, &p);
+	first = index_at(ns, &p);
+	return first && is_dir(ns, first) ? first : 0;
+}
+
+uint32_t dir_time_pending(const struct namespace *ns, uint32_t slot)
+{
+	const struct dir *d = dir_of(ns, slot);
+
+	/* The storage may lack a directory that was made for a mount. */
+	if (!is_derived(ns, slot) || (d->flags & DIR_MADE) ||
+	    !mount_of(ns, slot) || tree_is_mount_point(ns, slot))
+		return 0;
+	if (!d->complete_ms &&
+	    !((d->flags & DIR_SWEEPING) && d->n_seen >= DIR_TIME_ENTRIES))
+		return ATTR_TIME_UNLISTED;
+	if (!(d->flags & DIR_TIME_LISTED) && first_subdirectory(ns, slot) &&
+	    namespace_has_format(ns, FORMAT_0_5))
+		return ATTR_TIME_NESTED;
+	return 0;
 }
 
 void dir_time_found(struct namespace *ns, uint32_t slot, uint64_t found_ns)
@@ -112,14 +123,52 @@ void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns)
 	struct inode *i = inode_at(ns, slot);
 	struct dir *d = dir_of(ns, slot);
 
-	if (!(d->flags & DIR_TIME_OURS) || d->complete_ms || !file_ns ||
-	    own_has(ns, slot, OWN_TIME))
+	if (!is_derived(ns, slot) || d->complete_ms || !file_ns ||
+	    (d->n_seen > DIR_TIME_ENTRIES &&
+	     namespace_has_format(ns, FORMAT_0_5)))
 		return;
-	if (!(d->flags & DIR_TIME_LISTED))
-		keep_first_time(ns, slot);
 	if (!(d->flags & DIR_TIME_LISTED) || is_later(file_ns, i->mtime_ns))
-		store_time(ns, slot, file_ns);
+		set_time(ns, slot, file_ns);
 	d->flags |= DIR_TIME_LISTED;
+}
+
+/* Returns whether the directory has taken the time of its subdirectory. */
+static bool inherit_time(struct namespace *ns, uint32_t slot)
+{
+	uint32_t first;
+
+	if (dir_time_pending(ns, slot) != ATTR_TIME_NESTED)
+		return false;
+	first = first_subdirectory(ns, slot);
+	if (dir_time_pending(ns, first))
+		return false;
+	note_attrs(ns, slot);
+	inode_at(ns, slot)->mtime_ns = dir_time(ns, first);
+	dir_of(ns, slot)->flags |= DIR_TIME_LISTED;
+	return true;
+}
+
+void dir_time_learned(struct namespace *ns, uint32_t slot, uint32_t pending)
+{
+	if (!inherit_time(ns, slot) && dir_time_pending(ns, slot) != pending)
+		note_attrs(ns, slot);
+	do
+		slot = inode_at(ns, slot)->parent;
+	while (inherit_time(ns, slot));
+}
+
+void dir_time_differs(struct namespace *ns, uint32_t slot, uint64_t file_ns,
+		      uint64_t time_ms)
+{
+	struct dir *d = dir_of(ns, slot);
+
+	if (file_ns && (d->flags & DIR_TIME_OURS) &&
+	    namespace_has_format(ns, FORMAT_0_5)) {
+		d->flags |= DIR_TIME_LISTED;
+		if (is_later(file_ns, dir_time(ns, slot)))
+			time_ms = (file_ns + MS - 1) / MS;
+	}
+	dir_time_changed(ns, slot, time_ms);
 }
 
 void dir_time_changed(struct namespace *ns, uint32_t slot, uint64_t time_ms)

@@ -100,7 +100,7 @@ struct attrs {
 #define DIR_SWEEPING    1  /* between `first` and `last` of a listing */
 #define DIR_MADE        2  /* by a mount below it; not found so far */
 #define DIR_TIME_OURS   4  /* its storage tells no time for it: dir_time.c */
-#define DIR_TIME_LISTED 8  /* that is the newest file's in its first listing */
+#define DIR_TIME_LISTED 8  /* that comes from its entries */
 #define DIR_STAYS       16 /* a mount point that was there before the mount */
 #define DIR_RENAMED     32 /* with unpersisted files, and is unchanged since */
 
@@ -301,10 +301,8 @@ struct namespace
 	struct file_strings ended_strings;
 	struct former_entry ended_entry;
 	char ended_path[FORMER_PATH_BYTES];
-	uint64_t now_ms;       /* its time */
-	uint64_t *first_times; /* behind the handle: dir_time.c */
-	size_t n_first_times;
-	struct departure *departures; /* behind those: departed.h */
+	uint64_t now_ms;              /* its time */
+	struct departure *departures; /* behind the handle: departed.h */
 	size_t departures_max;
 	uint64_t n_departed;
 	struct rename_log renames; /* its memory is behind those */
@@ -481,13 +479,19 @@ int reclaim_apply(struct namespace *ns, const struct reclaim_record *r);
 
 /* Nanoseconds since 1970; 0: not known. */
 uint64_t dir_time(const struct namespace *ns, uint32_t slot);
-/* The ctime of one that nobody has changed; 0: it is dir_time(). */
-uint64_t dir_ctime(const struct namespace *ns, uint32_t slot);
+/* Its bit of ATTR_TIME_PENDING, or 0 if no listing would change its time. */
+uint32_t dir_time_pending(const struct namespace *ns, uint32_t slot);
 /* Under-storage has it, and says that it is of `found_ns`; 0: nothing, then it
  * keeps the time it has. */
 void dir_time_found(struct namespace *ns, uint32_t slot, uint64_t found_ns);
 /* A listing has a file of that time. */
 void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns);
+/* A learn record was applied to it, before which it had the flag `pending`. */
+void dir_time_learned(struct namespace *ns, uint32_t slot, uint32_t pending);
+/* The storage has changed it.  `file_ns` is the time of the newest file that is
+ * new, or 0. */
+void dir_time_differs(struct namespace *ns, uint32_t slot, uint64_t file_ns,
+		      uint64_t time_ms);
 /* It has other children than before, or another version of one. */
 void dir_time_changed(struct namespace *ns, uint32_t slot, uint64_t time_ms);
 
