@@ -1,0 +1,71 @@
+"""The transformers Trainer rotates its checkpoints by the times of their
+directories.  Under `acached run` it must end as in a local directory."""
+
+import os
+import pathlib
+import subprocess
+
+import acached
+import clients
+
+# Trains in a local directory and on the mountpoint, up to the step in argv[2].
+# Each resumes from its last checkpoint.  Steps 8, 9 and 10 are saved, whose
+# names do not sort by their age.
+TRAIN = """
+import os, subprocess, sys, time
+import transformers
+from transformers.trainer_utils import get_last_checkpoint
+
+class LongSteps(transformers.TrainerCallback):
+    '''As in a real job, each checkpoint is stored in a later second.'''
+    def on_step_end(self, args, state, control, **_):
+        control.should_save = state.global_step >= 8
+
+    def on_save(self, args, state, control, **_):
+        subprocess.run([sys.argv[1], "fs", "persist", "/"], check=True)
+        time.sleep(1.1)
+
+for out in "local/run", "data/run":
+    transformers.set_seed(1)
+    model = transformers.BertForSequenceClassification(transformers.BertConfig(
+        vocab_size=16, hidden_size=8, num_hidden_layers=1,
+        num_attention_heads=1, intermediate_size=8, max_position_embeddings=4))
+    arguments = transformers.TrainingArguments(
+        out, max_steps=int(sys.argv[2]), save_total_limit=3, use_cpu=True,
+        lr_scheduler_type="constant", per_device_train_batch_size=2,
+        report_to=[], disable_tqdm=True, dataloader_pin_memory=False)
+    rows = [{"input_ids": [i, 15 - i], "labels": i % 2} for i in range(16)]
+    last = get_last_checkpoint(out) if os.path.isdir(out) else None
+    transformers.Trainer(model, arguments, train_dataset=rows,
+                         callbacks=[LongSteps()]).train(last)
+"""
+
+
+def train(cluster, bucket, cache, steps):
+    program = os.path.abspath(cluster.program)
+    env = cluster.env(HOME=cluster.dir, HF_HUB_OFFLINE="1", OMP_NUM_THREADS="1",
+                      PYTHONPATH=clients.home("transformers"))
+    done = subprocess.run(
+        [program, "run", "--cache-dir", cache, "--ufs", bucket.uri,
+         *acached.s3_options(bucket.proxy.endpoint), "data", "--",
+         clients.home("frameworks/env/bin/python"), "-c", TRAIN, program,
+         str(steps)], cwd=cluster.dir, env=env, text=True, capture_output=True,
+        timeout=280, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def test_a_resumed_trainer_keeps_its_newest_checkpoints(cluster, bucket):
+    clients.skip_without("frameworks", "transformers")
+    train(cluster, bucket, "first", 10)
+    train(cluster, bucket, "second", 11)
+
+    top = pathlib.Path(cluster.dir, "local")
+    local = {str(p.relative_to(top)): p for p in top.rglob("*") if p.is_file()}
+    assert sorted(os.listdir(top / "run")) == [
+        "checkpoint-10", "checkpoint-11", "checkpoint-9"]
+    listed = bucket.s3.list_objects_v2(Bucket=bucket.name)["Contents"]
+    assert {o["Key"] for o in listed} == set(local)
+    for key, path in local.items():
+        if path.name in ("model.safetensors", "optimizer.pt"):
+            stored = bucket.s3.get_object(Bucket=bucket.name, Key=key)["Body"]
+            assert stored.read() == path.read_bytes(), key
