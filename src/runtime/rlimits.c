@@ -45,8 +45,15 @@ static void rlimits_bound_stacks(uint64_t space)
 				    ? USUAL_STACK
 				    : SMALL_STACK;
 	pthread_attr_t attr;
+	struct rlimit stack;
 	size_t size;
 
+	/* libuv sizes its threads by the limit itself. */
+	if (!getrlimit(RLIMIT_STACK, &stack) &&
+	    stack.rlim_cur != RLIM_INFINITY && stack.rlim_cur > USUAL_STACK) {
+		stack.rlim_cur = USUAL_STACK;
+		(void)setrlimit(RLIMIT_STACK, &stack);
+	}
 	if (pthread_getattr_default_np(&attr))
 		return;
 	if (!pthread_attr_getstacksize(&attr, &size) && size > most &&

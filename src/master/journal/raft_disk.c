@@ -351,6 +351,11 @@ static int check_room(const char *dir, struct err *err)
 			 "dir=%s effect=\"%s\"", dir,
 			 "no checkpoints can be taken, so the journal keeps "
 			 "growing");
+	if (code == -EFBIG)
+		return err_set(err, code,
+			       "%s: the journal needs files of %zu MiB: raise "
+			       "`ulimit -f`",
+			       dir, SEGMENT_BYTES >> 20);
 	if (code != -ENOSPC && code != -EDQUOT)
 		return 0;
 	return err_set(err, code,
@@ -371,7 +376,8 @@ int raft_disk_open(struct raft_disk **out, struct loop *l, const char *dir,
 	d->member.empty = !begun;
 	d->member.joins = access(joins, F_OK) == 0;
 	free(joins);
-	if (!rv && check_room(dir, &d->room) && !begun)
+	if (!rv && check_room(dir, &d->room) &&
+	    (!begun || d->room.code == -EFBIG))
 		rv = err_set(err, d->room.code, "%s", d->room.msg);
 	if (!rv)
 		rv = raft_member_get(dir, &d->member, err);
