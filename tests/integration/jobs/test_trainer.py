@@ -69,3 +69,25 @@ def test_a_resumed_trainer_keeps_its_newest_checkpoints(cluster, bucket):
         if path.name in ("model.safetensors", "optimizer.pt"):
             stored = bucket.s3.get_object(Bucket=bucket.name, Key=key)["Body"]
             assert stored.read() == path.read_bytes(), key
+
+
+def test_a_warm_cache_has_the_times_of_a_new_one(cluster, bucket):
+    """Another node has completed one checkpoint, and saved the next."""
+    def times(cache):
+        return cluster.run(
+            "run", "--cache-dir", os.path.join(cluster.dir, cache), "--ufs",
+            bucket.uri, *acached.s3_options(bucket.proxy.endpoint),
+            cluster.mountpoint, "--", "sh", "-c", "cd $0; stat -c '%n %y' r/*",
+            cluster.mountpoint).stdout
+
+    def stored(key):
+        return bucket.s3.head_object(Bucket=bucket.name,
+                                     Key=key)["LastModified"]
+
+    bucket.put("r/8/state/a", b"x")
+    bucket.put("r/9/a", b"x")
+    before = times("warm")
+    acached.wait_for("a later second", lambda: bucket.put("r/9/b", b"x") and
+                     stored("r/9/b") > stored("r/9/a"), every=0.2)
+    bucket.put("r/10/a", b"x")
+    assert times("warm") == times("new") != before
