@@ -26,6 +26,7 @@
 #include "fuse/metadata/root_squash.h"
 #include "fuse/session/receivers.h"
 #include "fuse/write/deferred.h"
+#include "fuse/write/warned.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 #include "http/admin.h"
@@ -337,6 +338,8 @@ static void start_nodes(struct server *s, struct fuse_lowlevel_ops *ops)
 	coherence_start(&s->fs.coherence);
 	if (s->fs_options.env.o.writable) {
 		entries_ops(ops);
+		if (s->env->owned)
+			warned_init(&s->fs.writes, s->env->state_dir);
 		if (writable_start(&s->fs.writes, ops, &err))
 			fail("cannot serve the mountpoint", &err);
 	}

@@ -71,6 +71,7 @@ libfuse_a_SOURCES += %D%/write/lock.c %D%/write/lock.h
 libfuse_a_SOURCES += %D%/write/mappings.c %D%/write/mappings.h
 libfuse_a_SOURCES += %D%/write/revalidate.c %D%/write/revalidate.h
 libfuse_a_SOURCES += %D%/write/setattr.c
+libfuse_a_SOURCES += %D%/write/warned.c %D%/write/warned.h
 libfuse_a_SOURCES += %D%/write/writable.c %D%/write/writable.h
 libfuse_a_SOURCES += %D%/write/write.c
 libfuse_a_SOURCES += %D%/write/write_handle.c %D%/write/write_handle.h

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
@@ -19,6 +20,7 @@
 #include "fuse/view/name_cache.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/mappings.h"
+#include "fuse/write/warned.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 
@@ -129,16 +131,49 @@ static bool cache_created(struct request *r, const struct create_reply *p)
 	return true;
 }
 
+static void entry_reply(struct request *r, const struct attr *a)
+{
+	struct fuse_entry_param e;
+
+	coherence_entry(r->req, request_id(r), a, r->stamp, &e);
+	moved_dirs_note(r->view, r->node, r->text, a);
+	fuse_reply_entry(r->req, &e);
+}
+
+static void entry_stored(struct request *r, const void *reply ATTR_UNUSED)
+{
+	entry_reply(r, r->more);
+}
+
+void entry_reply_link(struct request *r, const struct attr *a, uint64_t id)
+{
+	static const struct request_ops last = { "link", NULL, entry_stored,
+						 NULL };
+	struct attr *kept;
+
+	if (!warned_is_active(r->modules->writes)) {
+		entry_reply(r, a);
+		return;
+	}
+	kept = mem_copy(a, sizeof(*a));
+	kept->version.ptr = kept->target.ptr = NULL;
+	free(r->more);
+	r->more = kept;
+	r->ops = &last;
+	warned_await_storage(r->modules->writes, id, request_go_on,
+			     request_hold(r));
+}
+
 static void make_answer(struct request *r, const void *reply)
 {
 	const struct create_reply *p = reply;
-	struct fuse_entry_param e;
 
 	if (!cache_created(r, p))
 		return;
-	coherence_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
-	moved_dirs_note(r->view, r->node, r->text, &p->attr);
-	fuse_reply_entry(r->req, &e);
+	if (S_ISLNK(p->attr.mode))
+		entry_reply_link(r, &p->attr, p->attr.id);
+	else
+		entry_reply(r, &p->attr);
 }
 
 static void make(fuse_req_t req, fuse_ino_t parent, const char *name,
@@ -300,6 +335,7 @@ struct rename_state {
 	bool another;         /* the kernel may have a wrong name */
 	struct request *held; /* while `loan_end` runs */
 	struct timer loan_end;
+	uint64_t exchanged; /* the other entry, until it is awaited; or 0 */
 	struct late_scope moved; /* the files that get another path */
 	char name[];             /* the new one */
 };
@@ -393,6 +429,38 @@ static void rename_confirmed(struct request *r, int code)
 	}
 }
 
+static void rename_stored(struct request *r, const void *reply ATTR_UNUSED)
+{
+	struct rename_state *m = r->more;
+	const uint64_t other = m->exchanged;
+
+	m->exchanged = 0;
+	if (other)
+		warned_await_storage(r->modules->writes, other, request_go_on,
+				     request_hold(r));
+	else
+		rename_confirmed(r, 0);
+}
+
+static void rename_await_storage(struct request *r,
+				 const struct rename_reply *p)
+{
+	static const struct request_ops next = { "rename", NULL, rename_stored,
+						 NULL };
+	struct rename_state *m = r->more;
+
+	for (size_t i = 0; i < p->applied.changes.n; i++) {
+		const struct change *c = &p->applied.changes.at[i];
+
+		if (m->how == CLIENT_RENAME_EXCHANGE && c->gone &&
+		    c->id != p->id)
+			m->exchanged = c->id;
+	}
+	r->ops = &next;
+	warned_await_storage(r->modules->writes, p->id, request_go_on,
+			     request_hold(r));
+}
+
 static void rename_answer(struct request *r, const void *reply)
 {
 	const struct rename_reply *p = reply;
@@ -416,6 +484,8 @@ static void rename_answer(struct request *r, const void *reply)
 	note_renamed(r, view_id(r->view, m->to), m->name, p->id);
 	if (p->unconfirmed)
 		confirm_start(r, p->id, rename_confirmed);
+	else if (warned_is_active(r->modules->writes))
+		rename_await_storage(r, p);
 	else
 		rename_confirmed(r, 0);
 }

@@ -10,6 +10,9 @@ void entries_ops(struct fuse_lowlevel_ops *ops);
 /* Replaces request_start() for a change of a name, which must follow the commit
  * of unmapped files (write/mappings.h). */
 void entry_start(struct request *r);
+/* Answers a request that has made the hard or symbolic link `id`, which has the
+ * attributes `a`.  It may first wait for the storage (write/warned.h). */
+void entry_reply_link(struct request *r, const struct attr *a, uint64_t id);
 /* Answers a failed change of the name r->text in the request's directory. */
 void entry_fail(struct request *r, int code);
 

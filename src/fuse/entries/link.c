@@ -34,7 +34,6 @@ static void link_confirmed(struct request *r, int code)
 static void link_answer(struct request *r, const void *reply)
 {
 	const struct link_reply *p = reply;
-	struct fuse_entry_param e;
 	struct attr *kept;
 
 	/* The request was sent again, and the name is gone by now. */
@@ -49,8 +48,7 @@ static void link_answer(struct request *r, const void *reply)
 		confirm_start(r, p->entry, link_confirmed);
 		return;
 	}
-	coherence_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
-	fuse_reply_entry(r->req, &e);
+	entry_reply_link(r, &p->attr, p->entry);
 }
 
 /* ESTALE may be about the file too; the kernel then looks both up again. */

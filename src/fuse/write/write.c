@@ -20,6 +20,7 @@
 #include "fuse/write/commit_on_close.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/revalidate.h"
+#include "fuse/write/warned.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 #include "runtime/buffer.h"
@@ -631,11 +632,36 @@ static void flush_ask(struct request *r)
 			request_hold(r));
 }
 
+static void flush_synced(struct request *r, const void *reply ATTR_UNUSED)
+{
+	static const struct request_ops last = { "flush", NULL, answer_done,
+						 NULL };
+
+	r->ops = &last;
+	warned_await_storage(r->modules->writes, view_ino(r->view, r->node),
+			     request_go_on, request_hold(r));
+}
+
+/* After a warning signal, even a deferred commit must reach the storage. */
+static void flush_answer(struct request *r, const void *reply)
+{
+	static const struct request_ops next = { "flush", NULL, flush_synced,
+						 NULL };
+
+	if (!warned_is_active(r->modules->writes)) {
+		answer_done(r, reply);
+		return;
+	}
+	r->ops = &next;
+	deferred_sync_file(r->modules->writes, r->node, request_go_on,
+			   request_hold(r));
+}
+
 static void write_flush(fuse_req_t req, fuse_ino_t ino,
 			struct fuse_file_info *fi)
 {
-	static const struct request_ops ops = { "flush", flush_ask, answer_done,
-						NULL };
+	static const struct request_ops ops = { "flush", flush_ask,
+						flush_answer, NULL };
 
 	pages_note_thread(coherence_of(req), ino, fuse_req_ctx(req)->pid);
 	if (open_files_how(&view_of(req)->open, fi->fh) & OPEN_WRITES) {

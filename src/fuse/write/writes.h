@@ -17,6 +17,7 @@ struct fs_writes {
 	struct deferred *deferred;
 	struct late_errors *late_errors;
 	struct locks *locks;
+	struct warned *warned;     /* NULL except under `acached run` */
 	struct list direct_writes; /* unanswered requests; see write.c */
 	/* The nodes with uncommitted writes to a mapping (mappings.h), and the
 	 * process that last had one of them mapped. */
