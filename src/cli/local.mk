@@ -140,6 +140,7 @@ libcli_a_SOURCES += %D%/run/slurm.c %D%/run/slurm.h
 libcli_a_SOURCES += %D%/run/storages.c %D%/run/storages.h
 libcli_a_SOURCES += %D%/run/summary.c %D%/run/summary.h
 libcli_a_SOURCES += %D%/run/task.c %D%/run/run.h
+libcli_a_SOURCES += %D%/run/task_warning.c %D%/run/task_warning.h
 libcli_a_SOURCES += %D%/run/tasks.c %D%/run/tasks.h
 libcli_a_SOURCES += %D%/run/writers.c %D%/run/writers.h
 libcli_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(JANSSON_CFLAGS)
