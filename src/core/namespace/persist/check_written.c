@@ -155,12 +155,12 @@ static uint64_t check_ops(struct findings *f, const struct chain *c)
 
 static void check_nodes(struct findings *f)
 {
+	const uint32_t *buckets = writing_of(f->ns)->node_bucket;
 	uint64_t uses = 0, covers = 0, moves = 0;
 	const struct path_node *n;
 
 	for (unsigned b = 0; b < NODE_BUCKETS; b++)
-		for (uint32_t ref = writing_of(f->ns)->node_bucket[b]; ref;
-		     ref = n->next) {
+		for (uint32_t ref = buckets[b]; ref; ref = n->next) {
 			n = node_of(f->ns, ref);
 			check_that(
 				f, n->uses, 0,
