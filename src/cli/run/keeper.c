@@ -25,6 +25,7 @@
 #include "launch/process.h"
 #include "launch/signals.h"
 #include "launch/supervisor.h"
+#include "launch/warning.h"
 #include "runtime/crypto.h"
 #include "runtime/environment.h"
 #include "runtime/syscalls.h"
@@ -207,7 +208,7 @@ static enum meeting_end keeper_start_master(struct keeper *k)
 
 static bool keeper_start(struct keeper *k)
 {
-	bool ok = true;
+	bool ok;
 
 	keeper_check(k, keeper_start_role(k, KEEPER_WORKER));
 	if (!keeper_barrier(k, meeting_sync))
@@ -216,6 +217,7 @@ static bool keeper_start(struct keeper *k)
 		keeper_check(k, keeper_warn_if_empty(k));
 	if (!keeper_barrier(k, meeting_sync))
 		return false;
+	ok = keeper_check(k, warning_create(k->plan->state_dir, &k->cli.err));
 	for (unsigned i = 0; ok && i < k->o->n_storages; i++)
 		ok = keeper_check(k,
 				  process_make_dir(k->o->storages[i].mountpoint,

@@ -14,6 +14,7 @@
 #include "cli/run/run.h"
 #include "cli/run/slurm.h"
 #include "cli/run/storages.h"
+#include "cli/run/task_warning.h"
 #include "launch/process.h"
 #include "launch/run_hints.h"
 #include "launch/spawn.h"
@@ -28,6 +29,7 @@ struct run_task {
 	struct run_options o;
 	struct cli cli;
 	struct job_command command;
+	struct task_warning warning;
 	enum {
 		RUN_STARTING,
 		RUN_RUNNING,
@@ -74,6 +76,8 @@ static void task_start_command(struct run_task *t, const struct task_message *m)
 		settings_export_hub_cache(
 			t->o.storages[m->hub_cache].mountpoint);
 	t->lock_fd = run_job_lock(m->text);
+	if (t->o.writable)
+		task_warning_start(&t->warning, m->text);
 	t->state = RUN_RUNNING;
 	if (job_command_start(&t->command, &t->o, m->fuse_command,
 			      &t->cli.err)) {
@@ -138,6 +142,7 @@ static void task_on_signal(struct run_task *t)
 	    (pid_t)info.ssi_pid == getpid())
 		return;
 	number = (int)info.ssi_signo;
+	task_warning_on_signal(&t->warning, number);
 	if (number != SIGCHLD && number != SIGWINCH)
 		task_linger(t, SIGNAL_LINGER_MS);
 	if (t->state == RUN_STARTING) {
@@ -197,7 +202,10 @@ static int task_run(struct run_task *t)
 					.events = POLLIN } };
 		const bool lingers = t->state == RUN_LINGERING;
 
-		poll(p, ARRAY_SIZE(p), lingers ? LINGER_STEP_MS : -1);
+		poll(p, ARRAY_SIZE(p),
+		     lingers ? LINGER_STEP_MS
+			     : task_warning_poll_ms(&t->warning));
+		task_warning_check(&t->warning, &t->cli);
 		if (p[0].revents)
 			task_on_signal(t);
 		else if (p[1].revents)
