@@ -73,10 +73,12 @@ LANES = {"integration": min(2 * int(JOBS), 8),
          "failover": min(max(int(JOBS) // 2, 1), 8)}
 # -O2 would take longer.  At -Og gcc has false warnings; build/ci has none.
 SANITIZER_CFLAGS = "CFLAGS=-Og -g1 -Wno-error"
+# The sanitized test programs are large, and gold links them faster.
+SANITIZER_LDFLAGS = ["LDFLAGS=-fuse-ld=gold"] if shutil.which("ld.gold") else []
 # The options of each build.
 OPTIONS = {"ci": ["CFLAGS=-O2 -g1"], "fuzzers": ["--enable-fuzzers"],
-           "asan": ["--enable-asan", SANITIZER_CFLAGS],
-           "tsan": ["--enable-tsan", SANITIZER_CFLAGS]}
+           "asan": ["--enable-asan", SANITIZER_CFLAGS, *SANITIZER_LDFLAGS],
+           "tsan": ["--enable-tsan", SANITIZER_CFLAGS, *SANITIZER_LDFLAGS]}
 # clang-tidy takes minutes, and waits for nothing.
 CLANG_TIDY = "tests/lint/check-faults"
 
@@ -554,6 +556,8 @@ class Run:
                 return
             tests = [t for t in sanitized_tests(name) if not self.patterns or
                      any(p in t for p in self.patterns)]
+            if self.suite == "ci":
+                tests = [t for t in tests if t not in suites.SLOW_PROGRAMS]
             run_checks(os.path.join(BUILD, name), tests, self.results,
                        name + ": ",
                        {**SANITIZER_ENV, **self.seeds("sanitizer")},

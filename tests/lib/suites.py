@@ -78,6 +78,19 @@ SANITIZED = {
     "tsan": (*THREADED, "cluster/test_sender_loops.py"),
 }
 
+# These programs test the simulators themselves, or hit ratios and limits at a
+# large scale.  That takes minutes under a sanitizer, and other programs run the
+# same code.  So the suite ci runs them only without sanitizers.
+SLOW_PROGRAMS = (
+    "tests/sim/test_masters_planted",
+    "tests/sim/test_planted",
+    "tests/unit/core/test_traces",
+    "tests/unit/core/test_write_limits",
+    "tests/unit/master/test_forgetter",
+    "tests/unit/master/test_memory",
+    "tests/unit/master/test_replicator_scale",
+)
+
 # The tests in these folders need a bucket only as a source of files.  In the
 # others, tests depend on how S3 checks credentials and applies writes.
 LIGHT_S3_FOLDERS = ("bindings", "cache", "cluster", "metadata", "read")

@@ -12,6 +12,8 @@ import pytest
 import acached
 import clients
 
+pytestmark = pytest.mark.full
+
 # Trains up to the step in argv[1], from the last checkpoint if there is one.
 LIGHTNING = """
 import json, os, sys, torch
