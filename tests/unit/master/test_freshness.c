@@ -130,7 +130,8 @@ static void an_invalid_option_gets_a_clear_message(void **state ATTR_UNUSED)
 	assert_string_equal(f.text,
 			    "unknown option acached.sync.intervall: the valid "
 			    "options are acached.sync.interval, "
-			    "acached.background-requests, acached.preload, "
+			    "acached.background-requests, "
+			    "acached.links-and-dirs, acached.preload, "
 			    "acached.recover, "
 			    "acached.writable and acached.write-type");
 	assert_int_equal(stat_path("/data", false), -ENOENT);
