@@ -33,7 +33,7 @@ bool listing_overtakes(const struct loader *l, uint64_t dir, schema_bytes name,
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages);
 
 /* The same with a waiter, which gets -ECANCELED if the directory has more
- * pages. It may leave by removing w->link.  The caller has set w->done. */
+ * pages.  The caller has set w->done. */
 void listing_await_pages(struct loader *l, uint64_t dir, unsigned pages,
 			 struct loader_wait *w);
 

@@ -15,13 +15,20 @@ enum {
 	MAX_STEPS = 64,
 };
 
+/* A wait cannot be withdrawn, so it may outlive its settling. */
+struct settling_wait {
+	struct loader_wait wait;
+	struct settling *s; /* NULL once that has gone on without it */
+	bool is_hidden;     /* The directory is being moved or removed. */
+};
+
 struct settling {
 	struct loader *l;
 	uint64_t dir;
 	uint32_t flags;
 	uint64_t listed; /* `dir` or one below it */
 	unsigned steps, pages;
-	struct loader_wait wait;
+	struct settling_wait *wait; /* while `poll` runs */
 	struct timer poll;
 	struct journal_req journal;
 	void (*done)(void *owner, int code);
@@ -52,8 +59,16 @@ static bool is_unlisted(const struct settling *s)
 static void on_listed(struct loader_wait *w, int code,
 		      const struct err *err ATTR_UNUSED)
 {
-	struct settling *s = container_of(w, struct settling, wait);
+	struct settling_wait *wait =
+		container_of(w, struct settling_wait, wait);
+	struct settling *s = wait->s;
 
+	/* Another listing of a hidden directory would achieve no more. */
+	if (!code && wait->is_hidden)
+		code = -EAGAIN;
+	free(wait);
+	if (!s)
+		return;
 	loop_timer_stop(&s->poll);
 	/* Some storages have small pages. */
 	if (code == -ECANCELED && s->pages < UINT16_MAX)
@@ -72,24 +87,27 @@ static void on_poll(struct timer *t)
 		loop_timer_start(s->l->o.loop, t, POLL_MS, on_poll);
 		return;
 	}
-	list_remove(&s->wait.link);
+	s->wait->s = NULL;
 	settling_step(s);
 }
 
 static void settling_list(struct settling *s, const struct inode_view *dir)
 {
+	struct settling_wait *w = mem_alloc(sizeof(*w));
 	struct loader *l = s->l;
 
-	s->wait.done = on_listed;
+	w->wait.done = on_listed;
+	w->s = s;
+	s->wait = w;
 	if (s->listed != dir->id)
 		speculation_note_use(l, dir->id, USED_BY_LISTING);
 	s->listed = dir->id;
-	if (hidden_intercept(l, dir->id, NULL, 0, &s->wait) ||
-	    (list_groups_cover(l, dir->id) &&
-	     list_groups_await(l, dir, &s->wait)))
+	w->is_hidden = hidden_intercept(l, dir->id, NULL, 0, &w->wait);
+	if (w->is_hidden || (list_groups_cover(l, dir->id) &&
+			     list_groups_await(l, dir, &w->wait)))
 		return;
 	loop_timer_start(l->o.loop, &s->poll, POLL_MS, on_poll);
-	listing_await_pages(l, dir->id, s->pages, &s->wait);
+	listing_await_pages(l, dir->id, s->pages, &w->wait);
 }
 
 static void on_inherited(struct journal_req *req,
@@ -113,9 +131,26 @@ static void settling_inherit(struct settling *s, uint64_t dir)
 	journal_submit(s->l->o.journal, &r, &s->journal, on_inherited);
 }
 
+/* Replaces `v` by the first subdirectory whose time is pending.  Those before
+ * it are empty, unless `v` has yet to inherit a time. */
+static bool settling_descend(const struct settling *s, struct inode_view *v)
+{
+	struct inode_view child = { 0 };
+
+	for (unsigned n = 0; n < MAX_STEPS; n++) {
+		if (namespace_next(tree(s), v->id, child.id, &child))
+			break;
+		if (child.flags & ATTR_TIME_PENDING) {
+			*v = child;
+			return true;
+		}
+	}
+	return false;
+}
+
 static void settling_step(struct settling *s)
 {
-	struct inode_view v, first;
+	struct inode_view v;
 	const int rv =
 		s->l->stopped ? -ESHUTDOWN : namespace_get(tree(s), s->dir, &v);
 
@@ -123,10 +158,8 @@ static void settling_step(struct settling *s)
 		settling_end(s, rv);
 		return;
 	}
-	while ((v.flags & ATTR_TIME_NESTED) &&
-	       !namespace_next(tree(s), v.id, 0, &first) &&
-	       (first.flags & ATTR_TIME_PENDING))
-		v = first;
+	while ((v.flags & ATTR_TIME_NESTED) && settling_descend(s, &v))
+		;
 	if (++s->steps > MAX_STEPS || outage_is_active(s->l, v.mount))
 		settling_end(s, -EAGAIN);
 	else if (v.flags & ATTR_TIME_NESTED)

@@ -2,19 +2,25 @@
 been listed, and only a program that reads it pays for the listing."""
 
 import calendar
+import concurrent.futures
+import contextlib
 import os
+import pathlib
 import subprocess
 
 import pytest
 
 import acached
+import s3proxy
 from fuse_counters import cost_of
 from pages import Pages
 
 STEPS = (800, 900, 1000)
 PAGES_TIME = calendar.timegm((2026, 11, 23, 5, 0, 0))
-# A flat checkpoint, and one without a file at its top.
-LAYOUTS = {"flat": "%d/weights", "nested": "%d/state/ocdbt/weights"}
+# A flat checkpoint, one without a file at its top, and one whose first
+# subdirectory is empty.
+LAYOUTS = {"flat": "%d/weights", "nested": "%d/state/ocdbt/weights",
+           "sparse": "%d/state/weights"}
 profiles = pytest.mark.parametrize("profile", ["general", "dataset"])
 
 
@@ -43,6 +49,7 @@ def saved(bucket):
     """{directory: the time of its file}"""
     times, last = {}, 0
     for step in STEPS:
+        bucket.put("sparse/%d/assets/" % step, b"")
         for name, layout in LAYOUTS.items():
             times["%s/%d" % (name, step)] = put_later(
                 bucket, name + "/" + layout % step, last)
@@ -114,6 +121,79 @@ def test_every_way_to_stat_gets_the_time(cluster, bucket, profile):
             stored_time(bucket, "%d/" % i)), i
 
 
+def test_tools_sort_and_select_by_the_time(cluster, bucket):
+    """Each tool has a tree of its own, and is the first to look at it."""
+    def output(top, *argv):
+        return subprocess.check_output(argv, cwd=top, text=True).split()
+
+    def by_age(entries):
+        return [e.name for e in sorted(entries, key=lambda e: e.stat().st_mtime)]
+
+    tools = [lambda top: by_age(os.scandir(top)),
+             lambda top: by_age(pathlib.Path(top).glob("*")),
+             lambda top: output(top, "ls", "-rt"),
+             lambda top: output(top, "ls", "-lrt", "--time-style=+")[7::6],
+             lambda top: ["9"] + output(top, "find", "9", "10", "-prune",
+                                        "-newer", "9/state/f")]
+    last = 0
+    for step in "9", "10":
+        last = max(put_later(bucket, "%d/%s/state/f" % (i, step), last)
+                   for i in range(len(tools)))
+    start(cluster, bucket)
+    for i, tool in enumerate(tools):
+        assert tool(cluster.at(str(i))) == ["9", "10"], i
+
+
+def test_a_rename_keeps_times_that_were_never_asked_for(cluster, bucket, saved):
+    """The copies that move the objects are held, since they get new times."""
+    start(cluster, bucket, "-o", "writable")
+    bucket.proxy.inject({"fault": "stall", "kind": "put"})
+    os.rename(cluster.at("flat/800"), cluster.at("flat/first"))
+    os.rename(cluster.at("nested"), cluster.at("old"))
+    expected = {"flat/first": saved["flat/800"], "old": saved["nested/1000"],
+                **{"old/%d" % n: saved["nested/%d" % n] for n in STEPS}}
+    assert {n: os.stat(cluster.at(n)).st_mtime for n in expected} == expected
+    bucket.proxy.clear()
+
+
+@pytest.fixture
+def proxy(bucket):
+    """Its faults can select a listing by its query."""
+    proxy = s3proxy.S3Proxy(bucket.server.endpoint, more=["--storage", "s3"])
+    with contextlib.closing(proxy):
+        yield proxy
+
+
+def test_a_directory_is_renamed_and_removed_during_its_stat(
+        cluster, bucket, proxy, monkeypatch):
+    def count():
+        return len([e for e in proxy.log("list") if "max-keys=1000" in e[1]])
+
+    # Overwrites freed memory, so that its use ends the master.
+    monkeypatch.setenv("GLIBC_TUNABLES", "glibc.malloc.tcache_count=0:"
+                       "glibc.malloc.perturb=165")
+    bucket.put("d/f", b"x")
+    cluster.start_writable(*acached.s3_options(proxy.endpoint),
+                           storage=bucket.uri)
+    master = cluster.child("master")
+    proxy.inject({"fault": "stall", "kind": "put"},
+                 {"fault": "stall", "kind": "list", "key": "delimiter"})
+    with concurrent.futures.ThreadPoolExecutor() as pool:
+        stat = pool.submit(os.path.isdir, cluster.at("d"))
+        try:
+            acached.wait_for("the listing", proxy.held)
+            cluster.fs("mv", "/d", "/e")
+            before = count()
+            proxy.release()
+            acached.wait_for("the source's listing", lambda: count() > before)
+            cluster.fs("rm", "-R", "-f", "/e")
+            stat.result(60)
+        finally:
+            proxy.clear()
+    cluster.fs("persist", "/")
+    assert cluster.child("master") == master
+
+
 @profiles
 def test_paths_and_plain_listings_cost_nothing_more(cluster, bucket, profile):
     for key in "a/b/c/f", "l/m/n/f", "w/x/f", "w/y/f":
@@ -130,6 +210,21 @@ def test_paths_and_plain_listings_cost_nothing_more(cluster, bucket, profile):
     assert subprocess.check_output(["ls", cluster.at("l")]) == b"m\n"
     assert os.listdir(cluster.at("l")) == ["m"]
     assert len(listings(bucket)) == len(before) + 1
+
+
+def test_a_path_lookup_of_a_job_lists_no_directory(cluster, bucket):
+    """The mountpoint is given as a relative path with a symbolic link."""
+    bucket.put("a/b/f", b"x")
+    os.mkdir(cluster.dir + "/real")
+    os.symlink("real", cluster.dir + "/link")
+    subprocess.run(
+        [os.path.abspath(cluster.program), "run", "--cache-dir", "cache",
+         "--ufs", bucket.uri, *acached.s3_options(bucket.proxy.endpoint),
+         "link/data", "--", "sh", "-ec", "cd link; stat data/a/b/f"],
+        cwd=cluster.dir, env=cluster.env(HOME=cluster.dir), check=True,
+        capture_output=True, timeout=120)
+    assert not [r for r in listings(bucket)
+                if "delimiter" in r and "prefix=a" in r]
 
 
 @pytest.mark.parametrize("walk", [
@@ -224,9 +319,9 @@ def test_stat_lists_only_the_start_of_a_large_directory(cluster, pages):
 
 
 def test_the_time_survives_forgetting(cluster, pages):
-    pages.n, pages.suffix = 40000, "x" * 100
+    pages.n, pages.suffix = 50000, "x" * 100
     mount_pages(cluster, pages, "--set", "master.memory-limit=8M")
-    names = ["s3/t/%05d" % i for i in range(40)] + ["s3/t"]
+    names = ["s3/t/%05d" % i for i in range(50)] + ["s3/t"]
     assert set(times_of(cluster, names).values()) == {PAGES_TIME}
     assert cluster.report()["numbers"]["namespace_forgotten"]
     assert set(times_of(cluster, names[:3]).values()) == {PAGES_TIME}

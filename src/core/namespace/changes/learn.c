@@ -444,7 +444,7 @@ static int learn_moving(struct namespace *ns, const struct learn_record *r,
 			uint64_t time_ms)
 {
 	const struct found *f;
-	uint32_t dir, slot;
+	uint32_t dir, slot, pending;
 	int rv = inode_lookup(ns, r->dir, &dir);
 
 	if (!rv && (!is_dir(ns, dir) || !may_be_stored(ns, dir)))
@@ -455,6 +455,7 @@ static int learn_moving(struct namespace *ns, const struct learn_record *r,
 		return rv;
 	if (!inode_at(ns, dir)->mtime_ns)
 		dir_time_found(ns, dir, 0);
+	pending = dir_time_pending(ns, dir);
 	if (r->first && own_of(ns, dir))
 		own_of(ns, dir)->flags &= ~(uint32_t)OWN_LISTING_STALE;
 	for (size_t i = 0; i < r->found.n; i++) {
@@ -464,8 +465,11 @@ static int learn_moving(struct namespace *ns, const struct learn_record *r,
 			      !own_of(ns, slot)))
 			learn_one(ns, dir, 0, r, f, time_ms);
 	}
+	if (r->whole && pending == ATTR_TIME_UNLISTED)
+		dir_time_derive(ns, dir);
 	if (r->whole && !is_merged(ns, dir))
 		dir_listed(ns, dir, time_ms);
+	dir_time_learned(ns, dir, pending);
 	return 0;
 }
 

@@ -127,11 +127,15 @@ static void move_entry(struct namespace *ns, uint32_t slot, uint32_t dir,
 static void note_renamed(struct namespace *ns, uint32_t slot)
 {
 	struct dirty_state *l;
+	bool is_provisional;
 
 	if (!ns->image->writing)
 		return;
-	/* A move by copying changes the stored mtime; keep ours. */
-	entry_changed(ns, slot)->flags |= OWN_TIME;
+	/* A move by copying changes the stored mtime; keep ours, unless it is
+	 * only provisional. */
+	is_provisional = is_dir(ns, slot) && dir_time_pending(ns, slot) &&
+			 namespace_has_format(ns, FORMAT_0_5);
+	entry_changed(ns, slot)->flags |= is_provisional ? 0 : OWN_TIME;
 	l = dirty_of(ns, slot);
 	if (!l)
 		return;

@@ -135,30 +135,14 @@ static bool reset_is_dir(const struct namespace *ns, uint32_t slot)
 static void reset_time(struct namespace *ns, uint32_t dir)
 {
 	struct dir *d = dir_of(ns, dir);
-	const struct dir was = *d;
-	uint32_t slot, first;
-	struct index_place p;
 
 	if (!(d->flags & DIR_TIME_OURS))
 		return;
 	d->flags &= (uint8_t)~DIR_TIME_LISTED;
-	if (!was.complete_ms)
+	if (!d->complete_ms)
 		return;
-	d->complete_ms = 0;
-	d->n_seen = 0;
-	index_seek(ns, d, "", 0, &p);
-	first = index_at(ns, &p);
-	for (; (slot = index_at(ns, &p)); index_step(&p)) {
-		d->n_seen++;
-		if (!is_dir(ns, slot))
-			dir_time_listed(ns, dir, inode_at(ns, slot)->mtime_ns);
-	}
-	d->n_seen = 0;
-	if (!(d->flags & DIR_TIME_LISTED) && first && is_dir(ns, first) &&
-	    (dir_of(ns, first)->flags & DIR_TIME_LISTED))
-		dir_time_listed(ns, dir, dir_time(ns, first));
-	d->complete_ms = was.complete_ms;
-	d->n_seen = was.n_seen;
+	dir_time_derive(ns, dir);
+	dir_time_learned(ns, dir, dir_time_pending(ns, dir));
 }
 
 int reset_apply(struct namespace *ns, const struct reset_record *r)

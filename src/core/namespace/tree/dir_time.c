@@ -6,7 +6,7 @@
  * so that every cluster finds the same:
  *
  * - It is the time of the newest file among the first DIR_TIME_ENTRIES entries.
- * - Without a file, it is the time of the first subdirectory.
+ * - Without a file, it is the time of the first subdirectory that is not empty.
  * - An empty directory keeps the time at which it was first seen, and the root
  *   of a mount the time at which it was mounted.
  *
@@ -32,8 +32,8 @@
 
 #define MS (uint64_t) TIME_NS_MS
 
-/* This bounds the cost of a stat.  It is part of the format. */
-enum { DIR_TIME_ENTRIES = 10000 };
+/* These bound the cost of a stat.  They are part of the format. */
+enum { DIR_TIME_ENTRIES = 10000, DIR_TIME_SUBDIRECTORIES = 16 };
 
 /* Times before 1970 are negative. */
 static bool is_later(uint64_t a, uint64_t b)
@@ -118,32 +118,82 @@ void dir_time_found(struct namespace *ns, uint32_t slot, uint64_t found_ns)
 	d->flags |= DIR_TIME_OURS;
 }
 
-void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns)
+static void count_file(struct namespace *ns, uint32_t slot, uint64_t file_ns)
 {
-	struct inode *i = inode_at(ns, slot);
 	struct dir *d = dir_of(ns, slot);
 
-	if (!is_derived(ns, slot) || d->complete_ms || !file_ns ||
-	    (d->n_seen > DIR_TIME_ENTRIES &&
-	     namespace_has_format(ns, FORMAT_0_5)))
+	if (!is_derived(ns, slot) || !file_ns)
 		return;
-	if (!(d->flags & DIR_TIME_LISTED) || is_later(file_ns, i->mtime_ns))
+	if (!(d->flags & DIR_TIME_LISTED) ||
+	    is_later(file_ns, inode_at(ns, slot)->mtime_ns))
 		set_time(ns, slot, file_ns);
 	d->flags |= DIR_TIME_LISTED;
+}
+
+void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns)
+{
+	const struct dir *d = dir_of(ns, slot);
+
+	if (!d->complete_ms && (d->n_seen <= DIR_TIME_ENTRIES ||
+				!namespace_has_format(ns, FORMAT_0_5)))
+		count_file(ns, slot, file_ns);
+}
+
+void dir_time_derive(struct namespace *ns, uint32_t slot)
+{
+	struct index_place p;
+
+	if (!namespace_has_format(ns, FORMAT_0_5))
+		return;
+	index_seek(ns, dir_of(ns, slot), "", 0, &p);
+	for (unsigned n = 0; n < DIR_TIME_ENTRIES; n++, index_step(&p)) {
+		const uint32_t child = index_at(ns, &p);
+
+		if (!child)
+			break;
+		if (!is_dir(ns, child))
+			count_file(ns, slot, inode_at(ns, child)->mtime_ns);
+	}
+}
+
+/* Whether its time only says when it was first seen, and no listing helps. */
+static bool is_timeless(const struct namespace *ns, uint32_t slot)
+{
+	const struct dir *d = dir_of(ns, slot);
+
+	return is_derived(ns, slot) && d->complete_ms && !d->n_children &&
+	       !(d->flags & DIR_TIME_LISTED);
+}
+
+/* The subdirectory whose time a directory without files takes. */
+static uint32_t time_source(const struct namespace *ns, uint32_t slot)
+{
+	struct index_place p;
+
+	index_seek(ns, dir_of(ns, slot), "", 0, &p);
+	for (unsigned n = 0; n < DIR_TIME_SUBDIRECTORIES; n++, index_step(&p)) {
+		const uint32_t child = index_at(ns, &p);
+
+		if (!child || !is_dir(ns, child))
+			break;
+		if (!is_timeless(ns, child))
+			return child;
+	}
+	return first_subdirectory(ns, slot);
 }
 
 /* Returns whether the directory has taken the time of its subdirectory. */
 static bool inherit_time(struct namespace *ns, uint32_t slot)
 {
-	uint32_t first;
+	uint32_t source;
 
 	if (dir_time_pending(ns, slot) != ATTR_TIME_NESTED)
 		return false;
-	first = first_subdirectory(ns, slot);
-	if (dir_time_pending(ns, first))
+	source = time_source(ns, slot);
+	if (dir_time_pending(ns, source))
 		return false;
 	note_attrs(ns, slot);
-	inode_at(ns, slot)->mtime_ns = dir_time(ns, first);
+	inode_at(ns, slot)->mtime_ns = dir_time(ns, source);
 	dir_of(ns, slot)->flags |= DIR_TIME_LISTED;
 	return true;
 }

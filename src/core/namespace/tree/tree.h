@@ -486,6 +486,8 @@ uint32_t dir_time_pending(const struct namespace *ns, uint32_t slot);
 void dir_time_found(struct namespace *ns, uint32_t slot, uint64_t found_ns);
 /* A listing has a file of that time. */
 void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns);
+/* As dir_time_listed() for the files that it has, from FORMAT_0_5 on. */
+void dir_time_derive(struct namespace *ns, uint32_t slot);
 /* A learn record was applied to it, before which it had the flag `pending`. */
 void dir_time_learned(struct namespace *ns, uint32_t slot, uint32_t pending);
 /* The storage has changed it.  `file_ns` is the time of the newest file that is
