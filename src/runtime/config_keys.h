@@ -323,8 +323,8 @@
 	  "[http[s]://]HOST[:PORT], environment or none",                      \
 	  "HTTP proxy for storages and their token services, unless a "        \
 	  "mount has an option such as s3.proxy. environment uses the "        \
-	  "variables https_proxy, http_proxy and no_proxy. If empty, "         \
-	  "environment for acached run, and otherwise none.")                  \
+	  "variables https_proxy, http_proxy, all_proxy and no_proxy. If "     \
+	  "empty, environment for acached run, and otherwise none.")           \
 	K("storage.no-proxy", text, storage_no_proxy, "",                      \
 	  "a list of hosts, domains and networks",                             \
 	  "Servers that are reached without storage.proxy, written as in "     \
