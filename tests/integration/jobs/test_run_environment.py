@@ -56,6 +56,18 @@ def test_it_works_with_16_gib_of_each(cluster, source):
         assert (source / str(i)).read_text() == "data/%d" % i
 
 
+def test_several_storages_work_with_16_gib_of_each(cluster, source,
+                                                   tmp_path_factory):
+    """The command gets the limits as they were."""
+    out = tmp_path_factory.mktemp("out")
+    done = run(cluster, "--ufs", source, "in", "-o", "dataset", "--ufs", out,
+               "out", "--", "sh", "-ec", "cp in/file out; ulimit -s",
+               limits={SPACE: 16 * GIB, SIZE: 16 * GIB,
+                       resource.RLIMIT_STACK: GIB})
+    assert (done.returncode, done.stdout) == (0, "1048576\n"), done.stderr
+    assert (out / "file").read_text() == "hello"
+
+
 def test_a_file_above_the_size_limit_is_read(cluster, source):
     with open(source / "large", "wb") as f:
         f.seek(17 * GIB)

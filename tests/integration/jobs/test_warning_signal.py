@@ -103,6 +103,52 @@ def test_changes_are_stored_when_they_return(job, bucket, number, options):
     assert errors.count(BEGUN) == 1 and GAVE_UP not in errors
 
 
+def test_every_mountpoint_of_a_run_waits(job, bucket):
+    def s3(prefix, mountpoint):
+        return ["--ufs", f"s3://{bucket.name}/{prefix}",
+                *acached.s3_options(bucket.proxy.endpoint), *mountpoint]
+
+    job.storage = ["--ufs", "source", "in", "-o", "ro", *s3("a", ["first"]),
+                   *s3("b", [])]
+    trainer = Trainer(job)
+    trainer.warn()
+    expected = {}
+    for prefix, top in ("a", "../first"), ("b", "."):
+        for step in "8", "9":
+            trainer.do(f"save('{top}/{step}')")
+            expected[f"{prefix}/{step}"] = "new"
+            assert objects(bucket) == expected
+        trainer.do(f"os.symlink('8', '{top}/last')")
+        expected[prefix + "/last.rclonelink"] = "8"
+        assert objects(bucket) == expected
+        trainer.do(f"os.symlink('9', '{top}/t'); "
+                   f"os.rename('{top}/t', '{top}/last')")
+        expected[prefix + "/last.rclonelink"] = "9"
+        assert objects(bucket) == expected
+        trainer.do(f"os.unlink('{top}/last'); os.symlink('8', '{top}/last')")
+        expected[prefix + "/last.rclonelink"] = "8"
+        assert objects(bucket) == expected
+    errors = trainer.finish()
+    assert errors.count(BEGUN) == 1 and GAVE_UP not in errors
+
+
+def test_open_and_unnamed_files_hold_up_no_call(job, bucket):
+    job.use(bucket)
+    trainer = Trainer(job)
+    trainer.do("os.mkdir('tmp'); log = open('tmp/log', 'wb', buffering=0); "
+               "unused = open('tmp/unused', 'w'); log.write(b'a')")
+    trainer.warn()
+    trainer.do("gone = open('gone', 'w'); gone.write('x'); os.unlink('gone'); "
+               "gone.close()")
+    trainer.do("os.mkdir('empty'); os.rename('empty', 'still-empty')")
+    trainer.do("save('tmp/shard'); log.write(b'b'); os.rename('tmp', 'step')")
+    assert objects(bucket)["step/shard"] == "new"
+    trainer.do("log.close(); unused.close()")
+    assert objects(bucket) == {"step/shard": "new", "step/log": "ab",
+                               "step/unused": ""}
+    assert GAVE_UP not in trainer.finish()
+
+
 def test_the_wait_outlasts_a_restart_of_the_fuse_process(job):
     trainer = Trainer(job)
     trainer.warn()
