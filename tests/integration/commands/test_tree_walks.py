@@ -101,12 +101,19 @@ def test_other_changes_do_not_fail_a_command(trees):
     assert trees.run("ls -R {top}", top).stdout.count("rwx------") == 8
 
 
-@pytest.mark.parametrize("renames", [False, True])
-def test_a_walk_is_checked_across_a_restart_of_the_master(trees, renames):
+@pytest.mark.parametrize("renames, rewrites", [
+    (False, False), (True, False), (True, True)])
+def test_a_walk_is_checked_across_a_restart_of_the_master(trees, renames,
+                                                          rewrites):
     def change(top):
         if renames:
             trees.move_behind(top)
         cluster = trees.cluster
+        # A file that is examined while it is written has its mtime as ctime.
+        for name in ("/0first", "/0last") if rewrites else ():
+            with open(cluster.mountpoint + top + name, "wb", buffering=0) as f:
+                f.write(b"y")
+                os.fstat(f.fileno())
         cluster.fs("mkdir", "/elsewhere")
         cluster.admin("backup", cluster.dir + "/backup")  # takes a checkpoint
         cluster.wait_restarted("master", cluster.kill("master"))
