@@ -127,7 +127,8 @@ def test_tools_sort_and_select_by_the_time(cluster, bucket):
         return subprocess.check_output(argv, cwd=top, text=True).split()
 
     def by_age(entries):
-        return [e.name for e in sorted(entries, key=lambda e: e.stat().st_mtime)]
+        ordered = sorted(entries, key=lambda e: e.stat().st_mtime)
+        return [e.name for e in ordered]
 
     tools = [lambda top: by_age(os.scandir(top)),
              lambda top: by_age(pathlib.Path(top).glob("*")),
