@@ -200,6 +200,8 @@ static bool inherit_time(struct namespace *ns, uint32_t slot)
 
 void dir_time_learned(struct namespace *ns, uint32_t slot, uint32_t pending)
 {
+	if (!namespace_has_format(ns, FORMAT_0_5))
+		return;
 	if (!inherit_time(ns, slot) && dir_time_pending(ns, slot) != pending)
 		note_attrs(ns, slot);
 	do
