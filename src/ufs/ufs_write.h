@@ -97,8 +97,8 @@ struct ufs_write {
 	/* For a new directory: it is empty, so an object store writes a marker
 	 * whatever its options say. */
 	bool marker;
-	/* For a put: no link is known at `path`, so none is looked for
-	 * (ufs_links.h). */
+	/* For a put or a new directory: nothing is known at `path`, so nothing
+	 * is looked for (ufs_links.h). */
 	bool vacant;
 	/* Applies to `path` for a put, and to `to` for a copy or a file
 	 * rename. */

@@ -8,8 +8,8 @@
  * - A file replaces a link by being written.  The link is removed afterwards.
  * - A name is removed or renamed by first removing its link object, if any.
  *
- * An object is removed as a link only after it has been read, since it may be
- * an ordinary file.  Every step is safe to repeat.
+ * An object is removed or replaced as a link only after it has been read, since
+ * it may be an ordinary file.  Every step is safe to repeat.
  */
 
 #include <stdlib.h>
@@ -51,6 +51,7 @@ struct link_write {
 
 	/* remove: the link objects of w->paths, sorted; `next` is unlisted */
 	char **objects, *stem;
+	bool *listed;
 	size_t n_objects, next, pages;
 };
 
@@ -81,6 +82,7 @@ static void write_end(struct link_write *x, int code)
 	while (x->n_objects)
 		free(x->objects[--x->n_objects]);
 	free(x->objects);
+	free(x->listed);
 	free(x->stem);
 	free(x->doomed);
 	free(x->from);
@@ -183,6 +185,19 @@ static void send_query(struct link_write *x,
 	fn(x->inner, &x->query, on_queried);
 }
 
+static void on_batch_done(struct link_batch *b)
+{
+	write_continue(container_of(b, struct link_write, batch), b->err.code,
+		       &b->err);
+}
+
+static void send_batch(struct link_write *x, link_step_fn then)
+{
+	x->in = IN_BATCH;
+	x->then = then;
+	link_batch_run(&x->batch, on_batch_done);
+}
+
 /* ---- removing link objects ---- */
 
 static void on_links_sought(struct link_write *x, int code)
@@ -200,19 +215,11 @@ static void on_links_sought(struct link_write *x, int code)
 		x->dropped(x, code);
 }
 
-static void on_batch_done(struct link_batch *b)
-{
-	write_continue(container_of(b, struct link_write, batch), b->err.code,
-		       &b->err);
-}
-
 /* Removes the links that the paths of the batch have. */
 static void drop_links(struct link_write *x, link_step_fn then)
 {
-	x->in = IN_BATCH;
-	x->then = on_links_sought;
 	x->dropped = then;
-	link_batch_run(&x->batch, on_batch_done);
+	send_batch(x, on_links_sought);
 }
 
 static void drop_link(struct link_write *x, const char *path, link_step_fn then)
@@ -330,6 +337,21 @@ static void on_real_sought(struct link_write *x, int code)
 	send_step(x, x->action, on_link_written);
 }
 
+static void on_object_sought(struct link_write *x, int code)
+{
+	if (!code && x->batch.items[0].state == LINK_ORDINARY)
+		code = err_set(&x->w->err, ERR_REFUSED,
+			       "%s is not a symbolic link, but a link would be "
+			       "stored there: rename one of them",
+			       x->to);
+	if (code) {
+		write_end(x, code);
+		return;
+	}
+	x->query.path = x->name;
+	send_query(x, x->inner->ops->stat, on_real_sought);
+}
+
 /* Writes a new link, or copies or renames the one at `source`. */
 static void link_write(struct link_write *x, const char *source)
 {
@@ -339,8 +361,8 @@ static void link_write(struct link_write *x, const char *source)
 	}
 	x->from = source ? link_object_path(source) : NULL;
 	x->to = link_object_path(x->name);
-	x->query.path = x->name;
-	send_query(x, x->inner->ops->stat, on_real_sought);
+	link_batch_add(&x->batch, mem_str(x->name), NULL);
+	send_batch(x, on_object_sought);
 }
 
 /* ---- operations ---- */
@@ -388,7 +410,7 @@ static void callers_write(struct link_write *x, int code)
 		send_callers(x, write_end);
 }
 
-/* The caller may not know all entries of the directory. */
+/* The caller may not know all entries of the directory, or which are stored. */
 static void on_directory_listed(struct link_write *x, int code)
 {
 	if (code == -ENOENT)
@@ -406,7 +428,7 @@ static void links_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (S_ISLNK(w->stat.mode)) {
 		x->action = inner_ops(x)->put;
 		link_write(x, NULL);
-	} else if (w->marker && !inner_ops(x)->rename &&
+	} else if ((w->marker || !w->vacant) && !inner_ops(x)->rename &&
 		   !inner_ops(x)->check_path(x->inner, w->path, NULL)) {
 		x->query = (struct ufs_req){ .path = w->path, .limit = 1 };
 		send_query(x, x->inner->ops->list, on_directory_listed);
@@ -434,7 +456,8 @@ static void removal_add(struct link_write *x, const char *object,
 static void removal_drop_links(struct link_write *x)
 {
 	for (; x->next < x->n_objects; x->next++)
-		removal_add(x, x->objects[x->next], NULL);
+		if (!x->listed[x->next])
+			removal_add(x, x->objects[x->next], NULL);
 	drop_links(x, callers_write);
 }
 
@@ -451,10 +474,13 @@ static void on_removal_listed(struct link_write *x, int code)
 	}
 	for (size_t i = 0; i < page->n_entries; i++) {
 		const struct ufs_entry *e = &page->entries[i];
+		char **object = bsearch(&e->name, x->objects, x->n_objects,
+					sizeof(*x->objects), compare_objects);
 
-		if (bsearch(&e->name, x->objects, x->n_objects,
-			    sizeof(*x->objects), compare_objects))
+		if (object) {
+			x->listed[object - x->objects] = true;
 			removal_add(x, e->name, &e->stat);
+		}
 		while (x->next < x->n_objects &&
 		       (link_key_precedes(x->objects[x->next], e->name) ||
 			strcmp(x->objects[x->next], e->name) == 0))
@@ -495,6 +521,7 @@ static void links_remove(struct ufs *u, struct ufs_write *w,
 
 	x->action = inner_ops(x)->remove;
 	x->objects = mem_array(w->n_paths + 1, sizeof(*x->objects));
+	x->listed = mem_array(w->n_paths + 1, sizeof(*x->listed));
 	for (size_t i = 0; i < w->n_paths; i++)
 		if (!link_check_path(x->inner, w->paths[i], NULL))
 			x->objects[x->n_objects++] =

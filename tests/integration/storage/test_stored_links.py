@@ -247,6 +247,19 @@ def test_a_directory_outlives_its_entries(site):
         DIRECTORY)}
 
 
+@only_s3
+def test_a_directory_with_unlisted_entries_is_not_taken_for_lost(site):
+    for name in "removed", "stays":
+        site.put("d/" + name, b"")
+    site.proxy.inject({"fault": "stall", "kind": "delete"})
+    (site.at / "d/removed").unlink()
+    acached.wait_for("the removal", site.proxy.held)
+    assert os.listdir(site.at / "d") == ["stays"]
+    site.proxy.release()
+    site.proxy.clear()
+    assert site.stored() == {"d": DIRECTORY, "d/stays": b""}
+
+
 def test_real_entries_win_and_are_never_taken_for_links(site):
     ordinary = {"empty" + SUFFIX: b"", "large" + SUFFIX: b"x" * 4096,
                 "binary" + SUFFIX: b"a\0b", SUFFIX: b"x",
@@ -268,6 +281,20 @@ def test_real_entries_win_and_are_never_taken_for_links(site):
     site.persist()
     assert tree(site.view(OPTION) / "d") == {
         **ordinary, "renamed": b"real", "link": "-> target"}
+
+
+def test_a_link_replaces_no_ordinary_file(site):
+    ordinary = {"large" + SUFFIX: b"x" * 4096, "binary" + SUFFIX: b"a\0b"}
+    for key, body in ordinary.items():
+        site.put(key, body)
+    (site.at / "stored").symlink_to("target")
+    site.persist()
+    (site.at / "stored").rename(site.at / "binary")
+    (site.at / "large").symlink_to("target")
+    errors = site.cluster.fs("persist", "/m", check=False).stderr
+    assert tree(site.view(OPTION)) == {**ordinary, "stored": "-> target"}
+    for key in ordinary:
+        assert key + " is not a symbolic link" in errors, errors
 
 
 def test_names_that_cannot_be_stored_are_refused_at_once(site):

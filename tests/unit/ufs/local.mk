@@ -35,6 +35,7 @@ check_PROGRAMS += \
 	%D%/s3/test_s3_xml \
 	%D%/s3/test_ufs_s3 \
 	%D%/s3/test_xml_repair \
+	%D%/test_ufs_links \
 	%D%/test_ufs_option \
 	%D%/test_ufs_parts \
 	%D%/test_ufs_spread \
@@ -81,6 +82,7 @@ check_PROGRAMS += \
 %C%_s3_test_s3_xml_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_ufs_s3_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_xml_repair_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_test_ufs_links_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_write_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_spread_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_spread_LDFLAGS = $(AM_LDFLAGS) \
