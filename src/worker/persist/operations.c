@@ -376,7 +376,7 @@ static void on_spill_stamped(struct storage_call *op, int code)
 
 /* A conditional copy gets the tag, so the condition is set to the target's
  * current state.  If that changes meanwhile, the operation fails and is
- * retried. */
+ * retried.  The version of a stored link is that of another object. */
 static void on_spill_target(struct storage_call *op, int code)
 {
 	if (code && !mount_path_is_missing(code)) {
@@ -385,6 +385,8 @@ static void on_spill_target(struct storage_call *op, int code)
 	}
 	if (code || S_ISDIR(op->query.stat.mode))
 		op->write.condition.kind = UFS_IF_ABSENT;
+	else if (S_ISLNK(op->query.stat.mode))
+		op->write.tagged = true;
 	else
 		op->write.condition =
 			(struct ufs_condition){ UFS_IF_VERSION,

@@ -297,6 +297,29 @@ def test_a_link_replaces_no_ordinary_file(site):
         assert key + " is not a symbolic link" in errors, errors
 
 
+def test_a_file_larger_than_the_cache_replaces_a_link(cluster, bucket):
+    """The rename comes from another mountpoint, so it commits nothing."""
+    body = os.urandom(30 << 20)
+    cluster.master_node("--set", "block.size=4M")
+    cluster.worker_node("w", "--set", "worker.capacity=16M")
+    cluster.wait_workers(1)
+    cluster.mount_s3("/m", bucket.name, bucket.proxy.endpoint, "--writable",
+                     "--write-type=through", OPTION)
+    a, b = (pathlib.Path(cluster.fuse_node(name, "-o", "writable").at("m"))
+            for name in "ab")
+    (a / "last").symlink_to("old")
+    cluster.fs("persist", "/m")
+    with open(a / "new", "wb") as f:
+        (b / "new").rename(b / "last")
+        f.write(body)
+    cluster.fs("persist", "/m")
+    assert [o["Key"] for o in bucket.s3.list_objects_v2(
+        Bucket=bucket.name)["Contents"]] == ["last"]
+    same = body == bucket.s3.get_object(
+        Bucket=bucket.name, Key="last")["Body"].read()
+    assert same
+
+
 def test_names_that_cannot_be_stored_are_refused_at_once(site):
     file, link = site.at / "file", site.at / ("l" * 244)
     file.write_text("x")
