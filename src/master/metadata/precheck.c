@@ -18,6 +18,9 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "ufs/ufs_links.h"
 
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
 #define PATH_BYTES 8192
 
 enum precheck_item {
@@ -343,7 +346,8 @@ static int check_link_name(const struct precheck *g, const struct path_at *at,
 		return 0; /* The name exists, which the namespace reports. */
 	if (S_ISLNK(mode) ? ufs_link_name_is_reserved(name.ptr, name.len)
 			  : ufs_link_path_len(name.ptr, name.len) > 0)
-		return err_set(err, -EINVAL, UFS_LINK_RESERVED);
+		return err_set(err, -EINVAL, "%.*s: " UFS_LINK_RESERVED,
+			       (int)name.len, (const char *)name.ptr);
 	if (S_ISLNK(mode) && name.len > UFS_LINK_NAME_MAX)
 		return err_set(err, -ENAMETOOLONG,
 			       "the name of a symbolic link is limited to %d "
@@ -394,6 +398,8 @@ static void precheck_advance(struct precheck *g)
 	if (load_missing(g))
 		return;
 	if (check_link_names(g, &err)) {
+		/* A program on a mountpoint gets only the errno. */
+		log_warn("cannot write file", "error=\"%s\"", err.msg);
 		g->done(g, err.code, &err);
 		return;
 	}

@@ -220,6 +220,16 @@ def test_links_and_empty_directories_are_there_next_time(job, bucket):
 
 
 @full
+def test_a_name_that_is_reserved_for_links_is_explained(job, bucket):
+    job.use(bucket)
+    write = "echo x >data/a.rclonelink"
+    job.run(write + " || exit 3", status=3)
+    assert "acached.links-and-dirs=false" in job.errors
+    job.run(write, "--option", "acached.links-and-dirs=false")
+    assert stored(bucket, "a.rclonelink") == b"x\n"
+
+
+@full
 def test_a_lost_link_fails_the_run_and_hides_no_object(job, bucket):
     job.use(bucket)
     job.storage += ["--option", "acached.links-and-dirs=false"]
