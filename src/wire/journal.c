@@ -116,7 +116,9 @@ static bool uses_conditions(const struct journal_record *r)
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
-	if (r->type == JOURNAL_mount && options_store_links(&r->mount.options))
+	if ((r->type == JOURNAL_mount &&
+	     options_store_links(&r->mount.options)) ||
+	    (r->type == JOURNAL_learn && r->learn.marker_ns))
 		return JOURNAL_finalize_0_5;
 	for (size_t i = 0; r->type == JOURNAL_persist && i < r->persist.ends.n;
 	     i++)

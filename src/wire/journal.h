@@ -67,6 +67,8 @@ SCHEMA_ARRAY(found)
  * brought up to date.  `whole`: what is known then is known in full, since all
  * that differs was journalled.  `moving`: the storage is still moving the
  * directory, so only names that it lacks are added; `whole` ends a listing.
+ * `marker_ns`, with `last`: the time of the marker of an empty directory, or 0.
+ * It needs FORMAT_0_5.
  */
 #define LEARN_RECORD(F)       \
 	F(u64, dir)           \
@@ -74,7 +76,8 @@ SCHEMA_ARRAY(found)
 	F(bool, first)        \
 	F(bool, last)         \
 	F(bool, whole)        \
-	F(bool, moving)
+	F(bool, moving)       \
+	F(u64, marker_ns)
 
 /* These names are no more in under-storage. */
 #define FORGET_RECORD(F) \

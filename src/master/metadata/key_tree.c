@@ -99,8 +99,10 @@ static bool add_entry(const struct key_tree *t, const struct storage *s,
 	const char *slash = memchr(name, '/', path.len - top);
 	size_t rival = *at; /* where another key of this path would be */
 
-	if (path.len == top) /* the directory's own marker */
+	if (path.len == top) { /* the directory's own marker */
+		page->marker_ns = f.mtime_ns;
 		return f.mode != 0;
+	}
 	f.name = (schema_bytes){ name, path.len - top };
 	if (slash) {
 		f.name.len = (size_t)(slash - name);

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "runtime/metrics.h"
 
@@ -259,6 +260,8 @@ static void learn_some(struct listing *g)
 	r.learn.found.n = n;
 	r.learn.first = g->delivered && !g->known && !from;
 	r.learn.last = g->listed && !g->known;
+	if (r.learn.last && !p->n && namespace_has_format(tree(g), FORMAT_0_5))
+		r.learn.marker_ns = p->marker_ns;
 	/* An empty one in the middle says nothing. */
 	if (n || r.learn.first || r.learn.last)
 		listing_submit(g, &r);

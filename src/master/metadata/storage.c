@@ -207,7 +207,9 @@ static void fill_page(struct storage_req *r, const struct ufs_entry *entries,
 		len += strlen(entries[i].name) + entries[i].stat.version.len +
 		       target_len(&entries[i].stat);
 	to = mem_alloc(len);
-	r->page = (struct storage_page){ mem_array(n + 1, sizeof(*f)), 0, to };
+	r->page = (struct storage_page){ .at = mem_array(n + 1, sizeof(*f)),
+					 .bytes = to,
+					 .marker_ns = r->ufs.marker_ns };
 	for (i = 0; i < n; i++) {
 		if (!r->stem && ufs_is_spill(entries[i].name))
 			continue;

@@ -60,7 +60,8 @@ struct storage_bulk *storage_bulk(struct storage *s);
 struct storage_page {
 	struct found *at;
 	size_t n;
-	char *bytes; /* what they point to */
+	char *bytes;        /* what they point to */
+	uint64_t marker_ns; /* as in struct ufs_req */
 };
 
 /* A request; the caller's memory, left alone until `done`. */

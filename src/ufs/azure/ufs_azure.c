@@ -184,10 +184,15 @@ static void set_prefix(struct azure_op *op, const char *end)
 
 static void on_empty_head(struct http_op *http, int rv)
 {
-	if (!rv && !azure_op_found_directory(azure_op_of(http)))
+	struct ufs_stat marker;
+
+	if (!rv && !azure_op_found_directory(azure_op_of(http))) {
 		answer_missing(http);
-	else
-		http_op_answer(http, rv);
+		return;
+	}
+	ufs_stat_file(&marker, 0, rv ? 0 : http->call.req.answer.mtime_s);
+	http->req->marker_ns = marker.mtime_ns;
+	http_op_answer(http, rv);
 }
 
 static void on_listed(struct http_op *http, int rv)

@@ -311,6 +311,14 @@ static const char *bad_object(const struct keys_page *page,
 					: "listed without a size";
 }
 
+static uint64_t marker_time(const struct keys_object *o)
+{
+	struct ufs_stat st;
+
+	ufs_stat_file(&st, 0, o->mtime_s);
+	return st.mtime_ns;
+}
+
 static void add_object(struct keys_page *page, const struct keys_listing *l,
 		       const struct keys_object *o, const char *carried)
 {
@@ -326,8 +334,10 @@ static void add_object(struct keys_page *page, const struct keys_listing *l,
 		add_directory(page, l, o->key, carried);
 		return;
 	}
-	if (name[0] == '\0' && page->prefix[0] && o->size == 0)
-		return; /* the directory's own marker */
+	if (name[0] == '\0' && page->prefix[0] && o->size == 0) {
+		page->marker_ns = marker_time(o);
+		return;
+	}
 	reason = bad_object(page, o, name);
 	if (reason) {
 		skip(page, o->key, reason);
@@ -436,10 +446,13 @@ static struct ufs_entry descendant_entry(struct keys_object *o, size_t top)
 	}
 	e.name = o->key + top;
 	ufs_stat_file(st, o->size, o->mtime_s);
-	if (is_marker ? !o->size : o->directory)
+	if (is_marker ? !o->size : o->directory) {
 		ufs_stat_directory(st);
-	else if (is_marker || !o->sized || http_version(&st->version, o->etag))
+		st->mtime_ns = marker_time(o);
+	} else if (is_marker || !o->sized ||
+		   http_version(&st->version, o->etag)) {
 		*st = (struct ufs_stat){ 0 };
+	}
 	return e;
 }
 
@@ -503,6 +516,7 @@ int keys_page_take(struct keys_page *page, const struct keys_listing *l,
 	req->entries = page->entries;
 	req->n_entries = page->n_entries;
 	req->skipped = page->skipped;
+	req->marker_ns = page->marker_ns;
 	req->more = l->truncated;
 	free(req->token);
 	req->token = req->more ? mem_str(page->next.at) : NULL;

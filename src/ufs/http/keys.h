@@ -103,13 +103,14 @@ struct keys_page {
 	struct ufs_entry *entries;
 	size_t n_entries;
 	unsigned skipped;
+	uint64_t marker_ns;
 	struct text next; /* the cursor of the next page */
 };
 
 /*
- * Sets entries, skipped, more and token of `req` from `l`, the page fetched for
- * req->token.  The entries point into `page` and `l`, whose keys are truncated
- * in place.
+ * Sets entries, skipped, marker_ns, more and token of `req` from `l`, the page
+ * fetched for req->token.  The entries point into `page` and `l`, whose keys
+ * are truncated in place.
  *
  * Returns -ENOENT if there are no keys below a path other than the root, and
  * -EIO if the page does not match the requested prefix or repeats an earlier

@@ -232,6 +232,7 @@ static void page_answer(struct link_lookup *l, const struct ufs_entry *entries,
 	req->n_entries = n;
 	req->more = l->plain.more;
 	req->skipped = l->plain.skipped;
+	req->marker_ns = l->plain.marker_ns;
 	req->versioning = l->plain.versioning;
 	req->versioning_note = l->plain.versioning_note;
 	free(req->token);

@@ -220,6 +220,16 @@ def test_links_and_empty_directories_are_there_next_time(job, bucket):
 
 
 @full
+def test_empty_directories_have_the_same_times_on_every_node(job, bucket):
+    job.use(bucket)
+    job.run("mkdir -p data/d/empty")
+    times = "stat -c %y data/d data/d/empty"
+    warm = job.run(times)
+    shutil.rmtree(job.dir / "cache")
+    assert job.run(times) == warm
+
+
+@full
 def test_a_name_that_is_reserved_for_links_is_explained(job, bucket):
     job.use(bucket)
     write = "echo x >data/a.rclonelink"

@@ -260,6 +260,22 @@ def test_a_directory_with_unlisted_entries_is_not_taken_for_lost(site):
     assert site.stored() == {"d": DIRECTORY, "d/stays": b""}
 
 
+def test_an_empty_directory_has_the_time_of_its_marker(site):
+    """One view lists each directory by itself, the other several at once."""
+    def times(top):
+        return [(top / name).stat().st_mtime_ns for name in names]
+
+    names = ["d/%d%s" % (i, below) for below in ("/empty", "")
+             for i in range(12)]
+    for name in names:
+        (site.at / name).mkdir(parents=True, exist_ok=True)
+    site.persist()
+    first = times(site.view(OPTION))
+    walked = site.view(OPTION)
+    assert tree(walked).keys() == {"d", *names}
+    assert times(walked) == first
+
+
 def test_real_entries_win_and_are_never_taken_for_links(site):
     ordinary = {"empty" + SUFFIX: b"", "large" + SUFFIX: b"x" * 4096,
                 "binary" + SUFFIX: b"a\0b", SUFFIX: b"x",

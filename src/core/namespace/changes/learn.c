@@ -511,6 +511,8 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 	}
 	if (r->last)
 		changed |= end_sweep(ns, slot, node);
+	if (!d->n_children)
+		dir_time_listed(ns, slot, r->marker_ns);
 	if (changed && d->complete_ms)
 		dir_time_differs(ns, slot, (uint64_t)newest_ns, time_ms);
 	if (r->whole)

@@ -141,6 +141,12 @@ static void reset_time(struct namespace *ns, uint32_t dir)
 	d->flags &= (uint8_t)~DIR_TIME_LISTED;
 	if (!d->complete_ms)
 		return;
+	if (!d->n_children && mount_of(ns, dir) &&
+	    !tree_is_mount_point(ns, dir)) {
+		/* Only a listing shows the time of its marker. */
+		d->complete_ms = 0;
+		return;
+	}
 	dir_time_derive(ns, dir);
 	dir_time_learned(ns, dir, dir_time_pending(ns, dir));
 }

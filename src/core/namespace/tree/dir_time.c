@@ -6,9 +6,9 @@
  * so that every cluster finds the same:
  *
  * - It is the time of the newest file among the first DIR_TIME_ENTRIES entries.
- * - Without a file, it is the time of the first subdirectory that is not empty.
- * - An empty directory keeps the time at which it was first seen, and the root
- *   of a mount the time at which it was mounted.
+ * - Without a file, it is the time of the first subdirectory.
+ * - An empty directory has the time of its marker.
+ * - The root of a mount keeps the time at which it was mounted.
  *
  * Until the listings that this takes are done, the time is *pending*: it is
  * that at which the directory was first seen, and mountpoints do not show it.
