@@ -1,5 +1,6 @@
 """Real frameworks that rely on symbolic links and empty directories train under
-`acached run` on S3, resume with a new cache, and end as in a local directory."""
+`acached run` on S3, resume with a new cache, and end as in a local directory.
+"""
 
 import json
 import os
@@ -41,7 +42,8 @@ L.Trainer(
       ckpt_path=last if os.path.exists(last) else None)
 print(json.dumps({
     "steps": model.steps, "weight": model.weight.item(),
-    "last": os.readlink(last), "files": sorted(os.listdir("data/checkpoints"))}))
+    "last": os.readlink(last),
+    "files": sorted(os.listdir("data/checkpoints"))}))
 """
 
 # Continues the only run.  Its directory `artifacts` stays empty, and MLflow
@@ -54,7 +56,8 @@ found = client.get_experiment_by_name("e")
 experiment = found.experiment_id if found else client.create_experiment("e")
 runs = client.search_runs([experiment]) or [client.create_run(experiment)]
 run = runs[0].info.run_id
-steps = list(range(len(client.get_metric_history(run, "loss")), int(sys.argv[1])))
+first = len(client.get_metric_history(run, "loss"))
+steps = list(range(first, int(sys.argv[1])))
 for step in steps:
     client.log_metric(run, "loss", 1 / (step + 1), step=step)
 print(json.dumps({
@@ -67,7 +70,8 @@ print(json.dumps({
     pytest.param("frameworks", clients.home("frameworks/env/bin/python"),
                  LIGHTNING, id="lightning"),
     pytest.param("mlflow", sys.executable, MLFLOW, id="mlflow")])
-def test_a_job_resumes_with_a_new_cache(cluster, bucket, client, python, script):
+def test_a_job_resumes_with_a_new_cache(cluster, bucket, client, python,
+                                        script):
     clients.skip_without(client)
     env = {k: v for k, v in cluster.env(
         HOME=cluster.dir, PYTHONPATH=clients.home(client),
