@@ -131,26 +131,9 @@ static void settling_inherit(struct settling *s, uint64_t dir)
 	journal_submit(s->l->o.journal, &r, &s->journal, on_inherited);
 }
 
-/* Replaces `v` by the first subdirectory whose time is pending.  Those before
- * it are empty, unless `v` has yet to inherit a time. */
-static bool settling_descend(const struct settling *s, struct inode_view *v)
-{
-	struct inode_view child = { 0 };
-
-	for (unsigned n = 0; n < MAX_STEPS; n++) {
-		if (namespace_next(tree(s), v->id, child.id, &child))
-			break;
-		if (child.flags & ATTR_TIME_PENDING) {
-			*v = child;
-			return true;
-		}
-	}
-	return false;
-}
-
 static void settling_step(struct settling *s)
 {
-	struct inode_view v;
+	struct inode_view v, first;
 	const int rv =
 		s->l->stopped ? -ESHUTDOWN : namespace_get(tree(s), s->dir, &v);
 
@@ -158,8 +141,10 @@ static void settling_step(struct settling *s)
 		settling_end(s, rv);
 		return;
 	}
-	while ((v.flags & ATTR_TIME_NESTED) && settling_descend(s, &v))
-		;
+	while ((v.flags & ATTR_TIME_NESTED) &&
+	       !namespace_next(tree(s), v.id, 0, &first) &&
+	       (first.flags & ATTR_TIME_PENDING))
+		v = first;
 	if (++s->steps > MAX_STEPS || outage_is_active(s->l, v.mount))
 		settling_end(s, -EAGAIN);
 	else if (v.flags & ATTR_TIME_NESTED)

@@ -1,6 +1,6 @@
 /*
  * Lists what the pending time of a directory depends on: the directory itself
- * and, while there is no file, its first subdirectory that is not empty
+ * and, while there is no file, its first subdirectory
  * (core/namespace/tree/dir_time.c).
  *
  * This counts as a use for the listing prefetch, so siblings share their

@@ -18,9 +18,9 @@ from pages import Pages
 STEPS = (800, 900, 1000)
 PAGES_TIME = calendar.timegm((2026, 11, 23, 5, 0, 0))
 # A flat checkpoint, one without a file at its top, and one whose first
-# subdirectory is empty.
+# subdirectory is empty and has a marker.
 LAYOUTS = {"flat": "%d/weights", "nested": "%d/state/ocdbt/weights",
-           "sparse": "%d/state/weights"}
+           "sparse": "%d/assets/"}
 profiles = pytest.mark.parametrize("profile", ["general", "dataset"])
 
 
@@ -38,7 +38,7 @@ def stored_time(bucket, key):
 def put_later(bucket, key, earlier):
     """Returns the object's time, which is after `earlier`."""
     def is_later():
-        bucket.put(key, b"x")
+        bucket.put(key, b"" if key.endswith("/") else b"x")
         return stored_time(bucket, key) > earlier
     acached.wait_for("a later time", is_later, every=0.2)
     return stored_time(bucket, key)
@@ -46,10 +46,10 @@ def put_later(bucket, key, earlier):
 
 @pytest.fixture
 def saved(bucket):
-    """{directory: the time of its file}"""
+    """{directory: the time of its file or marker}"""
     times, last = {}, 0
     for step in STEPS:
-        bucket.put("sparse/%d/assets/" % step, b"")
+        bucket.put("sparse/%d/state/weights" % step, b"x")
         for name, layout in LAYOUTS.items():
             times["%s/%d" % (name, step)] = put_later(
                 bucket, name + "/" + layout % step, last)

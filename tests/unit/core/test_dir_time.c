@@ -223,17 +223,6 @@ static void the_first_subdirectory_passes_its_time_up(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m"), 1000);
 }
 
-static void an_empty_subdirectory_gives_no_time(void **state ATTR_UNUSED)
-{
-	finalize();
-	tree_learn(&t, "/m/d", true, true, 0, "e/", "f/");
-	list("/m/d/e", NULL, 0);
-	assert_int_equal(pending("/m/d"), ATTR_TIME_NESTED);
-	list("/m/d/f", files, 3);
-	assert_int_equal(pending("/m/d"), 0);
-	assert_int_equal(time_ms("/m/d"), 4000);
-}
-
 static void a_new_file_gives_its_own_time(void **state ATTR_UNUSED)
 {
 	const struct what later = { "z", "1", 4500 * MS, 0 };
@@ -298,7 +287,6 @@ TEST_MAIN(TEST_WITH(the_time_starts_as_when_it_was_first_seen),
 	  TEST_WITH(mounting_updates_the_time_of_the_parent),
 	  TEST_WITH(a_time_is_inherited_only_after_finalizing),
 	  TEST_WITH(the_first_subdirectory_passes_its_time_up),
-	  TEST_WITH(an_empty_subdirectory_gives_no_time),
 	  TEST_WITH(a_new_file_gives_its_own_time),
 	  TEST_WITH(only_the_first_entries_count),
 	  TEST_WITH(an_image_without_times_gets_defaults))

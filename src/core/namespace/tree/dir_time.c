@@ -32,8 +32,8 @@
 
 #define MS (uint64_t) TIME_NS_MS
 
-/* These bound the cost of a stat.  They are part of the format. */
-enum { DIR_TIME_ENTRIES = 10000, DIR_TIME_SUBDIRECTORIES = 16 };
+/* This bounds the cost of a stat.  It is part of the format. */
+enum { DIR_TIME_ENTRIES = 10000 };
 
 /* Times before 1970 are negative. */
 static bool is_later(uint64_t a, uint64_t b)
@@ -156,32 +156,6 @@ void dir_time_derive(struct namespace *ns, uint32_t slot)
 	}
 }
 
-/* Whether its time only says when it was first seen, and no listing helps. */
-static bool is_timeless(const struct namespace *ns, uint32_t slot)
-{
-	const struct dir *d = dir_of(ns, slot);
-
-	return is_derived(ns, slot) && d->complete_ms && !d->n_children &&
-	       !(d->flags & DIR_TIME_LISTED);
-}
-
-/* The subdirectory whose time a directory without files takes. */
-static uint32_t time_source(const struct namespace *ns, uint32_t slot)
-{
-	struct index_place p;
-
-	index_seek(ns, dir_of(ns, slot), "", 0, &p);
-	for (unsigned n = 0; n < DIR_TIME_SUBDIRECTORIES; n++, index_step(&p)) {
-		const uint32_t child = index_at(ns, &p);
-
-		if (!child || !is_dir(ns, child))
-			break;
-		if (!is_timeless(ns, child))
-			return child;
-	}
-	return first_subdirectory(ns, slot);
-}
-
 /* Returns whether the directory has taken the time of its subdirectory. */
 static bool inherit_time(struct namespace *ns, uint32_t slot)
 {
@@ -189,7 +163,7 @@ static bool inherit_time(struct namespace *ns, uint32_t slot)
 
 	if (dir_time_pending(ns, slot) != ATTR_TIME_NESTED)
 		return false;
-	source = time_source(ns, slot);
+	source = first_subdirectory(ns, slot);
 	if (dir_time_pending(ns, source))
 		return false;
 	note_attrs(ns, slot);
