@@ -80,15 +80,20 @@ static void unlist_locked(struct entry *e)
 		map_put(&d->store->held, e->node.id, e);
 }
 
+void dir_discard_locked(struct entry *e, struct list *gone)
+{
+	unlist_locked(e);
+	if (!e->users)
+		list_push_back(gone, &e->place.link);
+}
+
 void dir_doom_locked(struct entry *e, struct list *gone)
 {
 	if (e->doomed)
 		return;
-	unlist_locked(e);
+	dir_discard_locked(e, gone);
 	if (e->n_present)
 		store_changed_locked(e->dir->store, e->node.id, STORE_REMOVED);
-	if (!e->users)
-		list_push_back(gone, &e->place.link);
 }
 
 void dir_evict_locked(struct entry *e, struct list *gone)

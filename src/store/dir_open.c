@@ -184,6 +184,32 @@ static void forget_lost(struct dir *d)
 		 d->n_entries, n);
 }
 
+/* Two directories have a file if the process died while it moved, or before a
+ * dropped copy was removed.  The later copy is the one that was reported. */
+static void keep_later_copies(struct dir *d)
+{
+	struct map *files = &d->store->files;
+	struct entry *ours, *kept, *older;
+	const struct map_slot *slot;
+	struct list gone;
+	size_t at = 0;
+
+	list_init(&gone);
+	while ((slot = map_next(&d->elsewhere, &at))) {
+		kept = slot->value;
+		older = ours = map_get(files, slot->key);
+		if (ours && ours->seq > kept->seq) {
+			older = kept;
+			kept = ours;
+		}
+		if (older)
+			dir_discard_locked(older, &gone);
+		map_put(files, slot->key, kept);
+	}
+	map_close(&d->elsewhere);
+	dir_remove_all(&gone);
+}
+
 /* There may be less room than there was; then what is pinned is the last to
  * stay, and stays if it takes more than there is. */
 static void fit(struct dir *d)
@@ -278,6 +304,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 		rv = share_disk(d, o->percent, err);
 	if (is_disks_fault(rv)) {
 		dir_lost(d, err);
+		keep_later_copies(d);
 		return 0;
 	}
 	if (rv)
@@ -286,6 +313,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->sound = clean;
 	if (!clean)
 		forget_lost(d);
+	keep_later_copies(d);
 	(void)space_lacks_inodes(d);
 	index_flush(d);
 	if (s->loop) {
@@ -333,6 +361,7 @@ void dir_close(struct dir *d)
 	recency_close(d);
 	free_entries(d);
 	map_close(&d->origins);
+	map_close(&d->elsewhere);
 	buffer_close(&d->copied);
 	d->evictor->ops->destroy(d->evictor);
 	d->replicas->ops->destroy(d->replicas);

@@ -6,7 +6,8 @@
  * log of index.h; `recency` (recency.c); and XX/ID.SEQ, the backing file of one
  * version of one file, sparse, each byte at its own offset.  SEQ tells the
  * backing files of one id apart, so that one that is going does not meet one
- * that is coming. Drafts have a folder of their own: draft_log.h.
+ * that is coming, and orders them across directories.  Drafts have a folder of
+ * their own: draft_log.h.
  *
  * One mutex guards all that changes; it is never held over I/O or a callback.
  * Functions named _locked are called with it.  An entry stays in memory while
@@ -235,7 +236,6 @@ struct dir {
 	bool sound; /* the last stop was clean, or all was compared since */
 	unsigned bad_reads; /* that failed with EIO */
 	struct scrub scrub;
-	uint32_t next_seq;
 	bool has_subdir[N_SUBDIRS];
 	unsigned n_subdirs;
 	struct list doomed; /* of entries, for the reaper */
@@ -252,7 +252,8 @@ struct dir {
 	bool index_torn;         /* a record was lost, or a file left: no
 				    clean stop */
 	bool rules_changed;      /* the reaper is to write it */
-	/* Files of its records that another directory has; while it is read. */
+	/* While it opens: the entries of other directories for files that its
+	 * records name too.  They are not in store->files meanwhile. */
 	struct map elsewhere;
 	/* What holds for the file of the record that follows. */
 	struct {
@@ -297,6 +298,7 @@ struct store {
 	struct store_totals totals;
 	struct buffer changes; /* struct change */
 	uint64_t n_changes;    /* since the start */
+	uint32_t next_seq;     /* The later copy of a file has the higher. */
 	unsigned binding;      /* to how many clusters, one after another */
 	bool opening;          /* The files are in no evictor yet. */
 	bool closing;
@@ -381,7 +383,9 @@ void dir_add_locked(struct entry *e);
 /* Forgets an entry; its file is removed when it has no users: then it is put
  * on `gone`, if not NULL, for dir_remove_all(). */
 void dir_doom_locked(struct entry *e, struct list *gone);
-/* The same, counted as an eviction. */
+/* The same without a change to report, because another copy stays. */
+void dir_discard_locked(struct entry *e, struct list *gone);
+/* Like dir_doom_locked(), but counted as an eviction. */
 void dir_evict_locked(struct entry *e, struct list *gone);
 void dir_put_locked(struct entry *e, struct list *gone);
 /* `by`, a copy elsewhere, whose room is charged, takes the place of `old`,

@@ -90,8 +90,8 @@ static bool add_to_cache_locked(struct entry *e,
 	struct store *s = e->dir->store;
 	struct entry *part = map_get(&s->files, e->node.id);
 
-	/* If an index has two entries for a file, the higher `seq` wins. */
-	if (part && part->dir == e->dir && part->seq > e->seq)
+	/* If a start finds two entries for a file, the higher `seq` wins. */
+	if (part && part->seq > e->seq)
 		return false;
 	if (part)
 		dir_doom_locked(part, gone);
@@ -120,7 +120,7 @@ void draft_log_to_cache(struct log_files *f, const struct store_draft_req *req,
 	list_init(&gone);
 	mutex_lock(&d->store->mutex);
 	taken = should_cache_locked(f, req);
-	e->seq = d->next_seq++;
+	e->seq = d->store->next_seq++;
 	mutex_unlock(&d->store->mutex);
 	/* Remove the log first.  After a crash, a log without its data file
 	 * would look like a damaged draft. */

@@ -68,7 +68,7 @@ static void make_entry_locked(struct fill *f)
 	struct entry *e;
 
 	e = entry_new(f->dir, f->req->file, f->req->file_size);
-	e->seq = f->dir->next_seq++;
+	e->seq = f->dir->store->next_seq++;
 	e->verified = true;
 	e->may_cut = true;
 	use_begin_locked(e, f->req->mount, &f->req->place, f->req->purpose);

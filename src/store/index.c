@@ -418,15 +418,16 @@ static void drop(struct entry *e)
 	entry_free(e);
 }
 
-/* Two directories may have a file of which the process died while it moved
- * between them: the one that is read first keeps it. */
+/* Another directory's entry is set aside, for dir_open() to choose between the
+ * two. */
 static struct entry *entry_for(struct dir *d, const struct record *r)
 {
 	struct entry *e = map_get(&d->store->files, r->file);
 
 	if (e && e->dir != d) {
 		map_put(&d->elsewhere, r->file, e);
-		return NULL;
+		map_remove(&d->store->files, r->file);
+		e = NULL;
 	}
 	if (e && r->seq > e->seq) { /* its end was lost */
 		drop(e);
@@ -462,7 +463,6 @@ static void read_removed(struct dir *d, const struct record *r)
 {
 	struct entry *e = map_get(&d->store->files, r->file);
 
-	map_remove(&d->elsewhere, r->file);
 	if (e && e->dir == d && e->seq == r->seq)
 		drop(e);
 }
@@ -488,8 +488,8 @@ static void read_rules(struct dir *d, const struct record *r)
 static void read_record(struct dir *d, const struct record *r, bool *clean)
 {
 	*clean = r->kind == CLEAN;
-	if (r->seq >= d->next_seq)
-		d->next_seq = r->seq + 1;
+	if (r->seq >= d->store->next_seq)
+		d->store->next_seq = r->seq + 1;
 	if (r->kind == FILLED)
 		read_filled(d, r);
 	else if (r->kind == REMOVED)
@@ -639,9 +639,7 @@ static int read_index(struct dir *d, char *buf, size_t len, bool *clean,
 		log_warn("index damaged",
 			 "path=%s/" NAME " offset=%zu bytes=%zu", d->path,
 			 sizeof(h) + first, bad);
-	*again = bad > 0 || d->elsewhere.used > 0;
-	*clean = *clean && !d->elsewhere.used;
-	map_close(&d->elsewhere);
+	*again = bad > 0;
 	return 0;
 }
 

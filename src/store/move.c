@@ -41,7 +41,7 @@ void move_start_locked(struct move *m, struct entry *e, struct dir *to)
 	copy->n_present = e->n_present;
 	copy->n_runs = e->n_runs;
 	copy->verified = true;
-	copy->seq = to->next_seq++;
+	copy->seq = to->store->next_seq++;
 	copy->used = move_space_needed(e, to);
 	to->entry_bytes += copy->used;
 	e->users++;

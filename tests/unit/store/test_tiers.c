@@ -366,6 +366,51 @@ static void of_two_copies_one_is_kept(void **state ATTR_UNUSED)
 	assert_int_equal(totals().corrupt, 0);
 }
 
+static void on_opened(struct store_req *req ATTR_UNUSED, ssize_t result)
+{
+	assert_int_equal(result, 0);
+}
+
+/* Parts go to the slowest tier, and a whole file to the fastest.  A reader
+ * delays the removal of the dropped copy until the crash. */
+static void refill_and_crash(uint64_t file, size_t dropped, size_t refilled)
+{
+	struct store_req nothing = { .file = file, .loop = f.loop };
+	struct store_range reader;
+	enum tier was;
+
+	assert_int_equal(fill_range(file, 2 * MIB, 0, dropped), dropped);
+	was = tier_of(file);
+	store_open_range(f.store, &nothing, &reader, on_opened);
+	sim_run(f.loop, 0);
+	store_drop(f.store, file);
+	assert_int_equal(fill_range(file, 2 * MIB, 0, refilled), refilled);
+	assert_true(tier_of(file) != was && store_is_indexed(f.store, file));
+	tiers_snapshot();
+	store_close_range(&reader);
+	tiers_revert();
+	for (unsigned starts = 0; starts < 2; starts++) {
+		restart();
+		assert_int_equal(store_present(f.store, file, 0, 2 * MIB),
+				 refilled);
+		assert_int_equal(read_range(file, 2 * MIB, 0, refilled),
+				 refilled);
+		assert_int_equal(copies_of(file), 1);
+		tiers_are_within();
+	}
+	store_drop(f.store, file);
+	sim_run(f.loop, 0);
+}
+
+static void a_refilled_file_outlives_its_dropped_copy(void **state ATTR_UNUSED)
+{
+	for (uint64_t file = 0; file < 2; file++) {
+		tf.slowest_first = file == 0;
+		refill_and_crash(file, MIB, 2 * MIB);
+		refill_and_crash(file, 2 * MIB, MIB);
+	}
+}
+
 static void a_restart_finds_all_where_they_were(void **state ATTR_UNUSED)
 {
 	uint64_t i, in_memory = 0;
@@ -524,6 +569,7 @@ TEST_MAIN(TIERS_TEST(new_files_go_where_there_is_room),
 	  TIERS_TEST(a_stop_while_it_moves_keeps_it_where_it_was),
 	  TIERS_TEST(a_crash_while_it_moves_keeps_one),
 	  TIERS_TEST(of_two_copies_one_is_kept),
+	  TIERS_TEST(a_refilled_file_outlives_its_dropped_copy),
 	  TIERS_TEST(a_restart_finds_all_where_they_were),
 	  TIERS_TEST(an_empty_tier_fills_with_what_is_wanted),
 	  TIERS_TEST(memory_is_accounted_as_such),

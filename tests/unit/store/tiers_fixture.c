@@ -81,15 +81,18 @@ void tiers_start(void)
 		.loop = f.loop,
 	};
 	struct err err = { 0 };
-	enum tier t;
 
-	for (t = TIER_FASTEST; t < N_TIERS; t++)
+	for (enum tier i = TIER_FASTEST; i < N_TIERS; i++) {
+		const enum tier t =
+			tf.slowest_first ? N_TIERS - 1 - i + TIER_FASTEST : i;
+
 		if (tf.capacity[t])
 			dirs[options.n_dirs++] = (struct store_dir){
 				.path = tf.dirs[t],
 				.capacity = tf.capacity[t],
 				.tier = t,
 			};
+	}
 	if (store_open(&f.store, &options, &err) != 0)
 		fail_msg("%s", err.msg);
 	store_on_recall(f.store, on_let_go, NULL);
@@ -113,17 +116,25 @@ static void put_back(const char *dir)
 	assert_int_equal(system(command), 0);
 }
 
-void tiers_crash(void)
+void tiers_snapshot(void)
 {
-	enum tier t;
-
-	for (t = TIER_FASTEST; t < N_TIERS; t++)
+	for (enum tier t = TIER_FASTEST; t < N_TIERS; t++)
 		if (tf.capacity[t])
 			copy_aside(tf.dirs[t]);
+}
+
+void tiers_revert(void)
+{
 	store_stop();
-	for (t = TIER_FASTEST; t < N_TIERS; t++)
+	for (enum tier t = TIER_FASTEST; t < N_TIERS; t++)
 		if (tf.capacity[t])
 			put_back(tf.dirs[t]);
+}
+
+void tiers_crash(void)
+{
+	tiers_snapshot();
+	tiers_revert();
 }
 
 enum tier tier_of(uint64_t file)

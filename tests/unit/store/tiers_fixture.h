@@ -9,6 +9,7 @@ struct tiers_fixture {
 	uint64_t capacity[N_TIERS]; /* 0: there is no such tier */
 	uint64_t move_rate;
 	const char *evictor;
+	bool slowest_first; /* the order of the directories */
 };
 
 extern struct tiers_fixture tf;
@@ -21,6 +22,9 @@ void tiers_start(void);
 
 /* As a kill leaves them, but nothing runs any more. */
 void tiers_crash(void);
+/* Its two steps: the moment of the kill, and the stop. */
+void tiers_snapshot(void);
+void tiers_revert(void);
 
 enum tier tier_of(uint64_t file); /* TIER_AUTO: it is not there */
 struct store_totals totals(void);
