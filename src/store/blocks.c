@@ -26,8 +26,20 @@ bool store_touches_whole_block_locked(const struct entry *e, uint64_t offset,
 
 	if (!size || e->size <= size)
 		return false;
-	for (uint64_t b = offset / size; b * size < offset + len; b++)
+	for (uint64_t b = offset / size;
+	     b * size < offset + len && b * size < e->size; b++)
 		if (store_block_is_whole(e, b, size))
+			return true;
+	return false;
+}
+
+static bool runs_overlap(const struct buffer *runs, uint64_t first, uint64_t n)
+{
+	const struct page_run *r = (const struct page_run *)(void *)runs->at;
+
+	for (size_t i = 0; i < runs->len / sizeof(*r); i++)
+		if (r[i].first < first + n &&
+		    first < (uint64_t)r[i].first + r[i].n)
 			return true;
 	return false;
 }
@@ -39,16 +51,21 @@ static size_t store_whole_blocks_locked(const struct entry *e,
 {
 	const uint64_t pages = entry_pages(e->size);
 	uint64_t from, to = 0, block, end;
+	struct buffer unindexed = { 0 };
 	size_t n = 0;
 
+	entry_unindexed_locked(e, &unindexed);
 	while (n < max && (from = entry_next_page(e, to, true)) < pages) {
 		to = entry_next_page(e, from, false);
 		block = (from + block_pages - 1) / block_pages;
 		/* The last block may be short. */
 		end = (to == pages ? to + block_pages - 1 : to) / block_pages;
-		while (block < end && n < max)
-			out[n++] = (uint32_t)block++;
+		for (; block < end && n < max; block++)
+			if (!runs_overlap(&unindexed, block * block_pages,
+					  block_pages))
+				out[n++] = (uint32_t)block;
 	}
+	buffer_close(&unindexed);
 	return n;
 }
 
@@ -62,8 +79,7 @@ size_t store_whole_blocks(struct store *s, uint64_t file, uint32_t *out,
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, file);
 	size = s->cluster_block_size;
-	if (e && size >= STORE_PAGE && e->size > size &&
-	    entry_is_indexed_locked(e))
+	if (e && size >= STORE_PAGE && e->size > size)
 		n = store_whole_blocks_locked(e, size / STORE_PAGE, out, max);
 	mutex_unlock(&s->mutex);
 	return n;

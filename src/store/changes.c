@@ -4,6 +4,7 @@
  * Fills and readers do not wait for the index.  Instead, the changes of a file
  * stay queued until the index has the records behind them, so that kill -9
  * loses no block that was reported.  A slow disk delays only its own files.
+ * Meanwhile, reports still name the blocks that the index had before.
  */
 
 #include "store/disk.h"
@@ -11,30 +12,79 @@
 
 typedef void (*change_fn)(void *owner, uint64_t file, enum store_change change);
 
-static void change_add(struct buffer *changes, uint64_t file,
-		       enum store_change what)
-{
-	struct change *c = buffer_add(changes, sizeof(*c));
+struct change {
+	uint64_t file;
+	enum store_change what;
+	/* The pages that it has added to the copy `seq`, and the end of their
+	 * record in that copy's index. */
+	uint32_t seq;
+	struct page_run pages;
+	uint64_t index_position;
+};
 
-	*c = (struct change){ .file = file, .what = what };
+static void change_add(struct buffer *changes, struct change c)
+{
+	*(struct change *)buffer_add(changes, sizeof(c)) = c;
+}
+
+static void change_queue_locked(struct store *s, struct change c)
+{
+	struct entry *e = map_get(&s->files, c.file);
+
+	if (store_is_replica(c.file))
+		return;
+	if (e) {
+		e->is_new &= !entry_is_indexed_locked(e);
+		e->index_position = index_position_locked(e->dir);
+		c.index_position = e->index_position;
+		c.seq = e->seq;
+	}
+	s->n_changes++;
+	change_add(&s->changes, c);
 }
 
 void store_changed_locked(struct store *s, uint64_t file,
 			  enum store_change what)
 {
-	struct entry *e = map_get(&s->files, file);
+	change_queue_locked(s, (struct change){ .file = file, .what = what });
+}
 
-	if (store_is_replica(file))
-		return;
-	if (e)
-		e->index_position = index_position_locked(e->dir);
-	s->n_changes++;
-	change_add(&s->changes, file, what);
+void store_filled_locked(struct entry *e, uint64_t first, uint64_t n,
+			 bool is_first)
+{
+	struct change c = { .file = e->node.id,
+			    .what = STORE_ADDED,
+			    .pages = { (uint32_t)first, (uint32_t)n } };
+
+	if (is_first || (!entry_complete(e) &&
+			 store_touches_whole_block_locked(e, first * STORE_PAGE,
+							  n * STORE_PAGE)))
+		change_queue_locked(e->dir->store, c);
+	c.what = STORE_COMPLETE;
+	if (entry_complete(e))
+		change_queue_locked(e->dir->store, c);
+	e->is_new |= is_first;
 }
 
 bool entry_is_indexed_locked(const struct entry *e)
 {
 	return index_is_written_locked(e->dir, e->index_position);
+}
+
+/* The pages of a file that has moved wait for the record of its new copy. */
+void entry_unindexed_locked(const struct entry *e, struct buffer *out)
+{
+	const struct buffer *all = &e->dir->store->changes;
+	const struct change *c = (const struct change *)(void *)all->at;
+
+	if (entry_is_indexed_locked(e))
+		return;
+	for (size_t n = all->len / sizeof(*c); n; n--, c++)
+		if (c->file == e->node.id &&
+		    (c->seq != e->seq ||
+		     !index_is_written_locked(e->dir, c->index_position)))
+			*(struct page_run *)buffer_add(out, sizeof(c->pages)) =
+				c->pages;
 }
 
 static bool file_is_indexed_locked(const struct store *s, uint64_t file)
@@ -78,7 +128,7 @@ void store_take_changes(struct store *s, change_fn fn, void *owner)
 		if (file_is_indexed_locked(s, c[i].file))
 			c[n++] = c[i];
 		else
-			change_add(&s->changes, c[i].file, c[i].what);
+			change_add(&s->changes, c[i]);
 	taken.len = n * sizeof(*c);
 	mutex_unlock(&s->mutex);
 	changes_deliver(&taken, fn, owner);
@@ -88,17 +138,21 @@ void store_list_files(struct store *s, change_fn fn, void *owner)
 {
 	struct buffer files = { 0 };
 	const struct map_slot *slot;
+	struct change c = { 0 };
 	const struct entry *e;
 	size_t at = 0;
+	bool indexed;
 
 	mutex_lock(&s->mutex);
 	while ((slot = map_next(&s->files, &at))) {
 		e = slot->value;
-		if (e->n_present && !store_is_replica(slot->key) &&
-		    entry_is_indexed_locked(e))
-			change_add(&files, slot->key,
-				   entry_complete(e) ? STORE_COMPLETE
-						     : STORE_ADDED);
+		indexed = entry_is_indexed_locked(e);
+		c.file = slot->key;
+		c.what = indexed && entry_complete(e) ? STORE_COMPLETE
+						      : STORE_ADDED;
+		if (e->n_present && !store_is_replica(c.file) &&
+		    (indexed || !e->is_new))
+			change_add(&files, c);
 	}
 	mutex_unlock(&s->mutex);
 	changes_deliver(&files, fn, owner);

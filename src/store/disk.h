@@ -89,6 +89,7 @@ struct entry {
 			       that is being made */
 	bool send_failed;   /* Opening a range always reads its bytes. */
 	bool may_cut;       /* While it is partial, no client has it open. */
+	bool is_new;        /* Its first pages may still wait for the index. */
 	bool pinned, never; /* as struct store_rules has them */
 	uint8_t purpose;    /* enum store_purpose; STORE_FOR_READ once used */
 	uint8_t role;       /* enum store_role */
@@ -296,7 +297,7 @@ struct store {
 	uint64_t cluster_capacity;   /* bytes; 0: not known */
 	uint64_t cluster_block_size; /* likewise */
 	struct store_totals totals;
-	struct buffer changes; /* struct change */
+	struct buffer changes; /* see changes.c */
 	uint64_t n_changes;    /* since the start */
 	uint32_t next_seq;     /* The later copy of a file has the higher. */
 	unsigned binding;      /* to how many clusters, one after another */
@@ -309,9 +310,8 @@ struct store {
 
 struct stat;
 
-struct change {
-	uint64_t file;
-	enum store_change what;
+struct page_run {
+	uint32_t first, n;
 };
 
 /* Adds `len` bytes; where they are. */
@@ -611,7 +611,12 @@ void dir_close(struct dir *d);
 /* Call it after queueing the change's index records. */
 void store_changed_locked(struct store *s, uint64_t file,
 			  enum store_change what);
+/* The same for pages that have become present.  `is_first`: it had none. */
+void store_filled_locked(struct entry *e, uint64_t first, uint64_t n,
+			 bool is_first);
 bool entry_is_indexed_locked(const struct entry *e);
+/* Adds a struct page_run to `out` for each change that waits for the index. */
+void entry_unindexed_locked(const struct entry *e, struct buffer *out);
 
 /* store.c */
 /* Asks the clients that hold grants of these files to release them. */

@@ -100,8 +100,7 @@ static bool add_to_cache_locked(struct entry *e,
 	dir_add_locked(e);
 	entry_filled_locked(e, 0, entry_pages(e->size), sums);
 	index_filled_locked(e, 0, entry_pages(e->size));
-	store_changed_locked(s, e->node.id, STORE_ADDED);
-	store_changed_locked(s, e->node.id, STORE_COMPLETE);
+	store_filled_locked(e, 0, entry_pages(e->size), true);
 	tiers_completed_locked(e);
 	return true;
 }

@@ -365,14 +365,9 @@ static void present_locked(struct fill *f)
 	entry_filled_locked(e, page, n, f->sums);
 	(void)settle_locked(f);
 	index_filled_locked(e, page, n);
-	if (first || (!entry_complete(e) && store_touches_whole_block_locked(
-						    e, req->offset, req->len)))
-		store_changed_locked(req->store, req->file, STORE_ADDED);
-	if (entry_complete(e)) {
-		store_changed_locked(req->store, req->file, STORE_COMPLETE);
-		if (in_parts(req) || e->pinned)
-			tiers_completed_locked(e);
-	}
+	store_filled_locked(e, page, n, first);
+	if (entry_complete(e) && (in_parts(req) || e->pinned))
+		tiers_completed_locked(e);
 }
 
 /* A file that could not be written is forgotten: what it takes on disk is not

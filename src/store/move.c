@@ -211,8 +211,10 @@ static int replace(struct move *m, uint64_t used)
 	dir_replace_locked(e, copy);
 	index_filled_locked(copy, 0, entry_pages(copy->size));
 	m->index_position = index_position_locked(copy->dir);
-	if (!entry_is_indexed_locked(e))
+	if (!entry_is_indexed_locked(e)) {
 		copy->index_position = m->index_position;
+		copy->is_new = e->is_new;
+	}
 	count_locked(s, m);
 	m->to = NULL;
 	granted = e->grants > 0;

@@ -405,7 +405,7 @@ void store_take_changes(struct store *s,
 				   enum store_change change),
 			void *owner);
 /* The same for each file there is, complete or not; what has changed is told
- * all the same.  It omits the files whose changes still wait. */
+ * all the same.  A file whose changes still wait is listed as before them. */
 void store_list_files(struct store *s,
 		      void (*fn)(void *owner, uint64_t file,
 				 enum store_change change),
@@ -426,8 +426,8 @@ struct store_backlog store_backlog(struct store *s);
 /* Sets the size of the blocks that are reported to the masters. */
 void store_set_cluster_block_size(struct store *s, uint64_t bytes);
 /* Gets the indexes of up to `max` blocks of a file that are entirely present,
- * and returns their number.  A file of a single block has none, nor has one
- * whose changes still wait. */
+ * and in the index, and returns their number.  A file of a single block has
+ * none. */
 size_t store_whole_blocks(struct store *s, uint64_t file, uint32_t *out,
 			  size_t max);
 

@@ -411,6 +411,43 @@ static void a_block_is_reported_after_its_record(void **state ATTR_UNUSED)
 	assert_int_equal(store_whole_blocks(f.store, 2, &block, 1), 1);
 }
 
+static void count_partial(void *count, uint64_t file ATTR_UNUSED,
+			  enum store_change what)
+{
+	assert_int_equal(what, STORE_ADDED);
+	++*(unsigned *)count;
+}
+
+static void only_the_middle_block_is_reported(void)
+{
+	uint32_t blocks[3];
+	unsigned listed = 0;
+
+	assert_int_equal(store_whole_blocks(f.store, 1, blocks, 3), 1);
+	assert_int_equal(blocks[0], 1);
+	assert_int_equal(store_whole_blocks(f.store, 1, blocks, 1), 1);
+	store_list_files(f.store, count_partial, &listed);
+	assert_int_equal(listed, 1);
+}
+
+/* The second record adds a block, or completes the file. */
+static void a_new_block_hides_no_older_one(void **state ATTR_UNUSED)
+{
+	uint32_t blocks[3];
+
+	store_set_cluster_block_size(f.store, MIB);
+	for (uint64_t size = 2 * MIB; size <= 3 * MIB; size += MIB) {
+		fill_range(1, size, MIB, MIB);
+		before_write = only_the_middle_block_is_reported;
+		fill_range(1, size, 0, MIB);
+		assert_null(before_write);
+		assert_int_equal(store_whole_blocks(f.store, 1, blocks, 3), 2);
+		store_drop(f.store, 1);
+		sim_run(f.loop, 0);
+		store_take_changes(f.store, count_change, (unsigned[4]){ 0 });
+	}
+}
+
 static void reports_still_wait_after_a_lost_record(void **state)
 {
 	fail_from_now(WRITE, 0, ENOSPC);
@@ -434,5 +471,6 @@ TEST_MAIN(FAULT_TEST(a_disk_that_was_full_is_tried_again),
 	  FAULT_TEST(too_many_files_is_not_the_disks_fault),
 	  FAULT_TEST(granted_files_of_a_failed_disk_can_be_let_go),
 	  FAULT_TEST(a_block_is_reported_after_its_record),
+	  FAULT_TEST(a_new_block_hides_no_older_one),
 	  FAULT_TEST(reports_still_wait_after_a_lost_record),
 	  FAULT_TEST(any_failure_anywhere))
