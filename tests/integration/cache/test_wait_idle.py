@@ -9,7 +9,8 @@ import subprocess
 
 import pytest
 import released
-from acached import wait_for
+from acached import s3_options, wait_for
+from quorum import Masters
 
 MIB = 1 << 20
 
@@ -96,6 +97,35 @@ def test_busy_and_silent_workers_are_named(cluster, bucket):
              lambda s: list(s["unreachable"]) == ["worker:1"])
     worker.signal(signal.SIGCONT)
     cluster.wait_idle()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("change", [
+    "none", "transfer", pytest.param("kill", marks=pytest.mark.failover)])
+def test_several_masters(cluster, bucket, change):
+    contents = {"f%d" % i: os.urandom(100000) for i in range(8)}
+    for name, body in contents.items():
+        bucket.put(name, body)
+    masters = Masters(cluster).start_all()
+    for i in range(3):
+        cluster.worker_node("w%d" % i)
+    masters.run("fs", "mount", "/s3", "s3://" + bucket.name,
+                *s3_options(bucket.proxy.endpoint))
+    masters.run("fs", "setReplication", "--min", "2", "/s3")
+    live = dict(masters.nodes)
+    leader = masters.leader()
+    cat = masters.run("fs", "cat", *["/s3/" + n for n in contents], text=False)
+    assert cat.stdout == b"".join(contents.values())
+    if change == "transfer":
+        masters.transfer(next(name for name in live if name != leader))
+    elif change == "kill":
+        live.pop(leader).kill()
+    masters.run("admin", "waitIdle", seconds=120)
+    assert [m.metrics("master")["acached_held_files"]
+            for m in live.values()] == [len(contents)] * len(live)
+    for name in contents:
+        stat = masters.run("fs", "stat", "--json", "/s3/" + name)
+        assert len(json.loads(stat.stdout)["holders"]) == 2
 
 
 @pytest.mark.parametrize("timeout", ["0", "soon"])
