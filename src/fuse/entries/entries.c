@@ -55,11 +55,7 @@ void entry_fail(struct request *r, int code)
 	stale_fail_in(r, r->node, code);
 }
 
-static void unmapped_ask(struct request *r)
-{
-	mappings_commit_unmapped(r->modules->writes, request_go_on,
-				 request_hold(r));
-}
+/* ---- waiting for unmapped files ---- */
 
 static void unmapped_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
@@ -77,17 +73,38 @@ static void unmapped_fail(struct request *r, int code)
 		       NULL);
 }
 
-void entry_start(struct request *r)
+static void unmapped_await(struct request *r, struct name_change change)
 {
-	static const struct request_ops first = { "commit", unmapped_ask,
-						  unmapped_answer,
-						  unmapped_fail };
+	static const struct request_ops next = { "commit", NULL,
+						 unmapped_answer,
+						 unmapped_fail };
 
-	if (r->modules->writes->mapped_nodes.used) {
+	r->ops = &next;
+	mappings_before_name(r->modules->writes, change, request_go_on,
+			     request_hold(r));
+}
+
+/* The ops `first` call unmapped_await(). */
+static void unmapped_start(struct request *r, const struct request_ops *first)
+{
+	if (mappings_concern_names(r->modules->writes)) {
 		r->next_ops = r->ops;
-		r->ops = &first;
+		r->ops = first;
 	}
 	request_start(r);
+}
+
+static void new_name_ask(struct request *r)
+{
+	unmapped_await(r, (struct name_change){ .dir = request_id(r) });
+}
+
+void entry_start(struct request *r)
+{
+	static const struct request_ops first = { "commit", new_name_ask, NULL,
+						  NULL };
+
+	unmapped_start(r, &first);
 }
 
 /* ---- creating ---- */
@@ -305,15 +322,51 @@ static void remove_answer(struct request *r, const void *reply)
 	fuse_reply_err(r->req, 0);
 }
 
+/* The removal of a file does not depend on the writes to it. */
+static void victim_found(struct request *r, const struct attr *a)
+{
+	unmapped_await(r,
+		       (struct name_change){
+			       .removed = a->other_names ? 0 : attr_ino(a) });
+}
+
+static void victim_ask(struct request *r)
+{
+	struct known_name room;
+	const struct known_name *k =
+		name_cache_lookup(r->view, request_id(r), r->text, &room);
+
+	if (k)
+		victim_found(r, &k->attr);
+	else
+		request_call(r, client_lookup(request_id(r), r->text,
+					      strlen(r->text), 0, 0));
+}
+
+static void victim_answer(struct request *r, const void *reply)
+{
+	victim_found(r, &((const struct lookup_reply *)reply)->attr);
+}
+
+static void victim_fail(struct request *r, int code)
+{
+	if (code == -ENOENT) /* The request may have been resent. */
+		unmapped_await(r, (struct name_change){ 0 });
+	else
+		entry_fail(r, code);
+}
+
 static void remove_entry(fuse_req_t req, fuse_ino_t parent, const char *name,
 			 enum remove_what what)
 {
 	static const struct request_ops ops = { "remove", remove_ask,
 						remove_answer, entry_fail };
+	static const struct request_ops first = { "remove", victim_ask,
+						  victim_answer, victim_fail };
 	struct request *r = change_new(req, &ops, parent, name);
 
 	r->kind = what;
-	entry_start(r);
+	unmapped_start(r, &first);
 }
 
 static void entries_unlink(fuse_req_t req, fuse_ino_t parent, const char *name)
@@ -588,12 +641,22 @@ static void source_ask(struct request *r)
 		request_call(r, client_lookup(dir, r->text, len, 0, 0));
 }
 
+static void target_ask(struct request *r)
+{
+	const struct rename_state *m = r->more;
+
+	unmapped_await(r,
+		       (struct name_change){ .dir = view_id(r->view, m->to) });
+}
+
 static void entries_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 			   fuse_ino_t new_parent, const char *new_name,
 			   unsigned flags)
 {
 	static const struct request_ops ops = { "rename", source_ask,
 						source_answer, source_fail };
+	static const struct request_ops first = { "rename", target_ask, NULL,
+						  NULL };
 	const size_t len = strlen(new_name) + 1;
 	struct rename_state *m;
 	struct request *r;
@@ -615,7 +678,7 @@ static void entries_rename(fuse_req_t req, fuse_ino_t parent, const char *name,
 	r = change_new(req, &ops,
 		       new_parent == FUSE_ROOT_ID ? new_parent : parent, name);
 	r->more = m;
-	entry_start(r);
+	unmapped_start(r, &first);
 }
 
 /* ---- fsync of a directory ---- */

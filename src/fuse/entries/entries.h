@@ -7,8 +7,8 @@
 #include "fuse/write/change.h"
 
 void entries_ops(struct fuse_lowlevel_ops *ops);
-/* Replaces request_start() for a change of a name, which must follow the commit
- * of unmapped files (write/mappings.h). */
+/* Replaces request_start() for the creation of a name, which must follow the
+ * commit of unmapped files (write/mappings.h). */
 void entry_start(struct request *r);
 /* Answers a request that has made the hard or symbolic link `id`, which has the
  * attributes `a`.  It may first wait for the storage (write/warned.h). */

@@ -33,6 +33,9 @@ struct late_error {
 	uint64_t ino, at_ms;      /* by the loop's clock, which is host-wide */
 	int32_t code;
 	bool is_final;
+	/* Padding in release 0.4.0. */
+	bool is_mapped;   /* It concerns writes to a mapping. */
+	bool is_reported; /* It has failed a change of a name. */
 };
 
 struct late_errors {
@@ -48,6 +51,8 @@ struct late_query {
 	struct cluster_call call;
 	fs_done_fn done;
 	void *arg;
+	bool is_for_name; /* see late_errors_check_name() */
+	uint64_t removed; /* as in struct name_change */
 	size_t n;
 	uint64_t ids[SCOPE_DIRS + LATE_ERRORS_MAX];
 };
@@ -99,29 +104,53 @@ static void late_drop(struct fs_writes *writes, struct late_error *e)
 	writes->late_errors->n--;
 }
 
-void late_errors_add(struct fs_writes *writes, const struct node *n, int code,
-		     bool is_final)
+/* Returns NULL if the table is full. */
+static struct late_error *late_record(struct fs_writes *writes,
+				      const struct node *n, int code,
+				      bool is_final)
 {
 	struct late_errors *t = writes->late_errors;
 	struct late_error *e = late_find(writes, n->s.version);
 
-	log_error("a deferred commit has failed",
-		  "ino=%" PRIu64 " error=\"%s\"", n->s.ino, err_text(code));
-	metric_add(METRIC_late_errors, 1);
 	t->recent = true;
 	if (e) {
 		e->is_final |= is_final;
-		return;
+		return e;
 	}
 	e = late_entry(t, 0);
 	if (!e)
-		return;
+		return NULL;
 	e->ino = n->s.ino;
 	e->at_ms = loop_now_ms(writes->env->loop);
 	e->code = code;
 	e->is_final = is_final;
+	e->is_mapped = e->is_reported = false;
 	e->version = n->s.version;
 	t->n++;
+	return e;
+}
+
+void late_errors_add(struct fs_writes *writes, const struct node *n, int code,
+		     bool is_final)
+{
+	log_error("a deferred commit has failed",
+		  "ino=%" PRIu64 " error=\"%s\"", n->s.ino, err_text(code));
+	metric_add(METRIC_late_errors, 1);
+	(void)late_record(writes, n, code, is_final);
+}
+
+void late_errors_add_mapped(struct fs_writes *writes, const struct node *n,
+			    int code, bool is_final)
+{
+	struct late_error *e = late_record(writes, n, code, is_final);
+
+	if (!e || e->is_mapped)
+		return;
+	e->is_mapped = true;
+	metric_add(METRIC_late_errors, 1);
+	log_error("writes to a mapping are not committed, so no name can be "
+		  "created above the file: sync it again, or remove it",
+		  "ino=%" PRIu64 " error=\"%s\"", n->s.ino, err_text(code));
 }
 
 void late_errors_note_commit(struct fs_writes *writes, uint64_t version,
@@ -193,6 +222,25 @@ static bool late_is_obsolete(const struct fs_writes *writes,
 		loop_now_ms(writes->env->loop) > e->at_ms + REPLACED_MS);
 }
 
+/* Whether the error fails the query.  It has no `path` if another host has
+ * removed or replaced its version, or if that has changed in its storage. */
+static bool late_fails(const struct late_query *q, struct late_error *e,
+		       schema_bytes path, const schema_bytes *dirs)
+{
+	const bool is_below =
+		path_is_below(path, dirs[0]) || path_is_below(path, dirs[1]);
+	bool fails;
+
+	if (!q->is_for_name)
+		return is_below;
+	if (!e->is_mapped || e->ino == q->removed)
+		return false;
+	fails = is_below || (!e->is_reported &&
+			     (path.len || fuse_errno(e->code) == ESTALE));
+	e->is_reported = true;
+	return fails;
+}
+
 static void late_on_paths(struct cluster_call *call, int code,
 			  const void *reply)
 {
@@ -209,16 +257,17 @@ static void late_on_paths(struct cluster_call *call, int code,
 		path = r->paths.at[i];
 		if (e && !path.len && late_is_obsolete(q->writes, e))
 			late_drop(q->writes, e);
-		else if (e && (path_is_below(path, r->paths.at[0]) ||
-			       path_is_below(path, r->paths.at[1])))
+		else if (e && late_fails(q, e, path, r->paths.at))
 			code = e->code;
 	}
 	q->done(q->arg, code);
 	free(q);
 }
 
+/* `change` is NULL except for late_errors_check_name(). */
 static void late_query_start(struct fs_writes *writes,
-			     const struct late_scope *scope, fs_done_fn done,
+			     const struct late_scope *scope,
+			     const struct name_change *change, fs_done_fn done,
 			     void *arg)
 {
 	const struct late_error *all = writes->late_errors->at;
@@ -227,6 +276,8 @@ static void late_query_start(struct fs_writes *writes,
 	q->writes = writes;
 	q->done = done;
 	q->arg = arg;
+	q->is_for_name = change != NULL;
+	q->removed = change ? change->removed : 0;
 	for (q->n = 0; q->n < SCOPE_DIRS; q->n++)
 		q->ids[q->n] = scope->dirs[q->n];
 	for (unsigned i = 0; i < LATE_ERRORS_MAX; i++)
@@ -251,7 +302,28 @@ void late_errors_check(struct fs_writes *writes, const struct late_scope *scope,
 		}
 	}
 	if (t->n && (scope->dirs[0] || scope->dirs[1]))
-		late_query_start(writes, scope, done, arg);
+		late_query_start(writes, scope, NULL, done, arg);
+	else
+		done(arg, 0);
+}
+
+bool late_errors_have_mapped(const struct fs_writes *writes)
+{
+	const struct late_errors *t = writes->late_errors;
+
+	for (unsigned i = 0; t->n && i < LATE_ERRORS_MAX; i++)
+		if (t->at[i].version && t->at[i].is_mapped)
+			return true;
+	return false;
+}
+
+void late_errors_check_name(struct fs_writes *writes, struct name_change change,
+			    fs_done_fn done, void *arg)
+{
+	const struct late_scope below = { .dirs = { change.dir } };
+
+	if (late_errors_have_mapped(writes))
+		late_query_start(writes, &below, &change, done, arg);
 	else
 		done(arg, 0);
 }
@@ -274,7 +346,7 @@ void late_errors_list(struct fs_writes *writes, struct deferred_status *out)
 			};
 	if (t->n && !t->pruning) {
 		t->pruning = true;
-		late_query_start(writes, &(struct late_scope){ 0 },
+		late_query_start(writes, &(struct late_scope){ 0 }, NULL,
 				 late_on_pruned, t);
 	}
 }

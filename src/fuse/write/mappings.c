@@ -5,6 +5,10 @@
  *
  * Before Linux 6.16, munmap(2) may return while its writes are still queued in
  * the kernel.  So a round that has committed a file is followed by another.
+ *
+ * If a process exits while we read its maps, the kernel unmaps its files only
+ * at the end of that read, after waitpid(2) may have returned.  So the first
+ * round of a change waits for the searches that began before it.
  */
 #include "fuse/write/mappings.h"
 
@@ -18,6 +22,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "fuse/write/deferred.h"
 #include "fuse/write/write_handle.h"
 
 enum {
@@ -26,12 +31,18 @@ enum {
 	ROUNDS_MAX = 16, /* Other programs may keep unmapping files. */
 };
 
+/* One change of a name.  It is in `mapping_searches`, in order of arrival,
+ * while it searches or waits for earlier searches; then in `mapping_commits`.
+ */
 struct mappings_wait {
+	struct list link;
 	struct fs_writes *writes;
+	struct name_change change;
 	fs_done_fn done;
 	void *arg;
+	bool is_searching, has_ended;
 	unsigned rounds;
-	size_t commits; /* in flight */
+	size_t steps; /* commits and checks in flight */
 	int error;
 };
 
@@ -114,22 +125,37 @@ static ssize_t search_on_pool(struct task *t)
 
 /* ---- rounds ---- */
 
-static void wait_end(struct mappings_wait *w)
+/* After ESTALE the kernel would repeat the change, which might then succeed. */
+static void wait_on_checked(void *arg, int result)
 {
-	w->done(w->arg, w->error);
-	free(w);
+	struct mappings_wait *w = arg;
+
+	if (w->error)
+		result = w->error;
+	w->done(w->arg, result == -ESTALE ? -EIO : result);
+	if (--w->steps == 0)
+		free(w);
 }
 
-/* After ESTALE the kernel would repeat the change, which would then succeed. */
+static void wait_end(struct mappings_wait *w)
+{
+	list_remove(&w->link);
+	w->has_ended = true;
+	w->steps++;
+	late_errors_check_name(w->writes, w->change, wait_on_checked, w);
+}
+
 static void round_on_committed(void *arg, int result)
 {
 	struct mappings_wait *w = arg;
 
-	if (result < 0)
-		w->error = result == -ESTALE ? -EIO : result;
-	if (--w->commits)
+	if (result < 0 && !w->error)
+		w->error = result;
+	if (--w->steps)
 		return;
-	if (w->error || ++w->rounds == ROUNDS_MAX)
+	if (w->has_ended)
+		free(w);
+	else if (w->error || ++w->rounds == ROUNDS_MAX)
 		wait_end(w);
 	else
 		round_start(w);
@@ -142,24 +168,50 @@ static void round_commit(struct mappings_round *r, bool searched)
 	bool any = false;
 
 	r->wait = NULL;
-	w->commits = 1;
+	w->is_searching = false;
+	list_remove(&w->link);
+	list_push_back(&w->writes->mapping_commits, &w->link);
+	w->steps = 1;
 	for (const struct mapped_file *f = r->files; f < r->files + r->n; f++) {
 		if (searched && f->is_mapped)
 			continue;
 		any = true;
-		w->commits++;
+		w->steps++;
 		write_handle_commit_mapped(w->writes, f->node,
 					   round_on_committed, w);
 	}
-	if (any)
-		round_on_committed(w, 0);
-	else
+	if (!any)
 		wait_end(w);
+	round_on_committed(w, 0);
+}
+
+/* Starts the changes that no search precedes any more.  The searches that they
+ * begin do not delay each other. */
+static void start_queued_rounds(struct fs_writes *writes)
+{
+	struct list *queue = &writes->mapping_searches;
+	struct mappings_wait *w;
+
+	while (!list_empty(queue)) {
+		w = list_entry(queue->next, struct mappings_wait, link);
+		if (w->is_searching)
+			break;
+		round_start(w);
+	}
+}
+
+static void round_end_search(struct mappings_round *r, bool searched)
+{
+	struct fs_writes *writes = r->wait->writes;
+
+	round_commit(r, searched);
+	start_queued_rounds(writes);
 }
 
 static void round_on_timeout(struct timer *t)
 {
-	round_commit(container_of(t, struct mappings_round, timeout), false);
+	round_end_search(container_of(t, struct mappings_round, timeout),
+			 false);
 }
 
 static void round_on_searched(struct task *t)
@@ -169,7 +221,7 @@ static void round_on_searched(struct task *t)
 	loop_timer_stop(&r->timeout);
 	if (r->wait) {
 		r->wait->writes->mapper = r->mapper;
-		round_commit(r, true);
+		round_end_search(r, true);
 	}
 	free(r);
 }
@@ -191,7 +243,7 @@ static void round_start(struct mappings_wait *w)
 		const bool is_open =
 			open_files_count(&writes->view->open, n->s.id).writers;
 
-		if (node_is_removed(n))
+		if (node_is_removed(n) || n->s.ino == w->change.removed)
 			continue;
 		r->files[r->n++] = (struct mapped_file){ n->s.id, n->s.ino,
 							 is_open, false };
@@ -202,6 +254,9 @@ static void round_start(struct mappings_wait *w)
 		free(r);
 		return;
 	}
+	w->is_searching = true;
+	list_remove(&w->link);
+	list_push_back(&writes->mapping_searches, &w->link);
 	list_init(&r->timeout.link);
 	loop_timer_start(writes->env->loop, &r->timeout, SEARCH_TIMEOUT_MS,
 			 round_on_timeout);
@@ -209,13 +264,65 @@ static void round_start(struct mappings_wait *w)
 			search_on_pool, round_on_searched);
 }
 
-void mappings_commit_unmapped(struct fs_writes *writes, fs_done_fn done,
-			      void *arg)
+bool mappings_concern_names(const struct fs_writes *writes)
+{
+	return writes->mapped_nodes.used ||
+	       !list_empty(&writes->mapping_searches) ||
+	       late_errors_have_mapped(writes);
+}
+
+void mappings_before_name(struct fs_writes *writes, struct name_change change,
+			  fs_done_fn done, void *arg)
 {
 	struct mappings_wait *w = mem_alloc(sizeof(*w));
 
-	*w = (struct mappings_wait){ .writes = writes,
-				     .done = done,
-				     .arg = arg };
-	round_start(w);
+	*w = (struct mappings_wait){
+		.writes = writes, .change = change, .done = done, .arg = arg
+	};
+	list_push_back(&writes->mapping_searches, &w->link);
+	start_queued_rounds(writes);
+}
+
+/* ---- failures ---- */
+
+struct mappings_retry {
+	struct fs_writes *writes;
+	fuse_ino_t node;
+};
+
+/* The program may keep a descriptor open, and never commit the file itself. */
+static void retry_if_timed_out(void *arg, int result)
+{
+	struct mappings_retry *retry = arg;
+
+	if (result == -ETIMEDOUT)
+		write_handle_commit_no_wait(retry->writes, retry->node,
+					    retry_if_timed_out, retry);
+	else
+		free(retry);
+}
+
+/* Each queued commit of the file may take its own timeout, so the changes that
+ * wait for commits end now. */
+void mappings_note_failure(struct fs_writes *writes, const struct node *n,
+			   int code, bool lost)
+{
+	struct mappings_retry retry = { writes, n->s.id };
+	struct mappings_wait *w;
+	struct list waits, *l;
+
+	if (deferred_uncommitted(writes) < LATE_ERRORS_MAX)
+		late_errors_add_mapped(writes, n, code, lost);
+	list_take(&waits, &writes->mapping_commits);
+	while ((l = list_pop_front(&waits))) {
+		w = list_entry(l, struct mappings_wait, link);
+		if (w->change.removed == n->s.ino) {
+			list_push_back(&writes->mapping_commits, l);
+		} else {
+			w->error = code;
+			wait_end(w);
+		}
+	}
+	if (!lost)
+		retry_if_timed_out(mem_copy(&retry, sizeof(retry)), code);
 }

@@ -25,6 +25,8 @@ int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 		return err_set(err, -EAGAIN, "cannot start threads");
 	list_init(&writes->direct_writes);
 	map_init(&writes->mapped_nodes);
+	list_init(&writes->mapping_searches);
+	list_init(&writes->mapping_commits);
 	rv = lock_start(writes);
 	if (!rv)
 		rv = write_handles_init(writes);

@@ -24,6 +24,7 @@
 #include "fuse/view/name_cache.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/lock.h"
+#include "fuse/write/mappings.h"
 #include "fuse/write/writeback.h"
 #include "fuse/write/writer_slots.h"
 
@@ -91,6 +92,7 @@ struct write_handle_op {
 	int result;          /* of the edit that waits for WRITER_DRAIN */
 	bool skip_page_wait; /* a commit that does not wait for pages */
 	bool may_continue;   /* of an edit, as in writeback.h */
+	bool mapped;         /* an edit by a mapping */
 	bool ctime_seen;     /* before the commit began */
 };
 
@@ -208,6 +210,9 @@ static void on_edited(struct writer_op *op, ssize_t result)
 		n->s.appended = 0;
 		nodes_save(&o->write_handle->writes->view->nodes, n);
 	}
+	if (result < 0 && o->mapped && !node_is_removed(n))
+		mappings_note_failure(o->write_handle->writes, n, (int)result,
+				      true);
 	if (result > 0)
 		set_weight(o->write_handle,
 			   o->write_handle->weight + (uint64_t)result);
@@ -268,6 +273,7 @@ void write_handle_run(struct fs_writes *writes, fuse_ino_t node,
 	o->op.buf = work->buf;
 	o->unique = work->unique;
 	o->may_continue = work->may_continue;
+	o->mapped = work->mapped;
 	p->mapped |= work->mapped;
 	if (work->mapped)
 		set_mapped(p, true);
@@ -365,6 +371,18 @@ static void take_version(struct write_handle_op *o)
 		node_pages_event(n, PAGES_CONTENT_REPLACED);
 }
 
+/* After a failure, a late error stands for the writes to a mapping. */
+static void end_mapped(struct write_handle *p, int result)
+{
+	const bool failed = result < 0 && !node_is_removed(p->node) &&
+			    map_get(&p->writes->mapped_nodes, p->node->s.id);
+
+	if (failed)
+		mappings_note_failure(p->writes, p->node, result, false);
+	if (!p->mapped && (failed || !p->commits))
+		set_mapped(p, false);
+}
+
 static void on_committed(struct writer_op *op, ssize_t result)
 {
 	struct write_handle_op *o =
@@ -395,12 +413,10 @@ static void on_committed(struct writer_op *op, ssize_t result)
 		o->done = NULL;
 	}
 	p->commits--;
-	/* A failure that a retry is unlikely to cure fails names only once. */
-	if (!p->mapped && !p->commits &&
-	    (op->committed || (!op->background && result != -ETIMEDOUT)))
-		set_mapped(p, false);
 	while (!p->commits && (l = list_pop_front(&p->appends)))
 		run_edit(list_entry(l, struct write_handle_op, link));
+	if (op->committed || !op->background)
+		end_mapped(p, op->committed ? 0 : (int)result);
 	op_end(o, result);
 }
 

@@ -23,6 +23,7 @@ struct fs_writes {
 	 * process that last had one of them mapped. */
 	struct map mapped_nodes;
 	pid_t mapper;
+	struct list mapping_searches, mapping_commits; /* see mappings.c */
 	struct workpool *slow; /* for work that may wait for our own replies */
 };
 
