@@ -74,33 +74,59 @@ static int reset_check(const struct namespace *ns)
 	return 0;
 }
 
-static bool reset_is_modified(const struct namespace *ns, uint32_t slot)
+static bool reset_is_dir_or_modified(const struct namespace *ns, uint32_t slot)
 {
-	return own_of(ns, slot) != NULL;
+	return is_dir(ns, slot) || own_of(ns, slot);
+}
+
+static bool reset_is_journal_only(const struct namespace *ns, uint32_t slot)
+{
+	if (!own_of(ns, slot) || slot == ROOT_SLOT ||
+	    tree_leads_to_mount(ns, slot))
+		return false;
+	return !may_be_stored(ns, slot) || own_has(ns, slot, OWN_JOURNAL_ONLY);
+}
+
+static void reset_modified(struct namespace *ns, uint32_t slot)
+{
+	char version[VERSION_MAX];
+	struct content c;
+
+	inode_disown(ns, slot);
+	if (!is_dir(ns, slot))
+		return;
+	c = inode_content(ns, slot, version);
+	if (!c.mount)
+		c.mode = MODE_DIR | 0755;
+	inode_set_attrs(ns, slot, &c);
+	/* Until the storage reports a time for it. */
+	dir_of(ns, slot)->flags |= DIR_TIME_OURS;
+}
+
+/* Makes it look as if it were found or mounted just now. */
+static void reset_dir(struct namespace *ns, uint32_t slot)
+{
+	struct dir *d = dir_of(ns, slot);
+
+	d->flags &= (uint8_t) ~(DIR_SWEEPING | DIR_TIME_LISTED);
+	if (d->complete_ms)
+		d->flags |= DIR_RESETTING;
+	if (d->flags & DIR_TIME_OURS)
+		inode_at(ns, slot)->mtime_ns =
+			ns->now_ms * (uint64_t)TIME_NS_MS;
 }
 
 static void reset_entry(struct namespace *ns, uint32_t slot)
 {
-	const bool is_stored =
-		may_be_stored(ns, slot) && !own_has(ns, slot, OWN_JOURNAL_ONLY);
-	char version[VERSION_MAX];
-	struct content c;
-
-	if (!is_stored && slot != ROOT_SLOT && !tree_leads_to_mount(ns, slot)) {
+	if (reset_is_journal_only(ns, slot)) {
 		dir_of(ns, inode_at(ns, slot)->parent)->complete_ms = 0;
 		tree_remove(ns, slot);
 		return;
 	}
-	inode_disown(ns, slot);
-	if (!is_dir(ns, slot))
-		return;
-	/* As if it were found just now, by a storage that has no times. */
-	c = inode_content(ns, slot, version);
-	c.mtime_ns = ns->now_ms * (uint64_t)TIME_NS_MS;
-	if (!c.mount)
-		c.mode = MODE_DIR | 0755;
-	inode_set_attrs(ns, slot, &c);
-	dir_of(ns, slot)->flags |= DIR_TIME_OURS;
+	if (own_of(ns, slot) || slot == ROOT_SLOT)
+		reset_modified(ns, slot);
+	if (is_dir(ns, slot))
+		reset_dir(ns, slot);
 }
 
 static int reset_entries(struct namespace *ns)
@@ -120,7 +146,7 @@ static int reset_entries(struct namespace *ns)
 		if (links_split(ns, m->root) != m->root)
 			assert(!"a directory keeps its slot");
 	}
-	reset_walk(ns, reset_is_modified, reset_entry);
+	reset_walk(ns, reset_is_dir_or_modified, reset_entry);
 	return 0;
 }
 
@@ -151,6 +177,12 @@ static void reset_time(struct namespace *ns, uint32_t dir)
 	dir_time_learned(ns, dir, dir_time_pending(ns, dir));
 }
 
+static void reset_finish_dir(struct namespace *ns, uint32_t dir)
+{
+	dir_of(ns, dir)->flags &= (uint8_t)~DIR_RESETTING;
+	reset_time(ns, dir);
+}
+
 int reset_apply(struct namespace *ns, const struct reset_record *r)
 {
 	int rv = 0;
@@ -158,7 +190,7 @@ int reset_apply(struct namespace *ns, const struct reset_record *r)
 	if (r->step == RESET_ENTRIES)
 		rv = reset_entries(ns);
 	else if (r->step == RESET_TIMES)
-		reset_walk(ns, reset_is_dir, reset_time);
+		reset_walk(ns, reset_is_dir, reset_finish_dir);
 	else
 		rv = -EINVAL;
 	if (!rv)

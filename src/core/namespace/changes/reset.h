@@ -9,8 +9,9 @@
  * corrects them.  It fails with -EINPROGRESS if a change is unpersisted, and
  * with -ENOTEMPTY if the cluster has state that it cannot drop, such as users.
  *
- * RESET_TIMES follows that comparison.  Directories without a time in their
- * storage get the one that their first listing would give them.
+ * RESET_TIMES follows that comparison, whose findings advance no directory's
+ * time.  Directories without a time in their storage get the one that their
+ * first listing would give them.
  */
 #pragma once
 

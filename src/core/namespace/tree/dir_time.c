@@ -202,6 +202,8 @@ void dir_time_changed(struct namespace *ns, uint32_t slot, uint64_t time_ms)
 	const uint64_t was = dir_time(ns, slot), now = time_ms * MS;
 	struct own *o = own_of(ns, slot);
 
+	if (dir_of(ns, slot)->flags & DIR_RESETTING)
+		return; /* No program has seen its time. */
 	set_time(ns, slot, is_later(now, was) ? now : was + MS);
 	if (o && o->ctime_ns)
 		o->ctime_ns = time_after(ns, o->ctime_ns);

@@ -97,12 +97,13 @@ struct attrs {
 	};
 };
 
-#define DIR_SWEEPING    1  /* between `first` and `last` of a listing */
-#define DIR_MADE        2  /* by a mount below it; not found so far */
-#define DIR_TIME_OURS   4  /* its storage tells no time for it: dir_time.c */
-#define DIR_TIME_LISTED 8  /* that comes from its entries */
-#define DIR_STAYS       16 /* a mount point that was there before the mount */
-#define DIR_RENAMED     32 /* with unpersisted files, and is unchanged since */
+#define DIR_SWEEPING    1   /* between `first` and `last` of a listing */
+#define DIR_MADE        2   /* by a mount below it; not found so far */
+#define DIR_TIME_OURS   4   /* its storage tells no time for it: dir_time.c */
+#define DIR_TIME_LISTED 8   /* that comes from its entries */
+#define DIR_STAYS       16  /* a mount point that was there before the mount */
+#define DIR_RENAMED     32  /* with unpersisted files, and is unchanged since */
+#define DIR_RESETTING   128 /* between the steps of changes/reset.h */
 
 struct dir {
 	uint64_t complete_ms;
