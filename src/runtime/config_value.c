@@ -2,6 +2,7 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -152,12 +153,19 @@ static int size_from(const char *text, struct config_size *size,
 {
 	static const char letters[] = "KMGT";
 	const char *unit, *at;
-	uint64_t n;
+	uint64_t n, fraction = 0, scale = 1;
 	unsigned shift = 0;
 
 	if (!split_number(text, &n, &unit))
 		return -EINVAL;
-	if (n == 0) {
+	if (unit[0] == '.' && isdigit((unsigned char)unit[1])) {
+		for (unit++; isdigit((unsigned char)*unit) && scale < 1000;
+		     unit++, scale *= 10)
+			fraction = fraction * 10 + (uint64_t)(*unit - '0');
+		if (!isalpha((unsigned char)*unit))
+			return -EINVAL;
+	}
+	if (n == 0 && fraction == 0) {
 		*why = "must be greater than zero";
 		return -EINVAL;
 	}
@@ -171,8 +179,8 @@ static int size_from(const char *text, struct config_size *size,
 	}
 	if (*unit != '\0') {
 		at = strchr(letters, toupper((unsigned char)*unit));
-		if (!at || (unit[1] != '\0' && strcasecmp(unit + 1, "B") != 0 &&
-			    strcasecmp(unit + 1, "iB") != 0))
+		if (!at || fnmatch("?(i)?(b)", unit + 1,
+				   FNM_EXTMATCH | FNM_CASEFOLD) != 0)
 			return -EINVAL;
 		shift = 10 * (unsigned)(at - letters + 1);
 	}
@@ -180,7 +188,8 @@ static int size_from(const char *text, struct config_size *size,
 		*why = "is too large";
 		return -EINVAL;
 	}
-	*size = (struct config_size){ .bytes = n << shift };
+	*size = (struct config_size){ .bytes = (n << shift) +
+					       (fraction << shift) / scale };
 	return 0;
 }
 

@@ -88,10 +88,10 @@ static int storage_check_hub_page(const char *uri, struct err *err)
 	const char *name, *tree, *revision = "";
 	int len;
 
-	if (!matches("http?(s)://?(www.)@(huggingface.co|hf.co)/?*", uri) ||
+	if (!matches("?(http?(s)://)?(www.)@(huggingface.co|hf.co)/?*", uri) ||
 	    strstr(uri, "/resolve/"))
 		return 0;
-	name = strchr(strstr(uri, "://") + strlen("://"), '/') + 1;
+	name = strstr(uri, ".co/") + strlen(".co/");
 	len = (int)path_trimmed(name, strcspn(name, "?#"));
 	tree = strstr(name, "/tree/");
 	if (!tree)
@@ -147,10 +147,12 @@ static int storage_resolve_ufs(struct run_storage *s, struct err *err)
 			s->ufs = storage_single_slashes(path);
 		return storage_check_hub_page(s->ufs, err);
 	}
-	if (!realpath(path, real))
-		return strchr(path, '*')
-			       ? storage_refuse_wildcard(s->ufs, err)
-			       : err_set(err, -errno, "--ufs %s: %m", s->ufs);
+	if (!realpath(path, real)) {
+		err_set(err, -errno, "--ufs %s: %m", s->ufs);
+		if (strchr(path, '*'))
+			return storage_refuse_wildcard(s->ufs, err);
+		return storage_check_hub_page(path, err) ? -EINVAL : err->code;
+	}
 	s->ufs = mem_printf(FILE_SCHEME "%s", real);
 	return 0;
 }

@@ -136,6 +136,10 @@ static void sizes_are_binary(void **state ATTR_UNUSED)
 		     { "worker.capacity=1K", 1024, 0 },
 		     { "worker.capacity=7m", 7 << 20, 0 },
 		     { "worker.capacity=2T", 2ULL << 40, 0 },
+		     { "worker.capacity=2GB", 2ULL << 30, 0 },
+		     { "worker.capacity=2Gi", 2ULL << 30, 0 },
+		     { "worker.capacity=1.5TiB", 3ULL << 39, 0 },
+		     { "worker.capacity=0.25g", 1 << 28, 0 },
 		     { "worker.capacity=80%", 0, 80 } };
 	size_t i;
 
@@ -149,6 +153,8 @@ static void sizes_are_binary(void **state ATTR_UNUSED)
 	refuses_set("worker.capacity=", "expected a size");
 	refuses_set("worker.capacity=-1G", "expected a size");
 	refuses_set("worker.capacity=1GBs", "expected a size");
+	refuses_set("worker.capacity=1.5", "expected a size");
+	refuses_set("worker.capacity=1.5%", "expected a size");
 	refuses_set("worker.capacity=0", "must be greater than zero");
 	refuses_set("worker.capacity=101%", "more than the whole disk");
 	refuses_set("worker.capacity=99999999T", "too large");
