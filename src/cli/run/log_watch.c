@@ -8,7 +8,8 @@
 #include "base/crc64nvme.h"
 #include "base/mem.h"
 
-#define NOT_STORED "a write has not reached the storage"
+#define NOT_STORED   "a write has not reached the storage"
+#define CACHE_ADVICE "; with `acached run`, see --cache-size and --cache-dir"
 
 static const struct {
 	const char *event, *effect;
@@ -16,6 +17,7 @@ static const struct {
 	{ "\"change not persisted\"", NOT_STORED },
 	{ "\"the storage refuses a change\"", NOT_STORED },
 	{ "\"fetch failed\"", "cannot read from the storage" },
+	{ "\"lookup or listing failed\"", "cannot read from the storage" },
 	{ "\"storage is down\"", "the storage is down" },
 	{ "\"storage is unreachable\"", "the storage is unreachable" },
 	{ "\"cannot open the storage of a mount\"", "cannot use the storage" },
@@ -85,7 +87,9 @@ char *log_watch_line(struct log_watch *w, const char *line)
 		i++;
 	error = i < ARRAY_SIZE(events) ? log_watch_error(line) : NULL;
 	if (error && log_watch_is_new(w, error))
-		text = mem_printf("%s: %s", events[i].effect, error);
+		text = mem_printf("%s: %s%s", events[i].effect, error,
+				  strstr(error, "worker.dirs") ? CACHE_ADVICE
+							       : "");
 	free(error);
 	return text;
 }

@@ -19,6 +19,7 @@
 #include "runtime/log.h"
 
 enum {
+	LOG_EVERY_MS = 60000,
 	TIMEOUT_MS = 3000,
 	MAX_TIMEOUT_MS = 10000, /* upper limit, for a slow storage */
 	PROBE_TIMEOUT_MS = 300,
@@ -35,7 +36,8 @@ struct mount_health {
 	uint64_t next_probe_ms;
 	uint64_t latency_ms; /* of the last reply to a writer's request */
 	uint64_t failing_until_ms;
-	uint64_t check_ms; /* when to list the root; 0: not needed */
+	uint64_t check_ms;       /* when to list the root; 0: not needed */
+	uint64_t quiet_until_ms; /* for errors with the code of `cause` */
 	struct err cause;
 	bool root_fails, checking;
 	bool last_failed;
@@ -103,12 +105,25 @@ static bool is_fault(int code)
 	return is_outage(code) || code == -EACCES || code == -EPERM;
 }
 
+static void outage_log(struct loader *l, uint32_t mount, struct mount_health *h,
+		       const struct err *err)
+{
+	const uint64_t now_ms = loop_now_ms(l->o.loop);
+
+	if (err->code == h->cause.code && now_ms < h->quiet_until_ms)
+		return;
+	h->quiet_until_ms = now_ms + LOG_EVERY_MS;
+	log_warn("lookup or listing failed", "mount=%u error=\"%s\"", mount,
+		 err->msg);
+}
+
 void outage_note(struct loader *l, uint32_t mount,
 		 const struct storage_req *req)
 {
 	struct mount_health *h = health_of(l, mount);
 
 	if (is_fault(req->code)) {
+		outage_log(l, mount, h, &req->err);
 		h->cause = req->err;
 		if (!h->check_ms)
 			h->check_ms = loop_now_ms(l->o.loop) + CHECK_MS;
