@@ -13,10 +13,14 @@
 
 #define KILL_STEP_US 5000
 
-pid_t processes_parent(pid_t pid)
+/* The numbers that follow the state in /proc/PID/stat. */
+enum stat_field { STAT_PARENT, STAT_GROUP, STAT_SESSION, STAT_TERMINAL };
+
+/* Returns 0 if the process is gone or hidden. */
+static long processes_stat(pid_t pid, enum stat_field field)
 {
-	char text[256];
-	const char *name_end;
+	char text[256], *at;
+	long value = 0;
 	size_t len;
 	FILE *f;
 
@@ -27,10 +31,23 @@ pid_t processes_parent(pid_t pid)
 	len = fread(text, 1, sizeof(text) - 1, f);
 	fclose(f);
 	text[len] = '\0';
-	name_end = strrchr(text, ')');
-	if (!name_end || strlen(name_end) < strlen(") S 1"))
+	at = strrchr(text, ')');
+	if (!at || strlen(at) < strlen(") S 1"))
 		return 0;
-	return (pid_t)strtol(name_end + strlen(") S "), NULL, 10);
+	at += strlen(") S ");
+	for (unsigned i = 0; i <= field; i++)
+		value = strtol(at, &at, 10);
+	return value;
+}
+
+pid_t processes_parent(pid_t pid)
+{
+	return (pid_t)processes_stat(pid, STAT_PARENT);
+}
+
+bool processes_has_terminal(pid_t pid)
+{
+	return processes_stat(pid, STAT_TERMINAL) != 0;
 }
 
 bool processes_is_descendant(pid_t pid)

@@ -8,6 +8,8 @@
 /* Returns 0 if the process is gone or hidden. */
 pid_t processes_parent(pid_t pid);
 bool processes_is_descendant(pid_t pid);
+/* Whether the process is known to have a controlling terminal. */
+bool processes_has_terminal(pid_t pid);
 
 /* Kills and reaps all children, until a subreaper has no descendants left.
  * Spares the session `spared`, unless that is 0. */

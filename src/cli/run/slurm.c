@@ -3,6 +3,7 @@
 
 #include <ctype.h>
 #include <fcntl.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,8 +15,9 @@
 #include "runtime/io.h"
 
 /* Higher IDs are those of a batch script, or of the shell of salloc. */
-#define STEP_MAX   0xffffffefLL
-#define SCRIPT_MAX 65536
+#define STEP_MAX    0xffffffefLL
+#define SCRIPT_MAX  65536
+#define SCRIPTS_MAX 16
 
 /* Returns -1 unless the variable begins with a number. */
 static long long slurm_number(const char *name)
@@ -79,24 +81,17 @@ static bool slurm_step_is_plausible(void)
 	       slurm_number("SLURM_STEP_TASKS_PER_NODE") <= 1;
 }
 
-static bool slurm_has_terminal_of(pid_t task)
-{
-	const int fd =
-		getsid(0) == task ? open("/dev/tty", O_RDONLY | O_CLOEXEC) : -1;
-
-	if (fd >= 0)
-		close(fd);
-	return fd >= 0 || isatty(STDIN_FILENO);
-}
-
 /* `srun --pty` gives task 0 a terminal.  A shell on it runs each command that
- * the user types in a new process group. */
+ * the user types in a new process group.  A container may hide the task. */
 static bool slurm_is_typed(void)
 {
 	const pid_t task = (pid_t)slurm_number("SLURM_TASK_PID");
 
-	return getenv("SLURM_PTY_PORT") && slurm_number("SLURM_PROCID") <= 0 &&
-	       getpgrp() != task && slurm_has_terminal_of(task);
+	if (!getenv("SLURM_PTY_PORT") || slurm_number("SLURM_PROCID") > 0 ||
+	    getpgrp() == task)
+		return false;
+	return processes_parent(task) ? processes_has_terminal(task)
+				      : isatty(STDIN_FILENO);
 }
 
 bool slurm_in_step(void)
@@ -121,36 +116,101 @@ unsigned slurm_job_nodes(void)
 
 /* ---- launchers within the command ---- */
 
-/* Looks at each word outside comments.  Modifies the text. */
-static const char *slurm_launcher_in(char *text)
+/* The scripts to search, each once. */
+struct scripts {
+	char *paths[SCRIPTS_MAX];
+	unsigned n;
+};
+
+static void scripts_add(struct scripts *s, const char *path)
 {
-	static const char *const names[] = { "srun", "mpirun", "mpiexec" };
+	for (unsigned i = 0; i < s->n; i++)
+		if (strcmp(s->paths[i], path) == 0)
+			return;
+	if (s->n < SCRIPTS_MAX && access(path, R_OK) == 0)
+		s->paths[s->n++] = mem_str(path);
+}
+
+/* Returns the first file of that name in $PATH, or NULL.  Free it. */
+static char *slurm_which(const char *name)
+{
+	const char *dirs = strchr(name, '/') ? NULL : getenv("PATH");
+
+	while (dirs && *dirs) {
+		const int len = (int)strcspn(dirs, ":");
+		char *file = mem_printf("%.*s/%s", len, dirs, name);
+
+		if (access(file, X_OK) == 0)
+			return file;
+		free(file);
+		dirs += len + (dirs[len] == ':');
+	}
+	return NULL;
+}
+
+/* Looks at each word outside comments, and notes further scripts.  Modifies the
+ * text. */
+static const char *slurm_launcher_in(char *text, const char *const *names,
+				     struct scripts *scripts)
+{
 	char *line, *word;
 
 	while ((line = strsep(&text, "\n"))) {
 		if (line[strspn(line, " \t")] == '#')
 			continue;
-		while ((word = strsep(&line, " \t/;&|()[]`'\",=")))
-			for (size_t i = 0; i < ARRAY_SIZE(names); i++)
-				if (strcmp(word, names[i]) == 0)
-					return names[i];
+		while ((word = strsep(&line, " \t;&|()[]`'\",="))) {
+			for (const char *const *name = names; *name; name++)
+				if (strcmp(basename(word), *name) == 0)
+					return *name;
+			if (!fnmatch("@(./*|*.sh|*.py)", word, FNM_EXTMATCH))
+				scripts_add(scripts, word);
+		}
 	}
 	return NULL;
 }
 
-const char *slurm_find_launcher(char *const *command)
+static const char *slurm_search(char *const *command, const char *const *names)
 {
-	char *text = mem_alloc(SCRIPT_MAX);
+	char *text = mem_alloc(SCRIPT_MAX), *program = slurm_which(*command);
+	struct scripts scripts = { 0 };
 	const char *name = NULL;
 
+	if (program)
+		scripts_add(&scripts, program);
 	for (; *command && !name; command++) {
+		scripts_add(&scripts, *command);
 		snprintf(text, SCRIPT_MAX, "%s", *command);
-		name = slurm_launcher_in(text);
-		if (name)
-			break;
-		slurm_read(*command, text, SCRIPT_MAX);
-		name = slurm_launcher_in(text);
+		name = slurm_launcher_in(text, names, &scripts);
 	}
+	for (unsigned i = 0; i < scripts.n && !name; i++) {
+		slurm_read(scripts.paths[i], text, SCRIPT_MAX);
+		name = slurm_launcher_in(text, names, &scripts);
+	}
+	while (scripts.n)
+		free(scripts.paths[--scripts.n]);
+	free(program);
 	free(text);
 	return name;
+}
+
+/* Within a job, sbatch submits the next one.  On a login node, even a step or a
+ * job of one node runs elsewhere. */
+const char *slurm_find_launcher(char *const *command)
+{
+	static const char *const in_job[] = { "srun", "mpirun", "mpiexec",
+					      NULL };
+	static const char *const outside[] = { "srun", "sbatch", "salloc",
+					       NULL };
+	const bool is_on_node = getenv("SLURM_NODEID");
+	char *srun;
+
+	if (slurm_job_nodes())
+		return is_on_node && slurm_job_nodes() == 1
+			       ? NULL
+			       : slurm_search(command, in_job);
+	srun = slurm_which("srun");
+	if (!srun)
+		return NULL;
+	free(srun);
+	return slurm_search(command, outside);
 }

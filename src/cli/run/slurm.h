@@ -14,7 +14,7 @@ bool slurm_in_step(void);
 /* The number of nodes of the job, or 0 outside Slurm. */
 unsigned slurm_job_nodes(void);
 
-/* Returns the name of a program such as srun that the command, or a script
- * among its arguments, may use to start processes on other nodes.  Otherwise
- * NULL. */
+/* Returns the name of a program such as srun that the command, or a script that
+ * it names, may use to start processes on other nodes.  Otherwise NULL.  This
+ * is a guess, for a warning. */
 const char *slurm_find_launcher(char *const *command);

@@ -90,8 +90,12 @@ static void task_start_command(struct run_task *t, const struct task_message *m)
 static void task_on_message(struct run_task *t)
 {
 	struct task_message m;
+	const ssize_t len = recv(t->keeper_fd, &m, sizeof(m), 0);
 
-	if (recv(t->keeper_fd, &m, sizeof(m), 0) != sizeof(m)) {
+	/* The keeper has not read our greeting.  Its messages still follow. */
+	if (len < 0 && errno == ECONNRESET)
+		return;
+	if (len != sizeof(m)) {
 		close(t->keeper_fd);
 		t->keeper_fd = -1;
 		if (t->keeper)
@@ -254,19 +258,17 @@ static void task_warn(void *owner, const char *text)
 
 static void task_warn_of_launcher(struct run_task *t, const struct launcher *l)
 {
-	const char *name = slurm_job_nodes() > 1 && !l->is_step && l->nodes == 1
+	const char *name = !l->is_step && l->nodes == 1
 				   ? slurm_find_launcher(t->o.command)
 				   : NULL;
 
 	if (name)
 		cli_warn(&t->cli,
-			 "only this one of the job's %u nodes gets the "
-			 "mountpoint, "
-			 "but the command seems to use %s: on the other nodes, "
-			 "it would read "
-			 "and write the bare directory %s. Put srun first: "
-			 "`srun acached run --ufs URI MOUNTPOINT -- COMMAND`",
-			 slurm_job_nodes(), name, t->o.storages[0].mountpoint);
+			 "only this node gets the mountpoint, but the command "
+			 "seems to use %s: on other nodes, it would read and "
+			 "write the bare directory %s. Put srun first: `srun "
+			 "acached run --ufs URI MOUNTPOINT -- COMMAND`",
+			 name, t->o.storages[0].mountpoint);
 }
 
 /* Makes the other tasks fail too, so that they do not wait for this one. */

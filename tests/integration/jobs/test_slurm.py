@@ -219,9 +219,11 @@ def test_the_next_run_persists_the_writes_of_a_killed_step(slurm, bucket,
         assert stored(bucket, "data/saved%d" % rank) == FILES["f00"]
 
 
-# Each task prints a checksum of its cluster's key.
+# Each task prints a checksum of its cluster's key.  Only the master's copy ends
+# with a newline.
 REPORT = f"""#!/bin/sh
-exec {RUN} sh -c 'echo "$0 $(hostname) $(cksum <$ACACHED_CLUSTER_KEY_FILE)"' $1
+exec {RUN} sh -c '
+    echo "$0 $(hostname) $(head -c 64 $ACACHED_CLUSTER_KEY_FILE | cksum)"' $1
 """
 
 
@@ -231,19 +233,74 @@ def clusters(out, name):
     return sorted(keys.count(key) for key in set(keys))
 
 
+# Runs its arguments on a terminal, and types one line after the first prompt.
+TYPIST = """#!/usr/bin/python3
+import os, pty, sys
+pid, terminal = pty.fork()
+if not pid:
+    os.execvpe(sys.argv[1], sys.argv[1:], {**os.environ, "PS1": "prompt>"})
+seen = b""
+try:
+    while b"prompt>" not in seen:
+        seen += os.read(terminal, 4096)
+    os.write(terminal, b". ./typed; exit\\n")
+    while True:
+        seen += os.read(terminal, 4096)
+except OSError:
+    os.write(1, seen)
+os.wait()
+"""
+
+
 @pytest.mark.parametrize("shell", ["srun -N 2 --pty", "salloc -N 2"])
 def test_commands_in_an_interactive_shell(slurm, shell):
+    """With `srun --pty`, the shell on the second node has no input, and ends.
+    The second command is in another session, as in tmux."""
     slurm.write("report", REPORT)
-    slurm.write("typed", "./report alone\nsrun --overlap -N 2 ./report step\n")
-    out = slurm.sh(f"""python3 -c 'import pty, sys; pty.spawn(sys.argv[1:])' \
-        {shell} bash --norc -ic '. ./typed; exit'""")
-    assert (clusters(out, "alone"), clusters(out, "step")) == ([1], [2]), out
-    assert "a cluster of 2 nodes for this Slurm step" in out
+    slurm.write("typist", TYPIST)
+    slurm.write("typed", f"""./report alone
+        setsid --wait ./report detached </dev/null
+        srun --overlap --overcommit -N 2 -n 3 ./report step
+        sh -c 'srun --overlap -N 2 ./report script'
+        {RUN} srun --overlap -N 1 -n 1 true""")
+    out = slurm.sh(f"./typist {shell} bash --norc")
+    assert [clusters(out, name) for name in (
+        "alone", "detached", "step", "script")] == [[1], [1], [3], [2]], out
+    assert out.count("a cluster of 2 nodes for this Slurm step") == 2, out
+    assert out.count("Put srun first") == 1, out
+
+
+def output_of_all_jobs(slurm):
+    def is_over():
+        slurm.login.sh("for job in $(squeue -h -t PD -o %A); do "
+                       "scontrol update job=$job StartTime=now; done || :")
+        return not slurm.sh("squeue -h")
+
+    acached.wait_for("the end of the job", is_over, seconds=300, every=0.5)
+    return slurm.sh("cat $(ls -v out*)")
+
+
+def test_a_job_that_resubmits_itself(slurm, bucket):
+    """The command of a step submits the next job, which has fewer nodes."""
+    slurm.write("report", REPORT)
+    slurm.write("batch", f"""#!/bin/sh
+        ./report alone$1
+        srun {RUN} sh -c 'echo $SLURM_PROCID >data/shard$0-$SLURM_PROCID
+            [ $SLURM_PROCID != 1 ] || sbatch -N $(($0 - 1)) -n $(($0 - 1)) \\
+                --dependency=afterok:$SLURM_JOB_ID -o out%j batch $(($0 - 1))' $1
+        """)
+    slurm.sh("sbatch -N 3 -o out%j batch 3")
+    out = output_of_all_jobs(slurm)
+    assert re.findall(r"cluster of (\d) nodes? for this Slurm step", out) == \
+        ["3", "2", "1"], out
+    for nodes in 3, 2, 1:
+        assert clusters(out, f"alone{nodes}") == [1], out
+        for rank in range(nodes):
+            assert stored(bucket, f"data/shard{nodes}-{rank}") == b"%d\n" % rank
 
 
 @pytest.mark.parametrize("option, starts", [
-    ("", 1), ("--array=0-1", 2),
-    pytest.param("--requeue", 2, marks=pytest.mark.long)])
+    ("", 1), ("--array=0-1", 2), ("--requeue", 2)])
 @pytest.mark.timeout(400)
 def test_a_job_that_a_step_has_submitted(slurm, option, starts):
     """The batch script inherits the variables of a step of the same size."""
@@ -254,17 +311,7 @@ def test_a_job_that_a_step_has_submitted(slurm, option, starts):
             {{ scontrol requeue $SLURM_JOB_ID; ./await never; }}""")
     slurm.sh(f"""srun -N 2 sh -c '[ $SLURM_PROCID = 1 ] ||
         sbatch -N 2 {option} --open-mode=append -o out%a batch'""")
-
-    def output():
-        return slurm.sh("cat out* 2>/dev/null || :")
-
-    def is_over():
-        slurm.login.sh("for job in $(squeue -h -t PD -o %A); do "
-                       "scontrol update job=$job StartTime=now; done || :")
-        return not slurm.sh("squeue -h")
-
-    acached.wait_for("the end of the job", is_over, seconds=300, every=0.5)
-    out = output()
+    out = output_of_all_jobs(slurm)
     assert len(re.findall("alone node", out)) == starts, out
     assert sum(clusters(out, "step")) == 2 * starts, out
     assert out.count("a cluster of 2 nodes for this Slurm step") == starts, out
