@@ -314,6 +314,8 @@ static int supervise(struct launch *l, struct err *err)
 		.ending = end_mount,
 		/* A service manager restarts only a command that has failed. */
 		.abandon = service_has_manager() ? NULL : abandon_mount,
+		/* The owner ends the job first, and unmounts then. */
+		.abandons_last = l->c->owned && !service_has_manager(),
 		.orphaned = on_orphaned,
 		.announced = l->c->inherit_fd != 0,
 		.begin = handover_continue,

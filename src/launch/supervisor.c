@@ -105,6 +105,8 @@ static void give_up(struct supervisor *s, struct child *c, const char *how)
 		on_over(s, c);
 		return;
 	}
+	if (c->spec->can_be_over && s->o->abandons_last && s->announced)
+		s->o->abandon(s->o->owner);
 	if (s->rv == 0) {
 		s->rv = err_set(s->err, -ECHILD, "%s %s%s%s%s", c->spec->name,
 				how, c->reason[0] ? ": " : "", c->reason,

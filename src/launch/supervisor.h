@@ -95,6 +95,7 @@ struct supervisor_options {
 	/* Before `ending`, if we give up on such a child and the others go on.
 	 * If it is NULL, they end too. */
 	void (*abandon)(void *owner);
+	bool abandons_last; /* Call it also if no other child goes on. */
 	/* Optional.  Before a stop that the death of our parent has caused. */
 	void (*orphaned)(void *owner);
 

@@ -53,3 +53,15 @@ char *ufs_place(const char *uri, const struct ufs_option *options, unsigned n)
 			place_add(&place, options[i].value);
 	return place;
 }
+
+bool ufs_place_is_implied(const char *uri, const struct ufs_option *options,
+			  unsigned n)
+{
+	char *place = ufs_place(uri, options, n);
+	const bool is_implied = ufs_driver_for(uri) == &ufs_s3
+					? s3_place_is_implied(uri, place)
+					: !*place;
+
+	free(place);
+	return is_implied;
+}

@@ -10,5 +10,11 @@
  */
 char *ufs_place(const char *uri, const struct ufs_option *options, unsigned n);
 
-/* The S3 driver's part of it. */
+/* Whether the URI alone tells that server: no option or variable chooses it,
+ * and all of the user's AWS profiles agree on it. */
+bool ufs_place_is_implied(const char *uri, const struct ufs_option *options,
+			  unsigned n);
+
+/* The S3 driver's part of them. */
 char *s3_place(const char *uri, const struct ufs_options *o);
+bool s3_place_is_implied(const char *uri, const char *place);

@@ -101,6 +101,7 @@ static int keeper_meet(struct keeper *k, bool recovers)
 		.cache_dir = k->o->cache_dir,
 		.use = &k->settings.use,
 		.writable = k->o->writable,
+		.adopts = k->o->adopts,
 		.recovers = recovers,
 		.skipped = k->skipped,
 		.owner = k,
@@ -158,6 +159,33 @@ static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
 	return rv ? MEETING_UNPERSISTED : MEETING_PERSISTED;
 }
 
+static void keeper_on_worker_errors(void *first, char **errors, unsigned n)
+{
+	struct err *why = first;
+
+	for (unsigned i = 0; i < n && !why->code; i++)
+		if (*errors[i])
+			err_set(why, -EIO, "node %u: %s", i, errors[i]);
+}
+
+/* Fails on the master's node unless all workers run, since the files of a
+ * missing one would count as lost. */
+static int keeper_start_old_workers(struct keeper *k)
+{
+	const int rv = keeper_start_role(k, KEEPER_WORKER);
+	struct err why = rv ? k->cli.err : (struct err){ 0 };
+
+	if (rv == -ECANCELED)
+		keeper_check(k, rv);
+	if (!keeper_barrier(k, meeting_sync) ||
+	    !keeper_check(k, meeting_gather(k->meeting, why.msg,
+					    keeper_on_worker_errors, &why,
+					    &k->cli.err)))
+		return -ECANCELED;
+	k->cli.err = why;
+	return why.code;
+}
+
 static void keeper_recover(struct keeper *k)
 {
 	enum meeting_end end = MEETING_UNCHANGED;
@@ -170,10 +198,11 @@ static void keeper_recover(struct keeper *k)
 					     rv ? rv : keeper_adopt_mounts(k));
 	}
 	if (keeper_share(k, &end) && end == MEETING_PERSISTED) {
-		keeper_check(k, keeper_start_role(k, KEEPER_WORKER));
-		if (keeper_barrier(k, meeting_sync) && is_master)
+		const int rv = keeper_start_old_workers(k);
+
+		if (is_master)
 			end = keeper_judge_leftovers(
-				k, keeper_persist_leftovers(k));
+				k, rv ? rv : keeper_persist_leftovers(k));
 		if (keeper_share(k, &end) && end == MEETING_PERSISTED)
 			keeper_await_drafts(k);
 		keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
@@ -236,11 +265,14 @@ static void keeper_say_cluster(struct keeper *k)
 		l->nodes == 1 ? "" : "s");
 	if (l->is_step)
 		fprintf(out, " for this Slurm step");
-	else if (l->nodes == 1 && slurm_job_nodes() > 1)
-		fprintf(out, ", although the Slurm job has %u",
-			slurm_job_nodes());
-	fprintf(out, ", with %u task%s on this node\n", l->local_tasks,
+	fprintf(out, ", with %u task%s on this node", l->local_tasks,
 		l->local_tasks == 1 ? "" : "s");
+	if (!l->is_step && l->nodes == 1 && slurm_job_nodes() > 1)
+		fprintf(out,
+			", although the Slurm job has %u nodes; `srun acached "
+			"run ...` uses all",
+			slurm_job_nodes());
+	fputc('\n', out);
 }
 
 static pid_t keeper_last_mountpoint(const struct keeper *k)
@@ -253,7 +285,7 @@ static void keeper_watch_roles(struct keeper *k)
 	static const struct task_message kill_job = { .type = TASK_KILL };
 
 	keeper_relay(k);
-	if (k->tasks.last.type == TASK_READY && keeper_has_killed_mountpoint(k))
+	if (k->tasks.last.type == TASK_READY && keeper_has_dead_mountpoint(k))
 		tasks_announce(&k->tasks, &kill_job);
 }
 

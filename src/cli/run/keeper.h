@@ -60,7 +60,7 @@ int keeper_stop_role(struct keeper *k, unsigned role);
 int keeper_stop_mountpoints(struct keeper *k);
 /* Shows the roles' new warnings and storage errors. */
 void keeper_relay(struct keeper *k);
-bool keeper_has_killed_mountpoint(const struct keeper *k);
+bool keeper_has_dead_mountpoint(const struct keeper *k);
 /* Runs `acached` with these arguments, and with `fd` as its descriptor 3. */
 int keeper_run_command(struct keeper *k, const struct run_words *argv, int fd);
 

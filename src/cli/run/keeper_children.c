@@ -256,20 +256,20 @@ int keeper_stop_role(struct keeper *k, unsigned role)
 	return keeper_has_served(k) ? rv : 0;
 }
 
-static bool child_is_killed(const struct keeper_child *c)
+static bool child_has_failed(const struct keeper_child *c)
 {
 	siginfo_t info = { 0 };
 
 	return c->pid &&
 	       !waitid(P_PID, (id_t)c->pid, &info,
 		       WEXITED | WNOHANG | WNOWAIT) &&
-	       info.si_pid && info.si_code != CLD_EXITED;
+	       info.si_pid && (info.si_code != CLD_EXITED || info.si_status);
 }
 
-bool keeper_has_killed_mountpoint(const struct keeper *k)
+bool keeper_has_dead_mountpoint(const struct keeper *k)
 {
 	for (unsigned i = 0; i < k->o->n_storages; i++)
-		if (child_is_killed(&k->roles[KEEPER_FUSE + i]))
+		if (child_has_failed(&k->roles[KEEPER_FUSE + i]))
 			return true;
 	return false;
 }
@@ -279,12 +279,12 @@ static int keeper_stop_mountpoint(struct keeper *k, unsigned i)
 	struct fuse_mount m = { .point = k->o->storages[i].mountpoint,
 				.nonempty = true,
 				.fd = -1 };
-	const bool is_killed = child_is_killed(&k->roles[KEEPER_FUSE + i]);
+	const bool has_failed = child_has_failed(&k->roles[KEEPER_FUSE + i]);
 	const int rv = keeper_stop_role(k, KEEPER_FUSE + i);
 	struct err err;
 
 	/* This removes only a dead mountpoint. */
-	if (is_killed && fuse_mount_prepare(&m, &err))
+	if (has_failed && fuse_mount_prepare(&m, &err))
 		cli_warn(&k->cli, "%s", err.msg);
 	return rv;
 }

@@ -6,13 +6,14 @@
 #include "base/mem.h"
 #include "cli/persist_wait.h"
 #include "cli/run/keeper.h"
+#include "cli/run/slots.h"
 #include "cli/text.h"
 #include "runtime/secret.h"
 #include "wire/persist_errors.h"
 
 enum { RECOVER_RETRY_MS = 200, RECOVER_RETRIES = 300, KEPT_NAME_MAX = 200 };
 
-/* How long a job waits for leftovers that the storage denies. */
+/* How long a job waits for leftovers that are denied or of no use to it. */
 #define DENIED_MS 1000
 
 static int keeper_on_trouble(void *is_denied, const void *reply)
@@ -24,6 +25,12 @@ static int keeper_on_trouble(void *is_denied, const void *reply)
 	return 0;
 }
 
+/* Whether the interrupted run could write to a storage of this job. */
+static bool keeper_needs_leftovers(const struct keeper *k)
+{
+	return slot_use_wrote_to(&k->plan->previous, &k->settings.use, false);
+}
+
 /* Only an error that may clear by itself gets all of --persist-timeout. */
 static int keeper_await_leftovers(struct keeper *k, const char *path)
 {
@@ -31,7 +38,7 @@ static int keeper_await_leftovers(struct keeper *k, const char *path)
 	const struct err why = k->cli.err;
 	bool is_denied = false;
 
-	if (rv != -ETIMEDOUT)
+	if (rv != -ETIMEDOUT || !keeper_needs_leftovers(k))
 		return rv;
 	if (!cli_call(&k->cli, client_persist(cli_at(path), true, 0),
 		      keeper_on_trouble, &is_denied) &&

@@ -34,7 +34,7 @@ struct known_mount {
 	char *path, *uri;
 	char commit[128]; /* of hf:// */
 	uint64_t identity;
-	bool writable;
+	bool writable, names_server;
 };
 
 struct mount_table {
@@ -64,6 +64,7 @@ static void known_mount_init(struct known_mount *m,
 		sscanf(lines.at[i], HUB_COMMIT_OPTION "=%127s", m->commit);
 	}
 	m->identity = settings_identity(m->uri, &lines);
+	m->names_server = settings_names_server(m->uri, &lines);
 	run_words_close(&lines);
 }
 
@@ -354,7 +355,8 @@ static int keeper_adopt_mount(struct keeper *k, const struct known_mount *m)
 			return keeper_mount_at(k, i, m->path,
 					       MOUNT_UPDATE_WRITABLE);
 	if (identity ? identity == m->identity
-		     : use->environment == k->plan->previous.environment)
+		     : m->names_server || use->environment ==
+						  k->plan->previous.environment)
 		return 0;
 	if (!cli_call(&k->cli, client_unmount(m->path), NULL, NULL))
 		return 0;

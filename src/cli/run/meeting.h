@@ -18,12 +18,15 @@
 /* The storages of a job, as its slots record them.  The numbers are hashes. */
 struct slot_use {
 	uint64_t key;         /* equal for jobs that may share a cache */
-	uint64_t old_key;     /* the same in release 0.4.0; not recorded */
 	uint64_t environment; /* the servers that it gives to further mounts */
 	unsigned n;
 	struct slot_storage {
 		uint64_t identity, uri, path; /* see settings.h */
 		bool writable;
+		/* Not recorded: the key that release 0.4.0 gives the storage,
+		 * and whether writes under that key were for this server. */
+		uint64_t old_key;
+		bool owns_old_key;
 	} storages[RUN_STORAGES_MAX];
 };
 
@@ -32,6 +35,7 @@ struct meeting_options {
 	const char *cache_dir; /* NULL: choose a local disk */
 	const struct slot_use *use;
 	bool writable;
+	bool adopts;   /* --adopt-writes */
 	bool recovers; /* may choose a cluster that has unpersisted writes */
 	const uint64_t *skipped; /* clusters not to choose; ends with 0 */
 	void *owner;

@@ -24,6 +24,7 @@ enum {
 	OPT_CACHE_DIR,
 	OPT_CACHE_SIZE,
 	OPT_PERSIST_TIMEOUT,
+	OPT_ADOPT_WRITES,
 	OPT_RANK,
 	OPT_SIZE,
 	OPT_JOB,
@@ -53,6 +54,9 @@ static const struct cli_flag flags[] = {
 	{ OPT_PERSIST_TIMEOUT, "persist-timeout", "TIME",
 	  "fail once persisting has had errors and no progress for this long; "
 	  "0 waits forever (default: 1m)" },
+	{ OPT_ADOPT_WRITES, "adopt-writes", NULL,
+	  "confirm that the unpersisted writes that release 0.4.0 has left for "
+	  "this URI belong to the server of this run" },
 	{ OPT_RANK, "rank", "N",
 	  "the rank of this task, counted from 0, for launchers other than "
 	  "Slurm" },
@@ -247,6 +251,9 @@ static int options_take(struct run_options *o, int letter, char *value,
 		break;
 	case OPT_PERSIST_TIMEOUT:
 		return options_take_time(value, &o->persist_ms, err);
+	case OPT_ADOPT_WRITES:
+		o->adopts = true;
+		break;
 	case OPT_RANK:
 		o->launcher.rank = value;
 		break;

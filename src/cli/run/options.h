@@ -36,7 +36,7 @@ struct run_options {
 	struct run_storage storages[RUN_STORAGES_MAX];
 	unsigned n_storages;
 	bool writable; /* any storage is */
-	bool quiet, help;
+	bool quiet, help, adopts;
 	struct run_words sets;
 	const char *config, *cache_dir;
 	struct launcher_options launcher;

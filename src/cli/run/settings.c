@@ -180,31 +180,62 @@ uint64_t settings_hash(const char *text)
 	return XXH3_64bits(text, path_trimmed(text, strlen(text)));
 }
 
-uint64_t settings_identity(const char *uri, const struct run_words *options)
-{
-	struct ufs_option *parsed = mem_array(options->n + 1, sizeof(*parsed));
-	struct run_words copies = { 0 };
-	uint64_t identity;
-	char *place;
+struct parsed_options {
+	struct ufs_option *at;
+	struct run_words copies; /* one for each of them */
+};
 
-	for (unsigned i = 0; i < options->n; i++) {
+static struct parsed_options parsed_options_of(const struct run_words *lines)
+{
+	struct parsed_options p = { .at = mem_array(lines->n + 1,
+						    sizeof(*p.at)) };
+
+	for (unsigned i = 0; i < lines->n; i++) {
+		struct ufs_option *o = &p.at[p.copies.n];
 		char *value;
 
-		if (!matches("+([!#=])=*", options->at[i]))
+		if (!matches("+([!#=])=*", lines->at[i]))
 			continue;
-		run_words_add(&copies, "%s", options->at[i]);
-		value = copies.at[copies.n - 1];
-		parsed[copies.n - 1].key =
-			textfile_unquote(strsep(&value, "="));
-		parsed[copies.n - 1].value = textfile_unquote(value);
+		run_words_add(&p.copies, "%s", lines->at[i]);
+		value = p.copies.at[p.copies.n - 1];
+		o->key = textfile_unquote(strsep(&value, "="));
+		o->value = textfile_unquote(value);
 	}
-	place = ufs_place(uri, parsed, copies.n);
-	identity =
+	return p;
+}
+
+static void parsed_options_close(struct parsed_options *p)
+{
+	run_words_close(&p->copies);
+	free(p->at);
+}
+
+uint64_t settings_identity(const char *uri, const struct run_words *options)
+{
+	struct parsed_options p = parsed_options_of(options);
+	char *place = ufs_place(uri, p.at, p.copies.n);
+	const uint64_t identity =
 		XXH3_64bits_withSeed(place, strlen(place), settings_hash(uri));
+
 	free(place);
-	run_words_close(&copies);
-	free(parsed);
+	parsed_options_close(&p);
 	return identity;
+}
+
+bool settings_names_server(const char *uri, const struct run_words *options)
+{
+	return matches("file:*", uri) ||
+	       settings_has_option(options, "+([!#=]).endpoint");
+}
+
+static bool settings_implies_server(const char *uri,
+				    const struct run_words *options)
+{
+	struct parsed_options p = parsed_options_of(options);
+	const bool is_implied = ufs_place_is_implied(uri, p.at, p.copies.n);
+
+	parsed_options_close(&p);
+	return is_implied;
 }
 
 /* Sums up where the environment leads a mount whose options name no server. */
@@ -231,13 +262,14 @@ static void settings_add_endpoint(char **name, const char *endpoint)
 	free(copy);
 }
 
-/* The hash with which release 0.4.0 names the slots of a storage. */
-static uint64_t settings_old_key(const char *uri,
+/* Release 0.4.0 names the slots of a storage by its URI, and by an endpoint
+ * from an option or from some variables.  It records no other choice of a
+ * server. */
+static void settings_set_old_key(struct slot_storage *s, const char *uri,
 				 const struct run_words *options)
 {
 	const size_t len = path_trimmed(uri, strlen(uri));
 	char *name = mem_strn(uri, len);
-	uint64_t key;
 
 	for (unsigned i = 0; i < options->n; i++)
 		if (matches("*([!#=]).endpoint*([ \t])=*", options->at[i]))
@@ -249,9 +281,9 @@ static uint64_t settings_old_key(const char *uri,
 		settings_add_endpoint(&name, getenv("AWS_ENDPOINT_URL"));
 	if (!name[len] && matches("hf:*", uri))
 		settings_add_endpoint(&name, getenv("HF_ENDPOINT"));
-	key = XXH3_64bits(name, strlen(name));
+	s->old_key = XXH3_64bits(name, strlen(name));
+	s->owns_old_key = name[len] || settings_implies_server(uri, options);
 	free(name);
-	return key;
 }
 
 /* The output and the model change more often than the data set. */
@@ -269,7 +301,7 @@ void settings_identify(struct run_settings *s, const struct run_options *o)
 	struct slot_use *use = &s->use;
 
 	use->n = o->n_storages;
-	for (unsigned i = 0; i < use->n; i++)
+	for (unsigned i = 0; i < use->n; i++) {
 		use->storages[i] = (struct slot_storage){
 			.identity = settings_identity(o->storages[i].ufs,
 						      &s->ufs_options[i]),
@@ -277,10 +309,10 @@ void settings_identify(struct run_settings *s, const struct run_options *o)
 			.path = settings_hash(o->storages[i].path),
 			.writable = o->storages[i].writable,
 		};
+		settings_set_old_key(&use->storages[i], o->storages[i].ufs,
+				     &s->ufs_options[i]);
+	}
 	use->environment = settings_environment();
 	/* A single storage has another path, so its cache is of no use. */
 	use->key = use->storages[settings_data_set(o)].identity + (use->n > 1);
-	if (use->n == 1)
-		use->old_key = settings_old_key(o->storages[0].ufs,
-						&s->ufs_options[0]);
 }

@@ -32,4 +32,7 @@ uint64_t settings_hash(const char *text);
 /* Equal for the same directory on the same server.  Credentials do not count,
  * so that better ones can persist what a run has left. */
 uint64_t settings_identity(const char *uri, const struct run_words *options);
+/* Whether the mount has the same server in every environment. */
+bool settings_names_server(const char *uri, const struct run_words *options);
+/* `key` may be a pattern. */
 bool settings_has_option(const struct run_words *options, const char *key);

@@ -22,6 +22,7 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
+#include "cli/run/settings.h"
 #include "launch/node.h"
 #include "runtime/io.h"
 #include "runtime/this_host.h"
@@ -108,11 +109,36 @@ static bool slot_parse_use(struct slot_use *use, const char *text)
 	return true;
 }
 
-/* Returns false if the slot cannot be used.  A slot whose record does not name
- * its storages gets those of `job`, if its name fits them. */
-static bool slot_load(struct slot *slot, const struct slot_use *job)
+/* Finds the storages of a slot whose record is old or damaged from its name.
+ * Unpersisted writes for an unknown server get an identity that no job has. */
+static void slot_infer_use(struct slot *slot, const struct meeting_options *o)
 {
 	const uint64_t name = strtoull(strrchr(slot->dir, '/') + 1, NULL, 16);
+	struct slot_use *use = &slot->use;
+
+	if (name == o->use->key)
+		*use = *o->use;
+	for (unsigned i = 0; i < o->use->n && !use->n; i++) {
+		struct slot_storage s = o->use->storages[i];
+
+		if (name != s.old_key)
+			continue;
+		if (slot->offer.unpersisted && !s.owns_old_key && !o->adopts)
+			s.identity = 0;
+		s.path = settings_hash("/");
+		s.writable = true;
+		*use = (struct slot_use){
+			.key = s.identity,
+			.environment = o->adopts ? o->use->environment : 0,
+			.n = 1,
+			.storages = { s },
+		};
+	}
+}
+
+/* Returns false if the slot cannot be used. */
+static bool slot_load(struct slot *slot, const struct meeting_options *job)
+{
 	const int fd = openat(slot->fd, RECORD, O_RDONLY | O_CLOEXEC);
 	struct election_offer *o = &slot->offer;
 	uint64_t digest, changed_ms;
@@ -120,8 +146,7 @@ static bool slot_load(struct slot *slot, const struct slot_use *job)
 	int version, has_journal, len;
 
 	o->unpersisted = slot_has(slot, MARKER);
-	if (name == job->old_key || name == job->key)
-		slot->use = *job;
+	slot_infer_use(slot, job);
 	if (fd < 0)
 		return false;
 	io_read_at(fd, text, sizeof(text) - 1, 0);
@@ -172,13 +197,11 @@ static int slot_store(const struct slot *slot, uint64_t digest)
 				    (size_t)(end - text));
 }
 
-/* Whether the slot's job could write to a storage of this job.  With
- * `any_server`, one with the same URI counts too. */
-static bool slot_wrote_to(const struct slot *slot, const struct slot_use *job,
-			  bool any_server)
+bool slot_use_wrote_to(const struct slot_use *earlier,
+		       const struct slot_use *job, bool any_server)
 {
-	for (unsigned i = 0; i < slot->use.n; i++) {
-		const struct slot_storage *s = &slot->use.storages[i];
+	for (unsigned i = 0; i < earlier->n; i++) {
+		const struct slot_storage *s = &earlier->storages[i];
 
 		for (unsigned k = 0; s->writable && k < job->n; k++)
 			if (any_server
@@ -346,7 +369,7 @@ static bool slots_is_wanted(const struct slots *s, const struct slot *slot)
 		return false;
 	return slot->use.key == s->o->use->key ||
 	       (slot->offer.unpersisted &&
-		slot_wrote_to(slot, s->o->use, false));
+		slot_use_wrote_to(&slot->use, s->o->use, false));
 }
 
 static void slots_offer(struct slots *s, const struct slot_entry *e)
@@ -355,7 +378,7 @@ static void slots_offer(struct slots *s, const struct slot_entry *e)
 
 	if (s->n_offered == SLOTS_OFFERED_MAX || !slot_lock(slot, e->dir))
 		return;
-	if (!slot_load(slot, s->o->use) || !slots_is_wanted(s, slot)) {
+	if (!slot_load(slot, s->o) || !slots_is_wanted(s, slot)) {
 		slot_unlock(slot);
 		return;
 	}
@@ -501,6 +524,25 @@ bool slots_knows_run(const struct slots *s, uint64_t run)
 	return false;
 }
 
+static void slots_warn_of_writes(const struct slots *s, const char *dir,
+				 const struct slot *slot)
+{
+	if (slot->use.key != s->o->use->key &&
+	    !slot_use_wrote_to(&slot->use, s->o->use, true))
+		return;
+	slots_warn(s, dir,
+		   slot->is_old
+			   ? "may have unpersisted writes of release 0.4.0, "
+			     "which has not recorded their server; to persist "
+			     "them, repeat that run on all its nodes with the "
+			     "same profile and with --adopt-writes. Removing "
+			     "the directory discards them"
+			   : "may have unpersisted writes of an interrupted "
+			     "run; a writable run with the same storage and "
+			     "server, on all nodes of that run, persists them, "
+			     "and removing the directory discards them");
+}
+
 /* While more than half of the disk is used, idle slots may take only half as
  * much as is free. */
 void slots_clean(const struct slots *s)
@@ -517,7 +559,7 @@ void slots_clean(const struct slots *s)
 	for (const struct slot_entry *e = all; e->dir; e++) {
 		const int lock = slots_lock_root(s);
 		const bool idle = slot_lock(&slot, e->dir);
-		const bool keep = idle && slot_load(&slot, s->o->use) &&
+		const bool keep = idle && slot_load(&slot, s->o) &&
 				  e->used_ms >= oldest_ms &&
 				  kept < IDLE_SLOTS_MAX &&
 				  (disk.f_bavail >= disk.f_blocks / 2 ||
@@ -530,15 +572,8 @@ void slots_clean(const struct slots *s)
 		if (keep)
 			slot_unlock(&slot);
 		close(lock);
-		if (has_writes && (slot.use.key == s->o->use->key ||
-				   slot_wrote_to(&slot, s->o->use, true)))
-			slots_warn(
-				s, e->dir,
-				"may have unpersisted writes of an "
-				"interrupted run; a writable run with the same "
-				"storage and server, on all nodes of that run, "
-				"persists them, and "
-				"removing the directory discards them");
+		if (has_writes)
+			slots_warn_of_writes(s, e->dir, &slot);
 		if (idle && !keep)
 			slot_remove(&slot);
 		slot_unlock(&slot);

@@ -38,6 +38,11 @@ struct slots {
 	uint64_t history[4096]; /* the latest run first */
 };
 
+/* Whether the earlier job could write to a storage of this one.  With
+ * `any_server`, one with the same URI counts too. */
+bool slot_use_wrote_to(const struct slot_use *earlier,
+		       const struct slot_use *job, bool any_server);
+
 /* Locks the idle slots that have the job's key, or unpersisted writes to one of
  * its storages.  Call slots_unlock() even after an error. */
 int slots_open(struct slots *s, const struct meeting_options *o,
