@@ -473,6 +473,38 @@ static int load_profile(struct s3_profile *p, const struct ufs_options *o,
 	return rv;
 }
 
+static int set_bucket_and_place(struct s3_config *c, const char *root,
+				const struct ufs_options *o,
+				const struct s3_profile *p, struct err *err)
+{
+	int rv = set_bucket(c, root, err);
+
+	c->wanted = s3_endpoint_wanted(p);
+	if (!rv)
+		rv = add_app_id(c, o, err);
+	if (!rv)
+		rv = set_dialect(c, o, err);
+	return rv ? rv : set_place(c, o, p, err);
+}
+
+int s3_config_load_place(struct s3_config *c, const char *scheme,
+			 const char *root, const struct ufs_options *o,
+			 struct err *err)
+{
+	struct s3_profile p;
+	int rv;
+
+	*c = (struct s3_config){ .scheme = scheme };
+	rv = load_profile(&p, o, err);
+	if (rv)
+		return rv;
+	rv = set_bucket_and_place(c, root, o, &p, err);
+	s3_profile_close(&p);
+	if (rv)
+		s3_config_close(c);
+	return rv;
+}
+
 int s3_config_load(struct s3_config *c, const char *scheme, const char *root,
 		   const struct ufs_options *o, struct err *err)
 {
@@ -483,16 +515,9 @@ int s3_config_load(struct s3_config *c, const char *scheme, const char *root,
 	rv = load_profile(&p, o, err);
 	if (rv)
 		return rv;
-	c->wanted = s3_endpoint_wanted(&p);
 	rv = ufs_options_check(o, err);
 	if (!rv)
-		rv = set_bucket(c, root, err);
-	if (!rv)
-		rv = add_app_id(c, o, err);
-	if (!rv)
-		rv = set_dialect(c, o, err);
-	if (!rv)
-		rv = set_place(c, o, &p, err);
+		rv = set_bucket_and_place(c, root, o, &p, err);
 	if (!rv)
 		rv = set_ca_file(c, o, &p, err);
 	if (!rv)

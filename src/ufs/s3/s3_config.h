@@ -59,6 +59,10 @@ struct s3_config {
 int s3_config_load(struct s3_config *c, const char *scheme, const char *root,
 		   const struct ufs_options *options,
 		   struct err *err) MUST_CHECK;
+/* Sets only the bucket, the host and the region, and ignores other options. */
+int s3_config_load_place(struct s3_config *c, const char *scheme,
+			 const char *root, const struct ufs_options *options,
+			 struct err *err) MUST_CHECK;
 void s3_config_close(struct s3_config *c);
 
 /* Whether it is Amazon who answers. */

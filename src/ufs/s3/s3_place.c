@@ -31,7 +31,7 @@ char *s3_place(const char *uri, const struct ufs_options *o)
 	struct err err;
 	char *place;
 
-	if (s3_config_load(&c, scheme, root, &scoped, &err)) {
+	if (s3_config_load_place(&c, scheme, root, &scoped, &err)) {
 		place = mem_str("invalid"); /* Mounting will report it. */
 	} else {
 		place = c.amazon ? mem_printf("aws %s", s3_partition(c.region))

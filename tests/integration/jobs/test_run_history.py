@@ -193,7 +193,9 @@ def release_0_4_0(job):
 
 
 def test_leftovers_go_only_to_their_server(job, bucket, other):
+    """`fs mount` takes options that the driver would refuse as they are."""
     use_profiles(job, bucket, default=bucket.proxy, other=other)
+    job.storage += ["--option=umask=077", "--option=umask=022"]
     leave_a_write(job, bucket)
     job.env["AWS_PROFILE"] = "other"
     assert job.run("ls data", "--adopt-writes") == ""
