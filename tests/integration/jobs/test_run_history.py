@@ -124,7 +124,7 @@ def test_a_warm_node_shows_the_times_of_a_new_one(job, bucket, kind):
         ln -s ../deep links/last; touch -d 2001-01-01 deep/er; find . >&2""")
     job.run("cd data; rm shrinks/b; echo 2 >grows/f; echo 2 >deep/er/est/f",
             "--cache-dir", "another node")
-    assert times("cache") == times("new")
+    assert times("cache") == times("new") == times("cache")
 
 
 def test_users_of_an_earlier_job_are_gone(job):
@@ -234,7 +234,8 @@ def test_a_released_cache_gives_hits(job, bucket, other):
         job.run("cat data/d/f; chmod 600 data/d/f; $0 fs mount /m $PWD/source")
     for _ in range(2):
         bucket.proxy.reset()
-        assert job.run("cd data; cat d/f; ls; stat -c %a d/f") == "inputd\n644\n"
+        assert job.run("cd data; cat d/f; ls; stat -c %a d/f") == \
+            "inputd\n644\n"
         assert bucket.proxy.gets() == 0
 
 
@@ -357,7 +358,8 @@ def test_no_process_of_a_killed_job_outlives_the_mountpoint(job, victim):
 @pytest.mark.full
 def test_a_job_ends_before_a_mountpoint_that_is_given_up(job):
     task = job.start("""echo started
-        until echo x >data/x && ! mountpoint -q data; do sleep 0.01; done 2>&-""")
+        until echo x >data/x && ! mountpoint -q data; do sleep 0.01
+        done 2>&-""")
     assert task.stdout.readline() == "started\n"
 
     def kill_the_server():

@@ -287,7 +287,7 @@ def test_a_job_that_resubmits_itself(slurm, bucket):
         ./report alone$1
         srun {RUN} sh -c 'echo $SLURM_PROCID >data/shard$0-$SLURM_PROCID
             [ $SLURM_PROCID != 1 ] || sbatch -N $(($0 - 1)) -n $(($0 - 1)) \\
-                --dependency=afterok:$SLURM_JOB_ID -o out%j batch $(($0 - 1))' $1
+                -d afterok:$SLURM_JOB_ID -o out%j batch $(($0 - 1))' $1
         """)
     slurm.sh("sbatch -N 3 -o out%j batch 3")
     out = output_of_all_jobs(slurm)
