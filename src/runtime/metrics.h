@@ -620,7 +620,7 @@
 	  "Commits that -o async_close has deferred, and that have not "       \
 	  "ended yet.")                                                        \
 	M(COUNTER, late_errors, "acached_fuse_late_errors_total", "",          \
-	  "Deferred commits that failed after close had returned. `acached "   \
+	  "Commits that failed after close or munmap had returned. `acached "  \
 	  "fs persist` on that host names the files.")                         \
 	M(HISTOGRAM, fuse_read_us, "acached_fuse_read_seconds", "",            \
 	  "Latency of FUSE read requests.")                                    \
