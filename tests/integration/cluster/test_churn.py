@@ -62,6 +62,7 @@ class Job:
         self.latest = self.stored = Checkpoint(0, 0, 0)
         self.marked = set()  # the checkpoints with a marker in the bucket
         self.acknowledged = {}  # path: content
+        self.has_restarted = False
 
         for i in range(SAMPLES):
             self.bucket.request("PUT", "/%s/data/%d" % (self.bucket.name, i),
@@ -110,10 +111,16 @@ class Job:
             self.acknowledged[new + rest] = content
 
     def remove_other_checkpoints(self):
+        def on_error(_, name, error):
+            """Recovery may remove a file from before the restart at any time."""
+            if error[0] is not FileNotFoundError or not self.has_restarted or \
+                    os.path.relpath(name, self.at("")) in self.acknowledged:
+                raise error[1]
+
         for path in ("run/" + name for name in os.listdir(self.at("run"))):
             if re.fullmatch(r"run/(tmp|step\d+)", path) and \
                     path != self.latest.directory():
-                shutil.rmtree(self.at(path))
+                shutil.rmtree(self.at(path), onerror=on_error)
                 self.pop_below(path)
 
     def verify_acknowledged(self, read):
@@ -209,6 +216,7 @@ def resume(job, host):
 
     job.latest = job.spot.wait("the job resumes", load)
     job.acknowledged = {}
+    job.has_restarted = True
 
 
 def churn_with_one_replica(cluster, s3_server, losses):

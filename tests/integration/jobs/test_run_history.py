@@ -67,7 +67,7 @@ def random_job(rng, n):
     return outside, storages, script
 
 
-@pytest.mark.parametrize("seed", [1, *(
+@pytest.mark.parametrize("seed", [pytest.param(1, marks=pytest.mark.full), *(
     pytest.param(seed, marks=pytest.mark.long) for seed in range(2, 10))])
 @pytest.mark.timeout(600)
 def test_a_warm_node_gives_the_results_of_a_new_one(job, bucket, seed):

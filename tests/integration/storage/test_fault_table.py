@@ -51,7 +51,8 @@ class Stage:
         self.cluster.mount_s3("/" + name, self.bucket.name,
                               self.proxy(row).endpoint, *more)
         if row.kind == "list":
-            os.stat(os.path.join(top, row.dir))
+            # A stat would list it.
+            assert os.access(os.path.join(top, row.dir), os.X_OK)
             self.proxy(row).reset()
             self.proxy(row).inject(row.fault())
 

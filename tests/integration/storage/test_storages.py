@@ -252,7 +252,7 @@ class Fault(FaultRow):
             if name != ".verify" or storage.prefix in ("s3", "azure"):
                 mount = mount.but({storage.prefix + name: value})
         self.top = mounted(cluster, self.name, mount)
-        os.stat(self.top / self.dir)
+        assert os.access(self.top / self.dir, os.X_OK)  # A stat would list it.
         if self.kind == "get":
             os.listdir(self.top / self.dir)
             os.stat(self.top / self.key)

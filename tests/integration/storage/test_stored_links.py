@@ -89,7 +89,9 @@ class Site:
         self.storage.put(path, body)
 
     def persist(self):
-        assert not self.cluster.fs("persist", "/m").stderr
+        lines = self.cluster.fs("persist", "/m").stderr.splitlines()
+        progress = " to be persisted: /m"
+        assert not [line for line in lines if progress not in line]
 
     def view(self, *options):
         """A new read-only mount in another cluster."""
