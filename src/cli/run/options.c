@@ -112,7 +112,7 @@ const struct cli_command run_usage = {
 		"warns, and goes on without them.\n"
 		"Under srun, or with --rank, --size and --job, the nodes form "
 		"one cluster, and the tasks on a node share one acached. "
-		"Signals reach COMMAND, and do not stop acached.\n"
+		"Signals reach COMMAND; only SIGKILL stops acached.\n"
 		"The cluster is private. " CONFIG_FILE " is not read, and "
 		"ACACHED_ variables that name an address, a directory or a "
 		"credential are ignored. Within COMMAND, `acached fs`, "
@@ -126,8 +126,9 @@ const struct cli_command run_usage = {
 		"it is not found, and 126 if it cannot be executed; 2 on a "
 		"usage error. 125 if acached cannot start, or if COMMAND "
 		"succeeds but a write is not persisted or a file is left open "
-		"for writing. That includes a file that a conflict with "
-		"another writer has renamed, and a symbolic link that the "
+		"for writing. That includes a file that is stored under "
+		"another name because another writer has changed the original, "
+		"and a symbolic link that the "
 		"storage cannot hold with acached.links-and-dirs=false. A pipe "
 		"or socket causes only a warning.",
 	.flags = flags,
