@@ -112,7 +112,7 @@ class Job:
 
     def remove_other_checkpoints(self):
         def on_error(_, name, error):
-            """Recovery may remove a file from before the restart at any time."""
+            """Recovery may remove older files at any time."""
             if error[0] is not FileNotFoundError or not self.has_restarted or \
                     os.path.relpath(name, self.at("")) in self.acknowledged:
                 raise error[1]
