@@ -207,10 +207,12 @@ def test_names_and_attributes_are_those_of_the_mountpoint(served, opened):
     lib = opened()
     for where in "", os.path.dirname(served.names[0]):
         below = os.path.join(served.data, where)
+        # Only a mountpoint's stat lists a directory to learn its time.
+        wanted = {e.name: e.stat() for e in os.scandir(below)}
         found = lib.list("/s3/" + where)
-        assert sorted(found) == sorted(os.listdir(below))
+        assert sorted(found) == sorted(wanted)
         for name, st in found.items():
-            want = os.stat(os.path.join(below, name))
+            want = wanted[name]
             again = lib.stat(os.path.join("/s3", where, name))
             assert (st.length, st.mode, st.mtime_ns, st.version) == \
                 (want.st_size, want.st_mode, want.st_mtime_ns, want.st_ino)
