@@ -9,6 +9,14 @@
 
 #include "runtime/syscalls.h"
 
+/* The thread sanitizer takes clone() for a fork.  The helper shares its state,
+ * so it would then ignore the locks of the calling thread.  It does not
+ * intercept glibc's other name for the function. */
+#ifdef __SANITIZE_THREAD__
+int __clone(int (*fn)(void *), void *stack, int flags, void *arg, ...);
+#define clone __clone
+#endif
+
 static void invalidate_notify(const struct invalidation *i)
 {
 	if (i->name)

@@ -16,7 +16,9 @@ MIB = 1 << 20
 
 
 def tool(name):
-    path = os.path.join(os.path.dirname(acached.binary()), "tests/bench", name)
+    """A sanitizer's build has only acached itself."""
+    built = os.environ.get("top_builddir", os.path.dirname(acached.binary()))
+    path = os.path.join(built, "tests/bench", name)
     if not os.path.exists(path):
         pytest.skip(path + ": not built")
     return path
