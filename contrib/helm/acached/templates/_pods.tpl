@@ -143,11 +143,32 @@ readinessProbe:
 {{- end }}
 {{- end }}
 
+{{/* The NoSchedule taints of a node that Karpenter removes: since its release 1.0, and before. */}}
+{{- define "acached.karpenterTaints" -}}
+["karpenter.sh/disrupted", "karpenter.sh/disruption"]
+{{- end }}
+
+{{/*
+Karpenter evicts even the pods of DaemonSets, unless they tolerate its taint.
+Takes the values of a pod, and adds to their tolerations in place.
+*/}}
+{{- define "acached.tolerateKarpenter" -}}
+{{- $tolerations := .tolerations | default list }}
+{{- if not (has (dict "operator" "Exists") $tolerations) }}
+{{- range include "acached.karpenterTaints" . | fromJsonArray }}
+{{- $tolerations = append $tolerations (dict "key" . "operator" "Exists" "effect" "NoSchedule") }}
+{{- end }}
+{{- $_ := set . "tolerations" (uniq $tolerations) }}
+{{- end }}
+{{- end }}
+
 {{/* The settings of the driver's pods, other than where they run, as JSON. */}}
 {{- define "acached.driverSettings" -}}
 {{- $settings := pick .Values.csi "resources" "priorityClassName" "podLabels" "podAnnotations" | deepCopy }}
 {{- /* Jobs need their volumes while they terminate. */}}
 {{- $_ := merge $settings (dict "podAnnotations" (dict "cluster-autoscaler.kubernetes.io/enable-ds-eviction" "false")) }}
+{{- /* This is a setting so that an older standby keeps its template until standby.upgrade. */}}
+{{- $_ := set $settings "tolerateKarpenter" true }}
 {{- if .Values.hostNetwork }}{{ $_ := set $settings "hostNetwork" true }}{{ end }}
 {{- merge (dict "image" (include "acached.image" .) "pullPolicy" .Values.image.pullPolicy "imagePullSecrets" .Values.imagePullSecrets) $settings | toJson }}
 {{- end }}

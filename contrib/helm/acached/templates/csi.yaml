@@ -18,6 +18,7 @@ spec:
 {{- $isDriver := eq $component "csi" }}
 {{- $settings := include (ternary "acached.driverSettings" "acached.standbySettings" $isDriver) $ }}
 {{- $pod := merge (pick $csi "nodeSelector" "tolerations" "affinity") (fromJson $settings) }}
+{{- if $pod.tolerateKarpenter }}{{ include "acached.tolerateKarpenter" $pod }}{{ end }}
 {{- $port := include "acached.metricsPort" (list $pod $component) }}
 {{- $annotations := dict }}
 {{- if $isDriver }}

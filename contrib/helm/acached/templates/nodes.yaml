@@ -60,10 +60,20 @@ subjects:
 {{- end }}
 {{- end }}
 
-{{- /* An autoscaler removes a node only if its pods would fit elsewhere, so a guard has no affinity. */}}
+{{- /*
+An autoscaler removes a node only if its pods would fit elsewhere, so a guard has no
+affinity, and has the tolerations of the workers and the masters.  It omits those that
+may match Karpenter's taint, or Karpenter would not wait for it.  A guard bypasses the
+scheduler, so on its own node only NoExecute taints matter.
+*/}}
 {{- define "acached.guardSpec" -}}
 {{- $guard := include "acached.guard" . | fromJson }}
-{{- $tolerations := append (.Values.worker.tolerations | default list) (dict "operator" "Exists" "effect" "NoExecute") -}}
+{{- $karpenter := include "acached.karpenterTaints" . | fromJsonArray }}
+{{- $tolerations := list }}
+{{- range concat (.Values.worker.tolerations | default list) (.Values.master.tolerations | default list) }}
+{{- if and .key (not (has .key $karpenter)) }}{{ $tolerations = append $tolerations . }}{{ end }}
+{{- end }}
+{{- $tolerations = append (uniq $tolerations) (dict "operator" "Exists" "effect" "NoExecute") -}}
 {{ include "acached.podSpec" (list . (dict "nodeSelector" dict "tolerations" $tolerations "priorityClassName" (include "acached.priorityClass" (list . "worker")))) }}
 {{ include "acached.nonRootPod" . }}
 {{ include "acached.network" .Values }}

@@ -21,7 +21,9 @@
 {{- $_ := set $init "volumeMounts" (concat $mounts (include "acached.apiMount" . | fromYamlArray) (list (dict "name" "config" "mountPath" "/etc/acached") (dict "name" "node-config" "mountPath" "/run/config"))) }}
 {{- end }}
 {{- /* While a guard holds the node, the worker has to keep running. */}}
-{{- $_ := merge $worker (dict "podAnnotations" (dict "cluster-autoscaler.kubernetes.io/enable-ds-eviction" (not (include "acached.guard" . | fromJson).enabled | toString))) }}
+{{- $hasGuard := (include "acached.guard" . | fromJson).enabled }}
+{{- if $hasGuard }}{{ include "acached.tolerateKarpenter" $worker }}{{ end }}
+{{- $_ := merge $worker (dict "podAnnotations" (dict "cluster-autoscaler.kubernetes.io/enable-ds-eviction" (not $hasGuard | toString))) }}
 {{- $spillSeconds := 3600 }}
 {{- $stopSeconds := add $worker.stopTimeoutSeconds 30 }}
 {{- $probes := include "acached.probes" . | fromYaml }}
