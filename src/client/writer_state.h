@@ -12,14 +12,8 @@
  */
 #pragma once
 
-#include <assert.h>
-
+#include "base/transition.h"
 #include "client/writer.h"
-
-/* A transition table has one element per state: the set of states that may
- * follow it, written as TO(A) | TO(B). */
-#define TO(state)                          (1u << (state))
-#define ASSERT_TRANSITION(table, from, to) assert((table)[from] & TO(to))
 
 /* Where a draft is stored: a struct staged that owns its array of workers. */
 struct draft_location {

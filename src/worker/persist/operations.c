@@ -26,14 +26,47 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "base/transition.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
 #include "worker/persist/execution.h"
 #include "worker/write/drafts.h"
 
-struct operation_state {
+/* The purpose of the request in flight.  An operation can end in any state. */
+enum operation_state {
+	OPERATION_NEW,
+	OPERATION_DISCARDING, /* the leftovers of an earlier attempt */
+	OPERATION_INSPECTING, /* the source or target, before any change */
+	OPERATION_WRITING,    /* a put, copy, rename or attribute change */
+	OPERATION_REMOVING,
+	OPERATION_RECOGNIZING, /* the result of an earlier attempt */
+	OPERATION_CHECKING_CONFLICT,
+};
+
+#define TO_BEGIN                                            \
+	(TO(OPERATION_INSPECTING) | TO(OPERATION_WRITING) | \
+	 TO(OPERATION_REMOVING))
+#define TO_CONFLICT TO(OPERATION_CHECKING_CONFLICT)
+
+/* No change follows a removal, or the search for an earlier attempt's result.
+ * Only a conflict with our own version makes the operation begin again. */
+static const unsigned operation_transitions[] = {
+	[OPERATION_NEW] = TO_BEGIN | TO(OPERATION_DISCARDING),
+	[OPERATION_DISCARDING] =
+		TO_BEGIN | TO(OPERATION_RECOGNIZING) | TO_CONFLICT,
+	[OPERATION_INSPECTING] =
+		TO_BEGIN | TO(OPERATION_RECOGNIZING) | TO_CONFLICT,
+	[OPERATION_WRITING] =
+		TO(OPERATION_WRITING) | TO(OPERATION_REMOVING) | TO_CONFLICT,
+	[OPERATION_REMOVING] = TO_CONFLICT,
+	[OPERATION_RECOGNIZING] = TO(OPERATION_RECOGNIZING) | TO_CONFLICT,
+	[OPERATION_CHECKING_CONFLICT] = TO_BEGIN | TO_CONFLICT,
+};
+
+struct operation {
 	struct storage_call op;
+	enum operation_state state;
 	char *target;
 	char **paths; /* the paths being deleted */
 	size_t n_paths;
@@ -43,9 +76,9 @@ struct operation_state {
 	struct ufs_version with_mode;
 };
 
-static struct operation_state *state_of(struct storage_call *op)
+static struct operation *operation_of(struct storage_call *op)
 {
-	return container_of(op, struct operation_state, op);
+	return container_of(op, struct operation, op);
 }
 
 static const struct ufs_write_ops *write_ops(const struct storage_call *op)
@@ -53,7 +86,7 @@ static const struct ufs_write_ops *write_ops(const struct storage_call *op)
 	return op->exec->ufs->ops->write;
 }
 
-static void operation_free(struct operation_state *s)
+static void operation_free(struct operation *s)
 {
 	while (s->n_paths)
 		free(s->paths[--s->n_paths]);
@@ -66,15 +99,30 @@ static void operation_free(struct operation_state *s)
 static void operation_begin(struct storage_call *op);
 static void on_conflicting(struct storage_call *op, int code);
 
-static void stat_target(struct storage_call *op, storage_call_fn done)
+static void operation_enter(struct storage_call *op, enum operation_state to)
 {
+	ASSERT_TRANSITION(operation_transitions, operation_of(op)->state, to);
+	operation_of(op)->state = to;
+}
+
+static void operation_write(struct storage_call *op, enum operation_state state,
+			    ufs_write_fn fn, storage_call_fn done)
+{
+	operation_enter(op, state);
+	storage_call_write(op, fn, done);
+}
+
+static void stat_target(struct storage_call *op, enum operation_state state,
+			storage_call_fn done)
+{
+	operation_enter(op, state);
 	op->query.path = execution_target(op->exec);
 	storage_call_query(op, op->exec->ufs->ops->stat, done);
 }
 
 static void operation_end(struct storage_call *op, int code)
 {
-	struct operation_state *s = state_of(op);
+	struct operation *s = operation_of(op);
 
 	if (code == ERR_CONFLICT && op->exec->guarded) {
 		code = execution_refuse_loss(
@@ -82,7 +130,7 @@ static void operation_end(struct storage_call *op, int code)
 		op->err = &op->write.err;
 	} else if (code == ERR_CONFLICT &&
 		   op->exec->condition.kind != UFS_ALWAYS) {
-		stat_target(op, on_conflicting);
+		stat_target(op, OPERATION_CHECKING_CONFLICT, on_conflicting);
 		return;
 	}
 	execution_end(op->exec, code, s->unread.code ? &s->unread : op->err);
@@ -107,7 +155,7 @@ static void operation_prepare(struct storage_call *op)
 			  .mode = req->mode,
 			  .uid = req->uid,
 			  .gid = req->gid,
-			  .target = state_of(op)->target },
+			  .target = operation_of(op)->target },
 	};
 }
 
@@ -149,7 +197,7 @@ static void take_answer(struct storage_call *op)
 	op->exec->version = op->write.version;
 	op->exec->was = op->write.was;
 	op->exec->has_attrs = op->write.has_attrs;
-	if (ufs_version_equal(&op->write.was, &state_of(op)->with_mode))
+	if (ufs_version_equal(&op->write.was, &operation_of(op)->with_mode))
 		(void)recognize_earlier_attempt(op, &op->write.was);
 }
 
@@ -171,7 +219,7 @@ static void on_removed(struct storage_call *op, int code)
 static void remove_paths(struct storage_call *op, uint32_t type)
 {
 	const schema_bytes_array *others = &op->exec->req->others;
-	struct operation_state *s = state_of(op);
+	struct operation *s = operation_of(op);
 	size_t i;
 
 	s->paths = mem_array(others->n + 1, sizeof(*s->paths));
@@ -183,7 +231,8 @@ static void remove_paths(struct storage_call *op, uint32_t type)
 	op->write.paths = (const char *const *)s->paths;
 	op->write.n_paths = s->n_paths;
 	op->write.stat.mode = type;
-	storage_call_write(op, write_ops(op)->remove, on_removed);
+	operation_write(op, OPERATION_REMOVING, write_ops(op)->remove,
+			on_removed);
 }
 
 /* Giving up a delete makes the leader list the directory again. */
@@ -212,7 +261,7 @@ static void on_guarded_delete(struct storage_call *op, int code)
 struct draft_pull {
 	struct draft_range_read read;
 	struct ufs_pull *pull;
-	struct operation_state *step;
+	struct operation *step;
 };
 
 static void on_pulled(struct draft_range_read *read, int code)
@@ -237,7 +286,7 @@ static void pull_bytes(struct ufs_write *write, struct ufs_pull *pull)
 	struct draft_pull *p = mem_alloc(sizeof(*p));
 
 	p->pull = pull;
-	p->step = state_of(op);
+	p->step = operation_of(op);
 	p->read = (struct draft_range_read){
 		.from = op->exec->req->staged,
 		.offset = pull->offset,
@@ -275,6 +324,7 @@ static void put_entry(struct storage_call *op)
 	const uint32_t mode = op->exec->req->mode;
 
 	operation_prepare(op);
+	operation_enter(op, OPERATION_WRITING);
 	op->write.pull = pull_bytes;
 	if (op->exec->req->source.id)
 		execute_hard_link(op, on_put);
@@ -299,7 +349,8 @@ static void on_attrs_set(struct storage_call *op, int code)
 static void set_attrs(struct storage_call *op)
 {
 	operation_prepare(op);
-	storage_call_write(op, write_ops(op)->set_attrs, on_attrs_set);
+	operation_write(op, OPERATION_WRITING, write_ops(op)->set_attrs,
+			on_attrs_set);
 }
 
 static void on_attrs_sought(struct storage_call *op, int code)
@@ -309,7 +360,7 @@ static void on_attrs_sought(struct storage_call *op, int code)
 		return;
 	}
 	if (op->query.stat.mode == op->exec->req->mode)
-		state_of(op)->with_mode = op->query.stat.version;
+		operation_of(op)->with_mode = op->query.stat.version;
 	set_attrs(op);
 }
 
@@ -318,7 +369,7 @@ static void on_attrs_sought(struct storage_call *op, int code)
 static void continue_file_by_file(struct storage_call *op)
 {
 	execute_tree(op->exec);
-	operation_free(state_of(op));
+	operation_free(operation_of(op));
 }
 
 static void on_copied(struct storage_call *op, int code)
@@ -328,13 +379,13 @@ static void on_copied(struct storage_call *op, int code)
 		return;
 	}
 	take_answer(op);
-	op->exec->was = state_of(op)->source.version;
+	op->exec->was = operation_of(op)->source.version;
 	remove_paths(op, S_IFREG);
 }
 
 static void on_streamed(struct storage_call *op, int code)
 {
-	state_of(op)->source.version = op->write.was;
+	operation_of(op)->source.version = op->write.was;
 	on_copied(op, code);
 }
 
@@ -353,14 +404,14 @@ static void on_renamed(struct storage_call *op, int code)
 
 static void copy_source(struct storage_call *op)
 {
-	op->write.stat.size = state_of(op)->source.size;
-	op->write.stat.version = state_of(op)->source.version;
-	storage_call_write(op, write_ops(op)->copy, on_copied);
+	op->write.stat.size = operation_of(op)->source.size;
+	op->write.stat.version = operation_of(op)->source.version;
+	operation_write(op, OPERATION_WRITING, write_ops(op)->copy, on_copied);
 }
 
 static void on_spill_renamed(struct storage_call *op, int code)
 {
-	op->write.was = state_of(op)->source.version;
+	op->write.was = operation_of(op)->source.version;
 	on_renamed(op, code);
 }
 
@@ -371,7 +422,8 @@ static void on_spill_stamped(struct storage_call *op, int code)
 		return;
 	}
 	operation_prepare(op);
-	storage_call_write(op, write_ops(op)->rename, on_spill_renamed);
+	operation_write(op, OPERATION_WRITING, write_ops(op)->rename,
+			on_spill_renamed);
 }
 
 /* A conditional copy gets the tag, so the condition is set to the target's
@@ -407,8 +459,8 @@ static void on_spill_sought(struct storage_call *op, int code)
 
 	if (!code && write_ops(op)->recognize) {
 		op->write.path = op->exec->to;
-		storage_call_write(op, write_ops(op)->recognize,
-				   on_spill_recognized);
+		operation_write(op, OPERATION_RECOGNIZING,
+				write_ops(op)->recognize, on_spill_recognized);
 		return;
 	}
 	if (!code && execution_is_own_file(op->exec, &op->query.stat,
@@ -425,16 +477,16 @@ static void on_spill_source(struct storage_call *op, int code)
 		operation_end(op, code);
 		return;
 	}
-	state_of(op)->source = *found;
+	operation_of(op)->source = *found;
 	operation_prepare(op);
 	if (code || !S_ISREG(found->mode) ||
 	    found->size != op->exec->req->length)
-		stat_target(op, on_spill_sought);
+		stat_target(op, OPERATION_RECOGNIZING, on_spill_sought);
 	else if (write_ops(op)->rename)
-		storage_call_write(op, write_ops(op)->set_attrs,
-				   on_spill_stamped);
+		operation_write(op, OPERATION_WRITING, write_ops(op)->set_attrs,
+				on_spill_stamped);
 	else if (op->exec->condition.kind == UFS_ALWAYS)
-		stat_target(op, on_spill_target);
+		stat_target(op, OPERATION_INSPECTING, on_spill_target);
 	else
 		copy_source(op);
 }
@@ -452,7 +504,7 @@ static bool is_source_known(struct storage_call *op)
 	struct ufs_version known;
 
 	return known_version(op, &known) &&
-	       ufs_version_equal(&known, &state_of(op)->source.version);
+	       ufs_version_equal(&known, &operation_of(op)->source.version);
 }
 
 static void on_copy_recognized(struct storage_call *op, int code)
@@ -467,8 +519,8 @@ static void on_moved_sought(struct storage_call *op, int code)
 	if (!code && tag_proves_source(op)) {
 		operation_prepare(op);
 		op->write.path = op->exec->to;
-		storage_call_write(op, write_ops(op)->recognize,
-				   on_copy_recognized);
+		operation_write(op, OPERATION_RECOGNIZING,
+				write_ops(op)->recognize, on_copy_recognized);
 		return;
 	}
 	if (!code && recognize_earlier_attempt(op, &op->query.stat.version))
@@ -484,7 +536,7 @@ static void on_source(struct storage_call *op, int code)
 	if (mount_path_is_missing(code) && op->exec->req->again &&
 	    op->exec->req->source.version.len &&
 	    (write_ops(op)->same_content || tag_proves_source(op))) {
-		stat_target(op, on_moved_sought);
+		stat_target(op, OPERATION_RECOGNIZING, on_moved_sought);
 		return;
 	}
 	if (code || S_ISDIR(found->mode) != is_dir) {
@@ -499,11 +551,12 @@ static void on_source(struct storage_call *op, int code)
 	if (is_dir) /* A rename never replaces a directory that has files. */
 		op->write.condition.kind = UFS_ALWAYS;
 	if (write_ops(op)->rename) {
-		storage_call_write(op, write_ops(op)->rename, on_renamed);
+		operation_write(op, OPERATION_WRITING, write_ops(op)->rename,
+				on_renamed);
 	} else if (is_dir) {
 		continue_file_by_file(op);
 	} else {
-		state_of(op)->source = *found;
+		operation_of(op)->source = *found;
 		op->write.tagged = is_source_known(op);
 		copy_source(op);
 	}
@@ -563,7 +616,8 @@ static void on_given_up(struct storage_call *op, int code)
 		end_given_up(op, code, NULL);
 	} else if (write_ops(op)->recognize) {
 		operation_prepare(op);
-		storage_call_write(op, write_ops(op)->recognize, on_recognized);
+		operation_write(op, OPERATION_RECOGNIZING,
+				write_ops(op)->recognize, on_recognized);
 	} else {
 		end_given_up(op, 0,
 			     execution_is_own_file(op->exec, found, req->length,
@@ -585,11 +639,12 @@ static void operation_begin(struct storage_call *op)
 		break;
 	case PERSIST_OP_ATTRS:
 		if (req->source.version.len && write_ops(op)->same_content)
-			stat_target(op, on_attrs_sought);
+			stat_target(op, OPERATION_INSPECTING, on_attrs_sought);
 		else
 			set_attrs(op);
 		break;
 	case PERSIST_OP_MOVE:
+		operation_enter(op, OPERATION_INSPECTING);
 		op->query.path = op->exec->path;
 		storage_call_query(op, op->exec->ufs->ops->stat,
 				   S_ISREG(req->mode) &&
@@ -599,22 +654,24 @@ static void operation_begin(struct storage_call *op)
 		break;
 	case PERSIST_OP_DELETE:
 		if (op->exec->guarded)
-			stat_target(op, on_guarded_delete);
+			stat_target(op, OPERATION_INSPECTING,
+				    on_guarded_delete);
 		else if (op->exec->condition.kind == UFS_IF_VERSION)
-			stat_target(op, on_delete_target);
+			stat_target(op, OPERATION_INSPECTING, on_delete_target);
 		else
 			remove_paths(op,
 				     S_ISDIR(req->mode) ? S_IFDIR : S_IFREG);
 		break;
 	case PERSIST_OP_DELETE_TREE:
 		if (op->exec->guarded)
-			stat_target(op, on_guarded_delete);
+			stat_target(op, OPERATION_INSPECTING,
+				    on_guarded_delete);
 		else
 			continue_file_by_file(op);
 		break;
 	case PERSIST_OP_SET_ASIDE:
 		execute_set_aside(op->exec);
-		operation_free(state_of(op));
+		operation_free(operation_of(op));
 		break;
 	}
 }
@@ -631,7 +688,7 @@ static void on_discarded(struct storage_call *op, int code)
 		    !S_ISREG(op->exec->req->mode))
 			operation_end(op, 0);
 		else
-			stat_target(op, on_given_up);
+			stat_target(op, OPERATION_RECOGNIZING, on_given_up);
 	} else {
 		operation_begin(op);
 	}
@@ -645,7 +702,7 @@ void execute_operation(struct execution *exec)
 			    !exec->ufs->ops->write->rename;
 	const bool writes =
 		req->kind == PERSIST_OP_PUT || req->kind == PERSIST_OP_ATTRS;
-	struct operation_state *s = mem_alloc(sizeof(*s));
+	struct operation *s = mem_alloc(sizeof(*s));
 
 	s->op.exec = exec;
 	if (req->target.len)
@@ -658,5 +715,6 @@ void execute_operation(struct execution *exec)
 	operation_prepare(&s->op);
 	if (copies)
 		s->op.write.path = exec->to;
-	storage_call_write(&s->op, write_ops(&s->op)->discard, on_discarded);
+	operation_write(&s->op, OPERATION_DISCARDING,
+			write_ops(&s->op)->discard, on_discarded);
 }
