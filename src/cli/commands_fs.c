@@ -562,8 +562,9 @@ const struct cli_command cli_fs_commands[] = {
 	  "the background if you interrupt the command or it times out.\n"
 	  "Some entries cannot be persisted: those that the storage cannot "
 	  "hold (such as symbolic links in S3 without the mount option "
-	  "acached.links-and-dirs), files outside all mounts, and "
-	  "new files that their writer has not closed. The command lists them "
+	  "acached.links-and-dirs), files outside all mounts, new files that "
+	  "their writer has not closed, and lost files that automatic recovery "
+	  "has dropped in the last hour. The command lists them "
 	  "in warnings and prints \"persisted only in part\", but still exits "
 	  "with 0 unless you give --strict. Before you delete a worker's data, "
 	  "use `acached stop --persist`.\n"
@@ -602,7 +603,10 @@ const struct cli_command cli_fs_commands[] = {
 	  "kept as .NAME.recovered-ID.\n"
 	  "No stored file is deleted. A lost file that was given up does not "
 	  "come back with its worker. The mount option acached.recover=auto "
-	  "recovers without this command.",
+	  "recovers without this command. After such a recovery, `fs persist "
+	  "--strict` fails for the directories above the lost files. That ends "
+	  "after an hour, when the files are written again, or when you run "
+	  "this command to acknowledge the loss.",
 	  NULL, recover_flags, 1, 1, cmd_recover },
 	{ "fs", "rm", "PATH...", "remove files and directories",
 	  "Removes each PATH from the namespace and from its storage. The "

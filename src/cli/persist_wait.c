@@ -136,6 +136,14 @@ static const char *reason_text(uint32_t reason, uint32_t mode)
 	case UNSTORED_STAYED:
 		return "the storage refused to rename or remove it, or a part "
 		       "of it";
+	case UNSTORED_DROPPED:
+		return S_ISDIR(mode)
+			       ? "automatic recovery has dropped lost files "
+				 "below it, which the master's log names; "
+				 "acknowledge that with `acached fs recover`"
+			       : "it was lost with its workers, and automatic "
+				 "recovery has dropped it; write it again, or "
+				 "acknowledge that with `acached fs recover`";
 	default:
 		return S_ISLNK(mode) ? "the storage does not support symbolic "
 				       "links without " LINKS_OPTION
@@ -208,10 +216,12 @@ int persist_report_unstored(struct cli *cli, const char *path,
 	struct unstored_report n = { .cli = cli, .out = out };
 	char files[64];
 	int rv = cli_call(cli, client_stat(path, false), on_stat, &n);
+	struct client_operation search = client_unstored(n.ino);
 
+	search.request.unstored.dropped = true;
 	*out = (struct unstored){ 0 };
 	if (!rv)
-		rv = cli_call(cli, client_unstored(n.ino), on_unstored, &n);
+		rv = cli_call(cli, search, on_unstored, &n);
 	if (rv == -EOPNOTSUPP) { /* a master of release 0.2.0 */
 		out->waiting = n.files;
 		rv = 0;

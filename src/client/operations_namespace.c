@@ -271,7 +271,7 @@ struct client_operation client_unstored(uint64_t ino)
 {
 	return (struct client_operation){
 		.method = RPC_MASTER_METHOD(unstored),
-		.request.unstored = { ino },
+		.request.unstored = { .ino = ino },
 	};
 }
 

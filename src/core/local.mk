@@ -41,6 +41,7 @@ libcore_a_SOURCES += %D%/namespace/links/link_table.c %D%/namespace/links/link_t
 libcore_a_SOURCES += %D%/namespace/links/unlink.c
 libcore_a_SOURCES += %D%/namespace/persist/backlog.c
 libcore_a_SOURCES += %D%/namespace/persist/check_written.c
+libcore_a_SOURCES += %D%/namespace/persist/dropped.c %D%/namespace/persist/dropped.h
 libcore_a_SOURCES += %D%/namespace/persist/locate.c
 libcore_a_SOURCES += %D%/namespace/persist/path_nodes.c
 libcore_a_SOURCES += %D%/namespace/persist/persist.c

@@ -29,6 +29,7 @@ static const char *const features_0_5[] = {
 	"one ctime on all hosts for files that were examined while written",
 	"storing symbolic links and empty directories",
 	"stable times for mount roots and for nested or large directories",
+	"reporting the files that automatic recovery has dropped",
 	NULL,
 };
 

@@ -129,15 +129,19 @@ enum unstored_reason {
 	UNSTORED_KIND,        /* the storage cannot hold its file type */
 	UNSTORED_CONFLICT,    /* it is stored, but under a conflict name */
 	UNSTORED_STAYED,      /* the storage refused to rename or remove it */
+	/* It was lost, and an automatic recovery has dropped it.  With the mode
+	 * of a directory, this stands for several files below the path. */
+	UNSTORED_DROPPED,
 };
 
 /* Lists the entries at and below `ino` that are missing from the storage for an
  * enum unstored_reason.  The reply has up to UNSTORED_MAX `paths`, each with
  * its mode and reason.  `more` counts those that did not fit.  `waiting` counts
  * the entries that are merely waiting to be persisted, or are must_cache.
- * `causes` has a message for each path, which may be empty. */
+ * `causes` has a message for each path, which may be empty.  UNSTORED_DROPPED
+ * is used only if the request has `dropped`. */
 #define UNSTORED_MAX        1000
-#define UNSTORED_REQUEST(F) F(u64, ino)
+#define UNSTORED_REQUEST(F) F(u64, ino) F(bool, dropped)
 #define UNSTORED_REPLY(F)     \
 	F(bytes_array, paths) \
 	F(u32_array, modes)   \
@@ -277,6 +281,7 @@ enum recovered_kind {
 	RECOVERED_REMOVAL, /* undoes its removal */
 	RECOVERED_RENAME,  /* undoes its rename */
 	RECOVERED_KEPT,    /* keeps the newer data under another name */
+	RECOVERED_DROPPED, /* acknowledges an UNSTORED_DROPPED */
 	RECOVERED_KINDS
 };
 

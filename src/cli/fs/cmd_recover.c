@@ -22,6 +22,7 @@ static const struct {
 	[RECOVERED_REMOVAL] = { "removed", "the held removal is undone" },
 	[RECOVERED_RENAME] = { "renamed", "the held rename is undone" },
 	[RECOVERED_KEPT] = { "kept", "becomes .NAME.recovered-ID" },
+	[RECOVERED_DROPPED] = { "dropped", "the earlier loss is acknowledged" },
 };
 
 struct recover_command {

@@ -134,7 +134,8 @@ static int keeper_on_recovery(void *arg, const void *reply)
 			 TEXT_SHOWN(r->paths.at[i]),
 			 r->kinds.at[i] == RECOVERED_KEPT
 				 ? "is kept as .NAME.recovered-ID"
-			 : r->kinds.at[i] == RECOVERED_LOST
+			 : r->kinds.at[i] == RECOVERED_LOST ||
+					 r->kinds.at[i] == RECOVERED_DROPPED
 				 ? "is lost, because no cache has it any more"
 				 : "is undone");
 	return 0;

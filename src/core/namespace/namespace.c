@@ -15,6 +15,7 @@
 #include "core/namespace/changes/reset.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
+#include "core/namespace/persist/dropped.h"
 #include "core/namespace/persist/recover.h"
 #include "core/namespace/security/expected.h"
 #include "core/namespace/tree/departed.h"
@@ -362,6 +363,8 @@ void namespace_apply(struct namespace *ns, const struct journal_record *record,
 		return;
 	}
 	res->code = apply(ns, record, res);
+	if (!res->code)
+		dropped_applied(ns, record, res->id);
 	res->stale = ns->stale;
 	res->n_stale = ns->n_stale;
 	res->changes = ns->changes;

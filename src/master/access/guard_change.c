@@ -352,7 +352,9 @@ static void unstored_reply(struct guarded *g, const void *reply)
 	}
 	r.causes.n = 0; /* They may name any path of the storage. */
 	for (size_t i = 0; i < all->paths.n; i++) {
-		if (!unstored_may_see(g, all->paths.at[i]))
+		/* The search has checked dropped files, which have no entry. */
+		if (all->reasons.at[i] != UNSTORED_DROPPED &&
+		    !unstored_may_see(g, all->paths.at[i]))
 			continue;
 		paths[n] = all->paths.at[i];
 		modes[n] = all->modes.at[i];

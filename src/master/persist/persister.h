@@ -197,7 +197,7 @@ bool persister_is_stalled(const struct persister *p, uint32_t mount);
 void persister_flush(struct persister *p, struct rpc_call *call,
 		     const struct flush_worker_request *req);
 void persister_unstored(struct persister *p, struct rpc_call *call,
-			uint64_t ino);
+			const struct unstored_request *req);
 /* Serves the call `recover` (recovery.h). */
 void persister_recover(struct persister *p, struct rpc_call *call,
 		       const struct recover_request *req);

@@ -21,6 +21,7 @@ enum {
 	POLL_MS = 500,       /* between automatic attempts */
 	ENTRIES_PER_MS = 50, /* scanned entries that add 1 ms to that */
 	SETTLE_MS = 5000,    /* longest wait for operations to be settled */
+	LISTED_BYTES = 256 << 10, /* limit for one reply */
 };
 
 enum recovery_state { RECOVERY_SCANS, RECOVERY_PLANNED, RECOVERY_JOURNALS };
@@ -35,6 +36,7 @@ struct recovery {
 	 * they are settled. */
 	uint64_t ended, planned_ms;
 	size_t next, n_sent; /* steps */
+	struct list *logged; /* the last of plan.changes that is in the log */
 	struct journal_req req;
 	struct recovery_plan plan;
 };
@@ -48,6 +50,8 @@ static struct recovery *recovery_new(struct persister *p, schema_bytes path)
 
 	r->plan.p = p;
 	r->plan.path = to;
+	list_init(&r->plan.changes);
+	r->logged = &r->plan.changes;
 	for (size_t at = 0;
 	     (name = path_component(path.ptr, path.len, &at, &len));
 	     at += len) {
@@ -70,7 +74,58 @@ static void recovery_set_undoing(const struct recovery *r, bool undoing)
 	}
 }
 
-static void recovery_log(const struct recovery *r)
+/* Names the changes of the steps that were just journalled.  If their record
+ * has stopped early, it is unknown which of them have taken effect. */
+static void recovery_log_steps(struct recovery *r, bool complete)
+{
+	static const char *const effects[RECOVERED_KINDS] = {
+		[RECOVERED_LOST] = "lost file dropped",
+		[RECOVERED_REMOVAL] = "removal undone",
+		[RECOVERED_RENAME] = "rename undone",
+		[RECOVERED_KEPT] = "kept as .NAME.recovered-ID",
+		[RECOVERED_DROPPED] = "loss acknowledged",
+	};
+
+	for (; r->logged->next != &r->plan.changes;
+	     r->logged = r->logged->next) {
+		const struct recovery_change *c = list_entry(
+			r->logged->next, struct recovery_change, link);
+
+		if (c->step > r->next)
+			break;
+		log_warn("recovery step",
+			 "path=\"%s\" effect=\"%s\" interrupted=%d", c->path,
+			 effects[c->kind], !complete);
+	}
+}
+
+/* The changes that fit into a reply. */
+struct recovery_listing {
+	schema_bytes paths[RECOVER_LISTED];
+	uint32_t kinds[RECOVER_LISTED];
+	size_t n, bytes;
+};
+
+/* Adds either the lost files or the other changes. */
+static void listing_add(struct recovery_listing *out, struct list *changes,
+			bool lost)
+{
+	for (struct list *l = changes->next;
+	     l != changes && out->n < RECOVER_LISTED &&
+	     out->bytes < LISTED_BYTES;
+	     l = l->next) {
+		const struct recovery_change *c =
+			list_entry(l, struct recovery_change, link);
+
+		if ((c->kind == RECOVERED_LOST) != lost)
+			continue;
+		out->paths[out->n] = (schema_bytes){ c->path, strlen(c->path) };
+		out->kinds[out->n++] = c->kind;
+		out->bytes += strlen(c->path);
+	}
+}
+
+static void recovery_log(const struct recovery *r, const char *first)
 {
 	const uint64_t *n = r->plan.counts;
 
@@ -80,22 +135,26 @@ static void recovery_log(const struct recovery *r)
 		 " kept=%" PRIu64 " first=\"%s\"",
 		 r->plan.path, !r->call, n[RECOVERED_LOST],
 		 n[RECOVERED_REMOVAL], n[RECOVERED_RENAME], n[RECOVERED_KEPT],
-		 r->plan.n_listed ? (const char *)r->plan.paths[0].ptr : "");
+		 first);
 }
 
 /* `err` may be NULL. */
 static void recovery_end(struct recovery *r, int code, const struct err *err)
 {
 	struct recovery_plan *plan = &r->plan;
-	const struct recover_reply reply = {
-		.paths = { plan->paths, plan->n_listed },
-		.kinds = { plan->kinds, plan->n_listed },
+	struct recovery_listing listing = { 0 };
+	struct recover_reply reply;
+
+	listing_add(&listing, &plan->changes, true);
+	listing_add(&listing, &plan->changes, false);
+	reply = (struct recover_reply){
+		.paths = { listing.paths, listing.n },
+		.kinds = { listing.kinds, listing.n },
 		.counts = { plan->counts, RECOVERED_KINDS },
 		.expected = plan->expected,
 	};
-
 	if (!code && r->next)
-		recovery_log(r);
+		recovery_log(r, listing.n ? listing.paths[0].ptr : "");
 	if (r->call && code)
 		rpc_fail_err(r->call, code, err);
 	else if (r->call)
@@ -184,6 +243,8 @@ static void on_steps(struct journal_req *req,
 	for (; r->n_sent; r->n_sent--, r->next++)
 		step_applied(p, r->plan.actions.at[r->next],
 			     r->plan.ids.at[r->next]);
+	if (!res->code)
+		recovery_log_steps(r, res->updated);
 	loader_forget_absent(p->o.loader);
 	metric_add(METRIC_recovered_files, res->id);
 	r->state = RECOVERY_PLANNED;
@@ -218,7 +279,7 @@ static void recovery_journal(struct recovery *r)
 	       n < PERSIST_BATCH + (size_t)(planned[n] == RECOVER_KEEP_FILE);
 	     n++) {
 		actions[n] = (uint32_t)planned[n];
-		if (actions[n] == RECOVER_DROP &&
+		if ((actions[n] == RECOVER_DROP || actions[n] == RECOVER_LOG) &&
 		    has_returned(plan->p, ids[n])) {
 			recovery_outdated(r);
 			return;

@@ -9,10 +9,10 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/format.h"
+#include "core/namespace/persist/dropped.h"
 #include "master/persist/holds.h"
 #include "master/persist/loss.h"
-
-#define LISTED_BYTES (256 << 10) /* limit for one reply */
 
 /* After a loss, the holds need this long to find the stranded operations. */
 #define STRANDING_MS 600
@@ -166,6 +166,21 @@ static bool overlaps_any(struct recovery_plan *plan, const struct inode_view *v)
 	return o.number;
 }
 
+/* Whether the holds also count the file as lost, and have had time to strand
+ * what waits for it.  A new leader's holds first give its workers time to
+ * register.  A file that was dropped before would count as removed by its job,
+ * and would release the removals behind it. */
+static bool holds_know_loss(struct holds *h, const struct inode_view *v)
+{
+	struct pending_change *c = map_get(&h->by_entry, (uint32_t)v->file_ino);
+	const uint64_t term_ms = persister_now_ms(h->p) - h->began_ms;
+
+	if (!h->indexed || (c && !stranded_lost_at(h, c)))
+		return false;
+	return term_ms < WORKERS_DEAD_MS ||
+	       term_ms >= WORKERS_DEAD_MS + STRANDING_MS;
+}
+
 static void scan_lost(struct recovery_plan *plan, const struct inode_view *v,
 		      const struct staged *staged, bool inside)
 {
@@ -179,7 +194,8 @@ static void scan_lost(struct recovery_plan *plan, const struct inode_view *v,
 	}
 	if (plan->known_ms < persister_wall_ms(plan->p) - age_ms)
 		plan->known_ms = persister_wall_ms(plan->p) - age_ms;
-	plan->too_early |= age_ms < STRANDING_MS;
+	plan->too_early |=
+		age_ms < STRANDING_MS || !holds_know_loss(plan->p->holds, v);
 	number_add(&plan->lost, v->id);
 	mark_upward(plan, v->id, MARK_AFFECTED);
 }
@@ -416,18 +432,19 @@ static void await_claims(struct recovery_plan *plan)
 
 /* ---- steps ---- */
 
+/* Describes the step that was added last. */
 static void list_change(struct recovery_plan *plan, enum recovered_kind kind,
 			const char *path)
 {
+	struct recovery_change *change =
+		mem_alloc(sizeof(*change) + strlen(path) + 1);
+
 	require_permission(plan, path);
 	plan->counts[kind]++;
-	if (plan->n_listed == RECOVER_LISTED ||
-	    plan->listed_bytes >= LISTED_BYTES)
-		return;
-	plan->paths[plan->n_listed] =
-		(schema_bytes){ mem_str(path), strlen(path) };
-	plan->kinds[plan->n_listed++] = kind;
-	plan->listed_bytes += strlen(path);
+	change->step = plan->ids.n;
+	change->kind = kind;
+	memcpy(change->path, path, strlen(path) + 1);
+	list_push_back(&plan->changes, &change->link);
 }
 
 static void add_step(struct recovery_plan *plan, enum recover_action action,
@@ -442,8 +459,8 @@ static void add_keep(struct recovery_plan *plan, enum recover_action action,
 {
 	char path[PERSIST_PATH];
 
-	list_change(plan, RECOVERED_KEPT, path_of_entry(plan, id, path));
 	add_step(plan, action, id);
+	list_change(plan, RECOVERED_KEPT, path_of_entry(plan, id, path));
 }
 
 /* A lost or refused file is marked already. */
@@ -486,6 +503,7 @@ static void add_undo(struct recovery_plan *plan,
 static void add_drops(struct recovery_plan *plan)
 {
 	struct overlap_search o = { plan, 0 };
+	char path[PERSIST_PATH];
 	struct inode_view v;
 	uint64_t dir;
 
@@ -498,7 +516,47 @@ static void add_drops(struct recovery_plan *plan)
 		if (dir)
 			add_keep(plan, RECOVER_KEEP_DIR, dir);
 		add_step(plan, RECOVER_DROP, v.id);
+		list_change(plan, RECOVERED_LOST,
+			    path_of_entry(plan, v.id, path));
 	}
+}
+
+/* A user acknowledges only the losses of their own files.  That changes no
+ * directory, so the token's scope applies, but no mode does. */
+static void add_acknowledgements(struct recovery_plan *plan)
+{
+	const struct access_caller *caller = plan->caller;
+	struct access_caller scope;
+	struct dropped_walk w = { .top = plan->path,
+				  .now_ms = persister_wall_ms(plan->p) };
+
+	if (caller) {
+		scope = *caller;
+		scope.checks_modes = false;
+		plan->caller = &scope;
+	}
+	while (dropped_next(persister_tree(plan->p), &w)) {
+		if (w.is_summary)
+			strncat(w.path, "/*",
+				sizeof(w.path) - strlen(w.path) - 1);
+		if (w.is_above || (caller && !access_owns(caller, w.uid)) ||
+		    !is_permitted(plan, w.path))
+			continue;
+		add_step(plan, RECOVER_ACKNOWLEDGE, w.number);
+		list_change(plan, RECOVERED_DROPPED, w.path);
+	}
+	plan->caller = caller;
+}
+
+/* An automatic recovery logs its lost files before it renames any, so that they
+ * are reported as the job knew them.  A command acknowledges such reports. */
+static void add_reports(struct recovery_plan *plan)
+{
+	if (!plan->automatic)
+		add_acknowledgements(plan);
+	else if (namespace_has_format(persister_tree(plan->p), FORMAT_0_5))
+		for (size_t i = 0; i < plan->lost.n; i++)
+			add_step(plan, RECOVER_LOG, plan->lost.at[i]);
 }
 
 static int compare_numbers(const void *a, const void *b)
@@ -529,9 +587,7 @@ void recovery_plan_make(struct recovery_plan *plan,
 	if (plan->ops.n)
 		qsort(plan->ops.at, plan->ops.n, sizeof(uint64_t),
 		      compare_numbers);
-	for (size_t i = 0; i < plan->lost.n; i++)
-		if (*path_of_entry(plan, plan->lost.at[i], path))
-			list_change(plan, RECOVERED_LOST, path);
+	add_reports(plan);
 	for (size_t i = plan->ops.n; i-- > 0;)
 		if (persist_ops_get(ns, plan->ops.at[i], &op))
 			add_undo(plan, &op);
@@ -544,8 +600,10 @@ void recovery_plan_make(struct recovery_plan *plan,
 
 void recovery_plan_close(struct recovery_plan *plan)
 {
-	while (plan->n_listed)
-		free((void *)(uintptr_t)plan->paths[--plan->n_listed].ptr);
+	struct list *link;
+
+	while ((link = list_pop_front(&plan->changes)))
+		free(list_entry(link, struct recovery_change, link));
 	free(plan->path);
 	free(plan->actions.at);
 	free(plan->ids.at);

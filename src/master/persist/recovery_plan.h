@@ -22,6 +22,14 @@ enum recovery_mark {
 	MARK_PARTIAL = 16, /* and has found it incomplete */
 };
 
+/* What a step does, for the reply and the log. */
+struct recovery_change {
+	struct list link;
+	size_t step; /* counted from 1 */
+	enum recovered_kind kind;
+	char path[];
+};
+
 struct recovery_plan {
 	struct persister *p;
 	char *path; /* absolute, without a slash at its end */
@@ -39,9 +47,7 @@ struct recovery_plan {
 	struct err obstacle;
 	bool too_early; /* even for a complete list */
 	uint64_t counts[RECOVERED_KINDS], expected;
-	schema_bytes paths[RECOVER_LISTED];
-	uint32_t kinds[RECOVER_LISTED];
-	size_t n_listed, listed_bytes;
+	struct list changes; /* by step; the caller initializes it */
 
 	/* private */
 	struct backlog_walk walk;

@@ -12,6 +12,8 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/persist/dropped.h"
+#include "core/namespace/security/access.h"
 #include "core/namespace/tree/subtree.h"
 #include "master/persist/refusals.h"
 #include "master/persist/state.h"
@@ -84,6 +86,32 @@ static void search_add_leftovers(struct unstored_search *s, uint64_t top)
 				    refusal_why(w.at));
 }
 
+/* The modes of a dropped file's directories may be gone with them.  So it is
+ * named only to its owner, and counted for others. */
+static void search_add_dropped(struct unstored_search *s, uint64_t top)
+{
+	const struct namespace *ns = persister_tree(s->p);
+	const struct principal *who = rpc_call_principal(s->call);
+	const bool restricted = who && principal_is_restricted(who);
+	struct access_caller caller;
+	struct err err;
+	char path[PERSIST_PATH] = "";
+	struct dropped_walk w = { .top = path,
+				  .now_ms = persister_wall_ms(s->p) };
+
+	if (top != NAMESPACE_ROOT &&
+	    namespace_path(ns, top, path, sizeof(path)) < 0)
+		return;
+	if (restricted && access_caller_init(&caller, ns, who, &err))
+		return;
+	while (dropped_next(ns, &w))
+		if (search_count(s) &&
+		    (!restricted || access_owns(&caller, w.uid)))
+			search_list(s, *w.path ? w.path : "/",
+				    w.is_summary ? S_IFDIR : S_IFREG,
+				    UNSTORED_DROPPED, "");
+}
+
 static void search_add_conflict(void *search, const struct inode_view *v)
 {
 	search_add(search, v, UNSTORED_CONFLICT);
@@ -139,13 +167,13 @@ static void on_search_slice(struct timer *t)
 }
 
 void persister_unstored(struct persister *p, struct rpc_call *call,
-			uint64_t ino)
+			const struct unstored_request *req)
 {
 	struct unstored_search *s;
 	struct inode_view v;
-	const int rv = p->stopped
-			       ? ERR_NOT_LEADER
-			       : namespace_get_ino(persister_tree(p), ino, &v);
+	const int rv =
+		p->stopped ? ERR_NOT_LEADER
+			   : namespace_get_ino(persister_tree(p), req->ino, &v);
 
 	if (rv) {
 		rpc_fail(call, rv, "%s", err_text(rv));
@@ -156,6 +184,8 @@ void persister_unstored(struct persister *p, struct rpc_call *call,
 	s->call = call;
 	list_init(&s->timer.link);
 	list_push_back(&p->searches, &s->link);
+	if (req->dropped)
+		search_add_dropped(s, v.id);
 	persister_each_conflict(p, &v, search_add_conflict, s);
 	search_add_leftovers(s, v.ino);
 	subtree_start(&s->walk, v.id);

@@ -143,7 +143,7 @@ void serve_unstored(void *role, struct rpc_call *call, const void *request)
 	const struct unstored_request *req = request;
 	struct term *t = role;
 
-	persister_unstored(&t->persister, call, req->ino);
+	persister_unstored(&t->persister, call, req);
 }
 
 void serve_recover(void *role, struct rpc_call *call, const void *request)

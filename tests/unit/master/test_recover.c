@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "core/namespace/persist/dropped.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "master/workers/workers.h"
 #include "runtime/metrics.h"
@@ -108,12 +109,17 @@ static void make_dir(const char *path)
 	create(path, S_IFDIR | 0755, false);
 }
 
-static void first_checkpoint(void)
+static void finalize(uint32_t format)
 {
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
-		 &(struct upgrade_request){ .format = FORMAT_0_4 }, on_reply);
+		 &(struct upgrade_request){ .format = format }, on_reply);
 	assert_int_equal(await(), 0);
+}
+
+static void first_checkpoint(void)
+{
+	finalize(FORMAT_0_4);
 	make_dir("s1");
 	write_file("s1/a", 1, SHARD, FIRST);
 	write_file("s1/b", 2, SHARD, SECOND);
@@ -245,6 +251,16 @@ static void a_slow_upload_does_not_hide_held_changes(void **state ATTR_UNUSED)
 	assert_stored("d/slow", 5, SHARD);
 }
 
+static void all_names_of_a_lost_file_are_dropped(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	write_and_lose("a");
+	hard_link("a", "b");
+	run(GONE_MS);
+	recover("/m");
+	assert_first_checkpoint("latest s1 ");
+}
+
 static void a_refused_file_is_kept(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
@@ -306,6 +322,25 @@ static void many_changes_survive_a_crash_midway(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/m/a/2099", false), 0);
 }
 
+/* The command may come at any time after the start of a leader. */
+static void a_new_leader_recovers_alike(void **state)
+{
+	for (unsigned ms = 0; ms < GONE_MS + FENCED_MS; ms += 1900) {
+		print_message("# after %u ms\n", ms);
+		setup_flat(state);
+		first_checkpoint();
+		second_checkpoint();
+		run(GONE_MS + FENCED_MS);
+		master_again();
+		run(ms);
+		for (recover("/m"); !counts[RECOVERED_LOST]; recover("/m"))
+			run(500);
+		assert_int_equal(counts[RECOVERED_REMOVAL], 3);
+		assert_first_checkpoint(".latest~ .s2~ latest s1 ");
+		teardown_workers(state);
+	}
+}
+
 /* ---- without a command ---- */
 
 static void set_option(const char *value)
@@ -357,6 +392,131 @@ static void a_restart_of_the_cluster_is_no_loss(void **state ATTR_UNUSED)
 	persist("");
 	assert_string_equal(bucket_paths(), "latest s2/a s2/b ");
 	assert_stored("latest", 6, 2);
+}
+
+/* ---- reports of dropped files ---- */
+
+static size_t n_dropped;
+
+static void on_unstored(struct rpc_pending *p, int code, const void *reply)
+{
+	const struct unstored_reply *r = reply;
+
+	end(p, code);
+	n_dropped = 0;
+	f.text[0] = '\0';
+	for (size_t i = 0; !code && i < r->paths.n; i++)
+		if (r->reasons.at[i] == UNSTORED_DROPPED && !n_dropped++)
+			snprintf(f.text, sizeof(f.text), "%.*s",
+				 (int)r->paths.at[i].len,
+				 (const char *)r->paths.at[i].ptr);
+}
+
+/* Returns the first dropped path that is reported for the tree, or "". */
+static const char *dropped(const char *top)
+{
+	const struct unstored_request req = { id_of(top), true };
+
+	namespace_check(master_namespace(f.master.master));
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(unstored), &f.pending, &req,
+		 on_unstored);
+	assert_int_equal(await(), 0);
+	return f.text;
+}
+
+/* Loses out/task/part, and `more` files in out/many. */
+static void drop_part(unsigned more)
+{
+	char path[32];
+
+	set_option("auto");
+	finalize(FORMAT_0_5);
+	make_dir("out");
+	make_dir("out/task");
+	make_dir("out/many");
+	make_dir("ou");
+	write_file("out/task/part", 1, 1, SECOND);
+	write_file("out/many/old", 1, 1, SECOND);
+	persist("");
+	fake_ufs_hold(f.bucket, true);
+	while (more--) {
+		snprintf(path, sizeof(path), "out/many/%u", more);
+		write_file(path, 1, 1, FIRST);
+	}
+	write_and_lose("out/task/part");
+	fake_ufs_hold(f.bucket, false);
+	run(GONE_MS + 2 * FENCED_MS);
+	assert_int_equal(length_of("/m/out/task/part"), 1);
+	assert_string_equal(dropped("out/task"), "/m/out/task/part");
+	assert_string_equal(dropped("ou"), "");
+}
+
+static void a_loss_is_reported_for_an_hour(void **state ATTR_UNUSED)
+{
+	drop_part(0);
+	set_mode("out/task/part", 0600);
+	move("out", "away");
+	move("away", "out");
+	write_file("out/part", 2, 2, SECOND);
+	take_away("out/task", REMOVE_ALL);
+	move("out", "final");
+	master_again();
+	run(DROPPED_MS - 120000);
+	assert_string_equal(dropped(""), "/m/out/task/part");
+	assert_string_equal(dropped("final"), "/m/final/task/part");
+	run(120000);
+	assert_string_equal(dropped(""), "");
+}
+
+static void write_part_again(unsigned way)
+{
+	make_dir("tmp");
+	write_file("tmp/part", 2, 2, SECOND);
+	if (way == 0) {
+		write_file("out/task/part", 2, 2, SECOND);
+	} else if (way == 1) {
+		move("tmp/part", "out/task/part");
+	} else if (way == 2) {
+		take_away("out/task/part", REMOVE_FILE);
+		hard_link("tmp/part", "out/task/part");
+	} else {
+		move("out/task", "out/old");
+		if (way == 3)
+			move("tmp", "out/task");
+		else
+			write_file("out/old/part", 2, 2, SECOND);
+	}
+}
+
+static void writing_the_name_ends_the_report(void **state)
+{
+	for (unsigned way = 0; way < 5; way++) {
+		print_message("# way %u\n", way);
+		setup_flat(state);
+		drop_part(0);
+		write_part_again(way);
+		take_away("out", REMOVE_ALL);
+		assert_string_equal(dropped(""), "");
+		teardown_workers(state);
+	}
+}
+
+static void many_losses_are_summarized_and_acknowledged(
+	void **state ATTR_UNUSED)
+{
+	drop_part(DROPPED_KEPT + 50);
+	assert_string_equal(dropped("out"), "/m/out/many");
+	assert_int_equal(n_dropped, DROPPED_KEPT);
+	recover_start("/m", false, 0);
+	assert_int_equal(await(), 0);
+	recover("/m/out/many/old");
+	assert_string_equal(dropped("out/many/old"), "/m/out/many");
+	recover("/m/out/many");
+	assert_int_equal(counts[RECOVERED_DROPPED], DROPPED_KEPT - 1);
+	assert_string_equal(dropped("out"), "/m/out/task/part");
+	recover("/");
+	assert_string_equal(dropped(""), "");
 }
 
 /* ---- any changes ---- */
@@ -413,8 +573,13 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  DIRS(a_replaced_directory_returns),
 	  FLAT(incomplete_directories_are_set_aside),
 	  FLAT(a_slow_upload_does_not_hide_held_changes),
+	  FLAT(all_names_of_a_lost_file_are_dropped),
 	  FLAT(a_refused_file_is_kept), FLAT(work_after_the_loss_stays),
 	  FLAT(many_changes_survive_a_crash_midway),
 	  FLAT(a_mount_recovers_by_itself), FLAT(the_option_may_give_a_delay),
 	  FLAT(a_restart_of_the_cluster_is_no_loss),
+	  cmocka_unit_test(a_new_leader_recovers_alike),
+	  FLAT(a_loss_is_reported_for_an_hour),
+	  cmocka_unit_test(writing_the_name_ends_the_report),
+	  FLAT(many_losses_are_summarized_and_acknowledged),
 	  cmocka_unit_test(any_held_changes_are_undone))

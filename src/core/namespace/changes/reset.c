@@ -6,6 +6,7 @@
 
 #include "base/time_ns.h"
 #include "core/namespace/links/link_ops.h"
+#include "core/namespace/persist/dropped.h"
 #include "core/namespace/persist/written.h"
 #include "core/namespace/policy/rule_tree.h"
 #include "core/namespace/tree/index.h"
@@ -141,6 +142,7 @@ static int reset_entries(struct namespace *ns)
 		ns->image->ruled_ms = ns->now_ms;
 	}
 	jobs_forget_ended(ns);
+	dropped_clear(ns);
 	for (uint32_t ref = ns->image->mounts; ref; ref = m->next) {
 		m = at_ref(ns, ref);
 		if (links_split(ns, m->root) != m->root)

@@ -9,6 +9,7 @@
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/links/link_table.h"
+#include "core/namespace/persist/dropped.h"
 
 #define SUFFIX_MAX 40
 
@@ -264,6 +265,14 @@ static int apply_step(struct namespace *ns, const struct recover_record *r,
 
 	if (!tree_has_space(ns, CHANGE_SPACE, 2))
 		return -ENOSPC;
+	if (action == RECOVER_LOG) {
+		dropped_add(ns, r->ids.at[i]);
+		return 0;
+	}
+	if (action == RECOVER_ACKNOWLEDGE) {
+		dropped_acknowledge(ns, r->ids.at[i]);
+		return 0;
+	}
 	if (action == RECOVER_UNDO) {
 		s = persist_op_find(ns, r->ids.at[i]);
 		return s ? undo_op(ns, r, s) : 0;

@@ -22,6 +22,9 @@ enum recover_action {
 	RECOVER_KEEP_FILE, /* an unpersisted file */
 	RECOVER_DROP,      /* removes an unpersisted file with all its names */
 	RECOVER_KEEP_DIR,  /* also renames it in the storage */
+	/* These two do nothing before FORMAT_0_5 (dropped.h). */
+	RECOVER_LOG,         /* logs a file that a later step drops */
+	RECOVER_ACKNOWLEDGE, /* ends the logged item with this number */
 };
 
 /* Whether the file is unpersisted, and has replaced nothing in the storage. */

@@ -183,6 +183,7 @@ struct upgraded {
 	uint32_t was_empty;    /* the tree had only its root at the upgrade */
 	uint32_t first_format; /* of the cluster; 0: one before FORMAT_0_4 */
 	uint32_t refusals;     /* refusals.c; 0: there was none */
+	uint32_t dropped;      /* dropped.c; 0: there was none */
 };
 
 /* The root of all write-back state. */
