@@ -106,7 +106,7 @@ void fake_ufs_advance(struct fake_ufs *f);
 struct fake_ufs_observer {
 	void *owner;
 	/* The additional latency of an upload. */
-	uint64_t (*upload_ms)(void *owner, const char *path);
+	uint64_t (*upload_ms)(void *owner, const char *path, uint64_t size);
 	/* Called after each write, and after each path of a bulk removal. */
 	void (*changed)(void *owner, const char *path);
 };

@@ -479,7 +479,7 @@ static void on_timer(struct timer *t)
 
 		if (x->run == run_put && !x->code && f->observer.upload_ms)
 			ms += f->observer.upload_ms(f->observer.owner,
-						    x->w->path);
+						    x->w->path, x->size);
 		x->waits = true;
 		wake(x, ms);
 	} else {

@@ -37,12 +37,23 @@ check_PROGRAMS += %D%/test_writing
 %C%_test_writing_LDADD = $(SIM_LIBS)
 
 # The same with jobs that rotate checkpoints.
+site_sources = %D%/site.c %D%/site.h %D%/site_host.c %D%/worker.c $(seeds_sources)
 check_PROGRAMS += %D%/test_rotation
 %C%_test_rotation_SOURCES = %D%/test_rotation.c %D%/rotation.h \
-	%D%/rotation_host.c %D%/rotation_job.c %D%/worker.c $(seeds_sources)
-%C%_test_rotation_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+	%D%/rotation_job.c $(site_sources)
 %C%_test_rotation_LDFLAGS = $(AM_LDFLAGS) $(SIM_WRAP)
 %C%_test_rotation_LDADD = $(SIM_LIBS)
+
+# The same with generated programs, and the test of their checker.
+check_PROGRAMS += %D%/test_generated
+%C%_test_generated_SOURCES = %D%/test_generated.c %D%/program.c %D%/program.h \
+	%D%/states.c %D%/states.h $(site_sources)
+%C%_test_generated_LDFLAGS = $(AM_LDFLAGS) $(SIM_WRAP)
+%C%_test_generated_LDADD = $(SIM_LIBS)
+
+check_PROGRAMS += %D%/test_states
+%C%_test_states_SOURCES = %D%/test_states.c %D%/states.c %D%/states.h
+%C%_test_states_LDADD = $(SIM_LIBS) $(CMOCKA_LIBS)
 
 # Several masters.
 masters_sources = $(seeds_sources)

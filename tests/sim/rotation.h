@@ -6,51 +6,10 @@
  * After every change of the storage, it checks that each job could resume from
  * the storage alone.  The checks know nothing about how the master orders its
  * work.
- *
- * All paths are relative to the mount, and so equal to those in the storage.
  */
 #pragma once
 
-#include "client/writer.h"
-#include "sim/sim.h"
-
-#define HANG_MS 600000
-
-/* Returned by value, so that a path can be built inside an expression. */
-struct text {
-	char s[96];
-};
-
-struct text text_of(const char *fmt, ...) ATTR_PRINTF(1, 2);
-
-/* rotation_host.c: a worker and a client.  Each call runs the clock until it
- * has completed, and fails the simulation on an error. */
-
-struct host {
-	struct sim_worker worker; /* the caller sets its first fields */
-	struct loop *loop;
-	struct client *client;
-};
-
-void host_start(struct host *h);
-/* Ends both processes at once, and deletes the disk. */
-void host_vanish(struct host *h);
-
-/* Returns the call's code, and copies `size` bytes of its reply. */
-int host_call(struct host *h, struct client_operation operation, void *reply,
-	      size_t size);
-/* Creates the file and its parents, or truncates it. */
-struct writer *host_open(struct host *h, const char *path,
-			 enum write_type type);
-/* Appends and commits. */
-void host_append(struct host *h, struct writer *w, void *bytes, size_t len,
-		 bool background);
-void host_save(struct host *h, const char *path, void *bytes, size_t len);
-/* Returns the number of bytes read, or -ENOENT. */
-ssize_t host_load(struct host *h, const char *path, void *bytes, size_t len);
-void host_rename(struct host *h, const char *from, const char *to);
-/* The entry need not exist. */
-void host_remove(struct host *h, const char *path, enum remove_what what);
+#include "sim/site.h"
 
 /* rotation_job.c: a training job, and what it expects of the storage. */
 

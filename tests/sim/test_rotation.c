@@ -15,27 +15,14 @@
 #define LOG_MODULE "sim"
 #include "runtime/log.h"
 
-#define N_JOBS   2
-#define CAPACITY (UINT64_C(512) << 20)
+#define N_JOBS 2
 /* The upload of a shard takes at most this long. */
 #define UPLOAD_MS 8000
-/* After this time, the master knows that a silent worker is gone. */
-#define DETECTION_MS 30000
-/* A restarted master waits so much longer before it gives up files. */
-#define RESTART_GRACE_MS 120000
-#define RECOVER_OPTION   "acached.recover"
 
 struct rotation {
-	struct loop *near;
-	struct sim_net *net;
-	uint8_t key[32];
-	struct fake_ufs *storage;
-	struct sim_master master;
-	struct host hosts[N_WORKERS];
+	struct site site;
 	struct trainer jobs[N_JOBS];
 	const char *scenario;
-	bool recovers; /* The mount recovers from losses automatically. */
-	unsigned last_host;
 
 	uint64_t min_upload_ms;
 	const char *stuck; /* Uploads of shards below it never end; or NULL. */
@@ -47,7 +34,8 @@ struct rotation {
 
 /* ---- the storage ---- */
 
-static uint64_t upload_ms(void *owner, const char *path)
+static uint64_t upload_ms(void *owner, const char *path,
+			  uint64_t size ATTR_UNUSED)
 {
 	const struct rotation *sim = owner;
 
@@ -56,8 +44,8 @@ static uint64_t upload_ms(void *owner, const char *path)
 		return UINT64_C(100) * HANG_MS;
 	if (!strstr(path, "shard"))
 		return random_once_in(8) ? random_below(UPLOAD_MS / 4) : 0;
-	if (loop_now_ms(sim->near) < sim->outage_end_ms)
-		return sim->outage_end_ms - loop_now_ms(sim->near);
+	if (loop_now_ms(sim->site.near) < sim->outage_end_ms)
+		return sim->outage_end_ms - loop_now_ms(sim->site.near);
 	return sim->min_upload_ms +
 	       random_below(UPLOAD_MS - sim->min_upload_ms);
 }
@@ -67,10 +55,10 @@ static void on_changed(void *owner, const char *path)
 	struct rotation *sim = owner;
 	struct ufs_stat st;
 
-	log_info("storage", "ms=%" PRIu64 " %s=%s", loop_now_ms(sim->near),
-		 fake_ufs_stat(sim->storage, path, &st) ? "lacks" : "has",
+	log_info("storage", "ms=%" PRIu64 " %s=%s", loop_now_ms(sim->site.near),
+		 fake_ufs_stat(sim->site.storage, path, &st) ? "lacks" : "has",
 		 path);
-	trace(loop_now_ms(sim->near));
+	trace(loop_now_ms(sim->site.near));
 	for (unsigned i = 0; i < N_JOBS; i++)
 		trainer_check(&sim->jobs[i], path);
 }
@@ -88,7 +76,7 @@ static void await_stored(struct rotation *sim, const struct trainer *t,
 		if (ms > HANG_MS)
 			fail("%s: %s: the storage stays at step %u of %u",
 			     sim->scenario, t->root, t->stored, t->step);
-		sim_run(sim->near, 500);
+		sim_run(sim->site.near, 500);
 	}
 	trainer_check_bytes(t);
 }
@@ -101,67 +89,27 @@ static void await_all_stored(struct rotation *sim, bool tidy)
 
 /* ---- faults ---- */
 
-/* Like a new leader, the master then knows only what is in the journal. */
-static void restart_master(struct rotation *sim)
-{
-	log_info("fault", "restart=master");
-	if (random_once_in(3))
-		sim_master_stop(&sim->master);
-	else
-		sim_master_crash(&sim->master);
-	sim_run(sim->near, random_below(3000));
-	sim_master_start(&sim->master);
-}
-
 static void restart_worker(struct rotation *sim)
 {
-	struct sim_worker *w = &sim->hosts[random_below(N_WORKERS)].worker;
+	struct sim_worker *w = &sim->site.hosts[random_below(N_WORKERS)].worker;
 
 	log_info("fault", "restart=%s", w->host);
 	sim_worker_crash(w);
-	sim_run(sim->near, random_below(1000));
+	sim_run(sim->site.near, random_below(1000));
 	sim_worker_start(w);
-	sim_run(sim->near, 1000);
-}
-
-static void add_host(struct rotation *sim, struct host *h)
-{
-	h->worker = (struct sim_worker){
-		.number = ++sim->last_host,
-		.net = sim->net,
-		.near = sim->near,
-		.key = sim->key,
-		.capacity = CAPACITY,
-		.evictor = "retain",
-	};
-	host_start(h);
-}
-
-static void replace_host(struct rotation *sim)
-{
-	struct host *h = &sim->hosts[random_below(N_WORKERS)];
-
-	log_info("fault", "vanish=%s", h->worker.host);
-	host_vanish(h);
-	if (random_once_in(3)) {
-		restart_master(sim);
-		if (sim->recovers)
-			sim_run(sim->near, RESTART_GRACE_MS);
-	}
-	sim_run(sim->near, DETECTION_MS);
-	add_host(sim, h);
+	sim_run(sim->site.near, 1000);
 }
 
 static bool proceed(void *owner)
 {
 	struct rotation *sim = owner;
 
-	if (sim->master.broken)
-		fail("the master is broken: %s", sim->master.err.msg);
+	if (sim->site.master.broken)
+		fail("the master is broken: %s", sim->site.master.err.msg);
 	if (sim->pauses && random_once_in(10))
-		sim_run(sim->near, random_below(2 * UPLOAD_MS));
+		sim_run(sim->site.near, random_below(2 * UPLOAD_MS));
 	if (sim->restarts && random_once_in(15))
-		restart_master(sim);
+		site_restart_master(&sim->site);
 	if (sim->restarts && random_once_in(40))
 		restart_worker(sim);
 	return !sim->kill_in || --sim->kill_in;
@@ -174,7 +122,7 @@ static void save_all(struct rotation *sim, uint64_t times)
 	while (times--) {
 		for (unsigned i = 0; i < N_JOBS; i++)
 			trainer_save(&sim->jobs[i]);
-		sim_run(sim->near, random_below(2 * UPLOAD_MS));
+		sim_run(sim->site.near, random_below(2 * UPLOAD_MS));
 	}
 }
 
@@ -193,7 +141,7 @@ static void run_restarts(struct rotation *sim)
 		.fail_per_million = random_once_in(2) ? 50000 : 0,
 	};
 
-	fake_ufs_set(sim->storage, &faults);
+	fake_ufs_set(sim->site.storage, &faults);
 	sim->restarts = true;
 	run_calm(sim);
 }
@@ -206,16 +154,17 @@ static void run_outpaced(struct rotation *sim)
 
 	sim->min_upload_ms = UPLOAD_MS - 1000;
 	for (unsigned advances = 0; advances < 3; advances++) {
-		const uint64_t end_ms = loop_now_ms(sim->near) + 20 * UPLOAD_MS;
+		const uint64_t end_ms =
+			loop_now_ms(sim->site.near) + 20 * UPLOAD_MS;
 		const unsigned stored = t->stored;
 
 		while (t->stored == stored) {
-			if (loop_now_ms(sim->near) > end_ms)
+			if (loop_now_ms(sim->site.near) > end_ms)
 				fail("outpaced: the storage stays at step %u "
 				     "of %u",
 				     stored, t->step);
 			trainer_save(t);
-			sim_run(sim->near, interval_ms);
+			sim_run(sim->site.near, interval_ms);
 		}
 	}
 	await_stored(sim, t, true);
@@ -225,7 +174,7 @@ static void run_outpaced(struct rotation *sim)
 static void run_unrelated(struct rotation *sim)
 {
 	struct trainer *t = &sim->jobs[0];
-	struct host *h = &sim->hosts[1];
+	struct host *h = &sim->site.hosts[1];
 	struct writer *scratch = host_open(h, text_of("%s/scratch", t->root).s,
 					   WRITE_MUST_CACHE);
 	struct writer *log = host_open(h, text_of("%s/open.log", t->root).s,
@@ -248,8 +197,8 @@ static void run_unrelated(struct rotation *sim)
  * known, and their new checkpoints are stored without any command. */
 static void run_losses(struct rotation *sim)
 {
-	const bool replicated = sim->master.durable != 1;
-	const bool resumes = replicated || sim->recovers;
+	const bool replicated = sim->site.master.durable != 1;
+	const bool resumes = replicated || sim->site.recovers;
 
 	for (unsigned losses = 0; losses < 2; losses++) {
 		save_all(sim, random_below(3));
@@ -257,15 +206,15 @@ static void run_losses(struct rotation *sim)
 		sim->kill_in = 1 + (unsigned)random_below(12);
 		trainer_save(&sim->jobs[0]);
 		sim->kill_in = 0;
-		sim_run(sim->near, random_below(UPLOAD_MS));
-		replace_host(sim);
+		sim_run(sim->site.near, random_below(UPLOAD_MS));
+		site_replace_host(&sim->site);
 		for (unsigned i = 0; resumes && i < N_JOBS; i++)
 			trainer_resume(&sim->jobs[i]);
 		if (replicated)
 			await_stored(sim, &sim->jobs[1], true);
 		save_all(sim, 1 + random_below(2));
 		if (random_once_in(3))
-			restart_master(sim);
+			site_restart_master(&sim->site);
 		await_all_stored(sim, resumes);
 	}
 }
@@ -275,12 +224,12 @@ static void run_losses(struct rotation *sim)
 static void run_replicated(struct rotation *sim)
 {
 	run_losses(sim);
-	if (host_call(sim->hosts, client_upgrade(true), NULL, 0))
+	if (host_call(sim->site.hosts, client_upgrade(true), NULL, 0))
 		fail("not finalized");
-	sim->outage_end_ms = loop_now_ms(sim->near) + 10 * DETECTION_MS;
+	sim->outage_end_ms = loop_now_ms(sim->site.near) + 10 * DETECTION_MS;
 	save_all(sim, 2 + random_below(3));
 	for (unsigned losses = 0; losses < 5; losses++) {
-		replace_host(sim);
+		site_replace_host(&sim->site);
 		save_all(sim, random_once_in(4));
 	}
 	await_all_stored(sim, true);
@@ -303,67 +252,6 @@ static const struct scenario {
 
 /* ---- a seed ---- */
 
-static void rotation_start(struct rotation *sim, uint64_t seed,
-			   const struct scenario *s)
-{
-	const struct mount_option options[] = {
-		{ .key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
-		  .value = { "true", 4 } },
-		{ .key = { RECOVER_OPTION, strlen(RECOVER_OPTION) },
-		  .value = { "auto", 4 } },
-	};
-	const struct client_mount mount = {
-		.path = "/data",
-		.uri = URI,
-		.options = { options, sim->recovers ? 2 : 1 },
-	};
-	const struct fake_ufs_faults latency = { .min_ms = 1, .max_ms = 50 };
-	const bool directories = random_once_in(3);
-
-	log_info("scenario", "name=%s directories=%d", sim->scenario,
-		 directories);
-	memset(sim->key, 7, sizeof(sim->key));
-	sim->near = sim_new();
-	sim->net = sim_net_new(seed);
-	sim->storage = fake_ufs_new(URI, seed);
-	fake_ufs_set(sim->storage, &latency);
-	fake_ufs_observe(sim->storage, (struct fake_ufs_observer){
-					       sim, upload_ms, on_changed });
-	if (directories)
-		fake_ufs_set_directories(sim->storage);
-	sim->master = (struct sim_master){
-		.net = sim->net,
-		.near = sim->near,
-		.key = sim->key,
-		.block_size = BLOCK,
-		.durable = s->replicas,
-		.checkpoint_bytes = random_once_in(2) ? 16384 : 0,
-	};
-	sim_master_init(&sim->master);
-	sim_master_start(&sim->master);
-	for (unsigned i = 0; i < N_WORKERS; i++)
-		add_host(sim, &sim->hosts[i]);
-	/* Only lost files need the newest format. */
-	if ((s->run == run_losses || seed % 4) &&
-	    host_call(sim->hosts, client_upgrade(true), NULL, 0))
-		fail("not finalized");
-	if (host_call(sim->hosts, client_mount(&mount), NULL, 0))
-		fail("not mounted");
-}
-
-static void rotation_stop(struct rotation *sim)
-{
-	sim_run(sim->near, 5000);
-	namespace_check(master_namespace(sim->master.master));
-	for (unsigned i = 0; i < N_WORKERS; i++)
-		host_vanish(&sim->hosts[i]);
-	sim_master_stop(&sim->master);
-	sim_master_close(&sim->master);
-	fake_ufs_free(sim->storage);
-	sim_net_free(sim->net);
-	sim_free(sim->near);
-}
-
 static void rotation_run(uint64_t seed)
 {
 	static const char *const roots[][N_JOBS] = {
@@ -378,13 +266,21 @@ static void rotation_run(uint64_t seed)
 	random_seed(seed);
 	root = roots[random_below(ARRAY_SIZE(roots))];
 	sim->scenario = s->name;
-	sim->recovers = s->recovers;
-	rotation_start(sim, seed, s);
+	log_info("scenario", "name=%s", s->name);
+	sim->site = (struct site){
+		.n_hosts = N_WORKERS,
+		.replicas = s->replicas,
+		/* Only lost files need the newest format. */
+		.finalized = s->run == run_losses || seed % 4,
+		.recovers = s->recovers,
+		.observer = { sim, upload_ms, on_changed },
+	};
+	site_start(&sim->site, seed);
 	for (unsigned i = 0; i < N_JOBS; i++) {
 		sim->jobs[i] = (struct trainer){
 			.root = root[i],
-			.hosts = sim->hosts,
-			.storage = sim->storage,
+			.hosts = sim->site.hosts,
+			.storage = sim->site.storage,
 			.proceed = proceed,
 			.owner = sim,
 			.varies = seed % 3 == 0,
@@ -394,7 +290,7 @@ static void rotation_run(uint64_t seed)
 	save_all(sim, 1);
 	await_all_stored(sim, true);
 	s->run(sim);
-	rotation_stop(sim);
+	site_stop(&sim->site);
 	free(sim);
 }
 

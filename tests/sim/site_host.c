@@ -1,4 +1,4 @@
-/* A host of the checkpoint simulation (rotation.h), with blocking calls. */
+/* A host of the write-back simulations (site.h), with blocking calls. */
 
 #include <errno.h>
 #include <stdarg.h>
@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 
 #include "lib/sim.h"
-#include "sim/rotation.h"
+#include "sim/site.h"
 
 #define LOG_MODULE "sim"
 #include "runtime/log.h"
@@ -224,6 +224,27 @@ void host_rename(struct host *h, const char *from, const char *to)
 		0);
 
 	host_expect(h, "rename_to", to, rv);
+}
+
+void host_link(struct host *h, const char *from, const char *to)
+{
+	const int rv = host_call(
+		h, client_link(AT(from), AT(to), WRITE_ASYNC_THROUGH), NULL, 0);
+
+	host_expect(h, "link_to", to, rv);
+}
+
+void host_symlink(struct host *h, const char *target, const char *path)
+{
+	const struct text full = text_of("/data/%s", path);
+	const struct client_create create = {
+		.at = { 1, full.s },
+		.mode = S_IFLNK | 0777,
+		.target = target,
+	};
+
+	host_expect(h, "symlink", path,
+		    host_call(h, client_create(&create), NULL, 0));
 }
 
 void host_remove(struct host *h, const char *path, enum remove_what what)

@@ -1,0 +1,339 @@
+/*
+ * Runs generated programs (program.h) while uploads are slow or fail, the
+ * master restarts, and hosts vanish.  Unless data was lost, the storage must
+ * end with exactly the program's files.
+ *
+ * It also checks after each change of the storage whether the program could
+ * resume from there.  Write-back does not ensure that for every program
+ * (doc/reference/risks.md).  So those checks fail a seed only if the variable
+ * CHECKS names one or is "all", or if the program persists after each call.
+ *
+ * An object store cannot change several objects at once.  It may therefore be
+ * inconsistent for as long as quick requests follow each other without a gap.
+ */
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "lib/sim.h"
+#include "sim/program.h"
+#include "sim/seeds.h"
+
+#define LOG_MODULE "sim"
+#include "runtime/log.h"
+
+enum {
+	UPLOAD_MS = 10000, /* A large file takes from half of this to all. */
+	GAP_MS = 3000,
+	LAG_MS = 2 * (UPLOAD_MS + GAP_MS) + 30000,
+	FAULT_MS =
+		30000, /* Fencing and retries may delay the storage so long. */
+	TICK_MS = 250,
+};
+
+enum scenario { SYNCED, CALM, RESTARTS, REPLICATED, LOSS, SCENARIOS };
+
+struct checker {
+	struct site site;
+	struct program program;
+	enum scenario scenario;
+	bool has_begun; /* The first round is stored. */
+
+	struct file_set stored;
+	bool is_whole;    /* The storage has all files of some state. */
+	bool has_removed; /* It has lost a version since it last was. */
+	const struct state_file *early;
+	uint64_t changed_ms, outdated_ms;
+	uint64_t excused_ms; /* Faults or copies explain any delay up to this
+				time. */
+};
+
+static uint64_t now_ms(const struct checker *c)
+{
+	return loop_now_ms(c->site.near);
+}
+
+static void violation(const struct checker *c, const char *check,
+		      const char *text, const char *path)
+{
+	const char *chosen = getenv("CHECKS");
+
+	if (c->scenario == SYNCED || (chosen && (strcmp(chosen, check) == 0 ||
+						 strcmp(chosen, "all") == 0)))
+		fail("%s: at %" PRIu64 " ms, %s%s", check, now_ms(c), text,
+		     path);
+}
+
+/* ---- the storage ---- */
+
+/* A version that is stored under another name is copied, as for a hard link.
+ * The storage may be inconsistent for as long as that takes. */
+static uint64_t upload_ms(void *owner, const char *path ATTR_UNUSED,
+			  uint64_t size)
+{
+	struct checker *c = owner;
+	const uint64_t ms = size < LARGE_BYTES
+				    ? 0
+				    : UPLOAD_MS - random_below(UPLOAD_MS / 2);
+
+	if (states_has_version(&c->program.states, &c->stored, size) &&
+	    c->excused_ms < now_ms(c) + ms)
+		c->excused_ms = now_ms(c) + ms;
+	return ms;
+}
+
+static bool is_storable(const struct checker *c, const struct state_file *f)
+{
+	return !f->is_link || c->site.has_directories;
+}
+
+static bool is_stored(const struct checker *c, const char *path, uint64_t size)
+{
+	uint64_t found;
+
+	return fake_ufs_content(c->site.storage, path, &found) && found == size;
+}
+
+/* Within one inconsistent period, removals must come after all new data. */
+static void check_order(struct checker *c, const struct file_set *stored)
+{
+	const struct states *s = &c->program.states;
+	const bool gains = states_has_other_version(s, stored, &c->stored);
+
+	if (gains && c->has_removed)
+		violation(c, "order", "data arrives after a removal", "");
+	c->has_removed |=
+		!gains && states_has_other_version(s, &c->stored, stored);
+	c->has_removed &= !c->is_whole;
+}
+
+static void examine_storage(struct checker *c)
+{
+	struct states *s = &c->program.states;
+	struct file_set stored = { 0 }, has = { 0 };
+
+	for (unsigned i = 0; i < s->n_files; i++) {
+		const struct state_file *f = &s->files[i];
+
+		set_put(&stored, i, is_stored(c, f->path, f->size));
+		set_put(&has, i, set_has(&stored, i) || !is_storable(c, f));
+	}
+	c->is_whole = states_advance(s, &has);
+	c->early = states_find_early(s, &stored, &has);
+	if (c->is_whole || c->outdated_ms == UINT64_MAX)
+		c->outdated_ms =
+			c->is_whole ? states_outdated_ms(s, &has) : now_ms(c);
+	check_order(c, &stored);
+	if (memcmp(&stored, &c->stored, sizeof(stored)) != 0)
+		c->changed_ms = now_ms(c);
+	c->stored = stored;
+}
+
+static void on_changed(void *owner, const char *path)
+{
+	struct checker *c = owner;
+	uint64_t size = 0;
+
+	fake_ufs_content(c->site.storage, path, &size);
+	log_info("storage", "ms=%" PRIu64 " path=%s bytes=%" PRIu64, now_ms(c),
+		 path, size);
+	trace(now_ms(c));
+	examine_storage(c);
+}
+
+static bool is_overdue(const struct checker *c, uint64_t since_ms,
+		       uint64_t limit_ms)
+{
+	if (since_ms < c->excused_ms)
+		since_ms = c->excused_ms;
+	return now_ms(c) > since_ms && now_ms(c) - since_ms > limit_ms;
+}
+
+static void run_checked(struct checker *c, uint64_t ms)
+{
+	for (uint64_t tick; ms; ms -= tick) {
+		tick = ms < TICK_MS ? ms : TICK_MS;
+		sim_run(c->site.near, tick);
+		if (c->site.master.broken)
+			fail("the master is broken: %s",
+			     c->site.master.err.msg);
+		if (!c->is_whole && is_overdue(c, c->changed_ms, GAP_MS))
+			violation(c, "destroyed", "no state is whole", "");
+		if (c->early && is_overdue(c, c->changed_ms, GAP_MS))
+			violation(c, "early", "the storage has ",
+				  c->early->path);
+		if (is_overdue(c, c->outdated_ms, LAG_MS))
+			violation(c, "lag", "the stored state is too old", "");
+	}
+}
+
+/* Returns a path at which the storage differs from the program, or NULL. */
+static const char *find_difference(const struct checker *c)
+{
+	const struct program *p = &c->program;
+	size_t expected = 0;
+	const char *path;
+
+	for (unsigned i = 0; i < p->states.n_files; i++) {
+		const struct state_file *f = &p->states.files[i];
+
+		if (set_has(&c->stored, i) !=
+		    (set_has(&p->now.files, i) && is_storable(c, f)))
+			return f->path;
+		expected += set_has(&c->stored, i);
+	}
+	if (p->log_bytes &&
+	    !is_stored(c, text_of("%s" LOG_NAME, p->root.s).s, p->log_bytes))
+		return LOG_NAME;
+	for (size_t i = 0; (path = fake_ufs_path(c->site.storage, i)); i++)
+		if (path[strlen(path) - 1] != '/' && !strstr(path, LOG_NAME) &&
+		    !expected--)
+			return "a file that the program never had";
+	return NULL;
+}
+
+static void await_stored(struct checker *c)
+{
+	for (unsigned ms = 0; find_difference(c); ms += TICK_MS) {
+		if (ms > HANG_MS)
+			fail("the storage stays wrong: %s", find_difference(c));
+		run_checked(c, TICK_MS);
+	}
+	c->program.states.reached = c->program.states.n - 1;
+}
+
+static void check_bytes(const struct checker *c)
+{
+	const struct states *s = &c->program.states;
+	void *bytes = mem_alloc(2 * LARGE_BYTES);
+
+	for (unsigned i = 0; i < s->n_files; i++) {
+		const struct state_file *f = &s->files[i];
+
+		if (set_has(&c->stored, i) && !f->is_link &&
+		    (fake_ufs_read(c->site.storage, f->path, 0, bytes,
+				   f->size) < 0 ||
+		     fake_ufs_compare(f->size, 0, bytes, f->size) != f->size))
+			fail("%s has wrong bytes", f->path);
+	}
+	free(bytes);
+}
+
+/* ---- faults ---- */
+
+static void on_pause(void *owner, uint64_t ms)
+{
+	struct checker *c = owner;
+
+	examine_storage(c);
+	if (c->scenario == SYNCED)
+		await_stored(c);
+	if (c->scenario == RESTARTS && c->has_begun && random_once_in(20)) {
+		if (random_once_in(2))
+			site_restart_master(&c->site);
+		else
+			fake_ufs_fail(c->site.storage,
+				      (unsigned)random_below(3), 3, -EIO);
+		c->excused_ms = now_ms(c) + FAULT_MS;
+	}
+	run_checked(c, ms);
+}
+
+/* After a recovery, a restarted job must find one of the states. */
+static void check_recovery(struct checker *c)
+{
+	struct states *s = &c->program.states;
+	const struct state_file *early;
+	struct file_set has = { 0 };
+
+	sim_run(c->site.near, FAULT_MS);
+	if (!c->is_whole)
+		violation(c, "destroyed", "a loss has left no state whole", "");
+	for (unsigned i = 0; i < s->n_files; i++) {
+		const struct text path = text_of("/data/%s", s->files[i].path);
+		struct stat_reply st = { 0 };
+
+		set_put(&has, i,
+			!host_call(c->site.hosts, client_stat(path.s, false),
+				   &st, sizeof(st)) &&
+				st.attr.length == s->files[i].size);
+		if (st.attr.persistence == LOST)
+			fail("%s stays LOST", path.s);
+	}
+	if (!states_advance(s, &has))
+		violation(c, "recovery", "the job finds no whole state", "");
+	early = states_find_early(s, &has, &has);
+	if (early)
+		violation(c, "recovery", "the job finds ", early->path);
+}
+
+/* ---- a seed ---- */
+
+static void run_rounds(struct checker *c)
+{
+	static const uint64_t intervals_ms[] = { 0, 1000, 2500, 15000 };
+	const uint64_t interval_ms =
+		intervals_ms[random_below(ARRAY_SIZE(intervals_ms))];
+
+	program_run_round(&c->program);
+	await_stored(c);
+	c->has_begun = true;
+	for (uint64_t n = 1 + random_below(c->scenario == SYNCED ? 3 : 24); n;
+	     n--) {
+		run_checked(c, interval_ms);
+		program_run_round(&c->program);
+	}
+	program_end(&c->program);
+}
+
+static void programs_run(uint64_t seed)
+{
+	struct checker *c = mem_alloc(sizeof(*c));
+	unsigned min_hosts;
+
+	random_seed(seed);
+	c->scenario = (enum scenario)(seed % SCENARIOS);
+	min_hosts = c->scenario == REPLICATED ? 2 : 1;
+	c->site = (struct site){
+		.n_hosts = min_hosts +
+			   (unsigned)random_below(HOSTS_MAX + 1 - min_hosts),
+		.replicas = min_hosts,
+		.finalized = true,
+		.recovers = c->scenario == LOSS,
+		.observer = { c, upload_ms, on_changed },
+	};
+	c->program.site = &c->site;
+	c->program.pause = on_pause;
+	c->program.owner = c;
+	c->program.has_slow_calls =
+		c->scenario == SYNCED || c->scenario == RESTARTS;
+	program_generate(&c->program);
+	site_start(&c->site, seed);
+	run_rounds(c);
+	if (c->scenario == REPLICATED || c->scenario == LOSS) {
+		run_checked(c, random_below(UPLOAD_MS));
+		site_replace_host(&c->site);
+		c->excused_ms = now_ms(c) + FAULT_MS;
+	}
+	if (c->scenario == LOSS)
+		check_recovery(c);
+	else
+		await_stored(c);
+	check_bytes(c);
+	site_stop(&c->site);
+	states_close(&c->program.states);
+	free(c);
+}
+
+int main(int argc, char **argv)
+{
+	static const char known[] = " all destroyed early order lag recovery ";
+	const char *chosen = getenv("CHECKS");
+
+	if (chosen && !strstr(known, text_of(" %s ", chosen).s))
+		fail("CHECKS=%s: choose one of:%s", chosen, known);
+	return seeds_main(argc, argv, programs_run, 4);
+}
