@@ -281,6 +281,7 @@ TABLES = {
 }
 
 
+@pytest.mark.full
 @pytest.mark.parametrize("library", TABLES)
 def test_two_hosts_commit_to_one_table(d, library):
     append, read = TABLES[library]
