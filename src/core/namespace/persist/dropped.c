@@ -123,7 +123,7 @@ static uint32_t count_shared(const struct dropped_item *a,
 
 	for (*len = 0;
 	     n < a->n_dirs && n < b->n_dirs && a->dirs[n] == b->dirs[n]; n++) {
-		const size_t end = (size_t)(strchrnul(x + *len + 1, '/') - x);
+		const size_t end = *len + 1 + strcspn(x + *len + 1, "/");
 
 		if (strncmp(x + *len, y + *len, end - *len) != 0 ||
 		    (y[end] && y[end] != '/'))
@@ -295,7 +295,7 @@ static bool walk_locate(const struct namespace *ns,
 
 	snprintf(w->path, sizeof(w->path), "%s", rest);
 	for (uint32_t i = 1; i < d->n_dirs && !walk_matches(w); i++) {
-		rest = strchrnul(rest + 1, '/');
+		rest += 1 + strcspn(rest + 1, "/");
 		if (namespace_get_ino(ns, d->dirs[i], &dir))
 			continue;
 		len = namespace_path(ns, dir.id, w->path, sizeof(w->path));
