@@ -6,6 +6,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "lib/cpu_time.h"
 #include "lib/tempdir.h"
 #include "runtime/config.h"
 
@@ -382,7 +383,7 @@ static void refuses_at_once(const char *head, const char *text, size_t n,
 		to = stpcpy(to, text);
 	strcpy(to, tail);
 	refuses(all, words);
-	assert_true(clock() - start < CLOCKS_PER_SEC);
+	assert_true(clock() - start < CPU_TIME_FACTOR * CLOCKS_PER_SEC);
 	free(all);
 }
 
