@@ -4,6 +4,8 @@
  */
 #pragma once
 
+#include <errno.h>
+
 #include "ufs/ufs_write.h"
 
 /* Begins an operation, and clears the results of any earlier use of `w`. */
@@ -40,6 +42,14 @@ static inline int ufs_write_check(struct ufs_write *w,
 		       !found                     ? "removed"
 		       : c->kind == UFS_IF_ABSENT ? "created"
 						  : "changed");
+}
+
+/* Returns the error of a publish that cannot use its staged data. */
+static inline int ufs_write_stale(struct ufs_write *w)
+{
+	return err_set(&w->err, -ESTALE,
+		       "the staged upload is gone or unusable, so the file "
+		       "must be uploaded again");
 }
 
 static inline void ufs_write_end(struct ufs_write *w, int code)

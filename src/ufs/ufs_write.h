@@ -24,6 +24,9 @@
  */
 #define UFS_SIZE_OPEN UINT64_MAX
 
+/* The maximum length of a receipt, the text that identifies a staged upload. */
+#define UFS_RECEIPT_MAX (500 << 10)
+
 /*
  * Whether repeating a write that failed with `code` is useless.  A driver
  * returns ERR_REFUSED only for causes that it knows, such as an archived or
@@ -92,6 +95,12 @@ struct ufs_write {
 	 * path whose owner, group, permissions and ACL it gets.  If those
 	 * cannot be set, the copy grants less than the original. */
 	const char *original;
+	/* For stage and publish, and optionally discard: an existing ancestor
+	 * of `path` ("" for the root) that stays in place.  A storage with
+	 * directories keeps the staged file there. */
+	const char *stage_dir;
+	/* For publish, and optionally discard: the result of stage. */
+	const char *receipt;
 	/* For a copy: store the tag even if there is no condition. */
 	bool tagged;
 	/* For a new directory: it is empty, so an object store writes a marker
@@ -130,6 +139,8 @@ struct ufs_write {
 	bool has_attrs, unsure;
 	/* With ERR_CONFLICT: the target does not exist. */
 	bool target_missing;
+	/* Set by a successful stage.  The caller frees it. */
+	char *new_receipt;
 	struct err err;
 
 	/* Set whenever the storage has accepted a part.  The caller may clear
@@ -172,8 +183,26 @@ struct ufs_write_ops {
 	 * itself.
 	 */
 	ufs_write_fn put;
-	/* Removes the leftovers of a put or copy to `path` whose process
-	 * died. */
+	/*
+	 * Does all of a put except the request that makes the file visible, and
+	 * creates no directory.  The size must be known, and not 0.  Returns
+	 * -EOPNOTSUPP if this file needs an ordinary put.
+	 *
+	 * The condition need not hold yet, but should be the one that `publish`
+	 * will get, because GCS cannot change it later.
+	 */
+	ufs_write_fn stage;
+	/* For smaller files, staging costs notably more than a put. */
+	uint64_t stage_min_bytes;
+	/*
+	 * Completes a staged put, in any process, and pulls no data.  A
+	 * repetition returns the same version.  Returns -ESTALE if the staged
+	 * data is gone or unusable.  No failure removes that data.
+	 */
+	ufs_write_fn publish;
+	/* Removes a staged put, or the leftovers of a put or copy to `path`
+	 * whose process died.  S3 does not show the tags of uploads, so without
+	 * a receipt it aborts all our uploads to `path`. */
 	ufs_write_fn discard;
 	/*
 	 * Sets `version` if a tagged put or copy with this tag and size

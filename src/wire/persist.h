@@ -216,6 +216,15 @@ enum unstored_reason {
 	F(bytes_array, versions)
 #define MOVED_REPLY(F) F(bool, taken)
 
+/* Values of carry_out_request.stage. */
+enum stage_mode {
+	STAGE_NONE,
+	STAGE_IF_FREE, /* except small files, which one request can store */
+	STAGE_ALWAYS,
+};
+
+#define RECEIPT_MAX (512 << 10)
+
 /*
  * Executes a persist operation.  The worker replies when it has stopped working
  * on it.  Most fields are those of struct persist_op_view
@@ -239,6 +248,17 @@ enum unstored_reason {
  *   the same way, except for the put of a file.
  * - `empty`, with `links`: the put is for a directory without known entries.
  * - `vacant`, with `links`: the put replaces no known entry.
+ *
+ * A put can be split into two calls with the same path, tag and attributes.
+ * Workers before 0.5.0 ignore these fields:
+ *
+ * - `stage`: upload the data, but make nothing visible.  The reply has `staged`
+ *   and a `receipt`, and its `end` is not valid.  An empty receipt means that
+ *   nothing was uploaded, so an ordinary put is needed.
+ * - `receipt`: check the condition and publish that upload, on any worker.
+ *   ESTALE means that an ordinary put is needed.  That error, a conflict, a
+ *   refusal and `give_up` abort the upload; other failures keep it.
+ * - `stage_dir`: see struct ufs_write.  `again` and `give_up` need it too.
  *
  * If `trouble` is set in the reply, the attempt has failed and `end` is not
  * valid, except that its result is PERSIST_OP_REFUSED if a retry cannot
@@ -268,12 +288,17 @@ enum unstored_reason {
 	F(persist_op_condition, condition) \
 	F(bool, links)                     \
 	F(bool, empty)                     \
-	F(bool, vacant)
+	F(bool, vacant)                    \
+	F(u32, stage)                      \
+	F(bytes, receipt)                  \
+	F(bytes, stage_dir)
 #define CARRY_OUT_REPLY(F)     \
 	F(persist_op_end, end) \
 	F(u32, trouble)        \
 	F(str, why)            \
-	F(bool, unsure)
+	F(bool, unsure)        \
+	F(bool, staged)        \
+	F(bytes, receipt)
 
 /* What a recovery does about a path. */
 enum recovered_kind {

@@ -63,6 +63,7 @@ libworker_a_SOURCES += %D%/persist/rename_copy.c
 libworker_a_SOURCES += %D%/persist/newer.c
 libworker_a_SOURCES += %D%/persist/operations.c
 libworker_a_SOURCES += %D%/persist/set_aside.c
+libworker_a_SOURCES += %D%/persist/staging.c
 libworker_a_SOURCES += %D%/persist/tree.c
 libworker_a_SOURCES += %D%/read/busiest.c %D%/read/busiest.h
 libworker_a_SOURCES += %D%/read/grants.c %D%/read/grants.h

@@ -53,6 +53,8 @@ struct fake_ufs_numbers {
 	/* Puts and copies whose process crashed, and which nobody has discarded
 	 * or done again. */
 	unsigned leftovers;
+	uint64_t stages, publishes; /* requests; `puts` includes `stages` */
+	unsigned staged; /* uploads that are neither published nor aborted */
 };
 
 /* `uri` such as "fake://bucket"; no two of the same at a time. */
@@ -90,6 +92,9 @@ void fake_ufs_set_read_only(struct fake_ufs *f);
  */
 void fake_ufs_lose(struct fake_ufs *f, unsigned n);
 
+/* Drops all staged uploads, as a lifecycle rule does. */
+void fake_ufs_expire_staged(struct fake_ufs *f);
+
 /* From now on it is `distant` (struct ufs_ops). */
 void fake_ufs_set_distant(struct fake_ufs *f);
 /* From now on it is `distant`, and lists recursively. */
@@ -105,9 +110,10 @@ void fake_ufs_advance(struct fake_ufs *f);
 
 struct fake_ufs_observer {
 	void *owner;
-	/* The additional latency of an upload. */
+	/* The additional latency of a put or stage, but not of a publish. */
 	uint64_t (*upload_ms)(void *owner, const char *path, uint64_t size);
-	/* Called after each write, and after each path of a bulk removal. */
+	/* Called after each visible write, and after each path of a bulk
+	 * removal. */
 	void (*changed)(void *owner, const char *path);
 };
 void fake_ufs_observe(struct fake_ufs *f, struct fake_ufs_observer observer);

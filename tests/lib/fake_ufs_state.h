@@ -19,6 +19,13 @@ struct fake_object {
 	uint64_t tag;
 };
 
+struct fake_staged {
+	uint64_t tag;
+	char *receipt;
+	char *dir; /* the request's stage_dir */
+	unsigned char *bytes;
+};
+
 struct fake_ufs {
 	struct list link; /* in the list of all fake storages */
 	struct ufs_ops ops;
@@ -37,6 +44,7 @@ struct fake_ufs {
 	uint64_t *leftovers; /* tags of interrupted puts and copies */
 	char **targets;      /* owns the target of every link ever written */
 	size_t n_targets;
+	struct fake_staged *staged; /* numbers.staged of them */
 };
 
 /* A storage handle, opened by one event loop. */

@@ -8,6 +8,7 @@
 
 #include <assert.h>
 #include <errno.h>
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -16,7 +17,7 @@
 #include "lib/fake_ufs_state.h"
 #include "ufs/ufs_driver.h"
 
-enum { PULLS = 3, PULL_BYTES = 1 << 20 };
+enum { PULLS = 3, PULL_BYTES = 1 << 20, STAGE_MIN_BYTES = 1 << 20 };
 
 struct write;
 
@@ -108,13 +109,48 @@ static void apply_attrs(const struct fake_ufs *f, struct fake_object *o,
 	w->has_attrs = true;
 }
 
-static int run_discard(struct fake_ufs *f, struct write *x)
+static void drop_leftovers(struct fake_ufs *f, struct write *x)
 {
 	unsigned i = f->numbers.leftovers;
 
 	while (i--)
 		if (f->leftovers[i] == x->w->tag)
 			f->leftovers[i] = f->leftovers[--f->numbers.leftovers];
+}
+
+/* Without a receipt, finds any staged upload of this put. */
+static struct fake_staged *find_staged(const struct fake_ufs *f,
+				       const struct ufs_write *w)
+{
+	for (unsigned i = 0; i < f->numbers.staged; i++) {
+		struct fake_staged *s = &f->staged[i];
+
+		if (s->tag == w->tag &&
+		    (!w->receipt || strcmp(s->receipt, w->receipt) == 0) &&
+		    (!has_directories(f) ||
+		     (w->stage_dir && strcmp(s->dir, w->stage_dir) == 0)))
+			return s;
+	}
+	return NULL;
+}
+
+static void drop_staged(struct fake_ufs *f, struct fake_staged *s)
+{
+	const struct fake_staged dropped = *s;
+
+	*s = f->staged[--f->numbers.staged];
+	free(dropped.receipt);
+	free(dropped.dir);
+	free(dropped.bytes);
+}
+
+static int run_discard(struct fake_ufs *f, struct write *x)
+{
+	struct fake_staged *s;
+
+	drop_leftovers(f, x);
+	while ((s = find_staged(f, x->w)))
+		drop_staged(f, s);
 	return 0;
 }
 
@@ -143,7 +179,8 @@ static bool was_done(struct fake_ufs *f, struct ufs_write *w,
 {
 	const struct fake_object *o = fake_find(f, target);
 
-	if (!w->condition.kind || !o || !o->tagged || o->tag != w->tag)
+	if ((!w->condition.kind && !w->receipt) || !o || !o->tagged ||
+	    o->tag != w->tag)
 		return false;
 	get_version(o, &w->version);
 	return true;
@@ -160,7 +197,7 @@ static int run_recognize(struct fake_ufs *f, struct write *x)
 
 static void set_tag(struct fake_object *o, const struct ufs_write *w)
 {
-	o->tagged = ufs_write_is_tagged(w);
+	o->tagged = ufs_write_is_tagged(w) || w->receipt;
 	o->tag = w->tag;
 }
 
@@ -171,7 +208,7 @@ static int run_put(struct fake_ufs *f, struct write *x)
 
 	if (rv)
 		return rv;
-	run_discard(f, x);
+	drop_leftovers(f, x);
 	if (was_done(f, x->w, x->w->path))
 		return 0;
 	rv = check_condition(f, x->w, x->w->path);
@@ -185,6 +222,47 @@ static int run_put(struct fake_ufs *f, struct write *x)
 	get_version(o, &x->w->version);
 	f->numbers.bytes_put += x->size;
 	return 0;
+}
+
+static int run_stage(struct fake_ufs *f, struct write *x)
+{
+	struct ufs_write *w = x->w;
+
+	if (has_directories(f) && *w->stage_dir &&
+	    !is_directory(f, w->stage_dir))
+		return -EOPNOTSUPP;
+	drop_leftovers(f, x);
+	w->new_receipt = mem_printf("%" PRIu64, ++f->last_content);
+	f->staged = mem_resize(f->staged, f->numbers.staged + 1,
+			       sizeof(*f->staged));
+	f->staged[f->numbers.staged++] = (struct fake_staged){
+		.tag = w->tag,
+		.receipt = mem_str(w->new_receipt),
+		.dir = mem_str(w->stage_dir),
+		.bytes = x->bytes,
+	};
+	x->bytes = NULL;
+	return 0;
+}
+
+static int run_publish(struct fake_ufs *f, struct write *x)
+{
+	struct fake_staged *s = find_staged(f, x->w);
+	int rv;
+
+	if (!s)
+		return was_done(f, x->w, x->w->path) ? 0 : -ESTALE;
+	x->size = x->w->stat.size;
+	x->bytes = mem_copy(s->bytes, x->size + 1);
+	rv = run_put(f, x);
+	if (!rv)
+		drop_staged(f, s);
+	return rv;
+}
+
+static bool is_upload(const struct write *x)
+{
+	return x->run == run_put || x->run == run_stage;
 }
 
 static int make_directory(struct fake_ufs *f, struct ufs_write *w)
@@ -308,7 +386,7 @@ static int run_copy(struct fake_ufs *f, struct write *x)
 	get_version(o, &version);
 	if (!ufs_version_equal(&version, &w->stat.version))
 		return ERR_CHANGED;
-	run_discard(f, x);
+	drop_leftovers(f, x);
 	if (was_done(f, w, w->to))
 		return 0;
 	if (check_condition(f, w, w->to))
@@ -386,7 +464,7 @@ static bool is_refused(const struct write *x)
 	if ((x->run == run_copy || x->run == run_rename) && faults->locked &&
 	    strstr(w->to, faults->locked))
 		return true;
-	if (x->run == run_put)
+	if (x->run == run_put || x->run == run_publish)
 		return faults->locked && strstr(w->path, faults->locked);
 	return (x->run == run_copy || x->run == run_rename) &&
 	       faults->archived && strstr(w->path, faults->archived);
@@ -401,7 +479,7 @@ static void finish(struct write *x)
 	if (!rv && x->run != run_discard && w->may_publish &&
 	    !w->may_publish(w))
 		rv = -ECANCELED;
-	if (!rv && x->run == run_put)
+	if (!rv && is_upload(x))
 		rv = fake_check_path(&x->h->ufs, w->path, NULL);
 	if (!rv && w->to)
 		rv = fake_check_path(&x->h->ufs, w->to, NULL);
@@ -409,11 +487,14 @@ static void finish(struct write *x)
 		rv = ERR_REFUSED;
 	if (!rv)
 		rv = x->run(f, x);
-	if (!rv && x->run != run_remove && x->run != run_discard)
+	if (!rv && x->run != run_remove && x->run != run_discard &&
+	    x->run != run_stage)
 		report_change(f, w->to && *w->to ? w->to : w->path);
 	if (!rv && loses_answer(f)) {
 		f->numbers.failed++;
-		w->unsure = true;
+		w->unsure = x->run != run_stage;
+		free(w->new_receipt);
+		w->new_receipt = NULL;
 		w->version.len = w->was.len = 0;
 		rv = -ETIMEDOUT;
 	}
@@ -477,7 +558,7 @@ static void on_timer(struct timer *t)
 	} else if (!x->waits && x->code != -ECANCELED) {
 		uint64_t ms = f->faults.min_ms + fake_draw(f, spread);
 
-		if (x->run == run_put && !x->code && f->observer.upload_ms)
+		if (is_upload(x) && !x->code && f->observer.upload_ms)
 			ms += f->observer.upload_ms(f->observer.owner,
 						    x->w->path, x->size);
 		x->waits = true;
@@ -512,13 +593,28 @@ static struct write *submit(struct ufs *u, struct ufs_write *w,
 	return x;
 }
 
+static void begin_upload(struct write *x)
+{
+	x->h->f->numbers.stages += x->run == run_stage;
+	x->h->f->numbers.puts++;
+	x->size = x->w->stat.size;
+	x->bytes = mem_alloc(x->size + 1);
+}
+
 static void fake_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	struct write *x = submit(u, w, done, run_put);
+	begin_upload(submit(u, w, done, run_put));
+}
 
-	x->h->f->numbers.puts++;
-	x->size = w->stat.size;
-	x->bytes = mem_alloc(x->size + 1);
+static void fake_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	begin_upload(submit(u, w, done, run_stage));
+}
+
+static void fake_publish(struct ufs *u, struct ufs_write *w,
+			 ufs_written_fn done)
+{
+	submit(u, w, done, run_publish)->h->f->numbers.publishes++;
 }
 
 static void fake_discard(struct ufs *u, struct ufs_write *w,
@@ -572,6 +668,9 @@ static void fake_cancel(struct ufs *u ATTR_UNUSED, struct ufs_write *w)
 const struct ufs_write_ops fake_flat_writes = {
 	.check_path = fake_check_path,
 	.put = fake_put,
+	.stage = fake_stage,
+	.stage_min_bytes = STAGE_MIN_BYTES,
+	.publish = fake_publish,
 	.discard = fake_discard,
 	.recognize = fake_recognize,
 	.make = fake_make,
@@ -584,6 +683,9 @@ const struct ufs_write_ops fake_flat_writes = {
 static const struct ufs_write_ops tree_writes = {
 	.check_path = fake_check_path,
 	.put = fake_put,
+	.stage = fake_stage,
+	.stage_min_bytes = STAGE_MIN_BYTES,
+	.publish = fake_publish,
 	.discard = fake_discard,
 	.make = fake_make,
 	.set_attrs = fake_set_attrs,
@@ -617,7 +719,7 @@ void fake_writes_drop(struct fake_handle *h)
 		x = list_entry(link, struct write, link);
 		if (x->h != h)
 			continue;
-		if (x->run == run_put || x->run == run_copy) {
+		if (is_upload(x) || x->run == run_copy) {
 			f->leftovers = mem_resize(f->leftovers,
 						  f->numbers.leftovers + 1,
 						  sizeof(*f->leftovers));
@@ -627,6 +729,12 @@ void fake_writes_drop(struct fake_handle *h)
 	}
 }
 
+void fake_ufs_expire_staged(struct fake_ufs *f)
+{
+	for (unsigned i = f->numbers.staged; i--;)
+		drop_staged(f, &f->staged[i]);
+}
+
 void fake_writes_close(struct fake_ufs *f)
 {
 	assert(list_empty(&f->writes));
@@ -634,6 +742,8 @@ void fake_writes_close(struct fake_ufs *f)
 		free(f->targets[--f->n_targets]);
 	free(f->targets);
 	free(f->leftovers);
+	fake_ufs_expire_staged(f);
+	free(f->staged);
 }
 
 ssize_t fake_ufs_read(const struct fake_ufs *f, const char *path,

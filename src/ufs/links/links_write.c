@@ -377,6 +377,27 @@ static void links_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		file_write(x, 0);
 }
 
+static void links_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct link_write *x = write_new(u, w, done);
+
+	x->action = inner_ops(x)->stage;
+	x->name = w->path;
+	if (!file_is_refused(x))
+		send_callers(x, write_end);
+}
+
+static void links_publish(struct ufs *u, struct ufs_write *w,
+			  ufs_written_fn done)
+{
+	struct link_write *x = write_new(u, w, done);
+
+	x->action = inner_ops(x)->publish;
+	x->name = w->path;
+	if (!file_is_refused(x))
+		file_write(x, 0);
+}
+
 static void links_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct link_write *x = write_new(u, w, done);
@@ -591,6 +612,9 @@ void links_set_write_ops(struct ufs_links *l)
 	l->write = (struct ufs_write_ops){
 		.check_path = links_check_path,
 		.put = links_put,
+		.stage = inner->stage ? links_stage : NULL,
+		.stage_min_bytes = inner->stage_min_bytes,
+		.publish = links_publish,
 		.discard = links_discard,
 		.recognize = inner->recognize ? links_recognize : NULL,
 		.same_content = inner->same_content,

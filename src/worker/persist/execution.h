@@ -17,11 +17,16 @@ enum execution_state {
 	EXECUTION_RUNNING,
 };
 
+/* The part of a put that a call executes.  Other operations are whole. */
+enum put_phase { PUT_WHOLE, PUT_STAGE, PUT_PUBLISH };
+
 /* One `carry_out` call. */
 struct execution {
 	struct executor *executor;
 	const struct carry_out_request *req;
 	char *path, *to;
+	enum put_phase phase;
+	char *stage_dir, *receipt; /* as in struct ufs_write, or NULL */
 	struct ufs *ufs; /* the mount's storage, or `links` around it */
 	struct ufs_links links;
 	struct ufs_condition condition;
@@ -44,6 +49,7 @@ struct execution {
 	enum persist_op_result result;
 	struct ufs_version version, was;
 	bool has_attrs, unsure;
+	char *new_receipt; /* or NULL */
 	/* The conflicting file: see struct persist_op_end. */
 	struct ufs_stat theirs;
 
@@ -94,6 +100,16 @@ void execute_hard_link(struct storage_call *parent, storage_call_fn done);
 /* Copies the source of a file rename that has failed with -EXDEV to its target,
  * and sets the results of the rename.  The source remains. */
 void execute_rename_copy(struct storage_call *parent, storage_call_fn done);
+
+/* Sets exec->phase, stage_dir and receipt from the request. */
+void staging_init(struct execution *exec);
+/* Whether a request to stage gets the empty receipt at once. */
+bool staging_is_skipped(const struct execution *exec);
+/* Converts a driver's receipt for the reply.  The caller frees the result. */
+char *staging_wrap_receipt(const struct execution *exec, const char *receipt);
+/* Like execution_end(), but first aborts the staged upload if this outcome
+ * means that it will never be published. */
+void staging_end(struct execution *exec, int code, const struct err *err);
 
 /* Like execute_operation(), with the checks of newer.c. */
 void execute_unless_newer(struct execution *exec);

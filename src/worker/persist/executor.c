@@ -147,6 +147,7 @@ static bool execution_is_refused(const struct execution *exec, int code)
 
 static void reply_end(struct execution *exec, int code, const struct err *err)
 {
+	const char *receipt = exec->new_receipt ? exec->new_receipt : "";
 	struct carry_out_reply reply = {
 		.end = {
 			.step = exec->req->step,
@@ -161,6 +162,8 @@ static void reply_end(struct execution *exec, int code, const struct err *err)
 			.mtime_ns = exec->theirs.mtime_ns,
 		},
 		.unsure = exec->unsure,
+		.staged = !code && exec->phase == PUT_STAGE,
+		.receipt = { receipt, strlen(receipt) },
 	};
 	struct err message;
 
@@ -196,6 +199,9 @@ void execution_end(struct execution *exec, int code, const struct err *err)
 	reply_end(exec, code, err);
 	free(exec->path);
 	free(exec->to);
+	free(exec->stage_dir);
+	free(exec->receipt);
+	free(exec->new_receipt);
 	free(exec);
 	if (list_empty(&executor->executions)) {
 		loop_timer_stop(&executor->renewal);
@@ -276,7 +282,8 @@ static void execution_lease_acquired(struct execution *exec)
 			       (req->length <= SMALL_BYTES);
 
 	atomic_store(&exec->lease_until_us, exec->executor->until_us);
-	if ((!req->staged.draft && !req->source.id) || !req->length) {
+	if ((!req->staged.draft && !req->source.id) || !req->length ||
+	    exec->phase == PUT_PUBLISH) {
 		execution_run(exec);
 		return;
 	}
@@ -507,6 +514,10 @@ static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
 		execution_end(exec, code, &refusal);
 		return;
 	}
+	if (staging_is_skipped(exec)) {
+		execution_end(exec, 0, NULL);
+		return;
+	}
 	if (exec->req->permit == executor->permit &&
 	    lease_left_ms(executor) > FENCING_LEASE_MS / 2) {
 		lease_start_timers(executor);
@@ -564,6 +575,9 @@ static bool is_valid_operation(const struct carry_out_request *req)
 	if ((req->kind == PERSIST_OP_MOVE || req->to.len) &&
 	    !is_path_below(req->to))
 		return false;
+	if (req->stage > STAGE_ALWAYS ||
+	    (req->stage_dir.len && !is_path_below(req->stage_dir)))
+		return false;
 	if (!req->path.len)
 		return req->kind == PERSIST_OP_ATTRS ||
 		       (req->kind == PERSIST_OP_PUT && S_ISDIR(req->mode));
@@ -596,6 +610,7 @@ void serve_carry_out(struct executor *executor, struct rpc_call *call,
 	exec->path = path_copy(req->path);
 	exec->to = path_copy(req->to);
 	execution_set_condition(exec);
+	staging_init(exec);
 	if (executor->hints.interrupted_ms) /* until the next command starts */
 		run_hints_read(executor->state_dir, &executor->hints);
 	exec->interrupted_ms = executor->hints.interrupted_ms;

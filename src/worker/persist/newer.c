@@ -89,7 +89,7 @@ static void newer_continue(struct storage_call *op, int code)
 		return;
 	}
 	if (code)
-		execution_end(op->exec, code, op->err);
+		staging_end(op->exec, code, op->err);
 	else
 		execute_operation(op->exec);
 	ufs_req_close(&op->query);
@@ -102,7 +102,7 @@ void execute_unless_newer(struct execution *exec)
 	struct newer_check *c;
 
 	if (!exec->interrupted_ms || req->give_up || !req->path.len ||
-	    req->kind == PERSIST_OP_ATTRS ||
+	    exec->phase == PUT_STAGE || req->kind == PERSIST_OP_ATTRS ||
 	    req->kind == PERSIST_OP_SET_ASIDE) {
 		execute_operation(exec);
 		return;

@@ -133,7 +133,7 @@ static void operation_end(struct storage_call *op, int code)
 		stat_target(op, OPERATION_CHECKING_CONFLICT, on_conflicting);
 		return;
 	}
-	execution_end(op->exec, code, s->unread.code ? &s->unread : op->err);
+	staging_end(op->exec, code, s->unread.code ? &s->unread : op->err);
 	operation_free(s);
 }
 
@@ -147,6 +147,8 @@ static void operation_prepare(struct storage_call *op)
 		.path = exec->path,
 		.to = exec->to,
 		.tag = req->tag,
+		.stage_dir = exec->stage_dir,
+		.receipt = exec->receipt,
 		.condition = exec->condition,
 		.marker = req->empty,
 		.vacant = req->vacant,
@@ -319,6 +321,33 @@ static void on_made(struct storage_call *op, int code)
 		remove_paths(op, S_IFREG);
 }
 
+/* If the storage rejects staging, the ordinary put either works or reports the
+ * cause. */
+static void on_staged(struct storage_call *op, int code)
+{
+	if (!code)
+		op->exec->new_receipt =
+			staging_wrap_receipt(op->exec, op->write.new_receipt);
+	else if (!operation_of(op)->unread.code &&
+		 !persist_error_is_transient((uint32_t)err_errno(code)))
+		code = 0;
+	free(op->write.new_receipt);
+	operation_end(op, code);
+}
+
+static void publish_staged(struct storage_call *op)
+{
+	if (op->write.receipt) {
+		storage_call_write(op, write_ops(op)->publish, on_put);
+		return;
+	}
+	op->err = &op->write.err;
+	operation_end(op, err_set(&op->write.err, -ESTALE,
+				  "%s: the receipt of the staged upload is "
+				  "invalid, so the file must be uploaded again",
+				  op->exec->path));
+}
+
 static void put_entry(struct storage_call *op)
 {
 	const uint32_t mode = op->exec->req->mode;
@@ -326,7 +355,11 @@ static void put_entry(struct storage_call *op)
 	operation_prepare(op);
 	operation_enter(op, OPERATION_WRITING);
 	op->write.pull = pull_bytes;
-	if (op->exec->req->source.id)
+	if (op->exec->phase == PUT_STAGE)
+		storage_call_write(op, write_ops(op)->stage, on_staged);
+	else if (op->exec->phase == PUT_PUBLISH)
+		publish_staged(op);
+	else if (op->exec->req->source.id)
 		execute_hard_link(op, on_put);
 	else if (S_ISREG(mode))
 		storage_call_write(op, write_ops(op)->put, on_put);
@@ -701,7 +734,8 @@ void execute_operation(struct execution *exec)
 			    !S_ISDIR(req->mode) &&
 			    !exec->ufs->ops->write->rename;
 	const bool writes =
-		req->kind == PERSIST_OP_PUT || req->kind == PERSIST_OP_ATTRS;
+		(req->kind == PERSIST_OP_PUT && exec->phase != PUT_PUBLISH) ||
+		req->kind == PERSIST_OP_ATTRS;
 	struct operation *s = mem_alloc(sizeof(*s));
 
 	s->op.exec = exec;
