@@ -27,6 +27,12 @@ char *ufs_temporary_path(const char *path, uint64_t tag)
 			  (int)(last_name(path) - path), path, tag);
 }
 
+char *ufs_staged_path(const char *dir, uint64_t tag)
+{
+	return mem_printf("%s%s" PREFIX "%016" PRIx64 SUFFIX, dir,
+			  dir[0] ? "/" : "", tag);
+}
+
 static bool has_tagged_name(const char *path, const char *suffix)
 {
 	const char *name = last_name(path);

@@ -16,6 +16,9 @@
  * it. */
 char *ufs_temporary_path(const char *path, uint64_t tag) MUST_CHECK;
 
+/* The same for a staged file in the directory `dir` ("" for the root). */
+char *ufs_staged_path(const char *dir, uint64_t tag) MUST_CHECK;
+
 /* Returns whether the last component of `path` is a temporary name. */
 bool ufs_is_temporary(const char *path);
 

@@ -16,9 +16,10 @@
  *		versioning state and its note
  *	read PATH VERSION OFFSET LENGTH [FILE]
  *		number, result; the bytes go to FILE
- *	put|discard|make|set_attrs|rename|copy|remove PATH [KEY=VALUE...]
+ *	put|stage|publish|discard|make|set_attrs|rename|copy|remove
+ *	    PATH [KEY=VALUE...]
  *		number, result, version, was, has_attrs, unsure; the keys are
- *		those of ufs_tool_write.c
+ *		those of ufs_tool_write.c; `was` of stage is its receipt
  *	cancel
  *		all that is in flight
  *
@@ -194,7 +195,10 @@ static void on_written(struct ufs_write *w, int code)
 	printf("%lu\t%d\t", c->number, code);
 	print_encoded(w->version.bytes, w->version.len);
 	printf("\t");
-	print_encoded(w->was.bytes, w->was.len);
+	if (w->new_receipt)
+		print_encoded(w->new_receipt, strlen(w->new_receipt));
+	else
+		print_encoded(w->was.bytes, w->was.len);
 	printf("\t%d\t%d", w->has_attrs, w->unsure);
 	c->req.err = w->err;
 	finish(c, code);
@@ -270,7 +274,7 @@ static void start(char *line)
 /* Starts what the input has, as long as there is room. */
 static void read_on(struct task *t)
 {
-	static char line[1 << 16];
+	static char line[1 << 20];
 
 	(void)t;
 	while (in_flight < parallel && !ended) {

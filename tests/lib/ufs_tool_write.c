@@ -4,7 +4,7 @@
  * The values are percent-encoded, and the keys are:
  *
  * - `to`, `version`, `size`, `mode` (octal), `uid`, `gid`, `mtime_ns`,
- *   `target`, `tag`: as in struct ufs_write.
+ *   `target`, `tag`, `stage_dir`, `receipt`: as in struct ufs_write.
  * - `if`: the version that the target must have, or "absent".
  * - `and`: an additional path to remove.
  * - `file`: the local file with the bytes to upload.
@@ -91,6 +91,10 @@ static void take(struct tool_write *t, char *value)
 		abort();
 	} else if (!strcmp(key, "to")) {
 		t->w.to = value;
+	} else if (!strcmp(key, "stage_dir")) {
+		t->w.stage_dir = value;
+	} else if (!strcmp(key, "receipt")) {
+		t->w.receipt = value;
 	} else if (!strcmp(key, "and")) {
 		t->paths[t->w.n_paths++] = value;
 	} else if (!strcmp(key, "target")) {
@@ -116,6 +120,8 @@ static void take(struct tool_write *t, char *value)
 static ufs_write_fn operation(const struct ufs_write_ops *ops, const char *name)
 {
 	return !strcmp(name, "put")         ? ops->put
+	       : !strcmp(name, "stage")     ? ops->stage
+	       : !strcmp(name, "publish")   ? ops->publish
 	       : !strcmp(name, "discard")   ? ops->discard
 	       : !strcmp(name, "recognize") ? ops->recognize
 	       : !strcmp(name, "make")      ? ops->make
@@ -168,6 +174,7 @@ void tool_write_close(struct tool_write *t)
 		free(*field);
 	free(t->fields);
 	free(t->paths);
+	free(t->w.new_receipt);
 	if (t->fd >= 0)
 		close(t->fd);
 }

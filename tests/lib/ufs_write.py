@@ -66,6 +66,12 @@ class WriteDriver:
     def put(self, path, body, **keys):
         return self.must("put", path, file=self.file_of(body), **keys)
 
+    def stage(self, path: str, body: bytes, **keys: object) -> dict:
+        """Returns the keys that publish or discard the staged upload."""
+        keys = {**ATTRS, "stage_dir": "", **keys}
+        staged = self.must("stage", path, file=self.file_of(body), **keys)
+        return {**keys, "size": len(body), "receipt": staged.was}
+
     @staticmethod
     def to_stat(row):
         return Stat(row[2], int(row[3]), int(row[4]),

@@ -10,18 +10,21 @@
  * Uncommitted blocks cannot be deleted.  They are invisible, and Azure discards
  * them at the next write to that name, or after a week.  Until then it accepts
  * only block IDs of the same length as theirs, so an upload adopts that length.
+ * A staged put consists of such blocks, and its receipt is that length.
  */
 #include "ufs/azure/azure_write.h"
 
 #include <errno.h>
 #include <inttypes.h>
 #include <openssl/evp.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
 #include "ufs/azure/azure_error.h"
 #include "ufs/azure/azure_step.h"
+#include "ufs/ufs_driver.h"
 
 enum {
 	BLOCK_BYTES = 8 << 20,
@@ -142,7 +145,7 @@ static void step_publishes(struct http_step *s)
 		http_step_add(s, "If-Match", "\"%.*s\"", (int)c->version.len,
 			      c->version.bytes);
 	/* If the headers cannot hold both, omit the tag, not user metadata. */
-	if (!ufs_write_is_tagged(x->http.w) || x->kept_overflow)
+	if (!http_write_is_tagged(&x->http) || x->kept_overflow)
 		return;
 	http_publish_tag(x->http.w, tag);
 	http_step_add(s, AZURE_TAG_HEADER, "%s", tag);
@@ -187,11 +190,17 @@ static void add_block_id(struct text *t, const struct azure_write *x,
 
 static void on_put(struct http_step *s, int code)
 {
-	publish_sent(s, code_of_put(take_version(s, code)));
+	if (s->write->w->receipt &&
+	    failed_with_reason(s, code, "InvalidBlockList"))
+		http_publish_gone(s->write);
+	else
+		publish_sent(s, code_of_put(take_version(s, code)));
 }
 
+/* With "Latest", a repeated publish would create another version. */
 static void send_block_list(struct http_write *x)
 {
+	const char *kind = x->w->receipt ? "Uncommitted" : "Latest";
 	struct http_step *s = http_step_new(x, "PUT", x->w->path);
 	uint64_t i;
 
@@ -199,9 +208,9 @@ static void send_block_list(struct http_write *x)
 	text_add(&s->body,
 		 "<?xml version=\"1.0\" encoding=\"utf-8\"?><BlockList>");
 	for (i = 0; i < ufs_parts_count(&x->parts); i++) {
-		text_add(&s->body, "<Latest>");
+		text_addf(&s->body, "<%s>", kind);
 		add_block_id(&s->body, azure_write_of(s), i);
-		text_add(&s->body, "</Latest>");
+		text_addf(&s->body, "</%s>", kind);
 	}
 	text_add(&s->body, "</BlockList>");
 	step_publishes(s);
@@ -210,10 +219,15 @@ static void send_block_list(struct http_write *x)
 
 static void on_blocks_ended(struct ufs_parts *parts, int code)
 {
-	if (code)
-		http_write_end(http_write_of(parts), code);
+	struct azure_write *x =
+		container_of(parts, struct azure_write, http.parts);
+
+	if (!code && x->http.stages)
+		parts->w->new_receipt = mem_printf("%zu", x->id_bytes);
+	if (code || x->http.stages)
+		http_write_end(&x->http, code);
 	else
-		publish_by(http_write_of(parts), send_block_list);
+		publish_by(&x->http, send_block_list);
 }
 
 /* Returns the ID length in a Get Block List response.  Returns 0 if there are
@@ -298,11 +312,11 @@ static void send_whole(struct ufs_part *part)
 	publish_by(x, send_blob);
 }
 
-static void azure_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+static void begin_put(struct azure_write *x)
 {
-	struct azure_write *x = azure_write_new(u, w, done);
+	struct ufs_write *w = x->http.w;
 	struct ufs_parts *parts = &x->http.parts;
-	const bool whole = w->stat.size <= BLOCK_BYTES;
+	const bool whole = w->stat.size <= BLOCK_BYTES && !x->http.stages;
 	const int rv = check_path(&x->azure->ufs, w->path, &w->err);
 
 	if (rv) {
@@ -314,7 +328,36 @@ static void azure_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	parts->grows = true;
 	parts->send = whole ? send_whole : send_block;
 	parts->ended = whole ? http_write_on_parts_ended : on_blocks_ended;
-	ufs_parts_start(parts);
+	if (w->receipt)
+		publish_by(&x->http, send_block_list);
+	else
+		ufs_parts_start(parts);
+}
+
+static void azure_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	begin_put(azure_write_new(u, w, done));
+}
+
+static void azure_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct azure_write *x = azure_write_new(u, w, done);
+
+	x->http.stages = true;
+	begin_put(x);
+}
+
+static void azure_publish(struct ufs *u, struct ufs_write *w,
+			  ufs_written_fn done)
+{
+	struct azure_write *x = azure_write_new(u, w, done);
+	char *end;
+
+	x->id_bytes = strtoul(w->receipt, &end, 10);
+	if (*end || x->id_bytes > MAX_ID_BYTES)
+		http_write_end_soon(&x->http, ufs_write_stale(w));
+	else
+		begin_put(x);
 }
 
 static void azure_discard(struct ufs *u, struct ufs_write *w,
@@ -557,6 +600,9 @@ static void azure_remove(struct ufs *u, struct ufs_write *w,
 const struct ufs_write_ops azure_writes = {
 	.check_path = check_path,
 	.put = azure_put,
+	.stage = azure_stage,
+	.stage_min_bytes = BLOCK_BYTES + 1,
+	.publish = azure_publish,
 	.discard = azure_discard,
 	.recognize = azure_recognize,
 	.make = azure_make,

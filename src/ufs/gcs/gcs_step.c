@@ -62,8 +62,12 @@ static void step_on_error(struct http_call *c)
 	const struct gcs_step *s = gcs_step_of_call(c);
 	const struct ufs_part *part = s->http.part;
 
-	if (c->req.answer.status != GCS_CHUNK_ACCEPTED ||
-	    !gcs_write_of(&s->http)->session || !part) {
+	if (s->http.write->w->receipt && strcmp(s->http.method, "GET") != 0 &&
+	    gcs_session_is_gone(c->req.answer.status)) {
+		http_call_end(c, err_set(&c->err, -ESTALE,
+					 "the upload session has ended"));
+	} else if (c->req.answer.status != GCS_CHUNK_ACCEPTED ||
+		   !gcs_write_of(&s->http)->session || !part) {
 		gcs_op_on_error(c);
 	} else if (!gcs_is_last_chunk(part) &&
 		   s->accepted == part->bytes.offset + part->bytes.len) {
@@ -160,6 +164,7 @@ static void write_close(struct http_write *http)
 	free(x->key);
 	free(x->session);
 	free(x->resource);
+	text_close(&x->tail);
 }
 
 struct gcs_write *gcs_write_new(struct ufs *u, struct ufs_write *w,

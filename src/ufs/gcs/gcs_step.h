@@ -19,6 +19,11 @@ struct gcs_write {
 	uint32_t crc;       /* of the chunks so far */
 	const char *target; /* the object's path below the mount */
 	char *resource;     /* JSON metadata that includes the tag, or NULL */
+
+	/* for a staged put */
+	struct text tail;     /* the bytes that are held back */
+	struct ufs_part last; /* sends them */
+	bool same_condition;  /* The session has the write's condition. */
 };
 
 /* `http.query` holds the whole URL after the endpoint, including the path. */
@@ -38,6 +43,13 @@ static inline struct gcs_write *gcs_write_of(const struct http_step *s)
 static inline bool gcs_is_last_chunk(const struct ufs_part *part)
 {
 	return part->bytes.offset + part->bytes.len == part->parts->size;
+}
+
+/* Whether this HTTP status means that an upload session has ended. */
+static inline bool gcs_session_is_gone(int status)
+{
+	return status == 400 || status == 404 || status == 410 ||
+	       status == 412 || status == 499;
 }
 
 /* Starts a write operation.  http_write_end() frees it. */

@@ -9,6 +9,9 @@
  * tag (ufs_write.h) in the object's metadata.  A copy repeats the rewrite
  * request until the server reports that it is done.
  *
+ * A staged put is a session without its last chunk.  All other chunks must be
+ * multiples of 256 KiB, so the receipt holds up to that much of the file.
+ *
  * Failures: a failed chunk is resent, and the server skips the bytes that it
  * already has.  A failed upload cancels its session.  The session of a crashed
  * process cannot be found again; it is invisible, and expires after a week.
@@ -20,9 +23,11 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "codec/base64.h"
 #include "codec/url.h"
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/gcs/gcs_step.h"
+#include "ufs/ufs_driver.h"
 
 #define TAG_KEY "acached-tag"
 /* A rewrite that sets any of these members has to repeat all of them. */
@@ -33,6 +38,7 @@
 enum {
 	WHOLE_BYTES = 8 << 20,
 	CHUNK_BYTES = 32 << 20,
+	CHUNK_UNIT = 256 << 10,
 	REWRITE_BYTES = 256 << 20, /* for each call */
 	MAX_KEY = 1024,
 };
@@ -160,7 +166,7 @@ static void add_condition(struct http_step *s)
 	const struct gcs_write *x = gcs_write_of(s);
 	const struct ufs_condition *c = &x->http.w->condition;
 
-	if (ufs_write_is_tagged(x->http.w))
+	if (http_write_is_tagged(&x->http))
 		text_add(&s->body, x->resource);
 	if (c->kind == UFS_ALWAYS)
 		return;
@@ -171,12 +177,60 @@ static void add_condition(struct http_step *s)
 		text_encode(&s->query, c->version.bytes, c->version.len, false);
 }
 
+/* ---- receipts ---- */
+
+static char *condition_text(const struct ufs_condition *c)
+{
+	return mem_printf("%d:%.*s", (int)c->kind,
+			  c->kind == UFS_IF_VERSION ? (int)c->version.len : 0,
+			  c->version.bytes);
+}
+
+/* Its lines are the session, its condition, the CRC so far, and the tail. */
+static void write_receipt(struct gcs_write *x)
+{
+	char *condition = condition_text(&x->http.w->condition);
+	struct text t = { 0 };
+
+	text_addf(&t, "%s\n%s\n%" PRIx32 "\n", x->session, condition, x->crc);
+	base64_add(&t, x->tail.at, x->tail.len, false);
+	x->http.w->new_receipt = t.at;
+	free(condition);
+}
+
+static bool read_receipt(struct gcs_write *x)
+{
+	char *rest = x->session = mem_str(x->http.w->receipt), *wanted;
+	const char *session = strsep(&rest, "\n");
+	const char *condition = strsep(&rest, "\n");
+	const char *crc = strsep(&rest, "\n");
+
+	if (!rest || strncmp(session, "/upload/", strlen("/upload/")) != 0)
+		return false;
+	wanted = condition_text(&x->http.w->condition);
+	x->same_condition = strcmp(condition, wanted) == 0;
+	free(wanted);
+	x->crc = (uint32_t)strtoul(crc, NULL, 16);
+	return base64_decode(&x->tail, rest, strlen(rest));
+}
+
 /* ---- put ---- */
 
 /* -ENOENT and ERR_CHANGED are reserved for the source of a copy. */
 static int code_of_put(int code)
 {
 	return code == -ENOENT || code == ERR_CHANGED ? -EIO : code;
+}
+
+/* A session cannot be staged if its condition does not hold yet. */
+static void upload_sent(struct http_write *x, int code)
+{
+	if (x->w->receipt && code == -ESTALE)
+		http_publish_gone(x);
+	else if (x->stages && code == ERR_CHANGED)
+		http_publish_sent(x, -EOPNOTSUPP, false);
+	else
+		http_publish_sent(x, code_of_put(code), code == ERR_CHANGED);
 }
 
 static void on_chunk_sent(struct http_step *s, int code)
@@ -192,7 +246,7 @@ static void on_chunk_sent(struct http_step *s, int code)
 			       "the server completed the object before the "
 			       "last chunk was sent");
 	s->write->publish.part = s->part;
-	http_publish_sent(s->write, code_of_put(code), code == ERR_CHANGED);
+	upload_sent(s->write, code);
 }
 
 static void send_chunk(struct ufs_part *part)
@@ -225,25 +279,52 @@ static void send_chunk(struct ufs_part *part)
 	http_step_start(s, on_chunk_sent);
 }
 
+static void stage_chunk(struct ufs_part *part)
+{
+	struct gcs_write *x =
+		container_of(part->parts, struct gcs_write, http.parts);
+	struct ufs_pull *bytes = &part->bytes;
+
+	if (gcs_is_last_chunk(part)) {
+		const size_t held = (bytes->len - 1) % CHUNK_UNIT + 1;
+
+		bytes->len -= held;
+		text_addn(&x->tail, (const char *)bytes->buf + bytes->len,
+			  held);
+	}
+	if (bytes->len)
+		send_chunk(part);
+	else
+		http_write_skip_part(part);
+}
+
 static void on_session_cancelled(struct http_step *s, int code ATTR_UNUSED)
 {
 	http_write_end(s->write, s->write->result);
 }
 
-static void on_chunks_ended(struct ufs_parts *parts, int code)
+/* Ends the write with `code`. */
+static void cancel_session(struct gcs_write *x, int code)
 {
-	struct gcs_write *x = container_of(parts, struct gcs_write, http.parts);
-	struct http_step *s;
+	struct http_step *s =
+		http_step_new(&x->http, "DELETE", x->http.w->path);
 
-	if (!code || !x->session) {
-		http_write_end(&x->http, code);
-		return;
-	}
 	http_write_begin_cleanup(&x->http, code);
-	s = http_step_new(&x->http, "DELETE", x->http.w->path);
 	text_add(&s->query, x->session);
 	http_step_add(s, "Content-Length", "0");
 	http_step_start(s, on_session_cancelled);
+}
+
+static void on_chunks_ended(struct ufs_parts *parts, int code)
+{
+	struct gcs_write *x = container_of(parts, struct gcs_write, http.parts);
+
+	if (!code && x->http.stages)
+		write_receipt(x);
+	if (code && x->session)
+		cancel_session(x, code);
+	else
+		http_write_end(&x->http, code);
 }
 
 static void send_chunks(struct gcs_write *x, uint64_t size)
@@ -253,7 +334,7 @@ static void send_chunks(struct gcs_write *x, uint64_t size)
 	parts->size = size;
 	parts->part_size = CHUNK_BYTES;
 	parts->width = 1;
-	parts->send = send_chunk;
+	parts->send = x->http.stages ? stage_chunk : send_chunk;
 	parts->ended = on_chunks_ended;
 	ufs_parts_start(parts);
 }
@@ -271,8 +352,7 @@ static void on_session_begun(struct http_step *s, int code)
 		code = err_set(&x->http.w->err, -EIO,
 			       "the response has no upload session URL");
 	if (code || !path) {
-		http_publish_sent(&x->http, code_of_put(code),
-				  code == ERR_CHANGED);
+		upload_sent(&x->http, code);
 		return;
 	}
 	x->session = mem_str(path);
@@ -309,9 +389,58 @@ static void gcs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	publish_by(x, begin_session);
 }
 
+static void gcs_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct gcs_write *x = gcs_write_new(u, w, done);
+
+	if (!set_key(x, w->path, ""))
+		return;
+	x->http.stages = true;
+	set_resource(x, json_object());
+	begin_session(&x->http);
+}
+
+/* The storage enforces only the condition with which the session began. */
+static void send_tail(struct http_write *http)
+{
+	struct gcs_write *x = container_of(http, struct gcs_write, http);
+
+	if (!x->same_condition && http->w->condition.kind != UFS_ALWAYS) {
+		http_publish_gone(http);
+		return;
+	}
+	http->parts.size = http->w->stat.size;
+	x->last.parts = &http->parts;
+	x->last.bytes = (struct ufs_pull){
+		.offset = http->parts.size - x->tail.len,
+		.buf = x->tail.at,
+		.len = x->tail.len,
+	};
+	send_chunk(&x->last);
+}
+
+static void gcs_publish(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct gcs_write *x = gcs_write_new(u, w, done);
+
+	if (!set_key(x, w->path, ""))
+		return;
+	x->http.publish.once = true;
+	x->http.publish.ended = http_write_end;
+	if (read_receipt(x))
+		publish_by(x, send_tail);
+	else
+		http_write_end_soon(&x->http, ufs_write_stale(w));
+}
+
 static void gcs_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
-	http_write_end_soon(&gcs_write_new(u, w, done)->http, 0);
+	struct gcs_write *x = gcs_write_new(u, w, done);
+
+	if (w->receipt && read_receipt(x))
+		cancel_session(x, 0);
+	else
+		http_write_end_soon(&x->http, 0);
 }
 
 static void gcs_recognize(struct ufs *u, struct ufs_write *w,
@@ -470,6 +599,9 @@ static void gcs_remove(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 const struct ufs_write_ops gcs_writes = {
 	.check_path = check_path,
 	.put = gcs_put,
+	.stage = gcs_stage,
+	.stage_min_bytes = WHOLE_BYTES + 1,
+	.publish = gcs_publish,
 	.discard = gcs_discard,
 	.recognize = gcs_recognize,
 	.make = gcs_make,

@@ -255,7 +255,6 @@ void hdfs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct hdfs_write *x = hdfs_write_new(u, w, done);
 	const int rv = hdfs_check_new_path(w->path, &w->err);
-	struct http_step *s;
 
 	if (rv) {
 		http_write_end_soon(&x->http, rv);
@@ -264,11 +263,18 @@ void hdfs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	x->is_put = true;
 	x->from = x->own_path = ufs_temporary_path(w->path, w->tag);
 	x->to = w->path;
-	if (w->stat.size == UFS_SIZE_OPEN) {
+	if (w->stat.size == UFS_SIZE_OPEN)
 		put_by_appends(x);
-		return;
-	}
-	x->feed = (struct http_feed){ w, u->env.loop,
+	else
+		hdfs_put_stream(x);
+}
+
+void hdfs_put_stream(struct hdfs_write *x)
+{
+	struct ufs_write *w = x->http.w;
+	struct http_step *s;
+
+	x->feed = (struct http_feed){ w, x->http.ufs->env.loop,
 				      .changed = on_feed_changed };
 	s = hdfs_step_new(x, HDFS_CREATE, x->own_path);
 	text_add(&s->query, "&overwrite=true");

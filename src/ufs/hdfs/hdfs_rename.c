@@ -28,7 +28,7 @@ static void rename_succeeded(struct hdfs_write *x)
 	x->http.w->version = x->source_stat.version;
 	if (!x->is_put)
 		x->http.w->was = x->source_stat.version;
-	hdfs_write_finish(x, 0);
+	hdfs_rename_end(x);
 }
 
 static void on_target_seen(struct http_step *s, int code)
@@ -131,7 +131,7 @@ static void on_target_checked(struct http_step *s, int code)
 		hdfs_write_finish(x, ERR_CONFLICT);
 }
 
-static void check_and_rename(struct hdfs_write *x)
+void hdfs_check_and_rename(struct hdfs_write *x)
 {
 	if (x->http.w->condition.kind == UFS_ALWAYS)
 		send_rename(x);
@@ -149,7 +149,7 @@ static void on_parent_seen(struct http_step *s, int code)
 		hdfs_write_finish(hdfs_write_of(s),
 				  code == -ENOENT ? -EIO : code);
 	else
-		check_and_rename(hdfs_write_of(s));
+		hdfs_check_and_rename(hdfs_write_of(s));
 }
 
 /* A spilled file may be replicated only because it had to be appended to. */
@@ -168,7 +168,7 @@ static void on_parent_made(struct http_step *s, int code)
 	else if (may_need_coding(x))
 		hdfs_step_send(x, HDFS_STATUS, x->own_path, on_parent_seen);
 	else
-		check_and_rename(x);
+		hdfs_check_and_rename(x);
 }
 
 void hdfs_rename_on_source_stat(struct http_step *s, int code)
@@ -183,6 +183,12 @@ void hdfs_rename_on_source_stat(struct http_step *s, int code)
 			       "HDFS has stored %" PRIu64
 			       " of the file's %" PRIu64 " bytes",
 			       x->source_stat.size, x->http.w->stat.size);
+	if (!code && x->http.stages) {
+		x->http.w->new_receipt = mem_strn(x->source_stat.version.bytes,
+						  x->source_stat.version.len);
+		hdfs_write_finish(x, 0);
+		return;
+	}
 	if (!x->is_put)
 		x->own_path = mem_strn(x->to, parent);
 	if (code || !slash || strncmp(x->from, x->to, parent + 1) == 0)

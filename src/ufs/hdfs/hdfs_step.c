@@ -15,6 +15,7 @@
 #include "base/time_ns.h"
 #include "ufs/hdfs/hdfs_op.h"
 #include "ufs/hdfs/hdfs_write.h"
+#include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
 
 enum {
@@ -87,6 +88,8 @@ static void write_close(struct http_write *http)
 	http_feed_close(&x->feed);
 	free(x->own_path);
 	free(x->checksum);
+	free(x->target_dir);
+	json_decref(x->stage_status);
 	json_decref(x->original);
 }
 
@@ -149,7 +152,10 @@ void hdfs_step_add_permission(struct http_step *s)
 	const struct ufs_stat *st = &s->write->w->stat;
 	const uint32_t ours = S_ISDIR(st->mode) ? S_IRWXU : S_IRUSR | S_IWUSR;
 
-	if (s->write->w->original) /* private until hdfs_copy_access() */
+	/* Private until hdfs_copy_access() or hdfs_rename_end(). */
+	if (s->write->w->original ||
+	    (s->write->stages && hdfs_write_of(s)->staged_elsewhere &&
+	     st->uid != UINT32_MAX))
 		text_addf(&s->query, "&permission=%" PRIo32, ours);
 	else if (st->uid != UINT32_MAX)
 		text_addf(&s->query, "&permission=%" PRIo32,
@@ -206,7 +212,9 @@ void hdfs_write_delete_temporary(struct hdfs_write *x)
 
 void hdfs_write_finish(struct hdfs_write *x, int code)
 {
-	if (!code || !x->is_put) {
+	if (x->http.w->receipt && code == -EXDEV)
+		code = ufs_write_stale(x->http.w);
+	if (!code || !x->is_put || x->http.w->receipt) {
 		http_write_end(&x->http, code);
 		return;
 	}

@@ -29,6 +29,11 @@ struct hdfs_write {
 	struct ufs_part *part; /* with UFS_SIZE_OPEN: the part in flight */
 	bool replicates; /* overrides the erasure coding of the directory */
 
+	/* Used by stage and publish. */
+	char *target_dir;      /* the parent of `to`, or an ancestor */
+	bool staged_elsewhere; /* stage_dir is not that parent */
+	json_t *stage_status;  /* the FileStatus of stage_dir */
+
 	/* Used by hdfs_copy_access(). */
 	json_t *original; /* its FileStatus */
 	uint32_t permission;
@@ -53,14 +58,33 @@ static inline struct hdfs_step *hdfs_step_of(struct http_step *s)
 	return container_of(s, struct hdfs_step, http);
 }
 
+/* Returns the FileStatus in the response to HDFS_OWNER. */
+static inline json_t *hdfs_step_status(struct http_step *s)
+{
+	return json_object_get(hdfs_step_of(s)->call.document, "FileStatus");
+}
+
+static inline bool hdfs_has_acl(const json_t *status)
+{
+	return json_is_true(json_object_get(status, "aclBit"));
+}
+
 /* Starts a write operation.  http_write_end() frees it. */
 struct hdfs_write *hdfs_write_new(struct ufs *u, struct ufs_write *w,
 				  ufs_written_fn done);
-/* Ends a put or a rename.  A failed put first deletes its temporary file. */
+/* Ends a put or a rename.  A failed put first deletes its temporary file,
+ * but a failed publish keeps it. */
 void hdfs_write_finish(struct hdfs_write *x, int code);
 /* After http_write_begin_cleanup(): deletes the temporary file of a put, and
  * then ends the write. */
 void hdfs_write_delete_temporary(struct hdfs_write *x);
+
+/* Uploads the temporary file in one request, and continues the put. */
+void hdfs_put_stream(struct hdfs_write *x);
+/* Renames `from` if the condition holds.  Needs `source_stat`. */
+void hdfs_check_and_rename(struct hdfs_write *x);
+/* Ends a successful rename.  A staged file first gets its permissions. */
+void hdfs_rename_end(struct hdfs_write *x);
 
 /* Returns the full HDFS path for `path`.  The caller frees it. */
 char *hdfs_absolute_path(const struct hdfs_write *x, const char *path);

@@ -7,11 +7,14 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
 #include "ufs/hdfs/hdfs_step.h"
 #include "ufs/ufs_temporary.h"
+
+enum { STAGE_MIN_BYTES = 8 << 20 };
 
 /* ---- the owner and permissions of a copy ---- */
 
@@ -35,16 +38,6 @@ static void add_json_string(struct http_step *s, const char *prefix,
 	if (json_is_string(string))
 		text_encode(&s->query, json_string_value(string),
 			    json_string_length(string), false);
-}
-
-static json_t *status_of(struct http_step *s)
-{
-	return json_object_get(hdfs_step_of(s)->call.document, "FileStatus");
-}
-
-static bool has_acl(const json_t *status)
-{
-	return json_is_true(json_object_get(status, "aclBit"));
 }
 
 static void on_acl_set(struct http_step *s, int code)
@@ -85,7 +78,7 @@ static void on_acl_removed(struct http_step *s, int code)
 {
 	struct hdfs_write *x = hdfs_write_of(s);
 
-	if (!code && has_acl(x->original))
+	if (!code && hdfs_has_acl(x->original))
 		hdfs_step_send(x, HDFS_ACL, x->http.w->original, on_acl_read);
 	else
 		on_acl_set(s, code);
@@ -117,10 +110,10 @@ static void on_copy_seen(struct http_step *s, int code)
 {
 	struct hdfs_write *x = hdfs_write_of(s);
 
-	x->inherited_acl = has_acl(status_of(s));
+	x->inherited_acl = hdfs_has_acl(hdfs_step_status(s));
 	if (access_failed(s, code))
 		return;
-	if (json_equal(json_object_get(status_of(s), "group"),
+	if (json_equal(json_object_get(hdfs_step_status(s), "group"),
 		       json_object_get(x->original, "group")))
 		on_group_set(s, 0);
 	else
@@ -142,7 +135,7 @@ static void on_original_seen(struct http_step *s, int code)
 
 	if (access_failed(s, code))
 		return;
-	x->original = json_incref(status_of(s));
+	x->original = json_incref(hdfs_step_status(s));
 	x->permission = hdfs_step_of(s)->call.stat.hidden_mode |
 			(x->is_put ? S_IRUSR | S_IWUSR : S_IRWXU);
 	s = group_step(x);
@@ -339,6 +332,20 @@ static void on_discarded(struct http_step *s, int code)
 	http_write_end(s->write, code_of_removal(code));
 }
 
+static void on_temporary_discarded(struct http_step *s, int code)
+{
+	struct hdfs_write *x = hdfs_write_of(s);
+	const struct ufs_write *w = x->http.w;
+
+	if (!w->stage_dir || (code_of_removal(code) && code != -EACCES)) {
+		on_discarded(s, code);
+		return;
+	}
+	free(x->own_path);
+	x->own_path = ufs_staged_path(w->stage_dir, w->tag);
+	hdfs_step_send(x, HDFS_DELETE, x->own_path, on_discarded);
+}
+
 static void hdfs_discard(struct ufs *u, struct ufs_write *w,
 			 ufs_written_fn done)
 {
@@ -348,7 +355,8 @@ static void hdfs_discard(struct ufs *u, struct ufs_write *w,
 	if (hdfs_check_path(x->own_path, NULL))
 		http_write_end_soon(&x->http, 0);
 	else
-		hdfs_step_send(x, HDFS_DELETE, x->own_path, on_discarded);
+		hdfs_step_send(x, HDFS_DELETE, x->own_path,
+			       on_temporary_discarded);
 }
 
 static int write_check_path(struct ufs *u ATTR_UNUSED, const char *path,
@@ -360,6 +368,9 @@ static int write_check_path(struct ufs *u ATTR_UNUSED, const char *path,
 const struct ufs_write_ops hdfs_writes = {
 	.check_path = write_check_path,
 	.put = hdfs_put,
+	.stage = hdfs_stage,
+	.stage_min_bytes = STAGE_MIN_BYTES,
+	.publish = hdfs_publish,
 	.discard = hdfs_discard,
 	.make = hdfs_make,
 	.set_attrs = hdfs_set_attrs,

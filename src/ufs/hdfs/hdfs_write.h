@@ -7,7 +7,9 @@ struct http_step;
 
 extern const struct ufs_write_ops hdfs_writes;
 
-/* The `put` and `rename` of that table. */
+/* Operations of that table. */
+void hdfs_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
+void hdfs_publish(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
 void hdfs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
 void hdfs_rename(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
 

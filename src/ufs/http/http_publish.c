@@ -56,6 +56,12 @@ void http_publish_sent(struct http_write *x, int code, bool refused)
 	x->publish.inspect(x);
 }
 
+void http_publish_gone(struct http_write *x)
+{
+	x->publish.gone = true;
+	x->publish.inspect(x);
+}
+
 /* The size is compared too, because tools such as s3fs keep the metadata of an
  * object that they append to. */
 static bool is_own_attempt(const struct ufs_write *w, const struct ufs_stat *st,
@@ -82,6 +88,8 @@ void http_publish_seen(struct http_write *x, int code,
 		publish_end(x, 0);
 	} else if (ufs_write_check(w, code ? NULL : &st->version)) {
 		publish_end(x, ERR_CONFLICT);
+	} else if (p->gone) {
+		publish_end(x, ufs_write_stale(w));
 	} else if (p->attempt < (p->once ? 1 : HTTP_PUBLISH_ATTEMPTS)) {
 		p->send(x);
 	} else {

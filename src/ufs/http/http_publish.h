@@ -35,6 +35,7 @@ struct http_publish {
 	unsigned attempt;
 
 	/* private */
+	bool gone;          /* http_publish_gone() was called */
 	struct err refusal; /* error of the last attempt */
 };
 
@@ -50,6 +51,9 @@ bool http_publish_is_checked_before(const struct http_write *x);
  * attempt the write fails with `code`.
  */
 void http_publish_sent(struct http_write *x, int code, bool refused);
+/* Reports that the staged data cannot be published.  The write succeeds if an
+ * earlier attempt has done that, and else ends with a conflict or -ESTALE. */
+void http_publish_gone(struct http_write *x);
 /* Reports the result of inspect().  `code` is -ENOENT if there is no target.
  * `tag` comes from the target's metadata and may be NULL.  Only the size and
  * version of `st` are used. */

@@ -51,6 +51,7 @@ struct http_write {
 	 * ended, and optionally width and copy. */
 	struct ufs_parts parts;
 	struct http_publish publish;
+	bool stages; /* The put stops before it publishes the file. */
 	/* Set by http_write_begin_cleanup(); `result` is the write's final
 	 * code. */
 	bool cleaning_up;
@@ -104,6 +105,13 @@ void http_write_end_soon(struct http_write *x, int code);
 void http_write_begin_cleanup(struct http_write *x, int result);
 /* Implements `cancel` of ufs_write_ops. */
 void http_write_cancel(struct ufs *u, struct ufs_write *w);
+
+/* A staged upload always stores its tag, by which a repeated publish recognizes
+ * the object. */
+static inline bool http_write_is_tagged(const struct http_write *x)
+{
+	return x->stages || x->w->receipt || ufs_write_is_tagged(x->w);
+}
 
 static inline struct http_write *http_write_of(struct ufs_parts *parts)
 {

@@ -23,8 +23,7 @@
 
 enum { HOLE = 4096, WRITE_BEHIND = 1 << 20, COMPARE_BYTES = 256 << 10 };
 
-/* Records that `call` failed with errno, and returns the error code. */
-static int failed(struct ufs_write *w, const char *call)
+int local_failed(struct ufs_write *w, const char *call)
 {
 	/* To the caller, EOPNOTSUPP would mean that the storage cannot
 	 * represent the object. */
@@ -45,11 +44,12 @@ static bool is_fixed(const struct local_place *at)
 	return is_immutable(at->dir, at->name) || is_immutable(at->dir, ".");
 }
 
-/* Like failed(), for a call that removes or replaces the names `a` and `b`. */
+/* Like local_failed(), for a call that removes or replaces the names `a` and
+ * `b`. */
 static int failed_at(struct ufs_write *w, const char *call,
 		     const struct local_place *a, const struct local_place *b)
 {
-	const int rv = failed(w, call);
+	const int rv = local_failed(w, call);
 
 	if (rv == -EPERM && (is_fixed(a) || is_fixed(b)))
 		return err_set(&w->err, ERR_REFUSED,
@@ -59,8 +59,7 @@ static int failed_at(struct ufs_write *w, const char *call,
 	return rv;
 }
 
-/* Call this right before each system call that makes a change visible. */
-static int check_may_publish(struct ufs_write *w)
+int local_check_may_publish(struct ufs_write *w)
 {
 	return ufs_write_may_publish(w)
 		       ? 0
@@ -70,16 +69,15 @@ static int check_may_publish(struct ufs_write *w)
 /* Some network file systems cannot sync a directory, and do not need to. */
 static int sync_fd(struct ufs_write *w, int fd)
 {
-	return fsync(fd) < 0 && errno != EINVAL ? failed(w, "fsync") : 0;
+	return fsync(fd) < 0 && errno != EINVAL ? local_failed(w, "fsync") : 0;
 }
 
-/* `dir` may be open with O_PATH. */
-static int sync_directory(struct ufs_write *w, int dir)
+int local_sync_directory(struct ufs_write *w, int dir)
 {
 	int fd = openat(dir, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC), rv;
 
 	if (fd < 0)
-		return failed(w, "open the parent directory");
+		return local_failed(w, "open the parent directory");
 	rv = sync_fd(w, fd);
 	close(fd);
 	return rv;
@@ -101,19 +99,17 @@ static int enter(struct ufs_write *w, int dir, const char *name, bool make)
 	fd = open_name(dir, name, O_PATH | O_DIRECTORY);
 	if (fd < 0 && errno == ENOENT && make) {
 		if (mkdirat(dir, name, 0777) < 0 && errno != EEXIST)
-			return failed(w, "create a parent directory");
-		rv = sync_directory(w, dir);
+			return local_failed(w, "create a parent directory");
+		rv = local_sync_directory(w, dir);
 		if (rv)
 			return rv;
 		fd = open_name(dir, name, O_PATH | O_DIRECTORY);
 	}
-	return fd < 0 ? failed(w, "open a parent directory") : fd;
+	return fd < 0 ? local_failed(w, "open a parent directory") : fd;
 }
 
-/* Opens the parent directory of `path`.  With `make`, creates missing
- * directories.  The root is represented as "." within itself. */
-static int place_open(const struct local *l, struct ufs_write *w,
-		      const char *path, bool make, struct local_place *at)
+int local_place_open(const struct local *l, struct ufs_write *w,
+		     const char *path, bool make, struct local_place *at)
 {
 	const char *slash;
 	char *name;
@@ -124,7 +120,7 @@ static int place_open(const struct local *l, struct ufs_write *w,
 		dir = open(l->root[0] ? l->root : "/",
 			   O_PATH | O_DIRECTORY | O_CLOEXEC);
 		if (dir < 0)
-			dir = failed(w, "open the root");
+			dir = local_failed(w, "open the root");
 	}
 	/* An unavailable root must not be mistaken for a deleted file. */
 	if (dir < 0)
@@ -146,7 +142,7 @@ static int place_open(const struct local *l, struct ufs_write *w,
 	return 0;
 }
 
-static void place_close(struct local_place *at)
+void local_place_close(struct local_place *at)
 {
 	if (at->dir >= 0)
 		close(at->dir);
@@ -194,17 +190,17 @@ static int apply_attrs(struct ufs_write *w, int fd, const char *link)
 				     AT_SYMLINK_NOFOLLOW)
 			  : fchown(fd, st->uid, st->gid);
 		if (rv < 0 && !is_unsupported_or_denied())
-			return failed(w, "chown");
+			return local_failed(w, "chown");
 		if (!link && fchmod(fd, permissions_for(w, rv == 0)) < 0 &&
 		    !is_unsupported_or_denied())
-			return failed(w, "chmod");
+			return local_failed(w, "chmod");
 	} else if (!st->mtime_ns) {
 		return 0;
 	}
 	rv = link ? utimensat(fd, link, times, AT_SYMLINK_NOFOLLOW)
 		  : futimens(fd, times);
 	return rv < 0 && !is_unsupported_or_denied()
-		       ? failed(w, "set the modification time")
+		       ? local_failed(w, "set the modification time")
 		       : 0;
 }
 
@@ -215,7 +211,8 @@ static int copy_xattrs(struct ufs_write *w, int from, int to, bool *lost_acl)
 	char *names = mem_alloc(XATTR_LIST_MAX + XATTR_SIZE_MAX);
 	char *value = names + XATTR_LIST_MAX;
 	const ssize_t len = flistxattr(from, names, XATTR_LIST_MAX);
-	int rv = len < 0 && errno != EOPNOTSUPP ? failed(w, "listxattr") : 0;
+	int rv = len < 0 && errno != EOPNOTSUPP ? local_failed(w, "listxattr")
+						: 0;
 
 	(void)fremovexattr(to, ACCESS_ACL);
 	(void)fremovexattr(to, DEFAULT_ACL);
@@ -235,7 +232,7 @@ static int copy_xattrs(struct ufs_write *w, int from, int to, bool *lost_acl)
 		/* ENOSPC is also how ext4 rejects a large value. */
 		if (!is_unsupported_or_denied() && errno != ENOSPC &&
 		    errno != E2BIG && errno != ERANGE)
-			rv = failed(w, "copy an extended attribute");
+			rv = local_failed(w, "copy an extended attribute");
 		*lost_acl |= is_acl && strcmp(name, DEFAULT_ACL) != 0;
 	}
 	free(names);
@@ -248,7 +245,7 @@ static int copy_attrs(const struct local *l, struct ufs_write *w, int fd)
 	struct ufs_write kept = { .stat = w->stat };
 	struct local_place at;
 	bool lost_acl = false;
-	int from, rv = place_open(l, w, w->original, false, &at);
+	int from, rv = local_place_open(l, w, w->original, false, &at);
 
 	if (rv)
 		return rv;
@@ -256,11 +253,11 @@ static int copy_attrs(const struct local *l, struct ufs_write *w, int fd)
 	if (fchown(fd, (uid_t)-1, w->stat.gid) < 0)
 		kept.stat.mode = ufs_mode_without_group(kept.stat.mode);
 	from = open_name(at.dir, at.name, O_RDONLY | O_NONBLOCK | O_NOCTTY);
-	rv = from < 0 ? failed(w, "open the original")
+	rv = from < 0 ? local_failed(w, "open the original")
 		      : copy_xattrs(w, from, fd, &lost_acl);
 	if (from >= 0)
 		close(from);
-	place_close(&at);
+	local_place_close(&at);
 	if (lost_acl)
 		kept.stat.mode &= ~(uint32_t)(S_IRWXG | S_IRWXO);
 	if (!rv && (rv = apply_attrs(&kept, fd, NULL)))
@@ -268,18 +265,18 @@ static int copy_attrs(const struct local *l, struct ufs_write *w, int fd)
 	return rv;
 }
 
-static int stat_fd(struct ufs_write *w, int fd, struct ufs_stat *st)
+int local_stat_fd(struct ufs_write *w, int fd, struct ufs_stat *st)
 {
 	struct stat sb;
 
 	*st = (struct ufs_stat){ 0 };
 	if (local_fstat(fd, &sb) < 0)
-		return failed(w, "stat");
+		return local_failed(w, "stat");
 	local_fill_stat(st, &sb);
 	return 0;
 }
 
-static void set_results(struct ufs_write *w, const struct ufs_stat *st)
+void local_set_results(struct ufs_write *w, const struct ufs_stat *st)
 {
 	w->version = st->version;
 	w->has_attrs = st->uid == w->stat.uid && st->gid == w->stat.gid &&
@@ -298,8 +295,8 @@ static int check_target(struct ufs_write *w, const struct local_place *to)
 	fd = open_name(to->dir, to->name, O_PATH);
 	if (fd < 0)
 		return errno == ENOENT ? ufs_write_check(w, NULL)
-				       : failed(w, "open");
-	rv = stat_fd(w, fd, &st);
+				       : local_failed(w, "open");
+	rv = local_stat_fd(w, fd, &st);
 	close(fd);
 	return rv ? rv : ufs_write_check(w, &st.version);
 }
@@ -341,7 +338,7 @@ static int rename_checked(struct ufs_write *w, int fd,
 	int rv = linked ? 0 : check_target(w, to);
 
 	if (!rv)
-		rv = check_may_publish(w);
+		rv = local_check_may_publish(w);
 	if (rv)
 		return rv;
 	if (linked || w->condition.kind != UFS_IF_ABSENT)
@@ -356,12 +353,12 @@ static int move(struct ufs_write *w, int fd, const struct local_place *from,
 		const struct local_place *to)
 {
 	struct ufs_stat before, after;
-	int rv = stat_fd(w, fd, &before);
+	int rv = local_stat_fd(w, fd, &before);
 
 	if (!rv)
 		rv = rename_checked(w, fd, from, to);
 	if (!rv)
-		rv = stat_fd(w, fd, &after);
+		rv = local_stat_fd(w, fd, &after);
 	if (rv)
 		return rv;
 	/* If another process wrote to the file meanwhile, report the old
@@ -369,14 +366,13 @@ static int move(struct ufs_write *w, int fd, const struct local_place *from,
 	if (after.size != before.size || after.mtime_ns != before.mtime_ns)
 		after.version = before.version;
 	w->was = before.version;
-	set_results(w, &after);
-	return sync_directory(w, to->dir);
+	local_set_results(w, &after);
+	return local_sync_directory(w, to->dir);
 }
 
 /* Files. */
 
-/* Creates the parent directories, and removes any file with the temporary
- * name. */
+/* Creates the parent directories. */
 static int file_prepare(const struct local *l, struct ufs_write *w,
 			struct local_file *f)
 {
@@ -384,12 +380,16 @@ static int file_prepare(const struct local *l, struct ufs_write *w,
 
 	*f = (struct local_file){ .place.dir = -1, .fd = -1 };
 	if (!rv)
-		rv = place_open(l, w, w->path, true, &f->place);
-	if (rv)
-		return rv;
+		rv = local_place_open(l, w, w->path, true, &f->place);
+	return rv;
+}
+
+/* Chooses the temporary name, and removes any file that has it. */
+static int file_clear_name(struct ufs_write *w, struct local_file *f)
+{
 	f->temporary = ufs_temporary_path("", w->tag);
 	if (unlinkat(f->place.dir, f->temporary, 0) < 0 && errno != ENOENT)
-		return failed(
+		return local_failed(
 			w, "remove the temporary file of an earlier attempt");
 	return 0;
 }
@@ -397,14 +397,21 @@ static int file_prepare(const struct local *l, struct ufs_write *w,
 int local_file_create(const struct local *l, struct ufs_write *w,
 		      struct local_file *f)
 {
-	int rv = file_prepare(l, w, f);
+	const int rv = file_prepare(l, w, f);
+
+	return rv ? rv : local_file_create_in_place(w, f);
+}
+
+int local_file_create_in_place(struct ufs_write *w, struct local_file *f)
+{
+	const int rv = file_clear_name(w, f);
 
 	if (rv)
 		return rv;
 	f->fd = openat(f->place.dir, f->temporary,
 		       O_RDWR | O_CREAT | O_EXCL | O_CLOEXEC,
 		       w->stat.uid == UINT32_MAX ? 0666 : 0600);
-	return f->fd < 0 ? failed(w, "create") : 0;
+	return f->fd < 0 ? local_failed(w, "create") : 0;
 }
 
 /* Returns the length of the leading run of blocks that are all zeros (if
@@ -453,12 +460,12 @@ int local_file_sync(const struct local *l, struct ufs_write *w,
 
 	if (lseek(f->fd, 0, SEEK_END) != (off_t)w->stat.size &&
 	    ftruncate(f->fd, (off_t)w->stat.size) < 0)
-		return failed(w, "set the file size");
+		return local_failed(w, "set the file size");
 	rv = w->original ? copy_attrs(l, w, f->fd)
 			 : apply_attrs(w, f->fd, NULL);
 	if (rv)
 		return rv;
-	return fsync(f->fd) < 0 ? failed(w, "fsync") : 0;
+	return fsync(f->fd) < 0 ? local_failed(w, "fsync") : 0;
 }
 
 /* Another attempt with the same tag may have taken over the temporary name. */
@@ -496,13 +503,13 @@ static bool adopt_own_attempt(struct ufs_write *w, const struct local_file *f)
 
 	if (fd < 0)
 		return false;
-	same = w->stat.mtime_ns && !stat_fd(w, f->fd, &ours) &&
-	       !stat_fd(w, fd, &target) && S_ISREG(target.mode) &&
+	same = w->stat.mtime_ns && !local_stat_fd(w, f->fd, &ours) &&
+	       !local_stat_fd(w, fd, &target) && S_ISREG(target.mode) &&
 	       target.size == ours.size && target.mtime_ns == ours.mtime_ns &&
 	       have_same_bytes(f->fd, fd, ours.size) && fsync(fd) == 0;
 	close(fd);
 	if (same)
-		set_results(w, &target);
+		local_set_results(w, &target);
 	return same;
 }
 
@@ -517,34 +524,46 @@ int local_file_publish(struct ufs_write *w, struct local_file *f)
 			       f->temporary);
 	rv = move(w, f->fd, &from, &f->place);
 	if (rv == ERR_CONFLICT && adopt_own_attempt(w, f))
-		rv = sync_directory(w, f->place.dir);
+		rv = local_sync_directory(w, f->place.dir);
 	w->was.len = 0;
 	return rv;
 }
 
 void local_file_close(struct local_file *f)
 {
-	if (owns_temporary_name(f))
+	if (!f->keep && owns_temporary_name(f))
 		unlinkat(f->place.dir, f->temporary, 0);
 	if (f->fd >= 0)
 		close(f->fd);
-	place_close(&f->place);
+	local_place_close(&f->place);
 	free(f->temporary);
+}
+
+/* Frees `path`. */
+static int discard_path(const struct local *l, struct ufs_write *w, char *path)
+{
+	struct local_place at;
+	int rv = local_place_open(l, w, path, false, &at);
+
+	if (!rv)
+		rv = unlinkat(at.dir, at.name, 0) < 0
+			     ? local_failed(w, "remove")
+			     : local_sync_directory(w, at.dir);
+	local_place_close(&at);
+	free(path);
+	return rv == -ENOENT || rv == -ENAMETOOLONG ? 0 : rv;
 }
 
 int local_discard(const struct local *l, struct ufs_write *w)
 {
-	char *path = ufs_temporary_path(w->path, w->tag);
-	struct local_place at;
-	int rv = place_open(l, w, path, false, &at);
+	const int staged =
+		w->stage_dir
+			? discard_path(l, w,
+				       ufs_staged_path(w->stage_dir, w->tag))
+			: 0;
+	const int rv = discard_path(l, w, ufs_temporary_path(w->path, w->tag));
 
-	if (!rv)
-		rv = unlinkat(at.dir, at.name, 0) < 0
-			     ? failed(w, "remove")
-			     : sync_directory(w, at.dir);
-	place_close(&at);
-	free(path);
-	return rv == -ENOENT || rv == -ENAMETOOLONG ? 0 : rv;
+	return rv ? rv : staged;
 }
 
 /* Names. */
@@ -560,24 +579,24 @@ static int change_attrs(const struct local *l, struct ufs_write *w,
 	fd = open_name(at->dir, at->name,
 		       link ? O_PATH : O_RDONLY | O_NONBLOCK | O_NOCTTY);
 	if (fd < 0 && errno != ELOOP)
-		return failed(w, "open");
-	rv = fd < 0 ? 0 : stat_fd(w, fd, &before);
+		return local_failed(w, "open");
+	rv = fd < 0 ? 0 : local_stat_fd(w, fd, &before);
 	if (!rv && (fd < 0 || (before.mode ^ w->stat.mode) & S_IFMT))
 		rv = err_set(&w->err, -ENOENT,
 			     "the path now names a different type of file");
 	if (!rv)
-		rv = check_may_publish(w);
+		rv = local_check_may_publish(w);
 	if (!rv && w->original)
 		rv = copy_attrs(l, w, fd);
 	else if (!rv)
 		rv = apply_attrs(w, link ? at->dir : fd,
 				 link ? at->name : NULL);
 	if (!rv)
-		rv = stat_fd(w, fd, &after);
+		rv = local_stat_fd(w, fd, &after);
 	if (!rv) {
 		w->was = before.version;
-		set_results(w, &after);
-		rv = link ? sync_directory(w, at->dir) : sync_fd(w, fd);
+		local_set_results(w, &after);
+		rv = link ? local_sync_directory(w, at->dir) : sync_fd(w, fd);
 	}
 	if (fd >= 0)
 		close(fd);
@@ -590,17 +609,17 @@ static int make_directory(const struct local *l, struct ufs_write *w)
 	int rv = ufs_refuse_temporary(w->path, &w->err);
 
 	if (!rv)
-		rv = place_open(l, w, w->path, true, &at);
+		rv = local_place_open(l, w, w->path, true, &at);
 	if (rv)
 		return rv;
 	if (mkdirat(at.dir, at.name, w->stat.uid == UINT32_MAX ? 0777 : 0700) &&
 	    errno != EEXIST)
-		rv = failed(w, "mkdir");
+		rv = local_failed(w, "mkdir");
 	if (!rv)
 		rv = change_attrs(l, w, &at);
 	if (!rv)
-		rv = sync_directory(w, at.dir);
-	place_close(&at);
+		rv = local_sync_directory(w, at.dir);
+	local_place_close(&at);
 	return rv == -ENOENT ? -ENOTDIR : rv;
 }
 
@@ -609,15 +628,17 @@ static int make_link(const struct local *l, struct ufs_write *w)
 	struct local_file f;
 	int rv = file_prepare(l, w, &f);
 
+	if (!rv)
+		rv = file_clear_name(w, &f);
 	if (!rv && symlinkat(w->stat.target, f.place.dir, f.temporary) < 0)
 		/* These errors mean that the file system has no symbolic
 		 * links. */
 		rv = errno == EPERM || errno == EOPNOTSUPP
 			     ? err_set(&w->err, -EOPNOTSUPP, "symlink: %m")
-			     : failed(w, "symlink");
+			     : local_failed(w, "symlink");
 	if (!rv) {
 		f.fd = open_name(f.place.dir, f.temporary, O_PATH);
-		rv = f.fd < 0 ? failed(w, "open")
+		rv = f.fd < 0 ? local_failed(w, "open")
 			      : apply_attrs(w, f.place.dir, f.temporary);
 	}
 	if (!rv)
@@ -640,11 +661,11 @@ int local_make(const struct local *l, struct ufs_write *w)
 int local_set_attrs(const struct local *l, struct ufs_write *w)
 {
 	struct local_place at;
-	int rv = place_open(l, w, w->path, false, &at);
+	int rv = local_place_open(l, w, w->path, false, &at);
 
 	if (!rv)
 		rv = change_attrs(l, w, &at);
-	place_close(&at);
+	local_place_close(&at);
 	return rv;
 }
 
@@ -674,10 +695,10 @@ static int remove_old_link(struct ufs_write *w, int fd,
 	    strcasecmp(w->path, w->to) == 0)
 		return 0;
 	if (unlinkat(from->dir, from->name, 0) < 0)
-		return failed(w, "remove");
-	rv = stat_fd(w, fd, &st);
+		return local_failed(w, "remove");
+	rv = local_stat_fd(w, fd, &st);
 	w->version = st.version;
-	return rv ? rv : sync_directory(w, from->dir);
+	return rv ? rv : local_sync_directory(w, from->dir);
 }
 
 int local_rename(const struct local *l, struct ufs_write *w)
@@ -686,28 +707,28 @@ int local_rename(const struct local *l, struct ufs_write *w)
 	int fd = -1, rv = ufs_refuse_temporary(w->to, &w->err);
 
 	if (!rv)
-		rv = place_open(l, w, w->path, false, &from);
+		rv = local_place_open(l, w, w->path, false, &from);
 	if (!rv) {
 		fd = open_name(from.dir, from.name, O_PATH);
-		rv = fd < 0 ? failed(w, "open")
-			    : place_open(l, w, w->to, true, &to);
+		rv = fd < 0 ? local_failed(w, "open")
+			    : local_place_open(l, w, w->to, true, &to);
 	}
 	if (!rv)
 		rv = move(w, fd, &from, &to);
 	if (!rv)
 		rv = remove_old_link(w, fd, &from);
 	if (!rv && !are_siblings(w->path, w->to))
-		rv = sync_directory(w, from.dir);
+		rv = local_sync_directory(w, from.dir);
 	if (fd >= 0)
 		close(fd);
-	place_close(&from);
-	place_close(&to);
+	local_place_close(&from);
+	local_place_close(&to);
 	return rv;
 }
 
 static int remove_name(struct ufs_write *w, const struct local_place *at)
 {
-	if (check_may_publish(w))
+	if (local_check_may_publish(w))
 		return -ECANCELED;
 	if (unlinkat(at->dir, at->name,
 		     S_ISDIR(w->stat.mode) ? AT_REMOVEDIR : 0) == 0)
@@ -728,13 +749,13 @@ int local_remove(const struct local *l, struct ufs_write *w)
 	int rv;
 
 	for (i = 0; i < w->n_paths; i++) {
-		rv = place_open(l, w, w->paths[i], false, &at);
+		rv = local_place_open(l, w, w->paths[i], false, &at);
 		if (!rv)
 			rv = remove_name(w, &at);
 		if (!rv && (i + 1 == w->n_paths ||
 			    !are_siblings(w->paths[i], w->paths[i + 1])))
-			rv = sync_directory(w, at.dir);
-		place_close(&at);
+			rv = local_sync_directory(w, at.dir);
+		local_place_close(&at);
 		if (rv && rv != -ENOENT)
 			return err_wrap(&w->err, rv, "%s/%s", l->root,
 					w->paths[i]);

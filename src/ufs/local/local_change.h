@@ -20,11 +20,28 @@ struct local_file {
 	struct local_place place;
 	char *temporary;
 	int fd;
+	bool keep; /* It is staged, so closing does not remove it. */
 };
+
+/* Records that `call` failed with errno, and returns the error code. */
+int local_failed(struct ufs_write *w, const char *call);
+/* Call this right before each system call that makes a change visible. */
+int local_check_may_publish(struct ufs_write *w);
+/* `dir` may be open with O_PATH. */
+int local_sync_directory(struct ufs_write *w, int dir);
+/* Opens the parent directory of `path`.  With `make`, creates missing
+ * directories.  The root is represented as "." within itself. */
+int local_place_open(const struct local *l, struct ufs_write *w,
+		     const char *path, bool make, struct local_place *at);
+void local_place_close(struct local_place *at);
+int local_stat_fd(struct ufs_write *w, int fd, struct ufs_stat *st);
+void local_set_results(struct ufs_write *w, const struct ufs_stat *st);
 
 /* Creates the temporary file.  Call local_file_close() even if this fails. */
 int local_file_create(const struct local *l, struct ufs_write *w,
 		      struct local_file *f);
+/* The same, in the directory that is open as f->place. */
+int local_file_create_in_place(struct ufs_write *w, struct local_file *f);
 /* Writes a range; safe to call from several threads at once.  Blocks of zeros
  * become holes.  Sets no error message. */
 int local_file_write(const struct local_file *f, const struct ufs_pull *bytes);
@@ -34,6 +51,14 @@ int local_file_sync(const struct local *l, struct ufs_write *w,
 int local_file_publish(struct ufs_write *w, struct local_file *f);
 /* Closes the file, and removes it unless it was published. */
 void local_file_close(struct local_file *f);
+
+/* local_stage.c: these two replace local_file_create() and local_file_sync().
+ */
+int local_stage_create(const struct local *l, struct ufs_write *w,
+		       struct local_file *f);
+int local_stage_sync(const struct local *l, struct ufs_write *w,
+		     struct local_file *f);
+int local_publish(const struct local *l, struct ufs_write *w);
 
 int local_discard(const struct local *l, struct ufs_write *w);
 int local_make(const struct local *l, struct ufs_write *w);

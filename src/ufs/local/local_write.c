@@ -18,7 +18,7 @@
 #include "ufs/ufs_parts.h"
 #include "ufs/ufs_temporary.h"
 
-enum { PART_BYTES = 4 << 20, PARTS_AT_ONCE = 4 };
+enum { PART_BYTES = 4 << 20, PARTS_AT_ONCE = 4, STAGE_MIN_BYTES = 1 << 20 };
 
 struct local_write {
 	struct local *local;
@@ -27,6 +27,7 @@ struct local_write {
 	bool cancelled;
 
 	/* for a put */
+	bool stages;
 	struct local_file file;
 	struct ufs_parts parts;
 	int code;
@@ -94,7 +95,9 @@ static ssize_t put_end_work(struct task *t)
 {
 	struct local_write *x = write_of(t);
 
-	if (!x->code)
+	if (!x->code && x->stages)
+		x->code = local_stage_sync(x->local, x->w, &x->file);
+	else if (!x->code)
 		x->code = local_file_publish(x->w, &x->file);
 	local_file_close(&x->file);
 	return x->code;
@@ -122,7 +125,7 @@ static void on_parts_ended(struct ufs_parts *parts, int code)
 {
 	struct local_write *x = container_of(parts, struct local_write, parts);
 
-	if (code)
+	if (code || x->stages)
 		put_end(x, code);
 	else
 		run(x, sync_work, on_synced);
@@ -170,13 +173,17 @@ static ssize_t create_work(struct task *t)
 {
 	struct local_write *x = write_of(t);
 
+	if (x->stages)
+		return local_stage_create(x->local, x->w, &x->file);
 	return write_explain(x, local_file_create(x->local, x->w, &x->file));
 }
 
-static void write_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+static void put_begin(struct ufs *u, struct ufs_write *w, ufs_written_fn done,
+		      bool stages)
 {
 	struct local_write *x = write_new(u, w, done);
 
+	x->stages = stages;
 	x->parts = (struct ufs_parts){
 		.w = w,
 		.loop = u->env.loop,
@@ -188,6 +195,16 @@ static void write_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		.ended = on_parts_ended,
 	};
 	run(x, create_work, on_created);
+}
+
+static void write_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	put_begin(u, w, done, false);
+}
+
+static void write_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	put_begin(u, w, done, true);
 }
 
 /* The other operations. */
@@ -214,6 +231,12 @@ static void change(struct ufs *u, struct ufs_write *w, ufs_written_fn done,
 {
 	write_new(u, w, done)->change = fn;
 	loop_post(u->env.loop, &w->task, on_change_due);
+}
+
+static void write_publish(struct ufs *u, struct ufs_write *w,
+			  ufs_written_fn done)
+{
+	change(u, w, done, local_publish);
 }
 
 static void write_discard(struct ufs *u, struct ufs_write *w,
@@ -264,6 +287,9 @@ static int check_path(struct ufs *u ATTR_UNUSED, const char *path,
 const struct ufs_write_ops local_writes = {
 	.check_path = check_path,
 	.put = write_put,
+	.stage = write_stage,
+	.stage_min_bytes = STAGE_MIN_BYTES,
+	.publish = write_publish,
 	.discard = write_discard,
 	.same_content = local_same_content,
 	.make = write_make,

@@ -59,7 +59,7 @@ void s3_step_add_tag(struct http_step *s)
 {
 	char tag[HTTP_TAG_TEXT];
 
-	if (!ufs_write_is_tagged(s->write->w))
+	if (!http_write_is_tagged(s->write))
 		return;
 	http_publish_tag(s->write->w, tag);
 	http_step_add(s, S3_TAG_FIELD, "%s", tag);

@@ -80,6 +80,11 @@ char *s3_step_text(const struct http_step *s, const char *name) MUST_CHECK;
 /* Returns whether the step failed with the S3 error code `code`. */
 bool s3_step_refused(struct http_step *s, const char *code);
 
+/* s3_write.c */
+
+/* Restores the upload from w->receipt, or returns false if that is invalid. */
+bool s3_read_receipt(struct s3_write *x);
+
 /* s3_publish.c */
 
 /* http_publish_start() for S3.  `send` marks its step with s3_step_publishes()
@@ -96,8 +101,8 @@ void s3_step_add_tag(struct http_step *s);
 
 /* s3_uploads.c */
 
-/* Aborts any multipart upload that the write began, then completes the write
- * with `code`. */
+/* Aborts any multipart upload that the write began, except the one that it has
+ * staged.  Then completes the write with `code`. */
 void s3_cleanup_and_end(struct s3_write *x, int code);
 void s3_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
 

@@ -103,6 +103,19 @@ static void abort_by_id(struct s3_write *x, const char *id)
 	http_step_start(s, on_found_aborted);
 }
 
+static bool is_staged(const struct s3_write *x, const char *id)
+{
+	struct text encoded = { 0 };
+	bool same;
+
+	if (!x->http.w->new_receipt || !id[0])
+		return false;
+	text_encode(&encoded, id, strlen(id), false);
+	same = strcmp(encoded.at, x->upload_id) == 0;
+	text_close(&encoded);
+	return same;
+}
+
 /* The probe is aborted last, whether or not it was listed. */
 static void abort_next(struct s3_write *x)
 {
@@ -111,6 +124,7 @@ static void abort_next(struct s3_write *x)
 
 	for (u = sweep->found; u && u < sweep->found + sweep->n; u++) {
 		if (!u->id || strcmp(u->id, sweep->probe) == 0 ||
+		    is_staged(x, u->id) ||
 		    (sweep->initiator && u->initiator &&
 		     strcmp(u->initiator, sweep->initiator) != 0))
 			continue;
@@ -248,16 +262,6 @@ static void list_uploads(struct s3_write *x)
 	http_step_start(&s->http, on_listed);
 }
 
-void s3_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
-{
-	struct s3_write *x = s3_write_new(u, w, done);
-
-	if (s3_check_path(&x->s3->ufs, w->path, NULL))
-		http_write_end_soon(&x->http, 0);
-	else
-		list_uploads(x);
-}
-
 /* ---- an upload with a known ID ---- */
 
 static void on_own_aborted(struct http_step *s, int code)
@@ -272,18 +276,33 @@ static void on_own_aborted(struct http_step *s, int code)
 		finish(x, NULL, 0);
 }
 
+static void abort_own(struct s3_write *x)
+{
+	struct http_step *s = http_step_new(&x->http, "DELETE", x->target);
+
+	text_addf(&s->query, "uploadId=%s", x->upload_id);
+	http_step_start(s, on_own_aborted);
+}
+
 void s3_cleanup_and_end(struct s3_write *x, int code)
 {
-	struct http_step *s;
-
 	http_write_begin_cleanup(&x->http, code);
-	if (x->upload_id) {
-		s = http_step_new(&x->http, "DELETE", x->target);
-		text_addf(&s->query, "uploadId=%s", x->upload_id);
-		http_step_start(s, on_own_aborted);
-	} else if (x->stray) {
+	if (x->upload_id && !x->http.w->new_receipt)
+		abort_own(x);
+	else if (x->stray)
 		list_uploads(x);
-	} else {
+	else
 		finish(x, NULL, 0);
-	}
+}
+
+void s3_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct s3_write *x = s3_write_new(u, w, done);
+
+	if (s3_check_path(&x->s3->ufs, w->path, NULL))
+		http_write_end_soon(&x->http, 0);
+	else if (w->receipt && s3_read_receipt(x))
+		abort_own(x);
+	else
+		list_uploads(x);
 }

@@ -6,6 +6,8 @@
  * copying an object onto itself.  A copy first reads the source's metadata,
  * since S3 would otherwise apply the default storage class and encryption.
  *
+ * A staged put is a multipart upload that has not been completed yet.
+ *
  * If any request fails after its retries, the upload is aborted (s3_uploads.c).
  * A retried CompleteMultipartUpload may find that the upload no longer exists.
  * The object's ETag then shows whether the first attempt succeeded.
@@ -25,6 +27,7 @@
 #include "runtime/crypto.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
+#include "ufs/ufs_driver.h"
 
 #define MAX_OBJECT    (UINT64_C(5) << 40)
 #define STORAGE_CLASS "x-amz-storage-class"
@@ -149,6 +152,39 @@ static int check_source(struct http_step *s, int code)
 	return code;
 }
 
+/* ---- receipts ---- */
+
+/* Its lines are the upload ID, `has_attrs`, and the ETag of each part. */
+static int write_receipt(struct s3_write *x)
+{
+	struct ufs_write *w = x->http.w;
+	struct text t = { 0 };
+
+	text_addf(&t, "%s\n%d", x->upload_id, w->has_attrs);
+	for (size_t i = 0; i < x->n_etags; i++)
+		text_addf(&t, "\n%s", x->etags[i]);
+	if (t.len > UFS_RECEIPT_MAX) {
+		text_close(&t);
+		return err_set(&w->err, -EOPNOTSUPP,
+			       "the upload has too many parts to be staged");
+	}
+	w->new_receipt = t.at;
+	return 0;
+}
+
+bool s3_read_receipt(struct s3_write *x)
+{
+	char *lines = mem_str(x->http.w->receipt), *rest = lines;
+
+	x->upload_id = lines;
+	(void)strsep(&rest, "\n");
+	x->http.w->has_attrs = rest && *strsep(&rest, "\n") == '1';
+	x->etags = mem_array(MAX_PARTS, sizeof(*x->etags));
+	while (rest && x->n_etags < MAX_PARTS)
+		x->etags[x->n_etags++] = mem_str(strsep(&rest, "\n"));
+	return x->upload_id[0] && x->n_etags && !rest;
+}
+
 /* ---- multipart uploads ---- */
 
 /* Computes the ETag that Amazon and most other servers give an object made of
@@ -205,16 +241,52 @@ static bool may_be_complete(struct http_step *s, int code)
 	       (status == 404 || (s->upload.unsure && status / 100 == 4));
 }
 
+/* Whether repeating this completion of a staged upload is useless. */
+static bool staged_is_gone(struct http_step *s, int code)
+{
+	return code != -ECANCELED &&
+	       (s3_step_of(s)->call.http.req.answer.status == 404 ||
+		s3_step_refused(s, "NoSuchUpload") ||
+		s3_step_refused(s, "InvalidPart") ||
+		s3_step_refused(s, "EntityTooSmall"));
+}
+
+/* Without the permission to ask, the upload is given up too. */
+static void on_staged_sought(struct http_step *s, int code)
+{
+	if (code == -EACCES || staged_is_gone(s, code))
+		http_publish_gone(s->write);
+	else
+		http_publish_sent(s->write, code ? code : -EIO, false);
+}
+
+/* Ceph 16 gives status 500 both for an aborted upload and for one that it is
+ * still completing.  ListParts distinguishes them. */
+static void seek_staged(struct s3_write *x)
+{
+	struct http_step *s = http_step_new(&x->http, "GET", x->target);
+
+	text_addf(&s->query, "max-parts=1&uploadId=%s", x->upload_id);
+	http_step_start(s, on_staged_sought);
+}
+
 static void on_completed(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
+	const bool staged = x->http.w->receipt != NULL;
 	const bool conditional = x->http.w->condition.kind != UFS_ALWAYS;
 	char *etag = code ? NULL : s3_step_text(s, "ETag");
 
-	if (code && conditional && may_be_complete(s, code)) {
+	if (staged && (code ? staged_is_gone(s, code) : !etag || !etag[0])) {
+		http_publish_gone(&x->http);
+	} else if (staged && code == -EIO &&
+		   s3_step_refused(s, "InternalError")) {
+		seek_staged(x);
+	} else if (code && conditional && may_be_complete(s, code)) {
 		/* Check the object's tag. */
 		http_publish_sent(&x->http, -EIO, true);
-	} else if (code ? may_be_complete(s, code) : !etag || !etag[0]) {
+	} else if (code ? !staged && may_be_complete(s, code)
+			: !etag || !etag[0]) {
 		http_step_start(http_step_new(&x->http, "HEAD", x->target),
 				on_completion_checked);
 	} else if (code) {
@@ -249,12 +321,13 @@ static void send_completion(struct http_write *http)
 }
 
 /* If a completion whose response was lost created the object, the server may
- * still be assembling it.  An abort could then delete the parts. */
+ * still be assembling it.  An abort could then delete the parts.  A staged
+ * upload outlives a failure. */
 static void on_upload_ended(struct http_write *http, int code)
 {
 	struct s3_write *x = s3_write_of(http);
 
-	if (!code && http->w->unsure) {
+	if (code ? http->w->receipt != NULL : http->w->unsure) {
 		free(x->upload_id);
 		x->upload_id = NULL;
 	}
@@ -266,6 +339,8 @@ static void complete_upload(struct s3_write *x, int code)
 	x->http.publish.ended = on_upload_ended;
 	if (code)
 		s3_cleanup_and_end(x, code);
+	else if (x->http.stages)
+		s3_cleanup_and_end(x, write_receipt(x));
 	else
 		s3_publish_start(x, S3_BY_COMPLETION, send_completion);
 }
@@ -353,6 +428,9 @@ static void on_begun(struct http_step *s, int code)
 	struct text encoded = { 0 };
 
 	x->stray = s->upload.unsure;
+	if (code && code != -ECANCELED && x->http.stages &&
+	    s3_step_refused(s, "NotImplemented"))
+		code = -EOPNOTSUPP;
 	if (!code && (!id || !id[0]))
 		code = err_set(&x->http.w->err, -EIO,
 			       "the response has no UploadId");
@@ -430,9 +508,9 @@ static void send_whole(struct ufs_part *part)
 	s3_publish_start(x, S3_BY_PUT, send_put);
 }
 
-static void s3_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+static void begin_put(struct s3_write *x)
 {
-	struct s3_write *x = s3_write_new(u, w, done);
+	struct ufs_write *w = x->http.w;
 	struct ufs_parts *parts = &x->http.parts;
 	int rv = s3_check_path(&x->s3->ufs, w->path, &w->err);
 
@@ -443,7 +521,7 @@ static void s3_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 			"the file exceeds the maximum object size of 5 TiB");
 	if (rv) {
 		http_write_end_soon(&x->http, rv);
-	} else if (w->stat.size > PART_BYTES) {
+	} else if (w->stat.size > PART_BYTES || x->http.stages) {
 		begin_upload(x, w->stat.size, PART_BYTES);
 	} else {
 		parts->size = w->stat.size;
@@ -452,6 +530,30 @@ static void s3_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		parts->ended = http_write_on_parts_ended;
 		ufs_parts_start(parts);
 	}
+}
+
+static void s3_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	begin_put(s3_write_new(u, w, done));
+}
+
+static void s3_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct s3_write *x = s3_write_new(u, w, done);
+
+	x->http.stages = true;
+	begin_put(x);
+}
+
+static void s3_publish(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct s3_write *x = s3_write_new(u, w, done);
+
+	x->http.parts.size = w->stat.size;
+	if (s3_read_receipt(x))
+		complete_upload(x, 0);
+	else
+		http_write_end_soon(&x->http, ufs_write_stale(w));
 }
 
 static void on_marked(struct http_step *s, int code)
@@ -659,6 +761,9 @@ static void s3_set_attrs(struct ufs *u, struct ufs_write *w,
 const struct ufs_write_ops s3_writes = {
 	.check_path = s3_check_path,
 	.put = s3_put,
+	.stage = s3_stage,
+	.stage_min_bytes = PART_BYTES + 1,
+	.publish = s3_publish,
 	.discard = s3_discard,
 	.recognize = s3_recognize,
 	.make = s3_make,

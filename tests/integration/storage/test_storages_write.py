@@ -16,6 +16,7 @@ import pathlib
 import random
 import shutil
 import socketserver
+import struct
 import subprocess
 import threading
 import urllib.parse
@@ -201,6 +202,111 @@ def test_a_put_honours_its_condition(storage, top, driver, size):
                      **when(first, 5)).code == CONFLICT
     driver.assert_is(name, body, second)
     assert leftovers(storage, top) == []
+
+
+def test_a_staged_put_appears_only_when_it_is_published(storage, top, driver):
+    old = driver.put("f", b"old").version
+    large = (33 if storage.name == "gcs" else 9) * MIB
+    files = {"f": b"newer", "d/e/" + ODD: noise(large), "g": noise(MIB + 1)}
+    staged = {name: driver.stage(name, body, tag=len(body))
+              for name, body in files.items()}
+    for name, keys in staged.items():
+        assert driver.do("publish", name, forbidden=1,
+                         **keys).code == -errno.ECANCELED
+    assert list(driver.list()) == ["f"]
+    driver.assert_is("f", b"old", old)
+    for name, keys in staged.items():
+        first = driver.must("publish", name, **keys)
+        again = driver.must("publish", name, **keys)
+        assert (again.version, again.has_attrs) == (
+            first.version, first.has_attrs)
+        driver.assert_is(name, files[name], first.version)
+        assert driver.put("h", b"x", **ATTRS).has_attrs == first.has_attrs
+        assert driver.stat(name).kind == driver.stat("h").kind
+    assert leftovers(storage, top) == []
+    driver.must("discard", "f", **staged["f"])
+    driver.assert_is("f", files["f"], driver.stat("f").version)
+
+
+def test_publishing_honours_its_condition(storage, top, driver):
+    old = driver.put("d/f", b"old").version
+    keys = driver.stage("d/f", b"newer", **when(old, 1))
+    assert driver.do("publish", "d/f",
+                     **{**keys, "if": "absent"}).code == CONFLICT
+    driver.assert_is("d/f", b"old", old)
+    new = driver.must("publish", "d/f", **keys).version
+    assert driver.must("publish", "d/f", **keys).version == new
+    keys = driver.stage("d/f", b"newest", **when(new, 2))
+    theirs = driver.put("d/f", b"theirs").version
+    assert driver.do("publish", "d/f", **keys).code == CONFLICT
+    driver.must("discard", "d/f", **keys)
+    driver.assert_is("d/f", b"theirs", theirs)
+    assert leftovers(storage, top) == []
+
+
+def test_a_staged_put_that_is_gone_is_stale(storage, top, driver):
+    if storage.name == "s3":  # Ceph answers with status 500.
+        driver = driver.but({"s3.attempts": "2"})
+    driver.put("d/f", b"old", **ATTRS)
+    keys = driver.stage("d/f", b"new", tag=1)
+    assert driver.do("publish", "d/f",
+                     **{**keys, "receipt": "x"}).code == -errno.ESTALE
+    driver.must("discard", "d/f", **keys)
+    if storage.name == "azure":  # Only a write drops uncommitted blocks.
+        driver.must("publish", "d/f", **driver.stage("d/f", b"old", tag=2))
+    assert leftovers(storage, top) == []
+    old = driver.stat("d/f").version
+    assert driver.do("publish", "d/f", **keys).code == -errno.ESTALE
+    driver.assert_is("d/f", b"old", old)
+    driver.stage("d/f", b"its receipt is lost", tag=3)
+    driver.must("discard", "d/f", tag=3, stage_dir="")
+    assert leftovers(storage, top) == []
+
+
+def test_a_staged_put_survives_other_changes(storage, driver):
+    driver.put("run/last/f", b"old")
+    keys, other = (driver.stage("run/last/f", b"new", stage_dir="run", tag=tag)
+                   for tag in (1, 2))
+    driver.must("discard", "run/last/f", **other)
+    if storage.name in RENAMING:
+        driver.must("rename", "run/last", to="run/old", mode="40755")
+    elif storage.name != "azure":  # A delete drops uncommitted blocks.
+        driver.must("remove", "run/last/f")
+    driver.assert_is("run/last/f", b"new",
+                     driver.must("publish", "run/last/f", **keys).version)
+
+
+@only("file")
+def test_a_staged_file_inherits_the_acl_of_its_target(storage, top, driver):
+    root = pathlib.Path(storage.dir, top)
+    body = noise(5 * MIB)
+    keys = driver.stage("d/f", body)
+    assert [p.stat().st_mode & 0o777 for p in root.iterdir()] == [0o600]
+    (root / "d").mkdir()
+    entries = [(1, 7, -1), (2, 4, os.getuid()), (4, 5, -1), (16, 5, -1),
+               (32, 0, -1)]
+    os.setxattr(root / "d", "system.posix_acl_default", struct.pack("<I", 2) +
+                b"".join(struct.pack("<HHi", *entry) for entry in entries))
+    driver.assert_is("d/f", body, driver.must("publish", "d/f", **keys).version)
+    driver.put("d/g", b"x", **ATTRS)
+    assert len({os.getxattr(root / "d" / name, "system.posix_acl_access")
+                for name in "fg"}) == 1
+    assert driver.do("stage", "d/e/f", file=driver.source,
+                     stage_dir="").code == -errno.EOPNOTSUPP
+    assert leftovers(storage, top) == []
+
+
+@only("hdfs")
+def test_a_staged_file_never_gets_another_group(storage, top, driver):
+    driver.put("d/g", b"x")
+    driver.must("publish", "d/g", **driver.stage("d/g", b"new"))
+    status = storage.server.call("GET", top + "/d/g", "GETFILESTATUS")
+    assert status["FileStatus"]["permission"] == "640"
+    keys = driver.stage("d/f", b"new")
+    storage.server.call("PUT", top + "/d", "SETOWNER", group="others")
+    assert driver.do("publish", "d/f", **keys).code == -errno.ESTALE
+    assert driver.do("stage", "d/e/f", file=driver.source,
+                     stage_dir="").code == -errno.EOPNOTSUPP
 
 
 def test_a_move_honours_its_condition(storage, driver):

@@ -6,12 +6,13 @@
 const { EmulatorRegistry } = require("firebase-tools/lib/emulator/registry");
 const { StorageEmulator } = require("firebase-tools/lib/emulator/storage");
 
-// Works around two defects of the emulator.  It treats the first chunk of a
-// resumable upload as the last, and it serves object rewrites only at a path
-// without the API prefix.
+// Works around three defects of the emulator.  It treats the first chunk of a
+// resumable upload as the last, it cannot cancel such an upload, and it serves
+// object rewrites only at a path without the API prefix.
 const { Server } = require("http");
 const emit = Server.prototype.emit;
 const taken = new Map();
+const cancelled = new Set();
 
 async function takeChunk(request, response, first, last) {
   const id = new URL(request.url, "http://any").searchParams.get("upload_id");
@@ -25,6 +26,12 @@ async function takeChunk(request, response, first, last) {
 
 Server.prototype.emit = function (event, request, response, ...rest) {
   if (event === "request") {
+    const session = request.url.match(/[?&]upload_id=([^&]+)/)?.[1];
+    if (session && request.method === "DELETE") cancelled.add(session);
+    if (cancelled.has(session)) {
+      request.resume().on("end", () => response.writeHead(499).end());
+      return true;
+    }
     const [first, last, size] = (
       (request.headers["content-range"] || "").match(/\d+/g) || []).map(Number);
     const sizeIsOpen = last !== undefined && size === undefined; // "0-9/*"

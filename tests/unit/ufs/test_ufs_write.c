@@ -340,6 +340,42 @@ static void uploads_of_other_users_are_not_aborted(void **state ATTR_UNUSED)
 	assert_int_equal(run(f.ops->discard), 0);
 }
 
+static void a_staged_upload_outlives_sweeps_and_errors(void **state ATTR_UNUSED)
+{
+	char *receipt;
+
+	open_s3(NULL, NULL);
+	lose_answer();
+	answer(200, "", BEGUN);
+	answer(200, "ETag: \"p\"\r\n", "");
+	answer(200, "", UPLOADS(UPLOAD("stray", "we") UPLOAD("u+1", "we")));
+	answer(200, "",
+	       "<InitiateMultipartUploadResult><UploadId>probe</UploadId>"
+	       "</InitiateMultipartUploadResult>");
+	answer(200, "", UPLOADS(UPLOAD("stray", "we") UPLOAD("u+1", "we")));
+	answer(204, "", "");
+	answer(204, "", "");
+	assert_int_equal(run(f.ops->stage), 0);
+	assert_true(was_sent("DELETE /bucket/k?uploadId=stray "));
+	f.w.receipt = receipt = f.w.new_receipt;
+	f.w.new_receipt = NULL;
+
+	answer(500, "", ERROR("InternalError"));
+	answer(500, "", ERROR("InternalError"));
+	answer(200, "", "<ListPartsResult/>");
+	assert_int_equal(run(f.ops->publish), -EIO);
+	answer(200, "", COMPLETED);
+	assert_int_equal(run(f.ops->publish), 0);
+	assert_false(was_sent("DELETE /bucket/k?uploadId=u%2B1 "));
+
+	answer(404, "", ERROR("NoSuchUpload"));
+	describe(5, "e-2", OUR_TAG);
+	answer(404, "", ERROR("NoSuchUpload"));
+	assert_int_equal(run(f.ops->publish), 0);
+	assert_version("e-2");
+	free(receipt);
+}
+
 static void an_undeleted_key_fails_its_batch(void **state ATTR_UNUSED)
 {
 	open_s3("s3.max-requests", "1");
@@ -702,6 +738,7 @@ TEST_MAIN(TEST_WITH(parts_reach_the_longest_file),
 	  TEST_WITH(a_completion_may_fail_inside_a_200),
 	  TEST_WITH(only_our_etag_proves_a_completion),
 	  TEST_WITH(uploads_of_other_users_are_not_aborted),
+	  TEST_WITH(a_staged_upload_outlives_sweeps_and_errors),
 	  TEST_WITH(an_undeleted_key_fails_its_batch),
 	  TEST_WITH(a_server_without_batches_is_asked_once),
 	  TEST_WITH(a_copy_over_5_gib_goes_in_parts),
