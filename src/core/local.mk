@@ -42,6 +42,7 @@ libcore_a_SOURCES += %D%/namespace/links/unlink.c
 libcore_a_SOURCES += %D%/namespace/persist/backlog.c
 libcore_a_SOURCES += %D%/namespace/persist/check_written.c
 libcore_a_SOURCES += %D%/namespace/persist/dropped.c %D%/namespace/persist/dropped.h
+libcore_a_SOURCES += %D%/namespace/persist/notes.c %D%/namespace/persist/notes.h
 libcore_a_SOURCES += %D%/namespace/persist/locate.c
 libcore_a_SOURCES += %D%/namespace/persist/path_nodes.c
 libcore_a_SOURCES += %D%/namespace/persist/persist.c

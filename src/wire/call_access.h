@@ -124,20 +124,21 @@ enum {
 #define CALL_ACCESS_persist       BY_READER
 
 /* Calls to a worker by masters and administrators. */
-#define CALL_ACCESS_load            BY_ADMIN_ONLY
-#define CALL_ACCESS_load_files      BY_ADMIN_ONLY
-#define CALL_ACCESS_drop            BY_ADMIN_ONLY
-#define CALL_ACCESS_scrub           BY_ADMIN_ONLY
-#define CALL_ACCESS_fsck_store      BY_ADMIN_ONLY
-#define CALL_ACCESS_heed            BY_ADMIN_ONLY
-#define CALL_ACCESS_worker_probe    BY_ADMIN_ONLY
-#define CALL_ACCESS_list_storage    BY_ADMIN_ONLY
-#define CALL_ACCESS_carry_out       BY_ADMIN_ONLY
-#define CALL_ACCESS_carry_out_if    BY_ADMIN_ONLY
-#define CALL_ACCESS_carry_out_links BY_ADMIN_ONLY
-#define CALL_ACCESS_drafts_spare    BY_ADMIN_ONLY
-#define CALL_ACCESS_drafts_lacking  BY_ADMIN_ONLY
-#define CALL_ACCESS_readers         BY_ADMIN_ONLY
+#define CALL_ACCESS_load             BY_ADMIN_ONLY
+#define CALL_ACCESS_load_files       BY_ADMIN_ONLY
+#define CALL_ACCESS_drop             BY_ADMIN_ONLY
+#define CALL_ACCESS_scrub            BY_ADMIN_ONLY
+#define CALL_ACCESS_fsck_store       BY_ADMIN_ONLY
+#define CALL_ACCESS_heed             BY_ADMIN_ONLY
+#define CALL_ACCESS_worker_probe     BY_ADMIN_ONLY
+#define CALL_ACCESS_list_storage     BY_ADMIN_ONLY
+#define CALL_ACCESS_carry_out        BY_ADMIN_ONLY
+#define CALL_ACCESS_carry_out_if     BY_ADMIN_ONLY
+#define CALL_ACCESS_carry_out_links  BY_ADMIN_ONLY
+#define CALL_ACCESS_carry_out_staged BY_ADMIN_ONLY
+#define CALL_ACCESS_drafts_spare     BY_ADMIN_ONLY
+#define CALL_ACCESS_drafts_lacking   BY_ADMIN_ONLY
+#define CALL_ACCESS_readers          BY_ADMIN_ONLY
 
 /* Calls to a worker by other workers, clients and users.  Those of clients and
  * users also need a rule in worker/guard.c. */

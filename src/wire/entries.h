@@ -33,6 +33,9 @@
  * writable storage if its value is "true".  Needs FORMAT_0_5. */
 #define LINKS_OPTION "acached.links-and-dirs"
 
+/* The mount option that makes all clients one writer if its value is "one". */
+#define WRITERS_OPTION "acached.writers"
+
 /* The mount option that sets the mount's write type, by write_type_name(). */
 #define WRITE_TYPE_OPTION "acached.write-type"
 

@@ -30,6 +30,8 @@ static const char *const features_0_5[] = {
 	"storing symbolic links and empty directories",
 	"stable times for mount roots and for nested or large directories",
 	"reporting the files that automatic recovery has dropped",
+	"staging uploads, and continuing write-back steps after a failover",
+	"recovering symbolic links that the storage cannot hold",
 	NULL,
 };
 

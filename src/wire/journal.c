@@ -7,6 +7,8 @@
 SCHEMA_STRUCT_DEFINE(journal_stamp, JOURNAL_STAMP)
 SCHEMA_STRUCT_DEFINE(found, FOUND_ENTRY)
 SCHEMA_ARRAY_DEFINE(found)
+SCHEMA_STRUCT_DEFINE(persist_note, PERSIST_NOTE)
+SCHEMA_ARRAY_DEFINE(persist_note)
 
 #define RECORD_DEFINE(number, name, FIELDS) \
 	SCHEMA_STRUCT_DEFINE(name##_record, FIELDS)
@@ -118,6 +120,7 @@ enum journal_type journal_record_needs(const struct journal_record *r)
 {
 	if ((r->type == JOURNAL_mount &&
 	     options_store_links(&r->mount.options)) ||
+	    (r->type == JOURNAL_persist && r->persist.notes.n) ||
 	    (r->type == JOURNAL_learn && r->learn.marker_ns))
 		return JOURNAL_finalize_0_5;
 	for (size_t i = 0; r->type == JOURNAL_persist && i < r->persist.ends.n;

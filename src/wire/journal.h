@@ -34,9 +34,25 @@
 	F(bytes, version) \
 	F(bytes, target)
 
+/* The leader's note on the operation or the entry `id`.  It does not apply if
+ * the entry has changed since the journal had applied `seen` commands.
+ * master/persist/step_journal.c explains the other fields. */
+#define PERSIST_NOTE(F)   \
+	F(u64, id)        \
+	F(bool, of_op)    \
+	F(u64, seen)      \
+	F(u64, step)      \
+	F(u64, unit)      \
+	F(u32, flags)     \
+	F(u32, wave)      \
+	F(u32, stage_dir) \
+	F(bytes, receipt)
+
 SCHEMA_STRUCT(journal_stamp, JOURNAL_STAMP)
 SCHEMA_STRUCT(found, FOUND_ENTRY)
 SCHEMA_ARRAY(found)
+SCHEMA_STRUCT(persist_note, PERSIST_NOTE)
+SCHEMA_ARRAY(persist_note)
 
 /* First of all records: what is fixed for the life of the cluster. */
 #define CLUSTER_RECORD(F) \
@@ -191,12 +207,13 @@ SCHEMA_ARRAY(found)
  * finished persist operations.  The entries in `wanted` are queued although
  * they were NOT_PERSISTED.  Each queued entry in `claimed` gets a persist
  * operation.  The operations in `orphaned` wait for a lost file that has been
- * removed, so later leaders must hold them too. */
+ * removed, so later leaders must hold them too.  `notes` needs FORMAT_0_5. */
 #define PERSIST_RECORD(F)             \
 	F(persist_op_end_array, ends) \
 	F(u64_array, wanted)          \
 	F(u64_array, claimed)         \
-	F(u64_array, orphaned)
+	F(u64_array, orphaned)        \
+	F(persist_note_array, notes)
 
 /* The persist operation `step`, which moves a directory, has copied the files
  * `paths` below it.  Their versions have changed from `were` to `versions`. */

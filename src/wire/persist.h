@@ -230,7 +230,8 @@ enum stage_mode {
  * on it.  Most fields are those of struct persist_op_view
  * (core/namespace/persist/persist_ops.h).  The others are:
  *
- * - `others`: more files for a PERSIST_OP_DELETE to delete.
+ * - `others`: more files for a PERSIST_OP_DELETE to delete, or files that a
+ *   PERSIST_OP_DELETE_TREE may leave, because puts will replace them.
  * - `tag`: see struct ufs_write.
  * - `again`: this is a retry; first discard what an earlier attempt may have
  *   left behind.
@@ -250,7 +251,7 @@ enum stage_mode {
  * - `vacant`, with `links`: the put replaces no known entry.
  *
  * A put can be split into two calls with the same path, tag and attributes.
- * Workers before 0.5.0 ignore these fields:
+ * Both require the call carry_out_staged, which workers before 0.5.0 refuse:
  *
  * - `stage`: upload the data, but make nothing visible.  The reply has `staged`
  *   and a `receipt`, and its `end` is not valid.  An empty receipt means that
@@ -336,7 +337,8 @@ enum recovered_kind {
 	C(160, recover, RECOVER_REQUEST, RECOVER_REPLY)
 
 /* Call numbers 28 to 31 are reserved for this table. */
-#define PERSIST_WORKER_CALLS(C)                                 \
-	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)    \
-	C(29, carry_out_if, CARRY_OUT_REQUEST, CARRY_OUT_REPLY) \
-	C(30, carry_out_links, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)
+#define PERSIST_WORKER_CALLS(C)                                    \
+	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)       \
+	C(29, carry_out_if, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)    \
+	C(30, carry_out_links, CARRY_OUT_REQUEST, CARRY_OUT_REPLY) \
+	C(31, carry_out_staged, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)

@@ -179,14 +179,16 @@ static void run_remove(struct program *p, const struct statement *s,
 }
 
 /* Writes the statement's file number `i`.  An overwrite changes all hard links.
- */
+ * Different writers that overwrite files in different directories do not wait
+ * for each other, so one writer makes all overwrites. */
 static void write_file(struct program *p, const struct statement *s, unsigned i,
 		       const char *path, const char *unit)
 {
 	const struct state_file f = { .size = s->sizes[i] + ++p->versions };
 	const struct state_file *old = model_find(p, path);
-	const unsigned host =
-		s->is_tree ? (s->n_files - 1 - i) % p->site->n_hosts : 0;
+	const unsigned host = s->is_tree && (!old || p->site->one_writer)
+				      ? (s->n_files - 1 - i) % p->site->n_hosts
+				      : 0;
 	void *bytes = mem_alloc(f.size);
 
 	if (old && old->is_link)

@@ -27,6 +27,7 @@ enum pointer { POINTER_NONE, POINTER_OVERWRITTEN, POINTER_RENAMED, N_POINTERS };
 
 struct trainer {
 	/* Set by the caller. */
+	unsigned number;
 	const char *root;
 	struct host *hosts; /* N_WORKERS of them; rank R runs on hosts[R] */
 	const struct fake_ufs *storage;

@@ -146,6 +146,7 @@ void trainer_save(struct trainer *t)
 			: step;
 	const unsigned first = (unsigned)random_below(N_WORKERS);
 
+	hosts_select_job(t->hosts, N_WORKERS, t->number);
 	if (t->layout == LAYOUT_RENAMED)
 		trainer_remove(t, 0); /* A killed save may have left it. */
 	for (unsigned i = 0; i < N_WORKERS; i++) {
@@ -270,7 +271,10 @@ void trainer_check(struct trainer *t, const char *path)
 		/* Nobody reads a removed step once a newer one is complete. */
 		if (resumed && step <= t->removed)
 			break;
-		if (is_stored(t, marker_path(t, step)) && !is_complete(t, step))
+		/* A table keeps the markers of steps whose data was skipped. */
+		if (is_stored(t, marker_path(t, step)) &&
+		    !is_complete(t, step) &&
+		    (t->layout != LAYOUT_TABLE || step > t->removed))
 			trainer_fail(t, path, "a marker lacks the data of",
 				     step);
 		if (!resumed && is_complete(t, step))

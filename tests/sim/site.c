@@ -54,16 +54,19 @@ void site_replace_host(struct site *s)
 
 void site_start(struct site *s, uint64_t seed)
 {
+	const char *writers = s->one_writer ? "one" : "many";
 	const struct mount_option options[] = {
 		{ .key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
 		  .value = { "true", 4 } },
+		{ .key = { WRITERS_OPTION, strlen(WRITERS_OPTION) },
+		  .value = { writers, strlen(writers) } },
 		{ .key = { RECOVER_OPTION, strlen(RECOVER_OPTION) },
 		  .value = { "auto", 4 } },
 	};
 	const struct client_mount mount = {
 		.path = "/data",
 		.uri = URI,
-		.options = { options, s->recovers ? 2 : 1 },
+		.options = { options, s->recovers ? 3 : 2 },
 	};
 	const struct fake_ufs_faults latency = { .min_ms = 1, .max_ms = 50 };
 

@@ -21,10 +21,13 @@ struct text text_of(const char *fmt, ...) ATTR_PRINTF(1, 2);
 /* site_host.c: a worker and a client.  Each call runs the clock until it
  * has completed, and fails the simulation on an error. */
 
+#define HOST_JOBS 2
+
 struct host {
 	struct sim_worker worker; /* the caller sets its first fields */
 	struct loop *loop;
-	struct client *client;
+	struct client *client; /* the one of `clients` that makes the calls */
+	struct client *clients[HOST_JOBS];
 };
 
 void host_start(struct host *h);
@@ -61,7 +64,8 @@ struct site {
 	/* Set by the caller. */
 	unsigned n_hosts, replicas;
 	bool finalized;
-	bool recovers; /* The mount recovers from losses automatically. */
+	bool recovers;   /* The mount recovers from losses automatically. */
+	bool one_writer; /* All hosts count as one, as under `acached run`. */
 	struct fake_ufs_observer observer;
 
 	struct loop *near;
@@ -75,6 +79,8 @@ struct site {
 };
 
 void site_start(struct site *s, uint64_t seed);
+/* Each job has its own client on each host, and so its own writers. */
+void hosts_select_job(struct host *hosts, unsigned n, unsigned job);
 void site_stop(struct site *s);
 /* Like a new leader, the master then knows only what is in the journal. */
 void site_restart_master(struct site *s);

@@ -51,14 +51,23 @@ void host_start(struct host *h)
 	sim_run(h->worker.near, 1000);
 	h->loop = sim_new_beside(h->worker.near);
 	sim_net_join(h->worker.net, h->loop);
-	h->client = client_new(h->loop, &o);
+	for (unsigned i = 0; i < HOST_JOBS; i++)
+		h->clients[i] = client_new(h->loop, &o);
+	h->client = h->clients[0];
+}
+
+void hosts_select_job(struct host *hosts, unsigned n, unsigned job)
+{
+	while (n--)
+		hosts[n].client = hosts[n].clients[job];
 }
 
 void host_vanish(struct host *h)
 {
 	sim_net_crash(h->worker.net, h->loop);
 	sim_net_crash(h->worker.net, h->worker.loop);
-	client_close(h->client);
+	for (unsigned i = 0; i < HOST_JOBS; i++)
+		client_close(h->clients[i]);
 	sim_worker_stop(&h->worker);
 	sim_worker_close(&h->worker);
 	sim_run(h->worker.near, 10);

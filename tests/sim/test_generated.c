@@ -302,6 +302,7 @@ static void programs_run(uint64_t seed)
 			   (unsigned)random_below(HOSTS_MAX + 1 - min_hosts),
 		.replicas = min_hosts,
 		.finalized = true,
+		.one_writer = seed / SCENARIOS % 2,
 		.recovers = c->scenario == LOSS,
 		.observer = { c, upload_ms, on_changed },
 	};

@@ -278,6 +278,7 @@ static void rotation_run(uint64_t seed)
 	site_start(&sim->site, seed);
 	for (unsigned i = 0; i < N_JOBS; i++) {
 		sim->jobs[i] = (struct trainer){
+			.number = i,
 			.root = root[i],
 			.hosts = sim->site.hosts,
 			.storage = sim->site.storage,

@@ -27,6 +27,7 @@ static const struct {
 } default_options[] = {
 	{ "umask", "0", 0 }, /* `fs updateMount --replace` would keep it. */
 	{ LINKS_OPTION, "true", FORMAT_0_5 },
+	{ WRITERS_OPTION, "one", FORMAT_0_5 },
 };
 
 struct known_mount {

@@ -262,6 +262,7 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	const uint64_t time_ms = r->stamp.time_ms;
 
 	ns->now_ms = time_ms;
+	ns->client = r->stamp.client;
 	raise_format(ns, r);
 	if (!expected_holds(ns, r))
 		return -EAGAIN;

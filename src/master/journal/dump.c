@@ -184,6 +184,15 @@ static void dump_user_info(json_t *o, const char *name,
 	json_object_set_new(o, name, user);
 }
 
+/* A receipt may give access to its upload, so only the number is shown. */
+static void dump_persist_note_array(json_t *o, const char *name,
+				    const schema_persist_note_array *notes)
+{
+	if (notes->n)
+		json_object_set_new(o, name,
+				    json_integer((json_int_t)notes->n));
+}
+
 static void dump_fields(json_t *o, const struct journal_record *r)
 {
 	switch (r->type) {

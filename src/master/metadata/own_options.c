@@ -85,6 +85,10 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 			out->recover_ms = 0;
 		else if (read_interval(&o->value, &out->recover_ms))
 			expected = "manual, auto or a duration such as 5m";
+	} else if (str_equals(&o->key, WRITERS_OPTION)) {
+		out->one_writer = str_equals(&o->value, "one");
+		if (!out->one_writer && !str_equals(&o->value, "many"))
+			expected = "one or many";
 	} else if (str_equals(&o->key, WRITABLE_OPTION)) {
 		out->writable = str_equals(&o->value, "true");
 		if (!out->writable && !str_equals(&o->value, "false"))
@@ -103,7 +107,7 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 			err, -EINVAL,
 			"unknown option %.*s: the valid options are " INTERVAL
 			", " REQUESTS ", " LINKS_OPTION ", " PRELOAD
-			", " RECOVER ", " WRITABLE_OPTION
+			", " RECOVER ", " WRITERS_OPTION ", " WRITABLE_OPTION
 			" and " WRITE_TYPE_OPTION,
 			(int)o->key.len, o->key.ptr);
 	}

@@ -25,6 +25,7 @@ struct own_options {
 	 * itself.  The default is RECOVER_MANUAL. */
 	uint64_t recover_ms;
 	bool preload;               /* acached.preload; the default is true */
+	bool one_writer;            /* WRITERS_OPTION */
 	bool stores_links;          /* LINKS_OPTION */
 	bool writable;              /* WRITABLE_OPTION */
 	enum write_type write_type; /* WRITE_TYPE_OPTION; or inherited */

@@ -56,7 +56,7 @@ struct persist_call {
 	struct rpc_pending pending;
 	uint64_t token, clear_ms; /* the worker's last values for this call */
 	uint64_t bytes;           /* to upload */
-	bool abandons;
+	bool abandons, stages, publishes;
 	/* A file hides a link of its name, so any worker can upload one. */
 	bool needs_links;
 };
@@ -262,6 +262,7 @@ static void on_executed(struct rpc_pending *pending, int code,
 {
 	struct persist_call *call =
 		container_of(pending, struct persist_call, pending);
+	static const struct carry_out_reply unstaged = { .staged = true };
 	const struct carry_out_reply *r = reply;
 	struct persister *p = call->p;
 	uint64_t clear_ms = call->clear_ms;
@@ -269,13 +270,18 @@ static void on_executed(struct rpc_pending *pending, int code,
 	struct scheduled_op *s;
 	struct list *link;
 
+	if (code == -EOPNOTSUPP && pending->answered && call->stages) {
+		r = &unstaged;
+		code = 0;
+	}
 	if (code == -EOPNOTSUPP && pending->answered) {
 		clear_ms = 0;
 		err_set(&err, -EPROTO,
 			"worker %" PRIu32 " is too old for %s: upgrade it",
 			call->executor->id,
-			call->needs_links ? LINKS_OPTION
-					  : "conditional writes");
+			call->publishes     ? "staged uploads"
+			: call->needs_links ? LINKS_OPTION
+					    : "conditional writes");
 	} else if (code) {
 		call_unanswered(call, code, &err);
 	} else {
@@ -286,7 +292,7 @@ static void on_executed(struct rpc_pending *pending, int code,
 			"%.*s", (int)r->why.len, r->why.len ? r->why.ptr : "");
 	if (err.code)
 		calls_avoid(p, call->executor->id);
-	else
+	else if (!call->stages || r->receipt.len)
 		metric_add(METRIC_persisted_bytes, call->bytes);
 	while ((link = list_pop_front(&call->ops))) {
 		s = list_entry(link, struct scheduled_op, link);
@@ -296,6 +302,11 @@ static void on_executed(struct rpc_pending *pending, int code,
 		    r->end.result == PERSIST_OP_REFUSED &&
 		    refusals_may_end(persister_tree(p), s->number)) {
 			record_refusal(s, &err, clear_ms);
+		} else if (call->publishes && err.code == -ESTALE) {
+			op_set_receipt(s, (schema_bytes){ 0 });
+			op_failed(s, EAGAIN, err.msg, clear_ms);
+		} else if (!err.code && r->staged) {
+			op_staged(s, r->receipt);
 		} else if (err.code) {
 			note_failed_move(s, code ? NULL : &r->end, clear_ms);
 			op_failed(s, (uint32_t)-err.code, err.msg, clear_ms);
@@ -335,6 +346,8 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 		.clear_ms = c->clear_ms,
 		.bytes = req->staged.draft ? req->length : 0,
 		.abandons = req->give_up,
+		.stages = req->stage != STAGE_NONE,
+		.publishes = req->receipt.len && !req->give_up,
 		.needs_links = req->links && (req->kind != PERSIST_OP_PUT ||
 					      !S_ISREG(req->mode)),
 	};
@@ -342,11 +355,13 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	for (l = call->ops.next; l != &call->ops; l = l->next) {
 		s = list_entry(l, struct scheduled_op, link);
 		assert(s->state == PERSIST_QUEUED && !s->has_end);
-		assert(!s->order.blocked && !s->hold.held);
+		assert(call->stages || call->abandons ||
+		       (!s->order.blocked && !s->hold.held));
 		s->state = PERSIST_RUNNING;
 		s->advancing_ms = 0;
 		s->call = call;
-		s->tried = true;
+		s->tried |= !call->stages && !call->abandons;
+		s->hold.stage_tried |= call->stages;
 	}
 	list_push_back(&c->calls, &call->link);
 	c->n_calls++;
@@ -358,7 +373,9 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	req->tag = XXH3_64bits_withSeed(totals.uuid, sizeof(totals.uuid),
 					req->tag);
 	rpc_call(peer_rpc(&k->peer),
-		 call->needs_links     ? RPC_WORKER_METHOD(carry_out_links)
+		 call->stages || call->publishes
+			 ? RPC_WORKER_METHOD(carry_out_staged)
+		 : call->needs_links   ? RPC_WORKER_METHOD(carry_out_links)
 		 : req->condition.kind ? RPC_WORKER_METHOD(carry_out_if)
 				       : RPC_WORKER_METHOD(carry_out),
 		 &call->pending, req, on_executed);
@@ -401,8 +418,9 @@ static bool is_obsolete(const struct persist_call *call,
 	struct persist_op_view v;
 
 	return !persist_ops_get(ns, s->number, &v) ||
-	       (s->kind == PERSIST_OP_PUT && !call->abandons && !holds_pin(s) &&
-		namespace_get_ino(ns, v.ino, &entry));
+	       (s->kind == PERSIST_OP_PUT && !call->abandons &&
+		!s->hold.change &&
+		(call->stages || namespace_get_ino(ns, v.ino, &entry)));
 }
 
 /* A storage reports no progress while it completes a large file. */

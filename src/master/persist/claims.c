@@ -1,6 +1,6 @@
 /*
  * Decides when a changed entry is *claimed*, that is, taken from the backlog
- * and turned into a persist operation.
+ * and turned into a persist operation, unless a step does that (steps.h).
  *
  * An entry is claimed when it has not changed for QUIET_MS.  A temporary file
  * therefore never reaches the storage, and a frequently committed file is
@@ -25,7 +25,6 @@
 #include "master/persist/state.h"
 
 enum {
-	QUIET_MS = 2000,
 	HURRY_MS = 1500, /* longer than the heartbeat interval */
 	PACED_MAX_MS = 600000,
 
@@ -61,9 +60,10 @@ void claims_rescan(struct persister *p)
 	persister_wake(p);
 }
 
-void persister_hurry(struct persister *p)
+void persister_hurry(struct persister *p, uint32_t worker)
 {
 	p->claims.hurried_until_ms = persister_now_ms(p) + HURRY_MS;
+	steps_hurry(p, worker, p->claims.hurried_until_ms);
 	claims_rescan(p);
 }
 
@@ -172,7 +172,7 @@ static void pass_visit(struct persister *p, struct persist_storage *st,
 	} else if (claims_entry_is_lost(p, &v)) {
 		pass->lost++;
 		pass->own++;
-	} else if (!is_ready(p, b, &v)) {
+	} else if (!steps_bypass(p, b->ino) || !is_ready(p, b, &v)) {
 		pass->own++;
 	} else {
 		r->claimed[r->n_claimed++] = b->ino;

@@ -166,12 +166,15 @@ static void expedite_entry(struct persister *p, struct stopping_worker *w,
 	}
 	if (w->tally.expedited++ >= URGENT_MAX)
 		return;
+	steps_await_entry(p, b->ino, true);
 	if (!s) {
 		number_add(&p->flushes.claims, b->ino);
-		return;
+		s = steps_cause_of_entry(p, b->ino);
 	}
+	if (!s)
+		return;
 	op_await(s, true);
-	limit_wait_for_readers(w, holds_cause(s));
+	limit_wait_for_readers(w, steps_cause(s));
 }
 
 /* The context of one slice of the walk. */
@@ -200,7 +203,7 @@ static void count_entry(const struct flush_slice *slice,
 	w->tally.files += v->staged.draft != 0;
 	w->tally.bytes += v->staged.draft ? v->length : 0;
 	/* Waiting will not persist it, but a peer can take its draft. */
-	if (!w->all && (refused || (s && holds_is_stranded(s)))) {
+	if (!w->all && (refused || steps_stranding_entry(p, b->ino))) {
 		w->tally.pending += slice->others != PRESENCE_ABSENT;
 		return;
 	}
@@ -208,7 +211,8 @@ static void count_entry(const struct flush_slice *slice,
 	    (b->backlog == BACKLOG_HELD &&
 	     !(w->all && b->hold_reason == HELD_MUST_CACHE)))
 		return;
-	count_pending(p, &w->tally, &w->progress_ms, v->mount, s);
+	count_pending(p, &w->tally, &w->progress_ms, v->mount,
+		      s ? s : steps_cause_of_entry(p, b->ino));
 	expedite_entry(p, w, b, s);
 }
 
@@ -270,7 +274,7 @@ static void visit_ops(const struct flush_slice *slice)
 		if (last)
 			limit_wait_for_readers(last, s);
 		if (last && s->since <= last->since &&
-		    (last->all || !holds_is_stranded(s)))
+		    (last->all || !steps_stranding_op(s)))
 			count_pending(p, &last->tally, &last->progress_ms,
 				      s->storage->mount, s);
 	}
@@ -452,14 +456,16 @@ void flushes_collect_claims(struct persister *p, struct persist_round *r)
 	struct number_list *claims = &p->flushes.claims;
 	struct backlog_view b;
 
-	for (; claims->n && r->n_claimed < PERSIST_BATCH; claims->n--) {
+	for (; claims->n && r->n_claimed + r->n_wanted < PERSIST_BATCH;
+	     claims->n--) {
 		if (!backlog_get(persister_tree(p), claims->at[claims->n - 1],
 				 &b))
 			continue;
 		if (b.backlog == BACKLOG_HELD &&
 		    b.hold_reason == HELD_MUST_CACHE)
 			r->wanted[r->n_wanted++] = b.ino;
-		r->claimed[r->n_claimed++] = b.ino;
+		else if (steps_bypass(p, b.ino))
+			r->claimed[r->n_claimed++] = b.ino;
 	}
 }
 

@@ -342,12 +342,12 @@ unsigned persister_warnings(struct persister *p, char **out, unsigned max)
 				      " files are not persisted until a worker "
 				      "that has their data returns",
 				      lost);
-	if (holds_count_stranded(p) && n < max)
+	if (steps_count_stranded(p) && n < max)
 		out[n++] = mem_printf(
 			"%" PRIu64
 			" changes are held behind lost or refused files: "
 			"`acached fs recover --dry-run PATH` lists them",
-			holds_count_stranded(p));
+			steps_count_stranded(p));
 	if (cluster_stall(p, STALL_JOURNAL) && h->refusal && n < max)
 		out[n++] = mem_printf("nothing is persisted: %s: %s",
 				      err_text(h->refusal),

@@ -139,14 +139,21 @@ static void on_round(struct journal_req *req,
 		list_push_back(&p->ended, link);
 		refused = true;
 	}
-	if (res->code)
-		holds_return_orphans(p, r);
 	if (refused)
 		p->next_round_ms = persister_now_ms(p) + REFUSED_MS;
 	p->health.refusal = !refused ? 0 : res->code ? res->code : -ENOSPC;
 	p->round = NULL;
 	free(r);
 	persister_wake(p);
+}
+
+/* A delete that a put has overtaken ends in the same record as that put. */
+static bool round_takes_end(struct persister *p, size_t n)
+{
+	if (n + 1 != PERSIST_BATCH || list_empty(&p->ended))
+		return n < PERSIST_BATCH;
+	return !list_entry(p->ended.next, struct scheduled_op, link)
+			->hold.is_overtaken;
 }
 
 static void journal_round(struct persister *p)
@@ -165,21 +172,20 @@ static void journal_round(struct persister *p)
 	}
 	r = mem_resize(NULL, 1, sizeof(*r));
 	r->p = p;
-	r->n_wanted = r->n_claimed = r->n_orphaned = 0;
+	r->n_wanted = r->n_claimed = 0;
 	list_init(&r->ended);
 	r->awaited = false;
 	if (!p->claims.ended) {
 		flushes_collect_claims(p, r);
 		waits_collect_claims(p, r);
 		r->awaited = r->n_claimed > 0;
-		holds_collect_claims(p, r);
 		claims_collect(p, r);
 	}
-	while (n < PERSIST_BATCH && (link = list_pop_front(&p->ended))) {
+	while (round_takes_end(p, n) && (link = list_pop_front(&p->ended))) {
 		list_push_back(&r->ended, link);
 		ends[n++] = list_entry(link, struct scheduled_op, link)->end;
 	}
-	if (!n && !r->n_wanted && !r->n_claimed && !r->n_orphaned) {
+	if (!n && !r->n_wanted && !r->n_claimed) {
 		free(r);
 		return;
 	}
@@ -187,7 +193,6 @@ static void journal_round(struct persister *p)
 		.ends = { ends, n },
 		.wanted = { r->wanted, r->n_wanted },
 		.claimed = { r->claimed, r->n_claimed },
-		.orphaned = { r->orphaned, r->n_orphaned },
 	};
 	p->round = r;
 	journal_submit(p->o.journal, &record, &r->req, on_round);
@@ -243,7 +248,7 @@ static void on_work(struct task *t)
 		return;
 	waits_update(p);
 	flushes_update(p);
-	holds_update(p);
+	steps_update(p);
 	queues_run(p);
 	journal_round(p);
 	settle_ops(p);
@@ -263,8 +268,9 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	list_init(&p->alarm.link);
 	p->conflicts_logged = conflicts_count(persister_tree(p));
 	p->refusals_logged = refusals_count(persister_tree(p));
-	holds_init(p);
+	steps_init(p);
 	queues_add_new(p, true);
+	steps_end_inherited(p);
 	persister_wake(p);
 }
 
@@ -312,21 +318,20 @@ void persister_applied(struct persister *p, const struct journal_record *r,
 		configure_storages(p);
 	persister_log_conflicts(p);
 	persister_log_refusals(p);
-	holds_applied(p, r, res);
-	queues_add_new(p, false);
+	steps_applied(p, r, res);
 	persister_wake(p);
 }
 
 void persister_workers_changed(struct persister *p)
 {
-	holds_workers_changed(p);
+	steps_rescan(p);
 	claims_rescan(p);
 }
 
 bool persister_drain(struct persister *p)
 {
 	p->claims.ended = true;
-	return !p->ops.used && !p->round;
+	return !p->ops.used && !p->round && !p->step_records;
 }
 
 void persister_stop(struct persister *p)
@@ -352,13 +357,14 @@ void persister_stop(struct persister *p)
 bool persister_idle(const struct persister *p)
 {
 	return !p->work_posted && !p->round && !p->settle.journalling &&
-	       !p->calls && list_empty(&p->recoveries.queue);
+	       !p->calls && !p->step_records &&
+	       list_empty(&p->recoveries.queue);
 }
 
 void persister_close(struct persister *p)
 {
+	steps_close(p);
 	queues_close(p);
-	holds_close(p);
 	calls_close(p);
 	probes_close(p);
 }

@@ -8,9 +8,9 @@
  * from the namespace, so the next leader continues where this one stopped.
  * Failed operations are retried, unless the storage will never accept them.
  *
- * - claims.c decides when a changed entry is claimed.
+ * - steps.h takes the storage from one consistent state to the next.
+ * - claims.c decides when an entry that is in no step is claimed.
  * - order.h decides which operations may start.
- * - holds.h keeps removals and pointers behind earlier uploads.
  * - queues.c decides which of those starts next.
  * - slots.c limits the calls of each storage, and to each worker.
  * - calls.c chooses the worker, and manages its fencing lease.
@@ -83,12 +83,13 @@ struct persister {
 	struct map by_ino; /* those created by a claim, by ino */
 	uint64_t last_op;  /* the last operation taken from the namespace */
 	struct order order;
-	struct holds *holds;
-	struct list storages; /* struct persist_storage */
-	struct map executors; /* struct op_executor, by worker */
-	unsigned calls;       /* calls to workers in flight */
-	size_t next_executor; /* where calls_choose() begins, in workers.at */
-	struct list waits;    /* struct persist_wait */
+	struct steps *steps;
+	unsigned step_records; /* journal records of the steps, in flight */
+	struct list storages;  /* struct persist_storage */
+	struct map executors;  /* struct op_executor, by worker */
+	unsigned calls;        /* calls to workers in flight */
+	size_t next_executor;  /* where calls_choose() begins, in workers.at */
+	struct list waits;     /* struct persist_wait */
 	struct list active_waits; /* those that no single operation ends */
 
 	struct claims {
@@ -148,6 +149,7 @@ struct persister {
 		uint64_t
 			healthy_ms; /* when nothing was last lost or stranded */
 		uint64_t next_ms;   /* of automatic recoveries */
+		bool holds_steps;   /* One is undoing stranded steps. */
 	} recoveries;
 
 	struct list searches;      /* struct unstored_search */
@@ -176,7 +178,10 @@ void persister_applied(struct persister *p, const struct journal_record *r,
 void persister_workers_changed(struct persister *p);
 /* Call when a worker is low on space.  For a short time, queued entries are
  * claimed without the usual delay. */
-void persister_hurry(struct persister *p);
+void persister_hurry(struct persister *p, uint32_t worker);
+/* Call just before the record is submitted to the journal. */
+void persister_before_rename(struct persister *p,
+			     const struct rename_record *r);
 
 /* Renews a worker's fencing lease (the call `permit`).  Returns an array that
  * `reply` points to, and that the caller frees. */

@@ -12,13 +12,10 @@
  * attempt may still take effect (calls.c).
  *
  * An upload or an attribute change can safely be abandoned, because its entry
- * is queued again if it still exists.  It is abandoned when the entry is
- * removed, when no live worker has its data, or when the operation has failed
- * and is outdated or blocks others.  So these cases do not block other
- * operations.  The exception is an upload that implements a rename.  Like a
- * rename in the storage, it keeps waiting, even for lost workers, because the
- * older version in the storage is deleted after it.  An upload that a held
- * operation needs also continues after its entry is removed (holds.h).
+ * is queued again if it still exists.  Its step decides that (steps.h).  One
+ * without a step is abandoned when the entry is removed, or when no live worker
+ * has its data.  Either is abandoned when it has failed, and is outdated or
+ * blocks others.
  */
 
 #include <assert.h>
@@ -98,6 +95,7 @@ struct persist_storage *persist_storage_get(struct persister *p, uint32_t mount)
 	slots_init(&st->slots);
 	slots_configure(&st->slots, persister_tree(p), mount);
 	list_init(&st->watched);
+	list_init(&st->ready_steps);
 	for (i = 0; i < QUEUES; i++)
 		list_init(&st->queues[i]);
 	list_push_back(&p->storages, &st->link);
@@ -134,7 +132,7 @@ size_t queues_free_slots(const struct persister *p, uint32_t mount)
 static bool is_batchable(const struct scheduled_op *s)
 {
 	return s->kind == PERSIST_OP_DELETE && !S_ISDIR(s->mode) &&
-	       !s->checks_version &&
+	       !s->checks_version && !s->journal_only &&
 	       (!s->failures || persist_error_is_transient(s->error));
 }
 
@@ -146,8 +144,10 @@ static enum persist_queue queue_for(const struct scheduled_op *s)
 		return QUEUE_URGENT;
 	if (s->failures)
 		return QUEUE_RETRIES;
-	return s->kind == PERSIST_OP_PUT && S_ISREG(s->mode) ? QUEUE_FILES
-							     : QUEUE_NAMES;
+	return s->kind == PERSIST_OP_PUT && S_ISREG(s->mode) &&
+			       !s->hold.receipt.len && !s->hold.ends_step
+		       ? QUEUE_FILES
+		       : QUEUE_NAMES;
 }
 
 static void on_paused(struct timer *t);
@@ -159,7 +159,7 @@ static void op_schedule(struct scheduled_op *s, uint64_t pause_ms)
 	struct persister *p = s->p;
 	const uint64_t now_ms = persister_now_ms(p);
 
-	assert(!s->hold.held && !s->call && list_empty(&s->link));
+	assert(!s->call && list_empty(&s->link));
 	if (s->clear_ms > now_ms + pause_ms)
 		pause_ms = s->clear_ms - now_ms;
 	if (pause_ms) {
@@ -169,6 +169,8 @@ static void op_schedule(struct scheduled_op *s, uint64_t pause_ms)
 					 on_paused);
 		return;
 	}
+	if (s->has_end && !p->stopped)
+		steps_end_overtaken(s);
 	s->state = s->has_end ? PERSIST_ENDED : PERSIST_QUEUED;
 	list_push_back(s->has_end ? &p->ended
 				  : &s->storage->queues[queue_for(s)],
@@ -181,18 +183,64 @@ static void on_paused(struct timer *t)
 	op_schedule(container_of(t, struct scheduled_op, pause), 0);
 }
 
-void op_unblock(struct scheduled_op *s)
+static void op_queue_if_blocked(struct scheduled_op *s)
 {
-	if (s->state != PERSIST_BLOCKED || s->order.blocked || s->hold.held)
+	if (s->state != PERSIST_BLOCKED)
 		return;
 	s->in_backlog = true;
 	s->storage->backlog++;
 	op_schedule(s, 0);
 }
 
+void op_unblock(struct scheduled_op *s)
+{
+	if (!s->order.blocked && !s->hold.held)
+		op_queue_if_blocked(s);
+}
+
+void op_stage(struct scheduled_op *s)
+{
+	assert(s->hold.stage != STAGE_NONE);
+	op_queue_if_blocked(s);
+}
+
+void op_abandon(struct scheduled_op *s)
+{
+	assert(is_claimed(s));
+	s->hold.abandons = true;
+	s->hold.was_released = !s->hold.held && !s->order.blocked;
+	s->hold.stage = STAGE_NONE;
+	op_queue_if_blocked(s);
+}
+
 static void on_unblocked(void *owner ATTR_UNUSED, struct order_entry *e)
 {
 	op_unblock(container_of(e, struct scheduled_op, order));
+}
+
+static void op_add_to_order(struct scheduled_op *s,
+			    const struct persist_op_view *v)
+{
+	char buf[CONFLICT_PATH];
+	const schema_bytes paths[] = { v->path, v->to,
+				       persist_ops_conflict_path(
+					       persister_tree(s->p), v, buf) };
+
+	order_add(&s->p->order, &s->order, v->mount, paths,
+		  paths[2].len ? 3
+		  : v->to.len  ? 2
+			       : 1);
+}
+
+void op_move_to_end(struct scheduled_op *s)
+{
+	struct persist_op_view v;
+	const bool exists =
+		persist_ops_get(persister_tree(s->p), s->number, &v);
+
+	assert(exists && s->hold.held && s->state == PERSIST_BLOCKED);
+	order_remove(&s->p->order, &s->order, on_unblocked, NULL);
+	op_add_to_order(s, &v);
 }
 
 void queues_add_new(struct persister *p, bool inherited)
@@ -202,12 +250,8 @@ void queues_add_new(struct persister *p, bool inherited)
 	struct persist_op_view v;
 
 	while (persist_ops_next(persister_tree(p), p->last_op, &v)) {
-		char buf[CONFLICT_PATH];
-		const schema_bytes paths[] = {
-			v.path, v.to,
-			persist_ops_conflict_path(persister_tree(p), &v, buf)
-		};
-
+		if (inherited)
+			steps_before_inherited(p, v.number);
 		namespace_totals(persister_tree(p), &totals);
 		s = mem_alloc(sizeof(*s));
 		*s = (struct scheduled_op){
@@ -219,6 +263,7 @@ void queues_add_new(struct persister *p, bool inherited)
 			.mode = v.mode,
 			.checks_version = v.kind == PERSIST_OP_DELETE &&
 					  S_ISREG(v.mode) && v.target.len,
+			.journal_only = v.journal_only,
 			.since = inherited ? 0 : totals.applied,
 		};
 		list_init(&s->link);
@@ -233,19 +278,17 @@ void queues_add_new(struct persister *p, bool inherited)
 			map_put(&p->by_ino, v.ino, s);
 			s->awaited = p->round && p->round->awaited;
 		}
-		order_add(&p->order, &s->order, v.mount, paths,
-			  paths[2].len ? 3
-			  : v.to.len   ? 2
-				       : 1);
-		holds_add(s, &v, inherited);
-		if (s->order.blocked)
-			continue;
+		op_add_to_order(s, &v);
 		/* The previous leader may have started it, but has renewed no
-		 * fencing lease since this term began. */
-		s->tried = s->may_have_landed = inherited;
-		if (inherited)
+		 * fencing lease since this term began.  Only a put can have
+		 * overtaken others. */
+		if (inherited &&
+		    (!s->order.blocked || v.kind == PERSIST_OP_PUT)) {
+			s->tried = s->may_have_landed = true;
 			s->clear_ms = loop_clock_us(p->o.loop) / 1000 +
 				      FENCING_LEASE_MS + LANDING_MS;
+		}
+		steps_add_op(s, &v, inherited);
 		op_unblock(s);
 	}
 }
@@ -256,7 +299,7 @@ static void op_mark_awaited(struct scheduled_op *s, bool urgent)
 		return;
 	s->awaited = true;
 	s->urgent = urgent;
-	holds_await(s);
+	steps_await_op(s);
 	if (s->state != PERSIST_PAUSED &&
 	    !(s->state == PERSIST_QUEUED && urgent))
 		return;
@@ -320,17 +363,22 @@ static schema_bytes bytes_copy(schema_bytes b)
 	return (schema_bytes){ b.len ? mem_copy(b.ptr, b.len) : NULL, b.len };
 }
 
+static void op_note_success(const struct scheduled_op *s)
+{
+	struct persist_storage *st = s->storage;
+
+	st->progress_ms = st->advanced_ms = persister_now_ms(s->p);
+	st->failing_since_ms = st->failures_in_a_row = 0;
+}
+
 void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
 	      uint64_t clear_ms)
 {
 	if (s->failures)
 		s->storage->next_retry_ms = 0;
 	s->storage->progress_ms = persister_now_ms(s->p);
-	if (end->result != PERSIST_OP_ABANDONED) {
-		s->storage->advanced_ms = persister_now_ms(s->p);
-		s->storage->failing_since_ms = s->storage->failures_in_a_row =
-			0;
-	}
+	if (end->result != PERSIST_OP_ABANDONED)
+		op_note_success(s);
 	health_progress(s);
 	leave_backlog(s);
 	clear_error(s);
@@ -344,6 +392,39 @@ void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
 	s->end.why = bytes_copy(end->why);
 	s->clear_ms = clear_ms;
 	op_schedule(s, 0);
+}
+
+void op_skip(struct scheduled_op *s, uint32_t result)
+{
+	assert(s->state == PERSIST_BLOCKED);
+	steps_remove_op(s);
+	op_ended(s, &(struct persist_op_end){ .result = result }, s->clear_ms);
+}
+
+void op_set_receipt(struct scheduled_op *s, schema_bytes receipt)
+{
+	free((void *)(uintptr_t)s->hold.receipt.ptr);
+	s->hold.receipt = bytes_copy(receipt);
+}
+
+void op_staged(struct scheduled_op *s, schema_bytes receipt)
+{
+	if (receipt.len)
+		op_note_success(s);
+	op_set_receipt(s, receipt);
+	leave_backlog(s);
+	clear_error(s);
+	list_remove(&s->watch);
+	s->failures = 0;
+	s->may_have_landed &= s->tried;
+	s->hold.stage = STAGE_NONE;
+	s->hold.stage_tried = receipt.len;
+	s->state = PERSIST_BLOCKED;
+	steps_op_staged(s);
+	if (s->hold.abandons)
+		op_queue_if_blocked(s);
+	else
+		op_unblock(s);
 }
 
 void op_failed(struct scheduled_op *s, uint32_t error, const char *why,
@@ -409,7 +490,7 @@ void op_resume(struct scheduled_op *s)
 static void op_free(struct scheduled_op *s, order_fn freed)
 {
 	assert(!s->call);
-	holds_remove(s);
+	op_set_receipt(s, (schema_bytes){ 0 });
 	order_remove(&s->p->order, &s->order, freed, NULL);
 	list_remove(&s->link);
 	list_remove(&s->watch);
@@ -432,6 +513,7 @@ void op_forget(struct scheduled_op *s)
 	map_remove(&p->ops, s->number);
 	if (map_get(&p->by_ino, s->ino) == s)
 		map_remove(&p->by_ino, s->ino);
+	steps_remove_op(s);
 	op_free(s, on_unblocked);
 }
 
@@ -483,23 +565,25 @@ static bool should_abandon(const struct scheduled_op *s,
 	if (!is_claimed(s))
 		return false;
 	if (namespace_get_ino(persister_tree(s->p), v->ino, &now))
-		return !holds_pin(s) || claims_is_lost(s->p, &v->staged) ||
+		return !s->hold.change ||
 		       (s->failures && has_permanent_error(s));
-	if (s->hold.abandons &&
-	    !(conditional && s->tried && !claims_is_lost(s->p, &v->staged)))
-		return true;
 	if (now.id == v->id && now.staged.draft)
 		v->staged = now.staged;
-	if (v->to.len && now.id == v->id)
+	if (s->hold.abandons &&
+	    !(conditional && s->tried && s->hold.was_released))
+		return true;
+	if (v->to.len && now.id == v->id && !s->hold.abandons)
 		return false;
-	if (s->kind == PERSIST_OP_PUT && claims_is_lost(s->p, &v->staged))
+	if (s->kind == PERSIST_OP_PUT && !s->hold.change &&
+	    claims_is_lost(s->p, &v->staged))
 		return true;
 	/* A later put would mistake the data of this one for a conflict. */
 	if (!s->failures || (conditional && !has_permanent_error(s)))
 		return false;
-	/* A rename that overtook the put would publish an incomplete tree. */
+	/* Its step would be incomplete. */
 	if (v->to.len ||
-	    (s->hold.change && now.id == v->id && !has_permanent_error(s)))
+	    (s->hold.change && (now.id == v->id || steps_has_others(s)) &&
+	     !has_permanent_error(s)))
 		return has_permanent_error(s);
 	return now.id != v->id || !has_path(s, v, now.id) ||
 	       (s->failures >= YIELD_AFTER_FAILURES &&
@@ -607,11 +691,17 @@ static struct carry_out_request request_for(const struct scheduled_op *s,
 		.length = v->length,
 		.mtime_ns = v->mtime_ns,
 		.target = v->target,
-		.again = s->tried,
+		.again = s->tried ||
+			 (s->hold.stage_tried && !s->hold.receipt.len),
+		.stage = s->hold.stage,
+		.receipt = s->hold.receipt,
+		.stage_dir = { v->path.ptr,
+			       s->hold.stage_dir ? s->hold.stage_dir - 1 : 0 },
 		.urgent = s->urgent,
 		.links = links,
 		.empty = puts && is_empty_directory(ns, v->ino),
-		.vacant = puts && persist_op_is_first(ns, v),
+		.vacant = puts && !s->hold.overtakes &&
+			  persist_op_is_first(ns, v),
 	};
 }
 
@@ -634,6 +724,43 @@ static schema_bytes op_known_version(const struct namespace *ns,
 					  : (schema_bytes){ 0 };
 }
 
+static void note_abandoning(void *found, struct order_entry *e)
+{
+	*(bool *)found |=
+		container_of(e, struct scheduled_op, order)->hold.abandons;
+}
+
+/* Giving up an earlier put may abort all uploads to its path.  If one is
+ * pending, pauses the staging. */
+static bool awaits_abort(struct scheduled_op *s,
+			 const struct persist_op_view *v)
+{
+	bool found = false;
+
+	if (s->hold.stage)
+		order_each(&s->p->order, v->mount, v->path, note_abandoning,
+			   &found);
+	if (found)
+		op_schedule(s, PAUSE_MS);
+	return found;
+}
+
+/* Sets `source` if the put is that of a hard link.  Returns false if the link
+ * is outdated, and has no draft to fall back on. */
+static bool find_source(const struct namespace *ns,
+			const struct persist_op_view *v,
+			struct carry_out_request *req,
+			struct file_strings *strings)
+{
+	struct inode_view link;
+
+	if (!persist_op_needs_source(v) &&
+	    (!v->staged.draft || req->receipt.len ||
+	     namespace_get(ns, v->id, &link) || link.id == link.file_id))
+		return true;
+	return !persist_op_source(ns, v, &req->source, strings);
+}
+
 /* Starts an attempt.  A worker must be live, and `s` must be in no list. */
 static void op_start(struct scheduled_op *s)
 {
@@ -653,28 +780,41 @@ static void op_start(struct scheduled_op *s)
 		op_forget(s);
 		return;
 	}
-	if ((s->undoing && is_held(s, &v)) || awaits_guard(s, &v))
+	if ((s->undoing && is_held(s, &v)) || awaits_guard(s, &v) ||
+	    awaits_abort(s, &v))
 		return;
-	if (holds_expect_worker(s)) {
-		op_schedule(s, HELD_MS);
+	if (v.journal_only) {
+		op_ended(s,
+			 &(struct persist_op_end){ .result = PERSIST_OP_DONE },
+			 0);
 		return;
 	}
 	req = request_for(s, &v);
 	persist_ops_condition(persister_tree(p), &v, &req.condition, &req.tag);
+	if (s->hold.overtakes) /* The delete has made the name free. */
+		req.condition = (struct persist_op_condition){ 0 };
 	if (v.guarded && !req.condition.kind)
 		req.condition.kind = REQUIRES_NO_LOSS;
 	req.again |= req.tag != v.number;
 	req.give_up = should_abandon(s, &v, req.condition.kind) ||
-		      (persist_op_needs_source(&v) &&
-		       persist_op_source(persister_tree(p), &v, &req.source,
-					 &source));
+		      !find_source(persister_tree(p), &v, &req, &source);
 	if (req.source.id)
 		v.staged = req.source.staged;
 	else if (req.again || v.kind == PERSIST_OP_MOVE)
 		req.source.version =
 			op_known_version(persister_tree(p), &v, &source);
-	if (req.give_up && !s->tried) {
+	if (req.give_up && !s->tried && !s->hold.stage_tried) {
 		op_ended(s, &abandoned, 0);
+		return;
+	}
+	if (req.give_up)
+		req.stage = STAGE_NONE;
+	if (req.receipt.len)
+		v.staged = any;
+	/* The step strands the put if its worker does not return. */
+	if (!req.give_up && s->hold.change && claims_is_lost(p, &v.staged)) {
+		leave_backlog(s);
+		op_schedule(s, HELD_MS);
 		return;
 	}
 	if (!req.give_up && claims_is_lost(p, &v.staged)) {
@@ -694,13 +834,19 @@ static void op_start(struct scheduled_op *s)
 	if (req.staged.draft && !s->urgent &&
 	    slots_park(&s->storage->slots, k->id, s))
 		return;
-	if (!req.give_up && is_held(s, &v))
+	if (req.stage && list_empty(&s->watch))
+		health_progress(s);
+	if (!req.give_up && !req.stage && is_held(s, &v))
 		return;
 	list_init(&ops);
 	list_push_back(&ops, &s->link);
 	if (is_batchable(s))
 		req.others = (schema_bytes_array){
 			others, collect_deletes(p, s->storage, &ops, others)
+		};
+	else if (s->kind == PERSIST_OP_DELETE_TREE)
+		req.others = (schema_bytes_array){
+			others, steps_list_replaced(s, &v, others)
 		};
 	calls_begin(p, k, &ops, &req);
 }
@@ -751,6 +897,7 @@ void queues_run(struct persister *p)
 		if (n == START_SLICE)
 			persister_wake(p);
 		if (!st->ops && !st->slots.calls &&
+		    list_empty(&st->ready_steps) &&
 		    !claims_has_backlog(p, st->mount))
 			persist_storage_free(st);
 	}

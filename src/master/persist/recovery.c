@@ -10,7 +10,6 @@
 #include "base/path.h"
 #include "core/namespace/format.h"
 #include "master/metadata/own_options.h"
-#include "master/persist/holds.h"
 #include "master/persist/recovery_plan.h"
 #include "runtime/metrics.h"
 
@@ -65,6 +64,7 @@ static struct recovery *recovery_new(struct persister *p, schema_bytes path)
 
 static void recovery_set_undoing(const struct recovery *r, bool undoing)
 {
+	r->plan.p->recoveries.holds_steps = undoing;
 	for (size_t i = 0; i < r->plan.ops.n; i++) {
 		struct scheduled_op *s =
 			map_get(&r->plan.p->ops, r->plan.ops.at[i]);
@@ -153,6 +153,8 @@ static void recovery_end(struct recovery *r, int code, const struct err *err)
 		.counts = { plan->counts, RECOVERED_KINDS },
 		.expected = plan->expected,
 	};
+	if (!code && r->confirmed)
+		recovery_plan_release(plan);
 	if (!code && r->next)
 		recovery_log(r, listing.n ? listing.paths[0].ptr : "");
 	if (r->call && code)
@@ -214,16 +216,12 @@ static void recovery_make_plan(struct recovery *r)
 
 /* ---- journalling ---- */
 
-/* A dropped file leaves a tombstone, which still holds any change that the plan
- * has not covered. */
 static void step_applied(struct persister *p, uint64_t action, uint64_t id)
 {
 	struct scheduled_op *s =
 		action == RECOVER_UNDO ? map_get(&p->ops, id) : NULL;
 	struct persist_op_view op;
 
-	if (action == RECOVER_KEEP_FILE || action == RECOVER_DROP)
-		pending_update(p->holds, id);
 	if (!s || s->has_end || persist_ops_get(persister_tree(p), id, &op))
 		return;
 	assert(s->state != PERSIST_RUNNING);
@@ -270,14 +268,10 @@ static void recovery_journal(struct recovery *r)
 	const uint64_t *planned = plan->actions.at + r->next,
 		       *ids = plan->ids.at + r->next;
 	struct journal_record record = { .type = JOURNAL_recover };
-	uint32_t actions[PERSIST_BATCH + 1];
+	uint32_t actions[PERSIST_BATCH];
 	size_t n = 0;
 
-	/* A held file is kept by the record that undoes its put, before it can
-	 * be claimed again. */
-	for (; r->next + n < plan->ids.n &&
-	       n < PERSIST_BATCH + (size_t)(planned[n] == RECOVER_KEEP_FILE);
-	     n++) {
+	for (; r->next + n < plan->ids.n && n < PERSIST_BATCH; n++) {
 		actions[n] = (uint32_t)planned[n];
 		if ((actions[n] == RECOVER_DROP || actions[n] == RECOVER_LOG) &&
 		    has_returned(plan->p, ids[n])) {
@@ -355,7 +349,7 @@ void recoveries_update(struct persister *p)
 	struct recoveries *all = &p->recoveries;
 	const uint64_t now_ms = persister_now_ms(p);
 	const bool faulty =
-		persister_numbers(p).lost || holds_count_stranded(p);
+		persister_numbers(p).lost || steps_count_stranded(p);
 
 	if (!faulty)
 		all->healthy_ms = now_ms;

@@ -11,12 +11,19 @@
 #include "base/mem.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/dropped.h"
-#include "master/persist/holds.h"
+#include "core/namespace/security/subjects.h"
+#include "core/namespace/tree/subtree.h"
 #include "master/persist/loss.h"
 
-/* After a loss, the holds need this long to find the stranded operations. */
-#define STRANDING_MS 600
-#define CLAIMED_MS   3000 /* within which a queued file is normally claimed */
+#define UNIT_ENTRIES_MAX 100000 /* a larger directory is not set aside */
+
+/* Why a directory or file matters to a plan. */
+enum recovery_mark {
+	MARK_CHOSEN = 1,  /* a lost or refused file that the plan deals with */
+	MARK_AWAITED = 2, /* a lost file that it may deal with later */
+	MARK_JUDGED = 4,  /* a directory that it has considered */
+	MARK_ASIDE = 8,   /* and sets aside */
+};
 
 /* ---- paths and marks ---- */
 
@@ -47,29 +54,9 @@ static const char *path_in_mount(const struct recovery_plan *plan,
 	return out;
 }
 
-/* Returns the deepest existing entry on the path. */
-static uint64_t nearest_entry(const struct recovery_plan *plan,
-			      const char *path)
-{
-	struct inode_view v;
-	size_t rest;
-	const int rv = namespace_find(persister_tree(plan->p), path,
-				      strlen(path), &v, &rest);
-
-	return !rv || rv == -ENOENT || rv == -ENOTDIR ? v.id : NAMESPACE_ROOT;
-}
-
-static uint64_t parent_of(const struct recovery_plan *plan, uint64_t id)
-{
-	struct inode_view v;
-
-	return namespace_get(persister_tree(plan->p), id, &v) ||
-			       v.is_mount_point || id == NAMESPACE_ROOT
-		       ? 0
-		       : v.parent;
-}
-
-unsigned recovery_mark(struct recovery_plan *plan, uint64_t id, unsigned marks)
+/* Adds `marks` to those of an entry, and returns the earlier ones. */
+static unsigned recovery_mark(struct recovery_plan *plan, uint64_t id,
+			      unsigned marks)
 {
 	const uintptr_t old = (uintptr_t)map_get(&plan->marks, id);
 
@@ -78,14 +65,9 @@ unsigned recovery_mark(struct recovery_plan *plan, uint64_t id, unsigned marks)
 	return (unsigned)old;
 }
 
-static void mark_upward(struct recovery_plan *plan, uint64_t id, unsigned mark)
-{
-	while (id && !(recovery_mark(plan, id, mark) & mark))
-		id = parent_of(plan, id);
-}
-
-bool recovery_is_newer(const struct recovery_plan *plan,
-		       const struct inode_view *v)
+/* Whether the entry has changed since the loss became known. */
+static bool recovery_is_newer(const struct recovery_plan *plan,
+			      const struct inode_view *v)
 {
 	return plan->known_ms && v->ctime_ns / 1000000 > plan->known_ms;
 }
@@ -166,38 +148,34 @@ static bool overlaps_any(struct recovery_plan *plan, const struct inode_view *v)
 	return o.number;
 }
 
-/* Whether the holds also count the file as lost, and have had time to strand
- * what waits for it.  A new leader's holds first give its workers time to
- * register.  A file that was dropped before would count as removed by its job,
- * and would release the removals behind it. */
-static bool holds_know_loss(struct holds *h, const struct inode_view *v)
+/* The plan needs the stranded step of each file that it deals with. */
+static void scan_choose(struct recovery_plan *plan, const struct inode_view *v,
+			struct number_list *list)
 {
-	struct pending_change *c = map_get(&h->by_entry, (uint32_t)v->file_ino);
-	const uint64_t term_ms = persister_now_ms(h->p) - h->began_ms;
+	struct step_change *c = change_of_entry(plan->p->steps, v->ino);
 
-	if (!h->indexed || (c && !stranded_lost_at(h, c)))
-		return false;
-	return term_ms < WORKERS_DEAD_MS ||
-	       term_ms >= WORKERS_DEAD_MS + STRANDING_MS;
+	if (c && c->state != CHANGE_LOST && c->state != CHANGE_WRITING) {
+		plan->too_early = true;
+		change_refresh(c);
+	}
+	number_add(list, v->id);
+	recovery_mark(plan, v->id, MARK_CHOSEN);
 }
 
 static void scan_lost(struct recovery_plan *plan, const struct inode_view *v,
-		      const struct staged *staged, bool inside)
+		      const struct staged *staged)
 {
 	const uint64_t known_ms = loss_known_ms(plan->p, staged);
 	const uint64_t age_ms = persister_now_ms(plan->p) - known_ms;
 
-	if (!inside || known_ms == LOSS_UNKNOWN || age_ms < plan->delay_ms) {
-		plan->expected += inside;
-		mark_upward(plan, v->id, MARK_SPARED);
+	if (known_ms == LOSS_UNKNOWN || age_ms < plan->delay_ms) {
+		plan->expected++;
+		recovery_mark(plan, v->id, MARK_AWAITED);
 		return;
 	}
 	if (plan->known_ms < persister_wall_ms(plan->p) - age_ms)
 		plan->known_ms = persister_wall_ms(plan->p) - age_ms;
-	plan->too_early |=
-		age_ms < STRANDING_MS || !holds_know_loss(plan->p->holds, v);
-	number_add(&plan->lost, v->id);
-	mark_upward(plan, v->id, MARK_AFFECTED);
+	scan_choose(plan, v, &plan->lost);
 }
 
 /* The option of a mount does not apply to the mounts below it. */
@@ -209,37 +187,29 @@ static bool is_inside(const struct recovery_plan *plan, uint32_t mount,
 		       : is_within(path, plan->path, strlen(plan->path));
 }
 
-static bool is_claimed_soon(const struct recovery_plan *plan,
-			    const struct backlog_view *b)
-{
-	return b->backlog == BACKLOG_QUEUED &&
-	       persister_wall_ms(plan->p) - b->since_ms < CLAIMED_MS;
-}
-
 static void scan_entry(void *owner, const struct backlog_view *b,
 		       const struct inode_view *v)
 {
 	struct recovery_plan *plan = owner;
-	const bool refused =
-		b->backlog == BACKLOG_HELD && b->hold_reason == HELD_REFUSED;
+	const struct staged draft = stranded_draft_of(plan->p->steps, v->ino);
 	char path[PERSIST_PATH];
-	struct inode_view file;
 	bool inside;
 
-	if (S_ISDIR(v->mode) || recovery_mark(plan, v->id, 0) ||
-	    namespace_get(persister_tree(plan->p), v->file_id, &file))
+	if (S_ISDIR(v->mode) || recovery_mark(plan, v->id, 0))
 		return;
+	plan->too_early |= !plan->p->steps->indexed;
 	inside = is_inside(plan, v->mount, path_of_entry(plan, v->id, path));
-	if (claims_is_lost(plan->p, &file.staged)) {
-		scan_lost(plan, v, &file.staged, inside);
-	} else if (refused && (!inside || plan->automatic)) {
-		mark_upward(plan, v->id, MARK_SPARED);
-	} else if (refused && !is_kept(v)) {
-		number_add(&plan->refused, v->id);
-		mark_upward(plan, v->id, MARK_AFFECTED);
-	} else if (is_claimed_soon(plan, b) ||
-		   (b->backlog != BACKLOG_CLAIMED && overlaps_any(plan, v))) {
-		number_add(&plan->unclaimed, v->id);
+	if (claims_is_lost(plan->p, &draft)) {
+		if (inside)
+			scan_lost(plan, v, &draft);
+	} else if (b->backlog == BACKLOG_HELD &&
+		   b->hold_reason == HELD_REFUSED) {
+		if (inside && !plan->automatic && !is_kept(v))
+			scan_choose(plan, v, &plan->refused);
+	} else if (b->backlog != BACKLOG_CLAIMED &&
+		   !steps_stranding_entry(plan->p, v->ino) &&
+		   overlaps_any(plan, v)) {
+		number_add(&plan->newer, v->id);
 	}
 }
 
@@ -249,104 +219,81 @@ bool recovery_plan_scan(struct recovery_plan *plan)
 			    plan);
 }
 
-/* ---- choosing the operations to undo ---- */
-
-static void index_first_losses(struct recovery_plan *plan)
-{
-	for (size_t i = 0; i < plan->lost.n; i++) {
-		struct pending_change *c = map_get(&plan->p->holds->by_entry,
-						   (uint32_t)plan->lost.at[i]);
-
-		if (!c || c->unlisted || c->id != plan->lost.at[i])
-			continue;
-		stranded_lost_at(plan->p->holds, c);
-		for (const struct pending_tree *t = c->dir; t; t = t->parent) {
-			const struct pending_change *first =
-				map_get(&plan->first_losses, t->ino);
-
-			if (!first || c->since < first->since)
-				map_put(&plan->first_losses, t->ino, c);
-		}
-	}
-}
-
-static bool follows_loss(const struct recovery_plan *plan,
-			 const struct op_hold *o)
-{
-	const uint64_t at = o->group ? o->at : o->change->at;
-	const struct pending_change *first =
-		map_get(&plan->first_losses,
-			(o->group ? o->group->tree : o->tree)->ino);
-
-	return first && first->since < at && at < first->lost_at &&
-	       (o->group || o->change->class != CLASS_SERIES);
-}
-
-/* The holds may notice a loss only after the healthy uploads before it. */
-static bool is_stranded(const struct recovery_plan *plan,
-			const struct scheduled_op *s)
-{
-	for (; s; s = hold_blocker(s))
-		if (s->hold.lost_at ||
-		    (s->hold.held && follows_loss(plan, &s->hold)))
-			return true;
-	return false;
-}
+/* ---- choosing the changes to undo ---- */
 
 static void choose_op(struct recovery_plan *plan, struct scheduled_op *s)
 {
 	if (map_put(&plan->chosen, s->number, s))
 		return;
 	number_add(&plan->ops, s->number);
-	if (!plan->lost.n && plan->known_ms < s->hold.lost_at / POSITION(1))
-		plan->known_ms = s->hold.lost_at / POSITION(1);
-	if (s->state == PERSIST_RUNNING || s->has_end ||
-	    s->clear_ms > persister_now_ms(plan->p))
+	if (s->state == PERSIST_RUNNING || s->has_end || s->hold.abandons ||
+	    s->hold.is_needless || s->clear_ms > persister_now_ms(plan->p))
 		note_busy(plan);
 }
 
-/* An operation outside the path counts if its tree has a lost file of the path.
- * The nearest lost file is taken to be the one that holds it. */
-static bool is_held_by_ours(struct recovery_plan *plan,
-			    const struct persist_op_view *op)
+static const char *path_of_change(const struct recovery_plan *plan,
+				  const struct step_change *c,
+				  char out[PERSIST_PATH])
 {
-	char path[PERSIST_PATH];
-	const bool inside =
-		is_inside(plan, op->mount,
-			  path_in_mount(plan, op->mount, op->path, path));
-	unsigned marks = 0;
+	const struct namespace *ns = persister_tree(plan->p);
+	struct persist_op_view op;
+	struct inode_view v;
 
-	for (uint64_t id = nearest_entry(plan, path); id && !marks;
-	     id = parent_of(plan, id))
-		marks = recovery_mark(plan, id, 0);
-	if (inside)
-		return marks != MARK_SPARED;
-	return (marks & MARK_AFFECTED) &&
-	       is_within(plan->path, path,
-			 (size_t)(strrchr(path, '/') - path)) &&
-	       is_permitted(plan, path);
+	if (c->op && persist_ops_get(ns, c->op->number, &op))
+		return path_in_mount(plan, op.mount, op.path, out);
+	return path_of_entry(plan, namespace_get_ino(ns, c->ino, &v) ? 0 : v.id,
+			     out);
 }
 
-static void choose_held(struct recovery_plan *plan)
+/* A step is undone whole if the plan deals with all its lost files, as far as
+ * the caller may.  If others remain, only its part below the path is. */
+static void choose_step(struct recovery_plan *plan, const struct step *s)
 {
-	struct persist_op_view op = { 0 };
-	struct scheduled_op *s;
+	size_t chosen = 0, spared = 0, awaited = 0;
+	char path[PERSIST_PATH];
+	struct inode_view v;
 
-	while (persist_ops_next(persister_tree(plan->p), op.number, &op)) {
-		s = map_get(&plan->p->ops, op.number);
-		if (s && ((op.kind == PERSIST_OP_PUT && S_ISREG(op.mode) &&
-			   recovery_mark(plan, op.id, 0) == MARK_AFFECTED) ||
-			  (is_stranded(plan, s) && is_held_by_ours(plan, &op))))
-			choose_op(plan, s);
+	FOR_EACH_CHANGE (c, s, CHANGE_LOST) {
+		if (c->kind == KIND_TOMBSTONE ||
+		    namespace_get_ino(persister_tree(plan->p), c->ino, &v))
+			continue;
+		chosen += recovery_mark(plan, v.id, 0) == MARK_CHOSEN;
+		awaited += recovery_mark(plan, v.id, 0) == MARK_AWAITED;
+		spared += !recovery_mark(plan, v.id, 0);
+	}
+	if (!chosen && (awaited || spared || !s->n_tombstones))
+		return;
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD) {
+		if (!is_inside(plan, s->mount, path_of_change(plan, c, path)) &&
+		    (!chosen || spared || !is_permitted(plan, path)))
+			continue;
+		if (c->op)
+			choose_op(plan, c->op);
+		else
+			number_add(&plan->held, c->ino);
 	}
 }
 
+static void choose_stranded(struct recovery_plan *plan)
+{
+	const struct step_node *root;
+	struct mount_view m = { 0 };
+
+	while (!namespace_next_mount(persister_tree(plan->p), m.id, &m))
+		if ((root = node_of_dir(plan->p->steps, m.root)))
+			FOR_EACH (struct step_mark, mark,
+				  &root->marks[MARKS_STRANDED], node_link)
+				choose_step(plan, mark->step);
+}
+
+/* The operations of a step that is not stranded are about to clear their way.
+ */
 static void choose_overlapping(void *owner, struct order_entry *e)
 {
-	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
+	struct scheduled_op *s = op_of_order(e);
 	const struct overlap_search *o = owner;
 
-	if (s->number > o->number || is_stranded(o->plan, s))
+	if (steps_stranding_op(s) || (!s->hold.change && s->number > o->number))
 		choose_op(o->plan, s);
 }
 
@@ -377,24 +324,6 @@ static void each_overlap_of_chosen(struct recovery_plan *plan, order_fn each)
 	}
 }
 
-static void count_covering(void *owner, struct order_entry *e)
-{
-	const struct scheduled_op *s =
-		container_of(e, struct scheduled_op, order);
-	struct overlap_search *o = owner;
-
-	o->number += s->kind != PERSIST_OP_PUT && s->kind != PERSIST_OP_ATTRS &&
-		     S_ISDIR(s->mode) && map_get(&o->plan->chosen, s->number);
-}
-
-bool recovery_is_covered(struct recovery_plan *plan, const struct inode_view *v)
-{
-	struct overlap_search o = { plan, 0 };
-
-	each_overlap_of_entry(&o, v, count_covering);
-	return o.number;
-}
-
 static void await_newer_file(void *owner, struct order_entry *e)
 {
 	const struct scheduled_op *s =
@@ -406,28 +335,99 @@ static void await_newer_file(void *owner, struct order_entry *e)
 		note_busy(o->plan);
 }
 
-/* Waits for files whose claim will change the plan.  An older one may turn out
- * to be held.  A newer one clears the held operations from its name, which it
- * would lose if they were undone. */
-static void await_claims(struct recovery_plan *plan)
+/* A newer file clears the stranded operations from its name, which it would
+ * lose if they were undone. */
+static void await_newer(struct recovery_plan *plan)
 {
-	const struct namespace *ns = persister_tree(plan->p);
 	struct overlap_search o = { plan, 0 };
-	struct backlog_view b;
 	struct inode_view v;
 
-	for (size_t i = 0; i < plan->unclaimed.n; i++) {
-		if (namespace_get_ino(ns, plan->unclaimed.at[i], &v))
-			continue;
-		if (!plan->known_ms || recovery_is_newer(plan, &v))
+	for (size_t i = 0; i < plan->newer.n; i++)
+		if (!namespace_get_ino(persister_tree(plan->p),
+				       plan->newer.at[i], &v) &&
+		    (!plan->known_ms || recovery_is_newer(plan, &v)))
 			each_overlap_of_entry(&o, &v, await_newer_file);
-		else if (backlog_get(ns, v.ino, &b) &&
-			 is_claimed_soon(plan, &b) &&
-			 (recovery_mark(plan, v.parent, 0) & MARK_AFFECTED))
-			plan->too_early = true;
-	}
 	if (plan->too_early)
 		note_busy(plan);
+}
+
+/* ---- incomplete directories ---- */
+
+static bool is_root_of_token(const struct namespace *ns, const char *path)
+{
+	struct subject_view s;
+
+	for (uint64_t id = 0; namespace_next_subject(ns, id, &s);
+	     id = s.info.id)
+		for (size_t i = 0; i < s.info.paths.n; i++)
+			if (s.paths[i].len >= strlen(path) &&
+			    memcmp(s.paths[i].ptr, path, strlen(path)) == 0)
+				return true;
+	return false;
+}
+
+/* A volume has extended attributes, and cannot have inherited them. */
+static bool is_volume(const struct namespace *ns, const struct inode_view *dir)
+{
+	struct xattr x;
+
+	for (uint32_t at = 0; namespace_next_xattr(ns, dir->id, &at, &x);)
+		if (x.name.len < 7 || memcmp(x.name.ptr, "system.", 7) != 0)
+			return true;
+	return false;
+}
+
+/* Whether the directory has no newer work, and no files of another job. */
+static bool may_go_aside(struct recovery_plan *plan, uint64_t dir)
+{
+	const struct namespace *ns = persister_tree(plan->p);
+	const struct step_change *c;
+	struct subtree walk = { 0 };
+	char path[PERSIST_PATH];
+	struct inode_view v;
+	bool may =
+		strlen(path_of_entry(plan, dir, path)) > strlen(plan->path) &&
+		!strstr(path, RECOVERED_INFIX) && !is_root_of_token(ns, path);
+
+	subtree_start(&walk, dir);
+	for (unsigned n = 0; may && subtree_next(&walk, ns, &v); n++) {
+		c = change_of_entry(plan->p->steps, v.ino);
+		may = n < UNIT_ENTRIES_MAX && !v.is_mount_point &&
+		      (S_ISDIR(v.mode) ? !is_volume(ns, &v)
+				       : !recovery_is_newer(plan, &v));
+		if (may && c && c->kind == KIND_FILE &&
+		    c->state != CHANGE_WRITING &&
+		    c->step->state != STEP_STRANDED)
+			may = mark_of_dir(c->step, dir) &&
+			      mark_of_dir(c->step, dir)->is_partial;
+	}
+	subtree_end(&walk);
+	return may;
+}
+
+/* Returns the highest directory that the step was filling with the lost file,
+ * unless that goes aside already.  Otherwise returns 0. */
+static uint64_t find_incomplete(struct recovery_plan *plan,
+				const struct inode_view *lost)
+{
+	const struct steps *all = plan->p->steps;
+	const struct step_change *c = change_of_entry(all, lost->ino);
+	uint64_t top = 0;
+
+	for (uint64_t dir = lost->parent; c && dir;
+	     dir = dir_parent(all, dir)) {
+		const struct step_mark *m = mark_of_dir(c->step, dir);
+		const unsigned marks = recovery_mark(plan, dir, MARK_JUDGED);
+
+		if (marks & MARK_ASIDE)
+			return 0;
+		if (!marks && m && m->is_unit && m->node->is_new &&
+		    may_go_aside(plan, dir))
+			top = dir;
+	}
+	if (top)
+		recovery_mark(plan, top, MARK_ASIDE);
+	return top;
 }
 
 /* ---- steps ---- */
@@ -463,18 +463,28 @@ static void add_keep(struct recovery_plan *plan, enum recover_action action,
 	list_change(plan, RECOVERED_KEPT, path_of_entry(plan, id, path));
 }
 
-/* A lost or refused file is marked already. */
-static void add_held_file(struct recovery_plan *plan,
-			  const struct persist_op_view *op)
+static bool goes_aside(struct recovery_plan *plan, uint64_t id)
 {
-	const struct scheduled_op *s = map_get(&plan->p->by_ino, op->ino);
-	struct inode_view v;
+	while (id && !(recovery_mark(plan, id, 0) & MARK_ASIDE))
+		id = dir_parent(plan->p->steps, id);
+	return id != 0;
+}
 
-	if (s && s->number == op->number && is_stranded(plan, s) &&
-	    namespace_get_ino(persister_tree(plan->p), op->ino, &v) == 0 &&
-	    !recovery_is_newer(plan, &v) && !is_kept(&v) &&
-	    !(recovery_mark(plan, v.id, MARK_AFFECTED) & MARK_AFFECTED))
-		add_keep(plan, RECOVER_KEEP_FILE, v.id);
+/* Undoing the operation sets aside a new entry that has taken its name. */
+static void list_displaced(struct recovery_plan *plan, const char *path)
+{
+	const struct namespace *ns = persister_tree(plan->p);
+	struct backlog_view b;
+	struct inode_view v;
+	size_t rest;
+
+	if (namespace_find(ns, path, strlen(path), &v, &rest) ||
+	    !backlog_get(ns, v.ino, &b) || !b.needs_put ||
+	    (S_ISDIR(v.mode) && !persist_ops_dir_is_new(ns, v.id)) ||
+	    goes_aside(plan, v.id))
+		return;
+	if (!(recovery_mark(plan, v.id, MARK_ASIDE) & MARK_CHOSEN))
+		list_change(plan, RECOVERED_KEPT, path);
 }
 
 static void add_undo(struct recovery_plan *plan,
@@ -485,18 +495,47 @@ static void add_undo(struct recovery_plan *plan,
 	char path[PERSIST_PATH];
 
 	add_step(plan, RECOVER_UNDO, op->number);
+	if (!deletes && op->kind != PERSIST_OP_MOVE)
+		return;
 	path_in_mount(plan, op->mount, op->path, path);
-	if (op->kind == PERSIST_OP_PUT && !S_ISDIR(op->mode)) {
-		add_held_file(plan, op);
-	} else if (op->kind == PERSIST_OP_MOVE || (deletes && op->to.len)) {
-		list_change(plan, RECOVERED_RENAME, path);
+	list_change(plan, op->to.len ? RECOVERED_RENAME : RECOVERED_REMOVAL,
+		    path);
+	list_displaced(plan, path);
+	if (op->to.len)
 		require_permission(
 			plan, path_in_mount(plan, op->mount, op->to, path));
-	} else if (deletes) {
-		list_change(plan, RECOVERED_REMOVAL, path);
-		mark_upward(plan, nearest_entry(plan, path), MARK_RESTORES);
-		if (S_ISDIR(op->mode))
-			recovery_dirs_restored(plan, path);
+}
+
+static void add_incomplete(struct recovery_plan *plan)
+{
+	struct inode_view v;
+	uint64_t dir;
+
+	for (size_t i = 0; i < plan->lost.n; i++)
+		if (!namespace_get(persister_tree(plan->p), plan->lost.at[i],
+				   &v) &&
+		    (dir = find_incomplete(plan, &v)))
+			add_keep(plan, RECOVER_KEEP_DIR, dir);
+}
+
+/* A held file keeps its name unless it may replace something or be a marker. */
+static void add_held_files(struct recovery_plan *plan)
+{
+	struct inode_view v;
+
+	for (size_t i = 0; i < plan->held.n; i++) {
+		const struct step_change *c =
+			change_of_entry(plan->p->steps, plan->held.at[i]);
+
+		if (!c ||
+		    namespace_get_ino(persister_tree(plan->p), c->ino, &v))
+			continue;
+		if (map_get(&plan->p->by_ino, c->ino))
+			note_busy(plan); /* Its put is being abandoned. */
+		if (c->kind == KIND_FILE && !is_kept(&v) &&
+		    !goes_aside(plan, v.id) &&
+		    (c->destroys || stranded_holds_marker(c->step, c)))
+			add_keep(plan, RECOVER_KEEP_FILE, v.id);
 	}
 }
 
@@ -505,16 +544,12 @@ static void add_drops(struct recovery_plan *plan)
 	struct overlap_search o = { plan, 0 };
 	char path[PERSIST_PATH];
 	struct inode_view v;
-	uint64_t dir;
 
 	for (size_t i = 0; i < plan->lost.n; i++) {
 		if (namespace_get(persister_tree(plan->p), plan->lost.at[i],
 				  &v))
 			continue;
 		each_overlap_of_entry(&o, &v, await_other);
-		dir = recovery_dirs_partial(plan, &v);
-		if (dir)
-			add_keep(plan, RECOVER_KEEP_DIR, dir);
 		add_step(plan, RECOVER_DROP, v.id);
 		list_change(plan, RECOVERED_LOST,
 			    path_of_entry(plan, v.id, path));
@@ -578,12 +613,11 @@ void recovery_plan_make(struct recovery_plan *plan,
 	namespace_totals(ns, &totals);
 	plan->applied = totals.applied;
 	plan->made = persist_ops_totals(ns).made;
-	plan->too_early |= !plan->p->holds->indexed;
-	index_first_losses(plan);
-	choose_held(plan);
+	plan->too_early |= !plan->p->steps->indexed;
+	choose_stranded(plan);
 	each_overlap_of_chosen(plan, choose_overlapping);
 	each_overlap_of_chosen(plan, await_other);
-	await_claims(plan);
+	await_newer(plan);
 	if (plan->ops.n)
 		qsort(plan->ops.at, plan->ops.n, sizeof(uint64_t),
 		      compare_numbers);
@@ -594,8 +628,19 @@ void recovery_plan_make(struct recovery_plan *plan,
 	for (size_t i = 0; i < plan->refused.n; i++)
 		if (*path_of_entry(plan, plan->refused.at[i], path))
 			add_keep(plan, RECOVER_KEEP_FILE, plan->refused.at[i]);
+	add_incomplete(plan);
+	add_held_files(plan);
 	add_drops(plan);
 	plan->caller = NULL;
+}
+
+/* A dropped file leaves a tombstone, which still holds any change that the plan
+ * has not covered. */
+void recovery_plan_release(struct recovery_plan *plan)
+{
+	for (size_t i = 0; i < plan->held.n; i++)
+		stranded_release(plan->p->steps, plan->held.at[i]);
+	steps_rescan(plan->p);
 }
 
 void recovery_plan_close(struct recovery_plan *plan)
@@ -610,9 +655,8 @@ void recovery_plan_close(struct recovery_plan *plan)
 	free(plan->ops.at);
 	free(plan->lost.at);
 	free(plan->refused.at);
-	free(plan->unclaimed.at);
+	free(plan->newer.at);
+	free(plan->held.at);
 	map_close(&plan->marks);
 	map_close(&plan->chosen);
-	map_close(&plan->first_losses);
-	map_close(&plan->series);
 }

@@ -11,9 +11,11 @@
 /* An entry that keeps changing is claimed at most this long after it was
  * queued. */
 #define CLAIM_LATEST_MS 30000
+/* Changes are persisted when none has followed for this long. */
+#define QUIET_MS 2000
 
 enum persist_state {
-	PERSIST_BLOCKED, /* by an earlier operation, or by a hold */
+	PERSIST_BLOCKED, /* by an earlier operation, or by its step */
 	PERSIST_PAUSED,  /* while the timer `pause` runs */
 	PERSIST_QUEUED,  /* in a queue or a lane of its storage */
 	PERSIST_RUNNING, /* in flight on a worker */
@@ -25,7 +27,7 @@ enum persist_queue {
 	QUEUE_URGENT,  /* a client is waiting for them */
 	QUEUE_RETRIES, /* operations that have failed before */
 	QUEUE_DELETES, /* file deletions, batched into one call */
-	QUEUE_NAMES,   /* no data to upload, and they may block others */
+	QUEUE_NAMES,   /* little to upload, and they may block others */
 	QUEUE_FILES,
 	QUEUES
 };
@@ -63,7 +65,8 @@ struct persist_storage {
 	struct list link;
 	uint32_t mount;
 	struct list queues[QUEUES];
-	uint64_t ops; /* operations in any state */
+	struct list ready_steps; /* to be cut when the queues have room */
+	uint64_t ops;            /* operations in any state */
 	/* Unblocked operations that have neither failed nor ended. */
 	uint64_t backlog;
 	uint64_t failing;
@@ -85,32 +88,28 @@ struct persist_storage {
 	uint64_t failures_in_a_row;
 };
 
-/* A held operation, or a group of held removals (holds.h). */
-struct waiter {
-	struct list link; /* in the `waiters` of `on`, or woken */
-	struct pending_change *on;
-	uint64_t lost_ino; /* the file that has last stranded it */
-	bool is_group;
-};
-
-/* An operation's part in the safe order (holds.h). */
+/* An operation's part in its step (steps.h). */
 struct op_hold {
-	bool held;
-	bool abandons;    /* a put that is not to be started */
-	bool may_requeue; /* a put that is not part of a rename */
-	bool orphaned;    /* its lost file was removed */
-	uint64_t lost_at; /* position of the loss that strands it, or 0 */
-	struct list link; /* in its group, or in its tree's `pinning` */
-	/* For a put or a move: */
-	struct pending_change *change;
-	struct pending_tree *tree, *source;
-	/* If it waited for a file that was removed and then lost: the position
-	 * before which that file's successor was committed.  Otherwise 0. */
-	uint64_t successors_before;
-	struct waiter waiter;
-	/* For a removal: */
-	struct removal_group *group;
-	uint64_t at;
+	struct step_change *change; /* NULL: no step waits for it */
+	bool held;                  /* It must make nothing visible yet. */
+	bool abandons;              /* a put that is to be given up */
+	bool was_released;          /* before that */
+	bool blocks_cut;            /* A newer version waits to be claimed. */
+	bool ends_step;   /* a marker, which goes before the data of other steps
+			   */
+	bool is_needless; /* a delete that is to be skipped */
+	/* A put that has overtaken the delete of its path, and that delete once
+	 * it has ended. */
+	bool overtakes, is_overtaken;
+
+	enum stage_mode stage; /* unless STAGE_NONE, its attempts only stage */
+	bool stage_tried;
+	uint32_t stage_dir; /* 1 + the length of that part of its path, or 0 */
+	schema_bytes receipt;
+
+	/* For the searches of step_order.c. */
+	bool is_deferred;
+	uint64_t visit;
 };
 
 /* The leader's state for a persist operation that is pending in the
@@ -133,6 +132,7 @@ struct scheduled_op {
 	uint64_t clear_ms;
 	struct persist_call *call; /* while it runs */
 	bool checks_version;       /* a conditional delete */
+	bool journal_only;         /* as in struct persist_op_view */
 	bool awaited; /* a `persist` call waits, or has waited, for it */
 	bool urgent;  /* and that call waits for little else */
 	/* All operations that block it are awaited too. */
@@ -169,8 +169,7 @@ struct persist_round {
 	struct journal_req req;
 	struct list ended;
 	uint64_t wanted[PERSIST_BATCH], claimed[PERSIST_BATCH];
-	uint64_t orphaned[PERSIST_BATCH];
-	size_t n_wanted, n_claimed, n_orphaned;
+	size_t n_wanted, n_claimed;
 	bool awaited; /* a client is waiting for some of its claims */
 };
 
@@ -221,49 +220,71 @@ void op_forget(struct scheduled_op *s);
 /* Queues a blocked operation, unless it is held or overlaps an earlier one. */
 void op_unblock(struct scheduled_op *s);
 
-/* The safe order (holds.h) */
-
-void holds_init(struct persister *p);
-void holds_close(struct persister *p);
-/* Call before queues_add_new(). */
-void holds_applied(struct persister *p, const struct journal_record *r,
-		   const struct namespace_result *res);
-void holds_workers_changed(struct persister *p);
-/* Releases the operations that need not wait any longer. */
-void holds_update(struct persister *p);
-/* Like claims_collect(), for the entries that held operations wait for. */
-void holds_collect_claims(struct persister *p, struct persist_round *r);
-/* Call if the journal has rejected the round. */
-void holds_return_orphans(struct persister *p, const struct persist_round *r);
-/* Bracket the life of every operation. */
-void holds_add(struct scheduled_op *s, const struct persist_op_view *v,
-	       bool inherited);
-void holds_remove(struct scheduled_op *s);
-/* Passes the operation's priority on to the uploads that it waits for. */
-void holds_await(struct scheduled_op *s);
-/* Whether the upload continues although its file was removed or replaced. */
-bool holds_pin(const struct scheduled_op *s);
-/* Whether the operation, or one that blocks it, waits for earlier uploads; and
- * whether it waits for a lost or refused file. */
-bool holds_is_held(const struct scheduled_op *s);
-bool holds_is_stranded(const struct scheduled_op *s);
-/* Says what a stranded operation waits for.  Valid until the next call. */
-const char *holds_explain(const struct scheduled_op *s);
-uint64_t holds_count_stranded(const struct persister *p);
-/* Returns the operation at the end of the chain that `s` waits for. */
-struct scheduled_op *holds_cause(struct scheduled_op *s);
-/* Does nothing unless the operation is a held removal. */
-void holds_release_removal(struct scheduled_op *s);
-/* Whether a put without a live worker keeps its place, because the order
- * depends on it and the worker is expected back. */
-bool holds_expect_worker(const struct scheduled_op *s);
 /* Ends a blocked operation with this result, without running it. */
 void op_skip(struct scheduled_op *s, uint32_t result);
+/* These start a put even if it is blocked, since they make nothing visible. */
+void op_stage(struct scheduled_op *s);
+void op_abandon(struct scheduled_op *s);
+/* Reports that the put is staged.  The receipt may be empty. */
+void op_staged(struct scheduled_op *s, schema_bytes receipt);
+void op_set_receipt(struct scheduled_op *s, schema_bytes receipt);
+/* Lets all other operations overtake a held one. */
+void op_move_to_end(struct scheduled_op *s);
 
-static inline void op_cancel(struct scheduled_op *s)
-{
-	op_skip(s, PERSIST_OP_ABANDONED);
-}
+/* Steps (steps.h) */
+
+void steps_init(struct persister *p);
+void steps_close(struct persister *p); /* Call before queues_close(). */
+/* Also calls queues_add_new(). */
+void steps_applied(struct persister *p, const struct journal_record *r,
+		   const struct namespace_result *res);
+/* Cuts, stages and publishes the steps that are ready. */
+void steps_update(struct persister *p);
+/* Looks for lost and returned files without the usual delay. */
+void steps_rescan(struct persister *p);
+
+/* Bracket the life of every operation. */
+void steps_add_op(struct scheduled_op *op, const struct persist_op_view *v,
+		  bool inherited);
+void steps_remove_op(struct scheduled_op *op);
+/* Call before each operation of an earlier term is added, and after the last.
+ */
+void steps_before_inherited(struct persister *p, uint64_t number);
+void steps_end_inherited(struct persister *p);
+void steps_op_staged(struct scheduled_op *op);
+/* Call just before the result of a put is queued for the journal. */
+void steps_end_overtaken(const struct scheduled_op *put);
+/* For the delete of a tree, lists fewer than PERSIST_BATCH files in it that its
+ * step is about to replace.  Returns their number. */
+size_t steps_list_replaced(const struct scheduled_op *removal,
+			   const struct persist_op_view *v,
+			   schema_bytes *paths);
+/* Whether the operation's step has other changes. */
+bool steps_has_others(const struct scheduled_op *op);
+
+/* Whether the caller may claim the entry.  Otherwise its step will. */
+bool steps_bypass(struct persister *p, uint64_t ino);
+/* These have steps cut at once, even in the middle of a save. */
+void steps_await_op(struct scheduled_op *op);
+void steps_await_entry(struct persister *p, uint64_t ino, bool urgent);
+void steps_hurry(struct persister *p, uint32_t worker, uint64_t until_ms);
+/* Lets a file go ahead of its step if it depends on nothing there. */
+void steps_expedite(struct persister *p, uint64_t ino);
+/* Does nothing unless the operation is a held removal. */
+void steps_release_removal(struct scheduled_op *op);
+
+/* These return the operation at the end of the chain of waits.  For an entry,
+ * that may be NULL. */
+struct scheduled_op *steps_cause(struct scheduled_op *op);
+struct scheduled_op *steps_cause_of_entry(const struct persister *p,
+					  uint64_t ino);
+/* These return the stranded step that holds a change, or NULL. */
+const struct step *steps_stranding_op(const struct scheduled_op *op);
+const struct step *steps_stranding_entry(const struct persister *p,
+					 uint64_t ino);
+/* Says what that step waits for.  Valid until the next call. */
+const char *steps_explain(const struct step *stranded);
+uint64_t steps_count_stranded(const struct persister *p);
 
 /* slots.c */
 

@@ -1,324 +1,465 @@
 /*
- * Changes that wait for a lost or refused file are *stranded* (holds.h).  They
- * stay held until the file returns or is replaced, or until `fs recover`.
+ * Holds the changes that depend on a lost or refused file (steps.h).
  *
- * Removing the file leaves a tombstone in the index.  A new leader cannot
- * rebuild that, so the journal marks the stranded operations as *orphaned*.
+ * They move to a *stranded* step, which no other step waits for, and the rest
+ * of their steps goes on.  A loss strands all that could destroy the last
+ * complete state, the markers above the file, and the rest of its new
+ * directory.  A refusal strands only markers, moves and removals above the
+ * file.  The step is reopened when the files are back or written again;
+ * otherwise a recovery undoes it.
  *
- * A file that is committed after the loss is known ignores stranded changes.
- * If their paths overlap, the stranded operation is ended in the way that
- * destroys least.
+ * Files that are committed after the loss is known never wait for it.  Later
+ * removals do, until the job has saved again.  Removing the lost file before
+ * that releases nothing, but leaves a *tombstone*.
  */
 
-#include <inttypes.h>
+#include <assert.h>
 #include <stdlib.h>
-#include <sys/stat.h>
 
-#include "base/mem.h"
-#include "core/namespace/conditions/conflicts.h"
-#include "core/namespace/format.h"
-#include "core/namespace/persist/refusals.h"
-#include "master/persist/holds.h"
+#include "master/persist/loss.h"
+#include "master/persist/steps.h"
 
-#define LOG_MODULE "master"
-#include "runtime/log.h"
+/* A tombstone that holds nothing waits this long for removals in open steps. */
+#define TOMBSTONE_MS 60000
 
-/* Undoing a removal is visible to the job, so a worker gets this long to return
- * first. */
-#define UNDO_MS 30000
+/* ---- noticing losses ---- */
 
-/* ---- losses ---- */
-
-void stranded_note_workers(struct holds *h)
-{
-	const struct workers *all = h->p->o.workers;
-
-	for (size_t i = 0; i < all->n; i++) {
-		const uint32_t id = all->at[i]->id;
-		uint64_t at;
-
-		if (all->at[i]->live || workers_is_restarting(all, id)) {
-			free(map_remove(&h->lost_workers, id));
-		} else if (!map_get(&h->lost_workers, id)) {
-			at = pending_next_position(h);
-			map_put(&h->lost_workers, id,
-				mem_copy(&at, sizeof(at)));
-		}
-	}
-}
-
-void holds_workers_changed(struct persister *p)
-{
-	stranded_note_workers(p->holds);
-	p->holds->sweeps++;
-}
-
-uint64_t stranded_lost_at(struct holds *h, struct pending_change *c)
-{
-	const struct workers *all = h->p->o.workers;
-
-	if (c->state == CHANGE_TOMBSTONE)
-		return c->lost_at;
-	if (c->n_workers < 0 && !c->refused)
-		return 0;
-	for (int i = 0; i < c->n_workers && !c->refused; i++) {
-		const uint64_t *at = map_get(&h->lost_workers, c->workers[i]);
-
-		if (at) {
-			c->lost_at = *at > c->lost_at ? *at : c->lost_at;
-		} else if (workers_get(all, c->workers[i])) {
-			/* A retry does not change when a refusal was known. */
-			if (!c->was_refused)
-				c->lost_at = 0;
-			return 0;
-		} else if (persister_now_ms(h->p) <
-				   h->began_ms + WORKERS_DEAD_MS ||
-			   workers_is_restarting(all, c->workers[i])) {
-			return 0; /* it may yet register with this leader */
-		}
-	}
-	if (!c->lost_at || c->lost_at > h->position)
-		c->lost_at = pending_next_position(h);
-	return c->lost_at;
-}
-
-static uint64_t lost_ino_of(const struct scheduled_op *s)
-{
-	return (s->hold.group ? s->hold.group->waiter : s->hold.waiter)
-		.lost_ino;
-}
-
-/* A file that is back may be blocked by an operation that it has stranded.  The
- * two must not keep each other stuck. */
-static uint64_t op_lost_at(const struct scheduled_op *s)
-{
-	struct holds *h = s->p->holds;
-	struct pending_change *c = s->hold.change;
-
-	if (!s->hold.lost_at)
-		return c && !c->gone_at ? stranded_lost_at(h, c) : 0;
-	c = map_get(&h->by_entry, (uint32_t)lost_ino_of(s));
-	return c && c->ino == lost_ino_of(s) && !stranded_lost_at(h, c)
-		       ? 0
-		       : s->hold.lost_at;
-}
-
-uint64_t stranded_stuck_at(struct holds *h, struct pending_change *c)
-{
-	uint64_t at = stranded_lost_at(h, c);
-
-	if (at || (!h->n_stranded && !h->lost_workers.used))
-		return at;
-	for (const struct scheduled_op *s = c->op; s && !at;
-	     s = hold_blocker(s))
-		at = op_lost_at(s);
-	return at > c->at ? at : 0;
-}
-
-void stranded_set(struct scheduled_op *s, uint64_t lost_at)
-{
-	s->p->holds->n_stranded -= s->hold.lost_at != 0;
-	s->p->holds->n_stranded += lost_at != 0;
-	s->hold.lost_at = lost_at;
-}
-
-void stranded_orphan(struct scheduled_op *s)
-{
-	if (!s->hold.orphaned &&
-	    namespace_has_format(persister_tree(s->p), FORMAT_0_4))
-		number_add(&s->p->holds->orphaned, s->number);
-	s->hold.orphaned = true;
-}
-
-void holds_return_orphans(struct persister *p, const struct persist_round *r)
-{
-	for (size_t i = 0; i < r->n_orphaned; i++)
-		number_add(&p->holds->orphaned, r->orphaned[i]);
-}
-
-bool holds_is_stranded(const struct scheduled_op *s)
-{
-	while (s && !s->hold.lost_at)
-		s = hold_blocker(s);
-	return s != NULL;
-}
-
-uint64_t stranded_origin(const struct pending_change *c)
-{
-	for (const struct scheduled_op *s = c->op; s; s = hold_blocker(s))
-		if (op_lost_at(s))
-			return s->hold.lost_at ? lost_ino_of(s) : s->ino;
-	return c->ino;
-}
-
-const char *holds_explain(const struct scheduled_op *s)
-{
-	const struct namespace *ns = persister_tree(s->p);
-	struct holds *h = s->p->holds;
-	char path[PERSIST_PATH];
-	struct inode_view v;
-	const char *cause;
-	uint64_t ino;
-	bool exists;
-
-	while (!s->hold.lost_at)
-		s = hold_blocker(s);
-	ino = lost_ino_of(s);
-	exists = !namespace_get_ino(ns, ino, &v) &&
-		 namespace_path(ns, v.id, path, sizeof(path)) > 0;
-	cause = refusals_cause(ns, ino);
-	free(h->explanation);
-	h->explanation =
-		mem_printf("a change is held behind %s (%s%s): write that file "
-			   "again, or run `acached fs recover`",
-			   exists ? path : "a removed file",
-			   *cause ? "refused: " : "LOST or refused", cause);
-	return h->explanation;
-}
-
-uint64_t holds_count_stranded(const struct persister *p)
-{
-	return p->holds->n_stranded;
-}
-
-static bool has_live_worker(const struct persister *p,
-			    const struct pending_change *c)
-{
-	return c->n_workers < 0 ||
-	       !claims_is_lost(
-		       p,
-		       &(struct staged){ .draft = 1,
-					 .workers = { c->workers,
-						      (size_t)c->n_workers } });
-}
-
-bool holds_expect_worker(const struct scheduled_op *s)
-{
-	struct pending_change *c = s->hold.change;
-
-	return c && !c->unlisted && !has_live_worker(s->p, c) &&
-	       !s->hold.abandons &&
-	       (c->gone_at || order_blocks_others(&s->order)) &&
-	       !stranded_lost_at(s->p->holds, c);
-}
-
-/* ---- making way ---- */
-
-static bool is_removal(const struct scheduled_op *s)
-{
-	return s->kind == PERSIST_OP_DELETE ||
-	       s->kind == PERSIST_OP_DELETE_TREE;
-}
-
-static void undo(struct scheduled_op *s)
-{
-	log_warn("held change undone",
-		 "mount=%" PRIu32 " operation=%" PRIu64
-		 " cause=\"it waits for a lost file, and its directory "
-		 "was renamed\" effect=\"the stored files reappear\"",
-		 s->storage->mount, s->number);
-	op_cancel(s);
-}
-
-/* Whether `path` is at or below `top`. */
-static bool is_within(schema_bytes path, schema_bytes top)
-{
-	const schema_str start = { path.ptr, top.len },
-			 whole = { top.ptr, top.len };
-
-	return path.len >= top.len && schema_str_same(&start, &whole) &&
-	       (path.len == top.len || start.ptr[top.len] == '/');
-}
-
-/* `user` is a put or a move that overlaps the stranded removals at and below
- * `removal`.  It replaces them, unless it moves a directory that contains them.
+/* Holding is harmless, so it begins before a recovery would give the file up.
  */
-static void clear_removals(struct scheduled_op *user,
-			   struct scheduled_op *removal, bool may_undo)
+bool stranded_draft_is_gone(const struct steps *all, const struct staged *draft)
 {
-	const struct namespace *ns = persister_tree(user->p);
-	struct persist_op_condition condition;
-	struct persist_op_view u, r;
-	uint64_t tag;
+	const struct persister *p = all->p;
 
-	if (!persist_ops_get(ns, removal->number, &r)) {
-		holds_release_removal(removal); /* It has ended already. */
+	if (!claims_is_lost(p, draft))
+		return false;
+	for (size_t i = 0; i < draft->workers.n; i++)
+		if (workers_is_restarting(p->o.workers, draft->workers.at[i]))
+			return persister_knows_loss(p, draft);
+	return persister_knows_loss(p, draft) ||
+	       steps_now_ms(all) >= p->recoveries.began_ms + WORKERS_DEAD_MS;
+}
+
+struct staged stranded_draft_of(const struct steps *all, uint64_t ino)
+{
+	const struct step_change *c;
+	struct inode_view v;
+
+	if (namespace_get_ino(steps_tree(all), ino, &v) ||
+	    (v.id != v.file_id &&
+	     namespace_get(steps_tree(all), v.file_id, &v)))
+		return (struct staged){ 0 };
+	c = change_of_entry(all, v.ino);
+	return c && c->op && c->op->hold.receipt.len ? (struct staged){ 0 }
+						     : v.staged;
+}
+
+void stranded_check(struct step_change *c)
+{
+	struct step *s = c->step;
+	struct backlog_view b;
+	struct staged draft;
+	bool is_bad;
+
+	if (c->kind != KIND_FILE)
 		return;
-	}
-	if (!persist_ops_get(ns, user->number, &u))
+	draft = stranded_draft_of(s->all, c->ino);
+	c->is_lost = c->is_lost ? claims_is_lost(s->all->p, &draft)
+				: stranded_draft_is_gone(s->all, &draft);
+	c->is_refused = backlog_get(steps_tree(s->all), c->ino, &b) &&
+			b.hold_reason == HELD_REFUSED;
+	is_bad = c->is_lost || c->is_refused;
+	if (is_bad == (c->state == CHANGE_LOST))
 		return;
-	if (!is_within(r.path, u.kind == PERSIST_OP_MOVE ? u.to : u.path) &&
-	    !is_within(u.path, r.path) && !is_within(u.to, r.path) &&
-	    S_ISDIR(u.mode)) {
-		if (may_undo)
-			removals_each_below(removal, undo);
-		return;
-	}
-	/* An upload replaces the object in one step. */
-	if (u.kind == PERSIST_OP_PUT && u.path.len == r.path.len &&
-	    is_within(u.path, r.path) && S_ISREG(u.mode) && S_ISREG(r.mode) &&
-	    removal->hold.held &&
-	    !persist_ops_condition(ns, &u, &condition, &tag))
-		op_skip(removal, PERSIST_OP_DONE);
+	if (s->state == STEP_STRANDED)
+		stranded_add(s, c);
 	else
-		removals_each_below(removal, hold_release);
+		s->has_loss = true;
+	step_wake(s);
 }
 
-static void note_move(void *found, struct order_entry *e)
-{
-	const struct scheduled_op *s =
-		container_of(e, struct scheduled_op, order);
+/* ---- stranding ---- */
 
-	*(bool *)found |= s->kind == PERSIST_OP_MOVE && S_ISDIR(s->mode);
+static void mark_loss(struct step_mark *m, const struct step_change *c)
+{
+	if (!m->lost_since || c->since < m->lost_since)
+		m->lost_since = c->since;
 }
 
-/* A directory with stranded changes below it exists in the storage.  If it is
- * to contain `user`, it need not be removed or created first. */
-static bool skip_directory(const struct scheduled_op *user,
-			   struct scheduled_op *s)
+/* Marks the places of a lost file.  Its new directories pass to the stranded
+ * step. */
+static void stranded_mark_loss(struct step *stranded, struct step_change *c)
 {
-	const struct namespace *ns = persister_tree(s->p);
-	struct persist_op_view u, v;
-	bool moves = false;
+	struct step *from = c->step != stranded ? c->step : NULL;
 
-	if (!S_ISDIR(s->mode) || s->kind == PERSIST_OP_DELETE_TREE ||
-	    s->kind == PERSIST_OP_SET_ASIDE ||
-	    !persist_ops_get(ns, user->number, &u) ||
-	    !persist_ops_get(ns, s->number, &v) || u.path.len == v.path.len ||
-	    !is_within(u.path, v.path))
-		return false;
-	order_each(&s->p->order, v.mount, v.path, note_move, &moves);
-	if (moves)
-		return false;
-	op_skip(s, s->kind == PERSIST_OP_ATTRS ? PERSIST_OP_ABANDONED
-					       : PERSIST_OP_DONE);
-	return true;
+	for (uint64_t dir = c->dir; dir; dir = dir_parent(stranded->all, dir)) {
+		struct step_mark *m = mark_of_dir(stranded, dir);
+		struct step_mark *was = from ? mark_of_dir(from, dir) : NULL;
+
+		mark_loss(m, c);
+		m->lost_data |= dir != c->dir || !c->is_small;
+		if (c->is_lost && was && was->is_unit && m->node->is_new)
+			m->is_unit = was->is_partial = m->node->was_cut = true;
+	}
+	if (stranded->lost_bytes < c->length)
+		stranded->lost_bytes = c->length;
+	stranded->has_lost_data |= c->is_lost;
 }
 
-void stranded_make_way(struct pending_change *c)
+void stranded_add(struct step *stranded, struct step_change *c)
 {
-	struct scheduled_op *user = c->op, *removal = NULL, *s;
+	const bool is_bad = c->is_lost || c->is_refused;
 
-	for (s = hold_blocker(user); s && !s->has_end; s = hold_blocker(s)) {
-		if (is_removal(s) && !removal)
-			removal = s;
-		if (op_lost_at(s))
-			break;
-		if (s->hold.change) {
-			user = s;
-			removal = NULL;
+	step_mark(stranded, c);
+	if (is_bad && !c->is_through)
+		stranded_mark_loss(stranded, c);
+	change_move(c, stranded, is_bad ? CHANGE_LOST : CHANGE_HELD);
+	change_note(c);
+}
+
+void change_each_overlap(const struct step_change *c, order_fn each,
+			 void *owner)
+{
+	const struct persister *p = c->step->all->p;
+	char path[PERSIST_PATH];
+	struct persist_op_view op = { .path = { path, 0 } };
+	struct inode_view v;
+	ssize_t len;
+
+	if (c->op && !persist_ops_get(persister_tree(p), c->op->number, &op))
+		return;
+	if (!c->op) {
+		if (namespace_get_ino(persister_tree(p), c->ino, &v) ||
+		    (len = namespace_ufs_path(persister_tree(p), v.id, path,
+					      sizeof(path))) < 0)
+			return;
+		op.path.len = (size_t)len;
+	}
+	order_each(&p->order, c->step->mount, op.path, each, owner);
+	if (op.to.len)
+		order_each(&p->order, c->step->mount, op.to, each, owner);
+}
+
+struct overlap_test {
+	const struct step *stranded;
+	const struct step_change *change;
+	bool found;
+};
+
+static void note_overlap(void *owner, struct order_entry *e)
+{
+	const struct scheduled_op *op = op_of_order(e);
+	struct overlap_test *t = owner;
+
+	t->found |= op->hold.change && op->hold.change->step == t->stranded &&
+		    op->kind != PERSIST_OP_PUT &&
+		    (!t->change->op || op->number < t->change->op->number);
+}
+
+static bool overlaps_stranded(const struct step *stranded,
+			      const struct step_change *c)
+{
+	struct overlap_test t = { stranded, c, false };
+
+	change_each_overlap(c, note_overlap, &t);
+	return t.found;
+}
+
+/* Returns the mark of a lost file in the change's tree, or NULL. */
+static const struct step_mark *loss_below(const struct step *stranded,
+					  const struct step_change *c)
+{
+	const struct step_mark *m =
+		mark_of_dir(stranded, dir_scope(stranded->all, c->dir));
+
+	return m && m->lost_since ? m : NULL;
+}
+
+/* In a step that destroys, the lost file may have replaced an earlier one. */
+bool stranded_holds_marker(const struct step *stranded,
+			   const struct step_change *c)
+{
+	const struct step_mark *m = loss_below(stranded, c);
+
+	return m && c->is_small && (!c->in_series || m->lost_data) &&
+	       (m->lost_since < c->at || c->step->destroys);
+}
+
+/* For a change from before the loss was known. */
+static bool holds_earlier(const struct step *stranded,
+			  const struct step_change *c)
+{
+	if (c->destroys && stranded->has_lost_data)
+		return true;
+	if (c->is_small && c->writer == WRITER_UNKNOWN &&
+	    stranded->n_tombstones)
+		return true;
+	if (c->kind == KIND_REMOVAL && loss_below(stranded, c))
+		return true;
+	return stranded_holds_marker(stranded, c) ||
+	       step_unit_above(stranded, c->dir) ||
+	       overlaps_stranded(stranded, c);
+}
+
+/* Whether a lost file of the step still existed at that position. */
+static bool had_lost_file(const struct step *stranded, uint64_t at)
+{
+	const struct list *lost = &stranded->changes[CHANGE_LOST];
+
+	FOR_EACH (struct step_change, c, lost, link)
+		if (c->kind != KIND_TOMBSTONE || at < c->at)
+			return true;
+	return false;
+}
+
+/* A later move is held if it would publish a directory without its lost file.
+ */
+static bool holds_later(const struct step *stranded,
+			const struct step_change *c)
+{
+	const struct step_mark *m = loss_below(stranded, c);
+	struct inode_view v;
+
+	if (c->kind == KIND_MOVE) {
+		m = namespace_get_ino(steps_tree(stranded->all), c->ino, &v)
+			    ? NULL
+			    : mark_of_dir(stranded, v.id);
+		return m && m->lost_since && !m->saved_at &&
+		       stranded->has_lost_data &&
+		       had_lost_file(stranded, c->at);
+	}
+	if (!m && stranded->has_lost_data)
+		m = mark_find(stranded, node_of_writer(stranded, c->writer));
+	return c->kind == KIND_REMOVAL && !c->removes_lost && m &&
+	       !(m->saved_at && m->saved_at < c->at) &&
+	       had_lost_file(stranded, c->at);
+}
+
+/* Returns whether it has taken a move or removal, which others may overlap. */
+static bool stranded_take(struct step *stranded, struct step *s)
+{
+	bool again = false;
+
+	for (unsigned i = 0; i <= CHANGE_STAGING; i++) {
+		FOR_EACH_CHANGE (c, s, i) {
+			const bool is_later = c->at > stranded->lost_at ||
+					      c->changed_ms > stranded->lost_ms;
+
+			change_locate(c);
+			if (!(is_later ? holds_later : holds_earlier)(stranded,
+								      c))
+				continue;
+			again |=
+				c->kind == KIND_MOVE || c->kind == KIND_REMOVAL;
+			stranded_add(stranded, c);
 		}
 	}
-	if (!s || s->has_end || op_lost_at(s) > c->at ||
-	    skip_directory(user, hold_blocker(user)))
+	return again;
+}
+
+/* Returns when the loss became known, or UINT64_MAX for now.  Without notes, a
+ * file that an earlier leader has left unclaimed for long was lost in its term.
+ */
+static uint64_t change_lost_ms(const struct step_change *c)
+{
+	const struct persister *p = c->step->all->p;
+	const struct staged draft = stranded_draft_of(p->steps, c->ino);
+
+	return c->is_lost && c->was_overdue && draft.workers.n &&
+			       !workers_get(p->o.workers, draft.workers.at[0])
+		       ? p->recoveries.began_ms
+		       : loss_known_ms(p, &draft);
+}
+
+static void stranded_take_lost(struct step *stranded, struct step *s)
+{
+	const size_t before = stranded->n_changes;
+
+	step_refresh(s);
+	step_find_series(s);
+	s->has_loss = false;
+	for (unsigned i = 0; i <= CHANGE_RELEASED; i++) {
+		FOR_EACH_CHANGE (c, s, i) {
+			s->is_spoilt |= !c->op && !c->is_refused &&
+					s->state != STEP_OPEN;
+			if (!c->is_lost && !c->is_refused)
+				continue;
+			if (stranded->lost_ms < change_lost_ms(c))
+				stranded->lost_ms = change_lost_ms(c);
+			stranded_add(stranded, c);
+		}
+	}
+	FOR_EACH_MARK (m, s)
+		if (m->node->kind == NODE_WRITER &&
+		    stranded->n_changes > before)
+			mark_get(stranded, m->node);
+	step_wake(s);
+}
+
+void stranded_split(struct step *s)
+{
+	struct step *stranded = step_new(s->all, s->mount);
+	struct pointer_list steps = { 0 };
+
+	step_set_state(stranded, STEP_STRANDED, false);
+	stranded->lost_at = steps_position(s->all);
+	step_closure(s, &steps);
+	for (size_t i = 0; i < steps.n; i++)
+		stranded_take_lost(stranded, steps.at[i]);
+	for (bool again = stranded->n_changes; again;) {
+		again = false;
+		for (size_t i = 0; i < steps.n; i++)
+			again |= stranded_take(stranded, steps.at[i]);
+	}
+	free(steps.at);
+	step_refresh(stranded);
+	step_wake(stranded);
+}
+
+void stranded_hold(struct step *s)
+{
+	struct pointer_list found = { 0 };
+
+	s->all->visits++;
+	FOR_EACH_MARK (own, s)
+		FOR_EACH (struct step_mark, m,
+			  &own->node->marks[MARKS_STRANDED], node_link)
+			if (own->follows_at &&
+			    (m->lost_since || own->node->kind == NODE_WRITER))
+				step_collect(m->step, &found);
+	if (found.n)
+		step_find_series(s);
+	for (size_t i = 0; i < found.n; i++) {
+		const size_t before = s->n_changes;
+
+		while (stranded_take(found.at[i], s))
+			continue;
+		if (s->n_changes < before)
+			step_refresh(found.at[i]);
+	}
+	free(found.at);
+}
+
+/* ---- tombstones ---- */
+
+void stranded_bury(struct step_change *c)
+{
+	struct step *s = c->step;
+
+	assert(c->state == CHANGE_LOST && !c->op);
+	if (map_get(&s->all->by_entry, (uint32_t)c->ino) == c)
+		map_remove(&s->all->by_entry, (uint32_t)c->ino);
+	list_remove(&c->note_link);
+	c->kind = KIND_TOMBSTONE;
+	c->at = steps_position(s->all);
+	s->last_ms = steps_now_ms(s->all);
+	map_put(&s->all->tombstones, c->name, c);
+	if (!s->n_tombstones++)
+		step_note(s);
+	step_wake(s);
+}
+
+void stranded_orphan(struct step *stranded, const struct step_change *near)
+{
+	struct step_change *c;
+
+	if (stranded->n_tombstones)
 		return;
-	if (is_removal(s))
-		clear_removals(user, removal,
-			       pending_next_position(s->p->holds) -
-					       op_lost_at(s) >
-				       POSITION(UNDO_MS));
-	else if (s->kind == PERSIST_OP_PUT)
-		hold_abandon(s);
-	else
-		hold_release(s);
+	c = change_new(stranded->all, KIND_TOMBSTONE, 0);
+	c->dir = near->dir;
+	c->writer = near->writer;
+	c->since = 1;
+	c->length = UINT64_MAX;
+	c->is_lost = true;
+	stranded_add(stranded, c);
+	stranded_bury(c);
+}
+
+static void mark_saved(const struct step_node *n, const struct step_change *c)
+{
+	if (!n)
+		return;
+	FOR_EACH (struct step_mark, m, &n->marks[MARKS_STRANDED], node_link)
+		if (!m->saved_at && c->length >= m->step->lost_bytes / 2)
+			m->saved_at = c->at;
+}
+
+/* A file with the name of a lost one also takes its place in the order. */
+void stranded_committed(struct step_change *c)
+{
+	struct steps *all = c->step->all;
+	struct step_change *tombstone = map_get(&all->tombstones, c->name);
+
+	for (uint64_t dir = c->dir; dir; dir = dir_parent(all, dir))
+		mark_saved(node_of_dir(all, dir), c);
+	mark_saved(node_of_writer(c->step, c->writer), c);
+	if (!tombstone)
+		return;
+	c->since = c->at = tombstone->since;
+	step_follow(tombstone->step, c->step);
+	change_free(tombstone);
+}
+
+/* The job's rotation has replaced the lost files, or it has removed the tree
+ * that contained the whole step. */
+void stranded_removed(struct steps *all, uint64_t dir, uint64_t id)
+{
+	const struct step_change *file = map_get(&all->by_entry, (uint32_t)id);
+	const struct step_node *n = node_of_dir(all, id);
+	struct pointer_list steps = { 0 };
+
+	if (file)
+		pointer_add(&steps, file->step);
+	else if (n)
+		FOR_EACH (struct step_mark, m, &n->marks[MARKS_STRANDED],
+			  node_link)
+			pointer_add(&steps, m->step);
+	for (size_t i = 0; i < steps.n; i++) {
+		struct step *s = steps.at[i];
+		const struct step_mark *above = mark_of_dir(s, dir);
+		const struct step_mark *gone = mark_find(s, n);
+
+		FOR_EACH_CHANGE (c, s, CHANGE_LOST)
+			if (!file || c == file)
+				change_refresh(c);
+		if (!(above && above->saved_at && (file || gone->lost_since)) &&
+		    !(gone && gone->placed == s->placed))
+			continue;
+		FOR_EACH_CHANGE (c, s, CHANGE_LOST)
+			if (c->kind == KIND_TOMBSTONE)
+				change_free(c);
+	}
+	free(steps.at);
+}
+
+void stranded_release(struct steps *all, uint64_t ino)
+{
+	struct step_change *c = change_of_entry(all, ino);
+
+	if (!c || c->op || c->step->state != STEP_STRANDED)
+		return;
+	change_free(c);
+	c = change_adopt(all, ino);
+	if (c)
+		change_note(c);
+}
+
+void stranded_examine(struct step *s)
+{
+	if (s->n_tombstones == s->n_changes &&
+	    steps_now_ms(s->all) >= s->last_ms + TOMBSTONE_MS)
+		FOR_EACH_CHANGE (c, s, CHANGE_LOST)
+			change_free(c);
+	if (!list_empty(&s->changes[CHANGE_LOST]) ||
+	    s->all->p->recoveries.holds_steps)
+		return;
+	if (!s->n_changes) {
+		step_free(s);
+		return;
+	}
+	/* Whatever was committed meanwhile may have replaced a lost file. */
+	FOR_EACH_MARK (m, s)
+		if (m->follows_at > 1)
+			m->follows_at = steps_position(s->all) + 1;
+	s->last_ms = 0;
+	step_reopen(s);
 }

@@ -159,7 +159,7 @@ static void list_op(void *owner, struct order_entry *e)
 	struct persist_wait *w = owner;
 
 	if (w->release && s->since <= w->since)
-		holds_release_removal(s);
+		steps_release_removal(s);
 	op_await(s, false);
 	if (s->kind != PERSIST_OP_PUT && s->kind != PERSIST_OP_ATTRS &&
 	    s->since <= w->since)
@@ -216,6 +216,8 @@ static void follow_links(struct persist_wait *w)
 
 static void list_pending(struct persist_wait *w, const struct inode_view *v)
 {
+	if (!S_ISDIR(v->mode))
+		steps_expedite(w->p, v->ino);
 	each_op(w->p, v, list_op, w);
 	if (!S_ISDIR(v->mode)) {
 		list_names(w, *v);
@@ -262,13 +264,14 @@ static void report_op(void *owner, struct order_entry *e)
 	struct scheduled_op *s = container_of(e, struct scheduled_op, order);
 	struct persist_reply *reply = owner;
 
-	reply->uploading |= (s->state == PERSIST_RUNNING || s->held) &&
-			    persister_now_ms(s->p) < s->advancing_ms;
 	if (reply->trouble && s->state == PERSIST_BLOCKED)
 		return;
-	if (s->state == PERSIST_BLOCKED && holds_is_stranded(s))
-		report_error(owner, ENODATA, holds_explain(s));
-	s = holds_cause(s);
+	if (s->state == PERSIST_BLOCKED && steps_stranding_op(s))
+		report_error(owner, ENODATA,
+			     steps_explain(steps_stranding_op(s)));
+	s = steps_cause(s);
+	reply->uploading |= (s->state == PERSIST_RUNNING || s->held) &&
+			    persister_now_ms(s->p) < s->advancing_ms;
 	if (persist_error_is_full(s->error) && s->storage->held_removals)
 		report_error(owner, s->error,
 			     "the storage is full, and removals are held until "
@@ -276,6 +279,24 @@ static void report_op(void *owner, struct order_entry *e)
 			     "`acached fs persist --release DIR`");
 	report_error(owner, s->error, s->why);
 	report_stall(owner, health_op_stall(s));
+}
+
+/* An entry has no operation until its step is cut.  The list ends with one that
+ * is pending. */
+static void report_entries(const struct persist_wait *w,
+			   struct persist_reply *reply)
+{
+	for (size_t i = w->entries.n;
+	     i-- > 0 && i + URGENT_MAX >= w->entries.n;) {
+		const uint64_t ino = w->entries.at[i];
+		const struct step *stranded = steps_stranding_entry(w->p, ino);
+		struct scheduled_op *cause = steps_cause_of_entry(w->p, ino);
+
+		if (stranded && !reply->trouble)
+			report_error(reply, ENODATA, steps_explain(stranded));
+		else if (cause)
+			report_op(reply, &cause->order);
+	}
 }
 
 /* Stalled operations elsewhere in the mount may occupy all of its call
@@ -308,7 +329,7 @@ static void reply_with_progress(struct persist_wait *w)
 		if (!is_pending(w, w->entries.at[i], &b, &v))
 			continue;
 		reply.entries++;
-		stranded += holds_is_stranded(map_get(&p->by_ino, b.ino));
+		stranded += steps_stranding_entry(p, b.ino) != NULL;
 		reply.bytes += v.staged.draft ? v.length : 0;
 		if (claims_is_lost(p, &v.staged))
 			report_error(&reply, ENODATA,
@@ -322,7 +343,7 @@ static void reply_with_progress(struct persist_wait *w)
 	for (i = 0; i < w->ops.n; i++) {
 		s = map_get(&p->ops, w->ops.at[i]);
 		reply.entries += s != NULL;
-		stranded += holds_is_stranded(s);
+		stranded += steps_stranding_op(s) != NULL;
 		reply.moved += s ? s->moved : 0;
 	}
 	/* Waiting behind a refused file is useless.  The call then fails. */
@@ -331,10 +352,11 @@ static void reply_with_progress(struct persist_wait *w)
 	if (!reply.done &&
 	    namespace_get_ino(persister_tree(p), w->ino, &v) == 0) {
 		each_op(p, &v, report_op, &reply);
+		report_entries(w, &reply);
 		report_stall(&reply, health_journal_stall(p));
 		report_mount(p, v.mount, &reply);
-		if (w->all && !S_ISDIR(v.mode) &&
-		    holds_is_held(map_get(&p->by_ino, v.ino)))
+		s = steps_cause_of_entry(p, v.ino);
+		if (w->all && !S_ISDIR(v.mode) && s && s->ino != v.ino)
 			report_stall(&reply, "the file waits for earlier "
 					     "uploads in its directory tree");
 	}
@@ -497,15 +519,25 @@ static void wait_collect_claims(struct persist_wait *w, struct persist_round *r)
 		w->claimed = 0;
 	while (w->claimed < w->entries.n && r->n_claimed < PERSIST_BATCH) {
 		ino = w->entries.at[w->claimed++];
-		if (!is_pending(w, ino, &b, &v) || b.backlog == BACKLOG_CLAIMED)
+		if (!is_pending(w, ino, &b, &v))
 			continue;
+		if (b.backlog == BACKLOG_HELD) {
+			if (r->n_wanted == PERSIST_BATCH) {
+				w->claimed--;
+				return;
+			}
+			r->wanted[r->n_wanted++] = ino;
+			continue;
+		}
+		if (!steps_bypass(w->p, ino) || b.backlog == BACKLOG_CLAIMED) {
+			steps_await_entry(w->p, ino, is_urgent(w));
+			continue;
+		}
 		if (!is_urgent(w) &&
 		    r->n_claimed >= queues_free_slots(w->p, v.mount)) {
 			w->claimed--;
 			return;
 		}
-		if (b.backlog == BACKLOG_HELD && r->n_wanted < PERSIST_BATCH)
-			r->wanted[r->n_wanted++] = ino;
 		if (!claims_is_lost(w->p, &v.staged))
 			r->claimed[r->n_claimed++] = ino;
 	}

@@ -455,8 +455,10 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 	}
 	if (r->type == JOURNAL_create)
 		r->create.unchecked = g->unchecked;
-	if (r->type == JOURNAL_rename)
+	if (r->type == JOURNAL_rename) {
 		r->rename.unchecked = g->unchecked;
+		persister_before_rename(&t->persister, &r->rename);
+	}
 	if (r->type == JOURNAL_create &&
 	    precheck_follow(tree(t), &r->create.at, &v, NULL) == -ENOENT &&
 	    v.mount && (v.flags & ATTR_WRITABLE))

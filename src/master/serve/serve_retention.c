@@ -36,7 +36,7 @@ void serve_keep(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (req->crowded) {
-		persister_hurry(&t->persister);
+		persister_hurry(&t->persister, req->worker);
 		replaced_crowded(&t->retention.replaced);
 	}
 	reply.unneeded.at = unneeded = mem_array(n + 1, sizeof(*unneeded));

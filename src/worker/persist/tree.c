@@ -92,7 +92,7 @@ struct tree_operation {
 	struct err err; /* the first failure */
 	/* The first refusal.  For ERR_CONFLICT, the message is a path. */
 	struct err refusal;
-	struct map refused; /* a set of hashes of paths */
+	struct map refused; /* hashes of the paths that are left alone */
 };
 
 struct tree_request {
@@ -657,6 +657,7 @@ static void tree_advance(struct tree_operation *t)
 
 void execute_tree(struct execution *exec)
 {
+	const schema_bytes_array *spared = &exec->req->others;
 	struct tree_operation *t = mem_alloc(sizeof(*t));
 
 	/* Link objects are moved and deleted like any others. */
@@ -667,6 +668,9 @@ void execute_tree(struct execution *exec)
 	list_init(&t->dirs);
 	for (unsigned i = 0; i < WAVES; i++)
 		list_init(&t->files[i]);
+	for (size_t i = 0; !t->moves && i < spared->n; i++)
+		map_put(&t->refused,
+			XXH3_64bits(spared->at[i].ptr, spared->at[i].len), t);
 	begin_pass(t);
 	tree_advance(t);
 }

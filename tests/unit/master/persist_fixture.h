@@ -38,6 +38,9 @@ void worker_blind(unsigned i);
 void worker_limit_drafts(unsigned i, uint64_t memory);
 void master_again(void); /* crashes and restarts the master */
 
+/* Selects the client that makes the changes; 0 at the start of a test. */
+extern uint64_t writer;
+
 /* These functions assert success. create() returns the ino. */
 uint64_t create(const char *path, uint32_t mode, bool writing);
 void create_exclusively(const char *path);

@@ -85,6 +85,7 @@ static void pointers_and_removals_wait_in_their_tree(void **state ATTR_UNUSED)
 	write_file("run/_log/2.json", 2, 4, SECOND);
 	write_file("run/latest", 2, 4, SECOND);
 	remove_first_checkpoint();
+	writer = 1;
 	write_file("other/latest", 2, 4, SECOND);
 	take_away("other/old", REMOVE_FILE);
 	run(LONG_MS);
@@ -345,7 +346,7 @@ static void a_marker_waits_for_a_lost_successor(void **state ATTR_UNUSED)
 	write_file("1", 1, 1000, FIRST);
 	write_file("1.done", 1, 1, SECOND);
 	run(SOON_MS);
-	write_file("2", 2, 1000, FIRST);
+	write_file("2", 2, 1 << 20, FIRST);
 	take_away("1", REMOVE_FILE);
 	worker_crash(0);
 	fake_ufs_hold(f.bucket, false);

@@ -60,6 +60,7 @@ static void a_wait_expedites_ops_that_block_it_indirectly(
 		snprintf(path, sizeof(path), "bulk%u", i);
 		write_file(path, 1, 10, FIRST);
 	}
+	writer = 1;
 	write_file("t/d/f", 2, 10, FIRST);
 	run(SOON_MS);
 	move("t/d", "t/e");
@@ -101,7 +102,7 @@ static void a_constantly_changing_file_is_put_periodically(
 static void low_space_on_a_worker_skips_the_delay(void **state ATTR_UNUSED)
 {
 	write_file("a", 1, 100, FIRST);
-	persister_hurry(&f.master.master->term->persister);
+	persister_hurry(&f.master.master->term->persister, 1);
 	run(100);
 	assert_stored("a", 1, 100);
 }
@@ -211,7 +212,7 @@ static void a_wait_for_one_file_overtakes_a_long_backlog(
 		snprintf(path, sizeof(path), "d/%u", i);
 		create(path, S_IFREG | 0644, false);
 	}
-	assert_in_range(op_totals().made - op_totals().ended, 1000, 3000);
+	assert_in_range(op_totals().made - op_totals().ended, 1000, 4200);
 	write_file("e/a", 1, 10, FIRST);
 	assert_in_range(persist("e/a"), 4000, 4100);
 	r = persist_once("d", false, 0);

@@ -172,7 +172,7 @@ static void the_put_of_a_rename_survives_an_outage(void **state ATTR_UNUSED)
 	move("old", "older");
 	run(60000);
 	set_bucket(100, 0);
-	for (unsigned i = 0; i < 6000 && bucket_has("old"); i++)
+	for (unsigned i = 0; i < 6000 && bucket_has("log"); i++)
 		run(10);
 	assert_string_equal(bucket_paths(), "older ");
 	assert_stored("older", 3, 200);

@@ -329,6 +329,7 @@ static void a_new_leader_recovers_alike(void **state)
 		print_message("# after %u ms\n", ms);
 		setup_flat(state);
 		first_checkpoint();
+		finalize(FORMAT_0_5);
 		second_checkpoint();
 		run(GONE_MS + FENCED_MS);
 		master_again();

@@ -162,7 +162,7 @@ static void the_rest_of_a_directory_is_moved(void **state ATTR_UNUSED)
 	assert_settles();
 	assert_string_equal(bucket_paths(), "older/a older/b run/a run/cold ");
 	assert_stored("older/b", 4, SIZE);
-	assert_int_equal(bucket()->copies, 3);
+	assert_int_equal(bucket()->copies, 4);
 	assert_non_null(strstr(warnings(), "refused to rename /m/run: "));
 }
 

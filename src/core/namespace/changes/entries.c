@@ -241,6 +241,8 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 	res->id = inode_id(ns, t.slot);
 	note_ended(ns, t.slot);
 	stays = r->cache_only && may_be_stored(ns, t.slot);
+	if (!r->cache_only)
+		persist_op_retire_link(ns, t.slot);
 	if (!stays)
 		rules_remove(ns, t.slot);
 	if (!stays && may_be_stored(ns, t.slot) && r->only &&

@@ -139,6 +139,7 @@ static void note_renamed(struct namespace *ns, uint32_t slot)
 	l = dirty_of(ns, slot);
 	if (!l)
 		return;
+	notes_touch(ns, note_of_entry(own_of(ns, slot)->dirty));
 	l->renamed = true;
 	l->refused = false;
 	backlog_requeue(ns, slot);
@@ -207,6 +208,7 @@ static bool remove_replaced(struct namespace *ns, uint32_t slot, uint32_t old)
 	old = links_unlink(ns, old);
 	stays = may_be_stored(ns, old);
 	note_ended(ns, old);
+	persist_op_retire_link(ns, old);
 	if (stays && (is_dir(ns, old) || (!may_be_stored(ns, slot) &&
 					  !is_unpersisted(ns, slot)))) {
 		persist_op_delete(ns, old, PERSIST_OP_DELETE);
@@ -256,6 +258,8 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 		condition.version_len = 0;
 		condition.unsure = false;
 	}
+	if (!placed)
+		persist_op_retire_link(ns, slot);
 	made = persist_ops_totals(ns).made;
 	move_entry(ns, slot, to->dir, to->name);
 	note_renamed(ns, slot);

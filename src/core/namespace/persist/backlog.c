@@ -163,6 +163,8 @@ struct dirty_state *backlog_mark_dirty(struct namespace *ns, uint32_t slot,
 	if (!l->needs)
 		l->since_claim = ns->image->applied;
 	l->needs |= needs;
+	if ((needs & NEEDS_PUT) && o->attrs.mount)
+		notes_touch(ns, note_of_entry(o->dirty));
 	return l;
 }
 
@@ -174,6 +176,7 @@ void backlog_drop(struct namespace *ns, struct own *o)
 		return;
 	l = at_ref(ns, o->dirty);
 	conditions_free(ns, l);
+	notes_drop(ns, note_of_entry(o->dirty));
 	if (l->backlog)
 		chain_remove(ns, &writing_of(ns)->backlog[l->backlog], o->dirty,
 			     offsetof(struct dirty_state, links));
@@ -268,6 +271,10 @@ static void backlog_view(const struct namespace *ns,
 		.refused_at = l->refused ? l->since_claim : 0,
 		.changed = l->since_claim,
 		.needs_put = is_unpersisted(ns, l->slot),
+		.awaits_put = l->needs & NEEDS_PUT,
+		.replaces = may_be_stored(ns, l->slot) &&
+			    (!l->first || (l->op && (l->needs & NEEDS_PUT))),
+		.op = l->op,
 		.type = l->type,
 	};
 }

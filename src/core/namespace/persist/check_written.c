@@ -200,6 +200,7 @@ uint64_t check_written(const struct namespace *ns,
 			   f.moves == w->n_moves,
 		   0, "the count of persist operations is wrong");
 	check_nodes(&f);
-	f.bytes += conflicts_size(ns) + refusals_size(ns) + dropped_size(ns);
+	f.bytes += conflicts_size(ns) + refusals_size(ns) + dropped_size(ns) +
+		   notes_size(ns);
 	return f.bytes + arena_round(sizeof(*w));
 }

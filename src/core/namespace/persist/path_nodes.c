@@ -180,6 +180,21 @@ static uint32_t dir_by_id(const struct namespace *ns, uint64_t id)
 	return is_dir(ns, slot) ? slot : 0;
 }
 
+bool persist_ops_dir_is_new(const struct namespace *ns, uint64_t dir)
+{
+	const uint32_t slot = dir_by_id(ns, dir);
+
+	return slot && own_has(ns, slot, OWN_NEW) &&
+	       !own_has(ns, slot, OWN_ASSUMED | OWN_MERGED);
+}
+
+bool persist_ops_may_be_stored(const struct namespace *ns, uint64_t id)
+{
+	uint32_t slot;
+
+	return !inode_lookup(ns, id, &slot) && may_be_stored(ns, slot);
+}
+
 bool persist_ops_hide_dir(const struct namespace *ns, uint64_t dir)
 {
 	const uint32_t slot = dir_by_id(ns, dir);

@@ -294,7 +294,8 @@ static bool persist_ok(const struct persist_record *r)
 	const struct persist_op_end *end;
 
 	if (r->ends.n > PERSIST_BATCH || r->wanted.n > PERSIST_BATCH ||
-	    r->claimed.n > PERSIST_BATCH || r->orphaned.n > PERSIST_BATCH)
+	    r->claimed.n > PERSIST_BATCH || r->orphaned.n > PERSIST_BATCH ||
+	    r->notes.n > PERSIST_BATCH)
 		return false;
 	for (size_t i = 0; i < r->ends.n; i++) {
 		end = &r->ends.at[i];
@@ -308,7 +309,7 @@ static bool persist_ok(const struct persist_record *r)
 
 int persist_apply(struct namespace *ns, const struct persist_record *r)
 {
-	bool full = false, any = r->wanted.n || r->orphaned.n;
+	bool full = false, any = r->wanted.n || r->orphaned.n || r->notes.n;
 	const struct dirty_state *l;
 	struct persist_op *s;
 	uint32_t slot;
@@ -326,6 +327,8 @@ int persist_apply(struct namespace *ns, const struct persist_record *r)
 	for (size_t i = 0; i < r->orphaned.n; i++)
 		if ((s = persist_op_find(ns, r->orphaned.at[i])))
 			s->orphaned = true;
+	for (size_t i = 0; i < r->notes.n; i++)
+		notes_apply(ns, &r->notes.at[i]);
 	for (size_t i = 0; i < r->wanted.n; i++)
 		request_persist(ns, r->wanted.at[i]);
 	for (size_t i = 0; i < r->claimed.n && !full; i++) {

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "core/namespace/conditions/condition.h"
+#include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 
 #define LINKS offsetof(struct persist_op, links)
@@ -60,6 +61,7 @@ static void op_link(struct namespace *ns, uint32_t ref)
 	struct persist_op *s = op_at(ns, ref);
 
 	s->number = ++w->made;
+	notes_touch(ns, note_of_op(s->number));
 	s->next = *op_bucket(ns, s->number);
 	*op_bucket(ns, s->number) = ref;
 	chain_append(ns, &w->waiting, ref, LINKS);
@@ -98,6 +100,9 @@ static struct persist_op *op_create_from(struct namespace *ns, uint32_t slot,
 	s->gid = c.gid;
 	s->length = c.length;
 	s->mtime_ns = c.mtime_ns;
+	/* A hard link must be stored even if its file changes meanwhile. */
+	if (namespace_has_format(ns, FORMAT_0_5))
+		l = dirty_of(ns, link_primary(ns, slot));
 	if (l && kind == PERSIST_OP_PUT)
 		s->staged = l->staged;
 	s->path_len = (uint16_t)path.len;
@@ -147,6 +152,8 @@ static void claim_one(struct namespace *ns, uint32_t slot, schema_bytes to)
 							: PERSIST_OP_ATTRS,
 				   to)
 			->number;
+	notes_copy(ns, note_of_entry(own_of(ns, slot)->dirty),
+		   note_of_op(l->op));
 	l->claimed = l->needs;
 	if (l->needs & NEEDS_PUT)
 		condition_claimed(ns, slot, l->op);
@@ -216,6 +223,19 @@ void persist_op_delete(struct namespace *ns, uint32_t slot,
 	op_create_in_place(ns, slot, kind, no_path);
 }
 
+/* A link whose put is in progress may yet turn out to be journal-only. */
+void persist_op_retire_link(struct namespace *ns, uint32_t slot)
+{
+	const struct dirty_state *l = dirty_of(ns, slot);
+
+	if (namespace_has_format(ns, FORMAT_0_5) &&
+	    mode_is_link(mode_of(ns, slot)) &&
+	    (own_has(ns, slot, OWN_JOURNAL_ONLY) ||
+	     (l && (l->claimed & NEEDS_PUT))))
+		op_create_in_place(ns, slot, PERSIST_OP_DELETE, no_path)
+			->staged.mark = DELETES_NOTHING;
+}
+
 void persist_op_delete_version(struct namespace *ns, uint32_t slot)
 {
 	char version[VERSION_MAX];
@@ -247,6 +267,7 @@ void persist_op_end(struct namespace *ns, struct persist_op *s)
 	chain_remove(ns, &w->waiting, ref, LINKS);
 	chain_append(ns, &w->unsettled, ref, LINKS);
 	s->end_order = ++w->ended;
+	notes_drop(ns, note_of_op(s->number));
 	if (s->kind != PERSIST_OP_MOVE)
 		return;
 	chain_remove(ns, &w->moves, ref, MOVES);
@@ -399,6 +420,8 @@ static bool persist_op_view(const struct persist_op *s,
 		.staged = staged_view(&s->staged),
 		.type = s->type,
 		.guarded = s->guarded,
+		.journal_only = s->kind == PERSIST_OP_DELETE &&
+				s->staged.mark == DELETES_NOTHING,
 	};
 	return true;
 }

@@ -13,13 +13,15 @@
  * A file is not moved if the storage may have an older version of it.  Its
  * rename becomes a put at the new path and a delete at the old one.  Each has
  * the other's path in its field `to`, only so that the two run in order.  The
- * delete may remove the only stored copy, so the leader *abandons* such a put
- * (gives it up without a result) only if its version is obsolete.
+ * delete may remove the only stored copy, so the leader holds it back if it
+ * *abandons* such a put (gives it up without a result).
  *
  * Two operations *overlap* if a path of one equals, or is below, a path of the
  * other.  The leader must not start an operation until the journal has the end
  * of every earlier overlapping operation of the same mount.  This makes
- * operations idempotent, so a new leader can safely repeat them.
+ * operations idempotent, so a new leader can safely repeat them.  There is one
+ * exception: a put may overtake deletes, if the journal gets the ends of those
+ * for its own path no later than its own end.
  *
  * The namespace ignores what the storage reports about an operation's paths
  * until the operation has ended and is *settled*. It is settled once all
@@ -67,6 +69,8 @@ struct persist_op_view {
 	enum write_type type;
 	bool orphaned; /* see PERSIST_RECORD */
 	bool guarded;  /* must not replace or delete an object (refusals.h) */
+	/* A delete of a symbolic link that needs no request. */
+	bool journal_only;
 };
 
 /* Gets the first pending operation with a number above `after`, or returns
@@ -112,6 +116,9 @@ struct backlog_view {
 	uint64_t since;
 	uint64_t changed; /* the same for the changes after the last claim */
 	bool needs_put;   /* the storage lacks more than its attributes */
+	bool awaits_put;  /* and no operation has been created for that */
+	bool replaces;    /* the storage may have another version */
+	uint64_t op;      /* the operation that has claimed it, or 0 */
 	enum write_type type;
 	uint64_t refused_at; /* the same at the refusal, for HELD_REFUSED */
 };
@@ -138,6 +145,11 @@ struct persist_ops_totals {
 };
 
 struct persist_ops_totals persist_ops_totals(const struct namespace *ns);
+
+/* Whether the directory was created here, and its put has not ended. */
+bool persist_ops_dir_is_new(const struct namespace *ns, uint64_t dir);
+/* Whether renaming the entry would create an operation. */
+bool persist_ops_may_be_stored(const struct namespace *ns, uint64_t id);
 
 /* Returns true if the directory is *hidden*: it is new or is being moved, so
  * the storage's view of it is out of date.  `learn` and `forget` records for it

@@ -13,22 +13,6 @@
 
 #define SUFFIX_MAX 40
 
-bool recover_is_new(const struct namespace *ns, uint64_t id)
-{
-	uint32_t slot;
-
-	return inode_lookup(ns, id, &slot) == 0 && is_unpersisted(ns, slot) &&
-	       (!may_be_stored(ns, slot) || dirty_of(ns, slot)->first);
-}
-
-bool recover_was_renamed(const struct namespace *ns, uint64_t dir)
-{
-	uint32_t slot;
-
-	return inode_lookup(ns, dir, &slot) == 0 && is_dir(ns, slot) &&
-	       (dir_of(ns, slot)->flags & DIR_RENAMED);
-}
-
 /* ---- names ---- */
 
 /* Lets the storage's object of this name appear. */
@@ -147,7 +131,9 @@ static int vacate_source(struct namespace *ns, const struct persist_op *s,
 
 	if (!slot || !is_only_cached(ns, slot))
 		return 0;
-	if (dirty_of(ns, slot) && dirty_of(ns, slot)->since_claim > planned)
+	if (dirty_of(ns, slot) && dirty_of(ns, slot)->since_claim > planned &&
+	    !(s->kind == PERSIST_OP_DELETE &&
+	      s->staged.mark == DELETES_NOTHING))
 		return -EAGAIN;
 	return keep_entry(ns, slot);
 }
@@ -187,6 +173,51 @@ static int move_back(struct namespace *ns, const struct persist_op *s)
 	return keep_entry(ns, slot);
 }
 
+/* Returns the directory at a path whose removal was undone, or 0.  One that is
+ * not known yet gets the attributes of its parent until it is listed. */
+static uint32_t restore_dir(struct namespace *ns, uint32_t mount,
+			    schema_bytes path)
+{
+	uint32_t dir = entry_at(ns, mount, (schema_bytes){ "", 0 }), child;
+	char version[VERSION_MAX];
+	schema_bytes name;
+	struct content c;
+
+	for (size_t at = 0;
+	     (name.ptr = path_component(path.ptr, path.len, &at, &name.len));
+	     at += name.len, dir = child) {
+		c = inode_content(ns, dir, version);
+		child = tree_child(ns, dir, name.ptr, name.len);
+		if (!child && may_be_stored(ns, dir))
+			child = tree_add(ns, dir, name, &c);
+		if (!child || !is_dir(ns, child) ||
+		    tree_is_mount_point(ns, child))
+			return 0;
+	}
+	return dir;
+}
+
+/* Undoes persist_op_retire_link().  The link is persisted again, which also
+ * tells whether the storage can hold it. */
+static void restore_link(struct namespace *ns, const struct persist_op *s)
+{
+	schema_bytes above = persist_op_path(s);
+	const schema_bytes name = pop_name(&above);
+	const uint32_t dir = restore_dir(ns, s->mount, above);
+	const struct create_record link = {
+		.at = { dir ? inode_id(ns, dir) : 0, name },
+		.mode = s->mode,
+		.uid = s->uid,
+		.gid = s->gid,
+		.target = { s->bytes + s->path_len + s->to_len, s->target_len },
+	};
+	struct namespace_result made;
+
+	if (dir && !create_apply(ns, &link, &made) && may_be_stored(ns, dir))
+		own_of(ns, (uint32_t)made.id)->flags &=
+			~(uint32_t)OWN_NOT_STORED;
+}
+
 static int undo_op(struct namespace *ns, const struct recover_record *r,
 		   struct persist_op *s)
 {
@@ -209,6 +240,8 @@ static int undo_op(struct namespace *ns, const struct recover_record *r,
 			ns, &(struct persist_record){ .ends = { &end, 1 } });
 	if (rv)
 		return rv;
+	if (s->kind == PERSIST_OP_DELETE && s->staged.mark == DELETES_NOTHING)
+		restore_link(ns, s);
 	persist_op_unhide(ns, s);
 	reveal_path(ns, s->mount, persist_op_path(s));
 	if (moves)

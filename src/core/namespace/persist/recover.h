@@ -27,12 +27,6 @@ enum recover_action {
 	RECOVER_ACKNOWLEDGE, /* ends the logged item with this number */
 };
 
-/* Whether the file is unpersisted, and has replaced nothing in the storage. */
-bool recover_is_new(const struct namespace *ns, uint64_t id);
-/* Whether the directory was renamed with unpersisted files in it, and has had
- * the same names since. */
-bool recover_was_renamed(const struct namespace *ns, uint64_t dir);
-
 /*
  * Stops at the first step that fails.  res->id counts the dropped files.
  * The result is 0 even then, because earlier steps have taken effect, unless

@@ -19,6 +19,7 @@
 
 #pragma once
 
+#include "core/namespace/persist/notes.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/tree/tree.h"
 
@@ -184,6 +185,7 @@ struct upgraded {
 	uint32_t first_format; /* of the cluster; 0: one before FORMAT_0_4 */
 	uint32_t refusals;     /* refusals.c; 0: there was none */
 	uint32_t dropped;      /* dropped.c; 0: there was none */
+	uint32_t notes;        /* notes.c; 0: there was none */
 };
 
 /* The root of all write-back state. */
@@ -421,6 +423,8 @@ static inline bool persist_op_covers(const struct persist_op *s)
 /* A move has no draft, so its `staged.mark` is used as a flag.  This value
  * means that it moves a spilled upload (spill.h), the only copy of the file. */
 #define MOVES_SPILL 1
+/* Likewise for a delete: see `journal_only` in struct persist_op_view. */
+#define DELETES_NOTHING 2
 
 static inline bool persist_op_moves_spill(const struct persist_op *s)
 {
@@ -448,8 +452,11 @@ void persist_op_delete_source(struct namespace *ns, uint32_t slot,
 /* Creates the delete for an entry that is still in its directory. */
 void persist_op_delete(struct namespace *ns, uint32_t slot,
 		       enum persist_op_kind kind);
-/* The same for a file, on condition that the storage still has the known
- * version.  The operation stores that version in its target. */
+/* Called before an entry loses its name.  A recovery could not find a symbolic
+ * link again that only the journal has, so a delete keeps its target. */
+void persist_op_retire_link(struct namespace *ns, uint32_t slot);
+/* Like persist_op_delete() for a file, on condition that the storage still has
+ * the known version.  The operation stores that version in its target. */
 void persist_op_delete_version(struct namespace *ns, uint32_t slot);
 /* Renames whatever the storage has at the entry's path to a conflict name.  For
  * a directory, renames only what collides with the directory `source`, if

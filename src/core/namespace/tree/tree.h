@@ -102,7 +102,7 @@ struct attrs {
 #define DIR_TIME_OURS   4   /* its storage tells no time for it: dir_time.c */
 #define DIR_TIME_LISTED 8   /* that comes from its entries */
 #define DIR_STAYS       16  /* a mount point that was there before the mount */
-#define DIR_RENAMED     32  /* with unpersisted files, and is unchanged since */
+#define DIR_RENAMED     32  /* with unpersisted files; only 0.4.0 reads it */
 #define DIR_RESETTING   128 /* between the steps of changes/reset.h */
 
 struct dir {
@@ -303,6 +303,7 @@ struct namespace
 	struct former_entry ended_entry;
 	char ended_path[FORMER_PATH_BYTES];
 	uint64_t now_ms;              /* its time */
+	uint64_t client;              /* of its stamp */
 	struct departure *departures; /* behind the handle: departed.h */
 	size_t departures_max;
 	uint64_t n_departed;

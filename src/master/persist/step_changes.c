@@ -1,0 +1,1033 @@
+/*
+ * Turns journal records into the changes of steps (steps.h), and keeps those in
+ * line with the namespace.
+ *
+ * All changes of one record go into one step.  Logs, attribute changes and
+ * `must_cache` files *bypass* the steps: they wait for nothing, nothing waits
+ * for them, and claims.c schedules them.
+ */
+
+#include <assert.h>
+#include <stdlib.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "base/mem.h"
+#include "base/path.h"
+#include "core/namespace/format.h"
+#include "core/namespace/links/links.h"
+#include "master/metadata/own_options.h"
+#include "master/metadata/precheck.h"
+#include "master/persist/steps.h"
+
+enum {
+	SMALL_BYTES = 1 << 20,
+	SMALL_RATIO = 8,
+	SMALL_MAX_BYTES = 256 << 20,
+	/* From this size on, an open log has ATTR_PACED. */
+	LOG_BYTES = 16 << 20,
+};
+
+static void unmap(struct map *m, uint64_t key, const void *value)
+{
+	if (map_get(m, key) == value)
+		map_remove(m, key);
+}
+
+struct step_change *change_new(struct steps *all, enum change_kind kind,
+			       uint64_t ino)
+{
+	struct step_change *c = mem_alloc(sizeof(*c));
+
+	c->kind = kind;
+	c->ino = ino;
+	c->since = c->at = steps_position(all);
+	c->ms = steps_now_ms(all);
+	list_init(&c->link);
+	list_init(&c->note_link);
+	list_push_back(&all->changes, &c->sweep_link);
+	all->n_changes++;
+	return c;
+}
+
+static void change_detach(struct step_change *c)
+{
+	if (!c->op)
+		return;
+	c->op->storage->held_removals -= c->kind == KIND_REMOVAL;
+	c->op->hold.change = NULL;
+	c->op->hold.held = false;
+	c->op = NULL;
+}
+
+void change_free(struct step_change *c)
+{
+	struct step *s = c->step;
+	const enum change_state state = c->state;
+
+	change_detach(c);
+	change_move(c, NULL, state);
+	unmap(&s->all->by_entry, (uint32_t)c->ino, c);
+	unmap(&s->all->tombstones, c->name, c);
+	list_remove(&c->note_link);
+	list_remove(&c->sweep_link);
+	s->all->n_changes--;
+	s->n_tombstones -= c->kind == KIND_TOMBSTONE;
+	free(c);
+	if (list_empty(&s->changes[state]))
+		step_wake(s);
+}
+
+static struct step_change *change_unclaimed(const struct steps *all,
+					    uint64_t ino)
+{
+	struct step_change *c = map_get(&all->by_entry, (uint32_t)ino);
+
+	return c && c->ino == ino ? c : NULL;
+}
+
+struct step_change *change_of_entry(const struct steps *all, uint64_t ino)
+{
+	const struct scheduled_op *op;
+	struct backlog_view b;
+
+	if (!backlog_get(steps_tree(all), ino, &b))
+		return NULL;
+	op = b.awaits_put ? NULL : map_get(&all->p->ops, b.op);
+	return op && op->hold.change ? op->hold.change
+				     : change_unclaimed(all, b.ino);
+}
+
+/* ---- describing a change ---- */
+
+/* Files are similar if they have the same extension, and agree in being
+ * numbered, hidden and empty. */
+static uint64_t shape_of(const struct step_change *c, schema_bytes name)
+{
+	const unsigned char *bytes = name.ptr;
+	uint8_t shape[] = { 0, false, name_is_hidden(name), !c->length };
+	unsigned extension = 0;
+
+	for (size_t i = 0; i < name.len; i++) {
+		if (bytes[i] >= '0' && bytes[i] <= '9')
+			shape[1] = true;
+		else if (bytes[i] == '.')
+			extension = 1;
+		else if (extension)
+			extension = extension * 33 + bytes[i];
+	}
+	/* Random extensions must form a series too. */
+	shape[0] = (uint8_t)(extension % 31);
+	return XXH3_64bits_withSeed(shape, sizeof(shape), c->dir);
+}
+
+static void change_set_name(const struct steps *all, struct step_change *c,
+			    schema_bytes name)
+{
+	const struct step_node *n = node_of_dir(all, dir_scope(all, c->dir));
+
+	c->name = XXH3_64bits_withSeed(name.ptr, name.len, c->dir);
+	c->shape = shape_of(c, name);
+	c->is_small = c->kind == KIND_MOVE;
+	if (c->kind == KIND_FILE && c->length < SMALL_MAX_BYTES)
+		c->is_small = c->length < SMALL_BYTES || name_is_hidden(name) ||
+			      (n && c->length < n->largest / SMALL_RATIO);
+}
+
+/* A new directory counts as a change within itself, so that making it does not
+ * relate its job to those in the sibling directories. */
+static void change_set_entry(const struct steps *all, struct step_change *c,
+			     const struct inode_view *v)
+{
+	c->length = v->length;
+	c->dir = S_ISDIR(v->mode) ? v->id : v->parent;
+	change_set_name(all, c, v->name);
+}
+
+/* Returns the deepest existing directory above a storage path, and sets `name`
+ * to the last component. */
+static uint64_t dir_above(const struct steps *all, uint32_t mount,
+			  schema_bytes path, schema_bytes *name)
+{
+	struct inode_view v;
+	struct mount_view m;
+	bool exists = !namespace_mount(steps_tree(all), mount, &m);
+	uint64_t dir = exists ? m.root : 0;
+
+	*name = path;
+	for (size_t at = 0; at < path.len;) {
+		name->ptr = path_component(path.ptr, path.len, &at, &name->len);
+		at += name->len;
+		exists = exists && at < path.len &&
+			 !namespace_child(steps_tree(all), dir, name->ptr,
+					  name->len, &v) &&
+			 S_ISDIR(v.mode) && !v.is_mount_point;
+		if (exists)
+			dir = v.id;
+	}
+	return dir;
+}
+
+static void change_set_op(const struct steps *all, struct step_change *c,
+			  const struct persist_op_view *op)
+{
+	struct inode_view v;
+	schema_bytes name;
+
+	if (op->kind == PERSIST_OP_PUT &&
+	    !namespace_get_ino(steps_tree(all), op->ino, &v)) {
+		change_set_entry(all, c, &v);
+		return;
+	}
+	c->length = op->length;
+	c->dir = dir_above(all, op->mount,
+			   op->kind == PERSIST_OP_MOVE ? op->to : op->path,
+			   &name);
+	change_set_name(all, c, name);
+}
+
+void change_locate(struct step_change *c)
+{
+	const struct steps *all = c->step->all;
+	struct persist_op_view op;
+	struct inode_view v;
+	schema_bytes name;
+
+	if (c->op && namespace_get(steps_tree(all), c->dir, &v) &&
+	    persist_ops_get(steps_tree(all), c->op->number, &op))
+		c->dir = dir_above(all, op.mount, op.path, &name);
+}
+
+static uint64_t writer_of(const struct steps *all, uint32_t mount,
+			  uint64_t client)
+{
+	return !client || own_options_of(steps_tree(all), mount).one_writer
+		       ? WRITER_SHARED
+		       : client;
+}
+
+static bool entry_is_log(const struct inode_view *v)
+{
+	return (v->flags & ATTR_PACED) ||
+	       ((v->flags & ATTR_GROWING) && v->length < LOG_BYTES);
+}
+
+/* Whether the entry will need a put that it does not have yet. */
+static bool entry_awaits_put(const struct steps *all, uint64_t ino,
+			     struct backlog_view *b, struct inode_view *v)
+{
+	const struct scheduled_op *op;
+
+	if (!backlog_get(steps_tree(all), ino, b) || !b->needs_put ||
+	    namespace_get_ino(steps_tree(all), ino, v) || !v->mount ||
+	    b->type == WRITE_MUST_CACHE)
+		return false;
+	op = map_get(&all->p->ops, b->op);
+	if (!b->awaits_put && !(op && op->hold.abandons))
+		return false;
+	return !S_ISDIR(v->mode) ||
+	       (b->type == WRITE_ASYNC_THROUGH && b->backlog != BACKLOG_HELD &&
+		persist_ops_dir_is_new(steps_tree(all), v->id));
+}
+
+/* ---- placing a change ---- */
+
+/* Returns the open step that the change belongs to, which includes `s`. */
+static struct step *step_take_change(struct step *s,
+				     const struct step_change *c)
+{
+	struct steps *all = s->all;
+
+	if (c->is_through && !s->n_marks) {
+		step_set_state(s, STEP_OPEN, true);
+	} else if (!c->is_through) {
+		s = step_join(step_merge(s, all->current), c);
+		all->current = all->by_client ? s : NULL;
+	}
+	step_mark(s, c);
+	if (s->began_ms > c->ms)
+		s->began_ms = c->ms;
+	if (all->by_client || s->last_ms < c->ms)
+		s->last_ms = all->by_client ? steps_now_ms(all) : c->ms;
+	if (s->last_at <= c->at) {
+		s->last_at = c->at;
+		s->last_destroyed = c->destroys;
+	}
+	if (!s->is_blocked)
+		step_wake(s);
+	return s;
+}
+
+/* A file leaves the list of those being written only after its commit has been
+ * marked, and enters it only after its creation.  Pauses are counted that way.
+ */
+static void change_place(struct steps *all, struct step_change *c,
+			 uint32_t mount, enum change_state state)
+{
+	struct step_change placed = *c;
+	struct step *s = c->step;
+
+	if (s && (s->state != STEP_OPEN || (c->is_through && !s->is_closed &&
+					    c->state == CHANGE_WRITING))) {
+		step_wake(s);
+		s = NULL;
+	}
+	placed.state = state;
+	if (all->by_client)
+		c->changed_ms = steps_now_ms(all);
+	change_move(c, step_take_change(s ? s : step_new(all, mount), &placed),
+		    state);
+}
+
+void change_place_again(struct step_change *c)
+{
+	change_place(c->step->all, c, c->step->mount, c->state);
+}
+
+/* Returns the step that an earlier leader has noted, or NULL. */
+static struct step *step_from_note(struct steps *all, uint32_t mount,
+				   const struct persist_note *note)
+{
+	struct step *s = map_get(&all->inherited, note->step);
+
+	if (all->indexed || !(note->flags & (NOTE_PUBLISHING | NOTE_STRANDED)))
+		return NULL;
+	if (s)
+		return s;
+	s = step_new(all, mount);
+	s->id = note->step;
+	s->is_atomic = true;
+	s->lost_ms = UINT64_MAX;
+	step_set_state(
+		s, note->flags & NOTE_STRANDED ? STEP_STRANDED : STEP_STAGING,
+		false);
+	map_put(&all->inherited, note->step, s);
+	return s;
+}
+
+static void step_restore_unit(struct step *s, uint64_t dir, uint64_t unit)
+{
+	struct step_mark *m;
+
+	if (!mark_of_dir(s, unit))
+		return;
+	for (; (m = mark_of_dir(s, dir)); dir = dir_parent(s->all, dir)) {
+		m->is_unit = m->node->is_new = true;
+		m->node->was_cut |= s->state != STEP_OPEN;
+		if (dir == unit)
+			return;
+	}
+}
+
+/* Places a change that no record of this term has announced.  The files that a
+ * removal followed may have given way to later ones, so it follows all. */
+static void change_place_noted(struct steps *all, struct step_change *c,
+			       uint32_t mount, enum change_state state,
+			       const struct note_view *note)
+{
+	struct step *s = step_from_note(all, mount, &note->leader);
+	struct step_change latest;
+
+	c->writer = note->at       ? writer_of(all, mount, note->client)
+		    : all->indexed ? WRITER_SHARED
+				   : WRITER_UNKNOWN;
+	if (note->at && !all->indexed)
+		c->since = c->at = note->at;
+	if (note->leader.step && !all->indexed)
+		c->destroys = note->leader.flags & NOTE_DESTROYS;
+	c->wave = note->leader.wave;
+	if (s && s->state == STEP_STRANDED && state == CHANGE_HELD) {
+		c->is_lost = note->leader.flags & NOTE_LOST;
+		s->lost_at = c->at > s->lost_at ? c->at : s->lost_at;
+		if (note->leader.flags & NOTE_ORPHANED)
+			stranded_orphan(s, c);
+		stranded_add(s, c);
+	} else if (s && c->op) {
+		step_mark(s, c);
+		change_move(c, s, state);
+	} else {
+		change_place(all, c, mount, state);
+		latest = *c;
+		latest.at = steps_position(all) + 1;
+		if (c->destroys && !all->indexed)
+			step_mark(c->step, &latest);
+	}
+	if (!all->indexed)
+		step_restore_unit(c->step, c->dir, note->leader.unit);
+}
+
+/* ---- entries ---- */
+
+static struct step_change *change_for_entry(struct steps *all,
+					    const struct inode_view *v)
+{
+	struct step_change *c = change_new(
+		all, S_ISDIR(v->mode) ? KIND_DIRECTORY : KIND_FILE, v->ino);
+
+	map_put(&all->by_entry, (uint32_t)v->ino, c);
+	return c;
+}
+
+/* Returns the state for the change of an entry, or CHANGE_STATES if the entry
+ * bypasses the steps. */
+static enum change_state entry_state(const struct steps *all,
+				     const struct backlog_view *b,
+				     const struct inode_view *v,
+				     bool may_be_log)
+{
+	const struct step_node *n = node_of_dir(all, v->parent);
+
+	if (b->hold_reason != HELD_UNCOMMITTED)
+		return may_be_log && entry_is_log(v) ? CHANGE_STATES
+						     : CHANGE_HELD;
+	return !write_type_waits(b->type) && n && n->is_new ? CHANGE_WRITING
+							    : CHANGE_STATES;
+}
+
+struct step_change *change_adopt(struct steps *all, uint64_t ino)
+{
+	struct step_change *c = change_of_entry(all, ino);
+	enum change_state state;
+	struct backlog_view b;
+	struct note_view note;
+	struct inode_view v;
+
+	if (c && c->state == CHANGE_WRITING) {
+		change_refresh(c);
+		c = change_of_entry(all, ino);
+	}
+	if (c || !entry_awaits_put(all, ino, &b, &v))
+		return c;
+	notes_get(steps_tree(all), false, ino, &note);
+	state = entry_state(all, &b, &v, !note.leader.step);
+	if (state == CHANGE_STATES)
+		return NULL;
+	c = change_for_entry(all, &v);
+	if (!all->indexed)
+		c->since = c->at = b.refused_at ? b.since : b.changed;
+	else if (c->ms > QUIET_MS)
+		c->ms -= QUIET_MS;
+	c->was_overdue = !all->indexed && !note.at && !b.op &&
+			 v.ctime_ns / 1000000 + CLAIM_LATEST_MS <
+				 persister_wall_ms(all->p);
+	c->destroys =
+		state == CHANGE_HELD && c->kind == KIND_FILE && b.replaces;
+	c->is_through = S_ISREG(v.mode) && write_type_waits(b.type);
+	change_set_entry(all, c, &v);
+	change_place_noted(all, c, v.mount, state, &note);
+	return c;
+}
+
+static void inherit_entry(void *all, const struct backlog_view *b,
+			  const struct inode_view *v ATTR_UNUSED)
+{
+	change_adopt(all, b->ino);
+}
+
+static void step_resume(struct step *s)
+{
+	if (s->state == STEP_STAGING) {
+		FOR_EACH_MARK (m, s)
+			m->follows_at = 0;
+	} else if (s->state == STEP_STRANDED &&
+		   list_empty(&s->changes[CHANGE_LOST])) {
+		FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+			stranded_orphan(s, c);
+	}
+	step_wake(s);
+}
+
+void changes_inherit(struct steps *all)
+{
+	struct list steps;
+
+	if (!backlog_walk(&all->walk, steps_tree(all), inherit_entry, all))
+		return;
+	all->indexed = true;
+	FOR_EACH (struct step, s, &all->waiting, link)
+		step_wake(s);
+	list_take(&steps, &all->woken);
+	while (!list_empty(&steps))
+		step_resume(list_entry(steps.next, struct step, link));
+}
+
+/* A file that is written again takes the place of a lost one. */
+static void entry_changed(struct steps *all, uint64_t ino,
+			  const struct journal_record *r, bool replaces)
+{
+	struct step_change *c = change_unclaimed(all, ino);
+	enum change_state state = CHANGE_STATES;
+	struct backlog_view b;
+	struct inode_view v;
+
+	if (entry_awaits_put(all, ino, &b, &v))
+		state = entry_state(all, &b, &v, r->type == JOURNAL_commit);
+	if (c && c->step->state == STEP_STRANDED && r->type != JOURNAL_commit &&
+	    (c->state == CHANGE_LOST || c->kind == KIND_DIRECTORY)) {
+		change_note(c);
+		state = CHANGE_STATES;
+	}
+	if (state == CHANGE_STATES) {
+		if (c)
+			change_refresh(c);
+		return;
+	}
+	if (c && c->state == CHANGE_LOST) {
+		stranded_bury(c);
+		c = NULL;
+	}
+	if (!c)
+		c = change_for_entry(all, &v);
+	c->at = steps_position(all);
+	if (c->state == CHANGE_WRITING || state == CHANGE_WRITING ||
+	    (c->step && c->step->state == STEP_STRANDED)) {
+		c->since = c->at;
+		c->ms = steps_now_ms(all);
+	}
+	c->writer = writer_of(all, v.mount, all->client);
+	c->destroys = state == CHANGE_HELD && c->kind == KIND_FILE &&
+		      (b.replaces || replaces);
+	c->is_through = S_ISREG(v.mode) && write_type_waits(b.type);
+	c->is_lost = c->is_refused = false;
+	change_set_entry(all, c, &v);
+	change_place(all, c, v.mount, state);
+	if (state == CHANGE_HELD && c->kind == KIND_FILE)
+		stranded_committed(c);
+}
+
+/* ---- keeping up with the namespace ---- */
+
+/* Turns the change of a put back into that of its entry, if there is none. */
+static void change_unclaim(struct step_change *c)
+{
+	struct steps *all = c->step->all;
+	struct step_change *newer = change_unclaimed(all, c->ino);
+	struct backlog_view b;
+	struct inode_view v;
+
+	change_detach(c);
+	c->precedes_move = false;
+	if (newer && newer->state == CHANGE_HELD && newer->since > c->since)
+		newer->since = c->since;
+	if (newer || !entry_awaits_put(all, c->ino, &b, &v) ||
+	    b.hold_reason == HELD_UNCOMMITTED) {
+		change_free(c);
+		return;
+	}
+	map_put(&all->by_entry, (uint32_t)c->ino, c);
+	change_set_entry(all, c, &v);
+	if (c->state != CHANGE_LOST)
+		change_move(c, c->step, CHANGE_HELD);
+	if (c->step->state == STEP_STRANDED)
+		change_note(c);
+}
+
+/* A recovery must not restore a link that was never published. */
+static void skip_retirement(void *put, struct order_entry *e)
+{
+	struct scheduled_op *op = op_of_order(e);
+
+	if (op->ino == ((struct scheduled_op *)put)->ino && op->journal_only)
+		op->hold.is_needless = true;
+}
+
+void change_abandon(struct step_change *c)
+{
+	struct scheduled_op *op = c->op;
+	struct persist_op_view v;
+
+	if (persist_ops_get(persister_tree(op->p), op->number, &v)) {
+		c->ino = v.ino;
+		if (S_ISLNK(v.mode))
+			order_each(&op->p->order, v.mount, v.path,
+				   skip_retirement, op);
+	}
+	op_abandon(op);
+	change_unclaim(c);
+}
+
+static bool step_needs_earlier(const struct step_mark *earlier ATTR_UNUSED,
+			       const struct step_mark *later)
+{
+	return later->step->destroys && later->step->state != STEP_OPEN;
+}
+
+static bool name_exists(const struct steps *all,
+			const struct persist_op_view *op)
+{
+	struct inode_view v;
+	schema_bytes name;
+	const uint64_t dir = dir_above(all, op->mount, op->path, &name);
+
+	return !namespace_child(steps_tree(all), dir, name.ptr, name.len, &v);
+}
+
+/* Whether a step that is cut still stores a file that the job has removed.  It
+ * does unless it only adds files, no other step needs it, and its directory has
+ * not begun to appear. */
+static bool step_pins(struct step *s, const struct persist_op_view *op)
+{
+	if (step_later(s, step_needs_earlier, NULL))
+		return true;
+	if (s->is_single)
+		return name_exists(s->all, op);
+	return s->destroys ||
+	       (s->is_atomic && s->state == STEP_PUBLISHING &&
+		namespace_has_format(steps_tree(s->all), FORMAT_0_5));
+}
+
+static bool draft_is_crowded(const struct steps *all,
+			     const struct staged *draft)
+{
+	for (size_t i = 0; all->crowded.used && i < draft->workers.n; i++) {
+		const uint64_t *until_ms =
+			map_get(&all->crowded, draft->workers.at[i]);
+
+		if (until_ms && steps_now_ms(all) < *until_ms)
+			return true;
+	}
+	return false;
+}
+
+/* Whether an outdated version is lost, or only takes the space of writers. */
+static bool put_is_hopeless(const struct step_change *c,
+			    const struct persist_op_view *op)
+{
+	const struct steps *all = c->step->all;
+
+	return (!c->op->hold.receipt.len &&
+		stranded_draft_is_gone(all, &op->staged)) ||
+	       (c->op->failures && draft_is_crowded(all, &op->staged));
+}
+
+static void put_refresh(struct step_change *c, const struct persist_op_view *op)
+{
+	struct step *s = c->step;
+	const struct namespace *ns = steps_tree(s->all);
+	struct backlog_view b;
+	struct inode_view v;
+	const bool exists = !namespace_get_ino(ns, op->ino, &v);
+	const bool is_cut =
+		s->state == STEP_STAGING || s->state == STEP_PUBLISHING;
+
+	if (exists && v.id == op->id && backlog_get(ns, v.ino, &b) &&
+	    b.op == op->number) {
+		c->ino = op->ino;
+		stranded_check(c);
+		if (s->state == STEP_STRANDED)
+			change_abandon(c);
+	} else if (!is_cut) {
+		if (exists || !c->precedes_move || s->state == STEP_STRANDED ||
+		    put_is_hopeless(c, op))
+			change_abandon(c);
+	} else if (c->kind == KIND_FILE &&
+		   (put_is_hopeless(c, op) ||
+		    (!exists && !c->precedes_move && !step_pins(s, op)))) {
+		s->is_spoilt = true;
+		step_wake(s);
+		change_abandon(c);
+	}
+}
+
+static void entry_refresh(struct step_change *c)
+{
+	struct step *s = c->step;
+	struct backlog_view b;
+	struct inode_view v;
+
+	if (c->state == CHANGE_LOST &&
+	    namespace_get_ino(steps_tree(s->all), c->ino, &v)) {
+		stranded_bury(c);
+	} else if (!entry_awaits_put(s->all, c->ino, &b, &v) ||
+		   (b.hold_reason == HELD_UNCOMMITTED) !=
+			   (c->state == CHANGE_WRITING) ||
+		   (c->state == CHANGE_WRITING &&
+		    steps_now_ms(s->all) >= c->ms + WRITING_MS)) {
+		change_free(c);
+	} else if (c->state != CHANGE_WRITING) {
+		stranded_check(c);
+		if (draft_is_crowded(s->all, &v.staged))
+			step_await(s, false);
+	}
+}
+
+void change_refresh(struct step_change *c)
+{
+	struct persist_op_view op;
+
+	if (c->kind == KIND_TOMBSTONE || (c->op && c->op->has_end))
+		return;
+	if (!c->op)
+		entry_refresh(c);
+	else if (c->op->hold.is_needless)
+		op_skip(c->op, PERSIST_OP_DONE);
+	else if (!persist_ops_get(steps_tree(c->step->all), c->op->number,
+				  &op)) {
+		if (c->op->hold.held) /* The namespace has ended it. */
+			op_release(c->op);
+	} else if (op.kind == PERSIST_OP_PUT)
+		put_refresh(c, &op);
+}
+
+void step_refresh(struct step *s)
+{
+	struct pointer_list changes = { 0 };
+
+	for (unsigned i = 0; i < CHANGE_STATES; i++)
+		FOR_EACH_CHANGE (c, s, i)
+			pointer_add(&changes, c);
+	for (size_t i = 0; i < changes.n; i++)
+		change_refresh(changes.at[i]);
+	free(changes.at);
+}
+
+/* ---- operations ---- */
+
+static enum change_kind kind_of_op(const struct persist_op_view *v)
+{
+	if (v->kind == PERSIST_OP_PUT)
+		return S_ISDIR(v->mode) ? KIND_DIRECTORY : KIND_FILE;
+	return v->kind == PERSIST_OP_MOVE ? KIND_MOVE : KIND_REMOVAL;
+}
+
+static void change_attach(struct step_change *c, struct scheduled_op *op)
+{
+	c->op = op;
+	op->hold.change = c;
+	op->hold.held = true;
+	op->storage->held_removals += c->kind == KIND_REMOVAL;
+}
+
+static void note_precedes_move(void *owner ATTR_UNUSED, struct order_entry *e)
+{
+	if (op_of_order(e)->hold.change)
+		op_of_order(e)->hold.change->precedes_move = true;
+}
+
+/* A move also changes the directory that it leaves. */
+static void move_mark_source(struct step_change *c,
+			     const struct persist_op_view *v)
+{
+	struct step_change source = *c;
+	schema_bytes name;
+
+	if (S_ISDIR(v->mode))
+		order_each(&c->op->p->order, v->mount, v->path,
+			   note_precedes_move, NULL);
+	source.dir = dir_above(c->step->all, v->mount, v->path, &name);
+	if (source.dir != c->dir && c->step->state == STEP_OPEN)
+		step_take_change(c->step, &source);
+}
+
+/* The puts of a step that was publishing must overtake its removals again,
+ * before later operations can get in the way. */
+void steps_end_inherited(struct persister *p)
+{
+	if (p->steps->last_inherited)
+		step_defer_removals(p->steps->last_inherited);
+	p->steps->last_inherited = NULL;
+}
+
+void steps_before_inherited(struct persister *p, uint64_t number)
+{
+	struct note_view note;
+
+	notes_get(persister_tree(p), true, number, &note);
+	if (p->steps->last_inherited &&
+	    p->steps->last_inherited->id != note.leader.step)
+		steps_end_inherited(p);
+}
+
+static void op_inherit_note(struct scheduled_op *op,
+			    const struct persist_op_view *v)
+{
+	struct steps *all = op->p->steps;
+	struct backlog_view b;
+	struct step_change *c;
+	struct inode_view entry;
+	struct note_view note;
+	const bool has_entry =
+		v->kind == PERSIST_OP_PUT &&
+		backlog_get(steps_tree(all), v->ino, &b) &&
+		!namespace_get_ino(steps_tree(all), v->ino, &entry);
+
+	notes_get(steps_tree(all), true, v->number, &note);
+	op_set_receipt(op, note.leader.receipt);
+	op->hold.stage_dir = note.leader.stage_dir;
+	op->hold.stage_tried = op->hold.stage_dir != 0;
+	if (has_entry && !note.leader.step && !v->to.len &&
+	    entry_is_log(&entry)) {
+		op_release_directories(op);
+		return;
+	}
+	if (v->orphaned && !note.leader.step)
+		note.leader = (struct persist_note){
+			.step = v->mount,
+			.flags = NOTE_STRANDED | NOTE_ORPHANED | NOTE_DESTROYS,
+		};
+	c = change_new(all, kind_of_op(v), v->ino);
+	if (!v->orphaned)
+		c->since = c->at = has_entry ? b.changed : 1;
+	c->destroys = c->kind != KIND_DIRECTORY && (!has_entry || b.replaces);
+	change_attach(c, op);
+	change_set_op(all, c, v);
+	change_place_noted(all, c, v->mount, CHANGE_HELD, &note);
+	if (c->kind == KIND_MOVE)
+		move_mark_source(c, v);
+	if (c->step->state == STEP_STAGING && v->kind == PERSIST_OP_PUT)
+		all->last_inherited = c->step;
+}
+
+static bool mount_is_idle(const struct steps *all, uint32_t mount)
+{
+	struct mount_view m;
+
+	return all->indexed && !namespace_mount(steps_tree(all), mount, &m) &&
+	       !node_of_dir(all, m.root);
+}
+
+void steps_add_op(struct scheduled_op *op, const struct persist_op_view *v,
+		  bool inherited)
+{
+	struct steps *all = op->p->steps;
+	const enum change_kind kind = kind_of_op(v);
+	struct step_change *entry = change_unclaimed(all, v->ino);
+	struct step_change *c = v->kind == PERSIST_OP_PUT ? entry : NULL;
+
+	if (v->kind == PERSIST_OP_ATTRS || v->kind == PERSIST_OP_SET_ASIDE ||
+	    (kind == KIND_REMOVAL && mount_is_idle(all, v->mount)))
+		return;
+	if (inherited) {
+		op_inherit_note(op, v);
+		return;
+	}
+	if (c) {
+		map_remove(&all->by_entry, (uint32_t)c->ino);
+		change_attach(c, op);
+		if (c->state == CHANGE_WRITING)
+			change_move(c, c->step, CHANGE_HELD);
+		if (!all->by_client || kind == KIND_DIRECTORY ||
+		    c->state == CHANGE_LOST)
+			return;
+	} else if (!all->by_client || kind == KIND_DIRECTORY) {
+		op_release_directories(op);
+		return;
+	} else {
+		c = change_new(all, kind, v->ino);
+		change_attach(c, op);
+	}
+	c->at = steps_position(all);
+	c->writer = writer_of(all, v->mount, all->client);
+	c->destroys = true;
+	c->is_through = false;
+	c->removes_lost = !v->to.len && entry && entry->state == CHANGE_LOST;
+	change_set_op(all, c, v);
+	change_place(all, c, v->mount, CHANGE_HELD);
+	if (kind == KIND_MOVE)
+		move_mark_source(c, v);
+}
+
+void steps_op_staged(struct scheduled_op *op)
+{
+	struct step_change *c = op->hold.change;
+
+	if (!c || c->state != CHANGE_STAGING)
+		return;
+	change_move(c, c->step, CHANGE_HELD);
+	if (op->hold.receipt.len)
+		change_note(c);
+	if (list_empty(&c->step->changes[CHANGE_STAGING]))
+		step_wake(c->step);
+}
+
+/* A conflicting file is left out of its step.  A refused one holds back what
+ * depends on it, and an abandoned one must be claimed again. */
+void steps_remove_op(struct scheduled_op *op)
+{
+	struct step_change *c = op->hold.change;
+	struct steps *all = op->p->steps;
+	struct step *s = c ? c->step : NULL;
+	struct backlog_view b;
+	uint64_t ino = c ? c->ino : op->ino;
+
+	if (c && c->kind == KIND_FILE && op->has_end &&
+	    op->end.result != PERSIST_OP_DONE &&
+	    op->end.result != PERSIST_OP_CONFLICT &&
+	    (op->end.result != PERSIST_OP_NOT_STORABLE || S_ISREG(op->mode))) {
+		if (s->state == STEP_STAGING || s->state == STEP_PUBLISHING)
+			s->is_spoilt |=
+				!backlog_get(steps_tree(all), ino, &b) ||
+				b.hold_reason != HELD_REFUSED;
+		change_unclaim(c);
+		step_wake(s);
+	} else if (c) {
+		change_free(c);
+	}
+	if (op->p->stopped || !(s || op->hold.blocks_cut) ||
+	    !(c = change_unclaimed(all, ino)))
+		return;
+	step_wake(c->step);
+	change_refresh(c);
+}
+
+/* ---- records ---- */
+
+/* Handles the removal of the entry `id` from `dir`, or the rename of the
+ * directory `id` into `dir`.  Neither need create an operation. */
+static void name_taken(struct steps *all, uint64_t id,
+		       const struct inode_view *dir, bool removes)
+{
+	struct step_change *old = map_get(&all->by_entry, (uint32_t)id);
+	struct step_change event = {
+		.kind = removes ? KIND_REMOVAL : KIND_FILE,
+		.writer = writer_of(all, dir->mount, all->client),
+		.dir = dir->id,
+		.since = steps_position(all),
+		.at = steps_position(all),
+		.ms = steps_now_ms(all),
+		.destroys = removes,
+	};
+	const struct step_mark *m;
+	struct step *s;
+
+	if (!node_of_dir(all, id) && (!old || old->state != CHANGE_HELD ||
+				      old->step->state != STEP_OPEN))
+		return;
+	s = step_take_dir(step_new(all, dir->mount), id);
+	if (old && old->step->state == STEP_OPEN &&
+	    old->step->mount == s->mount)
+		s = step_merge(s, old->step);
+	m = mark_of_dir(s, id);
+	if (m && m->first < event.since)
+		event.since = m->first;
+	step_take_change(s, &event);
+}
+
+static void entry_removed(struct steps *all, uint64_t id, uint64_t dir)
+{
+	struct step_change *c;
+	struct inode_view v;
+
+	if (namespace_get(steps_tree(all), dir, &v) || !v.mount)
+		return;
+	name_taken(all, id, &v, true);
+	c = map_get(&all->by_entry, (uint32_t)id);
+	if (c && c->state != CHANGE_LOST)
+		change_refresh(c);
+	else
+		stranded_removed(all, dir, id);
+}
+
+static void add_new_ancestors(struct steps *all, uint64_t dir,
+			      const struct journal_record *r)
+{
+	struct inode_view v;
+
+	while (persist_ops_dir_is_new(steps_tree(all), dir) &&
+	       !namespace_get(steps_tree(all), dir, &v) &&
+	       !change_of_entry(all, v.ino)) {
+		entry_changed(all, v.ino, r, false);
+		dir = v.parent;
+	}
+}
+
+/* Whether the record has ended a version that a program may need. */
+static bool record_replaces(const struct journal_record *r,
+			    const struct namespace_result *res)
+{
+	return res->ended && res->ended->length &&
+	       !(r->type == JOURNAL_commit &&
+		 (r->commit.flags & COMMIT_EXTENDS));
+}
+
+static void entry_applied(struct steps *all, struct inode_view v,
+			  const struct journal_record *r, bool replaces)
+{
+	struct inode_view dir;
+
+	if (!v.mount || v.is_mount_point)
+		return;
+	if (r->type == JOURNAL_create)
+		add_new_ancestors(all, v.parent, r);
+	if (S_ISDIR(v.mode) && r->type == JOURNAL_rename &&
+	    !namespace_get(steps_tree(all), v.parent, &dir)) {
+		name_taken(all, v.id, &dir, false);
+		if (change_unclaimed(all, v.ino))
+			change_note(change_unclaimed(all, v.ino));
+		return;
+	}
+	do
+		entry_changed(all, v.ino, r, replaces);
+	while (r->type == JOURNAL_commit &&
+	       !namespace_next_link(steps_tree(all), v.id, &v));
+}
+
+static void record_applied(struct steps *all, const struct journal_record *r,
+			   const struct namespace_result *res)
+{
+	const struct namespace *ns = steps_tree(all);
+	struct inode_view v = { 0 };
+
+	if (r->type == JOURNAL_remove) {
+		(void)precheck_follow(ns, &r->remove.at, &v, NULL);
+		entry_removed(all, res->id, v.id);
+	} else if (r->type == JOURNAL_link) {
+		if (!precheck_follow(ns, &r->link.to, &v, NULL))
+			entry_applied(all, v, r, false);
+	} else if (r->type == JOURNAL_rename) {
+		if ((r->rename.into ||
+		     precheck_follow(ns, &r->rename.to, &v, NULL)) &&
+		    namespace_get(ns, res->id, &v))
+			return;
+		if (res->ended)
+			entry_removed(all, res->ended->id, v.parent);
+		entry_applied(all, v, r, record_replaces(r, res));
+		if (r->rename.exchange &&
+		    !precheck_follow(ns, &r->rename.from, &v, NULL))
+			entry_applied(all, v, r, true);
+	} else if (!namespace_get(ns, res->id, &v)) {
+		entry_applied(all, v, r, record_replaces(r, res));
+	}
+}
+
+/* When one name of a file goes, another may inherit its pending put. */
+static void adopt_heirs(struct steps *all, const struct journal_record *r,
+			const struct namespace_result *res)
+{
+	struct inode_view v;
+
+	for (size_t i = 0; i < res->n_changes; i++)
+		if (!namespace_get(steps_tree(all), res->changes[i].id, &v) &&
+		    !S_ISDIR(v.mode) && !entry_is_log(&v) &&
+		    (r->type == JOURNAL_remove || v.id != res->id))
+			entry_changed(all, v.ino, r, false);
+}
+
+void steps_applied(struct persister *p, const struct journal_record *r,
+		   const struct namespace_result *res)
+{
+	struct steps *all = p->steps;
+
+	all->client = r->stamp.client;
+	all->by_client = r->type == JOURNAL_create ||
+			 r->type == JOURNAL_commit || r->type == JOURNAL_link ||
+			 r->type == JOURNAL_rename || r->type == JOURNAL_remove;
+	queues_add_new(p, false);
+	if (all->by_client && !res->repeated)
+		record_applied(all, r, res);
+	if (r->type == JOURNAL_remove ||
+	    (r->type == JOURNAL_rename && res->ended))
+		adopt_heirs(all, r, res);
+	all->by_client = false;
+	all->current = NULL;
+	for (size_t i = 0;
+	     r->type == JOURNAL_persist && i < r->persist.wanted.n; i++) {
+		struct step_change *c =
+			change_adopt(all, r->persist.wanted.at[i]);
+
+		if (c) {
+			step_await(c->step, false);
+			change_refresh(c);
+		}
+	}
+}

@@ -1,0 +1,256 @@
+/*
+ * Journals the claims of the steps that are being cut, and notes for the next
+ * leader (steps.h).
+ *
+ * One *batch* is in flight at a time.  Its records are submitted together, so
+ * no other record comes between them.
+ *
+ * A note has the step of a change, its wave, its unit, and its staged upload.
+ * The next leader restores only steps that were publishing or stranded.  It
+ * groups all other changes anew, by their writers and directories.
+ */
+
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+#include "core/namespace/format.h"
+#include "master/metadata/precheck.h"
+#include "master/persist/steps.h"
+
+enum {
+	RETRY_MS = 500,
+	RECORD_BYTES = 256 << 10, /* of receipts, after which a record ends */
+};
+
+struct step_record {
+	struct steps *all;
+	struct journal_req req;
+	bool in_batch;
+	uint64_t last_claim; /* an ino, or 0 */
+};
+
+void change_note(struct step_change *c)
+{
+	struct steps *all = c->step->all;
+
+	if (c->kind == KIND_TOMBSTONE ||
+	    !namespace_has_format(steps_tree(all), FORMAT_0_4))
+		return;
+	list_remove(&c->note_link);
+	list_push_back(&all->unnoted, &c->note_link);
+	c->step->noted_by = all->batches + 1;
+	all->has_notes = true;
+	persister_wake(all->p);
+}
+
+void step_note(struct step *s)
+{
+	for (unsigned i = 0; i < CHANGE_STATES; i++)
+		FOR_EACH_CHANGE (c, s, i)
+			change_note(c);
+}
+
+static struct persist_note note_of(const struct step_change *c)
+{
+	const struct step *s = c->step;
+	struct persist_note note = {
+		.id = c->op ? c->op->number : c->ino,
+		.of_op = c->op != NULL,
+		.seen = steps_position(s->all),
+		.step = s->id,
+		.unit = step_unit_above(s, c->dir),
+		.wave = c->wave,
+		.flags = (c->state == CHANGE_LOST ? NOTE_LOST : 0) |
+			 (c->destroys ? NOTE_DESTROYS : 0),
+	};
+
+	if (s->state == STEP_PUBLISHING && s->is_atomic && c->op)
+		note.flags |= NOTE_PUBLISHING;
+	if (s->state == STEP_STRANDED)
+		note.flags |=
+			NOTE_STRANDED | (s->n_tombstones ? NOTE_ORPHANED : 0);
+	if (c->op) {
+		note.stage_dir = c->op->hold.stage_dir;
+		note.receipt = c->op->hold.receipt;
+	}
+	return note;
+}
+
+/* ---- batches ---- */
+
+static void batch_end(struct steps *all)
+{
+	struct list *link;
+
+	while ((link = list_pop_front(&all->noting)))
+		if (all->batch_error)
+			list_push_back(&all->unnoted, link);
+	if (all->batch_error) {
+		all->next_batch_ms = steps_now_ms(all) + RETRY_MS;
+		all->has_notes = true;
+	} else {
+		all->applied_batch = all->batches;
+	}
+	all->p->health.refusal = all->batch_error;
+	while (!list_empty(&all->cutting))
+		step_seal(list_entry(all->cutting.next, struct step, link));
+	all->batch_error = 0;
+	while ((link = list_pop_front(&all->awaiting_notes)))
+		list_push_back(&all->woken, link);
+	persister_wake(all->p);
+}
+
+static void on_record(struct journal_req *req,
+		      const struct namespace_result *res)
+{
+	struct step_record *r = container_of(req, struct step_record, req);
+	struct steps *all = r->all;
+	struct backlog_view b;
+
+	all->p->step_records--;
+	if (r->in_batch && !all->p->stopped) {
+		if (res->code)
+			all->batch_error = res->code;
+		else if (backlog_get(steps_tree(all), r->last_claim, &b) &&
+			 b.backlog == BACKLOG_QUEUED &&
+			 backlog_below(steps_tree(all), b.ino).entries)
+			all->batch_error = -ENOSPC;
+		if (!--all->in_batch)
+			batch_end(all);
+	}
+	free(r);
+}
+
+static void record_submit(struct steps *all, struct persist_record fields,
+			  bool in_batch)
+{
+	struct journal_record record = { .type = JOURNAL_persist,
+					 .persist = fields };
+	struct step_record *r = mem_alloc(sizeof(*r));
+
+	r->all = all;
+	r->in_batch = in_batch;
+	if (fields.claimed.n)
+		r->last_claim = fields.claimed.at[fields.claimed.n - 1];
+	all->in_batch += in_batch;
+	all->p->step_records++;
+	journal_submit(all->p->o.journal, &record, &r->req, on_record);
+}
+
+static void claims_submit(struct steps *all, const struct number_list *inos,
+			  bool in_batch)
+{
+	for (size_t i = 0, n; i < inos->n; i += n) {
+		n = inos->n - i < PERSIST_BATCH ? inos->n - i : PERSIST_BATCH;
+		record_submit(all,
+			      (struct persist_record){
+				      .claimed = { inos->at + i, n } },
+			      in_batch);
+	}
+}
+
+/* The previous format can only record that an operation is orphaned. */
+static void notes_submit(struct steps *all)
+{
+	const bool takes_notes =
+		namespace_has_format(steps_tree(all), FORMAT_0_5);
+	struct persist_note *notes = mem_array(PERSIST_BATCH, sizeof(*notes));
+	uint64_t orphaned[PERSIST_BATCH];
+	struct persist_record r = { .notes.at = notes,
+				    .orphaned.at = orphaned };
+	struct list *link;
+
+	for (size_t n = 0, bytes = 0;
+	     n < PERSIST_BATCH && bytes < RECORD_BYTES &&
+	     (link = list_pop_front(&all->unnoted));
+	     n++) {
+		notes[n] = note_of(
+			list_entry(link, struct step_change, note_link));
+		list_push_back(&all->noting, link);
+		bytes += notes[n].receipt.len;
+		if (takes_notes)
+			r.notes.n++;
+		else if (notes[n].of_op && (notes[n].flags & NOTE_ORPHANED))
+			orphaned[r.orphaned.n++] = notes[n].id;
+	}
+	if (r.notes.n || r.orphaned.n)
+		record_submit(all, r, true);
+	free(notes);
+}
+
+bool step_journal_is_free(const struct steps *all)
+{
+	return !all->in_batch && steps_now_ms(all) >= all->next_batch_ms;
+}
+
+void step_journal_submit(struct steps *all)
+{
+	if (!step_journal_is_free(all) || (!all->claims.n && !all->has_notes))
+		return;
+	all->batches++;
+	all->has_notes = false;
+	while (!list_empty(&all->unnoted))
+		notes_submit(all);
+	claims_submit(all, &all->claims, true);
+	all->claims.n = 0;
+	if (!all->in_batch)
+		batch_end(all);
+}
+
+/* ---- renames ---- */
+
+static void collect_below(const struct step *s, uint64_t top,
+			  struct number_list *inos)
+{
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD) {
+		uint64_t dir = c->op ? 0 : c->dir;
+
+		while (dir && dir != top)
+			dir = dir_parent(s->all, dir);
+		if (dir)
+			number_add(inos, c->ino);
+	}
+}
+
+/* Without staging, a directory that may replace another is safer if it is
+ * stored under its old name first.  That is done for one save at a time. */
+static bool must_store_first(const struct steps *all,
+			     const struct inode_view *dir)
+{
+	const struct step_node *parent = node_of_dir(all, dir->parent);
+	char path[PERSIST_PATH];
+	const ssize_t len = namespace_ufs_path(steps_tree(all), dir->id, path,
+					       sizeof(path));
+
+	if (!parent || len < 0 ||
+	    namespace_has_format(steps_tree(all), FORMAT_0_5) ||
+	    order_has_below(&all->p->order, dir->mount,
+			    (schema_bytes){ path, (size_t)len }))
+		return false;
+	FOR_EACH (struct step_mark, m, &parent->followers, follower_link)
+		if (m->step->state == STEP_OPEN && m->step->destroys)
+			return true;
+	return false;
+}
+
+/* A put that is claimed after the rename could only follow the move.  The
+ * directory would then appear without that file. */
+void persister_before_rename(struct persister *p, const struct rename_record *r)
+{
+	struct number_list inos = { 0 };
+	const struct step_node *n;
+	struct inode_view v;
+
+	if (p->stopped ||
+	    precheck_follow(persister_tree(p), &r->from, &v, NULL) ||
+	    !(n = node_of_dir(p->steps, v.id)) ||
+	    !(persist_ops_may_be_stored(persister_tree(p), v.id) ||
+	      must_store_first(p->steps, &v)))
+		return;
+	FOR_EACH (struct step_mark, m, &n->marks[MARKS_JOINABLE], node_link)
+		if (inos.n < 32 * PERSIST_BATCH)
+			collect_below(m->step, v.id, &inos);
+	claims_submit(p->steps, &inos, false);
+	free(inos.at);
+}

@@ -1,0 +1,627 @@
+/*
+ * Orders the operations within a step (steps.h).
+ *
+ * They are released in *waves*, each of which ends before the next begins: new
+ * large files, new small files, replacements and moves, replaced pointers, and
+ * last the removals.  Within these tiers, a small file follows the earlier
+ * files below its directory.  Many similar ones form a *series*, and share a
+ * wave.
+ *
+ * Operations on overlapping paths must also keep their order (order.h).  If a
+ * job removes a name and writes it again, the put overtakes the delete, and
+ * makes it needless.  Any other removal that is in the way of a put or a move
+ * is released together with that.
+ */
+
+#include <assert.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#define XXH_INLINE_ALL
+#include <xxhash.h>
+
+#include "base/mem.h"
+#include "base/path.h"
+#include "core/namespace/format.h"
+#include "master/persist/steps.h"
+
+#define LOG_MODULE "master"
+#include "runtime/log.h"
+
+enum {
+	SERIES_MIN = 8,
+	SPARED_BYTES = 256 << 10,   /* of the paths in one request */
+	STAGED_MIN_BYTES = 1 << 20, /* No storage needs parts for less. */
+};
+
+static bool op_view(const struct scheduled_op *op, struct persist_op_view *v)
+{
+	return persist_ops_get(persister_tree(op->p), op->number, v);
+}
+
+/* Whether `path` is at or below `top`. */
+static bool path_is_within(schema_bytes path, schema_bytes top)
+{
+	return path.len >= top.len && memcmp(path.ptr, top.ptr, top.len) == 0 &&
+	       (path.len == top.len ||
+		((const char *)path.ptr)[top.len] == '/');
+}
+
+static int compare_numbers(uint64_t a, uint64_t b)
+{
+	return (a > b) - (a < b);
+}
+
+static void sort_pointers(struct pointer_list *l,
+			  int (*compare)(const void *, const void *))
+{
+	if (l->n)
+		qsort(l->at, l->n, sizeof(*l->at), compare);
+}
+
+static struct pointer_list list_unreleased(const struct step *s)
+{
+	struct pointer_list ops = { 0 };
+
+	for (unsigned i = 0; i <= CHANGE_STAGING; i++)
+		FOR_EACH_CHANGE (c, s, i)
+			if (c->op)
+				pointer_add(&ops, c->op);
+	return ops;
+}
+
+static void collect_unvisited(void *list, struct order_entry *e)
+{
+	struct scheduled_op *op = op_of_order(e);
+
+	if (op->hold.visit != op->p->steps->visits)
+		pointer_add(list, op);
+	op->hold.visit = op->p->steps->visits;
+}
+
+/* Adds the blockers that the current search has not seen yet. */
+static void collect_blockers(const struct scheduled_op *op,
+			     struct pointer_list *out)
+{
+	order_each_blocker(&op->order, collect_unvisited, out);
+}
+
+static bool op_is_stranded(const struct scheduled_op *op)
+{
+	return op->hold.change && op->hold.change->step->state == STEP_STRANDED;
+}
+
+/* ---- overtaking removals ---- */
+
+struct deferral {
+	struct scheduled_op *removal;
+	struct persist_op_view view;
+	bool is_possible;
+};
+
+/* Whether the result is the same if `later` runs before the removal. */
+static bool may_overtake(const struct scheduled_op *later,
+			 const struct deferral *d)
+{
+	struct persist_op_view v;
+	bool is_above, is_below;
+
+	if (later->hold.abandons || later->has_end || !op_view(later, &v))
+		return true;
+	is_above = path_is_within(d->view.path, v.path);
+	is_below = path_is_within(v.path, d->view.path);
+	if (v.kind == PERSIST_OP_DELETE)
+		return !is_above || later->hold.is_deferred;
+	if (v.kind == PERSIST_OP_ATTRS)
+		return !is_below;
+	if (v.kind != PERSIST_OP_PUT || v.guarded)
+		return false;
+	if (is_above && is_below)
+		return S_ISDIR(v.mode) == S_ISDIR(d->view.mode);
+	return is_above ? S_ISDIR(v.mode) : !is_below || S_ISDIR(d->view.mode);
+}
+
+static void deferral_check(void *owner, struct order_entry *e)
+{
+	struct deferral *d = owner;
+
+	if (d->is_possible && e->number > d->removal->order.number)
+		d->is_possible = may_overtake(op_of_order(e), d);
+}
+
+/* The put now changes what the storage has in place. */
+static void deferral_mark_put(void *owner, struct order_entry *e)
+{
+	const struct deferral *d = owner;
+	struct scheduled_op *put = op_of_order(e);
+	struct step_change *c = put->hold.change;
+	struct step_node *dir;
+	struct persist_op_view v;
+
+	if (put->kind != PERSIST_OP_PUT || put->number < d->removal->number ||
+	    !op_view(put, &v) || !path_is_within(v.path, d->view.path))
+		return;
+	put->hold.overtakes |= v.path.len == d->view.path.len;
+	if (c && c->kind == KIND_FILE)
+		c->destroys = c->step->destroys = true;
+	if (put->hold.overtakes && (dir = node_of_dir(put->p->steps, v.id)))
+		dir->is_new = false;
+}
+
+static bool op_try_to_defer(struct scheduled_op *op, const struct step *s)
+{
+	struct deferral d = { .removal = op, .is_possible = true };
+
+	if (op->kind != PERSIST_OP_DELETE || !op->hold.held ||
+	    (op->hold.change->step != s && !op_is_stranded(op)) ||
+	    op->checks_version || !op_view(op, &d.view) || d.view.guarded)
+		return false;
+	order_each(&op->p->order, s->mount, d.view.path, deferral_check, &d);
+	if (d.is_possible && !op->journal_only)
+		order_each(&op->p->order, s->mount, d.view.path,
+			   deferral_mark_put, &d);
+	return d.is_possible;
+}
+
+static int compare_order(const void *a, const void *b)
+{
+	const struct scheduled_op *const *x = a, *const *y = b;
+
+	return compare_numbers((*x)->order.number, (*y)->order.number);
+}
+
+void step_defer_removals(struct step *s)
+{
+	struct pointer_list found = { 0 };
+	struct scheduled_op *op;
+
+	s->all->visits++;
+	for (unsigned i = 0; i <= CHANGE_STAGING; i++)
+		FOR_EACH_CHANGE (c, s, i)
+			if (c->op && c->op->kind == PERSIST_OP_PUT)
+				collect_blockers(c->op, &found);
+	for (size_t i = 0; i < found.n; i++)
+		collect_blockers(found.at[i], &found);
+	sort_pointers(&found, compare_order);
+	for (size_t i = found.n; i-- > 0;) {
+		op = found.at[i];
+		op->hold.is_deferred = op_try_to_defer(op, s);
+	}
+	for (size_t i = 0; i < found.n; i++) {
+		op = found.at[i];
+		if (op->hold.is_deferred)
+			op_move_to_end(op);
+		op->hold.is_deferred = false;
+	}
+	free(found.at);
+}
+
+struct overtaking {
+	const struct scheduled_op *put;
+	schema_bytes path;
+};
+
+static void end_if_overtaken(void *owner, struct order_entry *e)
+{
+	const struct overtaking *o = owner;
+	struct scheduled_op *op = op_of_order(e);
+	struct persist_op_view v;
+
+	if (op->kind != PERSIST_OP_DELETE || op->number > o->put->number ||
+	    op->state != PERSIST_BLOCKED || !op_view(op, &v) ||
+	    v.path.len != o->path.len || !path_is_within(v.path, o->path))
+		return;
+	op->clear_ms = 0; /* The put has waited as long. */
+	op_skip(op, PERSIST_OP_DONE);
+	op->hold.is_overtaken = true;
+}
+
+void steps_end_overtaken(const struct scheduled_op *put)
+{
+	struct persist_op_view v;
+
+	if (put->hold.overtakes && op_view(put, &v) &&
+	    (put->end.result == PERSIST_OP_DONE ||
+	     put->end.result == PERSIST_OP_NOT_STORABLE ||
+	     (put->end.result == PERSIST_OP_ABANDONED && put->end.version.len)))
+		order_each(&put->p->order, v.mount, v.path, end_if_overtaken,
+			   &(struct overtaking){ put, v.path });
+}
+
+struct sparing {
+	const struct scheduled_op *removal;
+	schema_bytes top;
+	uint64_t first_move; /* the number of the first one after the removal */
+	schema_bytes *paths;
+	size_t n, bytes;
+};
+
+static void sparing_find_move(void *owner, struct order_entry *e)
+{
+	const struct scheduled_op *op = op_of_order(e);
+	struct sparing *s = owner;
+
+	if (op->kind == PERSIST_OP_MOVE && op->number > s->removal->number &&
+	    op->number < s->first_move)
+		s->first_move = op->number;
+}
+
+static void sparing_add(void *owner, struct order_entry *e)
+{
+	struct scheduled_op *op = op_of_order(e);
+	const struct step_change *c = op->hold.change;
+	struct persist_op_condition condition;
+	struct sparing *s = owner;
+	struct persist_op_view v;
+	uint64_t tag;
+
+	if (!c || c->kind != KIND_FILE || c->step->state != STEP_PUBLISHING ||
+	    op->number > s->first_move || s->n + 1 == PERSIST_BATCH ||
+	    s->bytes > SPARED_BYTES || !op_view(op, &v) || !S_ISREG(v.mode) ||
+	    v.guarded || !path_is_within(v.path, s->top) ||
+	    persist_ops_condition(persister_tree(op->p), &v, &condition, &tag))
+		return;
+	op->hold.overtakes = true;
+	s->paths[s->n++] = v.path;
+	s->bytes += v.path.len;
+}
+
+size_t steps_list_replaced(const struct scheduled_op *removal,
+			   const struct persist_op_view *v, schema_bytes *paths)
+{
+	struct sparing s = { removal, v->path, UINT64_MAX, paths, 0, 0 };
+
+	order_each(&removal->p->order, v->mount, v->path, sparing_find_move,
+		   &s);
+	order_each(&removal->p->order, v->mount, v->path, sparing_add, &s);
+	return s.n;
+}
+
+void step_follow_blockers(struct step *s)
+{
+	struct pointer_list ops = list_unreleased(s);
+
+	s->all->visits++;
+	for (size_t i = 0; i < ops.n; i++) {
+		const struct scheduled_op *op = ops.at[i];
+		const struct step_change *c = op->hold.change;
+
+		if (c && c->step != s && c->kind != KIND_DIRECTORY &&
+		    !op_is_stranded(op))
+			step_follow(s, c->step);
+		else
+			collect_blockers(op, &ops);
+	}
+	free(ops.at);
+}
+
+/* ---- waves ---- */
+
+/* The last file of a directory may be a marker, whatever its name. */
+void step_find_series(struct step *s)
+{
+	struct map similar = { 0 }, last = { 0 };
+	const struct step_change *other;
+
+	for (unsigned i = 0; i <= CHANGE_RELEASED; i++) {
+		FOR_EACH_CHANGE (c, s, i) {
+			if (!c->is_small)
+				continue;
+			map_put(&similar, c->shape,
+				(void *)((uintptr_t)map_get(&similar,
+							    c->shape) +
+					 1));
+			other = map_get(&last, c->dir);
+			if (!other || other->at < c->at)
+				map_put(&last, c->dir, c);
+		}
+	}
+	for (unsigned i = 0; i <= CHANGE_RELEASED; i++)
+		FOR_EACH_CHANGE (c, s, i)
+			c->in_series = (uintptr_t)map_get(&similar, c->shape) >=
+					       SERIES_MIN &&
+				       map_get(&last, c->dir) != c;
+	map_close(&similar);
+	map_close(&last);
+}
+
+static void raise_to(uint32_t *wave, uint32_t least)
+{
+	if (*wave < least)
+		*wave = least;
+}
+
+/* A change takes effect no earlier than those that block it. */
+static void inherit_from_blocker(void *owner, struct order_entry *e)
+{
+	const struct step_change *blocker = op_of_order(e)->hold.change;
+	struct step_change *c = owner;
+
+	if (!blocker)
+		return;
+	if (blocker->step != c->step && blocker->destroys)
+		raise_to(&c->floor, WAVE_AFTER_REMOVAL);
+	if (blocker->step != c->step)
+		return;
+	if (c->rank < blocker->rank)
+		c->rank = blocker->rank;
+	raise_to(&c->floor, blocker->floor);
+}
+
+static int compare_ranks(const void *a, const void *b)
+{
+	const struct scheduled_op *const *x = a, *const *y = b;
+	const struct step_change *c = (*x)->hold.change, *d = (*y)->hold.change;
+
+	if (c->rank != d->rank)
+		return compare_numbers(c->rank, d->rank);
+	if ((c->kind == KIND_FILE) != (d->kind == KIND_FILE))
+		return c->kind == KIND_FILE ? 1 : -1;
+	if (c->kind == KIND_FILE && c->at != d->at)
+		return compare_numbers(c->at, d->at);
+	return compare_order(a, b);
+}
+
+/* For a directory, the first waves that follow its own small files, those of
+ * its hidden subdirectories, and all else below it. */
+enum { AFTER_SMALL, AFTER_HIDDEN, AFTER_REST, AFTERS };
+
+/* Lists those waves for each directory above the path, from the root down.
+ * Returns the index of the last directory that is not hidden. */
+static size_t list_levels(struct map *levels, schema_bytes path,
+			  struct pointer_list *out)
+{
+	schema_bytes name = { "", 0 };
+	size_t scope = 0, at = 0;
+	uint64_t hash = 0;
+
+	do {
+		hash = XXH3_64bits_withSeed(name.ptr, name.len, hash);
+		if (!map_get(levels, hash))
+			map_put(levels, hash,
+				mem_array(AFTERS, sizeof(uint32_t)));
+		if (!name_is_hidden(name))
+			scope = out->n;
+		pointer_add(out, map_get(levels, hash));
+		name.ptr = path_component(path.ptr, path.len, &at, &name.len);
+		at += name.ptr ? name.len : 0;
+	} while (name.ptr && at < path.len);
+	return scope;
+}
+
+static uint32_t first_wave(const struct step_change *c)
+{
+	const bool is_marker =
+		c->is_small && !c->in_series && !S_ISDIR(c->op->mode);
+
+	if (c->destroys)
+		return is_marker ? WAVE_POINTERS : WAVE_REPLACEMENTS;
+	return is_marker ? WAVE_MARKERS : c->is_small ? WAVE_SERIES : WAVE_DATA;
+}
+
+static void assign_wave(struct step_change *c, struct map *levels,
+			schema_bytes path)
+{
+	struct pointer_list dirs = { 0 };
+	const size_t scope = list_levels(levels, path, &dirs);
+	const unsigned own = scope + 1 == dirs.n ? AFTER_SMALL : AFTER_HIDDEN;
+
+	c->wave = first_wave(c);
+	raise_to(&c->wave, c->floor);
+	for (unsigned i = 0; c->is_small && i < AFTERS; i++)
+		if (!c->in_series || i != own)
+			raise_to(&c->wave, ((uint32_t *)dirs.at[scope])[i]);
+	c->floor = c->wave + 1;
+	for (size_t i = 0; i <= scope; i++)
+		raise_to((uint32_t *)dirs.at[i] +
+				 (c->is_small && i == scope ? own : AFTER_REST),
+			 c->floor);
+	free(dirs.at);
+}
+
+/* A directory is created when its first file is published, or else last. */
+static void assign_waves(struct pointer_list *ops)
+{
+	struct map levels = { 0 };
+	struct persist_op_view v;
+	struct step_change *c;
+	struct map_slot *slot;
+
+	sort_pointers(ops, compare_order);
+	for (size_t i = 0; i < ops->n; i++) {
+		c = ((struct scheduled_op *)ops->at[i])->hold.change;
+		c->rank = c->kind == KIND_DIRECTORY ? 0 : c->at;
+		c->floor = c->kind == KIND_REMOVAL ? WAVE_AFTER_REMOVAL : 0;
+		order_each_blocker(&c->op->order, inherit_from_blocker, c);
+	}
+	sort_pointers(ops, compare_ranks);
+	for (size_t i = 0; i < ops->n; i++) {
+		c = ((struct scheduled_op *)ops->at[i])->hold.change;
+		c->wave = WAVE_REMOVALS;
+		order_each_blocker(&c->op->order, inherit_from_blocker, c);
+		if ((c->kind == KIND_FILE || c->kind == KIND_MOVE) &&
+		    op_view(c->op, &v))
+			assign_wave(c, &levels,
+				    c->kind == KIND_MOVE ? v.to : v.path);
+	}
+	for (size_t at = 0; (slot = map_next(&levels, &at));)
+		free(slot->value);
+	map_close(&levels);
+}
+
+static int compare_waves(const void *a, const void *b)
+{
+	const struct scheduled_op *const *x = a, *const *y = b;
+	const int order = compare_numbers((*x)->hold.change->wave,
+					  (*y)->hold.change->wave);
+
+	return order ? order : compare_order(a, b);
+}
+
+void step_sort(struct step *s)
+{
+	struct pointer_list ops = list_unreleased(s);
+
+	sort_pointers(&ops, compare_waves);
+	for (size_t i = 0; i < ops.n; i++)
+		change_move(((struct scheduled_op *)ops.at[i])->hold.change, s,
+			    CHANGE_HELD);
+	free(ops.at);
+}
+
+/* ---- staging ---- */
+
+static void shorten_to_stable(void *owner, struct order_entry *e)
+{
+	schema_bytes *path = owner;
+	struct persist_op_view v;
+
+	if (!op_view(op_of_order(e), &v) || v.kind == PERSIST_OP_ATTRS)
+		return;
+	if (v.path.len && path_is_within(*path, v.path))
+		path->len = v.path.len;
+	if (v.to.len && path_is_within(*path, v.to))
+		path->len = v.to.len;
+}
+
+/* Returns the `stage_dir` of the deepest directory above the path that no
+ * operation creates, moves or removes. */
+static uint32_t find_stage_dir(const struct step *s, schema_bytes path)
+{
+	order_each(&s->all->p->order, s->mount, path, shorten_to_stable, &path);
+	while (path.len && ((const char *)path.ptr)[path.len - 1] != '/')
+		path.len--;
+	return path.len ? (uint32_t)path.len : 1;
+}
+
+/* Once the step has destroyed something, it must not depend on a single worker.
+ * `is_risky` says that it then has puts left. */
+static void choose_staging(struct step_change *c, bool is_risky)
+{
+	struct op_hold *o = &c->op->hold;
+	struct persist_op_view v;
+
+	if (c->state != CHANGE_HELD || o->receipt.len || !op_view(c->op, &v) ||
+	    !v.staged.draft)
+		return;
+	if (is_risky && c->wave >= WAVE_REPLACEMENTS && v.staged.workers.n < 2)
+		o->stage = STAGE_ALWAYS;
+	else if (v.length >= STAGED_MIN_BYTES)
+		o->stage = STAGE_IF_FREE;
+	else
+		return;
+	if (!o->stage_dir)
+		o->stage_dir = find_stage_dir(c->step, v.path);
+	change_move(c, c->step, CHANGE_STAGING);
+	change_note(c);
+	c->step->must_stage = true;
+}
+
+void step_plan(struct step *s)
+{
+	struct pointer_list ops = list_unreleased(s);
+	size_t destroying = 0;
+
+	assign_waves(&ops);
+	for (size_t i = 0; i < ops.n; i++) {
+		const struct scheduled_op *op = ops.at[i];
+		const uint32_t wave = op->hold.change->wave;
+
+		if (wave >= WAVE_REPLACEMENTS && wave < WAVE_REMOVALS)
+			destroying += op->order.blocked ? 2 : 1;
+	}
+	s->must_stage = !list_empty(&s->changes[CHANGE_STAGING]);
+	if (s->is_atomic && (ops.n > 1 || destroying > 1) &&
+	    namespace_has_format(steps_tree(s->all), FORMAT_0_5))
+		for (size_t i = 0; i < ops.n; i++)
+			choose_staging(
+				((struct scheduled_op *)ops.at[i])->hold.change,
+				destroying > 1);
+	free(ops.at);
+}
+
+/* ---- releasing ---- */
+
+void op_release(struct scheduled_op *op)
+{
+	struct step_change *c = op->hold.change;
+
+	assert(op->hold.held);
+	if (op->state == PERSIST_BLOCKED)
+		op->hold.stage = STAGE_NONE;
+	if (c->kind == KIND_REMOVAL || c->kind == KIND_DIRECTORY ||
+	    op_is_stranded(op))
+		change_free(c);
+	else
+		change_move(c, c->step, CHANGE_RELEASED);
+	op->hold.held = false;
+	op_unblock(op);
+}
+
+/* A stranded removal is not carried out just because its directory moves. */
+static bool undo_if_moved(struct scheduled_op *op,
+			  const struct scheduled_op *by)
+{
+	struct persist_op_view removal, move;
+
+	if (op->hold.change->kind != KIND_REMOVAL ||
+	    by->kind != PERSIST_OP_MOVE || !op_view(op, &removal) ||
+	    !op_view(by, &move) || removal.path.len <= move.path.len ||
+	    !path_is_within(removal.path, move.path))
+		return false;
+	log_warn("held change undone",
+		 "mount=%" PRIu32 " operation=%" PRIu64
+		 " cause=\"it waits for a lost file, and its directory "
+		 "was renamed\" effect=\"the stored files reappear\"",
+		 move.mount, op->number);
+	op_skip(op, PERSIST_OP_ABANDONED);
+	return true;
+}
+
+/* Releases the directories that block the operation, and its blockers in the
+ * step `s`, if any.  With `clears`, stranded blockers make way too. */
+static void release_blockers(const struct scheduled_op *op,
+			     const struct step *s, bool clears)
+{
+	struct pointer_list found = { 0 };
+
+	collect_blockers(op, &found);
+	for (size_t i = 0; i < found.n; i++) {
+		struct scheduled_op *b = found.at[i];
+		const struct step_change *c = b->hold.change;
+
+		if (b->hold.held && c->step != s && c->kind != KIND_DIRECTORY &&
+		    !(clears && op_is_stranded(b)))
+			continue;
+		if (b->kind == PERSIST_OP_MOVE && S_ISDIR(b->mode))
+			op = b;
+		collect_blockers(b, &found);
+		if (b->hold.held &&
+		    !(op_is_stranded(b) && undo_if_moved(b, op)))
+			op_release(b);
+	}
+	free(found.at);
+}
+
+/* A step that destroys is inconsistent until its last put or move, so those
+ * count as awaited. */
+void change_release(struct step_change *c)
+{
+	struct scheduled_op *op = c->op;
+	const bool hurries = c->wave >= WAVE_REPLACEMENTS &&
+			     c->wave < WAVE_REMOVALS && !c->step->is_single;
+
+	op->hold.ends_step =
+		c->is_small && c->wave > WAVE_SERIES && !c->in_series;
+	release_blockers(c->op, c->step,
+			 c->kind == KIND_FILE || c->kind == KIND_MOVE);
+	op_release(op);
+	if (hurries)
+		op_await(op, false);
+}
+
+void op_release_directories(struct scheduled_op *op)
+{
+	op->p->steps->visits++;
+	release_blockers(op, NULL, false);
+}

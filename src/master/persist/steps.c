@@ -1,0 +1,641 @@
+/*
+ * Takes steps through their states (steps.h).
+ *
+ * Any moment is safe for a cut, so the times and counts here only choose a good
+ * one.  An open step is cut when it has been quiet for QUIET_MS.  If it never
+ * is, it is cut between two saves: when no new directory is being filled, and
+ * the job is not in the middle of its renames and removals.  Of related steps
+ * that destroy something, one runs at a time, and the next one absorbs all
+ * saves that are made meanwhile.
+ *
+ * Events wake the steps that they concern.  A periodic sweep examines the
+ * others, and compares the changes with the namespace and the workers.
+ */
+
+#include "master/persist/steps.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+
+#include "base/mem.h"
+
+enum {
+	/* The age at which a step that is never quiet becomes due. */
+	ADDITIONS_DUE_MS = QUIET_MS + 500,
+	DUE_MS = 15000,
+	ONE_FILE_DUE_MS = 25000,
+	/* It then waits up to LULL_WAIT_MS for this long a pause. */
+	LULL_MS = 250,
+	LULL_WAIT_MS = 5000,
+
+	/* The limits at which a new directory is published unfinished. */
+	UNIT_MS = 600000,
+	UNIT_PAUSES_MS = 15000,
+	UNIT_SMALL_FILES = 2048,
+
+	/* A step of this size is due.  If it must wait, it takes no more. */
+	LARGE_CHANGES = 2048,
+	HUGE_CHANGES = 32768, /* the same if it would skip saves by waiting */
+	LARGE_STEPS = 3,      /* that run at a time in one tree */
+
+	SWEEP_MS = 100,
+	STEP_ID_BITS = 28, /* below the position at which the term began */
+};
+
+static void step_queue(struct step *s, struct list *list)
+{
+	list_remove(&s->link);
+	list_push_back(list, &s->link);
+}
+
+void step_wake(struct step *s)
+{
+	if (s->cut_at)
+		return;
+	step_queue(s, &s->all->woken);
+	persister_wake(s->all->p);
+}
+
+static uint64_t step_age_ms(const struct step *s, uint64_t since_ms)
+{
+	return steps_now_ms(s->all) - since_ms;
+}
+
+/* ---- reopening ---- */
+
+static struct step *step_open(struct step *s)
+{
+	if (s->state == STEP_OPEN)
+		return s;
+	if (s->state == STEP_STRANDED ||
+	    (s->state == STEP_PUBLISHING && s->is_atomic))
+		step_note(s);
+	step_set_state(s, STEP_OPEN, false);
+	s->is_spoilt = false;
+	s->due_ms = 0;
+	FOR_EACH_MARK (m, s)
+		m->node->was_cut &= !m->is_unit;
+	return s;
+}
+
+/* The later steps of its peers have whatever replaces its outdated files. */
+struct step *step_reopen(struct step *s)
+{
+	struct pointer_list later = { 0 };
+
+	step_later(step_open(s), marks_are_peers, &later);
+	for (size_t i = 0; i < later.n; i++)
+		s = step_merge(s, step_open(later.at[i]));
+	free(later.at);
+	step_wake(s);
+	return s;
+}
+
+/* Merges steps that follow each other.  Returns false if there are none. */
+static bool step_break_cycle(struct step *s)
+{
+	struct pointer_list steps = { 0 };
+	struct step *last = step_closure(s, &steps);
+
+	for (steps.n = 0; last && last != s; last = last->via)
+		pointer_add(&steps, last);
+	for (size_t i = 0; i < steps.n; i++)
+		s = step_merge(s, step_open(steps.at[i]));
+	if (steps.n)
+		step_wake(s);
+	free(steps.at);
+	return steps.n > 0;
+}
+
+/* ---- the moment of a cut ---- */
+
+static bool unit_may_wait(const struct step_mark *m)
+{
+	return m && m->is_unit && m->files &&
+	       m->small_files < UNIT_SMALL_FILES &&
+	       m->paused_ms < UNIT_PAUSES_MS &&
+	       step_age_ms(m->step, m->began_ms) < UNIT_MS;
+}
+
+/* If the job begins one directory after another, each counts as finished once
+ * the job has turned elsewhere. */
+static bool step_is_filling(struct step *s)
+{
+	FOR_EACH (struct step_mark, m, &s->units, unit_link) {
+		if (!unit_may_wait(m) || step_age_ms(s, m->last_ms) >= QUIET_MS)
+			list_remove(&m->unit_link);
+		else if (m->began_ms <= s->due_ms || m->last_at >= s->last_at)
+			return true;
+	}
+	FOR_EACH_CHANGE (c, s, CHANGE_WRITING)
+		for (uint64_t dir = c->dir; dir; dir = dir_parent(s->all, dir))
+			if (unit_may_wait(mark_of_dir(s, dir)))
+				return true;
+	return false;
+}
+
+static bool step_has_unit(const struct step *s)
+{
+	FOR_EACH_MARK (m, s)
+		if (m->is_unit && m->files)
+			return true;
+	return false;
+}
+
+/* A lone rename has nothing to gain from waiting. */
+static bool step_is_lone_move(struct step *s)
+{
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+		return s->n_changes == 1 && c->kind == KIND_MOVE &&
+		       !step_earlier(s, NULL, NULL);
+	return false;
+}
+
+static bool step_is_due(struct step *s)
+{
+	return s->awaited || s->is_closed || s->n_changes >= LARGE_CHANGES ||
+	       step_age_ms(s, s->last_ms) >= QUIET_MS ||
+	       step_age_ms(s, s->began_ms) >= (!s->destroys ? ADDITIONS_DUE_MS
+					       : s->n_changes > 1
+						       ? DUE_MS
+						       : ONE_FILE_DUE_MS);
+}
+
+static bool step_is_between_saves(struct step *s)
+{
+	if (s->awaited || s->is_closed)
+		return true;
+	if (!s->due_ms)
+		s->due_ms = steps_now_ms(s->all);
+	if (s->last_destroyed && s->n_changes > 1 &&
+	    step_age_ms(s, s->last_ms) < LULL_MS &&
+	    step_age_ms(s, s->due_ms) < LULL_WAIT_MS)
+		return false;
+	return !step_is_filling(s);
+}
+
+static bool peer_is_running(const struct step_mark *earlier,
+			    const struct step_mark *later)
+{
+	return earlier->step->destroys && marks_are_peers(earlier, later) &&
+	       (earlier->step->state != STEP_OPEN || earlier->step->is_closed);
+}
+
+static bool peer_is_large(const struct step_mark *earlier,
+			  const struct step_mark *later)
+{
+	return earlier->step->n_changes >= LARGE_CHANGES / 2 &&
+	       marks_are_peers(earlier, later);
+}
+
+/* Only enough is claimed to keep the workers busy. */
+static bool step_is_far_ahead(struct step *s)
+{
+	struct pointer_list large = { 0 };
+
+	if (s->n_changes >= LARGE_CHANGES)
+		step_earlier(s, peer_is_large, &large);
+	free(large.at);
+	return large.n >= LARGE_STEPS;
+}
+
+static bool mount_has_room(const struct steps *all, uint32_t mount)
+{
+	return step_journal_is_free(all) &&
+	       all->claims.n < queues_free_slots(all->p, mount);
+}
+
+/* ---- cutting ---- */
+
+/* An entry cannot be claimed while an older version has an operation. */
+static bool change_awaits_older(struct step_change *c)
+{
+	struct persister *p = c->step->all->p;
+	struct scheduled_op *older;
+	struct backlog_view b;
+
+	if (c->op || c->kind != KIND_FILE ||
+	    !backlog_get(persister_tree(p), c->ino, &b) ||
+	    !(older = map_get(&p->ops, b.op)))
+		return false;
+	if (older->hold.change && older->hold.change->step != c->step)
+		step_follow(c->step, older->hold.change->step);
+	else if (!older->hold.change && older->state == PERSIST_BLOCKED)
+		op_abandon(older);
+	if (c->step->awaited)
+		op_await(older, c->step->urgent);
+	older->hold.blocks_cut = true;
+	return true;
+}
+
+/* If the step only adds files to existing directories, those that are still
+ * young stay behind, in case they are temporary. */
+static uint64_t step_cut_position(struct step *s)
+{
+	uint64_t young = steps_position(s->all) + 1, old = 0;
+
+	if (s->destroys || s->awaited || s->is_closed ||
+	    s->n_changes >= LARGE_CHANGES || step_has_unit(s))
+		return young - 1;
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD) {
+		if (c->op || step_age_ms(s, c->ms) >= QUIET_MS)
+			old = c->at > old ? c->at : old;
+		else if (c->since < young)
+			young = c->since;
+	}
+	return old && old < young ? young - 1 : steps_position(s->all);
+}
+
+/* A directory that is still empty stays behind while the job may fill it. */
+static bool change_is_in_cut(const struct step_change *c, uint64_t cut_at)
+{
+	const struct step *s = c->step;
+	const struct step_mark *m = mark_of_dir(s, c->dir);
+
+	if (c->kind != KIND_DIRECTORY)
+		return c->since <= cut_at;
+	return s->awaited || !m || m->files || !m->is_unit ||
+	       (step_age_ms(s, m->last_ms) >= QUIET_MS &&
+		list_empty(&s->changes[CHANGE_WRITING]));
+}
+
+/* Once the step is cut, those that it follows must store even their outdated
+ * files.  Returns whether one of them is reopened instead. */
+static bool step_outdates_earlier(struct step *s)
+{
+	struct pointer_list earlier = { 0 };
+	bool found = false;
+
+	step_earlier(s, marks_are_peers, &earlier);
+	for (size_t i = 0; i < earlier.n; i++) {
+		step_refresh(earlier.at[i]);
+		found |= ((struct step *)earlier.at[i])->is_spoilt;
+	}
+	free(earlier.at);
+	return found;
+}
+
+static void step_cut(struct step *s)
+{
+	struct number_list *claims = &s->all->claims;
+	const size_t before = claims->n;
+	bool has_work = s->destroys || !s->n_changes ||
+			!list_empty(&s->changes[CHANGE_RELEASED]) ||
+			!list_empty(&s->changes[CHANGE_STAGING]);
+	uint64_t cut_at;
+
+	step_refresh(s);
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+		s->is_blocked |= change_awaits_older(c);
+	if (s->is_blocked || s->has_loss ||
+	    (s->destroys && step_outdates_earlier(s)))
+		return;
+	cut_at = step_cut_position(s);
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD) {
+		has_work |= c->op != NULL;
+		if (!c->op && change_is_in_cut(c, cut_at))
+			number_add(claims, c->ino);
+	}
+	if (claims->n == before && !has_work)
+		return;
+	s->cut_at = cut_at;
+	s->all->batch_at = steps_position(s->all);
+	step_queue(s, &s->all->cutting);
+	if (claims->n == before)
+		step_seal(s);
+}
+
+static void step_close_from(struct step *s, size_t n_changes)
+{
+	if (!s->is_closed && s->n_changes >= n_changes)
+		step_set_state(s, STEP_OPEN, true);
+}
+
+static void step_examine_open(struct step *s)
+{
+	const bool is_lone_move = step_is_lone_move(s);
+	struct steps *all = s->all;
+
+	s->is_blocked = false;
+	if (all->p->claims.ended || !(is_lone_move || step_is_due(s)))
+		return;
+	if (!s->due_ms && step_break_cycle(s))
+		return;
+	if (s->destroys && !s->due_ms &&
+	    step_earlier(s, peer_is_running, NULL)) {
+		s->is_blocked = true;
+		step_close_from(s, HUGE_CHANGES);
+		return;
+	}
+	if (!is_lone_move && !step_is_between_saves(s))
+		return;
+	s->due_ms = 0;
+	if (s->destroys && step_earlier(s, peer_is_running, NULL))
+		return;
+	step_close_from(s, LARGE_CHANGES);
+	if (step_is_far_ahead(s))
+		return;
+	if (s->urgent ? step_journal_is_free(all)
+		      : mount_has_room(all, s->mount))
+		step_cut(s);
+	else if (s->urgent)
+		step_queue(s, &all->awaiting_notes);
+	else
+		step_queue(s,
+			   &persist_storage_get(all->p, s->mount)->ready_steps);
+}
+
+/*
+ * Whether all files up to the cut have been claimed.  A later file was
+ * committed by a call that was still in progress when the claims were
+ * submitted.  No change of the step can have followed that call, so the file
+ * may stay behind. So may one whose claim must wait for a conditional move.
+ */
+static bool step_is_claimed(const struct step *s, uint64_t cut_at)
+{
+	struct backlog_view b;
+
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+		if (!c->op && c->kind == KIND_FILE && c->since <= cut_at &&
+		    backlog_get(steps_tree(s->all), c->ino, &b) &&
+		    (b.op || b.backlog != BACKLOG_CLAIMED))
+			return false;
+	return true;
+}
+
+/* A full namespace ignores claims, and only ended puts make space there. */
+static void step_make_space(struct step *s)
+{
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+		if (c->op && !c->destroys)
+			op_release(c->op);
+}
+
+static void step_pass_on_unclaimed(struct step *s, uint64_t cut_at)
+{
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD) {
+		if (c->op)
+			continue;
+		c->since = c->since > cut_at ? c->since : cut_at + 1;
+		c->at = c->at > c->since ? c->at : c->since;
+		change_place_again(c);
+	}
+	FOR_EACH_CHANGE (c, s, CHANGE_WRITING)
+		change_place_again(c);
+}
+
+/* From now on, a recovery must not set the directory aside. */
+static void node_set_stored(struct step_node *n, const struct step *by)
+{
+	for (unsigned i = MARKS_OTHER; n->is_new && i < MARK_LISTS; i++)
+		FOR_EACH (struct step_mark, m, &n->marks[i], node_link)
+			if (m->is_unit && m->step != by)
+				step_note(m->step);
+	n->is_new = false;
+}
+
+void step_seal(struct step *s)
+{
+	const uint64_t cut_at = s->destroys ? s->all->batch_at : s->cut_at;
+
+	s->cut_at = 0;
+	step_wake(s);
+	step_refresh(s);
+	if (s->all->batch_error == -ENOSPC)
+		step_make_space(s);
+	if (s->has_loss || !step_is_claimed(s, cut_at))
+		return;
+	stranded_hold(s);
+	step_defer_removals(s);
+	step_follow_blockers(s);
+	if (step_break_cycle(s))
+		return;
+	s->is_atomic = s->destroys || step_has_unit(s);
+	FOR_EACH_MARK (m, s) {
+		if (m->follows_at > cut_at + 1)
+			m->follows_at = cut_at + 1;
+		m->node->was_cut |= m->files > 0;
+		if (m->files && !m->is_unit)
+			node_set_stored(m->node, s);
+	}
+	step_set_state(s, STEP_STAGING, false);
+	step_find_series(s);
+	step_pass_on_unclaimed(s, cut_at);
+	s->is_single = s->n_changes == 1;
+	step_plan(s);
+	step_pass_priority(s);
+}
+
+/* ---- publishing ---- */
+
+static void step_finish(struct step *s)
+{
+	struct pointer_list later = { 0 };
+
+	step_later(s, NULL, &later);
+	for (size_t i = 0; i < later.n; i++)
+		step_wake(later.at[i]);
+	free(later.at);
+	FOR_EACH_MARK (m, s)
+		if (m->files && !m->is_partial && s->state == STEP_PUBLISHING)
+			node_set_stored(m->node, s);
+	step_free(s);
+}
+
+static bool step_awaits_notes(struct step *s)
+{
+	if (s->noted_by <= s->all->applied_batch)
+		return false;
+	step_queue(s, &s->all->awaiting_notes);
+	return true;
+}
+
+static bool series_must_wait(const struct step_mark *earlier,
+			     const struct step_mark *later)
+{
+	return earlier->has_data || !later->is_direct;
+}
+
+static bool step_may_start(struct step *s, uint32_t wave)
+{
+	return wave == WAVE_DATA ||
+	       !step_earlier(s, wave == WAVE_SERIES ? series_must_wait : NULL,
+			     NULL);
+}
+
+static struct step_change *step_next(struct step *s)
+{
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+		return c;
+	return NULL;
+}
+
+static void step_publish(struct step *s)
+{
+	struct step_change *c;
+	uint32_t wave;
+
+	if (step_awaits_notes(s))
+		return;
+	while (list_empty(&s->changes[CHANGE_RELEASED])) {
+		c = step_next(s);
+		wave = c ? c->wave : WAVE_DATA;
+		if (!step_may_start(s, wave))
+			return;
+		if (!c) {
+			step_finish(s);
+			return;
+		}
+		s->all->visits++;
+		while ((c = step_next(s)) && c->wave == wave)
+			change_release(c);
+	}
+}
+
+/* The journal learns of an atomic step before it is published, so that the next
+ * leader completes it. */
+static void step_stage(struct step *s)
+{
+	if (s->must_stage && step_awaits_notes(s))
+		return;
+	if (s->must_stage)
+		FOR_EACH_CHANGE (c, s, CHANGE_STAGING)
+			op_stage(c->op);
+	s->must_stage = false;
+	if (!list_empty(&s->changes[CHANGE_STAGING]) ||
+	    (s->is_atomic && step_earlier(s, NULL, NULL)))
+		return;
+	if (s->is_atomic)
+		FOR_EACH_MARK (m, s)
+			m->follows_at = 0;
+	step_set_state(s, STEP_PUBLISHING, false);
+	step_sort(s);
+	if (s->is_atomic && step_next(s) &&
+	    (s->n_changes > 1 || S_ISDIR(step_next(s)->op->mode)))
+		step_note(s);
+	step_publish(s);
+}
+
+static void step_examine(struct step *s)
+{
+	if (s->has_new_priority)
+		step_pass_priority(s);
+	s->has_new_priority = false;
+	step_queue(s, &s->all->waiting);
+	if (s->state == STEP_STRANDED)
+		stranded_examine(s);
+	else if (s->has_loss)
+		stranded_split(s);
+	else if (s->is_spoilt)
+		step_reopen(s);
+	else if (s->state == STEP_PUBLISHING)
+		step_publish(s);
+	else if (s->state == STEP_STAGING)
+		step_stage(s);
+	else if (!s->n_changes && !(s->destroys && step_later(s, NULL, NULL)))
+		step_finish(s);
+	else
+		step_examine_open(s);
+}
+
+/* ---- the persister's loop ---- */
+
+static void steps_sweep(struct steps *all)
+{
+	struct list *link;
+	size_t n = all->n_changes < WALK_SLICE ? all->n_changes : WALK_SLICE;
+
+	while (n-- && (link = list_pop_front(&all->changes))) {
+		list_push_back(&all->changes, link);
+		change_refresh(
+			list_entry(link, struct step_change, sweep_link));
+	}
+	for (n = 0; n < WALK_SLICE && (link = list_pop_front(&all->waiting));
+	     n++)
+		list_push_back(&all->woken, link);
+	all->next_sweep_ms = steps_now_ms(all) + SWEEP_MS;
+}
+
+static void steps_examine_first(struct list *steps)
+{
+	step_examine(list_entry(steps->next, struct step, link));
+}
+
+void steps_update(struct persister *p)
+{
+	struct steps *all = p->steps;
+
+	if (!all->indexed)
+		changes_inherit(all);
+	if (!all->indexed) {
+		persister_wake(p);
+		return;
+	}
+	if (steps_now_ms(all) >= all->next_sweep_ms)
+		steps_sweep(all);
+	FOR_EACH (struct persist_storage, st, &p->storages, link)
+		while (!list_empty(&st->ready_steps) &&
+		       mount_has_room(all, st->mount))
+			steps_examine_first(&st->ready_steps);
+	while (!list_empty(&all->woken))
+		steps_examine_first(&all->woken);
+	step_journal_submit(all);
+	if (all->nodes.used)
+		persister_wake_at(p, all->next_sweep_ms);
+}
+
+void steps_rescan(struct persister *p)
+{
+	p->steps->next_sweep_ms = 0;
+	persister_wake(p);
+}
+
+void steps_init(struct persister *p)
+{
+	struct steps *all = p->steps = mem_alloc(sizeof(*all));
+
+	all->p = p;
+	all->last_id = steps_position(all) << STEP_ID_BITS;
+	list_init(&all->changes);
+	list_init(&all->waiting);
+	list_init(&all->woken);
+	list_init(&all->cutting);
+	list_init(&all->awaiting_notes);
+	list_init(&all->unnoted);
+	list_init(&all->noting);
+}
+
+static void steps_free_list(struct list *steps)
+{
+	FOR_EACH (struct step, s, steps, link)
+		step_free(s);
+}
+
+void steps_close(struct persister *p)
+{
+	struct steps *all = p->steps;
+	struct map_slot *slot;
+	size_t at = 0;
+
+	FOR_EACH (struct step_change, c, &all->changes, sweep_link)
+		change_free(c);
+	FOR_EACH (struct persist_storage, st, &p->storages, link)
+		steps_free_list(&st->ready_steps);
+	steps_free_list(&all->waiting);
+	steps_free_list(&all->woken);
+	steps_free_list(&all->cutting);
+	steps_free_list(&all->awaiting_notes);
+	assert(!all->nodes.used && !all->n_stranded);
+	while ((slot = map_next(&all->crowded, &at)))
+		free(slot->value);
+	map_close(&all->crowded);
+	map_close(&all->nodes);
+	map_close(&all->marks);
+	map_close(&all->by_entry);
+	map_close(&all->tombstones);
+	map_close(&all->inherited);
+	free(all->claims.at);
+	free(all->explanation);
+	free(all);
+}
