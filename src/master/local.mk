@@ -116,6 +116,7 @@ libmaster_a_SOURCES += %D%/metadata/sync.c %D%/metadata/sync.h
 libmaster_a_SOURCES += %D%/metadata/tree_walk.c %D%/metadata/tree_walk.h
 libmaster_a_SOURCES += %D%/metadata/write_plan.c %D%/metadata/write_plan.h
 
+libmaster_a_SOURCES += %D%/persist/attempts.c
 libmaster_a_SOURCES += %D%/persist/backlog_walk.c
 libmaster_a_SOURCES += %D%/persist/calls.c
 libmaster_a_SOURCES += %D%/persist/claims.c
@@ -132,7 +133,9 @@ libmaster_a_SOURCES += %D%/persist/slots.c
 libmaster_a_SOURCES += %D%/persist/steps.c %D%/persist/steps.h
 libmaster_a_SOURCES += %D%/persist/step_changes.c
 libmaster_a_SOURCES += %D%/persist/step_graph.c
+libmaster_a_SOURCES += %D%/persist/step_inherit.c
 libmaster_a_SOURCES += %D%/persist/step_journal.c
+libmaster_a_SOURCES += %D%/persist/step_records.c
 libmaster_a_SOURCES += %D%/persist/step_order.c
 libmaster_a_SOURCES += %D%/persist/step_waits.c
 libmaster_a_SOURCES += %D%/persist/stranded.c

@@ -3,10 +3,9 @@
  * master restarts, and hosts vanish.  Unless data was lost, the storage must
  * end with exactly the program's files.
  *
- * It also checks after each change of the storage whether the program could
- * resume from there.  Write-back does not ensure that for every program
- * (doc/reference/risks.md).  So those checks fail a seed only if the variable
- * CHECKS names one or is "all", or if the program persists after each call.
+ * It also checks after each change of the storage that the program could resume
+ * from there (doc/reference/write-path.md).  In some seeds, another job in a
+ * sibling directory waits for an upload that never ends.
  *
  * An object store cannot change several objects at once.  It may therefore be
  * inconsistent for as long as quick requests follow each other without a gap.
@@ -34,6 +33,8 @@ enum {
 	TICK_MS = 250,
 };
 
+#define NEIGHBOUR "NEIGHBOUR"
+
 enum scenario { SYNCED, CALM, RESTARTS, REPLICATED, LOSS, SCENARIOS };
 
 struct checker {
@@ -43,8 +44,10 @@ struct checker {
 	bool has_begun; /* The first round is stored. */
 
 	struct file_set stored;
-	bool is_whole;    /* The storage has all files of some state. */
-	bool has_removed; /* It has lost a version since it last was. */
+	bool is_whole;      /* The storage has all files of some state. */
+	bool has_removed;   /* It has lost a version since it last was. */
+	bool is_disordered; /* and has gained one after that */
+	uint64_t moves;     /* its renames and copies until it last was */
 	const struct state_file *early;
 	uint64_t changed_ms, outdated_ms;
 	uint64_t excused_ms; /* Faults or copies explain any delay up to this
@@ -59,26 +62,22 @@ static uint64_t now_ms(const struct checker *c)
 static void violation(const struct checker *c, const char *check,
 		      const char *text, const char *path)
 {
-	const char *chosen = getenv("CHECKS");
-
-	if (c->scenario == SYNCED || (chosen && (strcmp(chosen, check) == 0 ||
-						 strcmp(chosen, "all") == 0)))
-		fail("%s: at %" PRIu64 " ms, %s%s", check, now_ms(c), text,
-		     path);
+	fail("%s: at %" PRIu64 " ms, %s%s", check, now_ms(c), text, path);
 }
 
 /* ---- the storage ---- */
 
 /* A version that is stored under another name is copied, as for a hard link.
  * The storage may be inconsistent for as long as that takes. */
-static uint64_t upload_ms(void *owner, const char *path ATTR_UNUSED,
-			  uint64_t size)
+static uint64_t upload_ms(void *owner, const char *path, uint64_t size)
 {
 	struct checker *c = owner;
 	const uint64_t ms = size < LARGE_BYTES
 				    ? 0
 				    : UPLOAD_MS - random_below(UPLOAD_MS / 2);
 
+	if (strcmp(path, NEIGHBOUR "/new") == 0)
+		return UINT64_C(100) * HANG_MS;
 	if (states_has_version(&c->program.states, &c->stored, size) &&
 	    c->excused_ms < now_ms(c) + ms)
 		c->excused_ms = now_ms(c) + ms;
@@ -97,17 +96,24 @@ static bool is_stored(const struct checker *c, const char *path, uint64_t size)
 	return fake_ufs_content(c->site.storage, path, &found) && found == size;
 }
 
-/* Within one inconsistent period, removals must come after all new data. */
+/* Within one inconsistent period, removals must come after all new data, unless
+ * they make way for a rename in the storage. */
 static void check_order(struct checker *c, const struct file_set *stored)
 {
+	const struct fake_ufs_numbers *n = fake_ufs_numbers(c->site.storage);
 	const struct states *s = &c->program.states;
 	const bool gains = states_has_other_version(s, stored, &c->stored);
 
-	if (gains && c->has_removed)
-		violation(c, "order", "data arrives after a removal", "");
+	c->is_disordered |= gains && c->has_removed;
 	c->has_removed |=
 		!gains && states_has_other_version(s, &c->stored, stored);
-	c->has_removed &= !c->is_whole;
+	if (!c->is_whole)
+		return;
+	if (c->is_disordered && n->renames + n->copies == c->moves)
+		violation(c, "order", "data has arrived after a removal", "");
+	c->has_removed = c->is_disordered = false;
+	if (!n->writing)
+		c->moves = n->renames + n->copies;
 }
 
 static void examine_storage(struct checker *c)
@@ -190,7 +196,7 @@ static const char *find_difference(const struct checker *c)
 		return LOG_NAME;
 	for (size_t i = 0; (path = fake_ufs_path(c->site.storage, i)); i++)
 		if (path[strlen(path) - 1] != '/' && !strstr(path, LOG_NAME) &&
-		    !expected--)
+		    !strstr(path, NEIGHBOUR) && !expected--)
 			return "a file that the program never had";
 	return NULL;
 }
@@ -224,6 +230,34 @@ static void check_bytes(const struct checker *c)
 
 /* ---- faults ---- */
 
+/* Lets some time pass.  Half of all faults then hit a step that is publishing.
+ */
+static void await_fault(struct checker *c)
+{
+	const uint64_t changed_ms = c->changed_ms;
+
+	if (random_once_in(2)) {
+		run_checked(c, random_below(UPLOAD_MS));
+		return;
+	}
+	for (unsigned ms = 0; ms < 2 * UPLOAD_MS && c->changed_ms == changed_ms;
+	     ms += 10)
+		run_checked(c, 10);
+}
+
+static void start_neighbour(struct checker *c)
+{
+	struct host *h = c->site.hosts;
+	char byte = 0;
+
+	hosts_select_job(h, 1, 1);
+	host_save(h, NEIGHBOUR "/old", &byte, 1);
+	run_checked(c, 2 * GAP_MS);
+	host_save(h, NEIGHBOUR "/new", &byte, 1);
+	host_remove(h, NEIGHBOUR "/old", REMOVE_FILE);
+	hosts_select_job(h, 1, 0);
+}
+
 static void on_pause(void *owner, uint64_t ms)
 {
 	struct checker *c = owner;
@@ -232,6 +266,8 @@ static void on_pause(void *owner, uint64_t ms)
 	if (c->scenario == SYNCED)
 		await_stored(c);
 	if (c->scenario == RESTARTS && c->has_begun && random_once_in(20)) {
+		if (random_once_in(2))
+			await_fault(c);
 		if (random_once_in(2))
 			site_restart_master(&c->site);
 		else
@@ -293,6 +329,7 @@ static void programs_run(uint64_t seed)
 {
 	struct checker *c = mem_alloc(sizeof(*c));
 	unsigned min_hosts;
+	bool has_neighbour;
 
 	random_seed(seed);
 	c->scenario = (enum scenario)(seed % SCENARIOS);
@@ -306,6 +343,8 @@ static void programs_run(uint64_t seed)
 		.recovers = c->scenario == LOSS,
 		.observer = { c, upload_ms, on_changed },
 	};
+	c->is_whole = true;
+	c->outdated_ms = UINT64_MAX;
 	c->program.site = &c->site;
 	c->program.pause = on_pause;
 	c->program.owner = c;
@@ -313,9 +352,14 @@ static void programs_run(uint64_t seed)
 		c->scenario == SYNCED || c->scenario == RESTARTS;
 	program_generate(&c->program);
 	site_start(&c->site, seed);
+	/* A hidden directory counts as part of its parent. */
+	has_neighbour =
+		!strchr("._", *c->program.root.s) && !c->site.one_writer;
+	if (has_neighbour)
+		start_neighbour(c);
 	run_rounds(c);
 	if (c->scenario == REPLICATED || c->scenario == LOSS) {
-		run_checked(c, random_below(UPLOAD_MS));
+		await_fault(c);
 		site_replace_host(&c->site);
 		c->excused_ms = now_ms(c) + FAULT_MS;
 	}
@@ -324,6 +368,14 @@ static void programs_run(uint64_t seed)
 	else
 		await_stored(c);
 	check_bytes(c);
+	if (has_neighbour && !is_stored(c, NEIGHBOUR "/old", 1))
+		fail("the other job has lost its file");
+	for (unsigned ms = 0; fake_ufs_numbers(c->site.storage)->staged;
+	     ms += TICK_MS) {
+		if (ms > HANG_MS)
+			fail("a staged upload is never aborted");
+		sim_run(c->site.near, TICK_MS);
+	}
 	site_stop(&c->site);
 	states_close(&c->program.states);
 	free(c);
@@ -331,10 +383,5 @@ static void programs_run(uint64_t seed)
 
 int main(int argc, char **argv)
 {
-	static const char known[] = " all destroyed early order lag recovery ";
-	const char *chosen = getenv("CHECKS");
-
-	if (chosen && !strstr(known, text_of(" %s ", chosen).s))
-		fail("CHECKS=%s: choose one of:%s", chosen, known);
 	return seeds_main(argc, argv, programs_run, 4);
 }

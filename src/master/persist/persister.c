@@ -331,7 +331,12 @@ void persister_workers_changed(struct persister *p)
 bool persister_drain(struct persister *p)
 {
 	p->claims.ended = true;
-	return !p->ops.used && !p->round && !p->step_records;
+	for (struct list *l = p->storages.next; l != &p->storages; l = l->next)
+		if (list_entry(l, struct persist_storage, link)->backlog ||
+		    list_entry(l, struct persist_storage, link)->failing)
+			return false;
+	return !p->calls && !p->work_posted && list_empty(&p->ended) &&
+	       !p->round && !p->step_records;
 }
 
 void persister_stop(struct persister *p)

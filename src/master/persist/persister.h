@@ -11,7 +11,7 @@
  * - steps.h takes the storage from one consistent state to the next.
  * - claims.c decides when an entry that is in no step is claimed.
  * - order.h decides which operations may start.
- * - queues.c decides which of those starts next.
+ * - queues.c decides which of those starts next, and attempts.c starts it.
  * - slots.c limits the calls of each storage, and to each worker.
  * - calls.c chooses the worker, and manages its fencing lease.
  * - waits.c serves clients that wait for changes to be persisted.
@@ -164,7 +164,7 @@ struct persister {
 /* Starts no work before it returns. */
 void persister_init(struct persister *p, const struct persister_options *o);
 /* Claims no more entries, so that the pending operations can run out.  Returns
- * whether they have. */
+ * whether they have, except for those that are held. */
 bool persister_drain(struct persister *p);
 /* Cancels calls and waits.  Their callbacks run in later loop iterations. */
 void persister_stop(struct persister *p);

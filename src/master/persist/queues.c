@@ -1,5 +1,5 @@
 /*
- * Queues, starts and retries persist operations on the leader.
+ * Queues and retries persist operations on the leader.
  *
  * Normally an operation is blocked until the earlier operations that it
  * overlaps have ended.  It then waits in a queue of its storage for a free call
@@ -10,12 +10,6 @@
  * failing, only a few of them run at a time for each storage, and new
  * operations run alongside.  No operation is retried or ended while an earlier
  * attempt may still take effect (calls.c).
- *
- * An upload or an attribute change can safely be abandoned, because its entry
- * is queued again if it still exists.  Its step decides that (steps.h).  One
- * without a step is abandoned when the entry is removed, or when no live worker
- * has its data.  Either is abandoned when it has failed, and is outdated or
- * blocks others.
  */
 
 #include <assert.h>
@@ -27,7 +21,6 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
-#include "core/namespace/links/links.h"
 #include "master/persist/refusals.h"
 #include "master/persist/state.h"
 #include "runtime/metrics.h"
@@ -51,21 +44,7 @@ enum {
 	PAUSE_MS = 100, /* first backoff, and the gap between failing retries */
 	AWAITED_PAUSE_MS = 1000,
 	LONGEST_PAUSE_MS = 10000,
-	YIELD_AFTER_FAILURES =
-		5, /* failures after which a put yields to others */
-
-	HELD_MS = 250, /* poll interval for an operation held for readers */
-	AWAITED_HELD_MS = 5,
-	BRIEF_HOLD_MS = 2000,
-
-	DELETES_MS = 50, /* time to collect deletes for one call */
-	DELETES_BYTES = 256 << 10,
 };
-
-static bool is_claimed(const struct scheduled_op *s)
-{
-	return s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_ATTRS;
-}
 
 /* ---- storages ---- */
 
@@ -129,7 +108,7 @@ size_t queues_free_slots(const struct persister *p, uint32_t mount)
 /* Whether the operation may be batched with other deletes.  After a batch has
  * failed, each is retried alone in case one of them is the cause, unless the
  * error concerns the whole storage. */
-static bool is_batchable(const struct scheduled_op *s)
+bool op_is_batchable(const struct scheduled_op *s)
 {
 	return s->kind == PERSIST_OP_DELETE && !S_ISDIR(s->mode) &&
 	       !s->checks_version && !s->journal_only &&
@@ -138,7 +117,7 @@ static bool is_batchable(const struct scheduled_op *s)
 
 static enum persist_queue queue_for(const struct scheduled_op *s)
 {
-	if (is_batchable(s))
+	if (op_is_batchable(s))
 		return QUEUE_DELETES;
 	if (s->urgent)
 		return QUEUE_URGENT;
@@ -152,9 +131,7 @@ static enum persist_queue queue_for(const struct scheduled_op *s)
 
 static void on_paused(struct timer *t);
 
-/* Pauses the operation, or queues it for a worker or for the journal.  It must
- * not be blocked, running, or in a list. */
-static void op_schedule(struct scheduled_op *s, uint64_t pause_ms)
+void op_schedule(struct scheduled_op *s, uint64_t pause_ms)
 {
 	struct persister *p = s->p;
 	const uint64_t now_ms = persister_now_ms(p);
@@ -206,7 +183,7 @@ void op_stage(struct scheduled_op *s)
 
 void op_abandon(struct scheduled_op *s)
 {
-	assert(is_claimed(s));
+	assert(op_is_claimed(s));
 	s->hold.abandons = true;
 	s->hold.was_released = !s->hold.held && !s->order.blocked;
 	s->hold.stage = STAGE_NONE;
@@ -274,7 +251,7 @@ void queues_add_new(struct persister *p, bool inherited)
 			s->storage->progress_ms = persister_now_ms(p);
 		p->last_op = v.number;
 		map_put(&p->ops, v.number, s);
-		if (is_claimed(s)) {
+		if (op_is_claimed(s)) {
 			map_put(&p->by_ino, v.ino, s);
 			s->awaited = p->round && p->round->awaited;
 		}
@@ -344,7 +321,7 @@ void op_await(struct scheduled_op *s, bool urgent)
 	free(h.blocked.at);
 }
 
-static void leave_backlog(struct scheduled_op *s)
+void op_leave_backlog(struct scheduled_op *s)
 {
 	s->storage->backlog -= s->in_backlog;
 	s->in_backlog = false;
@@ -380,7 +357,7 @@ void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
 	if (end->result != PERSIST_OP_ABANDONED)
 		op_note_success(s);
 	health_progress(s);
-	leave_backlog(s);
+	op_leave_backlog(s);
 	clear_error(s);
 	s->has_end = true;
 	s->end = *end;
@@ -412,7 +389,7 @@ void op_staged(struct scheduled_op *s, schema_bytes receipt)
 	if (receipt.len)
 		op_note_success(s);
 	op_set_receipt(s, receipt);
-	leave_backlog(s);
+	op_leave_backlog(s);
 	clear_error(s);
 	list_remove(&s->watch);
 	s->failures = 0;
@@ -448,7 +425,7 @@ void op_failed(struct scheduled_op *s, uint32_t error, const char *why,
 		st->failing_since_ms = now_ms + 1;
 	if (s->failures++)
 		st->next_retry_ms = now_ms + PAUSE_MS;
-	leave_backlog(s);
+	op_leave_backlog(s);
 	clear_error(s);
 	s->error = error;
 	s->may_have_landed |= clear_ms != 0;
@@ -495,7 +472,7 @@ static void op_free(struct scheduled_op *s, order_fn freed)
 	list_remove(&s->link);
 	list_remove(&s->watch);
 	loop_timer_stop(&s->pause);
-	leave_backlog(s);
+	op_leave_backlog(s);
 	clear_error(s);
 	s->storage->ops--;
 	free((void *)(uintptr_t)s->end.version.ptr);
@@ -534,322 +511,6 @@ void queues_close(struct persister *p)
 }
 
 /* ---- starting operations ---- */
-
-static bool has_path(const struct scheduled_op *s,
-		     const struct persist_op_view *v, uint64_t id)
-{
-	char path[PERSIST_PATH];
-	const ssize_t len = namespace_ufs_path(persister_tree(s->p), id, path,
-					       sizeof(path));
-	const schema_str now = { path, (size_t)len };
-	const schema_str then = { v->path.ptr, v->path.len };
-
-	return len >= 0 && schema_str_same(&now, &then);
-}
-
-/* Whether the storage rejects the operation permanently, or its draft is
- * missing or may be damaged. */
-static bool has_permanent_error(const struct scheduled_op *s)
-{
-	return !persist_error_is_transient(s->error) || s->error == ENODATA ||
-	       (s->error == EIO && s->failures >= YIELD_AFTER_FAILURES);
-}
-
-/* Whether to abandon the operation.  Also updates `v` with the workers that now
- * have the data. */
-static bool should_abandon(const struct scheduled_op *s,
-			   struct persist_op_view *v, bool conditional)
-{
-	struct inode_view now;
-
-	if (!is_claimed(s))
-		return false;
-	if (namespace_get_ino(persister_tree(s->p), v->ino, &now))
-		return !s->hold.change ||
-		       (s->failures && has_permanent_error(s));
-	if (now.id == v->id && now.staged.draft)
-		v->staged = now.staged;
-	if (s->hold.abandons &&
-	    !(conditional && s->tried && s->hold.was_released))
-		return true;
-	if (v->to.len && now.id == v->id && !s->hold.abandons)
-		return false;
-	if (s->kind == PERSIST_OP_PUT && !s->hold.change &&
-	    claims_is_lost(s->p, &v->staged))
-		return true;
-	/* A later put would mistake the data of this one for a conflict. */
-	if (!s->failures || (conditional && !has_permanent_error(s)))
-		return false;
-	/* Its step would be incomplete. */
-	if (v->to.len ||
-	    (s->hold.change && (now.id == v->id || steps_has_others(s)) &&
-	     !has_permanent_error(s)))
-		return has_permanent_error(s);
-	return now.id != v->id || !has_path(s, v, now.id) ||
-	       (s->failures >= YIELD_AFTER_FAILURES &&
-		order_blocks_others(&s->order));
-}
-
-/* Whether the operation must wait for readers.  If so, pauses it. */
-static bool is_held(struct scheduled_op *s, const struct persist_op_view *v)
-{
-	const struct persister_options *o = &s->p->o;
-	const bool was_held = s->held;
-	const uint64_t now_ms = persister_now_ms(s->p);
-	const bool may_wait = o->holds && (!s->readers_until_ms ||
-					   now_ms < s->readers_until_ms);
-	bool loading;
-
-	s->held = s->undoing || (may_wait && o->holds(o->owner, v, s->awaited));
-	loading = s->held && !s->undoing && o->is_loading(o->owner, v);
-	s->advancing_ms = loading ? now_ms + 2 * (uint64_t)HELD_MS : 0;
-	if (list_empty(&s->watch) || (was_held && !s->held) || loading)
-		health_progress(s);
-	if (!s->held)
-		return false;
-	if (!was_held)
-		s->held_ms = now_ms;
-	/* Most holds last only for a round trip. */
-	op_schedule(s, s->awaited && now_ms < s->held_ms + BRIEF_HOLD_MS
-			       ? AWAITED_HELD_MS
-			       : HELD_MS);
-	return true;
-}
-
-/* Whether the operation must wait to learn if it is guarded, or must leave its
- * batch because it is.  If so, schedules it again. */
-static bool awaits_guard(struct scheduled_op *s,
-			 const struct persist_op_view *v)
-{
-	if (refusals_delay(persister_tree(s->p), v)) {
-		op_schedule(s, PAUSE_MS);
-		return true;
-	}
-	if (!v->guarded || s->kind != PERSIST_OP_DELETE || s->checks_version)
-		return false;
-	s->checks_version = true;
-	op_schedule(s, 0);
-	return true;
-}
-
-/* Moves further deletes from their queue into the batch, and stores their paths
- * in `others`.  Returns their number. */
-static size_t collect_deletes(struct persister *p, struct persist_storage *st,
-			      struct list *ops, schema_bytes *others)
-{
-	size_t n = 0, bytes = 0;
-	struct scheduled_op *s;
-	struct persist_op_view v;
-	struct list *link;
-
-	while (n + 1 < PERSIST_BATCH && bytes < DELETES_BYTES &&
-	       (link = list_pop_front(&st->queues[QUEUE_DELETES]))) {
-		s = list_entry(link, struct scheduled_op, link);
-		if (!persist_ops_get(persister_tree(p), s->number, &v)) {
-			op_forget(s);
-			continue;
-		}
-		if (awaits_guard(s, &v) || is_held(s, &v))
-			continue;
-		list_push_back(ops, link);
-		others[n++] = v.path;
-		bytes += v.path.len;
-	}
-	if (list_empty(&st->queues[QUEUE_DELETES]))
-		st->next_deletes_ms = persister_now_ms(p) + DELETES_MS;
-	return n;
-}
-
-static bool is_empty_directory(const struct namespace *ns, uint64_t ino)
-{
-	struct inode_view dir, child;
-
-	return !namespace_get_ino(ns, ino, &dir) && S_ISDIR(dir.mode) &&
-	       namespace_next(ns, dir.id, 0, &child) == -ENOENT;
-}
-
-static struct carry_out_request request_for(const struct scheduled_op *s,
-					    const struct persist_op_view *v)
-{
-	const struct namespace *ns = persister_tree(s->p);
-	const bool links = persist_ops_store_links(ns, v->mount);
-	const bool puts = links && v->kind == PERSIST_OP_PUT;
-
-	return (struct carry_out_request){
-		.step = v->number,
-		.kind = v->kind,
-		.mount = v->mount,
-		.path = v->path,
-		.to = { v->to.ptr,
-			v->kind == PERSIST_OP_MOVE ||
-					v->kind == PERSIST_OP_SET_ASIDE
-				? v->to.len
-				: 0 },
-		.mode = v->mode,
-		.uid = v->uid,
-		.gid = v->gid,
-		.length = v->length,
-		.mtime_ns = v->mtime_ns,
-		.target = v->target,
-		.again = s->tried ||
-			 (s->hold.stage_tried && !s->hold.receipt.len),
-		.stage = s->hold.stage,
-		.receipt = s->hold.receipt,
-		.stage_dir = { v->path.ptr,
-			       s->hold.stage_dir ? s->hold.stage_dir - 1 : 0 },
-		.urgent = s->urgent,
-		.links = links,
-		.empty = puts && is_empty_directory(ns, v->ino),
-		.vacant = puts && !s->hold.overtakes &&
-			  persist_op_is_first(ns, v),
-	};
-}
-
-/* Returns the version that the storage had of the file before `v` moved it or
- * changed its attributes.  It is empty if that is no longer known. */
-static schema_bytes op_known_version(const struct namespace *ns,
-				     const struct persist_op_view *v,
-				     struct file_strings *strings)
-{
-	struct inode_view file;
-	struct file_info info;
-
-	if ((v->kind != PERSIST_OP_MOVE && v->kind != PERSIST_OP_ATTRS) ||
-	    !S_ISREG(v->mode))
-		return (schema_bytes){ 0 };
-	if (!namespace_get(ns, v->id, &file) &&
-	    !namespace_locate(ns, &file, &info, strings) && !info.staged.draft)
-		return info.version;
-	return v->kind == PERSIST_OP_MOVE ? persist_ops_base_version(ns, v)
-					  : (schema_bytes){ 0 };
-}
-
-static void note_abandoning(void *found, struct order_entry *e)
-{
-	*(bool *)found |=
-		container_of(e, struct scheduled_op, order)->hold.abandons;
-}
-
-/* Giving up an earlier put may abort all uploads to its path.  If one is
- * pending, pauses the staging. */
-static bool awaits_abort(struct scheduled_op *s,
-			 const struct persist_op_view *v)
-{
-	bool found = false;
-
-	if (s->hold.stage)
-		order_each(&s->p->order, v->mount, v->path, note_abandoning,
-			   &found);
-	if (found)
-		op_schedule(s, PAUSE_MS);
-	return found;
-}
-
-/* Sets `source` if the put is that of a hard link.  Returns false if the link
- * is outdated, and has no draft to fall back on. */
-static bool find_source(const struct namespace *ns,
-			const struct persist_op_view *v,
-			struct carry_out_request *req,
-			struct file_strings *strings)
-{
-	struct inode_view link;
-
-	if (!persist_op_needs_source(v) &&
-	    (!v->staged.draft || req->receipt.len ||
-	     namespace_get(ns, v->id, &link) || link.id == link.file_id))
-		return true;
-	return !persist_op_source(ns, v, &req->source, strings);
-}
-
-/* Starts an attempt.  A worker must be live, and `s` must be in no list. */
-static void op_start(struct scheduled_op *s)
-{
-	const struct persist_op_end abandoned = {
-		.result = PERSIST_OP_ABANDONED
-	};
-	const struct staged any = { 0 };
-	schema_bytes others[PERSIST_BATCH];
-	struct persister *p = s->p;
-	struct carry_out_request req;
-	struct file_strings source;
-	struct known_worker *k;
-	struct persist_op_view v;
-	struct list ops;
-
-	if (!persist_ops_get(persister_tree(p), s->number, &v)) {
-		op_forget(s);
-		return;
-	}
-	if ((s->undoing && is_held(s, &v)) || awaits_guard(s, &v) ||
-	    awaits_abort(s, &v))
-		return;
-	if (v.journal_only) {
-		op_ended(s,
-			 &(struct persist_op_end){ .result = PERSIST_OP_DONE },
-			 0);
-		return;
-	}
-	req = request_for(s, &v);
-	persist_ops_condition(persister_tree(p), &v, &req.condition, &req.tag);
-	if (s->hold.overtakes) /* The delete has made the name free. */
-		req.condition = (struct persist_op_condition){ 0 };
-	if (v.guarded && !req.condition.kind)
-		req.condition.kind = REQUIRES_NO_LOSS;
-	req.again |= req.tag != v.number;
-	req.give_up = should_abandon(s, &v, req.condition.kind) ||
-		      !find_source(persister_tree(p), &v, &req, &source);
-	if (req.source.id)
-		v.staged = req.source.staged;
-	else if (req.again || v.kind == PERSIST_OP_MOVE)
-		req.source.version =
-			op_known_version(persister_tree(p), &v, &source);
-	if (req.give_up && !s->tried && !s->hold.stage_tried) {
-		op_ended(s, &abandoned, 0);
-		return;
-	}
-	if (req.give_up)
-		req.stage = STAGE_NONE;
-	if (req.receipt.len)
-		v.staged = any;
-	/* The step strands the put if its worker does not return. */
-	if (!req.give_up && s->hold.change && claims_is_lost(p, &v.staged)) {
-		leave_backlog(s);
-		op_schedule(s, HELD_MS);
-		return;
-	}
-	if (!req.give_up && claims_is_lost(p, &v.staged)) {
-		op_failed(s, ENODATA,
-			  "a renamed or linked file is LOST until a worker "
-			  "that has its data returns, or until it is removed",
-			  0);
-		return;
-	}
-	if (s->kind == PERSIST_OP_PUT && !req.give_up)
-		req.staged = v.staged;
-	/* After many failures allow any worker, because those with the draft
-	 * may be unable to reach the storage. */
-	k = calls_choose(
-		p, s->failures < YIELD_AFTER_FAILURES ? &req.staged : &any,
-		v.mount);
-	if (req.staged.draft && !s->urgent &&
-	    slots_park(&s->storage->slots, k->id, s))
-		return;
-	if (req.stage && list_empty(&s->watch))
-		health_progress(s);
-	if (!req.give_up && !req.stage && is_held(s, &v))
-		return;
-	list_init(&ops);
-	list_push_back(&ops, &s->link);
-	if (is_batchable(s))
-		req.others = (schema_bytes_array){
-			others, collect_deletes(p, s->storage, &ops, others)
-		};
-	else if (s->kind == PERSIST_OP_DELETE_TREE)
-		req.others = (schema_bytes_array){
-			others, steps_list_replaced(s, &v, others)
-		};
-	calls_begin(p, k, &ops, &req);
-}
 
 /* Returns the storage's next operation to start now, or NULL. */
 static struct scheduled_op *queues_next(struct persister *p,

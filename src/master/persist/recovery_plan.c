@@ -377,8 +377,10 @@ static bool is_volume(const struct namespace *ns, const struct inode_view *dir)
 	return false;
 }
 
-/* Whether the directory has no newer work, and no files of another job. */
-static bool may_go_aside(struct recovery_plan *plan, uint64_t dir)
+/* Whether the directory has no newer work, and no files of another job.  An
+ * outer one with a log is that of the whole run. */
+static bool may_go_aside(struct recovery_plan *plan, uint64_t dir,
+			 bool is_outer)
 {
 	const struct namespace *ns = persister_tree(plan->p);
 	const struct step_change *c;
@@ -393,6 +395,7 @@ static bool may_go_aside(struct recovery_plan *plan, uint64_t dir)
 	for (unsigned n = 0; may && subtree_next(&walk, ns, &v); n++) {
 		c = change_of_entry(plan->p->steps, v.ino);
 		may = n < UNIT_ENTRIES_MAX && !v.is_mount_point &&
+		      !(is_outer && (v.flags & ATTR_GROWING)) &&
 		      (S_ISDIR(v.mode) ? !is_volume(ns, &v)
 				       : !recovery_is_newer(plan, &v));
 		if (may && c && c->kind == KIND_FILE &&
@@ -422,7 +425,7 @@ static uint64_t find_incomplete(struct recovery_plan *plan,
 		if (marks & MARK_ASIDE)
 			return 0;
 		if (!marks && m && m->is_unit && m->node->is_new &&
-		    may_go_aside(plan, dir))
+		    may_go_aside(plan, dir, top != 0))
 			top = dir;
 	}
 	if (top)

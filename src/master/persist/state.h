@@ -231,6 +231,20 @@ void op_set_receipt(struct scheduled_op *s, schema_bytes receipt);
 /* Lets all other operations overtake a held one. */
 void op_move_to_end(struct scheduled_op *s);
 
+/* Pauses the operation, or queues it for a worker or for the journal.  It must
+ * not be running, or in a list. */
+void op_schedule(struct scheduled_op *s, uint64_t pause_ms);
+void op_leave_backlog(struct scheduled_op *s);
+bool op_is_batchable(const struct scheduled_op *s);
+
+static inline bool op_is_claimed(const struct scheduled_op *s)
+{
+	return s->kind == PERSIST_OP_PUT || s->kind == PERSIST_OP_ATTRS;
+}
+
+/* attempts.c: a worker must be live, and `s` must be in no list. */
+void op_start(struct scheduled_op *s);
+
 /* Steps (steps.h) */
 
 void steps_init(struct persister *p);

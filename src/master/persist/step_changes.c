@@ -1,10 +1,9 @@
 /*
- * Turns journal records into the changes of steps (steps.h), and keeps those in
- * line with the namespace.
+ * The changes of steps (steps.h): creates them for entries and operations, and
+ * keeps them in line with the namespace.
  *
- * All changes of one record go into one step.  Logs, attribute changes and
- * `must_cache` files *bypass* the steps: they wait for nothing, nothing waits
- * for them, and claims.c schedules them.
+ * Logs, attribute changes and `must_cache` files *bypass* the steps: they wait
+ * for nothing, nothing waits for them, and claims.c schedules them.
  */
 
 #include <assert.h>
@@ -15,9 +14,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/format.h"
-#include "core/namespace/links/links.h"
 #include "master/metadata/own_options.h"
-#include "master/metadata/precheck.h"
 #include "master/persist/steps.h"
 
 enum {
@@ -34,8 +31,8 @@ static void unmap(struct map *m, uint64_t key, const void *value)
 		map_remove(m, key);
 }
 
-struct step_change *change_new(struct steps *all, enum change_kind kind,
-			       uint64_t ino)
+struct step_change *step_change_new(struct steps *all, enum change_kind kind,
+				    uint64_t ino)
 {
 	struct step_change *c = mem_alloc(sizeof(*c));
 
@@ -60,7 +57,7 @@ static void change_detach(struct step_change *c)
 	c->op = NULL;
 }
 
-void change_free(struct step_change *c)
+void step_change_free(struct step_change *c)
 {
 	struct step *s = c->step;
 	const enum change_state state = c->state;
@@ -78,8 +75,7 @@ void change_free(struct step_change *c)
 		step_wake(s);
 }
 
-static struct step_change *change_unclaimed(const struct steps *all,
-					    uint64_t ino)
+struct step_change *change_unclaimed(const struct steps *all, uint64_t ino)
 {
 	struct step_change *c = map_get(&all->by_entry, (uint32_t)ino);
 
@@ -140,6 +136,7 @@ static void change_set_entry(const struct steps *all, struct step_change *c,
 			     const struct inode_view *v)
 {
 	c->length = v->length;
+	c->ctime_ms = v->ctime_ns / 1000000;
 	c->dir = S_ISDIR(v->mode) ? v->id : v->parent;
 	change_set_name(all, c, v->name);
 }
@@ -168,8 +165,8 @@ static uint64_t dir_above(const struct steps *all, uint32_t mount,
 	return dir;
 }
 
-static void change_set_op(const struct steps *all, struct step_change *c,
-			  const struct persist_op_view *op)
+void change_set_op(const struct steps *all, struct step_change *c,
+		   const struct persist_op_view *op)
 {
 	struct inode_view v;
 	schema_bytes name;
@@ -198,15 +195,15 @@ void change_locate(struct step_change *c)
 		c->dir = dir_above(all, op.mount, op.path, &name);
 }
 
-static uint64_t writer_of(const struct steps *all, uint32_t mount,
-			  uint64_t client)
+uint64_t steps_writer_of(const struct steps *all, uint32_t mount,
+			 uint64_t client)
 {
 	return !client || own_options_of(steps_tree(all), mount).one_writer
 		       ? WRITER_SHARED
 		       : client;
 }
 
-static bool entry_is_log(const struct inode_view *v)
+bool entry_is_log(const struct inode_view *v)
 {
 	return (v->flags & ATTR_PACED) ||
 	       ((v->flags & ATTR_GROWING) && v->length < LOG_BYTES);
@@ -232,9 +229,7 @@ static bool entry_awaits_put(const struct steps *all, uint64_t ino,
 
 /* ---- placing a change ---- */
 
-/* Returns the open step that the change belongs to, which includes `s`. */
-static struct step *step_take_change(struct step *s,
-				     const struct step_change *c)
+struct step *step_take_change(struct step *s, const struct step_change *c)
 {
 	struct steps *all = s->all;
 
@@ -261,8 +256,8 @@ static struct step *step_take_change(struct step *s,
 /* A file leaves the list of those being written only after its commit has been
  * marked, and enters it only after its creation.  Pauses are counted that way.
  */
-static void change_place(struct steps *all, struct step_change *c,
-			 uint32_t mount, enum change_state state)
+void change_place(struct steps *all, struct step_change *c, uint32_t mount,
+		  enum change_state state)
 {
 	struct step_change placed = *c;
 	struct step *s = c->step;
@@ -284,84 +279,12 @@ void change_place_again(struct step_change *c)
 	change_place(c->step->all, c, c->step->mount, c->state);
 }
 
-/* Returns the step that an earlier leader has noted, or NULL. */
-static struct step *step_from_note(struct steps *all, uint32_t mount,
-				   const struct persist_note *note)
-{
-	struct step *s = map_get(&all->inherited, note->step);
-
-	if (all->indexed || !(note->flags & (NOTE_PUBLISHING | NOTE_STRANDED)))
-		return NULL;
-	if (s)
-		return s;
-	s = step_new(all, mount);
-	s->id = note->step;
-	s->is_atomic = true;
-	s->lost_ms = UINT64_MAX;
-	step_set_state(
-		s, note->flags & NOTE_STRANDED ? STEP_STRANDED : STEP_STAGING,
-		false);
-	map_put(&all->inherited, note->step, s);
-	return s;
-}
-
-static void step_restore_unit(struct step *s, uint64_t dir, uint64_t unit)
-{
-	struct step_mark *m;
-
-	if (!mark_of_dir(s, unit))
-		return;
-	for (; (m = mark_of_dir(s, dir)); dir = dir_parent(s->all, dir)) {
-		m->is_unit = m->node->is_new = true;
-		m->node->was_cut |= s->state != STEP_OPEN;
-		if (dir == unit)
-			return;
-	}
-}
-
-/* Places a change that no record of this term has announced.  The files that a
- * removal followed may have given way to later ones, so it follows all. */
-static void change_place_noted(struct steps *all, struct step_change *c,
-			       uint32_t mount, enum change_state state,
-			       const struct note_view *note)
-{
-	struct step *s = step_from_note(all, mount, &note->leader);
-	struct step_change latest;
-
-	c->writer = note->at       ? writer_of(all, mount, note->client)
-		    : all->indexed ? WRITER_SHARED
-				   : WRITER_UNKNOWN;
-	if (note->at && !all->indexed)
-		c->since = c->at = note->at;
-	if (note->leader.step && !all->indexed)
-		c->destroys = note->leader.flags & NOTE_DESTROYS;
-	c->wave = note->leader.wave;
-	if (s && s->state == STEP_STRANDED && state == CHANGE_HELD) {
-		c->is_lost = note->leader.flags & NOTE_LOST;
-		s->lost_at = c->at > s->lost_at ? c->at : s->lost_at;
-		if (note->leader.flags & NOTE_ORPHANED)
-			stranded_orphan(s, c);
-		stranded_add(s, c);
-	} else if (s && c->op) {
-		step_mark(s, c);
-		change_move(c, s, state);
-	} else {
-		change_place(all, c, mount, state);
-		latest = *c;
-		latest.at = steps_position(all) + 1;
-		if (c->destroys && !all->indexed)
-			step_mark(c->step, &latest);
-	}
-	if (!all->indexed)
-		step_restore_unit(c->step, c->dir, note->leader.unit);
-}
-
 /* ---- entries ---- */
 
 static struct step_change *change_for_entry(struct steps *all,
 					    const struct inode_view *v)
 {
-	struct step_change *c = change_new(
+	struct step_change *c = step_change_new(
 		all, S_ISDIR(v->mode) ? KIND_DIRECTORY : KIND_FILE, v->ino);
 
 	map_put(&all->by_entry, (uint32_t)v->ino, c);
@@ -418,42 +341,8 @@ struct step_change *change_adopt(struct steps *all, uint64_t ino)
 	return c;
 }
 
-static void inherit_entry(void *all, const struct backlog_view *b,
-			  const struct inode_view *v ATTR_UNUSED)
-{
-	change_adopt(all, b->ino);
-}
-
-static void step_resume(struct step *s)
-{
-	if (s->state == STEP_STAGING) {
-		FOR_EACH_MARK (m, s)
-			m->follows_at = 0;
-	} else if (s->state == STEP_STRANDED &&
-		   list_empty(&s->changes[CHANGE_LOST])) {
-		FOR_EACH_CHANGE (c, s, CHANGE_HELD)
-			stranded_orphan(s, c);
-	}
-	step_wake(s);
-}
-
-void changes_inherit(struct steps *all)
-{
-	struct list steps;
-
-	if (!backlog_walk(&all->walk, steps_tree(all), inherit_entry, all))
-		return;
-	all->indexed = true;
-	FOR_EACH (struct step, s, &all->waiting, link)
-		step_wake(s);
-	list_take(&steps, &all->woken);
-	while (!list_empty(&steps))
-		step_resume(list_entry(steps.next, struct step, link));
-}
-
-/* A file that is written again takes the place of a lost one. */
-static void entry_changed(struct steps *all, uint64_t ino,
-			  const struct journal_record *r, bool replaces)
+void steps_entry_changed(struct steps *all, uint64_t ino,
+			 const struct journal_record *r, bool replaces)
 {
 	struct step_change *c = change_unclaimed(all, ino);
 	enum change_state state = CHANGE_STATES;
@@ -484,11 +373,13 @@ static void entry_changed(struct steps *all, uint64_t ino,
 		c->since = c->at;
 		c->ms = steps_now_ms(all);
 	}
-	c->writer = writer_of(all, v.mount, all->client);
+	c->writer = steps_writer_of(all, v.mount, all->client);
 	c->destroys = state == CHANGE_HELD && c->kind == KIND_FILE &&
 		      (b.replaces || replaces);
 	c->is_through = S_ISREG(v.mode) && write_type_waits(b.type);
-	c->is_lost = c->is_refused = false;
+	c->is_renamed = r->type == JOURNAL_rename && state == CHANGE_HELD &&
+			!c->is_through;
+	c->is_lost = c->is_refused = c->is_delayed = false;
 	change_set_entry(all, c, &v);
 	change_place(all, c, v.mount, state);
 	if (state == CHANGE_HELD && c->kind == KIND_FILE)
@@ -511,7 +402,7 @@ static void change_unclaim(struct step_change *c)
 		newer->since = c->since;
 	if (newer || !entry_awaits_put(all, c->ino, &b, &v) ||
 	    b.hold_reason == HELD_UNCOMMITTED) {
-		change_free(c);
+		step_change_free(c);
 		return;
 	}
 	map_put(&all->by_entry, (uint32_t)c->ino, c);
@@ -542,6 +433,7 @@ void change_abandon(struct step_change *c)
 			order_each(&op->p->order, v.mount, v.path,
 				   skip_retirement, op);
 	}
+	c->step->has_skipped = true;
 	op_abandon(op);
 	change_unclaim(c);
 }
@@ -567,13 +459,16 @@ static bool name_exists(const struct steps *all,
  * not begun to appear. */
 static bool step_pins(struct step *s, const struct persist_op_view *op)
 {
-	if (step_later(s, step_needs_earlier, NULL))
+	const bool has_begun =
+		s->is_atomic && s->state == STEP_PUBLISHING &&
+		namespace_has_format(steps_tree(s->all), FORMAT_0_5);
+
+	if (s->is_spoilt)
+		return false;
+	if (s->is_single ? name_exists(s->all, op) : s->destroys || has_begun)
 		return true;
-	if (s->is_single)
-		return name_exists(s->all, op);
-	return s->destroys ||
-	       (s->is_atomic && s->state == STEP_PUBLISHING &&
-		namespace_has_format(steps_tree(s->all), FORMAT_0_5));
+	s->is_needed = s->is_needed || step_later(s, step_needs_earlier, NULL);
+	return s->is_needed;
 }
 
 static bool draft_is_crowded(const struct steps *all,
@@ -643,7 +538,7 @@ static void entry_refresh(struct step_change *c)
 			   (c->state == CHANGE_WRITING) ||
 		   (c->state == CHANGE_WRITING &&
 		    steps_now_ms(s->all) >= c->ms + WRITING_MS)) {
-		change_free(c);
+		step_change_free(c);
 	} else if (c->state != CHANGE_WRITING) {
 		stranded_check(c);
 		if (draft_is_crowded(s->all, &v.staged))
@@ -683,14 +578,14 @@ void step_refresh(struct step *s)
 
 /* ---- operations ---- */
 
-static enum change_kind kind_of_op(const struct persist_op_view *v)
+enum change_kind change_kind_of_op(const struct persist_op_view *v)
 {
 	if (v->kind == PERSIST_OP_PUT)
 		return S_ISDIR(v->mode) ? KIND_DIRECTORY : KIND_FILE;
 	return v->kind == PERSIST_OP_MOVE ? KIND_MOVE : KIND_REMOVAL;
 }
 
-static void change_attach(struct step_change *c, struct scheduled_op *op)
+void change_attach(struct step_change *c, struct scheduled_op *op)
 {
 	c->op = op;
 	op->hold.change = c;
@@ -705,8 +600,7 @@ static void note_precedes_move(void *owner ATTR_UNUSED, struct order_entry *e)
 }
 
 /* A move also changes the directory that it leaves. */
-static void move_mark_source(struct step_change *c,
-			     const struct persist_op_view *v)
+void move_mark_source(struct step_change *c, const struct persist_op_view *v)
 {
 	struct step_change source = *c;
 	schema_bytes name;
@@ -717,65 +611,6 @@ static void move_mark_source(struct step_change *c,
 	source.dir = dir_above(c->step->all, v->mount, v->path, &name);
 	if (source.dir != c->dir && c->step->state == STEP_OPEN)
 		step_take_change(c->step, &source);
-}
-
-/* The puts of a step that was publishing must overtake its removals again,
- * before later operations can get in the way. */
-void steps_end_inherited(struct persister *p)
-{
-	if (p->steps->last_inherited)
-		step_defer_removals(p->steps->last_inherited);
-	p->steps->last_inherited = NULL;
-}
-
-void steps_before_inherited(struct persister *p, uint64_t number)
-{
-	struct note_view note;
-
-	notes_get(persister_tree(p), true, number, &note);
-	if (p->steps->last_inherited &&
-	    p->steps->last_inherited->id != note.leader.step)
-		steps_end_inherited(p);
-}
-
-static void op_inherit_note(struct scheduled_op *op,
-			    const struct persist_op_view *v)
-{
-	struct steps *all = op->p->steps;
-	struct backlog_view b;
-	struct step_change *c;
-	struct inode_view entry;
-	struct note_view note;
-	const bool has_entry =
-		v->kind == PERSIST_OP_PUT &&
-		backlog_get(steps_tree(all), v->ino, &b) &&
-		!namespace_get_ino(steps_tree(all), v->ino, &entry);
-
-	notes_get(steps_tree(all), true, v->number, &note);
-	op_set_receipt(op, note.leader.receipt);
-	op->hold.stage_dir = note.leader.stage_dir;
-	op->hold.stage_tried = op->hold.stage_dir != 0;
-	if (has_entry && !note.leader.step && !v->to.len &&
-	    entry_is_log(&entry)) {
-		op_release_directories(op);
-		return;
-	}
-	if (v->orphaned && !note.leader.step)
-		note.leader = (struct persist_note){
-			.step = v->mount,
-			.flags = NOTE_STRANDED | NOTE_ORPHANED | NOTE_DESTROYS,
-		};
-	c = change_new(all, kind_of_op(v), v->ino);
-	if (!v->orphaned)
-		c->since = c->at = has_entry ? b.changed : 1;
-	c->destroys = c->kind != KIND_DIRECTORY && (!has_entry || b.replaces);
-	change_attach(c, op);
-	change_set_op(all, c, v);
-	change_place_noted(all, c, v->mount, CHANGE_HELD, &note);
-	if (c->kind == KIND_MOVE)
-		move_mark_source(c, v);
-	if (c->step->state == STEP_STAGING && v->kind == PERSIST_OP_PUT)
-		all->last_inherited = c->step;
 }
 
 static bool mount_is_idle(const struct steps *all, uint32_t mount)
@@ -790,7 +625,7 @@ void steps_add_op(struct scheduled_op *op, const struct persist_op_view *v,
 		  bool inherited)
 {
 	struct steps *all = op->p->steps;
-	const enum change_kind kind = kind_of_op(v);
+	const enum change_kind kind = change_kind_of_op(v);
 	struct step_change *entry = change_unclaimed(all, v->ino);
 	struct step_change *c = v->kind == PERSIST_OP_PUT ? entry : NULL;
 
@@ -813,11 +648,11 @@ void steps_add_op(struct scheduled_op *op, const struct persist_op_view *v,
 		op_release_directories(op);
 		return;
 	} else {
-		c = change_new(all, kind, v->ino);
+		c = step_change_new(all, kind, v->ino);
 		change_attach(c, op);
 	}
 	c->at = steps_position(all);
-	c->writer = writer_of(all, v->mount, all->client);
+	c->writer = steps_writer_of(all, v->mount, all->client);
 	c->destroys = true;
 	c->is_through = false;
 	c->removes_lost = !v->to.len && entry && entry->state == CHANGE_LOST;
@@ -861,173 +696,11 @@ void steps_remove_op(struct scheduled_op *op)
 		change_unclaim(c);
 		step_wake(s);
 	} else if (c) {
-		change_free(c);
+		step_change_free(c);
 	}
 	if (op->p->stopped || !(s || op->hold.blocks_cut) ||
 	    !(c = change_unclaimed(all, ino)))
 		return;
 	step_wake(c->step);
 	change_refresh(c);
-}
-
-/* ---- records ---- */
-
-/* Handles the removal of the entry `id` from `dir`, or the rename of the
- * directory `id` into `dir`.  Neither need create an operation. */
-static void name_taken(struct steps *all, uint64_t id,
-		       const struct inode_view *dir, bool removes)
-{
-	struct step_change *old = map_get(&all->by_entry, (uint32_t)id);
-	struct step_change event = {
-		.kind = removes ? KIND_REMOVAL : KIND_FILE,
-		.writer = writer_of(all, dir->mount, all->client),
-		.dir = dir->id,
-		.since = steps_position(all),
-		.at = steps_position(all),
-		.ms = steps_now_ms(all),
-		.destroys = removes,
-	};
-	const struct step_mark *m;
-	struct step *s;
-
-	if (!node_of_dir(all, id) && (!old || old->state != CHANGE_HELD ||
-				      old->step->state != STEP_OPEN))
-		return;
-	s = step_take_dir(step_new(all, dir->mount), id);
-	if (old && old->step->state == STEP_OPEN &&
-	    old->step->mount == s->mount)
-		s = step_merge(s, old->step);
-	m = mark_of_dir(s, id);
-	if (m && m->first < event.since)
-		event.since = m->first;
-	step_take_change(s, &event);
-}
-
-static void entry_removed(struct steps *all, uint64_t id, uint64_t dir)
-{
-	struct step_change *c;
-	struct inode_view v;
-
-	if (namespace_get(steps_tree(all), dir, &v) || !v.mount)
-		return;
-	name_taken(all, id, &v, true);
-	c = map_get(&all->by_entry, (uint32_t)id);
-	if (c && c->state != CHANGE_LOST)
-		change_refresh(c);
-	else
-		stranded_removed(all, dir, id);
-}
-
-static void add_new_ancestors(struct steps *all, uint64_t dir,
-			      const struct journal_record *r)
-{
-	struct inode_view v;
-
-	while (persist_ops_dir_is_new(steps_tree(all), dir) &&
-	       !namespace_get(steps_tree(all), dir, &v) &&
-	       !change_of_entry(all, v.ino)) {
-		entry_changed(all, v.ino, r, false);
-		dir = v.parent;
-	}
-}
-
-/* Whether the record has ended a version that a program may need. */
-static bool record_replaces(const struct journal_record *r,
-			    const struct namespace_result *res)
-{
-	return res->ended && res->ended->length &&
-	       !(r->type == JOURNAL_commit &&
-		 (r->commit.flags & COMMIT_EXTENDS));
-}
-
-static void entry_applied(struct steps *all, struct inode_view v,
-			  const struct journal_record *r, bool replaces)
-{
-	struct inode_view dir;
-
-	if (!v.mount || v.is_mount_point)
-		return;
-	if (r->type == JOURNAL_create)
-		add_new_ancestors(all, v.parent, r);
-	if (S_ISDIR(v.mode) && r->type == JOURNAL_rename &&
-	    !namespace_get(steps_tree(all), v.parent, &dir)) {
-		name_taken(all, v.id, &dir, false);
-		if (change_unclaimed(all, v.ino))
-			change_note(change_unclaimed(all, v.ino));
-		return;
-	}
-	do
-		entry_changed(all, v.ino, r, replaces);
-	while (r->type == JOURNAL_commit &&
-	       !namespace_next_link(steps_tree(all), v.id, &v));
-}
-
-static void record_applied(struct steps *all, const struct journal_record *r,
-			   const struct namespace_result *res)
-{
-	const struct namespace *ns = steps_tree(all);
-	struct inode_view v = { 0 };
-
-	if (r->type == JOURNAL_remove) {
-		(void)precheck_follow(ns, &r->remove.at, &v, NULL);
-		entry_removed(all, res->id, v.id);
-	} else if (r->type == JOURNAL_link) {
-		if (!precheck_follow(ns, &r->link.to, &v, NULL))
-			entry_applied(all, v, r, false);
-	} else if (r->type == JOURNAL_rename) {
-		if ((r->rename.into ||
-		     precheck_follow(ns, &r->rename.to, &v, NULL)) &&
-		    namespace_get(ns, res->id, &v))
-			return;
-		if (res->ended)
-			entry_removed(all, res->ended->id, v.parent);
-		entry_applied(all, v, r, record_replaces(r, res));
-		if (r->rename.exchange &&
-		    !precheck_follow(ns, &r->rename.from, &v, NULL))
-			entry_applied(all, v, r, true);
-	} else if (!namespace_get(ns, res->id, &v)) {
-		entry_applied(all, v, r, record_replaces(r, res));
-	}
-}
-
-/* When one name of a file goes, another may inherit its pending put. */
-static void adopt_heirs(struct steps *all, const struct journal_record *r,
-			const struct namespace_result *res)
-{
-	struct inode_view v;
-
-	for (size_t i = 0; i < res->n_changes; i++)
-		if (!namespace_get(steps_tree(all), res->changes[i].id, &v) &&
-		    !S_ISDIR(v.mode) && !entry_is_log(&v) &&
-		    (r->type == JOURNAL_remove || v.id != res->id))
-			entry_changed(all, v.ino, r, false);
-}
-
-void steps_applied(struct persister *p, const struct journal_record *r,
-		   const struct namespace_result *res)
-{
-	struct steps *all = p->steps;
-
-	all->client = r->stamp.client;
-	all->by_client = r->type == JOURNAL_create ||
-			 r->type == JOURNAL_commit || r->type == JOURNAL_link ||
-			 r->type == JOURNAL_rename || r->type == JOURNAL_remove;
-	queues_add_new(p, false);
-	if (all->by_client && !res->repeated)
-		record_applied(all, r, res);
-	if (r->type == JOURNAL_remove ||
-	    (r->type == JOURNAL_rename && res->ended))
-		adopt_heirs(all, r, res);
-	all->by_client = false;
-	all->current = NULL;
-	for (size_t i = 0;
-	     r->type == JOURNAL_persist && i < r->persist.wanted.n; i++) {
-		struct step_change *c =
-			change_adopt(all, r->persist.wanted.at[i]);
-
-		if (c) {
-			step_await(c->step, false);
-			change_refresh(c);
-		}
-	}
 }

@@ -8,7 +8,7 @@
  * - Open steps merge if they change the same directory, or fill the same new
  *   one.  Different writers in its subdirectories stay apart until somebody
  *   changes, renames or removes that directory itself.
- * - A change that destroys something also merges the open steps of its writer,
+ * - A removal, replacement or rename also merges the open steps of its writer,
  *   and follows the writer's other steps.
  * - Such a change, or a small file, follows all earlier changes below its
  *   directory.  That merges nothing.
@@ -284,6 +284,7 @@ static void step_absorb(struct step *s, struct step *from)
 	s->awaited |= from->awaited;
 	s->urgent |= from->urgent;
 	s->has_loss |= from->has_loss;
+	s->has_skipped |= from->has_skipped;
 	if (from->last_at > s->last_at)
 		s->last_destroyed = from->last_destroyed;
 	keep_min(&s->began_ms, from->began_ms);
@@ -416,7 +417,7 @@ void step_mark(struct step *s, const struct step_change *c)
 	}
 	mark_add(mark_get(s,
 			  node_get(all, NODE_WRITER, writer_key(s, c->writer))),
-		 c, c->destroys);
+		 c, c->destroys || c->is_renamed);
 	if (c->destroys && node_of_writer(s, WRITER_UNKNOWN)) {
 		struct step_mark *m =
 			mark_get(s, node_of_writer(s, WRITER_UNKNOWN));
@@ -473,7 +474,8 @@ struct step *step_join(struct step *s, const struct step_change *c)
 				       dir == c->dir &&
 					       c->kind != KIND_DIRECTORY,
 				       &others);
-	if (writer && (c->destroys || c->writer == WRITER_UNKNOWN))
+	if (writer &&
+	    (c->destroys || c->is_renamed || c->writer == WRITER_UNKNOWN))
 		FOR_EACH (struct step_mark, m, &writer->marks[MARKS_JOINABLE],
 			  node_link)
 			step_collect(m->step, &others);

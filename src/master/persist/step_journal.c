@@ -20,6 +20,7 @@
 
 enum {
 	RETRY_MS = 500,
+	RENAME_CLAIMS = 100000,   /* Further files follow the move. */
 	RECORD_BYTES = 256 << 10, /* of receipts, after which a record ends */
 };
 
@@ -62,7 +63,9 @@ static struct persist_note note_of(const struct step_change *c)
 		.unit = step_unit_above(s, c->dir),
 		.wave = c->wave,
 		.flags = (c->state == CHANGE_LOST ? NOTE_LOST : 0) |
-			 (c->destroys ? NOTE_DESTROYS : 0),
+			 (c->destroys ? NOTE_DESTROYS : 0) |
+			 (c->is_renamed ? NOTE_RENAMED : 0) |
+			 (c->in_series ? NOTE_IN_SERIES : 0),
 	};
 
 	if (s->state == STEP_PUBLISHING && s->is_atomic && c->op)
@@ -84,14 +87,14 @@ static void batch_end(struct steps *all)
 	struct list *link;
 
 	while ((link = list_pop_front(&all->noting)))
-		if (all->batch_error)
+		if (all->notes_failed)
 			list_push_back(&all->unnoted, link);
-	if (all->batch_error) {
+	if (all->batch_error)
 		all->next_batch_ms = steps_now_ms(all) + RETRY_MS;
-		all->has_notes = true;
-	} else {
+	if (!all->notes_failed)
 		all->applied_batch = all->batches;
-	}
+	all->has_notes |= all->notes_failed;
+	all->notes_failed = false;
 	all->p->health.refusal = all->batch_error;
 	while (!list_empty(&all->cutting))
 		step_seal(list_entry(all->cutting.next, struct step, link));
@@ -110,6 +113,7 @@ static void on_record(struct journal_req *req,
 
 	all->p->step_records--;
 	if (r->in_batch && !all->p->stopped) {
+		all->notes_failed |= res->code && !r->last_claim;
 		if (res->code)
 			all->batch_error = res->code;
 		else if (backlog_get(steps_tree(all), r->last_claim, &b) &&
@@ -248,9 +252,11 @@ void persister_before_rename(struct persister *p, const struct rename_record *r)
 	    !(persist_ops_may_be_stored(persister_tree(p), v.id) ||
 	      must_store_first(p->steps, &v)))
 		return;
-	FOR_EACH (struct step_mark, m, &n->marks[MARKS_JOINABLE], node_link)
-		if (inos.n < 32 * PERSIST_BATCH)
-			collect_below(m->step, v.id, &inos);
+	for (unsigned i = MARKS_STRANDED; i-- > 0;)
+		FOR_EACH (struct step_mark, m, &n->marks[i], node_link)
+			if (m->step->state == STEP_OPEN &&
+			    inos.n < RENAME_CLAIMS)
+				collect_below(m->step, v.id, &inos);
 	claims_submit(p->steps, &inos, false);
 	free(inos.at);
 }

@@ -22,6 +22,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
 #include "master/persist/steps.h"
 
@@ -331,6 +332,15 @@ static void raise_to(uint32_t *wave, uint32_t least)
 		*wave = least;
 }
 
+/* Returns a number that orders changes as the job made them.  Those without a
+ * note are older than all others. */
+static uint64_t change_turn(const struct step_change *c)
+{
+	return (uint64_t)c->is_delayed << 63 |
+	       (c->writer == WRITER_UNKNOWN ? c->ctime_ms
+					    : UINT64_C(1) << 62 | c->at);
+}
+
 /* A change takes effect no earlier than those that block it. */
 static void inherit_from_blocker(void *owner, struct order_entry *e)
 {
@@ -357,6 +367,8 @@ static int compare_ranks(const void *a, const void *b)
 		return compare_numbers(c->rank, d->rank);
 	if ((c->kind == KIND_FILE) != (d->kind == KIND_FILE))
 		return c->kind == KIND_FILE ? 1 : -1;
+	if (c->kind == KIND_FILE && change_turn(c) != change_turn(d))
+		return compare_numbers(change_turn(c), change_turn(d));
 	if (c->kind == KIND_FILE && c->at != d->at)
 		return compare_numbers(c->at, d->at);
 	return compare_order(a, b);
@@ -430,7 +442,7 @@ static void assign_waves(struct pointer_list *ops)
 	sort_pointers(ops, compare_order);
 	for (size_t i = 0; i < ops->n; i++) {
 		c = ((struct scheduled_op *)ops->at[i])->hold.change;
-		c->rank = c->kind == KIND_DIRECTORY ? 0 : c->at;
+		c->rank = c->kind == KIND_DIRECTORY ? 0 : change_turn(c);
 		c->floor = c->kind == KIND_REMOVAL ? WAVE_AFTER_REMOVAL : 0;
 		order_each_blocker(&c->op->order, inherit_from_blocker, c);
 	}
@@ -494,8 +506,8 @@ static uint32_t find_stage_dir(const struct step *s, schema_bytes path)
 	return path.len ? (uint32_t)path.len : 1;
 }
 
-/* Once the step has destroyed something, it must not depend on a single worker.
- * `is_risky` says that it then has puts left. */
+/* With `is_risky`, the put must not depend on a single worker once the step has
+ * begun to publish. */
 static void choose_staging(struct step_change *c, bool is_risky)
 {
 	struct op_hold *o = &c->op->hold;
@@ -504,7 +516,7 @@ static void choose_staging(struct step_change *c, bool is_risky)
 	if (c->state != CHANGE_HELD || o->receipt.len || !op_view(c->op, &v) ||
 	    !v.staged.draft)
 		return;
-	if (is_risky && c->wave >= WAVE_REPLACEMENTS && v.staged.workers.n < 2)
+	if (is_risky && v.staged.workers.n < 2)
 		o->stage = STAGE_ALWAYS;
 	else if (v.length >= STAGED_MIN_BYTES)
 		o->stage = STAGE_IF_FREE;
@@ -517,10 +529,20 @@ static void choose_staging(struct step_change *c, bool is_risky)
 	c->step->must_stage = true;
 }
 
+/* A step must not stop between two of its replacements, nor after the marker of
+ * a save that the job has rotated away. */
+static bool change_is_risky(const struct step_change *c, size_t destroying,
+			    size_t removals)
+{
+	return (destroying > 1 && c->wave >= WAVE_REPLACEMENTS) ||
+	       (removals && c->step->has_skipped && c->is_small &&
+		!c->in_series);
+}
+
 void step_plan(struct step *s)
 {
 	struct pointer_list ops = list_unreleased(s);
-	size_t destroying = 0;
+	size_t destroying = 0, removals = 0;
 
 	assign_waves(&ops);
 	for (size_t i = 0; i < ops.n; i++) {
@@ -529,14 +551,21 @@ void step_plan(struct step *s)
 
 		if (wave >= WAVE_REPLACEMENTS && wave < WAVE_REMOVALS)
 			destroying += op->order.blocked ? 2 : 1;
+		removals += op->hold.change->kind == KIND_REMOVAL;
 	}
 	s->must_stage = !list_empty(&s->changes[CHANGE_STAGING]);
-	if (s->is_atomic && (ops.n > 1 || destroying > 1) &&
-	    namespace_has_format(steps_tree(s->all), FORMAT_0_5))
-		for (size_t i = 0; i < ops.n; i++)
-			choose_staging(
-				((struct scheduled_op *)ops.at[i])->hold.change,
-				destroying > 1);
+	if (namespace_has_format(steps_tree(s->all), FORMAT_0_5) &&
+	    (ops.n > 1 || destroying > 1 || step_earlier(s, NULL, NULL))) {
+		for (size_t i = 0; i < ops.n; i++) {
+			const struct scheduled_op *op = ops.at[i];
+
+			if (s->is_atomic || op->hold.change->wave != WAVE_DATA)
+				choose_staging(op->hold.change,
+					       change_is_risky(op->hold.change,
+							       destroying,
+							       removals));
+		}
+	}
 	free(ops.at);
 }
 
@@ -551,7 +580,7 @@ void op_release(struct scheduled_op *op)
 		op->hold.stage = STAGE_NONE;
 	if (c->kind == KIND_REMOVAL || c->kind == KIND_DIRECTORY ||
 	    op_is_stranded(op))
-		change_free(c);
+		step_change_free(c);
 	else
 		change_move(c, c->step, CHANGE_RELEASED);
 	op->hold.held = false;
@@ -578,21 +607,49 @@ static bool undo_if_moved(struct scheduled_op *op,
 	return true;
 }
 
+/* Whether a held operation makes way for one of the step `s`, which may be
+ * NULL. An earlier leader had released all that blocked a step that it
+ * published. */
+static bool op_makes_way(const struct scheduled_op *op, const struct step *s,
+			 bool clears)
+{
+	const struct step_change *c = op->hold.change;
+
+	return c->step == s || c->kind == KIND_DIRECTORY ||
+	       (clears && (op_is_stranded(op) ||
+			   (s->is_inherited && c->step->state == STEP_OPEN)));
+}
+
+/* The other step may have been stranded when this one was cut, and may follow
+ * it by now.  A cycle is broken when that step is cut again. */
+static void step_follow_late(struct step *s, struct step *other)
+{
+	struct pointer_list steps = { 0 };
+
+	step_follow(s, other);
+	if (other->state != STEP_OPEN && step_closure(other, &steps)) {
+		other->is_spoilt = true;
+		step_wake(other);
+	}
+	free(steps.at);
+}
+
 /* Releases the directories that block the operation, and its blockers in the
  * step `s`, if any.  With `clears`, stranded blockers make way too. */
-static void release_blockers(const struct scheduled_op *op,
-			     const struct step *s, bool clears)
+static void release_blockers(const struct scheduled_op *op, struct step *s,
+			     bool clears)
 {
 	struct pointer_list found = { 0 };
 
 	collect_blockers(op, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		struct scheduled_op *b = found.at[i];
-		const struct step_change *c = b->hold.change;
 
-		if (b->hold.held && c->step != s && c->kind != KIND_DIRECTORY &&
-		    !(clears && op_is_stranded(b)))
+		if (b->hold.held && !op_makes_way(b, s, clears)) {
+			if (clears)
+				step_follow_late(s, b->hold.change->step);
 			continue;
+		}
 		if (b->kind == PERSIST_OP_MOVE && S_ISDIR(b->mode))
 			op = b;
 		collect_blockers(b, &found);

@@ -72,7 +72,7 @@ static struct step *step_open(struct step *s)
 	    (s->state == STEP_PUBLISHING && s->is_atomic))
 		step_note(s);
 	step_set_state(s, STEP_OPEN, false);
-	s->is_spoilt = false;
+	s->is_spoilt = s->is_inherited = s->is_needed = false;
 	s->due_ms = 0;
 	FOR_EACH_MARK (m, s)
 		m->node->was_cut &= !m->is_unit;
@@ -471,6 +471,31 @@ static struct step_change *step_next(struct step *s)
 	return NULL;
 }
 
+static bool peer_only_adds(const struct step_mark *earlier,
+			   const struct step_mark *later)
+{
+	const struct step *s = later->step;
+
+	return s->state == STEP_PUBLISHING && !s->is_atomic &&
+	       later->first != NO_POSITION && marks_are_peers(earlier, later) &&
+	       list_empty(&s->changes[CHANGE_RELEASED]);
+}
+
+/* Small steps that wait in line merge, so that their files can form a series.
+ */
+static void step_merge_waiting(struct step *s)
+{
+	struct step *later = s->n_changes < LARGE_CHANGES / 2
+				     ? step_later(s, peer_only_adds, NULL)
+				     : NULL;
+
+	if (!later || s->is_atomic)
+		return;
+	s = step_merge(step_open(s), step_open(later));
+	step_set_state(s, STEP_OPEN, true);
+	step_wake(s);
+}
+
 static void step_publish(struct step *s)
 {
 	struct step_change *c;
@@ -481,8 +506,10 @@ static void step_publish(struct step *s)
 	while (list_empty(&s->changes[CHANGE_RELEASED])) {
 		c = step_next(s);
 		wave = c ? c->wave : WAVE_DATA;
-		if (!step_may_start(s, wave))
+		if (!step_may_start(s, wave)) {
+			step_merge_waiting(s);
 			return;
+		}
 		if (!c) {
 			step_finish(s);
 			return;
@@ -619,7 +646,7 @@ void steps_close(struct persister *p)
 	size_t at = 0;
 
 	FOR_EACH (struct step_change, c, &all->changes, sweep_link)
-		change_free(c);
+		step_change_free(c);
 	FOR_EACH (struct persist_storage, st, &p->storages, link)
 		steps_free_list(&st->ready_steps);
 	steps_free_list(&all->waiting);

@@ -12,11 +12,11 @@
  * A step that cannot be completed is *reopened*: it merges with the later
  * changes, and is cut again.  That is always safe, because it only holds more.
  *
- * - step_changes.c turns journal records into changes.
+ * - step_records.c finds the changes of a record; step_changes.c tracks them.
  * - step_graph.c decides which steps merge, and which follow each other.
  * - steps.c decides when a step is cut, and takes it through its states.
  * - step_order.c orders the operations within a step.
- * - step_journal.c journals cuts and notes.
+ * - step_journal.c journals cuts and notes, which step_inherit.c reads.
  * - step_waits.c serves callers that wait for a change.
  * - stranded.c holds the changes that depend on a lost or refused file.
  *
@@ -44,6 +44,8 @@ enum note_flags {
 	NOTE_LOST = 4,
 	NOTE_ORPHANED = 8, /* A lost file of its step was removed. */
 	NOTE_DESTROYS = 16,
+	NOTE_RENAMED = 32,
+	NOTE_IN_SERIES = 64,
 };
 
 /* Declares `var`.  The body may remove that element, but no other. */
@@ -96,6 +98,7 @@ struct step_change {
 	uint64_t changed_ms; /* that of `at`; 0 if it is from an earlier term */
 	bool destroys;       /* It may remove or replace something. */
 	bool is_small;       /* It may be a marker or a pointer. */
+	bool is_renamed;     /* It has got its name by a rename. */
 	bool is_through;     /* Its writer waits, so nothing follows it. */
 	bool precedes_move;  /* The move of its directory needs this put. */
 	bool is_lost, is_refused;
@@ -104,6 +107,8 @@ struct step_change {
 
 	/* step_order.c */
 	bool in_series;
+	bool is_delayed;   /* It follows a lost file that was written again. */
+	uint64_t ctime_ms; /* orders the changes of WRITER_UNKNOWN */
 	uint64_t rank;
 	uint32_t wave, floor; /* `floor`: the first wave for those it blocks */
 };
@@ -126,9 +131,13 @@ struct step {
 	struct list units; /* marks of directories that may still be filling */
 	size_t n_changes, n_marks;
 
-	bool destroys;  /* It includes a removal, a move or a replacement. */
-	bool is_atomic; /* It publishes nothing until it can publish all. */
-	bool is_single; /* It was cut with one change. */
+	bool destroys;     /* It includes a removal, a move or a replacement. */
+	bool is_atomic;    /* It publishes nothing until it can publish all. */
+	bool is_inherited; /* An earlier leader has begun to publish it. */
+	bool is_needed; /* A step that destroys has been cut, and follows it. */
+	bool has_skipped; /* The job has removed a file that was waiting in it.
+			   */
+	bool is_single;   /* It was cut with one change. */
 	bool awaited, urgent, has_new_priority;
 	bool has_loss;  /* One of its files has turned out lost or refused. */
 	bool is_spoilt; /* It has lost a put, and must be reopened. */
@@ -146,8 +155,9 @@ struct step {
 
 	/* While it is stranded: when the loss became known. */
 	uint64_t lost_at, lost_ms;
-	uint64_t lost_bytes; /* the length of its largest lost file */
-	uint64_t placed;     /* how many changes have left marks */
+	uint64_t lost_bytes;   /* the length of its largest lost file */
+	uint64_t placed;       /* how many changes have left marks */
+	uint64_t rewritten_at; /* of the first lost file that was replaced */
 	size_t n_tombstones;
 	bool has_lost_data; /* It has more than refusals. */
 
@@ -228,6 +238,7 @@ struct steps {
 	uint64_t batch_at, next_batch_ms;
 	unsigned in_batch; /* records in flight */
 	int batch_error;
+	bool notes_failed;
 	bool has_notes; /* A step may wait for the next batch. */
 
 	char *explanation;
@@ -319,9 +330,9 @@ void step_seal(struct step *s);
 
 /* step_changes.c */
 
-struct step_change *change_new(struct steps *all, enum change_kind kind,
-			       uint64_t ino);
-void change_free(struct step_change *c);
+struct step_change *step_change_new(struct steps *all, enum change_kind kind,
+				    uint64_t ino);
+void step_change_free(struct step_change *c);
 /* Returns the change for the current version of an entry, or NULL. */
 struct step_change *change_of_entry(const struct steps *all, uint64_t ino);
 /* The same, but creates it unless the entry bypasses the steps. */
@@ -335,6 +346,33 @@ void change_refresh(struct step_change *c);
 void step_refresh(struct step *s);
 /* Abandons the put.  The change remains if its entry still needs one. */
 void change_abandon(struct step_change *c);
+uint64_t steps_writer_of(const struct steps *all, uint32_t mount,
+			 uint64_t client);
+bool entry_is_log(const struct inode_view *v);
+/* Call when the record has created, committed or renamed the entry. */
+void steps_entry_changed(struct steps *all, uint64_t ino,
+			 const struct journal_record *r, bool replaces);
+enum change_kind change_kind_of_op(const struct persist_op_view *v);
+/* Returns the change of an entry that has no operation for it, or NULL. */
+struct step_change *change_unclaimed(const struct steps *all, uint64_t ino);
+void change_attach(struct step_change *c, struct scheduled_op *op);
+/* Sets the directory, name and size of the change from its operation. */
+void change_set_op(const struct steps *all, struct step_change *c,
+		   const struct persist_op_view *op);
+/* Puts the change into the open step that it belongs to. */
+void change_place(struct steps *all, struct step_change *c, uint32_t mount,
+		  enum change_state state);
+/* Only marks it there.  Returns that step, which includes `s`. */
+struct step *step_take_change(struct step *s, const struct step_change *c);
+void move_mark_source(struct step_change *c, const struct persist_op_view *v);
+
+/* step_inherit.c */
+
+/* Places a change that no record of this term has announced. */
+void change_place_noted(struct steps *all, struct step_change *c,
+			uint32_t mount, enum change_state state,
+			const struct note_view *note);
+void op_inherit_note(struct scheduled_op *op, const struct persist_op_view *v);
 /* Adds a slice of the entries of earlier terms. */
 void changes_inherit(struct steps *all);
 

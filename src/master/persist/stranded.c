@@ -113,6 +113,10 @@ void stranded_add(struct step *stranded, struct step_change *c)
 	if (is_bad && !c->is_through)
 		stranded_mark_loss(stranded, c);
 	change_move(c, stranded, is_bad ? CHANGE_LOST : CHANGE_HELD);
+	if (is_bad) { /* Lost files precede tombstones. */
+		list_remove(&c->link);
+		list_push_front(&stranded->changes[CHANGE_LOST], &c->link);
+	}
 	change_note(c);
 }
 
@@ -180,6 +184,9 @@ bool stranded_holds_marker(const struct step *stranded,
 {
 	const struct step_mark *m = loss_below(stranded, c);
 
+	if (c->is_renamed && c->is_small && !c->in_series &&
+	    stranded->has_lost_data)
+		return true;
 	return m && c->is_small && (!c->in_series || m->lost_data) &&
 	       (m->lost_since < c->at || c->step->destroys);
 }
@@ -205,32 +212,27 @@ static bool had_lost_file(const struct step *stranded, uint64_t at)
 {
 	const struct list *lost = &stranded->changes[CHANGE_LOST];
 
-	FOR_EACH (struct step_change, c, lost, link)
-		if (c->kind != KIND_TOMBSTONE || at < c->at)
-			return true;
-	return false;
+	return !list_empty(lost) &&
+	       (list_entry(lost->next, struct step_change, link)->kind !=
+			KIND_TOMBSTONE ||
+		at < stranded->last_at);
 }
 
-/* A later move is held if it would publish a directory without its lost file.
- */
+/* A later move of a directory could publish it without its lost file, or take
+ * the last complete one away. */
 static bool holds_later(const struct step *stranded,
 			const struct step_change *c)
 {
 	const struct step_mark *m = loss_below(stranded, c);
-	struct inode_view v;
+	const bool moves_dir = c->kind == KIND_MOVE && S_ISDIR(c->op->mode) &&
+			       stranded->has_lost_data;
 
-	if (c->kind == KIND_MOVE) {
-		m = namespace_get_ino(steps_tree(stranded->all), c->ino, &v)
-			    ? NULL
-			    : mark_of_dir(stranded, v.id);
-		return m && m->lost_since && !m->saved_at &&
-		       stranded->has_lost_data &&
-		       had_lost_file(stranded, c->at);
-	}
 	if (!m && stranded->has_lost_data)
-		m = mark_find(stranded, node_of_writer(stranded, c->writer));
-	return c->kind == KIND_REMOVAL && !c->removes_lost && m &&
-	       !(m->saved_at && m->saved_at < c->at) &&
+		m = moves_dir ? mark_of_dir(stranded, c->ino)
+			      : mark_find(stranded,
+					  node_of_writer(stranded, c->writer));
+	return (moves_dir || (c->kind == KIND_REMOVAL && !c->removes_lost)) &&
+	       m && !(m->saved_at && m->saved_at < c->at) &&
 	       had_lost_file(stranded, c->at);
 }
 
@@ -350,7 +352,8 @@ void stranded_bury(struct step_change *c)
 		map_remove(&s->all->by_entry, (uint32_t)c->ino);
 	list_remove(&c->note_link);
 	c->kind = KIND_TOMBSTONE;
-	c->at = steps_position(s->all);
+	change_move(c, s, CHANGE_LOST);
+	s->last_at = steps_position(s->all);
 	s->last_ms = steps_now_ms(s->all);
 	map_put(&s->all->tombstones, c->name, c);
 	if (!s->n_tombstones++)
@@ -364,7 +367,7 @@ void stranded_orphan(struct step *stranded, const struct step_change *near)
 
 	if (stranded->n_tombstones)
 		return;
-	c = change_new(stranded->all, KIND_TOMBSTONE, 0);
+	c = step_change_new(stranded->all, KIND_TOMBSTONE, 0);
 	c->dir = near->dir;
 	c->writer = near->writer;
 	c->since = 1;
@@ -374,13 +377,32 @@ void stranded_orphan(struct step *stranded, const struct step_change *near)
 	stranded_bury(c);
 }
 
-static void mark_saved(const struct step_node *n, const struct step_change *c)
+static void mark_saved(struct step_mark *m, const struct step_change *c)
 {
-	if (!n)
-		return;
-	FOR_EACH (struct step_mark, m, &n->marks[MARKS_STRANDED], node_link)
-		if (!m->saved_at && c->length >= m->step->lost_bytes / 2)
-			m->saved_at = c->at;
+	if (m && !m->saved_at && c->length >= m->step->lost_bytes / 2)
+		m->saved_at = c->at;
+}
+
+/* A file counts as a new save only in the deepest directory that it shares with
+ * a lost file.  For the directories above, it is part of the same save. */
+static void note_saved(const struct step_change *c)
+{
+	struct steps *all = c->step->all;
+	const struct step_node *writer = node_of_writer(c->step, c->writer);
+
+	all->visits++;
+	for (uint64_t dir = c->dir; dir; dir = dir_parent(all, dir)) {
+		FOR_EACH (struct step_mark, m,
+			  &node_of_dir(all, dir)->marks[MARKS_STRANDED],
+			  node_link) {
+			if (!m->lost_since || m->step->visit == all->visits)
+				continue;
+			m->step->visit = all->visits;
+			mark_saved(m, c);
+			if (!m->is_unit)
+				mark_saved(mark_find(m->step, writer), c);
+		}
+	}
 }
 
 /* A file with the name of a lost one also takes its place in the order. */
@@ -389,21 +411,37 @@ void stranded_committed(struct step_change *c)
 	struct steps *all = c->step->all;
 	struct step_change *tombstone = map_get(&all->tombstones, c->name);
 
-	for (uint64_t dir = c->dir; dir; dir = dir_parent(all, dir))
-		mark_saved(node_of_dir(all, dir), c);
-	mark_saved(node_of_writer(c->step, c->writer), c);
+	note_saved(c);
 	if (!tombstone)
 		return;
-	c->since = c->at = tombstone->since;
+	if (!tombstone->step->rewritten_at ||
+	    tombstone->since < tombstone->step->rewritten_at)
+		tombstone->step->rewritten_at = tombstone->since;
 	step_follow(tombstone->step, c->step);
-	change_free(tombstone);
+	step_change_free(tombstone);
+}
+
+static void stranded_refresh_lost(struct step *s)
+{
+	FOR_EACH_CHANGE (c, s, CHANGE_LOST) {
+		if (c->kind == KIND_TOMBSTONE)
+			break;
+		change_refresh(c);
+	}
+}
+
+static void stranded_free_tombstones(struct step *s)
+{
+	while (s->n_tombstones)
+		step_change_free(list_entry(s->changes[CHANGE_LOST].prev,
+					    struct step_change, link));
 }
 
 /* The job's rotation has replaced the lost files, or it has removed the tree
  * that contained the whole step. */
 void stranded_removed(struct steps *all, uint64_t dir, uint64_t id)
 {
-	const struct step_change *file = map_get(&all->by_entry, (uint32_t)id);
+	struct step_change *file = map_get(&all->by_entry, (uint32_t)id);
 	const struct step_node *n = node_of_dir(all, id);
 	struct pointer_list steps = { 0 };
 
@@ -418,15 +456,13 @@ void stranded_removed(struct steps *all, uint64_t dir, uint64_t id)
 		const struct step_mark *above = mark_of_dir(s, dir);
 		const struct step_mark *gone = mark_find(s, n);
 
-		FOR_EACH_CHANGE (c, s, CHANGE_LOST)
-			if (!file || c == file)
-				change_refresh(c);
-		if (!(above && above->saved_at && (file || gone->lost_since)) &&
-		    !(gone && gone->placed == s->placed))
-			continue;
-		FOR_EACH_CHANGE (c, s, CHANGE_LOST)
-			if (c->kind == KIND_TOMBSTONE)
-				change_free(c);
+		if (file)
+			change_refresh(file);
+		else if (gone->lost_since)
+			stranded_refresh_lost(s);
+		if ((above && above->saved_at && (file || gone->lost_since)) ||
+		    (gone && gone->placed == s->placed))
+			stranded_free_tombstones(s);
 	}
 	free(steps.at);
 }
@@ -437,7 +473,7 @@ void stranded_release(struct steps *all, uint64_t ino)
 
 	if (!c || c->op || c->step->state != STEP_STRANDED)
 		return;
-	change_free(c);
+	step_change_free(c);
 	c = change_adopt(all, ino);
 	if (c)
 		change_note(c);
@@ -447,8 +483,7 @@ void stranded_examine(struct step *s)
 {
 	if (s->n_tombstones == s->n_changes &&
 	    steps_now_ms(s->all) >= s->last_ms + TOMBSTONE_MS)
-		FOR_EACH_CHANGE (c, s, CHANGE_LOST)
-			change_free(c);
+		stranded_free_tombstones(s);
 	if (!list_empty(&s->changes[CHANGE_LOST]) ||
 	    s->all->p->recoveries.holds_steps)
 		return;
@@ -460,6 +495,8 @@ void stranded_examine(struct step *s)
 	FOR_EACH_MARK (m, s)
 		if (m->follows_at > 1)
 			m->follows_at = steps_position(s->all) + 1;
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+		c->is_delayed |= s->rewritten_at && c->at > s->rewritten_at;
 	s->last_ms = 0;
 	step_reopen(s);
 }

@@ -9,7 +9,7 @@
  * the list.
  *
  * That includes removed and replaced versions whose upload is pending, because
- * a marker that refers to them may be waiting for it (persist/holds.h).
+ * a marker that refers to them may be waiting for it (persist/steps.h).
  *
  * Each worker receives at most REPAIRS_PER_TARGET copies at once, and sends at
  * most REPAIRS_PER_SOURCE.  Runs on the master's loop.

@@ -92,7 +92,9 @@ struct tree_operation {
 	struct err err; /* the first failure */
 	/* The first refusal.  For ERR_CONFLICT, the message is a path. */
 	struct err refusal;
-	struct map refused; /* hashes of the paths that are left alone */
+	/* By hash of a path: this tree if it is refused, `exec` if a file there
+	 * is spared. */
+	struct map refused;
 };
 
 struct tree_request {
@@ -511,7 +513,7 @@ static void remove_range(struct tree_operation *t, uint32_t type, size_t first,
 	for (i = first; i < end; i++) {
 		e = t->page[i];
 		if ((all || (e->copied && !e->renamed)) &&
-		    !map_get(&t->refused, path_hash(e->from)))
+		    map_get(&t->refused, path_hash(e->from)) != t)
 			t->paths[first + n++] = e->from;
 	}
 	if (!n)
@@ -670,7 +672,8 @@ void execute_tree(struct execution *exec)
 		list_init(&t->files[i]);
 	for (size_t i = 0; !t->moves && i < spared->n; i++)
 		map_put(&t->refused,
-			XXH3_64bits(spared->at[i].ptr, spared->at[i].len), t);
+			XXH3_64bits(spared->at[i].ptr, spared->at[i].len),
+			exec);
 	begin_pass(t);
 	tree_advance(t);
 }

@@ -65,6 +65,10 @@ check_PROGRAMS += %D%/test_hold_cycles
 %C%_test_hold_cycles_SOURCES = %D%/test_hold_cycles.c $(PERSIST_FIXTURE)
 %C%_test_hold_cycles_LDADD = $(PERSIST_LIBS)
 
+check_PROGRAMS += %D%/test_steps
+%C%_test_steps_SOURCES = %D%/test_steps.c $(PERSIST_FIXTURE)
+%C%_test_steps_LDADD = $(PERSIST_LIBS)
+
 check_PROGRAMS += %D%/test_holds
 %C%_test_holds_SOURCES = %D%/test_holds.c $(PERSIST_FIXTURE)
 %C%_test_holds_LDADD = $(PERSIST_LIBS)

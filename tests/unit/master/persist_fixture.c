@@ -272,25 +272,37 @@ void create_exclusively(const char *path)
 	call_ok(f.client, RPC_MASTER_METHOD(create), &req, on_created);
 }
 
+/* Writes `last_draft` on a worker, and returns its sequence number. */
+static uint64_t write_draft(unsigned worker, uint64_t ino, const char *buf,
+			    size_t length)
+{
+	enum { PIECE = 900 << 10 };
+	struct edit edit = { .kind = EDIT_WRITE };
+	struct draft_write_request write = { .draft = last_draft,
+					     .ino = ino,
+					     .edits = { &edit, 1 } };
+
+	for (; !write.seal; edit.offset += edit.len) {
+		write.first++;
+		write.seal = length - edit.offset <= PIECE;
+		edit.len = write.seal ? length - edit.offset : PIECE;
+		edit.bytes = (schema_bytes){ buf + edit.offset, edit.len };
+		call_ok(nodes[worker].client, RPC_WORKER_METHOD(draft_write),
+			&write, on_any);
+	}
+	return write.first;
+}
+
 void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 	    enum write_type type)
 {
 	char *buf = mem_alloc(length + 1);
-	const struct edit edit = { .kind = EDIT_WRITE,
-				   .len = length,
-				   .bytes = { buf, length } };
-	const struct draft_write_request write = {
-		.draft = ++last_draft,
-		.ino = ino,
-		.first = 1,
-		.edits = { &edit, 1 },
-		.seal = true,
-	};
+	const uint64_t draft = ++last_draft;
 	uint32_t ids[WORKERS_MAX];
 	struct commit_request req = {
 		.origin = origin(),
 		.ino = ino,
-		.staged = { write.draft, 1, { ids, 0 } },
+		.staged = { draft, 1, { ids, 0 } },
 		.length = length,
 		.type = type,
 	};
@@ -300,8 +312,7 @@ void commit(uint64_t ino, uint64_t content, size_t length, unsigned workers,
 	for (i = 0; i < n_nodes; i++) {
 		if (!(workers & 1u << i))
 			continue;
-		call_ok(nodes[i].client, RPC_WORKER_METHOD(draft_write), &write,
-			on_any);
+		req.staged.mark = write_draft(i, ino, buf, length);
 		ids[req.staged.workers.n++] = i + 1;
 	}
 	free(buf);

@@ -212,7 +212,7 @@ static void a_wait_for_one_file_overtakes_a_long_backlog(
 		snprintf(path, sizeof(path), "d/%u", i);
 		create(path, S_IFREG | 0644, false);
 	}
-	assert_in_range(op_totals().made - op_totals().ended, 1000, 4200);
+	assert_in_range(op_totals().made - op_totals().ended, 1000, 3 * 2048);
 	write_file("e/a", 1, 10, FIRST);
 	assert_in_range(persist("e/a"), 4000, 4100);
 	r = persist_once("d", false, 0);

@@ -155,14 +155,16 @@ static void get_storage_path(const struct namespace *ns, uint32_t slot,
 }
 
 /* Returns true if the file awaits a put, and a move could bring outdated
- * content to its new name. */
+ * content to its new name.  The move of a symbolic link may bring nothing. */
 static bool is_stored_older(const struct namespace *ns, uint32_t slot)
 {
 	const struct dirty_state *l = dirty_of(ns, slot);
 
 	return !is_dir(ns, slot) && is_unpersisted(ns, slot) &&
 	       l->type != WRITE_MUST_CACHE &&
-	       ((l->needs & NEEDS_PUT) || !l->first);
+	       ((l->needs & NEEDS_PUT) || !l->first ||
+		(mode_is_link(mode_of(ns, slot)) &&
+		 namespace_has_format(ns, FORMAT_0_5)));
 }
 
 /* Creates the operations for a renamed entry that may be stored at `from`. */

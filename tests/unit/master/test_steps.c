@@ -1,0 +1,316 @@
+/*
+ * Tests what the steps of write-back do in the newest format: staging, new
+ * leaders, the limits for new directories, and independent writers.
+ */
+
+#include "persist_fixture.h"
+
+#include <stdio.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "wire/format.h"
+
+enum { LARGE = 1 << 20, LONG_MS = 40000, TRIP_MS = 100 };
+
+static void on_reply(struct rpc_pending *p, int code,
+		     const void *reply ATTR_UNUSED)
+{
+	end(p, code);
+}
+
+static uint64_t upload_ms(void *owner ATTR_UNUSED, const char *path,
+			  uint64_t size ATTR_UNUSED)
+{
+	return strstr(path, "stuck")  ? 100 * LONG_MS
+	       : strstr(path, "slow") ? 10000
+				      : 0;
+}
+
+static void on_changed(void *owner ATTR_UNUSED, const char *path ATTR_UNUSED)
+{
+}
+
+static void start(void)
+{
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
+		 &(struct upgrade_request){ .format = FORMAT_0_5 }, on_reply);
+	assert_int_equal(await(), 0);
+	assert_int_equal(list("/m"), 0);
+	fake_ufs_observe(f.bucket, (struct fake_ufs_observer){ NULL, upload_ms,
+							       on_changed });
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .min_ms = TRIP_MS,
+							  .max_ms = TRIP_MS });
+}
+
+static void make_dir(const char *path)
+{
+	create(path, S_IFDIR | 0755, false);
+}
+
+static const char *numbered(const char *prefix, unsigned number)
+{
+	static char path[64];
+
+	snprintf(path, sizeof(path), "%s%u", prefix, number);
+	return path;
+}
+
+static void await_publishing(void)
+{
+	const uint64_t before = bucket()->publishes;
+
+	for (unsigned ms = 0; bucket()->publishes == before; ms += 10) {
+		assert_in_range(ms, 0, LONG_MS);
+		run(10);
+	}
+}
+
+/* Saves into tmp, and replaces the directory last by it. */
+static void save(unsigned version)
+{
+	make_dir("tmp");
+	write_file("tmp/slow", version, LARGE, FIRST);
+	create_exclusively("tmp/config");
+	write_file("tmp/config", version, 10, FIRST);
+	write_file("tmp/state", version, 10, FIRST);
+	if (version > 1) {
+		take_away("last/slow", REMOVE_FILE);
+		take_away("last/config", REMOVE_FILE);
+		take_away("last/state", REMOVE_FILE);
+		take_away("last", REMOVE_DIRECTORY);
+	}
+	move("tmp", "last");
+}
+
+static void assert_saved(unsigned version)
+{
+	assert_stored("last/slow", version, LARGE);
+	assert_stored("last/config", version, 10);
+	assert_stored("last/state", version, 10);
+	assert_int_equal(bucket()->staged, 0);
+}
+
+/* ---- staging ---- */
+
+static void many_files_are_published_in_few_trips(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("d");
+	write_file("d/config", 1, 10, FIRST);
+	for (unsigned i = 0; i < 100; i++)
+		write_file(numbered(i % 2 ? "d/slow" : "d/", i), i, LARGE,
+			   FIRST);
+	run(SOON_MS);
+	assert_string_equal(bucket_paths(), "");
+	await_publishing();
+	run(20 * TRIP_MS);
+	for (unsigned i = 0; i < 100; i++)
+		assert_true(bucket_has(numbered(i % 2 ? "d/slow" : "d/", i)));
+	assert_true(bucket_has("d/config"));
+}
+
+static void outdated_saves_are_skipped(void **state ATTR_UNUSED)
+{
+	start();
+	save(1);
+	persist("");
+	for (unsigned i = 2; i <= 40; i++) {
+		save(i);
+		run(1000);
+	}
+	persist("");
+	assert_saved(40);
+	assert_in_range(bucket()->bytes_put / LARGE, 3, 5);
+	assert_int_equal(bucket()->removes + bucket()->copies, 0);
+}
+
+/* The job's next save is lost, and must not keep this one from completing. */
+static void publishing_outlives_its_worker_and_leader(void **state)
+{
+	for (unsigned ms = 0; ms <= 3 * TRIP_MS; ms += TRIP_MS / 2) {
+		print_message("# after %u ms\n", ms);
+		setup_flat(state);
+		start();
+		save(1);
+		persist("");
+		save(2);
+		run(SOON_MS);
+		save(3);
+		await_publishing();
+		run(ms);
+		worker_crash(0);
+		master_again();
+		run(LONG_MS);
+		assert_saved(2);
+		teardown_workers(state);
+	}
+}
+
+static void an_expired_upload_is_repeated(void **state ATTR_UNUSED)
+{
+	start();
+	save(1);
+	persist("");
+	save(2);
+	run(SOON_MS);
+	assert_int_not_equal(bucket()->staged, 0);
+	fake_ufs_expire_staged(f.bucket);
+	persist("");
+	assert_saved(2);
+}
+
+static void uploads_of_a_removed_directory_are_aborted(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("d");
+	write_file("d/a", 1, LARGE, FIRST);
+	write_file("d/stuck", 1, LARGE, FIRST);
+	run(SOON_MS);
+	assert_int_equal(bucket()->staged, 1);
+	master_again();
+	take_away("d", REMOVE_ALL);
+	persist("");
+	assert_int_equal(bucket()->staged, 0);
+	assert_string_equal(bucket_paths(), "");
+}
+
+static void a_marker_of_a_skipped_save_waits(void **state ATTR_UNUSED)
+{
+	start();
+	write_file("0", 1, 1000, SECOND);
+	persist("");
+	write_file("1", 1, 1000, FIRST);
+	write_file("1.done", 1, 1, SECOND);
+	take_away("0", REMOVE_FILE);
+	write_file("2", 2, 1000, FIRST);
+	take_away("1", REMOVE_FILE);
+	worker_crash(0);
+	run(LONG_MS);
+	assert_string_equal(bucket_paths(), "0 ");
+}
+
+/* ---- new directories ---- */
+
+static void an_open_file_is_no_pause(void **state ATTR_UNUSED)
+{
+	uint64_t ino;
+
+	start();
+	make_dir("d");
+	write_file("d/config", 1, 10, FIRST);
+	ino = create("d/model", S_IFREG | 0644, true);
+	run(LONG_MS);
+	commit(ino, 1, 10, FIRST, WRITE_ASYNC_THROUGH);
+	run(1500);
+	assert_string_equal(bucket_paths(), "");
+	create("d/forgotten", S_IFREG | 0644, true);
+	run(LONG_MS + 3 * SOON_MS);
+	assert_string_equal(bucket_paths(), "d/config d/model ");
+}
+
+static void an_endless_directory_is_published(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("d");
+	for (unsigned i = 0; i < 30; i++) {
+		write_file(numbered("d/", i), i, 10, FIRST);
+		run(1000);
+		assert_true(i > 13 || !bucket_has("d/0"));
+	}
+	assert_true(bucket_has("d/0") && bucket_has("d/25"));
+}
+
+static void an_awaited_file_leaves_its_step(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("d");
+	write_file("d/stuck", 1, LARGE, FIRST);
+	write_file("d/a", 1, LARGE, FIRST);
+	write_file("d/b", 1, LARGE, FIRST);
+	assert_in_range(persist("d/a"), 0, 3 * TRIP_MS);
+	run(SOON_MS);
+	assert_in_range(persist("d/b"), 0, 3 * TRIP_MS);
+}
+
+/* ---- several writers ---- */
+
+static void rotate(const char *dir, const char *name, unsigned workers)
+{
+	char path[32];
+
+	snprintf(path, sizeof(path), "%s/%s", dir, name);
+	write_file(path, 2, 10, workers);
+	snprintf(path, sizeof(path), "%s/old", dir);
+	take_away(path, REMOVE_FILE);
+	writer++;
+}
+
+static void sibling_jobs_stay_apart_under_a_new_leader(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("a");
+	make_dir("b");
+	write_file("a/old", 1, 10, SECOND);
+	write_file("b/old", 1, 10, SECOND);
+	write_file("status", 1, 10, SECOND);
+	persist("");
+	rotate("a", "stuck", FIRST);
+	rotate("b", "slow", SECOND);
+	write_file("status", 2, 10, SECOND);
+	worker_crash(0);
+	master_again();
+	run(LONG_MS);
+	assert_string_equal(bucket_paths(), "a/old b/slow status ");
+	assert_stored("status", 1, 10);
+}
+
+static void a_rename_follows_its_writer(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("data");
+	make_dir("meta");
+	persist("");
+	write_file("data/slow", 1, LARGE, FIRST);
+	run(SOON_MS);
+	write_file("meta/tmp", 1, 10, FIRST);
+	move("meta/tmp", "meta/v1");
+	run(SOON_MS);
+	assert_false(bucket_has("meta/v1"));
+	persist("meta/v1");
+	assert_true(bucket_has("data/slow"));
+}
+
+/* The job has not noticed the loss, and completes its save. */
+static void a_late_shard_is_no_new_save(void **state ATTR_UNUSED)
+{
+	start();
+	save(1);
+	persist("");
+	make_dir("tmp");
+	write_file("tmp/a", 2, 1000, FIRST);
+	worker_crash(0);
+	run(LONG_MS);
+	write_file("tmp/b", 2, 1000, SECOND);
+	move("last", "old");
+	move("tmp", "last");
+	take_away("old", REMOVE_ALL);
+	run(LONG_MS);
+	assert_saved(1);
+	worker_up(0);
+	persist("");
+	assert_string_equal(bucket_paths(), "last/a last/b ");
+}
+
+TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
+	  FLAT(outdated_saves_are_skipped),
+	  cmocka_unit_test(publishing_outlives_its_worker_and_leader),
+	  FLAT(an_expired_upload_is_repeated),
+	  FLAT(uploads_of_a_removed_directory_are_aborted),
+	  FLAT(a_marker_of_a_skipped_save_waits),
+	  FLAT(an_open_file_is_no_pause),
+	  FLAT(an_endless_directory_is_published),
+	  FLAT(an_awaited_file_leaves_its_step),
+	  FLAT(sibling_jobs_stay_apart_under_a_new_leader),
+	  FLAT(a_rename_follows_its_writer), FLAT(a_late_shard_is_no_new_save))
