@@ -61,7 +61,7 @@ static bool should_abandon(const struct scheduled_op *s,
 	if (!op_is_claimed(s))
 		return false;
 	if (namespace_get_ino(persister_tree(s->p), v->ino, &now))
-		return !s->hold.change ||
+		return !(s->hold.change || s->hold.is_parent) ||
 		       (s->failures && has_permanent_error(s));
 	if (now.id == v->id && now.staged.draft)
 		v->staged = now.staged;

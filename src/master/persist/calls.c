@@ -419,7 +419,7 @@ static bool is_obsolete(const struct persist_call *call,
 
 	return !persist_ops_get(ns, s->number, &v) ||
 	       (s->kind == PERSIST_OP_PUT && !call->abandons &&
-		!s->hold.change &&
+		!s->hold.change && !s->hold.is_parent &&
 		(call->stages || namespace_get_ino(ns, v.ino, &entry)));
 }
 

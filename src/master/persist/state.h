@@ -97,6 +97,7 @@ struct op_hold {
 	bool blocks_cut;            /* A newer version waits to be claimed. */
 	bool ends_step;   /* a marker, which goes before the data of other steps
 			   */
+	bool is_parent;   /* a directory whose files a step is publishing */
 	bool is_needless; /* a delete that is to be skipped */
 	/* A put that has overtaken the delete of its path, and that delete once
 	 * it has ended. */

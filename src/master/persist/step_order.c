@@ -652,6 +652,8 @@ static void release_blockers(const struct scheduled_op *op, struct step *s,
 		}
 		if (b->kind == PERSIST_OP_MOVE && S_ISDIR(b->mode))
 			op = b;
+		b->hold.is_parent |=
+			clears && S_ISDIR(b->mode) && !b->hold.abandons;
 		collect_blockers(b, &found);
 		if (b->hold.held &&
 		    !(op_is_stranded(b) && undo_if_moved(b, op)))
