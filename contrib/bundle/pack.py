@@ -24,6 +24,11 @@ PROJECT = tomllib.loads((PYTHON / "pyproject.toml").read_text())["project"]
 NAME = "acached-" + PROJECT["version"]
 GLIBC = re.compile(r"ld-linux|lib(c|dl|m|pthread|resolv|rt|util)\.so")
 LINKER_SYMBOLS = {"__bss_start", "_edata", "_end", "_fini", "_init"}
+SOURCES_HEAD = """\
+These libraries in lib/acached are under the LGPL; see also LIBRARIES.
+contrib/bundle/pack.py in acached's source has changed the compiled files: it
+strips them, replaces their search paths, and may rename them and their symbols.
+"""
 
 
 def run(*argv: str | Path) -> str:
@@ -114,13 +119,30 @@ def add_libraries(tree: Path, prefix: Path, glibc: str) -> set[str]:
     return names
 
 
-def add_licences(tree: Path, tools: Path, sonames: set[str]) -> None:
+def add_recipe(doc: Path, name: str, recipe: Path) -> str:
+    """Copies conda-forge's patches and scripts.  Returns a part of SOURCES."""
+    shutil.copytree(recipe, doc / "recipes" / name)
+    rendered = recipe / "rendered_recipe.yaml"
+    if not rendered.exists():
+        rendered = recipe / "meta.yaml"
+    url = re.search(r"^ *source:.*?\b(?:url|git_url|git):[\s-]*(\w+://\S+)",
+                    rendered.read_text(), re.M | re.S)
+    if not url:
+        sys.exit(f"bundle: {rendered} names no source: adapt add_recipe()")
+    return (f"{name}\n  source: {url[1]}\n"
+            f"  patches and build scripts: recipes/{name}\n")
+
+
+def add_licences(tree: Path, tools: Path, sonames: set[str]) -> str:
+    """Returns the licences of the whole bundle, as one expression."""
     licences = tree / "share/doc/acached/licenses"
     (licences / "raft").mkdir(parents=True)
     shutil.copy(TOP / "COPYING", licences.parent)
     shutil.copy(tools / "raft/LICENSE", licences / "raft")
-    rows = [("raft", run("pkg-config", "--modversion", "raft").strip(),
-             "LGPL-3.0-only WITH LGPL-3.0-linking-exception",
+    raft = run("pkg-config", "--modversion", "raft").strip()
+    sources = [f"raft\n  source: raft_{raft}.orig.tar.gz of Debian's source "
+               "package raft\n  patches: none\n"]
+    rows = [("raft", raft, "LGPL-3.0-only WITH LGPL-3.0-linking-exception",
              "Debian's source package")]
     missing = {"lib/" + name for name in sonames - {"libraft.so.0"}}
     for record in tools.glob("environment/conda-meta/*.json"):
@@ -133,11 +155,19 @@ def add_licences(tree: Path, tools: Path, sonames: set[str]) -> None:
             shutil.copytree(texts, licences / package["name"])
             rows.append((package["name"], package["version"],
                          package["license"], "conda-forge " + package["build"]))
+            if "LGPL" in package["license"]:
+                sources.append(add_recipe(
+                    licences.parent, package["name"],
+                    Path(package["link"]["source"], "info/recipe")))
     assert not missing, missing
     # GCC's exception and the LGPL only add to this text.
     shutil.copy(licences / "nettle/COPYINGv3", licences / "GPL-3.0")
     (licences.parent / "LIBRARIES").write_text(
         "".join("\t".join(row) + "\n" for row in sorted(rows)))
+    (licences.parent / "SOURCES").write_text(
+        "\n".join([SOURCES_HEAD, *sorted(sources)]))
+    return " AND ".join(f"({name})" if " " in name else name for name in
+                        sorted({"Apache-2.0", *(row[2] for row in rows)}))
 
 
 def adapt_development_files(tree: Path) -> None:
@@ -169,11 +199,12 @@ def write_archive(tree: Path, path: Path) -> None:
         archive.add(tree, NAME, filter=owned_by_root)
 
 
-def wheel_metadata(tag: str) -> dict[str, list[str]]:
+def wheel_metadata(tag: str, licence: str) -> dict[str, list[str]]:
     """The lines of the files in .dist-info, except RECORD."""
     metadata = ["Metadata-Version: 2.1", "Name: acached",
                 "Version: " + PROJECT["version"],
                 "Summary: " + PROJECT["description"],
+                "License: " + licence,
                 "Requires-Python: " + PROJECT["requires-python"]]
     for extra, needs in PROJECT["optional-dependencies"].items():
         metadata.append("Provides-Extra: " + extra)
@@ -186,7 +217,7 @@ def wheel_metadata(tag: str) -> dict[str, list[str]]:
                       "Root-Is-Purelib: false", "Tag: " + tag]}
 
 
-def write_wheel(tree: Path, tag: str, path: Path) -> None:
+def write_wheel(tree: Path, tag: str, licence: str, path: Path) -> None:
     places = {"acached": PYTHON / "src/acached", "acached/bundle": tree,
               NAME + ".data/data/share/man": tree / "share/man"}
     record = [NAME + ".dist-info/RECORD,,\n"]
@@ -205,7 +236,7 @@ def write_wheel(tree: Path, tag: str, path: Path) -> None:
                         file.suffix != ".pyc":
                     add(f"{place}/{file.relative_to(top)}", file.read_bytes(),
                         file.stat().st_mode)
-        for name, lines in wheel_metadata(tag).items():
+        for name, lines in wheel_metadata(tag, licence).items():
             add(f"{NAME}.dist-info/{name}", "\n".join([*lines, ""]).encode())
         add(NAME + ".dist-info/RECORD", "".join(record).encode())
 
@@ -215,11 +246,12 @@ def main(tools: Path, tree: Path, glibc: str, out: Path) -> None:
     tag = f"py3-none-manylinux_{glibc.replace('.', '_')}_{machine}"
     archive = out / f"{NAME}-linux-{machine}.tar.gz"
     wheel = out / f"{NAME}-{tag}.whl"
-    add_licences(tree, tools, add_libraries(tree, tools / "environment", glibc))
+    licence = add_licences(tree, tools,
+                           add_libraries(tree, tools / "environment", glibc))
     adapt_development_files(tree)
     add_installer(tree)
     write_archive(tree, archive)
-    write_wheel(tree, tag, wheel)
+    write_wheel(tree, tag, licence, wheel)
     print(archive, wheel, sep="\n")
 
 

@@ -73,4 +73,4 @@ class BuildWithLibrary(build_py):
                 wheel.plat_name_supplied = True
 
 
-setup(cmdclass={"build_py": BuildWithLibrary})
+setup(license="Apache-2.0", cmdclass={"build_py": BuildWithLibrary})

@@ -71,6 +71,11 @@ def test_the_wheel_brings_every_library_except_libc(site, served, tree):
             not re.search(r"/lib(nss_\w+|gcc_s)\.so", path)] == []
 
 
+def test_the_wheel_names_its_licence(site):
+    metadata, = glob.glob(site + "/acached-*.dist-info/METADATA")
+    assert b"License: Apache-2.0" in read_whole(metadata)
+
+
 @pytest.mark.skipif(not importlib.util.find_spec("torch"),
                     reason="python3-torch is not installed")
 def test_the_wheel_has_the_prefetching_sampler(site):

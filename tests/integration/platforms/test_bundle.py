@@ -16,6 +16,7 @@ import ssl
 import subprocess
 import sys
 import threading
+import zipfile
 
 import pytest
 
@@ -142,6 +143,23 @@ def test_each_library_has_its_version_and_licence(unpacked):
     for name, version in versions.items():
         assert version[0].isdigit()
         assert any(f.is_file() for f in (doc / "licenses" / name).rglob("*"))
+
+
+def test_each_lgpl_library_has_its_source(unpacked):
+    doc = unpacked / "share/doc/acached"
+    for line in (doc / "LIBRARIES").read_text().splitlines():
+        name, _, licence, _ = line.split("\t")
+        if "LGPL" in licence:
+            assert "\n%s\n  source: " % name in (doc / "SOURCES").read_text()
+            assert name == "raft" or any((doc / "recipes" / name).iterdir())
+
+
+def test_the_wheel_names_each_licence(built, unpacked):
+    with zipfile.ZipFile(built[1]) as wheel:
+        name, = (n for n in wheel.namelist() if n.endswith("/METADATA"))
+        named = re.search("(?m)^License: .*", wheel.read(name).decode())[0]
+    rows = (unpacked / "share/doc/acached/LIBRARIES").read_text().splitlines()
+    assert all(row.split("\t")[2] in named for row in rows)
 
 
 def test_a_c_program_links_to_the_library(unpacked, tmp_path):
