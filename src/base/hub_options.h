@@ -15,6 +15,12 @@
 #define HUB_COMMIT_OPTION "hf.commit"
 #define HUB_MTIME_OPTION  "hf.mtime"
 
+/* `acached run` sets these.  With the first, listings are saved in a directory,
+ * and the version of a file names its content instead of the commit.  The
+ * second is not stored: it makes the leader choose the commit again. */
+#define HUB_LISTING_DIR_OPTION "hf.listing-dir"
+#define HUB_FOLLOW_OPTION      "hf.follow"
+
 /* How long one request waits for rate limits in total. */
 enum { HUB_MAX_HELD_MS = 900000 };
 

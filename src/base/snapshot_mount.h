@@ -19,6 +19,8 @@
 #define SNAPSHOT_PREFIX  "snapshot.prefix"
 /* Optional: the path of a mount of that URI, whose options are used. */
 #define SNAPSHOT_SOURCE "snapshot.source"
+/* Optional, in octal: the bits of the umask that apply only to the root. */
+#define SNAPSHOT_ROOT_UMASK "snapshot.root-umask"
 
 /* The manifest's path in the cluster, and the path of the mount that has it. */
 #define SNAPSHOT_MANIFEST         "snapshot.manifest"

@@ -112,12 +112,17 @@ static const struct cli_flag snapshot_create_flags[] = {
 	{ 'p', "partial", NULL,
 	  "go on without nested mounts and without changes that cannot be "
 	  "persisted" },
+	{ 't', "ufs-times", NULL,
+	  "record the storage's times of files, and none of directories, so "
+	  "that all clusters get the same digest" },
 	{ 0 },
 };
 
 static const struct cli_flag snapshot_verify_flags[] = {
 	{ 'm', "from", "MOUNT",
 	  "list the storage through the mount at this path" },
+	{ 'n', "no-read", NULL,
+	  "only list the storage, which saves one request for each file" },
 	{ 0 },
 };
 
@@ -703,10 +708,11 @@ const struct cli_command cli_fs_commands[] = {
 	  "Checks the whole manifest, and compares it with a listing of the "
 	  "storage. A file is \"expired\" if its version ID is gone. "
 	  "If no ID was recorded, an overwritten file is \"changed\" and a "
-	  "deleted one is \"missing\". No contents are read.\n"
+	  "deleted one is \"missing\". Then it reads one byte of each other "
+	  "file from the storage. If that fails, the file is \"unreadable\".\n"
 	  "The snapshot need not be mounted, but its storage must be, at any "
 	  "path. You need the right to mount.",
-	  "0 if the storage has all files, 1 if it does not, 2 on a usage "
+	  "0 if all files can be read, 1 if some cannot, 2 on a usage "
 	  "error, 3 on any other error.",
 	  snapshot_verify_flags, 1, 1, cmd_snapshot_verify },
 	{ "fs", "stat", "PATH",

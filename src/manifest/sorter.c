@@ -18,6 +18,9 @@
 
 enum { DEFAULT_MEMORY = 96 << 20, PROGRESS_STEPS = 4096 };
 
+/* In the first sort, the size of a directory says whether it is a marker. */
+enum { MARKER_SIZE = 1 };
+
 struct manifest_sorter {
 	struct manifest_sorter_options options;
 	char *directory;
@@ -27,6 +30,8 @@ struct manifest_sorter {
 	/* The last entry that was kept.  The mode is 0 before the root. */
 	struct text last_path;
 	uint32_t last_mode;
+	/* Its numbers, if it is a marker that waits for the next entry. */
+	struct manifest_entry marker;
 
 	uint64_t added, steps; /* each entry takes a step in each sort */
 };
@@ -125,8 +130,8 @@ static void sorter_skip(const struct manifest_sorter *s, const char *path,
 		s->options.skipped(s->options.arg, path, reason);
 }
 
-/* Adds the first `len` bytes of `path` as a directory.  It gets the mode and
- * the owners of `listed`, unless that is NULL. */
+/* Adds the first `len` bytes of `path` as a directory.  It gets the numbers
+ * of `listed`, unless that is NULL. */
 static int add_directory(struct entry_sort *to, const char *path, size_t len,
 			 const struct manifest_entry *listed, struct err *err)
 {
@@ -134,6 +139,8 @@ static int add_directory(struct entry_sort *to, const char *path, size_t len,
 	const struct manifest_entry e =
 		manifest_entry_filled(&(struct manifest_entry){
 			.path = copy,
+			.size = listed ? listed->size : 0,
+			.mtime_ns = listed ? listed->mtime_ns : 0,
 			.mode = listed ? listed->mode : S_IFDIR,
 			.uid = listed ? listed->uid : UINT32_MAX,
 			.gid = listed ? listed->gid : UINT32_MAX,
@@ -144,8 +151,8 @@ static int add_directory(struct entry_sort *to, const char *path, size_t len,
 	return rv;
 }
 
-int manifest_sorter_add(struct manifest_sorter *s,
-			const struct manifest_entry *e, struct err *err)
+static int sorter_add(struct manifest_sorter *s, const struct manifest_entry *e,
+		      bool is_marker, struct err *err)
 {
 	struct manifest_entry entry = manifest_entry_filled(e);
 	size_t valid = manifest_valid_len(e->path);
@@ -153,6 +160,8 @@ int manifest_sorter_add(struct manifest_sorter *s,
 
 	s->added++;
 	entry.mode &= S_IFMT | 0777;
+	if (S_ISDIR(e->mode))
+		entry.size = is_marker ? MARKER_SIZE : 0;
 	if (S_ISDIR(e->mode) && (!*rest || (valid && strcmp(rest, "/") == 0)))
 		return add_directory(s->depth_first, e->path, valid, &entry,
 				     err);
@@ -170,6 +179,30 @@ int manifest_sorter_add(struct manifest_sorter *s,
 	/* A mount still shows the directories above such an object. */
 	sorter_skip(s, e->path, fault);
 	return add_directory(s->depth_first, e->path, valid, NULL, err);
+}
+
+int manifest_sorter_add(struct manifest_sorter *s,
+			const struct manifest_entry *e, struct err *err)
+{
+	return sorter_add(s, e, false, err);
+}
+
+int manifest_sorter_add_marker(struct manifest_sorter *s,
+			       const struct manifest_entry *e, struct err *err)
+{
+	return sorter_add(s, e, true, err);
+}
+
+static int sorter_flush_marker(struct manifest_sorter *s, bool is_empty,
+			       struct err *err)
+{
+	if (s->marker.size != MARKER_SIZE)
+		return 0;
+	s->marker.size = 0;
+	if (!is_empty)
+		s->marker.mtime_ns = 0;
+	return add_directory(s->by_directory, s->last_path.at, s->last_path.len,
+			     &s->marker, err);
 }
 
 static int sorter_step(struct manifest_sorter *s)
@@ -195,6 +228,8 @@ static int sorter_resolve(void *arg, const struct manifest_entry *e,
 
 	if (rv || (extends_last && !*rest))
 		return rv;
+	rv = sorter_flush_marker(s, !extends_last || (shared && *rest != '/'),
+				 err);
 	if (extends_last && *rest == '/') {
 		if (!S_ISDIR(s->last_mode)) {
 			if (!S_ISDIR(e->mode))
@@ -211,6 +246,10 @@ static int sorter_resolve(void *arg, const struct manifest_entry *e,
 	text_cut(&s->last_path, shared);
 	text_add(&s->last_path, e->path + shared);
 	s->last_mode = e->mode;
+	if (S_ISDIR(e->mode) && e->size == MARKER_SIZE) {
+		s->marker = *e;
+		return rv;
+	}
 	return rv ? rv : entry_sort_add(s->by_directory, e, err);
 }
 
@@ -230,6 +269,8 @@ int manifest_sorter_finish(struct manifest_sorter *s, const char *uri,
 
 	if (!rv)
 		rv = entry_sort_drain(s->depth_first, sorter_resolve, s, err);
+	if (!rv)
+		rv = sorter_flush_marker(s, true, err);
 	entry_sort_free(s->depth_first);
 	s->depth_first = NULL;
 	s->writer = manifest_writer_new(uri, s->options.write, s->options.arg);

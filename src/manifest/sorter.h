@@ -9,7 +9,7 @@
  *   mount of an object store.
  * - Of two files with one path, the newer one is kept.
  * - Modes lose their setuid, setgid and sticky bits.  Directories keep only
- *   their mode and owners.
+ *   their mode, owners and time.
  */
 
 #pragma once
@@ -39,6 +39,11 @@ void manifest_sorter_free(struct manifest_sorter *s);
 int manifest_sorter_add(struct manifest_sorter *s,
 			const struct manifest_entry *e,
 			struct err *err) MUST_CHECK;
+
+/* The same for a directory that keeps its time only if it is empty. */
+int manifest_sorter_add_marker(struct manifest_sorter *s,
+			       const struct manifest_entry *e,
+			       struct err *err) MUST_CHECK;
 
 /* Writes the whole manifest. */
 int manifest_sorter_finish(struct manifest_sorter *s, const char *uri,

@@ -89,6 +89,11 @@ enum scan_what {
 	SCAN_PINNED,
 	SCAN_READABLE,
 	SCAN_SELF, /* only the namespace's entry at `path`, without a name */
+	/* Leaders before release 0.5.0 refuse these with -EINVAL. */
+	SCAN_SHOWN, /* as SCAN_PINNED, with the times that the mount shows */
+	/* Reads one byte of the file `path`, whose version is `token`.  `note`
+	 * has the error, if any. */
+	SCAN_READ,
 };
 
 /* As enum ufs_versioning. */
@@ -103,6 +108,8 @@ enum scanned_flags {
 	SCANNED_HIDDEN = 2,  /* a temporary file, or below another mount */
 	SCANNED_LEAVING = 4, /* its rename or removal is not persisted yet */
 	SCANNED_ACL = 8,     /* `mode` is narrowed in place of an ACL */
+	SCANNED_MARKER =
+		16, /* The directory has this time only if it is empty. */
 };
 
 /* `name` is relative to the scanned path.  A `uid` of UINT32_MAX means that the

@@ -132,10 +132,15 @@ static void try_hub(const char *text)
 	hub_uri_close(&uri);
 	if (hub_revision_parse(&revision, text))
 		assert(hub_is_commit(revision.commit));
-	if (hub_page_parse(&page, text, "d"))
+	if (hub_page_parse(&page, text, "d", false))
 		for (size_t at = 0; hub_page_next(&page, &at, &e);)
 			assert(e.name[0] && !strchr(e.name, '/') &&
 			       e.size >= -1);
+	text_clear(&page);
+	if (hub_page_parse(&page, text, "", true))
+		for (size_t at = 0; hub_page_next(&page, &at, &e);)
+			assert(e.name[0] != '/' &&
+			       (!e.oid[0] || hub_is_commit(e.oid)));
 	hub_link_parse(&next, text, DIRECTORY_URL);
 	assert(!next.len || url_same_origin(next.at, DIRECTORY_URL));
 	assert(hub_rate_limit_parse(text) >= -1);

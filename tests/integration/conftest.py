@@ -22,6 +22,7 @@ import rgw as ceph  # noqa: E402
 import sanitizers  # noqa: E402
 import suites  # noqa: E402
 import timeout_scale  # noqa: E402
+from hub import Hub  # noqa: E402
 from light_s3 import LightS3  # noqa: E402
 from served import Bucket, Served  # noqa: E402
 from tls_forwarder import TLS_FORWARDER  # noqa: E402
@@ -279,3 +280,16 @@ def tls(rgw, workdir):
     yield "https://127.0.0.1:%d" % port, cert
     p.kill()
     p.wait()
+
+
+@pytest.fixture
+def hub(monkeypatch, workdir):
+    made = Hub()
+    for name in list(os.environ):
+        if name.startswith(("HF_", "HUGGING", "XDG_CACHE")):
+            monkeypatch.delenv(name)
+    monkeypatch.setenv("HOME", workdir)
+    monkeypatch.setenv("HF_ENDPOINT", made.url + "/")
+    yield made
+    made.close()
+    assert not any(r.token for r in made.requests if r.kind == "cdn")

@@ -1,4 +1,4 @@
-"""A mock of the Hugging Face Hub, and of the CDN to which it redirects."""
+"""A mock of the Hugging Face Hub, its CDN, and a mirror that redirects."""
 
 import collections
 import hashlib
@@ -53,6 +53,10 @@ def refusal(status, code):
     return status, {"X-Error-Code": code}, b""
 
 
+def blob_id(data: bytes) -> str:
+    return hashlib.sha1(b"blob %d\0" % len(data) + data).hexdigest()
+
+
 class Hub:
     """Repositories are named as in "models/OWNER/NAME"."""
 
@@ -66,12 +70,16 @@ class Hub:
         self.page = 1000
         self.signature = 0  # Other signatures have expired.
         self.tamper = []  # functions that each change one answer with a file
+        self.expired = set()  # tokens
+        self.refuse = {}  # the status for URLs that contain each key
+        self.recursive = True  # Some mirrors ignore that parameter.
         self.limit(0)
+        self.mirror = Server(self, host)
         self.front, self.cdn = Server(self, host), Server(self, host)
         self.url = self.link_origin = self.front.url
 
     def close(self):
-        for server in (self.front, self.cdn):
+        for server in (self.front, self.cdn, self.mirror):
             server.shutdown()
             server.server_close()
 
@@ -80,6 +88,11 @@ class Hub:
         self.commits[commit] = files
         self.refs[repo].update({ref: commit, commit: commit})
         return commit
+
+    def squash(self, repo: str, files: dict[str, bytes]) -> str:
+        """Pushes a commit, and removes all earlier ones."""
+        self.refs[repo].clear()
+        return self.push(repo, files)
 
     def limit(self, seconds, header="RateLimit"):
         """Answers 429 for so long, counted from the next request."""
@@ -98,6 +111,16 @@ class Hub:
         def note(kind):
             self.requests.append(Request(kind, path, token, wanted, now))
 
+        if h.server is self.mirror:
+            return 308, {"Location": self.url + h.path}, b""
+        for part, status in self.refuse.items():
+            if part in h.path:
+                note("refused")
+                return status, {}, b""
+        if token in self.expired:
+            note("expired")
+            return 401, {"X-Error-Message":
+                         "Invalid credentials in Authorization header"}, b""
         if h.server is self.cdn:
             note("cdn")
             signature, _, signed_range = query.partition("&")
@@ -141,7 +164,7 @@ class Hub:
         data = self.commits[commit].get(urllib.parse.unquote(rest))
         if data is None:
             return refusal(404, "EntryNotFound")
-        found = {"X-Repo-Commit": commit, "ETag": '"%s"' % commit}
+        found = {"X-Repo-Commit": commit, "ETag": '"%s"' % blob_id(data)}
         if redirected and h.command == "HEAD":
             return 200, found, data
         if redirected:
@@ -154,20 +177,27 @@ class Hub:
                          wanted)}, b"."
 
     def tree(self, commit, folder, path, query):
+        asked = dict(urllib.parse.parse_qsl(query.lower()))
+        deep = self.recursive and asked.get("recursive") == "true"
         prefix, entries = folder + "/" if folder else "", {}
         for name, data in self.commits[commit].items():
             if name.startswith(prefix):
-                first, below, _ = name[len(prefix):].partition("/")
-                entries[first] = {"type": "directory" if below else "file",
-                                  "size": 0 if below else len(data),
-                                  "path": prefix + first, "oid": commit}
+                parts = name[len(prefix):].split("/")
+                for i in range(len(parts) if deep else 1):
+                    at = prefix + "/".join(parts[:i + 1])
+                    entries[at] = data if at == name else None
         if not entries:
             return refusal(404, "EntryNotFound")
-        start = int(query.partition("cursor=")[2] or 0)
-        end = start + self.page
-        link = '<%s%s?cursor=%d>; rel="next"' % (self.link_origin, path, end)
-        return (200, {"Link": link if end < len(entries) else None},
-                json.dumps(list(entries.values())[start:end]).encode())
+        start = int(asked.get("cursor", 0))
+        end = asked["cursor"] = start + self.page
+        link = '<%s%s?%s>; rel="next"' % (self.link_origin, path,
+                                          urllib.parse.urlencode(asked))
+        # No order is promised, so the entries of a folder are kept apart.
+        page = sorted(entries.items(), key=lambda e: e[0][::-1])[start:end]
+        return 200, {"Link": link if end < len(entries) else None}, json.dumps([
+            {"type": "directory" if data is None else "file", "path": at,
+             "size": len(data or b""), "oid": blob_id(data or b"")}
+            for at, data in page]).encode()
 
     def content(self, data, wanted):
         answer = 200, {}, data

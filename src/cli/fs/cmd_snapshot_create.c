@@ -274,6 +274,17 @@ static int create_check_manifest(struct creation *c)
 
 /* ---- entries ---- */
 
+/* The root shows when it was mounted, and the manifest itself changes the times
+ * of the directories above it. */
+static bool create_keeps_dir_time(const struct creation *c, const char *path)
+{
+	const size_t len = strlen(path);
+
+	return c->walk.what == SCAN_SHOWN && len &&
+	       !(c->itself && strncmp(c->itself, path, len) == 0 &&
+		 c->itself[len] == '/');
+}
+
 static int create_add(struct creation *c, const char *path,
 		      const struct scanned *e)
 {
@@ -295,12 +306,17 @@ static int create_add(struct creation *c, const char *path,
 		entry.version_id =
 			live < e->version.len ? version + live + 1 : NULL;
 	}
+	if (S_ISDIR(e->mode) && !create_keeps_dir_time(c, path))
+		entry.mtime_ns = 0;
 	if (manifest_link_leaves(&entry))
 		create_warn(c, &c->hidden_links, "a mounted snapshot hides",
 			    path, "this link could lead out of it");
 	c->has_acls |= (e->flags & SCANNED_ACL) != 0;
 	c->private |= S_ISDIR(e->mode) && (e->mode & 055) != 055;
-	rv = manifest_sorter_add(c->sorter, &entry, &c->cli->err);
+	rv = e->flags & SCANNED_MARKER
+		     ? manifest_sorter_add_marker(c->sorter, &entry,
+						  &c->cli->err)
+		     : manifest_sorter_add(c->sorter, &entry, &c->cli->err);
 	free(version);
 	free(target);
 	return rv;
@@ -485,6 +501,7 @@ static int create_copy(struct creation *c)
 
 	if (fchmod(c->fd, c->private ? 0600 : 0644) < 0)
 		return create_temporary_failed(c, -errno, &c->cli->err);
+	umask(0); /* The data decides who may read its manifest. */
 	snprintf(from, sizeof(from), "/proc/self/fd/%d", c->fd);
 	rv = copy_add(&copy, &(struct copy_place){ &copy_local, from },
 		      &(struct copy_place){ &copy_cluster, c->manifest });
@@ -607,6 +624,10 @@ static int create_run(struct creation *c)
 	};
 	int rv = storage_walk_check_right(c->cli);
 
+	if (!rv && !cli_flag(c->cli, 't') &&
+	    storage_walk_supports(c->cli, SCAN_SHOWN,
+				  "the snapshot gets the storage's times"))
+		c->walk.what = SCAN_SHOWN;
 	if (!rv)
 		progress_init(&c->progress, c->cli);
 	for (size_t i = 0; i < ARRAY_SIZE(steps) && !rv; i++)

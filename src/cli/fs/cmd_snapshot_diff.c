@@ -30,6 +30,12 @@ struct diff {
 	uint64_t counts[N_CHANGES];
 };
 
+/* The time of a directory only repeats the changes of its entries. */
+static uint64_t diff_time(const struct manifest_entry *e)
+{
+	return S_ISDIR(e->mode) ? 0 : e->mtime_ns;
+}
+
 /* Stores the names of the fields that differ, and returns their number. */
 static size_t diff_fields(const struct manifest_entry *a,
 			  const struct manifest_entry *b,
@@ -41,7 +47,7 @@ static size_t diff_fields(const struct manifest_entry *a,
 	} fields[N_FIELDS] = {
 		{ "type", (a->mode ^ b->mode) & S_IFMT },
 		{ "size", a->size != b->size },
-		{ "mtime", a->mtime_ns != b->mtime_ns },
+		{ "mtime", diff_time(a) != diff_time(b) },
 		{ "mode", (a->mode ^ b->mode) & 0777 },
 		{ "owner", a->uid != b->uid },
 		{ "group", a->gid != b->gid },

@@ -195,6 +195,8 @@ static int choose_audience(struct snapshot_mount *m)
 {
 	const struct mount_options *o = &m->options;
 	struct audience *a = &m->audience;
+	const uint32_t live_umask = a->umask;
+	char added[16];
 	int rv = 0;
 
 	if (o->given & CLIENT_UMASK) {
@@ -208,6 +210,11 @@ static int choose_audience(struct snapshot_mount *m)
 		if (m->live)
 			rv = audience_narrow_by_path(a, m->cli, m->live,
 						     m->path);
+		/* As on the live path, one directory keeps other users out. */
+		snprintf(added, sizeof(added), "%03o", a->umask & ~live_umask);
+		if (a->umask != live_umask)
+			mount_options_set(&m->options, SNAPSHOT_ROOT_UMASK,
+					  added);
 	}
 	if (o->given & CLIENT_UID)
 		a->uid = o->uid;

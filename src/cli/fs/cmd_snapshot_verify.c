@@ -4,7 +4,8 @@
  * The storage lists in its own order, and with several versions of a name.  So
  * the manifest's files go into a table of hashes, which takes 20 bytes for
  * each.  The listing marks them, and a last pass over the manifest names those
- * whose version was not found.
+ * whose version was not found.  It also tries to read the others, since a
+ * listing shows neither permissions nor archived versions.
  */
 
 #include <errno.h>
@@ -16,11 +17,12 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/hub_options.h"
 #include "base/path.h"
 #include "base/pinned_version.h"
 #include "cli/fs/manifest_file.h"
 #include "cli/fs/snapshot_source.h"
-#include "cli/fs/storage_walk.h"
+#include "cli/fs/storage_reads.h"
 #include "cli/text.h"
 
 /* As in `fs test`, so that a script cannot take an error for a result. */
@@ -43,7 +45,9 @@ struct verification {
 	struct storage_walk walk;
 	struct file_slot *slots; /* with linear probing; never full */
 	size_t n_slots;
-	uint64_t unreadable, more_open;
+	struct storage_reads reads;
+	bool tries_reads;
+	uint64_t lost, unreadable, more_open;
 };
 
 static struct file_slot slot_of(const struct manifest_entry *e, size_t id_len)
@@ -80,8 +84,7 @@ static struct file_slot *verify_find(const struct verification *v,
 	return named ? named : &v->slots[i];
 }
 
-static void verify_insert(struct verification *v,
-			  const struct manifest_entry *e)
+static int verify_insert(struct verification *v, const struct manifest_entry *e)
 {
 	const struct file_slot key = slot_of(e, strlen(e->version_id));
 	size_t i = key.path % v->n_slots;
@@ -89,7 +92,8 @@ static void verify_insert(struct verification *v,
 	while (v->slots[i].state != SLOT_EMPTY)
 		i = (i + 1) % v->n_slots;
 	v->slots[i] = key;
-	v->unreadable++;
+	v->lost++;
+	return 0;
 }
 
 static bool is_more_open(const struct file_slot *recorded,
@@ -123,7 +127,7 @@ static int verify_visit(void *arg, const char *path, const struct scanned *e)
 	if (!S_ISREG(e->mode) || slot->content != now.content)
 		return 0;
 	slot->state = SLOT_READABLE;
-	v->unreadable--;
+	v->lost--;
 	if (is_more_open(slot, &now) && ++v->more_open <= NAMED_MAX) {
 		progress_clear(&v->progress);
 		cli_warn(v->cli,
@@ -134,31 +138,47 @@ static int verify_visit(void *arg, const char *path, const struct scanned *e)
 	return 0;
 }
 
-static void verify_report(struct verification *v,
-			  const struct manifest_entry *e)
+static void verify_report(struct verification *v, const char *path,
+			  const char *problem)
+{
+	progress_clear(&v->progress);
+	if (v->cli->json)
+		cli_print_item(v->cli, json_pack("{s:o, s:s}", "path",
+						 text_json(path, strlen(path)),
+						 "problem", problem));
+	else
+		fprintf(v->cli->out, "%s %s\n", problem, TEXT_PATH(path));
+}
+
+static void verify_on_unreadable(void *arg, const char *path, const char *cause)
+{
+	struct verification *v = arg;
+
+	verify_report(v, path, "unreadable");
+	if (++v->unreadable <= NAMED_MAX)
+		cli_warn(v->cli, "%s", TEXT_PATH(cause));
+}
+
+static int verify_file(struct verification *v, const struct manifest_entry *e)
 {
 	const struct file_slot key = slot_of(e, strlen(e->version_id));
 	const enum slot_state state = verify_find(v, &key)->state;
-	const char *problem = *e->version_id            ? "expired"
-			      : state == SLOT_NAME_SEEN ? "changed"
-							: "missing";
 
 	if (state == SLOT_READABLE)
-		return;
-	progress_clear(&v->progress);
-	if (v->cli->json)
-		cli_print_item(v->cli,
-			       json_pack("{s:o, s:s}", "path",
-					 text_json(e->path, strlen(e->path)),
-					 "problem", problem));
-	else
-		fprintf(v->cli->out, "%s %s\n", problem, TEXT_PATH(e->path));
+		return v->tries_reads && e->size
+			       ? storage_reads_add(&v->reads, e)
+			       : 0;
+	verify_report(v, e->path,
+		      *e->version_id            ? "expired"
+		      : state == SLOT_NAME_SEEN ? "changed"
+						: "missing");
+	return 0;
 }
 
 /* Checks the whole manifest, and calls `fn` for each file unless it is NULL. */
 static int verify_pass(struct verification *v,
-		       void (*fn)(struct verification *v,
-				  const struct manifest_entry *e))
+		       int (*fn)(struct verification *v,
+				 const struct manifest_entry *e))
 {
 	const struct manifest_entry *e = NULL;
 	struct manifest_file f;
@@ -175,7 +195,7 @@ static int verify_pass(struct verification *v,
 		if (rv || !e)
 			break;
 		if (fn && S_ISREG(e->mode))
-			fn(v, e);
+			rv = fn(v, e);
 		if (n % PROGRESS_ENTRIES == 0)
 			progress_print(
 				&v->progress,
@@ -198,6 +218,9 @@ static int verify_on_mounts(void *arg, const void *reply)
 	v->walk.mount = m->id;
 	v->walk.root = path_inside(m->uri.ptr, m->uri.len, v->info.uri);
 	v->walk.what = v->info.versioned ? SCAN_READABLE : SCAN_LIVE;
+	/* Its live versions need not name the commit (ufs/hub/hub.h). */
+	if (hub_has_uri(m->uri.ptr, m->uri.len))
+		v->walk.what = SCAN_PINNED;
 	return 0;
 }
 
@@ -220,7 +243,11 @@ static int verify_compare(struct verification *v)
 		return rv;
 	if (rv)
 		cli_warn(v->cli, "%s", TEXT_PATH(v->cli->err.msg));
-	return v->unreadable ? verify_pass(v, verify_report) : 0;
+	v->tries_reads =
+		!cli_flag(v->cli, 'n') &&
+		storage_walk_supports(v->cli, SCAN_READ, "no file is read");
+	rv = v->lost || v->tries_reads ? verify_pass(v, verify_file) : 0;
+	return storage_reads_flush(&v->reads) ? v->cli->err.code : rv;
 }
 
 static int verify_run(struct verification *v)
@@ -245,14 +272,18 @@ static int verify_run(struct verification *v)
 		cli_warn(cli,
 			 "modes or owners differ for %" PRIu64 " files in all",
 			 v->more_open);
+	if (v->unreadable)
+		cli_warn(cli,
+			 "%" PRIu64
+			 " of the files that the storage has cannot be read",
+			 v->unreadable);
 	if (!cli->json)
 		fprintf(cli->out,
 			"Files that the storage still has: %" PRIu64
 			" of %" PRIu64 "\nDigest: %s\n",
-			v->info.files - v->unreadable, v->info.files,
-			v->info.digest);
-	return cli_end_items(cli,
-			     v->unreadable ? VERIFY_DAMAGED : VERIFY_INTACT);
+			v->info.files - v->lost, v->info.files, v->info.digest);
+	return cli_end_items(cli, v->lost || v->unreadable ? VERIFY_DAMAGED
+							   : VERIFY_INTACT);
 }
 
 int cmd_snapshot_verify(struct cli *cli, int argc ATTR_UNUSED, char **argv)
@@ -264,6 +295,7 @@ int cmd_snapshot_verify(struct cli *cli, int argc ATTR_UNUSED, char **argv)
 			  .progress = &v.progress,
 			  .visit = verify_visit,
 			  .arg = &v },
+		.reads = { .walk = &v.walk, .failed = verify_on_unreadable },
 	};
 	int rv = cli_path(cli, argv[0], &v.path);
 

@@ -240,6 +240,8 @@ static bool keeper_start(struct keeper *k)
 	bool ok;
 
 	keeper_check(k, keeper_start_role(k, KEEPER_WORKER));
+	keeper_check(k, hub_names_link(&k->settings, k->o, k->plan->state_dir,
+				       &k->cli.err));
 	if (!keeper_barrier(k, meeting_sync))
 		return false;
 	if (k->plan->is_master && keeper_check(k, keeper_revalidate(k)))
@@ -404,6 +406,7 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 	if (persisted && k->o->writable)
 		keeper_await_drafts(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
+	hub_names_unlink(k->plan->state_dir);
 	keeper_gather_summaries(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));
 	if (started && k->plan->is_master && !k->o->quiet) {

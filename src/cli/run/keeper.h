@@ -78,6 +78,14 @@ int keeper_adopt_mounts(struct keeper *k);
 /* Call this one after keeper_revalidate(). */
 int keeper_warn_if_empty(struct keeper *k);
 
+/* ---- keeper_hub.c, for keeper_mount() ---- */
+
+bool keeper_is_hub(const struct keeper *k, unsigned storage);
+/* Appends to an option file.  On failure it sets errno. */
+bool keeper_write_hub_options(struct keeper *k, unsigned storage, int fd);
+/* Moves the mounts of branches to their commits, and prints all commits. */
+int keeper_choose_commits(struct keeper *k);
+
 /* ---- keeper_storage.c, for the master's node ---- */
 
 /* Compares the metadata that earlier runs have left with the storages. */

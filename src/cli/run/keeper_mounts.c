@@ -15,10 +15,6 @@
 #include "cli/text.h"
 #include "wire/format.h"
 
-/* Where a repository of the Hub is mounted for a moment, to learn its commit.
- */
-#define PROBE_PATH "/.acached-run"
-
 /* The mount options of `acached run`, which the user's override.  Each needs a
  * format, which a cluster with the leftovers of an older release may lack. */
 static const struct {
@@ -95,15 +91,6 @@ static void mount_table_close(struct mount_table *t)
 	free(t->at);
 }
 
-static struct known_mount mount_table_find(const struct mount_table *t,
-					   const char *path)
-{
-	for (size_t i = 0; i < t->n; i++)
-		if (strcmp(t->at[i].path, path) == 0)
-			return t->at[i];
-	return (struct known_mount){ 0 };
-}
-
 /* The identity that the last job has recorded for its storage there, or 0. */
 static uint64_t keeper_previous_identity(const struct keeper *k,
 					 const struct known_mount *m)
@@ -141,6 +128,8 @@ static int keeper_write_options(struct keeper *k, unsigned storage)
 				     default_options[i].value) > 0;
 	for (unsigned i = 0; ok && i < lines->n; i++)
 		ok = dprintf(fd, "%s\n", lines->at[i]) > 0;
+	if (ok && keeper_is_hub(k, storage))
+		ok = keeper_write_hub_options(k, storage, fd);
 	return ok ? fd : err_set(&k->cli.err, -errno, "options of --ufs: %m");
 }
 
@@ -163,6 +152,8 @@ static int keeper_mount_at(struct keeper *k, unsigned storage, const char *path,
 	run_words_add(&argv, s->writable || action == MOUNT_UPDATE_WRITABLE
 				     ? "--writable"
 				     : "--readonly");
+	if (action != MOUNT_ADD && keeper_is_hub(k, storage))
+		run_words_add(&argv, "--no-check");
 	run_words_add(&argv, "--state=%s", k->plan->state_dir);
 	run_words_add(&argv, "--option-file=/proc/self/fd/3");
 	/* A bare path could also be below a mountpoint of this host. */
@@ -175,51 +166,15 @@ static int keeper_mount_at(struct keeper *k, unsigned storage, const char *path,
 	return rv;
 }
 
-/* A mount of the Hub is fixed to a commit, but its branch may have moved. */
-static int keeper_check_commit(struct keeper *k, unsigned storage, bool *same)
-{
-	struct mount_table t = { 0 };
-	int rv = keeper_mount_at(k, storage, PROBE_PATH, MOUNT_ADD);
-
-	if (!rv)
-		rv = mount_table_load(&t, k);
-	if (!rv) {
-		const struct known_mount now = mount_table_find(&t, PROBE_PATH),
-					 old = mount_table_find(
-						 &t,
-						 k->o->storages[storage].path);
-
-		*same = strcmp(now.commit, old.commit) == 0;
-		rv = cli_call(&k->cli, client_unmount(PROBE_PATH), NULL, NULL);
-	}
-	mount_table_close(&t);
-	return rv;
-}
-
-static int keeper_mount_storage(struct keeper *k, unsigned i)
-{
-	const struct run_storage *s = &k->o->storages[i];
-	int rv = 0;
-
-	if (k->is_warm[i] && hub_has_uri(s->ufs, strlen(s->ufs))) {
-		rv = keeper_check_commit(k, i, &k->is_warm[i]);
-		if (!rv && !k->is_warm[i])
-			rv = cli_call(&k->cli, client_unmount(s->path), NULL,
-				      NULL);
-	}
-	return rv ? rv
-		  : keeper_mount_at(k, i, s->path,
-				    k->is_warm[i] ? MOUNT_UPDATE : MOUNT_ADD);
-}
-
 int keeper_mount(struct keeper *k)
 {
 	int rv = cli_call(&k->cli, client_upgrade(false), keeper_on_format,
 			  &k->format);
 
 	for (unsigned i = 0; !rv && i < k->o->n_storages; i++)
-		rv = keeper_mount_storage(k, i);
-	return rv;
+		rv = keeper_mount_at(k, i, k->o->storages[i].path,
+				     k->is_warm[i] ? MOUNT_UPDATE : MOUNT_ADD);
+	return rv ? rv : keeper_choose_commits(k);
 }
 
 static int keeper_on_probe(void *has_names, const void *reply)

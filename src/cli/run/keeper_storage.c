@@ -11,8 +11,9 @@
 
 #define POLL_MS 20
 
-static int keeper_revalidate_mount(struct keeper *k, const char *path)
+static int keeper_revalidate_mount(struct keeper *k, unsigned storage)
 {
+	const char *path = k->o->storages[storage].path;
 	struct cli *cli = &k->cli;
 	uint64_t id;
 	struct jobs_seen seen = { .ids = &id, .n = 1 };
@@ -28,7 +29,9 @@ static int keeper_revalidate_mount(struct keeper *k, const char *path)
 		cli_wait(cli, POLL_MS);
 		rv = keeper_check_wanted(k);
 	}
-	if (!rv && strcmp(jobs_state(&seen), "done") != 0)
+	/* An outdated name of the Hub would belong to another commit. */
+	if (!rv && (strcmp(jobs_state(&seen), "done") != 0 ||
+		    (seen.error[0] && keeper_is_hub(k, storage))))
 		return err_set(&cli->err, -EIO,
 			       "cannot compare the cache with the storage: %s",
 			       seen.error);
@@ -46,7 +49,7 @@ int keeper_revalidate(struct keeper *k)
 	for (unsigned i = 0; !rv && i < k->o->n_storages; i++) {
 		is_warm |= k->is_warm[i];
 		if (k->is_warm[i])
-			rv = keeper_revalidate_mount(k, k->o->storages[i].path);
+			rv = keeper_revalidate_mount(k, i);
 	}
 	if (!rv && is_warm)
 		rv = cli_call(&k->cli, client_reset(RESET_TIMES), NULL, NULL);

@@ -23,6 +23,7 @@ static const struct {
 	{ "\"cannot open the storage of a mount\"", "cannot use the storage" },
 	{ "\"cannot renew storage credentials\"", "cannot renew credentials" },
 	{ "\"cannot renew the storage token\"", "cannot renew credentials" },
+	{ "\"the Hub refuses the token\"", "reading without a token" },
 	{ "\"cannot write file\"", "cannot write a file" },
 	{ "\"a deferred commit has failed\"", "cannot write a file" },
 	{ "\"FUSE request failed\"", "a file operation has failed" },

@@ -119,8 +119,8 @@ const struct cli_command run_usage = {
 		"`acached status` and the libraries find this cluster. The "
 		"environment's HTTP proxy is used unless you set "
 		"storage.proxy. With --option hf.by-name=true, COMMAND also "
-		"gets HF_HUB_CACHE and HF_HUB_OFFLINE, so that it finds an "
-		"hf:// model by name.",
+		"gets HF_HUB_CACHE and HF_HUB_OFFLINE, so that it finds "
+		"hf:// models by name. Load a data set by its path.",
 	.statuses =
 		"that of COMMAND, or 128+N if signal N has killed it; 127 if "
 		"it is not found, and 126 if it cannot be executed; 2 on a "

@@ -9,7 +9,6 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-#include "base/hub_options.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "runtime/config.h"
@@ -61,24 +60,6 @@ void settings_export(const char *master, const char *state_dir,
 	if (*host_name)
 		setenv("ACACHED_HOST_NAME", host_name, 1);
 	free(key_file);
-}
-
-void settings_export_hub_cache(const char *mountpoint)
-{
-	setenv("HF_HUB_CACHE", mountpoint, 1);
-	setenv("HF_HUB_OFFLINE", "1", 0); /* A job that uploads has set 0. */
-}
-
-static bool has_by_name(const struct run_words *options)
-{
-	bool on = false;
-
-	for (unsigned i = 0; i < options->n; i++)
-		if (matches("*([ \t])" HUB_BY_NAME_OPTION "*([ \t])=*",
-			    options->at[i]))
-			on = strcasestr(options->at[i], "true") ||
-			     strchr(options->at[i], '1');
-	return on;
 }
 
 static int settings_load_keys(struct run_settings *s,
@@ -141,24 +122,15 @@ static int settings_load_options(struct run_words *lines,
 int settings_load(struct run_settings *s, const struct run_options *o,
 		  struct err *err)
 {
-	s->hub_cache = -1;
 	for (unsigned i = 0; i < o->n_storages; i++) {
 		const int rv = settings_load_options(&s->ufs_options[i],
 						     &o->storages[i], err);
 
 		if (rv)
 			return rv;
-		if (!has_by_name(&s->ufs_options[i]))
-			continue;
-		if (s->hub_cache >= 0)
-			return err_set(
-				err, -EINVAL,
-				"only one storage can have " HUB_BY_NAME_OPTION
-				"; for several models, omit it, "
-				"use the mountpoints DIR/models--OWNER--NAME, "
-				"and set HF_HUB_CACHE=DIR");
-		s->hub_cache = (int)i;
 	}
+	if (hub_names_choose(s, o, err))
+		return -EINVAL;
 	return settings_load_keys(s, o, err);
 }
 

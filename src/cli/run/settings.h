@@ -1,6 +1,7 @@
 /* The configuration of a job's cluster, apart from any other on the host. */
 #pragma once
 
+#include "cli/run/hub_names.h"
 #include "cli/run/meeting.h"
 #include "cli/run/options.h"
 
@@ -9,7 +10,7 @@ struct run_settings {
 	/* For each storage, the lines of an option file. */
 	struct run_words ufs_options[RUN_STORAGES_MAX];
 	char *host_name;
-	int hub_cache;       /* the storage that has hf.by-name, or -1 */
+	int hub_cache;       /* see hub_names.h */
 	struct slot_use use; /* set by settings_identify() */
 };
 
@@ -18,8 +19,6 @@ void settings_isolate(void);
 /* Makes commands and libraries find the job's cluster. */
 void settings_export(const char *master, const char *state_dir,
 		     const char *host_name);
-/* Makes huggingface_hub find repositories by name at the mountpoint. */
-void settings_export_hub_cache(const char *mountpoint);
 
 /* Reads the files that `o` names, which may be pipes. */
 int settings_load(struct run_settings *s, const struct run_options *o,

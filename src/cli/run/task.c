@@ -45,6 +45,7 @@ struct run_task {
 	bool is_alone;
 	bool has_text; /* The keeper has printed through this task. */
 	int status, keeper_status; /* -1 until known */
+	const char *hub_advice;
 	uint64_t linger_end_ms;
 	unsigned interrupts; /* from the terminal, while waiting */
 };
@@ -57,6 +58,9 @@ static void task_linger(struct run_task *t, uint64_t ms)
 
 static void task_end_command(struct run_task *t, int status)
 {
+	/* Python exits with 1 after an exception.  One task per node speaks. */
+	if (status == 1 && t->hub_advice && t->keeper)
+		cli_warn(&t->cli, "%s", t->hub_advice);
 	t->state = t->state == RUN_RUNNING && status && !t->is_alone
 			   ? RUN_LINGERING
 			   : RUN_WAITING;
@@ -72,9 +76,7 @@ static void task_end_command(struct run_task *t, int status)
 static void task_start_command(struct run_task *t, const struct task_message *m)
 {
 	settings_export(m->master, m->text, m->host_name);
-	if (m->hub_cache >= 0)
-		settings_export_hub_cache(
-			t->o.storages[m->hub_cache].mountpoint);
+	t->hub_advice = hub_names_export(&t->o, m->hub_cache, m->text);
 	t->lock_fd = run_job_lock(m->text);
 	if (t->o.writable)
 		task_warning_start(&t->warning, m->text);

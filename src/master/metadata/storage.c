@@ -49,6 +49,9 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 	for (i = 0; i < n; i++) {
 		s->options[i].key = mem_str(options[i].key);
 		s->options[i].value = mem_str(options[i].value);
+		if (strcmp(options[i].key, SNAPSHOT_ROOT_UMASK) == 0)
+			s->look.umask &=
+				~(uint32_t)strtoul(options[i].value, NULL, 8);
 	}
 	return s;
 }
@@ -391,6 +394,28 @@ static void go_scan(struct task *t)
 	go_list(t);
 }
 
+static void on_read(struct ufs_req *req, ssize_t result)
+{
+	struct storage_req *r = container_of(req, struct storage_req, ufs);
+	const int code = result < 0 ? (int)result : 0;
+
+	if (code)
+		err_set(&r->err, code, "%s",
+			req->err.msg[0] ? req->err.msg : err_text(code));
+	answer(r, code);
+}
+
+static void go_read(struct task *t)
+{
+	struct storage_req *r = container_of(t, struct storage_req, task);
+	struct ufs *u;
+
+	if (!open_storage(r))
+		return;
+	u = r->storage->driver;
+	u->ops->read(u, &r->ufs, on_read);
+}
+
 /* On the master's loop again. */
 
 static void begin(struct storage *s, struct storage_req *r, const char *path,
@@ -478,6 +503,29 @@ void storage_scan(struct storage *s, struct storage_req *r,
 	if (scan->token.len)
 		r->ufs.token = mem_strn(scan->token.ptr, scan->token.len);
 	loop_post(s->env.ufs_loop, &r->task, go_scan);
+}
+
+void storage_try_read(struct storage *s, struct storage_req *r,
+		      schema_bytes path, schema_bytes version,
+		      void (*done)(struct storage_req *r))
+{
+	char *text = mem_strn(path.ptr, path.len);
+	struct {
+		struct ufs_version version;
+		char byte;
+	} *read = mem_alloc(sizeof(*read));
+
+	begin(s, r, text, done);
+	free(text);
+	if (version.len && version.len <= sizeof(read->version.bytes)) {
+		read->version.len = (uint8_t)version.len;
+		memcpy(read->version.bytes, version.ptr, version.len);
+	}
+	r->page.bytes = (char *)read; /* It is freed with the request. */
+	r->ufs.version = &read->version;
+	r->ufs.buf = &read->byte;
+	r->ufs.len = 1;
+	loop_post(s->env.ufs_loop, &r->task, go_read);
 }
 
 struct storage_scanned storage_scanned(const struct storage_req *r)

@@ -133,6 +133,11 @@ void storage_scan(struct storage *s, struct storage_req *r,
 		  const struct storage_scan *scan,
 		  void (*done)(struct storage_req *r));
 
+/* Reads the first byte of this version of a file, and drops it. */
+void storage_try_read(struct storage *s, struct storage_req *r,
+		      schema_bytes path, schema_bytes version,
+		      void (*done)(struct storage_req *r));
+
 /* The rest of its result; see struct ufs_req. */
 struct storage_scanned {
 	const char *token; /* empty after the last page */

@@ -372,6 +372,15 @@ static void submit_mount(struct mount_op *op, struct journal_record *r)
 	msgpack_zone_destroy(&zone);
 }
 
+/* Only `acached run` knows the number of workers in advance. */
+static bool is_starting_run(const struct term *t)
+{
+	for (size_t i = 0; i < t->workers.n; i++)
+		if (t->workers.at[i]->live)
+			return false;
+	return t->o.most_workers != 0;
+}
+
 static int mount_keep_pin(struct mount_op *op, struct err *err)
 {
 	struct mount_view v;
@@ -379,6 +388,10 @@ static int mount_keep_pin(struct mount_op *op, struct err *err)
 	if (is_done(op->term, &op->req->origin) ||
 	    !find_mount(op->term, &op->req->path, &v))
 		return 0;
+	if (mount_pin_follows(op->req) && !is_starting_run(op->term))
+		return err_set(err, -EINVAL,
+			       "only `acached run` can set hf.follow; to get "
+			       "another commit, unmount first");
 	return mount_pin_keep(&op->pin, tree(op->term), &v, op->req, err);
 }
 
@@ -563,7 +576,7 @@ static void mount_probe(struct mount_op *op)
 		storage_stat(op->storage, &op->probe, "", on_pin_found);
 	else if (req->check && !find_mount(t, &req->path, &there))
 		storage_list_root(op->storage, &op->probe, on_probed);
-	else if (req->check)
+	else if (req->check || mount_pin_moves(&op->pin))
 		storage_list(op->storage, &op->probe, "", 1, on_probed);
 	else
 		storage_check(op->storage, &op->probe, on_probed);

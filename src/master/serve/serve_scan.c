@@ -2,8 +2,8 @@
  * Serves the call `scan`: one page of a storage's listing, for snapshots.
  *
  * Each listed path is followed in the namespace as far as that knows it.  The
- * namespace supplies the owners and modes that the storage cannot hold, and
- * hides what a live mount hides.
+ * namespace supplies the owners, modes and times that the storage cannot hold,
+ * and hides what a live mount hides.
  */
 
 #include <errno.h>
@@ -16,6 +16,7 @@
 #include "base/pinned_version.h"
 #include "core/acl.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/tree/dir_time.h"
 #include "core/temp_name.h"
 #include "master/serve/serve.h"
 
@@ -45,6 +46,7 @@ struct scan_page {
 	const struct namespace *ns;
 	struct mount_view mount;
 	schema_bytes path;
+	bool shows_times;
 	enum { REMOVALS_UNCHECKED, REMOVALS_NONE, REMOVALS_PENDING } removals;
 	struct scan_place top;
 	struct scanned *entries;
@@ -111,7 +113,8 @@ static int scan_page_init(struct scan_page *p, const struct term *t,
 	schema_bytes name;
 
 	*p = (struct scan_page){ .ns = journal_namespace(t->o.journal),
-				 .path = req->path };
+				 .path = req->path,
+				 .shows_times = req->what == SCAN_SHOWN };
 	if (namespace_mount(p->ns, req->mount, &p->mount) ||
 	    namespace_get(p->ns, p->mount.root, &p->top.at))
 		return err_set(err, -ENODEV, "the storage has been unmounted");
@@ -138,8 +141,17 @@ static bool is_public(uint32_t mode)
 	return (mode & 0555) == 0444 || (mode & 0555) == 0555;
 }
 
+/* Whether the entry has a time that the storage's listing does not give. */
+static bool scan_has_own_time(const struct scan_page *p,
+			      const struct inode_view *v, schema_bytes version)
+{
+	return p->shows_times &&
+	       (S_ISDIR(v->mode) ? dir_time_is_own(p->ns, v->id)
+				 : version_is(v->version, version));
+}
+
 static void scan_add(struct scan_page *p, const struct found *f,
-		     const struct scan_place *place)
+		     const struct scan_place *place, uint32_t flags)
 {
 	const bool has_owner = f->uid != UINT32_MAX;
 	const struct inode_view *v = &place->at;
@@ -152,6 +164,7 @@ static void scan_add(struct scan_page *p, const struct found *f,
 		.mtime_ns = f->mtime_ns,
 		.version = f->version,
 		.target = f->target,
+		.flags = flags,
 	};
 	const schema_bytes live = {
 		f->version.ptr, version_live_len(f->version.ptr, f->version.len)
@@ -168,10 +181,14 @@ static void scan_add(struct scan_page *p, const struct found *f,
 			e.uid = v->uid;
 			e.gid = v->gid;
 		}
+		if (scan_has_own_time(p, v, live)) {
+			e.mtime_ns = v->mtime_ns;
+			e.flags = 0;
+		}
 		acl = namespace_access_acl(p->ns, v->id);
 		if (acl_is_extended(acl.len)) {
 			e.mode &= S_IFMT | acl_safe_mode(acl.ptr, acl.len);
-			e.flags = SCANNED_ACL;
+			e.flags |= SCANNED_ACL;
 		}
 	}
 	/* The digest should not depend on who has mounted a bucket, or on the
@@ -204,13 +221,15 @@ static void scan_add_key(struct scan_page *p, const struct storage *s,
 		}
 		scan_descend(p, &place, (schema_bytes){ key + at, end - at });
 		if (!slash && valid)
-			scan_add(p, f, &place);
+			scan_add(p, f, &place, 0);
 		if (!slash || (end < p->last.len &&
 			       memcmp(p->last.ptr, key, end + 1) == 0))
 			continue;
 		dir = storage_prefix_entry(s, (schema_bytes){ key, end });
 		dir.uid = UINT32_MAX;
-		scan_add(p, &dir, &place);
+		if (p->shows_times && end + 1 == f->name.len)
+			dir.mtime_ns = f->mtime_ns;
+		scan_add(p, &dir, &place, dir.mtime_ns ? SCANNED_MARKER : 0);
 	}
 	if (!valid)
 		scan_append(p, &(struct scanned){ .name = f->name,
@@ -257,6 +276,10 @@ static void scan_on_listed(struct storage_req *list)
 
 	if (op->term->state == TERM_ENDED)
 		rpc_fail_err(op->call, ERR_NOT_LEADER, NULL);
+	else if (op->req->what == SCAN_READ)
+		rpc_reply(op->call,
+			  &(struct scan_reply){
+				  .note = str_of(list->code ? err.msg : "") });
 	else if (list->code)
 		rpc_fail_err(op->call, list->code, &err);
 	else if (scan_reply(op, &err))
@@ -274,7 +297,8 @@ static int scan_storage(struct term *t, struct rpc_call *call,
 		.token = req->token,
 		.limit = req->limit && req->limit < SCAN_LIMIT ? req->limit
 							       : SCAN_LIMIT,
-		.listing = req->what == SCAN_PINNED     ? UFS_LIST_PINNED
+		.listing = req->what == SCAN_PINNED || req->what == SCAN_SHOWN
+				   ? UFS_LIST_PINNED
 			   : req->what == SCAN_READABLE ? UFS_LIST_READABLE
 							: UFS_LIST_LIVE,
 	};
@@ -291,22 +315,28 @@ static int scan_storage(struct term *t, struct rpc_call *call,
 		.term = t, .call = call, .req = req, .storage = s
 	};
 	storage_get(s);
-	storage_scan(s, &op->list, &scan, scan_on_listed);
+	if (req->what == SCAN_READ)
+		storage_try_read(s, &op->list, req->path, req->token,
+				 scan_on_listed);
+	else
+		storage_scan(s, &op->list, &scan, scan_on_listed);
 	return 0;
 }
 
 static int scan_self(struct scan_page *p, struct rpc_call *call)
 {
 	const struct inode_view *v = &p->top.at;
-	const struct found f = { .mode = v->mode,
-				 .uid = UINT32_MAX,
-				 .length = v->length,
-				 .mtime_ns = v->mtime_ns,
-				 .target = v->target };
+	struct found f = { .mode = v->mode,
+			   .uid = UINT32_MAX,
+			   .length = v->length,
+			   .mtime_ns = v->mtime_ns,
+			   .target = v->target };
 
 	if (p->top.state != PLACE_KNOWN)
 		return -ENOENT;
-	scan_add(p, &f, &p->top);
+	if (S_ISDIR(v->mode) && !dir_time_is_own(p->ns, v->id))
+		f.mtime_ns = 0;
+	scan_add(p, &f, &p->top, 0);
 	rpc_reply(call,
 		  &(struct scan_reply){ .entries = { p->entries, p->n } });
 	free(p->entries);
@@ -336,7 +366,7 @@ void serve_scan(void *role, struct rpc_call *call, const void *request)
 	struct scan_page p;
 	int rv = -EINVAL;
 
-	if (scan_path_ok(req->path) && req->what <= SCAN_SELF)
+	if (scan_path_ok(req->path) && req->what <= SCAN_READ)
 		rv = scan_page_init(&p, role, req, &err);
 	if (!rv)
 		rv = req->what == SCAN_SELF

@@ -312,7 +312,8 @@ struct term *term_begin(const struct term_options *o)
 	begin_forgetting(t);
 	worker_wait_begin(t);
 	departures_begin(t);
-	probe_mounts(t);
+	if (!t->o.most_workers) /* `acached run` checks those that it keeps. */
+		probe_mounts(t);
 	syncer_update(&t->syncer);
 	reclaimer_run(&t->reclaimer);
 	namespace_totals(tree(t), &totals);

@@ -3,6 +3,10 @@
  *
  * A mount shows one commit, which the leader fixes (master/serve/mount_pin.h).
  * The version of a file is "COMMIT:SIZE", and a read asks for that commit.
+ *
+ * The mount of `acached run` moves to other commits between jobs.  Its versions
+ * are "oid:OID:SIZE", so that unchanged files stay cached, and a read asks for
+ * the mount's commit.  Snapshots always get the first form.
  */
 #pragma once
 
@@ -16,6 +20,15 @@ struct hub_extra {
 	uint32_t type;
 };
 
+enum { HUB_HASH_SIZE = 33 };
+
+/* The recursive listings of a mount (hub_tree.c). */
+struct hub_trees {
+	struct list by_use; /* the most recently used first */
+	struct text last_folder;
+	struct timer idle;
+};
+
 struct hub_mount {
 	struct ufs ufs;
 	struct http_storage http;
@@ -24,16 +37,19 @@ struct hub_mount {
 	char *api_url; /* of the repository */
 	char *web_url;
 	char *authorization; /* or NULL */
+	bool token_refused;  /* Requests first try without it. */
 	/* A hash of the endpoint and token, which begins each cache key. */
-	char account[33];
+	char account[HUB_HASH_SIZE];
 	bool pinned;
 	struct hub_revision revision;
+	char *listing_dir; /* or NULL */
+	struct hub_trees trees;
 
 	/* For hf.by-name; otherwise empty. */
 	struct hub_extra *extras;
 	size_t n_extras;
 	char *cache_dir;    /* models--OWNER--NAME */
-	char *snapshot_dir; /* has a link to each entry of the root */
+	char *snapshot_dir; /* has all folders, and a link to each file */
 };
 
 struct hub_op;
@@ -49,6 +65,9 @@ struct hub_op {
 	ssize_t result;     /* for hub_op_answer_soon() */
 	bool cancelled;
 
+	/* A refused request is sent once more, the other way. */
+	bool with_token, tried_both;
+
 	/* A check reports a rate limit as -EAGAIN instead of waiting. */
 	bool is_check;
 	struct timer hold;
@@ -63,11 +82,20 @@ struct hub_op {
 
 	struct hub_revision revision; /* that it reads or has resolved */
 	struct {
-		char *dir;        /* in the mount */
-		struct text path; /* of `dir` in the repository */
+		char *dir; /* in the mount */
+		const char
+			*folder;  /* `dir`, or the one that its links lead to */
+		bool is_first;    /* http.url is the folder's first page. */
 		const char *name; /* to look up; NULL for a listing */
 		unsigned pages;
 	} list;
+	struct {
+		struct list link; /* among the waiters of a tree */
+		struct hub_tree *fetching;
+		size_t top_len; /* of its tree's path, within list.folder */
+		unsigned pages_left;
+		hub_step_fn done;
+	} tree;
 	struct {
 		uint64_t size; /* of the file */
 		size_t wanted, got;
@@ -82,6 +110,8 @@ static inline struct hub_op *hub_op_of(struct http_call *c)
 
 /* hub_op.c */
 
+/* Writes a hash in hexadecimal. */
+void hub_hash(char out[HUB_HASH_SIZE], const char *text);
 struct hub_op *hub_op_new(struct ufs *u, const struct http_op_ops *ops,
 			  struct ufs_req *req, ufs_done_fn done);
 void hub_op_free(struct http_op *http);
@@ -94,7 +124,12 @@ void hub_op_build_url(struct hub_op *op, const char *base, const char *call,
 enum hub_cache_result hub_op_look_up(struct hub_op *op, hub_step_fn again);
 /* For make(): sends the request to req.url once no rate limit holds it. */
 void hub_op_send(struct hub_op *op);
-/* Whether the request goes to the Hub's origin. */
+/* Appends the listing of `folder` in the last response to `page`. */
+bool hub_op_parse_page(const struct hub_op *op, const char *folder,
+		       bool recursive, struct text *page);
+/* Calls op->resume in a later task. */
+void hub_op_wake(struct hub_op *op);
+/* Whether the request goes to the endpoint, or to a Hub behind that mirror. */
 bool hub_op_is_at_hub(const struct hub_op *op);
 void hub_on_error(struct http_call *c);
 /* Completes the request in a later task. */
@@ -108,8 +143,25 @@ bool hub_is_ref(const struct hub_mount *h, const char *path);
 void hub_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 void hub_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
 
+/* hub_saved.c: work for the pool, with the task user.task */
+
+/* Fills the empty `cached` with the page at http.url, if that is saved. */
+ssize_t hub_saved_read(struct task *t);
+ssize_t hub_saved_write(struct task *t);
+
+/* hub_tree.c */
+
+void hub_trees_init(struct hub_trees *all);
+void hub_trees_close(struct hub_trees *all);
+/* Calls `done`, perhaps at once, with the only page of list.folder in `cached`,
+ * or with nothing there.  It may change http.url. */
+void hub_tree_find(struct hub_op *op, hub_step_fn done);
+/* Lets other requests continue the tree that `op` is fetching, if any. */
+void hub_tree_release(struct hub_op *op);
+
 /* hub_read.c */
 
+/* The version has `oid`, unless that is empty. */
 void hub_stat_file(struct ufs_stat *st, const struct hub_revision *r,
-		   uint64_t size);
+		   uint64_t size, const char *oid);
 void hub_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done);

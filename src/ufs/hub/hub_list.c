@@ -3,12 +3,14 @@
  *
  * A lookup searches the listing of the parent.  Pages never change and are
  * cached, so missing names cost no further requests.  A cached page is the URL
- * of the next page, a NUL, and the entries.
+ * of the next page, a NUL, and the entries.  A page that is not in memory comes
+ * from the disk (hub_saved.c), from a recursive listing (hub_tree.c), or else
+ * from a request of its own.
  *
  * hf.by-name adds the cache layout of huggingface_hub to the root:
  *
  *	models--OWNER--NAME/refs/main			contains the commit
- *	models--OWNER--NAME/snapshots/COMMIT/ENTRY	links to ../../../ENTRY
+ *	models--OWNER--NAME/snapshots/COMMIT/PATH	links to the file PATH
  *	refs, snapshots					link to the above
  *
  * With the last two, the mount can also be one folder of a larger cache.
@@ -78,11 +80,7 @@ static void extra_add(struct hub_mount *h, char *path, uint32_t type)
 
 void hub_add_extras(struct hub_mount *h)
 {
-	const char *repo = h->uri.repo, *slash = strchr(repo, '/');
-
-	h->cache_dir =
-		mem_printf("%s--%.*s%s%s", h->uri.kind, (int)strcspn(repo, "/"),
-			   repo, slash ? "--" : "", slash ? slash + 1 : "");
+	h->cache_dir = hub_uri_cache_name(&h->uri);
 	h->snapshot_dir =
 		mem_printf("%s/snapshots/%s", h->cache_dir, h->revision.commit);
 	extra_add(h, mem_str(h->snapshot_dir), S_IFDIR);
@@ -102,39 +100,45 @@ static const char *base_name(const char *path)
 	return slash ? slash + 1 : path;
 }
 
-static size_t parent_length(const char *path)
+/* Returns the way from a folder of links to that of their files, or NULL. */
+static char *list_link_dir(const struct hub_op *op)
 {
-	const char *slash = strrchr(path, '/');
+	const char *folder = op->list.folder;
+	struct text way = { 0 };
 
-	return slash ? (size_t)(slash - path) : 0;
+	if (folder == op->list.dir)
+		return NULL;
+	text_add(&way, "..");
+	for (const char *at = op->list.dir; (at = strchr(at, '/')); at++)
+		text_add(&way, "/..");
+	text_addf(&way, "%s%s", folder[0] ? "/" : "", folder);
+	return way.at;
 }
 
-static bool list_is_of_links(const struct hub_op *op)
-{
-	return op->hub->snapshot_dir &&
-	       strcmp(op->list.dir, op->hub->snapshot_dir) == 0;
-}
-
-/* Takes one entry, which is a link into `link_dir` unless that is NULL. Returns
- * true if it answers the lookup. */
+/* Takes one entry.  A file becomes a link into `link_dir` unless that is NULL.
+ * Returns true if it answers the lookup. */
 static bool list_take_entry(struct hub_op *op, struct hub_entry e,
 			    const char *link_dir)
 {
+	const bool by_content =
+		op->hub->listing_dir && op->http.req->listing == UFS_LIST_LIVE;
 	struct text *target = &op->http.document;
 	struct ufs_stat *st = &op->http.req->stat;
 
 	if (op->list.name && strcmp(e.name, op->list.name) != 0)
 		return false;
-	if (link_dir) {
+	if (e.size < 0) {
+		ufs_stat_directory(st);
+		st->mtime_ns = (uint64_t)op->revision.mtime_s * 1000000000;
+	} else if (link_dir) {
 		text_clear(target);
 		text_addf(target, "%s/%s", link_dir, e.name);
-		hub_stat_file(st, &op->revision, target->len);
+		hub_stat_file(st, &op->revision, target->len, "");
 		st->mode = S_IFLNK;
 		st->target = target->at;
-	} else if (e.size < 0) {
-		ufs_stat_directory(st);
 	} else {
-		hub_stat_file(st, &op->revision, (uint64_t)e.size);
+		hub_stat_file(st, &op->revision, (uint64_t)e.size,
+			      by_content ? e.oid : "");
 	}
 	if (!op->list.name)
 		http_op_add_entry(&op->http, e.name, strlen(e.name), st);
@@ -148,12 +152,12 @@ static bool list_take_extras(struct hub_op *op)
 
 	for (size_t i = 0; i < h->n_extras; i++) {
 		const struct hub_extra *x = &h->extras[i];
-		const struct hub_entry e = { base_name(x->path),
-					     x->type == S_IFDIR
-						     ? -1
-						     : HUB_COMMIT_LEN };
+		const struct hub_entry e = {
+			base_name(x->path),
+			x->type == S_IFDIR ? -1 : HUB_COMMIT_LEN, ""
+		};
 
-		if (parent_length(x->path) == len &&
+		if (hub_parent_length(x->path) == len &&
 		    memcmp(x->path, op->list.dir, len) == 0 &&
 		    list_take_entry(op, e,
 				    x->type == S_IFLNK ? h->cache_dir : NULL))
@@ -165,7 +169,7 @@ static bool list_take_extras(struct hub_op *op)
 /* Uses the page in op->cached.  Returns true if the next one is needed. */
 static bool list_take_page(struct hub_op *op)
 {
-	const char *link_dir = list_is_of_links(op) ? "../../.." : NULL;
+	char *link_dir = list_link_dir(op);
 	const char *next = op->cached.at;
 	struct err *err = &op->http.call.err;
 	size_t at = strlen(next) + 1;
@@ -174,13 +178,15 @@ static bool list_take_page(struct hub_op *op)
 	int rv = 0;
 
 	while (!rv && !found && hub_page_next(&op->cached, &at, &e))
-		if (!op->list.path.len && extra_find(op->hub, e.name))
+		if (!op->list.folder[0] && extra_find(op->hub, e.name))
 			rv = err_set(err, -EIO,
 				     "hf.by-name would hide %s of the "
 				     "repository; omit the option",
 				     e.name);
 		else
 			found = list_take_entry(op, e, link_dir);
+	free(link_dir);
+	op->list.is_first = false;
 	if (!op->list.name) {
 		http_op_set_token(&op->http, next);
 	} else if (!rv && !found) {
@@ -195,49 +201,91 @@ static bool list_take_page(struct hub_op *op)
 	return false;
 }
 
-static void on_page(struct http_op *http, int rv);
+static void list_get_pages(struct hub_op *op);
 
-static void list_get_pages(struct hub_op *op)
+/* Runs `work` first if the mount saves its listings. */
+static void list_use_disk(struct hub_op *op, task_work_fn work,
+			  hub_step_fn then)
 {
-	enum hub_cache_result found;
-
-	do
-		found = op->is_check ? HUB_CACHE_MISS
-				     : hub_op_look_up(op, list_get_pages);
-	while (found == HUB_CACHE_HIT && list_take_page(op));
-	if (found == HUB_CACHE_MISS)
-		http_op_document(&op->http, on_page);
-}
-
-static void on_page(struct http_op *http, int rv)
-{
-	struct hub_op *op = hub_op_of(&http->call);
-	const char *next = op->next_url.len ? op->next_url.at : "";
-
-	text_clear(&op->cached);
-	text_addn(&op->cached, next, strlen(next) + 1);
-	if (!rv &&
-	    (strcmp(next, http->url.at) == 0 ||
-	     !hub_page_parse(&op->cached, http->document.at, op->list.path.at)))
-		rv = list_malformed(op);
-	if (rv) {
-		http_op_answer(http, rv);
+	if (!op->hub->listing_dir) {
+		then(op);
 		return;
 	}
+	op->resume = then;
+	workpool_submit(op->hub->ufs.env.pool, op->user.loop, &op->user.task,
+			work, op->user.wake);
+}
+
+static void list_share_page(struct hub_op *op)
+{
 	hub_cache_put(op->key.at, op->cached.at, op->cached.len);
 	hub_cache_release(&op->user, false);
 	if (list_take_page(op))
 		list_get_pages(op);
 }
 
+static void list_on_page(struct http_op *http, int rv)
+{
+	struct hub_op *op = hub_op_of(&http->call);
+	const char *next = op->next_url.len ? op->next_url.at : "";
+
+	text_clear(&op->cached);
+	text_addn(&op->cached, next, strlen(next) + 1);
+	if (!rv && !hub_op_parse_page(op, op->list.folder, false, &op->cached))
+		rv = list_malformed(op);
+	if (rv)
+		http_op_answer(http, rv);
+	else
+		list_use_disk(op, hub_saved_write, list_share_page);
+}
+
+static void list_on_tree(struct hub_op *op)
+{
+	hub_op_build_url(op, op->hub->api_url, "tree", op->list.folder);
+	if (op->cached.len)
+		list_use_disk(op, hub_saved_write, list_share_page);
+	else
+		http_op_document(&op->http, list_on_page);
+}
+
+static void list_on_disk(struct hub_op *op)
+{
+	if (op->cached.len)
+		list_share_page(op);
+	else if (op->list.is_first)
+		hub_tree_find(op, list_on_tree);
+	else
+		http_op_document(&op->http, list_on_page);
+}
+
+static void list_get_pages(struct hub_op *op)
+{
+	enum hub_cache_result found;
+
+	if (op->is_check) {
+		http_op_document(&op->http, list_on_page);
+		return;
+	}
+	do
+		found = hub_op_look_up(op, list_get_pages);
+	while (found == HUB_CACHE_HIT && list_take_page(op));
+	if (found != HUB_CACHE_MISS)
+		return;
+	text_clear(&op->cached);
+	list_use_disk(op, hub_saved_read, list_on_disk);
+}
+
 /* `token` is the URL of a page, or "" for the first. */
 static void list_start(struct hub_op *op, const char *token)
 {
 	const struct hub_mount *h = op->hub;
-	const char *dir = list_is_of_links(op) ? "" : op->list.dir;
+	const char *linked =
+		h->snapshot_dir ? hub_path_below(op->list.dir, h->snapshot_dir)
+				: NULL;
+	const char *dir = linked ? linked : op->list.dir;
 
-	text_addf(&op->list.path, "%s%s%s", h->uri.folder,
-		  h->uri.folder[0] && dir[0] ? "/" : "", dir);
+	op->list.folder = dir;
+	op->list.is_first = !token[0];
 	hub_op_build_url(op, h->api_url, "tree", dir);
 	if (!h->pinned || (token[0] && !url_same_origin(token, h->api_url))) {
 		hub_op_answer_soon(op,
@@ -248,8 +296,9 @@ static void list_start(struct hub_op *op, const char *token)
 		list_get_pages(op);
 	} else if (list_take_extras(op)) {
 		hub_op_answer_soon(op, 0);
-	} else if (extra_find(h, dir)) {
-		hub_op_answer_soon(op, op->list.name ? -ENOENT : 0);
+	} else if (h->cache_dir && hub_path_below(dir, h->cache_dir)) {
+		hub_op_answer_soon(
+			op, op->list.name || !extra_find(h, dir) ? -ENOENT : 0);
 	} else {
 		list_get_pages(op);
 	}
@@ -315,7 +364,8 @@ void hub_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 
 	ufs_stat_directory(&req->stat);
 	if (req->path[0]) {
-		op->list.dir = mem_strn(req->path, parent_length(req->path));
+		op->list.dir =
+			mem_strn(req->path, hub_parent_length(req->path));
 		op->list.name = base_name(req->path);
 		list_start(op, "");
 	} else if (op->hub->pinned) {

@@ -3,18 +3,24 @@
  *
  * A 429 holds all requests of this process with the same endpoint and token,
  * for as long as the Hub asks.  That uses up no attempts.  Downloads from other
- * hosts go on.  Only the Hub's origin gets the token.
+ * hosts go on.  Only the endpoint's origin gets the token.
+ *
+ * The Hub refuses an expired token even for a public repository, so a request
+ * that gets 401 is repeated without the token.
  */
 #include <inttypes.h>
+#include <openssl/sha.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
+#include <time.h>
 
 #include "base/backoff.h"
 #include "base/hub_options.h"
 #include "base/mem.h"
 #include "codec/url.h"
+#include "runtime/validity.h"
 #include "ufs/hub/hub.h"
 
 #define LOG_MODULE "hf"
@@ -26,6 +32,19 @@ enum {
 	FIRST_WAIT_MS = 2000, /* if the Hub names no time */
 	LAST_WAIT_MS = 60000,
 };
+
+#define TOKEN_FIX     "run `hf auth login` or set HF_TOKEN, and mount again"
+#define TOKEN_EXPIRED "the token has expired or was revoked; " TOKEN_FIX
+
+void hub_hash(char out[HUB_HASH_SIZE], const char *text)
+{
+	uint8_t hash[SHA256_DIGEST_LENGTH];
+
+	if (!SHA256((const uint8_t *)text, strlen(text), hash))
+		abort();
+	for (size_t i = 0; i < HUB_HASH_SIZE / 2; i++)
+		snprintf(out + 2 * i, 3, "%02x", hash[i]);
+}
 
 static void on_wake(struct task *t)
 {
@@ -51,7 +70,9 @@ struct hub_op *hub_op_new(struct ufs *u, const struct http_op_ops *ops,
 	op->user.loop = u->env.loop;
 	op->user.wake = on_wake;
 	op->user.alone = op->is_check = req->attempts != 0;
+	op->with_token = op->hub->authorization && !op->hub->token_refused;
 	list_init(&op->hold.link);
+	list_init(&op->tree.link);
 	http_op_init(&op->http, &op->hub->http, ops, req, done);
 	return op;
 }
@@ -64,9 +85,14 @@ void hub_op_free(struct http_op *http)
 	text_close(&op->key);
 	text_close(&op->cached);
 	text_close(&op->next_url);
-	text_close(&op->list.path);
 	free(op->list.dir);
 	free(op);
+}
+
+void hub_op_wake(struct hub_op *op)
+{
+	list_remove(&op->tree.link);
+	loop_post(op->user.loop, &op->user.task, on_wake);
 }
 
 static void hub_op_answer(struct hub_op *op)
@@ -78,7 +104,8 @@ void hub_op_answer_soon(struct hub_op *op, ssize_t result)
 {
 	op->result = result;
 	op->resume = hub_op_answer;
-	loop_post(op->user.loop, &op->user.task, on_wake);
+	hub_tree_release(op);
+	hub_op_wake(op);
 }
 
 void hub_cancel(struct ufs *u, struct ufs_req *req)
@@ -91,7 +118,9 @@ void hub_cancel(struct ufs *u, struct ufs_req *req)
 	op = hub_op_of(&http->call);
 	op->cancelled = true;
 	loop_timer_stop(&op->hold);
-	if (op->resume)
+	if (!list_empty(&op->tree.link))
+		hub_op_wake(op);
+	else if (op->resume)
 		hub_cache_interrupt(&op->user);
 	else
 		http_op_cancel(u, req);
@@ -105,6 +134,8 @@ void hub_op_set_url(struct hub_op *op, const char *url)
 	text_add(&op->http.url, url);
 	text_clear(&op->key);
 	text_add(&op->key, op->hub->account);
+	if (op->hub->listing_dir) /* The pages of other mounts are not saved. */
+		text_add(&op->key, op->hub->listing_dir);
 	text_add(&op->key, url);
 }
 
@@ -134,9 +165,34 @@ enum hub_cache_result hub_op_look_up(struct hub_op *op, hub_step_fn again)
 	return result;
 }
 
-bool hub_op_is_at_hub(const struct hub_op *op)
+bool hub_op_parse_page(const struct hub_op *op, const char *folder,
+		       bool recursive, struct text *page)
+{
+	const char *top = op->hub->uri.folder;
+	char *path = mem_printf("%s%s%s", top, top[0] && folder[0] ? "/" : "",
+				folder);
+	const bool ok =
+		hub_page_parse(page, op->http.document.at, path, recursive);
+
+	free(path);
+	return ok && (!op->next_url.len ||
+		      strcmp(op->next_url.at, op->http.url.at) != 0);
+}
+
+static bool hub_op_is_at_endpoint(const struct hub_op *op)
 {
 	return url_same_origin(op->http.call.req.url, op->hub->api_url);
+}
+
+/* A URL with a query may be signed, and then only for GET. */
+bool hub_op_is_at_hub(const struct hub_op *op)
+{
+	const char *url = op->http.call.req.url;
+	char call[sizeof("/resolve//") + HUB_COMMIT_LEN];
+
+	snprintf(call, sizeof(call), "/resolve/%s/", op->revision.commit);
+	return hub_op_is_at_endpoint(op) ||
+	       (strstr(url, call) && !strchr(url, '?'));
 }
 
 /* Keeps the Hub's own words, unless they quote the token. */
@@ -152,10 +208,27 @@ static void hub_op_keep_message(struct hub_op *op, const char *message)
 			*at = '?';
 }
 
+static void hub_note_token(struct hub_mount *h, bool refused)
+{
+	if (h->token_refused == refused)
+		return;
+	h->token_refused = refused;
+	validity_set(h, refused ? time(NULL) : 0, NOTICE_TOKEN,
+		     "the token of %.100s (to renew it, " TOKEN_FIX ")",
+		     h->name);
+	if (refused)
+		log_warn("the Hub refuses the token",
+			 "error=\"%s: " TOKEN_EXPIRED "\"", h->name);
+}
+
 static void on_field(struct http_req *r, const char *name, const char *value)
 {
 	struct hub_op *op = container_of(r, struct hub_op, http.call.req);
 
+	/* The refusal was a passing fault of the Hub. */
+	if (op->with_token && op->tried_both && r->answer.status >= 200 &&
+	    r->answer.status <= 302)
+		hub_note_token(op->hub, false);
 	if (strcasecmp(name, "Link") == 0)
 		hub_link_parse(&op->next_url, value, op->http.url.at);
 	else if (strcasecmp(name, "RateLimit") == 0 && op->reset_s < 0)
@@ -206,9 +279,8 @@ static void hub_op_hold(struct hub_op *op, uint64_t ms)
 	err_set(&op->http.call.err, code,
 		"the Hub's rate limit (429) lasts another %" PRIu64 " s%s",
 		(ms + 999) / 1000,
-		op->hub->authorization
-			? ""
-			: "; a mount with HF_TOKEN has a higher limit");
+		op->with_token ? ""
+			       : "; a mount with HF_TOKEN has a higher limit");
 	hub_op_answer_soon(op, code);
 }
 
@@ -227,7 +299,7 @@ void hub_op_send(struct hub_op *op)
 	op->error_code[0] = op->error_message[0] = '\0';
 	op->reset_s = -1;
 	c->req.on_field = on_field;
-	if (at_hub && op->hub->authorization)
+	if (op->with_token && hub_op_is_at_endpoint(op))
 		http_call_add(c, "Authorization", op->hub->authorization);
 	http_call_add(c, "Accept-Encoding", "identity");
 	http_call_send(c);
@@ -257,16 +329,41 @@ static void on_rate_limit(struct hub_op *op)
 	http_call_resend(&op->http.call);
 }
 
+/* Returns whether to send the request again, with or without the token. */
+static bool hub_op_switch_token(struct hub_op *op)
+{
+	if (!op->hub->authorization || op->http.call.foreign ||
+	    !hub_op_is_at_endpoint(op))
+		return false;
+	if (op->with_token)
+		hub_note_token(op->hub, true);
+	if (op->tried_both)
+		return false;
+	op->tried_both = true;
+	op->with_token = !op->with_token;
+	return true;
+}
+
 /* A commit never changes, so a known name must not be reported as missing. */
 static int hub_op_explain(const struct hub_op *op, int status, struct err *err)
 {
 	const struct hub_mount *h = op->hub;
+	const char *url = op->http.call.req.url;
 	const char *login =
 		h->authorization
 			? "check that the token may read it and has not expired"
 			: "set HF_TOKEN or run `hf auth login`, and mount "
 			  "again";
 
+	if (status == 401 && h->authorization && !hub_op_is_at_endpoint(op))
+		return err_set(
+			err, -EACCES,
+			"the endpoint redirects to %.*s, which does not get "
+			"the token; if you trust that host, make it "
+			"HF_ENDPOINT",
+			(int)(url_path(url) - url), url);
+	if (status == 401 && h->token_refused)
+		return err_set(err, -EACCES, TOKEN_EXPIRED);
 	if (strcmp(op->error_code, "GatedRepo") == 0)
 		return err_set(err, -EACCES,
 			       "the repository is gated; request access at %s, "
@@ -274,7 +371,7 @@ static int hub_op_explain(const struct hub_op *op, int status, struct err *err)
 			       h->web_url, login);
 	if (strcmp(op->error_code, "RevisionNotFound") == 0)
 		return err_set(
-			err, -EIO,
+			err, h->pinned ? -EIO : -ENOENT,
 			"no such revision; mount a branch, tag or commit of "
 			"%s, with %%2F for a slash in its name",
 			h->web_url);
@@ -304,6 +401,10 @@ void hub_on_error(struct http_call *c)
 		return;
 	if (status == 429) {
 		on_rate_limit(op);
+		return;
+	}
+	if (status == 401 && hub_op_switch_token(op)) {
+		http_call_resend(c);
 		return;
 	}
 	rv = hub_op_explain(op, status, &c->err);

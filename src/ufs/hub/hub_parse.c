@@ -96,6 +96,26 @@ void hub_uri_close(struct hub_uri *u)
 	free(u->folder);
 }
 
+char *hub_uri_cache_name(const struct hub_uri *u)
+{
+	const char *slash = strchr(u->repo, '/');
+
+	return mem_printf("%s--%.*s%s%s", u->kind, (int)strcspn(u->repo, "/"),
+			  u->repo, slash ? "--" : "", slash ? slash + 1 : "");
+}
+
+const char *hub_path_below(const char *path, const char *folder)
+{
+	return !folder[0] || skip_components(&path, folder) ? path : NULL;
+}
+
+size_t hub_parent_length(const char *path)
+{
+	const char *slash = strrchr(path, '/');
+
+	return slash ? (size_t)(slash - path) : 0;
+}
+
 bool hub_is_commit(const char *text)
 {
 	return strspn(text, "0123456789abcdef") == HUB_COMMIT_LEN &&
@@ -130,42 +150,61 @@ bool hub_revision_parse(struct hub_revision *r, const char *json)
 	return ok;
 }
 
-static bool page_add(struct text *page, const json_t *entry, const char *folder)
+void hub_page_add(struct text *page, const struct hub_entry *e)
+{
+	text_addn(page, &e->size, sizeof(e->size));
+	text_addn(page, e->name, strlen(e->name) + 1);
+	text_addn(page, e->oid, strlen(e->oid) + 1);
+}
+
+static bool page_add(struct text *page, const json_t *entry, const char *folder,
+		     bool recursive)
 {
 	const json_t *given = json_object_get(entry, "size");
-	const char *name = string_of(entry, "path");
-	int64_t size = json_integer_value(given);
+	struct hub_entry e = {
+		.name = hub_path_below(string_of(entry, "path"), folder),
+		.size = json_integer_value(given),
+		.oid = string_of(entry, "oid"),
+	};
 
-	if ((folder[0] && !skip_components(&name, folder)) || !name[0] ||
-	    strchr(name, '/'))
+	if (!e.name || !e.name[0] ||
+	    (strchr(e.name, '/') && !(recursive && is_relative_path(e.name))))
 		return false;
 	if (strcmp(string_of(entry, "type"), "directory") == 0)
-		size = -1;
-	else if (!json_is_integer(given) || size < 0)
+		e.size = -1;
+	else if (!json_is_integer(given) || e.size < 0)
 		return false;
-	text_addn(page, &size, sizeof(size));
-	text_addn(page, name, strlen(name) + 1);
+	/* In Git, the hash 0 stands for no object. */
+	if (e.size < 0 || !hub_is_commit(e.oid) || !e.oid[strspn(e.oid, "0")])
+		e.oid = "";
+	hub_page_add(page, &e);
 	return true;
 }
 
-bool hub_page_parse(struct text *page, const char *json, const char *folder)
+bool hub_page_parse(struct text *page, const char *json, const char *folder,
+		    bool recursive)
 {
 	json_t *entries = load_bounded(json);
 	bool ok = json_is_array(entries);
 
 	for (size_t i = 0; ok && i < json_array_size(entries); i++)
-		ok = page_add(page, json_array_get(entries, i), folder);
+		ok = page_add(page, json_array_get(entries, i), folder,
+			      recursive);
 	json_decref(entries);
 	return ok;
 }
 
 bool hub_page_next(const struct text *page, size_t *at, struct hub_entry *e)
 {
-	if (*at == page->len)
+	if (*at + sizeof(e->size) >= page->len)
 		return false;
 	memcpy(&e->size, page->at + *at, sizeof(e->size));
 	e->name = page->at + *at + sizeof(e->size);
 	*at += sizeof(e->size) + strlen(e->name) + 1;
+	if (*at >= page->len)
+		return false;
+	e->oid = page->at + *at;
+	*at += strlen(e->oid) + 1;
 	return true;
 }
 

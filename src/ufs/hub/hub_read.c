@@ -4,7 +4,8 @@
  * The first read of a file follows the Hub's redirects, and caches the URL at
  * which they end.  Other reads wait for that URL, and use it until it fails.
  * A read of a part asks with HEAD and no Range, as the standard client does, or
- * the URL might be signed for that range only.
+ * the URL might be signed for that range only.  That goes for a Hub to which a
+ * mirror redirects, too.
  *
  * Failures: an interrupted range resumes.  If the server ignores the range, the
  * whole file is received, and the range counts only if the length was right.
@@ -22,25 +23,36 @@ enum {
 	ATTEMPTS_PER_URL = 4, /* before the Hub is asked for another host */
 };
 
+#define OID_PREFIX "oid:"
+
 void hub_stat_file(struct ufs_stat *st, const struct hub_revision *r,
-		   uint64_t size)
+		   uint64_t size, const char *oid)
 {
 	struct ufs_version *v = &st->version;
 
 	ufs_stat_file(st, size, r->mtime_s);
-	v->len = (uint8_t)snprintf(v->bytes, sizeof(v->bytes), "%s:%" PRIu64,
-				   r->commit, size);
+	v->len = (uint8_t)snprintf(v->bytes, sizeof(v->bytes), "%s%s:%" PRIu64,
+				   oid[0] ? OID_PREFIX : "",
+				   oid[0] ? oid : r->commit, size);
 }
 
 /* Sets the commit, the size and req->stat from the version. */
 static bool read_take_version(struct hub_op *op, struct ufs_req *req)
 {
 	char text[sizeof(req->version->bytes) + 1] = "";
+	const struct hub_mount *h = op->hub;
+	char *hash = text;
 
 	memcpy(text, req->version->bytes, req->version->len);
-	memcpy(op->revision.commit, text, HUB_COMMIT_LEN);
-	op->read.size = strtoull(text + HUB_COMMIT_LEN + 1, NULL, 10);
-	hub_stat_file(&req->stat, &op->revision, op->read.size);
+	if (h->listing_dir && !h->http.strict_versions &&
+	    strncmp(text, OID_PREFIX, strlen(OID_PREFIX)) == 0)
+		hash += strlen(OID_PREFIX);
+	else
+		memcpy(op->revision.commit, hash, HUB_COMMIT_LEN);
+	hash[HUB_COMMIT_LEN] = '\0';
+	op->read.size = strtoull(hash + HUB_COMMIT_LEN + 1, NULL, 10);
+	hub_stat_file(&req->stat, &op->revision, op->read.size,
+		      hash == text ? "" : hash);
 	return hub_is_commit(op->revision.commit) &&
 	       op->read.size <= INT64_MAX &&
 	       ufs_version_equal(&req->stat.version, req->version);
@@ -100,10 +112,10 @@ static void read_make(struct http_call *c)
 		http_call_end(c, 0);
 		return;
 	}
-	if (c->foreign)
+	if (c->redirects && !hub_op_is_at_hub(op))
 		read_share_url(op);
 	if (c->redirects) {
-		read_send(op, c->head && !c->foreign);
+		read_send(op, c->head && hub_op_is_at_hub(op));
 		return;
 	}
 	if (++op->read.attempts % ATTEMPTS_PER_URL == 0)
@@ -119,7 +131,7 @@ static void read_on_error(struct http_call *c)
 
 	if (status < 400 || status == 429 ||
 	    strcmp(url, op->http.url.at) == 0 ||
-	    (c->redirects && hub_op_is_at_hub(op))) {
+	    ((c->redirects || status == 401) && hub_op_is_at_hub(op))) {
 		hub_on_error(c);
 		return;
 	}

@@ -4,8 +4,6 @@
  * It reads no environment variables.  `fs mount` turns those of its user into
  * options, so that all hosts use the same endpoint and token.
  */
-#include <openssl/sha.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -14,6 +12,7 @@
 #include "base/path.h"
 #include "codec/url.h"
 #include "runtime/secret.h"
+#include "runtime/validity.h"
 #include "ufs/driver.h"
 #include "ufs/hub/hub.h"
 
@@ -33,6 +32,9 @@ static void hub_close(struct ufs *u)
 	for (size_t i = 0; i < h->n_extras; i++)
 		free(h->extras[i].path);
 	free(h->extras);
+	hub_trees_close(&h->trees);
+	validity_clear(h);
+	free(h->listing_dir);
 	free(h->cache_dir);
 	free(h->snapshot_dir);
 	free_secret(h->authorization);
@@ -57,7 +59,6 @@ static int hub_take_account(struct hub_mount *h, const struct ufs_options *o,
 	const char *token = ufs_option_text(o, HUB_TOKEN_OPTION, NULL);
 	const char *url = given ? given : "https://huggingface.co";
 	const int len = (int)path_trimmed(url, strlen(url));
-	uint8_t hash[SHA256_DIGEST_LENGTH];
 	char *account;
 
 	if (!url_is_web(url) || url_host(url) == url_path(url) ||
@@ -78,11 +79,8 @@ static int hub_take_account(struct hub_mount *h, const struct ufs_options *o,
 		h->web_url = mem_printf("%.*s/%s/%s", len, url, h->uri.kind,
 					h->uri.repo);
 	account = mem_printf("%.*s %s", len, url, token ? token : "");
-	if (!SHA256((const uint8_t *)account, strlen(account), hash))
-		abort();
+	hub_hash(h->account, account);
 	free_secret(account);
-	for (size_t i = 0; i < sizeof(h->account) / 2; i++)
-		snprintf(h->account + 2 * i, 3, "%02x", hash[i]);
 	return 0;
 }
 
@@ -91,6 +89,7 @@ static int hub_take_commit(struct hub_mount *h, const struct ufs_options *o,
 {
 	const char *commit = ufs_option_text(o, HUB_COMMIT_OPTION, NULL);
 	const char *mtime = ufs_option_text(o, HUB_MTIME_OPTION, NULL);
+	const char *dir = ufs_option_text(o, HUB_LISTING_DIR_OPTION, NULL);
 	bool by_name = false;
 
 	if (commit && !hub_is_commit(commit))
@@ -107,6 +106,7 @@ static int hub_take_commit(struct hub_mount *h, const struct ufs_options *o,
 	if (commit)
 		memcpy(h->revision.commit, commit, HUB_COMMIT_LEN);
 	h->revision.mtime_s = mtime ? strtoll(mtime, NULL, 10) : 0;
+	h->listing_dir = dir ? mem_str(dir) : NULL;
 	h->pinned = commit && mtime;
 	if (by_name && h->pinned)
 		hub_add_extras(h);
@@ -121,6 +121,7 @@ static int hub_open(struct ufs **out, const struct ufs_env *env,
 	struct hub_mount *h = mem_alloc(sizeof(*h));
 
 	h->ufs = (struct ufs){ .ops = &ufs_hub, .env = *env };
+	hub_trees_init(&h->trees);
 	h->name = mem_printf("hf://%s", root);
 	if (hub_uri_parse(&h->uri, root, err) || ufs_options_check(&o, err) ||
 	    hub_take_account(h, &o, err) || hub_take_commit(h, &o, err) ||
@@ -133,13 +134,10 @@ static int hub_open(struct ufs **out, const struct ufs_env *env,
 }
 
 static const char *const hub_options[] = {
-	HUB_TOKEN_OPTION,
-	HUB_ENDPOINT_OPTION,
-	HUB_COMMIT_OPTION,
-	HUB_MTIME_OPTION,
-	HUB_BY_NAME_OPTION,
-	HTTP_OPTION_NAMES("hf"),
-	NULL,
+	HUB_TOKEN_OPTION,        HUB_ENDPOINT_OPTION,
+	HUB_COMMIT_OPTION,       HUB_MTIME_OPTION,
+	HUB_BY_NAME_OPTION,      HUB_LISTING_DIR_OPTION,
+	HTTP_OPTION_NAMES("hf"), NULL,
 };
 
 const struct ufs_ops ufs_hub = {

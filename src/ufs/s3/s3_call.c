@@ -175,29 +175,66 @@ static int s3_call_explain(struct http_call *http, int rv)
 				  http->req.error);
 }
 
+static bool is_denied(const struct s3_call *call, int rv)
+{
+	return rv == -EACCES && call->http.req.answer.status == 403 &&
+	       (!call->refused[0] ||
+		strcmp(call->refused, "AccessDenied") == 0);
+}
+
+/* Returns whether to ask for a pinned version the other way, and prepares it.
+ */
+static bool switch_pinned(struct s3_call *call, int rv)
+{
+	const bool by_id = call->query[0];
+
+	if (!rv && (by_id || call->id_refused))
+		call->s3->no_version_reads = !by_id;
+	if (!is_denied(call, rv) &&
+	    (by_id || (rv != ERR_CHANGED && rv != -ENOENT)))
+		return false;
+	if (by_id)
+		call->id_refused = true;
+	else
+		call->current_code = rv;
+	if (call->id_refused && call->current_code)
+		return false;
+	call->query = by_id ? "" : call->version_query.at;
+	return true;
+}
+
 static int explain_pinned(struct http_call *http, int rv)
 {
 	const int status = http->req.answer.status;
-	const char *code = to_call(http)->refused;
+	const struct s3_call *call = to_call(http);
 
 	/* While versioning is suspended, a delete marker takes the ID "null".
 	 */
 	if (rv == -EIO && status == 405)
 		return err_set(&http->err, -ENOENT, "this version was deleted");
-	if (rv == -EACCES && status == 403 &&
-	    (!code[0] || strcmp(code, "AccessDenied") == 0))
-		return err_set(&http->err, rv,
-			       "%s; a snapshot also needs s3:GetObjectVersion",
-			       http->err.msg);
-	return rv;
+	if (!call->id_refused || !call->current_code ||
+	    call->current_code == -EACCES)
+		return rv;
+	/* Without versioning, no permission would bring the old bytes back. */
+	return err_set(&http->err,
+		       strcmp(call->version_query.at, "versionId=null") == 0
+			       ? call->current_code
+			       : -EACCES,
+		       "the object was changed or deleted, and reading an old "
+		       "version needs s3:GetObjectVersion");
 }
 
 static void on_done(struct http_call *http, int rv)
 {
 	struct s3_call *call = to_call(http);
 
-	if (call->query == call->version_query.at)
+	if (call->pinned && switch_pinned(call, rv)) {
+		http_call_resend(http);
+		return;
+	}
+	if (call->pinned)
 		rv = explain_pinned(http, rv);
+	call->pinned = false;
 	call->done(call, rv);
 }
 
@@ -239,7 +276,11 @@ void s3_call_set_version(struct s3_call *call, const struct ufs_version *v)
 	text_clear(&call->version_query);
 	text_add(&call->version_query, "versionId=");
 	text_encode(&call->version_query, id.bytes, id.len, false);
-	call->query = call->version_query.at;
+	call->pinned = true;
+	call->id_refused = false;
+	call->current_code = 0;
+	if (!call->s3->no_version_reads)
+		call->query = call->version_query.at;
 }
 
 void s3_call_start(struct s3_call *call)

@@ -43,6 +43,8 @@ struct s3 {
 	bool in_ranges;
 	bool no_batches;                   /* It does not know DeleteObjects. */
 	bool no_conditions[S3_PUBLISHERS]; /* It refuses them as unknown. */
+	/* It refuses versionId, so reads first ask for the current object. */
+	bool no_version_reads;
 	bool bare_etags; /* If-Match of a write must have no quotes. */
 };
 
@@ -95,6 +97,9 @@ struct s3_call {
 	bool sent_packed; /* the last attempt took what is compressed */
 	unsigned moves;   /* the bucket's, when the URL was made */
 	int64_t signed_s; /* the time in the signature */
+	/* For a pinned version: the requests that have failed so far. */
+	bool pinned, id_refused;
+	int current_code;
 	struct ufs_version live; /* what http.version points to */
 	struct text path, url, signature, version_query;
 };
@@ -103,7 +108,9 @@ void s3_call_init(struct s3_call *call, struct s3 *s3);
 void s3_call_close(struct s3_call *call);
 
 /* Sets the version and the query of a GET or HEAD of `v`, which may be pinned.
- * The ETag is checked even then, because some servers ignore the ID. */
+ * The ETag is checked even then, because some servers ignore the ID.
+ * Without the permission to read by ID, a version is read while it is current.
+ */
 void s3_call_set_version(struct s3_call *call, const struct ufs_version *v);
 
 void s3_call_start(struct s3_call *call);

@@ -74,6 +74,9 @@ def test_verify_finds_what_the_storage_has_lost(snap, bucket, clusters):
     other.cluster.mount_s3("/x/y", bucket.name + "/set", bucket.proxy.endpoint)
     bucket.proxy.reset()
     assert problems(other, "versioned") == {"d/e/expired": "expired"}
+    assert len(bucket.proxy.log()) == 1 + 3
+    bucket.proxy.reset()
+    assert len(problems(other, "versioned", "--no-read")) == 1
     assert len(bucket.proxy.log()) == 1
     assert problems(other, "plain", "--from", "/x/y") == {
         "d/changed": "changed", "d/e/expired": "changed",
@@ -86,6 +89,68 @@ def test_verify_finds_what_the_storage_has_lost(snap, bucket, clusters):
     (snap.manifests / "damaged").write_bytes(damaged)
     p = other.run("verify", "/manifests/damaged", check=False)
     assert p.returncode == 3 and "/manifests/damaged" in p.stderr
+
+
+def test_verify_fails_where_reading_does(snap, rgw, bucket):
+    arn = "arn:aws:s3:::" + bucket.name
+    bucket.s3.put_bucket_policy(Bucket=bucket.name, Policy=json.dumps({
+        "Version": "2012-10-17", "Statement": [{
+            "Effect": "Allow", "Principal": "*",
+            "Action": ["s3:List*", "s3:GetObject"],
+            "Resource": [arn, arn + "/open/*"]}]}))
+    for key in "open/same", "open/changed", "closed/f":
+        bucket.put(key, b"old")
+    snap.cluster.fs("mount", "/s3", bucket.uri, "-o", "s3.anonymous=true",
+                    "-o", "s3.endpoint=" + bucket.proxy.endpoint)
+    assert snap.create("/s3", "v1")["versioned_files"] == 3
+    assert problems(snap, "v1") == {"closed/f": "unreadable"}
+    bucket.put("open/changed", b"new")
+    assert (snap.mount("v1") / "open/same").read_text() == "old"
+    assert "after the snapshot" in snap.cluster.fs(
+        "cat", "/v1/open/changed", check=False).stderr
+
+
+@pytest.mark.parametrize("kind", ["s3", "file"])
+def test_times_are_those_of_the_live_mount(snap, bucket, tmp_path, kind):
+    def times(top):
+        return {p.relative_to(top): p.lstat().st_mtime_ns
+                for p in top.rglob("*")}
+
+    for key in "empty/", "marked/f", "marked/", "a/b/f", "touched/f", "z/":
+        bucket.put(key, b"")
+        (tmp_path / os.path.dirname(key)).mkdir(parents=True, exist_ok=True)
+        (tmp_path / key).touch()
+    if kind == "s3":
+        snap.mount_bucket("/live", bucket, "--writable")
+    else:
+        snap.cluster.fs("mount", "--writable", "/live", tmp_path)
+    live = pathlib.Path(snap.cluster.at("live"))
+    unlisted = snap.create("/live", "v0")["digest"]
+    assert times(snap.mount("v0")) == times(live)
+    assert snap.create("/live", "again")["digest"] == unlisted
+    subprocess.run("mkdir -p new/d new/none; echo > new/d/f; ln -s d new/link;"
+                   "touch -d 2001-02-03 touched/f a/b",
+                   shell=True, check=True, cwd=live)
+    snap.create("/live", "v1")
+    assert times(snap.mount("v1")) == times(live)
+
+
+def test_no_umask_locks_the_team_out(snap, tmp_path):
+    (tmp_path / "team/set").mkdir(parents=True)
+    (tmp_path / "team/set/f").touch(0o644)
+    snap.cluster.fs("mount", "/live", tmp_path)
+    before = os.umask(0o077)
+    try:
+        snap.create("/live/team/set", "v1")
+    finally:
+        os.umask(before)
+    assert (snap.manifests / "v1").stat().st_mode & 0o777 == 0o644
+    (tmp_path / "team").chmod(0o750)
+    snap.cluster.fs("ls", "-f", "/live")
+    top = snap.mount("v1")
+    # The file may have another group than the team's.
+    assert [p.stat().st_mode & 0o777 for p in (top, top / "f")] == \
+        [0o750, 0o644]
 
 
 def test_names_are_those_of_the_live_mount(snap, bucket):
@@ -163,7 +228,7 @@ def test_the_writer_gets_the_digest_that_others_get(snap, bucket):
     snap.cluster.fs("persist", "/s3")
     bucket.proxy.inject({"fault": "latency", "kind": "put", "ms": 200})
     snap.cluster.fs("mv", "/s3/new", "/s3/final")
-    made = snap.create("/s3/final/set", "v1")
+    made = snap.create("/s3/final/set", "v1", "--ufs-times")
     assert made["files"] == 1
     snap.cluster.fs("persist", "/s3")
     snap.cluster.fs("unmount", "/s3")

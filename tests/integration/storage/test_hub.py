@@ -21,19 +21,6 @@ FILES = {"config.json": b"{}", "empty": b"", "a b/ü#?%2F+.txt": b"odd",
          "a b/c/d": b"deep", "weights": BIG[:MIB]}
 
 
-@pytest.fixture
-def hub(monkeypatch, workdir):
-    made = Hub()
-    for name in list(os.environ):
-        if name.startswith(("HF_", "HUGGING", "XDG_CACHE")):
-            monkeypatch.delenv(name)
-    monkeypatch.setenv("HOME", workdir)
-    monkeypatch.setenv("HF_ENDPOINT", made.url + "/")
-    yield made
-    made.close()
-    assert not any(r.token for r in made.requests if r.kind == "cdn")
-
-
 def read(*path):
     return pathlib.Path(*path).read_bytes()
 
@@ -209,6 +196,68 @@ def test_lookups_share_the_pages_of_a_listing(cluster, hub):
     assert len(hub.seen("tree")) == 1 + 3
 
 
+@pytest.mark.parametrize("recursive", [True, False])
+def test_a_walk_lists_recursively(cluster, hub, recursive):
+    names = ["data/l%d/%s/f" % (i, split) for split in ("train", "test")
+             for i in range(200 if recursive else 5)]
+    hub.push("datasets/o/n", {"top/" + name: b"" for name in names})
+    hub.recursive, hub.page = recursive, 200
+    cluster.start("--ufs", "hf://datasets/o/n/top")
+    assert read(cluster.at(names[0])) == b""
+    assert len(hub.seen("tree")) == 4
+    assert sorted(contents(cluster.mountpoint)) == sorted(names)
+    assert len(hub.seen("tree")) <= 30
+
+
+def test_two_files_list_little_of_a_huge_repository(cluster, hub):
+    hub.push("datasets/o/n", {"%s/%d/f" % (top, i): b""
+                              for top in "ab" for i in range(9)} |
+             {"c/d/%d/f" % i: b"" for i in range(2000)})
+    hub.page = 10
+    cluster.start("--ufs", "hf://datasets/o/n")
+    assert read(cluster.at("a/1/f")) == read(cluster.at("b/1/f")) == b""
+    assert len(hub.seen("tree")) <= 20
+
+
+def test_an_expired_token(cluster, hub):
+    def health():
+        return cluster.admin("report", check=False).stdout
+
+    cluster.start()
+    hub.private["models/o/private"] = TOKEN
+    for name in "public", "private":
+        hub.push("models/o/" + name, FILES)
+        cluster.fs("mount", "/" + name, "hf://o/" + name,
+                   "--option=hf.token=" + TOKEN)
+    hub.expired.add(TOKEN)
+    assert contents(cluster.at("public")) == FILES
+    assert len(hub.seen("expired")) < len(hub.seen("resolve"))
+    wait_for("the reason", lambda: "hf auth login" in health(), every=0.3)
+    assert "expired" in health()
+    for words in ("cat", "/private/weights"), ("ls", "/private/a b"):
+        message = cluster.fs(*words, check=False).stderr
+        assert "has expired" in message and "hf auth login" in message
+    hub.expired.clear()  # A wrong refusal does not last.
+    assert contents(cluster.at("private")) == FILES
+    cluster.fs("mount", "/public", "hf://o/public", "--option=hf.token=new")
+    wait_for("health", lambda: "expired" not in health(), 90, every=0.5)
+
+
+def test_a_mirror_that_redirects(cluster, hub):
+    files = {"big": BIG, **FILES}
+    hub.push("models/o/n", files)
+    hub.page = 2
+    env = cluster.env(HF_ENDPOINT=hub.mirror.url, HF_TOKEN=TOKEN)
+    cluster.start().fs("mount", "/m", "hf://o/n", env=env)
+    assert read(cluster.at("m/big")) == BIG
+    assert len(hub.seen("resolve")) == 1
+    assert contents(cluster.at("m")) == files
+    hub.private["models/o/n"] = TOKEN
+    assert "redirects to " + hub.url in cluster.fs(
+        "mount", "/p", "hf://o/n", env=env, check=False).stderr
+    assert not any(r.token for r in hub.requests)
+
+
 def test_one_resolve_until_the_url_expires(cluster, hub):
     hub.push("models/o/n", {"big": BIG})
     cluster.start("--set", "worker.loops=3", "--ufs", "hf://o/n")
@@ -332,7 +381,8 @@ def test_wrong_answers_give_no_wrong_bytes(hub, workdir):
     assert driver.read("small", driver.stat("small").version, 1, 2)[1] == b"ma"
     hub.limit(300)
     assert set(driver.run(*[driver.command("f", version, 0, 9, "out")] * 3,
-                          "stat\tf", "stat\tg", "cancel").results.values()) == {
+                          "stat\tf", "stat\tg", "stat\ta/f", "stat\tb/f",
+                          "stat\tc/f", "cancel").results.values()) == {
                               ECANCELED}
 
 

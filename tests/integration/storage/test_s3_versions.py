@@ -139,7 +139,10 @@ def test_each_missing_permission_is_named(rgw, bucket, workdir):
     allow("s3:ListBucketVersions")
     pinned, state, note = pin(d)
     assert state == UNKNOWN and "s3:GetBucketVersioning" in note
+    assert read(d, "b", pinned["b"]) == b"old"
+    newer = bucket.put("b", b"new")["VersionId"]
     result, _, answers = d.read("b", pinned["b"], 0, 3)
+    bucket.s3.delete_object(Bucket=bucket.name, Key="b", VersionId=newer)
     assert result == EACCES and "s3:GetObjectVersion" in answers.error()
 
     allow("s3:ListBucketVersions", "s3:GetBucketVersioning",

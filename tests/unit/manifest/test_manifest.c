@@ -170,7 +170,7 @@ static void make_sample(void)
 	add((struct manifest_entry){ "latest", 7, 5, S_IFLNK | 0777, 1000, 100,
 				     .target = "train/a" });
 	add((struct manifest_entry){ "empty/", .mode = S_IFDIR, NO_OWNER });
-	add((struct manifest_entry){ "", 4096, 9, S_IFDIR | 02750,
+	add((struct manifest_entry){ "", 4096, 0, S_IFDIR | 02750,
 				     .gid = 100 });
 	finish();
 }

@@ -25,6 +25,8 @@
  * The ctime of an unmodified directory equals its mtime.
  */
 
+#include "core/namespace/tree/dir_time.h"
+
 #include "base/time_ns.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/written.h"
@@ -154,6 +156,29 @@ void dir_time_derive(struct namespace *ns, uint32_t slot)
 		if (!is_dir(ns, child))
 			count_file(ns, slot, inode_at(ns, child)->mtime_ns);
 	}
+}
+
+bool dir_time_is_own(const struct namespace *ns, uint64_t id)
+{
+	uint64_t derived = 0;
+	struct index_place p;
+	uint32_t slot, child;
+
+	if (inode_lookup(ns, id, &slot) || tree_is_mount_point(ns, slot))
+		return false;
+	if (!is_derived(ns, slot) || dir_time_pending(ns, slot))
+		return own_has(ns, slot, OWN_TIME);
+	index_seek(ns, dir_of(ns, slot), "", 0, &p);
+	for (unsigned n = 0; n < DIR_TIME_ENTRIES && (child = index_at(ns, &p));
+	     n++, index_step(&p))
+		if (!is_dir(ns, child) &&
+		    (!derived ||
+		     is_later(inode_at(ns, child)->mtime_ns, derived)))
+			derived = inode_at(ns, child)->mtime_ns;
+	child = first_subdirectory(ns, slot);
+	if (!derived && child)
+		derived = dir_time(ns, child);
+	return derived && derived != dir_time(ns, slot);
 }
 
 /* Returns whether the directory has taken the time of its subdirectory. */
