@@ -368,6 +368,9 @@ void serve_scan(void *role, struct rpc_call *call, const void *request)
 
 	if (scan_path_ok(req->path) && req->what <= SCAN_READ)
 		rv = scan_page_init(&p, role, req, &err);
+	if (!rv && req->what == SCAN_READ && !(req->path.len && req->token.len))
+		rv = err_set(&err, -EINVAL,
+			     "a read needs a path and a version");
 	if (!rv)
 		rv = req->what == SCAN_SELF
 			     ? scan_self(&p, call)

@@ -131,8 +131,7 @@ static void tree_sort(struct hub_tree *t)
 		t);
 }
 
-/* Returns the first entry whose parent is `folder`, or the first `after` them.
- */
+/* Returns the first entry of `folder`, or the first `after` its entries. */
 static size_t tree_search(const struct hub_tree *t, const char *folder,
 			  bool after)
 {

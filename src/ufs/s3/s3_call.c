@@ -182,8 +182,7 @@ static bool is_denied(const struct s3_call *call, int rv)
 		strcmp(call->refused, "AccessDenied") == 0);
 }
 
-/* Returns whether to ask for a pinned version the other way, and prepares it.
- */
+/* Returns true if it has prepared the other request for a pinned version. */
 static bool switch_pinned(struct s3_call *call, int rv)
 {
 	const bool by_id = call->query[0];

@@ -372,7 +372,7 @@ def test_a_directory_is_walked_in_pages(snap, workdir):
         ["many/%d" % i for i in range(1100)]
     for name in names:
         (top / name).parent.mkdir(parents=True, exist_ok=True)
-        (top / name).touch()
+        (top / name).write_text("x")
     for i in range(200):  # These do not fit into one reply.
         (top / "d0" / str(i)).symlink_to("x" * 4000)
     os.mkfifo(top / "pipe")
