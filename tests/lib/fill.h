@@ -103,6 +103,8 @@ STRUCTS(FILL_BOTH)
 
 FILL_STRUCT(found, FOUND_ENTRY)
 FILL_ARRAY(found)
+FILL_STRUCT(persist_note, PERSIST_NOTE)
+FILL_ARRAY(persist_note)
 FILL_STRUCT(journal_stamp, JOURNAL_STAMP)
 
 #define FILL_CONNECTION(name, fields) FILL_STRUCT(name, fields)

@@ -109,6 +109,7 @@ static void put_journal(void)
 	head("Structs", "| struct | fields |", "|---|---|");
 	PUT_STRUCT(stamp, JOURNAL_STAMP)
 	PUT_STRUCT(found, FOUND_ENTRY)
+	PUT_STRUCT(persist_note, PERSIST_NOTE)
 	PUT_STRUCT(path_at, PATH_AT)
 	fprintf(out, "\n");
 }
