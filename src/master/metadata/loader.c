@@ -554,7 +554,7 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	uint64_t hash = negative_hash(dir, name, len);
 	struct stat_op *s = map_get(&l->stats, hash);
 	struct inode_view v;
-	bool unknown;
+	bool unknown, counts;
 
 	w->done = done;
 	if (hidden_intercept(l, dir, name, len, w))
@@ -566,7 +566,8 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	}
 	unknown = !fresh &&
 		  namespace_child(tree(l), dir, name, len, &v) == -ENOENT;
-	if (unknown)
+	counts = speculation_counts_lookup(l, dir);
+	if (unknown && counts)
 		speculation_note_use(l, dir, USED_BY_LOOKUP);
 	if (unknown && list_groups_intercept(l, dir, name, len, w))
 		return false;
@@ -575,7 +576,8 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	if (!map_get(&l->stats, hash))
 		map_put(&l->stats, hash, s);
 	s->unknown = unknown;
-	note_interest(l, dir, name, len);
+	if (counts)
+		note_interest(l, dir, name, len);
 	stat_ask(s);
 	return false;
 }

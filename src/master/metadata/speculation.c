@@ -9,10 +9,15 @@
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "master/metadata/listing.h"
+#include "master/metadata/mount_origin.h"
 
 enum {
 	MAX_RUNNING = 48, /* A storage initially allows 64 requests. */
 	NAMES_PER_SLICE = 4096,
+	/* A snapshot is listed so fast that a few random reads would load
+	 * millions of names.  So only one in this many of its lookups counts.
+	 */
+	MANIFEST_LOOKUPS = 16,
 };
 
 struct speculative_group {
@@ -166,6 +171,16 @@ static void list_ahead(struct loader *l)
 			speculate(l, &v, REACH_SIBLINGS);
 		}
 	}
+}
+
+bool speculation_counts_lookup(struct loader *l, uint64_t dir)
+{
+	struct mount_origin origin;
+	struct inode_view v;
+
+	return namespace_get(tree(l), dir, &v) ||
+	       !mounts_origin(tree(l), v.mount, &origin) || !origin.snapshot ||
+	       ++l->speculation.manifest_lookups % MANIFEST_LOOKUPS == 0;
 }
 
 void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by)
