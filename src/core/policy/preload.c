@@ -6,6 +6,7 @@
 
 #include "base/amount.h"
 #include "base/mem.h"
+#include "core/policy/access_pattern.h"
 
 #define ORDER_WINDOW 16 /* moves; 15 in 17 random ones stay inside the last */
 #define MISSES_MIN   (ORDER_WINDOW * 3 / 2) /* Fewer do not show an order. */
@@ -13,6 +14,10 @@
 #define MISS_BYTES (UINT64_C(2) << 20)
 /* Bounds the survey of a tree of directories and tiny files. */
 #define ENTRIES_PER_MISS (UINT64_C(8) * PRELOAD_COVERAGE)
+
+#define PAGE_BYTES   (UINT64_C(128) << 10) /* the least that a miss fetches */
+#define WHOLE_FACTOR 3 /* A whole file may cost this many times its reads. */
+#define SIMILAR_BITS 3 /* Similar sizes are this many doublings apart. */
 
 /* Nodes. */
 
@@ -163,6 +168,11 @@ static uint64_t bytes_to_count(const struct preload_node *lowest,
 	return least(unread, read->bytes);
 }
 
+static uint64_t size_bit(uint64_t length)
+{
+	return UINT64_C(1) << (63 - __builtin_clzll(length));
+}
+
 struct preload_node *preload_note_read(struct preload_policy *p,
 				       const struct preload_read *read)
 {
@@ -191,6 +201,10 @@ struct preload_node *preload_note_read(struct preload_policy *p,
 		if (read->is_miss)
 			count_miss(p, n, child, read->offset);
 		*(read->is_hit ? &n->hit_bytes : &n->missed_bytes) += bytes;
+		n->request_credit +=
+			(PRELOAD_FACTOR - !read->is_hit) *
+			(preload_requests(bytes, read->length) + 1);
+		n->sizes |= read->is_miss ? size_bit(read->length) : 0;
 		counts = !n->started;
 	}
 	return lowest;
@@ -224,6 +238,24 @@ bool preload_includes(const struct preload_policy *p, uint64_t dir,
 	       node->since_new_child < node->misses / 4;
 }
 
+bool preload_resembles(const struct preload_node *node, uint64_t length)
+{
+	uint64_t similar = size_bit(length);
+
+	for (unsigned i = 0; i < SIMILAR_BITS; i++)
+		similar |= similar << 1 | similar >> 1;
+	return node->sizes & similar;
+}
+
+/* Whether the misses have cost nearly as much as all of the file.  A miss at
+ * the start of a small file fetches all of it. */
+static bool is_worth_whole(const struct preload_node *file, uint64_t length)
+{
+	return (length <= ACCESS_UNIT && !file->order.current.low) ||
+	       most(file->missed_bytes, file->misses * PAGE_BYTES) >=
+		       length / WHOLE_FACTOR;
+}
+
 void preload_survey_add(struct preload_survey *s,
 			const struct preload_policy *p, uint64_t file,
 			uint64_t length, uint64_t settled_ms)
@@ -235,7 +267,8 @@ void preload_survey_add(struct preload_survey *s,
 	if (node && node->order.moves_back > 2 &&
 	    3 * node->order.moves_back >= node->misses)
 		s->runs += node->misses;
-	else if (node && !s->in_run && node->first_ms <= settled_ms)
+	else if (node && !s->in_run && node->first_ms <= settled_ms &&
+		 is_worth_whole(node, length))
 		s->runs++;
 	s->in_run = node != NULL;
 }
@@ -273,6 +306,7 @@ bool preload_try_start(struct preload_node *node,
 		n->misses -= node->misses;
 		n->missed_bytes -= node->missed_bytes;
 		n->hit_bytes -= node->hit_bytes;
+		n->request_credit -= node->request_credit;
 		n->retry_at = 0;
 		find_busiest_child(n);
 	}
@@ -289,6 +323,11 @@ uint64_t preload_credit(const struct preload_node *node)
 {
 	return (PRELOAD_FACTOR - 1) * node->missed_bytes +
 	       PRELOAD_FACTOR * node->hit_bytes;
+}
+
+uint64_t preload_requests(uint64_t bytes, uint64_t length)
+{
+	return bytes * 1000000 / least(length, ACCESS_UNIT);
 }
 
 void preload_policy_init(struct preload_policy *p)

@@ -10,6 +10,9 @@
  * on, reads below that node count for no node above it, so one data set never
  * pays for another.
  *
+ * A preload fetches whole files, so files of which a scan has skipped most are
+ * no evidence.  It leaves out files whose size is unlike all that have missed.
+ *
  * A file needs fewer misses if they have taken as long as fetching all of it.
  */
 #pragma once
@@ -19,7 +22,7 @@
 
 #define PRELOAD_MISSES   64
 #define PRELOAD_COVERAGE 50 /* The reads must cover one byte in this many. */
-#define PRELOAD_FACTOR   10 /* bytes fetched for each byte that was read */
+#define PRELOAD_FACTOR   10 /* times the bytes and requests of the reads */
 
 #define PRELOAD_NODES     65536  /* The least recently read are forgotten, */
 #define PRELOAD_FORGET_MS 600000 /* and so are all after this time. */
@@ -43,12 +46,15 @@ struct preload_node {
 	uint64_t missed_children;
 	uint64_t missed_bytes; /* distinct bytes read in files that missed */
 	uint64_t hit_bytes;    /* and in preloaded files */
+	/* Like preload_credit(), in the unit of preload_requests(). */
+	uint64_t request_credit;
 	uint64_t first_ms, last_ms;
 	bool started;
 	void *user; /* the caller's */
 
 	/* private */
 	struct list recent, sibling, children;
+	uint64_t sizes; /* a bit for the binary logarithm of each missed file */
 	uint64_t misses_needed;
 	uint64_t busiest_child;   /* its misses */
 	uint64_t since_new_child; /* misses */
@@ -122,3 +128,7 @@ void preload_postpone(struct preload_node *node);
 
 /* The total bytes that the node's preload may have fetched by now. */
 uint64_t preload_credit(const struct preload_node *node);
+/* The requests that fetch `bytes` of a file, in millionths. */
+uint64_t preload_requests(uint64_t bytes, uint64_t length);
+/* Whether a file of a similar length has missed at or below the node. */
+bool preload_resembles(const struct preload_node *node, uint64_t length);

@@ -87,6 +87,7 @@ struct preload {
 	struct load_stream stream;
 	struct file_load next; /* the next piece, unless it is past the end */
 	uint64_t spent, in_flight; /* bytes */
+	uint64_t spent_requests;   /* see preload_requests() */
 	unsigned failures;         /* Each success cancels one. */
 	unsigned refusals;         /* since the last success */
 };
@@ -321,7 +322,8 @@ static bool preload_find_file(struct preload *l)
 
 	if (!rv)
 		l->state = PRELOAD_FINISHING;
-	if (rv != 1 || !preload_wants(l, &v))
+	if (rv != 1 || !preload_wants(l, &v) ||
+	    !preload_resembles(l->node, v.length))
 		return rv != -EAGAIN;
 	for (unsigned n = workers_holders(workers, v.id, holders, LOAD_HOLDERS);
 	     n; n--)
@@ -354,15 +356,18 @@ static bool preload_may_submit(struct preload *l, uint64_t request_limit)
 
 static bool load_step(struct preload *l, unsigned request_limit)
 {
-	uint64_t bytes;
+	uint64_t bytes, requests;
 
 	if (!preload_may_submit(l, request_limit))
 		return false;
 	if (l->next.offset == l->next.length)
 		return preload_find_file(l);
 	bytes = load_bytes(&l->next);
-	if (l->spent + bytes > preload_credit(l->node))
+	requests = preload_requests(bytes, l->next.length);
+	if (l->spent + bytes > preload_credit(l->node) ||
+	    l->spent_requests + requests > l->node->request_credit)
 		return false;
+	l->spent_requests += requests;
 	l->spent += bytes;
 	l->in_flight += bytes;
 	load_stream_submit(&l->stream, mem_copy(&l->next, sizeof(l->next)));
@@ -376,10 +381,13 @@ static void on_piece_done(struct load_stream *s, struct file_load *piece,
 	struct preload *l = container_of(s, struct preload, stream);
 	const uint64_t bytes = load_bytes(piece);
 
-	free(piece);
 	l->in_flight -= bytes;
-	if (!o->code && o->fetched < bytes)
+	if (!o->code && o->fetched < bytes) {
 		l->spent -= bytes - o->fetched;
+		l->spent_requests -=
+			preload_requests(bytes - o->fetched, piece->length);
+	}
+	free(piece);
 	if (o->complete) {
 		l->refusals = 0;
 		l->failures -= l->failures > 0;

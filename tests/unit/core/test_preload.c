@@ -262,7 +262,33 @@ static void a_huge_tree_costs_little(void **state ATTR_UNUSED)
 	assert_int_equal(policy.nodes.used, 4);
 }
 
-TEST_MAIN(TEST(any_layout_starts_at_two_percent),
+static void one_column_starts_nothing(void **state ATTR_UNUSED)
+{
+	const uint64_t chunk = 160 * KIB, footer = 64 * KIB;
+
+	begin(1, 300, 32 * chunk + footer);
+	for (unsigned i = 0; i < 300; i++) {
+		miss_at(1, i * 113 % 300, 32 * chunk, footer);
+		miss_at(1, i * 113 % 300, 5 * chunk, chunk);
+		miss_at(1, i * 113 % 300, 21 * chunk, chunk);
+	}
+	assert_int_equal(surveyed, 300);
+	assert_null(started);
+}
+
+static void videos_do_not_pay_for_frames(void **state ATTR_UNUSED)
+{
+	begin(1, 500, 2048 * KIB);
+	shuffle(1);
+	assert_true(preload_resembles(started, length / 8));
+	assert_true(preload_resembles(started, length * 8));
+	assert_false(preload_resembles(started, length / 16));
+	assert_int_equal(started->request_credit / preload_requests(KIB, KIB),
+			 9 * started->misses);
+}
+
+TEST_MAIN(TEST(one_column_starts_nothing), TEST(videos_do_not_pay_for_frames),
+	  TEST(any_layout_starts_at_two_percent),
 	  TEST(a_small_tree_needs_64_misses), TEST(scans_start_nothing),
 	  TEST(two_jobs_get_a_preload_each), TEST(unread_siblings_are_left_out),
 	  TEST(large_files_start_only_if_read_at_random),
