@@ -282,6 +282,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->replicas = evictor_retain.create(s->idle_ms);
 	d->evictor->spare_memory = &s->spare_history;
 	d->replicas->spare_memory = &s->spare_history;
+	d->replicas->no_window = true;
 	atomic_init(&d->may_not_wait, true);
 	list_init(&d->entries);
 	list_init(&d->first_to_go);

@@ -187,6 +187,21 @@ static void note_refusal_locked(struct store *s, const struct fill *f, int code)
 		s->totals.refused_bytes[req->refusal] += req->len;
 }
 
+static void report_fill_locked(const struct fill *f, uint64_t now_ms)
+{
+	const struct evict_read fill = {
+		.id = f->req->file,
+		.offset = f->req->offset,
+		.len = f->req->len,
+		.now_ms = now_ms,
+		.file_size = f->req->file_size,
+		.outcome = EVICT_FILL,
+	};
+
+	if (f->entry->purpose != STORE_FOR_WRITE)
+		rules_read_locked(f->entry, &fill);
+}
+
 /* The room is charged at once, but may be used only when `gone` has gone.  1 if
  * there is nothing to do. */
 static int begin_locked(struct store *s, struct fill *f, struct list *gone,
@@ -228,10 +243,7 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 		f->entry = e;
 	else
 		make_entry_locked(f);
-	/* A file that a load or a preload extends is not idle. */
-	if (e && e->purpose != STORE_FOR_WRITE)
-		rules_read_locked(e, &(struct evict_read){
-					     .id = n.id, .now_ms = n.now_ms });
+	report_fill_locked(f, n.now_ms);
 	f->entry->users++;
 	f->entry->fills++;
 	entry_resize_locked(f->entry, f->entry->used + f->room.bytes);

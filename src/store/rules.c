@@ -65,6 +65,7 @@ void rules_rank_locked(struct entry *e)
 		.size = e->used,
 		.used_ms = e->node.used_ms,
 		.written = e->purpose == STORE_FOR_WRITE,
+		.preloaded = e->purpose == STORE_FOR_PRELOAD,
 	};
 	if (group_evictor_of(e)) {
 		e->member->node = e->node;

@@ -145,6 +145,9 @@ int store_open(struct store **out, const struct store_options *options,
 		store_close(s);
 		return rv;
 	}
+	for (i = 0; i < s->n_dirs; i++)
+		s->dirs[i].evictor->no_window =
+			s->dirs[i].tier < tiers_last_locked(s);
 	recency_open(s);
 	draft_load_all(s);
 	for (i = 0; i < s->n_dirs; i++)

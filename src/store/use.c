@@ -16,6 +16,8 @@
 /* How often per idle time all directories learn that a tree is in use. */
 #define SHARES_PER_IDLE 16
 
+_Static_assert(EVICT_PAGE == STORE_PAGE, "the policies count fetched pages");
+
 uint64_t use_now_ms(const struct store *s)
 {
 	struct timespec now;
@@ -111,12 +113,17 @@ static uint64_t len_within(uint64_t size, uint64_t offset, uint64_t len)
 static bool use_entry_locked(struct entry *e, uint64_t offset, uint64_t len)
 {
 	struct store *s = e->dir->store;
+	const uint64_t within = len_within(e->size, offset, len);
+	const bool hit = !within || entry_complete(e) ||
+			 entry_present(e, offset, within) == within;
 	const struct evict_read read = {
 		.id = e->node.id,
 		.offset = offset,
-		.len = len_within(e->size, offset, len),
+		.len = within,
 		.place = entry_place(e),
 		.now_ms = use_now_ms(s),
+		.file_size = e->size,
+		.outcome = hit ? EVICT_HIT : EVICT_MISS,
 	};
 
 	e->purpose = STORE_FOR_READ;
@@ -189,6 +196,8 @@ static void use_missed_locked(struct store *s, const struct store_req *req)
 		.len = len_within(req->file_size, req->offset, req->len),
 		.place = &req->place,
 		.now_ms = use_now_ms(s),
+		.file_size = req->file_size,
+		.outcome = EVICT_MISS,
 	};
 
 	tiers_read_locked(s, NULL, &read);

@@ -77,6 +77,11 @@ static void lru_read(struct evictor *e, struct evict_node *n,
 	struct evict_read read = *reported;
 
 	read.now_ms = lru->now = MAX(lru->now, read.now_ms);
+	if (read.outcome == EVICT_FILL) {
+		if (!n->size)
+			return;
+		read.len = 0;
+	}
 	reuse_record(&lru->reuse, &read, lru->bytes, e->spare_memory);
 	if (n || read.place) {
 		const struct visit visit =
@@ -109,7 +114,7 @@ static struct evict_node *lru_victim(struct evictor *e,
 	struct evict_node *n;
 
 	if (!after && need->kind == EVICT_SPECULATIVE)
-		trees_find_idle(&lru->trees, need->now_ms);
+		trees_find_idle(&lru->trees, need->now_ms, UINT64_MAX);
 	n = lru_next(lru, need->kind, after);
 	if (n && need->id && n->id == need->id)
 		n = lru_next(lru, need->kind, n);
@@ -118,7 +123,7 @@ static struct evict_node *lru_victim(struct evictor *e,
 
 static uint64_t lru_idle_bytes(struct evictor *e, uint64_t now_ms)
 {
-	trees_find_idle(&to_lru(e)->trees, now_ms);
+	trees_find_idle(&to_lru(e)->trees, now_ms, UINT64_MAX);
 	return to_lru(e)->trees.idle_bytes;
 }
 

@@ -3,13 +3,13 @@
  *
  * An epoch reads every file once.  If the data set is larger than the cache,
  * keeping the same files gives as many hits as any policy can, and replacing
- * them loses hits.  So a file that finds no free space displaces only, in this
- * order:
+ * them loses hits.  So a file that finds no free space displaces only the files
+ * of the first few ranks (enum rank), and is refused if there are none.
  *
- *  1. idle data (trees.h);
- *  2. files that were written and never read;
- *  3. if it is being read again (reuse.h), files that the same epochs would
- *     have read by now: see retain_yields().
+ * That is wrong for data that is needed again soon, and then no more.  When the
+ * policy measures such misses, it opens a window (window.h), and admits every
+ * file *on trial*.  Such a file is replaced when it leaves the window, so the
+ * rest of the cache stays as it is.  The largest window gives the order of LRU.
  *
  * doc/development/architecture.md compares this with other policies.
  */
@@ -22,8 +22,22 @@
 
 #include "base/mem.h"
 #include "core/policy/trees.h"
+#include "core/policy/window.h"
 
-/* In the order of eviction. */
+enum { TRIM_FILES = 64 };
+
+/* Why a file yields to a need, in the order of eviction. */
+enum rank {
+	RANK_IDLE, /* see trees.h */
+	RANK_EXPIRED,
+	RANK_WRITTEN,
+	RANK_PRELOADED,
+	RANK_OVERTAKEN, /* see retain_overtaken_before() */
+	RANK_TRIED,     /* on trial, and has left the window */
+	RANK_OLD,       /* any other file outside the window */
+	RANK_KEPT,      /* does not yield */
+};
+
 enum queue {
 	EXPIRED, /* written, and unread for the idle time */
 	WRITTEN,
@@ -35,10 +49,14 @@ struct retain {
 	struct evictor evictor;
 	struct list queues[N_QUEUES]; /* the least recently used first */
 	uint64_t bytes[N_QUEUES];
+	/* Parts of the queue READ, in the same order, by `trial_link`. */
+	struct list preloaded, on_trial;
+	uint64_t trial_bytes;
 	uint64_t now;
 	uint64_t load, load_began; /* the latest load */
 	struct reuse reuse;
 	struct trees trees;
+	struct window window;
 };
 
 static struct retain *to_retain(struct evictor *e)
@@ -54,6 +72,9 @@ static struct evictor *retain_create(uint64_t idle_ms)
 	r->evictor.ops = &evictor_retain;
 	for (q = 0; q < N_QUEUES; q++)
 		list_init(&r->queues[q]);
+	list_init(&r->preloaded);
+	list_init(&r->on_trial);
+	window_init(&r->window);
 	reuse_init(&r->reuse);
 	trees_init(&r->trees, idle_ms);
 	return &r->evictor;
@@ -63,6 +84,7 @@ static void retain_destroy(struct evictor *e)
 {
 	struct retain *r = to_retain(e);
 
+	window_close(&r->window);
 	trees_close(&r->trees);
 	reuse_close(&r->reuse);
 	free(r);
@@ -101,19 +123,69 @@ static void retain_dequeue(struct retain *r, struct evict_node *n)
 	list_remove(&n->link);
 }
 
+static uint64_t retain_bytes(const struct retain *r)
+{
+	return r->bytes[EXPIRED] + r->bytes[WRITTEN] + r->bytes[READ];
+}
+
+/* ---- files on trial ---- */
+
+static bool is_on_trial(const struct evict_node *n)
+{
+	return !n->preloaded && !list_empty(&n->trial_link);
+}
+
+static void retain_begin_trial(struct retain *r, struct evict_node *n)
+{
+	list_push_back(n->preloaded ? &r->preloaded : &r->on_trial,
+		       &n->trial_link);
+	if (is_on_trial(n))
+		r->trial_bytes += n->size;
+}
+
+static void retain_end_trial(struct retain *r, struct evict_node *n)
+{
+	if (is_on_trial(n)) {
+		assert(r->trial_bytes >= n->size);
+		r->trial_bytes -= n->size;
+	}
+	list_remove(&n->trial_link);
+}
+
+/* Files that exceed the window have found space outside it, and stay.  A window
+ * that has shrunk may leave millions, so each call takes only a few. */
+static void retain_trim_trials(struct retain *r)
+{
+	for (unsigned i = 0; i < TRIM_FILES && !list_empty(&r->on_trial); i++) {
+		struct evict_node *n = list_entry(
+			r->on_trial.next, struct evict_node, trial_link);
+
+		if (r->trial_bytes - n->size < window_bytes(&r->window))
+			break;
+		retain_end_trial(r, n);
+	}
+}
+
+/* ---- reports ---- */
+
 static void retain_insert(struct evictor *e, struct evict_node *n,
 			  const struct evict_place *place)
 {
 	struct retain *r = to_retain(e);
 
+	assert(!n->written || !n->preloaded);
 	r->now = MAX(r->now, n->used_ms);
 	n->expired = false;
+	list_init(&n->trial_link);
+	if (n->preloaded || (r->window.size && !n->written))
+		retain_begin_trial(r, n);
 	retain_enqueue(r, n);
 	trees_insert(&r->trees, n, place);
 }
 
 static void retain_remove(struct evictor *e, struct evict_node *n)
 {
+	retain_end_trial(to_retain(e), n);
 	retain_dequeue(to_retain(e), n);
 	trees_remove(&to_retain(e)->trees, n);
 }
@@ -124,7 +196,23 @@ static void retain_resize(struct evictor *e, struct evict_node *n,
 	struct retain *r = to_retain(e);
 
 	r->bytes[queue_of(n)] += size - n->size;
+	if (is_on_trial(n))
+		r->trial_bytes += size - n->size;
 	trees_resize(&r->trees, n, size);
+}
+
+static void retain_use(struct retain *r, struct evict_node *n,
+		       const struct evict_read *read, const struct visit *visit)
+{
+	const bool on_trial = is_on_trial(n);
+
+	retain_end_trial(r, n);
+	retain_dequeue(r, n);
+	n->preloaded &= read->outcome == EVICT_FILL;
+	trees_read(&r->trees, n, read, visit);
+	retain_enqueue(r, n);
+	if (on_trial || n->preloaded)
+		retain_begin_trial(r, n);
 }
 
 static void retain_read(struct evictor *e, struct evict_node *n,
@@ -135,25 +223,34 @@ static void retain_read(struct evictor *e, struct evict_node *n,
 	struct visit visit;
 
 	read.now_ms = r->now = MAX(r->now, read.now_ms);
-	reuse_record(&r->reuse, &read,
-		     r->bytes[EXPIRED] + r->bytes[WRITTEN] + r->bytes[READ],
-		     e->spare_memory);
+	if (!e->no_window)
+		window_record(&r->window, &read, retain_bytes(r));
+	retain_trim_trials(r);
+	/* A fill only keeps a file that it extends from being idle. */
+	if (read.outcome == EVICT_FILL) {
+		if (!n->size)
+			return;
+		read.len = 0;
+	}
+	reuse_record(&r->reuse, &read, retain_bytes(r), e->spare_memory);
 	if (!n && !read.place)
 		return;
 	visit = reuse_take(&r->reuse, read.id, r->now);
 	if (n)
-		retain_dequeue(r, n);
-	trees_read(&r->trees, n, &read, &visit);
-	if (n)
-		retain_enqueue(r, n);
+		retain_use(r, n, &read, &visit);
+	else
+		trees_read(&r->trees, NULL, &read, &visit);
 }
+
+/* ---- victims ---- */
 
 static void retain_find_idle(struct retain *r, uint64_t now)
 {
 	struct evict_node *n;
 
 	r->now = MAX(r->now, now);
-	trees_find_idle(&r->trees, r->now);
+	trees_find_idle(&r->trees, r->now,
+			window_expected_since(&r->window, r->now));
 	while ((n = retain_oldest(r, WRITTEN)) &&
 	       r->now - n->used_ms >= r->trees.idle_ms) {
 		retain_dequeue(r, n);
@@ -162,74 +259,134 @@ static void retain_find_idle(struct retain *r, uint64_t now)
 	}
 }
 
-/* Walks over all files in the order of eviction, up to the end of `last`. */
-static struct evict_node *retain_next(struct retain *r, struct evict_node *n,
-				      enum queue last)
+/*
+ * A file that is being read again (reuse.h) displaces files that the same
+ * epochs would have read by now.  Returns the time since which those are
+ * unused.
+ *
+ * Missing two visits is no proof, since epochs are shuffled.  A victim must
+ * have missed three, or be unused since the file's data set came into use.
+ */
+static uint64_t retain_overtaken_before(const struct retain *r, uint64_t id,
+					const struct evict_place *place)
 {
-	enum queue q = EXPIRED;
-	struct list *link = &r->queues[q];
+	const struct visit v = reuse_latest(&r->reuse, id, r->now);
+	const uint64_t began =
+		v.previous ? trees_horizon(&r->trees, place, &v) : 0;
 
-	if (!n || trees_is_idle(&r->trees, n)) {
-		n = trees_next_idle(&r->trees, n);
-		if (n)
-			return n;
-	} else {
-		q = queue_of(n);
-		link = &n->link;
-	}
-	for (;;) {
-		link = link->next;
-		if (link == &r->queues[q]) {
-			if (q >= last)
-				return NULL;
-			link = &r->queues[++q];
-			continue;
-		}
-		n = list_entry(link, struct evict_node, link);
-		if (!trees_is_idle(&r->trees, n))
-			return n;
-	}
+	return MAX(v.before_previous, MIN(v.previous, began));
 }
 
-/* Whether `n`, which has been read and is not idle, yields to a demand. */
-static bool retain_yields(const struct retain *r, const struct evict_node *n,
-			  const struct evict_need *need)
-{
-	const struct visit v = reuse_latest(&r->reuse, need->id, r->now);
+/* For each rank, the time before which a file must have been used last. */
+struct limits {
+	uint64_t before[RANK_KEPT];
+};
 
-	if (need->load && n->used_ms < r->load_began)
-		return true;
-	if (n->used_ms >= v.previous)
-		return false;
-	/* Missing two visits is no proof, since epochs are shuffled.  `n` must
-	 * have missed three, or be unused since the other file's data set came
-	 * into use. */
-	return n->used_ms < v.before_previous ||
-	       trees_overtakes(&r->trees, need->place, &v, n);
+static struct limits retain_limits(const struct retain *r,
+				   const struct evict_need *need)
+{
+	struct limits l = {
+		{ [RANK_IDLE] = UINT64_MAX, [RANK_EXPIRED] = UINT64_MAX }
+	};
+	uint64_t *before = l.before;
+
+	if (need->kind == EVICT_SPECULATIVE)
+		return l;
+	before[RANK_WRITTEN] = UINT64_MAX;
+	/* A load may want the preloaded files too. */
+	before[RANK_PRELOADED] = need->load ? 0 : UINT64_MAX;
+	if (need->kind == EVICT_FORCED ||
+	    (r->window.size == WINDOW_STEPS && !need->load)) {
+		before[RANK_OLD] = UINT64_MAX;
+		return l;
+	}
+	before[RANK_OVERTAKEN] =
+		retain_overtaken_before(r, need->id, need->place);
+	if (need->load)
+		before[RANK_OVERTAKEN] =
+			MAX(before[RANK_OVERTAKEN], r->load_began);
+	else if (r->window.size)
+		before[RANK_TRIED] = before[RANK_OLD] =
+			window_horizon(&r->window);
+	return l;
+}
+
+static enum rank retain_rank(const struct retain *r, const struct evict_node *n,
+			     const struct limits *l)
+{
+	if (n->written)
+		return n->expired ? RANK_EXPIRED : RANK_WRITTEN;
+	if (trees_is_idle(&r->trees, n))
+		return RANK_IDLE;
+	if (n->preloaded && l->before[RANK_PRELOADED])
+		return RANK_PRELOADED;
+	if (n->used_ms < l->before[RANK_OVERTAKEN])
+		return RANK_OVERTAKEN;
+	if (is_on_trial(n) && n->used_ms < l->before[RANK_TRIED])
+		return RANK_TRIED;
+	return RANK_OLD;
+}
+
+static struct evict_node *queue_next(struct list *head, struct evict_node *n)
+{
+	struct list *next = n ? n->link.next : head->next;
+
+	return next == head ? NULL : list_entry(next, struct evict_node, link);
+}
+
+static struct evict_node *trial_next(struct list *head, struct evict_node *n)
+{
+	struct list *next = n ? n->trial_link.next : head->next;
+
+	return next == head ? NULL
+			    : list_entry(next, struct evict_node, trial_link);
+}
+
+/* Walks over the list that has the files of a rank, among others. */
+static struct evict_node *retain_next(struct retain *r, enum rank rank,
+				      struct evict_node *n)
+{
+	switch (rank) {
+	case RANK_IDLE:
+		return trees_next_idle(&r->trees, n);
+	case RANK_EXPIRED:
+		return queue_next(&r->queues[EXPIRED], n);
+	case RANK_WRITTEN:
+		return queue_next(&r->queues[WRITTEN], n);
+	case RANK_PRELOADED:
+		return trial_next(&r->preloaded, n);
+	case RANK_TRIED:
+		return trial_next(&r->on_trial, n);
+	default:
+		return queue_next(&r->queues[READ], n);
+	}
 }
 
 static struct evict_node *retain_victim(struct evictor *e,
 					const struct evict_need *need,
 					struct evict_node *after)
 {
-	const enum queue last =
-		need->kind == EVICT_SPECULATIVE ? EXPIRED : READ;
 	struct retain *r = to_retain(e);
-	struct evict_node *n;
+	struct evict_node *n = after;
+	struct limits l;
 
+	if (!after && need->kind != EVICT_FORCED)
+		window_note_full(&r->window, retain_bytes(r));
 	if (!after)
 		retain_find_idle(r, need->now_ms);
 	if (need->load > r->load) {
 		r->load = need->load;
 		r->load_began = r->now;
 	}
-	n = retain_next(r, after, last);
-	if (n && need->id && n->id == need->id)
-		n = retain_next(r, n, last);
-	if (!n || need->kind == EVICT_FORCED || n->written ||
-	    trees_is_idle(&r->trees, n))
-		return n;
-	return retain_yields(r, n, need) ? n : NULL;
+	l = retain_limits(r, need);
+	for (enum rank rank = n ? retain_rank(r, n, &l) : RANK_IDLE;
+	     rank < RANK_KEPT; rank++, n = NULL)
+		while ((n = retain_next(r, rank, n)) &&
+		       n->used_ms < l.before[rank])
+			if (retain_rank(r, n, &l) == rank &&
+			    (!need->id || n->id != need->id))
+				return n;
+	return NULL;
 }
 
 static uint64_t retain_idle_bytes(struct evictor *e, uint64_t now_ms)

@@ -4,6 +4,7 @@
 #include <stdlib.h>
 #include <sys/param.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "core/policy/passes.h"
 
@@ -267,16 +268,17 @@ static bool tree_is_part(const struct tree *d)
 	return false;
 }
 
-/* Whether the data of `v` returned far sooner than that of `n` does. */
-static bool visit_is_quick(const struct visit *v, const struct evict_node *n)
+/* Data that is unused since this time returns far later than that of `v`. */
+static uint64_t visit_outruns(const struct visit *v)
 {
-	return n->used_ms + FASTER * (v->at - v->previous) < v->previous;
+	return excess(v->previous, FASTER * (v->at - v->previous));
 }
 
-bool trees_overtakes(const struct trees *t, const struct evict_place *place,
-		     const struct visit *v, const struct evict_node *n)
+uint64_t trees_horizon(const struct trees *t, const struct evict_place *place,
+		       const struct visit *v)
 {
 	const struct tree *d = t->all[0], *child;
+	uint64_t outrun = 0;
 	unsigned i;
 
 	for (i = 0; place && i < EVICT_DEPTH && place->dirs[i]; i++) {
@@ -286,12 +288,11 @@ bool trees_overtakes(const struct trees *t, const struct evict_place *place,
 		d = child;
 	}
 	/* Within one directory, only speed tells a new job from an old one. */
-	if (d->index == n->dir && !v->before_previous && d->quick >= QUICK &&
-	    visit_is_quick(v, n))
-		return true;
+	if (!v->before_previous && d->quick >= QUICK)
+		outrun = visit_outruns(v);
 	while (tree_is_part(d))
 		d = d->parent;
-	return d->passes.reused && n->used_ms < passes_horizon(&d->passes);
+	return most(outrun, d->passes.reused ? passes_horizon(&d->passes) : 0);
 }
 
 /* Whether reads keep moving between the children of `d`. */
@@ -434,8 +435,8 @@ static void tree_count_quick(struct tree *d, const struct visit *v)
 {
 	if (!v->at || v->before_previous || list_empty(&d->files))
 		return;
-	if (visit_is_quick(
-		    v, list_entry(d->files.next, struct evict_node, dir_link)))
+	if (list_entry(d->files.next, struct evict_node, dir_link)->used_ms <
+	    visit_outruns(v))
 		d->quick += d->quick < MANY;
 	else
 		d->quick -= d->quick > 0;
@@ -506,7 +507,7 @@ static void tree_set_idle(struct trees *t, struct tree *d, uint64_t now)
 	t->idle_bytes += d->bytes;
 }
 
-void trees_find_idle(struct trees *t, uint64_t now)
+void trees_find_idle(struct trees *t, uint64_t now, uint64_t expected)
 {
 	struct list *link;
 	struct tree *d;
@@ -519,7 +520,7 @@ void trees_find_idle(struct trees *t, uint64_t now)
 	for (link = t->by_use.next; link != &t->by_use; link = link->next) {
 		d = list_entry(link, struct tree, use_link);
 		tree_clear_idle(t, d);
-		if (!list_empty(&d->files) &&
+		if (!list_empty(&d->files) && d->files_used < expected &&
 		    tree_has_expired(t, d, d->files_used, now))
 			tree_set_idle(t, d, now);
 	}

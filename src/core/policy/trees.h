@@ -49,13 +49,14 @@ struct evict_place trees_place(const struct trees *t,
 void trees_read(struct trees *t, struct evict_node *n,
 		const struct evict_read *read, const struct visit *v);
 
-/* Whether the epochs that made the repeated visit `v` at `place`, which may be
- * NULL, would have read `n` by now if it were part of their data. */
-bool trees_overtakes(const struct trees *t, const struct evict_place *place,
-		     const struct visit *v, const struct evict_node *n);
+/* The epochs that made the repeated visit `v` at `place`, which may be NULL,
+ * have read all their data since this time.  0: no such time is known. */
+uint64_t trees_horizon(const struct trees *t, const struct evict_place *place,
+		       const struct visit *v);
 
-/* Updates `idle_bytes`, and the answers of the two functions below. */
-void trees_find_idle(struct trees *t, uint64_t now);
+/* Updates `idle_bytes`, and the answers of the two functions below.  A
+ * directory that was used since `expected` is not idle. */
+void trees_find_idle(struct trees *t, uint64_t now, uint64_t expected);
 bool trees_is_idle(const struct trees *t, const struct evict_node *n);
 /* The first idle file if `after` is NULL, else the next; NULL at the end. */
 struct evict_node *trees_next_idle(const struct trees *t,

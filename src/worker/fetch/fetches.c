@@ -640,6 +640,7 @@ static void fetch_fill_again(struct fetch *fetch)
 	fetches_hold(fetcher);
 	fetch->state = FETCH_ARRIVED;
 	fetch->kept_until_ms = 0;
+	fetch->was_offered_again = true;
 	fetch_fill(fetch);
 }
 
@@ -649,11 +650,14 @@ void fetch_note_delivery(struct fetch *fetch, size_t bytes)
 		(fetch->use.bytes + fetch->len - 1) / fetch->len;
 	const bool is_reused =
 		passes && fetch->use.bytes + bytes > passes * fetch->len;
+	/* The store has taken another range since it refused this one. */
+	const bool is_admitting = !fetch->was_offered_again &&
+				  !fetch->file->fetcher->streams.refusing;
 
 	fetch->use.bytes += bytes;
 	if (fetch->kept_until_ms &&
 	    (fetch_is_overdue(fetch) ||
-	     ((is_reused || was_read_after_preload(fetch)) &&
+	     ((is_reused || is_admitting || was_read_after_preload(fetch)) &&
 	      fetch_was_refused(fetch))) &&
 	    fetch_outcome(fetch) == OUTCOME_CACHED)
 		fetch_fill_again(fetch);

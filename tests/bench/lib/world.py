@@ -60,6 +60,7 @@ SIZES = {name: {n: of[i] for n, of in {
     "many": (1000000, 100000, 2000),
     # in the traces of the eviction simulator
     "trace_files": (10000000, 100000, 2000),
+    "trace_seeds": (1000, 100, 5),
     # for fs load
     "loaded_files": (20000, 10000, 40),
     # turns of phases in a round, with and without what disturbs readers

@@ -9,6 +9,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "core/policy/preload.h"
 
 /* Shortly before the low 32 bits of the time wrap around. */
 #define START_MS ((UINT64_C(400) << 32) - UINT64_C(12) * MINUTE)
@@ -19,9 +20,12 @@ struct cache {
 	struct evict_node *nodes; /* by a file's first block; size 0: absent */
 	bool *present;            /* by block */
 	uint64_t used;            /* blocks */
+	uint32_t misses[SETS], preloaded[SETS]; /* likewise */
+	/* By block: its number among the refused ones, or 0. */
+	uint32_t *refused, n_refused;
 };
 
-static const struct data_set *set_of(const struct trace *t, uint32_t block)
+const struct data_set *trace_set_of(const struct trace *t, uint32_t block)
 {
 	const struct data_set *s = t->sets;
 
@@ -30,16 +34,16 @@ static const struct data_set *set_of(const struct trace *t, uint32_t block)
 	return s;
 }
 
-static struct evict_place place_of(const struct trace *t,
-				   const struct data_set *s, uint32_t first)
+struct evict_place trace_place_of(const struct trace *t,
+				  const struct data_set *s, uint32_t first)
 {
 	const uint32_t set = (uint32_t)(s - t->sets) + 1;
 	uint64_t dirs = s->blocks;
 
-	if (t->layout == FLAT || t->layout == ONE_DIR)
-		return (struct evict_place){ { t->layout == FLAT ? set : 1 } };
-	if (t->layout != SAMPLE_DIRS)
-		dirs = t->layout == TEN_DIRS ? 10 : 1000;
+	if (s->layout == FLAT || s->layout == ONE_DIR)
+		return (struct evict_place){ { s->layout == FLAT ? set : 1 } };
+	if (s->layout != SAMPLE_DIRS)
+		dirs = s->layout == TEN_DIRS ? 10 : 1000;
 	return (struct evict_place){
 		{ 1, 1, set,
 		  (uint32_t)((first - s->first) * dirs / s->blocks) + 1 }
@@ -56,35 +60,46 @@ static bool cache_evict(struct cache *c, const struct evict_need *need)
 	assert(v->size && v->id != need->id);
 	first = (uint32_t)(v - c->nodes);
 	evictor_remove(c->evictor, v);
-	memset(c->present + first, 0, set_of(c->trace, first)->file_blocks);
-	c->used -= v->size / BLOCK;
+	memset(c->present + first, 0,
+	       trace_set_of(c->trace, first)->file_blocks);
+	c->used -= v->size / c->trace->block_bytes;
 	v->size = 0;
 	return true;
 }
 
-/* Returns whether the event is a hit. */
-static bool cache_play(struct cache *c, const struct event *e)
+/* Reads, writes or preloads a block.  Returns whether it was cached. */
+static bool cache_play(struct cache *c, const struct event *e,
+		       enum evict_kind kind)
 {
-	const struct data_set *s = set_of(c->trace, e->block);
+	const struct data_set *s = trace_set_of(c->trace, e->block);
+	const uint64_t bytes = c->trace->block_bytes;
 	const uint32_t index = (e->block - s->first) % s->file_blocks;
 	const uint32_t first = e->block - index;
-	const struct evict_place place = place_of(c->trace, s, first);
+	const struct evict_place place = trace_place_of(c->trace, s, first);
 	const struct evict_need need = {
-		.kind = s->written ? EVICT_FORCED : EVICT_DEMAND,
+		.kind = kind,
 		.id = first + 1,
 		.place = &place,
 		.now_ms = START_MS + e->ms,
 	};
-	const struct evict_read read = {
+	const struct evict_read fill = {
 		.id = need.id,
-		.offset = (uint64_t)index * BLOCK,
-		.len = BLOCK,
-		.place = c->present[e->block] ? NULL : &place,
+		.offset = index * bytes,
+		.len = bytes,
 		.now_ms = need.now_ms,
+		.file_size = s->file_blocks * bytes,
+		.outcome = EVICT_FILL,
 	};
 	struct evict_node *n = &c->nodes[first];
+	struct evict_read read = fill;
 
-	if (!s->written)
+	read.place = c->present[e->block] ? NULL : &place;
+	read.outcome = c->present[e->block] ? EVICT_HIT : EVICT_MISS;
+	if (e->sample) {
+		read.len /= SAMPLES;
+		read.offset += (e->sample - 1u) * read.len;
+	}
+	if (kind == EVICT_DEMAND)
 		evictor_read(c->evictor, n->size ? n : NULL, &read);
 	if (c->present[e->block])
 		return true;
@@ -94,30 +109,87 @@ static bool cache_play(struct cache *c, const struct event *e)
 		n->id = need.id;
 		n->used_ms = need.now_ms;
 		n->written = s->written;
+		n->preloaded = kind == EVICT_SPECULATIVE;
 		evictor_insert(c->evictor, n, &place);
 	}
-	evictor_resize(c->evictor, n, n->size + BLOCK);
+	if (!s->written)
+		evictor_read(c->evictor, n, &fill);
+	evictor_resize(c->evictor, n, n->size + bytes);
 	c->present[e->block] = true;
 	c->used++;
 	return false;
 }
 
-static double policy_hits(const struct trace *t, const struct evictor_ops *ops)
+/* A model of the leader: after enough misses in a shuffled data set, each read
+ * pays for the next blocks of one walk over it. */
+static void cache_preload(struct cache *c, const struct event *read, bool hit)
 {
+	const struct data_set *s = trace_set_of(c->trace, read->block);
+	const size_t set = (size_t)(s - c->trace->sets);
+	struct event e = { .ms = read->ms };
+
+	c->misses[set] += !hit;
+	if (!s->shuffled || c->misses[set] < PRELOAD_MISSES)
+		return;
+	for (unsigned i = 1;
+	     i < PRELOAD_FACTOR && c->preloaded[set] < s->blocks; i++) {
+		e.block = s->first + c->preloaded[set]++;
+		cache_play(c, &e, EVICT_SPECULATIVE);
+	}
+}
+
+/* Returns whether a block that has missed is still in memory. */
+static bool cache_keep(struct cache *c, uint32_t block)
+{
+	uint32_t *refused = &c->refused[block];
+	const bool kept = *refused && c->n_refused - *refused < c->trace->kept;
+
+	if (c->present[block])
+		*refused = 0;
+	else if (!kept)
+		*refused = ++c->n_refused;
+	return kept;
+}
+
+static double percent_of_counted(const struct trace *t, size_t hits)
+{
+	size_t counted = 0;
+
+	for (size_t i = 0; i < t->n_events; i++)
+		counted += t->events[i].counted;
+	return 100 * (double)hits / (double)MAX(counted, 1);
+}
+
+double trace_hits(const struct trace *t, enum player player)
+{
+	const struct evictor_ops *ops =
+		player == PLAY_LRU ? &evictor_lru : &evictor_retain;
 	struct cache c = {
 		.trace = t,
 		.evictor = ops->create(HOUR),
 		.nodes = mem_array(t->blocks, sizeof(*c.nodes)),
 		.present = mem_array(t->blocks, sizeof(*c.present)),
+		.refused = mem_array(t->blocks, sizeof(*c.refused)),
 	};
-	size_t i, hits = 0;
+	size_t hits = 0;
 
-	for (i = 0; i < t->n_events; i++)
-		hits += cache_play(&c, &t->events[i]) && t->events[i].counted;
+	c.evictor->no_window = player == PLAY_NO_WINDOW;
+	for (size_t i = 0; i < t->n_events; i++) {
+		const struct event *e = &t->events[i];
+		const bool written = trace_set_of(t, e->block)->written;
+		const bool hit = cache_play(
+			&c, e, written ? EVICT_FORCED : EVICT_DEMAND);
+
+		hits += (hit || (t->kept && cache_keep(&c, e->block))) &&
+			e->counted;
+		if (player == PLAY_PRELOADING)
+			cache_preload(&c, e, hit);
+	}
 	ops->destroy(c.evictor);
 	free(c.nodes);
 	free(c.present);
-	return (double)hits;
+	free(c.refused);
+	return percent_of_counted(t, hits);
 }
 
 /* For each event, the next one of the same block; 0: there is none. */
@@ -183,26 +255,44 @@ static double optimum_hits(const struct trace *t)
 	free(kept);
 	free(heap);
 	free(next);
-	return (double)hits;
+	return percent_of_counted(t, hits);
 }
 
 struct outcome trace_replay(const struct trace *t)
 {
 	const clock_t began = clock();
 	struct outcome o;
-	double counted = 0;
-	size_t i;
 
-	for (i = 0; i < t->n_events; i++)
-		counted += t->events[i].counted;
-	o.retain = 100 * policy_hits(t, &evictor_retain) / counted;
+	o.retain = trace_hits(t, PLAY_RETAIN);
 	o.ns_per_read = 1e9 * (double)(clock() - began) / CLOCKS_PER_SEC /
 			(double)t->n_events;
-	o.lru = 100 * policy_hits(t, &evictor_lru) / counted;
-	o.optimum = 100 * optimum_hits(t) / counted;
+	o.lru = trace_hits(t, PLAY_LRU);
+	o.optimum = optimum_hits(t);
 	assert(o.optimum >= o.retain && o.optimum >= o.lru);
 	o.required = MAX(o.lru - 5, t->at_least);
 	if (t->near_optimum)
 		o.required = MAX(o.required, 0.85 * o.optimum);
 	return o;
+}
+
+void summary_add(struct summary *s, uint32_t seed, uint32_t capacity)
+{
+	double retain, lru, fixed;
+	struct trace t;
+
+	trace_generate(&t, seed, capacity);
+	retain = trace_hits(&t, PLAY_RETAIN);
+	lru = trace_hits(&t, PLAY_LRU);
+	fixed = trace_hits(&t, PLAY_NO_WINDOW);
+	s->behind_lru += retain < lru - 3;
+	s->harmed += trace_hits(&t, PLAY_PRELOADING) < retain - 3;
+	if (fixed > lru) {
+		s->gain += fixed - lru;
+		s->gain_kept += MIN(retain, fixed) - lru;
+	}
+	if (lru - retain > s->worst) {
+		s->worst = lru - retain;
+		s->worst_seed = seed;
+	}
+	free(t.events);
 }

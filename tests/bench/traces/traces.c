@@ -27,6 +27,7 @@ static const struct data_set *add_set(struct trace *t, enum format format,
 
 	assert(t->n_sets <= SETS);
 	s->first = t->blocks;
+	s->layout = t->layout;
 	s->blocks = t->size / 100 * percent;
 	s->file_blocks = format == SHARDS ? t->size / SHARDS_PER_SET : 1;
 	if (format == HUGE_FILE)
@@ -84,8 +85,7 @@ static void add_epochs(struct trace *t, const struct data_set *s, uint32_t ms,
 		add_epoch(t, s, ms, i >= uncounted);
 }
 
-/* Merges the first `n` events with the rest, which are those of another job. */
-static void interleave(struct trace *t, size_t n)
+void trace_interleave(struct trace *t, size_t n)
 {
 	struct event *first = mem_copy(t->events, n * sizeof(*first));
 	struct event *to = t->events;
@@ -120,7 +120,7 @@ static void with_index(struct trace *t, const struct recipe *r)
 	t->events = mem_resize(t->events, t->n_events, sizeof(*t->events));
 	for (i = 0; i < reads; i++)
 		t->events[n + i] = (struct event){ .ms = t->now / reads * i };
-	interleave(t, n);
+	trace_interleave(t, n);
 }
 
 static void ordered(struct trace *t, const struct recipe *r)
@@ -175,7 +175,7 @@ static void two_speeds(struct trace *t, const struct recipe *r)
 	t->n_events = n;
 	t->now = 2 * r->ms;
 	add_epochs(t, add_set(t, r->second, 40), EPOCH, epochs, 0);
-	interleave(t, n);
+	trace_interleave(t, n);
 	for (i = 0; i < t->n_events; i++)
 		t->events[i].counted = t->events[i].ms >= from;
 }
@@ -230,7 +230,7 @@ static void shared_set(struct trace *t, const struct recipe *r)
 	n = t->n_events;
 	t->now = 0;
 	add_epochs(t, t->sets, r->ms, 2, 1);
-	interleave(t, n);
+	trace_interleave(t, n);
 }
 
 /* Only the job's hits count, in the epoch after its pause of 20 minutes. */
@@ -245,7 +245,7 @@ static void pause_beside_scan(struct trace *t, const struct recipe *r)
 	n = t->n_events;
 	t->now = r->ms;
 	add_scan(t, add_set(t, r->second, 200), 2 * r->ms + 20 * MINUTE, false);
-	interleave(t, n);
+	trace_interleave(t, n);
 	t->at_least = 95;
 }
 
@@ -277,7 +277,7 @@ static void checkpoints(struct trace *t, const struct recipe *r)
 	t->now = 0;
 	add_scan(t, add_set(t, SHARDS, 200), 3 * r->ms, false);
 	t->sets[1].written = true;
-	interleave(t, n);
+	trace_interleave(t, n);
 	t->at_least = 99;
 }
 
@@ -327,6 +327,7 @@ bool trace_make(struct trace *t, unsigned i)
 {
 	if (i >= ARRAY_SIZE(recipes))
 		return false;
+	t->block_bytes = BLOCK;
 	t->name = recipes[i].name;
 	t->capacity = t->size / 100 * recipes[i].cache_percent;
 	recipes[i].make(t, &recipes[i]);

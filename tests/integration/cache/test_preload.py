@@ -207,10 +207,39 @@ def test_only_what_fits_is_fetched(cluster, bucket):
     p.list()
     p.read(sorted(used) + names[:100])
     p.fetched("set", 16 * MIB)
-    p.read(names[100:])
-    assert (p.proxy.gets(), p.started()) == (800, 1)
     cluster.wait_idle()
-    assert not p.total("evicted_unread_bytes_total")
+    assert p.total("preloaded_bytes_total") <= 48 * MIB - 164 * 100 * KIB
+    p.read(names[100:])
+    cluster.wait_idle()
+    # Only preloaded files that have yielded to a miss are fetched twice.
+    displaced = p.total("evicted_unread_bytes_total") // (100 * KIB)
+    assert p.proxy.gets() <= 800 + displaced
+    assert p.started() == 1
+
+
+def test_a_subset_displaces_its_unread_neighbours(cluster, bucket):
+    p = Preloading(cluster, bucket, "--set", "worker.capacity=16M")
+    subset = p.put("set", 1, 800, 100 * KIB)[:200]
+    p.list()
+    p.read(subset[:100])
+    p.fetched("set", 32 * MIB)
+    p.read(subset[100:])
+    cluster.wait_idle()
+    assert p.total("evicted_unread_bytes_total")
+    for name in subset[100:]:
+        workers = cluster.fs_json("explain", "/s3/" + name)["workers"]
+        assert any(w["complete"] for w in workers), name
+
+
+@pytest.mark.parametrize("frame, most", [(KIB, 300), (8 * KIB, 1000)])
+def test_large_files_pay_for_few_small_ones(p, frame, most):
+    videos = p.put("set", 1, 300, 64 * KIB)
+    p.put("set/0000/0000frames", 1, 1500, frame)
+    p.list()
+    p.read(videos[:100])
+    wait_for("the preload", lambda: p.proxy.gets() >= 300)
+    p.fetched("set", 0)
+    assert p.proxy.gets() <= most
 
 
 def test_idle_data_gives_way(cluster, bucket):

@@ -6,6 +6,7 @@
 #include <stdlib.h>
 
 #include "core/policy/evictor.h"
+#include "core/policy/lru_stack.h"
 
 enum { IDS = 12000, SIZE = 1 << 16, MINUTE = 60000, IDLE = 60 * MINUTE };
 
@@ -13,6 +14,7 @@ static struct fixture {
 	struct evictor *evictor;
 	struct evict_node nodes[IDS]; /* size 0: not cached */
 	uint64_t now;
+	unsigned cached; /* files, by use() */
 } f;
 
 static int setup(void **state ATTR_UNUSED)
@@ -44,8 +46,11 @@ static void insert(unsigned id, const char *dir, bool written)
 static void report(unsigned id, const char *dir, uint64_t offset, uint64_t len)
 {
 	const struct evict_place place = evict_place_of(dir ? dir : "");
-	const struct evict_read read = { id, offset, len, dir ? &place : NULL,
-					 ++f.now };
+	const struct evict_read read = { .id = id,
+					 .offset = offset,
+					 .len = len,
+					 .place = dir ? &place : NULL,
+					 .now_ms = ++f.now };
 
 	evictor_read(f.evictor, f.nodes[id].size ? &f.nodes[id] : NULL, &read);
 }
@@ -344,6 +349,166 @@ static void deep_directories_differ(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 2);
 }
 
+static void preloaded_files_yield_until_they_are_read(void **state ATTR_UNUSED)
+{
+	insert(1, "", false);
+	for (unsigned id = 2; id <= 4; id++) {
+		f.nodes[id] = (struct evict_node){ .id = id,
+						   .size = SIZE,
+						   .used_ms = ++f.now,
+						   .preloaded = true };
+		evictor_insert(f.evictor, &f.nodes[id], NULL);
+	}
+	evictor_read(f.evictor, &f.nodes[2],
+		     &(struct evict_read){ .id = 2, .outcome = EVICT_FILL });
+	report(3, NULL, 0, SIZE);
+	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 0);
+	assert_int_equal(VICTIMS(.id = 9), 42);
+	assert_int_equal(VICTIMS(.kind = EVICT_FORCED), 4213);
+	assert_int_equal(VICTIMS(.load = 1), 1423);
+}
+
+/* ---- the window ---- */
+
+enum { CAPACITY = 300 }; /* files */
+
+/* Reads from a file, and caches it if the policy agrees.  Returns whether it
+ * has missed. */
+static bool use(unsigned id, const char *dir, uint64_t offset, uint64_t len)
+{
+	const struct evict_place place = evict_place_of(dir);
+	const struct evict_need need = { .id = id,
+					 .place = &place,
+					 .now_ms = f.now += 100 };
+	struct evict_node *n = f.nodes[id].size ? &f.nodes[id] : NULL;
+	const struct evict_read read = {
+		id, offset, len, &place, f.now, SIZE, n ? EVICT_HIT : EVICT_MISS
+	};
+
+	evictor_read(f.evictor, n, &read);
+	if (n)
+		return false;
+	if (f.cached == CAPACITY &&
+	    (n = evictor_victim(f.evictor, &need, NULL))) {
+		evictor_remove(f.evictor, n);
+		n->size = 0;
+		f.cached--;
+	}
+	if (f.cached < CAPACITY) {
+		insert(id, dir, false);
+		f.cached++;
+	}
+	return true;
+}
+
+static unsigned scan(unsigned first, unsigned n, const char *dir)
+{
+	unsigned misses = 0;
+
+	for (unsigned id = first; id < first + n; id++)
+		misses += use(id, dir, 0, SIZE);
+	return misses;
+}
+
+/* The reuse is a third of the cache apart. */
+static void a_follower_opens_the_window_until_it_ends(void **state ATTR_UNUSED)
+{
+	unsigned id;
+
+	scan(1, CAPACITY, "/a/");
+	for (id = 1000; id < 2000; id++) {
+		scan(id, 1, "/a/");
+		if (scan(id - CAPACITY / 6, 1, "/a/"))
+			assert_true(id < 1000 + CAPACITY / 2);
+	}
+	assert_int_equal(victim_bytes(EVICT_FORCED), CAPACITY * SIZE);
+	assert_in_range(victim_bytes(EVICT_DEMAND), SIZE, CAPACITY * SIZE);
+	scan(id, 20 * CAPACITY, "/a/");
+	assert_int_equal(victim_bytes(EVICT_DEMAND), 0);
+}
+
+static void samples_of_one_page_are_reuse(void **state ATTR_UNUSED)
+{
+	enum {
+		FILES = CAPACITY / 4,
+		BLOCKS = 4,
+		SAMPLES = 8,
+		LEN = SIZE / SAMPLES
+	};
+	unsigned short seed[3] = { 0 };
+	unsigned done[BLOCKS * FILES] = { 0 }, misses = 0;
+
+	scan(1, CAPACITY, "/a/");
+	for (unsigned n = 0; n < BLOCKS * FILES * SAMPLES;) {
+		const unsigned i = n / SAMPLES / FILES * FILES +
+				   (unsigned)nrand48(seed) % FILES;
+
+		if (done[i] == SAMPLES)
+			continue;
+		misses += use(1000 + i, "/a/",
+			      (uint64_t)done[i]++ * 3 % SAMPLES * LEN, LEN);
+		n++;
+	}
+	assert_in_range(misses, BLOCKS * FILES, BLOCKS * FILES * 3 / 2);
+	assert_int_equal(scan(CAPACITY * 2 / 3, CAPACITY / 3, "/a/"), 0);
+}
+
+static void small_steps_and_ranks_in_step_open_no_window(
+	void **state ATTR_UNUSED)
+{
+	for (unsigned id = 1; id < 3 * CAPACITY; id++)
+		for (uint64_t i = 0; i < 8; i++)
+			use(id, "/a/", i / 2 * SIZE / 4, SIZE / 4);
+	assert_int_equal(scan(1, CAPACITY, "/a/"), 0);
+}
+
+static void data_that_returns_in_the_window_is_not_idle(
+	void **state ATTR_UNUSED)
+{
+	for (unsigned round = 0, id = 1000; round < 8; round++) {
+		for (unsigned i = 0; i < 120; i++) {
+			f.now += IDLE / 40;
+			scan(id++, 1, "/train/");
+		}
+		if (scan(1, 80, "/val/"))
+			assert_in_range(round, 0, 2);
+	}
+	f.now += UINT64_C(7) * IDLE;
+	assert_int_equal(idle_files(), CAPACITY);
+}
+
+static void a_sample_shows_the_depth(void **state ATTR_UNUSED)
+{
+	static const uint64_t sizes[] = { 100, 1000000, 10000 };
+	struct lru_stack s;
+
+	lru_stack_init(&s);
+	for (size_t k = 0; k < ARRAY_SIZE(sizes); k++) {
+		const uint64_t files = sizes[k];
+		uint64_t depth = 0;
+
+		for (unsigned pushed = 0; pushed < 100000;) {
+			const struct lru_page page = { .key = lru_stack_key(
+							       ++f.now % files),
+						       .weight = s.stride,
+						       .used_ms = f.now };
+			const struct lru_page *last;
+
+			if (page.key % s.stride)
+				continue;
+			last = lru_stack_find(&s, page.key);
+			depth = last ? lru_stack_depth(&s, last) : 0;
+			lru_stack_push(&s, page, 2 * files);
+			pushed++;
+		}
+		assert_in_range(depth, files * 9 / 10, files * 11 / 10);
+		assert_in_range(f.now - lru_stack_time_at(&s, files / 2),
+				files * 4 / 10, files * 6 / 10);
+		assert_in_range(s.stride, 1, files / 500 + 1);
+	}
+	lru_stack_close(&s);
+}
+
 TEST_MAIN(TEST_WITH(idle_then_written_then_used), TEST_WITH(being_open_is_use),
 	  TEST_WITH(an_unknown_place_is_learnt),
 	  TEST_WITH(small_reads_are_one_pass),
@@ -358,4 +523,10 @@ TEST_MAIN(TEST_WITH(idle_then_written_then_used), TEST_WITH(being_open_is_use),
 	  TEST_WITH(recency_survives_a_restart),
 	  TEST_WITH(random_operations_keep_the_totals),
 	  TEST_WITH(the_history_keeps_to_its_memory),
-	  TEST_WITH(deep_directories_differ))
+	  TEST_WITH(deep_directories_differ),
+	  TEST_WITH(preloaded_files_yield_until_they_are_read),
+	  TEST_WITH(a_follower_opens_the_window_until_it_ends),
+	  TEST_WITH(samples_of_one_page_are_reuse),
+	  TEST_WITH(small_steps_and_ranks_in_step_open_no_window),
+	  TEST_WITH(data_that_returns_in_the_window_is_not_idle),
+	  TEST_WITH(a_sample_shows_the_depth))

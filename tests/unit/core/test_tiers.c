@@ -64,7 +64,9 @@ static struct tier_space fast_room(void)
 static void report(struct evictor *e, struct evict_node *n, uint64_t id)
 {
 	const struct evict_place root = { 0 };
-	const struct evict_read read = { id, 0, 1, &root, ++f.now };
+	const struct evict_read read = {
+		.id = id, .len = 1, .place = &root, .now_ms = ++f.now
+	};
 
 	evictor_read(e, n, &read);
 }

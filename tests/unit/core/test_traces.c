@@ -51,6 +51,20 @@ static void all_in_one_directory(void **state ATTR_UNUSED)
 	play_all(2000, ONE_DIR);
 }
 
-TEST_MAIN(TEST(flat_directories), TEST(a_directory_for_each_file),
-	  TEST(class_directories), TEST(ten_directories),
-	  TEST(all_in_one_directory))
+/* `make bench BENCH=eviction` plays a thousand. */
+static void generated_traces(void **state ATTR_UNUSED)
+{
+	struct summary s = { 0 };
+
+	for (uint32_t seed = 0; seed < 40; seed++)
+		summary_add(&s, seed, 400);
+	if (s.behind_lru)
+		fail_msg("seed %u: %.1f points below LRU", s.worst_seed,
+			 s.worst);
+	assert_int_equal(s.harmed, 0);
+	assert_true(s.gain > 0 && s.gain_kept >= 0.9 * s.gain);
+}
+
+TEST_MAIN(TEST(generated_traces), TEST(flat_directories),
+	  TEST(a_directory_for_each_file), TEST(class_directories),
+	  TEST(ten_directories), TEST(all_in_one_directory))
