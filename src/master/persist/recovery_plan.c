@@ -2,6 +2,7 @@
 
 #include "master/persist/recovery_plan.h"
 
+#include <ctype.h>
 #include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -135,11 +136,13 @@ static void each_overlap_of_entry(struct overlap_search *o,
 			   (schema_bytes){ path, (size_t)len }, each, o);
 }
 
-static void count_any(void *owner, struct order_entry *e ATTR_UNUSED)
+static void count_any(void *owner, struct order_entry *e)
 {
-	((struct overlap_search *)owner)->number++;
+	((struct overlap_search *)owner)->number +=
+		!op_is_claimed(op_of_order(e));
 }
 
+/* Whether a move or removal is pending at, above or below the entry. */
 static bool overlaps_any(struct recovery_plan *plan, const struct inode_view *v)
 {
 	struct overlap_search o = { plan, 0 };
@@ -408,6 +411,32 @@ static bool may_go_aside(struct recovery_plan *plan, uint64_t dir,
 	return may;
 }
 
+/* Whether the directory has a number in its name, and only new files that are
+ * lost or held.  It was stored while empty, but a job may take it for a
+ * checkpoint. */
+static bool is_empty_save(struct recovery_plan *plan, uint64_t dir)
+{
+	const struct namespace *ns = persister_tree(plan->p);
+	const struct step_change *c;
+	struct subtree walk = { 0 };
+	struct inode_view v;
+	bool is = false;
+
+	if (namespace_get(ns, dir, &v) || overlaps_any(plan, &v))
+		return false;
+	for (size_t i = 0; i < v.name.len; i++)
+		is |= isdigit(((const unsigned char *)v.name.ptr)[i]) != 0;
+	subtree_start(&walk, dir);
+	while (is && subtree_next(&walk, ns, &v)) {
+		c = change_of_entry(plan->p->steps, v.ino);
+		is = S_ISDIR(v.mode) ? v.complete_ms != 0
+				     : c && !c->destroys &&
+					       c->step->state == STEP_STRANDED;
+	}
+	subtree_end(&walk);
+	return is;
+}
+
 /* Returns the highest directory that the step was filling with the lost file,
  * unless that goes aside already.  Otherwise returns 0. */
 static uint64_t find_incomplete(struct recovery_plan *plan,
@@ -424,7 +453,9 @@ static uint64_t find_incomplete(struct recovery_plan *plan,
 
 		if (marks & MARK_ASIDE)
 			return 0;
-		if (!marks && m && m->is_unit && m->node->is_new &&
+		if (!marks &&
+		    ((m && m->is_unit && m->node->is_new) ||
+		     is_empty_save(plan, dir)) &&
 		    may_go_aside(plan, dir, top != 0))
 			top = dir;
 	}

@@ -35,8 +35,11 @@ def assert_as_released(site):
     # A new leader first expects every worker back.
     acached.wait_for("the loss is known", lambda: site.cluster.fs_json(
         "recover", "--dry-run", "/s3")["lost"], 120, 0.5)
-    released.assert_same(json.loads((site.kept / "described.json").read_text()),
-                         site.described())
+    old = json.loads((site.kept / "described.json").read_text())
+    new = site.described()
+    for described in old, new:
+        described["recovery"].sort(key=lambda change: change["path"])
+    released.assert_same(old, new)
     with pytest.raises(OSError) as e:
         (site.top / "s3" / kept.LOST).read_bytes()
     assert e.value.errno == errno.EIO
