@@ -103,6 +103,9 @@ struct op_hold {
 	 * it has ended. */
 	bool overtakes, is_overtaken;
 
+	uint64_t retirement; /* the journal-only delete of the link that it puts
+			      */
+
 	enum stage_mode stage; /* unless STAGE_NONE, its attempts only stage */
 	bool stage_tried;
 	uint32_t stage_dir; /* 1 + the length of that part of its path, or 0 */

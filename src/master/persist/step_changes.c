@@ -414,11 +414,11 @@ static void change_unclaim(struct step_change *c)
 }
 
 /* A recovery must not restore a link that was never published. */
-static void skip_retirement(void *put, struct order_entry *e)
+static void skip_retirement(const struct scheduled_op *put)
 {
-	struct scheduled_op *op = op_of_order(e);
+	struct scheduled_op *op = map_get(&put->p->ops, put->hold.retirement);
 
-	if (op->ino == ((struct scheduled_op *)put)->ino && op->journal_only)
+	if (op && put->hold.abandons)
 		op->hold.is_needless = true;
 }
 
@@ -427,14 +427,11 @@ void change_abandon(struct step_change *c)
 	struct scheduled_op *op = c->op;
 	struct persist_op_view v;
 
-	if (persist_ops_get(persister_tree(op->p), op->number, &v)) {
+	if (persist_ops_get(persister_tree(op->p), op->number, &v))
 		c->ino = v.ino;
-		if (S_ISLNK(v.mode))
-			order_each(&op->p->order, v.mount, v.path,
-				   skip_retirement, op);
-	}
 	c->step->has_skipped = true;
 	op_abandon(op);
+	skip_retirement(op);
 	change_unclaim(c);
 }
 
@@ -628,7 +625,12 @@ void steps_add_op(struct scheduled_op *op, const struct persist_op_view *v,
 	const enum change_kind kind = change_kind_of_op(v);
 	struct step_change *entry = change_unclaimed(all, v->ino);
 	struct step_change *c = v->kind == PERSIST_OP_PUT ? entry : NULL;
+	struct scheduled_op *put = map_get(&op->p->by_ino, v->ino);
 
+	if (v->journal_only && put) {
+		put->hold.retirement = op->number;
+		skip_retirement(put);
+	}
 	if (v->kind == PERSIST_OP_ATTRS || v->kind == PERSIST_OP_SET_ASIDE ||
 	    (kind == KIND_REMOVAL && mount_is_idle(all, v->mount)))
 		return;
