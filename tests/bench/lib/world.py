@@ -37,6 +37,7 @@ SIZES = {name: {n: of[i] for n, of in {
     "files": (3000, 1500, 40), "dirs": (30, 15, 4),
     "file_bytes": (100000, 100000, 100000),
     "written_files": (400, 400, 40),
+    "persisted_files": (20000, 2000, 40),
     # with latency
     "latency_files": (2000, 1000, 40),
     # one big file

@@ -195,9 +195,9 @@ def test_writing_is_measured_beside_native(program, tmp_path):
 
 def test_two_replicas_are_compared_with_one(program, tmp_path):
     result = run_tiny("persisting", tmp_path)
-    assert len(rows_of(result, system="acached")) == 6
+    assert len(rows_of(result, system="acached")) == 10
     rows = rows_of(result, system="acached (two replicas)")
-    assert len(rows) == 4 and all(r["÷ one replica"] > 0 for r in rows)
+    assert len(rows) == 6 and all(r["÷ one replica"] > 0 for r in rows)
 
 
 def test_the_readme_has_the_tables_between_its_markers(results):
