@@ -3,6 +3,7 @@ slow, so one process executes all commands on its input, and answers each:
 
     save STEP DIRECTORY...   one rank for each view of the job's directory
     load DIRECTORY           verifies the step that `latest` names; prints it
+    newest DIRECTORY         the same for the highest step, ignoring `latest`
 """
 
 import multiprocessing
@@ -19,7 +20,8 @@ import torch.distributed.checkpoint as dcp
 
 def model_at(step):
     generator = torch.Generator().manual_seed(step)
-    return {"layer%d" % i: torch.rand(400, 400, generator=generator)
+    # Each of two shards is a multipart upload.
+    return {"layer%d" % i: torch.rand(1050, 1050, generator=generator)
             for i in range(4)}
 
 
@@ -50,8 +52,8 @@ def save(step, *views):
     return "saved"
 
 
-def load(top):
-    name = pathlib.Path(top, "latest").read_text()
+def load(top, name=None):
+    name = name or pathlib.Path(top, "latest").read_text()
     model = model_at(0)
     dcp.load(model, checkpoint_id=pathlib.Path(top, name), no_dist=True)
     for key, tensor in model_at(int(name.removeprefix("step"))).items():
@@ -59,6 +61,11 @@ def load(top):
     return name
 
 
+def newest(top: str) -> str:
+    return load(top, max(p.name for p in pathlib.Path(top).glob("step?")))
+
+
 if __name__ == "__main__":
     for command, *words in map(str.split, sys.stdin):
-        print({"save": save, "load": load}[command](*words), flush=True)
+        run = {"save": save, "load": load, "newest": newest}[command]
+        print(run(*words), flush=True)

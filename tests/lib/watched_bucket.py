@@ -6,7 +6,15 @@ import http.server
 import re
 import socketserver
 import threading
+import time
+import typing
 import urllib.parse
+
+
+class Span(typing.NamedTuple):
+    request: str
+    begin: float
+    end: float
 
 
 class Relay(http.server.BaseHTTPRequestHandler):
@@ -21,20 +29,25 @@ class Relay(http.server.BaseHTTPRequestHandler):
             super().handle()
 
     def relay(self):
-        bucket = self.server.bucket
+        bucket, begin = self.server.bucket, time.monotonic()
         size = int(self.headers.get("Content-Length", 0))
         body = self.rfile.read(size)
         if len(body) < size or bucket.drops(self.command, self.path, body):
             self.close_connection = True
             return
+        time.sleep(bucket.delay_s(self.path))
         with bucket.lock:
             response, data = bucket.request(self.command, self.path, body,
                                             self.headers)
             if self.command not in ("GET", "HEAD") and response.status < 300:
                 bucket.changed(self.requestline)
+            bucket.spans.append(Span(self.requestline, begin, time.monotonic()))
         self.send_response_only(response.status)
         for name, value in response.getheaders():
-            self.send_header(name, value)
+            if name.lower() == "transfer-encoding":
+                self.send_header("Content-Length", len(data))
+            else:
+                self.send_header(name, value)
         self.end_headers()
         self.wfile.write(data)
 
@@ -47,22 +60,27 @@ class Server(socketserver.ThreadingTCPServer):
 
 
 class WatchedBucket:
-    """A proxy for a new bucket of the light S3 server.  It passes on one
-    request at a time, and calls `check()` after each change."""
+    """A proxy for a new bucket of an S3 server.  It passes on one request at
+    a time, and calls `check()` after each change."""
 
     def __init__(self, s3_server, name):
         self.port, self.name = s3_server.port, name
         self.lock = threading.RLock()
         self.check = lambda: None
         self.history = []  # the request lines of all changes
+        self.spans = []  # of all requests, ordered by their ends
+        self.delay_s = lambda path: 0
         self.violations = []
         self.hold(lambda path, body: False)
-        self.request("PUT", "/" + name)
+        self.create()
         self.server = Server(("127.0.0.1", 0), Relay)
         self.server.bucket = self
         self.endpoint = "http://%s:%d" % self.server.server_address
         threading.Thread(target=self.server.serve_forever, args=(0.1,),
                          daemon=True).start()
+
+    def create(self):
+        self.request("PUT", "/" + self.name)
 
     def close(self):
         self.drop_held()

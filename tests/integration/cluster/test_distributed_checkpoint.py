@@ -3,6 +3,7 @@ upload of its shard is held."""
 
 import os
 import subprocess
+import time
 
 import acached
 import clients
@@ -65,6 +66,9 @@ def lose_rank_1_of_step_2(spot, torch):
     put(spot.hosts[0].at("other", "result"), b"unrelated")
     spot.wait("another job's file is stored",
               lambda: bucket.held and bucket.get("other/result"))
+    spot.wait("the other shard is uploaded", lambda: any(
+        "step2/__0_0.distcp?partNumber=1" in line for line in bucket.history))
+    time.sleep(3)  # It could be published meanwhile.
     assert bucket.get("run/latest") == b"step1"
     spot.lose(spot.hosts[1])
     return views[0]
@@ -94,3 +98,22 @@ def test_the_old_checkpoint_survives_with_one_replica(
         cluster.fs("persist", "/")
         assert not spot.bucket.keys("run/step1/")
         assert torch("load", download(spot.bucket, tmp_path / "2")) == "step2"
+
+
+@pytest.mark.full
+def test_a_job_without_a_pointer_resumes_from_the_newest_directory(
+        cluster, s3_server, torch, tmp_path) -> None:
+    with SpotCluster(cluster, s3_server, "bucket", 2,
+                     master=["--set=replication.durable=1"],
+                     mount=["--option", "acached.recover=auto"]) as spot:
+        run = lose_rank_1_of_step_2(spot, torch)
+        spot.wait_members()
+        assert torch("newest", download(spot.bucket, tmp_path / "1")) == "step1"
+        cluster.admin("removeWorker", "--all-lost")
+        spot.wait("the recovery", lambda: os.path.exists(run + "/step1") and
+                  not cluster.fs("persist", "/", check=False).returncode)
+        assert torch("newest", run) == "step1"
+
+        torch("save", 2, run, run)
+        cluster.fs("persist", "/")
+        assert torch("newest", download(spot.bucket, tmp_path / "2")) == "step2"
