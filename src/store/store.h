@@ -239,6 +239,8 @@ bool store_note_read(struct store *s, uint64_t file, uint64_t offset,
 /* A program still has the file open or mapped, and its reads are invisible.
  * Repeat this several times within store_idle_ms(). */
 bool store_note_still_open(struct store *s, uint64_t file);
+/* A load wants the file, so it no longer yields as a preloaded one does. */
+void store_note_load(struct store *s, uint64_t file);
 /* `req` describes the file as for a fill, with the range that was read. */
 void store_note_use(struct store *s, const struct store_req *req);
 uint64_t store_idle_ms(const struct store *s);

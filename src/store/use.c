@@ -187,6 +187,17 @@ bool store_note_still_open(struct store *s, uint64_t file)
 	return store_note_read(s, file, 0, 0);
 }
 
+void store_note_load(struct store *s, uint64_t file)
+{
+	struct entry *e;
+
+	mutex_lock(&s->mutex);
+	e = map_get(&s->files, file);
+	if (e && e->purpose == STORE_FOR_PRELOAD)
+		use_entry_locked(e, 0, 0);
+	mutex_unlock(&s->mutex);
+}
+
 static void use_missed_locked(struct store *s, const struct store_req *req)
 {
 	const struct quota_group *g = map_get(&s->groups, req->rules.group);

@@ -283,6 +283,8 @@ static void load_go_on(struct file_load *l)
 /* The file's info is known. */
 static void load_first_step(struct file_load *l)
 {
+	if (l->order->job && !is_preload(l))
+		store_note_load(l->loads->store, l->file->id);
 	l->end = l->file->length;
 	if (is_preload(l) && l->at < l->end && l->end - l->at > FETCH_UNIT)
 		l->end = l->at + FETCH_UNIT;

@@ -231,6 +231,21 @@ def test_a_subset_displaces_its_unread_neighbours(cluster, bucket):
         assert any(w["complete"] for w in workers), name
 
 
+def test_a_load_keeps_what_was_preloaded(cluster, bucket):
+    p = Preloading(cluster, bucket, "--set", "worker.capacity=16M")
+    names = p.put("set", 1, 300, 100 * KIB)
+    others = p.put("other", 1, 400, 100 * KIB)
+    p.list()
+    p.read(names[:100])
+    p.fetched("set", 24 * MIB)
+    cluster.fs("load", "/s3/set")
+    p.read(sorted(others))
+    cluster.wait_idle()
+    before = p.proxy.gets()
+    p.read(names)
+    assert p.proxy.gets() == before
+
+
 @pytest.mark.parametrize("frame, most", [(KIB, 300), (8 * KIB, 1000)])
 def test_large_files_pay_for_few_small_ones(p, frame, most):
     videos = p.put("set", 1, 300, 64 * KIB)
