@@ -201,7 +201,7 @@ int teardown_workers(void **state)
 			worker_down(&nodes[i]);
 		tempdir_remove(nodes[i].dir);
 	}
-	writer = 0;
+	writer_number = 0;
 	return teardown(state);
 }
 
@@ -218,11 +218,11 @@ static struct path_at at(const char *path)
 	return (struct path_at){ NAMESPACE_ROOT, bytes(whole) };
 }
 
-uint64_t writer;
+uint64_t writer_number;
 
 static struct origin origin(void)
 {
-	return (struct origin){ 9 + writer, ++f.sequence };
+	return (struct origin){ 9 + writer_number, ++f.sequence };
 }
 
 static void on_any(struct rpc_pending *p, int code,

@@ -39,7 +39,7 @@ void worker_limit_drafts(unsigned i, uint64_t memory);
 void master_again(void); /* crashes and restarts the master */
 
 /* Selects the client that makes the changes; 0 at the start of a test. */
-extern uint64_t writer;
+extern uint64_t writer_number;
 
 /* These functions assert success. create() returns the ino. */
 uint64_t create(const char *path, uint32_t mode, bool writing);

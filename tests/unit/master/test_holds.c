@@ -85,7 +85,7 @@ static void pointers_and_removals_wait_in_their_tree(void **state ATTR_UNUSED)
 	write_file("run/_log/2.json", 2, 4, SECOND);
 	write_file("run/latest", 2, 4, SECOND);
 	remove_first_checkpoint();
-	writer = 1;
+	writer_number = 1;
 	write_file("other/latest", 2, 4, SECOND);
 	take_away("other/old", REMOVE_FILE);
 	run(LONG_MS);

@@ -60,7 +60,7 @@ static void a_wait_expedites_ops_that_block_it_indirectly(
 		snprintf(path, sizeof(path), "bulk%u", i);
 		write_file(path, 1, 10, FIRST);
 	}
-	writer = 1;
+	writer_number = 1;
 	write_file("t/d/f", 2, 10, FIRST);
 	run(SOON_MS);
 	move("t/d", "t/e");

@@ -244,7 +244,7 @@ static void rotate(const char *dir, const char *name, unsigned workers)
 	write_file(path, 2, 10, workers);
 	snprintf(path, sizeof(path), "%s/old", dir);
 	take_away(path, REMOVE_FILE);
-	writer++;
+	writer_number++;
 }
 
 static void sibling_jobs_stay_apart_under_a_new_leader(void **state ATTR_UNUSED)
