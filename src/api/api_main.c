@@ -17,6 +17,7 @@
 
 #include "api/files/files.h"
 #include "api/health.h"
+#include "api/job/service.h"
 #include "api/loops.h"
 #include "api/request/attempts.h"
 #include "api/request/users.h"
@@ -24,6 +25,7 @@
 #include "client/operations.h"
 #include "codec/text.h"
 #include "http/admin.h"
+#include "launch/job_s3.h"
 #include "launch/signals.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
@@ -306,9 +308,10 @@ static enum http_state probe_state(void *health, struct err *why)
 static void start_services(struct api_process *p)
 {
 	const struct config *c = p->first.api.env->config;
-	const struct api_service *services[API_SERVICES] = { &s3_service,
-							     &web_service,
-							     &webhdfs_service };
+	const struct api_service *services[API_SERVICES] = {
+		getenv(JOB_S3_VARIABLE) ? &job_s3_service : &s3_service,
+		&web_service, &webhdfs_service
+	};
 	const char *addresses[API_SERVICES] = { c->api_s3, c->api_web,
 						c->api_webhdfs };
 	struct text ready = { 0 };

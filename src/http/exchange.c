@@ -100,11 +100,30 @@ static void exchange_free_if_over(struct http_exchange *ex)
 
 /* ---- The request. ---- */
 
+/* Returns the length of "http://HOST" in an absolute target, or 0. */
+static size_t target_origin_len(const char *target)
+{
+	const size_t len = strncasecmp(target, "http://", 7) == 0    ? 7
+			   : strncasecmp(target, "https://", 8) == 0 ? 8
+								     : 0;
+
+	return len ? len + strcspn(target + len, "/?") : 0;
+}
+
+/* Returns the path and the query (RFC 9112, section 3.2.2). */
+static char *target_without_origin(const char *target)
+{
+	const size_t len = target_origin_len(target);
+
+	return len && target[len] != '/' ? mem_printf("/%s", target + len)
+					 : mem_str(target + len);
+}
+
 void *http_on_line(void *http, const char *target, struct MHD_Connection *conn)
 {
 	struct http *h = http;
 	struct http_exchange *ex = mem_alloc(sizeof(*ex));
-	char *raw = mem_str(target ? target : "");
+	char *raw = target_without_origin(target ? target : "");
 	char *query = strchr(raw, '?');
 
 	if (query)
@@ -155,10 +174,18 @@ static bool is_allowed(const char *methods, const char *method)
 	return false;
 }
 
-/* Calls the route's handler, or rejects the request. */
-static void exchange_serve(struct http_exchange *ex, const char *path,
-			   const char *method)
+static char *exchange_decode_path(const struct http_exchange *ex)
 {
+	char *path = mem_str(ex->request.raw_path);
+
+	MHD_http_unescape(path);
+	return path;
+}
+
+/* Calls the route's handler, or rejects the request. */
+static void exchange_serve(struct http_exchange *ex, const char *method)
+{
+	char *path = exchange_decode_path(ex);
 	const struct http_route *route = find_route(ex->http, path);
 	const bool uploads = route && route->path[0] != '/';
 	const char *methods = uploads ? route->path : "GET, HEAD", *why;
@@ -168,7 +195,7 @@ static void exchange_serve(struct http_exchange *ex, const char *path,
 
 	ex->uploads = uploads;
 	ex->request.method = mem_str(method);
-	ex->request.path = mem_str(path);
+	ex->request.path = path;
 	status = http_strict_refusal(ex->conn, &ex->request, &why);
 	if (status) {
 		ex->malformed = true;
@@ -237,7 +264,8 @@ static bool answers_before_body(const struct http_exchange *ex)
 }
 
 enum MHD_Result http_on_request(void *http ATTR_UNUSED,
-				struct MHD_Connection *conn, const char *path,
+				struct MHD_Connection *conn,
+				const char *path ATTR_UNUSED,
 				const char *method,
 				const char *version ATTR_UNUSED,
 				const char *data, size_t *len, void **state)
@@ -253,7 +281,7 @@ enum MHD_Result http_on_request(void *http ATTR_UNUSED,
 		ex->phase = HEAD;
 		ex->moved_ms = loop_now_ms(ex->http->loop);
 		http_timeout_served(conn);
-		exchange_serve(ex, path, method);
+		exchange_serve(ex, method);
 	}
 	if (*len)
 		return take_body(ex, data, len);

@@ -31,6 +31,7 @@ struct http_connection {
 	int fd;                           /* the socket that MHD uses */
 	struct http_tunnel *tunnel;       /* NULL for plain HTTP */
 	bool served;                 /* It has sent at least one request. */
+	bool has_our_account;        /* see peer_account.h */
 	char host[INET6_ADDRSTRLEN]; /* "" until http_peer() fills it in */
 };
 

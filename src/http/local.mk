@@ -9,5 +9,6 @@ libhttp_a_SOURCES = \
 	%D%/listener.c %D%/listener.h \
 	%D%/timeouts.c \
 	%D%/tunnel.c %D%/tunnel.h \
+	%D%/peer_account.c %D%/peer_account.h \
 	%D%/strict.c %D%/strict.h
 libhttp_a_CFLAGS = $(AM_CFLAGS) $(MHD_CFLAGS) $(CRYPTO_CFLAGS)

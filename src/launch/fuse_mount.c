@@ -563,8 +563,18 @@ static int attach_as_user(struct fuse_mount *m, struct err *err)
 
 int fuse_mount_attach(struct fuse_mount *m, struct err *err)
 {
-	return geteuid() == 0 ? fuse_mount_attach_directly(m, err)
-			      : attach_as_user(m, err);
+	struct err ignored;
+	int rv;
+
+	if (geteuid() != 0)
+		return attach_as_user(m, err);
+	rv = fuse_mount_attach_directly(m, err);
+	/* In a pod without CAP_SYS_ADMIN or the device, the platform may
+	 * provide a fusermount3 that mounts on the pod's behalf. */
+	if ((rv == -EPERM || rv == -EACCES || rv == -ENOENT) &&
+	    !attach_as_user(m, &ignored))
+		return 0;
+	return rv;
 }
 
 bool fuse_mount_is_gone(const struct fuse_mount *m)
@@ -620,9 +630,8 @@ void fuse_mount_detach(struct fuse_mount *m)
 	/* Somebody else's may have taken its place. */
 	if (m->is_private || !fuse_mount_exists(m))
 		return;
-	if (geteuid() == 0)
-		umount2(m->point, MNT_DETACH | UMOUNT_NOFOLLOW);
-	else
+	if (geteuid() != 0 ||
+	    (umount2(m->point, MNT_DETACH | UMOUNT_NOFOLLOW) && errno == EPERM))
 		detach_as_user(m->point);
 }
 

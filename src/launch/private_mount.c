@@ -146,7 +146,9 @@ static int device_check(struct err *err)
 	if (fd >= 0)
 		return close(fd);
 	return err_set(err, -errno,
-		       "/dev/fuse: %m; ask the administrator to %s",
+		       "/dev/fuse: %m; ask the administrator to %s. A program "
+		       "that reads s3:// itself needs no FUSE: use `acached "
+		       "run --s3 -- COMMAND`",
 		       errno == EACCES ? "give it mode 666"
 		       : errno == EPERM
 			       ? "allow this device for jobs and containers"
@@ -180,8 +182,11 @@ static int point_lock(const char *point)
 static int private_mount_create(struct fuse_mount *m, const char *refusal,
 				struct err *err)
 {
-	int rv = namespaces_create();
+	int rv = device_check(err);
 
+	if (rv)
+		return rv;
+	rv = namespaces_create();
 	if (!rv)
 		rv = namespace_isolate(m->point);
 	if (!rv)
@@ -230,11 +235,9 @@ static int private_mount_follow(struct err *err)
 int private_mount_attach(struct fuse_mount *m, struct err *err)
 {
 	struct err refusal = { 0 };
-	int lock, rv = device_check(err);
+	int lock, rv = private_mount_follow(err);
 	bool in_use, refused;
 
-	if (!rv)
-		rv = private_mount_follow(err);
 	if (rv)
 		return rv;
 	lock = point_lock(m->point);

@@ -89,6 +89,7 @@ libufs_a_SOURCES += %D%/s3/s3_process.c %D%/s3/s3_process.h
 libufs_a_SOURCES += %D%/s3/s3_profile.c %D%/s3/s3_profile.h
 libufs_a_SOURCES += %D%/s3/s3_publish.c
 libufs_a_SOURCES += %D%/s3/s3_remove.c
+libufs_a_SOURCES += %D%/s3/s3_relay.c %D%/s3/s3_relay.h
 libufs_a_SOURCES += %D%/s3/s3_request.c %D%/s3/s3_request.h
 libufs_a_SOURCES += %D%/s3/s3_source.c %D%/s3/s3_source.h
 libufs_a_SOURCES += %D%/s3/s3_step.c %D%/s3/s3_step.h

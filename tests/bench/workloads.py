@@ -76,7 +76,7 @@ class Bench:
         DataSet.write(self.pictures.list, names)
         self.epoch(workload, self.top)  # PyTorch's first steps are slow.
 
-    def epoch(self, workload, top, **more):
+    def epoch(self, workload, top, endpoint=None, **more):
         top = os.path.join(top, workload)
         if workload == TRAINING:
             return self.trainer.read(self.pictures, top=top, seed=1, batch=64,
@@ -84,7 +84,7 @@ class Bench:
         got = self.formats.read(
             self.pictures, workload=workload, top=top, **more,
             records=self.world.sizes.records,
-            endpoint=self.world.relay.endpoint)
+            endpoint=endpoint or self.world.relay.endpoint)
         if got["checksum"] != self.checksums.setdefault(workload,
                                                         got["checksum"]):
             raise Problem("%s differs from the local files" % top)
@@ -94,10 +94,11 @@ class Bench:
         def action():
             if state == LOADED:
                 system.cluster.fs("load", "--async", "/" + workload)
-            return self.epoch(workload, system.top)
+            return self.epoch(workload, system.top, system.endpoint)
 
         case, passes = case_of(workload, state), Passes(system)
-        if system.cold and state in (WARM, FULL_WARM) and workload != "os.walk":
+        if system.cold and state in (WARM, FULL_WARM) and \
+                workload != "os.walk" and not system.endpoint:
             # The reader's page cache would hide what the system has not kept.
             acached.forget_pages(system.top, [
                 n for n in self.data.names if n.startswith(workload + "/")])
@@ -124,7 +125,7 @@ class Bench:
         self.start(system)
         if system.cold:
             self.measure(system, workload, COLD)
-        if not isinstance(system, systems.Direct):
+        if type(system) is not systems.Direct:
             self.measure(system, workload, WARM)
         if system.limits_cache and (
                 not brief or ours and not turn and workload in PUBLISHED_FULL):
@@ -167,15 +168,18 @@ def targets_of(rows, ours):
     case = ours["case"]
     workload, state = case.split(", ")
     cold = case_of(workload, COLD)
+    prefix = "--s3: " if ours["system"] == systems.RunS3.name else ""
 
     def time_of(system, their_case, limit):
-        return target("× time of " + system.name, ratio(
+        return target(prefix + "× time of " + system.name, ratio(
             ours, pick(rows, system=system.name, case=their_case), "seconds"),
             limit, True, case=case)
 
-    yield time_of(systems.PreviousRelease, case, 1.1)
+    if not prefix:
+        yield time_of(systems.PreviousRelease, case, 1.1)
     if state in (WARM, FULL_WARM):
-        yield target("MB fetched", ours["MB fetched"], 0, True, case=case)
+        yield target(prefix + "MB fetched", ours["MB fetched"], 0, True,
+                     case=case)
     elif workload != TRAINING:
         yield time_of(systems.Direct, cold, 1.2)
     elif state != LOADED:
@@ -195,5 +199,6 @@ def bench(world):
             PythonReader(world, "epoch.py") as trainer:
         formats.env.update(systems.LOCAL)
         rows = Bench(world, formats, trainer).run()
-    return rows, [t for r in rows if r["system"] == "acached"
+    return rows, [t for r in rows
+                  if r["system"] in ("acached", systems.RunS3.name)
                   for t in targets_of(rows, r)]

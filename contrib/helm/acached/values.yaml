@@ -28,7 +28,7 @@ clusterDomain: cluster.local
 # Also listens on IPv6.  Set it if that is the first address family of your pods.
 ipv6: false
 # Runs the pods in their nodes' network.  Each master then needs its own node.
-# They take the ports 7000, 7001 and 7100 to 7104, and those of the gateways.
+# They take the ports 7000, 7001 and 7100 to 7105, and those of the gateways.
 hostNetwork: false
 # Creates the ResourceQuota that some clusters, such as GKE, require for pods of
 # the system priority classes.
@@ -271,6 +271,11 @@ gateways:
   tlsSecret: ""
   s3:
     enabled: true
+    # Also runs an S3 gateway in each worker's pod, on port 9001.  The service
+    # FULL-s3-local leads a pod to the one on its own node.  The workers then get
+    # a token for gateways.  Turning this off revokes that token, so each worker
+    # is out of service until its pod has been replaced.
+    onWorkers: false
     service: {type: ClusterIP, port: 9000, annotations: {}}
   webhdfs:
     enabled: true

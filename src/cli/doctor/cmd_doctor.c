@@ -32,6 +32,7 @@ static const struct check {
 	{ "tls", doctor_tls },
 	{ "storage", doctor_storage },
 	{ "misses", doctor_misses },
+	{ "unmounted", doctor_unmounted },
 	{ "upgrade", doctor_upgrade },
 	{ "passthrough", doctor_passthrough },
 	{ "api", doctor_api },
@@ -42,7 +43,8 @@ static const char *const levels[] = { "ok", "warning", "problem" };
 static bool needs_leader(const struct check *c)
 {
 	return c->look == doctor_tls || c->look == doctor_upgrade ||
-	       c->look == doctor_misses || c->look == doctor_replicas;
+	       c->look == doctor_misses || c->look == doctor_replicas ||
+	       c->look == doctor_unmounted;
 }
 
 static json_t *to_json(const char *check, const struct finding *f)

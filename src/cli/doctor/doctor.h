@@ -58,5 +58,6 @@ void doctor_tls(struct cli *cli, struct finding *f);
 void doctor_upgrade(struct cli *cli, struct finding *f);
 void doctor_replicas(struct cli *cli, struct finding *f);
 void doctor_misses(struct cli *cli, struct finding *f);
+void doctor_unmounted(struct cli *cli, struct finding *f);
 void doctor_api(struct cli *cli, struct finding *f);
 void doctor_storage(struct cli *cli, struct finding *f);

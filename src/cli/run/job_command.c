@@ -130,7 +130,7 @@ static int job_command_execute(const struct job_command *c,
 {
 	char cwd[PATH_MAX];
 
-	if (private_mount_join(fuse_command, err))
+	if (o->n_storages && private_mount_join(fuse_command, err))
 		return RUN_FAILED;
 	/* The working directory may be the one that the mountpoint hides. */
 	if (getcwd(cwd, sizeof(cwd)) && storages_may_cover(o, cwd) &&

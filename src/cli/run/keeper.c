@@ -20,6 +20,7 @@
 
 #include "cli/run/meeting_room.h"
 #include "cli/run/run.h"
+#include "cli/run/run_s3.h"
 #include "cli/run/slurm.h"
 #include "cli/run/writers.h"
 #include "launch/process.h"
@@ -249,6 +250,8 @@ static bool keeper_start(struct keeper *k)
 	if (!keeper_barrier(k, meeting_sync))
 		return false;
 	ok = keeper_check(k, warning_create(k->plan->state_dir, &k->cli.err));
+	if (ok && k->o->s3)
+		ok = keeper_check(k, run_s3_read_report(k));
 	for (unsigned i = 0; ok && i < k->o->n_storages; i++)
 		ok = keeper_check(k,
 				  process_make_dir(k->o->storages[i].mountpoint,
@@ -279,7 +282,9 @@ static void keeper_say_cluster(struct keeper *k)
 
 static pid_t keeper_last_mountpoint(const struct keeper *k)
 {
-	return k->roles[KEEPER_FUSE + k->o->n_storages - 1].pid;
+	const unsigned n = k->o->n_storages;
+
+	return n ? k->roles[KEEPER_FUSE + n - 1].pid : 0;
 }
 
 static void keeper_watch_roles(struct keeper *k)
@@ -296,6 +301,7 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 {
 	struct task_message m = { .type = TASK_READY,
 				  .hub_cache = k->settings.hub_cache,
+				  .s3_port = k->s3_port,
 				  .fuse_command = keeper_last_mountpoint(k) };
 	const uint64_t end_ms = begin_ms + k->launcher->timeout_ms;
 	struct tasks *t = &k->tasks;
@@ -407,6 +413,9 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 		keeper_await_drafts(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
 	hub_names_unlink(k->plan->state_dir);
+	if (started && k->o->s3 && run_s3_read_report(k))
+		keeper_warn(k, k->cli.err.msg);
+	k->summary.has_no_mountpoint = !k->o->n_storages;
 	keeper_gather_summaries(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));
 	if (started && k->plan->is_master && !k->o->quiet) {
@@ -417,6 +426,8 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 		fputs(text, k->cli.errors);
 		free(text);
 	}
+	if (started && k->plan->is_master && k->o->s3)
+		run_s3_summarize(k);
 	meeting_close(k->meeting,
 		      persisted ? MEETING_PERSISTED : MEETING_UNCHANGED);
 }

@@ -27,6 +27,7 @@ struct keeper {
 	} roles[KEEPER_FUSE + RUN_STORAGES_MAX];
 	struct cli cli;
 	struct summary summary;
+	unsigned s3_port;
 	struct err failure; /* the first one, on any node */
 	struct log_watch log_watch;
 	/* The clusters that this run has given up.  Ends with 0. */
@@ -90,6 +91,8 @@ int keeper_choose_commits(struct keeper *k);
 
 /* Compares the metadata that earlier runs have left with the storages. */
 int keeper_revalidate(struct keeper *k);
+/* The same for one mount.  Unless `strict`, an error for a part only warns. */
+int keeper_revalidate_path(struct keeper *k, const char *path, bool strict);
 /* Fails unless the storages have all files afterwards.  Gives up after errors
  * and no progress for `stall_ms`, unless that is 0. */
 int keeper_persist(struct keeper *k, uint64_t stall_ms);

@@ -194,7 +194,8 @@ int keeper_start_role(struct keeper *k, unsigned role)
 		 role > KEEPER_FUSE ? (int)k->roles[role - 1].pid : 0);
 	role_log_name(role, name);
 	rv = child_start(k, &k->roles[role], name, &argv,
-			 role > KEEPER_FUSE ? follow : NULL, -1);
+			 role > KEEPER_FUSE ? follow : k->settings.s3_variable,
+			 -1);
 	run_words_close(&argv);
 	if (rv)
 		return rv < 0 ? rv : 0;

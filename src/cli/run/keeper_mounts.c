@@ -12,6 +12,7 @@
 #include "base/hub_options.h"
 #include "base/mem.h"
 #include "cli/run/keeper.h"
+#include "cli/run/run_s3.h"
 #include "cli/text.h"
 #include "wire/format.h"
 
@@ -210,6 +211,7 @@ int keeper_warn_if_empty(struct keeper *k)
 
 	for (size_t i = 0; i < t.n; i++)
 		if (!t.at[i].writable && !t.at[i].commit[0] &&
+		    !run_s3_keeps_mount(k, t.at[i].path, t.at[i].uri) &&
 		    keeper_is_empty(k, &t.at[i]))
 			cli_warn(&k->cli,
 				 "%s is empty, and this job can only read it; "
@@ -260,7 +262,7 @@ static bool keeper_keep_mount(struct keeper *k, const struct known_mount *m)
 			k->is_warm[i] = true;
 			return true;
 		}
-	return false;
+	return !m->names_server && run_s3_keeps_mount(k, m->path, m->uri);
 }
 
 /* A mount can depend on an older one, but hardly on a newer one. */
@@ -305,7 +307,7 @@ static int keeper_adopt_mount(struct keeper *k, const struct known_mount *m)
 	const uint64_t identity = keeper_previous_identity(k, m);
 	const struct slot_use *use = &k->settings.use;
 
-	for (unsigned i = 0; i < use->n; i++)
+	for (unsigned i = 0; i < k->o->n_storages; i++)
 		if (use->storages[i].identity == identity)
 			return keeper_mount_at(k, i, m->path,
 					       MOUNT_UPDATE_WRITABLE);

@@ -7,13 +7,13 @@
 #include "cli/persist_wait.h"
 #include "cli/progress.h"
 #include "cli/run/keeper.h"
+#include "cli/run/run_s3.h"
 #include "cli/text.h"
 
 #define POLL_MS 20
 
-static int keeper_revalidate_mount(struct keeper *k, unsigned storage)
+int keeper_revalidate_path(struct keeper *k, const char *path, bool strict)
 {
-	const char *path = k->o->storages[storage].path;
 	struct cli *cli = &k->cli;
 	uint64_t id;
 	struct jobs_seen seen = { .ids = &id, .n = 1 };
@@ -29,9 +29,8 @@ static int keeper_revalidate_mount(struct keeper *k, unsigned storage)
 		cli_wait(cli, POLL_MS);
 		rv = keeper_check_wanted(k);
 	}
-	/* An outdated name of the Hub would belong to another commit. */
 	if (!rv && (strcmp(jobs_state(&seen), "done") != 0 ||
-		    (seen.error[0] && keeper_is_hub(k, storage))))
+		    (seen.error[0] && strict)))
 		return err_set(&cli->err, -EIO,
 			       "cannot compare the cache with the storage: %s",
 			       seen.error);
@@ -44,12 +43,15 @@ static int keeper_revalidate_mount(struct keeper *k, unsigned storage)
 int keeper_revalidate(struct keeper *k)
 {
 	bool is_warm = false;
-	int rv = 0;
+	int rv = k->o->s3 ? run_s3_revalidate(k) : 0;
 
 	for (unsigned i = 0; !rv && i < k->o->n_storages; i++) {
 		is_warm |= k->is_warm[i];
+		/* An outdated name of the Hub would belong to another commit.
+		 */
 		if (k->is_warm[i])
-			rv = keeper_revalidate_mount(k, i);
+			rv = keeper_revalidate_path(k, k->o->storages[i].path,
+						    keeper_is_hub(k, i));
 	}
 	if (!rv && is_warm)
 		rv = cli_call(&k->cli, client_reset(RESET_TIMES), NULL, NULL);

@@ -31,6 +31,8 @@ enum {
 	OPT_MEETING_DIR,
 	OPT_TIMEOUT,
 	OPT_LINGER,
+	OPT_S3,
+	OPT_S3_MAX_AGE,
 };
 
 static const struct cli_flag flags[] = {
@@ -44,6 +46,12 @@ static const struct cli_flag flags[] = {
 	  "options for the mountpoint, as in acached(1); it is writable "
 	  "unless you give ro or dataset" },
 	{ OPT_READ_ONLY, "read-only", NULL, "the same as -o ro" },
+	{ OPT_S3, "s3", NULL,
+	  "send the command's own S3 requests through the cache; this needs no "
+	  "FUSE, and makes --ufs optional" },
+	{ OPT_S3_MAX_AGE, "s3-max-age", "TIME",
+	  "with --s3, how late a read may see a change by others (default: "
+	  "1m)" },
 	{ OPT_CACHE_DIR, "cache-dir", "DIR",
 	  "keep the cache below DIR (default: choose a local disk)" },
 	{ OPT_CACHE_SIZE, "cache-size", "SIZE",
@@ -104,6 +112,11 @@ const struct cli_command run_usage = {
 		"share one cluster and one cache. `acached fs` sees a single "
 		"storage at /, and each of several at /NAME, where NAME is the "
 		"last name of its MOUNTPOINT.\n"
+		"`acached run --s3 -- COMMAND` sets AWS_ENDPOINT_URL_S3 to a "
+		"gateway on this node, which serves only your account. It "
+		"answers plain reads of any bucket from the cache, and "
+		"forwards all other requests, with the credentials that "
+		"acached finds. Each --ufs is then at /NAME.\n"
 		"The cache stays on the local disk. The next run on the same "
 		"storage compares the cached names with the storage, and then "
 		"starts warm. It sees no mount, policy or attribute that only "
@@ -187,6 +200,12 @@ static int options_take_time(const char *text, uint64_t *ms, struct err *err)
 	return 0;
 }
 
+static bool options_describe_storage(const struct run_storage *s)
+{
+	return s->mountpoint || s->mount_options[1] || s->ufs_options.n ||
+	       s->option_files.n;
+}
+
 /* With a single storage, its options may also precede --ufs. */
 static int options_take_ufs(struct run_options *o, char *uri, bool *misplaced,
 			    struct err *err)
@@ -194,8 +213,7 @@ static int options_take_ufs(struct run_options *o, char *uri, bool *misplaced,
 	struct run_storage *s = &o->storages[o->n_storages - 1];
 
 	if (!s->ufs) {
-		*misplaced = s->mountpoint || s->mount_options[1] ||
-			     s->ufs_options.n || s->option_files.n;
+		*misplaced = options_describe_storage(s);
 		s->ufs = uri;
 		return 0;
 	}
@@ -220,7 +238,8 @@ static int options_take(struct run_options *o, int letter, char *value,
 
 	switch (letter) {
 	case 1:
-		if (s->mountpoint && (!s->ufs || strstr(value, "://")))
+		if (s->mountpoint &&
+		    ((!s->ufs && !o->s3) || strstr(value, "://")))
 			return err_set(err, -EINVAL, MISSING_UFS);
 		if (s->mountpoint)
 			return err_set(err, -EINVAL,
@@ -255,6 +274,11 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case OPT_ADOPT_WRITES:
 		o->adopts = true;
 		break;
+	case OPT_S3:
+		o->s3 = true;
+		break;
+	case OPT_S3_MAX_AGE:
+		return options_take_time(value, &o->s3_max_age_ms, err);
 	case OPT_RANK:
 		o->launcher.rank = value;
 		break;
@@ -280,8 +304,20 @@ static int options_take(struct run_options *o, int letter, char *value,
 	return 0;
 }
 
-static int options_check_complete(const struct run_options *o, struct err *err)
+static int options_check_complete(struct run_options *o, struct err *err)
 {
+	if (o->s3 && !o->storages[0].ufs) {
+		if (options_describe_storage(o->storages) || !*o->command)
+			return err_set(
+				err, -EINVAL,
+				"expected --s3 -- COMMAND; a mountpoint, -o, "
+				"--read-only and --option apply only to --ufs");
+		o->n_storages = 0;
+	}
+	if (o->s3 && o->n_storages == RUN_STORAGES_MAX)
+		return err_set(err, -EINVAL,
+			       "with --s3, give at most %d storages",
+			       RUN_STORAGES_MAX - 1);
 	for (unsigned i = 0; i < o->n_storages; i++) {
 		const struct run_storage *s = &o->storages[i];
 
@@ -308,6 +344,7 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 				   .n_storages = 1,
 				   .launcher.timeout_ms = 300000,
 				   .persist_ms = 60000,
+				   .s3_max_age_ms = 60000,
 				   .linger_ms = 10000 };
 	memcpy(longs, other_names, sizeof(other_names));
 	cli_add_flags(flags, letters, longs);

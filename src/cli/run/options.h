@@ -34,13 +34,13 @@ void run_storage_add_words(struct run_storage *s, const char *words);
 /* Lives as long as the process. */
 struct run_options {
 	struct run_storage storages[RUN_STORAGES_MAX];
-	unsigned n_storages;
-	bool writable; /* any storage is */
-	bool quiet, help, adopts;
+	unsigned n_storages; /* may be 0 with `s3` */
+	bool writable;       /* any storage is */
+	bool quiet, help, adopts, s3;
 	struct run_words sets;
 	const char *config, *cache_dir;
 	struct launcher_options launcher;
-	uint64_t persist_ms, linger_ms;
+	uint64_t persist_ms, linger_ms, s3_max_age_ms;
 	char **command; /* in argv */
 };
 

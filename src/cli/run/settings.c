@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "cli/run/run_s3.h"
 #include "runtime/config.h"
 #include "runtime/core_dump.h"
 #include "runtime/textfile.h"
@@ -131,7 +132,9 @@ int settings_load(struct run_settings *s, const struct run_options *o,
 	}
 	if (hub_names_choose(s, o, err))
 		return -EINVAL;
-	return settings_load_keys(s, o, err);
+	if (settings_load_keys(s, o, err))
+		return err->code;
+	return o->s3 ? run_s3_configure(s, err) : 0;
 }
 
 bool settings_has_option(const struct run_words *options, const char *key)
@@ -284,6 +287,8 @@ void settings_identify(struct run_settings *s, const struct run_options *o)
 		settings_set_old_key(&use->storages[i], o->storages[i].ufs,
 				     &s->ufs_options[i]);
 	}
+	if (o->s3)
+		run_s3_identify(s, o);
 	use->environment = settings_environment();
 	/* A single storage has another path, so its cache is of no use. */
 	use->key = use->storages[settings_data_set(o)].identity + (use->n > 1);

@@ -10,6 +10,7 @@ struct run_settings {
 	/* For each storage, the lines of an option file. */
 	struct run_words ufs_options[RUN_STORAGES_MAX];
 	char *host_name;
+	char *s3_variable;   /* NAME=VALUE for the gateway of --s3, or NULL */
 	int hub_cache;       /* see hub_names.h */
 	struct slot_use use; /* set by settings_identify() */
 };

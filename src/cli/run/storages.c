@@ -12,6 +12,7 @@
 #include "base/option.h"
 #include "base/path.h"
 #include "launch/fuse_mount.h"
+#include "launch/job_s3.h"
 
 #define FILE_SCHEME "file://"
 
@@ -197,14 +198,14 @@ static bool storages_have_path(const struct run_options *o, const char *path)
 		if (o->storages[i].path &&
 		    strcmp(o->storages[i].path, path) == 0)
 			return true;
-	return false;
+	return o->s3 && strcmp(path, JOB_S3_ROOT) == 0;
 }
 
 static char *storage_choose_path(const struct run_options *o,
 				 const struct run_storage *s)
 {
 	const char *name = strrchr(s->mountpoint, '/');
-	char *path = mem_str(o->n_storages > 1 ? name : "/");
+	char *path = mem_str(o->n_storages > 1 || o->s3 ? name : "/");
 
 	for (unsigned i = 2; storages_have_path(o, path); i++) {
 		free(path);

@@ -14,6 +14,9 @@
 #include "runtime/timeout.h"
 
 #define ASK_MS timeout_scaled(10000)
+#define INCOMPLETE                                                           \
+	"acached: these figures are incomplete, because some processes did " \
+	"not report\n"
 
 /* Sums a metric over its labels. */
 static double summary_metric(const char *text, const char *name)
@@ -87,10 +90,13 @@ void summary_collect(struct summary *s, const char *state_dir, const char *role)
 
 char *summary_encode(const struct summary *s)
 {
+	_Static_assert(JOB_S3_COUNTERS == 4, "encode and merge all counters");
 	return mem_printf("%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+			  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
 			  " %" PRIu64 " %" PRIu64,
 			  s->read_bytes, s->fetched_bytes, s->persisted_bytes,
-			  s->wait_ms, s->mountpoints, s->workers);
+			  s->wait_ms, s->mountpoints, s->workers, s->s3[0],
+			  s->s3[1], s->s3[2], s->s3[3]);
 }
 
 void summary_merge(struct summary *s, const char *line)
@@ -98,7 +104,9 @@ void summary_merge(struct summary *s, const char *line)
 	struct summary sum = *s;
 	uint64_t *const fields[] = { &sum.read_bytes,      &sum.fetched_bytes,
 				     &sum.persisted_bytes, &sum.wait_ms,
-				     &sum.mountpoints,     &sum.workers };
+				     &sum.mountpoints,     &sum.workers,
+				     &sum.s3[0],           &sum.s3[1],
+				     &sum.s3[2],           &sum.s3[3] };
 	char *end;
 
 	for (size_t i = 0; i < ARRAY_SIZE(fields); i++, line = end) {
@@ -113,14 +121,23 @@ char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 		   uint64_t end_ms)
 {
 	const bool is_complete =
-		s->mountpoints >= nodes && s->workers >= nodes && s->masters;
+		(s->has_no_mountpoint || s->mountpoints >= nodes) &&
+		s->workers >= nodes && s->masters;
 	const uint64_t wait_ms =
 		s->mountpoints ? s->wait_ms / MIN(s->mountpoints, nodes) : 0;
 	char read[32], fetched[32], persisted[32], who[32] = "";
 
-	text_size(read, sizeof(read), s->read_bytes);
+	text_size(read, sizeof(read), s->read_bytes + s->s3[JOB_S3_READ_BYTES]);
 	text_size(fetched, sizeof(fetched), s->fetched_bytes);
 	text_size(persisted, sizeof(persisted), s->persisted_bytes);
+	if (s->has_no_mountpoint)
+		return mem_printf("acached: read %s through the cache, which "
+				  "fetched %s from the storage\n"
+				  "acached: waited %.1f s to start, and %.1f s "
+				  "to finish\n%s",
+				  read, fetched, (double)start_ms / 1000,
+				  (double)end_ms / 1000,
+				  is_complete ? "" : INCOMPLETE);
 	if (nodes > 1)
 		snprintf(who, sizeof(who), "%u nodes ", nodes);
 	return mem_printf("acached: %sread %s, fetched %s from the storage, "
@@ -130,8 +147,5 @@ char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 			  who, read, fetched, persisted,
 			  (double)start_ms / 1000, (double)wait_ms / 1000,
 			  nodes > 1 ? " per node" : "", (double)end_ms / 1000,
-			  is_complete
-				  ? ""
-				  : "acached: these figures are incomplete, "
-				    "because some processes did not report\n");
+			  is_complete ? "" : INCOMPLETE);
 }

@@ -6,13 +6,18 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
+
+#include "launch/job_s3.h"
 
 /* Initialize to zero. */
 struct summary {
 	uint64_t read_bytes, fetched_bytes, persisted_bytes;
 	uint64_t wait_ms; /* summed over the mountpoints */
 	uint64_t mountpoints, workers, masters; /* that have answered */
+	uint64_t s3[JOB_S3_COUNTERS];
+	bool has_no_mountpoint;
 };
 
 /* Adds the counters of `role` ("fuse", "worker" or "master") if it runs in

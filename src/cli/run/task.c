@@ -12,6 +12,7 @@
 #include "cli/run/job_command.h"
 #include "cli/run/keeper.h"
 #include "cli/run/run.h"
+#include "cli/run/run_s3.h"
 #include "cli/run/slurm.h"
 #include "cli/run/storages.h"
 #include "cli/run/task_warning.h"
@@ -77,6 +78,8 @@ static void task_start_command(struct run_task *t, const struct task_message *m)
 {
 	settings_export(m->master, m->text, m->host_name);
 	t->hub_advice = hub_names_export(&t->o, m->hub_cache, m->text);
+	if (t->o.s3)
+		run_s3_export(m->s3_port);
 	t->lock_fd = run_job_lock(m->text);
 	if (t->o.writable)
 		task_warning_start(&t->warning, m->text);
@@ -264,7 +267,13 @@ static void task_warn_of_launcher(struct run_task *t, const struct launcher *l)
 				   ? slurm_find_launcher(t->o.command)
 				   : NULL;
 
-	if (name)
+	if (name && t->o.s3)
+		cli_warn(&t->cli,
+			 "only this node gets the S3 gateway, but the command "
+			 "seems to use %s. Put srun first: `srun acached run "
+			 "--s3 -- COMMAND`",
+			 name);
+	if (name && t->o.n_storages)
 		cli_warn(&t->cli,
 			 "only this node gets the mountpoint, but the command "
 			 "seems to use %s: on other nodes, it would read and "

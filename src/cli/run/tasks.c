@@ -31,7 +31,7 @@ static struct sockaddr_un tasks_address(const struct launcher *l,
 					const struct run_options *o)
 {
 	struct sockaddr_un a = { .sun_family = AF_UNIX };
-	uint64_t hash = crc64nvme(0, l->job, strlen(l->job) + 1);
+	uint64_t hash = crc64nvme(0, l->job, strlen(l->job) + 1) + o->s3;
 
 	for (unsigned i = 0; i < o->n_storages; i++) {
 		const struct run_storage *s = &o->storages[i];

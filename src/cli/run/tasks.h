@@ -26,6 +26,7 @@ struct task_message {
 	} type;
 	int status;         /* of TASK_RESULT */
 	pid_t fuse_command; /* the last one, which sees all mountpoints */
+	unsigned s3_port;   /* of the gateway of --s3 */
 	int hub_cache;      /* as in struct run_settings */
 	/* For TASK_READY, the state directory.  For TASK_RESULT, the failure.
 	 */

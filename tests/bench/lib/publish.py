@@ -28,7 +28,7 @@ PLAN = {"datapath": {"sizes": SHORT},
         "small": {"systems": SYSTEMS, "sizes": SHORT},
         "big": {"systems": SYSTEMS, "sizes": SHORT},
         "weights": {"systems": RELEASES, "sizes": SHORT},
-        "workloads": {"systems": [*SYSTEMS, "direct S3"],
+        "workloads": {"systems": [*SYSTEMS, "direct S3", "acached --s3"],
                       "sizes": {**SHORT, "trained_pictures": 1600}}}
 GBITS = (25, 100)
 HEADLINE_WORKLOADS = ("pictures", "WebDataset", "np.memmap", "pyarrow", "HDF5")

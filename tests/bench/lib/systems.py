@@ -65,6 +65,7 @@ class System:
     write_delay_s = 1  # after which it has begun to write to S3, or goes on
     limits_cache = False  # whether it obeys `cache_mb`
     cache_mb = None  # the size of its cache from the next start on
+    endpoint = None  # for readers of s3://, if it is not the storage itself
     idle_s = 0  # with `cache_mb`, the time after which unused data is idle
 
     def __init__(self, world):
@@ -228,6 +229,26 @@ class Direct(System):
 
     def start(self, data):
         self.top = "s3://" + data.bucket
+
+
+class RunS3(Direct):
+    """The same readers, with the endpoint that `acached run --s3` gives."""
+
+    name = "acached --s3"
+
+    def start(self, data):
+        System.start(self, data)
+        super().start(data)
+
+    def serve(self):
+        """The readers are anonymous, so acached must find no keys either."""
+        file = os.path.join(self.dir, "endpoint")
+        self.spawn(self.world.program, "run", "--s3", "--cache-dir", self.cache,
+                   "--", "sh", "-c",
+                   'ln -s "$AWS_ENDPOINT_URL_S3" "$0"; exec sleep 1d', file,
+                   HOME=self.dir, AWS_ENDPOINT_URL=self.world.relay.endpoint)
+        acached.wait_for("the gateway", lambda: os.path.islink(file))
+        self.endpoint = os.readlink(file)
 
 
 class Native(System):
@@ -506,7 +527,7 @@ class JuiceFS(System):
 
 ALL = (Native, Acached, PreviousRelease, Alluxio, S3fs, Rclone, JuiceFS,
        MountS3, Geesefs)
-BASELINES = (Direct,)
+BASELINES = (Direct, RunS3)
 # The other systems cannot read from the cache of another host.
 REMOTE = (RemoteAcached, RemotePreviousRelease, RemoteAlluxio)
 RIVALS = {cls.name: cls for cls in ALL if cls.rival}

@@ -459,3 +459,11 @@ def test_a_large_directory_comes_page_by_page(gateway, tmp_path):
         assert keys_of(gateway.s3, bucket="large") == names
     finally:
         gateway.cluster.fs("unmount", "/large")
+
+
+def test_an_absolute_request_target(gateway):
+    path = "/data/order/a%20b"
+    assert gateway.send("GET", gateway.url + path,
+                        gateway.sign("GET", path)).body == b"a b"
+    assert b"<Bucket>" in gateway.send("GET", gateway.url,
+                                       gateway.sign("GET", "/")).body

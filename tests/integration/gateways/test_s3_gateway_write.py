@@ -18,6 +18,7 @@ from fileio import MIB
 from s3_writes import (FIVE, OTHER, Folder, audited, b64, chunked, code_of,
                        content, crc32, document, etag, own_names, presigned,
                        send_head)
+from doctor import Doctor
 from s3_gateway import BUCKET, refusal
 
 
@@ -512,3 +513,11 @@ def test_a_user_without_write_access_changes_nothing(
             assert refusal(call, **{**key, **more})[:2] == (403, "AccessDenied")
         assert s3.get_object(**key)["Body"].read() == b"old"
     gateway.cluster.fs("unmount", "/fixed")
+
+
+def test_the_doctor_names_objects_outside_all_mounts(gateway):
+    gateway.s3.create_bucket(Bucket="a-stray")
+    gateway.s3.put_object(Bucket="a-stray", Key="d/k", Body=b"x")
+    found = Doctor(gateway.cluster, gateway.cluster.dir).ask()["unmounted"]
+    assert found["level"] == "warning" and "/a-stray/d/k" in found["found"]
+    assert "/data/" not in found["found"]

@@ -28,6 +28,7 @@ EVERYTHING = {
                        "readOnly": True, "tokenSecret": "null"},
     "storageClass.enabled": True, "networkPolicy.enabled": True,
     "prometheus": {"podMonitor": {"enabled": True}, "rules": {"enabled": True}},
+    "gateways.s3.onWorkers": True,
     "gateways.tlsSecret": "https", "clusterKey.existingSecret": "my-key",
     "config": {"replication": {"durable": 2}, "log.level": "warn"},
     "master": {"replicas": 5, "podLabels": {"team": "1"},
@@ -332,3 +333,14 @@ def test_profiles_endpoints_and_other_clouds():
 def test_a_wrong_secret_is_explained(data, message):
     error = options_of(data)
     assert "the Secret s " + message in error and "hidden" not in error
+
+
+def test_gateways_on_the_workers(minimal):
+    assert ("Service", "acached-s3-local") not in minimal
+    assert ("Secret", "acached-gateway") not in minimal
+    objects = render({"gateways.s3.onWorkers": True})
+    service = objects["Service", "acached-s3-local"]["spec"]
+    workers = objects["DaemonSet", "acached-worker"]["spec"]
+    assert service["internalTrafficPolicy"] == "Local"
+    assert service["selector"] == workers["selector"]["matchLabels"]
+    assert ("Secret", "acached-gateway") in objects

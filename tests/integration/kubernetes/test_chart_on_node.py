@@ -401,3 +401,14 @@ def test_own_key_disks_https_and_a_changed_secret(node, bucket):
               lambda: "s3.attempts" in release.acached("fs", "mount", "--json"))
     release.uninstall()
     assert stored(bucket, "x") == b"x\n"
+
+
+def test_a_pod_reads_through_the_gateway_of_its_node(node, bucket):
+    bucket.put("dir/b", b"world")
+    release = node.install(bucket)
+    release.upgrade({"gateways.s3.onWorkers": True})
+    ada = ask(release, "admin", "user", "add", "ada", "--uid", "1000")
+    job = node.job(command=[
+        "python3", "-c", CLIENT.replace("acached-s3:", "acached-s3-local:")
+        .replace("master-2", "master-0"), ada["access_key"], ada["secret_key"]])
+    assert job.wait_succeeded().split() == ["world"] * 12

@@ -149,7 +149,9 @@ def test_accelerator_use_is_compared_with_raw_and_native(tmp_path):
 @pytest.mark.skipif(not os.path.exists(clients.home("workloads/versions")),
                     reason="needs contrib/install-deps --bench")
 def test_real_libraries_are_compared_with_direct_s3(tmp_path):
-    result = run_tiny("workloads", tmp_path, "--systems", "acached,direct S3")
+    result = run_tiny("workloads", tmp_path, "--systems",
+                      "acached,direct S3,acached --s3")
+    assert len(rows_of(result, system="acached --s3")) == 20
     assert len(rows_of(result, system="direct S3")) == 10
     assert len(rows_of(result, system="acached")) == 43
     for row in result["rows"]:

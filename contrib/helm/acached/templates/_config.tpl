@@ -145,6 +145,9 @@ csi.http: "{{ include "acached.anyAddress" $root }}:7100"
 {{- define "acached.setup" -}}
 {{- $name := include "acached.fullName" . }}
 {{- $tokens := list (dict "name" "helm/worker" "role" "worker" "path" "/" "readOnly" false "secret" (print $name "-worker")) }}
+{{- if .Values.gateways.s3.onWorkers }}
+{{- $tokens = append $tokens (dict "name" "helm/gateway" "role" "gateway" "path" "/" "readOnly" false "secret" (print $name "-gateway")) }}
+{{- end }}
 {{- if .Values.hooks.uninstall.enabled }}
 {{- $tokens = append $tokens (dict "name" "helm/uninstall" "role" "client" "path" "/" "readOnly" false "secret" (print $name "-hook")) }}
 {{- end }}

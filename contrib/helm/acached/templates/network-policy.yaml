@@ -24,7 +24,7 @@ spec:
     - ports: [{port: 7000}, {port: 7001}]
       from:
         {{- uniq $clients | toYaml | nindent 8 }}
-    - ports: [{port: 9000}, {port: 9870}, {port: 19999}]
+    - ports: [{port: 9000}, {{ if $.Values.gateways.s3.onWorkers }}{port: 9001}, {{ end }}{port: 9870}, {port: 19999}]
       {{- with .gatewaysFrom }}
       from:
         {{- toYaml . | nindent 8 }}

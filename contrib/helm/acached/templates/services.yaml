@@ -38,3 +38,18 @@ spec:
 {{- end }}
 {{- end }}
 {{- end }}
+{{- if .Values.gateways.s3.onWorkers }}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "acached.metadata" (list . "s3-local" "gateway") | nindent 2 }}
+spec:
+  internalTrafficPolicy: Local
+  selector:
+    {{- include "acached.selector" (list . "worker") | nindent 4 }}
+  ports:
+    - name: {{ .Values.gateways.tlsSecret | empty | ternary "http" "https" }}
+      port: {{ .Values.gateways.s3.service.port }}
+      targetPort: s3
+{{- end }}

@@ -24,6 +24,8 @@
 {{- $hasGuard := (include "acached.guard" . | fromJson).enabled }}
 {{- if $hasGuard }}{{ include "acached.tolerateKarpenter" $worker }}{{ end }}
 {{- $_ := merge $worker (dict "podAnnotations" (dict "cluster-autoscaler.kubernetes.io/enable-ds-eviction" (not $hasGuard | toString))) }}
+{{- $hasGateway := .Values.gateways.s3.onWorkers }}
+{{- $https := and $hasGateway .Values.gateways.tlsSecret }}
 {{- $spillSeconds := 3600 }}
 {{- $stopSeconds := add $worker.stopTimeoutSeconds 30 }}
 {{- $probes := include "acached.probes" . | fromYaml }}
@@ -58,7 +60,21 @@ spec:
       containers:
         - name: worker
           {{- include "acached.container" . | nindent 10 }}
-          args: [--role=worker, --takeover, --stay, "--set=worker.advertise=$(POD_IP)"]
+          args:
+            - --role=worker
+            - --takeover
+            - --stay
+            - --set=worker.advertise=$(POD_IP)
+            {{- if $hasGateway }}
+            {{- /* With hostNetwork, a master may have the ports 9000 and 7101. */}}
+            - --set=api.s3={{ include "acached.anyAddress" . }}:9001
+            - --set=api.http={{ include "acached.anyAddress" . }}:{{ ternary 7105 7101 .Values.hostNetwork }}
+            {{- end }}
+            {{- if $https }}
+            - --set=http.cert-file=/etc/acached-https/tls.crt
+            - --set=http.key-file=/etc/acached-https/tls.key
+            - --set=http.plain=worker.http,api.http
+            {{- end }}
           env:
             {{- include "acached.hostNameEnv" . | nindent 12 }}
             - name: POD_IP
@@ -67,6 +83,10 @@ spec:
           ports:
             - {name: rpc, containerPort: 7001}
             - {name: metrics, containerPort: {{ include "acached.metricsPort" (list .Values "worker") }}}
+            {{- if $hasGateway }}
+            - {name: s3, containerPort: 9001}
+            - {name: api-metrics, containerPort: {{ ternary 7105 7101 .Values.hostNetwork }}}
+            {{- end }}
           {{- toYaml $probes | nindent 10 }}
           lifecycle:
             # A file that spills to its storage survives neither a restart nor a move.
@@ -84,6 +104,9 @@ spec:
             {{- toYaml $mounts | nindent 12 }}
             - {name: {{ empty $zoneLabel | ternary "config" "node-config" }}, mountPath: /etc/acached, readOnly: true}
             - {name: token, mountPath: /etc/acached-token, readOnly: true}
+            {{- if $https }}
+            - {name: https, mountPath: /etc/acached-https, readOnly: true}
+            {{- end }}
             {{- include "acached.storageMounts" . | trim | nindent 12 }}
       volumes:
         - {name: state, hostPath: {path: {{ quote $state }}, type: DirectoryOrCreate}}
@@ -95,5 +118,8 @@ spec:
         - {name: node-config, emptyDir: {medium: Memory}}
         {{- include "acached.apiVolume" . | nindent 8 }}
         {{- end }}
-        - {name: token, secret: {secretName: {{ $name }}-worker, defaultMode: 288}}
+        - {name: token, secret: {secretName: {{ $name }}-{{ if $hasGateway }}gateway{{ else }}worker{{ end }}, defaultMode: 288}}
+        {{- if $https }}
+        - {name: https, secret: {secretName: {{ quote $https }}, defaultMode: 288}}
+        {{- end }}
         {{- include "acached.storageVolumes" . | trim | nindent 8 }}

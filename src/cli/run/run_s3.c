@@ -1,0 +1,218 @@
+/* Implements run_s3.h. */
+#include "cli/run/run_s3.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <fnmatch.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "base/size.h"
+#include "cli/text.h"
+#include "codec/text.h"
+
+#define ANY_BUCKET "s3://bucket"
+#define BUCKETS    JOB_S3_ROOT "/"
+
+/* ---- settings ---- */
+
+int run_s3_configure(struct run_settings *s, struct err *err)
+{
+	if (settings_has_option(&s->sets, "@(api.s3|http.cert-file)"))
+		return err_set(err, -EINVAL,
+			       "--s3 starts its own gateway; do not set api.s3 "
+			       "or http.cert-file");
+	run_words_add(&s->sets, "api.s3=127.0.0.1:0");
+	return 0;
+}
+
+static void run_s3_add_view(struct text *t, const struct run_storage *s)
+{
+	const char *bucket = strstr(s->ufs, "://") + strlen("://");
+	const char *prefix = strchrnul(bucket, '/');
+
+	text_add(t, s->writable ? " rw " : " ro ");
+	text_encode(t, bucket, (size_t)(prefix - bucket), true);
+	text_add(t, " ");
+	text_encode(t, prefix, strlen(prefix), true);
+	text_add(t, t->at[t->len - 1] == '/' ? " " : "/ ");
+	text_encode(t, s->path, strlen(s->path), true);
+}
+
+void run_s3_identify(struct run_settings *s, const struct run_options *o)
+{
+	const struct run_words none = { 0 };
+	struct slot_use *use = &s->use;
+	struct text t = { 0 };
+
+	text_addf(&t, JOB_S3_VARIABLE "=%" PRIu64 "ms", o->s3_max_age_ms);
+	for (unsigned i = 0; i < o->n_storages; i++) {
+		const char *uri = o->storages[i].ufs;
+
+		if (fnmatch("s3?([an])://*", uri, FNM_EXTMATCH) != 0 ||
+		    use->storages[i].identity != settings_identity(uri, &none))
+			continue;
+		run_s3_add_view(&t, &o->storages[i]);
+		if (!settings_has_option(&s->ufs_options[i],
+					 JOB_S3_INTERVAL_OPTION))
+			run_words_add(&s->ufs_options[i],
+				      JOB_S3_INTERVAL_OPTION "=%" PRIu64 "ms",
+				      o->s3_max_age_ms);
+	}
+	s->s3_variable = t.at;
+	use->storages[use->n++] = (struct slot_storage){
+		.identity = settings_identity(ANY_BUCKET, &none) +
+			    settings_hash(JOB_S3_ROOT),
+		.uri = settings_hash(JOB_S3_ROOT),
+		.path = settings_hash(JOB_S3_ROOT),
+	};
+}
+
+/* ---- the buckets of earlier jobs ---- */
+
+bool run_s3_keeps_mount(const struct keeper *k, const char *path,
+			const char *uri)
+{
+	const struct slot_use *was = &k->plan->previous, *is = &k->settings.use;
+
+	return k->o->s3 && was->n &&
+	       was->storages[was->n - 1].identity ==
+		       is->storages[is->n - 1].identity &&
+	       fnmatch(BUCKETS "*", path, FNM_PATHNAME) == 0 &&
+	       fnmatch("s3://*", uri, 0) == 0 &&
+	       strcmp(path + strlen(BUCKETS), uri + strlen("s3://")) == 0;
+}
+
+static int run_s3_on_mounts(void *paths, const void *reply)
+{
+	const struct mounts_reply *r = reply;
+
+	for (size_t i = 0; i < r->mounts.n; i++) {
+		const schema_str *path = &r->mounts.at[i].path;
+
+		if (path->len > strlen(BUCKETS) &&
+		    memcmp(path->ptr, BUCKETS, strlen(BUCKETS)) == 0)
+			run_words_add(paths, "%.*s", (int)path->len, path->ptr);
+	}
+	return 0;
+}
+
+static int run_s3_revalidate_bucket(struct keeper *k, const char *path)
+{
+	char *age = mem_printf("%" PRIu64 "ms", k->o->s3_max_age_ms);
+	struct mount_option interval = {
+		.key = text_str(JOB_S3_INTERVAL_OPTION),
+		.value = text_str(age),
+	};
+	const struct client_mount_update update = {
+		.path = path,
+		.options = { .at = &interval, .n = 1 },
+		.replace = true,
+		.unchecked = true,
+	};
+	int rv = cli_call(&k->cli, client_update_mount(&update), NULL, NULL);
+
+	free(age);
+	if (!rv)
+		rv = keeper_revalidate_path(k, path, true);
+	if (!rv || rv == -ECANCELED)
+		return rv;
+	return cli_call(&k->cli, client_unmount_by_force(path), NULL, NULL);
+}
+
+int run_s3_revalidate(struct keeper *k)
+{
+	struct run_words paths = { 0 };
+	int rv = cli_call(&k->cli, client_mounts(), run_s3_on_mounts, &paths);
+
+	for (unsigned i = 0; !rv && i < paths.n; i++)
+		rv = run_s3_revalidate_bucket(k, paths.at[i]);
+	run_words_close(&paths);
+	return rv;
+}
+
+/* ---- the summary ---- */
+
+int run_s3_read_report(struct keeper *k)
+{
+	char *path = mem_printf("%s/api/" JOB_S3_REPORT, k->plan->state_dir);
+	const int fd = open(path, O_RDONLY | O_CLOEXEC);
+	struct job_s3_report report = { 0 };
+	const bool ok =
+		fd >= 0 && read(fd, &report, sizeof(report)) == sizeof(report);
+
+	if (fd >= 0)
+		close(fd);
+	free(path);
+	if (!ok || !report.port)
+		return err_set(&k->cli.err, -EIO,
+			       "the S3 gateway has not started; see the logs "
+			       "in %s/log",
+			       k->plan->state_dir);
+	k->s3_port = (unsigned)report.port;
+	for (size_t i = 0; i < JOB_S3_COUNTERS; i++)
+		k->summary.s3[i] = report.counts[i];
+	return 0;
+}
+
+void run_s3_summarize(struct keeper *k)
+{
+	const uint64_t *n = k->summary.s3;
+	char bytes[32];
+
+	text_size(bytes, sizeof(bytes), n[JOB_S3_READ_BYTES]);
+	if (!k->o->quiet)
+		fprintf(k->cli.errors,
+			"acached: S3 requests: %" PRIu64 " through the cache "
+			"(%s), %" PRIu64 " forwarded to the storage\n",
+			n[JOB_S3_READS], bytes, n[JOB_S3_FORWARDED]);
+	if (!n[JOB_S3_READS])
+		cli_warn(
+			&k->cli,
+			"no S3 read went through the cache: %s; see "
+			"doc/guides/s3-programs.md",
+			n[JOB_S3_FORWARDED]
+				? "all requests had to be forwarded"
+				: "the command may ignore AWS_ENDPOINT_URL_S3");
+	if (n[JOB_S3_OTHER_KEYS])
+		cli_warn(&k->cli,
+			 "%" PRIu64 " of the S3 requests named another access "
+			 "key, but the gateway uses only the credentials that "
+			 "`acached run` has found; give that client its own "
+			 "endpoint",
+			 n[JOB_S3_OTHER_KEYS]);
+}
+
+/* ---- the command's environment ---- */
+
+/* Programs differ in which spelling they prefer, so both get the old list. */
+static char *run_s3_no_proxy(const char *name, const char *other)
+{
+	const char *old = getenv(name);
+
+	if (!old || !*old)
+		old = getenv(other);
+	if (!old || !*old)
+		return mem_str("127.0.0.1");
+	return mem_printf("%s%s", old,
+			  strcmp(old, "*") != 0 ? ",127.0.0.1" : "");
+}
+
+/* AWS_ENDPOINT_URL would also redirect the job's calls to other services. */
+void run_s3_export(unsigned port)
+{
+	char *url = mem_printf("http://127.0.0.1:%u", port);
+	char *lower = run_s3_no_proxy("no_proxy", "NO_PROXY");
+	char *upper = run_s3_no_proxy("NO_PROXY", "no_proxy");
+
+	setenv("AWS_ENDPOINT_URL_S3", url, 1);
+	setenv("AWS_ALLOW_HTTP", "true", 1); /* for Rust's object_store */
+	setenv("no_proxy", lower, 1);
+	setenv("NO_PROXY", upper, 1);
+	free(upper);
+	free(lower);
+	free(url);
+}

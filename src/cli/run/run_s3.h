@@ -1,0 +1,24 @@
+/* The parts of `acached run --s3` outside the gateway (api/job). */
+#pragma once
+
+#include "cli/run/keeper.h"
+
+/* Adds the gateway's keys to the loaded settings. */
+int run_s3_configure(struct run_settings *s, struct err *err) MUST_CHECK;
+/* Completes settings_identify().  All buckets together count as one storage,
+ * which is the last one. */
+void run_s3_identify(struct run_settings *s, const struct run_options *o);
+
+/* Whether an earlier job's gateway has made this mount, for the same server. */
+bool run_s3_keeps_mount(const struct keeper *k, const char *path,
+			const char *uri);
+/* Compares those mounts with their buckets, and drops them if that fails. */
+int run_s3_revalidate(struct keeper *k);
+
+/* Sets k->s3_port and this node's counts in k->summary. */
+int run_s3_read_report(struct keeper *k);
+/* Prints the summary's line and warnings about S3 requests. */
+void run_s3_summarize(struct keeper *k);
+
+/* Makes the command's S3 clients use the gateway. */
+void run_s3_export(unsigned port);

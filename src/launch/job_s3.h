@@ -1,0 +1,35 @@
+/* What `acached run --s3` and the job's S3 gateway (api/job) tell each other.
+ */
+#pragma once
+
+#include <stdatomic.h>
+#include <stdint.h>
+
+/*
+ * Turns api.s3 into a job's gateway.  The words of its value are the sync
+ * interval, and then "rw|ro BUCKET /PREFIX PATH" for each --ufs on the same
+ * server.  They are percent-encoded.  "/PREFIX" ends with a slash.
+ */
+#define JOB_S3_VARIABLE "_ACACHED_JOB_S3"
+
+/* The gateway mounts each bucket below this directory. */
+#define JOB_S3_ROOT "/.s3"
+
+#define JOB_S3_INTERVAL_OPTION "acached.sync.interval"
+
+enum job_s3_counter {
+	JOB_S3_READS, /* from the cache */
+	JOB_S3_READ_BYTES,
+	JOB_S3_FORWARDED,
+	JOB_S3_OTHER_KEYS, /* requests with another long-term access key */
+	JOB_S3_COUNTERS,
+};
+
+/* The gateway maps this file in its directory, so the counts survive a crash.
+ */
+#define JOB_S3_REPORT "job-s3"
+
+struct job_s3_report {
+	uint64_t port; /* on 127.0.0.1 */
+	_Atomic uint64_t counts[JOB_S3_COUNTERS];
+};

@@ -1,0 +1,182 @@
+/* Implements s3_relay.h. */
+#include "ufs/s3/s3_relay.h"
+
+#include <assert.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "ufs/s3/s3_call.h"
+
+/* A name with a dot never becomes a part of the host's name. */
+#define SERVICE_BUCKET "no.bucket"
+
+/* The driver's adaptive limit does not fit: a program may leave many responses
+ * unread while it waits for another one. */
+enum { IN_FLIGHT_MAX = 4096 };
+
+struct s3_relay {
+	struct s3 *s3;
+	struct http_client *client;
+	bool is_service;
+};
+
+int s3_relay_open(struct s3_relay **out, struct loop *loop, const char *bucket,
+		  struct err *err)
+{
+	char *uri = mem_printf("s3://%s", *bucket ? bucket : SERVICE_BUCKET);
+	struct ufs *ufs = NULL;
+	const int rv =
+		ufs_open(&ufs, &(struct ufs_env){ .loop = loop }, uri, err);
+	struct http_config config;
+	struct s3_relay *r;
+
+	free(uri);
+	if (rv)
+		return rv;
+	*out = r = mem_alloc(sizeof(*r));
+	r->s3 = container_of(ufs, struct s3, ufs);
+	r->is_service = !*bucket;
+	config = r->s3->config.http;
+	config.max_in_flight = IN_FLIGHT_MAX;
+	config.min_in_flight = config.first_in_flight = 0;
+	r->client = http_client_new(&config);
+	return 0;
+}
+
+struct s3_credentials *s3_relay_credentials(const struct s3_relay *r)
+{
+	return r->s3->credentials;
+}
+
+void s3_relay_request_close(struct s3_relay_request *q)
+{
+	for (char **line = q->lines; line && *line; line++)
+		s3_keys_wipe(line);
+	free(q->lines);
+	text_close(&q->url);
+	q->lines = NULL;
+	q->url = (struct text){ 0 };
+}
+
+/* For curl, "name;" is an empty header, and "name:" omits one of its own. */
+static void relay_set_lines(struct s3_relay_request *q,
+			    const struct s3_header *h, size_t n)
+{
+	char **line = q->lines = mem_array(n + 3, sizeof(char *));
+	bool has_type = false;
+
+	for (size_t i = 0; i < n; i++) {
+		has_type |= strcmp(h[i].name, "content-type") == 0;
+		*line++ = mem_printf("%s%s%s", h[i].name,
+				     h[i].value[0] ? ": " : ";", h[i].value);
+	}
+	if (!has_type)
+		*line++ = mem_str("Content-Type:");
+	*line++ = mem_str("Expect:");
+	*line = NULL;
+	q->http.headers = (const char *const *)q->lines;
+}
+
+static void relay_sign(struct s3_relay *r, struct s3_relay_request *q,
+		       const char *path)
+{
+	struct s3_header h[S3_SIGNED_MAX + 1];
+	struct text signature = { 0 };
+	char date[S3_DATE_LEN + 1];
+	size_t n = q->n_headers;
+
+	assert(n <= S3_RELAY_HEADERS_MAX && (q->payload || !q->keys));
+	memcpy(h, q->headers, n * sizeof(*h));
+	h[n++] = (struct s3_header){ "host", r->s3->config.host };
+	if (q->payload)
+		h[n++] = (struct s3_header){ "x-amz-content-sha256",
+					     q->payload };
+	if (q->keys && q->keys->session_token)
+		h[n++] = (struct s3_header){ "x-amz-security-token",
+					     q->keys->session_token };
+	if (q->keys) {
+		const struct s3_scope scope = {
+			.access_key = q->keys->access_key,
+			.secret_key = q->keys->secret_key,
+			.region = r->s3->config.region,
+		};
+
+		s3_date(date, time(NULL));
+		h[n++] = (struct s3_header){ "x-amz-date", date };
+		s3_sign(r->s3->signer, &scope,
+			&(struct s3_signed_head){ q->http.method, path,
+						  q->query, h, n, q->payload,
+						  date },
+			&signature);
+		h[n++] = (struct s3_header){ "Authorization", signature.at };
+	}
+	relay_set_lines(q, h, n);
+	text_close(&signature);
+}
+
+void s3_relay_submit(struct s3_relay *r, struct s3_relay_request *q)
+{
+	const struct s3_config *c = &r->s3->config;
+	const char *base = r->is_service ? "/" : c->base;
+
+	s3_relay_request_close(q);
+	text_add(&q->url, c->origin);
+	text_addn(&q->url, base, strlen(base) - (base[1] && !q->key[0]));
+	text_encode(&q->url, q->key, strlen(q->key), true);
+	relay_sign(r, q, q->url.at + strlen(c->origin));
+	if (q->query[0])
+		text_addf(&q->url, "?%s", q->query);
+	q->http.url = q->url.at;
+	q->http.untimed = true;
+	q->moves = r->s3->moves;
+	http_submit(r->client, &q->http);
+}
+
+static enum s3_root relay_parse(struct s3_xml *x, const struct text *body)
+{
+	return body->len && !s3_xml_feed(x, body->at, body->len)
+		       ? s3_xml_finish(x)
+		       : S3_ROOT_NONE;
+}
+
+bool s3_relay_learn_region(struct s3_relay *r, const struct s3_relay_request *q,
+			   const char *region, const struct text *body)
+{
+	struct s3_xml *x = s3_xml_new();
+	struct s3_answer answer = { 0 };
+	struct s3_error error = { 0 };
+	struct s3 *s3 = r->s3;
+
+	if (relay_parse(x, body) == S3_ROOT_ERROR)
+		error = *s3_xml_error(x);
+	s3_xml_free(x);
+	if (region)
+		s3_answer_take(&answer, "x-amz-bucket-region", region);
+	region = s3_error_region(q->http.answer.status, &answer, &error);
+	if (region && !s3->moves && s3_config_is_region(region) &&
+	    strcmp(region, s3->config.region) != 0) {
+		s3_config_move(&s3->config, region);
+		s3->moves++;
+	}
+	return region && q->moves != s3->moves;
+}
+
+void s3_relay_read_listing(const struct text *body,
+			   void (*each)(void *owner, const char *key,
+					const char *etag),
+			   void *owner)
+{
+	struct s3_xml *x = s3_xml_new();
+
+	if (relay_parse(x, body) == S3_ROOT_LISTING) {
+		const struct keys_listing *l = s3_xml_listing(x);
+
+		for (size_t i = 0; i < l->n_objects; i++)
+			if (!l->objects[i].noncurrent)
+				each(owner, l->objects[i].key,
+				     l->objects[i].etag);
+	}
+	s3_xml_free(x);
+}

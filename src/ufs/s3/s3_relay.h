@@ -1,0 +1,52 @@
+/*
+ * Signs arbitrary S3 requests and sends them to a bucket's server.
+ *
+ * Only this process's environment and profile choose the server, as for a mount
+ * without options.  Redirects are never followed.  A relay belongs to one loop,
+ * and lives as long as the process.
+ */
+#pragma once
+
+#include "codec/s3_sign.h"
+#include "codec/text.h"
+#include "ufs/http/http_client.h"
+#include "ufs/s3/s3_credentials.h"
+
+#define S3_RELAY_HEADERS_MAX (S3_SIGNED_MAX - 4)
+
+struct s3_relay;
+
+/* `bucket` is "" for requests to the service, such as ListBuckets. */
+int s3_relay_open(struct s3_relay **out, struct loop *loop, const char *bucket,
+		  struct err *err) MUST_CHECK;
+struct s3_credentials *s3_relay_credentials(const struct s3_relay *r);
+
+/* Initialize to zero. */
+struct s3_relay_request {
+	struct http_req http; /* The caller sets all but the URL and headers. */
+	const char *key;      /* decoded; "" for the bucket */
+	const char *query;    /* encoded */
+	const struct s3_header *headers; /* lower case, each name once */
+	size_t n_headers;
+	const char *payload;        /* for x-amz-content-sha256; may be NULL */
+	const struct s3_keys *keys; /* NULL: the request is not signed */
+
+	/* private */
+	struct text url;
+	char **lines;
+	unsigned moves;
+};
+
+void s3_relay_submit(struct s3_relay *r, struct s3_relay_request *q);
+void s3_relay_request_close(struct s3_relay_request *q);
+
+/* Learns the bucket's region from a response and its x-amz-bucket-region, which
+ * may be NULL.  Returns whether the request should be submitted again. */
+bool s3_relay_learn_region(struct s3_relay *r, const struct s3_relay_request *q,
+			   const char *region, const struct text *body);
+
+/* Calls `each` for the current objects, if `body` is a listing. */
+void s3_relay_read_listing(const struct text *body,
+			   void (*each)(void *owner, const char *key,
+					const char *etag),
+			   void *owner);

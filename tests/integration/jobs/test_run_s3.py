@@ -1,0 +1,279 @@
+"""`acached run --s3` (doc/guides/s3-programs.md)."""
+
+import os
+import random
+import shutil
+import signal
+import socket
+import subprocess
+import sys
+from pathlib import Path
+
+import acached
+import pytest
+import s3_job
+import s3_writes
+from rgw import ACCESS_KEY, SECRET_KEY
+from s3_gateway import refusal
+from s3proxy import S3Proxy
+
+full = pytest.mark.full
+BIG = random.Random(1).randbytes(5 << 20)
+
+
+class Site:
+    def __init__(self, program: str, workdir: str, bucket) -> None:
+        self.program, self.dir = program, Path(workdir)
+        self.name, self.proxy, self.put = bucket.name, bucket.proxy, bucket.put
+        self.s3 = bucket.server.client()
+        self.env = s3_job.environment(self.dir, bucket.proxy.endpoint)
+
+    def job(self, *options: str):
+        return s3_job.running(
+            s3_job.S3Job(self.program, self.dir, self.env, options))
+
+    def run(self, *argv: str, before=()) -> subprocess.CompletedProcess:
+        return subprocess.run(
+            [*before, self.program, "run", "--cache-dir=cache", *argv],
+            cwd=self.dir, env=self.env, capture_output=True, text=True,
+            check=False)
+
+    def at(self, key: str) -> dict[str, str]:
+        return {"Bucket": self.name, "Key": key}
+
+    def stored(self, key: str) -> bytes:
+        return self.s3.get_object(**self.at(key))["Body"].read()
+
+
+@pytest.fixture
+def site(program, workdir, rgw, bucket):
+    return Site(program, workdir, bucket)
+
+
+def test_writes_reach_the_bucket_and_the_next_run_is_warm(site):
+    site.put("d/changed", b"old")
+    with site.job() as job:
+        assert job.read(site.name, "d/changed") == b"old"
+        assert refusal(job.s3.get_object, **site.at("a/b/c"))[1] == "NoSuchKey"
+        for body in b"", b"first", BIG:
+            job.s3.put_object(**site.at("a/b/c"), Body=body,
+                              Metadata={"k": "v"})
+            assert site.stored("a/b/c") == job.read(site.name, "a/b/c") == body
+        assert job.s3.head_object(**site.at("a/b/c"))["Metadata"] == {"k": "v"}
+    assert "4 through the cache" in job.log.read_text()
+    assert "warning" not in job.log.read_text()
+    site.put("d/changed", b"new")
+    site.proxy.reset()
+    with site.job() as job:
+        assert job.read(site.name, "a/b/c") == BIG
+        assert site.proxy.gets() == 0
+        assert job.read(site.name, "d/changed") == b"new"
+        job.s3.delete_objects(Bucket=site.name,
+                              Delete={"Objects": [{"Key": "a/b/c"}]})
+        assert refusal(job.s3.get_object, **site.at("a/b/c"))[0] == 404
+
+
+def test_a_read_is_never_older_than_a_listing_or_a_head(site):
+    site.put("a b", b"1")
+    with site.job("--s3-max-age=1h") as job:
+        assert job.read(site.name, "a b") == b"1"
+        site.put("a b", b"22")
+        assert job.read(site.name, "a b") == b"1"
+        job.s3.list_objects_v2(Bucket=site.name)
+        assert job.read(site.name, "a b") == b"22"
+        site.put("a b", b"333")
+        job.s3.head_object(**site.at("a b"))
+        assert job.read(site.name, "a b") == b"333"
+
+
+@full
+def test_changes_by_others_appear_after_the_maximum_age(site):
+    site.put("k", b"1")
+    with site.job("--s3-max-age=1s") as job:
+        assert job.read(site.name, "k") == b"1"
+        site.put("k", b"2")
+        acached.wait_for("the change", lambda: job.read(site.name, "k") == b"2")
+    with site.job("--s3-max-age=0") as job:
+        for body in b"3", b"4", b"5":
+            site.put("k", body)
+            assert job.read(site.name, "k") == body
+
+
+def test_a_mountpoint_and_the_gateway_agree(site):
+    site.put("p q/old", b"old")
+    data = site.dir / "data"
+    with site.job("--ufs", f"s3://{site.name}/p q", "data") as job:
+        assert (data / "old").read_bytes() == job.read(site.name, "p q/old")
+        assert site.proxy.gets() == 1
+        assert os.listdir(data) == ["old"]
+        for key in "p q/old", "p q/x/y/new", "outside":
+            job.s3.put_object(**site.at(key), Body=b"s3")
+        assert (data / "old").read_bytes() == site.stored("outside") == b"s3"
+        assert (data / "x/y/new").read_bytes() == b"s3"
+        (data / "old").write_bytes(b"file")
+        assert job.read(site.name, "p q/old") == b"file"
+        (data / "x").rename(data / "z")
+        assert refusal(job.s3.get_object, **site.at("p q/x/y/new"))[0] == 404
+        (data / "old").unlink()
+        listed = job.s3.list_objects_v2(Bucket=site.name, Prefix="p")
+        assert [o["Key"] for o in listed["Contents"]] == ["p q/z/y/new"]
+        job.s3.delete_object(**site.at("p q/z/y/new"))
+        assert not (data / "z/y/new").exists()
+
+
+@pytest.mark.root
+def test_whom_the_gateway_admits(site):
+    site.put("k", b"secret")
+    path = f"/{site.name}/k"
+    other = {"access_key": "OTHER", "secret_key": "other"}
+    with site.job() as job:
+        def presign(s3) -> str:
+            return s3.generate_presigned_url("get_object", site.at("k"))
+
+        assert job.send("GET", presign(job.s3)).body == b"secret"
+        assert job.send("GET", path).status == 403
+        assert job.send("PUT", path, body=b"x").status == 403
+        assert job.ask("GET", path, user=other).body == b"secret"
+        site.proxy.reset()
+        stranger = subprocess.run(
+            [sys.executable, "-c", "import sys, urllib.request as r; "
+             "r.urlopen(sys.argv[1])", presign(job.s3)], user=4711, env={},
+            cwd="/", capture_output=True, text=True, check=False)
+        assert "Error 403" in stranger.stderr
+        for user in other, {**job.root, "secret_key": "wrong"}:
+            assert job.send("GET", presign(job.client(user))).status == 403
+        for header in {"Host": "b.localhost"}, {"Origin": job.url}:
+            assert job.ask("PUT", path, header).status == 403
+        for name in "a%40b", "a%23b", "a%3A1", "..", "":
+            assert job.ask("PUT", f"/{name}/k").status == 400
+        assert job.ask("POST", "/" + site.name).status == 501
+        assert not site.proxy.log("put") + site.proxy.log("post")
+    assert "named another access key" in job.log.read_text()
+
+
+def test_bodies_in_chunks_and_broken_transfers(site):
+    path = f"/{site.name}/k"
+    with site.job() as job:
+        head, body = s3_writes.chunked(job, "PUT", path, [BIG[:9000], BIG])
+        assert job.send("PUT", path, head, body[:-90]).status == 400
+        assert refusal(site.s3.head_object, **site.at("k"))[0] == 404
+        assert job.send("PUT", path, head, body).status == 200
+        with socket.create_connection(job.address.split(":")) as s:
+            head = {**job.sign("PUT", path, body=BIG), "Host": job.address,
+                    "Content-Length": len(BIG)}
+            s.sendall(f"PUT {path} HTTP/1.1\r\n".encode() + "".join(
+                "%s: %s\r\n" % h for h in head.items()).encode() + b"\r\n" +
+                BIG[:-1])
+        forwarded = {"IfNoneMatch": '"0"'}
+        job.s3.get_object(**site.at("k"), **forwarded)["Body"].close()
+        assert job.read(site.name, "k", **forwarded) == BIG[:9000] + BIG
+        site.proxy.inject({"fault": "reset-body"},
+                          {"fault": "reset", "kind": "put"})
+        with pytest.raises(Exception, match="(?i)connection|incomplete"):
+            job.read(site.name, "k", **forwarded)
+        assert refusal(job.s3.put_object, **site.at("k"), Body=BIG)[0] == 503
+    assert "no S3 read went through the cache" in job.log.read_text()
+
+
+@full
+def test_a_region_is_learned_but_no_redirect_is_followed(site):
+    with site.job() as job:
+        site.proxy.inject({"fault": "status", "kind": "put", "status": 307,
+                           "headers": {"Location": site.proxy.endpoint + "/x"}})
+        assert job.ask("PUT", f"/{site.name}/k").status == 307
+        assert len(site.proxy.log("put")) == 1
+        site.proxy.clear()
+        site.proxy.inject({"fault": "region", "kind": "any", "status": 301,
+                           "region": "eu-west-1",
+                           "keys": [ACCESS_KEY, SECRET_KEY]})
+        assert job.ask("PUT", f"/{site.name}/k", body=b"x").status == 200
+        assert job.read(site.name, "k") == b"x"
+
+
+@full
+def test_a_later_job_does_not_inherit_access(site):
+    site.put("k", b"x")
+    with site.job() as job:
+        job.read(site.name, "k")
+    site.env["AWS_ACCESS_KEY_ID"] = "UNKNOWN"
+    with site.job() as job:
+        assert refusal(job.s3.get_object, **site.at("k"))[0] == 403
+
+
+@full
+def test_a_killed_gateway_comes_back_with_its_counts(site):
+    site.put("k", b"x")
+    with site.job() as job:
+        job.read(site.name, "k")
+        pid, = (p for p in acached.marked(job.mark)
+                if "job-s3" in Path(f"/proc/{p}/maps").read_text())
+        os.kill(pid, signal.SIGKILL)
+        job.s3 = job.client(retries={"max_attempts": 9})
+        assert job.read(site.name, "k") == b"x"
+    assert "2 through the cache" in job.log.read_text()
+
+
+@full
+def test_three_nodes_fetch_each_byte_once(site, bucket, make_hosts):
+    hosts = make_hosts(3)
+    files = {"d/%d" % i: BIG[i:] for i in range(6)}
+    for key, body in files.items():
+        site.put(key, body)
+    proxy = S3Proxy(bucket.server.endpoint, host=hosts.gateway)
+    env = s3_job.environment(site.dir, proxy.endpoint)
+    jobs = [s3_job.S3Job(site.program, site.dir, env, [
+        "--job=j", "--size=3", f"--rank={i}", f"--cache-dir=cache{i}"],
+        hosts[i].argv([])) for i in range(3)]
+
+    def call(i: int, operation: str, key: str, *more: str) -> subprocess.Popen:
+        url = jobs[i].s3.generate_presigned_url(operation, site.at(key))
+        return subprocess.Popen(hosts[i].argv(
+            ["curl", "-sf", "--noproxy", "*", *more, url]),
+            stdout=subprocess.PIPE)
+
+    def read_everywhere(key: str) -> set[bytes]:
+        readers = [call(i, "get_object", key) for i in range(3)]
+        return {p.communicate()[0] for p in readers}
+
+    try:
+        with s3_job.running(*jobs):
+            for key, body in files.items():
+                assert read_everywhere(key) == {body}
+            assert proxy.counts()["bytes"]["get"] == sum(
+                map(len, files.values()))
+            call(1, "put_object", "d/0", "-XPUT", "-dnew").communicate()
+            assert read_everywhere("d/0") == {b"new"}
+    finally:
+        proxy.close()
+    assert "21 through the cache" in "".join(j.log.read_text() for j in jobs)
+
+
+def test_usage_errors(site):
+    for argv in ([], ["true"], ["--read-only", "--", "true"],
+                 ["--set=api.s3=9000", "--", "true"]):
+        p = site.run("--s3", *argv)
+        assert p.returncode == 2 and "--s3" in p.stderr
+
+
+@pytest.mark.root
+def test_without_the_device_a_plain_run_suggests_s3(site):
+    p = site.run("--ufs", "s3://" + site.name, "data", "--", "true",
+                 before=s3_job.WITHOUT_FUSE)
+    assert p.returncode == 125 and "acached run --s3" in p.stderr
+
+
+@pytest.mark.root
+def test_root_without_the_capability_uses_fusermount3(site):
+    """Root gains capabilities only from a file here, as the helper has them."""
+    site.put("k", b"x")
+    helper = shutil.copyfile(shutil.which("fusermount3"),
+                             site.dir / "fusermount3")
+    helper.chmod(0o700)
+    sys_admin = (0x02000001 | 1 << 21 << 32).to_bytes(20, "little")
+    os.setxattr(helper, "security.capability", sys_admin)
+    site.env["PATH"] = f"{site.dir}:{site.env['PATH']}"
+    p = site.run("--ufs", "s3://" + site.name, "data", "--", "sh", "-c",
+                 "cat data/k; readlink /proc/self/ns/user",
+                 before=["setpriv", "--securebits=+noroot", "--inh-caps=-all"])
+    assert p.stdout == "x%s\n" % os.readlink("/proc/self/ns/user"), p.stderr
+    assert not acached.is_mounted(str(site.dir / "data"))

@@ -1,0 +1,269 @@
+"""Compares `acached run --s3` with MinIO itself, and runs real clients."""
+
+import datetime
+import glob
+import json
+import os
+import random
+import shutil
+import subprocess
+import sys
+import textwrap
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+
+import botocore.exceptions
+import clients
+import pytest
+import s3_job
+import s3_writes
+import storages
+from s3proxy import S3Proxy
+from storages.s3 import Minio
+
+pytestmark = pytest.mark.full
+
+KEYS = ["a", "a/b", "a/b/c", "d/", "d/e", "d/f", "x y+z%41&<?#\u00fc", "n//m",
+        "d/../a", ".acached-x", "l.rclonelink", "w" * 300]
+RANGES = ["bytes=0-0", "bytes=3-", "bytes=-7", "bytes=5-999999",
+          "bytes=99999999-", "bytes=9-2", "bytes=-0", "bytes=0-1,4-5"]
+# These differ between any two buckets.
+VOLATILE = {"ResponseMetadata", "LastModified", "VersionId", "UploadId", "Name",
+            "Bucket", "Location", "CopySourceVersionId", "ContinuationToken",
+            "NextContinuationToken", "DeleteMarkerVersionId"}
+# The guide lists these as missing from a cached response.
+NOT_CACHED = {"ContentType", "Metadata", "TagCount", "StorageClass"}
+
+
+@pytest.fixture(scope="module")
+def minio():
+    if Minio.missing():
+        pytest.skip(Minio.absent)
+    with storages.running(Minio) as server:
+        yield server
+
+
+def new_bucket(minio: Minio) -> str:
+    name = uuid.uuid4().hex
+    minio.client().create_bucket(Bucket=name)
+    return name
+
+
+def without(value, names: set[str]):
+    if isinstance(value, dict):
+        return {k: without(v, names) for k, v in value.items()
+                if k not in names}
+    if isinstance(value, list):
+        return [without(v, names) for v in value]
+    return value
+
+
+class Program:
+    """Makes seeded calls, and records their results."""
+
+    def __init__(self, s3, bucket: str, seed: int) -> None:
+        self.s3, self.bucket, self.random = s3, bucket, random.Random(seed)
+        self.results, self.versions, self.etags = [], [], {}
+
+    def call(self, name: str, **arguments) -> dict:
+        try:
+            got = getattr(self.s3, name)(Bucket=self.bucket, **arguments)
+        except botocore.exceptions.ClientError as e:
+            got = {"Code": e.response["Error"]["Code"],
+                   "ResponseMetadata": e.response["ResponseMetadata"]}
+        if "Body" in got:
+            got["Body"] = s3_writes.etag(got["Body"].read())
+        self.results.append((
+            name, arguments.get("Key"),
+            got["ResponseMetadata"]["HTTPStatusCode"],
+            without(got, VOLATILE | (NOT_CACHED if "Body" in got else set()))))
+        return got
+
+    def put(self, key: str) -> None:
+        got = self.call(
+            "put_object", Key=key,
+            Body=self.random.randbytes(self.random.choice([0, 20, 70000])),
+            **self.random.choice([
+                {}, {"Metadata": {"a": "b  c"}, "ContentType": "text/x"},
+                {"Tagging": "t=1"}, {"StorageClass": "REDUCED_REDUNDANCY"},
+                {"ServerSideEncryption": "AES256"}]))
+        self.etags[key] = got.get("ETag", '"0"')
+        if "VersionId" in got:
+            self.versions.append({"Key": key, "VersionId": got["VersionId"]})
+
+    def get(self, key: str) -> None:
+        etag = self.etags.get(key, '"0"')
+        past = datetime.datetime(2001, 1, 1, tzinfo=datetime.UTC)
+        self.call("get_object", Key=key, Range=self.random.choice(RANGES))
+        self.call("get_object", Key=key, **self.random.choice([
+            {"IfMatch": etag}, {"IfNoneMatch": etag}, {"PartNumber": 1},
+            {"IfModifiedSince": past}, {"IfUnmodifiedSince": past}]))
+        self.call("head_object", Key=key)
+
+    def page(self, key: str) -> None:
+        query = {"Prefix": key[:self.random.randrange(3)], "MaxKeys": 2,
+                 "Delimiter": self.random.choice(["", "/"])}
+        while token := self.call("list_objects_v2", **query).get(
+                "NextContinuationToken"):
+            query["ContinuationToken"] = token
+
+    def upload(self, key: str) -> None:
+        at = {"Key": key, "UploadId": self.call(
+            "create_multipart_upload", Key=key).get("UploadId", "0")}
+        parts = [{"PartNumber": n, "ETag": self.call(
+            "upload_part", **at, PartNumber=n,
+            Body=self.random.randbytes(size)).get("ETag", "0")}
+            for n, size in enumerate(self.random.choice(
+                [[9], [9, 9], [5 << 20, 9]]), 1)]
+        self.call("complete_multipart_upload", **at,
+                  MultipartUpload={"Parts": parts})
+
+    def copy(self, key: str) -> None:
+        self.call("copy_object", Key=key, CopySource={
+            "Bucket": self.bucket, "Key": self.random.choice(KEYS)})
+
+    def tag(self, key: str) -> None:
+        self.call("get_object_tagging", Key=key)
+        self.call("put_object_tagging", Key=key,
+                  Tagging={"TagSet": [{"Key": "k", "Value": "v"}]})
+
+    def delete(self, key: str) -> None:
+        if self.random.randrange(2):
+            self.call("delete_object", Key=key)
+        else:
+            self.call("delete_objects", Delete={"Objects": [{"Key": key}]})
+
+    def version(self, _: str) -> None:
+        if self.versions:
+            at = self.versions.pop()
+            self.call("get_object", **at)
+            self.call("delete_object", **at)
+            self.call("get_object", Key=at["Key"])
+
+    def steps(self) -> Iterator[list]:
+        for step in range(200):
+            self.results = []
+            if step == 100:
+                self.call("put_bucket_versioning",
+                          VersioningConfiguration={"Status": "Enabled"})
+            key = self.random.choice(KEYS)
+            self.random.choice([
+                self.put, self.put, self.get, self.get, self.page, self.upload,
+                self.copy, self.tag, self.delete, self.version])(key)
+            self.call("get_object", Key=key)
+            yield self.results
+
+    def contents(self, s3) -> list:
+        self.s3, self.results = s3, []
+        self.call("list_object_versions")
+        for key in KEYS:
+            for name in "get_object", "head_object", "get_object_tagging":
+                self.call(name, Key=key)
+        return self.results
+
+
+def job_on(minio: Minio, program: str, workdir: str):
+    home = Path(workdir)
+    return s3_job.running(s3_job.S3Job(
+        program, home, s3_job.environment(home, minio.endpoint), []))
+
+
+@pytest.mark.parametrize("seed", [1, 2])
+def test_the_same_calls_have_the_same_results(minio, program, workdir, seed):
+    with job_on(minio, program, workdir) as job:
+        direct = Program(minio.client(), new_bucket(minio), seed)
+        cached = Program(job.s3, new_bucket(minio), seed)
+        for want, got in zip(direct.steps(), cached.steps(), strict=True):
+            assert got == want
+        assert cached.contents(direct.s3) == direct.contents(direct.s3)
+    assert "no S3 read" not in job.log.read_text()
+
+
+def test_buckets_and_signed_trailers(minio, program, workdir):
+    data = os.urandom(3 << 20)
+    with job_on(minio, program, workdir) as job:
+        assert b"NoSuchBucket" in job.ask("GET", "/made/k").body
+        job.s3.create_bucket(Bucket="made")
+        assert "made" in [b["Name"] for b in job.s3.list_buckets()["Buckets"]]
+        for body, summed, status in ((b"x", b"x", 200), (data, data, 200),
+                                     (b"x", b"y", 400)):
+            answer = job.send("PUT", "/made/k", *s3_writes.chunked(
+                job, "PUT", "/made/k", [body],
+                "x-amz-checksum-crc32:" + s3_writes.crc32(summed)))
+            assert answer.status == status, answer.body
+        assert job.read("made", "k") == data
+    assert "1 through the cache" in job.log.read_text()
+
+
+# For each client: its installation, and scripts that set up, write and read.
+CLIENTS = {
+    "boto3": ("boto3", "import boto3; s3 = boto3.client('s3')",
+              "s3.upload_fileobj(io.BytesIO(DATA), B, 'k')",
+              "f = io.BytesIO(); s3.download_fileobj(B, 'k', f)\n"
+              "assert f.getvalue() == DATA"),
+    "s3fs": ("s3_readers", "import s3fs; fs = s3fs.S3FileSystem()",
+             "fs.pipe(URI, DATA)", "assert fs.open(URI).read() == DATA"),
+    "pyarrow": ("pyarrow", "import pyarrow.fs\n"
+                "fs, k = pyarrow.fs.FileSystem.from_uri(URI + '?region=us-east-1')",
+                "with fs.open_output_stream(k) as f: f.write(DATA)",
+                "assert fs.open_input_file(k).read() == DATA"),
+    "polars": ("s3_readers", "import polars",
+               "polars.DataFrame({'a': range(999)}).write_parquet(URI)",
+               "assert polars.read_parquet(URI)['a'].sum() == 498501"),
+    "obstore": ("s3_readers", "import obstore; s = obstore.store.S3Store(B)",
+                "s.put('k', DATA)", "assert s.get('k').bytes() == DATA"),
+    "duckdb": ("duckdb", clients.DUCKDB + textwrap.dedent("""
+        host = os.environ["AWS_ENDPOINT_URL_S3"].removeprefix("http://")
+        db.sql(f"SET s3_endpoint='{host}'; SET s3_url_style='path';"
+               "SET s3_use_ssl=false")"""),
+               "db.sql(f\"COPY (FROM range(999)) TO '{URI}' (FORMAT parquet)\")",
+               "assert db.read_parquet(URI).sum('range').fetchone()[0] == 498501"),
+    "s3torch": ("s3torch", "import s3torchconnector as t\n"
+                "c = t.S3Checkpoint('us-east-1', "
+                "endpoint=os.environ['AWS_ENDPOINT_URL_S3'])",
+                "with c.writer(URI) as f: f.write(DATA)",
+                "assert c.reader(URI).read() == DATA"),
+    "streamer": ("s3_readers", "import runai_model_streamer as r", "",
+                 textwrap.dedent("""
+        with r.SafetensorsStreamer() as s:
+            s.stream_file(URI)
+            assert [t.tolist() for _, t in s.get_tensors()] == [[1, 2, 3]]""")),
+}
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("name", CLIENTS)
+def test_a_real_client_without_fuse_or_root(minio, program, workdir, name):
+    package, setup, write, read = CLIENTS[name]
+    python = {"duckdb": "duckdb", "streamer": "frameworks"}.get(name)
+    clients.skip_without(package, python or package)
+    home, bucket = Path(workdir), new_bucket(minio)
+    head = json.dumps({"t": {"dtype": "U8", "shape": [3],
+                             "data_offsets": [0, 3]}}).encode()
+    minio.client().put_object(Bucket=bucket, Key="k", Body=len(head).to_bytes(
+        8, "little") + head + b"\1\2\3")
+    program = shutil.copy(program, home)
+    os.chown(home, 65534, 65534)
+    httpfs = "".join(glob.glob(clients.home(
+        "duckdb/env/duckdb/extensions/*/*/httpfs.duckdb_extension")))
+    start = (f"import io, os; B = {bucket!r}; URI = f's3://{{B}}/k'\n"
+             f"DATA = bytes(range(251)) * 50000; httpfs = {httpfs!r}")
+    proxy = S3Proxy(minio.endpoint)
+    try:
+        for script in (write, read), (read,):
+            proxy.reset()
+            p = subprocess.run(
+                [*s3_job.WITHOUT_FUSE, "setpriv", "--reuid=65534",
+                 "--regid=65534", "--clear-groups", program, "run", "--s3",
+                 "--cache-dir=cache", "--",
+                 clients.home(python + "/env/bin/python") if python
+                 else sys.executable, "-c", "\n".join([start, setup, *script])],
+                env={**s3_job.environment(home, proxy.endpoint),
+                     "PYTHONPATH": clients.home(package)},
+                cwd=home, capture_output=True, text=True, check=False)
+            assert p.returncode == 0, p.stderr
+            assert "no S3 read" not in p.stderr
+        assert proxy.gets() == 0, proxy.log()
+    finally:
+        proxy.close()
