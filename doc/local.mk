@@ -12,6 +12,7 @@ dist_guidesdoc_DATA = %D%/guides/access-paths.md
 dist_guidesdoc_DATA += %D%/guides/concepts.md
 dist_guidesdoc_DATA += %D%/guides/kubernetes-volumes.md
 dist_guidesdoc_DATA += %D%/guides/python.md
+dist_guidesdoc_DATA += %D%/guides/s3-programs.md
 dist_guidesdoc_DATA += %D%/guides/slurm.md
 dist_guidesdoc_DATA += %D%/guides/snapshots.md
 dist_guidesdoc_DATA += %D%/guides/training.md

@@ -309,6 +309,9 @@ static void forward_on_refreshed(struct api_request *req, int code)
 {
 	struct job_forward *f = job_of(req)->forward;
 
+	for (size_t at = 0; code && at < f->changed.len;
+	     at += strlen(f->changed.at + at) + 1)
+		job_sighting_add(f->job, f->changed.at + at, "");
 	if (f->code)
 		s3_fail(&f->job->s3, f->failure, "%s", f->message);
 	else if (code && f->out.request.http.answer.status < 300)

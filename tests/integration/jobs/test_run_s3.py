@@ -7,6 +7,7 @@ import signal
 import socket
 import subprocess
 import sys
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import acached
@@ -191,6 +192,39 @@ def test_a_region_is_learned_but_no_redirect_is_followed(site):
 
 
 @full
+def test_a_write_is_not_acknowledged_while_the_cache_is_outdated(site):
+    site.put("k", b"1")
+    with site.job("--s3-max-age=1h") as job:
+        assert job.read(site.name, "k") == b"1"
+        site.proxy.inject({"fault": "latency", "kind": "head", "ms": 3000})
+        job.s3.put_object(**site.at("k"), Body=b"2")
+        assert job.read(site.name, "k") == b"2"
+        site.proxy.clear()
+        site.proxy.inject({"fault": "status", "kind": "head", "status": 403})
+        assert job.ask("PUT", f"/{site.name}/k", body=b"3").status == 503
+        assert job.read(site.name, "k") == b"3"
+
+
+@full
+def test_a_writer_reads_its_writes_among_other_readers(site):
+    site.put("d/k", b"")
+    with site.job("--s3-max-age=20ms") as job, ThreadPoolExecutor(6) as pool:
+        def write() -> None:
+            for body in (b"%d" % i for i in range(60)):
+                job.s3.put_object(**site.at("d/k"), Body=body)
+                assert job.read(site.name, "d/k") == body
+
+        def read() -> None:
+            while not writer.done():
+                job.s3.head_object(**site.at("d/k"))
+                job.read(site.name, "d/k")
+
+        writer = pool.submit(write)
+        for task in [pool.submit(read) for _ in range(5)] + [writer]:
+            task.result()
+
+
+@full
 def test_a_later_job_does_not_inherit_access(site):
     site.put("k", b"x")
     with site.job() as job:
@@ -262,6 +296,7 @@ def test_without_the_device_a_plain_run_suggests_s3(site):
     assert p.returncode == 125 and "acached run --s3" in p.stderr
 
 
+@full
 @pytest.mark.root
 def test_root_without_the_capability_uses_fusermount3(site):
     """Root gains capabilities only from a file here, as the helper has them."""
