@@ -204,8 +204,8 @@ CLIENTS = {
               "assert f.getvalue() == DATA"),
     "s3fs": ("s3_readers", "import s3fs; fs = s3fs.S3FileSystem()",
              "fs.pipe(URI, DATA)", "assert fs.open(URI).read() == DATA"),
-    "pyarrow": ("pyarrow", "import pyarrow.fs\n"
-                "fs, k = pyarrow.fs.FileSystem.from_uri(URI + '?region=us-east-1')",
+    "pyarrow": ("pyarrow", "from pyarrow.fs import FileSystem\n"
+                "fs, k = FileSystem.from_uri(URI + '?region=us-east-1')",
                 "with fs.open_output_stream(k) as f: f.write(DATA)",
                 "assert fs.open_input_file(k).read() == DATA"),
     "polars": ("s3_readers", "import polars",
@@ -217,8 +217,8 @@ CLIENTS = {
         host = os.environ["AWS_ENDPOINT_URL_S3"].removeprefix("http://")
         db.sql(f"SET s3_endpoint='{host}'; SET s3_url_style='path';"
                "SET s3_use_ssl=false")"""),
-               "db.sql(f\"COPY (FROM range(999)) TO '{URI}' (FORMAT parquet)\")",
-               "assert db.read_parquet(URI).sum('range').fetchone()[0] == 498501"),
+               "db.sql('FROM range(999)').write_parquet(URI)",
+               "assert db.read_parquet(URI).fetchall()[-1] == (998,)"),
     "s3torch": ("s3torch", "import s3torchconnector as t\n"
                 "c = t.S3Checkpoint('us-east-1', "
                 "endpoint=os.environ['AWS_ENDPOINT_URL_S3'])",

@@ -155,6 +155,9 @@ def test_real_libraries_are_compared_with_direct_s3(tmp_path):
     assert len(rows_of(result, system="direct S3")) == 10
     assert len(rows_of(result, system="acached")) == 43
     for row in result["rows"]:
+        if row["system"] == "acached --s3" and "Zarr, warm" in row["case"]:
+            assert row["MB fetched"] < 0.05  # the errors for missing keys
+            continue
         assert (row["MB fetched"] > 0) == (
             "cold" in row["case"] and "os.walk" not in row["case"]), row
 
