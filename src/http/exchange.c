@@ -123,7 +123,7 @@ void *http_on_line(void *http, const char *target, struct MHD_Connection *conn)
 {
 	struct http *h = http;
 	struct http_exchange *ex = mem_alloc(sizeof(*ex));
-	char *raw = target_without_origin(target ? target : "");
+	char *raw = target ? target_without_origin(target) : mem_str("");
 	char *query = strchr(raw, '?');
 
 	if (query)
