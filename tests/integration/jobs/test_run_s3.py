@@ -170,7 +170,9 @@ def test_bodies_in_chunks_and_broken_transfers(site):
         assert job.read(site.name, "k", **forwarded) == BIG[:9000] + BIG
         site.proxy.inject({"fault": "reset-body"},
                           {"fault": "reset", "kind": "put"})
-        with pytest.raises(Exception, match="(?i)connection|incomplete"):
+        # The reset may overtake the first bytes, which gives status 503.
+        with pytest.raises(Exception,
+                           match="(?i)connection|incomplete|unavailable"):
             job.read(site.name, "k", **forwarded)
         assert refusal(job.s3.put_object, **site.at("k"), Body=BIG)[0] == 503
     assert "no S3 read went through the cache" in job.log.read_text()
