@@ -709,7 +709,8 @@ const struct cli_command cli_fs_commands[] = {
 	  "storage. A file is \"expired\" if its version ID is gone. "
 	  "If no ID was recorded, an overwritten file is \"changed\" and a "
 	  "deleted one is \"missing\". Then it reads one byte of each other "
-	  "file from the storage. If that fails, the file is \"unreadable\".\n"
+	  "file from the storage. If that is refused, the file is "
+	  "\"unreadable\".\n"
 	  "The snapshot need not be mounted, but its storage must be, at any "
 	  "path. You need the right to mount.",
 	  "0 if all files can be read, 1 if some cannot, 2 on a usage "

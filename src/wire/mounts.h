@@ -92,7 +92,7 @@ enum scan_what {
 	/* Leaders before release 0.5.0 refuse these with -EINVAL. */
 	SCAN_SHOWN, /* as SCAN_PINNED, with the times that the mount shows */
 	/* Reads one byte of the file `path`, whose version is `token`.  `note`
-	 * has the error, if any. */
+	 * says why it is refused or gone.  Other errors fail the call. */
 	SCAN_READ,
 };
 

@@ -2,7 +2,6 @@
 
 #include "cli/fs/storage_reads.h"
 
-#include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -16,7 +15,7 @@ struct trial_read {
 	struct storage_reads *reads;
 	char *path, *version;
 	int code;    /* of the call */
-	char *cause; /* NULL if the file was read */
+	char *cause; /* NULL unless the read has failed */
 };
 
 static void trial_on_reply(struct cluster_call *call, int code,
@@ -31,6 +30,7 @@ static void trial_on_reply(struct cluster_call *call, int code,
 						    : err_text(code));
 	else if (r->note.len)
 		t->cause = mem_strn(r->note.ptr, r->note.len);
+	t->reads->stopped |= code != 0;
 	t->reads->in_flight--;
 	loop_uv_stop(t->reads->walk->cli->loop);
 }
@@ -52,11 +52,11 @@ static void trial_send(struct trial_read *t)
 int storage_reads_flush(struct storage_reads *r)
 {
 	struct cli *cli = r->walk->cli;
-	size_t sent = 0, failed = 0;
+	size_t sent = 0;
 	int rv = 0;
 
-	while (sent < r->n || r->in_flight) {
-		while (sent < r->n && r->in_flight < PARALLEL)
+	while ((sent < r->n && !r->stopped) || r->in_flight) {
+		while (sent < r->n && !r->stopped && r->in_flight < PARALLEL)
 			trial_send(&r->batch[sent++]);
 		loop_uv_run(cli->loop);
 	}
@@ -68,11 +68,6 @@ int storage_reads_flush(struct storage_reads *r)
 				     t->path, t->cause);
 		else if (t->cause)
 			r->failed(r->walk->arg, t->path, t->cause);
-		if (t->cause && ++failed == BATCH_FILES && !rv)
-			rv = err_set(&cli->err, -EIO,
-				     "stopped after %d unreadable files in a "
-				     "row: %s",
-				     BATCH_FILES, t->cause);
 		free(t->path);
 		free(t->version);
 		free(t->cause);

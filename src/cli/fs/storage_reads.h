@@ -14,10 +14,11 @@ struct storage_reads {
 	/* private */
 	struct trial_read *batch;
 	size_t n, in_flight;
+	bool stopped; /* A call has failed, so no more are sent. */
 };
 
-/* Both may wait.  They fail, with a message in cli->err, if the leader does or
- * if no file of a whole batch can be read.  Always flush in the end. */
+/* Both may wait.  They fail, with a message in cli->err, if the leader or the
+ * storage does.  Always flush in the end. */
 int storage_reads_add(struct storage_reads *r,
 		      const struct manifest_entry *e) MUST_CHECK;
 int storage_reads_flush(struct storage_reads *r) MUST_CHECK;

@@ -81,7 +81,7 @@ static bool names_commit(const char *uri, const char *commit)
 
 /* The call has no timeout, or the mount could move while the job runs. */
 static int keeper_follow_branch(struct keeper *k, const struct run_storage *s,
-				const char *known)
+				const char *known, const char *listing_dir)
 {
 	const struct mount_option follow = { .key = text_str(HUB_FOLLOW_OPTION),
 					     .value = text_str("true") };
@@ -95,6 +95,13 @@ static int keeper_follow_branch(struct keeper *k, const struct run_storage *s,
 
 	if (rv != -EIO && rv != -EAGAIN)
 		return rv;
+	/* An earlier run may have chosen the commit with hf.commit. */
+	if (!hub_saved_was_resolved(listing_dir, known, s->ufs))
+		return err_set(&k->cli.err, rv,
+			       "%s; the cached commit may not be that of this "
+			       "revision: try again later, or add "
+			       "--option " HUB_COMMIT_OPTION "=%s",
+			       k->cli.err.msg, known);
 	cli_warn(&k->cli,
 		 "using the last known commit %s, which may be outdated: %s",
 		 known, TEXT_PATH(k->cli.err.msg));
@@ -119,14 +126,18 @@ int keeper_choose_commits(struct keeper *k)
 	int rv = cli_call(&k->cli, client_mounts(), commits_on_mounts, &c);
 
 	for (unsigned i = 0; !rv && i < k->o->n_storages; i++) {
+		const bool follows = !has_commit_option(k, i) &&
+				     !names_commit(s[i].ufs, c.of[i]);
+
 		if (!c.of[i][0])
 			continue;
-		if (k->is_warm[i] && !has_commit_option(k, i) &&
-		    !names_commit(s[i].ufs, c.of[i]))
-			rv = keeper_follow_branch(k, &s[i], c.of[i]);
+		if (k->is_warm[i] && follows)
+			rv = keeper_follow_branch(k, &s[i], c.of[i], dir);
 		if (!rv)
 			rv = cli_call(&k->cli, client_mounts(),
 				      commits_on_mounts, &c);
+		if (!rv && follows)
+			hub_saved_note_resolved(dir, c.of[i], s[i].ufs);
 		if (!rv && !k->o->quiet)
 			fprintf(k->cli.errors, "acached: %s is at commit %s\n",
 				TEXT_PATH(s[i].ufs), c.of[i]);

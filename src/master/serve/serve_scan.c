@@ -269,6 +269,13 @@ static int scan_reply(const struct scan_op *op, struct err *err)
 	return rv;
 }
 
+/* Other errors, such as a timeout, say nothing about the file. */
+static bool is_unreadable(int code)
+{
+	return code == -EACCES || code == -EPERM || code == -ENOENT ||
+	       code == -ENOTDIR || code == -EISDIR || code == ERR_CHANGED;
+}
+
 static void scan_on_listed(struct storage_req *list)
 {
 	struct scan_op *op = container_of(list, struct scan_op, list);
@@ -276,7 +283,8 @@ static void scan_on_listed(struct storage_req *list)
 
 	if (op->term->state == TERM_ENDED)
 		rpc_fail_err(op->call, ERR_NOT_LEADER, NULL);
-	else if (op->req->what == SCAN_READ)
+	else if (op->req->what == SCAN_READ &&
+		 (!list->code || is_unreadable(list->code)))
 		rpc_reply(op->call,
 			  &(struct scan_reply){
 				  .note = str_of(list->code ? err.msg : "") });

@@ -37,7 +37,8 @@ struct hub_mount {
 	char *api_url; /* of the repository */
 	char *web_url;
 	char *authorization; /* or NULL */
-	bool token_refused;  /* Requests first try without it. */
+	bool token_refused;
+	int64_t refused_at_s; /* the last time, since 1970 */
 	/* A hash of the endpoint and token, which begins each cache key. */
 	char account[HUB_HASH_SIZE];
 	bool pinned;

@@ -6,7 +6,8 @@
  * hosts go on.  Only the endpoint's origin gets the token.
  *
  * The Hub refuses an expired token even for a public repository, so a request
- * that gets 401 is repeated without the token.
+ * that gets 401 is repeated without the token.  The refusal may be a passing
+ * fault, so requests leave the token out for only a few minutes.
  */
 #include <inttypes.h>
 #include <openssl/sha.h>
@@ -31,6 +32,7 @@ enum {
 	ROUNDING_MS = 1000,   /* The Hub gives whole seconds. */
 	FIRST_WAIT_MS = 2000, /* if the Hub names no time */
 	LAST_WAIT_MS = 60000,
+	TOKEN_RETRY_S = 180,
 };
 
 #define TOKEN_FIX     "run `hf auth login` or set HF_TOKEN, and mount again"
@@ -60,6 +62,13 @@ static void on_wake(struct task *t)
 		resume(op);
 }
 
+static bool hub_tries_token_first(const struct hub_mount *h)
+{
+	return h->authorization &&
+	       (!h->token_refused ||
+		llabs(time(NULL) - h->refused_at_s) >= TOKEN_RETRY_S);
+}
+
 struct hub_op *hub_op_new(struct ufs *u, const struct http_op_ops *ops,
 			  struct ufs_req *req, ufs_done_fn done)
 {
@@ -70,7 +79,7 @@ struct hub_op *hub_op_new(struct ufs *u, const struct http_op_ops *ops,
 	op->user.loop = u->env.loop;
 	op->user.wake = on_wake;
 	op->user.alone = op->is_check = req->attempts != 0;
-	op->with_token = op->hub->authorization && !op->hub->token_refused;
+	op->with_token = hub_tries_token_first(op->hub);
 	list_init(&op->hold.link);
 	list_init(&op->tree.link);
 	http_op_init(&op->http, &op->hub->http, ops, req, done);
@@ -184,6 +193,12 @@ static bool hub_op_is_at_endpoint(const struct hub_op *op)
 	return url_same_origin(op->http.call.req.url, op->hub->api_url);
 }
 
+static bool hub_op_may_send_token(const struct hub_op *op)
+{
+	return op->hub->authorization && !op->http.call.foreign &&
+	       hub_op_is_at_endpoint(op);
+}
+
 /* A URL with a query may be signed, and then only for GET. */
 bool hub_op_is_at_hub(const struct hub_op *op)
 {
@@ -210,10 +225,12 @@ static void hub_op_keep_message(struct hub_op *op, const char *message)
 
 static void hub_note_token(struct hub_mount *h, bool refused)
 {
+	if (refused)
+		h->refused_at_s = time(NULL);
 	if (h->token_refused == refused)
 		return;
 	h->token_refused = refused;
-	validity_set(h, refused ? time(NULL) : 0, NOTICE_TOKEN,
+	validity_set(h, refused ? h->refused_at_s : 0, NOTICE_TOKEN,
 		     "the token of %.100s (to renew it, " TOKEN_FIX ")",
 		     h->name);
 	if (refused)
@@ -226,7 +243,8 @@ static void on_field(struct http_req *r, const char *name, const char *value)
 	struct hub_op *op = container_of(r, struct hub_op, http.call.req);
 
 	/* The refusal was a passing fault of the Hub. */
-	if (op->with_token && op->tried_both && r->answer.status >= 200 &&
+	if (op->hub->token_refused && op->with_token &&
+	    hub_op_may_send_token(op) && r->answer.status >= 200 &&
 	    r->answer.status <= 302)
 		hub_note_token(op->hub, false);
 	if (strcasecmp(name, "Link") == 0)
@@ -332,8 +350,7 @@ static void on_rate_limit(struct hub_op *op)
 /* Returns whether to send the request again, with or without the token. */
 static bool hub_op_switch_token(struct hub_op *op)
 {
-	if (!op->hub->authorization || op->http.call.foreign ||
-	    !hub_op_is_at_endpoint(op))
+	if (!hub_op_may_send_token(op))
 		return false;
 	if (op->with_token)
 		hub_note_token(op->hub, true);

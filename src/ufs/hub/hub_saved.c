@@ -3,7 +3,8 @@
  *
  * A page is the file COMMIT/HASH below hf.listing-dir, where HASH is that of
  * its URL.  The file ends with a checksum.  Nothing is synced, since a page
- * that is missing or damaged is fetched again.
+ * that is missing or damaged is fetched again.  An empty file with the hash of
+ * an hf:// URI records that its revision has had this commit.
  */
 #include "ufs/hub/hub_saved.h"
 
@@ -22,14 +23,15 @@
 /* Seeds the checksum.  Change it together with the form of a page. */
 enum { PAGE_FORMAT = 1 };
 
-static int saved_open(const struct hub_op *op, int flags)
+static int saved_open(const char *listing_dir, const char *commit,
+		      const char *url, int flags)
 {
 	char hash[HUB_HASH_SIZE];
 	struct text path = { 0 };
 	int fd;
 
-	hub_hash(hash, op->http.url.at);
-	text_addf(&path, "%s/%s", op->hub->listing_dir, op->revision.commit);
+	hub_hash(hash, url);
+	text_addf(&path, "%s/%s", listing_dir, commit);
 	if (flags & O_CREAT)
 		mkdir(path.at, 0700);
 	text_addf(&path, "/%s", hash);
@@ -53,7 +55,8 @@ static void saved_read_page(int fd, size_t len, struct text *page)
 ssize_t hub_saved_read(struct task *t)
 {
 	struct hub_op *op = container_of(t, struct hub_op, user.task);
-	const int fd = saved_open(op, O_RDONLY);
+	const int fd = saved_open(op->hub->listing_dir, op->revision.commit,
+				  op->http.url.at, O_RDONLY);
 	struct stat st;
 
 	if (fd < 0)
@@ -71,7 +74,9 @@ ssize_t hub_saved_write(struct task *t)
 	const struct hub_op *op = container_of(t, struct hub_op, user.task);
 	const struct text *page = &op->cached;
 	const uint64_t sum = crc64nvme(PAGE_FORMAT, page->at, page->len);
-	const int fd = saved_open(op, O_WRONLY | O_CREAT | O_TRUNC);
+	const int fd =
+		saved_open(op->hub->listing_dir, op->revision.commit,
+			   op->http.url.at, O_WRONLY | O_CREAT | O_TRUNC);
 	int rv;
 
 	if (fd < 0)
@@ -81,6 +86,25 @@ ssize_t hub_saved_write(struct task *t)
 		rv = io_write(fd, &sum, sizeof(sum));
 	close(fd);
 	return rv;
+}
+
+void hub_saved_note_resolved(const char *listing_dir, const char *commit,
+			     const char *uri)
+{
+	const int fd = saved_open(listing_dir, commit, uri, O_WRONLY | O_CREAT);
+
+	if (fd >= 0)
+		close(fd);
+}
+
+bool hub_saved_was_resolved(const char *listing_dir, const char *commit,
+			    const char *uri)
+{
+	const int fd = saved_open(listing_dir, commit, uri, O_RDONLY);
+
+	if (fd >= 0)
+		close(fd);
+	return fd >= 0;
 }
 
 void hub_saved_prune(const char *listing_dir,

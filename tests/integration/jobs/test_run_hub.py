@@ -88,6 +88,19 @@ def test_a_job_never_sees_two_commits(run: Run, hub: Hub) -> None:
     assert hub.requests == []
 
 
+def test_a_chosen_commit_does_not_stand_in_for_the_branch(
+        run: Run, hub: Hub) -> None:
+    hub.push("models/o/n", {"f": b"main"})
+    option = "hf.commit=" + hub.push("models/o/n", {"f": b"side"}, ref="side")
+    run("true")
+    run("cat m/f", "--option", option)
+    for status in 503, 429:
+        hub.refuse = {"": status}
+        p = run("cat m/f", check=False)
+        assert p.returncode == 125 and option in p.stderr
+    assert run("cat m/f", "--option", option).stdout == "side"
+
+
 def test_a_snapshot_outlasts_the_commit_of_its_run(
         run: Run, hub: Hub, tmp_path: pathlib.Path) -> None:
     out = "--ufs", str(tmp_path), "out"

@@ -110,6 +110,23 @@ def test_verify_fails_where_reading_does(snap, rgw, bucket):
         "cat", "/v1/open/changed", check=False).stderr
 
 
+@pytest.mark.parametrize("files", [
+    1, pytest.param(1025, marks=pytest.mark.full)])
+def test_verify_tells_a_refusal_from_an_outage(snap, bucket, files):
+    for i in range(files):
+        bucket.put(str(i), b"x")
+    snap.mount_bucket("/s3", bucket, "--option=s3.attempts=1")
+    snap.create("/s3", "v1")
+    bucket.proxy.inject({"fault": "status", "status": 403,
+                         "code": "InvalidObjectState"})
+    assert list(problems(snap, "v1").values()) == ["unreadable"] * files
+    bucket.proxy.reset()
+    bucket.proxy.inject({"fault": "status", "status": 503})
+    p = snap.run("verify", "/manifests/v1", check=False)
+    assert (p.returncode, p.stdout) == (3, "") and "503" in p.stderr
+    assert len(bucket.proxy.log()) < 200
+
+
 @pytest.mark.parametrize("kind", ["s3", "file"])
 def test_times_are_those_of_the_live_mount(snap, bucket, tmp_path, kind):
     def times(top):

@@ -10,6 +10,7 @@ import subprocess
 import clients
 import pytest
 from acached import Node, wait_for
+from clock import Clock
 from hub import MTIME, Hub
 from quorum import Masters
 from ufs_read import ECANCELED, EIO, S3Driver
@@ -241,6 +242,34 @@ def test_an_expired_token(cluster, hub):
     assert contents(cluster.at("private")) == FILES
     cluster.fs("mount", "/public", "hf://o/public", "--option=hf.token=new")
     wait_for("health", lambda: "expired" not in health(), 90, every=0.5)
+
+
+@pytest.mark.full
+def test_a_refused_token_is_tried_again(cluster, hub, workdir):
+    def sends_token(name):
+        hub.requests = []
+        cluster.fs("ls", "/" + name)
+        return any(r.token for r in hub.requests)
+
+    def health():
+        return cluster.admin("report", check=False).stdout
+
+    clock = Clock(os.path.join(workdir, "clock"))
+    masters = Masters(cluster, 1)
+    masters["first"].state, masters["first"].host = cluster.state, clock
+    masters.start("first")
+    hub.push("models/o/n", {"a/b/c/d/e/f": b""})
+    hub.recursive = False
+    cluster.fs("mount", "/m", "hf://o/n", "--option=hf.token=" + TOKEN)
+    hub.expired.add(TOKEN)
+    assert sends_token("m/a") and not sends_token("m/a/b")
+    clock.jump(200)
+    assert sends_token("m/a/b/c") and not sends_token("m/a/b/c/d")
+    wait_for("the reason", lambda: "hf auth login" in health(), every=0.3)
+    hub.expired.clear()
+    clock.jump(400)
+    assert sends_token("m/a/b/c/d/e")
+    wait_for("health", lambda: "hf auth login" not in health(), every=0.3)
 
 
 def test_a_mirror_that_redirects(cluster, hub):
