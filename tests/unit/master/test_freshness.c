@@ -133,6 +133,7 @@ static void an_invalid_option_gets_a_clear_message(void **state ATTR_UNUSED)
 			    "acached.background-requests, "
 			    "acached.links-and-dirs, acached.preload, "
 			    "acached.recover, "
+			    "acached.writers, "
 			    "acached.writable and acached.write-type");
 	assert_int_equal(stat_path("/data", false), -ENOENT);
 }
