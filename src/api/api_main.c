@@ -25,6 +25,7 @@
 #include "client/operations.h"
 #include "codec/text.h"
 #include "http/admin.h"
+#include "http/listener.h"
 #include "launch/job_s3.h"
 #include "launch/signals.h"
 #include "rpc/server.h"
@@ -278,8 +279,14 @@ static void start_service(struct api_process *p, struct api_server *s,
 		.owner = p,
 	};
 	struct err err = { 0 };
+	char reserved[64];
 	int rv = -ENOENT;
 
+	if (s->service == &job_s3_service) {
+		snprintf(reserved, sizeof(reserved), HTTP_RESERVED "%s",
+			 address);
+		address = reserved;
+	}
 	snprintf(key, sizeof(p->keys[0]), "api.%s", s->service->name);
 	limits.connections = share_of_descriptors(
 		config_uses_https(env->config, key) ? 16 : 8, CONNECTIONS);

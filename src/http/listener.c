@@ -139,7 +139,7 @@ static void on_readable(void *owner, int fd ATTR_UNUSED,
 /* ---- the socket ---- */
 
 /* "HOST:PORT", "[HOST]:PORT": a listening socket, or a negative code. */
-static int listen_on(const char *address, struct err *err)
+static int listen_on(const char *address, bool reserved, struct err *err)
 {
 	const struct addrinfo hints = {
 		.ai_flags = AI_NUMERICSERV | AI_PASSIVE,
@@ -167,6 +167,8 @@ static int listen_on(const char *address, struct err *err)
 		    0);
 	if (fd < 0 ||
 	    setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &one, sizeof(one)) ||
+	    (reserved &&
+	     setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &one, sizeof(one))) ||
 	    setsockopt(fd, SOL_SOCKET, SO_KEEPALIVE, &one, sizeof(one)) ||
 	    setsockopt(fd, IPPROTO_TCP, TCP_KEEPIDLE, &keepalive_s,
 		       sizeof(keepalive_s)) ||
@@ -212,7 +214,10 @@ int http_listener_new(struct http_listener **out, struct loop *loop,
 		      const char *address, const struct http_limits *limits,
 		      struct err *err)
 {
-	const int fd = listen_on(address, err);
+	const size_t mark = strlen(HTTP_RESERVED);
+	const bool reserved = strncmp(address, HTTP_RESERVED, mark) == 0;
+	const int fd =
+		listen_on(address + (reserved ? mark : 0), reserved, err);
 	struct http_listener *l;
 
 	if (fd < 0)

@@ -26,3 +26,7 @@ const char *http_listener_address(const struct http_listener *l);
 /* The server must stay until the listener is freed, and its loop has run the
  * tasks that were posted until then. */
 void http_listener_add(struct http_listener *l, struct http *server);
+
+/* Put this before an address that another socket of this account reserves with
+ * SO_REUSEPORT. */
+#define HTTP_RESERVED "reserved "

@@ -1,14 +1,15 @@
 /*
  * Keeps the cache and the forwarded requests in agreement.
  *
- * Changes from mountpoints are persisted before a request is forwarded, and
+ * The paths that a request names are persisted before it is forwarded, and
  * the keys that a request has changed are refreshed before its response.
  *
  * A program may take an object's size from a listing or a HEAD, and must then
  * not get ranges of an older version.  So the gateway keeps a *sighting* of
  * each ETag that passes through it, and a read that contradicts one refreshes
- * first. A sighting that is crowded out leaves only the sync interval as a
- * bound.
+ * first.  Only this node has the sighting, and a key that a listing omits gets
+ * none.  In those cases, or if a sighting is crowded out, only the sync
+ * interval bounds the age of a read.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -67,64 +68,170 @@ char *job_path_of(struct job_request *j, const struct job_view *view,
 
 /* ---- persisting ---- */
 
-static bool persist_is_needed(struct job_request *j, const struct job_view *v)
-{
-	const char *prefix = api_request_argument(&j->s3.base, "prefix");
-	const struct s3_location *at = &j->s3.at;
+struct persist_target {
+	struct persist_target *next;
+	const struct job_view *view;
+	char *key;
+};
 
-	if (!v->writable || s3_header(&j->s3, "x-amz-copy-source"))
-		return v->writable;
-	if (at->key[0])
-		return view_has(v, at->bucket, at->key);
-	return strcmp(v->bucket, at->bucket) == 0 &&
-	       (!prefix || view_has(v, at->bucket, prefix) ||
-		strncmp(v->prefix, prefix, strlen(prefix)) == 0);
+/* A missing key may have a pending removal or rename.  Only a wait for its
+ * nearest existing parent covers that. */
+struct job_persist {
+	struct persist_target *targets; /* The first one is in progress. */
+	const char *path;
+	bool all;
+	api_request_fn done;
+};
+
+/* Removes the last name.  Returns false at the root of the view. */
+static bool persist_ascend(struct persist_target *t)
+{
+	char *rest = t->key + strlen(t->view->prefix);
+	char *slash = strrchr(rest, '/');
+
+	if (!*rest)
+		return false;
+	*(slash ? slash : rest) = '\0';
+	return true;
 }
 
-static void persist_continue(struct job_request *j, uint64_t since);
+static void persist_continue(struct job_request *j);
+static void persist_wait(struct job_request *j, uint64_t since);
 
 static void persist_on_reply(struct api_request *req, int code,
 			     const void *reply)
 {
 	const struct persist_reply *r = reply;
 	struct job_request *j = job_of(req);
+	struct job_persist *p = j->persist;
 
-	if (code) {
-		j->persist.done(req, code);
+	if ((code == -ENOENT || code == -ENOTDIR) &&
+	    persist_ascend(p->targets)) {
+		persist_continue(j);
+	} else if (code) {
+		p->done(req, code);
 	} else if (r->done) {
-		j->persist.view++;
-		persist_continue(j, 0);
+		p->targets = p->targets->next;
+		persist_continue(j);
 	} else if ((r->trouble && !r->uploading) ||
 		   api_request_is_abandoned(req)) {
-		j->persist.done(req, err_set(&req->err, -EIO, "%.*s",
-					     (int)r->why.len, r->why.ptr));
+		p->done(req, err_set(&req->err, -EIO, "%.*s", (int)r->why.len,
+				     r->why.ptr));
 	} else {
-		persist_continue(j, r->since);
+		persist_wait(j, r->since);
 	}
 }
 
-/* Persists the whole mount, since a rename or removal above a key changes it.
- */
-static void persist_continue(struct job_request *j, uint64_t since)
+static void persist_wait(struct job_request *j, uint64_t since)
 {
-	for (; j->persist.view < j->shared->n_views; j->persist.view++) {
-		const struct job_view *v = &j->shared->views[j->persist.view];
-		const struct client_at root = { 1, v->path };
+	const struct client_at at = { 1, j->persist->path };
 
-		if (persist_is_needed(j, v)) {
-			api_request_run(&j->s3.base,
-					client_persist(root, true, since),
-					persist_on_reply);
-			return;
-		}
-	}
-	j->persist.done(&j->s3.base, 0);
+	api_request_run(&j->s3.base, client_persist(at, j->persist->all, since),
+			persist_on_reply);
 }
 
-void job_persist(struct job_request *j, api_request_fn done)
+static void persist_on_stat(struct api_request *req, int code,
+			    const void *reply)
 {
-	j->persist.done = done;
-	persist_continue(j, 0);
+	const struct stat_reply *r = reply;
+	struct job_request *j = job_of(req);
+	struct job_persist *p = j->persist;
+
+	if (!code) {
+		/* `all` would upload a new, open file as an empty object. */
+		p->all = !S_ISREG(r->attr.mode) || r->attr.length;
+		persist_wait(j, 0);
+	} else if (code != -ETIMEDOUT && persist_ascend(p->targets)) {
+		persist_continue(j);
+	} else {
+		p->done(req, code);
+	}
+}
+
+static void persist_continue(struct job_request *j)
+{
+	struct job_persist *p = j->persist;
+	struct persist_target *t = p->targets;
+
+	if (!t) {
+		p->done(&j->s3.base, 0);
+		return;
+	}
+	while (!(p->path = job_path_of(j, t->view, t->key)))
+		persist_ascend(t);
+	api_request_run(&j->s3.base, client_stat(p->path, false),
+			persist_on_stat);
+}
+
+static void persist_add(struct job_request *j, const char *bucket,
+			const char *key, bool is_prefix)
+{
+	struct api_request *req = &j->s3.base;
+
+	for (size_t i = 0; i < j->shared->n_views; i++) {
+		const struct job_view *v = &j->shared->views[i];
+		const bool covers =
+			is_prefix && strncmp(v->prefix, key, strlen(key)) == 0;
+		const char *name = covers ? v->prefix : key;
+		struct persist_target *t;
+
+		if (!v->writable || !view_has(v, bucket, name))
+			continue;
+		t = api_request_own(req, mem_alloc(sizeof(*t)));
+		t->next = j->persist->targets;
+		t->view = v;
+		t->key = api_request_own(req, mem_str(name));
+		if (is_prefix) /* "a/b" also matches "a/bc". */
+			persist_ascend(t);
+		j->persist->targets = t;
+	}
+}
+
+static void persist_add_source(struct job_request *j, const char *source,
+			       bool plus_is_space)
+{
+	char *copy = mem_str(source), *key;
+	const char *bucket;
+
+	copy[text_decode(copy, strcspn(copy, "?"), plus_is_space)] = '\0';
+	key = copy + (copy[0] == '/');
+	bucket = strsep(&key, "/");
+	if (key)
+		persist_add(j, bucket, key, false);
+	free(copy);
+}
+
+/* Whether a request for a bucket may depend on the keys in it. */
+static bool persist_may_list(struct job_request *j)
+{
+	for (const struct http_pair *p = j->s3.base.head.arguments; p->name;
+	     p++)
+		if (job_is_among(p->name, "location uploads versioning "))
+			return false;
+	return job_has_method(j, "GET") || job_has_method(j, "DELETE");
+}
+
+void job_persist(struct job_request *j, const char *keys, size_t len,
+		 api_request_fn done)
+{
+	struct api_request *req = &j->s3.base;
+	const char *source = s3_header(&j->s3, "x-amz-copy-source");
+	const char *prefix = api_request_argument(req, "prefix");
+	const struct s3_location *at = &j->s3.at;
+
+	j->persist = api_request_own(req, mem_alloc(sizeof(*j->persist)));
+	j->persist->done = done;
+	for (size_t i = 0; i < len; i += strlen(keys + i) + 1)
+		persist_add(j, at->bucket, keys + i, false);
+	if (at->key[0] && !req->changes)
+		persist_add(j, at->bucket, at->key, false);
+	if (!at->key[0] && persist_may_list(j))
+		persist_add(j, at->bucket, prefix ? prefix : "", true);
+	if (source)
+		persist_add_source(j, source, true);
+	if (source && strchr(source, '+')) /* Servers differ in this. */
+		persist_add_source(j, source, false);
+	persist_continue(j);
 }
 
 /* ---- refreshing ---- */

@@ -132,6 +132,23 @@ static void forward_on_element(void *forward, const struct xml_element *e)
 		text_addn(&f->changed, e->text, e->len + 1);
 }
 
+/* Runs before the body is read, and for DeleteObjects again after it. */
+static void forward_on_persisted(struct api_request *req, int code)
+{
+	struct job_request *j = job_of(req);
+
+	if (code) {
+		s3_fail(&j->s3, S3_ServiceUnavailable,
+			"cannot first persist the writes to the mountpoint: %s",
+			req->err.msg);
+	} else if (j->forward->has_whole_body) {
+		forward_send(j->forward);
+	} else {
+		j->shared->report->counts[JOB_S3_FORWARDED]++;
+		api_request_stream_body(req, &j->forward->sink);
+	}
+}
+
 static void forward_on_request_end(struct api_body_sink *sink, int code)
 {
 	struct job_forward *f = container_of(sink, struct job_forward, sink);
@@ -151,7 +168,11 @@ static void forward_on_request_end(struct api_body_sink *sink, int code)
 	}
 	f->has_whole_body = true;
 	f->upload.len = f->dropped + f->out.body.len;
-	forward_send(f);
+	if (f->deletes_many)
+		job_persist(f->job, f->changed.at, f->changed.len,
+			    forward_on_persisted);
+	else
+		forward_send(f);
 }
 
 static size_t forward_fill_upload(struct http_upload *u, uint64_t offset,
@@ -359,20 +380,6 @@ static void forward_on_done(struct http_req *r, int rv)
 
 /* ---- the start ---- */
 
-static void forward_on_persisted(struct api_request *req, int code)
-{
-	struct job_request *j = job_of(req);
-
-	if (code) {
-		s3_fail(&j->s3, S3_ServiceUnavailable,
-			"cannot first persist the writes to the mountpoint: %s",
-			req->err.msg);
-		return;
-	}
-	j->shared->report->counts[JOB_S3_FORWARDED]++;
-	api_request_stream_body(req, &j->forward->sink);
-}
-
 /* Refuses a request if it is not known which keys it changes. */
 static int forward_find_changes(struct job_forward *f)
 {
@@ -431,5 +438,5 @@ void job_forward(struct job_request *j)
 	r->on_field = forward_on_header;
 	r->on_body = forward_on_data;
 	r->done = forward_on_done;
-	job_persist(j, forward_on_persisted);
+	job_persist(j, f->changed.at, f->changed.len, forward_on_persisted);
 }

@@ -52,10 +52,7 @@ struct job_request {
 		const struct attr *attr;
 		uint64_t offset, len, sighting;
 	} read;
-	struct {
-		size_t view;
-		api_request_fn done;
-	} persist;
+	struct job_persist *persist;
 	struct job_forward *forward;
 };
 
@@ -90,8 +87,10 @@ const struct job_view *job_view_of(const struct job_request *j);
 char *job_path_of(struct job_request *j, const struct job_view *view,
 		  const char *key);
 
-/* Persists the changes from mountpoints that the request might observe. */
-void job_persist(struct job_request *j, api_request_fn done);
+/* Persists the changes from mountpoints to `keys`, which are as below, and to
+ * all that the request reads. */
+void job_persist(struct job_request *j, const char *keys, size_t len,
+		 api_request_fn done);
 /* Updates the cache from the storage.  `keys` has a NUL after each key.  Fails
  * if the cache may still have an old version. */
 void job_refresh(struct job_request *j, const char *keys, size_t len,

@@ -40,6 +40,13 @@ static int unmounted_on_reply(void *finding, const void *reply)
 		      r->more ? "at least " : "", n,
 		      n == 1 ? "file is" : "files are", names,
 		      n > NAMED_MAX ? ", ..." : "");
+	else if (r->more)
+		FOUND(f, WARN,
+		      "run `acached fs persist /` to see why they are not "
+		      "stored",
+		      "cannot tell whether files are outside all mounts: more "
+		      "than %zu entries are in no storage",
+		      r->paths.n);
 	return 0;
 }
 

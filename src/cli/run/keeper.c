@@ -302,6 +302,7 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 	struct task_message m = { .type = TASK_READY,
 				  .hub_cache = k->settings.hub_cache,
 				  .s3_port = k->s3_port,
+				  .s3_environment = k->s3_environment,
 				  .fuse_command = keeper_last_mountpoint(k) };
 	const uint64_t end_ms = begin_ms + k->launcher->timeout_ms;
 	struct tasks *t = &k->tasks;
@@ -512,6 +513,8 @@ void keeper_main(const struct run_options *o, const struct launcher *l,
 	struct err err = { 0 };
 	int misused = 0;
 
+	if (o->s3)
+		k.s3_environment = run_s3_environment();
 	environment_clean();
 	if (!o->launcher.failure)
 		misused = settings_load(&k.settings, o, &err);
@@ -524,6 +527,7 @@ void keeper_main(const struct run_options *o, const struct launcher *l,
 			o->launcher.failure);
 		keeper_refuse(&k, o->launcher.failure);
 	} else if (keeper_check(&k, misused) &&
+		   (!o->s3 || keeper_check(&k, run_s3_reserve_port(&k))) &&
 		   keeper_check(&k,
 				crypto_check(CRYPTO_REQUIRED, &k.cli.err))) {
 		settings_identify(&k.settings, o);

@@ -28,7 +28,8 @@ struct keeper {
 	struct cli cli;
 	struct summary summary;
 	unsigned s3_port;
-	struct err failure; /* the first one, on any node */
+	uint64_t s3_environment; /* of the first task */
+	struct err failure;      /* the first one, on any node */
 	struct log_watch log_watch;
 	/* The clusters that this run has given up.  Ends with 0. */
 	uint64_t skipped[8];

@@ -51,7 +51,8 @@ static const struct cli_flag flags[] = {
 	  "FUSE, and makes --ufs optional" },
 	{ OPT_S3_MAX_AGE, "s3-max-age", "TIME",
 	  "with --s3, how late a read may see a change by others (default: "
-	  "1m)" },
+	  "1m; 0 checks at each read); also the sync interval of each --ufs on "
+	  "that server" },
 	{ OPT_CACHE_DIR, "cache-dir", "DIR",
 	  "keep the cache below DIR (default: choose a local disk)" },
 	{ OPT_CACHE_SIZE, "cache-size", "SIZE",
@@ -116,7 +117,8 @@ const struct cli_command run_usage = {
 		"gateway on this node, which serves only your account. It "
 		"answers plain reads of any bucket from the cache, and "
 		"forwards all other requests, with the credentials that "
-		"acached finds. Each --ufs is then at /NAME.\n"
+		"acached finds. `acached fs` then sees even a single --ufs at "
+		"/NAME.\n"
 		"The cache stays on the local disk. The next run on the same "
 		"storage compares the cached names with the storage, and then "
 		"starts warm. It sees no mount, policy or attribute that only "

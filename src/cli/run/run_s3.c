@@ -5,6 +5,7 @@
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <inttypes.h>
+#include <netinet/in.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -19,14 +20,59 @@
 
 /* ---- settings ---- */
 
-int run_s3_configure(struct run_settings *s, struct err *err)
+int run_s3_check(const struct run_settings *s, struct err *err)
 {
 	if (settings_has_option(&s->sets, "@(api.s3|http.cert-file)"))
 		return err_set(err, -EINVAL,
 			       "--s3 starts its own gateway; do not set api.s3 "
 			       "or http.cert-file");
-	run_words_add(&s->sets, "api.s3=127.0.0.1:0");
 	return 0;
+}
+
+/* The socket never listens, and stays open until the keeper exits.  Only this
+ * account can share its port.  SO_REUSEPORT is set last, so that the kernel
+ * cannot choose the port of another job. */
+int run_s3_reserve_port(struct keeper *k)
+{
+	const int fd = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0), on = 1;
+	struct sockaddr_in a = { .sin_family = AF_INET,
+				 .sin_addr.s_addr = htonl(INADDR_LOOPBACK) };
+	socklen_t len = sizeof(a);
+
+	if (fd < 0 || bind(fd, (struct sockaddr *)&a, len) ||
+	    getsockname(fd, (struct sockaddr *)&a, &len) ||
+	    setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on)))
+		return err_set(
+			&k->cli.err, -errno,
+			"cannot reserve a port on 127.0.0.1 for --s3: %m");
+	run_words_add(&k->settings.sets, "api.s3=127.0.0.1:%u",
+		      (unsigned)ntohs(a.sin_port));
+	return 0;
+}
+
+static uint64_t run_s3_hash_variable(const char *name)
+{
+	const char *value = getenv(name);
+
+	return settings_hash(value ? value : "");
+}
+
+uint64_t run_s3_environment(void)
+{
+	static const char *const names[] = {
+		"AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_CONFIG_FILE",
+		"AWS_SHARED_CREDENTIALS_FILE", "AWS_ROLE_ARN"
+	};
+	const char *token = getenv("AWS_SESSION_TOKEN");
+	const struct run_words none = { 0 };
+	uint64_t sum = settings_identity(ANY_BUCKET, &none);
+
+	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
+		sum = sum * 31 + run_s3_hash_variable(names[i]);
+	/* Each task may have other temporary keys for the same identity. */
+	if (!token || !*token)
+		sum = sum * 31 + run_s3_hash_variable("AWS_ACCESS_KEY_ID");
+	return sum;
 }
 
 static void run_s3_add_view(struct text *t, const struct run_storage *s)

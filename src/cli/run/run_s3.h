@@ -3,8 +3,13 @@
 
 #include "cli/run/keeper.h"
 
-/* Adds the gateway's keys to the loaded settings. */
-int run_s3_configure(struct run_settings *s, struct err *err) MUST_CHECK;
+/* Refuses settings that conflict with the gateway. */
+int run_s3_check(const struct run_settings *s, struct err *err) MUST_CHECK;
+/* Sets api.s3 to a port that no other account can take, even while the gateway
+ * is down. */
+int run_s3_reserve_port(struct keeper *k);
+/* A hash of the server and the identity that this environment chooses. */
+uint64_t run_s3_environment(void);
 /* Completes settings_identify().  All buckets together count as one storage,
  * which is the last one. */
 void run_s3_identify(struct run_settings *s, const struct run_options *o);

@@ -134,7 +134,7 @@ int settings_load(struct run_settings *s, const struct run_options *o,
 		return -EINVAL;
 	if (settings_load_keys(s, o, err))
 		return err->code;
-	return o->s3 ? run_s3_configure(s, err) : 0;
+	return o->s3 ? run_s3_check(s, err) : 0;
 }
 
 bool settings_has_option(const struct run_words *options, const char *key)

@@ -77,13 +77,22 @@ static void task_end_command(struct run_task *t, int status)
 static void task_start_command(struct run_task *t, const struct task_message *m)
 {
 	settings_export(m->master, m->text, m->host_name);
+	t->state = RUN_RUNNING;
+	if (t->o.s3 && m->s3_environment != run_s3_environment()) {
+		cli_fail(
+			&t->cli,
+			"the tasks of a node share one S3 gateway, but this "
+			"task has another endpoint, profile or access key than "
+			"the first; give all tasks the same AWS_* variables");
+		task_end_command(t, RUN_FAILED);
+		return;
+	}
 	t->hub_advice = hub_names_export(&t->o, m->hub_cache, m->text);
 	if (t->o.s3)
 		run_s3_export(m->s3_port);
 	t->lock_fd = run_job_lock(m->text);
 	if (t->o.writable)
 		task_warning_start(&t->warning, m->text);
-	t->state = RUN_RUNNING;
 	if (job_command_start(&t->command, &t->o, m->fuse_command,
 			      &t->cli.err)) {
 		cli_failed(&t->cli);

@@ -24,10 +24,11 @@ struct task_message {
 		TASK_ENDING, /* the commands of all nodes have ended */
 		TASK_RESULT, /* the keeper is about to exit */
 	} type;
-	int status;         /* of TASK_RESULT */
-	pid_t fuse_command; /* the last one, which sees all mountpoints */
-	unsigned s3_port;   /* of the gateway of --s3 */
-	int hub_cache;      /* as in struct run_settings */
+	int status;              /* of TASK_RESULT */
+	pid_t fuse_command;      /* the last one, which sees all mountpoints */
+	unsigned s3_port;        /* of the gateway of --s3 */
+	int hub_cache;           /* as in struct run_settings */
+	uint64_t s3_environment; /* see run_s3_environment() */
 	/* For TASK_READY, the state directory.  For TASK_RESULT, the failure.
 	 */
 	char text[4096];

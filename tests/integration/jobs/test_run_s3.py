@@ -1,5 +1,6 @@
 """`acached run --s3` (doc/guides/s3-programs.md)."""
 
+import errno
 import os
 import random
 import shutil
@@ -237,13 +238,34 @@ def test_a_later_job_does_not_inherit_access(site):
 
 
 @full
-def test_a_killed_gateway_comes_back_with_its_counts(site):
+@pytest.mark.root
+def test_a_killed_gateway_keeps_its_port_and_its_counts(site):
     site.put("k", b"x")
     with site.job() as job:
         job.read(site.name, "k")
         pid, = (p for p in acached.marked(job.mark)
                 if "job-s3" in Path(f"/proc/{p}/maps").read_text())
-        os.kill(pid, signal.SIGKILL)
+        stat = Path(f"/proc/{pid}/stat")
+        supervisor = int(stat.read_text().rpartition(")")[2].split()[1])
+        address = "127.0.0.1", int(job.address.split(":")[1])
+
+        def is_down() -> bool:
+            with socket.socket() as s:
+                return s.connect_ex(address) == errno.ECONNREFUSED
+
+        os.kill(supervisor, signal.SIGSTOP)
+        try:
+            os.kill(pid, signal.SIGKILL)
+            acached.wait_for("the gateway's end", is_down)
+            for reuse in False, True:
+                stranger = subprocess.run(
+                    [sys.executable, "-c", "import socket; "
+                     f"socket.create_server({address}, reuse_port={reuse})"],
+                    user=4711, env={}, cwd="/", capture_output=True, text=True,
+                    check=False)
+                assert "already in use" in stranger.stderr
+        finally:
+            os.kill(supervisor, signal.SIGCONT)
         job.s3 = job.client(retries={"max_attempts": 9})
         assert job.read(site.name, "k") == b"x"
     assert "2 through the cache" in job.log.read_text()
@@ -284,6 +306,56 @@ def test_three_nodes_fetch_each_byte_once(site, bucket, make_hosts):
     assert "21 through the cache" in "".join(j.log.read_text() for j in jobs)
 
 
+@pytest.mark.parametrize("name", [
+    "UNRELATED", "AWS_ENDPOINT_URL_S3", pytest.param("AWS_PROFILE", marks=full),
+    pytest.param("AWS_ACCESS_KEY_ID", marks=full)])
+def test_the_tasks_of_a_node_must_agree_on_the_storage(site, name):
+    other = {**site.env, name: site.s3.meta.endpoint_url}
+    jobs = [s3_job.S3Job(site.program, site.dir, env, [
+        f"--job={site.name}", "--size=2", f"--rank={i}"])
+        for i, env in enumerate([site.env, other])]
+    with ThreadPoolExecutor(2) as pool:
+        urls = list(pool.map(lambda j: j.process.communicate()[0], jobs))
+    if name == "UNRELATED":
+        assert urls[0] == urls[1] != ""
+    else:
+        assert urls.count("") == 1
+        refused = jobs[urls.index("")]
+        assert refused.process.returncode == 125
+        assert "share one S3 gateway" in refused.log.read_text()
+
+
+def test_a_request_persists_only_what_it_names(site):
+    for key in "p/top", "p/good/old", "p/bad/old":
+        site.put(key, b"old")
+    data = site.dir / "data"
+    with site.job("--ufs", f"s3://{site.name}/p", "data") as job:
+        with open(data / "good/open", "wb"):
+            assert job.ask("HEAD", f"/{site.name}/p/good/open").status == 404
+        site.proxy.inject({"fault": "status", "kind": "put", "status": 403,
+                           "key": "p/bad/"})
+        try:
+            (data / "bad/new").write_bytes(b"x")
+            assert job.ask("HEAD", f"/{site.name}/p/bad/new").status == 503
+            job.s3.head_bucket(Bucket=site.name)
+            job.s3.head_object(**site.at("p/top"))
+            job.s3.head_object(**site.at("p/bad/old"))
+            job.s3.put_object(**site.at("p/good/x/y"), Body=b"x")
+            (data / "good/a +b").write_bytes(b"new")
+            job.s3.copy_object(**site.at("copy"),
+                               CopySource=site.at("p/good/a +b"))
+            assert site.stored("copy") == b"new"
+            (data / "good/old").write_bytes(b"new")
+            job.s3.delete_objects(Bucket=site.name,
+                                  Delete={"Objects": [{"Key": "p/good/old"}]})
+            (data / "good/older").write_bytes(b"new")
+            listed = job.s3.list_objects_v2(Bucket=site.name,
+                                            Prefix="p/good/old")
+            assert [o["Key"] for o in listed["Contents"]] == ["p/good/older"]
+        finally:
+            site.proxy.clear()
+
+
 def test_usage_errors(site):
     for argv in ([], ["true"], ["--read-only", "--", "true"],
                  ["--set=api.s3=9000", "--", "true"]):
@@ -314,3 +386,12 @@ def test_root_without_the_capability_uses_fusermount3(site):
                  before=["setpriv", "--securebits=+noroot", "--inh-caps=-all"])
     assert p.stdout == "x%s\n" % os.readlink("/proc/self/ns/user"), p.stderr
     assert not acached.is_mounted(str(site.dir / "data"))
+
+
+@full
+def test_the_doctor_says_when_it_cannot_find_unmounted_files(site):
+    site.put("k", b"x")
+    p = site.run("--ufs", "s3://" + site.name, "data", "--", "sh", "-c",
+                 'mkfifo $(seq -f data/%g 1001); "$0" admin doctor; '
+                 "rm data/[0-9]*", site.program)
+    assert "cannot tell whether files are outside" in p.stdout, p.stderr
