@@ -413,7 +413,8 @@ void op_failed(struct scheduled_op *s, uint32_t error, const char *why,
 	const uint64_t pause = backoff_ms(s->failures, PAUSE_MS, longest);
 	struct persist_storage *st = s->storage;
 
-	if (!st->failing && !s->p->stopped)
+	if (!st->failing && !s->p->stopped &&
+	    !(error == ECANCELED && s->hold.abandons))
 		log_warn("change not persisted",
 			 "mount=%" PRIu32 " operation=%" PRIu64
 			 " error=\"%s\" effect=\"it will be retried\"",
