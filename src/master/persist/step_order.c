@@ -112,7 +112,7 @@ static bool may_overtake(const struct scheduled_op *later,
 	is_above = path_is_within(d->view.path, v.path);
 	is_below = path_is_within(v.path, d->view.path);
 	if (v.kind == PERSIST_OP_DELETE)
-		return !is_above || later->hold.is_deferred;
+		return !is_above || is_below || later->hold.is_deferred;
 	if (v.kind == PERSIST_OP_ATTRS)
 		return !is_below;
 	if (v.kind != PERSIST_OP_PUT || v.guarded)
@@ -529,14 +529,30 @@ static void choose_staging(struct step_change *c, bool is_risky)
 	c->step->must_stage = true;
 }
 
-/* A step must not stop between two of its replacements, nor after the marker of
- * a save that the job has rotated away. */
+/* A step must not stop between two of its replacements.  If the job rotates its
+ * saves, it must not stop after the marker of a skipped one either, nor within
+ * a new directory, which a recovery could bring back incomplete. */
 static bool change_is_risky(const struct step_change *c, size_t destroying,
 			    size_t removals)
 {
-	return (destroying > 1 && c->wave >= WAVE_REPLACEMENTS) ||
-	       (removals && c->step->has_skipped && c->is_small &&
-		!c->in_series);
+	const struct step_mark *unit =
+		mark_of_dir(c->step, step_unit_above(c->step, c->dir));
+
+	if (destroying > 1 && c->wave >= WAVE_REPLACEMENTS)
+		return true;
+	return removals && !c->in_series &&
+	       ((c->step->has_skipped && c->is_small) ||
+		(unit && unit->files > 1));
+}
+
+/* Such a put can be made from the storage, by any worker. */
+static bool op_is_hard_link(const struct scheduled_op *op)
+{
+	struct inode_view v;
+
+	return op->kind == PERSIST_OP_PUT &&
+	       !namespace_get_ino(persister_tree(op->p), op->ino, &v) &&
+	       v.id != v.file_id;
 }
 
 void step_plan(struct step *s)
@@ -549,7 +565,8 @@ void step_plan(struct step *s)
 		const struct scheduled_op *op = ops.at[i];
 		const uint32_t wave = op->hold.change->wave;
 
-		if (wave >= WAVE_REPLACEMENTS && wave < WAVE_REMOVALS)
+		if (wave >= WAVE_REPLACEMENTS && wave < WAVE_REMOVALS &&
+		    !op_is_hard_link(op))
 			destroying += op->order.blocked ? 2 : 1;
 		removals += op->hold.change->kind == KIND_REMOVAL;
 	}

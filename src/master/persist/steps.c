@@ -481,6 +481,14 @@ static bool peer_only_adds(const struct step_mark *earlier,
 	       list_empty(&s->changes[CHANGE_RELEASED]);
 }
 
+static bool peer_adds_small_files(const struct step_mark *earlier,
+				  const struct step_mark *later)
+{
+	return !earlier->step->is_atomic && earlier->small_files &&
+	       earlier->step->state == STEP_PUBLISHING &&
+	       marks_are_peers(earlier, later);
+}
+
 /* Small steps that wait in line merge, so that their files can form a series.
  */
 static void step_merge_waiting(struct step *s)
@@ -489,7 +497,8 @@ static void step_merge_waiting(struct step *s)
 				     ? step_later(s, peer_only_adds, NULL)
 				     : NULL;
 
-	if (!later || s->is_atomic)
+	if (!later || s->is_atomic ||
+	    !step_earlier(s, peer_adds_small_files, NULL))
 		return;
 	s = step_merge(step_open(s), step_open(later));
 	step_set_state(s, STEP_OPEN, true);
