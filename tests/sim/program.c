@@ -169,6 +169,7 @@ static void run_remove(struct program *p, const struct statement *s,
 	while ((f = model_find(p, top))) {
 		const char *path = s->at_once ? top : f->path;
 
+		p->has_removed_tree |= s->at_once && s->is_tree;
 		model_remove(p, path);
 		model_record(p);
 		host_remove(p->site->hosts, path,

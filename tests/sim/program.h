@@ -55,6 +55,7 @@ struct program {
 	struct state now;
 	struct text root;
 	uint64_t log_bytes;
+	bool has_removed_tree; /* with one call */
 
 	/* private */
 	struct text names[PROGRAM_NAMES];

@@ -48,7 +48,6 @@ struct checker {
 	bool has_removed;   /* It has lost a version since it last was. */
 	bool is_disordered; /* and has gained one after that */
 	uint64_t moves;     /* its renames and copies until it last was */
-	bool has_linked;    /* A symbolic link has replaced a file since. */
 	const struct state_file *early;
 	uint64_t changed_ms, outdated_ms;
 	uint64_t excused_ms; /* Faults or copies explain any delay up to this
@@ -97,26 +96,28 @@ static bool is_stored(const struct checker *c, const char *path, uint64_t size)
 	return fake_ufs_content(c->site.storage, path, &found) && found == size;
 }
 
-/* In a storage that cannot hold the link, such a replacement looks like a
- * removal. */
-static bool is_replaced_by_link(const struct checker *c,
-				const struct file_set *stored)
+/* Whether a file has gone, and no other has taken its name.  A symbolic link
+ * that the storage cannot hold may have done so unseen. */
+static bool has_lost_name(const struct checker *c,
+			  const struct file_set *stored)
 {
 	const struct states *s = &c->program.states;
 
 	for (unsigned i = 0; i < s->n_files; i++) {
-		if (!set_has(&c->stored, i) || set_has(stored, i))
-			continue;
-		for (unsigned k = 0; k < s->n_files; k++)
-			if (!is_storable(c, &s->files[k]) &&
-			    strcmp(s->files[k].path, s->files[i].path) == 0)
-				return true;
+		bool is_lost = set_has(&c->stored, i) && !set_has(stored, i);
+
+		for (unsigned k = 0; is_lost && k < s->n_files; k++)
+			if (set_has(stored, k) || !is_storable(c, &s->files[k]))
+				is_lost = strcmp(s->files[k].path,
+						 s->files[i].path) != 0;
+		if (is_lost)
+			return true;
 	}
 	return false;
 }
 
 /* Within one inconsistent period, removals must come after all new data, unless
- * they make way for a rename in the storage. */
+ * they make way for a rename in the storage, or remove a tree with one call. */
 static void check_order(struct checker *c, const struct file_set *stored)
 {
 	const struct fake_ufs_numbers *n = fake_ufs_numbers(c->site.storage);
@@ -124,15 +125,14 @@ static void check_order(struct checker *c, const struct file_set *stored)
 	const bool gains = states_has_other_version(s, stored, &c->stored);
 
 	c->is_disordered |= gains && c->has_removed;
-	c->has_removed |=
-		!gains && states_has_other_version(s, &c->stored, stored);
-	c->has_linked |= is_replaced_by_link(c, stored);
+	c->has_removed |= has_lost_name(c, stored) &&
+			  states_has_other_version(s, &c->stored, stored);
 	if (!c->is_whole)
 		return;
 	if (c->is_disordered && n->renames + n->copies == c->moves &&
-	    !c->has_linked)
+	    !c->program.has_removed_tree)
 		violation(c, "order", "data has arrived after a removal", "");
-	c->has_removed = c->has_linked = c->is_disordered = false;
+	c->has_removed = c->is_disordered = false;
 	if (!n->writing)
 		c->moves = n->renames + n->copies;
 }

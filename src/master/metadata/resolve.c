@@ -63,6 +63,15 @@ static void on_name(struct loader_wait *w, int code, const struct err *err)
 		resolve_step(r);
 }
 
+/* Another writer may have changed a name just after it was persisted. */
+static void resolve_refresh(struct resolve *r, uint64_t dir, const void *name,
+			    size_t len)
+{
+	r->wait.done = on_name;
+	if (!hidden_await_settled(r->loader, dir, name, len, &r->wait))
+		loader_stat(r->loader, dir, name, len, true, &r->wait, on_name);
+}
+
 static void on_retry(struct timer *t)
 {
 	resolve_step(container_of(t, struct resolve, retry));
@@ -82,8 +91,8 @@ static void resolve_step(struct resolve *r)
 	}
 	if (rv == 0 && r->refresh && r->at.mount && !r->at.is_mount_point) {
 		r->refresh = false;
-		loader_stat(r->loader, r->at.parent, r->at.name.ptr,
-			    r->at.name.len, true, &r->wait, on_name);
+		resolve_refresh(r, r->at.parent, r->at.name.ptr,
+				r->at.name.len);
 		return;
 	}
 	if (rv == 0) {
@@ -107,8 +116,7 @@ static void resolve_step(struct resolve *r)
 			    (schema_bytes){ r->path + rest, n }, &r->wait,
 			    on_name);
 	else if (fresh)
-		loader_stat(r->loader, r->at.id, r->path + rest, n, true,
-			    &r->wait, on_name);
+		resolve_refresh(r, r->at.id, r->path + rest, n);
 	else
 		loader_find(r->loader, &r->at,
 			    (schema_bytes){ r->path + rest, n }, &r->wait,

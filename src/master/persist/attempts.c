@@ -257,6 +257,19 @@ static bool find_source(const struct namespace *ns,
 	return !persist_op_source(ns, v, &req->source, strings);
 }
 
+/* A step strands its put if the worker does not return. */
+static void op_await_worker(struct scheduled_op *s)
+{
+	op_leave_backlog(s);
+	if (s->hold.change)
+		op_schedule(s, HELD_MS);
+	else
+		op_failed(s, ENODATA,
+			  "a renamed or linked file is LOST until a worker "
+			  "that has its data returns, or until it is removed",
+			  0);
+}
+
 void op_start(struct scheduled_op *s)
 {
 	const struct persist_op_end abandoned = {
@@ -306,17 +319,8 @@ void op_start(struct scheduled_op *s)
 		req.stage = STAGE_NONE;
 	if (req.receipt.len)
 		v.staged = any;
-	/* The step strands the put if its worker does not return. */
-	if (!req.give_up && s->hold.change && claims_is_lost(p, &v.staged)) {
-		op_leave_backlog(s);
-		op_schedule(s, HELD_MS);
-		return;
-	}
 	if (!req.give_up && claims_is_lost(p, &v.staged)) {
-		op_failed(s, ENODATA,
-			  "a renamed or linked file is LOST until a worker "
-			  "that has its data returns, or until it is removed",
-			  0);
+		op_await_worker(s);
 		return;
 	}
 	if (s->kind == PERSIST_OP_PUT && !req.give_up)
