@@ -345,9 +345,10 @@ def test_a_request_persists_only_what_it_names(site):
             job.s3.copy_object(**site.at("copy"),
                                CopySource=site.at("p/good/a +b"))
             assert site.stored("copy") == b"new"
-            (data / "good/old").write_bytes(b"new")
-            job.s3.delete_objects(Bucket=site.name,
-                                  Delete={"Objects": [{"Key": "p/good/old"}]})
+            # A replacement would wait for the job's denied upload.
+            (data / "good/old2").write_bytes(b"new")
+            job.s3.delete_objects(Bucket=site.name, Delete={"Objects": [
+                {"Key": "p/good/old"}, {"Key": "p/good/old2"}]})
             (data / "good/older").write_bytes(b"new")
             listed = job.s3.list_objects_v2(Bucket=site.name,
                                             Prefix="p/good/old")
