@@ -162,6 +162,12 @@ static bool step_is_due(struct step *s)
 						       : ONE_FILE_DUE_MS);
 }
 
+static bool earlier_is_growing(const struct step_mark *earlier,
+			       const struct step_mark *later ATTR_UNUSED)
+{
+	return earlier->step->state == STEP_OPEN && !earlier->step->is_closed;
+}
+
 static bool step_is_between_saves(struct step *s)
 {
 	if (s->awaited || s->is_closed)
@@ -171,6 +177,10 @@ static bool step_is_between_saves(struct step *s)
 	if (s->last_destroyed && s->n_changes > 1 &&
 	    step_age_ms(s, s->last_ms) < LULL_MS &&
 	    step_age_ms(s, s->due_ms) < LULL_WAIT_MS)
+		return false;
+	/* The earlier step may yet merge with this one's successor. */
+	if (s->destroys && step_age_ms(s, s->due_ms) < LULL_WAIT_MS &&
+	    step_earlier(s, earlier_is_growing, NULL))
 		return false;
 	return !step_is_filling(s);
 }
