@@ -437,7 +437,7 @@ static bool is_empty_save(struct recovery_plan *plan, uint64_t dir)
 	return is;
 }
 
-/* Returns the highest directory that the step was filling with the lost file,
+/* Returns the highest directory that the step was filling with the file,
  * unless that goes aside already.  Otherwise returns 0. */
 static uint64_t find_incomplete(struct recovery_plan *plan,
 				const struct inode_view *lost)
@@ -540,15 +540,16 @@ static void add_undo(struct recovery_plan *plan,
 			plan, path_in_mount(plan, op->mount, op->to, path));
 }
 
-static void add_incomplete(struct recovery_plan *plan)
+static void add_incomplete(struct recovery_plan *plan,
+			   const struct number_list *files)
 {
 	struct inode_view v;
 	uint64_t dir;
 
-	for (size_t i = 0; i < plan->lost.n; i++)
-		if (!namespace_get(persister_tree(plan->p), plan->lost.at[i],
-				   &v) &&
-		    (dir = find_incomplete(plan, &v)))
+	for (size_t i = 0; i < files->n; i++)
+		if (!namespace_get_ino(persister_tree(plan->p), files->at[i],
+				       &v) &&
+		    !S_ISDIR(v.mode) && (dir = find_incomplete(plan, &v)))
 			add_keep(plan, RECOVER_KEEP_DIR, dir);
 }
 
@@ -662,7 +663,9 @@ void recovery_plan_make(struct recovery_plan *plan,
 	for (size_t i = 0; i < plan->refused.n; i++)
 		if (*path_of_entry(plan, plan->refused.at[i], path))
 			add_keep(plan, RECOVER_KEEP_FILE, plan->refused.at[i]);
-	add_incomplete(plan);
+	add_incomplete(plan, &plan->lost);
+	if (plan->lost.n)
+		add_incomplete(plan, &plan->held);
 	add_held_files(plan);
 	add_drops(plan);
 	plan->caller = NULL;

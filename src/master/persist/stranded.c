@@ -85,21 +85,35 @@ static void mark_loss(struct step_mark *m, const struct step_change *c)
 		m->lost_since = c->since;
 }
 
-/* Marks the places of a lost file.  Its new directories pass to the stranded
- * step. */
-static void stranded_mark_loss(struct step *stranded, struct step_change *c)
+/* The new directories above a file that leaves its step are incomplete without
+ * it, and pass to the stranded step.  Returns whether any has passed now. */
+static bool stranded_take_units(struct step *stranded, struct step *from,
+				const struct step_change *c)
 {
-	struct step *from = c->step != stranded ? c->step : NULL;
+	bool any = false;
 
 	for (uint64_t dir = c->dir; dir; dir = dir_parent(stranded->all, dir)) {
 		struct step_mark *m = mark_of_dir(stranded, dir);
-		struct step_mark *was = from ? mark_of_dir(from, dir) : NULL;
+		struct step_mark *was = mark_of_dir(from, dir);
+
+		if (!was || !was->is_unit || !m->node->is_new)
+			continue;
+		any |= !m->is_unit;
+		m->is_unit = was->is_partial = m->node->was_cut = true;
+	}
+	return any;
+}
+
+static void stranded_mark_loss(struct step *stranded, struct step_change *c)
+{
+	for (uint64_t dir = c->dir; dir; dir = dir_parent(stranded->all, dir)) {
+		struct step_mark *m = mark_of_dir(stranded, dir);
 
 		mark_loss(m, c);
 		m->lost_data |= dir != c->dir || !c->is_small;
-		if (c->is_lost && was && was->is_unit && m->node->is_new)
-			m->is_unit = was->is_partial = m->node->was_cut = true;
 	}
+	if (c->is_lost && c->step && c->step != stranded)
+		stranded_take_units(stranded, c->step, c);
 	if (stranded->lost_bytes < c->length)
 		stranded->lost_bytes = c->length;
 	stranded->has_lost_data |= c->is_lost;
@@ -236,7 +250,7 @@ static bool holds_later(const struct step *stranded,
 	       had_lost_file(stranded, c->at);
 }
 
-/* Returns whether it has taken a move or removal, which others may overlap. */
+/* Returns whether it has taken something that other changes may depend on. */
 static bool stranded_take(struct step *stranded, struct step *s)
 {
 	bool again = false;
@@ -253,6 +267,8 @@ static bool stranded_take(struct step *stranded, struct step *s)
 			again |=
 				c->kind == KIND_MOVE || c->kind == KIND_REMOVAL;
 			stranded_add(stranded, c);
+			if (c->kind == KIND_FILE && stranded->has_lost_data)
+				again |= stranded_take_units(stranded, s, c);
 		}
 	}
 	return again;
