@@ -555,12 +555,33 @@ static bool op_is_hard_link(const struct scheduled_op *op)
 	       v.id != v.file_id;
 }
 
+static void mark_blockers(struct step *s, const struct pointer_list *ops)
+{
+	struct pointer_list found = { 0 };
+	struct scheduled_op *op;
+
+	s->all->visits++;
+	for (size_t i = 0; i < ops->n; i++) {
+		op = ops->at[i];
+		if (op->hold.change->wave < WAVE_REMOVALS)
+			collect_blockers(op, &found);
+	}
+	for (size_t i = 0; i < found.n; i++) {
+		op = found.at[i];
+		if (op->hold.change && op->hold.change->step == s)
+			op->hold.change->makes_way = true;
+		collect_blockers(op, &found);
+	}
+	free(found.at);
+}
+
 void step_plan(struct step *s)
 {
 	struct pointer_list ops = list_unreleased(s);
 	size_t destroying = 0, removals = 0;
 
 	assign_waves(&ops);
+	mark_blockers(s, &ops);
 	for (size_t i = 0; i < ops.n; i++) {
 		const struct scheduled_op *op = ops.at[i];
 		const uint32_t wave = op->hold.change->wave;

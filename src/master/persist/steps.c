@@ -539,6 +539,25 @@ static void step_publish(struct step *s)
 	}
 }
 
+/* Replacements count as awaited once they are released, and then spare fewer
+ * readers of the old versions.  So the step waits for those first. */
+static bool step_awaits_readers(const struct step *s)
+{
+	const struct persister_options *o = &s->all->p->o;
+	struct persist_op_view v;
+
+	if (!o->holds || !s->destroys || s->is_single || s->awaited ||
+	    s->is_inherited)
+		return false;
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+		if (c->wave >= WAVE_REPLACEMENTS &&
+		    (c->wave < WAVE_REMOVALS || c->makes_way) &&
+		    persist_ops_get(steps_tree(s->all), c->op->number, &v) &&
+		    o->holds(o->owner, &v, false))
+			return true;
+	return false;
+}
+
 /* The journal learns of an atomic step before it is published, so that the next
  * leader completes it. */
 static void step_stage(struct step *s)
@@ -550,7 +569,8 @@ static void step_stage(struct step *s)
 			op_stage(c->op);
 	s->must_stage = false;
 	if (!list_empty(&s->changes[CHANGE_STAGING]) ||
-	    (s->is_atomic && step_earlier(s, NULL, NULL)))
+	    (s->is_atomic &&
+	     (step_earlier(s, NULL, NULL) || step_awaits_readers(s))))
 		return;
 	if (s->is_atomic)
 		FOR_EACH_MARK (m, s)

@@ -107,6 +107,7 @@ struct step_change {
 
 	/* step_order.c */
 	bool in_series;
+	bool makes_way;    /* It blocks a put or a move of its step. */
 	bool is_delayed;   /* It follows a lost file that was written again. */
 	uint64_t ctime_ms; /* orders the changes of WRITER_UNKNOWN */
 	uint64_t rank;
