@@ -238,18 +238,74 @@ static void check_names(const struct writing *sim, bool persisted)
 	free(stored);
 }
 
+struct progress {
+	bool done, behind_removed;
+	uint64_t since, entries;
+};
+
+static void on_progress(struct cluster_call *call, int code, const void *reply)
+{
+	static const char held[] = "held behind a removed file";
+	const struct persist_reply *r = reply;
+	struct progress p = { 0 };
+
+	if (!code)
+		p = (struct progress){
+			.done = r->done,
+			.behind_removed =
+				r->why.len && memmem(r->why.ptr, r->why.len,
+						     held, strlen(held)),
+			.since = r->since,
+			.entries = r->entries,
+		};
+	on_answer(call, code, &p);
+}
+
+/* Changes stay held behind a file that was removed while it was LOST, even if
+ * its worker returns.  A recovery would undo them.  So the files get their
+ * names again and the removals are released, and all must still reach the
+ * storage. */
+static void repeat_held_changes(const struct writing *sim)
+{
+	const struct client_at aside = { 1, "/data/aside" };
+	struct client_operation release =
+		client_persist((struct client_at){ 1, "/data" }, true, 0);
+
+	if (sim->calm)
+		fail("a file was lost without a fault");
+	for (unsigned i = 0; i < sim->n_names; i++) {
+		const struct client_at name = { 1, sim->names[i]->path };
+
+		if (!ask(sim, client_rename(name, aside, CLIENT_RENAME_OVER),
+			 NULL, 0) &&
+		    ask(sim, client_rename(aside, name, CLIENT_RENAME_OVER),
+			NULL, 0))
+			fail("%s does not get its name back", name.path);
+	}
+	release.request.persist.release = true;
+	ask(sim, release, NULL, 0);
+}
+
 static void persist_path(const struct writing *sim, const char *path)
 {
 	const struct client_at all = { 1, path };
-	struct persist_reply reply = { 0 };
-	unsigned i;
+	struct progress p = { 0 };
+	bool repeated = false;
 
-	for (i = 0; !reply.done; i++)
-		if (i > HANG_MS / 1000 ||
-		    ask(sim, client_persist(all, true, reply.since), &reply,
-			sizeof(reply)))
+	for (unsigned i = 0; !p.done; i++) {
+		struct wait w = { .reply = &p, .size = sizeof(p) };
+
+		if (p.behind_removed && !repeated) {
+			repeat_held_changes(sim);
+			repeated = true;
+			p.since = 0;
+		}
+		client_run(sim->authors[0].client, &w.call,
+			   client_persist(all, true, p.since), on_progress);
+		if (await(sim, &w) || i > HANG_MS / 1000)
 			fail("%" PRIu64 " entries are not persisted",
-			     reply.entries);
+			     p.entries);
+	}
 }
 
 /* A file whose writer failed before its first commit is empty, and is persisted
