@@ -1,4 +1,4 @@
-"""Benchmarks reading from another host's cache, against the previous release.
+"""Benchmarks reading from another host's cache, against earlier releases.
 
 CPU time is that of all processes, including the reader.  Contents are encrypted
 unless a row says otherwise.  doc/development/benchmarks.md explains the rows,
@@ -14,10 +14,11 @@ import time
 
 import acached
 from far_host import FarHost
-from measure import Passes, measured, medians, pick, ratio, target, warm
+from measure import (Passes, measured, medians, no_slower, pick, ratio,
+                     repeated, target, warm)
 from report import show
 from settle import settle
-from systems import Acached, Native, PreviousRelease, available
+from systems import RELEASES, Acached, Native, OlderRelease, available
 from two_hosts import TwoHosts
 from world import MIB, DataSet, drop_pages_below, remove
 
@@ -36,6 +37,7 @@ ROLES = ("fuse", "worker")
 Setup = collections.namedtuple("Setup", "settings limited far",
                                defaults=((), (), False))
 ON_DISK = Setup(limited=ROLES)
+LARGE_HOST = Setup(tuple("%s.loops=%d" % (r, LOOPS) for r in ROLES), ROLES)
 
 
 class Bench:
@@ -88,19 +90,21 @@ class Bench:
 
         while True:
             passes, threads = Passes(system), collections.Counter()
-            if "worker" in case.setup.limited:
-                drop_pages_below(system.cache)
-            else:
-                read_pages_below(system.cache)
-            disk = system.disk_bytes()
-            for part in (data.names[i::PARTS] for i in range(PARTS)):
-                data.write(listing, part)
-                acached.forget_pages(system.top, part)
-                passes.run(world, case.title, read)
+            disk = 0
+            while not passes.have_lasted(world):
+                if "worker" in case.setup.limited:
+                    drop_pages_below(system.cache)
+                else:
+                    read_pages_below(system.cache)
+                disk -= system.disk_bytes()
+                for part in (data.names[i::PARTS] for i in range(PARTS)):
+                    data.write(listing, part)
+                    acached.forget_pages(system.top, part)
+                    passes.run(world, case.title, read)
+                disk += system.disk_bytes()
             yield {**passes.row(),
                    **thread_columns(threads, passes.total("operations")),
-                   "disk bytes / data":
-                       (system.disk_bytes() - disk) / passes.total("bytes")}
+                   "disk bytes / data": disk / passes.total("bytes")}
 
     def crowd(self, system, case, data):
         """Each row has its own baseline, since the CPUs' speed varies."""
@@ -160,10 +164,10 @@ class Bench:
         reader.env["LIBACACHED"] = system.library()
         while True:
             before = calls()
-            row = measured(self.world, system, case.title, lambda: reader.read(
+            row = repeated(self.world, system, case.title, lambda: reader.read(
                 data, pattern="library", masters=system.cluster.master))
             yield {**row, "leader calls per 1,000 reads":
-                   (calls() - before) * 1000 / len(data.names)}
+                   (calls() - before) * 1000 / len(data.names) / row["passes"]}
 
     def run_case(self, systems, case):
         if case.data != "tokens":
@@ -175,6 +179,8 @@ class Bench:
         for turn in range(1 + self.world.rounds):
             for system, run in runs:
                 if (row := next(run, None)) and turn:
+                    if case.setup == LARGE_HOST:
+                        row["loops"] = LOOPS
                     self.rows.append({"case": case.title,
                                       "system": system.name, **row})
                     self.world.say("%s, %s: %s" % (system.name, case.title,
@@ -188,7 +194,7 @@ class Bench:
             self.far = stack.enter_context(contextlib.closing(FarHost())) \
                 if setup.far else None
             systems = [TwoHosts(self.world, release, stack) for release in
-                       available(self.world, (Acached, PreviousRelease))]
+                       available(self.world, RELEASES)]
             for system in systems:
                 system.start_over(self.top, setup.settings, mb.get("worker"),
                                   mb.get("fuse"), self.far)
@@ -213,7 +219,7 @@ def thread_columns(seconds, operations):
                                 if r == role)))}
 
 
-# `cpu` limits the CPU time ÷ that of the previous release.  `figures` are the
+# `cpu` limits the CPU time ÷ that of OlderRelease.  `figures` are the
 # columns that are shown in place of the rate, each with its limit.
 Case = collections.namedtuple(
     "Case", "title measure data setup unit cpu figures", defaults=(None, {}))
@@ -230,10 +236,11 @@ CASES = {
         Setup(("worker.encrypt-contents=off",), ("fuse",)), "MiB", 0.6),
     "serial": Case(
         "100 KB files on disk, %d readers, %d loops" % (CROWD, LOOPS),
-        Bench.crowd, "small",
-        Setup(tuple("%s.loops=%d" % (role, LOOPS) for role in ROLES), ROLES),
-        "file", figures={"%s's %s thread ÷ a local read" % (role, which): 0.4
-                         for role in ROLES for which in ("main", "busiest")}),
+        Bench.crowd, "small", LARGE_HOST, "file",
+        figures={"%s's %s thread ÷ a local read" % (role, which): 0.4
+                 for role in ROLES for which in ("main", "busiest")}),
+    "loops": Case("4 MiB files on disk, %d loops" % LOOPS, Bench.epochs,
+                  "large", LARGE_HOST, "MiB"),
     "stream": Case("one stream with a network delay", Bench.stream, "stream",
                    Setup(far=True), "MiB", figures={"MiB per round trip": 12}),
     "mapped": Case(
@@ -253,11 +260,12 @@ def shown(case, row):
 
 
 def targets(rows, case):
-    ours, previous = (pick(rows, case=case.title, system=release.name)
-                      for release in (Acached, PreviousRelease))
+    ours, older = (pick(rows, case=case.title, system=release.name)
+                   for release in (Acached, OlderRelease))
+    yield no_slower(rows, case=case.title)
     if case.cpu:
-        yield target("CPU time ÷ " + PreviousRelease.name, ratio(
-            ours, previous, "CPU us"), case.cpu, True, case=case.title)
+        yield target("CPU time ÷ " + OlderRelease.name, ratio(
+            ours, older, "CPU us"), case.cpu, True, case=case.title)
     for name, limit in case.figures.items():
         yield target(name, ours and ours[name], limit, name not in AT_LEAST,
                      case=case.title)

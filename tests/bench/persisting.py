@@ -8,7 +8,7 @@ replica costs more here than between real hosts.
 The rows "persisting" time the whole way from the first write to the last
 upload.  They run no `fs persist` before that, since it changes the schedule.
 The rows "backlog" time only `fs persist`, of files written as must_cache.
-The baseline is the last release, which contrib/install-deps builds.
+The baseline is an optimized build of the last release, if it is in $PATH.
 """
 
 import concurrent.futures
@@ -17,10 +17,9 @@ import statistics
 import time
 
 import acached
-import released
 from measure import in_turns, measured, medians, pick, ratio, target
 from settle import settle
-from systems import Acached, available
+from systems import Acached, PreviousRelease, available
 from world import MIB, Problem, World
 from writing import WRITERS, compare, piece, shown, write
 
@@ -56,9 +55,8 @@ class TwoReplicas(OneReplica):
     replicas = "auto"
 
 
-class Baseline(OneReplica):
-    name = "acached 0.4.0"
-    program = str(released.INSTALLED[0] / "acached")
+class Baseline(OneReplica, PreviousRelease):
+    pass
 
 
 def files_of(sizes, kind):

@@ -90,24 +90,35 @@ class Bench:
             raise Problem("%s differs from the local files" % top)
         return got
 
+    def prepare(self, system, workload: str, state: str) -> None:
+        if state not in (WARM, FULL_WARM):
+            self.start(system, full=state == FULL_COLD)
+        elif not system.cold:
+            self.start(system)
+        elif workload != "os.walk" and not system.endpoint:
+            # The reader's page cache would hide what the system has not kept.
+            acached.forget_pages(system.top, [
+                n for n in self.data.names if n.startswith(workload + "/")])
+
     def measure(self, system, workload, state):
+        """The requests are those of the first pass, since later warm passes
+        find what it has fetched."""
         def action():
             if state == LOADED:
                 system.cluster.fs("load", "--async", "/" + workload)
             return self.epoch(workload, system.top, system.endpoint)
 
-        case, passes = case_of(workload, state), Passes(system)
-        if system.cold and state in (WARM, FULL_WARM) and \
-                workload != "os.walk" and not system.endpoint:
-            # The reader's page cache would hide what the system has not kept.
-            acached.forget_pages(system.top, [
-                n for n in self.data.names if n.startswith(workload + "/")])
-        settle(self.world, system)
-        with self.world.relay.delayed(MS):
-            passes.run(self.world, case, action)
-        row = {"case": case, "system": system.name, **passes.row(),
-               "requests": sum(passes.group("requests").values()),
-               "MB fetched": passes.used["bytes", "get"] / 1e6}
+        case, passes, first = case_of(workload, state), Passes(system), None
+        while not passes.have_lasted(self.world):
+            self.prepare(system, workload, state)
+            settle(self.world, system)
+            with self.world.relay.delayed(MS):
+                passes.run(self.world, case, action)
+            first = first or {
+                "requests": sum(passes.group("requests").values()),
+                "MB fetched": passes.used["bytes", "get"] / 1e6}
+        row = {"case": case, "system": system.name, **passes.row(), **first}
+        row["epoch s"] = row["seconds"] / row["passes"]
         self.rows.append(row)
         self.world.say("%s, %s: %s" % (system.name, case, shown(row)))
 
@@ -122,14 +133,12 @@ class Bench:
         brief, ours = self.world.brief, isinstance(system, systems.Acached)
         if brief and turn and not ours:
             return
-        self.start(system)
         if system.cold:
             self.measure(system, workload, COLD)
         if type(system) is not systems.Direct:
             self.measure(system, workload, WARM)
         if system.limits_cache and (
                 not brief or ours and not turn and workload in PUBLISHED_FULL):
-            self.start(system, full=True)
             self.measure(system, workload, FULL_COLD)
             self.measure(system, workload, FULL_WARM)
 
@@ -139,7 +148,6 @@ class Bench:
         if system.name == "acached" and not self.world.brief:
             states += [FULL_COLD, LOADED]
         for state in states:
-            self.start(system, full=state == FULL_COLD)
             self.measure(system, TRAINING, state)
 
     def run(self):
@@ -159,7 +167,7 @@ class Bench:
 
 
 def shown(row):
-    return "%.2f s" % row["seconds"] + (
+    return "%.2f s" % row["epoch s"] + (
         ", %d, %.0f MB" % (row["requests"], row["MB fetched"])
         if row["requests"] else "")
 
@@ -172,7 +180,7 @@ def targets_of(rows, ours):
 
     def time_of(system, their_case, limit):
         return target(prefix + "× time of " + system.name, ratio(
-            ours, pick(rows, system=system.name, case=their_case), "seconds"),
+            ours, pick(rows, system=system.name, case=their_case), "epoch s"),
             limit, True, case=case)
 
     if not prefix:

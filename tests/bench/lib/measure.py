@@ -63,6 +63,10 @@ class Passes:
     def total(self, field):
         return sum(got[field] for got in self.results)
 
+    def have_lasted(self, world) -> bool:
+        return bool(self.results) and \
+            self.total("seconds") * 1000 >= world.sizes.least_ms
+
     def group(self, wanted):
         return {name: value for (group, name), value in self.used.items()
                 if group == wanted}
@@ -113,8 +117,7 @@ def repeated(world, system, label, action, prepare=None):
             prepare()
             settle(world, system)
         passes.run(world, label, action)
-        if passes.total("seconds") * 1000 >= world.sizes.least_ms or \
-                time.monotonic() > deadline:
+        if passes.have_lasted(world) or time.monotonic() > deadline:
             return passes.row()
 
 

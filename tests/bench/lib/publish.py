@@ -30,7 +30,7 @@ PLAN = {"datapath": {"sizes": SHORT},
         "weights": {"systems": RELEASES, "sizes": SHORT},
         "workloads": {"systems": [*SYSTEMS, "direct S3", "acached --s3"],
                       "sizes": {**SHORT, "trained_pictures": 1600}}}
-GBITS = (25, 100)
+GBITS = (10, 25, 100)
 HEADLINE_WORKLOADS = ("pictures", "WebDataset", "np.memmap", "pyarrow", "HDF5")
 RIVAL_COLUMN = "best rival, first epoch"
 
@@ -57,7 +57,7 @@ def headline(results):
                  "local files": pick(rows, system="native", case=warm)}
         if not all(cells.values()):
             continue
-        line = {title: "%.2f" % row["seconds"] for title, row in cells.items()}
+        line = {title: "%.2f" % row["epoch s"] for title, row in cells.items()}
         line[RIVAL_COLUMN] += " (%s)" % cells[RIVAL_COLUMN]["system"]
         lines.append({"seconds per epoch": workload, **line})
     if not lines:
@@ -85,25 +85,26 @@ def lost_rows(results):
 
 
 def cores(results):
-    """Scales the CPU time of the rows that read whole files to faster links."""
+    """Scales the CPU time to faster links.  Only the rows with as many loops
+    as a large host show the rate at which a main thread is full."""
+    def bound_gbits(row: dict) -> float:
+        us = max(row[role + "'s main thread CPU us"]
+                 for role in ("fuse", "worker"))
+        return row["MB/s"] / 125 / row["per s"] * 1e6 / us
+
     def needed(row, gbits):
+        if gbits > bound_gbits(row):
+            return "out of reach"
         per_s = row["per s"] * gbits * 125 / row["MB/s"]
         parts = [row[part + " CPU us"] * per_s / 1e6
                  for part in ("reader", "fuse", "worker")]
         return "%d (%.1f + %.1f + %.1f)" % (math.ceil(sum(parts)), *parts)
 
-    def bound(row):
-        us = max(row[role + "'s main thread CPU us"]
-                 for role in ("fuse", "worker"))
-        return "%.0f Gbit/s" % (row["MB/s"] / 125 / row["per s"] * 1e6 / us)
-
     return "%s\nCalculated from a run on %s.\n" % (report.table([
         {"cores, calculated (reader + fuse + worker)": row["case"],
          **{"%d Gbit/s" % n: needed(row, n) for n in GBITS},
-         # Only that row has enough loops to take all other work off them.
-         "a main thread is full at":
-             bound(row) if "local read CPU us" in row else ""}
-        for row, _ in our_rows(results[0]) if "disk bytes / data" in row]),
+         "a main thread is full at": "%.0f Gbit/s" % bound_gbits(row)}
+        for row, _ in our_rows(results[0]) if "loops" in row]),
         results[0]["machine"])
 
 

@@ -336,6 +336,11 @@ class Acached(System):
 
 
 class PreviousRelease(Acached):
+    name = "acached 0.4.0"
+    program = "acached-0.4.0"
+
+
+class OlderRelease(Acached):
     name = "acached 0.3.0"
     program = "acached-0.3.0"
     idle_s = 0
@@ -369,6 +374,10 @@ class RemoteAcached(Acached):
 
 
 class RemotePreviousRelease(RemoteAcached, PreviousRelease):
+    pass
+
+
+class RemoteOlderRelease(RemoteAcached, OlderRelease):
     pass
 
 
@@ -525,11 +534,12 @@ class JuiceFS(System):
         self.wait_mounted()
 
 
-ALL = (Native, Acached, PreviousRelease, Alluxio, S3fs, Rclone, JuiceFS,
-       MountS3, Geesefs)
+RELEASES = (Acached, PreviousRelease, OlderRelease)
+ALL = (Native, *RELEASES, Alluxio, S3fs, Rclone, JuiceFS, MountS3, Geesefs)
 BASELINES = (Direct, RunS3)
 # The other systems cannot read from the cache of another host.
-REMOTE = (RemoteAcached, RemotePreviousRelease, RemoteAlluxio)
+REMOTE = (RemoteAcached, RemotePreviousRelease, RemoteOlderRelease,
+          RemoteAlluxio)
 RIVALS = {cls.name: cls for cls in ALL if cls.rival}
 
 

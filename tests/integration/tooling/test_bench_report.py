@@ -46,7 +46,7 @@ def test_tables_show_the_spread_and_flag_rough_rows():
 
 
 def test_the_headline_has_the_best_rival_and_no_blank_cell():
-    rows = [{"case": "HDF5, " + state, "system": system, "seconds": seconds,
+    rows = [{"case": "HDF5, " + state, "system": system, "epoch s": seconds,
              "per s": 1 / seconds} for system, state, seconds in (
         ("acached", "cold", 3), ("acached", "warm", 2), ("native", "warm", 1),
         ("direct S3", "cold", 4), ("geesefs", "cold", 6),
@@ -60,9 +60,9 @@ def test_cores_are_calculated_from_the_cpu_time_per_byte():
     result = result_of("datapath", {"acached": [1000.0]})
     result["rows"][0].update({
         "MB/s": 100, "disk bytes / data": 1, "reader CPU us": 16,
-        "fuse CPU us": 32, "worker CPU us": 64, "local read CPU us": 10,
+        "fuse CPU us": 32, "worker CPU us": 64, "loops": 16,
         "fuse's main thread CPU us": 20, "worker's main thread CPU us": 5})
-    assert "| 4 (0.5 + 1.0 + 2.0) | 14 (2.0 + 4.0 + 8.0) | 40 Gbit/s |" in \
+    assert "| 4 (0.5 + 1.0 + 2.0) | out of reach | 40 Gbit/s |" in \
         publish.cores([result])
 
 
