@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "client/operations.h"
 #include "fuse/coherence/page_cache.h"
@@ -43,6 +44,7 @@
 #include "runtime/memory.h"
 #include "runtime/timeout.h"
 #include "runtime/watch.h"
+#include "runtime/workpool_growing.h"
 #include "security/login.h"
 
 #define LOG_MODULE "fuse"
@@ -55,7 +57,8 @@ enum {
 	RESTART_DRAIN_MS = 100,
 	DRAIN_LOOK_MS = 2,
 	PROGRESS_LOOK_MS = 100,
-	DISK_THREADS = 4,
+	DISK_THREADS_MIN = 4,
+	DISK_THREADS_MAX = 128,
 	MAX_GRANTS = 1 << 17,
 };
 
@@ -221,6 +224,17 @@ static unsigned max_grants(void)
 	return (unsigned)(files.rlim_cur / 2);
 }
 
+/* Each thread keeps one read in flight to the disk.  Their buffers get the
+ * eighth of the memory that prefetching and read-ahead leave. */
+static unsigned max_disk_threads(const struct role_env *env)
+{
+	const uint64_t memory =
+		memory_budget(env->config->memory_limit, "").mountpoint / 8;
+
+	return (unsigned)least(DISK_THREADS_MIN + memory / SESSION_MAX_WRITE,
+			       DISK_THREADS_MAX);
+}
+
 static struct rpc_identity fuse_identity(const struct server *s)
 {
 	return (struct rpc_identity){
@@ -241,7 +255,8 @@ static void start_client(struct server *s)
 	};
 	struct err err = { 0 };
 
-	if (workpool_new(&o.disk, "disk", DISK_THREADS)) {
+	if (workpool_new_growing(&o.disk, "disk", DISK_THREADS_MIN,
+				 max_disk_threads(s->env))) {
 		err_set(&err, -EAGAIN, "cannot start threads");
 		fail("cannot start", &err);
 	}
@@ -480,6 +495,7 @@ static struct fs_settings settings_of(const struct role_env *env)
 		.mountpoint = env->mountpoint,
 		.ttl_ms = env->config->fuse_attr_ttl,
 		.passthrough = env->config->fuse_passthrough,
+		.aligned_direct = has_option(env, "aligned_direct"),
 		.is_volume = env->is_volume,
 		.writable = env->writable,
 		.async_close = env->writable && has_option(env, "async_close"),

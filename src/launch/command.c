@@ -103,8 +103,8 @@ void command_help(FILE *out)
 	fprintf(out, "  %-26s %s\n", "",
 		"async_close, root_squash, acl, xattr, noxattr,");
 	fprintf(out, "  %-26s %s\n", "",
-		"nonempty, noexec, noatime, mount_group=GID;");
-	fprintf(out, "  %-26s %s\n", "", "see acached(1)");
+		"nonempty, noexec, noatime, mount_group=GID,");
+	fprintf(out, "  %-26s %s\n", "", "aligned_direct; see acached(1)");
 }
 
 bool command_is_csi_role(const char *role)

@@ -48,6 +48,7 @@ static const struct word {
 	{ .name = "async_close", .role = true },
 	{ .name = "root_squash", .role = true },
 	{ .name = "acl", .role = true },
+	{ .name = "aligned_direct", .role = true },
 	{ .name = "ro", .read_only = true },
 	{ .name = "allow_other", .allow_other = true },
 	{ .name = "noexec", .flag = MS_NOEXEC },
@@ -166,8 +167,8 @@ static int take_word(struct fuse_mount *m, const char *word, struct err *err)
 			"-o %s: unknown mount option; expected "
 			"nonempty, xattr, dataset, general, writable, "
 			"write_type=TYPE, async_close, root_squash, acl, "
-			"mount_group=GID, noxattr, noexec, noatime, or a "
-			"generic option of mount(8)",
+			"aligned_direct, mount_group=GID, noxattr, noexec, "
+			"noatime, or a generic option of mount(8)",
 			word);
 	m->flags = (m->flags & ~w->clears) | w->flag;
 	m->nonempty |= w->nonempty;

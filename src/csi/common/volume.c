@@ -36,11 +36,12 @@ enum {
 	OPTION_NOSYMFOLLOW = 1 << 6,
 	OPTION_SYNC = 1 << 7,
 	OPTION_DIRSYNC = 1 << 8,
-	OPTIONS_PASSED_ON = (1 << 9) - 1,
-	OPTION_GENERAL = 1 << 9,
-	OPTION_READ_ONLY = 1 << 10,
-	OPTION_WRITABLE = 1 << 11,
-	OPTION_ASYNC_CLOSE = 1 << 12,
+	OPTION_ALIGNED_DIRECT = 1 << 9,
+	OPTIONS_PASSED_ON = (1 << 10) - 1,
+	OPTION_GENERAL = 1 << 10,
+	OPTION_READ_ONLY = 1 << 11,
+	OPTION_WRITABLE = 1 << 12,
+	OPTION_ASYNC_CLOSE = 1 << 13,
 };
 
 static const struct volume_option {
@@ -56,6 +57,7 @@ static const struct volume_option {
 	{ "nosymfollow", OPTION_NOSYMFOLLOW, 0 },
 	{ "sync", OPTION_SYNC, 0 },
 	{ "dirsync", OPTION_DIRSYNC, 0 },
+	{ "aligned_direct", OPTION_ALIGNED_DIRECT, 0 },
 	{ "general", OPTION_GENERAL, 0 },
 	{ "ro", OPTION_READ_ONLY, 0 },
 	{ "writable", OPTION_WRITABLE, 0 },
@@ -350,7 +352,7 @@ static int volume_take_option(struct settings *s, char *word, struct err *err)
 		       "the mount option \"%.*s\" is not allowed: remove it "
 		       "from mountOptions, which can have ro, noexec, "
 		       "nosymfollow, sync, dirsync, async_close, root_squash, "
-		       "acl, xattr and noxattr",
+		       "aligned_direct, acl, xattr and noxattr",
 		       (int)strcspn(word, "="), word);
 }
 

@@ -19,6 +19,7 @@ struct fs_settings {
 	const char *mountpoint; /* NULL: it has no control file */
 	uint64_t ttl_ms;        /* of names and attributes in the kernel */
 	uint64_t passthrough;   /* from this size on; 0: never */
+	bool aligned_direct;    /* O_DIRECT may use passthrough too */
 	bool is_volume;         /* of Kubernetes pods */
 
 	bool writable;    /* -o writable */

@@ -33,14 +33,16 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 		   const struct fuse_file_info *fi, uint64_t unique)
 {
 	struct fs_reads *reads = reads_of(req);
-	struct passthrough_open o = { .node = node, .unique = unique };
+	struct passthrough_open o = { .node = node,
+				      .unique = unique,
+				      .o_direct = fi->flags & O_DIRECT };
 
 	if (!view_known_node(reads->view, node, &o.attr))
 		o.attr = (struct attr){ .id = node };
 	o.mode = coherence_open(reads->coherence, node, &o.attr,
 				fuse_req_ctx(req)->pid);
 	/* A disk refuses O_DIRECT reads that are not aligned, and we do not. */
-	o.mode.never |= (fi->flags & O_DIRECT) != 0;
+	o.mode.never |= o.o_direct && !reads->env->o.aligned_direct;
 	o.mode.direct |= direct_io_choose(reads->direct_io, req, node,
 					  o.attr.length, fi->flags);
 	kernel_window_choose(reads->kernel_window, &o.attr);

@@ -6,10 +6,13 @@
 #include "fuse/read/passthrough.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <linux/fuse.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/ioctl.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "client/granted.h"
 #include "runtime/metrics.h"
@@ -153,6 +156,20 @@ static enum metric back_by(const struct passthrough *p,
 	return METRIC_passthrough_used;
 }
 
+/* The kernel opens the backing file with the program's flags, and fails the
+ * open with EIO if the cache's file system refuses them. */
+static bool grant_allows_direct(const struct client_grant *g)
+{
+	char path[32];
+	int fd;
+
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", g->fd);
+	fd = open(path, O_RDONLY | O_DIRECT | O_CLOEXEC);
+	if (fd >= 0)
+		close(fd);
+	return fd >= 0;
+}
+
 /* Whether this open uses passthrough.  On entry *b is the backing file of the
  * other opens, or zeroed; it is set if a new one is registered. */
 static bool passes(struct passthrough *p, fuse_req_t req,
@@ -170,6 +187,8 @@ static bool passes(struct passthrough *p, fuse_req_t req,
 		outcome = METRIC_passthrough_no_kernel;
 	else if (!g)
 		outcome = METRIC_passthrough_not_local;
+	else if (o->o_direct && !grant_allows_direct(g))
+		outcome = METRIC_passthrough_file_system;
 	else
 		outcome = back_by(p, o, g, b);
 	metric_add(outcome, 1);

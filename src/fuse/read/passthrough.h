@@ -45,6 +45,7 @@ struct passthrough_open {
 	fuse_ino_t node;
 	struct attr attr; /* of the version that the node stands for */
 	uint64_t unique;  /* of session_unique() */
+	bool o_direct;    /* The program has passed O_DIRECT. */
 	struct open_mode mode;
 };
 

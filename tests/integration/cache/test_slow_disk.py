@@ -142,6 +142,35 @@ def test_a_grant_waits_for_its_inode_on_a_thread(cache, cluster):
     assert cache.worker.metrics()[GRANTS] >= READERS
 
 
+def test_each_local_reader_has_a_read_in_flight(cache, cluster, disk):
+    """Reads of this size go to the fuse process's disk threads at once."""
+    def read(at):
+        with mmap.mmap(-1, MIB // 2) as aligned:
+            os.preadv(f.fileno(), [aligned], at)
+            assert aligned[:] == source[at:at + MIB // 2]
+
+    source = readtree.read_whole(cache.load_large(cluster, READERS * MIB))
+    local = cluster.fuse_node("local")
+    disk.set_read_ahead(MIB // 32)
+    with open(max(glob.glob(disk.top + "/cache/*/*"), key=os.path.getsize),
+              "rb") as f:
+        os.fsync(f.fileno())
+        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    fd = os.open(local.at("large", "f"), os.O_RDONLY | os.O_DIRECT)
+    with open(fd, "rb", 0) as f, \
+            concurrent.futures.ThreadPoolExecutor(READERS) as pool:
+        assert cache.worker.metrics()[GRANTS] == 1
+        disk.delay(FOREVER)
+        try:
+            reads = [pool.submit(read, i * MIB) for i in range(READERS)]
+            acached.wait_for("reads reach the disk",
+                             lambda: disk.counters().reads >= READERS)
+        finally:
+            disk.delay(0)
+    for done in reads:
+        done.result()
+
+
 @pytest.mark.parametrize("streams", [1, 8])
 def test_only_few_remote_streams_get_read_ahead(cache, cluster, disk, streams):
     source = readtree.read_whole(cache.load_large(cluster, 40 * MIB))

@@ -142,6 +142,23 @@ def test_a_large_file_is_read_without_the_fuse_process(host):
     assert os.pread(direct.fileno(), 1001, 7) == LARGE[7:1008]
 
 
+def test_o_direct_uses_passthrough_on_request(host):
+    host.start("-o", "aligned_direct")
+    with mmap.mmap(-1, 4 << 20) as aligned:
+        assert aligned[:host.open(flags=os.O_DIRECT).readinto(aligned)] == LARGE
+    assert os.pread(host.open().fileno(), 1001, 7) == LARGE[7:1008]
+    assert (host.opens("used"), host.reads()) == (2, 0)
+
+
+def test_o_direct_works_on_a_cache_disk_that_lacks_it(host, workdir):
+    disk = os.path.join(workdir, "disk")
+    os.mkdir(disk)
+    subprocess.run(["mount", "-t", "ramfs", "none", disk], check=True)
+    host.start("-o", "aligned_direct", "--set", "worker.dirs=%s=32M" % disk)
+    assert content(host.open(flags=os.O_DIRECT)) == LARGE
+    assert host.opens("file_system") == 1
+
+
 def test_overlapping_opens_use_the_same_mode_even_across_a_crash(host):
     def crash():
         host.cluster.wait_restarted("fuse", host.cluster.kill("fuse"))

@@ -154,6 +154,8 @@ static void capabilities_decide_the_options(void **state ATTR_UNUSED)
 	assert_string_equal(PARSE(.options = "async_close"),
 			    "/|writable,async_close|rw");
 	assert_string_equal(PARSE(.options = "async_close,ro"), "/||ro");
+	assert_string_equal(PARSE(.options = "aligned_direct,ro"),
+			    "/|aligned_direct|ro");
 	assert_has(PARSE(.options = "dataset,async_close"),
 		   "excludes async_close");
 	assert_has(PARSE(.block = true), "no block volumes");
