@@ -507,13 +507,6 @@ static struct fs_settings settings_of(const struct role_env *env)
 	};
 }
 
-static enum receivers_mode receivers_mode_of(const struct role_env *env)
-{
-	if (getenv("ACACHED_TEST_EAGER_RECEIVERS"))
-		return RECEIVERS_EAGER;
-	return env->config->fuse_loops ? RECEIVERS_ALWAYS : RECEIVERS_BY_LOAD;
-}
-
 int fuse_main(const struct role_env *env)
 {
 	const uint64_t buffers =
@@ -540,7 +533,8 @@ int fuse_main(const struct role_env *env)
 		.stream_memory = buffers / 8 * 3,
 		.env.loop = s->loop,
 		.env.receivers = receivers_new(s->loop, most - 1,
-					       receivers_mode_of(env)),
+					       loops ? RECEIVERS_ALWAYS
+						     : RECEIVERS_BY_LOAD),
 		.env.o = settings_of(env),
 		.env.memory = env->memory_fd,
 		.env.device = env->fuse_fd,

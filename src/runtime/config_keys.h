@@ -222,7 +222,7 @@
 	K("fuse.loops", count, fuse_loops, "auto", "auto, or 1 to 1024",       \
 	  "Number of event loops (threads) with which the fuse process "       \
 	  "reads from workers. One thread fewer, and at most 8, serve the "    \
-	  "kernel's read-only requests. auto adds both as the load "           \
+	  "kernel's requests. auto adds both as the load "                     \
 	  "requires, up to one per CPU core. A number applies at any load.")   \
 	K("fuse.passthrough", least, fuse_passthrough, "64K",                  \
 	  "a size in K, M or G, or off",                                       \

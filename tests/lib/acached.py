@@ -360,7 +360,6 @@ class Cluster:
         env[MARK] = self.mark
         if "FUSE_LOOPS" in env:  # see HACKING.md
             env["ACACHED_FUSE_LOOPS"] = env["FUSE_LOOPS"]
-            env["ACACHED_TEST_EAGER_RECEIVERS"] = "1"
         if self.key:
             env["ACACHED_CLUSTER_KEY_FILE"] = self.key
         if self.planted:

@@ -5,7 +5,10 @@
  * Some decisions require a quiet period, without writes or invalidations.  That
  * period is counted in timer ticks, so that it excludes a stall of this
  * process, during which READs queue up unseen.  A receiver could stall alone,
- * so each tick recalls them.
+ * so a tick counts only if they keep up.
+ *
+ * Only the first loop can tell at once that a READ was queued after a
+ * notification.  So it recalls the receivers while a READ could fail for that.
  */
 #include "fuse/coherence/oversize.h"
 
@@ -26,10 +29,12 @@ static void oversize_on_tick(struct timer *t);
 
 static void oversize_start_ticking(struct oversize *o)
 {
-	receivers_recall(o->queue->receivers);
-	if (list_empty(&o->tick.link))
-		loop_timer_start(o->queue->loop, &o->tick, TICK_MS,
-				 oversize_on_tick);
+	if (o->suspected || oversize_is_paused(o))
+		receivers_recall(o->queue->receivers);
+	if (!list_empty(&o->tick.link))
+		return;
+	o->tick_position = receivers_position(o->queue->receivers);
+	loop_timer_start(o->queue->loop, &o->tick, TICK_MS, oversize_on_tick);
 }
 
 static void oversize_guard(struct oversize *o, pid_t reader)
@@ -70,6 +75,10 @@ static void oversize_on_tick(struct timer *t)
 {
 	struct oversize *o = container_of(t, struct oversize, tick);
 
+	if (!receivers_keep_up(o->queue->receivers, o->tick_position)) {
+		oversize_start_ticking(o);
+		return;
+	}
 	o->write_ticks -= o->write_ticks != 0;
 	o->notice_ticks -= o->notice_ticks != 0;
 	o->guard_ticks -= o->guard_ticks != 0;

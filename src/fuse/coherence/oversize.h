@@ -57,6 +57,7 @@ struct oversize {
 	unsigned guarded;     /* READs in flight that must not be disturbed */
 	struct list parked;   /* READs that will fail */
 	struct timer tick;
+	uint64_t tick_position; /* of the receivers, when `tick` was started */
 };
 
 /* How a READ ends.  The kernel takes the end of a short one for the size, which

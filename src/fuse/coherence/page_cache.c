@@ -29,6 +29,7 @@
 #include "fuse/coherence/erased_writes.h"
 #include "fuse/coherence/oversize.h"
 #include "fuse/session/invalidate.h"
+#include "fuse/session/receivers.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
@@ -70,8 +71,9 @@ struct node_cache {
 	struct list paused; /* writes that wait for the end of its pause */
 
 	struct erased_writes erased;
-	bool size_differs; /* The kernel's size may not be the node's. */
-	bool raced;        /* The node was being written at such a time. */
+	uint64_t erased_position; /* of the receivers, at its last tick */
+	bool size_differs;        /* The kernel's size may not be the node's. */
+	bool raced; /* The node was being written at such a time. */
 	/* The size that the reply to a direct write will set, or 0. */
 	uint64_t pending_size;
 };
@@ -147,9 +149,15 @@ static void cache_on_resumed(struct oversize *o)
 	cache_advance(container_of(o, struct node_cache, oversize));
 }
 
+/* A stalled receiver may be holding up a WRITE that we have not seen. */
 static bool cache_is_busy(struct erased_writes *e)
 {
-	return container_of(e, struct node_cache, erased)->refs != 0;
+	struct node_cache *c = container_of(e, struct node_cache, erased);
+	const struct receivers *receivers = c->coherence->env->receivers;
+	const uint64_t since = c->erased_position;
+
+	c->erased_position = receivers_position(receivers);
+	return c->refs || !receivers_keep_up(receivers, since);
 }
 
 static struct node_cache *cache_get(struct coherence *coherence,

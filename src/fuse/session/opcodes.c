@@ -81,6 +81,7 @@ bool opcode_commutes(const struct fuse_in_header *head)
 	const union {
 		struct fuse_open_in open;
 		struct fuse_ioctl_in ioctl;
+		struct fuse_release_in release;
 	} *in = (const void *)(head + 1);
 
 	switch (head->opcode) {
@@ -88,6 +89,9 @@ bool opcode_commutes(const struct fuse_in_header *head)
 		return !(in->open.flags & (O_ACCMODE | O_TRUNC));
 	case FUSE_IOCTL: /* Python calls isatty() for each file. */
 		return !(in->ioctl.flags & FUSE_IOCTL_DIR);
+	/* If a crash lost a deferred reply, it could end a later lock. */
+	case FUSE_RELEASE:
+		return !(in->release.release_flags & FUSE_RELEASE_FLOCK_UNLOCK);
 	/* If it overtakes its request, libfuse keeps it or has it resent. */
 	case FUSE_INTERRUPT:
 	case FUSE_FORGET: /* Lookups are not counted. */
@@ -97,7 +101,6 @@ bool opcode_commutes(const struct fuse_in_header *head)
 	case FUSE_READLINK:
 	case FUSE_READ:
 	case FUSE_FLUSH:
-	case FUSE_RELEASE:
 	case FUSE_STATFS:
 	case FUSE_GETXATTR:
 	case FUSE_LISTXATTR:

@@ -3,10 +3,18 @@
  *
  * Each receiver is one long task on a loop of a pool.  All wait on the same
  * edge-triggered epoll instance, so a request wakes only one of them.
+ *
+ * A batch gets its number before it is read.  So all requests that precede one
+ * of its own are in the batches that have a number when it is complete.  The
+ * highest of those numbers is its *fence*.  A request that needs order is
+ * *parked* until the batches up to its fence have passed through the loop.  The
+ * receiver that ends the last of them handles it.
  */
 #include "fuse/session/receivers.h"
 
 #include <errno.h>
+#include <poll.h>
+#include <semaphore.h>
 #include <stdatomic.h>
 #include <stdlib.h>
 #include <string.h>
@@ -24,8 +32,12 @@ enum {
 	SHORT_REQUEST = 320, /* bytes; enough for any LOOKUP */
 	PAUSE_MS = 50,       /* after a recall */
 	LOAD_CHECK_MS = 100,
+	PROGRESS =
+		64, /* batches; no less than the first loop reads in a turn */
 	TIMED_EVERY = 16, /* batches; see METRIC_fuse_lock_us */
 };
+
+#define NO_BATCH UINT64_MAX
 
 enum receivers_state { RECEIVERS_OFF, RECEIVERS_ON, RECEIVERS_RECALLED };
 
@@ -44,6 +56,12 @@ struct receiver {
 	struct fuse_in_header *requests[BATCH];
 	struct list posted;
 
+	/* The number of the batch that it reads or holds, or NO_BATCH. */
+	_Atomic uint64_t batch;
+	uint64_t fence;
+	bool lent; /* A parked request is in its read buffer. */
+	sem_t returned;
+
 	uint64_t copies[BATCH][SHORT_REQUEST / sizeof(uint64_t)];
 	struct list deferred_tasks;
 	unsigned n_deferred;
@@ -51,6 +69,14 @@ struct receiver {
 		void (*run)(void *state);
 		uint64_t state[RECEIVER_STATE_MAX / sizeof(uint64_t)];
 	} deferred[BATCH];
+};
+
+struct parked {
+	struct list link;
+	uint64_t batch, fence;
+	struct fuse_in_header *head;
+	struct receiver *lender; /* NULL if `head` is in `copy` */
+	uint64_t copy[];
 };
 
 struct receivers {
@@ -64,6 +90,10 @@ struct receivers {
 	atomic_uint wanted; /* Receivers from this index on end their tasks. */
 	uint64_t paused_until_ms;
 	struct timer timer; /* checks the load, or completes a recall */
+	_Atomic uint64_t last_batch;
+	_Atomic uint64_t emptied_by; /* a recent batch that left no request */
+	struct list parked;          /* in the kernel's order */
+	atomic_uint n_parked;
 	unsigned n;
 	struct receiver at[];
 };
@@ -88,9 +118,12 @@ struct receivers *receivers_new(struct loop *first, unsigned threads,
 	all->epoll = -1;
 	all->n = o.most;
 	list_init(&all->timer.link);
+	list_init(&all->parked);
 	for (unsigned i = 0; i < all->n; i++) {
 		all->at[i].all = all;
 		all->at[i].index = i;
+		all->at[i].batch = NO_BATCH;
+		lock_must(sem_init(&all->at[i].returned, 0, 0));
 		mutex_init(&all->at[i].busy);
 		list_init(&all->at[i].posted);
 		list_init(&all->at[i].deferred_tasks);
@@ -133,9 +166,17 @@ bool receiver_defer_task(struct task *t, task_fn run)
 	return true;
 }
 
+static void receiver_run_deferred(struct receiver *r)
+{
+	for (unsigned i = 0; i < r->n_deferred; i++)
+		r->deferred[i].run(r->deferred[i].state);
+	r->n_deferred = 0;
+}
+
 void receivers_flush(struct receivers *all)
 {
-	assert(!this_receiver);
+	if (this_receiver)
+		receiver_run_deferred(this_receiver);
 	for (unsigned i = 0; i < all->n && all->state != RECEIVERS_OFF; i++) {
 		mutex_lock(&all->at[i].busy);
 		mutex_unlock(&all->at[i].busy);
@@ -163,6 +204,87 @@ static void tasks_run(struct list *tasks)
 	}
 }
 
+/* ---- the kernel's order ---- */
+
+static struct parked *parked_at(struct list *link)
+{
+	return list_entry(link, struct parked, link);
+}
+
+static uint64_t request_position(const struct fuse_in_header *head)
+{
+	return head->unique & ~UNIQUE_RESENT;
+}
+
+/* If `lends`, the request is not copied, and `r` must wait for `returned`. */
+static void receiver_park(struct receiver *r, struct fuse_in_header *head,
+			  bool lends)
+{
+	struct list *parked = &r->all->parked, *next = parked;
+	struct parked *p = mem_alloc(sizeof(*p) + (lends ? 0 : head->len));
+
+	p->batch = r->batch;
+	p->fence = r->fence;
+	p->head = lends ? head : memcpy(p->copy, head, head->len);
+	if (lends) {
+		assert(!r->lent);
+		r->lent = true;
+		p->lender = r;
+	}
+	while (next->prev != parked &&
+	       request_position(parked_at(next->prev)->head) >
+		       request_position(head))
+		next = next->prev;
+	list_push_back(next, &p->link);
+	r->all->n_parked++;
+}
+
+static bool receivers_have_passed(const struct receivers *all, uint64_t batch)
+{
+	for (unsigned i = 0; i < all->n; i++)
+		if (all->at[i].batch <= batch)
+			return false;
+	return true;
+}
+
+/* Handles the parked requests whose turn has come, and returns their number. */
+static unsigned receivers_unpark(struct receivers *all)
+{
+	struct parked *p;
+	unsigned n = 0;
+
+	while (all->n_parked &&
+	       receivers_have_passed(all, parked_at(all->parked.next)->fence)) {
+		p = parked_at(list_pop_front(&all->parked));
+		all->n_parked--;
+		all->ops->handle(all->owner, p->head, true);
+		if (p->lender)
+			lock_must(sem_post(&p->lender->returned));
+		free(p);
+		n++;
+	}
+	return n;
+}
+
+uint64_t receivers_position(const struct receivers *all)
+{
+	return all->last_batch;
+}
+
+bool receivers_keep_up(const struct receivers *all, uint64_t since)
+{
+	struct pollfd queue = { .fd = all->device, .events = POLLIN };
+
+	if (all->state == RECEIVERS_OFF)
+		return true;
+	for (struct list *l = all->parked.next; l != &all->parked; l = l->next)
+		if (parked_at(l)->batch <= since)
+			return false;
+	return receivers_have_passed(all, since) &&
+	       (all->emptied_by > since || all->last_batch - since > PROGRESS ||
+		poll(&queue, 1, 0) == 0);
+}
+
 /* ---- a receiver ---- */
 
 /* Returns 0 if the kernel may have more requests, or else -errno. */
@@ -184,22 +306,52 @@ static int receiver_read(struct receiver *r)
 	return 0;
 }
 
-/* Inside the loop.  After a recall, the rest is left for receivers_stop(). */
+/* As receiver_read(). */
+static int receiver_read_batch(struct receiver *r)
+{
+	struct receivers *all = r->all;
+	int rv;
+
+	r->batch = ++all->last_batch;
+	rv = receiver_read(r);
+	r->fence = all->last_batch;
+	if (rv == -EAGAIN)
+		all->emptied_by = r->batch;
+	if (!r->n_requests)
+		r->batch = NO_BATCH;
+	return rv;
+}
+
+/* Inside the loop. */
 static void receiver_handle(struct receiver *r)
 {
 	struct receivers *all = r->all;
+	struct fuse_in_header *head;
 	unsigned done = 0;
 
 	tasks_run(&r->posted);
-	while (done < r->n_requests && all->state == RECEIVERS_ON)
-		if (all->ops->needs_order(all->owner, r->requests[done]))
-			receivers_recall(all);
-		else
-			all->ops->handle(all->owner, r->requests[done++]);
-	r->n_requests -= done;
-	for (unsigned i = 0; i < r->n_requests; i++)
-		r->requests[i] = r->requests[done + i];
-	metric_add(METRIC_fuse_threaded, done);
+	for (unsigned i = 0; i < r->n_requests; i++) {
+		head = r->requests[i];
+		if (all->ops->needs_order(all->owner, head)) {
+			receiver_park(r, head, head->len > SHORT_REQUEST);
+		} else {
+			all->ops->handle(all->owner, head, false);
+			done++;
+		}
+	}
+	r->n_requests = 0;
+	r->batch = NO_BATCH;
+	metric_add(METRIC_fuse_threaded, done + receivers_unpark(all));
+}
+
+/* Waits until its read buffer is free.  `busy` is held before and after. */
+static void receiver_await_buffer(struct receiver *r)
+{
+	mutex_unlock(&r->busy);
+	while (sem_wait(&r->returned))
+		assert(errno == EINTR);
+	r->lent = false;
+	mutex_lock(&r->busy);
 }
 
 static uint64_t thread_cpu_us(void)
@@ -229,10 +381,10 @@ static void receiver_serve(struct receiver *r, bool failed)
 			   TIMED_EVERY * (thread_cpu_us() - began_us));
 	loop_uv_leave(r->all->first);
 
-	for (unsigned i = 0; i < r->n_deferred; i++)
-		r->deferred[i].run(r->deferred[i].state);
-	r->n_deferred = 0;
+	receiver_run_deferred(r);
 	tasks_run(&r->deferred_tasks);
+	if (r->lent)
+		receiver_await_buffer(r);
 }
 
 /* Serves requests until there are none, as an edge-triggered event demands. */
@@ -243,8 +395,10 @@ static void receiver_drain(struct receiver *r)
 	mutex_lock(&r->busy);
 	while (r->all->state == RECEIVERS_ON &&
 	       (!rv || !list_empty(&r->posted))) {
-		rv = receiver_read(r);
-		if (rv != -EAGAIN || r->n_requests || !list_empty(&r->posted))
+		rv = receiver_read_batch(r);
+		/* A parked request may have waited for an empty batch. */
+		if (rv != -EAGAIN || r->n_requests || r->all->n_parked ||
+		    !list_empty(&r->posted))
 			receiver_serve(r, rv && rv != -EAGAIN);
 	}
 	mutex_unlock(&r->busy);
@@ -320,8 +474,7 @@ bool receivers_are_active(const struct receivers *all)
 
 void receivers_recall(struct receivers *all)
 {
-	if (all->mode != RECEIVERS_EAGER)
-		all->paused_until_ms = loop_now_ms(all->first) + PAUSE_MS;
+	all->paused_until_ms = loop_now_ms(all->first) + PAUSE_MS;
 	if (all->state != RECEIVERS_ON)
 		return;
 	all->state = RECEIVERS_RECALLED;
@@ -329,22 +482,11 @@ void receivers_recall(struct receivers *all)
 	loop_timer_start(all->first, &all->timer, 0, receivers_on_timer);
 }
 
-static int by_unique(const void *a, const void *b)
-{
-	const struct fuse_in_header *const *p = a, *const *q = b;
-	const uint64_t x = (*p)->unique & ~UNIQUE_RESENT,
-		       y = (*q)->unique & ~UNIQUE_RESENT;
-
-	return (x > y) - (x < y);
-}
-
 /* A receiver that waits for the loop stays there until the next start, and then
  * finds its batch empty. */
 void receivers_stop(struct receivers *all)
 {
-	struct fuse_in_header *left[RECEIVERS_MAX * BATCH];
 	struct list posted;
-	size_t n = 0;
 
 	assert(!this_receiver);
 	if (all->state == RECEIVERS_OFF)
@@ -354,15 +496,16 @@ void receivers_stop(struct receivers *all)
 	(void)epoll_ctl(all->epoll, EPOLL_CTL_DEL, all->device, NULL);
 	for (struct receiver *r = all->at; r < all->at + all->n; r++) {
 		mutex_lock(&r->busy);
-		while (r->n_requests)
-			left[n++] = r->requests[--r->n_requests];
+		for (unsigned i = 0; i < r->n_requests; i++)
+			receiver_park(r, r->requests[i], false);
+		r->n_requests = 0;
+		r->batch = NO_BATCH;
 		list_take(&posted, &r->posted);
 		mutex_unlock(&r->busy);
 		tasks_run(&posted);
 	}
-	qsort(left, n, sizeof(struct fuse_in_header *), by_unique);
-	for (size_t i = 0; i < n; i++)
-		all->ops->handle(all->owner, left[i]);
+	(void)receivers_unpark(all);
+	assert(!all->n_parked);
 	all->state = RECEIVERS_OFF;
 	loop_uv_share(all->first, false);
 	all->ops->recalled(all->owner);

@@ -1,15 +1,15 @@
 /*
- * Threads that serve the kernel's read-only requests while one core is not
- * enough.  The first loop does not read /dev/fuse during that time.
+ * Threads that serve the kernel's requests while one core is not enough.
+ * The first loop does not read /dev/fuse during that time.
  *
  * A *receiver* reads a batch of requests, enters the first loop
  * (loop_uv_enter()), and runs the usual handlers.  So those need no locks of
  * their own.  System calls and copies, which are most of the work, are deferred
  * until the receiver has left the loop.
  *
- * Receivers lose the kernel's order.  A request that depends on it *recalls*
- * them: the first loop waits for their system calls, handles all that they have
- * read in the kernel's order, and receives alone until such requests cease.
+ * Receivers lose the kernel's order.  A request that depends on it is set aside
+ * until all earlier ones have been handled.  Only later requests of that kind
+ * wait for it.
  *
  * All threads use one descriptor.  A clone of /dev/fuse has its own list of
  * unanswered requests, which the kernel fails when the clone is closed, and
@@ -33,7 +33,6 @@ enum { RECEIVER_STATE_MAX = 184 }; /* bytes */
 enum receivers_mode {
 	RECEIVERS_BY_LOAD,
 	RECEIVERS_ALWAYS,
-	RECEIVERS_EAGER, /* for tests: also right after a recall */
 };
 
 /* The owner's callbacks. */
@@ -42,7 +41,9 @@ struct receivers_ops {
 	 * valid until its next call, or NULL and sets errno. */
 	struct fuse_in_header *(*read)(void *owner, unsigned index);
 	bool (*needs_order)(void *owner, const struct fuse_in_header *request);
-	void (*handle)(void *owner, struct fuse_in_header *request);
+	/* `in_order` is true at least if the request needs order. */
+	void (*handle)(void *owner, struct fuse_in_header *request,
+		       bool in_order);
 	void (*recalled)(void *owner); /* The first loop must read again. */
 };
 
@@ -57,7 +58,13 @@ void receivers_attach(struct receivers *all, int device,
 bool receivers_try_start(struct receivers *all) MUST_CHECK;
 /* Whether they may have requests that no handler has seen yet. */
 bool receivers_are_active(const struct receivers *all);
-/* Recalls them before they handle any more, and keeps them off for a while. */
+/* Returns a value for `since` below. */
+uint64_t receivers_position(const struct receivers *all);
+/* For timeouts that must exclude a stall: whether they have handled all that
+ * they had read at that time, and have gone on reading.  True if they are not
+ * active. */
+bool receivers_keep_up(const struct receivers *all, uint64_t since);
+/* Makes the first loop receive alone for a while, from its next turn on. */
 void receivers_recall(struct receivers *all);
 /* Completes a recall before it returns.  Not for handlers. */
 void receivers_stop(struct receivers *all);
@@ -69,7 +76,7 @@ bool receiver_is_this_thread(void);
 void *receiver_defer(void (*run)(void *state));
 /* The same for a task.  Returns false instead of NULL. */
 bool receiver_defer_task(struct task *t, task_fn run) MUST_CHECK;
-/* Returns when all deferred calls have run.  Not for handlers. */
+/* Returns when all deferred calls have run. */
 void receivers_flush(struct receivers *all);
 /* Outside the first loop: as loop_post() to it, but a receiver saves the
  * wake-up. */

@@ -119,7 +119,7 @@ struct late_reply {
 _Static_assert(sizeof(struct late_reply) <= RECEIVER_STATE_MAX,
 	       "it is too large");
 
-/* The request that this receiver has just read, while its handler runs. */
+/* While a receiver handles it: a request that needs no order. */
 static _Thread_local const struct fuse_in_header *received;
 
 void *session_owner(fuse_req_t req)
@@ -590,8 +590,6 @@ static void on_readable(void *owner, int fd ATTR_UNUSED,
 		if (s->logs_requests && opcode_is_answered(head))
 			in_flight_keep(&m->in_flight_log, s->long_requests,
 				       head, head->len);
-		if (session_needs_order(s, head))
-			receivers_recall(s->o.receivers);
 		process(s, head, head->len);
 	}
 	metric_set(METRIC_upcalls_in_flight, atomic_load(&s->in_flight));
@@ -634,9 +632,10 @@ static struct fuse_in_header *session_receive(void *session, unsigned index)
 	return head;
 }
 
-static void session_on_received(void *session, struct fuse_in_header *head)
+static void session_on_received(void *session, struct fuse_in_header *head,
+				bool in_order)
 {
-	received = receiver_is_this_thread() ? head : NULL;
+	received = in_order ? NULL : head;
 	process(session, head, head->len);
 	received = NULL;
 }

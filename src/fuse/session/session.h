@@ -46,7 +46,7 @@ struct session_options {
 	struct receivers *receivers;
 
 	/* Whether the node's file is neither written nor followed.  Only then
-	 * may receivers serve it. */
+	 * may receivers serve it in any order. */
 	bool (*is_at_rest)(void *owner, fuse_ino_t node);
 	/* May be NULL.  Sees each request before its handler; true: it is given
 	 * to session_handle() or session_refuse(), now or as a copy later. */

@@ -1,4 +1,4 @@
-"""Several threads serve a mountpoint's read-only requests."""
+"""Several threads serve a mountpoint's requests."""
 
 import concurrent.futures
 import contextlib
@@ -30,7 +30,7 @@ class OtherHost:
 
 
 class Site:
-    def __init__(self, cluster, options, host=OtherHost):
+    def __init__(self, cluster, options, host=OtherHost, loops=4):
         self.files = {"f%d" % i: os.urandom(n) for i, n in enumerate(SIZES)}
         self.reads, self.jobs = 0, []
         writer = cluster.start_writable_nodes(1, 1)[1][0]
@@ -38,7 +38,7 @@ class Site:
         for name, content in self.files.items():
             (self.other / name).write_bytes(content)
         self.node = cluster.fuse_node(
-            "fuse", "-o", options, "--set", "fuse.loops=4", "--set",
+            "fuse", "-o", options, "--set", "fuse.loops=%d" % loops, "--set",
             "fuse.attr-ttl=10ms", host=host)
         self.top = pathlib.Path(self.node.mountpoint)
 
@@ -65,10 +65,13 @@ class Site:
         for job in self.jobs:
             job.result()
 
+    def wait(self, is_done):
+        acached.wait_for("the load has run", lambda: is_done() or
+                         any(job.done() for job in self.jobs), 60)
+
     def wait_reads(self, n):
         goal = self.reads + n
-        acached.wait_for("files are read", lambda: self.reads >= goal or
-                         any(job.done() for job in self.jobs), 60)
+        self.wait(lambda: self.reads >= goal)
 
     def threads_that_replied(self):
         tasks = pathlib.Path("/proc/%d/task" % self.node.child("fuse"))
@@ -95,13 +98,89 @@ def test_other_threads_serve_all_requests_of_readers(cluster, options, host):
     assert threaded >= 0.95 * requests > 200
 
 
+class Log:
+    """Has short lines, and lines that stay in a receiver's buffer."""
+
+    def __init__(self, file):
+        self.file, self.begun, self.written = file, b"", 0
+
+    def append(self):
+        line = os.urandom(random.choice([16, 1000]))
+        self.begun += line
+        self.written += self.file.write(line)
+
+    def check(self):
+        least = self.written
+        with open(self.file.name, "rb", 0) as f:
+            content = f.read(least + 5000)
+        assert len(content) >= least and self.begun.startswith(content)
+
+
+class Checkpoints:
+    """Save n writes `save-n`, renames it to `latest`, and creates and removes
+    `marker-n`.  A reader must see a state from the time of its call."""
+
+    def __init__(self, top):
+        self.top, self.begun, self.done = top, 0, 0
+        self.save()
+
+    @staticmethod
+    def content(n):
+        return b"%08d" % n * (500 + n % 4 * 50000)
+
+    def save(self):
+        n = self.begun = self.done + 1
+        for name in ("save-%d" % n, "marker-%d" % n):
+            (self.top / name).write_bytes(self.content(n))
+        (self.top / ("save-%d" % n)).rename(self.top / "latest")
+        (self.top / ("marker-%d" % n)).unlink()
+        self.done = n
+
+    def check(self):
+        least = self.done
+        content = (self.top / "latest").read_bytes()
+        n = int(content[:8])
+        assert least <= n <= self.begun and content == self.content(n)
+        for name in ("save-%d", "marker-%d"):
+            assert not (self.top / (name % least)).exists()
+            assert name % least not in os.listdir(self.top)
+            with contextlib.suppress(FileNotFoundError):
+                assert self.content(least + 1).startswith(
+                    (self.top / (name % (least + 1))).read_bytes())
+
+
+def test_a_log_does_not_stop_the_other_threads(cluster):
+    site = Site(cluster, "writable")
+    with open(site.top / "log", "ab", 0) as f:
+        log, before = Log(f), site.counts()
+        with site.load(log.append):
+            site.wait(lambda: site.reads > 300 and log.written > 50000)
+        threaded, requests = (b - a for a, b in zip(before, site.counts()))
+    assert threaded >= 0.95 * requests
+    assert (site.other / "log").read_bytes() == log.begun
+
+
+@pytest.mark.parametrize("host", [OtherHost, None], ids=["remote", "local"])
+def test_reads_race_with_writes_renames_and_removals(cluster, host):
+    site = Site(cluster, "writable", host, loops=3)
+    with open(site.top / "log", "ab", 0) as f:
+        log, saves = Log(f), Checkpoints(site.top)
+        with site.load(log.append, log.check, saves.save, *[saves.check] * 2):
+            site.wait(lambda: saves.done > 15)
+    threaded, requests = site.counts()
+    assert threaded > requests / 2
+    assert (site.other / "log").read_bytes() == log.begun
+    assert (site.other / "latest").read_bytes() == saves.content(saves.done)
+
+
 @pytest.mark.parametrize("kernel", ["resends", "does not resend"])
 def test_no_request_is_lost_in_a_crash_or_a_handover(cluster, monkeypatch,
                                                      kernel):
     if kernel != "resends":
         monkeypatch.setenv("ACACHED_TEST_NO_RESEND", "1")
     site = Site(cluster, "writable")
-    with site.load():
+    log = Log(open(site.top / "log", "ab", 0))
+    with log.file, site.load(log.append):
         for i in range(3):
             site.wait_reads(50)
             acached.wait_for("threads reply", site.threads_that_replied)
@@ -110,6 +189,7 @@ def test_no_request_is_lost_in_a_crash_or_a_handover(cluster, monkeypatch,
             else:
                 os.kill(site.node.child("fuse"), signal.SIGKILL)
         site.wait_reads(50)
+    assert (site.other / "log").read_bytes() == log.begun
 
 
 def test_an_overwrite_on_another_host_is_seen_at_once(cluster):

@@ -77,7 +77,7 @@ static void serve(const struct mounted *m)
 		.env.receivers =
 			receivers_new(loop, m->receivers,
 				      m->receivers_by_load ? RECEIVERS_BY_LOAD
-							   : RECEIVERS_EAGER),
+							   : RECEIVERS_ALWAYS),
 		.env.o.path = m->path ? m->path : "/",
 		.env.o.ttl_ms = m->ttl_ms,
 		.env.memory = m->memory,

@@ -225,30 +225,38 @@ static void a_request_that_was_only_read_survives(void **state ATTR_UNUSED)
 	assert_int_equal(status, 0);
 }
 
-/* ---- the order after a recall, with a pipe in place of the kernel ---- */
+/* ---- the kernel's order, with a pipe in place of the kernel ---- */
 
-enum { REQUESTS = 1000, ORDERED_EVERY = 50 };
+enum { REQUESTS = 5000, ORDERED_EVERY = 10, LONG_EVERY = 70 };
+enum { STALLED = ORDERED_EVERY - 1, RECALL_EVERY = 999 };
 
 static struct receivers *receivers;
 static int queue[2], stalled[2];
-static atomic_uint reads;
-static uint64_t handled, highest_ordered;
+static atomic_bool handled[REQUESTS + 1];
+static uint64_t n_handled;
+static bool recalls;
 
+/* A receiver stalls with the request before the first ordered one, until a
+ * later request has overtaken both. */
 static struct fuse_in_header *queue_read(void *owner ATTR_UNUSED,
 					 unsigned index)
 {
-	static struct fuse_in_header rx[RECEIVERS_MAX];
+	static struct {
+		struct fuse_in_header head;
+		char body[1000];
+	} rx[RECEIVERS_MAX];
+	struct fuse_in_header *head = &rx[index].head;
 
-	if (read(queue[0], &rx[index], sizeof(*rx)) < 0)
+	if (read(queue[0], head, sizeof(*head)) < 0)
 		return NULL;
-	/* Stalls with a request until another thread has read the next one. */
-	reads++;
-	if (rx[index].unique == ORDERED_EVERY - 1) {
+	if (head->unique % LONG_EVERY == 0)
+		head->len = sizeof(*rx);
+	if (head->unique == STALLED) {
 		close(stalled[1]);
-		while (reads < ORDERED_EVERY)
+		while (!handled[ORDERED_EVERY + 1])
 			sched_yield();
 	}
-	return &rx[index];
+	return head;
 }
 
 static bool queue_needs_order(void *owner ATTR_UNUSED,
@@ -257,28 +265,39 @@ static bool queue_needs_order(void *owner ATTR_UNUSED,
 	return head->unique % ORDERED_EVERY == 0;
 }
 
-static void queue_handle(void *owner, struct fuse_in_header *head)
+static void queue_handle(void *owner, struct fuse_in_header *head,
+			 bool in_order)
 {
-	if (head->unique <= highest_ordered)
-		_exit(1);
-	if (queue_needs_order(owner, head))
-		highest_ordered = head->unique;
-	if (++handled == REQUESTS)
+	assert(recalls || receiver_is_this_thread());
+	assert(in_order || !queue_needs_order(owner, head));
+	assert(!handled[head->unique]);
+	for (uint64_t i = 1; in_order && i < head->unique; i++)
+		assert(handled[i]);
+	if (!handled[STALLED])
+		assert(!receivers_keep_up(receivers,
+					  receivers_position(receivers)));
+	handled[head->unique] = true;
+	if (++n_handled == REQUESTS)
 		_exit(0);
+	if (recalls && head->unique % RECALL_EVERY == 0)
+		receivers_recall(receivers);
+}
+
+static void queue_on_timer(struct timer *t)
+{
+	if (!receivers_try_start(receivers))
+		loop_timer_start(first, t, 1, queue_on_timer);
 }
 
 static void queue_start(void *owner ATTR_UNUSED)
 {
-	if (!receivers_try_start(receivers))
-		_exit(2);
+	static struct timer timer;
+
+	list_init(&timer.link);
+	loop_timer_start(first, &timer, 0, queue_on_timer);
 }
 
-static void queue_on_start(struct task *t ATTR_UNUSED)
-{
-	queue_start(NULL);
-}
-
-static void an_ordered_request_follows_all_before_it(void **state ATTR_UNUSED)
+static void a_request_waits_only_if_it_needs_order(void **state ATTR_UNUSED)
 {
 	static const struct receivers_ops ops = { queue_read, queue_needs_order,
 						  queue_handle, queue_start };
@@ -287,16 +306,15 @@ static void an_ordered_request_follows_all_before_it(void **state ATTR_UNUSED)
 	int status;
 
 	assert_int_equal(pipe2(queue, O_NONBLOCK), 0);
+	assert_true(fcntl(queue[1], F_SETPIPE_SZ, 2 * REQUESTS * head.len) > 0);
 	assert_int_equal(pipe(stalled), 0);
 	child = fork();
 	if (!child) {
-		static struct task start;
-
 		alarm(60);
 		first = loop_uv_new();
-		receivers = receivers_new(first, 4, RECEIVERS_EAGER);
+		receivers = receivers_new(first, 4, RECEIVERS_ALWAYS);
 		receivers_attach(receivers, queue[0], &ops, NULL);
-		loop_post(first, &start, queue_on_start);
+		queue_start(NULL);
 		loop_uv_serve(first);
 	}
 	close(stalled[1]);
@@ -310,7 +328,15 @@ static void an_ordered_request_follows_all_before_it(void **state ATTR_UNUSED)
 	assert_int_equal(status, 0);
 }
 
-TEST_MAIN(TEST(an_ordered_request_follows_all_before_it),
+static void a_recall_keeps_the_order(void **state)
+{
+	recalls = true;
+	a_request_waits_only_if_it_needs_order(state);
+	recalls = false;
+}
+
+TEST_MAIN(TEST(a_request_waits_only_if_it_needs_order),
+	  TEST(a_recall_keeps_the_order),
 	  TEST_WITH(a_late_reply_has_a_shorter_ttl),
 	  TEST_WITH(no_invalidation_overtakes_a_reply),
 	  TEST_WITH(receivers_come_and_go_with_the_load),
