@@ -8,12 +8,12 @@ import os
 import sys
 
 import acached
-from measure import (RAW, in_turns, measured, medians, no_slower, pick, ratio,
-                     repeated, target, words_of)
+from measure import (RAW, in_turns, medians, no_slower, pick, ratio, repeated,
+                     target)
 from report import show
 from settle import settle
-from systems import find
-from world import MIB, PART, Problem
+from systems import Native, Raw, find
+from world import MIB, PART, Problem, remove
 
 TITLE = "Model weights, tensors in random order: throughput, CPU time"
 KEYS = ("case", "system")
@@ -22,6 +22,7 @@ MS = 20
 CONNECTIONS = 16
 DOWNLOAD = "download only"
 WARM, REMOTE = "mmap, warm", "mmap, cached on another host"
+DIRECT, PASSED = "O_DIRECT, cached", "O_DIRECT, cached, -o aligned_direct"
 TENSORS = os.path.join(os.path.dirname(__file__), "lib", "tensors.py")
 
 
@@ -59,9 +60,18 @@ def download(world, data, top):
     return {**got, "operations": data.bytes // MIB}
 
 
+def download_and_load(world, data, case, seed):
+    top = world.path("download", "")
+    got = download(world, data, top)
+    if case == DOWNLOAD:
+        return got
+    then = load(world, case, top, seed)
+    return {**then, **{k: got[k] + then[k] for k in ("seconds", "cpu")}}
+
+
 def targets(rows, cases):
-    return [target(what, ratio(pick(rows, system="acached", case=case),
-                               pick(rows, system=RAW, case=beside), "seconds"),
+    return [target(what, ratio(pick(rows, system=RAW, case=beside),
+                               pick(rows, system="acached", case=case), "MB/s"),
                    1.2, True, case=case)
             for case in cases
             for what, beside in (("× time of a download", DOWNLOAD),
@@ -83,14 +93,13 @@ def bench(world):
         world.say("%s, %s: %.2f s" % (name, case, r["seconds"]))
 
     def bare(turn):
-        top = world.path("download", "")
-        got = download(world, data, top)
-        add(turn, DOWNLOAD, RAW, words_of(got))
-        for case in cases:
-            then = load(world, case, top, turn)
-            add(turn, case, RAW, words_of(
-                {**then, **{k: got[k] + then[k] for k in ("seconds", "cpu")}}))
-        os.unlink(os.path.join(top, NAME))
+        top = world.path("download")
+        for case in (DOWNLOAD, *cases):
+            add(turn, case, RAW, repeated(
+                world, Raw(world), RAW,
+                lambda how=case: download_and_load(world, data, how, turn),
+                lambda: remove(top)))
+        remove(top)
 
     def cached(turn, system, case, prepare=None):
         def action():
@@ -101,6 +110,16 @@ def bench(world):
         add(turn, case, system.name,
             repeated(world, system, case, action, prepare))
 
+    def direct(turn, system):
+        native = Native(world)
+        native.start(data)
+        cached(turn, system, DIRECT)
+        system.start_with("--ufs", "s3://" + data.bucket, "-o", "aligned_direct",
+                          *acached.s3_options(world.relay.endpoint))
+        system.cluster.fs("load", "/")
+        cached(turn, system, PASSED)
+        cached(turn, native, DIRECT)
+
     def run(turn, system):
         if system.remote:
             system.start(data)
@@ -108,11 +127,13 @@ def bench(world):
                    lambda: acached.forget_pages(system.top, [NAME]))
             return
         for case in cases:
-            system.start(data)
-            add(turn, case, system.name, measured(
+            add(turn, case, system.name, repeated(
                 world, system, "weights " + case,
-                lambda how=case: load(world, how, system.top, turn)))
+                lambda how=case: load(world, how, system.top, turn),
+                lambda: system.start(data)))
         cached(turn, system, WARM)
+        if system.name == "acached":
+            direct(turn, system)
 
     world.relay.delay(MS)
     try:
@@ -124,5 +145,8 @@ def bench(world):
     for r in rows:
         r["shown"] = "%s MB/s, %s µs CPU/MiB" % (show(
             r["MB/s"]), show(r["CPU us"]))
+    passed = ratio(pick(rows, system="acached", case=PASSED),
+                   pick(rows, system="native", case=DIRECT), "CPU us")
     return rows, targets(rows, cases) + [
+        target("CPU time ÷ a local disk", passed, 1.3, True, case=PASSED)] + [
         no_slower(rows, case=case) for case in (*cases, WARM, REMOTE)]
