@@ -85,6 +85,58 @@ const struct state_file *states_find_early(const struct states *s,
 	return NULL;
 }
 
+/* Whether two paths differ, and only in the numbers of their last names. */
+static bool differ_in_numbers(const char *a, const char *b)
+{
+	static const char digits[] = "0123456789";
+
+	while (*a && *a == *b) {
+		a++;
+		b++;
+	}
+	return *a != *b && !strchr(a, '/') &&
+	       strcmp(a + strspn(a, digits), b + strspn(b, digits)) == 0;
+}
+
+/* Adds the small files beside `f` to the set, if `f` is in a series. */
+static void excuse_series(const struct states *s, const struct state_file *f,
+			  uint64_t large_bytes, struct file_set *has)
+{
+	const char *slash = strrchr(f->path, '/');
+	const size_t dir = slash ? (size_t)(slash - f->path) + 1 : 0;
+	struct file_set more = *has;
+	unsigned members = 1;
+
+	for (unsigned i = 0; i < s->n_files; i++) {
+		const struct state_file *other = &s->files[i];
+
+		if (other->size >= large_bytes ||
+		    strncmp(other->path, f->path, dir) != 0 ||
+		    strchr(other->path + dir, '/'))
+			continue;
+		set_put(&more, i, true);
+		members += differ_in_numbers(f->path, other->path);
+	}
+	if (members >= STATE_SERIES_MIN)
+		*has = more;
+}
+
+const struct state_file *states_find_left_early(const struct states *s,
+						const struct file_set *has,
+						uint64_t large_bytes)
+{
+	for (unsigned i = 0; i < s->n_files; i++) {
+		struct file_set excused = *has;
+
+		if (!set_has(has, i))
+			continue;
+		excuse_series(s, &s->files[i], large_bytes, &excused);
+		if (is_early(s, i, excused))
+			return &s->files[i];
+	}
+	return NULL;
+}
+
 uint64_t states_outdated_ms(const struct states *s, const struct file_set *has)
 {
 	for (size_t i = s->n; i > s->reached; i--)

@@ -12,7 +12,8 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#define STATE_FILES_MAX 2048
+#define STATE_FILES_MAX  2048
+#define STATE_SERIES_MIN 8
 
 struct state_file {
 	char path[128];
@@ -60,6 +61,12 @@ bool states_advance(struct states *s, const struct file_set *has);
 const struct state_file *states_find_early(const struct states *s,
 					   const struct file_set *shown,
 					   const struct file_set *has);
+/* The same for the files that a recovery leaves.  A series of small files is
+ * stored in parallel, so its members are no markers for the other small files
+ * of their directory. */
+const struct state_file *states_find_left_early(const struct states *s,
+						const struct file_set *has,
+						uint64_t large_bytes);
 /* Returns when the job left the latest state that `has` includes.  That is
  * UINT64_MAX for the current state, and 0 for none. */
 uint64_t states_outdated_ms(const struct states *s, const struct file_set *has);

@@ -322,7 +322,7 @@ static void check_recovery(struct checker *c)
 	}
 	if (!states_advance(s, &has))
 		violation(c, "recovery", "the job finds no whole state", "");
-	early = states_find_early(s, &has, &has);
+	early = states_find_left_early(s, &has, LARGE_BYTES);
 	if (early)
 		violation(c, "recovery", "the job finds ", early->path);
 }

@@ -3,6 +3,7 @@
 
 #include "lib/test.h"
 
+#include <stdio.h>
 #include <string.h>
 
 #include "sim/states.h"
@@ -64,6 +65,35 @@ static void a_directory_appears_whole(void **state ATTR_UNUSED)
 	assert_string_equal(early(LAST | NEW_B), "last/b");
 }
 
+/* A job writes a large file, `parts` small ones and a marker.  Says whether
+ * one of the files `left` is early. */
+static bool is_left_early(unsigned parts, uint64_t left)
+{
+	struct state now = { 0 };
+
+	states_close(&s);
+	memset(&s, 0, sizeof(s));
+	for (unsigned i = 0; i < parts + 2; i++) {
+		struct state_file f = { "done", i ? i : 100, false, 0 };
+
+		if (i <= parts)
+			snprintf(f.path, sizeof(f.path), "part%u.json", i);
+		set_put(&now.files, states_file(&s, &f), true);
+		states_add(&s, &now);
+	}
+	return states_find_left_early(&s, SET(left), 100);
+}
+
+static void only_a_series_may_have_gaps(void **state ATTR_UNUSED)
+{
+	enum { DATA = 1, THIRD = 8, MARKER = 2 << STATE_SERIES_MIN };
+
+	assert_false(is_left_early(STATE_SERIES_MIN, DATA | THIRD));
+	assert_true(is_left_early(STATE_SERIES_MIN - 1, DATA | THIRD));
+	assert_true(is_left_early(STATE_SERIES_MIN, THIRD));
+	assert_true(is_left_early(STATE_SERIES_MIN, DATA | THIRD | MARKER));
+}
+
 static void the_latest_whole_state_gives_the_lag(void **state ATTR_UNUSED)
 {
 	assert_int_equal(states_outdated_ms(&s, SET(OLD)), 0);
@@ -78,7 +108,8 @@ static void a_rename_brings_no_version(void **state ATTR_UNUSED)
 	assert_true(states_has_other_version(&s, SET(NEW_A), SET(LAST)));
 }
 
-TEST_MAIN(cmocka_unit_test_setup(a_state_is_whole_and_never_older, record_swap),
+TEST_MAIN(cmocka_unit_test(only_a_series_may_have_gaps),
+	  cmocka_unit_test_setup(a_state_is_whole_and_never_older, record_swap),
 	  cmocka_unit_test_setup(a_directory_appears_whole, record_swap),
 	  cmocka_unit_test_setup(the_latest_whole_state_gives_the_lag,
 				 record_swap),
