@@ -9,8 +9,8 @@
  * otherwise a recovery undoes it.
  *
  * Files that are committed after the loss is known never wait for it.  Later
- * removals do, until the job has saved again.  Removing the lost file before
- * that releases nothing, but leaves a *tombstone*.
+ * removals do.  Removing the lost file releases them only if the job has saved
+ * again; otherwise it leaves a *tombstone*.
  */
 
 #include <assert.h>
@@ -232,22 +232,36 @@ static bool had_lost_file(const struct step *stranded, uint64_t at)
 		at < stranded->last_at);
 }
 
-/* A later move of a directory could publish it without its lost file, or take
- * the last complete one away. */
+static bool was_saved_before(const struct step_mark *m,
+			     const struct step_change *c)
+{
+	return m->saved_at && m->saved_at < c->at;
+}
+
+/*
+ * For a change from after the loss was known.  Nothing tells a new save from
+ * the rest of the one that has lost a file, so removals are held for as long as
+ * that file exists.  So is the move of its directory.  Other directories move
+ * once the job seems to have saved again, or its new saves could never get
+ * their final names.
+ */
 static bool holds_later(const struct step *stranded,
 			const struct step_change *c)
 {
-	const struct step_mark *m = loss_below(stranded, c);
-	const bool moves_dir = c->kind == KIND_MOVE && S_ISDIR(c->op->mode) &&
-			       stranded->has_lost_data;
+	const struct step_mark *m = loss_below(stranded, c), *moved;
 
-	if (!m && stranded->has_lost_data)
-		m = moves_dir ? mark_of_dir(stranded, c->ino)
-			      : mark_find(stranded,
-					  node_of_writer(stranded, c->writer));
-	return (moves_dir || (c->kind == KIND_REMOVAL && !c->removes_lost)) &&
-	       m && !(m->saved_at && m->saved_at < c->at) &&
-	       had_lost_file(stranded, c->at);
+	if (!had_lost_file(stranded, c->at) || c->removes_lost)
+		return false;
+	if (!stranded->has_lost_data)
+		return c->kind == KIND_REMOVAL && m && !was_saved_before(m, c);
+	if (c->kind == KIND_REMOVAL)
+		return m ||
+		       mark_find(stranded, node_of_writer(stranded, c->writer));
+	if (c->kind != KIND_MOVE || !S_ISDIR(c->op->mode))
+		return false;
+	moved = mark_of_dir(stranded, c->ino);
+	m = m ? m : moved;
+	return (moved && moved->lost_since) || (m && !was_saved_before(m, c));
 }
 
 /* Returns whether it has taken something that other changes may depend on. */
@@ -395,7 +409,7 @@ void stranded_orphan(struct step *stranded, const struct step_change *near)
 
 static void mark_saved(struct step_mark *m, const struct step_change *c)
 {
-	if (m && !m->saved_at && c->length >= m->step->lost_bytes / 2)
+	if (!m->saved_at && c->length >= m->step->lost_bytes / 2)
 		m->saved_at = c->at;
 }
 
@@ -404,7 +418,6 @@ static void mark_saved(struct step_mark *m, const struct step_change *c)
 static void note_saved(const struct step_change *c)
 {
 	struct steps *all = c->step->all;
-	const struct step_node *writer = node_of_writer(c->step, c->writer);
 
 	all->visits++;
 	for (uint64_t dir = c->dir; dir; dir = dir_parent(all, dir)) {
@@ -415,8 +428,6 @@ static void note_saved(const struct step_change *c)
 				continue;
 			m->step->visit = all->visits;
 			mark_saved(m, c);
-			if (!m->is_unit)
-				mark_saved(mark_find(m->step, writer), c);
 		}
 	}
 }

@@ -303,6 +303,71 @@ static void a_late_shard_is_no_new_save(void **state ATTR_UNUSED)
 	assert_string_equal(bucket_paths(), "last/a last/b ");
 }
 
+/* The saves are numbered.  The first rank's shard of the second one is lost,
+ * and the other rank goes on. */
+static void rotate_past_a_loss(const char *first, const char *second,
+			       size_t late_bytes)
+{
+	start();
+	make_dir("a");
+	make_dir("b");
+	write_file(numbered(first, 1), 1, 1000, FIRST);
+	write_file(numbered(second, 1), 1, 1000, SECOND);
+	persist("");
+	write_file(numbered(first, 2), 2, 1000, FIRST);
+	worker_crash(0);
+	run(LONG_MS);
+	write_file(numbered(second, 2), 2, late_bytes, SECOND);
+	take_away(numbered(first, 1), REMOVE_FILE);
+	take_away(numbered(second, 1), REMOVE_FILE);
+	run(LONG_MS);
+	assert_stored(numbered(first, 1), 1, 1000);
+	assert_stored(numbered(second, 1), 1, 1000);
+	assert_stored(numbered(second, 2), 2, late_bytes);
+
+	write_file(numbered(first, 3), 3, 1000, SECOND);
+	write_file(numbered(second, 3), 3, 1000, SECOND);
+	take_away(numbered(first, 2), REMOVE_FILE);
+	take_away(numbered(second, 2), REMOVE_FILE);
+	persist("");
+	for (unsigned i = 1; i <= 3; i++) {
+		assert_int_equal(bucket_has(numbered(first, i)), i == 3);
+		assert_int_equal(bucket_has(numbered(second, i)), i == 3);
+	}
+}
+
+static void no_size_or_layout_releases_a_removal(void **state)
+{
+	static const char *const firsts[] = { "x", "a/x" };
+	static const char *const seconds[] = { "y", "a/y", "b/y" };
+	static const size_t sizes[] = { 10, 1000, LARGE };
+
+	for (unsigned i = 0; i < 2 * 3 * 3; i++) {
+		setup_flat(state);
+		rotate_past_a_loss(firsts[i % 2], seconds[i / 2 % 3],
+				   sizes[i / 6]);
+		teardown_workers(state);
+	}
+}
+
+static void a_directory_never_moves_without_a_file(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("tmp");
+	write_file("tmp/a", 1, 1000, SECOND);
+	persist("");
+	write_file("tmp/b", 1, 1000, FIRST);
+	worker_crash(0);
+	run(LONG_MS);
+	write_file("other", 1, 1000, SECOND);
+	move("tmp", "last");
+	run(LONG_MS);
+	assert_string_equal(bucket_paths(), "other tmp/a ");
+	worker_up(0);
+	persist("");
+	assert_string_equal(bucket_paths(), "last/a last/b other ");
+}
+
 TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
 	  FLAT(outdated_saves_are_skipped),
 	  cmocka_unit_test(publishing_outlives_its_worker_and_leader),
@@ -313,4 +378,6 @@ TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
 	  FLAT(an_endless_directory_is_published),
 	  FLAT(an_awaited_file_leaves_its_step),
 	  FLAT(sibling_jobs_stay_apart_under_a_new_leader),
-	  FLAT(a_rename_follows_its_writer), FLAT(a_late_shard_is_no_new_save))
+	  FLAT(a_rename_follows_its_writer), FLAT(a_late_shard_is_no_new_save),
+	  cmocka_unit_test(no_size_or_layout_releases_a_removal),
+	  FLAT(a_directory_never_moves_without_a_file))
