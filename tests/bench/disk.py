@@ -29,7 +29,6 @@ FILE_BYTES = {LARGE: 4 * MIB, SMALL: 100000}
 FILES = {LARGE: 32, SMALL: 1024}
 DIRECTORIES = 256  # as in a cache directory
 IN_FLIGHT = "MB in flight"
-RELEASES = [s for s in systems.ALL if issubclass(s, systems.Acached)]
 YOUNG_S = 2.1  # acached does not cache a local file younger than this.
 
 
@@ -134,7 +133,7 @@ def bench(world):
         old_at = time.monotonic() + YOUNG_S
         run.repeat("native", run.native)
         time.sleep(max(0, old_at - time.monotonic()))
-        for cls in systems.available(world, RELEASES):
+        for cls in systems.available(world, systems.RELEASES):
             system = cls(world)
             try:
                 run.repeat(system.name, run.cached, system, source)

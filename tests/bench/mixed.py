@@ -14,7 +14,7 @@ import threading
 import acached
 from measure import in_turns, medians, pick, repeated, target, value
 from report import show
-from systems import ALL, Acached, available, cpu_of
+from systems import RELEASES, available, cpu_of
 
 TITLE = "Small reads beside a log"
 KEYS = ("case", "system")
@@ -72,8 +72,7 @@ def bench(world):
         with logging_to(os.path.join(system.top, "train.log")):
             measure(system, BESIDE)
 
-    releases = available(world, [s for s in ALL if issubclass(s, Acached)])
-    in_turns(world, [release(world) for release in releases], run)
+    in_turns(world, [cls(world) for cls in available(world, RELEASES)], run)
     rows = [{**r, "shown": shown(r)} for r in medians(rows, KEYS)]
     ours = pick(rows, case=BESIDE, system="acached")
     return rows, [target(SHARE, value(ours, SHARE), 0.2, True, case=BESIDE)]

@@ -12,7 +12,7 @@ from measure import (RAW, in_turns, medians, no_slower, pick, ratio, repeated,
                      target)
 from report import show
 from settle import settle
-from systems import Native, Raw, find
+from systems import Native, OlderRelease, Raw, find
 from world import MIB, PART, Problem, remove
 
 TITLE = "Model weights, tensors in random order: throughput, CPU time"
@@ -78,6 +78,13 @@ def targets(rows, cases):
                                  ("× time of download and load", case))]
 
 
+def older_target(rows, case):
+    return target("× time of " + OlderRelease.name, ratio(
+        pick(rows, system=OlderRelease.name, case=case),
+        pick(rows, system="acached", case=case), "per s"), 1.05, True,
+        case=case)
+
+
 def bench(world):
     if not has(world, "numpy"):
         return [], []
@@ -114,7 +121,8 @@ def bench(world):
         native = Native(world)
         native.start(data)
         cached(turn, system, DIRECT)
-        system.start_with("--ufs", "s3://" + data.bucket, "-o", "aligned_direct",
+        system.start_with("--ufs", "s3://" + data.bucket,
+                          "-o", "aligned_direct",
                           *acached.s3_options(world.relay.endpoint))
         system.cluster.fs("load", "/")
         cached(turn, system, PASSED)
@@ -148,5 +156,6 @@ def bench(world):
     passed = ratio(pick(rows, system="acached", case=PASSED),
                    pick(rows, system="native", case=DIRECT), "CPU us")
     return rows, targets(rows, cases) + [
-        target("CPU time ÷ a local disk", passed, 1.3, True, case=PASSED)] + [
+        target("CPU time ÷ a local disk", passed, 1.3, True, case=PASSED),
+        older_target(rows, cases[0]), older_target(rows, REMOTE)] + [
         no_slower(rows, case=case) for case in (*cases, WARM, REMOTE)]

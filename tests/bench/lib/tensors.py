@@ -62,7 +62,7 @@ class Mapped:
 
 class Direct:
     """Reads each tensor with O_DIRECT into one buffer, as loaders for GPUs do.
-    `cpu` is the time of the reads alone; the sums would cost more than those."""
+    `cpu` is the time of the reads alone; the sums would cost more."""
 
     def __init__(self, path, _framework):
         self.fd, self.cpu = os.open(path, os.O_RDONLY | os.O_DIRECT), 0
