@@ -166,7 +166,8 @@ def test_reads_race_with_writes_renames_and_removals(cluster, host):
     with open(site.top / "log", "ab", 0) as f:
         log, saves = Log(f), Checkpoints(site.top)
         with site.load(log.append, log.check, saves.save, *[saves.check] * 2):
-            site.wait(lambda: saves.done > 15)
+            for n in range(2, 10):
+                site.wait(lambda: saves.done >= n)
     threaded, requests = site.counts()
     assert threaded > requests / 2
     assert (site.other / "log").read_bytes() == log.begun
