@@ -142,6 +142,7 @@ def test_tokens_survive_a_failover_and_a_restore(cluster):
 
 
 @pytest.mark.long
+@pytest.mark.failover
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("release", ["a02107b", "080668f"])
 def test_old_processes_are_named_until_tls_is_required(cluster, release):
