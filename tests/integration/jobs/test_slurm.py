@@ -33,6 +33,37 @@ with open("data/f00") as source:
         f.write(source.read())
 """
 
+# Reads the data set.  Then the tasks take turns to create, replace and delete a
+# key, and all read it as soon as that call has returned.
+S3_PROGRAM = """#!/usr/bin/python3
+import boto3, hashlib, os, subprocess
+s3 = boto3.client("s3", endpoint_url=os.environ["AWS_ENDPOINT_URL_S3"])
+bucket, rank = os.environ["BUCKET"], int(os.environ["SLURM_PROCID"])
+
+def read(key):
+    try:
+        return s3.get_object(Bucket=bucket, Key=key)["Body"].read()
+    except s3.exceptions.NoSuchKey:
+        return None
+
+def barrier(name):
+    name += os.environ["SLURM_JOB_ID"]
+    open(f"{name}.{rank}", "w").close()
+    for other in range(int(os.environ["SLURM_NTASKS"])):
+        subprocess.run(["./await", f"{name}.{other}"], check=True)
+
+listed = s3.list_objects_v2(Bucket=bucket, Prefix="data/f")["Contents"]
+print(hashlib.md5(b"".join(read(o["Key"]) for o in listed)).hexdigest())
+for turn, body in enumerate([None, b"1", b"2", b"3", None, b"4", b"5"]):
+    if turn % 4 == rank and body:
+        s3.put_object(Bucket=bucket, Key="data/shared", Body=body)
+    elif turn % 4 == rank:
+        s3.delete_object(Bucket=bucket, Key="data/shared")
+    barrier(f"written{turn}")
+    assert read("data/shared") == read("data/shared") == body, turn
+    barrier(f"read{turn}")
+"""
+
 
 @pytest.fixture(scope="module")
 def site(program):
@@ -107,6 +138,18 @@ def test_one_encrypted_cluster_that_is_warm_next_time(slurm, bucket, proxy):
     assert out.count(digest(files)) == 3
     assert fetched(proxy) == len(files["f01"] + files["f99"])
     assert b"xxxxxxxx" in wire.data and SECRET not in wire.data
+
+
+def test_s3_programs_share_the_cache_and_see_each_others_writes(slurm, proxy):
+    slurm.write("program", S3_PROGRAM)
+    for cold in SIZE, 0:
+        out = slurm.sh("srun -K -N 3 -n 4 acached run --s3 --s3-max-age=1h "
+                       "-- ./program")
+        assert out.count(digest()) == 4
+        assert "%d through the cache" % (4 * (len(FILES) + 10)) in out
+        assert sum(size for _, target, *_, size in proxy.log("get")
+                   if "data/f" in target) == cold
+        proxy.reset()
 
 
 def test_tasks_of_a_node_share_one_acached(slurm, proxy):
