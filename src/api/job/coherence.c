@@ -74,8 +74,8 @@ struct persist_target {
 	char *key;
 };
 
-/* A missing key may have a pending removal or rename.  Only a wait for its
- * nearest existing parent covers that. */
+/* For a missing key, a wait without `all` covers a pending removal or rename,
+ * and then fails with -ENOENT. */
 struct job_persist {
 	struct persist_target *targets; /* The first one is in progress. */
 	const char *path;
@@ -105,12 +105,14 @@ static void persist_on_reply(struct api_request *req, int code,
 	struct job_request *j = job_of(req);
 	struct job_persist *p = j->persist;
 
-	if ((code == -ENOENT || code == -ENOTDIR) &&
-	    persist_ascend(p->targets)) {
+	if (code == -ENOENT && p->all) {
+		p->all = false;
+		persist_wait(j, 0);
+	} else if (code == -ENOTDIR && persist_ascend(p->targets)) {
 		persist_continue(j);
-	} else if (code) {
+	} else if (code && code != -ENOENT) {
 		p->done(req, code);
-	} else if (r->done) {
+	} else if (code || r->done) {
 		p->targets = p->targets->next;
 		persist_continue(j);
 	} else if ((r->trouble && !r->uploading) ||
@@ -137,9 +139,9 @@ static void persist_on_stat(struct api_request *req, int code,
 	struct job_request *j = job_of(req);
 	struct job_persist *p = j->persist;
 
-	if (!code) {
+	if (!code || code == -ENOENT) {
 		/* `all` would upload a new, open file as an empty object. */
-		p->all = !S_ISREG(r->attr.mode) || r->attr.length;
+		p->all = !code && (!S_ISREG(r->attr.mode) || r->attr.length);
 		persist_wait(j, 0);
 	} else if (code != -ETIMEDOUT && persist_ascend(p->targets)) {
 		persist_continue(j);

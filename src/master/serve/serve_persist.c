@@ -9,7 +9,9 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/path.h"
 #include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "master/serve/serve.h"
 
 #define PATH_BYTES 8192
@@ -21,7 +23,15 @@ struct persist_handler {
 	struct rpc_call *call;
 	struct resolve resolve;
 	struct persist_wait wait;
+	char *path;      /* absolute; NULL if the call names an ino */
+	bool is_missing; /* The wait is for the path's nearest parent. */
 };
+
+static void persist_handler_free(struct persist_handler *op)
+{
+	free(op->path);
+	free(op);
+}
 
 /* If the caller is the writer of a file in conflict, fails the call, frees `op`
  * and returns true.  The reply is held until the writer's mountpoint has
@@ -40,7 +50,7 @@ static bool fail_by_conflict(struct persist_handler *op, uint64_t ino)
 	rpc_fail(op->call, code,
 		 "another writer has %s the file in the storage",
 		 code == -EEXIST ? "created" : "changed");
-	free(op);
+	persist_handler_free(op);
 	return true;
 }
 
@@ -55,12 +65,14 @@ static void on_waited(struct persist_wait *wait,
 		return;
 	if (reply && reply->done && persister_wait_refusal(wait, &err))
 		rpc_fail_err(op->call, err.code, &err);
+	else if (reply && reply->done && op->is_missing)
+		rpc_fail(op->call, -ENOENT, "%s", err_text(-ENOENT));
 	else if (reply)
 		rpc_reply(op->call, reply);
 	else
 		rpc_fail(op->call, ERR_NOT_LEADER, "%s",
 			 err_text(ERR_NOT_LEADER));
-	free(op);
+	persist_handler_free(op);
 }
 
 /* `v` is valid only if `code` is 0. */
@@ -69,11 +81,28 @@ static void wait_at(struct persist_handler *op, int code,
 {
 	if (code) {
 		rpc_fail(op->call, code, "%s", err_text(code));
-		free(op);
+		persist_handler_free(op);
 		return;
 	}
 	op->wait.ino = v->ino;
 	persister_wait(&op->term->persister, &op->wait);
+}
+
+/* Without `all`, a missing path fails only once the storage lacks it too.  Only
+ * a wait for its nearest parent covers a pending removal or rename. */
+static void wait_for_missing(struct persist_handler *op)
+{
+	const struct namespace *ns = journal_namespace(op->term->o.journal);
+	struct inode_view dir = { 0 };
+	const char *name;
+	size_t len = strlen(op->path), at;
+
+	if (!op->wait.all && !op->wait.release &&
+	    namespace_find(ns, op->path, len, &dir, &at) == -ENOENT &&
+	    (name = path_component(op->path, len, &at, &len)))
+		op->is_missing = persist_ops_hide_name(
+			ns, dir.id, (schema_bytes){ name, len });
+	wait_at(op, op->is_missing ? 0 : -ENOENT, &dir);
 }
 
 static void on_resolved(struct resolve *r, int code, const struct err *err)
@@ -83,10 +112,12 @@ static void on_resolved(struct resolve *r, int code, const struct err *err)
 
 	if (!code) {
 		wait_at(op, 0, &r->at);
-		return;
+	} else if (code == -ENOENT) {
+		wait_for_missing(op);
+	} else {
+		rpc_fail_err(op->call, code, err);
+		persist_handler_free(op);
 	}
-	rpc_fail_err(op->call, code, err);
-	free(op);
 }
 
 static void wait_below(struct persist_handler *op, uint64_t dir,
@@ -106,10 +137,13 @@ static void wait_below(struct persist_handler *op, uint64_t dir,
 	path[len++] = '/';
 	memcpy(path + len, rest.ptr, rest.len);
 	len += (ssize_t)rest.len;
+	op->path = mem_strn(path, (size_t)len);
 	rv = resolve_known(&t->loader, path, (size_t)len, &v);
 	if (rv == -EAGAIN)
 		resolve_start(&op->resolve, &t->loader, path, (size_t)len,
 			      false, on_resolved);
+	else if (rv == -ENOENT)
+		wait_for_missing(op);
 	else
 		wait_at(op, rv, &v);
 }

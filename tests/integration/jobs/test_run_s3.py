@@ -340,7 +340,11 @@ def test_a_request_persists_only_what_it_names(site):
             job.s3.head_bucket(Bucket=site.name)
             job.s3.head_object(**site.at("p/top"))
             job.s3.head_object(**site.at("p/bad/old"))
-            job.s3.put_object(**site.at("p/good/x/y"), Body=b"x")
+            for key in "p/none", "p/bad/none", "p/bad/no/such":
+                assert job.ask("GET", f"/{site.name}/{key}").status == 404
+            job.s3.list_objects_v2(Bucket=site.name, Prefix="p/none/")
+            for key in "p/log", "p/good/x/y":
+                job.s3.put_object(**site.at(key), Body=b"x")
             (data / "good/a +b").write_bytes(b"new")
             job.s3.copy_object(**site.at("copy"),
                                CopySource=site.at("p/good/a +b"))
@@ -355,6 +359,20 @@ def test_a_request_persists_only_what_it_names(site):
             assert [o["Key"] for o in listed["Contents"]] == ["p/good/older"]
         finally:
             site.proxy.clear()
+
+
+def test_a_missing_key_waits_for_its_removal(site):
+    changes = ["rm d/k", "rm -r d", "mv d/k k", "mv d e", "mv d e; mkdir d",
+               "echo new >d/k; mv d/k k"]
+    for i in range(len(changes)):
+        site.put(f"p/{i}/d/k", b"old")
+    with site.job("--ufs", f"s3://{site.name}/p", "data") as job:
+        site.proxy.inject({"fault": "latency", "kind": "delete", "ms": 200})
+        for i, change in enumerate(changes):
+            subprocess.run(["sh", "-ec", change], cwd=site.dir / f"data/{i}",
+                           check=True)
+            answer = job.ask("GET", f"/{site.name}/p/{i}/d/k")
+            assert answer.status == 404, change
 
 
 def test_usage_errors(site):
