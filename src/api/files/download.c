@@ -59,6 +59,7 @@ struct api_download {
 	struct list link; /* in files->downloads while it is being sent */
 	struct list queue;
 	uint64_t requested, sent; /* bytes requested and sent so far */
+	bool cached; /* The whole file was cached when it was opened. */
 	bool responded, ended;
 	char *out; /* the connection's buffer, waiting for data; or NULL */
 	size_t out_len;
@@ -175,7 +176,21 @@ static void on_queue_ended(struct api_body_source *source)
 
 static void on_part(struct client_read *read, ssize_t n);
 
-/* Parts end at multiples of their size, to align with checksummed pages. */
+/* A short range that may be missing is one part, so that the worker fetches it
+ * with one request and does not take it for the start of a stream.  Other parts
+ * end at multiples of their size, to align with checksummed pages. */
+static uint64_t queue_next_len(const struct api_download *s, bool over_budget)
+{
+	const uint64_t rest = s->d.len - s->requested;
+	const uint64_t size =
+		over_budget || s->sent < PART_MAX ? PART_MIN : PART_MAX;
+
+	if (rest <= size ||
+	    (!s->cached && !over_budget && s->d.len <= AHEAD_MAX))
+		return rest;
+	return size - (s->d.offset + s->requested) % size;
+}
+
 static void queue_read_ahead(struct api_download *s)
 {
 	struct api *api = s->request->api;
@@ -191,9 +206,7 @@ static void queue_read_ahead(struct api_download *s)
 		    (over_budget || s->requested - s->sent >= ahead))
 			return;
 		offset = s->d.offset + s->requested;
-		len = over_budget || s->sent < PART_MAX ? PART_MIN : PART_MAX;
-		len = s->d.len - s->requested <= len ? s->d.len - s->requested
-						     : len - offset % len;
+		len = queue_next_len(s, over_budget);
 		p = mem_alloc(sizeof(*p));
 		p->download = s;
 		p->read.id = s->file.id;
@@ -381,6 +394,7 @@ static void send_opened(struct api_download *s, bool cached)
 {
 	struct api *api = s->request->api;
 
+	s->cached = cached;
 	s->grant = client_grant_get(api->client, s->file.id);
 	metric_add(s->grant ? METRIC_opens_local
 		   : cached ? METRIC_opens_remote

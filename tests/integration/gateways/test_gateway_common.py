@@ -235,6 +235,15 @@ def test_a_cold_get_costs_as_many_storage_requests_as_a_read(
     assert gateway.ask("GET", "/ours/late").body == b"another"
 
 
+def test_a_short_cold_range_costs_one_storage_request(gateway, bucket, large):
+    bucket.put("f", large)
+    gateway.cluster.mount_s3("/short", bucket.name, bucket.proxy.endpoint)
+    answer = gateway.ask("GET", "/short/f", {
+        "Range": "bytes=%d-%d" % (8 * MIB, 11 * MIB - 1)})
+    assert answer.body == large[8 * MIB:11 * MIB]
+    assert [size for *_, size in bucket.proxy.log("get")] == [3 * MIB]
+
+
 # ---- downloads ----
 
 def test_ranges_are_right_from_memory_and_from_the_disk(gateway, large):
