@@ -119,6 +119,27 @@ static void an_unknown_place_is_learnt(void **state ATTR_UNUSED)
 	assert_int_equal(VICTIMS(.kind = EVICT_SPECULATIVE), 2);
 }
 
+static void visit_later(unsigned id)
+{
+	f.now += MINUTE;
+	report(id, subdir(id), 0, SIZE);
+}
+
+/* The job on file 1 goes on, so the parent sees no run of new files. */
+static void a_late_sibling_is_a_new_data_set(void **state ATTR_UNUSED)
+{
+	const struct evict_place place = evict_place_of(subdir(9));
+
+	for (unsigned id = 1; id <= 8; id++)
+		insert(id, subdir(id), false);
+	for (unsigned i = 0; i < 2 * 8; i++)
+		visit_later(1 + i % 8);
+	visit_later(9);
+	visit_later(1);
+	visit_later(9);
+	assert_int_equal(VICTIMS(.id = 9, .place = &place), 2345678);
+}
+
 static void small_reads_are_one_pass(void **state ATTR_UNUSED)
 {
 	const struct evict_place place = evict_place_of("/b/");
@@ -511,6 +532,7 @@ static void a_sample_shows_the_depth(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(idle_then_written_then_used), TEST_WITH(being_open_is_use),
 	  TEST_WITH(an_unknown_place_is_learnt),
+	  TEST_WITH(a_late_sibling_is_a_new_data_set),
 	  TEST_WITH(small_reads_are_one_pass),
 	  TEST_WITH(quick_repeats_are_one_visit),
 	  TEST_WITH(a_load_replaces_older_data),
