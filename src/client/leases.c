@@ -23,6 +23,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "client/census.h"
 #include "client/held_leases.h"
 #include "client/operations.h"
 #include "runtime/pid_space.h"
@@ -69,6 +70,8 @@ struct leases {
 	struct key_state all; /* applies to every key */
 	struct key_state *keys;
 	struct held_leases held;
+	struct census_taker *census;
+	bool unmounted;
 	/* Added to the positions in stamps and key states.  It keeps them
 	 * increasing when the cluster's positions go back, which happens if the
 	 * end of its journal is lost. */
@@ -474,6 +477,9 @@ static void apply_reply(struct leases *l, const struct renew_reply *r)
 	for (i = 0; i < r->recalled.n; i++)
 		offer(l, r->recalled.at[i], IDLE_IF_RECALLED_MS);
 	offer_idle(l);
+	/* A longer TTL lets a program enter a directory without a lease. */
+	if (l->o.kernel_ttl_ms <= LEASE_MS)
+		census_taker_ask(l->census, r->census);
 	l->late = r->late;
 	l->unsupported = l->refused = false;
 	acknowledge(l);
@@ -557,6 +563,7 @@ static void renew(struct leases *l)
 	add_report(l, &req, &space);
 	add_unused(l, &req, &space);
 	mutex_unlock_optional(l->o.lock);
+	census_taker_answer(l->census, &req);
 	send_renew(l, req, on_renewed);
 }
 
@@ -573,6 +580,7 @@ static void on_left(struct cluster_call *call, int code ATTR_UNUSED,
 	loop_timer_stop(&l->retry_timer);
 	l->closed(l->o.owner);
 	held_leases_close(&l->held);
+	census_taker_free(l->census);
 	free(l->keys);
 	free(l);
 }
@@ -588,6 +596,7 @@ static void leave(struct leases *l)
 		.session = l->o.session,
 		.leave_ms =
 			1 + (uint32_t)ms_until(l->all.ttl_until_ms, now_ms(l)),
+		.unmounted = l->unmounted,
 	};
 
 	send_renew(l, req, on_left);
@@ -637,6 +646,7 @@ struct leases *leases_new(struct loop *loop, const struct leases_options *o)
 	l->pid_space = o->program_renewed ? pid_space() : 0;
 	l->keys = mem_array(LEASE_SLOTS, sizeof(*l->keys));
 	held_leases_init(&l->held);
+	l->census = census_taker_new(o->client);
 	list_init(&l->ack_timer.link);
 	list_init(&l->retry_timer.link);
 	if (o->successor && o->kernel_ttl_ms <= LEASE_MS)
@@ -651,6 +661,7 @@ void leases_close(struct leases *l, bool kernel_cache_gone,
 		  void (*closed)(void *owner))
 {
 	l->closed = closed;
+	l->unmounted = kernel_cache_gone;
 	if (kernel_cache_gone)
 		l->all.ttl_until_ms = 0;
 	loop_timer_stop(&l->ack_timer);

@@ -13,6 +13,7 @@ libclient_a_SOURCES = \
 	%D%/in_use.c \
 	%D%/keep_entries.c \
 	%D%/internal.h \
+	%D%/census.c %D%/census.h \
 	%D%/held_leases.c %D%/held_leases.h \
 	%D%/referrals.c %D%/referrals.h \
 	%D%/leases.c %D%/leases.h \

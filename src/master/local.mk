@@ -83,6 +83,7 @@ libmaster_a_SOURCES += %D%/leases/page_demand.c %D%/leases/page_demand.h
 libmaster_a_SOURCES += %D%/serve/serve_page.c %D%/serve/serve_page.h
 libmaster_a_SOURCES += %D%/leases/session.h
 libmaster_a_SOURCES += %D%/leases/session_changes.c
+libmaster_a_SOURCES += %D%/leases/session_census.c
 libmaster_a_SOURCES += %D%/leases/session_leases.c
 libmaster_a_SOURCES += %D%/leases/locks.c %D%/leases/locks.h
 libmaster_a_SOURCES += %D%/leases/sessions.c %D%/leases/sessions.h

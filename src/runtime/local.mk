@@ -24,6 +24,7 @@ libruntime_a_SOURCES += %D%/loop_pool.c %D%/loop_pool.h
 libruntime_a_SOURCES += %D%/loop_uv.c %D%/loop_uv.h
 libruntime_a_SOURCES += %D%/memory.c %D%/memory.h
 libruntime_a_SOURCES += %D%/metrics.c %D%/metrics.h
+libruntime_a_SOURCES += %D%/held_dirs.c %D%/held_dirs.h
 libruntime_a_SOURCES += %D%/mountpoint.c %D%/mountpoint.h
 libruntime_a_SOURCES += %D%/once.c %D%/once.h
 libruntime_a_SOURCES += %D%/outbox.c %D%/outbox.h

@@ -78,8 +78,9 @@ static bool lies_in(const char *path, const char *point)
 /* A line of the table; `ours.point` is set if it is one of acached. */
 struct entry {
 	char *point;
+	char *layers;             /* the options of an overlay, or NULL */
 	unsigned long id, parent; /* of the mount */
-	bool hidden;              /* set only for ours */
+	bool hidden, shared;      /* set only for ours */
 	struct mountpoint ours;
 	const struct entry
 		*same_checksum; /* the previous one; see entry_index */
@@ -89,6 +90,7 @@ struct mountpoints {
 	struct entry *at;
 	size_t n;
 	FILE *file; /* what it was read from; NULL: it could not be opened */
+	int error;  /* why not, as -errno */
 };
 
 /* Takes the rest of our line: "ID PARENT MAJOR:MINOR ROOT POINT OPTIONS ...".
@@ -129,9 +131,14 @@ static void add_entry(struct mountpoints *t, char *line)
 		*e = (struct entry){ .point = mem_str(point) };
 		e->id = strtoul(line, &rest, 10);
 		e->parent = strtoul(rest, NULL, 10);
+		if (strcmp(type, "overlay") == 0) {
+			e->layers = mem_str(strrchr(line, ' '));
+			unescape(e->layers);
+		}
 		if (strcmp(type, MOUNTPOINT_TYPE) == 0 &&
 		    mountpoint_parse_source(source, &e->ours, NULL) == 0) {
 			e->ours.point = mem_str(point);
+			e->shared = strstr(line, " shared:");
 			take_details(&e->ours, line);
 		}
 	}
@@ -209,6 +216,7 @@ static void mountpoints_mark_hidden(struct mountpoints *t)
 struct mountpoints *mountpoints_read(const char *mountinfo)
 {
 	FILE *f = fopen(mountinfo ? mountinfo : "/proc/self/mountinfo", "re");
+	const int error = f ? 0 : -errno;
 	struct mountpoints *t = mem_alloc(sizeof(*t));
 	char *line = NULL;
 	size_t size = 0;
@@ -218,6 +226,7 @@ struct mountpoints *mountpoints_read(const char *mountinfo)
 	mountpoints_mark_hidden(t);
 	free(line);
 	t->file = f;
+	t->error = error;
 	return t;
 }
 
@@ -308,6 +317,7 @@ void mountpoints_free(struct mountpoints *t)
 
 	for (i = 0; t && i < t->n; i++) {
 		free(t->at[i].point);
+		free(t->at[i].layers);
 		mountpoint_close(&t->at[i].ours);
 	}
 	if (t && t->file)
@@ -340,4 +350,68 @@ void mountpoint_close(struct mountpoint *m)
 	free(m->masters);
 	free(m->path);
 	*m = (struct mountpoint){ 0 };
+}
+
+static bool is_below_ours(const struct mountpoints *t, const struct entry *e)
+{
+	for (size_t i = 0; i < t->n; i++)
+		if (t->at[i].ours.point && lies_in(e->point, t->at[i].point) &&
+		    strcmp(e->point, t->at[i].point) != 0)
+			return true;
+	return false;
+}
+
+/* Whether the options of an overlay name a path in the mount at `point`. */
+static bool has_overlay_layer(const struct mountpoints *t, const char *point)
+{
+	for (size_t i = 0; i < t->n; i++)
+		for (const char *at = t->at[i].layers;
+		     at && (at = strstr(at + 1, point));)
+			if (strchr("=:", at[-1]) &&
+			    strchr("/:,\n", at[strlen(point)]))
+				return true;
+	return false;
+}
+
+int mountpoints_each_hold(const char *mountinfo,
+			  void (*fn)(void *owner,
+				     const struct mount_hold *hold),
+			  void *owner)
+{
+	struct mountpoints *t = mountpoints_read(mountinfo);
+	int n = t->error;
+
+	for (size_t i = 0; i < t->n; i++) {
+		const struct entry *e = &t->at[i];
+		struct mount_hold hold = { e->ours.path, NULL, e->ours.device,
+					   e->shared };
+
+		if (!e->ours.point)
+			continue;
+		if (has_overlay_layer(t, e->point)) {
+			n = -EBUSY;
+			break;
+		}
+		if (!e->hidden && !is_below_ours(t, e))
+			hold.point = e->point;
+		fn(owner, &hold);
+		n++;
+		hold.point = NULL;
+		for (const struct entry *on = t->at; on < t->at + t->n; on++) {
+			char *path;
+
+			if (on->parent != e->id ||
+			    !lies_in(on->point, e->point))
+				continue;
+			hold.path = path = mem_printf(
+				"%s%s", e->ours.path[1] ? e->ours.path : "",
+				on->point +
+					(e->point[1] ? strlen(e->point) : 0));
+			fn(owner, &hold);
+			n++;
+			free(path);
+		}
+	}
+	mountpoints_free(t);
+	return n;
 }

@@ -74,3 +74,20 @@ bool mountpoint_shows(const struct mountpoint *m, const char *path);
  * more. */
 bool mountpoints_allow_writes(const struct mountpoints *t, dev_t device,
 			      const char *path);
+
+/* A directory of an acached mountpoint that a mount shows or is mounted on. */
+struct mount_hold {
+	const char *path; /* in the namespace */
+	/* A path that leads to it without a FUSE request, or NULL. */
+	const char *point;
+	dev_t device;
+	bool shared; /* the mount may have propagated to other namespaces */
+};
+
+/* Calls `fn` for each, also if it is covered.  Returns their number, or -errno
+ * if `mountinfo` cannot be opened.  -EBUSY: an overlay may hold any directory.
+ */
+int mountpoints_each_hold(const char *mountinfo,
+			  void (*fn)(void *owner,
+				     const struct mount_hold *hold),
+			  void *owner);

@@ -60,24 +60,36 @@
  * with -EINVAL.  `pid` is valid in `pid_space` (runtime/pid_space.h).  Fails
  * with -EUSERS if the leader has too many sessions.
  *
- * Unless `leave_ms` is 0, the session ends after that time.  Fails with
- * -EOPNOTSUPP if a master in the cluster is too old to support leases.
+ * Before the leader forgets directories, it sends mountpoints a number in
+ * `census`.  A mountpoint then searches for the directories that its host holds
+ * (runtime/held_dirs.h).  A later request repeats the number, and lists up to
+ * CENSUS_MAX of them in `held_dirs` and `held_paths`.  Release 0.4.0 never
+ * answers.
+ *
+ * Unless `leave_ms` is 0, the session ends after that time.  A census still
+ * waits for the mountpoint's next process, unless `unmounted` is set.
+ *
+ * Fails with -EOPNOTSUPP if a master is too old to support leases.
  */
-#define RENEW_REQUEST(F)     \
-	F(u64, session)      \
-	F(u64, heard)        \
-	F(u64, done)         \
-	F(bytes, held)       \
-	F(u32, leave_ms)     \
-	F(u64, report)       \
-	F(u64_array, leased) \
-	F(bytes, covers)     \
-	F(bool, reported)    \
-	F(u64_array, unused) \
-	F(u64_array, open)   \
-	F(u64, program)      \
-	F(u64, pid_space)    \
-	F(u32, pid)
+#define RENEW_REQUEST(F)           \
+	F(u64, session)            \
+	F(u64, heard)              \
+	F(u64, done)               \
+	F(bytes, held)             \
+	F(u32, leave_ms)           \
+	F(u64, report)             \
+	F(u64_array, leased)       \
+	F(bytes, covers)           \
+	F(bool, reported)          \
+	F(u64_array, unused)       \
+	F(u64_array, open)         \
+	F(u64, program)            \
+	F(u64, pid_space)          \
+	F(u32, pid)                \
+	F(u64, census)             \
+	F(u64_array, held_dirs)    \
+	F(bytes_array, held_paths) \
+	F(bool, unmounted)
 /* `late` means that a mount has fallen out of sync with its storage.  The
  * client must then revalidate cached replies when they expire, even if their
  * `change` counter is still current. */
@@ -88,9 +100,10 @@
 	F(bool, tell_held)       \
 	F(bool, late)            \
 	F(u64, report)           \
-	F(u64_array, recalled)
+	F(u64_array, recalled)   \
+	F(u64, census)
 
-enum { LEASE_BATCH = 1024, LEASE_OPEN_MAX = 8192 };
+enum { LEASE_BATCH = 1024, LEASE_OPEN_MAX = 8192, CENSUS_MAX = 8192 };
 
 /* What a lease on a directory covers.  Each includes those before it. */
 enum lease_cover {

@@ -127,7 +127,7 @@ static void list_reply_above(struct guarded *g)
 		r.more = req->limit && n == req->limit;
 		if (r.more)
 			break;
-		last_use_set(&g->term->loader.use, v->id, USE_BY_ID);
+		last_use_set(&g->term->loader.use, v->id, USE_BEYOND_CENSUS);
 		entries[n].name = last = v->name;
 		entries[n].attr = attr_of(g->term, v, versions[n]);
 		guard_show_attr(g, &entries[n].attr, steps[i].scope);

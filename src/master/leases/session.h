@@ -31,7 +31,7 @@ enum ending_kind {
 
 struct dir_list {
 	uint64_t *at;
-	size_t n;
+	size_t n, size;
 };
 
 struct client_session {
@@ -45,6 +45,9 @@ struct client_session {
 	bool program; /* its client is the library */
 	pid_t pid;    /* of a program whose exit the leader can see; else 0 */
 	struct timer exit_check;
+
+	bool no_kernel;  /* its client is no mountpoint, or is unmounted */
+	uint32_t census; /* the latest that it has answered */
 
 	struct journal_req record;
 	bool beginning; /* its record is not yet applied */
@@ -79,7 +82,7 @@ struct client_session {
 	struct map endings;      /* struct ending, by directory */
 	struct muted_dir *muted;
 	size_t n_muted;
-	struct dir_list recalled; /* for the next reply */
+	struct dir_list recalled; /* for the next replies */
 	struct dir_list returned; /* leases that end at the next tick */
 	struct list returning;    /* in sessions.returning, if there are any */
 
@@ -122,6 +125,16 @@ void session_free_leases(struct client_session *s);
 void sessions_dir_left(struct sessions *t, uint64_t dir);
 /* Has the table swept soon. */
 void sessions_plan_sweep(struct sessions *t);
+
+/* session_census.c */
+
+/* The value for renew_reply.census. */
+uint64_t session_census_due(const struct client_session *s);
+void session_take_census(struct client_session *s,
+			 const struct renew_request *req);
+/* Call when the session expires, before it is unlinked. */
+void session_note_absent(struct client_session *s);
+void sessions_drop_absentees(struct sessions *t, uint64_t ms);
 
 /* session_changes.c */
 

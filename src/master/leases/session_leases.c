@@ -21,6 +21,7 @@ enum {
 	/* Limits for one session.  Beyond them, leases last longer. */
 	ENDINGS_MAX = 2 * SESSION_CHANGES_MAX,
 	MUTED_MAX = 2048,
+	RECALLED_MAX = 32 * LEASE_BATCH,
 
 	SWEEP_DELAY_MS = 30000, /* so that one sweep serves many sessions */
 	SWEEP_PAUSE_MS = 10,
@@ -45,8 +46,10 @@ static void dir_list_add(struct dir_list *l, uint64_t dir, size_t max)
 {
 	if (l->n == max)
 		return;
-	if (!l->at)
-		l->at = mem_resize(NULL, max, sizeof(*l->at));
+	if (l->n == l->size) {
+		l->size += LEASE_BATCH;
+		l->at = mem_resize(l->at, l->size, sizeof(*l->at));
+	}
 	l->at[l->n++] = dir;
 }
 
@@ -307,8 +310,7 @@ void sessions_recall(struct sessions *t, uint64_t dir)
 	holders.words = 0;
 	lease_table_collect(&t->table, dir, LEASE_ENTRIES, &holders);
 	for (int h = 0; (h = holder_set_next(&holders, (unsigned)h)) >= 0; h++)
-		dir_list_add(&t->holders[h]->recalled, dir,
-			     SESSION_CHANGES_MAX);
+		dir_list_add(&t->holders[h]->recalled, dir, RECALLED_MAX);
 }
 
 /* The client also has the directory's attributes under its parent's lease. */

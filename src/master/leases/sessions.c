@@ -62,23 +62,29 @@ static void on_reply_due(struct timer *timer)
 	const struct sessions_options *o = &s->t->o;
 	struct rpc_call *call = s->renew;
 	struct change changes[SESSION_CHANGES_MAX];
-	struct dir_list recalled = s->recalled;
+	/* A client offers no more than a batch in one request. */
+	uint64_t recalled[LEASE_BATCH];
 	struct renew_reply reply = {
 		.position = o->log->position,
 		.all = needs_reset(s),
 		.tell_held = s->report == REPORT_NONE,
 		.late = syncer_is_late(o->syncer),
 		.report = s->report == REPORT_COMPLETE ? 0 : s->t->report,
-		.recalled = { recalled.at, recalled.n },
+		.recalled = { recalled, 0 },
+		.census = session_census_due(s),
 	};
 
 	if (!reply.all)
 		session_list_changes(s, changes, &reply);
 	s->asked_for_held = true;
-	s->recalled = (struct dir_list){ 0 };
+	while (s->recalled.n && reply.recalled.n < LEASE_BATCH)
+		recalled[reply.recalled.n++] = s->recalled.at[--s->recalled.n];
+	if (!s->recalled.n) {
+		free(s->recalled.at);
+		s->recalled = (struct dir_list){ 0 };
+	}
 	s->renew = NULL;
 	rpc_reply(call, &reply);
-	free(recalled.at);
 }
 
 void session_plan_reply(struct client_session *s)
@@ -160,6 +166,7 @@ static void session_unlink(struct client_session *s, int code)
 	loop_timer_stop(&s->exit_check);
 	t->n_programs -= s->program;
 	map_remove(&t->by_id, s->id);
+	map_remove(&t->connections, s->connection);
 	list_remove(&s->link);
 	list_remove(&s->behind);
 	list_remove(&s->returning);
@@ -197,6 +204,7 @@ static void on_expired(struct timer *timer)
 				    : "changes were delayed by an unreachable "
 				      "mountpoint",
 			 "session=%016" PRIx64, s->id);
+	session_note_absent(s);
 	session_unlink(s, -EAGAIN);
 	s->t->n_begun--;
 	s->t->records++;
@@ -299,6 +307,7 @@ static void take_renewal(struct client_session *s,
 		list_remove(&s->behind);
 	session_release_replies(s, 0);
 	session_take_leases(s, req);
+	session_take_census(s, req);
 }
 
 /* Returns false if the renewal must be refused. */
@@ -368,8 +377,10 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 		 * over. */
 		if (s && s->connection == connection &&
 		    req->leave_ms < LEASE_MS &&
-		    !postpones_expiry(s, caller, req))
+		    !postpones_expiry(s, caller, req)) {
+			s->no_kernel |= req->unmounted;
 			expire_in(s, req->leave_ms);
+		}
 		rpc_reply(call, &(struct renew_reply){ 0 });
 		return;
 	}
@@ -399,7 +410,10 @@ void sessions_renew(struct sessions *t, struct rpc_call *call,
 	fail_renew(s, -EAGAIN);
 	s->renew = call;
 	s->reply_by_ms = loop_now_ms(t->o.loop) + RENEW_WAIT_MS;
+	map_remove(&t->connections, s->connection);
+	map_put(&t->connections, connection, t);
 	s->connection = connection;
+	s->no_kernel = rpc_call_peer(call)->role != RPC_FUSE;
 	take_renewal(s, req);
 	if (principal_is_restricted(caller) && !acknowledges_in_time(s)) {
 		fail_renew(s, -EAGAIN);
@@ -443,6 +457,7 @@ void sessions_init(struct sessions *t, const struct sessions_options *o)
 	list_init(&t->all);
 	list_init(&t->behind);
 	list_init(&t->returning);
+	list_init(&t->absentees);
 	list_init(&t->sweep.link);
 	lease_table_init(&t->table);
 	change_log_catch_up(o->log, sessions_tree(t));
@@ -477,7 +492,9 @@ void sessions_close(struct sessions *t)
 
 	while ((l = list_pop_front(&t->all)))
 		session_free(list_entry(l, struct client_session, link));
+	sessions_drop_absentees(t, 0);
 	map_close(&t->by_id);
+	map_close(&t->connections);
 	lease_table_close(&t->table);
 	free(t->holders);
 }

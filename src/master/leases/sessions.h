@@ -15,21 +15,27 @@
 #include "master/journal/journal.h"
 #include "master/leases/change_log.h"
 #include "master/leases/lease_table.h"
+#include "master/metadata/last_use.h"
 #include "master/metadata/sync.h"
 #include "rpc/server.h"
 
 enum { SESSIONS_MAX = 16384 };
+
+/* How long a census waits for a mountpoint whose session has expired. */
+#define CENSUS_ABSENCE_MS 600000
 
 struct sessions_options {
 	struct loop *loop;
 	struct journal *journal;
 	struct change_log *log;
 	const struct syncer *syncer;
+	struct last_use *use;
 };
 
 struct sessions {
 	struct sessions_options o;
 	struct map by_id;
+	struct map connections; /* the set of those of the last renewals */
 	struct list all;
 	size_t n_begun;     /* sessions that the journal has */
 	size_t n_programs;  /* sessions of programs that use the library */
@@ -47,6 +53,9 @@ struct sessions {
 	struct list returning; /* sessions that give leases back */
 	struct journal_req tick;
 	bool ticking;
+
+	uint32_t census; /* the latest one */
+	struct list absentees;
 
 	bool stopped;
 };
@@ -80,6 +89,15 @@ bool sessions_dir_is_leased(const struct sessions *t, uint64_t dir);
  * to a few seconds.  A client declines if it has used the directory in the last
  * 5 s or has a file open in it, and so does every client of release 0.2.0. */
 void sessions_recall(struct sessions *t, uint64_t dir);
+
+/* Asks each mountpoint that has not answered census `number` which directories
+ * its host holds.  Those lose USE_RELEASED.  Numbers must not decrease. Returns
+ * the latest census that all mountpoints have answered, or 0. */
+uint32_t sessions_census(struct sessions *t, uint32_t number);
+
+/* Whether a census asks the caller.  `session` is that of its request, or 0. */
+bool sessions_census_asks(const struct sessions *t, const struct rpc_call *call,
+			  uint64_t session);
 
 /* The number of sessions that are in the journal, and so can hold leases. */
 size_t sessions_count(const struct sessions *t);

@@ -18,7 +18,7 @@ struct candidate {
 struct recalled {
 	struct list link;
 	uint64_t dir, at_ms;
-	uint32_t entries;
+	uint32_t entries, returns;
 };
 
 static struct namespace *tree(const struct candidates *c)
@@ -52,6 +52,7 @@ void candidates_add_recalled(struct candidates *c, uint64_t dir)
 	struct recalled *r = mem_alloc(sizeof(*r));
 
 	r->dir = dir;
+	r->returns = c->returns + 1;
 	r->at_ms = now_ms(c);
 	r->entries = namespace_count_children(tree(c), dir);
 	c->recalled_entries += r->entries;
@@ -70,6 +71,7 @@ static bool take_recalled(struct candidates *c, uint64_t *dir)
 	    needed_is_busy(c->needed, r->dir))
 		return false;
 	*dir = r->dir;
+	c->returns = r->returns;
 	c->recalled_entries -= r->entries;
 	list_pop_front(&c->recalled);
 	free(r);
@@ -124,7 +126,8 @@ enum candidate_result candidates_next(struct candidates *c,
 				      uint64_t *dir)
 {
 	if (take_recalled(c, dir))
-		return CANDIDATE_RECALLED;
+		return CANDIDATE_FOUND;
+	c->returns = 0;
 	if (c->recalled_entries >= recalled_max)
 		return CANDIDATE_NONE;
 	if (!c->sorted && !fill_window(c, budget))

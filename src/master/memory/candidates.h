@@ -17,6 +17,7 @@
 
 struct candidates {
 	const struct needed *needed;
+	unsigned returns; /* how often the last candidate has come again */
 
 	/* private */
 	struct candidate *window;
@@ -30,7 +31,6 @@ struct candidates {
 
 enum candidate_result {
 	CANDIDATE_FOUND,
-	CANDIDATE_RECALLED,  /* found, and its leases were recalled before */
 	CANDIDATE_SEARCHING, /* the budget is used up */
 	CANDIDATE_NONE,      /* there is none until some time has passed */
 };
@@ -45,5 +45,5 @@ enum candidate_result candidates_next(struct candidates *c,
 				      uint64_t recalled_max, uint32_t *budget,
 				      uint64_t *dir);
 
-/* The leases on the directory were recalled just now. */
+/* The last candidate has to wait for a recall or a census. */
 void candidates_add_recalled(struct candidates *c, uint64_t dir);

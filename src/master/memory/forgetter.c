@@ -73,22 +73,52 @@ static void forgetter_mark(struct forgetter *f, uint64_t dir)
  * the storage afterwards. */
 static bool may_forget(struct forgetter *f, const struct inode_view *v)
 {
-	if (!namespace_can_forget(tree(f), v->id) ||
-	    needed_entry(&f->needed, v))
-		return false;
-	return !S_ISDIR(v->mode) ||
-	       (has_reached(f, MEMORY_FORGET_DIRECTORIES) &&
-		!sessions_dir_is_leased(f->sessions, v->id));
+	return (f->takes_dirs || !S_ISDIR(v->mode)) &&
+	       namespace_can_forget(tree(f), v->id) &&
+	       !needed_entry(&f->needed, v);
 }
 
-/* A lease that is still held after a recall is in use, or the recall came too
- * early for the client.  So it is recalled again, but not waited for. */
-static void forgetter_recall(struct forgetter *f)
+/* Takes the next step for a subdirectory of f->dir.  Returns true if nobody can
+ * have its id any more. */
+static bool forgetter_release(struct forgetter *f, const struct inode_view *v,
+			      bool parent_is_leased)
 {
-	last_use_set(&f->loader->use, f->dir, USE_BY_ID);
-	sessions_recall(f->sessions, f->dir);
-	if (!f->dir_was_recalled)
-		candidates_add_recalled(&f->candidates, f->dir);
+	struct last_use *use = &f->loader->use;
+
+	if (sessions_dir_is_leased(f->sessions, v->id)) {
+		last_use_set(use, v->id, USE_BY_ID);
+		last_use_unset(use, v->id, USE_RELEASED);
+		sessions_recall(f->sessions, v->id);
+		f->dir_is_recalled = true;
+		return false;
+	}
+	if (parent_is_leased)
+		return false;
+	if (!needed_was_visited(&f->needed, v))
+		return true;
+	if (!last_use_has(use, v->id, USE_RELEASED)) {
+		last_use_note(use, v->id);
+		last_use_set(use, v->id, USE_RELEASED);
+		f->released = last_use_now(use);
+		f->dir_awaits_census = true;
+	}
+	if (last_use_second(use, v->id) <= f->census)
+		return true;
+	if (last_use_age_ms(use, v->id) >= NEEDED_IDLE_MS)
+		f->loader->memory.lacks_census = true;
+	return false;
+}
+
+static void forgetter_take(struct forgetter *f, const struct inode_view *v,
+			   bool leased)
+{
+	f->dir_is_recalled |= leased;
+	if (S_ISDIR(v->mode) ? !forgetter_release(f, v, leased) : leased)
+		return;
+	forgetter_mark(f, f->dir);
+	if (S_ISDIR(v->mode))
+		forgetter_mark(f, v->id);
+	f->ids[f->n_ids++] = v->id;
 }
 
 /* Collects ids from f->dir.  Returns false if it has to go on in the next
@@ -106,16 +136,10 @@ static bool forgetter_walk(struct forgetter *f, uint32_t *budget)
 	leased = sessions_dir_is_leased(f->sessions, f->dir);
 	rv = namespace_next_name(tree(f), f->dir, f->after, f->after_len, &v);
 	for (; !rv; rv = namespace_next(tree(f), f->dir, v.id, &v)) {
-		if (may_forget(f, &v)) {
-			if (leased) {
-				forgetter_recall(f);
-				return true;
-			}
-			forgetter_mark(f, f->dir);
-			if (S_ISDIR(v.mode))
-				forgetter_mark(f, v.id);
-			f->ids[f->n_ids++] = v.id;
-		}
+		if (may_forget(f, &v))
+			forgetter_take(f, &v, leased);
+		if (f->dir_is_recalled && !f->takes_dirs)
+			break;
 		*budget -= *budget < ENTRY_COST ? *budget : ENTRY_COST;
 		if (!*budget || f->n_ids == FORGET_IDS_MAX) {
 			f->after_len = v.name.len;
@@ -126,7 +150,39 @@ static bool forgetter_walk(struct forgetter *f, uint32_t *budget)
 	return true;
 }
 
+/* A directory comes again at most once for a recall, and once for a census.  A
+ * lease that is still held then is in use, or the recall came too early for the
+ * client.  So it is recalled again, but not waited for. */
+static void forgetter_end_walk(struct forgetter *f)
+{
+	const unsigned returns = f->candidates.returns;
+
+	if (f->dir_is_recalled) {
+		last_use_set(&f->loader->use, f->dir, USE_BY_ID);
+		sessions_recall(f->sessions, f->dir);
+	}
+	if ((f->dir_is_recalled && returns < 1) ||
+	    (f->dir_awaits_census && returns < 2))
+		candidates_add_recalled(&f->candidates, f->dir);
+	/* What is left of it should not be the next candidate. */
+	last_use_note(&f->loader->use, f->dir);
+	f->dir = f->after_len = 0;
+	f->dir_is_recalled = f->dir_awaits_census = false;
+}
+
 /* ---- one slice ---- */
+
+/* A census is numbered by a second that ended before it began. */
+static void forgetter_update_census(struct forgetter *f)
+{
+	const uint32_t ended = last_use_now(&f->loader->use) - 1;
+	const uint32_t answered = sessions_census(
+		f->sessions, f->released < ended ? f->released : ended);
+
+	if (answered > f->census)
+		f->loader->memory.lacks_census = false;
+	f->census = answered;
+}
 
 /* Recalling takes seconds, so it runs ahead of the need.  Further ahead if
  * listings are waiting. */
@@ -149,14 +205,10 @@ static bool forgetter_collect(struct forgetter *f)
 					       &budget, &f->dir);
 			if (!f->dir)
 				return next != CANDIDATE_NONE;
-			f->dir_was_recalled = next == CANDIDATE_RECALLED;
-			f->after_len = 0;
 		}
 		if (!forgetter_walk(f, &budget))
 			break;
-		/* What is left of it should not be the next candidate. */
-		last_use_note(&f->loader->use, f->dir);
-		f->dir = 0;
+		forgetter_end_walk(f);
 		budget -= budget < DIRECTORY_COST ? budget : DIRECTORY_COST;
 	}
 	return true;
@@ -213,8 +265,11 @@ static void forgetter_on_timer(struct timer *t)
 	assert(f->state == FORGETTER_SEARCHING);
 	if (!has_reached(f, MEMORY_ENOUGH_FORGOTTEN)) {
 		f->state = FORGETTER_RESTING;
+		f->takes_dirs = false;
 		return;
 	}
+	f->takes_dirs |= has_reached(f, MEMORY_FORGET_DIRECTORIES);
+	forgetter_update_census(f);
 	more = needed_refresh(&f->needed) && forgetter_collect(f);
 	if (f->n_ids)
 		forgetter_submit(f);
@@ -252,13 +307,20 @@ void forgetter_applied(struct forgetter *f, const struct journal_record *record,
 
 /* ---- calls ---- */
 
-bool forgetter_defers(struct forgetter *f, uint64_t dir, bool by_id,
+void forgetter_note_visit(struct forgetter *f, uint64_t dir,
+			  const struct rpc_call *call, uint64_t session)
+{
+	last_use_unset(&f->loader->use, dir, USE_RELEASED);
+	last_use_set(&f->loader->use, dir, USE_BY_ID);
+	if (!sessions_census_asks(f->sessions, call, session))
+		last_use_set(&f->loader->use, dir, USE_BEYOND_CENSUS);
+}
+
+bool forgetter_defers(struct forgetter *f, uint64_t dir,
 		      struct deferred_call call)
 {
 	struct waiting_call *w;
 
-	if (by_id)
-		last_use_set(&f->loader->use, dir, USE_BY_ID);
 	if (last_use_note(&f->loader->use, dir))
 		return false;
 	assert(f->state == FORGETTER_JOURNALING);

@@ -7,6 +7,11 @@
  * needs (needed.h).  If clients have a lease on such a directory, it first
  * recalls the lease, and comes back when the directory is idle again.
  *
+ * A visited directory may be a program's working directory.  Once it has no
+ * known entries, and neither it nor its parent is leased, a program can enter
+ * it only by asking the leader.  It is then *released*, and is forgotten after
+ * a later census in which no mountpoint has reported it (wire/leases.h).
+ *
  * One record is in flight at a time.  Requests for its directories wait until
  * it is applied, so nobody learns an id that is about to become stale.  Runs on
  * the master's loop.
@@ -29,17 +34,22 @@ struct forgetter {
 	struct sessions *sessions;
 	struct needed needed;
 	uint64_t forgotten; /* entries, in this term */
+	/* The second in which a directory was last released, or 0.  From then
+	 * on, pages must have `transient_dirs`. */
+	uint32_t released;
 
 	/* private */
 	enum forgetter_state state;
 	bool stopped;
+	bool takes_dirs; /* until it rests again */
+	uint32_t census; /* covers the releases up to this second */
 	struct timer timer;
 	struct candidates candidates;
 	struct list deferred; /* calls that wait for `record` */
 
 	/* The directory that is being walked, or 0, and the last name seen. */
 	uint64_t dir;
-	bool dir_was_recalled;
+	bool dir_is_recalled, dir_awaits_census;
 	size_t after_len;
 	char after[PATH_NAME_MAX];
 
@@ -66,6 +76,10 @@ void forgetter_close(struct forgetter *f); /* stopped and idle */
 void forgetter_applied(struct forgetter *f, const struct journal_record *record,
 		       const struct namespace_result *res);
 
+/* The caller keeps the id of `dir`.  `session` is that of its request. */
+void forgetter_note_visit(struct forgetter *f, uint64_t dir,
+			  const struct rpc_call *call, uint64_t session);
+
 /* A call, and the arguments for running its handler again. */
 struct deferred_call {
 	rpc_handler handler;
@@ -75,9 +89,8 @@ struct deferred_call {
 };
 
 /*
- * Call before a reply gives out the ids of entries of `dir`.  `by_id`: the
- * client keeps the id of `dir` itself.  Records the use, and returns true if
- * the call has to wait.  Its handler is then run again.
+ * Call before a reply gives out the ids of entries of `dir`.  Records the use,
+ * and returns true if the call has to wait.  Its handler is then run again.
  */
-bool forgetter_defers(struct forgetter *f, uint64_t dir, bool by_id,
+bool forgetter_defers(struct forgetter *f, uint64_t dir,
 		      struct deferred_call call) MUST_CHECK;

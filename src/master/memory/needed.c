@@ -155,17 +155,34 @@ bool needed_directory(const struct needed *n, const struct inode_view *dir)
 	return true;
 }
 
+bool needed_was_visited(const struct needed *n, const struct inode_view *dir)
+{
+	const struct last_use *use = &n->loader->use;
+
+	return !last_use_has(use, dir->parent, USE_WAS_EMPTY) ||
+	       last_use_has(use, dir->parent, USE_SUBDIRS_BY_ID) ||
+	       last_use_has(use, dir->id, USE_BY_ID);
+}
+
+/* The clients of an earlier leader get time to return, or to finish. */
+static bool is_beyond_census(const struct needed *n, const struct inode_view *v)
+{
+	const struct last_use *use = &n->loader->use;
+
+	return last_use_has(use, v->id, USE_BEYOND_CENSUS) ||
+	       (last_use_has(use, v->parent, USE_BEYOND_CENSUS) &&
+		last_use_has(use, v->parent, USE_SUBDIRS_BY_ID)) ||
+	       (!last_use_has(use, v->parent, USE_WAS_EMPTY) &&
+		now_ms(n) - n->began_ms < NEEDED_REPORT_MS);
+}
+
 /* A round of the background sync may be about to list a complete directory. */
 static bool needed_subdirectory(const struct needed *n,
 				const struct inode_view *v)
 {
-	const struct last_use *use = &n->loader->use;
 	const uint64_t sync_ms = freshness_interval(n->loader, v->mount);
 
-	return !last_use_has(use, v->parent, USE_WAS_EMPTY) ||
-	       last_use_has(use, v->parent, USE_SUBDIRS_BY_ID) ||
-	       last_use_has(use, v->id, USE_BY_ID) ||
-	       needed_is_busy(n, v->id) ||
+	return is_beyond_census(n, v) || needed_is_busy(n, v->id) ||
 	       (v->complete_ms && sync_ms && sync_ms != SYNC_NEVER);
 }
 

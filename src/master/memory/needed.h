@@ -12,9 +12,7 @@
  *   being listed;
  * - all entries below the paths of a running job, or below the root of a
  *   mountpoint with -o dataset;
- * - a directory whose id a kernel may have got, by a lookup or from a page
- *   without `transient_dirs`.  A kernel does not tell whether it uses a
- *   directory as a working directory or in a bind mount.
+ * - a visited directory, if a census cannot show that nobody holds it.
  *
  * Leases are not considered here, because they can be recalled.  Runs on the
  * master's loop.
@@ -57,6 +55,9 @@ bool needed_refresh(struct needed *n) MUST_CHECK;
 
 /* Whether the directory was used lately, or is being listed. */
 bool needed_is_busy(const struct needed *n, uint64_t dir);
+/* Whether a client may have got the directory's id: by a lookup, from a page
+ * without `transient_dirs`, or from an earlier leader. */
+bool needed_was_visited(const struct needed *n, const struct inode_view *dir);
 /* Whether all entries of the directory are needed. */
 bool needed_directory(const struct needed *n, const struct inode_view *dir);
 /* Whether this entry of a directory that is not needed is needed itself. */

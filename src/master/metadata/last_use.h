@@ -3,7 +3,7 @@
  * This decides what may be forgotten, and in which order
  * (master/memory/forgetter.h).
  *
- * The table is indexed by the slot of an inode, and takes at most 4 bytes for
+ * The table is indexed by the slot of an inode, and takes at most 5 bytes for
  * each.  A new inode inherits the state of its slot until that is cleared,
  * which can only make it look more used.  The state starts empty in each term.
  * Runs on the master's loop.
@@ -28,6 +28,12 @@ enum use_flag {
 	USE_FORGETTING = 4,
 	/* A kernel may hold the ids of all its subdirectories. */
 	USE_SUBDIRS_BY_ID = 8,
+	/* A client that no census asks may hold its id, or those of its
+	 * subdirectories. */
+	USE_BEYOND_CENSUS = 16,
+	/* Since its last use, no program can have entered the directory.  The
+	 * next use clears this flag. */
+	USE_RELEASED = 32,
 };
 
 /* How often a request that waits for USE_FORGETTING to end checks again. */
@@ -36,7 +42,7 @@ enum use_flag {
 struct last_use {
 	struct loop *loop;
 	uint64_t began_ms;
-	uint32_t **parts;
+	struct use_part **parts;
 	size_t n_parts;
 };
 
@@ -46,6 +52,8 @@ void last_use_close(struct last_use *u);
 /* Records a use now.  Returns false if the directory has USE_FORGETTING: the
  * caller must then not rely on its known entries. */
 bool last_use_note(struct last_use *u, uint64_t id);
+/* The current second of the term. */
+uint32_t last_use_now(const struct last_use *u);
 /* The second of the term in which the last use was, from 1 on; 0: none. */
 uint32_t last_use_second(const struct last_use *u, uint64_t id);
 /* The time since the last use, rounded down by up to a second; UINT64_MAX if

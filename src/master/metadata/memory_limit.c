@@ -91,9 +91,13 @@ static const char *refusal_cause(const struct memory_limit *m)
 		return "cannot forget entries while a worker that may cache "
 		       "them is absent: start the worker, run `acached admin "
 		       "removeWorker`, or raise master.memory-limit";
-	return "its entries are cached, changed or in use, or are directories "
-	       "that programs have visited: raise master.memory-limit, free "
-	       "or remove files, or unmount a storage";
+	if (m->lacks_census)
+		return "cannot forget directories while a mountpoint does not "
+		       "report which are in use: upgrade it, check its log, "
+		       "or raise master.memory-limit";
+	return "its entries are cached, changed or in use: raise "
+	       "master.memory-limit, free or remove files, or unmount a "
+	       "storage";
 }
 
 static int memory_limit_refuse(const struct memory_limit *m, struct err *err)

@@ -37,6 +37,8 @@ struct memory_limit {
 	uint64_t arriving;
 	/* Entries are kept because a worker has not reported its files. */
 	bool lacks_reports;
+	/* Directories are kept because a mountpoint answers no census. */
+	bool lacks_census;
 
 	/* private */
 	uint64_t image_allowed;

@@ -663,7 +663,7 @@ void serve_plan_write(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (forgetter_defers(
-		    &t->forgetter, v.parent, false,
+		    &t->forgetter, v.parent,
 		    (struct deferred_call){ serve_plan_write, t, call, req }))
 		return;
 	last_use_note(&t->loader.use, v.id); /* it is about to be open */

@@ -166,13 +166,16 @@ uint64_t lease_on_entry(struct term *t, uint64_t session,
 		       : 0;
 }
 
-/* Whether the call has to wait because entries of `dir` are being forgotten. */
-static bool is_deferred(struct term *t, uint64_t dir, bool by_id,
+/* Whether the call has to wait because entries of `dir` are being forgotten.
+ * If the caller keeps the id of `dir`, `visitor` points to its session. */
+static bool is_deferred(struct term *t, uint64_t dir, const uint64_t *visitor,
 			rpc_handler handler, struct rpc_call *call,
 			const void *req)
 {
+	if (visitor)
+		forgetter_note_visit(&t->forgetter, dir, call, *visitor);
 	return forgetter_defers(
-		&t->forgetter, dir, by_id,
+		&t->forgetter, dir,
 		(struct deferred_call){ handler, t, call, req });
 }
 
@@ -221,7 +224,7 @@ static void reply_lookup(struct term *t, struct rpc_call *call,
 	};
 
 	if (S_ISDIR(v->mode))
-		last_use_set(&t->loader.use, v->id, USE_BY_ID);
+		forgetter_note_visit(&t->forgetter, v->id, call, req->session);
 	if (req->next && !req->session)
 		last_use_set(&t->loader.use, v->parent, USE_SUBDIRS_BY_ID);
 	reply.next.at = names;
@@ -331,7 +334,7 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 		rv = namespace_child(tree(t), req->parent, req->name.ptr,
 				     req->name.len, &v);
 	if (!namespace_get(tree(t), req->parent, &dir) &&
-	    is_deferred(t, dir.id, true, serve_lookup, call, req))
+	    is_deferred(t, dir.id, &req->session, serve_lookup, call, req))
 		return;
 	if (rv == 0 && freshness_is_stale(&t->loader, &v)) {
 		op = lookup_op(t, call, req);
@@ -376,7 +379,8 @@ static bool getattr_find(const struct getattr_op *op, struct inode_view *v)
 		rpc_fail_err(op->call, rv, NULL);
 	return !rv &&
 	       !is_deferred(op->term, S_ISDIR(v->mode) ? v->id : v->parent,
-			    true, serve_getattr, op->call, op->req);
+			    &op->req->session, serve_getattr, op->call,
+			    op->req);
 }
 
 static void reply_getattr(const struct getattr_op *op,
@@ -551,7 +555,7 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 					      req->path.len, &v);
 	const bool old = rv == 0 && freshness_is_stale(&t->loader, &v);
 
-	if (rv == 0 && is_deferred(t, S_ISDIR(v.mode) ? v.id : v.parent, false,
+	if (rv == 0 && is_deferred(t, S_ISDIR(v.mode) ? v.id : v.parent, NULL,
 				   serve_stat, call, req))
 		return;
 	if (rv == 0 && !old) {
@@ -632,8 +636,9 @@ static void reply_list(struct term *t, struct rpc_call *call,
 		.rename_position = rename_log_now(tree(t)).read,
 		.transient_dirs =
 			req->transient_dirs && dir->mount &&
-			memory_limit_reached(&t->loader.memory,
-					     MEMORY_TRANSIENT_DIRECTORIES),
+			(t->forgetter.released ||
+			 memory_limit_reached(&t->loader.memory,
+					      MEMORY_TRANSIENT_DIRECTORIES)),
 	};
 	struct entry_space spaces[LIST_MAX];
 	struct dirent entries[LIST_MAX];
@@ -812,8 +817,9 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (rv == 0 && S_ISDIR(dir.mode) &&
-	    is_deferred(t, dir.id, req->id || req->session, serve_list, call,
-			req))
+	    is_deferred(t, dir.id,
+			req->id || req->session ? &req->session : NULL,
+			serve_list, call, req))
 		return;
 	if (req->refresh)
 		sessions_hold_answer(&t->sessions, call);

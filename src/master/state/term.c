@@ -213,6 +213,7 @@ static void init_parts(struct term *t)
 		.journal = t->o.journal,
 		.log = t->o.changes,
 		.syncer = &t->syncer,
+		.use = &t->loader.use,
 	};
 	struct journal_numbers numbers;
 

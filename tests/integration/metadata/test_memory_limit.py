@@ -121,6 +121,52 @@ def test_directories_that_were_only_listed_are_forgotten(cluster):
             assert os.stat(unused + "/label").st_size == 0
 
 
+def hold(stack, script, *args):
+    """Runs a shell up to its `read`.  Closing its input lets it finish."""
+    shell = stack.enter_context(subprocess.Popen(
+        ["unshare", "--mount", "sh", "-ec", script, "sh", *args], text=True,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE))
+    assert shell.stdout.readline() == "\n"
+    return shell
+
+
+@pytest.mark.root
+@pytest.mark.full
+@pytest.mark.timeout(600)
+def test_visited_directories_are_forgotten_unless_held(cluster):
+    days, each = 50, 500
+    local = pathlib.Path(cluster.dir, "local")
+    for i in range(each):
+        (local / "day" / ("%0250d" % i)).mkdir(parents=True)
+    for name in ("cwd", "fd", "bound", "covered", "left"):
+        (local / "jobs" / name / "in").mkdir(parents=True)
+        (local / "jobs" / name / "in" / "label").write_text(name)
+    cluster.start("--set", "master.memory-limit=%d" % LIMIT)
+    cluster.fs("mount", "/jobs", "file://%s/jobs" % local)
+    for day in range(days):
+        cluster.fs("mount", "/days/%d" % day, "file://%s/day" % local)
+    left = os.stat(cluster.at("jobs/left/in")).st_ino
+    with contextlib.ExitStack() as stack:
+        shell = hold(stack, """
+            exec 3<$1/fd/in
+            mount --bind $1/bound/in $2
+            mount -t tmpfs none $1/covered/in
+            printf tmpfs >$1/covered/in/label
+            cd $1/cwd/in
+            echo; read line || :
+            cat label /proc/self/fd/3/label $2/label $1/covered/in/label
+            test . -ef $1/cwd/in""", cluster.at("jobs"), str(local))
+        found = subprocess.run(
+            ["find", cluster.at("days"), "-mindepth", "2", "-printf", "."],
+            capture_output=True, text=True, timeout=500, check=False)
+        assert (found.returncode, found.stderr[:500]) == (0, "")
+        assert len(found.stdout) == days * each
+        assert number(cluster, "namespace_bytes") < LIMIT
+        assert os.stat(cluster.at("jobs/left/in")).st_ino != left
+        assert shell.communicate()[0] == "cwdfdboundtmpfs"
+        assert shell.returncode == 0
+
+
 def test_a_refusal_names_its_fix(cluster, pages):
     cluster.plant("old-format")
     start(cluster, pages)

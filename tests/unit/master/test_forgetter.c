@@ -311,6 +311,179 @@ static void directories_go_from_the_root_of_a_bucket(void **state ATTR_UNUSED)
 	assert_int_equal(id_of(dir_path(0)), 0);
 }
 
+/* ---- visited directories ---- */
+
+enum { SESSION = 7, VISITED = 3, ROUNDS_S = 40 };
+
+static struct {
+	struct renew_request next;
+	uint64_t asked, recalled[LEASE_BATCH], dirs[VISITED];
+} mountpoint;
+
+static void on_renewed(struct rpc_pending *p, int code, const void *reply)
+{
+	const struct renew_reply *r = reply;
+
+	assert_int_equal(code, 0);
+	for (size_t i = 0; i < r->recalled.n; i++)
+		mountpoint.recalled[i] = r->recalled.at[i];
+	mountpoint.next.unused =
+		(schema_u64_array){ mountpoint.recalled, r->recalled.n };
+	mountpoint.next.heard = mountpoint.next.done = r->position;
+	mountpoint.asked = r->census;
+	end(p, code);
+}
+
+static void renew(void)
+{
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(renew), &f.pending,
+		 &mountpoint.next, on_renewed);
+	await();
+}
+
+/* It gives back all recalled leases. */
+static void run_mountpoint(unsigned seconds, bool answers)
+{
+	const uint64_t until_ms =
+		loop_now_ms(f.loop) + seconds * UINT64_C(1000);
+
+	while (loop_now_ms(f.loop) < until_ms) {
+		if (answers)
+			mountpoint.next.census = mountpoint.asked;
+		renew();
+	}
+}
+
+static void visit(int dir, uint64_t session)
+{
+	const uint64_t top = id_of("/m");
+
+	assert_int_equal(CALL(lookup, .parent = top, .session = session,
+			      .name = bytes(dir_path(dir) + 3)),
+			 0);
+	mountpoint.dirs[dir] = id_of(dir_path(dir));
+}
+
+static void forget_all_that_may_go(void)
+{
+	term()->loader.memory.target = 0;
+	assert_int_equal(create_dir("/wake"), 0);
+}
+
+static void visit_all(uint64_t session)
+{
+	put_tree(VISITED, 1);
+	start_limited(true);
+	rpc_client_close(f.client);
+	f.me.role = RPC_FUSE;
+	f.client = rpc_client_new(f.loop, SIM_MASTER_TCP, &f.me);
+	mountpoint.next = (struct renew_request){ .session = session };
+	run_mountpoint(session ? 1 : 0, false);
+	for (int dir = 0; dir < VISITED; dir++)
+		visit(dir, session);
+	assert_int_equal(CALL(list, .id = mountpoint.dirs[0]), 0);
+}
+
+/* A bit for each directory that still has its id. */
+static unsigned kept_dirs(void)
+{
+	unsigned kept = 0;
+
+	for (int dir = 0; dir < VISITED; dir++)
+		if (id_of(dir_path(dir)) == mountpoint.dirs[dir])
+			kept |= 1U << dir;
+	return kept;
+}
+
+static void visited_directories_go_unless_held(void **state ATTR_UNUSED)
+{
+	const schema_bytes path = bytes("/m/00001");
+
+	visit_all(SESSION);
+	forget_all_that_may_go();
+	mountpoint.next.held_dirs = (schema_u64_array){ mountpoint.dirs, 1 };
+	mountpoint.next.held_paths = (schema_bytes_array){ &path, 1 };
+	run_mountpoint(ROUNDS_S, true);
+	assert_int_equal(kept_dirs(), 1 | 2);
+	assert_int_equal(known_files(0), 0);
+	mountpoint.next.held_dirs.n = mountpoint.next.held_paths.n = 0;
+	run_mountpoint(ROUNDS_S, true);
+	assert_int_equal(kept_dirs(), 0);
+}
+
+/* A mountpoint of release 0.4.0 never answers. */
+static void only_a_census_after_the_last_visit_counts(void **state ATTR_UNUSED)
+{
+	visit_all(SESSION);
+	forget_all_that_may_go();
+	run_mountpoint(ROUNDS_S, false);
+	assert_true(term()->loader.memory.lacks_census);
+	mountpoint.next.census = mountpoint.asked - (UINT64_C(1) << 32);
+	run_mountpoint(ROUNDS_S, false); /* That was for an earlier leader. */
+	assert_int_equal(kept_dirs(), 1 | 2 | 4);
+
+	mountpoint.next.census = mountpoint.asked;
+	visit(1, 0);
+	run_mountpoint(ROUNDS_S, false);
+	assert_int_equal(kept_dirs(), 2);
+}
+
+static void a_census_waits_for_an_absent_mountpoint(void **state ATTR_UNUSED)
+{
+	visit_all(SESSION);
+	forget_all_that_may_go();
+	sim_run(f.loop, CENSUS_ABSENCE_MS);
+	assert_int_equal(kept_dirs(), 1 | 2 | 4);
+	sim_run(f.loop, 4 * NEEDED_IDLE_MS);
+	assert_int_equal(kept_dirs(), 0);
+}
+
+static unsigned kept_after_leaving(bool unmounted)
+{
+	visit_all(SESSION);
+	forget_all_that_may_go();
+	mountpoint.next.leave_ms = 1;
+	mountpoint.next.unmounted = unmounted;
+	renew();
+	sim_run(f.loop, ROUNDS_S * UINT64_C(1000));
+	return kept_dirs();
+}
+
+static void a_census_waits_for_a_handover(void **state ATTR_UNUSED)
+{
+	assert_int_equal(kept_after_leaving(false), 1 | 2 | 4);
+}
+
+static void an_unmounted_host_holds_nothing(void **state ATTR_UNUSED)
+{
+	assert_int_equal(kept_after_leaving(true), 0);
+}
+
+/* As one of release 0.1.0. */
+static void a_mountpoint_without_a_session_keeps_all(void **state ATTR_UNUSED)
+{
+	visit_all(0);
+	forget_all_that_may_go();
+	sim_run(f.loop, 2 * CENSUS_ABSENCE_MS);
+	assert_int_equal(kept_dirs(), 1 | 2 | 4);
+}
+
+static void directories_of_an_earlier_leader_go_later(void **state ATTR_UNUSED)
+{
+	visit_all(SESSION);
+	sim_run(f.loop, 2 * LEASE_MS);
+	restart(LIMIT);
+	forget_all_that_may_go();
+	sim_run(f.loop, NEEDED_REPORT_MS - 2 * NEEDED_IDLE_MS);
+	assert_int_equal(kept_dirs(), 1 | 2 | 4);
+	mountpoint.next.held_dirs = (schema_u64_array){ mountpoint.dirs, 1 };
+	run_mountpoint(ROUNDS_S, true);
+	assert_int_equal(kept_dirs(), 1);
+}
+
+/* ---- workers, jobs and upgrades ---- */
+
 static void on_recorded(struct journal_req *req ATTR_UNUSED,
 			const struct namespace_result *res)
 {
@@ -536,6 +709,13 @@ TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
 	  TEST_WITH(a_walk_misses_nothing_that_is_being_forgotten),
 	  TEST_WITH(directories_go_if_no_client_has_their_ids),
 	  TEST_WITH(directories_go_from_the_root_of_a_bucket),
+	  TEST_WITH(visited_directories_go_unless_held),
+	  TEST_WITH(only_a_census_after_the_last_visit_counts),
+	  TEST_WITH(a_census_waits_for_an_absent_mountpoint),
+	  TEST_WITH(a_census_waits_for_a_handover),
+	  TEST_WITH(an_unmounted_host_holds_nothing),
+	  TEST_WITH(a_mountpoint_without_a_session_keeps_all),
+	  TEST_WITH(directories_of_an_earlier_leader_go_later),
 	  TEST_WITH(what_an_absent_worker_may_cache_stays),
 	  TEST_WITH(a_refusal_names_an_absent_worker_as_its_cause),
 	  TEST_WITH(an_absent_worker_is_given_up_after_an_hour),

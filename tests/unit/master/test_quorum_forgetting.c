@@ -19,7 +19,7 @@ static void on_listed(struct loader_wait *w ATTR_UNUSED, int code,
 	listing.done = true;
 }
 
-/* Lists as for a mountpoint, and returns the number of entries. */
+/* Lists as for a gateway, and returns the number of entries. */
 static uint32_t list_by(unsigned i, const char *path)
 {
 	const struct namespace *ns = journal_namespace(master(i)->journal);
@@ -28,7 +28,7 @@ static uint32_t list_by(unsigned i, const char *path)
 
 	assert_int_equal(namespace_find(ns, path, strlen(path), &v, &rest), 0);
 	listing.done = false;
-	last_use_set(&master(i)->term->loader.use, v.id, USE_BY_ID);
+	last_use_set(&master(i)->term->loader.use, v.id, USE_BEYOND_CENSUS);
 	last_use_set(&master(i)->term->loader.use, v.id, USE_SUBDIRS_BY_ID);
 	loader_list(&master(i)->term->loader, v.id, false, &listing.wait,
 		    on_listed);

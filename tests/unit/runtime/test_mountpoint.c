@@ -1,6 +1,7 @@
 #include "lib/test.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sysmacros.h>
@@ -124,7 +125,36 @@ static void a_read_only_bind_mount_forbids_writes(void **state ATTR_UNUSED)
 				"/"));
 }
 
-TEST_MAIN(TEST_WITH(a_read_only_bind_mount_forbids_writes),
+static void append_hold(void *paths, const struct mount_hold *hold)
+{
+	fprintf(paths, "%s%s ", hold->path, hold->point ? "+" : "");
+}
+
+/* A + marks a directory that can be reached without a FUSE request. */
+static void assert_holds(const char *layers, int result, const char *expected)
+{
+	char *text = mem_printf("%s70 22 0:60 / /o ro - overlay none ro,%s\n",
+				table, layers);
+	const char *file = tempdir_file(f.dir, "mountinfo", text);
+	char paths[64] = "";
+	FILE *out = fmemopen(paths, sizeof(paths), "w");
+
+	assert_int_equal(mountpoints_each_hold(file, append_hold, out), result);
+	fclose(out);
+	if (expected)
+		assert_string_equal(paths, expected);
+	free(text);
+}
+
+static void mounts_and_overlays_hold_directories(void **state ATTR_UNUSED)
+{
+	assert_holds("lowerdir=/mnt/xy:/a/mnt/x", 4, "/data+ /+ /deep /s3/b ");
+	assert_holds("lowerdir=/a:/mnt/x", -EBUSY, NULL);
+	assert_holds("lowerdir=/mnt/a\\040b/c,upperdir=/u", -EBUSY, NULL);
+}
+
+TEST_MAIN(TEST_WITH(mounts_and_overlays_hold_directories),
+	  TEST_WITH(a_read_only_bind_mount_forbids_writes),
 	  TEST_WITH(a_path_below_a_mountpoint_finds_it),
 	  TEST_WITH(the_topmost_mount_counts),
 	  TEST_WITH(other_paths_are_nobodys),
