@@ -13,6 +13,7 @@
  */
 #include <errno.h>
 
+#include "base/amount.h"
 #include "worker/load/loads.h"
 
 #define SEEN_UNIT   4096
@@ -21,6 +22,9 @@
 
 /* After its last fetch, a preload is taken to wait this long for reads. */
 #define WATCH_MS 10000
+/* The preloaded bytes that a byte read pays for.  The leader allows twice as
+ * many, so it has credit left when reads are no longer visible. */
+#define PAID_PER_BYTE 5
 
 #define FAILED_PAUSE_MS      1000
 #define UNSUPPORTED_PAUSE_MS 60000 /* The leader runs an older release. */
@@ -246,10 +250,15 @@ void first_reads_note_miss(struct loads *loads, const struct file *f,
 		queue_read(loads, read);
 }
 
-void first_reads_note_preload(struct loads *loads, const struct file *f)
+void first_reads_note_preload(struct loads *loads, const struct file *f,
+			      uint64_t len)
 {
+	struct first_reads *r = &loads->first_reads;
+	const uint64_t now_ms = loop_now_ms(loads->loop);
+
 	follow_file(loads, f, TAG_PRELOADED);
-	loads->first_reads.watch_until_ms = loop_now_ms(loads->loop) + WATCH_MS;
+	r->unpaid = (now_ms < r->watch_until_ms ? r->unpaid : 0) + len;
+	r->watch_until_ms = now_ms + WATCH_MS;
 }
 
 void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
@@ -265,6 +274,8 @@ void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
 					    : FIRST_READ_MORE,
 	};
 
+	if (tag & TAG_PRELOADED)
+		r->unpaid -= least(r->unpaid, PAID_PER_BYTE * read.bytes);
 	if (read.bytes)
 		queue_read(loads, read);
 }
@@ -273,7 +284,7 @@ bool first_reads_awaits(const struct loads *loads, uint64_t file)
 {
 	const struct first_reads *r = &loads->first_reads;
 
-	return loop_now_ms(loads->loop) < r->watch_until_ms &&
+	return r->unpaid && loop_now_ms(loads->loop) < r->watch_until_ms &&
 	       aging_get(&r->files, file) % TAG_STEP == TAG_PRELOADED;
 }
 

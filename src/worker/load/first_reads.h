@@ -21,6 +21,7 @@ struct first_reads {
 	struct aging_map seen;  /* bitmaps, by tag and position */
 	uint64_t last_tag;
 	uint64_t watch_until_ms;
+	uint64_t unpaid; /* preloaded bytes; see first_reads_awaits() */
 
 	struct read_report queued[FIRST_READS_MAX];
 	size_t n_queued;
@@ -38,10 +39,12 @@ void first_reads_close(struct loads *loads);
 void first_reads_note_miss(struct loads *loads, const struct file *f,
 			   uint64_t offset, uint64_t len);
 /* A preload is about to start a fetch. */
-void first_reads_note_preload(struct loads *loads, const struct file *f);
+void first_reads_note_preload(struct loads *loads, const struct file *f,
+			      uint64_t len);
 /* A client has read these bytes.  Noting them twice does no harm. */
 void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
 			   uint64_t len);
-/* Whether a running preload has fetched the file, and nobody has read it.  It
- * must not be granted yet, since only visible reads pay for more preloading. */
+/* Whether a running preload has fetched the file, nobody has read it, and the
+ * preload may be short of reads.  The file must not be granted yet then, since
+ * only visible reads pay for more preloading. */
 bool first_reads_awaits(const struct loads *loads, uint64_t file);

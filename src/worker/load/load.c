@@ -167,7 +167,7 @@ static struct fetch *load_fetch(struct file_load *l, uint64_t at)
 	load_order_wants(l->order, id, l->item->copies,
 			 &l->file->replicate_from);
 	if (is_preload(l)) {
-		first_reads_note_preload(l->loads, l->file);
+		first_reads_note_preload(l->loads, l->file, l->end - at);
 		fetch = fetch_start_background(l->file, at, l->end);
 		fetch->preload = true;
 	} else if (l->background) {

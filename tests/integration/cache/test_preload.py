@@ -271,12 +271,14 @@ def test_idle_data_gives_way(cluster, bucket):
 
 
 @pytest.mark.skipif(not kernels.has("PASSTHROUGH"), reason="needs Linux 6.9")
-def test_preloaded_files_get_passthrough_in_the_second_epoch(p):
+def test_preloaded_files_get_passthrough_once_reads_have_paid(p):
     names = p.put("set", 1, 300, 64 * KIB)
     p.list()
     p.read(names[:80])
     p.fetched("set", 300 * 64 * KIB)
     p.wait_reported(300 * 64 * KIB)
     p.read(names[-20:] * 2)
-    assert p.fuse.metrics("fuse")[
-        'acached_fuse_passthrough_total{outcome="used"}'] >= 20
+    used = 'acached_fuse_passthrough_total{outcome="used"}'
+    assert p.fuse.metrics("fuse")[used] >= 20
+    p.read(names[80:-20])
+    assert p.fuse.metrics("fuse")[used] >= 150
