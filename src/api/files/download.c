@@ -177,16 +177,18 @@ static void on_queue_ended(struct api_body_source *source)
 static void on_part(struct client_read *read, ssize_t n);
 
 /* A short range that may be missing is one part, so that the worker fetches it
- * with one request and does not take it for the start of a stream.  Other parts
- * end at multiples of their size, to align with checksummed pages. */
+ * with one request and does not take it for the start of a stream.  Such parts
+ * leave half of the budget to others, which end at multiples of their size, to
+ * align with checksummed pages. */
 static uint64_t queue_next_len(const struct api_download *s, bool over_budget)
 {
 	const uint64_t rest = s->d.len - s->requested;
 	const uint64_t size =
 		over_budget || s->sent < PART_MAX ? PART_MIN : PART_MAX;
 
-	if (rest <= size ||
-	    (!s->cached && !over_budget && s->d.len <= AHEAD_MAX))
+	if (rest <= size || (!s->cached && s->d.len <= AHEAD_MAX &&
+			     s->request->api->files->shared->download_bytes <
+				     ALL_AHEAD_MAX / 2))
 		return rest;
 	return size - (s->d.offset + s->requested) % size;
 }
