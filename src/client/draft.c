@@ -155,11 +155,25 @@ static int take_failure(struct draft *d)
 	return code;
 }
 
+/* Calls borrow their data from the writer's memory.  One that is being retried
+ * may outlast the acknowledgement of later edits. */
+static void draft_release(struct draft *d, uint64_t edit)
+{
+	struct draft_call *c;
+
+	for (struct list *l = d->calls.next; l != &d->calls; l = l->next) {
+		c = list_entry(l, struct draft_call, link);
+		if (c->first <= edit)
+			cluster_stop_borrowing(&c->call);
+	}
+	writer_memory_release(d->memory, &d->s, edit);
+}
+
 bool draft_is_congested(struct draft *d)
 {
 	if (writer_memory_has_space(d->memory, &d->s) || d->failed || d->s.lost)
 		return false;
-	writer_memory_release(d->memory, &d->s, reached_by_all(d, false));
+	draft_release(d, reached_by_all(d, false));
 	draft_send(d);
 	return !writer_memory_has_space(d->memory, &d->s) && !d->failed;
 }
@@ -281,7 +295,7 @@ int draft_reach_released(struct draft *d)
 	const int rv = reach_goal(d, false);
 
 	if (!rv)
-		writer_memory_release(d->memory, &d->s, d->s.last);
+		draft_release(d, d->s.last);
 	return rv;
 }
 
@@ -370,5 +384,5 @@ void draft_committed(struct draft *d)
 	d->n_excluded = 0;
 	d->awaits_space = false;
 	d->want = WANT_NOTHING;
-	writer_memory_release(d->memory, s, s->last);
+	draft_release(d, s->last);
 }

@@ -14,8 +14,8 @@ struct draft_call {
 	struct list link;
 	struct draft *draft; /* NULL: cancelled, so the reply is ignored */
 	uint32_t worker;
-	uint64_t last;   /* the last edit in the call */
-	uint64_t length; /* the expected file length, if the call syncs */
+	uint64_t first, last; /* the edits in the call */
+	uint64_t length;      /* the expected file length, if the call syncs */
 	/* Properties of the request.  They never change. */
 	bool syncs, may_spill;
 	bool waits; /* with SPACE_WAIT_LONG */

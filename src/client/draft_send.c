@@ -24,7 +24,8 @@ static struct draft_call *start_call(struct draft *d, uint32_t worker,
 				     const void *request, cluster_done_fn done)
 {
 	const struct cluster_call_options how = { CLUSTER_WORKER,
-						  .worker = worker };
+						  .worker = worker,
+						  .borrows = true };
 	struct draft_call *c = mem_alloc(sizeof(*c));
 
 	c->draft = d;
@@ -278,6 +279,7 @@ static void send_edits(struct draft *d, uint32_t worker, struct draft_feed *f)
 		d->frozen = f->sent;
 	c = start_call(d, worker, RPC_WORKER_METHOD(draft_write), &req,
 		       on_written);
+	c->first = req.first + s->before_draft;
 	c->last = f->sent;
 	c->length = s->length;
 	c->syncs = req.seal;

@@ -40,6 +40,8 @@
  * SHORT_WAIT_MS. */
 #define TIMEOUT_MEMORY_MS 5000
 #define SHORT_WAIT_MS     1000
+/* Shorter data is copied, even if it could be borrowed. */
+#define BORROW_BYTES (128u << 10)
 
 /* ---- the encoded request, kept for retries ---- */
 
@@ -48,6 +50,13 @@ static int append(void *data, const char *bytes, size_t len)
 	struct cluster_call *call = data;
 	size_t size = 2 * (call->request_len + len);
 
+	if (call->how.borrows && len >= BORROW_BYTES &&
+	    !call->borrowed.iov_len) {
+		call->borrowed =
+			(struct iovec){ (void *)(uintptr_t)bytes, len };
+		call->borrowed_at = call->request_len;
+		return 0;
+	}
 	if (call->request_len + len > call->request_size) {
 		if (call->request == call->small)
 			call->request = memcpy(mem_resize(NULL, size, 1),
@@ -66,9 +75,26 @@ void cluster_encode(struct cluster_call *call, const void *request)
 {
 	msgpack_packer packer;
 
-	call->request_len = 0;
+	call->request_len = call->borrowed.iov_len = 0;
 	msgpack_packer_init(&packer, call, append);
 	cluster_tickets_encode(call, request, &packer);
+}
+
+void cluster_stop_borrowing(struct cluster_call *call)
+{
+	const struct iovec data = call->borrowed;
+	const size_t at = call->borrowed_at, len = call->request_len;
+
+	call->how.borrows = false;
+	if (!data.iov_len)
+		return;
+	if (call->wait == CLUSTER_WAIT_ANSWER)
+		rpc_stop_borrowing(&call->pending);
+	call->borrowed.iov_len = 0;
+	append(call, data.iov_base, data.iov_len); /* makes room */
+	memmove(call->request + at + data.iov_len, call->request + at,
+		len - at);
+	memcpy(call->request + at, data.iov_base, data.iov_len);
 }
 
 /* ---- completion ---- */
@@ -293,6 +319,7 @@ static void on_tickets(struct peer_set_wait *wait, int code,
 
 static void wait_for_tickets(struct cluster_call *call)
 {
+	cluster_stop_borrowing(call); /* The request will be decoded. */
 	call->wait = CLUSTER_WAIT_TICKET;
 	call->set_wait.done = on_tickets;
 	start_limit(call);
@@ -600,6 +627,18 @@ static bool is_admitted(struct cluster_call *call)
 	return rv == 0;
 }
 
+static void send_borrowing(struct cluster_call *call, struct rpc_client *rpc)
+{
+	const size_t at = call->borrowed_at;
+	const struct iovec parts[] = {
+		{ call->request, at },
+		call->borrowed,
+		{ call->request + at, call->request_len - at },
+	};
+
+	rpc_call_borrowing(rpc, call->method, &call->pending, parts, on_reply);
+}
+
 static void attempt(struct cluster_call *call)
 {
 	struct cluster *c = call->cluster;
@@ -632,8 +671,11 @@ static void attempt(struct cluster_call *call)
 	if (call->how.target != CLUSTER_FOLLOWER &&
 	    (!rpc_client_is_ready(rpc) || call->how.answer_ms))
 		start_limit(call);
-	rpc_call_encoded(rpc, call->method, &call->pending, call->request,
-			 call->request_len, on_reply);
+	if (call->borrowed.iov_len)
+		send_borrowing(call, rpc);
+	else
+		rpc_call_encoded(rpc, call->method, &call->pending,
+				 call->request, call->request_len, on_reply);
 }
 
 void cluster_send(struct cluster *c, struct cluster_call *call,
@@ -650,6 +692,7 @@ void cluster_send(struct cluster *c, struct cluster_call *call,
 	call->done = done;
 	call->request = call->small;
 	call->request_size = sizeof(call->small);
+	call->borrowed.iov_len = 0;
 	call->err.code = 0;
 	call->err.msg[0] = '\0';
 	call->heard = call->expired = false;

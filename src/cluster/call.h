@@ -42,6 +42,9 @@ struct cluster_call_options {
 	bool once;    /* do not retry if the server is unavailable */
 	bool yields;  /* with `once`: end when the worker becomes unreachable */
 	bool endless; /* retry without a time limit */
+	/* The file data in the request stays unchanged until the callback,
+	 * cluster_cancel() or cluster_stop_borrowing(), so it is not copied. */
+	bool borrows;
 	uint64_t held_ms;   /* of a long poll; see struct rpc_pending */
 	uint64_t answer_ms; /* timeout of each attempt */
 	void *data;         /* buffer for the reply's raw payload */
@@ -82,6 +85,8 @@ struct cluster_call {
 	struct cluster_call_options how;
 	uint8_t *request; /* encoded, for retries: `small` or on the heap */
 	size_t request_len, request_size;
+	struct iovec borrowed; /* belongs at `borrowed_at` in `request` */
+	size_t borrowed_at;
 	uint8_t small[CLUSTER_REQUEST_SMALL];
 	enum cluster_wait wait;
 	unsigned passed;      /* masters tried since the last backoff */
@@ -105,6 +110,8 @@ void cluster_send(struct cluster *c, struct cluster_call *call,
 		  const struct cluster_call_options *how,
 		  const struct rpc_method *method, const void *request,
 		  cluster_done_fn done);
+/* Copies the data that the call has borrowed, if any. */
+void cluster_stop_borrowing(struct cluster_call *call);
 /* The callback receives -ECANCELED, or the real result if the call had already
  * completed. */
 void cluster_cancel(struct cluster_call *call);

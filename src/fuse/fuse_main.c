@@ -528,7 +528,8 @@ int fuse_main(const struct role_env *env)
 	s->fs_options = (struct fs_options){
 		.loops = { .masters = env->masters,
 			   .most = most,
-			   .always = loops > 0 },
+			   .always = loops > 0,
+			   .send_writes = most > 1 },
 		.prefetch_memory = buffers / 2,
 		.stream_memory = buffers / 8 * 3,
 		.env.loop = s->loop,

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "rpc/borrowed.h"
 #include "rpc/bundle.h"
 #include "rpc/client_private.h"
 #include "rpc/method.h"
@@ -62,6 +63,7 @@ static void lane_send(struct rpc_lane *lane, struct out *o, bool bundled)
 /* From here on the answer is decided, and comes once. */
 static void unlink_call(struct rpc_pending *p)
 {
+	rpc_stop_borrowing(p);
 	p->sent_by->calls--;
 	map_remove(&p->client->calls, p->id);
 	list_remove(&p->link);
@@ -383,6 +385,7 @@ static void on_closed(void *owner, int code, const struct err *err)
 	/* All are out of the map before the first callback makes a new call. */
 	for (link = pending.next; link != &pending; link = link->next) {
 		p = list_entry(link, struct rpc_pending, link);
+		rpc_stop_borrowing(p);
 		p->sent_by->calls--;
 		map_remove(&c->calls, p->id);
 		loop_timer_stop(&p->timer);
@@ -550,6 +553,7 @@ static struct out *begin(struct rpc_client *c, const struct rpc_method *method,
 	if (!p->sent_by->ready)
 		p->sent_by = &c->first;
 	p->sent_by->calls++;
+	p->borrowed = NULL;
 	p->method = method;
 	p->sent_ms = loop_now_ms(c->loop);
 	p->done = done;
@@ -565,7 +569,9 @@ static struct out *begin(struct rpc_client *c, const struct rpc_method *method,
 	return out_new(&c->outs, &e, body);
 }
 
-static void submit(struct rpc_client *c, struct rpc_pending *p, struct out *o)
+/* `rest` is NULL, or the data and the tail for borrowed_send(). */
+static void submit(struct rpc_client *c, struct rpc_pending *p, struct out *o,
+		   const struct iovec *rest)
 {
 	if (out_finish(o, 0)) {
 		out_free(o);
@@ -577,13 +583,19 @@ static void submit(struct rpc_client *c, struct rpc_pending *p, struct out *o)
 		return;
 	}
 	metric_add_for(METRIC_calls_made, p->method->name, 1);
-	metric_add_for(METRIC_call_bytes_sent, p->method->name, o->len);
+	metric_add_for(METRIC_call_bytes_sent, p->method->name,
+		       o->len + o->borrowed);
 	if (!c->first.connected)
 		rpc_client_connect(c);
-	if (c->first.ready)
+	if (rest) {
+		send_gathered(p->sent_by);
+		borrowed_send(&p->borrowed, &p->sent_by->conn, o, rest[0],
+			      rest[1]);
+	} else if (c->first.ready) {
 		lane_send(p->sent_by, o, p->bundled);
-	else
+	} else {
 		list_push_back(&c->waiting, &o->write.link);
+	}
 	if (!c->keeping) {
 		c->silent = 0; /* it had nothing to say until now */
 		rpc_keepalive_start(c);
@@ -597,7 +609,7 @@ void rpc_call(struct rpc_client *c, const struct rpc_method *method,
 	struct out *o = begin(c, method, p, done, &body);
 
 	method->encode_request(request, &body);
-	submit(c, p, o);
+	submit(c, p, o, NULL);
 }
 
 void rpc_call_encoded(struct rpc_client *c, const struct rpc_method *method,
@@ -608,7 +620,31 @@ void rpc_call_encoded(struct rpc_client *c, const struct rpc_method *method,
 	struct out *o = begin(c, method, p, done, &body);
 
 	body.callback(body.data, request, len);
-	submit(c, p, o);
+	submit(c, p, o, NULL);
+}
+
+void rpc_call_borrowing(struct rpc_client *c, const struct rpc_method *method,
+			struct rpc_pending *p, const struct iovec parts[3],
+			rpc_done_fn done)
+{
+	msgpack_packer body;
+	struct out *o = begin(c, method, p, done, &body);
+	const bool borrows = p->sent_by->ready &&
+			     p->sent_by->conn.phase == CONN_READY &&
+			     c->loop->transport->ops->replace_data;
+
+	for (size_t i = 0; i < 3; i++)
+		if (i && borrows)
+			o->borrowed += parts[i].iov_len;
+		else
+			body.callback(body.data, parts[i].iov_base,
+				      parts[i].iov_len);
+	submit(c, p, o, borrows ? parts + 1 : NULL);
+}
+
+void rpc_stop_borrowing(struct rpc_pending *p)
+{
+	borrowed_return(&p->borrowed);
 }
 
 bool rpc_is_refusal(int code)

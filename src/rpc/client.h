@@ -10,6 +10,7 @@
 
 #include <stddef.h>
 #include <stdint.h>
+#include <sys/uio.h>
 
 #include "rpc/auth.h"
 #include "runtime/loop.h"
@@ -54,6 +55,7 @@ struct rpc_pending {
 	/* private */
 	struct rpc_client *client;
 	struct rpc_lane *sent_by;
+	struct borrowed *borrowed; /* or NULL */
 	const struct rpc_method *method;
 	uint32_t id;
 	struct list link;
@@ -102,6 +104,14 @@ void rpc_call(struct rpc_client *c, const struct rpc_method *method,
 void rpc_call_encoded(struct rpc_client *c, const struct rpc_method *method,
 		      struct rpc_pending *p, const void *request, size_t len,
 		      rpc_done_fn done);
+
+/* The same for a request in three parts.  The second is file data, which must
+ * not change until the callback, rpc_cancel() or rpc_stop_borrowing(). */
+void rpc_call_borrowing(struct rpc_client *c, const struct rpc_method *method,
+			struct rpc_pending *p, const struct iovec parts[3],
+			rpc_done_fn done);
+/* Copies the request of a call in flight, if it is still needed. */
+void rpc_stop_borrowing(struct rpc_pending *p);
 
 /* A call was not answered, by `code`, and another try will not mend that: the
  * peer does not take our key, cluster or version, or we not its. */

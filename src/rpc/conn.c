@@ -1,5 +1,6 @@
 #include "rpc/conn.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -24,6 +25,9 @@
 /* Before a peer has said who it is, it gets no more room than it needs. */
 #define HELLO_FRAME_MAX 1024
 #define HELLO_SIZE      (FRAME_LENGTHS + HELLO_FRAME_MAX)
+
+/* A call with this much data costs more than handing it to another loop. */
+#define BULK_BYTES (128u << 10)
 
 /* ---- out ---- */
 
@@ -332,6 +336,33 @@ static void *on_room(void *owner, size_t *len)
 	return c->buf + c->end;
 }
 
+/* Only a server gets long frames often, and it gets no payloads. */
+static size_t on_frame_left(void *owner)
+{
+	const struct conn *c = owner;
+	uint32_t header, payload;
+	size_t at = c->start;
+
+	if (!c->server)
+		return SIZE_MAX;
+	for (; at + FRAME_LENGTHS <= c->end;
+	     at += FRAME_LENGTHS + (size_t)header)
+		frame_get_lengths(c->buf + at, &header, &payload);
+	return at < c->end ? SIZE_MAX : at - c->end;
+}
+
+static bool on_adopt(void *owner, void *bytes, size_t len)
+{
+	struct conn *c = owner;
+
+	if (c->end)
+		return false;
+	free(c->buf);
+	c->buf = bytes;
+	c->size = len;
+	return true;
+}
+
 static void on_received(void *owner, size_t len, int fd)
 {
 	struct conn *c = owner;
@@ -362,6 +393,30 @@ void conn_resume(struct conn *c)
 		c->loop->transport->ops->resume(c->connection);
 }
 
+/* Only this loop can find the clear payloads among the TLS records. */
+void conn_note_bulk(struct conn *c, size_t bytes)
+{
+	const struct transport_ops *ops = c->loop->transport->ops;
+
+	if (bytes >= BULK_BYTES && c->phase == CONN_READY &&
+	    !c->clear_payloads && ops->note_bulk)
+		ops->note_bulk(c->connection);
+}
+
+/* parse() rewinds `start` and `end` before the new buffer is used. */
+void *conn_take_call(struct conn *c)
+{
+	void *taken = c->buf;
+
+	if (c->frame.e.kind != FRAME_CALL || c->size <= BUF_SIZE ||
+	    c->header_len != c->size)
+		return NULL;
+	assert(c->start == 0 && c->end == c->size);
+	c->buf = mem_resize(NULL, BUF_SIZE, 1);
+	c->size = BUF_SIZE;
+	return taken;
+}
+
 void conn_forget_payload(struct conn *c, uint32_t id)
 {
 	if (c->header_len && c->frame.e.id == id)
@@ -378,6 +433,8 @@ static const struct connection_events events = {
 	.received = on_received,
 	.secured = on_secured,
 	.closed = on_closed,
+	.frame_left = on_frame_left,
+	.adopt = on_adopt,
 };
 
 void conn_init(struct conn *c, struct loop *loop, struct connection *connection,

@@ -143,6 +143,12 @@ void conn_forget_payload(struct conn *c, uint32_t id);
 
 void conn_resume(struct conn *c);
 
+/* A call with so many bytes of file data is being sent or has been received. */
+void conn_note_bulk(struct conn *c, size_t bytes);
+/* Inside frame(): returns the memory that holds a long call, for the caller to
+ * free.  Returns NULL if the caller must copy the call instead. */
+void *conn_take_call(struct conn *c) MUST_CHECK;
+
 /* Closes a connection whose peer is silent if either host has changed its IP
  * address.  Call it repeatedly. */
 void conn_close_if_moved(struct conn *c);

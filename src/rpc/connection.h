@@ -22,6 +22,7 @@ struct connection {
 	struct list link;
 	struct link_flow flow;
 	struct task end;
+	bool bulk; /* note_bulk() was called since spread.c last checked */
 
 	/* These change only while the connection is at home. */
 	struct real *home;

@@ -3,6 +3,7 @@ librpc_a_SOURCES = \
 	%D%/advertise.c \
 	%D%/answer.c \
 	%D%/auth.h \
+	%D%/borrowed.c %D%/borrowed.h \
 	%D%/bundle.c %D%/bundle.h \
 	%D%/client.c %D%/client.h \
 	%D%/client_keepalive.c %D%/client_private.h \

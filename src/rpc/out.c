@@ -86,6 +86,7 @@ struct out *out_new(struct out_pool *pool, const struct envelope *e,
 	o->id = e->id;
 	o->buf = o->small;
 	o->size = sizeof(o->small);
+	o->borrowed = 0;
 	o->sent = NULL;
 	o->write.buf2 = NULL;
 	o->write.len2 = 0;
@@ -101,7 +102,7 @@ struct out *out_new(struct out_pool *pool, const struct envelope *e,
 
 int out_finish(struct out *o, size_t payload)
 {
-	size_t header = o->len - FRAME_LENGTHS;
+	size_t header = o->len + o->borrowed - FRAME_LENGTHS;
 
 	if (header > FRAME_HEADER_MAX || payload > UINT32_MAX)
 		return -EMSGSIZE;

@@ -19,6 +19,7 @@ struct out {
 	uint32_t id;
 	uint8_t *buf; /* `small`, or on the heap */
 	size_t len, size;
+	size_t borrowed;           /* further bytes of its header: borrowed.h */
 	void (*sent)(void *owner); /* or NULL */
 	void *owner;
 	struct task task;

@@ -19,7 +19,8 @@
 
 void send_queue_init(struct send_queue *q, int fd)
 {
-	*q = (struct send_queue){ .fd = fd };
+	*q = (struct send_queue){ .fd = fd,
+				  .flushing = { PTHREAD_MUTEX_INITIALIZER } };
 	list_init(&q->writes);
 	list_init(&q->sent);
 	list_init(&q->deferred);
@@ -346,6 +347,7 @@ int send_queue_flush(struct send_queue *q)
 	struct connection_write *w;
 	int rv = q->error;
 
+	mutex_lock(&q->flushing);
 	while (!q->full && !rv) {
 		if (q->tls && tls_stream_output_len(q->tls))
 			rv = send_encrypted(q);
@@ -358,6 +360,7 @@ int send_queue_flush(struct send_queue *q)
 			rv = 0;
 		}
 	}
+	mutex_unlock(&q->flushing);
 	set_cork(q, false);
 	q->error = rv;
 	return rv;

@@ -12,8 +12,9 @@
 #include "rpc/transport.h"
 
 struct send_queue {
-	int fd;    /* non-blocking; -1: not yet */
-	bool full; /* the socket takes no more for now */
+	struct mutex flushing; /* held while it reads `buf2` of any write */
+	int fd;                /* non-blocking; -1: not yet */
+	bool full;             /* the socket takes no more for now */
 	bool tcp, corked;
 	int error; /* Once it is set, nothing more is sent: bytes may be
 		      missing. */

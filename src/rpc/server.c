@@ -130,10 +130,13 @@ static struct rpc_call *call_new(struct rpc_session *s)
 /* The request must not move or change while it is being served. */
 static void keep_body(struct rpc_call *call, const struct envelope *e)
 {
-	call->body = call->small;
-	if (e->body_len > sizeof(call->small))
-		call->body = mem_resize(NULL, e->body_len, 1);
-	memcpy(call->body, e->body, e->body_len);
+	call->memory = conn_take_call(&call->session->conn);
+	if (call->memory)
+		call->body = e->body;
+	else if (e->body_len > sizeof(call->small))
+		call->body = call->memory = mem_copy(e->body, e->body_len);
+	else
+		call->body = memcpy(call->small, e->body, e->body_len);
 	call->body_len = e->body_len;
 	call->bulk = 0;
 	call->session->bytes += e->body_len;
@@ -164,6 +167,7 @@ void rpc_call_is_bulk(struct rpc_call *call, size_t bytes)
 {
 	struct rpc_session *s = call->session;
 
+	conn_note_bulk(&s->conn, bytes);
 	if (s->server->bulk + bytes <= MAX_BULK) {
 		call->bulk = bytes;
 		s->server->bulk += bytes;
@@ -187,8 +191,7 @@ void call_done(struct rpc_call *call)
 		call->on_outcome(call->outcome_owner, call, call->code);
 	list_remove(&call->link);
 	loop_timer_stop(&call->timer);
-	if (call->body != call->small)
-		free(call->body);
+	free(call->memory);
 	msgpack_zone_clear(&call->zone);
 	s->bytes -= call->body_len - call->bulk;
 	server->bulk -= call->bulk;

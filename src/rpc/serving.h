@@ -69,7 +69,8 @@ struct rpc_call {
 	const struct rpc_method *method; /* NULL for an unknown call */
 	uint32_t id;
 	msgpack_zone zone;
-	uint8_t *body;
+	const void *body; /* in `memory`, or in `small` if that is NULL */
+	void *memory;
 	size_t body_len;
 	size_t bulk; /* of these, what counts for the server, not the session */
 	uint64_t deadline_ms; /* 0: none */

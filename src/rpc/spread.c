@@ -1,5 +1,5 @@
 /*
- * Moves the connections of a busy server to the loops of a pool.
+ * Moves the connections of a busy process to the loops of a pool.
  *
  * The pool's loop, the host, then does all that touches the socket: it
  * receives, decrypts, opens payloads, encrypts and sends.  The connection's
@@ -26,16 +26,17 @@
 #include "runtime/loop_pool.h"
 #include "runtime/metrics.h"
 #include "runtime/outbox.h"
+#include "wire/frame.h"
 
 enum {
 	INPUT_MAX = 64 << 10, /* bytes of one struct input */
 	/* The host stops receiving when the owner is this far behind. */
-	INPUT_WINDOW = 256 << 10,
+	INPUT_WINDOW = 1 << 20,
 	/* A write that holds no payload any more waits this long for other
 	 * tasks, rather than wake the home loop. */
 	SENT_WITHIN_MS = 2,
 	REVIEW_MS = 200,
-	IDLE_MS = 1000, /* without concurrent replies; then it is recalled */
+	IDLE_MS = 1000, /* without costly traffic; then it is recalled */
 };
 
 /* Received bytes on their way home.  Some go back as credit. */
@@ -44,6 +45,7 @@ struct input {
 	struct relay *relay;
 	size_t len, used;
 	int fd;
+	char *frame; /* A long frame is here instead, for the owner to adopt. */
 	char bytes[];
 };
 
@@ -90,10 +92,15 @@ struct relay {
 	struct timer retry; /* delivers `input` */
 	struct list later;  /* writes since the recall */
 	unsigned payloads, overlaps; /* since the last review */
-	uint64_t needed_ms; /* when its replies last overlapped others often */
+	uint64_t needed_ms; /* when it last had enough work to stay away */
 
 	/* The host's. */
 	size_t unconsumed;
+	struct input *filling; /* an incomplete long frame, or NULL */
+	size_t frame_left;     /* bytes until the next frame; huge if unknown */
+	uint8_t lengths[FRAME_LENGTHS]; /* of the next frame, so far */
+	unsigned n_lengths;
+	bool long_frame_likely;
 };
 
 static void on_returned(struct task *t);
@@ -120,6 +127,7 @@ static void input_finish(struct relay *r, struct input *in)
 	list_remove(&in->task.link);
 	if (in->fd >= 0)
 		close(in->fd);
+	free(in->frame);
 	r->consumed += input_cost(in);
 	if (r->state != RELAY_AWAY || r->consumed < INPUT_WINDOW / 2) {
 		free(in);
@@ -137,6 +145,22 @@ static struct input *input_first(const struct relay *r)
 		       : list_entry(r->input.next, struct input, task.link);
 }
 
+/* Returns the number of bytes that the owner has got. */
+static size_t input_give(struct input *in, void *room, size_t len)
+{
+	const struct relay *r = in->relay;
+
+	if (in->frame && !in->used &&
+	    r->events->adopt(r->owner, in->frame, in->len)) {
+		in->frame = NULL;
+		return in->len;
+	}
+	if (len > in->len - in->used)
+		len = in->len - in->used;
+	memcpy(room, (in->frame ? in->frame : in->bytes) + in->used, len);
+	return len;
+}
+
 static void relay_deliver(struct relay *r)
 {
 	struct input *in;
@@ -146,9 +170,7 @@ static void relay_deliver(struct relay *r)
 
 	while (r->state != RELAY_CLOSING && (in = input_first(r)) &&
 	       (to = r->events->room(r->owner, &len))) {
-		if (len > in->len - in->used)
-			len = in->len - in->used;
-		memcpy(to, in->bytes + in->used, len);
+		len = input_give(in, to, len);
 		in->used += len;
 		fd = in->fd;
 		in->fd = -1;
@@ -182,26 +204,89 @@ static void *on_host_room(void *owner, size_t *len)
 	const struct relay *r = owner;
 	struct host *h = r->host;
 
+	if (r->filling) {
+		*len = r->frame_left;
+		return r->filling->frame + r->filling->len;
+	}
 	if (r->unconsumed >= INPUT_WINDOW)
 		return NULL;
 	if (!h->spare)
 		h->spare = mem_resize(NULL, sizeof(*h->spare) + INPUT_MAX, 1);
-	*len = INPUT_MAX;
+	*len = r->long_frame_likely ? FRAME_LENGTHS : INPUT_MAX;
 	return h->spare->bytes;
+}
+
+static void input_send_home(struct relay *r, struct input *in, int fd)
+{
+	in->relay = r;
+	in->used = 0;
+	in->fd = fd;
+	r->unconsumed += input_cost(in);
+	outbox_add(&r->host->to_home, &in->task, on_input, 0);
+}
+
+static void relay_end_filling(struct relay *r, int fd)
+{
+	input_send_home(r, r->filling, fd);
+	r->filling = NULL;
+}
+
+/* Follows the frames in received bytes.  Returns the offset at which a long one
+ * begins, or else `len`.  The owner gets the same bytes either way. */
+static size_t relay_find_long_frame(struct relay *r, const char *bytes,
+				    size_t len)
+{
+	size_t at = 0, found = len;
+	uint32_t header, payload;
+
+	while (r->frame_left < len - at) {
+		at += r->frame_left;
+		r->frame_left = 0;
+		r->lengths[r->n_lengths++] = (uint8_t)bytes[at++];
+		if (r->n_lengths < FRAME_LENGTHS)
+			continue;
+		frame_get_lengths(r->lengths, &header, &payload);
+		r->n_lengths = 0;
+		r->frame_left = header;
+		if (header > INPUT_MAX && header <= FRAME_HEADER_MAX &&
+		    at >= FRAME_LENGTHS)
+			found = at - FRAME_LENGTHS;
+	}
+	r->frame_left -= len - at;
+	return found;
 }
 
 static void on_host_received(void *owner, size_t len, int fd)
 {
 	struct relay *r = owner;
-	struct input *in = mem_resize(r->host->spare, sizeof(*in) + len, 1);
+	struct input *in = r->host->spare;
+	size_t at;
 
+	r->long_frame_likely = r->filling != NULL;
+	if (r->filling) {
+		r->filling->len += len;
+		r->frame_left -= len;
+		if (!r->frame_left || fd >= 0)
+			relay_end_filling(r, fd);
+		return;
+	}
+	at = relay_find_long_frame(r, in->bytes, len);
+	if (at < len && fd < 0) {
+		assert(r->frame_left > 0);
+		r->filling = mem_alloc(sizeof(*r->filling));
+		r->filling->len = len - at;
+		r->filling->frame =
+			mem_resize(NULL, len - at + r->frame_left, 1);
+		memcpy(r->filling->frame, in->bytes + at, len - at);
+		len = at;
+	}
+	if (!len)
+		return;
 	r->host->spare = NULL;
-	in->relay = r;
+	in = mem_resize(in, sizeof(*in) + len, 1);
 	in->len = len;
-	in->used = 0;
-	in->fd = fd;
-	r->unconsumed += input_cost(in);
-	outbox_add(&r->host->to_home, &in->task, on_input, 0);
+	in->frame = NULL;
+	input_send_home(r, in, fd);
 }
 
 /* ---- writes ---- */
@@ -270,6 +355,8 @@ static void on_recall(struct task *t)
 {
 	struct relay *r = container_of(t, struct relay, recall);
 
+	if (r->filling)
+		relay_end_filling(r, -1);
 	send_last_replies(r->connection);
 	connection_detach(r->connection);
 	outbox_add(&r->host->to_home, t, on_returned, 0);
@@ -321,9 +408,10 @@ static void on_review(struct timer *t)
 
 	for (struct list *l = s->relays.next; l != &s->relays; l = l->next) {
 		r = list_entry(l, struct relay, link);
-		if (r->overlaps > r->payloads / 4)
+		if (r->overlaps > r->payloads / 4 || r->connection->bulk)
 			r->needed_ms = loop_now_ms(s->home);
 		r->payloads = r->overlaps = 0;
+		r->connection->bulk = false;
 		if (r->state == RELAY_AWAY &&
 		    (loop_now_ms(s->home) - r->needed_ms >= IDLE_MS ||
 		     loop_pool_sheds_job(s->pool, r->host->loop)))
@@ -408,7 +496,7 @@ static bool spread_pays(const struct spread *s, const struct connection *c,
 {
 	const unsigned costly = send_queue_costly(&c->out, 2);
 
-	return costly > 1 ||
+	return c->bulk || costly > 1 ||
 	       (costly &&
 		(s->sending || (next && send_queue_costly(&next->out, 1))));
 }
@@ -427,6 +515,7 @@ bool spread_take(struct spread *s, struct connection *c,
 	assert(c->state == OPEN && !c->relay);
 	if (!spread_pays(s, c, next))
 		return false;
+	c->bulk = false;
 	loop = loop_pool_begin_job(s->pool, false);
 	if (!loop)
 		return false;
@@ -436,6 +525,8 @@ bool spread_take(struct spread *s, struct connection *c,
 	r->host = host_get(s, loop);
 	r->events = c->events;
 	r->owner = c->owner;
+	r->frame_left = c->events->frame_left ? c->events->frame_left(c->owner)
+					      : SIZE_MAX;
 	list_init(&r->input);
 	list_init(&r->later);
 	list_init(&r->retry.link);

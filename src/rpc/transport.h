@@ -50,6 +50,14 @@ struct connection_events {
 	/* Last, after each write's `sent`: cut by the other end or the network
 	 * (-ECONNRESET, ...), or closed here (-ECANCELED). */
 	void (*closed)(void *owner, int code);
+
+	/* These two may be NULL.  They let another loop receive a long frame
+	 * into memory of its own.  The first returns the number of bytes until
+	 * the next frame begins, or SIZE_MAX. */
+	size_t (*frame_left)(void *owner);
+	/* After room(): whether the owner takes `bytes`, from malloc(), in
+	 * place of that room.  If so, received() follows for all of them. */
+	bool (*adopt)(void *owner, void *bytes, size_t len);
 };
 
 enum write_opening {
@@ -131,6 +139,9 @@ struct transport_ops {
 	/* Whether the peer's host has acknowledged nothing of what was sent
 	 * repeatedly.  May be NULL. */
 	bool (*is_retransmitting)(struct connection *c);
+	/* It carries written data, so another loop should drive its socket for
+	 * a while.  receive_clear() must not follow.  May be NULL. */
+	void (*note_bulk)(struct connection *c);
 
 	/* The rest is NULL for a network without TLS. */
 
@@ -145,6 +156,11 @@ struct transport_ops {
 	void (*send_clear_payloads)(struct connection *c);
 	/* Called inside received(): the next `len` bytes come outside TLS. */
 	void (*receive_clear)(struct connection *c, size_t len);
+
+	/* May be NULL.  Points `buf2` of a write to a copy, before its `sent`.
+	 * No thread reads the original afterwards. */
+	void (*replace_data)(struct connection *c, struct connection_write *w,
+			     const void *copy);
 };
 
 struct transport {
@@ -156,8 +172,8 @@ struct transport {
  * left, and its callbacks come inside. */
 void transport_real_init(struct loop *l);
 void transport_real_close(struct loop *l);
-/* Accepted connections that send payloads move to the loops of `pool`, while it
- * takes jobs (rpc/spread.c).
+/* Accepted connections that send payloads, and all that carry written data,
+ * move to the loops of `pool` while it takes jobs (rpc/spread.c).
  * Stop the pool before transport_real_close(), and free it afterwards. */
 void transport_real_spread(struct loop *l, struct loop_pool *pool);
 /* From now on, connections that send payloads share a saturated link fairly

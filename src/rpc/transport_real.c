@@ -167,7 +167,7 @@ static bool send_queued(struct connection *c)
 		return true;
 	}
 	c->out.tcp = !c->local;
-	if (r->spread && c->movable &&
+	if (r->spread && (c->movable || c->bulk) &&
 	    spread_take(r->spread, c, first_dirty(r)))
 		return false;
 	after_flush(c, send_queue_flush(&c->out));
@@ -210,6 +210,14 @@ static void real_write(struct connection *c, struct connection_write *w)
 		relay_write(c->relay, w);
 	else
 		connection_push(c, w);
+}
+
+static void real_replace_data(struct connection *c, struct connection_write *w,
+			      const void *copy)
+{
+	mutex_lock(&c->out.flushing);
+	w->buf2 = copy;
+	mutex_unlock(&c->out.flushing);
 }
 
 /* ---- receiving ---- */
@@ -569,8 +577,8 @@ static void real_confirm(struct connection *c)
 
 static bool real_has_moved(struct connection *c)
 {
-	return c->address && c->state == OPEN &&
-	       dialer_has_moved(&c->real->dialer, c->address, c->fd,
+	return c->address && (c->relay || c->state == OPEN) &&
+	       dialer_has_moved(&c->home->dialer, c->address, c->fd,
 				&c->dialed);
 }
 
@@ -578,6 +586,11 @@ static bool real_is_retransmitting(struct connection *c)
 {
 	return (c->relay || c->state == OPEN) &&
 	       socket_is_retransmitting(c->fd);
+}
+
+static void real_note_bulk(struct connection *c)
+{
+	c->bulk = true;
 }
 
 static void real_start(struct connection *c,
@@ -696,10 +709,12 @@ static const struct transport_ops real_ops = {
 	.confirm = real_confirm,
 	.has_moved = real_has_moved,
 	.is_retransmitting = real_is_retransmitting,
+	.note_bulk = real_note_bulk,
 	.start_tls = real_start_tls,
 	.stop_tls = real_stop_tls,
 	.send_clear_payloads = real_send_clear_payloads,
 	.receive_clear = real_receive_clear,
+	.replace_data = real_replace_data,
 };
 
 void transport_real_init(struct loop *l)

@@ -92,6 +92,8 @@ struct loops *loops_new(struct loop *first, const struct loops_options *o)
 	l->o = *o;
 	l->o.most = most;
 	l->pool = loop_pool_new(first, &pool);
+	if (o->send_writes)
+		transport_real_spread(first, l->pool);
 	l->used = o->always ? most : 1;
 	l->at[0].loop = l->at[0].first = first;
 	l->at[0].client = o->client;

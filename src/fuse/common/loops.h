@@ -32,8 +32,9 @@ struct loops;
 struct loops_options {
 	struct client *client;      /* of the first loop */
 	const char *const *masters; /* must stay valid */
-	unsigned most; /* maximum number of loops, including the first */
-	bool always;   /* Use all loops regardless of load. */
+	unsigned most;    /* maximum number of loops, including the first */
+	bool always;      /* Use all loops regardless of load. */
+	bool send_writes; /* They also encrypt and send written data. */
 };
 
 struct loops *loops_new(struct loop *first, const struct loops_options *o);

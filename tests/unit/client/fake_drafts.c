@@ -230,6 +230,14 @@ static void serve_draft_write(void *role, struct rpc_call *call,
 	for (size_t i = 0; i < req->edits.n; i++)
 		if (req->first + i > d->mark)
 			add_edit(d, &req->edits.at[i]);
+	if (req->first == p->repeated) {
+		const struct edit *e = req->edits.at;
+
+		assert_true(!memcmp(d->now.bytes + e->offset, e->bytes.ptr,
+				    e->bytes.len));
+		rpc_fail_err(call, -ESHUTDOWN, NULL);
+		return;
+	}
 	if (req->seal)
 		d->sealed = d->mark;
 	rpc_reply(call, &(struct draft_write_reply){ .mark = d->mark,

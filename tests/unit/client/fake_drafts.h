@@ -38,6 +38,8 @@ struct fake_process {
 	bool holds_copies; /* draft_copy runs until it is cancelled */
 	bool holds_writes; /* so does draft_write, as with a hung disk */
 	struct rpc_call *held_copy;
+	/* Edit number `repeated` is applied, but has to be sent again. */
+	uint64_t repeated;
 	unsigned writes, copies;
 };
 

@@ -248,6 +248,20 @@ static void sequential_writes_are_sent_in_whole_pages(void **state ATTR_UNUSED)
 		assert_int_equal(d->edits[i].offset % 4096, 0);
 }
 
+/* Later writes have reused its place in the writer's memory by then. */
+static void a_late_retry_has_its_own_bytes(void **state ATTR_UNUSED)
+{
+	unsigned before;
+
+	f.worker[0].repeated = 3;
+	open_file(&a, true);
+	append(&a, 8 * MIB);
+	commit_model(&a);
+	before = f.worker[0].writes;
+	sim_run(f.loop, 500);
+	assert_true(f.worker[0].writes > before);
+}
+
 static void an_empty_file_needs_no_worker(void **state ATTR_UNUSED)
 {
 	f.n_workers = 0;
@@ -994,5 +1008,6 @@ TEST_MAIN(TEST_WITH(a_short_file_is_one_call_to_one_worker),
 	  TEST_WITH(a_replica_on_a_slow_disk_is_awaited),
 	  TEST_WITH(a_hung_disk_delays_a_large_file_no_longer),
 	  TEST_WITH(a_replica_on_a_full_disk_is_given_up),
+	  TEST_WITH(a_late_retry_has_its_own_bytes),
 	  TEST_WITH(a_writer_reads_past_a_hung_worker),
 	  TEST_WITH(the_only_replica_leaves_a_failing_disk))

@@ -60,7 +60,7 @@ static struct fixture {
 	bool overtaken;
 	struct rpc_call *slow;
 	struct rpc_call *kept[CALLS_MAX + FRAME_BUNDLE_MAX];
-	int n_kept, descriptors;
+	int n_kept, descriptors, written;
 	struct served *_Atomic parked;
 	atomic_int away, released, held;
 	atomic_bool let_go;
@@ -178,6 +178,21 @@ static void serve_read(void *role ATTR_UNUSED, struct rpc_call *call,
 	assert_true(rpc_offer_file(call, &(struct read_reply){ 0 }, &s->offer));
 }
 
+static void serve_write(void *role ATTR_UNUSED, struct rpc_call *call,
+			const void *request)
+{
+	const struct draft_write_request *req = request;
+	const schema_bytes data = req->edits.at[0].bytes;
+
+	assert_int_equal(req->first, ++f.written);
+	assert_true(memcmp(data.ptr, f.content + req->first, data.len) == 0);
+	if (f.written <= 12 || f.written % 6 == 0)
+		rpc_call_is_bulk(call, data.len);
+	else /* The connection is recalled, often within a frame. */
+		skipped_ms += 1000;
+	rpc_reply(call, &(struct draft_write_reply){ 0 });
+}
+
 struct reading {
 	struct rpc_pending pending;
 	uint64_t offset;
@@ -224,6 +239,44 @@ static void ask_many(int n, uint32_t len)
 		ask(f.pair.client, SENT, len);
 }
 
+struct writing {
+	struct rpc_pending pending;
+	msgpack_sbuffer encoded;
+};
+
+static void on_written(struct rpc_pending *p, int code,
+		       const void *reply ATTR_UNUSED)
+{
+	struct writing *w = container_of(p, struct writing, pending);
+
+	f.failed += code != 0;
+	f.ended++;
+	msgpack_sbuffer_destroy(&w->encoded);
+	free(w);
+}
+
+static struct writing *write_borrowed(int number, size_t len)
+{
+	const struct rpc_method *method = RPC_WORKER_METHOD(draft_write);
+	struct edit e = { .bytes = { f.content + number, len } };
+	const struct draft_write_request req = { .first = (uint64_t)number,
+						 .edits = { &e, 1 } };
+	struct writing *w = mem_alloc(sizeof(*w));
+	msgpack_packer packer;
+	struct iovec parts[3];
+
+	msgpack_packer_init(&packer, &w->encoded, msgpack_sbuffer_write);
+	method->encode_request(&req, &packer);
+	parts[0] = (struct iovec){ w->encoded.data, 3 };
+	parts[1] = (struct iovec){ w->encoded.data + 3, len };
+	parts[2] = (struct iovec){ w->encoded.data + 3 + len,
+				   w->encoded.size - 3 - len };
+	f.asked++;
+	rpc_call_borrowing(f.pair.client, method, &w->pending, parts,
+			   on_written);
+	return w;
+}
+
 static void wait_for_all(void)
 {
 	rpc_pair_run(&f.pair, &f.ended, f.asked);
@@ -232,8 +285,10 @@ static void wait_for_all(void)
 
 static void start(uint32_t lanes)
 {
-	static const rpc_handler handlers[] = { [WORKER_CALL_read] =
-							serve_read };
+	static const rpc_handler handlers[] = {
+		[WORKER_CALL_read] = serve_read,
+		[WORKER_CALL_draft_write] = serve_write,
+	};
 	const struct rpc_service service = {
 		.name = "worker",
 		.methods = rpc_worker_methods,
@@ -509,6 +564,8 @@ static void a_full_session_is_read_no_further(void **state ATTR_UNUSED)
 	start_away();
 	for (int i = 0; i < 5 * CALLS_MAX; i++)
 		ask(p->client, i < CALLS_MAX ? KEPT : MISSING, 0);
+	for (int i = 1; i <= 10; i++)
+		write_borrowed(i, 100000);
 	rpc_pair_run(p, &f.n_kept, CALLS_MAX);
 	skipped_ms += 1000;  /* IDLE_MS of spread.c */
 	while (detached < 2) /* to the host, and back */
@@ -585,6 +642,36 @@ static void a_reply_before_a_close_arrives(void **state ATTR_UNUSED)
 	assert_int_equal(f.failed, 0);
 }
 
+/* The server checks the order and the bytes, also of cancelled calls. */
+static void other_loops_carry_written_data(void **state ATTR_UNUSED)
+{
+	struct writing *w;
+
+	detached = 0;
+	spread(2);
+	start(1);
+	for (int i = 1; i <= 24; i++) {
+		w = write_borrowed(i, i % 5 ? MIB / 2 : 100);
+		if (i % 3 == 1)
+			rpc_cancel(&w->pending);
+		if (i % 3 == 2)
+			rpc_stop_borrowing(&w->pending);
+		if (i % 3)
+			memset(w->encoded.data, 0, w->encoded.size);
+		if (i % 6 == 0)
+			wait_for_all();
+	}
+	write_borrowed(25, MIB); /* too long */
+	wait_for_all();
+	assert_int_equal(f.written, 24);
+	assert_int_equal(f.failed, 9);
+	assert_true(detached >= (f.pair.server_me.clear_payloads ? 1u : 2u));
+	ask_many(2, MIB);
+	wait_for_all();
+	assert_int_equal(f.failed, 9);
+	write_borrowed(25, MIB / 2); /* Unsent when the client is closed. */
+}
+
 /* The client's ping could be far behind its data.  Here it sends none yet. */
 static void bulk_data_counts_as_a_ping(void **state ATTR_UNUSED)
 {
@@ -617,6 +704,7 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  REAL(a_deferred_reply_outlives_its_connection),
 	  PAIR_TEST(a_full_session_is_read_no_further, PAIR_TLS, "(tls)"),
 	  PAIR_TEST(another_loop_passes_descriptors, PAIR_UNIX, "(unix)"),
+	  REAL(other_loops_carry_written_data),
 	  REAL(loops_send_every_byte_in_its_place),
 	  REAL(loops_work_in_parallel), REAL(no_offer_is_sent_after_a_close),
 	  REAL(a_reply_before_a_close_arrives))
