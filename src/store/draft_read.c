@@ -14,16 +14,21 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/uio.h>
 #include <unistd.h>
 
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "runtime/buffer.h"
 #include "runtime/io.h"
+#include "runtime/page_cache.h"
 #include "store/draft_table.h"
 
 #define LOG_MODULE "store"
 #include "runtime/log.h"
+
+/* Shorter reads need the read-ahead of the page cache. */
+#define DIRECT_BYTES ((size_t)4 << 20)
 
 struct draft_read {
 	struct task task;
@@ -31,6 +36,7 @@ struct draft_read {
 	struct draft_log *log;
 	struct log_reader reader;
 	struct layers layers;
+	bool may_be_direct;
 };
 
 void log_reader_open(struct log_reader *r, const struct log_files *f)
@@ -74,9 +80,33 @@ static int log_reader_file(struct log_reader *r, const struct piece *piece)
 	return *fd;
 }
 
+/* A large draft has left the page cache (draft_log.c), and its upload should
+ * not bring it back.  Returns false if a buffered read must follow. */
+static bool read_direct(int fd, void *to, size_t len, uint64_t at)
+{
+	bool whole;
+
+	if (len < DIRECT_BYTES || ((uintptr_t)to | len | at) % DISK_UNIT ||
+	    page_cache_seems_to_have(fd, at, len) ||
+	    fcntl(fd, F_SETFL, O_DIRECT) < 0)
+		return false;
+	whole = preadv(fd, &(struct iovec){ to, len }, 1, (off_t)at) ==
+		(ssize_t)len;
+	(void)fcntl(fd, F_SETFL, 0);
+	return whole;
+}
+
+static int verify_pieces(const struct piece *piece, size_t n, const char *bytes)
+{
+	for (; n; n--, bytes += piece++->len)
+		if (crc32c(piece->seed, bytes, piece->len) != piece->sum)
+			return -EBADMSG;
+	return 0;
+}
+
 /* Reads and verifies `n` pieces that are adjacent on disk. */
 static int read_pieces(struct log_reader *r, const struct piece *piece,
-		       size_t n, char *to)
+		       size_t n, char *to, bool may_be_direct)
 {
 	const size_t len = piece[n - 1].at + piece[n - 1].len - piece->at;
 	const int fd = log_reader_file(r, piece);
@@ -84,20 +114,20 @@ static int read_pieces(struct log_reader *r, const struct piece *piece,
 
 	if (fd < 0)
 		return fd;
+	if (may_be_direct && read_direct(fd, to, len, piece->at) &&
+	    !verify_pieces(piece, n, to))
+		return 0;
 	got = io_read_at(fd, to, len, (off_t)piece->at);
 	if (got != (ssize_t)len)
 		return got < 0 ? (int)got : -EBADMSG;
-	for (; n; n--, to += piece++->len)
-		if (crc32c(piece->seed, to, piece->len) != piece->sum)
-			return -EBADMSG;
-	return 0;
+	return verify_pieces(piece, n, to);
 }
 
 int log_reader_check(struct log_reader *r, const struct piece *piece)
 {
 	if (!r->page)
 		r->page = buffer_get(STORE_PAGE);
-	return read_pieces(r, piece, 1, r->page);
+	return read_pieces(r, piece, 1, r->page, false);
 }
 
 /* Returns how many pieces, from `piece` on and at most `most`, can be read with
@@ -145,7 +175,8 @@ static ssize_t read_work(struct task *t)
 		} else if (to - from == piece->len) {
 			n = count_adjacent(piece, r->layers.n - i, end);
 			rv = read_pieces(&r->reader, piece, n,
-					 buf + (from - offset));
+					 buf + (from - offset),
+					 r->may_be_direct);
 		} else if (!(rv = log_reader_check(&r->reader, piece))) {
 			memcpy(buf + (from - offset),
 			       r->reader.page + (from - piece->offset),
@@ -246,6 +277,7 @@ void store_draft_read(struct store *s, struct store_draft_req *req,
 	r->req = req;
 	r->log = b->log;
 	r->log->users++;
+	r->may_be_direct = r->log->named.folder->dir->reads_direct;
 	view = branch_view(b, req->edit_seq);
 	pieces_find(&r->log->pieces, &view, req->offset, req->len, &r->layers);
 	log_reader_open(&r->reader, &r->log->named);

@@ -51,6 +51,7 @@ libufs_a_SOURCES += %D%/http/http_publish.c %D%/http/http_publish.h
 libufs_a_SOURCES += %D%/http/http_slots.c %D%/http/http_slots.h
 libufs_a_SOURCES += %D%/http/http_sockets.c %D%/http/http_sockets.h
 libufs_a_SOURCES += %D%/http/http_trust.c %D%/http/http_trust.h
+libufs_a_SOURCES += %D%/http/http_uploaders.c %D%/http/http_uploaders.h
 libufs_a_SOURCES += %D%/http/http_write.c %D%/http/http_write.h
 libufs_a_SOURCES += %D%/http/keys.c %D%/http/keys.h
 libufs_a_SOURCES += %D%/http/limit.c %D%/http/limit.h

@@ -10,6 +10,8 @@
 
 #define MIB    (UINT64_C(1) << 20)
 #define MEMORY (64 * MIB)
+/* Of a buffer, so that pull() can use O_DIRECT. */
+#define ALIGNMENT 4096
 
 uint64_t ufs_part_size(uint64_t size, uint64_t usual, unsigned max_parts)
 {
@@ -115,7 +117,8 @@ static void fill_with_next(struct ufs_part *part)
 	}
 	if (pull->len > part->capacity) {
 		free(pull->buf);
-		pull->buf = malloc(pull->len);
+		if (posix_memalign(&pull->buf, ALIGNMENT, pull->len))
+			pull->buf = NULL;
 		part->capacity = pull->buf ? pull->len : 0;
 	}
 	if (pull->buf)

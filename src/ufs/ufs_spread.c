@@ -116,6 +116,7 @@ static void on_work(struct task *t)
 	struct ufs_env env = s->env;
 
 	env.loop = on->loop;
+	env.loops = NULL;
 	env.secondary = true;
 	if (!on->ufs && s->o.open(&on->ufs, &env, s->uri, &r->copy.err))
 		on_read(&r->copy, UFS_DECLINED);
@@ -291,6 +292,7 @@ int ufs_spread_open(struct ufs_spread **out, const struct ufs_env *env,
 	s->env = *env;
 	s->env.options = s->options;
 	s->env.slots = &s->slots;
+	s->env.loops = o->loops;
 	rv = s->o.open(&s->primary, &s->env, uri, err);
 	if (rv)
 		spread_free(s);

@@ -23,6 +23,7 @@
 #include "ufs/http/http_proxy.h"
 #include "ufs/http/http_slots.h"
 #include "ufs/http/http_sockets.h"
+#include "ufs/http/http_uploaders.h"
 
 enum {
 	TICK_MS = 500,
@@ -37,6 +38,7 @@ struct http_client {
 	struct http_slots_user slots;
 	struct http_trust *trust;
 	struct http_proxies *proxies;
+	struct http_uploaders *uploaders; /* or NULL */
 	unsigned connect_timeout_ms, stall_s;
 	/* Until then the time for a name is not added to that for connecting:
 	 * curl gives half of both to the first address, which is dead. */
@@ -236,9 +238,10 @@ static int to_result(const struct http_client *c, struct http_req *r,
 			 http_trust_name(c->trust));
 		r->explained = true;
 	} else if (rv != -EPROTO && h->phase != HTTP_CONNECTED) {
+		r->unreached = !r->proxy && !r->direct;
 		if (r->proxy)
 			explain_proxy(r, 0);
-		else if (!r->direct)
+		else if (r->unreached)
 			r->advice = http_proxies_advice(c->proxies);
 	}
 	return rv;
@@ -258,7 +261,7 @@ static void http_finish(struct http_req *r, CURLcode code)
 	struct http_handle *h = r->handle;
 	int rv;
 
-	r->retry = r->explained = false;
+	r->retry = r->explained = r->unreached = false;
 	r->advice = "";
 	r->error[0] = '\0';
 	r->location = NULL;
@@ -404,6 +407,8 @@ struct http_client *http_client_new(const struct http_config *config)
 	list_init(&c->ended);
 	list_init(&c->idle);
 	http_slots_join(&c->slots, config, on_slot_ready);
+	if (config->loops && config->slots)
+		c->uploaders = http_uploaders_new(config);
 	/* Fewer connections than there are requests would close what is about
 	 * to be used again. */
 	http_sockets_init(&c->sockets, c->loop, config->max_in_flight, on_wake);
@@ -412,6 +417,8 @@ struct http_client *http_client_new(const struct http_config *config)
 
 void http_client_free(struct http_client *c)
 {
+	if (c->uploaders)
+		http_uploaders_free(c->uploaders);
 	if (is_in_use(c))
 		c->closing = true; /* http_leave() does it */
 	else
@@ -446,12 +453,15 @@ void http_submit(struct http_client *c, struct http_req *r)
 	r->paused = r->delivered = false;
 	r->uploaded = 0;
 	r->handle = NULL;
+	r->handover = NULL;
 	r->cancelled = r->head_ended = r->stalled = false;
 	http_answer_clear(&r->answer);
 	if (has_bad_proxy(r)) {
 		end_later(c, r);
 		return;
 	}
+	if (c->uploaders && http_uploaders_take(c->uploaders, r))
+		return;
 	http_slots_queue(&c->slots, r, !is_address(r));
 	if (!c->busy) /* else we may be inside of curl; http_leave() does it */
 		http_start_queued(c);
@@ -478,6 +488,10 @@ void http_cancel(struct http_req *r)
 	if (r->cancelled)
 		return;
 	r->cancelled = true;
+	if (r->handover) {
+		http_uploaders_cancel(r);
+		return;
+	}
 	if (r->handle || has_bad_proxy(r))
 		list_remove(&r->link);
 	else

@@ -44,6 +44,7 @@ struct http_config {
 	unsigned connect_timeout_ms;
 	unsigned stall_s;
 	struct http_slots **slots; /* as in struct ufs_env */
+	struct loop_pool *loops;   /* the same */
 };
 
 /* The state of a request that waits for a slot (http_slots.h). */
@@ -62,7 +63,8 @@ struct http_upload {
 	size_t (*fill)(struct http_upload *u, uint64_t offset, void *buf,
 		       size_t len);
 	/* Is set if the request changes what others see, and asked before its
-	 * first and before its last bytes go; false ends it with -ECANCELED. */
+	 * first and before its last bytes go; false ends it with -ECANCELED.
+	 * It may run on another thread (http_uploaders.h). */
 	bool (*may_publish)(struct http_upload *u);
 	/* Such a request has gone whole, and no answer says what came of it. */
 	bool unsure;
@@ -115,6 +117,8 @@ struct http_req {
 	struct list link;
 	struct http_client *client;
 	struct http_handle *handle;
+	struct http_handover *handover; /* while another loop sends it */
+	bool unreached;    /* It could not connect, and a proxy might help. */
 	bool cancelled;    /* by its owner */
 	bool paused;       /* by its owner */
 	bool head_ended;   /* all header fields of the answer have come */

@@ -73,6 +73,7 @@ int http_storage_open_with(struct http_storage *s, const struct ufs_env *env,
 		return -EINVAL;
 	c.loop = env->loop;
 	c.slots = env->slots;
+	c.loops = env->loops;
 	c.ca_file = ca && ca->value[0] ? ca->value : NULL;
 	c.name = uri;
 	if (c.ca_file && access(c.ca_file, R_OK))

@@ -62,7 +62,7 @@ struct http_write {
 	char *uri;
 	const char *failed_path;
 	struct list steps;
-	bool cancelled;
+	_Atomic bool cancelled; /* may_publish() reads it on any thread */
 };
 
 struct http_field {

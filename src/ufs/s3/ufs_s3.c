@@ -121,6 +121,7 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 		s3->ufs.ops = &s3_with_attrs;
 	s3->config.http.loop = env->loop;
 	s3->config.http.slots = env->slots;
+	s3->config.http.loops = env->loops;
 	s3->config.http.ca_file = s3->config.ca_file;
 	s3->config.http.name = s3->config.bucket;
 	http_storage_open(&s3->http, &s3->config.http, ufs_s3.scheme,

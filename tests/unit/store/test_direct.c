@@ -8,7 +8,9 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
+#include "lib/sim.h"
 #include "runtime/page_cache.h"
+#include "store/drafts.h"
 #include "store/medium.h"
 
 #define WRAP(name) extern __typeof__(name) __wrap_##name, __real_##name
@@ -175,8 +177,42 @@ static void an_inode_unused_for_long_is_left_to_a_thread(
 	store_release(f.store, 1);
 }
 
+static void on_draft(struct store_draft_req *req ATTR_UNUSED, int code)
+{
+	assert_int_equal(code, 0);
+}
+
+static void an_upload_bypasses_the_page_cache(void **state ATTR_UNUSED)
+{
+	static _Alignas(4096) char got[4 * MIB], want[4 * MIB];
+	const struct store_draft_start start = { .draft = 1, .ino = 1 };
+	const struct store_edit edit = { STORE_WRITE, 0, sizeof(want), want };
+	struct store_draft_req req = { 1, &edit, 1, .first = 1 };
+
+	start_with_memory(0);
+	pattern(1, 0, want, sizeof(want));
+	assert_int_equal(store_draft_begin(f.store, &start, NULL), 0);
+	store_draft_write(f.store, &req, on_draft);
+	sim_run(f.loop, 0);
+	for (int i = 0; i < 3; i++) {
+		refuses = i == 1;
+		resident = i == 2;
+		direct_reads = 0;
+		memset(got, 0, sizeof(got));
+		req = (struct store_draft_req){ .draft = 1,
+						.edit_seq = 1,
+						.buf = got,
+						.len = sizeof(got) };
+		store_draft_read(f.store, &req, on_draft);
+		sim_run(f.loop, 0);
+		assert_true(memcmp(got, want, sizeof(got)) == 0);
+		assert_int_equal(direct_reads, !resident);
+	}
+}
+
 TEST_MAIN(TEST_WITH(any_range_takes_one_request),
 	  TEST_WITH(a_few_bytes_of_an_unverified_file_are_read),
+	  TEST_WITH(an_upload_bypasses_the_page_cache),
 	  TEST_WITH(damage_in_any_part_is_found),
 	  TEST_WITH(data_that_fits_enters_the_page_cache),
 	  TEST_WITH(only_the_hot_part_of_larger_data_does),

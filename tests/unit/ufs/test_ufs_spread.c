@@ -1,15 +1,18 @@
-/* Reads of one S3 storage on several loops, with real threads and sockets. */
+/* Reads and uploads of one S3 storage on several loops, with real threads and
+ * sockets. */
 #include "lib/test.h"
 
 #include <signal.h>
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 
 #include "lib/http_fake.h"
 #include "runtime/loop_uv.h"
 #include "ufs/ufs_spread.h"
+#include "ufs/ufs_write.h"
 
 enum { LOOPS = 3, READS = 12 };
 enum { SAMPLE_MS = 100 }; /* as in loop_pool.c */
@@ -385,6 +388,94 @@ static void an_overloaded_loop_sheds_jobs(void **state ATTR_UNUSED)
 	assert_int_equal(shed, 4);
 }
 
+struct upload {
+	struct ufs_write w;
+	atomic_bool away;
+	bool fenced, ended;
+	int code;
+};
+
+static void upload_pull(struct ufs_write *w ATTR_UNUSED, struct ufs_pull *pull)
+{
+	memset(pull->buf, 'x', pull->len);
+	pull->done(pull, 0);
+}
+
+static bool upload_may_publish(struct ufs_write *w)
+{
+	struct upload *u = container_of(w, struct upload, w);
+
+	if (!pthread_equal(pthread_self(), f.thread))
+		u->away = true;
+	return !u->away || !u->fenced;
+}
+
+static void on_uploaded(struct ufs_write *w, int code)
+{
+	struct upload *u = container_of(w, struct upload, w);
+
+	assert_true(pthread_equal(pthread_self(), f.thread));
+	u->code = code;
+	u->ended = true;
+}
+
+static struct ufs *upload_start(struct upload *u)
+{
+	struct ufs *storage;
+
+	open_s3("4");
+	storage = ufs_spread_primary(f.spread);
+	u->w = (struct ufs_write){ .path = "file",
+				   .stat = { .mode = S_IFREG | 0644,
+					     .size = 1 << 20 },
+				   .pull = upload_pull,
+				   .may_publish = upload_may_publish };
+	storage->ops->write->put(storage, &u->w, on_uploaded);
+	return storage;
+}
+
+static void another_loop_sends_and_repeats_an_upload(void **state ATTR_UNUSED)
+{
+	struct upload u = { 0 };
+
+	http_fake_answer(f.server,
+			 "HTTP/1.1 503 Slow\r\nContent-Length: 2\r\n\r\nno",
+			 false);
+	http_fake_answer(f.server,
+			 "HTTP/1.1 200 OK\r\nETag: \"v\"\r\n"
+			 "Content-Length: 0\r\n\r\n",
+			 false);
+	upload_start(&u);
+	RUN_UNTIL(u.ended);
+	assert_int_equal(u.code, 0);
+	assert_true(u.away && !u.w.unsure);
+	assert_int_equal(u.w.version.bytes[0], 'v');
+	assert_int_equal(http_fake_requests(f.server), 2);
+}
+
+static void another_loop_obeys_the_fencing_lease(void **state ATTR_UNUSED)
+{
+	struct upload u = { .fenced = true };
+
+	upload_start(&u);
+	RUN_UNTIL(u.ended);
+	assert_int_not_equal(u.code, 0);
+	assert_false(u.w.unsure);
+	assert_int_equal(http_fake_requests(f.server), 0);
+}
+
+static void a_cancelled_upload_may_have_been_stored(void **state ATTR_UNUSED)
+{
+	struct upload u = { 0 };
+	struct ufs *storage = upload_start(&u);
+
+	RUN_UNTIL(http_fake_waiting(f.server));
+	storage->ops->write->cancel(storage, &u.w);
+	RUN_UNTIL(u.ended);
+	assert_int_equal(u.code, -ECANCELED);
+	assert_true(u.away && u.w.unsure);
+}
+
 /* Returns whether the owner hands over a job at this load. */
 static bool hands_over(unsigned percent, bool is_long)
 {
@@ -415,6 +506,9 @@ TEST_MAIN(TEST_WITH(all_loops_share_one_limit),
 	  TEST_WITH(the_primary_repeats_a_refused_first_read),
 	  TEST_WITH(errors_of_a_working_secondary_are_final),
 	  TEST_WITH(a_read_is_declined_after_its_first_bytes),
+	  TEST_WITH(another_loop_sends_and_repeats_an_upload),
+	  TEST_WITH(another_loop_obeys_the_fencing_lease),
+	  TEST_WITH(a_cancelled_upload_may_have_been_stored),
 	  TEST_WITH(the_number_of_loops_follows_the_load),
 	  TEST_WITH(an_overloaded_loop_sheds_jobs),
 	  TEST_WITH(long_jobs_are_handed_over_at_a_lower_load))
