@@ -68,6 +68,7 @@ THREADED = (
     "read/test_receivers.py",
     "read/test_remote_reads.py",
     "gateways/test_gateway_loops.py",
+    "cluster/test_saving_loops.py",
 )
 SANITIZED = {
     "asan": (

@@ -236,6 +236,11 @@ def test_gets_of_s3_are_compared_with_nginx(tmp_path):
     assert len(result["targets"]) == (0 if "nginx" in result["skipped"] else 2)
 
 
+def test_a_save_is_measured_on_three_main_threads(tmp_path):
+    result = run_tiny("saving", tmp_path)
+    assert all(result["targets"][i]["measured"] > 0 for i in range(3))
+
+
 @pytest.mark.long
 def test_gateways_are_compared_on_one_and_two_loops(tmp_path):
     result = run_tiny("gateway_loops", tmp_path)
