@@ -342,25 +342,33 @@ static int send_encrypted(struct send_queue *q)
 
 /* ---- flushing ---- */
 
+static int send_or_encrypt(struct send_queue *q, struct connection_write *w)
+{
+	int rv;
+
+	mutex_lock(&q->flushing);
+	rv = is_clear(q) ? send_clear(q, w) : encrypt_batch(q);
+	mutex_unlock(&q->flushing);
+	return rv;
+}
+
 int send_queue_flush(struct send_queue *q)
 {
 	struct connection_write *w;
 	int rv = q->error;
 
-	mutex_lock(&q->flushing);
 	while (!q->full && !rv) {
 		if (q->tls && tls_stream_output_len(q->tls))
 			rv = send_encrypted(q);
 		else if (!(w = next_write(q)))
 			break;
 		else
-			rv = is_clear(q) ? send_clear(q, w) : encrypt_batch(q);
+			rv = send_or_encrypt(q, w);
 		if (rv == -EAGAIN) {
 			q->full = true;
 			rv = 0;
 		}
 	}
-	mutex_unlock(&q->flushing);
 	set_cork(q, false);
 	q->error = rv;
 	return rv;

@@ -35,6 +35,9 @@ enum {
 	/* A write that holds no payload any more waits this long for other
 	 * tasks, rather than wake the home loop. */
 	SENT_WITHIN_MS = 2,
+	/* A slower frame goes home in pieces, because a server sends its
+	 * unasked pongs only while it sees bytes arrive. */
+	FILLING_MS = 100,
 	REVIEW_MS = 200,
 	IDLE_MS = 1000, /* without costly traffic; then it is recalled */
 };
@@ -97,6 +100,7 @@ struct relay {
 	/* The host's. */
 	size_t unconsumed;
 	struct input *filling; /* an incomplete long frame, or NULL */
+	uint64_t filling_ms;   /* when it began */
 	size_t frame_left;     /* bytes until the next frame; huge if unknown */
 	uint8_t lengths[FRAME_LENGTHS]; /* of the next frame, so far */
 	unsigned n_lengths;
@@ -266,7 +270,8 @@ static void on_host_received(void *owner, size_t len, int fd)
 	if (r->filling) {
 		r->filling->len += len;
 		r->frame_left -= len;
-		if (!r->frame_left || fd >= 0)
+		if (!r->frame_left || fd >= 0 ||
+		    loop_now_ms(r->host->loop) - r->filling_ms >= FILLING_MS)
 			relay_end_filling(r, fd);
 		return;
 	}
@@ -274,6 +279,7 @@ static void on_host_received(void *owner, size_t len, int fd)
 	if (at < len && fd < 0) {
 		assert(r->frame_left > 0);
 		r->filling = mem_alloc(sizeof(*r->filling));
+		r->filling_ms = loop_now_ms(r->host->loop);
 		r->filling->len = len - at;
 		r->filling->frame =
 			mem_resize(NULL, len - at + r->frame_left, 1);

@@ -19,7 +19,9 @@
 #include "lib/rpc_pair.h"
 #include "lib/sim.h"
 #include "rpc/bundle.h"
+#include "rpc/client_private.h"
 #include "rpc/lanes.h"
+#include "rpc/serving.h"
 #include "runtime/loop_pool.h"
 #include "runtime/metrics.h"
 
@@ -672,6 +674,32 @@ static void other_loops_carry_written_data(void **state ATTR_UNUSED)
 	write_borrowed(25, MIB / 2); /* Unsent when the client is closed. */
 }
 
+/* Each write begins like a long frame, so all but the first are its content. */
+static void the_server_sees_a_slow_frame_arrive(void **state ATTR_UNUSED)
+{
+	struct conn *client, *server;
+	msgpack_packer body;
+	unsigned heard;
+	struct out *o;
+
+	start_away();
+	ask(f.pair.client, KEPT, 0);
+	rpc_pair_run(&f.pair, &f.n_kept, 1);
+	client = &f.pair.client->first.conn;
+	server = &f.kept[0]->session->conn;
+	heard = server->heard;
+	for (int i = 0; server->heard == heard; i++) {
+		assert_true(i < 500);
+		conn_note_bulk(server, MIB); /* no recall */
+		o = conn_begin(client, FRAME_CALL, 0, 0, &body);
+		o->borrowed = MIB / 2;
+		conn_finish(client, o);
+		rpc_pair_settle(&f.pair);
+	}
+	rpc_reply(f.kept[0], &(struct read_reply){ 0 });
+	wait_for_all();
+}
+
 /* The client's ping could be far behind its data.  Here it sends none yet. */
 static void bulk_data_counts_as_a_ping(void **state ATTR_UNUSED)
 {
@@ -705,6 +733,7 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  PAIR_TEST(a_full_session_is_read_no_further, PAIR_TLS, "(tls)"),
 	  PAIR_TEST(another_loop_passes_descriptors, PAIR_UNIX, "(unix)"),
 	  REAL(other_loops_carry_written_data),
+	  PAIR_TEST(the_server_sees_a_slow_frame_arrive, PAIR_TLS, "(tls)"),
 	  REAL(loops_send_every_byte_in_its_place),
 	  REAL(loops_work_in_parallel), REAL(no_offer_is_sent_after_a_close),
 	  REAL(a_reply_before_a_close_arrives))
