@@ -13,6 +13,7 @@
 #pragma once
 
 #include "cluster/call.h"
+#include "core/policy/read_intent.h"
 #include "runtime/workpool.h"
 
 struct client;
@@ -94,6 +95,7 @@ struct client_read {
 	 * is still in the CPU's cache. */
 	void *(*get_buffer)(struct client_read *read);
 	bool opens; /* It takes the place of client_open(). */
+	struct read_intent intent;
 	client_read_fn done;
 	struct err err;
 	bool missed; /* When done: a worker had to fetch some of the bytes. */

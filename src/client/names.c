@@ -180,11 +180,14 @@ bool names_has_id(const struct names *n, uint64_t id)
 	return find_id(n, id, NULL) != NULL;
 }
 
-char *names_copy_name(const struct names *n, uint64_t id)
+char *names_copy_name(const struct names *n, uint64_t id, uint64_t *dir)
 {
 	const struct name *s = find_id(n, id, NULL);
 
-	return s ? mem_strn(text_of(s), s->len) : NULL;
+	if (!s)
+		return NULL;
+	*dir = s->parent;
+	return mem_strn(text_of(s), s->len);
 }
 
 /* ---- storing ---- */

@@ -62,8 +62,9 @@ const struct known_name *names_peek(const struct names *n, uint64_t parent,
 const struct known_name *names_get_id(const struct names *n, uint64_t id,
 				      struct known_name *out);
 bool names_has_id(const struct names *n, uint64_t id);
-/* Returns the latest name of that id, which the caller frees, or NULL. */
-char *names_copy_name(const struct names *n, uint64_t id);
+/* Returns the latest name of that id, which the caller frees, or NULL.  With a
+ * name, it sets `dir` to its directory. */
+char *names_copy_name(const struct names *n, uint64_t id, uint64_t *dir);
 
 /* It stays so for as long as the name has that id. */
 void names_set_warm(struct names *n, uint64_t id, bool warm);

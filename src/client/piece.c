@@ -195,6 +195,10 @@ static void prepare_primary(struct cluster_call *call)
 		.checks = !p->checksum_failed,
 		.near = peer_set_near(&p->client->cluster.set),
 		.opens = p->opens,
+		.speculative = p->intent.speculative,
+		.run_span = p->intent.run.span,
+		.run_until = p->intent.run.until,
+		.run_ends = p->intent.run.ends,
 	};
 
 	p->wanted = piece_len(p->client, req.offset, p->len - p->got);

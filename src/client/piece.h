@@ -6,6 +6,7 @@
 #pragma once
 
 #include "cluster/call.h"
+#include "core/policy/read_intent.h"
 
 struct client;
 
@@ -19,6 +20,7 @@ struct read_piece {
 	uint64_t file, offset;
 	uint32_t len;
 	bool opens; /* see struct client_read */
+	struct read_intent intent;
 	/* Returns where the `len` bytes go, the same each time. */
 	char *(*buffer)(struct read_piece *p);
 	/* `got` is less than `len` only at the end of the file. */

@@ -4,6 +4,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "client/granted.h"
 
@@ -158,11 +159,16 @@ static void read_remote(struct client *c, struct client_read *read, size_t len)
 			.offset = offset,
 			.len = piece_len(c, offset, len),
 			.opens = read->opens && i == 0,
+			.intent = read->intent,
 			.buffer = piece_buffer,
 			.done = on_piece,
 		};
 		offset += s->pieces[i].len;
 		len -= s->pieces[i].len;
+		s->pieces[i].intent.speculative =
+			offset < read->length
+				? excess(read->intent.speculative, len)
+				: 0;
 	}
 	for (i = 0; i < n; i++)
 		piece_start(&s->pieces[i]);

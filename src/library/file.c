@@ -301,8 +301,9 @@ static void cancel_reading(struct engine_job *job)
 	client_read_cancel(&container_of(job, struct read_job, job)->read);
 }
 
+/* The program has not asked for the last `speculative` bytes. */
 static int64_t read_by_engine(struct acached_file *f, void *buf, size_t len,
-			      uint64_t offset)
+			      uint64_t offset, size_t speculative)
 {
 	struct read_job r = {
 		.job = { .begin = begin_reading, .cancel = cancel_reading },
@@ -313,6 +314,7 @@ static int64_t read_by_engine(struct acached_file *f, void *buf, size_t len,
 			.offset = offset,
 			.buf = buf,
 			.len = len,
+			.intent.speculative = speculative,
 		},
 	};
 
@@ -344,7 +346,7 @@ static int64_t fill_window(struct acached_file *f, uint64_t offset, size_t len)
 		size = (size_t)left;
 	memory_put(f->window);
 	f->window = memory_get(size);
-	n = f->window ? read_by_engine(f, f->window, size, offset)
+	n = f->window ? read_by_engine(f, f->window, size, offset, size - len)
 		      : library_fail(-ENOMEM, NULL, "read");
 	f->window_at = offset;
 	f->window_len = n > 0 ? (size_t)n : 0;
@@ -372,7 +374,7 @@ static int64_t read_by_window(struct acached_file *f, char *buf, size_t len,
 		if (n > 0)
 			memcpy(buf + have, f->window, len - have);
 	} else {
-		n = read_by_engine(f, buf + have, len - have, offset);
+		n = read_by_engine(f, buf + have, len - have, offset, 0);
 		f->window_size = f->window_len = 0;
 		f->window_at = offset + (len - have);
 	}
@@ -395,7 +397,7 @@ int64_t acached_read(struct acached_file *f, void *buf, size_t len,
 	    (f->local && mountpoint_file_read(f->local, buf, len, offset)))
 		return (int64_t)len;
 	if (atomic_flag_test_and_set(&f->window_taken))
-		return read_by_engine(f, buf, len, offset);
+		return read_by_engine(f, buf, len, offset, 0);
 	n = read_by_window(f, buf, len, offset);
 	atomic_flag_clear(&f->window_taken);
 	return n;

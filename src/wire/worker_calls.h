@@ -80,6 +80,14 @@ enum local_replica {
  * - `opens`: a program has opened the file, and no `open` call was sent.
  * - `copy_for`: with `if_present`, the id of the file that the calling worker
  * is fetching, if `id` is a duplicate of it.  Data in flight is not awaited.
+ * - `speculative`: the distance from the last byte that a program is known to
+ *   have asked for to the end of the range.  It may exceed `len`.  A request
+ *   that continues the range confirms those bytes, so the last one has 0.
+ * - `run_span`: the length of the caller's run of reads, including this one.
+ *   With 0 the caller predicts nothing, and the worker does.
+ * - `run_until`: the offset up to which, or down to which, the worker should
+ *   fetch ahead if its budget allows.
+ * - `run_ends`: the run is expected to end there.
  *
  * Reply:
  * - `source`: an enum read_source.
@@ -108,7 +116,11 @@ enum local_replica {
 	F(u64_array, tickets) \
 	F(u32, near)          \
 	F(bool, opens)        \
-	F(u64, copy_for)
+	F(u64, copy_for)      \
+	F(u64, speculative)   \
+	F(u64, run_span)      \
+	F(u64, run_until)     \
+	F(bool, run_ends)
 #define READ_REPLY(F)        \
 	F(u32, source)       \
 	F(u32_array, copies) \

@@ -49,7 +49,8 @@ struct access_run {
 	uint64_t history_at; /* the history's `reads` when it began */
 	uint64_t first_len;
 	uint64_t reads, gaps;
-	uint64_t skipped;   /* bytes within it that were not read */
+	uint64_t speculative; /* that of its latest read */
+	uint64_t skipped;     /* bytes within it that were not read */
 	uint64_t announced; /* the length from access_pattern_expect(), or 0 */
 	uint64_t lost_at;   /* 1 + its span at the last loss, or 0 */
 	unsigned evidence;
@@ -251,6 +252,12 @@ static enum access_kind run_kind(const struct access_run *r)
 	return r->skipped > run_span(r) / 4 ? ACCESS_GAPS : ACCESS_SEQUENTIAL;
 }
 
+/* Whether the program itself has read more than the head of the file. */
+static bool run_streams_from_start(const struct access_run *r)
+{
+	return !r->start && excess(run_span(r), r->speculative) > STREAM_MIN;
+}
+
 /* ---- precedents ---- */
 
 /* A stream from the start counts as endless.  Files differ in length, and the
@@ -268,7 +275,7 @@ static void history_record(const struct access_pattern *p,
 		return;
 	if (r->backward)
 		rest = 0;
-	else if (!r->start && run_span(r) > STREAM_MIN)
+	else if (run_streams_from_start(r))
 		rest = ENDLESS;
 	h->samples[r->id % ACCESS_SAMPLES] = (struct access_sample){
 		.rest = rest,
@@ -322,10 +329,12 @@ static void advise_from_span(const struct access_pattern *p,
 {
 	const bool from_block = !r->backward && r->start % p->block_size == 0;
 
-	if (!r->start && a->span > STREAM_MIN && a->continues)
+	if (run_streams_from_start(r) && a->continues)
 		a->ahead = 4 * least(a->span, p->length / 4);
 	else if (r->reads > 2 || (a->continues && a->span >= STREAM_MIN))
 		a->ahead = a->span;
+	if (!r->start && a->span <= HEADER_MAX)
+		a->ahead = least(a->ahead, HEADER_MAX - a->span);
 	if (a->ahead < 2 * ACCESS_UNIT && !(from_block && a->span > HEADER_MAX))
 		return;
 	a->ahead += ((r->backward ? a->edge : 0 - a->edge) - a->ahead) %
@@ -367,8 +376,10 @@ static void advise_from_neighbours(const struct access_pattern *p,
 	}
 }
 
+/* `given` is the reader's prediction, or NULL. */
 static struct access_advice run_advise(const struct access_pattern *p,
 				       const struct access_run *r,
+				       const struct read_prediction *given,
 				       bool is_tensor)
 {
 	struct access_advice a = {
@@ -381,7 +392,11 @@ static struct access_advice run_advise(const struct access_pattern *p,
 	const uint64_t rest = backward ? r->start : p->length - r->end;
 
 	a.edge = backward ? r->start : r->end;
-	if (is_tensor && r->start && a.kind != ACCESS_RANDOM) {
+	if (given) {
+		a.ahead = backward ? excess(a.edge, given->until)
+				   : excess(given->until, a.edge);
+		a.ends = given->ends;
+	} else if (is_tensor && r->start && a.kind != ACCESS_RANDOM) {
 		a.ahead = backward || a.span > MIB ? rest
 						   : (0 - a.edge) % ACCESS_UNIT;
 	} else {
@@ -393,6 +408,11 @@ static struct access_advice run_advise(const struct access_pattern *p,
 		a.ahead = rest;
 		a.ends = true;
 	}
+	a.prediction = (struct read_prediction){
+		.span = a.span,
+		.until = backward ? a.edge - a.ahead : a.edge + a.ahead,
+		.ends = a.ends,
+	};
 	if (r->lost_at && a.ahead > excess(a.span, r->lost_at) / LOSS_SHARE) {
 		a.ahead = excess(a.span, r->lost_at) / LOSS_SHARE;
 		a.ends = false;
@@ -414,7 +434,8 @@ static bool note_tensor_read(struct access_pattern *p, uint64_t offset,
 }
 
 struct access_advice access_pattern_note_read(struct access_pattern *p,
-					      uint64_t offset, uint64_t len)
+					      uint64_t offset, uint64_t len,
+					      struct read_intent intent)
 {
 	const bool is_tensor = p->is_weights && len >= HEADER_MAX;
 	struct access_advice a;
@@ -425,8 +446,15 @@ struct access_advice access_pattern_note_read(struct access_pattern *p,
 	p->history->reads++;
 	r = run_choose(p, offset, len);
 	run_add(p, r, offset, len);
-	history_record(p, r);
-	a = run_advise(p, r, is_tensor);
+	r->speculative = intent.speculative;
+	/* A client has seen only a small part of the run if hosts take turns,
+	 * or if the program opens the file for each record. */
+	if (intent.run.span > run_span(r) / 2) {
+		a = run_advise(p, r, &intent.run, is_tensor);
+	} else {
+		history_record(p, r);
+		a = run_advise(p, r, NULL, is_tensor);
+	}
 	a.whole = is_tensor && note_tensor_read(p, offset, len);
 	return a;
 }
@@ -450,16 +478,6 @@ void access_pattern_stop_at_read(const struct access_pattern *p,
 	}
 }
 
-void access_advice_limit_head(struct access_advice *a)
-{
-	const bool from_start =
-		a->kind != ACCESS_BACKWARD && a->edge == a->span;
-	const uint64_t limit = a->span <= HEADER_MAX ? HEADER_MAX : STREAM_MIN;
-
-	if (from_start && !a->ends && a->span <= limit)
-		a->ahead = least(a->ahead, limit - a->span);
-}
-
 struct access_advice access_pattern_expect(struct access_pattern *p,
 					   uint64_t offset, uint64_t len)
 {
@@ -468,7 +486,7 @@ struct access_advice access_pattern_expect(struct access_pattern *p,
 	assert(len && offset < p->length);
 	r->announced = len;
 	r->evidence = EVIDENCE_ENOUGH;
-	return run_advise(p, r, false);
+	return run_advise(p, r, NULL, false);
 }
 
 void access_pattern_note_loss(struct access_pattern *p, uint64_t run)

@@ -9,6 +9,10 @@
  * record is fetched with one request, and nothing beyond it.  Without such a
  * precedent, read-ahead is proportional to the length of the run so far.
  *
+ * A read may bring the prediction of a classifier that is nearer to the
+ * program. That replaces the one made here, so read-ahead never causes more
+ * read-ahead.
+ *
  * Pure: time is the number of reads.  The caller limits the advice to its
  * memory and to the latency that it has to hide.  Sizes are in bytes.
  */
@@ -16,6 +20,8 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+
+#include "core/policy/read_intent.h"
 
 /* Long runs are read ahead up to multiples of this size. */
 #define ACCESS_UNIT (UINT64_C(4) << 20)
@@ -61,6 +67,9 @@ struct access_advice {
 	bool continues; /* The read is not the first of its run. */
 	bool ends;      /* The run is expected to end after `ahead`. */
 	bool whole;     /* The whole file will be read, in no useful order. */
+	/* For a worker.  Unlike `ahead`, it does not depend on what the caller
+	 * has lost or kept. */
+	struct read_prediction prediction;
 };
 
 bool access_is_named_like_weights(const char *name);
@@ -75,15 +84,13 @@ void access_pattern_close(struct access_pattern *p);
 
 /* Records a read, which must be within the file and not empty. */
 struct access_advice access_pattern_note_read(struct access_pattern *p,
-					      uint64_t offset, uint64_t len);
+					      uint64_t offset, uint64_t len,
+					      struct read_intent intent);
 /* Ends the advice before bytes that another run has read, for a caller whose
  * readers keep those.  Runs that are much shorter than this one do not count.
  */
 void access_pattern_stop_at_read(const struct access_pattern *p,
 				 struct access_advice *a);
-/* Limits the advice for a caller whose requests are classified again, so that
- * its own read-ahead does not make the head of a file look like a stream. */
-void access_advice_limit_head(struct access_advice *a);
 /* Records that a run in another block will continue at `offset`, for `len`
  * bytes or, with UINT64_MAX, indefinitely. */
 struct access_advice access_pattern_expect(struct access_pattern *p,

@@ -23,6 +23,10 @@ struct kernel_window {
 	unsigned kib; /* the last choice; 0 until `fd` is set */
 	int fd;       /* of read_ahead_kb, or -1 */
 	struct timer shrink;
+	struct paged_file {
+		uint64_t id, last_len;
+		bool unaligned;
+	} files[1021]; /* by id */
 };
 
 struct kernel_window *kernel_window_new(const struct fs_view *view)
@@ -72,8 +76,9 @@ static void kernel_window_on_shrink(struct timer *t)
 
 static bool is_weights(const struct fs_view *view, const struct attr *file)
 {
+	uint64_t dir;
 	char *name = file->length >= WEIGHTS_MIN
-			     ? names_copy_name(&view->names, file->id)
+			     ? names_copy_name(&view->names, file->id, &dir)
 			     : NULL;
 	const bool found = name && access_is_named_like_weights(name);
 
@@ -91,4 +96,22 @@ void kernel_window_choose(struct kernel_window *w, const struct attr *file)
 	} else if (file->length > LARGE_KIB << 10) {
 		kernel_window_set(w, SMALL_KIB);
 	}
+}
+
+uint64_t kernel_window_excess(struct kernel_window *w, uint64_t id,
+			      uint64_t offset, size_t len)
+{
+	struct paged_file *f = &w->files[id % ARRAY_SIZE(w->files)];
+	const uint64_t page = (uint64_t)getpagesize();
+
+	/* The kernel makes a read at the start up to four times as long. */
+	if (!offset)
+		return len - len / 4;
+	if (f->id != id)
+		*f = (struct paged_file){ .id = id, .last_len = len };
+	/* Unaligned records take now n pages and now n + 1, and on average one
+	 * page more than their size. */
+	f->unaligned |= f->last_len == len + page || len == f->last_len + page;
+	f->last_len = len;
+	return f->unaligned ? page - 1 : 0;
 }

@@ -217,6 +217,18 @@ static bool may_read_ahead(const struct reading *rd)
 	       !client_is_revoked(rd->reads->env->client);
 }
 
+static char *copy_stream_name(struct stream_read *r, uint64_t *dir)
+{
+	const struct reading *rd = container_of(r, struct reading, ahead);
+	const struct fs_view *view = rd->reads->view;
+	struct snapshot_entry entry;
+
+	if (!view->snapshot || !snapshot_get(view->snapshot, rd->node, &entry))
+		return names_copy_name(&view->names, r->id, dir);
+	*dir = entry.parent;
+	return mem_str(entry.name);
+}
+
 static void read_from_stream(struct reading *rd,
 			     const struct fuse_file_info *fi)
 {
@@ -229,8 +241,11 @@ static void read_from_stream(struct reading *rd,
 	rd->ahead.len = rd->len;
 	rd->ahead.opens = rd->remote.read.opens;
 	rd->ahead.paged = !fi->lock_owner;
+	rd->ahead.excess = rd->remote.read.intent.speculative;
+	rd->ahead.copy_name = copy_stream_name;
 	rd->ahead.done = on_stream;
 	result = stream_read_begin(reads->streams, &rd->ahead);
+	rd->remote.read.intent.run = rd->ahead.prediction;
 	direct_io_note_read(reads->direct_io, &rd->ahead, fi);
 	if (result == STREAM_DECLINED)
 		read_through_client(rd);
@@ -390,6 +405,9 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->began_us = session_now_us();
 	rd->grant = g;
 	rd->remote.read.opens = opens;
+	if (!g && !fi->lock_owner) /* Only direct I/O names one. */
+		rd->remote.read.intent.speculative = kernel_window_excess(
+			reads->kernel_window, id, offset, size);
 	if (g)
 		read_from_grant(rd);
 	else if (may_read_ahead(rd))

@@ -5,16 +5,18 @@
  * requested ahead of it.  It stays near GAIN times the bandwidth-delay product,
  * since more would only queue up before other reads.
  *
- * Cached ranges are striped over loops and connections.
- * The others are requested in order, and less far ahead, because the worker
- * takes each request for a program's read and adds its own read-ahead.
+ * Cached ranges are striped over loops and connections.  The others are
+ * requested in order, and less far ahead, because the worker has to fetch a
+ * requested range whatever its budget.
  */
 #include "fuse/read/streams.h"
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/amount.h"
+#include "base/crc32c.h"
 #include "base/map.h"
 #include "base/mem.h"
 #include "core/policy/access_pattern.h"
@@ -44,8 +46,9 @@ struct read_streams {
 	struct map by_id;
 	struct list streams, chunks; /* least recently used first */
 	struct timer sweep;          /* runs while there are streams */
-	/* Names are not known here, so files of similar size count as alike. */
-	struct access_history histories[32];
+	/* Large files count as alike if they have the same directory and
+	 * suffix, and small ones if they have a similar size. */
+	struct access_history by_name[251], by_size[32];
 };
 
 /* One version of a file. */
@@ -60,6 +63,7 @@ struct read_stream {
 	uint64_t quickest_ms;            /* of a chunk */
 	uint64_t cached_from, cached_to; /* according to the latest reply */
 	uint64_t used_ms, paused_until_ms;
+	bool is_weights;
 };
 
 enum chunk_state { CHUNK_READING, CHUNK_CANCELLED, CHUNK_READY, CHUNK_FAILED };
@@ -334,6 +338,19 @@ static void plan_drop_passed(const struct stream_plan *p)
 	}
 }
 
+static struct read_intent plan_intent(const struct stream_plan *p,
+				      uint64_t from, uint64_t to)
+{
+	const uint64_t lead = excess(plan_distance(p, from, to), p->read->len);
+	struct read_intent intent = { .run = p->advice.prediction };
+
+	intent.run.span = most(intent.run.span + lead, to - from);
+	if (!p->backward && (!intent.run.ends || to < intent.run.until))
+		intent.speculative =
+			excess(to + p->read->excess, p->advice.edge);
+	return intent;
+}
+
 static struct stream_chunk *chunk_start(const struct stream_plan *p,
 					uint64_t from, uint64_t to)
 {
@@ -364,6 +381,7 @@ static struct stream_chunk *chunk_start(const struct stream_plan *p,
 		.len = to - from,
 		.get_buffer = chunk_get_buffer,
 		.opens = p->read->opens && !p->lead,
+		.intent = plan_intent(p, from, to),
 	};
 	c->remote.striped = plan_is_cached(p);
 	c->remote.done = chunk_on_read;
@@ -376,14 +394,15 @@ static uint64_t plan_limit(const struct stream_plan *p)
 {
 	struct read_streams *all = p->stream->all;
 	const struct access_advice *a = &p->advice;
-	/* The worker would learn too great a length for the next records. */
-	const bool may_end = !a->ends && !p->backward && a->span < a->edge;
 	uint64_t window = least(p->stream->window, p->stream->window_max);
-	const uint64_t uncached = most(a->span / UNCACHED_SHARE,
-				       may_end ? CHUNK_MAX / 2 : WINDOW_MIN);
+	const uint64_t uncached = most(a->span / UNCACHED_SHARE, WINDOW_MIN);
 
 	if (!plan_is_cached(p))
 		window = least(window, uncached);
+	/* The worker can keep the next tensors until they are read.  Chunks
+	 * would be dropped, and requested again. */
+	if (p->stream->is_weights && a->span < a->edge)
+		window = least(window, a->span / 2);
 	plan_drop_passed(p);
 	chunks_reclaim(all, p->lead + 2 * CHUNK_MAX);
 	/* Rounding adds up to a page at each end of a chunk. */
@@ -429,15 +448,6 @@ static uint64_t plan_ahead(const struct stream_plan *p)
 
 	/* The gaps would be most of what crosses the network. */
 	if (a->kind == ACCESS_GAPS && r->len < STREAM_PAGE / 2)
-		return 0;
-	/* Long reads of an uncached record need no help, and would end up with
-	 * the kernel's, our and the worker's excess. */
-	if (p->stream->longest_read > STREAM_PAGE && !p->stream->cached_to &&
-	    !p->backward &&
-	    a->span < least(a->edge, UNCACHED_SHARE * WINDOW_MIN))
-		return 0;
-	/* This may be a large window around a fault on the file's header. */
-	if (!r->offset && r->paged && r->len >= CHUNK_MAX)
 		return 0;
 	/* The kernel may split a program's long read into reads of this size.
 	 * The worker fetches a file of up to ACCESS_UNIT whole in any case. */
@@ -512,26 +522,43 @@ static void streams_on_sweep(struct timer *t)
 		loop_timer_start(all->loop, t, SWEEP_MS, streams_on_sweep);
 }
 
-static struct read_stream *stream_new(struct read_streams *all, uint64_t id,
-				      uint64_t length)
+static void stream_init_pattern(struct read_stream *s, struct stream_read *r)
+{
+	struct read_streams *all = s->all;
+	struct access_history *history =
+		&all->by_size[__builtin_clzll(r->length) / 2];
+	uint64_t key = 0;
+	char *name = r->length > ACCESS_UNIT ? r->copy_name(r, &key) : NULL;
+	const char *suffix = name ? strrchr(name, '.') : NULL;
+
+	if (suffix)
+		key += crc32c(0, suffix, strlen(suffix));
+	if (name)
+		history = &all->by_name[key % ARRAY_SIZE(all->by_name)];
+	access_pattern_init(&s->pattern, history, name ? name : "", r->length,
+			    0);
+	s->is_weights = name && access_is_named_like_weights(name);
+	free(name);
+}
+
+static struct read_stream *stream_new(struct read_streams *all,
+				      struct stream_read *r)
 {
 	struct read_stream *s = mem_alloc(sizeof(*s));
 
-	read_streams_forget(all, id);
+	read_streams_forget(all, r->id);
 	streams_trim(all, STREAMS_MAX - 1);
 	s->all = all;
-	s->id = id;
-	s->length = length;
+	s->id = r->id;
+	s->length = r->length;
 	s->window = WINDOW_MIN;
 	s->window_max = GAIN * WINDOW_MIN;
 	s->quickest_ms = UINT64_MAX;
-	access_pattern_init(&s->pattern,
-			    &all->histories[__builtin_clzll(length) / 2], "",
-			    length, 0);
+	stream_init_pattern(s, r);
 	map_init(&s->pages);
 	list_init(&s->chunks);
 	list_init(&s->link);
-	map_put(&all->by_id, id, s);
+	map_put(&all->by_id, r->id, s);
 	if (list_empty(&all->sweep.link))
 		loop_timer_start(all->loop, &all->sweep, SWEEP_MS,
 				 streams_on_sweep);
@@ -543,10 +570,11 @@ enum stream_result stream_read_begin(struct read_streams *all,
 {
 	struct read_stream *s = map_get(&all->by_id, r->id);
 	struct stream_plan p = { .read = r };
+	struct read_intent kernel = { 0 };
 
 	/* An open has to reach the worker. */
 	if (!s || s->length != r->length || r->opens)
-		s = stream_new(all, r->id, r->length);
+		s = stream_new(all, r);
 	all->clock += r->len;
 	s->longest_read = most(s->longest_read, r->len);
 	s->used_ms = loop_now_ms(all->loop);
@@ -555,9 +583,13 @@ enum stream_result stream_read_begin(struct read_streams *all,
 	list_init(&r->link);
 	p.stream = s;
 	p.cached_to = r->offset >= s->cached_from ? s->cached_to : 0;
-	p.advice = access_pattern_note_read(&s->pattern, r->offset, r->len);
+	/* In a stream, the kernel is up to two windows ahead of the program. */
+	if (r->paged)
+		kernel.speculative = 2 * s->longest_read;
+	p.advice = access_pattern_note_read(&s->pattern, r->offset, r->len,
+					    kernel);
+	r->prediction = p.advice.prediction;
 	access_pattern_stop_at_read(&s->pattern, &p.advice);
-	access_advice_limit_head(&p.advice);
 	p.backward = p.advice.kind == ACCESS_BACKWARD;
 	r->in_order = p.advice.kind == ACCESS_SEQUENTIAL &&
 		      p.advice.span >= least(p.advice.edge, CHUNK_MAX);

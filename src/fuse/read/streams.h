@@ -7,6 +7,9 @@
  * follow are requested in parallel, in *chunks*.  A version never changes, so
  * chunks need no invalidation.
  *
+ * Each request carries the prediction, and the worker fetches from the storage
+ * as much of it as its budget allows.
+ *
  * A chunk is freed when it has been read, when the file is closed, and when its
  * reader has left.  A run of reads gets no more memory than stays free, so busy
  * readers end up with equal shares.
@@ -56,8 +59,12 @@ struct stream_read {
 	size_t len; /* not 0, and within the file */
 	bool opens; /* as in struct client_read */
 	bool paged; /* It fills the page cache, so the kernel reads ahead. */
+	uint64_t excess; /* from kernel_window_excess() */
+	/* Like names_copy_name(), for this file. */
+	char *(*copy_name)(struct stream_read *r, uint64_t *dir);
 	void (*done)(struct stream_read *r, enum stream_result result);
 
+	struct read_prediction prediction; /* to send with a declined read */
 	bool in_order; /* It belongs to a long or complete pass over the file.
 			*/
 	bool missed;   /* as in struct client_read */

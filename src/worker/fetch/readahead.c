@@ -189,7 +189,7 @@ static bool is_classified(const struct file *f,
 }
 
 void readahead_classify(struct file *f, struct readahead_read *read,
-			uint64_t offset, size_t len)
+			uint64_t offset, size_t len, struct read_intent intent)
 {
 	struct access_pattern *pattern;
 
@@ -207,8 +207,8 @@ void readahead_classify(struct file *f, struct readahead_read *read,
 	pattern = pattern_get(f);
 	if (len >= STORE_PAGE && sweep_note_read(f))
 		access_pattern_note_pause(pattern);
-	read->advice =
-		access_pattern_note_read(pattern, offset, read->end - offset);
+	read->advice = access_pattern_note_read(pattern, offset,
+						read->end - offset, intent);
 }
 
 uint64_t readahead_first_missing(const struct file *f, uint64_t at,

@@ -1,6 +1,7 @@
 /*
  * Read-ahead: passes reads to the classifier (core/policy/access_pattern.h),
- * and follows its advice with a stream (streams.h) or a sweep (sweep.h).
+ * and follows its advice with a stream (streams.h) or a sweep (sweep.h).  If
+ * the client has sent a prediction, the advice is that prediction.
  *
  * Runs on the worker's loop.
  */
@@ -41,7 +42,7 @@ void readahead_close(struct fetcher *fetcher);
 /* Classifies a read, unless that has been done.  Does nothing if `f` is NULL or
  * has no info yet. */
 void readahead_classify(struct file *f, struct readahead_read *read,
-			uint64_t offset, size_t len);
+			uint64_t offset, size_t len, struct read_intent intent);
 /* Returns the first offset from `at` on that is neither cached, in flight nor
  * in memory.  The result is at least `end` if there is none before it. */
 uint64_t readahead_first_missing(const struct file *f, uint64_t at,

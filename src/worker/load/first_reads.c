@@ -5,8 +5,8 @@
  * under that tag records what has been read.  A block is read at its home, so
  * the bytes are distinct in the whole cluster.
  *
- * The kernel asks for more than a program reads, so its excess is estimated and
- * subtracted.  An error here must lead to less preloading rather than to more.
+ * Bytes that a request calls speculative count only when a later request shows
+ * that the program has reached them.
  *
  * Failures: reads that do not fit into the next call, or whose call fails, are
  * dropped.  The leader then only preloads less.
@@ -30,10 +30,7 @@
 #define UNSUPPORTED_PAUSE_MS 60000 /* The leader runs an older release. */
 
 /* The lowest bits of a tag. */
-enum { TAG_PRELOADED = 1, TAG_READ = 2, TAG_UNALIGNED = 4, TAG_STEP = 8 };
-
-/* Numbers that are kept for a tag, under keys beyond those of its bitmaps. */
-enum note { NOTE_UNCONFIRMED, NOTE_LAST_LEN };
+enum { TAG_PRELOADED = 1, TAG_READ = 2, TAG_STEP = 4 };
 
 enum { WORD_BITS = 8 * sizeof(uintptr_t) };
 
@@ -157,60 +154,36 @@ static uint64_t mark_seen(struct first_reads *r, uintptr_t tag, uint64_t offset,
 	return bytes < len ? bytes : len;
 }
 
-static uint64_t note_key(uintptr_t tag, enum note note)
+static struct unconfirmed *unconfirmed_at(struct first_reads *r, uint64_t file,
+					  uint64_t end)
 {
-	return seen_key(tag, 0) ^ (UINT32_MAX - note);
+	const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
+
+	return &r->unconfirmed[(file * odd + end) * odd >>
+			       (64 - UNCONFIRMED_BITS)];
 }
 
-static bool ends_file(struct loads *loads, uint64_t file, uint64_t end)
+/* Records a read of a followed file.  Returns how many new bytes the program
+ * has asked for, but 0 only if the read has none that is new. */
+static uint64_t count_read(struct first_reads *r, uint64_t file,
+			   uint64_t offset, uint64_t len, uint64_t speculative)
 {
-	const struct file *f = file_find(loads->fetcher, file);
-	struct store_file_state st;
-
-	if (f && f->has_info)
-		return end >= f->length;
-	return !store_file_state(loads->store, file, &st) && end >= st.size;
-}
-
-/* Records a read of a followed file.  Returns how many new bytes the program is
- * likely to have asked for, and 0 only if none is new. */
-static uint64_t count_read(struct loads *loads, uint64_t file, uint64_t offset,
-			   uint64_t len)
-{
-	struct first_reads *r = &loads->first_reads;
-	uintptr_t tag = aging_get(&r->files, file);
-	uint64_t bytes = mark_seen(r, tag, offset, len);
-	const bool is_paged = bytes == len && (offset | len) % SEEN_UNIT == 0;
+	const uintptr_t tag = aging_get(&r->files, file);
+	struct unconfirmed *earlier = unconfirmed_at(r, file, offset);
+	uint64_t bytes = mark_seen(r, tag, offset, len), withheld;
 
 	if (!bytes)
 		return 0;
-	if (offset && is_seen(r, tag, offset - 1)) {
-		const uint64_t key = note_key(tag, NOTE_UNCONFIRMED);
-
-		bytes += aging_get(&r->seen, key);
-		map_remove(&r->seen.young, key);
-		map_remove(&r->seen.old, key);
-	} else if (is_paged && offset) {
-		/* Unaligned records take now n pages and now n + 1, and on
-		 * average one page more than their size. */
-		const uint64_t key = note_key(tag, NOTE_LAST_LEN);
-		const uint64_t last = aging_get(&r->seen, key);
-
-		if (last &&
-		    (last == len + SEEN_UNIT || len == last + SEEN_UNIT))
-			tag |= TAG_UNALIGNED;
-		aging_put(&r->seen, key, len);
-		if (tag & TAG_UNALIGNED)
-			bytes -= SEEN_UNIT - 1;
-	} else if (is_paged && !ends_file(loads, file, len)) {
-		/* The kernel makes a read at the start up to four times as
-		 * long.  The rest counts if the program reads on. */
-		bytes /= 4;
-		aging_put(&r->seen, note_key(tag, NOTE_UNCONFIRMED),
-			  len - bytes);
+	if (earlier->file == file && earlier->end == offset) {
+		bytes += earlier->bytes;
+		earlier->bytes = 0;
 	}
+	withheld = least(speculative, bytes - 1);
+	if (withheld)
+		*unconfirmed_at(r, file, offset + len) =
+			(struct unconfirmed){ file, offset + len, withheld };
 	aging_put(&r->files, file, tag | TAG_READ);
-	return bytes;
+	return bytes - withheld;
 }
 
 /* Returns the file's tag.  `flags` are for a new one. */
@@ -231,7 +204,7 @@ static uintptr_t follow_file(struct loads *loads, const struct file *f,
 }
 
 void first_reads_note_miss(struct loads *loads, const struct file *f,
-			   uint64_t offset, uint64_t len)
+			   uint64_t offset, uint64_t len, uint64_t speculative)
 {
 	struct first_reads *r = &loads->first_reads;
 	const uint64_t block = loads->env->block_size;
@@ -245,7 +218,7 @@ void first_reads_note_miss(struct loads *loads, const struct file *f,
 	if (offset &&
 	    (is_seen(r, tag, offset - 1) || (block && offset % block == 0)))
 		read.kind = FIRST_READ_MORE;
-	read.bytes = count_read(loads, f->id, offset, len);
+	read.bytes = count_read(r, f->id, offset, len, speculative);
 	if (read.bytes)
 		queue_read(loads, read);
 }
@@ -262,14 +235,15 @@ void first_reads_note_preload(struct loads *loads, const struct file *f,
 }
 
 void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
-			   uint64_t len)
+			   uint64_t len, uint64_t speculative)
 {
 	struct first_reads *r = &loads->first_reads;
 	const uintptr_t tag = aging_get(&r->files, file);
 	const struct read_report read = {
 		.id = file,
 		.offset = offset,
-		.bytes = tag ? count_read(loads, file, offset, len) : 0,
+		.bytes =
+			tag ? count_read(r, file, offset, len, speculative) : 0,
 		.kind = tag & TAG_PRELOADED ? FIRST_READ_PRELOADED
 					    : FIRST_READ_MORE,
 	};

@@ -16,9 +16,15 @@ struct aging_map {
 	struct map young, old;
 };
 
+enum { UNCONFIRMED_BITS = 10 };
+
 struct first_reads {
 	struct aging_map files; /* the tag of each file that is followed */
 	struct aging_map seen;  /* bitmaps, by tag and position */
+	/* New bytes before `end` that no program had asked for, by a hash. */
+	struct unconfirmed {
+		uint64_t file, end, bytes;
+	} unconfirmed[1 << UNCONFIRMED_BITS];
 	uint64_t last_tag;
 	uint64_t watch_until_ms;
 	uint64_t unpaid; /* preloaded bytes; see first_reads_awaits() */
@@ -35,15 +41,16 @@ struct first_reads {
 void first_reads_open(struct loads *loads);
 void first_reads_close(struct loads *loads);
 
-/* A client's read is about to start a fetch, at the block's home. */
+/* A client's read is about to start a fetch, at the block's home. `speculative`
+ * is as in read_request. */
 void first_reads_note_miss(struct loads *loads, const struct file *f,
-			   uint64_t offset, uint64_t len);
+			   uint64_t offset, uint64_t len, uint64_t speculative);
 /* A preload is about to start a fetch. */
 void first_reads_note_preload(struct loads *loads, const struct file *f,
 			      uint64_t len);
 /* A client has read these bytes.  Noting them twice does no harm. */
 void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
-			   uint64_t len);
+			   uint64_t len, uint64_t speculative);
 /* Whether a running preload has fetched the file, nobody has read it, and the
  * preload may be short of reads.  The file must not be granted yet then, since
  * only visible reads pay for more preloading. */

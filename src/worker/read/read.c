@@ -94,6 +94,7 @@ struct read_call {
 	enum read_verifier verifier;
 	uint64_t bytes; /* its part of reads.bytes */
 
+	struct read_intent intent;
 	struct readahead_read ahead;
 
 	enum reader_state state;
@@ -224,10 +225,14 @@ void serve_read(struct reads *reads, struct rpc_call *call,
 	r->caller_role = rpc_call_peer(call)->role;
 	r->instead_of = req->instead_of;
 	r->near = req->near;
+	r->intent = (struct read_intent){
+		.speculative = req->speculative,
+		.run = { req->run_span, req->run_until, req->run_ends },
+	};
 	r->accounted.from_this_host = r->near == reads->env->id;
 	if (r->kind == READ_DEMAND)
 		readahead_classify(file_find(reads->fetcher, r->id), &r->ahead,
-				   r->offset, r->len);
+				   r->offset, r->len, r->intent);
 	list_init(&r->link);
 	list_init(&r->info.link);
 	list_init(&r->set.link);
@@ -539,7 +544,7 @@ static bool reader_fetch(struct read_call *r)
 	if (r->kind == READ_DEMAND &&
 	    env_is_home(r->reads->env, reader_block(r), 0))
 		first_reads_note_miss(r->reads->loads, r->file, r->offset,
-				      r->len);
+				      r->len, r->intent.speculative);
 	if (r->kind == READ_CHAIN && r->method != BY_REFETCH)
 		end = (at / FETCH_UNIT + 1) * FETCH_UNIT;
 	if (is_advised)
@@ -591,7 +596,7 @@ static bool read_missing(struct read_call *r)
 		return false;
 	}
 	if (r->kind == READ_DEMAND)
-		readahead_classify(f, &r->ahead, r->offset, r->len);
+		readahead_classify(f, &r->ahead, r->offset, r->len, r->intent);
 	if (!reader_fetch(r))
 		return false;
 	reader_look_ahead(r, false);
@@ -702,8 +707,8 @@ static struct read_reply begin_answer(struct read_call *r,
 
 	reader_look_ahead(r, true);
 	if (r->kind == READ_DEMAND)
-		first_reads_note_read(r->reads->loads, r->id, r->offset,
-				      r->len);
+		first_reads_note_read(r->reads->loads, r->id, r->offset, r->len,
+				      r->intent.speculative);
 	return reply;
 }
 

@@ -2,7 +2,6 @@
 
 import mmap
 import os
-import time
 
 import pytest
 
@@ -107,24 +106,33 @@ def test_parts_of_a_large_file(cluster, bucket, workdir):
             assert os.pread(fd, n, offset) == want[offset:offset + n]
         cluster.wait_idle()
         assert bucket.proxy.counts()["bytes"]["get"] < 1 << 20
-        # The kernel extends this read beyond 2 MiB, which starts a stream.
         assert os.pread(fd, 1 << 20, 0) == want[:1 << 20]
     finally:
         os.close(fd)
 
 
-@pytest.mark.parametrize("length, limit", [(64 << 10, 128 << 10),
-                                           (512 << 10, 4 << 20)])
+@pytest.mark.parametrize("length, steps, limit", [
+    (64 << 10, [64 << 10], 128 << 10),
+    (512 << 10, [512 << 10], 4 << 20),
+    (2 << 20, [2 << 20, 1 << 20, 128 << 10, 8192], 12 << 20)])
 def test_the_head_of_a_large_file_starts_no_stream(cluster, bucket, length,
-                                                   limit):
+                                                   steps, limit):
+    """Nor does it make the next file of its directory look like a stream."""
     body = os.urandom(24 << 20)
-    bucket.put("big.bin", body)
+    names = {"%d/%d.bin" % (n, i): n for n in steps for i in range(2)}
+    for name in names:
+        bucket.put(name, body)
     cluster.start()
     cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
-    with open(cluster.at("s3/big.bin"), "rb", 0) as f:
-        assert f.read(length) == body[:length]
-        time.sleep(0.5)  # Any read-ahead has started by then.
-    assert bucket.proxy.counts()["bytes"]["get"] <= limit
+    fetched = {}
+    for name, step in names.items():
+        with open(cluster.at("s3", name), "rb", 0) as f:
+            for at in range(0, length, step):
+                assert f.read(step) == body[at:at + step]
+            cluster.wait_idle()
+        fetched[name] = sum(e[4] for e in bucket.proxy.log("get")
+                            if name in e[1])
+    assert length <= max(fetched.values()) <= limit, fetched
 
 
 def test_mapped_weights_are_fetched_whole_and_once(cluster, bucket, workdir):

@@ -40,7 +40,8 @@ static uint64_t below(uint64_t n)
 
 static struct access_advice note(uint64_t offset, uint64_t len)
 {
-	return access_pattern_note_read(&pattern, offset, len);
+	return access_pattern_note_read(&pattern, offset, len,
+					(struct read_intent){ 0 });
 }
 
 /* Reads one MiB at a time, and returns the advice for the first. */

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 
 #include "base/amount.h"
+#include "base/mem.h"
 #include "fuse/read/streams.h"
 #include "lib/sim.h"
 
@@ -19,18 +20,21 @@ static struct fixture {
 	struct loop *loop;
 	struct read_streams *all;
 	uint64_t length;
-	bool uncached, unsettled, failing;
+	bool weights, uncached, unsettled, failing;
 	struct loops_read *flying[1024];
 	unsigned n_flying, calls, striped, cancelled, trips, declined,
 		timed_out;
 	int error; /* while failing; 0: EIO */
 	uint64_t bytes, furthest;
+	uint64_t dir;
+	struct read_intent intent; /* of the latest chunk */
 } f;
 
 void loops_read(struct loops *l ATTR_UNUSED, struct loops_read *r)
 {
 	assert_true(r->read.offset + r->read.len <= f.length);
 	f.flying[f.n_flying++] = r;
+	f.intent = r->read.intent;
 	f.calls++;
 	f.striped += r->striped;
 	f.bytes += r->read.len;
@@ -88,6 +92,12 @@ static void on_done(struct stream_read *r, enum stream_result result)
 	stream_read_end(r);
 }
 
+static char *copy_name(struct stream_read *r ATTR_UNUSED, uint64_t *dir)
+{
+	*dir = f.dir;
+	return mem_str(f.weights ? "m.safetensors" : "shard.tar");
+}
+
 /* r->done is NULL once the read has ended. */
 static void begin(struct stream_read *r, uint64_t id, uint64_t at, size_t len)
 {
@@ -97,6 +107,7 @@ static void begin(struct stream_read *r, uint64_t id, uint64_t at, size_t len)
 				   .length = f.length,
 				   .offset = at,
 				   .len = len,
+				   .copy_name = copy_name,
 				   .done = on_done };
 	result = stream_read_begin(f.all, r);
 	if (result != STREAM_PENDING)
@@ -194,6 +205,14 @@ static void shuffled_tensors_are_requested_once(void **state ATTR_UNUSED)
 	assert_in_range(f.bytes, 140 * MIB, 156 * MIB);
 }
 
+static void only_the_worker_goes_far_beyond_a_tensor(void **state ATTR_UNUSED)
+{
+	f.weights = true;
+	read_range(1, 100 * MIB, 8 * MIB, MIB);
+	assert_in_range(f.furthest, 109 * MIB, 112 * MIB);
+	assert_int_equal(f.intent.run.until, f.length);
+}
+
 static void a_medium_file_takes_one_call(void **state ATTR_UNUSED)
 {
 	f.length = 700 * KIB;
@@ -212,7 +231,21 @@ static void a_short_run_does_not_look_like_a_stream(void **state ATTR_UNUSED)
 {
 	for (unsigned id = 1; id <= 3; id++)
 		read_range(id, 0, 2 * MIB, PAGE);
-	assert_int_equal(f.furthest, 2 * MIB);
+	assert_int_equal(f.intent.run.until, 4 * MIB);
+	assert_true(f.furthest <= 4 * MIB);
+}
+
+static void a_chunk_says_where_the_program_is(void **state ATTR_UNUSED)
+{
+	read_range(1, 0, 8 * MIB, MIB);
+	assert_true(f.furthest > 8 * MIB);
+	assert_int_equal(f.furthest - f.intent.speculative, 8 * MIB);
+	assert_int_equal(f.intent.run.span, f.furthest);
+	/* The worker may have kept what was lost here. */
+	sim_run(f.loop, 12000);
+	read_range(1, 8 * MIB, 2 * MIB, MIB);
+	assert_true(f.intent.speculative < MIB);
+	assert_true(f.intent.run.until >= 40 * MIB);
 }
 
 static void the_next_shard_is_read_ahead_at_once(void **state ATTR_UNUSED)
@@ -221,6 +254,10 @@ static void the_next_shard_is_read_ahead_at_once(void **state ATTR_UNUSED)
 	f.furthest = 0;
 	read_range(2, 0, PAGE, PAGE);
 	assert_true(f.furthest >= 2 * MIB);
+	f.furthest = 0;
+	f.dir++;
+	read_range(3, 0, PAGE, PAGE);
+	assert_int_equal(f.furthest, 0);
 }
 
 static void random_reads_get_none(void **state ATTR_UNUSED)
@@ -336,6 +373,8 @@ TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
 	  TEST_WITH(a_header_gets_none),
 	  TEST_WITH(a_short_run_does_not_look_like_a_stream),
 	  TEST_WITH(the_next_shard_is_read_ahead_at_once),
+	  TEST_WITH(a_chunk_says_where_the_program_is),
+	  TEST_WITH(only_the_worker_goes_far_beyond_a_tensor),
 	  TEST_WITH(random_reads_get_none),
 	  TEST_WITH(a_reader_waits_for_one_timeout_only),
 	  TEST_WITH(failed_and_unsettled_chunks_serve_nobody),

@@ -82,6 +82,51 @@ static void a_short_read_at_the_start_is_no_stream(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, 4 * MIB);
 }
 
+static void on_predicted(struct rpc_pending *p ATTR_UNUSED, int code,
+			 const void *reply ATTR_UNUSED)
+{
+	assert_int_equal(code, 0);
+}
+
+/* Reads one MiB with a prediction.  Returns all bytes fetched so far. */
+static uint64_t read_predicted(uint64_t offset, uint64_t span, uint64_t until)
+{
+	static char buf[MIB];
+	struct rpc_pending pending = { .data = buf, .data_len = MIB };
+	const struct read_request req = {
+		.id = 1,
+		.offset = offset,
+		.len = MIB,
+		.run_span = span,
+		.run_until = until,
+	};
+
+	rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(read), &pending, &req,
+		 on_predicted);
+	run(100);
+	assert_int_equal(pending.data_got, MIB);
+	return numbers()->bytes;
+}
+
+static void a_clients_prediction_replaces_the_workers(void **state ATTR_UNUSED)
+{
+	put_file(1, 60 * MIB);
+	for (uint64_t at = 0; at < 7 * MIB; at += MIB)
+		assert_int_equal(read_predicted(at, at + MIB, 8 * MIB),
+				 8 * MIB);
+	/* The window limits it. */
+	assert_int_equal(read_predicted(7 * MIB, 8 * MIB, UINT64_MAX),
+			 (8 + 16) * MIB);
+}
+
+static void a_run_across_opens_is_predicted_here(void **state ATTR_UNUSED)
+{
+	put_file(1, 60 * MIB);
+	for (uint64_t at = 0; at < 3 * MIB; at += MIB)
+		read_predicted(at, MIB, at + MIB);
+	assert_int_equal(numbers()->bytes, 16 * MIB);
+}
+
 /* What failed and nobody waited for is nobody's failure. */
 static void what_was_fetched_ahead_in_vain_is_no_readers_error(
 	void **state ATTR_UNUSED)
@@ -485,6 +530,8 @@ static void held_bytes_are_cached_once_there_is_room(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
+	  TEST_WITH(a_clients_prediction_replaces_the_workers),
+	  TEST_WITH(a_run_across_opens_is_predicted_here),
 	  TEST_WITH(a_record_takes_one_request),
 	  TEST_WITH(a_slow_reader_fetches_refused_bytes_once),
 	  TEST_WITH(small_files_are_fetched_once_too),
