@@ -121,6 +121,8 @@ void client_follow_twin(struct client *c, const struct client_read *read);
 /* Whether the file's first block is known to be served only by other hosts.
  * Then client_open() cannot get a grant, and client_read.opens saves a call. */
 bool client_is_far(struct client *c, uint64_t id);
+/* Whether the home of that byte's block is known to be on this host. */
+bool client_home_is_near(struct client *c, uint64_t id, uint64_t offset);
 /* Whether the file's first read should take the place of client_open(). */
 bool client_read_can_open(struct client *c, uint64_t id, uint64_t length);
 

@@ -81,6 +81,18 @@ bool client_is_far(struct client *c, uint64_t id)
 	return true;
 }
 
+bool client_home_is_near(struct client *c, uint64_t id, uint64_t offset)
+{
+	const struct peer_set *set = &c->cluster.set;
+	struct block_id block = { .file = id };
+	uint32_t home;
+
+	if (!set->live.n)
+		return false;
+	block.index = (uint32_t)(offset / set->block_size);
+	return is_near(peer_set_choose(set, block, 0, &home));
+}
+
 /* For a longer file the `open` call costs little, and its reply names the
  * replicas to read from. */
 bool client_read_can_open(struct client *c, uint64_t id, uint64_t length)

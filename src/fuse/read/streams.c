@@ -446,6 +446,8 @@ static uint64_t plan_ahead(const struct stream_plan *p)
 	const struct access_advice *a = &p->advice;
 	const struct stream_read *r = p->read;
 
+	if (r->needs_no_chunks && !plan_is_cached(p))
+		return 0;
 	/* The gaps would be most of what crosses the network. */
 	if (a->kind == ACCESS_GAPS && r->len < STREAM_PAGE / 2)
 		return 0;

@@ -448,6 +448,12 @@ bool client_is_far(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED)
 	return false;
 }
 
+bool client_home_is_near(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED,
+			 uint64_t offset ATTR_UNUSED)
+{
+	return false;
+}
+
 bool client_read_can_open(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED,
 			  uint64_t length ATTR_UNUSED)
 {

@@ -20,7 +20,7 @@ static struct fixture {
 	struct loop *loop;
 	struct read_streams *all;
 	uint64_t length;
-	bool weights, uncached, unsettled, failing;
+	bool weights, uncached, unsettled, failing, near;
 	struct loops_read *flying[1024];
 	unsigned n_flying, calls, striped, cancelled, trips, declined,
 		timed_out;
@@ -107,6 +107,7 @@ static void begin(struct stream_read *r, uint64_t id, uint64_t at, size_t len)
 				   .length = f.length,
 				   .offset = at,
 				   .len = len,
+				   .needs_no_chunks = f.near,
 				   .copy_name = copy_name,
 				   .done = on_done };
 	result = stream_read_begin(f.all, r);
@@ -182,6 +183,17 @@ static void uncached_bytes_are_requested_in_order(void **state ATTR_UNUSED)
 	read_range(1, 0, 16 * MIB, PAGE);
 	assert_int_equal(f.striped, 0);
 	assert_in_range(f.bytes, 17 * MIB, 18 * MIB);
+}
+
+static void a_near_worker_gets_only_the_prediction(void **state ATTR_UNUSED)
+{
+	struct stream_read r;
+
+	f.near = true;
+	read_range(1, 0, 8 * MIB, MIB);
+	begin(&r, 1, 8 * MIB, MIB);
+	assert_int_equal(f.calls, 0);
+	assert_true(r.prediction.until >= 40 * MIB);
 }
 
 static void a_backward_reader_gets_read_ahead(void **state ATTR_UNUSED)
@@ -375,6 +387,7 @@ TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
 	  TEST_WITH(the_next_shard_is_read_ahead_at_once),
 	  TEST_WITH(a_chunk_says_where_the_program_is),
 	  TEST_WITH(only_the_worker_goes_far_beyond_a_tensor),
+	  TEST_WITH(a_near_worker_gets_only_the_prediction),
 	  TEST_WITH(random_reads_get_none),
 	  TEST_WITH(a_reader_waits_for_one_timeout_only),
 	  TEST_WITH(failed_and_unsettled_chunks_serve_nobody),
