@@ -13,7 +13,7 @@
 #define LOG_MODULE "client"
 #include "runtime/log.h"
 
-enum { PAUSE_FACTOR = 19, PATH_BYTES_MAX = 256 << 10 };
+enum { PAUSE_FACTOR = 19, RETRY_MS = 60000, PATH_BYTES_MAX = 256 << 10 };
 
 enum taker_state { TAKER_IDLE, TAKER_SEARCHING, TAKER_DONE, TAKER_ABANDONED };
 
@@ -88,6 +88,8 @@ static void census_taker_on_searched(struct task *task)
 	}
 	now_ms = loop_now_ms(t->client->loop);
 	t->next_ms = now_ms + PAUSE_FACTOR * (now_ms - t->began_ms);
+	if (task->status)
+		t->next_ms += RETRY_MS;
 	t->state = task->status ? TAKER_IDLE : TAKER_DONE;
 	if (task->status && !t->warned)
 		log_warn("cannot find the directories in use, so the master "

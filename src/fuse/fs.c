@@ -4,6 +4,7 @@
 #include "fuse/programs/certifier.h"
 #include "fuse/session/receivers.h"
 #include "fuse/xattr/xattr.h"
+#include "runtime/held_dirs.h"
 
 static void fs_forget(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
 		      uint64_t n ATTR_UNUSED)
@@ -87,6 +88,7 @@ static void open_leases(struct fs *fs, bool successor)
 		.owner = fs,
 	};
 
+	held_dirs_set_mountpoint(fs->env.o.mountpoint);
 	view_open_leases(&fs->view, &o);
 }
 

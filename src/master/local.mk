@@ -90,6 +90,7 @@ libmaster_a_SOURCES += %D%/leases/sessions.c %D%/leases/sessions.h
 libmaster_a_SOURCES += %D%/memory/candidates.c %D%/memory/candidates.h
 libmaster_a_SOURCES += %D%/memory/forgetter.c %D%/memory/forgetter.h
 libmaster_a_SOURCES += %D%/memory/needed.c %D%/memory/needed.h
+libmaster_a_SOURCES += %D%/memory/datasets.h
 
 libmaster_a_SOURCES += %D%/metadata/absence.c %D%/metadata/absence.h
 libmaster_a_SOURCES += %D%/metadata/freshness.c %D%/metadata/freshness.h

@@ -17,6 +17,8 @@
 
 #define INITIAL_PID_NAMESPACE 0xEFFFFFFCU /* its inode number */
 
+static dev_t own_device; /* 0: unknown */
+
 struct search {
 	struct held_dirs *out;
 	struct err *err;
@@ -178,6 +180,16 @@ static bool search_sees_all_users(void)
 	       (st.st_ino == INITIAL_PID_NAMESPACE || !shared);
 }
 
+void held_dirs_set_mountpoint(const char *point)
+{
+	struct mountpoint m;
+
+	if (!point || mountpoint_of(point, NULL, &m))
+		return;
+	own_device = m.device;
+	mountpoint_close(&m);
+}
+
 int held_dirs_find(struct held_dirs *out, struct err *err)
 {
 	struct search s = { .out = out, .err = err };
@@ -185,6 +197,9 @@ int held_dirs_find(struct held_dirs *out, struct err *err)
 
 	if (rv == -EBUSY)
 		rv = search_check(&s, rv, "/proc/self");
+	else if (rv >= 0 && !map_get(&s.devices, own_device))
+		rv = err_set(err, -ENODEV,
+			     "the mountpoint is not in /proc/self/mountinfo");
 	else if (rv > 0 && search_sees_all_users())
 		rv = search_each(&s, "/proc", "", search_process);
 	else

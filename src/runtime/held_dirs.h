@@ -19,6 +19,10 @@ struct held_dirs {
 	size_t n_paths;
 };
 
+/* Names the mountpoint of this process, before any search.  A search fails once
+ * that is detached, as by `umount -l`. */
+void held_dirs_set_mountpoint(const char *point);
+
 /* Blocks.  Fails if a process that it cannot examine may use a mountpoint. */
 int held_dirs_find(struct held_dirs *out, struct err *err) MUST_CHECK;
 /* Needed after a failure too. */

@@ -373,25 +373,48 @@ static bool has_overlay_layer(const struct mountpoints *t, const char *point)
 	return false;
 }
 
+static bool has_layer_in(const struct mountpoints *t,
+			 const struct mountpoints *mounts)
+{
+	for (size_t i = 0; i < mounts->n; i++)
+		if (mounts->at[i].ours.point &&
+		    has_overlay_layer(t, mounts->at[i].point))
+			return true;
+	return false;
+}
+
+/* After pivot_root(2), a table lacks the mounts that its layers are in. */
+static int check_overlays(const struct mountpoints *t)
+{
+	struct mountpoints *own;
+	size_t i = 0;
+	int rv;
+
+	while (i < t->n && !t->at[i].layers)
+		i++;
+	if (i == t->n)
+		return 0;
+	own = mountpoints_read(NULL);
+	rv = has_layer_in(t, t) || has_layer_in(t, own) ? -EBUSY : own->error;
+	mountpoints_free(own);
+	return rv;
+}
+
 int mountpoints_each_hold(const char *mountinfo,
 			  void (*fn)(void *owner,
 				     const struct mount_hold *hold),
 			  void *owner)
 {
 	struct mountpoints *t = mountpoints_read(mountinfo);
-	int n = t->error;
+	int n = t->error ? t->error : check_overlays(t);
 
-	for (size_t i = 0; i < t->n; i++) {
+	for (size_t i = 0; n >= 0 && i < t->n; i++) {
 		const struct entry *e = &t->at[i];
 		struct mount_hold hold = { e->ours.path, NULL, e->ours.device,
 					   e->shared };
 
 		if (!e->ours.point)
 			continue;
-		if (has_overlay_layer(t, e->point)) {
-			n = -EBUSY;
-			break;
-		}
 		if (!e->hidden && !is_below_ours(t, e))
 			hold.point = e->point;
 		fn(owner, &hold);

@@ -38,10 +38,13 @@ uint64_t session_census_due(const struct client_session *s)
 		       : 0;
 }
 
+/* Dates the release anew, so that only a later census covers it. */
 static void census_keep(struct sessions *t, uint64_t dir)
 {
-	if (last_use_has(t->o.use, dir, USE_RELEASED))
-		last_use_note(t->o.use, dir);
+	if (!last_use_has(t->o.use, dir, USE_RELEASED))
+		return;
+	last_use_note(t->o.use, dir);
+	last_use_set(t->o.use, dir, USE_RELEASED);
 }
 
 void session_take_census(struct client_session *s,

@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
+#include "master/memory/datasets.h"
 #include "runtime/metrics.h"
 
 enum {
@@ -29,6 +30,8 @@ enum {
 	HURRIED_MS = 2, /* while listings wait */
 	PAUSE_MS = 50,
 	NOTHING_MS = 500, /* until there may be new candidates */
+
+	HELD_MS = 60000, /* until a held directory starts another census */
 
 	ENTRY_BYTES = 64, /* that forgetting an entry is assumed to free */
 };
@@ -96,6 +99,13 @@ static bool forgetter_release(struct forgetter *f, const struct inode_view *v,
 		return false;
 	if (!needed_was_visited(&f->needed, v))
 		return true;
+	/* Only a report that it is held makes it newer than all releases. */
+	if (last_use_has(use, v->id, USE_RELEASED) &&
+	    last_use_second(use, v->id) > f->released) {
+		if (last_use_age_ms(use, v->id) < HELD_MS)
+			return false;
+		last_use_unset(use, v->id, USE_RELEASED);
+	}
 	if (!last_use_has(use, v->id, USE_RELEASED)) {
 		last_use_note(use, v->id);
 		last_use_set(use, v->id, USE_RELEASED);
@@ -312,7 +322,11 @@ void forgetter_note_visit(struct forgetter *f, uint64_t dir,
 {
 	last_use_unset(&f->loader->use, dir, USE_RELEASED);
 	last_use_set(&f->loader->use, dir, USE_BY_ID);
-	if (!sessions_census_asks(f->sessions, call, session))
+	if (sessions_census_asks(f->sessions, call, session))
+		return;
+	/* With -o dataset there is no session, but the whole tree is kept. */
+	if (rpc_call_peer(call)->role != RPC_FUSE ||
+	    !needed_by_dataset(&f->needed, dir))
 		last_use_set(&f->loader->use, dir, USE_BEYOND_CENSUS);
 }
 

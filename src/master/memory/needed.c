@@ -7,6 +7,7 @@
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/cluster/job_list.h"
 #include "core/namespace/cluster/worker_ids.h"
+#include "master/memory/datasets.h"
 #include "master/metadata/own_options.h"
 
 /* A job with more paths than this needs the whole namespace. */
@@ -131,6 +132,22 @@ static bool is_needed_root(const struct needed *n, uint64_t id)
 	return map_get(&n->job_roots, id) || is_dataset_root(n, id);
 }
 
+static bool is_in_tree(const struct needed *n, uint64_t dir,
+		       bool (*is_root)(const struct needed *n, uint64_t id))
+{
+	struct inode_view v;
+
+	for (; !is_root(n, dir); dir = v.parent)
+		if (dir == NAMESPACE_ROOT || namespace_get(tree(n), dir, &v))
+			return false;
+	return true;
+}
+
+bool needed_by_dataset(const struct needed *n, uint64_t dir)
+{
+	return n->datasets.used && is_in_tree(n, dir, is_dataset_root);
+}
+
 bool needed_is_busy(const struct needed *n, uint64_t dir)
 {
 	return last_use_age_ms(&n->loader->use, dir) < NEEDED_IDLE_MS ||
@@ -139,20 +156,13 @@ bool needed_is_busy(const struct needed *n, uint64_t dir)
 
 bool needed_directory(const struct needed *n, const struct inode_view *dir)
 {
-	struct inode_view v = *dir;
-
 	/* Without its storage, the directory could not be listed again. */
 	if (needed_is_busy(n, dir->id) ||
 	    outage_is_active(n->loader, dir->mount) ||
 	    may_be_cached_unreported(n, dir->id))
 		return true;
-	if (!n->job_roots.used && !n->datasets.used)
-		return false;
-	while (!is_needed_root(n, v.id))
-		if (v.id == NAMESPACE_ROOT ||
-		    namespace_get(tree(n), v.parent, &v))
-			return false;
-	return true;
+	return (n->job_roots.used || n->datasets.used) &&
+	       is_in_tree(n, dir->id, is_needed_root);
 }
 
 bool needed_was_visited(const struct needed *n, const struct inode_view *dir)

@@ -95,7 +95,8 @@ static const char *refusal_cause(const struct memory_limit *m)
 		return "cannot forget directories while a mountpoint does not "
 		       "report which are in use: upgrade it, check its log, "
 		       "or raise master.memory-limit";
-	return "its entries are cached, changed or in use: raise "
+	return "its entries are cached, changed or in use, or are directories "
+	       "that a gateway or the library has visited: raise "
 	       "master.memory-limit, free or remove files, or unmount a "
 	       "storage";
 }

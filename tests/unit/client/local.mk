@@ -19,6 +19,10 @@ check_PROGRAMS += %D%/test_referrals
 %C%_test_referrals_LDFLAGS = -Wl,--wrap=rpc_call_principal,--wrap=page_wait
 check_PROGRAMS += %D%/test_leases
 %C%_test_leases_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_census
+%C%_test_census_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)
+%C%_test_census_LDFLAGS = $(AM_LDFLAGS) \
+	-Wl,--wrap=fopen,--wrap=workpool_submit
 check_PROGRAMS += %D%/test_locks
 %C%_test_locks_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_writer

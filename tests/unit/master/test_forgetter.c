@@ -371,7 +371,7 @@ static void forget_all_that_may_go(void)
 	assert_int_equal(create_dir("/wake"), 0);
 }
 
-static void visit_all(uint64_t session)
+static void start_mountpoint(uint64_t session)
 {
 	put_tree(VISITED, 1);
 	start_limited(true);
@@ -380,6 +380,11 @@ static void visit_all(uint64_t session)
 	f.client = rpc_client_new(f.loop, SIM_MASTER_TCP, &f.me);
 	mountpoint.next = (struct renew_request){ .session = session };
 	run_mountpoint(session ? 1 : 0, false);
+}
+
+static void visit_all(uint64_t session)
+{
+	start_mountpoint(session);
 	for (int dir = 0; dir < VISITED; dir++)
 		visit(dir, session);
 	assert_int_equal(CALL(list, .id = mountpoint.dirs[0]), 0);
@@ -408,8 +413,26 @@ static void visited_directories_go_unless_held(void **state ATTR_UNUSED)
 	assert_int_equal(kept_dirs(), 1 | 2);
 	assert_int_equal(known_files(0), 0);
 	mountpoint.next.held_dirs.n = mountpoint.next.held_paths.n = 0;
-	run_mountpoint(ROUNDS_S, true);
+	run_mountpoint(2 * ROUNDS_S, true);
 	assert_int_equal(kept_dirs(), 0);
+}
+
+static void a_held_directory_costs_a_census_a_minute(void **state ATTR_UNUSED)
+{
+	unsigned searches = 0;
+
+	visit_all(SESSION);
+	forget_all_that_may_go();
+	mountpoint.next.held_dirs = (schema_u64_array){ mountpoint.dirs, 2 };
+	run_mountpoint(ROUNDS_S, true);
+	for (const uint64_t until_ms = loop_now_ms(f.loop) + 300000;
+	     loop_now_ms(f.loop) < until_ms; renew()) {
+		mountpoint.next.census = mountpoint.asked;
+		searches += mountpoint.asked != 0;
+	}
+	assert_in_range(searches, 1, 5);
+	assert_int_equal(kept_dirs(), 1 | 2);
+	assert_false(term()->loader.memory.lacks_census);
 }
 
 /* A mountpoint of release 0.4.0 never answers. */
@@ -467,6 +490,22 @@ static void a_mountpoint_without_a_session_keeps_all(void **state ATTR_UNUSED)
 	forget_all_that_may_go();
 	sim_run(f.loop, 2 * CENSUS_ABSENCE_MS);
 	assert_int_equal(kept_dirs(), 1 | 2 | 4);
+}
+
+static void a_dataset_keeps_nothing_after_its_unmount(void **state ATTR_UNUSED)
+{
+	uint64_t root;
+
+	start_mountpoint(0);
+	root = id_of("/m");
+	assert_int_equal(CALL(keep_entries, .trees = { &root, 1 }), 0);
+	for (int dir = 0; dir < VISITED; dir++)
+		visit(dir, 0);
+	forget_all_that_may_go();
+	sim_run(f.loop, NEEDED_REPORT_MS - NEEDED_IDLE_MS);
+	assert_int_equal(kept_dirs(), 1 | 2 | 4);
+	sim_run(f.loop, ROUNDS_S * UINT64_C(1000));
+	assert_int_equal(kept_dirs(), 0);
 }
 
 static void directories_of_an_earlier_leader_go_later(void **state ATTR_UNUSED)
@@ -678,6 +717,7 @@ static void a_new_cluster_has_the_lower_limit(void **state ATTR_UNUSED)
 	keep_all_of_the_mount();
 	assert_int_equal(walk(0, DIRS), -ENOSPC);
 	assert_non_null(strstr(f.text, "raise master.memory-limit"));
+	assert_non_null(strstr(f.text, "a gateway or the library"));
 }
 
 static void beyond_the_limit_reads_and_removals_go_on(void **state ATTR_UNUSED)
@@ -710,6 +750,8 @@ TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
 	  TEST_WITH(directories_go_if_no_client_has_their_ids),
 	  TEST_WITH(directories_go_from_the_root_of_a_bucket),
 	  TEST_WITH(visited_directories_go_unless_held),
+	  TEST_WITH(a_held_directory_costs_a_census_a_minute),
+	  TEST_WITH(a_dataset_keeps_nothing_after_its_unmount),
 	  TEST_WITH(only_a_census_after_the_last_visit_counts),
 	  TEST_WITH(a_census_waits_for_an_absent_mountpoint),
 	  TEST_WITH(a_census_waits_for_a_handover),
