@@ -172,13 +172,16 @@ def medians(rows, keys):
 
 def in_turns(world, systems, run, begin=None, rounds=None):
     """run(round, system), each system in another place each round, and
-    begin(round) before.  A rival that fails takes no part in later rounds."""
+    begin(round) before.  A rival takes no part in later rounds if it fails, or
+    if the run is brief."""
     systems = list(systems)
     for turn in range(rounds or world.rounds):
         if begin:
             begin(turn)
         at = turn % max(1, len(systems))
         for system in systems[at:] + systems[:at]:
+            if turn and system.rival and world.brief:
+                continue
             try:
                 run(turn, system)
             except FAILURES as e:

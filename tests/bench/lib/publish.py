@@ -17,18 +17,24 @@ from measure import best_of, pick, rate
 from systems import RIVALS
 from world import Problem
 
-RELEASES = ["acached", "acached 0.3.0"]
-# Alluxio, s3fs and rclone are left out to save time.  They read more slowly.
-SYSTEMS = [*RELEASES, "native", "juicefs", "mountpoint-s3", "geesefs"]
-SHORT = {"least_ms": 500}
-# Options by benchmark, for a quarter of an hour on two cores in all.  The text
-# of benchmarks.md and README.md states these sizes.
-PLAN = {"datapath": {"sizes": SHORT},
-        "disk": {"size": "quick", "rounds": 1},
-        "small": {"systems": SYSTEMS, "sizes": SHORT},
-        "big": {"systems": SYSTEMS, "sizes": SHORT},
-        "weights": {"systems": RELEASES, "sizes": SHORT},
-        "workloads": {"systems": [*SYSTEMS, "direct S3", "acached --s3"],
+RECENT = ["acached", "acached 0.4.0"]
+RELEASES = [*RECENT, "acached 0.3.0"]
+# s3fs and rclone are left out to save time.  They read more slowly.
+OTHERS = ["native", "juicefs", "mountpoint-s3", "geesefs"]
+SHORT = {"least_ms": 1000}
+# Options by benchmark.  The text of benchmarks.md and README.md states these
+# sizes.
+PLAN = {"saving": {"sizes": SHORT},
+        "mixed": {"systems": RECENT, "sizes": SHORT},
+        "disk": {"systems": [*RECENT, "native"], "size": "quick", "rounds": 1,
+                 "sizes": SHORT},
+        "weights": {"systems": [*RELEASES, "native"], "sizes": SHORT},
+        "datapath": {"systems": RECENT, "sizes": {**SHORT, "samples": 2000}},
+        "small": {"systems": [*RELEASES, *OTHERS, "alluxio"], "sizes": SHORT},
+        "big": {"systems": [*RELEASES, *OTHERS, "alluxio"], "sizes": SHORT},
+        "writing": {"systems": [*RECENT, *OTHERS], "sizes": SHORT},
+        "workloads": {"systems": [*RECENT, *OTHERS, "direct S3",
+                                  "acached --s3"],
                       "sizes": {**SHORT, "trained_pictures": 1600}}}
 GBITS = (10, 25, 100)
 HEADLINE_WORKLOADS = ("pictures", "WebDataset", "np.memmap", "pyarrow", "HDF5")
