@@ -198,8 +198,9 @@
 	  "starts again within this time, no cached data moves. If 0, its "    \
 	  "blocks get new homes as soon as it stops.")                         \
 	K("worker.loops", count, worker_loops, "auto", "auto, or 1 to 1024",   \
-	  "Number of event loops (threads) that serve busy connections and "   \
-	  "fetch from HTTP storages. auto adds loops as the load requires, "   \
+	  "Number of event loops (threads) that serve busy connections, "      \
+	  "fetch from HTTP storages and upload to them. "                      \
+	  "auto adds loops as the load requires, "                             \
 	  "up to one for each CPU core that the worker's affinity and "        \
 	  "cgroup quota allow. A number above 1 applies at any load.")         \
 	K("worker.http", endpoint, worker_http, "", "HOST:PORT",               \
@@ -221,7 +222,8 @@
 	  "only close and fsync commit.")                                      \
 	K("fuse.loops", count, fuse_loops, "auto", "auto, or 1 to 1024",       \
 	  "Number of event loops (threads) with which the fuse process "       \
-	  "reads from workers. One thread fewer, and at most 8, serve the "    \
+	  "reads from workers and writes to them. "                            \
+	  "One thread fewer, and at most 8, serve the "                        \
 	  "kernel's requests. auto adds both as the load "                     \
 	  "requires, up to one per CPU core. A number applies at any load.")   \
 	K("fuse.passthrough", least, fuse_passthrough, "64K",                  \

@@ -315,7 +315,7 @@
 	  "Additional parallel connections that clients opened to this "       \
 	  "process.")                                                          \
 	M(GAUGE, senders, "acached_send_loops", "",                            \
-	  "Event loops (threads) started to verify and send cached data.")     \
+	  "Event loops (threads) started to send and receive file data.")      \
 	M(COUNTER, link_pacings, "acached_link_pacings_total", "",             \
 	  "Times that this worker slowed its fastest connections, because "    \
 	  "another one got too little of its saturated network link.")         \
