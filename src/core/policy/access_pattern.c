@@ -260,6 +260,16 @@ static bool run_streams_from_start(const struct access_run *r)
 
 /* ---- precedents ---- */
 
+void access_history_set_key(struct access_history *h, uint64_t key)
+{
+	if (h->key == key)
+		return;
+	/* The runs of files that are still open become too old to record. */
+	*h = (struct access_history){ .key = key,
+				      .runs = h->runs + ACCESS_SAMPLES,
+				      .reads = h->reads };
+}
+
 /* A stream from the start counts as endless.  Files differ in length, and the
  * caller may not see the reads of a file once it is cached. */
 static void history_record(const struct access_pattern *p,

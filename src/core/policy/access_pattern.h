@@ -38,7 +38,7 @@ enum access_kind {
 /* The lengths of the latest runs.  Files that are read alike should share one
  * history.  Zero it; the fields are private. */
 struct access_history {
-	uint64_t runs, reads;
+	uint64_t key, runs, reads;
 	struct access_sample {
 		uint64_t first_len, rest; /* its first read, and the others */
 		uint64_t read_at;         /* `reads` at the run's last read */
@@ -71,6 +71,9 @@ struct access_advice {
 	 * has lost or kept. */
 	struct read_prediction prediction;
 };
+
+/* For a history in a hash table: forgets its runs if it had another key. */
+void access_history_set_key(struct access_history *h, uint64_t key);
 
 bool access_is_named_like_weights(const char *name);
 

@@ -535,8 +535,10 @@ static void stream_init_pattern(struct read_stream *s, struct stream_read *r)
 
 	if (suffix)
 		key += crc32c(0, suffix, strlen(suffix));
-	if (name)
+	if (name) {
 		history = &all->by_name[key % ARRAY_SIZE(all->by_name)];
+		access_history_set_key(history, key);
+	}
 	access_pattern_init(&s->pattern, history, name ? name : "", r->length,
 			    0);
 	s->is_weights = name && access_is_named_like_weights(name);

@@ -91,8 +91,8 @@ bool sessions_dir_is_leased(const struct sessions *t, uint64_t dir);
 void sessions_recall(struct sessions *t, uint64_t dir);
 
 /* Asks each mountpoint that has not answered census `number` which directories
- * its host holds.  Those lose USE_RELEASED.  Numbers must not decrease. Returns
- * the latest census that all mountpoints have answered, or 0. */
+ * its host holds.  Those need a later census.  Numbers must not decrease.
+ * Returns the latest census that all mountpoints have answered, or 0. */
 uint32_t sessions_census(struct sessions *t, uint32_t number);
 
 /* Whether a census asks the caller.  `session` is that of its request, or 0. */

@@ -267,8 +267,8 @@ static void the_next_shard_is_read_ahead_at_once(void **state ATTR_UNUSED)
 	read_range(2, 0, PAGE, PAGE);
 	assert_true(f.furthest >= 2 * MIB);
 	f.furthest = 0;
-	f.dir++;
-	read_range(3, 0, PAGE, PAGE);
+	for (f.dir = 1; f.dir < 600; f.dir++)
+		read_range(2 + f.dir, 0, PAGE, PAGE);
 	assert_int_equal(f.furthest, 0);
 }
 
