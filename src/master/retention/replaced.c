@@ -148,6 +148,13 @@ static bool is_crowded(const struct replaced *r)
 	return now_ms(r) < r->crowded_until_ms;
 }
 
+/* An unpersisted hard link has neither a draft nor an object.  If it held its
+ * path, a job that keeps replacing it would never get that path stored. */
+static bool version_is_only_stored(const struct old_version *v)
+{
+	return !v->info->staged.draft && !v->entry->is_unpersisted;
+}
+
 /* A version that does not fit into the cache is still read from the storage for
  * a while, unless a client waits for the change.  A held operation keeps drafts
  * in the cache, so no hold is unlimited while writers need the space. */
@@ -155,7 +162,7 @@ static void update_holds(struct replaced *r, struct old_version *v)
 {
 	const uint64_t age_ms = now_ms(r) - v->ended_ms;
 	const bool overdue = age_ms >= REPLACED_PATIENT_MS;
-	const bool at_risk = !v->info->staged.draft &&
+	const bool at_risk = version_is_only_stored(v) &&
 			     v->load != LOAD_NEEDLESS &&
 			     !(overdue && is_crowded(r));
 	const bool may_be_open =
@@ -551,8 +558,8 @@ void replaced_add(struct replaced *r, const struct file_info *ended,
 	} else {
 		if (ended->changing)
 			map_put(&r->moving, moving_key(ended), v);
-		set_hold(r, v, HOLD_AWAITED, true);
-		set_hold(r, v, HOLD_PATIENT, true);
+		set_hold(r, v, HOLD_AWAITED, version_is_only_stored(v));
+		set_hold(r, v, HOLD_PATIENT, version_is_only_stored(v));
 		version_queue(r, v, QUEUE_NEW);
 	}
 	schedule_polls(r);

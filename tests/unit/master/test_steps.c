@@ -126,6 +126,27 @@ static void outdated_saves_are_skipped(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->removes + bucket()->copies, 0);
 }
 
+/* The job keeps the previous save as a hard link.  A name that was never stored
+ * has no readers in the storage for which a step would have to wait. */
+static void replaced_links_delay_no_step(void **state ATTR_UNUSED)
+{
+	uint64_t size = 0;
+
+	start();
+	write_file("last", 1, 1, FIRST);
+	hard_link("last", "previous");
+	persist("");
+	for (unsigned i = 2; i <= 60; i++) {
+		take_away("previous", REMOVE_FILE);
+		hard_link("last", "previous");
+		write_file("tmp", i, i, FIRST);
+		move("tmp", "last");
+		run(1000);
+	}
+	assert_true(fake_ufs_content(f.bucket, "last", &size));
+	assert_in_range(size, 30, 60);
+}
+
 /* The job's next save is lost, and must not keep this one from completing. */
 static void publishing_outlives_its_worker_and_leader(void **state)
 {
@@ -369,7 +390,7 @@ static void a_directory_never_moves_without_a_file(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
-	  FLAT(outdated_saves_are_skipped),
+	  FLAT(outdated_saves_are_skipped), FLAT(replaced_links_delay_no_step),
 	  cmocka_unit_test(publishing_outlives_its_worker_and_leader),
 	  FLAT(an_expired_upload_is_repeated),
 	  FLAT(uploads_of_a_removed_directory_are_aborted),

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/persist/written.h"
 #include "core/namespace/tree/tree.h"
 
 struct former_entry former_entry_of(const struct namespace *ns,
@@ -20,6 +21,7 @@ struct former_entry former_entry_of(const struct namespace *ns,
 		.uid = v->uid,
 		.gid = v->gid,
 		.has_acl = namespace_access_acl(ns, v->id).len != 0,
+		.is_unpersisted = is_unpersisted(ns, (uint32_t)v->id),
 	};
 }
 

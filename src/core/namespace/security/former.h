@@ -12,6 +12,7 @@ struct former_entry {
 	schema_bytes path; /* absolute; "/" if it was too long */
 	uint32_t mode, uid, gid;
 	bool has_acl;
+	bool is_unpersisted; /* The storage lacks this version at this path. */
 };
 
 /* The result points to `path`. */
