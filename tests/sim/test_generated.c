@@ -224,12 +224,18 @@ static const char *find_difference(const struct checker *c)
 
 static void await_stored(struct checker *c)
 {
+	struct states *s = &c->program.states;
+
 	for (unsigned ms = 0; find_difference(c); ms += TICK_MS) {
 		if (ms > HANG_MS)
 			fail("the storage stays wrong: %s", find_difference(c));
 		run_checked(c, TICK_MS);
 	}
-	c->program.states.reached = c->program.states.n - 1;
+	/* If the job has undone a change, the storage may not have made it yet.
+	 */
+	while (memcmp(&s->at[s->reached].files, &s->at[s->n - 1].files,
+		      sizeof(struct file_set)) != 0)
+		s->reached++;
 }
 
 static void check_bytes(const struct checker *c)

@@ -242,7 +242,8 @@ static bool awaits_abort(struct scheduled_op *s,
 }
 
 /* Sets `source` if the put is that of a hard link.  Returns false if the link
- * is outdated, and has no draft to fall back on. */
+ * is outdated, and has no draft to fall back on.  A copy cannot be staged, so a
+ * link that must be staged is uploaded. */
 static bool find_source(const struct namespace *ns,
 			const struct persist_op_view *v,
 			struct carry_out_request *req,
@@ -252,7 +253,8 @@ static bool find_source(const struct namespace *ns,
 
 	if (!persist_op_needs_source(v) &&
 	    (!v->staged.draft || req->receipt.len ||
-	     namespace_get(ns, v->id, &link) || link.id == link.file_id))
+	     req->stage == STAGE_ALWAYS || namespace_get(ns, v->id, &link) ||
+	     link.id == link.file_id))
 		return true;
 	return !persist_op_source(ns, v, &req->source, strings);
 }

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/format.h"
+#include "core/namespace/links/links.h"
 #include "master/metadata/own_options.h"
 #include "master/persist/steps.h"
 
@@ -481,12 +482,17 @@ static bool draft_is_crowded(const struct steps *all,
 	return false;
 }
 
-/* Whether an outdated version is lost, or only takes the space of writers. */
+/* Whether an outdated version is lost, or only takes the space of writers.  A
+ * hard link without a draft has lost its source. */
 static bool put_is_hopeless(const struct step_change *c,
 			    const struct persist_op_view *op)
 {
 	const struct steps *all = c->step->all;
+	struct inode_view link;
 
+	if (c->op->hold.held && persist_op_needs_source(op) &&
+	    namespace_get(steps_tree(all), op->id, &link))
+		return true;
 	return (!c->op->hold.receipt.len &&
 		stranded_draft_is_gone(all, &op->staged)) ||
 	       (c->op->failures && draft_is_crowded(all, &op->staged));

@@ -341,14 +341,9 @@ static uint64_t change_turn(const struct step_change *c)
 					    : UINT64_C(1) << 62 | c->at);
 }
 
-/* A change takes effect no earlier than those that block it. */
-static void inherit_from_blocker(void *owner, struct order_entry *e)
+static void inherit_from_blocker(struct step_change *c,
+				 const struct step_change *blocker)
 {
-	const struct step_change *blocker = op_of_order(e)->hold.change;
-	struct step_change *c = owner;
-
-	if (!blocker)
-		return;
 	if (blocker->step != c->step && blocker->destroys)
 		raise_to(&c->floor, WAVE_AFTER_REMOVAL);
 	if (blocker->step != c->step)
@@ -356,6 +351,25 @@ static void inherit_from_blocker(void *owner, struct order_entry *e)
 	if (c->rank < blocker->rank)
 		c->rank = blocker->rank;
 	raise_to(&c->floor, blocker->floor);
+}
+
+/* A change takes effect no earlier than those that block it, directly or
+ * through a put that is still being abandoned. */
+static void inherit_from_blockers(struct step_change *c)
+{
+	struct pointer_list found = { 0 };
+
+	c->step->all->visits++;
+	collect_blockers(c->op, &found);
+	for (size_t i = 0; i < found.n; i++) {
+		const struct scheduled_op *op = found.at[i];
+
+		if (op->hold.change)
+			inherit_from_blocker(c, op->hold.change);
+		else if (op->hold.abandons)
+			collect_blockers(op, &found);
+	}
+	free(found.at);
 }
 
 static int compare_ranks(const void *a, const void *b)
@@ -444,13 +458,13 @@ static void assign_waves(struct pointer_list *ops)
 		c = ((struct scheduled_op *)ops->at[i])->hold.change;
 		c->rank = c->kind == KIND_DIRECTORY ? 0 : change_turn(c);
 		c->floor = c->kind == KIND_REMOVAL ? WAVE_AFTER_REMOVAL : 0;
-		order_each_blocker(&c->op->order, inherit_from_blocker, c);
+		inherit_from_blockers(c);
 	}
 	sort_pointers(ops, compare_ranks);
 	for (size_t i = 0; i < ops->n; i++) {
 		c = ((struct scheduled_op *)ops->at[i])->hold.change;
 		c->wave = WAVE_REMOVALS;
-		order_each_blocker(&c->op->order, inherit_from_blocker, c);
+		inherit_from_blockers(c);
 		if ((c->kind == KIND_FILE || c->kind == KIND_MOVE) &&
 		    op_view(c->op, &v))
 			assign_wave(c, &levels,
@@ -529,16 +543,17 @@ static void choose_staging(struct step_change *c, bool is_risky)
 	c->step->must_stage = true;
 }
 
-/* A step must not stop between two of its replacements.  If the job rotates its
- * saves, it must not stop after the marker of a skipped one either, nor within
- * a new directory, which a recovery could bring back incomplete. */
+/* A step must not stop between two of its replacements, or between a marker and
+ * them.  If the job rotates its saves, it must not stop after the marker of a
+ * skipped one either, nor within a new directory, which a recovery could bring
+ * back incomplete. */
 static bool change_is_risky(const struct step_change *c, size_t destroying,
 			    size_t removals)
 {
 	const struct step_mark *unit =
 		mark_of_dir(c->step, step_unit_above(c->step, c->dir));
 
-	if (destroying > 1 && c->wave >= WAVE_REPLACEMENTS)
+	if (destroying > 1 && c->wave >= WAVE_MARKERS)
 		return true;
 	return removals && !c->in_series &&
 	       ((c->step->has_skipped && c->is_small) ||

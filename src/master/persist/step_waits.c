@@ -260,5 +260,8 @@ uint64_t steps_count_stranded(const struct persister *p)
 
 bool steps_has_others(const struct scheduled_op *op)
 {
-	return op->hold.change && op->hold.change->step->n_changes > 1;
+	const struct step *s = op->hold.change ? op->hold.change->step : NULL;
+
+	/* The others may already be published. */
+	return s && (s->n_changes > 1 || (s->is_atomic && !s->is_single));
 }

@@ -169,6 +169,38 @@ static void publishing_outlives_its_worker_and_leader(void **state)
 	}
 }
 
+/* The first worker is lost `ms` after the second save has begun to appear.  The
+ * job has overwritten its files again by then. */
+static void overwrite_until_a_loss(bool has_link, unsigned ms)
+{
+	start();
+	for (unsigned version = 1; version <= 3; version++) {
+		write_file("slow", version, LARGE, FIRST);
+		write_file("config", version, 10, FIRST);
+		if (version == 1 && has_link)
+			hard_link("config", "link");
+		if (version == 1)
+			persist("");
+		else
+			run(SOON_MS);
+	}
+	await_publishing();
+	run(ms);
+	worker_crash(0);
+	run(LONG_MS);
+	assert_stored("slow", 2, LARGE);
+	assert_stored(has_link ? "link" : "config", 2, 10);
+}
+
+static void the_last_file_of_a_step_is_not_given_up(void **state)
+{
+	for (unsigned i = 0; i < 8; i++) {
+		setup_flat(state);
+		overwrite_until_a_loss(i % 2, i / 2 * TRIP_MS / 2);
+		teardown_workers(state);
+	}
+}
+
 static void an_expired_upload_is_repeated(void **state ATTR_UNUSED)
 {
 	start();
@@ -390,7 +422,9 @@ static void a_directory_never_moves_without_a_file(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
-	  FLAT(outdated_saves_are_skipped), FLAT(replaced_links_delay_no_step),
+	  FLAT(outdated_saves_are_skipped),
+	  cmocka_unit_test(the_last_file_of_a_step_is_not_given_up),
+	  FLAT(replaced_links_delay_no_step),
 	  cmocka_unit_test(publishing_outlives_its_worker_and_leader),
 	  FLAT(an_expired_upload_is_repeated),
 	  FLAT(uploads_of_a_removed_directory_are_aborted),
