@@ -24,6 +24,7 @@ enum recovery_mark {
 	MARK_AWAITED = 2, /* a lost file that it may deal with later */
 	MARK_JUDGED = 4,  /* a directory that it has considered */
 	MARK_ASIDE = 8,   /* and sets aside */
+	MARK_MOVED = 16,  /* a directory that an earlier step renames back */
 };
 
 /* ---- paths and marks ---- */
@@ -497,14 +498,17 @@ static void add_keep(struct recovery_plan *plan, enum recover_action action,
 	list_change(plan, RECOVERED_KEPT, path_of_entry(plan, id, path));
 }
 
-static bool goes_aside(struct recovery_plan *plan, uint64_t id)
+/* Whether the entry, or a directory above it, has one of the marks. */
+static bool inherits_mark(struct recovery_plan *plan, uint64_t id,
+			  unsigned marks)
 {
-	while (id && !(recovery_mark(plan, id, 0) & MARK_ASIDE))
+	while (id && !(recovery_mark(plan, id, 0) & marks))
 		id = dir_parent(plan->p->steps, id);
 	return id != 0;
 }
 
-/* Undoing the operation sets aside a new entry that has taken its name. */
+/* Undoing the operation sets aside a new entry that has taken its name,
+ * unless that has left with its directory by then. */
 static void list_displaced(struct recovery_plan *plan, const char *path)
 {
 	const struct namespace *ns = persister_tree(plan->p);
@@ -515,7 +519,7 @@ static void list_displaced(struct recovery_plan *plan, const char *path)
 	if (namespace_find(ns, path, strlen(path), &v, &rest) ||
 	    !backlog_get(ns, v.ino, &b) || !b.needs_put ||
 	    (S_ISDIR(v.mode) && !persist_ops_dir_is_new(ns, v.id)) ||
-	    goes_aside(plan, v.id))
+	    inherits_mark(plan, v.id, MARK_ASIDE | MARK_MOVED))
 		return;
 	if (!(recovery_mark(plan, v.id, MARK_ASIDE) & MARK_CHOSEN))
 		list_change(plan, RECOVERED_KEPT, path);
@@ -527,6 +531,7 @@ static void add_undo(struct recovery_plan *plan,
 	const bool deletes = op->kind == PERSIST_OP_DELETE ||
 			     op->kind == PERSIST_OP_DELETE_TREE;
 	char path[PERSIST_PATH];
+	struct inode_view v;
 
 	add_step(plan, RECOVER_UNDO, op->number);
 	if (!deletes && op->kind != PERSIST_OP_MOVE)
@@ -535,9 +540,12 @@ static void add_undo(struct recovery_plan *plan,
 	list_change(plan, op->to.len ? RECOVERED_RENAME : RECOVERED_REMOVAL,
 		    path);
 	list_displaced(plan, path);
-	if (op->to.len)
-		require_permission(
-			plan, path_in_mount(plan, op->mount, op->to, path));
+	if (!op->to.len)
+		return;
+	require_permission(plan, path_in_mount(plan, op->mount, op->to, path));
+	if (!namespace_get_ino(persister_tree(plan->p), op->ino, &v) &&
+	    S_ISDIR(v.mode))
+		recovery_mark(plan, v.id, MARK_MOVED);
 }
 
 static void add_incomplete(struct recovery_plan *plan,
@@ -568,7 +576,7 @@ static void add_held_files(struct recovery_plan *plan)
 		if (map_get(&plan->p->by_ino, c->ino))
 			note_busy(plan); /* Its put is being abandoned. */
 		if (c->kind == KIND_FILE && !is_kept(&v) &&
-		    !goes_aside(plan, v.id) &&
+		    !inherits_mark(plan, v.id, MARK_ASIDE) &&
 		    (c->destroys || stranded_holds_marker(c->step, c)))
 			add_keep(plan, RECOVER_KEEP_FILE, v.id);
 	}

@@ -219,6 +219,23 @@ static void a_replaced_directory_returns(void **state ATTR_UNUSED)
 	assert_first_checkpoint("latest new s1 ");
 }
 
+static void a_marker_that_moves_back_is_set_aside(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	make_dir("new");
+	write_file("new/c", 5, SHARD, SECOND);
+	persist("");
+	write_and_lose("new/a");
+	write_file("new/b", 6, 1, SECOND);
+	take_away("s1/b", REMOVE_FILE);
+	take_away("s1", REMOVE_ALL);
+	move("new", "s1");
+	run(GONE_MS);
+	recover("/m");
+	assert_first_checkpoint("latest new s1 ");
+	assert_string_equal(names("/m/new"), ".b~ c ");
+}
+
 static void incomplete_directories_are_set_aside(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
@@ -572,6 +589,7 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(the_lost_file_may_have_been_removed),
 	  FLAT(a_replaced_directory_returns),
 	  DIRS(a_replaced_directory_returns),
+	  FLAT(a_marker_that_moves_back_is_set_aside),
 	  FLAT(incomplete_directories_are_set_aside),
 	  FLAT(a_slow_upload_does_not_hide_held_changes),
 	  FLAT(all_names_of_a_lost_file_are_dropped),
