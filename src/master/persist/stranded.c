@@ -264,6 +264,25 @@ static bool holds_later(const struct step *stranded,
 	return (moved && moved->lost_since) || (m && !was_saved_before(m, c));
 }
 
+/* A recovery sets an incomplete directory aside, so for the markers above it,
+ * the loss begins with its first file.  Returns whether that is news. */
+static bool stranded_backdate_loss(struct step *stranded,
+				   const struct step_change *c)
+{
+	uint64_t dir = step_unit_above(stranded, c->dir);
+	bool any = false;
+
+	while (dir && (dir = dir_parent(stranded->all, dir))) {
+		struct step_mark *m = mark_of_dir(stranded, dir);
+
+		if (c->since && c->since < m->lost_since) {
+			m->lost_since = c->since;
+			any = true;
+		}
+	}
+	return any;
+}
+
 /* Returns whether it has taken something that other changes may depend on. */
 static bool stranded_take(struct step *stranded, struct step *s)
 {
@@ -281,8 +300,10 @@ static bool stranded_take(struct step *stranded, struct step *s)
 			again |=
 				c->kind == KIND_MOVE || c->kind == KIND_REMOVAL;
 			stranded_add(stranded, c);
-			if (c->kind == KIND_FILE && stranded->has_lost_data)
-				again |= stranded_take_units(stranded, s, c);
+			if (c->kind != KIND_FILE || !stranded->has_lost_data)
+				continue;
+			again |= stranded_take_units(stranded, s, c);
+			again |= stranded_backdate_loss(stranded, c);
 		}
 	}
 	return again;

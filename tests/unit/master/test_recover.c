@@ -251,6 +251,19 @@ static void incomplete_directories_are_set_aside(void **state ATTR_UNUSED)
 	assert_first_checkpoint(".s2~ .s3~ latest s1 ");
 }
 
+static void a_marker_goes_aside_with_its_data(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	make_dir("s2");
+	write_file("s2/b", 5, SHARD, SECOND);
+	write_file("done", 6, 1, SECOND);
+	write_file("s2/a", 4, 1 << 20, FIRST);
+	worker_crash(0);
+	run(GONE_MS);
+	recover("/m");
+	assert_first_checkpoint(".done~ .s2~ latest s1 ");
+}
+
 static void a_slow_upload_does_not_hide_held_changes(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
@@ -591,6 +604,7 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  DIRS(a_replaced_directory_returns),
 	  FLAT(a_marker_that_moves_back_is_set_aside),
 	  FLAT(incomplete_directories_are_set_aside),
+	  FLAT(a_marker_goes_aside_with_its_data),
 	  FLAT(a_slow_upload_does_not_hide_held_changes),
 	  FLAT(all_names_of_a_lost_file_are_dropped),
 	  FLAT(a_refused_file_is_kept), FLAT(work_after_the_loss_stays),
