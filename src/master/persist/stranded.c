@@ -205,6 +205,21 @@ bool stranded_holds_marker(const struct step *stranded,
 	       (m->lost_since < c->at || c->step->destroys);
 }
 
+/* Storing a hard link would first store the file under its held name. */
+static bool links_to_stranded(const struct step *stranded,
+			      const struct step_change *c)
+{
+	const struct namespace *ns = steps_tree(stranded->all);
+	const struct step_change *file;
+	struct inode_view v;
+
+	if (c->kind != KIND_FILE || namespace_get_ino(ns, c->ino, &v) ||
+	    v.id == v.file_id || namespace_get(ns, v.file_id, &v))
+		return false;
+	file = change_of_entry(stranded->all, v.ino);
+	return file && file->step == stranded && file->state == CHANGE_HELD;
+}
+
 /* For a change from before the loss was known. */
 static bool holds_earlier(const struct step *stranded,
 			  const struct step_change *c)
@@ -218,7 +233,7 @@ static bool holds_earlier(const struct step *stranded,
 		return true;
 	return stranded_holds_marker(stranded, c) ||
 	       step_unit_above(stranded, c->dir) ||
-	       overlaps_stranded(stranded, c);
+	       overlaps_stranded(stranded, c) || links_to_stranded(stranded, c);
 }
 
 /* Whether a lost file of the step still existed at that position. */

@@ -291,6 +291,20 @@ static void all_names_of_a_lost_file_are_dropped(void **state ATTR_UNUSED)
 	assert_first_checkpoint("latest s1 ");
 }
 
+static void a_link_does_not_store_a_held_file(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	finalize(FORMAT_0_5);
+	write_and_lose("shard");
+	run(8000); /* The next step is still open when the loss is known. */
+	write_file("latest", 6, 1 << 20, SECOND);
+	hard_link("latest", "link");
+	run(GONE_MS + 4 * FENCED_MS);
+	recover("/m");
+	assert_first_checkpoint(".latest~ latest link s1 ");
+	assert_stored("link", 6, 1 << 20);
+}
+
 static void a_refused_file_is_kept(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
@@ -607,7 +621,8 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(a_marker_goes_aside_with_its_data),
 	  FLAT(a_slow_upload_does_not_hide_held_changes),
 	  FLAT(all_names_of_a_lost_file_are_dropped),
-	  FLAT(a_refused_file_is_kept), FLAT(work_after_the_loss_stays),
+	  FLAT(a_link_does_not_store_a_held_file), FLAT(a_refused_file_is_kept),
+	  FLAT(work_after_the_loss_stays),
 	  FLAT(many_changes_survive_a_crash_midway),
 	  FLAT(a_mount_recovers_by_itself), FLAT(the_option_may_give_a_delay),
 	  FLAT(a_restart_of_the_cluster_is_no_loss),
