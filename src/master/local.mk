@@ -139,6 +139,7 @@ libmaster_a_SOURCES += %D%/persist/step_inherit.c
 libmaster_a_SOURCES += %D%/persist/step_journal.c
 libmaster_a_SOURCES += %D%/persist/step_records.c
 libmaster_a_SOURCES += %D%/persist/step_order.c
+libmaster_a_SOURCES += %D%/persist/step_overtake.c
 libmaster_a_SOURCES += %D%/persist/step_waits.c
 libmaster_a_SOURCES += %D%/persist/stranded.c
 libmaster_a_SOURCES += %D%/persist/unstored.c

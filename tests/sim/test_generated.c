@@ -13,6 +13,7 @@
 
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -30,6 +31,8 @@ enum {
 	LAG_MS = 2 * (UPLOAD_MS + GAP_MS) + 30000,
 	FAULT_MS =
 		30000, /* Fencing and retries may delay the storage so long. */
+	/* A new leader waits this long for a worker that it has not seen. */
+	UNHEARD_MS = 120000,
 	TICK_MS = 250,
 };
 
@@ -222,6 +225,19 @@ static const char *find_difference(const struct checker *c)
 	return NULL;
 }
 
+/* Whether the storage could not tell the state from the current one. */
+static bool looks_current(const struct checker *c, const struct state *state)
+{
+	const struct states *s = &c->program.states;
+
+	for (unsigned i = 0; i < s->n_files; i++)
+		if (is_storable(c, &s->files[i]) &&
+		    set_has(&state->files, i) !=
+			    set_has(&s->at[s->n - 1].files, i))
+			return false;
+	return true;
+}
+
 static void await_stored(struct checker *c)
 {
 	struct states *s = &c->program.states;
@@ -233,8 +249,7 @@ static void await_stored(struct checker *c)
 	}
 	/* If the job has undone a change, the storage may not have made it yet.
 	 */
-	while (memcmp(&s->at[s->reached].files, &s->at[s->n - 1].files,
-		      sizeof(struct file_set)) != 0)
+	while (!looks_current(c, &s->at[s->reached]))
 		s->reached++;
 }
 
@@ -305,13 +320,19 @@ static void on_pause(void *owner, uint64_t ms)
 	run_checked(c, ms);
 }
 
-/* After a recovery, a restarted job must find one of the states. */
+/* After a recovery by any leader, a restarted job must find one of the states.
+ */
 static void check_recovery(struct checker *c)
 {
 	struct states *s = &c->program.states;
 	const struct state_file *early;
 	struct file_set has = { 0 };
 
+	if (random_once_in(2)) {
+		sim_run(c->site.near, random_below(FAULT_MS / 2));
+		site_restart_master(&c->site);
+		sim_run(c->site.near, UNHEARD_MS);
+	}
 	sim_run(c->site.near, FAULT_MS);
 	if (!c->is_whole)
 		violation(c, "destroyed", "a loss has left no state whole", "");
@@ -408,7 +429,21 @@ static void programs_run(uint64_t seed)
 	free(c);
 }
 
+/* These seeds have found faults that few others reach. */
+static bool rare_seeds_fail(void)
+{
+	static const uint64_t seeds[] = { 562,  1719, 2289, 5192, 5284,
+					  6212, 6459, 9242, 9589 };
+	uint64_t bad = 0;
+
+	for (size_t i = 0; i < ARRAY_SIZE(seeds); i++)
+		if (seeds_run(programs_run, seeds[i], 1, true, &bad, NULL))
+			printf("# seed %" PRIu64 " failed\n", bad);
+	return bad;
+}
+
 int main(int argc, char **argv)
 {
-	return seeds_main(argc, argv, programs_run, 4);
+	return seeds_main(argc, argv, programs_run, 4) ||
+	       (argc == 1 && rare_seeds_fail());
 }

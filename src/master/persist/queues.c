@@ -257,10 +257,11 @@ void queues_add_new(struct persister *p, bool inherited)
 		}
 		op_add_to_order(s, &v);
 		/* The previous leader may have started it, but has renewed no
-		 * fencing lease since this term began.  Only a put can have
-		 * overtaken others. */
+		 * fencing lease since this term began.  Only a put, or the move
+		 * of a file, can have overtaken others. */
 		if (inherited &&
-		    (!s->order.blocked || v.kind == PERSIST_OP_PUT)) {
+		    (!s->order.blocked || v.kind == PERSIST_OP_PUT ||
+		     (v.kind == PERSIST_OP_MOVE && !S_ISDIR(v.mode)))) {
 			s->tried = s->may_have_landed = true;
 			s->clear_ms = loop_clock_us(p->o.loop) / 1000 +
 				      FENCING_LEASE_MS + LANDING_MS;

@@ -24,7 +24,7 @@ enum recovery_mark {
 	MARK_AWAITED = 2, /* a lost file that it may deal with later */
 	MARK_JUDGED = 4,  /* a directory that it has considered */
 	MARK_ASIDE = 8,   /* and sets aside */
-	MARK_MOVED = 16,  /* a directory that an earlier step renames back */
+	MARK_MOVED = 16,  /* an entry that an earlier step renames back */
 };
 
 /* ---- paths and marks ---- */
@@ -381,13 +381,25 @@ static bool is_volume(const struct namespace *ns, const struct inode_view *dir)
 	return false;
 }
 
-/* Whether the directory has no newer work, and no files of another job.  An
- * outer one with a log is that of the whole run. */
+/* Whether the file is no newer work, and is not of another job.  A new hard
+ * link or mode does not make a held file newer. */
+static bool file_may_go_aside(const struct recovery_plan *plan,
+			      const struct inode_view *v, uint64_t dir)
+{
+	const struct step_change *c = change_of_entry(plan->p->steps, v->ino);
+	const struct step_mark *m = c ? mark_of_dir(c->step, dir) : NULL;
+
+	if (c && c->step->state == STEP_STRANDED)
+		return true;
+	return !recovery_is_newer(plan, v) &&
+	       (!c || c->state == CHANGE_WRITING || (m && m->is_partial));
+}
+
+/* An outer directory with a log is that of the whole run. */
 static bool may_go_aside(struct recovery_plan *plan, uint64_t dir,
 			 bool is_outer)
 {
 	const struct namespace *ns = persister_tree(plan->p);
-	const struct step_change *c;
 	struct subtree walk = { 0 };
 	char path[PERSIST_PATH];
 	struct inode_view v;
@@ -396,18 +408,11 @@ static bool may_go_aside(struct recovery_plan *plan, uint64_t dir,
 		!strstr(path, RECOVERED_INFIX) && !is_root_of_token(ns, path);
 
 	subtree_start(&walk, dir);
-	for (unsigned n = 0; may && subtree_next(&walk, ns, &v); n++) {
-		c = change_of_entry(plan->p->steps, v.ino);
+	for (unsigned n = 0; may && subtree_next(&walk, ns, &v); n++)
 		may = n < UNIT_ENTRIES_MAX && !v.is_mount_point &&
 		      !(is_outer && (v.flags & ATTR_GROWING)) &&
 		      (S_ISDIR(v.mode) ? !is_volume(ns, &v)
-				       : !recovery_is_newer(plan, &v));
-		if (may && c && c->kind == KIND_FILE &&
-		    c->state != CHANGE_WRITING &&
-		    c->step->state != STEP_STRANDED)
-			may = mark_of_dir(c->step, dir) &&
-			      mark_of_dir(c->step, dir)->is_partial;
-	}
+				       : file_may_go_aside(plan, &v, dir));
 	subtree_end(&walk);
 	return may;
 }
@@ -454,7 +459,7 @@ static uint64_t find_incomplete(struct recovery_plan *plan,
 
 		if (marks & MARK_ASIDE)
 			return 0;
-		if (!marks &&
+		if (!(marks & MARK_JUDGED) &&
 		    ((m && m->is_unit && m->node->is_new) ||
 		     is_empty_save(plan, dir)) &&
 		    may_go_aside(plan, dir, top != 0))
@@ -489,13 +494,20 @@ static void add_step(struct recovery_plan *plan, enum recover_action action,
 	number_add(&plan->ids, id);
 }
 
+/* An entry that moves back is listed under the name that it has by then. */
 static void add_keep(struct recovery_plan *plan, enum recover_action action,
 		     uint64_t id)
 {
+	const struct scheduled_op *move = map_get(&plan->first_moves, id);
+	struct persist_op_view op;
 	char path[PERSIST_PATH];
 
 	add_step(plan, action, id);
-	list_change(plan, RECOVERED_KEPT, path_of_entry(plan, id, path));
+	list_change(plan, RECOVERED_KEPT,
+		    move && persist_ops_get(persister_tree(plan->p),
+					    move->number, &op)
+			    ? path_in_mount(plan, op.mount, op.path, path)
+			    : path_of_entry(plan, id, path));
 }
 
 /* Whether the entry, or a directory above it, has one of the marks. */
@@ -508,7 +520,7 @@ static bool inherits_mark(struct recovery_plan *plan, uint64_t id,
 }
 
 /* Undoing the operation sets aside a new entry that has taken its name,
- * unless that has left with its directory by then. */
+ * unless that or its directory has left by then. */
 static void list_displaced(struct recovery_plan *plan, const char *path)
 {
 	const struct namespace *ns = persister_tree(plan->p);
@@ -543,9 +555,10 @@ static void add_undo(struct recovery_plan *plan,
 	if (!op->to.len)
 		return;
 	require_permission(plan, path_in_mount(plan, op->mount, op->to, path));
-	if (!namespace_get_ino(persister_tree(plan->p), op->ino, &v) &&
-	    S_ISDIR(v.mode))
-		recovery_mark(plan, v.id, MARK_MOVED);
+	if (deletes || namespace_get_ino(persister_tree(plan->p), op->ino, &v))
+		return;
+	recovery_mark(plan, v.id, MARK_MOVED);
+	map_put(&plan->first_moves, v.id, map_get(&plan->chosen, op->number));
 }
 
 static void add_incomplete(struct recovery_plan *plan,
@@ -704,4 +717,5 @@ void recovery_plan_close(struct recovery_plan *plan)
 	free(plan->held.at);
 	map_close(&plan->marks);
 	map_close(&plan->chosen);
+	map_close(&plan->first_moves);
 }

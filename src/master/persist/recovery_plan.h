@@ -47,6 +47,7 @@ struct recovery_plan {
 	struct number_list held; /* inos of the stranded entries to release */
 	struct map marks;        /* enum recovery_mark, by id */
 	struct map chosen;       /* struct scheduled_op of `ops`, by number */
+	struct map first_moves;  /* of those, by the id of the moved entry */
 	uint64_t known_ms;       /* wall time of the latest loss, or 0 */
 };
 

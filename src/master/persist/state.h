@@ -111,7 +111,7 @@ struct op_hold {
 	uint32_t stage_dir; /* 1 + the length of that part of its path, or 0 */
 	schema_bytes receipt;
 
-	/* For the searches of step_order.c. */
+	/* For the searches of step_order.c and step_overtake.c. */
 	bool is_deferred;
 	uint64_t visit;
 };

@@ -458,7 +458,8 @@ static bool name_exists(const struct steps *all,
 static bool step_pins(struct step *s, const struct persist_op_view *op)
 {
 	const bool has_begun =
-		s->is_atomic && s->state == STEP_PUBLISHING &&
+		s->is_atomic &&
+		(s->state == STEP_PUBLISHING || s->is_inherited) &&
 		namespace_has_format(steps_tree(s->all), FORMAT_0_5);
 
 	if (s->is_spoilt)

@@ -66,6 +66,7 @@ void change_place_noted(struct steps *all, struct step_change *c,
 		if (note->leader.flags & NOTE_ORPHANED)
 			stranded_orphan(s, c);
 		stranded_add(s, c);
+		c->was_marker = note->leader.flags & NOTE_MARKER;
 	} else if (s && c->op) {
 		step_mark(s, c);
 		change_move(c, s, state);

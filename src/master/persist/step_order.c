@@ -7,10 +7,9 @@
  * files below its directory.  Many similar ones form a *series*, and share a
  * wave.
  *
- * Operations on overlapping paths must also keep their order (order.h).  If a
- * job removes a name and writes it again, the put overtakes the delete, and
- * makes it needless.  Any other removal that is in the way of a put or a move
- * is released together with that.
+ * Operations on overlapping paths must also keep their order (order.h).  So a
+ * removal that a put or a move cannot overtake (step_overtake.c) is released
+ * together with that.
  */
 
 #include <assert.h>
@@ -22,7 +21,6 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
 #include "master/persist/steps.h"
 
@@ -31,22 +29,9 @@
 
 enum {
 	SERIES_MIN = 8,
-	SPARED_BYTES = 256 << 10,   /* of the paths in one request */
 	STAGED_MIN_BYTES = 1 << 20, /* No storage needs parts for less. */
+	FEW_SMALL_FILES = 64,
 };
-
-static bool op_view(const struct scheduled_op *op, struct persist_op_view *v)
-{
-	return persist_ops_get(persister_tree(op->p), op->number, v);
-}
-
-/* Whether `path` is at or below `top`. */
-static bool path_is_within(schema_bytes path, schema_bytes top)
-{
-	return path.len >= top.len && memcmp(path.ptr, top.ptr, top.len) == 0 &&
-	       (path.len == top.len ||
-		((const char *)path.ptr)[top.len] == '/');
-}
 
 static int compare_numbers(uint64_t a, uint64_t b)
 {
@@ -71,7 +56,7 @@ static struct pointer_list list_unreleased(const struct step *s)
 	return ops;
 }
 
-static void collect_unvisited(void *list, struct order_entry *e)
+void op_collect(void *list, struct order_entry *e)
 {
 	struct scheduled_op *op = op_of_order(e);
 
@@ -80,88 +65,10 @@ static void collect_unvisited(void *list, struct order_entry *e)
 	op->hold.visit = op->p->steps->visits;
 }
 
-/* Adds the blockers that the current search has not seen yet. */
-static void collect_blockers(const struct scheduled_op *op,
-			     struct pointer_list *out)
+void op_collect_blockers(const struct scheduled_op *op,
+			 struct pointer_list *out)
 {
-	order_each_blocker(&op->order, collect_unvisited, out);
-}
-
-static bool op_is_stranded(const struct scheduled_op *op)
-{
-	return op->hold.change && op->hold.change->step->state == STEP_STRANDED;
-}
-
-/* ---- overtaking removals ---- */
-
-struct deferral {
-	struct scheduled_op *removal;
-	struct persist_op_view view;
-	bool is_possible;
-};
-
-/* Whether the result is the same if `later` runs before the removal. */
-static bool may_overtake(const struct scheduled_op *later,
-			 const struct deferral *d)
-{
-	struct persist_op_view v;
-	bool is_above, is_below;
-
-	if (later->hold.abandons || later->has_end || !op_view(later, &v))
-		return true;
-	is_above = path_is_within(d->view.path, v.path);
-	is_below = path_is_within(v.path, d->view.path);
-	if (v.kind == PERSIST_OP_DELETE)
-		return !is_above || is_below || later->hold.is_deferred;
-	if (v.kind == PERSIST_OP_ATTRS)
-		return !is_below;
-	if (v.kind != PERSIST_OP_PUT || v.guarded)
-		return false;
-	if (is_above && is_below)
-		return S_ISDIR(v.mode) == S_ISDIR(d->view.mode);
-	return is_above ? S_ISDIR(v.mode) : !is_below || S_ISDIR(d->view.mode);
-}
-
-static void deferral_check(void *owner, struct order_entry *e)
-{
-	struct deferral *d = owner;
-
-	if (d->is_possible && e->number > d->removal->order.number)
-		d->is_possible = may_overtake(op_of_order(e), d);
-}
-
-/* The put now changes what the storage has in place. */
-static void deferral_mark_put(void *owner, struct order_entry *e)
-{
-	const struct deferral *d = owner;
-	struct scheduled_op *put = op_of_order(e);
-	struct step_change *c = put->hold.change;
-	struct step_node *dir;
-	struct persist_op_view v;
-
-	if (put->kind != PERSIST_OP_PUT || put->number < d->removal->number ||
-	    !op_view(put, &v) || !path_is_within(v.path, d->view.path))
-		return;
-	put->hold.overtakes |= v.path.len == d->view.path.len;
-	if (c && c->kind == KIND_FILE)
-		c->destroys = c->step->destroys = true;
-	if (put->hold.overtakes && (dir = node_of_dir(put->p->steps, v.id)))
-		dir->is_new = false;
-}
-
-static bool op_try_to_defer(struct scheduled_op *op, const struct step *s)
-{
-	struct deferral d = { .removal = op, .is_possible = true };
-
-	if (op->kind != PERSIST_OP_DELETE || !op->hold.held ||
-	    (op->hold.change->step != s && !op_is_stranded(op)) ||
-	    op->checks_version || !op_view(op, &d.view) || d.view.guarded)
-		return false;
-	order_each(&op->p->order, s->mount, d.view.path, deferral_check, &d);
-	if (d.is_possible && !op->journal_only)
-		order_each(&op->p->order, s->mount, d.view.path,
-			   deferral_mark_put, &d);
-	return d.is_possible;
+	order_each_blocker(&op->order, op_collect, out);
 }
 
 static int compare_order(const void *a, const void *b)
@@ -171,111 +78,9 @@ static int compare_order(const void *a, const void *b)
 	return compare_numbers((*x)->order.number, (*y)->order.number);
 }
 
-void step_defer_removals(struct step *s)
+void ops_sort_by_order(struct pointer_list *ops)
 {
-	struct pointer_list found = { 0 };
-	struct scheduled_op *op;
-
-	s->all->visits++;
-	for (unsigned i = 0; i <= CHANGE_STAGING; i++)
-		FOR_EACH_CHANGE (c, s, i)
-			if (c->op && c->op->kind == PERSIST_OP_PUT)
-				collect_blockers(c->op, &found);
-	for (size_t i = 0; i < found.n; i++)
-		collect_blockers(found.at[i], &found);
-	sort_pointers(&found, compare_order);
-	for (size_t i = found.n; i-- > 0;) {
-		op = found.at[i];
-		op->hold.is_deferred = op_try_to_defer(op, s);
-	}
-	for (size_t i = 0; i < found.n; i++) {
-		op = found.at[i];
-		if (op->hold.is_deferred)
-			op_move_to_end(op);
-		op->hold.is_deferred = false;
-	}
-	free(found.at);
-}
-
-struct overtaking {
-	const struct scheduled_op *put;
-	schema_bytes path;
-};
-
-static void end_if_overtaken(void *owner, struct order_entry *e)
-{
-	const struct overtaking *o = owner;
-	struct scheduled_op *op = op_of_order(e);
-	struct persist_op_view v;
-
-	if (op->kind != PERSIST_OP_DELETE || op->number > o->put->number ||
-	    op->state != PERSIST_BLOCKED || !op_view(op, &v) ||
-	    v.path.len != o->path.len || !path_is_within(v.path, o->path))
-		return;
-	op->clear_ms = 0; /* The put has waited as long. */
-	op_skip(op, PERSIST_OP_DONE);
-	op->hold.is_overtaken = true;
-}
-
-void steps_end_overtaken(const struct scheduled_op *put)
-{
-	struct persist_op_view v;
-
-	if (put->hold.overtakes && op_view(put, &v) &&
-	    (put->end.result == PERSIST_OP_DONE ||
-	     put->end.result == PERSIST_OP_NOT_STORABLE ||
-	     (put->end.result == PERSIST_OP_ABANDONED && put->end.version.len)))
-		order_each(&put->p->order, v.mount, v.path, end_if_overtaken,
-			   &(struct overtaking){ put, v.path });
-}
-
-struct sparing {
-	const struct scheduled_op *removal;
-	schema_bytes top;
-	uint64_t first_move; /* the number of the first one after the removal */
-	schema_bytes *paths;
-	size_t n, bytes;
-};
-
-static void sparing_find_move(void *owner, struct order_entry *e)
-{
-	const struct scheduled_op *op = op_of_order(e);
-	struct sparing *s = owner;
-
-	if (op->kind == PERSIST_OP_MOVE && op->number > s->removal->number &&
-	    op->number < s->first_move)
-		s->first_move = op->number;
-}
-
-static void sparing_add(void *owner, struct order_entry *e)
-{
-	struct scheduled_op *op = op_of_order(e);
-	const struct step_change *c = op->hold.change;
-	struct persist_op_condition condition;
-	struct sparing *s = owner;
-	struct persist_op_view v;
-	uint64_t tag;
-
-	if (!c || c->kind != KIND_FILE || c->step->state != STEP_PUBLISHING ||
-	    op->number > s->first_move || s->n + 1 == PERSIST_BATCH ||
-	    s->bytes > SPARED_BYTES || !op_view(op, &v) || !S_ISREG(v.mode) ||
-	    v.guarded || !path_is_within(v.path, s->top) ||
-	    persist_ops_condition(persister_tree(op->p), &v, &condition, &tag))
-		return;
-	op->hold.overtakes = true;
-	s->paths[s->n++] = v.path;
-	s->bytes += v.path.len;
-}
-
-size_t steps_list_replaced(const struct scheduled_op *removal,
-			   const struct persist_op_view *v, schema_bytes *paths)
-{
-	struct sparing s = { removal, v->path, UINT64_MAX, paths, 0, 0 };
-
-	order_each(&removal->p->order, v->mount, v->path, sparing_find_move,
-		   &s);
-	order_each(&removal->p->order, v->mount, v->path, sparing_add, &s);
-	return s.n;
+	sort_pointers(ops, compare_order);
 }
 
 void step_follow_blockers(struct step *s)
@@ -291,7 +96,7 @@ void step_follow_blockers(struct step *s)
 		    !op_is_stranded(op))
 			step_follow(s, c->step);
 		else
-			collect_blockers(op, &ops);
+			op_collect_blockers(op, &ops);
 	}
 	free(ops.at);
 }
@@ -354,20 +159,22 @@ static void inherit_from_blocker(struct step_change *c,
 }
 
 /* A change takes effect no earlier than those that block it, directly or
- * through a put that is still being abandoned. */
+ * through a put that has no wave in its step: a directory of another step, or a
+ * file that is still being abandoned. */
 static void inherit_from_blockers(struct step_change *c)
 {
 	struct pointer_list found = { 0 };
 
 	c->step->all->visits++;
-	collect_blockers(c->op, &found);
+	op_collect_blockers(c->op, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		const struct scheduled_op *op = found.at[i];
+		const struct step_change *b = op->hold.change;
 
-		if (op->hold.change)
-			inherit_from_blocker(c, op->hold.change);
-		else if (op->hold.abandons)
-			collect_blockers(op, &found);
+		if (b && (b->step == c->step || b->kind != KIND_DIRECTORY))
+			inherit_from_blocker(c, b);
+		else if (op->kind == PERSIST_OP_PUT)
+			op_collect_blockers(op, &found);
 	}
 	free(found.at);
 }
@@ -453,7 +260,7 @@ static void assign_waves(struct pointer_list *ops)
 	struct step_change *c;
 	struct map_slot *slot;
 
-	sort_pointers(ops, compare_order);
+	ops_sort_by_order(ops);
 	for (size_t i = 0; i < ops->n; i++) {
 		c = ((struct scheduled_op *)ops->at[i])->hold.change;
 		c->rank = c->kind == KIND_DIRECTORY ? 0 : change_turn(c);
@@ -504,9 +311,9 @@ static void shorten_to_stable(void *owner, struct order_entry *e)
 
 	if (!op_view(op_of_order(e), &v) || v.kind == PERSIST_OP_ATTRS)
 		return;
-	if (v.path.len && path_is_within(*path, v.path))
+	if (v.path.len && is_at_or_below(*path, v.path))
 		path->len = v.path.len;
-	if (v.to.len && path_is_within(*path, v.to))
+	if (v.to.len && is_at_or_below(*path, v.to))
 		path->len = v.to.len;
 }
 
@@ -543,10 +350,18 @@ static void choose_staging(struct step_change *c, bool is_risky)
 	c->step->must_stage = true;
 }
 
+/* Staging triples the requests for a small file.  That matters little for the
+ * few that accompany the large files of a save. */
+static bool unit_is_cheap_to_stage(const struct step_mark *unit)
+{
+	return unit->node->largest >= STAGED_MIN_BYTES &&
+	       unit->small_files <= FEW_SMALL_FILES;
+}
+
 /* A step must not stop between two of its replacements, or between a marker and
  * them.  If the job rotates its saves, it must not stop after the marker of a
- * skipped one either, nor within a new directory, which a recovery could bring
- * back incomplete. */
+ * skipped one either.  Nor should it stop within a new directory, which a
+ * recovery could bring back incomplete. */
 static bool change_is_risky(const struct step_change *c, size_t destroying,
 			    size_t removals)
 {
@@ -555,9 +370,10 @@ static bool change_is_risky(const struct step_change *c, size_t destroying,
 
 	if (destroying > 1 && c->wave >= WAVE_MARKERS)
 		return true;
-	return removals && !c->in_series &&
-	       ((c->step->has_skipped && c->is_small) ||
-		(unit && unit->files > 1));
+	return !c->in_series &&
+	       ((removals && c->step->has_skipped && c->is_small) ||
+		(unit && unit->files > 1 &&
+		 (c->step->destroys || unit_is_cheap_to_stage(unit))));
 }
 
 /* Such a put can be made from the storage, by any worker. */
@@ -579,13 +395,13 @@ static void mark_blockers(struct step *s, const struct pointer_list *ops)
 	for (size_t i = 0; i < ops->n; i++) {
 		op = ops->at[i];
 		if (op->hold.change->wave < WAVE_REMOVALS)
-			collect_blockers(op, &found);
+			op_collect_blockers(op, &found);
 	}
 	for (size_t i = 0; i < found.n; i++) {
 		op = found.at[i];
 		if (op->hold.change && op->hold.change->step == s)
 			op->hold.change->makes_way = true;
-		collect_blockers(op, &found);
+		op_collect_blockers(op, &found);
 	}
 	free(found.at);
 }
@@ -640,6 +456,19 @@ void op_release(struct scheduled_op *op)
 	op_unblock(op);
 }
 
+/* An operation that stays released has started.  Its note gets the first wave,
+ * so that the next leader releases it before all others. */
+void step_hold_blocked(struct step *s)
+{
+	FOR_EACH_CHANGE (c, s, CHANGE_RELEASED) {
+		c->wave = WAVE_DATA;
+		if (c->op->state != PERSIST_BLOCKED || !c->op->order.blocked)
+			continue;
+		c->op->hold.held = true;
+		change_move(c, s, CHANGE_HELD);
+	}
+}
+
 /* A stranded removal is not carried out just because its directory moves. */
 static bool undo_if_moved(struct scheduled_op *op,
 			  const struct scheduled_op *by)
@@ -649,7 +478,7 @@ static bool undo_if_moved(struct scheduled_op *op,
 	if (op->hold.change->kind != KIND_REMOVAL ||
 	    by->kind != PERSIST_OP_MOVE || !op_view(op, &removal) ||
 	    !op_view(by, &move) || removal.path.len <= move.path.len ||
-	    !path_is_within(removal.path, move.path))
+	    !is_at_or_below(removal.path, move.path))
 		return false;
 	log_warn("held change undone",
 		 "mount=%" PRIu32 " operation=%" PRIu64
@@ -687,6 +516,16 @@ static void step_follow_late(struct step *s, struct step *other)
 	free(steps.at);
 }
 
+/* A hard link claims the put of its source.  If that is stranded, it is given
+ * up again, and the link is uploaded from the draft. */
+static void op_clear(struct scheduled_op *op, const struct scheduled_op *by)
+{
+	if (op_is_stranded(op) && op->hold.change->kind == KIND_FILE)
+		change_abandon(op->hold.change);
+	else if (!op_is_stranded(op) || !undo_if_moved(op, by))
+		op_release(op);
+}
+
 /* Releases the directories that block the operation, and its blockers in the
  * step `s`, if any.  With `clears`, stranded blockers make way too. */
 static void release_blockers(const struct scheduled_op *op, struct step *s,
@@ -694,7 +533,7 @@ static void release_blockers(const struct scheduled_op *op, struct step *s,
 {
 	struct pointer_list found = { 0 };
 
-	collect_blockers(op, &found);
+	op_collect_blockers(op, &found);
 	for (size_t i = 0; i < found.n; i++) {
 		struct scheduled_op *b = found.at[i];
 
@@ -707,10 +546,9 @@ static void release_blockers(const struct scheduled_op *op, struct step *s,
 			op = b;
 		b->hold.is_parent |=
 			clears && S_ISDIR(b->mode) && !b->hold.abandons;
-		collect_blockers(b, &found);
-		if (b->hold.held &&
-		    !(op_is_stranded(b) && undo_if_moved(b, op)))
-			op_release(b);
+		op_collect_blockers(b, &found);
+		if (b->hold.held)
+			op_clear(b, op);
 	}
 	free(found.at);
 }

@@ -33,6 +33,7 @@ enum {
 	UNIT_MS = 600000,
 	UNIT_PAUSES_MS = 15000,
 	UNIT_SMALL_FILES = 2048,
+	BEHIND_PAUSE_MS = 60000, /* See step_may_be_skipped(). */
 
 	/* A step of this size is due.  If it must wait, it takes no more. */
 	LARGE_CHANGES = 2048,
@@ -183,6 +184,68 @@ static bool step_is_between_saves(struct step *s)
 	    step_earlier(s, earlier_is_growing, NULL))
 		return false;
 	return !step_is_filling(s);
+}
+
+static bool steps_share_writer(const struct step *a, const struct step *b)
+{
+	FOR_EACH_MARK (m, a)
+		if (m->node->kind == NODE_WRITER && mark_find(b, m->node))
+			return true;
+	return false;
+}
+
+/* Whether an earlier step of the same writer destroys something, and changes
+ * names in the mark's directory. */
+static bool dir_is_rotating(const struct step_mark *own)
+{
+	FOR_EACH (struct step_mark, m, &own->node->followers, follower_link)
+		if (m->is_direct && m->step->destroys &&
+		    m->step->last_at < own->first &&
+		    steps_share_writer(own->step, m->step))
+			return true;
+	return false;
+}
+
+/*
+ * A directory that is claimed under a temporary name must be uploaded and
+ * moved, even if later saves replace it.  So while the storage still lacks a
+ * writer's previous rotation, a short pause does not end its next directory
+ * there. The rename then finds the files unclaimed, and they can be skipped.
+ */
+static bool step_may_be_skipped(const struct step *s)
+{
+	if (s->awaited || s->is_closed || s->n_changes >= LARGE_CHANGES ||
+	    step_age_ms(s, s->last_ms) >= BEHIND_PAUSE_MS ||
+	    step_age_ms(s, s->began_ms) >= UNIT_MS || !step_has_unit(s))
+		return false;
+	FOR_EACH_MARK (m, s)
+		if (!m->is_unit && dir_is_rotating(m))
+			return true;
+	return false;
+}
+
+static bool earlier_is_own(const struct step_mark *earlier,
+			   const struct step_mark *later)
+{
+	return earlier_is_growing(earlier, later) &&
+	       steps_share_writer(earlier->step, later->step);
+}
+
+/* A job may remove each save before the steps of its other writers are quiet.
+ * Those would merge with the successor of this step, and reopen it each time.
+ * So it takes them along.  Returns false if there are none. */
+static bool step_absorb_growing(struct step *s)
+{
+	struct pointer_list growing = { 0 };
+
+	if (s->destroys && !s->awaited && !s->is_closed)
+		step_earlier(s, earlier_is_own, &growing);
+	for (size_t i = 0; i < growing.n; i++)
+		s = step_merge(s, growing.at[i]);
+	if (growing.n)
+		step_wake(s);
+	free(growing.at);
+	return growing.n > 0;
 }
 
 static bool peer_is_running(const struct step_mark *earlier,
@@ -338,7 +401,12 @@ static void step_examine_open(struct step *s)
 		step_close_from(s, HUGE_CHANGES);
 		return;
 	}
-	if (!is_lone_move && !step_is_between_saves(s))
+	if (!s->destroys && step_may_be_skipped(s)) {
+		s->is_blocked = true;
+		return;
+	}
+	if (!is_lone_move &&
+	    (!step_is_between_saves(s) || step_absorb_growing(s)))
 		return;
 	s->due_ms = 0;
 	if (s->destroys && step_earlier(s, peer_is_running, NULL))
@@ -405,6 +473,18 @@ static void node_set_stored(struct step_node *n, const struct step *by)
 	n->is_new = false;
 }
 
+/* A file or directory that is moved into a directory fills it too. */
+static void step_note_moves(struct step *s)
+{
+	const struct step_mark *m;
+
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+		for (uint64_t dir = c->kind == KIND_MOVE ? c->dir : 0; dir;
+		     dir = dir_parent(s->all, dir))
+			if ((m = mark_of_dir(s, dir)) && !m->is_unit)
+				node_set_stored(m->node, s);
+}
+
 void step_seal(struct step *s)
 {
 	const uint64_t cut_at = s->destroys ? s->all->batch_at : s->cut_at;
@@ -416,6 +496,7 @@ void step_seal(struct step *s)
 		step_make_space(s);
 	if (s->has_loss || !step_is_claimed(s, cut_at))
 		return;
+	step_hold_blocked(s);
 	stranded_hold(s);
 	step_defer_removals(s);
 	step_follow_blockers(s);
@@ -429,6 +510,7 @@ void step_seal(struct step *s)
 		if (m->files && !m->is_unit)
 			node_set_stored(m->node, s);
 	}
+	step_note_moves(s);
 	step_set_state(s, STEP_STAGING, false);
 	step_find_series(s);
 	step_pass_on_unclaimed(s, cut_at);

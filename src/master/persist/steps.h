@@ -15,7 +15,8 @@
  * - step_records.c finds the changes of a record; step_changes.c tracks them.
  * - step_graph.c decides which steps merge, and which follow each other.
  * - steps.c decides when a step is cut, and takes it through its states.
- * - step_order.c orders the operations within a step.
+ * - step_order.c orders the operations within a step; step_overtake.c defers
+ * its removals.
  * - step_journal.c journals cuts and notes, which step_inherit.c reads.
  * - step_waits.c serves callers that wait for a change.
  * - stranded.c holds the changes that depend on a lost or refused file.
@@ -46,6 +47,7 @@ enum note_flags {
 	NOTE_DESTROYS = 16,
 	NOTE_RENAMED = 32,
 	NOTE_IN_SERIES = 64,
+	NOTE_MARKER = 128, /* stranded_holds_marker() */
 };
 
 /* Declares `var`.  The body may remove that element, but no other. */
@@ -103,6 +105,7 @@ struct step_change {
 	bool precedes_move;  /* The move of its directory needs this put. */
 	bool is_lost, is_refused;
 	bool was_overdue;  /* when this term began, and it has no note */
+	bool was_marker;   /* for a lost file, by an earlier leader's note */
 	bool removes_lost; /* It removes a lost file, and so ignores losses. */
 
 	/* step_order.c */
@@ -260,6 +263,17 @@ static inline struct scheduled_op *op_of_order(struct order_entry *e)
 	return e ? container_of(e, struct scheduled_op, order) : NULL;
 }
 
+static inline bool op_view(const struct scheduled_op *op,
+			   struct persist_op_view *v)
+{
+	return persist_ops_get(persister_tree(op->p), op->number, v);
+}
+
+static inline bool op_is_stranded(const struct scheduled_op *op)
+{
+	return op->hold.change && op->hold.change->step->state == STEP_STRANDED;
+}
+
 static inline bool name_is_hidden(schema_bytes name)
 {
 	const char *bytes = name.ptr;
@@ -379,10 +393,17 @@ void changes_inherit(struct steps *all);
 
 /* step_order.c */
 
+/* These add operations to a pointer_list, once in the search `visits`. */
+void op_collect(void *list, struct order_entry *e);
+void op_collect_blockers(const struct scheduled_op *op,
+			 struct pointer_list *out);
+void ops_sort_by_order(struct pointer_list *ops);
+
 /* Sets `in_series` of the step's changes. */
 void step_find_series(struct step *s);
-/* Lets the puts of a step that is being cut overtake its removals. */
-void step_defer_removals(struct step *s);
+/* Takes back the release of operations that cannot start yet.  After a merge,
+ * they may wait for a held one of their own step. */
+void step_hold_blocked(struct step *s);
 /* Makes the step follow those whose operations block its own. */
 void step_follow_blockers(struct step *s);
 /* Assigns waves, and chooses the puts to stage. */
@@ -406,6 +427,11 @@ enum {
 	WAVE_POINTERS = 3 << 26,
 	WAVE_REMOVALS = 4 << 26,
 };
+
+/* step_overtake.c */
+
+/* Lets the puts of a step that is being cut overtake its removals. */
+void step_defer_removals(struct step *s);
 
 /* step_journal.c */
 

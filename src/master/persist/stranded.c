@@ -9,8 +9,9 @@
  * otherwise a recovery undoes it.
  *
  * Files that are committed after the loss is known never wait for it.  Later
- * removals do.  Removing the lost file releases them only if the job has saved
- * again; otherwise it leaves a *tombstone*.
+ * removals do, and so does a hard link to a file whose rename is held. Removing
+ * the lost file releases them only if the job has saved again; otherwise it
+ * leaves a *tombstone*.
  */
 
 #include <assert.h>
@@ -123,6 +124,7 @@ void stranded_add(struct step *stranded, struct step_change *c)
 {
 	const bool is_bad = c->is_lost || c->is_refused;
 
+	c->was_marker &= c->step == stranded;
 	step_mark(stranded, c);
 	if (is_bad && !c->is_through)
 		stranded_mark_loss(stranded, c);
@@ -198,6 +200,8 @@ bool stranded_holds_marker(const struct step *stranded,
 {
 	const struct step_mark *m = loss_below(stranded, c);
 
+	if (c->was_marker && c->step == stranded)
+		return true;
 	if (c->is_renamed && c->is_small && !c->in_series &&
 	    stranded->has_lost_data)
 		return true;
@@ -205,19 +209,45 @@ bool stranded_holds_marker(const struct step *stranded,
 	       (m->lost_since < c->at || c->step->destroys);
 }
 
-/* Storing a hard link would first store the file under its held name. */
-static bool links_to_stranded(const struct step *stranded,
-			      const struct step_change *c)
+struct source_search {
+	schema_bytes path;
+	struct step *stranded;
+};
+
+static void note_stranded_move(void *owner, struct order_entry *e)
 {
-	const struct namespace *ns = steps_tree(stranded->all);
-	const struct step_change *file;
+	const struct scheduled_op *op = op_of_order(e);
+	const struct step_change *c = op->hold.change;
+	struct source_search *search = owner;
+	struct persist_op_view v;
+
+	if (op_is_stranded(op) && c->kind == KIND_MOVE && op_view(op, &v) &&
+	    is_at_or_below(search->path, v.to))
+		search->stranded = c->step;
+}
+
+/* A hard link is copied from its source, so it would force a held rename of
+ * that stored file.  Returns the stranded step of such a rename, or NULL. */
+static struct step *stranded_source_of(const struct step_change *c)
+{
+	const struct steps *all = c->step->all;
+	const struct namespace *ns = steps_tree(all);
+	char path[PERSIST_PATH];
+	struct source_search search = { { path, 0 }, NULL };
 	struct inode_view v;
+	ssize_t len;
 
 	if (c->kind != KIND_FILE || namespace_get_ino(ns, c->ino, &v) ||
-	    v.id == v.file_id || namespace_get(ns, v.file_id, &v))
-		return false;
-	file = change_of_entry(stranded->all, v.ino);
-	return file && file->step == stranded && file->state == CHANGE_HELD;
+	    v.id == v.file_id || namespace_get(ns, v.file_id, &v) ||
+	    change_of_entry(all, v.ino))
+		return NULL;
+	len = namespace_ufs_path(ns, v.id, path, sizeof(path));
+	if (len < 0)
+		return NULL;
+	search.path.len = (size_t)len;
+	order_each(&all->p->order, v.mount, search.path, note_stranded_move,
+		   &search);
+	return search.stranded;
 }
 
 /* For a change from before the loss was known. */
@@ -233,7 +263,7 @@ static bool holds_earlier(const struct step *stranded,
 		return true;
 	return stranded_holds_marker(stranded, c) ||
 	       step_unit_above(stranded, c->dir) ||
-	       overlaps_stranded(stranded, c) || links_to_stranded(stranded, c);
+	       overlaps_stranded(stranded, c);
 }
 
 /* Whether a lost file of the step still existed at that position. */
@@ -310,7 +340,8 @@ static bool stranded_take(struct step *stranded, struct step *s)
 
 			change_locate(c);
 			if (!(is_later ? holds_later : holds_earlier)(stranded,
-								      c))
+								      c) &&
+			    stranded_source_of(c) != stranded)
 				continue;
 			again |=
 				c->kind == KIND_MOVE || c->kind == KIND_REMOVAL;
@@ -383,11 +414,29 @@ void stranded_split(struct step *s)
 	step_wake(stranded);
 }
 
+static void collect_overlapping(void *found, struct order_entry *e)
+{
+	const struct scheduled_op *op = op_of_order(e);
+
+	if (op_is_stranded(op) && op->kind != PERSIST_OP_PUT)
+		step_collect(op->hold.change->step, found);
+}
+
+/* An open step does not follow those that block it, so a split may have missed
+ * it. */
 void stranded_hold(struct step *s)
 {
 	struct pointer_list found = { 0 };
+	struct step *source;
 
 	s->all->visits++;
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD) {
+		if (!s->all->n_stranded || c->kind != KIND_FILE)
+			continue;
+		change_each_overlap(c, collect_overlapping, &found);
+		if ((source = stranded_source_of(c)))
+			step_collect(source, &found);
+	}
 	FOR_EACH_MARK (own, s)
 		FOR_EACH (struct step_mark, m,
 			  &own->node->marks[MARKS_STRANDED], node_link)

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/mem.h"
 #include "core/namespace/persist/dropped.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "master/workers/workers.h"
@@ -15,8 +16,11 @@
 
 #define SHARD   10000
 #define GONE_MS (WORKERS_DEAD_MS + 1000)
+/* A new leader waits this long for a worker of which it knows nothing. */
+#define UNHEARD_MS 120000
 
 static uint64_t counts[RECOVERED_KINDS];
+static char last_listed[64]; /* the path of the reply's last change */
 
 static void on_reply(struct rpc_pending *p, int code,
 		     const void *reply ATTR_UNUSED)
@@ -26,10 +30,16 @@ static void on_reply(struct rpc_pending *p, int code,
 
 static void on_recover(struct rpc_pending *p, int code, const void *reply)
 {
+	const struct recover_reply *r = reply;
+
 	end(p, code);
-	if (!code)
-		memcpy(counts, ((const struct recover_reply *)reply)->counts.at,
-		       sizeof(counts));
+	if (code)
+		return;
+	memcpy(counts, r->counts.at, sizeof(counts));
+	for (size_t i = 0; i < r->paths.n; i++)
+		snprintf(last_listed, sizeof(last_listed), "%.*s",
+			 (int)r->paths.at[i].len,
+			 (const char *)r->paths.at[i].ptr);
 }
 
 static void recover_start(const char *path, bool confirm, uint64_t max_lost)
@@ -216,7 +226,7 @@ static void a_replaced_directory_returns(void **state ATTR_UNUSED)
 	take_away("old", REMOVE_ALL);
 	run(GONE_MS);
 	recover("/m");
-	assert_first_checkpoint("latest new s1 ");
+	assert_first_checkpoint(".new~ latest s1 ");
 }
 
 static void a_marker_that_moves_back_is_set_aside(void **state ATTR_UNUSED)
@@ -236,6 +246,29 @@ static void a_marker_that_moves_back_is_set_aside(void **state ATTR_UNUSED)
 	assert_string_equal(names("/m/new"), ".b~ c ");
 }
 
+/* The job gives the name of a removed file to one that it rewrites. */
+static void a_rewritten_file_is_set_aside_once(void **state)
+{
+	for (unsigned moves_first = 0; moves_first < 2; moves_first++) {
+		setup_flat(state);
+		write_file("y", 7, 7, SECOND);
+		first_checkpoint();
+		write_and_lose("shard");
+		take_away("y", REMOVE_FILE);
+		if (!moves_first)
+			write_file("latest", 8, 8, SECOND);
+		move("latest", "y");
+		if (moves_first)
+			write_file("y", 8, 8, SECOND);
+		run(GONE_MS);
+		recover("/m");
+		assert_first_checkpoint(moves_first ? ".latest~ latest s1 y "
+						    : ".y~ latest s1 y ");
+		assert_stored("y", 7, 7);
+		teardown_workers(state);
+	}
+}
+
 static void incomplete_directories_are_set_aside(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
@@ -251,17 +284,97 @@ static void incomplete_directories_are_set_aside(void **state ATTR_UNUSED)
 	assert_first_checkpoint(".s2~ .s3~ latest s1 ");
 }
 
-static void a_marker_goes_aside_with_its_data(void **state ATTR_UNUSED)
+/* The leader has noted the loss.  Its successor finds out by itself. */
+static void change_leader(void)
 {
+	run(FENCED_MS);
+	master_again();
+	run(UNHEARD_MS);
+}
+
+static void a_marker_goes_aside_with_its_data(void **state)
+{
+	for (unsigned leaders = 1; leaders <= 2; leaders++) {
+		setup_flat(state);
+		first_checkpoint();
+		finalize(FORMAT_0_5);
+		make_dir("s2");
+		write_file("s2/b", 5, SHARD, SECOND);
+		write_file("done", 6, 1, SECOND);
+		write_file("s2/a", 4, 1 << 20, FIRST);
+		worker_crash(0);
+		run(GONE_MS);
+		if (leaders == 2)
+			change_leader();
+		recover("/m");
+		assert_first_checkpoint(".done~ .s2~ latest s1 ");
+		teardown_workers(state);
+	}
+}
+
+static void a_file_that_was_moved_in_later_stays(void **state ATTR_UNUSED)
+{
+	write_file("best", 7, 7, SECOND);
 	first_checkpoint();
+	finalize(FORMAT_0_5);
 	make_dir("s2");
 	write_file("s2/b", 5, SHARD, SECOND);
-	write_file("done", 6, 1, SECOND);
+	write_and_lose("s2/a");
+	run(GONE_MS + FENCED_MS);
+	move("best", "s2/best");
+	change_leader();
+	recover("/m");
+	assert_first_checkpoint("latest s1 s2 ");
+	assert_stored("s2/best", 7, 7);
+}
+
+/* The job renames a stored directory into the incomplete one. */
+static void a_held_move_keeps_no_incomplete_directory(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	finalize(FORMAT_0_5);
+	make_dir("s2");
+	write_and_lose("s2/a");
+	run(GONE_MS + FENCED_MS);
+	move("s1", "s2/s1");
+	run(FENCED_MS);
+	recover("/m");
+	assert_first_checkpoint(".s2~ latest s1 ");
+}
+
+/* The rename comes after the directory has begun to be stored. */
+static void an_incomplete_directory_that_moves_back_goes_aside(
+	void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	finalize(FORMAT_0_5);
+	make_dir("s2");
+	write_file("s2/b", 5, SHARD, SECOND);
+	write_and_lose("s2/a");
+	run(SOON_MS);
+	assert_true(bucket_has("s2/b"));
+	move("s2", "last");
+	run(GONE_MS + FENCED_MS);
+	recover_start("/m", false, 0);
+	assert_int_equal(await(), 0);
+	assert_string_equal(last_listed, "/m/s2");
+	recover("/m");
+	assert_first_checkpoint(".s2~ latest s1 ");
+}
+
+static void a_late_link_keeps_no_incomplete_directory(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	finalize(FORMAT_0_5);
+	make_dir("s2");
+	write_file("s2/b", 5, 1 << 20, SECOND);
 	write_file("s2/a", 4, 1 << 20, FIRST);
 	worker_crash(0);
-	run(GONE_MS);
+	run(GONE_MS + FENCED_MS);
+	hard_link("s2/b", "link");
+	run(FENCED_MS);
 	recover("/m");
-	assert_first_checkpoint(".done~ .s2~ latest s1 ");
+	assert_first_checkpoint(".s2~ latest link s1 ");
 }
 
 static void a_slow_upload_does_not_hide_held_changes(void **state ATTR_UNUSED)
@@ -303,6 +416,37 @@ static void a_link_does_not_store_a_held_file(void **state ATTR_UNUSED)
 	recover("/m");
 	assert_first_checkpoint(".latest~ latest link s1 ");
 	assert_stored("link", 6, 1 << 20);
+}
+
+/* The held change is a replacement or a rename. */
+static void a_late_link_does_not_store_a_held_file(void **state)
+{
+	for (unsigned i = 0; i < 8; i++) {
+		const size_t size = i % 2 ? 2 : 1 << 20;
+		const char *link = i / 2 % 2 ? "link" : "d/link";
+
+		print_message("# variant %u\n", i);
+		setup_flat(state);
+		make_dir("d");
+		write_file("next", 6, size, SECOND);
+		first_checkpoint();
+		finalize(FORMAT_0_5);
+		write_and_lose("shard");
+		if (i < 4)
+			write_file("latest", 6, size, SECOND);
+		else
+			move("next", "latest");
+		run(GONE_MS + FENCED_MS);
+		hard_link("latest", link);
+		run(4 * FENCED_MS);
+		assert_stored("latest", 3, 1);
+		assert_int_equal(bucket_has(link), i < 4);
+		recover("/m");
+		assert_first_checkpoint(NULL);
+		/* A small, held one above the lost file may be a marker. */
+		assert_stored(i == 7 ? stored_as(".link") : link, 6, size);
+		teardown_workers(state);
+	}
 }
 
 static void a_refused_file_is_kept(void **state ATTR_UNUSED)
@@ -611,17 +755,103 @@ static void any_held_changes_are_undone(void **state)
 	}
 }
 
+/* Makes a change in one of three directories.  The directory n may be new. */
+static void random_save(unsigned *seed, unsigned workers)
+{
+	static const char *const pool[] = { "latest", "done", "s1/a", "s1/c",
+					    "n/a",    "n/b",  "n",    "m" };
+	const char *a = pool[rand_r(seed) % 8], *b = pool[rand_r(seed) % 8];
+	const int what = rand_r(seed) % 8;
+	const size_t size = rand_r(seed) % 2 ? 2 : 1 << 20;
+	const bool is_dir = !a[1], has_n = stat_path("/m/n", false) == 0;
+	char from[32], to[32];
+	bool has_a, has_b;
+
+	snprintf(from, sizeof(from), "/m/%s", a);
+	snprintf(to, sizeof(to), "/m/%s", b);
+	has_a = stat_path(from, false) == 0;
+	has_b = stat_path(to, false) == 0;
+	if (!has_n && (*a == 'n' || *b == 'n'))
+		make_dir("n");
+	else if (is_dir && has_a)
+		try_move(a, *a == 'n' ? "m" : "n", false);
+	else if (has_a && what == 0)
+		take_away(a, REMOVE_FILE);
+	else if (has_a && what == 1 && b[1])
+		try_move(a, b, false);
+	else if (has_a && what < 4 && b[1] && !has_b)
+		hard_link(a, b);
+	else if (!is_dir)
+		write_file(a, 8, size, workers);
+}
+
+/* Returns the names that are left after a recovery.  The caller frees them. */
+static char *recover_random_saves(unsigned seed, bool changes_leader)
+{
+	static const char *const dirs[] = { "/m", "/m/s1", "/m/n", "/m/m" };
+	char *all = mem_alloc(4096);
+
+	first_checkpoint();
+	finalize(FORMAT_0_5);
+	make_dir("n");
+	for (unsigned n = (unsigned)rand_r(&seed) % 6; n; n--)
+		random_save(&seed, SECOND);
+	write_file(stat_path("/m/n", false) || seed % 3 == 0 ? "lost"
+							     : "n/lost",
+		   4, seed % 2 ? SHARD : 1 << 20, FIRST);
+	worker_crash(0);
+	for (unsigned n = (unsigned)rand_r(&seed) % 8; n; n--)
+		random_save(&seed, SECOND);
+	run(GONE_MS + FENCED_MS);
+	for (unsigned n = (unsigned)rand_r(&seed) % 3; n; n--)
+		random_save(&seed, SECOND);
+	run(FENCED_MS);
+	if (changes_leader)
+		change_leader();
+	recover("/m");
+	persist("");
+	for (size_t i = 0; i < ARRAY_SIZE(dirs); i++)
+		snprintf(all + strlen(all), 4096 - strlen(all), "%s: %s",
+			 dirs[i],
+			 stat_path(dirs[i], false) ? "" : names(dirs[i]));
+	return all;
+}
+
+static void any_leader_recovers_alike(void **state)
+{
+	const char *many = getenv("SEEDS");
+	char *left[2];
+
+	for (unsigned i = 0; i < (many ? strtoul(many, NULL, 10) : 8); i++) {
+		print_message("# seed %u\n", i);
+		for (unsigned k = 0; k < 2; k++) {
+			setup_flat(state);
+			left[k] = recover_random_saves(i, k);
+			teardown_workers(state);
+		}
+		assert_string_equal(left[0], left[1]);
+		free(left[0]);
+		free(left[1]);
+	}
+}
+
 TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(changes_held_above_the_path_are_included),
 	  FLAT(the_lost_file_may_have_been_removed),
 	  FLAT(a_replaced_directory_returns),
 	  DIRS(a_replaced_directory_returns),
 	  FLAT(a_marker_that_moves_back_is_set_aside),
+	  cmocka_unit_test(a_rewritten_file_is_set_aside_once),
 	  FLAT(incomplete_directories_are_set_aside),
-	  FLAT(a_marker_goes_aside_with_its_data),
+	  cmocka_unit_test(a_marker_goes_aside_with_its_data),
+	  FLAT(a_file_that_was_moved_in_later_stays),
+	  FLAT(a_held_move_keeps_no_incomplete_directory),
+	  FLAT(an_incomplete_directory_that_moves_back_goes_aside),
+	  FLAT(a_late_link_keeps_no_incomplete_directory),
 	  FLAT(a_slow_upload_does_not_hide_held_changes),
 	  FLAT(all_names_of_a_lost_file_are_dropped),
 	  FLAT(a_link_does_not_store_a_held_file), FLAT(a_refused_file_is_kept),
+	  cmocka_unit_test(a_late_link_does_not_store_a_held_file),
 	  FLAT(work_after_the_loss_stays),
 	  FLAT(many_changes_survive_a_crash_midway),
 	  FLAT(a_mount_recovers_by_itself), FLAT(the_option_may_give_a_delay),
@@ -630,4 +860,5 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(a_loss_is_reported_for_an_hour),
 	  cmocka_unit_test(writing_the_name_ends_the_report),
 	  FLAT(many_losses_are_summarized_and_acknowledged),
-	  cmocka_unit_test(any_held_changes_are_undone))
+	  cmocka_unit_test(any_held_changes_are_undone),
+	  cmocka_unit_test(any_leader_recovers_alike))

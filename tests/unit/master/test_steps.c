@@ -9,9 +9,15 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/namespace/persist/persist_ops.h"
 #include "wire/format.h"
 
 enum { LARGE = 1 << 20, LONG_MS = 40000, TRIP_MS = 100 };
+/* The upload of a file of this size takes LONG_MS, whatever its name. */
+enum { HEAVY = LARGE + 1 };
+
+/* The bucket must have one of these names after each of its changes. */
+static const char *const *either;
 
 static void on_reply(struct rpc_pending *p, int code,
 		     const void *reply ATTR_UNUSED)
@@ -20,19 +26,22 @@ static void on_reply(struct rpc_pending *p, int code,
 }
 
 static uint64_t upload_ms(void *owner ATTR_UNUSED, const char *path,
-			  uint64_t size ATTR_UNUSED)
+			  uint64_t size)
 {
 	return strstr(path, "stuck")  ? 100 * LONG_MS
+	       : size == HEAVY        ? LONG_MS
 	       : strstr(path, "slow") ? 10000
 				      : 0;
 }
 
 static void on_changed(void *owner ATTR_UNUSED, const char *path ATTR_UNUSED)
 {
+	assert_true(!either || bucket_has(either[0]) || bucket_has(either[1]));
 }
 
 static void start(void)
 {
+	either = NULL;
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
 		 &(struct upgrade_request){ .format = FORMAT_0_5 }, on_reply);
@@ -126,6 +135,139 @@ static void outdated_saves_are_skipped(void **state ATTR_UNUSED)
 	assert_int_equal(bucket()->removes + bucket()->copies, 0);
 }
 
+/* Writes a save of one heavy file with pauses, and renames it to `name`. */
+static void save_with_pauses(unsigned version, unsigned pause_ms,
+			     const char *old, const char *name)
+{
+	make_dir("tmp");
+	write_file("tmp/config", version, 10, FIRST);
+	run(pause_ms);
+	make_dir("tmp/rank");
+	write_file("tmp/rank/model", version, HEAVY, FIRST);
+	run(pause_ms);
+	if (version > 1)
+		take_away(old, REMOVE_ALL);
+	run(pause_ms);
+	move("tmp", name);
+}
+
+/* The uploads take as long as three to five saves. */
+static void saves_with_pauses_are_skipped(void **state)
+{
+	for (unsigned i = 0; i < 4; i++) {
+		const unsigned pause_ms = i % 2 ? 2500 : 4500;
+		const bool is_numbered = i / 2;
+		char old[16] = "last", name[16] = "last", path[32];
+
+		print_message("# variant %u\n", i);
+		setup_flat(state);
+		start();
+		for (unsigned n = 1; n <= 18; n++) {
+			memcpy(old, name, sizeof(old));
+			if (is_numbered)
+				snprintf(name, sizeof(name), "step-%u", n);
+			save_with_pauses(n, pause_ms, old, name);
+		}
+		run(2 * LONG_MS + 30000);
+		snprintf(path, sizeof(path), "%s/rank/model", name);
+		assert_stored(path, 18, HEAVY);
+		assert_in_range(bucket()->bytes_put / LARGE, 1, 12);
+		teardown_workers(state);
+	}
+}
+
+static void a_rotation_delays_no_other_tree(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("run");
+	write_file("run/old", 1, 10, FIRST);
+	persist("");
+	write_file("run/stuck", 1, LARGE, FIRST);
+	take_away("run/old", REMOVE_FILE);
+	run(SOON_MS);
+	make_dir("other");
+	write_file("other/result", 1, 10, FIRST);
+	run(SOON_MS);
+	assert_string_equal(bucket_paths(), "other/result run/old ");
+}
+
+/* The put of d/b is released while its directory waits for the move.  The step
+ * of the move is then reopened, and merges with that of the put. */
+static void a_step_does_not_wait_for_itself(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("d");
+	write_file("d/a", 1, 10, SECOND);
+	persist("");
+	write_file("model", 1, HEAVY, FIRST);
+	move("d", "old");
+	run(SOON_MS);
+	writer_number++;
+	make_dir("d");
+	write_file("d/a", 2, 10, SECOND);
+	run(SOON_MS);
+	write_file("d/b", 2, LARGE, SECOND);
+	run(SOON_MS);
+	write_file("model", 2, LARGE, SECOND);
+	worker_crash(0);
+	run(LONG_MS);
+	assert_string_equal(bucket_paths(), "d/a d/b model old/a ");
+}
+
+/* The renamed file is removed before it is stored, so its move does nothing. */
+static void a_removal_makes_no_way_for_a_skipped_file(void **state ATTR_UNUSED)
+{
+	start();
+	write_file("best", 1, LARGE, FIRST);
+	persist("");
+	either = (const char *const[]){ "best", "next" };
+	write_file("next", 2, HEAVY, FIRST);
+	run(SOON_MS);
+	take_away("best", REMOVE_FILE);
+	move("next", "best");
+	take_away("best", REMOVE_FILE);
+	run(500);
+	write_file("next", 3, 10, FIRST);
+	run(2 * LONG_MS);
+	assert_string_equal(bucket_paths(), "next ");
+	assert_stored("next", 3, 10);
+}
+
+static uint64_t count_ended(void)
+{
+	return persist_ops_totals(master_namespace(f.master.master)).ended;
+}
+
+/* The move overtakes the first removal, so the old leader may have started it.
+ * A late attempt would take the job's next file of that name. */
+static void a_move_that_may_have_overtaken_is_fenced(void **state ATTR_UNUSED)
+{
+	uint64_t ended;
+
+	start();
+	write_file("a", 1, 10, FIRST);
+	write_file("x", 1, 10, FIRST);
+	persist("");
+	write_file("busy", 1, 10, FIRST);
+	take_away("x", REMOVE_FILE);
+	move("a", "x");
+	take_away("x", REMOVE_FILE);
+	write_file("x", 2, 10, FIRST);
+	for (unsigned ms = 0; !bucket_has("busy"); ms += 10) {
+		assert_in_range(ms, 0, LONG_MS);
+		run(10);
+	}
+	run(TRIP_MS / 2);
+	master_again();
+	ended = count_ended();
+	run(FENCED_MS / 2);
+	assert_int_equal(count_ended(), ended);
+	write_file("a", 2, 10, FIRST);
+	persist("");
+	assert_stored("a", 2, 10);
+	assert_stored("x", 2, 10);
+}
+
 /* The job keeps the previous save as a hard link.  A name that was never stored
  * has no readers in the storage for which a step would have to wait. */
 static void replaced_links_delay_no_step(void **state ATTR_UNUSED)
@@ -169,6 +311,38 @@ static void publishing_outlives_its_worker_and_leader(void **state)
 	}
 }
 
+/* The removal makes way, so the rest of the step only adds files.  The job has
+ * removed those by then. */
+static void a_new_leader_completes_what_has_begun(void **state)
+{
+	for (unsigned ms = 0; ms <= 8 * TRIP_MS; ms += TRIP_MS) {
+		print_message("# after %u ms\n", ms);
+		setup_directories(state);
+		start();
+		make_dir("d");
+		write_file("d/old", 1, 10, FIRST);
+		persist("");
+		write_file("slow", 1, LARGE, FIRST);
+		take_away("d", REMOVE_ALL);
+		make_dir("d");
+		write_file("d/a", 2, 10, FIRST);
+		write_file("d/b", 2, 10, FIRST);
+		write_file("d/c", 2, 10, FIRST);
+		write_file("latest", 2, 10, FIRST);
+		take_away("latest", REMOVE_FILE);
+		run(SOON_MS);
+		write_file("stuck", 1, LARGE, FIRST);
+		take_away("d", REMOVE_ALL);
+		await_publishing();
+		run(ms);
+		master_again();
+		run(LONG_MS);
+		assert_stored("d/a", 2, 10);
+		assert_stored("d/c", 2, 10);
+		teardown_workers(state);
+	}
+}
+
 /* The first worker is lost `ms` after the second save has begun to appear.  The
  * job has overwritten its files again by then. */
 static void overwrite_until_a_loss(bool has_link, unsigned ms)
@@ -197,6 +371,40 @@ static void the_last_file_of_a_step_is_not_given_up(void **state)
 	for (unsigned i = 0; i < 8; i++) {
 		setup_flat(state);
 		overwrite_until_a_loss(i % 2, i / 2 * TRIP_MS / 2);
+		teardown_workers(state);
+	}
+}
+
+/* The job has removed the new directory by the time it is published, so a
+ * recovery would bring it back.  The step may also replace a pointer. */
+static void a_removed_directory_is_stored_whole(void **state)
+{
+	for (unsigned i = 0; i < 18; i++) {
+		const unsigned ms = i / 2 * TRIP_MS / 2;
+
+		print_message("# after %u ms\n", ms);
+		setup_flat(state);
+		start();
+		write_file("latest", 1, 10, FIRST);
+		persist("");
+		make_dir("d");
+		write_file("d/slow", 2, LARGE, FIRST);
+		write_file("d/config", 2, 10, FIRST);
+		write_file("d/state", 2, 10, FIRST);
+		if (i % 2)
+			write_file("latest", 2, 10, FIRST);
+		run(SOON_MS);
+		if (i % 2)
+			take_away("d", REMOVE_ALL);
+		await_publishing();
+		if (i % 2 == 0)
+			take_away("d", REMOVE_ALL);
+		write_file("latest", 3, 10, FIRST);
+		run(ms);
+		worker_crash(0);
+		run(LONG_MS);
+		assert_string_equal(bucket_paths(),
+				    "d/config d/slow d/state latest ");
 		teardown_workers(state);
 	}
 }
@@ -423,9 +631,16 @@ static void a_directory_never_moves_without_a_file(void **state ATTR_UNUSED)
 
 TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
 	  FLAT(outdated_saves_are_skipped),
+	  cmocka_unit_test(saves_with_pauses_are_skipped),
+	  FLAT(a_move_that_may_have_overtaken_is_fenced),
+	  FLAT(a_rotation_delays_no_other_tree),
+	  FLAT(a_step_does_not_wait_for_itself),
+	  FLAT(a_removal_makes_no_way_for_a_skipped_file),
 	  cmocka_unit_test(the_last_file_of_a_step_is_not_given_up),
 	  FLAT(replaced_links_delay_no_step),
 	  cmocka_unit_test(publishing_outlives_its_worker_and_leader),
+	  cmocka_unit_test(a_new_leader_completes_what_has_begun),
+	  cmocka_unit_test(a_removed_directory_is_stored_whole),
 	  FLAT(an_expired_upload_is_repeated),
 	  FLAT(uploads_of_a_removed_directory_are_aborted),
 	  FLAT(a_marker_of_a_skipped_save_waits),

@@ -75,13 +75,6 @@ struct new_condition {
 	} move;
 };
 
-static inline bool is_at_or_below(schema_bytes path, schema_bytes top)
-{
-	return path.len >= top.len && memcmp(path.ptr, top.ptr, top.len) == 0 &&
-	       (path.len == top.len ||
-		((const char *)path.ptr)[top.len] == '/');
-}
-
 static inline schema_bytes condition_source(const struct condition *c)
 {
 	return (schema_bytes){ c->bytes + c->version_len, c->source_len };

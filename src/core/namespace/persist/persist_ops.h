@@ -19,9 +19,10 @@
  * Two operations *overlap* if a path of one equals, or is below, a path of the
  * other.  The leader must not start an operation until the journal has the end
  * of every earlier overlapping operation of the same mount.  This makes
- * operations idempotent, so a new leader can safely repeat them.  There is one
- * exception: a put may overtake deletes, if the journal gets the ends of those
- * for its own path no later than its own end.
+ * operations idempotent, so a new leader can safely repeat them.  There are two
+ * exceptions.  A put may overtake deletes, if the journal gets the ends of
+ * those for its own path no later than its own end.  The move of a file may
+ * overtake deletes of its target, if a later delete removes that again.
  *
  * The namespace ignores what the storage reports about an operation's paths
  * until the operation has ended and is *settled*. It is settled once all
@@ -36,6 +37,8 @@
  */
 
 #pragma once
+
+#include <string.h>
 
 #include "core/namespace/namespace.h"
 
@@ -145,6 +148,14 @@ struct persist_ops_totals {
 };
 
 struct persist_ops_totals persist_ops_totals(const struct namespace *ns);
+
+/* Compares two paths of operations. */
+static inline bool is_at_or_below(schema_bytes path, schema_bytes top)
+{
+	return path.len >= top.len && memcmp(path.ptr, top.ptr, top.len) == 0 &&
+	       (path.len == top.len ||
+		((const char *)path.ptr)[top.len] == '/');
+}
 
 /* Whether the directory was created here, and its put has not ended. */
 bool persist_ops_dir_is_new(const struct namespace *ns, uint64_t dir);

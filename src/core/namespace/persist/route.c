@@ -51,17 +51,15 @@ static const struct persist_op *op_or_null(const struct namespace *ns,
 	return ref ? at_ref(ns, ref) : NULL;
 }
 
-static bool is_at_or_below(schema_bytes path, schema_bytes top)
+/* An empty `top` stands for no path. */
+static bool is_covered_by(schema_bytes path, schema_bytes top)
 {
-	return top.len && path.len >= top.len &&
-	       (path.len == top.len ||
-		((const char *)path.ptr)[top.len] == '/') &&
-	       memcmp(path.ptr, top.ptr, top.len) == 0;
+	return top.len && is_at_or_below(path, top);
 }
 
 static bool overlaps(schema_bytes a, schema_bytes b)
 {
-	return is_at_or_below(a, b) || is_at_or_below(b, a);
+	return is_covered_by(a, b) || is_covered_by(b, a);
 }
 
 /* Returns true if `s` removes the object at its path during this leg. */
@@ -85,7 +83,7 @@ static bool is_obstructed(const struct namespace *ns, const struct leg *leg)
 	for (s = op_or_null(ns, writing_of(ns)->waiting.first); s;
 	     s = op_or_null(ns, s->links.behind))
 		if (removes_during(s, leg) &&
-		    is_at_or_below(path, persist_op_path(s)))
+		    is_covered_by(path, persist_op_path(s)))
 			return true;
 	return false;
 }
