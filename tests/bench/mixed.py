@@ -10,6 +10,7 @@ import contextlib
 import os
 import re
 import threading
+import time
 
 import acached
 from measure import in_turns, medians, pick, repeated, target, value
@@ -21,6 +22,9 @@ KEYS = ("case", "system")
 ALONE, BESIDE = "readers alone", "beside a log"
 SHARE, LOCKED = "main thread's share", "share under the lock"
 READERS, LOOPS, FILES, FILE_BYTES, LINES_PER_S = 8, 4, 400, 30000, 30
+# A writable mountpoint treats younger files as possible lock files, and keeps
+# their names out of the kernel's cache.  A real data set is older.
+AGE_S = 31
 
 
 @contextlib.contextmanager
@@ -52,6 +56,8 @@ def fuse_seconds(system):
 
 def bench(world):
     data, rows = world.spread("mixed", FILES, 1, FILE_BYTES, 1), []
+    world.say("waiting %d s for the data set to age" % AGE_S)
+    time.sleep(AGE_S)
 
     def measure(system, case):
         before = fuse_seconds(system)
