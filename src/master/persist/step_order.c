@@ -352,9 +352,10 @@ static void choose_staging(struct step_change *c, bool is_risky)
 
 /* Staging triples the requests for a small file.  That matters little for the
  * few that accompany the large files of a save. */
-static bool unit_is_cheap_to_stage(const struct step_mark *unit)
+static bool change_is_cheap_to_stage(const struct step_change *c,
+				     const struct step_mark *unit)
 {
-	return unit->node->largest >= STAGED_MIN_BYTES &&
+	return c->is_small && unit->node->largest >= STAGED_MIN_BYTES &&
 	       unit->small_files <= FEW_SMALL_FILES;
 }
 
@@ -373,7 +374,8 @@ static bool change_is_risky(const struct step_change *c, size_t destroying,
 	return !c->in_series &&
 	       ((removals && c->step->has_skipped && c->is_small) ||
 		(unit && unit->files > 1 &&
-		 (c->step->destroys || unit_is_cheap_to_stage(unit))));
+		 (removals || destroying ||
+		  change_is_cheap_to_stage(c, unit))));
 }
 
 /* Such a put can be made from the storage, by any worker. */

@@ -33,6 +33,7 @@ enum {
 	UNIT_MS = 600000,
 	UNIT_PAUSES_MS = 15000,
 	UNIT_SMALL_FILES = 2048,
+	UNIT_LATE_MS = 60000,    /* See step_awaits_writing(). */
 	BEHIND_PAUSE_MS = 60000, /* See step_may_be_skipped(). */
 
 	/* A step of this size is due.  If it must wait, it takes no more. */
@@ -119,6 +120,15 @@ static bool unit_may_wait(const struct step_mark *m)
 	       step_age_ms(m->step, m->began_ms) < UNIT_MS;
 }
 
+/* The saves of several writers may overlap, so that a file is open at any time.
+ * A directory that is begun long after the step became due therefore holds it
+ * up only until the job changes something else. */
+static bool step_awaits_writing(const struct step *s, const struct step_mark *m)
+{
+	return unit_may_wait(m) && (m->began_ms < s->due_ms + UNIT_LATE_MS ||
+				    m->last_at >= s->last_at);
+}
+
 /* If the job begins one directory after another, each counts as finished once
  * the job has turned elsewhere. */
 static bool step_is_filling(struct step *s)
@@ -131,7 +141,7 @@ static bool step_is_filling(struct step *s)
 	}
 	FOR_EACH_CHANGE (c, s, CHANGE_WRITING)
 		for (uint64_t dir = c->dir; dir; dir = dir_parent(s->all, dir))
-			if (unit_may_wait(mark_of_dir(s, dir)))
+			if (step_awaits_writing(s, mark_of_dir(s, dir)))
 				return true;
 	return false;
 }
@@ -473,18 +483,6 @@ static void node_set_stored(struct step_node *n, const struct step *by)
 	n->is_new = false;
 }
 
-/* A file or directory that is moved into a directory fills it too. */
-static void step_note_moves(struct step *s)
-{
-	const struct step_mark *m;
-
-	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
-		for (uint64_t dir = c->kind == KIND_MOVE ? c->dir : 0; dir;
-		     dir = dir_parent(s->all, dir))
-			if ((m = mark_of_dir(s, dir)) && !m->is_unit)
-				node_set_stored(m->node, s);
-}
-
 void step_seal(struct step *s)
 {
 	const uint64_t cut_at = s->destroys ? s->all->batch_at : s->cut_at;
@@ -510,7 +508,6 @@ void step_seal(struct step *s)
 		if (m->files && !m->is_unit)
 			node_set_stored(m->node, s);
 	}
-	step_note_moves(s);
 	step_set_state(s, STEP_STAGING, false);
 	step_find_series(s);
 	step_pass_on_unclaimed(s, cut_at);
@@ -640,6 +637,19 @@ static bool step_awaits_readers(const struct step *s)
 	return false;
 }
 
+/* A file or directory that is moved into a directory fills it too. */
+static void step_note_moves(struct step *s)
+{
+	const struct step_mark *m;
+
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+		for (uint64_t dir = c->kind == KIND_MOVE ? c->dir : 0; dir;
+		     dir = dir_parent(s->all, dir))
+			if ((m = mark_of_dir(s, dir)) &&
+			    !(m->is_unit && m->files))
+				node_set_stored(m->node, s);
+}
+
 /* The journal learns of an atomic step before it is published, so that the next
  * leader completes it. */
 static void step_stage(struct step *s)
@@ -657,6 +667,7 @@ static void step_stage(struct step *s)
 	if (s->is_atomic)
 		FOR_EACH_MARK (m, s)
 			m->follows_at = 0;
+	step_note_moves(s);
 	step_set_state(s, STEP_PUBLISHING, false);
 	step_sort(s);
 	if (s->is_atomic && step_next(s) &&

@@ -338,3 +338,21 @@ def test_100_multipart_files_are_published_in_20_round_trips(
                      for s in spans)
     print("round trips:", trips, "parts during them:", late_parts)
     assert trips <= 20 and not late_parts
+
+
+def test_files_below_the_part_size_take_one_request_each(
+        cluster: Cluster, request: pytest.FixtureRequest) -> None:
+    server = LightS3(os.environ.get("top_builddir") or
+                     os.path.dirname(cluster.program))
+    request.addfinalizer(server.stop)
+    bucket = WatchedBucket(server, "bucket")
+    request.addfinalizer(bucket.close)
+    cluster.start_writable(*s3_options(bucket.endpoint), storage="s3://bucket")
+    os.mkdir(cluster.at("new"))
+    for i in range(10):
+        Path(cluster.at("new", "image-%d" % i)).write_bytes(noise(2 * MIB, i))
+    wait_for("the uploads", lambda: len(bucket.keys("new/image")) == 10,
+             PATIENCE_S, 1)
+
+    with bucket.lock:
+        assert not [s.request for s in bucket.spans if "uploadId=" in s.request]

@@ -329,6 +329,24 @@ static void a_file_that_was_moved_in_later_stays(void **state ATTR_UNUSED)
 }
 
 /* The job renames a stored directory into the incomplete one. */
+/* The step of the move is still waiting when the job adds the lost file. */
+static void a_directory_that_a_move_has_filled_stays(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	finalize(FORMAT_0_5);
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ .min_ms = 5000,
+							  .max_ms = 5000 });
+	write_file("other", 5, SHARD, SECOND);
+	make_dir("best");
+	move("s1/b", "best/b");
+	run(SOON_MS);
+	write_and_lose("best/a");
+	run(4 * (GONE_MS + FENCED_MS));
+	assert_true(bucket_has("best/b"));
+	recover("/m");
+	assert_int_equal(length_of("/m/best/b"), SHARD);
+}
+
 static void a_held_move_keeps_no_incomplete_directory(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
@@ -845,6 +863,7 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(incomplete_directories_are_set_aside),
 	  cmocka_unit_test(a_marker_goes_aside_with_its_data),
 	  FLAT(a_file_that_was_moved_in_later_stays),
+	  FLAT(a_directory_that_a_move_has_filled_stays),
 	  FLAT(a_held_move_keeps_no_incomplete_directory),
 	  FLAT(an_incomplete_directory_that_moves_back_goes_aside),
 	  FLAT(a_late_link_keeps_no_incomplete_directory),

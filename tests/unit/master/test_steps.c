@@ -409,6 +409,19 @@ static void a_removed_directory_is_stored_whole(void **state)
 	}
 }
 
+static void a_lock_file_causes_no_staging(void **state ATTR_UNUSED)
+{
+	start();
+	make_dir("d");
+	write_file("lock", 1, 1, FIRST);
+	write_file("d/a", 1, 10, FIRST);
+	write_file("d/b", 1, 10, FIRST);
+	take_away("lock", REMOVE_FILE);
+	run(2 * SOON_MS);
+	assert_string_equal(bucket_paths(), "d/a d/b ");
+	assert_int_equal(bucket()->stages, 0);
+}
+
 static void an_expired_upload_is_repeated(void **state ATTR_UNUSED)
 {
 	start();
@@ -483,6 +496,23 @@ static void an_endless_directory_is_published(void **state ATTR_UNUSED)
 	assert_true(bucket_has("d/0") && bucket_has("d/25"));
 }
 
+/* The move is ready, but follows the uploads, and one of those is lost. */
+static void a_waiting_move_publishes_no_directory(void **state ATTR_UNUSED)
+{
+	start();
+	write_file("stored", 1, 10, SECOND);
+	persist("");
+	make_dir("d");
+	write_file("d/stuck", 1, LARGE, FIRST);
+	write_file("d/b", 1, LARGE, SECOND);
+	run(SOON_MS);
+	move("stored", "d/moved");
+	run(SOON_MS);
+	worker_crash(0);
+	run(2 * LONG_MS);
+	assert_string_equal(bucket_paths(), "stored ");
+}
+
 static void an_awaited_file_leaves_its_step(void **state ATTR_UNUSED)
 {
 	start();
@@ -525,6 +555,39 @@ static void sibling_jobs_stay_apart_under_a_new_leader(void **state ATTR_UNUSED)
 	run(LONG_MS);
 	assert_string_equal(bucket_paths(), "a/old b/slow status ");
 	assert_stored("status", 1, 10);
+}
+
+/* Save n is that of writer n % 2, and its model stays open until save n + 1 has
+ * begun.  So one directory is unfinished at any moment. */
+static void overlapping_saves_are_stored(void **state ATTR_UNUSED)
+{
+	enum { SAVE_MS = 5000, LAG_SAVES = 20 };
+	uint64_t models[2] = { 0 };
+	unsigned stored = 0;
+	char path[32];
+
+	start();
+	for (unsigned n = 0; n < 4 * LAG_SAVES; n++) {
+		writer_number = n % 2;
+		make_dir(numbered("s", n));
+		snprintf(path, sizeof(path), "s%u/config", n);
+		write_file(path, n, 10, FIRST);
+		snprintf(path, sizeof(path), "s%u/model", n);
+		models[n % 2] = create(path, S_IFREG | 0644, true);
+		run(SAVE_MS / 2);
+		writer_number = (n + 1) % 2;
+		if (n >= 1)
+			commit(models[(n + 1) % 2], n, LARGE, FIRST,
+			       WRITE_ASYNC_THROUGH);
+		if (n >= 3)
+			take_away(numbered("s", n - 3), REMOVE_ALL);
+		run(SAVE_MS / 2);
+		for (unsigned i = stored; i < n; i++) {
+			snprintf(path, sizeof(path), "s%u/model", i);
+			stored = bucket_has(path) ? i : stored;
+		}
+		assert_in_range(n - stored, 0, LAG_SAVES);
+	}
 }
 
 static void a_rename_follows_its_writer(void **state ATTR_UNUSED)
@@ -641,13 +704,16 @@ TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
 	  cmocka_unit_test(publishing_outlives_its_worker_and_leader),
 	  cmocka_unit_test(a_new_leader_completes_what_has_begun),
 	  cmocka_unit_test(a_removed_directory_is_stored_whole),
+	  FLAT(a_lock_file_causes_no_staging),
 	  FLAT(an_expired_upload_is_repeated),
 	  FLAT(uploads_of_a_removed_directory_are_aborted),
 	  FLAT(a_marker_of_a_skipped_save_waits),
 	  FLAT(an_open_file_is_no_pause),
 	  FLAT(an_endless_directory_is_published),
+	  FLAT(a_waiting_move_publishes_no_directory),
 	  FLAT(an_awaited_file_leaves_its_step),
 	  FLAT(sibling_jobs_stay_apart_under_a_new_leader),
-	  FLAT(a_rename_follows_its_writer), FLAT(a_late_shard_is_no_new_save),
+	  FLAT(overlapping_saves_are_stored), FLAT(a_rename_follows_its_writer),
+	  FLAT(a_late_shard_is_no_new_save),
 	  cmocka_unit_test(no_size_or_layout_releases_a_removal),
 	  FLAT(a_directory_never_moves_without_a_file))
