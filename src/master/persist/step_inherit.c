@@ -40,8 +40,8 @@ static void step_restore_unit(struct step *s, uint64_t dir, uint64_t unit)
 	}
 }
 
-/* The files that a
- * removal followed may have given way to later ones, so it follows all. */
+/* The files that a removal followed may have given way to later ones, so it
+ * follows all. */
 void change_place_noted(struct steps *all, struct step_change *c,
 			uint32_t mount, enum change_state state,
 			const struct note_view *note)
@@ -62,7 +62,8 @@ void change_place_noted(struct steps *all, struct step_change *c,
 	c->wave = note->leader.wave;
 	if (s && s->state == STEP_STRANDED && state == CHANGE_HELD) {
 		c->is_lost = note->leader.flags & NOTE_LOST;
-		s->lost_at = c->at > s->lost_at ? c->at : s->lost_at;
+		if (!(note->leader.flags & NOTE_LATER) && s->lost_at < c->at)
+			s->lost_at = c->at;
 		if (note->leader.flags & NOTE_ORPHANED)
 			stranded_orphan(s, c);
 		stranded_add(s, c);

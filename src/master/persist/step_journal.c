@@ -73,7 +73,8 @@ static struct persist_note note_of(const struct step_change *c)
 	if (s->state == STEP_STRANDED)
 		note.flags |= NOTE_STRANDED |
 			      (s->n_tombstones ? NOTE_ORPHANED : 0) |
-			      (stranded_holds_marker(s, c) ? NOTE_MARKER : 0);
+			      (stranded_holds_marker(s, c) ? NOTE_MARKER : 0) |
+			      (change_is_after_loss(c, s) ? NOTE_LATER : 0);
 	if (c->op) {
 		note.stage_dir = c->op->hold.stage_dir;
 		note.receipt = c->op->hold.receipt;

@@ -48,6 +48,7 @@ enum note_flags {
 	NOTE_RENAMED = 32,
 	NOTE_IN_SERIES = 64,
 	NOTE_MARKER = 128, /* stranded_holds_marker() */
+	NOTE_LATER = 256,  /* change_is_after_loss() */
 };
 
 /* Declares `var`.  The body may remove that element, but no other. */
@@ -272,6 +273,13 @@ static inline bool op_view(const struct scheduled_op *op,
 static inline bool op_is_stranded(const struct scheduled_op *op)
 {
 	return op->hold.change && op->hold.change->step->state == STEP_STRANDED;
+}
+
+/* Whether the job made the change after the step's loss had become known. */
+static inline bool change_is_after_loss(const struct step_change *c,
+					const struct step *stranded)
+{
+	return c->at > stranded->lost_at || c->changed_ms > stranded->lost_ms;
 }
 
 static inline bool name_is_hidden(schema_bytes name)

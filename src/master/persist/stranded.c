@@ -335,8 +335,7 @@ static bool stranded_take(struct step *stranded, struct step *s)
 
 	for (unsigned i = 0; i <= CHANGE_STAGING; i++) {
 		FOR_EACH_CHANGE (c, s, i) {
-			const bool is_later = c->at > stranded->lost_at ||
-					      c->changed_ms > stranded->lost_ms;
+			const bool is_later = change_is_after_loss(c, stranded);
 
 			change_locate(c);
 			if (!(is_later ? holds_later : holds_earlier)(stranded,

@@ -627,6 +627,32 @@ static void a_late_shard_is_no_new_save(void **state ATTR_UNUSED)
 	assert_string_equal(bucket_paths(), "last/a last/b ");
 }
 
+/* The removal is held, and is newer than the pointer.  That must not make the
+ * next leader take the pointer for a change from before the loss. */
+static void a_save_after_a_loss_outlives_its_leader(void **state)
+{
+	for (unsigned ms = 0; ms <= 4 * SOON_MS; ms += SOON_MS / 2) {
+		print_message("# after %u ms\n", ms);
+		setup_flat(state);
+		start();
+		write_file("old", 1, 1000, SECOND);
+		write_file("latest", 1, 10, SECOND);
+		persist("");
+		write_file("lost", 2, 1000, FIRST);
+		worker_crash(0);
+		run(LONG_MS);
+		write_file("slow", 3, LARGE, SECOND);
+		write_file("latest", 3, 10, SECOND);
+		take_away("old", REMOVE_FILE);
+		run(ms);
+		master_again();
+		run(LONG_MS);
+		assert_string_equal(bucket_paths(), "latest old slow ");
+		assert_stored("latest", 3, 10);
+		teardown_workers(state);
+	}
+}
+
 /* The saves are numbered.  The first rank's shard of the second one is lost,
  * and the other rank goes on. */
 static void rotate_past_a_loss(const char *first, const char *second,
@@ -715,5 +741,6 @@ TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
 	  FLAT(sibling_jobs_stay_apart_under_a_new_leader),
 	  FLAT(overlapping_saves_are_stored), FLAT(a_rename_follows_its_writer),
 	  FLAT(a_late_shard_is_no_new_save),
+	  cmocka_unit_test(a_save_after_a_loss_outlives_its_leader),
 	  cmocka_unit_test(no_size_or_layout_releases_a_removal),
 	  FLAT(a_directory_never_moves_without_a_file))
