@@ -10,7 +10,7 @@
 %{!?python3_sitelib:%global python3_sitelib %{_prefix}/lib/python3/dist-packages}
 
 Name:           acached
-Version:        0.6.0
+Version:        0.7.0
 Release:        1%{?dist}
 Summary:        Distributed cache between training jobs and their storage
 License:        Apache-2.0
