@@ -44,6 +44,11 @@ static const char *const features_0_6[] = {
 	NULL,
 };
 
+static const char *const features_0_7[] = {
+	"directory times from a few keys",
+	NULL,
+};
+
 static const struct format_step steps[] = {
 	{ .format = FORMAT_0_3,
 	  .record = JOURNAL_upgrade,
@@ -62,6 +67,10 @@ static const struct format_step steps[] = {
 	  .record = JOURNAL_finalize_0_6,
 	  .old_release = "0.5.0",
 	  .features = features_0_6 },
+	{ .format = FORMAT_0_7,
+	  .record = JOURNAL_finalize_0_7,
+	  .old_release = "0.6.0",
+	  .features = features_0_7 },
 };
 
 const struct format_step *format_last_step(uint32_t format)
@@ -100,8 +109,10 @@ struct journal_record format_step_record(const struct format_step *step,
 		r.finalize.reason = reason;
 	else if (r.type == JOURNAL_finalize_0_5)
 		r.finalize_0_5.reason = reason;
-	else
+	else if (r.type == JOURNAL_finalize_0_6)
 		r.finalize_0_6.reason = reason;
+	else
+		r.finalize_0_7.reason = reason;
 	return r;
 }
 
@@ -137,6 +148,8 @@ schema_str format_reason(const struct journal_record *r)
 {
 	const char *implied = format_implied_reason(r);
 
+	if (r->type == JOURNAL_finalize_0_7)
+		return r->finalize_0_7.reason;
 	if (r->type == JOURNAL_finalize_0_6)
 		return r->finalize_0_6.reason;
 	if (r->type == JOURNAL_finalize_0_5)

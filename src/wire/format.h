@@ -18,7 +18,8 @@ enum {
 	FORMAT_0_4 = 7,
 	FORMAT_0_5 = 8,
 	FORMAT_0_6 = 9,
-	FORMAT_NEWEST = FORMAT_0_6,
+	FORMAT_0_7 = 10,
+	FORMAT_NEWEST = FORMAT_0_7,
 };
 
 struct format_step {

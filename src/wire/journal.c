@@ -131,6 +131,8 @@ static bool uses_conditions(const struct journal_record *r)
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
+	if (r->type == JOURNAL_learn && r->learn.sampled_ns)
+		return JOURNAL_finalize_0_7;
 	if ((r->type == JOURNAL_forget && r->forget.uncompared) ||
 	    (r->type == JOURNAL_recover && r->recover.paths.n))
 		return JOURNAL_finalize_0_6;

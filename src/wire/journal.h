@@ -84,7 +84,9 @@ SCHEMA_ARRAY(persist_note)
  * that differs was journalled.  `moving`: the storage is still moving the
  * directory, so only names that it lacks are added; `whole` ends a listing.
  * `marker_ns`, with `last`: the time of the marker of an empty directory, or 0.
- * It needs FORMAT_0_5.
+ * It needs FORMAT_0_5.  `sampled_ns`: the time that a directory has by the
+ * first keys below it, or 0.  That directory is the first of `found`, or `dir`
+ * if there is none.  It needs FORMAT_0_7.
  */
 #define LEARN_RECORD(F)       \
 	F(u64, dir)           \
@@ -93,7 +95,8 @@ SCHEMA_ARRAY(persist_note)
 	F(bool, last)         \
 	F(bool, whole)        \
 	F(bool, moving)       \
-	F(u64, marker_ns)
+	F(u64, marker_ns)     \
+	F(u64, sampled_ns)
 
 /* These names are no more in under-storage.  With `uncompared`, which needs
  * FORMAT_0_6, they may have changed there (core/namespace/tree/uncompared.h).
@@ -375,7 +378,8 @@ SCHEMA_ARRAY(persist_note)
 	R(45, recover, RECOVER_RECORD)           \
 	R(46, finalize_0_5, FINALIZE_RECORD)     \
 	R(50, reset, RESET_RECORD)               \
-	R(51, finalize_0_6, FINALIZE_RECORD)
+	R(51, finalize_0_6, FINALIZE_RECORD)     \
+	R(52, finalize_0_7, FINALIZE_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)
