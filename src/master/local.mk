@@ -96,6 +96,7 @@ libmaster_a_SOURCES += %D%/memory/needed.c %D%/memory/needed.h
 libmaster_a_SOURCES += %D%/memory/datasets.h
 
 libmaster_a_SOURCES += %D%/metadata/absence.c %D%/metadata/absence.h
+libmaster_a_SOURCES += %D%/metadata/dir_sample.c %D%/metadata/dir_sample.h
 libmaster_a_SOURCES += %D%/metadata/freshness.c %D%/metadata/freshness.h
 libmaster_a_SOURCES += %D%/metadata/hidden.c %D%/metadata/hidden.h
 libmaster_a_SOURCES += %D%/metadata/key_refresh.c %D%/metadata/key_refresh.h
@@ -108,6 +109,7 @@ libmaster_a_SOURCES += %D%/metadata/memory_limit.c %D%/metadata/memory_limit.h
 libmaster_a_SOURCES += %D%/metadata/mount_origin.c %D%/metadata/mount_origin.h
 libmaster_a_SOURCES += %D%/metadata/mounts.c %D%/metadata/mounts.h
 libmaster_a_SOURCES += %D%/metadata/moving.c %D%/metadata/moving.h
+libmaster_a_SOURCES += %D%/metadata/name_search.c %D%/metadata/name_search.h
 libmaster_a_SOURCES += %D%/metadata/negative.c %D%/metadata/negative.h
 libmaster_a_SOURCES += %D%/metadata/outage.c %D%/metadata/outage.h
 libmaster_a_SOURCES += %D%/metadata/own_options.c %D%/metadata/own_options.h

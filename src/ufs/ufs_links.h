@@ -41,6 +41,10 @@ bool ufs_links_needed(const char *uri);
  * closes `inner`, and not the result. */
 struct ufs *ufs_links_wrap(struct ufs_links *l, struct ufs *inner);
 
+/* A stat of a path at which the storage has no real entry.  `u` is the result
+ * of ufs_links_wrap(). */
+void ufs_links_stat_link(struct ufs *u, struct ufs_req *req, ufs_done_fn done);
+
 /* Whether the name ends in the suffix, which no link's name may. */
 bool ufs_link_name_is_reserved(const char *name, size_t len);
 

@@ -4,6 +4,7 @@
 
 #include <assert.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
 
@@ -38,7 +39,8 @@ struct dir_state {
 	unsigned use;   /* up to FULL_USE */
 	bool only_stat; /* That was its only use. */
 	unsigned lookups, lookups_listed;
-	uint64_t parent; /* as of the last try */
+	uint64_t file_suffixes; /* of its files, by suffix_bit() */
+	uint64_t parent;        /* as of the last try */
 	unsigned tries;
 	unsigned cost; /* of its speculative listing; 0: there is none */
 	bool direct;
@@ -421,18 +423,33 @@ void listing_policy_group_abandoned(struct listing_policy *p,
 			!last_is_large;
 }
 
-bool listing_policy_expects_tree(const struct listing_policy *p, uint64_t dir)
+/* One of 64 bits, chosen by the part of the name from its last dot on. */
+static uint64_t suffix_bit(const char *name, size_t len)
 {
-	const unsigned cost = listing_policy_child_cost(p, dir);
+	const char *dot = memrchr(name, '.', len);
+	unsigned hash = 0;
 
-	return dir_peek(p, dir)->children_used >= 2 && cost &&
-	       cost < LISTING_PAGE;
+	for (; dot && dot < name + len; dot++)
+		hash = (hash * 31 + (unsigned char)*dot) % 61 + 1;
+	return UINT64_C(1) << hash;
 }
 
-void listing_policy_no_tree(struct listing_policy *p, uint64_t dir,
-			    uint64_t now_ms)
+bool listing_policy_expects_file(const struct listing_policy *p, uint64_t dir,
+				 const char *name, size_t len)
 {
-	dir_touch(p, dir, now_ms)->children_used = 0;
+	return dir_peek(p, dir)->file_suffixes & suffix_bit(name, len);
+}
+
+void listing_policy_found(struct listing_policy *p, uint64_t dir,
+			  const char *name, size_t len, bool is_file,
+			  uint64_t now_ms)
+{
+	struct dir_state *d = dir_touch(p, dir, now_ms);
+
+	if (is_file)
+		d->file_suffixes |= suffix_bit(name, len);
+	else
+		d->file_suffixes &= ~suffix_bit(name, len);
 }
 
 void listing_policy_set_direct(struct listing_policy *p, uint64_t dir,

@@ -2,12 +2,13 @@
  * Decides which directories of a storage are listed before a program asks for
  * them, and how many of them one listing covers.
  *
- * When.  A program *uses* an unlisted directory by listing it, or by looking up
- * unknown names in it.  After a few uses in one mount, a directory is listed at
- * its first use.  If two siblings were used, the others are listed *ahead*, and
- * so are their subdirectories, as deep as the program has gone.  Each use earns
- * credit for a few pages, and listing ahead spends it.  A directory that was
- * listed ahead earns in proportion to its cost, and only once it is used.
+ * When.  A program *uses* an unlisted directory by listing it.  If it has
+ * listed the parent, a stat or the lookup of an unknown name is a use too.
+ * After a few uses in one mount, a directory is listed at its first use.  If
+ * two siblings were used, the others are listed *ahead*, and so are their
+ * subdirectories, as deep as the program has gone.  Each use earns credit for a
+ * few pages, and listing ahead spends it.  A directory that was listed ahead
+ * earns in proportion to its cost, and only once it is used.
  *
  * How.  An object store lists the subtrees of a *group* of siblings with one
  * recursive listing.  The size of a group follows the size of the subtrees seen
@@ -137,12 +138,14 @@ void listing_policy_group_abandoned(struct listing_policy *p,
 				    const struct listing_group *g,
 				    uint64_t last, uint64_t now_ms);
 
-/* Whether an unknown name in `dir` is probably a small tree that the program is
- * about to enter.  A group then finds the name together with that tree. */
-bool listing_policy_expects_tree(const struct listing_policy *p, uint64_t dir);
-/* Such a name was something else. */
-void listing_policy_no_tree(struct listing_policy *p, uint64_t dir,
-			    uint64_t now_ms);
+/* Whether an unknown name in `dir` is probably a file with content, because the
+ * last name with its suffix was. */
+bool listing_policy_expects_file(const struct listing_policy *p, uint64_t dir,
+				 const char *name, size_t len);
+/* The storage has shown whether this name is such a file. */
+void listing_policy_found(struct listing_policy *p, uint64_t dir,
+			  const char *name, size_t len, bool is_file,
+			  uint64_t now_ms);
 
 /* A directory that no group may cover. */
 void listing_policy_set_direct(struct listing_policy *p, uint64_t dir,

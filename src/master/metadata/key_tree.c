@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "core/namespace/tree/dir_time.h"
 
 void key_tree_add(struct key_tree *t, struct storage_page *page)
 {
@@ -76,18 +77,6 @@ static bool is_key_at(const struct key_tree *t, size_t i, schema_bytes key)
 	return i < t->n && compare_bytes(t->keys[i].name, key) == 0;
 }
 
-bool key_tree_has_directory(const struct key_tree *t, const char *name)
-{
-	char *prefix = mem_printf("%s/", name);
-	const schema_bytes file = { name, strlen(name) };
-	const schema_bytes below = { prefix, file.len + 1 };
-	const bool has_keys =
-		find_prefix(t, below, false) < find_prefix(t, below, true);
-
-	free(prefix);
-	return has_keys && !is_key_at(t, find_prefix(t, file, false), file);
-}
-
 /* Adds the entry whose keys begin at *at, and moves past them.  The directory's
  * prefix has `top` bytes.  Returns false if the entry is not a regular one. */
 static bool add_entry(const struct key_tree *t, const struct storage *s,
@@ -137,4 +126,90 @@ bool key_tree_list(const struct key_tree *t, const struct storage *s,
 	if (!ok)
 		storage_page_free(out);
 	return ok;
+}
+
+/* ---- the time ---- */
+
+/* The key without its last component.  A marker is its own directory. */
+static schema_bytes key_directory(schema_bytes key)
+{
+	const char *slash = memrchr(key.ptr, '/', key.len);
+
+	key.len = slash ? (size_t)(slash + 1 - (const char *)key.ptr) : 0;
+	return key;
+}
+
+/* Whether a direct listing shows each component of the key. */
+static bool key_is_regular(const struct found *key)
+{
+	const char *at = key->name.ptr, *end = at + key->name.len;
+
+	while (at < end) {
+		const char *slash = memchr(at, '/', (size_t)(end - at));
+		const schema_bytes name = { at, (size_t)((slash ? slash : end) -
+							 at) };
+
+		if (!path_name_ok(at, name.len) || storage_hides(name))
+			return false;
+		at += name.len + 1;
+	}
+	return key->mode != 0;
+}
+
+enum keys_below { BELOW_NONE, BELOW_SOME, BELOW_UNKNOWN };
+
+/* Whether other keys lie below the one at `i`, if that is taken for a
+ * directory. */
+static enum keys_below keys_below(const struct key_tree *t, size_t i, bool all)
+{
+	const schema_bytes key = t->keys[i].name;
+	const bool is_marker = key_directory(key).len == key.len;
+	char *text = mem_printf("%.*s%s", (int)key.len, (const char *)key.ptr,
+				is_marker ? "" : "/");
+	const schema_bytes prefix = { text, strlen(text) };
+	const size_t first = find_prefix(t, prefix, false) + is_marker;
+	const size_t end = find_prefix(t, prefix, true);
+
+	free(text);
+	if (first < end)
+		return BELOW_SOME;
+	return all || end < t->n ? BELOW_NONE : BELOW_UNKNOWN;
+}
+
+/*
+ * Skips the markers of the directories that lead to the first object.  If that
+ * is the marker of an empty directory, it has the time.  Otherwise the files
+ * count that follow it directly in its own directory.  As in a listing, an
+ * empty object with keys below it is a marker too.
+ */
+uint64_t key_tree_time(const struct key_tree *t, bool all)
+{
+	const struct found *first = NULL;
+	unsigned counted = 0;
+	int64_t newest = 0;
+
+	for (size_t i = 0; i < t->n; i++) {
+		const struct found *key = &t->keys[i];
+		const schema_bytes dir = key_directory(key->name);
+		const enum keys_below below = keys_below(t, i, all);
+
+		if (!key_is_regular(key) ||
+		    (key->length && below == BELOW_SOME))
+			return 0;
+		if (first && compare_bytes(dir, key_directory(first->name)))
+			return (uint64_t)newest;
+		if (!key->length && below == BELOW_UNKNOWN)
+			return 0;
+		if (below == BELOW_SOME)
+			continue;
+		if (dir.len == key->name.len)
+			return key->mtime_ns;
+		if (!first || (int64_t)key->mtime_ns > newest)
+			newest = (int64_t)key->mtime_ns;
+		if (!first)
+			first = key;
+		if (++counted == DIR_TIME_FILES)
+			return (uint64_t)newest;
+	}
+	return all ? (uint64_t)newest : 0;
 }

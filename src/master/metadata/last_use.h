@@ -34,6 +34,8 @@ enum use_flag {
 	/* Since its last use, no program can have entered the directory.  The
 	 * next use clears this flag. */
 	USE_RELEASED = 32,
+	/* A program has listed the directory. */
+	USE_LISTED = 64,
 };
 
 /* How often a request that waits for USE_FORGETTING to end checks again. */

@@ -39,7 +39,6 @@ struct group {
 	struct listing_group counts;
 	uint64_t asked; /* its place in loader.n_asked */
 	uint64_t asked_ms;
-	struct group_lookup *lookup; /* that waits for the first page */
 
 	struct storage *storage;
 	struct storage_req list;
@@ -465,6 +464,7 @@ static void group_fetch(struct group *g, const struct inode_view *dir,
 	for (unsigned i = 0; i < r->n_dirs; i++)
 		group_claim(g, r->dirs[i]);
 	g->prefix = mem_printf("%s%s", path, path[0] ? "/" : "");
+	g->l->n_lists++;
 	storage_list_recursive(g->storage, &g->list, path, stem ? stem : "",
 			       on_page);
 	free(stem);
@@ -498,7 +498,6 @@ static struct group *group_new(struct loader *l, struct group_request *r,
 	g->storage = s;
 	storage_get(s);
 	storage_bulk(s)->running += r->bulk;
-	l->n_lists++;
 	list_init(&g->waiters);
 	list_push_back(&l->groups.running, &g->link);
 	return g;
@@ -528,81 +527,45 @@ bool list_groups_start(struct loader *l, struct group_request *r,
 	return true;
 }
 
-/* ---- lookups ---- */
+/* ---- keys that the caller lists ---- */
 
-static bool lookup_wants(struct group_request *r ATTR_UNUSED,
-			 const struct inode_view *dir)
+static bool reserved_wants(struct group_request *r ATTR_UNUSED,
+			   const struct inode_view *dir)
 {
 	return !dir->complete_ms;
 }
 
-static void on_lookup_ended(struct group_request *r,
-			    const struct loader_found *found ATTR_UNUSED)
+static void on_reserved_ended(struct group_request *r,
+			      const struct loader_found *found ATTR_UNUSED)
 {
 	free(r);
 }
 
-static void on_lookup_page(struct storage_req *list)
+struct group *list_groups_reserve(struct loader *l, struct storage *s,
+				  const char *path)
 {
-	struct group *g = container_of(list, struct group, list);
-	struct group_lookup *q = g->lookup;
-	const struct found entry = storage_prefix_entry(
-		g->storage, (schema_bytes){ q->name, strlen(q->name) });
-
-	g->lookup = NULL;
-	if (!list->code && !list->skipped && !list->more) {
-		key_tree_add(&g->tree, &list->page);
-		key_tree_sort(&g->tree);
-	}
-	if (key_tree_has_directory(&g->tree, q->name)) {
-		q->group = g;
-		q->done(q, &entry);
-		return;
-	}
-	listing_policy_no_tree(&g->l->policy, g->counts.parent,
-			       loop_now_ms(g->l->o.loop));
-	group_end(g);
-	q->done(q, NULL);
-}
-
-bool list_groups_look_up(struct loader *l, uint64_t dir, struct group_lookup *q)
-{
-	struct group_request *r;
-	char path[LOADER_PATH];
-	struct inode_view v;
-	struct storage *s;
+	struct group_request *r = mem_alloc(sizeof(*r));
 	struct group *g;
 
-	if (!listing_policy_expects_tree(&l->policy, dir) ||
-	    namespace_get(tree(l), dir, &v) || v.complete_ms)
-		return false;
-	s = group_storage(l, dir, path);
-	if (!s)
-		return false;
-	r = mem_alloc(sizeof(*r));
 	*r = (struct group_request){ .aim = GROUP_PAGES_LOOKUP,
-				     .wants = lookup_wants,
-				     .done = on_lookup_ended };
-	g = group_new(l, r, s, dir);
-	g->lookup = q;
-	g->prefix = mem_printf("%s%s", path, path[0] ? "/" : "");
-	storage_list_recursive(s, &g->list, path, q->name, on_lookup_page);
-	return true;
+				     .wants = reserved_wants,
+				     .done = on_reserved_ended };
+	g = group_new(l, r, s, 0);
+	g->prefix = mem_printf("%s/", path);
+	return g;
 }
 
-void list_groups_end_lookup(struct group_lookup *q, bool deliver)
+void list_groups_fill(struct group *g, uint64_t dir, struct key_tree *keys)
 {
-	struct group *g = q->group;
 	struct inode_view v;
 
-	if (!g)
-		return;
-	q->group = NULL;
-	if (deliver &&
-	    !namespace_child(tree(g->l), g->counts.parent, q->name,
-			     strlen(q->name), &v) &&
-	    is_claimable(g->l, &v) && !v.complete_ms)
-		group_claim(g, v.id);
+	if (dir && !memory_limit_is_forgetting(&g->l->memory) &&
+	    !namespace_get(tree(g->l), dir, &v) && is_claimable(g->l, &v) &&
+	    !v.complete_ms) {
+		g->tree = *keys;
+		*keys = (struct key_tree){ 0 };
+		group_claim(g, dir);
+	}
 	g->state = GROUP_DELIVERING;
 	group_wake(g);
 }

@@ -17,9 +17,12 @@
 #include "base/map.h"
 #include "core/namespace/namespace.h"
 
+struct group;
+struct key_tree;
 struct loader;
 struct loader_found;
 struct loader_wait;
+struct storage;
 
 struct list_groups {
 	struct list running; /* oldest first */
@@ -60,20 +63,13 @@ struct group_request {
 bool list_groups_start(struct loader *l, struct group_request *r,
 		       const struct inode_view *dir) MUST_CHECK;
 
-/* The lookup of an unknown name by a group whose stem is that name. */
-struct group_lookup {
-	const char *name;
-	/* `entry` is NULL unless the name is sure to be a directory. */
-	void (*done)(struct group_lookup *q, const struct found *entry);
-	void *group; /* private */
-};
-
-/* Returns false if the name is to be looked up by itself. */
-bool list_groups_look_up(struct loader *l, uint64_t dir,
-			 struct group_lookup *q) MUST_CHECK;
-/* Call after `done`, when the answer has been journalled.  With `deliver`, the
- * tree of the name follows.  Does nothing if the lookup has no group. */
-void list_groups_end_lookup(struct group_lookup *q, bool deliver);
+/* Begins a group whose keys the caller lists: those below `path`.  It must call
+ * list_groups_fill(). */
+struct group *list_groups_reserve(struct loader *l, struct storage *s,
+				  const char *path) MUST_CHECK;
+/* Unless `dir` is 0, it is the directory at that path, and `keys` are all its
+ * keys, sorted.  The group then takes them, and delivers the tree. */
+void list_groups_fill(struct group *g, uint64_t dir, struct key_tree *keys);
 
 /* Whether a running group is expected to deliver the directory. */
 bool list_groups_cover(const struct loader *l, uint64_t dir);

@@ -7,7 +7,9 @@
 
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
+#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "master/metadata/name_search.h"
 
 enum { ASKS = 3 }; /* that pages may overtake */
 
@@ -15,6 +17,7 @@ enum { ASKS = 3 }; /* that pages may overtake */
 	60000 /* that a listing tells writers which names are free \
 	       */
 #define ASSUMED_MS 3600000 /* that a name is remembered as not asked for */
+#define UNTIMED_MS 600000  /* for loader.untimed and loader.too_large */
 
 /* A request for one name, until all who wait for it have their answer. */
 struct stat_op {
@@ -23,9 +26,8 @@ struct stat_op {
 	uint32_t mount;      /* whose storage is asked */
 	struct list waiters; /* for the answer to this request */
 	struct list late;    /* for one that is asked for after it */
-	struct storage_req req;
-	struct ufs_object *object;  /* of the first waiter, or NULL */
-	struct group_lookup lookup; /* may replace the first request */
+	struct name_search search;
+	struct ufs_object *object; /* of the first waiter, or NULL */
 	struct journal_req journal;
 	struct task fail;
 	struct err err;
@@ -52,11 +54,14 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	*l = (struct loader){ .o = *o };
 	map_init(&l->listings);
 	map_init(&l->stats);
+	map_init(&l->settlings);
 	map_init(&l->unlisted);
 	negative_init(&l->negative, o->negative_ttl_ms);
 	negative_init(&l->written, o->negative_ttl_ms);
 	negative_init(&l->assumed, ASSUMED_MS);
 	negative_init(&l->unreached, TRUSTED_MS);
+	negative_init(&l->untimed, UNTIMED_MS);
+	negative_init(&l->too_large, UNTIMED_MS);
 	absence_init(&l->absence);
 	hidden_init(&l->hidden);
 	moving_init(&l->moving);
@@ -80,6 +85,7 @@ void loader_stop(struct loader *l)
 bool loader_idle(const struct loader *l)
 {
 	return l->listings.used == 0 && l->stats.used == 0 &&
+	       l->settlings.used == 0 && !l->samples &&
 	       l->moving.ops.used == 0 && l->outages.hedges == 0 &&
 	       list_empty(&l->groups.running) && !l->absence.running &&
 	       list_empty(&l->hidden.poll.link);
@@ -105,11 +111,14 @@ void loader_close(struct loader *l)
 {
 	map_close(&l->listings);
 	map_close(&l->stats);
+	map_close(&l->settlings);
 	map_close(&l->unlisted);
 	negative_close(&l->negative);
 	negative_close(&l->written);
 	negative_close(&l->assumed);
 	negative_close(&l->unreached);
+	negative_close(&l->untimed);
+	negative_close(&l->too_large);
 	absence_close(&l->absence);
 	moving_release(&l->moving);
 	outages_close(&l->outages);
@@ -230,6 +239,18 @@ static int stat_verdict(struct stat_op *s, int code)
 	return -ENOENT;
 }
 
+/* With `deliver`, the namespace learns from the keys of the sample. */
+static void stat_end_sample(struct stat_op *s, bool deliver)
+{
+	struct inode_view v;
+
+	if (!deliver || !s->search.sample ||
+	    namespace_child(tree(s->l), s->dir, s->name, s->len, &v))
+		v.id = 0;
+	dir_sample_end(s->search.sample, v.id);
+	s->search.sample = NULL;
+}
+
 static void stat_end(struct stat_op *s, int code)
 {
 	struct loader *l = s->l;
@@ -238,7 +259,7 @@ static void stat_end(struct stat_op *s, int code)
 
 	if (map_get(&l->stats, s->hash) == s)
 		map_remove(&l->stats, s->hash);
-	storage_req_close(&s->req);
+	storage_req_close(&s->search.req);
 	if (persist_ops_hide_dir(tree(l), dir))
 		loader_ask_later(&s->waiters, &s->late);
 	else if (!s->told)
@@ -249,7 +270,7 @@ static void stat_end(struct stat_op *s, int code)
 		err_set(&s->err, code, "%s", err_text(code));
 	s->found.pages = s->asks;
 	/* A late waiter may be the notification of a change below the name. */
-	list_groups_end_lookup(&s->lookup, !code && list_empty(&s->late));
+	stat_end_sample(s, !code && list_empty(&s->late));
 	loader_tell(&s->waiters, code, &s->err, &s->found);
 	stat_again(s);
 	free(s);
@@ -270,13 +291,31 @@ static void on_stat_forgotten(struct journal_req *req,
 		 res->code ? res->code : -ENOENT);
 }
 
+/* The time of the directory that was found, if the journal can have it. */
+static uint64_t stat_sampled_ns(const struct stat_op *s)
+{
+	return s->search.sample && namespace_has_format(tree(s->l), FORMAT_0_7)
+		       ? s->search.sample->time_ns
+		       : 0;
+}
+
+/* Whether the sample would change the time of the known directory. */
+static bool stat_has_later_time(const struct stat_op *s,
+				const struct inode_view *v)
+{
+	return stat_sampled_ns(s) &&
+	       ((v->flags & ATTR_TIME_PENDING) ||
+		(!v->complete_ms && stat_sampled_ns(s) > v->mtime_ns));
+}
+
 static void learn_found(struct stat_op *s)
 {
 	struct journal_record r = { .type = JOURNAL_learn };
 
 	r.learn.dir = s->dir;
-	r.learn.found.at = s->req.page.at;
+	r.learn.found.at = s->search.req.page.at;
 	r.learn.found.n = 1;
+	r.learn.sampled_ns = stat_sampled_ns(s);
 	journal_submit(s->l->o.journal, &r, &s->journal, on_stat_learned);
 }
 
@@ -308,7 +347,7 @@ static void forget_name(struct stat_op *s,
  * given up, would leave it to its end which of the two it is. */
 static void stat_found(struct stat_op *s)
 {
-	struct found *f = &s->req.page.at[0];
+	struct found *f = &s->search.req.page.at[0];
 	bool wanted, known, news;
 	struct inode_view v;
 
@@ -318,7 +357,7 @@ static void stat_found(struct stat_op *s)
 	known = namespace_child(tree(s->l), s->dir, s->name, s->len, &v) == 0;
 	news = !loader_note_loading(s->l, s->dir) ||
 	       namespace_is_news(tree(s->l), s->dir, f);
-	if (!wanted && !news) {
+	if (!wanted && !news && !(known && stat_has_later_time(s, &v))) {
 		stat_end(s, 0);
 		return;
 	}
@@ -359,18 +398,24 @@ static void stat_ask(struct stat_op *s);
  * that is older may come after it. */
 static void stat_ask_again(struct stat_op *s)
 {
-	storage_req_close(&s->req);
+	stat_end_sample(s, false);
+	storage_req_close(&s->search.req);
 	s->err = (struct err){ 0 };
 	stat_ask(s);
 }
 
 static void on_stat(struct storage_req *req)
 {
-	struct stat_op *s = container_of(req, struct stat_op, req);
+	struct stat_op *s = container_of(req, struct stat_op, search.req);
 
 	bool absent = req->code == -ENOENT || req->code == -ENOTDIR;
 
 	outage_note(s->l, s->mount, req);
+	if (!s->object && (absent || !req->code))
+		listing_policy_found(&s->l->policy, s->dir, s->name, s->len,
+				     !absent && S_ISREG(req->page.at[0].mode) &&
+					     req->page.at[0].length,
+				     loop_now_ms(s->l->o.loop));
 	if (s->told) {
 		stat_end(s, 0);
 	} else if (s->l->stopped) {
@@ -398,19 +443,19 @@ static void on_stat_failed(struct task *t)
 	stat_end(s, s->code);
 }
 
-static void on_group_answer(struct group_lookup *q, const struct found *entry)
+/* Other names cost a listing only if their own key is missing or empty. */
+static bool stat_may_be_directory(const struct stat_op *s)
 {
-	struct stat_op *s = container_of(q, struct stat_op, lookup);
+	struct inode_view v;
 
-	if (entry) {
-		s->req.page.at = mem_copy(entry, sizeof(*entry));
-		s->req.page.n = 1;
-		on_stat(&s->req);
-	} else if (s->told) {
-		stat_end(s, 0);
-	} else {
-		stat_ask(s);
-	}
+	if (s->object)
+		return false;
+	if (!s->unknown)
+		return !namespace_child(tree(s->l), s->dir, s->name, s->len,
+					&v) &&
+		       S_ISDIR(v.mode);
+	return !listing_policy_expects_file(&s->l->policy, s->dir, s->name,
+					    s->len);
 }
 
 static void stat_ask(struct stat_op *s)
@@ -428,12 +473,14 @@ static void stat_ask(struct stat_op *s)
 	s->asks++;
 	s->asked = ++l->n_asked;
 	s->asked_ms = loop_now_ms(l->o.loop);
-	if (s->unknown && s->asks == 1 &&
-	    list_groups_look_up(l, s->dir, &s->lookup))
-		return;
 	l->n_stats++;
 	full = mem_printf("%s%s%s", path, path[0] ? "/" : "", s->name);
-	storage_stat_object(storage, &s->req, full, s->object, on_stat);
+	if (stat_may_be_directory(s))
+		name_search_start(&s->search, l, s->dir, s->name, storage, full,
+				  on_stat);
+	else
+		storage_stat_object(storage, &s->search.req, full, s->object,
+				    on_stat);
 	free(full);
 }
 
@@ -510,8 +557,6 @@ static struct stat_op *stat_op_new(struct loader *l, uint64_t hash,
 	s->dir = dir;
 	s->len = len;
 	memcpy(s->name, name, len);
-	s->lookup.name = s->name;
-	s->lookup.done = on_group_answer;
 	list_init(&s->waiters);
 	list_init(&s->late);
 	return s;

@@ -37,9 +37,11 @@ struct loader_options {
 
 struct loader {
 	struct loader_options o;
-	struct map listings; /* by directory */
-	struct map stats;    /* by hash of directory and name */
-	struct map unlisted; /* the mounts that are read only by key */
+	struct map listings;  /* by directory */
+	struct map stats;     /* by hash of directory and name */
+	struct map settlings; /* by directory: settle_time.c */
+	unsigned samples;     /* under way: dir_sample.c */
+	struct map unlisted;  /* the mounts that are read only by key */
 	struct negative negative;
 	struct absence absence;
 	/* Directories that got a name through us within the negative TTL, and
@@ -47,6 +49,9 @@ struct loader {
 	struct negative written, assumed;
 	/* Directories that are known in full, and could not be asked lately. */
 	struct negative unreached;
+	/* Directories whose time has lately not come in time, and those whose
+	 * listing did not fit into memory. */
+	struct negative untimed, too_large;
 	struct hidden hidden;
 	struct moving_dirs moving;
 	struct outages outages;

@@ -1,18 +1,21 @@
 /*
- * Lists what the pending time of a directory depends on: the directory itself
- * and, while there is no file, its first subdirectory
+ * Finds the time of a directory that is still pending
  * (core/namespace/tree/dir_time.c).
  *
- * This counts as a use for the listing prefetch, so siblings share their
- * listings.  A large directory is listed only in part.  Runs on the master's
- * loop.
+ * If a program has listed the parent, it probably lists this directory next.
+ * The directory is then *listed*, and so is its first subdirectory if the time
+ * depends on that.  A large one is listed only in part, and siblings share
+ * their listings.  Otherwise the directory is *sampled* (dir_sample.h).  Either
+ * way stands in for the other if that fails, and a sample also for a slow
+ * listing.  Runs on the master's loop.
  */
 #pragma once
 
 #include "master/metadata/loader.h"
 
-/* Calls `done` with 0 when `dir` has none of `flags`, which are bits of
- * ATTR_TIME_PENDING, or else with the error of a listing.  It may do so before
- * it returns.  Gives -EAGAIN if the storage is down (outage.h). */
-void settle_time(struct loader *l, uint64_t dir, uint32_t flags,
+/* Calls `done` with 0 when the time of `dir` is no longer pending, or else with
+ * the error of a listing.  It may do so before it returns.  Gives -EAGAIN if
+ * the storage is down (outage.h), or after 10 s.  Later calls for that
+ * directory then wait at most half a second. */
+void settle_time(struct loader *l, uint64_t dir,
 		 void (*done)(void *owner, int code), void *owner);

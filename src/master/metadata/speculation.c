@@ -184,12 +184,26 @@ bool speculation_counts_lookup(struct loader *l, uint64_t dir)
 	       ++l->speculation.manifest_lookups % MANIFEST_LOOKUPS == 0;
 }
 
+bool speculation_is_walked(const struct loader *l, uint64_t dir)
+{
+	struct inode_view v;
+
+	return !namespace_get(tree(l), dir, &v) &&
+	       last_use_has(&l->use, v.parent, USE_LISTED);
+}
+
 void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by)
 {
 	struct listing_path path;
 	enum listing_reach reach;
 	struct inode_view v;
 
+	if (by == USED_BY_LISTING)
+		last_use_set(&l->use, dir, USE_LISTED);
+	/* A path says nothing about the directories beside it. */
+	if (by == USED_BY_LOOKUP && !speculation_is_walked(l, dir) &&
+	    !listing_policy_awaits_use(&l->policy, dir))
+		return;
 	if (!find_path(l, dir, &path) || namespace_get(tree(l), dir, &v))
 		return;
 	reach = listing_policy_use(&l->policy, &path, by, v.complete_ms != 0,

@@ -23,6 +23,8 @@ void speculation_close(struct speculation *s);
 /* Call once for each lookup in `dir` that needs the storage.  Returns whether
  * it counts as a reason to list ahead. */
 bool speculation_counts_lookup(struct loader *l, uint64_t dir);
+/* Whether a program has listed the directory's parent. */
+bool speculation_is_walked(const struct loader *l, uint64_t dir);
 /* A program lists the directory, or looks up an unknown name in it.  This may
  * start a listing of `dir` itself, which the program's request then joins. */
 void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by);

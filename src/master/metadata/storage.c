@@ -403,8 +403,16 @@ static void go_stat(struct task *t)
 
 	if (!open_storage(r))
 		return;
-	u = r->storage->ufs;
+	u = r->ufs.key_only ? r->storage->driver : r->storage->ufs;
 	u->ops->stat(u, &r->ufs, on_stat);
+}
+
+static void go_stat_link(struct task *t)
+{
+	struct storage_req *r = container_of(t, struct storage_req, task);
+
+	if (open_storage(r))
+		ufs_links_stat_link(r->storage->ufs, &r->ufs, on_stat);
 }
 
 static void go_list(struct task *t)
@@ -513,6 +521,21 @@ void storage_stat_object(struct storage *s, struct storage_req *r,
 	loop_post(s->env.ufs_loop, &r->task, go_stat);
 }
 
+void storage_stat_key(struct storage *s, struct storage_req *r,
+		      const char *path, void (*done)(struct storage_req *r))
+{
+	begin(s, r, path, done);
+	r->ufs.key_only = true;
+	loop_post(s->env.ufs_loop, &r->task, go_stat);
+}
+
+void storage_stat_link(struct storage *s, struct storage_req *r,
+		       const char *path, void (*done)(struct storage_req *r))
+{
+	begin(s, r, path, done);
+	loop_post(s->env.ufs_loop, &r->task, go_stat_link);
+}
+
 void storage_list(struct storage *s, struct storage_req *r, const char *path,
 		  unsigned limit, void (*done)(struct storage_req *r))
 {
@@ -539,6 +562,18 @@ void storage_list_recursive(struct storage *s, struct storage_req *r,
 	r->ufs.stem = r->stem = mem_str(stem);
 	r->ufs.limit = PAGE_NAMES;
 	r->ufs.attempts = CHECK_ATTEMPTS; /* The caller has another way. */
+	loop_post(s->env.ufs_loop, &r->task, go_list);
+}
+
+void storage_list_first(struct storage *s, struct storage_req *r,
+			const char *path, unsigned n,
+			void (*done)(struct storage_req *r))
+{
+	begin(s, r, path, done);
+	r->ufs.stem = r->stem = mem_str("");
+	r->ufs.limit = n;
+	if (n > 1) /* The caller can still ask for one. */
+		r->ufs.attempts = CHECK_ATTEMPTS;
 	loop_post(s->env.ufs_loop, &r->task, go_list);
 }
 

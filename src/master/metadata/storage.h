@@ -106,6 +106,13 @@ void storage_stat(struct storage *s, struct storage_req *r, const char *path,
 void storage_stat_object(struct storage *s, struct storage_req *r,
 			 const char *path, struct ufs_object *object,
 			 void (*done)(struct storage_req *r));
+/* The same without a search for a directory or a link object of that name.  So
+ * an empty file may be the marker of a directory. */
+void storage_stat_key(struct storage *s, struct storage_req *r,
+		      const char *path, void (*done)(struct storage_req *r));
+/* The search for a link object alone.  Requires storage_has_link_objects(). */
+void storage_stat_link(struct storage *s, struct storage_req *r,
+		       const char *path, void (*done)(struct storage_req *r));
 /* Calls back once a page, of about `limit` entries. */
 void storage_list(struct storage *s, struct storage_req *r, const char *path,
 		  unsigned limit, void (*done)(struct storage_req *r));
@@ -118,6 +125,10 @@ void storage_list_root(struct storage *s, struct storage_req *r,
 void storage_list_recursive(struct storage *s, struct storage_req *r,
 			    const char *path, const char *stem,
 			    void (*done)(struct storage_req *r));
+/* The same for the first `n` keys below `path`. */
+void storage_list_first(struct storage *s, struct storage_req *r,
+			const char *path, unsigned n,
+			void (*done)(struct storage_req *r));
 /* Lets the storage fetch the remaining pages ahead (ufs_req.ahead), unless the
  * mount limits listings.  Call it between two pages. */
 void storage_list_ahead(struct storage_req *r);

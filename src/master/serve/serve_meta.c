@@ -423,8 +423,8 @@ void serve_getattr(void *role, struct rpc_call *call, const void *request)
 	if (!getattr_find(&op, &v))
 		return;
 	if (v.flags & op.req->settle & ATTR_TIME_PENDING)
-		settle_time(&op.term->loader, v.id, op.req->settle,
-			    on_time_settled, mem_copy(&op, sizeof(op)));
+		settle_time(&op.term->loader, v.id, on_time_settled,
+			    mem_copy(&op, sizeof(op)));
 	else
 		reply_getattr(&op, &v);
 }
@@ -595,6 +595,7 @@ struct list_op {
 	struct rpc_call *call;
 	const struct list_request *req;
 	uint64_t dir;
+	bool has_vanished; /* The storage had no directory at the path. */
 	struct resolve resolve;
 	struct loader_wait wait;
 	struct revalidation revalidation;
@@ -715,11 +716,22 @@ static void reply_renamed(struct term *t, struct rpc_call *call,
 	free(inos.at);
 }
 
+static void on_list_resolved(struct resolve *r, int code,
+			     const struct err *err);
+
 static void on_listed(struct loader_wait *w, int code, const struct err *err)
 {
 	struct list_op *op = container_of(w, struct list_op, wait);
 	struct inode_view dir;
 
+	/* The path may lead to a file by now. */
+	if (code == -ENOENT && !op->req->id && !op->has_vanished) {
+		op->has_vanished = true;
+		resolve_start(&op->resolve, &op->term->loader,
+			      op->req->path.ptr, op->req->path.len, true,
+			      on_list_resolved);
+		return;
+	}
 	if (!code || code == OUTAGE_UNCHECKED)
 		code = namespace_get(tree(op->term), op->dir, &dir);
 	if (!code)

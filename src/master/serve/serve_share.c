@@ -214,8 +214,7 @@ static void share_load_on_listed(struct loader_wait *w, int code,
 	if (code)
 		share_load_end(op, code);
 	else
-		settle_time(&op->term->loader, op->dir, ATTR_TIME_PENDING,
-			    share_load_end, op);
+		settle_time(&op->term->loader, op->dir, share_load_end, op);
 }
 
 /* A group leaves out the directories that are too large for it. */

@@ -316,7 +316,7 @@ static void on_searched_below_empty(struct http_op *http, int rv)
 /* An empty blob may be the marker of a directory. */
 static void answer_blob(struct http_op *http, int rv)
 {
-	if (rv || http->req->stat.size)
+	if (rv || http->req->stat.size || http->req->key_only)
 		http_op_answer(http, rv);
 	else
 		search_start(azure_op_of(http), "/", on_searched_below_empty);
@@ -326,7 +326,7 @@ static void on_head(struct http_op *http, int rv)
 {
 	struct azure_op *op = azure_op_of(http);
 
-	if (rv == -ENOENT || is_invalid_name(op))
+	if ((rv == -ENOENT && !http->req->key_only) || is_invalid_name(op))
 		search_start(op, "/", on_searched_below);
 	else if (rv)
 		http_op_answer(http, rv);

@@ -18,6 +18,7 @@
 #include <sys/param.h>
 
 #include "base/mem.h"
+#include "codec/base64.h"
 #include "runtime/secret.h"
 #include "ufs/http/key_guess.h"
 
@@ -525,6 +526,20 @@ static struct ranged_listing *listing_find(const struct key_ranges *k,
 	return NULL;
 }
 
+/* MinIO answers the second page of each range by scanning to the end of the
+ * directory.  Its tokens contain this text, in ListObjectsV2 under base64. */
+static bool cursor_is_of_minio(const struct keys_cursor *c)
+{
+	static const char mark[] = "minio_cache";
+	struct text plain = { 0 };
+	const bool found = memmem(c->at, c->len, mark, strlen(mark)) ||
+			   (base64_decode(&plain, c->at, c->len) &&
+			    memmem(plain.at, plain.len, mark, strlen(mark)));
+
+	text_close(&plain);
+	return found;
+}
+
 bool key_ranges_list(struct key_ranges *k, struct ufs_req *req,
 		     ufs_done_fn done)
 {
@@ -534,7 +549,8 @@ bool key_ranges_list(struct key_ranges *k, struct ufs_req *req,
 	if (!req->ahead || (req->limit && req->limit < PAGE_KEYS))
 		return false;
 	keys_cursor_read(&cursor, req->token);
-	if (cursor.pages < UFS_SERIAL_PAGES || !cursor.len)
+	if (cursor.pages < UFS_SERIAL_PAGES || !cursor.len ||
+	    cursor_is_of_minio(&cursor))
 		return false;
 	req->entries = NULL;
 	req->n_entries = req->skipped = 0;

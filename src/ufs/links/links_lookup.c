@@ -120,6 +120,21 @@ void links_stat(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	inner->ops->stat(inner, &lookup_new(u, req, done)->plain, on_stat);
 }
 
+void ufs_links_stat_link(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
+{
+	struct link_lookup *l;
+
+	if (u->ops->stat != links_stat ||
+	    link_check_path(links_of(u)->inner, req->path, NULL)) {
+		u->ops->stat(u, req, done);
+		return;
+	}
+	l = lookup_new(u, req, done);
+	err_set(&l->plain.err, -ENOENT, "%s: %s", req->path, err_text(-ENOENT));
+	link_batch_add(&l->batch, mem_str(req->path), NULL);
+	lookup_run_batch(l, on_link_sought);
+}
+
 /* ---- list ---- */
 
 /* Returns the length of the link's name if `e` may be a link object, or 0. */

@@ -643,7 +643,7 @@ static void answer_object(struct op *op, int rv)
 		rv = http_call_stat(&op->call.http, &op->req->stat);
 	op->is_empty = !rv && !op->req->stat.size;
 	op->call.http.ranged = false;
-	if (op->is_empty)
+	if (op->is_empty && !op->req->key_only)
 		probe_below(op);
 	else
 		answer(op, rv);
@@ -729,7 +729,7 @@ static void on_head(struct s3_call *call, int rv)
 	/* What is not there may be refused: Ceph does so where keys may list
 	 * some prefixes only. */
 	op->refused = rv == -EACCES;
-	if (rv == -ENOENT || op->refused)
+	if ((rv == -ENOENT || op->refused) && !op->req->key_only)
 		probe_below(op);
 	else
 		answer_object(op, rv);

@@ -479,6 +479,16 @@ static int learn_moving(struct namespace *ns, const struct learn_record *r,
 	return 0;
 }
 
+static void learn_sampled(struct namespace *ns, uint32_t slot,
+			  const struct learn_record *r)
+{
+	if (r->found.n)
+		slot = tree_child(ns, slot, r->found.at[0].name.ptr,
+				  r->found.at[0].name.len);
+	if (slot && is_dir(ns, slot))
+		dir_time_sampled(ns, slot, r->sampled_ns);
+}
+
 int learn_apply(struct namespace *ns, const struct learn_record *r,
 		uint64_t time_ms)
 {
@@ -522,6 +532,7 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 		changed |= end_sweep(ns, slot, node);
 	if (!d->n_children)
 		dir_time_listed(ns, slot, r->marker_ns);
+	dir_time_swept(ns, slot, r->last || r->whole);
 	if (changed && d->complete_ms)
 		dir_time_differs(ns, slot, (uint64_t)newest_ns, time_ms);
 	if (r->whole)
@@ -529,6 +540,8 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 	if (r->last || r->whole)
 		dir_listed(ns, slot, time_ms);
 	dir_time_learned(ns, slot, pending);
+	if (r->sampled_ns)
+		learn_sampled(ns, slot, r);
 	return 0;
 }
 
@@ -546,6 +559,10 @@ int forget_apply(struct namespace *ns, const struct forget_record *r,
 		return -EINVAL;
 	if (r->uncompared && !tree_has_space(ns, ENTRY_SPACE * r->names.n, 0))
 		return -ENOSPC;
+	/* The next listing may not change the time, as few files count. */
+	if (r->uncompared && dir_of(ns, dir)->complete_ms &&
+	    ns->image->version >= FORMAT_0_7)
+		dir_time_changed(ns, dir, time_ms);
 	for (i = 0; i < r->names.n; i++) {
 		if (r->uncompared) {
 			if (!has_ops(ns, node, r->names.at[i]))

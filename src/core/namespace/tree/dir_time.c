@@ -3,16 +3,22 @@
  *
  * A file system reports directory times, but an object store has none and
  * reports 0.  Such a directory (DIR_TIME_OURS) gets its time from its entries,
- * so that every cluster finds the same:
+ * so that every cluster finds the same.  In the order of their keys:
  *
- * - It is the time of the newest file among the first counted_entries().
- * - Without a file, it is the time of the first subdirectory.
+ * - If the first entry is a file, it is the time of the newest of the first
+ *   DIR_TIME_FILES files that precede all subdirectories.
+ * - If the first entry is a subdirectory, it is the time of that.
  * - An empty directory has the time of its marker.
  * - The root of a mount keeps the time at which it was mounted.
  *
- * Until the listings that this takes are done, the time is *pending*: it is
- * that at which the directory was first seen, and mountpoints do not show it.
- * Before FORMAT_0_5, the time is that of the newest file in the whole listing.
+ * So the time follows from listings of directories, and also from the first few
+ * keys below the directory, a *sample* (master/metadata/dir_sample.h).  Until
+ * either is known, the time is *pending*: it is that at which the directory was
+ * first seen, and mountpoints do not show it.  Afterwards it never goes back.
+ *
+ * Before FORMAT_0_7, all files among the first counted_entries() count, and the
+ * first subdirectory by name only if there is no such file.  Before FORMAT_0_5,
+ * all files count.
  *
  * When a fully listed directory is found to have changed in the storage, it
  * always gets a later time than before.  Programs that cache directory contents
@@ -26,6 +32,8 @@
  */
 
 #include "core/namespace/tree/dir_time.h"
+
+#include <string.h>
 
 #include "base/time_ns.h"
 #include "core/namespace/format.h"
@@ -81,15 +89,99 @@ static bool is_derived(const struct namespace *ns, uint32_t slot)
 		 namespace_has_format(ns, FORMAT_0_5));
 }
 
+/* Whether the key of `later`, which follows the directory `dir` by name, sorts
+ * before that directory's.  The key of a directory ends in a slash. */
+static bool precedes_directory(const struct namespace *ns, uint32_t later,
+			       uint32_t dir)
+{
+	const schema_bytes a = inode_name(ns, later), b = inode_name(ns, dir);
+
+	return a.len > b.len && memcmp(a.ptr, b.ptr, b.len) == 0 &&
+	       ((const unsigned char *)a.ptr)[b.len] < '/';
+}
+
+/* The entries that decide the time of a directory. */
+struct first_entries {
+	uint64_t newest_ns;    /* of the files that count; 0 without one */
+	uint32_t subdirectory; /* the first entry, or 0 if that is none */
+};
+
+/* The index is ordered by names, so `stop` is the subdirectory with the least
+ * key so far. */
+static struct first_entries first_by_key(const struct namespace *ns,
+					 uint32_t slot)
+{
+	struct first_entries first = { 0 };
+	uint32_t child, stop = 0;
+	struct index_place p;
+	unsigned files = 0;
+
+	index_seek(ns, dir_of(ns, slot), "", 0, &p);
+	for (; files < DIR_TIME_FILES && (child = index_at(ns, &p)) &&
+	       (!stop || precedes_directory(ns, child, stop));
+	     index_step(&p)) {
+		const uint64_t file_ns = inode_at(ns, child)->mtime_ns;
+
+		if (is_dir(ns, child))
+			stop = child;
+		else if (!files++ || is_later(file_ns, first.newest_ns))
+			first.newest_ns = file_ns;
+	}
+	first.subdirectory = files ? 0 : stop;
+	return first;
+}
+
 /* Returns 0 unless the first entry is a directory. */
 static uint32_t first_subdirectory(const struct namespace *ns, uint32_t slot)
 {
 	struct index_place p;
 	uint32_t first;
 
+	if (namespace_has_format(ns, FORMAT_0_7))
+		return first_by_key(ns, slot).subdirectory;
 	index_seek(ns, dir_of(ns, slot), "", 0, &p);
 	first = index_at(ns, &p);
 	return first && is_dir(ns, first) ? first : 0;
+}
+
+/* The time of the newest known file that counts, or 0. */
+static uint64_t newest_file(const struct namespace *ns, uint32_t slot)
+{
+	uint64_t newest_ns = 0;
+	struct index_place p;
+	uint32_t child;
+
+	if (namespace_has_format(ns, FORMAT_0_7))
+		return first_by_key(ns, slot).newest_ns;
+	index_seek(ns, dir_of(ns, slot), "", 0, &p);
+	for (unsigned n = 0;
+	     n < counted_entries(ns) && (child = index_at(ns, &p));
+	     n++, index_step(&p)) {
+		const uint64_t file_ns = inode_at(ns, child)->mtime_ns;
+
+		if (!is_dir(ns, child) && file_ns &&
+		    (!newest_ns || is_later(file_ns, newest_ns)))
+			newest_ns = file_ns;
+	}
+	return newest_ns;
+}
+
+static bool knows_first_entries(const struct namespace *ns, uint32_t slot)
+{
+	const struct dir *d = dir_of(ns, slot);
+
+	return d->complete_ms ||
+	       ((d->flags & DIR_SWEEPING) && d->n_seen >= counted_entries(ns));
+}
+
+uint64_t dir_time_source(const struct namespace *ns, uint64_t id)
+{
+	uint32_t slot;
+
+	if (inode_lookup(ns, id, &slot))
+		return 0;
+	slot = first_subdirectory(ns, slot);
+	return slot ? inode_id(ns, slot) : 0;
 }
 
 uint32_t dir_time_pending(const struct namespace *ns, uint32_t slot)
@@ -100,8 +192,10 @@ uint32_t dir_time_pending(const struct namespace *ns, uint32_t slot)
 	if (!is_derived(ns, slot) || (d->flags & DIR_MADE) ||
 	    !mount_of(ns, slot) || tree_is_mount_point(ns, slot))
 		return 0;
-	if (!d->complete_ms &&
-	    !((d->flags & DIR_SWEEPING) && d->n_seen >= counted_entries(ns)))
+	if ((d->flags & DIR_TIME_LISTED) &&
+	    namespace_has_format(ns, FORMAT_0_7))
+		return 0;
+	if (!knows_first_entries(ns, slot))
 		return ATTR_TIME_UNLISTED;
 	if (!(d->flags & DIR_TIME_LISTED) && first_subdirectory(ns, slot) &&
 	    namespace_has_format(ns, FORMAT_0_5))
@@ -140,49 +234,52 @@ void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns)
 {
 	const struct dir *d = dir_of(ns, slot);
 
-	if (!d->complete_ms && (d->n_seen <= counted_entries(ns) ||
-				!namespace_has_format(ns, FORMAT_0_5)))
+	if (d->complete_ms ||
+	    (d->n_children && namespace_has_format(ns, FORMAT_0_7)))
+		return;
+	if (d->n_seen <= counted_entries(ns) ||
+	    !namespace_has_format(ns, FORMAT_0_5))
 		count_file(ns, slot, file_ns);
 }
 
 void dir_time_derive(struct namespace *ns, uint32_t slot)
 {
-	struct index_place p;
+	if (namespace_has_format(ns, FORMAT_0_5))
+		count_file(ns, slot, newest_file(ns, slot));
+}
 
-	if (!namespace_has_format(ns, FORMAT_0_5))
+void dir_time_swept(struct namespace *ns, uint32_t slot, bool last)
+{
+	if (namespace_has_format(ns, FORMAT_0_7) &&
+	    !dir_of(ns, slot)->complete_ms &&
+	    (last || knows_first_entries(ns, slot)))
+		dir_time_derive(ns, slot);
+}
+
+void dir_time_sampled(struct namespace *ns, uint32_t slot, uint64_t sampled_ns)
+{
+	const uint32_t pending = dir_time_pending(ns, slot);
+
+	if (!pending && dir_of(ns, slot)->complete_ms)
 		return;
-	index_seek(ns, dir_of(ns, slot), "", 0, &p);
-	for (unsigned n = 0; n < counted_entries(ns); n++, index_step(&p)) {
-		const uint32_t child = index_at(ns, &p);
-
-		if (!child)
-			break;
-		if (!is_dir(ns, child))
-			count_file(ns, slot, inode_at(ns, child)->mtime_ns);
-	}
+	count_file(ns, slot, sampled_ns);
+	dir_time_learned(ns, slot, pending);
 }
 
 bool dir_time_is_own(const struct namespace *ns, uint64_t id)
 {
-	uint64_t derived = 0;
-	struct index_place p;
-	uint32_t slot, child;
+	uint32_t slot, source;
+	uint64_t derived;
 
 	if (inode_lookup(ns, id, &slot) || tree_is_mount_point(ns, slot))
 		return false;
-	if (!is_derived(ns, slot) || dir_time_pending(ns, slot))
+	if (!is_derived(ns, slot) || dir_time_pending(ns, slot) ||
+	    !knows_first_entries(ns, slot))
 		return own_has(ns, slot, OWN_TIME);
-	index_seek(ns, dir_of(ns, slot), "", 0, &p);
-	for (unsigned n = 0;
-	     n < counted_entries(ns) && (child = index_at(ns, &p));
-	     n++, index_step(&p))
-		if (!is_dir(ns, child) &&
-		    (!derived ||
-		     is_later(inode_at(ns, child)->mtime_ns, derived)))
-			derived = inode_at(ns, child)->mtime_ns;
-	child = first_subdirectory(ns, slot);
-	if (!derived && child)
-		derived = dir_time(ns, child);
+	derived = newest_file(ns, slot);
+	source = first_subdirectory(ns, slot);
+	if (!derived && source && !dir_time_pending(ns, source))
+		derived = dir_time(ns, source);
 	return derived && derived != dir_time(ns, slot);
 }
 

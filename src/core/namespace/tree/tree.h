@@ -495,10 +495,15 @@ uint32_t dir_time_pending(const struct namespace *ns, uint32_t slot);
 /* Under-storage has it, and says that it is of `found_ns`; 0: nothing, then it
  * keeps the time it has. */
 void dir_time_found(struct namespace *ns, uint32_t slot, uint64_t found_ns);
-/* A listing has a file of that time. */
+/* A listing has a file of that time, or only a marker.  From FORMAT_0_7 on,
+ * files count in dir_time_swept() instead. */
 void dir_time_listed(struct namespace *ns, uint32_t slot, uint64_t file_ns);
 /* As dir_time_listed() for the files that it has, from FORMAT_0_5 on. */
 void dir_time_derive(struct namespace *ns, uint32_t slot);
+/* Entries of a listing have been applied, perhaps its `last`. */
+void dir_time_swept(struct namespace *ns, uint32_t slot, bool last);
+/* The first keys below it give it this time. */
+void dir_time_sampled(struct namespace *ns, uint32_t slot, uint64_t sampled_ns);
 /* A learn record was applied to it, before which it had the flag `pending`. */
 void dir_time_learned(struct namespace *ns, uint32_t slot, uint32_t pending);
 /* The storage has changed it.  `file_ns` is the time of the newest file that is
