@@ -79,7 +79,7 @@ struct dir_sample *dir_sample_start(struct loader *l, uint64_t dir,
 	uint32_t mount;
 
 	if (loader_storage(l, dir, path, &mount, &storage, NULL) ||
-	    !storage_bulk(storage)->recursive ||
+	    !storage_has_keys(storage) ||
 	    persist_ops_hide_dir(journal_namespace(l->o.journal), dir))
 		return NULL;
 	s = mem_alloc(sizeof(*s));
@@ -113,6 +113,8 @@ static void sampling_decide(struct sampling *s, struct sample_request *r)
 		s->result.time_ns = req->page.at[0].mtime_ns;
 	}
 	s->result.answer = req;
+	s->result.is_away =
+		loader_is_away(req->code) && req->code != -EOPNOTSUPP;
 	s->done(s->owner);
 }
 

@@ -20,6 +20,7 @@ struct dir_sample {
 	/* The request that has decided, or NULL until then.  Its code is
 	 * -ENOENT if there are no keys. */
 	const struct storage_req *answer;
+	bool is_away;     /* The storage has failed, and has not refused. */
 	uint64_t time_ns; /* 0 if the keys do not determine the time */
 };
 

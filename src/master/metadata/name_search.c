@@ -8,7 +8,6 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "master/metadata/loader.h"
 #include "ufs/ufs_links.h"
 
 static void search_drop_sample(struct name_search *q)
@@ -56,7 +55,7 @@ static void search_combine(struct name_search *q)
 	q->awaits_sample = false;
 	if (!below->code) {
 		search_found_directory(q);
-	} else if (key->code && loader_is_away(below->code)) {
+	} else if (key->code && q->sample->is_away) {
 		key->code = below->code;
 		key->err = below->err;
 		search_drop_sample(q);

@@ -85,13 +85,17 @@ static void settling_on_learned(struct journal_req *req,
 static void settling_on_sampled(void *owner)
 {
 	struct settling *s = owner;
-	const int code = s->sample->answer->code;
 	struct journal_record r = {
 		.type = JOURNAL_learn,
 		.learn = { .dir = s->dir, .sampled_ns = s->sample->time_ns },
 	};
 
 	outage_note(s->l, s->mount, s->sample->answer);
+	/* A storage that cannot list one key would not list a page either. */
+	if (s->sample->is_away && s->listing == WAY_UNTRIED) {
+		s->listing = WAY_ENDED;
+		s->code = s->sample->answer->code;
+	}
 	dir_sample_end(s->sample, s->dir);
 	s->sample = NULL;
 	if (r.learn.sampled_ns && !s->l->stopped) {
@@ -100,11 +104,6 @@ static void settling_on_sampled(void *owner)
 		return;
 	}
 	s->sampling = WAY_ENDED;
-	/* A storage that cannot list one key would not list a page either. */
-	if (loader_is_away(code) && s->listing == WAY_UNTRIED) {
-		s->listing = WAY_ENDED;
-		s->code = code;
-	}
 	settling_update(s);
 }
 

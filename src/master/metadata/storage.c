@@ -9,6 +9,7 @@
 #include "base/amount.h"
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
+#include "ufs/driver.h"
 #include "ufs/ufs_links.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
@@ -27,6 +28,7 @@ struct storage {
 	struct ufs_option *options;
 	unsigned n_options;
 	bool has_link_objects;
+	bool has_keys; /* see storage_has_keys() */
 	struct ufs_throttling throttling;
 
 	/* the other loop's */
@@ -40,9 +42,11 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 			    const struct ufs_option *options, unsigned n,
 			    const struct storage_look *look)
 {
+	const struct ufs_ops *driver = ufs_driver_for(uri);
 	struct storage *s = mem_alloc(sizeof(*s));
 	unsigned i;
 
+	s->has_keys = driver && driver->lists_recursively;
 	s->env = *env;
 	s->look = *look;
 	s->refs = 1;
@@ -67,6 +71,11 @@ void storage_show_links(struct storage *s)
 bool storage_has_link_objects(const struct storage *s)
 {
 	return s->has_link_objects;
+}
+
+bool storage_has_keys(const struct storage *s)
+{
+	return s->has_keys;
 }
 
 void storage_get(struct storage *s)
@@ -290,6 +299,8 @@ static void on_answer(struct task *t)
 
 	s->bulk.distant |= r->distant;
 	s->bulk.recursive |= r->recursive;
+	if (r->distant)
+		s->has_keys = r->recursive;
 	r->done(r);
 	storage_put(s);
 }
@@ -424,6 +435,19 @@ static void go_list(struct task *t)
 		return;
 	u = r->storage->ufs;
 	u->ops->list(u, &r->ufs, on_list);
+}
+
+static void go_list_first(struct task *t)
+{
+	struct storage_req *r = container_of(t, struct storage_req, task);
+
+	if (!open_storage(r))
+		return;
+	if (r->recursive)
+		go_list(t);
+	else
+		answer(r, err_set(&r->err, -EOPNOTSUPP,
+				  "the storage lists only directories"));
 }
 
 static void go_list_root(struct task *t)
@@ -574,7 +598,7 @@ void storage_list_first(struct storage *s, struct storage_req *r,
 	r->ufs.limit = n;
 	if (n > 1) /* The caller can still ask for one. */
 		r->ufs.attempts = CHECK_ATTEMPTS;
-	loop_post(s->env.ufs_loop, &r->task, go_list);
+	loop_post(s->env.ufs_loop, &r->task, go_list_first);
 }
 
 void storage_scan(struct storage *s, struct storage_req *r,

@@ -125,7 +125,10 @@ void storage_list_root(struct storage *s, struct storage_req *r,
 void storage_list_recursive(struct storage *s, struct storage_req *r,
 			    const char *path, const char *stem,
 			    void (*done)(struct storage_req *r));
-/* The same for the first `n` keys below `path`. */
+/* Whether storage_list_first() can work.  Until the storage has answered, this
+ * is a guess from its URI. */
+bool storage_has_keys(const struct storage *s);
+/* Lists the first `n` keys below `path` recursively, or gives -EOPNOTSUPP. */
 void storage_list_first(struct storage *s, struct storage_req *r,
 			const char *path, unsigned n,
 			void (*done)(struct storage_req *r));

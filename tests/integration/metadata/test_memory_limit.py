@@ -177,3 +177,10 @@ def test_a_refusal_names_its_fix(cluster, pages):
     assert "namespace_full" in cluster.admin("report", "--json",
                                              check=False).stdout
     assert os.stat(cluster.at("s3/p/0000007" + SUFFIX)).st_size == 1
+
+    # The time of this directory needs a listing, which does not fit.
+    assert os.path.isdir(cluster.at("s3/t"))
+    requests = pages.requests
+    for _ in range(5):
+        assert os.path.isdir(cluster.at("s3/t"))
+    assert pages.requests == requests

@@ -1,17 +1,23 @@
 """Listings in parallel ranges equal the serial ones, with ListObjectVersions
-and on Google Cloud Storage.  The mocks have short pages."""
+and on Google Cloud Storage.  The mocks have short pages.  MinIO gets no ranges."""
 
 import bisect
+import contextlib
 import hashlib
 import json
+import os
 import urllib.parse
 
 import pytest
 
+import s3proxy
+import storages
 from amazon_s3 import AmazonS3, Reply, document, iso_time, xml
+from storages.s3 import Minio
 from ufs_read import S3Driver
 
 PAGE = 50
+MINIO_KEYS = 12500
 KEYS = {
     "numbers": lambda i: "%06d" % i,
     "hashes": lambda i: hashlib.sha1(b"%d" % i).hexdigest(),
@@ -107,3 +113,35 @@ def test_ranges_equal_the_serial_listing(workdir, scheme, kind, keys,
         assert listing() == serial
         assert server.starts
         assert len(server.requests) - requests <= 1.3 * requests
+
+
+@pytest.fixture(scope="module")
+def minio():
+    """A small object is one file, so hard links stand in for slow uploads."""
+    if Minio.missing():
+        pytest.skip(Minio.absent)
+    with storages.running(Minio) as server:
+        s3, top = server.client(), server.dir + "/data/many/d/"
+        s3.create_bucket(Bucket="many")
+        s3.put_bucket_versioning(Bucket="many",
+                                 VersioningConfiguration={"Status": "Enabled"})
+        s3.put_object(Bucket="many", Key="d/first", Body=b"x")
+        for i in range(MINIO_KEYS - 1):
+            os.mkdir(top + "%06d" % i)
+            os.link(top + "first/xl.meta", top + "%06d/xl.meta" % i)
+        yield server
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("kind, version", [("", 1), ("", 2), ("pinned", 2)])
+def test_minio_is_listed_serially(workdir, minio, kind, version):
+    with contextlib.closing(s3proxy.S3Proxy(minio.endpoint)) as proxy:
+        driver = S3Driver(None, workdir, uri="s3://many/d",
+                          endpoint=proxy.endpoint, env={"ACACHED_AHEAD": "1"})
+        driver.options.append("s3.list-version=%d" % version)
+        a = driver.run(("list\t\t0\t" + kind).rstrip())
+        assert a.results[0] == 0 and len(a.entries[0]) == MINIO_KEYS, a.rest
+        pages = [e[1] for e in proxy.log() if "max-keys" in e[1]]
+    assert len(pages) == MINIO_KEYS // 1000 + 1
+    assert all("continuation-token" in p or "minio_cache" in p
+               for p in pages[1:])

@@ -178,16 +178,22 @@ static void mounting_updates_the_time_of_the_parent(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/"), 40000);
 }
 
-static void finalize(void)
+static void finalize_to(uint32_t newest)
 {
 	const struct format_step *step;
 	struct journal_record r;
 	uint32_t format = 0;
 
-	for (; (step = format_next_step(format)); format = step->format) {
+	for (; format < newest && (step = format_next_step(format));
+	     format = step->format) {
 		r = format_step_record(step, (schema_str){ "test", 4 });
 		tree_apply(&t, &r, 0);
 	}
+}
+
+static void finalize(void)
+{
+	finalize_to(FORMAT_NEWEST);
 }
 
 static uint32_t pending(const char *path)
@@ -234,18 +240,94 @@ static void a_new_file_gives_its_own_time(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/m/d"), 4500);
 }
 
-static void only_the_first_entries_count(void **state ATTR_UNUSED)
+/* Lists 901 files, each of which is newer than the one before it. */
+static uint64_t time_of_many_files_ms(void)
 {
 	char name[16];
 
-	finalize();
 	for (unsigned i = 1; i <= 901; i++) {
 		snprintf(name, sizeof(name), "%05u", i);
 		learn("/m/d", i == 1, i == 901,
 		      &(struct what){ name, "1", i * MS, 0 }, 1);
 		assert_int_equal(pending("/m/d") != 0, i < 900);
 	}
-	assert_int_equal(time_ms("/m/d"), 900);
+	return time_ms("/m/d");
+}
+
+static void only_the_first_entries_count(void **state ATTR_UNUSED)
+{
+	finalize();
+	assert_int_equal(time_of_many_files_ms(), 10);
+}
+
+static void format_9_counts_a_page_of_entries(void **state ATTR_UNUSED)
+{
+	finalize_to(FORMAT_0_6);
+	assert_int_equal(time_of_many_files_ms(), 900);
+}
+
+/* By their keys, "a-1" precedes the directory "a", and "a0" follows it. */
+static void files_count_up_to_the_first_subdirectory(void **state ATTR_UNUSED)
+{
+	const struct what mixed[] = {
+		{ "a", "", 0, S_IFDIR | 0755 },
+		{ "a-1", "1", 2000 * MS, 0 },
+		{ "a0", "1", 3000 * MS, 0 },
+	};
+
+	finalize();
+	list("/m/d", mixed, 3);
+	assert_int_equal(pending("/m/d"), 0);
+	assert_int_equal(time_ms("/m/d"), 2000);
+}
+
+static void sample(const char *dir, uint64_t ms)
+{
+	struct journal_record r = { .type = JOURNAL_learn };
+
+	r.learn.dir = tree_id(&t, dir);
+	r.learn.sampled_ns = ms * MS;
+	tree_apply(&t, &r, 0);
+}
+
+static void a_sample_gives_the_time_and_passes_it_up(void **state ATTR_UNUSED)
+{
+	finalize();
+	tree_learn(&t, "/m/d", true, true, 0, "e/", "e-1/");
+	sample("/m/d/e", 2000);
+	assert_int_equal(pending("/m/d/e"), 0);
+	assert_int_equal(time_ms("/m/d/e"), 2000);
+	assert_int_equal(pending("/m/d"), ATTR_TIME_NESTED);
+	sample("/m/d/e-1", 3000);
+	assert_int_equal(pending("/m/d"), 0);
+	assert_int_equal(time_ms("/m/d"), 3000);
+}
+
+static void a_listing_corrects_the_time_of_one_key(void **state ATTR_UNUSED)
+{
+	finalize();
+	sample("/m/d", 3000);
+	list("/m/d", files, 3);
+	assert_int_equal(time_ms("/m/d"), 4000);
+	sample("/m/d", 4500); /* It was overtaken by the listing. */
+	assert_int_equal(time_ms("/m/d"), 4000);
+}
+
+/* Python notices a new module only by the time of its directory. */
+static void a_reported_write_changes_the_time(void **state ATTR_UNUSED)
+{
+	const schema_bytes name = { "z", 1 };
+	struct journal_record r = { .type = JOURNAL_forget };
+
+	finalize();
+	list("/m/d", files, 3);
+	t.now_ms = 9000;
+	r.forget = (struct forget_record){ .dir = tree_id(&t, "/m/d"),
+					   .names = { &name, 1 },
+					   .uncompared = true };
+	tree_apply(&t, &r, 0);
+	list("/m/d", files, 3);
+	assert_int_equal(time_ms("/m/d"), 9000);
 }
 
 static void forget_time(const char *path)
@@ -289,4 +371,9 @@ TEST_MAIN(TEST_WITH(the_time_starts_as_when_it_was_first_seen),
 	  TEST_WITH(the_first_subdirectory_passes_its_time_up),
 	  TEST_WITH(a_new_file_gives_its_own_time),
 	  TEST_WITH(only_the_first_entries_count),
+	  TEST_WITH(format_9_counts_a_page_of_entries),
+	  TEST_WITH(files_count_up_to_the_first_subdirectory),
+	  TEST_WITH(a_sample_gives_the_time_and_passes_it_up),
+	  TEST_WITH(a_listing_corrects_the_time_of_one_key),
+	  TEST_WITH(a_reported_write_changes_the_time),
 	  TEST_WITH(an_image_without_times_gets_defaults))

@@ -222,17 +222,28 @@ static void mount_deep_tree(unsigned width)
 	fake_ufs_set(f.bucket, &slow);
 }
 
-static void a_deep_path_takes_about_one_round_trip(void **state ATTR_UNUSED)
+/* A lookup in a directory that is known in part may also start its listing. */
+static void a_component_takes_one_round_trip(void **state ATTR_UNUSED)
 {
 	uint64_t began_ms;
 
 	mount_deep_tree(8);
 	began_ms = loop_now_ms(f.loop);
-	for (unsigned i = 0; i < 20; i++)
-		assert_int_equal(
-			stat_path(deep_path(i * 12347 % 32768, 8), false), 0);
-	assert_in_range((loop_now_ms(f.loop) - began_ms) / TRIP_MS, 1, 30);
-	assert_in_range(n_lists() + n_stats(), 1, 20 * 5);
+	assert_int_equal(stat_path(deep_path(12347, 8), false), 0);
+	/* The sample of the last directory has all its files. */
+	assert_int_equal((loop_now_ms(f.loop) - began_ms) / TRIP_MS, 4);
+	sim_run(f.loop, 10000);
+	assert_int_equal(n_lists(), 1 + 4);
+}
+
+static void paths_list_no_other_directory(void **state ATTR_UNUSED)
+{
+	put_dirs(300, "x");
+	assert_int_equal(mount("/data"), 0);
+	for (int i = 0; i < 200; i++)
+		assert_int_equal(stat_path(path_of(i, "/x"), false), 0);
+	sim_run(f.loop, 10000);
+	assert_in_range(n_lists(), 1, 2); /* of the root */
 }
 
 static void walk_deep(const char *dir, unsigned width, unsigned levels)
@@ -325,7 +336,7 @@ static void one_request_finds_a_tree_in_a_wide_directory(
 	assert_in_range((loop_now_ms(f.loop) - began_ms) / TRIP_MS, 40, 50);
 }
 
-/* Uses three trees, and checks that a group does not decide about `path`. */
+/* Uses three trees, and checks that no sample alone decides about `path`. */
 static int stat_after_trees(int first, const char *path)
 {
 	uint64_t stats;
@@ -404,7 +415,8 @@ TEST_MAIN(TEST_WITH(a_stalled_group_does_not_hide_a_new_name),
 	  TEST_WITH(an_event_during_a_lookup_is_applied),
 	  TEST_WITH(an_event_below_an_expected_tree_is_applied),
 
-	  TEST_WITH(a_deep_path_takes_about_one_round_trip),
+	  TEST_WITH(a_component_takes_one_round_trip),
+	  TEST_WITH(paths_list_no_other_directory),
 	  TEST_WITH(a_walk_of_small_directories_takes_few_requests),
 	  TEST_WITH(a_short_walk_lists_little_of_a_large_tree),
 	  TEST_WITH(a_walk_finds_directories_listed),
