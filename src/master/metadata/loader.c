@@ -443,7 +443,8 @@ static void on_stat_failed(struct task *t)
 	stat_end(s, s->code);
 }
 
-/* Other names cost a listing only if their own key is missing or empty. */
+/* Other names cost a listing only if their own key is missing or empty.  Most
+ * new names in a directory that is known in full are files. */
 static bool stat_may_be_directory(const struct stat_op *s)
 {
 	struct inode_view v;
@@ -454,7 +455,8 @@ static bool stat_may_be_directory(const struct stat_op *s)
 		return !namespace_child(tree(s->l), s->dir, s->name, s->len,
 					&v) &&
 		       S_ISDIR(v.mode);
-	return !listing_policy_expects_file(&s->l->policy, s->dir, s->name,
+	return !namespace_get(tree(s->l), s->dir, &v) && !v.complete_ms &&
+	       !listing_policy_expects_file(&s->l->policy, s->dir, s->name,
 					    s->len);
 }
 

@@ -340,6 +340,7 @@ static bool may_list_ahead(const struct tree_walk *w,
 			   const struct storage_bulk *b)
 {
 	if (level->weight >= (size_t)WINDOW * LISTING_PAGE * width_of(b) ||
+	    (w->window && level->weight >= w->window) ||
 	    (w->ahead && w->listing >= w->ahead) ||
 	    (b->limit && b->running >= b->limit))
 		return false;

@@ -20,6 +20,9 @@ struct tree_walk {
 	 * full; 0: all. */
 	uint32_t known_of;
 	unsigned ahead; /* the most listings in flight; 0: the default */
+	/* About the most names that are listed ahead at each depth, if that is
+	 * below the default, or 0.  It may change during the walk. */
+	uint64_t window;
 	/* May be called: there is more to take, or an error, or a listing has
 	 * ended. */
 	void (*go_on)(struct tree_walk *w);

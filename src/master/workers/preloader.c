@@ -294,6 +294,8 @@ static bool survey_step(struct preload *l)
 
 	if (!preload_survey_is_covered(&l->survey, l->node))
 		return false;
+	/* A few reads in a huge tree must not have much of it listed. */
+	l->walk.window = l->node->misses * PRELOAD_COVERAGE;
 	rv = preload_next_entry(l, &v);
 	if (rv == -EAGAIN)
 		return false;
@@ -305,6 +307,7 @@ static bool survey_step(struct preload *l)
 	} else if (!rv) {
 		l->state = PRELOAD_LOADING;
 		l->walk_state = WALK_NEW;
+		l->walk.window = 0;
 		l->read_ms = loop_now_ms(p->loop);
 		metric_add(METRIC_preloads, 1);
 		preload_log(l, "preload started");

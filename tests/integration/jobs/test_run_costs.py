@@ -232,7 +232,8 @@ pyarrow.parquet.write_table(pyarrow.table(
     objects = files(("table/%d.parquet" % i for i in range(30)), data)
     return Job(objects, """
 import pyarrow.fs, pyarrow.parquet
-fs = pyarrow.fs.S3FileSystem(region="us-east-1")
+fs = pyarrow.fs.S3FileSystem(
+    region="us-east-1", endpoint_override=os.environ["AWS_ENDPOINT_URL_S3"])
 for epoch in range(2):
     for key in keys:
         table = pyarrow.parquet.read_table("bucket/" + key, columns=["b"],

@@ -163,10 +163,11 @@ static void every_flipped_bit_is_seen(void **state ATTR_UNUSED)
 	write_entry();
 	for (i = 0; i < 8 * f.len; i++) {
 		f.bytes[i / 8] ^= (uint8_t)(1 << i % 8);
-		assert_int_equal(open_entry(),
-				 i / 32 == 1 && i != 33 /* a higher version */
-					 ? -EPROTONOSUPPORT
-					 : ERR_BAD_MESSAGE);
+		assert_int_equal(
+			open_entry(),
+			/* Bits 33 and 35 give the versions 0 and 10. */
+			i / 32 == 1 && i != 33 && i != 35 ? -EPROTONOSUPPORT
+							  : ERR_BAD_MESSAGE);
 		f.bytes[i / 8] ^= (uint8_t)(1 << i % 8);
 	}
 	assert_int_equal(open_entry(), 0);

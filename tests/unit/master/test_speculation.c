@@ -222,12 +222,13 @@ static void mount_deep_tree(unsigned width)
 	fake_ufs_set(f.bucket, &slow);
 }
 
-/* A lookup in a directory that is known in part may also start its listing. */
 static void a_component_takes_one_round_trip(void **state ATTR_UNUSED)
 {
 	uint64_t began_ms;
 
 	mount_deep_tree(8);
+	/* The first answer shows that the storage can list recursively. */
+	assert_int_equal(stat_path("/data/none", false), -ENOENT);
 	began_ms = loop_now_ms(f.loop);
 	assert_int_equal(stat_path(deep_path(12347, 8), false), 0);
 	/* The sample of the last directory has all its files. */
