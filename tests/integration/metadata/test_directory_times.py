@@ -1,5 +1,5 @@
 """The time of a directory in an object store is the same whether or not it has
-been listed, and costs one page of a listing."""
+been listed, and costs at most one page of a listing."""
 
 import calendar
 import concurrent.futures
@@ -166,8 +166,9 @@ def proxy(bucket):
         yield proxy
 
 
+@pytest.mark.parametrize("keys", [20, 1000], ids=["sample", "page"])
 def test_a_directory_is_renamed_and_removed_during_its_stat(
-        cluster, bucket, proxy, monkeypatch):
+        cluster, bucket, proxy, monkeypatch, keys):
     def count():
         return len([e for e in proxy.log("list") if "max-keys=1000" in e[1]])
 
@@ -178,7 +179,10 @@ def test_a_directory_is_renamed_and_removed_during_its_stat(
     cluster.start_writable(*acached.s3_options(proxy.endpoint),
                            storage=bucket.uri)
     master = cluster.child("master")
+    if keys == 1000:
+        os.listdir(cluster.mountpoint)
     proxy.inject({"fault": "stall", "kind": "put"},
+                 {"fault": "stall", "kind": "list", "key": "max-keys=%d" % keys},
                  {"fault": "stall", "kind": "list", "key": "delimiter"})
     with concurrent.futures.ThreadPoolExecutor() as pool:
         stat = pool.submit(os.path.isdir, cluster.at("d"))
@@ -291,7 +295,7 @@ def test_a_failing_listing_hides_no_file(cluster, bucket, proxy):
     assert [os.stat(cluster.at(name)).st_size for name in names] == [1] * 3
 
 
-@pytest.mark.parametrize("subdirectories", [899, 900, 950, 1000])
+@pytest.mark.parametrize("subdirectories", [0, 1, 950, 1000])
 def test_a_file_counts_by_its_place_among_the_keys(cluster, subdirectories):
     """A page of one directory has its files first, but a page of a tree not."""
     with AmazonS3() as s3:
@@ -300,11 +304,13 @@ def test_a_file_counts_by_its_place_among_the_keys(cluster, subdirectories):
         s3.now = lambda: PAGES_TIME
         s3.put("d/z", b"x")
         cluster.start()
-        for top in "stat", "tree":
+        for top in "stat", "page", "tree":
             cluster.mount_s3("/" + top, s3.name, s3.endpoint)
         cluster.fs("loadMetadata", "-R", "/tree")
-        (found,) = set(times_of(cluster, ["stat/d", "tree/d"]).values())
-        assert (found == PAGES_TIME) == (subdirectories < 900)
+        os.listdir(cluster.at("page"))
+        (found,) = set(
+            times_of(cluster, ["stat/d", "page/d", "tree/d"]).values())
+        assert (found == PAGES_TIME) == (not subdirectories)
         cluster.stop()
 
 
@@ -343,6 +349,7 @@ def test_a_listing_goes_on_from_the_page_of_its_stat(cluster, pages, profile):
 def test_the_time_survives_forgetting(cluster, pages):
     pages.n, pages.suffix = 50000, "x" * 100
     mount_pages(cluster, pages, "--set", "master.memory-limit=8M")
+    os.listdir(cluster.at("s3/t"))  # Its subdirectories are then listed too.
     names = ["s3/t/%05d" % i for i in range(50)] + ["s3/t"]
     assert set(times_of(cluster, names).values()) == {PAGES_TIME}
     assert cluster.report()["numbers"]["namespace_forgotten"]
