@@ -40,3 +40,14 @@ def has(feature):
     """Whether this kernel has the feature, and no switch turns it off."""
     return (RUNNING >= FEATURES[feature] and
             "ACACHED_TEST_NO_" + feature not in os.environ)
+
+
+def direct_is_safe():
+    """Whether acached lets plain reads bypass the page cache."""
+    return has("DIRECT_MMAP") and has("RESEND")
+
+
+def act_as(release, monkeypatch):
+    """Processes that start later use the fallbacks of that Linux release."""
+    for name, value in switches(release).items():
+        monkeypatch.setenv(name, value)

@@ -241,13 +241,11 @@ struct open_mode coherence_open(struct coherence *coherence, fuse_ino_t node,
 	return o;
 }
 
-/* Before Linux 6.6 a direct descriptor allows no shared mapping, and before 6.9
- * writes to one may be lost.  A write-only descriptor cannot be mapped, and
- * programs hardly write through a mapping of an appender. */
+/* A write-only descriptor can be neither read nor mapped.  A synchronous append
+ * must arrive in one request, so it is direct even where that is a risk for
+ * reads through the same descriptor. */
 bool coherence_writes_direct(fuse_req_t req, int flags)
 {
-	if (session_saves_direct_maps(req) || (flags & O_ACCMODE) == O_WRONLY)
-		return true;
-	return (flags & O_APPEND) &&
-	       (session_maps_direct(req) || (flags & O_DSYNC));
+	return session_direct_is_safe(req) || (flags & O_ACCMODE) == O_WRONLY ||
+	       ((flags & O_APPEND) && (flags & O_DSYNC));
 }

@@ -61,8 +61,8 @@ struct open_mode {
 	/* not_first: use a backing file only if other opens already do.
 	 * never: do not read from a backing file even then. */
 	bool not_first, never;
-	/* Without a backing file, bypass the page cache, provided that the
-	 * kernel can map files opened for direct I/O. */
+	/* Without a backing file, bypass the page cache, provided that
+	 * session_direct_is_safe(). */
 	bool direct;
 	bool pages_outdated; /* The open must drop the cached pages. */
 };

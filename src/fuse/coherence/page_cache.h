@@ -11,7 +11,9 @@
  *
  * - mappings, and splice(2);
  * - read-only descriptors that were opened while the file was at rest;
- * - O_RDWR descriptors before Linux 6.9, and those that release 0.3.0 opened.
+ * - before Linux 6.9, all descriptors that can read, except synchronous
+ *   appenders (session_direct_is_safe());
+ * - O_RDWR descriptors that release 0.3.0 opened.
  *
  * For them, a change that has bypassed the pages is published in two steps. The
  * stale pages are invalidated.  Only then may the kernel learn a larger size,

@@ -125,7 +125,8 @@ bool direct_io_choose(struct direct_io *d, fuse_req_t req, fuse_ino_t node,
 	const struct direct_reader *r;
 	struct client_grant *g;
 
-	if (length < DIRECT_MIN || (flags & (O_DIRECT | OPEN_TO_EXECUTE)))
+	if (length < DIRECT_MIN || (flags & (O_DIRECT | OPEN_TO_EXECUTE)) ||
+	    !session_direct_is_safe(req))
 		return false;
 	o.id = view_id(d->view, node);
 	/* A deferred open has no grant yet. */
@@ -137,7 +138,7 @@ bool direct_io_choose(struct direct_io *d, fuse_req_t req, fuse_ino_t node,
 	o.memory = r ? r->memory : 0;
 	if (g) {
 		const bool direct =
-			!is_small && session_maps_direct(req) &&
+			!is_small &&
 			direct_io_choose_granted(
 				d, g, &o,
 				open_files_count(&d->view->open, node).all);

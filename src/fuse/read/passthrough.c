@@ -207,7 +207,7 @@ void passthrough_reply_open(struct passthrough *p, fuse_req_t req,
 	const struct backing *others = open_files_backing(p->open, o->node);
 	struct backing b = others ? *others : (struct backing){ 0 };
 	struct open_out out = { .flags = FOPEN_NOFLUSH };
-	const bool direct = o->mode.direct && session_maps_direct(req);
+	const bool direct = o->mode.direct && session_direct_is_safe(req);
 	struct attr a = o->attr;
 
 	if (!o->mode.never && passes(p, req, o, &b))

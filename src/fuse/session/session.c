@@ -98,6 +98,8 @@ struct session {
 	bool replaying; /* INIT's answer is not the kernel's business */
 	struct fuse_init_out wanted; /* our answer to the replayed INIT */
 	bool logs_requests;          /* the kernel cannot resend */
+	/* INIT has no flag for them; see session_direct_is_safe(). */
+	bool has_direct_fixes;
 	const struct fuse_in_header *request; /* whose handler runs */
 	uint64_t inherited; /* no later request has had a change before us */
 	atomic_uint in_flight;
@@ -242,7 +244,8 @@ bool session_has_passthrough(fuse_req_t req)
 }
 
 /* libfuse 3.14 does not know of it, so it is added to its answer to INIT.  A
- * mountpoint that was made without it stays so. */
+ * mountpoint keeps the choice with which it was made.  An open that cannot use
+ * the backing file of other opens must be direct, so that has to be safe. */
 static void ask_for_passthrough(const struct session *s, struct iovec *body)
 {
 	struct fuse_init_out *out = body->iov_base;
@@ -253,7 +256,7 @@ static void ask_for_passthrough(const struct session *s, struct iovec *body)
 	if (body->iov_len != sizeof(*out) ||
 	    kernel_is_disabled(KERNEL_PASSTHROUGH) ||
 	    !kernel_offers(s, INIT2_PASSTHROUGH) ||
-	    (s->memory->answer_len && !has_passthrough(s)))
+	    !(s->memory->answer_len ? has_passthrough(s) : s->has_direct_fixes))
 		return;
 	out->flags |= FUSE_INIT_EXT;
 	out->flags2 |= INIT2_PASSTHROUGH;
@@ -271,18 +274,11 @@ static bool maps_direct(const struct session *s)
 	return !s->o.no_direct_mmap && kernel_offers(s, INIT2_DIRECT_MMAP);
 }
 
-bool session_maps_direct(fuse_req_t req)
-{
-	return maps_direct(fuse_req_userdata(req));
-}
-
-/* The fix (Linux commit 9511176bbaee) has no flag.  It is in 6.9, as is this
- * one. */
-bool session_saves_direct_maps(fuse_req_t req)
+bool session_direct_is_safe(fuse_req_t req)
 {
 	const struct session *s = fuse_req_userdata(req);
 
-	return maps_direct(s) && kernel_offers(s, INIT2_HAS_RESEND);
+	return s->has_direct_fixes && maps_direct(s) && kernel_resends(s);
 }
 
 static void ask_for_direct_mmap(const struct session *s, struct iovec *body)
@@ -806,6 +802,7 @@ int session_new(struct session **out, struct loop *loop,
 	s->loop = loop;
 	s->device = o->device;
 	s->o = *o;
+	s->has_direct_fixes = !kernel_is_before(6, 9);
 	mutex_init(&s->logging);
 	rv = map_memory(s, err);
 	if (!rv)

@@ -97,11 +97,12 @@ bool session_drops_privileges(fuse_req_t req);
 void session_origin(fuse_req_t req, uint64_t unique, struct origin *out);
 /* The `client` of all those origins. */
 uint64_t session_client(const struct session *s);
-/* Whether files that are open past the page cache can be mapped, and their
- * writes end its pages (Linux 6.6). */
-bool session_maps_direct(fuse_req_t req);
-/* Whether writes to such a mapping are sure to be written back (Linux 6.9). */
-bool session_saves_direct_maps(fuse_req_t req);
+/* Whether a descriptor may bypass the page cache without the program noticing
+ * (Linux 6.9).  Before 6.6 it cannot be mapped shared.  Before 6.9 writes to
+ * its mapping may be lost (Linux commit 9511176bbaee), and the buffer of a read
+ * is not pinned (738adade96b2).  If another thread forks, the read may then
+ * succeed and leave old bytes in the buffer. */
+bool session_direct_is_safe(fuse_req_t req);
 /* Whether the kernel has agreed to read backing files by itself. */
 bool session_has_passthrough(fuse_req_t req);
 

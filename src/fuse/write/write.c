@@ -54,7 +54,10 @@ bool write_take_file_handle(struct request *r, struct node *n)
 	if (!r->fi.fh)
 		r->fi.fh = open_files_add(open, &a, (struct backing){ 0 },
 					  r->unique);
-	if (!open_files_how(open, r->fi.fh))
+	/* The previous process may have replied with its own choice.  It is
+	 * harmless to take a direct descriptor for a cached one, but not the
+	 * reverse.  An older release may have chosen direct I/O unsafely. */
+	if (!direct || !open_files_how(open, r->fi.fh))
 		open_files_mark(open, r->fi.fh, how);
 	if (!r->fi.fh)
 		return false;

@@ -46,8 +46,7 @@ def run_tests(release, tests):
 
 @pytest.fixture
 def as_on_6_1(monkeypatch):
-    for name, value in kernels.switches((6, 1)).items():
-        monkeypatch.setenv(name, value)
+    kernels.act_as((6, 1), monkeypatch)
 
 
 def test_a_sample_of_the_tests_passes_with_every_fallback(monkeypatch):

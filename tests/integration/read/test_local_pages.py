@@ -57,12 +57,18 @@ class Shard:
 
 def test_pages_are_kept_where_they_cost_least(cluster, bucket):
     shard = Shard(cluster, bucket)
-    direct = kernels.RUNNING >= (6, 6) and not os.getenv(
-        "ACACHED_TEST_NO_DIRECT_MMAP")
     assert shard.epochs(8192) == ["mountpoint"] * 3
-    best = "cache" if direct else "mountpoint"
+    best = "cache" if kernels.direct_is_safe() else "mountpoint"
     acached.wait_for(best, lambda: shard.epochs(1 << 20) == [best] * 3)
     assert shard.read(1 << 20) == "mountpoint"  # It fits into memory now.
+
+
+def test_a_shard_is_never_read_directly_before_linux_6_9(cluster, bucket,
+                                                         monkeypatch):
+    kernels.act_as((6, 8), monkeypatch)
+    shard = Shard(cluster, bucket)
+    for _ in range(2):
+        assert shard.epochs(1 << 20) == ["mountpoint"] * 3
 
 
 def test_a_mapped_file_keeps_the_pages_of_the_mountpoint(cluster, bucket):

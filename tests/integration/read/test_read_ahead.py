@@ -71,6 +71,13 @@ class Remote:
         return self.moved() - before
 
 
+@pytest.fixture(params=[kernels.RUNNING, (6, 8)], ids=["this kernel", "6.8"])
+def direct(request, monkeypatch):
+    """Whether plain reads may be direct.  Name it before `remote`."""
+    kernels.act_as(request.param, monkeypatch)
+    return kernels.direct_is_safe()
+
+
 @pytest.fixture
 def remote(cluster, bucket, workdir):
     return Remote(cluster, bucket, workdir)
@@ -113,7 +120,7 @@ def test_only_weights_are_mapped_with_a_large_window(remote):
         assert reads(tokens) >= 100
 
 
-def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(remote):
+def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(direct, remote):
     def checksums(top, wrap):
         return subprocess.check_output(
             wrap([sys.executable, "-c", JOB, *names]), cwd=top, timeout=60)
@@ -130,14 +137,12 @@ def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(remote):
     finally:
         job.remove()
     assert remote.bytes_to_read(names[-2]) < SHARD  # It was open twice.
-    if kernels.has("DIRECT_MMAP"):
-        assert remote.bytes_to_read(names[-3]) >= SHARD
-        # It is cached now, except for pages that the kernel has reclaimed.
-        assert remote.bytes_to_read(names[-3]) < SHARD
+    assert (remote.bytes_to_read(names[-3]) >= SHARD) == direct
+    # It is cached now, except for pages that the kernel has reclaimed.
+    assert remote.bytes_to_read(names[-3]) < SHARD
 
 
-@pytest.mark.skipif(not kernels.has("DIRECT_MMAP"), reason="needs Linux 6.6")
-def test_small_files_beyond_a_jobs_memory_bypass_the_page_cache(remote):
+def test_small_files_beyond_a_jobs_memory_bypass_the_page_cache(direct, remote):
     def read(names, size):
         script = 'for f; do dd status=none bs=%d if="$f"; done' % size
         assert subprocess.check_output(
@@ -156,4 +161,4 @@ def test_small_files_beyond_a_jobs_memory_bypass_the_page_cache(remote):
     finally:
         job.remove()
     assert remote.bytes_to_read(names[-1]) < 900001
-    assert remote.bytes_to_read(names[-3]) == 900001
+    assert (remote.bytes_to_read(names[-3]) == 900001) == direct

@@ -111,8 +111,7 @@ def test_a_write_that_bypasses_the_page_cache_is_never_refused(
         two, opened, host):
     here, there = [at("f") for at in ((two.b, two.a) if host else
                                       (two.a, two.b))]
-    mappable = (not host and kernels.has("DIRECT_MMAP") and
-                kernels.RUNNING >= (6, 9))
+    mappable = not host and kernels.direct_is_safe()
     put(here, b"x" * 2 * SHORT)
     reader = opened(here, os.O_RDONLY)
     fd = opened(here, os.O_RDWR if mappable else os.O_WRONLY)

@@ -22,7 +22,7 @@ LARGE = b"x" * (40 << 20)
 @pytest.fixture(scope="module")
 def shared(program):
     """Two writable mountpoints and a read-only one."""
-    if not kernels.has("DIRECT_MMAP") or kernels.RUNNING < (6, 9):
+    if not kernels.direct_is_safe():
         pytest.skip("a descriptor that may be mapped needs the page cache")
     c = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
     try:
