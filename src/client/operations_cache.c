@@ -53,14 +53,6 @@ struct client_operation client_load_metadata(const char *path, bool recursive)
 	};
 }
 
-struct client_operation client_revalidate(const char *path)
-{
-	struct client_operation op = client_load_metadata(path, true);
-
-	op.request.submit_job.kind = str_of("revalidate");
-	return op;
-}
-
 struct client_operation client_copy(struct client_copy *c)
 {
 	c->words[COPY_JOB_TO] = bytes_of(c->to);

@@ -42,7 +42,6 @@ libmaster_a_SOURCES += %D%/jobs/jobs.c %D%/jobs/jobs.h
 libmaster_a_SOURCES += %D%/jobs/kind.h
 libmaster_a_SOURCES += %D%/jobs/load.c
 libmaster_a_SOURCES += %D%/jobs/load_metadata.c
-libmaster_a_SOURCES += %D%/jobs/revalidate.c
 libmaster_a_SOURCES += %D%/jobs/load_targets.c %D%/jobs/load_targets.h
 libmaster_a_SOURCES += %D%/jobs/unreported.c %D%/jobs/unreported.h
 

@@ -27,7 +27,10 @@
 #define TURN 1024 /* calls of next() per loop iteration, for all jobs */
 
 static const struct job_kind *const kinds[] = {
-	&job_copy, &job_move, &job_load, &job_load_metadata, &job_revalidate,
+	&job_copy,
+	&job_move,
+	&job_load,
+	&job_load_metadata,
 };
 
 static bool same_text(const schema_str *s, const char *text)
@@ -325,7 +328,9 @@ static void start_job(struct jobs *j, const struct job_info *info, bool resumed,
 
 	if (!same_text(&info->state, "running") || find_job(j, info->id))
 		return;
-	if (!kind) { /* a newer master has begun it, and may go on */
+	/* A newer master has begun it, and may go on.  Or it is a "revalidate"
+	 * job of release 0.4.0 or 0.5.0, which `acached run` cancels. */
+	if (!kind) {
 		log_warn("job of an unknown kind",
 			 "job=%" PRIu64 " kind=%.*s effect=\"it is not run\"",
 			 info->id, (int)info->kind.len, info->kind.ptr);

@@ -63,7 +63,6 @@ struct job_kind {
 extern const struct job_kind job_copy, job_move; /* both in copy.c */
 extern const struct job_kind job_load;
 extern const struct job_kind job_load_metadata;
-extern const struct job_kind job_revalidate;
 
 struct running_job {
 	struct jobs *jobs;

@@ -440,55 +440,6 @@ static void load_metadata_lists_a_tree_again(void **state ATTR_UNUSED)
 	assert_int_equal(t.files, FILES + 1);
 }
 
-static uint64_t known_files(void)
-{
-	struct namespace_totals t;
-
-	namespace_totals(master_namespace(f.master.master), &t);
-	return t.files;
-}
-
-static void revalidate_asks_only_for_known_entries(void **state ATTR_UNUSED)
-{
-	const struct fake_ufs_numbers *n = fake_ufs_numbers(f.bucket);
-	uint64_t before;
-
-	wait_for(submit("loadMetadata", "/data/1/1/f", false));
-	assert_int_equal(known_files(), 1);
-	fake_ufs_remove(f.bucket, "1/1/f");
-	before = n->lists + n->stats;
-	wait_for(submit("revalidate", "/data", true));
-	assert_string_equal(f.state, "done");
-	assert_int_equal(known_files(), 0);
-	assert_in_range(n->lists + n->stats - before, 1, 8);
-	fake_ufs_fail(f.bucket, 0, 1000, -EIO);
-	wait_for(submit("revalidate", "/data", true));
-	assert_string_equal(f.state, "failed");
-	wait_for(submit("revalidate", "/data/1", true));
-	assert_string_equal(f.state, "failed");
-}
-
-static void revalidate_lists_in_place_of_many_lookups(void **state ATTR_UNUSED)
-{
-	const struct fake_ufs_numbers *n = fake_ufs_numbers(f.bucket);
-	uint64_t before;
-	char path[32];
-
-	for (unsigned i = 0; i < 5000; i++) {
-		snprintf(path, sizeof(path), "big/%04u", i);
-		fake_ufs_put(f.bucket, path, 1);
-	}
-	fake_ufs_fail(f.bucket, 4, 1000, -EIO);
-	wait_for(submit("loadMetadata", "/data/big", false));
-	assert_in_range(known_files(), 2000, 4000);
-	fake_ufs_fail(f.bucket, 0, 0, 0);
-	fake_ufs_remove(f.bucket, "big/1900");
-	before = n->stats;
-	wait_for(submit("revalidate", "/data", true));
-	assert_int_equal(known_files(), 4999);
-	assert_in_range(n->stats - before, 0, 1100);
-}
-
 static void many_directories_are_listed_at_once_and_once_each(
 	void **state ATTR_UNUSED)
 {
@@ -528,12 +479,11 @@ static void on_journalled(struct journal_req *req ATTR_UNUSED,
 	f.calls++;
 }
 
-/* As a newer master may have begun, before this one leads. */
-static void a_job_of_an_unknown_kind_waits(void **state ATTR_UNUSED)
+static void assert_job_waits(const char *kind)
 {
 	struct journal_record r = {
 		.type = JOURNAL_job,
-		.job = { .kind = str("newer"), .path = bytes("/data") },
+		.job = { .kind = str(kind), .path = bytes("/data") },
 	};
 	struct journal_req req;
 	uint64_t job;
@@ -553,6 +503,18 @@ static void a_job_of_an_unknown_kind_waits(void **state ATTR_UNUSED)
 	assert_int_equal(cancel(job), 0);
 	look_at(job);
 	assert_string_equal(f.state, "cancelled");
+}
+
+/* As a newer master may have begun, before this one leads. */
+static void a_job_of_an_unknown_kind_waits(void **state ATTR_UNUSED)
+{
+	assert_job_waits("newer");
+}
+
+/* A killed `acached run` of release 0.4.0 or 0.5.0 may have left one. */
+static void state_with_a_revalidate_job_opens(void **state ATTR_UNUSED)
+{
+	assert_job_waits("revalidate");
 }
 
 static void on_free(struct rpc_pending *p, int code, const void *reply)
@@ -613,9 +575,8 @@ TEST_MAIN(TEST_WITH(load_caches_all_and_checks_it),
 	  TEST_WITH(a_cancelled_job_does_not_begin_again),
 	  TEST_WITH(a_job_goes_on_after_the_master_has_crashed),
 	  TEST_WITH(load_metadata_lists_a_tree_again),
-	  TEST_WITH(revalidate_asks_only_for_known_entries),
-	  TEST_WITH(revalidate_lists_in_place_of_many_lookups),
 	  TEST_WITH(many_directories_are_listed_at_once_and_once_each),
 	  TEST_WITH(a_directory_that_cannot_be_listed_fails_the_job),
 	  TEST_WITH(a_job_of_an_unknown_kind_waits),
+	  TEST_WITH(state_with_a_revalidate_job_opens),
 	  TEST_WITH(free_drops_what_is_cached_below_a_path))
