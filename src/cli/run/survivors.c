@@ -41,6 +41,8 @@ bool survivors_report(struct cli *cli, const struct run_options *o,
 	for (unsigned i = 0; i < o->n_storages; i++) {
 		const struct run_storage *s = &o->storages[i];
 
+		if (!s->writable)
+			continue;
 		if (survivors_have_written(s)) {
 			is_clean = false;
 			cli_fail(cli,

@@ -2,6 +2,7 @@
  * Reports the processes that outlive a job's command.  They are not killed,
  * since they may be daemons that have nothing to do with the storage.  But once
  * the mountpoint is gone, they would write into the directory below it.
+ * That matters only for a writable storage, which the data was meant to reach.
  */
 #pragma once
 

@@ -139,8 +139,9 @@ def test_leftovers_for_a_directory(job, s3, is_changed):
 
 @full
 @pytest.mark.parametrize("is_changed", [False, True])
-def test_leftovers_of_the_previous_release(job, s3, is_changed):
-    old, why = released.program(released.PREVIOUS)
+@pytest.mark.parametrize("commit", [released.PREVIOUS, "e00690f1"])
+def test_leftovers_of_a_release(job, s3, commit, is_changed):
+    old, why = released.program(commit)
     if not old:
         pytest.skip(why)
     fill(s3, -60)
@@ -266,6 +267,22 @@ def test_a_process_that_outlives_the_command_is_reported(job):
     pid = int(job.finish(task, last=False))
     os.kill(pid, signal.SIGKILL)
     assert "process %d has outlived the command" % pid in job.errors
+
+
+@pytest.mark.parametrize("storages, options, warnings", [
+    ([], ["--read-only"], 0),
+    (["--ufs", "source", "in", "--read-only"], [], 1),
+    pytest.param([], ["-o", "dataset"], 0, marks=full),
+    pytest.param(["--s3"], ["--read-only"], 0, marks=full)])
+def test_only_writable_storages_are_warned_about(job, s3, storages, options,
+                                                 warnings):
+    s3.put("input", b"1")
+    job.storage = storages + job.storage
+    task = job.start("setsid sleep 600 >&- 2>&- & echo $!", "-q", *options)
+    os.kill(int(job.finish(task, last=False)), signal.SIGKILL)
+    lines = [line for line in job.errors.splitlines() if "writ" in line]
+    assert len(lines) == warnings, lines
+    assert all("data will reach the storage" in line for line in lines)
 
 
 @full
