@@ -220,5 +220,3 @@ noinst_PROGRAMS += %D%/fuzz_grpc
 $(%C%_fuzz_grpc_OBJECTS): $(CSI_SCHEMA).h
 endif
 endif
-
-EXTRA_DIST += %D%/corpus

@@ -18,7 +18,6 @@ import re
 import shutil
 import subprocess
 import sys
-import tarfile
 import tempfile
 import threading
 import time
@@ -432,7 +431,8 @@ def prepare_sanitizer(stage, tests):
 
 def lint(where, tests):
     results = Results()
-    env = {"TEST_TIMEOUT_S": "7200"}
+    env = {"TEST_TIMEOUT_S": "7200",
+           "SOURCE_FILES": os.path.join(BUILD, "source.files")}
     if (changed := changed_since_release()) is not None:
         env["CHANGED_FILES"] = " ".join(
             name for name in changed if name.endswith((".c", ".h", "-tidy")))
@@ -440,26 +440,21 @@ def lint(where, tests):
     return results
 
 
-def distcheck(where):
-    """Builds and installs the tarball as on a machine without cmocka.  The
-    other stages run the unit tests and the lints."""
+def distcheck(where, cmocka):
+    """Builds, checks and installs the tarball.  Without cmocka it runs only one
+    short test, so that it may run at the lowest priority."""
     results = Results()
-    log = os.path.join(BUILD, "log", "distcheck")
-    bad = quietly(["make", "-j" + JOBS, "distcheck",
-                   "DISTCHECK_CONFIGURE_FLAGS=--without-cmocka CFLAGS=-O0",
-                   "TESTS=tests/integration/test_main"], log, where,
-                  dict(os.environ, XZ_OPT="-0", CC=compiler("ci")))
-    results.add("FAIL" if bad else "PASS", "make distcheck")
+    name = "distcheck" if cmocka else "distcheck-without-cmocka"
+    log = os.path.join(BUILD, "log", name)
+    flags = "DISTCHECK_CONFIGURE_FLAGS=CFLAGS=-O0"
+    arguments = [flags] if cmocka else [flags + " --without-cmocka",
+                                        "TESTS=tests/integration/test_main"]
+    bad = quietly(["make", "-j" + JOBS, "distcheck", *arguments], log, where,
+                  dict(os.environ, XZ_OPT="-0", CC=compiler("ci"),
+                       TEST_TIMEOUT_S="3600"))
+    results.add("FAIL" if bad else "PASS", "make " + name)
     if bad:
         show_tail(log)
-    has = set()
-    for tarball in glob.glob(os.path.join(where, "acached-*.tar.xz")):
-        with tarfile.open(tarball) as t:
-            has.update(n.partition("/")[2] for n in t.getnames())
-    lacks = [n for n in source_files() if n not in has and
-             n not in (".editorconfig", ".gitattributes", ".gitignore")]
-    results.add("FAIL" if lacks else "PASS", "the tarball is complete",
-                "missing: " + " ".join(lacks) if lacks else "")
     return results
 
 
@@ -596,7 +591,7 @@ class Run:
             self.ahead[stage] = pool.submit(prepare_sanitizer, stage,
                                             self.sanitized_tests)
         if self.wants("distcheck"):
-            self.ahead["distcheck"] = pool.submit(distcheck, self.ci)
+            self.ahead["distcheck"] = pool.submit(distcheck, self.ci, False)
 
     def join(self, stage):
         """Waits for the work ahead of a stage; returns whether it went well."""
@@ -604,6 +599,10 @@ class Run:
             Results()
         self.results.merge(results)
         return not results.failed
+
+    def distcheck(self):
+        if self.join("distcheck"):
+            self.results.merge(distcheck(self.ci, True))
 
     def checks(self, stage):
         def work():
@@ -764,7 +763,7 @@ class Run:
                 self.timed(name, self.sanitized(name))
             for stage in ("asan-roles", "tsan-roles"):
                 self.timed(stage, self.integration(stage))
-            self.timed("distcheck", lambda: self.join("distcheck"))
+            self.timed("distcheck", self.distcheck)
         self.timed("fuzzing", self.fuzzing)
         return self.report()
 

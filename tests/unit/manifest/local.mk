@@ -1,3 +1,2 @@
 check_PROGRAMS += %D%/test_manifest
 %C%_test_manifest_LDADD = libtest.a $(MANIFEST_LIBS) $(CMOCKA_LIBS)
-EXTRA_DIST += %D%/format-1.manifest

@@ -32,7 +32,6 @@ check_PROGRAMS += %D%/test_use
 %C%_test_faults_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=openat,--wrap=write,--wrap=pwrite,--wrap=pread \
 	-Wl,--wrap=preadv2,--wrap=ftruncate
-EXTRA_DIST += %D%/released-1.tar.gz
 %C%_test_index_SOURCES = %D%/test_index.c $(STORE_FIXTURE)
 %C%_test_index_LDADD = libtest.a $(STORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_kill_SOURCES = %D%/test_kill.c $(STORE_WORKLOAD)

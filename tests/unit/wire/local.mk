@@ -11,7 +11,6 @@ check_PROGRAMS += %D%/test_journal
 %C%_test_journal_LDADD = $(WIRE_LIBS) $(CMOCKA_LIBS)
 
 noinst_HEADERS += tests/lib/fill.h %D%/golden.h
-EXTRA_DIST += %D%/golden.txt
 
 check_PROGRAMS += %D%/test_doc
 %C%_test_doc_LDADD = $(WIRE_LIBS) $(CMOCKA_LIBS)
