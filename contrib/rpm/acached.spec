@@ -138,6 +138,9 @@ fi
 %{python3_sitelib}/acached-%{version}.dist-info
 
 %changelog
+* Fri Jan 01 2027 acached maintainers - 0.7.0-1
+- Release 0.7.0.
+
 * Fri Jan 01 2027 acached maintainers - 0.6.0-1
 - Release 0.6.0.
 

@@ -28,7 +28,7 @@ import acached
 import rgw
 
 STATES = os.path.join(acached.TOP, "tests", "state")
-PREVIOUS = "e00690f1"  # the commit of release 0.5.0
+PREVIOUS = "5f0e67af"  # the commit of release 0.6.0
 NEWEST_FORMAT = 9
 FINALIZED = "format 9: finalized; masters of 0.5.0 cannot read it\n"
 FINALIZED_IN_LOG = "to=0.5.0 format=9"

@@ -32,19 +32,19 @@ def fill_bucket(server):
     return released.fill_bucket(server, BUCKET, STORED)
 
 
-def proxy_for(server):
-    """A context with the proxy at ADDRESS."""
+def proxy_for(server, address=ADDRESS):
+    """A context with the proxy at that address."""
     return contextlib.closing(s3proxy.S3Proxy(server.endpoint,
-                                              more=("--listen", ADDRESS)))
+                                              more=("--listen", address)))
 
 
-def start(cluster, cache, script, *options):
+def start(cluster, cache, script, *options, address=ADDRESS):
     """Runs a shell script with the bucket at ./mnt."""
     env = {k: v for k, v in cluster.env(HOME=cluster.dir).items()
            if not k.startswith("SLURM_")}
     return subprocess.Popen(
         [os.path.abspath(cluster.program), "run", "--cache-dir", cache,
-         "--ufs", "s3://" + BUCKET, *acached.s3_options("http://" + ADDRESS),
+         "--ufs", "s3://" + BUCKET, *acached.s3_options("http://" + address),
          *options, "./mnt", "--", "sh", "-ec", script], cwd=cluster.dir,
         env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 

@@ -302,6 +302,7 @@ def test_permissions_and_scopes_hold(cluster, pair):
     assert not nobody_finds("c/d/f00")
 
 
+@pytest.mark.full
 def test_workers_of_release_0_5_leave_names_to_the_leader(cluster):
     old, why = released.program("e00690f1")
     if not old:

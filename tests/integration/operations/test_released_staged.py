@@ -1,4 +1,4 @@
-"""The current build opens the state of a 0.5.0 cluster with a stored link and
+"""The current build opens the state of released clusters with a stored link and
 a staged step.  The bucket is new, so the staged upload has disappeared;
 test_previous_release.py continues one that still exists.
 
@@ -14,10 +14,13 @@ import released_staged as kept
 import s3proxy
 
 
-@pytest.mark.parametrize("how, finalize",
-                         [("stopped", True), ("killed", False)])
-def test_a_released_step_is_published_in_order(cluster, rgw, how, finalize):
-    released.install_state(cluster, "e00690f1" + kept.SUFFIX, how)
+@pytest.mark.parametrize("release, how, finalize", [
+    ("e00690f1", "stopped", True), ("e00690f1", "killed", False),
+    pytest.param("5f0e67af", "stopped", False, marks=pytest.mark.full),
+    ("5f0e67af", "killed", False)])
+def test_a_released_step_is_published_in_order(cluster, rgw, release, how,
+                                               finalize):
+    released.install_state(cluster, release + kept.SUFFIX, how)
     cluster.start("-o", "writable")
     kept.assert_files(cluster)
     if finalize:

@@ -1,4 +1,4 @@
-"""Upgrades from the real binaries of the last two releases, and rollbacks to
+"""Upgrades from the real binaries of the last three releases, and rollbacks to
 them.  Every change must keep these tests passing."""
 
 import collections
@@ -20,19 +20,25 @@ from rgw import free_ports
 # `refusal` is what its master says of the newest format.
 Release = collections.namedtuple("Release",
                                  "version commit format before refusal")
-PREVIOUS = Release("0.5.0", released.PREVIOUS, 8, "0.4.0",
-                   "a newer release than acached 0.5.0")
-OLDER = Release("0.4.0", "b4a727e6", 7, "0.3.0",
-                "has format version %d" % released.NEWEST_FORMAT)
-
-both_releases = pytest.mark.parametrize(
-    "release", [PREVIOUS, pytest.param(OLDER, marks=pytest.mark.full)],
-    ids=lambda release: release.version)
+PREVIOUS = Release("0.6.0", released.PREVIOUS, 9, "0.5.0", None)
+RELEASE_0_5 = Release("0.5.0", "e00690f1", 8, "0.4.0",
+                      "a newer release than acached 0.5.0")
+RELEASE_0_4 = Release("0.4.0", "b4a727e6", 7, "0.3.0",
+                      "has format version %d" % released.NEWEST_FORMAT)
 
 
-@pytest.fixture
-def release():
-    return PREVIOUS
+def for_releases(*releases):
+    return pytest.mark.parametrize("release", [
+        pytest.param(r, id=r.version,
+                     marks=() if r is PREVIOUS else pytest.mark.full)
+        for r in releases])
+
+
+all_releases = for_releases(PREVIOUS, RELEASE_0_5, RELEASE_0_4)
+
+
+def has_newest_format(release):
+    return release.format == released.NEWEST_FORMAT
 
 
 @pytest.fixture
@@ -57,7 +63,7 @@ def admin(cluster, program, *args):
         env=cluster.env(), capture_output=True, text=True, check=False)
 
 
-@both_releases
+@all_releases
 def test_open_files_survive_a_handover_and_back(
         cluster, installed, old, release):
     start_for_open_files(cluster)
@@ -70,7 +76,11 @@ def test_open_files_survive_a_handover_and_back(
     cluster.stop()
 
 
-@pytest.mark.parametrize("direction", ["upgrade", "finalize", "rollback"])
+@pytest.mark.parametrize("direction, release", [
+    ("upgrade", PREVIOUS), ("rollback", PREVIOUS),
+    *(pytest.param(direction, RELEASE_0_5, marks=pytest.mark.full)
+      for direction in ("upgrade", "finalize", "rollback"))],
+    ids=lambda value: getattr(value, "version", value))
 def test_a_staged_step_survives_a_handover(cluster, installed, old, bucket,
                                            direction):
     def staging_requests():
@@ -94,7 +104,7 @@ def test_a_staged_step_survives_a_handover(cluster, installed, old, bucket,
     assert len(staging_requests()) == before > 0
 
 
-@both_releases
+@all_releases
 def test_a_release_takes_over_a_mountpoint_of_this_one(
         cluster, installed, old, release):
     cluster.start_writable()
@@ -107,7 +117,7 @@ def test_a_release_takes_over_a_mountpoint_of_this_one(
     assert committed(cluster, "log") == b"kept"
 
 
-@both_releases
+@all_releases
 def test_only_the_command_ends_the_option_to_roll_back(
         cluster, installed, old, release):
     top = pathlib.Path(cluster.mountpoint)
@@ -138,6 +148,7 @@ def test_only_the_command_ends_the_option_to_roll_back(
     cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
     (top / "journaled").write_bytes(Jobs.DATA)
     assert cluster.admin("upgrade").stdout == (
+        released.FINALIZED if has_newest_format(release) else
         "format %d: finalized; masters of %s cannot read it\n"
         "a rollback to %s is possible until `acached admin upgrade "
         "finalize` switches to the next format\n" %
@@ -152,6 +163,10 @@ def test_only_the_command_ends_the_option_to_roll_back(
     assert cluster.admin("upgrade finalize").stdout == released.FINALIZED
     assert admin(cluster, old, "upgrade").stdout.startswith(
         "format %d: finalized" % released.NEWEST_FORMAT)
+    if has_newest_format(release):
+        hand_over(cluster, installed, old)
+        assert_files()
+        return
     running = binaries(cluster)
     installed.install(old)
     assert cluster.run("restart", cluster.state, check=False).returncode == 1
@@ -165,7 +180,7 @@ def test_only_the_command_ends_the_option_to_roll_back(
     assert_files()
 
 
-@both_releases
+@all_releases
 def test_scripts_see_the_same_status_after_the_upgrade(
         cluster, installed, old, release):
     cluster.start_writable()
@@ -173,21 +188,25 @@ def test_scripts_see_the_same_status_after_the_upgrade(
     fields = json.loads(admin(cluster, old, "upgrade", "--json").stdout)
     status = admin(cluster, old, "doctor").returncode
     p = cluster.admin("upgrade finalize", check=False)
-    assert p.returncode == 1 and "the leader runs an older release" in p.stderr
+    if has_newest_format(release):
+        assert (p.returncode, p.stdout) == (0, released.FINALIZED)
+    else:
+        assert p.returncode == 1
+        assert "the leader runs an older release" in p.stderr
+        fields["rollback_to"] = release.version
 
     hand_over(cluster, installed, cluster.program)
     assert admin(cluster, old, "upgrade").stdout == text + (
-        "" if release is OLDER else
-        "the leader runs a newer release; use its command to finalize\n")
+        "the leader runs a newer release; use its command to finalize\n"
+        if release is RELEASE_0_5 else "")
     assert cluster.admin("upgrade").stdout.splitlines(True)[0] == text
-    assert cluster.admin_json("upgrade") == {
-        **fields, "rollback_to": release.version}
+    assert cluster.admin_json("upgrade") == fields
     for program in old, cluster.program:
         assert admin(cluster, program, "doctor").returncode == status
     assert cluster.admin_json("upgrade finalize")["rollback_to"] is None
 
 
-@both_releases
+@all_releases
 def test_the_command_of_a_release_finalizes_only_to_its_own_format(
         cluster, old, release):
     released.install_state(cluster, "8b01c33d")
@@ -200,7 +219,7 @@ def test_the_command_of_a_release_finalizes_only_to_its_own_format(
 
 
 @pytest.mark.failover
-@both_releases
+@all_releases
 def test_finalizing_waits_for_every_master_but_no_worker(
         cluster, installed, release):
     masters = Masters(cluster).start_all()
@@ -229,6 +248,12 @@ def test_finalizing_waits_for_every_master_but_no_worker(
     (top / "d/dir").rmdir()
     masters.run("admin", "fsck")  # It compares the masters' namespaces.
     p = finalize()
+    if has_newest_format(release):  # The old master can still lead.
+        assert p.returncode == 0
+        masters.transfer("first")
+        masters.run("fs", "persist", "/d/mixed")
+        assert pathlib.Path(cluster.storage, "mixed").read_bytes() == Jobs.DATA
+        return
     assert p.returncode == 1
     assert json.loads(p.stdout) == {
         "format": release.format, "finalized": True,
@@ -246,6 +271,7 @@ def test_finalizing_waits_for_every_master_but_no_worker(
     assert pathlib.Path(cluster.storage, "finalized").read_bytes() == Jobs.DATA
 
 
+@for_releases(RELEASE_0_5)
 def test_limits_need_finalizing_and_old_workers_ignore_them(
         cluster, installed, bucket):
     limits = ("--option=acached.read-bandwidth=1M",
