@@ -4,6 +4,7 @@ which a read at its end could find zeros."""
 import fcntl
 import mmap
 import os
+import subprocess
 import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -32,10 +33,18 @@ def shared(program):
         c.remove()
 
 
+def size_in_kernel(fd):
+    """A mapping ends there.  The kernel does not keep the size that fstat
+    returns if an invalidation races with that call."""
+    return int(subprocess.check_output(
+        ["stat", "--cached=always", "--format=%s", "-"], stdin=fd))
+
+
 def count_reads(node, fd):
     """The READ requests for ten reads, after a mapping has filled the page
     cache."""
-    wait_for("the size", lambda: os.fstat(fd).st_size == len(LINES), 60)
+    wait_for("the size", lambda:
+             os.fstat(fd).st_size == size_in_kernel(fd) == len(LINES), 60)
     wait_for("the lines", lambda: os.pread(fd, 99, 0) == LINES, 60)
     with mmap.mmap(fd, 0, mmap.MAP_SHARED, mmap.PROT_READ) as m:
         assert m[:] == LINES
