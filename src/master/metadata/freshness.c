@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
 #include "master/metadata/listing.h"
@@ -19,7 +20,8 @@ enum {
 	TIMEOUT_MS = 2000,  /* how long a client waits for the storage */
 	EXPIRED_MS = 20000, /* the same after freshness_expire() */
 	RETRY_MS = 5000,    /* between probes of an unreachable storage */
-	ASKED_MAX = 65536   /* names in each of the two maps */
+	ASKED_MAX = 65536,  /* names in each map */
+	EXPIRED_BITS = 1 << 24,
 };
 
 struct mount_freshness {
@@ -47,7 +49,8 @@ static struct namespace *tree(const struct loader *l)
 void freshness_init(struct freshness *f)
 {
 	map_init(&f->mounts);
-	map_init(&f->expired);
+	f->expired = NULL;
+	map_init(&f->renewed);
 	map_init(&f->asked[0]);
 	map_init(&f->asked[1]);
 }
@@ -60,7 +63,8 @@ void freshness_close(struct freshness *f)
 	while ((slot = map_next(&f->mounts, &at)))
 		free(slot->value);
 	map_close(&f->mounts);
-	map_close(&f->expired);
+	free(f->expired);
+	map_close(&f->renewed);
 	map_close(&f->asked[0]);
 	map_close(&f->asked[1]);
 }
@@ -88,13 +92,30 @@ uint64_t freshness_interval(struct loader *l, uint32_t mount)
 	return mount ? freshness_of(l, mount)->interval_ms : SYNC_NEVER;
 }
 
+static bool was_ever_expired(const struct freshness *f, uint64_t hash)
+{
+	return f->expired &&
+	       f->expired[hash % EXPIRED_BITS / 8] >> hash % 8 & 1;
+}
+
+static void note_renewed(struct freshness *f, uint64_t hash)
+{
+	if (!was_ever_expired(f, hash))
+		return;
+	if (f->renewed.used >= ASKED_MAX) {
+		map_close(&f->renewed);
+		map_init(&f->renewed);
+	}
+	map_put(&f->renewed, hash, f);
+}
+
 void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
 		    uint64_t asked_ms)
 {
 	const uint64_t interval_ms = freshness_interval(l, mount);
 	struct map *asked = l->fresh.asked;
 
-	map_remove(&l->fresh.expired, hash);
+	note_renewed(&l->fresh, hash);
 	if (!interval_ms || interval_ms == SYNC_NEVER)
 		return;
 	if (asked[0].used >= ASKED_MAX) {
@@ -114,12 +135,22 @@ static uint64_t hash_of(const struct inode_view *v)
 
 void freshness_expire(struct loader *l, const struct inode_view *v)
 {
-	map_put(&l->fresh.expired, hash_of(v), l);
+	struct freshness *f = &l->fresh;
+	const uint64_t hash = hash_of(v);
+
+	if (!f->expired)
+		f->expired = mem_alloc(EXPIRED_BITS / 8);
+	f->expired[hash % EXPIRED_BITS / 8] |= (uint8_t)(1 << hash % 8);
+	map_remove(&f->renewed, hash);
 }
 
 bool freshness_is_expired(const struct loader *l, const struct inode_view *v)
 {
-	return l->fresh.expired.used && map_get(&l->fresh.expired, hash_of(v));
+	const struct freshness *f = &l->fresh;
+
+	return f->expired && S_ISDIR(v->mode) &&
+	       was_ever_expired(f, hash_of(v)) &&
+	       !map_get(&f->renewed, hash_of(v));
 }
 
 /* Uses the wall clock, as the journal does.  If the clock was set back,

@@ -21,7 +21,11 @@ struct freshness {
 	/* The times of recent single-name lookups, by hash.  When the first map
 	 * is full, it replaces the second. */
 	struct map asked[2];
-	struct map expired; /* by the same hash; see freshness_expire() */
+	/* A bit for each of these hashes that was ever expired, or NULL.  It
+	 * counts unless the hash is in `renewed`, which is emptied when it is
+	 * full.  So neither a shared bit nor the bound hides an expiry. */
+	uint8_t *expired;
+	struct map renewed;
 };
 
 void freshness_init(struct freshness *f);
@@ -36,7 +40,8 @@ uint64_t freshness_interval(struct loader *l, uint32_t mount);
 void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
 		    uint64_t asked_ms);
 
-/* Makes the entry stale until its next lookup, whatever the sync interval. */
+/* Makes the directory stale until its next lookup, whatever the sync interval.
+ * After many calls, a few other directories need another lookup too. */
 void freshness_expire(struct loader *l, const struct inode_view *v);
 bool freshness_is_expired(const struct loader *l, const struct inode_view *v);
 

@@ -7,6 +7,9 @@
 
 #include <errno.h>
 #include <string.h>
+#include <sys/stat.h>
+
+#include "master/metadata/loader.h"
 
 static int mount_synced(const char *interval)
 {
@@ -227,6 +230,50 @@ static void storage_drivers_do_not_get_the_option(void **state ATTR_UNUSED)
 	assert_int_equal(count_options(true), 0);
 }
 
+static struct inode_view directory_in(uint64_t parent)
+{
+	return (struct inode_view){ .parent = parent,
+				    .name = { "d", 1 },
+				    .mode = S_IFDIR };
+}
+
+static void note_lookup(struct loader *l, uint64_t parent)
+{
+	freshness_note(l, 0, negative_hash(parent, "d", 1), 0);
+}
+
+/* Every second directory is looked up again after its expiry. */
+static void the_bound_on_expiries_hides_none(void **state ATTR_UNUSED)
+{
+	enum { N = 300000 };
+	static struct loader l;
+	unsigned needless = 0;
+	struct inode_view v;
+
+	freshness_init(&l.fresh);
+	for (uint64_t i = 1; i <= N; i++) {
+		v = directory_in(i);
+		freshness_expire(&l, &v);
+		assert_true(freshness_is_expired(&l, &v));
+		if (i % 2 == 0) {
+			note_lookup(&l, i);
+			assert_false(freshness_is_expired(&l, &v));
+		}
+	}
+	assert_in_range(l.fresh.renewed.used, 1, 65536);
+	for (uint64_t i = 1; i <= N; i += 2) {
+		v = directory_in(i);
+		assert_true(freshness_is_expired(&l, &v));
+		v = directory_in(N + i);
+		needless += freshness_is_expired(&l, &v);
+	}
+	assert_in_range(needless, 0, N / 50);
+	v = directory_in(N);
+	freshness_expire(&l, &v);
+	assert_true(freshness_is_expired(&l, &v));
+	freshness_close(&l.fresh);
+}
+
 TEST_MAIN(TEST_WITH(never_disables_revalidation),
 	  TEST_WITH(zero_revalidates_on_every_use),
 	  TEST_WITH(the_interval_limits_the_age_of_a_listing),
@@ -234,5 +281,6 @@ TEST_MAIN(TEST_WITH(never_disables_revalidation),
 	  TEST_WITH(stale_metadata_is_served_while_the_storage_is_unreachable),
 	  TEST_WITH(an_invalid_option_gets_a_clear_message),
 	  TEST_WITH(names_are_cacheable_only_while_they_stay_fresh),
+	  TEST_WITH(the_bound_on_expiries_hides_none),
 	  TEST_WITH(remounting_changes_the_interval),
 	  TEST_WITH(storage_drivers_do_not_get_the_option))
