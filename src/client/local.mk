@@ -1,6 +1,7 @@
 noinst_LIBRARIES += libclient.a
 libclient_a_SOURCES = \
 	%D%/fetch_ahead.c \
+	%D%/fill.c %D%/fill.h \
 	%D%/mount_secrets.h \
 	%D%/client.c %D%/client.h \
 	%D%/draft.c %D%/draft.h %D%/draft_private.h \

@@ -123,6 +123,8 @@ struct client_operation client_stat_known(const char *path);
 struct client_operation client_find_object(const struct find_object_request *r);
 struct client_operation client_outdate_objects(
 	const struct seen_object *objects, size_t n, bool written);
+struct client_operation client_report_claim(
+	const struct report_claim_request *r);
 
 /* Continues up to USAGE_WALKS_MAX walks that sum the files below directories:
  * struct usage_reply. */
@@ -688,6 +690,7 @@ struct client_operation {
 		struct set_user_request set_user;
 		struct find_object_request find_object;
 		struct outdate_objects_request outdate_objects;
+		struct report_claim_request report_claim;
 		struct link_request link;
 		struct set_xattr_request set_xattr;
 		struct settings_request settings;

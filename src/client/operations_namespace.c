@@ -125,6 +125,15 @@ struct client_operation client_outdate_objects(
 	};
 }
 
+struct client_operation client_report_claim(
+	const struct report_claim_request *r)
+{
+	return (struct client_operation){
+		.method = RPC_MASTER_METHOD(report_claim),
+		.request.report_claim = *r,
+	};
+}
+
 struct client_operation client_check(const char *path)
 {
 	return (struct client_operation){

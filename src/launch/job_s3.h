@@ -7,9 +7,10 @@
 
 /*
  * Turns api.s3 into a job's gateway.  The words of its value are the maximum
- * age in milliseconds, "any|own" for the accepted keys, and then "rw|ro BUCKET
- * /PREFIX PATH" for each --ufs on the same server.  They are percent-encoded.
- * "/PREFIX" ends with a slash.
+ * age in milliseconds or "immutable", "any|own" for the accepted keys, and then
+ * "rw|ro BUCKET /PREFIX PATH" for each --ufs on the same server.  They are
+ * percent-encoded.  "/PREFIX" ends with a slash.  A "+" follows "rw|ro" if that
+ * storage has options.
  */
 #define JOB_S3_VARIABLE "_ACACHED_JOB_S3"
 
@@ -23,6 +24,7 @@ enum job_s3_counter {
 	JOB_S3_READ_BYTES,
 	JOB_S3_FORWARDED,
 	JOB_S3_OTHER_KEYS, /* refused for another long-term access key */
+	JOB_S3_RECHECKED,  /* reads that --s3-immutable would have sped up */
 	JOB_S3_COUNTERS,
 };
 
@@ -33,4 +35,5 @@ enum job_s3_counter {
 struct job_s3_report {
 	uint64_t port; /* on 127.0.0.1 */
 	_Atomic uint64_t counts[JOB_S3_COUNTERS];
+	_Atomic uint64_t filling; /* responses that workers are yet to get */
 };

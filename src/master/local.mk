@@ -122,6 +122,7 @@ libmaster_a_SOURCES += %D%/metadata/tree_walk.c %D%/metadata/tree_walk.h
 libmaster_a_SOURCES += %D%/metadata/write_plan.c %D%/metadata/write_plan.h
 libmaster_a_SOURCES += %D%/objects/answers.c %D%/objects/answers.h
 libmaster_a_SOURCES += %D%/objects/checks.c
+libmaster_a_SOURCES += %D%/objects/claims.c
 libmaster_a_SOURCES += %D%/objects/objects.h
 libmaster_a_SOURCES += %D%/objects/scans.c
 libmaster_a_SOURCES += %D%/leftovers/comparison.c %D%/leftovers/comparison.h

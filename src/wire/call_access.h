@@ -20,6 +20,8 @@ enum {
 /* Calls of the gateway of `acached run --s3`. */
 #define CALL_ACCESS_find_object     BY_ADMIN_ONLY
 #define CALL_ACCESS_outdate_objects BY_ADMIN_ONLY
+#define CALL_ACCESS_report_claim    BY_ADMIN_ONLY
+#define CALL_ACCESS_fill            BY_ADMIN_ONLY
 
 /* Calls to a master that administer the cluster. */
 #define CALL_ACCESS_mount         BY_ADMIN_ONLY

@@ -9,13 +9,38 @@
 #define OBJECT_DEPTH_MAX   32    /* directories in a reply with a lease */
 /* The maximum age for an object that is not fully cached. */
 #define OBJECT_PARTIAL_AGE_MS 1000
+/* The longest body that a gateway takes from the storage under a claim. */
+#define OBJECT_CLAIM_BYTES (16u << 20)
+/* The name of the first header, if the headers come from the response to a
+ * range.  They then lack the checksums, and can serve only other ranges. */
+#define OBJECT_RANGE_MARK "Content-Range"
+
+/*
+ * A *claim* lets a gateway send its client's request to the storage in place
+ * of the leader's check.  The gateway reports the response with `report_claim`,
+ * gives the bytes to the workers with `fill`, and ends the claim.  Other
+ * readers of these bytes wait meanwhile.
+ */
+enum claim_wish {
+	CLAIM_NEVER,
+	CLAIM_IF_UNCACHED, /* if a check is due, and no byte is cached */
+	CLAIM_ALWAYS,      /* The gateway asks the storage in any case. */
+};
 
 /*
  * Returns the version of an object that its storage had at most `max_age_ms`
  * ago.  After any error, the caller must ask the storage itself.  `keys_only`
  * means that no mountpoint shows this mount, so its directories are assumed.
+ * `ranged` accepts headers with OBJECT_RANGE_MARK.  With `immutable`, the
+ * maximum age also holds for an object that is not fully cached.
+ *
+ * The call waits for the claims on the bytes from `from` up to `to`, and may
+ * get one on them, as `wish` says.  The holder of a `claim` accepts any answer
+ * that is not older than it.
  *
  * Reply:
+ * - `claim`: if it is not 0, the other fields are empty.
+ * - `rechecked`: the call has waited for a check of an answer of this term.
  * - `headers`: those of a HEAD, with a NUL after each name and value.
  * - `age_ms`: the time since the storage was asked.
  * - `dirs`: the ids from the object's directory up to the mount point.  The
@@ -25,13 +50,21 @@
 	F(bytes, path)         \
 	F(u64, max_age_ms)     \
 	F(u64, session)        \
-	F(bool, keys_only)
+	F(bool, keys_only)     \
+	F(bool, ranged)        \
+	F(bool, immutable)     \
+	F(u64, from)           \
+	F(u64, to)             \
+	F(u32, wish)           \
+	F(u64, claim)
 #define FIND_OBJECT_REPLY(F) \
 	F(attr, attr)        \
 	F(bytes, headers)    \
 	F(u64, age_ms)       \
 	F(u64_array, dirs)   \
-	F(u64, leased)
+	F(u64, leased)       \
+	F(u64, claim)        \
+	F(bool, rechecked)
 
 /* An object as a response has shown it.  `version` is empty if it is missing,
  * and `modified_s` is 0 if the response has no time. */
@@ -49,6 +82,35 @@
 	F(bool, written)
 #define OUTDATE_OBJECTS_REPLY(F) F(u32, outdated)
 
+/* Reports the storage's response under a claim, after `outdate_objects`.
+ * `headers` is empty if there is nothing to report.  `refused` means that the
+ * key is missing or denied.  The claim stays until a call with `ends`. */
+#define REPORT_CLAIM_REQUEST(F) \
+	F(u64, claim)           \
+	F(seen_object, object)  \
+	F(u64, length)          \
+	F(bytes, headers)       \
+	F(bool, refused)        \
+	F(bool, ends)
+#define REPORT_CLAIM_REPLY(F) F(bool, known)
+
+/* Gives the home worker bytes of a file that the caller has read from the
+ * storage.  They are whole pages of FILL_PAGE, apart from the file's last one.
+ * `opens` marks the first call for a read.  The reply comes when the bytes are
+ * cached, or have been declined. */
+#define FILL_PAGE  (128u << 10)
+#define FILL_BYTES (512u << 10) /* of one call, which crosses no multiple */
+#define FILL_REQUEST(F) \
+	F(u64, id)      \
+	F(u64, offset)  \
+	F(bytes, bytes) \
+	F(bool, opens)
+#define FILL_REPLY(F) F(bool, cached)
+
 #define OBJECT_CALLS(C)                                             \
 	C(230, find_object, FIND_OBJECT_REQUEST, FIND_OBJECT_REPLY) \
-	C(231, outdate_objects, OUTDATE_OBJECTS_REQUEST, OUTDATE_OBJECTS_REPLY)
+	C(231, outdate_objects, OUTDATE_OBJECTS_REQUEST,            \
+	  OUTDATE_OBJECTS_REPLY)                                    \
+	C(232, report_claim, REPORT_CLAIM_REQUEST, REPORT_CLAIM_REPLY)
+
+#define OBJECT_WORKER_CALLS(C) C(92, fill, FILL_REQUEST, FILL_REPLY)

@@ -524,7 +524,8 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	DRAFT_CALLS(C)                                                         \
 	PERSIST_WORKER_CALLS(C)                                                \
 	SHARE_WORKER_CALLS(C)                                                  \
-	RETENTION_WORKER_CALLS(C)
+	RETENTION_WORKER_CALLS(C)                                              \
+	OBJECT_WORKER_CALLS(C)
 
 /*
  * Notices are one-way messages from a server to its client.

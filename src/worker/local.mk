@@ -8,6 +8,7 @@ libworker_a_SOURCES += %D%/cache_dirs.c %D%/cache_dirs.h
 libworker_a_SOURCES += %D%/identity.c %D%/identity.h
 libworker_a_SOURCES += %D%/background.c
 libworker_a_SOURCES += %D%/probe.c
+libworker_a_SOURCES += %D%/fill.c
 libworker_a_SOURCES += %D%/relay.c
 libworker_a_SOURCES += %D%/serve.c %D%/serve.h
 libworker_a_SOURCES += %D%/state.h

@@ -398,6 +398,7 @@ static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_readers] = forward_readers,
 	[WORKER_CALL_worker_probe] = serve_worker_probe,
 	[WORKER_CALL_storage_read] = serve_storage_read,
+	[WORKER_CALL_fill] = serve_fill,
 	[WORKER_CALL_list_storage] = serve_list_storage,
 	[WORKER_CALL_draft_write] = forward_draft_write,
 	[WORKER_CALL_draft_read] = forward_draft_read,

@@ -12,6 +12,7 @@ struct worker;
 
 void serve_worker_probe(void *role, struct rpc_call *call, const void *request);
 void serve_storage_read(void *role, struct rpc_call *call, const void *request);
+void serve_fill(void *role, struct rpc_call *call, const void *request);
 void serve_heed(void *role, struct rpc_call *call, const void *request);
 void serve_worker_work(void *role, struct rpc_call *call, const void *request);
 void serve_fsck_store(void *role, struct rpc_call *call, const void *request);

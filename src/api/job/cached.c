@@ -1,9 +1,11 @@
 /*
- * Answers a plain GetObject from the cache.
+ * Answers a plain GetObject from the cache, and with --s3-immutable also a
+ * HeadObject.
  *
  * The steps are: mount the bucket on first use; get the object's version and
- * headers from known.c or the leader; send its bytes.  Any failure before the
- * first byte forwards the request, so every error comes from the storage.
+ * headers from known.c or the leader; send its bytes.  The leader may reply
+ * with a claim instead (first_read.c).  Any failure before the first byte
+ * forwards the request, so every error comes from the storage.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -31,7 +33,9 @@ static bool cached_understands(const char *header)
 static bool cached_is_plain_read(const struct job_request *j)
 {
 	const char *key = j->s3.at.key;
+	const char *range = api_request_header(&j->s3.base, "Range");
 	const struct http_pair *p;
+	uint64_t offset, len;
 
 	for (p = j->s3.base.head.arguments; p->name; p++)
 		if (strcmp(p->name, "x-id") != 0 &&
@@ -40,8 +44,12 @@ static bool cached_is_plain_read(const struct job_request *j)
 	for (p = j->s3.base.head.fields; p->name; p++)
 		if (!cached_understands(p->name))
 			return false;
-	return job_has_method(j, "GET") && key[0] &&
-	       key[strlen(key) - 1] != '/';
+	if (!key[0] || key[strlen(key) - 1] == '/')
+		return false;
+	if (!range)
+		return job_has_method(j, "GET") || job_has_method(j, "HEAD");
+	return job_has_method(j, "GET") &&
+	       s3_range_read(range, INT64_MAX, &offset, &len) == S3_RANGE_PART;
 }
 
 /* ---- reading ---- */
@@ -70,7 +78,7 @@ static bool cached_is_piece(const struct api_request *req, uint64_t length)
  */
 static bool cached_needs_check(struct job_request *j, uint64_t length)
 {
-	return cached_is_piece(&j->s3.base, length) &&
+	return !j->shared->immutable && cached_is_piece(&j->s3.base, length) &&
 	       !job_known_was_read_unchecked(j);
 }
 
@@ -81,13 +89,11 @@ static uint64_t cached_max_age_ms(struct job_request *j, uint64_t length)
 		       : j->shared->max_age_ms;
 }
 
-static void cached_ask(struct job_request *j);
-
 /* Only the leader knows whether several workers together have all blocks. */
 static void cached_on_failure(struct api_request *req, int code)
 {
 	if (code == -ENODATA && !job_of(req)->read.asked_ms)
-		cached_ask(job_of(req));
+		job_cached_ask(job_of(req));
 	else
 		job_forward(job_of(req));
 }
@@ -98,6 +104,8 @@ static bool cached_omits(const struct api_request *req, const char *header)
 	static const char checksum[] = "x-amz-checksum-";
 	const char *mode;
 
+	if (strcasecmp(header, OBJECT_RANGE_MARK) == 0)
+		return true;
 	if (strcasecmp(header, "content-md5") == 0)
 		return api_request_header(req, "Range") != NULL;
 	if (strncasecmp(header, checksum, strlen(checksum)) != 0)
@@ -107,12 +115,14 @@ static bool cached_omits(const struct api_request *req, const char *header)
 	       api_request_header(req, "Range");
 }
 
-static void cached_on_begin(struct api_request *req)
+void job_cached_begin(struct api_request *req)
 {
 	struct job_request *j = job_of(req);
 
-	j->shared->report->counts[JOB_S3_READS]++;
-	j->shared->report->counts[JOB_S3_READ_BYTES] += j->read.len;
+	j->shared->report->counts[job_must_ask_storage(j) ? JOB_S3_FORWARDED
+							  : JOB_S3_READS]++;
+	if (job_has_method(j, "GET"))
+		j->shared->report->counts[JOB_S3_READ_BYTES] += j->read.len;
 	for (struct http_pair p; job_next_header(&j->read.headers, &p);)
 		if (!cached_omits(req, p.name))
 			job_repeat_header(j, &p);
@@ -142,21 +152,27 @@ static bool cached_lacks_tags(const struct api_request *req,
 	       job_find_header(headers, "x-amz-tagging-count")[0];
 }
 
-/* The object's headers must be valid as long as the request. */
-static void cached_send(struct job_request *j,
-			const struct find_object_reply *object,
-			bool only_cached)
+bool job_cached_select(struct job_request *j, schema_bytes headers,
+		       uint64_t length)
+{
+	const char *range = api_request_header(&j->s3.base, "Range");
+
+	j->read.headers = headers;
+	j->read.len = j->read.length = length;
+	return !cached_lacks_tags(&j->s3.base, headers) &&
+	       (!range || s3_range_read(range, length, &j->read.offset,
+					&j->read.len) == S3_RANGE_PART);
+}
+
+void job_cached_send(struct job_request *j,
+		     const struct find_object_reply *object, bool only_cached)
 {
 	struct api_request *req = &j->s3.base;
 	const char *range = api_request_header(req, "Range");
 	const char *match = api_request_header(req, "If-Match");
 
-	j->read.headers = object->headers;
-	j->read.len = j->read.length = object->attr.length;
 	if ((match && !cached_matches(object, match)) ||
-	    cached_lacks_tags(req, object->headers) ||
-	    (range && s3_range_read(range, j->read.length, &j->read.offset,
-				    &j->read.len) != S3_RANGE_PART)) {
+	    !job_cached_select(j, object->headers, object->attr.length)) {
 		job_forward(j);
 		return;
 	}
@@ -170,7 +186,7 @@ static void cached_send(struct job_request *j,
 				    .len = j->read.len,
 				    .status = range ? 206 : 200,
 				    .only_cached = only_cached,
-				    .begins = cached_on_begin,
+				    .begins = job_cached_begin,
 				    .failed = cached_on_failure,
 			    });
 }
@@ -179,38 +195,59 @@ static void cached_on_found(struct api_request *req, int code,
 			    const void *reply)
 {
 	struct job_request *j = job_of(req);
-	struct find_object_reply object;
+	struct find_object_reply object = { 0 };
 
-	if (code) {
+	if (!code)
+		object = *(const struct find_object_reply *)reply;
+	if (object.claim) {
+		job_first_read(j, object.claim);
+		return;
+	}
+	if (code || job_must_ask_storage(j)) {
 		job_forward(j);
 		return;
 	}
-	object = *(const struct find_object_reply *)reply;
+	if (object.rechecked && !j->shared->immutable)
+		j->shared->report->counts[JOB_S3_RECHECKED]++;
 	object.headers.ptr = api_request_own(
 		req, mem_copy(object.headers.ptr, object.headers.len));
 	job_known_put(j, &object);
 	if (object.age_ms <= OBJECT_PARTIAL_AGE_MS ||
 	    !cached_needs_check(j, object.attr.length)) {
-		cached_send(j, &object, false);
+		job_cached_send(j, &object, false);
 	} else if (!cached_is_piece(req, j->read.length)) {
 		j->read.length = object.attr.length;
-		cached_ask(j);
+		job_cached_ask(j);
 	} else {
 		job_forward(j); /* The storage is slow. */
 	}
 }
 
 /* read.length is 0 while the object is unknown. */
-static void cached_ask(struct job_request *j)
+struct find_object_request job_cached_question(struct job_request *j)
 {
 	struct api_request *req = &j->s3.base;
-	const struct find_object_request find = {
+
+	return (struct find_object_request){
 		.path = { req->path, strlen(req->path) },
 		.max_age_ms = cached_max_age_ms(j, j->read.length),
 		.session = req->api->files->shared->session,
 		.keys_only = !job_view_of(j),
+		.ranged = api_request_header(req, "Range") != NULL,
+		.immutable = j->shared->immutable,
 	};
+}
 
+void job_cached_ask(struct job_request *j)
+{
+	struct api_request *req = &j->s3.base;
+	struct find_object_request find = job_cached_question(j);
+
+	job_first_wish(j, &find);
+	if (job_must_ask_storage(j) && find.wish != CLAIM_ALWAYS) {
+		job_forward(j);
+		return;
+	}
 	j->read.asked_ms = job_clock_ms(j);
 	j->read.epoch = files_cache_epoch(req->api->files);
 	api_request_run(req, client_find_object(&find), cached_on_found);
@@ -219,13 +256,23 @@ static void cached_ask(struct job_request *j)
 static void cached_find(struct job_request *j)
 {
 	struct find_object_reply object = { 0 };
-	const bool is_known = job_known_get(j, j->s3.base.path, &object);
+	const bool is_known =
+		job_known_get(j, j->s3.base.path, &object) &&
+		(api_request_header(&j->s3.base, "Range") ||
+		 !job_find_header(object.headers, OBJECT_RANGE_MARK)[0]);
 
 	j->read.length = object.attr.length;
-	if (is_known && object.age_ms < cached_max_age_ms(j, j->read.length))
-		cached_send(j, &object, object.age_ms >= OBJECT_PARTIAL_AGE_MS);
-	else
-		cached_ask(j);
+	if (is_known && job_must_ask_storage(j)) {
+		j->shared->report->counts[JOB_S3_RECHECKED]++;
+		job_forward(j);
+	} else if (is_known &&
+		   object.age_ms < cached_max_age_ms(j, j->read.length)) {
+		job_cached_send(j, &object,
+				!j->shared->immutable &&
+					object.age_ms >= OBJECT_PARTIAL_AGE_MS);
+	} else {
+		job_cached_ask(j);
+	}
 }
 
 /* ---- mounting ---- */
@@ -268,7 +315,8 @@ void job_read_or_forward(struct job_request *j)
 	struct job_bucket *b = j->bucket;
 
 	if (cached_is_plain_read(j)) {
-		req->operation = "GetObject";
+		req->operation =
+			job_has_method(j, "GET") ? "GetObject" : "HeadObject";
 		req->path = job_path_of(j, view, j->s3.at.key);
 	}
 	if (!req->path) {

@@ -2,8 +2,9 @@
  * The S3 gateway of `acached run --s3`: a caching proxy for the job's buckets.
  *
  * service.c admits a request.  cached.c answers a plain GetObject from the
- * cache.  forward.c sends all else to the storage, including each read that the
- * cache cannot answer for any reason.  coherence.c keeps the two in agreement.
+ * cache, and first_read.c gets an object that is new to the cache.  forward.c
+ * sends all else to the storage, including each read that the cache cannot
+ * answer for any reason.  coherence.c keeps the two in agreement.
  */
 #pragma once
 
@@ -17,13 +18,15 @@
 struct job_view {
 	const char *bucket, *prefix, *path;
 	bool writable;
+	bool has_options; /* which only the workers' reads follow */
 };
 
 /* All loops share it. */
 struct job_shared {
 	char *words; /* holds the strings */
 	uint64_t max_age_ms;
-	bool any_key; /* --s3-any-key */
+	bool any_key, immutable;      /* --s3-any-key, --s3-immutable */
+	_Atomic uint64_t first_bytes; /* in the buffers of first_read.c */
 	struct job_view *views;
 	size_t n_views;
 	struct job_s3_report *report;
@@ -36,6 +39,8 @@ struct job_bucket {
 	char *name;
 	struct s3_relay *relay;
 	bool is_mounted;
+	/* The ends of the pauses of first_read.c: for all, and for HEADs. */
+	uint64_t claims_from_ms, head_claims_from_ms;
 	struct list mounting; /* requests; the first one makes the calls */
 };
 
@@ -54,6 +59,7 @@ struct job_request {
 		schema_bytes headers;
 		uint64_t offset, len, length;
 	} read;
+	struct job_first *first;
 	struct job_persist *persist;
 	struct job_outdate *outdate;
 	uint64_t forwarded_ms;
@@ -69,6 +75,12 @@ static inline struct job_request *job_of(struct api_request *req)
 static inline bool job_has_method(const struct job_request *j, const char *name)
 {
 	return strcmp(j->s3.base.head.method, name) == 0;
+}
+
+/* Without --s3-immutable, the storage answers each HeadObject. */
+static inline bool job_must_ask_storage(const struct job_request *j)
+{
+	return job_has_method(j, "HEAD") && !j->shared->immutable;
 }
 
 /* Comparable between the loops. */
@@ -109,9 +121,34 @@ void job_known_drop(struct job_request *j, const char *path);
 bool job_known_get(struct job_request *j, const char *path,
 		   struct find_object_reply *out);
 
-/* ---- cached.c and forward.c: both send the response ---- */
+/* ---- cached.c ---- */
 
+/* These three send the response. */
 void job_read_or_forward(struct job_request *j);
+/* Asks the leader about the object. */
+void job_cached_ask(struct job_request *j);
+/* The object's headers must be valid as long as the request. */
+void job_cached_send(struct job_request *j,
+		     const struct find_object_reply *object, bool only_cached);
+
+/* The `find_object` call for the request, without a range or a wish. */
+struct find_object_request job_cached_question(struct job_request *j);
+/* Sets the headers and the range in j->read.  Returns false if only the storage
+ * can answer the request. */
+bool job_cached_select(struct job_request *j, schema_bytes headers,
+		       uint64_t length);
+/* Counts the response to j->read, and adds its headers. */
+void job_cached_begin(struct api_request *req);
+
+/* ---- first_read.c ---- */
+
+/* Sets the bytes that the request may claim, and its wish. */
+void job_first_wish(struct job_request *j, struct find_object_request *find);
+/* Asks the storage under this claim, and sends the response. */
+void job_first_read(struct job_request *j, uint64_t claim);
+
+/* ---- forward.c: it sends the response ---- */
+
 void job_forward(struct job_request *j);
 
 /* ---- coherence.c ---- */

@@ -263,15 +263,19 @@ static const char *job_next_word(char **rest)
 static void job_read_variable(struct job_shared *s)
 {
 	char *rest = s->words = mem_str(getenv(JOB_S3_VARIABLE));
+	const char *age = job_next_word(&rest);
 
-	s->max_age_ms = strtoull(job_next_word(&rest), NULL, 10);
+	s->immutable = strcmp(age, "immutable") == 0;
+	s->max_age_ms = s->immutable ? UINT64_MAX : strtoull(age, NULL, 10);
 	s->any_key = strcmp(job_next_word(&rest), "any") == 0;
 	while (rest) {
+		const char *mode = job_next_word(&rest);
 		struct job_view *v;
 
 		s->views = mem_resize(s->views, s->n_views + 1, sizeof(*v));
 		v = &s->views[s->n_views++];
-		v->writable = strcmp(job_next_word(&rest), "rw") == 0;
+		v->writable = strncmp(mode, "rw", 2) == 0;
+		v->has_options = strchr(mode, '+') != NULL;
 		v->bucket = job_next_word(&rest);
 		v->prefix = job_next_word(&rest) + 1;
 		v->path = job_next_word(&rest);
@@ -319,6 +323,7 @@ static void *job_open(struct api *api, const struct http *server,
 		return NULL;
 	report->port =
 		strtoul(strrchr(http_address(server), ':') + 1, NULL, 10);
+	report->filling = 0;
 	g = job_share(NULL, api);
 	g->shared->report = report;
 	g->shared->known = job_known_new();

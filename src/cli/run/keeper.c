@@ -408,6 +408,8 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 	if (started) {
 		keeper_serve(k, begin_ms);
 		end_ms = supervisor_now_ms();
+		if (k->o->s3)
+			run_s3_await_fills(k);
 		persisted = keeper_finish_writes(k);
 		if (persisted && k->plan->is_master)
 			keeper_check(k, keeper_check_losses(k));

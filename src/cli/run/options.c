@@ -33,6 +33,7 @@ enum {
 	OPT_LINGER,
 	OPT_S3,
 	OPT_S3_MAX_AGE,
+	OPT_S3_IMMUTABLE,
 	OPT_S3_ANY_KEY,
 };
 
@@ -54,6 +55,10 @@ static const struct cli_flag flags[] = {
 	  "with --s3, how late a read may see a change by others (default: "
 	  "1m; 0 checks at each read); also the sync interval of each --ufs on "
 	  "that server" },
+	{ OPT_S3_IMMUTABLE, "s3-immutable", NULL,
+	  "with --s3, promise that no other writer replaces or deletes objects "
+	  "during the job; each object is then checked once, and the cache "
+	  "also answers HeadObject" },
 	{ OPT_S3_ANY_KEY, "s3-any-key", NULL,
 	  "with --s3, also accept requests that are signed with another access "
 	  "key; they go to this job's server with this job's key, even if they "
@@ -284,6 +289,9 @@ static int options_take(struct run_options *o, int letter, char *value,
 		break;
 	case OPT_S3:
 		o->s3 = true;
+		break;
+	case OPT_S3_IMMUTABLE:
+		o->s3_immutable = true;
 		break;
 	case OPT_S3_ANY_KEY:
 		o->s3_any_key = true;

@@ -36,7 +36,7 @@ struct run_options {
 	struct run_storage storages[RUN_STORAGES_MAX];
 	unsigned n_storages; /* may be 0 with `s3` */
 	bool writable;       /* any storage is */
-	bool quiet, help, adopts, s3, s3_any_key;
+	bool quiet, help, adopts, s3, s3_any_key, s3_immutable;
 	struct run_words sets;
 	const char *config, *cache_dir;
 	struct launcher_options launcher;

@@ -18,6 +18,14 @@
 #define ANY_BUCKET "s3://bucket"
 #define BUCKETS    JOB_S3_ROOT "/"
 
+enum {
+	FILLS_MS = 10000,
+	FILLS_STEP_MS = 5,
+	/* The summary names --s3-immutable from this many rechecked reads on,
+	 * if they are also a tenth of all. */
+	HINT_READS = 10,
+};
+
 /* ---- settings ---- */
 
 int run_s3_check(const struct run_settings *s, struct err *err)
@@ -75,12 +83,14 @@ uint64_t run_s3_environment(void)
 	return sum;
 }
 
-static void run_s3_add_view(struct text *t, const struct run_storage *s)
+static void run_s3_add_view(struct text *t, const struct run_storage *s,
+			    bool has_options)
 {
 	const char *bucket = strstr(s->ufs, "://") + strlen("://");
 	const char *prefix = strchrnul(bucket, '/');
 
-	text_add(t, s->writable ? " rw " : " ro ");
+	text_addf(t, " %s%s ", s->writable ? "rw" : "ro",
+		  has_options ? "+" : "");
 	text_encode(t, bucket, (size_t)(prefix - bucket), true);
 	text_add(t, " ");
 	text_encode(t, prefix, strlen(prefix), true);
@@ -94,15 +104,18 @@ void run_s3_identify(struct run_settings *s, const struct run_options *o)
 	struct slot_use *use = &s->use;
 	struct text t = { 0 };
 
-	text_addf(&t, JOB_S3_VARIABLE "=%" PRIu64 " %s", o->s3_max_age_ms,
-		  o->s3_any_key ? "any" : "own");
+	if (o->s3_immutable)
+		text_add(&t, JOB_S3_VARIABLE "=immutable");
+	else
+		text_addf(&t, JOB_S3_VARIABLE "=%" PRIu64, o->s3_max_age_ms);
+	text_add(&t, o->s3_any_key ? " any" : " own");
 	for (unsigned i = 0; i < o->n_storages; i++) {
 		const char *uri = o->storages[i].ufs;
 
 		if (fnmatch("s3?([an])://*", uri, FNM_EXTMATCH) != 0 ||
 		    use->storages[i].identity != settings_identity(uri, &none))
 			continue;
-		run_s3_add_view(&t, &o->storages[i]);
+		run_s3_add_view(&t, &o->storages[i], s->ufs_options[i].n > 0);
 		if (!settings_has_option(&s->ufs_options[i],
 					 JOB_S3_INTERVAL_OPTION))
 			run_words_add(&s->ufs_options[i],
@@ -176,18 +189,34 @@ int run_s3_revalidate(struct keeper *k)
 
 /* ---- the summary ---- */
 
-int run_s3_read_report(struct keeper *k)
+static bool run_s3_load_report(const struct keeper *k,
+			       struct job_s3_report *out)
 {
 	char *path = mem_printf("%s/api/" JOB_S3_REPORT, k->plan->state_dir);
 	const int fd = open(path, O_RDONLY | O_CLOEXEC);
-	struct job_s3_report report = { 0 };
-	const bool ok =
-		fd >= 0 && read(fd, &report, sizeof(report)) == sizeof(report);
+	const bool ok = fd >= 0 && read(fd, out, sizeof(*out)) == sizeof(*out);
 
 	if (fd >= 0)
 		close(fd);
 	free(path);
-	if (!ok || !report.port)
+	return ok;
+}
+
+void run_s3_await_fills(struct keeper *k)
+{
+	struct job_s3_report report;
+
+	for (unsigned ms = 0;
+	     ms < FILLS_MS && run_s3_load_report(k, &report) && report.filling;
+	     ms += FILLS_STEP_MS)
+		cli_wait(&k->cli, FILLS_STEP_MS);
+}
+
+int run_s3_read_report(struct keeper *k)
+{
+	struct job_s3_report report;
+
+	if (!run_s3_load_report(k, &report) || !report.port)
 		return err_set(&k->cli.err, -EIO,
 			       "the S3 gateway has not started; see the logs "
 			       "in %s/log",
@@ -209,6 +238,13 @@ void run_s3_summarize(struct keeper *k)
 			"acached: S3 requests: %" PRIu64 " through the cache "
 			"(%s), %" PRIu64 " forwarded to the storage\n",
 			n[JOB_S3_READS], bytes, n[JOB_S3_FORWARDED]);
+	if (!k->o->quiet && n[JOB_S3_RECHECKED] >= HINT_READS &&
+	    n[JOB_S3_RECHECKED] >= n[JOB_S3_READS] / 10)
+		fprintf(k->cli.errors,
+			"acached: %" PRIu64 " S3 reads waited for the storage "
+			"to confirm an object again; if no other writer "
+			"changes the objects, add --s3-immutable\n",
+			n[JOB_S3_RECHECKED]);
 	if (!n[JOB_S3_READS])
 		cli_warn(
 			&k->cli,

@@ -23,6 +23,8 @@ int run_s3_revalidate(struct keeper *k);
 
 /* Sets k->s3_port and this node's counts in k->summary. */
 int run_s3_read_report(struct keeper *k);
+/* Gives the gateway some seconds to pass its last responses to the workers. */
+void run_s3_await_fills(struct keeper *k);
 /* Prints the summary's line and warnings about S3 requests. */
 void run_s3_summarize(struct keeper *k);
 

@@ -94,13 +94,14 @@ void summary_collect(struct summary *s, const char *state_dir, const char *role)
 
 char *summary_encode(const struct summary *s)
 {
-	_Static_assert(JOB_S3_COUNTERS == 4, "encode and merge all counters");
+	_Static_assert(JOB_S3_COUNTERS == 5, "encode and merge all counters");
 	return mem_printf("%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
 			  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-			  " %" PRIu64 " %" PRIu64 " %" PRIu64,
+			  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
 			  s->read_bytes, s->fetched_bytes, s->persisted_bytes,
 			  s->wait_ms, s->mountpoints, s->workers, s->s3[0],
-			  s->s3[1], s->s3[2], s->s3[3], s->throttled_ms);
+			  s->s3[1], s->s3[2], s->s3[3], s->throttled_ms,
+			  s->s3[4]);
 }
 
 void summary_merge(struct summary *s, const char *line)
@@ -118,7 +119,8 @@ void summary_merge(struct summary *s, const char *line)
 		if (end == line)
 			return;
 	}
-	sum.throttled_ms = MAX(sum.throttled_ms, strtoull(line, NULL, 10));
+	sum.throttled_ms = MAX(sum.throttled_ms, strtoull(line, &end, 10));
+	sum.s3[4] += strtoull(end, NULL, 10);
 	*s = sum;
 }
 

@@ -31,6 +31,18 @@ bool answer_has_version(const struct kept_answer *a, schema_bytes version)
 		memcmp(a->bytes, version.ptr, version.len) == 0);
 }
 
+schema_bytes answer_headers(const struct kept_answer *a)
+{
+	return (schema_bytes){ a->bytes + a->version_len, a->headers_len };
+}
+
+bool headers_are_of_range(schema_bytes headers)
+{
+	return headers.len >= sizeof(OBJECT_RANGE_MARK) &&
+	       memcmp(headers.ptr, OBJECT_RANGE_MARK,
+		      sizeof(OBJECT_RANGE_MARK)) == 0;
+}
+
 static size_t answer_size(const struct kept_answer *a)
 {
 	return HEAD_BYTES + a->version_len + a->headers_len;
@@ -86,7 +98,8 @@ static void answers_write_one(void *out, const void *record)
 	const struct kept_answer *a = record;
 	const uint32_t crc = crc32c(LAYOUT, a, answer_size(a));
 
-	if (a->headers_len && fwrite(a, answer_size(a), 1, out) == 1)
+	if (a->headers_len && !headers_are_of_range(answer_headers(a)) &&
+	    fwrite(a, answer_size(a), 1, out) == 1)
 		fwrite(&crc, sizeof(crc), 1, out);
 }
 

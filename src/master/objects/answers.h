@@ -13,7 +13,7 @@
 
 struct kept_answer {
 	uint64_t path; /* answer_hash() */
-	uint64_t id;   /* of the file that had this version, or 0 */
+	uint64_t id;   /* of the file that had this version; 0: none so far */
 	uint64_t length, modified_s;
 	uint64_t asked_us; /* when it was last confirmed; 0: not in this term */
 	uint16_t version_len;
@@ -36,6 +36,9 @@ void answers_close(struct answers *all);
 
 uint64_t answer_hash(schema_bytes bytes);
 bool answer_has_version(const struct kept_answer *a, schema_bytes version);
+schema_bytes answer_headers(const struct kept_answer *a);
+/* Whether they begin with OBJECT_RANGE_MARK.  Such an answer is not saved. */
+bool headers_are_of_range(schema_bytes headers);
 
 /* Returns NULL, or an answer that is valid until the next answers_put(). */
 struct kept_answer *answers_find(struct answers *all, uint64_t path);

@@ -27,8 +27,7 @@ struct check {
 	struct list waiters;
 	struct ufs_object object;
 	uint64_t asked_us;
-	uint64_t seen; /* the hash of a version that was reported meanwhile */
-	bool is_void;
+	struct object_race race;
 	size_t len;
 	char path[];
 };
@@ -45,6 +44,7 @@ void objects_init(struct objects *o, struct loader *loader, const char *file)
 					  : ANSWERS_MAX,
 	};
 	map_init(&o->checks);
+	map_init(&o->claims);
 	map_init(&o->accounts);
 	map_init(&o->slow);
 }
@@ -52,6 +52,7 @@ void objects_init(struct objects *o, struct loader *loader, const char *file)
 void objects_close(struct objects *o)
 {
 	assert(!o->checks.used && !o->scans);
+	objects_close_claims(o);
 	answers_close(&o->answers);
 	objects_clear_accounts(o);
 	map_close(&o->checks);
@@ -86,6 +87,17 @@ int objects_locate(const struct objects *o, schema_bytes path,
 	return 0;
 }
 
+void object_race_note(struct object_race *r, schema_bytes version, bool written)
+{
+	r->is_lost = written || object_race_is_lost(r, version);
+	r->seen = answer_hash(version);
+}
+
+bool object_race_is_lost(const struct object_race *r, schema_bytes version)
+{
+	return r->is_lost || (r->seen && r->seen != answer_hash(version));
+}
+
 static void check_keep_answer(struct check *c, const struct object_place *at,
 			      bool found)
 {
@@ -100,7 +112,7 @@ static void check_keep_answer(struct check *c, const struct object_place *at,
 		.asked_us = c->asked_us,
 	};
 
-	if (c->is_void || (c->seen && c->seen != answer_hash(version)))
+	if (object_race_is_lost(&c->race, version))
 		return;
 	if (version.len && object->len <= OBJECT_HEADERS_MAX) {
 		a.version_len = (uint16_t)version.len;
@@ -143,7 +155,7 @@ void objects_check(struct objects *o, const struct object_place *at,
 		list_init(&c->waiters);
 		map_put(&o->checks, answer_hash(at->path), c);
 		c->wait.done = check_on_done;
-		c->is_void = !loader_stat_object(
+		c->race.is_lost = !loader_stat_object(
 			o->loader, at->dir.id, at->name, &c->object, &c->wait);
 	}
 	list_push_back(&c->waiters, &w->link);
@@ -156,12 +168,9 @@ bool objects_contradict(struct objects *o, const struct seen_object *seen,
 	struct kept_answer *a = answers_find(&o->answers, path);
 	struct check *c = map_get(&o->checks, path);
 
-	if (c) {
-		const uint64_t version = answer_hash(seen->version);
-
-		c->is_void |= written || (c->seen && c->seen != version);
-		c->seen = version;
-	}
+	if (c)
+		object_race_note(&c->race, seen->version, written);
+	objects_contradict_claims(o, seen, written);
 	if (!a || (!written && answer_has_version(a, seen->version) &&
 		   (!seen->modified_s || seen->modified_s == a->modified_s)))
 		return false;

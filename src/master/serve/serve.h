@@ -28,6 +28,7 @@ void serve_renew(void *role, struct rpc_call *call, const void *req);
 void serve_find_object(void *role, struct rpc_call *call, const void *request);
 void serve_outdate_objects(void *role, struct rpc_call *call,
 			   const void *request);
+void serve_report_claim(void *role, struct rpc_call *call, const void *request);
 void serve_join_share(void *role, struct rpc_call *call, const void *request);
 void serve_share_page(void *role, struct rpc_call *call, const void *request);
 void serve_look_at(void *role, struct rpc_call *call, const void *req);

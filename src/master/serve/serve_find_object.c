@@ -1,9 +1,10 @@
 /*
- * Serves the `find_object` call (wire/objects.h).
+ * Serves the `find_object` and `report_claim` calls (wire/objects.h).
  *
  * Each step looks at the path anew.  It replies if a recent answer of the
  * storage matches the file.  Otherwise it gets the next directory or a new
- * answer, and starts over.
+ * answer, and starts over.  If the bytes must come from the storage too, it
+ * replies with a claim instead, so that one request gets both.
  *
  * Failures: after any error the gateway forwards the read.  While a storage is
  * slow, an older answer of this term serves for a fully cached object.
@@ -22,6 +23,7 @@ enum {
 	CHECK_MS = 10000, /* until the call fails */
 	CHECKS_MAX = 2,   /* The first may have begun too early. */
 	STEPS_MAX = 128,
+	REPORT_MS = 5000, /* until workers have reported what they cache */
 	/* The gateway fetches this much before it responds, and a fetch fails
 	 * if the version has changed.  So it needs no check before it. */
 	ONE_FETCH_BYTES = 4 << 20,
@@ -33,7 +35,8 @@ struct find_op {
 	const struct find_object_request *req;
 	uint64_t began_us;
 	unsigned steps, checks;
-	bool is_overdue, found_change;
+	uint64_t last_claim; /* at its first wait for one, or 0 */
+	bool is_overdue, found_change, rechecked;
 	struct loader_wait wait;
 	struct timer timer;
 	struct journal_req journal;
@@ -76,8 +79,9 @@ static void find_reply(struct find_op *op, struct inode_view v,
 	char version[VERSION_MAX];
 	struct find_object_reply reply = {
 		.attr = attr_of(t, &v, version),
-		.headers = { a->bytes + a->version_len, a->headers_len },
+		.headers = answer_headers(a),
 		.dirs.at = dirs,
+		.rechecked = op->rechecked,
 	};
 
 	if (op->began_us > a->asked_us)
@@ -103,8 +107,7 @@ static void find_on_learned(struct journal_req *req,
 	find_continue(container_of(req, struct find_op, journal), res->code);
 }
 
-/* Journals the file that a scan has confirmed, or a directory if `a` is NULL.
- */
+/* Journals the file of an answer, or a directory if `a` is NULL. */
 static int find_learn(struct find_op *op, const struct object_place *at,
 		      const struct kept_answer *a)
 {
@@ -160,6 +163,72 @@ static void find_on_overdue(struct timer *t)
 	find_step(op);
 }
 
+static void find_on_claim_ended(struct loader_wait *w, int code ATTR_UNUSED,
+				const struct err *err ATTR_UNUSED)
+{
+	find_step(container_of(w, struct find_op, wait));
+}
+
+/* Claims from after its first wait do not delay a call again. */
+static bool find_await_claim(struct find_op *op)
+{
+	struct objects *o = &op->term->objects;
+	const uint64_t last = op->last_claim ? op->last_claim : o->last_claim;
+
+	op->wait.done = find_on_claim_ended;
+	if (!objects_await_claim(o, op->req, last, &op->wait))
+		return false;
+	op->last_claim = last;
+	return true;
+}
+
+static int find_claim(struct find_op *op)
+{
+	const struct find_object_reply reply = {
+		.claim = objects_claim(&op->term->objects, op->req),
+	};
+
+	find_end(op, 0, &reply);
+	return 0;
+}
+
+/* Whether no worker has any of the object.  A mountpoint may have read a known
+ * file a moment ago, and so may a gateway that has a recent answer. */
+static bool find_is_uncached(const struct find_op *op,
+			     const struct object_place *at,
+			     const struct kept_answer *a)
+{
+	const uint64_t id = at->entry.id || !a ? at->entry.id : a->id;
+	struct inode_view v;
+	uint32_t holder;
+
+	if (!at->entry.id &&
+	    !namespace_is_uncompared(tree(op), at->dir.id, at->name))
+		return true;
+	if (!op->req->keys_only || at->path.len < op->req->path.len ||
+	    (a && a->asked_us &&
+	     op->began_us < a->asked_us + REPORT_MS * UINT64_C(1000)))
+		return false;
+	return !namespace_get(tree(op), id, &v) && v.length &&
+	       !holders_get(&op->term->o.reports->holders, id, &holder, 1);
+}
+
+/* The response for all of a long object would be cut off.  The readers that a
+ * failed claim has delayed share one check. */
+static bool find_may_claim(const struct find_op *op,
+			   const struct object_place *at,
+			   const struct kept_answer *a)
+{
+	const struct find_object_request *req = op->req;
+
+	return req->wish == CLAIM_IF_UNCACHED && !op->last_claim &&
+	       !op->checks &&
+	       !map_get(&op->term->objects.checks, answer_hash(req->path)) &&
+	       (!a ||
+		MIN(a->length, req->to - req->from) <= OBJECT_CLAIM_BYTES) &&
+	       find_is_uncached(op, at, a);
+}
+
 static int find_check(struct find_op *op, const struct object_place *at,
 		      bool has_fallback)
 {
@@ -190,7 +259,7 @@ static bool find_is_recent(const struct find_op *op,
 			   const struct kept_answer *a, bool is_cached)
 {
 	const uint64_t max_age_ms =
-		is_cached || a->length <= ONE_FETCH_BYTES
+		is_cached || op->req->immutable || a->length <= ONE_FETCH_BYTES
 			? op->req->max_age_ms
 			: MIN(op->req->max_age_ms, OBJECT_PARTIAL_AGE_MS);
 
@@ -199,18 +268,23 @@ static bool find_is_recent(const struct find_op *op,
 		(op->began_us - a->asked_us) / 1000 < max_age_ms);
 }
 
-/* Whether the answer is about the file, or about the uncompared one that
- * find_learn() would bring back. */
+/* Whether the answer is about the file, or about the one that find_learn()
+ * would create or bring back. */
 static bool find_matches(const struct find_op *op,
 			 const struct object_place *at,
 			 const struct kept_answer *a)
 {
 	char version[VERSION_MAX];
 
+	if (!a->headers_len ||
+	    (headers_are_of_range(answer_headers(a)) && !op->req->ranged))
+		return false;
 	if (!at->entry.id)
 		return op->req->keys_only &&
-		       namespace_is_uncompared(tree(op), at->dir.id, at->name);
-	return a->id == at->entry.file_id &&
+		       (!a->id || namespace_is_uncompared(tree(op), at->dir.id,
+							  at->name));
+	return (a->id ? a->id == at->entry.file_id
+		      : op->req->keys_only && a->length == at->entry.length) &&
 	       answer_has_version(a, stored_attr(&at->entry, version).version);
 }
 
@@ -224,14 +298,20 @@ static int find_file(struct find_op *op, const struct object_place *at)
 
 	if (a && !a->headers_len && a->id == at->entry.id)
 		return -ENODATA;
-	if (!a || !a->headers_len || !find_matches(op, at, a))
-		return find_check(op, at, false);
+	if (!a || !find_matches(op, at, a))
+		return find_may_claim(op, at, a) ? find_claim(op)
+						 : find_check(op, at, false);
+	if (!a->id)
+		a->id = at->entry.id;
 	is_cached = find_is_cached(op, a);
 	has_fallback =
 		is_cached && a->asked_us && at->entry.id && op->req->max_age_ms;
 	if (op->is_overdue && has_fallback) {
 		map_put(&o->slow, at->dir.mount, o);
 	} else if (!find_is_recent(op, a, is_cached)) {
+		if (find_may_claim(op, at, a))
+			return find_claim(op);
+		op->rechecked |= a->asked_us != 0;
 		if (is_cached && !map_get(&o->checks, a->path) && !op->checks)
 			objects_note_miss(o, at, op->req->max_age_ms);
 		return find_check(op, at, has_fallback);
@@ -263,6 +343,24 @@ static bool find_may_be_object(const struct find_op *op,
 	       v->id == v->file_id;
 }
 
+/* `at` is a directory of the path that is not known yet. */
+static int find_directory(struct find_op *op, const struct object_place *at)
+{
+	struct term *t = op->term;
+	const struct kept_answer *a =
+		answers_find(&t->objects.answers, answer_hash(op->req->path));
+
+	if (op->req->keys_only && a && !a->headers_len && !a->id)
+		return -ENODATA;
+	if ((!a || !a->asked_us) && find_may_claim(op, at, a))
+		return find_claim(op);
+	if (op->req->keys_only)
+		return find_learn(op, at, NULL);
+	resolve_start(&op->resolve, &t->loader, at->path.ptr, at->path.len,
+		      false, find_on_resolved);
+	return 0;
+}
+
 static int find_at(struct find_op *op, const struct object_place *at)
 {
 	struct term *t = op->term;
@@ -274,13 +372,13 @@ static int find_at(struct find_op *op, const struct object_place *at)
 		return -EINVAL;
 	if (op->req->keys_only)
 		map_put(&t->loader.unlisted, at->dir.mount, t);
+	if (op->req->wish == CLAIM_ALWAYS)
+		return find_claim(op);
+	if (find_await_claim(op))
+		return 0;
 	if (at->entry.id || at->path.len == op->req->path.len)
 		return find_file(op, at);
-	if (op->req->keys_only)
-		return find_learn(op, at, NULL);
-	resolve_start(&op->resolve, &t->loader, at->path.ptr, at->path.len,
-		      false, find_on_resolved);
-	return 0;
+	return find_directory(op, at);
 }
 
 static void find_step(struct find_op *op)
@@ -303,6 +401,18 @@ void serve_find_object(void *role, struct rpc_call *call, const void *request)
 	op->term = role;
 	op->call = call;
 	op->req = request;
-	op->began_us = loop_clock_us(op->term->o.loop);
+	op->began_us = objects_claimed_us(&op->term->objects, op->req);
+	if (!op->began_us)
+		op->began_us = loop_clock_us(op->term->o.loop);
 	find_step(op);
+}
+
+void serve_report_claim(void *role, struct rpc_call *call, const void *request)
+{
+	struct term *t = role;
+	const struct report_claim_reply reply = {
+		.known = objects_report_claim(&t->objects, request),
+	};
+
+	rpc_reply(call, &reply);
 }

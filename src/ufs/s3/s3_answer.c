@@ -3,6 +3,7 @@
  */
 #include "ufs/s3/s3_answer.h"
 
+#include <fnmatch.h>
 #include <stdio.h>
 #include <string.h>
 #include <strings.h>
@@ -24,6 +25,17 @@ static void take_google_hash(struct s3_answer *a, const char *value)
 		v += strlen(name);
 		set_checksum(a->crc32c, v, strcspn(v, ","));
 	}
+}
+
+bool s3_answer_is_transient(const char *name)
+{
+	static const char pattern[] =
+		"@(date|age|connection|keep-alive|proxy-*|content-length|"
+		"transfer-encoding|set-cookie|cf-ray|*request?(-)id|*trace-id|"
+		"x-amz-id-2|x-amz-request-charged|x-ratelimit-*|x-guploader-*)";
+
+	return !strcasestr(name, "-meta-") &&
+	       fnmatch(pattern, name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
 }
 
 void s3_answer_take(struct s3_answer *a, const char *name, const char *value)

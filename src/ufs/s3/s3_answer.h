@@ -22,5 +22,8 @@ struct s3_answer {
 	bool etag_no_md5; /* because of encryption, the ETag is not an MD5 */
 };
 
+/* Whether a header describes the request or its connection, not the object. */
+bool s3_answer_is_transient(const char *name);
+
 /* Parses one response header.  Ignores unknown headers. */
 void s3_answer_take(struct s3_answer *a, const char *name, const char *value);

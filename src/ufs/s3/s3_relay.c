@@ -167,6 +167,41 @@ bool s3_relay_learn_region(struct s3_relay *r, const struct s3_relay_request *q,
 	return region && q->moves != s3->moves;
 }
 
+size_t s3_relay_object_headers(const struct s3_relay *r,
+			       struct s3_header out[2])
+{
+	size_t n = 0;
+
+	if (!r->s3->plain)
+		out[n++] =
+			(struct s3_header){ "x-amz-checksum-mode", "ENABLED" };
+	if (r->s3->packed)
+		out[n++] = (struct s3_header){ "accept-encoding", "gzip" };
+	return n;
+}
+
+bool s3_relay_describe(const struct s3_relay *r, const struct http_answer *a,
+		       const struct s3_answer *s3_headers, const char *encoding,
+		       struct s3_relay_object *out)
+{
+	const int64_t length = a->status == 206 ? a->range_size : a->length;
+
+	*out = (struct s3_relay_object){
+		.length = (uint64_t)length,
+		.modified_s = a->mtime_s > 0 ? (uint64_t)a->mtime_s : 0,
+	};
+	if (length < 0 || a->length < 0 ||
+	    http_version(&out->version, a->etag) || s3_headers->packed ||
+	    (r->s3->packed && strstr(encoding, "gzip")))
+		return false;
+	if (a->length == length)
+		s3_digest_take(&out->digest, r->s3->config.verify, s3_headers,
+			       &out->version);
+	return a->status == 200 ||
+	       (a->range_from >= 0 && a->range_to < length &&
+		a->range_to - a->range_from + 1 == a->length);
+}
+
 void s3_relay_read_listing(const struct text *body,
 			   void (*each)(void *owner, const char *key,
 					const char *etag, int64_t modified_s),

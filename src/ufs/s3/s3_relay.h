@@ -10,7 +10,10 @@
 #include "codec/s3_sign.h"
 #include "codec/text.h"
 #include "ufs/http/http_client.h"
+#include "ufs/s3/s3_answer.h"
 #include "ufs/s3/s3_credentials.h"
+#include "ufs/s3/s3_verify.h"
+#include "ufs/ufs.h"
 
 #define S3_RELAY_HEADERS_MAX (S3_SIGNED_MAX - 4)
 
@@ -45,6 +48,24 @@ void s3_relay_request_close(struct s3_relay_request *q);
  * may be NULL.  Returns whether the request should be submitted again. */
 bool s3_relay_learn_region(struct s3_relay *r, const struct s3_relay_request *q,
 			   const char *region, const struct text *body);
+
+/* Writes the headers with which the driver asks for an object, and returns
+ * their number. */
+size_t s3_relay_object_headers(const struct s3_relay *r,
+			       struct s3_header out[2]);
+
+struct s3_relay_object {
+	struct ufs_version version;
+	uint64_t length, modified_s;
+	struct s3_digest digest; /* of the body, if that is the whole object */
+};
+
+/* Parses the head of a successful response to such a request.  Returns false if
+ * it lacks something, or if the storage may answer other clients differently.
+ */
+bool s3_relay_describe(const struct s3_relay *r, const struct http_answer *a,
+		       const struct s3_answer *s3_headers, const char *encoding,
+		       struct s3_relay_object *out);
 
 /* Calls `each` for the current objects, if `body` is a listing. */
 void s3_relay_read_listing(const struct text *body,

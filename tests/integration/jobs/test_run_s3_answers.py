@@ -1,12 +1,15 @@
 """What `acached run --s3` answers, and what it asks its storage."""
 
+import base64
 import collections
 import http.client
 import os
+import random
 import select
 import socket
 import threading
 import time
+import zlib
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -49,6 +52,12 @@ def deny(s3: AmazonS3, *operations: str) -> None:
         if q.operation in operations:
             raise S3Error(403, "AccessDenied")
     s3.before = before
+
+
+def cache(job: s3_job.S3Job, key: str) -> bytes:
+    """The second read waits for the requests that follow the first one."""
+    job.read("bucket", key)
+    return job.read("bucket", key)
 
 
 def outlast(seconds: float) -> None:
@@ -144,14 +153,14 @@ def test_whole_and_conditional_reads_need_no_check(s3, start):
         for more in ({}, {"Range": "bytes=0-8388607"},
                      {"Range": "bytes=0-", "IfMatch": stored.etag}):
             assert job.read("bucket", "k", **more) == b"data"
-        assert take_requests(s3)["head"] == 1
+        assert take_requests(s3) == {"get": 1}
 
 
 @pytest.mark.parametrize("options", [(), VIEW])
 def test_a_write_needs_no_other_request(s3, start, options):
     s3.put("d/k", b"old")
     with start(*options) as job:
-        assert job.read("bucket", "d/k") == b"old"
+        assert cache(job, "d/k") == b"old"
         take_requests(s3)
         deny(s3, "head", "get", "list")
         for key in "d/k", "d/new/k", "d/k":
@@ -176,11 +185,201 @@ def hold_next(s3: AmazonS3, operation: str):
     return made, release
 
 
+def crc32(data: bytes) -> dict[str, str]:
+    return {"x-amz-checksum-crc32":
+            base64.b64encode(zlib.crc32(data).to_bytes(4, "big")).decode()}
+
+
+def count_bytes(s3: AmazonS3) -> collections.Counter:
+    """Counts the bytes of each key that the storage sends from now on."""
+    sent, serve = collections.Counter(), s3.serve
+
+    def counting(q):
+        reply = serve(q)
+        if q.operation == "get":
+            sent[q.key] += len(reply.body)
+        return reply
+    s3.serve = counting
+    return sent
+
+
+def test_a_first_read_is_one_request_and_fills_the_cache(s3, start):
+    reads = {  # key: length, Range, and the slice that it selects
+        "whole": (20000, None, slice(None)),
+        "empty": (0, None, slice(None)),
+        "a/b/c/d/deep": (5 << 20, None, slice(None)),
+        "range": (200000, "bytes=50000-59999", slice(50000, 60000)),
+        "beyond": (700001, "bytes=0-8388607", slice(None)),
+        "suffix": (200000, "bytes=-8", slice(-8, None)),
+        "long/suffix": (3000001, "bytes=-300000", slice(-300000, None)),
+        "middle": (3000001, "bytes=999999-1999999", slice(999999, 2000000)),
+        "long/rest": (3000001, "bytes=2000000-", slice(2000000, None))}
+    for key, (length, _, _) in reads.items():
+        data = random.Random(key).randbytes(length)
+        s3.put(key, data, STORED | crc32(data))
+
+    def epoch() -> collections.Counter:
+        for key, (length, wanted, part) in reads.items():
+            stored = s3.objects[key]
+            got = job.ask("GET", "/bucket/" + key, {"If-Match": stored.etag} |
+                          ({"Range": wanted} if wanted else {}))
+            first, end, _ = part.indices(length)
+            assert got.status == (206 if wanted else 200)
+            assert got.body == stored.data[part], key
+            assert got.headers.get_all("Content-Range") == (
+                wanted and [f"bytes {first}-{end - 1}/{length}"])
+            assert {name: got.headers[name] for name in STORED} == STORED
+            assert "x-amz-checksum-crc32" not in got.headers
+        return take_requests(s3)
+
+    deny(s3, "list")
+    with start() as job:
+        assert epoch() == {"get": len(reads)}
+        assert not epoch()["get"]
+        # The response to a range has no checksum, so this needs a check.
+        got = job.ask("GET", "/bucket/range",
+                      {"x-amz-checksum-mode": "ENABLED"})
+        assert got.body == s3.get("range")
+        assert crc32(got.body).items() <= dict(got.headers).items()
+        assert take_requests(s3) == {"head": 1}
+        for _ in range(2):
+            assert b"NoSuchKey" in job.ask("GET", "/bucket/x/y/none").body
+        s3.put("other", b"data")
+        got = job.ask("GET", "/bucket/other", {"If-Match": '"0"'})
+        assert got.status == 412
+        assert take_requests(s3) == {"get": 3}
+        assert job.read("bucket", "other") == b"data"
+    take_requests(s3)
+    with start() as job:
+        assert job.read("bucket", "other") == b"data"
+        assert epoch() == {"head": len(reads) + 1}
+
+
+def test_a_long_first_read_goes_on_through_the_cache(s3, start):
+    data = random.Random(1).randbytes(17 << 20)
+    for key in "whole", "rest":
+        s3.put(key, data)
+    sent = count_bytes(s3)
+    with start("--s3-immutable") as job:
+        for _ in range(2):
+            assert job.read("bucket", "whole") == data
+            assert job.read("bucket", "rest", Range="bytes=5-") == data[5:]
+    assert not take_requests(s3)["head"]
+    assert sent["rest"] == len(data)
+    # The first response is cut off after 1 MiB, but counts in full here.
+    assert sent["whole"] == 2 * len(data) - (1 << 20)
+
+
+def test_readers_share_a_first_read(s3, start):
+    data = random.Random(1).randbytes(2 << 20)
+    s3.put("k", data)
+    s3.put("halves", data)
+    with start() as job, ThreadPoolExecutor(8) as pool:
+        s3.before = lambda q: time.sleep(0.2)
+        assert set(pool.map(lambda _: job.read("bucket", "k"),
+                            range(8))) == {data}
+        assert take_requests(s3) == {"get": 1}
+        made, release = hold_next(s3, "get")
+        first = pool.submit(job.read, "bucket", "halves", Range="bytes=0-9")
+        assert made.wait(acached.PATIENCE_S)
+        assert job.read("bucket", "halves",
+                        Range="bytes=1048576-") == data[1 << 20:]
+        release.set()
+        assert first.result() == data[:10]
+
+
+@pytest.mark.parametrize("fault", ["throttled", "damaged"])
+def test_a_failed_first_read_is_repeated(s3, start, fault):
+    s3.put("k", b"data", crc32(b"data"))
+    serve = s3.serve
+
+    def fail_once(q):
+        s3.serve = serve
+        if fault == "throttled":
+            raise S3Error(503, "SlowDown")
+        return serve(q)._replace(body=b"dada")
+    with start() as job:
+        s3.serve = fail_once
+        for _ in range(2):
+            assert job.ask("GET", "/bucket/k").body == b"data"
+    assert take_requests(s3) == {"get": 2, "head": 1}
+
+
+@pytest.mark.parametrize("method", ["GET", "HEAD"])
+def test_a_storage_may_refuse_to_send_checksums(s3, start, method):
+    def refuse(q):
+        if "x-amz-checksum-mode" in q.headers:
+            raise S3Error(403, "SignatureDoesNotMatch")
+    s3.before = refuse
+    with start() as job:
+        for key in "a", "b":
+            s3.put(key, b"data")
+            assert job.ask(method, "/bucket/" + key).status == 200
+
+
+def test_a_head_saves_the_check_of_a_read(s3, start):
+    s3.put("d/k", b"data", STORED)
+    for gets in 1, 0:
+        with start() as job:
+            for _ in range(2):
+                got = job.ask("HEAD", "/bucket/d/k").headers
+                assert {name: got[name] for name in STORED} == STORED
+                assert got["Content-Length"] == "4"
+                assert job.read("bucket", "d/k") == b"data"
+        assert take_requests(s3) == collections.Counter(head=2, get=gets)
+
+
+@pytest.mark.parametrize("options", [(), VIEW])
+def test_an_immutable_object_is_checked_once(s3, start, options):
+    data = random.Random(1).randbytes(5 << 20)
+    s3.put("d/k", data, STORED)
+    with start("--s3-immutable", "--s3-max-age=1ms", *options) as job:
+        assert job.ask("HEAD", "/bucket/d/k").status == 200
+        assert job.read("bucket", "d/k", Range="bytes=1-2") == data[1:3]
+        take_requests(s3)
+        outlast(1)
+        got = job.ask("HEAD", "/bucket/d/k").headers
+        assert {name: got[name] for name in STORED} == STORED
+        assert got["Content-Length"] == str(len(data))
+        assert job.read("bucket", "d/k", Range="bytes=1-2") == data[1:3]
+        assert job.read("bucket", "d/k", Range="bytes=-1") == data[-1:]
+        assert [n for name, n in take_requests(s3).items()
+                if name != "list"] == [1]
+        for body in b"new", b"":
+            job.ask("PUT", "/bucket/d/k", body=body)
+            assert job.s3.head_object(
+                Bucket="bucket", Key="d/k")["ContentLength"] == len(body)
+            assert job.read("bucket", "d/k") == body
+        job.ask("DELETE", "/bucket/d/k")
+        for method in "HEAD", "GET":
+            assert job.ask(method, "/bucket/d/k").status == 404
+        s3.put("d/k", b"created")
+        assert job.ask("HEAD", "/bucket/d/k").status == 200
+    assert "--s3-immutable" not in job.log.read_text()
+    s3.put("d/k", b"between the runs")
+    with start("--s3-immutable", *options) as job:
+        assert job.read("bucket", "d/k") == b"between the runs"
+
+
+def test_the_summary_names_the_flag_after_many_checks(s3, start):
+    s3.put("k", b"data")
+    for reads in 2, 12:
+        with start("--s3-max-age=0") as job:
+            for _ in range(reads):
+                job.read("bucket", "k", Range="bytes=1-2")
+        assert ("--s3-immutable" in job.log.read_text()) == (reads == 12)
+
+
+@pytest.mark.parametrize("held", ["head", "get"])
 @pytest.mark.parametrize("method", ["PUT", "HEAD"])
-def test_an_earlier_check_brings_no_old_version_back(s3, start, method):
+def test_an_earlier_check_brings_no_old_version_back(s3, start, method, held):
     s3.put("k", b"")  # Its read needs no GET that could notice the change.
-    with start() as job, ThreadPoolExecutor() as pool:
-        made, release = hold_next(s3, "head")
+    with (start(*["--s3-immutable"] * (method == "PUT")) as job,
+          ThreadPoolExecutor() as pool):
+        if held == "head":
+            cache(job, "k")
+            job.ask("PUT", "/bucket/k")
+        made, release = hold_next(s3, held)
         reader = pool.submit(job.read, "bucket", "k")
         assert made.wait(acached.PATIENCE_S)
         s3.put("k", b"new")
@@ -195,7 +394,7 @@ def test_an_earlier_listing_hides_no_write(s3, start, workdir, denied):
     s3.put("d/sub/old", b"")
     sub = Path(workdir, "data/sub")
     with start(*VIEW) as job, ThreadPoolExecutor() as pool:
-        job.read("bucket", "d/sub/old")
+        cache(job, "d/sub/old")
         job.ask("PUT", "/bucket/d/sub/old")
         made, release = hold_next(s3, "list")
         lister = pool.submit(os.listdir, sub)
@@ -216,7 +415,9 @@ def test_a_lookup_ends_beside_a_busy_writer(s3, start):
             wrote.wait(0.5)  # The writer may be waiting for this lookup.
 
     s3.put("d/k", b"")
-    with start(*VIEW) as job, ThreadPoolExecutor() as pool:
+    # With an option, the lookup precedes the first read.
+    with (start(*VIEW, "--option=s3.verify=crc32c") as job,
+          ThreadPoolExecutor() as pool):
         s3.before = overlap_with_a_write
         lookup = pool.submit(job.read, "bucket", "d/k")
         heads = 0
@@ -264,7 +465,7 @@ def test_a_directory_goes_with_its_last_key(s3, start, workdir, looks):
 def test_a_change_of_a_directory_needs_no_other_request(s3, start):
     s3.put("d/sub/k", b"")
     with start(*VIEW) as job:
-        job.read("bucket", "d/sub/k")
+        cache(job, "d/sub/k")
         take_requests(s3)
         for method, key in ("PUT", ""), ("DELETE", "k"), ("DELETE", ""):
             job.ask(method, "/bucket/d/sub/" + key)
@@ -297,7 +498,7 @@ def test_reads_are_cached_without_the_right_to_list(s3, start):
         assert take_requests(s3)["get"] == 1
         for _ in range(3):
             assert job.ask("GET", "/bucket/a/c/none").status == 404
-        assert take_requests(s3) == {"head": 1, "get": 3}
+        assert take_requests(s3) == {"get": 3}
 
 
 def test_a_directory_is_listed_only_while_that_pays(s3, start):
@@ -315,7 +516,7 @@ def test_a_directory_is_listed_only_while_that_pays(s3, start):
         return n["head"] + 12 * n["list"]
 
     with start("--s3-max-age=300ms") as job:
-        assert cost(dense) == 150 and cost(sparse[::200]) == 60
+        assert cost(dense) == 0 and cost(sparse[::200]) == 0
         outlast(1)
         assert not take_requests(s3)
     s3.put(dense[-1], b"new", STORED)
