@@ -4,6 +4,7 @@ import acached
 from measure import (RAW, best_of, in_turns, medians, pick, ratio, raw,
                      repeated, target, together, warm)
 from report import Figures
+from s3_model import INSTANT, REAL
 from settle import settle
 from systems import RIVALS, find
 from world import MIB
@@ -11,14 +12,14 @@ from world import MIB
 TITLE = "Reading one large file: throughput or latency, CPU time"
 KEYS = ("case", "system")
 NAME = "big.bin"
-MS = 20
 COLD_READS = 100
 SEQUENTIAL, RANDOM = "sequential 1 MiB reads, ", "random 4 KiB reads, "
-COLD, DELAYED = SEQUENTIAL + "cold", SEQUENTIAL + "cold, 20 ms S3 latency"
+COLD = SEQUENTIAL + "cold"
+UNLIMITED = SEQUENTIAL + "cold, S3 without latency or limit"
 RESTARTED = SEQUENTIAL + "after a restart"
 DROPPED = SEQUENTIAL + "page cache dropped"
-# case: (added latency, connections of the raw client)
-COLD_CASES = {DELAYED: (MS, 32), COLD: (0, 8)}
+# case: (the storage, connections of the raw client)
+COLD_CASES = {COLD: (REAL, 32), UNLIMITED: (INSTANT, 8)}
 
 
 def add(world, rows, case, name, r):
@@ -33,8 +34,8 @@ class Turn:
         self.world, self.system, self.rows = world, system, rows
         self.seed = turn + 1
 
-    def stream(self, ms=0):
-        with self.world.relay.delayed(ms):
+    def stream(self, model=REAL):
+        with self.world.relay.behaving(model):
             return self.world.read("stream", self.system.top, NAME, MIB)
 
     def random(self, count):
@@ -59,8 +60,8 @@ class Turn:
         if not self.world.brief:
             self.row(RANDOM + "cold", lambda: self.random(COLD_READS),
                      self.start)
-        for case, (ms, _) in COLD_CASES.items():
-            self.row(case, lambda: self.stream(ms), self.start)
+        for case, (model, _) in COLD_CASES.items():
+            self.row(case, lambda: self.stream(model), self.start)
 
     def run_local(self):
         world, system = self.world, self.system
@@ -101,7 +102,7 @@ def targets(rows):
         together("cold large file ÷ best rival", *(
             target(what, ratio(ours(case), best_of(rows, RIVALS, case=case),
                                "MB/s"), 1.4)
-            for what, case in (("with 20 ms", DELAYED), ("without", COLD)))),
+            for what, case in (("real S3", COLD), ("no limit", UNLIMITED)))),
         target("first read after a restart ÷ page cache dropped",
                ratio(ours(RESTARTED), ours(DROPPED), "MB/s"), 0.8)]
 
@@ -110,9 +111,9 @@ def bench(world):
     rows = []
 
     def run_raw(_):
-        for case, (ms, connections) in COLD_CASES.items():
+        for case, (model, connections) in COLD_CASES.items():
             parts = world.big_parts()
-            with world.relay.delayed(ms):
+            with world.relay.behaving(model):
                 add(world, rows, case, RAW,
                     raw(world, world.big(), connections, parts))
 

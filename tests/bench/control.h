@@ -1,6 +1,6 @@
 /*
  * What relay.c and the S3 endpoint (s3/) share: a listening socket, and the
- * control file through which a benchmark sets the latency and reads the counts
+ * control file through which a benchmark sets the delays and reads the counts
  * (`Counted` in lib/world.py).
  */
 #pragma once
@@ -16,12 +16,34 @@
 
 enum { GET, HEAD, LIST, PUT, OTHER, KINDS };
 
+/* How the S3 endpoint behaves beyond its constant latency.  0 turns a field
+ * off.  A spread is the most that is added at random, for each request. */
+struct model {
+	uint64_t latency_spread_us;
+	uint64_t listed_name_us; /* more latency for each name in a listing */
+	uint64_t tail_every;     /* One response in so many is late, */
+	uint64_t tail_us;        /* by this much. */
+	uint64_t rate;           /* bytes per second of one connection */
+	uint64_t rate_spread;
+	uint64_t link; /* bytes per second of all bodies in both directions */
+	uint64_t discards; /* Uploads are not kept, and read back as zeros. */
+};
+
 struct control {
 	uint64_t latency_us; /* may change at any time */
 	struct {
 		uint64_t requests;
 		uint64_t bytes; /* in the bodies of the responses */
 	} kinds[KINDS];
+
+	/* Only the S3 endpoint has the rest. */
+	struct model model; /* may change at any time */
+	uint64_t in_flight; /* requests whose response is not complete */
+	uint64_t uploaded;  /* bytes in the bodies of requests */
+	/* The start of the first request with a body since this was set to 0,
+	 * and the end of the last one. */
+	uint64_t first_upload_ns;
+	uint64_t last_upload_ns;
 };
 
 static inline _Noreturn void fail(const char *what)

@@ -14,11 +14,13 @@ import acached
 import rgw
 from measure import in_turns, medians, pick, ratio, target
 from report import Figures
+from s3_model import INSTANT
 from systems import find, released_name
 from world import TOP, Problem
 
 TITLE = "Extracting a source tree under acached run: CPU time until it is in S3"
 KEYS = ("case", "system")
+S3 = INSTANT  # It measures CPU time.
 CASE = "tar x"
 NAMES = ("acached", released_name("acached"))
 PR_SET_CHILD_SUBREAPER = 36

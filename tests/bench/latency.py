@@ -1,4 +1,4 @@
-"""Benchmarks cold reads of small files, with 20 ms of added S3 latency.
+"""Benchmarks cold reads of small files, where S3's latency is the limit.
 
 The raw clients have as many connections as the other systems have readers.  Raw
 GETs into files do the least that a cache on a disk must do: they sign nothing,
@@ -8,9 +8,8 @@ from measure import (RAW, SAVED, in_turns, medians, pick, ratio, raw, repeated,
                      target)
 from systems import find
 
-TITLE = "Cold reads with 20 ms S3 latency: files/s, CPU time per file"
+TITLE = "Cold reads by many readers: files/s, CPU time per file"
 KEYS = ("case", "readers", "system")
-MS = 20
 READERS = 64
 CASE = "100 KB files"
 
@@ -25,27 +24,24 @@ def bench(world):
             name, readers, r["per s"], r["CPU us"]))
 
     def run_raw(_):
-        with world.relay.delayed(MS):
-            for n in counts:
-                add(n, RAW, raw(world, world.few(), n))
-                add(n, SAVED, raw(world, world.few(), n, save=True))
+        for n in counts:
+            add(n, RAW, raw(world, world.few(), n))
+            add(n, SAVED, raw(world, world.few(), n, save=True))
 
     def read(turn, system, data, readers):
-        with world.relay.delayed(MS):
-            return world.read("files", system.top, data.list, readers, turn + 1,
-                              1)
+        return world.read("files", system.top, data.list, readers, turn + 1, 1)
 
     def run(turn, system):
         data = world.few(system.divisor)
         for n in counts:
             add(n, system.name, repeated(
-                world, system, "20 ms %d" % n,
+                world, system, "cold %d" % n,
                 lambda: read(turn, system, data, n),
                 lambda: system.start(data)))
 
     in_turns(world, [s for s in find(world) if s.cold], run, run_raw)
     rows = medians(rows, KEYS)
     return rows, [target(
-        "cold 100 KB files, 20 ms, 64 readers ÷ raw GETs into files", ratio(
+        "cold 100 KB files, 64 readers ÷ raw GETs into files", ratio(
             pick(rows, system="acached", readers=READERS),
             pick(rows, system=SAVED, readers=READERS), "per s"), 0.85)]

@@ -7,7 +7,7 @@ Every page that they fetched is verified afterwards.  Raw GETs, which list and
 store nothing, show the limit of the S3 server, which shares the same CPUs.
 
 Readers are measured in short phases that alternate with and without a load.
-That load uses default options, and S3 has 20 ms of added latency.  Finally, a
+That load uses default options, and S3 is as slow as a real one.  Finally, a
 complete load is timed alone and during a training job (readers/job.py).
 """
 
@@ -29,7 +29,6 @@ TITLE = "fs load of 100 KB files on 2 workers"
 KEYS = ("case", "system")
 WORKERS = 2
 TRANSFERS = 64
-MS = 20
 LOAD = "load"
 # The directories that are read during a load, and the threads for each.
 READERS = {"cached": 1, "uncached": 8}
@@ -48,7 +47,7 @@ class TwoWorkers(Acached):
 
     def prepare(self, data):
         self.begin()
-        self.cluster.mount_s3("/data", data.bucket, self.world.server.endpoint)
+        self.cluster.mount_s3("/data", data.bucket, self.world.relay.endpoint)
 
     def load(self, _):
         """Loads the data set; returns the directory in which it can be read."""
@@ -63,7 +62,7 @@ class RcloneCopy(Rclone):
         subprocess.run(
             ["rclone", "copy", "--transfers", str(TRANSFERS), "--config",
              "/dev/null", "bench:" + data.bucket, self.cache],
-            env=self.env(**self.remote_env(self.world.server.endpoint)),
+            env=self.env(**self.remote_env(self.world.relay.endpoint)),
             stdin=subprocess.DEVNULL, check=True, timeout=READER_S,
             preexec_fn=die_with_parent, start_new_session=True)
         return self.cache
@@ -94,7 +93,7 @@ def speeds(world, data, systems):
         return result
 
     def raw(_):
-        timed(RAW, lambda: world.read("http", world.server.port, "GET",
+        timed(RAW, lambda: world.read("http", world.relay.port, "GET",
                                       data.top, data.targets, TRANSFERS, 1),
               commands_cpu)
 
@@ -184,7 +183,6 @@ class Training:
 def beside_readers(world, data):
     rows, targets = [], []
     system = TwoWorkers(world)
-    world.relay.delay(MS)
     try:
         training = Training(world, system, data)
         for kind in READERS:
@@ -204,7 +202,6 @@ def beside_readers(world, data):
             target("× the load alone", ratio(beside, alone, "loaded per s"),
                    1 / 3, case=cases[1])]
     finally:
-        world.relay.delay(0)
         system.destroy()
         remove(system.dir)
     return rows, targets

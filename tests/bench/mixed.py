@@ -15,10 +15,12 @@ import time
 import acached
 from measure import in_turns, medians, pick, repeated, target, value
 from report import Figures
+from s3_model import INSTANT
 from systems import RELEASES, available, cpu_of
 
 TITLE = "Small reads beside a log"
 KEYS = ("case", "system")
+S3 = INSTANT  # It reads only cached files.
 ALONE, BESIDE = "readers alone", "beside a log"
 SHARE, LOCKED = "main thread's share", "share under the lock"
 READERS, LOOPS, FILES, FILE_BYTES, LINES_PER_S = 8, 4, 400, 30000, 30

@@ -16,8 +16,7 @@ from world import PART, remove
 
 TITLE = "MLPerf Storage (emulated): accelerator utilization, MB/s"
 KEYS = ("case", "system")
-MS = 20
-COLD, WARM = "cold (20 ms S3 latency)", "warm"
+COLD, WARM = "cold", "warm"
 USE = "accelerator utilization %"
 
 # The data set has `cold_steps` batches.  A warm run may take several epochs.
@@ -50,10 +49,9 @@ class Training:
 
     def train(self, system, steps, **job):
         w = self.workload
-        with self.world.relay.delayed(MS):
-            return self.trainer.read(self.data, batch=w.batch, step_s=w.step_s,
-                                     workers=w.workers, steps=steps,
-                                     top=system.top, **job)
+        return self.trainer.read(self.data, batch=w.batch, step_s=w.step_s,
+                                 workers=w.workers, steps=steps, top=system.top,
+                                 **job)
 
     def add(self, case, name, row):
         use = 100 * row["per s"] / self.workload.batch * self.workload.step_s

@@ -1,7 +1,7 @@
 """Benchmarks the isolation of two data sets with quotas in one cache.
 
 One data set ("ours") is read repeatedly.  The other ("theirs") is ten times its
-quota and is scanned from an S3 server with 20 ms of added latency.
+quota and is scanned from an S3 server that is as slow as a real one.
 
 The hit rate is measured over one epoch before and after a complete scan.
 Latency is measured in short phases in which the scan alternately runs and is
@@ -30,7 +30,6 @@ from world import Problem, Relay, remove
 
 TITLE = "Isolation by quotas: effect of a scan on another data set"
 KEYS = ("case", "readers", "CPUs", "scan rate", "system")
-MS = 20
 SCANNERS = 2
 LIMITS = {"unlimited": (), "400K": ("--set", "worker.scan-rate=400K")}
 # Phases are shorter than usual, and more numerous, by this factor.
@@ -153,7 +152,8 @@ class Neighbours:
         scan.send_signal(signal.SIGCONT)
         row = self.read(readers)
         scan.send_signal(signal.SIGSTOP)
-        time.sleep(2 * MS / 1000)  # Let its requests in flight complete.
+        # Let its requests in flight complete.
+        time.sleep(2 * max(self.world.model.latency_ms) / 1000)
         return row
 
     def turn(self, readers):
@@ -172,7 +172,6 @@ class Neighbours:
 
 def with_limit(world, more):
     both = Neighbours(world)
-    world.relay.delay(MS)
     try:
         both.start(*more)
         before = both.hits()
@@ -188,7 +187,6 @@ def with_limit(world, more):
                     world, partial(both.turn, n), (ALONE, BESIDE, BESIDE_RAW),
                     SHORTER)]
     finally:
-        world.relay.delay(0)
         both.close()
     return rows, [
         target("percentage points of hit rate lost", before - after, 1, True,

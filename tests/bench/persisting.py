@@ -1,4 +1,4 @@
-"""Benchmarks write-back to an S3 with 20 ms of latency, and the cost of a
+"""Benchmarks write-back to an S3 as slow as a real one, and the cost of a
 second replica.
 
 Each row has a new cluster with workers under two host names, and a mountpoint
@@ -25,7 +25,6 @@ from writing import WRITERS, compare, piece, shown, write
 
 TITLE = "Persisting: rate, requests, delay, and the cost of two replicas"
 KEYS = ("case", "system")
-LATENCY_MS = 20
 SMALL_BYTES = 4096
 SMALL = {"4 KiB files in directories of %d" % n: n for n in (1000, 2)}
 LARGE = "a checkpoint of %d shards" % WRITERS
@@ -108,11 +107,10 @@ def measure_kind(world, system, kind, backlog):
         cluster.fs("setWriteType", "/out", "must_cache")
         write_all()
     settle(world, system)
-    with world.relay.delayed(LATENCY_MS):
-        if backlog:
-            timed(BACKLOG, system.write_back)
-        else:
-            timed(PERSISTING, write_and_wait)
+    if backlog:
+        timed(BACKLOG, system.write_back)
+    else:
+        timed(PERSISTING, write_and_wait)
     for name in names:
         world.server.request("HEAD", "written/" + name)
     compare(paths[-1], files[-1])
@@ -136,8 +134,7 @@ def measure_lone(world: World, system: OneReplica) -> dict:
 
     system.start_writable()
     settle(world, system)
-    with world.relay.delayed(LATENCY_MS):
-        delays = [delay_s("f%d" % i) for i in range(LONE_FILES)]
+    delays = [delay_s("f%d" % i) for i in range(LONE_FILES)]
     return {"case": LONE, "system": system.name,
             "delay s": statistics.median(delays)}
 

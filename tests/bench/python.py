@@ -7,10 +7,12 @@ file systems that the benchmarks compare."""
 from measure import in_turns, measured, medians, pick, ratio, target
 from python_reader import PythonReader
 from report import show
+from s3_model import INSTANT
 from systems import find
 
 TITLE = "Python, 100 KB files in batches of 64: files/s, CPU time per file"
 KEYS = ("case", "system")
+S3 = INSTANT  # It compares the CPU time of single threads.
 MOUNTPOINT = "acached (mountpoint)"
 METHODS = {"acached": "view_many", "acached (read_many)": "read_many"}
 # A new process holds no descriptors of cached files yet.  The same is true of a

@@ -12,11 +12,13 @@ import time
 import acached
 from measure import in_turns, medians, pick, repeated, target
 from report import Figures
+from s3_model import INSTANT
 from systems import RELEASES, Acached, OtherHost, available, cpu_of
 from world import MIB, Problem
 
 TITLE = "Saving with two replicas, and uploading"
 KEYS = ("case", "system")
+S3 = INSTANT  # It measures CPU time.
 WRITERS = LOOPS = 4
 CASE = "%d writers, %d loops" % (WRITERS, LOOPS)
 ROLES = ("fuse", "local worker", "remote worker")

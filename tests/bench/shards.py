@@ -18,7 +18,7 @@ TITLE = "Cached shards that are larger than memory: throughput, CPU time"
 KEYS = ("case", "system")
 SECOND = "shards larger than memory, second epoch"
 LATER = "shards larger than memory, later epochs"
-SHARDS, READERS, MS = 24, 4, 20
+SHARDS, READERS = 24, 4
 
 
 def shown(row):
@@ -38,9 +38,8 @@ def bench(world):
     data = world.spread("shards", SHARDS, 1, world.sizes.shard_mb * MIB, 1)
 
     def epoch(system):
-        with world.relay.delayed(MS):
-            got = world.read("shards", system.top, data.list, READERS, MIB,
-                             wrap=system.confine)
+        got = world.read("shards", system.top, data.list, READERS, MIB,
+                         wrap=system.confine)
         return {**got, "operations": got["bytes"] / MIB}
 
     def run(_, system):

@@ -41,10 +41,10 @@ class Turn:
     def add(self, case, threads, row):
         add(self.world, self.rows, case, threads, self.system.name, row)
 
-    def row(self, case, prepare, threads=THREADS):
-        self.add(case, threads, repeated(
-            self.world, self.system, "%s %d" % (case, threads),
-            lambda: self.read(threads), prepare))
+    def row(self, case, prepare):
+        self.add(case, THREADS, repeated(
+            self.world, self.system, "%s %d" % (case, THREADS),
+            lambda: self.read(THREADS), prepare))
 
     def start(self):
         self.system.start(self.data)
@@ -58,8 +58,7 @@ class Turn:
 
     def run_local(self):
         if self.system.cold:
-            for threads in thread_counts(self.world):
-                self.row(COLD, self.start, threads)
+            self.row(COLD, self.start)
         else:
             self.start()
         for threads in thread_counts(self.world):
@@ -106,9 +105,7 @@ def bench(world):
     rows = []
 
     def run_raw(_):
-        for threads in thread_counts(world):
-            add(world, rows, COLD, threads, RAW,
-                raw(world, world.small(), threads))
+        add(world, rows, COLD, THREADS, RAW, raw(world, world.small(), THREADS))
 
     def run(turn, system):
         one = Turn(world, system, turn, rows)

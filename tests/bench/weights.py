@@ -1,4 +1,4 @@
-"""Benchmarks loading model weights, with 20 ms of S3 latency.
+"""Benchmarks loading model weights.
 
 Every tensor of a safetensors file is read in random order.  The baseline is a
 parallel download of the file to disk."""
@@ -17,7 +17,6 @@ from world import MIB, PART, Problem, remove
 TITLE = "Model weights, tensors in random order: throughput, CPU time"
 KEYS = ("case", "system")
 NAME = "model.safetensors"
-MS = 20
 CONNECTIONS = 16
 DOWNLOAD = "download only"
 WARM, REMOTE = "mmap, warm", "mmap, cached on another host"
@@ -137,12 +136,7 @@ def bench(world):
         if isinstance(system, Acached):
             direct(turn, system)
 
-    world.relay.delay(MS)
-    try:
-        in_turns(world, [s for s in find(world, remote=True) if s.cold], run,
-                 bare)
-    finally:
-        world.relay.delay(0)
+    in_turns(world, [s for s in find(world, remote=True) if s.cold], run, bare)
     rows = medians(rows, KEYS)
     for r in rows:
         r["shown"] = Figures({"MB/s": r["MB/s"], "CPU µs per MiB": r["CPU us"]})

@@ -1,4 +1,4 @@
-"""Benchmarks whole epochs of real libraries, with 20 ms of latency to S3.
+"""Benchmarks whole epochs of real libraries.
 
 readers/formats.py has the workloads, except `training`, which is
 examples/train.py.  Each runs with an empty cache, and with one that is full of
@@ -17,14 +17,21 @@ from mainjob import PICTURES, is_usable
 from measure import Passes, best_of, in_turns, medians, pick, ratio, target
 from python_reader import PythonReader
 from readtree import files_of
-from report import Figures
+from report import LEAST_S, Figures
 from settle import settle
-from world import MIB, WORKLOADS, DataSet, Problem
+from world import MIB, SIZES, WORKLOADS, DataSet, Problem
 
 TITLE = "An epoch of real libraries: time, requests to S3, MB fetched"
 KEYS = ("case", "system")
 SLOWER = 1.05
-MS = 20
+# With these multiples of `records`, the first epoch should take even the best
+# system LEAST_S.  A target checks that.
+FACTORS = {"pictures": 2, "WebDataset": 4, "np.memmap": 8, "pyarrow": 4,
+           "DuckDB": 4, "Zarr": 1, "sparse-Zarr": 2, "HDF5": 8, "zip": 8,
+           "os.walk": 8}
+NOTE = ("At full size, a full cache has %d MiB, and the data is multiplied: %s."
+        % (SIZES["full"]["full_cache_mb"], ", ".join(
+            "%s by %d" % item for item in FACTORS.items() if item[1] > 1)))
 BUCKET = "workloads"
 TRAINING = "training"
 COLD, WARM = "cold", "warm"
@@ -84,7 +91,8 @@ class Bench:
                                      workers=2)  # the script's defaults
         got = self.formats.read(
             self.pictures, workload=workload, top=top, **more,
-            records=self.world.sizes.records,
+            records=self.world.sizes.records * (
+                FACTORS[workload] if self.world.size == "full" else 1),
             endpoint=endpoint or self.world.relay.endpoint)
         if got["checksum"] != self.checksums.setdefault(workload,
                                                         got["checksum"]):
@@ -113,8 +121,7 @@ class Bench:
         while not passes.have_lasted(self.world):
             self.prepare(system, workload, state)
             settle(self.world, system)
-            with self.world.relay.delayed(MS):
-                passes.run(self.world, case, action)
+            passes.run(self.world, case, action)
             first = first or {
                 "requests": sum(passes.group("requests").values()),
                 "MB fetched": passes.used["bytes", "get"] / 1e6}
@@ -192,6 +199,10 @@ def targets_of(rows, ours):
                      case=case)
     elif workload != TRAINING:
         yield time_of(systems.Direct, cold, 1.2)
+        if state == COLD and not prefix:
+            yield target("seconds of the best system", min(
+                r["epoch s"] for r in rows if r["case"] == case), LEAST_S,
+                case=case)
     elif state != LOADED:
         yield target("× rate beside fs load", ratio(ours, pick(
             rows, case=case_of(workload, LOADED)), "per s"), 0.85, case=case)

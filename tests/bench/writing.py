@@ -19,12 +19,14 @@ import time
 from measure import (in_turns, medians, pick, ratio, repeated, target,
                      together)
 from report import Figures
+from s3_model import INSTANT
 from settle import FLUSHES, disk_stat, settle
 from systems import RELEASES, Acached, Native, available, find, released
 from world import FAILURES, MIB, TOP, Problem
 
 TITLE = "Writing: throughput or latency, and time until the data is in S3"
 KEYS = ("case", "system")
+S3 = INSTANT  # It measures writes to the cache, and the CPU time of uploads.
 WRITERS = 8
 SOURCES = "src/master"  # the tree that tar extracts
 LARGE, LARGE_SYNCED = "one large file", "one large file with fsync"

@@ -15,7 +15,7 @@ import sys
 
 import report
 from measure import best_of, pick, rate
-from systems import RELEASE, RIVALS, released_name
+from systems import CLIENTS, RELEASE, RIVALS, released_name
 from world import Problem
 
 OURS, ROOT, GATEWAY = ([name, released_name(name)] for name in (
@@ -29,6 +29,8 @@ HALF = {**SHORT, "big_mb": 256}
 PLAN = {"shards": {"systems": [*OURS, *ROOT, *OTHERS], "sizes": SHORT},
         "workloads": {"systems": [*OURS, *OTHERS, "direct S3", *GATEWAY],
                       "sizes": {**SHORT, "trained_pictures": 1600}},
+        "network": {"systems": [*OURS, "juicefs", "geesefs",
+                                *(cls.name for cls in CLIENTS)]},
         "writing": {"systems": [*OURS, *OTHERS], "sizes": HALF},
         "small": {"systems": [*OURS, *ROOT, *OTHERS, "alluxio"],
                   "sizes": SHORT},
@@ -157,6 +159,21 @@ def load(out):
             results.append(json.load(f))
     return {r["bench"]: r for r in results
             if r["commit"] == results[-1]["commit"]}
+
+
+def merged(earlier, result):
+    """Adds the cases that only an earlier run of the same kind has measured."""
+    if any(earlier[k] != result[k] for k in ("commit", "size", "rounds")):
+        return result
+    cases = {r["case"] for r in result["rows"]}
+    return {**result,
+            "rows": [r for r in earlier["rows"] if r["case"] not in cases] +
+            result["rows"],
+            "targets": [t for t in earlier["targets"]
+                        if t["row"].get("case") not in {None, *cases}] +
+            result["targets"],
+            "duration_s": earlier["duration_s"] + result["duration_s"],
+            **{k: {**earlier[k], **result[k]} for k in ("skipped", "versions")}}
 
 
 def without_release(result):

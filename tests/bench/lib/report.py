@@ -36,13 +36,14 @@ def table(rows):
 
 def about(result):
     rivals = ", ".join(map(" ".join, result.get("versions", {}).items()))
-    return "%s UTC, commit %s, %s, %s%s%s." % (
+    return "%s UTC, commit %s, %s, %s%s%s.%s" % (
         result["date"], result["commit"], result["machine"],
         "one round" if result["rounds"] == 1 else
         "medians of %d rounds" % result["rounds"],
         "" if result["size"] == "full" else
         ", reduced data set (--size %s)" % result["size"],
-        rivals and "; compared with " + rivals)
+        rivals and "; compared with " + rivals,
+        "\n" + result["method"] if result.get("method") else "")
 
 
 def skipped(result):
@@ -78,7 +79,8 @@ def full(result):
             for r in sorted(result["rows"], key=lambda r: [
                 str(r.get(k, "")) for k in result["keys"]])]
     parts = ["# %s\n" % result["title"], about(result) + "\n", skipped(result),
-             table(rows), rough_note(result),
+             table(rows), result.get("wide") and wide(result),
+             rough_note(result),
              result["targets"] and targets_table([result])]
     return "\n".join(part for part in parts if part)
 

@@ -12,6 +12,7 @@ import re
 import shutil
 import signal
 import subprocess
+import sys
 import time
 import types
 import urllib.request
@@ -19,13 +20,15 @@ import uuid
 
 import acached
 import alluxio
+import clients
 import rgw
 from process import die_with_parent
+from s3_model import INSTANT
 from world import Problem, remove
 
 TICKS = os.sysconf("SC_CLK_TCK")
 READY_S = 30
-RELEASE = "0.5.0"  # the baseline, if $PATH has it as acached-RELEASE
+RELEASE = "0.6.0"  # the baseline, if $PATH has it as acached-RELEASE
 # Whatever is measured looks for neither keys nor S3 beyond this machine.
 LOCAL = {"AWS_EC2_METADATA_DISABLED": "true",
          "AWS_ENDPOINT_URL": "http://127.0.0.1:1"}
@@ -84,6 +87,7 @@ class System:
         self.confine = list  # turns a command into the one to run
         self.account = None if self.as_root else world.account
         self.read_only = ["--read-only"]  # for those who have that option
+        self.more_env = {}  # for an acached
         self.processes = []
 
     @classmethod
@@ -111,7 +115,8 @@ class System:
         for d in (self.cache, self.mountpoint):
             os.makedirs(d)
         self.bucket = data.bucket
-        self.prepare(data)
+        with self.world.relay.behaving(INSTANT):
+            self.prepare(data)
         self.serve()
 
     def start_writable(self):
@@ -249,6 +254,36 @@ class Raw(System):
     rival = False
 
 
+class Crt(System):
+    """Amazon's CRT client, from the Python package awscrt.  It is no file
+    system, so only `network` runs it.  It opens as many connections as it
+    expects to need for the rate `gbits`."""
+
+    name, gbits = "CRT", 10
+
+    @staticmethod
+    def command(argv):
+        path = filter(None, (os.environ.get("PYTHONPATH"),
+                             clients.home("awscrt")))
+        return ["env", "PYTHONPATH=" + ":".join(path),
+                *map("=".join, LOCAL.items()), *argv]
+
+    @classmethod
+    def version(cls):
+        return subprocess.run(
+            cls.command([sys.executable, "-c",
+                         "import awscrt.s3; print(awscrt.__version__)"]),
+            capture_output=True, text=True, check=False).stdout.strip()
+
+    @classmethod
+    def missing(cls):
+        return None if cls.version() else "awscrt is not installed"
+
+
+class FastCrt(Crt):
+    name, gbits = "CRT for 100 Gbit/s", 100
+
+
 class Direct(System):
     """A library reads S3 itself."""
 
@@ -303,7 +338,8 @@ class LocalCluster(acached.Cluster):
         self.system = system
 
     def env(self, **more):
-        return super().env(**{**LOCAL, "HOME": self.dir, **more})
+        return super().env(**{**LOCAL, "HOME": self.dir,
+                              **self.system.more_env, **more})
 
     def spawn(self, *argv, host=None, **more):
         def wrap(command):
@@ -582,7 +618,8 @@ ALL = (Native, *RELEASES, AsRoot, released(AsRoot), Alluxio, S3fs, Rclone,
 BASELINES = (Direct, RunS3, released(RunS3))
 # The other systems cannot read from the cache of another host.
 REMOTE = (RemoteAcached, released(RemoteAcached), RemoteAlluxio)
-RIVALS = {cls.name: cls for cls in ALL if cls.rival}
+CLIENTS = (Crt, FastCrt)
+RIVALS = {cls.name: cls for cls in ALL + CLIENTS if cls.rival}
 
 
 def available(world, classes):

@@ -15,6 +15,7 @@ import traceback
 import types
 
 import rgw
+import s3_model
 from process import die_with_parent
 from sigv4 import Presigner
 
@@ -42,10 +43,16 @@ SIZES = {name: {n: of[i] for n, of in {
     "latency_files": (2000, 1000, 40),
     # one big file
     "big_mb": (512, 256, 16), "random_reads": (2000, 2000, 100),
-    # for `datapath`: which rows (none means all), a host's memory, a data set
-    "rows": ((), (), ()), "memory_mb": (512, 256, 256),
+    # for `datapath` and `network`: which rows; none means all
+    "rows": ((), (), ()),
+    # for `datapath`: a host's memory, a data set
+    "memory_mb": (512, 256, 256),
     "beyond_memory_mb": (768, 384, 12),
     "round_trips": (16, 16, 4), "samples": (150, 150, 10),
+    # for `network`: factors for its data sets, the time for which its widest
+    # rows run, and the highest factor of slow motion
+    "network_scale": (1, 1, 1 / 64), "real_time_scale": (4, 1, 1),
+    "wide_ms": (2000, 1000, 400), "slowest": (50, 50, 2),
     # for `shards`
     "shard_mb": (64, 64, 2), "job_memory_mb": (1024, 1024, 1024),
     # of 10 bytes, to be listed
@@ -54,7 +61,7 @@ SIZES = {name: {n: of[i] for n, of in {
     "load_ms": (3000, 1000, 100),
     # for `workloads`: which of them (none means all), and records of 64 KiB
     "workloads": ((), (), ()), "records": (1024, 512, 32),
-    "trained_pictures": (9600, 2400, 64), "full_cache_mb": (320, 160, 32),
+    "trained_pictures": (9600, 2400, 64), "full_cache_mb": (1280, 160, 32),
     # steps of emulated training, and the size of a sample of U-Net3D
     "retinanet_cold_steps": (48, 32, 1), "retinanet_warm_steps": (64, 64, 2),
     "unet_cold_steps": (2, 1, 1), "unet_warm_steps": (16, 12, 2),
@@ -119,14 +126,6 @@ class Counted:
     def delay(self, ms):
         self.page[:8] = struct.pack("=Q", int(ms * 1000))
 
-    @contextlib.contextmanager
-    def delayed(self, ms):
-        self.delay(ms)
-        try:
-            yield
-        finally:
-            self.delay(0)
-
     def counts(self):
         """{kind: (requests, bytes of bodies of responses)} since the start."""
         words = struct.unpack_from("=%dQ" % (2 * len(KINDS)), self.page, 8)
@@ -146,12 +145,53 @@ class Relay(Counted):
         super().__init__([program, str(server), control, *rewritten], control)
 
 
+class ModelPort(Counted):
+    """The port of the S3 server that behaves as `model` (s3_model.py) says."""
+
+    # These are offsets in `struct control`.
+    MODEL = 8 + 16 * len(KINDS)
+    IN_FLIGHT = MODEL + s3_model.LAYOUT.size
+    UPLOADED, UPLOAD_TIMES = IN_FLIGHT + 8, IN_FLIGHT + 16
+
+    model = s3_model.INSTANT
+
+    def behave(self, model):
+        self.model = model
+        self.delay(model.least_latency_ms())
+        self.page[self.MODEL:self.IN_FLIGHT] = model.packed()
+
+    @contextlib.contextmanager
+    def behaving(self, model):
+        before = self.model
+        self.behave(model)
+        try:
+            yield
+        finally:
+            self.behave(before)
+
+    def in_flight(self):
+        return struct.unpack_from("=Q", self.page, self.IN_FLIGHT)[0]
+
+    def uploaded(self):
+        """The bytes in the bodies of requests, since the start."""
+        return struct.unpack_from("=Q", self.page, self.UPLOADED)[0]
+
+    def forget_uploads(self):
+        struct.pack_into("=2Q", self.page, self.UPLOAD_TIMES, 0, 0)
+
+    def upload_seconds(self):
+        """From the start of the first upload since forget_uploads() to the end
+        of the last one, or 0 if none has ended."""
+        first, last = struct.unpack_from("=2Q", self.page, self.UPLOAD_TIMES)
+        return (last - first) / 1e9 if 0 < first < last else 0
+
+
 class Endpoint:
     """The S3 server of s3/main.c.  Requests to `counted` are counted and
     delayed; requests to `port` are not."""
 
     def __init__(self, program, control):
-        self.counted = Counted([program, control], control)
+        self.counted = ModelPort([program, control], control)
         self.port = self.counted.read_port()
         self.endpoint = "http://127.0.0.1:%d" % self.port
 
@@ -194,6 +234,19 @@ class DataSet:
         self.bytes = size * len(self.names)
         self.world.read("make", self.top, self.list, size, json_out=False)
         return self.upload()
+
+    def generate(self, size):
+        """The same only in the bucket, where they take no memory."""
+        self.empty()
+        self.size = size
+        self.bytes = size * len(self.names)
+        for name in self.names:
+            self.generate_one(name, size)
+        return self
+
+    def generate_one(self, name, size):
+        self.world.server.request("PUT", "%s/%s?generate=%d" % (
+            self.bucket, name, size))
 
     def empty(self):
         os.makedirs(self.top, exist_ok=True)
@@ -246,6 +299,8 @@ class World:
         self.profiles = None  # a directory, if there shall be some
         self.made = {}
         self.services = {}  # name: an object to close() at the end of the run
+        self.model = s3_model.REAL  # how the S3 server behaves by default
+        self.earlier_requests = 0
         self._server = None
 
     def configure(self, size, rounds, wanted):
@@ -255,6 +310,17 @@ class World:
         self.rounds = rounds
         self.wanted = wanted  # names of systems; none means all
         self.skipped = {}
+
+    def use_model(self, model):
+        self.model = model
+        self.earlier_requests += self.model_requests()
+        if self._server:
+            self.relay.behave(model)
+
+    def model_requests(self):
+        """The requests to `relay` since use_model()."""
+        counts = self.relay.counts().values() if self._server else ()
+        return sum(n for n, _ in counts) - self.earlier_requests
 
     def wants(self, name):
         return not self.wanted or name in self.wanted
@@ -288,6 +354,7 @@ class World:
         if not self._server:
             self._server = Endpoint(os.path.join(self.tools, "s3", "endpoint"),
                                     self.path("endpoint.control"))
+            self.relay.behave(self.model)
         return self._server
 
     @property

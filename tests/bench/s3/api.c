@@ -4,6 +4,8 @@
  * Unlike in S3, no signature is checked, deleting a bucket deletes its objects,
  * and completing a multipart upload takes all of its parts.
  *
+ * PUT with the parameter generate=SIZE makes a large object without a body.
+ *
  * An upload is an object called /ID/, and its parts are called /ID/NUMBER.  No
  * bucket has such a name.
  *
@@ -144,8 +146,12 @@ static void overtake_uploads(const struct request *q)
 
 static int api_put(struct reply *p)
 {
+	const char *size = request_parameter(p->q, "generate");
 	struct object *o = p->q->body;
 
+	if (size)
+		object_generate(o, strtoull(size, NULL, 10),
+				bench_seed(p->q->key));
 	overtake_uploads(p->q);
 	o->metadata = metadata_of(p->q);
 	objects_insert(o);
@@ -317,7 +323,7 @@ static int api_bucket(struct reply *p)
 	else if (request_parameter(q, "location"))
 		fputs("<LocationConstraint/>", p->xml);
 	else
-		listing_write(q, p->xml);
+		p->r->listed = listing_write(q, p->xml);
 	return 200;
 }
 

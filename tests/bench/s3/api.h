@@ -31,6 +31,7 @@ struct response {
 	struct object *object; /* a reference, if its bytes follow the text */
 	uint64_t offset;
 	uint64_t length;
+	size_t listed; /* names and common prefixes */
 };
 
 /* request.c */
@@ -48,8 +49,9 @@ void api_answer(const struct request *q, struct response *r);
 
 /* listing.c */
 
-/* Writes the result of ListObjects or ListObjectsV2. */
-void listing_write(const struct request *q, FILE *xml);
+/* Writes the result of ListObjects or ListObjectsV2, and returns the number
+ * of its entries. */
+size_t listing_write(const struct request *q, FILE *xml);
 void xml_text(FILE *xml, const char *tag, const char *text);
 /* Writes the elements LastModified and ETag. */
 void xml_version(FILE *xml, const struct object *o);

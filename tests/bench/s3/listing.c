@@ -122,7 +122,7 @@ static size_t listing_start(struct listing *l, const struct request *q)
 	return next > first ? next : first;
 }
 
-void listing_write(const struct request *q, FILE *xml)
+size_t listing_write(const struct request *q, FILE *xml)
 {
 	struct listing l = {
 		.xml = xml,
@@ -160,4 +160,5 @@ void listing_write(const struct request *q, FILE *xml)
 		listing_key(&l, "NextMarker", l.last + l.key_at);
 	}
 	fputs("</ListBucketResult>", xml);
+	return n;
 }

@@ -5,7 +5,7 @@
  *	endpoint CONTROL-FILE
  *
  * Prints two ports of 127.0.0.1, and serves until its input ends.  Requests to
- * the first port are counted, and their responses are delayed (control.h).  The
+ * the first port are counted, and are as slow as control.h says (pace.c).  The
  * second port does neither; it is for preparing data sets.
  *
  * This file has the connections, all in one thread.  A malformed request, a
@@ -20,20 +20,23 @@
 #include <sys/resource.h>
 #include <sys/sendfile.h>
 
-#include "../control.h"
 #include "api.h"
+#include "pace.h"
 
 enum {
 	HEAD_BYTES = 16 << 10,
 	CHUNK = 1 << 20, /* the most that a connection moves in one turn */
 	EVENTS = 64,
+	MD5_BASE64 = 24, /* characters */
 };
 
-enum state { LISTENING, READING_HEAD, READING_BODY, DELAYED, SENDING };
+enum state { LISTENING, READING_HEAD, READING_BODY, SENDING };
 
 struct connection {
+	struct pace pace; /* first, for the cast in resume_due() */
 	int fd;
 	enum state state;
+	bool waiting;     /* in the queue of pace.c */
 	uint32_t watched; /* epoll events */
 	struct control *control;
 
@@ -41,17 +44,15 @@ struct connection {
 	size_t head_used;
 	struct request request;
 	EVP_MD_CTX *md5;
+	bool discards;
 	uint64_t body_at; /* in objects_fd() */
 	uint64_t body_left;
 
 	struct response response;
 	size_t text_sent;
-	uint64_t due_ns;
-	struct connection *next_due;
 };
 
 static int epoll_fd;
-static struct connection *first_due, *last_due;
 
 static void connection_watch(struct connection *c, uint32_t events)
 {
@@ -79,6 +80,8 @@ static void connection_new(int fd, enum state state, struct control *control)
 
 static void connection_reset(struct connection *c)
 {
+	if (c->state != READING_HEAD)
+		c->control->in_flight--;
 	object_put(c->request.body);
 	object_put(c->response.object);
 	free(c->response.text);
@@ -106,6 +109,23 @@ static void connection_accept(const struct connection *listener)
 	connection_new(fd, READING_HEAD, listener->control);
 }
 
+static uint64_t least(uint64_t a, uint64_t b)
+{
+	return a < b ? a : b;
+}
+
+/* Each page has its word (bench.h), and zeros after it. */
+static ssize_t send_generated(int fd, uint64_t seed, uint64_t at, uint64_t n)
+{
+	static uint64_t words[(CHUNK + BENCH_PAGE) / sizeof(uint64_t)];
+	const uint64_t skipped = at % BENCH_PAGE;
+
+	for (uint64_t i = 0; i < skipped + n; i += BENCH_PAGE)
+		words[i / sizeof(uint64_t)] =
+			bench_word(seed, (at + i) / BENCH_PAGE);
+	return send(fd, (char *)words + skipped, n, 0);
+}
+
 /* Sends the next bytes of the response's object, as sendfile() does. */
 static ssize_t connection_send_object(struct connection *c)
 {
@@ -119,18 +139,25 @@ static ssize_t connection_send_object(struct connection *c)
 	for (; skipped >= (*e)->length; e++)
 		skipped -= (*e)->length;
 	at = (off_t)((*e)->offset + skipped);
-	n = (*e)->length - skipped;
-	n = n < r->length ? n : r->length;
-	n = n < CHUNK ? n : CHUNK;
+	n = least(least((*e)->length - skipped, c->pace.granted), CHUNK);
 	/* The count must be complete by the time the client has the bytes. */
 	*counted += n;
-	sent = sendfile(c->fd, objects_fd(), &at, n);
+	sent = (*e)->generated ? send_generated(c->fd, (*e)->seed, skipped, n)
+			       : sendfile(c->fd, objects_fd(), &at, n);
 	*counted -= n - (uint64_t)(sent > 0 ? sent : 0);
 	if (sent > 0) {
 		r->offset += (uint64_t)sent;
 		r->length -= (uint64_t)sent;
+		c->pace.granted -= (uint64_t)sent;
 	}
 	return sent;
+}
+
+/* Whether the connection has to wait before it moves more of a body. */
+static bool connection_waits(struct connection *c, uint64_t left)
+{
+	c->waiting = pace_bytes(&c->pace, &c->control->model, left);
+	return c->waiting;
 }
 
 /* This and the following steps return false if the connection must close. */
@@ -139,12 +166,18 @@ static bool connection_send(struct connection *c)
 	struct response *r = &c->response;
 	ssize_t n = 0;
 
-	c->state = SENDING;
+	if (c->request.body && c->request.body->size)
+		c->control->last_upload_ns = bench_now_ns();
 	if (c->text_sent < r->text_length) {
+		/* The head is not held back if its body has to wait. */
+		const bool waits = connection_waits(c, r->length);
+
 		n = send(c->fd, r->text + c->text_sent,
 			 r->text_length - c->text_sent,
-			 r->length ? MSG_MORE : 0);
+			 r->length && !waits ? MSG_MORE : 0);
 		c->text_sent += n > 0 ? (size_t)n : 0;
+		if (waits)
+			return true;
 	}
 	if (c->text_sent == r->text_length && r->length)
 		n = connection_send_object(c);
@@ -152,6 +185,8 @@ static bool connection_send(struct connection *c)
 		return false;
 	if (c->text_sent == r->text_length && !r->length)
 		connection_reset(c);
+	else if (connection_waits(c, r->length))
+		return true;
 	connection_watch(c, c->state == SENDING ? EPOLLOUT : EPOLLIN);
 	return true;
 }
@@ -164,47 +199,58 @@ static bool connection_answer(struct connection *c)
 	api_answer(&c->request, r);
 	control->kinds[r->kind].requests++;
 	control->kinds[r->kind].bytes += r->text_length - r->head_length;
-	if (!control->latency_us)
-		return connection_send(c);
-	c->state = DELAYED;
-	c->due_ns = bench_now_ns() + control->latency_us * 1000;
-	c->next_due = NULL;
-	if (first_due)
-		last_due->next_due = c;
-	else
-		first_due = c;
-	last_due = c;
-	return true;
+	c->state = SENDING;
+	c->waiting = pace_latency(&c->pace, control, r->listed);
+	return c->waiting || connection_send(c);
+}
+
+/* A discarded body is not hashed.  It has the MD5 that its request states. */
+static void connection_set_etag(struct connection *c)
+{
+	const char *stated = request_header(&c->request, "Content-MD5");
+	unsigned char digest[EVP_MAX_MD_SIZE];
+	unsigned length;
+
+	EVP_DigestFinal_ex(c->md5, digest, &length);
+	if (c->discards && stated && strlen(stated) == MD5_BASE64)
+		EVP_DecodeBlock(digest, (const unsigned char *)stated,
+				MD5_BASE64);
+	for (size_t i = 0; i < length; i++)
+		snprintf(c->request.body->etag + 2 * i, 3, "%02x", digest[i]);
 }
 
 static bool connection_take_body(struct connection *c, const char *bytes,
 				 size_t n)
 {
-	unsigned char digest[EVP_MAX_MD_SIZE];
-	unsigned length;
-
 	if (n > c->body_left)
 		return false;
-	if (pwrite(objects_fd(), bytes, n, (off_t)c->body_at) != (ssize_t)n)
-		fail("storing an object");
-	EVP_DigestUpdate(c->md5, bytes, n);
+	if (!c->discards) {
+		if (pwrite(objects_fd(), bytes, n, (off_t)c->body_at) !=
+		    (ssize_t)n)
+			fail("storing an object");
+		EVP_DigestUpdate(c->md5, bytes, n);
+	}
+	c->control->uploaded += n;
 	c->body_at += n;
 	c->body_left -= n;
-	if (c->body_left)
-		return true;
-	EVP_DigestFinal_ex(c->md5, digest, &length);
-	for (size_t i = 0; i < length; i++)
-		snprintf(c->request.body->etag + 2 * i, 3, "%02x", digest[i]);
-	return connection_answer(c);
+	if (!c->body_left) {
+		connection_set_etag(c);
+		return connection_answer(c);
+	}
+	if (!connection_waits(c, c->body_left))
+		connection_watch(c, EPOLLIN);
+	return true;
 }
 
 static bool connection_read_body(struct connection *c)
 {
 	static char bytes[CHUNK];
-	ssize_t n = recv(c->fd, bytes, sizeof(bytes), 0);
+	ssize_t n = recv(c->fd, bytes, least(c->pace.granted, CHUNK), 0);
 
-	if (n <= 0)
-		return n < 0 && errno == EAGAIN;
+	if (n == 0 || (n < 0 && errno != EAGAIN))
+		return false;
+	n = n < 0 ? 0 : n;
+	c->pace.granted -= (uint64_t)n;
 	return connection_take_body(c, bytes, (size_t)n);
 }
 
@@ -216,6 +262,9 @@ static bool connection_start_body(struct connection *c, const char *bytes,
 	struct request *q = &c->request;
 	const char *length = request_header(q, "Content-Length");
 
+	c->state = READING_BODY;
+	c->control->in_flight++;
+	pace_begin(&c->pace, &c->control->model);
 	c->body_left = length ? strtoull(length, NULL, 10) : 0;
 	if (c->body_left > (uint64_t)5 << 30) /* S3's limit */
 		return false;
@@ -228,7 +277,9 @@ static bool connection_start_body(struct connection *c, const char *bytes,
 		fail("MD5");
 	q->body = object_new(q->name);
 	c->body_at = object_extend(q->body, c->body_left);
-	c->state = READING_BODY;
+	c->discards = c->control->model.discards;
+	if (c->body_left && !c->control->first_upload_ns)
+		c->control->first_upload_ns = c->pace.due_ns;
 	return connection_take_body(c, bytes, n);
 }
 
@@ -255,6 +306,12 @@ static bool connection_read_head(struct connection *c)
 
 static bool connection_on_event(struct connection *c)
 {
+	if (c->waiting) {
+		/* More of a body has come, or the client has gone.  The next
+		 * step will find that out. */
+		connection_watch(c, EPOLLONESHOT);
+		return true;
+	}
 	switch (c->state) {
 	case LISTENING:
 		connection_accept(c);
@@ -263,34 +320,30 @@ static bool connection_on_event(struct connection *c)
 		return connection_read_head(c);
 	case READING_BODY:
 		return connection_read_body(c);
-	case DELAYED:
-		/* The client has gone.  Sending will find that out. */
-		connection_watch(c, EPOLLONESHOT);
-		return true;
 	case SENDING:
 		return connection_send(c);
 	}
 	return false;
 }
 
-/* Sends the responses that are due.  Returns how long to wait for the next one,
- * or NULL if none is delayed. */
-static const struct timespec *send_due(struct timespec *wait)
+/* Resumes the connections whose wait is over.  Returns how long it is until the
+ * next one, or NULL if none waits. */
+static const struct timespec *resume_due(struct timespec *wait)
 {
-	while (first_due) {
-		struct connection *c = first_due;
-		uint64_t now = bench_now_ns();
+	const uint64_t began = bench_now_ns();
+	uint64_t due, now;
 
-		if (c->due_ns > now) {
-			wait->tv_sec = (time_t)((c->due_ns - now) / 1000000000);
-			wait->tv_nsec = (long)((c->due_ns - now) % 1000000000);
-			return wait;
-		}
-		first_due = c->next_due;
-		if (!connection_send(c))
+	while ((due = pace_next_ns()) && due <= began) {
+		struct connection *c = (struct connection *)pace_pop();
+
+		c->waiting = false;
+		if (!connection_on_event(c))
 			connection_free(c);
 	}
-	return NULL;
+	now = least(bench_now_ns(), due);
+	wait->tv_sec = (time_t)((due - now) / 1000000000);
+	wait->tv_nsec = (long)((due - now) % 1000000000);
+	return due ? wait : NULL;
 }
 
 static void serve(void)
@@ -298,7 +351,7 @@ static void serve(void)
 	for (;;) {
 		struct epoll_event ev[EVENTS];
 		struct timespec wait;
-		const struct timespec *due = send_due(&wait);
+		const struct timespec *due = resume_due(&wait);
 		int n = epoll_pwait2(epoll_fd, ev, EVENTS, due, NULL);
 
 		if (n < 0 && errno == ENOSYS) /* before Linux 5.11 */

@@ -83,8 +83,20 @@ uint64_t object_extend(struct object *o, uint64_t length)
 	e = must(malloc(sizeof(*e)));
 	*e = (struct extent){ .offset = file_end, .length = length };
 	file_end += whole_pages(length);
+	/* Bytes that are never written read as zeros. */
+	if (ftruncate(objects_fd(), (off_t)file_end))
+		fail("ftruncate");
 	object_add_extent(o, e);
 	return e->offset;
+}
+
+void object_generate(struct object *o, uint64_t length, uint64_t seed)
+{
+	if (!length)
+		return;
+	object_extend(o, length);
+	o->extents[o->n_extents - 1]->generated = true;
+	o->extents[o->n_extents - 1]->seed = seed;
 }
 
 void object_append(struct object *o, const struct object *from)

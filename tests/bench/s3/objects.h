@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 #include <time.h>
@@ -15,6 +16,8 @@ struct extent {
 	uint64_t offset; /* in objects_fd() */
 	uint64_t length;
 	unsigned refs;
+	bool generated; /* Its bytes follow from `seed` (bench.h). */
+	uint64_t seed;
 };
 
 struct object {
@@ -40,6 +43,8 @@ void object_put(struct object *o); /* `o` may be NULL */
 
 /* Appends `length` bytes for the caller to write; returns their offset. */
 uint64_t object_extend(struct object *o, uint64_t length);
+/* Appends `length` bytes that take no memory, and that reader.c can verify. */
+void object_generate(struct object *o, uint64_t length, uint64_t seed);
 /* Appends the contents of `from` without copying them. */
 void object_append(struct object *o, const struct object *from);
 

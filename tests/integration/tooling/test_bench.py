@@ -65,7 +65,7 @@ def test_every_bench_has_rows_of_all_its_cases(results):
 def test_a_cold_file_is_one_get_and_a_warm_one_none(results):
     small = results[0]["small"]
     assert [r["GETs"] for r in rows_of(small, system="acached",
-                                       case="cold")] == [40] * 2
+                                       case="cold")] == [40]
     assert [r["GETs"] for r in rows_of(small, system="acached",
                                        case="after a restart")] == [0]
     assert all(0.99 < r["S3 bytes / data"] < 1.01 for r in rows_of(
@@ -82,8 +82,8 @@ def test_latency_before_s3_is_felt(results):
     rows = rows_of(results[0]["latency"], system="raw GETs")
     assert [r["readers"] for r in rows] == [8, 64]
     for r in rows:
-        assert r["p50 us"] >= 20000
-        assert r["per s"] <= r["readers"] / 0.02
+        assert r["p50 us"] >= 30000
+        assert r["per s"] <= r["readers"] / 0.03
 
 
 def test_names_are_kept_by_one_server_and_by_three(results):
@@ -141,9 +141,8 @@ def test_accelerator_use_is_compared_with_raw_and_native(tmp_path):
     for row in rows_of(result, system="acached"):
         assert (row["S3 bytes / data"] > 0.99) == ("cold" in row["case"])
     # A worker reads the 24 files of a batch one after the other.
-    raw, = rows_of(result, system="raw GETs",
-                   case="RetinaNet, cold (20 ms S3 latency)")
-    assert raw["seconds"] > 24 * 0.02
+    raw, = rows_of(result, system="raw GETs", case="RetinaNet, cold")
+    assert raw["seconds"] > 24 * 0.03
 
 
 @pytest.mark.skipif(not os.path.exists(clients.home("workloads/versions")),
@@ -160,6 +159,21 @@ def test_real_libraries_are_compared_with_direct_s3(tmp_path):
             continue
         assert (row["MB fetched"] > 0) == (
             "cold" in row["case"] and "os.walk" not in row["case"]), row
+
+
+def test_each_workload_of_the_network_has_its_figure(tmp_path):
+    result = run_tiny("network", tmp_path, "--rows", "near,wide,guards")
+    mine = rows_of(result, system="acached")
+    assert len(mine) + len(result["skipped"]) == 15
+    assert all(r["figure"] > 0 and r["MB moved"] > 0 for r in mine)
+    assert len(rows_of(result, system="raw GETs")) == 6
+    assert "50 to 90 MB/s per connection" in result["method"]
+
+    result = run_tiny("network", tmp_path, "--systems", "acached,CRT", "--rows",
+                      "real-file,real-checkpoint")
+    assert len(rows_of(result, system="acached")) == len(mine) + 2
+    assert len(rows_of(result, system="CRT")) == (
+        0 if "CRT" in result["skipped"] else 2)
 
 
 def test_weights_are_loaded_beside_a_download(tmp_path):

@@ -1,9 +1,19 @@
-"""The S3 endpoint of the benchmarks, tests/bench/s3, behaves as S3 does."""
+"""The S3 endpoint of the benchmarks, tests/bench/s3, behaves as S3 does.
 
+A busy machine only adds time, so the tests of its delays check lower bounds."""
+
+import base64
+import concurrent.futures
+import contextlib
 import hashlib
+import http.client
 import os
 import random
+import select
 import socket
+import subprocess
+import sys
+import time
 
 import acached
 import pytest
@@ -11,6 +21,7 @@ import rgw
 from bench_runs import bench_module
 
 botocore = pytest.importorskip("botocore.exceptions")
+models, slow_motion = map(bench_module, ("s3_model", "slow_motion"))
 BODY = random.Random(1).randbytes(3 << 20)
 KEYS = ["a", "a b+c&<é>%41", "a.x", "a/1", "a/2", "a/z/3", "a0", "b/", "b/4"]
 
@@ -94,7 +105,7 @@ def test_a_copy_of_a_multipart_upload_outlives_its_source(s3):
 
 def test_clients_that_leave_or_send_nonsense_harm_nobody(server, s3):
     server.request("PUT", "bucket/f", BODY)
-    with server.counted.delayed(20):
+    with server.counted.behaving(models.REAL):
         for request in (b"GET /bucket/f HTTP/1.1\r\n\r\n", b"nonsense\r\n\r\n",
                         b"PUT /bucket/f HTTP/1.1\r\n"
                         b"Content-Length: 9\r\n\r\nx"):
@@ -102,3 +113,107 @@ def test_clients_that_leave_or_send_nonsense_harm_nobody(server, s3):
                                            server.counted.port)) as s:
                 s.sendall(request)
         assert get(s3, "f") == BODY
+    acached.wait_for("no request is left",
+                     lambda: not server.counted.in_flight())
+
+
+def exchange(server, method, path, body=None, **headers):
+    """Returns the seconds that it took, the response's body and its ETag."""
+    with contextlib.closing(http.client.HTTPConnection(
+            "127.0.0.1", server.counted.port, timeout=60)) as connection:
+        began = time.monotonic()
+        connection.request(method, "/bucket" + path, body, headers)
+        response = connection.getresponse()
+        body = response.read()
+    assert response.status < 300
+    return time.monotonic() - began, body, response.headers["ETag"]
+
+
+def at_once(*calls):
+    with concurrent.futures.ThreadPoolExecutor(len(calls)) as pool:
+        return list(pool.map(lambda call: exchange(*call), calls))
+
+
+@pytest.mark.parametrize("slow", [1, 3])
+def test_a_connection_has_a_rate_in_both_directions(server, slow):
+    server.counted.behave(models.Model(mb_per_s=(20, 30), slow=slow))
+    least_s = slow * len(BODY) / 30e6
+    assert exchange(server, "PUT", "/f", BODY)[0] > 0.99 * least_s
+    assert server.counted.upload_seconds() > 0.99 * least_s
+    assert server.counted.uploaded() == len(BODY)
+    seconds, body, _ = exchange(server, "GET", "/f")
+    assert seconds > 0.99 * least_s and body == BODY
+
+
+def test_connections_share_a_link(server):
+    server.request("PUT", "bucket/f", BODY)
+    server.counted.behave(models.Model(link_mbit=200))
+    began = time.monotonic()
+    got = at_once(*[(server, "GET", "/f"), (server, "PUT", "/g", BODY)] * 2)
+    assert time.monotonic() - began > 0.7 * 4 * len(BODY) / 25e6
+    assert got[0][1] == got[2][1] == exchange(server, "GET", "/g")[1] == BODY
+
+
+def test_latencies_are_spread_over_their_range(server):
+    """The first of many responses comes long before most others."""
+    server.counted.behave(models.Model(latency_ms=(200, 200000)))
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_connection(
+            ("127.0.0.1", server.counted.port))) for _ in range(500)]
+        began = time.monotonic()
+        for s in sockets:
+            s.sendall(b"HEAD /bucket HTTP/1.1\r\n\r\n")
+        assert select.select(sockets, [], [], 60)[0]
+        assert time.monotonic() - began >= 0.2
+        assert len(select.select(sockets, [], [], 0)[0]) < 250
+
+
+def test_a_listing_pays_for_each_name(server):
+    for i in range(30):
+        server.request("PUT", "bucket/%d" % i)
+    server.counted.behave(models.Model(listed_name_us=10000))
+    assert exchange(server, "GET", "?list-type=2")[0] >= 0.3
+    server.counted.behave(models.Model(listed_name_us=3600e6))
+    exchange(server, "GET", "?list-type=2&prefix=none")
+
+
+def test_a_response_of_the_tail_holds_up_no_other(server):
+    server.counted.behave(models.Model(tail_every=3, tail_s=3600))
+    for late in 1, 2:
+        exchange(server, "HEAD", "")
+        exchange(server, "HEAD", "")
+        with socket.create_connection(("127.0.0.1", server.counted.port)) as s:
+            s.sendall(b"HEAD /bucket HTTP/1.1\r\n\r\n")
+            acached.wait_for("the request", lambda n=late: (
+                server.counted.counts()["head"][0] == 3 * n))
+        assert server.counted.in_flight() == late
+
+
+def test_a_generated_object_is_the_same_in_any_range(server, s3, tmp_path):
+    server.request("PUT", "bucket/d/f?generate=%d" % len(BODY))
+    body = get(s3, "d/f")
+    assert get(s3, "d/f", Range="bytes=4099-2000000") == body[4099:2000001]
+    (tmp_path / "list").write_text("/bucket/d/f\td/f\n")
+    world = bench_module("world").World(tmp_path, None, os.path.join(
+        os.path.dirname(acached.binary()), "tests/bench"))
+    assert world.read("http", server.port, "GET", tmp_path, tmp_path / "list",
+                      1, 1)["bytes"] == len(BODY)
+
+
+def test_a_discarded_upload_keeps_its_size_and_its_stated_md5(server):
+    server.counted.behave(models.Model(discards=True))
+    md5 = hashlib.md5(BODY)
+    assert exchange(server, "PUT", "/f", BODY, **{
+        "Content-MD5": base64.b64encode(md5.digest())})[2] == \
+        '"%s"' % md5.hexdigest()
+    assert exchange(server, "GET", "/f")[1] == bytes(len(BODY))
+
+
+def test_slow_motion_slows_the_clock_and_the_event_loop(tmp_path):
+    own, real = map(float, subprocess.check_output([sys.executable, "-c", """
+import select, time
+real, own = time.time(), time.monotonic()
+select.epoll().poll(0.02)
+print(time.monotonic() - own, time.time() - real)
+"""], env=slow_motion.environment(tmp_path, 10)).split())
+    assert 0.019 < own < real / 9

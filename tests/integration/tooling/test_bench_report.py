@@ -127,6 +127,26 @@ def test_the_last_release_is_in_the_targets_and_not_in_the_pages(tmp_path):
     assert old("") not in page.read_text()
 
 
+def test_some_rows_are_added_to_those_of_the_same_commit():
+    def result(case, figure, commit="abc"):
+        return {**result_of("network", {}, commit=commit), "duration_s": 1,
+                "rows": [{"case": case, "figure": figure}], "versions": {},
+                "targets": [{"row": {"case": case}}]}
+
+    both = publish.merged(result("a", 1), result("b", 2))
+    again = publish.merged(both, result("a", 3))
+    assert [r["figure"] for r in again["rows"]] == [2, 3]
+    assert len(again["targets"]) == 2
+    assert len(publish.merged(both, result("c", 4, "other"))["rows"]) == 1
+
+
+def test_a_rate_is_that_of_the_best_period():
+    motion = bench_module("slow_motion")
+    traffic = types.SimpleNamespace(samples=[
+        motion.Sample(at, 0, n * 1e9) for at, n in enumerate((0, 1, 5, 7, 8))])
+    assert motion.Traffic.best_gbits(traffic, 2) == 24
+
+
 def test_the_published_benchmarks_are_those_that_the_pages_show():
     def names_in(path):
         with open(os.path.join(acached.TOP, path)) as f:
