@@ -77,6 +77,12 @@ class Workload:
     def wait_for(self, what, condition):
         acached.wait_for(what, condition, READER_S)
 
+    def begin_upload(self, system):
+        """Spares the delay before an upload, and waits for its first part."""
+        cluster = system.cluster
+        cluster.spawn("fs", "persist", "--state", cluster.state, "/")
+        self.wait_for("the first part", self.server.upload_seconds)
+
     def start(self, system):
         """A job lists its data set before it reads."""
         system.start(self.data)
@@ -256,7 +262,7 @@ class Uploads(Wide, Checkpoint):
     def mounted(self, system, traffic):
         self.server.forget_uploads()
         self.save(system)
-        self.wait_for("the first part", self.server.upload_seconds)
+        self.begin_upload(system)
         return self.best_gbits(traffic)
 
 
@@ -338,7 +344,7 @@ class BesideUpload(BesideStream):
         self.server.forget_uploads()
         self.call("save", top=system.top, names=[system.mark],
                   size=self.data.size)
-        self.wait_for("the first part", self.server.upload_seconds)
+        self.begin_upload(system)
         return self.small_reads(system)
 
 

@@ -115,9 +115,9 @@ def query(top, files, groups):
 
 
 def crt(port, gbits, bucket, listing, at_once, source=None):
-    """Downloads the objects into memory with Amazon's CRT client, or uploads
-    the file `source` as each of them.  It signs nothing, since over plain HTTP
-    it would hash each body, which it does not over HTTPS."""
+    """Downloads the objects with Amazon's CRT client, or uploads the file
+    `source` as each of them.  The bytes are not verified, since handing them to
+    Python would slow it down.  It signs nothing, like the plain client."""
     from awscrt import http, s3
     with open(listing) as f:
         names = f.read().splitlines()
@@ -125,10 +125,6 @@ def crt(port, gbits, bucket, listing, at_once, source=None):
                          tls_mode=s3.S3RequestTlsMode.DISABLED)
 
     def transfer(name):
-        def on_body(chunk, offset, **_):
-            if not offset % PAGE:
-                check(name, offset, chunk)
-
         request = http.HttpRequest(
             "PUT" if source else "GET", "/%s/%s" % (bucket, name),
             http.HttpHeaders([("Host", "127.0.0.1:%d" % port)]))
@@ -137,7 +133,7 @@ def crt(port, gbits, bucket, listing, at_once, source=None):
             return client.make_request(type=s3.S3RequestType.PUT_OBJECT,
                                        request=request, send_filepath=source)
         return client.make_request(type=s3.S3RequestType.GET_OBJECT,
-                                   request=request, on_body=on_body)
+                                   request=request, recv_filepath=os.devnull)
 
     yield
     for at in range(0, len(names), at_once):
