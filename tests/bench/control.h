@@ -40,8 +40,8 @@ struct control {
 	struct model model; /* may change at any time */
 	uint64_t in_flight; /* requests whose response is not complete */
 	uint64_t uploaded;  /* bytes in the bodies of requests */
-	/* The start of the first request with a body since this was set to 0,
-	 * and the end of the last one. */
+	/* The start of the first PUT with a body since this was set to 0, and
+	 * the end of the last one. */
 	uint64_t first_upload_ns;
 	uint64_t last_upload_ns;
 };

@@ -124,6 +124,9 @@ def crt(port, gbits, bucket, listing, at_once, source=None):
     client = s3.S3Client(region="us-east-1", throughput_target_gbps=gbits,
                          tls_mode=s3.S3RequestTlsMode.DISABLED)
 
+    # A client may remove its file after a failure, which this name prevents.
+    sink = "/proc/self/fd/%d" % os.open(os.devnull, os.O_WRONLY)
+
     def transfer(name):
         request = http.HttpRequest(
             "PUT" if source else "GET", "/%s/%s" % (bucket, name),
@@ -133,7 +136,7 @@ def crt(port, gbits, bucket, listing, at_once, source=None):
             return client.make_request(type=s3.S3RequestType.PUT_OBJECT,
                                        request=request, send_filepath=source)
         return client.make_request(type=s3.S3RequestType.GET_OBJECT,
-                                   request=request, recv_filepath=os.devnull)
+                                   request=request, recv_filepath=sink)
 
     yield
     for at in range(0, len(names), at_once):

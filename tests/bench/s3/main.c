@@ -153,6 +153,13 @@ static ssize_t connection_send_object(struct connection *c)
 	return sent;
 }
 
+static bool connection_uploads(const struct connection *c)
+{
+	const struct request *q = &c->request;
+
+	return q->body && q->body->size && strcmp(q->method, "PUT") == 0;
+}
+
 /* Whether the connection has to wait before it moves more of a body. */
 static bool connection_waits(struct connection *c, uint64_t left)
 {
@@ -166,7 +173,7 @@ static bool connection_send(struct connection *c)
 	struct response *r = &c->response;
 	ssize_t n = 0;
 
-	if (c->request.body && c->request.body->size)
+	if (connection_uploads(c))
 		c->control->last_upload_ns = bench_now_ns();
 	if (c->text_sent < r->text_length) {
 		/* The head is not held back if its body has to wait. */
@@ -278,7 +285,7 @@ static bool connection_start_body(struct connection *c, const char *bytes,
 	q->body = object_new(q->name);
 	c->body_at = object_extend(q->body, c->body_left);
 	c->discards = c->control->model.discards;
-	if (c->body_left && !c->control->first_upload_ns)
+	if (connection_uploads(c) && !c->control->first_upload_ns)
 		c->control->first_upload_ns = c->pace.due_ns;
 	return connection_take_body(c, bytes, n);
 }

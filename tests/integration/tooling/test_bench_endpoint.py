@@ -145,6 +145,15 @@ def test_a_connection_has_a_rate_in_both_directions(server, slow):
     assert seconds > 0.99 * least_s and body == BODY
 
 
+def test_the_time_of_an_upload_is_that_of_its_parts(server):
+    exchange(server, "POST", "/f?uploads")
+    assert not server.counted.upload_seconds()
+    exchange(server, "PUT", "/f?uploadId=1&partNumber=1", BODY)
+    seconds = server.counted.upload_seconds()
+    exchange(server, "POST", "/f?uploadId=1", b"<CompleteMultipartUpload/>")
+    assert server.counted.upload_seconds() == seconds > 0
+
+
 def test_connections_share_a_link(server):
     server.request("PUT", "bucket/f", BODY)
     server.counted.behave(models.Model(link_mbit=200))
