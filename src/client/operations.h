@@ -353,8 +353,6 @@ struct client_operation client_add_job_paths(uint64_t job, uint32_t part,
 /* Starts a job that loads the names and attributes of a directory from its
  * storage: struct submit_job_reply. */
 struct client_operation client_load_metadata(const char *path, bool recursive);
-/* The same for only the known entries of the mount at `path`. */
-struct client_operation client_revalidate(const char *path);
 
 struct client_copy {
 	const char *from, *to; /* `to` names the copy, not its parent */

@@ -47,7 +47,7 @@
 	F(u64, room)
 
 /*
- * Starts a job.  `kind` is "load", "loadMetadata", "revalidate", or one of
+ * Starts a job.  `kind` is "load", "loadMetadata", or one of the kinds in
  * wire/copy_job.h.  If `paths` (at most 512 KiB) is given, the job works on
  * those, and `path` is only its label.  `verify` reads the loaded data back
  * from the workers' disks and checks its checksums.  Fails with -EINVAL and an

@@ -1,7 +1,6 @@
 #include "ufs/s3/s3_call.h"
 
 #include <errno.h>
-#include <fnmatch.h>
 #include <string.h>
 
 #include "codec/url.h"
@@ -17,24 +16,12 @@ static struct s3_call *to_call(struct http_call *http)
 
 /* ---- the request ---- */
 
-/* Whether a field describes the request or its connection. */
-static bool is_transient_field(const char *name)
-{
-	static const char pattern[] =
-		"@(date|age|connection|keep-alive|proxy-*|content-length|"
-		"transfer-encoding|set-cookie|cf-ray|*request?(-)id|*trace-id|"
-		"x-amz-id-2|x-amz-request-charged|x-ratelimit-*|x-guploader-*)";
-
-	return !strcasestr(name, "-meta-") &&
-	       fnmatch(pattern, name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
-}
-
 static void on_field(struct http_req *r, const char *name, const char *value)
 {
 	struct s3_call *call = container_of(r, struct s3_call, http.req);
 
 	s3_answer_take(&call->answer, name, value);
-	if (call->object_fields && !is_transient_field(name)) {
+	if (call->object_fields && !s3_answer_is_transient(name)) {
 		text_addn(call->object_fields, name, strlen(name) + 1);
 		text_addn(call->object_fields, value, strlen(value) + 1);
 	}
