@@ -29,9 +29,9 @@ import rgw
 
 STATES = os.path.join(acached.TOP, "tests", "state")
 PREVIOUS = "5f0e67af"  # the commit of release 0.6.0
-NEWEST_FORMAT = 9
-FINALIZED = "format 9: finalized; masters of 0.5.0 cannot read it\n"
-FINALIZED_IN_LOG = "to=0.5.0 format=9"
+NEWEST_FORMAT = 10
+FINALIZED = "format 10: finalized; masters of 0.6.0 cannot read it\n"
+FINALIZED_IN_LOG = "to=0.6.0 format=10"
 # contrib/install-deps builds releases here.  CI has only the previous one, so a
 # test that runs another needs the marker `full`.
 INSTALLED = sorted(pathlib.Path("/opt/acached-servers").glob("*release*"))

@@ -20,7 +20,8 @@ from rgw import free_ports
 # `refusal` is what its master says of the newest format.
 Release = collections.namedtuple("Release",
                                  "version commit format before refusal")
-PREVIOUS = Release("0.6.0", released.PREVIOUS, 9, "0.5.0", None)
+PREVIOUS = Release("0.6.0", released.PREVIOUS, 9, "0.5.0",
+                   "a newer release than acached 0.6.0")
 RELEASE_0_5 = Release("0.5.0", "e00690f1", 8, "0.4.0",
                       "a newer release than acached 0.5.0")
 RELEASE_0_4 = Release("0.4.0", "b4a727e6", 7, "0.3.0",
@@ -35,10 +36,6 @@ def for_releases(*releases):
 
 
 all_releases = for_releases(PREVIOUS, RELEASE_0_5, RELEASE_0_4)
-
-
-def has_newest_format(release):
-    return release.format == released.NEWEST_FORMAT
 
 
 @pytest.fixture
@@ -76,11 +73,8 @@ def test_open_files_survive_a_handover_and_back(
     cluster.stop()
 
 
-@pytest.mark.parametrize("direction, release", [
-    ("upgrade", PREVIOUS), ("rollback", PREVIOUS),
-    *(pytest.param(direction, RELEASE_0_5, marks=pytest.mark.full)
-      for direction in ("upgrade", "finalize", "rollback"))],
-    ids=lambda value: getattr(value, "version", value))
+@for_releases(PREVIOUS, RELEASE_0_5)
+@pytest.mark.parametrize("direction", ["upgrade", "finalize", "rollback"])
 def test_a_staged_step_survives_a_handover(cluster, installed, old, bucket,
                                            direction):
     def staging_requests():
@@ -148,7 +142,6 @@ def test_only_the_command_ends_the_option_to_roll_back(
     cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
     (top / "journaled").write_bytes(Jobs.DATA)
     assert cluster.admin("upgrade").stdout == (
-        released.FINALIZED if has_newest_format(release) else
         "format %d: finalized; masters of %s cannot read it\n"
         "a rollback to %s is possible until `acached admin upgrade "
         "finalize` switches to the next format\n" %
@@ -163,10 +156,6 @@ def test_only_the_command_ends_the_option_to_roll_back(
     assert cluster.admin("upgrade finalize").stdout == released.FINALIZED
     assert admin(cluster, old, "upgrade").stdout.startswith(
         "format %d: finalized" % released.NEWEST_FORMAT)
-    if has_newest_format(release):
-        hand_over(cluster, installed, old)
-        assert_files()
-        return
     running = binaries(cluster)
     installed.install(old)
     assert cluster.run("restart", cluster.state, check=False).returncode == 1
@@ -188,17 +177,14 @@ def test_scripts_see_the_same_status_after_the_upgrade(
     fields = json.loads(admin(cluster, old, "upgrade", "--json").stdout)
     status = admin(cluster, old, "doctor").returncode
     p = cluster.admin("upgrade finalize", check=False)
-    if has_newest_format(release):
-        assert (p.returncode, p.stdout) == (0, released.FINALIZED)
-    else:
-        assert p.returncode == 1
-        assert "the leader runs an older release" in p.stderr
-        fields["rollback_to"] = release.version
+    assert p.returncode == 1
+    assert "the leader runs an older release" in p.stderr
+    fields["rollback_to"] = release.version
 
     hand_over(cluster, installed, cluster.program)
     assert admin(cluster, old, "upgrade").stdout == text + (
         "the leader runs a newer release; use its command to finalize\n"
-        if release is RELEASE_0_5 else "")
+        if release is not RELEASE_0_4 else "")
     assert cluster.admin("upgrade").stdout.splitlines(True)[0] == text
     assert cluster.admin_json("upgrade") == fields
     for program in old, cluster.program:
@@ -248,12 +234,6 @@ def test_finalizing_waits_for_every_master_but_no_worker(
     (top / "d/dir").rmdir()
     masters.run("admin", "fsck")  # It compares the masters' namespaces.
     p = finalize()
-    if has_newest_format(release):  # The old master can still lead.
-        assert p.returncode == 0
-        masters.transfer("first")
-        masters.run("fs", "persist", "/d/mixed")
-        assert pathlib.Path(cluster.storage, "mixed").read_bytes() == Jobs.DATA
-        return
     assert p.returncode == 1
     assert json.loads(p.stdout) == {
         "format": release.format, "finalized": True,
