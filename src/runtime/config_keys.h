@@ -367,7 +367,8 @@
 	  "Memory for buffers of file data in transit. Each worker gets "      \
 	  "7/8 of it and each fuse process 1/8, whatever else runs on the "    \
 	  "host. auto means a quarter of the memory of the machine or "        \
-	  "cgroup, at least 64M and at most 2G.")                              \
+	  "cgroup, at least 64M and at most 2G. With more than 32G it means "  \
+	  "a sixteenth, and at most 16G.")                                     \
 	K("metadata.cache-disk", least, metadata_cache_disk, "8G",             \
 	  "a size in K, M or G, or off",                                       \
 	  "Disk space that each fuse process, gateway and worker may take in " \

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "runtime/cgroup.h"
 
@@ -67,15 +68,22 @@ uint64_t memory_for_pages(const char *root, int pid, uint32_t *group)
 	return b.limit < total ? b.limit : total;
 }
 
+static uint64_t memory_auto_limit(const char *root)
+{
+	const char *test = getenv("ACACHED_TEST_MEMORY");
+	const uint64_t all =
+		test ? strtoull(test, NULL, 10) : memory_limit(root);
+
+	if (all == UINT64_MAX)
+		return MEMORY_USUAL;
+	return most(most(MEMORY_LEAST, least(all / 4, MEMORY_USUAL)),
+		    least(all / 16, MEMORY_AUTO_MOST));
+}
+
 struct memory_budget memory_budget(uint64_t limit, const char *root)
 {
-	if (!limit) {
-		limit = memory_limit(root) / 4;
-		if (limit < MEMORY_LEAST)
-			limit = MEMORY_LEAST;
-		if (limit > MEMORY_USUAL)
-			limit = MEMORY_USUAL;
-	}
+	if (!limit)
+		limit = memory_auto_limit(root);
 	return (struct memory_budget){
 		.worker = limit - limit / 8,
 		.mountpoint = limit / 8,

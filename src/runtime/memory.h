@@ -19,16 +19,20 @@ uint64_t memory_limit(const char *root);
  * or its cgroup is not visible. */
 uint64_t memory_for_pages(const char *root, int pid, uint32_t *group);
 
-/* The least value of memory.limit, and the most that "auto" comes to. */
-#define MEMORY_LEAST (UINT64_C(64) << 20)
-#define MEMORY_USUAL (UINT64_C(2) << 30)
+/* The least value of memory.limit, and what "auto" comes to with 8 to 32 GiB.
+ * At its most, it lets reads and uploads each fill 100 Gbit/s. */
+#define MEMORY_LEAST     (UINT64_C(64) << 20)
+#define MEMORY_USUAL     (UINT64_C(2) << 30)
+#define MEMORY_AUTO_MOST (UINT64_C(16) << 30)
 
 /* Bytes for the buffers of each role. */
 struct memory_budget {
 	uint64_t worker, mountpoint;
 };
 
-/* Divides memory.limit.  0 is "auto": a quarter of memory_limit(root). */
+/* Divides memory.limit.  0 is "auto": a quarter of memory_limit(root) up to
+ * MEMORY_USUAL, or a sixteenth if that is more.  For tests, the variable
+ * ACACHED_TEST_MEMORY replaces the machine's memory here, in bytes. */
 struct memory_budget memory_budget(uint64_t limit, const char *root);
 
 /* The least value of master.memory-limit. */

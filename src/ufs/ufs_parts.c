@@ -8,6 +8,8 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/mem.h"
+
 #define MIB    (UINT64_C(1) << 20)
 #define MEMORY (64 * MIB)
 /* Of a buffer, so that pull() can use O_DIRECT. */
@@ -100,6 +102,29 @@ static void on_pulled(struct ufs_pull *pull, int code)
 	loop_post(part->parts->loop, &part->task, on_filled);
 }
 
+static bool is_gated(const struct ufs_parts *p)
+{
+	return p->w->gate && !p->width && !p->copy && ufs_parts_count(p) > 1;
+}
+
+static bool has_next(const struct ufs_parts *p)
+{
+	return !p->code && p->next < ufs_parts_count(p);
+}
+
+/* Returns the gate's ticket for the next part, or NULL. */
+static void *gate_begin(const struct ufs_parts *p, bool extra)
+{
+	const uint64_t end = part_offset(p, p->next + 1);
+	const uint64_t offset = part_offset(p, p->next);
+
+	if (!is_gated(p))
+		return NULL;
+	return p->w->gate->begin(
+		p->w, (size_t)((end < p->size ? end : p->size) - offset),
+		extra);
+}
+
 static void fill_with_next(struct ufs_part *part)
 {
 	struct ufs_parts *p = part->parts;
@@ -127,6 +152,21 @@ static void fill_with_next(struct ufs_part *part)
 		on_pulled(pull, -ENOMEM);
 }
 
+static void start_extra_parts(struct ufs_parts *p)
+{
+	struct ufs_part *part;
+	void *ticket;
+
+	while (has_next(p) && (ticket = gate_begin(p, true))) {
+		part = mem_alloc(sizeof(*part));
+		*part = (struct ufs_part){ .parts = p,
+					   .ticket = ticket,
+					   .is_extra = true };
+		p->busy++;
+		fill_with_next(part);
+	}
+}
+
 void ufs_parts_start(struct ufs_parts *p)
 {
 	uint64_t width = p->width ? p->width : UFS_PARTS_WIDTH;
@@ -138,9 +178,12 @@ void ufs_parts_start(struct ufs_parts *p)
 	p->next = 0;
 	p->was_open = p->size == UFS_SIZE_OPEN;
 	do {
-		p->slots[p->busy] = (struct ufs_part){ .parts = p };
+		p->slots[p->busy] =
+			(struct ufs_part){ .parts = p,
+					   .ticket = gate_begin(p, false) };
 		fill_with_next(&p->slots[p->busy++]);
 	} while (p->busy < width);
+	start_extra_parts(p);
 }
 
 /* As parts grow, fewer fit in memory.  Two are always allowed, so that one can
@@ -160,12 +203,20 @@ void ufs_part_done(struct ufs_part *part, int code)
 	p->w->advanced |= !code;
 	if (!p->code)
 		p->code = code;
-	if (!p->code && p->next < ufs_parts_count(p) && !is_too_wide(p)) {
-		fill_with_next(part);
-		return;
+	if (part->ticket)
+		p->w->gate->end(p->w, part->ticket, !p->code);
+	if (has_next(p) && !is_too_wide(p)) {
+		part->ticket = gate_begin(p, part->is_extra);
+		if (part->ticket || !part->is_extra) {
+			fill_with_next(part);
+			start_extra_parts(p);
+			return;
+		}
 	}
 	free(part->bytes.buf);
 	part->bytes.buf = NULL;
+	if (part->is_extra)
+		free(part);
 	if (--p->busy == 0)
 		p->ended(p, p->code);
 }

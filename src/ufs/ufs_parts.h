@@ -3,7 +3,8 @@
  *
  * The data of each part is requested from the caller (a "pull", ufs_write.h)
  * and passed to the storage driver.  When the driver has finished with a part,
- * its buffer is reused for the next one.
+ * its buffer is reused for the next one.  If the storage takes any number of
+ * parts at once, the write's gate may admit extra ones.
  *
  * All functions and callbacks run on the storage's loop.
  */
@@ -26,6 +27,8 @@ struct ufs_part {
 	/* private */
 	int code;
 	size_t capacity; /* size of the buffer */
+	void *ticket;    /* from the gate, or NULL */
+	bool is_extra;   /* It is on the heap, not one of the slots. */
 };
 
 struct ufs_parts {
@@ -39,7 +42,7 @@ struct ufs_parts {
 	 * `part_size`, so that the largest file needs at most
 	 * UFS_OPEN_PARTS. */
 	bool grows;
-	unsigned width; /* maximum parts in flight; 0 means UFS_PARTS_WIDTH */
+	unsigned width; /* maximum parts in flight; 0: the storage has none */
 	bool copy;      /* no data is pulled; parts are only ranges */
 	bool sparse;    /* skip parts that are known to be all zeros */
 	/* Sends one part.  The driver calls ufs_part_done() after this has

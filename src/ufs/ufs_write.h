@@ -74,6 +74,17 @@ struct ufs_condition {
 };
 
 struct ufs_write;
+
+/* Lets the caller of a put decide how many parts are in flight. */
+struct ufs_part_gate {
+	/* Called before a part is pulled.  Returns a ticket, or NULL if the
+	 * part must wait.  Only an `extra` part may be refused, which is one
+	 * beyond the usual memory of a put. */
+	void *(*begin)(struct ufs_write *w, size_t len, bool extra);
+	/* `sent` is false if the part has failed. */
+	void (*end)(struct ufs_write *w, void *ticket, bool sent);
+};
+
 typedef void (*ufs_written_fn)(struct ufs_write *w, int code);
 
 /* A write request.  The caller zeroes it and sets the fields that the operation
@@ -113,6 +124,8 @@ struct ufs_write {
 	 * rename. */
 	struct ufs_condition condition;
 	void (*pull)(struct ufs_write *w, struct ufs_pull *pull); /* put */
+	/* Optional, for a put of known size. */
+	const struct ufs_part_gate *gate;
 	/* Optional, for a put of unknown size, whose directory may have been
 	 * renamed meanwhile.  The caller updates `path` and later calls
 	 * `then`. */
@@ -179,8 +192,8 @@ struct ufs_write_ops {
 	/*
 	 * Creates or replaces a file atomically: readers see either the old or
 	 * the new file.  Parts are sent in parallel, in 64 MiB of memory if the
-	 * storage's limits allow.  A failed or cancelled put cleans up after
-	 * itself.
+	 * storage's limits allow, and in more if `gate` does.  A failed or
+	 * cancelled put cleans up after itself.
 	 */
 	ufs_write_fn put;
 	/*

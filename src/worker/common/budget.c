@@ -27,7 +27,7 @@ void budget_open(struct budget *budget, uint64_t memory,
 	mutex_init(&budget->mutex);
 	shares_open(&budget->reads, reads);
 	if (!o->max_fetching)
-		o->max_fetching = least(256 * unit, fetches / 2);
+		o->max_fetching = fetches / 2;
 	if (!o->max_kept)
 		o->max_kept = least(64 * unit, fetches);
 	if (!o->max_filling)

@@ -11,6 +11,7 @@
  *	sources, which may hang   1/2, and one mount half of that (shares.h)
  *	replies to slow clients   1/4; beyond that, replies are copied
  *	uploads to a storage      1/2, and one mount half of that
+ *	extra parts of uploads    the same, while 1/4 of all stays free
  *	read-ahead                1/3
  *	prefetch requests         1/5
  *	writes to the disks       no fetch starts while 3/8 wait for a disk;

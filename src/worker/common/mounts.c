@@ -397,6 +397,17 @@ bool mount_path_is_missing(int code)
 	       code == -EILSEQ;
 }
 
+struct mount_traffic *mount_traffic(struct open_mounts *mounts, uint32_t id)
+{
+	struct mount_traffic *path = map_get(&mounts->traffic, id);
+
+	if (!path) {
+		path = mem_alloc(sizeof(*path));
+		map_put(&mounts->traffic, id, path);
+	}
+	return path;
+}
+
 void open_mounts_init(struct open_mounts *mounts, struct worker_env *env,
 		      const struct open_mounts_options *o)
 {
@@ -421,4 +432,7 @@ void open_mounts_close(struct open_mounts *mounts)
 	map_close(&mounts->by_id);
 	read_limits_close(&mounts->limits);
 	storage_watches_close(mounts);
+	for (at = 0; (slot = map_next(&mounts->traffic, &at));)
+		free(slot->value);
+	map_close(&mounts->traffic);
 }

@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "core/policy/storage_window.h"
 #include "ufs/ufs_spread.h"
 #include "worker/common/env.h"
 #include "worker/common/read_limits.h"
@@ -34,6 +35,13 @@ struct mount_wait {
 		     const struct err *err);
 };
 
+/* What this worker knows about the path to a mount's storage. */
+struct mount_traffic {
+	struct storage_window reads, uploads;
+	/* A stream is running ahead on trust: see fetch/streams.c. */
+	bool trust_is_spent;
+};
+
 struct open_mounts;
 
 /* The fields without a comment are described in struct worker_options. */
@@ -60,6 +68,7 @@ struct open_mounts {
 			     seen */
 	struct map by_id;
 	struct map watches; /* by id; see storage_watch.h */
+	struct map traffic; /* by id; struct mount_traffic */
 	struct read_limits limits;
 	struct list waiting;
 	bool asking;
@@ -94,6 +103,10 @@ void open_mounts_close(struct open_mounts *mounts);
 schema_throttled_mount_array open_mounts_throttled(
 	const struct open_mounts *mounts,
 	struct throttled_mount out[STORAGE_FAULTS_MAX]);
+
+/* The result stays valid until open_mounts_close(), even if the mount is not
+ * open. */
+struct mount_traffic *mount_traffic(struct open_mounts *mounts, uint32_t id);
 
 /* Returns false if the mount is not open. */
 bool mount_is_snapshot(const struct open_mounts *mounts, uint32_t id);

@@ -93,13 +93,21 @@ void shares_promote(struct shares *s, struct share_wait *w)
 	list_push_back(before, &w->link);
 }
 
-static bool share_fits(const struct shares *s, const struct share *h,
+bool shares_party_has_room(struct shares *s, uint64_t party, size_t len)
+{
+	const struct share *h = map_get(&s->by_party, party);
+
+	return !s->party_max || !h || h->bytes + len <= s->party_max(s, party);
+}
+
+static bool share_fits(struct shares *s, const struct share *h,
 		       const struct share_wait *w)
 {
 	if (!s->bytes)
 		return true;
 	return s->bytes + w->len + w->leaves <= s->max &&
-	       (!h->bytes || h->bytes + w->len <= s->max - s->bytes);
+	       (!h->bytes || (h->bytes + w->len <= s->max - s->bytes &&
+			      shares_party_has_room(s, h->party, w->len)));
 }
 
 bool shares_begin(struct shares *s, struct share_wait *w, uint64_t party,

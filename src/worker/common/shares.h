@@ -23,6 +23,8 @@ struct shares {
 	struct map by_party;    /* struct share */
 	struct list backlogged; /* those for which something waits */
 	uint64_t bytes, max;    /* under way, and at most */
+	/* Optional: a further limit on the bytes of a party. */
+	uint64_t (*party_max)(struct shares *s, uint64_t party);
 };
 
 /* Embedded in what waits. */
@@ -53,6 +55,8 @@ void shares_cancel(struct shares *s, struct share_wait *w);
 /* The next that may begin, and from then on is under way; NULL: none.  What is
  * larger than there is room for begins when nothing else is under way. */
 struct share_wait *shares_next(struct shares *s);
+/* Returns whether `len` more bytes would be within `party_max`. */
+bool shares_party_has_room(struct shares *s, uint64_t party, size_t len);
 /* Ends what was under way. */
 void shares_done(struct shares *s, const struct share_wait *w);
 /* Waits no longer: any of those that wait, NULL: none does. */

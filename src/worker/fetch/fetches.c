@@ -19,6 +19,7 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/buffer.h"
@@ -252,11 +253,6 @@ static bool is_here(const struct file *f, uint64_t at, bool or_held)
 	       store_present(f->fetcher->store, f->id, at, 1) > 0;
 }
 
-static uint64_t least(uint64_t a, uint64_t b)
-{
-	return a < b ? a : b;
-}
-
 /* Chooses whole pages, and for a small file all of them unless `exact` is set.
  * The range never overlaps cached or in-flight bytes, and never crosses a block
  * boundary. */
@@ -289,6 +285,36 @@ static void choose_range(const struct file *f, uint64_t at, uint64_t end,
 	*to = least(*to, f->length);
 }
 
+static uint64_t fetch_party(uint32_t mount, bool relayed)
+{
+	return (uint64_t)relayed << 32 | mount;
+}
+
+static uint64_t fetch_party_max(struct shares *s, uint64_t party)
+{
+	struct fetcher *fetcher =
+		container_of(s, struct fetcher, fetches.shares);
+	const struct mount_traffic *t =
+		mount_traffic(fetcher->mounts, (uint32_t)party);
+
+	return most(FETCH_ALLOWANCE, storage_window_size(&t->reads));
+}
+
+struct storage_window *fetches_window(const struct file *f)
+{
+	return &mount_traffic(f->fetcher->mounts, f->mount)->reads;
+}
+
+bool fetches_have_room(const struct file *f)
+{
+	struct shares *s = &f->fetcher->fetches.shares;
+
+	return shares_party_has_room(s, fetch_party(f->mount, false),
+				     FETCH_UNIT) &&
+	       shares_party_has_room(s, fetch_party(f->mount, true),
+				     FETCH_UNIT);
+}
+
 /* A relayed fetch waits for another fetch at the block's home.  It has its own
  * share, and leaves space for one fetch of our own.  Otherwise two workers
  * could fill up with fetches that wait for each other. */
@@ -300,7 +326,7 @@ static void fetch_queue(struct fetch *fetch)
 	fetch->share.background = fetch_is_background(fetch);
 	fetch->share.leaves = fetch->relayed ? FETCH_UNIT : 0;
 	shares_wait(&fetcher->fetches.shares, &fetch->share,
-		    (uint64_t)fetch->relayed << 32 | fetch->file->mount,
+		    fetch_party(fetch->file->mount, fetch->relayed),
 		    buffer_cost(fetch->len));
 	begin_queued(fetcher);
 	if (fetch->state == FETCH_QUEUED)
@@ -397,6 +423,14 @@ struct block_id fetch_block(const struct fetch *fetch)
 	};
 }
 
+/* The file may have got another mount since the fetch was queued. */
+static struct storage_window *fetch_window(const struct fetch *fetch)
+{
+	return &mount_traffic(fetch->file->fetcher->mounts,
+			      (uint32_t)fetch->share.party)
+			->reads;
+}
+
 /* Starts the queued fetches that fit.  Returns whether others wait for
  * memory. */
 static bool begin_admitted(struct fetcher *fetcher)
@@ -419,6 +453,10 @@ static bool begin_admitted(struct fetcher *fetcher)
 		/* It may be set already, for a replica or a load. */
 		fetch->is_home |= env_is_home(fetcher->env, fetch_block(fetch),
 					      fetch->instead_of);
+		if (!fetch->relayed)
+			storage_window_begin(fetch_window(fetch),
+					     &fetch->flight, fetch->len,
+					     loop_clock_us(fetcher->loop));
 		source_start(fetch);
 	}
 	return false;
@@ -463,13 +501,25 @@ void fetch_progress(struct fetch *fetch, size_t got)
 	fetch_wake(fetch, false, 0, NULL);
 }
 
-void fetch_failed(struct fetch *fetch, int code, const struct err *err)
+/* The fetch is no longer in flight, so others may start. */
+static void fetch_land(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 
-	fetch->state = FETCH_ENDED;
+	if (!fetch->relayed)
+		storage_window_end(fetch_window(fetch), &fetch->flight,
+				   fetch->complete &&
+					   fetch->source == SOURCE_UFS,
+				   loop_clock_us(fetcher->loop));
 	shares_done(&fetcher->fetches.shares, &fetch->share);
 	begin_queued(fetcher);
+	streams_note_room(fetcher);
+}
+
+void fetch_failed(struct fetch *fetch, int code, const struct err *err)
+{
+	fetch->state = FETCH_ENDED;
+	fetch_land(fetch);
 	fetch_end(fetch, code, err);
 }
 
@@ -614,8 +664,7 @@ void fetch_arrived(struct fetch *fetch)
 	metric_observe_us(METRIC_fill_us,
 			  (loop_now_ms(fetcher->loop) - fetch->started_ms) *
 				  1000);
-	shares_done(&fetcher->fetches.shares, &fetch->share);
-	begin_queued(fetcher);
+	fetch_land(fetch);
 	fetch_wake(fetch, false, 0, NULL);
 	fetcher->o.arrived(fetcher->o.owner, fetch);
 	outcome = fetch_outcome(fetch);
@@ -762,6 +811,7 @@ void fetches_open(struct fetcher *fetcher)
 	const struct fetch_limits *o = &fetcher->budget->limits;
 
 	shares_open(&fetcher->fetches.shares, o->max_fetching);
+	fetcher->fetches.shares.party_max = fetch_party_max;
 	fetcher->fetches.max_kept = o->max_kept;
 	fetcher->fetches.max_filling = o->max_filling;
 	list_init(&fetcher->fetches.retry.link);

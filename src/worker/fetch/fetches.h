@@ -17,8 +17,10 @@
 #include "worker/fetch/files.h"
 #include "worker/fetch/history.h"
 
-#define FETCH_UNIT  (UINT64_C(4) << 20) /* maximum size of a fetch */
-#define PEERS_ASKED 3                   /* maximum peers tried per fetch */
+#define FETCH_UNIT (UINT64_C(4) << 20) /* maximum size of a fetch */
+/* The bytes that one mount may have in flight however small its window is. */
+#define FETCH_ALLOWANCE (32 * FETCH_UNIT)
+#define PEERS_ASKED     3 /* maximum peers tried per fetch */
 
 enum fetch_state {
 	FETCH_QUEUED,     /* waiting to start: see scans.h, shares.h */
@@ -109,6 +111,7 @@ struct fetch {
 
 	/* One member for each thing that a fetch can wait for. */
 	struct share_wait share;
+	struct storage_flight flight; /* unless the fetch is `relayed` */
 	struct file_wait holders;
 	struct rpc_pending peer;
 	struct mount_wait mount_wait;
@@ -179,6 +182,10 @@ struct block_id fetch_block(const struct fetch *fetch);
 /* Takes a reference, which keeps the buffer valid until fetch_put(). */
 void fetch_get(struct fetch *fetch);
 void fetch_put(struct fetch *fetch);
+/* Returns the window for reads from the storage of `f`. */
+struct storage_window *fetches_window(const struct file *f);
+/* Returns whether the mount of `f` is below its limit of bytes in flight. */
+bool fetches_have_room(const struct file *f);
 /* Discards uncached ranges that exceed their limit, except prefetched ones. */
 void fetches_trim(struct fetcher *fetcher);
 /* Returns whether a reader is waiting for the fetch. */

@@ -22,6 +22,7 @@ struct file_family {
 	uint64_t key;
 	unsigned files;
 	struct access_history history;
+	uint64_t lead; /* see readahead_family_lead() */
 };
 
 struct file_pattern {
@@ -94,6 +95,8 @@ void readahead_init(struct fetcher *fetcher)
 	map_init(&fetcher->readahead.families);
 	list_init(&fetcher->readahead.by_age);
 	list_init(&fetcher->streams.all);
+	list_init(&fetcher->streams.blocked);
+	list_init(&fetcher->streams.resume.link);
 }
 
 void readahead_forget(struct fetcher *fetcher)
@@ -118,6 +121,14 @@ void readahead_note_loss(const struct file *f, uint64_t run)
 
 	if (p)
 		access_pattern_note_loss(&p->access, run);
+}
+
+uint64_t *readahead_family_lead(const struct file *f)
+{
+	struct file_pattern *p =
+		map_get(&f->fetcher->readahead.patterns, f->id);
+
+	return p ? &p->family->lead : NULL;
 }
 
 /* ---- parts and limits ---- */
@@ -158,7 +169,7 @@ bool readahead_may_start(const struct file *f)
 
 	return fetcher->fetches.shares.bytes + FETCH_UNIT <=
 		       readahead_budget(fetcher) &&
-	       !scans_is_slowed(fetcher, &f->rules);
+	       fetches_have_room(f) && !scans_is_slowed(fetcher, &f->rules);
 }
 
 /* ---- reads ---- */

@@ -63,6 +63,9 @@ void readahead_expect(struct file *f, uint64_t offset, uint64_t window);
 
 /* Reports that bytes fetched for a run were discarded unread. */
 void readahead_note_loss(const struct file *f, uint64_t run);
+/* Returns where the files that are read like `f` keep the lead for their next
+ * stream, or NULL if `f` has no pattern. */
+uint64_t *readahead_family_lead(const struct file *f);
 /* A part is a range that crosses no boundary of a FETCH_UNIT or a block. */
 uint64_t readahead_part_size(const struct file *f);
 uint64_t readahead_part_end(const struct file *f, uint64_t at);

@@ -1,12 +1,20 @@
 /*
  * Fetches ahead of readers, with a window that adapts to their speed.
  *
- * The window limits the distance by which a stream fetches ahead.  Each time
- * the reader has consumed one window, it is set to the bytes that the reader
- * consumes in GAIN times the duration of the quickest fetch.  The window grows
- * while it is the bottleneck.  Once the network, the storage or the reader is,
- * it settles at GAIN times the bandwidth-delay product; more would only cost
- * memory.
+ * A stream's window is its demand: the distance by which it wants to be ahead.
+ * How much of that is in flight at once depends on the storage's window
+ * (core/policy/storage_window.h), for which the streams take turns.  Only the
+ * first STREAM_FIRST_WINDOW bytes ahead of a reader do not wait for it.
+ *
+ * The window grows while the reader waits for the storage.  Each time the
+ * reader has consumed one window, it is set to the bytes that the reader
+ * consumes in GAIN times the duration of the quickest fetch.  More would only
+ * cost memory.
+ *
+ * A reader may stop at any time, so the window grows only by as much as it has
+ * read.  A *trusted* stream grows faster.  Each mount trusts one stream, and
+ * another whenever a file has been read through.  The next file of the same
+ * kind is then trusted too, and starts with the window of that one.
  *
  * When the window reaches a block of another worker, that worker is asked to
  * start its own stream.
@@ -25,6 +33,9 @@
 
 /* Some fetches take this many times as long as the quickest. */
 #define GAIN 3
+
+/* A trusted window grows by this many bytes for each that is read. */
+#define TRUSTED_GROWTH 4
 
 /* How long the quickest duration stays valid.  Later fetches may use another
  * source. */
@@ -53,12 +64,16 @@ struct readahead_stream {
 	struct file *file;
 	struct list link;            /* in streams.all */
 	struct list of_file;         /* in file->streams */
+	struct list blocked;         /* in streams.blocked, or empty */
 	struct access_advice advice; /* the latest */
+	uint64_t offset;             /* of the latest read */
 	/* All missing bytes within this distance of the edge were requested. */
 	uint64_t lead;
 
 	uint64_t window;
 	uint64_t sized_at, sized_ms; /* span and time at the last resize */
+	uint64_t waited_at;          /* span when the reader last waited */
+	bool is_trusted;
 
 	struct list holds; /* in the order in which they will be read */
 	uint64_t held_bytes;
@@ -238,6 +253,7 @@ static void stream_end(struct readahead_stream *s)
 	loop_timer_stop(&s->idle);
 	list_remove(&s->link);
 	list_remove(&s->of_file);
+	list_remove(&s->blocked);
 	s->file->fetcher->streams.n--;
 	while ((l = list_pop_front(&s->holds)))
 		stream_release(s, list_entry(l, struct stream_hold, link));
@@ -284,6 +300,27 @@ static void on_idle(struct timer *t)
 				 on_idle);
 }
 
+static bool stream_is_from_start(const struct readahead_stream *s)
+{
+	return !stream_is_backward(s) && s->advice.span == s->advice.edge;
+}
+
+/* Takes over the window of a similar file that was read through.  Files that
+ * follow get less and less of it, unless they are read through as well. */
+static void stream_inherit(struct readahead_stream *s)
+{
+	struct fetcher *fetcher = s->file->fetcher;
+	uint64_t *lead = readahead_family_lead(s->file);
+
+	if (!lead || *lead <= s->window || !stream_is_from_start(s) ||
+	    s->advice.ahead <= s->window)
+		return;
+	s->is_trusted = true;
+	s->window = most(s->window, least(*lead, free_memory(fetcher) /
+							 fetcher->streams.n));
+	*lead /= 4;
+}
+
 /* Returns NULL if there is nothing to fetch in the first window. */
 static struct readahead_stream *stream_new(struct file *f,
 					   const struct access_advice *a)
@@ -298,7 +335,7 @@ static struct readahead_stream *stream_new(struct file *f,
 	s = mem_alloc(sizeof(*s));
 	s->file = file_get(fetcher, f->id);
 	s->advice = *a;
-	s->sized_at = s->paused_at = a->span;
+	s->sized_at = s->paused_at = s->waited_at = a->span;
 	s->window = STREAM_FIRST_WINDOW;
 	if (!a->continues && a->ahead > s->window) /* Earlier runs were long. */
 		s->window *= 2;
@@ -306,6 +343,7 @@ static struct readahead_stream *stream_new(struct file *f,
 	s->read_at = fetcher->streams.reads;
 	s->returns_at = fetcher->streams.returns;
 	list_init(&s->holds);
+	list_init(&s->blocked);
 	list_push_back(&f->streams, &s->of_file);
 	list_push_back(&fetcher->streams.all, &s->link);
 	fetcher->streams.n++;
@@ -394,6 +432,7 @@ void streams_stop(struct fetcher *fetcher)
 {
 	struct list *l;
 
+	loop_timer_stop(&fetcher->streams.resume);
 	while ((l = list_pop_front(&fetcher->streams.all)))
 		stream_end(list_entry(l, struct readahead_stream, link));
 }
@@ -450,6 +489,24 @@ static struct fetch *stream_start_fetch(const struct readahead_stream *s,
 	return fetch_start_range(s->file, from, at + 1, 0);
 }
 
+/* Returns whether the next fetch may start now.  If not, the stream continues
+ * when another has ended. */
+static bool stream_take_turn(struct readahead_stream *s)
+{
+	const struct file *f = s->file;
+	const struct block_id block =
+		readahead_block(f, stream_offset(s, s->lead));
+
+	if (readahead_may_start(f) &&
+	    (s->lead < STREAM_FIRST_WINDOW ||
+	     storage_window_has_room(fetches_window(f)) ||
+	     !env_is_home(f->fetcher->env, block, 0)))
+		return true;
+	if (list_empty(&s->blocked))
+		list_push_back(&f->fetcher->streams.blocked, &s->blocked);
+	return false;
+}
+
 /* Requests the next range within `reach`.  Returns false if that must wait. */
 static bool stream_fetch_next(struct readahead_stream *s, uint64_t reach)
 {
@@ -471,7 +528,7 @@ static bool stream_fetch_next(struct readahead_stream *s, uint64_t reach)
 	if (!fetch) {
 		/* While the lead lasts, wait until a larger request is due. */
 		if ((reach < part_end && !is_last && s->lead > reach / 4) ||
-		    len > free_memory(fetcher) || !readahead_may_start(f))
+		    len > free_memory(fetcher) || !stream_take_turn(s))
 			return false;
 		fetch = stream_start_fetch(s, len);
 	} else if (!fetch->streams && !free_memory(fetcher)) {
@@ -484,14 +541,13 @@ static bool stream_fetch_next(struct readahead_stream *s, uint64_t reach)
 	return true;
 }
 
-/* Requests the advised bytes within `window`, for a reader at `offset`. */
-static void stream_fetch(struct readahead_stream *s, uint64_t offset,
-			 uint64_t window)
+/* Requests the advised bytes within the window. */
+static void stream_fetch(struct readahead_stream *s)
 {
 	const struct file *f = s->file;
-	const struct block_id here = readahead_block(f, offset);
+	const struct block_id here = readahead_block(f, s->offset);
 	const bool is_home = env_is_home(f->fetcher->env, here, 0);
-	uint64_t reach = s->advice.ahead;
+	uint64_t reach = s->advice.ahead, window = s->window;
 	struct block_id block;
 	bool is_broadcast;
 
@@ -499,6 +555,8 @@ static void stream_fetch(struct readahead_stream *s, uint64_t offset,
 	 * first at every hop. */
 	if (!is_home)
 		window = least(window, s->advice.span);
+	if (!s->advice.span) /* The reader has not arrived yet. */
+		window = least(window, f->fetcher->env->block_size);
 	if (window < reach)
 		reach = least(reach, stream_part_end(s, excess(window, 1)));
 	reach = least(reach, least(stream_share(f->fetcher, s),
@@ -517,6 +575,31 @@ static void stream_fetch(struct readahead_stream *s, uint64_t offset,
 			return;
 		}
 	}
+}
+
+/* The streams take turns at being first. */
+static void on_room(struct timer *t)
+{
+	struct streams *all = container_of(t, struct streams, resume);
+	struct readahead_stream *s;
+	struct list turns, *l;
+
+	list_take(&turns, &all->blocked);
+	while ((l = list_pop_front(&turns))) {
+		s = list_entry(l, struct readahead_stream, blocked);
+		if (!s->file->dropped && stream_idle_ms(s) < IDLE_MS)
+			stream_fetch(s);
+	}
+	if ((l = list_pop_front(&all->blocked)))
+		list_push_back(&all->blocked, l);
+}
+
+void streams_note_room(struct fetcher *fetcher)
+{
+	struct streams *all = &fetcher->streams;
+
+	if (!list_empty(&all->blocked) && list_empty(&all->resume.link))
+		loop_timer_start(fetcher->loop, &all->resume, 0, on_room);
 }
 
 void streams_note_arrival(const struct fetch *fetch)
@@ -548,6 +631,67 @@ static void stream_size_window(struct readahead_stream *s)
 	s->sized_ms = s->read_ms;
 }
 
+/* A program that loads weights may want only the first tensors. */
+static void stream_seek_trust(struct readahead_stream *s)
+{
+	const struct file *f = s->file;
+	struct mount_traffic *t = mount_traffic(f->fetcher->mounts, f->mount);
+
+	if (s->is_trusted || t->trust_is_spent || !stream_is_from_start(s) ||
+	    s->advice.ahead <= s->window ||
+	    access_is_named_like_weights(f->path))
+		return;
+	s->is_trusted = t->trust_is_spent = true;
+}
+
+/* Widens the window if the read waits for the storage, as another did less than
+ * a window ago. */
+static void stream_note_wait(struct readahead_stream *s,
+			     const struct readahead_read *read)
+{
+	const struct fetch *fetch = fetch_find(s->file, read->end - 1);
+	const uint64_t span = s->advice.span;
+	const uint64_t bytes = excess(span, s->waited_at);
+	uint64_t window;
+
+	if (!fetch || fetch->complete || fetch->relayed)
+		return;
+	s->waited_at = span;
+	if (bytes > s->window)
+		return;
+	stream_seek_trust(s);
+	window = s->is_trusted
+			 ? s->window + TRUSTED_GROWTH * bytes
+			 : least(s->window + bytes, span + STREAM_FIRST_WINDOW);
+	s->window = most(s->window,
+			 least(window, readahead_budget(s->file->fetcher)));
+}
+
+/* The last reads of a file are not seen here once it is cached, and neither are
+ * those of another worker's block.  So a file counts as read through as soon as
+ * a stream without trust would have requested its end. */
+static void stream_note_progress(struct readahead_stream *s)
+{
+	const struct file *f = s->file;
+	const struct fetcher *fetcher = f->fetcher;
+	const uint64_t span = s->advice.span;
+	const uint64_t end =
+		fetcher->cluster->set.live.n > 1
+			? least(f->length, fetcher->env->block_size)
+			: f->length;
+	uint64_t *lead;
+
+	if (!stream_is_from_start(s) || span < end / 4 ||
+	    2 * span + 2 * STREAM_FIRST_WINDOW < end)
+		return;
+	lead = readahead_family_lead(f);
+	if (lead)
+		*lead = s->window;
+	if (s->window > 2 * STREAM_FIRST_WINDOW)
+		mount_traffic(fetcher->mounts, f->mount)->trust_is_spent =
+			false;
+}
+
 /* Applies the advice for a new read.  Reads may be reported out of order. */
 static void stream_advance(struct readahead_stream *s,
 			   const struct access_advice *a)
@@ -571,7 +715,10 @@ static void stream_advance(struct readahead_stream *s,
 		return;
 	s->lead = excess(s->lead, stream_distance(s, s->advice.edge, a->edge));
 	s->advice = *a;
+	if (!s->is_trusted)
+		stream_inherit(s);
 	stream_size_window(s);
+	stream_note_progress(s);
 	stream_make_room(s);
 }
 
@@ -595,7 +742,10 @@ void streams_follow(struct file *f, const struct readahead_read *read,
 	if (!s)
 		return;
 	stream_release_passed(s, served == backward ? read->offset : read->end);
-	stream_fetch(s, read->offset, s->window);
+	if (!served)
+		stream_note_wait(s, read);
+	s->offset = read->offset;
+	stream_fetch(s);
 	if (served && a->ends && !a->ahead && !s->advice.ahead &&
 	    s->lead < STORE_PAGE)
 		stream_finish(s);
@@ -623,6 +773,6 @@ void streams_expect(struct file *f, const struct access_advice *advice,
 		return;
 	if (window > s->window)
 		s->window = least(window, readahead_budget(f->fetcher));
-	stream_fetch(s, advice->edge,
-		     least(s->window, f->fetcher->env->block_size));
+	s->offset = advice->edge;
+	stream_fetch(s);
 }

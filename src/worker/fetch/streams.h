@@ -16,6 +16,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
+#include "runtime/loop.h"
 #include "worker/fetch/readahead.h"
 
 #define STREAM_FIRST_WINDOW (4 * ACCESS_UNIT)
@@ -25,6 +26,8 @@ struct fetch;
 struct streams {
 	struct list all; /* least recently read first */
 	unsigned n;
+	struct list blocked; /* those that wait for fetches to end */
+	struct timer resume;
 	uint64_t held_bytes;
 	uint64_t reads; /* counts the reads that had read-ahead advised */
 	bool refusing;  /* The latest fetch was not cached. */
@@ -49,6 +52,9 @@ struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
 				 uint64_t at);
 /* Records the duration of a fetch that has just completed. */
 void streams_note_arrival(const struct fetch *fetch);
+/* A fetch has ended, so blocked streams may continue.  Starts no fetch before
+ * it returns. */
+void streams_note_room(struct fetcher *fetcher);
 /* Records whether the store has taken a fetch. */
 void streams_note_outcome(const struct fetch *fetch, bool cached);
 /* Frees memory by ending the stream that has been idle the longest.  Returns

@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
 
@@ -11,28 +12,28 @@
 
 #define PAUSE_MS 2000 /* This long without a read ends a sweep. */
 
-/* Number of fetches in flight.  It shrinks while fetches take SLOW times as
- * long as the quickest, since the fetch that the reader waits for would be as
- * slow. */
-#define LANES_MIN   4
+/* So many fetches do not wait for the storage's window: at the start of a
+ * sweep, and later. */
 #define LANES_FIRST 8
-#define LANES       32
-#define SLOW        2
+#define LANES_MIN   4
+
+/* Sweeps leave this much of the budget, or half, to the fetches of readers. */
+#define READERS_BYTES (16 * FETCH_UNIT)
 
 /* Fetches the missing ranges of a file, starting at the last read and wrapping
  * around. */
 struct sweep {
 	struct file *file;
 	uint64_t at;
-	uint64_t left;        /* bytes still to examine */
-	unsigned busy, width; /* lanes in use, and their limit */
+	uint64_t left; /* bytes still to examine */
+	unsigned busy; /* lanes */
+};
 
-	/* Each lane waits until one fetch has been written to the store. */
-	struct sweep_lane {
-		struct sweep *sweep;
-		struct fetch *fetch; /* NULL: the lane is free */
-		struct fetch_wait wait;
-	} lanes[LANES];
+/* Waits until one fetch has been written to the store. */
+struct sweep_lane {
+	struct sweep *sweep;
+	struct fetch *fetch;
+	struct fetch_wait wait;
 };
 
 static void on_fetched(struct fetch_wait *wait, int code,
@@ -70,31 +71,37 @@ static struct fetch *sweep_next(struct sweep *s)
 	return started;
 }
 
-/* Fills the free lanes, and ends the sweep if all stay free. */
-static void sweep_step(struct sweep *s)
+/* While the store refuses ranges, further lanes would only be wasted. */
+static bool sweep_may_widen(const struct sweep *s, unsigned lanes)
+{
+	const struct file *f = s->file;
+	const uint64_t budget = readahead_budget(f->fetcher);
+
+	if (s->busy * FETCH_UNIT >= budget - least(READERS_BYTES, budget / 2) ||
+	    !readahead_may_start(f))
+		return false;
+	return s->busy < lanes || (!f->fetcher->streams.refusing &&
+				   storage_window_has_room(fetches_window(f)));
+}
+
+/* Starts fetches up to the storage's window, or else up to `lanes`.  Ends the
+ * sweep if it has none left. */
+static void sweep_step(struct sweep *s, unsigned lanes)
 {
 	struct file *f = s->file;
 	struct sweep_lane *lane;
+	struct fetch *fetch;
 
 	if (f->sweep.refused || f->dropped || f->fetcher->env->stopping ||
 	    has_paused(f))
 		s->left = 0;
-	for (lane = s->lanes; lane < s->lanes + LANES && s->busy < s->width;
-	     lane++) {
-		if (lane->fetch)
-			continue;
-		/* Leave the rest of the budget to the fetches that readers wait
-		 * for. */
-		if (s->busy * FETCH_UNIT >= readahead_budget(f->fetcher) / 2 ||
-		    !readahead_may_start(f))
-			break;
-		lane->fetch = sweep_next(s);
-		if (!lane->fetch)
-			break;
+	while (sweep_may_widen(s, lanes) && (fetch = sweep_next(s))) {
+		lane = mem_alloc(sizeof(*lane));
 		lane->sweep = s;
+		lane->fetch = fetch;
 		lane->wait.ahead = true;
 		lane->wait.done = on_fetched;
-		fetch_wait(lane->fetch, &lane->wait, UINT64_MAX);
+		fetch_wait(fetch, &lane->wait, UINT64_MAX);
 		s->busy++;
 	}
 	if (s->busy)
@@ -114,14 +121,9 @@ static void on_fetched(struct fetch_wait *wait, int code,
 	if (code ||
 	    !store_present(f->fetcher->store, f->id, lane->fetch->offset, 1))
 		f->sweep.refused = true;
-	if (loop_now_ms(f->fetcher->loop) - lane->fetch->started_ms >
-	    SLOW * f->quickest_ms)
-		s->width -= s->width > LANES_MIN;
-	else
-		s->width += s->width < LANES;
-	lane->fetch = NULL;
+	free(lane);
 	s->busy--;
-	sweep_step(s);
+	sweep_step(s, LANES_MIN);
 }
 
 /* A file that is too large for the cache would evict its own first parts. */
@@ -161,9 +163,8 @@ static void sweep_start(struct file *f, uint64_t offset)
 	s->file = file_get(f->fetcher, f->id);
 	s->at = offset / STORE_PAGE * STORE_PAGE;
 	s->left = f->length;
-	s->width = LANES_FIRST;
 	f->sweep.running = s;
-	sweep_step(s);
+	sweep_step(s, LANES_FIRST);
 }
 
 bool sweep_note_read(struct file *f)

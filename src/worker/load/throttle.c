@@ -2,13 +2,18 @@
 
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
-#include "core/policy/load_limit.h"
 #include "runtime/metrics.h"
 #include "worker/load/loads.h"
 
 /* How often waiting loads check whether the readers have finished. */
 #define RECHECK_MS 100
+
+/* So many slots do not wait for the storage's window. */
+#define SLOTS_MIN 16
+/* Readers keep a quarter of the connections that a storage usually has. */
+#define SLOTS_MAX 384
 
 /* Exists while the mount has slots that are taken or waiting. */
 struct throttle_mount {
@@ -17,7 +22,6 @@ struct throttle_mount {
 	struct list taken, waiting;
 	unsigned n_taken;
 	uint64_t taken_bytes;
-	struct load_limit limit;
 };
 
 void throttle_open(struct loads *loads)
@@ -53,9 +57,21 @@ static struct throttle_mount *throttle_mount(struct throttle *th, uint32_t id)
 	m->id = id;
 	list_init(&m->taken);
 	list_init(&m->waiting);
-	load_limit_init(&m->limit);
 	list_push_back(&th->mounts, &m->link);
 	return m;
+}
+
+/* A slot outlasts its fetch while the disk is written, and a fetch from a peer
+ * is not in the window at all.  So the slots themselves are limited too. */
+static bool throttle_is_in_window(const struct loads *loads,
+				  const struct throttle_mount *m)
+{
+	const struct storage_window *w =
+		&mount_traffic(loads->fetcher->mounts, m->id)->reads;
+
+	return m->n_taken < SLOTS_MAX && storage_window_has_room(w) &&
+	       most(m->taken_bytes, m->n_taken * STORAGE_REQUEST_MIN) <
+		       storage_window_size(w);
 }
 
 /* A mount may use half of max_fetching, and its loads get half of that. */
@@ -63,16 +79,13 @@ static bool throttle_has_slot(const struct loads *loads,
 			      const struct throttle_mount *m)
 {
 	return !throttle_has_readers(loads) || !m->n_taken ||
-	       (m->n_taken < m->limit.requests &&
+	       ((m->n_taken < SLOTS_MIN || throttle_is_in_window(loads, m)) &&
 		m->taken_bytes < loads->max_fetching / 4);
 }
 
-static void throttle_grant(const struct loads *loads, struct throttle_mount *m,
-			   struct throttle_slot *slot)
+static void throttle_grant(struct throttle_mount *m, struct throttle_slot *slot)
 {
 	slot->taken = true;
-	slot->taken_ms = loop_now_ms(loads->loop);
-	slot->round = throttle_has_readers(loads) ? m->limit.round : 0;
 	list_push_back(&m->taken, &slot->link);
 	m->n_taken++;
 	m->taken_bytes += slot->bytes;
@@ -117,7 +130,7 @@ static void throttle_on_timer(struct timer *t)
 	while ((m = throttle_next(loads)) && throttle_has_slot(loads, m)) {
 		slot = list_entry(m->waiting.next, struct throttle_slot, link);
 		list_remove(&slot->link);
-		throttle_grant(loads, m, slot);
+		throttle_grant(m, slot);
 		slot->begin(slot);
 	}
 	throttle_schedule(loads);
@@ -129,7 +142,7 @@ bool throttle_take(struct loads *loads, struct throttle_slot *slot)
 		throttle_mount(&loads->throttle, slot->mount);
 
 	if (list_empty(&m->waiting) && throttle_has_slot(loads, m)) {
-		throttle_grant(loads, m, slot);
+		throttle_grant(m, slot);
 		return true;
 	}
 	metric_add(METRIC_load_yields, 1);
@@ -142,7 +155,6 @@ bool throttle_take(struct loads *loads, struct throttle_slot *slot)
 void throttle_release(struct loads *loads, struct throttle_slot *slot)
 {
 	struct throttle_mount *m;
-	uint64_t held_ms;
 
 	if (list_empty(&slot->link))
 		return;
@@ -151,10 +163,6 @@ void throttle_release(struct loads *loads, struct throttle_slot *slot)
 	if (slot->taken) {
 		m->n_taken--;
 		m->taken_bytes -= slot->bytes;
-		held_ms = loop_now_ms(loads->loop) - slot->taken_ms;
-		/* Otherwise a reader had already fetched the range. */
-		if (held_ms)
-			load_limit_note(&m->limit, slot->round, held_ms);
 	}
 	if (!m->n_taken && list_empty(&m->waiting)) {
 		list_remove(&m->link);

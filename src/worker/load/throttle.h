@@ -4,9 +4,9 @@
  * A load takes a slot for each fetch.  While clients read from this worker, the
  * slots of each mount are limited in number and in bytes, so that a reader's
  * fetch finds both a connection to the storage and memory (common/shares.h).
- * The number follows the storage's latency (core/policy/load_limit.h).  It is
- * per mount, so that a hung storage blocks no other.
- * CPU time is left to the kernel's scheduler.
+ * The number follows the storage's window (core/policy/storage_window.h).  It
+ * is per mount, so that a hung storage blocks no other. CPU time is left to the
+ * kernel's scheduler.
  *
  * Runs on the worker's loop.
  */
@@ -38,8 +38,6 @@ struct throttle_slot {
 
 	/* private */
 	bool taken;
-	uint64_t taken_ms;
-	uint64_t round; /* of the limit; 0: the slot was not limited */
 };
 
 void throttle_open(struct loads *loads);

@@ -93,6 +93,10 @@ void storage_call_query(struct storage_call *op,
 				   ufs_done_fn done),
 			storage_call_fn done);
 
+/* For the put of a storage_call.  It admits extra parts while the window for
+ * uploads and the memory have room. */
+extern const struct ufs_part_gate execution_part_gate;
+
 /* Replaces storage_call_write() for a prepared put whose request has a
  * `source`, that is, for a hard link. */
 void execute_hard_link(struct storage_call *parent, storage_call_fn done);

@@ -32,7 +32,7 @@ enum {
 	RENEW_MS = FENCING_LEASE_MS / 8,
 	/* Timeout, after which the lease request is retried. */
 	ANSWER_MS = FENCING_LEASE_MS / 2,
-	PUT_BYTES = 64 << 20, /* typical memory of one upload */
+	PUT_BYTES = 64 << 20, /* of one upload, without extra parts */
 	PARTS = 9000,         /* parts per file that every storage allows */
 	/* Uploads up to this size do not wait for larger ones. */
 	SMALL_BYTES = 1 << 20,
@@ -295,6 +295,74 @@ static void execution_lease_acquired(struct execution *exec)
 		    put_bytes(req->length));
 	grant_memory(exec->executor);
 }
+
+/* One part of an upload in flight. */
+struct part_ticket {
+	struct storage_flight flight;
+	struct share_wait share; /* `len` is 0 unless the part is an extra */
+};
+
+static struct storage_window *upload_window(const struct execution *exec)
+{
+	return &mount_traffic(exec->executor->mounts, exec->req->mount)
+			->uploads;
+}
+
+/* An extra part leaves a quarter of the budget to fetches and other uploads. */
+static bool part_take_memory(struct execution *exec, struct share_wait *share,
+			     size_t len)
+{
+	struct executor *executor = exec->executor;
+	struct budget *budget = executor->budget;
+
+	if (budget->held + len > budget->max_held / 4 * 3)
+		return false;
+	if (!shares_begin(&executor->extra_parts, share, exec->req->mount,
+			  len)) {
+		shares_cancel(&executor->extra_parts, share);
+		return false;
+	}
+	budget->held += len;
+	return true;
+}
+
+static void *on_part_begin(struct ufs_write *write, size_t len, bool extra)
+{
+	struct execution *exec =
+		container_of(write, struct storage_call, write)->exec;
+	struct storage_window *window = upload_window(exec);
+	struct part_ticket *t;
+
+	if (extra && !storage_window_has_room(window))
+		return NULL;
+	t = mem_alloc(sizeof(*t));
+	if (extra && !part_take_memory(exec, &t->share, len)) {
+		free(t);
+		return NULL;
+	}
+	storage_window_begin(window, &t->flight, len,
+			     loop_clock_us(exec->executor->loop));
+	return t;
+}
+
+static void on_part_end(struct ufs_write *write, void *ticket, bool sent)
+{
+	struct execution *exec =
+		container_of(write, struct storage_call, write)->exec;
+	struct executor *executor = exec->executor;
+	struct part_ticket *t = ticket;
+
+	storage_window_end(upload_window(exec), &t->flight, sent,
+			   loop_clock_us(executor->loop));
+	if (t->share.len) {
+		executor->budget->held -= t->share.len;
+		shares_done(&executor->extra_parts, &t->share);
+		grant_memory(executor);
+	}
+	free(t);
+}
+
+const struct ufs_part_gate execution_part_gate = { on_part_begin, on_part_end };
 
 /* ---- the fencing lease ---- */
 
@@ -670,6 +738,7 @@ void executor_init(struct executor *executor, struct worker_env *env,
 	list_init(&executor->renewal.link);
 	list_init(&executor->expiry.link);
 	shares_open(&executor->memory, executor->budget->max_held / 2);
+	shares_open(&executor->extra_parts, executor->budget->max_held / 2);
 }
 
 void executor_refuse(struct executor *executor, bool refuses)
@@ -697,4 +766,5 @@ void executor_stop(struct executor *executor)
 void executor_close(struct executor *executor)
 {
 	shares_close(&executor->memory);
+	shares_close(&executor->extra_parts);
 }

@@ -36,7 +36,8 @@ struct executor {
 	struct run_hints hints;
 
 	struct list executions;
-	struct shares memory;
+	struct shares memory; /* of uploads, without their extra parts */
+	struct shares extra_parts;
 	bool refuses; /* New operations fail at once. */
 
 	/* The fencing lease: its number, and its expiry on loop_clock_us(). */

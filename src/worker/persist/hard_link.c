@@ -115,6 +115,7 @@ static void link_upload(struct link_put *p)
 {
 	p->op.write = p->parent->write;
 	p->op.write.pull = source_pull;
+	p->op.write.gate = NULL; /* The pulls need memory of their own. */
 	storage_call_write(&p->op, p->op.exec->ufs->ops->write->put,
 			   link_put_end);
 }

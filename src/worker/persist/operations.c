@@ -356,6 +356,7 @@ static void put_entry(struct storage_call *op)
 	operation_prepare(op);
 	operation_enter(op, OPERATION_WRITING);
 	op->write.pull = pull_bytes;
+	op->write.gate = &execution_part_gate;
 	if (op->exec->phase == PUT_STAGE)
 		storage_call_write(op, write_ops(op)->stage, on_staged);
 	else if (op->exec->phase == PUT_PUBLISH)

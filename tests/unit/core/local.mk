@@ -84,8 +84,8 @@ check_PROGRAMS += %D%/test_listing_policy
 check_PROGRAMS += %D%/test_latency
 %C%_test_latency_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_latency_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
-check_PROGRAMS += %D%/test_load_limit
-%C%_test_load_limit_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_storage_window
+%C%_test_storage_window_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_links
 %C%_test_links_SOURCES = %D%/test_links.c %D%/links_fixture.h \
 	%D%/storage_model.c %D%/storage_model.h

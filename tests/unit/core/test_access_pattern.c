@@ -146,6 +146,32 @@ static void a_loss_limits_read_ahead(void **state ATTR_UNUSED)
 	assert_in_range(note(35 * MIB, MIB).ahead, MIB, 2 * MIB);
 }
 
+/* Returns whether the whole of a new shard is wanted after so many tensors. */
+static bool load_shard(unsigned tensors)
+{
+	bool whole = false;
+
+	open_next("model.safetensors", 512 * MIB);
+	assert_false(note(0, 128 * KIB).whole);
+	for (uint64_t i = 1; i <= tensors; i++)
+		for (uint64_t mib = 0; mib < 16; mib++)
+			whole = note((i * 7 % 32 * 16 + mib) * MIB, MIB).whole;
+	return whole;
+}
+
+static void a_shard_is_whole_at_once_after_one_was_loaded(
+	void **state ATTR_UNUSED)
+{
+	assert_false(load_shard(3));
+	assert_true(load_shard(5));
+	assert_false(load_shard(1));
+	assert_true(load_shard(32));
+	assert_false(load_shard(0));
+	assert_true(load_shard(3));
+	assert_true(load_shard(1));
+	assert_false(load_shard(1));
+}
+
 static void advice_stays_within_the_file(void **state ATTR_UNUSED)
 {
 	uint64_t length, at = 0, len;
@@ -176,5 +202,6 @@ TEST_MAIN(TEST_WITH(interleaved_readers_each_get_their_kind),
 	  TEST_WITH(record_lengths_are_learned_and_unlearned),
 	  TEST_WITH(shards_are_streamed_while_their_siblings_are),
 	  TEST_WITH(footers_and_near_records_keep_the_prediction),
+	  TEST_WITH(a_shard_is_whole_at_once_after_one_was_loaded),
 	  TEST_WITH(a_loss_limits_read_ahead),
 	  TEST_WITH(advice_stays_within_the_file))

@@ -87,6 +87,17 @@ static void a_control_group_may_leave_less(void **state ATTR_UNUSED)
 	assert_int_equal(memory_limit(f.root), 2 * GIB);
 }
 
+static void the_budget_grows_on_a_large_machine(void **state ATTR_UNUSED)
+{
+	write_file("proc/meminfo", "MemTotal: 134217728 kB\n");
+	assert_int_equal(memory_budget(0, f.root).worker, 7 * GIB);
+	write_file("proc/meminfo", "MemTotal: 2147483648 kB\n");
+	assert_int_equal(memory_budget(0, f.root).worker, 14 * GIB);
+	setenv("ACACHED_TEST_MEMORY", "68719476736", 1);
+	assert_int_equal(memory_budget(0, f.root).mountpoint, GIB / 2);
+	unsetenv("ACACHED_TEST_MEMORY");
+}
+
 static void the_budget_follows_a_group_of_version_1(void **state ATTR_UNUSED)
 {
 	const char *limit = "sys/fs/cgroup/memory/a/memory.limit_in_bytes";
@@ -170,7 +181,8 @@ static void a_container_finds_itself_in_the_hosts_hierarchy(
 	assert_int_equal(memory_limit(f.root), 2 * GIB);
 }
 
-TEST_MAIN(TEST_WITH(a_quota_of_version_1_counts),
+TEST_MAIN(TEST_WITH(the_budget_grows_on_a_large_machine),
+	  TEST_WITH(a_quota_of_version_1_counts),
 	  TEST_WITH(a_container_finds_itself_in_the_hosts_hierarchy),
 	  TEST_WITH(a_quota_may_leave_fewer_cores),
 	  TEST_WITH(a_reader_has_the_limit_of_its_job),

@@ -1,10 +1,11 @@
 /*
  * Tests how a file is split into parts when its size is unknown at the start of
- * the upload.
+ * the upload, and how a gate adds parts in flight.
  */
 
 #include "lib/test.h"
 
+#include <errno.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -19,6 +20,9 @@ static struct fixture {
 	uint64_t sent, n;  /* bytes, parts */
 	uint64_t last_len; /* of the previous part */
 	bool ended;
+	unsigned room, tickets, most_tickets; /* of the gate */
+	uint64_t failing;                     /* 1 + the index of a part */
+	int code;
 } f;
 
 static char byte_at(uint64_t offset)
@@ -113,5 +117,94 @@ static void the_longest_file_has_no_more_parts_than_s3_takes(
 	assert_true(put_open(in_parts_of_8_mib, true) <= UFS_OPEN_PARTS);
 }
 
-TEST_MAIN(TEST(the_file_may_end_anywhere),
+static void *gate_begin(struct ufs_write *w, size_t len, bool extra)
+{
+	assert_int_equal(len, 1);
+	if (extra && f.tickets >= f.room)
+		return NULL;
+	if (++f.tickets > f.most_tickets)
+		f.most_tickets = f.tickets;
+	return w;
+}
+
+/* The room is gone after 100 parts. */
+static void gate_end(struct ufs_write *w, void *ticket, bool sent ATTR_UNUSED)
+{
+	assert_ptr_equal(ticket, w);
+	f.tickets--;
+	if (f.n >= 100)
+		f.room = 0;
+	if (f.n >= 200)
+		assert_true(f.tickets < UFS_PARTS_WIDTH);
+}
+
+static void on_gated_sent(struct task *t)
+{
+	struct ufs_part *part = container_of(t, struct ufs_part, task);
+
+	ufs_part_done(part, part->index + 1 == f.failing ? -EIO : 0);
+}
+
+static void send_gated(struct ufs_part *part)
+{
+	assert_int_equal(part->index, f.n++);
+	assert_int_equal(*(char *)part->bytes.buf, byte_at(part->index));
+	loop_post(f.parts.loop, &part->task, on_gated_sent);
+}
+
+static void on_gated_ended(struct ufs_parts *parts ATTR_UNUSED, int code)
+{
+	assert_int_equal(f.tickets, 0);
+	f.code = code;
+	f.ended = true;
+}
+
+static int put_gated(unsigned width, uint64_t failing)
+{
+	static const struct ufs_part_gate gate = { gate_begin, gate_end };
+	struct loop *loop = sim_new();
+
+	f = (struct fixture){
+		.write = { .pull = pull, .gate = &gate },
+		.parts = { .w = &f.write,
+			   .loop = loop,
+			   .size = 300,
+			   .part_size = 1,
+			   .width = width,
+			   .send = send_gated,
+			   .ended = on_gated_ended },
+		.length = 300,
+		.room = 40,
+		.failing = failing,
+	};
+	ufs_parts_start(&f.parts);
+	sim_run(loop, 1);
+	sim_free(loop);
+	assert_true(f.ended);
+	return f.code;
+}
+
+static void a_gate_adds_and_withdraws_parts(void **state ATTR_UNUSED)
+{
+	assert_int_equal(put_gated(0, 0), 0);
+	assert_int_equal(f.n, 300);
+	assert_int_equal(f.most_tickets, 40);
+}
+
+static void a_failure_returns_all_tickets(void **state ATTR_UNUSED)
+{
+	for (uint64_t failing = 1; failing <= 300; failing += 23)
+		assert_int_equal(put_gated(0, failing), -EIO);
+}
+
+static void a_gate_cannot_exceed_the_storages_width(void **state ATTR_UNUSED)
+{
+	assert_int_equal(put_gated(1, 0), 0);
+	assert_int_equal(f.most_tickets, 0);
+}
+
+TEST_MAIN(TEST(a_gate_adds_and_withdraws_parts),
+	  TEST(a_failure_returns_all_tickets),
+	  TEST(a_gate_cannot_exceed_the_storages_width),
+	  TEST(the_file_may_end_anywhere),
 	  TEST(the_longest_file_has_no_more_parts_than_s3_takes))

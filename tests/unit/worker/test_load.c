@@ -351,6 +351,9 @@ static unsigned most_requests(uint64_t job, uint64_t bandwidth)
 	const struct fake_ufs_faults slow = { .min_ms = 2000, .max_ms = 2000 };
 
 	load_beside_reader(job, bandwidth);
+	/* Forget how quick the storage was for the reader. */
+	*fetches_window(file_find(&f.nodes[0].worker->fetcher, READ_FILE)) =
+		(struct storage_window){ 0 };
 	fake_ufs_set(f.ufs, &slow);
 	read_granted_for(20);
 	assert_int_equal(n_loaded, MANY);
@@ -362,7 +365,7 @@ static void a_load_leaves_connections_to_readers(void **state ATTR_UNUSED)
 	const uint64_t yields = metric_value(METRIC_load_yields);
 
 	/* The limit starts at 16, and has time to grow once or twice. */
-	assert_in_range(most_requests(7, 0), 20, 25);
+	assert_in_range(most_requests(7, 0), 20, 32);
 	assert_true(metric_value(METRIC_load_yields) > yields);
 }
 

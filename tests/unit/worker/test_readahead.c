@@ -8,6 +8,7 @@
 
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
+#include "worker/fetch/fetches.h"
 
 static void read_in_order(uint64_t id, uint64_t from, uint64_t to)
 {
@@ -240,6 +241,60 @@ static void the_window_grows_with_latency_up_to_the_budget(
 	}
 	assert_in_range(numbers()->most_reading, 10, 12);
 	assert_int_equal(numbers()->bytes, 128 * MIB);
+}
+
+static void read_fast(uint64_t id, uint64_t to)
+{
+	struct reading r;
+
+	for (uint64_t at = 0; at < to; at += 4 * MIB) {
+		read_begin(&r, 0, id, at, 4 * MIB);
+		while (!r.calls)
+			run(1);
+		read_end(&r);
+		assert_int_equal(r.n, 4 * MIB);
+	}
+}
+
+/* Returns the MiB that were fetched for the first 4 MiB of a new file. */
+static uint64_t read_head(uint64_t id, uint64_t size)
+{
+	const uint64_t before = numbers()->bytes;
+
+	put_file(id, size);
+	read_fast(id, 4 * MIB);
+	run(1000);
+	return (numbers()->bytes - before) / MIB;
+}
+
+static void a_file_starts_wide_after_one_was_read_through(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t size = 160 * MIB;
+
+	restart_with(MIB, 150);
+	put_file(1, size);
+	read_fast(1, size);
+	assert_int_equal(numbers()->bytes, size);
+	assert_int_equal(read_head(2, size), size / MIB);
+	assert_true(numbers()->most_reading > FETCH_ALLOWANCE / FETCH_UNIT);
+	read_head(3, size);
+	assert_in_range(read_head(4, size), 4, 4 + 32);
+}
+
+static void only_one_abandoned_stream_is_trusted(void **state ATTR_UNUSED)
+{
+	uint64_t before = 0;
+
+	restart_with(MIB, 150);
+	for (uint64_t id = 1; id <= 2; id++) {
+		before = numbers()->bytes;
+		put_file(id, 400 * MIB);
+		read_fast(id, 24 * MIB);
+		run(1000);
+	}
+	assert_in_range(before, 80 * MIB, 5 * 24 * MIB);
+	assert_in_range(numbers()->bytes - before, 24 * MIB, 64 * MIB);
 }
 
 static void the_window_of_a_slow_reader_stays_small(void **state ATTR_UNUSED)
@@ -548,6 +603,8 @@ TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
 	  TEST_WITH(what_is_pushed_out_is_not_fetched_ahead),
 	  TEST_WITH(what_is_wanted_does_not_wait_for_what_may_be),
 	  TEST_WITH(the_window_grows_with_latency_up_to_the_budget),
+	  TEST_WITH(a_file_starts_wide_after_one_was_read_through),
+	  TEST_WITH(only_one_abandoned_stream_is_trusted),
 	  TEST_WITH(the_window_of_a_slow_reader_stays_small),
 	  TEST_WITH(streams_of_one_file_survive_reads_out_of_order),
 	  TEST_WITH(the_home_of_the_next_block_fetches_ahead_too),
