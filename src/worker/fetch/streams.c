@@ -645,7 +645,7 @@ static void stream_seek_trust(struct readahead_stream *s)
 }
 
 /* Widens the window if the read waits for the storage, as another did less than
- * a window ago. */
+ * two windows ago. */
 static void stream_note_wait(struct readahead_stream *s,
 			     const struct readahead_read *read)
 {
@@ -657,7 +657,7 @@ static void stream_note_wait(struct readahead_stream *s,
 	if (!fetch || fetch->complete || fetch->relayed)
 		return;
 	s->waited_at = span;
-	if (bytes > s->window)
+	if (bytes > 2 * s->window)
 		return;
 	stream_seek_trust(s);
 	window = s->is_trusted

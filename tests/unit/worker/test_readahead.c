@@ -290,11 +290,11 @@ static void only_one_abandoned_stream_is_trusted(void **state ATTR_UNUSED)
 	for (uint64_t id = 1; id <= 2; id++) {
 		before = numbers()->bytes;
 		put_file(id, 400 * MIB);
-		read_fast(id, 24 * MIB);
+		read_fast(id, 48 * MIB);
 		run(1000);
 	}
-	assert_in_range(before, 80 * MIB, 5 * 24 * MIB);
-	assert_in_range(numbers()->bytes - before, 24 * MIB, 64 * MIB);
+	assert_in_range(before, 160 * MIB, 5 * 48 * MIB);
+	assert_in_range(numbers()->bytes - before, 48 * MIB, 128 * MIB);
 }
 
 static void the_window_of_a_slow_reader_stays_small(void **state ATTR_UNUSED)
