@@ -110,6 +110,7 @@ libufs_a_SOURCES += %D%/links/link_batch.c %D%/links/link_batch.h
 libufs_a_SOURCES += %D%/links/links.c %D%/links/links.h
 libufs_a_SOURCES += %D%/links/links_lookup.c
 libufs_a_SOURCES += %D%/links/links_write.c
+libufs_a_SOURCES += %D%/ufs_attempts.h
 libufs_a_SOURCES += %D%/ufs_links.h
 libufs_a_SOURCES += %D%/ufs_option.c %D%/ufs_option.h
 libufs_a_SOURCES += %D%/ufs_parts.c %D%/ufs_parts.h

@@ -19,6 +19,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "runtime/secret.h"
+#include "ufs/ufs_attempts.h"
 
 enum {
 	PAUSE_MS = 60000,
@@ -178,6 +179,9 @@ void ufs_spread_read(struct ufs_spread *s, struct ufs_req *req,
 	r->done = done;
 	r->tasks_away = 1;
 	r->copy = *req;
+	/* The primary may do better, so it does the waiting. */
+	if (!r->on->works && !req->attempts)
+		r->copy.attempts = UFS_ATTEMPTS_USUAL;
 	r->copy.progress = req->progress ? on_progress : NULL;
 	list_init(&r->report.link);
 	req->spread = r;

@@ -14,6 +14,7 @@
 #include "cli/run/keeper.h"
 #include "cli/run/run_s3.h"
 #include "cli/text.h"
+#include "ufs/driver.h"
 #include "wire/format.h"
 
 /* The mount options of `acached run`, which the user's override.  Each needs a
@@ -26,6 +27,10 @@ static const struct {
 	{ LINKS_OPTION, "true", FORMAT_0_5 },
 	{ WRITERS_OPTION, "one", FORMAT_0_5 },
 };
+
+/* A job survives a restart of its storage or proxy. */
+#define RETRY_OPTION ".retry-time"
+#define RETRY_TIME   "2m"
 
 struct known_mount {
 	uint32_t id;
@@ -114,10 +119,22 @@ static int keeper_on_format(void *format, const void *reply)
 	return 0;
 }
 
+/* Returns the storage's name of RETRY_OPTION, or NULL if it has none. */
+static const char *keeper_retry_option(const struct run_storage *s)
+{
+	const struct ufs_ops *driver = ufs_driver_for(s->ufs);
+
+	for (size_t i = 0; driver && driver->options[i]; i++)
+		if (strstr(driver->options[i], RETRY_OPTION))
+			return driver->options[i];
+	return NULL;
+}
+
 /* Returns a file with the options, so that no command line shows them. */
 static int keeper_write_options(struct keeper *k, unsigned storage)
 {
 	const struct run_words *lines = &k->settings.ufs_options[storage];
+	const char *retry = keeper_retry_option(&k->o->storages[storage]);
 	const int fd = memfd_create("options", MFD_CLOEXEC);
 	bool ok =
 		fd >= 0 && dprintf(fd, "uid=%u\ngid=%u\n", (unsigned)geteuid(),
@@ -128,6 +145,8 @@ static int keeper_write_options(struct keeper *k, unsigned storage)
 		    !settings_has_option(lines, default_options[i].key))
 			ok = dprintf(fd, "%s=%s\n", default_options[i].key,
 				     default_options[i].value) > 0;
+	if (ok && retry && !settings_has_option(lines, retry))
+		ok = dprintf(fd, "%s=" RETRY_TIME "\n", retry) > 0;
 	for (unsigned i = 0; ok && i < lines->n; i++)
 		ok = dprintf(fd, "%s\n", lines->at[i]) > 0;
 	if (ok && keeper_is_hub(k, storage))

@@ -21,6 +21,7 @@ static const struct {
 	{ "\"the storage refuses a change\"", NOT_STORED },
 	{ "\"fetch failed\"", "cannot read from the storage" },
 	{ "\"lookup or listing failed\"", "cannot read from the storage" },
+	{ "\"waiting for the storage\"", "waiting for the storage" },
 	{ "\"storage is down\"", "the storage is down" },
 	{ "\"storage is unreachable\"", "the storage is unreachable" },
 	{ "\"cannot open the storage of a mount\"", "cannot use the storage" },

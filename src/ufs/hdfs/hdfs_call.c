@@ -70,7 +70,8 @@ static bool call_is_for_data_node(const struct hdfs_call *c)
 /* Limits ordinary failures.  Only waiting for a failover may take minutes. */
 static void call_count_failure(struct hdfs_call *c)
 {
-	if (++c->failures >= c->session->max_failures)
+	if (!http_call_is_patient(&c->http) &&
+	    ++c->failures >= c->session->max_failures)
 		c->http.max_attempts = 1;
 }
 
@@ -540,6 +541,14 @@ static void call_on_done(struct http_call *http, int rv)
 	c->done(c, rv);
 }
 
+/* The request's own path may address the file by its inode. */
+static void call_name(struct http_call *http, struct text *out)
+{
+	struct http_call *owner = call_of(http)->request.owner;
+
+	owner->name(owner, out);
+}
+
 void hdfs_call_start(struct hdfs_call *c, struct hdfs_session *s,
 		     const struct hdfs_request *q, hdfs_call_fn done)
 {
@@ -573,6 +582,7 @@ void hdfs_call_start(struct hdfs_call *c, struct hdfs_session *s,
 	c->http.req.on_field = call_on_field;
 	c->http.on_data = call_on_data;
 	c->http.done = call_on_done;
+	c->http.name = q->owner ? call_name : NULL;
 	http_call_start(&c->http);
 }
 

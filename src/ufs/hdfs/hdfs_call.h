@@ -36,6 +36,7 @@ struct hdfs_request {
 	unsigned attempts;           /* 0: use the mount's setting */
 	bool background;             /* as in struct ufs_req */
 	const _Atomic bool *awaited; /* as in struct ufs_req */
+	struct http_call *owner;     /* NULL, or names the file in the log */
 	const char *after; /* LIST: last name of the previous page, or NULL */
 	/* OPEN: the exact range to read, at least one byte */
 	uint64_t offset;

@@ -87,6 +87,7 @@ void hdfs_op_call(struct hdfs_op *op, struct hdfs_request q, hdfs_op_fn take,
 	list_push_back(&op->calls, &c->link);
 	if (!q.path)
 		q.path = op->path;
+	q.owner = &op->http.call;
 	q.background = op->http.req->background;
 	q.awaited = op->http.req->awaited;
 	if (!q.attempts)

@@ -240,6 +240,8 @@ int hdfs_session_open(struct ufs **out, const struct ufs_env *env,
 	    !ufs_option_find(&o, "hdfs.attempts")) {
 		s->storage.attempts = UINT_MAX;
 		s->storage.idle_timeout_ms = FAILOVER_MS;
+		if (s->storage.retry_ms && s->storage.retry_ms < FAILOVER_MS)
+			s->storage.retry_ms = FAILOVER_MS;
 	}
 	s->spnego = hdfs_spnego_new(env, &s->config);
 	list_init(&s->calls);

@@ -15,6 +15,7 @@
 #include "base/time_ns.h"
 #include "ufs/hdfs/hdfs_op.h"
 #include "ufs/hdfs/hdfs_write.h"
+#include "ufs/ufs_attempts.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
 
@@ -52,12 +53,13 @@ static void step_start(struct http_step *http)
 	/* Do not retry this rename: the version check would be stale. */
 	const bool once = s->verb == HDFS_RENAME &&
 			  x->http.w->condition.kind == UFS_IF_VERSION;
-	const struct hdfs_request q = { s->verb, path,
-					.step = s->verb < HDFS_CREATE ? NULL
-								      : http,
-					.attempts = once };
+	const struct hdfs_request q = {
+		s->verb, path, .step = s->verb < HDFS_CREATE ? NULL : http,
+		.attempts = once ? 1 : UFS_ATTEMPTS_USUAL
+	};
 
 	s->stat.path = http->path;
+	s->stat.attempts = UFS_ATTEMPTS_USUAL;
 	if (s->verb == HDFS_STATUS)
 		hdfs_stat_any(x->http.ufs, &s->stat, on_stat);
 	else

@@ -11,11 +11,12 @@
  *	wrong range or length	resend if adapt() returns true, else -EIO
  *	range past the end	success with no data, if a HEAD confirms it
  *	corrupt data		retry the whole range
- *	no data for a minute	fail, as after the last attempt
+ *	no data for a minute	fail as after the last attempt, unless patient
  */
 #include "ufs/http/http_call.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -23,6 +24,7 @@
 #include <strings.h>
 #include <sys/param.h>
 
+#include "base/crc64nvme.h"
 #include "base/pinned_version.h"
 #include "codec/url.h"
 #include "runtime/log.h"
@@ -37,6 +39,11 @@ enum {
 	WARN_EVERY_MS = 10000,
 	IDLE_TIMEOUT_MS = 60000, /* without data, even if attempts remain */
 	THROTTLED_TIMEOUT_MS = 600000,
+	/* For so long, a request that was refused and then served shows that
+	 * the storage throttles. */
+	THROTTLES_MS = 30000,
+	NOTICE_AFTER_MS = 10000,
+	NOTICE_EVERY_MS = 60000, /* for one cause */
 };
 
 void http_storage_open(struct http_storage *s, const struct http_config *c,
@@ -49,6 +56,7 @@ void http_storage_open(struct http_storage *s, const struct http_config *c,
 		.scheme = scheme,
 		.attempts = attempts,
 		.idle_timeout_ms = IDLE_TIMEOUT_MS,
+		.retry_ms = c->retry_ms,
 	};
 	secret_random(&s->random, sizeof(s->random));
 	s->random |= 1;
@@ -65,10 +73,39 @@ void http_call_init(struct http_call *c, struct http_storage *s,
 	*c = (struct http_call){ .storage = s, .ops = ops };
 	c->refusals = &c->own_refusals;
 	list_init(&c->timer.link);
+	list_init(&c->notice.link);
+}
+
+static void http_call_stop_failing(struct http_call *c)
+{
+	if (c->deadline_ms)
+		loop_timer_stop(&c->notice);
+	c->deadline_ms = 0;
+}
+
+static void http_call_finish(struct http_call *c, int rv)
+{
+	http_call_stop_failing(c);
+	c->done(c, rv);
+}
+
+static bool http_storage_throttles(const struct http_storage *s)
+{
+	return loop_now_ms(s->loop) < s->throttles_until_ms;
+}
+
+static bool http_call_only_reads(const struct http_call *c)
+{
+	const char *method = c->req.method;
+
+	return !c->req.upload &&
+	       (strcmp(method, "GET") == 0 || strcmp(method, "HEAD") == 0 ||
+		strcmp(method, "PROPFIND") == 0);
 }
 
 void http_call_close(struct http_call *c)
 {
+	http_call_stop_failing(c);
 	text_close(&c->text);
 	text_close(&c->refusal);
 	text_close(&c->location);
@@ -155,7 +192,7 @@ static void http_call_check_eof(struct http_call *c)
 
 void http_call_start(struct http_call *c)
 {
-	c->first = c->from;
+	c->first = c->furthest = c->from;
 	c->sent = c->cancelled = c->checking_eof = false;
 	c->err = (struct err){ 0 };
 	if (c->ranged && c->to + 1 == c->from)
@@ -258,6 +295,8 @@ void http_call_send(struct http_call *c)
 	c->sent = true;
 	c->queued_ms = loop_now_ms(c->storage->loop);
 	c->req.suspect = c->refusals->excused >= HTTP_SUSPECT_REFUSALS;
+	c->req.isolated =
+		c->refusals->count && !http_storage_throttles(c->storage);
 	c->req.probe = c->req.upload ? strcmp(c->req.method, "HEAD") == 0
 				     : c->max_attempts == 1;
 	if (!c->refusals->count)
@@ -380,6 +419,10 @@ static void http_call_interrupted(struct http_call *c)
 	}
 	if (!c->ranged || !c->version)
 		c->from = c->first;
+	if (c->from > c->furthest) {
+		c->furthest = c->from;
+		http_call_stop_failing(c);
+	}
 	http_call_retry(c);
 }
 
@@ -484,12 +527,22 @@ static void on_done(struct http_req *r, int rv)
 	metric_add(METRIC_ufs_written, r->uploaded);
 	metric_add(METRIC_ufs_bytes, c->received);
 	c->throttled = !rv && http_call_is_throttled(r);
-	if (r->slot.paced && r->sent_ms > c->queued_ms) /* It was not idle. */
+	if (!rv && c->refusals->count && !c->throttled &&
+	    !http_status_is_transient(r->answer.status) &&
+	    r->answer.status / 100 != 3)
+		c->storage->throttles_until_ms =
+			loop_now_ms(c->storage->loop) + THROTTLES_MS;
+	if (c->ignores_retry_after)
+		r->answer.retry_after_s = -1;
+	if (r->slot.paced && r->sent_ms > c->queued_ms) { /* It was not idle. */
 		c->since_ms += r->sent_ms - c->queued_ms;
+		if (c->deadline_ms)
+			c->deadline_ms += r->sent_ms - c->queued_ms;
+	}
 	if (r->uploaded) /* A long upload does not count as idle time. */
 		c->since_ms = loop_now_ms(c->storage->loop);
 	if (c->cancelled || rv == -ECANCELED)
-		c->done(c, err_set(&c->err, -ECANCELED, "cancelled"));
+		http_call_finish(c, err_set(&c->err, -ECANCELED, "cancelled"));
 	else if (c->refused && has_inconsistent_length(&r->answer))
 		http_call_retry(c);
 	else if (c->refused && adapts(c))
@@ -515,11 +568,12 @@ void http_call_end(struct http_call *c, int rv)
 	if ((rv == -EIO || rv == -EACCES) && c->req.proxy && !c->req.explained)
 		err_set(&c->err, rv, "%s (through the proxy %s)", c->err.msg,
 			c->req.proxy->url);
-	c->done(c, rv);
+	http_call_finish(c, rv);
 }
 
 void http_call_note_progress(struct http_call *c)
 {
+	http_call_stop_failing(c);
 	c->since_ms = loop_now_ms(c->storage->loop);
 }
 
@@ -568,7 +622,7 @@ static void on_delay_over(struct timer *t)
 	struct http_call *c = container_of(t, struct http_call, timer);
 
 	if (c->cancelled)
-		c->done(c, err_set(&c->err, -ECANCELED, "cancelled"));
+		http_call_finish(c, err_set(&c->err, -ECANCELED, "cancelled"));
 	else if (c->refusals->resend)
 		http_call_end(c, c->err.code);
 	else
@@ -592,6 +646,68 @@ static void warn_retry(struct http_call *c, unsigned delay_ms)
 			  delay_ms);
 }
 
+/* Returns false if the storage has logged this error lately.  Digits do not
+ * count, since they may be times or sizes. */
+static bool http_storage_take_notice(struct http_storage *s, const char *error)
+{
+	const uint64_t now_ms = loop_now_ms(s->loop);
+	struct http_notice *oldest = s->notices;
+	uint64_t cause = 0;
+
+	for (; *error; error++)
+		if (!isdigit((unsigned char)*error))
+			cause = crc64nvme(cause, error, 1);
+	for (struct http_notice *n = s->notices; n < s->notices + HTTP_NOTICES;
+	     n++) {
+		if (n->cause == cause && now_ms < n->until_ms)
+			return false;
+		if (n->until_ms < oldest->until_ms)
+			oldest = n;
+	}
+	if (now_ms < oldest->until_ms)
+		return false;
+	*oldest = (struct http_notice){ cause, now_ms + NOTICE_EVERY_MS };
+	return true;
+}
+
+/* `acached run` shows this line to the user (cli/run/log_watch.c). */
+static void on_notice(struct timer *t)
+{
+	struct http_call *c = container_of(t, struct http_call, notice);
+	struct text name = { 0 };
+
+	if (c->cancelled || (c->sent && c->received) || !c->name ||
+	    !log_enabled(LOG_LEVEL_WARN) ||
+	    !http_storage_take_notice(c->storage, c->err.msg))
+		return;
+	c->name(c, &name);
+	log_write(LOG_LEVEL_WARN, c->storage->scheme, "waiting for the storage",
+		  "error=\"%s: %s\"", name.at, c->err.msg);
+	text_close(&name);
+}
+
+bool http_call_is_patient(const struct http_call *c)
+{
+	return c->storage->retry_ms && !c->max_attempts &&
+	       http_call_only_reads(c);
+}
+
+/* The retry time counts from the moment at which the request fell silent. */
+static void http_call_note_failure(struct http_call *c)
+{
+	const struct http_storage *s = c->storage;
+	const uint64_t now_ms = loop_now_ms(s->loop);
+	uint64_t notice_ms;
+
+	if (!c->deadline_ms) {
+		c->failing_ms = MIN(MAX(c->req.moved_ms, c->since_ms), now_ms);
+		c->deadline_ms = c->failing_ms + s->retry_ms;
+	}
+	notice_ms = MAX(c->failing_ms + NOTICE_AFTER_MS, now_ms);
+	loop_timer_stop(&c->notice);
+	loop_timer_start(s->loop, &c->notice, notice_ms - now_ms, on_notice);
+}
+
 bool http_call_is_excused(const struct http_call *c)
 {
 	const struct http_refusals *r = c->refusals;
@@ -600,7 +716,8 @@ bool http_call_is_excused(const struct http_call *c)
 	if (!c->throttled || (c->max_attempts == 1 && r == &c->own_refusals))
 		return false;
 	if (c->req.suspect &&
-	    loop_now_ms(s->loop) - r->first_ms >= THROTTLED_TIMEOUT_MS)
+	    (!http_storage_throttles(s) ||
+	     loop_now_ms(s->loop) - r->first_ms >= THROTTLED_TIMEOUT_MS))
 		return false;
 	/* A refusal in the body of a 200 has been counted as served. */
 	return http_client_served(s->client) >
@@ -611,13 +728,14 @@ bool http_call_is_excused(const struct http_call *c)
 static bool http_call_take_refusal(struct http_call *c)
 {
 	const int64_t retry_after_s = c->req.answer.retry_after_s;
+	const uint64_t now_ms = loop_now_ms(c->storage->loop);
 	const bool excused = http_call_is_excused(c);
 	struct http_refusals *r = c->refusals;
 	struct http_storage *s = c->storage;
 	unsigned delay_ms = 0;
 
 	if (!r->count++)
-		r->first_ms = loop_now_ms(s->loop);
+		r->first_ms = now_ms;
 	r->served = http_client_served(s->client);
 	r->charged++;
 	if (!excused)
@@ -626,7 +744,11 @@ static bool http_call_take_refusal(struct http_call *c)
 	r->charged = 0;
 	r->excused++;
 	r->resend = r != &c->own_refusals;
-	http_call_note_progress(c);
+	c->since_ms = now_ms;
+	if (c->deadline_ms && http_storage_throttles(s))
+		c->deadline_ms = MAX(c->deadline_ms,
+				     MIN(now_ms + s->retry_ms,
+					 r->first_ms + THROTTLED_TIMEOUT_MS));
 	/* The pace replaces the backoff, in which others would overtake. */
 	if (retry_after_s > 0 || c->req.suspect ||
 	    !http_client_is_paced(s->client))
@@ -637,18 +759,30 @@ static bool http_call_take_refusal(struct http_call *c)
 	return true;
 }
 
+static bool http_call_is_exhausted(const struct http_call *c)
+{
+	const struct http_storage *s = c->storage;
+	const uint64_t now_ms = loop_now_ms(s->loop);
+
+	if (http_call_is_patient(c))
+		return now_ms >= c->deadline_ms;
+	return c->attempt >= s->attempts ||
+	       (c->max_attempts && c->attempt >= c->max_attempts) ||
+	       now_ms >= c->since_ms + s->idle_timeout_ms;
+}
+
 void http_call_retry(struct http_call *c)
 {
 	struct http_storage *s = c->storage;
-	unsigned max = s->attempts;
-	uint64_t now = loop_now_ms(s->loop);
 	unsigned delay;
 
-	if (c->cancelled || (c->throttled && http_call_take_refusal(c)))
+	if (c->cancelled)
 		return;
-	if (c->max_attempts && c->max_attempts < max)
-		max = c->max_attempts;
-	if (c->attempt >= max || now >= c->since_ms + s->idle_timeout_ms) {
+	if (http_call_is_patient(c))
+		http_call_note_failure(c);
+	if (c->throttled && http_call_take_refusal(c))
+		return;
+	if (http_call_is_exhausted(c)) {
 		err_set(&c->err, c->err.code, "%s (%u attempts)", c->err.msg,
 			c->attempt);
 		http_call_end(c, c->err.code);

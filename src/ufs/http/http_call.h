@@ -7,8 +7,13 @@
  * is honoured.  An interrupted range GET resumes where it stopped, for the same
  * version of the object.
  *
- * A refusal for throttling uses up no attempt while the storage serves other
- * requests, for ten minutes.  The request keeps its place in line.
+ * On a mount with a retry time, a read, lookup or listing is *patient*: that
+ * time replaces its number of attempts, and its error is logged after 10 s.
+ *
+ * A refusal for throttling uses up neither attempts nor retry time while the
+ * storage serves other requests, for ten minutes.  The request keeps its place
+ * in line.  After a few refusals that holds only while the storage also refuses
+ * other requests, and serves them later.
  *
  * The driver supplies the storage-specific parts in `struct http_call_ops`: how
  * to build and sign a request, and what an error response means.
@@ -29,6 +34,8 @@
 #include "ufs/http/http_client.h"
 #include "ufs/ufs.h"
 
+enum { HTTP_NOTICES = 8 };
+
 /* State shared by all calls to one storage. */
 struct http_storage {
 	struct loop *loop;
@@ -40,11 +47,18 @@ struct http_storage {
 	/* A call is not retried after this long without data.  A driver may
 	 * raise it. */
 	unsigned idle_timeout_ms;
+	uint64_t retry_ms; /* as in struct http_config; a driver may raise it */
 	bool strict_versions; /* see struct ufs_env */
 
 	/* private */
 	uint64_t random;
 	uint64_t warned_ms; /* when retries were last logged */
+	/* Set by each request that is served after a refusal. */
+	uint64_t throttles_until_ms;
+	/* The latest errors that patient calls have logged, by hash. */
+	struct http_notice {
+		uint64_t cause, until_ms;
+	} notices[HTTP_NOTICES];
 };
 
 /* `scheme` is not copied. */
@@ -119,9 +133,10 @@ struct http_call {
 	/* The listing describes one object, and is billed as a GET. */
 	bool single_object;
 	bool unsized; /* not a listing, but may lack a Content-Length */
-	/* Lowers the storage's limit; 0 keeps it.  With 1, not even throttling
-	 * repeats the request. */
+	/* Lowers the storage's limit; 0 keeps it.  With any other value the
+	 * call is not patient.  With 1, not even throttling repeats it. */
 	unsigned max_attempts;
+	bool ignores_retry_after;
 	/*
 	 * Receives data of a successful response, starting at offset `from` +
 	 * `received`.  After an interruption, delivery restarts at the first
@@ -132,6 +147,9 @@ struct http_call {
 	/* Called exactly once, never before http_call_start() returns.  The
 	 * data received ends just before offset `from` + `received`. */
 	void (*done)(struct http_call *c, int rv);
+	/* Appends the name of the object or directory.  If this is NULL, a
+	 * patient call does not log its error. */
+	void (*name)(struct http_call *c, struct text *out);
 
 	/* make() sets this if the attempt has no Range header, because the
 	 * range is in the URL or covers the whole object.  `to` must lie within
@@ -166,9 +184,13 @@ struct http_call {
 	bool checking_eof; /* a HEAD checks if the range is past the end */
 	unsigned attempt;
 	struct http_refusals own_refusals;
-	uint64_t queued_ms;   /* when this attempt was submitted */
-	uint64_t first;       /* the initial value of `from` */
-	uint64_t since_ms;    /* time of the start or the last progress */
+	uint64_t queued_ms; /* when this attempt was submitted */
+	uint64_t first;     /* the initial value of `from` */
+	uint64_t since_ms;  /* time of the start or the last progress */
+	/* A patient call has been failing since `failing_ms`, unless the
+	 * deadline is 0.  Bytes beyond `furthest` end that. */
+	uint64_t failing_ms, deadline_ms, furthest;
+	struct timer notice;  /* until its error is logged */
 	struct text text;     /* the request headers, concatenated */
 	struct text location; /* target of the last redirect */
 	size_t fields[HTTP_CALL_MAX_FIELDS], n_fields;
@@ -193,7 +215,8 @@ void http_call_add_conditions(struct http_call *c);
 const char *http_call_field(const struct http_call *c, const char *name);
 void http_call_send(struct http_call *c);
 
-/* Restarts the idle timeout, for a driver that waits or resumes by itself. */
+/* Restarts the idle timeout and the retry time, for a driver that waits or
+ * resumes by itself. */
 void http_call_note_progress(struct http_call *c);
 
 /* Completes the call with 0, or with the code in `err`. */
@@ -201,6 +224,8 @@ void http_call_end(struct http_call *c, int rv);
 /* Retries after a backoff, because `err` is transient.  Fails the call if no
  * attempts remain. */
 void http_call_retry(struct http_call *c);
+/* Returns whether the mount's retry time limits the call. */
+bool http_call_is_patient(const struct http_call *c);
 /* Returns whether http_call_retry() would use up no attempt. */
 bool http_call_is_excused(const struct http_call *c);
 /* Resends immediately without using up an attempt.  Use it when the request was

@@ -143,7 +143,9 @@ static void release_slot(struct http_client *c, struct http_req *r, int rv)
 		.suspect = r->suspect,
 	};
 
-	if (throttled)
+	if (throttled && r->isolated)
+		o.what = r->suspect ? HTTP_INCONCLUSIVE : HTTP_REFUSED;
+	else if (throttled)
 		o.what = HTTP_THROTTLED;
 	else if (rv ? r->retry : status >= 500)
 		o.what = HTTP_REFUSED;

@@ -43,6 +43,8 @@ struct http_config {
 	unsigned first_in_flight;
 	unsigned connect_timeout_ms;
 	unsigned stall_s;
+	/* For http_call.h: how long a read is retried.  0: by attempts. */
+	uint64_t retry_ms;
 	struct http_slots **slots;         /* as in struct ufs_env */
 	struct loop_pool *loops;           /* the same */
 	struct ufs_throttling *throttling; /* the same */
@@ -109,6 +111,9 @@ struct http_req {
 	 * 0 puts it last. */
 	uint64_t began_us;
 	bool suspect; /* see HTTP_SUSPECT_REFUSALS */
+	/* It has been refused before, and nothing else shows that the storage
+	 * throttles.  So another refusal does not show that either. */
+	bool isolated;
 	/* It is only a check, so its success is no progress. */
 	bool probe;
 	/* It asks a metadata service, and never goes through a proxy. */

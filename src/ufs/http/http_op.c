@@ -12,6 +12,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/config.h"
+#include "runtime/config_value.h"
 
 #define LOG_MODULE "ufs"
 #include "runtime/log.h"
@@ -23,6 +25,7 @@ enum {
 	MAX_TIMEOUT_S = 600,
 	ATTEMPTS = 10, /* about 15 s of backoff in total */
 	MAX_ATTEMPTS = 100,
+	MAX_RETRY_MS = 86400000,
 	MAX_REQUESTS = 512, /* in flight */
 };
 
@@ -35,6 +38,21 @@ static const struct ufs_option *prefixed(const struct ufs_options *o,
 
 	snprintf(key, sizeof(key), "%s.%s", prefix, name);
 	return ufs_option_find(o, key);
+}
+
+static int read_retry_time(const struct ufs_option *given, uint64_t *ms,
+			   struct err *err)
+{
+	const char *why = NULL;
+
+	if (given &&
+	    (config_kind_duration.parse(given->value, NULL, ms, &why) ||
+	     *ms > MAX_RETRY_MS))
+		return err_set(err, -EINVAL,
+			       "%s=%s: expected 0, or a duration of up to 24h, "
+			       "such as 5m",
+			       given->key, given->value);
+	return 0;
 }
 
 int http_config_read(struct http_config *c, unsigned *attempts,
@@ -56,8 +74,12 @@ int http_config_read(struct http_config *c, unsigned *attempts,
 	    ufs_option_number(prefixed(o, prefix, "max-requests"), MAX_REQUESTS,
 			      "", &c->max_in_flight, err) ||
 	    ufs_option_number(prefixed(o, prefix, "min-requests"),
-			      c->max_in_flight, "", &c->min_in_flight, err))
+			      c->max_in_flight, "", &c->min_in_flight, err) ||
+	    read_retry_time(prefixed(o, prefix, "retry-time"), &c->retry_ms,
+			    err))
 		return -EINVAL;
+	if (prefixed(o, prefix, "attempts"))
+		c->retry_ms = 0;
 	return 0;
 }
 
@@ -93,12 +115,15 @@ int http_storage_open_with(struct http_storage *s, const struct ufs_env *env,
 
 /* ---- calls ---- */
 
+static void http_op_name(struct http_call *c, struct text *out);
+
 void http_op_init(struct http_op *op, struct http_storage *s,
 		  const struct http_op_ops *ops, struct ufs_req *req,
 		  ufs_done_fn done)
 {
 	*op = (struct http_op){ .req = req, .ops = ops };
 	http_call_init(&op->call, s, &ops->call);
+	op->call.name = http_op_name;
 	op->call.max_attempts = req->attempts;
 	op->call.req.background = req->background;
 	op->call.req.awaited = req->awaited;
@@ -292,16 +317,26 @@ void http_op_free(struct http_op *op)
 	op->ops->free(op);
 }
 
+static void http_op_name(struct http_call *c, struct text *out)
+{
+	const char *uri = c->storage->uri, *path = http_op_of(c)->req->path;
+	const bool slash = path[0] && uri[strlen(uri) - 1] != '/';
+
+	text_addf(out, "%s%s%s", uri, slash ? "/" : "", path);
+}
+
 void http_op_answer(struct http_op *op, ssize_t rv)
 {
-	const char *uri = op->call.storage->uri, *why = op->call.err.msg;
+	const char *why = op->call.err.msg;
 	struct ufs_req *req = op->req;
-	const bool slash = req->path[0] && uri[strlen(uri) - 1] != '/';
+	struct text name = { 0 };
 
 	req->state = NULL;
 	if (rv < 0) {
-		err_set(&req->err, (int)rv, "%s%s%s: %s", uri, slash ? "/" : "",
-			req->path, why[0] ? why : err_text((int)rv));
+		http_op_name(&op->call, &name);
+		err_set(&req->err, (int)rv, "%s: %s", name.at,
+			why[0] ? why : err_text((int)rv));
+		text_close(&name);
 	} else if (op->n_entries) {
 		req->entries = op->entries;
 		req->n_entries = op->n_entries;

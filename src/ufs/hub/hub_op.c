@@ -23,6 +23,7 @@
 #include "codec/url.h"
 #include "runtime/validity.h"
 #include "ufs/hub/hub.h"
+#include "ufs/ufs_attempts.h"
 
 #define LOG_MODULE "hf"
 #include "runtime/log.h"
@@ -79,7 +80,8 @@ struct hub_op *hub_op_new(struct ufs *u, const struct http_op_ops *ops,
 	op->revision = op->hub->revision;
 	op->user.loop = u->env.loop;
 	op->user.wake = on_wake;
-	op->user.alone = op->is_check = req->attempts != 0;
+	op->user.alone = op->is_check =
+		req->attempts && req->attempts != UFS_ATTEMPTS_USUAL;
 	op->with_token = hub_tries_token_first(op->hub);
 	list_init(&op->hold.link);
 	list_init(&op->tree.link);

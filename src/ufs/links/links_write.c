@@ -19,6 +19,7 @@
 #include "base/mem.h"
 #include "ufs/links/link_batch.h"
 #include "ufs/links/links.h"
+#include "ufs/ufs_attempts.h"
 #include "ufs/ufs_driver.h"
 
 /* A removal may list one page for so many paths, to save their lookups. */
@@ -195,6 +196,7 @@ static void send_batch(struct link_write *x, link_step_fn then)
 {
 	x->in = IN_BATCH;
 	x->then = then;
+	x->batch.attempts = UFS_ATTEMPTS_USUAL; /* The write is repeated. */
 	link_batch_run(&x->batch, on_batch_done);
 }
 

@@ -315,6 +315,24 @@ static void on_done(struct http_call *http, int rv)
 	call->done(call, rv);
 }
 
+/* A listing has its directory in the query. */
+static void s3_call_name(struct http_call *http, struct text *out)
+{
+	const struct s3_call *call = to_call(http);
+	const struct s3_config *c = &call->s3->config;
+	const char *prefix = strstr(call->query, "prefix=");
+	size_t at;
+
+	text_addf(out, "%s://%s/%s", c->scheme, c->bucket,
+		  call->key ? call->key : "");
+	if (call->key || !prefix)
+		return;
+	prefix += strlen("prefix=");
+	at = out->len;
+	text_addn(out, prefix, strcspn(prefix, "&"));
+	text_cut(out, at + text_decode(out->at + at, out->len - at, false));
+}
+
 static const struct http_call_ops ops = {
 	.make = s3_call_make,
 	.on_error = s3_call_judge,
@@ -330,6 +348,10 @@ void s3_call_init(struct s3_call *call, struct s3 *s3)
 	http_call_init(&call->http, &s3->http, &ops);
 	call->http.on_data = on_data;
 	call->http.done = on_done;
+	call->http.name = s3_call_name;
+	/* MinIO asks for a minute in every refusal.  Amazon's SDKs ignore the
+	 * header too. */
+	call->http.ignores_retry_after = true;
 	list_init(&call->keys.link);
 }
 

@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "ufs/ufs_attempts.h"
 
 enum { MAX_KEY = 1024 };
 
@@ -205,6 +206,7 @@ static void step_start(struct http_step *http)
 	s3_call_init(call, s3);
 	call->http.head = strcmp(http->method, "HEAD") == 0;
 	call->http.unsized = true;
+	call->http.max_attempts = UFS_ATTEMPTS_USUAL;
 	call->key = s->key;
 	call->query = http->query.at;
 	call->step = http;

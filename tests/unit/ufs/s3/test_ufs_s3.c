@@ -456,15 +456,15 @@ static void what_asks_for_patience_is_asked_again(void **state ATTR_UNUSED)
 	assert_int_equal(http_fake_waiting(f.server), 0);
 }
 
-static void retry_after_is_waited_for(void **state ATTR_UNUSED)
+static void retry_after_is_ignored(void **state ATTR_UNUSED)
 {
 	uint64_t before = loop_now_ms(f.env.loop);
 
-	answer("503 Slow", "Retry-After: 1\r\n");
+	answer("503 Slow", "Retry-After: 60\r\n");
 	answer("206 Partial", ETAG RANGE);
 	run(f.ufs->ops->read);
 	assert_int_equal(f.result, 10);
-	assert_true(loop_now_ms(f.env.loop) - before >= 1000);
+	assert_true(loop_now_ms(f.env.loop) - before < 25000);
 }
 
 static void a_timeout_of_the_storage_is_eio(void **state ATTR_UNUSED)
@@ -700,7 +700,7 @@ TEST_MAIN(TEST_WITH(tokens_and_payers_are_signed),
 	  TEST_WITH(a_file_hides_its_directory_on_a_later_page),
 	  TEST_WITH(the_regions_name_is_passed_on),
 	  TEST_WITH(what_asks_for_patience_is_asked_again),
-	  TEST_WITH(retry_after_is_waited_for),
+	  TEST_WITH(retry_after_is_ignored),
 	  TEST_WITH(a_timeout_of_the_storage_is_eio),
 	  TEST_WITH(wrong_bytes_are_found_out_and_fetched_again),
 	  TEST_WITH(bytes_that_stay_wrong_are_an_error),
