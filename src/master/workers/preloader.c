@@ -7,6 +7,10 @@
  * reads have stopped.  A piece is charged in full, and the bytes that its
  * worker did not have to fetch are refunded.
  *
+ * While the leader knows a storage to throttle any process, its preloads pause,
+ * because each worker gives way only to its own readers.  They take back the
+ * pieces in flight, and later walk the tree anew.
+ *
  * Failures: nothing is repeated or reported, since readers fetch what is
  * missing.  If pieces keep failing, for lack of space or otherwise, the preload
  * gives up, and holds its tree for a while so that no other one starts there.
@@ -51,6 +55,7 @@ enum {
 	QUIET_MS = 2000, /* without reads, after which nothing is submitted */
 	HOLD_MS = 60000,
 	FAILURES_MAX = 64,
+	THROTTLED_EVERY_MS = 250, /* between visits of all workers */
 
 	/* In flight for each worker, and so fetched after the reads stop. */
 	WINDOW_PIECES = 256,
@@ -65,6 +70,7 @@ enum preload_state {
 	PRELOAD_SURVEYING,
 	PRELOAD_LOADING,
 	PRELOAD_FINISHING, /* waits for its last pieces */
+	PRELOAD_PAUSED,    /* The storage throttles. */
 	PRELOAD_HOLDING,   /* has given up */
 	PRELOAD_ENDED,     /* is freed when nothing is in flight */
 };
@@ -85,6 +91,8 @@ struct preload {
 	uint64_t read_ms;
 	struct timer timer; /* ends settling and holding */
 	bool is_working;
+	bool is_throttled; /* until `next_check_ms` */
+	uint64_t next_check_ms;
 
 	enum { WALK_NEW, WALK_IN_TREE, WALK_DONE } walk_state;
 	struct tree_walk walk;
@@ -387,9 +395,10 @@ static void on_piece_done(struct load_stream *s, struct file_load *piece,
 {
 	struct preload *l = container_of(s, struct preload, stream);
 	const uint64_t bytes = load_bytes(piece);
+	const bool is_taken_back = l->state == PRELOAD_PAUSED && o->code;
 
 	l->in_flight -= bytes;
-	if (!o->code && o->fetched < bytes) {
+	if ((!o->code || is_taken_back) && o->fetched < bytes) {
 		l->spent -= bytes - o->fetched;
 		l->spent_requests -=
 			preload_requests(bytes - o->fetched, piece->length);
@@ -400,7 +409,7 @@ static void on_piece_done(struct load_stream *s, struct file_load *piece,
 		l->failures -= l->failures > 0;
 	} else if (o->code || o->fetched) {
 		/* Bytes that were fetched in vain weigh more. */
-		l->failures += o->fetched ? FAILURES_MAX / 8 : 1;
+		l->failures += o->fetched ? FAILURES_MAX / 8 : !is_taken_back;
 	} else if (++l->refusals >
 		   l->preloader->workers->n_live * REFUSALS_MAX) {
 		l->failures = FAILURES_MAX;
@@ -415,6 +424,64 @@ static void on_hold_ended(struct timer *t)
 	struct preload *l = container_of(t, struct preload, timer);
 
 	preload_forget(&l->preloader->policy, l->node);
+}
+
+static bool throttles_a_worker(const struct workers *workers, uint32_t mount)
+{
+	for (size_t i = 0; i < workers->n; i++) {
+		const struct known_worker *k = workers->at[i];
+
+		for (size_t j = 0; k->live && j < k->n_throttled; j++)
+			if (k->throttled[j].mount == mount)
+				return true;
+	}
+	return false;
+}
+
+static bool preload_is_throttled(struct preload *l)
+{
+	const struct preloader *p = l->preloader;
+	const uint64_t now_ms = loop_now_ms(p->loop);
+	const struct storage *own;
+
+	if (now_ms >= l->next_check_ms) {
+		own = map_get(&p->loader->o.mounts->by_id, l->mount);
+		l->next_check_ms = now_ms + THROTTLED_EVERY_MS;
+		l->is_throttled = (own && storage_throttling_ms(own)) ||
+				  throttles_a_worker(p->workers, l->mount);
+	}
+	return l->is_throttled;
+}
+
+static void preload_pause(struct preload *l)
+{
+	if (l->state != PRELOAD_LOADING && l->state != PRELOAD_FINISHING)
+		return;
+	preload_log(l, "preload paused, since the storage throttles");
+	l->state = PRELOAD_PAUSED;
+	load_stream_cancel(&l->stream);
+}
+
+static void preload_open_stream(struct preload *l)
+{
+	l->stream = (struct load_stream){ .done = on_piece_done };
+	load_stream_open(&l->stream, l->preloader->dispatcher);
+}
+
+static bool preload_resume(struct preload *l)
+{
+	if (l->stream.n_files ||
+	    (l->walk_state == WALK_IN_TREE && tree_walk_busy(&l->walk)))
+		return false;
+	if (l->walk_state == WALK_IN_TREE)
+		tree_walk_close(&l->walk);
+	l->walk_state = WALK_NEW;
+	l->next = (struct file_load){ 0 };
+	load_stream_close(&l->stream);
+	preload_open_stream(l);
+	l->state = PRELOAD_LOADING;
+	preload_log(l, "preload resumed");
+	return true;
 }
 
 static bool preload_step(struct preload *l, const struct own_options *options)
@@ -435,6 +502,10 @@ static bool preload_step(struct preload *l, const struct own_options *options)
 		l->state = PRELOAD_HOLDING;
 		load_stream_cancel(&l->stream);
 		loop_timer_start(p->loop, &l->timer, HOLD_MS, on_hold_ended);
+	} else if (preload_is_throttled(l)) {
+		preload_pause(l);
+	} else if (l->state == PRELOAD_PAUSED) {
+		return preload_resume(l);
 	} else if (l->state == PRELOAD_SURVEYING) {
 		return survey_step(l);
 	} else if (l->state == PRELOAD_LOADING) {
@@ -497,8 +568,7 @@ static void preload_begin(struct preloader *p, struct preload_node *node,
 		.go_on = on_walk_ready,
 		.may_enter = preload_may_enter,
 	};
-	l->stream.done = on_piece_done;
-	load_stream_open(&l->stream, p->dispatcher);
+	preload_open_stream(l);
 	list_init(&l->link);
 	/* The survey of one file needs no reports about its neighbours. */
 	loop_timer_start(p->loop, &l->timer,
