@@ -573,6 +573,7 @@ void hdfs_call_start(struct hdfs_call *c, struct hdfs_session *s,
 	c->may_shortcut = q->verb == HDFS_OPEN && q->len <= SHORTCUT_BYTES;
 	http_call_init(&c->http, &s->storage, &ops);
 	c->http.unsized = true;
+	c->http.confirms_version = q->verb == HDFS_OPEN;
 	c->http.listing = q->verb == HDFS_LIST || q->verb == HDFS_CHECKSUM;
 	c->http.max_attempts = q->attempts;
 	if (q->step && q->attempts == 1) /* Its owner repeats it. */

@@ -57,7 +57,9 @@ void http_storage_open(struct http_storage *s, const struct http_config *c,
 		.attempts = attempts,
 		.idle_timeout_ms = IDLE_TIMEOUT_MS,
 		.retry_ms = c->retry_ms,
+		.hedges = c->hedges,
 	};
+	http_hedger_init(&s->hedger, s->client, c);
 	secret_random(&s->random, sizeof(s->random));
 	s->random |= 1;
 }
@@ -106,6 +108,7 @@ static bool http_call_only_reads(const struct http_call *c)
 void http_call_close(struct http_call *c)
 {
 	http_call_stop_failing(c);
+	http_race_close(&c->race);
 	text_close(&c->text);
 	text_close(&c->refusal);
 	text_close(&c->location);
@@ -278,6 +281,30 @@ static bool http_call_is_throttled(struct http_req *r)
 
 static void on_done(struct http_req *r, int rv);
 
+/* A probe measures the storage, and is never repeated. */
+static void http_call_submit(struct http_call *c)
+{
+	struct http_storage *s = c->storage;
+	const struct http_upload *upload = c->req.upload;
+	struct http_race *r = &c->race;
+
+	r->hedged = false;
+	if (!s->hedges || c->max_attempts == 1 ||
+	    (upload ? !c->hedges_upload : !http_call_only_reads(c))) {
+		http_submit(s->client, &c->req);
+		return;
+	}
+	r->kind = upload                            ? HEDGE_PART
+		  : c->listing && !c->single_object ? HEDGE_LISTING
+						    : HEDGE_READ;
+	r->size = upload ? upload->len : c->ranged ? c->to - c->from + 1 : 0;
+	r->holds_body = upload || c->listing;
+	r->finds_missing = !upload && !c->ranged && !c->version;
+	r->is_versioned = c->confirms_version || (c->ranged && c->version);
+	r->refusal = &c->refusal;
+	http_race_start(&s->hedger, r);
+}
+
 void http_call_send(struct http_call *c)
 {
 	size_t i;
@@ -301,7 +328,7 @@ void http_call_send(struct http_call *c)
 				     : c->max_attempts == 1;
 	if (!c->refusals->count)
 		c->refusals->served = http_client_served(c->storage->client);
-	http_submit(c->storage->client, &c->req);
+	http_call_submit(c);
 }
 
 /* ---- the response ---- */
@@ -523,7 +550,8 @@ static void on_done(struct http_req *r, int rv)
 
 	c->sent = false;
 	count_status(c->refused || !rv ? r->answer.status : 0);
-	metric_add(billing_metric(c), 1);
+	metric_add(billing_metric(c), 1 + c->race.hedged);
+	metric_add(METRIC_ufs_retries, c->race.hedged);
 	metric_add(METRIC_ufs_written, r->uploaded);
 	metric_add(METRIC_ufs_bytes, c->received);
 	c->throttled = !rv && http_call_is_throttled(r);
@@ -809,7 +837,7 @@ void http_call_cancel(struct http_call *c)
 		return;
 	c->cancelled = true;
 	if (c->sent) {
-		http_cancel(&c->req);
+		http_race_cancel(&c->race);
 		return;
 	}
 	loop_timer_stop(&c->timer);

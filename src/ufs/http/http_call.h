@@ -7,6 +7,9 @@
  * is honoured.  An interrupted range GET resumes where it stopped, for the same
  * version of the object.
  *
+ * A slow read, lookup or listing is hedged (http_hedge.h).  The driver sees one
+ * response.
+ *
  * On a mount with a retry time, a read, lookup or listing is *patient*: that
  * time replaces its number of attempts, and its error is logged after 10 s.
  *
@@ -32,6 +35,7 @@
 #include "base/err.h"
 #include "codec/text.h"
 #include "ufs/http/http_client.h"
+#include "ufs/http/http_hedge.h"
 #include "ufs/ufs.h"
 
 enum { HTTP_NOTICES = 8 };
@@ -51,6 +55,8 @@ struct http_storage {
 	bool strict_versions; /* see struct ufs_env */
 
 	/* private */
+	bool hedges;
+	struct http_hedger hedger;
 	uint64_t random;
 	uint64_t warned_ms; /* when retries were last logged */
 	/* Set by each request that is served after a refusal. */
@@ -137,6 +143,10 @@ struct http_call {
 	 * call is not patient.  With 1, not even throttling repeats it. */
 	unsigned max_attempts;
 	bool ignores_retry_after;
+	/* The upload may be sent twice at once, and a copy may land late. */
+	bool hedges_upload;
+	/* The driver confirms the version after the read. */
+	bool confirms_version;
 	/*
 	 * Receives data of a successful response, starting at offset `from` +
 	 * `received`.  After an interruption, delivery restarts at the first
@@ -169,7 +179,10 @@ struct http_call {
 	bool foreign;
 
 	/* results */
-	struct http_req req;
+	union {
+		struct http_req req;
+		struct http_race race; /* private; it begins with `req` */
+	};
 	struct text refusal; /* the body of an error response */
 	uint64_t received;
 	struct err err; /* does not name the object */

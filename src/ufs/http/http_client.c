@@ -92,6 +92,8 @@ static void http_start(struct http_client *c, struct http_req *r)
 	unsigned connect_ms = connect_limit_ms(c, r);
 
 	r->moved_ms = r->sent_ms = loop_now_ms(c->loop);
+	if (r->started_ms)
+		*r->started_ms = r->sent_ms;
 	if (!is_address(r) && r->sent_ms >= c->dead_address_ms)
 		connect_ms += NAME_MS;
 	http_handle_set(h, r, connect_ms);

@@ -45,8 +45,9 @@ struct http_config {
 	unsigned stall_s;
 	/* For http_call.h: how long a read is retried.  0: by attempts. */
 	uint64_t retry_ms;
-	struct http_slots **slots;         /* as in struct ufs_env */
-	struct loop_pool *loops;           /* the same */
+	bool hedges;               /* for http_call.h; see http_hedge.h */
+	struct http_slots **slots; /* as in struct ufs_env */
+	struct loop_pool *loops;   /* the same */
 	struct ufs_throttling *throttling; /* the same */
 	uint64_t wall_clock_ms; /* for simulations; 0: that of the system */
 };
@@ -110,6 +111,8 @@ struct http_req {
 	/* Its place in line: when its first attempt began, by loop_clock_us().
 	 * 0 puts it last. */
 	uint64_t began_us;
+	/* NULL, or gets the time at which it is sent, on whichever loop. */
+	_Atomic uint64_t *started_ms;
 	bool suspect; /* see HTTP_SUSPECT_REFUSALS */
 	/* It has been refused before, and nothing else shows that the storage
 	 * throttles.  So another refusal does not show that either. */

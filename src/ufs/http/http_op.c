@@ -65,6 +65,7 @@ int http_config_read(struct http_config *c, unsigned *attempts,
 		.first_in_flight = FIRST_IN_FLIGHT,
 		.connect_timeout_ms = CONNECT_TIMEOUT_MS,
 		.stall_s = TIMEOUT_S,
+		.hedges = true,
 	};
 	*attempts = ATTEMPTS;
 	if (ufs_option_number(prefixed(o, prefix, "timeout"), MAX_TIMEOUT_S,
@@ -75,6 +76,7 @@ int http_config_read(struct http_config *c, unsigned *attempts,
 			      "", &c->max_in_flight, err) ||
 	    ufs_option_number(prefixed(o, prefix, "min-requests"),
 			      c->max_in_flight, "", &c->min_in_flight, err) ||
+	    ufs_option_bool(prefixed(o, prefix, "hedge"), &c->hedges, err) ||
 	    read_retry_time(prefixed(o, prefix, "retry-time"), &c->retry_ms,
 			    err))
 		return -EINVAL;

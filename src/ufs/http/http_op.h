@@ -16,11 +16,12 @@
 #include "ufs/ufs_option.h"
 
 /* The mount options that every HTTP-based storage has. */
-#define HTTP_OPTION_NAMES(prefix)                                       \
-	prefix ".timeout", prefix ".attempts", prefix ".retry-time",    \
-		prefix ".min-requests", prefix ".max-requests",         \
-		prefix ".ca-file", prefix ".proxy", prefix ".no-proxy", \
-		prefix ".proxy-user", prefix ".proxy-password"
+#define HTTP_OPTION_NAMES(prefix)                                           \
+	prefix ".timeout", prefix ".attempts", prefix ".retry-time",        \
+		prefix ".hedge", prefix ".min-requests",                    \
+		prefix ".max-requests", prefix ".ca-file", prefix ".proxy", \
+		prefix ".no-proxy", prefix ".proxy-user",                   \
+		prefix ".proxy-password"
 
 /* Parses the numeric options into `c` and `attempts`.  Returns 0 or -EINVAL.
  * Leaves loop, name, ca_file and proxies unset. */

@@ -194,6 +194,16 @@ void s3_step_add_encryption(struct http_step *s)
 			      "%s", c->kms_key);
 }
 
+/* The loser may replace the winner's part, under encryption with another ETag.
+ * The upload must then begin again, which a stream cannot. */
+static bool step_may_be_hedged(const struct http_step *s)
+{
+	const struct s3_write *x = s3_write_of(s->write);
+
+	return s->part && x->upload_id && s->upload.len &&
+	       !s->upload.may_publish && !x->streams;
+}
+
 static void step_start(struct http_step *http)
 {
 	struct s3 *s3 = s3_write_of(http->write)->s3;
@@ -207,6 +217,7 @@ static void step_start(struct http_step *http)
 	call->http.head = strcmp(http->method, "HEAD") == 0;
 	call->http.unsized = true;
 	call->http.max_attempts = UFS_ATTEMPTS_USUAL;
+	call->http.hedges_upload = step_may_be_hedged(http);
 	call->key = s->key;
 	call->query = http->query.at;
 	call->step = http;
