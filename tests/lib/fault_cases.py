@@ -32,10 +32,10 @@ CASES = [
     Case("503 SlowDown, three times",
          {"fault": "status", "status": 503, "count": 3},
          "the bytes", seconds=(0.3, 0.7), requests=(4, 4)),
-    Case("429, Retry-After",
+    Case("429, Retry-After",  # S3 ignores the header.
          {"fault": "status", "status": 429, "count": 1,
           "headers": {"Retry-After": "2"}},
-         "the bytes", seconds=(2, 2.5), requests=(2, 2)),
+         "the bytes", seconds=(0.05, 0.1), requests=(2, 2)),
     Case("429 always",
          {"fault": "status", "status": 429},
          "EIO", seconds=(0.1, 0.3), requests=(3, 3), options=["s3.attempts=3"]),

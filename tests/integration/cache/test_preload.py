@@ -282,3 +282,33 @@ def test_preloaded_files_get_passthrough_once_reads_have_paid(p):
     assert p.fuse.metrics("fuse")[used] >= 20
     p.read(names[80:-20])
     assert p.fuse.metrics("fuse")[used] >= 150
+
+
+def test_preloading_pauses_while_the_storage_throttles(p):
+    def is_throttled():
+        return any(r["fault"] == "storage_throttled"
+                   for r in p.cluster.report()["health"]["reasons"])
+
+    def read_until_throttled():
+        p.read([next(others)])
+        return is_throttled()
+
+    train = p.put("train", 10, 100)
+    others = iter(sorted(p.put("other", 1, 200)))
+    p.list()
+    p.read(train[:80])
+    before = p.fetched("train", 790 * SIZE)
+    p.proxy.inject({"fault": "status", "key": "/other/", "every": 2})
+    wait_for("throttling", read_until_throttled, 120)
+    for name in train[80:110]:
+        p.read([next(others), name])
+    assert p.fetched("train", 0) <= before + 30 * SIZE
+    p.proxy.clear()
+    wait_for("its end", lambda: not is_throttled(), 120, 1)
+    for name in train[110:]:
+        p.read([name])
+        if "preload resumed" in p.cluster.log_text():
+            break
+    p.fetched("train", 1000 * SIZE)
+    p.read(train)
+    assert len(p.gets("train")) < 1.05 * len(train)

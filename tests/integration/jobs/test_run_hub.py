@@ -80,7 +80,8 @@ def test_a_job_never_sees_two_commits(run: Run, hub: Hub) -> None:
     commit = hub.push("models/o/n", files)
     for status in 503, 403:
         hub.refuse = {commit + "/d": status, "recursive": status}
-        assert run("! cat m/d/changed m/d/e/same").stdout == ""
+        assert run("! cat m/d/changed m/d/e/same",
+                   "--option=hf.retry-time=1s").stdout == ""
     hub.refuse = {}
     assert run(SHOW).stdout == shown(files)
     for _ in range(2):

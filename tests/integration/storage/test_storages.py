@@ -284,9 +284,24 @@ class Fault(FaultRow):
         if self.is_as_s3 and sees.startswith("the "):
             least += self.injected.get("count", 0)
         most = 8 + 2 * self.requests[1]
-        waited = took >= int(self.injected.get("headers", {}).get(
-            "Retry-After", 0)) - 0.1
+        waited = self.storage.prefix == "s3" or took >= int(
+            self.injected.get("headers", {}).get("Retry-After", 0)) - 0.1
         return sees == self.sees and least <= requests <= most and waited
+
+
+@pytest.mark.parametrize("fault", ["stall", "stall-body"])
+def test_slow_requests_are_hedged(storage, proxy, cluster, fault):
+    body = random.Random(1).randbytes(100000)
+    storage.put_all({fault + "/d/slow": body, fault + "/quick": body})
+    top = mounted(cluster.start(), "m", storage.mount(fault, proxy.port).but(
+        {storage.prefix + ".timeout": 600}))
+    assert (top / "quick").read_bytes() == body
+    proxy.inject({"fault": fault, "kind": "list", "count": 1})
+    cluster.fs("ls", "-f", "/m/d")
+    proxy.inject({"fault": fault, "count": 1})
+    assert (top / "d/slow").read_bytes() == body
+    assert proxy.counts()["injected"][fault] == 2
+    proxy.clear()
 
 
 def test_the_fault_table_holds(storage, proxy, cluster, closed_port):

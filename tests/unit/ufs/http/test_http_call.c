@@ -12,6 +12,7 @@
 #include "lib/http_fake.h"
 #include "runtime/loop_uv.h"
 #include "ufs/http/http_call.h"
+#include "ufs/ufs_attempts.h"
 
 /* A minimal storage driver, whose optional hooks each test may set. */
 
@@ -25,6 +26,10 @@ static struct fixture {
 	char url[64], bytes[16];
 	int made, adapted, done, rv;
 	size_t field_len;
+	int fields;
+	const struct loop_ops *real_ops;
+	uint64_t skipped_ms;
+	bool is_unversioned;
 	bool make_later, range_in_url, cancel_when_whole, wrong_once;
 } f;
 
@@ -136,7 +141,7 @@ static int teardown(void **state ATTR_UNUSED)
 static void start(void)
 {
 	memset(f.bytes, 0, sizeof(f.bytes));
-	f.call.version = &f.version;
+	f.call.version = f.is_unversioned ? NULL : &f.version;
 	f.call.ranged = true;
 	f.call.from = 0;
 	f.call.to = 9;
@@ -471,34 +476,264 @@ static void a_call_ends_once_when_it_is_cancelled(void **state ATTR_UNUSED)
 	run(-ECANCELED);
 }
 
-/* Pretends that another request was served during each attempt, and that the
- * fifth refusal comes after ten minutes. */
-static void refuse_among_others(struct http_call *c)
+/* ---- waiting ---- */
+
+#define FAILURE(status)    \
+	"HTTP/1.1 " status \
+	" No\r\nConnection: close\r\nContent-Length: 0\r\n\r\n"
+
+static uint64_t skipping_now_ms(const struct loop *l)
 {
-	c->refusals->served = 0;
-	if (f.made == 5)
-		c->refusals->first_ms -= 600000;
-	err_set(&c->err, -EIO, "throttled");
-	http_call_retry(c);
+	return f.real_ops->now_ms(l) + f.skipped_ms;
+}
+
+static uint64_t skipping_clock_us(const struct loop *l)
+{
+	return f.real_ops->clock_us(l) + 1000 * f.skipped_ms;
+}
+
+static void skipping_wake_at(struct loop *l, uint64_t at_ms)
+{
+	f.real_ops->wake_at(l, at_ms > f.skipped_ms ? at_ms - f.skipped_ms : 0);
+}
+
+/* Moves the loop's clock forward.  The sockets stay real. */
+static void skip_ms(uint64_t ms)
+{
+	static struct loop_ops ops;
+
+	if (!f.real_ops) {
+		f.real_ops = f.loop->ops;
+		ops = (struct loop_ops){ skipping_now_ms, skipping_clock_us,
+					 f.real_ops->wake, skipping_wake_at };
+		f.loop->ops = &ops;
+	}
+	f.skipped_ms += ms;
+	ops.wake(f.loop);
+}
+
+/* Fails every attempt, and returns the seconds until the call gives up.  The
+ * storage seems to serve another request during each attempt. */
+static uint64_t seconds_until_failure(const char *failure,
+				      bool others_are_refused)
+{
+	uint64_t began_ms;
+
+	answer(WHOLE);
+	start();
+	run(0);
+	began_ms = loop_now_ms(f.loop);
+	f.made = 0;
+	start();
+	while (!f.done) {
+		f.call.refusals->served = 0;
+		if (others_are_refused)
+			f.storage.throttles_until_ms = UINT64_MAX;
+		if (http_fake_waiting(f.server))
+			answer(failure);
+		if (!f.call.sent)
+			skip_ms(100);
+		loop_uv_run_once(f.loop);
+	}
+	assert_int_equal(f.rv, -EIO);
+	return (loop_now_ms(f.loop) - began_ms) / 1000;
 }
 
 static void throttling_is_excused_for_ten_minutes(void **state ATTR_UNUSED)
 {
-	static const struct http_call_ops ops = { .make = make,
-						  .on_error =
-							  refuse_among_others };
+	assert_in_range(seconds_until_failure(FAILURE("503"), true), 600, 640);
+	f.storage.retry_ms = 120000;
+	assert_in_range(seconds_until_failure(FAILURE("503"), true), 600, 640);
+}
 
-	init(&ops);
+static void one_refused_key_is_not_throttling(void **state ATTR_UNUSED)
+{
+	seconds_until_failure(FAILURE("503"), false);
+	assert_int_equal(f.made, HTTP_SUSPECT_REFUSALS + f.storage.attempts);
+	f.storage.retry_ms = 120000;
+	assert_in_range(seconds_until_failure(FAILURE("503"), false), 120, 160);
+}
+
+static void a_request_that_is_refused_and_then_served_shows_throttling(
+	void **state ATTR_UNUSED)
+{
+	answer(FAILURE("500"));
 	answer(WHOLE);
 	start();
 	run(0);
-	for (int i = 0; i < 10; i++)
-		answer("HTTP/1.1 503 No\r\nConnection: "
-		       "close\r\nContent-Length: 0\r\n\r\n");
-	f.made = 0;
+	assert_int_equal(f.storage.throttles_until_ms, 0);
+	answer(FAILURE("503"));
+	answer(WHOLE);
 	start();
-	run(-EIO);
-	assert_int_equal(f.made, 4 + f.storage.attempts);
+	run(0);
+	assert_true(f.storage.throttles_until_ms > loop_now_ms(f.loop));
+}
+
+static void make_delete(struct http_call *c)
+{
+	c->req.method = "DELETE";
+	make(c);
+}
+
+static void only_reads_wait_for_the_retry_time(void **state ATTR_UNUSED)
+{
+	static const struct http_call_ops deleting = { .make = make_delete };
+
+	f.storage.retry_ms = 120000;
+	assert_in_range(seconds_until_failure(FAILURE("500"), true), 120, 160);
+	assert_in_range(seconds_until_failure("", false), 120, 160);
+	seconds_until_failure(FAILURE("400"), false);
+	assert_int_equal(f.made, 1);
+
+	f.call.max_attempts = UFS_ATTEMPTS_USUAL;
+	seconds_until_failure(FAILURE("500"), false);
+	assert_int_equal(f.made, f.storage.attempts);
+	init(&deleting);
+	seconds_until_failure(FAILURE("500"), false);
+	assert_int_equal(f.made, f.storage.attempts);
+}
+
+static void bytes_that_come_again_do_not_extend_the_retry_time(
+	void **state ATTR_UNUSED)
+{
+	f.storage.retry_ms = 120000;
+	f.is_unversioned = true;
+	assert_in_range(seconds_until_failure(HALF, false), 120, 160);
+}
+
+/* ---- hedging ---- */
+
+static void hedging(const struct http_call_ops *ops)
+{
+	http_storage_close(&f.storage);
+	http_storage_open(&f.storage,
+			  &(struct http_config){ .loop = f.loop,
+						 .max_in_flight = 2,
+						 .connect_timeout_ms = 300000,
+						 .stall_s = 300,
+						 .hedges = true },
+			  "ufs", 3);
+	init(ops);
+}
+
+/* The first request gets `part` and then nothing.  Returns when its hedge waits
+ * for an answer. */
+static void stall_until_hedged(const char *part)
+{
+	const unsigned before = http_fake_requests(f.server);
+	const char *body = strstr(part, "\r\n\r\n");
+
+	http_fake_answer(f.server, part, false);
+	start();
+	while (http_fake_requests(f.server) == before ||
+	       (part[0] && !f.call.req.answer.status) ||
+	       (body && f.call.race.first.received < strlen(body + 4)))
+		loop_uv_run_once(f.loop);
+	while (!f.call.race.hedged) {
+		skip_ms(100);
+		loop_uv_run_once(f.loop);
+	}
+	while (!http_fake_waiting(f.server))
+		loop_uv_run_once(f.loop);
+	assert_int_equal(http_fake_requests(f.server), before + 2);
+}
+
+static void assert_hedge_loses(const char *raw)
+{
+	answer(raw);
+	do
+		loop_uv_run_once(f.loop);
+	while (f.storage.hedger.policy.running);
+	assert_false(f.call.race.is_decided);
+	http_call_cancel(&f.call);
+	run(-ECANCELED);
+}
+
+static void count_field(struct http_req *r ATTR_UNUSED, const char *name,
+			const char *value ATTR_UNUSED)
+{
+	f.fields += strcmp(name, "Own") == 0;
+}
+
+#define PLAIN(body) \
+	"HTTP/1.1 200 OK\r\nOwn: 1\r\nContent-Length: 10\r\n\r\n" body
+
+static void a_hedge_replaces_or_continues_a_response(void **state ATTR_UNUSED)
+{
+	static const char *const parts[] = { "",
+					     "HTTP/1.1 200 OK\r\nOwn: 1\r\n",
+					     PLAIN(""), PLAIN("01234") };
+
+	f.is_unversioned = true;
+	for (size_t i = 0; i < ARRAY_SIZE(parts); i++) {
+		hedging(&plain);
+		f.call.req.on_field = count_field;
+		f.fields = f.made = 0;
+		stall_until_hedged(parts[i]);
+		answer(PLAIN("0123456789"));
+		run(0);
+		assert_string_equal(f.bytes, "0123456789");
+		assert_int_equal(f.fields, 1);
+		assert_int_equal(f.made, 1);
+	}
+}
+
+static void a_hedge_never_continues_other_bytes(void **state ATTR_UNUSED)
+{
+	hedging(&plain);
+	stall_until_hedged(HALF);
+	assert_hedge_loses("HTTP/1.1 206 Partial\r\nContent-Length: 10\r\n"
+			   "Content-Range: bytes 0-9/100\r\nETag: \"w\"\r\n\r\n"
+			   "01234fghij");
+	f.is_unversioned = true;
+	stall_until_hedged(PLAIN("01234"));
+	assert_hedge_loses(PLAIN("abcdefghij"));
+	assert_string_equal(f.bytes, "01234");
+}
+
+static void a_listing_comes_whole_from_the_winner(void **state ATTR_UNUSED)
+{
+	hedging(&plain);
+	f.is_unversioned = f.call.listing = true;
+	stall_until_hedged(PLAIN("01234"));
+	answer(PLAIN("abcdefghij"));
+	run(0);
+	assert_string_equal(f.bytes, "abcdefghij");
+}
+
+static void a_hedge_that_fails_does_not_win(void **state ATTR_UNUSED)
+{
+	static const char *const failures[] = { FAILURE("500"), FAILURE("503"),
+						FAILURE("403"), FAILURE("404"),
+						HALF };
+
+	for (size_t i = 0; i < ARRAY_SIZE(failures); i++) {
+		hedging(&plain);
+		stall_until_hedged("");
+		assert_hedge_loses(failures[i]);
+	}
+}
+
+static void the_response_to_a_hedge_is_checked(void **state ATTR_UNUSED)
+{
+	hedging(&plain);
+	stall_until_hedged("");
+	answer(PLAIN("abcdefghij"));
+	run(ERR_CHANGED);
+	assert_string_equal(f.bytes, "");
+}
+
+static void a_hedge_may_be_redirected_or_cancelled(void **state ATTR_UNUSED)
+{
+	hedging(&following);
+	stall_until_hedged("");
+	redirect("/there");
+	answer(WHOLE);
+	run(0);
+	assert_non_null(strstr(http_fake_head(f.server), "GET /there "));
+	stall_until_hedged("");
+	http_call_cancel(&f.call);
+	run(-ECANCELED);
 }
 
 TEST_MAIN(TEST_WITH(an_interrupted_range_is_resumed),
@@ -507,6 +742,16 @@ TEST_MAIN(TEST_WITH(an_interrupted_range_is_resumed),
 	  TEST_WITH(an_unranged_body_is_fetched_again),
 	  TEST_WITH(statuses_map_to_codes_and_retries),
 	  TEST_WITH(throttling_is_excused_for_ten_minutes),
+	  TEST_WITH(one_refused_key_is_not_throttling),
+	  TEST_WITH(a_request_that_is_refused_and_then_served_shows_throttling),
+	  TEST_WITH(only_reads_wait_for_the_retry_time),
+	  TEST_WITH(bytes_that_come_again_do_not_extend_the_retry_time),
+	  TEST_WITH(a_hedge_replaces_or_continues_a_response),
+	  TEST_WITH(a_hedge_never_continues_other_bytes),
+	  TEST_WITH(a_listing_comes_whole_from_the_winner),
+	  TEST_WITH(a_hedge_that_fails_does_not_win),
+	  TEST_WITH(the_response_to_a_hedge_is_checked),
+	  TEST_WITH(a_hedge_may_be_redirected_or_cancelled),
 	  TEST_WITH(a_permanent_error_is_not_retried),
 	  TEST_WITH(a_driver_may_adapt_its_request),
 	  TEST_WITH(a_storage_may_follow_redirects),
