@@ -17,7 +17,8 @@
 
 /* The mount options that every HTTP-based storage has. */
 #define HTTP_OPTION_NAMES(prefix)                                           \
-	prefix ".timeout", prefix ".attempts", prefix ".min-requests",      \
+	prefix ".timeout", prefix ".attempts", prefix ".retry-time",        \
+		prefix ".hedge", prefix ".min-requests",                    \
 		prefix ".max-requests", prefix ".ca-file", prefix ".proxy", \
 		prefix ".no-proxy", prefix ".proxy-user",                   \
 		prefix ".proxy-password"
