@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
 #include "ufs/driver.h"
+#include "ufs/ufs_attempts.h"
 #include "ufs/ufs_links.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
@@ -27,7 +28,7 @@ struct storage {
 	char *uri;
 	struct ufs_option *options;
 	unsigned n_options;
-	bool has_link_objects;
+	bool has_link_objects, is_writable;
 	bool has_keys; /* see storage_has_keys() */
 	struct ufs_throttling throttling;
 
@@ -76,6 +77,11 @@ bool storage_has_link_objects(const struct storage *s)
 bool storage_has_keys(const struct storage *s)
 {
 	return s->has_keys;
+}
+
+void storage_set_writable(struct storage *s)
+{
+	s->is_writable = true;
 }
 
 void storage_get(struct storage *s)
@@ -498,11 +504,13 @@ static void go_read(struct task *t)
 static void begin(struct storage *s, struct storage_req *r, const char *path,
 		  void (*done)(struct storage_req *r))
 {
-	*r = (struct storage_req){ 0 };
+	*r = (struct storage_req){ .checks_cached = r->checks_cached };
 	r->storage = s;
 	r->done = done;
 	r->path = mem_str(path);
 	r->ufs.path = r->path;
+	if (s->is_writable && !r->checks_cached)
+		r->ufs.attempts = UFS_ATTEMPTS_USUAL;
 	storage_get(s);
 }
 
@@ -542,6 +550,8 @@ void storage_stat_object(struct storage *s, struct storage_req *r,
 {
 	begin(s, r, path, done);
 	r->ufs.object = object;
+	if (object) /* The clients of `acached run --s3` retry. */
+		r->ufs.attempts = UFS_ATTEMPTS_USUAL;
 	loop_post(s->env.ufs_loop, &r->task, go_stat);
 }
 

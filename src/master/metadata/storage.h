@@ -37,6 +37,9 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
  * (ufs/ufs_links.h).  Call it before the first request. */
 void storage_show_links(struct storage *s);
 bool storage_has_link_objects(const struct storage *s);
+/* Lookups and listings then do not wait for the mount's retry time, because
+ * writers have their own way through an outage (outage.h). */
+void storage_set_writable(struct storage *s);
 void storage_get(struct storage *s);
 void storage_put(struct storage *s);
 /* Whether both have the same endpoint, credentials and other options, apart
@@ -78,6 +81,9 @@ struct storage_req {
 	bool distant;             /* as struct ufs_ops says */
 	bool writes;              /* its kind of storage can be written */
 	void (*done)(struct storage_req *r);
+	/* Set by the caller, and kept for later requests.  Checking a cached
+	 * entry counts as a read, in spite of storage_set_writable(). */
+	bool checks_cached;
 
 	/* private */
 	bool recursive; /* the storage can list recursively */
