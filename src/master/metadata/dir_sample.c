@@ -16,6 +16,9 @@
 /* Markers of directories may precede the files that count. */
 enum { SAMPLE_KEYS = 2 * DIR_TIME_FILES };
 
+/* Credentials may allow only listings with a delimiter, or none. */
+enum { REFUSAL_PAUSE_MS = 60000 };
+
 struct sample_request {
 	struct storage_req req;
 	struct sampling *s;
@@ -80,6 +83,7 @@ struct dir_sample *dir_sample_start(struct loader *l, uint64_t dir,
 
 	if (loader_storage(l, dir, path, &mount, &storage, NULL) ||
 	    !storage_has_keys(storage) ||
+	    loop_now_ms(l->o.loop) < storage_bulk(storage)->sample_from_ms ||
 	    persist_ops_hide_dir(journal_namespace(l->o.journal), dir))
 		return NULL;
 	s = mem_alloc(sizeof(*s));
@@ -112,6 +116,9 @@ static void sampling_decide(struct sampling *s, struct sample_request *r)
 	} else if (!req->code && r == &s->one && req->page.n) {
 		s->result.time_ns = req->page.at[0].mtime_ns;
 	}
+	if (req->code == -EACCES)
+		storage_bulk(s->storage)->sample_from_ms =
+			loop_now_ms(s->l->o.loop) + REFUSAL_PAUSE_MS;
 	s->result.answer = req;
 	s->result.is_away =
 		loader_is_away(req->code) && req->code != -EOPNOTSUPP;

@@ -26,7 +26,7 @@ struct dir_sample {
 
 /* Samples the entry `name` of `dir`, or `dir` itself if `name` is empty.  Calls
  * `done` once, and not before it returns.  Returns NULL if the storage cannot
- * list recursively. */
+ * list recursively, or has refused that within the last minute. */
 struct dir_sample *dir_sample_start(struct loader *l, uint64_t dir,
 				    const char *name, void (*done)(void *owner),
 				    void *owner) MUST_CHECK;

@@ -5,6 +5,7 @@
 #include <limits.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
 #include "base/path.h"
@@ -156,6 +157,12 @@ static bool key_is_regular(const struct found *key)
 	return key->mode != 0;
 }
 
+static bool has_prefix(schema_bytes key, schema_bytes prefix)
+{
+	return key.len >= prefix.len &&
+	       memcmp(key.ptr, prefix.ptr, prefix.len) == 0;
+}
+
 enum keys_below { BELOW_NONE, BELOW_SOME, BELOW_UNKNOWN };
 
 /* Whether other keys lie below the one at `i`, if that is taken for a
@@ -180,11 +187,13 @@ static enum keys_below keys_below(const struct key_tree *t, size_t i, bool all)
  * Skips the markers of the directories that lead to the first object.  If that
  * is the marker of an empty directory, it has the time.  Otherwise the files
  * count that follow it directly in its own directory.  As in a listing, an
- * empty object with keys below it is a marker too.
+ * empty object with keys below it is a marker too.  Links are skipped, and a
+ * directory that has nothing else is left to its listing.
  */
 uint64_t key_tree_time(const struct key_tree *t, bool all)
 {
 	const struct found *first = NULL;
+	schema_bytes of_link = { "", 0 }; /* the directory of the last link */
 	unsigned counted = 0;
 	int64_t newest = 0;
 
@@ -198,6 +207,12 @@ uint64_t key_tree_time(const struct key_tree *t, bool all)
 			return 0;
 		if (first && compare_bytes(dir, key_directory(first->name)))
 			return (uint64_t)newest;
+		if (!has_prefix(dir, of_link))
+			return 0;
+		if (S_ISLNK(key->mode)) {
+			of_link = dir;
+			continue;
+		}
 		if (!key->length && below == BELOW_UNKNOWN)
 			return 0;
 		if (below == BELOW_SOME)

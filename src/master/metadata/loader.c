@@ -269,8 +269,8 @@ static void stat_end(struct stat_op *s, int code)
 	if (code && !s->err.code)
 		err_set(&s->err, code, "%s", err_text(code));
 	s->found.pages = s->asks;
-	/* A late waiter may be the notification of a change below the name. */
-	stat_end_sample(s, !code && list_empty(&s->late));
+	/* A doubt or a late waiter may come from a change below the name. */
+	stat_end_sample(s, !code && !s->doubtful && list_empty(&s->late));
 	loader_tell(&s->waiters, code, &s->err, &s->found);
 	stat_again(s);
 	free(s);

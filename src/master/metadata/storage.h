@@ -54,6 +54,8 @@ struct storage_bulk {
 	bool distant, recursive;
 	/* A recursive listing has failed, so none starts before this time. */
 	uint64_t recursive_from_ms;
+	/* The same for samples (dir_sample.h), after a refusal. */
+	uint64_t sample_from_ms;
 };
 
 /* Valid as long as the storage. */

@@ -52,7 +52,8 @@ void objects_init(struct objects *o, struct loader *loader, const char *file)
 void objects_close(struct objects *o)
 {
 	assert(!o->checks.used && !o->scans);
-	objects_close_claims(o);
+	objects_end_claims(o);
+	map_close(&o->claims);
 	answers_close(&o->answers);
 	objects_clear_accounts(o);
 	map_close(&o->checks);

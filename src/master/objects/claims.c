@@ -158,17 +158,12 @@ bool objects_report_claim(struct objects *o,
 	return true;
 }
 
-void objects_close_claims(struct objects *o)
+void objects_end_claims(struct objects *o)
 {
-	struct map_slot *slot;
-	struct claim *c;
+	while (o->claims.used) {
+		size_t at = 0;
+		struct claim *c = map_next(&o->claims, &at)->value;
 
-	for (size_t at = 0; (slot = map_next(&o->claims, &at));) {
-		for (struct claim *next = slot->value; (c = next);) {
-			next = c->next;
-			loop_timer_stop(&c->expiry);
-			free(c);
-		}
+		claim_end(&c->expiry);
 	}
-	map_close(&o->claims);
 }

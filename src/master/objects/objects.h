@@ -77,7 +77,8 @@ bool objects_report_claim(struct objects *o,
 			  const struct report_claim_request *req);
 void objects_contradict_claims(struct objects *o,
 			       const struct seen_object *seen, bool written);
-void objects_close_claims(struct objects *o);
+/* Call after loader_stop(), so that no call waits for a report any more. */
+void objects_end_claims(struct objects *o);
 
 /* A read needs a check that a listing would have saved. */
 void objects_note_miss(struct objects *o, const struct object_place *at,

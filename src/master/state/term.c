@@ -310,6 +310,7 @@ static void cut_off(struct term *t)
 	worker_wait_end(t);
 	workers_stop(&t->workers);
 	loader_stop(&t->loader);
+	objects_end_claims(&t->objects);
 }
 
 struct term *term_begin(const struct term_options *o)

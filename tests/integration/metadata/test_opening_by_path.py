@@ -12,9 +12,10 @@ import pytest
 
 import acached
 from amazon_s3 import S3Error
-from counting_s3 import CountingS3
+from counting_s3 import FILLED_AT, CountingS3
 
 COUNTED_FILES = 10
+LINKS = ("--writable", "--option", "acached.links-and-dirs=true")
 # These sort differently as names and as keys of directories.
 NAMES = ["a", "a-1", "a-1-x", "a.b", "a0", "b", "b c", "z"]
 
@@ -59,8 +60,13 @@ def generate(s3, r, path, depth, times):
                                                  ).replace("%d", str(r.random()))
         if name and name + "/" not in entries:
             entries[name] = put(path + "/" + name, r.choice([b"", b"x"]))
-    if not entries or r.random() < 0.3:
+    links = [put(path + "/" + name + ".rclonelink", b"/")
+             for name in sorted(r.sample(NAMES, r.choice([0, 0, 0, 2])))
+             if not entries.keys() & {name, name + "/"}]
+    if not (entries or links) or r.random() < 0.3:
         times[path] = put(path + "/", b"")
+    if links:
+        times[path] = max(links)
     if r.random() < 0.1:
         put(path, b"")
     keys = sorted(entries)[:COUNTED_FILES]
@@ -75,7 +81,7 @@ def test_samples_and_listings_give_the_same_times(cluster, s3, seed):
     r, times = random.Random(seed), {}
     for i in range(25):
         generate(s3, r, "t/%d" % i, 3, times)
-    mount(cluster, s3, "path", "walk", "tree")
+    mount(cluster, s3, "path", "walk", "tree", options=LINKS)
     cluster.fs("loadMetadata", "-R", "/tree")
     list(os.walk(cluster.at("walk")))
     paths = r.sample(sorted(times), len(times))
@@ -84,8 +90,7 @@ def test_samples_and_listings_give_the_same_times(cluster, s3, seed):
         list(os.walk(cluster.at(top)))
 
 
-@pytest.mark.parametrize("options", [(), (
-    "--writable", "--option", "acached.links-and-dirs=true")], ids=["ro", "rw"])
+@pytest.mark.parametrize("options", [(), LINKS], ids=["ro", "rw"])
 def test_a_component_takes_one_round_trip(cluster, s3, options):
     """The storage answers neither request for a name before it has both."""
     def meet(q):
@@ -117,6 +122,19 @@ def test_a_small_directory_is_known_from_its_sample(cluster, s3):
     assert os.stat(cluster.at("m/top/7/sub/b")).st_size == 1
     assert os.listdir(cluster.at("m/top/7")) == ["a", "sub"]
     assert listings(s3) == [("top/", 20), ("top/7/", 20)]
+
+
+def test_refused_samples_are_not_repeated(cluster, s3):
+    def need_delimiter(q):
+        if q.operation == "list" and "delimiter" not in q.query:
+            raise S3Error(403, "AccessDenied")
+
+    s3.fill({"%d/f" % i: b"x" for i in range(10)})
+    mount(cluster, s3, "m")
+    s3.before = need_delimiter
+    for i in range(10):
+        assert os.stat(cluster.at("m/%d" % i)).st_mtime == FILLED_AT
+    assert len([q for q in s3.requests if q.status == 403]) == 2
 
 
 def refuse(q):

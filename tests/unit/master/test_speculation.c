@@ -410,7 +410,31 @@ static void an_event_below_an_expected_tree_is_applied(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
-TEST_MAIN(TEST_WITH(a_stalled_group_does_not_hide_a_new_name),
+/* A page of the parent answers the lookup, whose sample lacks the new file. */
+static void a_write_during_a_lookup_discards_its_sample(
+	void **state ATTR_UNUSED)
+{
+	struct rpc_pending lookup = { 0 };
+
+	use_wide_directory();
+	sim_run(f.loop, 70000);
+	assert_int_equal(stat_path("/data", false), 0);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .stat_back_ms = 500 });
+	rpc_call(f.client, RPC_MASTER_METHOD(stat), &lookup,
+		 &(struct stat_request){ .path = bytes("/data/500") },
+		 on_found);
+	sim_run(f.loop, 100);
+	fake_ufs_put(f.bucket, "500/new", 1);
+	loader_discard(&f.master.master->term->loader, f.id, bytes("500"));
+	assert_int_equal(list("/data"), 0);
+	sim_run(f.loop, 1000);
+	assert_int_equal(list("/data/500"), 0);
+	assert_int_equal(f.n, 2);
+}
+
+TEST_MAIN(TEST_WITH(a_write_during_a_lookup_discards_its_sample),
+	  TEST_WITH(a_stalled_group_does_not_hide_a_new_name),
 	  TEST_WITH(one_request_finds_a_tree_in_a_wide_directory),
 	  TEST_WITH(an_expected_tree_may_be_something_else),
 	  TEST_WITH(an_event_during_a_lookup_is_applied),

@@ -8,6 +8,8 @@
  * - If the first entry is a file, it is the time of the newest of the first
  *   DIR_TIME_FILES files that precede all subdirectories.
  * - If the first entry is a subdirectory, it is the time of that.
+ * - Symbolic links are skipped, since their keys may have a suffix.  They count
+ *   like files only if there is nothing else.
  * - An empty directory has the time of its marker.
  * - The root of a mount keeps the time at which it was mounted.
  *
@@ -106,29 +108,45 @@ struct first_entries {
 	uint32_t subdirectory; /* the first entry, or 0 if that is none */
 };
 
+/* The newest of the first DIR_TIME_FILES times that were added. */
+struct newest {
+	uint64_t ns;
+	unsigned n;
+};
+
+static void newest_add(struct newest *newest, uint64_t time_ns)
+{
+	if (newest->n < DIR_TIME_FILES &&
+	    (!newest->n++ || is_later(time_ns, newest->ns)))
+		newest->ns = time_ns;
+}
+
 /* The index is ordered by names, so `stop` is the subdirectory with the least
  * key so far. */
 static struct first_entries first_by_key(const struct namespace *ns,
 					 uint32_t slot)
 {
-	struct first_entries first = { 0 };
+	struct newest files = { 0 }, links = { 0 };
 	uint32_t child, stop = 0;
 	struct index_place p;
-	unsigned files = 0;
 
 	index_seek(ns, dir_of(ns, slot), "", 0, &p);
-	for (; files < DIR_TIME_FILES && (child = index_at(ns, &p)) &&
-	       (!stop || precedes_directory(ns, child, stop));
-	     index_step(&p)) {
-		const uint64_t file_ns = inode_at(ns, child)->mtime_ns;
-
+	for (unsigned n = 0;
+	     n < counted_entries(ns) && files.n < DIR_TIME_FILES &&
+	     (child = index_at(ns, &p)) &&
+	     (!stop || precedes_directory(ns, child, stop));
+	     n++, index_step(&p)) {
 		if (is_dir(ns, child))
 			stop = child;
-		else if (!files++ || is_later(file_ns, first.newest_ns))
-			first.newest_ns = file_ns;
+		else
+			newest_add(mode_is_link(mode_of(ns, child)) ? &links
+								    : &files,
+				   inode_at(ns, child)->mtime_ns);
 	}
-	first.subdirectory = files ? 0 : stop;
-	return first;
+	if (stop && !files.n)
+		return (struct first_entries){ .subdirectory = stop };
+	return (struct first_entries){ .newest_ns =
+					       files.n ? files.ns : links.ns };
 }
 
 /* Returns 0 unless the first entry is a directory. */
