@@ -322,8 +322,7 @@ void http_call_send(struct http_call *c)
 	c->sent = true;
 	c->queued_ms = loop_now_ms(c->storage->loop);
 	c->req.suspect = c->refusals->excused >= HTTP_SUSPECT_REFUSALS;
-	c->req.isolated =
-		c->refusals->count && !http_storage_throttles(c->storage);
+	c->req.isolated = !http_storage_throttles(c->storage);
 	c->req.probe = c->req.upload ? strcmp(c->req.method, "HEAD") == 0
 				     : c->max_attempts == 1;
 	if (!c->refusals->count)

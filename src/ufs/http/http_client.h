@@ -114,8 +114,8 @@ struct http_req {
 	/* NULL, or gets the time at which it is sent, on whichever loop. */
 	_Atomic uint64_t *started_ms;
 	bool suspect; /* see HTTP_SUSPECT_REFUSALS */
-	/* It has been refused before, and nothing else shows that the storage
-	 * throttles.  So another refusal does not show that either. */
+	/* No request has lately been refused and then served.  So a refusal may
+	 * be due to its key, and is not reported as throttling. */
 	bool isolated;
 	/* It is only a check, so its success is no progress. */
 	bool probe;

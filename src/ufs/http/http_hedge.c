@@ -404,8 +404,7 @@ static void first_on_done(struct http_req *req, int rv)
 	struct http_hedger *h = r->hedger;
 
 	response_end(&r->first, req, rv);
-	if (!rv && !req->isolated && req->is_throttled &&
-	    req->is_throttled(req))
+	if (!rv && !req->suspect && req->is_throttled && req->is_throttled(req))
 		hedge_policy_note_refusal(&h->policy, loop_now_ms(h->loop));
 	/* A hedge that still waits in line is no better than a retry. */
 	if (!r->hedge_won && (r->is_decided || race_is_success(r, req, rv) ||

@@ -101,8 +101,8 @@ def test_an_unknown_name_on_a_writable_mount_does_not_wait(job, s3):
 @pytest.mark.parametrize("operations", [("get",), ("head", "list")])
 def test_a_waiting_job_can_be_interrupted(job, s3, operations):
     task, failed = start_into_outage(
-        job, s3, "exec cat data/d/f", "--read-only", "--option=s3.retry-time=1h",
-        operations=operations)
+        job, s3, "exec cat data/d/f", "--read-only",
+        "--option=s3.retry-time=1h", operations=operations)
     acached.wait_for("retries", lambda: len(failed) > 6)
     task.terminate()
     job.finish(task, 128 + signal.SIGTERM)

@@ -128,7 +128,8 @@ def test_an_upload_begins_again_after_the_loser_has_landed(
     cluster.fs("persist", "/d")
     same = s3.get("large") == LARGE
     assert same and not s3.uploads
-    *refused, last = (q.status for q in s3.requests if q.operation == "complete")
+    *refused, last = (q.status for q in s3.requests
+                      if q.operation == "complete")
     assert (set(refused), last, count(s3, "begin")) == ({400}, 200, 2)
 
 
