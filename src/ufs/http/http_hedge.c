@@ -423,7 +423,8 @@ void http_race_start(struct http_hedger *h, struct http_race *r)
 	r->hedger = h;
 	r->hedged = r->streams = r->is_decided = false;
 	r->hedge_won = r->cancelled = r->first.ended = false;
-	r->first.received = r->first.sent_ms = r->crc = 0;
+	r->first.received = r->crc = 0;
+	r->first.sent_ms = 0;
 	text_clear(&r->first.fields);
 	r->owner.on_field = req->on_field;
 	r->owner.on_body = req->on_body;

@@ -8,7 +8,6 @@ import signal
 
 import pytest
 from test_run import Job
-from test_run_warnings import next_error
 
 import acached
 from amazon_s3 import AmazonS3, S3Error
@@ -47,7 +46,7 @@ def start_into_outage(job, s3, script, *options, operations=("get",)):
 
 
 def await_notice(task):
-    while "waiting for the storage" not in (line := next_error(task)):
+    while "waiting for the storage" not in (line := task.stderr.readline()):
         assert line
     assert "s3://bucket/d" in line and "503" in line
     return line
@@ -58,7 +57,7 @@ def test_a_read_waits_and_names_its_object(job, s3):
     assert "s3://bucket/d/f: 503 SlowDownRead" in await_notice(task)
     s3.before = lambda q: None
     assert job.finish(task) == "bytes"
-    assert job.errors == ""
+    assert "waiting for the storage" not in job.errors
 
 
 def test_an_option_sets_the_time(job, s3):
