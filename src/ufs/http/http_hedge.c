@@ -404,8 +404,7 @@ static void first_on_done(struct http_req *req, int rv)
 	struct http_hedger *h = r->hedger;
 
 	response_end(&r->first, req, rv);
-	if (!rv && !req->isolated && req->is_throttled &&
-	    req->is_throttled(req))
+	if (!rv && !req->suspect && req->is_throttled && req->is_throttled(req))
 		hedge_policy_note_refusal(&h->policy, loop_now_ms(h->loop));
 	/* A hedge that still waits in line is no better than a retry. */
 	if (!r->hedge_won && (r->is_decided || race_is_success(r, req, rv) ||
@@ -424,7 +423,8 @@ void http_race_start(struct http_hedger *h, struct http_race *r)
 	r->hedger = h;
 	r->hedged = r->streams = r->is_decided = false;
 	r->hedge_won = r->cancelled = r->first.ended = false;
-	r->first.received = r->first.sent_ms = r->crc = 0;
+	r->first.received = r->crc = 0;
+	r->first.sent_ms = 0;
 	text_clear(&r->first.fields);
 	r->owner.on_field = req->on_field;
 	r->owner.on_body = req->on_body;
