@@ -5,7 +5,10 @@ gets the product's default with `@pytest.mark.failover`.  Use that mark if the
 test waits for a long timeout, asserts a tight time bound, or would prove
 nothing unless its fault is detected.
 
-The value is in pytest's environment, so the library and all children see it.
+Nor must it cause hedged requests to a storage, since tests count requests.  Only
+a test with `@pytest.mark.hedging` gets those.
+
+Both are in pytest's environment, so the library and all children see them.
 """
 
 import os
@@ -14,6 +17,7 @@ import pytest
 
 VARIABLE = "ACACHED_TIMEOUT_SCALE"
 LENIENT = "5"
+NO_HEDGE = "ACACHED_TEST_NO_HEDGE"
 
 
 def scale_for(tests):
@@ -24,11 +28,15 @@ def scale_for(tests):
 def pytest_configure(config):
     config.addinivalue_line(
         "markers", "failover: needs the default timeouts of failure detection")
+    config.addinivalue_line("markers", "hedging: needs hedged requests")
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_runtest_setup(item):
     os.environ[VARIABLE] = scale_for([item])
+    os.environ[NO_HEDGE] = "1"
+    if item.get_closest_marker("hedging"):
+        del os.environ[NO_HEDGE]
 
 
 @pytest.hookimpl(hookwrapper=True)

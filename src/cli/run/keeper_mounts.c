@@ -145,7 +145,8 @@ static int keeper_write_options(struct keeper *k, unsigned storage)
 		    !settings_has_option(lines, default_options[i].key))
 			ok = dprintf(fd, "%s=%s\n", default_options[i].key,
 				     default_options[i].value) > 0;
-	if (ok && retry && !settings_has_option(lines, retry))
+	if (ok && retry && k->format >= FORMAT_0_7 &&
+	    !settings_has_option(lines, retry))
 		ok = dprintf(fd, "%s=" RETRY_TIME "\n", retry) > 0;
 	for (unsigned i = 0; ok && i < lines->n; i++)
 		ok = dprintf(fd, "%s\n", lines->at[i]) > 0;

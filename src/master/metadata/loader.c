@@ -477,8 +477,10 @@ static void stat_ask(struct stat_op *s)
 	s->asked_ms = loop_now_ms(l->o.loop);
 	l->n_stats++;
 	full = mem_printf("%s%s%s", path, path[0] ? "/" : "", s->name);
-	s->search.req.checks_cached = namespace_is_uncompared(
-		tree(l), s->dir, (schema_bytes){ s->name, s->len });
+	s->search.req.checks_cached =
+		storage_is_writable(storage) &&
+		namespace_is_uncompared(tree(l), s->dir,
+					(schema_bytes){ s->name, s->len });
 	if (stat_may_be_directory(s))
 		name_search_start(&s->search, l, s->dir, s->name, storage, full,
 				  on_stat);

@@ -84,6 +84,11 @@ void storage_set_writable(struct storage *s)
 	s->is_writable = true;
 }
 
+bool storage_is_writable(const struct storage *s)
+{
+	return s->is_writable;
+}
+
 void storage_get(struct storage *s)
 {
 	s->refs++;

@@ -40,6 +40,7 @@ bool storage_has_link_objects(const struct storage *s);
 /* Lookups and listings then do not wait for the mount's retry time, because
  * writers have their own way through an outage (outage.h). */
 void storage_set_writable(struct storage *s);
+bool storage_is_writable(const struct storage *s);
 void storage_get(struct storage *s);
 void storage_put(struct storage *s);
 /* Whether both have the same endpoint, credentials and other options, apart

@@ -141,7 +141,8 @@ static bool adopt_clock(struct azure_op *op)
 /* A partition at its limit may answer with this 500 instead of a 503. */
 static bool azure_is_throttled(struct http_call *c)
 {
-	return strcmp(azure_op_of(http_op_of(c))->reason,
+	return c->req.answer.status == 500 &&
+	       strcmp(azure_op_of(http_op_of(c))->reason,
 		      "OperationTimedOut") == 0;
 }
 

@@ -353,13 +353,15 @@ static void hedger_start_tick(struct http_hedger *h)
 	loop_timer_start(h->loop, &h->tick, TICK_MS, hedger_on_tick);
 }
 
-/* After this thread has stood still, the responses may only be unread. */
+/* After this thread has stood still, the responses may only be unread.  Tests
+ * that count or hold requests set the variable. */
 static void hedger_on_tick(struct timer *t)
 {
 	struct http_hedger *h = container_of(t, struct http_hedger, tick);
 	const uint64_t now_ms = loop_now_ms(h->loop);
 
-	if (now_ms <= h->tick_ms + TICK_MS && !hedger_is_throttled(h, now_ms))
+	if (now_ms <= h->tick_ms + TICK_MS && !hedger_is_throttled(h, now_ms) &&
+	    !getenv("ACACHED_TEST_NO_HEDGE"))
 		hedger_send_due(h, now_ms);
 	hedger_start_tick(h);
 }
@@ -371,7 +373,10 @@ static void first_on_field(struct http_req *req, const char *name,
 {
 	struct http_race *r = container_of(req, struct http_race, req);
 
-	if (r->streams) /* a trailer */
+	/* After the body has begun, it is a trailer.  A code of an error cannot
+	 * wait, because it tells whether the storage throttles. */
+	if (r->streams ||
+	    (req->answer.status >= 500 && strcasestr(name, "-error-code")))
 		r->owner.on_field(req, name, value);
 	else if (r->first.fields.len <= HELD_MAX)
 		response_add_field(&r->first, name, value);

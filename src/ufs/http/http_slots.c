@@ -143,6 +143,9 @@ static bool queue_overtake(const struct http_req *r, struct http_req *queued)
 {
 	if (r->urgent || queued->urgent)
 		return !queued->urgent;
+	if (r->awaited && *r->awaited &&
+	    (queued->upload || (queued->awaited && !*queued->awaited)))
+		return queued->slot.overtaken++ < BACKGROUND_OVERTAKEN_MAX;
 	if (r->background == queued->background)
 		return !r->suspect && r->began_us &&
 		       r->began_us < queued->began_us;

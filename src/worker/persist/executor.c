@@ -23,6 +23,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "ufs/ufs_attempts.h"
 #include "ufs/ufs_temporary.h"
 #include "worker/common/storage_access.h"
 #include "worker/persist/execution.h"
@@ -134,6 +135,7 @@ void storage_call_query(struct storage_call *op,
 		loop_post(op->exec->executor->loop, &op->task, on_invalid_path);
 		return;
 	}
+	op->query.attempts = UFS_ATTEMPTS_USUAL; /* The leader retries. */
 	fn(ufs, &op->query, on_queried);
 }
 

@@ -90,6 +90,17 @@ def test_a_warm_run_outlasts_an_outage(job, s3, script, output, options):
 
 
 @full
+def test_a_warm_writable_run_outlasts_failing_listings(job, s3):
+    s3.put("d/sub/f", b"more")
+    job.run("cat data/d/sub/f")
+    task, _ = start_into_outage(job, s3, "cat data/d/sub/f",
+                                operations=("list",))
+    await_notice(task)
+    s3.before = lambda q: None
+    assert job.finish(task) == "more"
+
+
+@full
 def test_an_unknown_name_on_a_writable_mount_does_not_wait(job, s3):
     task, _ = start_into_outage(job, s3, "! cat data/unknown",
                                 "--option=s3.retry-time=1h", **EVERYTHING)

@@ -18,8 +18,6 @@ from quorum import Masters
 from s3proxy import S3Proxy
 from snapshots import Snapshots
 
-UNHEDGED = "--option", "s3.hedge=false"  # for tests that hold one request
-
 
 def entries(snap, name):
     """Reads the manifest from its storage, where it must be by now."""
@@ -258,7 +256,7 @@ def test_the_writer_gets_the_digest_that_others_get(snap, bucket):
 def test_a_renamed_directory_is_complete(snap, bucket):
     for key in "new/f", "new/d/f", "slow/f":
         bucket.put(key, b"x")
-    snap.mount_bucket("/s3", bucket, "--writable", *UNHEDGED)
+    snap.mount_bucket("/s3", bucket, "--writable")
     c = snap.cluster
     c.fs("ls", "/s3")
     # This listing keeps the rename from being settled.
@@ -282,7 +280,7 @@ def test_a_rename_out_of_the_tree_is_awaited(snap, bucket):
 
 def test_a_rename_during_the_listing_is_an_error(snap, bucket):
     bucket.put("d/f", b"x")
-    snap.mount_bucket("/s3", bucket, "--writable", *UNHEDGED)
+    snap.mount_bucket("/s3", bucket, "--writable")
     snap.cluster.fs("ls", "-R", "/s3")
     bucket.proxy.inject({"fault": "stall", "kind": "list", "count": 1},
                         {"fault": "status", "kind": "put"})
@@ -426,7 +424,7 @@ def test_an_interrupt_and_a_new_leader(cluster, workdir):
     with contextlib.closing(pages.Pages(3000)) as server, \
             contextlib.closing(S3Proxy(server.endpoint)) as proxy:
         masters.run("fs", "mount", "/s3", "s3://bucket/p",
-                    *acached.s3_options(proxy.endpoint), *UNHEDGED)
+                    *acached.s3_options(proxy.endpoint))
 
         def held_in_the_listing():
             before = proxy.held()

@@ -13,6 +13,8 @@ from test_pushback import count, fill, mount, read_all
 import acached
 from amazon_s3 import AmazonS3, Handler, S3Error
 
+pytestmark = pytest.mark.hedging
+
 PATIENT = "s3.timeout=600", "acached.preload=false"
 LARGE = os.urandom(24 << 20)
 

@@ -234,7 +234,6 @@ def test_an_object_replaced_between_attempts_is_an_error(driver):
     proxy = driver.bucket.proxy
     driver.bucket.put("k", old)
     v = driver.stat("k").version
-    driver.options.append("s3.hedge=false")
     proxy.inject({"fault": "stall-body", "count": 1, "at": 100000})
     p = subprocess.Popen([ufs_tool(), driver.uri] + driver.options,
                          env=driver.env, stdin=subprocess.PIPE,

@@ -143,8 +143,7 @@ def test_a_mount_that_waits_shows_no_key(cluster, bucket):
     bucket.proxy.inject({"fault": "stall", "kind": "any", "count": 1})
     p = subprocess.Popen(
         [acached.binary(), "fs", "mount", "/s3", bucket.uri, "--state",
-         cluster.state, *acached.s3_options(bucket.proxy.endpoint),
-         "--option=s3.hedge=false"],
+         cluster.state, *acached.s3_options(bucket.proxy.endpoint)],
         stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     try:
         acached.wait_for("the mount's first request", bucket.proxy.held)

@@ -290,6 +290,7 @@ class Fault(FaultRow):
 
 
 @pytest.mark.parametrize("fault", ["stall", "stall-body"])
+@pytest.mark.hedging
 def test_slow_requests_are_hedged(storage, proxy, cluster, fault):
     body = random.Random(1).randbytes(100000)
     storage.put_all({fault + "/d/slow": body, fault + "/quick": body})

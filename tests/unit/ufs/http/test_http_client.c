@@ -299,12 +299,13 @@ static void no_more_are_in_flight_than_allowed(void **state ATTR_UNUSED)
 		assert_int_equal(g[i].rv, 0);
 }
 
-static void background_requests_wait_behind_others(void **state ATTR_UNUSED)
+/* A request like `first` is sent before earlier ones like `later`. */
+static void assert_overtakes(struct get first, struct get later)
 {
-	struct get load[MAX_IN_FLIGHT + 2] = { 0 }, reader = { 0 };
+	struct get load[MAX_IN_FLIGHT + 2], reader = first;
 
 	for (size_t i = 0; i < ARRAY_SIZE(load); i++) {
-		load[i].http.background = true;
+		load[i] = later;
 		submit(&load[i]);
 	}
 	wait_for_requests(MAX_IN_FLIGHT);
@@ -318,6 +319,20 @@ static void background_requests_wait_behind_others(void **state ATTR_UNUSED)
 		http_fake_answer(f.server, OK, false);
 	loop_uv_run(f.loop);
 	assert_int_equal(reader.rv, 0);
+}
+
+static void background_requests_wait_behind_others(void **state ATTR_UNUSED)
+{
+	assert_overtakes((struct get){ 0 },
+			 (struct get){ .http.background = true });
+}
+
+static void read_ahead_waits_behind_awaited_reads(void **state ATTR_UNUSED)
+{
+	static const _Atomic bool yes = true, no = false;
+
+	assert_overtakes((struct get){ .http.awaited = &yes },
+			 (struct get){ .http.awaited = &no });
 }
 
 static void on_done_before_others(struct http_req *r, int rv)
@@ -683,6 +698,7 @@ TEST_MAIN(TEST_WITH(the_answers_fields_are_read),
 	  TEST_WITH(many_requests_share_a_few_connections),
 	  TEST_WITH(no_more_are_in_flight_than_allowed),
 	  TEST_WITH(background_requests_wait_behind_others),
+	  TEST_WITH(read_ahead_waits_behind_awaited_reads),
 	  TEST_WITH(a_background_request_is_not_starved),
 	  TEST_WITH(a_name_is_resolved_by_few_requests),
 	  TEST_WITH(broken_connections_may_be_tried_again),
