@@ -12,6 +12,10 @@
 
 #define PAUSE_MS 2000 /* This long without a read ends a sweep. */
 
+/* So does fetching this much since the last read, which bounds the waste on a
+ * fast path.  The next read starts another sweep. */
+#define UNREAD_MAX (UINT64_C(512) << 20)
+
 /* So many fetches do not wait for the storage's window: at the start of a
  * sweep, and later. */
 #define LANES_FIRST 8
@@ -27,6 +31,8 @@ struct sweep {
 	uint64_t at;
 	uint64_t left; /* bytes still to examine */
 	unsigned busy; /* lanes */
+	uint64_t read_ms,
+		unread; /* the last read, and the bytes requested since */
 };
 
 /* Waits until one fetch has been written to the store. */
@@ -77,7 +83,8 @@ static bool sweep_may_widen(const struct sweep *s, unsigned lanes)
 	const struct file *f = s->file;
 	const uint64_t budget = readahead_budget(f->fetcher);
 
-	if (s->busy * FETCH_UNIT >= budget - least(READERS_BYTES, budget / 2) ||
+	if (s->unread >= UNREAD_MAX ||
+	    s->busy * FETCH_UNIT >= budget - least(READERS_BYTES, budget / 2) ||
 	    !readahead_may_start(f))
 		return false;
 	return s->busy < lanes || (!f->fetcher->streams.refusing &&
@@ -95,7 +102,11 @@ static void sweep_step(struct sweep *s, unsigned lanes)
 	if (f->sweep.refused || f->dropped || f->fetcher->env->stopping ||
 	    has_paused(f))
 		s->left = 0;
+	if (s->read_ms != f->sweep.read_ms)
+		s->unread = 0;
+	s->read_ms = f->sweep.read_ms;
 	while (sweep_may_widen(s, lanes) && (fetch = sweep_next(s))) {
+		s->unread += fetch->end - fetch->offset;
 		lane = mem_alloc(sizeof(*lane));
 		lane->sweep = s;
 		lane->fetch = fetch;

@@ -369,6 +369,17 @@ static void weights_are_fetched_whole_for_large_reads_only(
 	assert_true(numbers()->most_reading >= 8);
 }
 
+static void a_sweep_does_not_run_far_beyond_its_reader(void **state ATTR_UNUSED)
+{
+	restart_with(1024 * MIB, 20);
+	strcpy(f.ending, ".safetensors");
+	put_file(1, 900 * MIB);
+	for (uint64_t i = 0; i < 5; i++)
+		assert_int_equal(read_some(1, i * 150 * MIB, 3 * MIB), 3 * MIB);
+	run(5000);
+	assert_in_range(numbers()->bytes, 500 * MIB, 700 * MIB);
+}
+
 static void one_tensor_is_read_ahead_at_once_and_alone(void **state ATTR_UNUSED)
 {
 	restart_with(300 * MIB, 0);
@@ -605,6 +616,7 @@ TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
 	  TEST_WITH(the_window_grows_with_latency_up_to_the_budget),
 	  TEST_WITH(a_file_starts_wide_after_one_was_read_through),
 	  TEST_WITH(only_one_abandoned_stream_is_trusted),
+	  TEST_WITH(a_sweep_does_not_run_far_beyond_its_reader),
 	  TEST_WITH(the_window_of_a_slow_reader_stays_small),
 	  TEST_WITH(streams_of_one_file_survive_reads_out_of_order),
 	  TEST_WITH(the_home_of_the_next_block_fetches_ahead_too),
