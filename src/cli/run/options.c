@@ -57,8 +57,8 @@ static const struct cli_flag flags[] = {
 	  "that server" },
 	{ OPT_S3_IMMUTABLE, "s3-immutable", NULL,
 	  "with --s3, promise that no other writer replaces or deletes objects "
-	  "during the job; each object is then checked once, and the cache "
-	  "also answers HeadObject" },
+	  "during the job; each object is then checked once in this run, and "
+	  "the cache also answers HeadObject" },
 	{ OPT_S3_ANY_KEY, "s3-any-key", NULL,
 	  "with --s3, also accept requests that are signed with another access "
 	  "key; they go to this job's server with this job's key, even if they "
