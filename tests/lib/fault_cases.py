@@ -166,7 +166,9 @@ CASES = [
     Case("a corrupt listing",
          {"fault": "wrong-bytes", "at": 112, "count": 1, "kind": "list"},
          "the names", seconds=(0.05, 0.1), requests=(2, 2)),
+    # For its time, the directory is first listed, sampled and asked for a key.
     Case("listings always fail",
          {"fault": "status", "status": 500, "kind": "list"},
-         "EIO", seconds=(0.1, 0.6), requests=(3, 6), options=["s3.attempts=3"]),
+         "EIO", seconds=(0.1, 1.2), requests=(3, 12),
+         options=["s3.attempts=3"]),
 ]

@@ -5,8 +5,8 @@ gets the product's default with `@pytest.mark.failover`.  Use that mark if the
 test waits for a long timeout, asserts a tight time bound, or would prove
 nothing unless its fault is detected.
 
-Nor must it cause hedged requests to a storage, since tests count requests.  Only
-a test with `@pytest.mark.hedging` gets those.
+Nor must it cause hedged requests to a storage, since tests count requests.
+Only a test with `@pytest.mark.hedging` gets those.
 
 Both are in pytest's environment, so the library and all children see them.
 """

@@ -46,7 +46,7 @@ static void search_found_directory(struct name_search *q)
 	q->done(key);
 }
 
-/* The key is missing, refused or empty, and the sample has come. */
+/* The key is missing or empty, and the sample has come. */
 static void search_combine(struct name_search *q)
 {
 	const struct storage_req *below = q->sample->answer;
@@ -60,7 +60,7 @@ static void search_combine(struct name_search *q)
 		key->err = below->err;
 		search_drop_sample(q);
 		q->done(key);
-	} else if (below->code != -ENOENT || key->code == -EACCES) {
+	} else if (below->code != -ENOENT) {
 		search_follow_up(q, storage_stat);
 	} else if (key->code && storage_has_link_objects(key->storage)) {
 		search_follow_up(q, storage_stat_link);
@@ -83,8 +83,7 @@ static void search_on_key(struct storage_req *key)
 	struct name_search *q = container_of(key, struct name_search, req);
 
 	q->awaits_sample =
-		key->code ? key->code == -ENOENT || key->code == -EACCES
-			  : !key->page.at[0].length;
+		key->code ? key->code == -ENOENT : !key->page.at[0].length;
 	if (!q->awaits_sample) {
 		search_drop_sample(q);
 		q->done(key);

@@ -233,9 +233,9 @@ static void on_described(struct http_op *http, int rv)
 
 	l->is_empty = !rv && !http->req->stat.size;
 	/* After a 400 the name is invalid for a directory too. */
-	if (!http->req->key_only &&
-	    (l->is_empty || (rv == -ENOENT && status == 404) ||
-	     (rv == -EACCES && status == 403))) {
+	if ((!http->req->key_only &&
+	     (l->is_empty || (rv == -ENOENT && status == 404))) ||
+	    (rv == -EACCES && status == 403)) {
 		l->no_file = http->call.err;
 		text_add(&l->op.key, "/");
 		lookup_page(l, NULL, 1, on_probed);

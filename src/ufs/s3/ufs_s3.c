@@ -729,7 +729,7 @@ static void on_head(struct s3_call *call, int rv)
 	/* What is not there may be refused: Ceph does so where keys may list
 	 * some prefixes only. */
 	op->refused = rv == -EACCES;
-	if ((rv == -ENOENT || op->refused) && !op->req->key_only)
+	if ((rv == -ENOENT && !op->req->key_only) || op->refused)
 		probe_below(op);
 	else
 		answer_object(op, rv);

@@ -19,7 +19,8 @@ class Stage:
         self.bucket = bucket
         self.proxies = {}
         self.tops = {}
-        bucket.put("list/file", b"")  # or its time would list the first row
+        for i in range(30):  # or its time would list the rows
+            bucket.put("list/file-%d" % i, b"")
         for r in rows:
             if r.kind != "head":
                 bucket.put(r.key, r.body)
@@ -55,7 +56,8 @@ class Stage:
         self.cluster.mount_s3("/" + name, self.bucket.name,
                               self.proxy(row).endpoint, *more)
         if row.kind == "list":
-            # A stat would list it.
+            # A lookup or a stat would list it.
+            os.listdir(os.path.join(top, "list"))
             os.close(os.open(os.path.join(top, row.dir), os.O_PATH))
             self.proxy(row).reset()
             self.proxy(row).inject(row.fault())
