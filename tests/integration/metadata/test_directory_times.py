@@ -182,7 +182,8 @@ def test_a_directory_is_renamed_and_removed_during_its_stat(
     if keys == 1000:
         os.listdir(cluster.mountpoint)
     proxy.inject({"fault": "stall", "kind": "put"},
-                 {"fault": "stall", "kind": "list", "key": "max-keys=%d" % keys},
+                 {"fault": "stall", "kind": "list",
+                  "key": "max-keys=%d" % keys},
                  {"fault": "stall", "kind": "list", "key": "delimiter"})
     with concurrent.futures.ThreadPoolExecutor() as pool:
         stat = pool.submit(os.path.isdir, cluster.at("d"))

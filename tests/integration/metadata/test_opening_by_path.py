@@ -56,8 +56,8 @@ def generate(s3, r, path, depth, times):
         entries[name + "/"] = generate(s3, r, path + "/" + name, depth - 1,
                                        times)
     for _ in range(r.choice([0, 0, 1, 3, 9, 10, 11, 30])):
-        name = r.choice(["", *NAMES]) + r.choice(["", "-1", ".%d", "%d"]
-                                                 ).replace("%d", str(r.random()))
+        name = r.choice(["", *NAMES]) + r.choice(
+            ["", "-1", ".%d" % r.randrange(99), str(r.randrange(99))])
         if name and name + "/" not in entries:
             entries[name] = put(path + "/" + name, r.choice([b"", b"x"]))
     links = [put(path + "/" + name + ".rclonelink", b"/")

@@ -1,5 +1,6 @@
 """Listings in parallel ranges equal the serial ones, with ListObjectVersions
-and on Google Cloud Storage.  The mocks have short pages.  MinIO gets no ranges."""
+and on Google Cloud Storage.  The mocks have short pages.  MinIO is listed
+serially."""
 
 import bisect
 import contextlib
