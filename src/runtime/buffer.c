@@ -212,6 +212,26 @@ void buffer_put(void *buf, size_t len)
 	pool_unlock();
 }
 
+bool buffer_reserve(size_t len)
+{
+	bool fits;
+
+	mutex_lock(&pool.mutex);
+	fits = pool.used + len <= pool.limit;
+	if (fits)
+		pool.used += len;
+	pool_unlock();
+	return fits;
+}
+
+void buffer_unreserve(size_t len)
+{
+	mutex_lock(&pool.mutex);
+	assert(pool.used >= len);
+	pool.used -= len;
+	pool_unlock();
+}
+
 /* ---- the pool ---- */
 
 /* When the pool becomes idle, also returns free heap memory to the system. */

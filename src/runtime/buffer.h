@@ -16,6 +16,7 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stddef.h>
 #include <stdint.h>
 
@@ -44,6 +45,11 @@ void buffer_put(void *buf, size_t len);
 /* The memory that a buffer of `len` bytes occupies: at most 25% more, rounded
  * up to whole pages. */
 size_t buffer_cost(size_t len);
+
+/* Counts memory that the caller allocates itself, and can do without.  Returns
+ * false, and counts nothing, if the pool would exceed its limit. */
+bool buffer_reserve(size_t len) MUST_CHECK;
+void buffer_unreserve(size_t len);
 
 /* Sets the pool's limit in bytes (64 MiB by default), and starts a timer on
  * `loop` that releases idle buffers.  Call it on that loop's thread. */

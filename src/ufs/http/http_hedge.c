@@ -11,7 +11,8 @@
  * those identify the content, it must also begin with the same bytes.
  *
  * Failures: a request that fails leaves the race to the other one.  If both
- * fail, the owner gets the failure of the first.
+ * fail, the owner gets the failure of the first.  A hedge also fails if its
+ * response does not fit into the memory for buffers.
  */
 #include "ufs/http/http_hedge.h"
 
@@ -23,6 +24,7 @@
 
 #include "base/crc64nvme.h"
 #include "base/mem.h"
+#include "runtime/buffer.h"
 #include "ufs/ufs.h"
 
 enum {
@@ -168,6 +170,7 @@ static void race_finish(struct http_race *r)
 					  loop_now_ms(h->loop));
 	if (hedge) {
 		r->req.uploaded += hedge->req.uploaded;
+		buffer_unreserve(hedge->response.body.len);
 		response_close(&hedge->response);
 		free(hedge);
 	}
@@ -226,7 +229,7 @@ static bool hedge_on_body(struct http_req *req, const void *data, size_t len)
 	struct http_hedge *hedge = container_of(req, struct http_hedge, req);
 
 	hedge->response.received += len;
-	if (hedge->response.received > RECORDED_MAX)
+	if (hedge->response.received > RECORDED_MAX || !buffer_reserve(len))
 		return false;
 	text_addn(&hedge->response.body, data, len);
 	return true;

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "lib/http_fake.h"
+#include "runtime/buffer.h"
 #include "runtime/loop_uv.h"
 #include "ufs/http/http_call.h"
 #include "ufs/ufs_attempts.h"
@@ -714,6 +715,20 @@ static void a_hedge_that_fails_does_not_win(void **state ATTR_UNUSED)
 	}
 }
 
+static void a_hedge_needs_memory_for_buffers(void **state ATTR_UNUSED)
+{
+	const size_t all = 64 << 20;
+
+	hedging(&plain);
+	stall_until_hedged("");
+	answer(WHOLE);
+	run(0);
+	assert_true(buffer_reserve(all));
+	stall_until_hedged("");
+	assert_hedge_loses(WHOLE);
+	buffer_unreserve(all);
+}
+
 static void the_response_to_a_hedge_is_checked(void **state ATTR_UNUSED)
 {
 	hedging(&plain);
@@ -750,6 +765,7 @@ TEST_MAIN(TEST_WITH(an_interrupted_range_is_resumed),
 	  TEST_WITH(a_hedge_never_continues_other_bytes),
 	  TEST_WITH(a_listing_comes_whole_from_the_winner),
 	  TEST_WITH(a_hedge_that_fails_does_not_win),
+	  TEST_WITH(a_hedge_needs_memory_for_buffers),
 	  TEST_WITH(the_response_to_a_hedge_is_checked),
 	  TEST_WITH(a_hedge_may_be_redirected_or_cancelled),
 	  TEST_WITH(a_permanent_error_is_not_retried),
