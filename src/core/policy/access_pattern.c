@@ -42,6 +42,8 @@
 #define WHOLE_SEEKS 4
 #define WHOLE_SHARE 64
 
+#define HEAD_START_UNITS 4 /* at most; see tensor_head_start() */
+
 /* Once 1/LOADED_SHARE of such a file has been read, the next one needs no
  * seeks.  That one passes this on after 1/NEXT_SHARE, because it may be cached
  * before its reader gets further. */
@@ -282,6 +284,7 @@ static void history_record(const struct access_pattern *p,
 			   const struct access_run *r)
 {
 	struct access_history *h = p->history;
+	struct access_sample *s = &h->samples[r->id % ACCESS_SAMPLES];
 	uint64_t rest = run_span(r) - r->first_len;
 
 	if (h->runs - r->id >= ACCESS_SAMPLES || r->announced)
@@ -293,32 +296,34 @@ static void history_record(const struct access_pattern *p,
 		rest = 0;
 	else if (run_streams_from_start(r))
 		rest = ENDLESS;
-	h->samples[r->id % ACCESS_SAMPLES] = (struct access_sample){
+	*s = (struct access_sample){
 		.rest = rest,
 		.first_len = r->first_len,
 		.read_at = h->reads,
+		.pause = s->read_at ? most(s->pause, h->reads - s->read_at - 1)
+				    : 0,
 		.from_start = !r->start,
 	};
 }
 
-/* A precedent began like the run, got at least as far, and was over before the
- * run began. */
+/* A precedent began like the run, got at least as far, and had been idle for
+ * more than `pause` reads when the run began. */
 static bool is_precedent(const struct access_sample *s,
-			 const struct access_run *r)
+			 const struct access_run *r, uint64_t pause)
 {
 	/* Equal records differ in how they are aligned to pages. */
 	const uint64_t slack = least(run_span(r) / 16, HEADER_MAX / 2);
 
 	return r->first_len + s->rest >= run_span(r) - slack &&
 	       s->from_start == !r->start &&
-	       (s->read_at < r->history_at || s->rest == ENDLESS) &&
+	       (s->read_at + pause < r->history_at || s->rest == ENDLESS) &&
 	       s->first_len <= 2 * r->first_len &&
 	       r->first_len <= 2 * s->first_len;
 }
 
 /* Returns the lower median of the latest precedents' lengths, or 0. */
-static uint64_t history_predict(const struct access_history *h,
-				const struct access_run *r)
+static uint64_t history_median(const struct access_history *h,
+			       const struct access_run *r, uint64_t pause)
 {
 	const struct access_sample *s;
 	uint64_t sorted[PRECEDENTS];
@@ -326,13 +331,27 @@ static uint64_t history_predict(const struct access_history *h,
 
 	for (unsigned i = 0; i < ACCESS_SAMPLES && n < PRECEDENTS; i++) {
 		s = &h->samples[(h->runs - i) % ACCESS_SAMPLES];
-		if (h->runs - i == r->id || !is_precedent(s, r))
+		if (h->runs - i == r->id || !is_precedent(s, r, pause))
 			continue;
 		for (at = n++; at && sorted[at - 1] > s->rest; at--)
 			sorted[at] = sorted[at - 1];
 		sorted[at] = s->rest;
 	}
 	return n ? most(r->first_len + sorted[(n - 1) / 2], run_span(r)) : 0;
+}
+
+/* When a program reads several records by turns, such as the columns of a
+ * table, the latest runs are still incomplete.  They count only if no other
+ * does. */
+static uint64_t history_predict(const struct access_history *h,
+				const struct access_run *r)
+{
+	uint64_t pause = 0, length;
+
+	for (unsigned i = 0; i < ACCESS_SAMPLES && r->start; i++)
+		pause = most(pause, h->samples[i].pause);
+	length = history_median(h, r, pause);
+	return length || !pause ? length : history_median(h, r, 0);
 }
 
 /* ---- advice ---- */
@@ -392,6 +411,15 @@ static void advise_from_neighbours(const struct access_pattern *p,
 	}
 }
 
+/* Returns how much to read ahead at a new place in a file of weights: half of
+ * what the program has read at each place so far, in whole units. */
+static uint64_t tensor_head_start(const struct access_pattern *p)
+{
+	const uint64_t mean = p->tensor_bytes / (p->tensor_seeks + 1);
+
+	return least(mean / 2 / ACCESS_UNIT, HEAD_START_UNITS) * ACCESS_UNIT;
+}
+
 /* `given` is the reader's prediction, or NULL. */
 static struct access_advice run_advise(const struct access_pattern *p,
 				       const struct access_run *r,
@@ -412,9 +440,12 @@ static struct access_advice run_advise(const struct access_pattern *p,
 		a.ahead = backward ? excess(a.edge, given->until)
 				   : excess(given->until, a.edge);
 		a.ends = given->ends;
-	} else if (is_tensor && r->start && a.kind != ACCESS_RANDOM) {
-		a.ahead = backward || a.span > MIB ? rest
-						   : (0 - a.edge) % ACCESS_UNIT;
+	} else if (is_tensor && r->start &&
+		   (a.kind != ACCESS_RANDOM || tensor_head_start(p))) {
+		a.ahead = backward || a.span > MIB
+				  ? rest
+				  : (0 - a.edge) % ACCESS_UNIT +
+					    tensor_head_start(p);
 	} else {
 		advise_from_span(p, r, &a);
 		advise_from_precedents(p, r, &a);

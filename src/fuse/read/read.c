@@ -218,12 +218,11 @@ static bool may_read_ahead(const struct reading *rd)
 	       !client_is_revoked(rd->reads->env->client);
 }
 
-/* The kernel keeps two READs in flight.  If they are long, that is enough for a
- * worker on this host, and their buffers stay in the CPU's cache. */
-static bool is_long_and_near(const struct reading *rd)
+static bool is_stream_near(const struct stream_read *r)
 {
-	return rd->len >= 4 * STREAM_PAGE &&
-	       client_home_is_near(rd->reads->env->client, rd->id, rd->offset);
+	const struct reading *rd = container_of(r, struct reading, ahead);
+
+	return client_home_is_near(rd->reads->env->client, r->id, r->offset);
 }
 
 static char *copy_stream_name(struct stream_read *r, uint64_t *dir)
@@ -250,7 +249,7 @@ static void read_from_stream(struct reading *rd,
 	rd->ahead.len = rd->len;
 	rd->ahead.opens = rd->remote.read.opens;
 	rd->ahead.paged = !fi->lock_owner;
-	rd->ahead.needs_no_chunks = rd->ahead.paged && is_long_and_near(rd);
+	rd->ahead.is_near = is_stream_near;
 	rd->ahead.excess = rd->remote.read.intent.speculative;
 	rd->ahead.copy_name = copy_stream_name;
 	rd->ahead.done = on_stream;

@@ -29,6 +29,7 @@
 #include "runtime/buffer.h"
 
 #define CHUNK_MAX  (8 * STREAM_PAGE)
+#define LONG_READ  (4 * STREAM_PAGE)
 #define WINDOW_MIN (2 * CHUNK_MAX)
 #define WINDOW_MAX (32 * CHUNK_MAX)
 /* A read may arrive after reads that are this far ahead of it. */
@@ -448,13 +449,28 @@ static struct stream_chunk *plan_extend(const struct stream_plan *p,
 	return chunk_start(p, from, least(to, s->length));
 }
 
+/* The kernel keeps two READs in flight.  If they are long, that is enough for a
+ * worker on this host, and their buffers stay in the CPU's cache.  The first
+ * READ of a long record may be only its header.  If it started chunks, the long
+ * READs after it would wait for bytes beyond their own end. */
+static bool plan_needs_no_chunks(const struct stream_plan *p)
+{
+	const struct access_advice *a = &p->advice;
+	const struct stream_read *r = p->read;
+
+	return r->paged && !plan_is_cached(p) &&
+	       (r->len >= LONG_READ ||
+		(a->kind == ACCESS_RANDOM && a->ahead >= LONG_READ)) &&
+	       r->is_near(r);
+}
+
 /* Returns how many bytes beyond the run's edge are worth requesting. */
 static uint64_t plan_ahead(const struct stream_plan *p)
 {
 	const struct access_advice *a = &p->advice;
 	const struct stream_read *r = p->read;
 
-	if (r->needs_no_chunks && !plan_is_cached(p))
+	if (plan_needs_no_chunks(p))
 		return 0;
 	/* The gaps would be most of what crosses the network. */
 	if (a->kind == ACCESS_GAPS && r->len < STREAM_PAGE / 2)

@@ -59,8 +59,9 @@ struct stream_read {
 	size_t len; /* not 0, and within the file */
 	bool opens; /* as in struct client_read */
 	bool paged; /* It fills the page cache, so the kernel reads ahead. */
-	bool needs_no_chunks; /* while the range is not cached */
-	uint64_t excess;      /* from kernel_window_excess() */
+	uint64_t excess; /* from kernel_window_excess() */
+	/* Returns whether the home of the range is on this host. */
+	bool (*is_near)(const struct stream_read *r);
 	/* Like names_copy_name(), for this file. */
 	char *(*copy_name)(struct stream_read *r, uint64_t *dir);
 	void (*done)(struct stream_read *r, enum stream_result result);

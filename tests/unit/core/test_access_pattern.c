@@ -100,6 +100,21 @@ static void dense_random_reads_stay_random(void **state ATTR_UNUSED)
 	assert_in_range(ahead, 0, 32 * KIB * 10000 / 20);
 }
 
+static void incomplete_records_are_no_precedent(void **state ATTR_UNUSED)
+{
+	struct access_advice a;
+
+	for (uint64_t group = 0; group < 6; group++)
+		for (uint64_t page = 0; page < 5; page++)
+			for (uint64_t column = 1; column <= 6; column++) {
+				a = note(group * GIB +
+						 (column * 100 + page) * MIB,
+					 MIB);
+				if (group >= 2 && !page)
+					assert_int_equal(a.ahead, 4 * MIB);
+			}
+}
+
 static void record_lengths_are_learned_and_unlearned(void **state ATTR_UNUSED)
 {
 	assert_int_equal(record(900, 7).ahead, 0);
@@ -196,6 +211,7 @@ static void advice_stays_within_the_file(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(interleaved_readers_each_get_their_kind),
+	  TEST_WITH(incomplete_records_are_no_precedent),
 	  TEST_WITH(reordered_reads_form_one_run),
 	  TEST_WITH(wide_gaps_are_not_fetched),
 	  TEST_WITH(dense_random_reads_stay_random),

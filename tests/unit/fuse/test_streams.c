@@ -99,6 +99,11 @@ static char *copy_name(struct stream_read *r ATTR_UNUSED, uint64_t *dir)
 	return mem_str(f.weights ? "m.safetensors" : "shard.tar");
 }
 
+static bool is_near(const struct stream_read *r ATTR_UNUSED)
+{
+	return f.near;
+}
+
 /* r->done is NULL once the read has ended. */
 static void begin(struct stream_read *r, uint64_t id, uint64_t at, size_t len)
 {
@@ -108,7 +113,8 @@ static void begin(struct stream_read *r, uint64_t id, uint64_t at, size_t len)
 				   .length = f.length,
 				   .offset = at,
 				   .len = len,
-				   .needs_no_chunks = f.near,
+				   .paged = f.near,
+				   .is_near = is_near,
 				   .copy_name = copy_name,
 				   .done = on_done };
 	result = stream_read_begin(f.all, r);
@@ -202,6 +208,17 @@ static void a_near_worker_gets_only_the_prediction(void **state ATTR_UNUSED)
 	begin(&r, 1, 8 * MIB, MIB);
 	assert_int_equal(f.calls, 0);
 	assert_true(r.prediction.until >= 40 * MIB);
+}
+
+static void the_header_of_a_near_record_starts_no_chunks(
+	void **state ATTR_UNUSED)
+{
+	f.near = true;
+	for (uint64_t at = 30 * MIB; at; at -= 10 * MIB) {
+		read_range(1, at, 4096, 4096);
+		read_range(1, at + 4096, MIB, MIB);
+	}
+	assert_int_equal(f.calls, 0);
 }
 
 static void a_backward_reader_gets_read_ahead(void **state ATTR_UNUSED)
@@ -406,6 +423,7 @@ TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
 	  TEST_WITH(a_chunk_says_where_the_program_is),
 	  TEST_WITH(only_the_worker_goes_far_beyond_a_tensor),
 	  TEST_WITH(a_near_worker_gets_only_the_prediction),
+	  TEST_WITH(the_header_of_a_near_record_starts_no_chunks),
 	  TEST_WITH(random_reads_get_none),
 	  TEST_WITH(a_reader_waits_for_one_timeout_only),
 	  TEST_WITH(failed_and_unsettled_chunks_serve_nobody),
