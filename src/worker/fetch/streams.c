@@ -17,7 +17,8 @@
  * kind is then trusted too, and starts with the window of that one.
  *
  * When the window reaches a block of another worker, that worker is asked to
- * start its own stream.
+ * start its own stream.  A wide window passes on its trust that way, and also
+ * to further readers of the same bytes.
  *
  * Failures are ignored here: the reader finds the range missing and fetches it
  * again.
@@ -36,6 +37,9 @@
 
 /* A trusted window grows by this many bytes for each that is read. */
 #define TRUSTED_GROWTH 4
+
+/* Only a reader that has waited for the storage gets a wider window. */
+#define WIDE_WINDOW (2 * STREAM_FIRST_WINDOW)
 
 /* How long the quickest duration stays valid.  Later fetches may use another
  * source. */
@@ -321,6 +325,29 @@ static void stream_inherit(struct readahead_stream *s)
 	*lead /= 4;
 }
 
+/* Hosts that read a file together have a stream each, and any of them may take
+ * the lead.  So at the home, a stream within a trusted window takes that over.
+ */
+static void stream_join(struct readahead_stream *s)
+{
+	const struct file *f = s->file;
+	const struct list *all = &f->streams;
+	const struct readahead_stream *other;
+
+	if (stream_is_backward(s) || s->advice.ahead <= s->window)
+		return;
+	for (struct list *l = all->next; l != all; l = l->next) {
+		other = list_entry(l, struct readahead_stream, of_file);
+		if (!other->is_trusted || s->advice.edge < other->advice.edge ||
+		    s->advice.edge > other->advice.edge + other->lead ||
+		    !env_is_home(f->fetcher->env,
+				 readahead_block(f, s->advice.edge), 0))
+			continue;
+		s->is_trusted = true;
+		s->window = most(s->window, other->window);
+	}
+}
+
 /* Returns NULL if there is nothing to fetch in the first window. */
 static struct readahead_stream *stream_new(struct file *f,
 					   const struct access_advice *a)
@@ -386,6 +413,27 @@ static bool streams_end_abandoned(struct fetcher *fetcher)
 	return streams_end_idle(fetcher);
 }
 
+/* Releases the cached ranges that one reader has read, and that streams hold
+ * for others.  Those readers are slower, or have gone to another worker. */
+static void streams_release_overtaken(const struct file *f)
+{
+	struct readahead_stream *s;
+	struct stream_hold *h;
+	struct list *at, *next;
+
+	for (struct list *l = f->streams.next; l != &f->streams; l = l->next) {
+		s = list_entry(l, struct readahead_stream, of_file);
+		for (at = s->holds.next; at != &s->holds; at = next) {
+			next = at->next;
+			h = list_entry(at, struct stream_hold, link);
+			if (h->fetch->use.bytes < h->fetch->len ||
+			    !is_cached(h->fetch))
+				break;
+			stream_release(s, h);
+		}
+	}
+}
+
 /* Takes the memory for a window from abandoned streams.  A fast reader does not
  * wait for ABANDONED_READS. */
 static void stream_make_room(const struct readahead_stream *s)
@@ -394,8 +442,11 @@ static void stream_make_room(const struct readahead_stream *s)
 	const struct streams *all = &fetcher->streams;
 	const bool is_fast =
 		s->advice.span > s->paused_at + STREAM_FIRST_WINDOW;
+	const uint64_t need = least(s->window, s->advice.ahead);
 
-	while (stream_share(fetcher, s) < least(s->window, s->advice.ahead) &&
+	if (stream_share(fetcher, s) < need)
+		streams_release_overtaken(s->file);
+	while (stream_share(fetcher, s) < need &&
 	       (is_fast ||
 		(all->reads - oldest_stream(fetcher)->read_at) / all->n >
 			ABANDONED_READS))
@@ -687,7 +738,7 @@ static void stream_note_progress(struct readahead_stream *s)
 	lead = readahead_family_lead(f);
 	if (lead)
 		*lead = s->window;
-	if (s->window > 2 * STREAM_FIRST_WINDOW)
+	if (s->window > WIDE_WINDOW)
 		mount_traffic(fetcher->mounts, f->mount)->trust_is_spent =
 			false;
 }
@@ -717,6 +768,8 @@ static void stream_advance(struct readahead_stream *s,
 	s->advice = *a;
 	if (!s->is_trusted)
 		stream_inherit(s);
+	if (!s->is_trusted)
+		stream_join(s);
 	stream_size_window(s);
 	stream_note_progress(s);
 	stream_make_room(s);
@@ -773,6 +826,7 @@ void streams_expect(struct file *f, const struct access_advice *advice,
 		return;
 	if (window > s->window)
 		s->window = least(window, readahead_budget(f->fetcher));
+	s->is_trusted = window > WIDE_WINDOW;
 	s->offset = advice->edge;
 	stream_fetch(s);
 }

@@ -267,7 +267,8 @@ class Uploads(Wide, Checkpoint):
 
 
 class FourNodes(OneFile):
-    """Each node has a worker and a mountpoint, under its own host name."""
+    """Each node has a worker and a mountpoint, with its own host name and
+    address."""
 
     connections, with_crt = None, False
     nodes = 4
@@ -277,7 +278,8 @@ class FourNodes(OneFile):
         cluster.master_node("--ufs", "s3://" + self.data.bucket,
                             *acached.s3_options(self.server.endpoint))
         hosts = [types.SimpleNamespace(
-            address="127.0.0.1", argv=acached.NamedHost("node%d" % i).argv)
+            address="127.0.1.%d" % (i + 1),
+            argv=acached.NamedHost("node%d" % i).argv)
             for i in range(self.nodes)]
         for i, host in enumerate(hosts):
             cluster.worker_node("worker%d" % i, host=host)

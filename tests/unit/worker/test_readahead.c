@@ -89,8 +89,9 @@ static void on_predicted(struct rpc_pending *p ATTR_UNUSED, int code,
 	assert_int_equal(code, 0);
 }
 
-/* Reads one MiB with a prediction.  Returns all bytes fetched so far. */
-static uint64_t read_predicted(uint64_t offset, uint64_t span, uint64_t until)
+/* Reads one MiB with a prediction, and waits for it in steps of `step_ms`. */
+static void read_with(uint64_t offset, uint64_t span, uint64_t until,
+		      unsigned step_ms)
 {
 	static char buf[MIB];
 	struct rpc_pending pending = { .data = buf, .data_len = MIB };
@@ -104,8 +105,16 @@ static uint64_t read_predicted(uint64_t offset, uint64_t span, uint64_t until)
 
 	rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(read), &pending, &req,
 		 on_predicted);
-	run(100);
+	for (unsigned ms = 0; pending.data_got < MIB && ms < 1000;
+	     ms += step_ms)
+		run(step_ms);
 	assert_int_equal(pending.data_got, MIB);
+}
+
+/* Returns all bytes fetched so far. */
+static uint64_t read_predicted(uint64_t offset, uint64_t span, uint64_t until)
+{
+	read_with(offset, span, until, 100);
 	return numbers()->bytes;
 }
 
@@ -297,6 +306,21 @@ static void only_one_abandoned_stream_is_trusted(void **state ATTR_UNUSED)
 	assert_in_range(numbers()->bytes - before, 48 * MIB, 128 * MIB);
 }
 
+/* The second reader starts within the first one's window, as after a change of
+ * workers.  */
+static void a_second_reader_takes_over_a_window(void **state ATTR_UNUSED)
+{
+	const uint64_t end = 160 * MIB;
+
+	restart_with(1024 * MIB, 150);
+	put_file(1, 900 * MIB);
+	read_fast(1, 48 * MIB);
+	for (uint64_t at = 60 * MIB; at < end; at += MIB)
+		read_with(at, at + MIB, 900 * MIB, 1);
+	run(500);
+	assert_in_range(numbers()->bytes, end + 140 * MIB, 900 * MIB);
+}
+
 static void the_window_of_a_slow_reader_stays_small(void **state ATTR_UNUSED)
 {
 	restart_with(MIB, 20);
@@ -388,6 +412,20 @@ static void one_tensor_is_read_ahead_at_once_and_alone(void **state ATTR_UNUSED)
 	read_in_order(1, 0, MIB);
 	read_in_order(1, 40 * MIB, 42 * MIB);
 	assert_int_equal(numbers()->bytes, (4 + 4 + 16) * MIB);
+}
+
+static void a_tensor_after_a_long_one_gets_a_head_start(
+	void **state ATTR_UNUSED)
+{
+	uint64_t before;
+
+	restart_with(300 * MIB, 0);
+	strcpy(f.ending, ".safetensors");
+	put_file(1, 200 * MIB);
+	read_in_order(1, 0, 16 * MIB);
+	before = numbers()->bytes;
+	read_in_order(1, 100 * MIB, 101 * MIB);
+	assert_int_equal(numbers()->bytes - before, (4 + 8) * MIB);
 }
 
 static void a_tensor_is_read_ahead_backwards_too(void **state ATTR_UNUSED)
@@ -596,6 +634,8 @@ static void held_bytes_are_cached_once_there_is_room(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
+	  TEST_WITH(a_second_reader_takes_over_a_window),
+	  TEST_WITH(a_tensor_after_a_long_one_gets_a_head_start),
 	  TEST_WITH(a_clients_prediction_replaces_the_workers),
 	  TEST_WITH(a_run_across_opens_is_predicted_here),
 	  TEST_WITH(a_record_takes_one_request),
