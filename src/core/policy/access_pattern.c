@@ -42,8 +42,6 @@
 #define WHOLE_SEEKS 4
 #define WHOLE_SHARE 64
 
-#define HEAD_START_UNITS 4 /* at most; see tensor_head_start() */
-
 /* Once 1/LOADED_SHARE of such a file has been read, the next one needs no
  * seeks.  That one passes this on after 1/NEXT_SHARE, because it may be cached
  * before its reader gets further. */
@@ -341,8 +339,8 @@ static uint64_t history_median(const struct access_history *h,
 }
 
 /* When a program reads several records by turns, such as the columns of a
- * table, the latest runs are still incomplete.  They count only if no other
- * does. */
+ * table, the latest runs are still incomplete.  Such runs are precedents only
+ * if there is no older one. */
 static uint64_t history_predict(const struct access_history *h,
 				const struct access_run *r)
 {
@@ -411,15 +409,6 @@ static void advise_from_neighbours(const struct access_pattern *p,
 	}
 }
 
-/* Returns how much to read ahead at a new place in a file of weights: half of
- * what the program has read at each place so far, in whole units. */
-static uint64_t tensor_head_start(const struct access_pattern *p)
-{
-	const uint64_t mean = p->tensor_bytes / (p->tensor_seeks + 1);
-
-	return least(mean / 2 / ACCESS_UNIT, HEAD_START_UNITS) * ACCESS_UNIT;
-}
-
 /* `given` is the reader's prediction, or NULL. */
 static struct access_advice run_advise(const struct access_pattern *p,
 				       const struct access_run *r,
@@ -440,12 +429,9 @@ static struct access_advice run_advise(const struct access_pattern *p,
 		a.ahead = backward ? excess(a.edge, given->until)
 				   : excess(given->until, a.edge);
 		a.ends = given->ends;
-	} else if (is_tensor && r->start &&
-		   (a.kind != ACCESS_RANDOM || tensor_head_start(p))) {
-		a.ahead = backward || a.span > MIB
-				  ? rest
-				  : (0 - a.edge) % ACCESS_UNIT +
-					    tensor_head_start(p);
+	} else if (is_tensor && r->start && a.kind != ACCESS_RANDOM) {
+		a.ahead = backward || a.span > MIB ? rest
+						   : (0 - a.edge) % ACCESS_UNIT;
 	} else {
 		advise_from_span(p, r, &a);
 		advise_from_precedents(p, r, &a);

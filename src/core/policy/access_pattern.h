@@ -43,7 +43,8 @@ struct access_history {
 	struct access_sample {
 		uint64_t first_len, rest; /* its first read, and the others */
 		uint64_t read_at;         /* `reads` at the run's last read */
-		uint64_t pause; /* the most reads between two of its own */
+		/* The most reads of other runs between two of its reads. */
+		uint64_t pause;
 		bool from_start;
 	} samples[ACCESS_SAMPLES];
 };

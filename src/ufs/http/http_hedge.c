@@ -264,6 +264,9 @@ static void hedge_on_done(struct http_req *req, int rv)
 	    (!r->streams || hedge_continues_first(hedge))) {
 		r->hedge_won = true;
 		race_decide(r);
+	} else {
+		buffer_unreserve(hedge->response.body.len);
+		text_close(&hedge->response.body);
 	}
 	race_finish(r);
 }

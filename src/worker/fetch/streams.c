@@ -38,8 +38,9 @@
 /* A trusted window grows by this many bytes for each that is read. */
 #define TRUSTED_GROWTH 4
 
-/* Only a reader that has waited for the storage gets a wider window. */
-#define WIDE_WINDOW (2 * STREAM_FIRST_WINDOW)
+/* An announced window above this size is trusted.  Its stream was trusted too,
+ * or its reader has read about as much. */
+#define WIDE_WINDOW (8 * STREAM_FIRST_WINDOW)
 
 /* How long the quickest duration stays valid.  Later fetches may use another
  * source. */
@@ -326,8 +327,8 @@ static void stream_inherit(struct readahead_stream *s)
 }
 
 /* Hosts that read a file together have a stream each, and any of them may take
- * the lead.  So at the home, a stream within a trusted window takes that over.
- */
+ * the lead.  So at the home, a stream that gets ahead of a busy, trusted one
+ * inherits its trust and its window. */
 static void stream_join(struct readahead_stream *s)
 {
 	const struct file *f = s->file;
@@ -338,7 +339,8 @@ static void stream_join(struct readahead_stream *s)
 		return;
 	for (struct list *l = all->next; l != all; l = l->next) {
 		other = list_entry(l, struct readahead_stream, of_file);
-		if (!other->is_trusted || s->advice.edge < other->advice.edge ||
+		if (!other->is_trusted || stream_idle_ms(other) >= IDLE_MS ||
+		    s->advice.edge < other->advice.edge ||
 		    s->advice.edge > other->advice.edge + other->lead ||
 		    !env_is_home(f->fetcher->env,
 				 readahead_block(f, s->advice.edge), 0))
@@ -738,7 +740,7 @@ static void stream_note_progress(struct readahead_stream *s)
 	lead = readahead_family_lead(f);
 	if (lead)
 		*lead = s->window;
-	if (s->window > WIDE_WINDOW)
+	if (s->window > 2 * STREAM_FIRST_WINDOW)
 		mount_traffic(fetcher->mounts, f->mount)->trust_is_spent =
 			false;
 }
@@ -826,7 +828,8 @@ void streams_expect(struct file *f, const struct access_advice *advice,
 		return;
 	if (window > s->window)
 		s->window = least(window, readahead_budget(f->fetcher));
-	s->is_trusted = window > WIDE_WINDOW;
+	s->is_trusted =
+		window > WIDE_WINDOW && !access_is_named_like_weights(f->path);
 	s->offset = advice->edge;
 	stream_fetch(s);
 }

@@ -414,7 +414,7 @@ static void one_tensor_is_read_ahead_at_once_and_alone(void **state ATTR_UNUSED)
 	assert_int_equal(numbers()->bytes, (4 + 4 + 16) * MIB);
 }
 
-static void a_tensor_after_a_long_one_gets_a_head_start(
+static void a_short_tensor_after_a_long_one_is_fetched_alone(
 	void **state ATTR_UNUSED)
 {
 	uint64_t before;
@@ -425,7 +425,7 @@ static void a_tensor_after_a_long_one_gets_a_head_start(
 	read_in_order(1, 0, 16 * MIB);
 	before = numbers()->bytes;
 	read_in_order(1, 100 * MIB, 101 * MIB);
-	assert_int_equal(numbers()->bytes - before, (4 + 8) * MIB);
+	assert_int_equal(numbers()->bytes - before, MIB);
 }
 
 static void a_tensor_is_read_ahead_backwards_too(void **state ATTR_UNUSED)
@@ -635,7 +635,7 @@ static void held_bytes_are_cached_once_there_is_room(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
 	  TEST_WITH(a_second_reader_takes_over_a_window),
-	  TEST_WITH(a_tensor_after_a_long_one_gets_a_head_start),
+	  TEST_WITH(a_short_tensor_after_a_long_one_is_fetched_alone),
 	  TEST_WITH(a_clients_prediction_replaces_the_workers),
 	  TEST_WITH(a_run_across_opens_is_predicted_here),
 	  TEST_WITH(a_record_takes_one_request),
