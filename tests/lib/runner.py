@@ -202,15 +202,21 @@ def from_disk():
 
 
 def changed_since_release():
-    """The files that differ from the last release; None without its commit."""
+    """The files whose code differs from the last release; None without its
+    commit.  A move of files changes only #include lines and comments, which do
+    not count."""
+    def git(*argv):
+        return subprocess.check_output(
+            ["git", *argv], cwd=TOP, text=True, errors="replace",
+            stderr=subprocess.DEVNULL)
+
     with open(os.path.join(TOP, "contrib/install-deps")) as f:
         release = re.search(r"^PREVIOUS_RELEASE=(\w+)", f.read(), re.M)[1]
     try:
-        return [name for argv in (["diff", "--name-only", release, "--"],
-                                  ["ls-files", "-o", "--exclude-standard"])
-                for name in subprocess.check_output(
-                    ["git", *argv], cwd=TOP, text=True,
-                    stderr=subprocess.DEVNULL).splitlines()]
+        diff = git("diff-index", "-M", "-U0", "-I", '^#include "', "-I",
+                   "^\t*(/| )[*]( |/|$)", release, "--")
+        return re.findall(r"^\+\+\+ b/(.*)", diff, re.M) + git(
+            "ls-files", "-o", "--exclude-standard").splitlines()
     except (OSError, subprocess.CalledProcessError):
         return None
 
