@@ -210,15 +210,19 @@ def targets_of(rows, ours):
             rows, systems.RIVALS, case=cold), "per s"), 1.7, case=case)
 
 
-def bench(world):
+def format_reader(world):
     python = clients.home("workloads/env/bin/python")
     if not os.path.exists(python):
         raise Problem("%s is missing: install micromamba, and run "
                       "contrib/install-deps --bench" % python)
-    with PythonReader(world, "formats.py",
-                      lambda argv: [python, *argv[1:]]) as formats, \
+    reader = PythonReader(world, "formats.py", lambda argv: [python, *argv[1:]])
+    reader.env.update(systems.LOCAL)
+    return reader
+
+
+def bench(world):
+    with format_reader(world) as formats, \
             PythonReader(world, "epoch.py") as trainer:
-        formats.env.update(systems.LOCAL)
         rows = Bench(world, formats, trainer).run()
     return rows, [t for r in rows
                   if r["system"] in ("acached", systems.RunS3.name)

@@ -171,17 +171,18 @@ def medians(rows, keys):
     return found
 
 
-def in_turns(world, systems, run, begin=None, rounds=None):
+def in_turns(world, systems, run, begin=None, rounds=None, equal_rounds=False):
     """run(round, system), each system in another place each round, and
     begin(round) before.  A rival takes no part in later rounds if it fails.
-    A brief run has one round of the rivals, and of acached as root."""
-    systems = list(systems)
+    A brief run has one round of the rivals, and of acached as root, unless
+    `equal_rounds` is set."""
+    systems, brief = list(systems), world.brief and not equal_rounds
     for turn in range(rounds or world.rounds):
         if begin:
             begin(turn)
         at = turn % max(1, len(systems))
         for system in systems[at:] + systems[:at]:
-            if turn and world.brief and (system.rival or system.as_root):
+            if turn and brief and (system.rival or system.as_root):
                 continue
             try:
                 run(turn, system)

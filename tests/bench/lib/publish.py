@@ -10,12 +10,14 @@ import glob
 import json
 import math
 import os
+import pathlib
 import re
 import sys
 
+import headline
 import report
-from measure import best_of, pick, rate
-from systems import CLIENTS, RELEASE, RIVALS, released_name
+from measure import pick
+from systems import CLIENTS, RELEASE, released_name
 from world import Problem
 
 OURS, ROOT, GATEWAY = ([name, released_name(name)] for name in (
@@ -24,9 +26,10 @@ OURS, ROOT, GATEWAY = ([name, released_name(name)] for name in (
 OTHERS = ["native", "juicefs", "mountpoint-s3", "geesefs"]
 SHORT = {"least_ms": 500}
 HALF = {**SHORT, "big_mb": 256}
-# Options by benchmark, the README's first.  The text of benchmarks.md and
-# README.md states these sizes.
-PLAN = {"shards": {"systems": [*OURS, *ROOT, *OTHERS], "sizes": SHORT},
+# Options by benchmark, the README's first.  The text of benchmarks.md
+# states these sizes.
+PLAN = {"overview": {"systems": ["acached", *OTHERS]},
+        "shards": {"systems": [*OURS, *ROOT, *OTHERS], "sizes": SHORT},
         "workloads": {"systems": [*OURS, *OTHERS, "direct S3", *GATEWAY],
                       "sizes": {**SHORT, "trained_pictures": 1600}},
         "network": {"systems": [*OURS, "juicefs", "geesefs",
@@ -44,18 +47,7 @@ PLAN = {"shards": {"systems": [*OURS, *ROOT, *OTHERS], "sizes": SHORT},
                  "sizes": SHORT},
         "mixed": {"systems": OURS, "sizes": SHORT}}
 GBITS = (10, 25, 100)
-# The README has these cases, and every case in which a rival is faster.
-HEADLINE_CASES = ("pictures, cold", "pictures, warm", "WebDataset, cold",
-                  "WebDataset, warm", "pyarrow, cold", "pyarrow, warm",
-                  "HDF5, cold", "shards larger than memory, second epoch",
-                  "shards larger than memory, later epochs",
-                  "one large file with fsync")
-# Its words for those of the benchmarks.
-TASKS = {"small": "reading 100 KB files: ", "big": "one large file: ",
-         "writing": "writing: "}
-WORDS = {"cold": "first pass", "warm": "cached",
-         "page cache dropped": "from the cache disk",
-         "pyarrow": "Parquet with pyarrow", "DuckDB": "Parquet with DuckDB"}
+WORDS = {"DuckDB": "Parquet with DuckDB"}
 
 BLOCK = re.compile(
     r"(<!-- bench: (?!end)([\w ]+) -->\n).*?(<!-- bench: end -->)", re.S)
@@ -70,38 +62,6 @@ def our_rows(result):
 
 def main_figure(row):
     return next(iter(report.figures(row).values())) if row else "–"
-
-
-def task_of(result, row):
-    name = report.name_of(row, result["keys"])
-    return "%s%s (%s)" % (
-        TASKS.get(result["bench"], ""),
-        ", ".join(WORDS.get(part, part) for part in name.split(", ")),
-        next(iter(report.figures(row))))
-
-
-def headline(results):
-    """The lost cases come last, with the rival in bold."""
-    won, lost = [], []
-    for result in results:
-        rows = result["rows"]
-        for ours, case in our_rows(result):
-            best = best_of(rows, RIVALS, **case)
-            if not best:
-                continue
-            line = {"task (unit)": task_of(result, ours),
-                    "acached": main_figure(ours),
-                    "best rival": main_figure(best), "which": best["system"]}
-            for title, system in (("direct S3", "direct S3"),
-                                  ("local files", "native")):
-                line[title] = main_figure(pick(rows, system=system, **case))
-            if rate(best) > rate(ours):
-                lost.append({**line, "which": "**%s**" % best["system"]})
-            elif ours["case"] in HEADLINE_CASES:
-                won.append(line)
-    if not won and not lost:
-        return "No rival was measured.\n"
-    return report.table(won + lost)
 
 
 def run_s3(results):
@@ -144,8 +104,7 @@ def cores(results):
 
 
 # name: (the function that formats it, the benchmarks that it needs)
-SUMMARIES = {"headline": (headline,
-                          ("workloads", "shards", "small", "big", "writing")),
+SUMMARIES = {"headline": (headline.table, ("overview",)),
              "cores": (cores, ("datapath",)),
              "run_s3": (run_s3, ("workloads",))}
 
@@ -193,6 +152,10 @@ def write(path, out):
             print("bench: %s keeps its tables of %s: this commit has no result "
                   "of %s" % (path, label, ", ".join(absent)), file=sys.stderr)
             return block.group()
+        if formatter is headline.table:
+            chart = pathlib.Path(path).parent / headline.CHART
+            chart.parent.mkdir(parents=True, exist_ok=True)
+            chart.write_text(headline.chart(results["overview"]))
         return "%s\n%s\n%s" % (begin, formatter([results[n] for n in names]),
                                end)
 

@@ -1,4 +1,4 @@
-"""The programs of the benchmark `network`.
+"""The programs of the benchmarks `network` and `overview`.
 
     transfers.py FUNCTION ARGUMENTS-AS-JSON
 
@@ -84,6 +84,19 @@ def save(top, names, size):
 
     yield
     in_threads(len(names), write, names)
+
+
+def write_files(top, count, size, threads):
+    data = os.urandom(size)
+
+    def write(directory):
+        os.mkdir(directory)
+        for i in range(count // threads):
+            with open("%s/%d.bin" % (directory, i), "wb") as f:
+                f.write(data)
+
+    yield
+    in_threads(threads, write, ["%s/%d" % (top, i) for i in range(threads)])
 
 
 def connect_duckdb():

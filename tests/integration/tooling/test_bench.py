@@ -161,6 +161,14 @@ def test_real_libraries_are_compared_with_direct_s3(tmp_path):
             "cold" in row["case"] and "os.walk" not in row["case"]), row
 
 
+@pytest.mark.skipif(not os.path.exists(clients.home("workloads/versions")),
+                    reason="needs contrib/install-deps --bench")
+def test_the_overview_has_eight_tasks(tmp_path):
+    result = run_tiny("overview", tmp_path)
+    for system in "acached", "native":
+        assert len(rows_of(result, system=system)) == 8
+
+
 def test_each_workload_of_the_network_has_its_figure(tmp_path):
     result = run_tiny("network", tmp_path, "--rows", "near,wide,guards")
     mine = rows_of(result, system="acached")

@@ -4,6 +4,9 @@ import json
 import os
 import re
 import types
+from xml.etree import ElementTree
+
+import pytest
 
 import acached
 from bench_runs import bench_module
@@ -47,17 +50,26 @@ def test_tables_show_the_spread_and_flag_rough_rows():
         assert "† Measured for less" in report.full(rough)
 
 
-def test_the_headline_has_the_best_rival_and_no_blank_cell():
-    rows = [{"case": "HDF5, " + state, "system": system, "per s": 1 / seconds,
-             "shown": {"seconds": seconds}} for system, state, seconds in (
-        ("acached", "warm", 2), ("acached", "cold", 3), ("native", "warm", 1),
-        ("direct S3", "cold", 4), ("geesefs", "cold", 6),
-        ("juicefs", "cold", 5), ("geesefs", "warm", 0.5))]
-    rows.append({**rows[0], "case": "pictures, cold"})
-    result = {**result_of("workloads", {}), "rows": rows}
-    assert publish.headline([result]).splitlines()[2:] == [
-        "| HDF5, first pass (seconds) | 3 | 5 | juicefs | 4 | – |",
-        "| HDF5, cached (seconds) | 2 | 0.5 | **geesefs** | – | 1 |"]
+def overview(case, **seconds):
+    """The keywords have the time of each round, by system."""
+    return {**result_of("overview", {}), "rows": measure.medians(
+        [{"case": case, "system": system, "per s": 1 / s, "seconds": s}
+         for system, rounds in seconds.items() for s in rounds],
+        ("case", "system"))}
+
+
+@pytest.mark.parametrize("rivals, cells", [
+    ({"juicefs": (8, 8, 9), "geesefs": (9, 9, 9)},
+     "8.0 (JuiceFS) | 1.0 | 2.0 times as fast"),
+    ({"juicefs": (3.5, 5, 6)}, "5.0 (JuiceFS) | 1.0 | tie"),
+    ({"juicefs": (2, 3, 5)}, "3.0 (JuiceFS) | 1.0 | tie"),
+    ({"geesefs": (2, 2, 2)}, "2.0 (geesefs, which reads from its own memory) | "
+     "1.0 | **takes 2.0 times as long**"),
+    ({}, "– | 1.0 | –")])
+def test_the_headline_judges_the_best_rival(rivals, cells):
+    result = overview("later epoch", acached=(4, 4, 4.1), native=(1,), **rivals)
+    assert bench_module("headline").table([result]).splitlines()[-1] == \
+        "| later epoch | 4.0 | %s |" % cells
 
 
 def test_a_published_cell_has_one_figure_and_no_unit():
@@ -86,17 +98,13 @@ def test_a_failed_part_is_recorded_and_the_run_goes_on(tmp_path):
     assert world.skipped == {"zip": "failed: a bug"}
 
 
-def test_the_readme_names_lost_rows_and_mixes_no_commits(tmp_path):
+def test_the_readme_gets_a_chart_and_mixes_no_commits(tmp_path):
     def save(age, result):
         path = tmp_path / (result["bench"] + ".json")
         path.write_text(json.dumps(result))
         os.utime(path, (0, 100 - age))
 
-    for name in publish.SUMMARIES["headline"][1]:
-        save(0, result_of(name, {
-            "acached": [100.0] * 3, "alluxio": [10.0] * 3,
-            "juicefs": [50.0] * 3,
-            "geesefs": [200.0 if name == "big" else 40.0] * 3}))
+    save(0, overview("a < b", acached=(4,), juicefs=(2,)))
     save(1, result_of("tls", {"acached": [1.0]}, commit="older"))
     kept = "<!-- bench: tls -->\nkept\n<!-- bench: end -->\n"
     page = tmp_path / "page.md"
@@ -104,11 +112,11 @@ def test_the_readme_names_lost_rows_and_mixes_no_commits(tmp_path):
                     kept)
     publish.write(page, tmp_path)
     text = page.read_text()
-    assert "large file: first pass (per s) | 100 | 200 | **geesefs** |" in text
-    assert text.count("geesefs") == 1 and "juicefs" not in text
+    assert "| a < b | 4.0 | 2.0 (JuiceFS) |" in text
     assert "stale" not in text and text.endswith(kept)
-    assert publish.headline([result_of("big", {"acached": [1.0]})]) == \
-        "No rival was measured.\n"
+    chart = ElementTree.parse(tmp_path / re.search(r"\((\S+svg)\)", text)[1])
+    ours, rival = (int(r.get("width")) for r in chart.findall("{*}rect")[-2:])
+    assert ours == 2 * rival
 
 
 def test_the_last_release_is_in_the_targets_and_not_in_the_pages(tmp_path):
