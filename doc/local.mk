@@ -7,6 +7,10 @@ dist_man5_MANS = %D%/man/acached.conf.5
 dist_doc_DATA = examples/acached.conf
 dist_doc_DATA += %D%/index.md
 
+imagesdocdir = $(docdir)/images
+dist_imagesdoc_DATA = %D%/images/overview.svg
+dist_imagesdoc_DATA += %D%/images/speed.svg
+
 guidesdocdir = $(docdir)/guides
 dist_guidesdoc_DATA = %D%/guides/access-paths.md
 dist_guidesdoc_DATA += %D%/guides/concepts.md
