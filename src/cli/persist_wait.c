@@ -13,11 +13,15 @@
 #include "cli/progress.h"
 #include "cli/text.h"
 
+/* For the uploads beside a lost file to show progress. */
+#define LOST_MS 2500
+
 struct cli_persist_wait {
+	bool (*hurries)(struct cli *cli); /* may be NULL */
 	struct progress progress;
 	const char *path;
 	uint64_t since; /* from the last reply, for the next request */
-	bool done, uploading;
+	bool done, uploading, has_met_loss;
 	char left[64];       /* the remaining work, as text */
 	struct err error;    /* the error that was reported last */
 	bool failing;        /* the last reply also had an error */
@@ -43,8 +47,9 @@ static int on_persist(void *arg, const void *reply)
 	w->failing = code;
 	if (r->done)
 		return 0;
-	if (!code || sum != w->sum)
+	if (!code || sum != w->sum || (code == -ENODATA && !w->has_met_loss))
 		w->changed_ms = loop_now_ms(w->progress.cli->loop);
+	w->has_met_loss |= code == -ENODATA;
 	w->sum = sum;
 	if (code && code != w->error.code) {
 		if (r->trouble)
@@ -74,14 +79,18 @@ static bool has_time(const struct cli_persist_wait *w, uint64_t end_ms,
 {
 	const uint64_t now_ms = loop_now_ms(w->progress.cli->loop);
 
+	if (w->error.code == -ENODATA && w->hurries &&
+	    w->hurries(w->progress.cli))
+		stall_ms = LOST_MS;
 	return (!end_ms || now_ms < end_ms) &&
 	       (!stall_ms || w->uploading || now_ms < w->changed_ms + stall_ms);
 }
 
 static int wait_until(struct cli *cli, const char *path, bool all,
-		      uint64_t end_ms, uint64_t stall_ms)
+		      uint64_t end_ms, uint64_t stall_ms,
+		      bool (*hurries)(struct cli *))
 {
-	struct cli_persist_wait w = { .path = path };
+	struct cli_persist_wait w = { .path = path, .hurries = hurries };
 	int rv = cli_connect(cli);
 
 	if (rv)
@@ -104,13 +113,19 @@ static int wait_until(struct cli *cli, const char *path, bool all,
 
 int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms)
 {
-	return wait_until(cli, path, all, end_ms, 0);
+	return wait_until(cli, path, all, end_ms, 0, NULL);
 }
 
 int persist_wait_unless_stalled(struct cli *cli, const char *path,
 				uint64_t end_ms, uint64_t stall_ms)
 {
-	return wait_until(cli, path, true, end_ms, stall_ms);
+	return wait_until(cli, path, true, end_ms, stall_ms, NULL);
+}
+
+int persist_wait_unless_lost(struct cli *cli, const char *path,
+			     uint64_t stall_ms, bool (*hurries)(struct cli *))
+{
+	return wait_until(cli, path, true, 0, stall_ms, hurries);
 }
 
 /* ---- entries that waiting does not persist ---- */

@@ -18,6 +18,11 @@ int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms);
 int persist_wait_unless_stalled(struct cli *cli, const char *path,
 				uint64_t end_ms, uint64_t stall_ms);
 
+/* The same.  Once `hurries` returns true, it also gives up if the rest waits
+ * for a lost file. */
+int persist_wait_unless_lost(struct cli *cli, const char *path,
+			     uint64_t stall_ms, bool (*hurries)(struct cli *));
+
 /* Counts the entries at and below a path that are still unpersisted after a
  * wait. */
 struct unstored {

@@ -14,8 +14,9 @@
 #include "base/mem.h"
 #include "runtime/io.h"
 
-#define NAME   "run-hints"
-#define FORMAT "%u %" PRIu64 "\n"
+#define NAME    "run-hints"
+#define WORKERS "run-workers"
+#define FORMAT  "%u %" PRIu64 "\n"
 
 int run_hints_write(const char *dir, const struct run_hints *hints)
 {
@@ -38,6 +39,34 @@ void run_hints_read(const char *dir, struct run_hints *hints)
 	if (fscanf(f, FORMAT, &found.workers, &found.interrupted_ms) == 2)
 		*hints = found;
 	fclose(f);
+}
+
+int run_workers_write(const char *dir, const struct run_worker *workers,
+		      unsigned n)
+{
+	const int rv =
+		io_replace_file(dir, WORKERS, workers, n * sizeof(*workers));
+	struct run_hints hints = { 0 };
+
+	run_hints_read(dir, &hints);
+	hints.workers = n;
+	return rv ? rv : run_hints_write(dir, &hints);
+}
+
+struct run_worker *run_workers_read(const char *dir, size_t *n)
+{
+	char *path = mem_printf("%s/" WORKERS, dir);
+	FILE *f = fopen(path, "re");
+	struct run_hints hints = { 0 };
+	struct run_worker *workers;
+
+	run_hints_read(dir, &hints);
+	workers = mem_array((size_t)hints.workers + 1, sizeof(*workers));
+	*n = f ? fread(workers, sizeof(*workers), hints.workers, f) : 0;
+	if (f)
+		fclose(f);
+	free(path);
+	return workers;
 }
 
 /* Locks the log directory, which exists before any role starts. */
@@ -66,7 +95,7 @@ void run_job_await_end(const char *dir)
 }
 
 /* The locked bytes of the file `tasks`. */
-enum { TASK_LIVES, JOB_GOES_ON };
+enum { TASK_LIVES, JOB_GOES_ON, TERMINATED };
 
 static int run_open(const char *dir, const char *name, int flags)
 {
@@ -77,21 +106,45 @@ static int run_open(const char *dir, const char *name, int flags)
 	return fd;
 }
 
+int run_tasks_open(const char *dir)
+{
+	return run_open(dir, "tasks", O_CREAT);
+}
+
+static void run_task_set_lock(int fd, short type, off_t byte)
+{
+	if (fd >= 0)
+		fcntl(fd, F_SETLK,
+		      &(struct flock){
+			      .l_type = type, .l_start = byte, .l_len = 1 });
+}
+
 int run_task_lock(const char *dir)
 {
-	const int fd = run_open(dir, "tasks", O_CREAT);
+	const int fd = run_tasks_open(dir);
 
-	if (fd >= 0)
-		fcntl(fd, F_SETLK, &(struct flock){ .l_type = F_RDLCK });
+	run_task_set_lock(fd, F_RDLCK, TASK_LIVES);
+	run_task_set_lock(fd, F_RDLCK, JOB_GOES_ON);
 	return fd;
 }
 
 void run_task_note_ending(int fd)
 {
-	if (fd >= 0)
-		fcntl(fd, F_SETLK,
-		      &(struct flock){ .l_type = F_UNLCK,
-				       .l_start = JOB_GOES_ON });
+	run_task_set_lock(fd, F_UNLCK, JOB_GOES_ON);
+}
+
+void run_task_note_terminated(int fd)
+{
+	run_task_set_lock(fd, F_RDLCK, TERMINATED);
+}
+
+bool run_is_terminated(int fd)
+{
+	struct flock lock = { .l_type = F_WRLCK,
+			      .l_start = TERMINATED,
+			      .l_len = 1 };
+
+	return !fcntl(fd, F_GETLK, &lock) && lock.l_type != F_UNLCK;
 }
 
 /* The tasks of releases before 0.6.0 hold only the job's lock. */

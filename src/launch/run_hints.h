@@ -5,6 +5,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "base/defs.h"
@@ -22,6 +23,17 @@ int run_hints_write(const char *dir, const struct run_hints *hints) MUST_CHECK;
 /* Leaves *hints as it is if the file cannot be read. */
 void run_hints_read(const char *dir, struct run_hints *hints);
 
+/* A worker that takes part in persisting the changes of such a run. */
+struct run_worker {
+	uint8_t uuid[16];
+};
+
+/* Also sets run_hints.workers.  Returns 0 or -errno. */
+int run_workers_write(const char *dir, const struct run_worker *workers,
+		      unsigned n) MUST_CHECK;
+/* Returns an array to free. */
+struct run_worker *run_workers_read(const char *dir, size_t *n);
+
 /* A task holds this shared lock as long as processes of its job may run.
  * Returns a descriptor to close, or -1. */
 int run_job_lock(const char *dir);
@@ -36,3 +48,10 @@ void run_task_note_ending(int fd);
 /* Whether such a task is alive, and whether one has not noted the ending. */
 bool run_has_task(const char *dir);
 bool run_job_goes_on(const char *dir);
+
+/* Call it when the task has got SIGTERM. */
+void run_task_note_terminated(int fd);
+/* Returns a descriptor for the next function, or -1. */
+int run_tasks_open(const char *dir);
+/* Whether a live task has noted SIGTERM. */
+bool run_is_terminated(int fd);

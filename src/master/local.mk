@@ -126,6 +126,7 @@ libmaster_a_SOURCES += %D%/objects/checks.c
 libmaster_a_SOURCES += %D%/objects/claims.c
 libmaster_a_SOURCES += %D%/objects/objects.h
 libmaster_a_SOURCES += %D%/objects/scans.c
+libmaster_a_SOURCES += %D%/leftovers/absent.c %D%/leftovers/absent.h
 libmaster_a_SOURCES += %D%/leftovers/comparison.c %D%/leftovers/comparison.h
 libmaster_a_SOURCES += %D%/leftovers/known.c %D%/leftovers/known.h
 libmaster_a_SOURCES += %D%/leftovers/leftovers.c %D%/leftovers/leftovers.h

@@ -10,3 +10,8 @@
  * other error, the next call begins again.
  */
 #define RESET_COMPARE_LEFTOVERS 100
+
+/* Another such step.  It fails with REPLICAS_ABSENT if an unpersisted file has
+ * no replica on the nodes of this run.  The message then names the hosts. */
+#define RESET_CHECK_REPLICAS 110
+#define REPLICAS_ABSENT      (-ENOMEDIUM)

@@ -8,7 +8,7 @@ static size_t election_score(const struct election_offer *journal,
 			     bool writable)
 {
 	const struct election_offer *counted = NULL;
-	size_t members = 0, of_last_run = 0;
+	size_t members = 0;
 
 	for (size_t i = 0; i < n; i++) {
 		if (offers[i].cluster != journal->cluster)
@@ -23,11 +23,10 @@ static size_t election_score(const struct election_offer *journal,
 			continue;
 		counted = &offers[i];
 		members++;
-		of_last_run += offers[i].run == journal->run;
 	}
 	if (!journal->unpersisted)
 		return members;
-	return writable && of_last_run >= journal->nodes ? n + members : 0;
+	return writable ? n + 1 : 0;
 }
 
 const struct election_offer *election_choose(
@@ -40,7 +39,9 @@ const struct election_offer *election_choose(
 		if (!offers[i].has_journal)
 			continue;
 		score = election_score(&offers[i], offers, n, writable);
-		if (score > best_score) {
+		if (score > best_score ||
+		    (best && score == best_score &&
+		     offers[i].ended_ms > best->ended_ms)) {
 			best = &offers[i];
 			best_score = score;
 		}

@@ -12,8 +12,8 @@
 struct election_offer {
 	unsigned node;
 	uint64_t cluster;
-	uint64_t run;   /* the number of the cluster's last run that used it */
-	unsigned nodes; /* of that run */
+	uint64_t run; /* the number of the cluster's last run that used it */
+	uint64_t ended_ms; /* when that run ended; only a journal knows it */
 	bool has_journal;
 	bool unpersisted; /* that run may have left writes behind */
 };
@@ -22,10 +22,10 @@ struct election_offer {
  * Returns the offer of the master, or NULL to start a new cluster.  The offers
  * are ordered by node.
  *
- * A cluster with unpersisted writes wins if the job can persist them: it must
- * be `writable`, and have all nodes of that run.  Otherwise that cluster is
- * left alone.  Among the others, the one with the most nodes wins, and then the
- * first.
+ * A cluster with unpersisted writes wins if the job is `writable`, and is
+ * otherwise left alone.  The latest writes go first, or older ones would have
+ * them set aside.  Among the other clusters, the one with the most nodes wins,
+ * and then the latest.
  */
 const struct election_offer *election_choose(
 	const struct election_offer *offers, size_t n, bool writable);

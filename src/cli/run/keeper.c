@@ -30,6 +30,7 @@
 #include "runtime/crypto.h"
 #include "runtime/environment.h"
 #include "runtime/syscalls.h"
+#include "wire/leftovers.h"
 
 enum {
 	LISTENER_FD = STDERR_FILENO + 1,
@@ -154,7 +155,7 @@ static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
 {
 	if (rv == -ECANCELED)
 		keeper_check(k, rv);
-	else if (rv)
+	else if (rv && rv != REPLICAS_ABSENT) /* see kept_writes.h */
 		cli_warn(&k->cli,
 			 "the writes of an earlier run cannot be persisted, "
 			 "and this job does not see them: %s. They are kept "
@@ -172,11 +173,11 @@ static void keeper_on_worker_errors(void *first, char **errors, unsigned n)
 			err_set(why, -EIO, "node %u: %s", i, errors[i]);
 }
 
-/* Fails on the master's node unless all workers run, since the files of a
- * missing one would count as lost. */
-static int keeper_start_old_workers(struct keeper *k)
+/* Fails on the master's node unless all present workers run, since the files of
+ * a missing one would count as lost. */
+static int keeper_start_old_workers(struct keeper *k, bool has_worker)
 {
-	const int rv = keeper_start_role(k, KEEPER_WORKER);
+	const int rv = has_worker ? keeper_start_role(k, KEEPER_WORKER) : 0;
 	struct err why = rv ? k->cli.err : (struct err){ 0 };
 
 	if (rv == -ECANCELED)
@@ -194,22 +195,27 @@ static void keeper_recover(struct keeper *k)
 {
 	enum meeting_end end = MEETING_UNCHANGED;
 	const bool is_master = k->plan->is_master;
+	bool has_worker;
 
-	if (is_master) {
+	if (keeper_check(k, keeper_list_old_workers(k, &has_worker)) &&
+	    is_master) {
 		int rv = keeper_start_role(k, KEEPER_MASTER);
 
+		if (!rv)
+			rv = keeper_check_replicas(k);
 		if (!rv)
 			rv = keeper_adopt_mounts(k);
 		end = keeper_judge_leftovers(
 			k, rv ? rv : keeper_compare_leftovers(k));
 	}
 	if (keeper_share(k, &end) && end == MEETING_PERSISTED) {
-		const int rv = keeper_start_old_workers(k);
+		const int rv = keeper_start_old_workers(k, has_worker);
 
 		if (is_master)
 			end = keeper_judge_leftovers(
 				k, rv ? rv : keeper_persist_leftovers(k));
-		if (keeper_share(k, &end) && end == MEETING_PERSISTED)
+		if (keeper_share(k, &end) && end == MEETING_PERSISTED &&
+		    has_worker)
 			keeper_await_drafts(k);
 		keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
 		keeper_barrier(k, meeting_drain);
@@ -298,8 +304,19 @@ static void keeper_watch_roles(struct keeper *k)
 	static const struct task_message kill_job = { .type = TASK_KILL };
 
 	keeper_relay(k);
-	if (k->tasks.last.type == TASK_READY && keeper_has_dead_mountpoint(k))
+	if (k->has_killed_mountpoints)
+		return;
+	if (meeting_has_lost_master(k->meeting)) {
+		/* Each call would wait for the master, and the job has no time
+		 * left. */
+		keeper_warn(k, "the job has got SIGTERM, and the node with its "
+			       "journal does not answer, so its mountpoints "
+			       "fail from now on");
+		keeper_kill_mountpoints(k);
+	} else if (k->tasks.last.type == TASK_READY &&
+		   keeper_has_dead_mountpoint(k)) {
 		tasks_announce(&k->tasks, &kill_job);
+	}
 }
 
 /* Returns when the commands of this node have ended. */
@@ -371,11 +388,13 @@ static bool keeper_finish_writes(struct keeper *k)
 		cli_fail(&k->cli,
 			 "the storage may lack some writes. The cache is kept "
 			 "in %s; to persist those that it has, remove the "
-			 "cause, and repeat this `acached run` on the same %s "
+			 "cause, and repeat this `acached run` on %s "
 			 "with the command `true`. If the job should not write "
 			 "there, give --read-only",
 			 k->plan->state_dir,
-			 k->launcher->nodes > 1 ? "nodes" : "node");
+			 k->launcher->nodes > 1
+				 ? "those of its nodes that still work"
+				 : "the same node");
 	return false;
 }
 

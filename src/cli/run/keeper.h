@@ -1,4 +1,4 @@
-/* The keeper of a node (run.h).  It has one thread, and all calls block. */
+/* The keeper of a node (run.h).  All calls block. */
 #pragma once
 
 #include "cli/cli.h"
@@ -27,6 +27,7 @@ struct keeper {
 	} roles[KEEPER_FUSE + RUN_STORAGES_MAX];
 	struct cli cli;
 	struct summary summary;
+	bool has_killed_mountpoints;
 	unsigned s3_port;
 	uint64_t s3_environment; /* of the first task */
 	struct err failure;      /* the first one, on any node */
@@ -54,6 +55,8 @@ void keeper_main(const struct run_options *o, const struct launcher *l,
 /* ---- keeper_children.c ---- */
 
 int keeper_check_wanted(struct keeper *k);
+/* Whether a job on several nodes must end without waiting for a dead one. */
+bool keeper_hurries(struct keeper *k);
 /* Replaces log/NAME.log, and keeps the last one.  Returns a descriptor. */
 int keeper_open_log(struct keeper *k, const char *name);
 /* Returns when the role is ready.  Stop it even after a failure. */
@@ -62,6 +65,8 @@ int keeper_start_role(struct keeper *k, unsigned role);
 void keeper_await_drafts(struct keeper *k);
 int keeper_stop_role(struct keeper *k, unsigned role);
 int keeper_stop_mountpoints(struct keeper *k);
+/* Makes all calls on the mountpoints fail at once.  They stay mounted. */
+void keeper_kill_mountpoints(struct keeper *k);
 /* Shows the roles' new warnings and storage errors. */
 void keeper_relay(struct keeper *k);
 bool keeper_has_dead_mountpoint(const struct keeper *k);
@@ -100,6 +105,8 @@ int keeper_choose_commits(struct keeper *k);
 
 /* ---- keeper_storage.c, for the master's node ---- */
 
+/* Like persist_wait_unless_lost(), with keeper_hurries(). */
+int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms);
 /* Fails unless the storages have all files afterwards.  Gives up after errors
  * and no progress for `stall_ms`, unless that is 0. */
 int keeper_persist(struct keeper *k, uint64_t stall_ms);
@@ -120,6 +127,14 @@ struct unstored_list {
 int keeper_stat(struct keeper *k, const char *path, struct entry_facts *out);
 /* Lists the first entries that have l->reason. */
 int keeper_list_unstored(struct keeper *k, struct unstored_list *l);
+
+/* ---- keeper_replicas.c ---- */
+
+/* A barrier before the master of an interrupted run starts.  Tells it which of
+ * its workers are present.  Other nodes start no worker in this pass. */
+int keeper_list_old_workers(struct keeper *k, bool *has_worker);
+/* On the master's node.  Returns REPLICAS_ABSENT if they lack a file. */
+int keeper_check_replicas(struct keeper *k);
 
 /* ---- keeper_leftovers.c, for the master's node ---- */
 

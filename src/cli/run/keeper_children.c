@@ -14,14 +14,17 @@
 #include "launch/process.h"
 #include "launch/signals.h"
 #include "launch/spawn.h"
+#include "launch/supervisor.h"
 #include "runtime/timeout.h"
 
 #define WARNING "warning: "
 /* keeper_warn_if_empty() replaces this warning of `fs mount`. */
-#define EMPTY_WARNING  " is empty: check the prefix"
-#define RELAY_MS       1000
-#define DRAFTS_MS      timeout_scaled(500)
-#define DRAFTS_STEP_MS 20
+#define EMPTY_WARNING   " is empty: check the prefix"
+#define RELAY_MS        1000
+#define DRAFTS_MS       timeout_scaled(500)
+#define DRAFTS_STEP_MS  20
+#define HURRIED_STOP_MS timeout_scaled(1500)
+#define STOP_STEP_MS    5
 
 static const char *role_name(unsigned role)
 {
@@ -245,6 +248,40 @@ static bool keeper_has_served(const struct keeper *k)
 	return k->tasks.last.type != TASK_TEXT;
 }
 
+bool keeper_hurries(struct keeper *k)
+{
+	if (keeper_has_served(k))
+		return meeting_has_lost_node(k->meeting);
+	return k->launcher->nodes > 1 && !tasks_remain(&k->tasks);
+}
+
+static bool child_runs(const struct keeper_child *c)
+{
+	siginfo_t info = { 0 };
+
+	return !waitid(P_PID, (id_t)c->pid, &info,
+		       WEXITED | WNOHANG | WNOWAIT) &&
+	       !info.si_pid;
+}
+
+/* A stopping role may wait long for a dead node, and a second signal kills it.
+ * That loses nothing, except in a mountpoint that can still commit files. */
+static void keeper_hurry_stop(struct keeper *k, unsigned role)
+{
+	const bool commits = role >= KEEPER_FUSE && keeper_has_served(k);
+	const uint64_t due_ms = supervisor_now_ms() + HURRIED_STOP_MS;
+
+	while (k->launcher->nodes > 1 && child_runs(&k->roles[role])) {
+		if (commits ? meeting_has_lost_master(k->meeting)
+			    : supervisor_now_ms() >= due_ms &&
+				      keeper_hurries(k)) {
+			kill(k->roles[role].pid, SIGNAL_STOP);
+			return;
+		}
+		poll(NULL, 0, STOP_STEP_MS);
+	}
+}
+
 int keeper_stop_role(struct keeper *k, unsigned role)
 {
 	struct keeper_child *c = &k->roles[role];
@@ -258,6 +295,7 @@ int keeper_stop_role(struct keeper *k, unsigned role)
 				role_name(role));
 	k->cli.err = (struct err){ 0 };
 	kill(c->pid, SIGNAL_STOP);
+	keeper_hurry_stop(k, role);
 	role_log_name(role, name);
 	rv = child_wait(k, c, name);
 	return keeper_has_served(k) ? rv : 0;
@@ -281,6 +319,18 @@ bool keeper_has_dead_mountpoint(const struct keeper *k)
 	return false;
 }
 
+void keeper_kill_mountpoints(struct keeper *k)
+{
+	k->has_killed_mountpoints = true;
+	for (unsigned i = 0; i < k->o->n_storages; i++) {
+		const pid_t pid = k->roles[KEEPER_FUSE + i].pid;
+
+		if (pid && kill(pid, SIGKILL) == 0)
+			waitid(P_PID, (id_t)pid, &(siginfo_t){ 0 },
+			       WEXITED | WNOWAIT);
+	}
+}
+
 static int keeper_stop_mountpoint(struct keeper *k, unsigned i)
 {
 	struct fuse_mount m = { .point = k->o->storages[i].mountpoint,
@@ -293,7 +343,7 @@ static int keeper_stop_mountpoint(struct keeper *k, unsigned i)
 	/* This removes only a dead mountpoint. */
 	if (has_failed && fuse_mount_prepare(&m, &err))
 		cli_warn(&k->cli, "%s", err.msg);
-	return rv;
+	return k->has_killed_mountpoints ? 0 : rv;
 }
 
 int keeper_stop_mountpoints(struct keeper *k)

@@ -86,8 +86,7 @@ static int keeper_await_leftovers(struct keeper *k, const char *path)
 	if (!cli_call(&k->cli, client_persist(cli_at(path), true, 0),
 		      keeper_on_trouble, &is_denied) &&
 	    !is_denied)
-		return persist_wait_unless_stalled(&k->cli, path, 0,
-						   k->o->persist_ms);
+		return keeper_await_stored(k, path, k->o->persist_ms);
 	k->cli.err = why;
 	return rv;
 }
@@ -208,6 +207,10 @@ int keeper_persist_leftovers(struct keeper *k)
 	if (!rv)
 		rv = keeper_persist_all(k);
 	why = k->cli.err;
+	/* A replica may have turned out to be damaged.  An absent one may be
+	 * whole. */
+	if (rv && keeper_check_replicas(k))
+		return k->cli.err.code;
 	if (rv && !keeper_recover(&plan, false) &&
 	    (plan.listed ? !keeper_recover(&plan, true) : rv == ERR_REFUSED)) {
 		rv = keeper_persist_all(k);

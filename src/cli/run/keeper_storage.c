@@ -93,11 +93,22 @@ static int keeper_check_stored(struct keeper *k, int waited,
 	return rv;
 }
 
+static bool keeper_cli_hurries(struct cli *cli)
+{
+	return keeper_hurries(container_of(cli, struct keeper, cli));
+}
+
+int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms)
+{
+	return persist_wait_unless_lost(&k->cli, path, stall_ms,
+					keeper_cli_hurries);
+}
+
 int keeper_persist(struct keeper *k, uint64_t stall_ms)
 {
 	struct cli *cli = &k->cli;
 	struct unstored left = { 0 };
-	int rv = persist_wait_unless_stalled(cli, "/", 0, stall_ms);
+	int rv = keeper_await_stored(k, "/", stall_ms);
 
 	if (!rv || rv == ERR_REFUSED)
 		rv = keeper_check_stored(k, rv, &left);

@@ -20,12 +20,14 @@
 #include "runtime/io.h"
 #include "runtime/memory.h"
 
-#define OFFER_FORMAT  " %" PRIx64 " %" PRIu64 " %u %d %d"
-#define RESULT_FORMAT "%" PRIx64 " %u %" PRIx64 " %" PRIu64 " %d"
+#define OFFER_FORMAT " %" PRIx64 " %" PRIu64 " %" PRIx64 " %d %d"
+/* Releases with other rounds cannot parse it. */
+#define RESULT_FORMAT "v2 %" PRIx64 " %u %" PRIx64 " %" PRIu64 " %d"
 
 struct meeting {
 	struct meeting_options o;
 	struct room *room;
+	struct room_watch *watch;
 	struct slots slots;
 	struct meeting_plan plan;
 	unsigned n_sets;
@@ -75,7 +77,7 @@ static bool meeting_parse_offer(const char **text, struct election_offer *o)
 {
 	int has_journal, unpersisted, len;
 
-	if (sscanf(*text, OFFER_FORMAT "%n", &o->cluster, &o->run, &o->nodes,
+	if (sscanf(*text, OFFER_FORMAT "%n", &o->cluster, &o->run, &o->ended_ms,
 		   &has_journal, &unpersisted, &len) != 5)
 		return false;
 	o->has_journal = has_journal;
@@ -129,6 +131,63 @@ static void meeting_decide(void *arg, char **texts, unsigned nodes)
 	free(offers);
 }
 
+static void meeting_merge_settled(void *arg ATTR_UNUSED, char **texts,
+				  unsigned n)
+{
+	char text[SETTLED_TEXT_SIZE];
+	struct settled all = { 0 };
+
+	settled_merge(&all, (const char *const *)texts, n);
+	settled_format(&all, text);
+	meeting_broadcast(text, texts, n);
+}
+
+/* No node locks a slot before this barrier, or two jobs could wait for each
+ * other. */
+static int meeting_open_slots(struct meeting *m, struct err *err)
+{
+	char text[SETTLED_TEXT_SIZE];
+	struct room_round round = { .text = text,
+				    .decide = meeting_merge_settled };
+	struct err own;
+	int rv;
+
+	_Static_assert(SETTLED_TEXT_SIZE < LINK_TEXT_MAX, "a list must fit");
+	if (slots_open(&m->slots, &m->o, &own))
+		round.failure = own.msg;
+	settled_format(&m->slots.settled, text);
+	rv = room_round(m->room, &round, err);
+	m->slots.settled.n = 0;
+	if (!rv)
+		settled_merge(&m->slots.settled, &round.answer, 1);
+	return rv;
+}
+
+static void meeting_warn_of_writes(void *arg, char **reports, unsigned n)
+{
+	const struct meeting *m = arg;
+	char *text = kept_warning(reports, n);
+
+	if (text && m->o.warn)
+		m->o.warn(m->o.owner, text);
+	free(text);
+}
+
+/* A barrier.  Before the pass for the job, it deals with the other slots. */
+static int meeting_clean_slots(struct meeting *m, const char *failure,
+			       struct err *err)
+{
+	char report[LINK_TEXT_MAX] = "";
+	struct room_round round = { .text = report,
+				    .failure = failure,
+				    .decide = meeting_warn_of_writes,
+				    .arg = m };
+
+	if (!failure && !m->resumes)
+		slots_clean(&m->slots, report);
+	return room_round(m->room, &round, err);
+}
+
 /* Ends with this node's slot taken, on all nodes or on none. */
 static int meeting_elect(struct meeting *m, struct err *err)
 {
@@ -140,10 +199,7 @@ static int meeting_elect(struct meeting *m, struct err *err)
 	struct err own;
 	int rv;
 
-	/* No node locks a slot while another waits, or two jobs could wait for
-	 * each other. */
-	rv = slots_open(&m->slots, &m->o, &own);
-	rv = meeting_sync(m, rv ? own.msg : NULL, err);
+	rv = meeting_open_slots(m, err);
 	if (rv)
 		return rv;
 	slots_offer_all(&m->slots);
@@ -152,7 +208,7 @@ static int meeting_elect(struct meeting *m, struct err *err)
 		const size_t len = strlen(text);
 
 		snprintf(text + len, sizeof(text) - len, OFFER_FORMAT,
-			 o->cluster, o->run, o->nodes, o->has_journal,
+			 o->cluster, o->run, o->ended_ms, o->has_journal,
 			 o->unpersisted);
 	}
 	rv = room_round(m->room, &round, err);
@@ -170,9 +226,7 @@ static int meeting_elect(struct meeting *m, struct err *err)
 			"mountpoint, or run each alone with --size 1");
 	else
 		rv = slots_acquire(&m->slots, m->cluster, &own);
-	if (!rv && !m->resumes)
-		slots_clean(&m->slots);
-	return meeting_sync(m, rv ? own.msg : NULL, err);
+	return meeting_clean_slots(m, rv ? own.msg : NULL, err);
 }
 
 /* Answers with an empty text if the journal knows the node's last run. */
@@ -263,9 +317,9 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 		m->slots.own.use = *m->o.use;
 		m->slots.own.is_old = false;
 		own->run = m->run;
-		own->nodes = m->o.launcher->nodes;
+		m->slots.own.nodes = m->o.launcher->nodes;
 		own->unpersisted = m->began && m->o.writable;
-		m->slots.own.interrupted_ms = 0;
+		own->ended_ms = 0;
 	}
 	return slots_save(&m->slots, err);
 }
@@ -283,7 +337,7 @@ static int meeting_prepare_master(struct meeting *m, char text[LINK_TEXT_MAX],
 		return rv;
 	link_key_format(key, key_text);
 	m->master = mem_printf("unix:%s/master/sock", m->plan.state_dir);
-	m->plan.interrupted_ms = m->resumes ? m->slots.own.interrupted_ms : 0;
+	m->plan.interrupted_ms = m->resumes ? m->slots.own.offer.ended_ms : 0;
 	snprintf(text, LINK_TEXT_MAX, "%s %d %" PRIu64, key_text, m->bound.port,
 		 m->plan.interrupted_ms);
 	return meeting_record_run(m, err);
@@ -436,12 +490,36 @@ int meeting_gather(struct meeting *m, const char *text,
 /* A writer's replicas go to other nodes, so all must be marked before. */
 int meeting_begin_writes(struct meeting *m, struct err *err)
 {
+	char needs[96] = "";
 	struct err own;
+	int rv;
 
 	assert(!m->resumes);
 	m->began = true;
-	return meeting_sync(m, meeting_record_run(m, &own) ? own.msg : NULL,
-			    err);
+	if (!m->plan.is_master)
+		snprintf(needs, sizeof(needs), "the journal on %s",
+			 room_hub_host(m->room));
+	meeting_note_needs(m, needs);
+	rv = meeting_sync(m, meeting_record_run(m, &own) ? own.msg : NULL, err);
+	if (rv || m->o.launcher->nodes == 1)
+		return rv;
+	rv = room_begin_watch(m->room, &m->watch, m->plan.state_dir, &own);
+	return meeting_drain(m, rv ? own.msg : NULL, err);
+}
+
+bool meeting_has_lost_node(const struct meeting *m)
+{
+	return room_watch_knows_loss(m->watch);
+}
+
+bool meeting_has_lost_master(const struct meeting *m)
+{
+	return !m->plan.is_master && room_watch_has_lost_peer(m->watch);
+}
+
+void meeting_note_needs(struct meeting *m, const char *text)
+{
+	slots_note_needs(&m->slots, text);
 }
 
 void meeting_close(struct meeting *m, enum meeting_end end)
@@ -451,6 +529,8 @@ void meeting_close(struct meeting *m, enum meeting_end end)
 	if (!m)
 		return;
 	own = &m->slots.own;
+	if (end == MEETING_PERSISTED && m->o.writable)
+		slots_settle(&m->slots, m->run);
 	if (end == MEETING_UNPERSISTED)
 		own->use = m->plan.previous;
 	if (end != MEETING_UNCHANGED)
@@ -458,6 +538,7 @@ void meeting_close(struct meeting *m, enum meeting_end end)
 	if (end == MEETING_USELESS)
 		slots_discard(&m->slots);
 	slots_unlock(&m->slots, m->began || end != MEETING_UNCHANGED);
+	room_watch_stop(m->watch);
 	room_close(m->room);
 	if (m->port_fd >= 0)
 		close(m->port_fd);

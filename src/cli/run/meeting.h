@@ -6,7 +6,7 @@
  * (meeting_room.h).  A single node uses neither the network nor the meeting
  * directory.
  *
- * All calls block, and need no thread or attention in between.  All nodes must
+ * All calls block, and need no attention in between.  All nodes must
  * make the same sequence of calls.
  */
 #pragma once
@@ -95,6 +95,14 @@ int meeting_gather(struct meeting *m, const char *text,
 /* The last barrier before the command starts.  From then on the state directory
  * of a writable run is kept until a run closes it as MEETING_PERSISTED. */
 int meeting_begin_writes(struct meeting *m, struct err *err) MUST_CHECK;
+
+/* From then on, whether the job has got SIGTERM and has given up a dead or
+ * frozen node (room_watch.h), and whether that is the master's node. */
+bool meeting_has_lost_node(const struct meeting *m);
+bool meeting_has_lost_master(const struct meeting *m);
+
+/* Records where the rest of this cluster's writes is, for kept_writes.h. */
+void meeting_note_needs(struct meeting *m, const char *text);
 
 /* What a run has found out about its cluster. */
 enum meeting_end {

@@ -6,6 +6,7 @@
 #include <limits.h>
 #include <netdb.h>
 #include <netinet/tcp.h>
+#include <pthread.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/param.h>
@@ -15,6 +16,9 @@
 #include "runtime/this_host.h"
 
 #define SOCKET_TYPE (SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK)
+
+/* Guards the input and the descriptors of links that have heartbeats. */
+static pthread_mutex_t link_mutex = PTHREAD_MUTEX_INITIALIZER;
 
 static void link_option(int fd, int level, int name, int value)
 {
@@ -84,41 +88,70 @@ void link_set_timeout(struct meeting_link *l, uint64_t ms)
 		    (int)MIN(ms, INT_MAX));
 }
 
-/* The socket has space, because the peers take turns. */
+/* The socket has space, because the peers take turns, and read all heartbeats.
+ */
+static void link_write(struct meeting_link *l, const void *data, size_t len)
+{
+	pthread_mutex_lock(&link_mutex);
+	if (l->fd >= 0 && send(l->fd, data, len, MSG_NOSIGNAL) != (ssize_t)len)
+		shutdown(l->fd, SHUT_RDWR);
+	pthread_mutex_unlock(&link_mutex);
+}
+
 void link_send(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
 	       const char *context, const char *text)
 {
 	char padded[LINK_TEXT_MAX] = "";
-	uint8_t frame[sizeof(l->frame)];
+	uint8_t frame[1 + sizeof(l->frame)] = { 0 };
 
 	snprintf(padded, sizeof(padded), "%s", text);
-	secret_seal(key, context, padded, sizeof(padded), frame);
-	if (l->fd >= 0 && send(l->fd, frame, sizeof(frame), MSG_NOSIGNAL) !=
-				  (ssize_t)sizeof(frame))
-		shutdown(l->fd, SHUT_RDWR);
+	secret_seal(key, context, padded, sizeof(padded), frame + 1);
+	link_write(l, frame + !l->has_beats, sizeof(frame) - !l->has_beats);
+}
+
+/* Reads all input but a second frame.  Returns 0 if the link has a whole one.
+ */
+static int link_fill(struct meeting_link *l)
+{
+	ssize_t n = 1;
+	uint8_t byte;
+
+	if (l->fd < 0)
+		return -ENOTCONN;
+	while (n > 0) {
+		if (l->has_beats && !l->in_frame) {
+			n = recv(l->fd, &byte, 1, 0);
+			l->in_frame = n > 0 && !byte;
+			if (n > 0 && byte)
+				l->beat = byte;
+		} else if (l->filled < sizeof(l->frame)) {
+			n = recv(l->fd, l->frame + l->filled,
+				 sizeof(l->frame) - l->filled, 0);
+			l->filled += (size_t)MAX(n, 0);
+			l->in_frame &= l->filled < sizeof(l->frame);
+		} else {
+			break;
+		}
+	}
+	if (l->filled == sizeof(l->frame))
+		return 0;
+	return n ? -errno : -ECONNRESET;
 }
 
 int link_receive(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
 		 const char *context, char text[LINK_TEXT_MAX])
 {
-	int rv = l->fd < 0 ? -ENOTCONN : 0;
+	int rv;
 
-	while (!rv && l->filled < sizeof(l->frame)) {
-		const ssize_t n = recv(l->fd, l->frame + l->filled,
-				       sizeof(l->frame) - l->filled, 0);
-
-		if (n > 0)
-			l->filled += (size_t)n;
-		else
-			rv = n ? -errno : -ECONNRESET;
-	}
-	if (rv == -EAGAIN)
-		return rv;
-	l->filled = 0;
+	pthread_mutex_lock(&link_mutex);
+	rv = link_fill(l);
+	if (rv != -EAGAIN)
+		l->filled = 0;
 	if (!rv)
 		rv = secret_open(key, context, l->frame, sizeof(l->frame),
 				 text);
-	if (rv)
+	pthread_mutex_unlock(&link_mutex);
+	if (rv && rv != -EAGAIN)
 		link_close(l);
 	text[LINK_TEXT_MAX - 1] = '\0';
 	return rv;
@@ -126,9 +159,46 @@ int link_receive(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
 
 void link_close(struct meeting_link *l)
 {
+	pthread_mutex_lock(&link_mutex);
 	if (l->fd >= 0)
 		close(l->fd);
 	l->fd = -1;
+	pthread_mutex_unlock(&link_mutex);
+}
+
+void link_send_beat(struct meeting_link *l, enum link_beat beat)
+{
+	link_write(l, &(uint8_t){ (uint8_t)beat }, 1);
+}
+
+enum link_beat link_take_beat(struct meeting_link *l)
+{
+	enum link_beat beat;
+
+	pthread_mutex_lock(&link_mutex);
+	link_fill(l);
+	beat = l->beat;
+	l->beat = LINK_SILENT;
+	pthread_mutex_unlock(&link_mutex);
+	return beat;
+}
+
+void link_break(struct meeting_link *l)
+{
+	pthread_mutex_lock(&link_mutex);
+	if (l->fd >= 0)
+		shutdown(l->fd, SHUT_RDWR);
+	pthread_mutex_unlock(&link_mutex);
+}
+
+bool link_has_text(const struct meeting_link *l)
+{
+	bool has;
+
+	pthread_mutex_lock(&link_mutex);
+	has = l->fd >= 0 && l->filled == sizeof(l->frame);
+	pthread_mutex_unlock(&link_mutex);
+	return has;
 }
 
 static void link_list_address(char *list, size_t size,

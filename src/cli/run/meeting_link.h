@@ -6,8 +6,14 @@
 
 #define LINK_TEXT_MAX 4096 /* with the NUL; longer texts are truncated */
 
+/* The heartbeats of room_watch.h, which are single bytes between the frames. */
+enum link_beat { LINK_SILENT, LINK_BEAT, LINK_BEAT_LOSS };
+
 struct meeting_link {
-	int fd; /* does not block; -1 once closed */
+	int fd;              /* does not block; -1 once closed */
+	bool has_beats;      /* A zero byte then precedes each frame. */
+	bool in_frame;       /* That byte has been read. */
+	enum link_beat beat; /* the last one, unless it has been taken */
 	size_t filled;
 	uint8_t frame[LINK_TEXT_MAX + SECRET_OVERHEAD];
 };
@@ -26,6 +32,14 @@ void link_send(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
 int link_receive(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
 		 const char *context, char text[LINK_TEXT_MAX]) MUST_CHECK;
 void link_close(struct meeting_link *l);
+
+/* Another thread may call these three. */
+void link_send_beat(struct meeting_link *l, enum link_beat beat);
+enum link_beat link_take_beat(struct meeting_link *l);
+/* Makes the link fail on both sides. */
+void link_break(struct meeting_link *l);
+/* Whether link_take_beat() has read a text, which poll() then does not show. */
+bool link_has_text(const struct meeting_link *l);
 
 /* Writes the IP addresses of this host as a list, those of its name first. */
 void link_own_addresses(char *list, size_t size);

@@ -154,7 +154,7 @@ static void room_collect(struct room *r, bool patient)
 	do {
 		waiting = false;
 		for (unsigned i = 0; i < n; i++) {
-			if (fds[i].revents)
+			if (fds[i].revents || link_has_text(&peers[i].link))
 				room_receive(r, first + i);
 			fds[i] = (struct pollfd){ peers[i].link.fd, POLLIN, 0 };
 			waiting |=
@@ -488,6 +488,24 @@ int room_open(struct room **out, const struct room_options *o, struct err *err)
 	else
 		room_join(r);
 	return room_end_round(r, err);
+}
+
+int room_begin_watch(struct room *r, struct room_watch **out,
+		     const char *state_dir, struct err *err)
+{
+	struct meeting_link **links =
+		mem_array(r->size, sizeof(struct meeting_link *));
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < r->size; i++)
+		if (i != r->self && (r->self == r->o.hub || i == r->o.hub))
+			links[n++] = &r->peers[i].link;
+	return room_watch_start(out, links, n, state_dir, err);
+}
+
+const char *room_hub_host(const struct room *r)
+{
+	return r->peers[r->o.hub].host;
 }
 
 const char *room_hub_ip(const struct room *r)

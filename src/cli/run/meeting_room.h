@@ -13,6 +13,7 @@
 #include <stdbool.h>
 
 #include "cli/run/launcher.h"
+#include "cli/run/room_watch.h"
 
 /* After this long, a task says that it is waiting for others. */
 #define ROOM_NOTICE_MS 5000
@@ -48,6 +49,11 @@ int room_open(struct room **out, const struct room_options *o,
 	      struct err *err) MUST_CHECK;
 int room_round(struct room *r, struct room_round *round,
 	       struct err *err) MUST_CHECK;
+/* Calls room_watch_start() for this member's links.  Stop the watch before
+ * room_close().  All later rounds must be patient. */
+int room_begin_watch(struct room *r, struct room_watch **out,
+		     const char *state_dir, struct err *err) MUST_CHECK;
+const char *room_hub_host(const struct room *r);
 /* The IP address at which this member has reached the hub. */
 const char *room_hub_ip(const struct room *r);
 void room_close(struct room *r);

@@ -25,6 +25,7 @@ enum {
 	OPT_CACHE_SIZE,
 	OPT_PERSIST_TIMEOUT,
 	OPT_ADOPT_WRITES,
+	OPT_DISCARD_WRITES,
 	OPT_RANK,
 	OPT_SIZE,
 	OPT_JOB,
@@ -77,6 +78,10 @@ static const struct cli_flag flags[] = {
 	{ OPT_ADOPT_WRITES, "adopt-writes", NULL,
 	  "confirm that the unpersisted writes that release 0.4.0 has left for "
 	  "this URI belong to the server of this run" },
+	{ OPT_DISCARD_WRITES, "discard-writes", "ID[,ID...]",
+	  "instead of running a job, delete this node's caches of these "
+	  "interrupted runs, with their unpersisted writes; a warning gives "
+	  "the IDs" },
 	{ OPT_RANK, "rank", "N",
 	  "the rank of this task, counted from 0, for launchers other than "
 	  "Slurm" },
@@ -287,6 +292,9 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case OPT_ADOPT_WRITES:
 		o->adopts = true;
 		break;
+	case OPT_DISCARD_WRITES:
+		o->discarded = value;
+		break;
 	case OPT_S3:
 		o->s3 = true;
 		break;
@@ -323,8 +331,29 @@ static int options_take(struct run_options *o, int letter, char *value,
 	return 0;
 }
 
+static int options_check_discard(const struct run_options *o, struct err *err)
+{
+	if (*o->command || o->s3 || o->storages->ufs ||
+	    options_describe_storage(o->storages))
+		return err_set(err, -EINVAL,
+			       "--discard-writes runs no job; give it no "
+			       "storage and no command");
+	for (const char *id = o->discarded;
+	     strspn(id, "0123456789abcdef") == 16; id += 17) {
+		if (!id[16])
+			return 0;
+		if (id[16] != ',')
+			break;
+	}
+	return err_set(err, -EINVAL,
+		       "--discard-writes takes IDs of 16 hexadecimal digits; "
+		       "copy them from the warning");
+}
+
 static int options_check_complete(struct run_options *o, struct err *err)
 {
+	if (o->discarded)
+		return options_check_discard(o, err);
 	if (o->s3 && !o->storages[0].ufs) {
 		if (options_describe_storage(o->storages) || !*o->command)
 			return err_set(

@@ -39,6 +39,7 @@ struct run_options {
 	bool quiet, help, adopts, s3, s3_any_key, s3_immutable;
 	struct run_words sets;
 	const char *config, *cache_dir;
+	const char *discarded; /* IDs of runs; there is no job then */
 	struct launcher_options launcher;
 	uint64_t persist_ms, linger_ms, s3_max_age_ms;
 	char **command; /* in argv */

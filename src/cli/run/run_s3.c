@@ -206,8 +206,8 @@ void run_s3_await_fills(struct keeper *k)
 {
 	struct job_s3_report report;
 
-	for (unsigned ms = 0;
-	     ms < FILLS_MS && run_s3_load_report(k, &report) && report.filling;
+	for (unsigned ms = 0; ms < FILLS_MS && !keeper_hurries(k) &&
+			      run_s3_load_report(k, &report) && report.filling;
 	     ms += FILLS_STEP_MS)
 		cli_wait(&k->cli, FILLS_STEP_MS);
 }

@@ -36,6 +36,8 @@
 #define USE_FORMAT     "%" PRIx64 " %" PRIx64 "\n"
 #define STORAGE_FORMAT "%" PRIx64 " %" PRIx64 " %" PRIx64 " %d\n"
 #define HISTORY        "runs"
+#define NEEDS          "needs"
+#define SETTLED        "settled"
 #define MARKER         "unpersisted"
 #define DRAFTS         "drafts-" /* begins the names of the worker's draft folders */
 
@@ -60,6 +62,39 @@ static uint64_t slot_mtime_ms(const struct stat *st)
 static bool slot_has(const struct slot *slot, const char *name)
 {
 	return fstatat(slot->fd, name, &(struct stat){ 0 }, 0) == 0;
+}
+
+/* Leaves `text` empty if the file cannot be read. */
+static void slot_read_text(const char *dir, const char *name, char *text,
+			   size_t size)
+{
+	char *path = mem_printf("%s/%s", dir, name);
+	const int fd = open(path, O_RDONLY | O_CLOEXEC);
+
+	memset(text, 0, size);
+	if (fd >= 0) {
+		io_read_at(fd, text, size - 1, 0);
+		close(fd);
+	}
+	free(path);
+}
+
+/* For a file whose loss does no harm. */
+static void slot_write_text(const struct slot *slot, const char *name,
+			    const char *text)
+{
+	if (*text)
+		io_replace_file(slot->dir, name, text, strlen(text));
+	else
+		unlinkat(slot->fd, name, 0);
+}
+
+/* The same on all nodes of the slot's last run, unless its record is damaged.
+ */
+static uint64_t slot_run_id(const struct slot *slot)
+{
+	return slot->offer.run ? slot->offer.cluster + slot->offer.run
+			       : settings_hash(slot->dir);
 }
 
 static FTS *slot_walk(const char *dir, const char *below)
@@ -142,32 +177,28 @@ static void slot_infer_use(struct slot *slot, const struct meeting_options *o)
 /* Returns false if the slot cannot be used. */
 static bool slot_load(struct slot *slot, const struct meeting_options *job)
 {
-	const int fd = openat(slot->fd, RECORD, O_RDONLY | O_CLOEXEC);
 	struct election_offer *o = &slot->offer;
 	uint64_t digest, changed_ms;
-	char text[RECORD_MAX] = "";
+	char text[RECORD_MAX];
 	int version, has_journal, len;
 
 	o->unpersisted = slot_has(slot, MARKER);
 	slot_infer_use(slot, job);
-	if (fd < 0)
-		return false;
-	io_read_at(fd, text, sizeof(text) - 1, 0);
-	close(fd);
+	slot_read_text(slot->dir, RECORD, text, sizeof(text));
 	if (sscanf(text, RECORD_FORMAT "%n", &version, &o->cluster, &o->run,
-		   &o->nodes, &has_journal, &slot->host, &slot->digest,
-		   &slot->interrupted_ms, &len) != 8)
+		   &slot->nodes, &has_journal, &slot->host, &slot->digest,
+		   &o->ended_ms, &len) != 8)
 		return false;
 	slot->is_old = version == 1;
 	if (!slot->is_old &&
 	    (version != 2 || !slot_parse_use(&slot->use, text + len)))
 		return false;
 	o->has_journal = has_journal;
-	if (!has_journal)
-		return true;
+	if (!has_journal) /* A new node only attends a pass for leftovers. */
+		return o->run != 0;
 	digest = slot_digest(slot, &changed_ms);
-	if (!slot->interrupted_ms)
-		slot->interrupted_ms = changed_ms;
+	if (!o->ended_ms)
+		o->ended_ms = changed_ms;
 	return (!slot->digest || slot->digest == digest) &&
 	       slot_has(slot, "cluster.key") &&
 	       slot_has(slot, "master/raft/member");
@@ -185,8 +216,8 @@ static int slot_store(const struct slot *slot, uint64_t digest)
 	else if (!slot_has(slot, MARKER))
 		rv = io_make_file(slot->fd, MARKER, "", 0);
 	end += sprintf(end, RECORD_FORMAT, slot->is_old ? 1 : 2, o->cluster,
-		       o->run, o->nodes, o->has_journal, slot->host, digest,
-		       slot->interrupted_ms);
+		       o->run, slot->nodes, o->has_journal, slot->host, digest,
+		       o->ended_ms);
 	if (!slot->is_old)
 		end += sprintf(end, USE_FORMAT, use->key, use->environment);
 	for (unsigned i = 0; !slot->is_old && i < use->n; i++) {
@@ -251,17 +282,47 @@ static bool slot_is_drafts(const FTSENT *e)
 	return strncmp(e->fts_name, DRAFTS, strlen(DRAFTS)) == 0;
 }
 
-static bool slot_has_drafts(const struct slot *slot)
+/* The caller calls globfree(). */
+static glob_t slot_find_drafts(const struct slot *slot)
 {
+	glob_t found = { 0 };
 	char pattern[64];
-	glob_t found;
 
 	snprintf(pattern, sizeof(pattern),
 		 "/proc/self/fd/%d/worker/cache/" DRAFTS "*/*", slot->fd);
-	if (glob(pattern, GLOB_NOSORT, NULL, &found))
-		return false;
-	globfree(&found);
-	return true;
+	glob(pattern, GLOB_NOSORT, NULL, &found);
+	return found;
+}
+
+static void slot_remove_drafts(const struct slot *slot)
+{
+	glob_t drafts = slot_find_drafts(slot);
+
+	for (size_t i = 0; i < drafts.gl_pathc; i++)
+		unlink(drafts.gl_pathv[i]);
+	globfree(&drafts);
+}
+
+static struct kept_writes slot_measure_writes(const struct slot *slot)
+{
+	struct kept_writes w = { .run = slot_run_id(slot),
+				 .has_journal = slot->offer.has_journal,
+				 .is_old = slot->is_old };
+	glob_t drafts = slot_find_drafts(slot);
+	time_t last = (time_t)(slot->offer.ended_ms / 1000);
+	const time_t now = time(NULL);
+	struct stat st;
+
+	for (size_t i = 0; i < drafts.gl_pathc; i++) {
+		if (stat(drafts.gl_pathv[i], &st) < 0)
+			continue;
+		w.bytes += (uint64_t)st.st_size;
+		last = MAX(last, st.st_mtime);
+	}
+	globfree(&drafts);
+	w.age_s = (uint64_t)MAX(now - last, 0);
+	slot_read_text(slot->dir, NEEDS, w.needs, sizeof(w.needs));
+	return w;
 }
 
 /* Of a slot with unpersisted writes, removes only the cached blocks. */
@@ -375,29 +436,30 @@ static bool slots_is_wanted(const struct slots *s, const struct slot *slot)
 		slot_use_wrote_to(&slot->use, s->o->use, false));
 }
 
+/* Like slot_load(), and frees replicas that are no longer needed. */
+static bool slots_load(const struct slots *s, struct slot *slot)
+{
+	if (!slot_load(slot, s->o))
+		return false;
+	if (slot->offer.unpersisted && !slot->offer.has_journal &&
+	    settled_has(&s->settled, slot_run_id(slot))) {
+		slot_remove_drafts(slot);
+		slot->offer.unpersisted = false;
+		unlinkat(slot->fd, MARKER, 0);
+	}
+	return true;
+}
+
 static void slots_offer(struct slots *s, const struct slot_entry *e)
 {
 	struct slot *slot = &s->offered[s->n_offered];
 
 	if (s->n_offered == SLOTS_OFFERED_MAX || !slot_lock(slot, e->dir))
 		return;
-	if (!slot_load(slot, s->o) || !slots_is_wanted(s, slot)) {
+	if (slots_load(s, slot) && slots_is_wanted(s, slot))
+		s->n_offered++;
+	else
 		slot_unlock(slot);
-		return;
-	}
-	/* The latest writes must be persisted first, or the older ones would
-	 * have them set aside.  A failed attempt must not change that order. */
-	slot->used_ms = slot->offer.unpersisted && slot->offer.has_journal
-				? slot->interrupted_ms
-				: e->used_ms;
-	s->n_offered++;
-}
-
-static int slots_compare_offered(const void *a, const void *b)
-{
-	const struct slot *x = a, *y = b;
-
-	return (x->used_ms < y->used_ms) - (x->used_ms > y->used_ms);
 }
 
 static bool slots_is_busy(const struct slots *s, const char *dir)
@@ -468,11 +530,36 @@ static int slots_await_predecessors(const struct slots *s, struct err *err)
 	return rv;
 }
 
+static void slots_read_settled(struct slots *s)
+{
+	struct slot_entry *all = slots_list(s);
+	struct run_words texts = { 0 };
+	char text[SETTLED_TEXT_SIZE];
+
+	for (const struct slot_entry *e = all; e->dir; e++) {
+		slot_read_text(e->dir, SETTLED, text, sizeof(text));
+		run_words_add(&texts, "%s", text);
+		free(e->dir);
+	}
+	settled_merge(&s->settled, (const char *const *)texts.at, texts.n);
+	run_words_close(&texts);
+	free(all);
+}
+
+static void slots_write_settled(const struct slots *s)
+{
+	char text[SETTLED_TEXT_SIZE];
+
+	settled_format(&s->settled, text);
+	slot_write_text(&s->own, SETTLED, text);
+}
+
 int slots_open(struct slots *s, const struct meeting_options *o,
 	       struct err *err)
 {
 	char host[THIS_HOST_SIZE];
 	struct err why;
+	int rv;
 
 	this_host_name(NULL, host);
 	*s = (struct slots){
@@ -499,7 +586,9 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 		slots_warn(s, s->root,
 			   "is a tmpfs, so the cache is small and takes "
 			   "memory; give a local disk with --cache-dir");
-	return o->awaits ? slots_await_predecessors(s, err) : 0;
+	rv = o->awaits ? slots_await_predecessors(s, err) : 0;
+	slots_read_settled(s);
+	return rv;
 }
 
 void slots_offer_all(struct slots *s)
@@ -511,8 +600,6 @@ void slots_offer_all(struct slots *s)
 		slots_offer(s, e);
 		free(e->dir);
 	}
-	qsort(s->offered, s->n_offered, sizeof(*s->offered),
-	      slots_compare_offered);
 	free(all);
 	close(lock);
 }
@@ -547,6 +634,8 @@ int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
 	}
 	s->own.offer.cluster = cluster;
 	s->own.host = s->host;
+	if (!rv)
+		slots_write_settled(s);
 	return rv;
 }
 
@@ -598,36 +687,49 @@ bool slots_knows_run(const struct slots *s, uint64_t run)
 	return false;
 }
 
-static void slots_warn_of_writes(const struct slots *s, const char *dir,
-				 const struct slot *slot)
+void slots_note_needs(const struct slots *s, const char *text)
 {
-	if (slot->use.key != s->o->use->key &&
-	    !slot_use_wrote_to(&slot->use, s->o->use, true))
+	slot_write_text(&s->own, NEEDS, text);
+}
+
+void slots_settle(struct slots *s, uint64_t run)
+{
+	slot_remove_drafts(&s->own);
+	if (s->own.nodes == 1) /* No other node has replicas. */
 		return;
-	slots_warn(s, dir,
-		   slot->is_old
-			   ? "may have unpersisted writes of release 0.4.0, "
-			     "which has not recorded their server; to persist "
-			     "them, repeat that run on all its nodes with the "
-			     "same profile and with --adopt-writes. Removing "
-			     "the directory discards them"
-			   : "may have unpersisted writes of an interrupted "
-			     "run; a writable run with the same storage and "
-			     "server, on all nodes of that run, persists them, "
-			     "and removing the directory discards them");
+	settled_add(&s->settled, s->own.offer.cluster + run);
+	slots_write_settled(s);
+}
+
+/* A journal may have renames and removals even if there is no draft. */
+static void slots_report(const struct slots *s, const struct slot *slot,
+			 bool is_kept, char report[LINK_TEXT_MAX])
+{
+	struct kept_writes w;
+
+	if (!slot->offer.unpersisted ||
+	    (slot->use.key != s->o->use->key &&
+	     !slot_use_wrote_to(&slot->use, s->o->use, true)))
+		return;
+	w = slot_measure_writes(slot);
+	if (w.bytes || (w.has_journal && (is_kept || *w.needs)))
+		kept_report_add(report, &w);
 }
 
 /* While more than half of the disk is used, idle slots may take only half as
  * much as is free. */
-void slots_clean(const struct slots *s)
+void slots_clean(const struct slots *s, char report[LINK_TEXT_MAX])
 {
 	const uint64_t oldest_ms = (uint64_t)(time(NULL) - IDLE_SECONDS) * 1000;
 	struct slot_entry *all = slots_list(s);
 	struct statvfs disk = { 0 };
+	char host[THIS_HOST_SIZE];
 	unsigned kept = 0;
 	struct slot slot;
 	uint64_t budget;
 
+	this_host_name(NULL, host);
+	kept_report_begin(report, host, s->root);
 	statvfs(s->root, &disk);
 	budget = disk.f_bavail * disk.f_frsize / 2;
 	for (const struct slot_entry *e = all; e->dir; e++) {
@@ -638,16 +740,13 @@ void slots_clean(const struct slots *s)
 				  kept < IDLE_SLOTS_MAX &&
 				  (disk.f_bavail >= disk.f_blocks / 2 ||
 				   slot_fits(&slot, &budget));
-		const bool has_writes = idle && slot.offer.unpersisted &&
-					(slot_has_drafts(&slot) ||
-					 (keep && slot.offer.has_journal));
 
+		if (idle)
+			slots_report(s, &slot, keep, report);
 		kept += keep;
 		if (keep)
 			slot_unlock(&slot);
 		close(lock);
-		if (has_writes)
-			slots_warn_of_writes(s, e->dir, &slot);
 		if (idle && !keep)
 			slot_remove(&slot);
 		slot_unlock(&slot);
@@ -670,4 +769,53 @@ void slots_unlock(struct slots *s, bool worked)
 	while (s->n_offered)
 		slot_unlock(&s->offered[--s->n_offered]);
 	free(s->root);
+}
+
+/* Returns 1 if it has removed the slot. */
+static int slots_discard_if_named(const struct slots *s, const char *dir,
+				  const char *ids, struct err *err)
+{
+	const int lock = slots_lock_root(s);
+	char id[HASH_LEN + 1];
+	struct slot slot;
+	const bool idle = slot_lock(&slot, dir);
+	int rv;
+
+	if (!idle)
+		slot = (struct slot){ .dir = mem_str(dir), .fd = -1 };
+	slot_load(&slot, s->o);
+	snprintf(id, sizeof(id), "%016" PRIx64, slot_run_id(&slot));
+	rv = strstr(ids, id) != NULL;
+	if (rv && idle) {
+		slot.offer.unpersisted = false;
+		slot_remove(&slot);
+	}
+	if (rv && access(dir, F_OK) == 0)
+		rv = err_set(
+			err, -EBUSY, "%s %s", dir,
+			idle ? "cannot be removed; check its disk"
+			     : "is in use; repeat this when its run has ended");
+	slot_unlock(&slot);
+	close(lock);
+	return rv;
+}
+
+int slots_discard_runs(const char *cache_dir, const char *ids, struct err *err)
+{
+	const struct meeting_options o = { .cache_dir = cache_dir,
+					   .use = &(struct slot_use){ 0 } };
+	struct slots *s = mem_alloc(sizeof(*s));
+	int removed = 0, rv = slots_open(s, &o, err);
+	struct slot_entry *all = rv ? NULL : slots_list(s);
+
+	for (const struct slot_entry *e = all; e && e->dir; e++) {
+		if (rv >= 0)
+			rv = slots_discard_if_named(s, e->dir, ids, err);
+		removed += rv > 0;
+		free(e->dir);
+	}
+	free(all);
+	slots_unlock(s, false);
+	free(s);
+	return rv < 0 ? rv : removed;
 }

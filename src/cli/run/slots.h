@@ -10,7 +10,9 @@
 #pragma once
 
 #include "cli/run/election.h"
+#include "cli/run/kept_writes.h"
 #include "cli/run/meeting.h"
+#include "cli/run/settled.h"
 #include "launch/local_disk.h"
 
 #define SLOTS_OFFERED_MAX 80 /* as many as fit into LINK_TEXT_MAX */
@@ -22,9 +24,9 @@ struct slot {
 	struct slot_use use;
 	/* Release 0.4.0 can still use it.  Only its name tells its storage. */
 	bool is_old;
-	uint64_t host, used_ms;
+	uint64_t host;
 	uint64_t digest; /* of the journal's files; 0 while they may change */
-	uint64_t interrupted_ms; /* when the last command ended; 0 if unknown */
+	unsigned nodes;  /* of its last run */
 };
 
 struct slots {
@@ -35,6 +37,7 @@ struct slots {
 	struct slot offered[SLOTS_OFFERED_MAX]; /* the most recent first */
 	unsigned n_offered;
 	struct slot own;
+	struct settled settled; /* as far as any slot knows */
 	uint64_t history[4096]; /* the latest run first */
 };
 
@@ -48,8 +51,8 @@ bool slot_use_wrote_to(const struct slot_use *earlier,
  * error. */
 int slots_open(struct slots *s, const struct meeting_options *o,
 	       struct err *err) MUST_CHECK;
-/* Locks the idle slots that have the job's key, or unpersisted writes to one of
- * its storages. */
+/* Frees the replicas of settled runs.  Locks the idle slots that have the job's
+ * key, or unpersisted writes to one of its storages. */
 void slots_offer_all(struct slots *s);
 /* Makes the cluster's slot `own`, or a new one, and unlocks the others. */
 int slots_acquire(struct slots *s, uint64_t cluster,
@@ -65,8 +68,18 @@ int slots_add_run(struct slots *s, uint64_t run, struct err *err) MUST_CHECK;
 bool slots_knows_run(const struct slots *s, uint64_t run);
 /* Makes the fields of `own` durable. */
 int slots_save(struct slots *s, struct err *err) MUST_CHECK;
-/* Removes idle slots that are old or in the way, and warns of those that have
+/* Sets kept_writes.needs of `own`. */
+void slots_note_needs(const struct slots *s, const char *text);
+/* Notes that this run of the cluster in `own` is settled, and frees its
+ * replicas. */
+void slots_settle(struct slots *s, uint64_t run);
+/* Removes idle slots that are old or in the way, and reports those that have
  * unpersisted writes. */
-void slots_clean(const struct slots *s);
+void slots_clean(const struct slots *s, char report[LINK_TEXT_MAX]);
 /* Saves `own`.  `worked`: the roles have started with it. */
 void slots_unlock(struct slots *s, bool worked);
+
+/* Serves --discard-writes.  Returns the number of removed slots, or an error.
+ */
+int slots_discard_runs(const char *cache_dir, const char *ids,
+		       struct err *err) MUST_CHECK;

@@ -2,8 +2,10 @@
 #include <errno.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/prctl.h>
 #include <sys/signalfd.h>
 #include <sys/socket.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -13,6 +15,7 @@
 #include "cli/run/keeper.h"
 #include "cli/run/run.h"
 #include "cli/run/run_s3.h"
+#include "cli/run/slots.h"
 #include "cli/run/slurm.h"
 #include "cli/run/storages.h"
 #include "cli/run/survivors.h"
@@ -45,6 +48,7 @@ struct run_task {
 	int lock_fd;      /* held while the command runs (launch/run_hints.h) */
 	int task_lock_fd; /* see run_task_lock() */
 	pid_t keeper;     /* if it is our child */
+	pid_t persister;  /* see task_leave_early() */
 	bool is_alone;
 	bool has_text; /* The keeper has printed through this task. */
 	int status, keeper_status; /* -1 until known */
@@ -168,6 +172,8 @@ static void task_on_signal(struct run_task *t)
 		return;
 	number = (int)info.ssi_signo;
 	task_warning_on_signal(&t->warning, number);
+	if (number == SIGTERM)
+		run_task_note_terminated(t->task_lock_fd);
 	if (number != SIGCHLD && number != SIGWINCH)
 		task_linger(t, SIGNAL_LINGER_MS);
 	if (t->state == RUN_STARTING) {
@@ -192,19 +198,41 @@ static void task_on_signal(struct run_task *t)
 	}
 }
 
+/* A child waits, because the task must still notice SIGTERM.  Returns its ID.
+ */
+static pid_t task_fork_persister(struct run_task *t)
+{
+	const pid_t pid = fork();
+
+	if (pid > 0)
+		return pid;
+	if (!pid)
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
+	if (persist_wait_unless_stalled(&t->cli, "/", 0, t->o.persist_ms))
+		cli_failed(&t->cli);
+	if (!pid)
+		_exit(0);
+	cli_close(&t->cli);
+	return 0;
+}
+
 /* The other commands may be waiting for this one, and the launcher ends them
  * only when it sees the failure.  It may kill the keeper then. */
 static void task_leave_early(struct run_task *t)
 {
-	cli_warn(&t->cli,
-		 "the command has failed with status %d while other tasks are "
-		 "running; they may lose this node's acached (see --linger)",
-		 t->status);
-	if (t->o.writable &&
-	    persist_wait_unless_stalled(&t->cli, "/", 0, t->o.persist_ms))
-		cli_failed(&t->cli);
-	cli_close(&t->cli);
-	t->state = RUN_LEAVING;
+	if (!t->persister) {
+		cli_warn(&t->cli,
+			 "the command has failed with status %d while other "
+			 "tasks are "
+			 "running; they may lose this node's acached (see "
+			 "--linger)",
+			 t->status);
+		t->persister = t->o.writable ? task_fork_persister(t) : 0;
+	} else if (waitpid(t->persister, NULL, WNOHANG)) {
+		t->persister = 0;
+	}
+	if (!t->persister)
+		t->state = RUN_LEAVING;
 }
 
 /* A shell goes on with its loop or script after a mere status of 130. */
@@ -238,6 +266,8 @@ static int task_run(struct run_task *t)
 		else if (lingers && supervisor_now_ms() >= t->linger_end_ms)
 			task_leave_early(t);
 	}
+	if (t->persister && kill(t->persister, SIGKILL) == 0)
+		spawn_wait(t->persister);
 	if (!survivors_report(&t->cli, &t->o, &t->command.guard, t->keeper))
 		t->keeper_status = RUN_FAILED;
 	if (t->command.was_interrupted)
@@ -328,6 +358,23 @@ static int task_check(struct run_task *t)
 	return status;
 }
 
+static int task_discard_writes(struct run_task *t)
+{
+	const int n =
+		slots_discard_runs(t->o.cache_dir, t->o.discarded, &t->cli.err);
+
+	if (n < 0) {
+		cli_failed(&t->cli);
+		return RUN_FAILED;
+	}
+	if (!t->o.quiet)
+		fprintf(stderr,
+			"acached: discarded the writes of %d run%s on this "
+			"node\n",
+			n, n == 1 ? "" : "s");
+	return 0;
+}
+
 int run_main(int argc, char **argv)
 {
 	static struct run_task t = { .lock_fd = -1,
@@ -347,6 +394,8 @@ int run_main(int argc, char **argv)
 		cli_help_command(stdout, &run_usage);
 		return 0;
 	}
+	if (t.o.discarded)
+		return task_discard_writes(&t);
 	settings_isolate();
 	config_load_timeout_scale(NULL);
 	rv = task_check(&t);

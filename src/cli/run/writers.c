@@ -10,10 +10,12 @@
 #include "launch/node.h"
 #include "launch/open_writes.h"
 #include "launch/supervisor.h"
+#include "runtime/timeout.h"
 
 /* For a process such as tee(1), which ends just after the command. */
 #define GRACE_MS 5000
 #define STEP_MS  20
+#define PATH_MS  timeout_scaled(2000) /* The master may be dead. */
 
 /* Sets *id to a file that is open for writing on this node, or to 0. */
 static int writers_find(const char *state_dir, uint64_t *id)
@@ -44,8 +46,12 @@ static int writers_on_paths(void *path, const void *reply)
 static char *writers_path(struct keeper *k, uint64_t id)
 {
 	char *path = NULL, *shown = NULL;
-	const int rv = cli_call(&k->cli, client_paths(&id, 1), writers_on_paths,
-				&path);
+	int rv;
+
+	if (k->cli.loop) /* Its clock has stood still. */
+		cli_wait(&k->cli, 0);
+	rv = cli_call_within(&k->cli, PATH_MS, client_paths(&id, 1),
+			     writers_on_paths, &path);
 
 	for (unsigned i = 0; !rv && path && !shown && i < k->o->n_storages;
 	     i++) {

@@ -63,6 +63,11 @@ struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms)
 	return l;
 }
 
+const char *leftovers_state_dir(const struct leftovers *l)
+{
+	return l->state_dir;
+}
+
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r)
 {

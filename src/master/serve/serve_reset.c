@@ -1,9 +1,13 @@
 /* Serves the `reset` call (core/namespace/changes/reset.h). */
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/mem.h"
+#include "master/health/worker_names.h"
+#include "master/leftovers/absent.h"
 #include "master/leftovers/leftovers.h"
 #include "master/metadata/listing.h"
 #include "master/serve/serve.h"
@@ -42,6 +46,29 @@ static void reset_compare_leftovers(struct term *t, struct rpc_call *call)
 		rpc_reply(call, &(struct reset_reply){ !rv });
 }
 
+static void reset_check_replicas(struct term *t, struct rpc_call *call)
+{
+	const struct master *m = t->o.owner;
+	const struct absent_workers absent =
+		absent_workers_find(journal_namespace(t->o.journal),
+				    leftovers_state_dir(t->o.leftovers));
+	char hosts[256] = "";
+
+	for (unsigned i = 0; i < absent.n; i++) {
+		const char *host =
+			worker_names_get(m->worker_names, absent.ids[i])->host;
+		const size_t len = strlen(hosts);
+
+		snprintf(hosts + len, sizeof(hosts) - len, "%s%.64s",
+			 i ? ", " : "", *host ? host : "an unknown node");
+	}
+	if (absent.n)
+		rpc_fail(call, REPLICAS_ABSENT, "some files only on %s%s",
+			 hosts, absent.has_more ? " and others" : "");
+	else
+		rpc_reply(call, &(struct reset_reply){ true });
+}
+
 void serve_reset(void *role, struct rpc_call *call, const void *req)
 {
 	struct journal_record r = {
@@ -59,6 +86,10 @@ void serve_reset(void *role, struct rpc_call *call, const void *req)
 	}
 	if (r.reset.step == RESET_COMPARE_LEFTOVERS && t->o.leftovers) {
 		reset_compare_leftovers(t, call);
+		return;
+	}
+	if (r.reset.step == RESET_CHECK_REPLICAS && t->o.leftovers) {
+		reset_check_replicas(t, call);
 		return;
 	}
 	/* These compare the storage with entries that are about to go. */

@@ -12,7 +12,9 @@
 
 #include "base/mem.h"
 #include "cli/run/election.h"
+#include "cli/run/kept_writes.h"
 #include "cli/run/meeting.h"
+#include "cli/run/settled.h"
 #include "launch/process.h"
 #include "lib/tempdir.h"
 
@@ -100,24 +102,64 @@ static void the_journal_of_most_nodes_wins(void **state ATTR_UNUSED)
 	assert_ptr_equal(election_choose(offers, 3, true), &offers[1]);
 }
 
-static void unpersisted_writes_need_all_their_nodes(void **state ATTR_UNUSED)
+static void the_latest_unpersisted_writes_win(void **state ATTR_UNUSED)
 {
 	struct election_offer offers[] = {
-		{ .node = 0, .cluster = 1, .has_journal = true },
+		{ .node = 0, .cluster = 1, .ended_ms = 5, .has_journal = true },
 		{ .node = 1, .cluster = 1 },
-		{ .node = 1, .cluster = 3 },
-		{ 1, 2, .run = 7, .nodes = 2, .has_journal = true,
+		{ 1, 2, .ended_ms = 3, .has_journal = true,
 		  .unpersisted = true },
-		{ .node = 2, .cluster = 2, .run = 7 },
 	};
 
-	assert_ptr_equal(election_choose(offers, 5, true), &offers[3]);
-	assert_ptr_equal(election_choose(offers, 5, false), &offers[0]);
-	offers[4].node = 1; /* Two containers had shared its disk. */
-	assert_ptr_equal(election_choose(offers, 5, true), &offers[0]);
-	offers[4].node = 2;
-	offers[4].run = 6;
-	assert_ptr_equal(election_choose(offers, 5, true), &offers[0]);
+	assert_ptr_equal(election_choose(offers, 3, true), &offers[2]);
+	assert_ptr_equal(election_choose(offers, 3, false), &offers[0]);
+	offers[0].unpersisted = true;
+	assert_ptr_equal(election_choose(offers, 3, true), &offers[0]);
+	offers[2].ended_ms = 6;
+	assert_ptr_equal(election_choose(offers, 3, true), &offers[2]);
+	assert_null(election_choose(offers, 3, false));
+}
+
+/* ---- leftovers ---- */
+
+static void the_latest_settled_runs_of_each_node_stay(void **state ATTR_UNUSED)
+{
+	struct settled busy = { 0 }, all = { 0 };
+	char text[SETTLED_TEXT_SIZE];
+	const char *texts[] = { text, "", text, "0000000000000007\n00a" };
+
+	for (uint64_t run = 1; run <= 1000; run++)
+		settled_add(&busy, run);
+	settled_format(&busy, text);
+	settled_merge(&all, texts, ARRAY_SIZE(texts));
+	assert_int_equal(all.n, SETTLED_MAX);
+	assert_true(settled_has(&all, 1000) && settled_has(&all, 7));
+	assert_true(settled_has(&all, 1002 - SETTLED_MAX));
+	assert_false(settled_has(&all, 10));
+}
+
+static void many_nodes_cause_one_short_warning(void **state ATTR_UNUSED)
+{
+	char *reports[1024], *text;
+
+	for (size_t i = 0; i < ARRAY_SIZE(reports); i++) {
+		struct kept_writes w = { 7, 1 << 20, 10800 + i,
+					 .has_journal = i == 5 };
+
+		snprintf(w.needs, sizeof(w.needs), "n%zu", i);
+		reports[i] = mem_alloc(LINK_TEXT_MAX);
+		kept_report_begin(reports[i], "h", "/a'b/acached-1");
+		kept_report_add(reports[i], &w);
+	}
+	text = kept_warning(reports, ARRAY_SIZE(reports));
+	assert_non_null(strstr(text, "h and 1016 more"));
+	assert_non_null(strstr(text, "B, 3 h old, with n5)"));
+	assert_non_null(
+		strstr(text, "=0000000000000007 --cache-dir='/a'\\''b'`"));
+	assert_in_range(strlen(text), 1, 500);
+	free(text);
+	for (size_t i = 0; i < ARRAY_SIZE(reports); i++)
+		free(reports[i]);
 }
 
 /* ---- slots ---- */
@@ -244,7 +286,9 @@ static void unpersisted_writes_are_found_among_many_slots(
 TEST_MAIN(TEST(only_a_slurm_step_has_several_nodes),
 	  TEST(wrong_options_are_refused), TEST(host_lists_are_expanded),
 	  TEST(the_journal_of_most_nodes_wins),
-	  TEST(unpersisted_writes_need_all_their_nodes),
+	  TEST(the_latest_unpersisted_writes_win),
+	  TEST(the_latest_settled_runs_of_each_node_stay),
+	  TEST(many_nodes_cause_one_short_warning),
 	  TEST(a_slot_is_reused_if_idle_and_whole),
 	  TEST(unpersisted_writes_are_found_among_many_slots),
 	  TEST(only_unpersisted_writes_never_expire))

@@ -1,0 +1,61 @@
+/* Implements absent.h. */
+#include "master/leftovers/absent.h"
+
+#include <stdlib.h>
+
+#include "base/map.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "launch/run_hints.h"
+
+static void absent_add(struct absent_workers *absent, uint32_t id)
+{
+	for (unsigned i = 0; i < absent->n; i++)
+		if (absent->ids[i] == id)
+			return;
+	if (absent->n < ARRAY_SIZE(absent->ids))
+		absent->ids[absent->n++] = id;
+	else
+		absent->has_more = true;
+}
+
+static void absent_check(struct absent_workers *absent,
+			 const struct map *present, const struct staged *draft)
+{
+	for (size_t i = 0; i < draft->workers.n; i++)
+		if (map_get(present, draft->workers.at[i]))
+			return;
+	for (size_t i = 0; draft->draft && i < draft->workers.n; i++)
+		absent_add(absent, draft->workers.at[i]);
+}
+
+struct absent_workers absent_workers_find(const struct namespace *ns,
+					  const char *state_dir)
+{
+	struct absent_workers absent = { 0 };
+	struct persist_op_view op = { 0 };
+	struct map present = { 0 };
+	struct inode_view v;
+	size_t n;
+	struct run_worker *workers = run_workers_read(state_dir, &n);
+
+	for (size_t i = 0; i < n; i++) {
+		const schema_bytes uuid = { (const void *)workers[i].uuid,
+					    sizeof(workers[i].uuid) };
+
+		map_put(&present, namespace_worker(ns, uuid), &workers[i]);
+	}
+	for (enum backlog list = BACKLOG_QUEUED; list < BACKLOGS; list++)
+		for (struct backlog_view b = { 0 };
+		     backlog_next(ns, list, b.ino, &b);)
+			if (!namespace_get_ino(ns, b.ino, &v) &&
+			    !namespace_get(ns, v.file_id, &v))
+				absent_check(&absent, &present, &v.staged);
+	/* An upload may be that of a version that was replaced or removed. */
+	while (persist_ops_next(ns, op.number, &op))
+		if (op.kind == PERSIST_OP_PUT &&
+		    (namespace_get(ns, op.id, &v) || !v.staged.draft))
+			absent_check(&absent, &present, &op.staged);
+	map_close(&present);
+	free(workers);
+	return absent;
+}

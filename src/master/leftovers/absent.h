@@ -1,0 +1,19 @@
+/*
+ * Finds the nodes that leftovers depend on, and that the present run lacks.
+ * The answer must precede the start of the workers, because they would persist
+ * a part of the leftovers.  So the keeper lists them (launch/run_hints.h).
+ */
+#pragma once
+
+#include "core/namespace/namespace.h"
+
+struct absent_workers {
+	uint32_t ids[8];
+	unsigned n;
+	bool has_more;
+};
+
+/* Lists the workers of the unpersisted files that have no replica on a present
+ * one.  Blocks while it reads that list. */
+struct absent_workers absent_workers_find(const struct namespace *ns,
+					  const char *state_dir);
