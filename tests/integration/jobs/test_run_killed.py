@@ -1,5 +1,6 @@
 """Kills a resumable job at random moments, and starts it again until it is
-done.  KILL_SEEDS=7,8 chooses the seeds; the timing is not repeatable.
+done: on the same nodes, on others, on some of each, or on earlier ones.
+KILL_SEEDS=7,8 chooses the seeds; the timing is not repeatable.
 
 The pauses here are part of the input.  No result depends on them.
 """
@@ -11,6 +12,7 @@ import random
 import signal
 import subprocess
 import sys
+import tempfile
 import time
 from pathlib import Path
 
@@ -26,9 +28,11 @@ SEEDS = ([int(s) for s in os.environ.get("KILL_SEEDS", "").split(",") if s] or
          [pytest.param(s, marks=pytest.mark.long if s > 3 else ())
           for s in range(1, 101)])
 KILLS = ("process", "all", "all", "node", "Ctrl-C", "Ctrl-C twice")
+LAYOUTS = list(resumable_job.LAYOUTS)
 # These need several requests to publish a save.
 NOT_ATOMIC = ("slots", "renamed", "swap")
-LAST = 10
+MOVES = ("stay", "replace", "replace", "leave", "mix", "return", "return")
+LAST = resumable_job.FINAL
 
 # The Trainer writes its state last, but does not look for it.
 TRAINER = """
@@ -81,10 +85,11 @@ def kill_marked(mark):
 
 
 class Start:
-    """One start of the job, with a task on each node of a group."""
+    """One start of the job, with a task on each of its nodes."""
 
-    def __init__(self, site, group, last):
-        self.site, self.group, self.last, self.how = site, group, last, None
+    def __init__(self, site, nodes, last):
+        self.site, self.nodes, self.last, self.how = site, nodes, last, None
+        self.stored, self.victim = site.stored_step(), None
         self.control = site.dir / ("start%d" % len(site.starts))
         self.control.mkdir()
         self.mark = "%s/" % self.control
@@ -93,7 +98,7 @@ class Start:
 
     def start_task(self, rank):
         site = self.site
-        host = site.hosts[self.group * site.ranks + rank]
+        host = site.hosts[self.nodes[rank]]
         (site.dir / host.name).mkdir(exist_ok=True)
         self.terminals.append(pty.openpty())
         argv = ["setsid", "--ctty", "env", "--default-signal=INT", site.program,
@@ -112,6 +117,21 @@ class Start:
         return [int(p.name.split("-")[1])
                 for p in self.control.glob(what + "-*")]
 
+    def can_persist(self, earlier):
+        """Whether it surely has that start's journal, and a replica of each
+        file.  After the failure of one node or process, a file may have only
+        one."""
+        absent = set(earlier.nodes) - set(self.nodes)
+        return not absent or (
+            len(absent) == 1 and earlier.how not in ("node", "process") and
+            any(earlier.nodes[rank] in self.nodes
+                for rank in earlier.reported("journal")))
+
+    def may_only_add(self, step):
+        """Whether its leftovers may have that save and remove no stored one."""
+        return step in self.reported("saving") and (
+            step not in self.reported("cleaned") or 0 in self.reported("found"))
+
     def has_ended(self):
         return all(task.poll() is not None for task in self.tasks)
 
@@ -126,6 +146,7 @@ class Start:
     def kill(self, how, rng):
         self.how = how
         victim = rng.random()
+        self.victim = self.nodes[int(victim * len(self.nodes))]
         if how == "all":
             kill_marked(self.mark)
         elif how == "node":
@@ -148,14 +169,15 @@ class Start:
 
 
 class Site:
-    """Two groups of nodes, and a slow bucket whose clock is wrong."""
+    """Some nodes, and a slow bucket whose clock is wrong."""
 
     def __init__(self, workdir, program, make_hosts, seed, ranks):
         self.dir, self.program = Path(workdir), os.path.abspath(program)
         self.rng, self.ranks = random.Random(seed), ranks
-        self.hosts = make_hosts(2 * ranks)
+        self.hosts = make_hosts(2 * ranks + 2)
+        self.alive = list(range(2 * ranks + 2))
         self.script = [sys.executable, "-S", resumable_job.__file__]
-        self.layout = self.rng.choice(sorted(resumable_job.LAYOUTS))
+        self.layout = LAYOUTS[seed % len(LAYOUTS)]
         self.pause = self.rng.choice((0.5, 2.2, 2.2, 3))
         self.size = self.rng.choice((8000, 2 << 20, 9 << 20))
         self.delay = self.rng.choice((0.1, 0.4, 1))
@@ -180,33 +202,82 @@ class Site:
             directory, control, self.layout, rank, self.ranks, last,
             0 if last == LAST else self.pause, self.size))]
 
-    def start(self, group, last):
+    def visible(self):
+        return {key: self.s3.get(key) for key in self.s3.keys()
+                if ".recovered-" not in key and ".incomplete-" not in key and
+                not key.endswith("/")}
+
+    def stored_step(self):
+        """The save that the job finds in a copy of the bucket, or 0 if that is
+        torn or still changing."""
+        if (self.layout not in LAYOUTS or acached.marked("%s/" % self.dir) or
+                self.delayed):
+            return 0
+        order = {key: i for i, (_, key, _) in enumerate(self.changes)}
+        with tempfile.TemporaryDirectory(dir=self.dir) as top:
+            for key, data in self.visible().items():
+                path = Path(top, key)
+                path.parent.mkdir(exist_ok=True)
+                if path.suffix == ".rclonelink":
+                    path.with_suffix("").symlink_to(data.decode())
+                else:
+                    path.write_bytes(data)
+                    os.utime(path, (0, order[key]))
+            subprocess.run(self.command(top, top, 0, 0), capture_output=True)
+            return sum(int(p.name[6:]) for p in Path(top).glob("found-*"))
+
+    def start(self, nodes, last):
         """A scheduler ends all processes of a job before it moves the job."""
-        if self.starts and self.starts[-1].group != group:
+        if self.starts and self.starts[-1].nodes != nodes:
             kill_marked("%s/" % self.dir)
             acached.wait_for("the last request", lambda: not self.delayed)
-        self.starts.append(Start(self, group, last))
+        self.starts.append(Start(self, nodes, last))
         return self.starts[-1]
+
+    def last_writer(self):
+        return [s for s, key, _ in self.changes if ".recovered-" not in key][-1]
 
     def check(self, start):
         """Returns False if the start is excused for a torn save."""
         if (start.control / "torn").exists():
-            writer = [s for s, key, _ in self.changes
-                      if ".recovered-" not in key][-1]
-            assert self.layout in NOT_ATOMIC and writer.group != start.group
+            assert self.layout in NOT_ATOMIC and not start.stored, \
+                (start.control / "torn").read_text()
+            assert not start.can_persist(self.last_writer())
             return False
-        closed = 0
-        for earlier in self.starts[:-1]:
-            closed = max([closed, *earlier.reported("saved")]
-                         if earlier.group == start.group else [0])
+        *earlier, _ = self.starts
+        closed = [step for i, s in enumerate(earlier)
+                  if all(later.can_persist(s) for later in self.starts[i:])
+                  for step in s.reported("saved")]
         for found in start.reported("found"):
-            assert found >= max(self.found, closed)
+            # An old save that comes back is the newest file (risks.md).
+            if self.layout != "newest" or not any(
+                    s.may_only_add(found) for s in earlier[:-1]):
+                assert found >= max(self.found, start.stored, *closed)
             self.found = found
         return True
 
-    def disturb(self, group):
+    def move(self):
+        """Chooses the next nodes.  A replaced node may never return."""
+        last, rng = self.starts[-1], self.rng
+        others = [n for n in self.alive if n not in last.nodes]
+        former = [s.nodes for s in self.starts if s.nodes != last.nodes and
+                  set(s.nodes) <= set(self.alive)]
+        how = rng.choice(MOVES)
+        if how == "stay":
+            return last.nodes
+        if how == "return" and former:
+            return rng.choice(former)
+        if how != "replace":
+            return rng.sample(self.alive if how == "mix" else others,
+                              self.ranks)
+        if len(self.alive) > 2 * self.ranks and rng.random() < 0.6:
+            self.alive = [n for n in self.alive if n != last.victim]
+        return rng.sample([n for n in last.nodes if n != last.victim] +
+                          [rng.choice(others)], self.ranks)
+
+    def disturb(self, nodes):
         """Some kills hit the start, while it persists leftover writes."""
-        start = self.start(group, LAST - 2)
+        start = self.start(nodes, LAST - 2)
         is_early = self.rng.random() < 0.2
         if not is_early:
             acached.wait_for("the job", lambda: start.reported("found") or
@@ -216,8 +287,8 @@ class Site:
         start.kill(self.rng.choice(KILLS), self.rng)
         return self.check(start)
 
-    def finish(self, group):
-        start = self.start(group, LAST)
+    def finish(self, nodes):
+        start = self.start(nodes, LAST)
         statuses = [task.wait(400) for task in start.tasks]
         if not self.check(start):
             return False
@@ -225,15 +296,14 @@ class Site:
         return True
 
     def run(self, kills):
-        group = 0
+        """Only the nodes that have torn a save can complete it."""
+        nodes = self.alive[:self.ranks]
         for _ in range(kills):
-            if not self.disturb(group) or self.rng.random() < 0.35:
-                group = 1 - group
+            nodes = (self.move() if self.disturb(nodes)
+                     else self.last_writer().nodes)
             time.sleep(10 * self.rng.random() ** 5)
-        assert self.finish(group) or self.finish(1 - group)
-        return {key: self.s3.get(key) for key in self.s3.keys()
-                if ".recovered-" not in key and ".incomplete-" not in key and
-                not key.endswith("/")}
+        assert self.finish(nodes) or self.finish(self.last_writer().nodes)
+        return self.visible()
 
     def run_undisturbed(self):
         top, control = self.dir / "local", self.dir / "control"
@@ -252,7 +322,8 @@ class Site:
         self.s3.stop()
         print("layout", self.layout, "ranks", self.ranks, "size", self.size)
         for start in self.starts:
-            print(start.control.name, "group", start.group, "found",
+            print(start.control.name, "nodes", start.nodes, "journal",
+                  start.reported("journal"), "stored", start.stored, "found",
                   start.reported("found"), "saved",
                   sorted(start.reported("saved")), "killed:", start.how)
             print(*("-+"[exists] + key for s, key, exists in self.changes
@@ -267,8 +338,9 @@ class Site:
 @pytest.mark.parametrize("seed", SEEDS)
 def test_a_job_is_killed_and_resumed(workdir, program, make_hosts, seed):
     with contextlib.closing(Site(workdir, program, make_hosts, seed,
-                                 1 + seed % 3)) as site:
-        stored, wanted = site.run(3), site.run_undisturbed()
+                                 (2, 2, 3, 1)[seed % 4])) as site:
+        stored = site.run(3 if seed <= 3 else 5)
+        wanted = site.run_undisturbed()
         assert stored.keys() == wanted.keys()
         assert not [key for key in wanted if stored[key] != wanted[key]]
 
