@@ -35,9 +35,8 @@
 enum {
 	LISTENER_FD = STDERR_FILENO + 1,
 	SERVE_STEP_MS = 250,
-	/* After so many failures or passes, a run leaves leftovers alone. */
+	/* After so many failures, a run leaves leftovers alone. */
 	FAILED_PASSES_MAX = 3,
-	PASSES_MAX = 32,
 };
 
 /* Reports the error in k->cli.err if `rv` is one.  Returns whether it is 0. */
@@ -153,9 +152,11 @@ static void keeper_leave(struct keeper *k, enum meeting_end end)
 /* A failure to persist leftovers does not fail the job. */
 static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
 {
+	if (rv == REPLICAS_ABSENT) /* The next meeting warns of that. */
+		return MEETING_UNCHANGED;
 	if (rv == -ECANCELED)
 		keeper_check(k, rv);
-	else if (rv && rv != REPLICAS_ABSENT) /* see kept_writes.h */
+	else if (rv)
 		cli_warn(&k->cli,
 			 "the writes of an earlier run cannot be persisted, "
 			 "and this job does not see them: %s. They are kept "
@@ -220,6 +221,7 @@ static void keeper_recover(struct keeper *k)
 		keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
 		keeper_barrier(k, meeting_drain);
 	}
+	k->failed_passes += end == MEETING_UNPERSISTED;
 	if (end != MEETING_PERSISTED) {
 		end = MEETING_UNCHANGED;
 		k->skipped[k->n_skipped++] = k->plan->cluster;
@@ -393,7 +395,8 @@ static bool keeper_finish_writes(struct keeper *k)
 			 "there, give --read-only",
 			 k->plan->state_dir,
 			 k->launcher->nodes > 1
-				 ? "those of its nodes that still work"
+				 ? "the same nodes (at least the journal's "
+				   "node and a replica of each file)"
 				 : "the same node");
 	return false;
 }
@@ -479,8 +482,8 @@ static bool keeper_try_job(struct keeper *k, uint64_t begin_ms)
 static void keeper_make_passes(struct keeper *k, uint64_t begin_ms)
 {
 	for (unsigned pass = 0; !k->failure.code; pass++) {
-		const bool recovers =
-			k->n_skipped < FAILED_PASSES_MAX && pass < PASSES_MAX;
+		const bool recovers = k->failed_passes < FAILED_PASSES_MAX &&
+				      pass < KEEPER_PASSES_MAX;
 
 		if (!keeper_check(k, keeper_meet(k, recovers)))
 			return;

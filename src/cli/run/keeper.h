@@ -11,6 +11,9 @@
 /* How long a failed start waits for the other tasks, to tell them. */
 #define KEEPER_TELL_MS 20000
 
+/* After so many passes, a run leaves leftovers alone. */
+#define KEEPER_PASSES_MAX 32
+
 /* Storage `i` has the role KEEPER_FUSE + i. */
 enum { KEEPER_MASTER, KEEPER_WORKER, KEEPER_FUSE };
 
@@ -35,8 +38,8 @@ struct keeper {
 	uint64_t health_ms;      /* when the leader was last asked */
 	char attrs_warning[512]; /* about a mode or time that is not stored */
 	/* The clusters that this run has given up.  Ends with 0. */
-	uint64_t skipped[8];
-	unsigned n_skipped;
+	uint64_t skipped[KEEPER_PASSES_MAX + 1];
+	unsigned n_skipped, failed_passes;
 
 	/* On the master's node, about the present cluster. */
 	uint32_t format;

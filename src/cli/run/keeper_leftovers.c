@@ -201,7 +201,7 @@ int keeper_persist_leftovers(struct keeper *k)
 {
 	struct recovery plan = { .cli = &k->cli };
 	struct err why;
-	int rv;
+	int rv, absent;
 
 	rv = keeper_settle_open_files(k);
 	if (!rv)
@@ -209,8 +209,8 @@ int keeper_persist_leftovers(struct keeper *k)
 	why = k->cli.err;
 	/* A replica may have turned out to be damaged.  An absent one may be
 	 * whole. */
-	if (rv && keeper_check_replicas(k))
-		return k->cli.err.code;
+	if (rv && (absent = keeper_check_replicas(k)))
+		return absent;
 	if (rv && !keeper_recover(&plan, false) &&
 	    (plan.listed ? !keeper_recover(&plan, true) : rv == ERR_REFUSED)) {
 		rv = keeper_persist_all(k);

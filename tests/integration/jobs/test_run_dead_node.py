@@ -12,7 +12,7 @@ import pytest
 import acached
 import test_run_nodes
 from test_run_killed import send
-from test_run_nodes import FILES, PAUSE, READ, REFUSE_WRITES, kill
+from test_run_nodes import FILES, PAUSE, REFUSE_WRITES, kill
 
 site = test_run_nodes.site
 ONE_REPLICA = "--set=replication.durable=1"
@@ -93,9 +93,14 @@ def test_the_latest_leftovers_go_first(site):
     assert site.stored()["f00"] == b"new\n"
 
 
+@pytest.mark.parametrize("site", [4], indirect=True)
 def test_a_killed_job_is_warm_with_a_new_node(site):
-    kill(site.pause([0, 1], READ + "; " + PAUSE))
-    assert site.read([2, 0]) < len(FILES)
+    site.read([0, 1, 2])
+    kill(site.pause([0, 1, 2], PAUSE))
+    cached = {p.read_bytes() for host in (0, 1)
+              for p in site.cache(host).glob("*/*/worker/cache/*/**/*")
+              if p.is_file()}
+    assert site.read([3, 1, 0]) == len(set(FILES.values()) - cached) < 25
 
 
 def test_one_line_says_how_to_discard_leftovers(site):
@@ -172,10 +177,12 @@ def test_survivors_of_the_journal_keep_their_writes(site, how, handler):
 @pytest.mark.failover
 def test_survivors_do_not_wait_for_a_lost_file(site):
     site.proxy.inject(*REFUSE_WRITES)
-    tasks = site.pause([0, 1, 2], SAVE + PAUSE, ONE_REPLICA)
+    tasks = site.pause([0, 1, 2], "cat data/f0[0-7] >data/save$RANK; " + PAUSE,
+                       ONE_REPLICA)
     survivors = fail(site, tasks, 2, "frozen")
     site.proxy.clear()
     terminate(survivors)
+    print("STORED", site.stored().keys() - FILES.keys())
     kill(tasks)
     site.run([0, 1, 2], "true")
     assert site.stored() == saves(0, 1, 2)
