@@ -605,7 +605,7 @@ const struct cli_command cli_fs_commands[] = {
 	  "them. If you confirm, each lost file gives way to its stored "
 	  "version or disappears, and held removals and renames are undone. "
 	  "Held and refused files, and incomplete checkpoint directories, are "
-	  "kept as .NAME.recovered-ID.\n"
+	  "kept as .recovered-ID/NAME.kept.\n"
 	  "No stored file is deleted. A lost file that was given up does not "
 	  "come back with its worker. The mount option acached.recover=auto "
 	  "recovers without this command. After such a recovery, `fs persist "

@@ -129,6 +129,8 @@ libmaster_a_SOURCES += %D%/objects/scans.c
 libmaster_a_SOURCES += %D%/leftovers/comparison.c %D%/leftovers/comparison.h
 libmaster_a_SOURCES += %D%/leftovers/known.c %D%/leftovers/known.h
 libmaster_a_SOURCES += %D%/leftovers/leftovers.c %D%/leftovers/leftovers.h
+libmaster_a_SOURCES += %D%/leftovers/pending.c %D%/leftovers/pending.h
+libmaster_a_SOURCES += %D%/leftovers/siblings.c %D%/leftovers/siblings.h
 libmaster_a_SOURCES += %D%/leftovers/version_log.c %D%/leftovers/version_log.h
 
 libmaster_a_SOURCES += %D%/persist/attempts.c

@@ -46,6 +46,7 @@ static const char *const features_0_6[] = {
 
 static const char *const features_0_7[] = {
 	"directory times from a few keys",
+	"keeping recovered files in a directory of their own",
 	NULL,
 };
 

@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/kept_name.h"
 #include "cli/commands.h"
 #include "cli/text.h"
 
@@ -21,7 +22,7 @@ static const struct {
 			     "gives way to its stored version, if any" },
 	[RECOVERED_REMOVAL] = { "removed", "the held removal is undone" },
 	[RECOVERED_RENAME] = { "renamed", "the held rename is undone" },
-	[RECOVERED_KEPT] = { "kept", "becomes .NAME.recovered-ID" },
+	[RECOVERED_KEPT] = { "kept", "becomes " KEPT_PATTERN },
 	[RECOVERED_DROPPED] = { "dropped", "the earlier loss is acknowledged" },
 };
 

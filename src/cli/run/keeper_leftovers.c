@@ -2,7 +2,10 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
+#include "base/kept_name.h"
 #include "base/mem.h"
 #include "cli/persist_wait.h"
 #include "cli/run/keeper.h"
@@ -10,10 +13,11 @@
 #include "cli/text.h"
 #include "launch/supervisor.h"
 #include "runtime/secret.h"
+#include "wire/format.h"
 #include "wire/leftovers.h"
 #include "wire/persist_errors.h"
 
-enum { RECOVER_RETRY_MS = 200, RECOVER_RETRIES = 300, KEPT_NAME_MAX = 200 };
+enum { RECOVER_RETRY_MS = 200, RECOVER_RETRIES = 300 };
 
 /* How long a job waits for leftovers that are denied or of no use to it. */
 #define DENIED_MS 1000
@@ -65,11 +69,7 @@ int keeper_compare_leftovers(struct keeper *k)
 	}
 	if (rv != -ESTALE)
 		return rv;
-	cli_warn(&k->cli,
-		 "%s since an earlier run was interrupted, so the unpersisted "
-		 "changes of that run are not applied there; its files are "
-		 "kept as .NAME.recovered-ID",
-		 TEXT_PATH(k->cli.err.msg));
+	cli_warn(&k->cli, "%s", TEXT_PATH(k->cli.err.msg));
 	rv = keeper_stop_role(k, KEEPER_MASTER);
 	return rv ? rv : keeper_start_role(k, KEEPER_MASTER);
 }
@@ -99,17 +99,27 @@ static int keeper_persist_all(struct keeper *k)
 	return rv && rv != ERR_REFUSED ? rv : keeper_persist(k, DENIED_MS);
 }
 
-static char *keeper_incomplete_path(const char *path)
+/* Creates a directory to keep the file in.  The caller frees *kept. */
+static int keeper_make_kept_path(struct keeper *k, const char *path,
+				 char **kept)
 {
 	const char *name = strrchr(path, '/') + 1;
-	int len = (int)strnlen(name, KEPT_NAME_MAX);
+	struct client_create create = { .mode = S_IFDIR | 0755,
+					.uid = geteuid(),
+					.gid = getegid() };
 	uint32_t id;
+	char *dir;
+	int rv;
 
 	secret_random(&id, sizeof(id));
-	while (len && (unsigned char)name[len] >> 6 == 2) /* within UTF-8 */
-		len--;
-	return mem_printf("%.*s.%.*s.incomplete-%08x", (int)(name - path), path,
-			  len, name, id);
+	dir = mem_printf("%.*s" KEPT_PREFIX "%08x", (int)(name - path), path,
+			 id);
+	*kept = mem_printf("%s/%.*s" KEPT_SUFFIX, dir,
+			   kept_name_len(name, strlen(name)), name);
+	create.at = cli_at(dir);
+	rv = cli_call(&k->cli, client_create(&create), NULL, NULL);
+	free(dir);
+	return rv;
 }
 
 /* Under its own name, the file could pass for a whole checkpoint.  It is kept,
@@ -121,13 +131,13 @@ static int keeper_settle_open_file(struct keeper *k, const char *path)
 	int rv = keeper_stat(k, path, &file);
 	char *kept = NULL;
 
-	if (!rv && file.length) {
-		kept = keeper_incomplete_path(path);
+	if (!rv && file.length)
+		rv = keeper_make_kept_path(k, path, &kept);
+	if (!rv && kept)
 		rv = cli_call(cli,
 			      client_link(cli_at(path), cli_at(kept),
 					  WRITE_ASYNC_THROUGH),
 			      NULL, NULL);
-	}
 	if (!rv && kept)
 		rv = keeper_await_leftovers(k, kept);
 	if (!rv || rv == ERR_REFUSED)
@@ -176,7 +186,7 @@ static int keeper_on_recovery(void *arg, const void *reply)
 		cli_warn(plan->cli, "%s: the change of an interrupted run %s",
 			 TEXT_SHOWN(r->paths.at[i]),
 			 r->kinds.at[i] == RECOVERED_KEPT
-				 ? "is kept as .NAME.recovered-ID"
+				 ? "is kept as " KEPT_PATTERN
 			 : r->kinds.at[i] == RECOVERED_LOST ||
 					 r->kinds.at[i] == RECOVERED_DROPPED
 				 ? "is lost, because no cache has it any more"
@@ -197,6 +207,17 @@ static int keeper_recover(struct recovery *plan, bool confirm)
 	}
 }
 
+/* See leftovers_finalize() in master/leftovers. */
+static int keeper_confirm_recovery(struct keeper *k, struct recovery *plan)
+{
+	const int rv =
+		k->format == FORMAT_0_6
+			? cli_call(&k->cli, client_upgrade(true), NULL, NULL)
+			: 0;
+
+	return rv ? rv : keeper_recover(plan, true);
+}
+
 /* A refused rename or removal leaves nothing to persist. */
 int keeper_persist_leftovers(struct keeper *k)
 {
@@ -209,7 +230,8 @@ int keeper_persist_leftovers(struct keeper *k)
 		rv = keeper_persist_all(k);
 	why = k->cli.err;
 	if (rv && !keeper_recover(&plan, false) &&
-	    (plan.listed ? !keeper_recover(&plan, true) : rv == ERR_REFUSED)) {
+	    (plan.listed ? !keeper_confirm_recovery(k, &plan)
+			 : rv == ERR_REFUSED)) {
 		rv = keeper_persist_all(k);
 		why = k->cli.err;
 	}

@@ -11,10 +11,11 @@
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/tags.h"
+#include "master/leftovers/siblings.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
 
-enum { REQUESTS_MAX = 64 };
+enum { REQUESTS_MAX = 64, PAGE_NAMES = 1000 };
 
 /* A pending operation, which may have taken effect unrecorded. */
 struct pending_write {
@@ -32,6 +33,10 @@ enum check_kind {
 	CHECK_ARRIVED, /* the second half of that, with the paths exchanged */
 	CHECK_TAG,
 	CHECK_ABORT,
+	CHECK_LISTING, /* The directory must have just the `siblings`. */
+	CHECK_SIBLING, /* one of them, if the job has not listed them all */
+	CHECK_HOLLOW,  /* An unknown directory must have no file below it. */
+	CHECK_GONE,    /* whether the directory `id` still exists */
 };
 
 struct check {
@@ -44,6 +49,8 @@ struct check {
 	char *path, *other_path;
 	uint64_t size, *tags; /* The last tag is tried first. */
 	size_t n_tags;
+	uint64_t id;
+	struct siblings siblings;
 	struct storage_req req;
 };
 
@@ -52,11 +59,6 @@ static void comparison_continue(struct comparison *c);
 static schema_bytes bytes_of(const char *text)
 {
 	return (schema_bytes){ text, strlen(text) };
-}
-
-static uint64_t path_key(uint32_t mount, schema_bytes path)
-{
-	return XXH3_64bits_withSeed(path.ptr, path.len, mount);
 }
 
 const char *comparison_foreign(const struct comparison *c, uint32_t mount)
@@ -87,12 +89,17 @@ static struct check *check_new(const struct check *like, enum check_kind kind,
 	return k;
 }
 
+static bool check_is_first(const struct check *like, enum check_kind kind,
+			   schema_bytes path)
+{
+	return !map_put(&like->c->queued, pending_key(like->mount, path) + kind,
+			like->c);
+}
+
 static void check_once(const struct check *like, enum check_kind kind,
 		       schema_bytes path)
 {
-	if (like->c->is_live ||
-	    !map_put(&like->c->queued, path_key(like->mount, path) + kind,
-		     like->c))
+	if (like->c->is_live || check_is_first(like, kind, path))
 		check_new(like, kind, path);
 }
 
@@ -110,16 +117,22 @@ static void check_free(struct check *k)
 	list_remove(&k->link);
 	k->inquiry->checks--;
 	storage_put(k->storage);
+	siblings_clear(&k->siblings);
 	free(k->tags);
 	free(k->path);
 	free(k->other_path);
 	free(k);
 }
 
-static void check_found_foreign(const struct check *k)
+static void check_report(const struct check *k, const char *path)
 {
 	known_apply(&k->c->known, KNOWN_FOREIGN, k->mount, bytes_of(""),
-		    bytes_of(k->other_path ? k->other_path : k->path));
+		    bytes_of(path));
+}
+
+static void check_found_foreign(const struct check *k)
+{
+	check_report(k, k->other_path ? k->other_path : k->path);
 }
 
 /* ---- whose object it is ---- */
@@ -206,11 +219,11 @@ static bool is_result_of_any(struct check *k, const struct found *f)
 		const struct pending_write *w;
 
 		below = strchrnul(below + 1, '/');
-		w = map_get(
-			&k->c->writes,
-			path_key(k->mount,
-				 (schema_bytes){ k->path,
-						 (size_t)(below - k->path) }));
+		w = map_get(&k->c->writes,
+			    pending_key(k->mount,
+					(schema_bytes){
+						k->path,
+						(size_t)(below - k->path) }));
 		for (; w; w = w->next)
 			if (S_ISDIR(w->mode) == (*below != '\0') &&
 			    is_result_of(k, w, below, f))
@@ -240,7 +253,9 @@ static void check_absence(const struct check *k)
 
 	if (k->c->is_live)
 		return;
-	if (k->kind == CHECK_MOVED)
+	if (k->kind == CHECK_GONE)
+		map_put(&k->c->gone, k->id, k->c);
+	else if (k->kind == CHECK_MOVED)
 		check_new(k, CHECK_ARRIVED, bytes_of(k->other_path))
 			->other_path = mem_str(k->path);
 	else if (k->kind == CHECK_ARRIVED ||
@@ -260,22 +275,79 @@ static void check_arrival(const struct check *k, const struct found *f)
 		check_found_foreign(k);
 }
 
+/* ---- directories ---- */
+
+/* A file is hidden by a directory of the same name. */
+static void check_sibling(const struct check *k, const char *path,
+			  const struct found *f)
+{
+	struct sibling *s = map_get(&k->siblings.by_path,
+				    pending_key(k->mount, bytes_of(path)));
+
+	if (pending_touches(&k->c->pending, k->mount, bytes_of(path)) ||
+	    (s && s->kind == SIBLING_IGNORED))
+		return;
+	if (s && s->kind == SIBLING_DIRECTORY)
+		s->is_found |= S_ISDIR(f->mode) || k->kind == CHECK_SIBLING;
+	else if (S_ISDIR(f->mode))
+		check_once(k, CHECK_HOLLOW, bytes_of(path));
+	else if (s && (!s->version.len || version_matches(k, &s->version, f)))
+		s->is_found = true;
+	else
+		check_report(k, path);
+}
+
+static void check_missing_siblings(const struct check *k)
+{
+	const struct map_slot *slot;
+
+	for (size_t at = 0; (slot = map_next(&k->siblings.by_path, &at));) {
+		const struct sibling *s = slot->value;
+
+		if (s->kind != SIBLING_IGNORED && !s->is_found)
+			check_report(k, s->path);
+	}
+}
+
 static void check_page(const struct check *k)
 {
 	for (size_t i = 0; i < k->req.page.n; i++) {
 		const struct found *f = &k->req.page.at[i];
-		char *path = mem_printf("%s/%.*s", k->path, (int)f->name.len,
-					(const char *)f->name.ptr);
+		char *path = sibling_path(k->path, f->name);
 
-		if (S_ISDIR(f->mode))
+		if (k->kind == CHECK_TREE && S_ISDIR(f->mode))
 			check_once(k, CHECK_TREE, bytes_of(path));
-		else
+		else if (k->kind == CHECK_TREE)
 			check_object(k, path, f);
+		else if (!sibling_is_internal(f->name))
+			check_sibling(k, path, f);
 		free(path);
 	}
 }
 
 /* ---- requests ---- */
+
+static bool check_lists(const struct check *k)
+{
+	return k->kind == CHECK_TREE || k->kind == CHECK_LISTING ||
+	       k->kind == CHECK_HOLLOW;
+}
+
+static void check_found(const struct check *k)
+{
+	const struct found *f = k->req.page.at;
+
+	if (check_lists(k))
+		check_page(k);
+	else if (k->kind == CHECK_FILE)
+		check_object(k, k->path, f);
+	else if (k->kind == CHECK_ARRIVED)
+		check_arrival(k, f);
+	else if (k->kind == CHECK_SIBLING)
+		check_sibling(k, k->path, f);
+	else if (k->kind == CHECK_GONE && !S_ISDIR(f->mode))
+		check_absence(k);
+}
 
 static void check_on_answer(struct storage_req *r)
 {
@@ -284,22 +356,20 @@ static void check_on_answer(struct storage_req *r)
 	const int code = r->code;
 	const bool has_other_tag = k->kind == CHECK_TAG && code == ERR_CONFLICT;
 
-	if (!code && k->kind == CHECK_TREE) {
-		check_page(k);
-	} else if (!code && k->kind == CHECK_FILE) {
-		check_object(k, k->path, r->page.at);
-	} else if (!code && k->kind == CHECK_ARRIVED) {
-		check_arrival(k, r->page.at);
+	if (!code) {
+		check_found(k);
 	} else if (code == -ENOENT || code == -ENOTDIR || code == -ELOOP) {
 		check_absence(k);
-	} else if (code && !has_other_tag && k->kind != CHECK_ABORT) {
+	} else if (!has_other_tag && k->kind != CHECK_ABORT) {
 		err_set(&k->inquiry->failure, code == -ESTALE ? -EIO : code,
-			"cannot examine %s: %s", k->path,
+			"cannot examine %s: %s", *k->path ? k->path : "/",
 			r->err.code ? r->err.msg : err_text(code));
 	}
-	if (!code && r->more) {
+	if (!code && r->more && !comparison_foreign(c, k->mount)) {
 		storage_list_more(r);
 	} else {
+		if (!k->inquiry->failure.code)
+			check_missing_siblings(k);
 		storage_req_close(r);
 		c->requests--;
 		if (has_other_tag)
@@ -319,12 +389,17 @@ static bool check_send(struct check *k)
 		storage_discard(k->storage, &k->req, k->path, k->tags[0],
 				check_on_answer);
 	else if (k->inquiry->failure.code ||
-		 comparison_foreign(k->c, k->mount) || ufs_is_spill(k->path))
+		 (comparison_foreign(k->c, k->mount) &&
+		  k->kind != CHECK_GONE) ||
+		 ufs_is_spill(k->path))
 		return false;
-	else if (k->kind != CHECK_TREE && k->kind != CHECK_TAG)
+	else if (!check_lists(k) && k->kind != CHECK_TAG)
 		storage_stat_target(k->storage, &k->req, k->path,
 				    check_on_answer);
-	else if (k->kind == CHECK_TREE)
+	else if (!*k->path)
+		storage_list(k->storage, &k->req, "", PAGE_NAMES,
+			     check_on_answer);
+	else if (check_lists(k))
 		storage_list_target(k->storage, &k->req, k->path,
 				    check_on_answer);
 	else
@@ -376,7 +451,7 @@ static void comparison_add_write(struct comparison *c,
 	w->source = moves ? mem_strn(op->path.ptr, op->path.len) : NULL;
 	w->link_target = mem_strn(op->target.ptr, op->target.len);
 	w->next = map_put(&c->writes,
-			  path_key(op->mount, moves ? op->to : op->path), w);
+			  pending_key(op->mount, moves ? op->to : op->path), w);
 }
 
 /* A move of what another writer has partly removed would give an incomplete
@@ -395,6 +470,46 @@ static void comparison_add_moved(const struct check *in, char *from, char *to)
 				     mem_printf("%s/%s", to, o->name));
 	free(from);
 	free(to);
+}
+
+/* Checks the known objects below a directory, or only the recent ones. */
+static void comparison_add_below(const struct check *in, const char *dir_path,
+				 bool only_recent)
+{
+	const struct known_object *dir = known_find(&in->c->known, in->mount,
+						    dir_path, &(bool){ false });
+
+	for (const struct known_object *o = dir ? dir->children : NULL; o;
+	     o = o->sibling) {
+		char *path = sibling_path(dir_path, bytes_of(o->name));
+
+		if ((only_recent ? known_is_recent(&in->c->known, o)
+				 : o->is_present) &&
+		    !map_get(&in->c->writes,
+			     pending_key(in->mount, bytes_of(path))))
+			check_once(in, CHECK_FILE, bytes_of(path));
+		comparison_add_below(in, path, only_recent);
+		free(path);
+	}
+}
+
+/* The objects at the operation's path may be gone, unless it has not started.
+ */
+static void comparison_add_removed(const struct check *in,
+				   const struct namespace *ns,
+				   const struct persist_op_view *op)
+{
+	char *path = mem_strn(op->path.ptr, op->path.len);
+	const struct known_object *o =
+		known_find(&in->c->known, in->mount, path, &(bool){ false });
+
+	if (!o || o->is_removing ||
+	    !pending_holds_removal(&in->c->pending, ns, op))
+		known_apply(&in->c->known, KNOWN_REMOVED, op->mount, op->path,
+			    bytes_of(""));
+	else
+		comparison_add_below(in, path, false);
+	free(path);
 }
 
 static void comparison_add_op(const struct check *in,
@@ -420,32 +535,45 @@ static void comparison_add_op(const struct check *in,
 				     mem_strn(op->to.ptr, op->to.len));
 	/* The put of anything but a file may remove the object first. */
 	if (!in->c->is_live && (!writes || !S_ISREG(op->mode)))
-		known_apply(&in->c->known, KNOWN_REMOVED, op->mount, op->path,
-			    bytes_of(""));
+		comparison_add_removed(in, ns, op);
 	if (op->kind != PERSIST_OP_ATTRS)
 		check_once(in, kind, op->path);
 	if (moves)
 		check_once(in, kind, op->to);
 }
 
-/* Another job may have removed the stored part of an unfinished save.  Its
- * marker must not follow then, and the save before it must stay. */
-static void comparison_add_recent(const struct check *in,
-				  const struct known_object *dir,
-				  const char *dir_path)
+/* Takes a path at which the leftovers replace, move or remove any object.  A
+ * directory that is itself moved or removed gets a CHECK_TREE instead. */
+static void comparison_add_siblings(const struct check *in,
+				    const struct namespace *ns,
+				    schema_bytes path)
 {
-	for (const struct known_object *o = dir ? dir->children : NULL; o;
-	     o = o->sibling) {
-		char *path = mem_printf("%s%s%s", dir_path,
-					*dir_path ? "/" : "", o->name);
+	char *dir = mem_strn(path.ptr, path.len), *slash = strrchr(dir, '/');
+	const bool is_stored = known_has_objects(
+		known_find(&in->c->known, in->mount, dir, &(bool){ false }));
+	struct siblings all = { 0 };
+	const struct map_slot *slot;
 
-		if (known_is_recent(&in->c->known, o) &&
-		    !map_get(&in->c->writes,
-			     path_key(in->mount, bytes_of(path))))
-			check_once(in, CHECK_FILE, bytes_of(path));
-		comparison_add_recent(in, o, path);
-		free(path);
+	*(slash ? slash : dir) = '\0';
+	if (is_stored && namespace_has_format(ns, FORMAT_0_7) &&
+	    !pending_covers(&in->c->pending, in->mount, bytes_of(dir)) &&
+	    check_is_first(in, CHECK_LISTING, bytes_of(dir)))
+		siblings_load(&all, ns, &in->c->pending, in->mount, dir);
+	if (all.is_complete) {
+		check_new(in, CHECK_LISTING, bytes_of(dir))->siblings = all;
+	} else {
+		for (size_t at = 0; (slot = map_next(&all.by_path, &at));) {
+			struct sibling *s = slot->value;
+			struct check *k =
+				check_new(in, CHECK_SIBLING, bytes_of(s->path));
+
+			map_put(&k->siblings.by_path, slot->key, s);
+			if (s->kind == SIBLING_IGNORED)
+				check_free(k);
+		}
+		map_close(&all.by_path);
 	}
+	free(dir);
 }
 
 static bool check_choose_mount(struct check *in, struct mounts *mounts,
@@ -456,19 +584,15 @@ static bool check_choose_mount(struct check *in, struct mounts *mounts,
 					&in->inquiry->failure);
 }
 
-bool comparison_next_entry(const struct namespace *ns, struct backlog_view *b,
-			   struct inode_view *v)
+static void comparison_add_siblings_of_op(const struct check *in,
+					  const struct namespace *ns,
+					  const struct persist_op_view *op)
 {
-	enum backlog list = b->backlog ? b->backlog : BACKLOG_QUEUED;
-
-	for (; list < BACKLOGS; list++, b->ino = 0)
-		while (backlog_next(ns, list, b->ino, b))
-			if (b->needs_put &&
-			    !(list == BACKLOG_HELD &&
-			      b->hold_reason == HELD_UNCOMMITTED) &&
-			    !namespace_get_ino(ns, b->ino, v))
-				return true;
-	return false;
+	if (op->kind == PERSIST_OP_MOVE)
+		comparison_add_siblings(in, ns, op->to);
+	if (op->kind == PERSIST_OP_MOVE || pending_is_removal(op) ||
+	    (op->kind == PERSIST_OP_PUT && !S_ISDIR(op->mode)))
+		comparison_add_siblings(in, ns, op->path);
 }
 
 void comparison_start(struct comparison *c, struct mounts *mounts,
@@ -484,29 +608,32 @@ void comparison_start(struct comparison *c, struct mounts *mounts,
 
 	list_init(&c->queue);
 	c->lacks_versions = !namespace_has_format(ns, FORMAT_0_6);
+	pending_load(&c->pending, ns);
+	while (pending_next_entry(ns, &b, &v)) {
+		if (namespace_ufs_path(ns, v.id, path, sizeof(path)) <= 0 ||
+		    !check_choose_mount(&in, mounts, ns, v.mount))
+			continue;
+		map_put(&changed, v.mount, c);
+		if (S_ISDIR(v.mode) || pending_was_left_open(&b))
+			continue;
+		check_once(&in, CHECK_FILE, bytes_of(path));
+		comparison_add_siblings(&in, ns, bytes_of(path));
+	}
+	/* This loop needs the objects that the next one takes as removed. */
 	while (persist_ops_next(ns, op.number, &op))
+		if (check_choose_mount(&in, mounts, ns, op.mount))
+			comparison_add_siblings_of_op(&in, ns, &op);
+	for (op.number = 0; persist_ops_next(ns, op.number, &op);)
 		if (check_choose_mount(&in, mounts, ns, op.mount)) {
 			map_put(&changed, op.mount, c);
 			comparison_add_op(&in, ns, &op);
 		}
-	while (comparison_next_entry(ns, &b, &v)) {
-		const ssize_t len =
-			namespace_ufs_path(ns, v.id, path, sizeof(path));
-
-		if (len > 0 && !S_ISDIR(v.mode) &&
-		    check_choose_mount(&in, mounts, ns, v.mount)) {
-			map_put(&changed, v.mount, c);
-			check_once(&in, CHECK_FILE,
-				   (schema_bytes){ path, (size_t)len });
-		}
-	}
+	/* Another job may have removed the stored part of an unfinished save.
+	 * Its marker must not follow then, and the save before it must stay. */
 	for (size_t at = 0; (slot = map_next(&changed, &at));)
 		if (!c->lacks_versions &&
 		    check_choose_mount(&in, mounts, ns, (uint32_t)slot->key))
-			comparison_add_recent(&in,
-					      known_find(&c->known, in.mount,
-							 "", &(bool){ false }),
-					      "");
+			comparison_add_below(&in, "", true);
 	map_close(&changed);
 	comparison_continue(c);
 }
@@ -550,6 +677,31 @@ void comparison_abort_uploads(struct comparison *c, struct mounts *mounts,
 			comparison_check_op(c, &c->all, mounts, ns, &op);
 }
 
+void comparison_find_gone(struct comparison *c, struct mounts *mounts,
+			  const struct namespace *ns)
+{
+	struct check in = { .c = c, .inquiry = &c->all };
+	struct backlog_view b = { 0 };
+	char path[CONFLICT_PATH];
+	struct inode_view v;
+
+	while (pending_next_entry(ns, &b, &v)) {
+		if (!comparison_foreign(c, v.mount) ||
+		    !check_choose_mount(&in, mounts, ns, v.mount))
+			continue;
+		do {
+			if (S_ISDIR(v.mode) &&
+			    !persist_ops_dir_is_new(ns, v.id) &&
+			    namespace_ufs_path(ns, v.id, path, sizeof(path)) >
+				    0 &&
+			    check_is_first(&in, CHECK_GONE, bytes_of(path)))
+				check_new(&in, CHECK_GONE, bytes_of(path))->id =
+					v.id;
+		} while (!v.is_mount_point && !namespace_get(ns, v.parent, &v));
+	}
+	comparison_continue(c);
+}
+
 void comparison_clear(struct comparison *c)
 {
 	const struct map_slot *slot;
@@ -565,6 +717,8 @@ void comparison_clear(struct comparison *c)
 		}
 	map_close(&c->writes);
 	map_close(&c->queued);
+	map_close(&c->gone);
+	pending_clear(&c->pending);
 	known_clear(&c->known);
 	*c = (struct comparison){ 0 };
 }

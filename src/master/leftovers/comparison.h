@@ -7,6 +7,9 @@
  * has produced it.  One that another writer has removed is foreign too.  Times
  * decide only where no version was ever learned.
  *
+ * Another job may have continued under new names.  So the directories in which
+ * the changes destroy something are compared too (siblings.h).
+ *
  * A comparison copies what it needs of the namespace when it starts.
  */
 #pragma once
@@ -14,6 +17,7 @@
 #include "base/list.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "master/leftovers/known.h"
+#include "master/leftovers/pending.h"
 #include "master/metadata/mounts.h"
 
 /* The checks that answer one question. */
@@ -28,12 +32,14 @@ struct comparison {
 	uint64_t interrupted_ms;
 
 	struct inquiry all;
+	struct map gone; /* by id, from comparison_find_gone() */
 
 	/* private */
 	unsigned requests; /* in flight */
 	bool is_live;      /* Operations are running, so a missing object proves
 			      nothing. */
 	bool lacks_versions; /* The job was run by an older release. */
+	struct pending pending;
 	struct list queue;
 	struct map queued, writes; /* by the hash of mount and path */
 };
@@ -53,10 +59,9 @@ const char *comparison_foreign(const struct comparison *c, uint32_t mount);
 /* Afterwards, aborts the unfinished uploads to mounts with foreign objects. */
 void comparison_abort_uploads(struct comparison *c, struct mounts *mounts,
 			      const struct namespace *ns);
+/* In those mounts, finds the directories that have unpersisted entries, and
+ * that the storage no longer has.  No rename may be pending. */
+void comparison_find_gone(struct comparison *c, struct mounts *mounts,
+			  const struct namespace *ns);
 /* Leaves it all zeros. */
 void comparison_clear(struct comparison *c);
-
-/* Walks the entries that await an upload, except for files that were left open.
- * `b` starts as all zeros. */
-bool comparison_next_entry(const struct namespace *ns, struct backlog_view *b,
-			   struct inode_view *v);

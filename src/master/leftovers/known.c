@@ -18,14 +18,18 @@ static struct known_object *known_child(struct known *k,
 	const uint64_t key = XXH3_64bits_withSeed(name, len, dir->key);
 	struct known_object *o = map_get(&k->objects, key);
 
-	if (o)
-		return o;
-	o = mem_alloc(sizeof(*o) + len + 1);
-	o->key = key;
-	o->sibling = dir->children;
-	memcpy(o->name, name, len);
-	dir->children = o;
-	map_put(&k->objects, key, o);
+	if (!o) {
+		o = mem_alloc(sizeof(*o) + len + 1);
+		o->key = key;
+		o->parent = dir;
+		memcpy(o->name, name, len);
+		map_put(&k->objects, key, o);
+	}
+	if (!o->is_listed) {
+		o->sibling = dir->children;
+		dir->children = o;
+		o->is_listed = true;
+	}
 	return o;
 }
 
@@ -75,6 +79,16 @@ bool known_is_recent(const struct known *k, const struct known_object *o)
 	       k->writes - o->write < RECENT_MAX;
 }
 
+bool known_has_objects(const struct known_object *o)
+{
+	if (!o || o->is_present || o->is_unsure)
+		return o != NULL;
+	for (o = o->children; o; o = o->sibling)
+		if (known_has_objects(o))
+			return true;
+	return false;
+}
+
 /* The versions stay, because a delete is omitted if an upload follows.  `to`
  * may be NULL. */
 static void known_move(struct known *k, struct known_object *from,
@@ -88,11 +102,16 @@ static void known_move(struct known *k, struct known_object *from,
 	}
 	if (to)
 		to->is_unsure |= from->is_unsure;
-	from->is_present = false;
-	for (struct known_object *c = from->children; c; c = c->sibling)
-		known_move(k, c,
-			   to ? known_child(k, to, c->name, strlen(c->name))
-			      : NULL);
+	from->is_present = from->is_removing = false;
+	for (struct known_object *c = from->children; c; c = c->sibling) {
+		known_move(
+			k, c,
+			to && known_has_objects(c)
+				? known_child(k, to, c->name, strlen(c->name))
+				: NULL);
+		c->is_listed = false;
+	}
+	from->children = NULL;
 }
 
 void known_apply(struct known *k, enum known_event event, uint32_t mount,
@@ -124,6 +143,9 @@ void known_apply(struct known *k, enum known_event event, uint32_t mount,
 	case KNOWN_UNSURE:
 		o->is_unsure = true;
 		break;
+	case KNOWN_REMOVING:
+		o->is_removing = true;
+		break;
 	case KNOWN_SETTLED:
 		k->is_settled = true;
 		break;
@@ -152,6 +174,115 @@ const struct known_object *known_find(const struct known *k, uint32_t mount,
 	if (o && (o->seen.len || o->written.len))
 		*is_unsure = o->is_unsure;
 	return o;
+}
+
+/* ---- exporting ---- */
+
+/* A removal also affects the objects below its path, so it comes first. */
+enum { TURN_ABSENT, TURN_PRESENT, TURN_RECENT };
+
+struct exported {
+	const struct known_object *o;
+	uint64_t turn; /* Recent objects add the number of their write. */
+	uint32_t mount;
+	char *path;
+};
+
+static struct exported exported_new(const struct known *k,
+				    const struct known_object *o)
+{
+	struct exported e = { .o = o,
+			      .turn = o->is_present ? TURN_PRESENT
+						    : TURN_ABSENT };
+	size_t len = 0;
+
+	if (known_is_recent(k, o))
+		e.turn = TURN_RECENT + o->write;
+	for (; o->parent; o = o->parent)
+		len += strlen(o->name) + (len > 0);
+	e.mount = (uint32_t)o->key;
+	e.path = memset(mem_alloc(len + 1), '/', len);
+	for (o = e.o; o->parent; o = o->parent, len--) {
+		const size_t n = strlen(o->name);
+
+		len -= n;
+		memcpy(e.path + len, o->name, n);
+	}
+	return e;
+}
+
+static int exported_compare(const void *left, const void *right)
+{
+	const struct exported *a = left, *b = right;
+
+	return (a->turn > b->turn) - (a->turn < b->turn);
+}
+
+static void export_event(const struct known_export *to,
+			 const struct exported *e, enum known_event event,
+			 const char *value, size_t len)
+{
+	to->add(to->owner, event, e->mount,
+		(schema_bytes){ e->path, strlen(e->path) },
+		(schema_bytes){ value, len });
+}
+
+static void export_versions(const struct known_export *to,
+			    const struct exported *e)
+{
+	const struct known_object *o = e->o;
+
+	if (o->written.len || e->turn >= TURN_RECENT)
+		export_event(to, e, KNOWN_WRITTEN, o->written.bytes,
+			     o->written.len);
+	if (o->seen.len || e->turn == TURN_PRESENT)
+		export_event(to, e, KNOWN_SEEN, o->seen.bytes, o->seen.len);
+	if (!o->is_present && known_latest(o)->len)
+		export_event(to, e, KNOWN_REMOVED, "", 0);
+}
+
+static void export_flags(const struct known_export *to,
+			 const struct exported *e)
+{
+	if (e->o->is_unsure)
+		export_event(to, e, KNOWN_UNSURE, "", 0);
+	if (e->o->is_removing)
+		export_event(to, e, KNOWN_REMOVING, "", 0);
+	if (e->o->foreign)
+		export_event(to, e, KNOWN_FOREIGN, e->o->foreign,
+			     strlen(e->o->foreign));
+}
+
+void known_export(const struct known *k, const struct known_export *to)
+{
+	struct exported *all = mem_array(k->objects.used + 1, sizeof(*all));
+	const schema_bytes nothing = { "", 0 };
+	const struct map_slot *slot;
+	size_t n = 0, i;
+
+	for (size_t at = 0; (slot = map_next(&k->objects, &at));) {
+		const struct exported e = exported_new(k, slot->value);
+
+		if (e.turn >= TURN_RECENT || e.o->foreign ||
+		    to->needs(to->owner, e.mount,
+			      (schema_bytes){ e.path, strlen(e.path) }))
+			all[n++] = e;
+		else
+			free(e.path);
+	}
+	qsort(all, n, sizeof(*all), exported_compare);
+	for (i = 0; i < n && all[i].turn < TURN_RECENT; i++)
+		export_versions(to, &all[i]);
+	to->add(to->owner, KNOWN_SETTLED, 0, nothing, nothing);
+	for (; i < n; i++)
+		export_versions(to, &all[i]);
+	for (i = 0; i < n; i++) {
+		export_flags(to, &all[i]);
+		free(all[i].path);
+	}
+	if (k->is_settled)
+		to->add(to->owner, KNOWN_SETTLED, 0, nothing, nothing);
+	free(all);
 }
 
 void known_clear(struct known *k)

@@ -10,25 +10,29 @@
 
 /* Stored in the version log. */
 enum known_event {
-	KNOWN_SEEN,    /* The namespace has this version for the path. */
-	KNOWN_WRITTEN, /* An operation has produced this version. */
-	KNOWN_REMOVED, /* The objects at and below the path may be gone. */
-	KNOWN_MOVED,   /* They are now at the path in the value. */
-	KNOWN_UNSURE,  /* Some of their versions were never learned. */
-	KNOWN_FOREIGN, /* Another writer has changed the path in the value. */
-	KNOWN_SETTLED, /* Everything is persisted.  It has no mount or path. */
+	KNOWN_SEEN,     /* The namespace has this version for the path. */
+	KNOWN_WRITTEN,  /* An operation has produced this version. */
+	KNOWN_REMOVED,  /* The objects at and below the path may be gone. */
+	KNOWN_MOVED,    /* They are now at the path in the value. */
+	KNOWN_UNSURE,   /* Some of their versions were never learned. */
+	KNOWN_FOREIGN,  /* Another writer has changed the path in the value. */
+	KNOWN_SETTLED,  /* Everything is persisted.  It has no mount or path. */
+	KNOWN_REMOVING, /* A removal of the path has started. */
 };
 
 struct known_object {
 	uint64_t key;
-	struct known_object *children, *sibling;
+	/* A move or a removal empties `children`, so that the next one does not
+	 * visit them again.  known_find() still finds them. */
+	struct known_object *parent, *children, *sibling;
 	struct known_version {
 		char *bytes;
 		size_t len;
 	} seen, written, previous; /* The last is only for `keeps_previous`. */
 	uint64_t write; /* the number of the write that has produced it, or 0 */
-	bool is_present, is_unsure;
-	char *foreign; /* at the root of a mount, from KNOWN_FOREIGN */
+	bool is_present, is_unsure, is_removing;
+	bool is_listed; /* among the children of its parent */
+	char *foreign;  /* at the root of a mount, from KNOWN_FOREIGN */
 	char name[];
 };
 
@@ -49,4 +53,17 @@ const struct known_object *known_find(const struct known *k, uint32_t mount,
 				      const char *path, bool *is_unsure);
 /* Whether the object is present, and among the newest of the last batch. */
 bool known_is_recent(const struct known *k, const struct known_object *o);
+/* Whether an object may be at or below `o`, which may be NULL. */
+bool known_has_objects(const struct known_object *o);
+
+struct known_export {
+	bool (*needs)(void *owner, uint32_t mount, schema_bytes path);
+	void (*add)(void *owner, enum known_event event, uint32_t mount,
+		    schema_bytes path, schema_bytes value);
+	void *owner;
+};
+
+/* Produces the events that restore the needed objects, the recent ones, and the
+ * findings of foreign ones. */
+void known_export(const struct known *k, const struct known_export *to);
 void known_clear(struct known *k);

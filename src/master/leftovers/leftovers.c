@@ -13,6 +13,7 @@
 #include "core/namespace/persist/refusals.h"
 #include "launch/run_hints.h"
 #include "master/leftovers/comparison.h"
+#include "master/leftovers/siblings.h"
 #include "master/leftovers/version_log.h"
 #include "ufs/ufs_temporary.h"
 
@@ -21,7 +22,9 @@ enum leftovers_state {
 	LEFTOVERS_COMPARING,
 	LEFTOVERS_STOPPING, /* the persister and the uploads */
 	LEFTOVERS_UNDOING,
+	LEFTOVERS_FINDING_GONE,
 	LEFTOVERS_KEEPING,
+	LEFTOVERS_KEEPING_SPILLS,
 };
 
 struct leftovers {
@@ -38,6 +41,7 @@ struct leftovers {
 	struct map refusing;   /* the mounts whose foreign object is logged */
 
 	struct journal *journal;
+	uint64_t made;    /* as in struct recover_record */
 	unsigned records; /* in flight */
 	/* The steps that are still to be journalled, the next one last. */
 	struct leftovers_step {
@@ -121,7 +125,7 @@ static void leftovers_submit_steps(struct leftovers *l)
 		actions[n] = l->steps[--l->n_steps].action;
 		ids[n] = l->steps[l->n_steps].id;
 	}
-	record.recover = (struct recover_record){ .made = INT64_MAX,
+	record.recover = (struct recover_record){ .made = l->made,
 						  .applied = INT64_MAX,
 						  .actions = { actions, n },
 						  .ids = { ids, n } };
@@ -163,6 +167,20 @@ static bool op_is_for_spill(const struct persist_op_view *op)
 	return is;
 }
 
+/* Kept files get their directory only in FORMAT_0_7, which the job is about to
+ * finalize anyway.  A format before FORMAT_0_6 must stay, since it tells the
+ * comparison that there is no version log. */
+static void leftovers_finalize(struct leftovers *l, const struct namespace *ns)
+{
+	static const char reason[] = "`acached run` has set leftovers aside";
+	struct journal_record record =
+		format_step_record(format_last_step(FORMAT_0_7),
+				   (schema_str){ reason, sizeof(reason) - 1 });
+
+	if (namespace_format(ns) == FORMAT_0_6)
+		leftovers_submit(l, &record);
+}
+
 static void leftovers_undo(struct leftovers *l, const struct namespace *ns)
 {
 	struct persist_op_view op = { 0 };
@@ -173,11 +191,12 @@ static void leftovers_undo(struct leftovers *l, const struct namespace *ns)
 			leftovers_push(l, RECOVER_UNDO, op.number);
 }
 
-/* A spilled file exists only in the storage.  A refusal moves it to a conflict
- * name there. */
-static void leftovers_refuse_spills(struct leftovers *l,
-				    const struct namespace *ns)
+/* A spilled file exists only in the storage.  In an older format, a refusal
+ * moves it to a conflict name there. */
+static void leftovers_keep_spills(struct leftovers *l,
+				  const struct namespace *ns)
 {
+	struct inode_view v;
 	struct persist_op_view op = { 0 };
 
 	while (persist_ops_next(ns, op.number, &op)) {
@@ -190,11 +209,32 @@ static void leftovers_refuse_spills(struct leftovers *l,
 		struct journal_record record = { .type = JOURNAL_persist,
 						 .persist.ends = { &end, 1 } };
 
-		if (op.kind == PERSIST_OP_MOVE &&
-		    comparison_foreign(&l->comparison, op.mount) &&
-		    refusals_may_end(ns, op.number))
+		if (op.kind != PERSIST_OP_MOVE ||
+		    !comparison_foreign(&l->comparison, op.mount))
+			continue;
+		if (namespace_has_format(ns, FORMAT_0_7) &&
+		    !namespace_get(ns, op.id, &v))
+			leftovers_push(l, RECOVER_KEEP_SPILL, op.number);
+		else if (refusals_may_end(ns, op.number))
 			leftovers_submit(l, &record);
 	}
+}
+
+/* Returns the highest directory at or above the entry that is gone, or 0.  A
+ * file that is kept inside would bring it back, and it could pass for a save.
+ */
+static uint64_t leftovers_gone_above(const struct leftovers *l,
+				     const struct namespace *ns,
+				     struct inode_view v)
+{
+	uint64_t top = 0;
+
+	do {
+		if (map_get(&l->comparison.gone, v.id))
+			top = v.id;
+	} while (v.mount && !v.is_mount_point &&
+		 !namespace_get(ns, v.parent, &v));
+	return top;
 }
 
 static void leftovers_keep(struct leftovers *l, const struct namespace *ns)
@@ -202,10 +242,15 @@ static void leftovers_keep(struct leftovers *l, const struct namespace *ns)
 	struct backlog_view b = { 0 };
 	struct inode_view v;
 
-	while (comparison_next_entry(ns, &b, &v)) {
-		if (!comparison_foreign(&l->comparison, v.mount) ||
-		    memmem(v.name.ptr, v.name.len, RECOVERED_INFIX,
-			   strlen(RECOVERED_INFIX)))
+	while (pending_next_entry(ns, &b, &v)) {
+		const uint64_t gone = leftovers_gone_above(l, ns, v);
+
+		if (gone)
+			leftovers_push(l, RECOVER_KEEP_GONE, gone);
+		if (gone || pending_was_left_open(&b) ||
+		    !comparison_foreign(&l->comparison, v.mount) ||
+		    memmem(v.name.ptr, v.name.len, KEPT_PREFIX,
+			   strlen(KEPT_PREFIX)))
 			continue;
 		if (namespace_has_format(ns, FORMAT_0_6))
 			leftovers_push(l, RECOVER_KEEP_UNSTORED, v.id);
@@ -214,6 +259,43 @@ static void leftovers_keep(struct leftovers *l, const struct namespace *ns)
 		else if (!persist_ops_may_be_stored(ns, v.id))
 			leftovers_push(l, RECOVER_KEEP_DIR, v.id);
 	}
+}
+
+/* Gets the path of one entry that was kept, in its storage. */
+static bool leftovers_find_kept(const struct leftovers *l,
+				const struct namespace *ns,
+				char path[CONFLICT_PATH])
+{
+	struct persist_op_view op = { 0 };
+	struct backlog_view b = { 0 };
+	struct inode_view v;
+
+	while (pending_next_entry(ns, &b, &v))
+		if (!S_ISDIR(v.mode) && !pending_was_left_open(&b) &&
+		    comparison_foreign(&l->comparison, v.mount))
+			return namespace_ufs_path(ns, v.id, path,
+						  CONFLICT_PATH) > 0;
+	while (persist_ops_next(ns, op.number, &op))
+		if (comparison_foreign(&l->comparison, op.mount) &&
+		    !namespace_get(ns, op.id, &v))
+			return namespace_ufs_path(ns, v.id, path,
+						  CONFLICT_PATH) > 0;
+	return false;
+}
+
+static void leftovers_complete_verdict(struct leftovers *l,
+				       const struct namespace *ns)
+{
+	const struct err cause = l->verdict;
+	char path[CONFLICT_PATH];
+	const bool has_kept = leftovers_find_kept(l, ns, path);
+
+	err_set(&l->verdict, cause.code,
+		"%s since an earlier run was interrupted, so the unpersisted "
+		"changes of that run are not applied there%s%s",
+		cause.msg,
+		has_kept ? "; its files are kept under paths such as " : "",
+		has_kept ? path : "");
 }
 
 /* ---- polling ---- */
@@ -259,13 +341,25 @@ int leftovers_poll(struct leftovers *l, struct persister *p,
 		comparison_abort_uploads(c, mounts, ns);
 		break;
 	case LEFTOVERS_STOPPING:
+		l->made = persist_ops_totals(ns).made;
+		leftovers_finalize(l, ns);
 		leftovers_undo(l, ns);
 		break;
 	case LEFTOVERS_UNDOING:
-		leftovers_refuse_spills(l, ns);
+		if (namespace_has_format(ns, FORMAT_0_7))
+			comparison_find_gone(c, mounts, ns);
+		else
+			leftovers_keep_spills(l, ns);
+		break;
+	case LEFTOVERS_FINDING_GONE:
 		leftovers_keep(l, ns);
 		break;
 	case LEFTOVERS_KEEPING:
+		if (namespace_has_format(ns, FORMAT_0_7))
+			leftovers_keep_spills(l, ns);
+		break;
+	case LEFTOVERS_KEEPING_SPILLS:
+		leftovers_complete_verdict(l, ns);
 		return leftovers_end(l, &l->verdict, err);
 	}
 	return -EINPROGRESS;
@@ -279,24 +373,13 @@ struct admission {
 };
 
 /* Files that are kept aside have names that no other writer uses. */
-static bool path_is_aside(schema_bytes path)
-{
-	static const char *const infixes[] = { RECOVERED_INFIX, CONFLICT_INFIX,
-					       ".incomplete-" };
-
-	for (size_t i = 0; i < ARRAY_SIZE(infixes); i++)
-		if (memmem(path.ptr, path.len, infixes[i], strlen(infixes[i])))
-			return true;
-	return false;
-}
-
 static bool op_may_destroy(const struct persist_op_view *op)
 {
-	if (path_is_aside(op->path) &&
-	    (op->kind != PERSIST_OP_MOVE || path_is_aside(op->to)))
+	if ((sibling_is_aside(op->path) || op_is_for_spill(op)) &&
+	    (op->kind != PERSIST_OP_MOVE || sibling_is_aside(op->to)))
 		return false;
 	if (op->kind == PERSIST_OP_PUT || op->kind == PERSIST_OP_DELETE)
-		return !S_ISDIR(op->mode) && !op_is_for_spill(op);
+		return !S_ISDIR(op->mode);
 	return op->kind == PERSIST_OP_MOVE ||
 	       op->kind == PERSIST_OP_DELETE_TREE;
 }
@@ -318,9 +401,9 @@ static void admission_start(struct leftovers *l, struct mounts *mounts,
 	comparison_check_op(&l->live, &a->inquiry, mounts, ns, op);
 }
 
-int leftovers_admit(struct leftovers *l, struct mounts *mounts,
-		    const struct namespace *ns,
-		    const struct persist_op_view *op, struct err *err)
+static int admission_poll(struct leftovers *l, struct mounts *mounts,
+			  const struct namespace *ns,
+			  const struct persist_op_view *op, struct err *err)
 {
 	struct admission *a = map_get(&l->admissions, op->number);
 	const char *foreign = comparison_foreign(&l->live, op->mount);
@@ -345,4 +428,15 @@ int leftovers_admit(struct leftovers *l, struct mounts *mounts,
 		err, ERR_REFUSED,
 		"another writer has changed %s since this run was interrupted",
 		foreign);
+}
+
+int leftovers_admit(struct leftovers *l, struct mounts *mounts,
+		    const struct namespace *ns,
+		    const struct persist_op_view *op, struct err *err)
+{
+	const int rv = admission_poll(l, mounts, ns, op, err);
+
+	if (!rv && pending_is_removal(op))
+		version_log_removing(&l->log, op->mount, op->path);
+	return rv;
 }

@@ -2,10 +2,10 @@
  * Decides on the *leftovers* of an interrupted `acached run`: the changes that
  * it has not persisted.
  *
- * They are persisted as they are, unless they would destroy a foreign object
+ * They are persisted as they are, unless the storage has a foreign object
  * (comparison.h).  Another job has then continued in that storage, and a part
  * of the leftovers would mix two saves.  So all renames and removals of the
- * mount are undone, and all its new data is kept as .NAME.recovered-ID.
+ * mount are undone, and all its new data is kept (base/kept_name.h).
  */
 #pragma once
 

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -10,7 +11,7 @@
 #include "base/crc64nvme.h"
 #include "base/mem.h"
 #include "core/namespace/links/links.h"
-#include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/persist/recover.h"
 #include "core/namespace/tree/subtree.h"
 #include "master/metadata/precheck.h"
 #include "runtime/io.h"
@@ -21,6 +22,7 @@ enum {
 	FRAME_MAX = 128 << 20,
 	/* A larger log is emptied as soon as everything is persisted. */
 	LARGE_BYTES = 16 << 20,
+	COMPACT_BYTES = 2 << 20, /* the least growth between compactions */
 };
 
 struct frame_head {
@@ -133,9 +135,9 @@ void version_log_open(struct version_log *log, const char *state_dir)
 	char *path = mem_printf("%s/versions", state_dir);
 
 	*log = (struct version_log){
-		.fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600)
+		.fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600),
+		.path = path,
 	};
-	free(path);
 	version_log_load(log, NULL);
 	version_log_truncate(log, log->size);
 }
@@ -149,6 +151,68 @@ int version_log_foreign(struct version_log *log, uint32_t mount,
 		  (schema_bytes){ path, strlen(path) });
 	rv = frame_write(log);
 	return !rv && fsync(log->fd) < 0 ? -errno : rv;
+}
+
+void version_log_removing(struct version_log *log, uint32_t mount,
+			  schema_bytes path)
+{
+	if (log->fd < 0)
+		return;
+	frame_add(log, KNOWN_REMOVING, mount, path, nothing);
+	(void)frame_write(log);
+}
+
+/* ---- compaction ---- */
+
+struct compaction {
+	const struct namespace *ns;
+	struct version_log log;
+	int error;
+};
+
+static bool compaction_needs(void *owner, uint32_t mount, schema_bytes path)
+{
+	const struct compaction *c = owner;
+
+	return recover_needs_history(c->ns, mount, path);
+}
+
+static void compaction_add(void *owner, enum known_event event, uint32_t mount,
+			   schema_bytes path, schema_bytes value)
+{
+	struct compaction *c = owner;
+
+	if (c->log.len > COMPACT_BYTES && !c->error)
+		c->error = frame_write(&c->log);
+	frame_add(&c->log, event, mount, path, value);
+}
+
+/* The new file is synced, because no replay could restore it.  After a failure,
+ * the old one stays in use. */
+static void version_log_compact(struct version_log *log,
+				const struct namespace *ns)
+{
+	char *path = mem_printf("%s.part", log->path);
+	struct compaction c = { .ns = ns, .log.next = log->next };
+	struct known known = { 0 };
+
+	c.log.fd = open(path, O_RDWR | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+	version_log_load(log, &known);
+	known_export(&known, &(struct known_export){ compaction_needs,
+						     compaction_add, &c });
+	known_clear(&known);
+	if (!c.error && !frame_write(&c.log) && !fdatasync(c.log.fd) &&
+	    !rename(path, log->path)) {
+		close(log->fd);
+		log->fd = c.log.fd;
+		log->size = c.log.size;
+	} else if (c.log.fd >= 0) {
+		close(c.log.fd);
+		unlink(path);
+	}
+	log->compacted_size = log->size;
+	free(c.log.frame);
+	free(path);
 }
 
 /* ---- changes of the namespace ---- */
@@ -327,9 +391,12 @@ void version_log_applying(struct version_log *log, const struct namespace *ns,
 	if ((r->type == JOURNAL_reset || log->size > LARGE_BYTES) &&
 	    is_all_persisted(ns)) {
 		version_log_truncate(log, 0);
+		log->compacted_size = 0;
 		/* A replay must not drop a later KNOWN_FOREIGN. */
 		log->next = totals.applied + 1;
 	}
+	if (!log->len && log->size > 2 * log->compacted_size + COMPACT_BYTES)
+		version_log_compact(log, ns);
 	if (log->size && !log->is_settled && is_all_persisted(ns))
 		frame_add(log, KNOWN_SETTLED, 0, nothing, nothing);
 	note_record(log, ns, r);

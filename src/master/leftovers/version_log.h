@@ -5,7 +5,11 @@
  *
  * The log is derived from the journal, whose replay restores a lost tail.  So
  * it is not synced.  An object whose version is lost all the same counts as
- * another writer's, which destroys nothing.
+ * another writer's, which destroys nothing.  So does one that a removal in
+ * flight has taken, since the journal does not have the starts of removals.
+ *
+ * A log that has doubled is *compacted*: it is replaced by one with only the
+ * last uploads, and the objects that pending changes concern.
  */
 #pragma once
 
@@ -14,7 +18,8 @@
 
 struct version_log {
 	int fd;
-	uint64_t size;
+	char *path;
+	uint64_t size, compacted_size;
 	uint64_t next; /* namespace_totals.applied after the last logged record
 			*/
 	char *frame;   /* the events of the current record */
@@ -28,6 +33,9 @@ void version_log_open(struct version_log *log, const char *state_dir);
 /* Call it before each record is applied, also in a replay. */
 void version_log_applying(struct version_log *log, const struct namespace *ns,
 			  const struct journal_record *r);
+/* Call it before each attempt at a removal. */
+void version_log_removing(struct version_log *log, uint32_t mount,
+			  schema_bytes path);
 /* Logs KNOWN_FOREIGN durably.  Returns 0 or -errno. */
 int version_log_foreign(struct version_log *log, uint32_t mount,
 			const char *path) MUST_CHECK;

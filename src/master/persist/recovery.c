@@ -82,7 +82,7 @@ static void recovery_log_steps(struct recovery *r, bool complete)
 		[RECOVERED_LOST] = "lost file dropped",
 		[RECOVERED_REMOVAL] = "removal undone",
 		[RECOVERED_RENAME] = "rename undone",
-		[RECOVERED_KEPT] = "kept as .NAME.recovered-ID",
+		[RECOVERED_KEPT] = "kept as .recovered-ID/NAME.kept",
 		[RECOVERED_DROPPED] = "loss acknowledged",
 	};
 

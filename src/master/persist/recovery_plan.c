@@ -78,10 +78,16 @@ static bool recovery_is_newer(const struct recovery_plan *plan,
 	return plan->known_ms && v->ctime_ns / 1000000 > plan->known_ms;
 }
 
-static bool is_kept(const struct inode_view *v)
+static bool is_kept(const struct recovery_plan *plan,
+		    const struct inode_view *v)
 {
-	return memmem(v->name.ptr, v->name.len, RECOVERED_INFIX,
-		      strlen(RECOVERED_INFIX));
+	struct inode_view dir;
+
+	return memmem(v->name.ptr, v->name.len, KEPT_PREFIX,
+		      strlen(KEPT_PREFIX)) ||
+	       (!namespace_get(persister_tree(plan->p), v->parent, &dir) &&
+		dir.name.len > strlen(KEPT_PREFIX) &&
+		!memcmp(dir.name.ptr, KEPT_PREFIX, strlen(KEPT_PREFIX)));
 }
 
 /* ---- obstacles ---- */
@@ -212,7 +218,7 @@ static void scan_entry(void *owner, const struct backlog_view *b,
 			scan_lost(plan, v, &draft);
 	} else if (b->backlog == BACKLOG_HELD &&
 		   b->hold_reason == HELD_REFUSED) {
-		if (inside && !plan->automatic && !is_kept(v))
+		if (inside && !plan->automatic && !is_kept(plan, v))
 			scan_choose(plan, v, &plan->refused);
 	} else if (b->backlog != BACKLOG_CLAIMED &&
 		   !steps_stranding_entry(plan->p, v->ino) &&
@@ -423,7 +429,7 @@ static bool may_go_aside(struct recovery_plan *plan, uint64_t dir,
 	struct inode_view v;
 	bool may =
 		strlen(path_of_entry(plan, dir, path)) > strlen(plan->path) &&
-		!strstr(path, RECOVERED_INFIX) && !is_root_of_token(ns, path);
+		!strstr(path, KEPT_PREFIX) && !is_root_of_token(ns, path);
 
 	subtree_start(&walk, dir);
 	for (unsigned n = 0; may && subtree_next(&walk, ns, &v); n++)
@@ -679,7 +685,7 @@ static void add_held_files(struct recovery_plan *plan)
 			continue;
 		if (map_get(&plan->p->by_ino, c->ino))
 			note_busy(plan); /* Its put is being abandoned. */
-		if (c->kind == KIND_FILE && !is_kept(&v) &&
+		if (c->kind == KIND_FILE && !is_kept(plan, &v) &&
 		    !inherits_mark(plan, v.id, MARK_ASIDE) &&
 		    (c->destroys || stranded_holds_marker(c->step, c)))
 			add_keep(plan, RECOVER_KEEP_FILE, v.id);

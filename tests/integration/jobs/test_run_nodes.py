@@ -363,10 +363,11 @@ def test_large_files_that_a_killed_job_left_open(site):
     site.put("b", b"newer")
     before = site.stored()
     out, _ = site.run([0, 1], "test ! -e data/a; cat data/b; wc -c data/f00")
-    assert "/a, which is kept as /.a.incomplete-" in out
+    assert "/a, which is kept as /.recovered-" in out
     assert "newer%d " % len(FILES["f00"]) in out
     after = site.stored()
-    kept = [after.pop(name) for name in sorted(after) if name[0] == "."]
+    kept = [after.pop(name) for name in sorted(after, key=os.path.basename)
+            if name[0] == "."]
     assert after == before
     assert [(len(data), data.rstrip(b"\0")) for data in kept] == [
         (17000000, b""), (17000000, b""), (17000000, FILES["f00"])]

@@ -117,7 +117,7 @@ def test_one_foreign_object_sets_all_leftovers_aside(job, s3, save, key,
     after = s3.contents()
     kept = {k: after.pop(k) for k in s3.keys() if ".recovered-" in k}
     assert after == before
-    assert [v for k, v in kept.items() if k[:5] == ".new."] == [b"new\n"]
+    assert [v for k, v in kept.items() if "/new.kept/" in k] == [b"new\n"]
 
 
 @full
@@ -175,7 +175,10 @@ def test_a_leftover_that_is_larger_than_the_cache(job, s3, is_changed):
     if is_changed:
         s3.put("model", b"3")
     assert int(job.run("wc -c <data/model")) == (1 if is_changed else 50000000)
-    assert s3.get(s3.keys("model")[-1]) == bytes(50000000)
+    assert s3.keys("model") == ["model"]
+    key, = [key for key in s3.keys()
+            if key.endswith("/model.kept" if is_changed else "model")]
+    assert s3.get(key) == bytes(50000000)
 
 
 def test_a_run_waits_for_its_predecessor(job, s3):
@@ -215,13 +218,14 @@ def test_another_job_continues_while_leftovers_are_persisted(job, s3, by):
     s3.put("latest", b"3\n")
     continued.set()
     assert job.finish(task) == "3\n"
-    assert [s3.get(key) for key in s3.keys(".latest.recovered-")] == [b"2\n"]
+    assert [s3.get(key) for key in s3.keys(".recovered-")
+            if key.endswith("/latest.kept")] == [b"2\n"]
     assert not s3.uploads
 
 
 @pytest.mark.parametrize("marker, removed, left", [
     ("2/done", "2/model", "0/model 1/model"),
-    ("2/done", "0/model", "2/done 2/model"),
+    ("2/done", "0/model", "1/model 2/model"),
     pytest.param("latest", "2/model", "0/model 1/model", marks=full)])
 def test_leftovers_publish_no_save_that_was_removed(job, s3, marker, removed,
                                                     left):

@@ -91,7 +91,7 @@ def test_a_cluster_with_held_changes_opens_without_loss(
     assert cluster.fs_json("recover", "--force", "/s3")["lost"] == 1
     for name, content in before.items():
         assert (site.top / "s3" / name).read_bytes() == content, name
-    (latest,) = run.glob(".latest.recovered-*")
+    (latest,) = run.glob(".recovered-*/latest.kept")
     assert latest.read_bytes() == kept.LATEST
     cluster.admin("fsck")
 

@@ -19,6 +19,7 @@
 /* A new leader waits this long for a worker of which it knows nothing. */
 #define UNHEARD_MS 120000
 
+static uint32_t least_format = FORMAT_0_4;
 static uint64_t counts[RECOVERED_KINDS];
 static char last_listed[64]; /* the path of the reply's last change */
 
@@ -78,22 +79,43 @@ static bool is_gone(const char *path)
 	return f.flag;
 }
 
-/* Cuts the suffix of a kept name down to "~". */
+static int compare_names(const void *a, const void *b)
+{
+	return strcmp(a, b);
+}
+
+/* Shows a kept entry as ".NAME~", in any format. */
 static const char *names(const char *dir)
 {
 	static char all[1024];
-	size_t len = 0;
+	char found[64][128], path[256];
+	size_t len = 0, n;
 
-	all[0] = '\0';
 	assert_int_equal(list(dir), 0);
-	for (size_t i = 0; i < f.n; i++) {
-		char *suffix = strstr(f.names[i], ".recovered");
+	for (n = 0; n < f.n; n++)
+		snprintf(found[n], sizeof(found[n]), "%.100s", f.names[n]);
+	for (size_t i = n; i-- > 0;) {
+		char *suffix = strstr(found[i], ".recovered");
 
-		if (suffix)
-			memcpy(suffix, "~", 2);
-		len += (size_t)snprintf(all + len, sizeof(all) - len, "%s ",
-					f.names[i]);
+		if (!suffix)
+			continue;
+		assert_int_equal(suffix == found[i],
+				 least_format >= FORMAT_0_7);
+		snprintf(path, sizeof(path), "%s/%.100s", dir, found[i]);
+		memcpy(suffix, "~", 2);
+		if (suffix != found[i])
+			continue;
+		assert_int_equal(list(path), 0);
+		for (size_t k = 0; k < f.n; k++)
+			snprintf(found[k ? n++ : i], sizeof(*found), ".%.*s~",
+				 (int)(strlen(f.names[k]) - strlen(".kept")),
+				 f.names[k]);
 	}
+	qsort(found, n, sizeof(*found), compare_names);
+	all[0] = '\0';
+	for (size_t i = 0; i < n; i++)
+		len += (size_t)snprintf(all + len, sizeof(all) - len, "%.100s ",
+					found[i]);
 	return all;
 }
 
@@ -103,14 +125,14 @@ static uint64_t length_of(const char *path)
 	return f.length;
 }
 
-static const char *stored_as(const char *prefix)
+static const char *stored_as(const char *name)
 {
 	const char *path;
 
 	for (size_t i = 0; (path = fake_ufs_path(f.bucket, i)); i++)
-		if (strncmp(path, prefix, strlen(prefix)) == 0)
+		if (strstr(path, ".recovered-") && strstr(path, name))
 			return path;
-	fail_msg("no %s in %s", prefix, bucket_paths());
+	fail_msg("no %s in %s", name, bucket_paths());
 	return NULL;
 }
 
@@ -129,7 +151,7 @@ static void finalize(uint32_t format)
 
 static void first_checkpoint(void)
 {
-	finalize(FORMAT_0_4);
+	finalize(least_format);
 	make_dir("s1");
 	write_file("s1/a", 1, SHARD, FIRST);
 	write_file("s1/b", 2, SHARD, SECOND);
@@ -187,7 +209,7 @@ static void a_rotation_is_undone(void **state ATTR_UNUSED)
 
 	recover("/m");
 	assert_first_checkpoint(".latest~ .s2~ latest s1 ");
-	assert_stored(stored_as(".latest.recovered-"), 6, 2);
+	assert_stored(stored_as("latest."), 6, 2);
 	assert_false(bucket_has("s2/b"));
 	take_away("s1", REMOVE_ALL);
 	persist("");
@@ -462,7 +484,7 @@ static void a_late_link_does_not_store_a_held_file(void **state)
 		recover("/m");
 		assert_first_checkpoint(NULL);
 		/* A small, held one above the lost file may be a marker. */
-		assert_stored(i == 7 ? stored_as(".link") : link, 6, size);
+		assert_stored(i == 7 ? stored_as("link.") : link, 6, size);
 		teardown_workers(state);
 	}
 }
@@ -477,7 +499,7 @@ static void a_refused_file_is_kept(void **state ATTR_UNUSED)
 	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
 	recover("/m");
 	assert_first_checkpoint(".locked~ latest s1 ");
-	assert_stored(stored_as(".locked.recovered-"), 4, SHARD);
+	assert_stored(stored_as("locked."), 4, SHARD);
 }
 
 static void work_after_the_loss_stays(void **state ATTR_UNUSED)
@@ -853,6 +875,31 @@ static void any_leader_recovers_alike(void **state)
 	}
 }
 
+/* This format keeps entries in a directory. */
+static void the_newest_format_recovers_alike(void **state)
+{
+	static const CMUnitTestFunction tests[] = {
+		a_rotation_is_undone,
+		a_marker_that_moves_back_is_set_aside,
+		incomplete_directories_are_set_aside,
+		an_incomplete_directory_that_moves_back_goes_aside,
+		a_refused_file_is_kept,
+		a_mount_recovers_by_itself,
+	};
+
+	least_format = FORMAT_NEWEST;
+	for (size_t i = 0; i < 2 * ARRAY_SIZE(tests); i++) {
+		print_message("# variant %zu\n", i);
+		(i % 2 ? setup_directories : setup_flat)(state);
+		tests[i / 2](state);
+		teardown_workers(state);
+	}
+	a_rewritten_file_is_set_aside_once(state);
+	any_held_changes_are_undone(state);
+	any_leader_recovers_alike(state);
+	least_format = FORMAT_0_4;
+}
+
 TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(changes_held_above_the_path_are_included),
 	  FLAT(the_lost_file_may_have_been_removed),
@@ -880,4 +927,5 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  cmocka_unit_test(writing_the_name_ends_the_report),
 	  FLAT(many_losses_are_summarized_and_acknowledged),
 	  cmocka_unit_test(any_held_changes_are_undone),
-	  cmocka_unit_test(any_leader_recovers_alike))
+	  cmocka_unit_test(any_leader_recovers_alike),
+	  cmocka_unit_test(the_newest_format_recovers_alike))

@@ -273,9 +273,9 @@ static void a_partly_stored_directory_goes_aside(void **state)
 		run((i < 5 ? 0 : UNHEARD_MS) + SLOW_MS);
 		assert_int_equal(stat_path("/m/d", false), -ENOENT);
 		assert_int_equal(stat_path("/m/a/old", false), 0);
-		assert_memory_equal(bucket_paths(), ".d.recovered-", 13);
+		assert_memory_equal(bucket_paths(), ".recovered-", 11);
 		assert_string_equal(strchr(bucket_paths(), '/'),
-				    "/config a/old b/old ");
+				    "/d.kept/config a/old b/old ");
 	}
 }
 

@@ -8,6 +8,17 @@
 #include "lib/tree.h"
 #include "master/leftovers/version_log.h"
 
+static struct version_log versions;
+
+static void apply_logged(struct tree *tree, struct journal_record *r, int want)
+{
+	version_log_applying(&versions, tree->ns, r);
+	tree_apply(tree, r, want);
+}
+
+#define tree_apply apply_logged
+#include "unit/core/writing_fixture.h"
+
 static void apply(struct known *k, enum known_event event, const char *path,
 		  const char *value)
 {
@@ -34,7 +45,6 @@ static void a_replayed_reset_keeps_a_later_verdict(void **state ATTR_UNUSED)
 	struct version_log log = { .fd = memfd_create("versions", 0) };
 	struct version_log next = { .fd = log.fd };
 	struct known k = { 0 };
-	struct tree t;
 
 	tree_open(&t, TREE_ARENA);
 	version_log_applying(&log, t.ns, &reset);
@@ -49,5 +59,71 @@ static void a_replayed_reset_keeps_a_later_verdict(void **state ATTR_UNUSED)
 	tree_close(&t);
 }
 
-TEST_MAIN(TEST(a_move_carries_the_latest_version),
+static void a_reused_directory_loads_linearly(void **state ATTR_UNUSED)
+{
+	struct known k = { 0 };
+	char path[32];
+
+	for (unsigned i = 0; i < 30000; i++) {
+		snprintf(path, sizeof(path), "tmp/%u", i);
+		apply(&k, KNOWN_WRITTEN, path, "1");
+		snprintf(path, sizeof(path), "step-%u", i);
+		if (i % 100 == 99)
+			apply(&k, KNOWN_MOVED, "tmp", path);
+	}
+	assert_in_range(k.objects.used, 30000, 61000);
+	known_clear(&k);
+}
+
+static const struct known_object *find(const struct known *k, const char *path)
+{
+	const struct known_object *o =
+		known_find(k, get("/m").mount, path, &(bool){ false });
+
+	assert_non_null(o);
+	return o;
+}
+
+static void one_pending_file_keeps_the_log_bounded(void **state)
+{
+	char dir[] = "/tmp/versions-XXXXXX", path[256];
+	struct known k = { 0 };
+	unsigned n = 0;
+
+	version_log_open(&versions, mkdtemp(dir));
+	setup(state);
+	commit_as("/m/f", 1, WRITE_MUST_CACHE, 0);
+	version_log_removing(&versions, get("/m").mount, bytes("f"));
+	assert_int_equal(version_log_foreign(&versions, get("/m").mount, "x"),
+			 0);
+	/* It ends with a compaction. */
+	for (uint64_t before = 0; n < 12000 || versions.size > before; n++) {
+		before = versions.size;
+		assert_in_range(before, 1, 3 << 20);
+		snprintf(path, sizeof(path), "/m/d/%0240u", n);
+		write_file(path, 1);
+		persist_all();
+	}
+	close(versions.fd);
+	free(versions.frame);
+	free(versions.path);
+	version_log_open(&versions, dir);
+	version_log_load(&versions, &k);
+	assert_memory_equal(find(&k, "f")->seen.bytes, "1", 1);
+	assert_true(find(&k, "f")->is_present && find(&k, "f")->is_removing);
+	assert_string_equal(find(&k, "")->foreign, "x");
+	for (unsigned i = n - 1000; i < n; i++) {
+		snprintf(path, sizeof(path), "d/%0240u", i);
+		assert_true(known_is_recent(&k, find(&k, path)));
+	}
+	known_clear(&k);
+	close(versions.fd);
+	assert_int_equal(unlink(versions.path) || rmdir(dir), 0);
+	free(versions.path);
+	teardown(state);
+}
+
+TEST_MAIN(TEST(a_reused_directory_loads_linearly),
+	  TEST(one_pending_file_keeps_the_log_bounded),
+	  TEST(a_move_carries_the_latest_version),
 	  TEST(a_replayed_reset_keeps_a_later_verdict))

@@ -6,13 +6,14 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "core/acl.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_table.h"
 #include "core/namespace/persist/dropped.h"
 
-#define SUFFIX_MAX 40
+enum { KEPT_DIR_SIZE = 64 };
 
 /* ---- names ---- */
 
@@ -57,43 +58,147 @@ static void reveal_path(struct namespace *ns, uint32_t mount, schema_bytes path)
 }
 
 static bool path_fits(const struct namespace *ns, uint32_t slot, uint32_t dir,
-		      schema_bytes name)
+		      size_t len)
 {
 	const struct own_dir *d = own_dir_of(ns, slot);
 
-	return path_length(ns, dir) + 1 + name.len + (d ? d->longest : 0) <=
+	return path_length(ns, dir) + 1 + len + (d ? d->longest : 0) <=
 	       PATH_BYTES_MAX;
 }
 
-/* Renames an entry to .NAME.recovered-ID, but not in the storage. */
-static int keep_entry(struct namespace *ns, uint32_t slot)
-{
-	const uint32_t dir = inode_at(ns, slot)->parent;
-	schema_bytes name = inode_name(ns, slot);
-	const unsigned char *old = name.ptr, *uuid = ns->image->uuid;
-	char text[NEW_NAME_MAX + 1];
+/* ---- keeping ---- */
 
-	if (name.len > NEW_NAME_MAX - SUFFIX_MAX) {
-		name.len = NEW_NAME_MAX - SUFFIX_MAX;
-		while (name.len && old[name.len] >> 6 == 2) /* within UTF-8 */
-			name.len--;
+static schema_bytes bytes_of(const char *text)
+{
+	return (schema_bytes){ text, strlen(text) };
+}
+
+/* Storing such a directory takes an operation, so no later recovery uses a name
+ * that only the storage has. */
+static void kept_dir_name(const struct namespace *ns, uint64_t made,
+			  char out[KEPT_DIR_SIZE])
+{
+	const unsigned char *uuid = ns->image->uuid;
+
+	snprintf(out, KEPT_DIR_SIZE, KEPT_PREFIX "%02x%02x%02x%02x%" PRIx64,
+		 uuid[0], uuid[1], uuid[2], uuid[3], made);
+}
+
+/* Whether this recovery keeps entries in the directory. */
+static bool is_kept_dir(const struct namespace *ns,
+			const struct recover_record *r, uint32_t dir)
+{
+	const schema_bytes name = inode_name(ns, dir);
+	char own[KEPT_DIR_SIZE];
+
+	kept_dir_name(ns, r->made, own);
+	return namespace_has_format(ns, FORMAT_0_7) &&
+	       name.len >= strlen(own) && !memcmp(name.ptr, own, strlen(own));
+}
+
+/* Replaces `dir` by a new directory in it that gives the same access. */
+static int kept_dir_create(struct namespace *ns, uint32_t *dir,
+			   const char *name)
+{
+	const struct attrs *above = attrs_of(ns, inode_at(ns, *dir));
+	const struct create_record create = {
+		.at = { inode_id(ns, *dir), bytes_of(name) },
+		.mode = above->mode | 0700,
+		.uid = above->uid,
+		.gid = above->gid,
+	};
+	struct set_xattr_record acl = { .at = create.at };
+	struct namespace_result made;
+	const int rv = create_apply(ns, &create, &made);
+
+	if (rv)
+		return rv;
+	/* As its entries may count as stored, so must the directory. */
+	if (may_be_stored(ns, *dir))
+		own_of(ns, (uint32_t)made.id)->flags &=
+			~(uint32_t)OWN_NOT_STORED;
+	*dir = (uint32_t)made.id;
+	acl.xattr = (struct xattr){ bytes_of(ACL_ACCESS_NAME),
+				    namespace_access_acl(ns, create.at.dir) };
+	return acl.xattr.value.len ? set_xattr_apply(ns, &acl, &made) : 0;
+}
+
+/* Replaces `dir` by the directory in it that keeps the entry as `name`.  The
+ * entry gets one of its own if it cannot share that of its recovery. */
+static int kept_dir_enter(struct namespace *ns, const struct recover_record *r,
+			  uint32_t slot, const char *name, uint32_t *dir)
+{
+	char text[KEPT_DIR_SIZE];
+	uint32_t shared;
+
+	kept_dir_name(ns, r->made, text);
+	shared = tree_child(ns, *dir, text, strlen(text));
+	if (shared && (shared == slot || !is_dir(ns, shared) ||
+		       tree_is_mount_point(ns, shared) ||
+		       may_be_stored(ns, shared) != may_be_stored(ns, *dir) ||
+		       attrs_of(ns, inode_at(ns, shared))->uid !=
+			       attrs_of(ns, inode_at(ns, *dir))->uid ||
+		       tree_child(ns, shared, name, strlen(name)))) {
+		snprintf(text + strlen(text), sizeof(text) - strlen(text),
+			 "%" PRIx64, inode_id(ns, slot));
+		shared = 0;
 	}
-	name.len = (size_t)snprintf(text, sizeof(text),
-				    ".%.*s" RECOVERED_INFIX "%02x%02x%" PRIx64,
-				    (int)name.len, (const char *)old, uuid[0],
-				    uuid[1], inode_id(ns, slot));
-	name.ptr = text;
-	if (may_leave(ns, slot))
-		return -EBUSY;
-	if (tree_child(ns, dir, name.ptr, name.len))
-		return -EEXIST;
-	if (!path_fits(ns, slot, dir, name))
+	if (!path_fits(ns, slot, *dir, strlen(text) + 1 + strlen(name)))
 		return -ENAMETOOLONG;
+	if (!shared)
+		return kept_dir_create(ns, dir, text);
+	*dir = shared;
+	return 0;
+}
+
+/* Gives an entry its kept path, but not in the storage. */
+static int keep_entry(struct namespace *ns, const struct recover_record *r,
+		      uint32_t slot)
+{
+	const schema_bytes old = inode_name(ns, slot);
+	const int len = kept_name_len(old.ptr, old.len);
+	const unsigned char *uuid = ns->image->uuid;
+	uint32_t dir = inode_at(ns, slot)->parent;
+	char name[NEW_NAME_MAX + 1];
+	int rv = may_leave(ns, slot);
+
+	if (rv || is_kept_dir(ns, r, dir))
+		return rv;
+	if (namespace_has_format(ns, FORMAT_0_7)) {
+		snprintf(name, sizeof(name), "%.*s" KEPT_SUFFIX, len,
+			 (const char *)old.ptr);
+		rv = kept_dir_enter(ns, r, slot, name, &dir);
+	} else {
+		snprintf(name, sizeof(name),
+			 ".%.*s" KEPT_PREFIX "%02x%02x%" PRIx64, len,
+			 (const char *)old.ptr, uuid[0], uuid[1],
+			 inode_id(ns, slot));
+		if (tree_child(ns, dir, name, strlen(name)))
+			rv = -EEXIST;
+		else if (!path_fits(ns, slot, dir, strlen(name)))
+			rv = -ENAMETOOLONG;
+	}
+	if (rv)
+		return rv;
 	reveal_entry(ns, slot);
 	conditions_drop(ns, slot);
-	tree_move(ns, slot, dir, name);
+	tree_move(ns, slot, dir, bytes_of(name));
 	entry_changed(ns, slot);
 	return 0;
+}
+
+/* Whether the entry or a directory above it was kept. */
+static bool is_kept(const struct namespace *ns, uint32_t slot)
+{
+	for (; !tree_is_mount_point(ns, slot);
+	     slot = inode_at(ns, slot)->parent) {
+		const schema_bytes name = inode_name(ns, slot);
+
+		if (memmem(name.ptr, name.len, KEPT_PREFIX,
+			   strlen(KEPT_PREFIX)))
+			return true;
+	}
+	return false;
 }
 
 /* ---- undoing operations ---- */
@@ -125,21 +230,23 @@ static bool is_only_cached(const struct namespace *ns, uint32_t slot)
 }
 
 /* Frees the name that a move or delete would have freed in the storage. */
-static int vacate_source(struct namespace *ns, const struct persist_op *s,
-			 uint64_t planned)
+static int vacate_source(struct namespace *ns, const struct recover_record *r,
+			 const struct persist_op *s)
 {
 	const uint32_t slot = entry_at(ns, s->mount, persist_op_path(s));
 
 	if (!slot || !is_only_cached(ns, slot))
 		return 0;
-	if (dirty_of(ns, slot) && dirty_of(ns, slot)->since_claim > planned &&
+	if (dirty_of(ns, slot) &&
+	    dirty_of(ns, slot)->since_claim > r->applied &&
 	    !(s->kind == PERSIST_OP_DELETE &&
 	      s->staged.mark == DELETES_NOTHING))
 		return -EAGAIN;
-	return keep_entry(ns, slot);
+	return keep_entry(ns, r, slot);
 }
 
-static int move_back(struct namespace *ns, const struct persist_op *s)
+static int move_back(struct namespace *ns, const struct recover_record *r,
+		     const struct persist_op *s)
 {
 	schema_bytes above = persist_op_path(s);
 	const schema_bytes name = pop_name(&above);
@@ -157,7 +264,7 @@ static int move_back(struct namespace *ns, const struct persist_op *s)
 			return 0;
 	} else if (dir && is_dir(ns, dir) && may_be_stored(ns, dir) &&
 		   !tree_child(ns, dir, name.ptr, name.len) &&
-		   path_fits(ns, slot, dir, name)) {
+		   path_fits(ns, slot, dir, name.len)) {
 		conditions_drop(ns, slot);
 		rules_move(ns, slot, dir, name);
 		tree_move(ns, slot, dir, name);
@@ -171,7 +278,7 @@ static int move_back(struct namespace *ns, const struct persist_op *s)
 		return 0;
 	}
 	tree_prune(ns, slot);
-	return keep_entry(ns, slot);
+	return keep_entry(ns, r, slot);
 }
 
 /* Returns the directory at a path whose removal was undone, or 0.  One that is
@@ -233,9 +340,9 @@ static int undo_op(struct namespace *ns, const struct recover_record *r,
 	    has_newer_op(ns, r->made, s->mount, persist_op_to(s)))
 		return -EAGAIN;
 	if (persist_op_covers(s))
-		rv = vacate_source(ns, s, r->applied);
+		rv = vacate_source(ns, r, s);
 	if (!rv && moves)
-		rv = move_back(ns, s);
+		rv = move_back(ns, r, s);
 	if (!rv)
 		rv = persist_apply(
 			ns, &(struct persist_record){ .ends = { &end, 1 } });
@@ -252,10 +359,11 @@ static int undo_op(struct namespace *ns, const struct recover_record *r,
 
 /* ---- entries ---- */
 
-static int keep_file(struct namespace *ns, uint32_t slot)
+static int keep_file(struct namespace *ns, const struct recover_record *r,
+		     uint32_t slot)
 {
 	struct dirty_state *l = dirty_of(ns, slot);
-	const int rv = l->op ? -EAGAIN : keep_entry(ns, slot);
+	const int rv = l->op ? -EAGAIN : keep_entry(ns, r, slot);
 
 	if (rv)
 		return rv;
@@ -264,32 +372,42 @@ static int keep_file(struct namespace *ns, uint32_t slot)
 	return 0;
 }
 
-static void drop_file(struct namespace *ns, uint32_t slot)
+static void drop_file(struct namespace *ns, const struct recover_record *r,
+		      uint32_t slot)
 {
 	const uint32_t primary = link_primary(ns, slot);
+	uint32_t dir;
 
 	do {
 		slot = is_linked(ns, primary) ? link_next(ns, primary)
 					      : primary;
+		dir = inode_at(ns, slot)->parent;
 		reveal_entry(ns, slot);
 		tree_remove(ns, slot);
+		if (is_kept_dir(ns, r, dir) && !dir_of(ns, dir)->n_children &&
+		    own_has(ns, dir, OWN_NEW))
+			tree_remove(ns, dir);
 	} while (slot != primary);
 }
 
-static int keep_dir(struct namespace *ns, uint32_t slot)
+static int keep_dir(struct namespace *ns, const struct recover_record *r,
+		    uint32_t slot)
 {
 	struct storage_path was;
 	int rv = may_leave(ns, slot);
 
-	if (rv || !mount_of(ns, slot) || !storage_path_of(ns, slot, &was))
+	if (rv || !mount_of(ns, slot) ||
+	    is_kept_dir(ns, r, inode_at(ns, slot)->parent) ||
+	    !storage_path_of(ns, slot, &was))
 		return rv;
-	rv = keep_entry(ns, slot);
+	rv = keep_entry(ns, r, slot);
 	if (!rv && may_be_stored(ns, slot))
 		rename_in_storage(ns, slot, &was);
 	return rv;
 }
 
-static int keep_path(struct namespace *ns, uint32_t mount, schema_bytes path)
+static int keep_path(struct namespace *ns, const struct recover_record *r,
+		     uint32_t mount, schema_bytes path)
 {
 	uint32_t slot = entry_at(ns, mount, (schema_bytes){ "", 0 });
 	int rv;
@@ -301,29 +419,49 @@ static int keep_path(struct namespace *ns, uint32_t mount, schema_bytes path)
 		return -ENOSPC;
 	slot = restore_dir(ns, mount, path);
 	rv = slot ? may_change(ns, slot) : 0;
-	return rv || !slot ? rv : keep_dir(ns, slot);
+	return rv || !slot ? rv : keep_dir(ns, r, slot);
 }
 
 /* Unlike keep_dir(), it leaves another writer's directory of that name alone.
  */
-static int keep_unstored(struct namespace *ns, uint32_t slot)
+static int keep_unstored(struct namespace *ns, const struct recover_record *r,
+			 uint32_t slot, bool is_gone)
 {
 	uint32_t top = 0;
 
+	if (!mount_of(ns, slot) || is_kept(ns, slot))
+		return 0;
+	if (is_gone && sums_of(ns, slot).kept && !may_leave(ns, slot)) {
+		tree_prune(ns, slot);
+		top = slot;
+	}
 	for (uint32_t at = slot; !tree_is_mount_point(ns, at);
-	     at = inode_at(ns, at)->parent) {
-		const schema_bytes name = inode_name(ns, at);
-
-		if (memmem(name.ptr, name.len, RECOVERED_INFIX,
-			   strlen(RECOVERED_INFIX)))
-			return 0;
+	     at = inode_at(ns, at)->parent)
 		if (is_only_cached(ns, at) || own_has(ns, at, OWN_JOURNAL_ONLY))
 			top = at;
-	}
 	if (!top)
 		return 0;
-	return is_dir(ns, top) || !dirty_of(ns, top) ? keep_entry(ns, top)
-						     : keep_file(ns, top);
+	return is_dir(ns, top) || !dirty_of(ns, top) ? keep_entry(ns, r, top)
+						     : keep_file(ns, r, top);
+}
+
+static int keep_spill(struct namespace *ns, const struct recover_record *r,
+		      struct persist_op *s)
+{
+	struct storage_path to;
+	uint32_t slot;
+	int rv;
+
+	if (!s || !persist_op_moves_spill(s) || inode_lookup(ns, s->id, &slot))
+		return 0;
+	rv = may_change(ns, slot);
+	if (!rv && !is_kept(ns, slot))
+		rv = keep_entry(ns, r, slot);
+	if (rv || !storage_path_of(ns, slot, &to))
+		return rv ? rv : -ENAMETOOLONG;
+	conditions_drop(ns, slot);
+	persist_op_redirect(ns, s, path_bytes(&to));
+	return 0;
 }
 
 static int apply_step(struct namespace *ns, const struct recover_record *r,
@@ -345,7 +483,10 @@ static int apply_step(struct namespace *ns, const struct recover_record *r,
 		return 0;
 	}
 	if (action == RECOVER_KEEP_PATH && i < r->paths.n)
-		return keep_path(ns, (uint32_t)r->ids.at[i], r->paths.at[i]);
+		return keep_path(ns, r, (uint32_t)r->ids.at[i], r->paths.at[i]);
+	if (action == RECOVER_KEEP_SPILL &&
+	    namespace_has_format(ns, FORMAT_0_7))
+		return keep_spill(ns, r, persist_op_find(ns, r->ids.at[i]));
 	if (action == RECOVER_UNDO) {
 		s = persist_op_find(ns, r->ids.at[i]);
 		return s ? undo_op(ns, r, s) : 0;
@@ -357,14 +498,16 @@ static int apply_step(struct namespace *ns, const struct recover_record *r,
 		return rv;
 	if (action == RECOVER_KEEP_UNSTORED &&
 	    namespace_has_format(ns, FORMAT_0_6))
-		return mount_of(ns, slot) ? keep_unstored(ns, slot) : 0;
+		return keep_unstored(ns, r, slot, false);
+	if (action == RECOVER_KEEP_GONE && namespace_has_format(ns, FORMAT_0_7))
+		return keep_unstored(ns, r, slot, true);
 	if (is_dir(ns, slot))
-		return action == RECOVER_KEEP_DIR ? keep_dir(ns, slot) : 0;
+		return action == RECOVER_KEEP_DIR ? keep_dir(ns, r, slot) : 0;
 	if (!is_unpersisted(ns, slot))
 		return 0;
 	if (action != RECOVER_DROP)
-		return action == RECOVER_KEEP_FILE ? keep_file(ns, slot) : 0;
-	drop_file(ns, slot);
+		return action == RECOVER_KEEP_FILE ? keep_file(ns, r, slot) : 0;
+	drop_file(ns, r, slot);
 	res->id++;
 	return 0;
 }
@@ -382,4 +525,25 @@ int recover_apply(struct namespace *ns, const struct recover_record *r,
 	}
 	res->updated = true;
 	return 0;
+}
+
+/* ---- queries ---- */
+
+bool recover_doubts_version(const struct namespace *ns, uint64_t id)
+{
+	uint32_t slot;
+
+	return !inode_lookup(ns, id, &slot) && own_has(ns, slot, OWN_UNSURE);
+}
+
+bool recover_needs_history(const struct namespace *ns, uint32_t mount,
+			   schema_bytes path)
+{
+	const struct persist_ops_above ops =
+		persist_ops_above_path(ns, mount, path);
+	const uint32_t slot = entry_at(ns, mount, path);
+
+	return ops.node || ops.covered ||
+	       (slot &&
+		(sums_of(ns, slot).entries || own_has(ns, slot, OWN_UNSURE)));
 }

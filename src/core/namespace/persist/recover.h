@@ -4,14 +4,12 @@
  * (master/persist/recovery_plan.h).
  *
  * No step deletes or overwrites a stored file.  An entry that is in the way is
- * *kept*: it is renamed to .NAME.recovered-ID, and persisted there.  The
- * leading dot and the suffix hide it from patterns such as step-* and *.pt.
+ * *kept*: it gets another path (base/kept_name.h), and is persisted there.
  */
 #pragma once
 
+#include "base/kept_name.h"
 #include "core/namespace/persist/persist_ops.h"
-
-#define RECOVERED_INFIX ".recovered-"
 
 /* A step whose operation has ended, or whose id is stale, does nothing. */
 enum recover_action {
@@ -32,6 +30,12 @@ enum recover_action {
 	/* Keeps the highest directory at or above the entry of which nothing is
 	 * known to be stored, or else the file.  It needs FORMAT_0_6. */
 	RECOVER_KEEP_UNSTORED,
+	/* The following need FORMAT_0_7.  This is like the last one, for a
+	 * directory that another writer has removed from the storage. */
+	RECOVER_KEEP_GONE,
+	/* Keeps a spilled file, and redirects its move, which has this number.
+	 * The leader must be restarted afterwards. */
+	RECOVER_KEEP_SPILL,
 };
 
 /*
@@ -44,3 +48,10 @@ enum recover_action {
  */
 int recover_apply(struct namespace *ns, const struct recover_record *r,
 		  struct namespace_result *res);
+
+/* Whether an operation may have given the file's object an unknown version. */
+bool recover_doubts_version(const struct namespace *ns, uint64_t id);
+/* Whether the namespace alone cannot tell what a storage has at the path: a
+ * change is pending there, or the version is in doubt. */
+bool recover_needs_history(const struct namespace *ns, uint32_t mount,
+			   schema_bytes path);
