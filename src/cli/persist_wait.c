@@ -13,15 +13,11 @@
 #include "cli/progress.h"
 #include "cli/text.h"
 
-/* For the uploads beside a lost file to show progress. */
-#define LOST_MS 2500
-
 struct cli_persist_wait {
-	bool (*hurries)(struct cli *cli); /* may be NULL */
 	struct progress progress;
 	const char *path;
 	uint64_t since; /* from the last reply, for the next request */
-	bool done, uploading, has_met_loss;
+	bool done, uploading;
 	char left[64];       /* the remaining work, as text */
 	struct err error;    /* the error that was reported last */
 	bool failing;        /* the last reply also had an error */
@@ -47,9 +43,8 @@ static int on_persist(void *arg, const void *reply)
 	w->failing = code;
 	if (r->done)
 		return 0;
-	if (!code || sum != w->sum || (code == -ENODATA && !w->has_met_loss))
+	if (!code || sum != w->sum)
 		w->changed_ms = loop_now_ms(w->progress.cli->loop);
-	w->has_met_loss |= code == -ENODATA;
 	w->sum = sum;
 	if (code && code != w->error.code) {
 		if (r->trouble)
@@ -79,27 +74,29 @@ static bool has_time(const struct cli_persist_wait *w, uint64_t end_ms,
 {
 	const uint64_t now_ms = loop_now_ms(w->progress.cli->loop);
 
-	if (w->error.code == -ENODATA && w->hurries &&
-	    w->hurries(w->progress.cli))
-		stall_ms = LOST_MS;
 	return (!end_ms || now_ms < end_ms) &&
 	       (!stall_ms || w->uploading || now_ms < w->changed_ms + stall_ms);
 }
 
 static int wait_until(struct cli *cli, const char *path, bool all,
 		      uint64_t end_ms, uint64_t stall_ms,
-		      bool (*hurries)(struct cli *))
+		      bool (*gives_up)(struct cli *))
 {
-	struct cli_persist_wait w = { .path = path, .hurries = hurries };
+	struct cli_persist_wait w = { .path = path };
+	unsigned in_a_row = 0;
 	int rv = cli_connect(cli);
 
 	if (rv)
 		return rv;
 	progress_init(&w.progress, cli);
-	do
+	do {
 		rv = cli_call(cli, client_persist(cli_at(path), all, w.since),
 			      on_persist, &w);
-	while (!rv && !w.done && has_time(&w, end_ms, stall_ms));
+		in_a_row = !rv && w.failing && gives_up && gives_up(cli)
+				   ? in_a_row + 1
+				   : 0;
+	} while (!rv && !w.done && in_a_row < 2 &&
+		 has_time(&w, end_ms, stall_ms));
 	progress_clear(&w.progress);
 	if (rv || w.done)
 		return rv;
@@ -122,10 +119,10 @@ int persist_wait_unless_stalled(struct cli *cli, const char *path,
 	return wait_until(cli, path, true, end_ms, stall_ms, NULL);
 }
 
-int persist_wait_unless_lost(struct cli *cli, const char *path,
-			     uint64_t stall_ms, bool (*hurries)(struct cli *))
+int persist_wait_unless(struct cli *cli, const char *path, uint64_t stall_ms,
+			bool (*gives_up)(struct cli *))
 {
-	return wait_until(cli, path, true, 0, stall_ms, hurries);
+	return wait_until(cli, path, true, 0, stall_ms, gives_up);
 }
 
 /* ---- entries that waiting does not persist ---- */

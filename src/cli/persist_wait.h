@@ -17,11 +17,10 @@ int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms);
  * failed or stalled for `stall_ms` without progress.  0 means no such limit. */
 int persist_wait_unless_stalled(struct cli *cli, const char *path,
 				uint64_t end_ms, uint64_t stall_ms);
-
-/* The same.  Once `hurries` returns true, it also gives up if the rest waits
- * for a lost file. */
-int persist_wait_unless_lost(struct cli *cli, const char *path,
-			     uint64_t stall_ms, bool (*hurries)(struct cli *));
+/* The same, but it also ends if `gives_up` returns true twice in a row.  That
+ * is called after each reply with an error, so about once a second. */
+int persist_wait_unless(struct cli *cli, const char *path, uint64_t stall_ms,
+			bool (*gives_up)(struct cli *));
 
 /* Counts the entries at and below a path that are still unpersisted after a
  * wait. */

@@ -15,3 +15,7 @@
  * no replica on the nodes of this run.  The message then names the hosts. */
 #define RESET_CHECK_REPLICAS 110
 #define REPLICAS_ABSENT      (-ENOMEDIUM)
+
+/* Another one.  The reply is `done` if write-back has nothing to do until a
+ * lost worker returns. */
+#define RESET_CHECK_STUCK 111

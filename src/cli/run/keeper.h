@@ -108,7 +108,8 @@ int keeper_choose_commits(struct keeper *k);
 
 /* ---- keeper_storage.c, for the master's node ---- */
 
-/* Like persist_wait_unless_lost(), with keeper_hurries(). */
+/* Like persist_wait_unless_stalled().  If keeper_hurries(), it does not wait
+ * for lost files. */
 int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms);
 /* Fails unless the storages have all files afterwards.  Gives up after errors
  * and no progress for `stall_ms`, unless that is 0. */

@@ -5,6 +5,7 @@
 
 #include "cli/persist_wait.h"
 #include "cli/run/keeper.h"
+#include "wire/leftovers.h"
 
 static int keeper_on_stat(void *arg, const void *reply)
 {
@@ -93,15 +94,25 @@ static int keeper_check_stored(struct keeper *k, int waited,
 	return rv;
 }
 
-static bool keeper_cli_hurries(struct cli *cli)
+static int keeper_on_stuck(void *is_stuck, const void *reply)
 {
-	return keeper_hurries(container_of(cli, struct keeper, cli));
+	*(bool *)is_stuck = ((const struct reset_reply *)reply)->done;
+	return 0;
+}
+
+static bool keeper_gives_up(struct cli *cli)
+{
+	bool is_stuck = false;
+
+	return keeper_hurries(container_of(cli, struct keeper, cli)) &&
+	       !cli_call(cli, client_reset(RESET_CHECK_STUCK), keeper_on_stuck,
+			 &is_stuck) &&
+	       is_stuck;
 }
 
 int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms)
 {
-	return persist_wait_unless_lost(&k->cli, path, stall_ms,
-					keeper_cli_hurries);
+	return persist_wait_unless(&k->cli, path, stall_ms, keeper_gives_up);
 }
 
 int keeper_persist(struct keeper *k, uint64_t stall_ms)

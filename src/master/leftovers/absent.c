@@ -1,11 +1,13 @@
 /* Implements absent.h. */
 #include "master/leftovers/absent.h"
 
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/map.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "launch/run_hints.h"
+#include "master/persist/state.h"
 
 static void absent_add(struct absent_workers *absent, uint32_t id)
 {
@@ -58,4 +60,21 @@ struct absent_workers absent_workers_find(const struct namespace *ns,
 	map_close(&present);
 	free(workers);
 	return absent;
+}
+
+bool absent_workers_block_all(const struct persister *p)
+{
+	const struct map_slot *slot;
+	struct persist_op_view op;
+	size_t at = 0;
+
+	while ((slot = map_next(&p->ops, &at))) {
+		const struct scheduled_op *s = slot->value;
+
+		if (s->state != PERSIST_BLOCKED && s->error != ENODATA &&
+		    persist_ops_get(persister_tree(p), s->number, &op) &&
+		    !claims_is_lost(p, &op.staged))
+			return false;
+	}
+	return !p->calls && !p->round && !p->step_records;
 }

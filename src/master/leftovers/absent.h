@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "core/namespace/namespace.h"
+#include "master/persist/persister.h"
 
 struct absent_workers {
 	uint32_t ids[8];
@@ -17,3 +17,6 @@ struct absent_workers {
  * one.  Blocks while it reads that list. */
 struct absent_workers absent_workers_find(const struct namespace *ns,
 					  const char *state_dir);
+/* Whether no operation is running, or will be retried, except for uploads of
+ * lost files. */
+bool absent_workers_block_all(const struct persister *p);

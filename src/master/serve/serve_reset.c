@@ -92,6 +92,12 @@ void serve_reset(void *role, struct rpc_call *call, const void *req)
 		reset_check_replicas(t, call);
 		return;
 	}
+	if (r.reset.step == RESET_CHECK_STUCK) {
+		const bool is_stuck = absent_workers_block_all(&t->persister);
+
+		rpc_reply(call, &(struct reset_reply){ is_stuck });
+		return;
+	}
 	/* These compare the storage with entries that are about to go. */
 	syncer_stop(&t->syncer);
 	listing_stop_all(&t->loader);

@@ -176,16 +176,19 @@ def test_survivors_of_the_journal_keep_their_writes(site, how, handler):
 @pytest.mark.full
 @pytest.mark.failover
 def test_survivors_do_not_wait_for_a_lost_file(site):
+    """A small file beside the lost one would be held, as a possible marker."""
+    for rank in range(3):
+        site.put("%d/old" % rank, b"x")
     site.proxy.inject(*REFUSE_WRITES)
-    tasks = site.pause([0, 1, 2], "cat data/f0[0-7] >data/save$RANK; " + PAUSE,
+    tasks = site.pause([0, 1, 2], "cp data/f00 data/$RANK/new; " + PAUSE,
                        ONE_REPLICA)
     survivors = fail(site, tasks, 2, "frozen")
     site.proxy.clear()
     terminate(survivors)
-    print("STORED", site.stored().keys() - FILES.keys())
+    assert site.stored()["0/new"] == site.stored()["1/new"] == FILES["f00"]
     kill(tasks)
     site.run([0, 1, 2], "true")
-    assert site.stored() == saves(0, 1, 2)
+    assert site.stored()["2/new"] == FILES["f00"]
 
 
 @pytest.mark.full
