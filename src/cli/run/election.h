@@ -23,9 +23,9 @@ struct election_offer {
  * are ordered by node.
  *
  * A cluster with unpersisted writes wins if the job is `writable`, and is
- * otherwise left alone.  The latest writes go first, or older ones would have
- * them set aside.  Among the other clusters, the one with the most nodes wins,
- * and then the latest.
+ * otherwise left alone.  The latest writes go first, because persisting older
+ * ones would make them stale.  Among the other clusters, the one with the most
+ * nodes wins, and then the latest.
  */
 const struct election_offer *election_choose(
 	const struct election_offer *offers, size_t n, bool writable);

@@ -222,11 +222,10 @@ static void keeper_recover(struct keeper *k)
 		keeper_barrier(k, meeting_drain);
 	}
 	k->failed_passes += end == MEETING_UNPERSISTED;
-	if (end != MEETING_PERSISTED) {
-		end = MEETING_UNCHANGED;
+	if (end != MEETING_PERSISTED)
 		k->skipped[k->n_skipped++] = k->plan->cluster;
-	}
-	keeper_leave(k, end);
+	keeper_leave(k, end == MEETING_PERSISTED ? MEETING_SETTLED
+						 : MEETING_UNCHANGED);
 }
 
 /* ---- the pass for the job ---- */
@@ -457,8 +456,10 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 	}
 	if (started && k->plan->is_master && k->o->s3)
 		run_s3_summarize(k);
-	meeting_close(k->meeting,
-		      persisted ? MEETING_PERSISTED : MEETING_UNCHANGED);
+	/* A node that was given up may still have closed a file. */
+	meeting_close(k->meeting, !persisted        ? MEETING_UNCHANGED
+				  : k->failure.code ? MEETING_PERSISTED
+						    : MEETING_SETTLED);
 }
 
 /* Returns false if the job is still to be run, in another cluster. */

@@ -228,8 +228,10 @@ int keeper_persist_leftovers(struct keeper *k)
 	if (!rv)
 		rv = keeper_persist_all(k);
 	why = k->cli.err;
-	/* A replica may have turned out to be damaged.  An absent one may be
-	 * whole. */
+	/* A node may have left, or its replica may be damaged.  An absent one
+	 * may be whole. */
+	if (rv && keeper_check_wanted(k))
+		return -ECANCELED;
 	if (rv && (absent = keeper_check_replicas(k)))
 		return absent;
 	if (rv && !keeper_recover(&plan, false) &&

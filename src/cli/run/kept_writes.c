@@ -83,7 +83,7 @@ static void kept_print_run(FILE *out, const struct kept_writes *w)
 	char size[32];
 
 	text_size(size, sizeof(size), w->bytes);
-	fprintf(out, "%s, ", size);
+	fprintf(out, "%s there, ", size);
 	if (w->age_s / DAY_S >= 2)
 		fprintf(out, "%" PRIu64 " days old", w->age_s / DAY_S);
 	else if (w->age_s / HOUR_S >= 2)
@@ -137,9 +137,9 @@ char *kept_warning(char **reports, unsigned n)
 		kept_print_run(out, &sum.runs[i]);
 	}
 	fprintf(out,
-		"%s). They cannot be persisted by this job, which does not see "
-		"them. That takes a writable run with the same storage and "
-		"server, the journal's node, and a replica of each file. ",
+		"%s). They cannot be persisted or seen by this job. To persist "
+		"them, run a writable job with the same storage and server "
+		"that has the journal's node and a replica of each file. ",
 		sum.has_more_runs ? "; and more" : "");
 	if (sum.has_old_runs)
 		fputs("Release 0.4.0 has not recorded the server, so use the "

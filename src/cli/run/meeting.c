@@ -33,7 +33,8 @@ struct meeting {
 	unsigned n_sets;
 	unsigned master_node;
 	uint64_t cluster, run;
-	int resumes; /* the cluster has unpersisted writes */
+	uint64_t shared_run; /* the slot's last, if it wrote on several nodes */
+	int resumes;         /* the cluster has unpersisted writes */
 	/* Reserves the master's port, so that it has it again after a crash. */
 	int port_fd;
 	struct address bound;
@@ -374,6 +375,10 @@ static int meeting_introduce_master(struct meeting *m, struct err *err)
 	m->plan.cluster = m->cluster;
 	m->plan.state_dir = m->slots.own.dir;
 	m->plan.previous = m->slots.own.use;
+	for (unsigned i = 0; i < m->plan.previous.n; i++)
+		if (m->plan.previous.storages[i].writable &&
+		    m->slots.own.nodes > 1)
+			m->shared_run = m->slots.own.offer.run;
 	if (m->o.launcher->nodes > 1)
 		rv = m->port_fd = link_bind(&m->bound, &own);
 	if (rv >= 0 && m->plan.is_master)
@@ -496,6 +501,8 @@ int meeting_begin_writes(struct meeting *m, struct err *err)
 
 	assert(!m->resumes);
 	m->began = true;
+	if (m->shared_run) /* The reset has found nothing to persist. */
+		slots_settle(&m->slots, m->shared_run);
 	if (!m->plan.is_master)
 		snprintf(needs, sizeof(needs), "the journal on %s",
 			 room_hub_host(m->room));
@@ -529,8 +536,11 @@ void meeting_close(struct meeting *m, enum meeting_end end)
 	if (!m)
 		return;
 	own = &m->slots.own;
-	if (end == MEETING_PERSISTED && m->o.writable)
-		slots_settle(&m->slots, m->run);
+	if (end == MEETING_SETTLED && m->o.writable) {
+		slots_free_replicas(&m->slots);
+		if (own->nodes != 1)
+			slots_settle(&m->slots, m->run);
+	}
 	if (end == MEETING_UNPERSISTED)
 		own->use = m->plan.previous;
 	if (end != MEETING_UNCHANGED)

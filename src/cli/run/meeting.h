@@ -108,6 +108,7 @@ void meeting_note_needs(struct meeting *m, const char *text);
 enum meeting_end {
 	MEETING_UNCHANGED,
 	MEETING_PERSISTED,   /* Nothing is left to persist. */
+	MEETING_SETTLED,     /* The same, and no node can have written since. */
 	MEETING_UNPERSISTED, /* The last job has left writes after all. */
 	MEETING_USELESS,     /* It has no writes, and no job can use it. */
 };

@@ -325,10 +325,18 @@ static struct kept_writes slot_measure_writes(const struct slot *slot)
 	return w;
 }
 
+/* A worker without that cache directory has its drafts in worker.dirs. */
+static bool slot_may_have_writes(const struct slot *slot)
+{
+	return slot->offer.unpersisted &&
+	       (slot_has(slot, "master") || !slot_has(slot, "worker/cache") ||
+		slot_measure_writes(slot).bytes);
+}
+
 /* Of a slot with unpersisted writes, removes only the cached blocks. */
 static void slot_remove(const struct slot *slot)
 {
-	const bool keep = slot->offer.unpersisted;
+	const bool keep = slot_may_have_writes(slot);
 	FTS *tree = slot_walk(slot->dir, keep ? "/worker/cache" : "");
 	FTSENT *e;
 
@@ -692,10 +700,14 @@ void slots_note_needs(const struct slots *s, const char *text)
 	slot_write_text(&s->own, NEEDS, text);
 }
 
-void slots_settle(struct slots *s, uint64_t run)
+void slots_free_replicas(const struct slots *s)
 {
 	slot_remove_drafts(&s->own);
-	if (s->own.nodes == 1) /* No other node has replicas. */
+}
+
+void slots_settle(struct slots *s, uint64_t run)
+{
+	if (settled_has(&s->settled, s->own.offer.cluster + run))
 		return;
 	settled_add(&s->settled, s->own.offer.cluster + run);
 	slots_write_settled(s);

@@ -70,8 +70,9 @@ bool slots_knows_run(const struct slots *s, uint64_t run);
 int slots_save(struct slots *s, struct err *err) MUST_CHECK;
 /* Sets kept_writes.needs of `own`. */
 void slots_note_needs(const struct slots *s, const char *text);
-/* Notes that this run of the cluster in `own` is settled, and frees its
- * replicas. */
+/* Call it after the worker has stopped. */
+void slots_free_replicas(const struct slots *s);
+/* Notes that this run of the cluster in `own` is settled. */
 void slots_settle(struct slots *s, uint64_t run);
 /* Removes idle slots that are old or in the way, and reports those that have
  * unpersisted writes. */

@@ -223,9 +223,8 @@ static void task_leave_early(struct run_task *t)
 	if (!t->persister) {
 		cli_warn(&t->cli,
 			 "the command has failed with status %d while other "
-			 "tasks are "
-			 "running; they may lose this node's acached (see "
-			 "--linger)",
+			 "tasks are running; they may lose this node's acached "
+			 "(see --linger)",
 			 t->status);
 		t->persister = t->o.writable ? task_fork_persister(t) : 0;
 	} else if (waitpid(t->persister, NULL, WNOHANG)) {

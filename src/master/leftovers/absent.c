@@ -30,9 +30,10 @@ static void absent_check(struct absent_workers *absent,
 		absent_add(absent, draft->workers.at[i]);
 }
 
-struct absent_workers absent_workers_find(const struct namespace *ns,
+struct absent_workers absent_workers_find(const struct persister *p,
 					  const char *state_dir)
 {
+	const struct namespace *ns = persister_tree(p);
 	struct absent_workers absent = { 0 };
 	struct persist_op_view op = { 0 };
 	struct map present = { 0 };
@@ -43,8 +44,11 @@ struct absent_workers absent_workers_find(const struct namespace *ns,
 	for (size_t i = 0; i < n; i++) {
 		const schema_bytes uuid = { (const void *)workers[i].uuid,
 					    sizeof(workers[i].uuid) };
+		const uint32_t id = namespace_worker(ns, uuid);
+		const struct known_worker *k = workers_get(p->o.workers, id);
 
-		map_put(&present, namespace_worker(ns, uuid), &workers[i]);
+		if (!p->o.workers->n || (k && k->live))
+			map_put(&present, id, &workers[i]);
 	}
 	for (enum backlog list = BACKLOG_QUEUED; list < BACKLOGS; list++)
 		for (struct backlog_view b = { 0 };

@@ -49,9 +49,8 @@ static void reset_compare_leftovers(struct term *t, struct rpc_call *call)
 static void reset_check_replicas(struct term *t, struct rpc_call *call)
 {
 	const struct master *m = t->o.owner;
-	const struct absent_workers absent =
-		absent_workers_find(journal_namespace(t->o.journal),
-				    leftovers_state_dir(t->o.leftovers));
+	const struct absent_workers absent = absent_workers_find(
+		&t->persister, leftovers_state_dir(t->o.leftovers));
 	char hosts[256] = "";
 
 	for (unsigned i = 0; i < absent.n; i++) {

@@ -86,6 +86,20 @@ def test_a_file_is_kept_if_its_present_replica_is_damaged(site):
 
 
 @pytest.mark.full
+@pytest.mark.failover
+def test_nothing_is_dropped_if_a_node_dies_beside_its_leftovers(site):
+    leave_writes(site, [0, 1], "test $RANK = 0 || { %s }; " % SAVE, ONE_REPLICA)
+    site.proxy.inject(*REFUSE_WRITES)
+    first, second = site.start([0, 1], "true", "--persist-timeout=15s")
+    acached.wait_for("an upload", lambda: "persisted" in first.log.read_text())
+    kill([second])
+    site.proxy.clear()
+    first.finish(125)
+    site.run([0, 1], "true")
+    assert site.stored() == saves(1)
+
+
+@pytest.mark.full
 def test_the_latest_leftovers_go_first(site):
     leave_writes(site, [0, 1], "test $RANK = 1 || echo old >data/f00; ")
     leave_writes(site, [2], "echo new >data/f00; ")
@@ -109,8 +123,8 @@ def test_one_line_says_how_to_discard_leftovers(site):
 
     leave_writes(site, [0, 1, 2], SAVE)
     line, = warnings(site, [1, 2])
-    assert re.search(r"node2, node3 .*\([\d.]+[KM]B, \d+ s old, with the "
-                     r"journal on node1\)", line)
+    assert re.search(r"node2, node3 .*\([\d.]+[KM]B there, \d+ s old, with "
+                     r"the journal on node1\)", line)
     _, *command, cache = shlex.split(line.split("`")[1])
     assert run("run", "--discard-writes=1", cache) == 2
     assert run(*command, cache, "--", "true") == 2
@@ -171,6 +185,20 @@ def test_survivors_of_the_journal_keep_their_writes(site, how, handler):
     site.proxy.clear()
     site.run([0, 1], "true")
     assert site.stored() == saves(0, 1)
+
+
+@pytest.mark.full
+@pytest.mark.failover
+def test_a_survivor_repeats_the_upload_of_a_frozen_node(site):
+    """A background process also keeps a log open."""
+    site.proxy.inject({"fault": "hold", "kind": "put"})
+    tasks = site.pause([0, 1, 2], "if [ $RANK = 2 ]; then %s else sleep 12 "
+                       ">data/log$RANK & fi; " % SAVE + PAUSE)
+    acached.wait_for("the upload", site.proxy.held)
+    survivors = fail(site, tasks, 2, "frozen")
+    site.proxy.clear()
+    terminate(survivors)
+    assert site.stored()["save2"] == SAVED
 
 
 @pytest.mark.full

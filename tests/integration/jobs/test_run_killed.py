@@ -129,8 +129,11 @@ class Start:
 
     def may_only_add(self, step):
         """Whether its leftovers may have that save and remove no stored one."""
+        has_stored = self.reported("found") != [0] or any(
+            s is self and key.startswith("step-") and int(key[5:]) < step
+            for s, key, _ in self.site.changes)
         return step in self.reported("saving") and (
-            step not in self.reported("cleaned") or 0 in self.reported("found"))
+            step not in self.reported("cleaned") or not has_stored)
 
     def has_ended(self):
         return all(task.poll() is not None for task in self.tasks)
@@ -222,7 +225,7 @@ class Site:
                     path.with_suffix("").symlink_to(data.decode())
                 else:
                     path.write_bytes(data)
-                    os.utime(path, (0, order[key]))
+                    os.utime(path, (0, order.get(key, len(self.changes))))
             subprocess.run(self.command(top, top, 0, 0), capture_output=True)
             return sum(int(p.name[6:]) for p in Path(top).glob("found-*"))
 

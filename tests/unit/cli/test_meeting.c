@@ -153,7 +153,7 @@ static void many_nodes_cause_one_short_warning(void **state ATTR_UNUSED)
 	}
 	text = kept_warning(reports, ARRAY_SIZE(reports));
 	assert_non_null(strstr(text, "h and 1016 more"));
-	assert_non_null(strstr(text, "B, 3 h old, with n5)"));
+	assert_non_null(strstr(text, "B there, 3 h old, with n5)"));
 	assert_non_null(
 		strstr(text, "=0000000000000007 --cache-dir='/a'\\''b'`"));
 	assert_in_range(strlen(text), 1, 500);
