@@ -157,6 +157,22 @@ def test_the_jobs_own_changes_do_not_count(job, s3):
 
 
 @full
+@pytest.mark.parametrize("is_changed", [False, True])
+def test_the_names_in_a_local_directory(job, s3, is_changed):
+    job.storage = ["--ufs", "source"]
+    (job.source / "input").write_text("1\n")
+    interrupt(job, s3, """ls >&2; mkdir empty; ln -s a link; echo 1 >a
+        echo 1 >last; $0 fs persist . >&2; ln a b; mv a c; chmod 700 input
+        touch b; $0 fs persist . >&2; $0 fs setWriteType . must_cache >&2
+        echo 2 >last""")
+    if is_changed:
+        (job.source / "newer").touch()
+    assert job.run("cat data/last") == ("1\n" if is_changed else "2\n")
+    kept = [p.read_text() for p in job.source.glob(".recovered-*/last.kept")]
+    assert kept == ["2\n"] * is_changed
+
+
+@full
 def test_a_pointer_counts_without_a_listing(job, s3):
     s3.stuck = ""
     job.run("true")

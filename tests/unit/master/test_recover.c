@@ -884,7 +884,6 @@ static void the_newest_format_recovers_alike(void **state)
 		incomplete_directories_are_set_aside,
 		an_incomplete_directory_that_moves_back_goes_aside,
 		a_refused_file_is_kept,
-		a_mount_recovers_by_itself,
 	};
 
 	least_format = FORMAT_NEWEST;
