@@ -1,7 +1,8 @@
 /*
  * An entry that a recovery sets aside is *kept* as .recovered-ID/NAME.kept in
  * its directory.  A program that searches that directory finds no part of NAME,
- * and a recursive pattern such as *.ckpt does not match either.
+ * and a recursive pattern such as *.ckpt does not match NAME.kept.  The files
+ * inside a kept directory keep their names.
  *
  * Up to release 0.6.0, the name was .NAME.recovered-ID or .NAME.incomplete-ID.
  */

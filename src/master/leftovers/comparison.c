@@ -15,7 +15,7 @@
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
 
-enum { REQUESTS_MAX = 64, PAGE_NAMES = 1000 };
+enum { REQUESTS_MAX = 64, PAGE_NAMES = 1000, SAMPLES_MAX = 1000 };
 
 /* A pending operation, which may have taken effect unrecorded. */
 struct pending_write {
@@ -101,6 +101,12 @@ static void check_once(const struct check *like, enum check_kind kind,
 {
 	if (like->c->is_live || check_is_first(like, kind, path))
 		check_new(like, kind, path);
+}
+
+/* Bounds the requests for single names in unlisted or removed directories. */
+static bool check_may_sample(const struct check *like)
+{
+	return like->c->samples++ < SAMPLES_MAX;
 }
 
 static void check_add_tag(struct check *k, uint64_t tag)
@@ -484,7 +490,7 @@ static void comparison_add_below(const struct check *in, const char *dir_path,
 		char *path = sibling_path(dir_path, bytes_of(o->name));
 
 		if ((only_recent ? known_is_recent(&in->c->known, o)
-				 : o->is_present) &&
+				 : o->is_present && check_may_sample(in)) &&
 		    !map_get(&in->c->writes,
 			     pending_key(in->mount, bytes_of(path))))
 			check_once(in, CHECK_FILE, bytes_of(path));
@@ -507,7 +513,7 @@ static void comparison_add_removed(const struct check *in,
 	    !pending_holds_removal(&in->c->pending, ns, op))
 		known_apply(&in->c->known, KNOWN_REMOVED, op->mount, op->path,
 			    bytes_of(""));
-	else
+	else if (op->kind == PERSIST_OP_DELETE_TREE)
 		comparison_add_below(in, path, false);
 	free(path);
 }
@@ -568,7 +574,7 @@ static void comparison_add_siblings(const struct check *in,
 				check_new(in, CHECK_SIBLING, bytes_of(s->path));
 
 			map_put(&k->siblings.by_path, slot->key, s);
-			if (s->kind == SIBLING_IGNORED)
+			if (s->kind == SIBLING_IGNORED || !check_may_sample(in))
 				check_free(k);
 		}
 		map_close(&all.by_path);

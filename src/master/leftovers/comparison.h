@@ -39,6 +39,7 @@ struct comparison {
 	bool is_live;      /* Operations are running, so a missing object proves
 			      nothing. */
 	bool lacks_versions; /* The job was run by an older release. */
+	unsigned samples;    /* see check_may_sample() */
 	struct pending pending;
 	struct list queue;
 	struct map queued, writes; /* by the hash of mount and path */

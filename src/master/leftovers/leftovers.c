@@ -67,6 +67,11 @@ struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms)
 	return l;
 }
 
+bool leftovers_are_inherited(const struct leftovers *l)
+{
+	return l->interrupted_ms != 0;
+}
+
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r)
 {
@@ -291,10 +296,9 @@ static void leftovers_complete_verdict(struct leftovers *l,
 	const bool has_kept = leftovers_find_kept(l, ns, path);
 
 	err_set(&l->verdict, cause.code,
-		"%s since an earlier run was interrupted, so the unpersisted "
-		"changes of that run are not applied there%s%s",
-		cause.msg,
-		has_kept ? "; its files are kept under paths such as " : "",
+		"%s since an earlier run was interrupted, so its unpersisted "
+		"changes are not applied there%s%s",
+		cause.msg, has_kept ? "; files are kept, such as " : "",
 		has_kept ? path : "");
 }
 

@@ -15,6 +15,8 @@ struct leftovers;
 
 /* Lives as long as the process.  `interrupted_ms`: as in struct run_hints. */
 struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms);
+/* Whether this master serves only to persist the changes of an earlier run. */
+bool leftovers_are_inherited(const struct leftovers *l);
 /* Call it before each record is applied, also in a replay. */
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r);

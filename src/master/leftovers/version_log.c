@@ -187,8 +187,8 @@ static void compaction_add(void *owner, enum known_event event, uint32_t mount,
 	frame_add(&c->log, event, mount, path, value);
 }
 
-/* The new file is synced, because no replay could restore it.  After a failure,
- * the old one stays in use. */
+/* The new file is synced, on the loop, because no replay could restore it.
+ * After a failure, the old one stays in use. */
 static void version_log_compact(struct version_log *log,
 				const struct namespace *ns)
 {
@@ -203,6 +203,7 @@ static void version_log_compact(struct version_log *log,
 	known_clear(&known);
 	if (!c.error && !frame_write(&c.log) && !fdatasync(c.log.fd) &&
 	    !rename(path, log->path)) {
+		(void)io_sync_directory_of(log->path);
 		close(log->fd);
 		log->fd = c.log.fd;
 		log->size = c.log.size;

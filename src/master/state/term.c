@@ -78,6 +78,14 @@ static void renamed(struct term *t, const struct namespace_result *res)
 	}
 }
 
+/* Leftovers are compared with the job's listings, which a sync would replace.
+ */
+static void update_syncer(struct term *t)
+{
+	if (!t->o.leftovers || !leftovers_are_inherited(t->o.leftovers))
+		syncer_update(&t->syncer);
+}
+
 void term_applied(struct term *t, const struct journal_record *record,
 		  const struct namespace_result *res)
 {
@@ -107,7 +115,7 @@ void term_applied(struct term *t, const struct journal_record *record,
 		duplicates_reset(&t->duplicates);
 		t->mount_changes++;
 		if (t->state == TERM_SERVES)
-			syncer_update(&t->syncer);
+			update_syncer(t);
 	}
 	if ((record->type == JOURNAL_rule || record->type == JOURNAL_expire) &&
 	    res->id)
@@ -327,7 +335,7 @@ struct term *term_begin(const struct term_options *o)
 	departures_begin(t);
 	if (!t->o.most_workers) /* `acached run` checks those that it keeps. */
 		probe_mounts(t);
-	syncer_update(&t->syncer);
+	update_syncer(t);
 	reclaimer_run(&t->reclaimer);
 	namespace_totals(tree(t), &totals);
 	metric_set(METRIC_inodes, totals.inodes);

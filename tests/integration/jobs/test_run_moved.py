@@ -61,12 +61,11 @@ def kill(job, task, s3):
     s3.killed.set()
 
 
-def interrupt(job, s3, script, until=lambda: True):
+def interrupt(job, s3, script):
     for key in "1/model", "2/model", "best":
         s3.put(key, b"old\n")
     task = job.start("cd data; %s; echo saved; read line" % script)
     assert task.stdout.readline() == "saved\n", task.stderr.read()
-    acached.wait_for("the request", until)
     kill(job, task, s3)
 
 
@@ -170,6 +169,15 @@ def test_the_names_in_a_local_directory(job, s3, is_changed):
     assert job.run("cat data/last") == ("1\n" if is_changed else "2\n")
     kept = [p.read_text() for p in job.source.glob(".recovered-*/last.kept")]
     assert kept == ["2\n"] * is_changed
+
+
+@full
+def test_a_sync_does_not_replace_the_jobs_listing(job, s3):
+    job.storage += ["--option", "acached.sync.interval=5m"]
+    interrupt(job, s3, SAVE + "ls >&2; rm -r 2")
+    before = change(s3, "+4/model")
+    job.run("true")
+    assert s3.files() == before | {".ID/3.kept/model": b"3\n"}
 
 
 @full
