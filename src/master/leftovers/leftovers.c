@@ -72,6 +72,11 @@ const char *leftovers_state_dir(const struct leftovers *l)
 	return l->state_dir;
 }
 
+bool leftovers_are_inherited(const struct leftovers *l)
+{
+	return l->interrupted_ms != 0;
+}
+
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r)
 {
@@ -296,10 +301,9 @@ static void leftovers_complete_verdict(struct leftovers *l,
 	const bool has_kept = leftovers_find_kept(l, ns, path);
 
 	err_set(&l->verdict, cause.code,
-		"%s since an earlier run was interrupted, so the unpersisted "
-		"changes of that run are not applied there%s%s",
-		cause.msg,
-		has_kept ? "; its files are kept under paths such as " : "",
+		"%s since an earlier run was interrupted, so its unpersisted "
+		"changes are not applied there%s%s",
+		cause.msg, has_kept ? "; files are kept, such as " : "",
 		has_kept ? path : "");
 }
 

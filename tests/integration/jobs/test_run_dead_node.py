@@ -191,7 +191,7 @@ def test_survivors_of_the_journal_keep_their_writes(site, how, handler):
 @pytest.mark.failover
 def test_a_survivor_repeats_the_upload_of_a_frozen_node(site):
     """A background process also keeps a log open."""
-    site.proxy.inject({"fault": "hold", "kind": "put"})
+    site.proxy.inject({"fault": "stall", "kind": "put"})
     tasks = site.pause([0, 1, 2], "if [ $RANK = 2 ]; then %s else sleep 12 "
                        ">data/log$RANK & fi; " % SAVE + PAUSE)
     acached.wait_for("the upload", site.proxy.held)
