@@ -79,18 +79,24 @@ static bool has_time(const struct cli_persist_wait *w, uint64_t end_ms,
 }
 
 static int wait_until(struct cli *cli, const char *path, bool all,
-		      uint64_t end_ms, uint64_t stall_ms)
+		      uint64_t end_ms, uint64_t stall_ms,
+		      bool (*gives_up)(struct cli *))
 {
 	struct cli_persist_wait w = { .path = path };
+	unsigned in_a_row = 0;
 	int rv = cli_connect(cli);
 
 	if (rv)
 		return rv;
 	progress_init(&w.progress, cli);
-	do
+	do {
 		rv = cli_call(cli, client_persist(cli_at(path), all, w.since),
 			      on_persist, &w);
-	while (!rv && !w.done && has_time(&w, end_ms, stall_ms));
+		in_a_row = !rv && w.failing && gives_up && gives_up(cli)
+				   ? in_a_row + 1
+				   : 0;
+	} while (!rv && !w.done && in_a_row < 2 &&
+		 has_time(&w, end_ms, stall_ms));
 	progress_clear(&w.progress);
 	if (rv || w.done)
 		return rv;
@@ -104,13 +110,19 @@ static int wait_until(struct cli *cli, const char *path, bool all,
 
 int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms)
 {
-	return wait_until(cli, path, all, end_ms, 0);
+	return wait_until(cli, path, all, end_ms, 0, NULL);
 }
 
 int persist_wait_unless_stalled(struct cli *cli, const char *path,
 				uint64_t end_ms, uint64_t stall_ms)
 {
-	return wait_until(cli, path, true, end_ms, stall_ms);
+	return wait_until(cli, path, true, end_ms, stall_ms, NULL);
+}
+
+int persist_wait_unless(struct cli *cli, const char *path, uint64_t stall_ms,
+			bool (*gives_up)(struct cli *))
+{
+	return wait_until(cli, path, true, 0, stall_ms, gives_up);
 }
 
 /* ---- entries that waiting does not persist ---- */

@@ -17,6 +17,10 @@ int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms);
  * failed or stalled for `stall_ms` without progress.  0 means no such limit. */
 int persist_wait_unless_stalled(struct cli *cli, const char *path,
 				uint64_t end_ms, uint64_t stall_ms);
+/* The same, but it also ends if `gives_up` returns true twice in a row.  That
+ * is called after each reply with an error, so about once a second. */
+int persist_wait_unless(struct cli *cli, const char *path, uint64_t stall_ms,
+			bool (*gives_up)(struct cli *));
 
 /* Counts the entries at and below a path that are still unpersisted after a
  * wait. */

@@ -10,3 +10,12 @@
  * other error, the next call begins again.
  */
 #define RESET_COMPARE_LEFTOVERS 100
+
+/* Another such step.  It fails with REPLICAS_ABSENT if an unpersisted file has
+ * no replica on the nodes of this run.  The message then names the hosts. */
+#define RESET_CHECK_REPLICAS 110
+#define REPLICAS_ABSENT      (-ENOMEDIUM)
+
+/* Another one.  The reply is `done` if write-back has nothing to do until a
+ * lost worker returns. */
+#define RESET_CHECK_STUCK 111

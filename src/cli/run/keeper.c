@@ -30,13 +30,13 @@
 #include "runtime/crypto.h"
 #include "runtime/environment.h"
 #include "runtime/syscalls.h"
+#include "wire/leftovers.h"
 
 enum {
 	LISTENER_FD = STDERR_FILENO + 1,
 	SERVE_STEP_MS = 250,
-	/* After so many failures or passes, a run leaves leftovers alone. */
+	/* After so many failures, a run leaves leftovers alone. */
 	FAILED_PASSES_MAX = 3,
-	PASSES_MAX = 32,
 };
 
 /* Reports the error in k->cli.err if `rv` is one.  Returns whether it is 0. */
@@ -152,6 +152,8 @@ static void keeper_leave(struct keeper *k, enum meeting_end end)
 /* A failure to persist leftovers does not fail the job. */
 static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
 {
+	if (rv == REPLICAS_ABSENT) /* The next meeting warns of that. */
+		return MEETING_UNCHANGED;
 	if (rv == -ECANCELED)
 		keeper_check(k, rv);
 	else if (rv)
@@ -172,11 +174,11 @@ static void keeper_on_worker_errors(void *first, char **errors, unsigned n)
 			err_set(why, -EIO, "node %u: %s", i, errors[i]);
 }
 
-/* Fails on the master's node unless all workers run, since the files of a
- * missing one would count as lost. */
-static int keeper_start_old_workers(struct keeper *k)
+/* Fails on the master's node unless all present workers run, since the files of
+ * a missing one would count as lost. */
+static int keeper_start_old_workers(struct keeper *k, bool has_worker)
 {
-	const int rv = keeper_start_role(k, KEEPER_WORKER);
+	const int rv = has_worker ? keeper_start_role(k, KEEPER_WORKER) : 0;
 	struct err why = rv ? k->cli.err : (struct err){ 0 };
 
 	if (rv == -ECANCELED)
@@ -194,31 +196,36 @@ static void keeper_recover(struct keeper *k)
 {
 	enum meeting_end end = MEETING_UNCHANGED;
 	const bool is_master = k->plan->is_master;
+	bool has_worker;
 
-	if (is_master) {
+	if (keeper_check(k, keeper_list_old_workers(k, &has_worker)) &&
+	    is_master) {
 		int rv = keeper_start_role(k, KEEPER_MASTER);
 
+		if (!rv)
+			rv = keeper_check_replicas(k);
 		if (!rv)
 			rv = keeper_adopt_mounts(k);
 		end = keeper_judge_leftovers(
 			k, rv ? rv : keeper_compare_leftovers(k));
 	}
 	if (keeper_share(k, &end) && end == MEETING_PERSISTED) {
-		const int rv = keeper_start_old_workers(k);
+		const int rv = keeper_start_old_workers(k, has_worker);
 
 		if (is_master)
 			end = keeper_judge_leftovers(
 				k, rv ? rv : keeper_persist_leftovers(k));
-		if (keeper_share(k, &end) && end == MEETING_PERSISTED)
+		if (keeper_share(k, &end) && end == MEETING_PERSISTED &&
+		    has_worker)
 			keeper_await_drafts(k);
 		keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
 		keeper_barrier(k, meeting_drain);
 	}
-	if (end != MEETING_PERSISTED) {
-		end = MEETING_UNCHANGED;
+	k->failed_passes += end == MEETING_UNPERSISTED;
+	if (end != MEETING_PERSISTED)
 		k->skipped[k->n_skipped++] = k->plan->cluster;
-	}
-	keeper_leave(k, end);
+	keeper_leave(k, end == MEETING_PERSISTED ? MEETING_SETTLED
+						 : MEETING_UNCHANGED);
 }
 
 /* ---- the pass for the job ---- */
@@ -298,8 +305,19 @@ static void keeper_watch_roles(struct keeper *k)
 	static const struct task_message kill_job = { .type = TASK_KILL };
 
 	keeper_relay(k);
-	if (k->tasks.last.type == TASK_READY && keeper_has_dead_mountpoint(k))
+	if (k->has_killed_mountpoints)
+		return;
+	if (meeting_has_lost_master(k->meeting)) {
+		/* Each call would wait for the master, and the job has no time
+		 * left. */
+		keeper_warn(k, "the job has got SIGTERM, and the node with its "
+			       "journal does not answer, so its mountpoints "
+			       "fail from now on");
+		keeper_kill_mountpoints(k);
+	} else if (k->tasks.last.type == TASK_READY &&
+		   keeper_has_dead_mountpoint(k)) {
 		tasks_announce(&k->tasks, &kill_job);
+	}
 }
 
 /* Returns when the commands of this node have ended. */
@@ -371,11 +389,14 @@ static bool keeper_finish_writes(struct keeper *k)
 		cli_fail(&k->cli,
 			 "the storage may lack some writes. The cache is kept "
 			 "in %s; to persist those that it has, remove the "
-			 "cause, and repeat this `acached run` on the same %s "
+			 "cause, and repeat this `acached run` on %s "
 			 "with the command `true`. If the job should not write "
 			 "there, give --read-only",
 			 k->plan->state_dir,
-			 k->launcher->nodes > 1 ? "nodes" : "node");
+			 k->launcher->nodes > 1
+				 ? "the same nodes (at least the journal's "
+				   "node and a replica of each file)"
+				 : "the same node");
 	return false;
 }
 
@@ -435,8 +456,10 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 	}
 	if (started && k->plan->is_master && k->o->s3)
 		run_s3_summarize(k);
-	meeting_close(k->meeting,
-		      persisted ? MEETING_PERSISTED : MEETING_UNCHANGED);
+	/* A node that was given up may still have closed a file. */
+	meeting_close(k->meeting, !persisted        ? MEETING_UNCHANGED
+				  : k->failure.code ? MEETING_PERSISTED
+						    : MEETING_SETTLED);
 }
 
 /* Returns false if the job is still to be run, in another cluster. */
@@ -460,8 +483,8 @@ static bool keeper_try_job(struct keeper *k, uint64_t begin_ms)
 static void keeper_make_passes(struct keeper *k, uint64_t begin_ms)
 {
 	for (unsigned pass = 0; !k->failure.code; pass++) {
-		const bool recovers =
-			k->n_skipped < FAILED_PASSES_MAX && pass < PASSES_MAX;
+		const bool recovers = k->failed_passes < FAILED_PASSES_MAX &&
+				      pass < KEEPER_PASSES_MAX;
 
 		if (!keeper_check(k, keeper_meet(k, recovers)))
 			return;

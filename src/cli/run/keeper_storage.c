@@ -5,6 +5,7 @@
 
 #include "cli/persist_wait.h"
 #include "cli/run/keeper.h"
+#include "wire/leftovers.h"
 
 static int keeper_on_stat(void *arg, const void *reply)
 {
@@ -93,11 +94,32 @@ static int keeper_check_stored(struct keeper *k, int waited,
 	return rv;
 }
 
+static int keeper_on_stuck(void *is_stuck, const void *reply)
+{
+	*(bool *)is_stuck = ((const struct reset_reply *)reply)->done;
+	return 0;
+}
+
+static bool keeper_gives_up(struct cli *cli)
+{
+	bool is_stuck = false;
+
+	return keeper_hurries(container_of(cli, struct keeper, cli)) &&
+	       !cli_call(cli, client_reset(RESET_CHECK_STUCK), keeper_on_stuck,
+			 &is_stuck) &&
+	       is_stuck;
+}
+
+int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms)
+{
+	return persist_wait_unless(&k->cli, path, stall_ms, keeper_gives_up);
+}
+
 int keeper_persist(struct keeper *k, uint64_t stall_ms)
 {
 	struct cli *cli = &k->cli;
 	struct unstored left = { 0 };
-	int rv = persist_wait_unless_stalled(cli, "/", 0, stall_ms);
+	int rv = keeper_await_stored(k, "/", stall_ms);
 
 	if (!rv || rv == ERR_REFUSED)
 		rv = keeper_check_stored(k, rv, &left);

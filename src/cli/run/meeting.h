@@ -6,7 +6,7 @@
  * (meeting_room.h).  A single node uses neither the network nor the meeting
  * directory.
  *
- * All calls block, and need no thread or attention in between.  All nodes must
+ * All calls block, and need no attention in between.  All nodes must
  * make the same sequence of calls.
  */
 #pragma once
@@ -96,10 +96,19 @@ int meeting_gather(struct meeting *m, const char *text,
  * of a writable run is kept until a run closes it as MEETING_PERSISTED. */
 int meeting_begin_writes(struct meeting *m, struct err *err) MUST_CHECK;
 
+/* From then on, whether the job has got SIGTERM and has given up a dead or
+ * frozen node (room_watch.h), and whether that is the master's node. */
+bool meeting_has_lost_node(const struct meeting *m);
+bool meeting_has_lost_master(const struct meeting *m);
+
+/* Records where the rest of this cluster's writes is, for kept_writes.h. */
+void meeting_note_needs(struct meeting *m, const char *text);
+
 /* What a run has found out about its cluster. */
 enum meeting_end {
 	MEETING_UNCHANGED,
 	MEETING_PERSISTED,   /* Nothing is left to persist. */
+	MEETING_SETTLED,     /* The same, and no node can have written since. */
 	MEETING_UNPERSISTED, /* The last job has left writes after all. */
 	MEETING_USELESS,     /* It has no writes, and no job can use it. */
 };

@@ -2,10 +2,10 @@
  * Decides on the *leftovers* of an interrupted `acached run`: the changes that
  * it has not persisted.
  *
- * They are persisted as they are, unless they would destroy a foreign object
+ * They are persisted as they are, unless the storage has a foreign object
  * (comparison.h).  Another job has then continued in that storage, and a part
  * of the leftovers would mix two saves.  So all renames and removals of the
- * mount are undone, and all its new data is kept as .NAME.recovered-ID.
+ * mount are undone, and all its new data is kept (base/kept_name.h).
  */
 #pragma once
 
@@ -15,6 +15,9 @@ struct leftovers;
 
 /* Lives as long as the process.  `interrupted_ms`: as in struct run_hints. */
 struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms);
+const char *leftovers_state_dir(const struct leftovers *l);
+/* Whether this master serves only to persist the changes of an earlier run. */
+bool leftovers_are_inherited(const struct leftovers *l);
 /* Call it before each record is applied, also in a replay. */
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r);
