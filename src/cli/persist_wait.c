@@ -232,7 +232,7 @@ int persist_report_unstored(struct cli *cli, const char *path,
 			 "%s has %s only in the cache: outside all mounts, or "
 			 "written while this command ran",
 			 TEXT_PATH(path), files);
-	else if (!rv && out->waiting)
+	else if (!rv && out->waiting && strcmp(cli->group, "run") != 0)
 		cli_warn(cli,
 			 "%" PRIu64 " %s below %s changed while this command "
 			 "ran and %s not persisted yet",

@@ -160,6 +160,7 @@ struct client_create {
 	/* Never overwrite a file that another program has put in the storage.
 	 */
 	bool exclusive;
+	enum write_type type; /* 0: that of the path */
 };
 
 /* Creates a directory, a link or an empty file: struct create_reply. */

@@ -159,6 +159,7 @@ struct client_operation client_create(const struct client_create *c)
 			.writing = c->writing,
 			.umask = c->umask,
 			.exclusive = c->exclusive,
+			.type = c->type,
 		},
 	};
 }

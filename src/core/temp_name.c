@@ -51,3 +51,9 @@ bool temp_name_is_upload(const void *name, size_t len)
 {
 	return has_prefix(name, len, TEMP_NAME_UPLOAD_PREFIX);
 }
+
+bool temp_name_is_upload_or_copy(const void *name, size_t len)
+{
+	return temp_name_is_upload(name, len) ||
+	       has_prefix(name, len, COPY_PREFIX);
+}

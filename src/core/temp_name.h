@@ -40,3 +40,4 @@ char *temp_name_for_job(const char *path, uint64_t job,
 /* `name` is one component of a path, and need not end with a NUL. */
 bool temp_name_is_reserved(const void *name, size_t len);
 bool temp_name_is_upload(const void *name, size_t len);
+bool temp_name_is_upload_or_copy(const void *name, size_t len);

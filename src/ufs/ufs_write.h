@@ -187,7 +187,7 @@ typedef void (*ufs_write_fn)(struct ufs *u, struct ufs_write *w,
 
 struct ufs_write_ops {
 	/* Returns 0, or an error if `path` is not a valid name in this storage.
-	 * Sends no request. */
+	 * Sends no request, and may be called from any thread. */
 	int (*check_path)(struct ufs *u, const char *path, struct err *err);
 	/*
 	 * Creates or replaces a file atomically: readers see either the old or

@@ -204,19 +204,22 @@ enum attr_given {
  * - `writing`: a commit will follow; do not persist the file before it.
  * - `exclusive`: do not overwrite a file that another writer has put into the
  *   storage (core/namespace/conditions/condition.h).
+ * - `type`: the caller's own enum write_type, if it has one.  Only must_cache
+ *   permits a name that the storage cannot hold.
  */
-#define CREATE_REQUEST(F) \
-	F(origin, origin) \
-	F(path_at, at)    \
-	F(u32, mode)      \
-	F(u32, uid)       \
-	F(u32, gid)       \
-	F(bool, parents)  \
-	F(bytes, target)  \
-	F(bool, writing)  \
-	F(u32, umask)     \
-	F(u64, session)   \
-	F(bool, exclusive)
+#define CREATE_REQUEST(F)  \
+	F(origin, origin)  \
+	F(path_at, at)     \
+	F(u32, mode)       \
+	F(u32, uid)        \
+	F(u32, gid)        \
+	F(bool, parents)   \
+	F(bytes, target)   \
+	F(bool, writing)   \
+	F(u32, umask)      \
+	F(u64, session)    \
+	F(bool, exclusive) \
+	F(u32, type)
 #define CREATE_REPLY(F)     \
 	F(attr, attr)       \
 	F(applied, applied) \

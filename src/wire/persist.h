@@ -132,6 +132,7 @@ enum unstored_reason {
 	/* It was lost, and an automatic recovery has dropped it.  With the mode
 	 * of a directory, this stands for several files below the path. */
 	UNSTORED_DROPPED,
+	UNSTORED_WAITING, /* none of these; only on request */
 };
 
 /* Lists the entries at and below `ino` that are missing from the storage for an
@@ -139,9 +140,10 @@ enum unstored_reason {
  * its mode and reason.  `more` counts those that did not fit.  `waiting` counts
  * the entries that are merely waiting to be persisted, or are must_cache.
  * `causes` has a message for each path, which may be empty.  UNSTORED_DROPPED
- * is used only if the request has `dropped`. */
+ * is used only if the request has `dropped`.  With `only_waiting`, the reply
+ * lists the waiting entries instead, apart from directories. */
 #define UNSTORED_MAX        1000
-#define UNSTORED_REQUEST(F) F(u64, ino) F(bool, dropped)
+#define UNSTORED_REQUEST(F) F(u64, ino) F(bool, dropped) F(bool, only_waiting)
 #define UNSTORED_REPLY(F)     \
 	F(bytes_array, paths) \
 	F(u32_array, modes)   \

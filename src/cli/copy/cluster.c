@@ -103,6 +103,7 @@ static struct client_operation create_like(const struct copy *c,
 		.umask = c->preserve || S_ISLNK(item->mode) ? 0 : c->umask,
 		.target = item->target,
 		.writing = S_ISREG(item->mode),
+		.type = c->type,
 	});
 }
 

@@ -360,6 +360,7 @@ static bool keeper_finish_writes(struct keeper *k)
 	keeper_show_findings(k);
 	if (k->plan->is_master)
 		rv = keeper_persist(k, k->o->persist_ms);
+	keeper_name_unpersisted(k, rv);
 	keeper_check(k, rv);
 	why = k->cli.err;
 	if (!meeting_verdict(k->meeting, rv ? why.msg : NULL, &k->cli.err) &&

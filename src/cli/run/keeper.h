@@ -103,8 +103,11 @@ int keeper_choose_commits(struct keeper *k);
 /* Fails unless the storages have all files afterwards.  Gives up after errors
  * and no progress for `stall_ms`, unless that is 0. */
 int keeper_persist(struct keeper *k, uint64_t stall_ms);
-/* After that, fails for changes that no later run can persist either: symbolic
- * links, and files that a conflict has renamed. */
+/* After persisting has failed with `code`, names the files that only the cache
+ * has.  Keeps k->cli.err. */
+void keeper_name_unpersisted(struct keeper *k, int code);
+/* After a success, fails for changes that no later run can persist either:
+ * symbolic links, and files that a conflict has renamed. */
 int keeper_check_losses(struct keeper *k);
 
 struct entry_facts {

@@ -214,5 +214,7 @@ int keeper_persist_leftovers(struct keeper *k)
 		why = k->cli.err;
 	}
 	k->cli.err = why;
+	if (keeper_needs_leftovers(k))
+		keeper_name_unpersisted(k, rv);
 	return rv;
 }

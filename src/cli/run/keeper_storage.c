@@ -1,10 +1,15 @@
 /* Brings the storages in line with a job's cluster. */
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "cli/persist_wait.h"
 #include "cli/run/keeper.h"
+#include "cli/text.h"
+
+enum { HELD_NAMES_MAX = 100 };
 
 static int keeper_on_stat(void *arg, const void *reply)
 {
@@ -107,6 +112,42 @@ int keeper_persist(struct keeper *k, uint64_t stall_ms)
 		rv = keeper_check_stored(k, 0, &left);
 	return rv ? err_wrap(&cli->err, rv, "some writes are not persisted")
 		  : 0;
+}
+
+static int keeper_on_held(void *cli, const void *reply)
+{
+	const struct unstored_reply *r = reply;
+	const size_t n = MIN(r->paths.n, HELD_NAMES_MAX);
+	const uint64_t more = r->more + r->paths.n - n;
+
+	for (size_t i = 0; i < n; i++)
+		cli_warn(cli,
+			 "%s is not persisted: it is held in the cache until "
+			 "the storage accepts it and the changes before it",
+			 TEXT_SHOWN(r->paths.at[i]));
+	if (more)
+		cli_warn(cli, "%" PRIu64 " more files are held in the cache",
+			 more);
+	return 0;
+}
+
+/* With ERR_REFUSED, keeper_persist() has named the refused files. */
+void keeper_name_unpersisted(struct keeper *k, int code)
+{
+	const struct err why = k->cli.err;
+	struct entry_facts root = { 0 };
+	struct unstored left;
+
+	if (code == -ETIMEDOUT ? !persist_report_unstored(&k->cli, "/", &left)
+			       : code == ERR_REFUSED) {
+		const int rv = keeper_stat(k, "/", &root);
+		struct client_operation search = client_unstored(root.id);
+
+		search.request.unstored.only_waiting = true;
+		if (!rv)
+			cli_call(&k->cli, search, keeper_on_held, &k->cli);
+	}
+	k->cli.err = why;
 }
 
 int keeper_check_losses(struct keeper *k)

@@ -126,6 +126,7 @@ static struct client_operation make_operation(const struct request *r)
 		.writing = r->plus,
 		/* Only O_TRUNC permits replacing an existing file. */
 		.exclusive = (r->fi.flags & O_EXCL) || !(r->fi.flags & O_TRUNC),
+		.type = r->env->o.write_type,
 	});
 }
 

@@ -359,8 +359,12 @@ static void create(struct copy_entry *e, const struct inode_view *source)
 			.type = e->plan.type,
 		},
 	};
+	struct err err;
 
-	submit(e, &r, on_created);
+	if (precheck_new_name(e->file.job->jobs->o.loader, &r.create, &err))
+		give_up(e, err.code, err.msg);
+	else
+		submit(e, &r, on_created);
 }
 
 static void on_destination_resolved(struct resolve *r, int code,

@@ -10,18 +10,23 @@
 #include "master/metadata/precheck.h"
 
 #include <errno.h>
+#include <limits.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/temp_name.h"
+#include "master/metadata/write_plan.h"
 #include "ufs/ufs_links.h"
 
 #define LOG_MODULE "master"
 #include "runtime/log.h"
 
 #define PATH_BYTES 8192
+#define VALID_PATH "a" /* in every storage */
 
 enum precheck_item {
 	FIRST_PATH = 1,
@@ -237,8 +242,8 @@ static bool load_missing(struct precheck *g)
 	}
 }
 
-/* If the storage could not be opened, it has not rejected the move. */
-static void on_move_checked(struct storage_req *r)
+/* If the storage could not be opened, it has not rejected the name. */
+static void on_name_checked(struct storage_req *r)
 {
 	struct precheck *g = container_of(r, struct precheck, check);
 	const struct err err = r->err;
@@ -254,16 +259,104 @@ static void on_move_checked(struct storage_req *r)
 /* Returns the storage path of `name` in the entry `id`, or of the entry itself
  * if `name` is empty.  The caller frees it.  Returns NULL if there is no such
  * path. */
-static char *path_in_storage(const struct precheck *g, uint64_t id,
+static char *path_in_storage(const struct namespace *ns, uint64_t id,
 			     schema_bytes name)
 {
 	char path[PATH_BYTES];
-	const ssize_t len = namespace_ufs_path(tree(g), id, path, sizeof(path));
+	const ssize_t len = namespace_ufs_path(ns, id, path, sizeof(path));
 
 	if (len < 0 || (!len && !name.len))
 		return NULL;
 	return mem_printf("%s%s%.*s", path, len && name.len ? "/" : "",
 			  (int)name.len, (const char *)name.ptr);
+}
+
+/* Returns the storage that must be able to hold the new entry, or NULL.  `rest`
+ * gets the entry's path in the existing directory `dir`.  A temporary name may
+ * be longer than the final one, so only its rename is checked. */
+static struct storage *storage_of_new(struct loader *l,
+				      const struct create_record *r,
+				      struct inode_view *dir,
+				      schema_bytes *rest)
+{
+	struct namespace *ns = journal_namespace(l->o.journal);
+	const char *end = (const char *)r->at.path.ptr +
+			  path_trimmed(r->at.path.ptr, r->at.path.len);
+	struct storage *storage;
+	schema_bytes name;
+	struct err err;
+
+	if (precheck_follow(ns, &r->at, dir, &name) != -ENOENT ||
+	    !is_writable(dir))
+		return NULL;
+	*rest = (schema_bytes){ name.ptr,
+				(size_t)(end - (const char *)name.ptr) };
+	if ((rest->len > name.len && !r->parents) ||
+	    temp_name_is_upload_or_copy(name.ptr, name.len) ||
+	    (r->type ? r->type : write_type_of(ns, dir)) == WRITE_MUST_CACHE ||
+	    mounts_storage(l->o.mounts, ns, dir->mount, &storage, &err))
+		return NULL;
+	return storage;
+}
+
+/* The keys of link objects and directory markers are longer than their paths.
+ */
+static int check_new_path(const struct storage *s, const char *path,
+			  uint32_t mode, struct err *err)
+{
+	const bool is_link = S_ISLNK(mode) && storage_has_link_objects(s);
+	int rv = storage_check_path(s, path, err);
+
+	if (!rv && (is_link || (S_ISDIR(mode) && storage_has_keys(s)))) {
+		char *key = mem_printf("%s%s", path,
+				       is_link ? UFS_LINK_SUFFIX : "/");
+
+		rv = storage_check_path(s, key, err);
+		free(key);
+	}
+	return rv;
+}
+
+int precheck_new_name(struct loader *l, const struct create_record *r,
+		      struct err *err)
+{
+	struct inode_view dir;
+	schema_bytes rest;
+	const struct storage *s = storage_of_new(l, r, &dir, &rest);
+	char *path;
+	int rv;
+
+	if (!s || !storage_can_check_paths(s))
+		return 0;
+	path = path_in_storage(journal_namespace(l->o.journal), dir.id, rest);
+	rv = path ? check_new_path(s, path, r->mode, err) : 0;
+	free(path);
+	return rv ? err_wrap(err, rv, "%.*s", (int)MIN(rest.len, NAME_MAX),
+			     (const char *)rest.ptr)
+		  : 0;
+}
+
+/* Returns true if the storage must first be opened for precheck_new_name(). */
+static bool open_for_create(struct precheck *g, const struct create_record *r)
+{
+	struct inode_view dir;
+	schema_bytes rest;
+	struct storage *s = storage_of_new(g->loader, r, &dir, &rest);
+
+	if (!s || storage_can_check_paths(s))
+		return false;
+	storage_open(s, &g->check, on_name_checked);
+	return true;
+}
+
+/* Whether the check of the entry's name was left to its rename. */
+static bool awaits_name_check(const struct namespace *ns,
+			      const struct inode_view *v)
+{
+	struct backlog_view b;
+
+	return temp_name_is_upload_or_copy(v->name.ptr, v->name.len) &&
+	       backlog_get(ns, v->ino, &b) && b.type != WRITE_MUST_CACHE;
 }
 
 /* Checks that the storage supports the new name.  Returns true if the check was
@@ -287,20 +380,21 @@ static bool check_move(struct precheck *g, const struct rename_record *r)
 		return false;
 	if (!rv)
 		name = r->into && S_ISDIR(to.mode) ? from.name : itself;
-	was = path_in_storage(g, from.id, itself);
-	is = path_in_storage(g, to.id, name);
+	was = awaits_name_check(tree(g), &from)
+		      ? mem_str(VALID_PATH)
+		      : path_in_storage(tree(g), from.id, itself);
+	is = path_in_storage(tree(g), to.id, name);
 	checks = was && is;
 	if (checks)
 		storage_check_move(storage, &g->check, was, is, r->exchange,
-				   on_move_checked);
+				   on_name_checked);
 	free(was);
 	free(is);
 	return checks;
 }
 
 /* The object may have to move to the link's name later, when its other names
- * are removed.  So check that the storage could move a valid name, "a",
- * there. */
+ * are removed.  So check that the storage could move a valid name there. */
 static bool check_link(struct precheck *g, const struct link_record *r)
 {
 	struct storage *storage;
@@ -313,10 +407,10 @@ static bool check_link(struct precheck *g, const struct link_record *r)
 	    !is_writable(&dir) ||
 	    mounts_storage(g->loader->o.mounts, tree(g), dir.mount, &storage,
 			   &err) ||
-	    !(path = path_in_storage(g, dir.id, name)))
+	    !(path = path_in_storage(tree(g), dir.id, name)))
 		return false;
-	storage_check_move(storage, &g->check, "a", path, false,
-			   on_move_checked);
+	storage_check_move(storage, &g->check, VALID_PATH, path, false,
+			   on_name_checked);
 	free(path);
 	return true;
 }
@@ -397,14 +491,17 @@ static void precheck_advance(struct precheck *g)
 
 	if (load_missing(g))
 		return;
-	if (check_link_names(g, &err)) {
+	if (check_link_names(g, &err) ||
+	    (r->type == JOURNAL_create &&
+	     precheck_new_name(g->loader, &r->create, &err))) {
 		/* A program on a mountpoint gets only the errno. */
 		log_warn("cannot write file", "error=\"%s\"", err.msg);
 		g->done(g, err.code, &err);
 		return;
 	}
 	if ((g->checked & NEW_NAME) ||
-	    (!(r->type == JOURNAL_rename && check_move(g, &r->rename)) &&
+	    (!(r->type == JOURNAL_create && open_for_create(g, &r->create)) &&
+	     !(r->type == JOURNAL_rename && check_move(g, &r->rename)) &&
 	     !(r->type == JOURNAL_link && check_link(g, &r->link))))
 		g->done(g, 0, NULL);
 }

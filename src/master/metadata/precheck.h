@@ -3,8 +3,8 @@
  * change: whether the names involved exist, and whether a directory that is to
  * be removed or replaced is empty.
  *
- * The precheck also rejects a rename that the storage could never perform,
- * because its persist operation would block all later ones on both paths.
+ * The precheck also rejects a new name that the storage could never hold,
+ * because its persist operation would hold back later ones.
  * While the storage is down, a new name may remain unchecked (outage.h).  Runs
  * on the master's loop.
  */
@@ -36,6 +36,11 @@ void precheck_start(struct precheck *g, struct loader *l,
 		    const struct journal_record *record,
 		    void (*done)(struct precheck *g, int code,
 				 const struct err *err));
+
+/* Fails if the storage, provided that it is open, cannot hold the entry that
+ * `r` creates.  This is a part of the precheck. */
+int precheck_new_name(struct loader *l, const struct create_record *r,
+		      struct err *err);
 
 /* Follows `at` through the cached namespace, and sets `*out` to the last entry
  * found.  Returns 0 if that is the whole path, or an error as namespace_child()

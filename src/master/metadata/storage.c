@@ -1,5 +1,6 @@
 #include "master/metadata/storage.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <limits.h>
 #include <stdlib.h>
@@ -30,6 +31,7 @@ struct storage {
 	unsigned n_options;
 	bool has_link_objects, is_writable;
 	bool has_keys; /* see storage_has_keys() */
+	bool can_check_paths;
 	struct ufs_throttling throttling;
 
 	/* the other loop's */
@@ -308,6 +310,7 @@ static void on_answer(struct task *t)
 	struct storage_req *r = container_of(t, struct storage_req, task);
 	struct storage *s = r->storage;
 
+	s->can_check_paths |= r->writes;
 	s->bulk.distant |= r->distant;
 	s->bulk.recursive |= r->recursive;
 	if (r->distant)
@@ -531,6 +534,18 @@ void storage_check(struct storage *s, struct storage_req *r,
 {
 	begin(s, r, "", done);
 	loop_post(s->env.ufs_loop, &r->task, go_check);
+}
+
+bool storage_can_check_paths(const struct storage *s)
+{
+	return s->can_check_paths;
+}
+
+int storage_check_path(const struct storage *s, const char *path,
+		       struct err *err)
+{
+	assert(s->can_check_paths);
+	return s->driver->ops->write->check_path(s->driver, path, err);
 }
 
 void storage_check_move(struct storage *s, struct storage_req *r,

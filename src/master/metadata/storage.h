@@ -103,6 +103,11 @@ void storage_check(struct storage *s, struct storage_req *r,
 /* The same, without an effect on storage_bulk(). */
 void storage_open(struct storage *s, struct storage_req *r,
 		  void (*done)(struct storage_req *r));
+/* Whether a request has opened it, and its driver can write. */
+bool storage_can_check_paths(const struct storage *s);
+/* After that, fails if it cannot have anything at `path`.  It is not asked. */
+int storage_check_path(const struct storage *s, const char *path,
+		       struct err *err);
 /* Fails if the storage can have something at `from` but not at `to`; with
  * `both_ways` the other way round too.  The storage is not asked. */
 void storage_check_move(struct storage *s, struct storage_req *r,

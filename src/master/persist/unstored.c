@@ -26,6 +26,7 @@ struct unstored_search {
 	struct rpc_call *call;
 	struct timer timer;
 	struct subtree walk;
+	bool only_waiting;
 	uint64_t found, waiting;
 	size_t n, bytes;
 	schema_bytes paths[UNSTORED_MAX], causes[UNSTORED_MAX];
@@ -68,7 +69,8 @@ static void search_add(struct unstored_search *s, const struct inode_view *v,
 	const struct namespace *ns = persister_tree(s->p);
 	char path[PERSIST_PATH];
 
-	if (search_count(s) &&
+	if (s->only_waiting == (reason == UNSTORED_WAITING) &&
+	    search_count(s) &&
 	    namespace_path(ns, v->id, path, sizeof(path)) > 0)
 		search_list(s, path, v->mode, reason,
 			    reason == UNSTORED_REFUSED
@@ -133,6 +135,8 @@ static void search_visit(struct unstored_search *s, const struct inode_view *v)
 	} else if (b.backlog != BACKLOG_HELD ||
 		   b.hold_reason == HELD_MUST_CACHE) {
 		s->waiting++;
+		if (!S_ISDIR(v->mode))
+			search_add(s, v, UNSTORED_WAITING);
 	} else {
 		search_add(s, v,
 			   b.hold_reason == HELD_REFUSED
@@ -182,12 +186,14 @@ void persister_unstored(struct persister *p, struct rpc_call *call,
 	s = mem_alloc(sizeof(*s));
 	s->p = p;
 	s->call = call;
+	s->only_waiting = req->only_waiting;
 	list_init(&s->timer.link);
 	list_push_back(&p->searches, &s->link);
 	if (req->dropped)
 		search_add_dropped(s, v.id);
 	persister_each_conflict(p, &v, search_add_conflict, s);
-	search_add_leftovers(s, v.ino);
+	if (!s->only_waiting)
+		search_add_leftovers(s, v.ino);
 	subtree_start(&s->walk, v.id);
 	on_search_slice(&s->timer);
 }

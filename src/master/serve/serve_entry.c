@@ -457,8 +457,11 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 	if (r->type == JOURNAL_commit)
 		lock_keeper_note_commit(&t->locks, r->commit.ino,
 					op->lock_session);
-	if (r->type == JOURNAL_create)
+	if (r->type == JOURNAL_create) {
 		r->create.unchecked = g->unchecked;
+		/* The caller's type was only for the precheck. */
+		r->create.type = WRITE_INHERITED;
+	}
 	if (r->type == JOURNAL_rename) {
 		r->rename.unchecked = g->unchecked;
 		persister_before_rename(&t->persister, &r->rename);
@@ -539,7 +542,7 @@ void serve_create(void *role, struct rpc_call *call, const void *request)
 		.type = JOURNAL_create,
 		.create = { req->at, req->mode, req->uid, req->gid,
 			    req->parents, req->target, req->writing, req->umask,
-			    WRITE_INHERITED,
+			    req->type,
 			    .exclusive = req->exclusive &&
 					 namespace_has_format(tree(role),
 							      FORMAT_0_3) },

@@ -214,14 +214,28 @@ def test_nothing_is_renamed_to_a_key_that_s3_cannot_hold(clusters, bucket):
     assert list(objects(bucket)) == ["a"]
 
 
+def test_a_temporary_name_may_be_longer_than_a_key(clusters, bucket):
+    deep = "/".join(["d" * 254] * 4)
+    w = Writing(clusters()).mount(bucket)
+    w.fs("mkdir", "/m/" + deep)
+    w.write(deep + "/fits", 10)
+    assert "1024 bytes" in w.fs("touch", f"/m/{deep}/fits2", check=False).stderr
+    w.persist()
+    assert list(objects(bucket)) == [deep + "/fits"]
+
+
 def test_a_key_that_s3_cannot_hold_blocks_nothing_else(clusters, bucket):
     bad = "d/" + os.fsdecode(b"caf\xe9")
     bucket.put("a", b"stays")
     w = Writing(clusters()).mount(bucket)
     w.fs("mkdir", "/m/d")
+    assert "UTF-8" in w.fs("mkdir", "/m/new/" + bad, check=False).stderr
+    w.fs("setWriteType", "/m/d", "must_cache")
     w.fs("mkdir", "/m/" + bad)
     w.write(bad + "/moved", 10)
     w.write(bad + "/removed", 10)
+    w.fs("unsetWriteType", "/m/d")
+    assert "UTF-8" in w.fs("cp", "/m/a", "/m/" + bad, check=False).stderr
     w.wait_refused("/m", "UTF-8")
     w.fs("mv", "/m/" + bad + "/moved", "/m/good")
     w.fs("rm", "-R", "--force", "/m/" + bad)

@@ -440,12 +440,14 @@ static void directories_links_and_modes_reach_a_file_system(
 
 static void a_rename_to_an_unsupported_name_is_refused(void **state ATTR_UNUSED)
 {
-	fake_ufs_set(f.bucket,
-		     &(struct fake_ufs_faults){ .impossible = "bad" });
 	write_file("a", 1, 10, FIRST);
 	persist("a");
-	assert_int_equal(try_move("a", "bad", false), -EILSEQ);
+	/* An earlier release has accepted these names. */
 	create("bad-dir", S_IFDIR | 0755, false);
+	create("bad.tmp", S_IFREG | 0644, true);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .impossible = "bad" });
+	assert_int_equal(try_move("a", "bad", false), -EILSEQ);
 	assert_int_equal(try_move("a", "bad-dir/a", false), -EILSEQ);
 	write_file("bad.tmp", 2, 10, FIRST);
 	assert_int_equal(try_move("a", "bad.tmp", true), -EILSEQ);
