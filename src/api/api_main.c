@@ -286,6 +286,7 @@ static void start_service(struct api_process *p, struct api_server *s,
 		snprintf(reserved, sizeof(reserved), HTTP_RESERVED "%s",
 			 address);
 		address = reserved;
+		limits.on_tls = job_s3_on_tls;
 	}
 	snprintf(key, sizeof(p->keys[0]), "api.%s", s->service->name);
 	limits.connections = share_of_descriptors(

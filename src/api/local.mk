@@ -51,6 +51,7 @@ libapi_a_SOURCES += %D%/job/first_read.c
 libapi_a_SOURCES += %D%/job/forward.c
 libapi_a_SOURCES += %D%/job/job.h
 libapi_a_SOURCES += %D%/job/known.c
+libapi_a_SOURCES += %D%/job/mounting.c
 libapi_a_SOURCES += %D%/job/outgoing.c %D%/job/outgoing.h
 libapi_a_SOURCES += %D%/job/service.c %D%/job/service.h
 libapi_a_SOURCES += %D%/request/accounting.c %D%/request/accounting.h

@@ -140,6 +140,7 @@ libcli_a_SOURCES += %D%/run/meeting_room.c %D%/run/meeting_room.h
 libcli_a_SOURCES += %D%/run/options.c %D%/run/options.h
 libcli_a_SOURCES += %D%/run/processes.c %D%/run/processes.h
 libcli_a_SOURCES += %D%/run/run_s3.c %D%/run/run_s3.h
+libcli_a_SOURCES += %D%/run/run_s3_options.c %D%/run/run_s3_options.h
 libcli_a_SOURCES += %D%/run/settings.c %D%/run/settings.h
 libcli_a_SOURCES += %D%/run/slots.c %D%/run/slots.h
 libcli_a_SOURCES += %D%/run/slurm.c %D%/run/slurm.h

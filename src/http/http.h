@@ -89,6 +89,9 @@ struct http_limits {
 	 * while each server has a connection.  It may call http_share(). */
 	unsigned loops;
 	void (*grow)(void *owner);
+	/* Optional, for plain HTTP.  Called on the first loop for a client that
+	 * begins a TLS handshake, which is then disconnected. */
+	void (*on_tls)(void);
 	void *owner;
 };
 int http_start_with(const struct http_limits *limits, struct http **out,

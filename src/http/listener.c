@@ -24,6 +24,8 @@ enum {
 	ACCEPTS_PER_TURN = 16,
 	/* While the servers are full, or the process lacks descriptors. */
 	PAUSE_MS = 10,
+	TLS_HANDSHAKE = 22, /* the type of a client's first record */
+	FIRST_BYTE_S = 3,   /* For on_tls, the kernel delays accept() for it. */
 };
 
 struct http_listener {
@@ -86,6 +88,13 @@ static void on_handoff(struct task *t)
 	free(c);
 }
 
+static bool begins_with_tls(int fd)
+{
+	unsigned char first;
+
+	return recv(fd, &first, 1, MSG_PEEK) == 1 && first == TLS_HANDSHAKE;
+}
+
 /* Returns 0, or a negative errno. */
 static int accept_one(struct http_listener *l)
 {
@@ -99,6 +108,11 @@ static int accept_one(struct http_listener *l)
 		       SOCK_NONBLOCK | SOCK_CLOEXEC);
 	if (c.fd < 0)
 		return -errno;
+	if (l->limits.on_tls && begins_with_tls(c.fd)) {
+		l->limits.on_tls();
+		close(c.fd);
+		return 0;
+	}
 	atomic_fetch_add(&c.server->connections, 1);
 	if (c.server->loop == l->loop) {
 		handoff_finish(&c);
@@ -222,6 +236,9 @@ int http_listener_new(struct http_listener **out, struct loop *loop,
 
 	if (fd < 0)
 		return fd;
+	if (limits->on_tls)
+		setsockopt(fd, IPPROTO_TCP, TCP_DEFER_ACCEPT,
+			   &(int){ FIRST_BYTE_S }, sizeof(int));
 	l = mem_alloc(sizeof(*l) + limits->loops * sizeof(struct http *));
 	l->loop = loop;
 	l->limits = *limits;

@@ -10,7 +10,8 @@
  * age in milliseconds or "immutable", "any|own" for the accepted keys, and then
  * "rw|ro BUCKET /PREFIX PATH" for each --ufs on the same server.  They are
  * percent-encoded.  "/PREFIX" ends with a slash.  A "+" follows "rw|ro" if that
- * storage has options.
+ * storage has options.  "option KEY VALUE" is an option of --s3 itself, and may
+ * be a secret.
  */
 #define JOB_S3_VARIABLE "_ACACHED_JOB_S3"
 

@@ -121,7 +121,8 @@ def clean_env():
     """The environment without what would change S3 clients; who has no keys
     does not ask the machine for its own."""
     return {**{k: v for k, v in os.environ.items() if not k.startswith("AWS_")
-               and not k.lower().endswith("_proxy")},
+               and not k.lower().endswith("_proxy")
+               and k != "REQUESTS_CA_BUNDLE"},
             "AWS_EC2_METADATA_DISABLED": "true"}
 
 

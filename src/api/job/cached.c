@@ -16,16 +16,19 @@
 #include "api/files/files_state.h"
 #include "api/job/job.h"
 
-/* The SDK for Java sends the checksum of a GET's empty body. */
+/* The SDK for Java sends the checksum of a GET's empty body.  A bucket's policy
+ * may demand a Referer, which workers do not send. */
 static bool cached_understands(const char *header)
 {
 	return (strncasecmp(header, "x-", 2) != 0 &&
-		strncasecmp(header, "if-", 3) != 0) ||
+		strncasecmp(header, "if-", 3) != 0 &&
+		strcasecmp(header, "referer") != 0) ||
 	       job_is_among(
 		       header,
 		       "if-match x-amz-date x-amz-content-sha256 "
 		       "x-amz-security-token x-amz-user-agent "
 		       "x-amz-api-version x-amz-checksum-mode "
+		       "x-amz-request-payer "
 		       "x-amz-te x-amzn-trace-id x-amz-checksum-crc32 "
 		       "x-amz-sdk-checksum-algorithm x-amz-tagging-directive ");
 }
@@ -37,10 +40,8 @@ static bool cached_is_plain_read(const struct job_request *j)
 	const struct http_pair *p;
 	uint64_t offset, len;
 
-	for (p = j->s3.base.head.arguments; p->name; p++)
-		if (strcmp(p->name, "x-id") != 0 &&
-		    !job_is_signature_argument(p->name))
-			return false;
+	if (job_has_arguments(j))
+		return false;
 	for (p = j->s3.base.head.fields; p->name; p++)
 		if (!cached_understands(p->name))
 			return false;
@@ -89,13 +90,21 @@ static uint64_t cached_max_age_ms(struct job_request *j, uint64_t length)
 		       : j->shared->max_age_ms;
 }
 
+/* Another node may have mounted the bucket at the same time, without paying. */
+static void cached_forward(struct job_request *j, int code)
+{
+	if (code == -EACCES && j->bucket->mount == JOB_MOUNT_PAYS)
+		j->bucket->mount = JOB_MOUNTED;
+	job_forward(j);
+}
+
 /* Only the leader knows whether several workers together have all blocks. */
 static void cached_on_failure(struct api_request *req, int code)
 {
 	if (code == -ENODATA && !job_of(req)->read.asked_ms)
 		job_cached_ask(job_of(req));
 	else
-		job_forward(job_of(req));
+		cached_forward(job_of(req), code);
 }
 
 /* A checksum covers the whole object, and S3 sends its own only on request. */
@@ -152,6 +161,18 @@ static bool cached_lacks_tags(const struct api_request *req,
 	       job_find_header(headers, "x-amz-tagging-count")[0];
 }
 
+/* The storage has charged for the object, so it refuses a client that does not
+ * agree to pay.  The options of a --ufs may agree for it. */
+static bool cached_lacks_payer(const struct job_request *j,
+			       schema_bytes headers)
+{
+	const struct job_view *view = job_view_of(j);
+
+	return job_find_header(headers, "x-amz-request-charged")[0] &&
+	       !job_accepts_charges(j) && !s3_relay_pays(j->bucket->relay) &&
+	       !(view && view->has_options);
+}
+
 bool job_cached_select(struct job_request *j, schema_bytes headers,
 		       uint64_t length)
 {
@@ -160,6 +181,7 @@ bool job_cached_select(struct job_request *j, schema_bytes headers,
 	j->read.headers = headers;
 	j->read.len = j->read.length = length;
 	return !cached_lacks_tags(&j->s3.base, headers) &&
+	       !cached_lacks_payer(j, headers) &&
 	       (!range || s3_range_read(range, length, &j->read.offset,
 					&j->read.len) == S3_RANGE_PART);
 }
@@ -204,7 +226,7 @@ static void cached_on_found(struct api_request *req, int code,
 		return;
 	}
 	if (code || job_must_ask_storage(j)) {
-		job_forward(j);
+		cached_forward(j, code);
 		return;
 	}
 	if (object.rechecked && !j->shared->immutable)
@@ -253,7 +275,7 @@ void job_cached_ask(struct job_request *j)
 	api_request_run(req, client_find_object(&find), cached_on_found);
 }
 
-static void cached_find(struct job_request *j)
+void job_cached_find(struct job_request *j)
 {
 	struct find_object_reply object = { 0 };
 	const bool is_known =
@@ -275,60 +297,20 @@ static void cached_find(struct job_request *j)
 	}
 }
 
-/* ---- mounting ---- */
-
-static void cached_on_mounted(struct api_request *req, int code,
-			      const void *reply ATTR_UNUSED)
-{
-	struct job_bucket *b = job_of(req)->bucket;
-	struct list *link;
-
-	b->is_mounted = !code;
-	while ((link = list_pop_front(&b->mounting)))
-		cached_find(list_entry(link, struct job_request, read.link));
-}
-
-/* A test listing would fail for credentials that may read only a prefix. */
-static void cached_on_bucket(struct api_request *req, int code,
-			     const void *reply)
-{
-	struct job_request *j = job_of(req);
-	const struct client_mount mount = {
-		.path = job_path_of(j, NULL, ""),
-		.uri = api_request_printf(req, "s3://%s", j->bucket->name),
-		.uid = geteuid(),
-		.gid = getegid(),
-		.umask = 077,
-		.unchecked = true,
-	};
-
-	if (code == -ENOENT)
-		api_request_run(req, client_mount(&mount), cached_on_mounted);
-	else
-		cached_on_mounted(req, code, reply);
-}
-
 void job_read_or_forward(struct job_request *j)
 {
 	const struct job_view *view = job_view_of(j);
 	struct api_request *req = &j->s3.base;
-	struct job_bucket *b = j->bucket;
 
 	if (cached_is_plain_read(j)) {
 		req->operation =
 			job_has_method(j, "GET") ? "GetObject" : "HeadObject";
 		req->path = job_path_of(j, view, j->s3.at.key);
 	}
-	if (!req->path) {
+	if (!req->path)
 		job_forward(j);
-	} else if (view || b->is_mounted) {
-		cached_find(j);
-	} else {
-		list_push_back(&b->mounting, &j->read.link);
-		if (b->mounting.next == &j->read.link)
-			api_request_run(
-				req,
-				client_stat(job_path_of(j, NULL, ""), false),
-				cached_on_bucket);
-	}
+	else if (view)
+		job_cached_find(j);
+	else
+		job_mount_and_find(j);
 }

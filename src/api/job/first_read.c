@@ -43,7 +43,7 @@ struct job_first {
 	struct api_request *req;
 	uint64_t claim;
 	struct s3_relay_request request;
-	struct s3_header sent[4];
+	struct s3_header sent[5];
 	struct timer limit;
 
 	struct text fields;  /* all headers of the response */
@@ -447,6 +447,9 @@ void job_first_read(struct job_request *j, uint64_t claim)
 	f->req = req;
 	f->claim = claim;
 	api_request_defer(req, first_free, f);
+	if (job_accepts_charges(j))
+		f->sent[n++] =
+			(struct s3_header){ S3_REQUEST_PAYER, "requester" };
 	if (match)
 		f->sent[n++] = (struct s3_header){ "if-match", match };
 	if (range) {
@@ -461,6 +464,7 @@ void job_first_read(struct job_request *j, uint64_t claim)
 			  .done = first_on_done },
 		.key = j->s3.at.key,
 		.query = "",
+		.user_agent = api_request_header(req, "User-Agent"),
 		.headers = f->sent,
 		.n_headers = n,
 		.payload = j->keys.access_key ? S3_EMPTY_SHA256 : NULL,

@@ -492,14 +492,20 @@ static bool forward_on_data(struct http_req *r, const void *data, size_t len)
 	return f->data.len <= DOCUMENT_MAX;
 }
 
+/* Returns whether the request must be sent again, to another region or to the
+ * target of a download's redirect. */
 static bool forward_was_misdirected(struct job_forward *f)
 {
+	struct s3_relay *relay = f->job->bucket->relay;
+	struct s3_relay_request *q = &f->out.request;
 	const char *region =
 		job_find_header(forward_headers(f), "x-amz-bucket-region");
 
-	return f->out.request.http.answer.status >= 300 &&
-	       s3_relay_learn_region(f->job->bucket->relay, &f->out.request,
-				     region[0] ? region : NULL, &f->data);
+	if (q->http.answer.status < 300)
+		return false;
+	return s3_relay_learn_region(relay, q, region, &f->data) ||
+	       (forward_reads_object(f) && !q->http.upload &&
+		s3_relay_follow(relay, q, region, &f->data));
 }
 
 static void forward_on_done(struct http_req *r, int rv)

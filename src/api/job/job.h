@@ -27,6 +27,8 @@ struct job_shared {
 	uint64_t max_age_ms;
 	bool any_key, immutable;      /* --s3-any-key, --s3-immutable */
 	_Atomic uint64_t first_bytes; /* in the buffers of first_read.c */
+	struct ufs_option *options;   /* of every bucket */
+	unsigned n_options;
 	struct job_view *views;
 	size_t n_views;
 	struct job_s3_report *report;
@@ -38,7 +40,7 @@ struct job_bucket {
 	struct job_bucket *next;
 	char *name;
 	struct s3_relay *relay;
-	bool is_mounted;
+	enum job_mount { JOB_UNMOUNTED, JOB_MOUNTED, JOB_MOUNT_PAYS } mount;
 	/* The ends of the pauses of first_read.c: for all, and for HEADs. */
 	uint64_t claims_from_ms, head_claims_from_ms;
 	struct list mounting; /* requests; the first one makes the calls */
@@ -83,6 +85,14 @@ static inline bool job_must_ask_storage(const struct job_request *j)
 	return job_has_method(j, "HEAD") && !j->shared->immutable;
 }
 
+/* Whether the client itself agrees to pay in a Requester Pays bucket. */
+static inline bool job_accepts_charges(const struct job_request *j)
+{
+	const char *payer = api_request_header(&j->s3.base, S3_REQUEST_PAYER);
+
+	return payer && strcmp(payer, "requester") == 0;
+}
+
 /* Comparable between the loops. */
 static inline uint64_t job_clock_ms(const struct job_request *j)
 {
@@ -95,6 +105,8 @@ static inline uint64_t job_clock_ms(const struct job_request *j)
 bool job_is_among(const char *name, const char *words);
 /* Whether a query parameter belongs to the signature of a presigned URL. */
 bool job_is_signature_argument(const char *name);
+/* Whether the query has parameters that change the operation. */
+bool job_has_arguments(const struct job_request *j);
 
 /* `headers` has a NUL after each name and value.  Removes the first pair. */
 bool job_next_header(schema_bytes *headers, struct http_pair *out);
@@ -121,10 +133,16 @@ void job_known_drop(struct job_request *j, const char *path);
 bool job_known_get(struct job_request *j, const char *path,
 		   struct find_object_reply *out);
 
+/* ---- mounting.c ---- */
+
+/* Mounts the request's bucket if necessary, and calls job_cached_find(). */
+void job_mount_and_find(struct job_request *j);
+
 /* ---- cached.c ---- */
 
-/* These three send the response. */
+/* These four send the response. */
 void job_read_or_forward(struct job_request *j);
+void job_cached_find(struct job_request *j);
 /* Asks the leader about the object. */
 void job_cached_ask(struct job_request *j);
 /* The object's headers must be valid as long as the request. */

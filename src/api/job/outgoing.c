@@ -99,6 +99,15 @@ static const char *outgoing_query(struct api_request *req)
 	return t.at ? api_request_own(req, t.at) : "";
 }
 
+/* PutObject, CopyObject or CreateMultipartUpload. */
+static bool outgoing_creates_object(const struct job_request *j)
+{
+	if (job_has_method(j, "POST"))
+		return api_request_argument(&j->s3.base, "uploads") != NULL;
+	return job_has_method(j, "PUT") && j->s3.at.key[0] &&
+	       !job_has_arguments(j);
+}
+
 static int outgoing_choose_coding(struct outgoing *o, struct job_request *j)
 {
 	const char *length = api_request_header(&j->s3.base, DECODED_LENGTH);
@@ -134,6 +143,8 @@ int outgoing_init(struct outgoing *o, struct job_request *j)
 	o->request.http.method = req->head.method;
 	o->request.key = j->s3.at.key;
 	o->request.query = outgoing_query(req);
+	o->request.user_agent = api_request_header(req, "User-Agent");
+	o->request.creates = outgoing_creates_object(j);
 	o->request.keys = j->keys.access_key ? &j->keys : NULL;
 	/* In a presigned URL it is decoded from the query. */
 	for (const char *c = j->s3.payload; c && *c; c++)

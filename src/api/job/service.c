@@ -20,6 +20,9 @@
 #include "api/request/users.h"
 #include "http/peer_account.h"
 
+#define LOG_MODULE "api"
+#include "runtime/log.h"
+
 struct job_gateway {
 	struct api *api;
 	struct job_shared *shared;
@@ -44,6 +47,16 @@ bool job_is_signature_argument(const char *name)
 				  "X-Amz-Expires X-Amz-SignedHeaders "
 				  "X-Amz-Signature X-Amz-Security-Token "
 				  "X-Amz-Content-Sha256 AWSAccessKeyId ");
+}
+
+bool job_has_arguments(const struct job_request *j)
+{
+	for (const struct http_pair *p = j->s3.base.head.arguments; p->name;
+	     p++)
+		if (strcmp(p->name, "x-id") != 0 &&
+		    !job_is_signature_argument(p->name))
+			return true;
+	return false;
 }
 
 /* ---- the storage's headers ---- */
@@ -80,6 +93,23 @@ void job_repeat_header(struct job_request *j, const struct http_pair *p)
 
 /* ---- admitting a request ---- */
 
+/* `acached run` shows this line to the user (cli/run/log_watch.c). */
+static void job_warn_once(atomic_bool *is_logged, const char *why)
+{
+	if (!atomic_exchange(is_logged, true))
+		log_warn("unsupported S3 client", "error=\"%s\"", why);
+}
+
+void job_s3_on_tls(void)
+{
+	static atomic_bool is_logged;
+
+	job_warn_once(&is_logged,
+		      "it speaks TLS, but AWS_ENDPOINT_URL_S3 is plain HTTP; "
+		      "if it is the AWS CLI with its CRT client, run `aws "
+		      "configure set s3.preferred_transfer_client classic`");
+}
+
 static int job_check_client(struct job_request *j, struct http_exchange *ex)
 {
 	const char *host = api_request_header(&j->s3.base, "Host");
@@ -107,6 +137,20 @@ static int job_check_client(struct job_request *j, struct http_exchange *ex)
 	return 0;
 }
 
+/* The response cannot name the setting, since clients match its wording. */
+static void job_note_old_signature(const struct api_request *req)
+{
+	static atomic_bool is_logged;
+	const char *value = api_request_header(req, "Authorization");
+
+	if ((value && strncmp(value, "AWS ", strlen("AWS ")) == 0) ||
+	    api_request_argument(req, "AWSAccessKeyId"))
+		job_warn_once(
+			&is_logged,
+			"it uses Signature Version 2; set signature_version = "
+			"s3v4 in its profile or Config");
+}
+
 static int job_parse_signature(struct job_request *j)
 {
 	struct api_request *req = &j->s3.base;
@@ -121,7 +165,10 @@ static int job_parse_signature(struct job_request *j)
 	error = s3_signature_parse(&j->s3.auth, &req->head, time(NULL),
 				   &req->err);
 	j->s3.payload = j->s3.auth.payload;
-	return error ? s3_refuse(&j->s3, error, "%s", req->err.msg) : 0;
+	if (!error)
+		return 0;
+	job_note_old_signature(req);
+	return s3_refuse(&j->s3, error, "%s", req->err.msg);
 }
 
 /* The name may become a part of the server's host name. */
@@ -137,6 +184,9 @@ static bool job_is_bucket_name(const char *name)
 static int job_find_bucket(struct job_gateway *g, struct job_request *j)
 {
 	const char *name = j->s3.at.bucket;
+	const struct ufs_env env = { .loop = g->api->loop,
+				     .options = g->shared->options,
+				     .n_options = g->shared->n_options };
 	struct s3_relay *relay;
 	struct job_bucket *b;
 	struct err err;
@@ -147,7 +197,7 @@ static int job_find_bucket(struct job_gateway *g, struct job_request *j)
 	for (j->bucket = g->buckets; j->bucket; j->bucket = j->bucket->next)
 		if (strcmp(j->bucket->name, name) == 0)
 			return 0;
-	if (s3_relay_open(&relay, g->api->loop, name, &err))
+	if (s3_relay_open(&relay, &env, name, &err))
 		return s3_refuse(&j->s3, S3_InvalidRequest, "%s", err.msg);
 	b = mem_alloc(sizeof(*b));
 	b->next = g->buckets;
@@ -260,6 +310,16 @@ static const char *job_next_word(char **rest)
 	return word ? word : "/";
 }
 
+static void job_read_option(struct job_shared *s, char **rest)
+{
+	struct ufs_option *o;
+
+	s->options = mem_resize(s->options, s->n_options + 1, sizeof(*o));
+	o = &s->options[s->n_options++];
+	o->key = job_next_word(rest);
+	o->value = job_next_word(rest);
+}
+
 static void job_read_variable(struct job_shared *s)
 {
 	char *rest = s->words = mem_str(getenv(JOB_S3_VARIABLE));
@@ -272,6 +332,10 @@ static void job_read_variable(struct job_shared *s)
 		const char *mode = job_next_word(&rest);
 		struct job_view *v;
 
+		if (strcmp(mode, "option") == 0) {
+			job_read_option(s, &rest);
+			continue;
+		}
 		s->views = mem_resize(s->views, s->n_views + 1, sizeof(*v));
 		v = &s->views[s->n_views++];
 		v->writable = strncmp(mode, "rw", 2) == 0;

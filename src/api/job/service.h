@@ -4,3 +4,6 @@
 #include "api/request/api.h"
 
 extern const struct api_service job_s3_service;
+
+/* For struct http_limits. */
+void job_s3_on_tls(void);

@@ -521,7 +521,7 @@ void keeper_main(const struct run_options *o, const struct launcher *l,
 	int misused = 0;
 
 	if (o->s3)
-		k.s3_environment = run_s3_environment();
+		k.s3_environment = run_s3_environment(o);
 	environment_clean();
 	if (!o->launcher.failure)
 		misused = settings_load(&k.settings, o, &err);

@@ -300,7 +300,10 @@ static bool keeper_keep_mount(struct keeper *k, const struct known_mount *m)
 			k->is_warm[i] = true;
 			return true;
 		}
-	return !m->names_server && run_s3_keeps_mount(k, m->path, m->uri);
+	return run_s3_keeps_mount(k, m->path, m->uri) &&
+	       (!m->names_server ||
+		m->identity ==
+			settings_identity(m->uri, &k->settings.s3_options));
 }
 
 /* A mount can depend on an older one, but hardly on a newer one. */

@@ -28,6 +28,7 @@ static const struct {
 	{ "\"cannot renew storage credentials\"", "cannot renew credentials" },
 	{ "\"cannot renew the storage token\"", "cannot renew credentials" },
 	{ "\"the Hub refuses the token\"", "reading without a token" },
+	{ "\"unsupported S3 client\"", "an S3 client cannot use the gateway" },
 	{ "\"cannot write file\"", "cannot write a file" },
 	{ "\"a deferred commit has failed\"", "cannot write a file" },
 	{ "\"FUSE request failed\"", "a file operation has failed" },

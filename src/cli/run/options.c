@@ -35,6 +35,8 @@ enum {
 	OPT_S3_MAX_AGE,
 	OPT_S3_IMMUTABLE,
 	OPT_S3_ANY_KEY,
+	OPT_S3_OPTION,
+	OPT_S3_OPTION_FILE,
 };
 
 static const struct cli_flag flags[] = {
@@ -51,6 +53,11 @@ static const struct cli_flag flags[] = {
 	{ OPT_S3, "s3", NULL,
 	  "send the command's own S3 requests through the cache; this needs no "
 	  "FUSE, and makes --ufs optional" },
+	{ OPT_S3_OPTION, "s3-option", "KEY=VALUE",
+	  "with --s3, an option for its storage, such as s3.endpoint; without "
+	  "--ufs, --option means the same" },
+	{ OPT_S3_OPTION_FILE, "s3-option-file", "FILE",
+	  "read such options from FILE, one per line" },
 	{ OPT_S3_MAX_AGE, "s3-max-age", "TIME",
 	  "with --s3, how late a read may see a change by others (default: "
 	  "1m; 0 checks at each read); also the sync interval of each --ufs on "
@@ -290,6 +297,11 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case OPT_S3:
 		o->s3 = true;
 		break;
+	case OPT_S3_OPTION:
+		return options_take_ufs_option(&o->s3_storage, value, err);
+	case OPT_S3_OPTION_FILE:
+		run_words_add(&o->s3_storage.option_files, "%s", value);
+		break;
 	case OPT_S3_IMMUTABLE:
 		o->s3_immutable = true;
 		break;
@@ -325,12 +337,18 @@ static int options_take(struct run_options *o, int letter, char *value,
 
 static int options_check_complete(struct run_options *o, struct err *err)
 {
+	if (!o->s3 &&
+	    (o->s3_storage.ufs_options.n || o->s3_storage.option_files.n))
+		return err_set(err, -EINVAL,
+			       "--s3-option and --s3-option-file need --s3; "
+			       "for a --ufs, give --option");
 	if (o->s3 && !o->storages[0].ufs) {
-		if (options_describe_storage(o->storages) || !*o->command)
-			return err_set(
-				err, -EINVAL,
-				"expected --s3 -- COMMAND; a mountpoint, -o, "
-				"--read-only and --option apply only to --ufs");
+		if (o->storages[0].mountpoint ||
+		    o->storages[0].mount_options[1] || !*o->command)
+			return err_set(err, -EINVAL,
+				       "expected --s3 -- COMMAND; a "
+				       "mountpoint, -o and "
+				       "--read-only apply only to --ufs");
 		o->n_storages = 0;
 	}
 	if (o->s3 && o->n_storages == RUN_STORAGES_MAX)

@@ -37,6 +37,7 @@ struct run_options {
 	unsigned n_storages; /* may be 0 with `s3` */
 	bool writable;       /* any storage is */
 	bool quiet, help, adopts, s3, s3_any_key, s3_immutable;
+	struct run_storage s3_storage; /* It has only options. */
 	struct run_words sets;
 	const char *config, *cache_dir;
 	struct launcher_options launcher;

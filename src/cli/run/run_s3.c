@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "base/size.h"
+#include "cli/run/run_s3_options.h"
 #include "cli/text.h"
 #include "codec/text.h"
 
@@ -65,7 +66,16 @@ static uint64_t run_s3_hash_variable(const char *name)
 	return settings_hash(value ? value : "");
 }
 
-uint64_t run_s3_environment(void)
+static uint64_t run_s3_hash_options(const struct run_storage *s)
+{
+	uint64_t sum = 0;
+
+	for (unsigned i = 0; i < s->ufs_options.n; i++)
+		sum += settings_hash(s->ufs_options.at[i]);
+	return sum;
+}
+
+uint64_t run_s3_environment(const struct run_options *o)
 {
 	static const char *const names[] = {
 		"AWS_PROFILE", "AWS_DEFAULT_PROFILE", "AWS_CONFIG_FILE",
@@ -80,7 +90,9 @@ uint64_t run_s3_environment(void)
 	/* Each task may have other temporary keys for the same identity. */
 	if (!token || !*token)
 		sum = sum * 31 + run_s3_hash_variable("AWS_ACCESS_KEY_ID");
-	return sum;
+	if (!o->n_storages)
+		sum += run_s3_hash_options(&o->storages[0]);
+	return sum + run_s3_hash_options(&o->s3_storage);
 }
 
 static void run_s3_add_view(struct text *t, const struct run_storage *s,
@@ -98,9 +110,22 @@ static void run_s3_add_view(struct text *t, const struct run_storage *s,
 	text_encode(t, s->path, strlen(s->path), true);
 }
 
+/* Like settings_identity(), but equal for both styles of addressing. */
+static uint64_t run_s3_server(const char *uri, const struct run_words *options)
+{
+	struct run_words lines = { 0 };
+	uint64_t identity;
+
+	run_words_add(&lines, "s3.path-style=true"); /* The first one counts. */
+	for (unsigned i = 0; i < options->n; i++)
+		run_words_add(&lines, "%s", options->at[i]);
+	identity = settings_identity(uri, &lines);
+	run_words_close(&lines);
+	return identity;
+}
+
 void run_s3_identify(struct run_settings *s, const struct run_options *o)
 {
-	const struct run_words none = { 0 };
 	struct slot_use *use = &s->use;
 	struct text t = { 0 };
 
@@ -109,11 +134,13 @@ void run_s3_identify(struct run_settings *s, const struct run_options *o)
 	else
 		text_addf(&t, JOB_S3_VARIABLE "=%" PRIu64, o->s3_max_age_ms);
 	text_add(&t, o->s3_any_key ? " any" : " own");
+	run_s3_options_encode(&s->s3_options, &t);
 	for (unsigned i = 0; i < o->n_storages; i++) {
 		const char *uri = o->storages[i].ufs;
 
 		if (fnmatch("s3?([an])://*", uri, FNM_EXTMATCH) != 0 ||
-		    use->storages[i].identity != settings_identity(uri, &none))
+		    run_s3_server(uri, &s->ufs_options[i]) !=
+			    run_s3_server(uri, &s->s3_options))
 			continue;
 		run_s3_add_view(&t, &o->storages[i], s->ufs_options[i].n > 0);
 		if (!settings_has_option(&s->ufs_options[i],
@@ -124,7 +151,7 @@ void run_s3_identify(struct run_settings *s, const struct run_options *o)
 	}
 	s->s3_variable = t.at;
 	use->storages[use->n++] = (struct slot_storage){
-		.identity = settings_identity(ANY_BUCKET, &none) +
+		.identity = settings_identity(ANY_BUCKET, &s->s3_options) +
 			    settings_hash(JOB_S3_ROOT),
 		.uri = settings_hash(JOB_S3_ROOT),
 		.path = settings_hash(JOB_S3_ROOT),
@@ -160,16 +187,11 @@ static int run_s3_on_mounts(void *paths, const void *reply)
 	return 0;
 }
 
-/* Release 0.5.0 gave these mounts a sync interval. */
+/* The mount still has the options of the last job. */
 static int run_s3_revalidate_bucket(struct keeper *k, const char *path)
 {
-	const struct client_mount_update update = {
-		.path = path,
-		.replace = true,
-		.unchecked = true,
-	};
 	const int rv =
-		cli_call(&k->cli, client_update_mount(&update), NULL, NULL);
+		run_s3_options_apply(&k->settings.s3_options, &k->cli, path);
 
 	if (!rv || rv == -ECANCELED)
 		return rv;

@@ -9,7 +9,7 @@ int run_s3_check(const struct run_settings *s, struct err *err) MUST_CHECK;
  * is down. */
 int run_s3_reserve_port(struct keeper *k);
 /* A hash of the server and the identity that this environment chooses. */
-uint64_t run_s3_environment(void);
+uint64_t run_s3_environment(const struct run_options *o);
 /* Completes settings_identify().  All buckets together count as one storage,
  * which is the last one. */
 void run_s3_identify(struct run_settings *s, const struct run_options *o);

@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "cli/run/run_s3.h"
+#include "cli/run/run_s3_options.h"
 #include "runtime/config.h"
 #include "runtime/core_dump.h"
 #include "runtime/textfile.h"
@@ -120,6 +121,21 @@ static int settings_load_options(struct run_words *lines,
 	return 0;
 }
 
+/* Without --ufs, the options of the first storage are those of --s3. */
+static int settings_load_s3(struct run_settings *s, const struct run_options *o,
+			    struct err *err)
+{
+	struct run_words lines = { 0 };
+	int rv = settings_load_options(&lines, &o->s3_storage, err);
+
+	if (!rv && !o->n_storages)
+		rv = settings_load_options(&lines, &o->storages[0], err);
+	if (!rv)
+		rv = run_s3_options_take(&s->s3_options, &lines, err);
+	run_words_close(&lines);
+	return rv ? rv : run_s3_check(s, err);
+}
+
 int settings_load(struct run_settings *s, const struct run_options *o,
 		  struct err *err)
 {
@@ -134,7 +150,7 @@ int settings_load(struct run_settings *s, const struct run_options *o,
 		return -EINVAL;
 	if (settings_load_keys(s, o, err))
 		return err->code;
-	return o->s3 ? run_s3_check(s, err) : 0;
+	return o->s3 ? settings_load_s3(s, o, err) : 0;
 }
 
 bool settings_has_option(const struct run_words *options, const char *key)

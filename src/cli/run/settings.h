@@ -9,6 +9,7 @@ struct run_settings {
 	struct run_words sets; /* KEY=VALUE for each role */
 	/* For each storage, the lines of an option file. */
 	struct run_words ufs_options[RUN_STORAGES_MAX];
+	struct run_words s3_options; /* the same for --s3, as KEY=VALUE */
 	char *host_name;
 	char *s3_variable;   /* NAME=VALUE for the gateway of --s3, or NULL */
 	int hub_cache;       /* see hub_names.h */

@@ -82,12 +82,13 @@ static void task_start_command(struct run_task *t, const struct task_message *m)
 {
 	settings_export(m->master, m->text, m->host_name);
 	t->state = RUN_RUNNING;
-	if (t->o.s3 && m->s3_environment != run_s3_environment()) {
+	if (t->o.s3 && m->s3_environment != run_s3_environment(&t->o)) {
 		cli_fail(
 			&t->cli,
 			"the tasks of a node share one S3 gateway, but this "
 			"task has another endpoint, profile or access key than "
-			"the first; give all tasks the same AWS_* variables");
+			"the first; give all tasks the same AWS_* variables "
+			"and options");
 		task_end_command(t, RUN_FAILED);
 		return;
 	}

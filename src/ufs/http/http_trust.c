@@ -44,6 +44,7 @@ struct http_trust {
 	bool of_host;
 	char *file;
 	char *dirs[MAX_DIRS + 1];
+	char *python_file; /* REQUESTS_CA_BUNDLE, which boto3 trusts; or NULL */
 
 	/* Held by the thread that checks the files.  The others go on with the
 	 * current copy, and wait only if there is none or it has failed. */
@@ -217,6 +218,8 @@ static bool trust_read(struct http_trust *t, bool changed)
 	}
 	for (size_t i = 0; t->dirs[i]; i++)
 		pem_append_dir(&copy, t->dirs[i]);
+	if (t->python_file && !pem_append(&copy, t->python_file))
+		pem_append_dir(&copy, t->python_file);
 	if (copy.len && (!t->copy.len || strcmp(copy.at, t->copy.at) != 0))
 		ok &= trust_publish(t, &copy);
 	text_close(&copy);
@@ -242,6 +245,8 @@ static void trust_check(struct http_trust *t, uint64_t now_ms)
 
 	for (size_t i = 0; t->dirs[i]; i++)
 		stamp += trust_stamp(t->dirs[i]);
+	if (t->python_file)
+		stamp += trust_stamp(t->python_file);
 	changed = t->reread_ms && stamp != t->stamp;
 	t->stamp = stamp;
 	if (changed)
@@ -276,12 +281,15 @@ static struct http_trust *trust_new(const char *ca_file)
 {
 	struct http_trust *t = mem_alloc(sizeof(*t));
 	const char *dirs = getenv("SSL_CERT_DIR");
+	const char *python = getenv("REQUESTS_CA_BUNDLE");
 
 	mutex_init(&t->mutex);
 	mutex_init(&t->store_mutex);
 	t->fd = -1;
 	t->of_host = !ca_file;
 	t->file = mem_str(ca_file ? ca_file : trust_host_bundle());
+	if (t->of_host && python && python[0])
+		t->python_file = mem_str(python);
 	if (!dirs || !dirs[0])
 		dirs = "/etc/ssl/certs";
 	for (size_t i = 0; t->of_host && dirs[0] && i < MAX_DIRS; i++) {

@@ -32,7 +32,7 @@ bool s3_answer_is_transient(const char *name)
 	static const char pattern[] =
 		"@(date|age|connection|keep-alive|proxy-*|content-length|"
 		"transfer-encoding|set-cookie|cf-ray|*request?(-)id|*trace-id|"
-		"x-amz-id-2|x-amz-request-charged|x-ratelimit-*|x-guploader-*)";
+		"x-amz-id-2|x-ratelimit-*|x-guploader-*)";
 
 	return !strcasestr(name, "-meta-") &&
 	       fnmatch(pattern, name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;

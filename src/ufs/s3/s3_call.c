@@ -128,6 +128,14 @@ static void s3_call_refused(struct s3_call *call, const struct s3_error *e)
 	memcpy(call->refused, e->code, sizeof(call->refused));
 	s3->config.no_keys = s3_credentials_missing(s3->credentials);
 	s3_error_answer(&call->http.err, &s3->config, status, &call->answer, e);
+	/* A mount begins with a listing.  S3 does not name this cause. */
+	if (status == 403 && !call->key && !call->step &&
+	    !s3->config.requester_pays &&
+	    s3_credentials_keys(s3->credentials) &&
+	    strcmp(e->code, "AccessDenied") == 0)
+		err_set(&call->http.err, call->http.err.code,
+			"%s, and whether it needs s3.requester-pays=true",
+			call->http.err.msg);
 	of_keys = s3_error_is_of_keys(status, &call->answer, e,
 				      s3->config.region);
 	passes = s3_error_is_transient(status, e);
@@ -140,14 +148,15 @@ static void s3_call_refused(struct s3_call *call, const struct s3_error *e)
 		http_call_end(&call->http, call->http.err.code);
 }
 
-/* Amazon's redirects to another region need a new signature instead. */
+/* Another call may have learned the region since this one was signed. */
 static bool is_redirect(const struct s3_call *call, const struct s3_error *e)
 {
 	const char *region =
 		s3_error_region(call->http.req.answer.status, &call->answer, e);
 
-	return call->http.req.location &&
-	       (!region || (!region[0] && !e->code[0]));
+	return (!region || call->moves == call->s3->moves) &&
+	       s3_error_is_redirect(&call->s3->config, call->http.req.location,
+				    region);
 }
 
 /* A CDN cannot say that the object is missing or forbidden.  Its URL may have

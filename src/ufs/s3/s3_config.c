@@ -5,6 +5,7 @@
 #include <string.h>
 #include <strings.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "codec/text.h"
@@ -65,6 +66,72 @@ static int set_requests(struct s3_config *c, const struct ufs_options *o,
 	return set_verify(c, o, err);
 }
 
+/* boto3 still reads the files of its predecessor, and of the EC2 tools. */
+static const char *find_unread_keys(void)
+{
+	static const char *const sources[] = { "AWS_CREDENTIAL_FILE",
+					       "BOTO_CONFIG", "~/.boto",
+					       "/etc/boto.cfg" };
+
+	for (size_t i = 0; i < ARRAY_SIZE(sources); i++) {
+		char *path = s3_profile_path(sources[i]);
+		const bool found = strchr(path, '/')
+					   ? access(path, R_OK) == 0
+					   : s3_variable(path) != NULL;
+
+		free(path);
+		if (found)
+			return sources[i];
+	}
+	return NULL;
+}
+
+/* The AWS settings about the headers of a request. */
+static void set_headers(struct s3_config *c, const struct ufs_options *o,
+			const struct s3_profile *p)
+{
+	const char *validation = s3_setting("AWS_RESPONSE_CHECKSUM_VALIDATION",
+					    p->checksum_validation);
+
+	c->no_checksum_mode = c->dialect->no_checksum_mode ||
+			      (s3_setting_is(validation, "when_required") &&
+			       !ufs_option_text(o, "s3.verify", NULL));
+	c->signs_payload = s3_setting_is(p->signs_payload, "true");
+	c->wants_other_signature =
+		p->signature_version &&
+		!s3_setting_is(p->signature_version, "s3v4") &&
+		!s3_setting_is(p->signature_version, "v4");
+	c->unread_keys = find_unread_keys();
+}
+
+static int set_acl(struct s3_config *c, const struct ufs_options *o,
+		   struct err *err)
+{
+	static const struct {
+		const char *name, *hadoop;
+	} acls[] = {
+		{ "private", "Private" },
+		{ "public-read", "PublicRead" },
+		{ "public-read-write", "PublicReadWrite" },
+		{ "authenticated-read", "AuthenticatedRead" },
+		{ "aws-exec-read", "AwsExecRead" },
+		{ "bucket-owner-read", "BucketOwnerRead" },
+		{ "bucket-owner-full-control", "BucketOwnerFullControl" },
+	};
+	const char *acl = ufs_option_text(o, "s3.acl", NULL);
+
+	for (size_t i = 0; i < ARRAY_SIZE(acls); i++)
+		if (s3_setting_is(acl, acls[i].name) ||
+		    s3_setting_is(acl, acls[i].hadoop))
+			c->acl = acls[i].name;
+	if (acl && !c->acl)
+		return err_set(err, -EINVAL,
+			       "s3.acl=%s: expected a canned ACL, such as "
+			       "private or bucket-owner-full-control",
+			       acl);
+	return 0;
+}
+
 static int set_encryption(struct s3_config *c, const struct ufs_options *o,
 			  struct err *err)
 {
@@ -98,8 +165,10 @@ static int set_encryption(struct s3_config *c, const struct ufs_options *o,
 static int set_spill_part_size(struct s3_config *c, const struct ufs_options *o,
 			       struct err *err)
 {
+	const bool equal = c->dialect->equal_parts ||
+			   s3_dialect_of_host(c->host)->equal_parts;
 	/* Two such parts fit into the memory of an upload. */
-	unsigned mib = c->dialect->equal_parts ? 32 : 0;
+	unsigned mib = equal ? 32 : 0;
 
 	if (ufs_option_number(ufs_option_find(o, "s3.spill-part-size"),
 			      MAX_COPY_MIB, "M", &mib, err))
@@ -128,7 +197,7 @@ static int set_writing(struct s3_config *c, const struct ufs_options *o,
 			       "s3.metadata=%s: expected none, s3fs or rclone",
 			       whose);
 	if (read_bool(o, "s3.directory-markers", &c->directory_markers, err) ||
-	    set_spill_part_size(c, o, err) ||
+	    set_spill_part_size(c, o, err) || set_acl(c, o, err) ||
 	    ufs_option_number(ufs_option_find(o, "s3.copy-cutoff"),
 			      MAX_COPY_MIB, "M", &mib, err))
 		return -EINVAL;
@@ -310,17 +379,35 @@ static char *endpoint_host(struct s3_config *c, const char *endpoint,
 	return NULL;
 }
 
+/* Returns the profile's addressing_style, unless an option or the dialect leads
+ * away from the server that the AWS settings name. */
+static const char *find_style(const struct s3_config *c,
+			      const struct s3_profile *p, const char *host)
+{
+	const char *endpoint = s3_endpoint_configured(
+		S3_STORAGE, &(struct ufs_options){ 0 }, p);
+
+	return has_own_hosts(c) || (endpoint && !strstr(endpoint, host))
+		       ? NULL
+		       : p->addressing_style;
+}
+
 /* Whether the bucket goes into the path: where its own name in the domain
  * system is not sure to exist, or not to fit a certificate. */
-static bool default_path_style(const struct s3_config *c, const char *host)
+static bool default_path_style(const struct s3_config *c, const char *host,
+			       const char *style)
 {
 	const bool is_address =
 		host[0] == '[' || !host[strspn(host, "0123456789.:")];
 
-	if (!c->dialect->bucket_in_host && !s3_endpoint_is_amazon(host))
+	if (is_address || strlen(c->bucket) > MAX_BUCKET ||
+	    s3_setting_is(style, "path"))
 		return true;
-	return is_address || strchr(c->bucket, '.') ||
-	       strlen(c->bucket) > MAX_BUCKET;
+	if (s3_setting_is(style, "virtual"))
+		return strpbrk(c->bucket, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_") ||
+		       (c->tls && strchr(c->bucket, '.'));
+	return (!c->dialect->bucket_in_host && !s3_endpoint_is_amazon(host)) ||
+	       strchr(c->bucket, '.');
 }
 
 static void drop_default_port(const struct s3_config *c, char *host)
@@ -390,11 +477,23 @@ static int set_place(struct s3_config *c, const struct ufs_options *o,
 	amazon = amazon_host(c, c->region);
 	c->amazon = strcasecmp(host, amazon) == 0;
 	free(amazon);
-	c->path_style = default_path_style(c, host);
+	c->path_style = default_path_style(c, host, find_style(c, p, host));
 	rv = read_bool(o, "s3.path-style", &c->path_style, err);
 	set_host(c, host);
 	free(host);
 	return rv;
+}
+
+void s3_config_use_path_style(struct s3_config *c)
+{
+	char *host;
+
+	if (c->path_style || c->custom_domain)
+		return;
+	host = mem_str(c->host + strlen(c->bucket) + 1);
+	c->path_style = true;
+	set_host(c, host);
+	free(host);
 }
 
 bool s3_config_is_amazon(const struct s3_config *c)
@@ -451,6 +550,10 @@ static int set_ca_file(struct s3_config *c, const struct ufs_options *o,
 		       const struct s3_profile *p, struct err *err)
 {
 	const char *file = ufs_option_text(o, "s3.ca-file", "AWS_CA_BUNDLE");
+	const bool is_option = ufs_option_find(o, "s3.ca-file") != NULL;
+	const char *name = !file       ? "ca_bundle"
+			   : is_option ? "s3.ca-file"
+				       : "AWS_CA_BUNDLE";
 	char *path;
 	int rv = 0;
 
@@ -459,11 +562,11 @@ static int set_ca_file(struct s3_config *c, const struct ufs_options *o,
 	if (!file)
 		return 0;
 	path = s3_profile_path(file);
-	if (path[0] != '/')
+	if (is_option && path[0] != '/')
 		rv = err_set(err, -EINVAL,
 			     "s3.ca-file=%s: expected an absolute path", file);
 	else if ((rv = check_ca(path, err)))
-		err_wrap(err, rv, "s3.ca-file");
+		err_wrap(err, rv, "%s", name);
 	if (rv) {
 		free(path);
 		return c->tls ? rv : 0; /* who gives out keys may want it */
@@ -492,6 +595,8 @@ static int set_bucket_and_place(struct s3_config *c, const char *root,
 	int rv = set_bucket(c, root, err);
 
 	c->wanted = s3_endpoint_wanted(p);
+	if (p->s3_dualstack)
+		c->wanted.dualstack = s3_setting_is(p->s3_dualstack, "true");
 	if (!rv)
 		rv = add_app_id(c, o, err);
 	if (!rv)
@@ -510,6 +615,9 @@ int s3_config_load_place(struct s3_config *c, const char *scheme,
 	rv = load_profile(&p, o, err);
 	if (rv)
 		return rv;
+	free(p.addressing_style);
+	free(p.s3_dualstack);
+	p.addressing_style = p.s3_dualstack = NULL;
 	rv = set_bucket_and_place(c, root, o, &p, err);
 	s3_profile_close(&p);
 	if (rv)
@@ -536,6 +644,8 @@ int s3_config_load(struct s3_config *c, const char *scheme, const char *root,
 		rv = set_requests(c, o, err);
 	if (!rv)
 		rv = set_writing(c, o, err);
+	if (!rv)
+		set_headers(c, o, &p);
 	s3_profile_close(&p);
 	if (rv)
 		s3_config_close(c);

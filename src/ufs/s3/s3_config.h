@@ -42,11 +42,17 @@ struct s3_config {
 	struct http_config http; /* as http_config_read() leaves it */
 	unsigned attempts;
 	enum s3_verify verify;
-	char *ca_file; /* NULL: the system's */
+	bool no_checksum_mode; /* Requests do not ask for checksums. */
+	/* For advice: settings that are present, but are not followed. */
+	bool wants_other_signature;
+	const char *unread_keys; /* a source of credentials, or NULL */
+	char *ca_file;           /* NULL: the system's */
 
 	/* of writing */
 	enum s3_metadata metadata;
 	bool directory_markers;
+	bool signs_payload; /* File data gets a SHA-256 too. */
+	const char *acl;    /* the canned ACL of new objects, or NULL */
 	const char
 		*encryption;  /* "AES256", "aws:kms"; NULL: the bucket's own */
 	char *kms_key;        /* or NULL */
@@ -60,11 +66,16 @@ struct s3_config {
 int s3_config_load(struct s3_config *c, const char *scheme, const char *root,
 		   const struct ufs_options *options,
 		   struct err *err) MUST_CHECK;
-/* Sets only the bucket, the host and the region, and ignores other options. */
+/* Sets only the bucket, the host and the region, and ignores other options.
+ * It also ignores how the profile addresses that server, because job caches
+ * have recorded the host without that. */
 int s3_config_load_place(struct s3_config *c, const char *scheme,
 			 const char *root, const struct ufs_options *options,
 			 struct err *err) MUST_CHECK;
 void s3_config_close(struct s3_config *c);
+
+/* Takes the bucket out of the host's name. */
+void s3_config_use_path_style(struct s3_config *c);
 
 /* Whether it is Amazon who answers. */
 bool s3_config_is_amazon(const struct s3_config *c);

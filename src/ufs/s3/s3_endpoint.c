@@ -67,11 +67,7 @@ bool s3_endpoint_is_amazon(const char *host)
 
 static bool is_true(const char *variable, const char *setting)
 {
-	const char *value = s3_variable(variable);
-
-	if (!value)
-		value = setting;
-	return value && strcasecmp(value, "true") == 0;
+	return s3_setting_is(s3_setting(variable, setting), "true");
 }
 
 struct s3_amazon s3_endpoint_wanted(const struct s3_profile *p)

@@ -3,9 +3,16 @@
 #include <errno.h>
 #include <string.h>
 
+#include "codec/url.h"
 #include "ufs/http/http_answer.h"
 
 static const char throttling[] = "the storage is throttling requests";
+static const char virtual_hosts[] =
+	"set s3.path-style=false, or addressing_style = virtual in the AWS "
+	"profile";
+static const char equal_parts[] =
+	"the storage demands equal parts: set s3.spill-part-size=32M, or "
+	"s3.dialect=r2 for Cloudflare R2, and write the file again";
 
 /*
  * What a storage means, by its code and what its message has.  The code counts
@@ -33,11 +40,17 @@ static const struct meaning {
 	{ "InvalidObjectState", NULL, 0, FINAL,
 	  "the object is archived: restore it first" },
 	{ "SecondLevelDomainForbidden", NULL, 0, FINAL,
-	  "set s3.path-style=false" }, /* Aliyun */
+	  virtual_hosts }, /* Aliyun */
 	{ "PathStyleDomainForbidden", NULL, 0, FINAL,
-	  "set s3.path-style=false" }, /* Tencent */
+	  virtual_hosts }, /* Tencent */
 	{ "VirtualHostDomainRequired", NULL, 0, FINAL,
-	  "set s3.path-style=false" }, /* Huawei */
+	  virtual_hosts }, /* Huawei */
+	{ "PathStyleRequestNotAllowed", NULL, 0, FINAL,
+	  virtual_hosts },                                       /* CoreWeave */
+	{ "InvalidPart", "same length", 0, FINAL, equal_parts }, /* R2 */
+	{ "InvalidPart", "same size", 0, FINAL, equal_parts },
+	{ "AccessControlListNotSupported", NULL, 0, FINAL,
+	  "remove s3.acl, or set it to bucket-owner-full-control" },
 	{ "PublicEndpointForbidden", NULL, 0, FINAL,
 	  "set s3.endpoint to the internal endpoint, or to the bucket's own "
 	  "domain with s3.custom-domain=true" },
@@ -165,6 +178,16 @@ const char *s3_error_region(int status, const struct s3_answer *a,
 	return e->region[0] ? e->region : a->bucket_region;
 }
 
+bool s3_error_is_redirect(const struct s3_config *c, const char *location,
+			  const char *region)
+{
+	if (!location || !region)
+		return location != NULL;
+	if (s3_config_is_amazon(c) && s3_endpoint_is_amazon(url_host(location)))
+		return false;
+	return !region[0] || strcmp(region, c->region) == 0;
+}
+
 static int to_code(int status, const struct s3_error *e,
 		   const struct meaning *m)
 {
@@ -189,6 +212,12 @@ static const char *find_advice(const struct s3_config *c, int status,
 				      "aws.accessKeyId and aws.secretKey, or "
 				      "put them in acached's environment or "
 				      "its ~/.aws/credentials";
+	if (c->wants_other_signature && status >= 400 && status <= 403 &&
+	    (!m || m->kind == OF_KEYS ||
+	     strcmp(e->code, "InvalidRequest") == 0))
+		return "acached ignores the profile's signature_version: check "
+		       "that the storage accepts Signature Version 4, and "
+		       "these credentials";
 	if (m || e->code[0])
 		return m ? m->advice : NULL;
 	if (status == 403 || status == 401)
@@ -220,9 +249,12 @@ int s3_error_answer(struct err *err, const struct s3_config *c, int status,
 					 : " and that region's s3.endpoint");
 	if (region)
 		advice = "check s3.region and s3.endpoint";
-	return err_set(err, code, "%d%s%s%s%s%s%s", status, space, e->code,
-		       colon, e->message, advice ? "; " : "",
-		       advice ? advice : "");
+	err_set(err, code, "%d%s%s%s%s%s%s", status, space, e->code, colon,
+		e->message, advice ? "; " : "", advice ? advice : "");
+	if (code == -EACCES && c->no_keys && c->unread_keys)
+		err_set(err, code, "%s; acached does not read %s", err->msg,
+			c->unread_keys);
+	return code;
 }
 
 int s3_error_transport(struct err *err, const struct s3_config *c, int rv,

@@ -32,6 +32,12 @@ bool s3_error_is_of_keys(int status, const struct s3_answer *a,
 const char *s3_error_region(int status, const struct s3_answer *a,
 			    const struct s3_error *e);
 
+/* Whether a download should go to `location`, which may be NULL, without
+ * credentials.  `region` is the result of s3_error_region(): a redirect to
+ * another region needs a new signature instead. */
+bool s3_error_is_redirect(const struct s3_config *c, const char *location,
+			  const char *region);
+
 /* An answer that was not what was asked for. */
 int s3_error_answer(struct err *err, const struct s3_config *c, int status,
 		    const struct s3_answer *a, const struct s3_error *e);

@@ -4,6 +4,7 @@
 #include <stddef.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
@@ -20,6 +21,7 @@ static const struct setting {
 	{ "aws_access_key_id", FIELD(access_key) },
 	{ "aws_secret_access_key", FIELD(secret_key) },
 	{ "aws_session_token", FIELD(session_token) },
+	{ "aws_security_token", FIELD(old_token) },
 	{ "aws_expiration", FIELD(expiration) },
 	{ "x_security_token_expires", FIELD(expiration) },
 	{ "role_arn", FIELD(role_arn) },
@@ -42,6 +44,14 @@ static const struct setting {
 	{ "use_dualstack_endpoint", FIELD(dualstack) },
 	{ "services", FIELD(services) },
 	{ "s3.endpoint_url", FIELD(nested_endpoint) },
+	{ "s3.addressing_style", FIELD(addressing_style) },
+	{ "s3.use_dualstack_endpoint", FIELD(s3_dualstack) },
+	{ "s3.payload_signing_enabled", FIELD(signs_payload) },
+	{ "s3.signature_version", FIELD(signature_version) },
+	{ "response_checksum_validation", FIELD(checksum_validation) },
+	{ "ec2_metadata_service_endpoint", FIELD(metadata_endpoint) },
+	{ "ec2_metadata_service_endpoint_mode", FIELD(metadata_mode) },
+	{ "imds_use_ipv6", FIELD(metadata_ipv6) },
 }, services[] = {
 	{ "s3.endpoint_url", FIELD(s3_endpoint) },
 	{ "sts.endpoint_url", FIELD(sts_endpoint) },
@@ -137,6 +147,8 @@ static int read_file(struct s3_profile *p, const struct s3_profile_place *at,
 		s3_keys_wipe(&part.command);
 		p->command_is_refused = true;
 	}
+	if (part.old_token && !part.session_token)
+		part.session_token = mem_str(part.old_token);
 	merge(p, &part);
 	return 0;
 }
@@ -197,6 +209,18 @@ void s3_profile_close(struct s3_profile *p)
 bool s3_profile_has_keys(const struct s3_profile *p)
 {
 	return p->access_key && p->secret_key;
+}
+
+const char *s3_setting(const char *variable, const char *setting)
+{
+	const char *value = s3_variable(variable);
+
+	return value ? value : setting;
+}
+
+bool s3_setting_is(const char *setting, const char *value)
+{
+	return setting && strcasecmp(setting, value) == 0;
 }
 
 char *s3_profile_path(const char *path)

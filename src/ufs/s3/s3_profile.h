@@ -18,6 +18,7 @@
 
 struct s3_profile {
 	char *access_key, *secret_key, *session_token; /* NULL: none */
+	char *old_token;  /* aws_security_token, the former name */
 	char *expiration; /* of the token, as login tools note it */
 	char *role_arn, *role_session_name, *external_id, *duration, *mfa;
 	char *token_file;  /* of a web identity */
@@ -30,7 +31,11 @@ struct s3_profile {
 	char *endpoint, *s3_endpoint, *sts_endpoint;
 	char *nested_endpoint; /* below "s3 =" in the profile itself */
 	char *ignore_endpoints, *fips, *dualstack; /* "true" */
-	char *services;          /* the section of the last but one */
+	char *addressing_style, *s3_dualstack,
+		*signs_payload; /* below "s3 =" */
+	char *signature_version, *checksum_validation;
+	char *metadata_endpoint, *metadata_mode, *metadata_ipv6;
+	char *services;          /* the section with endpoints */
 	bool found;              /* a section of the name */
 	bool command_is_refused; /* a file that a mount option names has one */
 };
@@ -44,6 +49,12 @@ int s3_profile_load(struct s3_profile *p, const struct s3_profile_place *at,
 void s3_profile_close(struct s3_profile *p); /* wipes the keys */
 
 bool s3_profile_has_keys(const struct s3_profile *p);
+
+/* Returns the environment variable if it is set, or else a profile's setting.
+ */
+const char *s3_setting(const char *variable, const char *setting);
+/* Ignores case.  `setting` may be NULL. */
+bool s3_setting_is(const char *setting, const char *value);
 
 /* How a file looks from outside, to see that it was written anew. */
 struct s3_stamp {

@@ -7,14 +7,15 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "codec/url.h"
 #include "ufs/s3/s3_call.h"
 
-/* A name with a dot never becomes a part of the host's name. */
 #define SERVICE_BUCKET "no.bucket"
 
 /* The driver's adaptive limit does not fit: a program may leave many responses
  * unread while it waits for another one. */
 enum { IN_FLIGHT_MAX = 4096 };
+enum { REDIRECTS_MAX = 10 };
 
 struct s3_relay {
 	struct s3 *s3;
@@ -22,13 +23,12 @@ struct s3_relay {
 	bool is_service;
 };
 
-int s3_relay_open(struct s3_relay **out, struct loop *loop, const char *bucket,
-		  struct err *err)
+int s3_relay_open(struct s3_relay **out, const struct ufs_env *env,
+		  const char *bucket, struct err *err)
 {
 	char *uri = mem_printf("s3://%s", *bucket ? bucket : SERVICE_BUCKET);
 	struct ufs *ufs = NULL;
-	const int rv =
-		ufs_open(&ufs, &(struct ufs_env){ .loop = loop }, uri, err);
+	const int rv = ufs_open(&ufs, env, uri, err);
 	struct http_config config;
 	struct s3_relay *r;
 
@@ -38,6 +38,8 @@ int s3_relay_open(struct s3_relay **out, struct loop *loop, const char *bucket,
 	*out = r = mem_alloc(sizeof(*r));
 	r->s3 = container_of(ufs, struct s3, ufs);
 	r->is_service = !*bucket;
+	if (r->is_service)
+		s3_config_use_path_style(&r->s3->config);
 	config = r->s3->config.http;
 	config.max_in_flight = IN_FLIGHT_MAX;
 	config.min_in_flight = config.first_in_flight = 0;
@@ -48,6 +50,11 @@ int s3_relay_open(struct s3_relay **out, struct loop *loop, const char *bucket,
 struct s3_credentials *s3_relay_credentials(const struct s3_relay *r)
 {
 	return r->s3->credentials;
+}
+
+bool s3_relay_pays(const struct s3_relay *r)
+{
+	return r->s3->config.requester_pays;
 }
 
 void s3_relay_request_close(struct s3_relay_request *q)
@@ -64,7 +71,7 @@ void s3_relay_request_close(struct s3_relay_request *q)
 static void relay_set_lines(struct s3_relay_request *q,
 			    const struct s3_header *h, size_t n)
 {
-	char **line = q->lines = mem_array(n + 3, sizeof(char *));
+	char **line = q->lines = mem_array(n + 4, sizeof(char *));
 	bool has_type = false;
 
 	for (size_t i = 0; i < n; i++) {
@@ -72,11 +79,39 @@ static void relay_set_lines(struct s3_relay_request *q,
 		*line++ = mem_printf("%s%s%s", h[i].name,
 				     h[i].value[0] ? ": " : ";", h[i].value);
 	}
+	if (q->user_agent) /* It is not signed, since proxies change it. */
+		*line++ = mem_printf("User-Agent: %s", q->user_agent);
 	if (!has_type)
 		*line++ = mem_str("Content-Type:");
 	*line++ = mem_str(q->expects ? "Expect: 100-continue" : "Expect:");
 	*line = NULL;
 	q->http.headers = (const char *const *)q->lines;
+}
+
+static bool relay_has_header(const struct s3_relay_request *q,
+			     const char *prefix)
+{
+	for (size_t i = 0; i < q->n_headers; i++)
+		if (strncmp(q->headers[i].name, prefix, strlen(prefix)) == 0)
+			return true;
+	return false;
+}
+
+/* Writes the headers that options add, and returns their number. */
+static size_t relay_option_headers(const struct s3_config *c,
+				   const struct s3_relay_request *q,
+				   struct s3_header *out)
+{
+	size_t n = 0;
+
+	if (c->requester_pays && q->keys &&
+	    !relay_has_header(q, S3_REQUEST_PAYER))
+		out[n++] = (struct s3_header){ S3_REQUEST_PAYER, "requester" };
+	if (c->acl && q->creates && !relay_has_header(q, "x-amz-acl") &&
+	    !relay_has_header(q, "x-amz-grant-") &&
+	    !strcasestr(q->query, "x-amz-acl="))
+		out[n++] = (struct s3_header){ "x-amz-acl", c->acl };
+	return n;
 }
 
 static void relay_sign(struct s3_relay *r, struct s3_relay_request *q,
@@ -89,6 +124,7 @@ static void relay_sign(struct s3_relay *r, struct s3_relay_request *q,
 
 	assert(n <= S3_RELAY_HEADERS_MAX && (q->payload || !q->keys));
 	memcpy(h, q->headers, n * sizeof(*h));
+	n += relay_option_headers(&r->s3->config, q, h + n);
 	h[n++] = (struct s3_header){ "host", r->s3->config.host };
 	if (q->payload)
 		h[n++] = (struct s3_header){ "x-amz-content-sha256",
@@ -116,7 +152,7 @@ static void relay_sign(struct s3_relay *r, struct s3_relay_request *q,
 	text_close(&signature);
 }
 
-void s3_relay_submit(struct s3_relay *r, struct s3_relay_request *q)
+static void relay_address(struct s3_relay *r, struct s3_relay_request *q)
 {
 	const struct s3_config *c = &r->s3->config;
 
@@ -132,6 +168,12 @@ void s3_relay_submit(struct s3_relay *r, struct s3_relay_request *q)
 	relay_sign(r, q, q->url.at + strlen(c->origin));
 	if (q->query[0])
 		text_addf(&q->url, "?%s", q->query);
+}
+
+void s3_relay_submit(struct s3_relay *r, struct s3_relay_request *q)
+{
+	if (!q->redirects)
+		relay_address(r, q);
 	q->http.url = q->url.at;
 	q->http.untimed = q->http.once = q->http.all_fields = true;
 	q->moves = r->s3->moves;
@@ -145,26 +187,72 @@ static enum s3_root relay_parse(struct s3_xml *x, const struct text *body)
 		       : S3_ROOT_NONE;
 }
 
+struct relay_refusal {
+	struct s3_answer answer;
+	struct s3_error error;
+};
+
+/* Returns the result of s3_error_region(), which points into `out`. */
+static const char *relay_find_region(struct relay_refusal *out, int status,
+				     const char *header,
+				     const struct text *body)
+{
+	struct s3_xml *x = s3_xml_new();
+
+	*out = (struct relay_refusal){ 0 };
+	if (relay_parse(x, body) == S3_ROOT_ERROR)
+		out->error = *s3_xml_error(x);
+	s3_xml_free(x);
+	if (header)
+		s3_answer_take(&out->answer, "x-amz-bucket-region", header);
+	return s3_error_region(status, &out->answer, &out->error);
+}
+
 bool s3_relay_learn_region(struct s3_relay *r, const struct s3_relay_request *q,
 			   const char *region, const struct text *body)
 {
-	struct s3_xml *x = s3_xml_new();
-	struct s3_answer answer = { 0 };
-	struct s3_error error = { 0 };
+	struct relay_refusal refusal;
 	struct s3 *s3 = r->s3;
 
-	if (relay_parse(x, body) == S3_ROOT_ERROR)
-		error = *s3_xml_error(x);
-	s3_xml_free(x);
-	if (region)
-		s3_answer_take(&answer, "x-amz-bucket-region", region);
-	region = s3_error_region(q->http.answer.status, &answer, &error);
+	if (q->redirects)
+		return false;
+	region = relay_find_region(&refusal, q->http.answer.status, region,
+				   body);
 	if (region && !s3->moves && s3_config_is_region(region) &&
 	    strcmp(region, s3->config.region) != 0) {
 		s3_config_move(&s3->config, region);
 		s3->moves++;
 	}
 	return region && q->moves != s3->moves;
+}
+
+/* An SSE-C key is a credential too, and the target would need it. */
+bool s3_relay_follow(struct s3_relay *r, struct s3_relay_request *q,
+		     const char *region, const struct text *body)
+{
+	const char *to = q->http.location;
+	struct s3_header h[S3_RELAY_HEADERS_MAX];
+	struct relay_refusal refusal;
+	size_t n = 0;
+
+	if (!to || q->http.answer.status == 304 ||
+	    q->redirects == REDIRECTS_MAX || !url_is_web(to) ||
+	    (url_is_https(q->url.at) && !url_is_https(to)) ||
+	    relay_has_header(q, "x-amz-server-side-encryption-customer-"))
+		return false;
+	region = relay_find_region(&refusal, q->http.answer.status, region,
+				   body);
+	if (!s3_error_is_redirect(&r->s3->config, to, region))
+		return false;
+	for (size_t i = 0; i < q->n_headers; i++)
+		if (strcmp(q->headers[i].name, "range") == 0 ||
+		    strncmp(q->headers[i].name, "if-", 3) == 0)
+			h[n++] = q->headers[i];
+	s3_relay_request_close(q);
+	text_add(&q->url, to);
+	relay_set_lines(q, h, n);
+	q->redirects++;
+	return true;
 }
 
 size_t s3_relay_object_headers(const struct s3_relay *r,

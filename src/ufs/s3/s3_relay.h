@@ -1,9 +1,8 @@
 /*
  * Signs arbitrary S3 requests and sends them to a bucket's server.
  *
- * Only this process's environment and profile choose the server, as for a mount
- * without options.  Redirects are never followed.  A relay belongs to one loop,
- * and lives as long as the process.
+ * Options, the environment and the profile choose the server, as for a mount.
+ * A relay belongs to one loop, and lives as long as the process.
  */
 #pragma once
 
@@ -15,14 +14,17 @@
 #include "ufs/s3/s3_verify.h"
 #include "ufs/ufs.h"
 
-#define S3_RELAY_HEADERS_MAX (S3_SIGNED_MAX - 4)
+#define S3_RELAY_HEADERS_MAX (S3_SIGNED_MAX - 6)
+#define S3_REQUEST_PAYER     "x-amz-request-payer"
 
 struct s3_relay;
 
 /* `bucket` is "" for requests to the service, such as ListBuckets. */
-int s3_relay_open(struct s3_relay **out, struct loop *loop, const char *bucket,
-		  struct err *err) MUST_CHECK;
+int s3_relay_open(struct s3_relay **out, const struct ufs_env *env,
+		  const char *bucket, struct err *err) MUST_CHECK;
 struct s3_credentials *s3_relay_credentials(const struct s3_relay *r);
+/* Whether it has s3.requester-pays, which all signed requests then follow. */
+bool s3_relay_pays(const struct s3_relay *r);
 
 /* Initialize to zero. */
 struct s3_relay_request {
@@ -34,11 +36,13 @@ struct s3_relay_request {
 	const char *payload;        /* for x-amz-content-sha256; may be NULL */
 	const struct s3_keys *keys; /* NULL: the request is not signed */
 	bool expects; /* The body waits for "100 Continue", or one second. */
+	bool creates; /* It gets s3.acl, unless it has an ACL of its own. */
+	const char *user_agent; /* NULL: acached's */
 
 	/* private */
 	struct text url;
 	char **lines;
-	unsigned moves;
+	unsigned moves, redirects;
 };
 
 void s3_relay_submit(struct s3_relay *r, struct s3_relay_request *q);
@@ -48,6 +52,12 @@ void s3_relay_request_close(struct s3_relay_request *q);
  * may be NULL.  Returns whether the request should be submitted again. */
 bool s3_relay_learn_region(struct s3_relay *r, const struct s3_relay_request *q,
 			   const char *region, const struct text *body);
+
+/* After that, for a download: if the response is a redirect, the next
+ * submission goes to its target, without credentials.  Returns whether it does.
+ * Call it from `done`. */
+bool s3_relay_follow(struct s3_relay *r, struct s3_relay_request *q,
+		     const char *region, const struct text *body);
 
 /* Writes the headers with which the driver asks for an object, and returns
  * their number. */

@@ -141,15 +141,19 @@ static bool take_environment(struct s3_keys *k,
 			     const struct s3_key_variables *v)
 {
 	const char *id = s3_variable(v->id), *secret = s3_variable(v->secret);
+	const char *token = s3_variable(v->token);
 
+	if (!token && v == &aws_variables)
+		token = s3_variable("AWS_SECURITY_TOKEN");
 	if (id && secret)
-		set_keys(k, id, secret, s3_variable(v->token));
+		set_keys(k, id, secret, token);
 	return id && secret;
 }
 
 static int from_environment(struct s3_source *s,
 			    const struct s3_source_config *c)
 {
+	const struct s3_profile *p = &s->profiles[0];
 	const char *role = s3_variable("AWS_ROLE_ARN");
 	const char *file = s3_variable("AWS_WEB_IDENTITY_TOKEN_FILE");
 
@@ -157,11 +161,18 @@ static int from_environment(struct s3_source *s,
 		set_expiry(&s->keys, s3_variable("AWS_CREDENTIAL_EXPIRATION"));
 		return 1;
 	}
+	/* A variable completes a profile that has half of a web identity. */
+	if (!p->role_arn != !p->token_file && !p->source && !p->source_kind &&
+	    !s3_profile_has_keys(p)) {
+		role = role ? role : p->role_arn;
+		file = file ? file : p->token_file;
+	}
 	if (!role || !file)
 		return 0;
 	s->issuer = &s->issuers[0];
-	set_web_identity(s, &s->issuers[0], c, role, file,
-			 s3_variable("AWS_ROLE_SESSION_NAME"));
+	set_web_identity(
+		s, &s->issuers[0], c, role, file,
+		s3_setting("AWS_ROLE_SESSION_NAME", p->role_session_name));
 	return 1;
 }
 
@@ -218,21 +229,37 @@ static int from_container(struct s3_source *s, struct s3_issuer_config *to,
 	return 1;
 }
 
+/* Returns the configured instance metadata service, or NULL. */
+static const char *instance_url(const struct s3_source *s,
+				const struct s3_source_config *c)
+{
+	const char *url = ufs_option_text(c->options, "aws.metadataEndpoint",
+					  "AWS_EC2_METADATA_SERVICE_ENDPOINT");
+
+	return url ? url : s->profiles[0].metadata_endpoint;
+}
+
+static bool instance_has_ipv6(const struct s3_profile *p)
+{
+	const char *mode = s3_setting("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE",
+				      p->metadata_mode);
+	const char *old = s3_setting("AWS_IMDS_USE_IPV6", p->metadata_ipv6);
+
+	return mode ? s3_setting_is(mode, "ipv6") : s3_setting_is(old, "true");
+}
+
 static int from_instance(struct s3_source *s, struct s3_issuer_config *to,
 			 const struct s3_source_config *c)
 {
 	const char *off = s3_variable("AWS_EC2_METADATA_DISABLED");
-	const char *mode =
-		s3_variable("AWS_EC2_METADATA_SERVICE_ENDPOINT_MODE");
-	const char *url = ufs_option_text(c->options, "aws.metadataEndpoint",
-					  "AWS_EC2_METADATA_SERVICE_ENDPOINT");
+	const char *url = instance_url(s, c);
 
 	if (off && strcasecmp(off, "true") == 0)
 		return 0;
 	s->guessed = !url;
 	if (!url)
-		url = mode && strcasecmp(mode, "ipv6") == 0 ? INSTANCE_IPV6
-							    : INSTANCE;
+		url = instance_has_ipv6(&s->profiles[0]) ? INSTANCE_IPV6
+							 : INSTANCE;
 	*to = (struct s3_issuer_config){ .kind = S3_INSTANCE,
 					 .url = keep(s, trim_url(url)) };
 	return 1;
@@ -500,10 +527,7 @@ int s3_source_find(struct s3_source *s, const struct s3_source_config *c,
 		rv = from_profile(s, c, err);
 	if (!rv && !c->variables) {
 		rv = from_container(s, &s->issuers[0], c, err);
-		if (!rv && (c->amazon ||
-			    ufs_option_text(c->options, "aws.metadataEndpoint",
-					    "AWS_EC2_METADATA_SERVICE_"
-					    "ENDPOINT")))
+		if (!rv && (c->amazon || instance_url(s, c)))
 			rv = from_instance(s, &s->issuers[0], c);
 		if (rv > 0)
 			s->issuer = &s->issuers[0];

@@ -151,12 +151,15 @@ static void on_done(struct s3_call *call, int rv)
 	if (rv == -EACCES && s3_step_refused(&s->http, "AccessDenied"))
 		err_set(err, rv,
 			"%s, and write to it: s3:PutObject, s3:DeleteObject, "
-			"s3:AbortMultipartUpload%s",
+			"s3:AbortMultipartUpload%s%s",
 			err->msg,
 			http_step_field(&s->http, "x-amz-copy-source")
 				? ", and to rename: s3:GetObjectTagging, "
 				  "s3:PutObjectTagging"
-				: "");
+				: "",
+			call->s3->config.acl ? "; s3.acl needs s3:PutObjectAcl"
+					     : "; its policy may demand s3.acl "
+					       "or s3.encryption");
 	http_step_end(&s->http, rv, err);
 }
 
@@ -165,7 +168,7 @@ static void on_done(struct s3_call *call, int rv)
 /*
  * Every server verifies Content-MD5, some operations require it, and the
  * signature covers it.  File data is therefore not hashed again with SHA-256
- * for the signature.
+ * for the signature, unless the profile asks for that.
  */
 static void step_digest(struct http_step *http)
 {
@@ -173,7 +176,8 @@ static void step_digest(struct http_step *http)
 	unsigned char hash[EVP_MAX_MD_SIZE];
 	size_t i;
 
-	if (http_step_add_md5(http) && http->part)
+	if (http_step_add_md5(http) && http->part &&
+	    !s3_write_of(http->write)->s3->config.signs_payload)
 		return;
 	if (!EVP_Digest(http->upload.body, (size_t)http->upload.len, hash, NULL,
 			EVP_sha256(), NULL))

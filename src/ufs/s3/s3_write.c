@@ -45,7 +45,7 @@ enum {
 	MAX_PARTS = 10000,
 	MD5_LEN = 16,
 	/* The remaining headers of a step are reserved for our own use. */
-	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 12,
+	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 13,
 	/* Joining parts takes a server far less time than copying them. */
 	JOIN_SPEEDUP = 16,
 };
@@ -90,11 +90,14 @@ static void add_kept(const struct s3_write *x, struct http_step *s,
 		http_step_add(s, name, "%s", value);
 }
 
-/* A copy keeps its source's KMS key, unless the mount names one. */
-static void add_class_and_key(const struct s3_write *x, struct http_step *s)
+/* Adds the ACL, the storage class and the encryption.  A copy keeps its
+ * source's KMS key, unless the mount names one. */
+static void add_storage_fields(const struct s3_write *x, struct http_step *s)
 {
 	const char *kind = kept_value(x, ENCRYPTION);
 
+	if (x->s3->config.acl)
+		http_step_add(s, "x-amz-acl", "%s", x->s3->config.acl);
 	add_kept(x, s, STORAGE_CLASS);
 	if (!kind || strncmp(kind, "aws:kms", 7) || x->s3->config.kms_key) {
 		s3_step_add_encryption(s);
@@ -115,7 +118,7 @@ static void add_metadata(struct s3_write *x, struct http_step *s)
 	struct ufs_write *w = x->http.w;
 	size_t i;
 
-	add_class_and_key(x, s);
+	add_storage_fields(x, s);
 	s3_step_add_tag(s);
 	if (x->new_attrs)
 		w->has_attrs =
@@ -692,7 +695,7 @@ static void send_copy(struct http_write *http)
 		http_step_add(&s->http, "x-amz-metadata-directive", "REPLACE");
 		add_metadata(x, &s->http);
 	} else {
-		add_class_and_key(x, &s->http);
+		add_storage_fields(x, &s->http);
 	}
 	s3_step_publishes(&s->http);
 	http_step_start(&s->http, on_copied);

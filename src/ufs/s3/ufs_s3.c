@@ -131,7 +131,7 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 	s3->http.strict_versions = env->strict_versions;
 	s3->signer = s3_signer_new();
 	s3->packed = s3->config.dialect->decompresses || is_google(&s3->config);
-	s3->plain = s3->config.dialect->no_checksum_mode;
+	s3->plain = s3->config.no_checksum_mode;
 	list_init(&s3->idle_ops);
 	s3->ranges = (struct key_ranges){ .ufs = &s3->ufs,
 					  .driver = &ufs_s3,

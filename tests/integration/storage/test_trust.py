@@ -117,6 +117,7 @@ def test_the_whole_bundle_verifies_an_https_proxy(site, tmp_path):
 @pytest.mark.parametrize("path, env", [
     ("ssl/certs/ca-certificates.crt", {}), ("pki/tls/certs/ca-bundle.crt", {}),
     ("ssl/ca-bundle.pem", {}), ("ssl/certs/0123abcd.0", {}),
+    ("own.pem", {"REQUESTS_CA_BUNDLE": "/etc/own.pem"}),
     ("own/0123abcd.0", {"SSL_CERT_DIR": "/etc/none:/etc/own"}), ("other", {})])
 def test_the_hosts_authorities_are_found(site, tmp_path, path, env):
     if os.geteuid() != 0:

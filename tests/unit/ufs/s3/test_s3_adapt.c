@@ -258,7 +258,7 @@ static void what_is_no_region_is_not_followed(void **state ATTR_UNUSED)
 	read_it();
 	assert_int_equal(f.result, -EIO);
 	assert_non_null(strstr(f.req.err.msg, "check s3.region"));
-	refuse("307 Temporary Redirect", "Location: http://else.where/\r\n",
+	refuse("307 Temporary Redirect", "",
 	       "<Error><Code>TemporaryRedirect</Code></Error>");
 	read_it();
 	assert_int_equal(f.result, -EIO);

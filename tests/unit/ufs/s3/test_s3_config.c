@@ -230,6 +230,54 @@ static void a_profile_has_a_place_too(void **state ATTR_UNUSED)
 	assert_string_equal(c.region, "env");
 }
 
+static void write_config(const char *text)
+{
+	char path[256];
+
+	tempdir_file(home, "config", text);
+	snprintf(path, sizeof(path), "%s/config", home);
+	setenv("AWS_CONFIG_FILE", path, 1);
+}
+
+static void assert_host(const char *bucket, const char *host)
+{
+	assert_int_equal(load(bucket, NULL, 0), 0);
+	assert_string_equal(c.host, host);
+}
+
+static void a_profile_has_an_addressing_style(void **state ATTR_UNUSED)
+{
+	write_config("[default]\ns3 =\n addressing_style = path\n"
+		     " use_dualstack_endpoint = true\n");
+	assert_host("bucket", "s3.dualstack.us-east-1.amazonaws.com");
+	write_config("[default]\nendpoint_url = https://store\n"
+		     "s3 =\n addressing_style = virtual\n");
+	assert_host("bucket", "bucket.store");
+	assert_host("a.bucket", "store");
+	assert_host("A_bucket", "store");
+	assert_int_equal(LOAD("bucket", { "s3.path-style", "true" }), 0);
+	assert_string_equal(c.host, "store");
+	assert_int_equal(LOAD("bucket", { "s3.endpoint", "minio" }), 0);
+	assert_string_equal(c.host, "minio");
+
+	/* Release 0.6.0 has recorded this host for its unpersisted writes. */
+	s3_config_close(&c);
+	assert_int_equal(s3_config_load_place(&c, "s3", "bucket",
+					      &(struct ufs_options){ 0 }, &err),
+			 0);
+	assert_string_equal(c.host, "store");
+	setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1", 1);
+	assert_host("bucket", "127.0.0.1:1");
+}
+
+static void r2_has_equal_parts_under_any_scheme(void **state ATTR_UNUSED)
+{
+	assert_int_equal(LOAD("bucket", { "s3.endpoint",
+					  "a.eu.r2.cloudflarestorage.com" }),
+			 0);
+	assert_int_equal(c.spill_part_size, 32 << 20);
+}
+
 static void alluxios_names_say_the_same(void **state ATTR_UNUSED)
 {
 	assert_int_equal(
@@ -420,5 +468,7 @@ TEST_MAIN(TEST_WITH(each_relative_has_its_place),
 	  TEST_WITH(amazons_host_moves_with_the_region),
 	  TEST_WITH(options_go_before_the_environment),
 	  TEST_WITH(a_profile_has_a_place_too),
+	  TEST_WITH(a_profile_has_an_addressing_style),
+	  TEST_WITH(r2_has_equal_parts_under_any_scheme),
 	  TEST_WITH(alluxios_names_say_the_same),
 	  TEST_WITH(requests_at_once_have_a_bound))

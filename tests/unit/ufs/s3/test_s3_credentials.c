@@ -48,6 +48,7 @@ static const char *const variables[] = {
 	"AWS_ACCESS_KEY_ID",
 	"AWS_SECRET_ACCESS_KEY",
 	"AWS_SESSION_TOKEN",
+	"AWS_SECURITY_TOKEN",
 	"AWS_PROFILE",
 	"AWS_SHARED_CREDENTIALS_FILE",
 	"AWS_CONFIG_FILE",
@@ -468,6 +469,49 @@ static void a_machine_without_a_role_signs_nothing(void **state ATTR_UNUSED)
 	check_keys("machine");
 }
 
+static void a_profile_may_name_the_metadata_service(void **state ATTR_UNUSED)
+{
+	char *text = mem_printf("[default]\nec2_metadata_service_endpoint=%s\n",
+				f.url);
+
+	f.loop = f.real;
+	tempdir_file(f.aws, "config", text);
+	free(text);
+	unsetenv("AWS_EC2_METADATA_DISABLED");
+	/* A storage that is not Amazon's never uses the standard address. */
+	assert_int_equal(load(NULL, 0, false), 0);
+	answer("200 OK", "session");
+	answer("200 OK", "role");
+	issue("machine", 3600);
+	assert_int_equal(wait_for_keys(), 0);
+	check_keys("machine");
+}
+
+static void a_token_may_have_its_former_name(void **state ATTR_UNUSED)
+{
+	tempdir_file(f.aws, "credentials",
+		     "[default]\naws_access_key_id=a\n"
+		     "aws_secret_access_key=b\naws_security_token=file\n");
+	assert_int_equal(load(NULL, 0, false), 0);
+	assert_string_equal(s3_credentials_keys(f.c)->session_token, "file");
+	setenv("AWS_ACCESS_KEY_ID", "a", 1);
+	setenv("AWS_SECRET_ACCESS_KEY", "b", 1);
+	setenv("AWS_SECURITY_TOKEN", "env", 1);
+	assert_int_equal(load(NULL, 0, false), 0);
+	assert_string_equal(s3_credentials_keys(f.c)->session_token, "env");
+}
+
+static void a_variable_completes_a_web_identity(void **state ATTR_UNUSED)
+{
+	f.loop = f.real;
+	tempdir_file(f.aws, "config", "[default]\nrole_arn=arn\n");
+	setenv("AWS_ENDPOINT_URL_STS", f.url, 1);
+	assert_int_equal(load(NULL, 0, false), -EINVAL);
+	setenv("AWS_WEB_IDENTITY_TOKEN_FILE", "~/token", 1);
+	assert_int_equal(load(NULL, 0, false), 0);
+	assert_false(s3_credentials_ready(f.c));
+}
+
 static void a_web_identity_may_be_in_a_profile(void **state ATTR_UNUSED)
 {
 	char *text = mem_printf("[default]\nrole_arn=arn\n"
@@ -655,6 +699,9 @@ TEST_MAIN(TEST_WITH(half_a_key_is_refused),
 	  TEST_WITH(a_refusal_of_the_issuer_is_the_requests),
 	  TEST_WITH(refused_keys_are_renewed_once_in_a_while),
 	  TEST_WITH(a_machine_without_a_role_signs_nothing),
+	  TEST_WITH(a_profile_may_name_the_metadata_service),
+	  TEST_WITH(a_token_may_have_its_former_name),
+	  TEST_WITH(a_variable_completes_a_web_identity),
 	  TEST_WITH(a_web_identity_may_be_in_a_profile),
 	  TEST_WITH(a_profile_takes_its_role),
 	  TEST_WITH(a_role_may_be_the_source_of_another),
