@@ -251,6 +251,30 @@ static int options_take_ufs(struct run_options *o, char *uri, bool *misplaced,
 	return 0;
 }
 
+static int options_take_s3(struct run_options *o, int letter, char *value,
+			   struct err *err)
+{
+	switch (letter) {
+	case OPT_S3:
+		o->s3 = true;
+		break;
+	case OPT_S3_OPTION:
+		return options_take_ufs_option(&o->s3_storage, value, err);
+	case OPT_S3_OPTION_FILE:
+		run_words_add(&o->s3_storage.option_files, "%s", value);
+		break;
+	case OPT_S3_IMMUTABLE:
+		o->s3_immutable = true;
+		break;
+	case OPT_S3_ANY_KEY:
+		o->s3_any_key = true;
+		break;
+	case OPT_S3_MAX_AGE:
+		return options_take_time(value, &o->s3_max_age_ms, err);
+	}
+	return 0;
+}
+
 static int options_take(struct run_options *o, int letter, char *value,
 			struct err *err)
 {
@@ -294,22 +318,6 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case OPT_ADOPT_WRITES:
 		o->adopts = true;
 		break;
-	case OPT_S3:
-		o->s3 = true;
-		break;
-	case OPT_S3_OPTION:
-		return options_take_ufs_option(&o->s3_storage, value, err);
-	case OPT_S3_OPTION_FILE:
-		run_words_add(&o->s3_storage.option_files, "%s", value);
-		break;
-	case OPT_S3_IMMUTABLE:
-		o->s3_immutable = true;
-		break;
-	case OPT_S3_ANY_KEY:
-		o->s3_any_key = true;
-		break;
-	case OPT_S3_MAX_AGE:
-		return options_take_time(value, &o->s3_max_age_ms, err);
 	case OPT_RANK:
 		o->launcher.rank = value;
 		break;
@@ -331,6 +339,9 @@ static int options_take(struct run_options *o, int letter, char *value,
 		break;
 	case 'h':
 		o->help = true;
+		break;
+	default:
+		return options_take_s3(o, letter, value, err);
 	}
 	return 0;
 }

@@ -378,6 +378,17 @@ def test_a_missing_key_waits_for_its_removal(site):
             assert answer.status == 404, change
 
 
+def test_the_storage_applies_the_canned_acl(site):
+    with site.job("--s3-option=s3.acl=public-read",
+                  "--s3-option=s3.requester-pays=true",
+                  "--ufs", f"s3://{site.name}/out", "out",
+                  "--option=fs.s3a.acl.default=PublicRead") as job:
+        job.s3.put_object(**site.at("k"), Body=b"x")
+        (site.dir / "out/k").write_bytes(b"x")
+    for key in "k", "out/k":
+        assert "AllUsers" in str(site.s3.get_object_acl(**site.at(key)))
+
+
 def test_usage_errors(site):
     for argv in ([], ["true"], ["--read-only", "--", "true"],
                  ["--set=api.s3=9000", "--", "true"]):

@@ -217,7 +217,7 @@ def test_nothing_is_renamed_to_a_key_that_s3_cannot_hold(clusters, bucket):
 def test_a_temporary_name_may_be_longer_than_a_key(clusters, bucket):
     deep = "/".join(["d" * 254] * 4)
     w = Writing(clusters()).mount(bucket)
-    w.fs("mkdir", "/m/" + deep)
+    w.fs("mkdir", "-p", "/m/" + deep)
     w.write(deep + "/fits", 10)
     assert "1024 bytes" in w.fs("touch", f"/m/{deep}/fits2", check=False).stderr
     w.persist()
@@ -229,7 +229,7 @@ def test_a_key_that_s3_cannot_hold_blocks_nothing_else(clusters, bucket):
     bucket.put("a", b"stays")
     w = Writing(clusters()).mount(bucket)
     w.fs("mkdir", "/m/d")
-    assert "UTF-8" in w.fs("mkdir", "/m/new/" + bad, check=False).stderr
+    assert "UTF-8" in w.fs("mkdir", "-p", "/m/new/" + bad, check=False).stderr
     w.fs("setWriteType", "/m/d", "must_cache")
     w.fs("mkdir", "/m/" + bad)
     w.write(bad + "/moved", 10)
