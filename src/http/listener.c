@@ -25,7 +25,7 @@ enum {
 	/* While the servers are full, or the process lacks descriptors. */
 	PAUSE_MS = 10,
 	TLS_HANDSHAKE = 22, /* the type of a client's first record */
-	FIRST_BYTE_S = 3,   /* For on_tls, the kernel delays accept() for it. */
+	FIRST_BYTE_S = 3,   /* With on_tls, accept() waits for it. */
 };
 
 struct http_listener {

@@ -231,6 +231,7 @@ static void on_first_access(struct api_request *req, int code)
 			.uid = u->access.uid,
 			.gid = u->access.gid,
 			.writing = true,
+			.type = u->o.type,
 		}),
 		on_created);
 }

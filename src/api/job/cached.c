@@ -16,13 +16,11 @@
 #include "api/files/files_state.h"
 #include "api/job/job.h"
 
-/* The SDK for Java sends the checksum of a GET's empty body.  A bucket's policy
- * may demand a Referer, which workers do not send. */
+/* The SDK for Java sends the checksum of a GET's empty body. */
 static bool cached_understands(const char *header)
 {
 	return (strncasecmp(header, "x-", 2) != 0 &&
-		strncasecmp(header, "if-", 3) != 0 &&
-		strcasecmp(header, "referer") != 0) ||
+		strncasecmp(header, "if-", 3) != 0) ||
 	       job_is_among(
 		       header,
 		       "if-match x-amz-date x-amz-content-sha256 "

@@ -43,7 +43,7 @@ struct job_first {
 	struct api_request *req;
 	uint64_t claim;
 	struct s3_relay_request request;
-	struct s3_header sent[5];
+	struct s3_header sent[6];
 	struct timer limit;
 
 	struct text fields;  /* all headers of the response */
@@ -439,6 +439,7 @@ void job_first_read(struct job_request *j, uint64_t claim)
 	struct job_first *f = j->first = mem_alloc(sizeof(*f));
 	struct api_request *req = &j->s3.base;
 	const char *match = api_request_header(req, "If-Match");
+	const char *referer = api_request_header(req, "Referer");
 	uint64_t from, to;
 	const char *range = first_range(req, &from, &to);
 	size_t n = s3_relay_object_headers(j->bucket->relay, f->sent);
@@ -450,6 +451,8 @@ void job_first_read(struct job_request *j, uint64_t claim)
 	if (job_accepts_charges(j))
 		f->sent[n++] =
 			(struct s3_header){ S3_REQUEST_PAYER, "requester" };
+	if (referer) /* A bucket's policy may demand it. */
+		f->sent[n++] = (struct s3_header){ "referer", referer };
 	if (match)
 		f->sent[n++] = (struct s3_header){ "if-match", match };
 	if (range) {

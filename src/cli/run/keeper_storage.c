@@ -137,15 +137,17 @@ void keeper_name_unpersisted(struct keeper *k, int code)
 	const struct err why = k->cli.err;
 	struct entry_facts root = { 0 };
 	struct unstored left;
+	int rv = 0;
 
-	if (code == -ETIMEDOUT ? !persist_report_unstored(&k->cli, "/", &left)
-			       : code == ERR_REFUSED) {
-		const int rv = keeper_stat(k, "/", &root);
+	if (code != -ETIMEDOUT && code != ERR_REFUSED)
+		return;
+	if (code == -ETIMEDOUT)
+		rv = persist_report_unstored(&k->cli, "/", &left);
+	if (!rv && !keeper_stat(k, "/", &root)) {
 		struct client_operation search = client_unstored(root.id);
 
 		search.request.unstored.only_waiting = true;
-		if (!rv)
-			cli_call(&k->cli, search, keeper_on_held, &k->cli);
+		cli_call(&k->cli, search, keeper_on_held, &k->cli);
 	}
 	k->cli.err = why;
 }

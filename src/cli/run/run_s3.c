@@ -72,6 +72,8 @@ static uint64_t run_s3_hash_options(const struct run_storage *s)
 
 	for (unsigned i = 0; i < s->ufs_options.n; i++)
 		sum += settings_hash(s->ufs_options.at[i]);
+	for (unsigned i = 0; i < s->option_files.n; i++)
+		sum += settings_hash(s->option_files.at[i]);
 	return sum;
 }
 
@@ -87,6 +89,8 @@ uint64_t run_s3_environment(const struct run_options *o)
 
 	for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 		sum = sum * 31 + run_s3_hash_variable(names[i]);
+	if (!token || !*token)
+		token = getenv("AWS_SECURITY_TOKEN");
 	/* Each task may have other temporary keys for the same identity. */
 	if (!token || !*token)
 		sum = sum * 31 + run_s3_hash_variable("AWS_ACCESS_KEY_ID");

@@ -272,8 +272,7 @@ static char *path_in_storage(const struct namespace *ns, uint64_t id,
 }
 
 /* Returns the storage that must be able to hold the new entry, or NULL.  `rest`
- * gets the entry's path in the existing directory `dir`.  A temporary name may
- * be longer than the final one, so only its rename is checked. */
+ * gets the entry's path in the existing directory `dir`. */
 static struct storage *storage_of_new(struct loader *l,
 				      const struct create_record *r,
 				      struct inode_view *dir,
@@ -292,7 +291,6 @@ static struct storage *storage_of_new(struct loader *l,
 	*rest = (schema_bytes){ name.ptr,
 				(size_t)(end - (const char *)name.ptr) };
 	if ((rest->len > name.len && !r->parents) ||
-	    temp_name_is_upload_or_copy(name.ptr, name.len) ||
 	    (r->type ? r->type : write_type_of(ns, dir)) == WRITE_MUST_CACHE ||
 	    mounts_storage(l->o.mounts, ns, dir->mount, &storage, &err))
 		return NULL;
@@ -331,6 +329,10 @@ int precheck_new_name(struct loader *l, const struct create_record *r,
 	path = path_in_storage(journal_namespace(l->o.journal), dir.id, rest);
 	rv = path ? check_new_path(s, path, r->mode, err) : 0;
 	free(path);
+	/* The final name may be shorter, and is checked at the rename. */
+	if (rv == -ENAMETOOLONG && !S_ISDIR(r->mode) && !r->parents &&
+	    temp_name_is_upload_or_copy(rest.ptr, rest.len))
+		return 0;
 	return rv ? err_wrap(err, rv, "%.*s", (int)MIN(rest.len, NAME_MAX),
 			     (const char *)rest.ptr)
 		  : 0;

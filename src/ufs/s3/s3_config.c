@@ -87,15 +87,12 @@ static const char *find_unread_keys(void)
 }
 
 /* The AWS settings about the headers of a request. */
-static void set_headers(struct s3_config *c, const struct ufs_options *o,
-			const struct s3_profile *p)
+static void set_headers(struct s3_config *c, const struct s3_profile *p)
 {
 	const char *validation = s3_setting("AWS_RESPONSE_CHECKSUM_VALIDATION",
 					    p->checksum_validation);
 
-	c->no_checksum_mode = c->dialect->no_checksum_mode ||
-			      (s3_setting_is(validation, "when_required") &&
-			       !ufs_option_text(o, "s3.verify", NULL));
+	c->wants_no_checksums = s3_setting_is(validation, "when_required");
 	c->signs_payload = s3_setting_is(p->signs_payload, "true");
 	c->wants_other_signature =
 		p->signature_version &&
@@ -379,6 +376,16 @@ static char *endpoint_host(struct s3_config *c, const char *endpoint,
 	return NULL;
 }
 
+/* Ports do not count. */
+static bool is_endpoint_of(const char *endpoint, const char *host)
+{
+	const char *at = strstr(endpoint, "://");
+	const size_t len = strcspn(host, ":");
+
+	at = at ? at + strlen("://") : endpoint;
+	return strcspn(at, ":/") == len && strncasecmp(at, host, len) == 0;
+}
+
 /* Returns the profile's addressing_style, unless an option or the dialect leads
  * away from the server that the AWS settings name. */
 static const char *find_style(const struct s3_config *c,
@@ -387,7 +394,7 @@ static const char *find_style(const struct s3_config *c,
 	const char *endpoint = s3_endpoint_configured(
 		S3_STORAGE, &(struct ufs_options){ 0 }, p);
 
-	return has_own_hosts(c) || (endpoint && !strstr(endpoint, host))
+	return has_own_hosts(c) || (endpoint && !is_endpoint_of(endpoint, host))
 		       ? NULL
 		       : p->addressing_style;
 }
@@ -479,6 +486,9 @@ static int set_place(struct s3_config *c, const struct ufs_options *o,
 	free(amazon);
 	c->path_style = default_path_style(c, host, find_style(c, p, host));
 	rv = read_bool(o, "s3.path-style", &c->path_style, err);
+	c->virtual_by_profile = !c->path_style &&
+				default_path_style(c, host, NULL) &&
+				!ufs_option_find(o, "s3.path-style");
 	set_host(c, host);
 	free(host);
 	return rv;
@@ -645,7 +655,7 @@ int s3_config_load(struct s3_config *c, const char *scheme, const char *root,
 	if (!rv)
 		rv = set_writing(c, o, err);
 	if (!rv)
-		set_headers(c, o, &p);
+		set_headers(c, &p);
 	s3_profile_close(&p);
 	if (rv)
 		s3_config_close(c);

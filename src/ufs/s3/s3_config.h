@@ -37,14 +37,15 @@ struct s3_config {
 	bool amazon;             /* the host is Amazon's, of that region */
 	struct s3_amazon wanted; /* which of its hosts */
 	bool path_style;
-	bool custom_domain; /* the endpoint is the bucket's own host */
+	bool virtual_by_profile; /* Only addressing_style has turned that off.
+				  */
+	bool custom_domain;      /* the endpoint is the bucket's own host */
 	bool list_v1;
 	struct http_config http; /* as http_config_read() leaves it */
 	unsigned attempts;
 	enum s3_verify verify;
-	bool no_checksum_mode; /* Requests do not ask for checksums. */
 	/* For advice: settings that are present, but are not followed. */
-	bool wants_other_signature;
+	bool wants_other_signature, wants_no_checksums;
 	const char *unread_keys; /* a source of credentials, or NULL */
 	char *ca_file;           /* NULL: the system's */
 

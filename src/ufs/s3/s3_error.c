@@ -262,6 +262,12 @@ int s3_error_transport(struct err *err, const struct s3_config *c, int rv,
 {
 	const int code = -EIO;
 
+	if (c->virtual_by_profile && rv == -EHOSTUNREACH)
+		return err_set(err, code,
+			       "could not connect to %s: %s; if the profile's "
+			       "addressing_style does not fit this server, set "
+			       "s3.path-style=true",
+			       c->origin, sentence);
 	switch (rv) {
 	case -ETIMEDOUT:
 		return err_set(err, code,

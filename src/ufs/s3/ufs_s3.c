@@ -131,7 +131,7 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 	s3->http.strict_versions = env->strict_versions;
 	s3->signer = s3_signer_new();
 	s3->packed = s3->config.dialect->decompresses || is_google(&s3->config);
-	s3->plain = s3->config.no_checksum_mode;
+	s3->plain = s3->config.dialect->no_checksum_mode;
 	list_init(&s3->idle_ops);
 	s3->ranges = (struct key_ranges){ .ufs = &s3->ufs,
 					  .driver = &ufs_s3,
@@ -777,8 +777,16 @@ static bool on_whole(struct s3_call *call)
 		metric_add(METRIC_ufs_unchecked, len);
 		return true;
 	}
-	if (s3_digest_check(&call->digest, req->buf, len, &call->http.err))
+	if (s3_digest_check(&call->digest, req->buf, len, &call->http.err)) {
+		if (call->s3->config.wants_no_checksums)
+			err_set(&call->http.err, call->http.err.code,
+				"%s; acached ignores "
+				"response_checksum_validation: if the "
+				"storage's checksums are wrong, set "
+				"s3.verify=none",
+				call->http.err.msg);
 		return false;
+	}
 	metric_add(METRIC_ufs_checked, len);
 	if (req->progress)
 		req->progress(req, len);

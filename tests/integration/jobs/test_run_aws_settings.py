@@ -139,8 +139,7 @@ def test_requester_pays_reads_are_cached(site):
 
 
 def test_new_objects_get_the_canned_acl_and_signed_payloads(site):
-    site.profile("response_checksum_validation = when_required\n"
-                 "s3 =\n  payload_signing_enabled = true\n")
+    site.profile("s3 =\n  payload_signing_enabled = true\n")
     site.s3.put("out/old", b"old")
     with site.job(*UFS, "--option=s3.acl=" + ACL,
                   "--s3-option=s3.acl=" + ACL) as job:
@@ -160,7 +159,6 @@ def test_new_objects_get_the_canned_acl_and_signed_payloads(site):
     for q in site.s3.requests:
         assert q.headers["x-amz-acl"] == (
             "private" if q.key == "own" else ACL if q in creates else None)
-        assert "x-amz-checksum-mode" not in q.headers
     assert hashlib.sha256(b"small").hexdigest() in {
         q.headers["x-amz-content-sha256"] for q in creates}
 
@@ -168,6 +166,10 @@ def test_new_objects_get_the_canned_acl_and_signed_payloads(site):
 def test_errors_name_the_settings_that_are_not_followed(site):
     def deny(_):
         raise S3Error(403, "AccessDenied")
+    site.s3.put("out/k", b"k", {"x-amz-checksum-crc32c": "AAAAAA=="})
+    site.profile("response_checksum_validation = when_required\n")
+    assert "response_checksum_validation" in site.run(
+        *UFS, "--option=s3.retry-time=1s", "--", "cat", "out/k").stderr
     site.s3.before = deny
     assert "s3.requester-pays" in site.run(*UFS, "--", "true").stderr
     site.profile("s3 =\n  signature_version = s3\n")
@@ -189,6 +191,14 @@ def test_the_storage_sees_the_clients_user_agent_and_keys(site):
     for q in site.s3.requests:
         assert "Botocore" in q.headers["User-Agent"]
         assert "user-agent" not in q.headers["Authorization"]
+
+
+def test_a_read_with_a_referer_is_cached(site):
+    site.s3.put("k", b"k")
+    with site.job() as job:
+        for _ in range(2):
+            assert job.ask("GET", "/bucket/k", {"Referer": "a"}).status == 200
+    assert [q.headers["Referer"] for q in site.s3.requests] == ["a"]
 
 
 def test_downloads_follow_a_redirect_with_an_error_body(site):

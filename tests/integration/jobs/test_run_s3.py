@@ -180,7 +180,7 @@ def test_bodies_in_chunks_and_broken_transfers(site):
 
 
 @full
-def test_a_region_is_learned_but_no_redirect_is_followed(site):
+def test_a_region_is_learned_but_no_write_follows_a_redirect(site):
     with site.job() as job:
         site.proxy.inject({"fault": "status", "kind": "put", "status": 307,
                            "headers": {"Location": site.proxy.endpoint + "/x"}})
