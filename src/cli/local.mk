@@ -143,6 +143,7 @@ libcli_a_SOURCES += %D%/run/options.c %D%/run/options.h
 libcli_a_SOURCES += %D%/run/processes.c %D%/run/processes.h
 libcli_a_SOURCES += %D%/run/room_watch.c %D%/run/room_watch.h
 libcli_a_SOURCES += %D%/run/run_s3.c %D%/run/run_s3.h
+libcli_a_SOURCES += %D%/run/run_s3_options.c %D%/run/run_s3_options.h
 libcli_a_SOURCES += %D%/run/settings.c %D%/run/settings.h
 libcli_a_SOURCES += %D%/run/settled.c %D%/run/settled.h
 libcli_a_SOURCES += %D%/run/slots.c %D%/run/slots.h

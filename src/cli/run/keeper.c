@@ -378,6 +378,7 @@ static bool keeper_finish_writes(struct keeper *k)
 	keeper_show_findings(k);
 	if (k->plan->is_master)
 		rv = keeper_persist(k, k->o->persist_ms);
+	keeper_name_unpersisted(k, rv);
 	keeper_check(k, rv);
 	why = k->cli.err;
 	if (!meeting_verdict(k->meeting, rv ? why.msg : NULL, &k->cli.err) &&
@@ -543,7 +544,7 @@ void keeper_main(const struct run_options *o, const struct launcher *l,
 	int misused = 0;
 
 	if (o->s3)
-		k.s3_environment = run_s3_environment();
+		k.s3_environment = run_s3_environment(o);
 	environment_clean();
 	if (!o->launcher.failure)
 		misused = settings_load(&k.settings, o, &err);

@@ -777,8 +777,16 @@ static bool on_whole(struct s3_call *call)
 		metric_add(METRIC_ufs_unchecked, len);
 		return true;
 	}
-	if (s3_digest_check(&call->digest, req->buf, len, &call->http.err))
+	if (s3_digest_check(&call->digest, req->buf, len, &call->http.err)) {
+		if (call->s3->config.wants_no_checksums)
+			err_set(&call->http.err, call->http.err.code,
+				"%s; acached ignores "
+				"response_checksum_validation: if the "
+				"storage's checksums are wrong, set "
+				"s3.verify=none",
+				call->http.err.msg);
 		return false;
+	}
 	metric_add(METRIC_ufs_checked, len);
 	if (req->progress)
 		req->progress(req, len);

@@ -180,7 +180,7 @@ def test_bodies_in_chunks_and_broken_transfers(site):
 
 
 @full
-def test_a_region_is_learned_but_no_redirect_is_followed(site):
+def test_a_region_is_learned_but_no_write_follows_a_redirect(site):
     with site.job() as job:
         site.proxy.inject({"fault": "status", "kind": "put", "status": 307,
                            "headers": {"Location": site.proxy.endpoint + "/x"}})
@@ -376,6 +376,17 @@ def test_a_missing_key_waits_for_its_removal(site):
                            check=True)
             answer = job.ask("GET", f"/{site.name}/p/{i}/d/k")
             assert answer.status == 404, change
+
+
+def test_the_storage_applies_the_canned_acl(site):
+    with site.job("--s3-option=s3.acl=public-read",
+                  "--s3-option=s3.requester-pays=true",
+                  "--ufs", f"s3://{site.name}/out", "out",
+                  "--option=fs.s3a.acl.default=PublicRead") as job:
+        job.s3.put_object(**site.at("k"), Body=b"x")
+        (site.dir / "out/k").write_bytes(b"x")
+    for key in "k", "out/k":
+        assert "AllUsers" in str(site.s3.get_object_acl(**site.at(key)))
 
 
 def test_usage_errors(site):
