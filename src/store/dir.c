@@ -6,16 +6,11 @@
 #include <stdlib.h>
 #include <unistd.h>
 
-#include "base/backoff.h"
 #include "store/disk.h"
 #include "store/index.h"
 
 #define LOG_MODULE "store"
 #include "runtime/log.h"
-
-/* How long a full disk is left alone: at first, and at most. */
-#define PAUSE_MS     60000
-#define MAX_PAUSE_MS 3600000
 
 struct entry *dir_next_locked(struct dir *d, struct list *after)
 {
@@ -267,19 +262,20 @@ static enum service left_after(int code)
 		       : OUT_OF_SERVICE;
 }
 
-bool dir_try_again_locked(struct dir *d, uint64_t now_ms)
+void dir_resume_fills(struct dir *d)
 {
-	if (d->service != NO_FILLS)
-		return false;
-	if (!d->again_ms)
-		d->again_ms = now_ms +
-			      backoff_ms(d->retries++, PAUSE_MS, MAX_PAUSE_MS);
-	if (now_ms < d->again_ms)
-		return false;
-	d->again_ms = 0;
-	d->service = IN_SERVICE;
-	d->store->totals.dirs_failed--;
-	return true;
+	bool resumes;
+
+	mutex_lock(&d->store->mutex);
+	resumes = d->service == NO_FILLS;
+	if (resumes) {
+		d->service = IN_SERVICE;
+		d->store->totals.dirs_failed--;
+	}
+	mutex_unlock(&d->store->mutex);
+	if (resumes)
+		log_info("disk has room again, caching new data on it",
+			 "dir=%s", d->path);
 }
 
 void dir_lost(struct dir *d, const struct err *err)
@@ -318,8 +314,6 @@ void dir_failed(struct dir *d, int code, const char *doing)
 	was = d->service;
 	if (left > was) {
 		d->service = left;
-		if (left == NO_FILLS)
-			atomic_store(&s->full, true);
 		s->totals.dirs_failed += was == IN_SERVICE;
 	}
 	while (d->service == OUT_OF_SERVICE &&

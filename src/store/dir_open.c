@@ -292,7 +292,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->draining = o->draining;
 	d->capacity = o->capacity;
 	d->percent = o->percent;
-	d->max_entries = UINT64_MAX;
+	d->max_entries = d->entry_limit = UINT64_MAX;
 	d->fd = d->lock_fd = d->index_fd = -1;
 	d->evictor = policy->create(s->idle_ms);
 	d->replicas = evictor_retain.create(s->idle_ms);

@@ -209,8 +209,6 @@ struct dir {
 
 	/* Protected by store->mutex. */
 	enum service service;
-	uint64_t again_ms;   /* when a full disk is tried again; 0: not known */
-	unsigned retries;    /* and how often that has happened */
 	struct list entries; /* of struct place */
 	/* Evict nodes that the policy does not have: STORE_EVICTS_FIRST, and
 	 * files pinned to this tier that lie in others. */
@@ -222,6 +220,7 @@ struct dir {
 	struct recency recency;
 	uint64_t n_entries;
 	uint64_t max_entries; /* that the disk has inodes for, as last seen */
+	uint64_t entry_limit; /* of those, what `min_free` leaves */
 	bool lacked_inodes;   /* it has been said */
 	uint64_t entry_bytes, granted_bytes, pinned_bytes, draft_bytes;
 	uint64_t leaving_bytes;  /* of entry_bytes: doomed, not removed yet */
@@ -288,7 +287,6 @@ struct store {
 
 	struct draft_table *drafts; /* of the thread that has opened it */
 
-	atomic_bool full;              /* a directory has been, once */
 	_Atomic uint64_t disk_traffic; /* bytes filled, or read from disks */
 
 	struct mutex mutex;
@@ -315,6 +313,7 @@ struct store {
 };
 
 struct stat;
+struct statvfs;
 
 struct page_run {
 	uint32_t first, n;
@@ -406,8 +405,8 @@ void dir_reap(struct dir *d, struct list *gone);
  * loop may use such a chore. */
 void dir_start_chore(struct chore *c, task_work_fn work);
 uint64_t dir_used_locked(const struct dir *d);
-/* Whether a disk that was full is due to be tried again, which it then is. */
-bool dir_try_again_locked(struct dir *d, uint64_t now_ms);
+/* A disk that was full or read-only takes writes again. */
+void dir_resume_fills(struct dir *d);
 /* Its disk fails at the start already. */
 void dir_lost(struct dir *d, const struct err *err);
 /* The disk has failed with `code`: out of service. */
@@ -415,6 +414,10 @@ void dir_failed(struct dir *d, int code, const char *doing);
 
 /* free_space.c: updates disk_bytes, disk_full and withheld. */
 void free_space_measure(struct dir *d);
+/* How many files to cache at most, if `room` of the disk's inodes are ours or
+ * free. */
+uint64_t free_space_entry_limit(const struct store *s, const struct statvfs *st,
+				uint64_t room);
 void free_space_init_overdraft(struct dir *d);
 /* What drafts can hope to take even beyond the capacity, or 0. */
 uint64_t free_space_overdraft_locked(const struct dir *d);
@@ -438,10 +441,10 @@ struct space {
 /* Returns the directory's limit and usage.  DIR_SLACK counts as used, and a
  * directory without a free inode counts as full. */
 struct tier_space space_of_locked(const struct dir *d);
-/* The bytes by which it exceeds that limit. */
-uint64_t space_excess_locked(const struct dir *d);
-/* Evicts files, or recalls their grants, for up to `bytes`.  Does disk I/O. */
-void space_evict(struct dir *d, uint64_t bytes);
+/* By how much it exceeds that limit, and its limit of files. */
+struct space space_excess_locked(const struct dir *d);
+/* Evicts files, or recalls their grants, for up to `need`.  Does disk I/O. */
+void space_evict(struct dir *d, struct space need);
 /* Frees `need` on behalf of `n`, or unconditionally if `n` is NULL.  Returns 0,
  * ERR_NOT_ADMITTED, -ENOSPC if the victims are in use or granted, or -EAGAIN if
  * they are about to be released or removed.  Victims are put on `gone`, and
@@ -481,9 +484,9 @@ int space_make_in_group_locked(struct dir *d, struct quota_group *g,
 /* Returns what holds the largest part of a full directory. */
 enum store_refusal space_refusal_locked(const struct dir *d);
 void space_recall_grants(struct store *s, struct buffer *ask);
-/* Updates d->max_entries from the file system's free inodes, which other
- * programs use too.  Returns whether creating a file may fail for lack of one.
- */
+/* Updates d->max_entries and d->entry_limit from the file system's free inodes,
+ * which other programs use too.  Returns whether creating a file may fail for
+ * lack of one. */
 bool space_lacks_inodes(struct dir *d);
 /* Calls space_lacks_inodes() if the directory is close to d->max_entries. */
 void space_check_inodes(struct dir *d);

@@ -142,10 +142,10 @@ static int overdraw_space(struct log_files *f, uint64_t bytes, bool *never_fits)
 		*never_fits &= bytes + d->pinned_bytes + dir_used_locked(d) -
 				       d->entry_bytes - d->draft_bytes >
 			       limit;
-		excess = space_excess_locked(d);
+		excess = space_excess_locked(d).bytes;
 	}
 	mutex_unlock(&d->store->mutex);
-	space_evict(d, excess);
+	space_evict(d, (struct space){ excess, 0 });
 	return may ? 0 : -ENOSPC;
 }
 
@@ -668,6 +668,7 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 		draft_log_charge(f);
 	/* The disk may fill up before the directory reaches its capacity. */
 	if ((rv == -ENOSPC || rv == -EDQUOT) && r->head.n_pieces)
-		space_evict(f->folder->dir, FULL_DISK_EVICT_BYTES);
+		space_evict(f->folder->dir,
+			    (struct space){ FULL_DISK_EVICT_BYTES, 0 });
 	return rv;
 }

@@ -453,21 +453,6 @@ static void on_no_room(struct task *t)
 	req->done(req, -ENOSPC);
 }
 
-static void try_again(struct store *s, uint64_t now_ms)
-{
-	struct dir *d;
-	bool again;
-
-	for (d = s->dirs; d < s->dirs + s->n_dirs; d++) {
-		mutex_lock(&s->mutex);
-		again = dir_try_again_locked(d, now_ms);
-		mutex_unlock(&s->mutex);
-		if (again)
-			log_info("retrying writes to a disk that was full",
-				 "dir=%s", d->path);
-	}
-}
-
 void store_fill(struct store *s, struct store_req *req, store_done_fn done)
 {
 	struct entry *e;
@@ -481,8 +466,6 @@ void store_fill(struct store *s, struct store_req *req, store_done_fn done)
 	req->store = s;
 	req->space_is_coming = false;
 	req->refusal = STORE_NOT_REFUSED;
-	if (atomic_load_explicit(&s->full, memory_order_relaxed))
-		try_again(s, loop_now_ms(req->loop));
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, req->file);
 	d = e ? e->dir : tiers_place_locked(s, req, in_parts(req));

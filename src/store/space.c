@@ -53,20 +53,25 @@ struct tier_space space_of_locked(const struct dir *d)
 {
 	const uint64_t used = taken_locked(d);
 	const uint64_t limit = dir_limit_locked(d);
-	const bool full = used < limit && d->n_entries >= d->max_entries;
+	const bool full = used < limit && d->n_entries >= d->entry_limit;
 
 	return (struct tier_space){ limit, full ? limit : used };
 }
 
-uint64_t space_excess_locked(const struct dir *d)
+struct space space_excess_locked(const struct dir *d)
 {
-	return less(taken_locked(d) - d->leaving_bytes, dir_limit_locked(d));
+	const uint64_t bytes = taken_locked(d) - d->leaving_bytes;
+
+	return (struct space){
+		less(bytes, dir_limit_locked(d)),
+		less(d->n_entries, d->entry_limit),
+	};
 }
 
 bool space_lacks_inodes(struct dir *d)
 {
 	struct statvfs st;
-	uint64_t spare;
+	uint64_t spare, limit;
 	bool lacks, first;
 
 	/* Some file systems make inodes as they need them: they say 0, or how
@@ -78,13 +83,15 @@ bool space_lacks_inodes(struct dir *d)
 	mutex_lock(&d->store->mutex);
 	spare = N_SUBDIRS - d->n_subdirs + SPARE_INODES;
 	lacks = st.f_favail <= spare;
-	first = lacks && !d->lacked_inodes;
-	d->lacked_inodes |= lacks;
 	d->max_entries = less(d->n_entries + st.f_favail, spare);
+	limit = free_space_entry_limit(d->store, &st, d->max_entries);
+	d->entry_limit = limit;
+	first = d->n_entries >= limit && !d->lacked_inodes;
+	d->lacked_inodes |= first;
 	mutex_unlock(&d->store->mutex);
 	if (first)
-		log_warn("disk is out of inodes, evicting to cache new files",
-			 "dir=%s files=%" PRIu64, d->path, d->max_entries);
+		log_warn("disk is short of inodes, evicting to cache new files",
+			 "dir=%s files=%" PRIu64, d->path, limit);
 	return lacks;
 }
 
@@ -325,49 +332,56 @@ static void evict(const struct search *s, struct space need, uint64_t promised,
 	s->dir->evicted_ms = use_now_ms(s->dir->store);
 }
 
-/* Returns the bytes of the files that it has evicted or recalled. */
-static uint64_t evict_step_locked(struct dir *d, uint64_t bytes,
-				  struct list *gone, struct buffer *ask)
+static struct space space_less(struct space a, struct space b)
+{
+	return (struct space){ less(a.bytes, b.bytes), less(a.files, b.files) };
+}
+
+/* Returns the space of the files that it has evicted or recalled. */
+static struct space evict_step_locked(struct dir *d, struct space need,
+				      struct list *gone, struct buffer *ask)
 {
 	const struct evict_need all = space_forced(d->store);
 	const struct search s = { d, NULL, NO_FILE, &all, true, &all };
-	struct space have = { 0 };
-	uint64_t recalled = 0;
+	struct space have = { 0 }, soon = { 0 };
 	unsigned skipped = 0;
 
 	for (struct entry *e = next_victim(&s, NULL);
-	     e && have.bytes + recalled < bytes && have.files < STEP_FILES &&
+	     e && !covers(soon, need) && have.files < STEP_FILES &&
 	     skipped < MAX_SKIPPED;
 	     e = next_victim(&s, e)) {
 		if (!entry_stays(e)) {
 			count_in(&have, e);
+			count_in(&soon, e);
 			continue;
 		}
 		skipped++;
 		if (e->grants && !e->asked) {
 			space_ask_locked(e, ask);
-			recalled += e->used;
+			count_in(&soon, e);
 		}
 	}
-	have.bytes -= less(have.bytes, bytes);
-	evict(&s, (struct space){ have.bytes, 0 }, 0, gone);
-	return have.bytes + recalled;
+	evict(&s, space_less(have, space_less(have, need)), 0, gone);
+	return soon;
 }
 
-void space_evict(struct dir *d, uint64_t bytes)
+void space_evict(struct dir *d, struct space need)
 {
-	for (uint64_t step = 1; bytes && step; bytes = less(bytes, step)) {
+	while (need.bytes || need.files) {
+		struct space step = { 0 };
 		struct buffer ask = { 0 };
 		struct list gone;
 
 		list_init(&gone);
 		mutex_lock(&d->store->mutex);
-		step = d->store->closing
-			       ? 0
-			       : evict_step_locked(d, bytes, &gone, &ask);
+		if (!d->store->closing)
+			step = evict_step_locked(d, need, &gone, &ask);
 		mutex_unlock(&d->store->mutex);
 		dir_remove_all(&gone);
 		space_recall_grants(d->store, &ask);
+		if (!step.files)
+			return;
+		need = space_less(need, step);
 	}
 }
 
@@ -386,7 +400,8 @@ static struct space lacking_locked(const struct dir *d, struct space need)
 
 	return (struct space){
 		less(need.bytes, unused) + less(charged, d->capacity),
-		less(d->n_entries + need.files, d->max_entries)
+		less(need.files, less(d->entry_limit, d->n_entries)) +
+			less(d->n_entries, d->max_entries)
 	};
 }
 
@@ -477,7 +492,7 @@ int space_make_for_replica_locked(struct dir *d, const struct evict_need *n,
 		d,
 		(struct space){
 			need.bytes + dir_limit_locked(d) / REPLICAS_FREE_PART,
-			need.files + d->max_entries / REPLICAS_FREE_PART });
+			need.files + d->entry_limit / REPLICAS_FREE_PART });
 
 	if (idle > lacks.bytes)
 		return make_from_idle_locked(d, n, lacking_locked(d, need),

@@ -92,3 +92,33 @@ def test_a_nearly_full_disk_still_caches(cluster, bucket, workdir):
     site.others_use(50)
     site.wait_free(46)
     site.fill(1)
+
+
+@pytest.mark.parametrize("min_free", ["25%", "25M"])
+def test_inodes_stay_free_too(cluster, bucket, workdir, min_free):
+    def free_inodes():
+        return os.statvfs(site.disk).f_favail
+
+    site = Site(cluster, bucket, workdir, 560, MIB // 16,
+                "--set", "worker.min-free=" + min_free)
+    subprocess.run(["mount", "-o", "remount,nr_inodes=900", site.disk],
+                   check=True)
+    acached.wait_for("a quarter is free", lambda: free_inodes() >= 225)
+    site.epoch()
+    cluster.wait_idle()
+    assert 225 <= free_inodes() < 450
+
+
+def test_a_full_disk_is_used_as_soon_as_it_has_room(cluster, bucket, workdir):
+    def has_failed(times):
+        site.epoch()
+        return cluster.log_text().count("disk full or read-only") == times
+
+    site = Site(cluster, bucket, workdir, 35, MIB, "--set", "worker.min-free=0")
+    for episode in 1, 2:
+        cluster.fs("free", "/s3")
+        site.wait_free(98)
+        site.others_use(95)
+        acached.wait_for("the disk is full", lambda n=episode: has_failed(n))
+        site.others_use(0)
+        site.fill(30)

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "lib/sim.h"
+#include "store/drafts.h"
 
 enum call { OPEN, WRITE, PWRITE, PREAD, TRUNCATE, N_CALLS };
 
@@ -148,27 +149,29 @@ static void a_full_disk_is_still_read(enum call call)
 	assert_int_equal(fill(2, 100 * KIB), 100 * KIB);
 }
 
-static void a_disk_that_was_full_is_tried_again(void **state ATTR_UNUSED)
+static void heartbeat(void)
 {
-	fail_from_now(PWRITE, 0, ENOSPC);
-	assert_int_equal(fill(1, 100 * KIB), -ENOSPC);
-	fault.on = false;
-	assert_int_equal(fill(1, 100 * KIB), -ENOSPC);
-	sim_run(f.loop, 61000);
-	assert_int_equal(fill(1, 100 * KIB), 100 * KIB);
-	assert_int_equal(totals().dirs_failed, 0);
-	assert_int_equal(read_all(1, 100 * KIB), 100 * KIB);
+	store_measure_disks(f.store);
+	sim_run(f.loop, 1000);
+}
 
-	/* Full again: one more line, and left alone for longer. */
-	fail_from_now(PWRITE, 0, ENOSPC);
-	assert_int_equal(fill(2, 100 * KIB), -ENOSPC);
-	assert_int_equal(f.failures, 2);
-	fault.on = false;
-	assert_int_equal(fill(2, 100 * KIB), -ENOSPC);
-	sim_run(f.loop, 61000);
-	assert_int_equal(fill(2, 100 * KIB), -ENOSPC);
-	sim_run(f.loop, 61000);
-	assert_int_equal(fill(2, 100 * KIB), 100 * KIB);
+static void a_full_disk_caches_as_soon_as_it_has_room(void **state ATTR_UNUSED)
+{
+	static const int codes[] = { ENOSPC, EDQUOT, EROFS, ENOSPC };
+
+	for (unsigned i = 1; i <= ARRAY_SIZE(codes); i++) {
+		fail_from_now(PWRITE, 0, codes[i - 1]);
+		assert_true(fill(i, 100 * KIB) < 0);
+		heartbeat();
+		assert_int_equal(totals().dirs_failed, 1);
+		assert_int_equal(f.failures, i);
+
+		fault.on = false;
+		heartbeat();
+		assert_int_equal(totals().dirs_failed, 0);
+		assert_int_equal(fill(i, 100 * KIB), 100 * KIB);
+		assert_int_equal(read_all(i, 100 * KIB), 100 * KIB);
+	}
 }
 
 static void no_space_to_write(void **state ATTR_UNUSED)
@@ -454,12 +457,12 @@ static void reports_still_wait_after_a_lost_record(void **state)
 	fill(3, 4096);
 	fault.on = false;
 	assert_int_equal(fill(1, 4096), -ENOSPC);
-	sim_run(f.loop, 61000);
+	heartbeat();
 	store_take_changes(f.store, count_change, (unsigned[4]){ 0 });
 	a_block_is_reported_after_its_record(state);
 }
 
-TEST_MAIN(FAULT_TEST(a_disk_that_was_full_is_tried_again),
+TEST_MAIN(FAULT_TEST(a_full_disk_caches_as_soon_as_it_has_room),
 	  FAULT_TEST(no_space_to_write), FAULT_TEST(no_space_to_create),
 	  FAULT_TEST(no_space_in_the_middle_of_a_write),
 	  FAULT_TEST(no_space_for_the_index),
