@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/local_disk.h"
 #include "launch/process.h"
 #include "launch/spawn.h"
 #include "runtime/kernel.h"
@@ -326,6 +327,8 @@ static bool is_dead(const char *point)
 	       WEXITSTATUS(status) == 1;
 }
 
+static int fuse_mount_try_detach(const struct fuse_mount *m, struct err *err);
+
 static int clear_dead(struct fuse_mount *m, const char *type, struct err *err)
 {
 	if (strcmp(type, MOUNTPOINT_TYPE) != 0)
@@ -337,8 +340,7 @@ static int clear_dead(struct fuse_mount *m, const char *type, struct err *err)
 			       "%s: another acached process serves this "
 			       "mountpoint; unmount it first",
 			       m->point);
-	fuse_mount_detach(m);
-	return 0;
+	return fuse_mount_try_detach(m, err);
 }
 
 static int check_dir(const struct fuse_mount *m, struct err *err)
@@ -598,23 +600,25 @@ void fuse_mount_disconnect(struct fuse_mount *m)
 	}
 }
 
-static void detach_as_user(const char *point)
+static int detach_as_user(const struct fuse_mount *m, struct err *err)
 {
+	const int said = memfd_create("said", MFD_CLOEXEC);
 	char *const argv[] = { (char *)(uintptr_t) "fusermount3",
 			       (char *)(uintptr_t) "-u",
-			       (char *)(uintptr_t) "-q",
 			       (char *)(uintptr_t) "-z",
 			       (char *)(uintptr_t) "--",
-			       (char *)(uintptr_t)point,
+			       m->point,
 			       NULL };
 	const struct spawn s = { .program = "fusermount3",
 				 .argv = argv,
 				 .out_fd = -1,
-				 .err_fd = -1 };
+				 .err_fd = said };
 	const pid_t pid = spawn(&s);
+	const int rv = pid < 0 || spawn_wait(pid) ? refused(m, said, err) : 0;
 
-	if (pid > 0)
-		spawn_wait(pid);
+	if (said >= 0)
+		close(said);
+	return rv;
 }
 
 bool fuse_mount_exists(const struct fuse_mount *m)
@@ -626,14 +630,52 @@ bool fuse_mount_exists(const struct fuse_mount *m)
 	return exists;
 }
 
-void fuse_mount_detach(struct fuse_mount *m)
+static int fuse_mount_try_detach(const struct fuse_mount *m, struct err *err)
 {
+	struct err why;
+	int rv = -EPERM;
+
 	/* Somebody else's may have taken its place. */
 	if (m->is_private || !fuse_mount_exists(m))
-		return;
-	if (geteuid() != 0 ||
-	    (umount2(m->point, MNT_DETACH | UMOUNT_NOFOLLOW) && errno == EPERM))
-		detach_as_user(m->point);
+		return 0;
+	if (geteuid() == 0)
+		rv = umount2(m->point, MNT_DETACH | UMOUNT_NOFOLLOW)
+			     ? err_set(&why, -errno, "%s: %m", m->point)
+			     : 0;
+	if (rv == -EPERM)
+		rv = detach_as_user(m, &why);
+	if (!rv || !fuse_mount_exists(m))
+		return 0;
+	return err_set(
+		err, rv, "cannot unmount %s; %s", why.msg,
+		fuse_mount_may_be_hidden_from_root(m)
+			? "let root enter the directories above it with `chmod "
+			  "o+x`, and run `fusermount3 -uz` on it"
+			: "ask the administrator to run `umount -l` on it");
+}
+
+void fuse_mount_detach(struct fuse_mount *m)
+{
+	struct err err;
+
+	if (fuse_mount_try_detach(m, &err))
+		process_warn(err.msg);
+}
+
+/* A client cannot find out whether its server squashes root. */
+bool fuse_mount_may_be_hidden_from_root(const struct fuse_mount *m)
+{
+	char *dir = mem_str(m->point), *slash;
+	bool hidden = false;
+	struct stat st;
+
+	while (!hidden && (slash = strrchr(dir, '/'))) {
+		*slash = '\0';
+		hidden = stat(dir, &st) == 0 && !(st.st_mode & S_IXOTH) &&
+			 disk_kind_of(dir, NULL) == DISK_NETWORK;
+	}
+	free(dir);
+	return hidden;
 }
 
 void fuse_mount_close(struct fuse_mount *m)

@@ -16,6 +16,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "launch/spawn.h"
 #include "runtime/timeout.h"
 
 #define LOG_MODULE "start"
@@ -117,6 +118,18 @@ static int namespace_isolate(const char *point)
 	}
 	free(dir);
 	return 0;
+}
+
+/* A child tries it, since a process cannot leave a namespace that is of no use.
+ */
+static bool namespaces_allow_mount(struct fuse_mount *m)
+{
+	const pid_t pid = fork();
+
+	if (pid == 0)
+		_exit(namespaces_create() || namespace_isolate(m->point) ||
+		      fuse_mount_attach_directly(m, NULL));
+	return pid > 0 && spawn_wait(pid) == 0;
 }
 
 /* What the administrator must do about this error. */
@@ -232,6 +245,17 @@ static int private_mount_follow(struct err *err)
 	return private_mount_join(pid, err);
 }
 
+/* A mountpoint that may stay behind is still better than none. */
+static int shared_mount_attach(struct fuse_mount *m, struct err *err)
+{
+	if (geteuid() != 0 && fuse_mount_may_be_hidden_from_root(m) &&
+	    namespaces_allow_mount(m))
+		return err_set(err, -EACCES,
+			       "fusermount3 may be unable to unmount in a "
+			       "private network directory");
+	return fuse_mount_attach(m, err);
+}
+
 int private_mount_attach(struct fuse_mount *m, struct err *err)
 {
 	struct err refusal = { 0 };
@@ -245,7 +269,7 @@ int private_mount_attach(struct fuse_mount *m, struct err *err)
 		return private_mount_create(m, NULL, err);
 	in_use = fuse_mount_exists(m);
 	rv = fuse_mount_prepare(m, err);
-	refused = !rv && fuse_mount_attach(m, &refusal);
+	refused = !rv && shared_mount_attach(m, &refusal);
 	close(lock);
 	if (refused || (rv && in_use))
 		rv = private_mount_create(m, refused ? refusal.msg : NULL, err);

@@ -19,8 +19,9 @@
 #define PRIVATE_MOUNT_FOLLOW "_ACACHED_FOLLOW"
 
 /* Like fuse_mount_prepare() and fuse_mount_attach().  If the mount is refused,
- * or another acached has the directory, this process moves into new namespaces
- * and mounts there.  It must have one thread. */
+ * might be impossible to unmount, or another acached has the directory, this
+ * process moves into new namespaces and mounts there.  It must have one thread.
+ */
 int private_mount_attach(struct fuse_mount *m, struct err *err) MUST_CHECK;
 
 /* Enters the namespaces of the process that has called that function, if they

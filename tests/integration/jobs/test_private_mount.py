@@ -1,6 +1,7 @@
 """`acached run` for an ordinary account that cannot mount in the usual way."""
 
 import os
+import shutil
 
 import pytest
 
@@ -108,3 +109,30 @@ def test_a_refusal_says_what_to_ask_for(site, prefix, advice):
     said = site.sh(f"{NO_FUSERMOUNT}\n{prefix} {job('a', 'true')}", root=True,
                    status=125)
     assert "ask the administrator" in said and advice in said
+
+
+def test_a_failed_unmount_is_reported(site):
+    helper = site.top / "bin/fusermount3"
+    helper.write_text("""#!/bin/sh
+        [ "$1" = -u ] || exec /usr/bin/fusermount3 "$@"
+        echo not today >&2; exit 1""")
+    helper.chmod(0o755)
+    said = site.sh(job("a", "cat data/name"))
+    assert said.count(f"cannot unmount {site.home}/data: not today") == 1
+    assert site.sh(job("b", "cat data/name")) == "b\n"
+
+
+@pytest.mark.parametrize("mode, prefix, private", [
+    (755, "", False), (700, "", True),
+    (700, "mount --rbind / ../../mnt; unshare -R ../../mnt -w $PWD", False)],
+    ids=["open", "private", "no_namespaces"])
+def test_a_private_network_home_gets_a_namespace(site, mode, prefix, private):
+    """With root_squash, fusermount3 could not unmount there."""
+    if not shutil.which("bindfs"):
+        pytest.skip("bindfs is not installed (contrib/install-deps --test)")
+    site.sh(f"mkdir -m {mode} nfs")
+    run = job("a", "cat data/name /proc/self/uid_map")
+    said = site.sh(f"bindfs nfs nfs; cd nfs; {prefix} setpriv {USER} {run}",
+                   root=True)
+    assert said.split()[:2] == ["a", str(UID if private else 0)]
+    site.sh("! grep -s fuse.acached /proc/[0-9]*/mounts", root=True)
