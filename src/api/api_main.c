@@ -36,6 +36,7 @@
 #include "runtime/loop_pool.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
+#include "runtime/memory_ledger.h"
 #include "runtime/textfile.h"
 #include "runtime/timeout.h"
 #include "runtime/watch.h"
@@ -419,6 +420,7 @@ int api_main(const struct role_env *env)
 	buffer_pool_start(
 		p->first.api.loop,
 		memory_budget(env->config->memory_limit, "").mountpoint);
+	memory_ledger_start(p->first.api.loop, env->state_dir, NULL);
 	watch_signals(p);
 	p->first.api.audit = role_open_audit(env, ROLE_API);
 	start_client(p);

@@ -139,6 +139,7 @@ libcli_a_SOURCES += %D%/run/meeting_link.c %D%/run/meeting_link.h
 libcli_a_SOURCES += %D%/run/meeting_room.c %D%/run/meeting_room.h
 libcli_a_SOURCES += %D%/run/options.c %D%/run/options.h
 libcli_a_SOURCES += %D%/run/processes.c %D%/run/processes.h
+libcli_a_SOURCES += %D%/run/run_memory.c %D%/run/run_memory.h
 libcli_a_SOURCES += %D%/run/run_s3.c %D%/run/run_s3.h
 libcli_a_SOURCES += %D%/run/settings.c %D%/run/settings.h
 libcli_a_SOURCES += %D%/run/slots.c %D%/run/slots.h

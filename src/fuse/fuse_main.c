@@ -40,9 +40,11 @@
 #include "rpc/transport.h"
 #include "runtime/buffer.h"
 #include "runtime/cores.h"
+#include "runtime/job_memory.h"
 #include "runtime/kernel.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
+#include "runtime/memory_ledger.h"
 #include "runtime/timeout.h"
 #include "runtime/watch.h"
 #include "runtime/workpool_growing.h"
@@ -509,9 +511,12 @@ static struct region_options names_space(const struct role_env *env)
 {
 	const uint64_t share =
 		memory_budget(env->config->memory_limit, "").mountpoint / 2;
+	const uint64_t usual = most(share, NAMES_MEMORY);
 
 	return (struct region_options){
-		.memory = share > NAMES_MEMORY ? share : NAMES_MEMORY,
+		.memory = env->config->memory_limit
+				  ? usual
+				  : job_memory_cap(JOB_CLIENT_NAMES, usual),
 		.disk = env->config->metadata_cache_disk,
 		.dir = env->dir,
 	};
@@ -552,6 +557,7 @@ int fuse_main(const struct role_env *env)
 	s->loop = loop_uv_new();
 	transport_real_init(s->loop);
 	buffer_pool_start(s->loop, buffers);
+	memory_ledger_start(s->loop, env->state_dir, NULL);
 	s->signals = watch_new(s->loop, fd, on_signal, s);
 	watch_set(s->signals, WATCH_READ);
 	s->fs_options = (struct fs_options){

@@ -58,6 +58,7 @@
 #include "launch/service.h"
 #include "launch/supervisor.h"
 #include "runtime/core_dump.h"
+#include "runtime/job_memory.h"
 #include "runtime/once.h"
 #include "runtime/syscalls.h"
 #include "runtime/timeout.h"
@@ -752,6 +753,7 @@ int start_child(const struct command *c, start_role_fn run)
 		log_warn("cannot open the log file", "file=%s", c->log);
 	log_copy_errors(SUPERVISOR_CTL_FD);
 	private_mount_inherit();
+	job_memory_inherit();
 	init(&l, c);
 	if (load(&l, c->config, &err) == 0) {
 		log_configure(l.config.log_level, l.config.log_format,

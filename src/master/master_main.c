@@ -29,6 +29,7 @@
 #include "runtime/audit.h"
 #include "runtime/loop_uv.h"
 #include "runtime/memory.h"
+#include "runtime/memory_ledger.h"
 #include "runtime/metrics.h"
 #include "runtime/rlimits.h"
 #include "runtime/secret.h"
@@ -804,7 +805,9 @@ int master_main(const struct role_env *env)
 	}
 	p->audit = role_open_audit(env, "master");
 	start(p);
+	memory_ledger_start(p->loop, env->state_dir, NULL);
 	loop_uv_run(p->loop);
+	memory_ledger_stop();
 	close_all(p);
 	status = p->status;
 	free(p);

@@ -8,6 +8,7 @@
 #include "base/amount.h"
 #include "base/mem.h"
 #include "runtime/cgroup.h"
+#include "runtime/job_memory.h"
 
 /* The number after `word` in a file, in units of `unit`; UINT64_MAX: none. */
 static uint64_t number_in(const char *path, const char *word, uint64_t unit)
@@ -68,11 +69,26 @@ uint64_t memory_for_pages(const char *root, int pid, uint32_t *group)
 	return b.limit < total ? b.limit : total;
 }
 
-static uint64_t memory_auto_limit(const char *root)
+struct memory_resident memory_resident(void)
+{
+	const uint64_t anon = number_in("/proc/self/status", "RssAnon:", 1024);
+	const uint64_t shm = number_in("/proc/self/status", "RssShmem:", 1024);
+
+	if (anon == UINT64_MAX || shm == UINT64_MAX)
+		return (struct memory_resident){ 0 };
+	return (struct memory_resident){ .anonymous = anon, .shared = shm };
+}
+
+uint64_t memory_for_sizing(const char *root)
 {
 	const char *test = getenv("ACACHED_TEST_MEMORY");
-	const uint64_t all =
-		test ? strtoull(test, NULL, 10) : memory_limit(root);
+
+	return test ? strtoull(test, NULL, 10) : memory_limit(root);
+}
+
+static uint64_t memory_auto_limit(const char *root)
+{
+	const uint64_t all = memory_for_sizing(root);
 
 	if (all == UINT64_MAX)
 		return MEMORY_USUAL;
@@ -82,11 +98,12 @@ static uint64_t memory_auto_limit(const char *root)
 
 struct memory_budget memory_budget(uint64_t limit, const char *root)
 {
-	if (!limit)
-		limit = memory_auto_limit(root);
+	const uint64_t all = limit ? limit : memory_auto_limit(root);
+
 	return (struct memory_budget){
-		.worker = limit - limit / 8,
-		.mountpoint = limit / 8,
+		.worker = all - all / 8,
+		.mountpoint = limit ? all / 8
+				    : job_memory_cap(JOB_READ_BUFFERS, all / 8),
 	};
 }
 

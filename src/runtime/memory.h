@@ -13,6 +13,15 @@
 /* Bytes; UINT64_MAX: not known.  `root` is "", or where a test has its proc/
  * and sys/. */
 uint64_t memory_limit(const char *root);
+/* The same, unless a test sets the variable ACACHED_TEST_MEMORY, in bytes. */
+uint64_t memory_for_sizing(const char *root);
+
+/* The bytes of this process that the kernel cannot drop; 0 before Linux 4.5. */
+struct memory_resident {
+	uint64_t anonymous, shared;
+};
+
+struct memory_resident memory_resident(void);
 
 /* The most bytes of page cache that the process `pid` can fill.  Processes that
  * share them get the same *group.  Returns the machine's memory if `pid` is 0,
@@ -30,9 +39,8 @@ struct memory_budget {
 	uint64_t worker, mountpoint;
 };
 
-/* Divides memory.limit.  0 is "auto": a quarter of memory_limit(root) up to
- * MEMORY_USUAL, or a sixteenth if that is more.  For tests, the variable
- * ACACHED_TEST_MEMORY replaces the machine's memory here, in bytes. */
+/* Divides memory.limit.  0 is "auto": a quarter of memory_for_sizing(root) up
+ * to MEMORY_USUAL, or a sixteenth if that is more, within job_memory.h. */
 struct memory_budget memory_budget(uint64_t limit, const char *root);
 
 /* The least value of master.memory-limit. */

@@ -10,6 +10,7 @@ libworker_a_SOURCES += %D%/background.c
 libworker_a_SOURCES += %D%/probe.c
 libworker_a_SOURCES += %D%/fill.c
 libworker_a_SOURCES += %D%/relay.c
+libworker_a_SOURCES += %D%/job_share.c %D%/job_share.h
 libworker_a_SOURCES += %D%/serve.c %D%/serve.h
 libworker_a_SOURCES += %D%/state.h
 libworker_a_SOURCES += %D%/verify.c

@@ -28,8 +28,10 @@
 #include "runtime/timeout.h"
 #include "runtime/watch.h"
 #include "security/login.h"
+#include "store/free_space.h"
 #include "worker/cache_dirs.h"
 #include "worker/identity.h"
+#include "worker/job_share.h"
 #include "worker/persist/flush.h"
 #include "worker/state.h"
 
@@ -344,22 +346,42 @@ static void check_room(const struct worker_process *p)
 	}
 }
 
-static bool serves_one_job(const struct worker_process *p)
+static bool has_chosen_capacity(const struct config *c)
 {
-	struct run_hints hints = { 0 };
+	size_t i = 0;
 
-	run_hints_read(p->env->state_dir, &hints);
-	return hints.workers > 0;
+	while (strcmp(config_docs[i].name, "worker.capacity") != 0)
+		i++;
+	return c->worker_dirs.n || strcmp(c->sources[i].where, "default") != 0;
+}
+
+/* The owner of a job does not read the log. */
+static void check_room_of_job(const struct worker_process *p)
+{
+	struct store_totals t;
+	struct err err;
+	char *text;
+
+	if (!has_chosen_capacity(p->env->config) ||
+	    !store_check_capacity(p->store, &err))
+		return;
+	store_totals(p->store, &t);
+	text = mem_printf("the cache is smaller than --cache-size: %s; free "
+			  "some space%s or choose another --cache-dir",
+			  err.msg,
+			  t.withheld ? ", lower that key with --set," : ",");
+	role_warn(p->env, text);
+	free(text);
 }
 
 static int open_store(struct worker_process *p, struct err *err)
 {
+	struct run_hints hints = { 0 };
 	struct store_options o = {
 		.evictor = p->env->config->worker_evictor,
 		.idle_ms = p->env->config->worker_idle_time,
 		.min_free = p->env->config->worker_min_free.bytes,
 		.min_free_percent = p->env->config->worker_min_free.percent,
-		.shares_disk = serves_one_job(p),
 		.history_memory = p->memory / 2,
 		.threads = DISK_THREADS,
 		.thread_memory = p->memory / 32,
@@ -372,13 +394,19 @@ static int open_store(struct worker_process *p, struct err *err)
 
 	if (rv)
 		return rv;
-	check_room(p);
+	run_hints_read(p->env->state_dir, &hints);
+	if (!hints.workers)
+		check_room(p);
+	o.shares_disk = hints.workers > 0;
 	o.dirs = p->dirs.at;
 	o.n_dirs = p->dirs.n;
 	rv = store_open(&p->store, &o, err);
-	if (!rv)
-		cache_dirs_save(&p->dirs, p->env, CACHE_DIRS_OPEN);
-	return rv;
+	if (rv)
+		return rv;
+	cache_dirs_save(&p->dirs, p->env, CACHE_DIRS_OPEN);
+	if (hints.workers && !hints.interrupted_ms)
+		check_room_of_job(p);
+	return 0;
 }
 
 /* Programs of all local users need the socket for short-circuit reads, and
@@ -628,6 +656,14 @@ static void close_all(struct worker_process *p)
 	close(p->signal_fd);
 }
 
+static void share_memory(const struct worker_process *p)
+{
+	const struct memory_taker taker =
+		job_share_of(p->worker, p->env->config->memory_limit != 0);
+
+	memory_ledger_start(p->loop, p->env->state_dir, &taker);
+}
+
 int worker_main(const struct role_env *env)
 {
 	struct worker_process *p = mem_alloc(sizeof(*p));
@@ -661,7 +697,9 @@ int worker_main(const struct role_env *env)
 	watch_spills(p);
 	check_reachable(p);
 	loop_timer_start(p->loop, &p->patience, READY_MS, on_no_master);
+	share_memory(p);
 	loop_uv_run(p->loop);
+	memory_ledger_stop();
 	close_all(p);
 	/* The process ends: what is left is the system's to free. */
 	return p->status;

@@ -25,6 +25,7 @@
 #include "base/backoff.h"
 #include "client/granted.h"
 #include "runtime/buffer.h"
+#include "runtime/job_memory.h"
 #include "runtime/metrics.h"
 
 enum {
@@ -37,6 +38,11 @@ enum {
 	INLINE_CHECK_MAX = 16 << 20,
 	STALE_PAUSE_MAX_MS = 1024, /* exponential backoff, 2 s in total */
 };
+
+static uint64_t all_ahead_max(void)
+{
+	return job_memory_cap(JOB_READ_BUFFERS, ALL_AHEAD_MAX);
+}
 
 struct download_part {
 	struct list link; /* in the download's queue */
@@ -188,7 +194,7 @@ static uint64_t queue_next_len(const struct api_download *s, bool over_budget)
 
 	if (rest <= size || (!s->cached && s->d.len <= AHEAD_MAX &&
 			     s->request->api->files->shared->download_bytes <
-				     ALL_AHEAD_MAX / 2))
+				     all_ahead_max() / 2))
 		return rest;
 	return size - (s->d.offset + s->requested) % size;
 }
@@ -203,7 +209,7 @@ static void queue_read_ahead(struct api_download *s)
 
 	while (s->requested < s->d.len) {
 		over_budget =
-			api->files->shared->download_bytes >= ALL_AHEAD_MAX;
+			api->files->shared->download_bytes >= all_ahead_max();
 		if (!list_empty(&s->queue) &&
 		    (over_budget || s->requested - s->sent >= ahead))
 			return;

@@ -10,6 +10,7 @@
  * All loops share the cache under one lock, and get copies of its entries.
  */
 #include "api/files/files_state.h"
+#include "runtime/job_memory.h"
 
 #include <stdlib.h>
 
@@ -374,7 +375,7 @@ struct api_files *files_new(struct api *api)
 		.lock = &s->lock,
 	};
 	const struct region_options space = {
-		.memory = 2 * NAMES_MEMORY,
+		.memory = job_memory_cap(JOB_CLIENT_NAMES, 2 * NAMES_MEMORY),
 		.disk = api->env->config->metadata_cache_disk,
 		.dir = api->env->dir,
 	};

@@ -22,6 +22,7 @@
 #include "api/job/outgoing.h"
 #include "client/fill.h"
 #include "runtime/buffer.h"
+#include "runtime/job_memory.h"
 #include "runtime/timeout.h"
 
 #define WAIT_MS  timeout_scaled(3000) /* for the head, and for the body */
@@ -35,8 +36,10 @@ enum {
 	FETCH_BYTES = 4 << 20,
 	LONG_BODY_BYTES = 1 << 20, /* are taken of a long body */
 	ERROR_BYTES = 64 << 10,
-	ALL_BYTES = 256 << 20, /* Beyond this, only short buffers are added. */
 };
+
+/* Beyond this, only short buffers are added. */
+#define ALL_BYTES job_memory_cap(JOB_READ_BUFFERS, 256 << 20)
 
 struct job_first {
 	struct job_request *job;

@@ -10,8 +10,9 @@
 #include "api/files/files_state.h"
 #include "api/job/job.h"
 #include "base/crc32c.h"
+#include "runtime/job_memory.h"
 
-enum { KNOWN_BYTES = 64 << 20 };
+#define KNOWN_BYTES job_memory_cap(JOB_ANSWERS, 64 << 20)
 
 struct job_known {
 	struct mutex lock;

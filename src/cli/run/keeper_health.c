@@ -10,6 +10,7 @@
 #include "base/mem.h"
 #include "cli/doctor/doctor.h"
 #include "cli/run/keeper.h"
+#include "cli/run/run_memory.h"
 #include "cli/text.h"
 #include "launch/supervisor.h"
 #include "runtime/timeout.h"
@@ -76,6 +77,7 @@ static void keeper_ask_health(struct keeper *k, uint64_t wait_ms)
 
 	if (!k->plan->is_master)
 		return;
+	run_memory_check(k);
 	cli_wait(&k->cli, 0); /* The loop's clock has stood still. */
 	if (!cli_call_within(&k->cli, wait_ms, client_report(),
 			     keeper_on_report, k))

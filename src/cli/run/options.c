@@ -66,8 +66,9 @@ static const struct cli_flag flags[] = {
 	{ OPT_CACHE_DIR, "cache-dir", "DIR",
 	  "keep the cache below DIR (default: choose a local disk)" },
 	{ OPT_CACHE_SIZE, "cache-size", "SIZE",
-	  "the most that the cache takes on each node, such as 200GB or 80% "
-	  "(default: half of the disk)" },
+	  "the most that the cache takes on each node, such as 200GB, or 80% "
+	  "of the free space (default: 50%); worker.min-free may leave it "
+	  "less" },
 	{ OPT_SET, "set", "KEY=VALUE", "set a key of acached.conf(5)" },
 	{ OPT_CONFIG, "config", "FILE", "read configuration keys from FILE" },
 	{ OPT_PERSIST_TIMEOUT, "persist-timeout", "TIME",

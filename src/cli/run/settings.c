@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "cli/run/run_memory.h"
 #include "cli/run/run_s3.h"
 #include "runtime/config.h"
 #include "runtime/core_dump.h"
@@ -134,6 +135,7 @@ int settings_load(struct run_settings *s, const struct run_options *o,
 		return -EINVAL;
 	if (settings_load_keys(s, o, err))
 		return err->code;
+	run_memory_export(o);
 	return o->s3 ? run_s3_check(s, err) : 0;
 }
 

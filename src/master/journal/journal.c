@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
+#include "runtime/job_memory.h"
 #include "runtime/metrics.h"
 
 #define LOG_MODULE "master"
@@ -508,7 +509,8 @@ struct journal *journal_start(const struct journal_options *o)
 	j->o = *o;
 	j->replay_end = UINT64_MAX; /* raft_start() may apply entries. */
 	if (!j->o.checkpoint_bytes)
-		j->o.checkpoint_bytes = CHECKPOINT_BYTES;
+		j->o.checkpoint_bytes =
+			job_memory_cap(JOB_JOURNAL, CHECKPOINT_BYTES);
 	list_init(&j->batches);
 	list_init(&j->changes);
 	list_init(&j->saves);

@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/job_memory.h"
 
 struct item {
 	struct list link;
@@ -42,7 +43,7 @@ void recent_add(struct recent *r, uint64_t index, const void *buf, size_t len)
 	memcpy(i->bytes, buf, len);
 	list_push_back(&r->entries, &i->link);
 	r->bytes += len;
-	while (r->bytes > RECENT_BYTES)
+	while (r->bytes > job_memory_cap(JOB_JOURNAL, RECENT_BYTES))
 		drop_first(r);
 }
 

@@ -200,6 +200,7 @@ static void forgetter_end_walk(struct forgetter *f)
 	const unsigned returns = f->candidates.returns;
 
 	if (f->dir_is_recalled) {
+		f->loader->memory.has_recalled = true;
 		last_use_set(&f->loader->use, f->dir, USE_BY_ID);
 		sessions_recall(f->sessions, f->dir);
 	}
@@ -305,6 +306,7 @@ static void forgetter_on_timer(struct timer *t)
 	bool more;
 
 	assert(f->state == FORGETTER_SEARCHING);
+	memory_limit_review_target(&f->loader->memory);
 	if (!has_reached(f, MEMORY_ENOUGH_FORGOTTEN)) {
 		f->state = FORGETTER_RESTING;
 		f->takes_dirs = false;

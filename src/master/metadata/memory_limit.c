@@ -5,11 +5,20 @@
 #include <errno.h>
 #include <inttypes.h>
 
+#include "base/amount.h"
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/format.h"
+#include "runtime/job_memory.h"
+#include "runtime/memory_ledger.h"
 #include "runtime/metrics.h"
 
 enum { EXCESS_WEIGHT = 4, FORGETTING_MS = 30000 };
+
+/* Long enough for a new leader to find a directory idle
+ * (master/memory/needed.h). Recalling its leases may take as long again. */
+enum { PERIOD_MS = 12000 };
+/* Freeing this much in a period counts as progress, whatever the target. */
+enum { PROGRESS_BYTES = 16 << 20 };
 
 static bool can_forget(const struct memory_limit *m)
 {
@@ -22,6 +31,7 @@ void memory_limit_init(struct memory_limit *m, struct loop *loop,
 {
 	const struct namespace *ns = journal_namespace(journal);
 	const struct namespace_memory now = namespace_memory(ns);
+	const bool is_automatic = ceiling > bytes;
 
 	if (!bytes || bytes > now.most)
 		bytes = now.most;
@@ -33,9 +43,12 @@ void memory_limit_init(struct memory_limit *m, struct loop *loop,
 		.loop = loop,
 		.journal = journal,
 		.bytes = ceiling,
-		.target = bytes,
+		.target = is_automatic ? job_memory_cap(JOB_NAMESPACE, bytes)
+				       : bytes,
+		.last_target = bytes,
 		.image_allowed = now.image > ceiling ? now.image : ceiling,
 	};
+	m->first_target = m->target;
 	memory_limit_update(m, false);
 }
 
@@ -52,9 +65,18 @@ uint64_t memory_limit_used(const struct memory_limit *m)
 	return now.live + EXCESS_WEIGHT * excess;
 }
 
+static bool target_may_rise(const struct memory_limit *m)
+{
+	return most(m->first_target, m->target) < m->last_target;
+}
+
 static uint64_t mark_bytes(const struct memory_limit *m, enum memory_mark mark)
 {
-	return (mark == MEMORY_NO_LISTINGS ? m->bytes : m->target) / 100 * mark;
+	const bool may_rise = target_may_rise(m) && can_forget(m);
+
+	return (mark == MEMORY_NO_LISTINGS && !may_rise ? m->bytes
+							: m->target) /
+	       100 * mark;
 }
 
 bool memory_limit_reached(const struct memory_limit *m, enum memory_mark mark)
@@ -70,10 +92,46 @@ void memory_limit_update(struct memory_limit *m, bool forgotten)
 		m->relieved_ms = loop_now_ms(m->loop);
 	if (forgotten)
 		m->forgetting_until_ms = loop_now_ms(m->loop) + FORGETTING_MS;
+	if (forgotten)
+		m->period.freed += excess(m->last_used, used);
+	m->last_used = used;
 	m->could_forget = can_forget(m);
-	m->was_high = used >= mark_bytes(m, MEMORY_NO_LISTINGS);
+	m->was_high = used >= m->bytes / 100 * MEMORY_NO_LISTINGS;
 	metric_set(METRIC_namespace_bytes, used);
 	metric_set(METRIC_namespace_limit_bytes, m->bytes);
+}
+
+static bool period_goes_on(const struct memory_limit *m)
+{
+	return m->period.end_ms &&
+	       loop_now_ms(m->loop) <
+		       m->period.end_ms + (m->has_recalled ? PERIOD_MS : 0);
+}
+
+/* A trickle of forgotten names does not count: listings would crawl for ever.
+ */
+void memory_limit_review_target(struct memory_limit *m)
+{
+	const uint64_t now_ms = loop_now_ms(m->loop);
+	const uint64_t kept =
+		memory_limit_used(m) / MEMORY_ENOUGH_FORGOTTEN * 100;
+
+	if (!target_may_rise(m) ||
+	    !memory_limit_reached(m, MEMORY_ENOUGH_FORGOTTEN)) {
+		m->period.end_ms = 0;
+	} else if (period_goes_on(m)) {
+		return;
+	} else if (!m->period.end_ms ||
+		   m->period.freed >=
+			   least(m->first_target / 8, PROGRESS_BYTES)) {
+		m->period.end_ms = now_ms + PERIOD_MS;
+		m->period.freed = 0;
+		m->has_recalled = false;
+	} else {
+		m->target = least(kept + m->first_target, m->last_target);
+		m->period.end_ms = m->forgetting_until_ms = 0;
+		memory_ledger_note_overrun();
+	}
 }
 
 bool memory_limit_is_exhausted(const struct memory_limit *m)

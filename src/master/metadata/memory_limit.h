@@ -7,6 +7,10 @@
  * nothing is forgotten.  At the limit, lookups of unknown names and changes are
  * refused too.
  *
+ * Under `acached run`, forgetting has a lower target (runtime/job_memory.h), at
+ * which listings wait too.  Nothing is refused there: if too little can be
+ * forgotten, the target rises.
+ *
  * Only the leader's limit counts.  No journal record depends on it, so masters
  * with different limits keep the same tree.  Runs on the master's loop.
  */
@@ -39,9 +43,17 @@ struct memory_limit {
 	bool lacks_reports;
 	/* Directories are kept because a mountpoint answers no census. */
 	bool lacks_census;
+	/* Leases were recalled in this period, so entries may go soon. */
+	bool has_recalled;
 
 	/* private */
 	uint64_t image_allowed;
+	uint64_t first_target, last_target;
+	/* Forgetting is judged in periods.  `end_ms` is 0 outside of them. */
+	struct {
+		uint64_t end_ms, freed;
+	} period;
+	uint64_t last_used;
 	/* When the use was last below MEMORY_NO_LISTINGS, or has last fallen
 	 * because entries were forgotten. */
 	uint64_t relieved_ms;
@@ -54,7 +66,8 @@ struct memory_limit {
  *
  * A cluster that an earlier release created may have more than `bytes` that
  * cannot be forgotten.  If `ceiling` is higher, it is the limit of such a
- * cluster, and `bytes` is only the target of forgetting.
+ * cluster, and `bytes` is only the target of forgetting.  A higher `ceiling`
+ * also shows that the limit is automatic, so that a job's budget applies.
  */
 void memory_limit_init(struct memory_limit *m, struct loop *loop,
 		       struct journal *journal, uint64_t bytes,
@@ -67,6 +80,8 @@ bool memory_limit_reached(const struct memory_limit *m, enum memory_mark mark);
 /* Call after each applied record.  `forgotten`: it has removed entries to save
  * memory. */
 void memory_limit_update(struct memory_limit *m, bool forgotten);
+/* Call regularly while forgetting, and when it ends.  May raise the target. */
+void memory_limit_review_target(struct memory_limit *m);
 
 /* Whether names that are listed ahead would only make others be forgotten. */
 bool memory_limit_is_forgetting(const struct memory_limit *m);

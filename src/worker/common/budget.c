@@ -11,8 +11,7 @@
 
 #define READS_LEAST (16 * MIB) /* the size of the largest read */
 
-void budget_open(struct budget *budget, uint64_t memory,
-		 const struct fetch_limits *limits)
+void budget_resize(struct budget *budget, uint64_t memory)
 {
 	struct fetch_limits *o = &budget->limits;
 	const uint64_t usual = memory_budget(MEMORY_USUAL, "").worker;
@@ -22,10 +21,11 @@ void budget_open(struct budget *budget, uint64_t memory,
 	/* One MiB, scaled up if there is more memory than the default. */
 	const uint64_t unit = all > usual ? all / (usual / MIB) : MIB;
 
-	budget->limits = *limits;
+	budget->limits = budget->given;
 	budget->max_held = fetches;
-	mutex_init(&budget->mutex);
-	shares_open(&budget->reads, reads);
+	mutex_lock(&budget->mutex);
+	budget->reads.max = reads;
+	mutex_unlock(&budget->mutex);
 	if (!o->max_fetching)
 		o->max_fetching = fetches / 2;
 	if (!o->max_kept)
@@ -34,6 +34,16 @@ void budget_open(struct budget *budget, uint64_t memory,
 		o->max_filling = 512 * unit;
 	if (!o->max_ahead)
 		o->max_ahead = least(256 * unit, fetches / 5);
+}
+
+void budget_open(struct budget *budget, uint64_t memory,
+		 const struct fetch_limits *limits)
+{
+	budget->given = *limits;
+	mutex_init(&budget->mutex);
+	shares_open(&budget->reads, 0);
+	budget_resize(budget, memory);
+	budget->first_max_held = budget->max_held;
 }
 
 void budget_close(struct budget *budget)

@@ -38,9 +38,10 @@ struct fetch_limits {
 };
 
 struct budget {
-	struct fetch_limits limits;
+	struct fetch_limits limits, given;
 	/* Buffers of fetches and uploads.  Their owners add to `held`. */
 	uint64_t held, max_held;
+	uint64_t first_max_held; /* before any budget_resize() */
 
 	struct mutex mutex; /* protects `reads` */
 	struct shares reads;
@@ -59,6 +60,8 @@ struct read_buffer {
  * derived from it. */
 void budget_open(struct budget *budget, uint64_t memory,
 		 const struct fetch_limits *limits);
+/* Divides another amount.  Copies of the limits do not change. */
+void budget_resize(struct budget *budget, uint64_t memory);
 void budget_close(struct budget *budget);
 
 /* Returns true if `b` has its `len` bytes now.  Otherwise `granted` is called

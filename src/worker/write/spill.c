@@ -244,10 +244,15 @@ void spill_closed(struct drafts *drafts, uint64_t draft)
 
 /* ---- all spills ---- */
 
+uint64_t spills_memory(const struct drafts *drafts)
+{
+	return drafts->spills.uploading * UPLOAD_BYTES;
+}
+
+/* A write would fail otherwise, so a budget that has shrunk does not count. */
 bool spills_have_memory(const struct drafts *drafts)
 {
-	return drafts->spills.uploading * UPLOAD_BYTES <=
-	       drafts->budget->max_held / 2;
+	return spills_memory(drafts) <= drafts->budget->first_max_held / 2;
 }
 
 bool spills_are_starting(const struct drafts *drafts)

@@ -34,6 +34,8 @@ void spills_close(struct drafts *drafts);
 
 /* Returns whether the memory budget allows one more upload. */
 bool spills_have_memory(const struct drafts *drafts);
+/* The bytes of the budget that their uploads hold. */
+uint64_t spills_memory(const struct drafts *drafts);
 /* Returns whether an upload is about to free space in the store. */
 bool spills_are_starting(const struct drafts *drafts);
 /* Returns the number of spills that their writers have not closed. */

@@ -91,3 +91,16 @@ def test_a_save_leaves_room_on_a_disk_without_caches(small_disk_job):
                      "cache; rm data/save")
     out, errors = task.communicate(timeout=120)
     assert int(out.split()[1]) > 30 and "--cache-dir" in errors
+
+
+@pytest.mark.parametrize("options, reason", [
+    ((), None),
+    (("--cache-size=10M",), None),
+    (("--cache-size=150M",), "worker.min-free keeps the rest"),
+    (("--cache-size=1T", "--set=worker.min-free=0"), "available; free some")])
+def test_a_smaller_cache_is_reported(small_disk_job, options, reason):
+    job = small_disk_job
+    subprocess.run(["fallocate", "-l350M", job.dir / "cache/other"], check=True)
+    job.finish(job.start("true", *options), last=False)
+    assert job.errors.count("warning") == bool(reason), job.errors
+    assert not reason or reason in job.errors

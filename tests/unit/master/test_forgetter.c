@@ -9,6 +9,7 @@
 
 #include "master/metadata/tree_walk.h"
 #include "master/state/state.h"
+#include "runtime/job_memory.h"
 
 enum { LIMIT = 8 << 20, FILES = 1000, DIRS = 90 };
 
@@ -721,6 +722,40 @@ static void a_new_cluster_has_the_lower_limit(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.text, "a gateway or the library"));
 }
 
+/* The least budget has 24 MiB for the namespace. */
+static void start_for_job(uint64_t limit)
+{
+	put_tree(2 * DIRS, FILES);
+	assert_int_equal(CALL(upgrade, .finalize = true), 0);
+	f.master.memory_ceiling = 2 * limit;
+	job_memory_export(0, 1);
+	restart(limit);
+	job_memory_export(UINT64_MAX, 0);
+	assert_int_equal(mount("/m"), 0);
+}
+
+static void a_jobs_budget_bounds_forgettable_names(void **state ATTR_UNUSED)
+{
+	start_for_job(8 * LIMIT);
+	for (int dir = 0; dir < 2 * DIRS; dir++) {
+		assert_int_equal(list(dir_path(dir)), 0);
+		assert_in_range(namespace_memory(tree()).live, 0, 24 << 20);
+	}
+	assert_int_equal(term()->loader.memory.target, 24 << 20);
+}
+
+static void needed_names_exceed_a_jobs_budget(void **state ATTR_UNUSED)
+{
+	int dir = 0;
+
+	start_for_job(7 * LIMIT / 2);
+	keep_all_of_the_mount();
+	while (list(dir_path(dir)) == 0)
+		dir++;
+	assert_int_equal(f.code, -ENOSPC);
+	assert_in_range(namespace_memory(tree()).live, 24 << 20, 28 << 20);
+}
+
 static void beyond_the_limit_reads_and_removals_go_on(void **state ATTR_UNUSED)
 {
 	put_tree(DIRS, FILES);
@@ -768,4 +803,6 @@ TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
 	  TEST_WITH(the_default_limit_waits_for_the_upgrade),
 	  TEST_WITH(finalizing_does_not_lower_the_limit),
 	  TEST_WITH(a_new_cluster_has_the_lower_limit),
+	  TEST_WITH(a_jobs_budget_bounds_forgettable_names),
+	  TEST_WITH(needed_names_exceed_a_jobs_budget),
 	  TEST_WITH(beyond_the_limit_reads_and_removals_go_on))
