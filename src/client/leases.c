@@ -444,6 +444,8 @@ static void apply_change(struct leases *l, const struct change *c)
 	raise_to(&k->by_others, position);
 	if (!l->o.changed(l->o.owner, c->id) || c->gone)
 		raise_to(&l->ack_due_ms, k->ttl_until_ms);
+	if (c->gone && l->o.gone)
+		l->o.gone(l->o.owner, c->id);
 }
 
 /* Notes the leases on the entries that the reply describes.  Returns false if

@@ -35,6 +35,9 @@ struct leases_options {
 	/* Called when the entry `id` has changed or was removed.  Returns true
 	 * if it has invalidated the entry's attributes in the kernel. */
 	bool (*changed)(void *owner, uint64_t id);
+	/* Optional.  Called after that if it was removed, renamed or replaced.
+	 */
+	void (*gone)(void *owner, uint64_t id);
 	/* Called when the names in directory `dir` have changed.  If `dir` is
 	 * 0, any directory may have changed. */
 	void (*relisted)(void *owner, uint64_t dir);

@@ -369,6 +369,14 @@ bool writer_has_edits(const struct writer *w)
 	return state_has_edits(&w->draft.s) || state_has_intent(&w->draft.s);
 }
 
+bool writer_holds_version(const struct writer *w, uint64_t id)
+{
+	const struct writer_state *s = &w->draft.s;
+
+	return s->version == id && !s->lost && !draft_is_spilled(&w->draft) &&
+	       s->place.draft && s->place.draft == s->version_place.draft;
+}
+
 bool writer_owes_storage(const struct writer *w)
 {
 	return w->draft.s.owes_storage;

@@ -73,6 +73,9 @@ uint64_t writer_version(const struct writer *w);
 bool writer_is_dirty(const struct writer *w);
 /* Whether the writer has edits that are not known to be committed. */
 bool writer_has_edits(const struct writer *w);
+/* Whether the writer has committed this version from a draft that it still has
+ * open.  Its reads and edits then need no other copy. */
+bool writer_holds_version(const struct writer *w, uint64_t id);
 /* Whether the next commit will wait for the storage, even without edits. */
 bool writer_owes_storage(const struct writer *w);
 /* Whether all uncommitted edits are WRITER_APPEND. */

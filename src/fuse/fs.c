@@ -3,6 +3,7 @@
 
 #include "fuse/programs/certifier.h"
 #include "fuse/session/receivers.h"
+#include "fuse/write/own_copy.h"
 #include "fuse/xattr/xattr.h"
 #include "runtime/held_dirs.h"
 
@@ -65,6 +66,11 @@ static bool on_changed(void *owner, uint64_t id)
 	return coherence_note_change(&fs->coherence, id);
 }
 
+static void on_gone(void *owner, uint64_t id)
+{
+	own_copy_note_gone(&((struct fs *)owner)->coherence, id);
+}
+
 static void on_relisted(void *owner, uint64_t dir)
 {
 	fs_dirs_changed(&((struct fs *)owner)->meta, dir);
@@ -83,6 +89,7 @@ static void open_leases(struct fs *fs, bool successor)
 		.kernel_ttl_ms = fs->env.o.ttl_ms,
 		.successor = successor,
 		.changed = on_changed,
+		.gone = on_gone,
 		.relisted = on_relisted,
 		.list_open = list_open,
 		.owner = fs,

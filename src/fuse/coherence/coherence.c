@@ -46,7 +46,8 @@ bool coherence_note_change(struct coherence *coherence, uint64_t id)
 		session_expire_attrs(coherence->env->device,
 				     view_node(coherence->view, id));
 
-	stale_announce_readers(coherence, id);
+	if (!n || !n->write_handle) /* Otherwise see write/own_copy.h. */
+		stale_announce_readers(coherence, id);
 	tail_watch(coherence, id);
 	if (n) {
 		tail_watch(coherence, n->s.id);

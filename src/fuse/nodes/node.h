@@ -103,6 +103,7 @@ struct node {
 
 	struct write_handle
 		*write_handle;  /* NULL unless the node is being written */
+	uint64_t gone_version;  /* that another host has replaced or removed */
 	uint64_t seen_ctime_ns; /* the last one that a program may have seen */
 	/* An open for writing is expected until this time; 0: none is. */
 	uint64_t writer_expected_until_ms;

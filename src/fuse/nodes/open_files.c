@@ -76,7 +76,8 @@ static void on_report(struct timer *t)
 	files = mem_array(o->by_id.used, sizeof(*files));
 	while ((slot = map_next(&o->by_id, &at))) {
 		f = slot->value;
-		if (!f->attr.mode)
+		if (!f->attr.mode ||
+		    (o->has_own_copy && o->has_own_copy(o, f->attr.id)))
 			continue;
 		files[n] = (struct client_file){ f->attr.id, f->attr.length };
 		if (o->reads)

@@ -53,6 +53,9 @@ struct open_files {
 	 * version (nodes.h).  The callback sets `file` to that version, or its
 	 * id to 0 if the node reads no version. */
 	void (*reads)(struct open_files *o, struct client_file *file);
+	/* Optional.  Whether the node does without the workers' copy of its
+	 * version, which is then not reported as in use. */
+	bool (*has_own_copy)(struct open_files *o, uint64_t node);
 };
 
 /* Maps the table at `offset` of the file `memory`, extending the file if

@@ -5,6 +5,7 @@
 #include <malloc.h>
 
 #include "fuse/write/lock.h"
+#include "fuse/write/own_copy.h"
 #include "fuse/write/revalidate.h"
 #include "fuse/write/write_handle.h"
 
@@ -34,6 +35,7 @@ int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 		return err_set(err, rv,
 			       "cannot map the mountpoint's memory file: %s",
 			       err_text(rv));
+	writes->view->open.has_own_copy = own_copy_suffices;
 	tails_set_writer_ops(writes->coherence, &revalidate_tail_ops, writes);
 	write_ops(ops);
 	lock_ops(ops);

@@ -27,13 +27,14 @@
 #include "fuse/write/mappings.h"
 #include "fuse/write/writeback.h"
 #include "fuse/write/writer_slots.h"
+#include "runtime/job_memory.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/log.h"
 
 /* When all handles together use more memory than this, the least recently
  * written one releases its buffers. */
-#define WEIGHT_MAX (UINT64_C(128) << 20)
+#define WEIGHT_MAX job_memory_cap(JOB_WRITE_BUFFERS, UINT64_C(128) << 20)
 
 /* A copy of a node's authors (commit_on_close.h) in the memory file. */
 struct saved_authors {
@@ -648,6 +649,11 @@ static bool has_live_edits(const struct write_handle *p)
 {
 	return p->node && !node_is_removed(p->node) &&
 	       writer_has_edits(p->writer);
+}
+
+bool write_handle_holds_version(const struct write_handle *p)
+{
+	return writer_holds_version(p->writer, p->node->s.version);
 }
 
 unsigned write_handles_lost(const struct fs_writes *writes)

@@ -51,6 +51,8 @@ void write_handle_save_authors(const struct node *n);
 bool write_handle_is_dirty(const struct write_handle *p);
 /* The same, but false if a commit would only wait for the storage. */
 bool write_handle_has_edits(const struct write_handle *p);
+/* See writer_holds_version(). */
+bool write_handle_holds_version(const struct write_handle *p);
 /* If true, the master may have a later version than the node, and no lease
  * invalidation will report it. */
 bool write_handle_is_committing(const struct write_handle *p);
