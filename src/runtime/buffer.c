@@ -12,6 +12,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
+#include "base/amount.h"
 #include "base/list.h"
 #include "base/mem.h"
 #include "runtime/kernel.h"
@@ -227,10 +228,10 @@ static void on_sweep(struct timer *t)
 	loop_timer_start(pool.loop, t, SWEEP_MS, on_sweep);
 }
 
-void buffer_pool_set_limit(uint64_t limit)
+void buffer_pool_set_limit(uint64_t limit, uint64_t elsewhere)
 {
 	mutex_lock(&pool.mutex);
-	pool.limit = limit;
+	pool.limit = excess(limit, elsewhere);
 	pool_unlock();
 	metric_set(METRIC_buffers_limit, limit);
 }
@@ -240,7 +241,7 @@ void buffer_pool_start(struct loop *loop, uint64_t limit)
 	mutex_lock(&pool.mutex);
 	pool.peak = 0;
 	mutex_unlock(&pool.mutex);
-	buffer_pool_set_limit(limit);
+	buffer_pool_set_limit(limit, 0);
 	pool.loop = loop;
 	list_init(&pool.timer.link);
 	loop_timer_start(loop, &pool.timer, SWEEP_MS, on_sweep);

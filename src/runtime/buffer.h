@@ -48,6 +48,7 @@ size_t buffer_cost(size_t len);
 /* Sets the pool's limit in bytes (64 MiB by default), and starts a timer on
  * `loop` that releases idle buffers.  Call it on that loop's thread. */
 void buffer_pool_start(struct loop *loop, uint64_t limit);
-void buffer_pool_set_limit(uint64_t limit);
+/* Changes the limit, of which buffers outside the pool take `elsewhere`. */
+void buffer_pool_set_limit(uint64_t limit, uint64_t elsewhere);
 /* Stops the timer and releases all free buffers. */
 void buffer_pool_stop(void);

@@ -21,6 +21,8 @@ static const struct {
 	[JOB_NAMESPACE] = { 3, 24 * MIB },
 	[JOB_JOURNAL] = { 32, 2 * MIB },
 	[JOB_ANSWERS] = { 16, 2 * MIB },
+	[JOB_NAME_FILES] = { 3, 8 * MIB },
+	[JOB_UPLOAD] = { 4, 16 * MIB },
 	[JOB_CLIENT_NAMES] = { 16, MIB },
 	[JOB_READ_BUFFERS] = { 3, 8 * MIB },
 	[JOB_WRITE_BUFFERS] = { 6, 8 * MIB },

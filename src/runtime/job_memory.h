@@ -17,9 +17,11 @@
 #define JOB_MEMORY_DIVISOR 4
 
 enum job_part {
-	JOB_NAMESPACE, /* the names that the master can forget */
-	JOB_JOURNAL,   /* each copy of the log in the master's memory */
-	JOB_ANSWERS,   /* the gateway's copies of the storage's headers */
+	JOB_NAMESPACE,  /* the names that the master can forget */
+	JOB_JOURNAL,    /* each copy of the log in the master's memory */
+	JOB_ANSWERS,    /* the gateway's copies of the storage's headers */
+	JOB_NAME_FILES, /* metadata.cache-disk, which needs the page cache */
+	JOB_UPLOAD,     /* the parts that one upload may always have */
 	/* The mountpoints and the gateway divide these among them. */
 	JOB_CLIENT_NAMES,
 	JOB_READ_BUFFERS,

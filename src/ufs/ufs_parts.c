@@ -9,9 +9,10 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "runtime/job_memory.h"
 
 #define MIB    (UINT64_C(1) << 20)
-#define MEMORY (64 * MIB)
+#define MEMORY job_memory_cap(JOB_UPLOAD, 64 * MIB)
 /* Of a buffer, so that pull() can use O_DIRECT. */
 #define ALIGNMENT 4096
 

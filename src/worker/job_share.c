@@ -29,7 +29,7 @@ static void job_share_resize(void *worker, uint64_t bytes)
 				 spills_memory(&w->drafts);
 
 	budget_resize(b, share);
-	buffer_pool_set_limit(share);
+	buffer_pool_set_limit(share, uploads);
 	w->fetcher.fetches.shares.max = b->limits.max_fetching;
 	w->fetcher.prefetch.max_bytes = b->limits.max_ahead;
 	w->loads.max_fetching = b->limits.max_fetching;

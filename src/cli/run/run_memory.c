@@ -9,10 +9,18 @@
 
 #define FINDING "names exceed the memory budget"
 
-void run_memory_export(const struct run_options *o)
+void run_memory_export(struct run_words *sets, const struct run_options *o,
+		       uint64_t names_on_disk)
 {
+	uint64_t cap;
+
 	job_memory_export(memory_for_sizing(""),
 			  o->n_storages + (o->s3 ? 1 : 0));
+	/* A file that the page cache cannot hold costs a disk read per name. */
+	cap = job_memory_cap(JOB_NAME_FILES, names_on_disk);
+	if (cap < names_on_disk)
+		run_words_add(sets, "metadata.cache-disk=%" PRIu64 "M",
+			      cap >> 20);
 }
 
 void run_memory_check(struct keeper *k)

@@ -79,6 +79,7 @@ static int settings_load_keys(struct run_settings *s,
 	/* The keeper has persisted all that it can before a worker stops. */
 	run_words_add(&s->sets, "worker.stop-timeout=0");
 	run_words_add(&s->sets, "storage.proxy=environment");
+	run_memory_export(&s->sets, o, c.metadata_cache_disk);
 	for (size_t i = 0; i < CONFIG_N_KEYS; i++) {
 		const struct config_source *from = &c.sources[i];
 		const char *key = config_docs[i].name;
@@ -135,7 +136,6 @@ int settings_load(struct run_settings *s, const struct run_options *o,
 		return -EINVAL;
 	if (settings_load_keys(s, o, err))
 		return err->code;
-	run_memory_export(o);
 	return o->s3 ? run_s3_check(s, err) : 0;
 }
 

@@ -23,6 +23,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "runtime/job_memory.h"
 #include "ufs/ufs_attempts.h"
 #include "ufs/ufs_temporary.h"
 #include "worker/common/storage_access.h"
@@ -275,9 +276,11 @@ static void grant_memory(struct executor *executor)
 /* Very large files need larger parts than usual. */
 static size_t put_bytes(uint64_t length)
 {
-	if (length / PARTS > PUT_BYTES)
+	const uint64_t usual = job_memory_cap(JOB_UPLOAD, PUT_BYTES);
+
+	if (length / PARTS > usual)
 		return length / PARTS;
-	return length < PUT_BYTES ? length : PUT_BYTES;
+	return length < usual ? length : usual;
 }
 
 static void execution_lease_acquired(struct execution *exec)

@@ -57,7 +57,8 @@ def test_buffers_get_what_names_leave(job):
 
 def test_a_chosen_limit_stays(job):
     job.env["ACACHED_TEST_MEMORY"] = str(256 * MIB)
-    assert job.run(LIMITS, "--set=memory.limit=8G").split() == [
+    assert job.run(LIMITS, "--set=memory.limit=8G",
+                   "--set=metadata.cache-disk=1G").split() == [
         str(7 * GIB), str(GIB)]
 
 
@@ -68,6 +69,15 @@ def test_only_needed_names_exceed_the_budget(job, option, warnings):
     add_names(job, 90)
     assert job.run("find data -type f | wc -l", "-o", option) == "90000\n"
     assert job.errors.count(WARNING) == warnings
+
+
+def test_large_files_pass_through_the_least_budget(job, bucket):
+    job.env["ACACHED_TEST_MEMORY"] = str(256 * MIB)
+    job.use(bucket)
+    content = os.urandom(40 * MIB)
+    bucket.put("in", content)
+    job.run("cat data/in >data/out")
+    assert stored(bucket, "out") == content
 
 
 WRITER = """
