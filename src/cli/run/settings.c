@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "cli/run/run_memory.h"
 #include "cli/run/run_s3.h"
 #include "cli/run/run_s3_options.h"
 #include "runtime/config.h"
@@ -79,6 +80,7 @@ static int settings_load_keys(struct run_settings *s,
 	/* The keeper has persisted all that it can before a worker stops. */
 	run_words_add(&s->sets, "worker.stop-timeout=0");
 	run_words_add(&s->sets, "storage.proxy=environment");
+	run_memory_export(&s->sets, o, c.metadata_cache_disk);
 	for (size_t i = 0; i < CONFIG_N_KEYS; i++) {
 		const struct config_source *from = &c.sources[i];
 		const char *key = config_docs[i].name;
