@@ -11,7 +11,7 @@
 #include "runtime/metrics.h"
 #include "runtime/page_cache.h"
 
-static void granted_count(uint64_t len)
+void client_grant_count(uint64_t len)
 {
 	metric_add(METRIC_reads_local, 1);
 	metric_add(METRIC_bytes_local, len);
@@ -24,7 +24,7 @@ ssize_t client_grant_read(const struct client_grant *g, void *buf, size_t len,
 
 	if (n < 0 || ((size_t)n < len && length != UINT64_MAX))
 		return -EIO;
-	granted_count((uint64_t)n);
+	client_grant_count((uint64_t)n);
 	return n;
 }
 
@@ -34,14 +34,17 @@ bool client_grant_try_read(struct client_grant *g, void *buf, size_t len,
 	const struct iovec iov = { buf, len };
 	ssize_t n;
 
-	if (atomic_load(&g->lacks_nowait))
+	if (!atomic_load(&g->lacks_nowait))
+		n = preadv2(g->fd, &iov, 1, (off_t)offset, RWF_NOWAIT);
+	else if (page_cache_is_ready(g->fd, offset, len))
+		n = preadv(g->fd, &iov, 1, (off_t)offset);
+	else
 		return false;
-	n = preadv2(g->fd, &iov, 1, (off_t)offset, RWF_NOWAIT);
 	if (n < 0 && errno == EOPNOTSUPP)
 		atomic_store(&g->lacks_nowait, true);
 	if (n != (ssize_t)len)
 		return false;
-	granted_count(len);
+	client_grant_count(len);
 	return true;
 }
 
@@ -54,7 +57,7 @@ int client_grant_try_send(const struct client_grant *g, uint64_t len,
 
 	if (fd < 0)
 		return -EAGAIN;
-	granted_count(len);
+	client_grant_count(len);
 	return fd;
 }
 

@@ -46,3 +46,5 @@ bool client_grant_try_read(struct client_grant *g, void *buf, size_t len,
  * as read, and must not be empty.  Keep the reference until it is sent. */
 int client_grant_try_send(const struct client_grant *g, uint64_t len,
 			  uint64_t offset);
+/* Counts a read that the caller has made from the descriptor itself. */
+void client_grant_count(uint64_t len);

@@ -160,3 +160,11 @@ void fs_leave(struct fs *fs, bool unmounted, void (*left)(void *fs))
 	else
 		left(fs);
 }
+
+void fs_note_probe(void *modules, fuse_ino_t node, bool cached)
+{
+	struct fs *fs = fs_from(modules);
+
+	prefetch_note_probe(fs->prefetch, node, cached);
+	fs_open_note_probe(&fs->reads, node, cached);
+}

@@ -54,6 +54,8 @@ void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd, void *arg,
 
 /* As session_options.is_at_rest. */
 bool fs_is_at_rest(void *modules, fuse_ino_t node);
+/* As session_options.probed. */
+void fs_note_probe(void *modules, fuse_ino_t node, bool cached);
 
 void fs_init(struct fs *fs, const struct fs_options *o);
 /* Gives up the leases, so that no change waits for them; then `left` comes with

@@ -203,11 +203,6 @@ static void on_queue_empty(void *owner)
 	pages_note_drained(&fs_from(owner)->coherence);
 }
 
-static void on_probed(void *owner, fuse_ino_t node, bool cached)
-{
-	prefetch_note_probe(fs_from(owner)->prefetch, node, cached);
-}
-
 static void on_ended(void *owner ATTR_UNUSED)
 {
 	server.unmounted = true;
@@ -404,7 +399,7 @@ static void start_session(struct server *s)
 		.is_at_rest = fs_is_at_rest,
 		.screen = s->fs_options.env.o.root_squash ? on_request : NULL,
 		.drained = s->fs_options.env.o.writable ? on_queue_empty : NULL,
-		.probed = on_probed,
+		.probed = fs_note_probe,
 		.ended = on_ended,
 	};
 	struct err err = { 0 };

@@ -3,14 +3,20 @@
 The readers and the system share one memory cgroup, as in a Slurm job.  Every
 epoch has the same order, so that no shard is still in the page cache when its
 turn comes, as in a far larger data set.
+
+The rows "from disk" have one reader and no limit.  The shards' pages are
+dropped before each pass, and acached has no passthrough.
 """
 
 import contextlib
+import tarfile
 
+import kernels
 from measure import in_turns, measured, medians, pick, ratio, target
+from python_reader import PythonReader
 from report import Figures
 from settle import settle
-from systems import Alluxio, find
+from systems import Acached, Alluxio, Native, find
 from two_hosts import memory_group
 from world import MIB, Problem, drop_pages_below
 
@@ -19,6 +25,14 @@ KEYS = ("case", "system")
 SECOND = "shards larger than memory, second epoch"
 LATER = "shards larger than memory, later epochs"
 SHARDS, READERS = 24, 4
+DISK_SHARDS = 8
+# case: (the size of its reads, its kernel, its limit on CPU time ÷ local files)
+FROM_DISK = {
+    "from disk, reads of 1 MiB": (MIB, kernels.RUNNING, 2.5),
+    "from disk, Python's default buffer": (tarfile.RECORDSIZE,
+                                           kernels.RUNNING, 5),
+    "from disk, reads of 1 MiB, as before Linux 6.9": (MIB, (6, 8), 7),
+}
 
 
 def shown(row):
@@ -33,7 +47,37 @@ def check_kills(group):
         raise Problem("the kernel killed a process for lack of memory")
 
 
-def bench(world):
+def from_disk(world, reader):
+    """Each row is the first pass after the one that has filled the cache."""
+    rows = []
+    data = world.spread("disk-shards", DISK_SHARDS, 1,
+                        world.sizes.shard_mb * MIB, 1)
+
+    def run_case(system, case, piece, kernel):
+        def epoch():
+            return reader.read(data, top=system.top, piece=piece)
+
+        system.more_env = {**kernels.switches(kernel),
+                           "ACACHED_TEST_NO_PASSTHROUGH": "1"}
+        system.start(data)
+        epoch()
+        settle(world, system)
+        for top in system.top, *system.stores():
+            drop_pages_below(top)
+        rows.append({"case": case, "system": system.name,
+                     **measured(world, system, case, epoch)})
+        world.say("%s, %s: %s" % (system.name, case, shown(rows[-1])))
+
+    def run(_, system):
+        for case, (piece, kernel, _) in FROM_DISK.items():
+            run_case(system, case, piece, kernel)
+
+    in_turns(world, [s for s in find(world) if isinstance(s, (Native, Acached))
+                     and not s.as_root], run)
+    return rows
+
+
+def beyond_memory(world):
     rows = []
     data = world.spread("shards", SHARDS, 1, world.sizes.shard_mb * MIB, 1)
 
@@ -64,8 +108,17 @@ def bench(world):
     # Alluxio's heaps alone exceed the limit.
     in_turns(world, [s for s in find(world) if not isinstance(s, Alluxio)], run,
              rounds=1)
+    return rows
+
+
+def bench(world):
+    rows = beyond_memory(world)
+    with PythonReader(world, "shards.py") as reader:
+        rows += from_disk(world, reader)
     rows = [{**r, "shown": shown(r)} for r in medians(rows, KEYS)]
-    ours, native = (pick(rows, system=name, case=LATER)
-                    for name in ("acached", "native"))
-    return rows, [target("CPU time ÷ local files",
-                         ratio(ours, native, "CPU us"), 4, True, case=LATER)]
+    limits = {LATER: 4, **{case: how[-1] for case, how in FROM_DISK.items()}}
+    return rows, [
+        target("CPU time ÷ local files",
+               ratio(pick(rows, system="acached", case=case),
+                     pick(rows, system="native", case=case), "CPU us"),
+               limit, True, case=case) for case, limit in limits.items()]

@@ -1,57 +1,126 @@
 /* Implements local_pages.h. */
 #include "core/policy/local_pages.h"
 
-#include "base/amount.h"
+#include <sys/param.h>
 
 enum {
 	/* A shorter direct read costs more than the mountpoint's pages do. */
-	LONG_READ = 64 << 10,
-	/* The kernel begins with its whole window only for a long read. */
-	WINDOW = 128 << 10,
+	LONG_READ = 32 << 10,
+	/* The kernel begins with a shorter window for a shorter read. */
+	LONG_WINDOW = 2 * LONG_READ,
+
+	/* Programs open a file several times to find out its format. */
+	COST_OF_START = 16 << 10,
+	COST_OF_SHORT_READ = 128 << 10,
+	COST_OF_JUMP = 1 << 20,
+	/* No read-ahead follows it, but it may only fill a program's buffer. */
+	COST_OF_DIRECT_JUMP = 384 << 10,
+	CREDIT_MAX = 4 << 20,
+
+	DIRECT_PASSES_MAX = 4, /* of a remote file, for each loss */
 };
 
-bool local_pages_were_evicted(const struct local_pages *p, uint64_t length,
-			      bool displaced)
+void local_pages_reuse(struct local_pages *p)
 {
-	return p->long_reads && !p->mapped &&
-	       p->streamed >= length / 2 + (displaced ? 0 : length);
+	*p = (struct local_pages){ .credit = p->credit };
 }
 
-/* The reader may have less memory than the fuse process, so each return to the
- * mountpoint's pages waits twice as long as the one before. */
-bool local_pages_open(struct local_pages *p, bool cache_file_in_memory)
+bool local_pages_open(struct local_pages *p)
 {
-	const bool may_return = !(p->stayed & (p->stayed + 1));
-
-	p->opened_in_memory = cache_file_in_memory;
-	p->opened_direct = !cache_file_in_memory || (p->direct && !may_return);
-	return p->opened_direct;
+	p->credit = MIN(p->credit, 0);
+	p->sampled = false;
+	return !p->never_direct && p->credit > -COST_OF_SHORT_READ;
 }
 
-/* An open that reads nothing changes no state. */
-static void local_pages_begin_pass(struct local_pages *p,
-				   const struct local_read *r)
+uint64_t local_pages_sample(const struct local_pages *p, uint64_t length)
 {
-	p->stayed += p->direct && p->opened_in_memory;
-	p->returned = p->direct && !r->direct;
-	p->direct = r->direct;
-	if (p->returned)
-		p->streamed = 0;
-	if (!r->direct || !p->long_reads)
-		p->long_reads = r->len >= WINDOW;
+	return p->sample ? p->sample : length / 4;
 }
 
-void local_pages_note_read(struct local_pages *p, const struct local_read *r)
+bool local_pages_were_filled(const struct local_pages *p, uint64_t length)
 {
-	const bool is_last = r->offset + r->len == r->length;
+	return p->direct_left || p->paged >= length / 2;
+}
 
+void local_pages_note_loss(struct local_pages *p, uint64_t length)
+{
+	if (p->direct_left)
+		return;
+	p->losses += p->losses < DIRECT_PASSES_MAX;
+	p->direct_left = p->losses * length - length / 2;
+	p->paged = 0;
+}
+
+void local_pages_forbid_direct(struct local_pages *p)
+{
+	p->never_direct = true;
+}
+
+/* Programs read headers and footers by themselves, and eviction begins at the
+ * start of a stream.  So the sample is the streamed byte that is nearest to the
+ * end of the first quarter. */
+static void local_pages_move_sample(struct local_pages *p,
+				    const struct local_read *r)
+{
+	const uint64_t best = r->length / 4;
+	const uint64_t at = MIN(MAX(best, r->offset), r->offset + r->len - 1);
+
+	if (!p->sampled || MAX(at, best) - MIN(at, best) <
+				   MAX(p->sample, best) - MIN(p->sample, best))
+		p->sample = at;
+	p->sampled = true;
+}
+
+static int64_t local_pages_gain(const struct local_pages *p,
+				const struct local_read *r)
+{
 	if (!r->offset)
-		local_pages_begin_pass(p, r);
-	p->mapped |= !r->direct && p->opened_direct;
-	/* One short READ may be the rest of a long read that the kernel split.
-	 */
-	p->streamed =
-		r->len >= (r->direct ? LONG_READ : WINDOW) || is_last
-			? least(p->streamed + r->len, 2 * r->length)
-			: excess(p->streamed, r->direct ? WINDOW : r->len);
+		return -COST_OF_START;
+	if (!r->in_order)
+		return r->direct ? (int64_t)r->len - COST_OF_DIRECT_JUMP
+				 : -COST_OF_JUMP;
+	if (!r->direct && p->short_reads)
+		return -COST_OF_SHORT_READ;
+	if (r->len >= LONG_READ || r->offset + r->len == r->length)
+		return (int64_t)MAX(r->len, LONG_READ);
+	return -COST_OF_SHORT_READ;
+}
+
+/* Pages that were in memory for another reason stay, since the worker may be
+ * sending them to other hosts. */
+static enum local_drop local_pages_fill(struct local_pages *p,
+					const struct local_read *r)
+{
+	const uint64_t end = r->offset + r->len;
+
+	if ((!r->offset && r->from_disk) || p->pass == LOCAL_PASS_DIRECT) {
+		p->pass = LOCAL_PASS_MOVING;
+		p->paged = 0;
+	} else if (!r->offset && p->paged >= r->length) {
+		p->pass = LOCAL_PASS_COPYING;
+	}
+	p->paged += r->len;
+	if (p->pass != LOCAL_PASS_MOVING || p->paged < end / 2)
+		return LOCAL_DROP_NONE;
+	if (end == r->length || p->paged == r->length)
+		return LOCAL_DROP_ALL;
+	return r->in_order ? LOCAL_DROP_BEHIND : LOCAL_DROP_NONE;
+}
+
+enum local_drop local_pages_note_read(struct local_pages *p,
+				      const struct local_read *r)
+{
+	const int64_t gain = local_pages_gain(p, r);
+
+	p->credit = MAX(MIN(p->credit + gain, CREDIT_MAX), -CREDIT_MAX);
+	if (gain > 0)
+		local_pages_move_sample(p, r);
+	if (!r->offset)
+		p->short_reads = r->len < (r->direct ? LONG_READ : LONG_WINDOW);
+	if (!r->direct)
+		return local_pages_fill(p, r);
+	p->pass = LOCAL_PASS_DIRECT;
+	p->paged = 0;
+	p->direct_left -= MIN(p->direct_left, r->len);
+	return LOCAL_DROP_NONE;
 }

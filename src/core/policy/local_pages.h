@@ -1,12 +1,15 @@
 /*
- * Decides where the pages of a large file go that the fuse process reads from
- * this host's cache.  The kernel can keep them twice: for the mountpoint, where
+ * Decides where on this host the pages of a large file go.  If it is cached
+ * here, the kernel can keep them twice: for the mountpoint, where
  * a hit is cheapest, and for the cache file, where a miss is cheapest.
  *
- * A file starts with the mountpoint's pages.  Those did not stay if it is
- * streamed a second time, or if other files have filled the memory since the
- * first time.  Later opens then use direct I/O.  That ends with short reads or
- * a mapping, or if the cache file's pages turn out to stay in memory.
+ * A file that is in neither place is opened for direct I/O, unless it has been
+ * mapped, or its latest reads were short or random.  Any other open uses the
+ * mountpoint's pages, which then replace those of the cache file.
+ *
+ * A direct read from another host leaves no pages that could show whether the
+ * file would stay in memory.  So such a file is direct only for a few passes
+ * after it has lost the mountpoint's pages.
  *
  * Pure.  Sizes are in bytes.
  */
@@ -15,31 +18,48 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Zero it for each file. */
+/* Zero it; the fields are private. */
 struct local_pages {
-	uint64_t streamed; /* by long READs, less the cost of short ones */
-	uint32_t stayed;   /* passes that found the cache file in memory */
-	bool long_reads;   /* The last pass began with a long read. */
-	bool opened_direct, opened_in_memory; /* as of the last open */
-	bool direct;                          /* The last pass was. */
-	bool returned; /* The last pass has ended direct I/O. */
-	/* A direct descriptor was mapped, which drops the mountpoint's pages.
-	 * Page faults look like long reads, so this is not forgotten. */
-	bool mapped;
+	int64_t credit;  /* streamed bytes, less the cost of other reads */
+	uint64_t sample; /* for local_pages_sample(); 0 if unknown */
+	uint64_t paged;  /* read into the mountpoint's pages in this pass */
+	uint64_t direct_left; /* until a remote file tries the pages again */
+	uint8_t losses;       /* of a remote file's pages */
+	bool sampled;         /* since the last open */
+	bool short_reads;     /* The last pass began with a short read. */
+	bool never_direct;
+	enum local_pass {
+		LOCAL_PASS_COPYING, /* The cache file's pages stay. */
+		LOCAL_PASS_MOVING,  /* The mountpoint's pages replace them. */
+		LOCAL_PASS_DIRECT,
+	} pass;
 };
 
-/* Whether the file was evicted from the mountpoint's pages between streams.
- * `displaced`: more than the reader's memory was read since its last use. */
-bool local_pages_were_evicted(const struct local_pages *p, uint64_t length,
-			      bool displaced);
-/* Records an open of such a file, and returns whether it should be direct. */
-bool local_pages_open(struct local_pages *p, bool cache_file_in_memory);
+/* Gives the state to another file.  That is probably read in the same way. */
+void local_pages_reuse(struct local_pages *p);
+/* Records an open.  Returns whether it should be direct if the file is not in
+ * memory. */
+bool local_pages_open(struct local_pages *p);
+/* The offset of the byte that shows whether the file is in memory. */
+uint64_t local_pages_sample(const struct local_pages *p, uint64_t length);
+/* Whether a remote file should be direct if it is not in memory. */
+bool local_pages_were_filled(const struct local_pages *p, uint64_t length);
+/* Records that such a file is not in memory. */
+void local_pages_note_loss(struct local_pages *p, uint64_t length);
+/* Makes all later opens use the mountpoint's pages. */
+void local_pages_forbid_direct(struct local_pages *p);
 
 struct local_read {
 	uint64_t offset, len;
 	uint64_t length; /* of the file */
 	bool direct;
+	bool in_order;  /* It begins where another one has ended. */
+	bool from_disk; /* At offset 0: the cache file is not in memory. */
 };
 
+/* The pages of the cache file that a read makes unnecessary. */
+enum local_drop { LOCAL_DROP_NONE, LOCAL_DROP_BEHIND, LOCAL_DROP_ALL };
+
 /* Records a read that the mountpoint's pages have not served. */
-void local_pages_note_read(struct local_pages *p, const struct local_read *r);
+enum local_drop local_pages_note_read(struct local_pages *p,
+				      const struct local_read *r);

@@ -27,13 +27,11 @@ struct direct_io {
 	struct direct_reader by_cgroups[1024]; /* without `thread` */
 	uint64_t second, lookups;              /* of limits, in that second */
 	struct page_bypass policy;
-	uint64_t large_bytes; /* read from all large files */
 	struct large_file {
 		uint64_t id;
-		uint64_t used_at; /* `large_bytes` at its last open or read */
 		struct local_pages pages;
-		bool from_disk; /* Its last pass through the pages was. */
-	} large[65521];         /* by id */
+		bool opened_direct; /* the last time */
+	} large[65521];             /* by id */
 };
 
 struct direct_io *direct_io_new(const struct fs_view *view)
@@ -88,73 +86,117 @@ static struct large_file *direct_io_large_file(struct direct_io *d, uint64_t id)
 {
 	struct large_file *f = &d->large[id % ARRAY_SIZE(d->large)];
 
-	if (f->id != id)
-		*f = (struct large_file){ .id = id };
+	if (f->id != id) {
+		f->id = id;
+		f->opened_direct = false;
+		local_pages_reuse(&f->pages);
+	}
 	return f;
 }
 
-/* Programs read headers and footers by themselves, and eviction begins at the
- * start of a stream. */
-static bool grant_is_in_memory(const struct client_grant *g, uint64_t length)
+static bool grant_is_in_memory(const struct client_grant *g,
+			       const struct large_file *f, uint64_t length)
 {
-	return page_cache_seems_to_have(g->fd, length / 4, 1);
+	return page_cache_seems_to_have(
+		g->fd, local_pages_sample(&f->pages, length), 1);
 }
 
-static bool direct_io_choose_granted(struct direct_io *d,
-				     const struct client_grant *g,
-				     const struct bypass_open *o, bool is_open)
+static enum direct_choice direct_io_choose_large(struct direct_io *d,
+						 uint64_t id,
+						 struct direct_open *o)
 {
-	struct large_file *f = direct_io_large_file(d, o->id);
-	struct local_pages *p = &f->pages;
-	const bool displaced =
-		o->memory && d->large_bytes - f->used_at > o->memory;
-
-	f->used_at = d->large_bytes;
+	struct large_file *f = direct_io_large_file(d, id);
 	/* Concurrent readers share the pages that are in use. */
-	if (is_open && !p->direct && !p->opened_direct)
-		return false;
-	return local_pages_were_evicted(p, o->length, displaced) &&
-	       local_pages_open(p, grant_is_in_memory(g, o->length));
+	const bool shares = !f->opened_direct &&
+			    open_files_count(&d->view->open, o->node).all;
+
+	f->opened_direct = false;
+	o->sample = local_pages_sample(&f->pages, o->length);
+	return local_pages_open(&f->pages) && !shares ? DIRECT_UNLESS_PAGED
+						      : DIRECT_NO;
 }
 
-bool direct_io_choose(struct direct_io *d, fuse_req_t req, fuse_ino_t node,
-		      uint64_t length, int flags)
+static bool direct_io_exceeds_memory(struct direct_io *d, uint64_t id,
+				     const struct direct_open *o)
 {
-	struct bypass_open o = { .length = length };
-	const bool is_small = length <= SMALL_FILE_MAX;
-	const struct direct_reader *r;
-	struct client_grant *g;
+	const struct direct_reader *r =
+		direct_io_reader(d, fuse_req_ctx(o->req)->pid);
+	struct bypass_open b = { .id = id, .length = o->length };
 
-	if (length < DIRECT_MIN || (flags & (O_DIRECT | OPEN_TO_EXECUTE)) ||
-	    !session_direct_is_safe(req))
-		return false;
-	o.id = view_id(d->view, node);
-	/* A deferred open has no grant yet. */
-	if (is_small && (!client_is_far(d->view->env->client, o.id) ||
-			 client_reads_locally(d->view->env->client, o.id)))
-		return false;
-	g = client_grant_get(d->view->env->client, o.id);
-	r = g && is_small ? NULL : direct_io_reader(d, fuse_req_ctx(req)->pid);
-	o.memory = r ? r->memory : 0;
-	if (g) {
-		const bool direct =
-			!is_small &&
-			direct_io_choose_granted(
-				d, g, &o,
-				open_files_count(&d->view->open, node).all);
-
-		client_grant_put(g);
-		return direct;
-	}
 	if (!r)
 		return false;
-	o.job = r->job;
-	o.now_ms = loop_now_ms(d->view->env->loop);
+	b.memory = r->memory;
+	b.job = r->job;
+	b.now_ms = loop_now_ms(d->view->env->loop);
 	/* Concurrent readers share pages, and the kernel would drop those when
 	 * a direct descriptor is mapped. */
-	return (is_small ? page_bypass_open_small(&d->policy, &o)
-			 : page_bypass_open(&d->policy, &o)) &&
-	       !open_files_count(&d->view->open, node).all;
+	return (o->length <= SMALL_FILE_MAX
+			? page_bypass_open_small(&d->policy, &b)
+			: page_bypass_open(&d->policy, &b)) &&
+	       !open_files_count(&d->view->open, o->node).all;
+}
+
+static bool direct_io_rereads_remote(struct direct_io *d, uint64_t id,
+				     uint64_t length)
+{
+	return local_pages_were_filled(&direct_io_large_file(d, id)->pages,
+				       length) &&
+	       client_is_far(d->view->env->client, id);
+}
+
+enum direct_choice direct_io_choose(struct direct_io *d, struct direct_open *o)
+{
+	const bool is_small = o->length <= SMALL_FILE_MAX;
+	struct client *client = d->view->env->client;
+	struct client_grant *g;
+	uint64_t id;
+
+	if (o->length < DIRECT_MIN ||
+	    (o->flags & (O_DIRECT | OPEN_TO_EXECUTE)) ||
+	    !session_direct_is_safe(o->req))
+		return DIRECT_NO;
+	id = view_id(d->view, o->node);
+	/* A deferred open has no grant yet. */
+	if (is_small &&
+	    (!client_is_far(client, id) || client_reads_locally(client, id)))
+		return DIRECT_NO;
+	g = client_grant_get(client, id);
+	if (g) {
+		client_grant_put(g);
+		if (is_small || o->passes)
+			return DIRECT_NO;
+	} else if (direct_io_exceeds_memory(d, id, o)) {
+		return DIRECT_YES;
+	} else if (is_small || !direct_io_rereads_remote(d, id, o->length)) {
+		return DIRECT_NO;
+	}
+	return direct_io_choose_large(d, id, o);
+}
+
+bool direct_io_confirm(struct direct_io *d, fuse_ino_t node)
+{
+	const uint64_t id = view_id(d->view, node);
+	struct large_file *f = direct_io_large_file(d, id);
+	struct client_grant *g;
+	struct attr a;
+
+	if (!view_known_node(d->view, node, &a))
+		return false;
+	g = client_grant_get(d->view->env->client, id);
+	if (g) {
+		f->opened_direct = !grant_is_in_memory(g, f, a.length);
+		client_grant_put(g);
+	} else {
+		f->opened_direct = direct_io_rereads_remote(d, id, a.length);
+		if (f->opened_direct)
+			local_pages_note_loss(&f->pages, a.length);
+	}
+	return f->opened_direct;
+}
+
+void direct_io_forbid(struct direct_io *d, uint64_t id)
+{
+	local_pages_forbid_direct(&direct_io_large_file(d, id)->pages);
 }
 
 void direct_io_note_read(struct direct_io *d, const struct stream_read *r,
@@ -171,23 +213,15 @@ void direct_io_note_read(struct direct_io *d, const struct stream_read *r,
 	page_bypass_note_read(&d->policy, &read);
 }
 
-/* Pages that were in memory for another reason stay, since the worker may be
- * sending them to other hosts. */
-bool direct_io_note_large_read(struct direct_io *d, uint64_t id,
-			       const struct client_grant *g,
-			       const struct local_read *r)
+enum local_drop direct_io_note_large_read(struct direct_io *d, uint64_t id,
+					  const struct client_grant *g,
+					  struct local_read r)
 {
 	struct large_file *f = direct_io_large_file(d, id);
 
-	d->large_bytes += r->len;
-	f->used_at = d->large_bytes;
-	local_pages_note_read(&f->pages, r);
-	if (!g || r->direct)
-		return false;
-	if (!r->offset)
-		f->from_disk =
-			f->pages.returned || !grant_is_in_memory(g, r->length);
-	return f->from_disk;
+	r.from_disk = g && !r.direct && !r.offset &&
+		      !grant_is_in_memory(g, f, r.length);
+	return local_pages_note_read(&f->pages, &r);
 }
 
 void direct_io_note_small_read(struct direct_io *d, struct client_file file,

@@ -28,9 +28,20 @@ struct pending_open {
 	struct client_open open;
 };
 
+/* An OPEN that waits to learn whether the mountpoint's pages have its file.
+ * The kernel has queued the answer already, so it needs no interruption. */
+struct probing_open {
+	struct list link;
+	fuse_req_t req;
+	struct fuse_file_info fi;
+	fuse_ino_t node;
+	uint64_t unique;
+};
+
 /* The file handle is needed only for RELEASE; a READ needs just the node id. */
-void fs_reply_open(fuse_req_t req, fuse_ino_t node,
-		   const struct fuse_file_info *fi, uint64_t unique)
+static void open_reply(fuse_req_t req, fuse_ino_t node,
+		       const struct fuse_file_info *fi, uint64_t unique,
+		       bool direct)
 {
 	struct fs_reads *reads = reads_of(req);
 	struct passthrough_open o = { .node = node,
@@ -43,12 +54,58 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 				fuse_req_ctx(req)->pid);
 	/* A disk refuses O_DIRECT reads that are not aligned, and we do not. */
 	o.mode.never |= o.o_direct && !reads->env->o.aligned_direct;
-	o.mode.direct |= direct_io_choose(reads->direct_io, req, node,
-					  o.attr.length, fi->flags);
+	o.mode.direct |= direct;
+	view_set_streamed(reads->view, node,
+			  direct && o.attr.length > SMALL_FILE_MAX);
 	kernel_window_choose(reads->kernel_window, &o.attr);
 	audit_opens_add(reads->audit, req, view_id(reads->view, node),
 			fi->flags);
 	passthrough_reply_open(&reads->passthrough, req, &o);
+}
+
+void fs_reply_open(fuse_req_t req, fuse_ino_t node,
+		   const struct fuse_file_info *fi, uint64_t unique)
+{
+	struct fs_reads *reads = reads_of(req);
+	struct direct_open o = { .req = req, .node = node, .flags = fi->flags };
+	enum direct_choice choice;
+	struct probing_open *p;
+	struct attr a;
+
+	o.length = view_known_node(reads->view, node, &a) ? a.length : 0;
+	o.passes = passthrough_is_likely(&reads->passthrough, o.length);
+	choice = direct_io_choose(reads->direct_io, &o);
+	if (choice != DIRECT_UNLESS_PAGED ||
+	    !session_probe_page(reads->env->device, node, o.sample)) {
+		open_reply(req, node, fi, unique, choice == DIRECT_YES);
+		return;
+	}
+	fuse_req_interrupt_func(req, NULL, NULL);
+	p = mem_alloc(sizeof(*p));
+	*p = (struct probing_open){
+		.req = req, .fi = *fi, .node = node, .unique = unique
+	};
+	list_push_back(&reads->probing_opens, &p->link);
+}
+
+/* The answer to another probe of the same node is as good as the open's own. */
+void fs_open_note_probe(struct fs_reads *reads, fuse_ino_t node, bool cached)
+{
+	struct list *all = &reads->probing_opens;
+
+	for (struct list *l = all->next; l != all; l = l->next) {
+		struct probing_open *p =
+			list_entry(l, struct probing_open, link);
+
+		if (p->node != node)
+			continue;
+		list_remove(l);
+		open_reply(p->req, node, &p->fi, p->unique,
+			   !cached &&
+				   direct_io_confirm(reads->direct_io, node));
+		free(p);
+		return;
+	}
 }
 
 /* On the kernel's last attempt, a version that was replaced after the lookup is

@@ -127,9 +127,14 @@ void passthrough_init(struct passthrough *p)
 		backing_close(p, last + 1); /* The kernel counts upwards. */
 }
 
+bool passthrough_is_likely(const struct passthrough *p, uint64_t length)
+{
+	return p->backing == BACKING_WORKS && length >= p->least;
+}
+
 /* Registers the granted file as the node's backing file, unless it already is.
  * Returns the metric that counts the outcome. */
-static enum metric back_by(const struct passthrough *p,
+static enum metric back_by(struct passthrough *p,
 			   const struct passthrough_open *o,
 			   const struct client_grant *g, struct backing *b)
 {
@@ -146,9 +151,13 @@ static enum metric back_by(const struct passthrough *p,
 	    !open_files_knows_all(p->open))
 		return METRIC_passthrough_busy;
 	id = ioctl(p->device, BACKING_OPEN, &map);
+	if (id < 0 && errno == EPERM) {
+		p->backing = BACKING_FORBIDDEN;
+		return METRIC_passthrough_no_privilege;
+	}
+	p->backing = id > 0 ? BACKING_WORKS : BACKING_DOUBTFUL;
 	if (id <= 0)
-		return errno == EPERM ? METRIC_passthrough_no_privilege
-				      : METRIC_passthrough_file_system;
+		return METRIC_passthrough_file_system;
 	*b = (struct backing){ .id = id,
 			       .worker = g->worker,
 			       .device = st.st_dev,
@@ -187,6 +196,8 @@ static bool passes(struct passthrough *p, fuse_req_t req,
 		outcome = METRIC_passthrough_no_kernel;
 	else if (!g)
 		outcome = METRIC_passthrough_not_local;
+	else if (p->backing == BACKING_FORBIDDEN && !b->id)
+		outcome = METRIC_passthrough_no_privilege;
 	else if (o->o_direct && !grant_allows_direct(g))
 		outcome = METRIC_passthrough_file_system;
 	else

@@ -27,6 +27,9 @@ struct passthrough {
 	 * account for their space. */
 	struct map held;
 
+	/* The result of the last attempt to register a backing file. */
+	enum { BACKING_DOUBTFUL, BACKING_WORKS, BACKING_FORBIDDEN } backing;
+
 	/* A crash of the worker or of this process ends a grant.  So grants are
 	 * checked periodically, and requested again one at a time. */
 	struct timer next_round;
@@ -39,6 +42,9 @@ struct passthrough {
 /* The caller has set the fields above `held`.  Closes any backing file that the
  * previous process was killed before recording or closing. */
 void passthrough_init(struct passthrough *p);
+
+/* Whether a granted file of that length will probably get passthrough. */
+bool passthrough_is_likely(const struct passthrough *p, uint64_t length);
 
 /* An OPEN that is to be answered. */
 struct passthrough_open {

@@ -2,8 +2,8 @@
  * Reading files.
  *
  * A file that lies whole on this host is read from its granted descriptor: at
- * once, if it is short and in the page cache, else on a pool.  All else is
- * read through client/, unless it has been read ahead (streams.h).
+ * once, if it is short and in the page cache, else on a pool, which splices it.
+ * All else is read through client/, unless it has been read ahead (streams.h).
  *
  * No READ waits for a buffer, or those that wait for a storage that hangs would
  * hold up all others.  A READ takes its buffer when the first byte arrives,
@@ -24,6 +24,7 @@
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
 #include "fuse/session/receivers.h"
+#include "fuse/session/splice.h"
 #include "fuse/session/wait.h"
 #include "runtime/buffer.h"
 #include "runtime/metrics.h"
@@ -42,8 +43,10 @@ struct reading {
 	/* From a grant, on a pool. */
 	struct client_grant *grant;
 	struct task task;
-	uint64_t disk_ahead; /* bytes to have read from `offset` on */
-	bool drops_behind;   /* The mountpoint's pages replace the grant's. */
+	uint64_t unique; /* of session_read_unique() */
+	enum local_drop drop;
+	bool direct;
+	bool left_no_pages; /* Its file system has a cache of its own. */
 
 	/* Through client/. */
 	struct wait wait;
@@ -61,6 +64,7 @@ void fs_reads_init(struct fs_reads *reads, uint64_t stream_memory)
 		.least = reads->env->o.passthrough,
 	};
 	passthrough_init(&reads->passthrough);
+	list_init(&reads->probing_opens);
 	reads->streams =
 		read_streams_new(reads->env->loop, reads->loops, stream_memory);
 	reads->direct_io = direct_io_new(reads->view);
@@ -270,79 +274,109 @@ static void read_from_stream(struct reading *rd,
 
 /* ---- from a grant ---- */
 
-/* The kernel's window alone would keep too few bytes in flight to the disk. */
-enum {
-	DISK_AHEAD_EVERY = 1 << 20, /* bytes of a run */
-	DISK_AHEAD_MAX = 3 << 20,
-	ADVICE_MAX = 128 << 10, /* Linux may ignore the rest of a range. */
-	DROP_UNIT = 2 << 20,    /* Linux drops only whole folios. */
+/* One unit of a granted file that is read before a stream reaches it. */
+struct disk_ahead {
+	struct task task;
+	struct client_grant *grant;
+	uint64_t offset, len;
 };
 
-static struct granted_run *granted_run_at(const struct reading *rd,
-					  uint64_t end)
+static ssize_t disk_ahead_read(struct task *t)
 {
-	const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
+	const struct disk_ahead *a = container_of(t, struct disk_ahead, task);
 
-	return &rd->reads->granted_runs[(rd->id * odd + end) * odd >>
-					(64 - GRANTED_RUN_BITS)];
+	page_cache_load(a->grant->fd, a->offset, a->len);
+	return 0;
 }
 
-/* Returns how far the disk should read ahead now.  The classifier of streams.h
- * would cost too much for reads that mostly hit the page cache. */
-static uint64_t granted_run_extend(const struct reading *rd)
+static void disk_ahead_free(struct task *t)
 {
-	const struct granted_run *r = granted_run_at(rd, rd->offset);
-	const uint64_t end = rd->offset + rd->len;
-	const uint64_t len =
-		r->id == rd->id && r->end == rd->offset ? r->len : 0;
-	const uint64_t ahead =
-		least(least(len, DISK_AHEAD_MAX), rd->length - rd->offset);
+	struct disk_ahead *a = container_of(t, struct disk_ahead, task);
 
-	*granted_run_at(rd, end) =
-		(struct granted_run){ rd->id, end, len + rd->len };
-	if (len / DISK_AHEAD_EVERY == (len + rd->len) / DISK_AHEAD_EVERY)
-		return 0;
-	return ahead && !page_cache_has(rd->grant->fd, rd->offset + ahead - 1,
-					1)
-		       ? ahead
-		       : 0;
+	client_grant_put(a->grant);
+	free(a);
+}
+
+/* The kernel's window alone would keep too few bytes in flight to the disk.  So
+ * a stream that enters a unit starts the next one, and so does one that has
+ * read half of the first.  `run` is its length, including this READ. */
+static void disk_ahead_start(const struct reading *rd, uint64_t run)
+{
+	const struct fs_env *env = rd->reads->env;
+	const uint64_t end = rd->offset + rd->len, unit = PAGE_CACHE_UNIT;
+	const uint64_t step = end < unit ? unit / 2 : unit;
+	struct disk_ahead a = { .offset = (end / unit + 1) * unit }, *copy;
+
+	if (run < step || end / step == rd->offset / step ||
+	    a.offset >= rd->length)
+		return;
+	a.len = least(unit, rd->length - a.offset);
+	if (page_cache_has(rd->grant->fd, a.offset + a.len - 1, 1))
+		return;
+	a.grant = client_grant_get(env->client, rd->id);
+	if (!a.grant)
+		return;
+	copy = mem_alloc(sizeof(*copy));
+	*copy = a;
+	workpool_submit(env->disk, env->loop, &copy->task, disk_ahead_read,
+			disk_ahead_free);
 }
 
 static bool granted_drop_is_due(const struct reading *rd)
 {
-	const uint64_t end = rd->offset + rd->len;
-
-	return rd->drops_behind &&
-	       (end == rd->length || end / DROP_UNIT > rd->offset / DROP_UNIT);
+	return rd->drop == LOCAL_DROP_ALL ||
+	       (rd->drop == LOCAL_DROP_BEHIND &&
+		rd->offset % PAGE_CACHE_UNIT + rd->len >= PAGE_CACHE_UNIT);
 }
 
 /* Stays one unit behind, since earlier READs may still be running. */
 static void granted_drop_behind(const struct reading *rd)
 {
-	const uint64_t unit = rd->offset / DROP_UNIT;
+	const uint64_t unit = rd->offset / PAGE_CACHE_UNIT;
 	const int fd = rd->grant->fd;
 
-	if (rd->offset + rd->len == rd->length)
+	if (rd->drop == LOCAL_DROP_ALL)
 		(void)posix_fadvise(fd, 0, 0, POSIX_FADV_DONTNEED);
 	else if (unit)
-		(void)posix_fadvise(fd, (off_t)((unit - 1) * DROP_UNIT),
-				    DROP_UNIT, POSIX_FADV_DONTNEED);
+		(void)posix_fadvise(fd, (off_t)((unit - 1) * PAGE_CACHE_UNIT),
+				    PAGE_CACHE_UNIT, POSIX_FADV_DONTNEED);
+}
+
+static bool granted_splice(const struct reading *rd)
+{
+	const struct splice_reply reply = { .req = rd->req,
+					    .unique = rd->unique,
+					    .fd = rd->grant->fd,
+					    .offset = rd->offset,
+					    .len = rd->len };
+
+	if (!splice_reply(&reply))
+		return false;
+	client_grant_count(rd->len);
+	return true;
+}
+
+static ssize_t granted_copy(const struct reading *rd)
+{
+	void *buf = buffer_get(rd->len);
+	const ssize_t n = client_grant_read(rd->grant, buf, rd->len, rd->offset,
+					    rd->length);
+
+	if (n >= 0)
+		fuse_reply_buf(rd->req, buf, (size_t)n);
+	buffer_put(buf, rd->len);
+	return n;
 }
 
 /* On a pool's thread: replies to the kernel unless the read fails. */
 static ssize_t read_granted(struct task *t)
 {
 	struct reading *rd = container_of(t, struct reading, task);
-	void *buf = buffer_get(rd->len);
-	ssize_t n;
+	const ssize_t n =
+		granted_splice(rd) ? (ssize_t)rd->len : granted_copy(rd);
 
-	for (uint64_t at = 0; at < rd->disk_ahead; at += ADVICE_MAX)
-		(void)posix_fadvise(rd->grant->fd, (off_t)(rd->offset + at),
-				    ADVICE_MAX, POSIX_FADV_WILLNEED);
-	n = client_grant_read(rd->grant, buf, rd->len, rd->offset, rd->length);
-	if (n >= 0)
-		fuse_reply_buf(rd->req, buf, (size_t)n);
-	buffer_put(buf, rd->len);
+	rd->left_no_pages = n > 0 && rd->direct && !rd->offset &&
+			    !page_cache_seems_to_have(rd->grant->fd, 0, 1);
 	if (granted_drop_is_due(rd))
 		granted_drop_behind(rd);
 	return n;
@@ -354,6 +388,9 @@ static void on_granted(struct task *t)
 
 	client_grant_put(rd->grant);
 	rd->grant = NULL;
+	/* As on ZFS, the file would never seem to be in memory. */
+	if (rd->left_no_pages)
+		direct_io_forbid(rd->reads->direct_io, rd->id);
 	if (t->status < 0) {
 		read_through_client(rd);
 		return;
@@ -390,18 +427,76 @@ static void read_hot(struct task *t)
 	free(rd);
 }
 
-/* Direct READs come in order, so the kernel reads ahead as for a local file. */
-static void read_from_grant(struct reading *rd, bool direct)
+static void read_from_grant(struct reading *rd)
 {
-	task_fn read;
+	const task_fn read = rd->len > FS_HOT || granted_drop_is_due(rd)
+				     ? read_on_disk_thread
+				     : read_hot;
 
-	if (rd->length > DISK_AHEAD_EVERY && !direct)
-		rd->disk_ahead = granted_run_extend(rd);
-	read = rd->len > FS_HOT || rd->disk_ahead || granted_drop_is_due(rd)
-		       ? read_on_disk_thread
-		       : read_hot;
 	if (!receiver_defer_task(&rd->task, read))
 		read(&rd->task);
+}
+
+/* ---- the handler ---- */
+
+enum { LONG_READ = 512 << 10 };
+
+static struct read_run *read_run_at(const struct reading *rd, uint64_t end)
+{
+	const uint64_t odd = UINT64_C(0x9e3779b97f4a7c15);
+
+	return &rd->reads->runs[(rd->id * odd + end) * odd >>
+				(64 - READ_RUN_BITS)];
+}
+
+/* Returns the run that the READ ends.  The classifier of
+ * streams.h would cost too much for reads that mostly hit the page cache. */
+static struct read_run read_run_extend(const struct reading *rd)
+{
+	struct read_run *r = read_run_at(rd, rd->offset);
+	struct read_run run = { .id = rd->id,
+				.end = rd->offset + rd->len,
+				.len = rd->len,
+				.longest = (uint32_t)rd->len,
+				.readers = 1 };
+
+	/* Later random reads must not seem to continue this run. */
+	if (r->id == rd->id && r->end == rd->offset && r->readers) {
+		run.len += r->len;
+		if (r->longest > run.longest)
+			run.longest = r->longest;
+		r->readers--;
+	}
+	r = read_run_at(rd, run.end);
+	if (r->id == run.id && r->end == run.end)
+		run.readers += r->readers;
+	*r = run;
+	return run;
+}
+
+static void read_note_large(struct reading *rd, const struct fuse_file_info *fi)
+{
+	struct fs_reads *reads = rd->reads;
+	const struct read_run run = read_run_extend(rd);
+
+	rd->direct = fi->lock_owner || (fi->flags & O_DIRECT);
+	rd->unique = session_read_unique(rd->req);
+	/* A direct descriptor was mapped, which drops the mountpoint's pages.
+	 * Page faults look like long reads, so this is not forgotten. */
+	if (!rd->direct &&
+	    open_files_how(&reads->view->open, fi->fh) == OPEN_DIRECT)
+		direct_io_forbid(reads->direct_io, rd->id);
+	rd->drop = direct_io_note_large_read(
+		reads->direct_io, rd->id, rd->grant,
+		(struct local_read){ .offset = rd->offset,
+				     .len = rd->len,
+				     .length = rd->length,
+				     .direct = rd->direct,
+				     .in_order = run.len > rd->len });
+	/* Long direct READs widen the kernel's own window enough. */
+	if (rd->grant && !(fi->flags & O_DIRECT) &&
+	    !(rd->direct && run.longest > LONG_READ))
+		disk_ahead_start(rd, run.len);
 }
 
 void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
@@ -412,7 +507,6 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	struct attr a;
 	const uint64_t length =
 		view_known_node(reads->view, ino, &a) ? a.length : UINT64_MAX;
-	const bool direct = fi->lock_owner || (fi->flags & O_DIRECT);
 	struct client_grant *g;
 	struct reading *rd;
 
@@ -443,14 +537,12 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->grant = g;
 	rd->remote.read.opens = opens;
 	if (length > SMALL_FILE_MAX && length != UINT64_MAX)
-		rd->drops_behind = direct_io_note_large_read(
-			reads->direct_io, id, g,
-			&(struct local_read){ offset, size, length, direct });
+		read_note_large(rd, fi);
 	if (!g && !fi->lock_owner) /* Only direct I/O names one. */
 		rd->remote.read.intent.speculative = kernel_window_excess(
 			reads->kernel_window, id, offset, size);
 	if (g)
-		read_from_grant(rd, direct);
+		read_from_grant(rd);
 	else if (may_read_ahead(rd))
 		read_from_stream(rd, fi);
 	else

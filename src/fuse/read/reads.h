@@ -13,7 +13,7 @@
 #include "fuse/read/deferred_open.h"
 #include "fuse/read/passthrough.h"
 
-enum { GRANTED_RUN_BITS = 12 };
+enum { READ_RUN_BITS = 12 };
 
 struct fs_reads {
 	const struct fs_env *env;
@@ -31,10 +31,13 @@ struct fs_reads {
 	struct read_streams *streams;
 	struct direct_io *direct_io;
 	struct kernel_window *kernel_window;
-	/* Sequential reads of granted files, by a hash of `id` and `end`. */
-	struct granted_run {
+	struct list probing_opens; /* in the order of their probes */
+	/* Sequential reads of large files, by a hash of `id` and `end`. */
+	struct read_run {
 		uint64_t id, end, len;
-	} granted_runs[1 << GRANTED_RUN_BITS];
+		uint32_t longest; /* READ */
+		uint32_t readers; /* that have stopped at `end` */
+	} runs[1 << READ_RUN_BITS];
 };
 
 static inline struct fs_reads *reads_of(fuse_req_t req)
@@ -49,6 +52,8 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi);
 /* Answers an OPEN for reading; `unique` is that of session_unique(). */
 void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 		   const struct fuse_file_info *fi, uint64_t unique);
+/* Call with the kernel's answer to session_probe_page(). */
+void fs_open_note_probe(struct fs_reads *reads, fuse_ino_t node, bool cached);
 /* `opens`: the worker has not heard of the open yet (deferred_open.h). */
 void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	     struct fuse_file_info *fi, bool opens);

@@ -95,12 +95,16 @@ struct session {
 	bool populated[RECEIVERS_MAX];
 	struct mutex logging; /* for receivers that add to the in-flight log */
 	struct session_options o;
+	void (*read_handler)(fuse_req_t req, fuse_ino_t node, size_t size,
+			     off_t offset, struct fuse_file_info *fi);
 	bool replaying; /* INIT's answer is not the kernel's business */
 	struct fuse_init_out wanted; /* our answer to the replayed INIT */
 	bool logs_requests;          /* the kernel cannot resend */
 	/* INIT has no flag for them; see session_direct_is_safe(). */
 	bool has_direct_fixes;
 	const struct fuse_in_header *request; /* whose handler runs */
+	fuse_req_t read; /* The same if it is a READ, or else NULL. */
+	uint64_t read_unique;
 	uint64_t inherited; /* no later request has had a change before us */
 	atomic_uint in_flight;
 	_Atomic uint64_t busy_since_us; /* when `in_flight` last left 0 */
@@ -142,6 +146,25 @@ uint64_t session_unique(fuse_req_t req, bool *resent)
 
 	*resent = s->request->unique & UNIQUE_RESENT;
 	return s->request->unique & ~UNIQUE_RESENT;
+}
+
+/* libfuse does not reveal the number of a request. */
+static void session_on_read(fuse_req_t req, fuse_ino_t node, size_t size,
+			    off_t offset, struct fuse_file_info *fi)
+{
+	struct session *s = fuse_req_userdata(req);
+
+	s->read = req;
+	s->read_unique = s->request->unique;
+	s->read_handler(req, node, size, offset, fi);
+	s->read = NULL;
+}
+
+uint64_t session_read_unique(fuse_req_t req)
+{
+	const struct session *s = fuse_req_userdata(req);
+
+	return req == s->read ? s->read_unique : 0;
 }
 
 static const struct fuse_init_out *agreed(const struct session *s)
@@ -355,6 +378,36 @@ static ssize_t answer_init(struct session *s, int fd, struct iovec *iov, int n)
 }
 
 /* Any thread. */
+static void reply_note_sent(struct session *s,
+			    const struct fuse_out_header *head,
+			    uint64_t busy_us)
+{
+	if (s->logs_requests)
+		in_flight_forget(&s->memory->in_flight_log, s->long_requests,
+				 head->unique);
+	if (head->error && head->error != -ENOENT && head->error != -ENOSYS)
+		metric_add(METRIC_upcall_errors, 1);
+	if (atomic_fetch_sub(&s->in_flight, 1) == 1) {
+		metric_observe_us(METRIC_fuse_busy_us, busy_us);
+		metric_set(METRIC_upcalls_in_flight, session_in_flight(s));
+	}
+}
+
+bool session_reply_from_pipe(fuse_req_t req, const struct fuse_out_header *head,
+			     int pipe)
+{
+	struct session *s = fuse_req_userdata(req);
+	const uint64_t busy_us = session_now_us() - s->busy_since_us;
+
+	if (splice(pipe, NULL, s->device, NULL, head->len, SPLICE_F_NONBLOCK) !=
+	    (ssize_t)head->len)
+		return false;
+	reply_note_sent(s, head, busy_us);
+	fuse_reply_none(req);
+	return true;
+}
+
+/* Any thread. */
 static ssize_t reply_send(struct session *s, struct iovec *iov, int n)
 {
 	const struct fuse_out_header *head = iov[0].iov_base;
@@ -368,15 +421,7 @@ static ssize_t reply_send(struct session *s, struct iovec *iov, int n)
 	rv = writev(s->device, iov, n);
 	if (!head->unique || (head->unique & UNIQUE_INTERRUPT))
 		return rv; /* a notification; or "ask again" to INTERRUPT */
-	if (s->logs_requests)
-		in_flight_forget(&s->memory->in_flight_log, s->long_requests,
-				 head->unique);
-	if (head->error && head->error != -ENOENT && head->error != -ENOSYS)
-		metric_add(METRIC_upcall_errors, 1);
-	if (atomic_fetch_sub(&s->in_flight, 1) == 1) {
-		metric_observe_us(METRIC_fuse_busy_us, busy_us);
-		metric_set(METRIC_upcalls_in_flight, session_in_flight(s));
-	}
+	reply_note_sent(s, head, busy_us);
 	return rv;
 }
 
@@ -779,11 +824,15 @@ static int open_fuse(struct session *s, struct err *err)
 	char name[] = "acached";
 	char *argv[] = { name, NULL };
 	struct fuse_args args = FUSE_ARGS_INIT(1, argv);
+	struct fuse_lowlevel_ops ops = *s->o.ops;
 	int flags = fcntl(s->device, F_GETFL);
 
 	if (flags < 0 || fcntl(s->device, F_SETFL, flags | O_NONBLOCK))
 		return err_set(err, -errno, "/dev/fuse: %m");
-	s->fuse = fuse_session_new(&args, s->o.ops, sizeof(*s->o.ops), s);
+	s->read_handler = ops.read;
+	if (ops.read)
+		ops.read = session_on_read;
+	s->fuse = fuse_session_new(&args, &ops, sizeof(ops), s);
 	if (!s->fuse)
 		return err_set(err, -EINVAL,
 			       "cannot create the libfuse session");
@@ -828,65 +877,4 @@ void session_stop(struct session *s)
 	if (s->watch)
 		watch_free(s->watch);
 	s->watch = NULL;
-}
-
-bool session_probe_page(int device, fuse_ino_t node, uint64_t offset)
-{
-	const struct {
-		struct fuse_out_header head;
-		struct fuse_notify_retrieve_out retrieve;
-	} notice = {
-		{ .len = sizeof(notice), .error = FUSE_NOTIFY_RETRIEVE },
-		{ .nodeid = node, .offset = offset, .size = 1 },
-	};
-
-	return write(device, &notice, sizeof(notice)) >= 0;
-}
-
-/* No pages go if `off` is negative; with `len` 0 all from there on. */
-static bool invalidate(int device, fuse_ino_t node, int64_t off, int64_t len)
-{
-	const struct {
-		struct fuse_out_header head;
-		struct fuse_notify_inval_inode_out inval;
-	} notice = {
-		{ .len = sizeof(notice), .error = FUSE_NOTIFY_INVAL_INODE },
-		{ .ino = node, .off = off, .len = len },
-	};
-
-	return write(device, &notice, sizeof(notice)) >= 0;
-}
-
-bool session_expire_attrs(int device, fuse_ino_t node)
-{
-	return invalidate(device, node, -1, 0);
-}
-
-void session_drop_listing(int device, fuse_ino_t dir)
-{
-	invalidate(device, dir, 0, 0);
-}
-
-void session_drop_name(int device, fuse_ino_t dir, const char *name)
-{
-	const uint32_t len = (uint32_t)strlen(name);
-	struct {
-		struct fuse_out_header head;
-		struct fuse_notify_inval_entry_out inval;
-	} notice = {
-		{ .len = sizeof(notice) + len + 1,
-		  .error = FUSE_NOTIFY_INVAL_ENTRY },
-		{ .parent = dir, .namelen = len },
-	};
-	const struct iovec iov[] = { { &notice, sizeof(notice) },
-				     { (void *)(uintptr_t)name, len + 1 } };
-
-	/* It fails if the kernel does not have the name. */
-	(void)!writev(device, iov, ARRAY_SIZE(iov));
-}
-
-void session_drop_pages(int device, fuse_ino_t node, uint64_t offset,
-			uint64_t len)
-{
-	invalidate(device, node, (int64_t)offset, (int64_t)len);
 }

@@ -25,6 +25,7 @@
 #include "base/err.h"
 #include "runtime/loop.h"
 
+struct fuse_out_header;
 struct origin;
 struct receivers;
 struct session;
@@ -89,6 +90,13 @@ void *session_owner_of(const struct session *s);
 /* Only while its handler runs: the kernel's number of the request.  *resent: a
  * process before has read it, and has certainly not answered. */
 uint64_t session_unique(fuse_req_t req, bool *resent);
+/* The number for the header of a READ's reply, or 0 if its handler has already
+ * returned. */
+uint64_t session_read_unique(fuse_req_t req);
+/* Any thread.  Sends the reply that is in the pipe, and begins with `head`.
+ * After a failure the caller still has to answer. */
+bool session_reply_from_pipe(fuse_req_t req, const struct fuse_out_header *head,
+			     int pipe) MUST_CHECK;
 /* Only while its handler runs: the program that writes, truncates or gives away
  * a file must not leave it set-user-ID or set-group-ID. */
 bool session_drops_privileges(fuse_req_t req);

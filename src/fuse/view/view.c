@@ -18,6 +18,8 @@ enum { LOGGED_A_SECOND = 10 };
  * cost those who jump about, and saves nothing: who reads in order has the
  * kernel's read-ahead. */
 #define READ_SIZE (32 << 10)
+/* Without the page cache, each read is a request. */
+#define STREAMED_READ_SIZE (256 << 10)
 
 /* ---- nodes and ids ---- */
 
@@ -105,6 +107,25 @@ static struct timespec timespec_of(uint64_t ns)
 				  (long)time_ns_rest(ns, TIME_NS_S) };
 }
 
+static bool view_is_streamed(const struct fs_view *view, uint64_t id)
+{
+	return id && view->streamed[id % ARRAY_SIZE(view->streamed)].id == id;
+}
+
+void view_set_streamed(struct fs_view *view, fuse_ino_t node, bool streamed)
+{
+	const uint64_t id = view_id(view, node);
+	struct streamed_file *f =
+		&view->streamed[id % ARRAY_SIZE(view->streamed)];
+
+	if (streamed == view_is_streamed(view, id))
+		return;
+	if (f->id && f->node != node)
+		session_expire_attrs(view->env->device, f->node);
+	*f = (struct streamed_file){ streamed ? id : 0, node };
+	session_expire_attrs(view->env->device, node);
+}
+
 void view_fill_stat(const struct fs_view *view, const struct attr *a,
 		    struct stat *st)
 {
@@ -118,7 +139,8 @@ void view_fill_stat(const struct fs_view *view, const struct attr *a,
 		.st_gid = mount_group_shown_gid(&view->env->o.mount_group,
 						a->gid),
 		.st_size = (off_t)a->length,
-		.st_blksize = READ_SIZE,
+		.st_blksize = view_is_streamed(view, a->id) ? STREAMED_READ_SIZE
+							    : READ_SIZE,
 		.st_blocks = (blkcnt_t)((a->length + 511) / 512),
 	};
 	private_mount_show(&st->st_uid, &st->st_gid, &st->st_mode);

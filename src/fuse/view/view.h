@@ -41,6 +41,12 @@ struct fs_view {
 
 	struct moved_dirs *moved_dirs; /* NULL until it is needed */
 
+	/* The files whose last open was a direct stream, by id. */
+	struct streamed_file {
+		uint64_t id;
+		fuse_ino_t node;
+	} streamed[1021];
+
 	uint64_t logged_second; /* in which so many errors were logged */
 	unsigned logged;
 };
@@ -94,6 +100,9 @@ uint64_t view_length(const struct fs_view *view, uint64_t id);
 void view_fill_stat(const struct fs_view *view, const struct attr *a,
 		    struct stat *st);
 void view_stat(struct fs_view *view, const struct attr *a, struct stat *st);
+/* Call before the reply to an OPEN.  A file that is `streamed` without the
+ * page cache gets a larger st_blksize, from which programs size their reads. */
+void view_set_streamed(struct fs_view *view, fuse_ino_t node, bool streamed);
 /* Gives the client the ticket that the snapshot has for a version, or saves the
  * client's if that is newer.  The snapshot has more files than the client's
  * table has room for.  Does nothing without a snapshot. */

@@ -1,15 +1,21 @@
-"""Without passthrough, a large file from the cache disk is in memory once."""
+"""Without passthrough, a large file that is not in memory is read directly.
+It is in memory once."""
 
+import concurrent.futures
 import mmap
 import os
 import pathlib
+import random
+import signal
 import subprocess
 
 import acached
 import kernels
 import pytest
 
-SIZE = 64 << 20
+MIB = 1 << 20
+SIZE = 64 * MIB + 123
+COLD = "cache" if kernels.direct_is_safe() else "mountpoint"
 
 
 def resident(path):
@@ -17,15 +23,18 @@ def resident(path):
 
 
 class Shard:
-    def __init__(self, cluster, bucket):
+    def __init__(self, cluster, bucket, disk=None):
+        self.cluster = cluster
         self.body = os.urandom(SIZE)
         bucket.put("shard", self.body)
-        cluster.start("--set", "fuse.passthrough=off")
+        cluster.start("--set", "fuse.passthrough=off",
+                      *(["--set=worker.dirs=%s=200M" % disk] if disk else []))
         cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
         cluster.fs("load", "/s3")
         cluster.wait_idle()
         self.path = cluster.at("s3/shard")
-        (self.cached,) = [p for p in pathlib.Path(cluster.state).rglob("*")
+        (self.cached,) = [p for p in
+                          pathlib.Path(disk or cluster.state).rglob("*")
                           if p.is_file() and p.stat().st_size == SIZE]
 
     def evict(self):
@@ -51,26 +60,106 @@ class Shard:
                          resident(self.cached) + mounted <= 1.1 * SIZE, 10)
         return "cache" if mounted < SIZE / 2 else "mountpoint"
 
+    def copied(self):
+        """The bytes that the fuse process has written, without splice(2)."""
+        with open("/proc/%d/io" % self.cluster.child("fuse")) as f:
+            return int(f.read().split()[3])
+
     def epochs(self, piece):
         return [self.evict() or self.read(piece) for _ in range(3)]
 
 
 def test_pages_are_kept_where_they_cost_least(cluster, bucket):
     shard = Shard(cluster, bucket)
-    assert shard.epochs(8192) == ["mountpoint"] * 3
-    best = "cache" if kernels.direct_is_safe() else "mountpoint"
-    acached.wait_for(best, lambda: shard.epochs(1 << 20) == [best] * 3)
-    assert shard.read(1 << 20) == "mountpoint"  # It fits into memory now.
+    for piece in MIB, 32768:
+        assert shard.epochs(piece) == [COLD] * 3
+        for _ in range(2):  # It fits into memory now.
+            assert shard.read(piece) == "mountpoint"
+    assert shard.epochs(8192) == [COLD, "mountpoint", "mountpoint"]
+    assert shard.epochs(MIB) == ["mountpoint", COLD, COLD]
+
+
+def test_a_cache_on_overlayfs_is_seen_in_memory(cluster, bucket, workdir):
+    *layers, disk = dirs = [os.path.join(workdir, d) for d in "luwd"]
+    for d in dirs:
+        os.mkdir(d)
+    if subprocess.call(["mount", "-t", "overlay", "none", disk, "-o",
+                        "lowerdir=%s,upperdir=%s,workdir=%s" % (*layers,)]):
+        pytest.skip("overlayfs cannot be mounted here")
+    shard = Shard(cluster, bucket, disk)
+    for piece in MIB, 32768:
+        shard.evict()
+        assert [shard.read(piece) for _ in range(2)] == [COLD, "mountpoint"]
+
+
+@pytest.mark.parametrize("pattern", ["random", "second half"])
+def test_parts_use_the_page_cache_from_the_second_open(cluster, bucket,
+                                                       pattern):
+    shard = Shard(cluster, bucket)
+    piece = MIB // 4
+    places = range(32 * MIB, 64 * MIB, piece)
+    shard.evict()
+    if pattern == "random":
+        places = random.Random(1).sample(places, 32)
+    for _ in range(2):
+        if pattern == "random":
+            shard.evict()
+        with open(shard.path, "rb", 0) as f:
+            for at in places:
+                assert os.pread(f.fileno(), piece, at) == \
+                    shard.body[at:at + piece]
+    assert resident(shard.path) >= len(places) * piece / 2
+
+
+@pytest.mark.skipif(not kernels.direct_is_safe(), reason="needs Linux 6.9")
+def test_long_replies_are_not_copied(cluster, bucket):
+    shard = Shard(cluster, bucket)
+    for piece in MIB // 2 + 1, MIB:
+        shard.evict()
+        before = shard.copied()
+        assert shard.read(piece) == "cache"
+        assert shard.copied() - before < SIZE / 2
+
+
+@pytest.mark.skipif(not kernels.direct_is_safe(), reason="needs Linux 6.9")
+def test_only_a_direct_open_asks_for_long_reads(cluster, bucket):
+    def block_size():
+        with open(shard.path, "rb") as f:
+            assert b"".join(iter(lambda: f.read(10240), b"")) == shard.body
+            return os.fstat(f.fileno()).st_blksize
+
+    shard = Shard(cluster, bucket)
+    for _ in range(2):
+        shard.evict()
+        assert [block_size(), block_size()] == [256 << 10, 32 << 10]
+
+
+def test_more_readers_than_pipes_outlive_the_fuse_process(cluster, bucket):
+    def read(i):
+        piece = MIB - 1001 * i
+        for at in range(0, SIZE, piece):
+            assert os.pread(f.fileno(), piece, at) == shard.body[at:at + piece]
+            if (i, at) == (0, 20 * MIB):
+                os.kill(fuse, signal.SIGKILL)
+
+    shard = Shard(cluster, bucket)
+    fuse = cluster.child("fuse")
+    shard.evict()
+    with open(shard.path, "rb", 0) as f, \
+            concurrent.futures.ThreadPoolExecutor(12) as pool:
+        list(pool.map(read, range(12)))
 
 
 def test_a_shard_is_never_read_directly_before_linux_6_9(cluster, bucket,
                                                          monkeypatch):
     kernels.act_as((6, 8), monkeypatch)
     shard = Shard(cluster, bucket)
-    for _ in range(2):
-        assert shard.epochs(1 << 20) == ["mountpoint"] * 3
+    for piece in MIB, MIB, 32768:
+        assert shard.epochs(piece) == ["mountpoint"] * 3
 
 
 def test_a_mapped_file_keeps_the_pages_of_the_mountpoint(cluster, bucket):
     shard = Shard(cluster, bucket)
     assert shard.epochs(0) == ["mountpoint"] * 3
+    shard.evict()
+    assert shard.read(MIB) == "mountpoint"  # Its opens are no longer direct.

@@ -142,6 +142,16 @@ def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(direct, remote):
     assert remote.bytes_to_read(names[-3]) < SHARD
 
 
+def test_a_shard_that_has_left_memory_is_direct_for_one_pass(direct, remote):
+    def transfers():
+        return [remote.bytes_to_read(name) >= SHARD for _ in range(3)]
+
+    name, = remote.load(1, SHARD)
+    assert transfers() == [True, False, False]
+    acached.forget_pages(remote.node.at("s3"), [name])
+    assert transfers() == [True, direct, False]
+
+
 def test_small_files_beyond_a_jobs_memory_bypass_the_page_cache(direct, remote):
     def read(names, size):
         script = 'for f; do dd status=none bs=%d if="$f"; done' % size

@@ -81,7 +81,11 @@ static void an_unsupported_file_system_is_tried_once(void **state ATTR_UNUSED)
 {
 	f.error = EOPNOTSUPP;
 	assert_false(client_grant_try_read(&f.grant, f.buf, 5, 0));
-	assert_false(client_grant_try_read(&f.grant, f.buf, 5, 0));
+	/* From now on, mincore(2) shows what is in memory. */
+	assert_true(client_grant_try_read(&f.grant, f.buf, 5, 0));
+	assert_memory_equal(f.buf, "01234", 5);
+	assert_int_equal(ftruncate(f.grant.fd, 8 << 20), 0);
+	assert_false(client_grant_try_read(&f.grant, f.buf, 5, 4 << 20));
 	assert_int_equal(f.tries, 1);
 }
 

@@ -1,47 +1,124 @@
-/* Where the pages of a large file go that does not stay in memory. */
+/* Where the pages of a large file go that is not in memory. */
 
 #include "lib/test.h"
 
 #include "core/policy/local_pages.h"
 
-enum { LENGTH = 64 << 20, READ = 1 << 20, EPOCHS = 10 };
+enum { KIB = 1 << 10, MIB = 1 << 20, LENGTH = 64 * MIB };
 
-/* Returns how many epochs opened the file for direct I/O. */
-static unsigned direct_epochs(bool maps, bool displaced)
+static struct local_pages p;
+static struct local_read r;
+
+static bool reopen(void)
 {
-	struct local_read r = { .len = READ, .length = LENGTH };
-	struct local_pages p = { 0 };
-	unsigned n = 0;
+	r.direct = local_pages_open(&p);
+	return r.direct;
+}
 
-	for (unsigned epoch = 0; epoch < EPOCHS; epoch++) {
-		const bool direct =
-			local_pages_were_evicted(&p, LENGTH, displaced) &&
-			local_pages_open(&p, false);
+static int setup(void **state ATTR_UNUSED)
+{
+	p = (struct local_pages){ 0 };
+	r = (struct local_read){ .length = LENGTH };
+	return !reopen();
+}
 
-		n += direct;
-		r.direct = direct && !maps;
-		for (r.offset = 0; r.offset < LENGTH; r.offset += READ)
-			local_pages_note_read(&p, &r);
+static int teardown(void **state ATTR_UNUSED)
+{
+	return 0;
+}
+
+/* Returns the result of the last read. */
+static enum local_drop stream(uint64_t from, uint64_t to, uint64_t piece)
+{
+	enum local_drop drop = LOCAL_DROP_NONE;
+
+	r.len = piece;
+	for (r.offset = from; r.offset < to; r.offset += piece) {
+		r.in_order = r.offset > from;
+		drop = local_pages_note_read(&p, &r);
 	}
-	return n;
+	return drop;
 }
 
-static void a_stream_is_direct_from_its_third_epoch(void **state ATTR_UNUSED)
+static void only_long_reads_stay_direct(void **state ATTR_UNUSED)
 {
-	assert_int_equal(direct_epochs(false, false), EPOCHS - 2);
+	stream(0, LENGTH, 32 * KIB);
+	assert_true(reopen());
+	stream(0, 16 * KIB, 8 * KIB);
+	assert_false(reopen());
+	stream(0, LENGTH, 32 * KIB); /* the kernel's window for short reads */
+	assert_false(reopen());
+	stream(0, LENGTH, 128 * KIB);
+	assert_true(reopen());
 }
 
-static void a_mapping_is_taken_for_a_stream_once(void **state ATTR_UNUSED)
+static void a_short_random_read_ends_direct_io(void **state ATTR_UNUSED)
 {
-	assert_int_equal(direct_epochs(true, false), 1);
-	assert_int_equal(direct_epochs(true, true), 1);
+	stream(0, LENGTH, MIB);
+	assert_true(reopen());
+	stream(5 * MIB, 6 * MIB, MIB);
+	assert_true(reopen());
+	stream(MIB, MIB + 256 * KIB, 256 * KIB);
+	assert_false(reopen());
+	local_pages_reuse(&p);
+	assert_false(reopen());
 }
 
-static void a_displaced_stream_is_direct_at_once(void **state ATTR_UNUSED)
+static void a_header_may_be_read_a_few_times(void **state ATTR_UNUSED)
 {
-	assert_int_equal(direct_epochs(false, true), EPOCHS - 1);
+	for (int i = 1; i <= 8; i++) {
+		stream(0, KIB, KIB);
+		assert_int_equal(reopen(), i < 8);
+	}
 }
 
-TEST_MAIN(TEST(a_stream_is_direct_from_its_third_epoch),
-	  TEST(a_displaced_stream_is_direct_at_once),
-	  TEST(a_mapping_is_taken_for_a_stream_once))
+static void a_mapping_is_not_forgotten(void **state ATTR_UNUSED)
+{
+	local_pages_forbid_direct(&p);
+	stream(0, LENGTH, MIB);
+	assert_false(reopen());
+}
+
+static void the_sample_is_in_the_streamed_part(void **state ATTR_UNUSED)
+{
+	stream(0, LENGTH, MIB);
+	assert_int_equal(local_pages_sample(&p, LENGTH), LENGTH / 4);
+	reopen();
+	stream(40 * MIB, 50 * MIB, MIB);
+	assert_in_range(local_pages_sample(&p, LENGTH), 40 * MIB, 49 * MIB);
+}
+
+static void only_replaced_pages_are_dropped(void **state ATTR_UNUSED)
+{
+	assert_int_equal(stream(0, LENGTH, MIB), LOCAL_DROP_NONE);
+	r.direct = false;
+	assert_int_equal(stream(LENGTH - MIB, LENGTH, MIB), LOCAL_DROP_NONE);
+	assert_int_equal(stream(0, 8 * MIB, MIB), LOCAL_DROP_BEHIND);
+	assert_int_equal(stream(8 * MIB, LENGTH - MIB, MIB), LOCAL_DROP_ALL);
+	/* Another process has brought the cache file back into memory. */
+	assert_int_equal(stream(0, LENGTH, MIB), LOCAL_DROP_NONE);
+	r.from_disk = true;
+	assert_int_equal(stream(0, LENGTH, MIB), LOCAL_DROP_ALL);
+}
+
+static void a_remote_file_tries_the_pages_again(void **state ATTR_UNUSED)
+{
+	for (const char *pass = "pdpddpdddpddddpddddp"; *pass; pass++) {
+		for (int opens = 0; opens < 3; opens++) {
+			r.direct = local_pages_open(&p) &&
+				   local_pages_were_filled(&p, LENGTH);
+			if (r.direct)
+				local_pages_note_loss(&p, LENGTH);
+		}
+		assert_int_equal(r.direct, *pass == 'd');
+		stream(0, LENGTH, MIB);
+	}
+}
+
+TEST_MAIN(TEST_WITH(a_remote_file_tries_the_pages_again),
+	  TEST_WITH(only_long_reads_stay_direct),
+	  TEST_WITH(a_short_random_read_ends_direct_io),
+	  TEST_WITH(a_header_may_be_read_a_few_times),
+	  TEST_WITH(a_mapping_is_not_forgotten),
+	  TEST_WITH(the_sample_is_in_the_streamed_part),
+	  TEST_WITH(only_replaced_pages_are_dropped))

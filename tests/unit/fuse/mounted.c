@@ -93,6 +93,7 @@ static void serve(const struct mounted *m)
 		.owner = &fs.modules,
 		.receivers = o.env.receivers,
 		.is_at_rest = fs_is_at_rest,
+		.probed = fs_note_probe,
 		.ended = on_ended,
 	};
 	struct session *session;

@@ -1,6 +1,8 @@
-/* Tests that killing the fuse process leaks no passthrough backing file. */
+/* Tests that killing the fuse process leaks no passthrough backing file, and
+ * what follows when the kernel refuses one. */
 #include "lib/test.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <linux/fuse.h>
 #include <signal.h>
@@ -18,6 +20,7 @@ static struct mounted m;
 /* The point at which the next fuse process is killed. */
 static enum death { NOWHERE, BEFORE_ANSWER, BEFORE_CLOSE } death;
 static bool answered;
+static int refusal; /* the errno for the next process's first backing file */
 
 int __real_ioctl(int fd, unsigned long request, void *arg);
 int __wrap_ioctl(int fd, unsigned long request, void *arg);
@@ -28,6 +31,12 @@ int __wrap_ioctl(int fd, unsigned long request, void *arg)
 {
 	if (death == BEFORE_CLOSE && answered && request == BACKING_CLOSE)
 		raise(SIGKILL);
+	if (refusal && _IOC_TYPE(request) == FUSE_DEV_IOC_MAGIC &&
+	    request != BACKING_CLOSE) {
+		errno = refusal;
+		refusal = 0;
+		return -1;
+	}
 	return __real_ioctl(fd, request, arg);
 }
 
@@ -126,6 +135,31 @@ static void a_kill_within_release_leaves_no_backing(void **state ATTR_UNUSED)
 	check_death(BEFORE_CLOSE);
 }
 
-TEST_MAIN(TEST_WITH(a_kill_within_open_leaves_no_backing),
+static int backings_after_refusal(int error)
+{
+	int fd, n;
+
+	mounted_kill(&m);
+	refusal = error;
+	mounted_serve(&m);
+	refusal = 0;
+	assert_int_equal(close(open(mounted_path(&m, "granted"), O_RDONLY)), 0);
+	await_releases();
+	fd = open(mounted_path(&m, "granted"), O_RDONLY);
+	n = close_backings();
+	assert_int_equal(close(fd), 0);
+	await_releases();
+	return n;
+}
+
+static void only_a_lack_of_privilege_is_final(void **state ATTR_UNUSED)
+{
+	skip_without_passthrough();
+	assert_int_equal(backings_after_refusal(ELOOP), 1);
+	assert_int_equal(backings_after_refusal(EPERM), 0);
+}
+
+TEST_MAIN(TEST_WITH(only_a_lack_of_privilege_is_final),
+	  TEST_WITH(a_kill_within_open_leaves_no_backing),
 	  TEST_WITH(nor_where_the_kernel_cannot_resend),
 	  TEST_WITH(a_kill_within_release_leaves_no_backing))

@@ -79,6 +79,24 @@ static void a_grant_that_cannot_be_read_is_gone_round(void **state ATTR_UNUSED)
 	check_ranges("broken", FAKE_BROKEN);
 }
 
+/* Each failure leaves a header in the pipe that the next reply would use. */
+static void a_failed_splice_spoils_no_later_reply(void **state ATTR_UNUSED)
+{
+	int good, bad;
+
+	if (!m.dir)
+		skip();
+	good = open(mounted_path(&m, "granted"), O_RDONLY | O_DIRECT);
+	bad = open(mounted_path(&m, "broken"), O_RDONLY | O_DIRECT);
+	for (size_t len = 1008 << 10; len <= 1 << 20; len += 2048) {
+		check_range(bad, FAKE_BROKEN, 0, len, len);
+		check_range(good, FAKE_GRANTED, 0, len, len);
+		check_range(good, FAKE_GRANTED, 4095, len, len);
+	}
+	close(good);
+	close(bad);
+}
+
 /* Requests as long as the kernel makes them, and unaligned ones. */
 static void direct_reads_are_as_long_as_asked_for(void **state ATTR_UNUSED)
 {
@@ -310,6 +328,7 @@ static void granted_reads_go_on_in_the_next_child(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(ranges_are_read),
 	  TEST_WITH(a_granted_file_is_read_from_its_descriptor),
 	  TEST_WITH(a_grant_that_cannot_be_read_is_gone_round),
+	  TEST_WITH(a_failed_splice_spoils_no_later_reply),
 	  TEST_WITH(direct_reads_are_as_long_as_asked_for),
 	  TEST_WITH(a_file_can_be_mapped),
 	  TEST_WITH(a_second_read_costs_no_request),
