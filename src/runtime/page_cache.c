@@ -118,7 +118,10 @@ static bool load_by_fault(int fd, uint64_t offset)
 /* POSIX_FADV_WILLNEED reads into single pages, for three times the CPU time. */
 void page_cache_load(int fd, uint64_t offset, uint64_t len)
 {
-	if (load_by_fault(fd, offset) && page_cache_has(fd, offset, len))
+	if (page_cache_is_ready(fd, offset + len - 1, 1))
+		return;
+	if (load_by_fault(fd, offset) &&
+	    page_cache_seems_to_have(fd, offset, len))
 		return;
 	for (uint64_t at = 0; at < len; at += ADVICE_MAX)
 		(void)posix_fadvise(fd, (off_t)(offset + at), ADVICE_MAX,

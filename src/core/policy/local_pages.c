@@ -6,14 +6,14 @@
 enum {
 	/* A shorter direct read costs more than the mountpoint's pages do. */
 	LONG_READ = 32 << 10,
-	/* The kernel begins with a shorter window for a shorter read. */
+	/* The kernel's first READ for such a read through the page cache. */
 	LONG_WINDOW = 2 * LONG_READ,
 
 	/* Programs open a file several times to find out its format. */
 	COST_OF_START = 16 << 10,
 	COST_OF_SHORT_READ = 128 << 10,
 	COST_OF_JUMP = 1 << 20,
-	/* No read-ahead follows it, but it may only fill a program's buffer. */
+	/* A shorter direct read at random may just fill a program's buffer. */
 	COST_OF_DIRECT_JUMP = 384 << 10,
 	CREDIT_MAX = 4 << 20,
 
@@ -44,11 +44,12 @@ bool local_pages_were_filled(const struct local_pages *p, uint64_t length)
 
 void local_pages_note_loss(struct local_pages *p, uint64_t length)
 {
+	p->pass = LOCAL_PASS_DIRECT;
+	p->paged = 0;
 	if (p->direct_left)
 		return;
 	p->losses += p->losses < DIRECT_PASSES_MAX;
 	p->direct_left = p->losses * length - length / 2;
-	p->paged = 0;
 }
 
 void local_pages_forbid_direct(struct local_pages *p)
@@ -119,8 +120,10 @@ enum local_drop local_pages_note_read(struct local_pages *p,
 		p->short_reads = r->len < (r->direct ? LONG_READ : LONG_WINDOW);
 	if (!r->direct)
 		return local_pages_fill(p, r);
-	p->pass = LOCAL_PASS_DIRECT;
-	p->paged = 0;
 	p->direct_left -= MIN(p->direct_left, r->len);
-	return LOCAL_DROP_NONE;
+	/* A later open may have overtaken this reader. */
+	return p->pass == LOCAL_PASS_MOVING && p->paged >= r->length &&
+			       r->offset + r->len == r->length
+		       ? LOCAL_DROP_ALL
+		       : LOCAL_DROP_NONE;
 }

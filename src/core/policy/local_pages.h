@@ -44,7 +44,7 @@ bool local_pages_open(struct local_pages *p);
 uint64_t local_pages_sample(const struct local_pages *p, uint64_t length);
 /* Whether a remote file should be direct if it is not in memory. */
 bool local_pages_were_filled(const struct local_pages *p, uint64_t length);
-/* Records that such a file is not in memory. */
+/* Records an open that is direct because the file is not in memory. */
 void local_pages_note_loss(struct local_pages *p, uint64_t length);
 /* Makes all later opens use the mountpoint's pages. */
 void local_pages_forbid_direct(struct local_pages *p);

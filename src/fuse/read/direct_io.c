@@ -30,8 +30,7 @@ struct direct_io {
 	struct large_file {
 		uint64_t id;
 		struct local_pages pages;
-		bool opened_direct; /* the last time */
-	} large[65521];             /* by id */
+	} large[65521]; /* by id */
 };
 
 struct direct_io *direct_io_new(const struct fs_view *view)
@@ -88,7 +87,6 @@ static struct large_file *direct_io_large_file(struct direct_io *d, uint64_t id)
 
 	if (f->id != id) {
 		f->id = id;
-		f->opened_direct = false;
 		local_pages_reuse(&f->pages);
 	}
 	return f;
@@ -101,19 +99,23 @@ static bool grant_is_in_memory(const struct client_grant *g,
 		g->fd, local_pages_sample(&f->pages, length), 1);
 }
 
+/* Concurrent readers share pages, and the kernel would drop those when a direct
+ * descriptor is mapped. */
+static bool direct_io_is_shared(const struct direct_io *d, fuse_ino_t node)
+{
+	return open_files_count(&d->view->open, node).all;
+}
+
 static enum direct_choice direct_io_choose_large(struct direct_io *d,
 						 uint64_t id,
 						 struct direct_open *o)
 {
 	struct large_file *f = direct_io_large_file(d, id);
-	/* Concurrent readers share the pages that are in use. */
-	const bool shares = !f->opened_direct &&
-			    open_files_count(&d->view->open, o->node).all;
 
-	f->opened_direct = false;
 	o->sample = local_pages_sample(&f->pages, o->length);
-	return local_pages_open(&f->pages) && !shares ? DIRECT_UNLESS_PAGED
-						      : DIRECT_NO;
+	return local_pages_open(&f->pages) && !direct_io_is_shared(d, o->node)
+		       ? DIRECT_UNLESS_PAGED
+		       : DIRECT_NO;
 }
 
 static bool direct_io_exceeds_memory(struct direct_io *d, uint64_t id,
@@ -128,12 +130,10 @@ static bool direct_io_exceeds_memory(struct direct_io *d, uint64_t id,
 	b.memory = r->memory;
 	b.job = r->job;
 	b.now_ms = loop_now_ms(d->view->env->loop);
-	/* Concurrent readers share pages, and the kernel would drop those when
-	 * a direct descriptor is mapped. */
 	return (o->length <= SMALL_FILE_MAX
 			? page_bypass_open_small(&d->policy, &b)
 			: page_bypass_open(&d->policy, &b)) &&
-	       !open_files_count(&d->view->open, o->node).all;
+	       !direct_io_is_shared(d, o->node);
 }
 
 static bool direct_io_rereads_remote(struct direct_io *d, uint64_t id,
@@ -179,19 +179,20 @@ bool direct_io_confirm(struct direct_io *d, fuse_ino_t node)
 	struct large_file *f = direct_io_large_file(d, id);
 	struct client_grant *g;
 	struct attr a;
+	bool direct;
 
-	if (!view_known_node(d->view, node, &a))
+	if (direct_io_is_shared(d, node) || !view_known_node(d->view, node, &a))
 		return false;
 	g = client_grant_get(d->view->env->client, id);
 	if (g) {
-		f->opened_direct = !grant_is_in_memory(g, f, a.length);
+		direct = !grant_is_in_memory(g, f, a.length);
 		client_grant_put(g);
 	} else {
-		f->opened_direct = direct_io_rereads_remote(d, id, a.length);
-		if (f->opened_direct)
-			local_pages_note_loss(&f->pages, a.length);
+		direct = direct_io_rereads_remote(d, id, a.length);
 	}
-	return f->opened_direct;
+	if (direct)
+		local_pages_note_loss(&f->pages, a.length);
+	return direct;
 }
 
 void direct_io_forbid(struct direct_io *d, uint64_t id)

@@ -449,7 +449,7 @@ static struct read_run *read_run_at(const struct reading *rd, uint64_t end)
 				(64 - READ_RUN_BITS)];
 }
 
-/* Returns the run that the READ ends.  The classifier of
+/* Returns the run that the READ extends.  The classifier of
  * streams.h would cost too much for reads that mostly hit the page cache. */
 static struct read_run read_run_extend(const struct reading *rd)
 {
@@ -493,9 +493,10 @@ static void read_note_large(struct reading *rd, const struct fuse_file_info *fi)
 				     .length = rd->length,
 				     .direct = rd->direct,
 				     .in_order = run.len > rd->len });
+	if (fi->flags & O_DIRECT)
+		rd->drop = LOCAL_DROP_NONE;
 	/* Long direct READs widen the kernel's own window enough. */
-	if (rd->grant && !(fi->flags & O_DIRECT) &&
-	    !(rd->direct && run.longest > LONG_READ))
+	else if (rd->grant && !(rd->direct && run.longest > LONG_READ))
 		disk_ahead_start(rd, run.len);
 }
 

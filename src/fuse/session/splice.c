@@ -17,7 +17,8 @@
 enum {
 	PIPE_BYTES = 1 << 20,
 	/* Once an account has 64 MiB of pipes, its programs get tiny ones. */
-	PIPES = 8,
+	PIPES = 16,
+	IDLE_PIPES = 2,
 	SPLICE_MIN = 64 << 10, /* A shorter reply is cheaper to copy. */
 	COPIED_BYTES = 32 << 10,
 };
@@ -114,6 +115,8 @@ bool splice_reply(const struct splice_reply *r)
 		if (!atomic_exchange(&c->taken, true)) {
 			const bool sent = channel_reply(c, r);
 
+			if (sent && c >= channels + IDLE_PIPES)
+				channel_close(c);
 			atomic_store(&c->taken, false);
 			return sent;
 		}

@@ -112,18 +112,27 @@ static bool view_is_streamed(const struct fs_view *view, uint64_t id)
 	return id && view->streamed[id % ARRAY_SIZE(view->streamed)].id == id;
 }
 
+/* A node with an entry can shrink, and a notification could then disturb a
+ * short READ (coherence/oversize.h).  Its attributes are left to time out. */
+static void view_expire_block_size(const struct fs_view *view, fuse_ino_t node)
+{
+	if (!nodes_get(&view->nodes, node))
+		session_expire_attrs(view->env->device, node);
+}
+
 void view_set_streamed(struct fs_view *view, fuse_ino_t node, bool streamed)
 {
 	const uint64_t id = view_id(view, node);
 	struct streamed_file *f =
 		&view->streamed[id % ARRAY_SIZE(view->streamed)];
 
+	streamed = streamed && !nodes_get(&view->nodes, node);
 	if (streamed == view_is_streamed(view, id))
 		return;
 	if (f->id && f->node != node)
-		session_expire_attrs(view->env->device, f->node);
+		view_expire_block_size(view, f->node);
 	*f = (struct streamed_file){ streamed ? id : 0, node };
-	session_expire_attrs(view->env->device, node);
+	view_expire_block_size(view, node);
 }
 
 void view_fill_stat(const struct fs_view *view, const struct attr *a,

@@ -134,6 +134,18 @@ def test_only_a_direct_open_asks_for_long_reads(cluster, bucket):
         assert [block_size(), block_size()] == [256 << 10, 32 << 10]
 
 
+def test_two_readers_share_one_copy(cluster, bucket):
+    shard = Shard(cluster, bucket)
+    for piece, order in (MIB, 1), (SIZE, -1):
+        shard.evict()
+        with open(shard.path, "rb") as first, open(shard.path, "rb") as second:
+            for at in range(0, SIZE, piece):
+                for f in (first, second)[::order]:
+                    assert f.read(piece) == shard.body[at:at + piece]
+        assert resident(shard.path) > SIZE / 2
+        acached.wait_for("one copy", lambda: resident(shard.cached) < SIZE / 10)
+
+
 def test_more_readers_than_pipes_outlive_the_fuse_process(cluster, bucket):
     def read(i):
         piece = MIB - 1001 * i

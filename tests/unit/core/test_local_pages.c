@@ -90,6 +90,7 @@ static void the_sample_is_in_the_streamed_part(void **state ATTR_UNUSED)
 
 static void only_replaced_pages_are_dropped(void **state ATTR_UNUSED)
 {
+	local_pages_note_loss(&p, LENGTH);
 	assert_int_equal(stream(0, LENGTH, MIB), LOCAL_DROP_NONE);
 	r.direct = false;
 	assert_int_equal(stream(LENGTH - MIB, LENGTH, MIB), LOCAL_DROP_NONE);
