@@ -27,8 +27,10 @@ struct direct_io {
 	struct direct_reader by_cgroups[1024]; /* without `thread` */
 	uint64_t second, lookups;              /* of limits, in that second */
 	struct page_bypass policy;
+	uint64_t large_bytes; /* read from all large files */
 	struct large_file {
 		uint64_t id;
+		uint64_t read_at; /* `large_bytes` when it was last streamed */
 		struct local_pages pages;
 	} large[65521]; /* by id */
 };
@@ -87,6 +89,7 @@ static struct large_file *direct_io_large_file(struct direct_io *d, uint64_t id)
 
 	if (f->id != id) {
 		f->id = id;
+		f->read_at = d->large_bytes;
 		local_pages_reuse(&f->pages);
 	}
 	return f;
@@ -173,7 +176,18 @@ enum direct_choice direct_io_choose(struct direct_io *d, struct direct_open *o)
 	return direct_io_choose_large(d, id, o);
 }
 
-bool direct_io_confirm(struct direct_io *d, fuse_ino_t node)
+/* The kernel may spare some pages although more than the job's memory has been
+ * read since.  They are not worth moving, as they would hardly stay again. */
+static bool direct_io_is_displaced(struct direct_io *d,
+				   const struct large_file *f, fuse_req_t req)
+{
+	const struct direct_reader *r =
+		direct_io_reader(d, fuse_req_ctx(req)->pid);
+
+	return r && r->memory && d->large_bytes - f->read_at > r->memory;
+}
+
+bool direct_io_confirm(struct direct_io *d, fuse_req_t req, fuse_ino_t node)
 {
 	const uint64_t id = view_id(d->view, node);
 	struct large_file *f = direct_io_large_file(d, id);
@@ -185,7 +199,8 @@ bool direct_io_confirm(struct direct_io *d, fuse_ino_t node)
 		return false;
 	g = client_grant_get(d->view->env->client, id);
 	if (g) {
-		direct = !grant_is_in_memory(g, f, a.length);
+		direct = !grant_is_in_memory(g, f, a.length) ||
+			 direct_io_is_displaced(d, f, req);
 		client_grant_put(g);
 	} else {
 		direct = direct_io_rereads_remote(d, id, a.length);
@@ -220,6 +235,9 @@ enum local_drop direct_io_note_large_read(struct direct_io *d, uint64_t id,
 {
 	struct large_file *f = direct_io_large_file(d, id);
 
+	d->large_bytes += r.len;
+	if (r.offset)
+		f->read_at = d->large_bytes;
 	r.from_disk = g && !r.direct && !r.offset &&
 		      !grant_is_in_memory(g, f, r.length);
 	return local_pages_note_read(&f->pages, &r);

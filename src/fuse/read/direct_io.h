@@ -34,7 +34,7 @@ enum direct_choice {
 
 /* Call for each read-only OPEN. */
 enum direct_choice direct_io_choose(struct direct_io *d, struct direct_open *o);
-bool direct_io_confirm(struct direct_io *d, fuse_ino_t node);
+bool direct_io_confirm(struct direct_io *d, fuse_req_t req, fuse_ino_t node);
 /* Makes all later opens of a granted file use the mountpoint's pages. */
 void direct_io_forbid(struct direct_io *d, uint64_t id);
 

@@ -101,8 +101,8 @@ void fs_open_note_probe(struct fs_reads *reads, fuse_ino_t node, bool cached)
 			continue;
 		list_remove(l);
 		open_reply(p->req, node, &p->fi, p->unique,
-			   !cached &&
-				   direct_io_confirm(reads->direct_io, node));
+			   !cached && direct_io_confirm(reads->direct_io,
+							p->req, node));
 		free(p);
 		return;
 	}

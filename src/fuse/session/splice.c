@@ -18,7 +18,7 @@ enum {
 	PIPE_BYTES = 1 << 20,
 	/* Once an account has 64 MiB of pipes, its programs get tiny ones. */
 	PIPES = 16,
-	IDLE_PIPES = 2,
+	IDLE_PIPES = 4,
 	SPLICE_MIN = 64 << 10, /* A shorter reply is cheaper to copy. */
 	COPIED_BYTES = 32 << 10,
 };

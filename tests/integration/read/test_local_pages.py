@@ -10,6 +10,7 @@ import signal
 import subprocess
 
 import acached
+import cgroup
 import kernels
 import pytest
 
@@ -144,6 +145,25 @@ def test_two_readers_share_one_copy(cluster, bucket):
                     assert f.read(piece) == shard.body[at:at + piece]
         assert resident(shard.path) > SIZE / 2
         acached.wait_for("one copy", lambda: resident(shard.cached) < SIZE / 10)
+
+
+def test_pages_that_outlast_a_jobs_memory_are_not_moved(cluster, bucket):
+    bucket.put("other", b"x" * (24 * MIB))
+    shard = Shard(cluster, bucket)
+    shard.evict()
+    assert shard.read(MIB) == COLD
+    try:
+        job = cgroup.MemoryGroup(16 * MIB)
+    except cgroup.Unavailable as e:
+        pytest.skip("cannot create a memory cgroup: %s" % e)
+    try:
+        same = subprocess.check_output(job.argv(
+            ["sh", "-c", "dd bs=1M <other; dd bs=1M <shard"]),
+            cwd=cluster.at("s3")) == b"x" * (24 * MIB) + shard.body
+    finally:
+        job.remove()
+    assert same
+    assert (resident(shard.cached) > SIZE / 2) == kernels.direct_is_safe()
 
 
 def test_more_readers_than_pipes_outlive_the_fuse_process(cluster, bucket):
