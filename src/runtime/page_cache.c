@@ -13,10 +13,7 @@
 #include "runtime/kernel.h"
 #include "runtime/syscalls.h"
 
-enum {
-	POPULATE_READ = 22,     /* MADV_POPULATE_READ, of Linux 5.14 */
-	ADVICE_MAX = 128 << 10, /* Linux may ignore the rest of a range. */
-};
+enum { ADVICE_MAX = 128 << 10 }; /* Linux may ignore the rest of a range. */
 
 /* Returns 1 if the range is cached, 0 if not, and -1 if cachestat(2) fails. */
 static int query_cachestat(int fd, uint64_t offset, uint64_t len)
@@ -110,7 +107,7 @@ static bool load_by_fault(int fd, uint64_t offset)
 		return false;
 	done = !madvise(map, page, MADV_HUGEPAGE) &&
 	       !madvise(map, page, MADV_RANDOM) &&
-	       !madvise(map, page, POPULATE_READ);
+	       !madvise(map, page, SYS_MADV_POPULATE_READ);
 	munmap(map, page);
 	return done;
 }

@@ -28,6 +28,7 @@ enum {
 
 enum {
 	SYS_MS_NOSYMFOLLOW = 256,     /* Linux 5.10 */
+	SYS_MADV_POPULATE_READ = 22,  /* 5.14 */
 	SYS_MADV_POPULATE_WRITE = 23, /* 5.14 */
 };
 

@@ -3,8 +3,9 @@
  *
  * A reply must be in the pipe as a whole.  An ordinary account's pipe has slots
  * for 1 MiB of pages, so the longest READ leaves none for its header.  A slot
- * that comes from a socket can hold several pages.  So the header and the first
- * bytes of such a reply are copied through a socket.
+ * that comes from a socket can hold several pages.  So the last bytes of such a
+ * reply are copied through a socket.  A short read of the first bytes would
+ * narrow the kernel's read-ahead.
  */
 #include "fuse/session/splice.h"
 
@@ -73,22 +74,16 @@ static bool channel_fill(const struct channel *c, const struct splice_reply *r,
 {
 	const size_t page = (size_t)getpagesize();
 	loff_t at = (loff_t)r->offset;
-	struct {
-		struct fuse_out_header head;
-		char bytes[COPIED_BYTES];
-	} first;
+	char last[COPIED_BYTES];
 
+	if (write(c->pipe[1], head, sizeof(*head)) != sizeof(*head))
+		return false;
 	if (page + r->offset % page + r->len <= PIPE_BYTES)
-		return write(c->pipe[1], head, sizeof(*head)) ==
-			       sizeof(*head) &&
-		       channel_append(c, r->fd, &at, r->len);
-	first.head = *head;
-	at += COPIED_BYTES;
-	return pread(r->fd, first.bytes, COPIED_BYTES, (off_t)r->offset) ==
-		       COPIED_BYTES &&
-	       write(c->socket[1], &first, sizeof(first)) == sizeof(first) &&
-	       channel_append(c, c->socket[0], NULL, sizeof(first)) &&
-	       channel_append(c, r->fd, &at, r->len - COPIED_BYTES);
+		return channel_append(c, r->fd, &at, r->len);
+	return channel_append(c, r->fd, &at, r->len - sizeof(last)) &&
+	       pread(r->fd, last, sizeof(last), at) == sizeof(last) &&
+	       write(c->socket[1], last, sizeof(last)) == sizeof(last) &&
+	       channel_append(c, c->socket[0], NULL, sizeof(last));
 }
 
 static bool channel_reply(struct channel *c, const struct splice_reply *r)
