@@ -1,6 +1,9 @@
 /*
  * Chooses the moment at which an open step is cut (steps.h).  Any moment is
  * safe, so the times and counts here only choose a good one.
+ *
+ * Steps that remove, replace or rename run one at a time in a tree, so such a
+ * step is not cut while an earlier one runs there.
  */
 #pragma once
 
