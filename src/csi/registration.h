@@ -5,6 +5,10 @@
  * of them when it starts, it calls GetInfo there, then NodeGetInfo on the
  * driver's own socket, and then reports the outcome.  So a driver retries by
  * creating its socket again.
+ *
+ * The socket is NAME-reg.sock in csi.registration-dir.  GetInfo names
+ * csi.socket, so that must have the same path in the pod and on the node.
+ * /readyz fails until the kubelet has accepted the driver, and gives the cause.
  */
 #pragma once
 

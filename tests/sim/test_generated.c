@@ -11,6 +11,30 @@
  * inconsistent for as long as quick requests follow each other without a gap.
  * An upload to a key that the same step has changed cannot begin earlier, so it
  * prolongs that time.
+ *
+ * A seed fails if a staged upload is left, if a file stays LOST after a
+ * recovery, or by one of the following checks.
+ *
+ * `destroyed` fails if the storage lacks a file of every state, or goes back to
+ * an older state.
+ *
+ * `early` fails if a new or renamed directory is incomplete, or a marker
+ * precedes its data.
+ *
+ * `order` fails if new data arrives after a removal, while the storage has no
+ * complete state, unless the removal makes way for a rename or is recursive.
+ *
+ * `overtaken` fails if a key is written or deleted while an upload to it is
+ * staged.
+ *
+ * `invariant` fails if the scheduler's state is inconsistent after any event.
+ *
+ * `lag` fails if the stored state is outdated by more than 30 s plus twice the
+ * longest upload.
+ *
+ * `recovery` fails if after an automatic recovery by the same or a new leader,
+ * the files that the job sees fail one of the first two checks; a series of
+ * eight small files may have gaps.
  */
 
 #include <errno.h>

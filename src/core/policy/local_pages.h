@@ -11,6 +11,10 @@
  * file would stay in memory.  So such a file is direct only for a few passes
  * after it has lost the mountpoint's pages.
  *
+ * A read is short below 32 KiB, and counts as random below about 512 KiB.  A
+ * file is in memory if its pages have stayed, and less than the job's memory
+ * was read since.
+ *
  * Pure.  Sizes are in bytes.
  */
 #pragma once

@@ -13,6 +13,11 @@
  * job reuses one in time, and only the latest are known individually.  They
  * gain only if the program reads them in one piece.
  *
+ * Direct reads of less than 24 KiB are too short.  Files of up to 1 MiB are
+ * small, and bypass the cache only while it would serve less than about a fifth
+ * of them.  If more than 65,536 larger files fit into memory, most of them use
+ * the cache.
+ *
  * Pure.  Sizes are in bytes.
  */
 #pragma once

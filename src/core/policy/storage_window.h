@@ -13,6 +13,9 @@
  * The window only advises.  Requests that a program waits for are sent in any
  * case.  They are counted too, and so they displace the others.
  *
+ * The window grows by up to eight times in a round trip, and shrinks to at most
+ * twice what fills the path.  A request counts as at least 1 MiB.
+ *
  * Pure.  A zeroed struct is ready for use.  Times are in microseconds.
  */
 #pragma once

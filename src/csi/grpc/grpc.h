@@ -8,6 +8,11 @@
  *
  * Everything runs on the server's loop.  The server never logs a request, but
  * it logs the message of a failure, which therefore must not have a secret.
+ *
+ * That message also becomes a pod's event.  The sockets have mode 0600.  The
+ * server answers ResourceExhausted beyond 2 MiB for a request, 64 MiB for all,
+ * or 4,096 unanswered calls, including cancelled ones.  Clients wait beyond 128
+ * calls on a connection, or 1,024 connections.  Compression is not supported.
  */
 #pragma once
 

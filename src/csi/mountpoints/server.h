@@ -4,6 +4,9 @@
  *
  * The command dies with this process.  It gets none of our secrets, and logs to
  * our standard error.
+ *
+ * It gets the mountpoint's descriptors by a takeover if another server runs,
+ * and otherwise from this process.
  */
 #pragma once
 

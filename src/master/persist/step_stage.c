@@ -10,6 +10,11 @@
  * A move or recursive removal of the put's own step is no contest if it
  * *spares* the key: it omits that delete, because the put will replace the
  * object.
+ *
+ * Staging costs requests, so a file is normally staged only if it needs several
+ * parts anyway.  A smaller file is staged if its loss could mix two saves: it
+ * has one replica, is in no series, and is one of several replacements in its
+ * step or a marker that waits for one.
  */
 
 #include "core/namespace/conditions/conflicts.h"
