@@ -245,6 +245,11 @@ static int set_bucket(struct s3_config *c, const char *root, struct err *err)
 	const char *rest = root + len + (root[len] == '/');
 	size_t end = strlen(rest);
 
+	if (strncmp(root, "arn:aws", strlen("arn:aws")) == 0)
+		return err_set(err, -EINVAL,
+			       "%s: ARNs are not supported; give the bucket's "
+			       "name, or the alias of the access point",
+			       root);
 	if (!is_bucket(root, len))
 		return err_set(err, -EINVAL,
 			       "\"%.*s\" is not a valid bucket name", (int)len,
@@ -393,10 +398,10 @@ static const char *find_style(const struct s3_config *c,
 {
 	const char *endpoint = s3_endpoint_configured(
 		S3_STORAGE, &(struct ufs_options){ 0 }, p);
+	const bool is_named = endpoint ? is_endpoint_of(endpoint, host)
+				       : s3_endpoint_is_amazon(host);
 
-	return has_own_hosts(c) || (endpoint && !is_endpoint_of(endpoint, host))
-		       ? NULL
-		       : p->addressing_style;
+	return is_named && !has_own_hosts(c) ? p->addressing_style : NULL;
 }
 
 /* Whether the bucket goes into the path: where its own name in the domain

@@ -250,6 +250,9 @@ static void a_profile_has_an_addressing_style(void **state ATTR_UNUSED)
 	write_config("[default]\ns3 =\n addressing_style = path\n"
 		     " use_dualstack_endpoint = true\n");
 	assert_host("bucket", "s3.dualstack.us-east-1.amazonaws.com");
+	write_config("[default]\ns3 =\n addressing_style = virtual\n");
+	assert_int_equal(LOAD("bucket", { "s3.endpoint", "minio" }), 0);
+	assert_string_equal(c.host, "minio");
 	write_config("[default]\nendpoint_url = https://store\n"
 		     "s3 =\n addressing_style = virtual\n");
 	assert_host("bucket", "bucket.store");
@@ -268,6 +271,14 @@ static void a_profile_has_an_addressing_style(void **state ATTR_UNUSED)
 	assert_string_equal(c.host, "store");
 	setenv("AWS_ENDPOINT_URL", "http://127.0.0.1:1", 1);
 	assert_host("bucket", "127.0.0.1:1");
+}
+
+static void an_arn_is_refused_with_advice(void **state ATTR_UNUSED)
+{
+	assert_int_equal(LOAD("arn:aws:s3:eu-west-1:1:accesspoint/a",
+			      { "s3.tls", "true" }),
+			 -EINVAL);
+	assert_non_null(strstr(err.msg, "alias"));
 }
 
 static void r2_has_equal_parts_under_any_scheme(void **state ATTR_UNUSED)
@@ -469,6 +480,7 @@ TEST_MAIN(TEST_WITH(each_relative_has_its_place),
 	  TEST_WITH(options_go_before_the_environment),
 	  TEST_WITH(a_profile_has_a_place_too),
 	  TEST_WITH(a_profile_has_an_addressing_style),
+	  TEST_WITH(an_arn_is_refused_with_advice),
 	  TEST_WITH(r2_has_equal_parts_under_any_scheme),
 	  TEST_WITH(alluxios_names_say_the_same),
 	  TEST_WITH(requests_at_once_have_a_bound))
