@@ -646,12 +646,11 @@ static int fuse_mount_try_detach(const struct fuse_mount *m, struct err *err)
 		rv = detach_as_user(m, &why);
 	if (!rv || !fuse_mount_exists(m))
 		return 0;
-	return err_set(
-		err, rv, "cannot unmount %s; %s", why.msg,
-		fuse_mount_may_be_hidden_from_root(m)
-			? "let root enter the directories above it with `chmod "
-			  "o+x`, and run `fusermount3 -uz` on it"
-			: "ask the administrator to run `umount -l` on it");
+	return err_set(err, rv,
+		       "cannot unmount %s; let root enter the directories "
+		       "above it (chmod o+x) and run `fusermount3 -uz` on it, "
+		       "or ask the administrator",
+		       why.msg);
 }
 
 void fuse_mount_detach(struct fuse_mount *m)
@@ -662,7 +661,15 @@ void fuse_mount_detach(struct fuse_mount *m)
 		process_warn(err.msg);
 }
 
-/* A client cannot find out whether its server squashes root. */
+/* A client cannot ask its server.  These two refuse root by default. */
+static bool may_squash_root(const char *dir)
+{
+	const char *type;
+
+	return disk_kind_of(dir, &type) == DISK_NETWORK &&
+	       (strcmp(type, "NFS") == 0 || strcmp(type, "FUSE") == 0);
+}
+
 bool fuse_mount_may_be_hidden_from_root(const struct fuse_mount *m)
 {
 	char *dir = mem_str(m->point), *slash;
@@ -672,7 +679,7 @@ bool fuse_mount_may_be_hidden_from_root(const struct fuse_mount *m)
 	while (!hidden && (slash = strrchr(dir, '/'))) {
 		*slash = '\0';
 		hidden = stat(dir, &st) == 0 && !(st.st_mode & S_IXOTH) &&
-			 disk_kind_of(dir, NULL) == DISK_NETWORK;
+			 may_squash_root(dir);
 	}
 	free(dir);
 	return hidden;

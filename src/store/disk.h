@@ -488,7 +488,7 @@ void space_recall_grants(struct store *s, struct buffer *ask);
  * which other programs use too.  Returns whether creating a file may fail for
  * lack of one. */
 bool space_lacks_inodes(struct dir *d);
-/* Calls space_lacks_inodes() if the directory is close to d->max_entries. */
+/* Calls space_lacks_inodes() if the directory is close to d->entry_limit. */
 void space_check_inodes(struct dir *d);
 
 /* replicas.c: `gone` and `ask` are as in space_make_locked(). */

@@ -100,7 +100,7 @@ void space_check_inodes(struct dir *d)
 	bool close;
 
 	mutex_lock(&d->store->mutex);
-	close = d->n_entries + SPARE_INODES >= d->max_entries;
+	close = d->n_entries + SPARE_INODES >= d->entry_limit;
 	mutex_unlock(&d->store->mutex);
 	if (close)
 		(void)space_lacks_inodes(d);

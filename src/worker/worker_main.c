@@ -366,10 +366,11 @@ static void check_room_of_job(const struct worker_process *p)
 	    !store_check_capacity(p->store, &err))
 		return;
 	store_totals(p->store, &t);
-	text = mem_printf("the cache is smaller than --cache-size: %s; free "
-			  "some space%s or choose another --cache-dir",
+	text = mem_printf("%s; free some space, %sor choose another "
+			  "--cache-dir or --cache-size",
 			  err.msg,
-			  t.withheld ? ", lower that key with --set," : ",");
+			  t.withheld ? "lower worker.min-free with --set, "
+				     : "");
 	role_warn(p->env, text);
 	free(text);
 }

@@ -5,9 +5,14 @@
 #include "fuse/view/name_cache.h"
 #include "fuse/write/write_handle.h"
 
-/* A writer leaves its draft if the worker stops, and then has no other source
- * for a version that is gone.  Readers may outlast the writer, so they do
- * without the version only while no other host can have replaced it. */
+/*
+ * The draft must hold the version, and:
+ * - the version must not be gone, because a writer leaves its draft when the
+ *   worker stops, and would then have no source;
+ * - if there are readers, which may outlast the writer, a lease must show that.
+ *
+ * The leader never forgets a written entry, so that needs no report either.
+ */
 bool own_copy_suffices(struct open_files *o, uint64_t node)
 {
 	const struct fs_view *view = container_of(o, struct fs_view, open);

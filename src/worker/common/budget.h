@@ -42,6 +42,9 @@ struct budget {
 	/* Buffers of fetches and uploads.  Their owners add to `held`. */
 	uint64_t held, max_held;
 	uint64_t first_max_held; /* before any budget_resize() */
+	/* Of `held`: what uploads have beyond their part since it has shrunk.
+	 * It does not count against fetches. */
+	uint64_t overdrawn;
 
 	struct mutex mutex; /* protects `reads` */
 	struct shares reads;

@@ -14,7 +14,7 @@
 
 static bool has_memory(const struct budget *b)
 {
-	return b->held + FETCH_UNIT <= b->max_held;
+	return b->held + FETCH_UNIT <= b->max_held + b->overdrawn;
 }
 
 static uint64_t disk_write_limit(const struct budget *b)

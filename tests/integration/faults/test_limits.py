@@ -118,7 +118,7 @@ def test_a_disk_with_few_inodes_goes_on_caching(cluster, bucket, workdir):
                     "none", disk], check=True)
 
     options = ("--set", "worker.dirs=%s=60M" % disk, "--set",
-               "worker.evictor=lru")
+               "worker.evictor=lru", "--set", "worker.min-free=0")
 
     def read_and_stop(names):
         for n in names:

@@ -42,7 +42,7 @@ def test_a_large_node_keeps_wide_buffers(job):
 def test_buffers_get_what_names_leave(job):
     job.env["ACACHED_TEST_MEMORY"] = str(512 * MIB)
     add_names(job, 50)
-    task = job.start(f'while read line; do eval "$line"; echo $({LIMITS}); done')
+    task = job.start(f'while read c; do eval "$c"; echo $({LIMITS}); done')
 
     def buffers(command=""):
         print(command, file=task.stdin, flush=True)
