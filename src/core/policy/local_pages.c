@@ -75,6 +75,11 @@ static void local_pages_move_sample(struct local_pages *p,
 static int64_t local_pages_gain(const struct local_pages *p,
 				const struct local_read *r)
 {
+	/* A stream that refills reclaimed pages would look like random reads.
+	 */
+	if (!r->direct && p->paged >= r->length &&
+	    p->credit > -COST_OF_SHORT_READ)
+		return 0;
 	if (!r->offset)
 		return -COST_OF_START;
 	if (!r->in_order)

@@ -116,7 +116,17 @@ static void a_remote_file_tries_the_pages_again(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST_WITH(a_remote_file_tries_the_pages_again),
+static void refilling_a_hole_is_no_random_read(void **state ATTR_UNUSED)
+{
+	r.direct = false;
+	stream(0, LENGTH, MIB);
+	assert_true(local_pages_open(&p));
+	stream(MIB, MIB + 4 * KIB, 4 * KIB);
+	assert_true(reopen());
+}
+
+TEST_MAIN(TEST_WITH(refilling_a_hole_is_no_random_read),
+	  TEST_WITH(a_remote_file_tries_the_pages_again),
 	  TEST_WITH(only_long_reads_stay_direct),
 	  TEST_WITH(a_short_random_read_ends_direct_io),
 	  TEST_WITH(a_header_may_be_read_a_few_times),
