@@ -8,6 +8,8 @@
 #include "runtime/memory_ledger.h"
 
 #define FINDING "names exceed the memory budget"
+/* A job that affords less has next to no page cache. */
+#define NAME_FILE_LEAST (32 << 20)
 
 void run_memory_export(struct run_words *sets, const struct run_options *o,
 		       uint64_t names_on_disk)
@@ -18,7 +20,9 @@ void run_memory_export(struct run_words *sets, const struct run_options *o,
 			  o->n_storages + (o->s3 ? 1 : 0));
 	/* A file that the page cache cannot hold costs a disk read per name. */
 	cap = job_memory_cap(JOB_NAME_FILES, names_on_disk);
-	if (cap < names_on_disk)
+	if (cap < NAME_FILE_LEAST)
+		run_words_add(sets, "metadata.cache-disk=off");
+	else if (cap < names_on_disk)
 		run_words_add(sets, "metadata.cache-disk=%" PRIu64 "M",
 			      cap >> 20);
 }
