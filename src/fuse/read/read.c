@@ -322,6 +322,16 @@ static void disk_ahead_start(const struct reading *rd, uint64_t run)
 			disk_ahead_free);
 }
 
+/* For long direct READs it is enough to double the kernel's own window until
+ * the end of the pass. */
+static void granted_widen_window(const struct reading *rd)
+{
+	if (!rd->offset || rd->offset + rd->len == rd->length)
+		(void)posix_fadvise(rd->grant->fd, 0, 0,
+				    rd->offset ? POSIX_FADV_NORMAL
+					       : POSIX_FADV_SEQUENTIAL);
+}
+
 static bool granted_drop_is_due(const struct reading *rd)
 {
 	return rd->drop == LOCAL_DROP_ALL ||
@@ -495,8 +505,9 @@ static void read_note_large(struct reading *rd, const struct fuse_file_info *fi)
 				     .in_order = run.len > rd->len });
 	if (fi->flags & O_DIRECT)
 		rd->drop = LOCAL_DROP_NONE;
-	/* Long direct READs widen the kernel's own window enough. */
-	else if (rd->grant && !(rd->direct && run.longest > LONG_READ))
+	else if (rd->grant && rd->direct && run.longest > LONG_READ)
+		granted_widen_window(rd);
+	else if (rd->grant)
 		disk_ahead_start(rd, run.len);
 }
 
