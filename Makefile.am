@@ -71,8 +71,8 @@ bench-readme: $(bench_needs)
 		--readme $(top_srcdir)/README.md $(BENCH)
 
 # The tables of doc/development/protocol.md and doc/development/journal-format.md, from src/wire; the
-# keys of acached.conf(5) and of its example, from src/runtime/config_keys.h;
-# doc/reference/metrics.md, from src/runtime/metrics.h; the manual pages of the commands,
+# keys of acached.conf(5) and of its example, from src/runtime/config/config_keys.h;
+# doc/reference/metrics.md, from src/runtime/report/metrics.h; the manual pages of the commands,
 # from src/cli/commands_*.c.
 doc: tests/unit/wire/test_doc$(EXEEXT) \
 		tests/unit/runtime/test_config_text$(EXEEXT) \

@@ -8,7 +8,7 @@
 
 #include <errno.h>
 
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* OVERDUE_MS is long enough for a new leader to be elected. */
 enum { POLL_MS = 1000, OVERDUE_MS = 3000 };

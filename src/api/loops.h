@@ -5,7 +5,7 @@
  * the work that a process needs only once: it renews the leases, polls the
  * users, expires uploads and announces the gateway.
  *
- * Each further loop (runtime/loop_pool.h) serves a share of the gateways'
+ * Each further loop (runtime/loop/loop_pool.h) serves a share of the gateways'
  * connections, including their TLS, hashes and copies.  It has its own client,
  * and so its own connections to the cluster, and its own grants.  A loop starts
  * when a client connects while each running loop has a connection, and runs

@@ -1,8 +1,8 @@
 /*
  * Mount options: which of them are secrets.
  *
- * A secret is sealed where it is given (runtime/secret.h), and from then on no
- * log, listing, error or journal shows it.
+ * A secret is sealed where it is given (runtime/secrets/secret.h), and from
+ * then on no log, listing, error or journal shows it.
  */
 
 #pragma once

@@ -11,9 +11,9 @@
 #include "launch/find_mountpoint.h"
 #include "launch/process.h"
 #include "rpc/transport.h"
-#include "runtime/crypto.h"
-#include "runtime/loop_uv.h"
-#include "runtime/this_host.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/network/this_host.h"
+#include "runtime/secrets/crypto.h"
 #include "security/local_login.h"
 
 /* How long a command waits for a master that does not answer. */

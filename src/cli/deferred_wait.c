@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "cli/mountpoint_probe.h"
 #include "cli/text.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 #include "wire/deferred_status.h"
 
 #define POLL_US 5000

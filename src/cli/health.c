@@ -8,7 +8,7 @@
 
 #include "cli/node_cluster.h"
 #include "cli/text.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "show/cluster.h"
 #include "show/health.h"
 

@@ -8,7 +8,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define ANSWER_MS timeout_scaled(3000)
 #define STEP_MS   10

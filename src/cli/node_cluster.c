@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "cli/text.h"
 #include "launch/find.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "security/login.h"
 
 #define WAIT_MS timeout_scaled(3000)

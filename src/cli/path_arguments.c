@@ -13,7 +13,7 @@
 #include "cli/list.h"
 #include "cli/text.h"
 #include "cli/wildcard.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 
 #define LOCAL_SCHEME "file://"
 

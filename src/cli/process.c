@@ -10,8 +10,8 @@
 #include "launch/node.h"
 #include "launch/role.h"
 #include "rpc/server.h"
-#include "runtime/address.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/network/address.h"
 
 #define CALL_MS timeout_scaled(3000)
 

@@ -12,7 +12,7 @@
 
 #include "base/defs.h"
 #include "base/utf8.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
 
 /* Global, because the signal handler must restore the terminal. */
 static struct {

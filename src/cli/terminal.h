@@ -6,7 +6,7 @@
 #include <stdbool.h>
 #include <stdio.h>
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 /* Returns the width of the terminal, or 0 if `f` is not a terminal. */
 unsigned terminal_columns(FILE *f);

@@ -8,10 +8,10 @@
 
 #include "base/mem.h"
 #include "client/internal.h"
-#include "runtime/held_dirs.h"
+#include "runtime/system/held_dirs.h"
 
 #define LOG_MODULE "client"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { PAUSE_FACTOR = 19, RETRY_MS = 60000, PATH_BYTES_MAX = 256 << 10 };
 

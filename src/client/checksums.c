@@ -9,7 +9,7 @@
 #include "base/mem.h"
 
 #define LOG_MODULE "client"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static void on_checked(struct cluster_call *call, int code ATTR_UNUSED,
 		       const void *reply ATTR_UNUSED)

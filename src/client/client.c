@@ -5,9 +5,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/config.h"
-#include "runtime/secret.h"
-#include "runtime/this_host.h"
+#include "runtime/config/config.h"
+#include "runtime/network/this_host.h"
+#include "runtime/secrets/secret.h"
 #include "security/login.h"
 
 static void hold(void *owner)

@@ -14,7 +14,7 @@
 
 #include "cluster/call.h"
 #include "core/policy/read_intent.h"
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 
 struct client;
 struct login;

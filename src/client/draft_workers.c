@@ -11,8 +11,8 @@
 #include <string.h>
 
 #include "client/internal.h"
-#include "runtime/secret.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/secrets/secret.h"
 
 enum {
 	WATCH_MS = 250, /* between checks for unreachable workers */

@@ -6,7 +6,7 @@
 #include <sys/param.h>
 
 #include "client/internal.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define ANSWER_MS timeout_scaled(5000)
 

@@ -7,9 +7,9 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "runtime/io.h"
-#include "runtime/metrics.h"
-#include "runtime/page_cache.h"
+#include "runtime/report/metrics.h"
+#include "runtime/system/io.h"
+#include "runtime/system/page_cache.h"
 
 void client_grant_count(uint64_t len)
 {

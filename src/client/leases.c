@@ -32,11 +32,11 @@
 #include "client/census.h"
 #include "client/held_leases.h"
 #include "client/operations.h"
-#include "runtime/pid_space.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/system/pid_space.h"
 
 #define LOG_MODULE "client"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	/* Safety margin.  Clocks drift, and the kernel starts a TTL only when

@@ -16,7 +16,7 @@
 
 #include "base/mem.h"
 #include "client/internal.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define REPORTS 6 /* per client_in_use_ms() */
 /* The worker may have to ask the home. */

@@ -26,7 +26,7 @@
 #include "client/operations.h"
 
 #define LOG_MODULE "client"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	IDLE_MS = 3000, /* the session ends after this long without locks */

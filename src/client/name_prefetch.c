@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "client/operations.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	/* Lookups per page.  A page costs a master as much as about 30 lookups,

@@ -8,7 +8,7 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum { BY_NAME, BY_ID }; /* A missing name is not indexed by id. */
 

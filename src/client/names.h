@@ -4,12 +4,13 @@
  *
  * It can hold a whole data set: a file takes about 100 bytes plus its name, or
  * 140 if it is writable or has a ticket, in a cache that may extend to a disk
- * (runtime/record_cache.h).  When that is full, the oldest names are evicted.
+ * (runtime/memory/record_cache.h).  When that is full, the oldest names are
+ * evicted.
  */
 #pragma once
 
 #include "client/leases.h"
-#include "runtime/record_cache.h"
+#include "runtime/memory/record_cache.h"
 
 /* The least ordinary memory that a client should give its names. */
 enum { NAMES_MEMORY = 32 << 20 };

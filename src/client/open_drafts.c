@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "client/draft.h"
 #include "client/internal.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 enum {
 	CLOSED_MS = 20, /* delay for batching closed drafts */

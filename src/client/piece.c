@@ -34,7 +34,7 @@
 #include "base/mem.h"
 #include "client/checksums.h"
 #include "client/internal.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 /* The delay before a hedged read, for short reads; longer reads scale it. */
 #define HEDGE_DEFAULT_MS 50 /* until there are enough latency samples */

@@ -24,7 +24,7 @@
 
 #include "base/mem.h"
 #include "client/internal.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 enum {
 	CHECK_MS = 500,

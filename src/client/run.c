@@ -8,7 +8,7 @@
 
 #include "client/internal.h"
 #include "client/operations.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* Timeout of an operation that must fail fast. */
 #define NOW_MS timeout_scaled(2000)

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "runtime/record_cache.h"
+#include "runtime/memory/record_cache.h"
 #include "wire/messages.h"
 
 struct shared_dirs {

@@ -21,8 +21,8 @@
 #include "base/path.h"
 #include "client/internal.h"
 #include "client/shared_dirs.h"
-#include "runtime/metrics.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
 #include "wire/name_order.h"
 
 enum {

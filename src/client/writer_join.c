@@ -17,10 +17,10 @@
 #include "client/internal.h"
 #include "client/operations.h"
 #include "client/writer_private.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 #define LOG_MODULE "client"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 struct writer_join {
 	struct draft *draft;

@@ -2,7 +2,7 @@
  * history (wire/statistics.h). */
 #pragma once
 
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "wire/messages.h"
 
 /* Gets the counters of this process.  Any thread. */

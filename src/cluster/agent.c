@@ -21,13 +21,13 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "cluster/cluster.h"
-#include "runtime/timeout.h"
-#include "runtime/validity.h"
-#include "runtime/workpool.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/secrets/validity.h"
+#include "runtime/threads/workpool.h"
 #include "security/local_login.h"
 
 #define LOG_MODULE "client" /* the name in `admin log-level` */
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define TICK_MS 1000
 /* For a reply that the leader does not delay. */

@@ -30,7 +30,7 @@
 #include "cluster/cluster.h"
 
 #define LOG_MODULE "client" /* the name in `admin log-level` */
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define RETRY_FIRST_MS 10
 #define RETRY_MAX_MS   500

@@ -13,7 +13,7 @@
 #include "security/login.h"
 
 #define LOG_MODULE "client" /* the name in `admin log-level` */
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define RECHECK_MS 1000
 

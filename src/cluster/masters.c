@@ -34,9 +34,9 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "rpc/method.h"
-#include "runtime/address.h"
-#include "runtime/secret.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/network/address.h"
+#include "runtime/secrets/secret.h"
 
 /* Silence after which a search starts. */
 #define SILENT_MS timeout_scaled(300)

@@ -11,9 +11,9 @@
 
 #include "base/mem.h"
 #include "rpc/server.h"
-#include "runtime/address.h"
-#include "runtime/syscalls.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/network/address.h"
+#include "runtime/system/syscalls.h"
 
 /* After falling back to another address, retry the first one after this time if
  * the connection is idle, or after the longer time even if it is busy. */

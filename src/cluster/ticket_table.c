@@ -10,7 +10,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/lock.h"
+#include "runtime/threads/lock.h"
 
 enum {
 	WAYS = 16,

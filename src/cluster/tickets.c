@@ -23,7 +23,7 @@
 
 #include "base/mem.h"
 #include "cluster/cluster.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "security/ticket_needs.h"
 
 /* How long a ticket is preferred to those that were merely listed. */

@@ -21,11 +21,11 @@
 #include "csi/node/node.h"
 #include "csi/registration.h"
 #include "launch/process.h"
-#include "runtime/metrics.h"
-#include "runtime/this_host.h"
+#include "runtime/network/this_host.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { DRAIN_MS = 2000, DRAIN_POLL_MS = 10 };
 

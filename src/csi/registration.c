@@ -20,10 +20,10 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "csi/grpc/listener.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	FIRST_RETRY_MS = 1000,

@@ -5,7 +5,7 @@
 #include "fuse/session/receivers.h"
 #include "fuse/write/own_copy.h"
 #include "fuse/xattr/xattr.h"
-#include "runtime/held_dirs.h"
+#include "runtime/system/held_dirs.h"
 
 static void fs_forget(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,
 		      uint64_t n ATTR_UNUSED)

@@ -14,9 +14,9 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/loop_uv.h"
-#include "runtime/metrics.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	STUCK_MS = 20000,

@@ -1,7 +1,7 @@
 /*
  * The HTTP listener that every role has for monitors and probes.
  *
- *	/metrics  the Prometheus text of runtime/metrics.h
+ *	/metrics  the Prometheus text of runtime/report/metrics.h
  *	/healthz  200 "ok", or 503 with the cause
  *	/livez    200, unless the role's event loop is stuck
  *	/readyz   200 only in the state HTTP_READY

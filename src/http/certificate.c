@@ -18,12 +18,12 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "runtime/lock.h"
-#include "runtime/textfile.h"
-#include "runtime/validity.h"
+#include "runtime/config/textfile.h"
+#include "runtime/secrets/validity.h"
+#include "runtime/threads/lock.h"
 
 #define LOG_MODULE "http"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define TLS12_CIPHERS "ECDHE+AESGCM:ECDHE+CHACHA20"
 

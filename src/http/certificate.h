@@ -13,7 +13,7 @@
 
 #include <stdbool.h>
 
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 
 struct http_certificate;
 struct ssl_st;

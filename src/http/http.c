@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "http/listener.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
 
 enum { MEMORY = 32 << 10 }; /* for each connection; more is slower */
 

@@ -20,7 +20,7 @@
 #include <stdint.h>
 #include <sys/types.h>
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 #include "base/err.h"
 #include "http/certificate.h"

@@ -13,10 +13,10 @@
 
 #include "base/mem.h"
 #include "http/internal.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
 
 #define LOG_MODULE "role"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	BACKLOG = 4096,

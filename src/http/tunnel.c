@@ -27,10 +27,10 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "http/http.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
 
 #define LOG_MODULE "http"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	/* A whole TLS record, so that OpenSSL never holds back plain text. */

@@ -15,7 +15,7 @@
 #include <sys/socket.h>
 
 #include "http/certificate.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct http_tunnels;
 struct http_tunnel;

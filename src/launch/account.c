@@ -5,7 +5,7 @@
  * works on descriptors, follows only root's symbolic links, and takes only
  * files of root that have a single name.  It leaves a directory that holds
  * other data alone.  Failures are not reported here: the role reports the
- * permission that it lacks, with the fix (runtime/permission.h).
+ * permission that it lacks, with the fix (runtime/system/permission.h).
  */
 #include "launch/account.h"
 
@@ -25,7 +25,7 @@
 #include "base/mem.h"
 #include "launch/process.h"
 #include "launch/role.h"
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 
 #define MAX_DEPTH 8
 #define MAX_LINKS 8 /* nested symbolic links */

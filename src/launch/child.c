@@ -11,7 +11,7 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define READY_MS       timeout_scaled(60000)
 #define FIRST_PAUSE_MS 50

@@ -17,7 +17,7 @@ struct child {
 	bool killed;      /* by that */
 	bool slow;        /* its start, and that was told */
 	bool asked;       /* to end */
-	bool disk_failed; /* It has died of SIGBUS (runtime/region.h). */
+	bool disk_failed; /* It has died of SIGBUS (runtime/memory/region.h). */
 	uint64_t down_ms; /* when it ceased to be ready */
 	unsigned starts, failures, deaths, retries;
 	uint64_t deaths_since_ms;

@@ -12,7 +12,7 @@
 #include "base/mem.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define FRESH_S 5
 

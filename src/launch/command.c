@@ -9,8 +9,8 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "launch/role.h"
-#include "runtime/config.h"
-#include "runtime/once.h"
+#include "runtime/config/config.h"
+#include "runtime/config/once.h"
 
 enum option_id {
 	OPT_ROLE = 256,

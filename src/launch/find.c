@@ -11,7 +11,7 @@
 
 #include "base/mem.h"
 #include "launch/process.h"
-#include "runtime/address.h"
+#include "runtime/network/address.h"
 
 /* ---- masters and key ---- */
 

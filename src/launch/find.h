@@ -8,7 +8,7 @@
 #pragma once
 
 #include "base/err.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 #include "security/login.h"
 
 /* What the user has specified.  Each field may be NULL. */

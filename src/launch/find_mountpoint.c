@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "runtime/address.h"
+#include "runtime/network/address.h"
 
 #define FIRST_LOGIN_UID 1000
 

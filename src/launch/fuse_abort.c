@@ -11,10 +11,10 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "runtime/syscalls.h"
+#include "runtime/system/syscalls.h"
 
 #define LOG_MODULE "start"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define CONNECTIONS "/sys/fs/fuse/connections"
 

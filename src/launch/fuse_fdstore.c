@@ -11,10 +11,10 @@
 #include "base/mem.h"
 #include "launch/fuse_abort.h"
 #include "launch/service.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 
 #define LOG_MODULE "start"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Prefixes of the names of stored descriptors.  The mount's minor device number
  * follows, which is unique for as long as the mount exists. */

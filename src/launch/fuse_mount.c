@@ -19,10 +19,10 @@
 #include "launch/local_disk.h"
 #include "launch/process.h"
 #include "launch/spawn.h"
-#include "runtime/kernel.h"
-#include "runtime/mountpoint.h"
-#include "runtime/syscalls.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/system/kernel.h"
+#include "runtime/system/mountpoint.h"
+#include "runtime/system/syscalls.h"
 #include "wire/entries.h"
 
 #define ANSWER_MS timeout_scaled(3000)

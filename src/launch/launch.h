@@ -7,7 +7,7 @@
 #include "launch/command.h"
 #include "launch/fuse_mount.h"
 #include "launch/supervisor.h"
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 
 /* The descriptors of a child after SUPERVISOR_CTL_FD. */
 enum {

@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "launch/process.h"
-#include "runtime/this_host.h"
+#include "runtime/network/this_host.h"
 
 /* These outlast a job.  The first of the largest wins. */
 static const char *const lasting[] = {

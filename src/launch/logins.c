@@ -14,8 +14,8 @@
 #include "launch/launch.h"
 #include "launch/process.h"
 #include "launch/role.h"
-#include "runtime/address.h"
-#include "runtime/once.h"
+#include "runtime/config/once.h"
+#include "runtime/network/address.h"
 #include "security/login.h"
 #include "security/token_file.h"
 

@@ -10,10 +10,10 @@
 #include "base/mem.h"
 #include "launch/handover/version.h"
 #include "launch/service.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "start"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Returns a descriptor or -errno. */
 static int managed_open_version(const char *state_dir, int flags)

@@ -21,10 +21,10 @@
 #include "launch/process.h"
 #include "launch/role.h"
 #include "launch/stop_files.h"
-#include "runtime/io.h"
-#include "runtime/mountpoint.h"
-#include "runtime/syscalls.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/system/io.h"
+#include "runtime/system/mountpoint.h"
+#include "runtime/system/syscalls.h"
 
 /* Longer than all roles take to drain. */
 #define END_MS timeout_scaled(60000)

@@ -15,7 +15,7 @@
 #include <time.h>
 
 #include "base/err.h"
-#include "runtime/this_host.h"
+#include "runtime/network/this_host.h"
 
 struct node_role {
 	const char *name; /* "master", "worker", "api", "fuse", or a CSI role */

@@ -10,7 +10,7 @@
 #include <sys/un.h>
 #include <unistd.h>
 
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define ANSWER_MS timeout_scaled(10000)
 

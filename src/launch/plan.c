@@ -8,8 +8,8 @@
 #include "launch/launch.h"
 #include "launch/process.h"
 #include "launch/role.h"
-#include "runtime/once.h"
-#include "runtime/timeout.h"
+#include "runtime/config/once.h"
+#include "runtime/loop/timeout.h"
 
 /* A master reads its journal first, and a worker after a crash looks at all
  * that it has: with many millions of files that takes minutes. */

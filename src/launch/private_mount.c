@@ -17,10 +17,10 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "launch/spawn.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define LOG_MODULE "start"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* The user's groups outside the namespace, as ",GID,GID,". */
 #define GROUPS_VARIABLE "_ACACHED_OUTER_GROUPS"

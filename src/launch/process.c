@@ -18,12 +18,12 @@
 #include "base/utf8.h"
 #include "launch/account.h"
 #include "launch/service.h"
-#include "runtime/log.h"
-#include "runtime/permission.h"
-#include "runtime/rlimits.h"
-#include "runtime/syscalls.h"
-#include "runtime/this_host.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/network/this_host.h"
+#include "runtime/report/log.h"
+#include "runtime/system/permission.h"
+#include "runtime/system/rlimits.h"
+#include "runtime/system/syscalls.h"
 
 #define DEAD_HOLDER_WAIT_MS timeout_scaled(5000)
 #define DEAD_HOLDER_STEP_MS 20

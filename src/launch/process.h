@@ -8,7 +8,7 @@
 #pragma once
 
 #include "base/err.h"
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 
 /* state.dir, or the default; the caller frees it. */
 char *process_state_dir(const struct config *c);

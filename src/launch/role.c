@@ -16,13 +16,13 @@
 #include "launch/process.h"
 #include "launch/service.h"
 #include "launch/signals.h"
-#include "runtime/audit.h"
-#include "runtime/secret.h"
-#include "runtime/this_host.h"
+#include "runtime/network/this_host.h"
+#include "runtime/report/audit.h"
+#include "runtime/secrets/secret.h"
 #include "security/login.h"
 
 #define LOG_MODULE "role"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static _Atomic enum role_phase phase;
 static void (*exit_hook)(void *owner);

@@ -10,7 +10,7 @@
 #include <signal.h>
 #include <stdbool.h>
 
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 
 /* Exit statuses of a role besides 0 (drained) and 1 (failed: it is started
  * again, if it had been ready before). */
@@ -80,7 +80,8 @@ void role_warn(const struct role_env *env, const char *what);
  * supervisor or systemd, waits anew.  Call it every second or so. */
 void role_delay_stop(const struct role_env *env);
 
-/* Before role_ready(): audit_open() of runtime/audit.h, with its warning. */
+/* Before role_ready(): audit_open() of runtime/report/audit.h, with its
+ * warning. */
 struct audit *role_open_audit(const struct role_env *env, const char *name);
 
 /* Whether a call that no master answered failed for a reason that stays: our

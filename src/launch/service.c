@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/syscalls.h"
 
 enum { FIRST_FD = 3, MAX_FDS = 64 };
 

@@ -5,7 +5,7 @@
 #include <unistd.h>
 
 #include "base/defs.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static const int warnings[] = { SIGHUP,  SIGUSR1, SIGUSR2,   SIGPIPE,
 				SIGALRM, SIGXCPU, SIGXFSZ,   SIGVTALRM,

@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "launch/signals.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/syscalls.h"
 
 /* Above all that a child is given: there they are out of each other's way. */
 #define ASIDE 100

@@ -3,8 +3,9 @@
  *
  * 1. main.c copies its arguments, and overwrites the values of `--option` in
  *    the original ones so that `ps` shows no secret. launch/command.c parses
- *    the command line. runtime/config.c reads the configuration from the file,
- *    the environment and `--set`, driven by one table (runtime/config_keys.h).
+ *    the command line. runtime/config/config.c reads the configuration from the
+ * file, the environment and `--set`, driven by one table
+ * (runtime/config/config_keys.h).
  * 2. With `--background`, the process forks, and the parent waits until the
  *    child is ready (launch/process.c).
  * 3. Each role's folder in the state directory is locked.  The role's process
@@ -57,15 +58,15 @@
 #include "launch/run_hints.h"
 #include "launch/service.h"
 #include "launch/supervisor.h"
-#include "runtime/core_dump.h"
-#include "runtime/job_memory.h"
-#include "runtime/once.h"
-#include "runtime/syscalls.h"
-#include "runtime/timeout.h"
+#include "runtime/config/once.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/memory/job_memory.h"
+#include "runtime/secrets/core_dump.h"
+#include "runtime/system/syscalls.h"
 #include "security/login.h"
 
 #define LOG_MODULE "start"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { EXIT_FAILED = 1, EXIT_MISUSED = 2 };
 

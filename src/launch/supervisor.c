@@ -27,11 +27,11 @@
 #include "launch/child.h"
 #include "launch/service.h"
 #include "launch/signals.h"
-#include "runtime/rlimits.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/system/rlimits.h"
 
 #define LOG_MODULE "supervisor"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define SLOW_MS    20000 /* a start that lasts so long is told of */
 #define DRAIN_MS   timeout_scaled(10000)

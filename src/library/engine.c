@@ -21,11 +21,11 @@
 #include "library/memory.h"
 #include "library/path_cache.h"
 #include "rpc/transport.h"
-#include "runtime/lock.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/threads/lock.h"
 
 #define LOG_MODULE "client"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	MAX_MASTERS = 16,

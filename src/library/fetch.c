@@ -34,7 +34,7 @@
 #include "library/library.h"
 #include "library/memory.h"
 #include "library/path_cache.h"
-#include "runtime/lock.h"
+#include "runtime/threads/lock.h"
 
 enum {
 	MAX_FILES = 256,  /* in flight per batch */

@@ -12,9 +12,9 @@
 
 #include "base/mem.h"
 #include "launch/find_mountpoint.h"
-#include "runtime/config.h"
-#include "runtime/crypto.h"
-#include "runtime/this_host.h"
+#include "runtime/config/config.h"
+#include "runtime/network/this_host.h"
+#include "runtime/secrets/crypto.h"
 #include "security/local_login.h"
 
 #define DEFAULT_WAIT_MS 30000

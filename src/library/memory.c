@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/list.h"
-#include "runtime/lock.h"
+#include "runtime/threads/lock.h"
 
 #define ALIGNMENT 64
 #define KEPT_MAX  ((size_t)64 << 20)

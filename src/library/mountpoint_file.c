@@ -11,7 +11,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "wire/local_reads.h"
 
 /* Below this size, the FUSE requests for a checked read take longer than TCP.

@@ -29,8 +29,8 @@
 #include "base/mem.h"
 #include "client/name_prefetch.h"
 #include "client/operations.h"
-#include "runtime/secret.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/secrets/secret.h"
 
 enum {
 	/* Each lookup pays for some time with a session, which costs the leader

@@ -19,7 +19,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "manifest/format.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 enum {
 	BUFFER_MIN = 16 << 10, /* holds the largest entry */

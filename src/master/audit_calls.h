@@ -1,5 +1,5 @@
 /*
- * Writes the master's audit log (runtime/audit.h).
+ * Writes the master's audit log (runtime/report/audit.h).
  *
  * Each administrative call, deletion and change of permissions gets one line.
  * With audit.level "all", so does each other call that changes the namespace.
@@ -9,7 +9,7 @@
 
 #include "core/namespace/namespace.h"
 #include "rpc/server.h"
-#include "runtime/audit.h"
+#include "runtime/report/audit.h"
 
 /* Call before serving call `number` of LEADER_CALLS, because inode numbers are
  * resolved to paths in `tree` now. */

@@ -19,7 +19,7 @@
 #include "master/serve/serve.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define DRAIN_MS 5000 /* for what is under way to end */
 #define IDLE_MS  3000 /* then for under-storage */

@@ -16,12 +16,12 @@
 #include "master/metadata/precheck.h"
 #include "master/quorum/reachable.h"
 #include "master/serve/serve.h"
-#include "runtime/address.h"
-#include "runtime/address_match.h"
-#include "runtime/metrics.h"
+#include "runtime/network/address.h"
+#include "runtime/network/address_match.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static void fetch(void *owner, uint64_t index, raft_id member)
 {

@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "rpc/serving.h"
-#include "runtime/address.h"
+#include "runtime/network/address.h"
 
 static void advertise_add(char *out, const char *list, bool loopback)
 {

@@ -10,10 +10,10 @@
 
 #include "rpc/send_queue.h"
 #include "rpc/serving.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static struct out *begin(struct rpc_call *call, enum frame_kind kind,
 			 uint32_t number, uint64_t extra, msgpack_packer *body)

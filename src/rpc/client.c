@@ -9,7 +9,7 @@
 #include "rpc/bundle.h"
 #include "rpc/client_private.h"
 #include "rpc/method.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "wire/compressed.h"
 
 #define ZONE_SIZE 4096

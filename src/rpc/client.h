@@ -13,7 +13,7 @@
 #include <sys/uio.h>
 
 #include "rpc/auth.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct rpc_client;
 struct rpc_pending;

@@ -12,10 +12,10 @@
 
 #include <errno.h>
 
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define KEEPALIVE_MS 5000
 /* Silent ticks before the connection is closed. */

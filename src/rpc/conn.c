@@ -10,11 +10,11 @@
 
 #include "base/mem.h"
 #include "rpc/handshake.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "security/credential.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define BUF_SIZE (16u << 10)
 

@@ -9,7 +9,7 @@
 #include "rpc/auth.h"
 #include "rpc/out.h"
 #include "rpc/transport.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "wire/messages.h"
 #include "wire/version.h"
 

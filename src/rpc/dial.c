@@ -24,8 +24,8 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "rpc/socket.h"
-#include "runtime/address.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
+#include "runtime/network/address.h"
 
 #define STAGGER_MS 100 /* between attempts, and the wait for a fresh answer */
 /* After one candidate has refused, the others get this long.  That is enough

@@ -11,7 +11,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "runtime/resolver.h"
+#include "runtime/network/resolver.h"
 
 /* The state that all dials of a loop share. */
 struct dialer {

@@ -5,11 +5,11 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "security/credential.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* How often an established connection looks for a change of the credential. */
 #define RECHECK_MS 1000

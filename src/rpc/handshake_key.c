@@ -11,7 +11,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 /* Computes the proof of the server or of the client.  An old release knows one
  * key, and a rotation waits for it, so that is the oldest. */

@@ -1,5 +1,6 @@
 /*
- * Throttles wrong secrets in a server's handshakes (runtime/throttle.h).
+ * Throttles wrong secrets in a server's handshakes
+ * (runtime/secrets/throttle.h).
  *
  * A user may have chosen a weak secret.  Such a pre-shared key is not even
  * checked while its name is throttled at the client's address.  That client
@@ -14,11 +15,11 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "runtime/throttle.h"
+#include "runtime/secrets/throttle.h"
 #include "security/credential.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define KEY_ACCOUNT "" /* no pre-shared key has this name */
 

@@ -15,7 +15,7 @@
 #include "security/credential.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 void handshake_tls_start(struct conn *c, const struct hello *h)
 {

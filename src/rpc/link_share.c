@@ -11,7 +11,7 @@
 #include <assert.h>
 
 #include "rpc/tcp_flow.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	PROBES = 2,         /* flows that a tick checks for saturation */

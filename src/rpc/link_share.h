@@ -22,7 +22,7 @@
  */
 #pragma once
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 #define LINK_SHARE_TICK_MS   250  /* between two samples */
 #define LINK_SHARE_PACING_MS 2000 /* the longest time for one set of limits */

@@ -11,11 +11,11 @@
 
 #include "base/mem.h"
 #include "rpc/socket.h"
-#include "runtime/address.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
+#include "runtime/network/address.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define ACCEPTS_A_TURN 64
 #define ACCEPT_WAIT_MS 100 /* after running out of descriptors */

@@ -10,7 +10,7 @@
 #pragma once
 
 #include "rpc/transport.h"
-#include "runtime/resolver.h"
+#include "runtime/network/resolver.h"
 
 struct listener_options {
 	struct loop *loop;

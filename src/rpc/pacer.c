@@ -13,7 +13,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 
 #define SLICE_US 1000 /* of each loop iteration, plus at most one step */
 

@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct pacer;
 

@@ -7,11 +7,11 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "rpc/serving.h"
-#include "runtime/config.h"
-#include "runtime/metrics.h"
+#include "runtime/config/config.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static schema_str str_of(const char *s)
 {

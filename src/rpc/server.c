@@ -8,12 +8,12 @@
 
 #include "base/mem.h"
 #include "rpc/bundle.h"
-#include "runtime/metrics.h"
-#include "runtime/secret.h"
-#include "runtime/throttle.h"
+#include "runtime/report/metrics.h"
+#include "runtime/secrets/secret.h"
+#include "runtime/secrets/throttle.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* What one connection may have in flight; then it is read no further. */
 #define MAX_CALLS 4096

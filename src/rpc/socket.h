@@ -11,7 +11,7 @@
 
 #include "base/err.h"
 #include "rpc/transport.h"
-#include "runtime/resolver.h"
+#include "runtime/network/resolver.h"
 
 #define SOCKET_BOUND_LEN 300
 #define SOCKET_IP_LEN    80 /* for "[IPV6%ZONE]:PORT" */

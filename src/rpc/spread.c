@@ -29,9 +29,9 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/loop_pool.h"
-#include "runtime/metrics.h"
-#include "runtime/outbox.h"
+#include "runtime/loop/loop_pool.h"
+#include "runtime/loop/outbox.h"
+#include "runtime/report/metrics.h"
 #include "wire/frame.h"
 
 enum {

@@ -9,7 +9,7 @@
 #include <netinet/in.h>
 #include <sys/socket.h>
 
-#include "runtime/kernel.h"
+#include "runtime/system/kernel.h"
 
 struct tcp_flow_state tcp_flow_state(int fd)
 {

@@ -18,7 +18,7 @@
 #include <sys/types.h>
 
 #include "base/err.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct connection;
 struct listener;

@@ -12,8 +12,8 @@
 #include "rpc/listener.h"
 #include "rpc/socket.h"
 #include "rpc/tls_stream.h"
-#include "runtime/loop_uv.h"
-#include "runtime/watch.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/loop/watch.h"
 
 #define READS_A_TURN 64         /* then the other connections' turn */
 #define BYTES_A_TURN (4u << 20) /* the same */

@@ -12,8 +12,8 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "runtime/core_dump.h"
-#include "runtime/lock.h"
+#include "runtime/secrets/core_dump.h"
+#include "runtime/threads/lock.h"
 
 static struct mutex lock = { PTHREAD_MUTEX_INITIALIZER };
 

@@ -12,7 +12,7 @@
 #include "base/crc32c.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* The result of credential_export(), which is followed by its CRC32C.  A holder
  * of the cluster key stores only `trust`, an encoded trust_reply. */

@@ -13,10 +13,10 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define PEM_FILE_MAX (1 << 20)
 

@@ -22,7 +22,7 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "runtime/crypto.h"
+#include "runtime/secrets/crypto.h"
 
 #define EXTENSION_TYPE 0xffac /* from the range for private use */
 /* A pre-shared key belongs to one hash function, so both suites have it. */

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 struct credential;
 struct user_info;

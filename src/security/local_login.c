@@ -11,7 +11,7 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
-#include "runtime/core_dump.h"
+#include "runtime/secrets/core_dump.h"
 #include "wire/local_reads.h"
 
 #define RETRY_FIRST_MS 20

@@ -18,16 +18,16 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/core_dump.h"
-#include "runtime/io.h"
-#include "runtime/once.h"
-#include "runtime/textfile.h"
-#include "runtime/this_host.h"
+#include "runtime/config/once.h"
+#include "runtime/config/textfile.h"
+#include "runtime/network/this_host.h"
+#include "runtime/secrets/core_dump.h"
+#include "runtime/system/io.h"
 #include "security/token.h"
 #include "wire/tokens.h"
 
 #define LOG_MODULE "client"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define POINT_SHOWN_MIN 16 /* bytes of a mountpoint's path in its name */
 

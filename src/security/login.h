@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 #include "security/credential.h"
 
 #define LOGIN_TOKEN_ENV      "ACACHED_TOKEN"

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/crypto.h"
+#include "runtime/secrets/crypto.h"
 
 #define DERIVATION_LABEL "acached ticket 1"
 

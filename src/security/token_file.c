@@ -12,11 +12,11 @@
 
 #include "base/err.h"
 #include "base/mem.h"
-#include "runtime/io.h"
-#include "runtime/once.h"
+#include "runtime/config/once.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "client"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define RECORD_NAME "token-path"
 

@@ -14,11 +14,11 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "store/disk.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Reads that may fail before a disk is given up: a few bad sectors cost their
  * files, not all that lies beside them. */

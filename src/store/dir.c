@@ -10,7 +10,7 @@
 #include "store/index.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 struct entry *dir_next_locked(struct dir *d, struct list *after)
 {

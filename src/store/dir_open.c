@@ -29,15 +29,15 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/memory.h"
-#include "runtime/permission.h"
-#include "runtime/workpool_growing.h"
+#include "runtime/memory/memory.h"
+#include "runtime/system/permission.h"
+#include "runtime/threads/workpool_growing.h"
 #include "store/disk.h"
 #include "store/index.h"
 #include "store/medium.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Refuses a directory that another worker uses, by its pid. */
 static int take_lock(struct dir *d, struct err *err)

@@ -29,12 +29,12 @@
 
 #include "base/mem.h"
 #include "base/too_new.h"
-#include "runtime/io.h"
-#include "runtime/memory.h"
+#include "runtime/memory/memory.h"
+#include "runtime/system/io.h"
 #include "store/draft_table.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* The number is the version of the format of all logs in the folder. */
 #define FOLDER_PREFIX "drafts-"

@@ -19,13 +19,13 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "runtime/buffer.h"
-#include "runtime/io.h"
-#include "runtime/page_cache.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/system/io.h"
+#include "runtime/system/page_cache.h"
 #include "store/draft_table.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Shorter reads need the read-ahead of the page cache. */
 #define DIRECT_BYTES ((size_t)4 << 20)

@@ -22,7 +22,7 @@
 #include "store/draft_table.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define THREADS 16 /* per directory; most of them wait for syncs */
 

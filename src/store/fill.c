@@ -10,14 +10,14 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "runtime/rlimits.h"
+#include "runtime/system/rlimits.h"
 #include "store/disk.h"
 #include "store/file_io.h"
 #include "store/index.h"
 #include "store/sparse.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* One fill, on a disk thread. */
 struct fill {

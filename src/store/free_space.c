@@ -24,13 +24,13 @@
 #include <unistd.h>
 
 #include "base/size.h"
-#include "runtime/rlimits.h"
+#include "runtime/system/rlimits.h"
 #include "store/disk.h"
 #include "store/drafts.h"
 #include "store/file_io.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* The cache may always use this part of the space that others leave, so that it
  * still works on a disk that is nearly full without it. */

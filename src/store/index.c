@@ -13,11 +13,11 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/too_new.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "store/file_io.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define NAME     "index"
 #define NEW_NAME "index.new"

@@ -7,7 +7,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "store/index.h"
 #include "store/sparse.h"
 

@@ -10,7 +10,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "store/disk.h"
 
 /* ---- the descriptor ---- */

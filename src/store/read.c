@@ -10,11 +10,11 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "store/disk.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Up to here a copy out of the page cache costs less than a thread. */
 #define AT_ONCE (UINT64_C(256) << 10)

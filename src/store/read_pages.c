@@ -15,8 +15,8 @@
 #include <sys/uio.h>
 
 #include "base/crc32c.h"
-#include "runtime/buffer.h"
-#include "runtime/io.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/system/io.h"
 #include "store/disk.h"
 
 enum { HEAD, BODY, TAIL, PARTS };

@@ -27,12 +27,12 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "store/disk.h"
 #include "store/file_io.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define NAME     "recency"
 #define NEW_NAME "recency.new"

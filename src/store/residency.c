@@ -25,9 +25,9 @@
 #include <fcntl.h>
 
 #include "base/amount.h"
-#include "runtime/kernel.h"
-#include "runtime/page_cache.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/kernel.h"
+#include "runtime/system/page_cache.h"
+#include "runtime/system/syscalls.h"
 #include "store/disk.h"
 
 enum {

@@ -12,7 +12,7 @@
 #include "store/disk.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Bytes a turn, so that reads get their turn too. */
 #define TURN (UINT64_C(16) << 20)

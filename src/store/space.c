@@ -9,7 +9,7 @@
 #include "store/index.h"
 
 #define LOG_MODULE "store"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* How many files in use, or of other directories, a search steps over before it
  * gives up. */

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/memory.h"
+#include "runtime/memory/memory.h"
 #include "store/disk.h"
 #include "store/index.h"
 

@@ -17,7 +17,7 @@
 
 #include "base/err.h"
 #include "core/policy/tiers.h"
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 
 /* Bytes that are there or not, and have one checksum: the unit of filling. */
 #define STORE_PAGE (UINT64_C(128) << 10)

@@ -9,7 +9,7 @@
 #include <strings.h>
 
 #define LOG_MODULE "ufs"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Returns whether `key` matches `pattern`.  A `*` in the pattern matches
  * `scope`, or any text if `scope` is NULL. */

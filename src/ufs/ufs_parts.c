@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/job_memory.h"
+#include "runtime/memory/job_memory.h"
 
 #define MIB    (UINT64_C(1) << 20)
 #define MEMORY job_memory_cap(JOB_UPLOAD, 64 * MIB)

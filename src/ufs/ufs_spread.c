@@ -18,7 +18,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/ufs_attempts.h"
 
 enum {

@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "runtime/loop_pool.h"
+#include "runtime/loop/loop_pool.h"
 #include "ufs/ufs.h"
 
 struct ufs_spread;

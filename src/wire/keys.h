@@ -18,7 +18,7 @@
  * `enrolled` process has a certificate from a master, and no cluster key.
  * `name` describes the process to the operator.  Unless `expires_ms` is 0,
  * `expiring` names a credential of the process that needs to be renewed
- * (runtime/validity.h). */
+ * (runtime/secrets/validity.h). */
 #define KEY_REPORT(F)          \
 	F(str, name)           \
 	F(u64_array, accepted) \

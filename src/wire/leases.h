@@ -57,14 +57,14 @@
  *
  * A program that uses the library sends its session id in `program`, and 0 in
  * `session`.  Release 0.3.0, which would treat it as a mountpoint, then fails
- * with -EINVAL.  `pid` is valid in `pid_space` (runtime/pid_space.h).  Fails
- * with -EUSERS if the leader has too many sessions.
+ * with -EINVAL.  `pid` is valid in `pid_space` (runtime/system/pid_space.h).
+ * Fails with -EUSERS if the leader has too many sessions.
  *
  * Before the leader forgets directories, it sends mountpoints a number in
  * `census`.  A mountpoint then searches for the directories that its host holds
- * (runtime/held_dirs.h).  A later request repeats the number, and lists up to
- * CENSUS_MAX of them in `held_dirs` and `held_paths`.  Release 0.4.0 never
- * answers.
+ * (runtime/system/held_dirs.h).  A later request repeats the number, and lists
+ * up to CENSUS_MAX of them in `held_dirs` and `held_paths`.  Release 0.4.0
+ * never answers.
  *
  * Unless `leave_ms` is 0, the session ends after that time.  A census still
  * waits for the mountpoint's next process, unless `unmounted` is set.

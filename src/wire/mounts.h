@@ -10,7 +10,7 @@
 #define OPTION_SEAL_PURPOSE "options"
 
 /* A mount option.  Storage credentials are sent and stored encrypted in
- * `sealed` (runtime/secret.h), and then `value` is empty. */
+ * `sealed` (runtime/secrets/secret.h), and then `value` is empty. */
 #define MOUNT_OPTION(F) \
 	F(str, key)     \
 	F(str, value)   \

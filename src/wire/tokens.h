@@ -19,8 +19,8 @@
 #define TOKEN_PATHS_BYTES    4096 /* of all paths together */
 #define SUBJECT_NAME_MAX     128  /* bytes */
 
-/* The purpose string for encrypting tokens' secrets (runtime/secret.h).  The
- * encryption context is the token's id as 16 hexadecimal digits. */
+/* The purpose string for encrypting tokens' secrets (runtime/secrets/secret.h).
+ * The encryption context is the token's id as 16 hexadecimal digits. */
 #define TOKEN_SEAL_PURPOSE "tokens"
 
 /*

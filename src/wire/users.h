@@ -16,8 +16,8 @@
  * accounts, and below the ranges that containers use. */
 #define USER_FIRST_UID 70000
 
-/* The purpose string for encrypting users' secrets (runtime/secret.h).  The
- * encryption context is the user's name. */
+/* The purpose string for encrypting users' secrets (runtime/secrets/secret.h).
+ * The encryption context is the user's name. */
 #define USER_SEAL_PURPOSE "users"
 
 /* The purposes of the keys with which the gateways sign: WebHDFS tokens and

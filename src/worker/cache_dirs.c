@@ -16,11 +16,11 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "store/drafts.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* The default directory.  It is listed by this relative path, because it moves
  * with a copy of the worker's directory. */

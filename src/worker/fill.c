@@ -11,7 +11,7 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "worker/state.h"
 
 /* A write is retried for about a second if its space is about to be freed. */

@@ -14,7 +14,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "security/ticket.h"
 #include "security/ticket_needs.h"
 #include "worker/state.h"

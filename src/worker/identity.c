@@ -13,12 +13,12 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "runtime/io.h"
-#include "runtime/secret.h"
-#include "runtime/this_host.h"
+#include "runtime/network/this_host.h"
+#include "runtime/secrets/secret.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define BOOT_ID_LEN 36
 

@@ -6,10 +6,10 @@
 
 #include "http/admin.h"
 #include "launch/role.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static int idle_health(void *owner ATTR_UNUSED, struct err *err)
 {

@@ -2,8 +2,8 @@
 #include "worker/job_share.h"
 
 #include "base/amount.h"
-#include "runtime/buffer.h"
-#include "runtime/job_memory.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/memory/job_memory.h"
 #include "worker/state.h"
 
 /* Half is for the largest read, and half for fetches. */

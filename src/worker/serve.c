@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "store/drafts.h"
 #include "worker/heartbeat/tiers.h"
 #include "worker/state.h"

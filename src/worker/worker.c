@@ -9,15 +9,15 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/address.h"
-#include "runtime/memory.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/memory/memory.h"
+#include "runtime/network/address.h"
 #include "worker/fetch/sources.h"
 #include "worker/state.h"
 #include "worker/write/spill_note.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* What calls in flight get to end when the worker stops, then to tell that they
  * have failed, then what was cancelled to end. */

@@ -11,7 +11,7 @@
 #include "client/operations.h"
 #include "load.h"
 #include "rpc/transport.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "security/credential.h"
 
 enum { MASTERS_MAX = 8, ROOT = 1 };

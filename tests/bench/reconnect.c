@@ -19,7 +19,7 @@
 #include "rpc/client.h"
 #include "rpc/method.h"
 #include "rpc/transport.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "security/credential.h"
 
 #define LOOPS 4 /* so that together they outrun the master */

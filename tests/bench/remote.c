@@ -19,7 +19,7 @@
 #include "bench.h"
 #include "client/operations.h"
 #include "rpc/transport.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "security/credential.h"
 
 struct file {

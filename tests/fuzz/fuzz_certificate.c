@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "fuzz/fuzz.h"
 #include "fuzz/seeds.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "security/certificate.h"
 
 static const uint8_t key[SECRET_KEY_LEN] = "the key of the cluster";

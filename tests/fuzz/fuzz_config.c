@@ -9,8 +9,8 @@
 #include "base/mem.h"
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
-#include "runtime/config.h"
-#include "runtime/log.h"
+#include "runtime/config/config.h"
+#include "runtime/report/log.h"
 
 static void try_config(const char *file, const char *const *sets)
 {

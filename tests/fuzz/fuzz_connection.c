@@ -16,7 +16,7 @@
 #include "rpc/handshake.h"
 #include "rpc/method.h"
 #include "rpc/server.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static struct cluster {
 	struct loop *loop;

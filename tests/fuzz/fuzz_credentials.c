@@ -14,7 +14,7 @@
 #include "cli/fs/mount_options.h"
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "security/keyring.h"
 #include "security/login.h"
 #include "ufs/s3/s3_command.h"

@@ -14,7 +14,7 @@
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
 #include "lib/sim.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "store/drafts.h"
 
 #define FOLDER    "drafts-1-01000000000000000000000000000000"

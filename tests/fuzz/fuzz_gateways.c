@@ -28,9 +28,9 @@
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
 #include "lib/sim.h"
-#include "runtime/log.h"
-#include "runtime/loop_uv.h"
-#include "runtime/secret.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/log.h"
+#include "runtime/secrets/secret.h"
 
 #define SECRET "0123456789abcdef"
 #define BASIC  "Ym9iOjAxMjM0NTY3ODlhYmNkZWY=" /* "bob:" SECRET */

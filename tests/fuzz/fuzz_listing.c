@@ -15,7 +15,7 @@
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
 #include "master/events/s3_event.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "ufs/azure/azure_listing.h"
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/hdfs/hdfs_response.h"

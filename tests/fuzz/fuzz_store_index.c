@@ -16,7 +16,7 @@
 #include "fuzz/fuzz.h"
 #include "fuzz/scratch.h"
 #include "lib/sim.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "store/medium.h"
 #include "store/store.h"
 

@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 /* raft/uv.h, whose system headers have another struct dirent. */
 void raft_uv_set_segment_size(struct raft_io *io, size_t size);

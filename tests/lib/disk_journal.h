@@ -9,7 +9,7 @@
 #include "master/journal/arena.h"
 #include "master/journal/journal.h"
 #include "master/journal/raft_disk.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct disk_journal {
 	/* The caller's, to be set before the start; the rest zero. */

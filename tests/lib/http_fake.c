@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
 
 struct conn {
 	struct list link;

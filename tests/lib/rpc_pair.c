@@ -7,8 +7,8 @@
 #include "base/mem.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
-#include "runtime/loop_pool.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_pool.h"
+#include "runtime/loop/loop_uv.h"
 #include "security/credential.h"
 
 static void use_tls(struct rpc_pair *p)

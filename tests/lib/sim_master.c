@@ -6,7 +6,7 @@
 
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define ARENA_BYTES ((size_t)256 << 20)
 #define EPOCH_MS    UINT64_C(1700000000000)

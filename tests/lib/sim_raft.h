@@ -10,7 +10,7 @@
 #include <raft.h>
 
 #include "master/journal/checkpoint.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct sim_disk;
 

@@ -16,7 +16,7 @@
 #include "rpc/client.h"
 #include "rpc/method.h"
 #include "rpc/transport.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "security/token.h"
 
 #define LIFE_MS   600000

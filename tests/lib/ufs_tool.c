@@ -46,9 +46,9 @@
 #include "codec/s3_sign.h"
 #include "codec/text.h"
 #include "lib/ufs_tool_write.h"
-#include "runtime/environment.h"
-#include "runtime/loop_uv.h"
-#include "runtime/metrics.h"
+#include "runtime/config/environment.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/metrics.h"
 #include "ufs/ufs.h"
 
 enum { MAX_FIELDS = 1024 };

@@ -24,7 +24,7 @@
 
 #include "base/mem.h"
 #include "codec/text.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 static bool has(const struct ufs_pull *p, uint64_t offset)
 {

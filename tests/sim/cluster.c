@@ -8,7 +8,7 @@
 #include "lib/sim.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define STEPS   150
 #define STEP_MS 200

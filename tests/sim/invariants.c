@@ -13,7 +13,7 @@
 #include "sim/masters.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define TERMS 4096
 

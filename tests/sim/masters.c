@@ -17,7 +17,7 @@
 #include "master/state/state.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define STEPS     300
 #define STEP_MS   100

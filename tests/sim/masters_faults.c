@@ -10,7 +10,7 @@
 #include "sim/masters.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Logs a fault, to help with replaying a seed. */
 static void log_fault(const struct masters_sim *sim, const char *what,

@@ -11,7 +11,7 @@
 #include "sim/rotation.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define SHARD_HEAD 16 /* bytes that identify a shard */
 

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "lib/tempdir.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "sim/random.h"
 
 #define AT_ONCE      2

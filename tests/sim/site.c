@@ -8,7 +8,7 @@
 #include "lib/sim.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define CAPACITY       (UINT64_C(512) << 20)
 #define RECOVER_OPTION "acached.recover"

@@ -10,7 +10,7 @@
 #include "sim/site.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define WRITE_BYTES (1 << 20)
 /* Valid until the end of the enclosing expression. */

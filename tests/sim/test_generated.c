@@ -49,7 +49,7 @@
 #include "sim/seeds.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	UPLOAD_MS = 10000, /* A large file takes from half of this to all. */

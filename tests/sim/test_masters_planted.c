@@ -4,7 +4,7 @@
  * (--wrap).
  */
 
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "sim/masters.h"
 #include "sim/seeds.h"
 

@@ -3,7 +3,7 @@
  * replaced when this program is linked (--wrap), and it must fail soon.
  */
 
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "sim/seeds.h"
 #include "sim/sim.h"
 

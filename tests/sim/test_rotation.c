@@ -13,7 +13,7 @@
 #include "sim/seeds.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define N_JOBS 2
 /* The upload of a shard takes at most this long. */

@@ -15,7 +15,7 @@
 #include "sim/writing.h"
 
 #define LOG_MODULE "sim"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define STEPS    150
 #define STEP_MS  600

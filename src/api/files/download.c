@@ -24,9 +24,9 @@
 #include "api/files/files_state.h"
 #include "base/backoff.h"
 #include "client/granted.h"
-#include "runtime/buffer.h"
-#include "runtime/job_memory.h"
-#include "runtime/metrics.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/memory/job_memory.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	PART_MIN = 256 << 10,

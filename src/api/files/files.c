@@ -10,7 +10,7 @@
  * All loops share the cache under one lock, and get copies of its entries.
  */
 #include "api/files/files_state.h"
-#include "runtime/job_memory.h"
+#include "runtime/memory/job_memory.h"
 
 #include <stdlib.h>
 

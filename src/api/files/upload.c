@@ -27,7 +27,7 @@
 #include "api/files/owner.h"
 #include "api/request/users.h"
 #include "core/ownership.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 enum { TRIES = 8 };
 

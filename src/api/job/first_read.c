@@ -21,9 +21,9 @@
 
 #include "api/job/outgoing.h"
 #include "client/fill.h"
-#include "runtime/buffer.h"
-#include "runtime/job_memory.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/memory/job_memory.h"
 
 #define WAIT_MS  timeout_scaled(3000) /* for the head, and for the body */
 #define PAUSE_MS 10000

@@ -10,7 +10,7 @@
 #include "api/files/files_state.h"
 #include "api/job/job.h"
 #include "base/crc32c.h"
-#include "runtime/job_memory.h"
+#include "runtime/memory/job_memory.h"
 
 #define KNOWN_BYTES job_memory_cap(JOB_ANSWERS, 64 << 20)
 

@@ -21,7 +21,7 @@
 #include "http/peer_account.h"
 
 #define LOG_MODULE "api"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 struct job_gateway {
 	struct api *api;

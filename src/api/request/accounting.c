@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "api/request/users.h"
-#include "runtime/audit.h"
-#include "runtime/metrics.h"
+#include "runtime/report/audit.h"
+#include "runtime/report/metrics.h"
 
 struct counters {
 	const char *service;

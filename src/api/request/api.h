@@ -23,10 +23,10 @@ struct api {
 	const struct role_env *env;
 	const struct rpc_identity *identity;
 	struct client *client;
-	struct workpool *pool;     /* for blocking work: disks, name service */
-	struct audit *audit;       /* runtime/audit.h; NULL if disabled */
-	struct users *users;       /* api/request/users.h */
-	struct api_files *files;   /* api/files/files.h */
+	struct workpool *pool;   /* for blocking work: disks, name service */
+	struct audit *audit;     /* runtime/report/audit.h; NULL if disabled */
+	struct users *users;     /* api/request/users.h */
+	struct api_files *files; /* api/files/files.h */
 	struct attempts *attempts; /* api/request/attempts.h */
 	unsigned uploads;          /* including those still being cleaned up */
 	atomic_uint active_requests;

@@ -1,10 +1,10 @@
 /* Applies the throttle for wrong secrets to HTTP requests (attempts.h). */
 #include "api/request/attempts.h"
 
-#include "runtime/throttle.h"
+#include "runtime/secrets/throttle.h"
 
 #define LOG_MODULE "api"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 struct attempts {
 	struct mutex lock;

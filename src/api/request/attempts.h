@@ -1,6 +1,7 @@
 /*
- * Throttles wrong secrets at the gateways and the web UI (runtime/throttle.h).
- * All services and loops of the process share the budgets.
+ * Throttles wrong secrets at the gateways and the web UI
+ * (runtime/secrets/throttle.h). All services and loops of the process share the
+ * budgets.
  *
  * `account` is the user name or access key that the request claims.  Other
  * loops may spend its budget while a secret is verified.  So the verdict counts

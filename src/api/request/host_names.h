@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 
 enum host_kind { HOST_ACCOUNT, HOST_GROUP, HOST_KINDS };
 

@@ -23,10 +23,10 @@
 #include "api/request/host_names.h"
 #include "base/map.h"
 #include "codec/base64.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 #define LOG_MODULE "api"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { POLL_MS = 1000, RELOAD_GAP_MS = 10 };
 

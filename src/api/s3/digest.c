@@ -9,7 +9,7 @@
 
 #include "base/crc32c.h"
 #include "base/crc64nvme.h"
-#include "runtime/crypto.h"
+#include "runtime/secrets/crypto.h"
 
 static const struct {
 	const char *name, *field, *element;

@@ -14,7 +14,7 @@
 #include "base/time_ns.h"
 
 #define LOG_MODULE "api"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { PAUSE_MIN_MS = 250, PAUSE_MAX_MS = 600000 };
 

@@ -19,7 +19,7 @@
 #include "api/s3/expiry.h"
 #include "api/s3/routes.h"
 #include "base/crc32c.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 /* ---- helpers for operations ---- */
 

@@ -16,7 +16,7 @@
 #include "api/request/accounting.h"
 
 #define LOG_MODULE "api"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define DECLARATION "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n"
 

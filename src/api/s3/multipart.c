@@ -33,7 +33,7 @@
 #include "api/s3/tags.h"
 #include "base/time_ns.h"
 #include "client/writer_join.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 enum {
 	TIME_DIGITS = 12,

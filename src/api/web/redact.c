@@ -15,7 +15,7 @@
 
 #include "api/files/files.h"
 #include "base/utf8.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define REDACT_TIMEOUT_MS timeout_scaled(2000)
 

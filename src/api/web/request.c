@@ -13,7 +13,7 @@
 #include "api/request/users.h"
 #include "api/web/page.h"
 #include "base/utf8.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 const char *web_parameter(struct web_request *r, const char *name)
 {

@@ -6,7 +6,7 @@
 
 #include "api/request/api.h"
 #include "client/operations.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "show/json.h"
 
 #define CALL_TIMEOUT_MS timeout_scaled(2000)

@@ -4,7 +4,7 @@
  */
 #pragma once
 
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 #include "show/counts.h"
 
 /* Build "total" from cumulative counters, and "recent" from the increase of the

@@ -33,7 +33,7 @@
 #include "codec/url.h"
 
 #define LOG_MODULE "api"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define COOKIE "hadoop.auth"
 

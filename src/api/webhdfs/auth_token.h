@@ -10,7 +10,7 @@
 #include <stdint.h>
 
 #include "codec/text.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "wire/users.h"
 
 #define TOKEN_KIND       "WEBHDFS delegation"

@@ -9,7 +9,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "runtime/crypto.h"
+#include "runtime/secrets/crypto.h"
 
 enum { CHUNK = 512, MD5_BYTES = 16 };
 

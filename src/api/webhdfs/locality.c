@@ -22,7 +22,7 @@
 #include <string.h>
 
 #define LOG_MODULE "api"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define PAUSE_MS 1000
 

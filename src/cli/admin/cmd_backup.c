@@ -21,7 +21,7 @@
 #include "cli/cli.h"
 #include "cli/terminal.h"
 #include "cli/text.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define PIECE    ((size_t)1 << 20)
 #define ATTEMPTS 3

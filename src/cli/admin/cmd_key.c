@@ -16,7 +16,7 @@
 #include "base/mem.h"
 #include "cli/admin/quorum_view.h"
 #include "cli/text.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "security/keyring.h"
 
 #define TIMEOUT_MS     15000 /* for the cluster to become ready */

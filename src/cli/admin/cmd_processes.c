@@ -10,7 +10,7 @@
 #include "cli/commands.h"
 #include "cli/process.h"
 #include "cli/text.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LINES 20 /* of each log, unless it is said */
 

@@ -11,8 +11,8 @@
 #include "base/mem.h"
 #include "cli/admin/quorum_view.h"
 #include "cli/text.h"
-#include "runtime/address.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/network/address.h"
 
 /* After this, a master counts as not responding. */
 #define SILENT_MS timeout_scaled(2000)

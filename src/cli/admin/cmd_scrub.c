@@ -9,7 +9,7 @@
 #include "cli/commands.h"
 #include "cli/process.h"
 #include "cli/text.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define WAIT_MS timeout_scaled(3000) /* for one that does not answer */
 

@@ -10,7 +10,7 @@
 #include "base/path.h"
 #include "cli/admin/subjects.h"
 #include "cli/text.h"
-#include "runtime/address.h"
+#include "runtime/network/address.h"
 #include "security/token.h"
 
 /* The choices of --role, in the order of its help. */

@@ -13,7 +13,7 @@
 #include "cli/sample.h"
 #include "cli/terminal.h"
 #include "cli/text.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 #define BUSIEST_MS  60000
 #define LINES       10

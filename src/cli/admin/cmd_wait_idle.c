@@ -15,7 +15,7 @@
 #include "base/mem.h"
 #include "cli/commands.h"
 #include "cli/text.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define DEFAULT_TIMEOUT "1m"
 #define ANSWER_MS       timeout_scaled(3000)

@@ -9,9 +9,9 @@
 
 #include "base/mem.h"
 #include "rpc/socket.h"
-#include "runtime/address.h"
-#include "runtime/address_match.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/network/address.h"
+#include "runtime/network/address_match.h"
 #include "show/cluster.h"
 
 #define TIMEOUT_MS timeout_scaled(2000)

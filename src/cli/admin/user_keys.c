@@ -5,7 +5,7 @@
 #include <errno.h>
 #include <string.h>
 
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 
 enum { SECRET_MIN = 8 };
 

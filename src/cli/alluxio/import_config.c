@@ -9,8 +9,8 @@
 #include "cli/alluxio/import.h"
 #include "cli/alluxio/settings.h"
 #include "codec/text.h"
-#include "runtime/address.h"
-#include "runtime/config_value.h"
+#include "runtime/config/config_value.h"
+#include "runtime/network/address.h"
 #include "show/json.h"
 
 #define MASTER_PORT "19998"

@@ -7,7 +7,7 @@
 
 #include <stdbool.h>
 
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 
 struct property {
 	char *key;

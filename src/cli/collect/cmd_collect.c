@@ -20,8 +20,8 @@
 #include "cli/text.h"
 #include "launch/process.h"
 #include "rpc/transport.h"
-#include "runtime/io.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/system/io.h"
 
 #define TIMEOUT_MS    30000
 #define POLL_MS       20

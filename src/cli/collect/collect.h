@@ -14,7 +14,7 @@
 #include "cli/collect/tarball.h"
 #include "cli/progress.h"
 #include "launch/node.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* At most, for one call to a process. */
 #define COLLECT_CALL_MS timeout_scaled(5000)

@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "cli/collect/collect.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "show/json.h"
 
 #define FILE_MAX      ((size_t)4 << 20)

@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "cli/collect/collect.h"
-#include "runtime/this_host.h"
+#include "runtime/network/this_host.h"
 
 /* Those that a host does not have are skipped. */
 static const struct host_file {

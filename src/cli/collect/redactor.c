@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "base/option.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "security/token.h"
 
 #define VALUE_MIN 6

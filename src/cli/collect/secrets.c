@@ -12,7 +12,7 @@
 #include "base/option.h"
 #include "cli/collect/collect.h"
 #include "client/mount_secrets.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 
 #define KEY_FILE_MAX 4096
 

@@ -21,7 +21,7 @@
 #include "cli/copy/side.h"
 #include "cli/persist_wait.h"
 #include "core/temp_name.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 #define TICK_MS      100
 #define DISK_THREADS 8

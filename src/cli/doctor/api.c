@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "cli/doctor/doctor.h"
 #include "cli/process.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define TIMEOUT_MS timeout_scaled(3000)
 

@@ -4,7 +4,7 @@
 
 #include "cli/doctor/doctor.h"
 #include "cli/text.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* A cluster that does not answer at once is a finding. */
 #define WAIT_MS timeout_scaled(3000)

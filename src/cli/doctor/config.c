@@ -15,7 +15,7 @@
 #include "launch/node.h"
 #include "launch/process.h"
 #include "rpc/socket.h"
-#include "runtime/cache_space.h"
+#include "runtime/config/cache_space.h"
 #include "security/token_file.h"
 
 /* Below this a journal soon has no room. */

@@ -8,7 +8,7 @@
 #include "cli/doctor/doctor.h"
 #include "launch/node.h"
 #include "launch/role.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define TIMEOUT_MS timeout_scaled(3000)
 

@@ -13,8 +13,8 @@
 
 #include "cli/doctor/doctor.h"
 #include "cli/mountpoint_probe.h"
-#include "runtime/kernel.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/kernel.h"
+#include "runtime/system/mountpoint.h"
 
 void doctor_kernel(struct cli *cli ATTR_UNUSED, struct finding *f)
 {

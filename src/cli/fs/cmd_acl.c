@@ -23,7 +23,7 @@
 #include "cli/list.h"
 #include "cli/process.h"
 #include "cli/text.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 #include "show/acl_spec.h"
 
 static const char *const xattr_names[SCOPES] = { ACL_ACCESS_NAME,

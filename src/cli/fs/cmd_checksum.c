@@ -8,7 +8,7 @@
 #include "cli/commands.h"
 #include "cli/fs/content.h"
 #include "cli/text.h"
-#include "runtime/crypto.h"
+#include "runtime/secrets/crypto.h"
 
 /* In the order of --algorithm's words. */
 enum { MD5, SHA256, CRC32C };

@@ -10,7 +10,7 @@
 #include "cli/cli.h"
 #include "cli/fs/via_mountpoint.h"
 #include "cli/text.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "show/cluster.h"
 
 /* A worker that does not answer is part of the explanation. */

@@ -19,7 +19,7 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 #include "wire/prefetch_list.h"
 
 enum { OPEN_TRIES = 50 };

@@ -25,7 +25,7 @@
 #include "cli/persist_wait.h"
 #include "cli/text.h"
 #include "manifest/sorter.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 enum {
 	NAMED_MAX = 20,   /* warnings of one kind */

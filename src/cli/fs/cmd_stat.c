@@ -11,7 +11,7 @@
 #include "cli/cli.h"
 #include "cli/fs/policy_text.h"
 #include "cli/text.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* A worker that does not answer is part of the explanation. */
 #define EXPLAIN_WAIT_MS timeout_scaled(5000)

@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "cli/list.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 /* Bytes a read. */
 #define CHUNK (4u << 20)

@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "cli/jobs.h"
 #include "cli/progress.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 #include "wire/path_list.h"
 
 #define PARTS_IN_MEMORY 16

@@ -9,8 +9,8 @@
 #include "base/mem.h"
 #include "cli/commands.h"
 #include "cli/text.h"
-#include "runtime/textfile.h"
-#include "runtime/this_host.h"
+#include "runtime/config/textfile.h"
+#include "runtime/network/this_host.h"
 
 #define MAX_HOSTS ((size_t)1 << 20) /* maximum size of a host file in bytes */
 

@@ -16,7 +16,7 @@
 #include "base/option.h"
 #include "cli/commands.h"
 #include "cli/text.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 
 enum { MAX_OPTION_FILE = 1 << 20, MAX_TOKEN_FILE = 16 << 10 };
 

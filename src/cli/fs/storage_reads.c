@@ -6,7 +6,7 @@
 
 #include "base/mem.h"
 #include "base/pinned_version.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum { BATCH_FILES = 1024, PARALLEL = 128 };
 

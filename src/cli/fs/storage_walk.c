@@ -12,7 +12,7 @@
 #include "base/mem.h"
 #include "cli/text.h"
 #include "cli/words.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum { WALK_PARALLEL = 16, PAGE_ENTRIES = 1000 };
 

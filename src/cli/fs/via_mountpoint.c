@@ -17,7 +17,7 @@
 #include "base/mem.h"
 #include "cli/text.h"
 #include "launch/find.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 #include "wire/file_cached.h"
 
 /* A load keeps up to AHEAD files open, and starts read-ahead of the first

@@ -19,7 +19,7 @@
 #include "cli/sample.h"
 #include "cli/text.h"
 #include "launch/role.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 
 /* The exit status if the local processes respond, but their cluster is down
  * or refuses them.  It differs from CLI_PARTLY, because restarting them would

@@ -20,7 +20,7 @@
 #include "launch/closed_files.h"
 #include "launch/fuse_mount.h"
 #include "launch/stop_files.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* Kept short, so that an unresponsive master does not delay a stop. */
 #define QUERY_TIMEOUT_MS timeout_scaled(1000)

@@ -9,7 +9,7 @@
 #include "cli/health.h"
 #include "cli/node_cluster.h"
 #include "cli/text.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define WAIT_MS      timeout_scaled(3000)
 #define NODE_REFUSED "credential_refused"

@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "cli/mountpoint_probe.h"
 #include "launch/fuse_mount.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 
 static char **one_dir(const char *dir)
 {

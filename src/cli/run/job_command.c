@@ -17,8 +17,8 @@
 #include "cli/text.h"
 #include "launch/private_mount.h"
 #include "launch/spawn.h"
-#include "runtime/syscalls.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/system/syscalls.h"
 
 /* How long a sender may take to get from the task to a witness. */
 #define WITNESS_MS timeout_scaled(300)

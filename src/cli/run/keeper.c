@@ -27,9 +27,9 @@
 #include "launch/signals.h"
 #include "launch/supervisor.h"
 #include "launch/warning.h"
-#include "runtime/crypto.h"
-#include "runtime/environment.h"
-#include "runtime/syscalls.h"
+#include "runtime/config/environment.h"
+#include "runtime/secrets/crypto.h"
+#include "runtime/system/syscalls.h"
 #include "wire/leftovers.h"
 
 enum {

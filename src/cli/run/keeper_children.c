@@ -15,7 +15,7 @@
 #include "launch/signals.h"
 #include "launch/spawn.h"
 #include "launch/supervisor.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define WARNING "warning: "
 /* keeper_warn_if_empty() replaces this warning of `fs mount`. */

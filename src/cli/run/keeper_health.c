@@ -13,7 +13,7 @@
 #include "cli/run/run_memory.h"
 #include "cli/text.h"
 #include "launch/supervisor.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "ufs/driver.h"
 
 #define POLL_MS 2000

@@ -12,7 +12,7 @@
 #include "cli/run/slots.h"
 #include "cli/text.h"
 #include "launch/supervisor.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "wire/format.h"
 #include "wire/leftovers.h"
 #include "wire/persist_errors.h"

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "cli/run/keeper.h"
 #include "launch/run_hints.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "wire/leftovers.h"
 
 struct roll_call {

@@ -15,8 +15,8 @@
 #include "base/mem.h"
 #include "cli/run/meeting_room.h"
 #include "cli/run/slurm.h"
-#include "runtime/secret.h"
-#include "runtime/this_host.h"
+#include "runtime/network/this_host.h"
+#include "runtime/secrets/secret.h"
 
 #define TASKS_MAX 65536
 

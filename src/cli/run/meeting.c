@@ -17,8 +17,8 @@
 #include "cli/run/meeting_room.h"
 #include "cli/run/slots.h"
 #include "launch/run_hints.h"
-#include "runtime/io.h"
-#include "runtime/memory.h"
+#include "runtime/memory/memory.h"
+#include "runtime/system/io.h"
 
 #define OFFER_FORMAT " %" PRIx64 " %" PRIu64 " %" PRIx64 " %d %d"
 /* Releases with other rounds cannot parse it. */

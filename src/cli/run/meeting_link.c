@@ -12,8 +12,8 @@
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "runtime/resolver.h"
-#include "runtime/this_host.h"
+#include "runtime/network/resolver.h"
+#include "runtime/network/this_host.h"
 
 #define SOCKET_TYPE (SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK)
 

@@ -1,8 +1,8 @@
 /* The TCP connections of meeting_room.h, which carry encrypted texts. */
 #pragma once
 
-#include "runtime/address.h"
-#include "runtime/secret.h"
+#include "runtime/network/address.h"
+#include "runtime/secrets/secret.h"
 
 #define LINK_TEXT_MAX 4096 /* with the NUL; longer texts are truncated */
 

@@ -26,9 +26,9 @@
 #include "cli/run/meeting_link.h"
 #include "launch/process.h"
 #include "launch/supervisor.h"
-#include "runtime/crypto.h"
-#include "runtime/io.h"
-#include "runtime/this_host.h"
+#include "runtime/network/this_host.h"
+#include "runtime/secrets/crypto.h"
+#include "runtime/system/io.h"
 
 enum {
 	POLL_MS = 100,

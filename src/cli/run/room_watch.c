@@ -11,7 +11,7 @@
 
 #include "base/mem.h"
 #include "launch/run_hints.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define TICK_MS   500
 #define SILENT_MS timeout_scaled(8000)

@@ -3,9 +3,9 @@
 
 #include <inttypes.h>
 
-#include "runtime/job_memory.h"
-#include "runtime/memory.h"
-#include "runtime/memory_ledger.h"
+#include "runtime/memory/job_memory.h"
+#include "runtime/memory/memory.h"
+#include "runtime/memory/memory_ledger.h"
 
 #define FINDING "names exceed the memory budget"
 /* A job that affords less has next to no page cache. */

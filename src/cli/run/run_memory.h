@@ -1,4 +1,5 @@
-/* The keeper's part in the memory budget of a job (runtime/job_memory.h). */
+/* The keeper's part in the memory budget of a job
+ * (runtime/memory/job_memory.h). */
 #pragma once
 
 #include "cli/run/keeper.h"

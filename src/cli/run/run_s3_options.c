@@ -10,8 +10,8 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "cli/text.h"
-#include "runtime/secret.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/s3/s3_config.h"
 
 /* Free the result with split_free(), before `words`. */

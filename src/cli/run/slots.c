@@ -26,8 +26,8 @@
 #include "launch/node.h"
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
-#include "runtime/io.h"
-#include "runtime/this_host.h"
+#include "runtime/network/this_host.h"
+#include "runtime/system/io.h"
 
 #define RECORD "slot"
 #define RECORD_FORMAT \

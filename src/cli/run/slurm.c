@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "cli/run/processes.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 /* Higher IDs are those of a batch script, or of the shell of salloc. */
 #define STEP_MAX    0xffffffefLL

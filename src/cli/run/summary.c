@@ -11,7 +11,7 @@
 #include "base/size.h"
 #include "cli/cli.h"
 #include "launch/node.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define ASK_MS timeout_scaled(10000)
 #define INCOMPLETE                                                           \

@@ -24,7 +24,7 @@
 #include "launch/run_hints.h"
 #include "launch/spawn.h"
 #include "launch/supervisor.h"
-#include "runtime/core_dump.h"
+#include "runtime/secrets/core_dump.h"
 
 /* After a signal, other tasks may be saving a checkpoint through this node. */
 #define SIGNAL_LINGER_MS 300000

@@ -10,7 +10,7 @@
 #include "launch/node.h"
 #include "launch/open_writes.h"
 #include "launch/supervisor.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* For a process such as tee(1), which ends just after the command. */
 #define GRACE_MS 5000

@@ -10,11 +10,11 @@
 #include "launch/signals.h"
 #include "rpc/server.h"
 #include "rpc/transport.h"
-#include "runtime/loop_uv.h"
-#include "runtime/watch.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/loop/watch.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static struct {
 	const struct role_env *env;

@@ -6,7 +6,7 @@
 
 #include "csi/common/volume_metrics.h"
 #include "launch/role.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct csi_process_hooks {
 	/* For /readyz: 0 if ready, or else an error that says why not. */

@@ -7,7 +7,7 @@
 #pragma once
 
 #include "client/client.h"
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 
 struct csi_token_client;
 

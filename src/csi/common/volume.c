@@ -19,7 +19,7 @@
 #include "base/path.h"
 #include "base/utf8.h"
 #include "csi/common/driver.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 #include "security/token.h"
 #include "wire/entries.h"
 

@@ -14,7 +14,7 @@
 #include "base/mem.h"
 #include "client/operations.h"
 #include "http/admin.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define ANSWER_MS 2000 /* Prometheus waits 10 s by default. */
 #define REPLY_MAX (256 << 10)

@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct http_admin;
 struct volume_metrics;

@@ -23,7 +23,7 @@
 #include "csi/controller/methods.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define KUBERNETES_PREFIX "csi.storage.k8s.io/"
 

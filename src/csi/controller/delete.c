@@ -22,7 +22,7 @@
 #include "csi/controller/methods.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 struct delete_job {
 	struct controller_job job;

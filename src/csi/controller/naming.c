@@ -8,7 +8,7 @@
 
 #include "base/path.h"
 #include "core/temp_name.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 #define NAME_CHARACTERS                                        \
 	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ" \

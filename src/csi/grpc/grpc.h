@@ -20,7 +20,7 @@
 #include <stdbool.h>
 
 #include "base/err.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 /* The numbers are those of the protocol. */
 enum grpc_code {

@@ -11,11 +11,11 @@
 #include "base/mem.h"
 #include "csi/grpc/private.h"
 #include "csi/grpc/session.h"
-#include "runtime/secret.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
+#include "runtime/secrets/secret.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { CHECK_MS = 500, READ_BYTES = 16 << 10 };
 

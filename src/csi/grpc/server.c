@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "csi/grpc/private.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 /* Escaping makes a message up to four times as long, and clients accept 8 KiB
  * of headers. */

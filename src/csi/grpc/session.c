@@ -21,7 +21,7 @@
 #include "csi/grpc/headers.h"
 #include "csi/grpc/private.h"
 #include "csi/grpc/strings.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 #define NO_DEADLINE UINT64_MAX
 

@@ -28,7 +28,7 @@
 #include "launch/handover/version.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static const char *mirror_peer_name(const struct csi_mountpoints *m)
 {

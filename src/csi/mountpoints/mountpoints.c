@@ -8,10 +8,10 @@
 #include "csi/mountpoints/table.h"
 #include "launch/handover/version.h"
 #include "launch/process.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define TICK_MS          200
 #define LEAVE_WARNING_MS 10000

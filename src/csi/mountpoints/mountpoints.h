@@ -18,9 +18,9 @@
 
 #include <sys/types.h>
 
-#include "runtime/config.h"
-#include "runtime/loop.h"
-#include "runtime/timeout.h"
+#include "runtime/config/config.h"
+#include "runtime/loop/loop.h"
+#include "runtime/loop/timeout.h"
 
 #define CSI_KEY_LEN 24 /* hexadecimal digits */
 

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
 
 /* More than a list of all mountpoints.  Beyond it, the peer is disconnected. */
 #define QUEUE_MAX 2048

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "launch/handover/message.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct csi_peer;
 

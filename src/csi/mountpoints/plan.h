@@ -11,7 +11,7 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* The standby steps in for a connected driver that serves nothing this long. */
 #define PLAN_UNSERVED_MS timeout_scaled(1000)

@@ -19,8 +19,8 @@
 #include "launch/fuse_abort.h"
 #include "launch/managed.h"
 #include "launch/process.h"
-#include "runtime/io.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/io.h"
+#include "runtime/system/mountpoint.h"
 
 bool record_is_key(const char *name)
 {

@@ -19,10 +19,10 @@
 #include "base/mem.h"
 #include "launch/managed.h"
 #include "launch/spawn.h"
-#include "runtime/io.h"
-#include "runtime/memory.h"
-#include "runtime/syscalls.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
+#include "runtime/memory/memory.h"
+#include "runtime/system/io.h"
+#include "runtime/system/syscalls.h"
 
 #define PID_DIGITS 10
 #define OOM_FILE   "/proc/self/oom_score_adj"

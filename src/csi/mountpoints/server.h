@@ -11,8 +11,8 @@
 #pragma once
 
 #include "csi/mountpoints/record.h"
-#include "runtime/config.h"
-#include "runtime/loop.h"
+#include "runtime/config/config.h"
+#include "runtime/loop/loop.h"
 
 /* They keep a mountpoint alive without a server.  Both are -1, or neither. */
 struct descriptors {

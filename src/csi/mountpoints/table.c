@@ -19,12 +19,12 @@
 #include "base/mem.h"
 #include "launch/handover/version.h"
 #include "launch/managed.h"
-#include "runtime/metrics.h"
-#include "runtime/secret.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
+#include "runtime/secrets/secret.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* A server that was ready this long has not failed to start. */
 #define SETTLED_MS 10000

@@ -10,7 +10,7 @@
 #include "csi/mountpoints/mountpoints.h"
 #include "csi/mountpoints/plan.h"
 #include "csi/mountpoints/server.h"
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 
 struct table_entry {
 	struct csi_mountpoints *table;

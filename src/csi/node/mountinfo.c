@@ -14,7 +14,7 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 
 static bool mountinfo_has_option(const char *options, const char *option)
 {

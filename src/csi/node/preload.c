@@ -21,10 +21,10 @@
 #include "base/mem.h"
 #include "client/operations.h"
 #include "csi/common/token_client.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define WAIT_MS   60000
 #define REPEAT_S  600 /* a path is loaded at most once in this time */

@@ -13,8 +13,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/syscalls.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
+#include "runtime/system/syscalls.h"
 
 /* In memory that is shared with the child. */
 struct probe_result {

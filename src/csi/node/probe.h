@@ -12,7 +12,7 @@
 #include <sys/statfs.h>
 #include <sys/types.h>
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct prober {
 	struct loop *loop;

@@ -19,10 +19,10 @@
 #include "csi/node/preload.h"
 #include "csi/node/service.h"
 #include "csi/node/target.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* A lost connection fails at once. */
 #define PROBE_TARGET_MS     timeout_scaled(1000)

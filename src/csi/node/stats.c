@@ -13,10 +13,10 @@
 #include "csi/node/service.h"
 #include "csi/node/target.h"
 #include "launch/spawn.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define PROBE_MS timeout_scaled(5000)
 

@@ -16,7 +16,7 @@
 #include "csi/node/mountinfo.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define INTERVAL_MS 5000
 

@@ -10,7 +10,7 @@
 #pragma once
 
 #include "csi/mountpoints/mountpoints.h"
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 
 struct sweeper;
 

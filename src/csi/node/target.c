@@ -21,10 +21,10 @@
 
 #include "base/mem.h"
 #include "csi/node/mountinfo.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/syscalls.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define STAGING_SUFFIX ".acached-staging"
 

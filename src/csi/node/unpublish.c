@@ -13,7 +13,7 @@
 #include "csi/node/target.h"
 
 #define LOG_MODULE "csi"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define STOP_WAIT_MS 2000
 

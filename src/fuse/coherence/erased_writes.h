@@ -27,7 +27,7 @@
 #include <sys/types.h>
 
 #include "base/list.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 enum { ERASED_WRITES_MS = 1000 };
 

@@ -29,7 +29,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 #include "wire/messages.h"
 
 /* A retry is expected for this long after a refusal. */

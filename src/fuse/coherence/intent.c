@@ -10,8 +10,8 @@
 #include <sys/stat.h>
 #include <sys/syscall.h>
 
-#include "runtime/kernel.h"
-#include "runtime/proc_refusals.h"
+#include "runtime/system/kernel.h"
+#include "runtime/system/proc_refusals.h"
 
 /* A system call, as /proc shows it. */
 struct syscall_info {

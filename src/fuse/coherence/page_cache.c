@@ -32,7 +32,7 @@
 #include "fuse/session/receivers.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { THREADS = 8, LOCKED_PAGE_MS = 5000 };
 

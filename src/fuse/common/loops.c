@@ -6,9 +6,9 @@
 #include "base/mem.h"
 #include "fuse/session/receivers.h"
 #include "rpc/transport.h"
-#include "runtime/loop_pool.h"
-#include "runtime/metrics.h"
-#include "runtime/outbox.h"
+#include "runtime/loop/loop_pool.h"
+#include "runtime/loop/outbox.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	READY_CHECK_MS = 20,

@@ -6,8 +6,9 @@
  * one core to a few gigabytes per second.  So the first loop hands reads to
  * other loops.  Each is a thread with its own client and connections.  The
  * number of loops in use grows with their total CPU load, as
- * runtime/loop_pool.h says.  Reads of the same 256 MiB of a file stay on one
- * loop, so that the worker sees one sequential reader, unless they are striped.
+ * runtime/loop/loop_pool.h says.  Reads of the same 256 MiB of a file stay on
+ * one loop, so that the worker sees one sequential reader, unless they are
+ * striped.
  *
  * The first loop bounds the rate of a large host, so it does as little as
  * possible.  It reads nothing itself once four loops are in use, or for a

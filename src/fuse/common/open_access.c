@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "core/ownership.h"
-#include "runtime/proc_refusals.h"
+#include "runtime/system/proc_refusals.h"
 
 /* ---- reading /proc ---- */
 

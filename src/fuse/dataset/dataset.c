@@ -25,7 +25,7 @@
 #include "fuse/prefetch/control_file.h"
 #include "fuse/read/audit_opens.h"
 #include "fuse/view/request.h"
-#include "runtime/buffer.h"
+#include "runtime/memory/buffer.h"
 
 #define TTL_S (365 * 86400.0)
 

@@ -21,8 +21,8 @@
 #include "fuse/metadata/metadata.h"
 #include "fuse/view/moved_dirs.h"
 #include "fuse/view/name_cache.h"
-#include "runtime/buffer.h"
-#include "runtime/secret.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/secrets/secret.h"
 
 enum {
 	LISTED_BITS = 15,

@@ -4,7 +4,7 @@
 #include <errno.h>
 
 #include "fuse/session/errors.h"
-#include "runtime/proc_refusals.h"
+#include "runtime/system/proc_refusals.h"
 
 /* The driver and the standby run in the node's PID namespace. */
 static bool kubelet_may_be_caller(fuse_req_t req)

@@ -13,7 +13,7 @@
 #include "fuse/session/memory_file.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define REPORT_RETRY_MS 250
 

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "client/operations.h"
 #include "fuse/session/wait.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 
 struct bind_search {
 	struct bind_roots *roots;

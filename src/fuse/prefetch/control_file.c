@@ -15,11 +15,11 @@
 #include "base/mem.h"
 #include "fuse/prefetch/bind_root.h"
 #include "fuse/session/memory_file.h"
-#include "runtime/syscalls.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
+#include "runtime/system/syscalls.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define DIR_NAME  ".acached"
 #define FILE_NAME "prefetch"

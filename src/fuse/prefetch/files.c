@@ -15,8 +15,8 @@
 #include "base/mem.h"
 #include "fuse/prefetch/lists.h"
 #include "fuse/prefetch/pull.h"
-#include "runtime/buffer.h"
-#include "runtime/metrics.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/report/metrics.h"
 
 /* Only this much of each file is prefetched; read-ahead covers the rest. */
 #define FILE_BYTES (UINT64_C(16) << 20)

@@ -16,12 +16,12 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "fuse/prefetch/lists.h"
-#include "runtime/syscalls.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
+#include "runtime/system/syscalls.h"
 #include "wire/prefetch_list.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Limit on a list's prefetched but unread bytes.  It is enough for
  * multi-process data loaders with one batch per process.  Workers have their

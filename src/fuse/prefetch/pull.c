@@ -8,8 +8,8 @@
 #include "fuse/prefetch/lists.h"
 #include "fuse/session/receivers.h"
 #include "fuse/session/wait.h"
-#include "runtime/buffer.h"
-#include "runtime/metrics.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/report/metrics.h"
 
 enum pull_state {
 	PULL_PROBING, /* the kernel is being asked */

@@ -19,8 +19,8 @@
 #include "client/certify.h"
 #include "client/operations.h"
 #include "fuse/programs/program_rights.h"
-#include "runtime/address.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/network/address.h"
 #include "wire/local_certificate.h"
 
 enum {

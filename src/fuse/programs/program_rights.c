@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "fuse/common/squash_rules.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 
 /* The masters check either all modes for uid 0, or none. */
 #define ROOT_CAPABILITIES \

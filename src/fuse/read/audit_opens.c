@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "client/operations.h"
-#include "runtime/audit.h"
+#include "runtime/report/audit.h"
 
 enum { QUEUE = 1 << 16, BATCH = 1000, FLUSH_MS = 300 };
 

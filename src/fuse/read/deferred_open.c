@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "fuse/read/reads.h"
 #include "fuse/session/wait.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum { OPEN_MS = 10000 };
 enum { REPORTS = 12 }; /* per client_in_use_ms() */

@@ -8,9 +8,9 @@
 #include "core/policy/page_bypass.h"
 #include "fuse/common/squash_rules.h"
 #include "fuse/read/streams.h"
-#include "runtime/cgroup.h"
-#include "runtime/memory.h"
-#include "runtime/page_cache.h"
+#include "runtime/memory/memory.h"
+#include "runtime/system/cgroup.h"
+#include "runtime/system/page_cache.h"
 
 enum { READER_MS = 60000 }; /* until a limit is read again */
 enum { LOOKUPS_PER_SECOND = 64 };

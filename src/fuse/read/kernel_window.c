@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "core/policy/access_pattern.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 
 enum {
 	SMALL_KIB = 128,

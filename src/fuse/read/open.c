@@ -13,7 +13,7 @@
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
 #include "fuse/session/wait.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 /* An OPEN that waits: for the master, if the attributes of the file are not
  * known, then for the worker. */

@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "client/granted.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 /* The kernel's ABI 7.40, which is newer than the header of Debian 12. */
 struct backing_map {

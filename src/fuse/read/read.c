@@ -26,9 +26,9 @@
 #include "fuse/session/receivers.h"
 #include "fuse/session/splice.h"
 #include "fuse/session/wait.h"
-#include "runtime/buffer.h"
-#include "runtime/metrics.h"
-#include "runtime/page_cache.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/report/metrics.h"
+#include "runtime/system/page_cache.h"
 
 /* A READ that was not answered at once. */
 struct reading {

@@ -26,7 +26,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "core/policy/access_pattern.h"
-#include "runtime/buffer.h"
+#include "runtime/memory/buffer.h"
 
 #define CHUNK_MAX  (8 * STREAM_PAGE)
 #define LONG_READ  (4 * STREAM_PAGE)

@@ -5,7 +5,7 @@
 #include <string.h>
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* A request lies at its place or behind it, past those that hang: as many as
  * the kernel reads ahead (fs.c), one behind the other. */

@@ -7,7 +7,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
-#include "runtime/syscalls.h"
+#include "runtime/system/syscalls.h"
 
 /* The thread sanitizer takes clone() for a fork.  The helper shares its state,
  * so it would then ignore the locks of the calling thread.  It does not

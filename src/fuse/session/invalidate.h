@@ -10,7 +10,7 @@
 #pragma once
 
 #include "fuse/session/session.h"
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 
 /* The caller keeps it allocated until `done`. */
 struct invalidation {

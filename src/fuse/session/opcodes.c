@@ -4,7 +4,7 @@
 #include <fcntl.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 static const enum metric upcalls[] = {
 	[FUSE_LOOKUP] = METRIC_upcalls_lookup,

@@ -30,9 +30,9 @@
 
 #include "base/mem.h"
 #include "fuse/session/opcodes.h"
-#include "runtime/loop_pool.h"
-#include "runtime/loop_uv.h"
-#include "runtime/metrics.h"
+#include "runtime/loop/loop_pool.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	BATCH = 16,          /* requests */

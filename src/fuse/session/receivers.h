@@ -22,7 +22,7 @@
 
 #include <stddef.h>
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct fuse_in_header;
 struct receivers;

@@ -18,14 +18,14 @@
 #include "fuse/session/memory_file.h"
 #include "fuse/session/opcodes.h"
 #include "fuse/session/receivers.h"
-#include "runtime/kernel.h"
-#include "runtime/metrics.h"
-#include "runtime/secret.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
+#include "runtime/report/metrics.h"
+#include "runtime/secrets/secret.h"
+#include "runtime/system/kernel.h"
 #include "wire/messages.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* The kernel's ABI after Linux 6.1 (7.38), whose header Debian 12 has. */
 #define INIT2_HAS_RESEND  (1u << 7) /* FUSE_HAS_RESEND, of flags2 */

@@ -23,7 +23,7 @@
 #include <time.h>
 
 #include "base/err.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct fuse_out_header;
 struct origin;

@@ -4,7 +4,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/buffer.h"
+#include "runtime/memory/buffer.h"
 
 struct request *request_new(fuse_req_t req, const struct request_ops *ops,
 			    fuse_ino_t node, const char *text)

@@ -10,7 +10,7 @@
 #include "launch/private_mount.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { LOGGED_A_SECOND = 10 };
 

@@ -15,8 +15,8 @@
 #include "base/mem.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/write_handle.h"
-#include "runtime/proc_refusals.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/proc_refusals.h"
+#include "runtime/system/syscalls.h"
 
 enum {
 	SHELL_FDS = 10,

@@ -24,10 +24,10 @@
 #include "fuse/view/name_cache.h"
 #include "fuse/write/lock.h"
 #include "fuse/write/write_handle.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	/* A batch starts after this delay, or when it has so many files. */

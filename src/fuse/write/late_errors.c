@@ -17,10 +17,10 @@
 #include "client/operations.h"
 #include "fuse/session/errors.h"
 #include "fuse/session/memory_file.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* A file that was replaced in its storage has no version that could be removed,
  * so its error is dropped after this time. */

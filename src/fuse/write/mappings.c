@@ -24,7 +24,7 @@
 #include "base/mem.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/write_handle.h"
-#include "runtime/proc_refusals.h"
+#include "runtime/system/proc_refusals.h"
 
 enum {
 	/* /proc blocks for a process that waits for a file system. */

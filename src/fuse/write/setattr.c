@@ -27,7 +27,7 @@
 #include "launch/private_mount.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum setattr_step {
 	OPEN_WRITE_HANDLE,

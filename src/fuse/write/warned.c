@@ -20,7 +20,7 @@
 #include "launch/warning.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	PATIENCE_MS = WARNING_PATIENCE_S * 1000,

@@ -23,7 +23,7 @@
 #include "fuse/write/warned.h"
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
-#include "runtime/buffer.h"
+#include "runtime/memory/buffer.h"
 
 static struct node *written_node(fuse_req_t req, fuse_ino_t node)
 {

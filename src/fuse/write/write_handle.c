@@ -27,10 +27,10 @@
 #include "fuse/write/mappings.h"
 #include "fuse/write/writeback.h"
 #include "fuse/write/writer_slots.h"
-#include "runtime/job_memory.h"
+#include "runtime/memory/job_memory.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* When all handles together use more memory than this, the least recently
  * written one releases its buffers. */

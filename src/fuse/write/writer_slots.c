@@ -8,10 +8,10 @@
 
 #include "client/writer.h"
 #include "fuse/session/memory_file.h"
-#include "runtime/rlimits.h"
+#include "runtime/system/rlimits.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define LEAST_SLOTS 64
 #define WARM_LARGE  8

@@ -19,7 +19,7 @@ enum { WRITER_SLOTS = 1 << 15, WRITER_SLOTS_WARM = 256 };
 
 struct writer_slots {
 	char *bytes;
-	uint32_t n; /* WRITER_SLOTS, or fewer under runtime/rlimits.h */
+	uint32_t n; /* WRITER_SLOTS, or fewer under runtime/system/rlimits.h */
 	bool has_run_out;
 	bool used[WRITER_SLOTS];
 	uint32_t warm[WRITER_SLOTS_WARM], n_warm; /* count as used */

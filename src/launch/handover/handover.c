@@ -16,12 +16,12 @@
 #include "launch/process.h"
 #include "launch/role.h"
 #include "launch/stop_files.h"
-#include "runtime/lock.h"
-#include "runtime/timeout.h"
-#include "runtime/workpool.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/threads/lock.h"
+#include "runtime/threads/workpool.h"
 
 #define LOG_MODULE "start"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	REQUEST_MS = 5000, /* from a connection to its request */

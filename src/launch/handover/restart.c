@@ -16,10 +16,10 @@
 #include "launch/handover/state.h"
 #include "launch/handover/version.h"
 #include "launch/role.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define LOG_MODULE "start"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { DRY_RUN_MS = 10000 };
 

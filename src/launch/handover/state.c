@@ -17,7 +17,7 @@
 #include "launch/handover/version.h"
 #include "launch/role.h"
 #include "launch/service.h"
-#include "runtime/once.h"
+#include "runtime/config/once.h"
 
 #define INHERIT_OPTION "--inherit="
 

@@ -23,7 +23,7 @@ int state_check(const struct message *m, struct err *err) MUST_CHECK;
  * options. */
 int state_load_roles(struct launch *l, struct message *m,
 		     struct err *err) MUST_CHECK;
-/* Restores the files of runtime/once.h.  Call it before loading the
+/* Restores the files of runtime/config/once.h.  Call it before loading the
  * configuration. */
 void state_load_files(struct message *m);
 /* Takes the rest.  Call it after the children are planned. */

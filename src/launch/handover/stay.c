@@ -19,7 +19,7 @@
 #include "launch/role.h"
 
 #define LOG_MODULE "start"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { RETRY_MS = 100 };
 

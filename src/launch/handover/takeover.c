@@ -24,10 +24,10 @@
 #include "launch/node.h"
 #include "launch/process.h"
 #include "launch/role.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define LOG_MODULE "start"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	ANSWER_MS = 10000,    /* while the giver's roles still serve */

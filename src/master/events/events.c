@@ -9,14 +9,14 @@
 #include "base/mem.h"
 #include "master/events/s3_event.h"
 #include "master/state/state.h"
-#include "runtime/metrics.h"
-#include "runtime/secret.h"
-#include "runtime/textfile.h"
-#include "runtime/throttle.h"
-#include "runtime/timeout.h"
+#include "runtime/config/textfile.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
+#include "runtime/secrets/secret.h"
+#include "runtime/secrets/throttle.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	BODY_MAX = 256 << 10,

@@ -9,8 +9,8 @@
 #include <time.h>
 
 #include "core/namespace/security/subjects.h"
-#include "runtime/metrics.h"
-#include "runtime/validity.h"
+#include "runtime/report/metrics.h"
+#include "runtime/secrets/validity.h"
 
 #define SUBJECTS_PER_UPDATE 256
 

@@ -1,6 +1,7 @@
 /*
- * Lists the credentials that are due for renewal (runtime/validity.h): those of
- * this master and of the processes that report to it, the CA, and join tokens.
+ * Lists the credentials that are due for renewal (runtime/secrets/validity.h):
+ * those of this master and of the processes that report to it, the CA, and join
+ * tokens.
  *
  * Runs on the master's loop.
  */

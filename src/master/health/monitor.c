@@ -15,9 +15,9 @@
 #include "core/namespace/format.h"
 #include "master/health/mount_reads.h"
 #include "master/health/worker_names.h"
-#include "runtime/metrics.h"
-#include "runtime/timeout.h"
-#include "runtime/validity.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
+#include "runtime/secrets/validity.h"
 
 enum { UPDATE_MS = 500, MEMBERS_MAX = 64, PATH_SHOWN = 4096 };
 

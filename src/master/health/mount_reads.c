@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum { PATH_SHOWN = 4096 };
 

@@ -13,10 +13,10 @@
 
 #include "base/map.h"
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* A write of the file on the pool.  It may outlive the names. */
 struct names_save {

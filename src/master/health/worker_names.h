@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 #include "wire/schema.h"
 
 struct worker_names;

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/syscalls.h"
 
 #define CHILD_S 600 /* timeout, in case a corrupt namespace has a cycle */
 

@@ -12,7 +12,7 @@
 #include <sys/types.h>
 
 #include "base/err.h"
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 
 #define FORKED_TASK_TEXT ((size_t)64 << 10) /* longer output is cut off */
 

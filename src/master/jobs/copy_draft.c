@@ -14,8 +14,8 @@
 
 #include "base/mem.h"
 #include "master/workers/draft_targets.h"
-#include "runtime/secret.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/secrets/secret.h"
 
 #define CANDIDATES 16
 /* Timeout of `draft_use`, whose result is ignored. */

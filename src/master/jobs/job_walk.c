@@ -13,7 +13,7 @@
 #include "master/metadata/resolve.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define RESOLVE_AHEAD 256 /* concurrent lookups, shared by all jobs */
 /* All jobs together take this many steps before they yield to the loop.  A step

@@ -22,7 +22,7 @@
 #include "core/namespace/cluster/job_list.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define TURN 1024 /* calls of next() per loop iteration, for all jobs */
 

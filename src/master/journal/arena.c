@@ -7,8 +7,8 @@
 
 #include "base/defs.h"
 #include "base/mem.h"
-#include "runtime/kernel.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/kernel.h"
+#include "runtime/system/syscalls.h"
 
 /* The step in which the arena grows; a multiple of every page size. */
 #define HUGE_PAGE ((size_t)2 << 20)

@@ -14,7 +14,7 @@
 #include <stddef.h>
 
 #include "base/err.h"
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 
 struct arena {
 	void *base;

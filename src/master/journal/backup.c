@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define TRAILER_VERSION 1
 #define TRAILER_MAGIC   UINT64_C(0x314b434142434100) /* "\0ACBACK1" */

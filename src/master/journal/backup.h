@@ -12,7 +12,7 @@
 #include <stdint.h>
 
 #include "base/err.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 #define BACKUP_TRAILER_LEN 80 /* bytes */
 

@@ -20,7 +20,7 @@
 #include "base/mem.h"
 #include "master/journal/image_file.h"
 #include "master/journal/newer_state.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/syscalls.h"
 
 /* From this size on, freeing a file's pages and blocks would stall the loop. */
 #define LARGE_BYTES (16 << 20)

@@ -18,9 +18,9 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/too_new.h"
-#include "runtime/io.h"
-#include "runtime/lock.h"
-#include "runtime/parallel.h"
+#include "runtime/system/io.h"
+#include "runtime/threads/lock.h"
+#include "runtime/threads/parallel.h"
 
 #define IMAGE_MAGIC UINT64_C(0x31544b5043434100) /* "\0ACCPKT1" */
 #define PIECE       ((size_t)256 << 10)

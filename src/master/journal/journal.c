@@ -7,11 +7,11 @@
 
 #include "base/mem.h"
 #include "core/namespace/format.h"
-#include "runtime/job_memory.h"
-#include "runtime/metrics.h"
+#include "runtime/memory/job_memory.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define CHECKPOINT_BYTES (UINT64_C(32) << 20)
 #define SPACE_POLL_MS    500

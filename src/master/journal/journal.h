@@ -19,8 +19,8 @@
 #include "master/journal/arena.h"
 #include "master/journal/checkpoint.h"
 #include "master/journal/command_times.h"
-#include "runtime/timeout.h"
-#include "runtime/workpool.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/threads/workpool.h"
 
 struct journal;
 

@@ -8,10 +8,10 @@
 
 #include "base/mem.h"
 #include "master/journal/raft_files.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define RETRY_MS 1000
 #define LATE_MS  30000 /* raft tries by itself, and says nothing */

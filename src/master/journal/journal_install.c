@@ -25,7 +25,7 @@
 #include "master/journal/raft_files.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static void install_reset(struct journal *j)
 {

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 /* An append in flight.  If it fails, libraft gets no callback until it is
  * closed. */

@@ -11,7 +11,7 @@
 #include "core/namespace/links/links.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define WAITING_MAX ((size_t)64 << 20)
 #define RETRY_MS    20

@@ -13,7 +13,7 @@
 
 #include <errno.h>
 
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define TRANSFER_TIMEOUT_MS timeout_scaled(1000)
 #define SILENT_MS           timeout_scaled(500)

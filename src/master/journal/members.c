@@ -15,7 +15,7 @@
 #include <string.h>
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* A member is promoted when it lags by at most this many entries. */
 #define PROMOTE_MAX_LAG 64

@@ -15,12 +15,12 @@
 #include "master/journal/raft_files.h"
 #include "master/journal/raft_meta.h"
 #include "master/journal/raft_truncate.h"
-#include "runtime/io.h"
-#include "runtime/loop_uv.h"
-#include "runtime/secret.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/secrets/secret.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "raft"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define SEGMENT_BYTES ((size_t)16 << 20)
 #define START_BYTES   ((size_t)1 << 20)

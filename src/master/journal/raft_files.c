@@ -17,10 +17,10 @@
 #include "base/too_new.h"
 #include "master/journal/raft_format.h"
 #include "master/journal/raft_meta.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "raft"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define SECTOR   512
 #define BLOCK    4096

@@ -16,10 +16,10 @@
 #include "base/mem.h"
 #include "master/journal/newer_state.h"
 #include "master/journal/raft_files.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "raft"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define PLAUSIBLE_FORMAT_MAX 255 /* A larger number is damage. */
 

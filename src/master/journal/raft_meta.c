@@ -11,7 +11,7 @@
 
 #include "base/crc32c.h"
 #include "master/journal/raft_format.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define SUM_NAME  "metadata.sum"
 #define SUM_MAGIC UINT64_C(0x316d757361746561) /* "aetasum1" */

@@ -11,7 +11,7 @@
 
 #include "master/journal/raft_files.h"
 #include "master/journal/raft_format.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define CONFIGURATION_FORMAT 1
 #define TERM                 1

@@ -15,10 +15,10 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "raft"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define MARKER_NAME "cut"
 

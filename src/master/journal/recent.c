@@ -4,7 +4,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/job_memory.h"
+#include "runtime/memory/job_memory.h"
 
 struct item {
 	struct list link;

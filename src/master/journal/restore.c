@@ -24,10 +24,10 @@
 #include "master/journal/image_file.h"
 #include "master/journal/raft_disk.h"
 #include "master/journal/raft_restore.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* A file in `raft_dir` with the trailer of the backup that was restored. */
 #define RESTORED_FILE "restored"

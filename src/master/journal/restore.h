@@ -14,7 +14,7 @@
 #include <stdint.h>
 
 #include "master/journal/checkpoint.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 struct restore {
 	const char *file;     /* the backup */

@@ -21,11 +21,11 @@
 
 #include "base/mem.h"
 #include "core/lock_table.h"
-#include "runtime/secret.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/secrets/secret.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { RENEW_WAIT_MS = LEASE_MS / 5, LOCK_SESSIONS_MAX = 16384 };
 enum { ABANDONED_MS = 600000 };

@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "master/leases/session.h"
 #include "master/leases/shares.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 /* ---- the queue of a session ---- */
 

@@ -16,7 +16,7 @@
 #include "base/mem.h"
 #include "master/leases/session.h"
 #include "master/leases/shares.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	/* Limits for one session.  Beyond them, leases last longer. */

@@ -23,12 +23,12 @@
 #include "base/mem.h"
 #include "master/leases/session.h"
 #include "master/leases/shares.h"
-#include "runtime/metrics.h"
-#include "runtime/pid_space.h"
-#include "runtime/syscalls.h"
+#include "runtime/report/metrics.h"
+#include "runtime/system/pid_space.h"
+#include "runtime/system/syscalls.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	RENEW_WAIT_MS = LEASE_MS / 5,

@@ -5,7 +5,7 @@
 
 #include "base/mem.h"
 #include "master/leases/session.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 enum {
 	SHARES_MAX = 64, /* Each change is checked against all of them. */

@@ -14,7 +14,7 @@
 #include "core/namespace/persist/recover.h"
 #include "core/namespace/tree/subtree.h"
 #include "master/metadata/precheck.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "ufs/ufs_links.h"
 
 enum {

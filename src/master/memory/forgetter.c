@@ -25,7 +25,7 @@
 #include "base/mem.h"
 #include "core/namespace/format.h"
 #include "master/memory/datasets.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	/* The work of a slice, in inodes that the scan passes.  That is about a

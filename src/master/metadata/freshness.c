@@ -14,7 +14,7 @@
 #include "master/metadata/own_options.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	TIMEOUT_MS = 2000,  /* how long a client waits for the storage */

@@ -12,7 +12,7 @@
 
 #include "base/map.h"
 #include "core/namespace/namespace.h"
-#include "runtime/timers.h"
+#include "runtime/loop/timers.h"
 
 struct loader;
 

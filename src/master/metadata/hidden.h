@@ -13,7 +13,7 @@
 #pragma once
 
 #include "base/list.h"
-#include "runtime/timers.h"
+#include "runtime/loop/timers.h"
 
 struct loader;
 struct loader_wait;

@@ -14,7 +14,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 enum use_flag {
 	/* A client has looked the directory up, or has asked about it by its

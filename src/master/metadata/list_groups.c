@@ -17,10 +17,10 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "master/metadata/key_tree.h"
 #include "master/metadata/listing.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	/* Directories on their way into the journal, where they queue together

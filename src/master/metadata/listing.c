@@ -11,7 +11,7 @@
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	RECORDS = 2, /* in the journal or on their way */

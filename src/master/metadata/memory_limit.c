@@ -8,9 +8,9 @@
 #include "base/amount.h"
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/format.h"
-#include "runtime/job_memory.h"
-#include "runtime/memory_ledger.h"
-#include "runtime/metrics.h"
+#include "runtime/memory/job_memory.h"
+#include "runtime/memory/memory_ledger.h"
+#include "runtime/report/metrics.h"
 
 enum { EXCESS_WEIGHT = 4, FORGETTING_MS = 30000 };
 

@@ -7,9 +7,9 @@
  * nothing is forgotten.  At the limit, lookups of unknown names and changes are
  * refused too.
  *
- * Under `acached run`, forgetting has a lower target (runtime/job_memory.h), at
- * which listings wait too.  Nothing is refused there: if too little can be
- * forgotten, the target rises.
+ * Under `acached run`, forgetting has a lower target
+ * (runtime/memory/job_memory.h), at which listings wait too.  Nothing is
+ * refused there: if too little can be forgotten, the target rises.
  *
  * Only the leader's limit counts.  No journal record depends on it, so masters
  * with different limits keep the same tree.  Runs on the master's loop.

@@ -16,7 +16,7 @@
 #include "wire/persist_errors.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	LOG_EVERY_MS = 60000,
@@ -175,7 +175,8 @@ static void on_opened(struct storage_req *req)
 	free(c);
 }
 
-/* Only an open storage says when its credentials end (runtime/validity.h). */
+/* Only an open storage says when its credentials end
+ * (runtime/secrets/validity.h). */
 static void outages_open_next(struct loader *l)
 {
 	const struct namespace *ns = journal_namespace(l->o.journal);

@@ -8,8 +8,8 @@
 
 #include "base/mem.h"
 #include "master/metadata/mount_origin.h"
-#include "runtime/config.h"
-#include "runtime/config_value.h"
+#include "runtime/config/config.h"
+#include "runtime/config/config_value.h"
 
 #define PREFIX    "acached."
 #define INTERVAL  "acached.sync.interval"

@@ -23,7 +23,7 @@
 #include "ufs/ufs_links.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define PATH_BYTES 8192
 #define VALID_PATH "a" /* in every storage */

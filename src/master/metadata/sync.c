@@ -10,10 +10,10 @@
 #include "base/mem.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/tree_walk.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	/* Concurrent listings per mount.  Sync repeats forever, so it has few

@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "runtime/record_cache.h"
+#include "runtime/memory/record_cache.h"
 #include "wire/messages.h"
 
 struct kept_answer {

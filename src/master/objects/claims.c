@@ -15,7 +15,7 @@
 
 #include "base/mem.h"
 #include "master/metadata/listing.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define CLAIM_MS timeout_scaled(10000)
 

@@ -26,7 +26,7 @@
 #include "core/namespace/persist/tags.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	TOKEN_TERM_SHIFT = 24, /* bits of the counter in a fencing token */

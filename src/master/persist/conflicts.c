@@ -11,10 +11,10 @@
 
 #include "base/mem.h"
 #include "master/persist/state.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Whether the file still has its conflict name.  If so, sets `path` unless that
  * is NULL. */

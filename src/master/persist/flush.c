@@ -26,7 +26,7 @@
 
 #include "base/mem.h"
 #include "master/persist/steps.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 enum {
 	WAIT_MS = 1000,

@@ -25,7 +25,7 @@
 #include "master/metadata/own_options.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	/* Chosen so that a stall is visible within a minute.  That includes the

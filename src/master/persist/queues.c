@@ -23,11 +23,11 @@
 #include "core/namespace/conditions/conflicts.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "wire/persist_errors.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	START_SLICE = 500, /* operations started per loop iteration */

@@ -11,10 +11,10 @@
 #include "core/namespace/format.h"
 #include "master/metadata/own_options.h"
 #include "master/persist/recovery_plan.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	POLL_MS = 500,       /* between automatic attempts */

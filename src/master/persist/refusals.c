@@ -15,10 +15,10 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { REPORTED_MS = 3600 * 1000 };
 

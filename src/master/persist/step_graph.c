@@ -25,7 +25,7 @@
 #include "master/persist/step_graph.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static const unsigned step_transitions[] = {
 	[STEP_OPEN] = TO(STEP_OPEN) | TO(STEP_STAGING) | TO(STEP_STRANDED),

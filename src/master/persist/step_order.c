@@ -25,7 +25,7 @@
 #include "master/persist/step_order.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	SERIES_MIN = 8,

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define SCAN_MS       1000  /* each scan covers a quarter of the policies */
 #define RETRY_MS      10000 /* after a failure of a worker or of the journal */

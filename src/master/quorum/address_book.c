@@ -11,10 +11,10 @@
 
 #include "base/err.h"
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 
 #define LOG_MODULE "raft"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define ADDRESS_MAX 299 /* release 0.2.0 reads no more of an address */
 

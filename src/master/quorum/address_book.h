@@ -10,7 +10,7 @@
 
 #include <raft.h>
 
-#include "runtime/workpool.h"
+#include "runtime/threads/workpool.h"
 #include "wire/schema.h"
 
 struct address_book_entry {

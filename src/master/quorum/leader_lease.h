@@ -16,7 +16,7 @@
 
 #include "master/quorum/roster.h"
 #include "rpc/server.h"
-#include "runtime/timers.h"
+#include "runtime/loop/timers.h"
 
 struct leader_lease {
 	/* Set by the owner. */

@@ -10,7 +10,7 @@
 #include "rpc/method.h"
 
 #define LOG_MODULE "raft"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define TICK_MS      250  /* also the least time between probes of an address */
 #define ROUND_MAX_MS 2000 /* between the rounds of a long search */

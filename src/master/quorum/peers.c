@@ -9,11 +9,11 @@
 
 #include "base/mem.h"
 #include "master/quorum/message.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "wire/journal.h"
 
 #define LOG_MODULE "raft"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define PIECE           ((size_t)512 << 10) /* of a message, in one call */
 #define CALL_TIMEOUT_MS timeout_scaled(10000)

@@ -7,7 +7,7 @@
 #include <unistd.h>
 
 #include "rpc/socket.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define WAIT_MS timeout_scaled(2000)
 

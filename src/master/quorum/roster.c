@@ -1,7 +1,7 @@
 /* Looks up the addresses and the liveness of the masters of the quorum. */
 #include "master/quorum/roster.h"
 
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define SILENT_MS 2000 /* after this, a silent member counts as unreachable */
 

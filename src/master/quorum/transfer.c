@@ -7,8 +7,8 @@
 
 #include "base/mem.h"
 #include "rpc/method.h"
-#include "runtime/timeout.h"
-#include "runtime/workpool.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/threads/workpool.h"
 #include "wire/messages.h"
 
 #define CALL_TIMEOUT_MS timeout_scaled(3000)

@@ -12,7 +12,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 enum {
 	POLL_TIMEOUT_MS = 1000,

@@ -19,7 +19,7 @@
 #include "master/workers/draft_targets.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define SLICE     1000 /* files per loop iteration */
 #define STEP_COST 10   /* a call or a record takes as long as so many files */

@@ -22,7 +22,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define VERSIONS_MAX (1 << 18) /* further versions are not remembered */
 #define POLL_SLICE   500       /* polls started per loop iteration */

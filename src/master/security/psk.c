@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "core/namespace/security/users.h"
-#include "runtime/throttle.h"
+#include "runtime/secrets/throttle.h"
 #include "security/keyring.h"
 
 #define ID_DIGITS 16

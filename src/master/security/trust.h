@@ -11,7 +11,7 @@
 #include "master/journal/journal.h"
 #include "master/security/key_reports.h"
 #include "rpc/server.h"
-#include "runtime/timers.h"
+#include "runtime/loop/timers.h"
 
 /* The inputs of the state.  It is rebuilt only when one of them changes. */
 struct trust_inputs {

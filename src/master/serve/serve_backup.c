@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "master/journal/backup.h"
 #include "master/serve/serve.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* Keeps the checkpoint until the download starts. */
 #define KEEP_MS timeout_scaled(3000)

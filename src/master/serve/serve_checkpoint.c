@@ -11,7 +11,7 @@
 
 #include "base/mem.h"
 #include "master/serve/serve.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* How long a checkpoint is protected from deletion after each piece. */
 #define KEEP_MS        60000 /* for a master, which then has to load it */

@@ -11,7 +11,7 @@
 #include "security/credential.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 struct join_op {
 	struct journal_req journal;

@@ -19,7 +19,7 @@
 #include "security/credential.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define OBSTACLES_MAX 1000
 #define ITEMS_MAX     (CREDENTIAL_IDS_MAX + 2)

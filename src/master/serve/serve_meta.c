@@ -15,7 +15,7 @@
 #include "master/metadata/settle_time.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define PATH_BYTES 16384
 

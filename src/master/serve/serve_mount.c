@@ -25,7 +25,7 @@
 #include "master/serve/serve.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define PATH_BYTES 4096
 

@@ -13,8 +13,8 @@
 
 #include "base/mem.h"
 #include "master/serve/serve.h"
-#include "runtime/metrics.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	FOLLOWERS_MAX = 16,

@@ -19,10 +19,10 @@
 
 #include "base/mem.h"
 #include "master/serve/serve.h"
-#include "runtime/address_match.h"
+#include "runtime/network/address_match.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define MEMBERS_MAX     64
 #define HAND_OVER_TRIES 4

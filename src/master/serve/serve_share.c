@@ -21,8 +21,8 @@
 #include "master/metadata/settle_time.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
-#include "runtime/metrics.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
 #include "wire/name_order.h"
 
 #define WAIT_MS timeout_scaled(2000)

@@ -8,10 +8,10 @@
 #include "base/mem.h"
 #include "core/namespace/security/subjects.h"
 #include "master/serve/serve.h"
-#include "runtime/address.h"
+#include "runtime/network/address.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define NAMED_MAX 1000
 

@@ -13,11 +13,11 @@
 #include "base/mem.h"
 #include "master/security/psk.h"
 #include "master/serve/serve.h"
-#include "runtime/address.h"
-#include "runtime/crypto.h"
+#include "runtime/network/address.h"
+#include "runtime/secrets/crypto.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	/* Further addresses of a master are added up to this total length. */

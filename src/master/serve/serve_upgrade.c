@@ -10,7 +10,7 @@
 #include "master/serve/serve.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define MEMBERS_MAX 64
 

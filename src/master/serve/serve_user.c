@@ -6,7 +6,7 @@
 #include "base/mem.h"
 #include "core/namespace/security/users.h"
 #include "master/serve/serve.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "security/keyring.h"
 
 struct user_op {

@@ -12,7 +12,7 @@
 #include "master/state/term.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define CHECK_MS 500
 

@@ -11,7 +11,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "runtime/timers.h"
+#include "runtime/loop/timers.h"
 
 struct term;
 

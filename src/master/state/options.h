@@ -57,7 +57,7 @@ struct master_options {
 	uint64_t memory_limit;   /* of the namespace, in bytes; 0: none */
 	uint64_t memory_ceiling; /* see memory_limit_init() */
 	unsigned durable;        /* replication.durable; 0 means 1 */
-	struct audit *audit;     /* runtime/audit.h; or NULL */
+	struct audit *audit;     /* runtime/report/audit.h; or NULL */
 	/* NULL except under `acached run`. */
 	struct leftovers *leftovers;
 

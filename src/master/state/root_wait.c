@@ -9,7 +9,7 @@
 #include "master/state/state.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 struct root_call {
 	struct list link;

@@ -15,11 +15,11 @@
 #include "master/leftovers/leftovers.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/write_plan.h"
-#include "runtime/metrics.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Time allowed for a worker to restart. */
 #define RESTART_MS timeout_scaled(3000)

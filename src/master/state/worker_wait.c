@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "core/namespace/cluster/worker_ids.h"
 #include "master/state/term.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define TIMEOUT_MS timeout_scaled(3000) /* three heartbeats */
 #define QUIET_MS   500

@@ -20,7 +20,7 @@
 
 #include "rpc/client.h"
 #include "rpc/server.h"
-#include "runtime/timers.h"
+#include "runtime/loop/timers.h"
 
 struct term;
 

@@ -27,10 +27,10 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define EPOCH_SHIFT 24 /* the lower part counts changes */
 

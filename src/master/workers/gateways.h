@@ -12,7 +12,7 @@
 #include "base/map.h"
 #include "master/workers/workers.h"
 #include "rpc/server.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* From a reply to the next announcement. */
 #define GATEWAYS_GRACE_MS timeout_scaled(2000)

@@ -18,7 +18,7 @@
 #include "master/workers/slot_set.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define SLICE           2000 /* inodes walked, and files sent, per iteration */
 #define CALL_COST       20   /* a call takes as long as this many files */

@@ -37,10 +37,10 @@
 #include "core/namespace/policy/rules.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/tree_walk.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	PRELOADS_MAX = 1024,

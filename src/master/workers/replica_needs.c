@@ -5,7 +5,7 @@
 #include <sys/stat.h>
 
 #include "core/namespace/policy/rules.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define VERSIONS_MAX 64
 #define RESTART_MS   timeout_scaled(3000)

@@ -9,7 +9,7 @@
 #pragma once
 
 #include "rpc/server.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 #define REPORT_FILES_PER_TURN 10000
 

@@ -17,8 +17,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
 
 #define FORGET_MS (UINT64_C(3600) * 1000)
 #define EXPIRE_MS 1000 /* between checks for silent workers */

@@ -10,7 +10,7 @@
 #include "master/workers/epochs.h"
 
 #define LOG_MODULE "master"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define DROPS_A_CALL  1000
 #define DROP_MS       30000

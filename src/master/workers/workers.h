@@ -20,7 +20,7 @@
 #include "core/policy/tiers.h"
 #include "master/workers/reports.h"
 #include "rpc/method.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 #define WORKERS_HEARTBEAT_MS 1000
 /* Noticed within 500 ms more. */

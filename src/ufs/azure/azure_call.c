@@ -12,7 +12,7 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "ufs/azure/azure_error.h"
 #include "ufs/azure/azure_listing.h"
 #include "ufs/azure/azure_sign.h"

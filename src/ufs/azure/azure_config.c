@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "codec/url.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/azure/azure_identity.h"
 #include "ufs/http/http_op.h"
 

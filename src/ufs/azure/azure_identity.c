@@ -11,8 +11,8 @@
 
 #include "base/mem.h"
 #include "codec/url.h"
-#include "runtime/secret.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
+#include "runtime/secrets/secret.h"
 
 #define RESOURCE      "https://storage.azure.com/"
 #define METADATA_HOST "http://169.254.169.254"

@@ -13,8 +13,8 @@
 
 #include "base/mem.h"
 #include "codec/url.h"
-#include "runtime/crypto.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/crypto.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/http/http_write.h"
 
 enum { MAX_KEY = 256 }; /* in base64; Azure's have 88 characters */

@@ -22,7 +22,7 @@
 
 #include "base/mem.h"
 #include "base/utf8.h"
-#include "runtime/validity.h"
+#include "runtime/secrets/validity.h"
 #include "ufs/azure/azure_call.h"
 #include "ufs/azure/azure_identity.h"
 #include "ufs/azure/azure_sign.h"

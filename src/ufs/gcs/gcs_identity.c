@@ -12,12 +12,12 @@
 
 #include "base/mem.h"
 #include "codec/url.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 #include "ufs/gcs/gcs_config.h"
 #include "ufs/gcs/gcs_oauth.h"
 
 #define LOG_MODULE "gs"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define GCLOUD_FILE "application_default_credentials.json"
 

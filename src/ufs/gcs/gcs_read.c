@@ -20,7 +20,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/gcs/gcs_media.h"
 #include "ufs/gcs/gcs_op.h"

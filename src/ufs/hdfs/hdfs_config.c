@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "codec/url.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/hdfs/hdfs_site.h"
 #include "ufs/http/http_op.h"
 

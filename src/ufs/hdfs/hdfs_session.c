@@ -11,8 +11,8 @@
 
 #include "base/mem.h"
 #include "codec/url.h"
-#include "runtime/secret.h"
-#include "runtime/validity.h"
+#include "runtime/secrets/secret.h"
+#include "runtime/secrets/validity.h"
 #include "ufs/hdfs/hdfs_token.h"
 #include "ufs/http/http_op.h"
 

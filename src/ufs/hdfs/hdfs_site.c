@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "codec/xml.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 
 enum {
 	MAX_FILE = 4 << 20,

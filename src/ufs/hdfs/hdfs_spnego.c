@@ -16,7 +16,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/validity.h"
+#include "runtime/secrets/validity.h"
 
 struct hdfs_spnego {
 	struct loop *loop;

@@ -30,6 +30,7 @@ void hdfs_spnego_free(struct hdfs_spnego *s);
 
 /* done() is called exactly once, never before this function returns. */
 void hdfs_spnego_request(struct hdfs_spnego *s, struct hdfs_spnego_wait *w);
-/* If a ticket from `kinit` is in use, reads its end again (runtime/validity.h).
+/* If a ticket from `kinit` is in use, reads its end again
+ * (runtime/secrets/validity.h).
  */
 void hdfs_spnego_check_ticket(struct hdfs_spnego *s);

@@ -16,8 +16,8 @@
 
 #include "base/mem.h"
 #include "codec/base64.h"
-#include "runtime/secret.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
+#include "runtime/secrets/secret.h"
 
 #define MAGIC "HDTS" /* The terminating NUL is the format version. */
 #define BASE64URL \

@@ -19,10 +19,10 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 
 #define LOG_MODULE "ufs"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	CONNECT_TIMEOUT_MS = 2000,

@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "codec/url.h"
-#include "runtime/resolver.h"
+#include "runtime/network/resolver.h"
 #include "ufs/http/no_proxy.h"
 
 enum {

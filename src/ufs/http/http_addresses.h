@@ -13,7 +13,7 @@
 
 #include <sys/socket.h>
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct http_addresses;
 

@@ -27,9 +27,9 @@
 #include "base/crc64nvme.h"
 #include "base/pinned_version.h"
 #include "codec/url.h"
-#include "runtime/log.h"
-#include "runtime/metrics.h"
-#include "runtime/secret.h"
+#include "runtime/report/log.h"
+#include "runtime/report/metrics.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/http/http_backoff.h"
 #include "ufs/http/http_proxy.h"
 

@@ -20,7 +20,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 #include "ufs/http/http_answer.h"
 
 struct http_client;
@@ -105,7 +105,8 @@ struct http_req {
 	bool untimed;
 	/* It waits in line before all that are not urgent. */
 	bool urgent;
-	/* It waits in line behind other requests (runtime/background.h). */
+	/* It waits in line behind other requests
+	 * (runtime/threads/background.h). */
 	bool background;
 	const _Atomic bool *awaited; /* as in struct ufs_req */
 	/* Its place in line: when its first attempt began, by loop_clock_us().

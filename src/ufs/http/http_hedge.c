@@ -24,7 +24,7 @@
 
 #include "base/crc64nvme.h"
 #include "base/mem.h"
-#include "runtime/buffer.h"
+#include "runtime/memory/buffer.h"
 #include "ufs/ufs.h"
 
 enum {

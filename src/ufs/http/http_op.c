@@ -12,11 +12,11 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/config.h"
-#include "runtime/config_value.h"
+#include "runtime/config/config.h"
+#include "runtime/config/config_value.h"
 
 #define LOG_MODULE "ufs"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	FIRST_IN_FLIGHT = 16,

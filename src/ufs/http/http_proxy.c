@@ -13,9 +13,9 @@
 #include "base/mem.h"
 #include "codec/text.h"
 #include "codec/url.h"
-#include "runtime/config.h"
-#include "runtime/secret.h"
-#include "runtime/textfile.h"
+#include "runtime/config/config.h"
+#include "runtime/config/textfile.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/http/no_proxy.h"
 
 #define LOOPBACK "localhost,127.0.0.0/8,::1"

@@ -10,13 +10,13 @@
 #include <time.h>
 
 #include "base/mem.h"
-#include "runtime/background.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
+#include "runtime/threads/background.h"
 #include "ufs/http/limit.h"
 #include "ufs/ufs.h"
 
 #define LOG_MODULE "ufs"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	START_IN_FLIGHT = 64,

@@ -12,7 +12,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/watch.h"
+#include "runtime/loop/watch.h"
 
 /* CURLMOPT_QUICK_EXIT.  The library may be newer than its headers were. */
 #define MULTI_QUICK_EXIT ((CURLMoption)21)

@@ -7,7 +7,7 @@
 #include <curl/curl.h>
 
 #include "base/map.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 #include "ufs/http/http_addresses.h"
 
 struct http_sockets {

@@ -24,12 +24,12 @@
 
 #include "base/mem.h"
 #include "codec/text.h"
-#include "runtime/lock.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
+#include "runtime/threads/lock.h"
 #include "ufs/http/http_sockets.h"
 
 #define LOG_MODULE "ufs"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	CHECK_MS = 1000,

@@ -19,7 +19,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "codec/text.h"
-#include "runtime/loop_pool.h"
+#include "runtime/loop/loop_pool.h"
 #include "ufs/http/http_proxy.h"
 
 enum {

@@ -15,7 +15,7 @@
 
 #include "base/mem.h"
 #include "base/utf8.h"
-#include "runtime/crypto.h"
+#include "runtime/secrets/crypto.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
 

@@ -19,7 +19,7 @@
 
 #include "base/mem.h"
 #include "codec/base64.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/http/key_guess.h"
 
 enum {

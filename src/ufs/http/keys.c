@@ -17,7 +17,7 @@
 #include "ufs/http/http_call.h"
 
 #define LOG_MODULE (page->module)
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { MAX_ITEMS = 100000, FIRST_ITEMS = 64 };
 

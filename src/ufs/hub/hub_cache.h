@@ -9,7 +9,7 @@
 #pragma once
 
 #include "codec/text.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 enum { HUB_CACHE_BYTES = 16 << 20 };
 

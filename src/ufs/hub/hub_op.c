@@ -21,12 +21,12 @@
 #include "base/hub_options.h"
 #include "base/mem.h"
 #include "codec/url.h"
-#include "runtime/validity.h"
+#include "runtime/secrets/validity.h"
 #include "ufs/hub/hub.h"
 #include "ufs/ufs_attempts.h"
 
 #define LOG_MODULE "hf"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	MAX_WAIT_S = 300,

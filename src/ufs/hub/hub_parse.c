@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "codec/url.h"
-#include "runtime/validity.h"
+#include "runtime/secrets/validity.h"
 
 #define REPO_CHARS \
 	"abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./"

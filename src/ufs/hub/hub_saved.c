@@ -17,7 +17,7 @@
 
 #include "base/crc64nvme.h"
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "ufs/hub/hub.h"
 
 /* Seeds the checksum.  Change it together with the form of a page. */

@@ -11,8 +11,8 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "codec/url.h"
-#include "runtime/secret.h"
-#include "runtime/validity.h"
+#include "runtime/secrets/secret.h"
+#include "runtime/secrets/validity.h"
 #include "ufs/driver.h"
 #include "ufs/hub/hub.h"
 

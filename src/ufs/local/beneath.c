@@ -8,8 +8,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/kernel.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/kernel.h"
+#include "runtime/system/syscalls.h"
 
 /* openat2() answers EAGAIN when a rename passes by; it does not stay so. */
 enum { MAX_TRIES = 100 };

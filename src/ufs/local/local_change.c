@@ -14,7 +14,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
 

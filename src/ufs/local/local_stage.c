@@ -19,7 +19,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/io.h"
+#include "runtime/system/io.h"
 #include "ufs/local/local_change.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"

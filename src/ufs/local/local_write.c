@@ -12,7 +12,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/permission.h"
+#include "runtime/system/permission.h"
 #include "ufs/local/local_change.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_parts.h"

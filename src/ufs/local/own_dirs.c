@@ -10,8 +10,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/lock.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
+#include "runtime/threads/lock.h"
 
 struct own_dirs {
 	char *root; /* without a slash at the end: "" is / */

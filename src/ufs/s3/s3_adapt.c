@@ -8,7 +8,7 @@
 #include "ufs/s3/s3_request.h"
 
 #define LOG_MODULE "s3"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* S3 refuses what is 15 minutes off; others are stricter. */
 enum { MAX_SKEW_S = 240 };

@@ -13,10 +13,10 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/syscalls.h"
+#include "runtime/system/syscalls.h"
 
 #define LOG_MODULE "s3"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define BLANKS " \t\r\n"
 

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "codec/text.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 #include "ufs/http/http_op.h"
 #include "ufs/s3/s3_profile.h"
 

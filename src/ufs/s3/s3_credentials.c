@@ -6,12 +6,12 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
-#include "runtime/loop.h"
-#include "runtime/validity.h"
+#include "runtime/loop/loop.h"
+#include "runtime/secrets/validity.h"
 #include "ufs/s3/s3_source.h"
 
 #define LOG_MODULE "s3"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	LOOK_MS = 5000,  /* between two looks at the files */

@@ -11,7 +11,7 @@
 #include "ufs/s3/s3_keys.h"
 
 #define LOG_MODULE "s3"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { MAX_FILE = 1 << 20 };
 

@@ -15,7 +15,7 @@
 
 #include <stdbool.h>
 
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 
 #define S3_INI_COMMAND "credential_process"
 

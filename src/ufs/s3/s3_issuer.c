@@ -8,13 +8,13 @@
 #include "base/mem.h"
 #include "codec/s3_sign.h"
 #include "codec/text.h"
-#include "runtime/loop.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
+#include "runtime/loop/loop.h"
 #include "ufs/http/http_client.h"
 #include "ufs/s3/s3_process.h"
 
 #define LOG_MODULE "s3"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	CONNECT_TIMEOUT_MS = 2000,

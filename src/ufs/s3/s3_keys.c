@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/s3/s3_xml.h"
 
 void s3_keys_wipe(char **s)

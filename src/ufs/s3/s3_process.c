@@ -10,9 +10,9 @@
 #include "base/backoff.h"
 #include "base/list.h"
 #include "base/mem.h"
-#include "runtime/lock.h"
-#include "runtime/secret.h"
-#include "runtime/validity.h"
+#include "runtime/secrets/secret.h"
+#include "runtime/secrets/validity.h"
+#include "runtime/threads/lock.h"
 #include "ufs/s3/s3_command.h"
 
 enum { RUN_LIMIT_MS = 60000, FIRST_PAUSE_MS = 1000, MAX_PAUSE_MS = 10000 };

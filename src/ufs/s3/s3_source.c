@@ -11,12 +11,12 @@
 #include <strings.h>
 
 #include "base/mem.h"
-#include "runtime/validity.h"
+#include "runtime/secrets/validity.h"
 #include "ufs/s3/s3_command.h"
 #include "ufs/s3/s3_endpoint.h"
 
 #define LOG_MODULE "s3"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define INSTANCE      "http://169.254.169.254"
 #define INSTANCE_IPV6 "http://[fd00:ec2::254]"

@@ -18,7 +18,7 @@
 #include "ufs/s3/s3_step.h"
 
 #define LOG_MODULE "s3"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define UPLOAD "ListMultipartUploadsResult/Upload"
 

@@ -8,7 +8,7 @@
 
 #include "base/crc32c.h"
 #include "base/crc64nvme.h"
-#include "runtime/crypto.h"
+#include "runtime/secrets/crypto.h"
 #include "ufs/s3/s3_answer.h"
 #include "ufs/ufs.h"
 

@@ -30,7 +30,7 @@
 
 #include "base/mem.h"
 #include "base/time_ns.h"
-#include "runtime/crypto.h"
+#include "runtime/secrets/crypto.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
 #include "ufs/ufs_driver.h"

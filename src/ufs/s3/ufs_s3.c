@@ -24,14 +24,14 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "ufs/http/keys.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
 #include "ufs/s3/s3_write.h"
 
 #define LOG_MODULE "s3"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { MAX_KEYS = 1000 /* a page: no server gives more */ };
 

@@ -21,7 +21,7 @@
 #include "manifest/manifest.h"
 
 #define LOG_MODULE "ufs"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { CACHE_BYTES = 16 << 20, READS_MAX = 64 };
 

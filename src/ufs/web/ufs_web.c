@@ -11,7 +11,7 @@
 
 #include "base/mem.h"
 #include "codec/url.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/web/web.h"
 
 static const char *const option_names[] = {

@@ -17,11 +17,11 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/web/web.h"
 
 #define LOG_MODULE "http"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	PAGE = 1000,

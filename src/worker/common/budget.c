@@ -3,9 +3,9 @@
 #include "worker/common/budget.h"
 
 #include "base/amount.h"
-#include "runtime/buffer.h"
-#include "runtime/memory.h"
-#include "runtime/metrics.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/memory/memory.h"
+#include "runtime/report/metrics.h"
 
 #define MIB (UINT64_C(1) << 20)
 

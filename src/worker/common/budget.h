@@ -29,7 +29,7 @@
 
 #include <stdbool.h>
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 #include "worker/common/shares.h"
 
 /* Limits on the buffers of fetches; see struct worker_options. */

@@ -9,7 +9,7 @@
 #include <errno.h>
 #include <time.h>
 
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 
 /* How long a request waits for a newer set of workers. */
 #define EPOCH_TIMEOUT_MS timeout_scaled(1000)

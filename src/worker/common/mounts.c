@@ -21,7 +21,7 @@
 #include "worker/common/storage_watch.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* A mount that refuses is not asked about more often. */
 #define RECHECK_MS 5000

@@ -9,7 +9,7 @@
 
 #include "base/map.h"
 #include "core/policy/placement.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 #include "wire/messages.h"
 
 struct read_limits {

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/background.h"
+#include "runtime/threads/background.h"
 
 struct share {
 	struct list link; /* in hungry, while `waiting` is not empty */

@@ -33,7 +33,7 @@ struct share_wait {
 	uint64_t party;
 	size_t len;
 	size_t leaves;      /* It begins only if so many bytes stay free. */
-	bool background;    /* See runtime/background.h. */
+	bool background;    /* See runtime/threads/background.h. */
 	unsigned overtaken; /* private */
 	bool promoted;      /* private */
 };
@@ -48,7 +48,7 @@ void shares_wait(struct shares *s, struct share_wait *w, uint64_t party,
 bool shares_begin(struct shares *s, struct share_wait *w, uint64_t party,
 		  size_t len);
 /* Moves one that waits before those that were not promoted, within the bound
- * of runtime/background.h. */
+ * of runtime/threads/background.h. */
 void shares_promote(struct shares *s, struct share_wait *w);
 /* Ends the wait of one that has not begun. */
 void shares_cancel(struct shares *s, struct share_wait *w);

@@ -23,11 +23,11 @@
 
 #include "base/backoff.h"
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "worker/common/storage_access.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	SILENT_MS = 2000, /* without an answer, before a check */

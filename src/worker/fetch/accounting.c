@@ -2,7 +2,7 @@
 
 #include "worker/fetch/accounting.h"
 
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "store/drafts.h"
 #include "worker/fetch/fetcher.h"
 

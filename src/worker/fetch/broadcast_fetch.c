@@ -9,7 +9,7 @@
 #include <errno.h>
 
 #include "base/hub_options.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "ufs/driver.h"
 #include "worker/fetch/fetcher.h"
 #include "worker/fetch/sources.h"

@@ -15,7 +15,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "store/drafts.h"
 #include "worker/fetch/fetcher.h"
 

@@ -22,8 +22,8 @@
 #include "base/amount.h"
 #include "base/backoff.h"
 #include "base/mem.h"
-#include "runtime/buffer.h"
-#include "runtime/metrics.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/report/metrics.h"
 #include "worker/fetch/fetcher.h"
 #include "worker/fetch/sources.h"
 

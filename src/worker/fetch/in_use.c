@@ -18,7 +18,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "worker/fetch/fetcher.h"
 
 /* Ten times the interval of the clients' reports (CLIENT_IN_USE_MS). */

@@ -12,7 +12,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "rpc/server.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 #include "wire/messages.h"
 #include "worker/fetch/announcer.h"
 

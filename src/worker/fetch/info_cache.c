@@ -14,7 +14,7 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 enum {
 	/* Misses for one fetch of a range.  The price rises while fetches bring

@@ -14,7 +14,7 @@
  */
 #pragma once
 
-#include "runtime/record_cache.h"
+#include "runtime/memory/record_cache.h"
 #include "worker/common/env.h"
 
 struct info_cache {

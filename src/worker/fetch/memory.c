@@ -2,7 +2,7 @@
 
 #include "worker/fetch/memory.h"
 
-#include "runtime/buffer.h"
+#include "runtime/memory/buffer.h"
 #include "worker/fetch/fetcher.h"
 
 #define HANG_MS 1000 /* Disks count as hung if no write ends for this long. */

@@ -35,14 +35,14 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "store/drafts.h"
 #include "worker/fetch/draft_reader.h"
 #include "worker/fetch/duplicates.h"
 #include "worker/fetch/fetcher.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define PEER_MS timeout_scaled(5000)
 

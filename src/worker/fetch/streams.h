@@ -16,7 +16,7 @@
 #include <stdint.h>
 
 #include "base/list.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 #include "worker/fetch/readahead.h"
 
 #define STREAM_FIRST_WINDOW (4 * ACCESS_UNIT)

@@ -13,16 +13,16 @@
 
 #include "base/mem.h"
 #include "cluster/activity_counters.h"
-#include "runtime/metrics.h"
-#include "runtime/secret.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
+#include "runtime/secrets/secret.h"
 #include "store/drafts.h"
 #include "worker/common/storage_watch.h"
 #include "worker/heartbeat/heartbeat.h"
 #include "worker/heartbeat/tiers.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define RETRY_MS        1000
 #define DEFERRED_MS     250

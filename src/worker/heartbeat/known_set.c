@@ -10,7 +10,7 @@
 #include "worker/heartbeat/heartbeat.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 bool known_set_update(struct heartbeat *hb, const struct workers_reply *reply)
 {

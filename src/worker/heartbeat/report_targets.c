@@ -6,7 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "worker/heartbeat/heartbeat.h"
 
 #define IDLE_REPORT_MS 3000 /* interval of empty reports */

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "worker/heartbeat/heartbeat.h"
 #include "worker/heartbeat/tiers.h"
 

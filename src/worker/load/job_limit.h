@@ -12,7 +12,7 @@
 
 #include "base/list.h"
 #include "base/rate_limiter.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 struct job_limit {
 	struct job_limit *next;

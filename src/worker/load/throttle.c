@@ -4,7 +4,7 @@
 
 #include "base/amount.h"
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "worker/load/loads.h"
 
 /* How often waiting loads check whether the readers have finished. */

@@ -12,7 +12,7 @@
  */
 #pragma once
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 /* How long readers count as present after a read, and after a report of open
  * files.  Clients report short-circuit opens every second, and files that stay

@@ -8,7 +8,7 @@
 #pragma once
 
 #include "rpc/server.h"
-#include "runtime/record_cache.h"
+#include "runtime/memory/record_cache.h"
 #include "worker/common/env.h"
 
 struct name_pages {

@@ -23,7 +23,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist/persist_ops.h"
-#include "runtime/job_memory.h"
+#include "runtime/memory/job_memory.h"
 #include "ufs/ufs_attempts.h"
 #include "ufs/ufs_temporary.h"
 #include "worker/common/storage_access.h"

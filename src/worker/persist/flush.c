@@ -24,12 +24,12 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "store/drafts.h"
 #include "worker/write/drafts.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	TICK_MS = 1000,

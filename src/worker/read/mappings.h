@@ -11,7 +11,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 #include "store/store.h"
 
 struct reads;

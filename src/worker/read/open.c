@@ -18,7 +18,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "worker/read/reads.h"
 
 /* What is not longer is compared with its checksums before the answer, if that

@@ -26,7 +26,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "worker/fetch/duplicates.h"
 #include "worker/read/offer.h"
 #include "worker/read/reads.h"

@@ -16,7 +16,7 @@
 
 #include <errno.h>
 
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "worker/replicas/replicas.h"
 
 #define HOME_MS  timeout_scaled(500) /* for the home's answer */

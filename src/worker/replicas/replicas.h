@@ -28,7 +28,7 @@
 #include "base/map.h"
 #include "core/policy/sightings.h"
 #include "rpc/server.h"
-#include "runtime/timers.h"
+#include "runtime/loop/timers.h"
 #include "store/replicas.h"
 #include "worker/fetch/fetcher.h"
 #include "worker/load/loads.h"

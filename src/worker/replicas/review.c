@@ -21,7 +21,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "worker/replicas/replicas.h"
 
 #define SLICE       1024 /* cached files examined at once */

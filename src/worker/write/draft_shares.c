@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
 #include "worker/write/draft.h"
 
 enum {

@@ -17,8 +17,8 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
-#include "runtime/timeout.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
 #include "worker/fetch/origins.h"
 #include "worker/write/draft.h"
 #include "worker/write/retention.h"

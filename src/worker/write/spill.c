@@ -22,7 +22,7 @@
 #include "worker/write/spill_state.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static struct spill *spill_find(const struct drafts *drafts, uint64_t draft)
 {

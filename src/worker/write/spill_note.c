@@ -32,14 +32,14 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "runtime/io.h"
-#include "runtime/workpool.h"
+#include "runtime/system/io.h"
+#include "runtime/threads/workpool.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
 #include "worker/write/draft.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum {
 	PAUSE_MS = 1000,

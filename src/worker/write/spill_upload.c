@@ -15,13 +15,13 @@
 
 #include "base/mem.h"
 #include "base/time_ns.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "ufs/ufs_temporary.h"
 #include "worker/common/storage_access.h"
 #include "worker/write/spill_state.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static void spill_done_with_storage(struct spill *s)
 {

@@ -19,12 +19,12 @@
 #include "base/mem.h"
 #include "emulator.h"
 #include "rpc/transport.h"
-#include "runtime/loop_uv.h"
-#include "runtime/timeout.h"
-#include "runtime/watch.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/loop/watch.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 struct emulator emulator;
 

@@ -12,7 +12,7 @@
 #include "client/leases.h"
 #include "client/operations.h"
 #include "emulator.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 enum { ROOT = 1, KERNEL_TTL_MS = 1000, WAIT_MS = 120000 };
 

@@ -8,7 +8,7 @@
 #include "base/map.h"
 #include "base/mem.h"
 #include "emulator.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 #include "worker/state.h"
 
 enum { UFS_THREADS = 2, LANES = 4 };

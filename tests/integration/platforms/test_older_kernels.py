@@ -67,7 +67,7 @@ def test_a_descriptor_is_recognized_with_the_fallbacks_of_5_10():
 
 
 def test_every_switch_is_listed_here():
-    with open(os.path.join(TOP, "src/runtime/kernel.c")) as f:
+    with open(os.path.join(TOP, "src/runtime/system/kernel.c")) as f:
         names = [w for w in f.read().split('"') if w.startswith("ACACHED_")]
     assert sorted(names) == sorted(kernels.switches(EVERY_FALLBACK))
 

@@ -8,8 +8,8 @@
 #include "client/census.h"
 #include "client/internal.h"
 #include "lib/sim.h"
-#include "runtime/held_dirs.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/held_dirs.h"
+#include "runtime/system/mountpoint.h"
 
 #define OURS  "61 22 0:51 / /mnt/x ro - fuse.acached h:1:/ ro\n"
 #define OTHER "62 22 0:52 / /mnt/y ro - fuse.acached h:1:/ ro\n"

@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "client/granted.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 static struct fixture {
 	struct client_grant grant;

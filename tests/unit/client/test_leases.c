@@ -17,7 +17,7 @@
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
 #include "master/state/state.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define URI "fake://bucket"
 

@@ -14,7 +14,7 @@
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define URI "fake://bucket"
 

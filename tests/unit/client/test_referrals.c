@@ -18,7 +18,7 @@
 #include "lib/sim_quorum.h"
 #include "master/serve/serve_page.h"
 #include "master/state/state.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "security/credential.h"
 
 #define URI "fake://bucket"

@@ -15,7 +15,7 @@
 #include "lib/sim.h"
 #include "lib/sim_net.h"
 #include "rpc/server.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define N_MASTERS 3
 

@@ -9,7 +9,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
-#include "runtime/loop.h"
+#include "runtime/loop/loop.h"
 
 enum {
 	FAKE_BIG = 50,      /* "big": FAKE_BIG_LEN bytes */

@@ -20,7 +20,7 @@
 #include "fuse/session/receivers.h"
 #include "fuse/write/deferred.h"
 #include "lib/tempdir.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum { TOO_LONG_S = 60 };
 

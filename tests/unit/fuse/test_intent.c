@@ -15,7 +15,7 @@
 #include <unistd.h>
 
 #include "fuse/coherence/intent.h"
-#include "runtime/proc_refusals.h"
+#include "runtime/system/proc_refusals.h"
 
 enum { DEADLINE_S = 60 };
 

@@ -17,7 +17,7 @@
 #include "fuse/session/in_flight.h"
 #include "fuse/session/receivers.h"
 #include "mounted.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum { TTL_MS = 1000, LATE_MS = 100 };
 

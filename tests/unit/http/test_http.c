@@ -13,8 +13,8 @@
 
 #include "base/mem.h"
 #include "http/admin.h"
-#include "runtime/loop_uv.h"
-#include "runtime/watch.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/loop/watch.h"
 
 /* A server with a page that answers at once and one that answers later, and a
  * client on the same loop. */

@@ -17,7 +17,7 @@
 #include "base/mem.h"
 #include "http/http.h"
 #include "raw_client.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum {
 	LARGE = 64 << 20,

@@ -16,7 +16,7 @@
 
 #include "base/mem.h"
 #include "http/internal.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum { CONNECTIONS = 16, WAIT_S = 60 };
 

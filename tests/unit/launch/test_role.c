@@ -8,7 +8,7 @@
 
 #include "launch/role.h"
 #include "lib/tempdir.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 static struct fixture {
 	char *dir;

@@ -12,7 +12,7 @@
 
 #include "launch/supervisor.h"
 #include "lib/tempdir.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define PROGRAM "tests/unit/launch/supervised"
 

@@ -16,7 +16,7 @@
 #include "lib/sim_quorum.h"
 #include "library/path_cache.h"
 #include "master/state/state.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define URI "fake://bucket"
 

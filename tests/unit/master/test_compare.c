@@ -5,7 +5,7 @@
 #include <string.h>
 
 #include "master/serve/serve.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 /* Runs a round, and returns the number of masters that differ. */
 static unsigned count_diverged(void)

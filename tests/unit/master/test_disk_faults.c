@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "lib/disk_journal.h"
 #include "lib/fault_dir.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 #define SEGMENT    ((size_t)2 << 20)
 #define CHECKPOINT 3000

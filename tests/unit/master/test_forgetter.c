@@ -9,7 +9,7 @@
 
 #include "master/metadata/tree_walk.h"
 #include "master/state/state.h"
-#include "runtime/job_memory.h"
+#include "runtime/memory/job_memory.h"
 
 enum { LIMIT = 8 << 20, FILES = 1000, DIRS = 90 };
 

@@ -7,7 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 static void what_is_known_is_not_asked_for_again(void **state ATTR_UNUSED)
 {

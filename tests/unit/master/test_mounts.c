@@ -7,7 +7,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 static void on_dump(struct rpc_pending *p, int code, const void *reply)
 {

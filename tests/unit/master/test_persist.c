@@ -11,7 +11,7 @@
 
 #include "core/namespace/persist/persist_ops.h"
 #include "master/state/state.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 static struct persist_ops_totals op_totals(void)
 {

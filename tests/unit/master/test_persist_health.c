@@ -12,7 +12,7 @@
 
 #include "master/state/state.h"
 #include "master/workers/workers.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 /* A stall must show within a minute, less two Prometheus intervals. */
 #define SHOWN_MS 30000

@@ -12,7 +12,7 @@
 #include "lib/disk_journal.h"
 #include "lib/fault_dir.h"
 #include "lib/tempdir.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 #define MOUNTS     3000
 #define AT_ONCE    3

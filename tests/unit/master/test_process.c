@@ -18,9 +18,9 @@
 #include "rpc/client.h"
 #include "rpc/method.h"
 #include "rpc/transport.h"
-#include "runtime/log.h"
-#include "runtime/loop_uv.h"
-#include "runtime/secret.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/log.h"
+#include "runtime/secrets/secret.h"
 #include "security/login.h"
 
 #define GUARD_MS 30000

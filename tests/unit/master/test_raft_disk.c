@@ -15,7 +15,7 @@
 #include "master/journal/arena.h"
 #include "master/journal/journal.h"
 #include "master/journal/raft_disk.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 #define ARENA    ((size_t)64 << 20)
 #define GUARD_MS 30000

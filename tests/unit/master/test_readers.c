@@ -7,7 +7,7 @@
 
 #include "master/state/state.h"
 #include "master/state/term.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define SETTLE_MS (ANNOUNCE_MS + READERS_MS + 1000)
 #define LENGTH    1000

@@ -11,7 +11,7 @@
 #include "core/namespace/persist/dropped.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "master/workers/workers.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "wire/format.h"
 
 #define SHARD   10000

@@ -20,7 +20,7 @@
 #include "lib/tempdir.h"
 #include "master/journal/backup.h"
 #include "master/journal/restore.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 #define ARENA  ((size_t)64 << 20)
 #define MOUNTS 20

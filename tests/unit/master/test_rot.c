@@ -15,7 +15,7 @@
 #include "base/mem.h"
 #include "lib/disk_journal.h"
 #include "lib/tempdir.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 #define MOUNTS    230
 #define MAX_FILES 64

@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 static void on_any(struct rpc_pending *p, int code,
 		   const void *reply ATTR_UNUSED)

@@ -22,8 +22,8 @@
 #include "rpc/client_private.h"
 #include "rpc/lanes.h"
 #include "rpc/serving.h"
-#include "runtime/loop_pool.h"
-#include "runtime/metrics.h"
+#include "runtime/loop/loop_pool.h"
+#include "runtime/report/metrics.h"
 
 enum { MIB = 1 << 20, CONTENT = 2 * MIB, CLIENTS = 4 };
 

@@ -12,8 +12,8 @@
 #include "rpc/conn.h"
 #include "rpc/handshake.h"
 #include "rpc/method.h"
-#include "runtime/metrics.h"
-#include "runtime/secret.h"
+#include "runtime/report/metrics.h"
+#include "runtime/secrets/secret.h"
 
 /* The other end of a connection, which sends what it likes. */
 struct raw {

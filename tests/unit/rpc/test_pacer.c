@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "rpc/pacer.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum { JOBS = 100, JOB_US = 600 };
 

@@ -7,10 +7,10 @@
 #include <string.h>
 
 #include "lib/rpc_pair.h"
-#include "runtime/config.h"
-#include "runtime/metrics.h"
+#include "runtime/config/config.h"
+#include "runtime/report/metrics.h"
 #define LOG_MODULE "rpc"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* A server without any call of its own, and the last answer. */
 static struct fixture {

@@ -19,7 +19,7 @@
 #include "lib/tempdir.h"
 #include "rpc/conn.h"
 #include "rpc/tls_stream.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "security/credential.h"
 
 #define CONTENT "contents of a private file"

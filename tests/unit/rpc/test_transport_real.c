@@ -13,7 +13,7 @@
 #include "lib/tempdir.h"
 #include "rpc/socket.h"
 #include "rpc/transport.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 #define BULK (5u << 20)
 

@@ -8,7 +8,7 @@
 
 #include "lib/rpc_pair.h"
 #include "rpc/conn.h"
-#include "runtime/throttle.h"
+#include "runtime/secrets/throttle.h"
 #include "security/credential.h"
 
 enum { RIGHT = 5, WRONG = 6, CROWD = 100, TRIES = 5000 };

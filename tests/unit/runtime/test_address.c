@@ -7,8 +7,8 @@
 #include <string.h>
 
 #include "lib/tempdir.h"
-#include "runtime/address.h"
-#include "runtime/config.h"
+#include "runtime/config/config.h"
+#include "runtime/network/address.h"
 
 static struct fixture {
 	char *dir;

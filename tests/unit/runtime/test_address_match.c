@@ -2,7 +2,7 @@
 
 #include "lib/test.h"
 
-#include "runtime/address_match.h"
+#include "runtime/network/address_match.h"
 
 static void addresses_match_by_host_and_port(void **state ATTR_UNUSED)
 {

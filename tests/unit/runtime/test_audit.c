@@ -14,8 +14,8 @@
 
 #include "base/mem.h"
 #include "lib/tempdir.h"
-#include "runtime/audit.h"
-#include "runtime/metrics.h"
+#include "runtime/report/audit.h"
+#include "runtime/report/metrics.h"
 
 #define PATIENCE_MS 60000
 #define MIB         (1 << 20)

@@ -8,9 +8,9 @@
 #include <unistd.h>
 
 #include "lib/sim.h"
-#include "runtime/buffer.h"
-#include "runtime/metrics.h"
-#include "runtime/parallel.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/report/metrics.h"
+#include "runtime/threads/parallel.h"
 
 #define MIB   ((size_t)1 << 20)
 #define LIMIT (8 * MIB)

@@ -8,7 +8,7 @@
 #include "base/mem.h"
 #include "lib/cpu_time.h"
 #include "lib/tempdir.h"
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 
 /* A configuration from a file, the environment and --set. */
 static struct fixture {

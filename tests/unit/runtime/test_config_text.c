@@ -5,14 +5,15 @@
 #include <string.h>
 
 #include "lib/committed.h"
-#include "runtime/config.h"
+#include "runtime/config/config.h"
 
 /*
  * The committed files say what the table says.  After a change of the table,
  * UPDATE=1 tests/unit/runtime/test_config_text writes them anew.
  */
 
-static const char begin_mark[] = ".\\\" keys: from src/runtime/config_keys.h\n";
+static const char begin_mark[] =
+	".\\\" keys: from src/runtime/config/config_keys.h\n";
 static const char end_mark[] = ".\\\" end of keys\n";
 
 static char *printed(void (*print)(FILE *out))

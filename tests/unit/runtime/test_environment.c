@@ -4,7 +4,7 @@
 
 #include <stdlib.h>
 
-#include "runtime/environment.h"
+#include "runtime/config/environment.h"
 
 static void whitespace_and_quotes_are_stripped(void **state ATTR_UNUSED)
 {

@@ -13,7 +13,7 @@
 #include "lib/tempdir.h"
 
 #define LOG_MODULE "test"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Standard error goes to a file meanwhile. */
 static struct fixture {

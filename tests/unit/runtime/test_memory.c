@@ -8,8 +8,8 @@
 
 #include "base/mem.h"
 #include "lib/tempdir.h"
-#include "runtime/cores.h"
-#include "runtime/memory.h"
+#include "runtime/memory/memory.h"
+#include "runtime/system/cores.h"
 
 #define GIB (UINT64_C(1) << 30)
 

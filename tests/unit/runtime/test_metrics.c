@@ -5,7 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 static bool text_has(const char *line)
 {

@@ -7,7 +7,7 @@
 #include <string.h>
 
 #include "lib/committed.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 /*
  * doc/reference/metrics.md says what the table says, and no document names a
@@ -31,7 +31,7 @@ static const char head[] =
 	"a gateway\n"
 	"or the web UI.\n"
 	"\n"
-	"`make doc` generates this page from `src/runtime/metrics.h`.\n"
+	"`make doc` generates this page from `src/runtime/report/metrics.h`.\n"
 	"\n"
 	"| name | type | labels | description |\n"
 	"|---|---|---|---|\n";

@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "lib/tempdir.h"
-#include "runtime/mountpoint.h"
+#include "runtime/system/mountpoint.h"
 
 static struct fixture {
 	char *dir;

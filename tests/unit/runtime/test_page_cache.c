@@ -7,7 +7,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-#include "runtime/page_cache.h"
+#include "runtime/system/page_cache.h"
 
 enum { MIB = 1 << 20 };
 

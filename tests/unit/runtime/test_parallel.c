@@ -8,7 +8,7 @@
 #include <stdatomic.h>
 #include <stdbool.h>
 
-#include "runtime/parallel.h"
+#include "runtime/threads/parallel.h"
 
 #define STEPS 100000
 

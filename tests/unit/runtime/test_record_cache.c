@@ -10,7 +10,7 @@
 #include <sys/vfs.h>
 
 #include "lib/tempdir.h"
-#include "runtime/record_cache.h"
+#include "runtime/memory/record_cache.h"
 
 enum { MIB = 1 << 20, RECORD = 100, STORED = 120 /* with its header */ };
 

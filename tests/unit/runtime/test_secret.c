@@ -8,7 +8,7 @@
 #include <unistd.h>
 
 #include "lib/tempdir.h"
-#include "runtime/secret.h"
+#include "runtime/secrets/secret.h"
 
 static struct fixture {
 	char *dir;

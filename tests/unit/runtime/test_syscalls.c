@@ -1,6 +1,6 @@
 /* Tests the fallbacks, under a seccomp filter that refuses the new calls. */
 
-#include "runtime/syscalls.h"
+#include "runtime/system/syscalls.h"
 
 #include <errno.h>
 #include <fcntl.h>

@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "lib/tempdir.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
 
 static char *dir;
 static struct textfile f;

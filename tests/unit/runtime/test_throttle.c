@@ -4,7 +4,7 @@
 
 #include <stdio.h>
 
-#include "runtime/throttle.h"
+#include "runtime/secrets/throttle.h"
 
 static struct throttle *throttle;
 static uint64_t now_ms;

@@ -5,7 +5,7 @@
 #include <string.h>
 #include <time.h>
 
-#include "runtime/timers.h"
+#include "runtime/loop/timers.h"
 
 #define N 200000
 

@@ -1,11 +1,11 @@
 /* Tests the register of credentials that expire. */
 
-#include "runtime/validity.h"
+#include "runtime/secrets/validity.h"
 
 #include <time.h>
 
 #include "lib/test.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 static const int64_t day = 86400;
 

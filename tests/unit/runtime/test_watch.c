@@ -3,8 +3,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
-#include "runtime/loop_uv.h"
-#include "runtime/watch.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/loop/watch.h"
 
 static struct fixture {
 	struct loop *loop;

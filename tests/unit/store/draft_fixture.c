@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "lib/sim.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum { DRAFTS = 64, EDITS = 256, AT_ONCE = 4 };
 

@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 struct fixture f;
 

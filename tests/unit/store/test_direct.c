@@ -9,7 +9,7 @@
 #include <unistd.h>
 
 #include "lib/sim.h"
-#include "runtime/page_cache.h"
+#include "runtime/system/page_cache.h"
 #include "store/drafts.h"
 #include "store/medium.h"
 

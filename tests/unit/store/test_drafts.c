@@ -15,7 +15,7 @@
 
 #include "base/mem.h"
 #include "lib/sim.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "store/disk.h"
 
 static struct store_draft_state state_of(uint64_t draft)

@@ -22,8 +22,8 @@
 
 #include "base/mem.h"
 #include "lib/tempdir.h"
-#include "runtime/log.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/log.h"
 
 enum { STEPS = 30, SEEDS = 3, POINTS = 40, KILL = -1 };
 

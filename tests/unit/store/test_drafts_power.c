@@ -13,8 +13,8 @@
 #include "base/mem.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
-#include "runtime/log.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/log.h"
 
 enum { STEPS = 40, SEEDS = 4, POINTS = 50 };
 

@@ -19,8 +19,8 @@
 
 #include "base/mem.h"
 #include "lib/tempdir.h"
-#include "runtime/log.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/log.h"
 
 enum call {
 	CREATE, /* openat() with O_CREAT */

@@ -24,7 +24,7 @@
 #include "base/mem.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 /* Points a seed: some everywhere, and each while an index is written anew. */
 enum { STEPS = 48, SEEDS = 4, POINTS = 60, REWRITE = 6 };

@@ -14,8 +14,8 @@
 #include "base/mem.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
-#include "runtime/log.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/log.h"
 
 /* Points a seed: anywhere, and after a clean stop. */
 enum { STEPS = 100, SEEDS = 4, POINTS = 60, CLEAN = 8 };

@@ -16,7 +16,7 @@
 
 #include "base/mem.h"
 #include "lib/sim.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { FILES = 20, FLIPS = 8, ROUNDS = 126, INDEX_FLIPS = 1000 };
 

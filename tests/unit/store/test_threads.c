@@ -14,7 +14,7 @@
 
 #include "base/mem.h"
 #include "lib/tempdir.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum { FILES = 60, IN_FLIGHT = 24, STEPS = 3000 };
 

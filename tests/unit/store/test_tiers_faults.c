@@ -13,7 +13,7 @@
 #include <unistd.h>
 
 #include "lib/sim.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 #define SMALL (100 * KIB)
 

@@ -17,7 +17,7 @@
 
 #include "base/mem.h"
 #include "lib/sim.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 
 enum { FILES = 48, STEPS = 60, SEEDS = 4, POINTS = 55 };
 

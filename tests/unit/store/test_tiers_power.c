@@ -18,8 +18,8 @@
 #include "base/mem.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
-#include "runtime/log.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/log.h"
 #include "store/disk.h"
 
 enum { FILES = 40, STEPS = 70, SEEDS = 4, POINTS = 52, CLEAN = 4 };

@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "lib/sim.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 
 enum { FILES = 64, IN_FLIGHT = 16, STEPS = 1500 };
 

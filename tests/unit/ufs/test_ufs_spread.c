@@ -10,7 +10,7 @@
 #include <time.h>
 
 #include "lib/http_fake.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "ufs/ufs_spread.h"
 #include "ufs/ufs_write.h"
 

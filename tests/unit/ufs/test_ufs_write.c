@@ -16,7 +16,7 @@
 
 #include "base/mem.h"
 #include "lib/http_fake.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "ufs/ufs_parts.h"
 
 #define MIB (UINT64_C(1) << 20)

@@ -8,8 +8,8 @@
 
 #include <errno.h>
 
-#include "runtime/buffer.h"
-#include "runtime/metrics.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/report/metrics.h"
 #include "slow_disk.h"
 
 #define MEMORY (56 * MIB)

@@ -11,7 +11,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 /* Drafts 1 to 3 leave less free space than one call needs. */
 static void fill_with_drafts(void)

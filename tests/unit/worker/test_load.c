@@ -6,7 +6,7 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "worker/state.h"
 
 static void a_file_is_loaded_whole(void **state ATTR_UNUSED)

@@ -16,7 +16,7 @@
 #include "core/namespace/tree/tree.h"
 #include "core/policy/placement.h"
 #include "core/policy/sightings.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "store/replicas.h"
 
 #define SIZE (256 * KIB)

@@ -6,8 +6,8 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "runtime/buffer.h"
-#include "runtime/metrics.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/report/metrics.h"
 #include "worker/fetch/fetches.h"
 
 static void read_in_order(uint64_t id, uint64_t from, uint64_t to)

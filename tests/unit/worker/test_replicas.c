@@ -6,7 +6,7 @@
 #include "worker_fixture.h"
 
 #include "core/policy/placement.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 #include "store/replicas.h"
 
 #define SIZE (9 * MIB)

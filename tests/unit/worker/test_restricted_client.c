@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "client/writer.h"
-#include "runtime/metrics.h"
+#include "runtime/report/metrics.h"
 
 #define SIZE      (10 * KIB)
 #define FORBIDDEN 60 /* the id of a file that alice sees but may not read */

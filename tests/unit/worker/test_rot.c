@@ -12,8 +12,8 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
-#include "runtime/log.h"
-#include "runtime/metrics.h"
+#include "runtime/report/log.h"
+#include "runtime/report/metrics.h"
 
 enum { FILES = 12 };
 

@@ -2,7 +2,7 @@
 
 #include <string.h>
 
-#include "runtime/background.h"
+#include "runtime/threads/background.h"
 #include "worker/common/shares.h"
 
 enum { MAX = 100, MANY = 20, SLOW = 1, QUICK = 2, OTHER = 3 };

@@ -9,7 +9,7 @@
 #include "fake_request.h"
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
-#include "runtime/buffer.h"
+#include "runtime/memory/buffer.h"
 
 enum { ID = 7, MIB = 1 << 20, LENGTH = 64 * MIB + 5, MANY = 48 };
 

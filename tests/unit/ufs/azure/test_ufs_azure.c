@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "lib/http_fake.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "ufs/ufs.h"
 
 #define REASON(code) "x-ms-error-code: " code "\r\n"

@@ -11,7 +11,7 @@
 #include <sys/stat.h>
 
 #include "lib/http_fake.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "ufs/ufs.h"
 
 #define BYTES  "123456789"

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "lib/http_fake.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "ufs/http/bearer.h"
 
 #define FIRST  "{\"access_token\":\"first\",\"expires_in\":3600}"

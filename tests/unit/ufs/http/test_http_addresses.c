@@ -4,7 +4,7 @@
 #include <sched.h>
 #include <stdatomic.h>
 
-#include "runtime/resolver.h"
+#include "runtime/network/resolver.h"
 #include "ufs/http/http_addresses.h"
 
 #define URL "https://storage.test:9000/key"

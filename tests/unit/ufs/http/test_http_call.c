@@ -10,8 +10,8 @@
 #include <string.h>
 
 #include "lib/http_fake.h"
-#include "runtime/buffer.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/memory/buffer.h"
 #include "ufs/http/http_call.h"
 #include "ufs/ufs_attempts.h"
 

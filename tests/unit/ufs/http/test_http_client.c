@@ -15,8 +15,8 @@
 
 #include "base/mem.h"
 #include "lib/http_fake.h"
-#include "runtime/background.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/threads/background.h"
 #include "ufs/http/http_client.h"
 
 #define OK "HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nhello"

@@ -11,7 +11,7 @@
 
 #include "base/mem.h"
 #include "lib/sim.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "ufs/http/key_ranges.h"
 
 enum { PAGE_MS = 100 };

@@ -9,7 +9,7 @@
 
 #include "base/mem.h"
 #include "lib/sim.h"
-#include "runtime/log.h"
+#include "runtime/report/log.h"
 #include "ufs/http/http_slots.h"
 
 struct reader {

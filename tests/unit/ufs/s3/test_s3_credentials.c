@@ -13,9 +13,9 @@
 #include "lib/http_fake.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
-#include "runtime/log.h"
-#include "runtime/loop_uv.h"
-#include "runtime/textfile.h"
+#include "runtime/config/textfile.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/log.h"
 #include "ufs/s3/s3_credentials.h"
 
 static struct fixture {

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "lib/http_fake.h"
 #include "lib/tempdir.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "ufs/s3/s3_issuer.h"
 
 static struct fixture {

@@ -13,8 +13,8 @@
 
 #include "base/mem.h"
 #include "lib/http_fake.h"
-#include "runtime/loop_uv.h"
-#include "runtime/metrics.h"
+#include "runtime/loop/loop_uv.h"
+#include "runtime/report/metrics.h"
 #include "ufs/ufs.h"
 
 /* Fixture. */

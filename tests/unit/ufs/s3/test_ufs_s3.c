@@ -10,7 +10,7 @@
 #include "base/mem.h"
 #include "lib/http_fake.h"
 #include "lib/tempdir.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "ufs/ufs.h"
 
 /* What servers say that ours (test_s3_driver.py) does not. */

@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "lib/http_fake.h"
-#include "runtime/loop_uv.h"
+#include "runtime/loop/loop_uv.h"
 #include "ufs/web/web.h"
 
 static struct fixture {
