@@ -6,7 +6,7 @@
 
 #include "api/files/files.h"
 #include "api/request/users.h"
-#include "client/writer.h"
+#include "client/write/writer.h"
 #include "rpc/transport.h"
 
 enum { DRAIN_POLL_MS = 2 };

@@ -3,8 +3,8 @@
 #pragma once
 
 #include "cli/cli.h"
-#include "client/walk.h"
-#include "client/walk_check.h"
+#include "client/names/walk.h"
+#include "client/names/walk_check.h"
 
 /* `e` is valid during the call; 0 to go on. */
 typedef int (*list_entry_fn)(void *arg, const struct dirent *e);

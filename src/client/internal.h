@@ -12,9 +12,9 @@
 #include <stdatomic.h>
 
 #include "base/map.h"
+#include "client/calls/referrals.h"
 #include "client/client.h"
-#include "client/local_replicas.h"
-#include "client/referrals.h"
+#include "client/read/local_replicas.h"
 #include "cluster/cluster.h"
 #include "core/policy/latency.h"
 

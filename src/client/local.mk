@@ -1,45 +1,48 @@
 noinst_LIBRARIES += libclient.a
-libclient_a_SOURCES = \
-	%D%/fetch_ahead.c \
-	%D%/fill.c %D%/fill.h \
-	%D%/mount_secrets.h \
-	%D%/client.c %D%/client.h \
-	%D%/draft.c %D%/draft.h %D%/draft_private.h \
-	%D%/draft_move.c \
-	%D%/draft_send.c \
-	%D%/draft_workers.c \
-	%D%/granted.c %D%/granted.h \
-	%D%/grants.c \
-	%D%/local_replicas.c %D%/local_replicas.h \
-	%D%/in_use.c \
-	%D%/keep_entries.c \
-	%D%/internal.h \
-	%D%/census.c %D%/census.h \
-	%D%/held_leases.c %D%/held_leases.h \
-	%D%/referrals.c %D%/referrals.h \
-	%D%/shared_dirs.c %D%/shared_dirs.h \
-	%D%/shared_names.c %D%/shared_names.h \
-	%D%/leases.c %D%/leases.h \
-	%D%/merge.c %D%/merge.h \
-	%D%/name_prefetch.c %D%/name_prefetch.h \
-	%D%/names.c %D%/names.h \
-	%D%/open_drafts.c \
-	%D%/locks.c %D%/locks.h \
-	%D%/operations.h %D%/operations_private.h \
-	%D%/operations_admin.c \
-	%D%/operations_cache.c \
-	%D%/operations_namespace.c \
-	%D%/piece.c %D%/piece.h \
-	%D%/read.c \
-	%D%/certify.c %D%/certify.h \
-	%D%/run.c \
-	%D%/checksums.c %D%/checksums.h \
-	%D%/walk.c %D%/walk.h \
-	%D%/walk_check.c %D%/walk_check.h \
-	%D%/writer.c %D%/writer.h %D%/writer_private.h \
-	%D%/writer_commit.c \
-	%D%/writer_join.c %D%/writer_join.h \
-	%D%/writer_state.c %D%/writer_state.h \
-	%D%/writer_memory.c %D%/writer_memory.h
+libclient_a_SOURCES =
+libclient_a_SOURCES += %D%/client.c %D%/client.h
+libclient_a_SOURCES += %D%/internal.h
+libclient_a_SOURCES += %D%/operations.h
+libclient_a_SOURCES += %D%/calls/certify.c %D%/calls/certify.h
+libclient_a_SOURCES += %D%/calls/mount_secrets.h
+libclient_a_SOURCES += %D%/calls/operations_admin.c
+libclient_a_SOURCES += %D%/calls/operations_cache.c
+libclient_a_SOURCES += %D%/calls/operations_namespace.c
+libclient_a_SOURCES += %D%/calls/operations_private.h
+libclient_a_SOURCES += %D%/calls/referrals.c %D%/calls/referrals.h
+libclient_a_SOURCES += %D%/calls/run.c
+libclient_a_SOURCES += %D%/calls/storage_wait.c %D%/calls/storage_wait.h
+libclient_a_SOURCES += %D%/leases/census.c %D%/leases/census.h
+libclient_a_SOURCES += %D%/leases/held_leases.c %D%/leases/held_leases.h
+libclient_a_SOURCES += %D%/leases/leases.c %D%/leases/leases.h
+libclient_a_SOURCES += %D%/leases/locks.c %D%/leases/locks.h
+libclient_a_SOURCES += %D%/names/keep_entries.c
+libclient_a_SOURCES += %D%/names/name_prefetch.c %D%/names/name_prefetch.h
+libclient_a_SOURCES += %D%/names/names.c %D%/names/names.h
+libclient_a_SOURCES += %D%/names/shared_dirs.c %D%/names/shared_dirs.h
+libclient_a_SOURCES += %D%/names/shared_names.c %D%/names/shared_names.h
+libclient_a_SOURCES += %D%/names/walk.c %D%/names/walk.h
+libclient_a_SOURCES += %D%/names/walk_check.c %D%/names/walk_check.h
+libclient_a_SOURCES += %D%/read/checksums.c %D%/read/checksums.h
+libclient_a_SOURCES += %D%/read/fetch_ahead.c
+libclient_a_SOURCES += %D%/read/fill.c %D%/read/fill.h
+libclient_a_SOURCES += %D%/read/granted.c %D%/read/granted.h
+libclient_a_SOURCES += %D%/read/grants.c
+libclient_a_SOURCES += %D%/read/in_use.c
+libclient_a_SOURCES += %D%/read/local_replicas.c %D%/read/local_replicas.h
+libclient_a_SOURCES += %D%/read/piece.c %D%/read/piece.h
+libclient_a_SOURCES += %D%/read/read.c
+libclient_a_SOURCES += %D%/write/draft.c %D%/write/draft.h
+libclient_a_SOURCES += %D%/write/draft_move.c
+libclient_a_SOURCES += %D%/write/draft_private.h
+libclient_a_SOURCES += %D%/write/draft_send.c
+libclient_a_SOURCES += %D%/write/draft_workers.c
+libclient_a_SOURCES += %D%/write/merge.c %D%/write/merge.h
+libclient_a_SOURCES += %D%/write/open_drafts.c
+libclient_a_SOURCES += %D%/write/writer.c %D%/write/writer.h
+libclient_a_SOURCES += %D%/write/writer_commit.c
+libclient_a_SOURCES += %D%/write/writer_join.c %D%/write/writer_join.h
+libclient_a_SOURCES += %D%/write/writer_memory.c %D%/write/writer_memory.h
+libclient_a_SOURCES += %D%/write/writer_private.h
+libclient_a_SOURCES += %D%/write/writer_state.c %D%/write/writer_state.h
 libclient_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
-libclient_a_SOURCES += %D%/storage_wait.c %D%/storage_wait.h

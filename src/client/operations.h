@@ -47,7 +47,8 @@ void client_run_at(const struct client_process *process,
 /*
  * Names and attributes.  An id identifies one version of an entry, and the
  * operation fails with -ESTALE if that version no longer exists.  `session` is
- * the lease session (client/leases.h) if the caller caches the reply, else 0.
+ * the lease session (client/leases/leases.h) if the caller caches the reply,
+ * else 0.
  */
 
 /* Looks up a path: struct stat_reply.  With `refresh` the master first checks
@@ -183,8 +184,9 @@ struct client_operation client_rename(struct client_at from,
 struct client_operation client_rename_over_version(struct client_at from,
 						   struct client_at to,
 						   uint64_t id);
-/* Marks a rename whose caller will wait for the storage (client/storage_wait.h)
- * if the reply is `unconfirmed`.  `type` may be WRITE_INHERITED. */
+/* Marks a rename whose caller will wait for the storage
+ * (client/calls/storage_wait.h) if the reply is `unconfirmed`.  `type` may be
+ * WRITE_INHERITED. */
 struct client_operation client_rename_confirmed(struct client_operation rename,
 						enum write_type type);
 
@@ -222,8 +224,8 @@ struct client_operation client_set_xattr(struct client_at at,
 /* All extended attributes of an entry: struct xattrs_reply. */
 struct client_operation client_xattrs(uint64_t ino);
 
-/* The attributes and write plan that a writer (client/writer.h) needs: struct
- * plan_write_reply. */
+/* The attributes and write plan that a writer (client/write/writer.h) needs:
+ * struct plan_write_reply. */
 struct client_operation client_plan_write(uint64_t ino);
 
 /* Waits up to one second for changes to be persisted (wire/persist.h): struct

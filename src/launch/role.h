@@ -88,9 +88,10 @@ struct audit *role_open_audit(const struct role_env *env, const char *name);
  * key, cluster or version is not theirs.  Then err says what to do. */
 bool role_is_refused(const struct role_env *env, int code, struct err *err);
 
-/* The session of its leases (client/leases.h).  The role's directory is locked,
- * so no other process under this kernel gets the same number.  Its successor
- * does, and no change waits for the lease of a process that was killed. */
+/* The session of its leases (client/leases/leases.h).  The role's directory is
+ * locked, so no other process under this kernel gets the same number.  Its
+ * successor does, and no change waits for the lease of a process that was
+ * killed. */
 uint64_t role_lease_session(const struct role_env *env);
 
 int master_main(const struct role_env *env);

@@ -29,7 +29,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "client/granted.h"
+#include "client/read/granted.h"
 #include "core/path_walk.h"
 #include "library/library.h"
 #include "library/memory.h"

@@ -23,7 +23,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "client/granted.h"
+#include "client/read/granted.h"
 #include "library/fetch.h"
 #include "library/library.h"
 #include "library/memory.h"

@@ -27,7 +27,7 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "client/name_prefetch.h"
+#include "client/names/name_prefetch.h"
 #include "client/operations.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/secrets/secret.h"

@@ -2,9 +2,9 @@
  * Looks up paths for a program, with the results of the leader's `stat` call.
  *
  * While the program looks up many paths, it holds a lease session and caches
- * names as a mountpoint does (client/names.h).  Otherwise, or if the leader
- * refuses the session, each lookup is a call.  A forked child needs a cache of
- * its own.  Call all functions on the client's loop.
+ * names as a mountpoint does (client/names/names.h).  Otherwise, or if the
+ * leader refuses the session, each lookup is a call.  A forked child needs a
+ * cache of its own.  Call all functions on the client's loop.
  */
 #pragma once
 

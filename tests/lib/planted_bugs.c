@@ -15,9 +15,9 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/leases.h"
-#include "client/locks.h"
-#include "client/writer.h"
+#include "client/leases/leases.h"
+#include "client/leases/locks.h"
+#include "client/write/writer.h"
 #include "fuse/session/session.h"
 #include "lib/skip_slots.h"
 

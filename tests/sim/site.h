@@ -6,7 +6,7 @@
  */
 #pragma once
 
-#include "client/writer.h"
+#include "client/write/writer.h"
 #include "sim/sim.h"
 
 #define HANG_MS 600000

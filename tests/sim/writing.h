@@ -9,7 +9,7 @@
  */
 #pragma once
 
-#include "client/writer.h"
+#include "client/write/writer.h"
 #include "sim/sim.h"
 
 #define N_AUTHORS    3

@@ -16,7 +16,7 @@
 #include "api/files/subtree.h"
 #include "api/files/upload.h"
 #include "api/request/users.h"
-#include "client/storage_wait.h"
+#include "client/calls/storage_wait.h"
 #include "core/ownership.h"
 
 struct api_change {

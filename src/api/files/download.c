@@ -23,7 +23,7 @@
 
 #include "api/files/files_state.h"
 #include "base/backoff.h"
-#include "client/granted.h"
+#include "client/read/granted.h"
 #include "runtime/memory/buffer.h"
 #include "runtime/memory/job_memory.h"
 #include "runtime/report/metrics.h"

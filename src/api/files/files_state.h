@@ -11,7 +11,7 @@
 
 #include "api/files/files.h"
 #include "base/map.h"
-#include "client/name_prefetch.h"
+#include "client/names/name_prefetch.h"
 
 enum { FILES_ROOT = 1, FILES_NAME_MAX = 255, FILES_LISTINGS = 64 };
 

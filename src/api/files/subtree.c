@@ -14,7 +14,7 @@
 
 #include "api/files/owner.h"
 #include "api/request/users.h"
-#include "client/walk.h"
+#include "client/names/walk.h"
 
 enum { PAGE = 1000 };
 

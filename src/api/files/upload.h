@@ -12,7 +12,7 @@
 #pragma once
 
 #include "api/files/files.h"
-#include "client/writer.h"
+#include "client/write/writer.h"
 
 struct api_upload;
 

@@ -15,7 +15,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-#include "client/writer_join.h"
+#include "client/write/writer_join.h"
 
 enum {
 	BUFFER_BYTES = 256 << 10,

@@ -6,7 +6,7 @@
 #pragma once
 
 #include "api/files/upload.h"
-#include "client/writer.h"
+#include "client/write/writer.h"
 
 struct upload_access {
 	bool is_inherited; /* false: the defaults for a new file */

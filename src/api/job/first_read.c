@@ -20,7 +20,7 @@
 #include <sys/param.h>
 
 #include "api/job/outgoing.h"
-#include "client/fill.h"
+#include "client/read/fill.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/memory/buffer.h"
 #include "runtime/memory/job_memory.h"

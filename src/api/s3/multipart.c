@@ -32,7 +32,7 @@
 #include "api/s3/routes.h"
 #include "api/s3/tags.h"
 #include "base/time_ns.h"
-#include "client/writer_join.h"
+#include "client/write/writer_join.h"
 #include "runtime/secrets/secret.h"
 
 enum {

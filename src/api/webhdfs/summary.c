@@ -11,8 +11,8 @@
 #include <sys/stat.h>
 
 #include "api/webhdfs/operations.h"
-#include "client/walk.h"
-#include "client/walk_check.h"
+#include "client/names/walk.h"
+#include "client/names/walk_check.h"
 
 struct summary_walk {
 	void (*respond)(struct api_request *req, const struct summary_walk *w);

@@ -11,7 +11,7 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "cli/collect/collect.h"
-#include "client/mount_secrets.h"
+#include "client/calls/mount_secrets.h"
 #include "runtime/config/textfile.h"
 
 #define KEY_FILE_MAX 4096

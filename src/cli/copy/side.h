@@ -8,7 +8,7 @@
 #pragma once
 
 #include "cli/copy/copy.h"
-#include "client/writer.h"
+#include "client/write/writer.h"
 
 #define COPY_CHUNK  (1 << 20)
 #define COPY_CHUNKS 8 /* in flight per file */

@@ -7,7 +7,7 @@
 #include "base/mem.h"
 #include "base/time_ns.h"
 #include "client/operations.h"
-#include "client/writer.h"
+#include "client/write/writer.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/view/name_cache.h"
 

@@ -8,7 +8,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "client/storage_wait.h"
+#include "client/calls/storage_wait.h"
 
 struct confirming {
 	struct cluster_call call;

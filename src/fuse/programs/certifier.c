@@ -16,7 +16,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "client/certify.h"
+#include "client/calls/certify.h"
 #include "client/operations.h"
 #include "fuse/programs/program_rights.h"
 #include "runtime/loop/timeout.h"

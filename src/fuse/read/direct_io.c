@@ -4,7 +4,7 @@
 #include <fcntl.h>
 
 #include "base/mem.h"
-#include "client/granted.h"
+#include "client/read/granted.h"
 #include "core/policy/page_bypass.h"
 #include "fuse/common/squash_rules.h"
 #include "fuse/read/streams.h"

@@ -14,7 +14,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/granted.h"
+#include "client/read/granted.h"
 #include "runtime/report/metrics.h"
 
 /* The kernel's ABI 7.40, which is newer than the header of Debian 12. */

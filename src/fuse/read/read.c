@@ -18,7 +18,7 @@
 
 #include "base/amount.h"
 #include "base/mem.h"
-#include "client/granted.h"
+#include "client/read/granted.h"
 #include "fuse/read/direct_io.h"
 #include "fuse/read/kernel_window.h"
 #include "fuse/read/reads.h"

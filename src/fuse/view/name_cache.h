@@ -1,7 +1,7 @@
 /*
  * The mountpoint's cache of names and attributes, which saves calls to the
- * master.  Entries are stored in client/names.h, and are valid while their
- * lease is (client/leases.h).
+ * master.  Entries are stored in client/names/names.h, and are valid while
+ * their lease is (client/leases/leases.h).
  *
  * A change by another client invalidates the affected entries.  A change
  * through this mountpoint updates them instead, so the next operation needs no

@@ -13,8 +13,8 @@
  */
 #pragma once
 
-#include "client/name_prefetch.h"
-#include "client/shared_names.h"
+#include "client/names/name_prefetch.h"
+#include "client/names/shared_names.h"
 #include "fuse/common/env.h"
 #include "fuse/nodes/nodes.h"
 #include "fuse/view/snapshot.h"

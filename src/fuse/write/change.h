@@ -6,7 +6,7 @@
  * a restarted fuse process.  The leases and the name cache (name_cache.h) are
  * updated before the success callback `answer` runs.  r->stamp is then the
  * lease stamp of the returned attributes, which shows whether they are still
- * valid (client/leases.h).
+ * valid (client/leases/leases.h).
  *
  * An interrupt cancels such a request only if the program is exiting; neither
  * `answer` nor `fail` is called then.  While the change is in flight to the

@@ -23,7 +23,7 @@
 #include <sys/file.h>
 
 #include "base/mem.h"
-#include "client/locks.h"
+#include "client/leases/locks.h"
 #include "fuse/session/memory_file.h"
 #include "fuse/session/wait.h"
 #include "fuse/write/deferred.h"

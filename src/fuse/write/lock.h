@@ -1,6 +1,6 @@
 /*
  * Cluster-wide flock(2) and fcntl(2) locks on a writable mountpoint
- * (client/locks.h).  On a read-only mountpoint the kernel handles locks
+ * (client/leases/locks.h).  On a read-only mountpoint the kernel handles locks
  * locally.
  *
  * Writes through this mountpoint are committed before a lock on the file is

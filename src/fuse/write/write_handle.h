@@ -1,7 +1,7 @@
 /*
  * Write handles.  A node (the kernel's inode) that is open for writing has one
  * write handle, shared by all its descriptors.  The handle owns the writer
- * (client/writer.h) that buffers and commits the edits.
+ * (client/write/writer.h) that buffers and commits the edits.
  *
  * While a node has a write handle, all its reads go through it.  The handle
  * closes itself when the last writing descriptor is closed and everything is
@@ -13,7 +13,7 @@
  */
 #pragma once
 
-#include "client/writer.h"
+#include "client/write/writer.h"
 #include "fuse/write/writes.h"
 
 /* Resumes the write handles of the previous process.  Returns 0 or -errno. */

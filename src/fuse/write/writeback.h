@@ -7,7 +7,7 @@
  * settings, so that writes never queue behind a commit while the master is
  * unreachable.  The commit then waits for a gap between two write calls: the
  * kernel splits a long call into several requests, and does not mark the last.
- * client/writer.h describes which edits may be committed this way.
+ * client/write/writer.h describes which edits may be committed this way.
  */
 #pragma once
 

@@ -6,7 +6,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "client/writer.h"
+#include "client/write/writer.h"
 #include "fuse/session/memory_file.h"
 #include "runtime/system/rlimits.h"
 

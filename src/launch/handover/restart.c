@@ -142,7 +142,7 @@ int restart_admit(struct launch *l, struct supervisor *s,
  * The time from a role's restart to the next one's, so that no request waits
  * for both.  Clients reconnect within 500 ms.  After a new master or fuse
  * process, changes also wait until the kernel's cached attributes have expired
- * (client/leases.h), which takes 1.1 s by default.
+ * (client/leases/leases.h), which takes 1.1 s by default.
  */
 static unsigned restart_settle_ms(const char *role)
 {

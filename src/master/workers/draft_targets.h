@@ -1,6 +1,6 @@
 /*
  * Chooses a worker for one more replica of a draft (unpersisted data), when the
- * leader makes that replica.  Writers choose in client/draft_workers.c.
+ * leader makes that replica.  Writers choose in client/write/draft_workers.c.
  */
 #pragma once
 

@@ -11,8 +11,8 @@
  * other workers (master/retention/repairs.h), which ends the wait for them.
  *
  * An evacuation begins with those copies, and writers move their open drafts
- * too (client/draft_move.c).  While another worker keeps running, it waits
- * until no file depends on this worker and no writer uses it.  Even the
+ * too (client/write/draft_move.c).  While another worker keeps running, it
+ * waits until no file depends on this worker and no writer uses it.  Even the
  * last worker waits for its spills, which would not survive a restart.
  */
 

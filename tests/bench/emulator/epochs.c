@@ -9,8 +9,8 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "client/name_prefetch.h"
-#include "client/shared_names.h"
+#include "client/names/name_prefetch.h"
+#include "client/names/shared_names.h"
 #include "emulator.h"
 
 enum { ROOT = 1, DIR_FILES = 1000, NEXT = 16, RUNNING_MAX = 16 };

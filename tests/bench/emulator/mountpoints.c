@@ -9,7 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "client/leases.h"
+#include "client/leases/leases.h"
 #include "client/operations.h"
 #include "emulator.h"
 #include "runtime/secrets/secret.h"

@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "client/writer.h"
+#include "client/write/writer.h"
 #include "lib/sim_net.h"
 #include "rpc/server.h"
 

@@ -5,8 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/census.h"
 #include "client/internal.h"
+#include "client/leases/census.h"
 #include "lib/sim.h"
 #include "runtime/system/held_dirs.h"
 #include "runtime/system/mountpoint.h"

@@ -7,7 +7,7 @@
 #include <sys/uio.h>
 #include <unistd.h>
 
-#include "client/granted.h"
+#include "client/read/granted.h"
 #include "runtime/report/metrics.h"
 
 static struct fixture {

@@ -11,7 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/leases.h"
+#include "client/leases/leases.h"
 #include "client/operations.h"
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"

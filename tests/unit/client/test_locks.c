@@ -9,7 +9,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "client/locks.h"
+#include "client/leases/locks.h"
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"
 #include "master/state/state.h"

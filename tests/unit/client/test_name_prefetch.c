@@ -9,7 +9,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/name_prefetch.h"
+#include "client/names/name_prefetch.h"
 #include "client/operations.h"
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"

@@ -3,7 +3,7 @@
 #include <stdio.h>
 #include <string.h>
 
-#include "client/names.h"
+#include "client/names/names.h"
 
 enum { MEMORY = 1 << 20 };
 

@@ -4,8 +4,8 @@
 #include <string.h>
 #include <unistd.h>
 
-#include "client/granted.h"
 #include "client/internal.h"
+#include "client/read/granted.h"
 #include "fake.h"
 #include "lib/sim.h"
 

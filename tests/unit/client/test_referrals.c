@@ -12,7 +12,7 @@
 #include <sys/stat.h>
 
 #include "client/internal.h"
-#include "client/leases.h"
+#include "client/leases/leases.h"
 #include "lib/fake_ufs.h"
 #include "lib/sim.h"
 #include "lib/sim_quorum.h"

@@ -4,7 +4,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
-#include "client/walk.h"
+#include "client/names/walk.h"
 
 /* "/" has the pages (a, b) and (c), and "/a" has x and the file f. */
 static void list_page(struct walk *w)

@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "client/internal.h"
-#include "client/writer_memory.h"
+#include "client/write/writer_memory.h"
 #include "fake_drafts.h"
 #include "lib/sim.h"
 

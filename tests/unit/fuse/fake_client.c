@@ -10,10 +10,10 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "client/certify.h"
-#include "client/granted.h"
+#include "client/calls/certify.h"
+#include "client/names/shared_names.h"
 #include "client/operations.h"
-#include "client/shared_names.h"
+#include "client/read/granted.h"
 
 struct client {
 	struct loop *loop;

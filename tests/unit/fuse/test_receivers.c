@@ -13,7 +13,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "client/leases.h"
+#include "client/leases/leases.h"
 #include "fuse/session/in_flight.h"
 #include "fuse/session/receivers.h"
 #include "mounted.h"

@@ -6,7 +6,7 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
-#include "client/writer.h"
+#include "client/write/writer.h"
 #include "runtime/report/metrics.h"
 
 #define SIZE      (10 * KIB)

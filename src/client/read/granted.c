@@ -1,0 +1,70 @@
+/* Implements granted.h. */
+#include "client/read/granted.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdlib.h>
+#include <sys/uio.h>
+#include <unistd.h>
+
+#include "runtime/report/metrics.h"
+#include "runtime/system/io.h"
+#include "runtime/system/page_cache.h"
+
+void client_grant_count(uint64_t len)
+{
+	metric_add(METRIC_reads_local, 1);
+	metric_add(METRIC_bytes_local, len);
+}
+
+ssize_t client_grant_read(const struct client_grant *g, void *buf, size_t len,
+			  uint64_t offset, uint64_t length)
+{
+	const ssize_t n = io_read_at(g->fd, buf, len, (off_t)offset);
+
+	if (n < 0 || ((size_t)n < len && length != UINT64_MAX))
+		return -EIO;
+	client_grant_count((uint64_t)n);
+	return n;
+}
+
+bool client_grant_try_read(struct client_grant *g, void *buf, size_t len,
+			   uint64_t offset)
+{
+	const struct iovec iov = { buf, len };
+	ssize_t n;
+
+	if (!atomic_load(&g->lacks_nowait))
+		n = preadv2(g->fd, &iov, 1, (off_t)offset, RWF_NOWAIT);
+	else if (page_cache_is_ready(g->fd, offset, len))
+		n = preadv(g->fd, &iov, 1, (off_t)offset);
+	else
+		return false;
+	if (n < 0 && errno == EOPNOTSUPP)
+		atomic_store(&g->lacks_nowait, true);
+	if (n != (ssize_t)len)
+		return false;
+	client_grant_count(len);
+	return true;
+}
+
+int client_grant_try_send(const struct client_grant *g, uint64_t len,
+			  uint64_t offset)
+{
+	const int fd = page_cache_seems_to_have(g->fd, offset, len)
+			       ? fcntl(g->fd, F_DUPFD_CLOEXEC, 0)
+			       : -1;
+
+	if (fd < 0)
+		return -EAGAIN;
+	client_grant_count(len);
+	return fd;
+}
+
+void client_grant_put(struct client_grant *g)
+{
+	if (atomic_fetch_sub(&g->refs, 1) > 1)
+		return;
+	close(g->fd);
+	free(g);
+}
