@@ -23,7 +23,7 @@
 #include "base/rate_limiter.h"
 #include "core/policy/evictor.h"
 #include "core/policy/tiers.h"
-#include "store/replicas.h"
+#include "store/cache/replicas.h"
 #include "store/store.h"
 
 #define PIECE \

@@ -10,8 +10,8 @@
 
 #include "base/mem.h"
 #include "runtime/memory/memory.h"
+#include "store/dirs/index.h"
 #include "store/disk.h"
-#include "store/index.h"
 
 #define DEFAULT_IDLE_MS 3600000
 

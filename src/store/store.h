@@ -303,7 +303,8 @@ enum store_role {
 	STORE_LOADED_REPLICA, /* loaded for a restarting home */
 	/* These are evicted before all files in use. */
 	STORE_SPARE_REPLICA, /* cooled down, or read for a restarting home */
-	STORE_LOCAL_REPLICA, /* follows from the id: see store/replicas.h */
+	STORE_LOCAL_REPLICA, /* follows from the id: see store/cache/replicas.h
+			      */
 	STORE_ROLES
 };
 void store_set_role(struct store *s, uint64_t file, enum store_role role);

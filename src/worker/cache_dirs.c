@@ -17,7 +17,7 @@
 
 #include "base/mem.h"
 #include "runtime/system/io.h"
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/report/log.h"

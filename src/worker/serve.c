@@ -8,7 +8,7 @@
 
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 #include "worker/heartbeat/tiers.h"
 #include "worker/state.h"
 

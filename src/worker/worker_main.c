@@ -28,7 +28,7 @@
 #include "runtime/network/this_host.h"
 #include "runtime/system/cores.h"
 #include "security/login.h"
-#include "store/free_space.h"
+#include "store/eviction/free_space.h"
 #include "worker/cache_dirs.h"
 #include "worker/identity.h"
 #include "worker/job_share.h"

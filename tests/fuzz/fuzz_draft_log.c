@@ -15,7 +15,7 @@
 #include "fuzz/scratch.h"
 #include "lib/sim.h"
 #include "runtime/report/log.h"
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 
 #define FOLDER    "drafts-1-01000000000000000000000000000000"
 #define DATA_FILE FOLDER "/0000000000000001.0"

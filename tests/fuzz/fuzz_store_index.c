@@ -17,8 +17,8 @@
 #include "fuzz/scratch.h"
 #include "lib/sim.h"
 #include "runtime/report/log.h"
-#include "store/medium.h"
 #include "store/store.h"
+#include "store/tiers/medium.h"
 
 /* The files of the seed.  Each has its first page cached. */
 static const struct {

@@ -3,7 +3,7 @@
 #include "worker/fetch/accounting.h"
 
 #include "runtime/report/metrics.h"
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 #include "worker/fetch/fetcher.h"
 
 void accounting_note_open(struct fetcher *fetcher, uint64_t file)

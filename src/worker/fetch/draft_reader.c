@@ -16,7 +16,7 @@
 
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 #include "worker/fetch/fetcher.h"
 
 #define ANSWER_MS timeout_scaled(15000)

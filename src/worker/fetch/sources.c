@@ -36,7 +36,7 @@
 
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 #include "worker/fetch/draft_reader.h"
 #include "worker/fetch/duplicates.h"
 #include "worker/fetch/fetcher.h"

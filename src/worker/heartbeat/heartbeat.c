@@ -16,7 +16,7 @@
 #include "runtime/loop/timeout.h"
 #include "runtime/report/metrics.h"
 #include "runtime/secrets/secret.h"
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 #include "worker/common/storage_watch.h"
 #include "worker/heartbeat/heartbeat.h"
 #include "worker/heartbeat/tiers.h"

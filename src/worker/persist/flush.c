@@ -25,7 +25,7 @@
 
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 #include "worker/write/drafts.h"
 
 #define LOG_MODULE "worker"

@@ -4,7 +4,7 @@
 
 #include "base/amount.h"
 #include "base/mem.h"
-#include "store/mapped.h"
+#include "store/eviction/mapped.h"
 #include "worker/read/reads.h"
 
 struct mapping {

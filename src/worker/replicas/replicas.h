@@ -29,7 +29,7 @@
 #include "core/policy/sightings.h"
 #include "rpc/server.h"
 #include "runtime/loop/timers.h"
-#include "store/replicas.h"
+#include "store/cache/replicas.h"
 #include "worker/fetch/fetcher.h"
 #include "worker/load/loads.h"
 #include "worker/replicas/broadcast.h"

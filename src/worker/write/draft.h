@@ -5,7 +5,7 @@
  */
 #pragma once
 
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 #include "worker/write/drafts.h"
 
 /* Values of `party` for read_buffer_take() that no reader uses. */

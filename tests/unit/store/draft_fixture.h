@@ -7,7 +7,7 @@
 
 #include "workload.h"
 
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 
 /* Runs a request and returns its result.  Earlier requests may complete too. */
 int draft_do(void (*verb)(struct store *, struct store_draft_req *,

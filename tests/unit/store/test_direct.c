@@ -10,8 +10,8 @@
 
 #include "lib/sim.h"
 #include "runtime/system/page_cache.h"
-#include "store/drafts.h"
-#include "store/medium.h"
+#include "store/drafts/drafts.h"
+#include "store/tiers/medium.h"
 
 #define WRAP(name) extern __typeof__(name) __wrap_##name, __real_##name
 

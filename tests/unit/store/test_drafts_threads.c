@@ -13,7 +13,7 @@
 #include "base/mem.h"
 #include "lib/tempdir.h"
 #include "runtime/loop/loop_uv.h"
-#include "store/draft_log.h"
+#include "store/drafts/draft_log.h"
 
 enum { WRITERS = 6, DRAFTS = 120, EDITS = 3, LEN = 20000 };
 

@@ -10,7 +10,7 @@
 #include <unistd.h>
 
 #include "lib/sim.h"
-#include "store/drafts.h"
+#include "store/drafts/drafts.h"
 
 enum call { OPEN, WRITE, PWRITE, PREAD, TRUNCATE, N_CALLS };
 

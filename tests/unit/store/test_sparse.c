@@ -10,7 +10,7 @@
 
 #include "base/mem.h"
 #include "lib/tempdir.h"
-#include "store/sparse.h"
+#include "store/dirs/sparse.h"
 
 enum { KIB = 1024, SIZE = 1024 * KIB };
 

@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "lib/sim.h"
-#include "store/replicas.h"
+#include "store/cache/replicas.h"
 
 #define MINUTE UINT64_C(60000)
 #define SIZE   (256 * KIB)

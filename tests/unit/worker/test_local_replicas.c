@@ -17,7 +17,7 @@
 #include "core/policy/placement.h"
 #include "core/policy/sightings.h"
 #include "runtime/report/metrics.h"
-#include "store/replicas.h"
+#include "store/cache/replicas.h"
 
 #define SIZE (256 * KIB)
 

@@ -7,7 +7,7 @@
 
 #include "core/policy/placement.h"
 #include "runtime/report/metrics.h"
-#include "store/replicas.h"
+#include "store/cache/replicas.h"
 
 #define SIZE (9 * MIB)
 

@@ -1,0 +1,131 @@
+/*
+ * Evicts the tail of a large, partly cached file.  Otherwise a small write
+ * would cost all of a file that is larger than the cache.  A complete file may
+ * have been granted, even by an earlier process, so it is evicted only whole.
+ * A crash can lose the record of its last fill, so that it looks partial while
+ * a client still reads it.  So a file of an earlier process is cut only if
+ * nobody had it open at the start.
+ *
+ * The pages are forgotten at once.  Their space passes to a doomed entry, the
+ * tail, whose removal punches a hole.  The file takes no fills until then.
+ *
+ * Failures: if the hole cannot be punched, the whole file is evicted.  After a
+ * crash, the checksums reveal a hole whose record was lost.
+ */
+
+#include <assert.h>
+#include <fcntl.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+#include "store/dirs/index.h"
+#include "store/disk.h"
+
+/* Each cut writes the file's checksums to the index again, so it takes at least
+ * this part of the file. */
+#define LEAST_PART 16
+
+/* The start checks only files that take at least this part of a directory. */
+#define CHECKED_PART 256
+
+/* The size of the page cache's largest folios.  A hole that begins inside one
+ * zeroes bytes in place, which sendfile may still have in a socket. */
+static uint64_t cut_unit(void)
+{
+	const uint64_t page = (uint64_t)getpagesize();
+
+	return page / sizeof(uint64_t) * page;
+}
+
+void tail_open(struct dir *d)
+{
+	for (struct entry *e = dir_next_locked(d, &d->entries); e;
+	     e = dir_next_locked(d, &e->place.link))
+		if (!entry_complete(e) && e->size > cut_unit() &&
+		    e->used >= d->entry_bytes / CHECKED_PART)
+			e->may_cut = mapped_is_surely_closed(e);
+}
+
+/* Returns the first page of a tail with at least `bytes`, or 0. */
+static uint64_t tail_first_page(const struct entry *e, uint64_t bytes)
+{
+	const uint64_t unit = cut_unit() / STORE_PAGE;
+	uint64_t keep = (entry_present_bytes(e) - bytes) / STORE_PAGE;
+	const uint64_t first = entry_next_page(e, 0, true);
+	uint64_t page = first;
+
+	while (keep--)
+		page = entry_next_page(e, page + 1, true);
+	page = page / unit * unit;
+	return page > first ? page : 0;
+}
+
+struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,
+				struct list *gone)
+{
+	const uint64_t present = entry_present_bytes(e);
+	struct dir *d = e->dir;
+	struct entry *tail;
+	uint64_t page;
+
+	assert(!entry_stays(e) && !e->cut_at);
+	if (bytes < present / LEAST_PART)
+		bytes = present / LEAST_PART;
+	/* Pages of zeros take no space, so they would free none. */
+	if (entry_complete(e) || !e->may_cut || !bytes || bytes >= present ||
+	    e->used < present)
+		return NULL;
+	page = tail_first_page(e, bytes);
+	if (!page)
+		return NULL;
+	entry_forget_from_locked(e, page);
+	e->cut_at = (uint32_t)page;
+	e->users++;
+
+	tail = entry_new(d, e->node.id, 0);
+	tail->tail_of = e;
+	tail->used = present - entry_present_bytes(e);
+	entry_resize_locked(e, e->used - tail->used);
+	d->entry_bytes += tail->used;
+	d->leaving_bytes += tail->used;
+	list_push_back(gone, &tail->place.link);
+
+	d->store->totals.evicted_bytes += tail->used;
+	if (e->purpose == STORE_FOR_PRELOAD)
+		d->store->totals.evicted_unread_bytes += tail->used;
+	index_replace_locked(e);
+	/* This replaces the masters' list of its whole blocks. */
+	store_changed_locked(d->store, e->node.id, STORE_ADDED);
+	return tail;
+}
+
+void tail_remove(struct entry *tail, struct list *gone)
+{
+	struct entry *e = tail->tail_of;
+	struct store *s = e->dir->store;
+	const uint64_t from = e->cut_at * STORE_PAGE;
+	const uint64_t end = (e->size / cut_unit() + 1) * cut_unit();
+	const int fd = entry_open_file(e, O_WRONLY);
+	bool punched = false;
+	struct stat st;
+
+	index_flush(e->dir);
+	if (fd >= 0) {
+		punched = !fallocate(fd,
+				     FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+				     (off_t)from, (off_t)(end - from)) &&
+			  !fstat(fd, &st);
+		close(fd);
+	}
+	mutex_lock(&s->mutex);
+	dir_forget_locked(tail);
+	e->cut_at = 0;
+	if (!e->doomed && punched) {
+		entry_resize_locked(e, entry_disk_bytes(e->size, &st));
+		index_resized_locked(e);
+	} else if (!e->doomed) {
+		dir_evict_locked(e, gone);
+	}
+	dir_put_locked(e, gone);
+	mutex_unlock(&s->mutex);
+}
