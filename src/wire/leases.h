@@ -94,9 +94,9 @@
  * client must then revalidate cached replies when they expire, even if their
  * `change` counter is still current.
  *
- * `sharers` is the number of mountpoints that may use shares (wire/shares.h),
- * or 0 if this client may not.  In `outdated`, each `dir` has shared pages that
- * have changed at `position`. */
+ * `sharers` is the number of mountpoints that may use shares
+ * (wire/shared_names.h), or 0 if this client may not.  In `outdated`, each
+ * `dir` has shared pages that have changed at `position`. */
 #define RENEW_REPLY(F)           \
 	F(u64, position)         \
 	F(change_array, changes) \

@@ -53,7 +53,8 @@ struct worker_options {
 	uint64_t max_kept;     /* bytes not cached, kept a while */
 	uint64_t max_filling;  /* bytes that wait for disks */
 	uint64_t max_ahead;    /* bytes kept for who reads soon */
-	uint64_t scan_rate;  /* bytes per second (fetch/scans.h); 0: no limit */
+	uint64_t scan_rate;  /* bytes per second (fetch/quota_throttle.h); 0: no
+				limit */
 	const char *zone;    /* worker.zone; may be NULL */
 	uint64_t restart_ms; /* see WORKER_INFO */
 	bool local_replicas; /* see replicas/replicas.h */

@@ -3,8 +3,8 @@
  * HeadObject.
  *
  * The steps are: mount the bucket on first use; get the object's version and
- * headers from known.c or the leader; send its bytes.  The leader may reply
- * with a claim instead (first_read.c).  Any failure before the first byte
+ * headers from reply_cache.c or the leader; send its bytes.  The leader may
+ * reply with a claim instead (first_read.c).  Any failure before the first byte
  * forwards the request, so every error comes from the storage.
  */
 #include <errno.h>

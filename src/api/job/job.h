@@ -115,7 +115,7 @@ const char *job_find_header(schema_bytes headers, const char *name);
 /* Adds one of the storage's headers to the response. */
 void job_repeat_header(struct job_request *j, const struct http_pair *p);
 
-/* ---- known.c ---- */
+/* ---- reply_cache.c ---- */
 
 struct job_known *job_known_new(void);
 /* Keeps the reply about the request's path. */

@@ -9,7 +9,7 @@
 #include "base/mem.h"
 #include "cli/persist_wait.h"
 #include "cli/run/keeper.h"
-#include "cli/run/slots.h"
+#include "cli/run/state_slots.h"
 #include "cli/text.h"
 #include "launch/supervisor.h"
 #include "runtime/secrets/secret.h"

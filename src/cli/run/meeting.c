@@ -15,7 +15,7 @@
 #include "base/mem.h"
 #include "cli/run/meeting_link.h"
 #include "cli/run/meeting_room.h"
-#include "cli/run/slots.h"
+#include "cli/run/state_slots.h"
 #include "launch/run_hints.h"
 #include "runtime/memory/memory.h"
 #include "runtime/system/io.h"

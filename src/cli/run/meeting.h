@@ -2,7 +2,7 @@
  * Forms one cluster from the nodes of a job, and keeps them in step.
  *
  * The nodes meet at node 0, which elects the master (election.h).  Each takes a
- * state directory (slots.h), and stays connected to the master's node
+ * state directory (state_slots.h), and stays connected to the master's node
  * (meeting_room.h).  A single node uses neither the network nor the meeting
  * directory.
  *

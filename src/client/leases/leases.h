@@ -67,7 +67,7 @@ void leases_close(struct leases *l, bool kernel_cache_gone,
  * sent. */
 uint64_t leases_epoch(const struct leases *l);
 
-/* The state of the session for shares (wire/shares.h). */
+/* The state of the session for shares (wire/shared_names.h). */
 struct lease_sharing {
 	uint32_t mountpoints; /* renew_reply.sharers */
 	uint64_t epoch;       /* changes when the session leaves its shares */

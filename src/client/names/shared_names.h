@@ -1,6 +1,6 @@
 /*
  * Gets the names of read-only mounts from workers instead of the leader
- * (wire/shares.h), for a mountpoint that is one of several.
+ * (wire/shared_names.h), for a mountpoint that is one of several.
  *
  * The caller gets the reply that the leader would have sent, and caches it in
  * the same way.  The leader still answers whenever a worker does not.  Call all

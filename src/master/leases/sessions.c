@@ -22,7 +22,7 @@
 
 #include "base/mem.h"
 #include "master/leases/session.h"
-#include "master/leases/shares.h"
+#include "master/leases/shared_dirs.h"
 #include "runtime/report/metrics.h"
 #include "runtime/system/pid_space.h"
 #include "runtime/system/syscalls.h"

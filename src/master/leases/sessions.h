@@ -54,7 +54,7 @@ struct sessions {
 	struct journal_req tick;
 	bool ticking;
 
-	struct list shares; /* see shares.h */
+	struct list shares; /* see shared_dirs.h */
 	uint64_t shares_paused_until_ms;
 	uint32_t n_sharers; /* sessions that may join them */
 

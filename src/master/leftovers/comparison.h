@@ -1,7 +1,8 @@
 /*
  * Compares each object that the unpersisted changes would replace, move or
- * remove with what the cluster knows of it (known.h).  It also compares the
- * objects that were stored last, because the changes may declare them complete.
+ * remove with what the cluster knows of it (stored_objects.h).  It also
+ * compares the objects that were stored last, because the changes may declare
+ * them complete.
  *
  * An object is *foreign* unless it has a known version, or a pending operation
  * has produced it.  One that another writer has removed is foreign too.  Times
@@ -16,8 +17,8 @@
 
 #include "base/list.h"
 #include "core/namespace/persist/persist_ops.h"
-#include "master/leftovers/known.h"
 #include "master/leftovers/pending.h"
+#include "master/leftovers/stored_objects.h"
 #include "master/metadata/mounts.h"
 
 /* The checks that answer one question. */

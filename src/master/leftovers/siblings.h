@@ -5,8 +5,8 @@
  */
 #pragma once
 
-#include "master/leftovers/known.h"
 #include "master/leftovers/pending.h"
+#include "master/leftovers/stored_objects.h"
 
 struct sibling {
 	enum {

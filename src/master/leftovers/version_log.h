@@ -14,7 +14,7 @@
 #pragma once
 
 #include "core/namespace/namespace.h"
-#include "master/leftovers/known.h"
+#include "master/leftovers/stored_objects.h"
 
 struct version_log {
 	int fd;

@@ -4,8 +4,8 @@
  *
  * checks.c sends one HEAD for all who wait for an object, and keeps the answer.
  * claims.c lets a gateway get the answer instead, with its client's request.
- * scans.c confirms the answers of a directory with a listing, while that is
- * cheaper.  Runs on the master's loop.
+ * listing_check.c confirms the answers of a directory with a listing, while
+ * that is cheaper.  Runs on the master's loop.
  */
 #pragma once
 
@@ -18,7 +18,7 @@ struct objects {
 	struct map checks; /* in flight, by the hash of the path */
 	struct map claims; /* lists, by the same hash */
 	uint64_t last_claim;
-	struct map accounts; /* of scans.c, by directory */
+	struct map accounts; /* of listing_check.c, by directory */
 	struct map slow;     /* the mounts whose last check is overdue */
 	unsigned scans;      /* in flight */
 };

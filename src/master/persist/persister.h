@@ -12,7 +12,7 @@
  * - claims.c decides when an entry that is in no step is claimed.
  * - order.h decides which operations may start.
  * - queues.c decides which of those starts next, and attempts.c starts it.
- * - slots.c limits the calls of each storage, and to each worker.
+ * - call_limits.c limits the calls of each storage, and to each worker.
  * - calls.c chooses the worker, and manages its fencing lease.
  * - waits.c serves clients that wait for changes to be persisted.
  * - flush.c persists the data of a stopping worker.

@@ -4,7 +4,7 @@
  * Normally an operation is blocked until the earlier operations that it
  * overlaps have ended.  It then waits in a queue of its storage for a free call
  * slot, runs on a worker, and has its result journalled.  Each storage has its
- * own call slots (slots.c), so one that hangs does not delay the others.
+ * own call slots (call_limits.c), so one that hangs does not delay the others.
  *
  * A failed operation is retried with exponential backoff.  While retries keep
  * failing, only a few of them run at a time for each storage, and new

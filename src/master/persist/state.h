@@ -61,7 +61,7 @@ struct claim_pass {
 	uint64_t claimed;            /* by this pass */
 };
 
-/* The calls that a storage has in flight (slots.c). */
+/* The calls that a storage has in flight (call_limits.c). */
 struct persist_slots {
 	unsigned calls;
 	unsigned configured; /* the mount's limit, or 0 */
@@ -276,7 +276,7 @@ static inline bool op_is_claimed(const struct scheduled_op *s)
 /* attempts.c: a worker must be live, and `s` must be in no list. */
 void op_start(struct scheduled_op *s);
 
-/* slots.c */
+/* call_limits.c */
 
 void slots_init(struct persist_slots *s);
 /* Reads the mount's limit.  Call whenever its options have changed. */

@@ -1,5 +1,5 @@
 /*
- * Serves the calls of shares (wire/shares.h).
+ * Serves the calls of shares (wire/shared_names.h).
  *
  * Only a complete directory with a settled time is shared.  In a cluster with
  * many mountpoints, any other is listed first.  The worker is answered within
@@ -14,7 +14,7 @@
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/tree/splits.h"
-#include "master/leases/shares.h"
+#include "master/leases/shared_dirs.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/mount_origin.h"
 #include "master/metadata/own_options.h"

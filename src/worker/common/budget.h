@@ -8,7 +8,7 @@
  * cannot deadlock.  Each activity that may keep fetch buffers for a long time
  * is limited to a fraction of the fetch memory:
  *
- *	sources, which may hang   1/2, and one mount half of that (shares.h)
+ *	sources, which may hang   1/2, and one mount half of that (fair_queue.h)
  *	replies to slow clients   1/4; beyond that, replies are copied
  *	uploads to a storage      1/2, and one mount half of that
  *	extra parts of uploads    the same, while 1/4 of all stays free
@@ -30,7 +30,7 @@
 #include <stdbool.h>
 
 #include "runtime/loop/loop.h"
-#include "worker/common/shares.h"
+#include "worker/common/fair_queue.h"
 
 /* Limits on the buffers of fetches; see struct worker_options. */
 struct fetch_limits {
@@ -69,7 +69,7 @@ void budget_close(struct budget *budget);
 
 /* Returns true if `b` has its `len` bytes now.  Otherwise `granted` is called
  * when it has them.  Reads that can stall for the same reason pass the same
- * `party` (see shares.h). */
+ * `party` (see fair_queue.h). */
 bool read_buffer_take(struct budget *budget, struct read_buffer *b,
 		      uint64_t party, size_t len);
 /* Frees the buffer or cancels the wait.  Does nothing if read_buffer_take() was

@@ -12,7 +12,7 @@
  *	draft_reader.h     reading bytes that are not persisted yet
  *	readahead.h        read-ahead, with streams.h and sweep.h
  *	prefetch.h         read-ahead that a client requests
- *	scans.h            rate limit for data sets over their quota
+ *	quota_throttle.h   rate limit for data sets over their quota
  *	in_use.h           old versions that clients still have open
  *	history.h          why opens were hits or misses
  *	accounting.h       hits, misses and fetches of each mount
@@ -33,14 +33,15 @@
 #include "worker/fetch/info_cache.h"
 #include "worker/fetch/memory.h"
 #include "worker/fetch/prefetch.h"
+#include "worker/fetch/quota_throttle.h"
 #include "worker/fetch/readahead.h"
-#include "worker/fetch/scans.h"
 #include "worker/fetch/streams.h"
 
 struct fetcher_options {
 	struct budget *budget;
 	struct open_mounts *mounts;
-	uint64_t scan_rate;  /* bytes per second, see scans.h; 0: no limit */
+	uint64_t scan_rate;  /* bytes per second, see quota_throttle.h; 0: no
+				limit */
 	uint64_t restart_ms; /* how long an unreachable home is expected back */
 	struct region_options info_space; /* see info_cache.h */
 

@@ -3,9 +3,9 @@
  * readers of its range, and the store is written from the same buffer.
  *
  * A reader that finds a byte neither cached nor in flight starts a fetch.  The
- * fetch waits for its share of the bytes in flight (common/shares.h) and for
- * memory (memory.h), and then reads from a source (sources.c).  Each waiter is
- * woken as soon as its bytes have arrived.  The complete range is written to
+ * fetch waits for its share of the bytes in flight (common/fair_queue.h) and
+ * for memory (memory.h), and then reads from a source (sources.c).  Each waiter
+ * is woken as soon as its bytes have arrived.  The complete range is written to
  * the store, which ends the fetch.  Cancelling a wait does not cancel the
  * fetch.
  *

@@ -10,8 +10,8 @@
 #include "core/policy/placement.h"
 #include "store/store.h"
 #include "wire/messages.h"
+#include "worker/common/fair_queue.h"
 #include "worker/common/mounts.h"
-#include "worker/common/shares.h"
 #include "worker/common/storage_watch.h"
 #include "worker/fetch/broadcast_fetch.h"
 #include "worker/fetch/files.h"
@@ -23,7 +23,7 @@
 #define PEERS_ASKED     3 /* maximum peers tried per fetch */
 
 enum fetch_state {
-	FETCH_QUEUED,     /* waiting to start: see scans.h, shares.h */
+	FETCH_QUEUED,     /* see quota_throttle.h and common/fair_queue.h */
 	FETCH_LOCATING,   /* choosing the next source */
 	FETCH_FROM_PEER,  /* reading from another worker */
 	FETCH_LIMITED,    /* waiting for the mount's limit on reads */
@@ -141,7 +141,7 @@ struct fetch_wait {
 
 struct fetches {
 	struct shares shares; /* limits the bytes in flight */
-	struct list delayed;  /* fetches delayed by scans.h */
+	struct list delayed;  /* fetches delayed by quota_throttle.h */
 	struct list active;   /* fetches that are neither queued nor kept */
 	struct list kept;     /* in FETCH_KEPT, oldest first */
 	uint64_t started;     /* fetches, and further offers to the store */

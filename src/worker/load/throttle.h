@@ -3,10 +3,10 @@
  *
  * A load takes a slot for each fetch.  While clients read from this worker, the
  * slots of each mount are limited in number and in bytes, so that a reader's
- * fetch finds both a connection to the storage and memory (common/shares.h).
- * The number follows the storage's window (core/policy/storage_window.h).  It
- * is per mount, so that a hung storage blocks no other. CPU time is left to the
- * kernel's scheduler.
+ * fetch finds both a connection to the storage and memory
+ * (common/fair_queue.h). The number follows the storage's window
+ * (core/policy/storage_window.h).  It is per mount, so that a hung storage
+ * blocks no other. CPU time is left to the kernel's scheduler.
  *
  * Runs on the worker's loop.
  */

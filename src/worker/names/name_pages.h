@@ -1,6 +1,6 @@
 /*
  * Serves the `names` call from pages of directories, each of which it fetches
- * from the leader once (wire/shares.h).
+ * from the leader once (wire/shared_names.h).
  *
  * It does not know whether a page is current: the client decides that.  Runs on
  * the worker's loop.

@@ -391,7 +391,8 @@ bool tree_is_mount_point(const struct namespace *ns, uint32_t slot);
 /* Whether `slot` is a mount point or leads to one. */
 bool tree_leads_to_mount(const struct namespace *ns, uint32_t slot);
 
-/* slots.c.  Slots in a segment that was never allocated count as retired. */
+/* inode_segments.c.  Slots in a segment that was never allocated count as
+ * retired. */
 
 /* Returns a slot that no inode has had. */
 uint32_t slot_unused(struct namespace *ns);

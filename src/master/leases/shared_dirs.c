@@ -1,5 +1,6 @@
-/* Opens and ends shares, and finds the changes that concern them (shares.h). */
-#include "master/leases/shares.h"
+/* Opens and ends shares, and finds the changes that concern them
+ * (shared_dirs.h). */
+#include "master/leases/shared_dirs.h"
 
 #include <stdlib.h>
 

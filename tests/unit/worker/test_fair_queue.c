@@ -3,7 +3,7 @@
 #include <string.h>
 
 #include "runtime/threads/background.h"
-#include "worker/common/shares.h"
+#include "worker/common/fair_queue.h"
 
 enum { MAX = 100, MANY = 20, SLOW = 1, QUICK = 2, OTHER = 3 };
 

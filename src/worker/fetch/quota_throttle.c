@@ -1,4 +1,5 @@
-/* Implements scans.h: the rate limit for data sets over their quota. */
+/* Implements quota_throttle.h: the rate limit for data sets over their quota.
+ */
 
 #include "worker/fetch/fetcher.h"
 

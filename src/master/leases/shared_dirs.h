@@ -1,6 +1,6 @@
 /*
  * The leader's record of the directories that workers serve, and of the
- * sessions that may have used them (wire/shares.h).
+ * sessions that may have used them (wire/shared_names.h).
  *
  * A share ends when its mount changes, or when one of its directories is to be
  * forgotten.  It then gives out nothing more, but stays in force for each

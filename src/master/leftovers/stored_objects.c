@@ -1,5 +1,5 @@
-/* Implements known.h. */
-#include "master/leftovers/known.h"
+/* Implements stored_objects.h. */
+#include "master/leftovers/stored_objects.h"
 
 #include <stdlib.h>
 #include <string.h>

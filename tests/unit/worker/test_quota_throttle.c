@@ -5,7 +5,7 @@
 
 #include "worker_fixture.h"
 
-#include "worker/fetch/scans.h"
+#include "worker/fetch/quota_throttle.h"
 
 #define SIZE (100 * KIB)
 

@@ -1,6 +1,6 @@
-/* Implements slots.h. */
+/* Implements state_slots.h. */
 
-#include "cli/run/slots.h"
+#include "cli/run/state_slots.h"
 
 #include <dirent.h>
 #include <errno.h>

@@ -1,6 +1,6 @@
-/* Implements shares.h: a fair queue that limits the bytes in flight. */
+/* Implements fair_queue.h: a fair queue that limits the bytes in flight. */
 
-#include "worker/common/shares.h"
+#include "worker/common/fair_queue.h"
 
 #include <assert.h>
 #include <stdbool.h>
