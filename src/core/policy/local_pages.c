@@ -1,7 +1,10 @@
 /* Implements local_pages.h. */
 #include "core/policy/local_pages.h"
 
+#include <string.h>
 #include <sys/param.h>
+
+#include "base/defs.h"
 
 enum {
 	/* A shorter direct read costs more than the mountpoint's pages do. */
@@ -16,20 +19,43 @@ enum {
 	/* A shorter direct read at random may just fill a program's buffer. */
 	COST_OF_DIRECT_JUMP = 384 << 10,
 	CREDIT_MAX = 4 << 20,
+	/* Streams also jump a few times, as when their READs are reordered. */
+	DEBT_OF_RANDOM = 8 * COST_OF_JUMP,
+	DEBT_MAX = 32 * COST_OF_JUMP,
 
 	DIRECT_PASSES_MAX = 4, /* of a remote file, for each loss */
 };
 
-void local_pages_reuse(struct local_pages *p)
+static bool is_random_access_format(const char *name)
 {
-	*p = (struct local_pages){ .credit = p->credit };
+	static const char *const suffixes[] = {
+		".h5", ".hdf5",   ".h5ad",    ".nc",  ".mdb", ".lmdb",
+		".db", ".sqlite", ".parquet", ".orc", ".zip", ".rec",
+	};
+	const char *suffix = strrchr(name, '.');
+
+	for (size_t i = 0; suffix && i < ARRAY_SIZE(suffixes); i++)
+		if (strcmp(suffix, suffixes[i]) == 0)
+			return true;
+	return false;
+}
+
+void local_pages_assign(struct local_pages *p, const char *name,
+			struct local_siblings *siblings)
+{
+	*p = (struct local_pages){
+		.siblings = siblings,
+		.credit = p->credit,
+		.never_direct = is_random_access_format(name),
+	};
 }
 
 bool local_pages_open(struct local_pages *p)
 {
 	p->credit = MIN(p->credit, 0);
 	p->sampled = false;
-	return !p->never_direct && p->credit > -COST_OF_SHORT_READ;
+	return !p->never_direct && p->credit > -COST_OF_SHORT_READ &&
+	       p->siblings->debt < DEBT_OF_RANDOM;
 }
 
 uint64_t local_pages_sample(const struct local_pages *p, uint64_t length)
@@ -117,7 +143,11 @@ enum local_drop local_pages_note_read(struct local_pages *p,
 				      const struct local_read *r)
 {
 	const int64_t gain = local_pages_gain(p, r);
+	struct local_siblings *s = p->siblings;
 
+	if (gain < 0 && r->offset && !r->in_order)
+		s->debt = MIN(s->debt + COST_OF_JUMP, DEBT_MAX);
+	s->debt -= MIN(s->debt, r->len);
 	p->credit = MAX(MIN(p->credit + gain, CREDIT_MAX), -CREDIT_MAX);
 	if (gain > 0)
 		local_pages_move_sample(p, r);

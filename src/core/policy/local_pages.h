@@ -7,6 +7,10 @@
  * mapped, or its latest reads were short or random.  Any other open uses the
  * mountpoint's pages, which then replace those of the cache file.
  *
+ * A descriptor cannot leave direct I/O, and loaders keep theirs for a whole
+ * job.  So a file is not direct either if its name or the other files in its
+ * directory suggest random reads.
+ *
  * A direct read from another host leaves no pages that could show whether the
  * file would stay in memory.  So such a file is direct only for a few passes
  * after it has lost the mountpoint's pages.
@@ -22,8 +26,14 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Zero it; the fields are private. */
+/* Shared by the files of a directory.  Zero it. */
+struct local_siblings {
+	uint64_t debt; /* the cost of their jumps, less the bytes read since */
+};
+
+/* Zero it and call local_pages_assign(); the fields are private. */
 struct local_pages {
+	struct local_siblings *siblings;
 	int64_t credit;  /* streamed bytes, less the cost of other reads */
 	uint64_t sample; /* for local_pages_sample(); 0 if unknown */
 	uint64_t paged;  /* read into the mountpoint's pages in this pass */
@@ -39,8 +49,9 @@ struct local_pages {
 	} pass;
 };
 
-/* Gives the state to another file.  That is probably read in the same way. */
-void local_pages_reuse(struct local_pages *p);
+/* Gives the state to a file, which is probably read like the previous one. */
+void local_pages_assign(struct local_pages *p, const char *name,
+			struct local_siblings *siblings);
 /* Records an open.  Returns whether it should be direct if the file is not in
  * memory. */
 bool local_pages_open(struct local_pages *p);

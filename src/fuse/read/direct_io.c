@@ -2,6 +2,7 @@
 #include "fuse/read/direct_io.h"
 
 #include <fcntl.h>
+#include <stdlib.h>
 
 #include "base/mem.h"
 #include "client/read/granted.h"
@@ -32,7 +33,8 @@ struct direct_io {
 		uint64_t id;
 		uint64_t read_at; /* `large_bytes` when it was last streamed */
 		struct local_pages pages;
-	} large[65521]; /* by id */
+	} large[65521];                       /* by id */
+	struct local_siblings siblings[4093]; /* by the id of the directory */
 };
 
 struct direct_io *direct_io_new(const struct fs_view *view)
@@ -87,10 +89,15 @@ static struct large_file *direct_io_large_file(struct direct_io *d, uint64_t id)
 {
 	struct large_file *f = &d->large[id % ARRAY_SIZE(d->large)];
 
-	if (f->id != id) {
+	if (!f->id || f->id != id) {
+		uint64_t dir = id;
+		char *name = names_copy_name(&d->view->names, id, &dir);
+
 		f->id = id;
 		f->read_at = d->large_bytes;
-		local_pages_reuse(&f->pages);
+		local_pages_assign(&f->pages, name ? name : "",
+				   &d->siblings[dir % ARRAY_SIZE(d->siblings)]);
+		free(name);
 	}
 	return f;
 }

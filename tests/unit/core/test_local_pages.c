@@ -7,6 +7,7 @@
 enum { KIB = 1 << 10, MIB = 1 << 20, LENGTH = 64 * MIB };
 
 static struct local_pages p;
+static struct local_siblings siblings;
 static struct local_read r;
 
 static bool reopen(void)
@@ -15,11 +16,18 @@ static bool reopen(void)
 	return r.direct;
 }
 
-static int setup(void **state ATTR_UNUSED)
+static bool open_sibling(const char *name)
 {
 	p = (struct local_pages){ 0 };
+	local_pages_assign(&p, name, &siblings);
+	return reopen();
+}
+
+static int setup(void **state ATTR_UNUSED)
+{
+	siblings = (struct local_siblings){ 0 };
 	r = (struct local_read){ .length = LENGTH };
-	return !reopen();
+	return !open_sibling("0.tar");
 }
 
 static int teardown(void **state ATTR_UNUSED)
@@ -60,7 +68,7 @@ static void a_short_random_read_ends_direct_io(void **state ATTR_UNUSED)
 	assert_true(reopen());
 	stream(MIB, MIB + 256 * KIB, 256 * KIB);
 	assert_false(reopen());
-	local_pages_reuse(&p);
+	local_pages_assign(&p, "", &siblings);
 	assert_false(reopen());
 }
 
@@ -125,7 +133,19 @@ static void refilling_a_hole_is_no_random_read(void **state ATTR_UNUSED)
 	assert_true(reopen());
 }
 
-TEST_MAIN(TEST_WITH(refilling_a_hole_is_no_random_read),
+static void siblings_follow_many_jumps_only(void **state ATTR_UNUSED)
+{
+	for (int i = 1; i <= 100; i++) {
+		stream(MIB, MIB + KIB, KIB);
+		assert_int_equal(open_sibling("a"), i <= 8);
+	}
+	stream(0, LENGTH, MIB);
+	assert_true(open_sibling("b"));
+	assert_false(open_sibling("b.parquet"));
+}
+
+TEST_MAIN(TEST_WITH(siblings_follow_many_jumps_only),
+	  TEST_WITH(refilling_a_hole_is_no_random_read),
 	  TEST_WITH(a_remote_file_tries_the_pages_again),
 	  TEST_WITH(only_long_reads_stay_direct),
 	  TEST_WITH(a_short_random_read_ends_direct_io),
