@@ -2,13 +2,13 @@
 
 import concurrent.futures
 import contextlib
-import ctypes
 import glob
 import mmap
 import os
 
 import data
 import kernels
+import page_cache
 import pytest
 import readtree
 from slow_disk import FOREVER, MIB, SlowDisk, run
@@ -18,8 +18,7 @@ import acached
 READERS = 16
 SIZE = 100000
 GRANTS = 'acached_opens_total{mode="local"}'
-LIBC = ctypes.CDLL(None)
-SYS_CACHESTAT, MAP_LOCKED = 451, 0x2000  # on x86-64 and arm64
+MAP_LOCKED = 0x2000  # on x86-64 and arm64
 
 
 class OtherHost(acached.NamedHost):
@@ -103,15 +102,6 @@ def any_kernel(request, monkeypatch):
         monkeypatch.setenv(name, value)
 
 
-def pages_that_entered_memory(f):
-    """Includes those that the kernel has reclaimed since, if it can tell."""
-    whole, counts = (ctypes.c_uint64 * 2)(), (ctypes.c_uint64 * 5)()
-    if LIBC.syscall(SYS_CACHESTAT, f.fileno(), whole, counts, 0) == 0:
-        cached, _, _, evicted, _ = counts
-        return cached + evicted
-    return int(run("fincore", "--noheadings", "-oPAGES", f.name))
-
-
 def test_data_enters_memory_when_it_is_read_again(any_kernel, cache):
     cache.read_while_stalled(cache.remote, "*")
     assert cache.epoch() >= READERS * SIZE
@@ -122,7 +112,7 @@ def test_data_enters_memory_when_it_is_read_again(any_kernel, cache):
         # Some hosts reclaim pages even if they have free memory, so lock them.
         for path in paths:
             with open(path, "rb") as f:
-                assert pages_that_entered_memory(f) * mmap.PAGESIZE >= SIZE
+                assert page_cache.entered(f) >= SIZE
                 stack.enter_context(mmap.mmap(
                     f.fileno(), 0, mmap.MAP_SHARED | MAP_LOCKED,
                     mmap.PROT_READ))

@@ -12,43 +12,68 @@ import subprocess
 import acached
 import cgroup
 import kernels
+import page_cache
 import pytest
+from page_cache import resident
 
 MIB = 1 << 20
 SIZE = 64 * MIB + 123
 COLD = "cache" if kernels.direct_is_safe() else "mountpoint"
+PINS = page_cache.Pins()
 
 
-def resident(path):
-    return int(subprocess.check_output(["fincore", "-bno", "RES", path]))
+@pytest.fixture(autouse=True)
+def unpin():
+    with PINS:
+        yield
 
 
 class Shard:
-    def __init__(self, cluster, bucket, disk=None):
+    def __init__(self, cluster, bucket, disk=None, name="shard"):
         self.cluster = cluster
         self.body = os.urandom(SIZE)
-        bucket.put("shard", self.body)
+        bucket.put(name, self.body)
         cluster.start("--set", "fuse.passthrough=off",
+                      "--set", "fuse.http=127.0.0.1:0",
                       *(["--set=worker.dirs=%s=200M" % disk] if disk else []))
         cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
         cluster.fs("load", "/s3")
         cluster.wait_idle()
-        self.path = cluster.at("s3/shard")
+        self.path = cluster.at("s3", name)
         (self.cached,) = [p for p in
                           pathlib.Path(disk or cluster.state).rglob("*")
                           if p.is_file() and p.stat().st_size == SIZE]
 
     def evict(self):
-        for path in self.cached, self.path:
+        def drop(path):
             with open(path, "rb") as f:
                 os.fsync(f.fileno())
                 os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-        if resident(self.cached) > SIZE / 2:
+                return resident(path)
+
+        PINS.close()
+        if drop(self.cached) > SIZE / 2:
             pytest.skip("the cache is not on a disk")
+        # The kernel does not drop pages that are still in use.
+        acached.wait_for("no pages",
+                         lambda: drop(self.path) + drop(self.cached) == 0)
+        page_cache.wait_until_closed(self.cluster)
+
+    def keep(self, f):
+        """Call after a pass.  Returns who has the pages, and makes sure that
+        the next open finds them."""
+        PINS.close()
+        if page_cache.entered(f) >= SIZE / 2:
+            PINS.add_sample(f)
+            return "mountpoint"
+        with open(self.cached, "rb") as cached:
+            PINS.add_sample(cached)
+        return "cache"
 
     def read(self, piece):
         """Maps the file if `piece` is 0.  Returns who has its pages then."""
         with open(self.path, "rb", buffering=0) as f:
+            PINS.close()
             if piece:
                 same = b"".join(iter(lambda: f.read(piece), b"")) == self.body
             else:
@@ -56,10 +81,11 @@ class Shard:
                     same = b"".join(
                         iter(lambda: m.read(4096), b"")) == self.body
             assert same
-            mounted = resident(self.path)
+            owner, mounted = self.keep(f), page_cache.entered(f)
         acached.wait_for("one copy", lambda:
                          resident(self.cached) + mounted <= 1.1 * SIZE, 10)
-        return "cache" if mounted < SIZE / 2 else "mountpoint"
+        page_cache.wait_until_closed(self.cluster)
+        return owner
 
     def copied(self):
         """The bytes that the fuse process has written, without splice(2)."""
@@ -102,14 +128,43 @@ def test_parts_use_the_page_cache_from_the_second_open(cluster, bucket,
     shard.evict()
     if pattern == "random":
         places = random.Random(1).sample(places, 32)
-    for _ in range(2):
+    for is_second in False, True:
         if pattern == "random":
             shard.evict()
         with open(shard.path, "rb", 0) as f:
             for at in places:
                 assert os.pread(f.fileno(), piece, at) == \
                     shard.body[at:at + piece]
-    assert resident(shard.path) >= len(places) * piece / 2
+            if is_second:
+                assert page_cache.entered(f) >= len(places) * piece / 2
+        with open(shard.cached, "rb") as cached:
+            PINS.add(cached, places[1])
+
+
+def warms_up(path):
+    """Whether short random reads on one descriptor fill the page cache."""
+    with open(path, "rb", 0) as f:
+        for at in random.Random(1).sample(range(0, 8 * MIB, 65536), 64):
+            assert len(os.pread(f.fileno(), 1000, at)) == 1000
+        return page_cache.entered(f) >= 64 * 1000
+
+
+def test_a_format_for_random_access_is_never_direct(cluster, bucket):
+    shard = Shard(cluster, bucket, name="train.h5")
+    shard.evict()
+    assert warms_up(shard.path)
+
+
+def test_random_reads_end_direct_io_in_their_directory(cluster, bucket):
+    for name in "a/records", "b/records":
+        bucket.put(name, bytes(8 * MIB))
+    shard = Shard(cluster, bucket, name="a/shard")
+    warms_up(cluster.at("s3/b/records"))
+    shard.evict()
+    assert shard.read(MIB) == COLD
+    warms_up(cluster.at("s3/a/records"))
+    shard.evict()
+    assert warms_up(shard.path)
 
 
 @pytest.mark.skipif(not kernels.direct_is_safe(), reason="needs Linux 6.9")
@@ -127,7 +182,9 @@ def test_only_a_direct_open_asks_for_long_reads(cluster, bucket):
     def block_size():
         with open(shard.path, "rb") as f:
             assert b"".join(iter(lambda: f.read(10240), b"")) == shard.body
-            return os.fstat(f.fileno()).st_blksize
+            size = os.fstat(f.fileno()).st_blksize
+            shard.keep(f)
+            return size
 
     shard = Shard(cluster, bucket)
     for _ in range(2):
@@ -143,7 +200,7 @@ def test_two_readers_share_one_copy(cluster, bucket):
             for at in range(0, SIZE, piece):
                 for f in (first, second)[::order]:
                     assert f.read(piece) == shard.body[at:at + piece]
-        assert resident(shard.path) > SIZE / 2
+            assert page_cache.entered(second) > SIZE / 2
         acached.wait_for("one copy", lambda: resident(shard.cached) < SIZE / 10)
 
 
@@ -163,7 +220,8 @@ def test_pages_that_outlast_a_jobs_memory_are_not_moved(cluster, bucket):
     finally:
         job.remove()
     assert same
-    assert (resident(shard.cached) > SIZE / 2) == kernels.direct_is_safe()
+    with open(shard.path, "rb") as f:
+        assert (page_cache.entered(f) < SIZE / 10) == kernels.direct_is_safe()
 
 
 def test_more_readers_than_pipes_outlive_the_fuse_process(cluster, bucket):

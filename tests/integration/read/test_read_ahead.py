@@ -9,6 +9,7 @@ import sys
 import cgroup
 import data
 import kernels
+import page_cache
 import pytest
 import readtree
 
@@ -69,6 +70,21 @@ class Remote:
         before = self.moved()
         assert not readtree.compare(self.node.at("s3"), self.top, name)[1]
         return self.moved() - before
+
+    def transfers(self, name, passes):
+        """For each pass, whether the whole file crosses the network."""
+        def transfer():
+            page_cache.wait_until_closed(self.node)
+            before = self.moved()
+            with open(self.node.at("s3", name), "rb", 0) as f:
+                assert b"".join(iter(lambda: f.read(MIB), b"")) == body
+                if page_cache.entered(f) > len(body) / 2:
+                    pins.add_sample(f)
+            return self.moved() - before >= len(body)
+
+        body = readtree.read_whole(os.path.join(self.top, name))
+        with page_cache.Pins() as pins:
+            return [transfer() for _ in range(passes)]
 
 
 @pytest.fixture(params=[kernels.RUNNING, (6, 8)], ids=["this kernel", "6.8"])
@@ -134,22 +150,17 @@ def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(direct, remote):
         with open(remote.node.at("s3", names[-2]), "rb"):
             assert checksums(remote.node.at("s3"), job.argv) == \
                 checksums(remote.top, list)
+            assert remote.bytes_to_read(names[-2]) < SHARD  # It was open twice.
     finally:
         job.remove()
-    assert remote.bytes_to_read(names[-2]) < SHARD  # It was open twice.
-    assert (remote.bytes_to_read(names[-3]) >= SHARD) == direct
-    # It is cached now, except for pages that the kernel has reclaimed.
-    assert remote.bytes_to_read(names[-3]) < SHARD
+    assert remote.transfers(names[-3], 2) == [direct, False]
 
 
 def test_a_shard_that_has_left_memory_is_direct_for_one_pass(direct, remote):
-    def transfers():
-        return [remote.bytes_to_read(name) >= SHARD for _ in range(3)]
-
     name, = remote.load(1, SHARD)
-    assert transfers() == [True, False, False]
+    assert remote.transfers(name, 3) == [True, False, False]
     acached.forget_pages(remote.node.at("s3"), [name])
-    assert transfers() == [True, direct, False]
+    assert remote.transfers(name, 3) == [True, direct, False]
 
 
 def test_small_files_beyond_a_jobs_memory_bypass_the_page_cache(direct, remote):
