@@ -19,6 +19,7 @@
 #include "fuse/fs.h"
 #include "fuse/session/receivers.h"
 #include "fuse/write/deferred.h"
+#include "fuse/write/own_copy.h"
 #include "lib/tempdir.h"
 #include "runtime/loop/loop_uv.h"
 
@@ -49,6 +50,11 @@ void deferred_wait_file(struct fs_writes *writes ATTR_UNUSED,
 void deferred_reply_status(fuse_req_t req)
 {
 	fuse_reply_err(req, ENOTTY);
+}
+
+void own_copy_note_gone(struct coherence *coherence ATTR_UNUSED,
+			uint64_t id ATTR_UNUSED)
+{
 }
 
 /* What a test that hangs must leave behind as any other: nothing. */
