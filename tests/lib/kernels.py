@@ -1,5 +1,6 @@
 """The switches that make acached use its fallbacks for older kernels
-(src/runtime/system/kernel.h), and the tests that show whether a platform works."""
+(src/runtime/system/kernel.h), and the tests that show whether a platform
+works."""
 
 import os
 

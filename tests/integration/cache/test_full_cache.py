@@ -18,7 +18,7 @@ IDLE_MS = 1000
 
 
 def saved_ages(state):
-    """The ages in the first batch that store/eviction/recency.c has saved, in ms."""
+    """The ages in the first batch that recency.c has saved, in ms."""
     for path in glob.glob(state + "/**/recency", recursive=True):
         batch = get(path)
         if not batch:

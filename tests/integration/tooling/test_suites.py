@@ -116,5 +116,5 @@ def test_a_name_finds_failover_tests_parameters_and_their_programs():
 
 def test_the_sources_are_found_without_git():
     found = set(runner.from_disk())
-    assert {"src/runtime/config/config.h", *runner.source_files()} - found == set()
+    assert {"src/runtime/config/config.h", *runner.source_files()} <= found
     assert not [name for name in found if name.startswith("build/")]
