@@ -66,5 +66,5 @@ int ufs_refuse_temporary(const char *path, struct err *err)
 		return 0;
 	return err_set(err, -EINVAL,
 		       "names of this form are reserved for acached's "
-		       "temporary files; rename the file");
+		       "temporary files; use another name");
 }

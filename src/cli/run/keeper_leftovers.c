@@ -24,6 +24,10 @@ enum { RECOVER_RETRY_MS = 200, RECOVER_RETRIES = 300 };
 
 #define COMPARE_STEP_MS 20
 
+#define RESTORE_ADVICE                                                    \
+	"; to restore one, move it to the same path without " KEPT_PREFIX \
+	"ID and .kept"
+
 static int keeper_on_trouble(void *is_denied, const void *reply)
 {
 	const struct persist_reply *r = reply;
@@ -69,7 +73,8 @@ int keeper_compare_leftovers(struct keeper *k)
 	}
 	if (rv != -ESTALE)
 		return rv;
-	cli_warn(&k->cli, "%s", TEXT_PATH(k->cli.err.msg));
+	cli_warn(&k->cli, "%s%s", TEXT_PATH(k->cli.err.msg),
+		 strstr(k->cli.err.msg, KEPT_PREFIX) ? RESTORE_ADVICE : "");
 	rv = keeper_stop_role(k, KEEPER_MASTER);
 	return rv ? rv : keeper_start_role(k, KEEPER_MASTER);
 }

@@ -18,7 +18,7 @@ struct kept_sum {
 	struct kept_writes runs[RUNS_MAX];
 	const char *hosts[HOSTS_MAX], *cache_dir;
 	unsigned n_runs, n_hosts;
-	bool has_more_runs, has_old_runs, dirs_differ;
+	bool has_more_runs, has_old_runs, dirs_differ, needs_other_nodes;
 };
 
 void kept_report_begin(char report[LINK_TEXT_MAX], const char *host,
@@ -46,6 +46,7 @@ static bool kept_sum_slot(struct kept_sum *sum, const char *line)
 		   &has_journal, &is_old, w.needs) < 5)
 		return false;
 	sum->has_old_runs |= is_old;
+	sum->needs_other_nodes |= !has_journal || *w.needs;
 	while (run < sum->runs + sum->n_runs && run->run != w.run)
 		run++;
 	if (run == sum->runs + RUNS_MAX) {
@@ -112,7 +113,7 @@ static void kept_print_command(FILE *out, const struct kept_sum *sum)
 		sum->dirs_differ ? ", with its own --cache-dir" : "");
 }
 
-char *kept_warning(char **reports, unsigned n)
+char *kept_warning(char **reports, unsigned n, bool job_is_writable)
 {
 	struct kept_sum sum = { 0 };
 	char *text;
@@ -138,9 +139,15 @@ char *kept_warning(char **reports, unsigned n)
 	}
 	fprintf(out,
 		"%s). They cannot be persisted or seen by this job. To persist "
-		"them, run a writable job with the same storage and server "
-		"that has the journal's node and a replica of each file. ",
-		sum.has_more_runs ? "; and more" : "");
+		"them, run a %s with the same storage and server %s. ",
+		sum.has_more_runs ? "; and more" : "",
+		job_is_writable
+			? "writable job"
+			: "job without --read-only, -o ro or -o dataset, and",
+		n > 1 || sum.needs_other_nodes
+			? "on nodes that have the journal and a replica of "
+			  "each file"
+			: "on that node");
 	if (sum.has_old_runs)
 		fputs("Release 0.4.0 has not recorded the server, so use the "
 		      "same profile and --adopt-writes. ",

@@ -24,4 +24,4 @@ void kept_report_begin(char report[LINK_TEXT_MAX], const char *host,
 void kept_report_add(char report[LINK_TEXT_MAX], const struct kept_writes *w);
 /* Returns an allocated line, or NULL if no node keeps anything.  Overwrites the
  * reports. */
-char *kept_warning(char **reports, unsigned n);
+char *kept_warning(char **reports, unsigned n, bool job_is_writable);

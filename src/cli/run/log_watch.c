@@ -1,12 +1,14 @@
 /* Implements log_watch.h, for logfmt and JSON. */
 #include "cli/run/log_watch.h"
 
+#include <jansson.h>
 #include <stdbool.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/crc64nvme.h"
 #include "base/mem.h"
+#include "base/utf8.h"
 
 #define NOT_STORED   "a write has not reached the storage"
 #define CACHE_ADVICE "; with `acached run`, see --cache-size and --cache-dir"
@@ -35,24 +37,25 @@ static const struct {
 	{ "\"directory out of service\"", "the cache's disk has failed" },
 };
 
-/* Returns a copy of the value of the key `error`, without its quotes. */
+/* Returns a copy of the value of the key `error`, without quotes and escapes.
+ * Both formats quote as JSON does. */
 static char *log_watch_error(const char *line)
 {
 	const char *key = *line == '{' ? "\"error\":" : " error=";
 	const char *at = strstr(line, key);
-	char *error, *to;
-	bool quoted;
+	json_t *quoted;
+	char *error;
 
 	if (!at)
 		return NULL;
 	at += strlen(key);
-	quoted = *at == '"';
-	at += quoted;
-	to = error = mem_alloc(strlen(at) + 1);
-	for (; *at && !strchr(quoted ? "\"\n" : " \n", *at); at++) {
-		at += at[0] == '\\' && (at[1] == '"' || at[1] == '\\');
-		*to++ = *at;
-	}
+	if (*at != '"')
+		return mem_strn(at, strcspn(at, " \n"));
+	quoted = json_loads(at, JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK, NULL);
+	if (!quoted) /* The line is truncated. */
+		return mem_strn(at + 1, strcspn(at + 1, "\n"));
+	error = utf8_from_json(json_string_value(quoted), NULL);
+	json_decref(quoted);
 	return error;
 }
 

@@ -167,7 +167,7 @@ static int meeting_open_slots(struct meeting *m, struct err *err)
 static void meeting_warn_of_writes(void *arg, char **reports, unsigned n)
 {
 	const struct meeting *m = arg;
-	char *text = kept_warning(reports, n);
+	char *text = kept_warning(reports, n, m->o.writable);
 
 	if (text && m->o.warn)
 		m->o.warn(m->o.owner, text);

@@ -55,7 +55,9 @@ static const struct cli_flag flags[] = {
 	  "send the command's own S3 requests through the cache; this needs no "
 	  "FUSE, and makes --ufs optional" },
 	{ OPT_S3_OPTION, "s3-option", "KEY=VALUE",
-	  "with --s3, an option for its storage, such as s3.endpoint; without "
+	  "with --s3, an option for the S3 server that gets the command's "
+	  "requests, such as s3.endpoint, s3.region, s3.path-style, "
+	  "s3.requester-pays or s3.acl; it does not apply to a --ufs. Without "
 	  "--ufs, --option means the same" },
 	{ OPT_S3_OPTION_FILE, "s3-option-file", "FILE",
 	  "read such options from FILE, one per line" },
@@ -66,7 +68,9 @@ static const struct cli_flag flags[] = {
 	{ OPT_S3_IMMUTABLE, "s3-immutable", NULL,
 	  "with --s3, promise that no other writer replaces or deletes objects "
 	  "during the job; each object is then checked once in this run, and "
-	  "the cache also answers HeadObject" },
+	  "the cache also answers HeadObject. If an object does change, the "
+	  "job may read the old version, or parts of both. Without this flag, "
+	  "objects are checked again after --s3-max-age" },
 	{ OPT_S3_ANY_KEY, "s3-any-key", NULL,
 	  "with --s3, also accept requests that are signed with another access "
 	  "key; they go to this job's server with this job's key, even if they "
@@ -75,8 +79,8 @@ static const struct cli_flag flags[] = {
 	  "keep the cache below DIR (default: choose a local disk)" },
 	{ OPT_CACHE_SIZE, "cache-size", "SIZE",
 	  "the most that the cache takes on each node, such as 200GB, or 80% "
-	  "of the free space (default: 50%); worker.min-free may leave it "
-	  "less" },
+	  "of the free space (default: 50%); the cache shrinks if the disk has "
+	  "less free space than the key worker.min-free requires" },
 	{ OPT_SET, "set", "KEY=VALUE", "set a key of acached.conf(5)" },
 	{ OPT_CONFIG, "config", "FILE", "read configuration keys from FILE" },
 	{ OPT_PERSIST_TIMEOUT, "persist-timeout", "TIME",
@@ -89,7 +93,7 @@ static const struct cli_flag flags[] = {
 	{ OPT_DISCARD_WRITES, "discard-writes", "ID[,ID...]",
 	  "instead of running a job, delete this node's caches of these "
 	  "interrupted runs, with their unpersisted writes; a warning gives "
-	  "the IDs" },
+	  "the IDs. Give the same --cache-dir as those runs" },
 	{ OPT_RANK, "rank", "N",
 	  "the rank of this task, counted from 0, for launchers other than "
 	  "Slurm" },

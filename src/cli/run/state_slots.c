@@ -827,6 +827,11 @@ int slots_discard_runs(const char *cache_dir, const char *ids, struct err *err)
 		free(e->dir);
 	}
 	free(all);
+	if (!rv && !removed)
+		err_set(err, -ENOENT,
+			"%s has no such run; if this node has its writes, give "
+			"the same --cache-dir as that run",
+			s->root);
 	slots_unlock(s, false);
 	free(s);
 	return rv < 0 ? rv : removed;

@@ -81,6 +81,6 @@ void slots_clean(const struct slots *s, char report[LINK_TEXT_MAX]);
 void slots_unlock(struct slots *s, bool worked);
 
 /* Serves --discard-writes.  Returns the number of removed slots, or an error.
- */
+ * If it returns 0, `err` says where it has looked. */
 int slots_discard_runs(const char *cache_dir, const char *ids,
 		       struct err *err) MUST_CHECK;

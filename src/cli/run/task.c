@@ -20,6 +20,7 @@
 #include "cli/run/storages.h"
 #include "cli/run/survivors.h"
 #include "cli/run/task_warning.h"
+#include "cli/text.h"
 #include "launch/process.h"
 #include "launch/run_hints.h"
 #include "launch/spawn.h"
@@ -370,8 +371,9 @@ static int task_discard_writes(struct run_task *t)
 	if (!t->o.quiet)
 		fprintf(stderr,
 			"acached: discarded the writes of %d run%s on this "
-			"node\n",
-			n, n == 1 ? "" : "s");
+			"node%s%s\n",
+			n, n == 1 ? "" : "s", n ? "" : ": ",
+			TEXT_PATH(n ? "" : t->cli.err.msg));
 	return 0;
 }
 

@@ -159,7 +159,9 @@ static bool leftovers_judge(struct leftovers *l, const struct namespace *ns)
 		if (!path)
 			continue;
 		err_set(&l->verdict, -ESTALE, "%s%s %s in %.*s", before.msg,
-			before.code ? " and" : "another writer has changed",
+			before.code ? " and"
+				    : "another writer has added, changed or "
+				      "removed",
 			path, (int)m.uri.len, m.uri.ptr);
 		rv = version_log_foreign(&l->log, m.id, path);
 		if (rv)
@@ -433,10 +435,10 @@ static int admission_poll(struct leftovers *l, struct mounts *mounts,
 	if (!map_get(&l->refusing, op->mount) &&
 	    !version_log_foreign(&l->log, op->mount, foreign))
 		map_put(&l->refusing, op->mount, l);
-	return err_set(
-		err, ERR_REFUSED,
-		"another writer has changed %s since this run was interrupted",
-		foreign);
+	return err_set(err, ERR_REFUSED,
+		       "another writer has added, changed or removed %s since "
+		       "this run was interrupted",
+		       foreign);
 }
 
 int leftovers_admit(struct leftovers *l, struct mounts *mounts,

@@ -152,12 +152,12 @@ int http_check_key(const char *key, size_t max_bytes, struct err *err)
 		if (!n)
 			return err_set(err, -EILSEQ,
 				       "the storage accepts only UTF-8 names; "
-				       "rename the file");
+				       "use another name");
 	}
 	if (len > max_bytes)
 		return err_set(err, -ENAMETOOLONG,
 			       "the storage limits paths to %zu bytes, and "
-			       "this one has %zu; rename the file",
+			       "this one has %zu; use a shorter path",
 			       max_bytes, len);
 	return 0;
 }

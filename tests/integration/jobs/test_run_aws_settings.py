@@ -270,6 +270,7 @@ def test_a_name_that_s3_cannot_hold_is_not_created(site):
     done = site.run(*UFS, "--", sys.executable, "-c", NAMES)
     assert done.stdout.split() == ["EILSEQ", "ENAMETOOLONG"] * 3
     assert done.returncode == 0 and "UTF-8" in done.stderr
+    assert r"caf\351: " in done.stderr and "rename" not in done.stderr
     assert site.s3.get("out/results.json") == b"0.93"
     assert [len(key) for key in site.s3.keys("out/d")].count(1024) == 3
 

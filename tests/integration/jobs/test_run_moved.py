@@ -3,6 +3,7 @@
 
 import re
 import signal
+import subprocess
 import threading
 
 import pytest
@@ -15,7 +16,7 @@ from test_run import Job
 from test_run_killed import kill_marked
 
 full = pytest.mark.full
-WARNING = "another writer has changed"
+WARNING = "another writer has added, changed or removed"
 SAVE = "mkdir 3; echo 3 >3/model; "
 
 
@@ -98,7 +99,7 @@ def test_stale_leftovers_change_nothing(job, s3, script, changes):
     names = job.run("ls -A data").split()
     assert s3.files() == before | {".ID/3.kept/model": b"3\n"}
     kept, = s3.keys(".recovered-")
-    assert WARNING in job.errors and kept in job.errors
+    assert WARNING in job.errors and kept + "; to restore one" in job.errors
     assert kept.split("/")[0] in names
 
 
@@ -128,6 +129,17 @@ def test_a_result_that_is_renamed_only_adds(job, s3):
     before = change(s3, "+another")
     job.run("true")
     assert s3.files() == before | {"result": b"3\n"}
+
+
+def test_the_advice_for_leftovers_that_stay(job, s3):
+    interrupt(job, s3, SAVE + "true")
+    job.run("true", "--read-only")
+    assert "without --read-only" in job.errors and "replica" not in job.errors
+    flag = re.search(r"--discard-writes=\w+", job.errors)[0]
+    said = subprocess.check_output(
+        [job.program, "run", flag, "--cache-dir", job.dir / "typo"],
+        env=job.env, stderr=subprocess.STDOUT, text=True)
+    assert re.search(r"0 runs .*/typo/.* the same --cache-dir", said)
 
 
 def test_an_unrecorded_removal_is_not_another_writers(job, s3):

@@ -112,7 +112,7 @@ def test_one_foreign_object_sets_all_leftovers_aside(job, s3, save, key,
     s3.change(key, content and s3.new_object(content))
     before = s3.contents()
     seen = job.run("cd data; grep . */*")
-    assert "another writer has changed" in job.errors
+    assert "another writer has added, changed or removed" in job.errors
     assert seen == "".join(k + ":" + v.decode() for k, v in before.items())
     after = s3.contents()
     kept = {k: after.pop(k) for k in s3.keys() if ".recovered-" in k}

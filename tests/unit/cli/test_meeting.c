@@ -151,7 +151,8 @@ static void many_nodes_cause_one_short_warning(void **state ATTR_UNUSED)
 		kept_report_begin(reports[i], "h", "/a'b/acached-1");
 		kept_report_add(reports[i], &w);
 	}
-	text = kept_warning(reports, ARRAY_SIZE(reports));
+	text = kept_warning(reports, ARRAY_SIZE(reports), true);
+	assert_non_null(strstr(text, "a replica of each file"));
 	assert_non_null(strstr(text, "h and 1016 more"));
 	assert_non_null(strstr(text, "B there, 3 h old, with n5)"));
 	assert_non_null(
