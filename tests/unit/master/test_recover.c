@@ -644,7 +644,8 @@ static void on_unstored(struct rpc_pending *p, int code, const void *reply)
 /* Returns the first dropped path that is reported for the tree, or "". */
 static const char *dropped(const char *top)
 {
-	const struct unstored_request req = { id_of(top), true };
+	const struct unstored_request req = { .ino = id_of(top),
+					      .dropped = true };
 
 	namespace_check(master_namespace(f.master.master));
 	begin();
