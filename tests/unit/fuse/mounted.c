@@ -105,10 +105,9 @@ static void serve(const struct mounted *m)
 	struct session *session;
 	struct err err = { 0 };
 
-	if (m->passthrough) {
+	if (m->passthrough)
 		o.env.o.passthrough = 1;
-		o.env.device = m->device;
-	}
+	o.env.device = m->device;
 	o.env.loop = loop;
 	o.env.client = fake_client_new(loop);
 	if (workpool_new(&o.env.disk, "disk", 2))
