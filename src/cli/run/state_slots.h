@@ -1,33 +1,15 @@
 /*
- * Manages the state directories, or slots, of `acached run` on one node.
- *
- * A slot belongs to one user and cluster for all its life.  A run
- * locks the directory itself, which also keeps systemd-tmpfiles out.  The file
- * `slot` describes it, and the file `unpersisted` protects it from removal.
+ * Chooses, awaits and removes the slots (slot.h) of `acached run` on one node.
  *
  * All calls block.
  */
 #pragma once
 
-#include "cli/run/election.h"
-#include "cli/run/kept_writes.h"
-#include "cli/run/meeting.h"
 #include "cli/run/settled.h"
+#include "cli/run/slot.h"
 #include "launch/local_disk.h"
 
 #define SLOTS_OFFERED_MAX 80 /* as many as fit into LINK_TEXT_MAX */
-
-struct slot {
-	char *dir;
-	int fd; /* holds the lock */
-	struct election_offer offer;
-	struct slot_use use;
-	/* Release 0.4.0 can still use it.  Only its name tells its storage. */
-	bool is_old;
-	uint64_t host;
-	uint64_t digest; /* of the journal's files; 0 while they may change */
-	unsigned nodes;  /* of its last run */
-};
 
 struct slots {
 	const struct meeting_options *o;
@@ -40,11 +22,6 @@ struct slots {
 	struct settled settled; /* as far as any slot knows */
 	uint64_t history[4096]; /* the latest run first */
 };
-
-/* Whether the earlier job could write to a storage of this one.  With
- * `any_server`, one with the same URI counts too. */
-bool slot_use_wrote_to(const struct slot_use *earlier,
-		       const struct slot_use *job, bool any_server);
 
 /* Chooses the disk, and waits for the runs whose jobs have ended but which
  * still persist to a storage of this one.  Call slots_unlock() even after an

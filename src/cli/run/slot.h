@@ -1,0 +1,62 @@
+/*
+ * A *slot*: a state directory of `acached run`.
+ *
+ * A slot belongs to one user and cluster for all its life.  A run locks the
+ * directory itself, which also keeps systemd-tmpfiles out.  The file `slot` is
+ * its *record*, and the file `unpersisted` protects it from removal.
+ *
+ * All calls block.
+ */
+#pragma once
+
+#include <sys/stat.h>
+
+#include "cli/run/election.h"
+#include "cli/run/kept_writes.h"
+#include "cli/run/meeting.h"
+
+#define SLOT_MARKER "unpersisted"
+#define SLOT_NEEDS  "needs" /* has kept_writes.needs */
+
+struct slot {
+	char *dir;
+	int fd; /* holds the lock */
+	struct election_offer offer;
+	struct slot_use use;
+	/* Release 0.4.0 can still use it.  Only its name tells its storage. */
+	bool is_old;
+	uint64_t host;
+	uint64_t digest; /* of the journal's files; 0 while they may change */
+	unsigned nodes;  /* of its last run */
+};
+
+/* Whether the earlier job could write to a storage of this one.  With
+ * `any_server`, one with the same URI counts too. */
+bool slot_use_wrote_to(const struct slot_use *earlier,
+		       const struct slot_use *job, bool any_server);
+
+/* The roles of a killed run may outlive its lock. */
+bool slot_lock(struct slot *slot, const char *dir);
+void slot_unlock(struct slot *slot);
+/* Returns false if the slot cannot be used. */
+bool slot_load(struct slot *slot, const struct meeting_options *job);
+int slot_store(const struct slot *slot, uint64_t digest);
+/* Sums up the names and sizes of the master's files, to notice that a cleaner
+ * of /tmp has removed some.  Also finds the time of the last change. */
+uint64_t slot_digest(const struct slot *slot, uint64_t *changed_ms);
+/* The same on all nodes of the slot's last run, unless its record is damaged.
+ */
+uint64_t slot_run_id(const struct slot *slot);
+bool slot_has(const struct slot *slot, const char *name);
+/* Leaves `text` empty if the file cannot be read. */
+void slot_read_text(const char *dir, const char *name, char *text, size_t size);
+/* For a file whose loss does no harm. */
+void slot_write_text(const struct slot *slot, const char *name,
+		     const char *text);
+uint64_t slot_mtime_ms(const struct stat *st);
+struct kept_writes slot_measure_writes(const struct slot *slot);
+void slot_remove_drafts(const struct slot *slot);
+/* Of a slot with unpersisted writes, removes only the cached blocks. */
+void slot_remove(const struct slot *slot);
+/* Subtracts the slot's size from *budget, if it fits. */
+bool slot_fits(const struct slot *slot, uint64_t *budget);
