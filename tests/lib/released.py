@@ -28,12 +28,13 @@ import acached
 import rgw
 
 STATES = os.path.join(acached.TOP, "tests", "state")
-PREVIOUS = "5f0e67af"  # the commit of release 0.6.0
+PREVIOUS = "465326dc"  # the commit of release 0.7.0
+RELEASE_0_6 = "5f0e67af"  # the last release with an older format
 NEWEST_FORMAT = 10
 FINALIZED = "format 10: finalized; masters of 0.6.0 cannot read it\n"
 FINALIZED_IN_LOG = "to=0.6.0 format=10"
-# contrib/install-deps builds releases here.  CI has only the previous one, so a
-# test that runs another needs the marker `full`.
+# contrib/install-deps builds releases here.  CI has only these two, so a test
+# that runs another needs the marker `full`.
 INSTALLED = sorted(pathlib.Path("/opt/acached-servers").glob("*release*"))
 KEY = hashlib.sha256(b"the key of the clusters in tests/state").hexdigest()
 
