@@ -149,6 +149,7 @@ libcli_a_SOURCES += %D%/run/settings.c %D%/run/settings.h
 libcli_a_SOURCES += %D%/run/settled.c %D%/run/settled.h
 libcli_a_SOURCES += %D%/run/state_slots.c %D%/run/state_slots.h
 libcli_a_SOURCES += %D%/run/slot.c %D%/run/slot.h
+libcli_a_SOURCES += %D%/run/slot_use.c %D%/run/slot_use.h
 libcli_a_SOURCES += %D%/run/slurm.c %D%/run/slurm.h
 libcli_a_SOURCES += %D%/run/storages.c %D%/run/storages.h
 libcli_a_SOURCES += %D%/run/summary.c %D%/run/summary.h

@@ -16,7 +16,18 @@
 
 #define NAME    "run-hints"
 #define WORKERS "run-workers"
+#define MOUNTS  "run-mounts"
+#define PARTIAL "run-partial"
 #define FORMAT  "%u %" PRIu64 "\n"
+
+static FILE *run_fopen(const char *dir, const char *name)
+{
+	char *path = mem_printf("%s/%s", dir, name);
+	FILE *f = fopen(path, "re");
+
+	free(path);
+	return f;
+}
 
 int run_hints_write(const char *dir, const struct run_hints *hints)
 {
@@ -29,11 +40,9 @@ int run_hints_write(const char *dir, const struct run_hints *hints)
 
 void run_hints_read(const char *dir, struct run_hints *hints)
 {
-	char *path = mem_printf("%s/" NAME, dir);
-	FILE *f = fopen(path, "re");
+	FILE *f = run_fopen(dir, NAME);
 	struct run_hints found;
 
-	free(path);
 	if (!f)
 		return;
 	if (fscanf(f, FORMAT, &found.workers, &found.interrupted_ms) == 2)
@@ -55,8 +64,7 @@ int run_workers_write(const char *dir, const struct run_worker *workers,
 
 struct run_worker *run_workers_read(const char *dir, size_t *n)
 {
-	char *path = mem_printf("%s/" WORKERS, dir);
-	FILE *f = fopen(path, "re");
+	FILE *f = run_fopen(dir, WORKERS);
 	struct run_hints hints = { 0 };
 	struct run_worker *workers;
 
@@ -65,8 +73,46 @@ struct run_worker *run_workers_read(const char *dir, size_t *n)
 	*n = f ? fread(workers, sizeof(*workers), hints.workers, f) : 0;
 	if (f)
 		fclose(f);
-	free(path);
 	return workers;
+}
+
+int run_mounts_write(const char *dir, const uint32_t *ids, size_t n)
+{
+	return io_replace_file(dir, MOUNTS, ids, n * sizeof(*ids));
+}
+
+uint32_t *run_mounts_read(const char *dir)
+{
+	FILE *f = run_fopen(dir, MOUNTS);
+	uint32_t *ids = mem_alloc(sizeof(*ids));
+	size_t n = 0;
+
+	while (f && fread(&ids[n], sizeof(*ids), 1, f) == 1)
+		ids = mem_resize(ids, ++n + 1, sizeof(*ids));
+	ids[n] = 0;
+	if (f)
+		fclose(f);
+	return ids;
+}
+
+int run_partial_dirs_write(const char *dir, const char *uris, size_t len)
+{
+	return io_replace_file(dir, PARTIAL, uris, len);
+}
+
+void run_partial_dirs_each(const char *dir,
+			   void (*fn)(void *arg, const char *uri), void *arg)
+{
+	FILE *f = run_fopen(dir, PARTIAL);
+	char *uri = NULL;
+	size_t size = 0;
+
+	if (!f)
+		return;
+	while (getdelim(&uri, &size, '\0', f) > 0)
+		fn(arg, uri);
+	free(uri);
+	fclose(f);
 }
 
 /* Locks the log directory, which exists before any role starts. */

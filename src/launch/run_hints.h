@@ -34,6 +34,19 @@ int run_workers_write(const char *dir, const struct run_worker *workers,
 /* Returns an array to free. */
 struct run_worker *run_workers_read(const char *dir, size_t *n);
 
+/* The IDs of the mounts whose leftovers may be applied.  Returns 0 or -errno.
+ */
+int run_mounts_write(const char *dir, const uint32_t *ids, size_t n) MUST_CHECK;
+/* Returns an array to free, which ends with 0. */
+uint32_t *run_mounts_read(const char *dir);
+
+/* The master's answer if it has set leftovers aside: the URIs of directories
+ * that may stay partial.  Each ends with a NUL.  Returns 0 or -errno. */
+int run_partial_dirs_write(const char *dir, const char *uris,
+			   size_t len) MUST_CHECK;
+void run_partial_dirs_each(const char *dir,
+			   void (*fn)(void *arg, const char *uri), void *arg);
+
 /* A task holds this shared lock as long as processes of its job may run.
  * Returns a descriptor to close, or -1. */
 int run_job_lock(const char *dir);

@@ -130,9 +130,11 @@ libmaster_a_SOURCES += %D%/leftovers/absent.c %D%/leftovers/absent.h
 libmaster_a_SOURCES += %D%/leftovers/comparison.c %D%/leftovers/comparison.h
 libmaster_a_SOURCES += %D%/leftovers/stored_objects.c %D%/leftovers/stored_objects.h
 libmaster_a_SOURCES += %D%/leftovers/leftovers.c %D%/leftovers/leftovers.h
+libmaster_a_SOURCES += %D%/leftovers/partial_dirs.c %D%/leftovers/partial_dirs.h
 libmaster_a_SOURCES += %D%/leftovers/pending.c %D%/leftovers/pending.h
 libmaster_a_SOURCES += %D%/leftovers/siblings.c %D%/leftovers/siblings.h
 libmaster_a_SOURCES += %D%/leftovers/version_log.c %D%/leftovers/version_log.h
+libmaster_a_SOURCES += %D%/leftovers/witnesses.c %D%/leftovers/witnesses.h
 
 libmaster_a_SOURCES += %D%/persist/attempts.c
 libmaster_a_SOURCES += %D%/persist/backlog_walk.c

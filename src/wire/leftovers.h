@@ -19,3 +19,6 @@
 /* Another one.  The reply is `done` if write-back has nothing to do until a
  * lost worker returns. */
 #define RESET_CHECK_STUCK 111
+
+/* Another one.  The reply is `done` if no mount has an unpersisted change. */
+#define RESET_CHECK_PERSISTED 112

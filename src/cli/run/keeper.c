@@ -4,7 +4,8 @@
  * The nodes may form several clusters, one after the other.  Each cluster with
  * leftovers of an interrupted run gets a *pass* that only persists them.  So
  * the job itself always gets a cluster in which everything is persisted, and
- * leftovers that cannot be persisted stay behind in theirs.
+ * leftovers that cannot be persisted stay behind in theirs.  So do those for
+ * storages that the job does not name as writable.
  *
  * A failure skips the rest of the start, but no part of the stop.  The next
  * barrier makes it the failure of all nodes.
@@ -104,7 +105,6 @@ static int keeper_meet(struct keeper *k, bool recovers)
 		.writable = k->o->writable,
 		.adopts = k->o->adopts,
 		.recovers = recovers,
-		.awaits = !k->plan,
 		.await_ms = k->o->persist_ms,
 		.skipped = k->skipped,
 		.owner = k,
@@ -145,11 +145,13 @@ static void keeper_leave(struct keeper *k, enum meeting_end end)
 	meeting_close(k->meeting, end);
 	memset(k->is_warm, 0, sizeof(k->is_warm));
 	k->has_lost_links = false;
+	run_words_close(&k->adopted);
 }
 
 /* ---- a pass for leftovers ---- */
 
-/* A failure to persist leftovers does not fail the job. */
+/* A failure to persist leftovers does not fail the job.  One in another job's
+ * cluster does not count either, or it could keep this job from its own. */
 static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
 {
 	if (rv == REPLICAS_ABSENT) /* The next meeting warns of that. */
@@ -162,7 +164,34 @@ static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
 			 "and this job does not see them: %s. They are kept "
 			 "in %s, and the next run tries again",
 			 k->cli.err.msg, k->plan->state_dir);
-	return rv ? MEETING_UNPERSISTED : MEETING_PERSISTED;
+	if (!rv)
+		return MEETING_PERSISTED;
+	return keeper_overlap(k) == OVERLAP_ALL ? MEETING_UNPERSISTED
+						: MEETING_UNCHANGED;
+}
+
+/* Takes the result of persisting the leftovers for this job's storages. */
+static enum meeting_end keeper_conclude_pass(struct keeper *k, int rv)
+{
+	if (rv)
+		return keeper_judge_leftovers(k, rv);
+	return keeper_overlap(k) == OVERLAP_ALL || keeper_has_no_leftovers(k)
+		       ? MEETING_SETTLED
+		       : MEETING_OTHERS_REMAIN;
+}
+
+/* Returns MEETING_PERSISTED if the workers are to start. */
+static enum meeting_end keeper_start_old_master(struct keeper *k)
+{
+	int rv = keeper_start_role(k, KEEPER_MASTER);
+
+	if (keeper_overlap(k) == OVERLAP_NONE)
+		return keeper_conclude_pass(k, rv);
+	if (!rv)
+		rv = keeper_check_replicas(k);
+	if (!rv)
+		rv = keeper_adopt_mounts(k);
+	return keeper_judge_leftovers(k, rv ? rv : keeper_compare_leftovers(k));
 }
 
 static void keeper_on_worker_errors(void *first, char **errors, unsigned n)
@@ -199,33 +228,26 @@ static void keeper_recover(struct keeper *k)
 	bool has_worker;
 
 	if (keeper_check(k, keeper_list_old_workers(k, &has_worker)) &&
-	    is_master) {
-		int rv = keeper_start_role(k, KEEPER_MASTER);
-
-		if (!rv)
-			rv = keeper_check_replicas(k);
-		if (!rv)
-			rv = keeper_adopt_mounts(k);
-		end = keeper_judge_leftovers(
-			k, rv ? rv : keeper_compare_leftovers(k));
-	}
+	    is_master)
+		end = keeper_start_old_master(k);
 	if (keeper_share(k, &end) && end == MEETING_PERSISTED) {
 		const int rv = keeper_start_old_workers(k, has_worker);
 
 		if (is_master)
-			end = keeper_judge_leftovers(
+			end = keeper_conclude_pass(
 				k, rv ? rv : keeper_persist_leftovers(k));
-		if (keeper_share(k, &end) && end == MEETING_PERSISTED &&
+		if (keeper_share(k, &end) && end == MEETING_SETTLED &&
 		    has_worker)
 			keeper_await_drafts(k);
 		keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
 		keeper_barrier(k, meeting_drain);
 	}
 	k->failed_passes += end == MEETING_UNPERSISTED;
-	if (end != MEETING_PERSISTED)
+	if (end != MEETING_SETTLED)
 		k->skipped[k->n_skipped++] = k->plan->cluster;
-	keeper_leave(k, end == MEETING_PERSISTED ? MEETING_SETTLED
-						 : MEETING_UNCHANGED);
+	keeper_leave(k, end == MEETING_SETTLED || end == MEETING_OTHERS_REMAIN
+				? end
+				: MEETING_UNCHANGED);
 }
 
 /* ---- the pass for the job ---- */
@@ -377,8 +399,8 @@ static bool keeper_finish_writes(struct keeper *k)
 	tasks_announce(&k->tasks, &ending);
 	keeper_show_findings(k);
 	if (k->plan->is_master)
-		rv = keeper_persist(k, k->o->persist_ms);
-	keeper_name_unpersisted(k, rv);
+		rv = keeper_persist(k, "/", k->o->persist_ms);
+	keeper_name_unpersisted(k, "/", rv);
 	keeper_check(k, rv);
 	why = k->cli.err;
 	if (!meeting_verdict(k->meeting, rv ? why.msg : NULL, &k->cli.err) &&
@@ -474,6 +496,7 @@ static bool keeper_try_job(struct keeper *k, uint64_t begin_ms)
 		keeper_run_job(k, begin_ms);
 		return true;
 	}
+	k->failed_passes += end == MEETING_UNPERSISTED;
 	keeper_leave(k, end);
 	return false;
 }

@@ -11,8 +11,9 @@
 /* How long a failed start waits for the other tasks, to tell them. */
 #define KEEPER_TELL_MS 20000
 
-/* After so many passes, a run leaves leftovers alone. */
-#define KEEPER_PASSES_MAX 32
+/* After so many passes, a run leaves leftovers alone.  Each killed job on its
+ * nodes may need one. */
+#define KEEPER_PASSES_MAX 4096
 
 /* Storage `i` has the role KEEPER_FUSE + i. */
 enum { KEEPER_MASTER, KEEPER_WORKER, KEEPER_FUSE };
@@ -45,7 +46,13 @@ struct keeper {
 	uint32_t format;
 	bool is_warm[RUN_STORAGES_MAX]; /* An earlier run has mounted it. */
 	bool has_lost_links;
+	struct run_words adopted; /* the paths whose leftovers are applied */
 };
+
+static inline enum slot_overlap keeper_overlap(const struct keeper *k)
+{
+	return slot_use_overlap(&k->plan->previous, &k->settings.use);
+}
 
 /* Call it in a new child of a task, with signals blocked.  With
  * o->launcher.failure, it only tells the other tasks. */
@@ -84,8 +91,9 @@ int keeper_run_command(struct keeper *k, const struct run_words *argv, int fd);
 int keeper_reset(struct keeper *k);
 /* Mounts the storages, or replaces the options of their mounts. */
 int keeper_mount(struct keeper *k);
-/* Prepares the mounts of an interrupted run for persisting.  Fails if writes
- * might go to another server than the one that they were meant for. */
+/* Prepares those mounts of an interrupted run for persisting that this job
+ * names as writable, and sets `adopted`.  Fails if writes might go to another
+ * server than the one that they were meant for. */
 int keeper_adopt_mounts(struct keeper *k);
 int keeper_warn_if_empty(struct keeper *k);
 
@@ -111,12 +119,12 @@ int keeper_choose_commits(struct keeper *k);
 /* Like persist_wait_unless_stalled().  If keeper_hurries(), it does not wait
  * for lost files. */
 int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms);
-/* Fails unless the storages have all files afterwards.  Gives up after errors
- * and no progress for `stall_ms`, unless that is 0. */
-int keeper_persist(struct keeper *k, uint64_t stall_ms);
+/* Fails unless the storages have all files below `path` afterwards.  Gives up
+ * after errors and no progress for `stall_ms`, unless that is 0. */
+int keeper_persist(struct keeper *k, const char *path, uint64_t stall_ms);
 /* After persisting has failed with `code`, names the files that only the cache
  * has.  Keeps k->cli.err. */
-void keeper_name_unpersisted(struct keeper *k, int code);
+void keeper_name_unpersisted(struct keeper *k, const char *path, int code);
 /* After a success, fails for changes that no later run can persist either:
  * symbolic links, and files that a conflict has renamed. */
 int keeper_check_losses(struct keeper *k);
@@ -132,8 +140,9 @@ struct unstored_list {
 };
 
 int keeper_stat(struct keeper *k, const char *path, struct entry_facts *out);
-/* Lists the first entries that have l->reason. */
-int keeper_list_unstored(struct keeper *k, struct unstored_list *l);
+/* Lists the first entries below `path` that have l->reason. */
+int keeper_list_unstored(struct keeper *k, const char *path,
+			 struct unstored_list *l);
 
 /* ---- keeper_replicas.c ---- */
 
@@ -148,5 +157,7 @@ int keeper_check_replicas(struct keeper *k);
 /* Before the workers start, sets the writes of an interrupted run aside if
  * another job has continued in their storage. */
 int keeper_compare_leftovers(struct keeper *k);
-/* Persists the writes of an interrupted run. */
+/* Persists those writes, in the adopted mounts. */
 int keeper_persist_leftovers(struct keeper *k);
+/* Whether no mount at all has any.  An error gives false. */
+bool keeper_has_no_leftovers(struct keeper *k);

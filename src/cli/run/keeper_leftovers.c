@@ -9,8 +9,8 @@
 #include "base/mem.h"
 #include "cli/persist_wait.h"
 #include "cli/run/keeper.h"
-#include "cli/run/state_slots.h"
 #include "cli/text.h"
+#include "launch/run_hints.h"
 #include "launch/supervisor.h"
 #include "runtime/secrets/secret.h"
 #include "wire/format.h"
@@ -19,7 +19,7 @@
 
 enum { RECOVER_RETRY_MS = 200, RECOVER_RETRIES = 300 };
 
-/* How long a job waits for leftovers that are denied or of no use to it. */
+/* How long a job waits for leftovers that are denied. */
 #define DENIED_MS 1000
 
 #define COMPARE_STEP_MS 20
@@ -37,13 +37,7 @@ static int keeper_on_trouble(void *is_denied, const void *reply)
 	return 0;
 }
 
-/* Whether the interrupted run could write to a storage of this job. */
-static bool keeper_needs_leftovers(const struct keeper *k)
-{
-	return slot_use_wrote_to(&k->plan->previous, &k->settings.use, false);
-}
-
-static int keeper_on_compared(void *done, const void *reply)
+static int keeper_on_done(void *done, const void *reply)
 {
 	*(bool *)done = ((const struct reset_reply *)reply)->done;
 	return 0;
@@ -51,10 +45,19 @@ static int keeper_on_compared(void *done, const void *reply)
 
 static bool keeper_may_retry(const struct keeper *k, int rv, uint64_t begin_ms)
 {
-	return rv != -ESTALE && keeper_needs_leftovers(k) &&
+	return rv != -ESTALE &&
 	       persist_error_is_transient((uint32_t)err_errno(rv)) &&
 	       (!k->o->persist_ms ||
 		supervisor_now_ms() - begin_ms < k->o->persist_ms);
+}
+
+static void keeper_name_partial_dir(void *cli, const char *uri)
+{
+	cli_warn(cli,
+		 "%s may stay partial, because some of the interrupted run's "
+		 "changes to it are set aside; check it before you resume from "
+		 "it",
+		 TEXT_PATH(uri));
 }
 
 int keeper_compare_leftovers(struct keeper *k)
@@ -65,7 +68,7 @@ int keeper_compare_leftovers(struct keeper *k)
 
 	while (!rv && !done) {
 		rv = cli_call(&k->cli, client_reset(RESET_COMPARE_LEFTOVERS),
-			      keeper_on_compared, &done);
+			      keeper_on_done, &done);
 		if (rv && !keeper_may_retry(k, rv, begin_ms))
 			break;
 		cli_wait(&k->cli, rv ? RECOVER_RETRY_MS : COMPARE_STEP_MS);
@@ -75,6 +78,8 @@ int keeper_compare_leftovers(struct keeper *k)
 		return rv;
 	cli_warn(&k->cli, "%s%s", TEXT_PATH(k->cli.err.msg),
 		 strstr(k->cli.err.msg, KEPT_PREFIX) ? RESTORE_ADVICE : "");
+	run_partial_dirs_each(k->plan->state_dir, keeper_name_partial_dir,
+			      &k->cli);
 	rv = keeper_stop_role(k, KEEPER_MASTER);
 	return rv ? rv : keeper_start_role(k, KEEPER_MASTER);
 }
@@ -86,7 +91,7 @@ static int keeper_await_leftovers(struct keeper *k, const char *path)
 	const struct err why = k->cli.err;
 	bool is_denied = false;
 
-	if (rv != -ETIMEDOUT || !keeper_needs_leftovers(k))
+	if (rv != -ETIMEDOUT)
 		return rv;
 	if (!cli_call(&k->cli, client_persist(cli_at(path), true, 0),
 		      keeper_on_trouble, &is_denied) &&
@@ -96,11 +101,12 @@ static int keeper_await_leftovers(struct keeper *k, const char *path)
 	return rv;
 }
 
-static int keeper_persist_all(struct keeper *k)
+static int keeper_persist_all(struct keeper *k, const char *path)
 {
-	const int rv = keeper_await_leftovers(k, "/");
+	const int rv = keeper_await_leftovers(k, path);
 
-	return rv && rv != ERR_REFUSED ? rv : keeper_persist(k, DENIED_MS);
+	return rv && rv != ERR_REFUSED ? rv
+				       : keeper_persist(k, path, DENIED_MS);
 }
 
 /* Creates a directory to keep the file in.  The caller frees *kept. */
@@ -156,7 +162,7 @@ static int keeper_settle_open_file(struct keeper *k, const char *path)
 	return rv;
 }
 
-static int keeper_settle_open_files(struct keeper *k)
+static int keeper_settle_open_files(struct keeper *k, const char *path)
 {
 	int rv = 0;
 
@@ -165,7 +171,7 @@ static int keeper_settle_open_files(struct keeper *k)
 
 		rv = keeper_check_wanted(k);
 		if (!rv)
-			rv = keeper_list_unstored(k, &l);
+			rv = keeper_list_unstored(k, path, &l);
 		for (unsigned i = 0; !rv && i < l.paths.n; i++)
 			rv = keeper_settle_open_file(k, l.paths.at[i]);
 		found = l.paths.n > 0;
@@ -176,6 +182,7 @@ static int keeper_settle_open_files(struct keeper *k)
 
 struct recovery {
 	struct cli *cli;
+	const char *path;
 	uint64_t lost, listed;
 };
 
@@ -202,7 +209,8 @@ static int keeper_recover(struct recovery *plan, bool confirm)
 {
 	for (unsigned i = 0;; i++) {
 		const int rv = cli_call(
-			plan->cli, client_recover("/", confirm, plan->lost),
+			plan->cli,
+			client_recover(plan->path, confirm, plan->lost),
 			confirm ? NULL : keeper_on_recovery, plan);
 
 		if (rv != -EBUSY || i == RECOVER_RETRIES)
@@ -223,15 +231,15 @@ static int keeper_confirm_recovery(struct keeper *k, struct recovery *plan)
 }
 
 /* A refused rename or removal leaves nothing to persist. */
-int keeper_persist_leftovers(struct keeper *k)
+static int keeper_persist_below(struct keeper *k, const char *path)
 {
-	struct recovery plan = { .cli = &k->cli };
+	struct recovery plan = { .cli = &k->cli, .path = path };
 	struct err why;
 	int rv, absent;
 
-	rv = keeper_settle_open_files(k);
+	rv = keeper_settle_open_files(k, path);
 	if (!rv)
-		rv = keeper_persist_all(k);
+		rv = keeper_persist_all(k, path);
 	why = k->cli.err;
 	/* A node may have left, or its replica may be damaged.  An absent one
 	 * may be whole. */
@@ -242,11 +250,28 @@ int keeper_persist_leftovers(struct keeper *k)
 	if (rv && !keeper_recover(&plan, false) &&
 	    (plan.listed ? !keeper_confirm_recovery(k, &plan)
 			 : rv == ERR_REFUSED)) {
-		rv = keeper_persist_all(k);
+		rv = keeper_persist_all(k, path);
 		why = k->cli.err;
 	}
 	k->cli.err = why;
-	if (keeper_needs_leftovers(k))
-		keeper_name_unpersisted(k, rv);
+	keeper_name_unpersisted(k, path, rv);
 	return rv;
+}
+
+int keeper_persist_leftovers(struct keeper *k)
+{
+	int rv = 0;
+
+	for (unsigned i = 0; !rv && i < k->adopted.n; i++)
+		rv = keeper_persist_below(k, k->adopted.at[i]);
+	return rv;
+}
+
+bool keeper_has_no_leftovers(struct keeper *k)
+{
+	bool done = false;
+
+	return !cli_call(&k->cli, client_reset(RESET_CHECK_PERSISTED),
+			 keeper_on_done, &done) &&
+	       done;
 }

@@ -11,9 +11,11 @@
 
 #include "base/hub_options.h"
 #include "base/mem.h"
+#include "base/path.h"
 #include "cli/run/keeper.h"
 #include "cli/run/run_s3.h"
 #include "cli/text.h"
+#include "launch/run_hints.h"
 #include "ufs/driver.h"
 #include "wire/format.h"
 
@@ -363,6 +365,47 @@ static int keeper_adopt_mount(struct keeper *k, const struct known_mount *m)
 		       m->uri);
 }
 
+/* No job names a mount that the interrupted command has added by itself.  It
+ * goes with the storage that contains it, or else with the last storage. */
+static void keeper_choose_adopted(struct keeper *k, const struct mount_table *t)
+{
+	if (keeper_overlap(k) == OVERLAP_ALL) {
+		run_words_add(&k->adopted, "/");
+		return;
+	}
+	for (size_t i = 0; i < t->n; i++)
+		if (t->at[i].writable &&
+		    slot_use_writes_to(&k->settings.use,
+				       keeper_previous_identity(k, &t->at[i])))
+			run_words_add(&k->adopted, "%s", t->at[i].path);
+}
+
+static bool keeper_adopts(const struct keeper *k, const struct known_mount *m)
+{
+	for (unsigned i = 0; i < k->adopted.n; i++)
+		if (path_inside(k->adopted.at[i], strlen(k->adopted.at[i]),
+				m->path))
+			return true;
+	return false;
+}
+
+/* Tells the master which mounts it may persist. */
+static int keeper_list_adopted(struct keeper *k, const struct mount_table *t)
+{
+	uint32_t *ids = mem_array(t->n + 1, sizeof(*ids));
+	size_t n = 0;
+	int rv;
+
+	for (size_t i = 0; i < t->n; i++)
+		if (keeper_adopts(k, &t->at[i]))
+			ids[n++] = t->at[i].id;
+	rv = run_mounts_write(k->plan->state_dir, ids, n);
+	free(ids);
+	return rv ? err_set(&k->cli.err, rv, "%s: %s", k->plan->state_dir,
+			    err_text(rv))
+		  : 0;
+}
+
 int keeper_adopt_mounts(struct keeper *k)
 {
 	struct mount_table t = { 0 };
@@ -373,9 +416,12 @@ int keeper_adopt_mounts(struct keeper *k)
 			      &k->format);
 	if (!rv)
 		rv = mount_table_load(&t, k);
+	keeper_choose_adopted(k, &t);
 	for (size_t i = t.n; !rv && i-- > 0;)
-		if (t.at[i].writable)
+		if (t.at[i].writable && keeper_adopts(k, &t.at[i]))
 			rv = keeper_adopt_mount(k, &t.at[i]);
+	if (!rv)
+		rv = keeper_list_adopted(k, &t);
 	mount_table_close(&t);
 	return rv;
 }

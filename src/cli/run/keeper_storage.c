@@ -43,10 +43,11 @@ static int keeper_on_unstored(void *arg, const void *reply)
 	return 0;
 }
 
-int keeper_list_unstored(struct keeper *k, struct unstored_list *l)
+int keeper_list_unstored(struct keeper *k, const char *path,
+			 struct unstored_list *l)
 {
 	struct entry_facts root = { 0 };
-	const int rv = keeper_stat(k, "/", &root);
+	const int rv = keeper_stat(k, path, &root);
 
 	return rv ? rv
 		  : cli_call(&k->cli, client_unstored(root.id),
@@ -56,7 +57,8 @@ int keeper_list_unstored(struct keeper *k, struct unstored_list *l)
 /* Entries that the storage cannot hold may crowd others out of the list.
  * Directories go last: with LINKS_OPTION, one that held only a pipe or a socket
  * is stored once it is empty. */
-static int keeper_drop_unstorable(struct keeper *k, uint64_t stall_ms)
+static int keeper_drop_unstorable(struct keeper *k, const char *path,
+				  uint64_t stall_ms)
 {
 	int rv = 0;
 
@@ -65,7 +67,7 @@ static int keeper_drop_unstorable(struct keeper *k, uint64_t stall_ms)
 		bool only_dirs = true;
 
 		dropped = false;
-		rv = keeper_list_unstored(k, &l);
+		rv = keeper_list_unstored(k, path, &l);
 		for (unsigned i = 0; i < l.paths.n; i++)
 			only_dirs &= S_ISDIR(l.modes[i]);
 		for (unsigned i = l.paths.n; i-- > 0;) {
@@ -82,16 +84,16 @@ static int keeper_drop_unstorable(struct keeper *k, uint64_t stall_ms)
 		}
 		run_words_close(&l.paths);
 		if (dropped && !only_dirs)
-			rv = persist_wait_unless_stalled(&k->cli, "/", 0,
+			rv = persist_wait_unless_stalled(&k->cli, path, 0,
 							 stall_ms);
 	}
 	return rv;
 }
 
-static int keeper_check_stored(struct keeper *k, int waited,
+static int keeper_check_stored(struct keeper *k, const char *path, int waited,
 			       struct unstored *left)
 {
-	const int rv = persist_report_unstored(&k->cli, "/", left);
+	const int rv = persist_report_unstored(&k->cli, path, left);
 
 	if (!rv &&
 	    (waited || left->stranded || left->uncommitted || left->waiting))
@@ -120,18 +122,18 @@ int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms)
 	return persist_wait_unless(&k->cli, path, stall_ms, keeper_gives_up);
 }
 
-int keeper_persist(struct keeper *k, uint64_t stall_ms)
+int keeper_persist(struct keeper *k, const char *path, uint64_t stall_ms)
 {
 	struct cli *cli = &k->cli;
 	struct unstored left = { 0 };
-	int rv = keeper_await_stored(k, "/", stall_ms);
+	int rv = keeper_await_stored(k, path, stall_ms);
 
 	if (!rv || rv == ERR_REFUSED)
-		rv = keeper_check_stored(k, rv, &left);
+		rv = keeper_check_stored(k, path, rv, &left);
 	if (!rv && left.entries)
-		rv = keeper_drop_unstorable(k, stall_ms);
+		rv = keeper_drop_unstorable(k, path, stall_ms);
 	if (!rv && left.unlisted)
-		rv = keeper_check_stored(k, 0, &left);
+		rv = keeper_check_stored(k, path, 0, &left);
 	return rv ? err_wrap(&cli->err, rv, "some writes are not persisted")
 		  : 0;
 }
@@ -154,7 +156,7 @@ static int keeper_on_held(void *cli, const void *reply)
 }
 
 /* With ERR_REFUSED, keeper_persist() has named the refused files. */
-void keeper_name_unpersisted(struct keeper *k, int code)
+void keeper_name_unpersisted(struct keeper *k, const char *path, int code)
 {
 	const struct err why = k->cli.err;
 	struct entry_facts root = { 0 };
@@ -164,8 +166,8 @@ void keeper_name_unpersisted(struct keeper *k, int code)
 	if (code != -ETIMEDOUT && code != ERR_REFUSED)
 		return;
 	if (code == -ETIMEDOUT)
-		rv = persist_report_unstored(&k->cli, "/", &left);
-	if (!rv && !keeper_stat(k, "/", &root)) {
+		rv = persist_report_unstored(&k->cli, path, &left);
+	if (!rv && !keeper_stat(k, path, &root)) {
 		struct client_operation search = client_unstored(root.id);
 
 		search.request.unstored.only_waiting = true;
@@ -177,7 +179,7 @@ void keeper_name_unpersisted(struct keeper *k, int code)
 int keeper_check_losses(struct keeper *k)
 {
 	struct unstored_list l = { .reason = UNSTORED_CONFLICT };
-	int rv = keeper_list_unstored(k, &l);
+	int rv = keeper_list_unstored(k, "/", &l);
 
 	if (!rv && l.paths.n)
 		rv = err_set(&k->cli.err, -ESTALE,

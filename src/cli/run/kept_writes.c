@@ -18,7 +18,8 @@ struct kept_sum {
 	struct kept_writes runs[RUNS_MAX];
 	const char *hosts[HOSTS_MAX], *cache_dir;
 	unsigned n_runs, n_hosts;
-	bool has_more_runs, has_old_runs, dirs_differ, needs_other_nodes;
+	bool has_more_runs, has_old_runs, has_newer_runs;
+	bool dirs_differ, needs_other_nodes;
 };
 
 void kept_report_begin(char report[LINK_TEXT_MAX], const char *host,
@@ -33,19 +34,20 @@ void kept_report_add(char report[LINK_TEXT_MAX], const struct kept_writes *w)
 	const size_t len = strlen(report);
 
 	snprintf(report + len, LINK_TEXT_MAX - len, SLOT_FORMAT "%s\n", w->run,
-		 w->bytes, w->age_s, w->has_journal, w->is_old, w->needs);
+		 w->bytes, w->age_s, w->has_journal, (int)w->release, w->needs);
 }
 
 /* The journal's node knows best what a run needs. */
 static bool kept_sum_slot(struct kept_sum *sum, const char *line)
 {
 	struct kept_writes w = { 0 }, *run = sum->runs;
-	int has_journal, is_old;
+	int has_journal, release;
 
 	if (sscanf(line, SLOT_FORMAT "%255[^\n]", &w.run, &w.bytes, &w.age_s,
-		   &has_journal, &is_old, w.needs) < 5)
+		   &has_journal, &release, w.needs) < 5)
 		return false;
-	sum->has_old_runs |= is_old;
+	sum->has_old_runs |= release == KEPT_BY_0_4;
+	sum->has_newer_runs |= release == KEPT_BY_NEWER;
 	sum->needs_other_nodes |= !has_journal || *w.needs;
 	while (run < sum->runs + sum->n_runs && run->run != w.run)
 		run++;
@@ -113,7 +115,7 @@ static void kept_print_command(FILE *out, const struct kept_sum *sum)
 		sum->dirs_differ ? ", with its own --cache-dir" : "");
 }
 
-char *kept_warning(char **reports, unsigned n, bool job_is_writable)
+char *kept_warning(char **reports, unsigned n)
 {
 	struct kept_sum sum = { 0 };
 	char *text;
@@ -139,11 +141,9 @@ char *kept_warning(char **reports, unsigned n, bool job_is_writable)
 	}
 	fprintf(out,
 		"%s). They cannot be persisted or seen by this job. To persist "
-		"them, run a %s with the same storage and server %s. ",
+		"them, run a job with that run's storage and server, without "
+		"--read-only, -o ro or -o dataset, %s. ",
 		sum.has_more_runs ? "; and more" : "",
-		job_is_writable
-			? "writable job"
-			: "job without --read-only, -o ro or -o dataset, and",
 		n > 1 || sum.needs_other_nodes
 			? "on nodes that have the journal and a replica of "
 			  "each file"
@@ -151,6 +151,10 @@ char *kept_warning(char **reports, unsigned n, bool job_is_writable)
 	if (sum.has_old_runs)
 		fputs("Release 0.4.0 has not recorded the server, so use the "
 		      "same profile and --adopt-writes. ",
+		      out);
+	if (sum.has_newer_runs)
+		fputs("A newer release of acached has written them, so use "
+		      "that release. ",
 		      out);
 	kept_print_command(out, &sum);
 	fclose(out);

@@ -14,7 +14,7 @@ struct kept_writes {
 	uint64_t run; /* the ID for --discard-writes */
 	uint64_t bytes, age_s;
 	bool has_journal;
-	bool is_old;     /* as in struct slot */
+	enum kept_release { KEPT_BY_KNOWN, KEPT_BY_0_4, KEPT_BY_NEWER } release;
 	char needs[256]; /* the hosts that have the rest, or "" */
 };
 
@@ -24,4 +24,4 @@ void kept_report_begin(char report[LINK_TEXT_MAX], const char *host,
 void kept_report_add(char report[LINK_TEXT_MAX], const struct kept_writes *w);
 /* Returns an allocated line, or NULL if no node keeps anything.  Overwrites the
  * reports. */
-char *kept_warning(char **reports, unsigned n, bool job_is_writable);
+char *kept_warning(char **reports, unsigned n);

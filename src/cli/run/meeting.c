@@ -22,7 +22,11 @@
 
 #define OFFER_FORMAT " %" PRIx64 " %" PRIu64 " %" PRIx64 " %d %d"
 /* Releases with other rounds cannot parse it. */
-#define RESULT_FORMAT "v2 %" PRIx64 " %u %" PRIx64 " %" PRIu64 " %d"
+#define RESULT_FORMAT "v3 %" PRIx64 " %u %" PRIx64 " %" PRIu64 " %d"
+/* Stands for a node's offers, and then for the result, if the job must wait. */
+#define CONTESTED "contested"
+
+enum { BACKOFF_MAX_US = 100000 };
 
 struct meeting {
 	struct meeting_options o;
@@ -109,12 +113,14 @@ static void meeting_decide(void *arg, char **texts, unsigned nodes)
 	const struct election_offer *won;
 	const struct meeting *m = arg;
 	char result[LINK_TEXT_MAX];
+	bool is_contested = false;
 	uint32_t step;
 	size_t n = 0;
 
 	for (unsigned node = 0; node < nodes; node++) {
 		const char *text = texts[node];
 
+		is_contested |= strcmp(text, CONTESTED) == 0;
 		while (n < max && meeting_parse_offer(&text, &offers[n]))
 			offers[n++].node = node;
 	}
@@ -128,6 +134,8 @@ static void meeting_decide(void *arg, char **texts, unsigned nodes)
 		 won->node, won->cluster,
 		 won->unpersisted ? won->run : won->run + step + 1,
 		 won->unpersisted);
+	if (is_contested)
+		snprintf(result, sizeof(result), CONTESTED);
 	meeting_broadcast(result, texts, nodes);
 	free(offers);
 }
@@ -154,7 +162,8 @@ static int meeting_open_slots(struct meeting *m, struct err *err)
 	int rv;
 
 	_Static_assert(SETTLED_TEXT_SIZE < LINK_TEXT_MAX, "a list must fit");
-	if (slots_open(&m->slots, &m->o, &own))
+	if ((!m->slots.root && slots_open(&m->slots, &m->o, &own)) ||
+	    slots_await(&m->slots, &own))
 		round.failure = own.msg;
 	settled_format(&m->slots.settled, text);
 	rv = room_round(m->room, &round, err);
@@ -167,7 +176,7 @@ static int meeting_open_slots(struct meeting *m, struct err *err)
 static void meeting_warn_of_writes(void *arg, char **reports, unsigned n)
 {
 	const struct meeting *m = arg;
-	char *text = kept_warning(reports, n, m->o.writable);
+	char *text = kept_warning(reports, n);
 
 	if (text && m->o.warn)
 		m->o.warn(m->o.owner, text);
@@ -189,21 +198,19 @@ static int meeting_clean_slots(struct meeting *m, const char *failure,
 	return room_round(m->room, &round, err);
 }
 
-/* Ends with this node's slot taken, on all nodes or on none. */
-static int meeting_elect(struct meeting *m, struct err *err)
+/* Offers this node's slots, and gets the result of the election. */
+static int meeting_vote(struct meeting *m, const char **result, struct err *err)
 {
 	char text[LINK_TEXT_MAX] = "";
 	struct room_round round = { .text = text,
 				    .decide = meeting_decide,
 				    .arg = m };
-	uint64_t storage;
-	struct err own;
-	int rv;
+	int rv = meeting_open_slots(m, err);
 
-	rv = meeting_open_slots(m, err);
 	if (rv)
 		return rv;
-	slots_offer_all(&m->slots);
+	if (!slots_offer_all(&m->slots))
+		round.text = CONTESTED;
 	for (unsigned i = 0; i < m->slots.n_offered; i++) {
 		const struct election_offer *o = &m->slots.offered[i].offer;
 		const size_t len = strlen(text);
@@ -213,9 +220,36 @@ static int meeting_elect(struct meeting *m, struct err *err)
 			 o->unpersisted);
 	}
 	rv = room_round(m->room, &round, err);
+	*result = round.answer;
+	return rv;
+}
+
+/* Two jobs may each have locked the slot on one of their common nodes.  A
+ * random pause lets one of them get all. */
+static void meeting_back_off(struct meeting *m)
+{
+	uint32_t pause_us;
+
+	slots_withdraw(&m->slots);
+	secret_random(&pause_us, sizeof(pause_us));
+	if (m->o.launcher->node == 0)
+		usleep(pause_us % BACKOFF_MAX_US);
+}
+
+/* Ends with this node's slot taken, on all nodes or on none. */
+static int meeting_elect(struct meeting *m, struct err *err)
+{
+	const char *result;
+	uint64_t storage;
+	struct err own;
+	int rv;
+
+	while (!(rv = meeting_vote(m, &result, err)) &&
+	       strcmp(result, CONTESTED) == 0)
+		meeting_back_off(m);
 	if (rv)
 		return rv;
-	if (sscanf(round.answer, RESULT_FORMAT, &storage, &m->master_node,
+	if (sscanf(result, RESULT_FORMAT, &storage, &m->master_node,
 		   &m->cluster, &m->run, &m->resumes) != 5 ||
 	    m->master_node >= m->o.launcher->nodes)
 		rv = meeting_malformed(&own);
@@ -316,7 +350,7 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 	own->has_journal = m->plan.is_master;
 	if (!m->resumes) {
 		m->slots.own.use = *m->o.use;
-		m->slots.own.is_old = false;
+		m->slots.own.version = SLOT_VERSION;
 		own->run = m->run;
 		m->slots.own.nodes = m->o.launcher->nodes;
 		own->unpersisted = m->began && m->o.writable;
@@ -543,7 +577,13 @@ void meeting_close(struct meeting *m, enum meeting_end end)
 	}
 	if (end == MEETING_UNPERSISTED)
 		own->use = m->plan.previous;
-	if (end != MEETING_UNCHANGED)
+	/* Leftovers stay open to the release that has written them.  Persisting
+	 * them may have finalized the journal. */
+	if (end == MEETING_SETTLED && own->version != SLOT_VERSION_0_4)
+		own->version = SLOT_VERSION;
+	if (end == MEETING_OTHERS_REMAIN)
+		slots_note_others_remain(&m->slots);
+	else if (end != MEETING_UNCHANGED)
 		own->offer.unpersisted = end == MEETING_UNPERSISTED;
 	if (end == MEETING_USELESS)
 		slots_discard(&m->slots);

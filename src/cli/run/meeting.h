@@ -13,22 +13,7 @@
 
 #include <stdbool.h>
 
-#include "cli/run/options.h"
-
-/* The storages of a job, as its slots record them.  The numbers are hashes. */
-struct slot_use {
-	uint64_t key;         /* equal for jobs that may share a cache */
-	uint64_t environment; /* the servers that it gives to further mounts */
-	unsigned n;
-	struct slot_storage {
-		uint64_t identity, uri, path; /* see settings.h */
-		bool writable;
-		/* Not recorded: the key that release 0.4.0 gives the storage,
-		 * and whether writes under that key were for this server. */
-		uint64_t old_key;
-		bool owns_old_key;
-	} storages[RUN_STORAGES_MAX];
-};
+#include "cli/run/slot_use.h"
 
 struct meeting_options {
 	const struct launcher *launcher;
@@ -38,8 +23,7 @@ struct meeting_options {
 	bool adopts;   /* --adopt-writes */
 	bool recovers; /* may choose a cluster that has unpersisted writes */
 	const uint64_t *skipped; /* clusters not to choose; ends with 0 */
-	/* Wait for earlier runs that are still persisting; 0 ms: forever. */
-	bool awaits;
+	/* How long to wait for other runs that are persisting; 0: forever. */
 	uint64_t await_ms;
 	void *owner;
 	/* Called every 100 ms of a wait, which true ends with -ECANCELED. */
@@ -107,10 +91,11 @@ void meeting_note_needs(struct meeting *m, const char *text);
 /* What a run has found out about its cluster. */
 enum meeting_end {
 	MEETING_UNCHANGED,
-	MEETING_PERSISTED,   /* Nothing is left to persist. */
-	MEETING_SETTLED,     /* The same, and no node can have written since. */
-	MEETING_UNPERSISTED, /* The last job has left writes after all. */
-	MEETING_USELESS,     /* It has no writes, and no job can use it. */
+	MEETING_PERSISTED, /* Nothing is left to persist. */
+	MEETING_SETTLED,   /* The same, and no node can have written since. */
+	MEETING_OTHERS_REMAIN, /* Only other storages still have leftovers. */
+	MEETING_UNPERSISTED,   /* The last job has left writes after all. */
+	MEETING_USELESS,       /* It has no writes, and no job can use it. */
 };
 
 /* Call this after the roles have ended.  `m` may be NULL. */

@@ -2,6 +2,7 @@
 
 #include "cli/run/slot.h"
 
+#include <assert.h>
 #include <fcntl.h>
 #include <fts.h>
 #include <glob.h>
@@ -21,10 +22,11 @@
 #include "cli/run/settings.h"
 #include "launch/node.h"
 #include "runtime/system/io.h"
+#include "wire/format.h"
 
 #define RECORD "slot"
 #define RECORD_FORMAT \
-	"%d %" PRIx64 " %" PRIu64 " %u %d %" PRIx64 " %" PRIx64 " %" PRIu64 "\n"
+	"%u %" PRIx64 " %" PRIu64 " %u %d %" PRIx64 " %" PRIx64 " %" PRIu64 "\n"
 /* From version 2 on, the record continues with struct slot_use. */
 #define USE_FORMAT     "%" PRIx64 " %" PRIx64 "\n"
 #define STORAGE_FORMAT "%" PRIx64 " %" PRIx64 " %" PRIx64 " %d\n"
@@ -34,6 +36,9 @@ enum {
 	RECORD_MAX = 256 + 64 * RUN_STORAGES_MAX,
 	MEASURED_FILES_MAX = 200000, /* a slot with more counts as large */
 };
+
+_Static_assert(FORMAT_NEWEST == FORMAT_0_7 && SLOT_VERSION == 3,
+	       "a new format needs a new SLOT_VERSION");
 
 uint64_t slot_mtime_ms(const struct stat *st)
 {
@@ -154,20 +159,21 @@ bool slot_load(struct slot *slot, const struct meeting_options *job)
 	struct election_offer *o = &slot->offer;
 	uint64_t digest, changed_ms;
 	char text[RECORD_MAX];
-	int version, has_journal, len;
+	int has_journal, len;
 
 	o->unpersisted = slot_has(slot, SLOT_MARKER);
 	slot_infer_use(slot, job);
 	slot_read_text(slot->dir, RECORD, text, sizeof(text));
-	if (sscanf(text, RECORD_FORMAT "%n", &version, &o->cluster, &o->run,
-		   &slot->nodes, &has_journal, &slot->host, &slot->digest,
-		   &o->ended_ms, &len) != 8)
+	if (sscanf(text, RECORD_FORMAT "%n", &slot->version, &o->cluster,
+		   &o->run, &slot->nodes, &has_journal, &slot->host,
+		   &slot->digest, &o->ended_ms, &len) != 8)
 		return false;
-	slot->is_old = version == 1;
-	if (!slot->is_old &&
-	    (version != 2 || !slot_parse_use(&slot->use, text + len)))
+	if (!slot->version || (slot->version != SLOT_VERSION_0_4 &&
+			       !slot_parse_use(&slot->use, text + len)))
 		return false;
 	o->has_journal = has_journal;
+	if (slot->version > SLOT_VERSION)
+		return true;
 	if (!has_journal) /* A new node only attends a pass for leftovers. */
 		return o->run != 0;
 	digest = slot_digest(slot, &changed_ms);
@@ -183,18 +189,22 @@ int slot_store(const struct slot *slot, uint64_t digest)
 	const struct election_offer *o = &slot->offer;
 	const struct slot_use *use = &slot->use;
 	char text[RECORD_MAX], *end = text;
+	const bool has_use = slot->version != SLOT_VERSION_0_4;
 	int rv = 0;
 
-	if (!o->unpersisted)
+	assert(slot->version && slot->version <= SLOT_VERSION);
+	if (!o->unpersisted) {
+		unlinkat(slot->fd, SLOT_EXAMINED, 0);
 		unlinkat(slot->fd, SLOT_MARKER, 0);
-	else if (!slot_has(slot, SLOT_MARKER))
+	} else if (!slot_has(slot, SLOT_MARKER)) {
 		rv = io_make_file(slot->fd, SLOT_MARKER, "", 0);
-	end += sprintf(end, RECORD_FORMAT, slot->is_old ? 1 : 2, o->cluster,
-		       o->run, slot->nodes, o->has_journal, slot->host, digest,
+	}
+	end += sprintf(end, RECORD_FORMAT, slot->version, o->cluster, o->run,
+		       slot->nodes, o->has_journal, slot->host, digest,
 		       o->ended_ms);
-	if (!slot->is_old)
+	if (has_use)
 		end += sprintf(end, USE_FORMAT, use->key, use->environment);
-	for (unsigned i = 0; !slot->is_old && i < use->n; i++) {
+	for (unsigned i = 0; has_use && i < use->n; i++) {
 		const struct slot_storage *s = &use->storages[i];
 
 		end += sprintf(end, STORAGE_FORMAT, s->identity, s->uri,
@@ -203,21 +213,6 @@ int slot_store(const struct slot *slot, uint64_t digest)
 	return rv ? rv
 		  : io_replace_file(slot->dir, RECORD, text,
 				    (size_t)(end - text));
-}
-
-bool slot_use_wrote_to(const struct slot_use *earlier,
-		       const struct slot_use *job, bool any_server)
-{
-	for (unsigned i = 0; i < earlier->n; i++) {
-		const struct slot_storage *s = &earlier->storages[i];
-
-		for (unsigned k = 0; s->writable && k < job->n; k++)
-			if (any_server
-				    ? s->uri == job->storages[k].uri
-				    : s->identity == job->storages[k].identity)
-				return true;
-	}
-	return false;
 }
 
 void slot_unlock(struct slot *slot)
@@ -278,9 +273,13 @@ void slot_remove_drafts(const struct slot *slot)
 
 struct kept_writes slot_measure_writes(const struct slot *slot)
 {
-	struct kept_writes w = { .run = slot_run_id(slot),
-				 .has_journal = slot->offer.has_journal,
-				 .is_old = slot->is_old };
+	struct kept_writes w = {
+		.run = slot_run_id(slot),
+		.has_journal = slot->offer.has_journal,
+		.release = slot->version == SLOT_VERSION_0_4 ? KEPT_BY_0_4
+			   : slot->version > SLOT_VERSION    ? KEPT_BY_NEWER
+							     : KEPT_BY_KNOWN,
+	};
 	glob_t drafts = slot_find_drafts(slot);
 	time_t last = (time_t)(slot->offer.ended_ms / 1000);
 	const time_t now = time(NULL);

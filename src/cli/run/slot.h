@@ -17,28 +17,39 @@
 
 #define SLOT_MARKER "unpersisted"
 #define SLOT_NEEDS  "needs" /* has kept_writes.needs */
+/* A job has found that the journal has leftovers for other storages. */
+#define SLOT_EXAMINED "examined"
+
+/*
+ * The version of the record.  No release chooses a slot of a later version, so
+ * raise it whenever a slot gets anything that the last release cannot open.
+ *
+ * A later version must begin with the same lines.  It must also keep the names
+ * of SLOT_MARKER, `master` and the drafts, because releases up to 0.7.0 remove
+ * a slot of an unknown version unless they find writes in it.
+ */
+enum slot_version {
+	SLOT_VERSION_0_4 = 1, /* Only the slot's name tells its storage. */
+	SLOT_VERSION_0_5,     /* also of 0.6.0 and 0.7.0 */
+	SLOT_VERSION,
+};
 
 struct slot {
 	char *dir;
 	int fd; /* holds the lock */
 	struct election_offer offer;
 	struct slot_use use;
-	/* Release 0.4.0 can still use it.  Only its name tells its storage. */
-	bool is_old;
+	unsigned version;
 	uint64_t host;
 	uint64_t digest; /* of the journal's files; 0 while they may change */
 	unsigned nodes;  /* of its last run */
 };
 
-/* Whether the earlier job could write to a storage of this one.  With
- * `any_server`, one with the same URI counts too. */
-bool slot_use_wrote_to(const struct slot_use *earlier,
-		       const struct slot_use *job, bool any_server);
-
-/* The roles of a killed run may outlive its lock. */
+/* Returns false if the slot is in use, even if only by the roles of a killed
+ * run. */
 bool slot_lock(struct slot *slot, const char *dir);
 void slot_unlock(struct slot *slot);
-/* Returns false if the slot cannot be used. */
+/* Returns false if the slot is damaged.  It may have a later version. */
 bool slot_load(struct slot *slot, const struct meeting_options *job);
 int slot_store(const struct slot *slot, uint64_t digest);
 /* Sums up the names and sizes of the master's files, to notice that a cleaner

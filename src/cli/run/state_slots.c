@@ -2,6 +2,7 @@
 
 #include "cli/run/state_slots.h"
 
+#include <assert.h>
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
@@ -94,23 +95,49 @@ static void slots_warn(const struct slots *s, const char *dir, const char *what)
 	free(text);
 }
 
-static bool slots_is_wanted(const struct slots *s, const struct slot *slot)
+/* The nodes of a job may be containers that share a disk. */
+static bool slots_is_of_this_node(const struct slots *s,
+				  const struct slot *slot)
+{
+	return slot->host == s->host || s->o->launcher->nodes == 1;
+}
+
+/* Whether the slot may have leftovers that the job is to apply. */
+static bool slots_has_our_writes(const struct slots *s, const struct slot *slot)
+{
+	const struct slot_use *job = s->o->use;
+
+	return slot->offer.unpersisted && s->o->writable &&
+	       slot_use_overlap(&slot->use, job) != OVERLAP_NONE &&
+	       (slot->use.key == job->key ||
+		slot_use_wrote_to(&slot->use, job, false));
+}
+
+/* Most killed jobs leave no writes, but only their journal knows that.  So one
+ * job examines it, or the slot would stay forever.  An older release's journal
+ * is left to the job that it belongs to. */
+static bool slots_has_our_cache(const struct slots *s, const struct slot *slot)
+{
+	if (slot->use.key != s->o->use->key)
+		return false;
+	return !slot->offer.unpersisted || !slot->offer.has_journal ||
+	       (s->o->writable && slot->version == SLOT_VERSION &&
+		!slot_has(slot, SLOT_EXAMINED));
+}
+
+static bool slots_is_skipped(const struct slots *s, const struct slot *slot)
 {
 	for (const uint64_t *c = s->o->skipped; c && *c; c++)
 		if (*c == slot->offer.cluster)
-			return false;
-	/* The nodes of a job may be containers that share a disk. */
-	if (slot->host != s->host && s->o->launcher->nodes > 1)
-		return false;
-	return slot->use.key == s->o->use->key ||
-	       (slot->offer.unpersisted &&
-		slot_use_wrote_to(&slot->use, s->o->use, false));
+			return true;
+	return false;
 }
 
-/* Like slot_load(), and frees replicas that are no longer needed. */
+/* Returns whether this release can use the slot.  Frees replicas that are no
+ * longer needed. */
 static bool slots_load(const struct slots *s, struct slot *slot)
 {
-	if (!slot_load(slot, s->o))
+	if (!slot_load(slot, s->o) || slot->version > SLOT_VERSION)
 		return false;
 	if (slot->offer.unpersisted && !slot->offer.has_journal &&
 	    settled_has(&s->settled, slot_run_id(slot))) {
@@ -121,17 +148,7 @@ static bool slots_load(const struct slots *s, struct slot *slot)
 	return true;
 }
 
-static void slots_offer(struct slots *s, const struct slot_entry *e)
-{
-	struct slot *slot = &s->offered[s->n_offered];
-
-	if (s->n_offered == SLOTS_OFFERED_MAX || !slot_lock(slot, e->dir))
-		return;
-	if (slots_load(s, slot) && slots_is_wanted(s, slot))
-		s->n_offered++;
-	else
-		slot_unlock(slot);
-}
+/* ---- waiting for other runs ---- */
 
 static bool slots_is_busy(const struct slots *s, const char *dir)
 {
@@ -144,22 +161,32 @@ static bool slots_is_busy(const struct slots *s, const char *dir)
 	return !idle;
 }
 
+/* Opens a slot without locking it.  Returns whether a job that has ended may
+ * have left writes to our storages there.  Call slot_unlock() in any case. */
+static bool slots_peek(const struct slots *s, struct slot *slot,
+		       const char *dir)
+{
+	*slot = (struct slot){
+		.dir = mem_str(dir),
+		.fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+	};
+	return slot_has(slot, SLOT_MARKER) && !run_job_goes_on(dir) &&
+	       slot_load(slot, s->o) &&
+	       slot_use_wrote_to(&slot->use, s->o->use, false);
+}
+
 /* Whether a run without a job uses the slot to persist to our storages. */
 static bool slots_is_predecessor(const struct slots *s, const char *dir)
 {
-	struct slot slot = { .dir = mem_str(dir),
-			     .fd = open(dir,
-					O_RDONLY | O_DIRECTORY | O_CLOEXEC) };
-	const bool is = slot_has(&slot, SLOT_MARKER) && !run_job_goes_on(dir) &&
-			slots_is_busy(s, dir) && slot_load(&slot, s->o) &&
-			slot_use_wrote_to(&slot.use, s->o->use, false);
+	struct slot slot;
+	const bool is = slots_peek(s, &slot, dir) && slots_is_busy(s, dir);
 
 	slot_unlock(&slot);
 	return is;
 }
 
-static int slots_await(const struct slots *s, const char *dir,
-		       uint64_t begin_ms, struct err *err)
+static int slots_await_one(const struct slots *s, const char *dir,
+			   struct err *err)
 {
 	const struct meeting_options *o = s->o;
 
@@ -174,7 +201,7 @@ static int slots_await(const struct slots *s, const char *dir,
 			return err_set(err, -ECANCELED,
 				       "the start was interrupted");
 		if (i >= 2 && o->await_ms &&
-		    supervisor_now_ms() - begin_ms >= o->await_ms)
+		    supervisor_now_ms() - s->begin_ms >= o->await_ms)
 			return err_set(err, -ETIMEDOUT,
 				       "an earlier run is still persisting to "
 				       "the same storage; start this job "
@@ -188,18 +215,19 @@ static int slots_await(const struct slots *s, const char *dir,
 
 static int slots_await_predecessors(const struct slots *s, struct err *err)
 {
-	const uint64_t begin_ms = supervisor_now_ms();
 	struct slot_entry *all = slots_list(s);
 	int rv = 0;
 
 	for (const struct slot_entry *e = all; e->dir; e++) {
 		if (!rv)
-			rv = slots_await(s, e->dir, begin_ms, err);
+			rv = slots_await_one(s, e->dir, err);
 		free(e->dir);
 	}
 	free(all);
 	return rv;
 }
+
+/* ---- choosing ---- */
 
 static void slots_read_settled(struct slots *s)
 {
@@ -230,11 +258,11 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 {
 	char host[THIS_HOST_SIZE];
 	struct err why;
-	int rv;
 
 	this_host_name(NULL, host);
 	*s = (struct slots){
 		.o = o,
+		.begin_ms = supervisor_now_ms(),
 		.host = XXH3_64bits(host, strlen(host)),
 	};
 	if (o->cache_dir ? local_disk_use(&s->root, o->cache_dir, &why)
@@ -257,22 +285,104 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 		slots_warn(s, s->root,
 			   "is a tmpfs, so the cache is small and takes "
 			   "memory; give a local disk with --cache-dir");
-	rv = o->awaits ? slots_await_predecessors(s, err) : 0;
+	return 0;
+}
+
+int slots_await(struct slots *s, struct err *err)
+{
+	int rv;
+
+	assert(!s->n_offered && !s->own.dir);
+	rv = slots_await_predecessors(s, err);
 	slots_read_settled(s);
 	return rv;
 }
 
-void slots_offer_all(struct slots *s)
+/* A node also locks this byte of the slots that it offers.  That tells them
+ * apart from another job's, even for a node with the same name and disk. */
+static struct flock slots_job_byte(const struct slots *s, short type)
+{
+	const char *job = s->o->launcher->job;
+
+	return (struct flock){
+		.l_type = type,
+		.l_start = (off_t)(XXH3_64bits(job, strlen(job)) >> 2),
+		.l_len = 1,
+	};
+}
+
+/* Takes a slot that is in use.  A run that still has its task has ended after
+ * slots_await().  It does not count, or short jobs could starve this one. */
+static bool slots_is_contested(const struct slots *s, const char *dir)
+{
+	struct flock ours = slots_job_byte(s, F_WRLCK);
+	struct slot slot;
+	const bool is =
+		slots_peek(s, &slot, dir) && !run_has_task(dir) &&
+		slots_is_of_this_node(s, &slot) &&
+		(fcntl(slot.fd, F_OFD_GETLK, &ours) || ours.l_type == F_UNLCK);
+
+	slot_unlock(&slot);
+	return is;
+}
+
+/* If there are too many slots, a cache gives way to leftovers. */
+static bool slots_make_room(struct slots *s, const struct slot *slot)
+{
+	if (s->n_offered < SLOTS_OFFERED_MAX)
+		return true;
+	if (!slots_has_our_writes(s, slot))
+		return false;
+	for (unsigned i = s->n_offered; i-- > 0;)
+		if (!slots_has_our_writes(s, &s->offered[i])) {
+			slot_unlock(&s->offered[i]);
+			s->offered[i] = s->offered[--s->n_offered];
+			return true;
+		}
+	return false;
+}
+
+/* Takes over a locked slot. */
+static void slots_offer(struct slots *s, struct slot *slot)
+{
+	struct flock ours = slots_job_byte(s, F_RDLCK);
+
+	if (slots_load(s, slot) && slots_is_of_this_node(s, slot) &&
+	    !slots_is_skipped(s, slot) &&
+	    (slots_has_our_writes(s, slot) || slots_has_our_cache(s, slot)) &&
+	    slots_make_room(s, slot)) {
+		fcntl(slot->fd, F_OFD_SETLK, &ours);
+		s->offered[s->n_offered++] = *slot;
+	} else {
+		slot_unlock(slot);
+	}
+}
+
+bool slots_offer_all(struct slots *s)
 {
 	const int lock = slots_lock_root(s);
 	struct slot_entry *all = slots_list(s);
+	bool is_contested = false;
+	struct slot slot;
 
 	for (const struct slot_entry *e = all; e->dir; e++) {
-		slots_offer(s, e);
+		if (slot_lock(&slot, e->dir))
+			slots_offer(s, &slot);
+		else
+			is_contested |= slots_is_contested(s, e->dir);
 		free(e->dir);
 	}
+	if (is_contested)
+		slots_withdraw(s);
 	free(all);
 	close(lock);
+	return !is_contested;
+}
+
+void slots_withdraw(struct slots *s)
+{
+	while (s->n_offered)
+		slot_unlock(&s->offered[--s->n_offered]);
 }
 
 int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
@@ -300,6 +410,7 @@ int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
 				     "cannot create and lock %s: %m; choose "
 				     "another --cache-dir",
 				     dir);
+		s->own.version = SLOT_VERSION;
 		close(lock);
 		free(dir);
 	}
@@ -363,6 +474,12 @@ void slots_note_needs(const struct slots *s, const char *text)
 	slot_write_text(&s->own, SLOT_NEEDS, text);
 }
 
+void slots_note_others_remain(struct slots *s)
+{
+	slot_use_subtract(&s->own.use, s->o->use);
+	slot_write_text(&s->own, SLOT_EXAMINED, "\n");
+}
+
 void slots_free_replicas(const struct slots *s)
 {
 	slot_remove_drafts(&s->own);
@@ -375,6 +492,8 @@ void slots_settle(struct slots *s, uint64_t run)
 	settled_add(&s->settled, s->own.offer.cluster + run);
 	slots_write_settled(s);
 }
+
+/* ---- removing ---- */
 
 /* A journal may have renames and removals even if there is no draft. */
 static void slots_report(const struct slots *s, const struct slot *slot,
@@ -441,8 +560,7 @@ void slots_unlock(struct slots *s, bool worked)
 	else if (own->dir && own->offer.has_journal && !own->offer.unpersisted)
 		slot_remove(own);
 	slot_unlock(own);
-	while (s->n_offered)
-		slot_unlock(&s->offered[--s->n_offered]);
+	slots_withdraw(s);
 	free(s->root);
 }
 

@@ -15,7 +15,7 @@ struct slots {
 	const struct meeting_options *o;
 	char *root;
 	enum disk_kind kind;
-	uint64_t host;
+	uint64_t host, begin_ms;
 	struct slot offered[SLOTS_OFFERED_MAX]; /* the most recent first */
 	unsigned n_offered;
 	struct slot own;
@@ -23,14 +23,18 @@ struct slots {
 	uint64_t history[4096]; /* the latest run first */
 };
 
-/* Chooses the disk, and waits for the runs whose jobs have ended but which
- * still persist to a storage of this one.  Call slots_unlock() even after an
- * error. */
+/* Chooses the disk.  Call slots_unlock() even after an error. */
 int slots_open(struct slots *s, const struct meeting_options *o,
 	       struct err *err) MUST_CHECK;
+/* Waits for the runs that are persisting the writes of an ended job to a
+ * storage of this one.  Then reads `settled`. */
+int slots_await(struct slots *s, struct err *err) MUST_CHECK;
 /* Frees the replicas of settled runs.  Locks the idle slots that have the job's
- * key, or unpersisted writes to one of its storages. */
-void slots_offer_all(struct slots *s);
+ * key, or leftovers for one of its writable storages.  Returns false, and locks
+ * none, if another job has meanwhile taken a slot that must be awaited. */
+bool slots_offer_all(struct slots *s);
+/* Unlocks the offered slots. */
+void slots_withdraw(struct slots *s);
 /* Makes the cluster's slot `own`, or a new one, and unlocks the others. */
 int slots_acquire(struct slots *s, uint64_t cluster,
 		  struct err *err) MUST_CHECK;
@@ -47,6 +51,8 @@ bool slots_knows_run(const struct slots *s, uint64_t run);
 int slots_save(struct slots *s, struct err *err) MUST_CHECK;
 /* Sets kept_writes.needs of `own`. */
 void slots_note_needs(const struct slots *s, const char *text);
+/* See MEETING_OTHERS_REMAIN. */
+void slots_note_others_remain(struct slots *s);
 /* Call it after the worker has stopped. */
 void slots_free_replicas(const struct slots *s);
 /* Notes that this run of the cluster in `own` is settled. */

@@ -76,6 +76,7 @@ bool absent_workers_block_all(const struct persister *p)
 		const struct scheduled_op *s = slot->value;
 
 		if (s->state != PERSIST_BLOCKED && s->error != ENODATA &&
+		    !persister_suspends(p, s->storage->mount) &&
 		    persist_ops_get(persister_tree(p), s->number, &op) &&
 		    !claims_is_lost(p, &op.staged))
 			return false;

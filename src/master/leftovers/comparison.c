@@ -4,6 +4,7 @@
 #include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
@@ -37,6 +38,10 @@ enum check_kind {
 	CHECK_SIBLING, /* one of them, if the job has not listed them all */
 	CHECK_HOLLOW,  /* An unknown directory must have no file below it. */
 	CHECK_GONE,    /* whether the directory `id` still exists */
+	CHECK_PARTIAL, /* the same for `partial` */
+	CHECK_WITNESS, /* reads its date */
+	CHECK_WITNESS_TAG, /* whether that is the date of the job's own upload
+			    */
 };
 
 struct check {
@@ -49,7 +54,8 @@ struct check {
 	char *path, *other_path;
 	uint64_t size, *tags; /* The last tag is tried first. */
 	size_t n_tags;
-	uint64_t id;
+	uint64_t id, date_ns;
+	struct partial_dir *partial;
 	struct siblings siblings;
 	struct storage_req req;
 };
@@ -61,12 +67,17 @@ static schema_bytes bytes_of(const char *text)
 	return (schema_bytes){ text, strlen(text) };
 }
 
+static bool comparison_covers(const struct comparison *c, uint32_t mount)
+{
+	return mount && (!c->adopted || map_get(c->adopted, mount));
+}
+
 const char *comparison_foreign(const struct comparison *c, uint32_t mount)
 {
 	const struct known_object *root =
 		known_find(&c->known, mount, "", &(bool){ false });
 
-	return root ? root->foreign : NULL;
+	return root && comparison_covers(c, mount) ? root->foreign : NULL;
 }
 
 /* ---- checks ---- */
@@ -261,6 +272,8 @@ static void check_absence(const struct check *k)
 		return;
 	if (k->kind == CHECK_GONE)
 		map_put(&k->c->gone, k->id, k->c);
+	else if (k->kind == CHECK_PARTIAL)
+		k->partial->is_gone = true;
 	else if (k->kind == CHECK_MOVED)
 		check_new(k, CHECK_ARRIVED, bytes_of(k->other_path))
 			->other_path = mem_str(k->path);
@@ -281,6 +294,61 @@ static void check_arrival(const struct check *k, const struct found *f)
 		check_found_foreign(k);
 }
 
+/* ---- witnesses ---- */
+
+/* Takes a new or changed sibling.  Returns false if no date can excuse it. */
+static bool check_suspect(const struct check *by, const char *path,
+			  const struct found *f)
+{
+	struct witnesses *w = map_get(&by->c->known.witnesses, by->mount);
+
+	if (!w || by->kind == CHECK_HOLLOW || !S_ISREG(f->mode) ||
+	    !f->mtime_ns || !storage_dates_uploads(by->storage))
+		return false;
+	if (!witnesses_suspect(w, path, f->mtime_ns))
+		return true;
+	for (unsigned i = 0; i < w->n; i++) {
+		struct check *k =
+			check_new(by, CHECK_WITNESS, bytes_of(w->at[i].path));
+
+		check_add_tag(k, w->at[i].tags.of_op);
+		check_add_tag(k, w->at[i].tags.of_copy);
+	}
+	return true;
+}
+
+static void check_witness_found(const struct check *by, const struct found *f)
+{
+	struct check *k = check_new(by, CHECK_WITNESS_TAG, bytes_of(by->path));
+
+	k->size = f->length;
+	k->date_ns = f->mtime_ns;
+	for (size_t i = 0; i < by->n_tags; i++)
+		check_add_tag(k, by->tags[i]);
+}
+
+static void check_witness_verified(const struct check *k)
+{
+	struct witnesses *w = map_get(&k->c->known.witnesses, k->mount);
+
+	w->proven_ns = MAX(w->proven_ns, k->date_ns);
+}
+
+void comparison_conclude(struct comparison *c)
+{
+	const struct map_slot *slot;
+
+	assert(!c->all.checks);
+	for (size_t at = 0; (slot = map_next(&c->known.witnesses, &at));) {
+		const char *path = witnesses_verdict(slot->value);
+
+		if (path)
+			known_apply(&c->known, KNOWN_FOREIGN,
+				    (uint32_t)slot->key, bytes_of(""),
+				    bytes_of(path));
+	}
+}
+
 /* ---- directories ---- */
 
 /* A file is hidden by a directory of the same name. */
@@ -299,8 +367,10 @@ static void check_sibling(const struct check *k, const char *path,
 		check_once(k, CHECK_HOLLOW, bytes_of(path));
 	else if (s && (!s->version.len || version_matches(k, &s->version, f)))
 		s->is_found = true;
-	else
+	else if (!check_suspect(k, path, f))
 		check_report(k, path);
+	else if (s)
+		s->is_found = true;
 }
 
 static void check_missing_siblings(const struct check *k)
@@ -339,6 +409,17 @@ static bool check_lists(const struct check *k)
 	       k->kind == CHECK_HOLLOW;
 }
 
+static bool check_reads_tag(const struct check *k)
+{
+	return k->kind == CHECK_TAG || k->kind == CHECK_WITNESS_TAG;
+}
+
+/* These run after a foreign object was found. */
+static bool check_seeks_directory(const struct check *k)
+{
+	return k->kind == CHECK_GONE || k->kind == CHECK_PARTIAL;
+}
+
 static void check_found(const struct check *k)
 {
 	const struct found *f = k->req.page.at;
@@ -351,7 +432,11 @@ static void check_found(const struct check *k)
 		check_arrival(k, f);
 	else if (k->kind == CHECK_SIBLING)
 		check_sibling(k, k->path, f);
-	else if (k->kind == CHECK_GONE && !S_ISDIR(f->mode))
+	else if (k->kind == CHECK_WITNESS && S_ISREG(f->mode))
+		check_witness_found(k, f);
+	else if (k->kind == CHECK_WITNESS_TAG)
+		check_witness_verified(k);
+	else if (check_seeks_directory(k) && !S_ISDIR(f->mode))
 		check_absence(k);
 }
 
@@ -360,7 +445,7 @@ static void check_on_answer(struct storage_req *r)
 	struct check *k = container_of(r, struct check, req);
 	struct comparison *c = k->c;
 	const int code = r->code;
-	const bool has_other_tag = k->kind == CHECK_TAG && code == ERR_CONFLICT;
+	const bool has_other_tag = check_reads_tag(k) && code == ERR_CONFLICT;
 
 	if (!code) {
 		check_found(k);
@@ -396,10 +481,10 @@ static bool check_send(struct check *k)
 				check_on_answer);
 	else if (k->inquiry->failure.code ||
 		 (comparison_foreign(k->c, k->mount) &&
-		  k->kind != CHECK_GONE) ||
-		 ufs_is_spill(k->path))
+		  !check_seeks_directory(k)) ||
+		 (check_reads_tag(k) && !k->n_tags) || ufs_is_spill(k->path))
 		return false;
-	else if (!check_lists(k) && k->kind != CHECK_TAG)
+	else if (!check_lists(k) && !check_reads_tag(k))
 		storage_stat_target(k->storage, &k->req, k->path,
 				    check_on_answer);
 	else if (!*k->path)
@@ -431,18 +516,6 @@ static void comparison_continue(struct comparison *c)
 }
 
 /* ---- the start ---- */
-
-static uint64_t op_tag(const struct namespace *ns,
-		       const struct persist_op_view *op)
-{
-	struct persist_op_condition condition;
-	struct namespace_totals totals;
-	uint64_t number;
-
-	persist_ops_condition(ns, op, &condition, &number);
-	namespace_totals(ns, &totals);
-	return tag_of_op(totals.uuid, number);
-}
 
 static void comparison_add_write(struct comparison *c,
 				 const struct persist_op_view *op, uint64_t tag)
@@ -535,7 +608,7 @@ static void comparison_add_op(const struct check *in,
 				 op->kind != PERSIST_OP_DELETE_TREE))
 		return;
 	if (writes || moves)
-		comparison_add_write(in->c, op, op_tag(ns, op));
+		comparison_add_write(in->c, op, pending_op_tag(ns, op));
 	if (moves && !in->c->lacks_versions && !in->c->is_live)
 		comparison_add_moved(in, mem_strn(op->path.ptr, op->path.len),
 				     mem_strn(op->to.ptr, op->to.len));
@@ -586,8 +659,9 @@ static bool check_choose_mount(struct check *in, struct mounts *mounts,
 			       const struct namespace *ns, uint32_t mount)
 {
 	in->mount = mount;
-	return mount && !mounts_storage(mounts, ns, mount, &in->storage,
-					&in->inquiry->failure);
+	return comparison_covers(in->c, mount) &&
+	       !mounts_storage(mounts, ns, mount, &in->storage,
+			       &in->inquiry->failure);
 }
 
 static void comparison_add_siblings_of_op(const struct check *in,
@@ -654,7 +728,7 @@ void comparison_start_live(struct comparison *c, const struct namespace *ns)
 	while (persist_ops_next(ns, op.number, &op))
 		if (op.kind == PERSIST_OP_MOVE ||
 		    (op.kind == PERSIST_OP_PUT && !S_ISDIR(op.mode)))
-			comparison_add_write(c, &op, op_tag(ns, &op));
+			comparison_add_write(c, &op, pending_op_tag(ns, &op));
 }
 
 void comparison_check_op(struct comparison *c, struct inquiry *inquiry,
@@ -669,7 +743,7 @@ void comparison_check_op(struct comparison *c, struct inquiry *inquiry,
 		comparison_add_op(&in, ns, op);
 	else if (op->kind == PERSIST_OP_PUT && S_ISREG(op->mode))
 		check_add_tag(check_new(&in, CHECK_ABORT, op->path),
-			      op_tag(ns, op));
+			      pending_op_tag(ns, op));
 	comparison_continue(c);
 }
 
@@ -704,6 +778,23 @@ void comparison_find_gone(struct comparison *c, struct mounts *mounts,
 				check_new(&in, CHECK_GONE, bytes_of(path))->id =
 					v.id;
 		} while (!v.is_mount_point && !namespace_get(ns, v.parent, &v));
+	}
+	comparison_continue(c);
+}
+
+void comparison_check_partial(struct comparison *c, struct mounts *mounts,
+			      const struct namespace *ns,
+			      struct partial_dirs *dirs)
+{
+	struct check in = { .c = c, .inquiry = &c->all };
+	const struct map_slot *slot;
+
+	for (size_t at = 0; (slot = map_next(&dirs->by_path, &at));) {
+		struct partial_dir *d = slot->value;
+
+		if (*d->path && check_choose_mount(&in, mounts, ns, d->mount))
+			check_new(&in, CHECK_PARTIAL, bytes_of(d->path))
+				->partial = d;
 	}
 	comparison_continue(c);
 }

@@ -9,7 +9,8 @@
  * decide only where no version was ever learned.
  *
  * Another job may have continued under new names.  So the directories in which
- * the changes destroy something are compared too (siblings.h).
+ * the changes destroy something are compared too (siblings.h).  A file there is
+ * ignored if it is known to be older than the interruption (witnesses.h).
  *
  * A comparison copies what it needs of the namespace when it starts.
  */
@@ -17,6 +18,7 @@
 
 #include "base/list.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "master/leftovers/partial_dirs.h"
 #include "master/leftovers/pending.h"
 #include "master/leftovers/stored_objects.h"
 #include "master/metadata/mounts.h"
@@ -31,6 +33,7 @@ struct comparison {
 	/* Set by the caller.  Each finding is added as KNOWN_FOREIGN. */
 	struct known known;
 	uint64_t interrupted_ms;
+	const struct map *adopted; /* the mounts to compare, by ID; NULL: all */
 
 	struct inquiry all;
 	struct map gone; /* by id, from comparison_find_gone() */
@@ -48,6 +51,8 @@ struct comparison {
 
 void comparison_start(struct comparison *c, struct mounts *mounts,
 		      const struct namespace *ns);
+/* Call it when the checks of that have ended. */
+void comparison_conclude(struct comparison *c);
 /* Instead, prepares for comparison_check_op().  The caller keeps `known`
  * current. */
 void comparison_start_live(struct comparison *c, const struct namespace *ns);
@@ -65,5 +70,9 @@ void comparison_abort_uploads(struct comparison *c, struct mounts *mounts,
  * that the storage no longer has.  No rename may be pending. */
 void comparison_find_gone(struct comparison *c, struct mounts *mounts,
 			  const struct namespace *ns);
+/* Sets `is_gone` in those of `dirs` that the storage does not have. */
+void comparison_check_partial(struct comparison *c, struct mounts *mounts,
+			      const struct namespace *ns,
+			      struct partial_dirs *dirs);
 /* Leaves it all zeros. */
 void comparison_clear(struct comparison *c);

@@ -32,6 +32,8 @@ struct leftovers {
 	uint64_t interrupted_ms;
 	enum leftovers_state state;
 	struct comparison comparison;
+	struct map adopted; /* by the ID of the mount */
+	struct partial_dirs partial;
 	struct err verdict;
 
 	/* For leftovers_admit(). */
@@ -57,12 +59,24 @@ struct leftovers_record {
 	enum journal_type type;
 };
 
+static void leftovers_read_adopted(struct leftovers *l)
+{
+	uint32_t *ids = run_mounts_read(l->state_dir);
+
+	map_close(&l->adopted);
+	map_init(&l->adopted);
+	for (const uint32_t *id = ids; *id; id++)
+		map_put(&l->adopted, *id, l);
+	free(ids);
+}
+
 struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms)
 {
 	struct leftovers *l = mem_alloc(sizeof(*l));
 
-	version_log_open(&l->log, state_dir);
 	l->state_dir = mem_str(state_dir);
+	version_log_open(&l->log, l->state_dir);
+	leftovers_read_adopted(l); /* The master may restart during a pass. */
 	l->interrupted_ms = interrupted_ms;
 	return l;
 }
@@ -75,6 +89,11 @@ const char *leftovers_state_dir(const struct leftovers *l)
 bool leftovers_are_inherited(const struct leftovers *l)
 {
 	return l->interrupted_ms != 0;
+}
+
+bool leftovers_stay(const struct leftovers *l, uint32_t mount)
+{
+	return leftovers_are_inherited(l) && !map_get(&l->adopted, mount);
 }
 
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
@@ -193,14 +212,20 @@ static void leftovers_finalize(struct leftovers *l, const struct namespace *ns)
 		leftovers_submit(l, &record);
 }
 
+/* The comparison has changed its own copy of the log. */
 static void leftovers_undo(struct leftovers *l, const struct namespace *ns)
 {
 	struct persist_op_view op = { 0 };
+	struct known logged = { 0 };
 
+	version_log_load(&l->log, &logged);
 	while (persist_ops_next(ns, op.number, &op))
 		if (comparison_foreign(&l->comparison, op.mount) &&
-		    !op_is_for_spill(&op))
+		    !op_is_for_spill(&op)) {
 			leftovers_push(l, RECOVER_UNDO, op.number);
+			partial_dirs_add_undone(&l->partial, &logged, &op);
+		}
+	known_clear(&logged);
 }
 
 /* A spilled file exists only in the storage.  In an older format, a refusal
@@ -273,40 +298,54 @@ static void leftovers_keep(struct leftovers *l, const struct namespace *ns)
 	}
 }
 
-/* Gets the path of one entry that was kept, in its storage. */
-static bool leftovers_find_kept(const struct leftovers *l,
-				const struct namespace *ns,
-				char path[CONFLICT_PATH])
+static void leftovers_note_kept(struct leftovers *l, const struct namespace *ns,
+				const struct inode_view *v,
+				char first[CONFLICT_PATH])
+{
+	char path[CONFLICT_PATH];
+
+	if (!comparison_foreign(&l->comparison, v->mount) ||
+	    namespace_ufs_path(ns, v->id, path, sizeof(path)) <= 0)
+		return;
+	partial_dirs_add_kept(&l->partial, v->mount, path);
+	if (!*first)
+		memcpy(first, path, strlen(path) + 1);
+}
+
+/* Visits the files that were kept, and gets the path of the first one. */
+static void leftovers_find_kept(struct leftovers *l, const struct namespace *ns,
+				char first[CONFLICT_PATH])
 {
 	struct persist_op_view op = { 0 };
 	struct backlog_view b = { 0 };
 	struct inode_view v;
 
 	while (pending_next_entry(ns, &b, &v))
-		if (!S_ISDIR(v.mode) && !pending_was_left_open(&b) &&
-		    comparison_foreign(&l->comparison, v.mount))
-			return namespace_ufs_path(ns, v.id, path,
-						  CONFLICT_PATH) > 0;
+		if (!S_ISDIR(v.mode) && !pending_was_left_open(&b))
+			leftovers_note_kept(l, ns, &v, first);
 	while (persist_ops_next(ns, op.number, &op))
-		if (comparison_foreign(&l->comparison, op.mount) &&
-		    !namespace_get(ns, op.id, &v))
-			return namespace_ufs_path(ns, v.id, path,
-						  CONFLICT_PATH) > 0;
-	return false;
+		if (!namespace_get(ns, op.id, &v))
+			leftovers_note_kept(l, ns, &v, first);
 }
 
 static void leftovers_complete_verdict(struct leftovers *l,
 				       const struct namespace *ns)
 {
 	const struct err cause = l->verdict;
-	char path[CONFLICT_PATH];
-	const bool has_kept = leftovers_find_kept(l, ns, path);
+	char kept[CONFLICT_PATH] = "", *uris;
+	size_t len;
+	int rv;
 
+	leftovers_find_kept(l, ns, kept);
+	uris = partial_dirs_format(&l->partial, ns, &len);
+	rv = run_partial_dirs_write(l->state_dir, uris, len);
+	free(uris);
 	err_set(&l->verdict, cause.code,
 		"%s since an earlier run was interrupted, so its unpersisted "
-		"changes are not applied there%s%s",
-		cause.msg, has_kept ? "; files are kept, such as " : "",
-		has_kept ? path : "");
+		"changes are not applied there%s%s%s",
+		cause.msg,
+		rv && len ? ", and some directories stay partial" : "",
+		*kept ? "; files are kept, such as " : "", kept);
 }
 
 /* ---- polling ---- */
@@ -316,6 +355,7 @@ static int leftovers_end(struct leftovers *l, const struct err *result,
 {
 	*err = *result;
 	comparison_clear(&l->comparison);
+	partial_dirs_clear(&l->partial);
 	l->state = LEFTOVERS_IDLE;
 	l->n_steps = 0;
 	return err->code;
@@ -341,11 +381,14 @@ int leftovers_poll(struct leftovers *l, struct persister *p,
 	}
 	switch (l->state++) {
 	case LEFTOVERS_IDLE:
+		leftovers_read_adopted(l);
+		c->adopted = &l->adopted;
 		c->interrupted_ms = l->interrupted_ms;
 		version_log_load(&l->log, &c->known);
 		comparison_start(c, mounts, ns);
 		break;
 	case LEFTOVERS_COMPARING:
+		comparison_conclude(c);
 		if (!leftovers_judge(l, ns))
 			return leftovers_end(l, &l->verdict, err);
 		persister_stop(p);
@@ -355,6 +398,7 @@ int leftovers_poll(struct leftovers *l, struct persister *p,
 		l->made = persist_ops_totals(ns).made;
 		leftovers_finalize(l, ns);
 		leftovers_undo(l, ns);
+		comparison_check_partial(c, mounts, ns, &l->partial);
 		break;
 	case LEFTOVERS_UNDOING:
 		if (namespace_has_format(ns, FORMAT_0_7))

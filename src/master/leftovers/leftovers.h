@@ -2,7 +2,11 @@
  * Decides on the *leftovers* of an interrupted `acached run`: the changes that
  * it has not persisted.
  *
- * They are persisted as they are, unless the storage has a foreign object
+ * Only the mounts that the keeper has *adopted* are considered
+ * (launch/run_hints.h). The leftovers of the others stay as they are, for a job
+ * that names them.
+ *
+ * Leftovers are persisted as they are, unless the storage has a foreign object
  * (comparison.h).  Another job has then continued in that storage, and a part
  * of the leftovers would mix two saves.  So all renames and removals of the
  * mount are undone, and all its new data is kept (base/kept_name.h).
@@ -18,6 +22,8 @@ struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms);
 const char *leftovers_state_dir(const struct leftovers *l);
 /* Whether this master serves only to persist the changes of an earlier run. */
 bool leftovers_are_inherited(const struct leftovers *l);
+/* Whether the mount is inherited, but not adopted. */
+bool leftovers_stay(const struct leftovers *l, uint32_t mount);
 /* Call it before each record is applied, also in a replay. */
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r);

@@ -6,8 +6,10 @@
 #include <xxhash.h>
 
 #include "base/path.h"
+#include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/notes.h"
+#include "core/namespace/persist/tags.h"
 
 enum pending_use {
 	USE_TOUCHED = 1,
@@ -33,6 +35,29 @@ bool pending_next_entry(const struct namespace *ns, struct backlog_view *b,
 			if (b->needs_put && !namespace_get_ino(ns, b->ino, v))
 				return true;
 	return false;
+}
+
+bool pending_is_none(const struct namespace *ns)
+{
+	struct persist_op_view op;
+	struct backlog_view b;
+
+	for (enum backlog list = BACKLOG_QUEUED; list < BACKLOGS; list++)
+		if (backlog_next(ns, list, 0, &b))
+			return false;
+	return !persist_ops_next(ns, 0, &op);
+}
+
+uint64_t pending_op_tag(const struct namespace *ns,
+			const struct persist_op_view *op)
+{
+	struct persist_op_condition condition;
+	struct namespace_totals totals;
+	uint64_t number;
+
+	persist_ops_condition(ns, op, &condition, &number);
+	namespace_totals(ns, &totals);
+	return tag_of_op(totals.uuid, number);
 }
 
 static void pending_add_path(struct pending *p, uint32_t mount,

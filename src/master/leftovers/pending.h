@@ -24,6 +24,11 @@ bool pending_holds_removal(const struct pending *p, const struct namespace *ns,
 			   const struct persist_op_view *op);
 void pending_clear(struct pending *p);
 
+/* Whether everything is persisted. */
+bool pending_is_none(const struct namespace *ns);
+/* The tag that the operation gives to its object. */
+uint64_t pending_op_tag(const struct namespace *ns,
+			const struct persist_op_view *op);
 /* Walks the entries that await an upload.  `b` starts as all zeros. */
 bool pending_next_entry(const struct namespace *ns, struct backlog_view *b,
 			struct inode_view *v);

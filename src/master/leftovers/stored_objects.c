@@ -89,6 +89,16 @@ bool known_has_objects(const struct known_object *o)
 	return false;
 }
 
+bool known_has_removals(const struct known_object *o)
+{
+	if (!o || o->is_removing || (!o->is_present && known_latest(o)->len))
+		return o != NULL;
+	for (o = o->children; o; o = o->sibling)
+		if (known_has_removals(o))
+			return true;
+	return false;
+}
+
 /* The versions stay, because a delete is omitted if an upload follows.  `to`
  * may be NULL. */
 static void known_move(struct known *k, struct known_object *from,
@@ -145,6 +155,12 @@ void known_apply(struct known *k, enum known_event event, uint32_t mount,
 		break;
 	case KNOWN_REMOVING:
 		o->is_removing = true;
+		break;
+	case KNOWN_WITNESS:
+		if (!map_get(&k->witnesses, mount))
+			map_put(&k->witnesses, mount,
+				mem_alloc(sizeof(struct witnesses)));
+		witnesses_add(map_get(&k->witnesses, mount), path, value);
 		break;
 	case KNOWN_SETTLED:
 		k->is_settled = true;
@@ -253,6 +269,16 @@ static void export_flags(const struct known_export *to,
 			     strlen(e->o->foreign));
 }
 
+static void export_witnesses(const struct known_export *to, uint32_t mount,
+			     const struct witnesses *all)
+{
+	for (const struct witness *w = all->at; w < all->at + all->n; w++)
+		export_event(
+			to,
+			&(struct exported){ .mount = mount, .path = w->path },
+			KNOWN_WITNESS, (const char *)&w->tags, sizeof(w->tags));
+}
+
 void known_export(const struct known *k, const struct known_export *to)
 {
 	struct exported *all = mem_array(k->objects.used + 1, sizeof(*all));
@@ -280,6 +306,8 @@ void known_export(const struct known *k, const struct known_export *to)
 		export_flags(to, &all[i]);
 		free(all[i].path);
 	}
+	for (size_t at = 0; (slot = map_next(&k->witnesses, &at));)
+		export_witnesses(to, (uint32_t)slot->key, slot->value);
 	if (k->is_settled)
 		to->add(to->owner, KNOWN_SETTLED, 0, nothing, nothing);
 	free(all);
@@ -300,4 +328,10 @@ void known_clear(struct known *k)
 	}
 	map_close(&k->objects);
 	map_init(&k->objects);
+	for (size_t at = 0; (slot = map_next(&k->witnesses, &at));) {
+		witnesses_clear(slot->value);
+		free(slot->value);
+	}
+	map_close(&k->witnesses);
+	map_init(&k->witnesses);
 }

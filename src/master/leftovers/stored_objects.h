@@ -6,7 +6,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "wire/journal.h"
+#include "master/leftovers/witnesses.h"
 
 /* Stored in the version log. */
 enum known_event {
@@ -18,6 +18,7 @@ enum known_event {
 	KNOWN_FOREIGN,  /* Another writer has changed the path in the value. */
 	KNOWN_SETTLED,  /* Everything is persisted.  It has no mount or path. */
 	KNOWN_REMOVING, /* A removal of the path has started. */
+	KNOWN_WITNESS,  /* The value is a struct witness_tags. */
 };
 
 struct known_object {
@@ -39,6 +40,7 @@ struct known_object {
 /* All zeros is empty. */
 struct known {
 	struct map objects;
+	struct map witnesses; /* struct witnesses, by mount */
 	/* Answers in flight may still have the version before a write. */
 	bool keeps_previous;
 	/* The first write after KNOWN_SETTLED begins a new batch. */
@@ -55,6 +57,8 @@ const struct known_object *known_find(const struct known *k, uint32_t mount,
 bool known_is_recent(const struct known *k, const struct known_object *o);
 /* Whether an object may be at or below `o`, which may be NULL. */
 bool known_has_objects(const struct known_object *o);
+/* Whether a removal at or below `o`, which may be NULL, has begun or ended. */
+bool known_has_removals(const struct known_object *o);
 
 struct known_export {
 	bool (*needs)(void *owner, uint32_t mount, schema_bytes path);
@@ -63,7 +67,7 @@ struct known_export {
 	void *owner;
 };
 
-/* Produces the events that restore the needed objects, the recent ones, and the
- * findings of foreign ones. */
+/* Produces the events that restore the needed objects, the recent ones, the
+ * witnesses, and the findings of foreign ones. */
 void known_export(const struct known *k, const struct known_export *to);
 void known_clear(struct known *k);

@@ -12,7 +12,10 @@
 #include "base/mem.h"
 #include "core/namespace/links/links.h"
 #include "core/namespace/persist/recover.h"
+#include "core/namespace/persist/tags.h"
 #include "core/namespace/tree/subtree.h"
+#include "launch/run_hints.h"
+#include "master/leftovers/pending.h"
 #include "master/metadata/precheck.h"
 #include "runtime/system/io.h"
 #include "ufs/ufs_links.h"
@@ -137,6 +140,7 @@ void version_log_open(struct version_log *log, const char *state_dir)
 	*log = (struct version_log){
 		.fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600),
 		.path = path,
+		.state_dir = state_dir,
 	};
 	version_log_load(log, NULL);
 	version_log_truncate(log, log->size);
@@ -278,7 +282,40 @@ static void note_name(struct version_log *log, const struct namespace *ns,
 
 /* ---- changes of the storage ---- */
 
-static void note_end(struct version_log *log, const struct persist_op_view *op,
+/* The caller frees the result.  `name` may be empty. */
+static char *path_below(schema_bytes dir, schema_bytes name)
+{
+	return mem_printf("%.*s%s%.*s", (int)dir.len, (const char *)dir.ptr,
+			  name.len ? "/" : "", (int)name.len,
+			  (const char *)name.ptr);
+}
+
+/* Logs the first few uploads of a record as witnesses.  `name` is the file's
+ * path within a moved directory.  A replay after the job's end logs none. */
+static void note_upload(struct version_log *log, const struct namespace *ns,
+			const struct persist_op_view *op, schema_bytes name)
+{
+	const bool moves = op->kind == PERSIST_OP_MOVE;
+	struct witness_tags tags;
+	char *source, *target;
+
+	if (!log->uploads++)
+		log->job_goes_on = run_job_goes_on(log->state_dir);
+	if (!log->job_goes_on || log->uploads > WITNESSES_MAX)
+		return;
+	source = path_below(op->path, name);
+	target = path_below(moves ? op->to : op->path, name);
+	tags.of_op = pending_op_tag(ns, op);
+	tags.of_copy = moves ? tag_of_copy(tags.of_op, source) : tags.of_op;
+	frame_add(log, KNOWN_WITNESS, op->mount,
+		  (schema_bytes){ target, strlen(target) },
+		  (schema_bytes){ (const void *)&tags, sizeof(tags) });
+	free(source);
+	free(target);
+}
+
+static void note_end(struct version_log *log, const struct namespace *ns,
+		     const struct persist_op_view *op,
 		     const struct persist_op_end *end)
 {
 	const bool moves = op->kind == PERSIST_OP_MOVE;
@@ -300,22 +337,23 @@ static void note_end(struct version_log *log, const struct persist_op_view *op,
 		  (is_done ? moves : op->kind == PERSIST_OP_ATTRS)) ||
 		 (S_ISLNK(op->mode) && op->kind == PERSIST_OP_PUT))
 		frame_add(log, KNOWN_UNSURE, op->mount, target, nothing);
+	if (S_ISREG(op->mode) && is_done &&
+	    (moves || op->kind == PERSIST_OP_PUT))
+		note_upload(log, ns, op, nothing);
 }
 
 static void note_below(struct version_log *log, enum known_event event,
 		       uint32_t mount, schema_bytes dir, schema_bytes name,
 		       schema_bytes version)
 {
-	char *path =
-		mem_printf("%.*s/%.*s", (int)dir.len, (const char *)dir.ptr,
-			   (int)name.len, (const char *)name.ptr);
+	char *path = path_below(dir, name);
 
 	frame_add(log, event, mount, (schema_bytes){ path, strlen(path) },
 		  version);
 	free(path);
 }
 
-static void note_copies(struct version_log *log,
+static void note_copies(struct version_log *log, const struct namespace *ns,
 			const struct persist_op_view *op,
 			const struct moved_record *r)
 {
@@ -332,6 +370,7 @@ static void note_copies(struct version_log *log,
 			   nothing);
 		note_below(log, KNOWN_WRITTEN, op->mount, op->to, name,
 			   r->versions.at[i]);
+		note_upload(log, ns, op, name);
 	}
 }
 
@@ -341,6 +380,7 @@ static void note_record(struct version_log *log, const struct namespace *ns,
 	struct persist_op_view op;
 	struct inode_view v;
 
+	log->uploads = 0;
 	switch (r->type) {
 	case JOURNAL_commit:
 		if (!namespace_get_ino(ns, r->commit.ino, &v))
@@ -358,26 +398,15 @@ static void note_record(struct version_log *log, const struct namespace *ns,
 		for (size_t i = 0; i < r->persist.ends.n; i++)
 			if (persist_ops_get(ns, r->persist.ends.at[i].step,
 					    &op))
-				note_end(log, &op, &r->persist.ends.at[i]);
+				note_end(log, ns, &op, &r->persist.ends.at[i]);
 		break;
 	case JOURNAL_moved:
 		if (persist_ops_get(ns, r->moved.step, &op))
-			note_copies(log, &op, &r->moved);
+			note_copies(log, ns, &op, &r->moved);
 		break;
 	default:
 		break;
 	}
-}
-
-static bool is_all_persisted(const struct namespace *ns)
-{
-	struct persist_op_view op;
-	struct backlog_view b;
-
-	for (enum backlog list = BACKLOG_QUEUED; list < BACKLOGS; list++)
-		if (backlog_next(ns, list, 0, &b))
-			return false;
-	return !persist_ops_next(ns, 0, &op);
 }
 
 void version_log_applying(struct version_log *log, const struct namespace *ns,
@@ -390,7 +419,7 @@ void version_log_applying(struct version_log *log, const struct namespace *ns,
 	    totals.applied < log->next)
 		return;
 	if ((r->type == JOURNAL_reset || log->size > LARGE_BYTES) &&
-	    is_all_persisted(ns)) {
+	    pending_is_none(ns)) {
 		version_log_truncate(log, 0);
 		log->compacted_size = 0;
 		/* A replay must not drop a later KNOWN_FOREIGN. */
@@ -398,7 +427,7 @@ void version_log_applying(struct version_log *log, const struct namespace *ns,
 	}
 	if (!log->len && log->size > 2 * log->compacted_size + COMPACT_BYTES)
 		version_log_compact(log, ns);
-	if (log->size && !log->is_settled && is_all_persisted(ns))
+	if (log->size && !log->is_settled && pending_is_none(ns))
 		frame_add(log, KNOWN_SETTLED, 0, nothing, nothing);
 	note_record(log, ns, r);
 	if (!log->len)

@@ -19,6 +19,9 @@
 struct version_log {
 	int fd;
 	char *path;
+	const char *state_dir;
+	unsigned uploads; /* that the current record has reported so far */
+	bool job_goes_on; /* as of the first of them */
 	uint64_t size, compacted_size;
 	uint64_t next; /* namespace_totals.applied after the last logged record
 			*/
@@ -28,7 +31,7 @@ struct version_log {
 	struct known *follower; /* also gets each new event, unless NULL */
 };
 
-/* After a failure, nothing is logged. */
+/* After a failure, nothing is logged.  `state_dir` must stay valid. */
 void version_log_open(struct version_log *log, const char *state_dir);
 /* Call it before each record is applied, also in a replay. */
 void version_log_applying(struct version_log *log, const struct namespace *ns,

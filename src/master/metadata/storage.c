@@ -767,6 +767,15 @@ static void go_tag_request(struct task *t)
 		r->storage->driver, &q->write, on_tag_request);
 }
 
+bool storage_dates_uploads(const struct storage *s)
+{
+	for (unsigned i = 0; i < s->n_options; i++)
+		if (strcmp(s->options[i].key, "s3.metadata") == 0 &&
+		    strcmp(s->options[i].value, "none") != 0)
+			return false;
+	return storage_write_ops(s)->recognize != NULL;
+}
+
 void storage_stat_target(struct storage *s, struct storage_req *r,
 			 const char *path, void (*done)(struct storage_req *r))
 {

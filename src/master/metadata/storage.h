@@ -190,6 +190,9 @@ struct storage_scanned storage_scanned(const struct storage_req *r);
 
 /* Valid after the storage's first answer. */
 const struct ufs_write_ops *storage_write_ops(const struct storage *s);
+/* Whether a file's time is that of its upload by the server's clock, which no
+ * writer can choose. */
+bool storage_dates_uploads(const struct storage *s);
 /* Like storage_stat() and storage_list(), but a path that the storage cannot
  * hold counts as missing. */
 void storage_stat_target(struct storage *s, struct storage_req *r,

@@ -76,6 +76,9 @@ struct persister_options {
 	 * any other error counts as the storage's answer. */
 	int (*admit)(void *owner, const struct persist_op_view *op,
 		     struct err *err);
+	/* Optional.  In a *suspended* mount, no operation starts, and no
+	 * automatic recovery. */
+	bool (*suspends)(void *owner, uint32_t mount);
 	void *owner;
 };
 
@@ -164,6 +167,11 @@ struct persister {
 	struct timer alarm;
 	bool stopped;
 };
+
+static inline bool persister_suspends(const struct persister *p, uint32_t mount)
+{
+	return p->o.suspends && p->o.suspends(p->o.owner, mount);
+}
 
 /* Starts no work before it returns. */
 void persister_init(struct persister *p, const struct persister_options *o);

@@ -524,6 +524,8 @@ static struct scheduled_op *queues_next(struct persister *p,
 	struct scheduled_op *parked;
 	unsigned q;
 
+	if (persister_suspends(p, st->mount))
+		return NULL;
 	for (q = 0; q < QUEUES && (q == QUEUE_URGENT || !full); q++) {
 		if (q == QUEUE_FILES && (parked = slots_unpark(&st->slots)))
 			return parked;

@@ -342,7 +342,7 @@ static void recoveries_start_automatic(struct persister *p)
 	while (namespace_next_mount(ns, m.id, &m) == 0) {
 		const uint64_t delay_ms = own_options_of(ns, m.id).recover_ms;
 
-		if (faulty_ms < delay_ms ||
+		if (faulty_ms < delay_ms || persister_suspends(p, m.id) ||
 		    namespace_path(ns, m.root, path, sizeof(path)) < 0)
 			continue;
 		r = recovery_new(p, (schema_bytes){ path, strlen(path) });

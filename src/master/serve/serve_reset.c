@@ -9,6 +9,7 @@
 #include "master/health/worker_names.h"
 #include "master/leftovers/absent.h"
 #include "master/leftovers/leftovers.h"
+#include "master/leftovers/pending.h"
 #include "master/metadata/listing.h"
 #include "master/serve/serve.h"
 #include "wire/leftovers.h"
@@ -95,6 +96,13 @@ void serve_reset(void *role, struct rpc_call *call, const void *req)
 		const bool is_stuck = absent_workers_block_all(&t->persister);
 
 		rpc_reply(call, &(struct reset_reply){ is_stuck });
+		return;
+	}
+	if (r.reset.step == RESET_CHECK_PERSISTED) {
+		const bool done =
+			pending_is_none(journal_namespace(t->o.journal));
+
+		rpc_reply(call, &(struct reset_reply){ done });
 		return;
 	}
 	/* These compare the storage with entries that are about to go. */

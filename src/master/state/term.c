@@ -283,6 +283,13 @@ static int admit_persist_op(void *owner, const struct persist_op_view *op,
 	return leftovers_admit(t->o.leftovers, &t->mounts, tree(t), op, err);
 }
 
+static bool suspends_persisting(void *owner, uint32_t mount)
+{
+	const struct term *t = owner;
+
+	return leftovers_stay(t->o.leftovers, mount);
+}
+
 static void begin_persisting(struct term *t)
 {
 	const struct persister_options o = {
@@ -292,6 +299,7 @@ static void begin_persisting(struct term *t)
 		.workers = &t->workers,
 		.times = t->o.times,
 		.admit = t->o.leftovers ? admit_persist_op : NULL,
+		.suspends = t->o.leftovers ? suspends_persisting : NULL,
 		.holds = delays_persist_op,
 		.is_loading = loads_for_persist_op,
 		.owner = t,

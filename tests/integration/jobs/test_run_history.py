@@ -286,7 +286,7 @@ def test_a_job_does_not_wait_for_the_output_of_another(job, bucket):
     bucket.proxy.inject({"fault": "status", "kind": "put", "status": 503})
     job.storage = data + s3(bucket, "run8")
     job.run(["true"], "--persist-timeout", "0")
-    assert "cannot be persisted" in job.errors
+    assert "may have unpersisted writes" in job.errors
 
 
 def test_a_denied_write_shows_at_once_and_stops_no_later_job(job, bucket):

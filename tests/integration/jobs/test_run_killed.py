@@ -1,5 +1,6 @@
 """Kills a resumable job at random moments, and starts it again until it is
 done: on the same nodes, on others, on some of each, or on earlier ones.
+The elements of an array do that at the same time, on the same few nodes.
 KILL_SEEDS=7,8 chooses the seeds; the timing is not repeatable.
 
 The pauses here are part of the input.  No result depends on them.
@@ -14,6 +15,7 @@ import subprocess
 import sys
 import tempfile
 import time
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -24,9 +26,6 @@ import resumable_job
 from amazon_s3 import AmazonS3
 from rgw import clean_env
 
-SEEDS = ([int(s) for s in os.environ.get("KILL_SEEDS", "").split(",") if s] or
-         [pytest.param(s, marks=pytest.mark.long if s > 3 else ())
-          for s in range(1, 101)])
 KILLS = ("process", "all", "all", "node", "Ctrl-C", "Ctrl-C twice")
 LAYOUTS = list(resumable_job.LAYOUTS)
 # These need several requests to publish a save.
@@ -71,6 +70,13 @@ transformers.Trainer(
 """
 
 
+def seeds(in_ci):
+    chosen = os.environ.get("KILL_SEEDS", "").split(",")
+    return [int(s) for s in chosen if s] or [
+        pytest.param(s, marks=pytest.mark.long if s > in_ci else ())
+        for s in range(1, 101)]
+
+
 def send(pids, number):
     for pid in pids:
         with contextlib.suppress(ProcessLookupError):
@@ -103,9 +109,10 @@ class Start:
         self.terminals.append(pty.openpty())
         argv = ["setsid", "--ctty", "env", "--default-signal=INT", site.program,
                 "run", "--job", self.control.name, "--rank=%d" % rank,
-                "--size=%d" % site.ranks, "--cache-dir=cache", "--linger=1s",
-                "--persist-timeout=5m", "--cache-size=500M", "--ufs",
-                "s3://bucket", "data", "--",
+                "--size=%d" % site.ranks, "--linger=1s",
+                "--cache-dir=%s/%s/cache" % (site.disks, host.name),
+                "--persist-timeout=5m", "--cache-size=500M", *site.storages,
+                "--", *site.wrapper,
                 *site.command("data", self.control, rank, self.last)]
         with open(self.control / ("log%d" % rank), "w") as log:
             return subprocess.Popen(
@@ -190,6 +197,8 @@ class Site:
         self.env = clean_env() | self.s3.environment() | {"HOME": workdir}
         self.starts, self.changes, self.delayed = [], [], set()
         self.found = 0
+        self.disks, self.wrapper = self.dir, []
+        self.storages = ["--ufs", "s3://bucket", "data"]
 
     def slow_down(self, request):
         if request.operation in ("put", "part", "copy"):
@@ -320,6 +329,11 @@ class Site:
             p.name + ".rclonelink": os.readlink(p).encode()
             for p in top.iterdir() if p.is_symlink()}
 
+    def check_result(self, kills):
+        stored, wanted = self.run(kills), self.run_undisturbed()
+        assert stored.keys() == wanted.keys()
+        assert not [key for key in wanted if stored[key] != wanted[key]]
+
     def close(self):
         kill_marked("%s/" % self.dir)
         self.s3.stop()
@@ -338,14 +352,51 @@ class Site:
 
 
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("seed", SEEDS)
+@pytest.mark.parametrize("seed", seeds(3))
 def test_a_job_is_killed_and_resumed(workdir, program, make_hosts, seed):
     with contextlib.closing(Site(workdir, program, make_hosts, seed,
                                  (2, 2, 3, 1)[seed % 4])) as site:
-        stored = site.run(3 if seed <= 3 else 5)
-        wanted = site.run_undisturbed()
-        assert stored.keys() == wanted.keys()
-        assert not [key for key in wanted if stored[key] != wanted[key]]
+        site.check_result(3 if seed <= 3 else 5)
+
+
+class Element(Site):
+    """Its saves have their own server, where the access key shows which job
+    has sent a request.  The data set and the logs are in `shared`."""
+
+    def __init__(self, workdir, program, hosts, seed, ranks, shared, has_logs):
+        self.name = "element%d" % seed
+        top = os.path.join(workdir, self.name)
+        os.mkdir(top)
+        super().__init__(top, program, lambda _: hosts, seed, ranks)
+        self.disks, self.alive = workdir, self.alive[:2 * ranks]
+        self.env.update(AWS_ENDPOINT_URL=shared.endpoint,
+                        AWS_ACCESS_KEY_ID=self.name)
+        self.storages += ["--option=s3.endpoint=" + self.s3.endpoint,
+                          "--ufs", "s3://bucket/set", "in", "--read-only"]
+        if has_logs:
+            self.storages += ["--ufs", "s3://bucket/logs", "logs"]
+            self.wrapper = ["sh", "-ec", 'echo >logs/$$; exec "$@"', "sh"]
+
+    def requests_of_others(self):
+        return [q for q in self.s3.requests if "Credential=%s/" % self.name
+                not in q.headers["Authorization"]]
+
+
+@pytest.mark.timeout(1200)
+@pytest.mark.parametrize("seed", seeds(1))
+def test_an_array_is_killed_and_resumed(workdir, program, make_hosts, seed):
+    ranks = (2, 1, 1)[seed % 3]
+    hosts = make_hosts(2 * ranks)
+    with contextlib.ExitStack() as stack:
+        shared = stack.enter_context(AmazonS3(host=hosts.gateway))
+        shared.put("set/f", b"input")
+        array = [stack.enter_context(contextlib.closing(Element(
+            workdir, program, hosts, 3 * seed + n, ranks, shared, seed % 2)))
+            for n in range(3)]
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda element: element.check_result(3), array))
+        for element in array:
+            assert not element.requests_of_others()
 
 
 @pytest.mark.long

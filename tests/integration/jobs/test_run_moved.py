@@ -117,6 +117,92 @@ def test_other_writers_that_do_not_disturb(job, s3, script, changes, removed):
     assert "warning" not in job.errors
 
 
+HALF = "mkdir 3; echo 3 >3/weights; $0 fs persist . >&2; "
+
+
+def put_dated(s3, key, date):
+    s3.change(key, s3.new_object(b"other\n")._replace(modified=date))
+
+
+def partial_dirs(job):
+    return re.findall(r"s3://bucket/(\S*) may stay partial", job.errors)
+
+
+@pytest.mark.parametrize("script, key, age, is_applied", [
+    (HALF, "notes", 1, True), *cases(
+        (HALF, "notes", 0, False),
+        (HALF, "best", 1, True),
+        (HALF, "4/model", 1000, False),
+        (HALF, "2/model", 1000, False),
+        (HALF, "link.rclonelink", 1000, False),
+        (HALF.replace("3", "t") + "mv t 3; $0 fs persist . >&2; ", "notes", 1,
+         True),
+        (HALF.replace("weights", "t") +
+         "mv 3/t 3/weights; $0 fs persist . >&2; ", "notes", 1, True))])
+def test_a_file_from_before_the_last_upload_is_ignored(job, s3, script, key,
+                                                       age, is_applied):
+    """The nodes' clocks would give the opposite result."""
+    s3.clock_error = 5000 if is_applied else -5000
+    interrupt(job, s3, "ls >&2; " + script + "echo 3 >3/model; rm -r 2")
+    put_dated(s3, key, s3.objects["3/weights"].modified - age)
+    job.run("true")
+    assert ("3/model" in s3.objects) == is_applied
+    assert ("2/model" in s3.objects) != is_applied
+    assert partial_dirs(job) == ([] if is_applied else ["3"])
+
+
+def test_an_upload_of_the_same_bytes_dates_nothing(job, s3):
+    interrupt(job, s3, "ls >&2; " + HALF + "echo 3 >3/model; rm -r 2")
+    ours = s3.objects["3/weights"]
+    put_dated(s3, "4.pt", ours.modified + 100)
+    s3.change("3/weights",
+              ours._replace(modified=ours.modified + 200, headers={}))
+    job.run("true")
+    assert WARNING in job.errors and "2/model" in s3.objects
+
+
+@full
+def test_a_time_from_metadata_dates_nothing(job, s3):
+    job.storage += ["--option=s3.metadata=rclone"]
+    interrupt(job, s3, "ls >&2; " + HALF + "echo 3 >3/model; rm -r 2")
+    s3.put("4.pt", b"other\n", {"x-amz-meta-mtime": "1000"})
+    job.run("true")
+    assert WARNING in job.errors and "2/model" in s3.objects
+
+
+@full
+def test_an_upload_after_the_command_dates_nothing(job, s3):
+    """acached outlives its task, and another job continues meanwhile."""
+    change(s3, "+2/model")
+    s3.before = lambda q: q.operation == "put" and task.wait()
+    task = job.start("cd data; ls >&2; mkdir 3; echo 3 >3/weights; "
+                     "echo 3 >3/model; rm -r 2; echo saved; read line")
+    assert task.stdout.readline() == "saved\n"
+    task.kill()
+    versions, = job.dir.glob("cache/*/*/versions")
+    acached.wait_for("the upload",
+                     lambda: b"3/weights" in versions.read_bytes())
+    kill(job, task, s3)
+    put_dated(s3, "4.pt", s3.objects["3/weights"].modified - 1)
+    job.run("true")
+    assert WARNING in job.errors and "2/model" in s3.objects
+
+
+@pytest.mark.parametrize("script, partial", cases(
+    ("mkdir -p a/b c; $0 fs persist . >&2; echo >a/b/model; echo >c/model; " +
+     SAVE + "rm -r 2", ["a/b", "c"]),
+    ("echo >model; rm -r 2", [""]),
+    (SAVE + "mv 2 old", []),
+    ("echo >2/a; $0 fs persist . >&2; rm 2/a; $0 fs persist . >&2; " + SAVE +
+     "rm -r 2", ["2"])))
+def test_the_warning_names_the_partial_directories(job, s3, script, partial):
+    s3.stuck = "model"
+    interrupt(job, s3, "ls >&2; " + script)
+    change(s3, "+4/model")
+    job.run("true")
+    assert WARNING in job.errors and partial_dirs(job) == partial
+
+
 @full
 def test_a_result_that_is_renamed_only_adds(job, s3):
     s3.stuck = "tmp|result"

@@ -14,7 +14,7 @@
 #include "cli/run/election.h"
 #include "cli/run/kept_writes.h"
 #include "cli/run/meeting.h"
-#include "cli/run/settled.h"
+#include "cli/run/state_slots.h"
 #include "launch/process.h"
 #include "lib/tempdir.h"
 
@@ -151,7 +151,7 @@ static void many_nodes_cause_one_short_warning(void **state ATTR_UNUSED)
 		kept_report_begin(reports[i], "h", "/a'b/acached-1");
 		kept_report_add(reports[i], &w);
 	}
-	text = kept_warning(reports, ARRAY_SIZE(reports), true);
+	text = kept_warning(reports, ARRAY_SIZE(reports));
 	assert_non_null(strstr(text, "a replica of each file"));
 	assert_non_null(strstr(text, "h and 1016 more"));
 	assert_non_null(strstr(text, "B there, 3 h old, with n5)"));
@@ -284,6 +284,67 @@ static void unpersisted_writes_are_found_among_many_slots(
 	tempdir_remove(cache);
 }
 
+static void set_version(const char *dir, unsigned version)
+{
+	FILE *record = fopen(path_of(dir, "slot"), "r+");
+
+	fprintf(record, "%u", version);
+	fclose(record);
+}
+
+static void a_newer_slot_is_kept_but_not_chosen(void **state ATTR_UNUSED)
+{
+	char newer[512], next[512];
+
+	for (unsigned has_writes = 0; has_writes < 2; has_writes++) {
+		cache = tempdir_make();
+		warnings = 0;
+		meeting_close(begin("a", has_writes, newer), MEETING_UNCHANGED);
+		set_version(newer, SLOT_VERSION + 1);
+		meeting_close(begin("a", true, next), MEETING_PERSISTED);
+		assert_string_not_equal(next, newer);
+		assert_true(exists(newer, "worker/cache/00/block"));
+		assert_int_equal(warnings, has_writes);
+		tempdir_remove(cache);
+	}
+}
+
+static void a_slot_that_another_job_has_taken_is_contested(
+	void **state ATTR_UNUSED)
+{
+	static const struct launcher jobs[] = { { "a", .nodes = 1 },
+						{ "a", .nodes = 1 },
+						{ "b", .nodes = 1 } };
+	static const struct slot_use use = {
+		.n = 1, .storages = { { 7, .writable = true } }
+	};
+	static struct slots nodes[ARRAY_SIZE(jobs)];
+	struct meeting_options o[ARRAY_SIZE(jobs)];
+	struct meeting *m;
+	struct err err;
+
+	cache = tempdir_make();
+	for (size_t i = 0; i < ARRAY_SIZE(jobs); i++)
+		o[i] = (struct meeting_options){ &jobs[i], cache, &use,
+						 .writable = true };
+	assert_int_equal(meeting_open(&m, &o[0], &err), 0);
+	make_file(meeting_plan(m)->state_dir, "master/raft", "member");
+	assert_int_equal(meeting_begin_writes(m, &err), 0);
+	meeting_close(m, MEETING_UNCHANGED);
+	for (size_t i = 0; i < ARRAY_SIZE(jobs); i++) {
+		assert_int_equal(slots_open(&nodes[i], &o[i], &err), 0);
+		assert_int_equal(slots_await(&nodes[i], &err), 0);
+	}
+	assert_true(slots_offer_all(&nodes[0]) && nodes[0].n_offered == 1);
+	assert_true(slots_offer_all(&nodes[1]) && nodes[1].n_offered == 0);
+	assert_false(slots_offer_all(&nodes[2]));
+	slots_withdraw(&nodes[0]);
+	assert_true(slots_offer_all(&nodes[2]) && nodes[2].n_offered == 1);
+	for (size_t i = 0; i < ARRAY_SIZE(jobs); i++)
+		slots_unlock(&nodes[i], false);
+	tempdir_remove(cache);
+}
+
 TEST_MAIN(TEST(only_a_slurm_step_has_several_nodes),
 	  TEST(wrong_options_are_refused), TEST(host_lists_are_expanded),
 	  TEST(the_journal_of_most_nodes_wins),
@@ -292,4 +353,6 @@ TEST_MAIN(TEST(only_a_slurm_step_has_several_nodes),
 	  TEST(many_nodes_cause_one_short_warning),
 	  TEST(a_slot_is_reused_if_idle_and_whole),
 	  TEST(unpersisted_writes_are_found_among_many_slots),
+	  TEST(a_newer_slot_is_kept_but_not_chosen),
+	  TEST(a_slot_that_another_job_has_taken_is_contested),
 	  TEST(only_unpersisted_writes_never_expire))

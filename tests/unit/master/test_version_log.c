@@ -75,6 +75,43 @@ static void a_reused_directory_loads_linearly(void **state ATTR_UNUSED)
 	known_clear(&k);
 }
 
+static bool needs_nothing(void *owner ATTR_UNUSED, uint32_t mount ATTR_UNUSED,
+			  schema_bytes path ATTR_UNUSED)
+{
+	return false;
+}
+
+static void import(void *into, enum known_event event, uint32_t mount,
+		   schema_bytes path, schema_bytes value)
+{
+	known_apply(into, event, mount, path, value);
+}
+
+static void the_latest_witnesses_survive_a_compaction(void **state ATTR_UNUSED)
+{
+	struct known k = { 0 }, compacted = { 0 };
+	struct witnesses *w;
+
+	for (const char *name = "abcdefghijjjj"; *name; name++)
+		apply(&k, KNOWN_WITNESS, (char[]){ *name, 0 },
+		      "0123456789abcdef");
+	known_export(&k, &(struct known_export){ needs_nothing, import,
+						 &compacted });
+	w = map_get(&compacted.witnesses, 1);
+	assert_int_equal(w->n, WITNESSES_MAX);
+	assert_string_equal(w->at[0].path, "c");
+	assert_memory_equal(&w->at[0].tags, "0123456789abcdef", 16);
+
+	w->proven_ns = 5;
+	assert_true(witnesses_suspect(w, "older", 4));
+	assert_null(witnesses_verdict(w));
+	assert_false(witnesses_suspect(w, "as old", 5) ||
+		     witnesses_suspect(w, "oldest", 1));
+	assert_string_equal(witnesses_verdict(w), "as old");
+	known_clear(&k);
+	known_clear(&compacted);
+}
+
 static const struct known_object *find(const struct known *k, const char *path)
 {
 	const struct known_object *o =
@@ -125,5 +162,6 @@ static void one_pending_file_keeps_the_log_bounded(void **state)
 
 TEST_MAIN(TEST(a_reused_directory_loads_linearly),
 	  TEST(one_pending_file_keeps_the_log_bounded),
+	  TEST(the_latest_witnesses_survive_a_compaction),
 	  TEST(a_move_carries_the_latest_version),
 	  TEST(a_replayed_reset_keeps_a_later_verdict))
