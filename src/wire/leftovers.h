@@ -11,8 +11,10 @@
  */
 #define RESET_COMPARE_LEFTOVERS 100
 
-/* Another such step.  It fails with REPLICAS_ABSENT if an unpersisted file has
- * no replica on the nodes of this run.  The message then names the hosts. */
+/* Another such step, which must come first.  It makes the master read which
+ * mounts are adopted (launch/run_hints.h).  It fails with REPLICAS_ABSENT if an
+ * unpersisted file has no replica on the nodes of this run.  The message then
+ * names the hosts. */
 #define RESET_CHECK_REPLICAS 110
 #define REPLICAS_ABSENT      (-ENOMEDIUM)
 

@@ -105,6 +105,7 @@ static int keeper_meet(struct keeper *k, bool recovers)
 		.writable = k->o->writable,
 		.adopts = k->o->adopts,
 		.recovers = recovers,
+		.skips_others = k->failed_for_others >= FAILED_PASSES_MAX,
 		.await_ms = k->o->persist_ms,
 		.skipped = k->skipped,
 		.owner = k,
@@ -150,8 +151,8 @@ static void keeper_leave(struct keeper *k, enum meeting_end end)
 
 /* ---- a pass for leftovers ---- */
 
-/* A failure to persist leftovers does not fail the job.  One in another job's
- * cluster does not count either, or it could keep this job from its own. */
+/* A failure to persist leftovers does not fail the job.  Those in other jobs'
+ * clusters are counted apart, or they could keep this job from its own. */
 static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
 {
 	if (rv == REPLICAS_ABSENT) /* The next meeting warns of that. */
@@ -166,8 +167,10 @@ static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
 			 k->cli.err.msg, k->plan->state_dir);
 	if (!rv)
 		return MEETING_PERSISTED;
-	return keeper_overlap(k) == OVERLAP_ALL ? MEETING_UNPERSISTED
-						: MEETING_UNCHANGED;
+	if (keeper_overlap(k) == OVERLAP_ALL)
+		return MEETING_UNPERSISTED;
+	k->failed_for_others++;
+	return MEETING_UNCHANGED;
 }
 
 /* Takes the result of persisting the leftovers for this job's storages. */
@@ -188,9 +191,9 @@ static enum meeting_end keeper_start_old_master(struct keeper *k)
 	if (keeper_overlap(k) == OVERLAP_NONE)
 		return keeper_conclude_pass(k, rv);
 	if (!rv)
-		rv = keeper_check_replicas(k);
-	if (!rv)
 		rv = keeper_adopt_mounts(k);
+	if (!rv)
+		rv = keeper_check_replicas(k);
 	return keeper_judge_leftovers(k, rv ? rv : keeper_compare_leftovers(k));
 }
 

@@ -41,6 +41,7 @@ struct keeper {
 	/* The clusters that this run has given up.  Ends with 0. */
 	uint64_t skipped[KEEPER_PASSES_MAX + 1];
 	unsigned n_skipped, failed_passes;
+	unsigned failed_for_others; /* with the journal on this node */
 
 	/* On the master's node, about the present cluster. */
 	uint32_t format;

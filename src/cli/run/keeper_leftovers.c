@@ -1,11 +1,13 @@
 /* Persists the writes that an interrupted run has left in its cluster. */
 #include <errno.h>
+#include <libgen.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/kept_name.h"
+#include "base/map.h"
 #include "base/mem.h"
 #include "cli/persist_wait.h"
 #include "cli/run/keeper.h"
@@ -51,13 +53,13 @@ static bool keeper_may_retry(const struct keeper *k, int rv, uint64_t begin_ms)
 		supervisor_now_ms() - begin_ms < k->o->persist_ms);
 }
 
-static void keeper_name_partial_dir(void *cli, const char *uri)
+static void keeper_name_partial_dir(void *cli, const char *dir)
 {
 	cli_warn(cli,
 		 "%s may stay partial, because some of the interrupted run's "
 		 "changes to it are set aside; check it before you resume from "
 		 "it",
-		 TEXT_PATH(uri));
+		 TEXT_PATH(dir));
 }
 
 int keeper_compare_leftovers(struct keeper *k)
@@ -186,6 +188,24 @@ struct recovery {
 	uint64_t lost, listed;
 };
 
+/* Names the directory of each file that a recovery keeps, once. */
+static void keeper_name_dirs_of_kept(struct cli *cli,
+				     const struct recover_reply *r)
+{
+	struct map named = { 0 };
+
+	for (size_t i = 0; i < r->paths.n && i < r->kinds.n; i++) {
+		char *path = mem_strn(r->paths.at[i].ptr, r->paths.at[i].len);
+		const char *dir = dirname(path);
+
+		if (r->kinds.at[i] == RECOVERED_KEPT &&
+		    !map_put(&named, settings_hash(dir), cli))
+			keeper_name_partial_dir(cli, dir);
+		free(path);
+	}
+	map_close(&named);
+}
+
 static int keeper_on_recovery(void *arg, const void *reply)
 {
 	const struct recover_reply *r = reply;
@@ -202,6 +222,7 @@ static int keeper_on_recovery(void *arg, const void *reply)
 					 r->kinds.at[i] == RECOVERED_DROPPED
 				 ? "is lost, because no cache has it any more"
 				 : "is undone");
+	keeper_name_dirs_of_kept(plan->cli, r);
 	return 0;
 }
 
@@ -223,7 +244,7 @@ static int keeper_recover(struct recovery *plan, bool confirm)
 static int keeper_confirm_recovery(struct keeper *k, struct recovery *plan)
 {
 	const int rv =
-		k->format == FORMAT_0_6
+		k->format == FORMAT_0_6 && keeper_overlap(k) == OVERLAP_ALL
 			? cli_call(&k->cli, client_upgrade(true), NULL, NULL)
 			: 0;
 
@@ -258,13 +279,20 @@ static int keeper_persist_below(struct keeper *k, const char *path)
 	return rv;
 }
 
+/* All mounts are being persisted, so one that fails must not cut the others
+ * short. */
 int keeper_persist_leftovers(struct keeper *k)
 {
-	int rv = 0;
+	struct err why = { 0 };
 
-	for (unsigned i = 0; !rv && i < k->adopted.n; i++)
-		rv = keeper_persist_below(k, k->adopted.at[i]);
-	return rv;
+	for (unsigned i = 0; i < k->adopted.n && why.code != -ECANCELED; i++) {
+		const int rv = keeper_persist_below(k, k->adopted.at[i]);
+
+		if (rv)
+			err_set(&why, rv, "%s", k->cli.err.msg);
+	}
+	k->cli.err = why;
+	return why.code;
 }
 
 bool keeper_has_no_leftovers(struct keeper *k)

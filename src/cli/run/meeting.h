@@ -22,8 +22,10 @@ struct meeting_options {
 	bool writable;
 	bool adopts;   /* --adopt-writes */
 	bool recovers; /* may choose a cluster that has unpersisted writes */
+	bool skips_others; /* but none that may have some for other storages */
 	const uint64_t *skipped; /* clusters not to choose; ends with 0 */
-	/* How long to wait for other runs that are persisting; 0: forever. */
+	/* How long to wait for each other run that is persisting; 0: forever.
+	 */
 	uint64_t await_ms;
 	void *owner;
 	/* Called every 100 ms of a wait, which true ends with -ECANCELED. */

@@ -130,7 +130,8 @@ static bool slots_is_skipped(const struct slots *s, const struct slot *slot)
 	for (const uint64_t *c = s->o->skipped; c && *c; c++)
 		if (*c == slot->offer.cluster)
 			return true;
-	return false;
+	return s->o->skips_others && slot->offer.unpersisted &&
+	       slot_use_overlap(&slot->use, s->o->use) != OVERLAP_ALL;
 }
 
 /* Returns whether this release can use the slot.  Frees replicas that are no
@@ -170,9 +171,11 @@ static bool slots_peek(const struct slots *s, struct slot *slot,
 		.dir = mem_str(dir),
 		.fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
 	};
-	return slot_has(slot, SLOT_MARKER) && !run_job_goes_on(dir) &&
-	       slot_load(slot, s->o) &&
-	       slot_use_wrote_to(&slot->use, s->o->use, false);
+	if (!slot_has(slot, SLOT_MARKER) || run_job_goes_on(dir))
+		return false;
+	/* It may seem damaged, because another job is starting its master. */
+	slot_load(slot, s->o);
+	return slot_use_wrote_to(&slot->use, s->o->use, false);
 }
 
 /* Whether a run without a job uses the slot to persist to our storages. */
@@ -188,6 +191,7 @@ static bool slots_is_predecessor(const struct slots *s, const char *dir)
 static int slots_await_one(const struct slots *s, const char *dir,
 			   struct err *err)
 {
+	const uint64_t begin_ms = supervisor_now_ms();
 	const struct meeting_options *o = s->o;
 
 	for (unsigned i = 0; slots_is_predecessor(s, dir); i++) {
@@ -201,7 +205,7 @@ static int slots_await_one(const struct slots *s, const char *dir,
 			return err_set(err, -ECANCELED,
 				       "the start was interrupted");
 		if (i >= 2 && o->await_ms &&
-		    supervisor_now_ms() - s->begin_ms >= o->await_ms)
+		    supervisor_now_ms() - begin_ms >= o->await_ms)
 			return err_set(err, -ETIMEDOUT,
 				       "an earlier run is still persisting to "
 				       "the same storage; start this job "
@@ -262,7 +266,6 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 	this_host_name(NULL, host);
 	*s = (struct slots){
 		.o = o,
-		.begin_ms = supervisor_now_ms(),
 		.host = XXH3_64bits(host, strlen(host)),
 	};
 	if (o->cache_dir ? local_disk_use(&s->root, o->cache_dir, &why)

@@ -15,7 +15,7 @@ struct slots {
 	const struct meeting_options *o;
 	char *root;
 	enum disk_kind kind;
-	uint64_t host, begin_ms;
+	uint64_t host;
 	struct slot offered[SLOTS_OFFERED_MAX]; /* the most recent first */
 	unsigned n_offered;
 	struct slot own;

@@ -54,11 +54,13 @@ struct absent_workers absent_workers_find(const struct persister *p,
 		for (struct backlog_view b = { 0 };
 		     backlog_next(ns, list, b.ino, &b);)
 			if (!namespace_get_ino(ns, b.ino, &v) &&
+			    !persister_suspends(p, v.mount) &&
 			    !namespace_get(ns, v.file_id, &v))
 				absent_check(&absent, &present, &v.staged);
 	/* An upload may be that of a version that was replaced or removed. */
 	while (persist_ops_next(ns, op.number, &op))
 		if (op.kind == PERSIST_OP_PUT &&
+		    !persister_suspends(p, op.mount) &&
 		    (namespace_get(ns, op.id, &v) || !v.staged.draft))
 			absent_check(&absent, &present, &op.staged);
 	map_close(&present);

@@ -14,8 +14,8 @@ struct absent_workers {
 };
 
 /* Lists the workers of the unpersisted files that have no replica on a present
- * one.  Once workers have started, only the live ones are present.  Blocks
- * while it reads the keeper's list. */
+ * one, except in suspended mounts.  Once workers have started, only the live
+ * ones are present.  Blocks while it reads the keeper's list. */
 struct absent_workers absent_workers_find(const struct persister *p,
 					  const char *state_dir);
 /* Whether no operation is running, or will be retried, except for uploads of

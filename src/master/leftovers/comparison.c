@@ -296,11 +296,19 @@ static void check_arrival(const struct check *k, const struct found *f)
 
 /* ---- witnesses ---- */
 
+/* Returns NULL if the mount has none. */
+static struct witnesses *check_witnesses(const struct check *k)
+{
+	struct known_mount *m = map_get(&k->c->known.mounts, k->mount);
+
+	return m && m->witnesses.n ? &m->witnesses : NULL;
+}
+
 /* Takes a new or changed sibling.  Returns false if no date can excuse it. */
 static bool check_suspect(const struct check *by, const char *path,
 			  const struct found *f)
 {
-	struct witnesses *w = map_get(&by->c->known.witnesses, by->mount);
+	struct witnesses *w = check_witnesses(by);
 
 	if (!w || by->kind == CHECK_HOLLOW || !S_ISREG(f->mode) ||
 	    !f->mtime_ns || !storage_dates_uploads(by->storage))
@@ -329,7 +337,7 @@ static void check_witness_found(const struct check *by, const struct found *f)
 
 static void check_witness_verified(const struct check *k)
 {
-	struct witnesses *w = map_get(&k->c->known.witnesses, k->mount);
+	struct witnesses *w = check_witnesses(k);
 
 	w->proven_ns = MAX(w->proven_ns, k->date_ns);
 }
@@ -339,8 +347,9 @@ void comparison_conclude(struct comparison *c)
 	const struct map_slot *slot;
 
 	assert(!c->all.checks);
-	for (size_t at = 0; (slot = map_next(&c->known.witnesses, &at));) {
-		const char *path = witnesses_verdict(slot->value);
+	for (size_t at = 0; (slot = map_next(&c->known.mounts, &at));) {
+		const struct known_mount *m = slot->value;
+		const char *path = witnesses_verdict(&m->witnesses);
 
 		if (path)
 			known_apply(&c->known, KNOWN_FOREIGN,
@@ -432,7 +441,7 @@ static void check_found(const struct check *k)
 		check_arrival(k, f);
 	else if (k->kind == CHECK_SIBLING)
 		check_sibling(k, k->path, f);
-	else if (k->kind == CHECK_WITNESS && S_ISREG(f->mode))
+	else if (k->kind == CHECK_WITNESS && is_known_at(k, k->path, f))
 		check_witness_found(k, f);
 	else if (k->kind == CHECK_WITNESS_TAG)
 		check_witness_verified(k);
@@ -562,7 +571,7 @@ static void comparison_add_below(const struct check *in, const char *dir_path,
 	     o = o->sibling) {
 		char *path = sibling_path(dir_path, bytes_of(o->name));
 
-		if ((only_recent ? known_is_recent(&in->c->known, o)
+		if ((only_recent ? known_is_recent(o)
 				 : o->is_present && check_may_sample(in)) &&
 		    !map_get(&in->c->writes,
 			     pending_key(in->mount, bytes_of(path))))

@@ -59,7 +59,7 @@ struct leftovers_record {
 	enum journal_type type;
 };
 
-static void leftovers_read_adopted(struct leftovers *l)
+void leftovers_read_adopted(struct leftovers *l)
 {
 	uint32_t *ids = run_mounts_read(l->state_dir);
 
@@ -94,6 +94,17 @@ bool leftovers_are_inherited(const struct leftovers *l)
 bool leftovers_stay(const struct leftovers *l, uint32_t mount)
 {
 	return leftovers_are_inherited(l) && !map_get(&l->adopted, mount);
+}
+
+bool leftovers_stay_anywhere(const struct leftovers *l,
+			     const struct namespace *ns)
+{
+	struct mount_view m = { 0 };
+
+	while (!namespace_next_mount(ns, m.id, &m))
+		if (leftovers_stay(l, m.id))
+			return true;
+	return false;
 }
 
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
@@ -200,7 +211,8 @@ static bool op_is_for_spill(const struct persist_op_view *op)
 
 /* Kept files get their directory only in FORMAT_0_7, which the job is about to
  * finalize anyway.  A format before FORMAT_0_6 must stay, since it tells the
- * comparison that there is no version log. */
+ * comparison that there is no version log.  So must that of a cluster which
+ * keeps another job's leftovers. */
 static void leftovers_finalize(struct leftovers *l, const struct namespace *ns)
 {
 	static const char reason[] = "`acached run` has set leftovers aside";
@@ -208,7 +220,8 @@ static void leftovers_finalize(struct leftovers *l, const struct namespace *ns)
 		format_step_record(format_last_step(FORMAT_0_7),
 				   (schema_str){ reason, sizeof(reason) - 1 });
 
-	if (namespace_format(ns) == FORMAT_0_6)
+	if (namespace_format(ns) == FORMAT_0_6 &&
+	    !leftovers_stay_anywhere(l, ns))
 		leftovers_submit(l, &record);
 }
 
@@ -381,7 +394,6 @@ int leftovers_poll(struct leftovers *l, struct persister *p,
 	}
 	switch (l->state++) {
 	case LEFTOVERS_IDLE:
-		leftovers_read_adopted(l);
 		c->adopted = &l->adopted;
 		c->interrupted_ms = l->interrupted_ms;
 		version_log_load(&l->log, &c->known);

@@ -22,8 +22,12 @@ struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms);
 const char *leftovers_state_dir(const struct leftovers *l);
 /* Whether this master serves only to persist the changes of an earlier run. */
 bool leftovers_are_inherited(const struct leftovers *l);
+/* Reads the keeper's list again.  Blocks. */
+void leftovers_read_adopted(struct leftovers *l);
 /* Whether the mount is inherited, but not adopted. */
 bool leftovers_stay(const struct leftovers *l, uint32_t mount);
+bool leftovers_stay_anywhere(const struct leftovers *l,
+			     const struct namespace *ns);
 /* Call it before each record is applied, also in a replay. */
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r);

@@ -21,6 +21,7 @@ static struct known_object *known_child(struct known *k,
 	if (!o) {
 		o = mem_alloc(sizeof(*o) + len + 1);
 		o->key = key;
+		o->mount = dir->mount;
 		o->parent = dir;
 		memcpy(o->name, name, len);
 		map_put(&k->objects, key, o);
@@ -43,6 +44,8 @@ static struct known_object *known_add(struct known *k, uint32_t mount,
 	if (!o) {
 		o = mem_alloc(sizeof(*o));
 		o->key = mount;
+		o->mount = mem_alloc(sizeof(*o->mount));
+		map_put(&k->mounts, mount, o->mount);
 		map_put(&k->objects, mount, o);
 	}
 	for (size_t at = 0;
@@ -64,19 +67,30 @@ static const struct known_version *known_latest(const struct known_object *o)
 	return o->seen.len ? &o->seen : &o->written;
 }
 
-static void known_count_write(struct known *k, struct known_object *o)
+static void known_count_write(struct known_object *o)
 {
-	if (k->is_settled)
-		k->writes_before_batch = k->writes;
-	k->is_settled = false;
-	o->write = ++k->writes;
+	struct known_mount *m = o->mount;
+
+	if (m->is_settled)
+		m->writes_before_batch = m->writes;
+	m->is_settled = false;
+	o->write = ++m->writes;
 	o->is_present = true;
 }
 
-bool known_is_recent(const struct known *k, const struct known_object *o)
+static void known_settle(struct known *k, uint32_t mount)
 {
-	return o->is_present && o->write > k->writes_before_batch &&
-	       k->writes - o->write < RECENT_MAX;
+	const struct map_slot *slot;
+
+	for (size_t at = 0; (slot = map_next(&k->mounts, &at));)
+		if (!mount || slot->key == mount)
+			((struct known_mount *)slot->value)->is_settled = true;
+}
+
+bool known_is_recent(const struct known_object *o)
+{
+	return o->is_present && o->write > o->mount->writes_before_batch &&
+	       o->mount->writes - o->write < RECENT_MAX;
 }
 
 bool known_has_objects(const struct known_object *o)
@@ -108,7 +122,7 @@ static void known_move(struct known *k, struct known_object *from,
 
 	if (to && from->is_present) {
 		known_set(&to->seen, v->bytes, v->len);
-		known_count_write(k, to);
+		known_count_write(to);
 	}
 	if (to)
 		to->is_unsure |= from->is_unsure;
@@ -141,7 +155,7 @@ void known_apply(struct known *k, enum known_event event, uint32_t mount,
 				  known_latest(o)->len);
 		known_set(&o->seen, NULL, 0);
 		known_set(&o->written, value.ptr, value.len);
-		known_count_write(k, o);
+		known_count_write(o);
 		o->is_unsure = false;
 		break;
 	case KNOWN_REMOVED:
@@ -157,13 +171,10 @@ void known_apply(struct known *k, enum known_event event, uint32_t mount,
 		o->is_removing = true;
 		break;
 	case KNOWN_WITNESS:
-		if (!map_get(&k->witnesses, mount))
-			map_put(&k->witnesses, mount,
-				mem_alloc(sizeof(struct witnesses)));
-		witnesses_add(map_get(&k->witnesses, mount), path, value);
+		witnesses_add(&o->mount->witnesses, path, value);
 		break;
 	case KNOWN_SETTLED:
-		k->is_settled = true;
+		known_settle(k, mount);
 		break;
 	case KNOWN_FOREIGN:
 		if (!o->foreign)
@@ -204,15 +215,14 @@ struct exported {
 	char *path;
 };
 
-static struct exported exported_new(const struct known *k,
-				    const struct known_object *o)
+static struct exported exported_new(const struct known_object *o)
 {
 	struct exported e = { .o = o,
 			      .turn = o->is_present ? TURN_PRESENT
 						    : TURN_ABSENT };
 	size_t len = 0;
 
-	if (known_is_recent(k, o))
+	if (known_is_recent(o))
 		e.turn = TURN_RECENT + o->write;
 	for (; o->parent; o = o->parent)
 		len += strlen(o->name) + (len > 0);
@@ -269,14 +279,20 @@ static void export_flags(const struct known_export *to,
 			     strlen(e->o->foreign));
 }
 
-static void export_witnesses(const struct known_export *to, uint32_t mount,
-			     const struct witnesses *all)
+static void export_mount(const struct known_export *to, uint32_t id,
+			 const struct known_mount *m)
 {
-	for (const struct witness *w = all->at; w < all->at + all->n; w++)
-		export_event(
-			to,
-			&(struct exported){ .mount = mount, .path = w->path },
-			KNOWN_WITNESS, (const char *)&w->tags, sizeof(w->tags));
+	const schema_bytes nothing = { "", 0 };
+
+	for (unsigned i = 0; i < m->witnesses.n; i++) {
+		const struct witness *w = &m->witnesses.at[i];
+		const struct exported e = { .mount = id, .path = w->path };
+
+		export_event(to, &e, KNOWN_WITNESS, (const char *)&w->tags,
+			     sizeof(w->tags));
+	}
+	if (m->is_settled)
+		to->add(to->owner, KNOWN_SETTLED, id, nothing, nothing);
 }
 
 void known_export(const struct known *k, const struct known_export *to)
@@ -287,7 +303,7 @@ void known_export(const struct known *k, const struct known_export *to)
 	size_t n = 0, i;
 
 	for (size_t at = 0; (slot = map_next(&k->objects, &at));) {
-		const struct exported e = exported_new(k, slot->value);
+		const struct exported e = exported_new(slot->value);
 
 		if (e.turn >= TURN_RECENT || e.o->foreign ||
 		    to->needs(to->owner, e.mount,
@@ -306,10 +322,8 @@ void known_export(const struct known *k, const struct known_export *to)
 		export_flags(to, &all[i]);
 		free(all[i].path);
 	}
-	for (size_t at = 0; (slot = map_next(&k->witnesses, &at));)
-		export_witnesses(to, (uint32_t)slot->key, slot->value);
-	if (k->is_settled)
-		to->add(to->owner, KNOWN_SETTLED, 0, nothing, nothing);
+	for (size_t at = 0; (slot = map_next(&k->mounts, &at));)
+		export_mount(to, (uint32_t)slot->key, slot->value);
 	free(all);
 }
 
@@ -328,10 +342,11 @@ void known_clear(struct known *k)
 	}
 	map_close(&k->objects);
 	map_init(&k->objects);
-	for (size_t at = 0; (slot = map_next(&k->witnesses, &at));) {
-		witnesses_clear(slot->value);
+	for (size_t at = 0; (slot = map_next(&k->mounts, &at));) {
+		witnesses_clear(
+			&((struct known_mount *)slot->value)->witnesses);
 		free(slot->value);
 	}
-	map_close(&k->witnesses);
-	map_init(&k->witnesses);
+	map_close(&k->mounts);
+	map_init(&k->mounts);
 }

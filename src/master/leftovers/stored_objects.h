@@ -16,13 +16,14 @@ enum known_event {
 	KNOWN_MOVED,    /* They are now at the path in the value. */
 	KNOWN_UNSURE,   /* Some of their versions were never learned. */
 	KNOWN_FOREIGN,  /* Another writer has changed the path in the value. */
-	KNOWN_SETTLED,  /* Everything is persisted.  It has no mount or path. */
+	KNOWN_SETTLED,  /* The mount is persisted, or all are if it is 0. */
 	KNOWN_REMOVING, /* A removal of the path has started. */
 	KNOWN_WITNESS,  /* The value is a struct witness_tags. */
 };
 
 struct known_object {
 	uint64_t key;
+	struct known_mount *mount;
 	/* A move or a removal empties `children`, so that the next one does not
 	 * visit them again.  known_find() still finds them. */
 	struct known_object *parent, *children, *sibling;
@@ -37,15 +38,19 @@ struct known_object {
 	char name[];
 };
 
-/* All zeros is empty. */
-struct known {
-	struct map objects;
-	struct map witnesses; /* struct witnesses, by mount */
-	/* Answers in flight may still have the version before a write. */
-	bool keeps_previous;
+struct known_mount {
 	/* The first write after KNOWN_SETTLED begins a new batch. */
 	uint64_t writes, writes_before_batch;
 	bool is_settled;
+	struct witnesses witnesses;
+};
+
+/* All zeros is empty. */
+struct known {
+	struct map objects;
+	struct map mounts; /* struct known_mount, by ID */
+	/* Answers in flight may still have the version before a write. */
+	bool keeps_previous;
 };
 
 void known_apply(struct known *k, enum known_event event, uint32_t mount,
@@ -53,8 +58,9 @@ void known_apply(struct known *k, enum known_event event, uint32_t mount,
 /* May return NULL.  *is_unsure: another version than these proves nothing. */
 const struct known_object *known_find(const struct known *k, uint32_t mount,
 				      const char *path, bool *is_unsure);
-/* Whether the object is present, and among the newest of the last batch. */
-bool known_is_recent(const struct known *k, const struct known_object *o);
+/* Whether the object is present, and among the newest of its mount's last
+ * batch. */
+bool known_is_recent(const struct known_object *o);
 /* Whether an object may be at or below `o`, which may be NULL. */
 bool known_has_objects(const struct known_object *o);
 /* Whether a removal at or below `o`, which may be NULL, has begun or ended. */

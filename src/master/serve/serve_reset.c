@@ -89,6 +89,7 @@ void serve_reset(void *role, struct rpc_call *call, const void *req)
 		return;
 	}
 	if (r.reset.step == RESET_CHECK_REPLICAS && t->o.leftovers) {
+		leftovers_read_adopted(t->o.leftovers);
 		reset_check_replicas(t, call);
 		return;
 	}

@@ -4,6 +4,7 @@
 #include <errno.h>
 
 #include "core/namespace/changes/spill.h"
+#include "master/leftovers/leftovers.h"
 #include "master/serve/serve.h"
 
 void serve_spill_place(void *role, struct rpc_call *call, const void *request)
@@ -53,5 +54,9 @@ void serve_spill_state(void *role, struct rpc_call *call, const void *request)
 	 * finished. */
 	reply.moving = spill_is_moving(ns, &req->object) ||
 		       spill_dir_is_moving(ns, &req->object);
+	/* That also delays the worker's clean-up, which must not reach the
+	 * storage of another job.  The request does not tell the mount. */
+	reply.moving |=
+		t->o.leftovers && leftovers_stay_anywhere(t->o.leftovers, ns);
 	rpc_reply(call, &reply);
 }

@@ -27,9 +27,19 @@ def element(job, n, more=""):
     return job
 
 
+def is_of_killed_job(q):
+    return "Credential=killed/" in q.headers["Authorization"]
+
+
+def drop_if_late(q):
+    if is_of_killed_job(q):
+        raise ConnectionError
+
+
 def interrupt(job, s3, script, more="", elements=(0,)):
     """Kills jobs that have stored nothing.  Returns the bucket's files."""
     s3.stuck, tasks = "", []
+    job.env["AWS_ACCESS_KEY_ID"] = "killed"
     change(s3, "+set/f +logs/old")
     for n in elements:
         change(s3, "+%d/2/model" % n)
@@ -39,16 +49,16 @@ def interrupt(job, s3, script, more="", elements=(0,)):
     kill_marked(job.cluster.mark)
     for task in tasks:
         task.communicate()
+    job.env["AWS_ACCESS_KEY_ID"], s3.before = "test", drop_if_late
     s3.killed.set()
     for point, *_ in acached.mounts_below(job.cluster.dir):
         subprocess.run(["fusermount3", "-uz", point], check=True)
-    s3.requests.clear()
     return s3.files()
 
 
 def requests_for(s3, prefix):
-    return [q for q in s3.requests
-            if (q.key or q.query.get("prefix", "")).startswith(prefix)]
+    return [q for q in s3.requests if not is_of_killed_job(q) and
+            (q.key or q.query.get("prefix", "")).startswith(prefix)]
 
 
 def assert_resumes(job, more=""):
@@ -109,6 +119,7 @@ def test_a_job_waits_in_a_later_pass(job, s3):
     """It names two outputs.  While it persists one, another job takes the
     leftovers of the second."""
     def hold(q):
+        drop_if_late(q)
         if q.operation == "put":
             held.add(q.key[0])
             go[q.key[0]].wait(acached.PATIENCE_S)
@@ -156,10 +167,13 @@ def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, commit):
 
 
 @full
-def test_an_older_release_keeps_the_use_of_its_leftovers(job, s3):
-    current, job.program = job.program, release(released.PREVIOUS)
+@pytest.mark.parametrize("commit", [released.RELEASE_0_6, released.PREVIOUS])
+def test_an_older_release_keeps_the_use_of_its_leftovers(job, s3, commit):
+    current, job.program = job.program, release(commit)
     interrupt(job, s3, SAVE + LOG, LOGS)
+    change(s3, "+logs/old")
     older, job.program = job.program, current
-    assert element(job, 1, LOGS).run("ls logs") == "new\n"
+    assert element(job, 1, LOGS).run("ls logs") == "old\n"
+    assert WARNING in job.errors
     job.program = older
     assert_resumes(job, LOGS)

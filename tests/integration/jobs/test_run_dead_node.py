@@ -75,6 +75,20 @@ def test_nothing_is_applied_without_a_replica_of_each_file(site):
 
 
 @pytest.mark.full
+def test_only_the_named_storages_need_their_replicas(site):
+    (site.dir / "other").mkdir()
+    other = ["first", "--ufs", site.dir / "other", "-o",
+             "write_type=must_cache"]
+    leave_writes(site, [0, 1], "if [ $RANK = 0 ]; then echo 0 >first/new; "
+                 "else echo 1 >data/new; fi; ", ONE_REPLICA, *other)
+    site.run([0], "true")
+    assert site.stored()["new"] == b"0\n"
+    assert not list((site.dir / "other").iterdir())
+    site.run([0, 1], "true", *other)
+    assert (site.dir / "other/new").read_text() == "1\n"
+
+
+@pytest.mark.full
 def test_a_file_is_kept_if_its_present_replica_is_damaged(site):
     leave_writes(site, [0, 1], SAVE)
     for path in drafts(site, 0):

@@ -220,6 +220,7 @@ def test_another_job_continues_while_leftovers_are_persisted(job, s3, by):
     assert job.finish(task) == "3\n"
     assert [s3.get(key) for key in s3.keys(".recovered-")
             if key.endswith("/latest.kept")] == [b"2\n"]
+    assert "may stay partial" in job.errors
     assert not s3.uploads
 
 

@@ -97,7 +97,7 @@ static void the_latest_witnesses_survive_a_compaction(void **state ATTR_UNUSED)
 		      "0123456789abcdef");
 	known_export(&k, &(struct known_export){ needs_nothing, import,
 						 &compacted });
-	w = map_get(&compacted.witnesses, 1);
+	w = &((struct known_mount *)map_get(&compacted.mounts, 1))->witnesses;
 	assert_int_equal(w->n, WITNESSES_MAX);
 	assert_string_equal(w->at[0].path, "c");
 	assert_memory_equal(&w->at[0].tags, "0123456789abcdef", 16);
@@ -108,6 +108,24 @@ static void the_latest_witnesses_survive_a_compaction(void **state ATTR_UNUSED)
 	assert_false(witnesses_suspect(w, "as old", 5) ||
 		     witnesses_suspect(w, "oldest", 1));
 	assert_string_equal(witnesses_verdict(w), "as old");
+	known_clear(&k);
+	known_clear(&compacted);
+}
+
+static void each_mount_has_its_own_last_batch(void **state ATTR_UNUSED)
+{
+	struct known k = { 0 }, compacted = { 0 };
+	const struct known_object *o;
+
+	apply(&k, KNOWN_WRITTEN, "weights", "1");
+	known_apply(&k, KNOWN_SETTLED, 0, bytes(""), bytes(""));
+	known_apply(&k, KNOWN_WRITTEN, 2, bytes("log"), bytes("1"));
+	known_export(&k, &(struct known_export){ needs_nothing, import,
+						 &compacted });
+	o = known_find(&compacted, 1, "weights", &(bool){ false });
+	assert_true(o && known_is_recent(o));
+	apply(&compacted, KNOWN_WRITTEN, "next", "1");
+	assert_false(known_is_recent(o));
 	known_clear(&k);
 	known_clear(&compacted);
 }
@@ -151,7 +169,7 @@ static void one_pending_file_keeps_the_log_bounded(void **state)
 	assert_string_equal(find(&k, "")->foreign, "x");
 	for (unsigned i = n - 1000; i < n; i++) {
 		snprintf(path, sizeof(path), "d/%0240u", i);
-		assert_true(known_is_recent(&k, find(&k, path)));
+		assert_true(known_is_recent(find(&k, path)));
 	}
 	known_clear(&k);
 	close(versions.fd);
@@ -163,5 +181,6 @@ static void one_pending_file_keeps_the_log_bounded(void **state)
 TEST_MAIN(TEST(a_reused_directory_loads_linearly),
 	  TEST(one_pending_file_keeps_the_log_bounded),
 	  TEST(the_latest_witnesses_survive_a_compaction),
+	  TEST(each_mount_has_its_own_last_batch),
 	  TEST(a_move_carries_the_latest_version),
 	  TEST(a_replayed_reset_keeps_a_later_verdict))
