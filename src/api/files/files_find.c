@@ -323,7 +323,10 @@ static void on_walk_reply(struct cluster_call *call, int code,
 		req->err = call->err;
 	if (code == -ESTALE) {
 		code = walk_restart(w);
-	} else if (code == -ENOENT && w->stage == FIND_NAME) {
+	} else if ((code == -ENOENT || code == -ENOKEY) &&
+		   w->stage == FIND_NAME) {
+		/* Only a walk that creates gets -ENOKEY: the storage's
+		 * credentials have expired. */
 		code = walk_take_entry(w, &(struct attr){ 0 });
 	} else if (code) {
 		err_wrap(&req->err, code, "%s", w->s.path);
