@@ -3,20 +3,27 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
+#include <pthread.h>
+#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
 
+#include "base/mem.h"
+#include "base/path.h"
 #include "runtime/system/kernel.h"
 #include "runtime/system/proc_refusals.h"
 
 /* A system call, as /proc shows it. */
 struct syscall_info {
 	long number;
-	unsigned long long args[4];
+	unsigned long long args[5];
 };
 
 /* Before Linux 5.7, reading /proc/PID/syscall takes a mutex that execve holds
@@ -28,7 +35,7 @@ static bool may_deadlock(void)
 }
 
 /* Returns false if the call is not known, with its intent in *instead. */
-static bool intent_read_call(pid_t thread, struct syscall_info *call,
+static bool intent_read_proc(pid_t thread, struct syscall_info *call,
 			     enum intent *instead)
 {
 	char path[32], line[256], *at;
@@ -37,7 +44,7 @@ static bool intent_read_call(pid_t thread, struct syscall_info *call,
 
 	*instead = INTENT_OTHER;
 	snprintf(path, sizeof(path), "/proc/%d/syscall", (int)thread);
-	if (may_deadlock() || proc_is_refused(path, REFUSAL_OF_TRACING))
+	if (proc_is_refused(path, REFUSAL_OF_TRACING))
 		return false;
 	f = fopen(path, "re");
 	has_line = f && fgets(line, sizeof(line), f);
@@ -52,9 +59,16 @@ static bool intent_read_call(pid_t thread, struct syscall_info *call,
 	call->number = strtol(line, &at, 10);
 	if (at == line)
 		return false;
-	for (unsigned i = 0; i < 4; i++)
+	for (unsigned i = 0; i < ARRAY_SIZE(call->args); i++)
 		call->args[i] = strtoull(at, &at, 16);
 	return true;
+}
+
+static bool intent_read_call(pid_t thread, struct syscall_info *call,
+			     enum intent *instead)
+{
+	*instead = INTENT_OTHER;
+	return !may_deadlock() && intent_read_proc(thread, call, instead);
 }
 
 /* Programs probe a destination with O_PATH or O_DIRECTORY before they
@@ -166,4 +180,126 @@ enum intent intent_of_getattr(pid_t thread, uint64_t ino)
 	default:
 		return INTENT_OTHER;
 	}
+}
+
+/* ---- calls that create a name ---- */
+
+/* Whether the path at this address of the thread ends in `name`. */
+static bool path_ends_in(pid_t thread, unsigned long long address,
+			 const char *name)
+{
+	char file[32], path[PATH_MAX];
+	const char *slash;
+	ssize_t n;
+	int fd;
+
+	snprintf(file, sizeof(file), "/proc/%d/mem", (int)thread);
+	fd = open(file, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return false;
+	n = pread(fd, path, sizeof(path), (off_t)address);
+	close(fd);
+	if (n <= 0 || !memchr(path, '\0', (size_t)n))
+		return false;
+	path[path_trimmed(path, strlen(path))] = '\0';
+	slash = strrchr(path, '/');
+	return strcmp(slash ? slash + 1 : path, name) == 0;
+}
+
+/* A rename or link looks up its source too, which must not seem missing. */
+static bool call_creates(pid_t thread, const struct syscall_info *call,
+			 const char *name)
+{
+	switch (call->number) {
+#ifdef SYS_open
+	case SYS_open:
+		return call->args[1] & O_CREAT;
+	case SYS_rename:
+	case SYS_link:
+		return path_ends_in(thread, call->args[1], name);
+	case SYS_creat:
+	case SYS_mkdir:
+	case SYS_mknod:
+	case SYS_symlink:
+#endif
+	case SYS_mkdirat:
+	case SYS_mknodat:
+	case SYS_symlinkat:
+		return true;
+	case SYS_openat:
+		return call->args[2] & O_CREAT;
+#ifdef SYS_renameat
+	case SYS_renameat:
+#endif
+	case SYS_linkat:
+		return path_ends_in(thread, call->args[3], name);
+	case SYS_renameat2:
+		return !(call->args[4] & RENAME_EXCHANGE) &&
+		       path_ends_in(thread, call->args[3], name);
+	default:
+		return false;
+	}
+}
+
+static enum intent intent_read_missing(pid_t thread, const char *name)
+{
+	struct syscall_info call;
+	enum intent instead;
+
+	if (!intent_read_proc(thread, &call, &instead))
+		return instead;
+	return call_creates(thread, &call, name) ? INTENT_CREATING
+						 : INTENT_OTHER;
+}
+
+/* Shared by a handler and the thread that reads /proc for it. */
+struct intent_query {
+	atomic_uint refs;
+	pid_t thread;
+	enum intent intent;
+	char name[NAME_MAX + 1];
+};
+
+static void intent_query_put(struct intent_query *q)
+{
+	if (atomic_fetch_sub(&q->refs, 1) == 1)
+		free(q);
+}
+
+static void *intent_query_run(void *query)
+{
+	struct intent_query *q = query;
+
+	q->intent = intent_read_missing(q->thread, q->name);
+	intent_query_put(q);
+	return NULL;
+}
+
+/* A save depends on the answer, so a read that may deadlock gets its own
+ * thread.  If the caller is in execve, our reply releases that thread. */
+enum intent intent_of_missing(pid_t thread, const char *name)
+{
+	enum intent intent = INTENT_OTHER;
+	struct timespec deadline;
+	struct intent_query *q;
+	pthread_t reader;
+
+	if (!may_deadlock())
+		return intent_read_missing(thread, name);
+	q = mem_alloc(sizeof(*q));
+	atomic_init(&q->refs, 2);
+	q->thread = thread;
+	snprintf(q->name, sizeof(q->name), "%s", name);
+	if (pthread_create(&reader, NULL, intent_query_run, q)) {
+		free(q);
+		return intent;
+	}
+	clock_gettime(CLOCK_REALTIME, &deadline);
+	deadline.tv_sec++;
+	if (pthread_timedjoin_np(reader, NULL, &deadline))
+		pthread_detach(reader);
+	else
+		intent = q->intent;
+	intent_query_put(q);
+	return intent;
 }

@@ -34,7 +34,12 @@ enum intent {
 	INTENT_RENAMING,
 	/* Only from intent_of_getattr(): fstat on a descriptor of the file. */
 	INTENT_FSTAT,
+	/* Only from intent_of_missing(). */
+	INTENT_CREATING,
 };
 
 enum intent intent_of(pid_t thread);
 enum intent intent_of_getattr(pid_t thread, uint64_t ino);
+/* Whether the thread looks `name` up in order to create it, or something below
+ * it.  This works before Linux 5.7 too, but may take a second there. */
+enum intent intent_of_missing(pid_t thread, const char *name);

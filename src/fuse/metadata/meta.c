@@ -144,10 +144,28 @@ static void lookup_answer(struct request *r, const void *reply)
 		name_prefetch_note_lookup(r->view->name_prefetch, parent, p);
 }
 
+/* The storage's credentials have expired, so the name may exist.  The kernel
+ * creates it only after ENOENT, which must reach no other caller. */
+static void lookup_expired(struct request *r)
+{
+	const enum intent intent =
+		intent_of_missing(fuse_req_ctx(r->req)->pid, r->text);
+
+	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES)
+		lookup_ask(r);
+	else if (intent == INTENT_CREATING)
+		reply_lookup(r->req, r->node, r->text,
+			     &(struct known_name){ 0 }, intent);
+	else
+		stale_fail_in(r, r->node, -EACCES);
+}
+
 static void lookup_fail(struct request *r, int code)
 {
 	if (code == -ENOENT)
 		lookup_answer(r, &(struct lookup_reply){ 0 });
+	else if (code == -ENOKEY)
+		lookup_expired(r);
 	else
 		stale_fail_in(r, r->node, code);
 }
