@@ -20,6 +20,7 @@
 
 #include "base/mem.h"
 #include "runtime/config/textfile.h"
+#include "ufs/ufs_expiry.h"
 
 #define LOG_MODULE "ufs"
 #include "runtime/report/log.h"
@@ -278,9 +279,20 @@ static void fetch_end(struct bearer *b, const struct err *err)
 	}
 }
 
+static void bearer_note_expiry(const struct bearer *b, bool expired,
+			       struct err *err)
+{
+	ufs_expiry_note(b->config.expiry, expired);
+	if (expired && b->config.origin)
+		err_set(err, err->code, "%s; the credentials come from %s",
+			err->msg, b->config.origin);
+}
+
 static void fetch_fail(struct bearer *b, struct err *err)
 {
 	add_error_context(&b->request, err);
+	if (!list_empty(&b->waiting) && err->code != -EAGAIN)
+		bearer_note_expiry(b, true, err);
 	if (list_empty(&b->waiting)) /* otherwise the calls report it */
 		log_warn("cannot renew the storage token", "error=\"%s\"",
 			 err->msg);
@@ -428,6 +440,10 @@ void bearer_send(struct bearer *b, struct bearer_use *u, struct http_call *c)
 void bearer_refused(struct bearer *b, struct bearer_use *u, struct http_call *c)
 {
 	if (u->resent) {
+		if (c->refusal.len)
+			bearer_note_expiry(
+				b, strcasestr(c->refusal.at, "expired") != NULL,
+				&c->err);
 		http_call_end(c, c->err.code);
 		return;
 	}

@@ -66,6 +66,9 @@ struct bearer_config {
 	 * -EAGAIN if the error is transient. */
 	int (*make)(void *owner, struct bearer_request *q, struct err *err);
 	void *owner;
+	/* These may be NULL, and must outlive the bearer. */
+	struct ufs_expiry *expiry;
+	const char *origin; /* of the credentials, for errors */
 };
 
 /* Sends no request yet. */
