@@ -55,6 +55,16 @@ struct dir_state {
 	unsigned child_keys;  /* of a subtree; 0: unknown */
 	unsigned child_pages; /* of the last direct listing */
 	unsigned large_children, direct_children;
+
+	/* programs that list nothing */
+	bool entered;
+	unsigned reward; /* for the first hit, if a group has delivered it */
+	uint64_t group;  /* the last member of that group */
+	unsigned group_dirs, group_hits; /* if this is such a member */
+	unsigned entries_below;
+	uint64_t first_child; /* through which an entry has passed */
+	bool branches;        /* Another child has had an entry too. */
+	bool is_data_set;     /* Its tree is worth listing in groups. */
 };
 
 static unsigned clamp(int64_t n, unsigned least, unsigned most)
@@ -64,7 +74,7 @@ static unsigned clamp(int64_t n, unsigned least, unsigned most)
 
 void listing_policy_init(struct listing_policy *p)
 {
-	p->credit = 0;
+	p->credit = p->entry_credit = 0;
 	map_init(&p->dirs);
 	list_init(&p->by_age);
 	list_init(&p->queue);
@@ -114,7 +124,7 @@ static struct dir_state *dir_touch(struct listing_policy *p, uint64_t dir,
 	while (must_forget(p, now_ms))
 		forget_oldest(p);
 	if (!p->dirs.used)
-		p->credit = 0;
+		p->credit = p->entry_credit = 0;
 	d = map_get(&p->dirs, dir);
 	if (d) {
 		list_remove(&d->age_link);
@@ -336,6 +346,119 @@ void listing_policy_waited(struct listing_policy *p,
 
 	if (d->use || d->cost)
 		extend_activity(p, path, FORGET_MS, now_ms);
+}
+
+/* ---- programs that list nothing ---- */
+
+enum {
+	MIN_ENTRIES = 32,
+	ENTRY_GAIN = LISTING_PAGE / 4,
+	MAX_ENTRY_CREDIT = 32 * LISTING_PAGE,
+	/* Listing this many keys takes about as long as an entry.  It is also
+	 * the assumed size of a directory whose keys are not known. */
+	ENTRY_KEYS = 100,
+};
+
+static void entries_earn(struct listing_policy *p, unsigned credit)
+{
+	if (p->entry_credit < MAX_ENTRY_CREDIT)
+		p->entry_credit += credit;
+}
+
+static struct dir_state *entries_count(struct listing_policy *p, uint64_t dir,
+				       uint64_t child, uint64_t now_ms)
+{
+	struct dir_state *a = dir_touch(p, dir, now_ms);
+
+	if (!a->entries_below++)
+		a->first_child = child;
+	a->branches |= a->first_child != child;
+	return a;
+}
+
+/*
+ * A tree is a data set if the program uses most of each child that it enters,
+ * or if its entries have already cost as much as listing all of it would.  So
+ * a few paths into a large, deep tree list nothing.  Sizes are estimated from
+ * this path alone.  The group is at the highest level whose children fit into
+ * a page.
+ */
+unsigned listing_policy_enter(struct listing_policy *p,
+			      const struct listing_entry *e, uint64_t now_ms)
+{
+	const uint64_t *dirs = e->path.dirs;
+	const uint64_t keys = e->keys ? e->keys : ENTRY_KEYS;
+	struct dir_state *a = dir_touch(p, dirs[0], now_ms);
+	uint64_t leaves = 1, entries = 1; /* in the child on the path */
+	unsigned level = 0, chosen = 0;
+	bool is_sized = true;
+
+	if (a->entered)
+		return 0;
+	a->entered = true;
+	entries_earn(p, ENTRY_GAIN);
+	for (unsigned i = 1; i < e->path.n; i++) {
+		const bool is_dense = 2 * entries >= leaves;
+		const uint64_t child_keys = leaves * keys;
+
+		a = entries_count(p, dirs[i], dirs[i - 1], now_ms);
+		entries = a->entries_below;
+		/* A parent with only this small directory would have been
+		 * listed whole, so it has an unknown number of others. */
+		is_sized &= e->children[i] || !e->keys;
+		if (e->children[i] && leaves < UINT32_MAX / LISTING_PAGE)
+			leaves *= e->children[i];
+		if (!e->children[i] || !a->branches)
+			continue;
+		if (is_sized && entries >= MIN_ENTRIES &&
+		    (is_dense || entries * ENTRY_KEYS >= leaves * keys))
+			a->is_data_set = true;
+		if (a->is_data_set && is_sized && e->keys && !a->child_keys &&
+		    child_keys < LISTING_PAGE)
+			a->child_keys = (unsigned)child_keys;
+		if (!level || (a->large_children < MAX_LARGE &&
+			       (a->child_keys ? a->child_keys : child_keys) <
+				       LISTING_PAGE))
+			level = i;
+		if (a->is_data_set)
+			chosen = level;
+	}
+	return p->entry_credit >= LISTING_PAGE ? chosen : 0;
+}
+
+void listing_policy_charge_entries(struct listing_policy *p, unsigned pages)
+{
+	p->entry_credit -= (int64_t)pages * LISTING_PAGE;
+}
+
+/* A hit has saved at least one request, and earns no more than that. */
+void listing_policy_delivered(struct listing_policy *p, uint64_t dir,
+			      uint32_t names, uint64_t last, uint64_t now_ms)
+{
+	struct dir_state *d = dir_touch(p, dir, now_ms);
+
+	d->reward = clamp((int64_t)GAIN * names, ENTRY_GAIN, LISTING_PAGE);
+	d->group = last;
+	dir_touch(p, last, now_ms)->group_dirs++;
+}
+
+/* The next group starts when a quarter of this one has been used, so that
+ * readers who go in order do not all miss at its end. */
+uint64_t listing_policy_hit(struct listing_policy *p, uint64_t dir)
+{
+	struct dir_state *d = map_get(&p->dirs, dir), *last;
+
+	if (!d || !d->reward)
+		return 0;
+	entries_earn(p, d->reward);
+	d->reward = 0;
+	last = map_get(&p->dirs, d->group);
+	if (!last || !last->group_dirs ||
+	    4 * ++last->group_hits < last->group_dirs ||
+	    p->entry_credit < LISTING_PAGE)
+		return 0;
+	last->group_dirs = last->group_hits = 0;
+	return d->group;
 }
 
 /* ---- how ---- */

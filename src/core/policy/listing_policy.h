@@ -10,6 +10,11 @@
  * few pages, and listing ahead spends it.  A directory that was listed ahead
  * earns in proportion to its cost, and only once it is used.
  *
+ * A program that lists nothing *enters* the directories of its files, one round
+ * trip at a time.  After some tens of them in one tree, each further one has a
+ * group of its neighbours listed.  Those groups have their own credit: a page
+ * for every few directories that were entered.
+ *
  * How.  An object store lists the subtrees of a *group* of siblings with one
  * recursive listing.  The size of a group follows the size of the subtrees seen
  * so far.  A large directory is listed *directly*, without its subtree.
@@ -36,8 +41,9 @@ enum { GROUP_PAGES_LOOKUP = 1, GROUP_PAGES_PROGRAM = 4, GROUP_PAGES_JOB = 8 };
 struct listing_policy {
 	struct map dirs;
 	struct list by_age;
-	struct list queue; /* directories whose children are listed ahead */
-	int64_t credit;    /* LISTING_PAGE for each page */
+	struct list queue;    /* directories whose children are listed ahead */
+	int64_t credit;       /* LISTING_PAGE for each page */
+	int64_t entry_credit; /* the same, earned by entered directories */
 };
 
 void listing_policy_init(struct listing_policy *p);
@@ -50,9 +56,11 @@ void listing_policy_close(struct listing_policy *p);
 enum listing_use { USED_BY_LOOKUP, USED_BY_LISTING, USED_BY_STAT };
 enum listing_reach { REACH_NOTHING, REACH_SUBTREE, REACH_SIBLINGS };
 
+enum { LISTING_DEPTH = 16 };
+
 /* A directory, and then its nearest ancestors in the same mount. */
 struct listing_path {
-	uint64_t dirs[16];
+	uint64_t dirs[LISTING_DEPTH];
 	unsigned n; /* at least 2 */
 };
 
@@ -103,6 +111,30 @@ void listing_policy_listed(struct listing_policy *p,
 /* A listing has ended.  The time spent waiting for it was not a pause. */
 void listing_policy_waited(struct listing_policy *p,
 			   const struct listing_path *path, uint64_t now_ms);
+
+/* ---- programs that list nothing ---- */
+
+/* An unlisted directory in which a path has ended. */
+struct listing_entry {
+	struct listing_path path;
+	unsigned keys; /* of its subtree; 0 if they are not all known */
+	/* Of each ancestor in `path`; 0 if too few are known. */
+	uint32_t children[LISTING_DEPTH];
+};
+
+/* Notes an entry.  Returns the position in its path of the ancestor whose
+ * children are worth a group, or 0. */
+unsigned listing_policy_enter(struct listing_policy *p,
+			      const struct listing_entry *e, uint64_t now_ms);
+/* Such a group has requested this many more pages. */
+void listing_policy_charge_entries(struct listing_policy *p, unsigned pages);
+/* It has delivered a directory with this many names.  Its `last` member stands
+ * for the group. */
+void listing_policy_delivered(struct listing_policy *p, uint64_t dir,
+			      uint32_t names, uint64_t last, uint64_t now_ms);
+/* A program has found a name in `dir` without the storage.  If that makes the
+ * next group worthwhile, returns the last member of this one; else 0. */
+uint64_t listing_policy_hit(struct listing_policy *p, uint64_t dir);
 
 /* ---- how ---- */
 

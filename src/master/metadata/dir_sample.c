@@ -169,6 +169,7 @@ static void sampling_note_files(const struct sampling *s, uint64_t id)
 void dir_sample_end(struct dir_sample *sample, uint64_t id)
 {
 	struct sampling *s;
+	unsigned keys;
 
 	if (!sample)
 		return;
@@ -177,7 +178,9 @@ void dir_sample_end(struct dir_sample *sample, uint64_t id)
 	s->done = NULL;
 	if (id)
 		sampling_note_files(s, id);
-	list_groups_fill(s->group, s->keys.n && !s->few.req.more ? id : 0,
-			 &s->keys);
+	keys = id && s->keys.n && !s->few.req.more ? (unsigned)s->keys.n : 0;
+	list_groups_fill(s->group, keys ? id : 0, &s->keys);
+	if (keys)
+		speculation_note_entry(s->l, id, keys);
 	sampling_free_if_idle(s);
 }

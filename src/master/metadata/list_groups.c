@@ -230,10 +230,17 @@ static size_t group_deliver(struct group *g, uint64_t dir)
 {
 	struct loader *l = g->l;
 	struct storage_page page;
+	struct inode_view v;
 	struct delivery *d;
 
 	if (!listing_has_spare_memory(l))
 		return 0;
+	if (g->req->keeps_complete && !namespace_get(tree(l), dir, &v) &&
+	    v.complete_ms) {
+		if (!is_superseded(g, dir))
+			claim_children(g, dir);
+		return namespace_count_children(tree(l), dir);
+	}
 	if (!group_entries(g, dir, &page)) {
 		listing_policy_set_direct(&l->policy, dir,
 					  loop_now_ms(l->o.loop));
@@ -432,15 +439,17 @@ static char *choose_stem(struct group *g, const struct inode_view *dir,
 	return mem_strn(dir->name.ptr, len);
 }
 
-/* Mounting has learned the first page of the root. */
-static bool knows_siblings(const struct loader *l, const struct inode_view *dir)
+/* Mounting has learned the first page of the root, and lookups have the first
+ * pages of a huge directory listed.  A stem at their end may cover unknown
+ * children too, which at worst wastes that group. */
+bool list_groups_know_children(const struct loader *l, uint64_t dir)
 {
-	struct inode_view parent;
+	const uint32_t known = namespace_count_children(tree(l), dir);
+	struct inode_view v;
 
-	return !namespace_get(tree(l), dir->parent, &parent) &&
-	       (parent.complete_ms ||
-		(parent.is_mount_point &&
-		 namespace_count_children(tree(l), parent.id) < LISTING_PAGE));
+	return !namespace_get(tree(l), dir, &v) &&
+	       (v.complete_ms || known > 2 * LISTING_PAGE ||
+		(v.is_mount_point && known < LISTING_PAGE));
 }
 
 /* Claims at most `most` directories and requests the first page.  `path` is
@@ -454,7 +463,7 @@ static void group_fetch(struct group *g, const struct inode_view *dir,
 	r->dirs = mem_array(most + 1, sizeof(*r->dirs));
 	r->dirs[0] = dir->id;
 	if (most > 1 && r->siblings != SIBLINGS_NONE &&
-	    knows_siblings(g->l, dir))
+	    list_groups_know_children(g->l, dir->parent))
 		stem = choose_stem(g, dir, most);
 	if (stem)
 		*(slash ? slash : path) = '\0';

@@ -45,6 +45,9 @@ struct group_request {
 	unsigned aim; /* GROUP_PAGES_... */
 	enum { SIBLINGS_NONE, SIBLINGS_LATER, SIBLINGS_ALL } siblings;
 	bool bulk; /* It counts in storage_bulk.running. */
+	/* A wanted directory that is complete stays as it is, and only leads
+	 * to those below it. */
+	bool keeps_complete;
 	/* Whether to deliver a sibling, or a directory below a delivered one.
 	 */
 	bool (*wants)(struct group_request *r, const struct inode_view *dir);
@@ -58,6 +61,8 @@ struct group_request {
 	unsigned n_dirs;
 };
 
+/* Whether enough children of `dir` are known to choose a stem among them. */
+bool list_groups_know_children(const struct loader *l, uint64_t dir);
 /* Starts a group that covers `dir`.  Returns false if the directory is to be
  * listed directly. */
 bool list_groups_start(struct loader *l, struct group_request *r,

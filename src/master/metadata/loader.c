@@ -256,6 +256,8 @@ static void stat_end(struct stat_op *s, int code)
 	struct loader *l = s->l;
 	uint64_t dir = s->dir;
 	bool held = s->asks > ASKS;
+	const bool found_file = !code && s->unknown && s->search.req.page.n &&
+				S_ISREG(s->search.req.page.at[0].mode);
 
 	if (map_get(&l->stats, s->hash) == s)
 		map_remove(&l->stats, s->hash);
@@ -271,6 +273,8 @@ static void stat_end(struct stat_op *s, int code)
 	s->found.pages = s->asks;
 	/* A doubt or a late waiter may come from a change below the name. */
 	stat_end_sample(s, !code && !s->doubtful && list_empty(&s->late));
+	if (found_file)
+		speculation_note_entry(l, dir, 0);
 	loader_tell(&s->waiters, code, &s->err, &s->found);
 	stat_again(s);
 	free(s);

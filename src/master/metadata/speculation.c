@@ -2,6 +2,7 @@
 
 #include "master/metadata/speculation.h"
 
+#include <assert.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 
@@ -14,6 +15,7 @@
 enum {
 	MAX_RUNNING = 48, /* A storage initially allows 64 requests. */
 	NAMES_PER_SLICE = 4096,
+	NEIGHBOURS = 32, /* searched for one that can start a group */
 	/* A snapshot is listed so fast that a few random reads would load
 	 * millions of names.  So only one in this many of its lookups counts.
 	 */
@@ -216,12 +218,6 @@ void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by)
 	list_ahead(l);
 }
 
-void speculation_note_hit(struct loader *l, uint64_t dir)
-{
-	if (listing_policy_awaits_use(&l->policy, dir))
-		speculation_note_use(l, dir, USED_BY_LOOKUP);
-}
-
 void speculation_note_listed(struct loader *l, uint64_t dir, int code,
 			     uint64_t pages)
 {
@@ -248,4 +244,103 @@ void speculation_note_listed(struct loader *l, uint64_t dir, int code,
 				      now_ms);
 	if (ours)
 		list_ahead(l);
+}
+
+/* ---- programs that list nothing ---- */
+
+static struct loader *loader_of(struct group_request *r)
+{
+	return container_of(r, struct speculative_group, req)->l;
+}
+
+/* Lookups have listed some of the directories above the unlisted ones. */
+static bool neighbours_want(struct group_request *r,
+			    const struct inode_view *dir)
+{
+	return dir->complete_ms || is_untried(loader_of(r), dir);
+}
+
+static void neighbours_on_delivered(struct group_request *r, uint64_t dir)
+{
+	struct loader *l = loader_of(r);
+
+	listing_policy_delivered(
+		&l->policy, dir, namespace_count_children(tree(l), dir),
+		r->dirs[r->n_dirs - 1], loop_now_ms(l->o.loop));
+}
+
+static void neighbours_on_done(struct group_request *r,
+			       const struct loader_found *found)
+{
+	struct loader *l = loader_of(r);
+
+	assert(found->pages);
+	l->speculation.groups--;
+	listing_policy_charge_entries(&l->policy, (unsigned)found->pages - 1);
+	free(container_of(r, struct speculative_group, req));
+}
+
+static void neighbours_list(struct loader *l, const struct inode_view *dir)
+{
+	struct speculative_group *g = mem_alloc(sizeof(*g));
+
+	g->l = l;
+	g->req = (struct group_request){ .aim = GROUP_PAGES_LOOKUP,
+					 .siblings = SIBLINGS_ALL,
+					 .keeps_complete = true,
+					 .wants = neighbours_want,
+					 .delivered = neighbours_on_delivered,
+					 .done = neighbours_on_done };
+	if (!list_groups_start(l, &g->req, dir)) {
+		free(g);
+		return;
+	}
+	l->speculation.groups++;
+	listing_policy_charge_entries(&l->policy, 1);
+}
+
+/* Advances `v` to a nearby sibling that still needs a listing. */
+static bool neighbours_find_unlisted(const struct loader *l,
+				     struct inode_view *v)
+{
+	for (unsigned i = 0;
+	     i < NEIGHBOURS && !namespace_next(tree(l), v->parent, v->id, v);
+	     i++)
+		if (is_untried(l, v) && !list_groups_cover(l, v->id))
+			return true;
+	return false;
+}
+
+void speculation_note_entry(struct loader *l, uint64_t dir, unsigned keys)
+{
+	struct listing_entry e = { .keys = keys };
+	struct inode_view v;
+	unsigned level;
+
+	if (!may_speculate(l) || speculation_is_walked(l, dir) ||
+	    namespace_get(tree(l), dir, &v) || v.complete_ms ||
+	    !find_path(l, dir, &e.path))
+		return;
+	for (unsigned i = 1; i < e.path.n; i++)
+		if (list_groups_know_children(l, e.path.dirs[i]))
+			e.children[i] = namespace_count_children(
+				tree(l), e.path.dirs[i]);
+	level = listing_policy_enter(&l->policy, &e, loop_now_ms(l->o.loop));
+	if (!level || list_groups_are_probing(l, e.path.dirs[level]) ||
+	    namespace_get(tree(l), e.path.dirs[level - 1], &v))
+		return;
+	if (level > 1 || !keys || neighbours_find_unlisted(l, &v))
+		neighbours_list(l, &v);
+}
+
+void speculation_note_hit(struct loader *l, uint64_t dir)
+{
+	const uint64_t last = listing_policy_hit(&l->policy, dir);
+	struct inode_view v;
+
+	if (last && may_speculate(l) && !namespace_get(tree(l), last, &v) &&
+	    neighbours_find_unlisted(l, &v))
+		neighbours_list(l, &v);
+	if (listing_policy_awaits_use(&l->policy, dir))
+		speculation_note_use(l, dir, USED_BY_LOOKUP);
 }

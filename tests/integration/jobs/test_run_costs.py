@@ -3,6 +3,7 @@ and then a warm cache.  costs.txt has the bounds; `pytest -s` prints the counts
 in its form."""
 
 import io
+import itertools
 import os
 import pathlib
 import random
@@ -74,6 +75,43 @@ def one_file():
 def manifest():
     return opening(classes(40, 1300), ["train/c%03d/%04d.jpg" % (c, 31 * c)
                                        for c in some(range(40), 15)])
+
+
+def cases(*widths, size=2):
+    return files("set/%s/%d.nii" % ("/".join("d%05d" % n for n in path), i)
+                 for path in itertools.product(*map(range, widths))
+                 for i in range(size))
+
+
+def firsts(objects):
+    return [key for key in objects if key.endswith("/0.nii")]
+
+
+def samples():
+    return opening(cases(600), list(cases(600)))
+
+
+def samples_mixed():
+    return Job(cases(600), """
+import concurrent.futures
+with concurrent.futures.ThreadPoolExecutor(8) as pool:
+    assert set(pool.map(lambda key: open("data/" + key).read(), keys)) == {
+        "x" * 1000}""", some(firsts(cases(600)), 600))
+
+
+def samples_deep():
+    objects = cases(30, 20)
+    return opening(objects, some(firsts(objects), 600))
+
+
+def samples_large():
+    objects = cases(300, size=30)
+    return opening(objects, firsts(objects))
+
+
+def samples_few():
+    objects = cases(20000)
+    return opening(objects, some(objects, 60))
 
 
 def partitions():
