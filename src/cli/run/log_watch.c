@@ -24,6 +24,8 @@ static const struct {
 	{ "\"fetch failed\"", "cannot read from the storage" },
 	{ "\"lookup or listing failed\"", "cannot read from the storage" },
 	{ "\"waiting for the storage\"", "waiting for the storage" },
+	{ "\"storage credentials have expired\"",
+	  "the credentials have expired, so writes stay in the cache" },
 	{ "\"storage is down\"", "the storage is down" },
 	{ "\"storage is unreachable\"", "the storage is unreachable" },
 	{ "\"cannot open the storage of a mount\"", "cannot use the storage" },

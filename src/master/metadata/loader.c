@@ -228,7 +228,8 @@ static int stat_verdict(struct stat_op *s, int code)
 		return code;
 	if (namespace_child(tree(l), s->dir, s->name, s->len, &v) == 0)
 		return code == -ENOENT ? 0 : code;
-	if (code && !(loader_is_away(code) && dir.complete_ms))
+	if (code && !(loader_is_away(code) && dir.complete_ms &&
+		      !outage_is_expiry(l, dir.mount)))
 		return code;
 	if (code)
 		negative_add(&l->unreached, s->dir, "", 0,

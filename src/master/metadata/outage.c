@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/format.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/write_plan.h"
@@ -44,6 +45,7 @@ struct mount_health {
 	bool root_fails, checking;
 	bool last_failed;
 	bool hedging;
+	bool has_worked, expired; /* the credentials */
 };
 
 /* A hedged lookup or a check.  Its reply only shows whether the storage is up.
@@ -108,6 +110,41 @@ static bool is_fault(int code)
 	return is_outage(code) || code == -EACCES || code == -EPERM;
 }
 
+static enum ufs_credentials credentials_of(const struct loader *l,
+					   uint32_t mount)
+{
+	const struct storage *s = map_get(&l->o.mounts->by_id, mount);
+
+	return s ? storage_credentials(s) : CREDENTIALS_CURRENT;
+}
+
+/* They show that the credentials have worked for an earlier leader. */
+static bool mount_has_entries(const struct loader *l, uint32_t mount)
+{
+	const struct namespace *ns = journal_namespace(l->o.journal);
+	struct mount_view v;
+
+	return !namespace_mount(ns, mount, &v) &&
+	       namespace_count_children(ns, v.root);
+}
+
+void outage_note_checked(struct loader *l, uint32_t mount)
+{
+	health_of(l, mount)->has_worked = true;
+}
+
+/* If the expiry has looked like an outage, the two end together. */
+bool outage_is_expiry(struct loader *l, uint32_t mount)
+{
+	struct mount_health *h = health_of(l, mount);
+
+	if (credentials_of(l, mount) == CREDENTIALS_EXPIRED)
+		h->expired = h->has_worked || mount_has_entries(l, mount);
+	else if (!outage_is_active(l, mount))
+		h->expired = false;
+	return h->expired;
+}
+
 static void outage_log(struct loader *l, uint32_t mount, struct mount_health *h,
 		       const struct err *err)
 {
@@ -116,8 +153,12 @@ static void outage_log(struct loader *l, uint32_t mount, struct mount_health *h,
 	if (err->code == h->cause.code && now_ms < h->quiet_until_ms)
 		return;
 	h->quiet_until_ms = now_ms + LOG_EVERY_MS;
-	log_warn("lookup or listing failed", "mount=%u error=\"%s\"", mount,
-		 err->msg);
+	if (outage_is_expiry(l, mount))
+		log_warn("storage credentials have expired",
+			 "mount=%u error=\"%s\"", mount, err->msg);
+	else
+		log_warn("lookup or listing failed", "mount=%u error=\"%s\"",
+			 mount, err->msg);
 }
 
 void outage_note(struct loader *l, uint32_t mount,
@@ -133,6 +174,7 @@ void outage_note(struct loader *l, uint32_t mount,
 	} else {
 		h->check_ms = 0;
 		h->root_fails = false;
+		h->has_worked |= !req->code || req->code == -ENOENT;
 	}
 	if (is_outage(req->code)) {
 		h->failures++;
@@ -258,7 +300,7 @@ static void outage_confirm(struct outage_request *q, const char *why)
 {
 	const uint64_t now_ms = loop_now_ms(q->l->o.loop);
 
-	if (!q->health->down_until_ms)
+	if (!outage_is_expiry(q->l, q->mount) && !q->health->down_until_ms)
 		log_warn("storage is down",
 			 "mount=%u error=\"%s\" effect=\"writers assume that "
 			 "uncached names do not exist\"",
@@ -350,7 +392,9 @@ static void on_timeout(struct timer *t)
 	struct outage_request *q =
 		container_of(t, struct outage_request, timeout);
 
-	if (q->health->answers != q->answers) { /* slow, but not down */
+	if (credentials_of(q->l, q->mount) == CREDENTIALS_RENEWING ||
+	    (q->health->answers != q->answers &&
+	     !outage_is_expiry(q->l, q->mount))) { /* slow, but not down */
 		q->answers = q->health->answers;
 		timeout_start(q);
 		return;
@@ -369,6 +413,8 @@ static void on_loader_done(struct loader_wait *w, int code,
 	const bool failed = (is_outage(code) && code != -ECANCELED) ||
 			    (code == -ENOENT && silent &&
 			     q->health->failures != q->failures);
+	const bool expired =
+		code == -EACCES && outage_is_expiry(q->l, q->mount);
 
 	loop_timer_stop(&q->timeout);
 	if (!failed && !silent)
@@ -378,7 +424,8 @@ static void on_loader_done(struct loader_wait *w, int code,
 		outage_confirm(q,
 			       is_outage(code) ? err->msg : "request failed");
 	if (q->writer)
-		outage_answer(q, failed ? OUTAGE_UNCHECKED : code, err);
+		outage_answer(q, failed || expired ? OUTAGE_UNCHECKED : code,
+			      err);
 	free(q);
 }
 

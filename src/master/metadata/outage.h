@@ -9,8 +9,11 @@
  * second time.
  *
  * During an outage writers do not wait, except that one request per second is
- * sent as a probe with a short timeout.  Any reply ends the outage.  Runs on
- * the master's loop.
+ * sent as a probe with a short timeout.  Any reply ends the outage.
+ *
+ * Writers also proceed when credentials that have worked have expired
+ * (ufs/ufs_expiry.h).  That lasts until a person acts, so only a caller that
+ * creates a name may then take it for missing.  Runs on the master's loop.
  */
 #pragma once
 
@@ -36,7 +39,11 @@ void outages_close(struct outages *o);
 /* Call when a request to the mount's storage has ended. */
 void outage_note(struct loader *l, uint32_t mount,
 		 const struct storage_req *req);
+/* The check of a new mount has succeeded, so its credentials have worked. */
+void outage_note_checked(struct loader *l, uint32_t mount);
 bool outage_is_active(struct loader *l, uint32_t mount);
+/* Whether the mount's credentials have worked, and have expired since. */
+bool outage_is_expiry(struct loader *l, uint32_t mount);
 
 /* Lists the root of each storage whose last request has failed or was refused,
  * to tell a fault of one name from one of the storage.  Call it regularly. */

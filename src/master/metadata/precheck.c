@@ -113,9 +113,11 @@ static bool creates_name(const struct precheck *g, enum precheck_item item,
 static bool may_go_unchecked(const struct precheck *g,
 			     const struct inode_view *dir)
 {
+	const bool is_down = outage_is_active(g->loader, dir->mount) ||
+			     outage_is_expiry(g->loader, dir->mount);
+
 	return outage_allows_writing(g->loader, dir,
-				     outage_is_active(g->loader, dir->mount)
-					     ? WRITE_ASYNC_THROUGH
+				     is_down ? WRITE_ASYNC_THROUGH
 					     : WRITE_INHERITED);
 }
 

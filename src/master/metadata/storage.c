@@ -33,6 +33,7 @@ struct storage {
 	bool has_keys; /* see storage_has_keys() */
 	bool can_check_paths;
 	struct ufs_throttling throttling;
+	struct ufs_expiry expiry;
 
 	/* the other loop's */
 	struct ufs *driver; /* NULL until the first request */
@@ -104,6 +105,11 @@ struct storage_bulk *storage_bulk(struct storage *s)
 uint64_t storage_throttling_ms(const struct storage *s)
 {
 	return ufs_throttling_ms(&s->throttling, loop_now_ms(s->env.loop));
+}
+
+enum ufs_credentials storage_credentials(const struct storage *s)
+{
+	return s->expiry.state;
 }
 
 /* Skips the options that only select a snapshot. */
@@ -326,6 +332,13 @@ static void answer(struct storage_req *r, int code)
 	loop_post(r->storage->env.loop, &r->task, on_answer);
 }
 
+static void answer_lookup(struct storage_req *r, ssize_t result)
+{
+	if (result >= 0 || result == -ENOENT)
+		ufs_expiry_note(&r->storage->expiry, false);
+	answer(r, result < 0 ? (int)result : 0);
+}
+
 static void on_stat(struct ufs_req *req, ssize_t result)
 {
 	struct storage_req *r = container_of(req, struct storage_req, ufs);
@@ -335,7 +348,7 @@ static void on_stat(struct ufs_req *req, ssize_t result)
 		r->err = req->err;
 	else
 		fill_page(r, &e, 1);
-	answer(r, result < 0 ? (int)result : 0);
+	answer_lookup(r, result);
 }
 
 static void on_list(struct ufs_req *req, ssize_t result)
@@ -350,7 +363,7 @@ static void on_list(struct ufs_req *req, ssize_t result)
 		r->more = req->more;
 		r->skipped = req->skipped;
 	}
-	answer(r, result < 0 ? (int)result : 0);
+	answer_lookup(r, result);
 }
 
 static bool open_storage(struct storage_req *r)
@@ -361,6 +374,7 @@ static bool open_storage(struct storage_req *r)
 				     .options = s->options,
 				     .n_options = s->n_options,
 				     .throttling = &s->throttling,
+				     .expiry = &s->expiry,
 				     .own = s->env.own };
 	int rv;
 

@@ -9,6 +9,7 @@
 #pragma once
 
 #include "ufs/ufs.h"
+#include "ufs/ufs_expiry.h"
 #include "wire/journal.h"
 #include "wire/messages.h"
 
@@ -64,6 +65,7 @@ struct storage_bulk *storage_bulk(struct storage *s);
 
 /* See ufs_throttling_ms(). */
 uint64_t storage_throttling_ms(const struct storage *s);
+enum ufs_credentials storage_credentials(const struct storage *s);
 
 /* What was found, as the journal wants it. */
 struct storage_page {

@@ -258,14 +258,20 @@ static void fail_lookup(struct term *t, struct rpc_call *call,
 		rpc_fail_err(call, code, err);
 }
 
-/* An earlier listing of the directory counts as a check, however old it is. */
+#define EXPIRED_TEXT "the storage's credentials have expired: renew them"
+
+/* In an outage, an earlier listing of the directory counts as a check, however
+ * old it is.  Older clients would show an unchecked name as missing, so expired
+ * credentials give an error. */
 static void reply_unchecked(const struct lookup *op)
 {
 	const struct lookup_reply unchecked = { .unchecked = true };
 	struct inode_view dir;
+	const int rv = namespace_get(tree(op->term), op->req->parent, &dir);
 
-	if (!namespace_get(tree(op->term), op->req->parent, &dir) &&
-	    dir.complete_ms)
+	if (!rv && outage_is_expiry(&op->term->loader, dir.mount))
+		rpc_fail(op->call, -ENOKEY, EXPIRED_TEXT);
+	else if (!rv && dir.complete_ms)
 		rpc_fail_err(op->call, -ENOENT, NULL);
 	else
 		rpc_reply(op->call, &unchecked);
@@ -719,6 +725,21 @@ static void reply_renamed(struct term *t, struct rpc_call *call,
 static void on_list_resolved(struct resolve *r, int code,
 			     const struct err *err);
 
+/* With expired credentials, a directory that was created unchecked counts as
+ * new only if a listing has lacked it.  Otherwise a job that creates and lists
+ * the directory of its checkpoints would find none. */
+static bool may_list_unchecked(struct term *t, uint64_t dir)
+{
+	struct inode_view v;
+	int rv = namespace_get(tree(t), dir, &v);
+
+	if (rv || !outage_is_expiry(&t->loader, v.mount))
+		return true;
+	while (!rv && (v.flags & ATTR_UNCHECKED))
+		rv = namespace_get(tree(t), v.parent, &v);
+	return !rv && v.complete_ms;
+}
+
 static void on_listed(struct loader_wait *w, int code, const struct err *err)
 {
 	struct list_op *op = container_of(w, struct list_op, wait);
@@ -730,6 +751,12 @@ static void on_listed(struct loader_wait *w, int code, const struct err *err)
 		resolve_start(&op->resolve, &op->term->loader,
 			      op->req->path.ptr, op->req->path.len, true,
 			      on_list_resolved);
+		return;
+	}
+	if (code == OUTAGE_UNCHECKED &&
+	    !may_list_unchecked(op->term, op->dir)) {
+		rpc_fail(op->call, -EACCES, EXPIRED_TEXT);
+		free(op);
 		return;
 	}
 	if (!code || code == OUTAGE_UNCHECKED)

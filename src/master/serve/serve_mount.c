@@ -225,6 +225,8 @@ static void on_mounted(struct journal_req *journal,
 
 	op->reply = (struct mount_reply){ (uint32_t)res->id, res->updated,
 					  op->empty };
+	if (!res->code && op->req->check)
+		outage_note_checked(&op->term->loader, op->reply.id);
 	if (!res->code && !res->updated && !op->term->loader.stopped)
 		learn_root(op);
 	turn_over(op->term);

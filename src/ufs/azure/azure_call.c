@@ -16,6 +16,7 @@
 #include "ufs/azure/azure_error.h"
 #include "ufs/azure/azure_listing.h"
 #include "ufs/azure/azure_sign.h"
+#include "ufs/ufs_expiry.h"
 
 #define LETTERS  "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 #define METADATA "x-ms-meta-"
@@ -146,6 +147,27 @@ static bool azure_is_throttled(struct http_call *c)
 		      "OperationTimedOut") == 0;
 }
 
+bool azure_op_is_unauthenticated(const struct azure_op *op)
+{
+	return op->http.call.req.answer.status == 401 ||
+	       strcmp(op->reason, "AuthenticationFailed") == 0;
+}
+
+/* The end of a SAS is in itself, or in a policy that only Azure knows. */
+static void azure_note_refused_sas(const struct azure *a, struct http_call *c)
+{
+	const char *body = c->refusal.len ? c->refusal.at : "";
+	const bool expired =
+		(a->sas_end_s && a->sas_end_s <= c->req.answer.date_s) ||
+		strstr(body, "time frame") || strcasestr(body, "expir");
+
+	if (expired || body[0])
+		ufs_expiry_note(a->ufs.env.expiry, expired);
+	if (expired)
+		err_set(&c->err, c->err.code, "%s; the SAS in %s has expired",
+			c->err.msg, a->config.origin);
+}
+
 static void azure_on_error(struct http_call *c)
 {
 	struct azure_op *op = azure_op_of(http_op_of(c));
@@ -154,8 +176,11 @@ static void azure_on_error(struct http_call *c)
 	const int rv = azure_error(a->config.auth, status, op->reason, &c->err);
 	const bool from_proxy = status == 404 && !op->reason[0];
 
-	if (a->bearer &&
-	    (status == 401 || strcmp(op->reason, "AuthenticationFailed") == 0))
+	if (a->config.auth == AZURE_SAS && azure_op_is_unauthenticated(op))
+		azure_note_refused_sas(a, c);
+	else if (rv == -EACCES && !azure_op_is_unauthenticated(op))
+		ufs_expiry_note(a->ufs.env.expiry, false);
+	if (a->bearer && azure_op_is_unauthenticated(op))
 		bearer_refused(a->bearer, &op->token, c);
 	else if (status == 403 && adopt_clock(op))
 		http_call_resend(c);

@@ -21,6 +21,7 @@ struct azure {
 	struct azure_signer *signer; /* NULL without an account key */
 	struct bearer *bearer;       /* NULL without OAuth tokens */
 	int64_t skew_s;              /* the server's clock minus ours */
+	int64_t sas_end_s;           /* 0 if it is not known */
 };
 
 struct azure_op {
@@ -80,3 +81,6 @@ bool azure_op_found_directory(const struct azure_op *op);
  * blob.  It turns backslashes into slashes, and drops the trailing dots of
  * each component. */
 bool azure_is_rewritten(const char *path);
+
+/* Whether the response rejects the credential itself, and not its rights. */
+bool azure_op_is_unauthenticated(const struct azure_op *op);

@@ -31,6 +31,7 @@ struct azure_config {
 
 	/* The remaining fields are set by azure_identity_load(). */
 	enum azure_auth auth;
+	const char *origin; /* the option or variable with the credential */
 	/* The key in base64, the SAS as a query, the client's secret, or the
 	 * value of `identity_field`. */
 	char *secret;

@@ -64,6 +64,15 @@ static const char *value_for(const struct azure_config *c,
 			       ours ? auth_methods[method].variable : NULL);
 }
 
+static const char *origin_of(const struct ufs_options *o, unsigned method)
+{
+	if (method == AZURE_MANAGED_IDENTITY)
+		return "the managed identity";
+	return ufs_option_text(o, auth_methods[method].option, NULL)
+		       ? auth_methods[method].option
+		       : auth_methods[method].variable;
+}
+
 /* `oauth`: the options require OAuth, but name no token provider. */
 static enum azure_auth guess_auth_method(const struct azure_config *c,
 					 const struct ufs_options *o,
@@ -241,6 +250,7 @@ int azure_identity_load(struct azure_config *c, const struct ufs_options *o,
 			       "azure.endpoint and azure.tls");
 	c->client_id = client ? mem_str(client) : NULL;
 	value = value_for(c, o, c->auth);
+	c->origin = origin_of(o, c->auth);
 	if (c->auth == AZURE_MANAGED_IDENTITY)
 		return load_managed_identity(c, value, err);
 	if (!value)

@@ -43,7 +43,7 @@ static void azure_free(struct azure *a)
 
 /* A SAS ends at its `se` parameter, unless a stored access policy has the time.
  */
-static void azure_register_sas(const struct azure *a)
+static void azure_register_sas(struct azure *a)
 {
 	const char *at = a->config.secret;
 	char end[64] = "";
@@ -52,7 +52,8 @@ static void azure_register_sas(const struct azure *a)
 		if ((at = strchr(at, '&')))
 			at++;
 	end[text_decode(end, strlen(end), false)] = '\0';
-	validity_set(a, validity_parse_time(end), NOTICE_TOKEN, "the SAS of %s",
+	a->sas_end_s = validity_parse_time(end);
+	validity_set(a, a->sas_end_s, NOTICE_TOKEN, "the SAS of %s",
 		     a->config.uri);
 }
 
@@ -88,6 +89,8 @@ static int azure_open(struct ufs **out, const struct ufs_env *env,
 			.proxies = a->http.proxies,
 			.make = azure_identity_build_request,
 			.owner = c,
+			.expiry = env->expiry,
+			.origin = c->origin,
 		});
 	a->ufs = (struct ufs){ .ops = &ufs_azure, .env = *env };
 	*out = &a->ufs;
@@ -322,12 +325,24 @@ static void answer_blob(struct http_op *http, int rv)
 		search_start(azure_op_of(http), "/", on_searched_below_empty);
 }
 
+static void on_searched_itself(struct http_op *http, int rv);
+
+/* Only a response with a body says whether a token has expired. */
+static bool may_have_expired(const struct azure_op *op)
+{
+	return op->azure->ufs.env.expiry &&
+	       op->azure->config.auth >= AZURE_SAS &&
+	       azure_op_is_unauthenticated(op);
+}
+
 static void on_head(struct http_op *http, int rv)
 {
 	struct azure_op *op = azure_op_of(http);
 
 	if ((rv == -ENOENT && !http->req->key_only) || is_invalid_name(op))
 		search_start(op, "/", on_searched_below);
+	else if (rv == -EACCES && may_have_expired(op))
+		search_start(op, "", on_searched_itself);
 	else if (rv)
 		http_op_answer(http, rv);
 	else if (azure_op_found_directory(op))

@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "ufs/gcs/gcs_json.h"
+#include "ufs/ufs_expiry.h"
 
 void gcs_op_init(struct gcs_op *op, struct ufs *u,
 		 const struct http_op_ops *ops, struct ufs_req *req,
@@ -103,6 +104,8 @@ void gcs_op_on_error(struct http_call *c)
 						!op->bearer };
 	const int status = c->req.answer.status;
 
+	if (status == 403)
+		ufs_expiry_note(op->gcs->ufs.env.expiry, false);
 	if (gcs_json_error(status, c->refusal.len ? c->refusal.at : "", &asked,
 			   &c->err))
 		http_call_retry(c);

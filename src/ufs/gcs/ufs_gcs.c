@@ -95,6 +95,10 @@ static int open_by_json(struct gcs *g, const struct ufs_env *env,
 	if (!tokens)
 		return 0;
 	config.proxies = g->http.proxies;
+	config.expiry = env->expiry;
+	config.origin = g->identity.file          ? g->identity.file
+			: g->identity.credentials ? "the mount's options"
+						  : "the metadata server";
 	g->bearer = bearer_new(&config);
 	config.make = gcs_identity_write_token;
 	g->write_bearer = bearer_new(&config);

@@ -6,12 +6,24 @@
 #include "codec/url.h"
 #include "ufs/s3/s3_adapt.h"
 #include "ufs/s3/s3_request.h"
+#include "ufs/ufs_expiry.h"
 
 enum { MAX_RENEWALS = 3 /* of keys, for one call */ };
 
 static struct s3_call *to_call(struct http_call *http)
 {
 	return container_of(http, struct s3_call, http);
+}
+
+static void s3_call_note_expiry(struct s3_call *call, bool expired,
+				const char *advice)
+{
+	struct err *err = &call->http.err;
+
+	ufs_expiry_note(call->s3->ufs.env.expiry, expired);
+	if (expired)
+		err_set(err, err->code, "%s; %s %s", err->msg, advice,
+			s3_credentials_origin(call->s3->credentials));
 }
 
 /* ---- the request ---- */
@@ -50,6 +62,8 @@ static void s3_call_make(struct http_call *http)
 		http_call_send(http);
 		return;
 	}
+	ufs_expiry_note_renewal(call->s3->ufs.env.expiry,
+				s3_credentials_need_command(c));
 	call->keys.done = on_keys;
 	s3_credentials_wait(c, &call->keys);
 }
@@ -60,10 +74,16 @@ static void on_keys(struct s3_keys_wait *w, int code, const struct err *err)
 	struct http_call *http = &call->http;
 
 	if (!code) {
+		ufs_expiry_note_renewal(call->s3->ufs.env.expiry, false);
 		s3_call_make(http);
 		return;
 	}
 	http->err = *err;
+	/* An issuer that is down is an outage.  A command does not say why it
+	 * fails, but mostly its login has expired. */
+	if (code != -EAGAIN ||
+	    s3_credentials_need_command(call->s3->credentials))
+		s3_call_note_expiry(call, true, "check");
 	if (code == -EAGAIN) {
 		http->err.code = -EIO;
 		http_call_retry(http);
@@ -123,6 +143,7 @@ static void s3_call_refused(struct s3_call *call, const struct s3_error *e)
 {
 	const int status = call->http.req.answer.status;
 	struct s3 *s3 = call->s3;
+	const struct s3_keys *keys = s3_credentials_keys(s3->credentials);
 	bool of_keys, passes;
 
 	memcpy(call->refused, e->code, sizeof(call->refused));
@@ -130,14 +151,26 @@ static void s3_call_refused(struct s3_call *call, const struct s3_error *e)
 	s3_error_answer(&call->http.err, &s3->config, status, &call->answer, e);
 	/* A mount begins with a listing.  S3 does not name this cause. */
 	if (status == 403 && !call->key && !call->step &&
-	    !s3->config.requester_pays &&
-	    s3_credentials_keys(s3->credentials) &&
+	    !s3->config.requester_pays && keys &&
 	    strcmp(e->code, "AccessDenied") == 0)
 		err_set(&call->http.err, call->http.err.code,
 			"%s, and whether it needs s3.requester-pays=true",
 			call->http.err.msg);
 	of_keys = s3_error_is_of_keys(status, &call->answer, e,
 				      s3->config.region);
+	/* A HEAD gets no code, so a lookup follows it with a GET or a listing.
+	 * Some servers refuse expired keys like unknown ones. */
+	if (of_keys && e->code[0])
+		s3_call_note_expiry(
+			call,
+			s3_error_is_expiry(e) ||
+				s3_credentials_have_ended(s3->credentials),
+			"renew");
+	else if (of_keys && status == 400 && e->silent && keys &&
+		 keys->session_token)
+		err_set(&call->http.err, call->http.err.code,
+			"400; the credentials may have expired: renew %s",
+			s3_credentials_origin(s3->credentials));
 	passes = s3_error_is_transient(status, e);
 	call->http.throttled |= s3_error_is_throttling(e);
 	if (s3_adapt(call, e))

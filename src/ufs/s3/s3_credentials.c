@@ -27,7 +27,7 @@ struct s3_credentials {
 	struct loop *loop;
 	struct http_proxies *proxies;
 	time_t (*wall)(void);
-	char *region, *ca_file;
+	char *region, *ca_file, *origin;
 	struct s3_keys keys;
 	unsigned number;
 	time_t renew_at; /* wall clock; 0: never */
@@ -44,7 +44,7 @@ struct s3_credentials {
 	/* what gives out keys */
 	struct s3_issuer *issuer; /* NULL: nothing does */
 	bool guessed;             /* perhaps there is none */
-	bool asking;
+	bool asking, needs_command;
 	unsigned failures;
 	uint64_t pause_until_ms, asked_ms;
 	struct err err; /* why there are none */
@@ -205,6 +205,9 @@ static void set_issuer(struct s3_credentials *c,
 	struct s3_issuer_config full;
 	struct s3_issuer *old = c->issuer;
 
+	c->needs_command = false;
+	for (const struct s3_issuer_config *i = config; i; i = i->source)
+		c->needs_command |= i->kind == S3_PROCESS;
 	c->issuer = NULL;
 	if (config) {
 		full = *config;
@@ -218,6 +221,12 @@ static void set_issuer(struct s3_credentials *c,
 	c->asking = false;
 	c->failures = 0;
 	c->pause_until_ms = c->asked_ms = 0;
+}
+
+static void set_origin(struct s3_credentials *c, const struct s3_source *s)
+{
+	free(c->origin);
+	c->origin = s->origin ? mem_str(s->origin) : NULL;
 }
 
 static time_t system_wall(void)
@@ -269,6 +278,7 @@ static int find_keys(struct s3_credentials *c,
 		c->watched = s.watched;
 		c->guessed = s.guessed;
 		set_issuer(c, s.issuer);
+		set_origin(c, &s);
 		register_keys(c);
 	}
 	s3_source_close(&s);
@@ -313,6 +323,7 @@ void s3_credentials_free(struct s3_credentials *c)
 	s3_keys_close(&c->keys);
 	s3_profile_place_close(&c->profile);
 	free((char *)(uintptr_t)c->tokens.value);
+	free(c->origin);
 	free(c->region);
 	free(c->ca_file);
 	free(c);
@@ -344,6 +355,7 @@ static void take_changed(struct s3_credentials *c, struct s3_source *s)
 	} else {
 		return;
 	}
+	set_origin(c, s);
 	log_info("storage credentials reloaded", "file=%s profile=%s",
 		 c->profile.credentials, c->profile.name);
 }
@@ -397,6 +409,21 @@ unsigned s3_credentials_number(const struct s3_credentials *c)
 bool s3_credentials_missing(const struct s3_credentials *c)
 {
 	return !c->anonymous && !has_keys(c);
+}
+
+const char *s3_credentials_origin(const struct s3_credentials *c)
+{
+	return c->origin ? c->origin : "the credentials";
+}
+
+bool s3_credentials_need_command(const struct s3_credentials *c)
+{
+	return c->needs_command;
+}
+
+bool s3_credentials_have_ended(const struct s3_credentials *c)
+{
+	return c->keys.expires && c->keys.expires <= c->wall();
 }
 
 /* For an answer that is on its way, or for nothing. */

@@ -53,6 +53,12 @@ const struct s3_keys *s3_credentials_keys(const struct s3_credentials *c);
 unsigned s3_credentials_number(const struct s3_credentials *c);
 /* Nothing is signed because no keys were found anywhere. */
 bool s3_credentials_missing(const struct s3_credentials *c);
+/* Names the place that the keys come from, for messages. */
+const char *s3_credentials_origin(const struct s3_credentials *c);
+/* Whether a renewal runs a credential_process. */
+bool s3_credentials_need_command(const struct s3_credentials *c);
+/* Whether the keys have a known end, and it has passed. */
+bool s3_credentials_have_ended(const struct s3_credentials *c);
 
 /* Who waits; zeroed, then left alone until `done`, which comes once, never
  * before the call that began it returns. */

@@ -7,6 +7,8 @@
 #include "ufs/http/http_answer.h"
 
 static const char throttling[] = "the storage is throttling requests";
+/* s3_error_answer() leaves this advice to a caller that knows their source. */
+static const char expired[] = "renew the credentials";
 static const char virtual_hosts[] =
 	"set s3.path-style=false, or addressing_style = virtual in the AWS "
 	"profile";
@@ -60,8 +62,8 @@ static const struct meaning {
 	{ NULL, "must be made to API port", 0, FINAL,
 	  "s3.endpoint is MinIO's console: use the port of its API" },
 	{ "SecurityTokenExpired", NULL, -EACCES, OF_KEYS,
-	  "renew aws.sessionToken, aws.accessKeyId and aws.secretKey" }, /* Aliyun
-									  */
+	  expired }, /* Aliyun */
+	{ NULL, "token has expired", -EACCES, OF_KEYS, expired },
 	{ "AccessDenied", NULL, -EACCES, OF_KEYS,
 	  "check that these credentials may list and read this bucket" },
 	{ "InvalidAccessKeyId", NULL, -EACCES, OF_KEYS,
@@ -69,10 +71,8 @@ static const struct meaning {
 	  "issued it" },
 	{ "SignatureDoesNotMatch", NULL, -EACCES, OF_KEYS,
 	  "check aws.secretKey, and that no comment follows it in its file" },
-	{ "ExpiredToken", NULL, -EACCES, OF_KEYS,
-	  "renew aws.sessionToken, aws.accessKeyId and aws.secretKey" },
-	{ "TokenRefreshRequired", NULL, -EACCES, OF_KEYS,
-	  "renew aws.sessionToken, aws.accessKeyId and aws.secretKey" },
+	{ "ExpiredToken", NULL, -EACCES, OF_KEYS, expired },
+	{ "TokenRefreshRequired", NULL, -EACCES, OF_KEYS, expired },
 	{ "InvalidToken", NULL, -EACCES, OF_KEYS, "check aws.sessionToken" },
 	/* Gone with all that is cached of it, or only away: some storages
 	 * say so while their disks are. */
@@ -143,6 +143,13 @@ bool s3_error_is_throttling(const struct s3_error *e)
 	const struct meaning *m = find_meaning(e);
 
 	return m && m->advice == throttling;
+}
+
+bool s3_error_is_expiry(const struct s3_error *e)
+{
+	const struct meaning *m = find_meaning(e);
+
+	return m && m->advice == expired;
 }
 
 bool s3_error_is_of_keys(int status, const struct s3_answer *a,
@@ -219,7 +226,7 @@ static const char *find_advice(const struct s3_config *c, int status,
 		       "that the storage accepts Signature Version 4, and "
 		       "these credentials";
 	if (m || e->code[0])
-		return m ? m->advice : NULL;
+		return m && m->advice != expired ? m->advice : NULL;
 	if (status == 403 || status == 401)
 		return "check that these credentials may list and read this "
 		       "bucket";

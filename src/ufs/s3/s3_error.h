@@ -21,6 +21,8 @@
 /* Whether the same request may succeed a little later. */
 bool s3_error_is_transient(int status, const struct s3_error *e);
 bool s3_error_is_throttling(const struct s3_error *e);
+/* Whether the storage says that the credentials have expired. */
+bool s3_error_is_expiry(const struct s3_error *e);
 
 /* Whether other keys may make the difference.  An answer to HEAD has no code;
  * `region` is the one that it was signed for. */

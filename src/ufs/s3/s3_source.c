@@ -120,6 +120,8 @@ static int from_options(struct s3_source *s, const struct s3_source_config *c,
 	if (id) {
 		set_keys(&s->keys, id, secret,
 			 ufs_option_text(o, "aws.sessionToken", NULL));
+		s->origin =
+			"aws.sessionToken, aws.accessKeyId and aws.secretKey";
 		return 1;
 	}
 	if (!role)
@@ -127,6 +129,7 @@ static int from_options(struct s3_source *s, const struct s3_source_config *c,
 	s->issuer = &s->issuers[0];
 	set_web_identity(s, &s->issuers[0], c, role, file,
 			 ufs_option_text(o, "aws.roleSessionName", NULL));
+	s->origin = keep(s, mem_printf("the web identity token in %s", file));
 	return 1;
 }
 
@@ -159,6 +162,7 @@ static int from_environment(struct s3_source *s,
 
 	if (take_environment(&s->keys, &aws_variables)) {
 		set_expiry(&s->keys, s3_variable("AWS_CREDENTIAL_EXPIRATION"));
+		s->origin = "AWS_SESSION_TOKEN and its keys in the environment";
 		return 1;
 	}
 	/* A variable completes a profile that has half of a web identity. */
@@ -173,6 +177,7 @@ static int from_environment(struct s3_source *s,
 	set_web_identity(
 		s, &s->issuers[0], c, role, file,
 		s3_setting("AWS_ROLE_SESSION_NAME", p->role_session_name));
+	s->origin = keep(s, mem_printf("the web identity token in %s", file));
 	return 1;
 }
 
@@ -494,6 +499,10 @@ static int from_profile(struct s3_source *s, const struct s3_source_config *c,
 	else if (rv == ISSUER)
 		s->issuer = &s->issuers[0];
 	set_expiry(&s->keys, p->expiration);
+	if (rv != NOTHING)
+		s->origin = keep(s, mem_printf("the profile %s in %s or %s",
+					       at->name, at->credentials,
+					       at->config));
 	return rv != NOTHING;
 }
 
@@ -517,7 +526,12 @@ int s3_source_find(struct s3_source *s, const struct s3_source_config *c,
 	if (!rv && c->variables &&
 	    !ufs_option_text(c->options, "aws.profile", NULL) &&
 	    !ufs_option_text(c->options, "aws.credentialsFile", NULL)) {
-		take_environment(&s->keys, c->variables);
+		if (take_environment(&s->keys, c->variables))
+			s->origin = keep(
+				s,
+				mem_printf(
+					"%s and its token in the environment",
+					c->variables->id));
 		return 0;
 	}
 	if (!rv && !c->variables &&
@@ -529,8 +543,12 @@ int s3_source_find(struct s3_source *s, const struct s3_source_config *c,
 		rv = from_container(s, &s->issuers[0], c, err);
 		if (!rv && (c->amazon || instance_url(s, c)))
 			rv = from_instance(s, &s->issuers[0], c);
-		if (rv > 0)
+		if (rv > 0) {
 			s->issuer = &s->issuers[0];
+			s->origin = s->issuer->kind == S3_CONTAINER
+					    ? "the container's role"
+					    : "the instance's role";
+		}
 	}
 	return rv < 0 ? rv : 0;
 }

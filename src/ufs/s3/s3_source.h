@@ -47,11 +47,12 @@ struct s3_source {
 	/* Profile files supply the credentials, or would take precedence if
 	 * they had any. */
 	bool watched;
+	const char *origin; /* for messages; NULL if nothing was found */
 
 	/* private */
 	struct s3_issuer_config issuers[S3_MAX_ROLES];
 	struct s3_profile profiles[S3_MAX_ROLES];
-	char *strings[2 * S3_MAX_ROLES + 4];
+	char *strings[2 * S3_MAX_ROLES + 5];
 	unsigned n_strings;
 };
 
