@@ -114,6 +114,7 @@ static void download_make(struct http_call *c)
 	http_call_add(c, "Accept-Encoding", "gzip");
 	gcs_media_clear(&d->media);
 	c->req.on_field = on_field;
+	c->version_field = "x-goog-generation";
 	gcs_op_send(c);
 }
 

@@ -3,8 +3,9 @@
  *
  * A request is alone in being slow if one that was sent later has succeeded in
  * time.  Without such proof, everything counts as slow if several requests lag,
- * or if the last success was overdue.  A program that sends one request at a
- * time gives no proof either way, so one such hedge may be running.
+ * and as slow as the last success if that was overdue.  A program that sends
+ * one request at a time gives no proof either way, so one such hedge may be
+ * running.
  */
 #include "ufs/http/hedge_policy.h"
 
@@ -101,7 +102,8 @@ bool hedge_policy_begin_hedge(struct hedge_policy *p,
 			      unsigned lagging)
 {
 	if (now_ms < p->quiet_until_ms || lagging > LAGGING_MAX ||
-	    p->last_was_overdue || p->credit - COST < -FREE_HEDGES * COST ||
+	    now_ms < r->sent_ms + FACTOR * p->overdue_ms ||
+	    p->credit - COST < -FREE_HEDGES * COST ||
 	    p->running >= (is_overtaken(p, r) ? RUNNING_MAX : 1) ||
 	    !has_taken(p, r, now_ms, 1))
 		return false;
@@ -122,8 +124,8 @@ void hedge_policy_note_success(struct hedge_policy *p,
 	struct hedge_samples *s = &p->samples[r->kind][size_class(r)];
 	const uint64_t ms = now_ms > r->sent_ms ? now_ms - r->sent_ms : 0;
 
-	p->last_was_overdue = has_taken(p, r, now_ms, 1);
-	if (!p->last_was_overdue)
+	p->overdue_ms = has_taken(p, r, now_ms, 1) ? ms : 0;
+	if (!p->overdue_ms)
 		p->timely_sent_ms = MAX(p->timely_sent_ms, r->sent_ms);
 	p->credit = MIN(p->credit + 1, SAVED_HEDGES * COST);
 	s->ms[s->next] = (uint32_t)MIN(ms, UINT32_MAX);

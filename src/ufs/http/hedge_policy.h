@@ -41,7 +41,7 @@ struct hedge_policy {
 	unsigned running;        /* hedges */
 	uint64_t timely_sent_ms; /* the latest request that succeeded in time */
 	uint64_t quiet_until_ms;
-	bool last_was_overdue;
+	uint64_t overdue_ms; /* what the last success took, if it was overdue */
 };
 
 /* Returns the time after which the request is overdue, or UINT64_MAX. */

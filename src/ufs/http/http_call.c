@@ -301,6 +301,7 @@ static void http_call_submit(struct http_call *c)
 	r->holds_body = upload || c->listing;
 	r->finds_missing = !upload && !c->ranged && !c->version;
 	r->is_versioned = c->confirms_version || (c->ranged && c->version);
+	r->version_field = c->version_field;
 	r->refusal = &c->refusal;
 	http_race_start(&s->hedger, r);
 }

@@ -147,6 +147,7 @@ struct http_call {
 	bool hedges_upload;
 	/* The driver confirms the version after the read. */
 	bool confirms_version;
+	const char *version_field; /* as in struct http_race */
 	/*
 	 * Receives data of a successful response, starting at offset `from` +
 	 * `received`.  After an interruption, delivery restarts at the first

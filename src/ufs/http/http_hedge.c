@@ -20,6 +20,7 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
 #include <sys/param.h>
 
 #include "base/crc64nvme.h"
@@ -66,6 +67,22 @@ static void response_add_field(struct http_response *x, const char *name,
 	text_addn(&x->fields, value, strlen(value) + 1);
 }
 
+/* Returns "" if the response lacks the field. */
+static const char *response_field(const struct http_response *x,
+				  const char *wanted)
+{
+	const char *name, *value;
+
+	for (size_t at = 0; at < x->fields.len;) {
+		name = x->fields.at + at;
+		value = name + strlen(name) + 1;
+		at += strlen(name) + strlen(value) + 2;
+		if (strcasecmp(name, wanted) == 0)
+			return value;
+	}
+	return "";
+}
+
 /* The location belongs to a handle that the next request may take. */
 static void response_end(struct http_response *x, struct http_req *req, int rv)
 {
@@ -106,7 +123,7 @@ static bool race_is_success(const struct http_race *r,
 
 static bool race_needs_crc(const struct http_race *r)
 {
-	return !r->is_versioned && r->req.answer.etag[0] != '"';
+	return !r->is_versioned && r->streamed.etag[0] != '"';
 }
 
 /* Gives the owner the headers and the body from `skip` on.  Returns false if it
@@ -135,7 +152,8 @@ static int race_take_hedge(struct http_race *r)
 	struct http_req *req = &r->req;
 
 	text_clear(r->refusal);
-	req->answer = hedge->req.answer;
+	if (!r->streams)
+		req->answer = hedge->req.answer;
 	req->location = hedge->req.location;
 	response_end(&r->first, req, 0);
 	req->proxy = hedge->req.proxy;
@@ -238,9 +256,13 @@ static bool hedge_on_body(struct http_req *req, const void *data, size_t len)
 static bool hedge_continues_first(const struct http_hedge *hedge)
 {
 	const struct http_race *r = hedge->race;
-	const struct http_answer *a = &r->req.answer, *b = &hedge->req.answer;
+	const struct http_answer *a = &r->streamed, *b = &hedge->req.answer;
 	const struct text *body = &hedge->response.body;
 
+	if (r->version_field &&
+	    strcmp(response_field(&r->first, r->version_field),
+		   response_field(&hedge->response, r->version_field)) != 0)
+		return false;
 	return a->status == b->status && a->length == b->length &&
 	       a->range_from == b->range_from && a->range_to == b->range_to &&
 	       a->range_size == b->range_size && a->mtime_s == b->mtime_s &&
@@ -396,6 +418,8 @@ static bool first_on_body(struct http_req *req, const void *data, size_t len)
 
 	if (req->answer.status / 100 != 2)
 		return r->owner.on_body(req, data, len);
+	if (!x->received)
+		r->streamed = req->answer;
 	x->received += len;
 	if (race_needs_crc(r))
 		r->crc = crc64nvme(r->crc, data, len);

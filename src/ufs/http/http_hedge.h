@@ -42,6 +42,8 @@ struct http_race {
 	/* The caller verifies the version, so all responses with the same
 	 * standard headers have the same bytes. */
 	bool is_versioned;
+	/* NULL, or a header that names the version in place of the ETag. */
+	const char *version_field;
 	/* Is emptied if the hedge wins.  on_body() gets the body of a failure
 	 * as it comes, and must keep it only here. */
 	struct text *refusal;
@@ -69,6 +71,8 @@ struct http_race {
 	} first;
 	bool streams; /* The owner has got a part of the first response. */
 	uint64_t crc; /* of that part, if nothing else identifies it */
+	/* As it came.  The owner may complete the one in `req`. */
+	struct http_answer streamed;
 	bool is_decided, hedge_won, cancelled;
 };
 

@@ -141,6 +141,16 @@ static void nothing_is_hedged_while_the_storage_throttles(
 	assert_true(f.hedges > 0);
 }
 
+static void a_stall_is_hedged_after_a_slow_success(void **state ATTR_UNUSED)
+{
+	struct hedge_request r = { HEDGE_READ, SMALL, 0, 1000 };
+
+	hedge_policy_note_success(&f.policy, &r, 4000);
+	r.sent_ms = 4000;
+	assert_false(hedge_policy_begin_hedge(&f.policy, &r, 12000, 1));
+	assert_true(hedge_policy_begin_hedge(&f.policy, &r, 13000, 1));
+}
+
 static uint64_t limit_ms(enum hedge_kind kind, uint64_t size, uint64_t received)
 {
 	return hedge_policy_limit_ms(
@@ -167,4 +177,5 @@ TEST_MAIN(TEST_WITH(a_tail_is_cut),
 	  TEST_WITH(hedges_are_two_percent_plus_a_few),
 	  TEST_WITH(nothing_is_hedged_while_everything_is_slow),
 	  TEST_WITH(nothing_is_hedged_while_the_storage_throttles),
+	  TEST_WITH(a_stall_is_hedged_after_a_slow_success),
 	  TEST_WITH(a_request_is_compared_with_its_like))

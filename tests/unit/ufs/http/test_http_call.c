@@ -692,6 +692,38 @@ static void a_hedge_never_continues_other_bytes(void **state ATTR_UNUSED)
 	assert_string_equal(f.bytes, "01234");
 }
 
+/* The driver for Google does this. */
+static int replace_etag(struct http_call *c)
+{
+	strcpy(c->req.answer.etag, "7");
+	return 0;
+}
+
+#define GENERATION(n, body)                                       \
+	"HTTP/1.1 200 OK\r\nGeneration: " n "\r\nETag: \"e\"\r\n" \
+	"Content-Length: 10\r\n\r\n" body
+
+static void a_hedge_continues_a_version_that_is_no_etag(
+	void **state ATTR_UNUSED)
+{
+	static const struct http_call_ops ops = { .make = make,
+						  .check = replace_etag };
+
+	for (int unversioned = 0; unversioned < 2; unversioned++) {
+		f.is_unversioned = unversioned;
+		hedging(&ops);
+		f.call.req.on_field = count_field;
+		f.call.version_field = "generation";
+		stall_until_hedged(GENERATION("7", "01234"));
+		assert_hedge_loses(GENERATION("8", "01234fghij"));
+		stall_until_hedged(GENERATION("7", "01234"));
+		answer(GENERATION("7", "0123456789"));
+		run(0);
+		assert_string_equal(f.bytes, "0123456789");
+		assert_string_equal(f.call.req.answer.etag, "7");
+	}
+}
+
 static void a_listing_comes_whole_from_the_winner(void **state ATTR_UNUSED)
 {
 	hedging(&plain);
@@ -763,6 +795,7 @@ TEST_MAIN(TEST_WITH(an_interrupted_range_is_resumed),
 	  TEST_WITH(bytes_that_come_again_do_not_extend_the_retry_time),
 	  TEST_WITH(a_hedge_replaces_or_continues_a_response),
 	  TEST_WITH(a_hedge_never_continues_other_bytes),
+	  TEST_WITH(a_hedge_continues_a_version_that_is_no_etag),
 	  TEST_WITH(a_listing_comes_whole_from_the_winner),
 	  TEST_WITH(a_hedge_that_fails_does_not_win),
 	  TEST_WITH(a_hedge_needs_memory_for_buffers),
