@@ -120,6 +120,8 @@ struct ufs_write {
 	/* For a put or a new directory: nothing is known at `path`, so nothing
 	 * is looked for (ufs_links.h). */
 	bool vacant;
+	/* For put and stage: an earlier attempt has failed. */
+	bool repeated;
 	/* Applies to `path` for a put, and to `to` for a copy or a file
 	 * rename. */
 	struct ufs_condition condition;

@@ -298,6 +298,7 @@ static void http_call_submit(struct http_call *c)
 		  : c->listing && !c->single_object ? HEDGE_LISTING
 						    : HEDGE_READ;
 	r->size = upload ? upload->len : c->ranged ? c->to - c->from + 1 : 0;
+	r->allowed = c->hedges_upload;
 	r->holds_body = upload || c->listing;
 	r->finds_missing = !upload && !c->ranged && !c->version;
 	r->is_versioned = c->confirms_version || (c->ranged && c->version);

@@ -143,8 +143,9 @@ struct http_call {
 	 * call is not patient.  With 1, not even throttling repeats it. */
 	unsigned max_attempts;
 	bool ignores_retry_after;
-	/* The upload may be sent twice at once, and a copy may land late. */
-	bool hedges_upload;
+	/* While this points to true, the upload may be sent twice at once, and
+	 * a copy may land late. */
+	const bool *hedges_upload;
 	/* The driver confirms the version after the read. */
 	bool confirms_version;
 	const char *version_field; /* as in struct http_race */

@@ -337,7 +337,8 @@ static bool race_may_hedge(const struct http_race *r,
 {
 	const struct http_hedger *h = r->hedger;
 
-	return !r->hedged && now_ms >= q->sent_ms + HEDGE_AFTER_MS &&
+	return !r->hedged && (!r->allowed || *r->allowed) &&
+	       now_ms >= q->sent_ms + HEDGE_AFTER_MS &&
 	       (r->req.upload || q->size <= RECORDED_MAX) &&
 	       (q->received || hedge_policy_limit_ms(&h->policy, q) <
 				       h->stall_s * UINT64_C(1000));

@@ -36,9 +36,10 @@ struct http_race {
 	/* set by the caller before each start */
 	struct http_req req;
 	enum hedge_kind kind;
-	uint64_t size;      /* of the transfer, or 0 if it is not known */
-	bool holds_body;    /* It is a document, which is useless in part. */
-	bool finds_missing; /* A 404 is a success. */
+	uint64_t size;       /* of the transfer, or 0 if it is not known */
+	bool holds_body;     /* It is a document, which is useless in part. */
+	bool finds_missing;  /* A 404 is a success. */
+	const bool *allowed; /* NULL, or no hedge is sent while it is false */
 	/* The caller verifies the version, so all responses with the same
 	 * standard headers have the same bytes. */
 	bool is_versioned;

@@ -6,6 +6,7 @@
 
 #include <errno.h>
 #include <openssl/evp.h>
+#include <openssl/md5.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -134,12 +135,30 @@ static bool is_locked(struct s3_step *s)
 	       strstr(message, "WORM protected");
 }
 
+static bool step_etag_is_md5(const struct s3_step *s)
+{
+	const char *sent = http_step_field(&s->http, "Content-MD5");
+	unsigned char md5[MD5_DIGEST_LENGTH], text[HTTP_MD5_TEXT];
+	const char *etag = s->call.http.req.answer.etag;
+
+	etag += etag[0] == '"';
+	if (!sent || strcspn(etag, "\"") != 2 * sizeof(md5))
+		return false;
+	for (size_t i = 0; i < sizeof(md5); i++)
+		if (sscanf(etag + 2 * i, "%2hhx", &md5[i]) != 1)
+			return false;
+	EVP_EncodeBlock(text, md5, sizeof(md5));
+	return strcmp(sent, (const char *)text) == 0;
+}
+
 static void on_done(struct s3_call *call, int rv)
 {
 	struct s3_step *s = container_of(call, struct s3_step, call);
 	struct err *err = &call->http.err;
 	size_t i;
 
+	if (!rv && call->http.hedges_upload)
+		s3_write_of(s->http.write)->etags_are_md5 = step_etag_is_md5(s);
 	for (i = 0; rv && rv != -ECANCELED && i < ARRAY_SIZE(write_errors); i++)
 		if (strcmp(call->refused, write_errors[i].code) == 0)
 			rv = err->code = write_errors[i].rv;
@@ -198,14 +217,20 @@ void s3_step_add_encryption(struct http_step *s)
 			      "%s", c->kms_key);
 }
 
-/* The loser may replace the winner's part, under encryption with another ETag.
- * The upload must then begin again, which a stream cannot. */
-static bool step_may_be_hedged(const struct http_step *s)
+/*
+ * The loser may replace the winner's part.  That is harmless if ETags are MD5s,
+ * which under most kinds of encryption they are not.  A server that rejects the
+ * part even so makes the upload begin again.  A stream cannot do that, and no
+ * other upload risks it twice.
+ */
+static const bool *step_hedge_condition(const struct http_step *s)
 {
 	const struct s3_write *x = s3_write_of(s->write);
 
-	return s->part && x->upload_id && s->upload.len &&
-	       !s->upload.may_publish && !x->streams;
+	if (!s->part || !x->upload_id || !s->upload.len ||
+	    s->upload.may_publish || x->streams || x->http.w->repeated)
+		return NULL;
+	return &x->etags_are_md5;
 }
 
 static void step_start(struct http_step *http)
@@ -221,7 +246,7 @@ static void step_start(struct http_step *http)
 	call->http.head = strcmp(http->method, "HEAD") == 0;
 	call->http.unsized = true;
 	call->http.max_attempts = UFS_ATTEMPTS_USUAL;
-	call->http.hedges_upload = step_may_be_hedged(http);
+	call->http.hedges_upload = step_hedge_condition(http);
 	call->key = s->key;
 	call->query = http->query.at;
 	call->step = http;

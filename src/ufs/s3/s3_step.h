@@ -19,6 +19,7 @@ struct s3_write {
 	char *upload_id; /* URL-encoded */
 	char **etags;    /* by part, without quotes */
 	size_t n_etags;
+	bool etags_are_md5; /* as the latest part has shown */
 	/* A response was lost, so an upload with an unknown ID may exist. */
 	bool stray;
 	/* A put in parts has a tag, as KMS makes its ETag unpredictable. */

@@ -98,6 +98,7 @@ void storage_call_write(struct storage_call *op, ufs_write_fn fn,
 			storage_call_fn done)
 {
 	op->write.may_publish = may_publish;
+	op->write.repeated = op->exec->req->again;
 	/* The next `acached run` must recognize a write whose end is lost. */
 	op->write.tagged |= op->exec->executor->hints.workers != 0;
 	if (op_begin(op, true, done))

@@ -3,6 +3,7 @@
 The slow requests here last until the test ends them, and nothing times out.
 """
 
+import hashlib
 import itertools
 import os
 import threading
@@ -10,7 +11,6 @@ import threading
 import pytest
 from test_pushback import count, fill, mount, read_all
 
-import acached
 from amazon_s3 import AmazonS3, Handler, S3Error
 
 pytestmark = pytest.mark.hedging
@@ -99,7 +99,15 @@ def test_the_first_request_may_still_win(cluster, s3):
     assert len(seen) == 2
 
 
+def use_md5_etags(s3):
+    new_object = s3.new_object
+    s3.new_object = lambda data, headers=(), suffix="": new_object(
+        data, headers)._replace(
+            etag='"%s%s"' % (hashlib.md5(data).hexdigest(), suffix))
+
+
 def test_a_part_is_hedged(cluster, s3):
+    use_md5_etags(s3)
     top = mount(cluster, s3, *PATIENT)
     seen = hold_first(s3, is_part(2))
     (top / "large").write_bytes(LARGE)
@@ -109,30 +117,38 @@ def test_a_part_is_hedged(cluster, s3):
     assert len(seen) == 2 and seen[0].query == seen[1].query
 
 
+def test_no_part_is_hedged_unless_etags_are_md5s(cluster, s3):
+    """No header of this server says that it encrypts."""
+    top = mount(cluster, s3, "s3.timeout=4")
+    hold_first(s3, is_part(2))
+    (top / "large").write_bytes(LARGE)
+    cluster.fs("persist", "/d")
+    same = s3.get("large") == LARGE
+    assert same and count(s3, "begin") == 1
+    assert "no data received for 4 seconds" in cluster.log_text()
+
+
 @pytest.mark.parametrize("write_type, mode", [
     ("async_through", "wb"), ("through", "xb")])
-def test_an_upload_begins_again_after_the_loser_has_landed(
-        cluster, s3, write_type, mode):
-    """The late part has another ETag, as under encryption."""
-    top = mount(cluster, s3, *PATIENT)
+def test_an_upload_begins_again_without_hedges(cluster, s3, write_type, mode):
+    use_md5_etags(s3)
+    top = mount(cluster, s3, "s3.timeout=4")
     cluster.fs("setWriteType", "/d", write_type)
-    seen = hold_first(s3, is_part(2))
+    hold_first(s3, is_part(2))
     hold = s3.before
 
     def before(q):
-        if q.operation == "complete":
-            s3.go.set()
-            acached.wait_for("the loser", lambda: seen[0] in s3.requests)
-        hold(q)
+        if count(s3, "begin") > 1:
+            hold(q)
+        elif q.operation == "complete":
+            raise S3Error(400, "InvalidPart")
     s3.before = before
     with open(top / "large", mode) as f:
         f.write(LARGE)
     cluster.fs("persist", "/d")
     same = s3.get("large") == LARGE
-    assert same and not s3.uploads
-    *refused, last = (q.status for q in s3.requests
-                      if q.operation == "complete")
-    assert (set(refused), last, count(s3, "begin")) == ({400}, 200, 2)
+    assert same and not s3.uploads and count(s3, "begin") == 2
+    assert "no data received for 4 seconds" in cluster.log_text()
 
 
 @pytest.mark.parametrize("operation, options", [
