@@ -42,12 +42,6 @@
 #define WHOLE_SEEKS 4
 #define WHOLE_SHARE 64
 
-/* Once 1/LOADED_SHARE of such a file has been read, the next one needs no
- * seeks.  That one passes this on after 1/NEXT_SHARE, because it may be cached
- * before its reader gets further. */
-#define LOADED_SHARE 4
-#define NEXT_SHARE   16
-
 struct access_run {
 	uint64_t start, end;
 	uint64_t read_at, began_at; /* the file's `reads` at those times */
@@ -458,26 +452,12 @@ static struct access_advice run_advise(const struct access_pattern *p,
 static bool note_tensor_read(struct access_pattern *p, uint64_t offset,
 			     uint64_t len)
 {
-	struct access_history *h = p->history;
-	bool whole;
-
-	if (p->tensor_bytes <= STREAM_MIN &&
-	    p->tensor_bytes + len > STREAM_MIN) {
-		p->is_next_shard = h->loads_weights;
-		h->loads_weights = false;
-	}
 	p->tensor_seeks += offset > p->tensor_at + ACCESS_UNIT ||
 			   offset + 2 * len + ACCESS_UNIT < p->tensor_at;
 	p->tensor_at = offset + len;
 	p->tensor_bytes += len;
-	whole = p->is_next_shard ||
-		(p->tensor_seeks >= WHOLE_SEEKS &&
-		 p->tensor_bytes >= p->length / WHOLE_SHARE);
-	if (whole &&
-	    p->tensor_bytes >=
-		    p->length / (p->is_next_shard ? NEXT_SHARE : LOADED_SHARE))
-		h->loads_weights = true;
-	return whole;
+	return p->tensor_seeks >= WHOLE_SEEKS &&
+	       p->tensor_bytes >= p->length / WHOLE_SHARE;
 }
 
 struct access_advice access_pattern_note_read(struct access_pattern *p,
@@ -546,5 +526,4 @@ void access_pattern_note_loss(struct access_pattern *p, uint64_t run)
 void access_pattern_note_pause(struct access_pattern *p)
 {
 	p->tensor_bytes = p->tensor_seeks = p->tensor_at = 0;
-	p->is_next_shard = false;
 }

@@ -39,7 +39,6 @@ enum access_kind {
  * history.  Zero it; the fields are private. */
 struct access_history {
 	uint64_t key, runs, reads;
-	bool loads_weights; /* The latest file of weights was being loaded. */
 	struct access_sample {
 		uint64_t first_len, rest; /* its first read, and the others */
 		uint64_t read_at;         /* `reads` at the run's last read */
@@ -57,7 +56,6 @@ struct access_pattern {
 	struct access_run *runs;
 	unsigned n_runs;
 	bool is_weights;
-	bool is_next_shard; /* It has taken over `loads_weights`. */
 	uint64_t tensor_bytes, tensor_seeks, tensor_at;
 };
 

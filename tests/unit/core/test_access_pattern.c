@@ -174,17 +174,13 @@ static bool load_shard(unsigned tensors)
 	return whole;
 }
 
-static void a_shard_is_whole_at_once_after_one_was_loaded(
-	void **state ATTR_UNUSED)
+/* A stage of a pipeline needs one shard, and a few tensors of the next. */
+static void each_shard_needs_several_tensors(void **state ATTR_UNUSED)
 {
-	assert_false(load_shard(3));
-	assert_true(load_shard(5));
-	assert_false(load_shard(1));
-	assert_true(load_shard(32));
-	assert_false(load_shard(0));
-	assert_true(load_shard(3));
-	assert_true(load_shard(1));
-	assert_false(load_shard(1));
+	for (unsigned tensors = 0; tensors <= 5; tensors++) {
+		assert_true(load_shard(32));
+		assert_int_equal(load_shard(tensors), tensors >= 4);
+	}
 }
 
 static void advice_stays_within_the_file(void **state ATTR_UNUSED)
@@ -218,6 +214,6 @@ TEST_MAIN(TEST_WITH(interleaved_readers_each_get_their_kind),
 	  TEST_WITH(record_lengths_are_learned_and_unlearned),
 	  TEST_WITH(shards_are_streamed_while_their_siblings_are),
 	  TEST_WITH(footers_and_near_records_keep_the_prediction),
-	  TEST_WITH(a_shard_is_whole_at_once_after_one_was_loaded),
+	  TEST_WITH(each_shard_needs_several_tensors),
 	  TEST_WITH(a_loss_limits_read_ahead),
 	  TEST_WITH(advice_stays_within_the_file))
