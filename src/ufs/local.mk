@@ -37,6 +37,7 @@ libufs_a_SOURCES += %D%/hdfs/hdfs_step.c %D%/hdfs/hdfs_step.h
 libufs_a_SOURCES += %D%/hdfs/hdfs_token.c %D%/hdfs/hdfs_token.h
 libufs_a_SOURCES += %D%/hdfs/hdfs_write.c %D%/hdfs/hdfs_write.h
 libufs_a_SOURCES += %D%/hdfs/ufs_hdfs.c
+libufs_a_SOURCES += %D%/http/backlog.c %D%/http/backlog.h
 libufs_a_SOURCES += %D%/http/bearer.c %D%/http/bearer.h
 libufs_a_SOURCES += %D%/http/hedge_policy.c %D%/http/hedge_policy.h
 libufs_a_SOURCES += %D%/http/http_addresses.c %D%/http/http_addresses.h

@@ -17,6 +17,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "codec/url.h"
 #include "ufs/http/http_handle.h"
@@ -26,7 +27,7 @@
 #include "ufs/http/http_uploaders.h"
 
 enum {
-	TICK_MS = 500,
+	TICK_MS = 250,
 	PROXY_CONNECT_MS = 10000, /* the proxy resolves and connects, too */
 	NAME_MS = 30000,          /* for the resolver */
 	DEAD_ADDRESS_MS = 30000,  /* how long is remembered that there is one */
@@ -43,8 +44,10 @@ struct http_client {
 	/* Until then the time for a name is not added to that for connecting:
 	 * curl gives half of both to the first address, which is dead. */
 	uint64_t dead_address_ms;
-	struct timer tick; /* runs while any request is active */
-	uint64_t tick_ms;  /* when it is due */
+	/* It runs while a request is active, or connections are scarce. */
+	struct timer tick;
+	uint64_t tick_ms; /* when it is due */
+	unsigned kept;    /* connections that the backlog has counted */
 
 	struct list active; /* of requests that curl has */
 	struct list ended;  /* of requests that were cancelled or are silent */
@@ -59,10 +62,79 @@ static void on_tick(struct timer *t);
 
 static void start_tick(struct http_client *c)
 {
+	if (!list_empty(&c->tick.link))
+		return;
 	c->tick_ms = loop_now_ms(c->loop) + TICK_MS;
-	loop_timer_stop(&c->tick);
 	loop_timer_start(c->loop, &c->tick, TICK_MS, on_tick);
 }
+
+/* ---- servers with a limit on connections (backlog.h) ---- */
+
+static bool http_has_paused(const struct http_client *c)
+{
+	for (struct list *l = c->active.next; l != &c->active; l = l->next)
+		if (list_entry(l, struct http_req, link)->paused)
+			return true;
+	return false;
+}
+
+/* Closes the idle connections whose places are needed.  `ended` is NULL, or the
+ * handle of a request that has just ended. */
+static void http_yield_connections(struct http_client *c,
+				   const struct http_handle *ended)
+{
+	struct backlog *b = http_slots_lock_backlog(&c->slots);
+	const uint64_t now_ms = loop_now_ms(c->loop);
+	uint64_t since_ms;
+
+	if (ended)
+		backlog_note_end(b, ended->connection, ended->silence_ms);
+	if (backlog_is_scarce(b, now_ms) && !http_has_paused(c)) {
+		while (http_sockets_oldest_idle(&c->sockets, &since_ms) &&
+		       backlog_take_idle(b, since_ms, now_ms))
+			http_sockets_end_idle(&c->sockets);
+		if (c->sockets.kept)
+			start_tick(c);
+	}
+	b->kept += c->sockets.kept - c->kept;
+	c->kept = c->sockets.kept;
+	http_slots_unlock_backlog(&c->slots);
+}
+
+static bool is_unanswered_since(const struct http_req *r, uint64_t ms)
+{
+	return r->handle->phase != HTTP_RESOLVING && !r->answer.status &&
+	       !r->paused && r->moved_ms < ms;
+}
+
+static void http_find_waiting(struct http_client *c, uint64_t now_ms)
+{
+	struct backlog *b = http_slots_lock_backlog(&c->slots);
+	const uint64_t since_ms = excess(now_ms, backlog_patience_ms(b));
+	unsigned silent[BACKLOG_WAITING + 1] = { 0 };
+	struct http_req *r;
+	struct list *l;
+	bool found;
+
+	for (l = c->active.next; l != &c->active; l = l->next) {
+		r = list_entry(l, struct http_req, link);
+		silent[r->handle->connection] +=
+			is_unanswered_since(r, since_ms);
+	}
+	found = backlog_note_silent(b, silent, now_ms);
+	http_slots_unlock_backlog(&c->slots);
+	if (!found)
+		return;
+	for (l = c->active.next; l != &c->active; l = l->next) {
+		r = list_entry(l, struct http_req, link);
+		if (r->handle->connection == BACKLOG_NEW &&
+		    is_unanswered_since(r, since_ms))
+			r->handle->connection = BACKLOG_WAITING;
+	}
+	http_slots_alert(&c->slots);
+}
+
+/* ---- requests ---- */
 
 /* Whether the request connects to an address of version 4 or 6. */
 static bool is_address(const struct http_req *r)
@@ -98,8 +170,7 @@ static void http_start(struct http_client *c, struct http_req *r)
 		connect_ms += NAME_MS;
 	http_handle_set(h, r, connect_ms);
 	r->handle = h;
-	if (list_empty(&c->active))
-		start_tick(c);
+	start_tick(c);
 	list_push_back(&c->active, &r->link);
 	http_must(curl_multi_add_handle(c->sockets.multi, h->easy));
 }
@@ -305,7 +376,10 @@ static void http_finish(struct http_req *r, CURLcode code)
 	list_remove(&r->link);
 	if (h) {
 		release_slot(c, r, rv);
+		if (h->connection != BACKLOG_KEPT && r->answer.status)
+			http_sockets_keep(&c->sockets, h->easy);
 		http_must(curl_multi_remove_handle(c->sockets.multi, h->easy));
+		http_yield_connections(c, h);
 		if (!rv && r->answer.status / 100 == 3)
 			r->location = http_handle_location(h);
 		http_handle_clear(h);
@@ -325,6 +399,8 @@ static void http_destroy(struct http_client *c)
 	http_sockets_close(&c->sockets);
 	loop_timer_stop(&c->tick);
 	curl_global_cleanup();
+	http_slots_lock_backlog(&c->slots)->kept -= c->kept;
+	http_slots_unlock_backlog(&c->slots);
 	http_slots_leave(&c->slots);
 	http_proxies_unref(c->proxies);
 	free(c);
@@ -374,6 +450,7 @@ static void on_slot_ready(struct http_slots_user *u)
 {
 	struct http_client *c = container_of(u, struct http_client, slots);
 
+	http_yield_connections(c, NULL);
 	c->busy++;
 	http_leave(c);
 }
@@ -412,6 +489,8 @@ static void on_tick(struct timer *t)
 		list_remove(link);
 		list_push_back(&c->ended, link);
 	}
+	http_find_waiting(c, now);
+	http_yield_connections(c, NULL);
 	c->busy++;
 	if (!list_empty(&c->active))
 		start_tick(c);
@@ -444,6 +523,7 @@ struct http_client *http_client_new(const struct http_config *config)
 
 void http_client_free(struct http_client *c)
 {
+	http_slots_stop_alerts(&c->slots);
 	if (c->uploaders)
 		http_uploaders_free(c->uploaders);
 	if (is_in_use(c))

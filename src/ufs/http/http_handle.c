@@ -8,6 +8,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "codec/url.h"
 #include "ufs/http/http_proxy.h"
@@ -60,10 +61,13 @@ static bool is_read(const struct http_req *r)
 static size_t on_header(char *data, size_t size, size_t n, void *owner)
 {
 	struct http_req *r = owner;
+	const uint64_t now_ms = loop_now_ms(r->handle->loop);
 	size_t len = size * n, end = len;
 	char *line, *value;
 
-	r->moved_ms = loop_now_ms(r->handle->loop);
+	if (r->handle->silence_ms < 0)
+		r->handle->silence_ms = (int64_t)excess(now_ms, r->moved_ms);
+	r->moved_ms = now_ms;
 	while (end && (data[end - 1] == '\n' || data[end - 1] == '\r' ||
 		       data[end - 1] == ' '))
 		end--;
@@ -140,6 +144,8 @@ static curl_socket_t on_socket(void *owner, curlsocktype purpose ATTR_UNUSED,
 	struct http_handle *h = owner;
 
 	http_handle_enter(h, HTTP_CONNECTING);
+	if (h->connection == BACKLOG_KEPT)
+		h->connection = BACKLOG_NEW;
 	return http_sockets_open(h->sockets, next_hop(h->req), &h->dial,
 				 address);
 }
@@ -332,6 +338,8 @@ void http_handle_set(struct http_handle *h, struct http_req *r,
 	h->req = r;
 	h->was_sent = false;
 	h->phase = HTTP_RESOLVING;
+	h->connection = BACKLOG_KEPT; /* unless curl opens a socket */
+	h->silence_ms = -1;
 	/* A storage's page token can make the URL longer than curl accepts.
 	 * The request then fails with CURLE_URL_MALFORMAT. */
 	if (curl_easy_setopt(h->easy, CURLOPT_URL, r->url) != CURLE_OK)

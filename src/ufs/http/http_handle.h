@@ -11,6 +11,7 @@
 
 #include "base/list.h"
 #include "codec/text.h"
+#include "ufs/http/backlog.h"
 #include "ufs/http/http_client.h"
 #include "ufs/http/http_sockets.h"
 #include "ufs/http/http_trust.h"
@@ -28,6 +29,8 @@ struct http_handle {
 	CURL *easy;
 	char error[CURL_ERROR_SIZE]; /* curl's error message, or "" */
 	enum http_phase phase;
+	enum backlog_state connection;
+	int64_t silence_ms; /* before the response, or -1 until it begins */
 
 	/* private */
 	struct loop *loop;

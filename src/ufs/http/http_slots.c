@@ -31,7 +31,9 @@ enum {
 struct http_slots {
 	struct mutex mutex; /* protects all that follows */
 	unsigned users;
+	struct list alertable; /* of users */
 	struct limit limit;
+	struct backlog backlog;
 	struct list queue; /* of requests that wait for a slot */
 	unsigned taken;
 	unsigned first; /* limit until the host name is resolved */
@@ -72,6 +74,7 @@ static struct http_slots *slots_new(const struct http_config *c)
 
 	mutex_init(&s->mutex);
 	list_init(&s->queue);
+	list_init(&s->alertable);
 	s->first = c->first_in_flight ? c->first_in_flight : max;
 	s->name = mem_str(c->name ? c->name : "");
 	s->may_pace = c->min_in_flight == 1;
@@ -103,7 +106,15 @@ void http_slots_join(struct http_slots_user *u, const struct http_config *c,
 	list_init(&u->paced.link);
 	mutex_lock(&s->mutex);
 	s->users++;
+	list_push_back(&s->alertable, &u->link);
 	mutex_unlock(&s->mutex);
+}
+
+void http_slots_stop_alerts(struct http_slots_user *u)
+{
+	mutex_lock(&u->slots->mutex);
+	list_remove(&u->link);
+	mutex_unlock(&u->slots->mutex);
 }
 
 bool http_slots_is_waking(struct http_slots_user *u)
@@ -124,6 +135,7 @@ void http_slots_leave(struct http_slots_user *u)
 	loop_timer_stop(&u->paced);
 	mutex_lock(&s->mutex);
 	assert(list_empty(&u->granted) && !u->waking);
+	list_remove(&u->link);
 	last = --s->users == 0;
 	mutex_unlock(&s->mutex);
 	if (!last)
@@ -188,6 +200,27 @@ static void on_wake(struct task *t)
 	u->ready(u);
 }
 
+static void wake_locked(struct http_slots_user *u)
+{
+	if (u->waking)
+		return;
+	u->waking = true;
+	loop_post(u->loop, &u->wake, on_wake);
+}
+
+void http_slots_alert(struct http_slots_user *u)
+{
+	struct http_slots *s = u->slots;
+
+	mutex_lock(&s->mutex);
+	for (struct list *l = s->alertable.next; l != &s->alertable;
+	     l = l->next)
+		if (l != &u->link)
+			wake_locked(
+				list_entry(l, struct http_slots_user, link));
+	mutex_unlock(&s->mutex);
+}
+
 static void on_paced(struct timer *t)
 {
 	struct http_slots_user *u =
@@ -233,11 +266,13 @@ static struct http_req *choose_paced_locked(struct http_slots *s)
 
 static void grant_locked(struct http_slots *s, struct http_slots_user *caller)
 {
+	const unsigned room = backlog_max_requests(&s->backlog, s->now_ms);
+	const unsigned limit = MAX(MIN(s->limit.now, room), s->limit.min);
 	struct http_slots_user *u;
 	struct http_req *r;
 	uint64_t delay_ms;
 
-	while (!list_empty(&s->queue) && s->taken < s->limit.now) {
+	while (!list_empty(&s->queue) && s->taken < limit) {
 		delay_ms = pace_delay_ms(&s->pace, s->now_ms);
 		if (delay_ms) {
 			loop_timer_stop(&caller->paced);
@@ -257,10 +292,8 @@ static void grant_locked(struct http_slots *s, struct http_slots_user *caller)
 		r->slot.granted = true;
 		list_remove(&r->link);
 		list_push_back(&u->granted, &r->link);
-		if (u != caller && !u->waking) {
-			u->waking = true;
-			loop_post(u->loop, &u->wake, on_wake);
-		}
+		if (u != caller)
+			wake_locked(u);
 	}
 }
 
@@ -319,6 +352,17 @@ void http_slots_note_hold(struct http_slots_user *u)
 	mutex_lock(&u->slots->mutex);
 	u->slots->now_ms = MAX(u->slots->now_ms, loop_now_ms(u->loop));
 	time_throttling_locked(u->slots);
+	mutex_unlock(&u->slots->mutex);
+}
+
+struct backlog *http_slots_lock_backlog(struct http_slots_user *u)
+{
+	mutex_lock(&u->slots->mutex);
+	return &u->slots->backlog;
+}
+
+void http_slots_unlock_backlog(struct http_slots_user *u)
+{
 	mutex_unlock(&u->slots->mutex);
 }
 

@@ -4,7 +4,8 @@
  *
  * Each request takes a slot.  limit.h adapts the number of slots; this module
  * exports it as a metric and logs reductions.  A lower limit applies until the
- * server's host name has been resolved.
+ * server's host name has been resolved, and while connections are scarce
+ * (backlog.h).
  *
  * While the storage throttles, pace.h spaces the requests.  The oldest request
  * that a program waits for then goes first.
@@ -14,6 +15,7 @@
  */
 #pragma once
 
+#include "ufs/http/backlog.h"
 #include "ufs/http/http_client.h"
 #include "ufs/http/pace.h"
 
@@ -26,14 +28,20 @@ struct http_slots_user {
 	struct task wake;
 	struct timer paced; /* until the pace allows another request */
 	/* Protected by the mutex of the slots. */
+	struct list link;    /* among the users that can be alerted */
 	struct list granted; /* requests that have a slot, but are not sent */
 	bool waking;         /* `wake` is posted */
 };
 
 /* Joins the slots of c->slots, or else creates them.  `ready` is called when
- * another client has freed a slot for one of this client's requests. */
+ * another client has freed a slot for one of this client's requests, and
+ * after http_slots_alert(). */
 void http_slots_join(struct http_slots_user *u, const struct http_config *c,
 		     void (*ready)(struct http_slots_user *u));
+/* Has `ready` called for all other clients, which may have idle connections. */
+void http_slots_alert(struct http_slots_user *u);
+/* Call it first when the client closes. */
+void http_slots_stop_alerts(struct http_slots_user *u);
 /* Returns whether a call of `ready` is still to come. */
 bool http_slots_is_waking(struct http_slots_user *u);
 /* The client must have no requests left, and must not be waking. */
@@ -68,6 +76,10 @@ struct http_outcome {
 
 void http_slots_release(struct http_slots_user *u,
 			const struct http_outcome *o);
+
+/* The clients share one backlog.  Call nothing else here while it is locked. */
+struct backlog *http_slots_lock_backlog(struct http_slots_user *u);
+void http_slots_unlock_backlog(struct http_slots_user *u);
 
 /* These implement the corresponding functions of http_client.h. */
 void http_slots_note_hold(struct http_slots_user *u);

@@ -4,6 +4,7 @@
 #define CURL_DISABLE_DEPRECATION /* for curl_multi_socket_all() */
 #include "ufs/http/http_sockets.h"
 
+#include <assert.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
 #include <stdlib.h>
@@ -34,6 +35,10 @@ struct http_socket {
 	bool connected;
 	bool wanted;  /* curl is interested in events */
 	bool sending; /* curl waits to both write and read */
+	bool kept;
+	int fd;
+	struct list idle; /* linked while it is kept and not wanted */
+	uint64_t idle_ms; /* since then */
 };
 
 void http_must(CURLMcode code)
@@ -65,12 +70,28 @@ static void stop_watch(struct http_socket *s)
 	s->wanted = s->connected = false;
 }
 
+static void socket_note_idle(struct http_socket *s)
+{
+	list_remove(&s->idle);
+	s->idle_ms = loop_now_ms(s->all->loop);
+	if (s->kept && !s->wanted)
+		list_push_back(&s->all->idle, &s->idle);
+}
+
+static void socket_retire(struct http_socket *s)
+{
+	stop_watch(s);
+	list_remove(&s->idle);
+	s->all->kept -= s->kept;
+	s->kept = false;
+}
+
 static void drop_socket(struct http_sockets *all, curl_socket_t fd)
 {
 	struct http_socket *s = map_remove(&all->by_fd, (uint64_t)fd);
 
 	if (s)
-		stop_watch(s);
+		socket_retire(s);
 	free(s);
 }
 
@@ -81,6 +102,8 @@ static struct http_socket *add_socket(struct http_sockets *all,
 
 	drop_socket(all, fd); /* a stale entry for a reused descriptor number */
 	s->all = all;
+	s->fd = fd;
+	list_init(&s->idle);
 	map_put(&all->by_fd, (uint64_t)fd, s);
 	return s;
 }
@@ -191,12 +214,14 @@ static int set_socket(CURL *easy ATTR_UNUSED, curl_socket_t fd, int what,
 	struct http_socket *s = map_get(&all->by_fd, (uint64_t)fd);
 
 	if (what == CURL_POLL_REMOVE) {
-		if (s && s->made && s->connected)
-			s->wanted = false;
-		else if (s && s->made)
-			stop_watch(s);
-		else
+		if (!s || !s->made) {
 			drop_socket(all, fd);
+			return 0;
+		}
+		if (!s->connected)
+			stop_watch(s);
+		s->wanted = false;
+		socket_note_idle(s);
 		return 0;
 	}
 	if (!s)
@@ -205,6 +230,7 @@ static int set_socket(CURL *easy ATTR_UNUSED, curl_socket_t fd, int what,
 		s->watch = watch_new(all->loop, fd, on_ready, s);
 	clear_timeout_if_connected(s, fd);
 	s->wanted = true;
+	list_remove(&s->idle);
 	s->sending = what == CURL_POLL_INOUT;
 	watch_set(s->watch, (what & CURL_POLL_IN ? WATCH_READ : 0) |
 				    (what & CURL_POLL_OUT ? WATCH_WRITE : 0));
@@ -217,6 +243,7 @@ void http_sockets_init(struct http_sockets *s, struct loop *loop,
 {
 	*s = (struct http_sockets){ .loop = loop, .wake = wake };
 	list_init(&s->timer.link);
+	list_init(&s->idle);
 	map_init(&s->by_fd);
 	s->addresses = http_addresses_new(loop);
 	s->multi = curl_multi_init();
@@ -257,6 +284,40 @@ void http_sockets_serve(struct http_sockets *s, CURL *easy)
 	if (curl_easy_setopt(easy, CURLOPT_CLOSESOCKETDATA, s) ||
 	    curl_easy_setopt(easy, CURLOPT_CLOSESOCKETFUNCTION, close_socket))
 		abort();
+}
+
+void http_sockets_keep(struct http_sockets *s, CURL *easy)
+{
+	curl_socket_t fd = CURL_SOCKET_BAD;
+	struct http_socket *k;
+
+	curl_easy_getinfo(easy, CURLINFO_ACTIVESOCKET, &fd);
+	k = fd == CURL_SOCKET_BAD ? NULL : map_get(&s->by_fd, (uint64_t)fd);
+	if (!k || !k->made || k->kept)
+		return;
+	k->kept = true;
+	s->kept++;
+	socket_note_idle(k);
+}
+
+bool http_sockets_oldest_idle(const struct http_sockets *s, uint64_t *since_ms)
+{
+	if (list_empty(&s->idle))
+		return false;
+	*since_ms = list_entry(s->idle.next, struct http_socket, idle)->idle_ms;
+	return true;
+}
+
+/* Curl has no call for this.  It finds the socket dead before it would reuse
+ * it, and closes it then. */
+void http_sockets_end_idle(struct http_sockets *s)
+{
+	struct http_socket *k =
+		list_entry(s->idle.next, struct http_socket, idle);
+
+	assert(!list_empty(&s->idle) && !k->wanted);
+	socket_retire(k);
+	shutdown(k->fd, SHUT_RDWR);
 }
 
 void http_sockets_act(struct http_sockets *s, int fd, int what)

@@ -13,11 +13,13 @@
 struct http_sockets {
 	CURLM *multi;
 	struct http_addresses *addresses;
+	unsigned kept; /* open connections from http_sockets_keep() */
 
 	/* private */
 	struct loop *loop;
 	struct timer timer;
 	struct map by_fd;
+	struct list idle;    /* of kept sockets, the longest idle first */
 	bool attempt_failed; /* and another address remains */
 	void (*wake)(struct http_sockets *s, int fd, int what);
 };
@@ -43,6 +45,14 @@ curl_socket_t http_sockets_open(struct http_sockets *all, const char *url,
 				struct curl_sockaddr *a);
 /* Makes `easy` close its sockets through `s`. */
 void http_sockets_serve(struct http_sockets *s, CURL *easy);
+
+/* Call it when `easy` has had the first response of a connection. */
+void http_sockets_keep(struct http_sockets *s, CURL *easy);
+/* Returns false if no kept connection is idle, and else since when the oldest
+ * is.  The connection of a paused request looks idle too. */
+bool http_sockets_oldest_idle(const struct http_sockets *s, uint64_t *since_ms);
+/* Ends that connection. */
+void http_sockets_end_idle(struct http_sockets *s);
 
 /* Lets curl handle an event.  It may invoke the callbacks of any request. */
 void http_sockets_act(struct http_sockets *s, int fd, int what);

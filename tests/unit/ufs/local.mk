@@ -5,6 +5,7 @@ check_PROGRAMS += \
 	%D%/gcs/test_gcs_identity \
 	%D%/gcs/test_gcs_json \
 	%D%/gcs/test_ufs_gcs \
+	%D%/http/test_backlog \
 	%D%/http/test_bearer \
 	%D%/http/test_hedge_policy \
 	%D%/http/test_http_backoff \
@@ -53,6 +54,7 @@ check_PROGRAMS += \
 %C%_gcs_test_gcs_identity_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_gcs_test_gcs_json_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_gcs_test_ufs_gcs_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_http_test_backlog_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_bearer_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_hedge_policy_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_http_backoff_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

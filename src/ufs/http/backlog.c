@@ -1,0 +1,81 @@
+/* Implements backlog.h. */
+#include "ufs/http/backlog.h"
+
+#include <assert.h>
+#include <limits.h>
+#include <sys/param.h>
+
+enum {
+	PATIENCE_MIN_MS = 500,
+	PATIENCE_FACTOR = 3,
+	AVERAGE = 8, /* responses */
+	SCARCE_MS = 10000,
+	NEW_MIN = 2,
+	NEW_MAX = 512,
+};
+
+uint64_t backlog_patience_ms(const struct backlog *b)
+{
+	return MAX(PATIENCE_FACTOR * b->usual_ms, PATIENCE_MIN_MS);
+}
+
+bool backlog_is_scarce(const struct backlog *b, uint64_t now_ms)
+{
+	return now_ms < b->scarce_until_ms;
+}
+
+bool backlog_note_silent(struct backlog *b, const unsigned silent[3],
+			 uint64_t now_ms)
+{
+	const unsigned n = silent[BACKLOG_NEW] + silent[BACKLOG_WAITING];
+
+	/* If the kept connections are silent too, the server is just slow. */
+	if (!n || 2 * silent[BACKLOG_KEPT] >= b->kept)
+		return false;
+	if (!backlog_is_scarce(b, now_ms))
+		b->max_new = NEW_MAX;
+	b->scarce_until_ms = now_ms + SCARCE_MS;
+	b->waiting += silent[BACKLOG_NEW];
+	/* Other clients may have taken the places that we freed earlier. */
+	b->to_close = MIN(b->to_close + n, b->waiting);
+	return true;
+}
+
+void backlog_note_end(struct backlog *b, enum backlog_state state,
+		      int64_t silence_ms)
+{
+	const uint64_t ms = (uint64_t)MAX(silence_ms, 1);
+
+	if (state == BACKLOG_WAITING) {
+		assert(b->waiting);
+		b->waiting--;
+		b->to_close = MIN(b->to_close, b->waiting);
+		b->max_new = MAX(b->max_new / 2, NEW_MIN);
+	}
+	if (state == BACKLOG_WAITING || silence_ms < 0)
+		return;
+	if (state == BACKLOG_NEW)
+		b->max_new = MIN(b->max_new + 1, NEW_MAX);
+	/* A new connection may have spent some of its time in the backlog. */
+	if (!b->usual_ms)
+		b->usual_ms = ms;
+	else if (state == BACKLOG_KEPT || ms < b->usual_ms)
+		b->usual_ms = (b->usual_ms * (AVERAGE - 1) + ms) / AVERAGE;
+}
+
+/* Waiting requests may hang for other reasons, and must not block the rest. */
+unsigned backlog_max_requests(const struct backlog *b, uint64_t now_ms)
+{
+	return backlog_is_scarce(b, now_ms) ? b->kept + b->waiting + b->max_new
+					    : UINT_MAX;
+}
+
+bool backlog_take_idle(struct backlog *b, uint64_t idle_since_ms,
+		       uint64_t now_ms)
+{
+	if (!b->to_close)
+		return backlog_is_scarce(b, now_ms) &&
+		       now_ms >= idle_since_ms + BACKLOG_IDLE_MS;
+	b->to_close--;
+	return true;
+}
