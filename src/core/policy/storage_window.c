@@ -78,7 +78,8 @@ static double base_note(struct storage_base *b, uint64_t len, double us,
 	if (!b->len)
 		*b = (struct storage_base){ .us = us,
 					    .us_per_byte = us / (double)len,
-					    .since_us = now_us };
+					    .since_us = now_us,
+					    .scale = 1 };
 	b->us = lower(b->us, us);
 	b->us_per_byte = lower(b->us_per_byte, us / (double)len);
 	if (len > b->len + b->len / 2) {
@@ -110,12 +111,46 @@ static double window_gain(const struct storage_window *w, double base_us,
 		     is_open ? GAIN_MAX : GAIN_STEADY);
 }
 
+/*
+ * Adapts the base to the mean request of the round.  Returns true if the base
+ * was far too low.
+ *
+ * A load that the path has carried before causes no queue, and twice that load
+ * at most doubles a duration.  Any further slowdown is the storage's own.  That
+ * is not assumed of very short requests, which need no large window, nor of
+ * very long ones, where a mistake would delay the readers by seconds.
+ */
+static bool base_rescale(struct storage_window *w)
+{
+	const struct storage_round *r = &w->round;
+	struct storage_base *b = &w->base;
+	const double area = (double)(w->area - r->area);
+	const double mean_us = area / (double)(w->served - r->served);
+	const double load = area / (double)(w->now_us - r->began_us + NOISE_US);
+	const double slowdown = higher(area / r->least_area, 1);
+	const double queue =
+		higher(r->load, load) / higher(b->carried, STORAGE_WINDOW_MIN);
+	const double own = slowdown / higher(queue, 1);
+	const bool was_low = own > SPREAD * b->scale && mean_us > NEAR_US;
+
+	if (mean_us > 2 * SLOW_US) {
+		b->scale = 1;
+		return false;
+	}
+	b->scale = was_low ? own : lower(b->scale, slowdown);
+	b->carried = higher(b->carried, load * b->scale / slowdown);
+	return was_low;
+}
+
 /* Shrinks the window if no request of the round has justified its load. */
 static void round_end(struct storage_window *w)
 {
 	const struct storage_round *r = &w->round;
 
-	if (r->size < r->load && r->load > STORAGE_WINDOW_MIN / 2.0) {
+	if (base_rescale(w)) {
+		w->calm_until_us = 0;
+	} else if (r->size < r->load && r->load > STORAGE_WINDOW_MIN / 2.0) {
+		w->base.carried = lower(w->base.carried, r->size / GAIN_STEADY);
 		/* If even the least window does not help, the storage itself
 		 * may have become slower. */
 		if (w->size <= STORAGE_WINDOW_MIN &&
@@ -124,7 +159,9 @@ static void round_end(struct storage_window *w)
 		w->size = (uint64_t)r->size;
 		w->calm_until_us = w->now_us + CALM_US;
 	}
-	w->round = (struct storage_round){ .began_us = w->now_us };
+	w->round = (struct storage_round){ .began_us = w->now_us,
+					   .area = w->area,
+					   .served = w->served };
 }
 
 static void window_measure(struct storage_window *w,
@@ -135,23 +172,28 @@ static void window_measure(struct storage_window *w,
 	/* The mean of the bytes in flight during the request. */
 	const double load =
 		(double)(w->area - f->area + w->bytes * NOISE_US) / us;
-	const double base_us = base_note(&w->base, f->len, us, load, w->now_us);
+	const double least_us =
+		base_note(&w->base, f->len, us, load, w->now_us);
+	const double base_us = least_us * w->base.scale;
 	const double slowdown = us / base_us;
 	double carried, size;
 
 	w->served += flight_cost(f);
+	w->round.least_area += least_us * (double)flight_cost(f);
 	/* A short request slips through a link that long ones have filled. */
 	if (2 * flight_cost(f) * w->requests < w->bytes)
 		return;
 	carried = lower(load, SPREAD * (double)(w->served - f->served)) /
 		  slowdown;
+	carried = lower(carried, load);
 	size = lower(carried * window_gain(w, base_us, slowdown, carried),
 		     carried * GAIN_STEADY + STEP_MAX);
 	w->size = most(w->size, (uint64_t)size);
 	w->round.load = higher(w->round.load, load);
 	w->round.size = higher(w->round.size, size);
 	if (++w->round.samples >= ROUND_SAMPLES &&
-	    f->began_us >= w->round.began_us)
+	    f->began_us >= w->round.began_us &&
+	    (double)(w->now_us - w->round.began_us + NOISE_US) >= base_us)
 		round_end(w);
 }
 

@@ -8,7 +8,7 @@
  * most that the path was seen to carry.  So it grows while more requests bring
  * more throughput, and it shrinks when even the quickest requests of a round
  * have queued.  A spread of latencies or a slow tail does not shrink it, and
- * neither does an idle period.
+ * neither do an idle period or objects that come far faster than the rest.
  *
  * The window only advises.  Requests that a program waits for are sent in any
  * case.  They are counted too, and so they displace the others.
@@ -43,12 +43,20 @@ struct storage_window {
 		uint64_t len;
 		double load;
 		uint64_t since_us;
+		/* A normal request takes this multiple of the least.  It
+		 * exceeds 1 if the storage serves some objects far faster than
+		 * others. */
+		double scale;
+		double carried; /* the most in a round, since the last queue */
 	} base;
 
 	struct storage_round {
 		uint64_t began_us;
 		unsigned samples;
-		double load, size; /* the greatest that a sample gave */
+		double load, size;     /* the greatest that a sample gave */
+		uint64_t area, served; /* the window's, at the start */
+		/* What its requests would add to `area` in the least time. */
+		double least_area;
 	} round;
 	uint64_t calm_until_us; /* Requests have queued: grow gently. */
 };

@@ -16,12 +16,13 @@ struct path {
 	unsigned min_ms, max_ms;     /* to the first byte */
 	unsigned min_rate, max_rate; /* of a connection */
 	unsigned link;               /* shared by all connections */
-	unsigned per_ms;     /* requests that the server's CPUs can begin */
-	unsigned lucky;      /* One request in so many needs no CPU. */
-	unsigned stragglers; /* One request in so many waits for 5 s. */
+	unsigned per_ms;       /* requests that the server's CPUs can begin */
+	unsigned lucky;        /* One request in so many needs no CPU. */
+	unsigned stragglers;   /* One request in so many waits for 5 s. */
+	unsigned hot, speedup; /* So many percent are so many times faster. */
 };
 
-static const struct path cloud = { 30, 100, 50, 90, 0, 0, 0, 0 };
+static const struct path cloud = { 30, 100, 50, 90, .link = 0 };
 
 static struct fixture {
 	struct path path;
@@ -65,6 +66,11 @@ static void send_request(uint64_t len)
 	r->first_byte_ms += one_in(f.path.stragglers)
 				    ? 5000
 				    : between(f.path.min_ms, f.path.max_ms);
+	if (f.path.hot && between(1, 100) <= f.path.hot) {
+		r->first_byte_ms = f.now_ms + (r->first_byte_ms - f.now_ms) /
+						      f.path.speedup;
+		r->rate *= f.path.speedup;
+	}
 	storage_window_begin(&f.window, &r->flight, len, f.now_ms * 1000);
 }
 
@@ -228,6 +234,32 @@ static void the_window_follows_a_path_that_changes(void **state ATTR_UNUSED)
 	}
 }
 
+static void quick_shards_do_not_slow_the_others(void **state ATTR_UNUSED)
+{
+	for (unsigned speedup = 4; speedup <= 32; speedup *= 2)
+		for (unsigned seed = 0; next_seed(&seed, cloud);)
+			for (unsigned shard = 0; shard < 3; shard++) {
+				f.path.speedup = speedup;
+				f.path.hot = 100;
+				run(4 * MIB, 128, 500);
+				f.path.hot = 0;
+				assert_in_range(run(4 * MIB, 128, 1500).mean,
+						100, 128);
+			}
+}
+
+static void quick_requests_among_others_are_not_normal(void **state ATTR_UNUSED)
+{
+	for (unsigned hot = 2; hot < 100; hot *= 3)
+		for (unsigned seed = 0; next_seed(&seed, cloud);) {
+			const uint64_t len = seed % 2 ? 4 * MIB : SMALL;
+
+			f.path.hot = hot;
+			f.path.speedup = 20;
+			assert_in_range(run(len, 128, 10000).mean, 90, 128);
+		}
+}
+
 static void failures_say_nothing(void **state ATTR_UNUSED)
 {
 	struct storage_window w = { 0 };
@@ -251,4 +283,6 @@ TEST_MAIN(TEST(an_open_path_is_filled_in_a_few_rounds),
 	  TEST(a_busy_server_gets_few_requests),
 	  TEST(the_window_outlasts_light_use),
 	  TEST(the_window_follows_a_path_that_changes),
+	  TEST(quick_shards_do_not_slow_the_others),
+	  TEST(quick_requests_among_others_are_not_normal),
 	  TEST(failures_say_nothing))
