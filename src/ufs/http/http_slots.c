@@ -280,7 +280,7 @@ static void grant_locked(struct http_slots *s, struct http_slots_user *caller)
 					 on_paced);
 			return;
 		}
-		r = s->pace.rate
+		r = s->pace.rate || room < s->limit.now
 			    ? choose_paced_locked(s)
 			    : list_entry(s->queue.next, struct http_req, link);
 		if (s->taken >= s->first && !s->answered && r->slot.by_name)

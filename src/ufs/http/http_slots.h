@@ -8,7 +8,8 @@
  * (backlog.h).
  *
  * While the storage throttles, pace.h spaces the requests.  The oldest request
- * that a program waits for then goes first.
+ * that a program waits for then goes first, as it does if connections are
+ * scarce.
  *
  * Clients on several loops may share the slots and the queue, which are locked
  * inside.  Each calls these functions on its own loop.
