@@ -310,6 +310,13 @@ static bool stream_is_from_start(const struct readahead_stream *s)
 	return !stream_is_backward(s) && s->advice.span == s->advice.edge;
 }
 
+/* A program that loads weights may want only the first tensors. */
+static bool stream_may_be_trusted(const struct readahead_stream *s)
+{
+	return stream_is_from_start(s) && s->advice.ahead > s->window &&
+	       !access_is_named_like_weights(s->file->path);
+}
+
 /* Takes over the window of a similar file that was read through.  Files that
  * follow get less and less of it, unless they are read through as well. */
 static void stream_inherit(struct readahead_stream *s)
@@ -317,8 +324,7 @@ static void stream_inherit(struct readahead_stream *s)
 	struct fetcher *fetcher = s->file->fetcher;
 	uint64_t *lead = readahead_family_lead(s->file);
 
-	if (!lead || *lead <= s->window || !stream_is_from_start(s) ||
-	    s->advice.ahead <= s->window)
+	if (!lead || *lead <= s->window || !stream_may_be_trusted(s))
 		return;
 	s->is_trusted = true;
 	s->window = most(s->window, least(*lead, free_memory(fetcher) /
@@ -684,15 +690,12 @@ static void stream_size_window(struct readahead_stream *s)
 	s->sized_ms = s->read_ms;
 }
 
-/* A program that loads weights may want only the first tensors. */
 static void stream_seek_trust(struct readahead_stream *s)
 {
 	const struct file *f = s->file;
 	struct mount_traffic *t = mount_traffic(f->fetcher->mounts, f->mount);
 
-	if (s->is_trusted || t->trust_is_spent || !stream_is_from_start(s) ||
-	    s->advice.ahead <= s->window ||
-	    access_is_named_like_weights(f->path))
+	if (s->is_trusted || t->trust_is_spent || !stream_may_be_trusted(s))
 		return;
 	s->is_trusted = t->trust_is_spent = true;
 }

@@ -291,6 +291,18 @@ static void a_file_starts_wide_after_one_was_read_through(
 	assert_in_range(read_head(4, size), 4, 4 + 32);
 }
 
+static void the_first_tensor_of_the_next_shard_fetches_little(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t size = 160 * MIB;
+
+	restart_with(MIB, 150);
+	strcpy(f.ending, ".safetensors");
+	put_file(1, size);
+	read_fast(1, size);
+	assert_in_range(read_head(2, size), 4, 4 + 32);
+}
+
 static void only_one_abandoned_stream_is_trusted(void **state ATTR_UNUSED)
 {
 	uint64_t before = 0;
@@ -655,6 +667,7 @@ TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
 	  TEST_WITH(what_is_wanted_does_not_wait_for_what_may_be),
 	  TEST_WITH(the_window_grows_with_latency_up_to_the_budget),
 	  TEST_WITH(a_file_starts_wide_after_one_was_read_through),
+	  TEST_WITH(the_first_tensor_of_the_next_shard_fetches_little),
 	  TEST_WITH(only_one_abandoned_stream_is_trusted),
 	  TEST_WITH(a_sweep_does_not_run_far_beyond_its_reader),
 	  TEST_WITH(the_window_of_a_slow_reader_stays_small),
