@@ -1,6 +1,6 @@
 """A server serves few connections, and lets others wait until one is closed.
 
-Nothing times out and nothing is hedged, so a request that is left waiting hangs.
+Nothing times out or is hedged, so a request that is left waiting hangs.
 """
 
 import os
@@ -54,7 +54,7 @@ def limit_connections(s3, limit):
     return places
 
 
-@pytest.mark.parametrize("limit, loops", [(1, 1), (5, 3), (20, 1)])
+@pytest.mark.parametrize("limit, loops", [(3, 1), (8, 3), (20, 1)])
 def test_reads_get_their_turn(cluster, s3, limit, loops):
     names = fill(s3, 30 * limit)
     top = mount(cluster, s3, loops)
