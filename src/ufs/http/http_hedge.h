@@ -36,12 +36,15 @@ struct http_race {
 	/* set by the caller before each start */
 	struct http_req req;
 	enum hedge_kind kind;
-	uint64_t size;      /* of the transfer, or 0 if it is not known */
-	bool holds_body;    /* It is a document, which is useless in part. */
-	bool finds_missing; /* A 404 is a success. */
+	uint64_t size;       /* of the transfer, or 0 if it is not known */
+	bool holds_body;     /* It is a document, which is useless in part. */
+	bool finds_missing;  /* A 404 is a success. */
+	const bool *allowed; /* NULL, or no hedge is sent while it is false */
 	/* The caller verifies the version, so all responses with the same
 	 * standard headers have the same bytes. */
 	bool is_versioned;
+	/* NULL, or a header that names the version in place of the ETag. */
+	const char *version_field;
 	/* Is emptied if the hedge wins.  on_body() gets the body of a failure
 	 * as it comes, and must keep it only here. */
 	struct text *refusal;
@@ -69,6 +72,8 @@ struct http_race {
 	} first;
 	bool streams; /* The owner has got a part of the first response. */
 	uint64_t crc; /* of that part, if nothing else identifies it */
+	/* As it came.  The owner may complete the one in `req`. */
+	struct http_answer streamed;
 	bool is_decided, hedge_won, cancelled;
 };
 
