@@ -8,8 +8,10 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "codec/url.h"
+#include "runtime/memory/job_memory.h"
 #include "ufs/http/http_proxy.h"
 
 enum {
@@ -111,6 +113,20 @@ static size_t on_body(char *data, size_t size, size_t n, void *owner)
 	if (r->cancelled || !r->on_body(r, data, size * n))
 		return 0;
 	return r->cancelled ? 0 : size * n;
+}
+
+/* A relay, which alone has on_head(), sends as many requests as the job likes.
+ * Each one that is paused holds two such buffers. */
+static long receive_buffer_for(const struct http_req *r)
+{
+	const uint64_t share = 1024; /* of the job's read buffers */
+
+	if (!r->on_head)
+		return RECEIVE_BUFFER;
+	return (long)most(
+		job_memory_cap(JOB_READ_BUFFERS, share * RECEIVE_BUFFER) /
+			share,
+		CURL_MAX_WRITE_SIZE);
 }
 
 /* Each phase has a timeout of its own. */
@@ -234,7 +250,6 @@ struct http_handle *http_handle_new(struct loop *loop, struct http_sockets *s,
 	set_long(e, CURLOPT_SUPPRESS_CONNECT_HEADERS, 1);
 	set_long(e, CURLOPT_HTTP_VERSION, CURL_HTTP_VERSION_1_1);
 	set_long(e, CURLOPT_PATH_AS_IS, 1);
-	set_long(e, CURLOPT_BUFFERSIZE, RECEIVE_BUFFER);
 	set_long(e, CURLOPT_UPLOAD_BUFFERSIZE, SEND_BUFFER);
 	set_ptr(e, CURLOPT_RESOLVER_START_DATA, h);
 	set_ptr(e, CURLOPT_OPENSOCKETDATA, h);
@@ -336,6 +351,8 @@ void http_handle_set(struct http_handle *h, struct http_req *r,
 	 * The request then fails with CURLE_URL_MALFORMAT. */
 	if (curl_easy_setopt(h->easy, CURLOPT_URL, r->url) != CURLE_OK)
 		set_ptr(h->easy, CURLOPT_URL, "");
+	/* Curl refuses this while the handle still has a buffer. */
+	curl_easy_setopt(h->easy, CURLOPT_BUFFERSIZE, receive_buffer_for(r));
 	set_ptr(h->easy, CURLOPT_HTTPHEADER, h->fields);
 	set_method(h, r);
 	set_ptr(h->easy, CURLOPT_HEADERDATA, r);
