@@ -4,6 +4,10 @@ The readers and the system share one memory cgroup, as in a Slurm job.  Every
 epoch has the same order, so that no shard is still in the page cache when its
 turn comes, as in a far larger data set.
 
+A process gets direct I/O from its third file on, and the targets count from
+there: their reader has already made the epoch that fills the cache.  The row
+with a new process for each epoch includes the first files, and has no target.
+
 The rows "from disk" have one reader and no limit.  The shards' pages are
 dropped before each pass, and acached has no passthrough.
 """
@@ -24,6 +28,7 @@ TITLE = "Cached shards that are larger than memory: throughput, CPU time"
 KEYS = ("case", "system")
 SECOND = "shards larger than memory, second epoch"
 LATER = "shards larger than memory, later epochs"
+FRESH = "shards larger than memory, a new process for each epoch"
 SHARDS, READERS = 24, 4
 DISK_SHARDS = 8
 # case: (the size of its reads, its kernel, its limit on CPU time ÷ local files)
@@ -81,7 +86,9 @@ def beyond_memory(world):
     rows = []
     data = world.spread("shards", SHARDS, 1, world.sizes.shard_mb * MIB, 1)
 
-    def epoch(system):
+    def epoch(system, reader, case=None):
+        if case != FRESH:
+            return reader.read(data, top=system.top, piece=MIB, threads=READERS)
         got = world.read("shards", system.top, data.list, READERS, MIB,
                          wrap=system.confine)
         return {**got, "operations": got["bytes"] / MIB}
@@ -98,11 +105,13 @@ def beyond_memory(world):
             stack.callback(check_kills, group)
             stack.callback(system.destroy)
             system.start(data)
-            epoch(system)
+            reader = stack.enter_context(
+                PythonReader(world, "shards.py", group.argv))
+            epoch(system, reader)
             settle(world, system)
-            for case in [SECOND] + [LATER] * world.rounds:
+            for case in [SECOND] + [LATER] * world.rounds + [FRESH]:
                 rows.append({"case": case, "system": system.name, **measured(
-                    world, system, case, lambda: epoch(system))})
+                    world, system, case, lambda: epoch(system, reader, case))})
                 world.say("%s: %s" % (system.name, shown(rows[-1])))
 
     # Alluxio's heaps alone exceed the limit.

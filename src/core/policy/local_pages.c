@@ -19,9 +19,8 @@ enum {
 	/* A shorter direct read at random may just fill a program's buffer. */
 	COST_OF_DIRECT_JUMP = 384 << 10,
 	CREDIT_MAX = 4 << 20,
-	/* Streams also jump a few times, as when their READs are reordered. */
-	DEBT_OF_RANDOM = 8 * COST_OF_JUMP,
-	DEBT_MAX = 32 * COST_OF_JUMP,
+	/* So much in order makes a stream, and so does half of a file. */
+	STREAM_BYTES = 8 << 20,
 
 	DIRECT_PASSES_MAX = 4, /* of a remote file, for each loss */
 };
@@ -40,22 +39,26 @@ static bool is_random_access_format(const char *name)
 	return false;
 }
 
-void local_pages_assign(struct local_pages *p, const char *name,
-			struct local_siblings *siblings)
+void local_pages_assign(struct local_pages *p, const char *name)
 {
 	*p = (struct local_pages){
-		.siblings = siblings,
 		.credit = p->credit,
 		.never_direct = is_random_access_format(name),
 	};
 }
 
-bool local_pages_open(struct local_pages *p)
+bool local_pages_open(struct local_pages *p, const struct local_reader *reader)
 {
 	p->credit = MIN(p->credit, 0);
 	p->sampled = false;
+	p->in_order = 0;
 	return !p->never_direct && p->credit > -COST_OF_SHORT_READ &&
-	       p->siblings->debt < DEBT_OF_RANDOM;
+	       reader->files[0].streamed && reader->files[1].streamed;
+}
+
+bool local_pages_are_unread(const struct local_pages *p)
+{
+	return !p->in_order;
 }
 
 uint64_t local_pages_sample(const struct local_pages *p, uint64_t length)
@@ -139,16 +142,30 @@ static enum local_drop local_pages_fill(struct local_pages *p,
 	return r->in_order ? LOCAL_DROP_BEHIND : LOCAL_DROP_NONE;
 }
 
+/* A look at a file's header says nothing about the reader. */
+static void local_pages_judge_reader(const struct local_pages *p,
+				     const struct local_read *r)
+{
+	struct local_verdict *files = r->reader->files;
+	const bool streamed = p->credit > -COST_OF_SHORT_READ;
+
+	if (streamed &&
+	    (!r->in_order || p->in_order < MIN(r->length / 2, STREAM_BYTES)))
+		return;
+	if (files[0].id != r->id)
+		files[1] = files[0];
+	files[0] = (struct local_verdict){ r->id, streamed };
+}
+
 enum local_drop local_pages_note_read(struct local_pages *p,
 				      const struct local_read *r)
 {
 	const int64_t gain = local_pages_gain(p, r);
-	struct local_siblings *s = p->siblings;
 
-	if (gain < 0 && r->offset && !r->in_order)
-		s->debt = MIN(s->debt + COST_OF_JUMP, DEBT_MAX);
-	s->debt -= MIN(s->debt, r->len);
 	p->credit = MAX(MIN(p->credit + gain, CREDIT_MAX), -CREDIT_MAX);
+	if (r->in_order)
+		p->in_order += r->len;
+	local_pages_judge_reader(p, r);
 	if (gain > 0)
 		local_pages_move_sample(p, r);
 	if (!r->offset)

@@ -8,8 +8,8 @@
  * mountpoint's pages, which then replace those of the cache file.
  *
  * A descriptor cannot leave direct I/O, and loaders keep theirs for a whole
- * job.  So a file is not direct either if its name or the other files in its
- * directory suggest random reads.
+ * job.  So the process must also have streamed the last two large files that it
+ * has read, and the file's name must not suggest random reads.
  *
  * A direct read from another host leaves no pages that could show whether the
  * file would stay in memory.  So such a file is direct only for a few passes
@@ -26,17 +26,20 @@
 #include <stdbool.h>
 #include <stdint.h>
 
-/* Shared by the files of a directory.  Zero it. */
-struct local_siblings {
-	uint64_t debt; /* the cost of their jumps, less the bytes read since */
+/* The last two files that a process has read, the latest first.  Zero it. */
+struct local_reader {
+	struct local_verdict {
+		uint64_t id;
+		bool streamed;
+	} files[2];
 };
 
 /* Zero it and call local_pages_assign(); the fields are private. */
 struct local_pages {
-	struct local_siblings *siblings;
-	int64_t credit;  /* streamed bytes, less the cost of other reads */
-	uint64_t sample; /* for local_pages_sample(); 0 if unknown */
-	uint64_t paged;  /* read into the mountpoint's pages in this pass */
+	int64_t credit;    /* streamed bytes, less the cost of other reads */
+	uint64_t sample;   /* for local_pages_sample(); 0 if unknown */
+	uint64_t paged;    /* read into the mountpoint's pages in this pass */
+	uint64_t in_order; /* read in order since the last open */
 	uint64_t direct_left; /* until a remote file tries the pages again */
 	uint8_t losses;       /* of a remote file's pages */
 	bool sampled;         /* since the last open */
@@ -50,11 +53,12 @@ struct local_pages {
 };
 
 /* Gives the state to a file, which is probably read like the previous one. */
-void local_pages_assign(struct local_pages *p, const char *name,
-			struct local_siblings *siblings);
+void local_pages_assign(struct local_pages *p, const char *name);
 /* Records an open.  Returns whether it should be direct if the file is not in
  * memory. */
-bool local_pages_open(struct local_pages *p);
+bool local_pages_open(struct local_pages *p, const struct local_reader *reader);
+/* Whether no stream has begun since the last open. */
+bool local_pages_are_unread(const struct local_pages *p);
 /* The offset of the byte that shows whether the file is in memory. */
 uint64_t local_pages_sample(const struct local_pages *p, uint64_t length);
 /* Whether a remote file should be direct if it is not in memory. */
@@ -66,7 +70,8 @@ void local_pages_forbid_direct(struct local_pages *p);
 
 struct local_read {
 	uint64_t offset, len;
-	uint64_t length; /* of the file */
+	uint64_t id, length; /* of the file */
+	struct local_reader *reader;
 	bool direct;
 	bool in_order;  /* It begins where another one has ended. */
 	bool from_disk; /* At offset 0: the cache file is not in memory. */

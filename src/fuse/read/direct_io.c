@@ -2,7 +2,10 @@
 #include "fuse/read/direct_io.h"
 
 #include <fcntl.h>
+#include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "client/read/granted.h"
@@ -33,8 +36,16 @@ struct direct_io {
 		uint64_t id;
 		uint64_t read_at; /* `large_bytes` when it was last streamed */
 		struct local_pages pages;
-	} large[65521];                       /* by id */
-	struct local_siblings siblings[4093]; /* by the id of the directory */
+	} large[65521]; /* by id */
+	struct direct_thread {
+		pid_t id, process;
+		uint64_t until_ms;
+	} threads[4093]; /* by id */
+	struct direct_process {
+		pid_t id;
+		fuse_ino_t opened; /* its latest large file */
+		struct local_reader reader;
+	} processes[4093]; /* by id */
 };
 
 struct direct_io *direct_io_new(const struct fs_view *view)
@@ -85,6 +96,43 @@ static const struct direct_reader *direct_io_reader(struct direct_io *d,
 	return r;
 }
 
+/* A thread that /proc hides counts as a process. */
+static pid_t process_of_thread(pid_t thread)
+{
+	static const char field[] = "\nTgid:";
+	char path[32], status[256] = "";
+	const char *at = NULL;
+	int fd;
+
+	snprintf(path, sizeof(path), "/proc/%d/status", (int)thread);
+	fd = open(path, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return thread;
+	if (read(fd, status, sizeof(status) - 1) > 0)
+		at = strstr(status, field);
+	close(fd);
+	return at ? (pid_t)strtol(at + strlen(field), NULL, 10) : thread;
+}
+
+/* All threads outside our PID namespace have the id 0, and count as one. */
+static struct direct_process *direct_io_process(struct direct_io *d,
+						fuse_req_t req)
+{
+	const pid_t id = fuse_req_ctx(req)->pid;
+	struct direct_thread *t =
+		&d->threads[(size_t)id % ARRAY_SIZE(d->threads)];
+	const uint64_t now_ms = loop_now_ms(d->view->env->loop);
+	struct direct_process *p;
+
+	if (t->id != id || now_ms >= t->until_ms)
+		*t = (struct direct_thread){ id, process_of_thread(id),
+					     now_ms + READER_MS };
+	p = &d->processes[(size_t)t->process % ARRAY_SIZE(d->processes)];
+	if (p->id != t->process)
+		*p = (struct direct_process){ .id = t->process };
+	return p;
+}
+
 static struct large_file *direct_io_large_file(struct direct_io *d, uint64_t id)
 {
 	struct large_file *f = &d->large[id % ARRAY_SIZE(d->large)];
@@ -95,8 +143,7 @@ static struct large_file *direct_io_large_file(struct direct_io *d, uint64_t id)
 
 		f->id = id;
 		f->read_at = d->large_bytes;
-		local_pages_assign(&f->pages, name ? name : "",
-				   &d->siblings[dir % ARRAY_SIZE(d->siblings)]);
+		local_pages_assign(&f->pages, name ? name : "");
 		free(name);
 	}
 	return f;
@@ -116,14 +163,26 @@ static bool direct_io_is_shared(const struct direct_io *d, fuse_ino_t node)
 	return open_files_count(&d->view->open, node).all;
 }
 
+/* A loader may open all of its files before it reads the first record. */
+static bool direct_io_is_held_unread(struct direct_io *d, fuse_ino_t node)
+{
+	return node && direct_io_is_shared(d, node) &&
+	       local_pages_are_unread(
+		       &direct_io_large_file(d, view_id(d->view, node))->pages);
+}
+
 static enum direct_choice direct_io_choose_large(struct direct_io *d,
 						 uint64_t id,
 						 struct direct_open *o)
 {
+	struct direct_process *p = direct_io_process(d, o->req);
+	const bool holds_unread = direct_io_is_held_unread(d, p->opened);
 	struct large_file *f = direct_io_large_file(d, id);
 
+	p->opened = o->node;
 	o->sample = local_pages_sample(&f->pages, o->length);
-	return local_pages_open(&f->pages) && !direct_io_is_shared(d, o->node)
+	return local_pages_open(&f->pages, &p->reader) && !holds_unread &&
+			       !direct_io_is_shared(d, o->node)
 		       ? DIRECT_UNLESS_PAGED
 		       : DIRECT_NO;
 }
@@ -236,12 +295,13 @@ void direct_io_note_read(struct direct_io *d, const struct stream_read *r,
 	page_bypass_note_read(&d->policy, &read);
 }
 
-enum local_drop direct_io_note_large_read(struct direct_io *d, uint64_t id,
+enum local_drop direct_io_note_large_read(struct direct_io *d, fuse_req_t req,
 					  const struct client_grant *g,
 					  struct local_read r)
 {
-	struct large_file *f = direct_io_large_file(d, id);
+	struct large_file *f = direct_io_large_file(d, r.id);
 
+	r.reader = &direct_io_process(d, req)->reader;
 	d->large_bytes += r.len;
 	if (r.offset)
 		f->read_at = d->large_bytes;

@@ -42,8 +42,8 @@ void direct_io_forbid(struct direct_io *d, uint64_t id);
 void direct_io_note_read(struct direct_io *d, const struct stream_read *r,
 			 const struct fuse_file_info *fi);
 /* Call for each READ of a file above SMALL_FILE_MAX; `g` may be NULL.  The
- * caller does not set r.from_disk. */
-enum local_drop direct_io_note_large_read(struct direct_io *d, uint64_t id,
+ * caller sets neither r.reader nor r.from_disk. */
+enum local_drop direct_io_note_large_read(struct direct_io *d, fuse_req_t req,
 					  const struct client_grant *g,
 					  struct local_read r);
 /* Call for each READ of a file of up to SMALL_FILE_MAX. */

@@ -499,9 +499,10 @@ static void read_note_large(struct reading *rd, const struct fuse_file_info *fi)
 	    open_files_how(&reads->view->open, fi->fh) == OPEN_DIRECT)
 		direct_io_forbid(reads->direct_io, rd->id);
 	rd->drop = direct_io_note_large_read(
-		reads->direct_io, rd->id, rd->grant,
+		reads->direct_io, rd->req, rd->grant,
 		(struct local_read){ .offset = rd->offset,
 				     .len = rd->len,
+				     .id = rd->id,
 				     .length = rd->length,
 				     .direct = rd->direct,
 				     .in_order = run.len > rd->len });

@@ -1,14 +1,16 @@
 """The reader of the benchmark `shards`: streams each file through Python's
-default buffer, in one thread.  It compares the first word of each piece that
-begins at a page.
+default buffer in one thread, or without it in several.  It compares the first
+word of each piece that begins at a page.
 
 lib/python_reader.py describes how it receives its jobs.
 """
 
 import functools
 import json
+import mmap
 import sys
 import time
+from concurrent.futures import ThreadPoolExecutor
 
 from source import Source
 
@@ -17,24 +19,40 @@ PAGE, WORD = 4096, 8
 source_of = functools.cache(Source)
 
 
-def stream(path, piece, length, words):
-    at = 0
+def buffered(path, piece):
     with open(path, "rb") as f:
         while got := f.read(piece):
-            if not at % PAGE and not words.startswith(got[:WORD],
-                                                      at // PAGE * WORD):
-                raise ValueError("%s has wrong content at %d" % (path, at))
-            at += len(got)
+            yield got
+
+
+def unbuffered(path, piece):
+    buffer = memoryview(mmap.mmap(-1, piece, mmap.MAP_PRIVATE))
+    with open(path, "rb", 0) as f:
+        while n := f.readinto(buffer):
+            yield buffer[:n]
+
+
+def stream(path, pieces, length, words):
+    at = 0
+    for got in pieces:
+        if not at % PAGE and not words.startswith(got[:WORD],
+                                                  at // PAGE * WORD):
+            raise ValueError("%s has wrong content at %d" % (path, at))
+        at += len(got)
     if at != length:
         raise ValueError("%s ends at %d" % (path, at))
     return at
 
 
-def run(source, top, piece):
+def run(source, top, piece, threads=1):
+    def read(path, expected):
+        pieces = buffered if threads == 1 else unbuffered
+        return stream(path, pieces(path, piece), *expected)
+
     source = source_of(*source)
     began, cpu = time.monotonic(), time.process_time()
-    total = sum(stream(path, piece, *expected) for path, expected in
-                zip(source.paths(top), source.expected))
+    with ThreadPoolExecutor(threads) as pool:
+        total = sum(pool.map(read, source.paths(top), source.expected))
     return {"operations": total / (1 << 20), "bytes": total,
             "seconds": time.monotonic() - began,
             "cpu": time.process_time() - cpu}

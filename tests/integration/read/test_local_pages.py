@@ -19,6 +19,7 @@ from page_cache import resident
 MIB = 1 << 20
 SIZE = 64 * MIB + 123
 COLD = "cache" if kernels.direct_is_safe() else "mountpoint"
+EARLIER = "first", "second"
 PINS = page_cache.Pins()
 
 
@@ -28,11 +29,22 @@ def unpin():
         yield
 
 
+def stream(path):
+    with open(path, "rb", 0) as f:
+        os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+        while f.read(MIB):
+            pass
+
+
 class Shard:
-    def __init__(self, cluster, bucket, disk=None, name="shard"):
+    def __init__(self, cluster, bucket, disk=None, name="shard",
+                 earlier=EARLIER):
+        """This process streams the `earlier` files."""
         self.cluster = cluster
         self.body = os.urandom(SIZE)
         bucket.put(name, self.body)
+        for other in EARLIER:
+            bucket.put(other, b"e" * (4 * MIB))
         cluster.start("--set", "fuse.passthrough=off",
                       "--set", "fuse.http=127.0.0.1:0",
                       *(["--set=worker.dirs=%s=200M" % disk] if disk else []))
@@ -43,6 +55,8 @@ class Shard:
         (self.cached,) = [p for p in
                           pathlib.Path(disk or cluster.state).rglob("*")
                           if p.is_file() and p.stat().st_size == SIZE]
+        for other in earlier:
+            stream(cluster.at("s3", other))
 
     def evict(self):
         def drop(path):
@@ -155,16 +169,32 @@ def test_a_format_for_random_access_is_never_direct(cluster, bucket):
     assert warms_up(shard.path)
 
 
-def test_random_reads_end_direct_io_in_their_directory(cluster, bucket):
-    for name in "a/records", "b/records":
-        bucket.put(name, bytes(8 * MIB))
-    shard = Shard(cluster, bucket, name="a/shard")
-    warms_up(cluster.at("s3/b/records"))
-    shard.evict()
-    assert shard.read(MIB) == COLD
-    warms_up(cluster.at("s3/a/records"))
+@pytest.mark.parametrize("earlier", [(), ("shard",) * 3])
+def test_a_file_that_was_only_indexed_is_not_direct(cluster, bucket, earlier):
+    shard = Shard(cluster, bucket, earlier=earlier)
+    for name in EARLIER:  # The streams of other processes do not count.
+        subprocess.run(["cat", cluster.at("s3", name)], check=True,
+                       stdout=subprocess.DEVNULL)
     shard.evict()
     assert warms_up(shard.path)
+
+
+def test_random_reads_end_direct_io_in_their_process(cluster, bucket):
+    bucket.put("other/records", bytes(8 * MIB))
+    shard = Shard(cluster, bucket)
+    shard.evict()
+    with concurrent.futures.ThreadPoolExecutor() as thread:
+        assert thread.submit(shard.read, MIB).result() == COLD
+        thread.submit(warms_up, cluster.at("s3/other/records")).result()
+    shard.evict()
+    assert warms_up(shard.path)
+
+
+def test_files_that_are_opened_together_are_not_direct(cluster, bucket):
+    shard = Shard(cluster, bucket)
+    shard.evict()
+    with open(cluster.at("s3", EARLIER[0]), "rb"):
+        assert warms_up(shard.path)
 
 
 @pytest.mark.skipif(not kernels.direct_is_safe(), reason="needs Linux 6.9")
@@ -205,7 +235,8 @@ def test_two_readers_share_one_copy(cluster, bucket):
 
 
 def test_pages_that_outlast_a_jobs_memory_are_not_moved(cluster, bucket):
-    bucket.put("other", b"x" * (24 * MIB))
+    for name in "a", "b":
+        bucket.put(name, b"x" * (12 * MIB))
     shard = Shard(cluster, bucket)
     shard.evict()
     assert shard.read(MIB) == COLD
@@ -215,7 +246,7 @@ def test_pages_that_outlast_a_jobs_memory_are_not_moved(cluster, bucket):
         pytest.skip("cannot create a memory cgroup: %s" % e)
     try:
         same = subprocess.check_output(job.argv(
-            ["sh", "-c", "dd bs=1M <other; dd bs=1M <shard"]),
+            ["cat", "a", "b", "shard"]),
             cwd=cluster.at("s3")) == b"x" * (24 * MIB) + shard.body
     finally:
         job.remove()

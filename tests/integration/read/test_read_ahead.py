@@ -142,6 +142,9 @@ def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(direct, remote):
             wrap([sys.executable, "-c", JOB, *names]), cwd=top, timeout=60)
 
     names = remote.load(8, SHARD)
+    for name in names[:2]:  # This process is known to stream.
+        remote.transfers(name, 1)
+    acached.forget_pages(remote.node.at("s3"), names[:2])
     try:
         job = cgroup.MemoryGroup(40 * MIB)
     except cgroup.Unavailable as e:
@@ -157,7 +160,8 @@ def test_shards_beyond_a_jobs_memory_bypass_the_page_cache(direct, remote):
 
 
 def test_a_shard_that_has_left_memory_is_direct_for_one_pass(direct, remote):
-    name, = remote.load(1, SHARD)
+    earlier, name = remote.load(2, SHARD)
+    remote.transfers(earlier, 1)
     assert remote.transfers(name, 3) == [True, False, False]
     acached.forget_pages(remote.node.at("s3"), [name])
     assert remote.transfers(name, 3) == [True, direct, False]

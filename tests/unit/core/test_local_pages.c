@@ -7,27 +7,28 @@
 enum { KIB = 1 << 10, MIB = 1 << 20, LENGTH = 64 * MIB };
 
 static struct local_pages p;
-static struct local_siblings siblings;
+static struct local_reader reader;
 static struct local_read r;
 
 static bool reopen(void)
 {
-	r.direct = local_pages_open(&p);
+	r.direct = local_pages_open(&p, &reader);
 	return r.direct;
 }
 
-static bool open_sibling(const char *name)
+static bool open_next(const char *name)
 {
+	r.id++;
 	p = (struct local_pages){ 0 };
-	local_pages_assign(&p, name, &siblings);
+	local_pages_assign(&p, name);
 	return reopen();
 }
 
 static int setup(void **state ATTR_UNUSED)
 {
-	siblings = (struct local_siblings){ 0 };
-	r = (struct local_read){ .length = LENGTH };
-	return !open_sibling("0.tar");
+	reader = (struct local_reader){ { { 1, true }, { 2, true } } };
+	r = (struct local_read){ .id = 2, .length = LENGTH, .reader = &reader };
+	return !open_next("0.tar");
 }
 
 static int teardown(void **state ATTR_UNUSED)
@@ -68,7 +69,7 @@ static void a_short_random_read_ends_direct_io(void **state ATTR_UNUSED)
 	assert_true(reopen());
 	stream(MIB, MIB + 256 * KIB, 256 * KIB);
 	assert_false(reopen());
-	local_pages_assign(&p, "", &siblings);
+	local_pages_assign(&p, "");
 	assert_false(reopen());
 }
 
@@ -114,7 +115,7 @@ static void a_remote_file_tries_the_pages_again(void **state ATTR_UNUSED)
 {
 	for (const char *pass = "pdpddpdddpddddpddddp"; *pass; pass++) {
 		for (int opens = 0; opens < 3; opens++) {
-			r.direct = local_pages_open(&p) &&
+			r.direct = local_pages_open(&p, &reader) &&
 				   local_pages_were_filled(&p, LENGTH);
 			if (r.direct)
 				local_pages_note_loss(&p, LENGTH);
@@ -128,23 +129,38 @@ static void refilling_a_hole_is_no_random_read(void **state ATTR_UNUSED)
 {
 	r.direct = false;
 	stream(0, LENGTH, MIB);
-	assert_true(local_pages_open(&p));
+	assert_true(local_pages_open(&p, &reader));
 	stream(MIB, MIB + 4 * KIB, 4 * KIB);
 	assert_true(reopen());
 }
 
-static void siblings_follow_many_jumps_only(void **state ATTR_UNUSED)
+static void a_reader_must_have_streamed_two_files(void **state ATTR_UNUSED)
 {
-	for (int i = 1; i <= 100; i++) {
-		stream(MIB, MIB + KIB, KIB);
-		assert_int_equal(open_sibling("a"), i <= 8);
+	/* A stream, a header or a record; capitals are opened directly. */
+	reader = (struct local_reader){ 0 };
+	for (const char *use = "hhhssSHSRsrshsS"; *use; use++) {
+		assert_int_equal(open_next("a"), *use < 'a');
+		if (*use == 's' || *use == 'S')
+			stream(0, LENGTH, MIB);
+		else if (*use == 'h' || *use == 'H')
+			stream(0, MIB, 128 * KIB);
+		else
+			stream(MIB, MIB + KIB, KIB);
 	}
-	stream(0, LENGTH, MIB);
-	assert_true(open_sibling("b"));
-	assert_false(open_sibling("b.parquet"));
+	assert_false(open_next("b.parquet"));
 }
 
-TEST_MAIN(TEST_WITH(siblings_follow_many_jumps_only),
+static void passes_over_one_file_count_once(void **state ATTR_UNUSED)
+{
+	reader = (struct local_reader){ 0 };
+	for (int i = 0; i < 4; i++) {
+		assert_false(reopen());
+		stream(0, LENGTH, MIB);
+	}
+}
+
+TEST_MAIN(TEST_WITH(a_reader_must_have_streamed_two_files),
+	  TEST_WITH(passes_over_one_file_count_once),
 	  TEST_WITH(refilling_a_hole_is_no_random_read),
 	  TEST_WITH(a_remote_file_tries_the_pages_again),
 	  TEST_WITH(only_long_reads_stay_direct),
