@@ -421,7 +421,7 @@ int api_main(const struct role_env *env)
 	buffer_pool_start(
 		p->first.api.loop,
 		memory_budget(env->config->memory_limit, "").mountpoint);
-	memory_ledger_start(p->first.api.loop, env->state_dir, NULL);
+	memory_ledger_start(p->first.api.loop, NULL);
 	watch_signals(p);
 	p->first.api.audit = role_open_audit(env, ROLE_API);
 	start_client(p);

@@ -552,7 +552,7 @@ int fuse_main(const struct role_env *env)
 	s->loop = loop_uv_new();
 	transport_real_init(s->loop);
 	buffer_pool_start(s->loop, buffers);
-	memory_ledger_start(s->loop, env->state_dir, NULL);
+	memory_ledger_start(s->loop, NULL);
 	s->signals = watch_new(s->loop, fd, on_signal, s);
 	watch_set(s->signals, WATCH_READ);
 	s->fs_options = (struct fs_options){

@@ -29,12 +29,12 @@ enum job_s3_counter {
 	JOB_S3_COUNTERS,
 };
 
-/* The gateway maps this file in its directory, so the counts survive a crash.
- */
-#define JOB_S3_REPORT "job-s3"
+/* This file in the gateway's directory has its port on 127.0.0.1, as a
+ * uint64_t. */
+#define JOB_S3_PORT_FILE "job-s3"
 
+/* It is in runtime/memory/job_page.h, so the counts survive a crash. */
 struct job_s3_report {
-	uint64_t port; /* on 127.0.0.1 */
 	_Atomic uint64_t counts[JOB_S3_COUNTERS];
 	_Atomic uint64_t filling; /* responses that workers are yet to get */
 };

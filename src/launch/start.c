@@ -61,6 +61,8 @@
 #include "runtime/config/once.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/memory/job_memory.h"
+#include "runtime/memory/job_page.h"
+#include "runtime/report/log_writer.h"
 #include "runtime/secrets/core_dump.h"
 #include "runtime/system/syscalls.h"
 #include "security/login.h"
@@ -755,10 +757,12 @@ int start_child(const struct command *c, start_role_fn run)
 	log_copy_errors(SUPERVISOR_CTL_FD);
 	private_mount_inherit();
 	job_memory_inherit();
+	job_page_inherit();
 	init(&l, c);
 	if (load(&l, c->config, &err) == 0) {
 		log_configure(l.config.log_level, l.config.log_format,
 			      c->child);
+		log_start_writer();
 		if (c->mountpoint)
 			l.mount.point = mem_str(c->mountpoint);
 		status = run_role(&l, c->child, run, SUPERVISOR_CTL_FD);

@@ -805,7 +805,7 @@ int master_main(const struct role_env *env)
 	}
 	p->audit = role_open_audit(env, "master");
 	start(p);
-	memory_ledger_start(p->loop, env->state_dir, NULL);
+	memory_ledger_start(p->loop, NULL);
 	loop_uv_run(p->loop);
 	memory_ledger_stop();
 	close_all(p);

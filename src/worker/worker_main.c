@@ -662,7 +662,7 @@ static void share_memory(const struct worker_process *p)
 	const struct memory_taker taker =
 		job_share_of(p->worker, p->env->config->memory_limit != 0);
 
-	memory_ledger_start(p->loop, p->env->state_dir, &taker);
+	memory_ledger_start(p->loop, &taker);
 }
 
 int worker_main(const struct role_env *env)

@@ -14,14 +14,15 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
-#include <sys/mman.h>
 
 #include "api/job/job.h"
 #include "api/request/users.h"
 #include "http/peer_account.h"
+#include "runtime/memory/job_page.h"
 
 #define LOG_MODULE "api"
 #include "runtime/report/log.h"
+#include "runtime/system/io.h"
 
 struct job_gateway {
 	struct api *api;
@@ -346,24 +347,21 @@ static void job_read_variable(struct job_shared *s)
 	}
 }
 
-static struct job_s3_report *job_map_report(const struct role_env *env,
-					    struct err *err)
+static int job_write_port(const struct role_env *env, const struct http *server,
+			  struct err *err)
 {
-	static const struct job_s3_report empty;
-	char *path = mem_printf("%s/" JOB_S3_REPORT, env->dir);
-	const int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
-	void *map = MAP_FAILED;
+	const uint64_t port =
+		strtoul(strrchr(http_address(server), ':') + 1, NULL, 10);
+	char *path = mem_printf("%s/" JOB_S3_PORT_FILE, env->dir);
+	const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	const int rv = fd < 0 ? -errno : io_write(fd, &port, sizeof(port));
 
-	if (fd >= 0 && ((env->starts && lseek(fd, 0, SEEK_END) > 0) ||
-			write(fd, &empty, sizeof(empty)) == sizeof(empty)))
-		map = mmap(NULL, sizeof(empty), PROT_READ | PROT_WRITE,
-			   MAP_SHARED, fd, 0);
-	if (map == MAP_FAILED)
-		err_set(err, -errno, "%s: %m", path);
+	if (rv)
+		err_set(err, rv, "%s: %s", path, err_text(rv));
 	if (fd >= 0)
 		close(fd);
 	free(path);
-	return map == MAP_FAILED ? NULL : map;
+	return rv;
 }
 
 static void *job_share(void *first, struct api *api)
@@ -380,13 +378,11 @@ static void *job_share(void *first, struct api *api)
 static void *job_open(struct api *api, const struct http *server,
 		      struct err *err)
 {
-	struct job_s3_report *report = job_map_report(api->env, err);
+	struct job_s3_report *report = job_page_at(JOB_PAGE_S3);
 	struct job_gateway *g;
 
-	if (!report)
+	if (job_write_port(api->env, server, err))
 		return NULL;
-	report->port =
-		strtoul(strrchr(http_address(server), ':') + 1, NULL, 10);
 	report->filling = 0;
 	g = job_share(NULL, api);
 	g->shared->report = report;

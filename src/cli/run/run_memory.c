@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "runtime/memory/job_memory.h"
+#include "runtime/memory/job_page.h"
 #include "runtime/memory/memory.h"
 #include "runtime/memory/memory_ledger.h"
 
@@ -16,6 +17,7 @@ void run_memory_export(struct run_words *sets, const struct run_options *o,
 {
 	uint64_t cap;
 
+	job_page_export();
 	job_memory_export(memory_for_sizing(""),
 			  o->n_storages + (o->s3 ? 1 : 0));
 	/* A file that the page cache cannot hold costs a disk read per name. */
@@ -29,7 +31,7 @@ void run_memory_export(struct run_words *sets, const struct run_options *o,
 
 void run_memory_check(struct keeper *k)
 {
-	const struct memory_use use = memory_ledger_read(k->plan->state_dir);
+	const struct memory_use use = memory_ledger_read();
 
 	if ((use.overruns || use.names > job_memory_budget()) &&
 	    log_watch_finding(&k->log_watch, FINDING, FINDING))

@@ -15,6 +15,7 @@
 #include "cli/run/run_s3_options.h"
 #include "cli/text.h"
 #include "codec/text.h"
+#include "runtime/memory/job_page.h"
 
 #define ANY_BUCKET "s3://bucket"
 #define BUCKETS    JOB_S3_ROOT "/"
@@ -215,10 +216,9 @@ int run_s3_revalidate(struct keeper *k)
 
 /* ---- the summary ---- */
 
-static bool run_s3_load_report(const struct keeper *k,
-			       struct job_s3_report *out)
+static bool run_s3_load_port(const struct keeper *k, uint64_t *out)
 {
-	char *path = mem_printf("%s/api/" JOB_S3_REPORT, k->plan->state_dir);
+	char *path = mem_printf("%s/api/" JOB_S3_PORT_FILE, k->plan->state_dir);
 	const int fd = open(path, O_RDONLY | O_CLOEXEC);
 	const bool ok = fd >= 0 && read(fd, out, sizeof(*out)) == sizeof(*out);
 
@@ -230,26 +230,27 @@ static bool run_s3_load_report(const struct keeper *k,
 
 void run_s3_await_fills(struct keeper *k)
 {
-	struct job_s3_report report;
+	const struct job_s3_report *report = job_page_at(JOB_PAGE_S3);
 
-	for (unsigned ms = 0; ms < FILLS_MS && !keeper_hurries(k) &&
-			      run_s3_load_report(k, &report) && report.filling;
+	for (unsigned ms = 0;
+	     ms < FILLS_MS && !keeper_hurries(k) && report->filling;
 	     ms += FILLS_STEP_MS)
 		cli_wait(&k->cli, FILLS_STEP_MS);
 }
 
 int run_s3_read_report(struct keeper *k)
 {
-	struct job_s3_report report;
+	const struct job_s3_report *report = job_page_at(JOB_PAGE_S3);
+	uint64_t port;
 
-	if (!run_s3_load_report(k, &report) || !report.port)
+	if (!run_s3_load_port(k, &port) || !port)
 		return err_set(&k->cli.err, -EIO,
 			       "the S3 gateway has not started; see the logs "
 			       "in %s/log",
 			       k->plan->state_dir);
-	k->s3_port = (unsigned)report.port;
+	k->s3_port = (unsigned)port;
 	for (size_t i = 0; i < JOB_S3_COUNTERS; i++)
-		k->summary.s3[i] = report.counts[i];
+		k->summary.s3[i] = report->counts[i];
 	return 0;
 }
 

@@ -1,57 +1,54 @@
 /* Implements memory_ledger.h. */
 #include "runtime/memory/memory_ledger.h"
 
-#include <fcntl.h>
-#include <stdlib.h>
-#include <string.h>
+#include <signal.h>
+#include <stdatomic.h>
 #include <unistd.h>
 
 #include "base/amount.h"
-#include "base/mem.h"
 #include "runtime/loop/loop.h"
 #include "runtime/memory/job_memory.h"
+#include "runtime/memory/job_page.h"
 #include "runtime/memory/memory.h"
 #include "runtime/report/metrics.h"
 
+struct ledger_slot {
+	_Atomic pid_t pid; /* 0 if the slot is free */
+	_Atomic uint64_t buffers, names, overruns;
+};
+
 enum {
-	SLOTS = 64,
+	SLOTS = JOB_PAGE_PART_BYTES / sizeof(struct ledger_slot),
 	UPDATE_MS = 250,
-	UNIT = 1 << 20, /* Smaller changes are not written. */
+	UNIT = 1 << 20, /* Smaller changes resize no buffers. */
 };
 
 static struct {
 	struct loop *loop; /* NULL unless it is started */
 	struct timer timer;
 	struct memory_taker taker;
-	int fd;
-	off_t slot;
+	struct ledger_slot *slot;
 	uint64_t overruns;
-	struct memory_use written;
 } ledger;
 
-static int ledger_open(const char *state_dir, int flags)
+/* Frees the slot of a process that has ended, before its id is used again. */
+static bool ledger_slot_is_taken(struct ledger_slot *slot)
 {
-	char *path = mem_printf("%s/memory", state_dir);
-	const int fd = open(path, flags | O_CLOEXEC, 0600);
+	pid_t pid = slot->pid;
 
-	free(path);
-	return fd;
+	if (pid && kill(pid, 0) < 0)
+		atomic_compare_exchange_strong(&slot->pid, &pid, 0);
+	return slot->pid != 0;
 }
 
-static struct flock slot_lock(off_t slot)
+struct memory_use memory_ledger_read(void)
 {
-	return (struct flock){ .l_type = F_WRLCK, .l_start = slot, .l_len = 1 };
-}
+	struct ledger_slot *slots = job_page_at(JOB_PAGE_LEDGER);
+	struct memory_use sum = { 0 };
 
-static struct memory_use ledger_sum_others(int fd)
-{
-	struct memory_use slots[SLOTS], sum = { 0 };
-	const ssize_t n = pread(fd, slots, sizeof(slots), 0);
-
-	for (off_t i = 0; i < n / (ssize_t)sizeof(*slots); i++) {
-		struct flock lock = slot_lock(i);
-
-		if (fcntl(fd, F_GETLK, &lock) || lock.l_type == F_UNLCK)
+	for (size_t i = 0; i < SLOTS; i++) {
+		if (&slots[i] == ledger.slot ||
+		    !ledger_slot_is_taken(&slots[i]))
 			continue;
 		sum.buffers += slots[i].buffers;
 		sum.names += slots[i].names;
@@ -80,12 +77,11 @@ static void ledger_update(struct timer *t)
 {
 	const struct memory_use own = ledger_measure();
 
-	if (memcmp(&own, &ledger.written, sizeof(own)) != 0 &&
-	    pwrite(ledger.fd, &own, sizeof(own),
-		   ledger.slot * (off_t)sizeof(own)) > 0)
-		ledger.written = own;
+	ledger.slot->buffers = own.buffers;
+	ledger.slot->names = own.names;
+	ledger.slot->overruns = own.overruns;
 	if (ledger.taker.resize) {
-		const struct memory_use others = ledger_sum_others(ledger.fd);
+		const struct memory_use others = memory_ledger_read();
 		const uint64_t used = own.names + others.names + others.buffers;
 
 		ledger.taker.resize(ledger.taker.owner,
@@ -94,33 +90,29 @@ static void ledger_update(struct timer *t)
 	loop_timer_start(ledger.loop, t, UPDATE_MS, ledger_update);
 }
 
-static bool ledger_take_slot(void)
+static struct ledger_slot *ledger_take_slot(void)
 {
-	for (ledger.slot = 0; ledger.slot < SLOTS; ledger.slot++) {
-		struct flock lock = slot_lock(ledger.slot);
+	struct ledger_slot *slots = job_page_at(JOB_PAGE_LEDGER);
 
-		if (fcntl(ledger.fd, F_SETLK, &lock) == 0)
-			return true;
+	for (size_t i = 0; i < SLOTS; i++) {
+		pid_t none = 0;
+
+		if (!ledger_slot_is_taken(&slots[i]) &&
+		    atomic_compare_exchange_strong(&slots[i].pid, &none,
+						   getpid()))
+			return &slots[i];
 	}
-	return false;
+	return NULL;
 }
 
-void memory_ledger_start(struct loop *loop, const char *state_dir,
-			 const struct memory_taker *taker)
+void memory_ledger_start(struct loop *loop, const struct memory_taker *taker)
 {
-	if (!job_memory_budget())
+	ledger.slot = job_memory_budget() ? ledger_take_slot() : NULL;
+	if (!ledger.slot)
 		return;
-	ledger.fd = ledger_open(state_dir, O_RDWR | O_CREAT);
-	if (ledger.fd < 0)
-		return;
-	if (!ledger_take_slot()) {
-		close(ledger.fd);
-		return;
-	}
 	ledger.loop = loop;
 	if (taker)
 		ledger.taker = *taker;
-	ledger.written.names = UINT64_MAX; /* The slot has old figures. */
 	list_init(&ledger.timer.link);
 	ledger_update(&ledger.timer);
 }
@@ -130,7 +122,7 @@ void memory_ledger_stop(void)
 	if (!ledger.loop)
 		return;
 	loop_timer_stop(&ledger.timer);
-	close(ledger.fd);
+	ledger.slot->pid = 0;
 	ledger.loop = NULL;
 }
 
@@ -141,16 +133,4 @@ void memory_ledger_note_overrun(void)
 		return;
 	loop_timer_stop(&ledger.timer);
 	ledger_update(&ledger.timer);
-}
-
-struct memory_use memory_ledger_read(const char *state_dir)
-{
-	const int fd = ledger_open(state_dir, O_RDONLY);
-	struct memory_use sum = { 0 };
-
-	if (fd >= 0) {
-		sum = ledger_sum_others(fd);
-		close(fd);
-	}
-	return sum;
 }

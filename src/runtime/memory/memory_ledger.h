@@ -1,10 +1,10 @@
 /*
  * Adds up the memory that the roles of one job use on a node (job_memory.h).
  *
- * Each role locks a slot of a file in the state directory, and keeps the
+ * Each role takes a slot in shared memory (job_page.h), and keeps the
  * kernel's figures for its process there.  So no table has to count its bytes,
  * and a slot stops counting when its process ends.  The sums decide only speed
- * and warnings: if the file fails, the caps of job_memory.h still hold.
+ * and warnings: without them, the caps of job_memory.h still hold.
  *
  * A process has one ledger, on its main loop.  Sizes are in bytes.
  */
@@ -29,11 +29,10 @@ struct memory_taker {
 };
 
 /* Does nothing unless the process has a budget.  `taker` may be NULL. */
-void memory_ledger_start(struct loop *loop, const char *state_dir,
-			 const struct memory_taker *taker);
+void memory_ledger_start(struct loop *loop, const struct memory_taker *taker);
 void memory_ledger_stop(void);
 /* Names that cannot be forgotten have outgrown their part of the budget. */
 void memory_ledger_note_overrun(void);
 
-/* The sums, for a process that has no slot. */
-struct memory_use memory_ledger_read(const char *state_dir);
+/* The sums of all other processes. */
+struct memory_use memory_ledger_read(void);

@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdatomic.h>
 #include <stdio.h>
@@ -15,6 +16,7 @@
 
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "runtime/report/log_writer.h"
 #include "runtime/threads/lock.h"
 
 #define MAX_FILE ((off_t)16 << 20)
@@ -46,16 +48,28 @@ static char role[32];
 static const char *volume;
 static atomic_int copy_fd = -1;
 
+/* Held during I/O.  It protects the next two. */
+static struct mutex file_mutex = { PTHREAD_MUTEX_INITIALIZER };
+static char path[PATH_MAX];   /* of the file, or empty */
+static bool cut;              /* the last line is not whole */
+static _Atomic uint64_t lost; /* lines there was no room for */
+
 static struct mutex mutex = { PTHREAD_MUTEX_INITIALIZER };
-static char path[PATH_MAX];  /* of the file, or empty */
-static uint64_t lost;        /* lines there was no room for */
-static bool cut;             /* the last one is not whole */
-static char last_error[512]; /* protected by mutex, as are these three */
+static char last_error[512]; /* protected by the mutex */
 
 /* The last bytes that were logged, protected by the mutex.  Byte n of all that
  * there were lies at n modulo the size. */
 static char ring[128 << 10];
 static uint64_t ring_end;
+
+/* See log_writer.h.  It is protected by the mutex. */
+static struct {
+	enum { WRITER_NONE, WRITER_PROMPT, WRITER_BEHIND } state;
+	uint64_t written; /* the position in the ring */
+	pthread_cond_t changed;
+} writer;
+
+enum { WRITER_WAIT_S = 1, WRITER_STACK_BYTES = 256 << 10 };
 
 #define MAX_PAIRS  1024 /* bytes, of a line and of a format */
 #define MAX_VOLUME 200  /* bytes; the rest is cut off */
@@ -346,7 +360,7 @@ static void end_line(struct line *l)
 	l->text[l->len++] = '\n';
 }
 
-/* With the mutex. */
+/* With file_mutex. */
 static int open_file(void)
 {
 	int fd = open(path, O_WRONLY | O_CREAT | O_APPEND | O_CLOEXEC, 0640);
@@ -362,7 +376,7 @@ static int open_file(void)
 	return 0;
 }
 
-/* With the mutex. */
+/* With file_mutex. */
 static void begin_anew(void)
 {
 	char old[PATH_MAX + 2];
@@ -372,7 +386,7 @@ static void begin_anew(void)
 		open_file();
 }
 
-/* With the mutex.  Several processes may share the file, and any of them, or
+/* With file_mutex.  Several processes may share the file, and any of them, or
  * logrotate, may have renamed it. */
 static void follow_path(void)
 {
@@ -389,23 +403,23 @@ static void follow_path(void)
 
 void log_reopen(void)
 {
-	mutex_lock(&mutex);
+	mutex_lock(&file_mutex);
 	follow_path();
-	mutex_unlock(&mutex);
+	mutex_unlock(&file_mutex);
 }
 
 int log_to_file(const char *file)
 {
 	int rv;
 
-	mutex_lock(&mutex);
+	mutex_lock(&file_mutex);
 	snprintf(path, sizeof(path), "%s", file);
 	rv = open_file();
-	mutex_unlock(&mutex);
+	mutex_unlock(&file_mutex);
 	return rv;
 }
 
-/* With the mutex: as much as there is room for; whether that was all. */
+/* With file_mutex: as much as there is room for; whether that was all. */
 static bool write_all(const struct line *l)
 {
 	ssize_t n = write(STDERR_FILENO, l->text, l->len);
@@ -451,8 +465,7 @@ static void write_line(struct line *l)
 {
 	struct line said;
 
-	mutex_lock(&mutex);
-	keep_line(l);
+	mutex_lock(&file_mutex);
 	follow_path();
 	if (cut && write(STDERR_FILENO, "\n", 1) == 1)
 		cut = false;
@@ -465,6 +478,94 @@ static void write_line(struct line *l)
 		end_line(&said);
 		if (write_all(&said))
 			lost = 0;
+	}
+	mutex_unlock(&file_mutex);
+}
+
+static void *writer_run(void *arg ATTR_UNUSED)
+{
+	struct line l;
+
+	mutex_lock(&mutex);
+	for (;;) {
+		while (writer.written == ring_end) {
+			writer.state = WRITER_PROMPT;
+			pthread_cond_wait(&writer.changed, &mutex.os);
+		}
+		l.len = 0;
+		do {
+			assert(l.len < sizeof(l.text));
+			l.text[l.len] =
+				ring[(writer.written + l.len) % sizeof(ring)];
+		} while (l.text[l.len++] != '\n');
+		mutex_unlock(&mutex);
+		write_line(&l);
+		mutex_lock(&mutex);
+		writer.written += l.len;
+		pthread_cond_broadcast(&writer.changed);
+	}
+	return NULL;
+}
+
+/* With the mutex. */
+static void writer_submit(const struct line *l)
+{
+	const uint64_t end = ring_end + l->len;
+	struct timespec until;
+
+	if (end - writer.written > sizeof(ring)) {
+		lost++;
+		return;
+	}
+	keep_line(l);
+	pthread_cond_broadcast(&writer.changed);
+	clock_gettime(CLOCK_MONOTONIC, &until);
+	until.tv_sec += WRITER_WAIT_S;
+	while (writer.state == WRITER_PROMPT && writer.written < end)
+		if (pthread_cond_timedwait(&writer.changed, &mutex.os,
+					   &until) &&
+		    writer.written < end)
+			writer.state = WRITER_BEHIND;
+}
+
+/* A role reads its signals from a signalfd, so the thread blocks them all. */
+void log_start_writer(void)
+{
+	pthread_condattr_t clock;
+	pthread_attr_t attr;
+	pthread_t thread;
+	sigset_t all, before;
+	struct stat st;
+
+	if (fstat(STDERR_FILENO, &st) || !S_ISREG(st.st_mode))
+		return;
+	pthread_condattr_init(&clock);
+	pthread_condattr_setclock(&clock, CLOCK_MONOTONIC);
+	pthread_cond_init(&writer.changed, &clock);
+	pthread_attr_init(&attr);
+	pthread_attr_setstacksize(&attr, WRITER_STACK_BYTES);
+	sigfillset(&all);
+	pthread_sigmask(SIG_BLOCK, &all, &before);
+	mutex_lock(&mutex);
+	assert(writer.state == WRITER_NONE);
+	writer.written = ring_end;
+	if (pthread_create(&thread, &attr, writer_run, NULL) == 0) {
+		pthread_setname_np(thread, "log");
+		writer.state = WRITER_PROMPT;
+	}
+	mutex_unlock(&mutex);
+	pthread_sigmask(SIG_SETMASK, &before, NULL);
+	pthread_attr_destroy(&attr);
+}
+
+static void submit_line(struct line *l)
+{
+	mutex_lock(&mutex);
+	if (writer.state == WRITER_NONE) {
+		keep_line(l);
+		write_line(l);
+	} else {
+		writer_submit(l);
 	}
 	mutex_unlock(&mutex);
 }
@@ -546,7 +647,7 @@ void log_write(enum log_level level, const char *module, const char *event,
 	put_pairs(&l, fmt, ap, pairs);
 	va_end(ap);
 	end_line(&l);
-	write_line(&l);
+	submit_line(&l);
 	if (level == LOG_LEVEL_ERROR)
 		keep_error(event, pairs);
 }

@@ -244,7 +244,7 @@ def test_a_killed_gateway_keeps_its_port_and_its_counts(site):
     with site.job() as job:
         job.read(site.name, "k")
         pid, = (p for p in acached.marked(job.mark)
-                if "job-s3" in Path(f"/proc/{p}/maps").read_text())
+                if "--child=api" in Path(f"/proc/{p}/cmdline").read_text())
         stat = Path(f"/proc/{pid}/stat")
         supervisor = int(stat.read_text().rpartition(")")[2].split()[1])
         address = "127.0.0.1", int(job.address.split(":")[1])
