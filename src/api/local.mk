@@ -47,6 +47,7 @@ libapi_a_SOURCES += %D%/s3/walk.c %D%/s3/walk.h
 libapi_a_SOURCES += %D%/s3/write.c %D%/s3/write.h
 libapi_a_SOURCES += %D%/job/cached.c
 libapi_a_SOURCES += %D%/job/coherence.c
+libapi_a_SOURCES += %D%/job/first_body.c %D%/job/first_body.h
 libapi_a_SOURCES += %D%/job/first_read.c
 libapi_a_SOURCES += %D%/job/forward.c
 libapi_a_SOURCES += %D%/job/job.h

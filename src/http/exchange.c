@@ -34,6 +34,7 @@
 #include "base/mem.h"
 #include "http/internal.h"
 #include "http/strict.h"
+#include "runtime/memory/buffer.h"
 
 enum {
 	/* Maximum bytes of an unwanted body that are read and discarded: on
@@ -93,6 +94,8 @@ static void exchange_free_if_over(struct http_exchange *ex)
 		MHD_destroy_response(ex->response);
 	free(ex->fields);
 	free(ex->chunk);
+	if (ex->reserved)
+		buffer_unreserve(ex->reserved);
 	free((void *)ex->request.method);
 	free((void *)ex->request.path);
 	free((void *)ex->request.raw_path);
@@ -553,6 +556,11 @@ void http_answer_stream(struct http_exchange *ex, unsigned status,
 		ex->chunk = mem_alloc(capacity = CHUNK);
 	else if (len < HTTP_PIECE)
 		capacity = (size_t)len;
+	/* Longer pieces only save CPU time, so they need spare memory. */
+	if (capacity > CHUNK && buffer_reserve(capacity))
+		ex->reserved = capacity;
+	else if (capacity > CHUNK)
+		capacity = CHUNK;
 	response = MHD_create_response_from_callback(
 		known ? len : MHD_SIZE_UNKNOWN, capacity, on_response_buffer,
 		ex, NULL);

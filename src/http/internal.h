@@ -112,6 +112,7 @@ struct http_exchange {
 	/* A buffer of CHUNK bytes for a response of unknown length.  MHD frees
 	 * its own with the connection, possibly while `fill` writes to it. */
 	char *chunk;
+	size_t reserved; /* bytes in the pool of buffers */
 };
 
 /* Takes over an accepted TCP socket, and closes it if that fails. */

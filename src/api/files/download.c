@@ -18,10 +18,12 @@
  */
 #include "api/files/download.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
 #include "api/files/files_state.h"
+#include "base/amount.h"
 #include "base/backoff.h"
 #include "client/read/granted.h"
 #include "runtime/memory/buffer.h"
@@ -29,7 +31,8 @@
 #include "runtime/report/metrics.h"
 
 enum {
-	PART_MIN = 256 << 10,
+	PART_MIN = 128 << 10, /* a checksummed page */
+	PART_FIRST = 256 << 10,
 	PART_MAX = 1 << 20,
 	AHEAD_MAX = 4 << 20, /* read-ahead per download */
 	/* Above this total, each download queues only one small part. */
@@ -65,6 +68,7 @@ struct api_download {
 	struct list link; /* in files->downloads while it is being sent */
 	struct list queue;
 	uint64_t requested, sent; /* bytes requested and sent so far */
+	uint64_t skip;            /* see download_continue() */
 	bool cached; /* The whole file was cached when it was opened. */
 	bool responded, ended;
 	char *out; /* the connection's buffer, waiting for data; or NULL */
@@ -189,12 +193,14 @@ static void on_part(struct client_read *read, ssize_t n);
 static uint64_t queue_next_len(const struct api_download *s, bool over_budget)
 {
 	const uint64_t rest = s->d.len - s->requested;
-	const uint64_t size =
-		over_budget || s->sent < PART_MAX ? PART_MIN : PART_MAX;
+	const uint64_t size = over_budget          ? PART_MIN
+			      : s->sent < PART_MAX ? PART_FIRST
+						   : PART_MAX;
 
-	if (rest <= size || (!s->cached && s->d.len <= AHEAD_MAX &&
-			     s->request->api->files->shared->download_bytes <
-				     all_ahead_max() / 2))
+	if (rest <= size || s->d.len <= PART_FIRST ||
+	    (!s->cached && s->d.len <= AHEAD_MAX &&
+	     s->request->api->files->shared->download_bytes <
+		     all_ahead_max() / 2))
 		return rest;
 	return size - (s->d.offset + s->requested) % size;
 }
@@ -230,35 +236,45 @@ static void queue_read_ahead(struct api_download *s)
 	}
 }
 
-/* Completes a pending fill if the next part has arrived or the download has
- * failed. */
-static void queue_deliver(struct api_download *s)
+static struct download_part *queue_first(const struct api_download *s)
 {
-	struct download_part *p =
-		list_entry(s->queue.next, struct download_part, link);
-	char *out = s->out;
-	size_t n;
+	return list_entry(s->queue.next, struct download_part, link);
+}
 
-	if (!out || (!s->ended && !p->arrived))
-		return;
-	s->out = NULL;
-	if (s->ended) {
-		api_response_filled(s->request, -EIO);
-		return;
-	}
-	n = p->read.len - p->taken;
-	if (n > s->out_len)
-		n = s->out_len;
-	memcpy(out, (const char *)p->read.buf + p->taken, n);
+/* Takes up to `len` bytes of the first part, and drops them if `out` is NULL.
+ */
+static size_t queue_take(struct api_download *s, char *out, uint64_t len)
+{
+	struct download_part *p = queue_first(s);
+	const size_t n = (size_t)least(p->read.len - p->taken, len);
+
+	if (out)
+		memcpy(out, (const char *)p->read.buf + p->taken, n);
 	p->taken += n;
 	s->sent += n;
 	if (p->taken == p->read.len) {
 		list_remove(&p->link);
 		part_free(p);
 	}
-	if (!api_request_is_abandoned(s->request))
+	if (!out || !api_request_is_abandoned(s->request))
 		queue_read_ahead(s);
-	api_response_filled(s->request, (ssize_t)n);
+	return n;
+}
+
+/* Completes a pending fill if the next part has arrived or the download has
+ * failed. */
+static void queue_deliver(struct api_download *s)
+{
+	char *out = s->out;
+
+	while (!s->ended && s->sent < s->skip && queue_first(s)->arrived)
+		queue_take(s, NULL, s->skip - s->sent);
+	if (!out || (!s->ended && !queue_first(s)->arrived))
+		return;
+	s->out = NULL;
+	api_response_filled(s->request,
+			    s->ended ? -EIO
+				     : (ssize_t)queue_take(s, out, s->out_len));
 }
 
 static void on_fill(struct api_body_source *source, char *out, size_t len)
@@ -298,7 +314,6 @@ static void on_part(struct client_read *read, ssize_t n)
 	} else if (s->responded) {
 		queue_deliver(s);
 	} else {
-		s->source = (struct api_body_source){ on_fill, on_queue_ended };
 		download_begin_response(s);
 		api_respond_stream(req, s->d.status, s->d.type, s->d.len,
 				   &s->source);
@@ -346,6 +361,7 @@ static void download_start_reports(struct api_download *s)
 
 static void send_in_parts(struct api_download *s)
 {
+	s->source = (struct api_body_source){ on_fill, on_queue_ended };
 	download_start_reports(s);
 	list_init(&s->queue);
 	queue_read_ahead(s);
@@ -444,15 +460,23 @@ static void on_open(struct client_open *open, int code)
 	free(o);
 }
 
-void download_start(struct api_request *req, const struct download_options *d)
+static struct api_download *download_new(struct api_request *req,
+					 const struct download_options *d)
 {
 	struct api_download *s = api_request_own(req, mem_alloc(sizeof(*s)));
-	struct download_open *o;
 
 	s->request = req;
 	s->d = *d;
 	s->d.attr = NULL;
 	s->file = (struct client_file){ d->attr->id, d->attr->length };
+	return s;
+}
+
+void download_start(struct api_request *req, const struct download_options *d)
+{
+	struct api_download *s = download_new(req, d);
+	struct download_open *o;
+
 	if (!d->len || strcmp(req->head.method, "HEAD") == 0) {
 		download_begin_response(s);
 		api_respond_stream(req, d->status, d->type, d->len, NULL);
@@ -466,4 +490,17 @@ void download_start(struct api_request *req, const struct download_options *d)
 		api_request_hold(req);
 		client_open(req->api->client, &o->open, on_open);
 	}
+}
+
+struct api_body_source *download_continue(struct api_request *req,
+					  const struct download_options *d,
+					  uint64_t skip)
+{
+	struct api_download *s = download_new(req, d);
+
+	assert(skip < d->len);
+	s->skip = skip;
+	s->responded = true;
+	send_in_parts(s);
+	return &s->source;
 }

@@ -30,3 +30,15 @@ struct download_options {
 /* `d` is copied; `type` must be valid as long as the request.  A HEAD request
  * reads no data. */
 void download_start(struct api_request *req, const struct download_options *d);
+
+/*
+ * Continues a response of which the caller has sent the first `skip` bytes. The
+ * caller passes its own source's callbacks on to the result.  Only the file and
+ * the range of `d` are used.
+ *
+ * The skipped bytes are read too, and should be cached.  A worker fetches far
+ * ahead only for a stream that it has seen from the start.
+ */
+struct api_body_source *download_continue(struct api_request *req,
+					  const struct download_options *d,
+					  uint64_t skip);

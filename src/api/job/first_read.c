@@ -2,28 +2,37 @@
  * Reads an object that is new to the cache with one request to the storage,
  * under a claim (wire/objects.h).
  *
- * The request is widened to whole pages, and its response is collected and
- * verified.  The client then gets its part.  Meanwhile the leader gets the
- * headers and names the file, and the workers get the bytes.
+ * The request is widened to whole pages.  The client gets its part as it
+ * arrives, but a short object with a checksum is verified first.  When the
+ * buffer (first_body.h) is full, the leader gets the headers and names the
+ * file, and the workers get the bytes.
  *
  * A body that is long or slow is cut off, because workers fetch in parallel.
- * They get the pages that have arrived, and the cache then answers the client.
+ * They get the pages that have arrived, and the client's response continues
+ * from the cache.  If the leader has no file of that version, the body is only
+ * relayed.
+ *
+ * Each event changes the state and calls first_step().
  *
  * Failures: the client gets the storage's own AccessDenied, 404 and 412.  After
- * any other failure the leader checks the object and a worker fetches it, with
- * the driver's retries and pacing.  So do the bucket's next reads for some
- * time.
+ * any other failure before the body, the leader checks the object and a worker
+ * fetches it, with the driver's retries and pacing.  So do the bucket's next
+ * reads for some time.  A broken body counts as cut off.  The client's
+ * connection is reset if the rest of its version cannot be read, or if bytes
+ * that it has got fail their checksum.
  */
+#include <assert.h>
+#include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
 #include <strings.h>
 #include <sys/param.h>
 
+#include "api/files/download.h"
+#include "api/job/first_body.h"
 #include "api/job/outgoing.h"
 #include "client/read/fill.h"
 #include "runtime/loop/timeout.h"
-#include "runtime/memory/buffer.h"
-#include "runtime/memory/job_memory.h"
 
 #define WAIT_MS  timeout_scaled(3000) /* for the head, and for the body */
 #define PAUSE_MS 10000
@@ -32,14 +41,10 @@ enum {
 	/* A short range near either end gets this much, which is all of a small
 	 * object. */
 	END_BYTES = 256 << 10,
-	/* A worker fetches this much at once.  A long range is cut to it. */
-	FETCH_BYTES = 4 << 20,
 	LONG_BODY_BYTES = 1 << 20, /* are taken of a long body */
 	ERROR_BYTES = 64 << 10,
+	MEMORY_POLL_MS = 5, /* Other loops free buffers too. */
 };
-
-/* Beyond this, only short buffers are added. */
-#define ALL_BYTES job_memory_cap(JOB_READ_BUFFERS, 256 << 20)
 
 struct job_first {
 	struct job_request *job;
@@ -47,7 +52,8 @@ struct job_first {
 	uint64_t claim;
 	struct s3_relay_request request;
 	struct s3_header sent[6];
-	struct timer limit;
+	struct timer limit, step;
+	bool is_receiving, is_overdue;
 
 	struct text fields;  /* all headers of the response */
 	struct text headers; /* those for the cache */
@@ -55,16 +61,35 @@ struct job_first {
 	struct s3_answer s3_headers;
 	bool has_object;
 	struct s3_relay_object object;
-	char *buf; /* `got` of `size` bytes, from `offset` in the object */
-	uint64_t offset;
-	size_t size, got;
+	struct first_body body;
 
-	bool awaits_cache; /* The buffer lacks some of the client's bytes. */
-	struct api_body_source source;
-	size_t delivered;
+	enum {
+		CACHE_UNAWARE,
+		CACHE_OUTDATING,
+		CACHE_OUTDATED, /* From here on, the client may get bytes. */
+		CACHE_FINDING,
+		CACHE_READY, /* for the bytes in the buffer */
+		CACHE_FILLING,
+		CACHE_FILLED,
+		CACHE_DONE, /* The claim has ended. */
+	} cache;
 	struct find_object_reply found; /* Its id is 0 after a failure. */
 	struct client_fill fill;
+
+	enum {
+		CLIENT_WAITING,
+		CLIENT_STREAMING,
+		CLIENT_FAILED, /* It has got bytes that may be damaged. */
+		CLIENT_DONE,   /* It needs no more bytes from the buffer. */
+	} client;
+	uint64_t next, end; /* the offsets of the bytes that it still needs */
+	struct api_body_source source;
+	struct api_body_source *rest; /* continues from the cache; or NULL */
+	char *out; /* the connection's buffer, waiting for data; or NULL */
+	size_t out_len;
 };
+
+static void first_step(struct job_first *f);
 
 static struct job_first *first_of(struct http_req *r)
 {
@@ -95,12 +120,12 @@ static const char *first_range(struct api_request *req, uint64_t *from,
 		return api_request_printf(
 			req, "bytes=-%" PRIu64,
 			len > OBJECT_CLAIM_BYTES - FILL_PAGE
-				? FETCH_BYTES
+				? FIRST_FETCH_BYTES
 				: MAX(len + FILL_PAGE, END_BYTES));
 	*from = offset < END_BYTES ? 0 : offset - offset % FILL_PAGE;
 	*to = MAX(roundup(offset + len, FILL_PAGE), END_BYTES);
 	if (*to - *from > OBJECT_CLAIM_BYTES)
-		*to = *from + FETCH_BYTES;
+		*to = *from + FIRST_FETCH_BYTES;
 	return api_request_printf(req, "bytes=%" PRIu64 "-%" PRIu64, *from,
 				  *to - 1);
 }
@@ -118,7 +143,7 @@ void job_first_wish(struct job_request *j, struct find_object_request *find)
 	if (j->first || job_clock_ms(j) < j->bucket->claims_from_ms ||
 	    (is_head && job_clock_ms(j) < j->bucket->head_claims_from_ms) ||
 	    (view && (is_head || view->has_options)) ||
-	    j->shared->first_bytes >= ALL_BYTES)
+	    !first_body_has_memory(j->shared))
 		find->wish = CLAIM_NEVER;
 	else
 		find->wish = job_must_ask_storage(j) ? CLAIM_ALWAYS
@@ -127,9 +152,47 @@ void job_first_wish(struct job_request *j, struct find_object_request *find)
 
 /* ---- the storage's response ---- */
 
+static void first_on_step(struct timer *t)
+{
+	first_step(container_of(t, struct job_first, step));
+}
+
+/* The callbacks of curl and of the HTTP server must not call first_step(). */
+static void first_step_later(struct job_first *f, uint64_t ms)
+{
+	loop_timer_stop(&f->step);
+	loop_timer_start(f->req->api->loop, &f->step, ms, first_on_step);
+}
+
 static void first_on_limit(struct timer *t)
 {
-	http_cancel(&container_of(t, struct job_first, limit)->request.http);
+	struct job_first *f = container_of(t, struct job_first, limit);
+
+	f->is_overdue = true;
+	if (f->cache == CACHE_UNAWARE)
+		http_cancel(&f->request.http);
+	else
+		first_step(f);
+}
+
+/* Workers verify such objects too, so nobody gets an unverified part of one. */
+static bool first_must_verify(const struct job_first *f)
+{
+	return f->object.digest.kind && f->object.length <= FIRST_FETCH_BYTES;
+}
+
+static bool first_is_long(const struct job_first *f)
+{
+	return f->request.http.answer.length > OBJECT_CLAIM_BYTES;
+}
+
+static bool first_allocate(struct job_first *f)
+{
+	struct first_body *b = &f->body;
+
+	return first_body_allocate(
+		b, first_is_long(f) ? LONG_BODY_BYTES : b->end - b->offset,
+		!first_must_verify(f));
 }
 
 static void first_add_header(struct text *t, const char *name,
@@ -156,7 +219,6 @@ static void first_on_head(struct http_req *r)
 {
 	struct job_first *f = first_of(r);
 	const struct http_answer *a = &r->answer;
-	struct job_shared *shared = f->job->shared;
 
 	if (f->has_object || (a->status != 200 && a->status != 206))
 		return;
@@ -168,13 +230,10 @@ static void first_on_head(struct http_req *r)
 				  &f->object);
 	if (!f->has_object || job_has_method(f->job, "HEAD") || !a->length)
 		return;
-	f->offset = a->status == 206 ? (uint64_t)a->range_from : 0;
-	f->size = (size_t)(a->length > OBJECT_CLAIM_BYTES ||
-					   shared->first_bytes >= ALL_BYTES
-				   ? MIN(a->length, LONG_BODY_BYTES)
-				   : a->length);
-	f->buf = buffer_get(f->size);
-	shared->first_bytes += f->size;
+	f->body.offset = a->status == 206 ? (uint64_t)a->range_from : 0;
+	f->body.end = f->body.offset + (uint64_t)a->length;
+	first_allocate(f);
+	first_step_later(f, 0);
 	loop_timer_stop(&f->limit);
 	loop_timer_start(f->req->api->loop, &f->limit, WAIT_MS, first_on_limit);
 }
@@ -182,16 +241,19 @@ static void first_on_head(struct http_req *r)
 static bool first_on_body(struct http_req *r, const void *data, size_t len)
 {
 	struct job_first *f = first_of(r);
-	const size_t n = MIN(len, f->size - f->got);
+	struct first_body *b = &f->body;
 
 	if (!f->has_object) {
 		text_addn(&f->error, data, len);
 		return r->answer.status >= 300 && f->error.len <= ERROR_BYTES;
 	}
-	if (n)
-		memcpy(f->buf + f->got, data, n);
-	f->got += n;
-	return n == len;
+	if (first_body_reach(b) + b->overflow.len + len > b->end)
+		return false;
+	first_body_add(b, data, len);
+	if (b->overflow.len)
+		http_pause(r);
+	first_step_later(f, 0);
+	return true;
 }
 
 /* ---- the leader and the workers ---- */
@@ -214,33 +276,30 @@ static void first_end_claim(struct job_first *f, bool refused)
 {
 	struct report_claim_request report = first_report(f);
 
+	assert(f->cache != CACHE_DONE);
+	f->cache = CACHE_DONE;
 	report.refused = refused;
 	report.ends = true;
 	api_request_run(f->req, client_report_claim(&report), first_on_ended);
 }
 
-static void first_on_filled(struct client_fill *fill)
+/* The file may have another version by now. */
+static bool first_has_file(const struct job_first *f)
 {
-	struct job_first *f = container_of(fill, struct job_first, fill);
+	const struct ufs_version *got = &f->object.version;
+	const struct attr *a = &f->found.attr;
 
-	first_end_claim(f, false);
-	if (f->awaits_cache && f->found.attr.id)
-		job_cached_send(f->job, &f->found, false);
-	else if (f->awaits_cache)
-		job_forward(f->job);
-	api_request_release(f->req);
+	return a->id && a->length == f->object.length &&
+	       a->version.len == got->len &&
+	       memcmp(a->version.ptr, got->bytes, got->len) == 0;
 }
 
-/* The file may have another version by now. */
 static void first_on_found(struct api_request *req, int code, const void *reply)
 {
 	struct job_first *f = job_of(req)->first;
-	const struct ufs_version *got = &f->object.version;
-	const uint64_t from = roundup(f->offset, FILL_PAGE);
-	schema_bytes *version = &f->found.attr.version;
-	uint64_t to = f->offset + f->got;
 
 	if (!code) {
+		schema_bytes *version = &f->found.attr.version;
 		schema_bytes *headers = &f->found.headers;
 
 		f->found = *(const struct find_object_reply *)reply;
@@ -249,66 +308,13 @@ static void first_on_found(struct api_request *req, int code, const void *reply)
 		headers->ptr = api_request_own(
 			req, mem_copy(headers->ptr, headers->len));
 	}
-	if (to < f->object.length)
-		to -= to % FILL_PAGE;
-	api_request_hold(req);
-	if (code || from >= to || f->found.attr.length != f->object.length ||
-	    version->len != got->len ||
-	    memcmp(version->ptr, got->bytes, got->len) != 0) {
-		first_on_filled(&f->fill);
-		return;
-	}
-	f->fill = (struct client_fill){
-		.id = f->found.attr.id,
-		.offset = from,
-		.bytes = f->buf + (from - f->offset),
-		.len = (size_t)(to - from),
-		.done = first_on_filled,
-	};
-	client_fill(req->api->client, &f->fill);
+	if (first_has_file(f))
+		f->cache = CACHE_READY;
+	else
+		first_end_claim(f, false);
+	first_step(f);
 }
 
-/* ---- the response to the client ---- */
-
-static void first_deliver(struct api_body_source *s, char *buf, size_t len)
-{
-	struct job_first *f = container_of(s, struct job_first, source);
-	const struct job_request *j = f->job;
-	const size_t n = MIN(len, j->read.len - f->delivered);
-
-	memcpy(buf, f->buf + (j->read.offset - f->offset) + f->delivered, n);
-	f->delivered += n;
-	api_response_filled(f->req, (ssize_t)n);
-}
-
-static void first_on_delivered(struct api_body_source *s ATTR_UNUSED)
-{
-}
-
-static void first_respond(struct job_first *f)
-{
-	struct job_request *j = f->job;
-	const unsigned status = api_request_header(f->req, "Range") ? 206 : 200;
-
-	if (!job_cached_select(j, first_bytes_of(&f->headers),
-			       f->object.length)) {
-		job_forward(j);
-	} else if (job_has_method(j, "HEAD") || !j->read.len) {
-		job_cached_begin(f->req);
-		api_respond_stream(f->req, status, NULL, j->read.len, NULL);
-	} else if (j->read.offset < f->offset ||
-		   j->read.offset + j->read.len > f->offset + f->got) {
-		f->awaits_cache = true;
-	} else {
-		f->source = (struct api_body_source){ first_deliver,
-						      first_on_delivered };
-		job_cached_begin(f->req);
-		api_respond_stream(f->req, status, NULL, j->read.len,
-				   &f->source);
-	}
-}
-
-/* The client's next request must find the answer to its HeadObject. */
 static void first_on_reported(struct api_request *req, int code,
 			      const void *reply)
 {
@@ -317,18 +323,16 @@ static void first_on_reported(struct api_request *req, int code,
 
 	if (job_has_method(j, "HEAD")) {
 		first_on_ended(req, code, reply);
-		first_respond(j->first);
+		j->first->cache = CACHE_DONE;
+		first_step(j->first);
 		return;
 	}
 	find.claim = j->first->claim;
 	api_request_run(req, client_find_object(&find), first_on_found);
 }
 
-/* As in forward.c, a read succeeds without the leader. */
-static void first_on_object_outdated(struct api_request *req,
-				     int code ATTR_UNUSED)
+static void first_find_file(struct job_first *f)
 {
-	struct job_first *f = job_of(req)->first;
 	struct report_claim_request report = first_report(f);
 
 	report.object.version = (schema_bytes){ f->object.version.bytes,
@@ -337,10 +341,266 @@ static void first_on_object_outdated(struct api_request *req,
 	report.length = f->object.length;
 	report.headers = first_bytes_of(&f->headers);
 	report.ends = job_has_method(f->job, "HEAD");
-	if (!report.ends)
-		first_respond(f);
-	api_request_run(req, client_report_claim(&report), first_on_reported);
+	f->cache = CACHE_FINDING;
+	api_request_run(f->req, client_report_claim(&report),
+			first_on_reported);
 }
+
+static void first_on_filled(struct client_fill *fill)
+{
+	struct job_first *f = container_of(fill, struct job_first, fill);
+
+	f->cache = CACHE_FILLED;
+	first_step(f);
+}
+
+static void first_fill(struct job_first *f)
+{
+	const struct first_body *b = &f->body;
+	const uint64_t from = roundup(b->offset, FILL_PAGE);
+	uint64_t to = first_body_reach(b);
+
+	if (to < f->object.length)
+		to -= to % FILL_PAGE;
+	if (from >= to) {
+		f->cache = CACHE_FILLED;
+		return;
+	}
+	f->cache = CACHE_FILLING;
+	f->fill = (struct client_fill){
+		.id = f->found.attr.id,
+		.offset = from,
+		.bytes = b->buf + (from - b->offset),
+		.len = (size_t)(to - from),
+		.continues = f->fill.len > 0,
+		.done = first_on_filled,
+	};
+	client_fill(f->req->api->client, &f->fill);
+}
+
+/* ---- the response to the client ---- */
+
+/* Whether the buffer will get no further bytes. */
+static bool first_is_drained(const struct job_first *f)
+{
+	return !f->is_receiving && !f->body.overflow.len;
+}
+
+/* The bytes that the client can get now.  Its last one waits for a checksum. */
+static size_t first_available(const struct job_first *f)
+{
+	const bool holds_last = f->is_receiving && f->object.digest.kind &&
+				f->body.size == f->object.length;
+	const uint64_t to =
+		MIN(first_body_reach(&f->body), f->end - holds_last);
+
+	return f->body.offset <= f->next && f->next < to ? to - f->next : 0;
+}
+
+static void first_deliver(struct job_first *f)
+{
+	const size_t n = MIN(f->out_len, first_available(f));
+
+	if (!f->out || !n)
+		return;
+	assert(f->client == CLIENT_STREAMING);
+	memcpy(f->out, f->body.buf + (f->next - f->body.offset), n);
+	f->out = NULL;
+	f->next += n;
+	api_response_filled(f->req, (ssize_t)n);
+}
+
+static void first_on_room(struct api_body_source *s, char *buf, size_t len)
+{
+	struct job_first *f = container_of(s, struct job_first, source);
+
+	if (f->rest) {
+		f->rest->fill(f->rest, buf, len);
+		return;
+	}
+	f->out = buf;
+	f->out_len = len;
+	first_deliver(f);
+	if (!first_available(f))
+		first_step_later(f, 0);
+}
+
+static void first_on_response_end(struct api_body_source *s)
+{
+	struct job_first *f = container_of(s, struct job_first, source);
+
+	if (f->rest)
+		f->rest->ended(f->rest);
+	if (f->client != CLIENT_DONE)
+		first_step_later(f, 0);
+	f->client = CLIENT_DONE;
+}
+
+/* A response begins only if the body or the cache can complete it.  The
+ * client's next request must find the answer to its HeadObject. */
+static void first_respond(struct job_first *f)
+{
+	struct job_request *j = f->job;
+	const unsigned status = api_request_header(f->req, "Range") ? 206 : 200;
+	const uint64_t end =
+		first_is_drained(f) ? first_body_reach(&f->body) : f->body.end;
+
+	if (job_has_method(j, "HEAD") ? f->cache == CACHE_DONE : !j->read.len) {
+		f->client = CLIENT_DONE;
+		job_cached_begin(f->req);
+		api_respond_stream(f->req, status, NULL, j->read.len, NULL);
+	} else if (first_available(f) && (f->end <= end || first_has_file(f))) {
+		f->client = CLIENT_STREAMING;
+		f->source = (struct api_body_source){ first_on_room,
+						      first_on_response_end };
+		job_cached_begin(f->req);
+		api_respond_stream(f->req, status, NULL, j->read.len,
+				   &f->source);
+	}
+}
+
+/* Gets the bytes that the body has not brought. */
+static void first_hand_over(struct job_first *f)
+{
+	const bool may_continue =
+		f->client == CLIENT_STREAMING && first_has_file(f);
+
+	f->client = CLIENT_DONE;
+	if (may_continue) {
+		const struct download_options d = {
+			.attr = &f->found.attr,
+			.offset = f->job->read.offset,
+			.len = f->job->read.len,
+		};
+
+		f->rest = download_continue(f->req, &d, f->next - d.offset);
+		f->rest->fill(f->rest, f->out, f->out_len);
+	} else if (f->out) {
+		api_response_filled(f->req, -EIO);
+	} else if (f->found.attr.id) {
+		job_cached_send(f->job, &f->found, false);
+	} else {
+		job_forward(f->job);
+	}
+	f->out = NULL;
+}
+
+/* ---- the steps ---- */
+
+/* As in forward.c, a read succeeds without the leader. */
+static void first_on_object_outdated(struct api_request *req,
+				     int code ATTR_UNUSED)
+{
+	struct job_request *j = job_of(req);
+	struct job_first *f = j->first;
+
+	f->cache = CACHE_OUTDATED;
+	if (job_cached_select(j, first_bytes_of(&f->headers),
+			      f->object.length)) {
+		f->next = j->read.offset;
+		f->end = j->read.offset + j->read.len;
+	} else {
+		f->client = CLIENT_DONE;
+		job_forward(j);
+	}
+	first_step(f);
+}
+
+static void first_accept(struct job_first *f)
+{
+	const struct http_answer *a = &f->request.http.answer;
+
+	if (f->is_receiving && !f->body.buf) {
+		if (!first_allocate(f)) {
+			first_step_later(f, MEMORY_POLL_MS);
+			return;
+		}
+		if (!f->body.overflow.len)
+			http_resume(&f->request.http);
+	}
+	if (f->is_receiving && first_must_verify(f))
+		return;
+	f->cache = CACHE_OUTDATING;
+	job_note_key(f->job, f->job->s3.at.key, a->etag, a->mtime_s);
+	job_outdate(f->job, first_on_object_outdated);
+}
+
+/* A client that has left after a file's header may ask for its end next, and
+ * would wait for the claim. */
+static bool first_should_cut_off(const struct job_first *f)
+{
+	const uint64_t left = f->body.end - first_body_reach(&f->body);
+	const uint64_t got = (uint64_t)f->request.http.answer.length - left;
+
+	if (f->cache == CACHE_DONE)
+		return f->client != CLIENT_STREAMING;
+	return f->is_overdue ||
+	       (got >= LONG_BODY_BYTES &&
+		(first_is_long(f) ||
+		 (f->client == CLIENT_DONE && left > FIRST_FETCH_BYTES)));
+}
+
+static void first_step_cache(struct job_first *f)
+{
+	const bool is_full = !f->is_receiving || f->body.overflow.len;
+
+	if (f->cache == CACHE_OUTDATED &&
+	    (is_full || first_should_cut_off(f) || f->end > f->body.end))
+		first_find_file(f);
+	if (f->cache == CACHE_READY && is_full)
+		first_fill(f);
+	if (f->cache >= CACHE_READY && first_should_cut_off(f)) {
+		text_close(&f->body.overflow);
+		if (f->is_receiving)
+			http_cancel(&f->request.http);
+	}
+	if (f->cache == CACHE_FILLED && first_is_drained(f))
+		first_end_claim(f, false);
+}
+
+static void first_slide(struct job_first *f)
+{
+	if (f->cache == CACHE_FILLED)
+		f->cache = CACHE_READY;
+	first_body_slide(&f->body);
+	if (f->is_receiving && !f->body.overflow.len)
+		http_resume(&f->request.http);
+	first_step_later(f, 0);
+}
+
+static void first_finish(struct job_first *f)
+{
+	assert(!f->is_receiving);
+	loop_timer_stop(&f->limit);
+	loop_timer_stop(&f->step);
+	first_body_close(&f->body);
+	api_request_release(f->req);
+}
+
+static void first_step(struct job_first *f)
+{
+	if (f->cache == CACHE_UNAWARE) {
+		first_accept(f);
+		return;
+	}
+	if (f->cache == CACHE_OUTDATING)
+		return;
+	if (f->client == CLIENT_WAITING)
+		first_respond(f);
+	first_deliver(f);
+	first_step_cache(f);
+	if (f->cache >= CACHE_FILLED && f->body.overflow.len &&
+	    (f->client == CLIENT_DONE || !first_available(f))) {
+		first_slide(f);
+	} else if (f->cache == CACHE_DONE && first_is_drained(f)) {
+		if (f->client == CLIENT_WAITING || f->out)
+			first_hand_over(f);
+		if (f->client == CLIENT_DONE)
+			first_finish(f);
+	}
+}
+
+/* ---- the end of the storage's response ---- */
 
 static void first_on_error_outdated(struct api_request *req,
 				    int code ATTR_UNUSED)
@@ -364,17 +624,17 @@ static void first_on_error_outdated(struct api_request *req,
 			f->error.len);
 }
 
-/* A checksum needs all of the body.  Workers verify short objects too, so they
- * get no unverified part of one. */
+/* A checksum needs all of the object in the buffer. */
 static bool first_is_intact(struct job_first *f)
 {
 	const struct s3_relay_object *o = &f->object;
+	const struct first_body *b = &f->body;
 
-	if (job_has_method(f->job, "HEAD") || !o->digest.kind || !o->length)
-		return true;
-	if (f->got < o->length)
-		return o->length > FETCH_BYTES;
-	return !s3_digest_check(&o->digest, f->buf, f->got, &f->req->err);
+	if (!b->buf)
+		return !b->end;
+	if (b->got < o->length)
+		return !first_must_verify(f);
+	return !s3_digest_check(&o->digest, b->buf, b->got, &f->req->err);
 }
 
 /* Whether the client's own request would have failed alike.  Any other 403 may
@@ -399,11 +659,19 @@ static void first_on_done(struct http_req *r, int rv)
 		s3_relay_learn_region(j->bucket->relay, &f->request,
 				      region[0] ? region : NULL, &f->error);
 
-	loop_timer_stop(&f->limit);
+	f->is_receiving = false;
 	if (f->has_object && first_is_intact(f)) {
-		job_note_key(j, j->s3.at.key, a->etag, a->mtime_s);
-		job_outdate(j, first_on_object_outdated);
-	} else if (!rv && !has_moved && first_is_refused(f)) {
+		first_step(f);
+		return;
+	}
+	if (f->cache != CACHE_UNAWARE) {
+		first_body_close(&f->body);
+		if (f->client == CLIENT_STREAMING)
+			f->client = CLIENT_FAILED;
+		first_step(f);
+		return;
+	}
+	if (!rv && !has_moved && first_is_refused(f)) {
 		if (a->status != 403)
 			job_note_key(j, j->s3.at.key, a->etag, a->mtime_s);
 		job_outdate(j, first_on_error_outdated);
@@ -419,7 +687,7 @@ static void first_on_done(struct http_req *r, int rv)
 		first_end_claim(f, false);
 		job_cached_ask(j);
 	}
-	api_request_release(f->req);
+	first_finish(f);
 }
 
 /* ---- the start ---- */
@@ -428,8 +696,6 @@ static void first_free(void *first)
 {
 	struct job_first *f = first;
 
-	f->job->shared->first_bytes -= f->size;
-	buffer_put(f->buf, f->size);
 	s3_relay_request_close(&f->request);
 	text_close(&f->fields);
 	text_close(&f->headers);
@@ -450,6 +716,9 @@ void job_first_read(struct job_request *j, uint64_t claim)
 	f->job = j;
 	f->req = req;
 	f->claim = claim;
+	f->body.shared = j->shared;
+	f->is_receiving = true;
+	list_init(&f->step.link);
 	api_request_defer(req, first_free, f);
 	if (job_accepts_charges(j))
 		f->sent[n++] =

@@ -1,7 +1,7 @@
 /*
  * Sends a request to the storage once, and its response to the client.
  *
- * Both bodies pass through a window of about 1 MiB.  The response begins when
+ * Both bodies pass through a window of up to 1 MiB.  The response begins when
  * the cache has been outdated.  A listing, a copy or a completion tells more
  * while its body arrives, so its last byte waits for a second report.  An error
  * is read in full first, because it may name the bucket's region.
@@ -20,9 +20,11 @@
 
 #include "api/job/outgoing.h"
 #include "codec/xml.h"
+#include "runtime/memory/buffer.h"
 
 enum {
 	WINDOW_BYTES = 1 << 20,
+	SMALL_WINDOW_BYTES = 48 << 10, /* while memory is short */
 	DOCUMENT_MAX = 32 << 20,
 	CONTINUE_POLL_MS = 20,
 	CONTINUE_MAX_MS = 10000,
@@ -52,6 +54,7 @@ struct job_forward {
 	enum s3_error failure;
 	const char *message;
 
+	size_t window, reserved; /* bytes; see forward_choose_window() */
 	struct outgoing out;
 	struct api_body_sink sink;
 	struct http_upload upload;
@@ -165,7 +168,7 @@ static size_t forward_take(struct api_body_sink *sink, const char *data,
 
 	if (f->code || f->state == FORWARD_ENDED)
 		return len;
-	if (f->out.body.len >= WINDOW_BYTES && !f->deletes_many &&
+	if (f->out.body.len >= f->window && !f->deletes_many &&
 	    f->dropped + f->out.body.len < f->upload.len) {
 		forward_send(f);
 		return 0;
@@ -269,7 +272,7 @@ static size_t forward_fill_upload(struct http_upload *u, uint64_t offset,
 	if (f->code || (end == u->len && f->body != BODY_ENDED))
 		return 0;
 	if (offset == end) {
-		if (f->out.body.len >= WINDOW_BYTES) {
+		if (f->out.body.len >= f->window) {
 			f->dropped = end;
 			text_clear(&f->out.body);
 		}
@@ -486,7 +489,7 @@ static bool forward_on_data(struct http_req *r, const void *data, size_t len)
 
 	text_addn(&f->data, data, len);
 	forward_deliver(f);
-	if (f->data.len >= WINDOW_BYTES && forward_reads_object(f) &&
+	if (f->data.len >= f->window && forward_reads_object(f) &&
 	    r->answer.status < 300 && f->body == BODY_ENDED)
 		http_pause(r);
 	return f->data.len <= DOCUMENT_MAX;
@@ -549,10 +552,29 @@ static int forward_find_changes(struct job_forward *f)
 	return 0;
 }
 
+/* A request that fits into the window is kept whole, so that it can be repeated
+ * in another region, or get a Content-Length. */
+static void forward_choose_window(struct job_forward *f)
+{
+	const bool may_be_long =
+		f->out.request.http.upload
+			? forward_streams_body(f) &&
+				  f->out.length > WINDOW_BYTES
+			: forward_reads_object(f) &&
+				  job_has_method(f->job, "GET");
+
+	f->window = WINDOW_BYTES;
+	if (may_be_long && buffer_reserve(WINDOW_BYTES))
+		f->reserved = WINDOW_BYTES;
+	else if (may_be_long)
+		f->window = SMALL_WINDOW_BYTES;
+}
+
 static void forward_free(void *forward)
 {
 	struct job_forward *f = forward;
 
+	buffer_unreserve(f->reserved);
 	outgoing_close(&f->out);
 	text_close(&f->changed);
 	text_close(&f->headers);
@@ -587,6 +609,7 @@ void job_forward(struct job_request *j)
 		r->upload = &f->upload;
 		r->body = ""; /* for "Content-Length: 0" */
 	}
+	forward_choose_window(f);
 	r->on_field = forward_on_header;
 	r->on_head = forward_on_head;
 	r->on_body = forward_on_data;

@@ -26,7 +26,7 @@ struct job_shared {
 	char *words; /* holds the strings */
 	uint64_t max_age_ms;
 	bool any_key, immutable;      /* --s3-any-key, --s3-immutable */
-	_Atomic uint64_t first_bytes; /* in the buffers of first_read.c */
+	_Atomic uint64_t first_bytes; /* in the buffers of first_body.c */
 	struct ufs_option *options;   /* of every bucket */
 	unsigned n_options;
 	struct job_view *views;

@@ -30,7 +30,7 @@ void client_fill(struct client *c, struct client_fill *fill)
 		.bytes = { fill->bytes + fill->sent,
 			   MIN(fill->len - fill->sent,
 			       FILL_BYTES - offset % FILL_BYTES) },
-		.opens = !fill->sent,
+		.opens = !fill->sent && !fill->continues,
 	};
 	const struct cluster_call_options how = {
 		.target = CLUSTER_HOME,

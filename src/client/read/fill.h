@@ -9,6 +9,7 @@ struct client_fill {
 	/* Whole pages of FILL_PAGE, apart from the last one of the file. */
 	const char *bytes;
 	size_t len;
+	bool continues; /* An earlier fill has counted this read. */
 	/* The bytes may not have been cached, for example in a full cache. */
 	void (*done)(struct client_fill *fill);
 
