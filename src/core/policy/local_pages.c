@@ -21,6 +21,8 @@ enum {
 	CREDIT_MAX = 4 << 20,
 	/* So much in order makes a stream, and so does half of a file. */
 	STREAM_BYTES = 8 << 20,
+	/* A loader may count the records of a file, and then index them. */
+	STREAMS_OF_ONE_FILE = 3,
 
 	DIRECT_PASSES_MAX = 4, /* of a remote file, for each loss */
 };
@@ -53,7 +55,9 @@ bool local_pages_open(struct local_pages *p, const struct local_reader *reader)
 	p->sampled = false;
 	p->in_order = 0;
 	return !p->never_direct && p->credit > -COST_OF_SHORT_READ &&
-	       reader->files[0].streamed && reader->files[1].streamed;
+	       reader->files[0].streamed &&
+	       (reader->files[1].streamed ||
+		reader->files[0].streams >= STREAMS_OF_ONE_FILE);
 }
 
 bool local_pages_are_unread(const struct local_pages *p)
@@ -148,13 +152,17 @@ static void local_pages_judge_reader(const struct local_pages *p,
 {
 	struct local_verdict *files = r->reader->files;
 	const bool streamed = p->credit > -COST_OF_SHORT_READ;
+	const uint64_t enough = MIN(r->length / 2, STREAM_BYTES);
 
-	if (streamed &&
-	    (!r->in_order || p->in_order < MIN(r->length / 2, STREAM_BYTES)))
+	if (streamed && (!r->in_order || p->in_order < enough))
 		return;
-	if (files[0].id != r->id)
+	if (files[0].id != r->id) {
 		files[1] = files[0];
-	files[0] = (struct local_verdict){ r->id, streamed };
+		files[0] = (struct local_verdict){ .id = r->id };
+	}
+	files[0].streamed = streamed;
+	if (streamed && p->in_order - r->len < enough)
+		files[0].streams++;
 }
 
 enum local_drop local_pages_note_read(struct local_pages *p,

@@ -9,7 +9,8 @@
  *
  * A descriptor cannot leave direct I/O, and loaders keep theirs for a whole
  * job.  So the process must also have streamed the last two large files that it
- * has read, and the file's name must not suggest random reads.
+ * has read, or the last one three times.  And the file's name must not suggest
+ * random reads.
  *
  * A direct read from another host leaves no pages that could show whether the
  * file would stay in memory.  So such a file is direct only for a few passes
@@ -30,7 +31,8 @@
 struct local_reader {
 	struct local_verdict {
 		uint64_t id;
-		bool streamed;
+		bool streamed; /* by its latest reads */
+		unsigned streams;
 	} files[2];
 };
 

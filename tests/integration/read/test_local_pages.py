@@ -169,7 +169,7 @@ def test_a_format_for_random_access_is_never_direct(cluster, bucket):
     assert warms_up(shard.path)
 
 
-@pytest.mark.parametrize("earlier", [(), ("shard",) * 3])
+@pytest.mark.parametrize("earlier", [(), ("shard",) * 2])
 def test_a_file_that_was_only_indexed_is_not_direct(cluster, bucket, earlier):
     shard = Shard(cluster, bucket, earlier=earlier)
     for name in EARLIER:  # The streams of other processes do not count.

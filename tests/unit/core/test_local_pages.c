@@ -26,7 +26,7 @@ static bool open_next(const char *name)
 
 static int setup(void **state ATTR_UNUSED)
 {
-	reader = (struct local_reader){ { { 1, true }, { 2, true } } };
+	reader = (struct local_reader){ { { 1, true, 1 }, { 2, true, 1 } } };
 	r = (struct local_read){ .id = 2, .length = LENGTH, .reader = &reader };
 	return !open_next("0.tar");
 }
@@ -150,17 +150,19 @@ static void a_reader_must_have_streamed_two_files(void **state ATTR_UNUSED)
 	assert_false(open_next("b.parquet"));
 }
 
-static void passes_over_one_file_count_once(void **state ATTR_UNUSED)
+static void a_single_file_needs_three_streams(void **state ATTR_UNUSED)
 {
 	reader = (struct local_reader){ 0 };
-	for (int i = 0; i < 4; i++) {
-		assert_false(reopen());
+	for (int i = 0; i < 5; i++) {
+		assert_int_equal(reopen(), i >= 3);
+		/* The kernel splits a read into an unaligned buffer. */
+		stream(0, 2 * KIB, KIB);
 		stream(0, LENGTH, MIB);
 	}
 }
 
 TEST_MAIN(TEST_WITH(a_reader_must_have_streamed_two_files),
-	  TEST_WITH(passes_over_one_file_count_once),
+	  TEST_WITH(a_single_file_needs_three_streams),
 	  TEST_WITH(refilling_a_hole_is_no_random_read),
 	  TEST_WITH(a_remote_file_tries_the_pages_again),
 	  TEST_WITH(only_long_reads_stay_direct),
