@@ -31,7 +31,8 @@ static void first_body_take_overflow(struct first_body *b)
 
 static bool first_body_try(struct first_body *b, size_t size, uint64_t limit)
 {
-	if ((b->shared->first_bytes += size) > limit && size > SHORT_BYTES) {
+	if (atomic_fetch_add(&b->shared->first_bytes, size) + size > limit &&
+	    size > SHORT_BYTES) {
 		b->shared->first_bytes -= size;
 		return false;
 	}
