@@ -9,6 +9,7 @@ import functools
 import json
 import mmap
 import sys
+import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 
@@ -25,8 +26,13 @@ def buffered(path, piece):
             yield got
 
 
+@functools.cache
+def buffer_of(thread, piece):
+    return memoryview(mmap.mmap(-1, piece, mmap.MAP_PRIVATE))
+
+
 def unbuffered(path, piece):
-    buffer = memoryview(mmap.mmap(-1, piece, mmap.MAP_PRIVATE))
+    buffer = buffer_of(threading.get_ident(), piece)
     with open(path, "rb", 0) as f:
         while n := f.readinto(buffer):
             yield buffer[:n]
@@ -52,7 +58,8 @@ def run(source, top, piece, threads=1):
     source = source_of(*source)
     began, cpu = time.monotonic(), time.process_time()
     with ThreadPoolExecutor(threads) as pool:
-        total = sum(pool.map(read, source.paths(top), source.expected))
+        each = map if threads == 1 else pool.map
+        total = sum(each(read, source.paths(top), source.expected))
     return {"operations": total / (1 << 20), "bytes": total,
             "seconds": time.monotonic() - began,
             "cpu": time.process_time() - cpu}
