@@ -76,6 +76,26 @@ export AWS_ENDPOINT_URL=http://127.0.0.1:9
 cd {source}
 """
 
+NFS_MODULES = ["nfsd", "nfsv4"]
+# Mounts a directory of the guest's disk at /run/nfs, over its loopback.  It
+# fills the kernel's tables of exports itself, and so needs no rpc.mountd.
+MOUNT_NFS = r"""
+mkdir -p $TMPDIR/export /run/nfs
+mount -t nfsd nfsd /proc/fs/nfsd
+echo '-2 -3 +4' >/proc/fs/nfsd/versions
+echo 10 >/proc/fs/nfsd/nfsv4gracetime
+echo 'tcp 2049' >/proc/fs/nfsd/portlist
+echo 4 >/proc/fs/nfsd/threads
+add() { printf '%s\n' "$2" >/proc/net/rpc/$1/channel; }
+never=2147483647 has_fsid_and_no_subtree_check=9216
+add auth.unix.ip "nfsd 127.0.0.1 $never guest"
+add nfsd.export \
+    "guest $TMPDIR/export $never $has_fsid_and_no_subtree_check 65534 65534 0"
+add nfsd.fh "guest 1 \x00000000 $never $TMPDIR/export"
+mount -i -t nfs4 -o vers=4.2,sec=sys,addr=127.0.0.1,clientaddr=127.0.0.1 \
+    127.0.0.1:/ /run/nfs
+"""
+
 
 def missing(machine):
     """Why this machine cannot be emulated, or None."""
@@ -118,8 +138,9 @@ def pytest_script(arguments):
 class Guest:
     """`build` is the directory with the guest's acached."""
 
-    def __init__(self, machine, directory, build):
+    def __init__(self, machine, directory, build, more_modules=()):
         self.machine = machine
+        self.modules = [*MODULES, *more_modules]
         self.dir = pathlib.Path(directory)
         self.build = build
         self.kernel, = machine.unpacked.glob("boot/vmlinuz-*")
@@ -134,7 +155,7 @@ class Guest:
         steps = subprocess.check_output(
             ["modprobe", "--dirname", self.machine.unpacked, "--set-version",
              self.release, "--config=/dev/null", "--show-depends", "--all",
-             *MODULES], text=True)
+             *self.modules], text=True)
         paths = dict.fromkeys(re.findall(r"^insmod (\S+)", steps, re.M))
         to.mkdir(parents=True)
         for i, path in enumerate(paths):

@@ -301,9 +301,38 @@ static int check_target(struct ufs_write *w, const struct local_place *to)
 	return rv ? rv : ufs_write_check(w, &st.version);
 }
 
+static bool has_name(int fd, const struct local_place *at)
+{
+	struct stat named, own;
+
+	return fstat(fd, &own) == 0 &&
+	       fstatat(at->dir, at->name, &named, AT_SYMLINK_NOFOLLOW) == 0 &&
+	       named.st_ino == own.st_ino && named.st_dev == own.st_dev;
+}
+
+/* Removes `from`, through which `fd` was opened, now that the file also has the
+ * name `to`.  NFS would only hide an open name, and change the ctime again at
+ * the close.  So `fd` first becomes an O_PATH descriptor of `to`. */
+static int unlink_old_name(int fd, const struct local_place *from,
+			   const struct local_place *to)
+{
+	const int moved = open_name(to->dir, to->name, O_PATH);
+	struct stat own, named;
+
+	if (moved >= 0) {
+		if (fstat(fd, &own) == 0 && fstat(moved, &named) == 0 &&
+		    named.st_ino == own.st_ino)
+			dup3(moved, fd, O_CLOEXEC);
+		close(moved);
+		/* libfuse hides names too, but close() does not wait for it. */
+		(void)local_fstat(fd, &own);
+	}
+	return unlinkat(from->dir, from->name, 0);
+}
+
 /* Like renameat(), but fails with EEXIST instead of replacing a file.  NFS
  * lacks RENAME_NOREPLACE, but its link() is exclusive. */
-static int rename_exclusive(const struct local_place *from,
+static int rename_exclusive(int fd, const struct local_place *from,
 			    const struct local_place *to)
 {
 	if (renameat2(from->dir, from->name, to->dir, to->name,
@@ -312,19 +341,10 @@ static int rename_exclusive(const struct local_place *from,
 	if (errno != EINVAL && errno != ENOSYS && errno != EOPNOTSUPP)
 		return -1;
 	if (linkat(from->dir, from->name, to->dir, to->name, 0) == 0)
-		return unlinkat(from->dir, from->name, 0);
+		return unlink_old_name(fd, from, to);
 	return errno == EEXIST
 		       ? -1
 		       : renameat(from->dir, from->name, to->dir, to->name);
-}
-
-static bool has_name(int fd, const struct local_place *at)
-{
-	struct stat named, own;
-
-	return fstat(fd, &own) == 0 &&
-	       fstatat(at->dir, at->name, &named, AT_SYMLINK_NOFOLLOW) == 0 &&
-	       named.st_ino == own.st_ino && named.st_dev == own.st_dev;
 }
 
 static int rename_checked(struct ufs_write *w, int fd,
@@ -343,7 +363,7 @@ static int rename_checked(struct ufs_write *w, int fd,
 		return rv;
 	if (linked || w->condition.kind != UFS_IF_ABSENT)
 		rv = renameat(from->dir, from->name, to->dir, to->name);
-	else if ((rv = rename_exclusive(from, to)) < 0 && errno == EEXIST)
+	else if ((rv = rename_exclusive(fd, from, to)) < 0 && errno == EEXIST)
 		return ufs_write_check(w, &any);
 	return rv < 0 ? failed_at(w, "rename", from, to) : 0;
 }
@@ -368,6 +388,28 @@ static int move(struct ufs_write *w, int fd, const struct local_place *from,
 	w->was = before.version;
 	local_set_results(w, &after);
 	return local_sync_directory(w, to->dir);
+}
+
+/* rename() keeps both names if they are hard links to the same file, so remove
+ * the old name. */
+static int remove_old_link(struct ufs_write *w, int fd,
+			   const struct local_place *from,
+			   const struct local_place *to)
+{
+	struct stat moved;
+	struct ufs_stat st;
+	int rv;
+
+	/* With one link, the two names differ only in a way that the file
+	 * system ignores, such as case. */
+	if (fstat(fd, &moved) < 0 || S_ISDIR(moved.st_mode) ||
+	    moved.st_nlink < 2 || !has_name(fd, from))
+		return 0;
+	if (unlink_old_name(fd, from, to) < 0)
+		return local_failed(w, "remove");
+	rv = local_stat_fd(w, fd, &st);
+	w->version = st.version;
+	return rv ? rv : local_sync_directory(w, from->dir);
 }
 
 /* Files. */
@@ -523,7 +565,9 @@ int local_file_publish(struct ufs_write *w, struct local_file *f)
 			       "%s was removed while it was being written",
 			       f->temporary);
 	rv = move(w, f->fd, &from, &f->place);
-	if (rv == ERR_CONFLICT && adopt_own_attempt(w, f))
+	if (!rv)
+		rv = remove_old_link(w, f->fd, &from, &f->place);
+	else if (rv == ERR_CONFLICT && adopt_own_attempt(w, f))
 		rv = local_sync_directory(w, f->place.dir);
 	w->was.len = 0;
 	return rv;
@@ -678,29 +722,6 @@ static bool are_siblings(const char *a, const char *b)
 	return end_a - a == end_b - b && !memcmp(a, b, (size_t)(end_a - a));
 }
 
-/* rename() keeps both names if they are hard links to the same file, so remove
- * the old name. */
-static int remove_old_link(struct ufs_write *w, int fd,
-			   const struct local_place *from)
-{
-	struct stat named, moved;
-	struct ufs_stat st;
-	int rv;
-
-	/* With one link, the two names differ only in a way that the file
-	 * system ignores, such as case. */
-	if (fstatat(from->dir, from->name, &named, AT_SYMLINK_NOFOLLOW) < 0 ||
-	    fstat(fd, &moved) < 0 || named.st_ino != moved.st_ino ||
-	    S_ISDIR(named.st_mode) || named.st_nlink < 2 ||
-	    strcasecmp(w->path, w->to) == 0)
-		return 0;
-	if (unlinkat(from->dir, from->name, 0) < 0)
-		return local_failed(w, "remove");
-	rv = local_stat_fd(w, fd, &st);
-	w->version = st.version;
-	return rv ? rv : local_sync_directory(w, from->dir);
-}
-
 int local_rename(const struct local *l, struct ufs_write *w)
 {
 	struct local_place from = { .dir = -1 }, to = { .dir = -1 };
@@ -715,8 +736,8 @@ int local_rename(const struct local *l, struct ufs_write *w)
 	}
 	if (!rv)
 		rv = move(w, fd, &from, &to);
-	if (!rv)
-		rv = remove_old_link(w, fd, &from);
+	if (!rv && strcasecmp(w->path, w->to) != 0)
+		rv = remove_old_link(w, fd, &from, &to);
 	if (!rv && !are_siblings(w->path, w->to))
 		rv = local_sync_directory(w, from.dir);
 	if (fd >= 0)

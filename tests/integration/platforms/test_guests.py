@@ -52,6 +52,17 @@ def test_a_job_of_an_ordinary_account_under_yama(program, workdir):
     assert re.findall(r'was attempted by "(\S+)', output) == ["head"]
 
 
+def test_writes_to_the_nfs_of_the_kernel(program, workdir):
+    """NFS 4 has no POSIX ACLs."""
+    require(guest.LINUX_5_10)
+    vm = guest.Guest(guest.LINUX_5_10, workdir, os.path.dirname(program),
+                     guest.NFS_MODULES)
+    vm.run("\n".join([
+        guest.MOUNT_NFS, "export FILE_STORAGE_DIR=/run/nfs",
+        guest.pytest_script(["storage/test_storages_write.py", "-k",
+                             "([file or -file]) and not inherits_the_acl"])]))
+
+
 @pytest.fixture(scope="module")
 def arm64_build(tmp_path_factory):
     require(guest.ARM64_16K)

@@ -18,6 +18,7 @@ import shutil
 import socketserver
 import struct
 import subprocess
+import tempfile
 import threading
 import urllib.parse
 
@@ -41,7 +42,9 @@ class Local(storages.Storage):
     name = "file"
 
     def start(self):
-        pass
+        """A test in platforms/ puts the storage on NFS."""
+        if where := os.environ.get("FILE_STORAGE_DIR"):
+            self.dir = tempfile.mkdtemp(dir=where)
 
     def writable(self, directory, port):
         os.makedirs(os.path.join(self.dir, directory), exist_ok=True)
@@ -487,6 +490,22 @@ def test_an_upload_follows_its_directory(storage, top, driver, cluster):
     driver.assert_is("g/f", body, driver.stat("g/f").version)
     assert list(driver.list("")) == ["g"]
     assert leftovers(storage, top + "/g") == []
+
+
+@only("file")
+def test_a_log_does_not_conflict_with_itself(driver, cluster):
+    cluster.start("-o", "writable")
+    cluster.fs("mount", "--writable", "/m", *driver.mount.words())
+    log = pathlib.Path(cluster.at("m/log"))
+    for epoch in range(4):
+        with log.open("a") as f:
+            f.write(str(epoch))
+        cluster.fs("persist", "/m")
+        if epoch == 1:
+            log = log.rename(log.with_name("renamed"))
+            cluster.fs("persist", "/m")
+    assert list(driver.list()) == ["renamed"]
+    driver.assert_is("renamed", b"0123", driver.stat("renamed").version)
 
 
 def test_what_a_mountpoint_writes_is_persisted(storage, top, driver, cluster):

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <glob.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -40,6 +41,7 @@ static struct fixture {
 	unsigned pulls;
 	bool as_nfs; /* RENAME_NOREPLACE is unsupported */
 	bool rival;  /* another writer creates the target at the last moment */
+	unsigned open_unlinks; /* of names through which a file is open */
 } f;
 
 int __real_renameat2(int from_dir, const char *from, int to_dir, const char *to,
@@ -56,6 +58,35 @@ int __wrap_renameat2(int from_dir, const char *from, int to_dir, const char *to,
 		return __real_renameat2(from_dir, from, to_dir, to, flags);
 	errno = EINVAL;
 	return -1;
+}
+
+static unsigned count_unlinked_descriptors(void)
+{
+	unsigned count = 0;
+	char name[1024];
+	glob_t fds;
+
+	assert_int_equal(glob("/proc/self/fd/*", 0, NULL, &fds), 0);
+	for (size_t i = 0; i < fds.gl_pathc; i++) {
+		const ssize_t n = readlink(fds.gl_pathv[i], name, sizeof(name));
+
+		count += n > 0 && memmem(name, (size_t)n, " (deleted)", 10);
+	}
+	globfree(&fds);
+	return count;
+}
+
+int __real_unlinkat(int dir, const char *name, int flags);
+int __wrap_unlinkat(int dir, const char *name, int flags);
+
+int __wrap_unlinkat(int dir, const char *name, int flags)
+{
+	const unsigned before = count_unlinked_descriptors();
+	const int rv = __real_unlinkat(dir, name, flags);
+
+	if (!rv)
+		f.open_unlinks += count_unlinked_descriptors() - before;
+	return rv;
 }
 
 static void on_written(struct ufs_write *w ATTR_UNUSED, int code)
@@ -400,6 +431,7 @@ static void a_rename_over_a_hard_link_leaves_one(void **state ATTR_UNUSED)
 	assert_int_equal(move("a", "b"), 0);
 	assert_version_is_that_of("b");
 	assert_int_equal(look("a"), -ENOENT);
+	assert_int_equal(f.open_unlinks, 0);
 	free(a);
 }
 
@@ -430,6 +462,50 @@ static void an_exclusive_put_is_atomic_on_nfs_too(void **state ATTR_UNUSED)
 		assert_int_equal(access(on_disk(TEMPORARY), F_OK), -1);
 		assert_int_equal(unlink(on_disk("f")), 0);
 	}
+}
+
+/* NFS removes an open name at the close, which changes the ctime again. */
+static void assert_finally_moved(const char *from, const char *to)
+{
+	assert_int_equal(f.open_unlinks, 0);
+	assert_int_equal(access(on_disk(from), F_OK), -1);
+	assert_version_is_that_of(to);
+}
+
+static void a_new_name_keeps_its_version_on_nfs(void **state ATTR_UNUSED)
+{
+	f.as_nfs = true;
+	assert_int_equal(put_if_absent("a"), 0);
+	assert_finally_moved(TEMPORARY, "a");
+
+	f.w.to = "b";
+	assert_int_equal(run(f.ops->rename), 0);
+	assert_finally_moved("a", "b");
+
+	prepare("link", S_IFLNK | 0777);
+	f.w.stat.target = "target";
+	f.w.condition.kind = UFS_IF_ABSENT;
+	assert_int_equal(run(f.ops->make), 0);
+	assert_finally_moved(TEMPORARY, "link");
+}
+
+/* The first attempt has ended between link() and unlink(). */
+static void a_repeated_publish_keeps_its_version(void **state ATTR_UNUSED)
+{
+	char *staged = mem_str(on_disk(TEMPORARY)), *receipt;
+
+	prepare("a", S_IFREG | 0640);
+	f.w.stat.size = 5;
+	f.w.stage_dir = "";
+	assert_int_equal(run(f.ops->stage), 0);
+	f.w.receipt = receipt = f.w.new_receipt;
+	f.w.new_receipt = NULL;
+	assert_int_equal(link(staged, on_disk("a")), 0);
+	f.w.condition.kind = UFS_IF_ABSENT;
+	assert_int_equal(run(f.ops->publish), 0);
+	assert_finally_moved(TEMPORARY, "a");
+	free(receipt);
+	free(staged);
 }
 
 static void an_unavailable_root_is_not_a_missing_file(void **state ATTR_UNUSED)
@@ -465,6 +541,8 @@ int main(void)
 		REAL(no_link_is_followed),
 		REAL(a_rename_over_a_hard_link_leaves_one),
 		REAL(an_exclusive_put_is_atomic_on_nfs_too),
+		REAL(a_new_name_keeps_its_version_on_nfs),
+		REAL(a_repeated_publish_keeps_its_version),
 		REAL(an_unavailable_root_is_not_a_missing_file),
 	};
 
