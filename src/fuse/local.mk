@@ -9,6 +9,7 @@ libfuse_a_SOURCES += %D%/coherence/estale_retry.c %D%/coherence/estale_retry.h
 libfuse_a_SOURCES += %D%/coherence/intent.c %D%/coherence/intent.h
 libfuse_a_SOURCES += %D%/coherence/oversize.c %D%/coherence/oversize.h
 libfuse_a_SOURCES += %D%/coherence/page_cache.c %D%/coherence/page_cache.h
+libfuse_a_SOURCES += %D%/coherence/page_io.c %D%/coherence/node_cache.h
 libfuse_a_SOURCES += %D%/coherence/stale_node.c %D%/coherence/stale_node.h
 libfuse_a_SOURCES += %D%/coherence/tail.c %D%/coherence/tail.h
 libfuse_a_SOURCES += %D%/common/env.c %D%/common/env.h

@@ -19,7 +19,7 @@ SUITES = {
     "two hosts": ["write/test_visibility.py", "write/test_shared_files.py",
                   "write/test_contract.py", "write/test_locks.py",
                   "write/test_open_logs.py", "write/test_races.py",
-                  "write/test_estale_retries.py",
+                  "write/test_estale_retries.py", "write/test_grown_files.py",
                   "write/test_moved_directories.py",
                   "write/test_estale_last_attempt.py"],
     "kill": ["write/test_fuse_restart.py", "read/test_read_modes.py",

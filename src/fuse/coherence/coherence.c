@@ -3,6 +3,7 @@
 
 #include <fcntl.h>
 
+#include "base/mem.h"
 #include "base/time_ns.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/coherence/stale_node.h"
@@ -184,14 +185,11 @@ static bool is_named_node(const struct coherence *coherence, fuse_ino_t node,
 	return node == (bound ? bound->s.id : view_node(coherence->view, id));
 }
 
-void coherence_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
-			  struct lease_stamp stamp)
+static double issue_attr_ttl_s(struct coherence *coherence, fuse_ino_t node,
+			       const struct attr *a, struct lease_stamp stamp)
 {
-	struct coherence *coherence = coherence_of(req);
 	uint64_t ms = 0;
-	struct stat st;
 
-	coherence_stat_node(req, node, a, &st);
 	if (a->id == view_id(coherence->view, node) &&
 	    is_named_node(coherence, node, a->id) && !coherence->root_is_new &&
 	    !moved_dirs_is_overdue(coherence->view, node) &&
@@ -201,7 +199,57 @@ void coherence_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 						     a->id, stamp)
 			     : leases_issue_ttl(coherence->view->leases, a->id,
 						stamp);
-	fuse_reply_attr(req, &st, (double)ms / 1000);
+	return (double)ms / 1000;
+}
+
+static void stat_await_pages(struct request *r)
+{
+	r->wait.steadfast = true;
+	pages_raise_size(r->modules->coherence, r->node, request_go_on,
+			 request_hold(r));
+}
+
+/* Only the program gets these attributes; the kernel ignores them. */
+static void stat_answer(struct request *r, const void *reply ATTR_UNUSED)
+{
+	fuse_reply_attr(r->req, r->more, 0);
+}
+
+void coherence_reply_stat(fuse_req_t req, fuse_ino_t node,
+			  const struct stat *st, double ttl_s)
+{
+	static const struct request_ops ops = { "getattr", stat_await_pages,
+						stat_answer, NULL };
+	struct request *r;
+
+	if (!pages_size_lags(coherence_of(req), node, fuse_req_ctx(req)->pid)) {
+		fuse_reply_attr(req, st, ttl_s);
+		return;
+	}
+	r = request_new(req, &ops, node, NULL);
+	r->more = mem_copy(st, sizeof(*st));
+	request_start(r);
+}
+
+void coherence_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
+			  struct lease_stamp stamp)
+{
+	struct stat st;
+
+	coherence_stat_node(req, node, a, &st);
+	coherence_reply_stat(
+		req, node, &st,
+		issue_attr_ttl_s(coherence_of(req), node, a, stamp));
+}
+
+void coherence_reply_setattr(fuse_req_t req, fuse_ino_t node,
+			     const struct attr *a, struct lease_stamp stamp)
+{
+	struct stat st;
+
+	coherence_stat_node(req, node, a, &st);
+	fuse_reply_attr(req, &st,
+			issue_attr_ttl_s(coherence_of(req), node, a, stamp));
 }
 
 /* ---- opens ---- */

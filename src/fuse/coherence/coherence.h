@@ -52,9 +52,16 @@ void coherence_reserve_node(struct coherence *coherence, pid_t thread,
 /* As view_stat(), but a node has its own attributes if it is written here. */
 void coherence_stat_node(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 			 struct stat *st);
-/* Answers with the node's attributes, of which the master has told `a`. */
+/* Answers a GETATTR with the node's attributes; the master has sent `a`. */
 void coherence_reply_attr(fuse_req_t req, fuse_ino_t node, const struct attr *a,
 			  struct lease_stamp stamp);
+/* The same for a SETATTR, whose size the kernel always keeps. */
+void coherence_reply_setattr(fuse_req_t req, fuse_ino_t node,
+			     const struct attr *a, struct lease_stamp stamp);
+/* Answers a GETATTR with the result of coherence_stat_node(), as soon as the
+ * kernel can keep the size (page_cache.h). */
+void coherence_reply_stat(fuse_req_t req, fuse_ino_t node,
+			  const struct stat *st, double ttl_s);
 
 /* How a read-only descriptor gets its bytes. */
 struct open_mode {

@@ -6,37 +6,20 @@
  * that the kernel may have cached, so most direct writes need no invalidation.
  * Stale ranges are merged while an invalidation runs.  The record is freed with
  * the node's last descriptor.
- *
- * If an append through the page cache lands at another offset than the kernel
- * has assumed, the pages that it has
- * filled are invalidated.  The kernel keeps the last page locked during the
- * WRITE, unless that page was read before.  Invalidating a locked page would
- * deadlock, so that page is left out.  If the page was read but has been
- * evicted since, it is locked after all, and the invalidation cannot end before
- * the reply.  We then fail the write, which makes the kernel discard its pages.
- *
- * Pages are invalidated in the same way after a write that starts beyond the
- * kernel's end of file.  Newer kernels treat the gap as a hole, and zero it in
- * the page that contains the old end.
  */
 #include "fuse/coherence/page_cache.h"
 
-#include <errno.h>
 #include <stdlib.h>
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "fuse/coherence/erased_writes.h"
-#include "fuse/coherence/oversize.h"
-#include "fuse/session/invalidate.h"
+#include "fuse/coherence/node_cache.h"
 #include "fuse/session/receivers.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/report/log.h"
 
-enum { THREADS = 8, LOCKED_PAGE_MS = 5000 };
-
-#define NO_LIMIT UINT64_MAX
+enum { THREADS = 8 };
 
 struct pages {
 	struct map caches;     /* struct node_cache, by node */
@@ -44,64 +27,8 @@ struct pages {
 	struct oversize_queue queue;
 };
 
-struct node_cache {
-	struct coherence *coherence;
-	fuse_ino_t node;
-	unsigned refs;       /* requests and callbacks that use it */
-	uint64_t cached_end; /* No page from here on is valid in the kernel. */
-	/* The largest size that exposes no stale page, or NO_LIMIT. */
-	uint64_t safe_size;
-	/* The kernel's size may be too small, but is at least this; or
-	 * NO_LIMIT. */
-	uint64_t size_floor;
-	unsigned unmarked; /* direct writes whose range is not stale yet */
-	/* The version whose outdated pages are being invalidated, or 0. */
-	uint64_t old_version;
-	bool size_unreported; /* No GETATTR has arrived since the last move. */
-	bool cached_appends;  /* An append has used the page cache. */
-	bool spoiled; /* The cached write in flight has left wrong bytes. */
-
-	uint64_t stale_from, stale_to; /* of the next invalidation; or empty */
-	bool running;
-	struct invalidation invalidation;
-	/* Waiting for the next invalidation, and for the running one. */
-	struct list next_waiters, waiters;
-
-	struct oversize oversize;
-	struct list paused; /* writes that wait for the end of its pause */
-
-	struct erased_writes erased;
-	uint64_t erased_position; /* of the receivers, at its last tick */
-	bool size_differs;        /* The kernel's size may not be the node's. */
-	bool raced; /* The node was being written at such a time. */
-	/* The size that the reply to a direct write will set, or 0. */
-	uint64_t pending_size;
-};
-
-/* A request that may have to wait for an invalidation. */
-struct page_waiter {
-	struct node_cache *cache;
-	struct pages_io io;
-	fs_done_fn done;
-	void *arg;
-	void (*resume)(struct page_waiter *w); /* when it leaves its list */
-	struct list link;
-	struct timer deadline;
-	struct oversize_read read;
-};
-
 static void cache_advance(struct node_cache *c);
 static void cache_on_erased(struct erased_writes *e, uint64_t offset);
-
-static uint64_t page_floor(uint64_t offset)
-{
-	return offset - offset % (uint64_t)getpagesize();
-}
-
-static uint64_t page_ceil(uint64_t offset)
-{
-	return page_floor(offset + (uint64_t)getpagesize() - 1);
-}
 
 /* ---- the record of a node ---- */
 
@@ -138,8 +65,8 @@ void pages_take_over(struct coherence *coherence)
 	free(old);
 }
 
-static struct node_cache *cache_find(const struct coherence *coherence,
-				     fuse_ino_t node)
+struct node_cache *node_cache_find(const struct coherence *coherence,
+				   fuse_ino_t node)
 {
 	return map_get(&coherence->pages->caches, node);
 }
@@ -160,12 +87,11 @@ static bool cache_is_busy(struct erased_writes *e)
 	return c->refs || !receivers_keep_up(receivers, since);
 }
 
-static struct node_cache *cache_get(struct coherence *coherence,
-				    fuse_ino_t node)
+struct node_cache *node_cache_get(struct coherence *coherence, fuse_ino_t node)
 {
 	static const struct erased_writes_ops ops = { cache_is_busy,
 						      cache_on_erased };
-	struct node_cache *c = cache_find(coherence, node);
+	struct node_cache *c = node_cache_find(coherence, node);
 
 	if (c)
 		return c;
@@ -187,7 +113,7 @@ static bool cache_is_stale(const struct node_cache *c)
 	return c->running || c->stale_from < c->stale_to;
 }
 
-static uint64_t cache_size(const struct node_cache *c)
+uint64_t node_cache_size(const struct node_cache *c)
 {
 	const struct node *n = nodes_get(&c->coherence->view->nodes, c->node);
 
@@ -212,7 +138,7 @@ static void cache_collect(struct node_cache *c)
 	free(c);
 }
 
-static void cache_note_filled(struct node_cache *c, uint64_t end)
+void node_cache_note_filled(struct node_cache *c, uint64_t end)
 {
 	if (end > c->cached_end)
 		c->cached_end = end;
@@ -220,8 +146,8 @@ static void cache_note_filled(struct node_cache *c, uint64_t end)
 
 /* Adds a range to the next invalidation.  With `whole` that includes pages that
  * are not known to be valid, so it waits for every READ in flight. */
-static void cache_mark_stale(struct node_cache *c, uint64_t from, uint64_t to,
-			     bool whole)
+void node_cache_mark_stale(struct node_cache *c, uint64_t from, uint64_t to,
+			   bool whole)
 {
 	struct node *n = nodes_get(&c->coherence->view->nodes, c->node);
 	const uint64_t cached_end = c->cached_end;
@@ -244,29 +170,37 @@ static void cache_mark_stale(struct node_cache *c, uint64_t from, uint64_t to,
 
 /* The kernel is about to extend the file to `offset` or beyond.  It reads no
  * page behind its end, so the page that it may clear is the last cached one. */
-static bool cache_mark_gap(struct node_cache *c, uint64_t offset)
+bool node_cache_mark_gap(struct node_cache *c, uint64_t offset)
 {
 	if (offset <= c->size_floor || c->cached_end <= c->size_floor ||
 	    c->cached_end == NO_LIMIT ||
 	    page_floor(c->cached_end - 1) >= offset)
 		return false;
-	cache_mark_stale(c, c->cached_end - 1, NO_LIMIT, false);
+	node_cache_mark_stale(c, c->cached_end - 1, NO_LIMIT, false);
 	return true;
 }
 
 /* The kernel's size will be `size` at least. */
-static void cache_raise_floor(struct node_cache *c, uint64_t size)
+void node_cache_raise_floor(struct node_cache *c, uint64_t size)
 {
-	if (size >= cache_size(c))
+	if (size >= node_cache_size(c))
 		c->size_floor = NO_LIMIT;
 	else if (size > c->size_floor)
 		c->size_floor = size;
 }
 
-static void cache_limit_size(struct node_cache *c, uint64_t size)
+void node_cache_limit_size(struct node_cache *c, uint64_t size)
 {
 	if (size < c->safe_size)
 		c->safe_size = size;
+}
+
+/* The file has shrunk. */
+static void cache_cancel_raise(struct node_cache *c)
+{
+	c->size_lags = false;
+	c->next_size = 0;
+	c->invalidation.size = 0;
 }
 
 /* ---- invalidations ---- */
@@ -308,7 +242,11 @@ static void cache_on_invalidated(struct task *t)
 	struct node_cache *c =
 		container_of(t, struct node_cache, invalidation.task);
 
-	c->running = false;
+	if (c->raising && c->invalidation.size == node_cache_size(c)) {
+		c->size_lags = false;
+		c->size_unreported &= c->oversize.suspected;
+	}
+	c->running = c->raising = false;
 	oversize_invalidation_ends(&c->oversize,
 				   c->invalidation.to == NO_LIMIT);
 	cache_note_clean(c);
@@ -334,8 +272,10 @@ static void cache_invalidate(struct node_cache *c)
 		(struct invalidation){ .device = c->coherence->env->device,
 				       .node = c->node,
 				       .from = c->stale_from,
-				       .to = c->stale_to };
-	c->stale_from = c->stale_to = 0;
+				       .to = c->stale_to,
+				       .size = c->next_size };
+	c->raising = c->next_size != 0;
+	c->stale_from = c->stale_to = c->next_size = 0;
 	c->running = true;
 	list_take(&c->waiters, &c->next_waiters);
 	oversize_invalidation_begins(&c->oversize);
@@ -361,13 +301,13 @@ static void cache_on_erased(struct erased_writes *e, uint64_t offset)
 {
 	struct node_cache *c = container_of(e, struct node_cache, erased);
 
-	cache_mark_stale(c, offset, NO_LIMIT, false);
+	node_cache_mark_stale(c, offset, NO_LIMIT, false);
 	cache_advance(c);
 }
 
-static struct page_waiter *waiter_new(struct node_cache *c,
-				      const struct pages_io *io,
-				      fs_done_fn done, void *arg)
+struct page_waiter *page_waiter_new(struct node_cache *c,
+				    const struct pages_io *io, fs_done_fn done,
+				    void *arg)
 {
 	struct page_waiter *w = mem_alloc(sizeof(*w));
 
@@ -382,7 +322,7 @@ static struct page_waiter *waiter_new(struct node_cache *c,
 	return w;
 }
 
-static void waiter_end(struct page_waiter *w, int result)
+void page_waiter_end(struct page_waiter *w, int result)
 {
 	struct node_cache *c = w->cache;
 
@@ -396,12 +336,12 @@ static void waiter_end(struct page_waiter *w, int result)
 
 static void waiter_succeed(struct page_waiter *w)
 {
-	waiter_end(w, 0);
+	page_waiter_end(w, 0);
 }
 
 /* Calls `resume` when all ranges that are stale now have been invalidated. */
-static void waiter_await(struct page_waiter *w,
-			 void (*resume)(struct page_waiter *w))
+void page_waiter_await(struct page_waiter *w,
+		       void (*resume)(struct page_waiter *w))
 {
 	struct node_cache *c = w->cache;
 
@@ -421,11 +361,14 @@ static void waiter_await(struct page_waiter *w,
 void pages_moved(struct coherence *coherence, struct node *n, uint64_t old_size,
 		 uint64_t kept)
 {
-	struct node_cache *c = cache_get(coherence, n->s.id);
+	struct node_cache *c = node_cache_get(coherence, n->s.id);
 
 	session_expire_attrs(coherence->env->device, n->s.id);
 	c->oversize.suspected |= n->s.size < old_size;
 	c->size_unreported = true;
+	c->size_lags |= n->s.size > old_size;
+	if (n->s.size < old_size)
+		cache_cancel_raise(c);
 	c->size_differs |= n->s.size != old_size;
 	if (old_size == UINT64_MAX)
 		c->size_floor = 0;
@@ -435,8 +378,8 @@ void pages_moved(struct coherence *coherence, struct node *n, uint64_t old_size,
 		c->size_floor = n->s.size;
 	if (open_files_count(&coherence->view->open, n->s.id).all) {
 		oversize_notified(&c->oversize);
-		cache_limit_size(c, kept);
-		cache_mark_stale(c, kept, NO_LIMIT, c->oversize.suspected);
+		node_cache_limit_size(c, kept);
+		node_cache_mark_stale(c, kept, NO_LIMIT, c->oversize.suspected);
 		c->old_version = n->s.version;
 	}
 	cache_advance(c);
@@ -457,9 +400,10 @@ void pages_wait(struct coherence *coherence, struct node *n, fs_done_fn done,
 		void *arg)
 {
 	if (node_is_invalidating(n))
-		waiter_await(waiter_new(cache_get(coherence, n->s.id), NULL,
-					done, arg),
-			     waiter_succeed);
+		page_waiter_await(
+			page_waiter_new(node_cache_get(coherence, n->s.id),
+					NULL, done, arg),
+			waiter_succeed);
 	else
 		done(arg, 0);
 }
@@ -486,7 +430,7 @@ static bool cache_awaits_size(const struct node_cache *c, const struct node *n)
 void pages_before_attrs(struct coherence *coherence, const struct node *n,
 			pid_t thread)
 {
-	struct node_cache *c = cache_find(coherence, n->s.id);
+	struct node_cache *c = node_cache_find(coherence, n->s.id);
 
 	if (!c)
 		return;
@@ -501,9 +445,43 @@ void pages_before_attrs(struct coherence *coherence, const struct node *n,
 	}
 }
 
+/* Another thread's cached append may be on its way to us.  It lies at the
+ * kernel's old end of file, where a larger size would expose it. */
+bool pages_size_lags(const struct coherence *coherence, fuse_ino_t node,
+		     pid_t thread)
+{
+	const struct node_cache *c =
+		coherence->pages ? node_cache_find(coherence, node) : NULL;
+
+	return c && c->size_lags && node_cache_size(c) &&
+	       (!c->appender || c->appender == thread) &&
+	       open_files_count(&coherence->view->open, node).all;
+}
+
+void pages_raise_size(struct coherence *coherence, fuse_ino_t node,
+		      fs_done_fn done, void *arg)
+{
+	struct node_cache *c = node_cache_get(coherence, node);
+	const uint64_t size = node_cache_size(c);
+
+	assert(size);
+	c->next_size = size;
+	if (c->unmarked) /* The size may include that write already. */
+		node_cache_mark_stale(c, c->safe_size, NO_LIMIT, false);
+	node_cache_mark_stale(c, size - 1, page_ceil(size), true);
+	page_waiter_await(page_waiter_new(c, NULL, done, arg), waiter_succeed);
+}
+
+bool pages_is_raising_size(const struct coherence *coherence, fuse_ino_t node)
+{
+	const struct node_cache *c = node_cache_find(coherence, node);
+
+	return c && c->raising;
+}
+
 bool pages_take_unreported_size(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node_cache *c = cache_find(coherence, node);
+	struct node_cache *c = node_cache_find(coherence, node);
 	const bool unreported = c && c->size_unreported;
 
 	if (unreported && !cache_is_stale(c))
@@ -514,19 +492,27 @@ bool pages_take_unreported_size(struct coherence *coherence, fuse_ino_t node)
 void pages_note_size_reported(struct coherence *coherence, fuse_ino_t node,
 			      pid_t thread)
 {
-	struct node_cache *c = cache_find(coherence, node);
+	struct node_cache *c = node_cache_find(coherence, node);
 
-	if (c && !cache_is_stale(c) &&
-	    oversize_size_reported(&c->oversize, thread))
+	/* Raising makes the kernel ignore the reply, and cannot lower a size.
+	 */
+	if (!c || cache_is_stale(c) ||
+	    (!c->oversize.suspected &&
+	     pages_size_lags(coherence, node, thread)))
+		return;
+	if (oversize_size_reported(&c->oversize, thread)) {
 		c->size_floor = NO_LIMIT;
+		c->size_lags = false;
+	}
 }
 
 void pages_note_truncation(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node_cache *c = cache_find(coherence, node);
+	struct node_cache *c = node_cache_find(coherence, node);
 
 	if (!c)
 		return;
+	cache_cancel_raise(c);
 	c->oversize.suspected = c->size_differs = false;
 	c->size_floor = NO_LIMIT;
 }
@@ -538,12 +524,14 @@ static void truncation_on_deadline(struct timer *t)
 	waiter_succeed(container_of(t, struct page_waiter, deadline));
 }
 
-/* The kernel leaves its pages alone if the new size is the one that it has. */
+/* The kernel leaves its pages alone if the new size is the one that it has.
+ * A raise must not come after the truncation. */
 void pages_truncated(struct coherence *coherence, fuse_ino_t node,
 		     fs_done_fn done, void *arg)
 {
-	struct node_cache *c = cache_find(coherence, node);
-	const bool stale = c && cache_mark_gap(c, NO_LIMIT);
+	struct node_cache *c = node_cache_find(coherence, node);
+	const bool stale =
+		c && (node_cache_mark_gap(c, NO_LIMIT) || c->raising);
 	struct page_waiter *w;
 
 	pages_note_truncation(coherence, node);
@@ -551,25 +539,25 @@ void pages_truncated(struct coherence *coherence, fuse_ino_t node,
 		done(arg, 0);
 		return;
 	}
-	w = waiter_new(c, NULL, done, arg);
+	w = page_waiter_new(c, NULL, done, arg);
 	loop_timer_start(coherence->env->loop, &w->deadline, LOCKED_PAGE_MS,
 			 truncation_on_deadline);
-	waiter_await(w, waiter_succeed);
+	page_waiter_await(w, waiter_succeed);
 }
 
 void pages_before_extension(struct coherence *coherence, fuse_ino_t node,
 			    uint64_t size, fs_done_fn done, void *arg)
 {
-	struct node_cache *c = cache_get(coherence, node);
+	struct node_cache *c = node_cache_get(coherence, node);
 
-	(void)cache_mark_gap(c, size);
-	waiter_await(waiter_new(c, NULL, done, arg), waiter_succeed);
+	(void)node_cache_mark_gap(c, size);
+	page_waiter_await(page_waiter_new(c, NULL, done, arg), waiter_succeed);
 }
 
 void pages_note_thread(struct coherence *coherence, fuse_ino_t node,
 		       pid_t thread)
 {
-	struct node_cache *c = cache_find(coherence, node);
+	struct node_cache *c = node_cache_find(coherence, node);
 
 	if (c)
 		oversize_note_thread(&c->oversize, thread);
@@ -577,7 +565,7 @@ void pages_note_thread(struct coherence *coherence, fuse_ino_t node,
 
 void pages_note_expiry(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node_cache *c = cache_find(coherence, node);
+	struct node_cache *c = node_cache_find(coherence, node);
 
 	if (c)
 		oversize_notified(&c->oversize);
@@ -586,27 +574,27 @@ void pages_note_expiry(struct coherence *coherence, fuse_ino_t node)
 bool pages_should_postpone_move(const struct coherence *coherence,
 				fuse_ino_t node)
 {
-	const struct node_cache *c = cache_find(coherence, node);
+	const struct node_cache *c = node_cache_find(coherence, node);
 
-	return c && (c->cached_appends || oversize_is_paused(&c->oversize));
+	return c && (c->appender || oversize_is_paused(&c->oversize));
 }
 
 bool pages_may_be_cached(const struct coherence *coherence, fuse_ino_t node,
 			 uint64_t offset)
 {
-	const struct node_cache *c = cache_find(coherence, node);
+	const struct node_cache *c = node_cache_find(coherence, node);
 
 	return !c || cache_is_stale(c) || c->cached_end > page_floor(offset);
 }
 
 void pages_note_empty(struct coherence *coherence, fuse_ino_t node)
 {
-	cache_get(coherence, node)->cached_end = 0;
+	node_cache_get(coherence, node)->cached_end = 0;
 }
 
 void pages_collect(struct coherence *coherence, fuse_ino_t node)
 {
-	struct node_cache *c = cache_find(coherence, node);
+	struct node_cache *c = node_cache_find(coherence, node);
 
 	if (c)
 		cache_collect(c);
@@ -617,7 +605,7 @@ void pages_collect(struct coherence *coherence, fuse_ino_t node)
  * when this descriptor was opened, and that open has dropped them. */
 void pages_released(struct coherence *coherence, struct node *n)
 {
-	struct node_cache *c = cache_find(coherence, n->s.id);
+	struct node_cache *c = node_cache_find(coherence, n->s.id);
 
 	if (c && c->raced &&
 	    !open_files_count(&coherence->view->open, n->s.id).all) {
@@ -631,236 +619,4 @@ void pages_released(struct coherence *coherence, struct node *n)
 		nodes_save(&coherence->view->nodes, n);
 	}
 	pages_collect(coherence, n->s.id);
-}
-
-/* ---- reads ---- */
-
-void pages_note_read(struct coherence *coherence, fuse_ino_t node, uint64_t end)
-{
-	struct node_cache *c = cache_find(coherence, node);
-
-	if (!c)
-		return;
-	cache_note_filled(c, page_ceil(end));
-	erased_writes_note_filled(&c->erased, 0, page_ceil(end));
-}
-
-static void pages_on_read_allowed(struct oversize_read *r, int result)
-{
-	waiter_end(container_of(r, struct page_waiter, read), result);
-}
-
-void pages_read_ends(void *begun, int result)
-{
-	struct page_waiter *w = begun;
-	enum oversize_end end = READ_FULL;
-
-	if (result >= 0 && (uint64_t)result < w->io.len)
-		end = w->io.offset > cache_size(w->cache) ? READ_BEHIND_END
-							  : READ_TO_END;
-	oversize_read_ends(&w->cache->oversize, &w->read, result, end);
-}
-
-void *pages_read_begins(struct coherence *coherence, const struct pages_io *io,
-			fs_done_fn done, void *arg)
-{
-	struct node_cache *c = cache_get(coherence, io->node);
-	struct page_waiter *w = waiter_new(c, io, done, arg);
-
-	cache_note_filled(c, page_ceil(io->offset + io->len));
-	erased_writes_note_filled(&c->erased, io->offset,
-				  page_ceil(io->offset + io->len));
-	w->read.thread = io->thread;
-	w->read.done = pages_on_read_allowed;
-	oversize_read_begins(&c->oversize, &w->read,
-			     io->offset + io->len > cache_size(c));
-	return w;
-}
-
-/* ---- writes ---- */
-
-bool pages_admit_write(struct coherence *coherence, const struct pages_io *io,
-		       const char *bytes)
-{
-	struct node_cache *c = cache_find(coherence, io->node);
-
-	if (!c || !io->cached)
-		return true;
-	c->raced |= c->size_differs;
-	return erased_writes_admit(&c->erased, io->thread, io->offset, bytes,
-				   io->len);
-}
-
-static void refusal_end(struct page_waiter *w)
-{
-	oversize_write_ends(&w->cache->oversize, w->io.thread);
-	waiter_end(w, -EINTR);
-}
-
-static void refusal_on_deadline(struct timer *t)
-{
-	refusal_end(container_of(t, struct page_waiter, deadline));
-}
-
-/* The kernel marks the pages of a failed write as invalid, so the next attempt
- * locks them.  They must not count as cached then. */
-void pages_refuse_write(struct coherence *coherence, const struct pages_io *io,
-			fs_done_fn done, void *arg)
-{
-	struct page_waiter *w =
-		waiter_new(cache_get(coherence, io->node), io, done, arg);
-
-	cache_mark_stale(w->cache, io->offset, NO_LIMIT, false);
-	loop_timer_start(coherence->env->loop, &w->deadline, LOCKED_PAGE_MS,
-			 refusal_on_deadline);
-	waiter_await(w, refusal_end);
-}
-
-/* The real offset of the written bytes.  The kernel sends one append at
- * a time. */
-static uint64_t write_offset(const struct page_waiter *w)
-{
-	const struct node *n =
-		nodes_get(&w->cache->coherence->view->nodes, w->io.node);
-
-	return w->io.append && n ? n->s.appended_end - w->io.len : w->io.offset;
-}
-
-void pages_write_ends(void *begun, int result)
-{
-	struct page_waiter *w = begun;
-	struct node_cache *c = w->cache;
-	const struct pages_io *io = &w->io;
-	const uint64_t at = write_offset(w);
-	const bool gap = !io->append && cache_mark_gap(c, io->offset);
-	/* While any page may be cached, each write needs an invalidation. */
-	const bool to_the_end = io->append || c->cached_end == NO_LIMIT;
-
-	c->spoiled = io->cached && (gap || at != io->offset);
-	if (!io->cached)
-		c->unmarked--;
-	else if (page_ceil(io->offset) < page_floor(io->offset + io->len))
-		cache_note_filled(c, page_floor(io->offset + io->len));
-	if (result < 0) {
-		oversize_write_ends(&c->oversize, io->thread);
-		waiter_end(w, result);
-		return;
-	}
-	if (!io->cached && (at != io->offset || c->oversize.suspected))
-		c->size_differs = true;
-	else if (!io->cached)
-		c->pending_size = at + io->len;
-	if (io->append) /* Its offset is the kernel's size. */
-		c->oversize.suspected = io->offset > at;
-	if (!io->cached)
-		cache_mark_stale(
-			c, at, to_the_end ? NO_LIMIT : page_ceil(at + io->len),
-			c->oversize.suspected && io->append);
-	else if (at != io->offset)
-		cache_mark_stale(c, at < io->offset ? at : io->offset, NO_LIMIT,
-				 false);
-	if (io->append)
-		c->oversize.end_cached = false;
-	waiter_end(w, result);
-}
-
-void *pages_write_begins(struct coherence *coherence, const struct pages_io *io,
-			 fs_done_fn done, void *arg)
-{
-	struct node_cache *c = cache_get(coherence, io->node);
-
-	oversize_note_thread(&c->oversize, io->thread);
-	if (io->cached && io->append) {
-		c->cached_appends = true;
-		/* The kernel takes no size at all until this one has ended. */
-		oversize_write_ends(&c->oversize, 0);
-	} else if (!io->cached) {
-		c->unmarked++;
-		if (c->cached_end)
-			cache_limit_size(c, cache_size(c));
-	}
-	return waiter_new(c, io, done, arg);
-}
-
-/* Whether the reply will make the kernel's size larger than the file. */
-static bool write_overshoots(const struct page_waiter *w)
-{
-	return w->io.offset + w->io.len > cache_size(w->cache);
-}
-
-static void write_answer(struct page_waiter *w, int result)
-{
-	struct oversize *o = &w->cache->oversize;
-
-	w->cache->pending_size = 0;
-	o->suspected |= write_overshoots(w);
-	if (!result)
-		cache_raise_floor(w->cache, w->io.offset + w->io.len);
-	if (!result && !o->suspected &&
-	    w->io.offset + w->io.len == cache_size(w->cache))
-		w->cache->size_differs = false;
-	oversize_write_ends(o, w->io.thread);
-	waiter_end(w, result);
-}
-
-static void write_finish(struct page_waiter *w);
-
-static void write_on_invalidated(struct page_waiter *w)
-{
-	const struct oversize *o = &w->cache->oversize;
-
-	if (!w->io.cached &&
-	    (oversize_is_guarding(o) || (write_overshoots(w) && o->end_cached)))
-		write_finish(w);
-	else
-		write_answer(w, 0);
-}
-
-static void write_finish(struct page_waiter *w)
-{
-	struct node_cache *c = w->cache;
-
-	if (oversize_is_paused(&c->oversize) &&
-	    !(w->io.cached && (w->io.append || c->spoiled))) {
-		w->resume = write_finish;
-		list_push_back(&c->paused, &w->link);
-		return;
-	}
-	if (w->io.cached && !c->spoiled) {
-		write_answer(w, 0);
-		return;
-	}
-	if (write_overshoots(w) && c->oversize.end_cached) {
-		c->oversize.end_cached = false;
-		c->oversize.suspected = true;
-		cache_mark_stale(c, cache_size(c), NO_LIMIT, !w->io.cached);
-	}
-	waiter_await(w, write_on_invalidated);
-}
-
-void pages_abandon_write(struct coherence *coherence, fuse_ino_t node)
-{
-	struct node_cache *c = cache_find(coherence, node);
-
-	if (c && c->pending_size) {
-		c->pending_size = 0;
-		c->size_differs = true;
-	}
-}
-
-static void write_on_deadline(struct timer *t)
-{
-	write_answer(container_of(t, struct page_waiter, deadline), -EIO);
-}
-
-void pages_finish_write(struct coherence *coherence, const struct pages_io *io,
-			fs_done_fn done, void *arg)
-{
-	struct page_waiter *w =
-		waiter_new(cache_get(coherence, io->node), io, done, arg);
-
-	if (io->cached && w->cache->spoiled)
-		loop_timer_start(coherence->env->loop, &w->deadline,
-				 LOCKED_PAGE_MS, write_on_deadline);
-	write_finish(w);
 }

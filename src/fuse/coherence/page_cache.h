@@ -20,9 +20,13 @@
  * which would expose the zeros behind the old end.  Such a change is a direct
  * write, or a *move*: the node switches to a version from another host.
  *
- * FUSE has no notification that sets the size, and the kernel applies the size
- * from a reply without locking out reads and writes.  So cached users need two
- * repairs: oversize.h for reads, and erased_writes.h for writes.
+ * The kernel ignores the size in a reply that a notification has overtaken, but
+ * stat(2) still returns it, and a mapping of that size would give SIGBUS.  So
+ * after a move, a GETATTR waits until a notification has raised the size.
+ *
+ * No notification lowers the size, and the kernel applies the size from a reply
+ * without locking out reads and writes.  So cached users need two repairs:
+ * oversize.h for reads, and erased_writes.h for writes.
  *
  * One race remains.  A cached read(2) checks the size after it has taken the
  * last page, and an invalidation does not wait for it.
@@ -60,8 +64,16 @@ void pages_drop(struct coherence *coherence, struct node *n, fs_done_fn done,
  * write; stat(2) still returns it. */
 void pages_before_attrs(struct coherence *coherence, const struct node *n,
 			pid_t thread);
-/* For a GETATTR: whether it is the first one since the node switched versions.
- */
+/* Whether a GETATTR of `thread` must wait for pages_raise_size(). */
+bool pages_size_lags(const struct coherence *coherence, fuse_ino_t node,
+		     pid_t thread);
+/* Calls `done` when the kernel has the node's present size, or a later one. */
+void pages_raise_size(struct coherence *coherence, fuse_ino_t node,
+		      fs_done_fn done, void *arg);
+/* While this is true, an open with O_TRUNC must call pages_truncated(). */
+bool pages_is_raising_size(const struct coherence *coherence, fuse_ino_t node);
+/* For a GETATTR: whether it is the kernel's first chance to learn the size of
+ * the last move. */
 bool pages_take_unreported_size(struct coherence *coherence, fuse_ino_t node);
 /* Call when a GETATTR is answered without waiting. */
 void pages_note_size_reported(struct coherence *coherence, fuse_ino_t node,

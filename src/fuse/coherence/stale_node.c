@@ -108,7 +108,7 @@ static void stale_reply_attr(struct request *r, const struct attr *live,
 	coherence_stat_node(r->req, r->node, &a, &st);
 	if (unlinked)
 		st.st_nlink = 0;
-	fuse_reply_attr(r->req, &st, 0);
+	coherence_reply_stat(r->req, r->node, &st, 0);
 }
 
 static void stale_probe_answer(struct request *r, const void *reply)

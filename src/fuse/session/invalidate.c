@@ -19,11 +19,17 @@ int __clone(int (*fn)(void *), void *stack, int flags, void *arg, ...);
 
 static void invalidate_notify(const struct invalidation *i)
 {
+	uint64_t size;
+
 	if (i->name)
 		session_drop_name(i->device, i->node, i->name);
 	else
 		session_drop_pages(i->device, i->node, i->from,
 				   i->to == UINT64_MAX ? 0 : i->to - i->from);
+	size = i->size;
+	/* The successor of a dead owner may have truncated the file. */
+	if (size && (getppid() == i->owner || getpid() == i->owner))
+		session_raise_size(i->device, i->node, size);
 }
 
 /* The helper shares our memory.  It must not keep our sockets open. */
@@ -55,5 +61,6 @@ static ssize_t invalidate_on_pool(struct task *t)
 void invalidate_start(struct invalidation *i, struct workpool *pool,
 		      struct loop *loop, task_fn done)
 {
+	i->owner = getpid();
 	workpool_submit(pool, loop, &i->task, invalidate_on_pool, done);
 }

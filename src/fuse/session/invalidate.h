@@ -19,6 +19,10 @@ struct invalidation {
 	uint64_t from, to; /* bytes; a `to` of UINT64_MAX has no limit */
 	const char *name;  /* If set, this name in `node` is dropped instead. */
 	struct task task;
+	/* Afterwards the file's size is raised to this.  Setting it to 0
+	 * cancels that, unless it has begun. */
+	_Atomic uint64_t size;
+	pid_t owner; /* private */
 };
 
 void invalidate_start(struct invalidation *i, struct workpool *pool,

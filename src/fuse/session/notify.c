@@ -20,6 +20,23 @@ bool session_probe_page(int device, fuse_ino_t node, uint64_t offset)
 	return write(device, &notice, sizeof(notice)) >= 0;
 }
 
+/* A store extends the file before it copies its bytes.  Since Linux 5.16 it
+ * must have a byte to do so.  Ours is unreadable, so the call ends with EFAULT,
+ * and cannot overwrite what a program has written to the page. */
+void session_raise_size(int device, fuse_ino_t node, uint64_t size)
+{
+	struct {
+		struct fuse_out_header head;
+		struct fuse_notify_store_out store;
+	} notice = {
+		{ .len = sizeof(notice) + 1, .error = FUSE_NOTIFY_STORE },
+		{ .nodeid = node, .offset = size - 1, .size = 1 },
+	};
+	const struct iovec iov[] = { { &notice, sizeof(notice) }, { NULL, 1 } };
+
+	(void)!writev(device, iov, ARRAY_SIZE(iov));
+}
+
 /* No pages go if `off` is negative; with `len` 0 all from there on. */
 static bool invalidate(int device, fuse_ino_t node, int64_t off, int64_t len)
 {

@@ -119,6 +119,10 @@ bool session_has_passthrough(fuse_req_t req);
  * session_options.probed gets the answer. */
 bool session_probe_page(int device, fuse_ino_t node, uint64_t offset);
 
+/* Raises the kernel's size of a file to at least `size`, and changes no byte.
+ * Blocks while the page of the last byte is locked: see invalidate.h. */
+void session_raise_size(int device, fuse_ino_t node, uint64_t size);
+
 /* Has the kernel ask for the attributes of a node before it uses them again;
  * false if it does not know the node.  Never waits, and leaves its pages. */
 bool session_expire_attrs(int device, fuse_ino_t node);

@@ -104,8 +104,8 @@ static void set_removed(struct request *r, struct node *n)
 		n->s.mtime_ns = set->mtime_ns;
 	n->s.ctime_ns = fs_time_ns();
 	nodes_save(&r->view->nodes, n);
-	coherence_reply_attr(r->req, r->node, &nothing,
-			     (struct lease_stamp){ 0 });
+	coherence_reply_setattr(r->req, r->node, &nothing,
+				(struct lease_stamp){ 0 });
 }
 
 /* The commit may still change the ctime unless a program sees it.  So the
@@ -117,11 +117,11 @@ static void setattr_reply(struct request *r, const struct attr *a,
 	uint64_t seen_ns;
 
 	if (!n || !node_is_dirty(n)) {
-		coherence_reply_attr(r->req, r->node, a, stamp);
+		coherence_reply_setattr(r->req, r->node, a, stamp);
 		return;
 	}
 	seen_ns = n->seen_ctime_ns;
-	coherence_reply_attr(r->req, r->node, a, (struct lease_stamp){ 0 });
+	coherence_reply_setattr(r->req, r->node, a, (struct lease_stamp){ 0 });
 	n->seen_ctime_ns = seen_ns;
 }
 
@@ -171,8 +171,8 @@ static void reply_with_result(struct request *r, const struct set_attr_reply *p)
 		a.id = its.id;
 		a.length = its.length;
 		a.mtime_ns = its.mtime_ns;
-		coherence_reply_attr(r->req, r->node, a.mode ? &a : &its,
-				     (struct lease_stamp){ 0 });
+		coherence_reply_setattr(r->req, r->node, a.mode ? &a : &its,
+					(struct lease_stamp){ 0 });
 	} else {
 		fs_reply_error(r->req, r->node, "setattr", -ESTALE, NULL);
 	}

@@ -144,6 +144,11 @@ static void open_followed(struct request *r, const void *reply)
 		r->ops = &next;
 		pages_wait(r->modules->coherence, n, request_go_on,
 			   request_hold(r));
+	} else if (pages_is_raising_size(r->modules->coherence, r->node) &&
+		   (r->fi.flags & O_TRUNC)) {
+		r->ops = &next;
+		pages_truncated(r->modules->coherence, r->node, request_go_on,
+				request_hold(r));
 	} else {
 		open_answer(r, reply);
 	}
