@@ -17,7 +17,9 @@ import s3proxy
 @pytest.mark.parametrize("release, how, finalize", [
     ("e00690f1", "stopped", True), ("e00690f1", "killed", False),
     pytest.param("5f0e67af", "stopped", False, marks=pytest.mark.full),
-    ("5f0e67af", "killed", False)])
+    ("5f0e67af", "killed", False),
+    pytest.param("465326dc", "stopped", False, marks=pytest.mark.full),
+    ("465326dc", "killed", False)])
 def test_a_released_step_is_published_in_order(cluster, rgw, release, how,
                                                finalize):
     released.install_state(cluster, release + kept.SUFFIX, how)

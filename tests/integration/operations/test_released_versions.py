@@ -15,13 +15,14 @@ BUCKET = released_run.BUCKET
 
 
 @pytest.mark.root
+@pytest.mark.parametrize("release", ["5f0e67af", "465326dc"])
 @pytest.mark.parametrize("how, is_changed", [
     ("killed", False), ("killed", True),
     pytest.param("stopped", False, marks=pytest.mark.full)])
 def test_released_leftovers_replace_only_the_versions_that_they_knew(
-        cluster, rgw, how, is_changed):
+        cluster, rgw, release, how, is_changed):
     top = pathlib.Path(cluster.dir, "kept")
-    released.unpack("5f0e67af" + kept.SUFFIX, top)
+    released.unpack(release + kept.SUFFIX, top)
     s3 = kept.fill_bucket(rgw)
     want = kept.SAVED
     if is_changed:

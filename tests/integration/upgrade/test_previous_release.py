@@ -1,4 +1,4 @@
-"""Upgrades from the real binaries of the last three releases, and rollbacks to
+"""Upgrades from the real binaries of the last four releases, and rollbacks to
 them.  Every change must keep these tests passing."""
 
 import collections
@@ -20,8 +20,9 @@ from rgw import free_ports
 # `refusal` is what its master says of the newest format.
 Release = collections.namedtuple("Release",
                                  "version commit format before refusal")
-PREVIOUS = Release("0.6.0", released.PREVIOUS, 9, "0.5.0",
-                   "a newer release than acached 0.6.0")
+PREVIOUS = Release("0.7.0", released.PREVIOUS, 10, "0.6.0", None)
+RELEASE_0_6 = Release("0.6.0", released.RELEASE_0_6, 9, "0.5.0",
+                      "a newer release than acached 0.6.0")
 RELEASE_0_5 = Release("0.5.0", "e00690f1", 8, "0.4.0",
                       "a newer release than acached 0.5.0")
 RELEASE_0_4 = Release("0.4.0", "b4a727e6", 7, "0.3.0",
@@ -29,13 +30,15 @@ RELEASE_0_4 = Release("0.4.0", "b4a727e6", 7, "0.3.0",
 
 
 def for_releases(*releases):
+    """CI runs only the first of these."""
     return pytest.mark.parametrize("release", [
         pytest.param(r, id=r.version,
-                     marks=() if r is PREVIOUS else pytest.mark.full)
+                     marks=() if r is releases[0] else pytest.mark.full)
         for r in releases])
 
 
-all_releases = for_releases(PREVIOUS, RELEASE_0_5, RELEASE_0_4)
+all_releases = for_releases(PREVIOUS, RELEASE_0_6, RELEASE_0_5, RELEASE_0_4)
+older_formats = for_releases(RELEASE_0_6, RELEASE_0_5, RELEASE_0_4)
 
 
 @pytest.fixture
@@ -73,8 +76,12 @@ def test_open_files_survive_a_handover_and_back(
     cluster.stop()
 
 
-@for_releases(PREVIOUS, RELEASE_0_5)
-@pytest.mark.parametrize("direction", ["upgrade", "finalize", "rollback"])
+@pytest.mark.parametrize("release, direction", [
+    (PREVIOUS, "upgrade"), (PREVIOUS, "rollback"), (RELEASE_0_6, "finalize"),
+    *(pytest.param(*row, marks=pytest.mark.full) for row in (
+        (RELEASE_0_6, "upgrade"), (RELEASE_0_6, "rollback"),
+        (RELEASE_0_5, "upgrade"), (RELEASE_0_5, "rollback"),
+        (RELEASE_0_5, "finalize")))], ids=lambda v: getattr(v, "version", v))
 def test_a_staged_step_survives_a_handover(cluster, installed, old, bucket,
                                            direction):
     def staging_requests():
@@ -111,7 +118,34 @@ def test_a_release_takes_over_a_mountpoint_of_this_one(
     assert committed(cluster, "log") == b"kept"
 
 
-@all_releases
+@for_releases(PREVIOUS)
+def test_a_release_with_the_same_format_can_always_return(
+        cluster, installed, old):
+    """Even to a cluster that this release has created and finalized."""
+    def status():
+        return {admin(cluster, program, "upgrade").stdout
+                for program in (old, cluster.program)}
+
+    top = pathlib.Path(cluster.mountpoint)
+    installed.install(cluster.program)
+    cluster.start_writable("-o", "write_type=must_cache")
+    assert cluster.admin_json("upgrade finalize")["rollback_to"] is None
+    assert status() == {released.FINALIZED}
+    (top / "checkpointed").write_bytes((top / "data").read_bytes())
+    cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
+    (top / "journaled").write_bytes(Jobs.DATA)
+
+    cluster.kill_tree()
+    acached.clear_mounts(cluster.dir)
+    installed.install(old)
+    cluster.start_writable()
+    assert status() == {released.FINALIZED}
+    for name in "data", "checkpointed", "journaled":
+        assert (top / name).read_bytes() == Jobs.DATA
+    cluster.admin("fsck")
+
+
+@older_formats
 def test_only_the_command_ends_the_option_to_roll_back(
         cluster, installed, old, release):
     top = pathlib.Path(cluster.mountpoint)
@@ -169,7 +203,7 @@ def test_only_the_command_ends_the_option_to_roll_back(
     assert_files()
 
 
-@all_releases
+@older_formats
 def test_scripts_see_the_same_status_after_the_upgrade(
         cluster, installed, old, release):
     cluster.start_writable()
@@ -192,7 +226,7 @@ def test_scripts_see_the_same_status_after_the_upgrade(
     assert cluster.admin_json("upgrade finalize")["rollback_to"] is None
 
 
-@all_releases
+@older_formats
 def test_the_command_of_a_release_finalizes_only_to_its_own_format(
         cluster, old, release):
     released.install_state(cluster, "8b01c33d")
@@ -205,7 +239,7 @@ def test_the_command_of_a_release_finalizes_only_to_its_own_format(
 
 
 @pytest.mark.failover
-@all_releases
+@older_formats
 def test_finalizing_waits_for_every_master_but_no_worker(
         cluster, installed, release):
     masters = Masters(cluster).start_all()
@@ -251,6 +285,7 @@ def test_finalizing_waits_for_every_master_but_no_worker(
     assert pathlib.Path(cluster.storage, "finalized").read_bytes() == Jobs.DATA
 
 
+@pytest.mark.full
 @for_releases(RELEASE_0_5)
 def test_limits_need_finalizing_and_old_workers_ignore_them(
         cluster, installed, bucket):

@@ -29,14 +29,14 @@ def is_direct(cluster, fd):
     return reads() - before >= 50
 
 
-@pytest.mark.parametrize("mounted_by", ["this release", "the previous release"])
+@pytest.mark.parametrize("mounted_by", ["this release", "0.6.0"])
 def test_plain_reads_are_not_direct_before_linux_6_9(cluster, opened,
                                                      monkeypatch, mounted_by):
     kernels.act_as((6, 8), monkeypatch)
     if mounted_by == "this release":
         cluster.start_writable()
     else:
-        old, why = released.program(released.PREVIOUS)
+        old, why = released.program(released.RELEASE_0_6)
         if not old:
             pytest.skip(why)
         installed = Installed(cluster)

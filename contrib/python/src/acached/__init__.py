@@ -13,4 +13,4 @@ from ._file import File
 from ._library import Stat
 
 __all__ = ["Cluster", "File", "Stat"]
-__version__ = "0.7.0"
+__version__ = "0.8.0"
