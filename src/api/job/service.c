@@ -94,7 +94,7 @@ void job_repeat_header(struct job_request *j, const struct http_pair *p)
 
 /* ---- admitting a request ---- */
 
-/* `acached run` shows this line to the user (cli/run/log_watch.c). */
+/* `acached run` shows this line to the user (cli/run/keeper/log_watch.c). */
 static void job_warn_once(atomic_bool *is_logged, const char *why)
 {
 	if (!atomic_exchange(is_logged, true))

@@ -3,7 +3,7 @@
 
 #include <stdbool.h>
 
-#include "cli/run/launcher.h"
+#include "cli/run/meeting/launcher.h"
 
 /* Exit statuses, as those of env(1). */
 enum { RUN_FAILED = 125, RUN_CANNOT_EXECUTE = 126, RUN_NOT_FOUND = 127 };

@@ -2,7 +2,7 @@
  * (runtime/memory/job_memory.h). */
 #pragma once
 
-#include "cli/run/keeper.h"
+#include "cli/run/keeper/keeper.h"
 
 /* Gives the budget to the roles that this process starts.  Call it before
  * adding the user's keys to `sets`.  `names_on_disk` is metadata.cache-disk. */

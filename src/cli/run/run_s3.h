@@ -1,7 +1,7 @@
 /* The parts of `acached run --s3` outside the gateway (api/job). */
 #pragma once
 
-#include "cli/run/keeper.h"
+#include "cli/run/keeper/keeper.h"
 
 /* Refuses settings that conflict with the gateway. */
 int run_s3_check(const struct run_settings *s, struct err *err) MUST_CHECK;

@@ -2,7 +2,7 @@
 #pragma once
 
 #include "cli/run/hub_names.h"
-#include "cli/run/meeting.h"
+#include "cli/run/meeting/meeting.h"
 #include "cli/run/options.h"
 
 struct run_settings {

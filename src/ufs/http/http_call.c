@@ -699,7 +699,7 @@ static bool http_storage_take_notice(struct http_storage *s, const char *error)
 	return true;
 }
 
-/* `acached run` shows this line to the user (cli/run/log_watch.c). */
+/* `acached run` shows this line to the user (cli/run/keeper/log_watch.c). */
 static void on_notice(struct timer *t)
 {
 	struct http_call *c = container_of(t, struct http_call, notice);

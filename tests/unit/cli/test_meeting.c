@@ -11,10 +11,10 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "cli/run/election.h"
-#include "cli/run/kept_writes.h"
-#include "cli/run/meeting.h"
-#include "cli/run/state_slots.h"
+#include "cli/run/meeting/election.h"
+#include "cli/run/meeting/meeting.h"
+#include "cli/run/slots/kept_writes.h"
+#include "cli/run/slots/state_slots.h"
 #include "launch/process.h"
 #include "lib/tempdir.h"
 

@@ -1,0 +1,164 @@
+/* The keeper of a node (run.h).  All calls block. */
+#pragma once
+
+#include "cli/cli.h"
+#include "cli/run/keeper/log_watch.h"
+#include "cli/run/keeper/summary.h"
+#include "cli/run/keeper/tasks.h"
+#include "cli/run/meeting/meeting.h"
+#include "cli/run/settings.h"
+
+/* How long a failed start waits for the other tasks, to tell them. */
+#define KEEPER_TELL_MS 20000
+
+/* After so many passes, a run leaves leftovers alone.  Each killed job on its
+ * nodes may need one. */
+#define KEEPER_PASSES_MAX 4096
+
+/* Storage `i` has the role KEEPER_FUSE + i. */
+enum { KEEPER_MASTER, KEEPER_WORKER, KEEPER_FUSE };
+
+struct keeper {
+	const struct run_options *o;
+	const struct launcher *launcher;
+	struct run_settings settings;
+	struct tasks tasks;
+	struct meeting *meeting;
+	const struct meeting_plan *plan;
+	struct keeper_child {
+		pid_t pid; /* 0 unless it has been started */
+		FILE *log; /* for reading */
+	} roles[KEEPER_FUSE + RUN_STORAGES_MAX];
+	struct cli cli;
+	struct summary summary;
+	bool has_killed_mountpoints;
+	unsigned s3_port;
+	uint64_t s3_environment; /* of the first task */
+	struct err failure;      /* the first one, on any node */
+	struct log_watch log_watch;
+	uint64_t health_ms;      /* when the leader was last asked */
+	char attrs_warning[512]; /* about a mode or time that is not stored */
+	/* The clusters that this run has given up.  Ends with 0. */
+	uint64_t skipped[KEEPER_PASSES_MAX + 1];
+	unsigned n_skipped, failed_passes;
+	unsigned failed_for_others; /* with the journal on this node */
+
+	/* On the master's node, about the present cluster. */
+	uint32_t format;
+	bool is_warm[RUN_STORAGES_MAX]; /* An earlier run has mounted it. */
+	bool has_lost_links;
+	struct run_words adopted; /* the paths whose leftovers are applied */
+};
+
+static inline enum slot_overlap keeper_overlap(const struct keeper *k)
+{
+	return slot_use_overlap(&k->plan->previous, &k->settings.use);
+}
+
+/* Call it in a new child of a task, with signals blocked.  With
+ * o->launcher.failure, it only tells the other tasks. */
+void keeper_main(const struct run_options *o, const struct launcher *l,
+		 int listener);
+
+/* The following functions leave their error message in k->cli.err.  Those of
+ * the start fail with -ECANCELED once no task is waiting for it. */
+
+/* ---- keeper_children.c ---- */
+
+int keeper_check_wanted(struct keeper *k);
+/* Whether a job on several nodes must end without waiting for a dead one. */
+bool keeper_hurries(struct keeper *k);
+/* Replaces log/NAME.log, and keeps the last one.  Returns a descriptor. */
+int keeper_open_log(struct keeper *k, const char *name);
+/* Returns when the role is ready.  Stop it even after a failure. */
+int keeper_start_role(struct keeper *k, unsigned role);
+/* Gives the worker a moment to turn persisted drafts into cached files. */
+void keeper_await_drafts(struct keeper *k);
+int keeper_stop_role(struct keeper *k, unsigned role);
+int keeper_stop_mountpoints(struct keeper *k);
+/* Makes all calls on the mountpoints fail at once.  They stay mounted. */
+void keeper_kill_mountpoints(struct keeper *k);
+/* Shows the roles' new warnings and storage errors. */
+void keeper_relay(struct keeper *k);
+bool keeper_has_dead_mountpoint(const struct keeper *k);
+/* Runs `acached` with these arguments, and with `fd` as its descriptor 3. */
+int keeper_run_command(struct keeper *k, const struct run_words *argv, int fd);
+
+/* ---- keeper_mounts.c, for the master's node before the workers start ---- */
+
+/* Finalizes the cluster of an earlier job, and removes what that job has added,
+ * except for this job's storages.  Returns -EINPROGRESS if it has unpersisted
+ * writes. */
+int keeper_reset(struct keeper *k);
+/* Mounts the storages, or replaces the options of their mounts. */
+int keeper_mount(struct keeper *k);
+/* Prepares those mounts of an interrupted run for persisting that this job
+ * names as writable, and sets `adopted`.  Fails if writes might go to another
+ * server than the one that they were meant for. */
+int keeper_adopt_mounts(struct keeper *k);
+int keeper_warn_if_empty(struct keeper *k);
+
+/* ---- keeper_health.c ---- */
+
+/* Shows the leader's new findings, every few seconds. */
+void keeper_poll_health(struct keeper *k);
+/* The job has set a mode or time in that storage's mountpoint. */
+void keeper_note_attrs(struct keeper *k, unsigned storage);
+/* Shows the rest.  All nodes call it when their mountpoints have stopped. */
+void keeper_show_findings(struct keeper *k);
+
+/* ---- keeper_hub.c, for keeper_mount() ---- */
+
+bool keeper_is_hub(const struct keeper *k, unsigned storage);
+/* Appends to an option file.  On failure it sets errno. */
+bool keeper_write_hub_options(struct keeper *k, unsigned storage, int fd);
+/* Moves the mounts of branches to their commits, and prints all commits. */
+int keeper_choose_commits(struct keeper *k);
+
+/* ---- keeper_storage.c, for the master's node ---- */
+
+/* Like persist_wait_unless_stalled().  If keeper_hurries(), it does not wait
+ * for lost files. */
+int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms);
+/* Fails unless the storages have all files below `path` afterwards.  Gives up
+ * after errors and no progress for `stall_ms`, unless that is 0. */
+int keeper_persist(struct keeper *k, const char *path, uint64_t stall_ms);
+/* After persisting has failed with `code`, names the files that only the cache
+ * has.  Keeps k->cli.err. */
+void keeper_name_unpersisted(struct keeper *k, const char *path, int code);
+/* After a success, fails for changes that no later run can persist either:
+ * symbolic links, and files that a conflict has renamed. */
+int keeper_check_losses(struct keeper *k);
+
+struct entry_facts {
+	uint64_t id, length;
+};
+
+struct unstored_list {
+	enum unstored_reason reason;
+	struct run_words paths;
+	uint32_t modes[UNSTORED_MAX];
+};
+
+int keeper_stat(struct keeper *k, const char *path, struct entry_facts *out);
+/* Lists the first entries below `path` that have l->reason. */
+int keeper_list_unstored(struct keeper *k, const char *path,
+			 struct unstored_list *l);
+
+/* ---- keeper_replicas.c ---- */
+
+/* A barrier before the master of an interrupted run starts.  Tells it which of
+ * its workers are present.  Other nodes start no worker in this pass. */
+int keeper_list_old_workers(struct keeper *k, bool *has_worker);
+/* On the master's node.  Returns REPLICAS_ABSENT if they lack a file. */
+int keeper_check_replicas(struct keeper *k);
+
+/* ---- keeper_leftovers.c, for the master's node ---- */
+
+/* Before the workers start, sets the writes of an interrupted run aside if
+ * another job has continued in their storage. */
+int keeper_compare_leftovers(struct keeper *k);
+/* Persists those writes, in the adopted mounts. */
+int keeper_persist_leftovers(struct keeper *k);
+/* Whether no mount at all has any.  An error gives false. */
+bool keeper_has_no_leftovers(struct keeper *k);

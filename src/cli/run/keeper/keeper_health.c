@@ -1,0 +1,166 @@
+/*
+ * Tells the job's owner what is wrong, since the cluster is gone before anybody
+ * can ask it.  The master's node shows each reason and warning of the leader's
+ * report once, whatever its kind.
+ */
+#include <errno.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "cli/doctor/doctor.h"
+#include "cli/run/keeper/keeper.h"
+#include "cli/run/run_memory.h"
+#include "cli/text.h"
+#include "launch/supervisor.h"
+#include "runtime/loop/timeout.h"
+#include "ufs/driver.h"
+
+#define POLL_MS 2000
+/* While the job runs, the keeper must not neglect its tasks. */
+#define POLL_WAIT_MS 500
+#define LAST_WAIT_MS timeout_scaled(5000)
+
+#define METADATA_OPTION "s3.metadata"
+
+/* ---- the leader's findings ---- */
+
+static void keeper_show_finding(struct keeper *k, schema_str kind,
+				schema_str what, schema_str fix)
+{
+	char *key = mem_strn(kind.ptr, kind.len);
+	char *cause = mem_strn(what.ptr, what.len);
+	char *text = mem_printf("%s%s%.*s", cause, fix.len ? "; " : "",
+				(int)fix.len, fix.ptr);
+
+	key[strcspn(key, ";")] = '\0'; /* The fix may vary. */
+	if (log_watch_finding(&k->log_watch, key, cause)) {
+		if (strstr(text, " log"))
+			cli_warn(&k->cli, "%s; the logs are in %s/log",
+				 TEXT_PATH(text), k->plan->state_dir);
+		else
+			cli_warn(&k->cli, "%s%s", TEXT_PATH(text),
+				 log_watch_advice(text));
+	}
+	free(text);
+	free(cause);
+	free(key);
+}
+
+static int keeper_on_report(void *keeper, const void *reply)
+{
+	const schema_str lost = text_str("worker_lost");
+	const struct report_reply *r = reply;
+	struct keeper *k = keeper;
+	unsigned live = 0;
+
+	for (size_t i = 0; i < r->workers.n; i++)
+		live += r->workers.at[i].live;
+	for (size_t i = 0; i < r->reasons.n; i++) {
+		const struct health_reason *f = &r->reasons.at[i];
+
+		/* The other nodes of earlier jobs are no loss to this one. */
+		if (live < k->launcher->nodes ||
+		    !schema_str_same(&f->fault, &lost))
+			keeper_show_finding(k, f->fault, f->text, f->fix);
+	}
+	for (size_t i = 0; i < r->warnings.n; i++)
+		keeper_show_finding(k, r->warnings.at[i], r->warnings.at[i],
+				    text_str(""));
+	return 0;
+}
+
+static void keeper_ask_health(struct keeper *k, uint64_t wait_ms)
+{
+	const struct err before = k->cli.err;
+	struct finding misses = { 0 };
+
+	if (!k->plan->is_master)
+		return;
+	run_memory_check(k);
+	cli_wait(&k->cli, 0); /* The loop's clock has stood still. */
+	if (!cli_call_within(&k->cli, wait_ms, client_report(),
+			     keeper_on_report, k))
+		(void)cli_call_within(&k->cli, wait_ms, client_mount_reads(),
+				      doctor_misses_on_reply, &misses);
+	if (misses.level != GOOD)
+		keeper_show_finding(k, text_str("misses"),
+				    text_str(misses.what),
+				    text_str(misses.fix));
+	k->cli.err = before;
+	k->health_ms = supervisor_now_ms();
+}
+
+void keeper_poll_health(struct keeper *k)
+{
+	if (supervisor_now_ms() >= k->health_ms + POLL_MS)
+		keeper_ask_health(k, POLL_WAIT_MS);
+}
+
+/* ---- modes and times ---- */
+
+/* Returns NULL if the storage keeps the modes and times of files. */
+static const char *keeper_attrs_advice(const struct keeper *k, unsigned storage)
+{
+	const struct run_words *options = &k->settings.ufs_options[storage];
+	const struct ufs_ops *driver =
+		ufs_driver_for(k->o->storages[storage].ufs);
+	bool keeps = false;
+
+	if (driver == &ufs_azure || driver == &ufs_gcs)
+		return "no option keeps them there, so set them in each run, "
+		       "or "
+		       "put such files into an archive";
+	for (unsigned i = 0; i < options->n; i++) {
+		const struct run_words line = { .at = options->at + i, .n = 1 };
+
+		if (settings_has_option(&line, METADATA_OPTION))
+			keeps = !strstr(options->at[i], "none");
+	}
+	if (keeps || driver != &ufs_s3)
+		return NULL;
+	return "--option " METADATA_OPTION "=rclone in each run keeps those of "
+	       "files, and costs a HEAD request for each listed file and a "
+	       "copy "
+	       "for each later change";
+}
+
+static void keeper_take_attrs_warning(struct keeper *k, const char *text)
+{
+	if (k->attrs_warning[0] || !text[0])
+		return;
+	snprintf(k->attrs_warning, sizeof(k->attrs_warning), "%s", text);
+	if (k->plan->is_master)
+		cli_warn(&k->cli, "%s", TEXT_PATH(text));
+}
+
+void keeper_note_attrs(struct keeper *k, unsigned storage)
+{
+	const char *advice = keeper_attrs_advice(k, storage);
+	char *text;
+
+	if (!advice || !k->o->storages[storage].writable)
+		return;
+	text = mem_printf("the job has set a mode or time in %.200s that the "
+			  "storage does not keep, so the next run will not see "
+			  "it; %s",
+			  k->o->storages[storage].mountpoint, advice);
+	keeper_take_attrs_warning(k, text);
+	free(text);
+}
+
+static void keeper_on_attrs_warnings(void *keeper, char **texts, unsigned n)
+{
+	for (unsigned i = 0; i < n; i++)
+		keeper_take_attrs_warning(keeper, texts[i]);
+}
+
+void keeper_show_findings(struct keeper *k)
+{
+	struct err err;
+
+	/* The barriers report a dead node. */
+	if (meeting_gather(k->meeting, k->attrs_warning,
+			   keeper_on_attrs_warnings, k, &err) != -ECANCELED)
+		keeper_ask_health(k, LAST_WAIT_MS);
+}

@@ -1,0 +1,599 @@
+/* Implements meeting.h. */
+
+#include "cli/run/meeting/meeting.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/run/meeting/meeting_link.h"
+#include "cli/run/meeting/meeting_room.h"
+#include "cli/run/slots/state_slots.h"
+#include "launch/run_hints.h"
+#include "runtime/memory/memory.h"
+#include "runtime/system/io.h"
+
+#define OFFER_FORMAT " %" PRIx64 " %" PRIu64 " %" PRIx64 " %d %d"
+/* Releases with other rounds cannot parse it. */
+#define RESULT_FORMAT "v3 %" PRIx64 " %u %" PRIx64 " %" PRIu64 " %d"
+/* Stands for a node's offers, and then for the result, if the job must wait. */
+#define CONTESTED "contested"
+
+enum { BACKOFF_MAX_US = 100000 };
+
+struct meeting {
+	struct meeting_options o;
+	struct room *room;
+	struct room_watch *watch;
+	struct slots slots;
+	struct meeting_plan plan;
+	unsigned n_sets;
+	unsigned master_node;
+	uint64_t cluster, run;
+	uint64_t shared_run; /* the slot's last, if it wrote on several nodes */
+	int resumes;         /* the cluster has unpersisted writes */
+	/* Reserves the master's port, so that it has it again after a crash. */
+	int port_fd;
+	struct address bound;
+	char *master;
+	bool began;
+};
+
+static int meeting_enter(struct meeting *m, unsigned hub, struct err *err)
+{
+	const struct room_options o = {
+		.job = *m->o.launcher,
+		.member = "node",
+		.hub = hub,
+		.owner = m->o.owner,
+		.cancelled = m->o.cancelled,
+		.warn = m->o.warn,
+	};
+
+	if (m->room)
+		room_close(m->room);
+	return room_open(&m->room, &o, err);
+}
+
+static void meeting_broadcast(void *text, char **texts, unsigned n)
+{
+	for (unsigned i = 0; i < n; i++) {
+		free(texts[i]);
+		texts[i] = mem_str(text);
+	}
+}
+
+static int meeting_malformed(struct err *err)
+{
+	return err_set(err, -EPROTO,
+		       "the nodes run different releases of acached");
+}
+
+/* ---- the election ---- */
+
+static bool meeting_parse_offer(const char **text, struct election_offer *o)
+{
+	int has_journal, unpersisted, len;
+
+	if (sscanf(*text, OFFER_FORMAT "%n", &o->cluster, &o->run, &o->ended_ms,
+		   &has_journal, &unpersisted, &len) != 5)
+		return false;
+	o->has_journal = has_journal;
+	o->unpersisted = unpersisted;
+	*text += len;
+	return true;
+}
+
+/* All nodes must have the same storages, in the same order. */
+static uint64_t meeting_storages(const struct meeting *m)
+{
+	uint64_t sum = 0;
+
+	for (unsigned i = 0; i < m->o.use->n; i++)
+		sum = sum * 31 + m->o.use->storages[i].identity +
+		      m->o.use->storages[i].path;
+	return sum;
+}
+
+/* A run that resumes an interrupted one keeps its number, so that it can be
+ * interrupted too.  Otherwise the number grows by a random step, so that copies
+ * of a journal have different histories. */
+static void meeting_decide(void *arg, char **texts, unsigned nodes)
+{
+	const size_t max = (size_t)nodes * SLOTS_OFFERED_MAX;
+	struct election_offer *offers = mem_array(max, sizeof(*offers));
+	struct election_offer fresh = { 0 };
+	const struct election_offer *won;
+	const struct meeting *m = arg;
+	char result[LINK_TEXT_MAX];
+	bool is_contested = false;
+	uint32_t step;
+	size_t n = 0;
+
+	for (unsigned node = 0; node < nodes; node++) {
+		const char *text = texts[node];
+
+		is_contested |= strcmp(text, CONTESTED) == 0;
+		while (n < max && meeting_parse_offer(&text, &offers[n]))
+			offers[n++].node = node;
+	}
+	won = election_choose(offers, n, m->o.writable && m->o.recovers);
+	if (!won) {
+		secret_random(&fresh.cluster, sizeof(fresh.cluster));
+		won = &fresh;
+	}
+	secret_random(&step, sizeof(step));
+	snprintf(result, sizeof(result), RESULT_FORMAT, meeting_storages(m),
+		 won->node, won->cluster,
+		 won->unpersisted ? won->run : won->run + step + 1,
+		 won->unpersisted);
+	if (is_contested)
+		snprintf(result, sizeof(result), CONTESTED);
+	meeting_broadcast(result, texts, nodes);
+	free(offers);
+}
+
+static void meeting_merge_settled(void *arg ATTR_UNUSED, char **texts,
+				  unsigned n)
+{
+	char text[SETTLED_TEXT_SIZE];
+	struct settled all = { 0 };
+
+	settled_merge(&all, (const char *const *)texts, n);
+	settled_format(&all, text);
+	meeting_broadcast(text, texts, n);
+}
+
+/* No node locks a slot before this barrier, or two jobs could wait for each
+ * other. */
+static int meeting_open_slots(struct meeting *m, struct err *err)
+{
+	char text[SETTLED_TEXT_SIZE];
+	struct room_round round = { .text = text,
+				    .decide = meeting_merge_settled };
+	struct err own;
+	int rv;
+
+	_Static_assert(SETTLED_TEXT_SIZE < LINK_TEXT_MAX, "a list must fit");
+	if ((!m->slots.root && slots_open(&m->slots, &m->o, &own)) ||
+	    slots_await(&m->slots, &own))
+		round.failure = own.msg;
+	settled_format(&m->slots.settled, text);
+	rv = room_round(m->room, &round, err);
+	m->slots.settled.n = 0;
+	if (!rv)
+		settled_merge(&m->slots.settled, &round.answer, 1);
+	return rv;
+}
+
+static void meeting_warn_of_writes(void *arg, char **reports, unsigned n)
+{
+	const struct meeting *m = arg;
+	char *text = kept_warning(reports, n);
+
+	if (text && m->o.warn)
+		m->o.warn(m->o.owner, text);
+	free(text);
+}
+
+/* A barrier.  Before the pass for the job, it deals with the other slots. */
+static int meeting_clean_slots(struct meeting *m, const char *failure,
+			       struct err *err)
+{
+	char report[LINK_TEXT_MAX] = "";
+	struct room_round round = { .text = report,
+				    .failure = failure,
+				    .decide = meeting_warn_of_writes,
+				    .arg = m };
+
+	if (!failure && !m->resumes)
+		slots_clean(&m->slots, report);
+	return room_round(m->room, &round, err);
+}
+
+/* Offers this node's slots, and gets the result of the election. */
+static int meeting_vote(struct meeting *m, const char **result, struct err *err)
+{
+	char text[LINK_TEXT_MAX] = "";
+	struct room_round round = { .text = text,
+				    .decide = meeting_decide,
+				    .arg = m };
+	int rv = meeting_open_slots(m, err);
+
+	if (rv)
+		return rv;
+	if (!slots_offer_all(&m->slots))
+		round.text = CONTESTED;
+	for (unsigned i = 0; i < m->slots.n_offered; i++) {
+		const struct election_offer *o = &m->slots.offered[i].offer;
+		const size_t len = strlen(text);
+
+		snprintf(text + len, sizeof(text) - len, OFFER_FORMAT,
+			 o->cluster, o->run, o->ended_ms, o->has_journal,
+			 o->unpersisted);
+	}
+	rv = room_round(m->room, &round, err);
+	*result = round.answer;
+	return rv;
+}
+
+/* Two jobs may each have locked the slot on one of their common nodes.  A
+ * random pause lets one of them get all. */
+static void meeting_back_off(struct meeting *m)
+{
+	uint32_t pause_us;
+
+	slots_withdraw(&m->slots);
+	secret_random(&pause_us, sizeof(pause_us));
+	if (m->o.launcher->node == 0)
+		usleep(pause_us % BACKOFF_MAX_US);
+}
+
+/* Ends with this node's slot taken, on all nodes or on none. */
+static int meeting_elect(struct meeting *m, struct err *err)
+{
+	const char *result;
+	uint64_t storage;
+	struct err own;
+	int rv;
+
+	while (!(rv = meeting_vote(m, &result, err)) &&
+	       strcmp(result, CONTESTED) == 0)
+		meeting_back_off(m);
+	if (rv)
+		return rv;
+	if (sscanf(result, RESULT_FORMAT, &storage, &m->master_node,
+		   &m->cluster, &m->run, &m->resumes) != 5 ||
+	    m->master_node >= m->o.launcher->nodes)
+		rv = meeting_malformed(&own);
+	else if (storage != meeting_storages(m))
+		rv = err_set(
+			&own, -EINVAL,
+			"its storage differs from that of node 0: give "
+			"all nodes the same --ufs, endpoint and name of the "
+			"mountpoint, or run each alone with --size 1");
+	else
+		rv = slots_acquire(&m->slots, m->cluster, &own);
+	return meeting_clean_slots(m, rv ? own.msg : NULL, err);
+}
+
+/* Answers with an empty text if the journal knows the node's last run. */
+static void meeting_compare_runs(void *slots, char **texts, unsigned n)
+{
+	for (unsigned i = 0; i < n; i++)
+		if (slots_knows_run(slots, strtoull(texts[i], NULL, 10)))
+			texts[i][0] = '\0';
+}
+
+/* Drops caches that were filled under another copy of the journal. */
+static int meeting_check_history(struct meeting *m, struct err *err)
+{
+	char last[24] = "";
+	struct room_round round = { .text = last,
+				    .decide = meeting_compare_runs,
+				    .arg = &m->slots };
+	struct err own;
+	int rv;
+
+	m->plan.is_master = m->o.launcher->node == m->master_node;
+	if (m->plan.is_master && slots_add_run(&m->slots, m->run, &own))
+		round.failure = own.msg;
+	if (!m->plan.is_master && m->slots.own.offer.run)
+		snprintf(last, sizeof(last), "%" PRIu64,
+			 m->slots.own.offer.run);
+	rv = room_round(m->room, &round, err);
+	if (rv)
+		return rv;
+	if (*round.answer)
+		rv = slots_renew(&m->slots, &own);
+	return meeting_sync(m, rv ? own.msg : NULL, err);
+}
+
+/* ---- the plan ---- */
+
+static void meeting_set(struct meeting *m, char *setting)
+{
+	assert(m->n_sets + 1 < ARRAY_SIZE(m->plan.sets));
+	m->plan.sets[m->n_sets++] = setting;
+}
+
+static void meeting_set_listen(struct meeting *m, const char *role, int port)
+{
+	struct address at = m->bound;
+	char *text;
+
+	at.port = port;
+	text = address_format(&at);
+	meeting_set(m, mem_printf("%s.listen=%s", role, text));
+	free(text);
+}
+
+static void meeting_fill_plan(struct meeting *m)
+{
+	struct statvfs disk;
+
+	m->plan.master = m->master;
+	meeting_set(m, mem_printf("cluster.key-file=%s/cluster.key",
+				  m->plan.state_dir));
+	if (!m->plan.is_master)
+		meeting_set(m, mem_printf("master.addresses=%s", m->master));
+	if (m->port_fd >= 0 && m->plan.is_master)
+		meeting_set_listen(m, "master", m->bound.port);
+	if (m->port_fd >= 0)
+		meeting_set_listen(m, "worker", 0);
+	if (m->slots.kind == DISK_MEMORY && statvfs(m->slots.root, &disk) == 0)
+		meeting_set(m, mem_printf("worker.capacity=%" PRIu64,
+					  MIN(disk.f_blocks * disk.f_frsize / 2,
+					      memory_limit("") / 8)));
+}
+
+/* The journal knows better than a worker whether anything is unpersisted. */
+static int meeting_record_run(struct meeting *m, struct err *err)
+{
+	struct election_offer *own = &m->slots.own.offer;
+	const struct run_hints hints = {
+		.workers = m->o.launcher->nodes,
+		.interrupted_ms = m->plan.interrupted_ms,
+	};
+	const int rv = run_hints_write(m->plan.state_dir, &hints);
+
+	if (rv)
+		return err_set(err, rv, "%s: %s; choose another --cache-dir",
+			       m->plan.state_dir, err_text(rv));
+	own->has_journal = m->plan.is_master;
+	if (!m->resumes) {
+		m->slots.own.use = *m->o.use;
+		m->slots.own.version = SLOT_VERSION;
+		own->run = m->run;
+		m->slots.own.nodes = m->o.launcher->nodes;
+		own->unpersisted = m->began && m->o.writable;
+		own->ended_ms = 0;
+	}
+	return slots_save(&m->slots, err);
+}
+
+static int meeting_prepare_master(struct meeting *m, char text[LINK_TEXT_MAX],
+				  struct err *err)
+{
+	char *file = mem_printf("%s/cluster.key", m->plan.state_dir);
+	uint8_t key[SECRET_KEY_LEN];
+	char key_text[LINK_KEY_TEXT];
+	const int rv = secret_key_load(key, file, true, err);
+
+	free(file);
+	if (rv)
+		return rv;
+	link_key_format(key, key_text);
+	m->master = mem_printf("unix:%s/master/sock", m->plan.state_dir);
+	m->plan.interrupted_ms = m->resumes ? m->slots.own.offer.ended_ms : 0;
+	snprintf(text, LINK_TEXT_MAX, "%s %d %" PRIu64, key_text, m->bound.port,
+		 m->plan.interrupted_ms);
+	return meeting_record_run(m, err);
+}
+
+static int meeting_prepare_worker(struct meeting *m, const char *text,
+				  struct err *err)
+{
+	struct address master = { .numeric = true };
+	char key[LINK_KEY_TEXT];
+	int rv;
+
+	if (sscanf(text, "%64s %d %" SCNu64, key, &master.port,
+		   &m->plan.interrupted_ms) != 3)
+		return meeting_malformed(err);
+	snprintf(master.host, sizeof(master.host), "%s", room_hub_ip(m->room));
+	m->master = address_format(&master);
+	rv = io_replace_file(m->plan.state_dir, "cluster.key", key,
+			     strlen(key));
+	if (rv)
+		return err_set(err, rv, "%s/cluster.key: %s", m->plan.state_dir,
+			       err_text(rv));
+	return meeting_record_run(m, err);
+}
+
+/* Passes the master's key and port to the other nodes. */
+static int meeting_introduce_master(struct meeting *m, struct err *err)
+{
+	char text[LINK_TEXT_MAX] = "";
+	struct room_round round = { .decide = meeting_broadcast, .arg = text };
+	struct err own;
+	int rv = 0;
+
+	m->plan.cluster = m->cluster;
+	m->plan.state_dir = m->slots.own.dir;
+	m->plan.previous = m->slots.own.use;
+	for (unsigned i = 0; i < m->plan.previous.n; i++)
+		if (m->plan.previous.storages[i].writable &&
+		    m->slots.own.nodes > 1)
+			m->shared_run = m->slots.own.offer.run;
+	if (m->o.launcher->nodes > 1)
+		rv = m->port_fd = link_bind(&m->bound, &own);
+	if (rv >= 0 && m->plan.is_master)
+		rv = meeting_prepare_master(m, text, &own);
+	round.failure = rv < 0 ? own.msg : NULL;
+	rv = room_round(m->room, &round, err);
+	if (rv)
+		return rv;
+	if (!m->plan.is_master)
+		rv = meeting_prepare_worker(m, round.answer, &own);
+	return meeting_sync(m, rv ? own.msg : NULL, err);
+}
+
+int meeting_open(struct meeting **out, const struct meeting_options *o,
+		 struct err *err)
+{
+	struct meeting *m = mem_alloc(sizeof(*m));
+	int rv;
+
+	m->o = *o;
+	m->port_fd = -1;
+	rv = meeting_enter(m, 0, err);
+	if (!rv)
+		rv = meeting_elect(m, err);
+	/* The job can then outlive any node but the master's. */
+	if (!rv && m->master_node)
+		rv = meeting_enter(m, m->master_node, err);
+	if (!rv)
+		rv = meeting_check_history(m, err);
+	if (!rv)
+		rv = meeting_introduce_master(m, err);
+	if (rv)
+		meeting_close(m, MEETING_UNCHANGED);
+	else
+		meeting_fill_plan(m);
+	*out = rv ? NULL : m;
+	return rv;
+}
+
+void meeting_refuse(const struct meeting_options *o, const char *failure)
+{
+	struct meeting *m = mem_alloc(sizeof(*m));
+	struct err err;
+
+	m->o = *o;
+	m->o.warn = NULL;
+	if (!meeting_enter(m, 0, &err) && !meeting_sync(m, failure, &err))
+		assert(!"a round with a failure fails");
+	room_close(m->room);
+	free(m);
+}
+
+const struct meeting_plan *meeting_plan(const struct meeting *m)
+{
+	return &m->plan;
+}
+
+/* ---- barriers and the end ---- */
+
+int meeting_sync(struct meeting *m, const char *failure, struct err *err)
+{
+	struct room_round round = { .failure = failure };
+
+	return room_round(m->room, &round, err);
+}
+
+int meeting_drain(struct meeting *m, const char *failure, struct err *err)
+{
+	struct room_round round = { .failure = failure, .patient = true };
+
+	return room_round(m->room, &round, err);
+}
+
+int meeting_verdict(struct meeting *m, const char *failure, struct err *err)
+{
+	struct room_round round = { .failure = failure,
+				    .patient = true,
+				    .hub_only = true };
+
+	return room_round(m->room, &round, err);
+}
+
+int meeting_share(struct meeting *m, const char *failure, int *value,
+		  struct err *err)
+{
+	char text[16];
+	struct room_round round = { .failure = failure,
+				    .patient = true,
+				    .decide = meeting_broadcast,
+				    .arg = text };
+	int rv;
+
+	snprintf(text, sizeof(text), "%d", *value);
+	rv = room_round(m->room, &round, err);
+	if (!rv)
+		*value = (int)strtol(round.answer, NULL, 10);
+	return rv;
+}
+
+int meeting_gather(struct meeting *m, const char *text,
+		   void (*fn)(void *arg, char **texts, unsigned n), void *arg,
+		   struct err *err)
+{
+	struct room_round round = {
+		.text = m->plan.is_master ? NULL : text,
+		.patient = true,
+		.decide = fn,
+		.arg = arg,
+	};
+
+	return room_round(m->room, &round, err);
+}
+
+/* A writer's replicas go to other nodes, so all must be marked before. */
+int meeting_begin_writes(struct meeting *m, struct err *err)
+{
+	char needs[96] = "";
+	struct err own;
+	int rv;
+
+	assert(!m->resumes);
+	m->began = true;
+	if (m->shared_run) /* The reset has found nothing to persist. */
+		slots_settle(&m->slots, m->shared_run);
+	if (!m->plan.is_master)
+		snprintf(needs, sizeof(needs), "the journal on %s",
+			 room_hub_host(m->room));
+	meeting_note_needs(m, needs);
+	rv = meeting_sync(m, meeting_record_run(m, &own) ? own.msg : NULL, err);
+	if (rv || m->o.launcher->nodes == 1)
+		return rv;
+	rv = room_begin_watch(m->room, &m->watch, m->plan.state_dir, &own);
+	return meeting_drain(m, rv ? own.msg : NULL, err);
+}
+
+bool meeting_has_lost_node(const struct meeting *m)
+{
+	return room_watch_knows_loss(m->watch);
+}
+
+bool meeting_has_lost_master(const struct meeting *m)
+{
+	return !m->plan.is_master && room_watch_has_lost_peer(m->watch);
+}
+
+void meeting_note_needs(struct meeting *m, const char *text)
+{
+	slots_note_needs(&m->slots, text);
+}
+
+void meeting_close(struct meeting *m, enum meeting_end end)
+{
+	struct slot *own;
+
+	if (!m)
+		return;
+	own = &m->slots.own;
+	if (end == MEETING_SETTLED && m->o.writable) {
+		slots_free_replicas(&m->slots);
+		if (own->nodes != 1)
+			slots_settle(&m->slots, m->run);
+	}
+	if (end == MEETING_UNPERSISTED)
+		own->use = m->plan.previous;
+	/* Leftovers stay open to the release that has written them.  Persisting
+	 * them may have finalized the journal. */
+	if (end == MEETING_SETTLED && own->version != SLOT_VERSION_0_4)
+		own->version = SLOT_VERSION;
+	if (end == MEETING_OTHERS_REMAIN)
+		slots_note_others_remain(&m->slots);
+	else if (end != MEETING_UNCHANGED)
+		own->offer.unpersisted = end == MEETING_UNPERSISTED;
+	if (end == MEETING_USELESS)
+		slots_discard(&m->slots);
+	slots_unlock(&m->slots, m->began || end != MEETING_UNCHANGED);
+	room_watch_stop(m->watch);
+	room_close(m->room);
+	if (m->port_fd >= 0)
+		close(m->port_fd);
+	while (m->n_sets)
+		free(m->plan.sets[--m->n_sets]);
+	free(m->master);
+	free(m);
+}

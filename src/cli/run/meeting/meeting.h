@@ -1,0 +1,104 @@
+/*
+ * Forms one cluster from the nodes of a job, and keeps them in step.
+ *
+ * The nodes meet at node 0, which elects the master (election.h).  Each takes a
+ * state directory (state_slots.h), and stays connected to the master's node
+ * (meeting_room.h).  A single node uses neither the network nor the meeting
+ * directory.
+ *
+ * All calls block, and need no attention in between.  All nodes must
+ * make the same sequence of calls.
+ */
+#pragma once
+
+#include <stdbool.h>
+
+#include "cli/run/slots/slot_use.h"
+
+struct meeting_options {
+	const struct launcher *launcher;
+	const char *cache_dir; /* NULL: choose a local disk */
+	const struct slot_use *use;
+	bool writable;
+	bool adopts;   /* --adopt-writes */
+	bool recovers; /* may choose a cluster that has unpersisted writes */
+	bool skips_others; /* but none that may have some for other storages */
+	const uint64_t *skipped; /* clusters not to choose; ends with 0 */
+	/* How long to wait for each other run that is persisting; 0: forever.
+	 */
+	uint64_t await_ms;
+	void *owner;
+	/* Called every 100 ms of a wait, which true ends with -ECANCELED. */
+	bool (*cancelled)(void *owner);
+	void (*warn)(void *owner, const char *text);
+};
+
+struct meeting_plan {
+	uint64_t cluster;
+	bool is_master;
+	/* The last job that has used the slot; `n` is 0 for a new one. */
+	struct slot_use previous;
+	const char *state_dir; /* locked, and has cluster.key */
+	const char *master;    /* the address for commands on this node */
+	/* KEY=VALUE for --set of every role, ahead of the user's.  Ends with
+	 * NULL. */
+	char *sets[12];
+	/* If not 0, the cluster may have unpersisted writes of an earlier run,
+	 * which ended at this time since 1970.  It then serves only to persist
+	 * them, and no job may begin. */
+	uint64_t interrupted_ms;
+};
+
+struct meeting;
+
+/* A failure on one node fails it on all.  Sets *out to NULL then. */
+int meeting_open(struct meeting **out, const struct meeting_options *o,
+		 struct err *err) MUST_CHECK;
+/* Instead, makes that call fail on the other nodes, if they arrive in time. */
+void meeting_refuse(const struct meeting_options *o, const char *failure);
+const struct meeting_plan *meeting_plan(const struct meeting *m);
+
+/* A barrier of the start.  `failure` is this node's, or NULL.  Fails as soon as
+ * any node has failed or died, with its name and message. */
+int meeting_sync(struct meeting *m, const char *failure,
+		 struct err *err) MUST_CHECK;
+/* A barrier of the stop.  Like meeting_sync(), but waits for all live nodes
+ * before it fails.  It may follow a barrier that has failed. */
+int meeting_drain(struct meeting *m, const char *failure,
+		  struct err *err) MUST_CHECK;
+/* Like meeting_drain(), but only the master's node can make it fail. */
+int meeting_verdict(struct meeting *m, const char *failure,
+		    struct err *err) MUST_CHECK;
+/* Like meeting_drain().  Gives all nodes the *value of the master's node. */
+int meeting_share(struct meeting *m, const char *failure, int *value,
+		  struct err *err) MUST_CHECK;
+/* Like meeting_drain().  On the master's node, `fn` gets each node's `text`;
+ * its own and those of dead nodes are empty. */
+int meeting_gather(struct meeting *m, const char *text,
+		   void (*fn)(void *arg, char **texts, unsigned n), void *arg,
+		   struct err *err) MUST_CHECK;
+
+/* The last barrier before the command starts.  From then on the state directory
+ * of a writable run is kept until a run closes it as MEETING_PERSISTED. */
+int meeting_begin_writes(struct meeting *m, struct err *err) MUST_CHECK;
+
+/* From then on, whether the job has got SIGTERM and has given up a dead or
+ * frozen node (room_watch.h), and whether that is the master's node. */
+bool meeting_has_lost_node(const struct meeting *m);
+bool meeting_has_lost_master(const struct meeting *m);
+
+/* Records where the rest of this cluster's writes is, for kept_writes.h. */
+void meeting_note_needs(struct meeting *m, const char *text);
+
+/* What a run has found out about its cluster. */
+enum meeting_end {
+	MEETING_UNCHANGED,
+	MEETING_PERSISTED, /* Nothing is left to persist. */
+	MEETING_SETTLED,   /* The same, and no node can have written since. */
+	MEETING_OTHERS_REMAIN, /* Only other storages still have leftovers. */
+	MEETING_UNPERSISTED,   /* The last job has left writes after all. */
+	MEETING_USELESS,       /* It has no writes, and no job can use it. */
+};
+
+/* Call this after the roles have ended.  `m` may be NULL. */
+void meeting_close(struct meeting *m, enum meeting_end end);
