@@ -18,7 +18,7 @@ s3, job = test_run_moved.s3, test_run_moved.job
 SAVE = "ls data >&2; mkdir data/3; echo 3 >data/3/model; rm -r data/2; "
 LOG = "echo 3 >logs/new; rm logs/old; "
 LOGS = "--ufs s3://bucket/logs logs"
-KEPT = "may have unpersisted writes"
+KEPT = " old, for s3://bucket/0)"
 
 
 def element(job, n, more=""):
@@ -96,6 +96,13 @@ def test_each_storage_is_decided_alone(job, s3, script, changes, log):
     element(job, 2, LOGS).run("true")
     assert slot.stat().st_mtime == 1
     assert_resumes(job, LOGS)
+
+
+def test_a_job_that_names_one_storage_warns_of_the_other(job, s3):
+    interrupt(job, s3, SAVE, LOGS)
+    job.storage = ["--ufs", "s3://bucket/logs"]
+    job.run("true")
+    assert KEPT in job.errors
 
 
 @full

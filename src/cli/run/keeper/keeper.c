@@ -178,9 +178,10 @@ static enum meeting_end keeper_conclude_pass(struct keeper *k, int rv)
 {
 	if (rv)
 		return keeper_judge_leftovers(k, rv);
-	return keeper_overlap(k) == OVERLAP_ALL || keeper_has_no_leftovers(k)
-		       ? MEETING_SETTLED
-		       : MEETING_OTHERS_REMAIN;
+	if (keeper_overlap(k) == OVERLAP_ALL || keeper_has_no_leftovers(k))
+		return MEETING_SETTLED;
+	keeper_note_other_mounts(k);
+	return MEETING_OTHERS_REMAIN;
 }
 
 /* Returns MEETING_PERSISTED if the workers are to start. */

@@ -96,6 +96,8 @@ int keeper_mount(struct keeper *k);
  * names as writable, and sets `adopted`.  Fails if writes might go to another
  * server than the one that they were meant for. */
 int keeper_adopt_mounts(struct keeper *k);
+/* Records the URIs of the other writable ones, for later warnings. */
+void keeper_note_other_mounts(struct keeper *k);
 int keeper_warn_if_empty(struct keeper *k);
 
 /* ---- keeper_health.c ---- */

@@ -15,6 +15,7 @@
 #include "cli/run/keeper/keeper.h"
 #include "cli/run/run_s3.h"
 #include "cli/text.h"
+#include "codec/text.h"
 #include "launch/run_hints.h"
 #include "ufs/driver.h"
 #include "wire/format.h"
@@ -366,7 +367,8 @@ static int keeper_adopt_mount(struct keeper *k, const struct known_mount *m)
 }
 
 /* No job names a mount that the interrupted command has added by itself.  It
- * goes with the storage that contains it, or else with the last storage. */
+ * goes with the storage that contains it, or else waits until no storage has
+ * leftovers that stay. */
 static void keeper_choose_adopted(struct keeper *k, const struct mount_table *t)
 {
 	if (keeper_overlap(k) == OVERLAP_ALL) {
@@ -424,4 +426,19 @@ int keeper_adopt_mounts(struct keeper *k)
 		rv = keeper_list_adopted(k, &t);
 	mount_table_close(&t);
 	return rv;
+}
+
+void keeper_note_other_mounts(struct keeper *k)
+{
+	struct text uris = { 0 };
+	struct mount_table t;
+
+	mount_table_load(&t, k);
+	for (size_t i = 0; i < t.n; i++)
+		if (t.at[i].writable && !keeper_adopts(k, &t.at[i]))
+			text_addf(&uris, "%s%s", uris.len ? " or " : "",
+				  TEXT_PATH(t.at[i].uri));
+	meeting_note_others(k->meeting, uris.len ? uris.at : "");
+	text_close(&uris);
+	mount_table_close(&t);
 }

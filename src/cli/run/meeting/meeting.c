@@ -563,6 +563,11 @@ void meeting_note_needs(struct meeting *m, const char *text)
 	slots_note_needs(&m->slots, text);
 }
 
+void meeting_note_others(struct meeting *m, const char *uris)
+{
+	slot_write_text(&m->slots.own, SLOT_EXAMINED, uris);
+}
+
 void meeting_close(struct meeting *m, enum meeting_end end)
 {
 	struct slot *own;
@@ -582,7 +587,7 @@ void meeting_close(struct meeting *m, enum meeting_end end)
 	if (end == MEETING_SETTLED && own->version != SLOT_VERSION_0_4)
 		own->version = SLOT_VERSION;
 	if (end == MEETING_OTHERS_REMAIN)
-		slots_note_others_remain(&m->slots);
+		slot_use_subtract(&own->use, m->o.use);
 	else if (end != MEETING_UNCHANGED)
 		own->offer.unpersisted = end == MEETING_UNPERSISTED;
 	if (end == MEETING_USELESS)

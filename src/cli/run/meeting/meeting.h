@@ -89,6 +89,8 @@ bool meeting_has_lost_master(const struct meeting *m);
 
 /* Records where the rest of this cluster's writes is, for kept_writes.h. */
 void meeting_note_needs(struct meeting *m, const char *text);
+/* Records which other storages have leftovers, before MEETING_OTHERS_REMAIN. */
+void meeting_note_others(struct meeting *m, const char *uris);
 
 /* What a run has found out about its cluster. */
 enum meeting_end {

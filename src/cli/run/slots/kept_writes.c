@@ -33,19 +33,22 @@ void kept_report_add(char report[LINK_TEXT_MAX], const struct kept_writes *w)
 {
 	const size_t len = strlen(report);
 
-	snprintf(report + len, LINK_TEXT_MAX - len, SLOT_FORMAT "%s\n", w->run,
-		 w->bytes, w->age_s, w->has_journal, (int)w->release, w->needs);
+	snprintf(report + len, LINK_TEXT_MAX - len, SLOT_FORMAT "%s|%s\n",
+		 w->run, w->bytes, w->age_s, w->has_journal, (int)w->release,
+		 w->needs, w->uris);
 }
 
 /* The journal's node knows best what a run needs. */
 static bool kept_sum_slot(struct kept_sum *sum, const char *line)
 {
 	struct kept_writes w = { 0 }, *run = sum->runs;
+	const char *bar = strchr(line, '|');
 	int has_journal, release;
 
-	if (sscanf(line, SLOT_FORMAT "%255[^\n]", &w.run, &w.bytes, &w.age_s,
+	if (sscanf(line, SLOT_FORMAT "%255[^|]", &w.run, &w.bytes, &w.age_s,
 		   &has_journal, &release, w.needs) < 5)
 		return false;
+	snprintf(w.uris, sizeof(w.uris), "%s", bar ? bar + 1 : "");
 	sum->has_old_runs |= release == KEPT_BY_0_4;
 	sum->has_newer_runs |= release == KEPT_BY_NEWER;
 	sum->needs_other_nodes |= !has_journal || *w.needs;
@@ -58,8 +61,10 @@ static bool kept_sum_slot(struct kept_sum *sum, const char *line)
 	} else {
 		run->bytes += w.bytes;
 		run->age_s = MIN(run->age_s, w.age_s);
-		if (has_journal)
+		if (has_journal) {
 			memcpy(run->needs, w.needs, sizeof(w.needs));
+			memcpy(run->uris, w.uris, sizeof(w.uris));
+		}
 	}
 	return true;
 }
@@ -95,6 +100,8 @@ static void kept_print_run(FILE *out, const struct kept_writes *w)
 		fprintf(out, "%" PRIu64 " min old", w->age_s / 60);
 	else
 		fprintf(out, "%" PRIu64 " s old", w->age_s);
+	if (*w->uris)
+		fprintf(out, ", for %s", w->uris);
 	if (*w->needs)
 		fprintf(out, ", with %s", w->needs);
 }
@@ -141,7 +148,7 @@ char *kept_warning(char **reports, unsigned n)
 	}
 	fprintf(out,
 		"%s). They cannot be persisted or seen by this job. To persist "
-		"them, run a job with that run's storage and server, without "
+		"them, run a job with that run's storages and servers, without "
 		"--read-only, -o ro or -o dataset, %s. ",
 		sum.has_more_runs ? "; and more" : "",
 		n > 1 || sum.needs_other_nodes

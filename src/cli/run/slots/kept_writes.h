@@ -16,6 +16,7 @@ struct kept_writes {
 	bool has_journal;
 	enum kept_release { KEPT_BY_KNOWN, KEPT_BY_0_4, KEPT_BY_NEWER } release;
 	char needs[256]; /* the hosts that have the rest, or "" */
+	char uris[256];  /* of the storages that they may be for, or "" */
 };
 
 /* `root` is the directory of the node's slots. */

@@ -294,6 +294,7 @@ struct kept_writes slot_measure_writes(const struct slot *slot)
 	globfree(&drafts);
 	w.age_s = (uint64_t)MAX(now - last, 0);
 	slot_read_text(slot->dir, SLOT_NEEDS, w.needs, sizeof(w.needs));
+	slot_read_text(slot->dir, SLOT_EXAMINED, w.uris, sizeof(w.uris));
 	return w;
 }
 

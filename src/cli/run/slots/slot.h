@@ -17,7 +17,8 @@
 
 #define SLOT_MARKER "unpersisted"
 #define SLOT_NEEDS  "needs" /* has kept_writes.needs */
-/* A job has found that the journal has leftovers for other storages. */
+/* A job has found that the journal has leftovers for other storages.  It has
+ * kept_writes.uris. */
 #define SLOT_EXAMINED "examined"
 
 /*

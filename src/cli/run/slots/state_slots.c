@@ -125,11 +125,18 @@ static bool slots_has_our_cache(const struct slots *s, const struct slot *slot)
 		!slot_has(slot, SLOT_EXAMINED));
 }
 
-static bool slots_is_skipped(const struct slots *s, const struct slot *slot)
+static bool slots_has_had_pass(const struct slots *s, const struct slot *slot)
 {
 	for (const uint64_t *c = s->o->skipped; c && *c; c++)
 		if (*c == slot->offer.cluster)
 			return true;
+	return false;
+}
+
+static bool slots_is_skipped(const struct slots *s, const struct slot *slot)
+{
+	if (slots_has_had_pass(s, slot))
+		return true;
 	return s->o->skips_others && slot->offer.unpersisted &&
 	       slot_use_overlap(&slot->use, s->o->use) != OVERLAP_ALL;
 }
@@ -477,12 +484,6 @@ void slots_note_needs(const struct slots *s, const char *text)
 	slot_write_text(&s->own, SLOT_NEEDS, text);
 }
 
-void slots_note_others_remain(struct slots *s)
-{
-	slot_use_subtract(&s->own.use, s->o->use);
-	slot_write_text(&s->own, SLOT_EXAMINED, "\n");
-}
-
 void slots_free_replicas(const struct slots *s)
 {
 	slot_remove_drafts(&s->own);
@@ -505,7 +506,7 @@ static void slots_report(const struct slots *s, const struct slot *slot,
 	struct kept_writes w;
 
 	if (!slot->offer.unpersisted ||
-	    (slot->use.key != s->o->use->key &&
+	    (slot->use.key != s->o->use->key && !slots_has_had_pass(s, slot) &&
 	     !slot_use_wrote_to(&slot->use, s->o->use, true)))
 		return;
 	w = slot_measure_writes(slot);

@@ -51,8 +51,6 @@ bool slots_knows_run(const struct slots *s, uint64_t run);
 int slots_save(struct slots *s, struct err *err) MUST_CHECK;
 /* Sets kept_writes.needs of `own`. */
 void slots_note_needs(const struct slots *s, const char *text);
-/* See MEETING_OTHERS_REMAIN. */
-void slots_note_others_remain(struct slots *s);
 /* Call it after the worker has stopped. */
 void slots_free_replicas(const struct slots *s);
 /* Notes that this run of the cluster in `own` is settled. */
