@@ -16,6 +16,7 @@
 #include "launch/spawn.h"
 #include "launch/supervisor.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/memory/job_page.h"
 
 #define WARNING "warning: "
 /* keeper_warn_if_empty() replaces this warning of `fs mount`. */
@@ -182,6 +183,7 @@ int keeper_start_role(struct keeper *k, unsigned role)
 	char name[24], follow[64];
 	int rv;
 
+	job_page_fall_back(k->plan->state_dir);
 	run_words_add(&argv, "acached");
 	run_words_add(&argv, "--role=%s", role_name(role));
 	run_words_add(&argv, "--owned");
