@@ -17,7 +17,7 @@ enum {
 
 bool first_body_has_memory(const struct job_shared *shared)
 {
-	return shared->first_bytes + FIRST_FETCH_BYTES <= BUDGET;
+	return shared->first_bytes < BUDGET;
 }
 
 static void first_body_take_overflow(struct first_body *b)
@@ -29,9 +29,10 @@ static void first_body_take_overflow(struct first_body *b)
 	text_close(&overflow);
 }
 
+/* Fails if the other buffers have reached the limit. */
 static bool first_body_try(struct first_body *b, size_t size, uint64_t limit)
 {
-	if (atomic_fetch_add(&b->shared->first_bytes, size) + size > limit &&
+	if (atomic_fetch_add(&b->shared->first_bytes, size) >= limit &&
 	    size > SHORT_BYTES) {
 		b->shared->first_bytes -= size;
 		return false;
@@ -50,7 +51,8 @@ bool first_body_allocate(struct first_body *b, size_t wanted, bool may_slide)
 	assert(!b->buf && wanted);
 	if (!may_slide || wanted <= window)
 		return first_body_try(b, wanted, BUDGET);
-	return first_body_try(b, wanted, BUDGET / 2) ||
+	return first_body_try(b, wanted,
+			      BUDGET / 2 - MIN(wanted, BUDGET / 2)) ||
 	       first_body_try(b, window, BUDGET);
 }
 
@@ -73,6 +75,16 @@ void first_body_slide(struct first_body *b)
 	b->offset += b->got;
 	b->got = 0;
 	first_body_take_overflow(b);
+}
+
+void first_body_detach(struct first_body *b, struct first_body *old)
+{
+	assert(b->buf && !old->buf);
+	*old = (struct first_body){ .shared = b->shared,
+				    .buf = b->buf,
+				    .size = b->size };
+	b->shared->first_bytes += b->size;
+	b->buf = memcpy(buffer_get(b->size), old->buf, b->got);
 }
 
 void first_body_close(struct first_body *b)

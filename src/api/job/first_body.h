@@ -29,12 +29,15 @@ struct first_body {
 bool first_body_has_memory(const struct job_shared *shared);
 
 /* Gets a buffer for `wanted` bytes, or a window if `may_slide`.  Returns false
- * if the budget has room for neither. */
+ * if the budget is used up.  The last buffer may exceed it. */
 bool first_body_allocate(struct first_body *b, size_t wanted, bool may_slide);
 /* The caller must pause the response while there is an overflow. */
 void first_body_add(struct first_body *b, const char *data, size_t len);
 /* Drops the buffer's bytes to make room for the overflow. */
 void first_body_slide(struct first_body *b);
+/* Continues in a copy of the buffer.  The original stays valid until `old` is
+ * closed. */
+void first_body_detach(struct first_body *b, struct first_body *old);
 /* May be called again. */
 void first_body_close(struct first_body *b);
 

@@ -12,6 +12,12 @@
  * from the cache.  If the leader has no file of that version, the body is only
  * relayed.
  *
+ * A body with a checksum is buffered whole.  The workers get nothing, and the
+ * client not its last byte, until it is verified or cut off.  Any other body
+ * may pass through a window, which waits for both.  If the client stalls it,
+ * other readers stop waiting for the claim.  If the cache stalls it, the rest
+ * is only relayed.
+ *
  * Each event changes the state and calls first_step().
  *
  * Failures: the client gets the storage's own AccessDenied, 404 and 412.  After
@@ -34,7 +40,8 @@
 #include "client/read/fill.h"
 #include "runtime/loop/timeout.h"
 
-#define WAIT_MS  timeout_scaled(3000) /* for the head, and for the body */
+#define WAIT_MS  timeout_scaled(3000) /* each for head, buffer and body */
+#define TICK_MS  timeout_scaled(25)
 #define PAUSE_MS 10000
 
 enum {
@@ -44,6 +51,10 @@ enum {
 	LONG_BODY_BYTES = 1 << 20, /* are taken of a long body */
 	ERROR_BYTES = 64 << 10,
 	MEMORY_POLL_MS = 5, /* Other loops free buffers too. */
+	/* How long a window waits.  Ticks leave out the time for which a busy
+	 * machine does not run this loop. */
+	CLIENT_TICKS = 4,
+	CACHE_TICKS = 40,
 };
 
 struct job_first {
@@ -52,8 +63,11 @@ struct job_first {
 	uint64_t claim;
 	struct s3_relay_request request;
 	struct s3_header sent[6];
-	struct timer limit, step;
+	struct timer limit, step, tick;
+	unsigned idle_ticks; /* for which a full window has not moved */
 	bool is_receiving, is_overdue;
+	bool is_released; /* The claim has ended early, but fills continue. */
+	bool is_relaying; /* The window no longer waits for the cache. */
 
 	struct text fields;  /* all headers of the response */
 	struct text headers; /* those for the cache */
@@ -75,6 +89,7 @@ struct job_first {
 	} cache;
 	struct find_object_reply found; /* Its id is 0 after a failure. */
 	struct client_fill fill;
+	struct first_body detached; /* the buffer of a stalled fill */
 
 	enum {
 		CLIENT_WAITING,
@@ -186,13 +201,25 @@ static bool first_is_long(const struct job_first *f)
 	return f->request.http.answer.length > OBJECT_CLAIM_BYTES;
 }
 
+/* A checksum needs all of the object in the buffer. */
+static bool first_can_verify(const struct job_first *f)
+{
+	return f->object.digest.kind && !first_is_long(f);
+}
+
+static void first_restart_limit(struct job_first *f)
+{
+	loop_timer_stop(&f->limit);
+	loop_timer_start(f->req->api->loop, &f->limit, WAIT_MS, first_on_limit);
+}
+
 static bool first_allocate(struct job_first *f)
 {
 	struct first_body *b = &f->body;
 
 	return first_body_allocate(
 		b, first_is_long(f) ? LONG_BODY_BYTES : b->end - b->offset,
-		!first_must_verify(f));
+		!first_can_verify(f));
 }
 
 static void first_add_header(struct text *t, const char *name,
@@ -234,8 +261,7 @@ static void first_on_head(struct http_req *r)
 	f->body.end = f->body.offset + (uint64_t)a->length;
 	first_allocate(f);
 	first_step_later(f, 0);
-	loop_timer_stop(&f->limit);
-	loop_timer_start(f->req->api->loop, &f->limit, WAIT_MS, first_on_limit);
+	first_restart_limit(f);
 }
 
 static bool first_on_body(struct http_req *r, const void *data, size_t len)
@@ -283,6 +309,22 @@ static void first_end_claim(struct job_first *f, bool refused)
 	api_request_run(f->req, client_report_claim(&report), first_on_ended);
 }
 
+static void first_on_released(struct api_request *req ATTR_UNUSED,
+			      int code ATTR_UNUSED,
+			      const void *reply ATTR_UNUSED)
+{
+}
+
+/* Workers accept fills without a claim, and the leader ignores a second end. */
+static void first_release_claim(struct job_first *f)
+{
+	struct report_claim_request report = first_report(f);
+
+	f->is_released = report.ends = true;
+	api_request_run(f->req, client_report_claim(&report),
+			first_on_released);
+}
+
 /* The file may have another version by now. */
 static bool first_has_file(const struct job_first *f)
 {
@@ -308,7 +350,7 @@ static void first_on_found(struct api_request *req, int code, const void *reply)
 		headers->ptr = api_request_own(
 			req, mem_copy(headers->ptr, headers->len));
 	}
-	if (first_has_file(f))
+	if (first_has_file(f) && !f->is_relaying)
 		f->cache = CACHE_READY;
 	else
 		first_end_claim(f, false);
@@ -351,6 +393,10 @@ static void first_on_filled(struct client_fill *fill)
 	struct job_first *f = container_of(fill, struct job_first, fill);
 
 	f->cache = CACHE_FILLED;
+	if (f->is_relaying) {
+		first_body_close(&f->detached);
+		first_end_claim(f, false);
+	}
 	first_step(f);
 }
 
@@ -389,8 +435,7 @@ static bool first_is_drained(const struct job_first *f)
 /* The bytes that the client can get now.  Its last one waits for a checksum. */
 static size_t first_available(const struct job_first *f)
 {
-	const bool holds_last = f->is_receiving && f->object.digest.kind &&
-				f->body.size == f->object.length;
+	const bool holds_last = f->is_receiving && first_can_verify(f);
 	const uint64_t to =
 		MIN(first_body_reach(&f->body), f->end - holds_last);
 
@@ -407,6 +452,7 @@ static void first_deliver(struct job_first *f)
 	memcpy(f->out, f->body.buf + (f->next - f->body.offset), n);
 	f->out = NULL;
 	f->next += n;
+	f->idle_ticks = 0;
 	api_response_filled(f->req, (ssize_t)n);
 }
 
@@ -487,6 +533,28 @@ static void first_hand_over(struct job_first *f)
 
 /* ---- the steps ---- */
 
+/* Watches a window. */
+static void first_on_tick(struct timer *t)
+{
+	struct job_first *f = container_of(t, struct job_first, tick);
+
+	if (f->cache == CACHE_DONE)
+		return;
+	f->idle_ticks = f->body.overflow.len ? f->idle_ticks + 1 : 0;
+	if (f->cache == CACHE_FILLED) {
+		if (f->idle_ticks >= CLIENT_TICKS && !f->is_released)
+			first_release_claim(f);
+	} else if (f->idle_ticks >= CACHE_TICKS && f->end <= f->body.end) {
+		assert(f->cache == CACHE_FINDING || f->cache == CACHE_FILLING);
+		if (f->cache == CACHE_FILLING)
+			first_body_detach(&f->body, &f->detached);
+		f->is_relaying = true;
+		first_step(f);
+		return;
+	}
+	loop_timer_start(f->req->api->loop, t, TICK_MS, first_on_tick);
+}
+
 /* As in forward.c, a read succeeds without the leader. */
 static void first_on_object_outdated(struct api_request *req,
 				     int code ATTR_UNUSED)
@@ -495,6 +563,9 @@ static void first_on_object_outdated(struct api_request *req,
 	struct job_first *f = j->first;
 
 	f->cache = CACHE_OUTDATED;
+	if (!first_is_long(f) && f->body.offset + f->body.size < f->body.end)
+		loop_timer_start(req->api->loop, &f->tick, TICK_MS,
+				 first_on_tick);
 	if (job_cached_select(j, first_bytes_of(&f->headers),
 			      f->object.length)) {
 		f->next = j->read.offset;
@@ -511,10 +582,13 @@ static void first_accept(struct job_first *f)
 	const struct http_answer *a = &f->request.http.answer;
 
 	if (f->is_receiving && !f->body.buf) {
+		if (f->is_overdue) /* The request is being cancelled. */
+			return;
 		if (!first_allocate(f)) {
 			first_step_later(f, MEMORY_POLL_MS);
 			return;
 		}
+		first_restart_limit(f);
 		if (!f->body.overflow.len)
 			http_resume(&f->request.http);
 	}
@@ -526,7 +600,7 @@ static void first_accept(struct job_first *f)
 }
 
 /* A client that has left after a file's header may ask for its end next, and
- * would wait for the claim. */
+ * would wait for the claim.  A checksum is worth that wait. */
 static bool first_should_cut_off(const struct job_first *f)
 {
 	const uint64_t left = f->body.end - first_body_reach(&f->body);
@@ -534,8 +608,10 @@ static bool first_should_cut_off(const struct job_first *f)
 
 	if (f->cache == CACHE_DONE)
 		return f->client != CLIENT_STREAMING;
+	if (f->is_relaying)
+		return f->client == CLIENT_DONE;
 	return f->is_overdue ||
-	       (got >= LONG_BODY_BYTES &&
+	       (got >= LONG_BODY_BYTES && !first_can_verify(f) &&
 		(first_is_long(f) ||
 		 (f->client == CLIENT_DONE && left > FIRST_FETCH_BYTES)));
 }
@@ -549,7 +625,8 @@ static void first_step_cache(struct job_first *f)
 		first_find_file(f);
 	if (f->cache == CACHE_READY && is_full)
 		first_fill(f);
-	if (f->cache >= CACHE_READY && first_should_cut_off(f)) {
+	if ((f->cache >= CACHE_READY || f->is_relaying) &&
+	    first_should_cut_off(f)) {
 		text_close(&f->body.overflow);
 		if (f->is_receiving)
 			http_cancel(&f->request.http);
@@ -562,6 +639,8 @@ static void first_slide(struct job_first *f)
 {
 	if (f->cache == CACHE_FILLED)
 		f->cache = CACHE_READY;
+	assert(!first_can_verify(f));
+	f->idle_ticks = 0;
 	first_body_slide(&f->body);
 	if (f->is_receiving && !f->body.overflow.len)
 		http_resume(&f->request.http);
@@ -573,6 +652,7 @@ static void first_finish(struct job_first *f)
 	assert(!f->is_receiving);
 	loop_timer_stop(&f->limit);
 	loop_timer_stop(&f->step);
+	loop_timer_stop(&f->tick);
 	first_body_close(&f->body);
 	api_request_release(f->req);
 }
@@ -589,7 +669,8 @@ static void first_step(struct job_first *f)
 		first_respond(f);
 	first_deliver(f);
 	first_step_cache(f);
-	if (f->cache >= CACHE_FILLED && f->body.overflow.len &&
+	if ((f->cache >= CACHE_FILLED || f->is_relaying) &&
+	    f->body.overflow.len &&
 	    (f->client == CLIENT_DONE || !first_available(f))) {
 		first_slide(f);
 	} else if (f->cache == CACHE_DONE && first_is_drained(f)) {
@@ -597,6 +678,9 @@ static void first_step(struct job_first *f)
 			first_hand_over(f);
 		if (f->client == CLIENT_DONE)
 			first_finish(f);
+	} else if (f->is_relaying && f->client == CLIENT_DONE &&
+		   first_is_drained(f)) {
+		first_body_close(&f->body); /* The stall may last. */
 	}
 }
 
@@ -624,7 +708,6 @@ static void first_on_error_outdated(struct api_request *req,
 			f->error.len);
 }
 
-/* A checksum needs all of the object in the buffer. */
 static bool first_is_intact(struct job_first *f)
 {
 	const struct s3_relay_object *o = &f->object;
@@ -654,6 +737,7 @@ static void first_on_done(struct http_req *r, int rv)
 	struct job_request *j = f->job;
 	const struct http_answer *a = &r->answer;
 	const char *region = f->s3_headers.bucket_region;
+	const bool lacks_memory = f->body.end && !f->body.buf;
 	const bool has_moved =
 		a->status >= 300 &&
 		s3_relay_learn_region(j->bucket->relay, &f->request,
@@ -682,7 +766,7 @@ static void first_on_done(struct http_req *r, int rv)
 		if (a->status == 403 && job_has_method(j, "HEAD"))
 			j->bucket->head_claims_from_ms =
 				job_clock_ms(j) + PAUSE_MS;
-		else if (!has_moved)
+		else if (!has_moved && !lacks_memory)
 			j->bucket->claims_from_ms = job_clock_ms(j) + PAUSE_MS;
 		first_end_claim(f, false);
 		job_cached_ask(j);
@@ -719,6 +803,7 @@ void job_first_read(struct job_request *j, uint64_t claim)
 	f->body.shared = j->shared;
 	f->is_receiving = true;
 	list_init(&f->step.link);
+	list_init(&f->tick.link);
 	api_request_defer(req, first_free, f);
 	if (job_accepts_charges(j))
 		f->sent[n++] =

@@ -3,10 +3,13 @@
 import contextlib
 import http.client
 import http.server
+import os
 import random
 import re
+import signal
 import subprocess
 import threading
+import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -17,7 +20,8 @@ from test_run_s3_answers import crc32
 
 MIB = 1 << 20
 DATA = memoryview(random.Random(1).randbytes(20 * MIB))
-# With the least budget, a body of over 8 MiB passes through a window.
+# With the least budget, a body of over 13 MiB without a checksum passes through
+# a window.
 SMALL, LARGE = 256 * MIB, 64 << 30
 any_memory = pytest.mark.parametrize("memory", [SMALL, LARGE])
 
@@ -44,6 +48,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
     def do_GET(self):
         s = self.server
+        rest = s.rest  # The test may replace it once it has the head.
         if "?" in self.path:
             return self.begin(403, 0)
         if self.headers.get("If-Match", s.etag) != s.etag:
@@ -60,7 +65,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         if self.command == "GET":
             middle = min(first + 300000, end)
             self.wfile.write(DATA[first:middle])
-            self.wfile.write(s.rest(DATA[middle:end]))
+            self.wfile.write(rest(DATA[middle:end]))
 
     do_HEAD = do_GET
 
@@ -102,14 +107,14 @@ def storage():
 
 @pytest.fixture
 def start(storage, program, workdir):
-    def running(memory, *options, scale=10):
+    def running(memory, *options, scale=10, before=()):
         """The `scale` keeps a busy machine from making a body seem slow."""
         home = Path(workdir)
         env = s3_job.environment(home, "http://%s:%d" % storage.server_address)
         return s3_job.running(s3_job.S3Job(
             program, home, {**env, "ACACHED_TEST_MEMORY": str(memory)},
             ["--s3-immutable", f"--set=cluster.timeout-scale={scale}",
-             *options]))
+             *options], before))
     return running
 
 
@@ -123,6 +128,12 @@ def get(job, key, headers=None):
         response = http.client.HTTPResponse(s)
     response.begin()
     return response
+
+
+def pid_of(job, role):
+    pid, = (p for p in acached.marked(job.mark)
+            if f"--child={role}" in Path(f"/proc/{p}/cmdline").read_text())
+    return int(pid)
 
 
 def has(response, first, end):
@@ -171,14 +182,37 @@ def test_a_broken_body_continues_only_in_its_version(storage, start, memory):
             response.read()
 
 
-def test_a_damaged_body_is_neither_completed_nor_cached(storage, start):
-    storage.checksum = crc32(DATA[:5 * MIB])
-    with start(LARGE) as job:
-        with storage.holding(lambda rest: bytes(len(rest))):
-            response = get(job, 5 * MIB)
-        with pytest.raises((ConnectionError, http.client.IncompleteRead)):
-            response.read()
-        assert has(get(job, 5 * MIB), 0, 5 * MIB)
+@any_memory
+@pytest.mark.parametrize("leaves", [False, True])
+def test_a_damaged_body_is_neither_completed_nor_cached(storage, start, memory,
+                                                        leaves):
+    with start(memory) as job:
+        for size in 4 * MIB + 1, 9 * MIB, 16 * MIB:
+            storage.checksum = crc32(DATA[:size])
+            with storage.holding(lambda rest: bytes(len(rest))):
+                response = get(job, size)
+                if leaves:
+                    response.close()
+            if not leaves:
+                with pytest.raises((ConnectionError,
+                                    http.client.IncompleteRead)):
+                    response.read()
+            assert has(get(job, size), 0, size)
+
+
+def test_a_wait_for_memory_does_not_count_against_the_storage(storage, start):
+    """Clients that do not read hold all buffers until another one gives up."""
+    size = 16 * MIB
+    barrier = threading.Barrier(3, timeout=acached.PATIENCE_S)
+    storage.checksum = crc32(DATA[:size])
+    storage.before = lambda: len(storage.requests) > 3 or barrier.wait()
+    with start(SMALL, scale=1) as job, ThreadPoolExecutor(3) as pool:
+        for response in [*pool.map(lambda i: get(job, f"{i}/{size}"), "abc")]:
+            assert has(response, 0, size)
+        storage.checksum = {}
+        storage.requests[:] = [None] * 3
+        assert has(get(job, 1), 0, 1)
+        assert "HEAD" not in storage.requests
 
 
 @any_memory
@@ -197,12 +231,44 @@ def test_an_object_that_cannot_be_a_file_is_relayed(storage, start, memory):
 
 
 def test_a_client_that_pauses_or_leaves_blocks_no_other(start):
-    with start(SMALL, scale=1) as job:
+    with start(SMALL) as job:
         paused = get(job, 16 * MIB)
         get(job, 15 * MIB).close()
         for size in 15 * MIB, 16 * MIB:
             assert has(get(job, size), 0, size)
         assert has(paused, 0, 16 * MIB)
+
+
+def test_a_short_pause_costs_no_request(storage, start):
+    with start(SMALL) as job:
+        paused = get(job, 16 * MIB)
+        time.sleep(1.5)  # The claim ends after a second.
+        assert has(paused, 0, 16 * MIB)
+        assert has(get(job, 16 * MIB), 0, 15 * MIB)
+        assert storage.requests == ["GET"]
+
+
+def test_a_first_read_passes_a_silent_worker(storage, start):
+    with start(SMALL, scale=2) as job:
+        assert has(get(job, 1), 0, 1)
+        worker = pid_of(job, "worker")
+        os.kill(worker, signal.SIGSTOP)
+        try:
+            assert has(get(job, 16 * MIB), 0, 16 * MIB)
+            assert storage.requests == ["GET"] * 2
+        finally:
+            os.kill(worker, signal.SIGCONT)
+        assert has(get(job, 16 * MIB), 0, 16 * MIB)
+
+
+@pytest.mark.root
+def test_reads_are_counted_without_system_v_memory(start):
+    refusing = ["unshare", "--ipc", "sh", "-ec",
+                'echo 0 >/proc/sys/kernel/shmmni; exec "$@"', "sh"]
+    for _ in range(2):
+        with start(SMALL, before=refusing) as job:
+            assert has(get(job, 1), 0, 1)
+        assert "S3 requests: 1 through the cache" in job.log.read_text()
 
 
 @pytest.mark.full
@@ -226,8 +292,9 @@ def test_random_reads_of_breaking_bodies_are_right(storage, start, memory):
         assert all(pool.map(read, [*range(200)] * 2))
 
 
-@pytest.mark.parametrize("kind", ["plain", "checksum", "forwarded"])
-def test_parallel_reads_stay_within_the_budget(storage, start, kind):
+@pytest.mark.parametrize("kind, mib", [("plain", 2), ("checksum", 2),
+                                       ("checksum", 5), ("forwarded", 6)])
+def test_parallel_reads_stay_within_the_budget(storage, start, kind, mib):
     def peak():
         return int(re.search(r"VmHWM:\s*(\d+)", status.read_text())[1]) << 10
 
@@ -238,11 +305,10 @@ def test_parallel_reads_stay_within_the_budget(storage, start, kind):
         barrier.wait()
         return has(response, 0, size)
 
-    readers, size = 96, (6 if kind == "forwarded" else 2) * MIB
+    readers, size = 96, mib * MIB
     barrier = threading.Barrier(readers, timeout=acached.PATIENCE_S)
     with start(SMALL) as job, ThreadPoolExecutor(readers) as pool:
-        status, = (Path(f"/proc/{p}/status") for p in acached.marked(job.mark)
-                   if "--child=api" in Path(f"/proc/{p}/cmdline").read_text())
+        status = Path(f"/proc/{pid_of(job, 'api')}/status")
         assert has(get(job, 1), 0, 1)
         if kind == "checksum":
             storage.checksum = crc32(DATA[:size])
@@ -256,7 +322,8 @@ def test_parallel_reads_stay_within_the_budget(storage, start, kind):
 
 
 @pytest.mark.root
-def test_reads_continue_while_the_disk_stalls(start, workdir):
+@any_memory
+def test_reads_continue_while_the_disk_stalls(start, workdir, memory):
     """The roles log and count meanwhile, and their use of memory changes."""
     def sh(script):
         subprocess.run(["sh", "-ec", script], cwd=workdir, check=True)
@@ -265,7 +332,8 @@ def test_reads_continue_while_the_disk_stalls(start, workdir):
        "mount -o loop image cache")
     with contextlib.ExitStack() as stack:
         stack.callback(sh, "umount -l cache")
-        job = stack.enter_context(start(LARGE, "--set=log.level=debug"))
+        job = stack.enter_context(
+            start(memory, "--set=log.level=debug", scale=3))
         for size in [len(DATA), 2 * MIB] * 2:  # A new name needs the journal.
             assert has(get(job, size, {"Range": "bytes=0-0"}), 0, 1)
         sh("fsfreeze -f cache")
@@ -274,3 +342,4 @@ def test_reads_continue_while_the_disk_stalls(start, workdir):
             wanted = {"Range": f"bytes={at}-{at + MIB - 1}"}
             assert has(get(job, len(DATA), wanted), at, at + MIB)
         assert has(get(job, 2 * MIB, {"Range": "bytes=0-"}), 0, 2 * MIB)
+        assert has(get(job, 16 * MIB), 0, 16 * MIB)  # It is only relayed.
