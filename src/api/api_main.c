@@ -44,6 +44,7 @@
 
 #define LOG_MODULE "api"
 #include "runtime/report/log.h"
+#include "runtime/report/log_writer.h"
 
 /* The longest wait for the masters at the start. */
 #define ADMISSION_MS timeout_scaled(3000)
@@ -84,6 +85,7 @@ static struct api_process {
 static void fail(const char *what, const struct err *err)
 {
 	log_error(what, "why=\"%s\"", err->msg);
+	log_drain();
 	_exit(EXIT_FAILURE);
 }
 
@@ -93,6 +95,7 @@ static void fail(const char *what, const struct err *err)
 static void exit_process(void)
 {
 	audit_finish(process.first.api.audit, AUDIT_MS);
+	log_drain();
 	_exit(EXIT_SUCCESS);
 }
 

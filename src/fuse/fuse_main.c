@@ -52,6 +52,7 @@
 
 #define LOG_MODULE "fuse"
 #include "runtime/report/log.h"
+#include "runtime/report/log_writer.h"
 
 enum {
 	WAIT_MS = 30000, /* for a missing role */
@@ -89,6 +90,7 @@ static void fail(const char *what, const struct err *err)
 {
 	log_error(what, "mountpoint=%s why=\"%s\"", server.env->mountpoint,
 		  err->msg);
+	log_drain();
 	_exit(EXIT_FAILURE);
 }
 
@@ -101,6 +103,7 @@ static void on_left(void *fs ATTR_UNUSED)
 	    (server.unmounted || poll(&device, 1, 0) > 0))
 		snapshot_unlink(server.fs_options.view.snapshot);
 	audit_opens_finish(server.fs_options.audit);
+	log_drain();
 	_exit(server.unmounted ? ROLE_EXIT_UNMOUNTED : EXIT_SUCCESS);
 }
 
@@ -147,6 +150,7 @@ static void leave(struct server *s)
 	if (role_phase() == ROLE_RESTARTING && !s->unmounted) {
 		prefetch_keep_pipes(s->fs.prefetch);
 		audit_opens_finish(s->fs_options.audit);
+		log_drain();
 		_exit(EXIT_SUCCESS);
 	}
 	tails_stop(&s->fs.coherence);

@@ -23,6 +23,7 @@
 
 #define LOG_MODULE "role"
 #include "runtime/report/log.h"
+#include "runtime/report/log_writer.h"
 
 static _Atomic enum role_phase phase;
 static void (*exit_hook)(void *owner);
@@ -56,6 +57,7 @@ void role_exit(int status)
 {
 	if (exit_hook)
 		exit_hook(exit_hook_owner);
+	log_drain();
 	_exit(status);
 }
 

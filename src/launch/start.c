@@ -770,5 +770,6 @@ int start_child(const struct command *c, start_role_fn run)
 		log_error("invalid configuration", "why=%s", err.msg);
 	}
 	unload(&l);
+	log_drain();
 	return status;
 }

@@ -40,6 +40,7 @@
 
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
+#include "runtime/report/log_writer.h"
 
 #define ARENA_USUAL (UINT64_C(32) << 30) /* address space; sparse */
 #define ARENA_MOST  (UINT64_C(4) << 40)
@@ -216,6 +217,7 @@ static void on_signal(void *owner, int fd, unsigned events ATTR_UNUSED)
 static void on_broken(void *owner ATTR_UNUSED, const struct err *err)
 {
 	log_error("master cannot continue", "error=\"%s\"", err->msg);
+	log_drain();
 	_exit(EXIT_FAILURE);
 }
 

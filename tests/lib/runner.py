@@ -65,8 +65,10 @@ SANITIZER_ENV = {
     "ASAN_OPTIONS": "detect_stack_use_after_return=1",
     "LSAN_OPTIONS": "print_suppressions=0 suppressions=%s/tests/lsan.supp" %
                     MIRROR,
-    # Tests with threads fork children of their own.
-    "TSAN_OPTIONS": "die_after_fork=0 suppressions=%s/tests/tsan.supp" % MIRROR}
+    # Tests with threads fork children of their own.  The log's thread never
+    # ends, which would delay each exit by a second.
+    "TSAN_OPTIONS": "die_after_fork=0 atexit_sleep_ms=0 "
+                    "suppressions=%s/tests/tsan.supp" % MIRROR}
 
 # Most integration tests wait, so they run in more lanes than there are cores.
 # A failover test has the real timeouts, and gets two cores to itself.  Under a

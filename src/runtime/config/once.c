@@ -18,6 +18,7 @@
 
 #define LOG_MODULE "role"
 #include "runtime/report/log.h"
+#include "runtime/report/log_writer.h"
 
 enum { MAX_FILES = 4, MAX_BYTES = 16 << 20, FIRST_FD = 200 };
 
@@ -45,6 +46,7 @@ static _Noreturn void once_fail(const struct once *o, int error)
 	log_error(
 		"cannot copy a pipe or device into memory: use a regular file",
 		"path=%s error=%s", o->path, err_text(-error));
+	log_drain();
 	_exit(EXIT_FAILURE);
 }
 

@@ -11,6 +11,7 @@
 
 #define LOG_MODULE "role"
 #include "runtime/report/log.h"
+#include "runtime/report/log_writer.h"
 
 /* Turns that are shorter are no news. */
 #define SHORT_NS UINT64_C(500000)
@@ -199,6 +200,7 @@ struct loop *loop_uv_new(void)
 		log_error("cannot start an event loop: raise the limit of open "
 			  "files (ulimit -n)",
 			  "error=\"%m\"");
+		log_drain();
 		_exit(EXIT_FAILURE);
 	}
 	return l;

@@ -21,6 +21,7 @@
 
 #define LOG_MODULE "role"
 #include "runtime/report/log.h"
+#include "runtime/report/log_writer.h"
 
 #define HUGE_PAGE ((size_t)2 << 20)
 
@@ -83,6 +84,7 @@ static bool is_from_heap(size_t len)
 static void out_of_memory(size_t size)
 {
 	log_error("out of memory", "bytes=%zu", size);
+	log_drain();
 	abort();
 }
 

@@ -19,6 +19,7 @@
 
 #define LOG_MODULE "role"
 #include "runtime/report/log.h"
+#include "runtime/report/log_writer.h"
 
 enum {
 	ALIGN = 64 << 10, /* a multiple of every page size */
@@ -61,6 +62,7 @@ void region_init(struct region *r, const struct region_options *o)
 		log_error("cannot reserve memory for the metadata cache: lower "
 			  "memory.limit, or raise ulimit -v",
 			  "bytes=%zu", r->size);
+		log_drain();
 		_exit(EXIT_FAILURE);
 	}
 }

@@ -66,6 +66,7 @@ static uint64_t ring_end;
 static struct {
 	enum { WRITER_NONE, WRITER_PROMPT, WRITER_BEHIND } state;
 	uint64_t written; /* the position in the ring */
+	bool must_reopen;
 	pthread_cond_t changed;
 } writer;
 
@@ -401,11 +402,23 @@ static void follow_path(void)
 		begin_anew();
 }
 
-void log_reopen(void)
+static void reopen_file(void)
 {
 	mutex_lock(&file_mutex);
 	follow_path();
 	mutex_unlock(&file_mutex);
+}
+
+void log_reopen(void)
+{
+	mutex_lock(&mutex);
+	if (writer.state == WRITER_NONE) {
+		reopen_file();
+	} else {
+		writer.must_reopen = true;
+		pthread_cond_broadcast(&writer.changed);
+	}
+	mutex_unlock(&mutex);
 }
 
 int log_to_file(const char *file)
@@ -473,11 +486,13 @@ static void write_line(struct line *l)
 	if (!write_all(l)) {
 		lost++;
 	} else if (lost) {
+		const uint64_t n = lost;
+
 		begin_line(&said, LOG_LEVEL_WARN, "log", "lines were lost");
-		put_count(&said, "lines", lost);
+		put_count(&said, "lines", n);
 		end_line(&said);
 		if (write_all(&said))
-			lost = 0;
+			lost -= n;
 	}
 	mutex_unlock(&file_mutex);
 }
@@ -488,9 +503,16 @@ static void *writer_run(void *arg ATTR_UNUSED)
 
 	mutex_lock(&mutex);
 	for (;;) {
-		while (writer.written == ring_end) {
+		while (writer.written == ring_end && !writer.must_reopen) {
 			writer.state = WRITER_PROMPT;
 			pthread_cond_wait(&writer.changed, &mutex.os);
+		}
+		if (writer.must_reopen) {
+			writer.must_reopen = false;
+			mutex_unlock(&mutex);
+			reopen_file();
+			mutex_lock(&mutex);
+			continue;
 		}
 		l.len = 0;
 		do {
@@ -508,17 +530,11 @@ static void *writer_run(void *arg ATTR_UNUSED)
 }
 
 /* With the mutex. */
-static void writer_submit(const struct line *l)
+static void writer_wait(void)
 {
-	const uint64_t end = ring_end + l->len;
+	const uint64_t end = ring_end;
 	struct timespec until;
 
-	if (end - writer.written > sizeof(ring)) {
-		lost++;
-		return;
-	}
-	keep_line(l);
-	pthread_cond_broadcast(&writer.changed);
 	clock_gettime(CLOCK_MONOTONIC, &until);
 	until.tv_sec += WRITER_WAIT_S;
 	while (writer.state == WRITER_PROMPT && writer.written < end)
@@ -526,6 +542,27 @@ static void writer_submit(const struct line *l)
 					   &until) &&
 		    writer.written < end)
 			writer.state = WRITER_BEHIND;
+}
+
+/* With the mutex. */
+static void writer_submit(const struct line *l)
+{
+	if (ring_end + l->len - writer.written > sizeof(ring)) {
+		lost++;
+		return;
+	}
+	keep_line(l);
+	pthread_cond_broadcast(&writer.changed);
+	writer_wait();
+}
+
+void log_drain(void)
+{
+	mutex_lock(&mutex);
+	if (writer.state == WRITER_BEHIND)
+		writer.state = WRITER_PROMPT;
+	writer_wait();
+	mutex_unlock(&mutex);
 }
 
 /* A role reads its signals from a signalfd, so the thread blocks them all. */

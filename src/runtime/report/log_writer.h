@@ -8,3 +8,5 @@
  * 128 KiB are then counted as lost.  The child of a fork() must not log.
  */
 void log_start_writer(void);
+/* Gives the thread another second to catch up.  Call it before a role ends. */
+void log_drain(void);

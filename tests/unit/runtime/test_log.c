@@ -8,12 +8,14 @@
 #include <sys/resource.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #include "lib/tempdir.h"
 
 #define LOG_MODULE "test"
 #include "runtime/report/log.h"
+#include "runtime/report/log_writer.h"
 
 /* Standard error goes to a file meanwhile. */
 static struct fixture {
@@ -242,6 +244,30 @@ static void a_removed_file_is_created_again(void **state ATTR_UNUSED)
 	assert_non_null(strstr(f.text, "event=read n=1\n"));
 }
 
+/* The writer stalls while it opens a FIFO that has no reader. */
+static void a_stalled_log_blocks_nobody_and_is_drained(void **state ATTR_UNUSED)
+{
+	const pid_t child = fork();
+	int status, fd;
+
+	if (!child) {
+		alarm(20);
+		log_start_writer();
+		if (unlink(f.file) || mkfifo(f.file, 0600))
+			_exit(2);
+		for (int i = 0; i < 100; i++)
+			log_info("read", "n=%d", i);
+		log_reopen();
+		fd = open(f.file, O_RDONLY | O_NONBLOCK);
+		for (int i = 0; i < 10; i++) /* The machine may be busy. */
+			log_drain();
+		_exit(read(fd, f.text, sizeof(f.text) - 1) <= 0 ||
+		      !strstr(f.text, "event=read n=99\n"));
+	}
+	assert_int_equal(waitpid(child, &status, 0), child);
+	assert_int_equal(status, 0);
+}
+
 /* So that the file may have as many bytes more, as on a full disk. */
 static void leave_room(rlim_t bytes)
 {
@@ -317,5 +343,6 @@ TEST_MAIN(TEST_WITH(the_last_lines_are_kept_whole_and_bounded),
 	  TEST_WITH(the_longest_line_is_whole),
 	  TEST_WITH(the_last_error_is_known),
 	  TEST_WITH(a_removed_file_is_created_again),
+	  TEST_WITH(a_stalled_log_blocks_nobody_and_is_drained),
 	  TEST_WITH(a_long_file_is_begun_anew),
 	  TEST_WITH(what_a_full_disk_did_not_take_is_counted_afterwards))
