@@ -32,7 +32,7 @@ struct http_fake {
 	struct watch *watch;
 	int fd, port;
 	struct list conns, waiting, answers;
-	unsigned accepted, requests, n_waiting;
+	unsigned accepted, closed, requests, n_waiting;
 	char head[8192];
 	char *all;
 };
@@ -51,6 +51,7 @@ static void conn_free(struct conn *c)
 	list_remove(&c->link);
 	watch_free(c->watch);
 	close(c->fd);
+	c->fake->closed++;
 	free(c);
 }
 
@@ -207,6 +208,11 @@ void http_fake_answer(struct http_fake *f, const char *raw, bool hang_up)
 unsigned http_fake_accepted(const struct http_fake *f)
 {
 	return f->accepted;
+}
+
+unsigned http_fake_closed(const struct http_fake *f)
+{
+	return f->closed;
 }
 
 unsigned http_fake_requests(const struct http_fake *f)

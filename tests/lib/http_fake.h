@@ -21,6 +21,7 @@ int http_fake_port(const struct http_fake *f);
 void http_fake_answer(struct http_fake *f, const char *raw, bool hang_up);
 
 unsigned http_fake_accepted(const struct http_fake *f); /* connections */
+unsigned http_fake_closed(const struct http_fake *f);
 unsigned http_fake_requests(const struct http_fake *f);
 unsigned http_fake_waiting(const struct http_fake *f);
 /* The head of the last request, and its body if that is short; all of them so

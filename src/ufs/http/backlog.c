@@ -19,33 +19,58 @@ uint64_t backlog_patience_ms(const struct backlog *b)
 	return MAX(PATIENCE_FACTOR * b->usual_ms, PATIENCE_MIN_MS);
 }
 
-bool backlog_is_scarce(const struct backlog *b, uint64_t now_ms)
+static bool backlog_is_scarce(const struct backlog *b, uint64_t now_ms)
 {
 	return now_ms < b->scarce_until_ms;
 }
 
-bool backlog_note_silent(struct backlog *b, const unsigned silent[3],
+bool backlog_wants_idle(const struct backlog *b, uint64_t now_ms)
+{
+	return b->to_close || backlog_is_scarce(b, now_ms);
+}
+
+bool backlog_note_silent(struct backlog *b, struct backlog_request *r,
+			 uint64_t since_ms, uint64_t answered_ms,
 			 uint64_t now_ms)
 {
-	const unsigned n = silent[BACKLOG_NEW] + silent[BACKLOG_WAITING];
+	const uint64_t patience_ms = backlog_patience_ms(b);
+	const uint64_t proof_ms = since_ms + patience_ms / 2;
 
-	/* If the kept connections are silent too, the server is just slow. */
-	if (!n || 2 * silent[BACKLOG_KEPT] >= b->kept)
+	assert(r->state != BACKLOG_KEPT);
+	if (!b->kept || now_ms <= since_ms + patience_ms ||
+	    now_ms < r->again_ms)
 		return false;
-	if (!backlog_is_scarce(b, now_ms))
-		b->max_new = NEW_MAX;
-	b->scarce_until_ms = now_ms + SCARCE_MS;
-	b->waiting += silent[BACKLOG_NEW];
-	/* Other clients may have taken the places that we freed earlier. */
-	b->to_close = MIN(b->to_close + n, b->waiting);
+	if (r->state == BACKLOG_NEW && answered_ms < proof_ms) {
+		/* If the next round has the proof, a probe would hide it. */
+		if (b->answered_ms >= proof_ms || now_ms < b->next_probe_ms)
+			return false;
+		b->next_probe_ms = now_ms + (now_ms - since_ms);
+		b->to_close = MAX(b->to_close, 1);
+		return true;
+	}
+	if (r->state == BACKLOG_NEW) {
+		if (!backlog_is_scarce(b, now_ms))
+			b->max_new = NEW_MAX;
+		b->scarce_until_ms = now_ms + SCARCE_MS;
+		b->waiting++;
+		r->state = BACKLOG_WAITING;
+	}
+	/* Another client may take the place that we free. */
+	r->again_ms = now_ms + (now_ms - since_ms);
+	b->to_close = MIN(b->to_close + 1, b->waiting);
 	return true;
 }
 
 void backlog_note_end(struct backlog *b, enum backlog_state state,
-		      int64_t silence_ms)
+		      int64_t silence_ms, uint64_t now_ms)
 {
 	const uint64_t ms = (uint64_t)MAX(silence_ms, 1);
 
+	if (silence_ms >= 0) {
+		b->answered_ms = now_ms;
+		b->next_probe_ms =
+			MIN(b->next_probe_ms, now_ms + PATIENCE_MIN_MS);
+	}
 	if (state == BACKLOG_WAITING) {
 		assert(b->waiting);
 		b->waiting--;

@@ -31,6 +31,9 @@ enum {
 	PROXY_CONNECT_MS = 10000, /* the proxy resolves and connects, too */
 	NAME_MS = 30000,          /* for the resolver */
 	DEAD_ADDRESS_MS = 30000,  /* how long is remembered that there is one */
+	/* A copy may be silent for so long, plus its time at this speed. */
+	COPY_MS = 2000,
+	COPY_BYTES_PER_MS = 8 << 10,
 };
 
 struct http_client {
@@ -46,8 +49,9 @@ struct http_client {
 	uint64_t dead_address_ms;
 	/* It runs while a request is active, or connections are scarce. */
 	struct timer tick;
-	uint64_t tick_ms; /* when it is due */
-	unsigned kept;    /* connections that the backlog has counted */
+	uint64_t tick_ms;     /* when it is due */
+	unsigned kept;        /* connections that the backlog has counted */
+	uint64_t answered_ms; /* that of the backlog, at the last tick */
 
 	struct list active; /* of requests that curl has */
 	struct list ended;  /* of requests that were cancelled or are silent */
@@ -70,11 +74,17 @@ static void start_tick(struct http_client *c)
 
 /* ---- servers with a limit on connections (backlog.h) ---- */
 
-static bool http_has_paused(const struct http_client *c)
+/* Its socket looks idle, and curl does not tell which one it is.  A paused
+ * upload still waits for a response on its socket. */
+static bool http_has_paused_download(const struct http_client *c)
 {
-	for (struct list *l = c->active.next; l != &c->active; l = l->next)
-		if (list_entry(l, struct http_req, link)->paused)
+	const struct http_req *r;
+
+	for (struct list *l = c->active.next; l != &c->active; l = l->next) {
+		r = list_entry(l, struct http_req, link);
+		if (r->paused && r->answer.status)
 			return true;
+	}
 	return false;
 }
 
@@ -88,8 +98,9 @@ static void http_yield_connections(struct http_client *c,
 	uint64_t since_ms;
 
 	if (ended)
-		backlog_note_end(b, ended->connection, ended->silence_ms);
-	if (backlog_is_scarce(b, now_ms) && !http_has_paused(c)) {
+		backlog_note_end(b, ended->backlog.state, ended->silence_ms,
+				 now_ms);
+	if (backlog_wants_idle(b, now_ms) && !http_has_paused_download(c)) {
 		while (http_sockets_oldest_idle(&c->sockets, &since_ms) &&
 		       backlog_take_idle(b, since_ms, now_ms))
 			http_sockets_end_idle(&c->sockets);
@@ -101,37 +112,61 @@ static void http_yield_connections(struct http_client *c,
 	http_slots_unlock_backlog(&c->slots);
 }
 
-static bool is_unanswered_since(const struct http_req *r, uint64_t ms)
+static bool is_unanswered(const struct http_req *r)
 {
 	return r->handle->phase != HTTP_RESOLVING && !r->answer.status &&
-	       !r->paused && r->moved_ms < ms;
+	       !r->paused;
+}
+
+/* A server that has finished a TLS handshake has accepted the connection. */
+static bool may_be_in_backlog(const struct http_req *r)
+{
+	return r->handle->backlog.state != BACKLOG_KEPT && is_unanswered(r) &&
+	       !(r->handle->phase == HTTP_CONNECTED && url_is_https(r->url));
+}
+
+/* Returns when the request's silence begins to count, which may be later. */
+static uint64_t silent_since_ms(const struct http_req *r)
+{
+	if (r->handle->phase != HTTP_CONNECTED || !r->upload ||
+	    !r->upload->copies)
+		return r->moved_ms;
+	return r->moved_ms + COPY_MS + r->upload->copies / COPY_BYTES_PER_MS;
+}
+
+/* Whether half of this client's kept connections are silent since `ms`. */
+static bool http_is_server_slow(const struct http_client *c, uint64_t ms)
+{
+	const struct http_req *r;
+	unsigned silent = 0;
+
+	for (struct list *l = c->active.next; l != &c->active; l = l->next) {
+		r = list_entry(l, struct http_req, link);
+		silent += r->handle->backlog.state == BACKLOG_KEPT &&
+			  is_unanswered(r) && silent_since_ms(r) < ms;
+	}
+	return silent && 2 * silent >= c->sockets.kept;
 }
 
 static void http_find_waiting(struct http_client *c, uint64_t now_ms)
 {
 	struct backlog *b = http_slots_lock_backlog(&c->slots);
-	const uint64_t since_ms = excess(now_ms, backlog_patience_ms(b));
-	unsigned silent[BACKLOG_WAITING + 1] = { 0 };
+	const bool slow =
+		http_is_server_slow(c, excess(now_ms, backlog_patience_ms(b)));
 	struct http_req *r;
-	struct list *l;
-	bool found;
+	bool found = false;
 
-	for (l = c->active.next; l != &c->active; l = l->next) {
+	for (struct list *l = c->active.next; l != &c->active; l = l->next) {
 		r = list_entry(l, struct http_req, link);
-		silent[r->handle->connection] +=
-			is_unanswered_since(r, since_ms);
+		if (!slow && may_be_in_backlog(r))
+			found |= backlog_note_silent(b, &r->handle->backlog,
+						     silent_since_ms(r),
+						     c->answered_ms, now_ms);
 	}
-	found = backlog_note_silent(b, silent, now_ms);
+	c->answered_ms = b->answered_ms;
 	http_slots_unlock_backlog(&c->slots);
-	if (!found)
-		return;
-	for (l = c->active.next; l != &c->active; l = l->next) {
-		r = list_entry(l, struct http_req, link);
-		if (r->handle->connection == BACKLOG_NEW &&
-		    is_unanswered_since(r, since_ms))
-			r->handle->connection = BACKLOG_WAITING;
-	}
-	http_slots_alert(&c->slots);
+	if (found)
+		http_slots_alert(&c->slots);
 }
 
 /* ---- requests ---- */
@@ -376,7 +411,7 @@ static void http_finish(struct http_req *r, CURLcode code)
 	list_remove(&r->link);
 	if (h) {
 		release_slot(c, r, rv);
-		if (h->connection != BACKLOG_KEPT && r->answer.status)
+		if (h->backlog.state != BACKLOG_KEPT && r->answer.status)
 			http_sockets_keep(&c->sockets, h->easy);
 		http_must(curl_multi_remove_handle(c->sockets.multi, h->easy));
 		http_yield_connections(c, h);

@@ -144,8 +144,8 @@ static curl_socket_t on_socket(void *owner, curlsocktype purpose ATTR_UNUSED,
 	struct http_handle *h = owner;
 
 	http_handle_enter(h, HTTP_CONNECTING);
-	if (h->connection == BACKLOG_KEPT)
-		h->connection = BACKLOG_NEW;
+	if (h->backlog.state == BACKLOG_KEPT)
+		h->backlog.state = BACKLOG_NEW;
 	return http_sockets_open(h->sockets, next_hop(h->req), &h->dial,
 				 address);
 }
@@ -338,7 +338,8 @@ void http_handle_set(struct http_handle *h, struct http_req *r,
 	h->req = r;
 	h->was_sent = false;
 	h->phase = HTTP_RESOLVING;
-	h->connection = BACKLOG_KEPT; /* unless curl opens a socket */
+	/* The connection counts as kept unless curl opens a socket. */
+	h->backlog = (struct backlog_request){ .state = BACKLOG_KEPT };
 	h->silence_ms = -1;
 	/* A storage's page token can make the URL longer than curl accepts.
 	 * The request then fails with CURLE_URL_MALFORMAT. */

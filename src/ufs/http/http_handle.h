@@ -29,7 +29,7 @@ struct http_handle {
 	CURL *easy;
 	char error[CURL_ERROR_SIZE]; /* curl's error message, or "" */
 	enum http_phase phase;
-	enum backlog_state connection;
+	struct backlog_request backlog;
 	int64_t silence_ms; /* before the response, or -1 until it begins */
 
 	/* private */

@@ -49,7 +49,7 @@ void http_sockets_serve(struct http_sockets *s, CURL *easy);
 /* Call it when `easy` has had the first response of a connection. */
 void http_sockets_keep(struct http_sockets *s, CURL *easy);
 /* Returns false if no kept connection is idle, and else since when the oldest
- * is.  The connection of a paused request looks idle too. */
+ * is.  The connection of a paused download looks idle too. */
 bool http_sockets_oldest_idle(const struct http_sockets *s, uint64_t *since_ms);
 /* Ends that connection. */
 void http_sockets_end_idle(struct http_sockets *s);

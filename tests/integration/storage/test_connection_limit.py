@@ -5,6 +5,8 @@ Nothing times out or is hedged, so a request that is left waiting hangs.
 
 import os
 import pathlib
+import ssl
+import subprocess
 import threading
 import time
 
@@ -75,3 +77,51 @@ def test_parts_get_their_turn(cluster, s3, loops):
     cluster.fs("persist", "/d")
     same = s3.get("large") == data
     assert same and count(s3, "part") == 5
+
+
+def mount_with_tls(cluster, s3, tmp_path):
+    """Returns the directory, and a list that gets each closed connection."""
+    key, cert = tmp_path / "key", tmp_path / "cert"
+    subprocess.run(
+        ["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj",
+         "/CN=s3", "-keyout", key, "-out", cert, "-addext",
+         "subjectAltName=IP:127.0.0.1"], check=True, capture_output=True)
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.load_cert_chain(cert, key)
+    serve, closed = s3.server.finish_request, []
+
+    def serve_tls(connection, peer):
+        try:
+            with context.wrap_socket(connection, server_side=True) as tls:
+                serve(tls, peer)
+        finally:
+            closed.append(peer)
+    s3.server.finish_request = serve_tls
+    cluster.start("--set", "worker.loops=1")
+    cluster.mount_s3("/d", s3.name, s3.endpoint.replace("http:", "https:"),
+                     "--option", "s3.ca-file=%s" % cert,
+                     "--option", "s3.timeout=600")
+    top = pathlib.Path(cluster.at("d"))
+    os.listdir(top)
+    return top, closed
+
+
+def test_handshakes_get_their_turn(cluster, s3, tmp_path):
+    names = fill(s3, 90)
+    top, _ = mount_with_tls(cluster, s3, tmp_path)
+    limit_connections(s3, 3)
+    read_all(top, names)
+    assert count(s3, "get") == len(names)
+
+
+def test_a_slow_request_after_a_handshake_closes_nothing(cluster, s3, tmp_path):
+    names = fill(s3, 4)
+    top, closed = mount_with_tls(cluster, s3, tmp_path)
+    together = threading.Barrier(len(names), closed.clear)
+
+    def before(q):
+        if q.operation == "get" and together.wait(60) == len(names) - 1:
+            time.sleep(1.5)
+    s3.before = before
+    read_all(top, names)
+    assert not closed

@@ -13,6 +13,7 @@ check_PROGRAMS += \
 	%D%/http/test_http_addresses \
 	%D%/http/test_http_client \
 	%D%/http/test_http_proxy \
+	%D%/http/test_http_yield \
 	%D%/http/test_key_ranges \
 	%D%/http/test_keys \
 	%D%/http/test_limit \
@@ -62,6 +63,7 @@ check_PROGRAMS += \
 %C%_http_test_http_addresses_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_http_client_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_http_proxy_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_http_test_http_yield_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_key_ranges_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_keys_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_http_test_limit_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
