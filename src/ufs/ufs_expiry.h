@@ -10,28 +10,31 @@
 
 #include <stdbool.h>
 
-enum ufs_credentials {
-	CREDENTIALS_CURRENT,
-	/* Requests wait for a command, so their delay shows no outage. */
-	CREDENTIALS_RENEWING,
-	/* The storage says so, or their source refuses to issue new ones. */
-	CREDENTIALS_EXPIRED,
-};
-
 struct ufs_expiry {
-	_Atomic enum ufs_credentials state;
+	/* The storage says so, or their source has failed to issue new ones.
+	 * This stays set until the storage accepts new ones. */
+	_Atomic bool expired;
+	/* Running totals of the waits of requests for new credentials.  Such a
+	 * delay shows no outage. */
+	_Atomic unsigned waits_begun, waits_ended;
 };
 
 /* Call after each response that shows whether they have expired. */
 static inline void ufs_expiry_note(struct ufs_expiry *e, bool expired)
 {
 	if (e)
-		e->state = expired ? CREDENTIALS_EXPIRED : CREDENTIALS_CURRENT;
+		e->expired = expired;
 }
 
-/* Expired credentials count as such until the storage accepts new ones. */
-static inline void ufs_expiry_note_renewal(struct ufs_expiry *e, bool running)
+static inline void ufs_expiry_begin_wait(struct ufs_expiry *e)
 {
-	if (e && e->state != CREDENTIALS_EXPIRED)
-		e->state = running ? CREDENTIALS_RENEWING : CREDENTIALS_CURRENT;
+	if (e)
+		e->waits_begun++;
+}
+
+/* Also call it if the request is cancelled. */
+static inline void ufs_expiry_end_wait(struct ufs_expiry *e)
+{
+	if (e)
+		e->waits_ended++;
 }

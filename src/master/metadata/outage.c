@@ -66,6 +66,7 @@ struct outage_request {
 	struct mount_health *health;
 	uint32_t mount;
 	uint64_t answers, failures; /* of `health` when the timer was started */
+	unsigned waits_ended;       /* of the ufs_expiry, at that time */
 	uint64_t asked_ms, dir;
 	bool is_watch; /* from outage_watch() */
 	char name[];   /* empty for a listing */
@@ -110,12 +111,21 @@ static bool is_fault(int code)
 	return is_outage(code) || code == -EACCES || code == -EPERM;
 }
 
-static enum ufs_credentials credentials_of(const struct loader *l,
-					   uint32_t mount)
+static const struct ufs_expiry *expiry_of(const struct loader *l,
+					  uint32_t mount)
 {
+	static const struct ufs_expiry unopened;
 	const struct storage *s = map_get(&l->o.mounts->by_id, mount);
 
-	return s ? storage_credentials(s) : CREDENTIALS_CURRENT;
+	return s ? storage_expiry(s) : &unopened;
+}
+
+/* Whether a request has waited for a renewal that has not failed, at any time
+ * since `waits_ended` was read. */
+static bool has_awaited_renewal(const struct ufs_expiry *e,
+				unsigned waits_ended)
+{
+	return e->waits_begun != waits_ended && !e->expired;
 }
 
 /* They show that the credentials have worked for an earlier leader. */
@@ -138,7 +148,7 @@ bool outage_is_expiry(struct loader *l, uint32_t mount)
 {
 	struct mount_health *h = health_of(l, mount);
 
-	if (credentials_of(l, mount) == CREDENTIALS_EXPIRED)
+	if (expiry_of(l, mount)->expired)
 		h->expired = h->has_worked || mount_has_entries(l, mount);
 	else if (!outage_is_active(l, mount))
 		h->expired = false;
@@ -391,11 +401,13 @@ static void on_timeout(struct timer *t)
 {
 	struct outage_request *q =
 		container_of(t, struct outage_request, timeout);
+	const struct ufs_expiry *e = expiry_of(q->l, q->mount);
 
-	if (credentials_of(q->l, q->mount) == CREDENTIALS_RENEWING ||
+	if (has_awaited_renewal(e, q->waits_ended) ||
 	    (q->health->answers != q->answers &&
 	     !outage_is_expiry(q->l, q->mount))) { /* slow, but not down */
 		q->answers = q->health->answers;
+		q->waits_ended = e->waits_ended;
 		timeout_start(q);
 		return;
 	}
@@ -438,7 +450,10 @@ static struct outage_request *outage_begin(struct loader *l,
 	const uint32_t mount = dir->mount;
 	struct mount_health *h = health_of(l, mount);
 	const uint64_t now_ms = loop_now_ms(l->o.loop);
-	const bool down = outage_is_active(l, mount);
+	const struct ufs_expiry *e = expiry_of(l, mount);
+	const unsigned waits_ended = e->waits_ended;
+	const bool down = outage_is_active(l, mount) &&
+			  !has_awaited_renewal(e, waits_ended);
 	struct outage_request *q;
 
 	if (down && now_ms < h->next_probe_ms[is_watch]) {
@@ -458,6 +473,7 @@ static struct outage_request *outage_begin(struct loader *l,
 	q->mount = mount;
 	q->answers = h->answers;
 	q->failures = h->failures;
+	q->waits_ended = waits_ended;
 	if (down)
 		loop_timer_start(l->o.loop, &q->timeout, PROBE_TIMEOUT_MS,
 				 on_timeout);

@@ -6,7 +6,7 @@
  * when it fails a request, or when it has answered no request for 3 s while a
  * writer waits.  If its last reply was slow, the timeout is twice that latency,
  * up to 10 s.  After half of the timeout a lookup is hedged: it is sent a
- * second time.
+ * second time.  A wait for new credentials restarts the timeout.
  *
  * During an outage writers do not wait, except that one request per second is
  * sent as a probe with a short timeout.  Any reply ends the outage.

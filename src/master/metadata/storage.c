@@ -107,9 +107,9 @@ uint64_t storage_throttling_ms(const struct storage *s)
 	return ufs_throttling_ms(&s->throttling, loop_now_ms(s->env.loop));
 }
 
-enum ufs_credentials storage_credentials(const struct storage *s)
+const struct ufs_expiry *storage_expiry(const struct storage *s)
 {
-	return s->expiry.state;
+	return &s->expiry;
 }
 
 /* Skips the options that only select a snapshot. */

@@ -65,7 +65,7 @@ struct storage_bulk *storage_bulk(struct storage *s);
 
 /* See ufs_throttling_ms(). */
 uint64_t storage_throttling_ms(const struct storage *s);
-enum ufs_credentials storage_credentials(const struct storage *s);
+const struct ufs_expiry *storage_expiry(const struct storage *s);
 
 /* What was found, as the journal wants it. */
 struct storage_page {

@@ -267,6 +267,7 @@ static void fetch_end(struct bearer *b, const struct err *err)
 		u = list_entry(link, struct bearer_use, link);
 		c = u->waiting;
 		u->waiting = NULL;
+		ufs_expiry_end_wait(u->expiry);
 		if (!err) {
 			send_with_token(b, u, c);
 		} else if (err->code == -EAGAIN) {
@@ -291,9 +292,9 @@ static void bearer_note_expiry(const struct bearer *b, bool expired,
 static void fetch_fail(struct bearer *b, struct err *err)
 {
 	add_error_context(&b->request, err);
-	if (!list_empty(&b->waiting) && err->code != -EAGAIN)
+	if (!list_empty(&b->waiting))
 		bearer_note_expiry(b, true, err);
-	if (list_empty(&b->waiting)) /* otherwise the calls report it */
+	else /* No call reports it. */
 		log_warn("cannot renew the storage token", "error=\"%s\"",
 			 err->msg);
 	b->renew_ms = loop_now_ms(b->config.loop) + RENEW_AGAIN_MS;
@@ -433,6 +434,8 @@ void bearer_send(struct bearer *b, struct bearer_use *u, struct http_call *c)
 		send_with_token(b, u, c);
 	} else {
 		u->waiting = c;
+		u->expiry = b->config.expiry;
+		ufs_expiry_begin_wait(u->expiry);
 		list_push_back(&b->waiting, &u->link);
 	}
 }
@@ -455,7 +458,9 @@ void bearer_refused(struct bearer *b, struct bearer_use *u, struct http_call *c)
 
 void bearer_cancel_wait(struct bearer_use *u)
 {
-	if (u->waiting)
-		list_remove(&u->link);
+	if (!u->waiting)
+		return;
+	list_remove(&u->link);
+	ufs_expiry_end_wait(u->expiry);
 	u->waiting = NULL;
 }

@@ -81,6 +81,7 @@ void bearer_free(struct bearer *b);
 struct bearer_use {
 	struct list link;
 	struct http_call *waiting; /* the call, while it waits for a token */
+	struct ufs_expiry *expiry; /* which counts that wait */
 	unsigned number;           /* serial number of the token last sent */
 	bool refused;              /* the call is being rebuilt after a 401 */
 	bool resent;               /* the last request was such a resend */

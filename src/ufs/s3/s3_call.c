@@ -62,8 +62,7 @@ static void s3_call_make(struct http_call *http)
 		http_call_send(http);
 		return;
 	}
-	ufs_expiry_note_renewal(call->s3->ufs.env.expiry,
-				s3_credentials_need_command(c));
+	ufs_expiry_begin_wait(call->s3->ufs.env.expiry);
 	call->keys.done = on_keys;
 	s3_credentials_wait(c, &call->keys);
 }
@@ -73,21 +72,18 @@ static void on_keys(struct s3_keys_wait *w, int code, const struct err *err)
 	struct s3_call *call = container_of(w, struct s3_call, keys);
 	struct http_call *http = &call->http;
 
+	ufs_expiry_end_wait(call->s3->ufs.env.expiry);
 	if (!code) {
-		ufs_expiry_note_renewal(call->s3->ufs.env.expiry, false);
 		s3_call_make(http);
 		return;
 	}
 	http->err = *err;
-	/* An issuer that is down is an outage.  A command does not say why it
-	 * fails, but mostly its login has expired. */
-	if (code != -EAGAIN ||
-	    s3_credentials_need_command(call->s3->credentials))
-		s3_call_note_expiry(call, true, "check");
 	if (code == -EAGAIN) {
+		ufs_expiry_note(call->s3->ufs.env.expiry, true);
 		http->err.code = -EIO;
 		http_call_retry(http);
 	} else {
+		s3_call_note_expiry(call, true, "check");
 		http_call_end(http, code);
 	}
 }
@@ -119,6 +115,7 @@ static void on_keys_renewed(struct s3_keys_wait *w, int code,
 {
 	struct s3_call *call = container_of(w, struct s3_call, keys);
 
+	ufs_expiry_end_wait(call->s3->ufs.env.expiry);
 	if (code)
 		http_call_end(&call->http, call->http.err.code);
 	else
@@ -133,6 +130,7 @@ static bool renew_keys(struct s3_call *call)
 	if (s3->config.anonymous || call->renewals == MAX_RENEWALS)
 		return false;
 	call->renewals++;
+	ufs_expiry_begin_wait(call->s3->ufs.env.expiry);
 	call->keys.done = on_keys_renewed;
 	s3_credentials_refused(s3->credentials, call->keys_number, &call->keys);
 	return true;
@@ -423,6 +421,8 @@ void s3_call_start(struct s3_call *call)
 
 void s3_call_cancel(struct s3_call *call)
 {
+	if (!list_empty(&call->keys.link))
+		ufs_expiry_end_wait(call->s3->ufs.env.expiry);
 	s3_credentials_forget(&call->keys);
 	http_call_cancel(&call->http);
 }

@@ -44,7 +44,7 @@ struct s3_credentials {
 	/* what gives out keys */
 	struct s3_issuer *issuer; /* NULL: nothing does */
 	bool guessed;             /* perhaps there is none */
-	bool asking, needs_command;
+	bool asking;
 	unsigned failures;
 	uint64_t pause_until_ms, asked_ms;
 	struct err err; /* why there are none */
@@ -205,9 +205,6 @@ static void set_issuer(struct s3_credentials *c,
 	struct s3_issuer_config full;
 	struct s3_issuer *old = c->issuer;
 
-	c->needs_command = false;
-	for (const struct s3_issuer_config *i = config; i; i = i->source)
-		c->needs_command |= i->kind == S3_PROCESS;
 	c->issuer = NULL;
 	if (config) {
 		full = *config;
@@ -414,11 +411,6 @@ bool s3_credentials_missing(const struct s3_credentials *c)
 const char *s3_credentials_origin(const struct s3_credentials *c)
 {
 	return c->origin ? c->origin : "the credentials";
-}
-
-bool s3_credentials_need_command(const struct s3_credentials *c)
-{
-	return c->needs_command;
 }
 
 bool s3_credentials_have_ended(const struct s3_credentials *c)

@@ -55,8 +55,6 @@ unsigned s3_credentials_number(const struct s3_credentials *c);
 bool s3_credentials_missing(const struct s3_credentials *c);
 /* Names the place that the keys come from, for messages. */
 const char *s3_credentials_origin(const struct s3_credentials *c);
-/* Whether a renewal runs a credential_process. */
-bool s3_credentials_need_command(const struct s3_credentials *c);
 /* Whether the keys have a known end, and it has passed. */
 bool s3_credentials_have_ended(const struct s3_credentials *c);
 
