@@ -717,7 +717,8 @@ static bool assume_absent(struct loader *l, const struct inode_view *dir,
 
 	if (!is_trusted(l, dir) ||
 	    !negative_has(&l->written, dir->id, "", 0, now_ms) ||
-	    negative_has(&l->assumed, dir->id, name, len, now_ms))
+	    negative_has(&l->assumed, dir->id, name, len, now_ms) ||
+	    outage_is_expiry(l, dir->mount))
 		return false;
 	negative_add(&l->assumed, dir->id, name, len, now_ms);
 	negative_add(&l->negative, dir->id, name, len, now_ms);

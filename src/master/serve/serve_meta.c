@@ -725,19 +725,14 @@ static void reply_renamed(struct term *t, struct rpc_call *call,
 static void on_list_resolved(struct resolve *r, int code,
 			     const struct err *err);
 
-/* With expired credentials, a directory that was created unchecked counts as
- * new only if a listing has lacked it.  Otherwise a job that creates and lists
- * the directory of its checkpoints would find none. */
+/* With expired credentials, a job that creates and lists the directory of its
+ * checkpoints must not conclude that there are none. */
 static bool may_list_unchecked(struct term *t, uint64_t dir)
 {
 	struct inode_view v;
-	int rv = namespace_get(tree(t), dir, &v);
 
-	if (rv || !outage_is_expiry(&t->loader, v.mount))
-		return true;
-	while (!rv && (v.flags & ATTR_UNCHECKED))
-		rv = namespace_get(tree(t), v.parent, &v);
-	return !rv && v.complete_ms;
+	return namespace_get(tree(t), dir, &v) ||
+	       !outage_is_expiry(&t->loader, v.mount);
 }
 
 static void on_listed(struct loader_wait *w, int code, const struct err *err)
