@@ -40,6 +40,7 @@ enum intent {
 
 enum intent intent_of(pid_t thread);
 enum intent intent_of_getattr(pid_t thread, uint64_t ino);
-/* Whether the thread looks `name` up in order to create it, or something below
- * it.  This works before Linux 5.7 too, but may take a second there. */
-enum intent intent_of_missing(pid_t thread, const char *name);
+/* Whether the thread looks up the last name of the path `missing` in order to
+ * create it, or a directory below it.  The path may lack its beginning.  This
+ * works before Linux 5.7 too, but may take a second there. */
+enum intent intent_of_missing(pid_t thread, const char *missing);

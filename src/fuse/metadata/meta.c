@@ -1,6 +1,7 @@
 /* Requests for what the master knows: names, attributes, totals. */
 
 #include <errno.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/statvfs.h>
 
@@ -148,9 +149,11 @@ static void lookup_answer(struct request *r, const void *reply)
  * creates it only after ENOENT, which must reach no other caller. */
 static void lookup_expired(struct request *r)
 {
+	char *path = moved_dirs_path(r->view, r->node, r->text);
 	const enum intent intent =
-		intent_of_missing(fuse_req_ctx(r->req)->pid, r->text);
+		intent_of_missing(fuse_req_ctx(r->req)->pid, path);
 
+	free(path);
 	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES)
 		lookup_ask(r);
 	else if (intent == INTENT_CREATING)
