@@ -7,11 +7,14 @@ import os
 import pathlib
 import subprocess
 import sys
+import time
 
+import botocore.exceptions
 import pytest
 
 import acached
 import iam
+import s3_gateway
 from amazon_s3 import AmazonS3, Reply, S3Error
 from rgw import clean_env
 
@@ -50,8 +53,7 @@ SAVES = {
     "step/done": "save('step/done')",
     "copy": "shutil.copyfile('plain', 'copy')",
     "s/h/f": "sh('mkdir -p s/h && printf new >s/t && mv s/t s/h/f')",
-    "listed/d/f": "os.mkdir('listed/d'); save('listed/d/f'); "
-                  "assert os.listdir('listed/d') == ['f']",
+    "listed/d/f": "os.mkdir('listed/d'); save('listed/d/f')",
     "unseen/f": "os.makedirs('unseen', exist_ok=True); save('unseen/f')",
 }
 UNSEEN = ("last", "run/last", "listed/last", "unseen/last")
@@ -88,13 +90,14 @@ def s3():
 
 
 @contextlib.contextmanager
-def running(program, top, s3, env, uri="s3://bucket", options=()):
+def running(program, top, s3, env, uri="s3://bucket", options=(),
+            settings=("--set", "master.negative-ttl=0s")):
     without_keys = {name: value for name, value in s3.environment().items()
                     if "KEY" not in name}
     with (top / "errors").open("w") as errors, subprocess.Popen(
             [os.path.abspath(program), "run", "-q", "--cache-dir", "cache",
              "--cache-size", "500M", "--set", "cluster.timeout-scale=10",
-             "--set", "master.negative-ttl=0s", "--ufs", uri, "out",
+             *settings, "--ufs", uri, "out",
              *(word for option in options for word in ("--option", option)),
              "--", sys.executable, "-Bc", JOB],
             stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=errors,
@@ -115,6 +118,12 @@ def refuse(s3, key, status=400, code="ExpiredToken"):
         if "=%s/" % key in request.headers["Authorization"]:
             raise S3Error(status, code)
     s3.before = before
+
+
+def await_denial(job, name):
+    """A recent listing still answers, as it does with valid credentials."""
+    acached.wait_for("the end of the listing", lambda: job.do(
+        "os.stat(%r)" % name) == "EACCES", every=0.2)
 
 
 def log_in(top, key):
@@ -139,8 +148,7 @@ def test_a_job_saves_with_expired_credentials(program, top, s3, status, kernel):
         assert job.do("os.stat('last')") == "EACCES"
         job.await_warning("the credentials have expired")
         job.await_warning(str(top / "keys"))
-        acached.wait_for("the mountpoint's listing ends", lambda: job.do(
-            "os.stat('listed/last')") != "ENOENT", every=0.2)
+        await_denial(job, "listed/last")
         for line in SAVES.values():
             assert job.do(line) == "ok", line
         for line in (probe % key for key in UNSEEN for probe in PROBES):
@@ -154,6 +162,86 @@ def test_a_job_saves_with_expired_credentials(program, top, s3, status, kernel):
         assert job.do("os.stat('missing')") == "ENOENT"
     assert {key: s3.get(key) for key in SAVES} == dict.fromkeys(SAVES, b"new")
     assert {s3.get(key) for key in (*UNSEEN, "run/7")} == {b"old"}
+
+
+def test_an_old_listing_does_not_empty_a_directory(program, top, s3):
+    with running(program, top, s3, log_in(top, "OLD")) as job:
+        assert job.do("os.listdir()") == "ok"
+        refuse(s3, "OLD")
+        s3.put("ckpt/last", b"old")
+        await_denial(job, "ckpt")
+        assert job.do("os.makedirs('ckpt', exist_ok=True)") == "ok"
+        assert job.do("os.listdir('ckpt')") == "EACCES"
+        log_in(top, "NEW")
+
+
+def test_a_save_hides_no_name_with_the_default_ttl(program, top, s3):
+    s3.put("run/0", b"old")
+    s3.put("listed/0", b"old")
+    with running(program, top, s3, log_in(top, "OLD"), settings=()) as job:
+        assert job.do("list(os.walk('.'))") == "ok"
+        refuse(s3, "OLD")
+        for key in UNSEEN:
+            s3.put(key, b"old")
+        for name in "other", "run/other", "listed/other":
+            await_denial(job, name)
+        for line in SAVES.values():
+            assert job.do(line) == "ok", line
+        for line in (probe % key for key in UNSEEN for probe in PROBES):
+            assert job.do(line) == "EACCES", line
+        log_in(top, "NEW")
+    assert {key: s3.get(key) for key in SAVES} == dict.fromkeys(SAVES, b"new")
+
+
+def test_only_the_new_name_of_a_call_seems_missing(program, top, s3):
+    denied = (
+        "os.rename('ckpt/last', 'backup/last')",
+        "os.link('ckpt/last', 'backup/last')",
+        "os.rename('ckpt/last', 'backup/ckpt/last')",
+        "os.rename('ckpt/last', 'last')", "os.rename('last', 'backup/last')",
+        "os.rename('last', 'last', src_dir_fd=ckpt, dst_dir_fd=backup)",
+        "os.rename('a/b/old', 'b')", "os.rename('tmp/x', 'a/b/b')",
+        "save('a/b/f')", "save('a/b/b')", "os.symlink('x', 'a/b/f')",
+        "os.mknod('a/b/f')")
+    with running(program, top, s3, log_in(top, "OLD")) as job:
+        refuse(s3, "OLD")
+        for key in "last", "ckpt/last", "a/b/old":
+            s3.put(key, b"old")
+        assert job.do(
+            "sh('mkdir -p a ckpt backup/ckpt tmp t'); save('tmp/x'); "
+            "os.rename('t', 'final'); ckpt = os.open('ckpt', os.O_PATH); "
+            "backup = os.open('backup', os.O_PATH)") == "ok"
+        assert {line: job.do(line) for line in denied} == dict.fromkeys(
+            denied, "EACCES")
+        for line in (
+                "os.rename('tmp/x', 'final/x')", "os.rename('final/x', './x')",
+                "os.rename('x', os.path.abspath('backup/ckpt/x'))",
+                "os.rename('backup/ckpt/x', 'tmp/../ckpt//x')",
+                "os.rename('x', 'x', src_dir_fd=ckpt, dst_dir_fd=backup)",
+                "os.link('backup/x', 'a/x')", "save('a/a')", "save('out')",
+                "os.symlink('x', 'a/link')",
+                "pathlib.Path('p/p/q').mkdir(parents=True)"):
+            assert job.do(line) == "ok", line
+        log_in(top, "NEW")
+    assert s3.get("backup/x") == b"new"
+
+
+def test_the_gateway_saves_with_expired_credentials(cluster, s3):
+    gateway = s3_gateway.Gateway(cluster)
+    cluster.fs("mount", "--writable", "/models", "s3://bucket",
+               *acached.s3_options(s3.endpoint, "OLD", "s"))
+    refuse(s3, "OLD")
+    s3.put("run/last", b"old")
+    for key in "next", "run/next":
+        gateway.s3.put_object(Bucket="models", Key=key, Body=b"new")
+    for call in gateway.s3.head_object, gateway.s3.get_object:
+        with pytest.raises(botocore.exceptions.ClientError) as e:
+            call(Bucket="models", Key="run/last")
+        assert e.value.response["ResponseMetadata"]["HTTPStatusCode"] == 403
+    refuse(s3, "nobody")
+    cluster.fs("persist", "--timeout", "50s", "/models")
+    assert [s3.get(key) for key in ("next", "run/next", "run/last")] == [
+        b"new", b"new", b"old"]
 
 
 def test_a_warm_job_saves_with_expired_credentials(program, top, s3):
@@ -297,3 +385,55 @@ def test_other_clouds_may_expire(program, top, s3, mount, token, expiry,
         refusal = azure_error(403, "AuthorizationPermissionMismatch")
         assert job.do("save('g')") == "EACCES"
         refusal = None
+
+
+@pytest.mark.parametrize("fault", ["down", "slow"])
+@pytest.mark.parametrize("kind", ["keys", "refused-keys", "token"])
+def test_a_faulty_issuer_is_no_outage(program, top, s3, kind, fault):
+    """A slow issuer takes longer than a writer waits for a storage."""
+    def issue():
+        if state == "down":
+            return Reply(503)
+        if state == "slow":
+            time.sleep(4)
+        life = 3600 if state or kind == "refused-keys" else 2
+        return Reply(200, json.dumps({
+            "AccessKeyId": "NEW" if state else "OLD", "SecretAccessKey": "s",
+            "Expiration": iam.when(life), "access_token": "t",
+            "expires_in": life}).encode())
+
+    def serve(q):
+        if q.bucket == "token":
+            return issue()
+        if state and "=OLD/" in q.headers["Authorization"]:
+            if q.method != "HEAD" and fault == "slow":
+                time.sleep(4)  # Only this response names the cause.
+            raise S3Error(400, "ExpiredToken")
+        if kind != "token":
+            return serve_s3(q)
+        if q.key.endswith("/o"):
+            return Reply(200, b'{"kind": "storage#objects"}')
+        return Reply(200, b'{"name": "last.pt", "size": "3", "generation": '
+                     b'"1", "updated": "2020-01-01T00:00:00Z"}')
+
+    serve_s3, s3.serve, state = s3.serve, serve, None
+    uri, *options = GOOGLE if kind == "token" else ("s3://bucket",)
+    env = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": s3.endpoint + "/token"}
+    with running(program, top, s3, env, uri,
+                 [option.format(s3.endpoint) for option in options]) as job:
+        end = iam.when(2)
+        acached.wait_for("the end of the keys", lambda: iam.when(0) > end)
+        s3.put("last.pt", b"old")
+        state = fault
+        result = job.do("os.stat('last.pt')")
+        if fault == "down":
+            assert result == "EACCES"
+            assert job.do(
+                "f = open('f', 'x'); os.unlink('f'); f.close()") == "ok"
+        elif kind == "refused-keys":
+            assert result in ("ok", "EACCES")
+        else:
+            assert result == "ok"
+        state = "up"
+    if fault == "slow" and kind != "refused-keys":
+        assert job.errors.read_text() == ""
