@@ -14,6 +14,7 @@ dist_imagesdoc_DATA += %D%/images/speed.svg
 guidesdocdir = $(docdir)/guides
 dist_guidesdoc_DATA = %D%/guides/access-paths.md
 dist_guidesdoc_DATA += %D%/guides/concepts.md
+dist_guidesdoc_DATA += %D%/guides/job-cache.md
 dist_guidesdoc_DATA += %D%/guides/kubernetes-volumes.md
 dist_guidesdoc_DATA += %D%/guides/leftover-writes.md
 dist_guidesdoc_DATA += %D%/guides/python.md

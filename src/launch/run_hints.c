@@ -18,7 +18,7 @@
 #define WORKERS "run-workers"
 #define MOUNTS  "run-mounts"
 #define PARTIAL "run-partial"
-#define FORMAT  "%u %" PRIu64 "\n"
+#define FORMAT  "%u %" PRIu64 " %d\n"
 
 static FILE *run_fopen(const char *dir, const char *name)
 {
@@ -34,7 +34,7 @@ int run_hints_write(const char *dir, const struct run_hints *hints)
 	char line[40];
 
 	snprintf(line, sizeof(line), FORMAT, hints->workers,
-		 hints->interrupted_ms);
+		 hints->interrupted_ms, hints->shares_files);
 	return io_replace_file(dir, NAME, line, strlen(line));
 }
 
@@ -42,11 +42,15 @@ void run_hints_read(const char *dir, struct run_hints *hints)
 {
 	FILE *f = run_fopen(dir, NAME);
 	struct run_hints found;
+	int shares = 0; /* Releases before 0.8.0 do not write it. */
 
 	if (!f)
 		return;
-	if (fscanf(f, FORMAT, &found.workers, &found.interrupted_ms) == 2)
+	if (fscanf(f, FORMAT, &found.workers, &found.interrupted_ms, &shares) >=
+	    2) {
+		found.shares_files = shares;
 		*hints = found;
+	}
 	fclose(f);
 }
 

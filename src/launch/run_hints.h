@@ -16,6 +16,8 @@ struct run_hints {
 	/* The unpersisted changes are those of a run that ended at this time
 	 * since 1970. */
 	uint64_t interrupted_ms;
+	/* The worker may link its cached files to those of other jobs. */
+	bool shares_files;
 };
 
 /* Returns 0 or -errno. */

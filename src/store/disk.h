@@ -63,6 +63,8 @@ struct entry {
 	uint64_t promised; /* bytes of `used` for who had it evicted */
 	/* Its queued changes wait until the index is written up to here. */
 	uint64_t index_position;
+	/* Changing it takes both the store's mutex and the file's. */
+	struct pool_key key;
 	uint32_t seq;
 	uint32_t mount;  /* 0: not known */
 	uint32_t users;  /* reads, fills and checks under way */
@@ -90,6 +92,8 @@ struct entry {
 	bool send_failed;   /* Opening a range always reads its bytes. */
 	bool may_cut;       /* While it is partial, no client has it open. */
 	bool is_new;        /* Its first pages may still wait for the index. */
+	bool is_ours;       /* This process has created the file (sharing.c). */
+	bool is_damaged;
 	bool pinned, never; /* as struct store_rules has them */
 	uint8_t purpose;    /* enum store_purpose; STORE_FOR_READ once used */
 	uint8_t role;       /* enum store_role */
@@ -277,6 +281,10 @@ struct store {
 	uint64_t min_free;
 	unsigned min_free_percent;
 	bool shares_disk;
+	int pool; /* its descriptor, or -1 */
+	/* Serialize the changes to each shared file.  They are held over I/O,
+	 * and are taken before `mutex`. */
+	struct mutex file_mutexes[64];
 	uint64_t spare_history; /* evictor.spare_memory of all its evictors */
 	unsigned threads, max_threads; /* of each directory's `pool` */
 	uint64_t page_cache_bytes;
@@ -312,6 +320,7 @@ struct store {
 	struct dir dirs[];
 };
 
+struct sparse_range;
 struct stat;
 struct statvfs;
 
@@ -379,7 +388,7 @@ void entry_path(const struct entry *e, char path[40]);
 /* An open backing file or -errno. */
 int entry_open_file(struct entry *e, int flags);
 /* A new one, for writing. */
-int entry_create_file(struct entry *e);
+int entry_create_file(struct entry *e, int flags);
 int entry_make_subdir(struct entry *e);
 
 /* dir.c */
@@ -563,6 +572,30 @@ uint64_t recency_reserve_locked(const struct dir *d);
 /* mapped.c: true only if it is certain that no process, including this one, has
  * the backing file open or mapped. */
 bool mapped_is_surely_closed(struct entry *e);
+/* The same, apart from this descriptor. */
+bool mapped_is_only_descriptor(int fd);
+
+/* sharing.c */
+struct shared_fill {
+	const struct sparse_range *range;
+	const uint32_t *sums; /* one for each page */
+	struct pool_key key;  /* as in struct store_req */
+	bool sparse;          /* Zeros may stay holes. */
+	bool may_be_first;    /* The backing file may not exist yet. */
+	uint64_t on_disk;     /* set to the space of the whole file */
+};
+
+void sharing_open(struct store *s, const char *path);
+void sharing_close(struct store *s);
+/* Writes a range of a job's backing file.  -EAGAIN: another job is writing it.
+ * -EBADMSG: the file has other bytes, so the entry must be replaced. */
+int sharing_fill(struct entry *e, struct shared_fill *f);
+/* Returns `on_disk` without the pages that only other jobs have cached. */
+uint64_t sharing_charge_locked(const struct entry *e, uint64_t on_disk);
+/* The backing file is about to be unlinked. */
+void sharing_release(struct entry *e);
+/* Punches a hole, unless another job may use the file. */
+bool sharing_punch(struct entry *e, int fd, uint64_t offset, uint64_t len);
 
 /* tail.c */
 /* Finds the files of earlier processes that may be cut.  Call it at the start,

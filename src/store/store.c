@@ -104,6 +104,8 @@ int store_open(struct store **out, const struct store_options *options,
 	unsigned i;
 	int rv;
 
+	assert(!options->pool ||
+	       (options->shares_disk && options->n_dirs == 1));
 	err = err ? err : &unheard;
 	if (!policy)
 		return err_set(err, -EINVAL, "no such eviction policy: \"%s\"",
@@ -135,6 +137,7 @@ int store_open(struct store **out, const struct store_options *options,
 	s->owner = options->owner;
 	s->opening = true;
 	mutex_init(&s->mutex);
+	sharing_open(s, options->pool);
 	draft_tables_open(s, options->draft_memory);
 	for (i = 0; i < options->n_dirs && !rv; i++, s->n_dirs++)
 		rv = dir_open(&s->dirs[i], s, &options->dirs[i], policy, err);
@@ -166,6 +169,7 @@ void store_close(struct store *s)
 	mutex_unlock(&s->mutex);
 	close_dirs(s);
 	draft_tables_close(s);
+	sharing_close(s);
 	free_held(s);
 	rules_close(s);
 	map_close(&s->files);

@@ -18,6 +18,7 @@
 #include "base/err.h"
 #include "core/policy/tiers.h"
 #include "runtime/threads/workpool.h"
+#include "store/pool/pool_key.h"
 
 /* Bytes that are there or not, and have one checksum: the unit of filling. */
 #define STORE_PAGE (UINT64_C(128) << 10)
@@ -55,6 +56,9 @@ struct store_options {
 	/* Other caches on the disk keep `min_free` too, so drafts may exceed a
 	 * capacity that is a share of the free space (free_space.c). */
 	bool shares_disk;
+	/* The path of the pool (store/cache/sharing.h), or NULL.  It needs
+	 * `shares_disk`, and a single directory. */
+	const char *pool;
 	/* Bytes for the eviction policies' history of reads; 0: no limit. */
 	uint64_t history_memory;
 	unsigned threads; /* disk threads a directory; 0: simulated */
@@ -149,6 +153,7 @@ struct store_req {
 	uint32_t mount;             /* fill: the file's mount, or 0 */
 	struct evict_place place;   /* fill: its directory, or zeros */
 	enum store_purpose purpose; /* fill */
+	struct pool_key key; /* fill: shares the pages, unless it is zero */
 	enum store_refusal refusal; /* set by a fill */
 	/* Set by a fill with -ENOSPC: a retry in a moment may succeed. */
 	bool space_is_coming;

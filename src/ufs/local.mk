@@ -107,6 +107,7 @@ libufs_a_SOURCES += %D%/s3/s3_xml.c %D%/s3/s3_xml.h
 libufs_a_SOURCES += %D%/s3/ufs_s3.c
 libufs_a_SOURCES += %D%/s3/xml_repair.c %D%/s3/xml_repair.h
 libufs_a_SOURCES += %D%/place.c %D%/place.h
+libufs_a_SOURCES += %D%/identity.c %D%/identity.h
 libufs_a_SOURCES += %D%/ufs.c %D%/ufs.h
 libufs_a_SOURCES += %D%/ufs_driver.h
 libufs_a_SOURCES += %D%/links/link_batch.c %D%/links/link_batch.h

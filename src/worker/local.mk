@@ -37,6 +37,7 @@ libworker_a_SOURCES += %D%/fetch/in_use.c %D%/fetch/in_use.h
 libworker_a_SOURCES += %D%/fetch/info_cache.c %D%/fetch/info_cache.h
 libworker_a_SOURCES += %D%/fetch/memory.c %D%/fetch/memory.h
 libworker_a_SOURCES += %D%/fetch/origins.c %D%/fetch/origins.h
+libworker_a_SOURCES += %D%/fetch/pool_source.c %D%/fetch/pool_source.h
 libworker_a_SOURCES += %D%/fetch/prefetch.c %D%/fetch/prefetch.h
 libworker_a_SOURCES += %D%/fetch/readahead.c %D%/fetch/readahead.h
 libworker_a_SOURCES += %D%/fetch/quota_throttle.c %D%/fetch/quota_throttle.h

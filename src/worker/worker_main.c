@@ -12,6 +12,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/path.h"
 #include "http/admin.h"
 #include "launch/role.h"
 #include "launch/run_hints.h"
@@ -29,6 +30,7 @@
 #include "runtime/system/cores.h"
 #include "security/login.h"
 #include "store/eviction/free_space.h"
+#include "store/pool/pool.h"
 #include "worker/cache_dirs.h"
 #include "worker/identity.h"
 #include "worker/job_share.h"
@@ -375,6 +377,17 @@ static void check_room_of_job(const struct worker_process *p)
 	free(text);
 }
 
+/* Only a directory inside the job's slot is safe from older releases. */
+static char *find_pool(const struct worker_process *p)
+{
+	const char *slot = p->env->state_dir;
+
+	if (p->dirs.n != 1 ||
+	    !path_inside(slot, strlen(slot), p->dirs.at[0].path))
+		return NULL;
+	return mem_printf("%s/../" POOL_NAME, slot);
+}
+
 static int open_store(struct worker_process *p, struct err *err)
 {
 	struct run_hints hints = { 0 };
@@ -392,6 +405,7 @@ static int open_store(struct worker_process *p, struct err *err)
 		.loop = p->loop,
 	};
 	int rv = cache_dirs_choose(&p->dirs, p->env, err);
+	char *pool;
 
 	if (rv)
 		return rv;
@@ -401,7 +415,10 @@ static int open_store(struct worker_process *p, struct err *err)
 	o.shares_disk = hints.workers > 0;
 	o.dirs = p->dirs.at;
 	o.n_dirs = p->dirs.n;
+	o.pool = pool =
+		o.shares_disk && hints.shares_files ? find_pool(p) : NULL;
 	rv = store_open(&p->store, &o, err);
+	free(pool);
 	if (rv)
 		return rv;
 	cache_dirs_save(&p->dirs, p->env, CACHE_DIRS_OPEN);

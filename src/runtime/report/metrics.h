@@ -185,6 +185,9 @@
 	M(COUNTER, fetched_bytes, "acached_fetched_bytes_total", "",           \
 	  "Bytes of files that this worker has fetched from storages of any "  \
 	  "kind.")                                                             \
+	M(COUNTER, pool_read_bytes, "acached_pool_read_bytes_total", "",       \
+	  "Bytes that the worker of acached run has taken from the caches of " \
+	  "other jobs.")                                                       \
 	M(COUNTER, preloads, "acached_preloads_total", "",                     \
 	  "Trees and large files for which automatic preloading has started.") \
 	M(GAUGE, preloads_active, "acached_preloads_active", "",               \

@@ -26,6 +26,7 @@ struct fill {
 	struct entry *entry;
 	struct space room; /* kept for it */
 	bool is_new, pinned, never;
+	bool was_empty;            /* The entry had no page at the start. */
 	size_t data_bytes;         /* of the request, without its holes */
 	struct quota_group *group; /* NULL: it has no quota */
 	uint32_t *sums;            /* a page each */
@@ -244,6 +245,7 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 	else
 		make_entry_locked(f);
 	report_fill_locked(f, n.now_ms);
+	f->was_empty = !f->entry->n_present;
 	f->entry->users++;
 	f->entry->fills++;
 	entry_resize_locked(f->entry, f->entry->used + f->room.bytes);
@@ -287,15 +289,15 @@ int entry_make_subdir(struct entry *e)
 	return 0;
 }
 
-int entry_create_file(struct entry *e)
+int entry_create_file(struct entry *e, int flags)
 {
-	int fd = entry_open_file(e, O_WRONLY | O_CREAT);
+	int fd = entry_open_file(e, O_WRONLY | O_CREAT | flags);
 	int rv;
 
 	if (fd != -ENOENT)
 		return fd;
 	rv = entry_make_subdir(e);
-	return rv ? rv : entry_open_file(e, O_WRONLY | O_CREAT);
+	return rv ? rv : entry_open_file(e, O_WRONLY | O_CREAT | flags);
 }
 
 /* The length is set first where it is not reached at once, so that the file
@@ -327,7 +329,7 @@ static int write_data(struct fill *f, int fd)
 
 static int write_file(struct fill *f)
 {
-	int fd = entry_create_file(f->entry), rv;
+	int fd = entry_create_file(f->entry, 0), rv;
 
 	if (fd < 0)
 		return fd;
@@ -335,6 +337,25 @@ static int write_file(struct fill *f)
 	/* Some file systems tell of a full disk only here. */
 	if (close(fd) < 0 && !rv && errno != EINTR)
 		rv = -errno;
+	return rv;
+}
+
+/* Any file of a job may have further links, even if this run has no pool. */
+static int write_shared_file(struct fill *f)
+{
+	const struct store_req *req = f->req;
+	const struct sparse_range range = { req->buf, req->len, req->offset,
+					    req->file_size };
+	struct shared_fill shared = {
+		.range = &range,
+		.sums = f->sums,
+		.key = req->key,
+		.sparse = leaves_holes(f, f->entry->dir),
+		.may_be_first = f->was_empty,
+	};
+	const int rv = sharing_fill(f->entry, &shared);
+
+	f->on_disk = shared.on_disk;
 	return rv;
 }
 
@@ -362,7 +383,7 @@ static bool settle_locked(struct fill *f)
 		e->on_disk = f->on_disk;
 	if (e->fills || !e->on_disk)
 		return false;
-	entry_resize_locked(e, e->on_disk);
+	entry_resize_locked(e, sharing_charge_locked(e, e->on_disk));
 	e->on_disk = 0;
 	return true;
 }
@@ -382,6 +403,11 @@ static void present_locked(struct fill *f)
 		tiers_completed_locked(e);
 }
 
+static bool is_neighbours_fault(const struct store *s, int code)
+{
+	return s->shares_disk && (code == -EAGAIN || code == -EBADMSG);
+}
+
 /* A file that could not be written is forgotten: what it takes on disk is not
  * known. */
 static void end(struct fill *f, int rv)
@@ -394,16 +420,16 @@ static void end(struct fill *f, int rv)
 	list_init(&gone);
 	mutex_lock(&s->mutex);
 	e->fills--;
-	if (rv)
+	if (rv && (rv != -EAGAIN || (!e->n_present && !e->fills)))
 		dir_doom_locked(e, &gone);
-	else if (!e->doomed && !is_present(e, f->req))
+	else if (!rv && !e->doomed && !is_present(e, f->req))
 		present_locked(f);
 	else if (!e->doomed && settle_locked(f)) /* another was quicker */
 		index_resized_locked(e);
 	dir_put_locked(e, &gone);
 	mutex_unlock(&s->mutex);
 	dir_remove_all(&gone);
-	if (rv && rv != -EMFILE && rv != -ENFILE)
+	if (rv && rv != -EMFILE && rv != -ENFILE && !is_neighbours_fault(s, rv))
 		dir_failed(d, rv, "write");
 	index_flush(d);
 }
@@ -422,9 +448,8 @@ static bool exceeds_size_limit(const struct store_req *req)
 	return true;
 }
 
-static ssize_t fill_work(struct task *t)
+static ssize_t fill_once(struct store_req *req)
 {
-	struct store_req *req = container_of(t, struct store_req, task);
 	struct fill f = { .req = req,
 			  .data_bytes = sparse_data_bytes(req->buf, req->len) };
 	int rv = exceeds_size_limit(req) ? ERR_NOT_ADMITTED : begin(&f);
@@ -433,10 +458,23 @@ static ssize_t fill_work(struct task *t)
 		return rv < 0 ? rv : (ssize_t)req->len;
 	sum_pages(&f);
 	atomic_fetch_add(&req->store->disk_traffic, req->len);
-	rv = write_file(&f);
+	rv = req->store->shares_disk ? write_shared_file(&f) : write_file(&f);
 	end(&f, rv);
 	free(f.sums);
 	return rv ? rv : (ssize_t)req->len;
+}
+
+static ssize_t fill_work(struct task *t)
+{
+	struct store_req *req = container_of(t, struct store_req, task);
+	ssize_t rv = fill_once(req);
+
+	if (rv == -EBADMSG)
+		rv = fill_once(req);
+	if (rv != -EAGAIN)
+		return rv;
+	req->space_is_coming = true;
+	return -ENOSPC;
 }
 
 static void on_done(struct task *t)

@@ -129,6 +129,8 @@ static void remove_one(struct entry *e)
 	char path[40];
 	int rv = 0;
 
+	if (d->service != OUT_OF_SERVICE)
+		sharing_release(e);
 	entry_path(e, path);
 	if (d->service != OUT_OF_SERVICE && unlinkat(d->fd, path, 0) < 0 &&
 	    errno != ENOENT)

@@ -126,7 +126,7 @@ static void measure(struct entry *e, int dir, const char *name)
 
 	if (entry_complete(e) || fstatat(dir, name, &st, 0) < 0)
 		return;
-	used = entry_disk_bytes(e->size, &st);
+	used = sharing_charge_locked(e, entry_disk_bytes(e->size, &st));
 	if (used == e->used)
 		return;
 	entry_resize_locked(e, used);

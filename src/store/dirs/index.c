@@ -40,7 +40,9 @@ struct header {
 	uint32_t crc; /* of what is before */
 };
 
-enum { FILLED = 1, REMOVED, CLEAN, STARTED, RULES };
+/* KEY has a file's key in the pool as `size` and `used`, and follows its first
+ * FILLED.  Only the index of a job has it. */
+enum { FILLED = 1, REMOVED, CLEAN, STARTED, RULES, KEY };
 
 /* Flags of RULES, whose `size` is the group, `used` its quota, and `first` the
  * limit on replicas.  It comes before the first FILLED of its file too, so that
@@ -124,6 +126,20 @@ static void queue_rules(struct buffer *b, const struct entry *e)
 	queue(b, &r, NULL);
 }
 
+static void queue_key(struct buffer *b, const struct entry *e)
+{
+	const struct record r = {
+		.kind = KEY,
+		.seq = e->seq,
+		.file = e->node.id,
+		.size = e->key.high,
+		.used = e->key.low,
+	};
+
+	if (pool_key_is_set(e->key))
+		queue(b, &r, NULL);
+}
+
 static void queue_marker(struct buffer *b, uint8_t kind)
 {
 	queue(b, &(struct record){ .kind = kind }, NULL);
@@ -134,6 +150,13 @@ void index_filled_locked(struct entry *e, uint64_t first, uint64_t n)
 	if (e->n_present == n && rules_any(e))
 		queue_rules(&e->dir->pending, e);
 	queue_filled(&e->dir->pending, e, first, n);
+	if (e->n_present == n)
+		index_key_locked(e);
+}
+
+void index_key_locked(const struct entry *e)
+{
+	queue_key(&e->dir->pending, e);
 }
 
 void index_rules_locked(const struct entry *e)
@@ -159,7 +182,8 @@ void index_removed_locked(const struct entry *e)
 
 uint64_t index_record_bytes(const struct entry *e)
 {
-	return (e->n_runs + rules_any(e)) * sizeof(struct record) +
+	return (e->n_runs + rules_any(e) + pool_key_is_set(e->key)) *
+		       sizeof(struct record) +
 	       e->n_present * sizeof(uint32_t);
 }
 
@@ -190,6 +214,7 @@ static void queue_entry(struct buffer *b, const struct entry *e)
 		to = entry_next_page(e, from, false);
 		queue_filled(b, e, from, to - from);
 	}
+	queue_key(b, e);
 }
 
 void index_replace_locked(const struct entry *e)
@@ -485,6 +510,17 @@ static void read_rules(struct dir *d, const struct record *r)
 		rules_change_locked(e, &d->ahead.rules);
 }
 
+static void read_key(struct dir *d, const struct record *r)
+{
+	struct entry *e = map_get(&d->store->files, r->file);
+
+	if (!e || e->dir != d || e->seq != r->seq)
+		return;
+	d->live_bytes -= index_record_bytes(e);
+	e->key = (struct pool_key){ r->size, r->used };
+	d->live_bytes += index_record_bytes(e);
+}
+
 static void read_record(struct dir *d, const struct record *r, bool *clean)
 {
 	*clean = r->kind == CLEAN;
@@ -496,6 +532,8 @@ static void read_record(struct dir *d, const struct record *r, bool *clean)
 		read_removed(d, r);
 	else if (r->kind == RULES)
 		read_rules(d, r);
+	else if (r->kind == KEY)
+		read_key(d, r);
 }
 
 /* A whole, undamaged record at `at`, aligned into *r, which is `room` long;

@@ -26,6 +26,8 @@ void index_close(struct dir *d, bool clean);
 
 /* Pages of `e` are present now: `n` chunks from `first` on. */
 void index_filled_locked(struct entry *e, uint64_t first, uint64_t n);
+/* It has pages, and has got another key in the pool. */
+void index_key_locked(const struct entry *e);
 /* Other rules hold for it. */
 void index_rules_locked(const struct entry *e);
 /* It has pages, and takes another number of bytes on disk than was said. */

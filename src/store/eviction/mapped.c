@@ -55,6 +55,11 @@ static bool mapped_is_open_elsewhere(int fd)
 	return mapped_try_lease(fd) == -EAGAIN && mapped_has_local_leases(fd);
 }
 
+bool mapped_is_only_descriptor(int fd)
+{
+	return mapped_has_exact_leases(fd) && !mapped_try_lease(fd);
+}
+
 bool mapped_is_surely_closed(struct entry *e)
 {
 	const int fd = entry_open_file(e, O_RDONLY);
@@ -62,7 +67,7 @@ bool mapped_is_surely_closed(struct entry *e)
 
 	if (fd < 0)
 		return false;
-	closed = mapped_has_exact_leases(fd) && !mapped_try_lease(fd);
+	closed = mapped_is_only_descriptor(fd);
 	close(fd);
 	return closed;
 }

@@ -9,8 +9,9 @@
  * The pages are forgotten at once.  Their space passes to a doomed entry, the
  * tail, whose removal punches a hole.  The file takes no fills until then.
  *
- * Failures: if the hole cannot be punched, the whole file is evicted.  After a
- * crash, the checksums reveal a hole whose record was lost.
+ * Failures: if the hole cannot be punched, or other jobs share the file, the
+ * whole file is evicted.  After a crash, the checksums reveal a hole whose
+ * record was lost.
  */
 
 #include <assert.h>
@@ -111,9 +112,7 @@ void tail_remove(struct entry *tail, struct list *gone)
 
 	index_flush(e->dir);
 	if (fd >= 0) {
-		punched = !fallocate(fd,
-				     FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-				     (off_t)from, (off_t)(end - from)) &&
+		punched = sharing_punch(e, fd, from, end - from) &&
 			  !fstat(fd, &st);
 		close(fd);
 	}
@@ -121,7 +120,9 @@ void tail_remove(struct entry *tail, struct list *gone)
 	dir_forget_locked(tail);
 	e->cut_at = 0;
 	if (!e->doomed && punched) {
-		entry_resize_locked(e, entry_disk_bytes(e->size, &st));
+		entry_resize_locked(e,
+				    sharing_charge_locked(
+					    e, entry_disk_bytes(e->size, &st)));
 		index_resized_locked(e);
 	} else if (!e->doomed) {
 		dir_evict_locked(e, gone);

@@ -116,7 +116,7 @@ static int open_files(struct move *m)
 			check_failed(m->from, m->from_fd, 0);
 		return m->from_fd;
 	}
-	m->to_fd = entry_create_file(m->to);
+	m->to_fd = entry_create_file(m->to, 0);
 	if (m->to_fd < 0 && !is_shortage(m->to_fd))
 		dir_failed(m->dir, m->to_fd, "write");
 	return m->to_fd < 0 ? m->to_fd : 0;

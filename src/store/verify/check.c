@@ -34,6 +34,7 @@ void check_bad(struct entry *e, uint64_t offset)
 	list_init(&gone);
 	mutex_lock(&d->store->mutex);
 	first = !e->doomed;
+	e->is_damaged = true;
 	granted = e->grants > 0 && first;
 	d->store->totals.corrupt += first;
 	if (first)

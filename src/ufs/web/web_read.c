@@ -41,6 +41,7 @@ int web_read_check(struct web_op *op)
 	ufs_stat_file(&req->stat, (uint64_t)f->size, f->mtime_s);
 	req->stat.version = *req->version;
 	req->stat.unsettled = unsettled;
+	req->stat.weak = f->weak;
 	return 0;
 }
 

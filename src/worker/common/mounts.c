@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
 #include "security/keyring.h"
+#include "store/cache/sharing.h"
 #include "worker/common/storage_watch.h"
 
 #define LOG_MODULE "worker"
@@ -161,6 +162,8 @@ static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
 	env.n_options = n;
 	if (!rv)
 		rv = ufs_spread_open(&out->spread, &env, uri, &how, err);
+	if (!rv && store_pool(mounts->env->store) >= 0)
+		ufs_identity_init(&out->identity, uri, options, n);
 	free_options(options, n);
 	free(uri);
 	return rv;
@@ -169,6 +172,7 @@ static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
 static void mount_free(struct open_mount *m)
 {
 	ufs_spread_close(m->spread);
+	ufs_identity_close(&m->identity);
 	free(m);
 }
 
@@ -382,6 +386,22 @@ schema_throttled_mount_array open_mounts_throttled(
 			out[n++] = (struct throttled_mount){ m->id, ms };
 	}
 	return (schema_throttled_mount_array){ out, n };
+}
+
+struct pool_key mount_pool_key(const struct open_mount *m, const char *path,
+			       const struct ufs_version *version, uint64_t size)
+{
+	const struct ufs_version v =
+		ufs_identity_version(&m->identity, version);
+	struct pool_key key = { 0 };
+	char *name;
+
+	if (!v.len)
+		return key;
+	name = mem_printf("%s%s", m->identity.root, path);
+	key = pool_key_make(name, v.bytes, v.len, size);
+	free(name);
+	return key;
 }
 
 bool mount_is_snapshot(const struct open_mounts *mounts, uint32_t id)

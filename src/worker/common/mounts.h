@@ -7,6 +7,8 @@
 #pragma once
 
 #include "core/policy/storage_window.h"
+#include "store/store.h"
+#include "ufs/identity.h"
 #include "ufs/ufs_spread.h"
 #include "worker/common/env.h"
 #include "worker/common/read_limits.h"
@@ -16,6 +18,7 @@ struct open_mount {
 	struct ufs_spread *spread; /* for reads of file contents */
 	struct ufs *ufs;           /* its primary instance */
 	struct ufs_throttling throttling;
+	struct ufs_identity identity; /* zeros unless the store has a pool */
 	unsigned users;
 	uint64_t digest; /* of the URI and the options */
 	/* When the master was last asked for newer credentials, and the number
@@ -107,6 +110,11 @@ schema_throttled_mount_array open_mounts_throttled(
 /* The result stays valid until open_mounts_close(), even if the mount is not
  * open. */
 struct mount_traffic *mount_traffic(struct open_mounts *mounts, uint32_t id);
+
+/* Returns an object's key in the pool, or zeros if it must not be shared. */
+struct pool_key mount_pool_key(const struct open_mount *m, const char *path,
+			       const struct ufs_version *version,
+			       uint64_t size);
 
 /* Returns false if the mount is not open. */
 bool mount_is_snapshot(const struct open_mounts *mounts, uint32_t id);

@@ -73,9 +73,9 @@ void accounting_note_arrival(const struct fetch *fetch)
 	struct file *f = fetch->file;
 
 	if (fetch->source == SOURCE_UFS) {
-		metric_add(METRIC_fetched_bytes, fetch->len - fetch->kept);
+		metric_add(METRIC_fetched_bytes, fetch_gap(fetch));
 		mount_counts_add(&f->fetcher->env->mount_counts, f->mount,
-				 MOUNT_FETCHED_BYTES, fetch->len - fetch->kept);
+				 MOUNT_FETCHED_BYTES, fetch_gap(fetch));
 	}
 	if (fetch->background || fetch->load)
 		f->hits_due += fetch->len;

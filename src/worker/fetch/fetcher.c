@@ -17,6 +17,7 @@ void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 	readahead_init(fetcher);
 	in_use_init(fetcher);
 	fetches_open(fetcher);
+	pool_sources_open(fetcher);
 	prefetch_open(fetcher);
 }
 
@@ -43,6 +44,7 @@ void fetcher_close(struct fetcher *fetcher)
 	info_cache_close(&fetcher->infos);
 	in_use_close(fetcher);
 	fetches_close(fetcher);
+	pool_sources_close(fetcher);
 	history_close(&fetcher->history);
 	refetches_close(&fetcher->refetches);
 }

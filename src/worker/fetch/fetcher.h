@@ -9,6 +9,7 @@
  *	sources.h          choice of a peer, a draft or the storage
  *	broadcast_fetch.h  receiving in a chain broadcast
  *	duplicates.h       cached files of other mounts with the same bytes
+ *	pool_source.h      cached files of other jobs
  *	draft_reader.h     reading bytes that are not persisted yet
  *	readahead.h        read-ahead, with streams.h and sweep.h
  *	prefetch.h         read-ahead that a client requests
@@ -32,6 +33,7 @@
 #include "worker/fetch/in_use.h"
 #include "worker/fetch/info_cache.h"
 #include "worker/fetch/memory.h"
+#include "worker/fetch/pool_source.h"
 #include "worker/fetch/prefetch.h"
 #include "worker/fetch/quota_throttle.h"
 #include "worker/fetch/readahead.h"
@@ -70,6 +72,7 @@ struct fetcher {
 	struct file_table files;
 	struct info_cache infos;
 	struct fetches fetches;
+	struct pool_sources pool;
 	struct readahead readahead;
 	struct streams streams;
 	struct prefetch_queue prefetch;

@@ -168,6 +168,7 @@ static void fetch_end(struct fetch *fetch, int code, const struct err *err)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 
+	pool_source_end(fetch);
 	fetch->state = FETCH_ENDED;
 	list_remove(&fetch->queue);
 	list_remove(&fetch->link);
@@ -229,6 +230,7 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 		return;
 	}
 	fetch_get(fetch);
+	pool_source_end(fetch);
 	fetch->state = FETCH_KEPT;
 	fetch->outcome = outcome;
 	fetch->kept_until_ms = loop_now_ms(fetcher->loop) + KEEP_MS;
@@ -636,6 +638,7 @@ static void fetch_fill(struct fetch *fetch)
 		.offset = fetch->offset,
 		.buf = fetch->buf,
 		.len = fetch->len,
+		.key = pool_source_key(fetch),
 		.load = fetch->load,
 		.purpose = fetch->preload && !fetch->load && !fetch->use.read_ms
 				   ? STORE_FOR_PRELOAD

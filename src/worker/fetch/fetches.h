@@ -58,6 +58,7 @@ struct fetch {
 	/* Bytes that the next source must not overwrite, as they may be being
 	 * sent. */
 	size_t kept;
+	size_t kept_tail; /* bytes at the end that the pool has supplied */
 	enum read_source source;
 	bool needs_storage;  /* The source is the storage, or waits for it. */
 	struct list waiting; /* struct fetch_wait */
@@ -87,6 +88,11 @@ struct fetch {
 	bool background; /* A load job started the fetch. */
 	bool preload;    /* An automatic preload did, as `background` work. */
 	_Atomic bool awaited; /* A program has waited for it. */
+
+	/* See pool_source.h, and ufs_identity_needs_read(). */
+	struct pool_source *pool;
+	struct pool_key key;
+	bool key_needs_read;
 
 	/* The peers that were tried. */
 	uint32_t asked[PEERS_ASKED];
@@ -156,6 +162,12 @@ struct fetches {
 	bool short_of_memory;
 	bool stopped; /* New fetches are cancelled at once. */
 };
+
+/* Returns how many bytes the storage has to supply. */
+static inline size_t fetch_gap(const struct fetch *fetch)
+{
+	return fetch->len - fetch->kept - fetch->kept_tail;
+}
 
 /* Returns the fetch that covers the offset `at`, or NULL. */
 struct fetch *fetch_find(const struct file *f, uint64_t at);

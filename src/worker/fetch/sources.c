@@ -2,11 +2,11 @@
  * Finds the bytes of a range that this worker is fetching.
  *
  * The workers that may cache the range are tried one after another, then those
- * that may cache a duplicate (duplicates.h), and then the storage.  Bytes from
- * the storage reach readers as they arrive, and a peer's only when complete.  A
- * file that several hosts read at once tries a chain broadcast first
- * (broadcast_fetch.h).  For an unpersisted file, its draft replaces the
- * storage, and is tried first if it is on this worker.
+ * that may cache a duplicate (duplicates.h), then other jobs (pool_source.h),
+ * and then the storage.  Bytes from the storage reach readers as they arrive,
+ * and a peer's only when complete.  A file that several hosts read at once
+ * tries a chain broadcast first (broadcast_fetch.h).  For an unpersisted file,
+ * its draft replaces the storage, and is tried first if it is on this worker.
  *
  * Failures:
  * - A peer fails: the next peer is tried, and then the storage.
@@ -207,13 +207,17 @@ static void source_next(struct fetch *fetch)
 	}
 	if (!peer && source_read_duplicate(fetch))
 		return;
-	if (!peer) {
-		fetch->source = SOURCE_UFS;
-		fetch->needs_storage = true;
-		source_read_storage(fetch);
-		return;
-	}
-	source_read_peer(fetch, peer, f->id);
+	if (peer)
+		source_read_peer(fetch, peer, f->id);
+	else
+		pool_source_start(fetch);
+}
+
+void source_use_storage(struct fetch *fetch)
+{
+	fetch->source = SOURCE_UFS;
+	fetch->needs_storage = true;
+	source_read_storage(fetch);
 }
 
 void source_continue(struct fetch *fetch)
@@ -279,9 +283,9 @@ static void source_prepare_read(struct fetch *fetch)
 		.path = fetch->tried.path,
 		.offset = fetch->offset + fetch->kept,
 		.buf = fetch->buf + fetch->kept,
-		.len = fetch->len - fetch->kept,
+		.len = fetch_gap(fetch),
 		.version = &fetch->tried.version,
-		.whole = fetch->len - fetch->kept == f->length,
+		.whole = fetch_gap(fetch) == f->length,
 		.background = fetch_is_background(fetch),
 		.awaited = &fetch->awaited,
 		.progress = on_ufs_progress,
@@ -336,7 +340,7 @@ static bool source_await_limit(struct fetch *fetch)
 		fetch->admitted = false;
 		return false;
 	}
-	fetch->limited = (struct limited_read){ .len = fetch->len - fetch->kept,
+	fetch->limited = (struct limited_read){ .len = fetch_gap(fetch),
 						.awaited = &fetch->awaited,
 						.admitted = on_admitted };
 	if (!read_limits_wait(&f->fetcher->mounts->limits, f->mount,
@@ -497,7 +501,7 @@ static int source_check_length(struct fetch *fetch, ssize_t n)
 	fetch->unsettled |= req->stat.unsettled;
 	if (n < 0)
 		return (int)n;
-	if ((size_t)n < fetch->len - fetch->kept)
+	if ((size_t)n < fetch_gap(fetch))
 		return err_set(
 			&req->err, ERR_CHANGED,
 			"%s: the file in the storage ends at byte %" PRIu64
@@ -756,6 +760,9 @@ static bool source_read_store(struct fetch *fetch, uint64_t id)
  * meanwhile. */
 static void source_retry(struct fetch *fetch)
 {
+	pool_source_end(fetch);
+	fetch->key = (struct pool_key){ 0 };
+	fetch->kept_tail = 0;
 	fetch->n_asked = fetch->duplicate_step = 0;
 	fetch->tried.at_next = false;
 	if (!source_read_store(fetch, fetch->file->id))

@@ -17,6 +17,8 @@ void source_start(struct fetch *fetch);
 /* Continues with the next source, after one has failed to deliver the whole
  * range. */
 void source_continue(struct fetch *fetch);
+/* Reads the rest from the storage, because no cache has it. */
+void source_use_storage(struct fetch *fetch);
 /* Makes the fetch fail soon, unless it completes first. */
 void source_cancel(struct fetch *fetch);
 /* The peer is unreachable: moves its fetches to other sources. */

@@ -119,7 +119,7 @@ def test_a_killed_job_without_leftovers_passes_its_cache_on(job, s3):
     interrupt(job, s3, "")
     element(job, 1).run("true")
     assert "warning" not in job.errors
-    assert len(list(job.dir.glob("cache/*/*"))) == 1
+    assert len(list(job.dir.glob("cache/*/*-??????"))) == 1
 
 
 def test_a_job_waits_in_a_later_pass(job, s3):

@@ -166,7 +166,7 @@ def test_several_storages_share_a_cache(job, bucket):
                        "--cache-size", "1GB") == "input"
         assert bucket.proxy.gets() == (out == "run7")
         assert stored(bucket, out + "/f") == b"input"
-    assert len(list(job.dir.glob("cache/*/*"))) == 1
+    assert len(list(job.dir.glob("cache/*/*-??????"))) == 1
 
 
 def test_leftovers_of_several_storages(job, bucket):

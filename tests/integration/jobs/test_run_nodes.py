@@ -102,7 +102,7 @@ class Site:
         return self.dir / ("cache%d" % host) / ("long" * 30)
 
     def slots(self, host):
-        return list(self.cache(host).glob("*/*"))
+        return list(self.cache(host).glob("*/*-??????"))
 
     def put(self, name, content):
         self.s3.put_object(Bucket=self.bucket.name, Key=name, Body=content)

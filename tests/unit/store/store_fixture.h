@@ -14,6 +14,7 @@ struct fixture {
 	struct store *store;
 	char *dir; /* of the cache: below the fresh directory */
 	char *parent;
+	char *pool; /* or NULL */
 	uint64_t capacity, block_size, page_cache_bytes;
 	const char *evictor;
 	uint64_t idle_ms;
@@ -25,6 +26,7 @@ struct fixture {
 	uint32_t mount;           /* likewise */
 	struct evict_place place;
 	enum store_purpose purpose;
+	struct pool_key key;
 	enum store_refusal refusal; /* of the last request */
 	uint64_t let_go[64];
 	size_t n_let_go;

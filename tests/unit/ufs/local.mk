@@ -41,6 +41,7 @@ check_PROGRAMS += \
 	%D%/s3/test_ufs_s3 \
 	%D%/s3/test_xml_repair \
 	%D%/test_ufs_links \
+	%D%/test_identity \
 	%D%/test_ufs_option \
 	%D%/test_ufs_parts \
 	%D%/test_ufs_spread \
@@ -99,6 +100,7 @@ check_PROGRAMS += \
 %C%_test_ufs_spread_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=clock_gettime,--wrap=uv_now
 %C%_test_ufs_parts_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_test_identity_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_test_ufs_option_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_web_test_ufs_web_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_web_test_web_names_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

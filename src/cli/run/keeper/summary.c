@@ -50,6 +50,8 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 					   "acached_fuse_busy_seconds_sum"));
 	} else if (strcmp(role, "worker") == 0) {
 		s->workers++;
+		s->shared_bytes += (uint64_t)summary_metric(
+			text, "acached_pool_read_bytes_total");
 		s->fetched_bytes += (uint64_t)summary_metric(
 			text, "acached_fetched_bytes_total");
 	} else {
@@ -95,13 +97,13 @@ void summary_collect(struct summary *s, const char *state_dir, const char *role)
 char *summary_encode(const struct summary *s)
 {
 	_Static_assert(JOB_S3_COUNTERS == 5, "encode and merge all counters");
-	return mem_printf("%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-			  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-			  " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64,
-			  s->read_bytes, s->fetched_bytes, s->persisted_bytes,
-			  s->wait_ms, s->mountpoints, s->workers, s->s3[0],
-			  s->s3[1], s->s3[2], s->s3[3], s->throttled_ms,
-			  s->s3[4]);
+	return mem_printf(
+		"%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+		" %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
+		" %" PRIu64 " %" PRIu64 " %" PRIu64,
+		s->read_bytes, s->fetched_bytes, s->persisted_bytes, s->wait_ms,
+		s->mountpoints, s->workers, s->s3[0], s->s3[1], s->s3[2],
+		s->s3[3], s->throttled_ms, s->s3[4], s->shared_bytes);
 }
 
 void summary_merge(struct summary *s, const char *line)
@@ -120,7 +122,8 @@ void summary_merge(struct summary *s, const char *line)
 			return;
 	}
 	sum.throttled_ms = MAX(sum.throttled_ms, strtoull(line, &end, 10));
-	sum.s3[4] += strtoull(end, NULL, 10);
+	sum.s3[4] += strtoull(end, &end, 10);
+	sum.shared_bytes += strtoull(end, NULL, 10);
 	*s = sum;
 }
 
@@ -133,8 +136,14 @@ char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 	const uint64_t wait_ms =
 		s->mountpoints ? s->wait_ms / MIN(s->mountpoints, nodes) : 0;
 	char read[32], fetched[32], persisted[32], who[32] = "";
-	char throttled[80] = "";
+	char throttled[80] = "", shared[96] = "", size[32];
 
+	text_size(size, sizeof(size), s->shared_bytes);
+	if (s->shared_bytes)
+		snprintf(
+			shared, sizeof(shared),
+			"acached: %s came from the caches of your other jobs\n",
+			size);
 	if (s->throttled_ms >= 1000)
 		snprintf(throttled, sizeof(throttled),
 			 "acached: the storage throttled requests for %.1f s\n",
@@ -146,18 +155,18 @@ char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 		return mem_printf("acached: read %s through the cache, which "
 				  "fetched %s from the storage\n"
 				  "acached: waited %.1f s to start, and %.1f s "
-				  "to finish\n%s%s",
+				  "to finish\n%s%s%s",
 				  read, fetched, (double)start_ms / 1000,
-				  (double)end_ms / 1000, throttled,
+				  (double)end_ms / 1000, shared, throttled,
 				  is_complete ? "" : INCOMPLETE);
 	if (nodes > 1)
 		snprintf(who, sizeof(who), "%u nodes ", nodes);
 	return mem_printf("acached: %sread %s, fetched %s from the storage, "
 			  "and wrote %s to it\n"
 			  "acached: waited %.1f s to start, %.1f s%s for "
-			  "files, and %.1f s to finish\n%s%s",
+			  "files, and %.1f s to finish\n%s%s%s",
 			  who, read, fetched, persisted,
 			  (double)start_ms / 1000, (double)wait_ms / 1000,
 			  nodes > 1 ? " per node" : "", (double)end_ms / 1000,
-			  throttled, is_complete ? "" : INCOMPLETE);
+			  shared, throttled, is_complete ? "" : INCOMPLETE);
 }

@@ -14,7 +14,8 @@
 /* Initialize to zero. */
 struct summary {
 	uint64_t read_bytes, fetched_bytes, persisted_bytes;
-	uint64_t wait_ms; /* summed over the mountpoints */
+	uint64_t shared_bytes; /* taken from the caches of other jobs */
+	uint64_t wait_ms;      /* summed over the mountpoints */
 	uint64_t mountpoints, workers, masters; /* that have answered */
 	uint64_t s3[JOB_S3_COUNTERS];
 	uint64_t throttled_ms; /* the longest of any process */

@@ -1,0 +1,27 @@
+/*
+ * Shares the cached files of a job with other jobs, through the pool
+ * (store/pool/pool.h).  A fill with a key shares its file by itself.
+ *
+ * The requests follow the rules of store.h.
+ */
+#pragma once
+
+#include "store/pool/pool.h"
+#include "store/store.h"
+
+/* Returns the descriptor of the store's pool, or -1 if it has none.  The calls
+ * below need a pool. */
+int store_pool(const struct store *s);
+
+struct store_pool_read {
+	struct store_req req; /* loop, key, file_size, offset, len and buf */
+	struct pool_found found;
+};
+
+/* Runs pool_read() on a disk thread.  The result is `found.head`. */
+void store_read_pool(struct store *s, struct store_pool_read *r,
+		     store_done_fn done);
+
+/* Publishes the cached pages of `req->file` under `req->key`, which replaces
+ * any earlier key.  The result is 0, or a code if the file stays private. */
+void store_share(struct store *s, struct store_req *req, store_done_fn done);

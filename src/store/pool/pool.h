@@ -1,0 +1,70 @@
+/*
+ * The *pool*: a directory in which the cached files of an account's jobs on one
+ * node have a second name, by object and version.
+ *
+ * XX/KEY is a sparse file, and a job's backing file is a hard link to it.  A
+ * page is *published* once its checksum is recorded: in an extended attribute
+ * if the file is small, and otherwise in XX/KEY.sums.  Readers verify every
+ * page.  So nothing is synced, a crash or a race causes only a miss, and any
+ * process may remove any name at any time.
+ *
+ * All calls are for any thread, and may wait for the disk.  None waits for
+ * another process.
+ */
+#pragma once
+
+#include <sys/stat.h>
+
+#include "base/defs.h"
+#include "store/pool/pool_key.h"
+
+#define POOL_NAME "objects-1" /* beside the slots */
+#define POOL_SUMS ".sums"
+#define POOL_PAGE (UINT64_C(128) << 10)
+/* The checksums of a file up to this size fit into its inode. */
+#define POOL_SMALL (8 * POOL_PAGE)
+
+/* Whole pages of an object.  Its last page may be short. */
+struct pool_range {
+	struct pool_key key;
+	uint64_t size; /* of the object */
+	uint64_t offset, len;
+};
+
+/* The bytes found at the start of a range, and further ones at its end. */
+struct pool_found {
+	size_t head, tail;
+};
+
+enum pool_match {
+	POOL_SAME,
+	POOL_UNPUBLISHED, /* Some pages are, and the others are the same. */
+	POOL_DIFFERENT,   /* A page is published with another checksum. */
+};
+
+/* Creates the pool if need be, and returns its descriptor for the calls below.
+ * Fails if another account has access to it, or if its file system lacks
+ * links, locks or extended attributes. */
+int pool_open(const char *path) MUST_CHECK;
+
+/* Reads the published pages at both ends of a range into their places in
+ * `buf`, and verifies them.  It may overwrite the rest of `buf`. */
+struct pool_found pool_read(int pool, const struct pool_range *r, void *buf);
+
+/* Makes `path` a link to the key's file.  Returns 0 or -errno. */
+int pool_adopt(int pool, struct pool_key key, int dir, const char *path);
+/* Makes `path` the key's file.  Returns 0 or -errno, such as -EEXIST. */
+int pool_add(int pool, struct pool_key key, int dir, const char *path);
+/* Whether the key's file is a further link of the one that `st` describes. */
+bool pool_names(int pool, struct pool_key key, const struct stat *st);
+/* Removes the key's name and checksums.  Other links keep the bytes. */
+void pool_remove(int pool, struct pool_key key);
+
+/* These take the key's file as `fd`, and a CRC32C for each page of the range.
+ */
+void pool_publish(int pool, const struct pool_range *r, int fd,
+		  const uint32_t *sums);
+enum pool_match pool_compare(int pool, const struct pool_range *r, int fd,
+			     const uint32_t *sums);
+/* Forgets the checksums in a file that is about to get another key. */
+void pool_unpublish(int fd);

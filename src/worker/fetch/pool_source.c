@@ -1,0 +1,313 @@
+/*
+ * Implements pool_source.h.
+ *
+ * A fetch claims its range (store/pool/claims.h), and then reads the pool.  The
+ * storage is asked only for the part between the pages that were found.  If
+ * another job has the claim, the fetch waits until that ends, and reads the
+ * pool again.  It waits a second time only if the first wait has brought pages.
+ * Otherwise jobs with full caches would take turns.
+ *
+ * Failures:
+ * - The other job is frozen, or its request stalls: its claim expires.
+ * - The disk stalls: the read is abandoned, and no fetch uses the pool until it
+ *   has ended.
+ */
+
+#include "worker/fetch/pool_source.h"
+
+#include <assert.h>
+#include <errno.h>
+#include <stdlib.h>
+#include <sys/param.h>
+
+#include "base/mem.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/memory/buffer.h"
+#include "runtime/report/metrics.h"
+#include "store/cache/sharing.h"
+#include "worker/fetch/fetcher.h"
+#include "worker/fetch/sources.h"
+
+/* A disk has stalled if it ends no read for this long. */
+#define STALL_MS timeout_scaled(1000)
+
+enum {
+	/* A claim is not renewed after this time without a new byte. */
+	SILENT_MS = 3000,
+	WAIT_MAX_MS = 10000,
+	/* Polling adds at most this part to a wait. */
+	POLL_PART = 8,
+	POLL_MIN_MS = 2,
+	POLL_MAX_MS = 50,
+};
+
+enum pool_step {
+	POOL_OPENING,   /* the mount */
+	POOL_READING,   /* with the claim, unless `is_contested` */
+	POOL_WAITING,   /* for another job's claim to end */
+	POOL_REREADING, /* after that, without a claim */
+	POOL_MISSED,    /* Another source fills the range. */
+	POOL_ABANDONED, /* The read has no fetch, and owns the buffer. */
+};
+
+struct pool_source {
+	struct fetcher *fetcher;
+	struct fetch *fetch;
+	enum pool_step step;
+	struct claim claim;
+	struct store_pool_read read;
+	struct timer timer;
+	bool is_contested, may_wait;
+	size_t had; /* bytes that were found or had arrived at `since_ms` */
+	uint64_t since_ms;
+};
+
+/* The steps, in order. */
+static void pool_source_on_mount(struct mount_wait *wait, struct open_mount *m,
+				 int code, const struct err *err);
+static void pool_source_claim(struct pool_source *s);
+static void pool_source_read(struct pool_source *s, enum pool_step step);
+static void pool_source_on_stall(struct timer *t);
+static void pool_source_on_read(struct store_req *req, ssize_t result);
+static void pool_source_poll(struct timer *t);
+static void pool_source_missed(struct pool_source *s);
+static void pool_source_renew(struct timer *t);
+
+void pool_sources_open(struct fetcher *fetcher)
+{
+	fetcher->pool.is_open = store_pool(fetcher->store) >= 0;
+	if (fetcher->pool.is_open)
+		claims_open(&fetcher->pool.claims, store_pool(fetcher->store));
+}
+
+void pool_sources_close(struct fetcher *fetcher)
+{
+	if (fetcher->pool.is_open)
+		claims_close(&fetcher->pool.claims);
+}
+
+/* Whether the storage has the file's bytes at its path and version. */
+static bool pool_source_is_stored(const struct file *f)
+{
+	return !f->staged.draft && !f->changing && !f->replaced && !f->dropped;
+}
+
+void pool_source_start(struct fetch *fetch)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+	struct pool_source *s;
+
+	assert(!fetch->pool && !fetch->kept_tail);
+	if (!fetcher->pool.is_open || fetch->cancelled) {
+		source_use_storage(fetch);
+		return;
+	}
+	fetch->pool = s = mem_alloc(sizeof(*s));
+	*s = (struct pool_source){ fetcher, fetch, .may_wait = true };
+	list_init(&s->timer.link);
+	fetch->mount_wait.done = pool_source_on_mount;
+	mount_get(fetcher->mounts, &fetch->mount_wait, fetch->file->mount);
+}
+
+static void pool_source_on_mount(struct mount_wait *wait, struct open_mount *m,
+				 int code, const struct err *err)
+{
+	struct fetch *fetch = container_of(wait, struct fetch, mount_wait);
+	struct pool_source *s = fetch->pool;
+	const struct file *f = fetch->file;
+
+	if (m && m->id == f->mount && pool_source_is_stored(f)) {
+		fetch->key = mount_pool_key(m, f->path, &f->version, f->length);
+		fetch->key_needs_read = ufs_identity_needs_read(&m->identity);
+	}
+	if (m)
+		mount_put(m);
+	s->claim.range = (struct pool_range){ fetch->key, f->length,
+					      fetch->offset, fetch->len };
+	if (!m && code != -ENODEV)
+		fetch_failed(fetch, code, err);
+	else if (pool_key_is_set(fetch->key) && !fetch->kept &&
+		 !s->fetcher->pool.abandoned)
+		pool_source_claim(s);
+	else
+		source_use_storage(fetch);
+}
+
+/* Nobody should wait for a range that is unlikely to be cached. */
+static void pool_source_claim(struct pool_source *s)
+{
+	const struct claims *all = &s->fetcher->pool.claims;
+	const uint64_t period = claims_period();
+
+	if (s->fetch->is_home && !s->fetch->file->rules.never &&
+	    !s->fetcher->streams.refusing)
+		s->is_contested = !claim_take(all, &s->claim, period);
+	else
+		s->is_contested = claims_overlap(all, &s->claim.range, period);
+	pool_source_read(s, POOL_READING);
+}
+
+static void pool_source_read(struct pool_source *s, enum pool_step step)
+{
+	struct fetcher *fetcher = s->fetcher;
+
+	s->step = step;
+	s->read.req = (struct store_req){
+		.loop = fetcher->loop,
+		.key = s->fetch->key,
+		.file_size = s->claim.range.size,
+		.offset = s->fetch->offset,
+		.buf = s->fetch->buf,
+		.len = s->fetch->len,
+	};
+	loop_timer_start(fetcher->loop, &s->timer, STALL_MS,
+			 pool_source_on_stall);
+	store_read_pool(fetcher->store, &s->read, pool_source_on_read);
+}
+
+static void pool_source_on_stall(struct timer *t)
+{
+	struct pool_source *s = container_of(t, struct pool_source, timer);
+	struct fetcher *fetcher = s->fetcher;
+	struct fetch *fetch = s->fetch;
+
+	if (loop_now_ms(fetcher->loop) < fetcher->pool.read_ms + STALL_MS) {
+		loop_timer_start(fetcher->loop, t, STALL_MS,
+				 pool_source_on_stall);
+		return;
+	}
+	assert(!fetch->got); /* No reader uses the buffer. */
+	claim_release(&fetcher->pool.claims, &s->claim);
+	fetch->pool = NULL;
+	s->step = POOL_ABANDONED;
+	fetcher->pool.abandoned++;
+	env_hold(fetcher->env);
+	fetch->buf = buffer_get(fetch->len);
+	source_use_storage(fetch);
+}
+
+static void pool_source_free_abandoned(struct pool_source *s)
+{
+	struct fetcher *fetcher = s->fetcher;
+
+	buffer_put(s->read.req.buf, s->read.req.len);
+	free(s);
+	fetcher->pool.abandoned--;
+	env_release(fetcher->env);
+}
+
+static void pool_source_hit(struct pool_source *s)
+{
+	struct fetch *fetch = s->fetch;
+
+	metric_add(METRIC_pool_read_bytes, fetch->len);
+	pool_source_end(fetch);
+	fetch->source = SOURCE_LOCAL;
+	fetch_arrived(fetch);
+}
+
+static void pool_source_on_read(struct store_req *req,
+				ssize_t result ATTR_UNUSED)
+{
+	struct pool_source *s = container_of(req, struct pool_source, read.req);
+	const size_t found = s->read.found.head + s->read.found.tail;
+	struct loop *loop = s->fetcher->loop;
+
+	s->fetcher->pool.read_ms = loop_now_ms(loop);
+	loop_timer_stop(&s->timer);
+	if (s->step == POOL_ABANDONED) {
+		pool_source_free_abandoned(s);
+	} else if (found == req->len) {
+		pool_source_hit(s);
+	} else if (s->step == POOL_REREADING) {
+		s->may_wait = found > s->had;
+		pool_source_claim(s);
+	} else if (s->is_contested && s->may_wait) {
+		s->step = POOL_WAITING;
+		s->had = found;
+		s->since_ms = loop_now_ms(loop);
+		s->fetch->needs_storage = true;
+		pool_source_poll(&s->timer);
+	} else {
+		pool_source_missed(s);
+	}
+}
+
+static void pool_source_poll(struct timer *t)
+{
+	struct pool_source *s = container_of(t, struct pool_source, timer);
+	struct fetcher *fetcher = s->fetcher;
+	const uint64_t waited_ms = loop_now_ms(fetcher->loop) - s->since_ms;
+
+	assert(s->step == POOL_WAITING);
+	if (s->fetch->cancelled || fetcher->pool.abandoned ||
+	    waited_ms >= WAIT_MAX_MS)
+		pool_source_missed(s);
+	else if (!claims_overlap(&fetcher->pool.claims, &s->claim.range,
+				 claims_period()))
+		pool_source_read(s, POOL_REREADING);
+	else
+		loop_timer_start(
+			fetcher->loop, t,
+			MIN(POLL_MIN_MS + waited_ms / POLL_PART, POLL_MAX_MS),
+			pool_source_poll);
+}
+
+static void pool_source_missed(struct pool_source *s)
+{
+	const struct pool_found found = s->read.found;
+	struct fetch *fetch = s->fetch;
+
+	s->step = POOL_MISSED;
+	s->had = found.head;
+	s->since_ms = loop_now_ms(s->fetcher->loop);
+	if (s->claim.period)
+		pool_source_renew(&s->timer);
+	metric_add(METRIC_pool_read_bytes, found.head + found.tail);
+	fetch->kept = found.head;
+	fetch->kept_tail = found.tail;
+	fetch->source = SOURCE_LOCAL;
+	if (found.head)
+		fetch_progress(fetch, found.head);
+	source_use_storage(fetch);
+}
+
+static void pool_source_renew(struct timer *t)
+{
+	struct pool_source *s = container_of(t, struct pool_source, timer);
+	struct fetcher *fetcher = s->fetcher;
+	const uint64_t now_ms = loop_now_ms(fetcher->loop);
+
+	if (s->fetch->got > s->had) {
+		s->had = s->fetch->got;
+		s->since_ms = now_ms;
+	}
+	if (now_ms < s->since_ms + SILENT_MS &&
+	    claim_take(&fetcher->pool.claims, &s->claim, claims_period()))
+		loop_timer_start(fetcher->loop, t, CLAIM_PERIOD_MS / 4,
+				 pool_source_renew);
+	else
+		claim_release(&fetcher->pool.claims, &s->claim);
+}
+
+/* A relay does not report a weak version. */
+struct pool_key pool_source_key(const struct fetch *fetch)
+{
+	const bool is_doubtful =
+		fetch->unsettled || fetch->ufs.stat.weak ||
+		(fetch->storage.relay && fetch->key_needs_read);
+
+	return is_doubtful ? (struct pool_key){ 0 } : fetch->key;
+}
+
+void pool_source_end(struct fetch *fetch)
+{
+	struct pool_source *s = fetch->pool;
+
+	if (!s)
+		return;
+	claim_release(&s->fetcher->pool.claims, &s->claim);
+	loop_timer_stop(&s->timer);
+	free(s);
+	fetch->pool = NULL;
+}
