@@ -241,6 +241,16 @@ struct dir {
 	struct {
 		uint64_t limit, floor, lacked_ms;
 	} overdraft;
+	/* Of a job that has a collector (store/pool/ledger.h). */
+	struct {
+		int fd; /* or -1; it does not change */
+		uint64_t spare_files, quota_errors;
+		uint64_t traffic; /* store->disk_traffic at the last measurement
+				   */
+		uint64_t
+			unfreed; /* evicted bytes that other slots still link */
+		bool is_urgent;  /* A save may be waiting for the disk. */
+	} ledger;
 	uint64_t n_unverified;
 	bool sound; /* the last stop was clean, or all was compared since */
 	unsigned bad_reads; /* that failed with EIO */
@@ -421,12 +431,21 @@ void dir_lost(struct dir *d, const struct err *err);
 /* The disk has failed with `code`: out of service. */
 void dir_failed(struct dir *d, int code, const char *doing);
 
-/* free_space.c: updates disk_bytes, disk_full and withheld. */
-void free_space_measure(struct dir *d);
+/* free_space.c */
+void free_space_open_ledger(struct dir *d);
+/* Updates disk_bytes, disk_full and withheld.  Returns the bytes that can be
+ * cached once idle files have gone. */
+uint64_t free_space_measure(struct dir *d);
+/* Measures again if a job has filled much since the last time. */
+void free_space_follow_fills(struct dir *d);
+/* A write has failed with `code`. */
+void free_space_note_error(struct dir *d, int code);
+/* Whether the disk itself has room for `bytes` more of a job's drafts. */
+bool free_space_takes_draft(struct dir *d, uint64_t bytes);
 /* How many files to cache at most, if `room` of the disk's inodes are ours or
  * free. */
-uint64_t free_space_entry_limit(const struct store *s, const struct statvfs *st,
-				uint64_t room);
+uint64_t free_space_entry_limit_locked(const struct dir *d,
+				       const struct statvfs *st, uint64_t room);
 void free_space_init_overdraft(struct dir *d);
 /* What drafts can hope to take even beyond the capacity, or 0. */
 uint64_t free_space_overdraft_locked(const struct dir *d);

@@ -17,6 +17,7 @@
 #include <fcntl.h>
 #include <stdlib.h>
 #include <sys/param.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -319,21 +320,36 @@ uint64_t sharing_charge_locked(const struct entry *e, uint64_t on_disk)
 
 /* ---- removing ---- */
 
+/* A file that stays in the pool gets the time of its last use as its mtime, by
+ * which the collector orders it. */
 void sharing_release(struct entry *e)
 {
 	struct dir *d = e->dir;
+	struct timespec times[2] = { { .tv_nsec = UTIME_OMIT } };
+	struct stat st;
+	char path[40];
 	bool is_short;
 
 	assert(e->doomed && !e->users);
 	if (!pool_key_is_set(e->key))
 		return;
+	entry_path(e, path);
+	if (fstatat(d->fd, path, &st, AT_SYMLINK_NOFOLLOW) < 0)
+		return;
 	mutex_lock(&d->store->mutex);
-	is_short = d->withheld > 0;
+	is_short = d->withheld > 0 && !d->ledger.spare_files;
+	if (st.st_nlink > 2)
+		d->ledger.unfreed += e->used;
 	mutex_unlock(&d->store->mutex);
-	if (e->is_damaged)
-		sharing_withdraw(e, (nlink_t)-1);
-	else if (e->is_ours || is_short)
-		sharing_withdraw(e, 2);
+	times[1].tv_sec =
+		time(NULL) -
+		(time_t)((use_now_ms(d->store) - e->node.used_ms) / 1000);
+	if (e->is_damaged || (st.st_nlink <= 2 && (e->is_ours || is_short))) {
+		if (sharing_is_named(e, &st))
+			pool_remove(d->store->pool, e->key);
+	} else if (times[1].tv_sec > st.st_mtime) {
+		(void)utimensat(d->fd, path, times, AT_SYMLINK_NOFOLLOW);
+	}
 }
 
 /* A job that links the file after the check must wait for the lock, and then

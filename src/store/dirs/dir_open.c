@@ -24,6 +24,7 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/ioctl.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
@@ -34,6 +35,7 @@
 #include "runtime/threads/workpool_growing.h"
 #include "store/dirs/index.h"
 #include "store/disk.h"
+#include "store/pool/ledger.h"
 #include "store/tiers/medium.h"
 
 #define LOG_MODULE "store"
@@ -94,6 +96,7 @@ static int open_path(struct dir *d, struct err *err)
 	if (d->fd < 0)
 		return err_set(err, -errno, "%s: open: %m", d->path);
 	set_flags(d);
+	free_space_open_ledger(d);
 	d->in_memory = medium_is_memory(d->fd);
 	d->reads_direct = medium_suits_direct_reads(d->fd);
 	d->streams.window = medium_read_ahead(d->fd);
@@ -245,8 +248,10 @@ static void fit(struct dir *d)
 			 dir_used_locked(d), d->capacity);
 }
 
+/* For a job, all cached files of its account count as free space. */
 static int share_disk(struct dir *d, unsigned percent, struct err *err)
 {
+	const uint64_t cached = ledger_read(d->ledger.fd).advice.cached;
 	struct statvfs st;
 	uint64_t all, limit;
 
@@ -254,7 +259,8 @@ static int share_disk(struct dir *d, unsigned percent, struct err *err)
 		return 0;
 	if (fstatvfs(d->fd, &st) < 0)
 		return err_set(err, -errno, "%s: statvfs: %m", d->path);
-	all = (uint64_t)st.f_bavail * st.f_frsize + dir_used_locked(d);
+	all = (uint64_t)st.f_bavail * st.f_frsize +
+	      MAX(dir_used_locked(d), cached);
 	limit = d->in_memory ? memory_limit("") : UINT64_MAX;
 	d->capacity = (all < limit ? all : limit) / 100 * percent;
 	return 0;
@@ -267,7 +273,8 @@ void dir_fit(struct dir *d)
 	d->capacity += d->draft_bytes / 100 * d->percent;
 	tail_open(d);
 	fit(d);
-	if (d->store->min_free || d->store->min_free_percent) {
+	if (d->store->min_free || d->store->min_free_percent ||
+	    d->ledger.fd >= 0) {
 		free_space_measure(d);
 		free_space_init_overdraft(d);
 	}
@@ -293,7 +300,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	d->capacity = o->capacity;
 	d->percent = o->percent;
 	d->max_entries = d->entry_limit = UINT64_MAX;
-	d->fd = d->lock_fd = d->index_fd = -1;
+	d->fd = d->lock_fd = d->index_fd = d->ledger.fd = -1;
 	d->evictor = policy->create(s->idle_ms);
 	d->replicas = evictor_retain.create(s->idle_ms);
 	d->evictor->spare_memory = &s->spare_history;
@@ -382,6 +389,8 @@ void dir_close(struct dir *d)
 	buffer_close(&d->copied);
 	d->evictor->ops->destroy(d->evictor);
 	d->replicas->ops->destroy(d->replicas);
+	if (d->ledger.fd >= 0)
+		close(d->ledger.fd);
 	if (d->lock_fd >= 0)
 		close(d->lock_fd);
 	if (d->fd >= 0)

@@ -152,7 +152,7 @@ static int overdraw_space(struct log_files *f, uint64_t bytes, bool *never_fits)
 static int reserve_space(struct log_files *f, struct log_ends end,
 			 bool *never_fits)
 {
-	const uint64_t bytes = disk_bytes(end);
+	const uint64_t bytes = disk_bytes(end), before = f->charged;
 	struct dir *d = f->folder->dir;
 	struct buffer recalls = { 0 };
 	struct list gone;
@@ -176,7 +176,12 @@ static int reserve_space(struct log_files *f, struct log_ends end,
 	mutex_unlock(&d->store->mutex);
 	dir_remove_all(&gone);
 	space_recall_grants(d->store, &recalls);
-	return rv ? overdraw_space(f, bytes, never_fits) : 0;
+	if (rv)
+		return overdraw_space(f, bytes, never_fits);
+	if (free_space_takes_draft(d, bytes - before))
+		return 0;
+	draft_log_charge(f);
+	return -ENOSPC;
 }
 
 /* ---- placing the data ---- */
@@ -666,6 +671,8 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 		held_file_release(&f->held_data);
 	if (f->charged != disk_bytes(f->end))
 		draft_log_charge(f);
+	if (rv)
+		free_space_note_error(f->folder->dir, rv);
 	/* The disk may fill up before the directory reaches its capacity. */
 	if ((rv == -ENOSPC || rv == -EDQUOT) && r->head.n_pieces)
 		space_evict(f->folder->dir,

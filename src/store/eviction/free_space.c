@@ -13,6 +13,11 @@
  * filled the disk.  Drafts may then *overdraw* it, up to that share of the
  * whole disk.  They take half of the space that is kept free, which makes the
  * other caches shrink.  If none does, the capacity is the limit again.
+ *
+ * A job counts the idle files of its account as free space, since its collector
+ * removes them first.  Evicting a file that other jobs link frees nothing until
+ * they evict it too.  They all see the same shortage, and a draft waits for
+ * them.
  */
 
 #include "store/eviction/free_space.h"
@@ -28,13 +33,16 @@
 #include "store/dirs/file_io.h"
 #include "store/disk.h"
 #include "store/drafts/drafts.h"
+#include "store/pool/ledger.h"
 
 #define LOG_MODULE "store"
 #include "runtime/report/log.h"
 
-/* The cache may always use this part of the space that others leave, so that it
- * still works on a disk that is nearly full without it. */
-#define LEAST_PART 16
+/* A job measures the disk whenever it has filled this part of its capacity. */
+#define MEASURE_PART 64
+
+/* How much faster a job evicts while that frees nothing for a waiting save. */
+#define URGENT_FACTOR 4
 
 /* A disk on which others leave less is reported as full. */
 #define FULL_BYTES (UINT64_C(1) << 20)
@@ -53,52 +61,104 @@ static uint64_t disk_size_of(const struct statvfs *st)
 	       st->f_frsize;
 }
 
-static uint64_t free_space_kept(const struct store *s, uint64_t disk_size)
+static uint64_t free_space_kept(const struct dir *d, uint64_t disk_size)
 {
-	return s->min_free_percent ? disk_size / 100 * s->min_free_percent
-				   : s->min_free;
+	const struct store *s = d->store;
+	const uint64_t wanted = s->min_free_percent
+					? disk_size / 100 * s->min_free_percent
+					: s->min_free;
+
+	return d->ledger.fd < 0 ? wanted
+				: MAX(wanted, ledger_least_free(disk_size));
 }
 
-/* In bytes or in inodes. */
-static uint64_t free_space_limit(uint64_t keep, uint64_t room)
+uint64_t free_space_entry_limit_locked(const struct dir *d,
+				       const struct statvfs *st, uint64_t room)
 {
-	const uint64_t least = room / LEAST_PART;
-
-	if (!keep)
-		return UINT64_MAX;
-	return room - least > keep ? room - keep : least;
-}
-
-uint64_t free_space_entry_limit(const struct store *s, const struct statvfs *st,
-				uint64_t room)
-{
-	const uint64_t size = disk_size_of(st), kept = free_space_kept(s, size);
+	const uint64_t size = disk_size_of(st), kept = free_space_kept(d, size);
 	const double share = kept < size ? (double)kept / (double)size : 1;
 	const double inodes = (double)MIN(st->f_files, INT64_MAX);
+	const uint64_t keep = (uint64_t)(inodes * share);
 	const uint64_t limit =
-		free_space_limit((uint64_t)(inodes * share), room);
+		ledger_limit(keep - MIN(keep / 2, d->ledger.spare_files), room);
 
 	return MIN(limit, room);
 }
 
-void free_space_measure(struct dir *d)
+/* The ledger is in the slot, two levels above the default directory.  Its
+ * advice is outdated unless a collector has locked it. */
+void free_space_open_ledger(struct dir *d)
 {
-	uint64_t limit;
+	struct flock lock = { .l_type = F_WRLCK };
+	int fd;
+
+	if (!d->store->shares_disk)
+		return;
+	fd = openat(d->fd, "../../" LEDGER_NAME,
+		    O_RDWR | O_NOFOLLOW | O_CLOEXEC);
+	if (fd < 0)
+		return;
+	if (!fcntl(fd, F_OFD_GETLK, &lock) && lock.l_type != F_UNLCK)
+		d->ledger.fd = fd;
+	else
+		close(fd);
+}
+
+static void free_space_report(struct dir *d)
+{
+	struct ledger_report report;
+
+	if (d->ledger.fd < 0)
+		return;
+	mutex_lock(&d->store->mutex);
+	report = (struct ledger_report){
+		.capacity = d->capacity,
+		.bytes = d->entry_bytes,
+		.files = d->n_entries,
+		.quota_errors = d->ledger.quota_errors,
+		.is_limited = d->n_entries >= d->entry_limit ||
+			      (d->withheld &&
+			       dir_used_locked(d) > dir_limit_locked(d) / 2),
+	};
+	mutex_unlock(&d->store->mutex);
+	ledger_report(d->ledger.fd, &report);
+}
+
+void free_space_note_error(struct dir *d, int code)
+{
+	mutex_lock(&d->store->mutex);
+	d->ledger.quota_errors += code == -EDQUOT;
+	mutex_unlock(&d->store->mutex);
+}
+
+uint64_t free_space_measure(struct dir *d)
+{
+	const struct ledger_advice advice = ledger_read(d->ledger.fd).advice;
+	uint64_t limit, later, keep, used, available;
 	struct statvfs st;
 	bool warn;
 
 	if (fstatvfs(d->fd, &st) < 0 || !st.f_blocks)
-		return;
+		return UINT64_MAX;
+	available = (uint64_t)st.f_bavail * st.f_frsize;
+	keep = free_space_kept(d, disk_size_of(&st));
 	mutex_lock(&d->store->mutex);
-	d->disk_bytes =
-		dir_used_locked(d) + (uint64_t)st.f_bavail * st.f_frsize;
+	used = dir_used_locked(d);
+	d->ledger.spare_files = advice.spare_files;
+	d->ledger.is_urgent = available < keep / 4 * 3;
+	d->disk_bytes = used + available + advice.spare_bytes;
 	d->disk_full = d->disk_bytes < FULL_BYTES;
-	if ((uint64_t)st.f_bavail * st.f_frsize > d->overdraft.floor / 2 * 3)
+	if (available > d->overdraft.floor / 2 * 3)
 		d->overdraft.lacked_ms = 0;
-	limit = free_space_limit(free_space_kept(d->store, disk_size_of(&st)),
-				 d->disk_bytes);
+	limit = later = ledger_limit(keep, d->disk_bytes);
+	/* The cache stops growing while the collector is far behind. */
+	if (available < keep / 2)
+		limit = MIN(later, MAX(ledger_limit(keep, used + available),
+				       used + 2 * DIR_SLACK));
+	if (advice.ceiling)
+		limit = MIN(limit, advice.ceiling + used - d->entry_bytes);
 	d->withheld = limit < d->capacity ? d->capacity - limit : 0;
-	warn = d->withheld > 2 * d->withheld_logged;
+	warn = limit == later && d->withheld > 2 * d->withheld_logged;
 	if (warn)
 		d->withheld_logged = d->withheld;
 	mutex_unlock(&d->store->mutex);
@@ -107,12 +167,47 @@ void free_space_measure(struct dir *d)
 			 "disk free",
 			 "dir=%s limit=%" PRIu64 " capacity=%" PRIu64, d->path,
 			 limit, d->capacity);
+	free_space_report(d);
+	return later;
+}
+
+void free_space_follow_fills(struct dir *d)
+{
+	const uint64_t traffic = d->store->disk_traffic;
+	bool is_due;
+
+	if (d->ledger.fd < 0)
+		return;
+	mutex_lock(&d->store->mutex);
+	is_due = traffic > d->ledger.traffic + d->capacity / MEASURE_PART;
+	if (is_due)
+		d->ledger.traffic = traffic;
+	mutex_unlock(&d->store->mutex);
+	if (is_due)
+		free_space_measure(d);
+}
+
+/* The rest is for the journals, whose masters stop on a full disk. */
+bool free_space_takes_draft(struct dir *d, uint64_t bytes)
+{
+	uint64_t available, floor;
+	struct statvfs st;
+
+	if (d->ledger.fd < 0 || fstatvfs(d->fd, &st) < 0 || !st.f_blocks)
+		return true;
+	available = (uint64_t)st.f_bavail * st.f_frsize;
+	floor = ledger_least_free(disk_size_of(&st)) / 2;
+	mutex_lock(&d->store->mutex);
+	floor = MIN(floor, (available + d->draft_bytes) / LEDGER_LEAST_PART);
+	mutex_unlock(&d->store->mutex);
+	return available >= floor + bytes;
 }
 
 /* statvfs() does not show a user's quota, so only a write can tell. */
 static bool free_space_probe(const struct dir *d)
 {
-	const uint64_t wanted = MIN(PROBE_BYTES, d->capacity / LEAST_PART + 1);
+	const uint64_t wanted =
+		MIN(PROBE_BYTES, d->capacity / LEDGER_LEAST_PART + 1);
 	const uint64_t bytes = MIN(wanted, rlimits_file_size());
 	struct statvfs st;
 	bool fits;
@@ -144,9 +239,14 @@ static ssize_t free_space_work(struct task *t)
 	excess = space_excess_locked(d);
 	if (!d->withheld)
 		excess.bytes = 0;
+	if (excess.bytes && d->ledger.is_urgent)
+		excess.bytes += URGENT_FACTOR * d->ledger.unfreed;
+	d->ledger.unfreed = 0;
 	is_full = d->service == NO_FILLS;
 	mutex_unlock(&d->store->mutex);
 	space_evict(d, excess);
+	if (excess.bytes)
+		free_space_report(d);
 	if (is_full && free_space_probe(d))
 		dir_resume_fills(d);
 	return 0;
@@ -159,9 +259,10 @@ void store_measure_disks(struct store *s)
 			dir_start_chore(d->measurer, free_space_work);
 }
 
-static int free_space_check_locked(const struct dir *d, struct err *err)
+static int free_space_check_locked(const struct dir *d, uint64_t most,
+				   struct err *err)
 {
-	const uint64_t limit = MIN(dir_limit_locked(d), d->disk_bytes);
+	const uint64_t limit = MIN(most, d->disk_bytes);
 	char possible[32], wanted[32], room[32];
 
 	if (!d->disk_bytes || limit >= d->capacity)
@@ -173,9 +274,10 @@ static int free_space_check_locked(const struct dir *d, struct err *err)
 		       "%s can cache only %s instead of %s, because its disk "
 		       "has %s available%s",
 		       d->path, possible, wanted, room,
-		       d->withheld ? ", and worker.min-free keeps the rest "
-				     "free for other programs"
-				   : "");
+		       d->store->min_free || d->store->min_free_percent
+			       ? ", and worker.min-free keeps the rest "
+				 "free for other programs"
+			       : "");
 }
 
 int store_check_capacity(struct store *s, struct err *err)
@@ -183,9 +285,10 @@ int store_check_capacity(struct store *s, struct err *err)
 	int rv = 0;
 
 	for (struct dir *d = s->dirs; !rv && d < s->dirs + s->n_dirs; d++) {
-		free_space_measure(d);
+		const uint64_t most = free_space_measure(d);
+
 		mutex_lock(&s->mutex);
-		rv = free_space_check_locked(d, err);
+		rv = free_space_check_locked(d, most, err);
 		mutex_unlock(&s->mutex);
 	}
 	return rv;
@@ -201,8 +304,7 @@ void free_space_init_overdraft(struct dir *d)
 	if (!d->store->shares_disk || d->in_memory || fstatvfs(d->fd, &st) < 0)
 		return;
 	size = disk_size_of(&st);
-	d->overdraft.floor =
-		MIN(free_space_kept(d->store, size), d->disk_bytes) / 2;
+	d->overdraft.floor = MIN(free_space_kept(d, size), d->disk_bytes) / 2;
 	d->overdraft.limit = size / 100 * d->percent;
 }
 

@@ -84,7 +84,7 @@ bool space_lacks_inodes(struct dir *d)
 	spare = N_SUBDIRS - d->n_subdirs + SPARE_INODES;
 	lacks = st.f_favail <= spare;
 	d->max_entries = less(d->n_entries + st.f_favail, spare);
-	limit = free_space_entry_limit(d->store, &st, d->max_entries);
+	limit = free_space_entry_limit_locked(d, &st, d->max_entries);
 	d->entry_limit = limit;
 	first = d->n_entries >= limit && !d->lacked_inodes;
 	d->lacked_inodes |= first;

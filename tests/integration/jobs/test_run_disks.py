@@ -43,13 +43,17 @@ def test_a_comma_in_the_path_is_refused(site):
         "acached run --cache-dir a,b --ufs ./next data -- true", status=125)
 
 
-def test_large_idle_caches_leave_a_crowded_tmpfs(site):
+def test_the_oldest_idle_cache_leaves_a_crowded_tmpfs(site):
     site.sh("mount -t tmpfs -o size=256M none disk", root=True)
-    for name in ("small", "large"):
+    for name in ("large", "small"):
         assert "is a tmpfs" in site.sh(RUN.format(
             name, f"sh -c 'ln -s $ACACHED_STATE_DIR {name}.slot'"))
-    site.sh("fallocate -l 140M large.slot/worker/cache/blocks")
-    site.sh(RUN.format("next", "test -e small.slot -a ! -e large.slot"))
+    blocks = "{}.slot/worker/cache/00/blocks".format
+    for name, size in ("large", 120), ("small", 20):
+        site.sh(f"mkdir {os.path.dirname(blocks(name))}; "
+                f"fallocate -l {size}M {blocks(name)}")
+    site.sh(RUN.format("next", "true"))
+    site.sh(f"test -e {blocks('small')} -a ! -e {blocks('large')}")
 
 
 @pytest.fixture

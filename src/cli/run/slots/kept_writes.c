@@ -86,20 +86,25 @@ static void kept_sum_node(struct kept_sum *sum, char *report)
 	sum->n_hosts++;
 }
 
+void kept_print_age(FILE *out, uint64_t age_s)
+{
+	if (age_s / DAY_S >= 2)
+		fprintf(out, "%" PRIu64 " days old", age_s / DAY_S);
+	else if (age_s / HOUR_S >= 2)
+		fprintf(out, "%" PRIu64 " h old", age_s / HOUR_S);
+	else if (age_s / 60 >= 2)
+		fprintf(out, "%" PRIu64 " min old", age_s / 60);
+	else
+		fprintf(out, "%" PRIu64 " s old", age_s);
+}
+
 static void kept_print_run(FILE *out, const struct kept_writes *w)
 {
 	char size[32];
 
 	text_size(size, sizeof(size), w->bytes);
 	fprintf(out, "%s there, ", size);
-	if (w->age_s / DAY_S >= 2)
-		fprintf(out, "%" PRIu64 " days old", w->age_s / DAY_S);
-	else if (w->age_s / HOUR_S >= 2)
-		fprintf(out, "%" PRIu64 " h old", w->age_s / HOUR_S);
-	else if (w->age_s / 60 >= 2)
-		fprintf(out, "%" PRIu64 " min old", w->age_s / 60);
-	else
-		fprintf(out, "%" PRIu64 " s old", w->age_s);
+	kept_print_age(out, w->age_s);
 	if (*w->uris)
 		fprintf(out, ", for %s", w->uris);
 	if (*w->needs)

@@ -6,6 +6,7 @@
 
 #include <stdbool.h>
 #include <stdint.h>
+#include <stdio.h>
 
 #include "cli/run/meeting/meeting_link.h"
 
@@ -23,6 +24,8 @@ struct kept_writes {
 void kept_report_begin(char report[LINK_TEXT_MAX], const char *host,
 		       const char *root);
 void kept_report_add(char report[LINK_TEXT_MAX], const struct kept_writes *w);
+/* Prints a text such as "3 h old". */
+void kept_print_age(FILE *out, uint64_t age_s);
 /* Returns an allocated line, or NULL if no node keeps anything.  Overwrites the
  * reports. */
 char *kept_warning(char **reports, unsigned n);

@@ -4,7 +4,6 @@
 
 #include <assert.h>
 #include <fcntl.h>
-#include <fts.h>
 #include <glob.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -20,10 +19,12 @@
 
 #include "base/mem.h"
 #include "cli/run/settings.h"
+#include "cli/run/slots/trash.h"
 #include "launch/node.h"
 #include "runtime/system/io.h"
 #include "wire/format.h"
 
+#define INDEX  SLOT_CACHE "/index"
 #define RECORD "slot"
 #define RECORD_FORMAT \
 	"%u %" PRIx64 " %" PRIu64 " %u %d %" PRIx64 " %" PRIx64 " %" PRIu64 "\n"
@@ -34,7 +35,6 @@
 
 enum {
 	RECORD_MAX = 256 + 64 * RUN_STORAGES_MAX,
-	MEASURED_FILES_MAX = 200000, /* a slot with more counts as large */
 };
 
 _Static_assert(FORMAT_NEWEST == FORMAT_0_7 && SLOT_VERSION == 3,
@@ -79,7 +79,7 @@ uint64_t slot_run_id(const struct slot *slot)
 			       : settings_hash(slot->dir);
 }
 
-static FTS *slot_walk(const char *dir, const char *below)
+FTS *slot_walk(const char *dir, const char *below)
 {
 	char *top[] = { mem_printf("%s%s", dir, below), NULL };
 	FTS *tree = fts_open(top, FTS_PHYSICAL | FTS_NOCHDIR | FTS_XDEV, NULL);
@@ -233,7 +233,9 @@ bool slot_lock(struct slot *slot, const char *dir)
 		.fd = open(dir,
 			   O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC),
 	};
-	idle = slot->fd >= 0 && flock(slot->fd, LOCK_EX | LOCK_NB) == 0;
+	/* The last holder of the lock may have put it into the trash. */
+	idle = slot->fd >= 0 && flock(slot->fd, LOCK_EX | LOCK_NB) == 0 &&
+	       access(dir, F_OK) == 0;
 	if (idle) {
 		if (node_read(&node, dir, NULL) == 0)
 			for (size_t i = 0; i < node.n; i++)
@@ -243,11 +245,6 @@ bool slot_lock(struct slot *slot, const char *dir)
 	if (!idle)
 		slot_unlock(slot);
 	return idle;
-}
-
-static bool slot_is_drafts(const FTSENT *e)
-{
-	return strncmp(e->fts_name, DRAFTS, strlen(DRAFTS)) == 0;
 }
 
 /* The caller calls globfree(). */
@@ -299,44 +296,63 @@ struct kept_writes slot_measure_writes(const struct slot *slot)
 }
 
 /* A worker without that cache directory has its drafts in worker.dirs. */
-static bool slot_may_have_writes(const struct slot *slot)
+bool slot_may_have_writes(const struct slot *slot)
 {
 	return slot->offer.unpersisted &&
 	       (slot_has(slot, "master") || !slot_has(slot, "worker/cache") ||
 		slot_measure_writes(slot).bytes);
 }
 
-void slot_remove(const struct slot *slot)
+static uint64_t slot_used_ms(const struct slot *slot)
 {
-	const bool keep = slot_may_have_writes(slot);
-	FTS *tree = slot_walk(slot->dir, keep ? "/worker/cache" : "");
-	FTSENT *e;
+	struct stat st;
 
-	if (!keep)
-		unlinkat(slot->fd, RECORD, 0);
-	while ((e = fts_read(tree))) {
-		if (keep && (slot_is_drafts(e) || !e->fts_level)) {
-			if (e->fts_level)
-				fts_set(tree, e, FTS_SKIP);
-		} else if (e->fts_info != FTS_D) {
-			remove(e->fts_accpath);
-		}
-	}
-	fts_close(tree);
+	return fstat(slot->fd, &st) == 0 ? slot_mtime_ms(&st) : 0;
 }
 
-bool slot_fits(const struct slot *slot, uint64_t *budget)
+/* Cuts into the index's last record, which may say that the stop was clean.  A
+ * worker of any release then checks which files exist, as after a crash.  Whole
+ * records have an even length. */
+static void slot_distrust_index(const struct slot *slot)
 {
-	FTS *tree = slot_walk(slot->dir, "");
-	uint64_t bytes = 0, files = 0;
-	const FTSENT *e;
+	const int fd = openat(slot->fd, INDEX, O_WRONLY | O_CLOEXEC);
+	struct stat st;
 
-	while ((e = fts_read(tree)) && bytes <= *budget &&
-	       files++ < MEASURED_FILES_MAX)
-		if (e->fts_info == FTS_F)
-			bytes += (uint64_t)e->fts_statp->st_blocks * 512;
-	fts_close(tree);
-	if (!e)
-		*budget -= bytes;
-	return !e;
+	if (fd < 0)
+		return;
+	if (fstat(fd, &st) < 0 ||
+	    (st.st_size % 2 == 0 && ftruncate(fd, st.st_size - 1) < 0))
+		unlinkat(slot->fd, INDEX, 0);
+	close(fd);
+}
+
+bool slot_trim(const struct slot *slot, const uint8_t *subdirs, unsigned n)
+{
+	const uint64_t used_ms = slot_used_ms(slot);
+	bool has_shrunk = false;
+	char below[32];
+
+	slot_distrust_index(slot);
+	for (unsigned i = 0; i < n; i++) {
+		snprintf(below, sizeof(below), "/" SLOT_CACHE "/%02x",
+			 subdirs[i]);
+		trash_put(slot->dir, below, used_ms);
+		has_shrunk |= !slot_has(slot, below + 1);
+	}
+	return has_shrunk;
+}
+
+void slot_remove(const struct slot *slot)
+{
+	const uint64_t used_ms = slot_used_ms(slot);
+	uint8_t subdirs[SLOT_SUBDIRS];
+
+	if (slot_may_have_writes(slot)) {
+		unlinkat(slot->fd, INDEX, 0);
+		slot_trim(slot, subdirs,
+			  slot_list_subdirs(slot->fd, SLOT_CACHE, subdirs));
+	} else {
+		unlinkat(slot->fd, RECORD, 0);
+		trash_put(slot->dir, "", used_ms);
+	}
 }

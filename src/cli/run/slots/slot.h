@@ -9,11 +9,19 @@
  */
 #pragma once
 
+#include <fts.h>
 #include <sys/stat.h>
 
 #include "cli/run/meeting/election.h"
 #include "cli/run/meeting/meeting.h"
 #include "cli/run/slots/kept_writes.h"
+
+#define SLOT_HASH_LEN     16
+#define SLOT_IDLE_SECONDS 1209600 /* Idle data expires after 14 days. */
+
+/* Like the pool, it has its cached files in the subdirectories 00 to ff. */
+#define SLOT_CACHE   "worker/cache"
+#define SLOT_SUBDIRS 256
 
 #define SLOT_MARKER "unpersisted"
 #define SLOT_NEEDS  "needs" /* has kept_writes.needs */
@@ -46,6 +54,15 @@ struct slot {
 	unsigned nodes;  /* of its last run */
 };
 
+struct slot_entry {
+	char *dir;
+	uint64_t used_ms;
+};
+
+/* Lists the slots, the most recently used first, and ends with a NULL `dir`.
+ * The caller frees the array and its strings. */
+struct slot_entry *slot_list(const char *root);
+
 /* Returns false if the slot is in use, even if only by the roles of a killed
  * run. */
 bool slot_lock(struct slot *slot, const char *dir);
@@ -68,7 +85,16 @@ void slot_write_text(const struct slot *slot, const char *name,
 uint64_t slot_mtime_ms(const struct stat *st);
 struct kept_writes slot_measure_writes(const struct slot *slot);
 void slot_remove_drafts(const struct slot *slot);
-/* Of a slot with unpersisted writes, removes only the cached blocks. */
+bool slot_may_have_writes(const struct slot *slot);
+/* Puts the slot into the trash (trash.h).  Of a slot with unpersisted writes,
+ * it takes only the cached files. */
 void slot_remove(const struct slot *slot);
-/* Subtracts the slot's size from *budget, if it fits. */
-bool slot_fits(const struct slot *slot, uint64_t *budget);
+/* The same for some subdirectories of its cache.  Returns whether any went. */
+bool slot_trim(const struct slot *slot, const uint8_t *subdirs, unsigned n);
+
+/* ---- reading directories, without following links ---- */
+
+FTS *slot_walk(const char *dir, const char *below);
+/* Finds which of the subdirectories 00 to ff exist, and returns how many. */
+unsigned slot_list_subdirs(int parent, const char *path,
+			   uint8_t out[SLOT_SUBDIRS]);

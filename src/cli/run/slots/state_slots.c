@@ -3,7 +3,6 @@
 #include "cli/run/slots/state_slots.h"
 
 #include <assert.h>
-#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <inttypes.h>
@@ -12,7 +11,6 @@
 #include <string.h>
 #include <sys/file.h>
 #include <sys/stat.h>
-#include <sys/statvfs.h>
 #include <time.h>
 #include <unistd.h>
 
@@ -20,6 +18,7 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
+#include "cli/run/slots/trash.h"
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
 #include "runtime/network/this_host.h"
@@ -29,60 +28,28 @@
 #define SETTLED "settled"
 
 enum {
-	HASH_LEN = 16,
-	NAME_LEN = HASH_LEN + 7,
-	IDLE_SECONDS = 14 * 24 * 3600,
+	ROOT_WAIT_MS = 2000,
+	ROOT_STEP_US = 1000,
+	CREATE_TRIES = 8,
 	AWAIT_STEP_US = 100000,
 	IDLE_SLOTS_MAX = 32,
 };
 
-struct slot_entry {
-	char *dir;
-	uint64_t used_ms;
-};
-
-static int slots_compare(const void *a, const void *b)
-{
-	const struct slot_entry *x = a, *y = b;
-
-	return (x->used_ms < y->used_ms) - (x->used_ms > y->used_ms);
-}
-
-/* Lists the slots, the most recently used first.  Ends with a NULL `dir`. */
-static struct slot_entry *slots_list(const struct slots *s)
-{
-	struct slot_entry *all = mem_alloc(sizeof(*all));
-	DIR *d = opendir(s->root);
-	const struct dirent *e;
-	struct stat st;
-	size_t n = 0;
-
-	while (d && (e = readdir(d))) {
-		if (strlen(e->d_name) != NAME_LEN ||
-		    strspn(e->d_name, "0123456789abcdef") != HASH_LEN ||
-		    fstatat(dirfd(d), e->d_name, &st, 0) < 0)
-			continue;
-		all = mem_resize(all, n + 2, sizeof(*all));
-		all[n++] = (struct slot_entry){
-			.dir = mem_printf("%s/%s", s->root, e->d_name),
-			.used_ms = slot_mtime_ms(&st),
-		};
-	}
-	if (d)
-		closedir(d);
-	all[n].dir = NULL;
-	qsort(all, n, sizeof(*all), slots_compare);
-	return all;
-}
-
 /* Keeps a run from finding a slot locked only because another one is checking
- * or creating it.  Returns a descriptor to close. */
+ * or creating it, which would cost a warm journal or a retry.  The holder may
+ * be frozen, so a process waits only for a limited time in all.  Returns a
+ * descriptor to close. */
 static int slots_lock_root(const struct slots *s)
 {
+	static uint64_t waited_ms;
 	const int fd = open(s->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const uint64_t begin_ms = supervisor_now_ms() - waited_ms;
 
-	while (fd >= 0 && flock(fd, LOCK_EX) < 0 && errno == EINTR)
-		;
+	while (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0 &&
+	       errno == EWOULDBLOCK && waited_ms < ROOT_WAIT_MS) {
+		usleep(ROOT_STEP_US);
+		waited_ms = supervisor_now_ms() - begin_ms;
+	}
 	return fd;
 }
 
@@ -226,7 +193,7 @@ static int slots_await_one(const struct slots *s, const char *dir,
 
 static int slots_await_predecessors(const struct slots *s, struct err *err)
 {
-	struct slot_entry *all = slots_list(s);
+	struct slot_entry *all = slot_list(s->root);
 	int rv = 0;
 
 	for (const struct slot_entry *e = all; e->dir; e++) {
@@ -242,7 +209,7 @@ static int slots_await_predecessors(const struct slots *s, struct err *err)
 
 static void slots_read_settled(struct slots *s)
 {
-	struct slot_entry *all = slots_list(s);
+	struct slot_entry *all = slot_list(s->root);
 	struct run_words texts = { 0 };
 	char text[SETTLED_TEXT_SIZE];
 
@@ -371,7 +338,7 @@ static void slots_offer(struct slots *s, struct slot *slot)
 bool slots_offer_all(struct slots *s)
 {
 	const int lock = slots_lock_root(s);
-	struct slot_entry *all = slots_list(s);
+	struct slot_entry *all = slot_list(s->root);
 	bool is_contested = false;
 	struct slot slot;
 
@@ -395,10 +362,34 @@ void slots_withdraw(struct slots *s)
 		slot_unlock(&s->offered[--s->n_offered]);
 }
 
+/* Until it is locked, another process may take the new slot for a damaged one.
+ */
+static int slots_create(struct slots *s, struct err *err)
+{
+	const int lock = slots_lock_root(s);
+	int rv = -EIO;
+
+	for (unsigned i = 0; rv && i < CREATE_TRIES; i++) {
+		char *dir = mem_printf("%s/%016" PRIx64 "-XXXXXX", s->root,
+				       s->o->use->key);
+
+		if (mkdtemp(dir) && slot_lock(&s->own, dir))
+			rv = 0;
+		else
+			err_set(err, rv,
+				"cannot create and lock %s: %m; run `acached "
+				"cache clean`, or choose another --cache-dir",
+				dir);
+		free(dir);
+	}
+	s->own.version = SLOT_VERSION;
+	close(lock);
+	return rv;
+}
+
 int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
 {
-	int lock, rv = 0;
-	char *dir;
+	int rv = 0;
 
 	while (s->n_offered) {
 		struct slot *slot = &s->offered[--s->n_offered];
@@ -411,19 +402,8 @@ int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
 			slot_unlock(slot);
 		}
 	}
-	if (!s->own.dir) {
-		dir = mem_printf("%s/%016" PRIx64 "-XXXXXX", s->root,
-				 s->o->use->key);
-		lock = slots_lock_root(s);
-		if (!mkdtemp(dir) || !slot_lock(&s->own, dir))
-			rv = err_set(err, -EIO,
-				     "cannot create and lock %s: %m; choose "
-				     "another --cache-dir",
-				     dir);
-		s->own.version = SLOT_VERSION;
-		close(lock);
-		free(dir);
-	}
+	if (!s->own.dir)
+		rv = slots_create(s, err);
 	s->own.offer.cluster = cluster;
 	s->own.host = s->host;
 	if (!rv)
@@ -514,30 +494,23 @@ static void slots_report(const struct slots *s, const struct slot *slot,
 		kept_report_add(report, &w);
 }
 
-/* While more than half of the disk is used, idle slots may take only half as
- * much as is free. */
 void slots_clean(const struct slots *s, char report[LINK_TEXT_MAX])
 {
-	const uint64_t oldest_ms = (uint64_t)(time(NULL) - IDLE_SECONDS) * 1000;
-	struct slot_entry *all = slots_list(s);
-	struct statvfs disk = { 0 };
+	const uint64_t oldest_ms =
+		(uint64_t)(time(NULL) - SLOT_IDLE_SECONDS) * 1000;
+	struct slot_entry *all = slot_list(s->root);
 	char host[THIS_HOST_SIZE];
 	unsigned kept = 0;
 	struct slot slot;
-	uint64_t budget;
 
 	this_host_name(NULL, host);
 	kept_report_begin(report, host, s->root);
-	statvfs(s->root, &disk);
-	budget = disk.f_bavail * disk.f_frsize / 2;
 	for (const struct slot_entry *e = all; e->dir; e++) {
 		const int lock = slots_lock_root(s);
 		const bool idle = slot_lock(&slot, e->dir);
 		const bool keep = idle && slot_load(&slot, s->o) &&
 				  e->used_ms >= oldest_ms &&
-				  kept < IDLE_SLOTS_MAX &&
-				  (disk.f_bavail >= disk.f_blocks / 2 ||
-				   slot_fits(&slot, &budget));
+				  kept < IDLE_SLOTS_MAX;
 
 		if (idle)
 			slots_report(s, &slot, keep, report);
@@ -551,6 +524,7 @@ void slots_clean(const struct slots *s, char report[LINK_TEXT_MAX])
 		free(e->dir);
 	}
 	free(all);
+	trash_empty(s->root, TRASH_STEP);
 }
 
 /* A journal that is not known to be whole must not fail every later run. */
@@ -565,6 +539,8 @@ void slots_unlock(struct slots *s, bool worked)
 		slot_remove(own);
 	slot_unlock(own);
 	slots_withdraw(s);
+	if (s->root)
+		trash_empty(s->root, TRASH_STEP);
 	free(s->root);
 }
 
@@ -573,7 +549,7 @@ static int slots_discard_if_named(const struct slots *s, const char *dir,
 				  const char *ids, struct err *err)
 {
 	const int lock = slots_lock_root(s);
-	char id[HASH_LEN + 1];
+	char id[SLOT_HASH_LEN + 1];
 	struct slot slot;
 	const bool idle = slot_lock(&slot, dir);
 	int rv;
@@ -603,7 +579,7 @@ int slots_discard_runs(const char *cache_dir, const char *ids, struct err *err)
 					   .use = &(struct slot_use){ 0 } };
 	struct slots *s = mem_alloc(sizeof(*s));
 	int removed = 0, rv = slots_open(s, &o, err);
-	struct slot_entry *all = rv ? NULL : slots_list(s);
+	struct slot_entry *all = rv ? NULL : slot_list(s->root);
 
 	for (const struct slot_entry *e = all; e && e->dir; e++) {
 		if (rv >= 0)
@@ -612,6 +588,8 @@ int slots_discard_runs(const char *cache_dir, const char *ids, struct err *err)
 		free(e->dir);
 	}
 	free(all);
+	if (removed)
+		trash_empty(s->root, SIZE_MAX);
 	if (!rv && !removed)
 		err_set(err, -ENOENT,
 			"%s has no such run; if this node has its writes, give "

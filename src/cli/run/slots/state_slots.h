@@ -55,8 +55,8 @@ void slots_note_needs(const struct slots *s, const char *text);
 void slots_free_replicas(const struct slots *s);
 /* Notes that this run of the cluster in `own` is settled. */
 void slots_settle(struct slots *s, uint64_t run);
-/* Removes idle slots that are old or in the way, and reports those that have
- * unpersisted writes. */
+/* Removes idle slots that are old, damaged or too many, and reports those that
+ * have unpersisted writes. */
 void slots_clean(const struct slots *s, char report[LINK_TEXT_MAX]);
 /* Saves `own`.  `worked`: the roles have started with it. */
 void slots_unlock(struct slots *s, bool worked);

@@ -1,0 +1,429 @@
+/* Implements collector.h. */
+#include "cli/run/space/collector.h"
+
+#include <fcntl.h>
+#include <poll.h>
+#include <pthread.h>
+#include <stdatomic.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/eventfd.h>
+#include <sys/param.h>
+#include <sys/statvfs.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/run/slots/trash.h"
+#include "cli/run/space/reclaim.h"
+#include "launch/supervisor.h"
+#include "store/pool/pool.h"
+
+#define LOG_MODULE "store"
+#include "runtime/report/log.h"
+
+/* Its length is the next subdirectory to search for expired files. */
+#define EXPIRY POOL_NAME "/expiry"
+
+/* Surveys continue until a huge file has only this chance to be unknown. */
+#define UNSEEN_MAX 0.02
+
+enum {
+	TICK_MS = 100,
+	CHORES_MS = 5000,
+	FOREGROUND_MS = 1000, /* the longest delay of a start or a stop */
+	RECHECK_MS = 1000,    /* while the job lacks space */
+	REST_FACTOR = 20,     /* A pause lasts as long as so many surveys. */
+	START_EFFORT = 512,
+	HUGE_PART = 32768, /* of the disk, for a file that surveys remember */
+	GROWTH_PART = 256, /* of the disk, after which new ones may exist */
+	QUOTA_PART = 16,   /* of the cache, which goes after a quota error */
+	EXPIRY_PERIOD_S = 24 * 3600,
+	EXPIRY_SLICE_MS = 100,
+};
+
+struct disk {
+	struct amount size, free;
+};
+
+struct collector {
+	struct collector_options o;
+	char *slot, *root;
+	int ledger_fd, stop_fd;
+	pthread_t thread;
+	bool has_thread;
+	_Atomic uint64_t deadline_ms; /* for all work */
+
+	struct ledger ledger;
+	struct disk disk;
+	struct survey survey;
+	struct amount state; /* the journals and logs that may be removed */
+	struct amount grown; /* the disk's use, since the last survey */
+	uint64_t unsearched; /* the same in bytes, since `unseen` was 1 */
+	double unseen;
+	bool is_exhausted;     /* Space was needed, and nothing was idle. */
+	uint64_t quota_errors; /* that have been answered */
+	uint64_t surveyed_ms, rest_ms;
+};
+
+static bool collector_may_work(const struct collector *c)
+{
+	return supervisor_now_ms() < c->deadline_ms;
+}
+
+/* ---- the limit ---- */
+
+static void collector_measure(struct collector *c)
+{
+	const struct amount before = c->disk.free;
+	struct ledger_advice *a = &c->ledger.advice;
+	const uint64_t now_s = (uint64_t)time(NULL);
+	struct statvfs st;
+
+	if (c->ledger_fd >= 0)
+		c->ledger.report = ledger_read(c->ledger_fd).report;
+	if (c->ledger.report.capacity > a->asked ||
+	    now_s > a->asked_s + SLOT_IDLE_SECONDS) {
+		a->asked = c->ledger.report.capacity;
+		a->asked_s = now_s;
+	}
+	if (statvfs(c->root, &st) < 0)
+		return;
+	c->disk = (struct disk){
+		{ (st.f_blocks - st.f_bfree + st.f_bavail) * st.f_frsize,
+		  MIN(st.f_files, INT64_MAX) },
+		{ st.f_bavail * st.f_frsize, MIN(st.f_favail, INT64_MAX) },
+	};
+	c->grown.bytes += amount_less(before.bytes, c->disk.free.bytes);
+	c->grown.files += amount_less(before.files, c->disk.free.files);
+}
+
+static struct amount collector_disk_use(const struct collector *c)
+{
+	struct amount used = c->disk.size;
+
+	amount_take(&used, c->disk.free);
+	return used;
+}
+
+/* A slot of an older release shows its capacity only by its size. */
+static uint64_t collector_share(const struct collector *c)
+{
+	uint64_t share = MAX(c->disk.size.bytes / 2, c->ledger.advice.asked);
+
+	/* The worker has not yet said how much this job asks for. */
+	if (!c->ledger.report.capacity || !c->disk.size.bytes)
+		return UINT64_MAX;
+	for (size_t i = 0; i < c->survey.n_slots; i++) {
+		const struct surveyed_slot *s = &c->survey.slots[i];
+
+		share = MAX(share, MAX(s->ledger.advice.asked, s->alone.bytes));
+	}
+	return share;
+}
+
+/* By how much the account is above its limit, if it has cached that much. */
+static struct amount collector_excess(const struct collector *c,
+				      struct amount cached)
+{
+	const struct disk *d = &c->disk;
+	const uint64_t wanted =
+		d->size.bytes / 100 * c->o.min_free_percent + c->o.min_free;
+	const uint64_t keep = MIN(MAX(wanted, ledger_least_free(d->size.bytes)),
+				  d->size.bytes);
+	const double part = (double)keep / (double)(d->size.bytes + 1);
+	struct amount excess = { cached.bytes + c->state.bytes,
+				 cached.files + c->state.files };
+	const struct amount limit = {
+		ledger_limit(keep, excess.bytes + d->free.bytes),
+		ledger_limit((uint64_t)((double)d->size.files * part),
+			     excess.files + d->free.files),
+	};
+	const uint64_t above =
+		amount_less(MIN(cached.bytes, collector_disk_use(c).bytes),
+			    collector_share(c));
+
+	amount_take(&excess, limit);
+	excess.bytes = MAX(excess.bytes, above);
+	return excess;
+}
+
+/* ---- advising the worker ---- */
+
+static void collector_publish(const struct collector *c)
+{
+	const struct ledger old = ledger_read(c->ledger_fd);
+
+	if (c->ledger_fd >= 0 &&
+	    memcmp(&old.advice, &c->ledger.advice, sizeof(old.advice)) != 0)
+		ledger_advise(c->ledger_fd, &c->ledger.advice);
+}
+
+/* A link count does not tell whether an idle or a running job has the file.  So
+ * with any idle slot, all that is not this job's may be spare. */
+static void collector_find_spare(struct collector *c)
+{
+	const struct ledger_report *own = &c->ledger.report;
+	struct ledger_advice *a = &c->ledger.advice;
+	const struct survey *s = &c->survey;
+	struct amount others = s->cached;
+	bool has_idle_slot = false;
+	uint64_t loose = 0;
+
+	for (size_t i = 0; i < s->n_slots; i++)
+		has_idle_slot |= !s->slots[i].runs && s->slots[i].has_files;
+	for (size_t i = 0; i < s->n_loose; i++)
+		loose += s->loose[i].bytes;
+	amount_take(&others, (struct amount){ own->bytes, own->files });
+	if (!has_idle_slot) {
+		others.bytes = MIN(others.bytes,
+				   (uint64_t)((double)loose / s->pool_seen));
+		others.files = (uint64_t)((double)s->n_loose / s->pool_seen);
+	}
+	a->cached = MIN(s->cached.bytes, collector_disk_use(c).bytes);
+	a->spare_bytes = MIN(MAX(others.bytes, loose), a->cached);
+	a->spare_files = others.files;
+}
+
+/* Each job sheds its part of the excess, but may keep an equal share.  Jobs
+ * that link the same files need no ceiling while those fit. */
+static void collector_find_ceiling(struct collector *c)
+{
+	struct ledger_advice *a = &c->ledger.advice;
+	const uint64_t share = collector_share(c), own = c->ledger.report.bytes;
+	uint64_t jobs = 0, wanted;
+
+	for (size_t i = 0; i < c->survey.n_slots; i++)
+		jobs += c->survey.slots[i].runs;
+	if (!c->o.has_default_size || jobs < 2 || a->cached < share / 4 * 3) {
+		a->ceiling = 0;
+		return;
+	}
+	if (a->cached > share && c->is_exhausted)
+		wanted = (uint64_t)((double)own * (double)share /
+				    (double)a->cached);
+	else if (a->ceiling)
+		wanted = own +
+			 amount_less(share + a->spare_bytes, a->cached) / jobs;
+	else
+		return;
+	a->ceiling = MAX(wanted, c->disk.size.bytes / 2 / jobs);
+}
+
+/* ---- collecting ---- */
+
+static uint64_t collector_cpu_us(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
+	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+}
+
+static void collector_survey(struct collector *c)
+{
+	const uint64_t begin_us = collector_cpu_us();
+	struct survey *s = &c->survey;
+
+	c->unsearched += c->grown.bytes;
+	if (c->unsearched > c->disk.size.bytes / GROWTH_PART) {
+		c->unsearched = 0;
+		c->unseen = 1;
+	}
+	c->grown = c->state = (struct amount){ 0 };
+	survey_take(s, SURVEY_EFFORT);
+	c->unseen *= 1 - s->seen;
+	for (size_t i = 0; i < s->n_slots; i++) {
+		struct amount state = { 0 };
+
+		if (!s->slots[i].runs && !s->slots[i].is_marked)
+			state = survey_state(s->slots[i].dir);
+		c->state.bytes += state.bytes;
+		c->state.files += state.files;
+	}
+	collector_measure(c);
+	c->surveyed_ms = supervisor_now_ms();
+	c->rest_ms = (collector_cpu_us() - begin_us) * REST_FACTOR / 1000;
+}
+
+static void collector_empty_trash(const struct collector *c)
+{
+	while (collector_may_work(c) &&
+	       trash_empty(c->root, TRASH_STEP) == TRASH_STEP)
+		;
+}
+
+static void collector_collect(struct collector *c)
+{
+	struct amount need;
+	uint64_t quota = 0;
+
+	if (c->ledger.report.quota_errors != c->quota_errors)
+		quota = c->survey.cached.bytes / QUOTA_PART + 1;
+	c->quota_errors = c->ledger.report.quota_errors;
+	collector_empty_trash(c);
+	do {
+		collector_survey(c);
+		need = collector_excess(c, c->survey.cached);
+		need.bytes = MAX(need.bytes, quota);
+		c->is_exhausted =
+			amount_any(need) && !reclaim_step(&c->survey, &need);
+		quota = MIN(quota, need.bytes);
+		collector_find_spare(c);
+		if (c->is_exhausted)
+			c->ledger.advice.spare_bytes =
+				c->ledger.advice.spare_files = 0;
+		collector_find_ceiling(c);
+		collector_publish(c);
+		collector_empty_trash(c);
+	} while (amount_any(need) && !c->is_exhausted && collector_may_work(c));
+}
+
+/* Assumes that the account has caused all growth since the last survey. */
+static bool collector_may_exceed(const struct collector *c)
+{
+	const struct amount most = { c->survey.cached.bytes + c->grown.bytes,
+				     c->survey.cached.files + c->grown.files };
+
+	return amount_any(collector_excess(c, most));
+}
+
+static bool collector_is_due(const struct collector *c)
+{
+	const uint64_t rested_ms = supervisor_now_ms() - c->surveyed_ms;
+	const bool has_grown =
+		c->grown.bytes > c->disk.size.bytes / GROWTH_PART;
+
+	if (rested_ms < c->rest_ms)
+		return false;
+	if (c->ledger.report.quota_errors != c->quota_errors)
+		return true;
+	/* Another job may have ended, and left idle files. */
+	if (rested_ms >= RECHECK_MS + 8 * c->rest_ms &&
+	    (c->is_exhausted || c->ledger.advice.ceiling ||
+	     c->ledger.report.is_limited))
+		return true;
+	if (c->is_exhausted)
+		return has_grown;
+	return collector_may_exceed(c) ||
+	       ((has_grown || c->unseen > UNSEEN_MAX) &&
+		amount_any(collector_excess(c, collector_disk_use(c))));
+}
+
+/* Searches the pool once a day.  A short job leaves the rest to the next. */
+static void collector_expire(const struct collector *c)
+{
+	const uint64_t end_ms = supervisor_now_ms() + EXPIRY_SLICE_MS;
+	char *path = mem_printf("%s/" EXPIRY, c->root);
+	const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	const time_t now = time(NULL);
+	struct stat st = { 0 };
+	off_t next;
+
+	free(path);
+	if (fd < 0)
+		return;
+	fstat(fd, &st);
+	next = st.st_size;
+	if (next >= POOL_SUBDIRS && labs(now - st.st_mtime) >= EXPIRY_PERIOD_S)
+		next = 0;
+	while (next < POOL_SUBDIRS && collector_may_work(c) &&
+	       supervisor_now_ms() < end_ms) {
+		reclaim_older(c->root, (unsigned)next++,
+			      (uint64_t)(now - SLOT_IDLE_SECONDS) * 1000);
+		(void)!ftruncate(fd, next);
+	}
+	close(fd);
+}
+
+static void *collector_main(void *arg)
+{
+	struct collector *c = arg;
+	struct pollfd stop = { c->stop_fd, POLLIN, 0 };
+	uint64_t chores_ms = 0;
+
+	while (collector_may_work(c)) {
+		if (supervisor_now_ms() >= chores_ms) {
+			/* A killed job cannot record its last use. */
+			utimensat(AT_FDCWD, c->slot, NULL, 0);
+			collector_empty_trash(c);
+			collector_expire(c);
+			chores_ms = supervisor_now_ms() + CHORES_MS;
+		}
+		collector_measure(c);
+		if (collector_may_work(c) && collector_is_due(c))
+			collector_collect(c);
+		collector_publish(c);
+		poll(&stop, 1, TICK_MS);
+	}
+	return NULL;
+}
+
+static void collector_open_ledger(struct collector *c)
+{
+	char *path = mem_printf("%s/" LEDGER_NAME, c->slot);
+
+	c->ledger_fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+	free(path);
+	if (c->ledger_fd < 0)
+		return;
+	fcntl(c->ledger_fd, F_OFD_SETLK, &(struct flock){ .l_type = F_RDLCK });
+	c->ledger = ledger_read(c->ledger_fd);
+	c->ledger.advice.ceiling = c->ledger.report.is_limited = 0;
+	c->ledger.report.capacity = c->ledger.report.quota_errors = 0;
+	ledger_report(c->ledger_fd, &c->ledger.report);
+}
+
+struct collector *collector_start(const char *slot,
+				  const struct collector_options *o)
+{
+	struct collector *c = mem_alloc(sizeof(*c));
+
+	c->o = *o;
+	c->slot = mem_str(slot);
+	c->root = mem_strn(slot, (size_t)(strrchr(slot, '/') - slot));
+	collector_open_ledger(c);
+	collector_measure(c);
+	c->survey.root = c->root;
+	c->survey.huge_bytes = MAX(c->disk.size.bytes / HUGE_PART, POOL_SMALL);
+	survey_take(&c->survey, START_EFFORT);
+	collector_find_spare(c);
+	/* The roles cannot start on a full disk. */
+	c->deadline_ms = supervisor_now_ms() + FOREGROUND_MS;
+	if (c->disk.free.bytes < ledger_least_free(c->disk.size.bytes) ||
+	    c->disk.free.files < MIN(c->disk.size.files, SLOT_SUBDIRS))
+		collector_collect(c);
+	collector_publish(c);
+	c->deadline_ms = UINT64_MAX;
+	c->stop_fd = eventfd(0, EFD_CLOEXEC);
+	c->has_thread = !pthread_create(&c->thread, NULL, collector_main, c);
+	if (!c->has_thread) {
+		log_warn("cannot start a thread, so idle cached files stay",
+			 "dir=%s", c->root);
+		c->ledger.advice = (struct ledger_advice){ 0 };
+		collector_publish(c);
+	}
+	return c;
+}
+
+void collector_stop(struct collector *c)
+{
+	c->deadline_ms = 0;
+	eventfd_write(c->stop_fd, 1);
+	if (c->has_thread)
+		pthread_join(c->thread, NULL);
+	collector_measure(c);
+	collector_publish(c);
+	if (c->stop_fd >= 0)
+		close(c->stop_fd);
+	if (c->ledger_fd >= 0)
+		close(c->ledger_fd);
+	c->ledger_fd = -1;
+	c->deadline_ms = supervisor_now_ms() + FOREGROUND_MS;
+	if (collector_may_exceed(c))
+		collector_collect(c);
+	survey_close(&c->survey);
+	free(c->slot);
+	free(c->root);
+	free(c);
+}

@@ -1,0 +1,158 @@
+/* Implements reclaim.h. */
+#include "cli/run/space/reclaim.h"
+
+#include <errno.h>
+#include <fcntl.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/run/slots/slot_dirs.h"
+#include "store/pool/pool.h"
+
+enum {
+	/* Older files may be outside a sample, so only its oldest ones go. */
+	SAMPLE_MOST = SURVEY_EFFORT / 8,
+	TRIM_FILES = 16384, /* in one step */
+};
+
+/* Returns whether the file is gone.  The order is that of pool_remove(). */
+static bool reclaim_file(int dir, const char *path, uint64_t before_ms)
+{
+	struct stat st;
+	char *sums;
+
+	if (fstatat(dir, path, &st, AT_SYMLINK_NOFOLLOW) < 0)
+		return errno == ENOENT;
+	if (slot_mtime_ms(&st) >= before_ms || !survey_is_loose(dir, path, &st))
+		return false;
+	sums = mem_printf("%s" POOL_SUMS, path);
+	unlinkat(dir, sums, 0);
+	free(sums);
+	return unlinkat(dir, path, 0) == 0 || errno == ENOENT;
+}
+
+void reclaim_older(const char *root, unsigned subdir, uint64_t before_ms)
+{
+	char *path = mem_printf("%s/" POOL_NAME "/%02x", root, subdir);
+	DIR *dir = slot_open_dir(AT_FDCWD, path);
+	const char *name;
+
+	while ((name = slot_next_name(dir)))
+		reclaim_file(dirfd(dir), name, before_ms);
+	if (dir)
+		closedir(dir);
+	free(path);
+}
+
+/* Returns whether it has removed a file that was last used by that time. */
+static bool reclaim_loose(const struct survey *s, uint64_t by_ms,
+			  struct amount *need)
+{
+	const int root = open(s->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const size_t most = s->pool_seen < 1 ? SAMPLE_MOST : s->n_loose;
+	size_t removed = 0;
+
+	if (root < 0)
+		return false;
+	for (size_t i = 0; i < s->n_loose && removed < most; i++) {
+		const struct loose_file *f = &s->loose[i];
+
+		if (f->used_ms > by_ms || !amount_any(*need))
+			break;
+		if (!reclaim_file(root, f->path, f->used_ms + 1))
+			continue;
+		amount_take(need, (struct amount){ f->bytes, 1 });
+		removed++;
+	}
+	close(root);
+	return removed > 0;
+}
+
+/* What a slot is to give up. */
+struct trim {
+	uint8_t subdirs[SLOT_SUBDIRS];
+	unsigned n;
+	size_t files;
+	struct amount freed;
+	struct amount lacking; /* once the files that become loose are gone */
+};
+
+static void trim_add_subdir(struct trim *t, const char *cache)
+{
+	char *path = mem_printf("%s/%02x", cache, t->subdirs[t->n++]);
+	DIR *dir = slot_open_dir(AT_FDCWD, path);
+	const char *name;
+	struct stat st;
+
+	for (; (name = slot_next_name(dir)); t->files++) {
+		if (fstatat(dirfd(dir), name, &st, AT_SYMLINK_NOFOLLOW) < 0 ||
+		    st.st_nlink > 2)
+			continue;
+		amount_take(&t->lacking,
+			    (struct amount){ survey_bytes(&st), 1 });
+		if (st.st_nlink == 1) {
+			t->freed.bytes += survey_bytes(&st);
+			t->freed.files++;
+		}
+	}
+	if (dir)
+		closedir(dir);
+	free(path);
+}
+
+static struct trim trim_plan(const char *slot, struct amount need)
+{
+	char *cache = mem_printf("%s/" SLOT_CACHE, slot);
+	struct trim t = { .lacking = need };
+	const unsigned n = slot_list_subdirs(AT_FDCWD, cache, t.subdirs);
+
+	while (t.n < n && amount_any(t.lacking) && t.files < TRIM_FILES)
+		trim_add_subdir(&t, cache);
+	free(cache);
+	return t;
+}
+
+/* All that takes time comes before the lock, because a job may be waiting for
+ * the slot's leftovers. */
+static bool reclaim_slot(const struct surveyed_slot *idle, struct amount *need)
+{
+	struct trim t = trim_plan(idle->dir, *need);
+	bool has_shrunk = false;
+	struct slot slot;
+
+	if (!idle->has_files)
+		t.freed = survey_state(idle->dir);
+	if (!slot_lock(&slot, idle->dir))
+		return false;
+	if (idle->has_files) {
+		has_shrunk = slot_trim(&slot, t.subdirs, t.n);
+	} else if (!t.files && !slot_has(&slot, SLOT_MARKER)) {
+		slot_remove(&slot);
+		has_shrunk = access(idle->dir, F_OK) < 0;
+	}
+	slot_unlock(&slot);
+	if (has_shrunk)
+		amount_take(need, t.freed);
+	return has_shrunk;
+}
+
+bool reclaim_step(const struct survey *s, struct amount *need)
+{
+	for (size_t i = s->n_slots; i-- > 0;) {
+		const struct surveyed_slot *slot = &s->slots[i];
+		bool has_removed;
+
+		if (slot->runs || (slot->is_marked && !slot->has_files))
+			continue;
+		has_removed = reclaim_loose(s, slot->used_ms, need);
+		/* Samples find few loose files among many linked ones. */
+		if (has_removed && (s->pool_seen >= 1 || !amount_any(*need) ||
+				    s->n_loose >= SAMPLE_MOST))
+			return true;
+		if (reclaim_slot(slot, need) || has_removed)
+			return true;
+	}
+	return reclaim_loose(s, UINT64_MAX, need);
+}

@@ -1,0 +1,46 @@
+/*
+ * The *ledger*: a small file in a job's slot, through which its worker and its
+ * collector (cli/run/space/collector.h) divide the disk.
+ *
+ * Each of them writes only its own part, without locks or syncs.  A lost write
+ * changes only how much is cached.
+ */
+#pragma once
+
+#include <stdint.h>
+
+#define LEDGER_NAME "space-ledger"
+
+/* The cache may always use this part of the space that others leave, so that it
+ * still works on a disk that is nearly full without it. */
+#define LEDGER_LEAST_PART 16
+
+struct ledger {
+	/* From the collector. */
+	struct ledger_advice {
+		uint64_t cached; /* bytes of the whole account */
+		/* The worker counts these as free, since they may be idle. */
+		uint64_t spare_bytes, spare_files;
+		uint64_t ceiling; /* for the job's cached bytes, or 0 */
+		/* The largest capacity of a recent job in this slot. */
+		uint64_t asked, asked_s;
+	} advice;
+	/* From the worker. */
+	struct ledger_report {
+		uint64_t capacity, bytes, files;
+		uint64_t quota_errors;
+		uint64_t is_limited; /* The disk will soon stop its growth. */
+	} report;
+};
+
+/* Gives zeros if the file cannot be read. */
+struct ledger ledger_read(int fd);
+void ledger_advise(int fd, const struct ledger_advice *advice);
+void ledger_report(int fd, const struct ledger_report *report);
+
+/* Returns the most that a cache may take if `room` is its own or free, and
+ * `keep` is to stay free.  In bytes or in inodes. */
+uint64_t ledger_limit(uint64_t keep, uint64_t room);
+/* The bytes that jobs keep free even without worker.min-free.  A save asks the
+ * other jobs for space by using some of them. */
+uint64_t ledger_least_free(uint64_t disk_size);
