@@ -360,19 +360,18 @@ static bool has_chosen_capacity(const struct config *c)
 /* The owner of a job does not read the log. */
 static void check_room_of_job(const struct worker_process *p)
 {
-	struct store_totals t;
 	struct err err;
 	char *text;
 
 	if (!has_chosen_capacity(p->env->config) ||
 	    !store_check_capacity(p->store, &err))
 		return;
-	store_totals(p->store, &t);
 	text = mem_printf("%s; free some space, %sor choose another "
 			  "--cache-dir or --cache-size",
 			  err.msg,
-			  t.withheld ? "lower worker.min-free with --set, "
-				     : "");
+			  strstr(err.msg, "min-free")
+				  ? "lower worker.min-free with --set, "
+				  : "");
 	role_warn(p->env, text);
 	free(text);
 }

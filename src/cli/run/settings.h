@@ -4,12 +4,14 @@
 #include "cli/run/hub_names.h"
 #include "cli/run/meeting/meeting.h"
 #include "cli/run/options.h"
+#include "cli/run/space/collector.h"
 
 struct run_settings {
 	struct run_words sets; /* KEY=VALUE for each role */
 	/* For each storage, the lines of an option file. */
 	struct run_words ufs_options[RUN_STORAGES_MAX];
 	struct run_words s3_options; /* the same for --s3, as KEY=VALUE */
+	struct collector_options space;
 	char *host_name;
 	char *s3_variable;   /* NAME=VALUE for the gateway of --s3, or NULL */
 	int hub_cache;       /* see hub_names.h */

@@ -260,8 +260,10 @@ static int begin(struct fill *f)
 	unsigned i;
 	int rv;
 
-	for (i = 0; i < s->n_dirs; i++)
+	for (i = 0; i < s->n_dirs; i++) {
+		free_space_follow_fills(&s->dirs[i]);
 		space_check_inodes(&s->dirs[i]);
+	}
 	list_init(&gone);
 	mutex_lock(&s->mutex);
 	rv = begin_locked(s, f, &gone, &ask);

@@ -308,6 +308,7 @@ void dir_failed(struct dir *d, int code, const char *doing)
 	struct list gone;
 	struct entry *e;
 
+	free_space_note_error(d, code);
 	/* Files go for others, there. */
 	if (code == -ENOSPC && space_lacks_inodes(d))
 		return;

@@ -24,6 +24,7 @@
 #include "cli/run/meeting/slurm.h"
 #include "cli/run/run.h"
 #include "cli/run/run_s3.h"
+#include "cli/run/space/cache_command.h"
 #include "launch/process.h"
 #include "launch/signals.h"
 #include "launch/supervisor.h"
@@ -492,16 +493,21 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 /* Returns false if the job is still to be run, in another cluster. */
 static bool keeper_try_job(struct keeper *k, uint64_t begin_ms)
 {
+	struct collector *collector =
+		collector_start(k->plan->state_dir, &k->settings.space);
 	enum meeting_end end = MEETING_UNCHANGED;
 
 	if (k->plan->is_master)
 		end = keeper_start_master(k);
 	if (keeper_share(k, &end) && end == MEETING_UNCHANGED) {
+		cache_describe_job(k->plan->state_dir, k->o);
 		keeper_run_job(k, begin_ms);
+		collector_stop(collector);
 		return true;
 	}
 	k->failed_passes += end == MEETING_UNPERSISTED;
 	keeper_leave(k, end);
+	collector_stop(collector);
 	return false;
 }
 
