@@ -415,12 +415,15 @@ static void end(struct fill *f, int rv)
 	struct store *s = f->req->store;
 	struct entry *e = f->entry;
 	struct dir *d = e->dir;
+	const bool is_deferred = s->shares_disk && rv == -EAGAIN;
 	struct list gone;
 
 	list_init(&gone);
 	mutex_lock(&s->mutex);
 	e->fills--;
-	if (rv && (rv != -EAGAIN || (!e->n_present && !e->fills)))
+	if (is_deferred && !e->doomed)
+		entry_resize_locked(e, e->used - f->room.bytes);
+	if (rv && (!is_deferred || (!e->n_present && !e->fills)))
 		dir_doom_locked(e, &gone);
 	else if (!rv && !e->doomed && !is_present(e, f->req))
 		present_locked(f);
@@ -469,6 +472,8 @@ static ssize_t fill_work(struct task *t)
 	struct store_req *req = container_of(t, struct store_req, task);
 	ssize_t rv = fill_once(req);
 
+	if (!is_neighbours_fault(req->store, (int)rv))
+		return rv;
 	if (rv == -EBADMSG)
 		rv = fill_once(req);
 	if (rv != -EAGAIN)

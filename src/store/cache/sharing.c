@@ -92,6 +92,13 @@ static bool sharing_is_named(const struct entry *e, const struct stat *st)
 	       pool_names(pool, e->key, st);
 }
 
+static bool sharing_was_never_shared(const struct entry *e,
+				     const struct stat *st)
+{
+	return !pool_key_is_set(e->key) && st->st_nlink == 1 &&
+	       !(st->st_mode & WAS_ADOPTED);
+}
+
 /* Publishes each run of present pages. */
 static void sharing_publish_all(struct entry *e, int fd)
 {
@@ -264,6 +271,9 @@ static int sharing_fill_existing(struct entry *e, struct shared_fill *f)
 	if (fstat(fd, &st) < 0 || (uint64_t)st.st_size != e->size ||
 	    sharing_note_adoption(e, fd, &st) < 0)
 		return sharing_end_fill(e, f, fd, -EBADMSG);
+	if (sharing_was_never_shared(e, &st))
+		return sharing_end_fill(e, f, fd,
+					sharing_write(fd, f, f->sparse));
 	return sharing_end_fill(e, f, fd, sharing_merge(e, f, fd, &st));
 }
 
@@ -340,20 +350,23 @@ void sharing_release(struct entry *e)
  * compares the bytes. */
 static bool sharing_make_private(struct entry *e, int fd)
 {
-	const bool is_shared = pool_key_is_set(e->key);
+	struct dir *d = e->dir;
 	struct stat st;
+	bool is_short;
 
-	if (is_shared && shared_file_lock(fd, F_WRLCK, 0, 0))
+	if (fstat(fd, &st) < 0 || st.st_nlink > 2)
 		return false;
-	if (fstat(fd, &st) < 0 ||
+	if (sharing_was_never_shared(e, &st))
+		return true;
+	if (shared_file_lock(fd, F_WRLCK, 0, 0) || fstat(fd, &st) < 0 ||
 	    (st.st_mode & WAS_ADOPTED && !mapped_is_only_descriptor(fd)))
 		return false;
-	if (!is_shared)
-		return !e->dir->store->shares_disk || st.st_nlink == 1;
-	/* The file stays whole if it has pages that only others have cached. */
-	if (!e->is_ours)
-		return st.st_nlink == 1;
-	sharing_withdraw(e, 2);
+	mutex_lock(&d->store->mutex);
+	is_short = d->withheld > 0;
+	mutex_unlock(&d->store->mutex);
+	/* A job's own limit does not shrink what other jobs have cached. */
+	if (e->is_ours || is_short)
+		sharing_withdraw(e, 2);
 	return fstat(fd, &st) == 0 && st.st_nlink == 1;
 }
 
@@ -362,9 +375,10 @@ bool sharing_punch(struct entry *e, int fd, uint64_t offset, uint64_t len)
 	bool punched;
 
 	mutex_lock(sharing_mutex(e));
-	punched = sharing_make_private(e, fd) &&
-		  !fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
-			     (off_t)offset, (off_t)len);
+	punched =
+		(!e->dir->store->shares_disk || sharing_make_private(e, fd)) &&
+		!fallocate(fd, FALLOC_FL_PUNCH_HOLE | FALLOC_FL_KEEP_SIZE,
+			   (off_t)offset, (off_t)len);
 	if (punched && e->dir->store->pool >= 0 && pool_key_is_set(e->key))
 		(void)sharing_add(e, fd);
 	mutex_unlock(sharing_mutex(e));

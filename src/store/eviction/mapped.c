@@ -6,6 +6,7 @@
 #include <fcntl.h>
 #include <linux/magic.h>
 #include <signal.h>
+#include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
@@ -50,9 +51,14 @@ static int mapped_try_lease(int fd)
 	return 0;
 }
 
+/* If another job links the file, a lease would show that job's opens too, and
+ * would block them if this process were frozen with it. */
 static bool mapped_is_open_elsewhere(int fd)
 {
-	return mapped_try_lease(fd) == -EAGAIN && mapped_has_local_leases(fd);
+	struct stat st;
+
+	return fstat(fd, &st) == 0 && st.st_nlink <= 2 &&
+	       mapped_try_lease(fd) == -EAGAIN && mapped_has_local_leases(fd);
 }
 
 bool mapped_is_only_descriptor(int fd)
@@ -63,11 +69,13 @@ bool mapped_is_only_descriptor(int fd)
 bool mapped_is_surely_closed(struct entry *e)
 {
 	const int fd = entry_open_file(e, O_RDONLY);
+	struct stat st;
 	bool closed;
 
 	if (fd < 0)
 		return false;
-	closed = mapped_is_only_descriptor(fd);
+	closed = fstat(fd, &st) == 0 && st.st_nlink <= 2 &&
+		 mapped_is_only_descriptor(fd);
 	close(fd);
 	return closed;
 }

@@ -510,7 +510,7 @@ static void fetch_land(struct fetch *fetch)
 
 	if (!fetch->relayed)
 		storage_window_end(fetch_window(fetch), &fetch->flight,
-				   fetch->complete &&
+				   fetch->complete && !fetch->is_untimed &&
 					   fetch->source == SOURCE_UFS,
 				   loop_clock_us(fetcher->loop));
 	shares_done(&fetcher->fetches.shares, &fetch->share);

@@ -93,6 +93,9 @@ struct fetch {
 	struct pool_source *pool;
 	struct pool_key key;
 	bool key_needs_read;
+	/* Another job had a part in it, so its duration says nothing about the
+	 * storage. */
+	bool is_untimed;
 
 	/* The peers that were tried. */
 	uint32_t asked[PEERS_ASKED];

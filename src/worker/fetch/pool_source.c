@@ -10,7 +10,7 @@
  * Failures:
  * - The other job is frozen, or its request stalls: its claim expires.
  * - The disk stalls: the read is abandoned, and no fetch uses the pool until it
- *   has ended.
+ *   has ended.  Its buffer leaves the memory budget, or no fetch could start.
  */
 
 #include "worker/fetch/pool_source.h"
@@ -35,6 +35,10 @@ enum {
 	/* A claim is not renewed after this time without a new byte. */
 	SILENT_MS = 3000,
 	WAIT_MAX_MS = 10000,
+	/* Waits that bring nothing may take this long in all, and then this
+	 * part of the time. */
+	WASTE_MS = 4000,
+	WASTE_PART = 20,
 	/* Polling adds at most this part to a wait. */
 	POLL_PART = 8,
 	POLL_MIN_MS = 2,
@@ -92,13 +96,23 @@ static bool pool_source_is_stored(const struct file *f)
 	return !f->staged.draft && !f->changing && !f->replaced && !f->dropped;
 }
 
+/* Asking the master again for each range would be in vain. */
+static bool pool_source_lacks_mount(const struct file *f)
+{
+	struct open_mounts *mounts = f->fetcher->mounts;
+
+	return !map_get(&mounts->by_id, f->mount) &&
+	       storage_watch_relay(mounts, f->mount);
+}
+
 void pool_source_start(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 	struct pool_source *s;
 
 	assert(!fetch->pool && !fetch->kept_tail);
-	if (!fetcher->pool.is_open || fetch->cancelled) {
+	if (!fetcher->pool.is_open || fetch->cancelled ||
+	    pool_source_lacks_mount(fetch->file)) {
 		source_use_storage(fetch);
 		return;
 	}
@@ -140,7 +154,7 @@ static void pool_source_claim(struct pool_source *s)
 	const uint64_t period = claims_period();
 
 	if (s->fetch->is_home && !s->fetch->file->rules.never &&
-	    !s->fetcher->streams.refusing)
+	    !s->fetcher->pool.is_full)
 		s->is_contested = !claim_take(all, &s->claim, period);
 	else
 		s->is_contested = claims_overlap(all, &s->claim.range, period);
@@ -183,6 +197,7 @@ static void pool_source_on_stall(struct timer *t)
 	fetcher->pool.abandoned++;
 	env_hold(fetcher->env);
 	fetch->buf = buffer_get(fetch->len);
+	fetch->is_untimed = true;
 	source_use_storage(fetch);
 }
 
@@ -202,8 +217,29 @@ static void pool_source_hit(struct pool_source *s)
 
 	metric_add(METRIC_pool_read_bytes, fetch->len);
 	pool_source_end(fetch);
-	fetch->source = SOURCE_LOCAL;
+	/* After a wait for the storage, clients must go on fetching ahead. */
+	fetch->source = fetch->needs_storage ? SOURCE_UFS : SOURCE_LOCAL;
+	fetch->kept_tail = fetch->len;
 	fetch_arrived(fetch);
+}
+
+/* Parallel waits count once. */
+static void pool_source_note_waste(const struct pool_source *s)
+{
+	struct pool_sources *all = &s->fetcher->pool;
+	const uint64_t now_ms = loop_now_ms(s->fetcher->loop);
+
+	all->forgotten_ms =
+		MAX(all->forgotten_ms, now_ms) +
+		WASTE_PART * (now_ms - MAX(s->since_ms, all->wasted_ms));
+	all->wasted_ms = now_ms;
+}
+
+static bool pool_source_may_wait(const struct pool_source *s)
+{
+	return s->may_wait && s->fetcher->pool.forgotten_ms <
+				      loop_now_ms(s->fetcher->loop) +
+					      (uint64_t)WASTE_PART * WASTE_MS;
 }
 
 static void pool_source_on_read(struct store_req *req,
@@ -217,12 +253,17 @@ static void pool_source_on_read(struct store_req *req,
 	loop_timer_stop(&s->timer);
 	if (s->step == POOL_ABANDONED) {
 		pool_source_free_abandoned(s);
-	} else if (found == req->len) {
+		return;
+	}
+	s->fetch->is_untimed |= found || s->is_contested;
+	if (found == req->len) {
 		pool_source_hit(s);
 	} else if (s->step == POOL_REREADING) {
 		s->may_wait = found > s->had;
+		if (!s->may_wait)
+			pool_source_note_waste(s);
 		pool_source_claim(s);
-	} else if (s->is_contested && s->may_wait) {
+	} else if (s->is_contested && pool_source_may_wait(s)) {
 		s->step = POOL_WAITING;
 		s->had = found;
 		s->since_ms = loop_now_ms(loop);
@@ -240,10 +281,10 @@ static void pool_source_poll(struct timer *t)
 	const uint64_t waited_ms = loop_now_ms(fetcher->loop) - s->since_ms;
 
 	assert(s->step == POOL_WAITING);
-	if (s->fetch->cancelled || fetcher->pool.abandoned ||
-	    waited_ms >= WAIT_MAX_MS)
+	if (s->fetch->cancelled || fetcher->pool.abandoned)
 		pool_source_missed(s);
-	else if (!claims_overlap(&fetcher->pool.claims, &s->claim.range,
+	else if (waited_ms >= WAIT_MAX_MS ||
+		 !claims_overlap(&fetcher->pool.claims, &s->claim.range,
 				 claims_period()))
 		pool_source_read(s, POOL_REREADING);
 	else
@@ -266,7 +307,7 @@ static void pool_source_missed(struct pool_source *s)
 	metric_add(METRIC_pool_read_bytes, found.head + found.tail);
 	fetch->kept = found.head;
 	fetch->kept_tail = found.tail;
-	fetch->source = SOURCE_LOCAL;
+	fetch->source = SOURCE_UFS;
 	if (found.head)
 		fetch_progress(fetch, found.head);
 	source_use_storage(fetch);
@@ -306,6 +347,9 @@ void pool_source_end(struct fetch *fetch)
 
 	if (!s)
 		return;
+	if (fetch->fill.file_size && fetch->fill.purpose == STORE_FOR_READ)
+		s->fetcher->pool.is_full =
+			fetch->fill.refusal != STORE_NOT_REFUSED;
 	claim_release(&s->fetcher->pool.claims, &s->claim);
 	loop_timer_stop(&s->timer);
 	free(s);

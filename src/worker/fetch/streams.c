@@ -667,7 +667,7 @@ void streams_note_arrival(const struct fetch *fetch)
 	const uint64_t now_ms = loop_now_ms(f->fetcher->loop);
 	const uint64_t took_ms = now_ms - fetch->started_ms + 1;
 
-	if (fetch->len < readahead_part_size(f) / 2 ||
+	if (fetch->is_untimed || fetch->len < readahead_part_size(f) / 2 ||
 	    (now_ms < f->quickest_until_ms && took_ms > f->quickest_ms))
 		return;
 	f->quickest_ms = took_ms;

@@ -5,6 +5,7 @@ import hashlib
 import itertools
 import os
 import random
+import shutil
 import signal
 import subprocess
 import threading
@@ -47,12 +48,12 @@ class Node(Job):
         self.env |= s3.environment()
         self.cache = self.dir / "cache"
 
-    def launch(self, options, script, program=None, **env):
+    def launch(self, options, script, program=(), **env):
         name = "job%d" % next(self.numbers)
         mark = "%s/%s/" % (self.cluster.mark, name)
         (self.dir / name).mkdir()
         task = subprocess.Popen(
-            [program or self.program, "run", "--cache-dir", self.cache,
+            [*(program or [self.program]), "run", "--cache-dir", self.cache,
              *options.split(), "--", "sh", "-ec", script],
             cwd=self.dir / name, env=self.env | env | {acached.MARK: mark},
             text=True, stdin=subprocess.PIPE, stdout=subprocess.PIPE,
@@ -161,7 +162,8 @@ def test_a_web_server_needs_a_strong_etag(node, etag, files):
         error.reply = Reply(200, b"text", {
             "Last-Modified": "Mon, 01 Jan 2024 00:00:00 GMT",
             **({"ETag": etag} if etag else {})}) if q.key else Reply(
-                200, b'<a href="f">f</a>', {"Content-Type": "text/html"})
+                200, b'<title>Index of /d</title><a href="f">f</a></html>',
+                {"Content-Type": "text/html"})
         raise error
 
     node.s3.before = answer
@@ -181,9 +183,24 @@ def test_a_directory_is_shared_once_it_has_settled(node):
     assert node.sh("--ufs ../source data", "cat data/d/f") == "new"
 
 
+@pytest.mark.root
+def test_images_with_fixed_times_share_nothing(node):
+    for text, folder, path in ("one", "/d", "f"), ("two", "", "d/f"):
+        subprocess.run(f"""printf {text} >f; export E2FSPROGS_FAKE_TIME=1000
+            mkfs.ext4 -q {text} 4M; debugfs -wR 'mkdir d' {text}
+            printf 'cd d\\nwrite f f\\n' | debugfs -w {text}
+            mount -o loop,ro {text} source""", shell=True, cwd=node.dir,
+                       check=True, capture_output=True)
+        try:
+            assert node.sh("--ufs ../source%s data --read-only" % folder,
+                           "cat data/" + path) == text
+        finally:
+            subprocess.run(["umount", "-l", node.source], check=True)
+
+
 @pytest.mark.parametrize("fate", ["killed", "frozen", "stalled"])
 def test_a_neighbour_does_not_hold_a_job_up(node, fate):
-    """Waiting for the claims one by one would exceed the test's time limit."""
+    """The neighbour's requests are answered only after the job has ended."""
     def hold(q):
         if q.operation == "get" and "=slow/" in q.headers["Authorization"]:
             held.add(q.key)
@@ -225,18 +242,26 @@ def test_an_edit_leaves_the_shared_file_alone(node):
 @pytest.mark.root
 @pytest.mark.parametrize("spoil", [
     "mkdir -m 777 {pool}", "mkdir -m 700 {pool}; chown nobody {pool}",
-    "mkdir -m 700 x; ln -s ../../x {pool}", "mount -t ramfs none cache"])
+    "mkdir -m 700 x; ln -s ../../x {pool}"])
 def test_files_stay_private_without_a_safe_pool(node, spoil):
     size = data_set(node.s3, [KIB, 2 * MIB])
     os.makedirs(node.cache / "acached-0", 0o700)
     subprocess.run(spoil.format(pool="cache/acached-0/objects-1"), shell=True,
                    cwd=node.dir, check=True)
-    try:
-        for _ in range(2):
-            node.sh("--cache-size 50M " + storage(), epoch())
-        assert node.s3.fetched() == size and not node.pool_files()
-    finally:
-        subprocess.run(["umount", node.cache], capture_output=True)
+    for _ in range(2):
+        node.sh(storage(), epoch())
+    assert node.s3.fetched() == size and not node.pool_files()
+
+
+@pytest.mark.skipif(not shutil.which("strace"), reason="needs strace")
+@pytest.mark.parametrize("call", ["linkat", "fsetxattr"])
+def test_files_stay_private_on_a_simple_file_system(node, call):
+    size = data_set(node.s3, [KIB, 9 * MIB])
+    for _ in range(2):
+        node.sh(storage(), epoch(), program=[
+            "strace", "-fo/dev/null", "--seccomp-bpf", "-e" + call,
+            "-einject=%s:error=EOPNOTSUPP" % call, node.program])
+    assert node.s3.fetched() == size and not node.pool_files()
 
 
 def test_the_last_release_and_the_pool_keep_apart(node):
@@ -244,11 +269,11 @@ def test_the_last_release_and_the_pool_keep_apart(node):
     if not old:
         pytest.skip(why)
     size = data_set(node.s3, [KIB])
-    node.sh(storage(), epoch(), program=old)
+    node.sh(storage(), epoch(), program=[old])
     node.sh(storage(), epoch())
     assert node.s3.fetched() == size
     size = data_set(node.s3, [KIB, MIB])
     node.sh(storage(), epoch())
-    assert node.s3.fetched() == MIB
-    node.sh(storage(), epoch(), program=old)
+    assert node.s3.fetched() == size and len(node.pool_files()) == 2
+    node.sh(storage(), epoch(), program=[old])
     assert node.s3.fetched() == size
