@@ -169,6 +169,12 @@ def test_the_overview_has_eight_tasks(tmp_path):
         assert len(rows_of(result, system=system)) == 8
 
 
+def test_the_second_wave_of_a_sweep_fetches_nothing(tmp_path):
+    first, second = rows_of(run_tiny("sweep", tmp_path), system="acached")
+    assert first["fetched"] >= 1 and first["on disk"] >= 1
+    assert second["fetched"] == 0
+
+
 def test_each_workload_of_the_network_has_its_figure(tmp_path):
     result = run_tiny("network", tmp_path, "--rows", "near,wide,guards")
     mine = rows_of(result, system="acached")

@@ -1,0 +1,95 @@
+"""Benchmarks eight jobs that read one data set on a node at the same time.
+
+Each job has its own mountpoint, and its own random order.  All use one cache
+directory, except with geesefs, whose cache belongs to a single process.  The
+second wave starts new jobs on the caches of the first."""
+
+import concurrent.futures
+import os
+import subprocess
+import time
+
+import acached
+import systems
+from measure import in_turns, medians, target
+from report import Figures
+from world import remove
+
+TITLE = "A sweep of eight jobs"
+KEYS = ("case", "system")
+JOBS, THREADS = 8, 4
+WAVES = ("first wave", "second wave")
+
+
+class Run(systems.System):
+    """The readers are outside the job, so it has their account."""
+
+    name = "acached"
+    rival = False
+
+    def serve(self):
+        self.spawn(self.binary(), "run", "--cache-dir", self.cache, "--ufs",
+                   "s3://" + self.bucket, self.mountpoint, "--read-only",
+                   *acached.s3_options(self.world.relay.endpoint), "--",
+                   "sleep", "1d", HOME=self.dir)
+        self.wait_mounted()
+
+    def stop(self):
+        self.processes[0].terminate()
+        self.processes.pop().wait(systems.READY_S)
+
+
+SYSTEMS = (Run, systems.released(Run), systems.JuiceFS, systems.Geesefs)
+
+
+def make_jobs(system, data):
+    """`system` owns their directories and processes."""
+    system.start(data)
+    system.stop()
+    remove(system.cache)
+    jobs = [type(system)(system.world) for _ in range(JOBS)]
+    for n, job in enumerate(jobs):
+        job.mark, job.bucket = system.mark, data.bucket
+        job.top = job.mountpoint = system.mountpoint + str(n)
+        if isinstance(job, systems.Geesefs):
+            job.cache = os.path.join(system.cache, str(n))
+        for directory in job.top, job.cache:
+            os.makedirs(directory, exist_ok=True)
+        job.prepare(data)
+    return jobs
+
+
+def wave(world, system, jobs, data):
+    before = world.relay.counts()["get"][1]
+    for job in jobs:
+        job.serve()
+    began = time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor(JOBS) as pool:
+        list(pool.map(lambda n: world.read("files", jobs[n].top, data.list,
+                                           THREADS, n + 1, 1), range(JOBS)))
+    seconds = time.monotonic() - began
+    for job in jobs:
+        job.stop()
+    disk = subprocess.check_output(["du", "-sB1", system.cache]).split()[0]
+    return {"seconds": seconds, "per s": 1 / seconds,
+            "fetched": (world.relay.counts()["get"][1] - before) / data.bytes,
+            "on disk": int(disk) / data.bytes}
+
+
+def bench(world):
+    def run(_, system):
+        jobs = make_jobs(system, data)
+        rows.extend({"case": case, "system": system.name,
+                     **wave(world, system, jobs, data)} for case in WAVES)
+
+    rows, data = [], world.few()
+    in_turns(world, [s(world) for s in systems.available(world, SYSTEMS)], run,
+             equal_rounds=True)
+    rows = [{**r, "shown": Figures({"seconds": r["seconds"],
+                                    "data sets fetched": r["fetched"],
+                                    "data sets on the disk": r["on disk"]})}
+            for r in medians(rows, KEYS)]
+    return rows, [target("data sets " + what, r[what], limit, at_most=True,
+                         case=r["case"])
+                  for r in rows if r["system"] == Run.name
+                  for what, limit in (("fetched", 1.1), ("on disk", 1.4))]
