@@ -120,7 +120,6 @@ def test_a_save_gets_the_space_of_shared_files(
             f"(yes | head -c {size}; printf n 1<>out/save) >out/save")
     assert (node.source / "save").read_bytes() == \
         b"n\n" + b"y\n" * (size // 2 - 1)
-    print(node.errors)
     node.release(*readers)
 
 

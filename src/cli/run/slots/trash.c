@@ -57,7 +57,7 @@ void trash_put(const char *slot, const char *below, uint64_t used_ms)
 	if (lstat(from, &st) == 0) {
 		struct removal r = { st.st_dev, used_ms, SIZE_MAX };
 
-		to = mem_printf("%.*s/" PREFIX "%" PRIu64 "-%ju",
+		to = mem_printf("%.*s/" PREFIX "%" PRIu64 ".%ju",
 				(int)(strrchr(slot, '/') - slot), slot, used_ms,
 				(uintmax_t)st.st_ino);
 		/* A full disk may have no room for the new name. */

@@ -200,7 +200,7 @@ static struct surveyed_slot survey_slot(const struct slot_entry *e)
 	struct surveyed_slot slot = {
 		.dir = e->dir,
 		.used_ms = e->used_ms,
-		.is_marked = faccessat(dir, SLOT_MARKER, F_OK, 0) == 0,
+		.is_marked = slot_has(&(struct slot){ .fd = dir }, SLOT_MARKER),
 		.ledger = ledger_read(fd),
 	};
 
