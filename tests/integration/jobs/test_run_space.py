@@ -104,7 +104,7 @@ def node(cluster: acached.Cluster) -> Iterator[SmallNode]:
 # ---- saves ----
 
 @pytest.mark.parametrize("running, options", [
-    (2, ""), pytest.param(0, "", marks=full),
+    (2, ""), (0, ""),
     pytest.param(2, "--set=worker.min-free=0", marks=full)])
 def test_a_save_gets_the_space_of_shared_files(
         node: SmallNode, running: int, options: str) -> None:
