@@ -45,7 +45,7 @@ class SmallNode(Node):
         """Returns how much the job has fetched."""
         self.s3.fetched()
         self.sh(f"--ufs s3://bucket/{name} data --read-only {options}", script,
-                program)
+                [program or self.program])
         assert "warning" not in self.errors
         return self.s3.fetched() / self.size
 
