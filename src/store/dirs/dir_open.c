@@ -177,8 +177,9 @@ static void find_subdirs(struct dir *d, bool sweep)
 	}
 }
 
-/* After an unclean stop: what the index tells of but is not there. */
-static void forget_lost(struct dir *d)
+/* Drops the entries whose files are missing.  After a clean stop, those are in
+ * the subdirectories that another job has taken from this idle slot. */
+static void forget_lost(struct dir *d, bool clean)
 {
 	struct list *at = &d->entries, gone;
 	struct entry *e;
@@ -186,7 +187,7 @@ static void forget_lost(struct dir *d)
 
 	list_init(&gone);
 	while ((e = dir_next_locked(d, at))) {
-		if (e->found) {
+		if (clean ? d->has_subdir[e->node.id % N_SUBDIRS] : e->found) {
 			at = &e->place.link;
 		} else {
 			dir_doom_locked(e, &gone);
@@ -194,7 +195,7 @@ static void forget_lost(struct dir *d)
 		}
 	}
 	dir_remove_all(&gone);
-	if (d->n_entries + n == 0)
+	if (clean || d->n_entries + n == 0)
 		return;
 	log_info("unclean shutdown, verifying cached files",
 		 "dir=%s files=%" PRIu64 " lost=%" PRIu64, d->path,
@@ -335,8 +336,8 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 		return permission_explain_dir(err, rv, d->path);
 	find_subdirs(d, !clean);
 	d->sound = clean;
-	if (!clean)
-		forget_lost(d);
+	if (!clean || (s->shares_disk && d->n_subdirs < N_SUBDIRS))
+		forget_lost(d, clean);
 	keep_later_copies(d);
 	(void)space_lacks_inodes(d);
 	index_flush(d);
