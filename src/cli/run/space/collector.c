@@ -38,6 +38,8 @@ enum {
 	HUGE_PART = 32768, /* of the disk, for a file that surveys remember */
 	GROWTH_PART = 256, /* of the disk, after which new ones may exist */
 	QUOTA_PART = 16,   /* of the cache, which goes after a quota error */
+	SIMILAR_PART = 16, /* of a capacity, by which a similar one differs */
+	RENEW_S = 3600,
 	EXPIRY_PERIOD_S = 24 * 3600,
 	EXPIRY_SLICE_MS = 100,
 };
@@ -73,20 +75,37 @@ static bool collector_may_work(const struct collector *c)
 
 /* ---- the limit ---- */
 
+static uint64_t collector_recently_asked(const struct ledger_advice *a)
+{
+	return (uint64_t)time(NULL) > a->asked_s + SLOT_IDLE_SECONDS ? 0
+								     : a->asked;
+}
+
+/* A percentage gives each job a slightly different capacity, so one that is
+ * nearly as large renews the largest. */
+static void collector_note_capacity(struct collector *c)
+{
+	const uint64_t capacity = c->ledger.report.capacity;
+	const uint64_t now_s = (uint64_t)time(NULL);
+	struct ledger_advice *a = &c->ledger.advice;
+
+	if (capacity > collector_recently_asked(a)) {
+		a->asked = capacity;
+		a->asked_s = now_s;
+	} else if (capacity >= a->asked - a->asked / SIMILAR_PART &&
+		   now_s > a->asked_s + RENEW_S) {
+		a->asked_s = now_s;
+	}
+}
+
 static void collector_measure(struct collector *c)
 {
 	const struct amount before = c->disk.free;
-	struct ledger_advice *a = &c->ledger.advice;
-	const uint64_t now_s = (uint64_t)time(NULL);
 	struct statvfs st;
 
 	if (c->ledger_fd >= 0)
 		c->ledger.report = ledger_read(c->ledger_fd).report;
-	if (c->ledger.report.capacity > a->asked ||
-	    now_s > a->asked_s + SLOT_IDLE_SECONDS) {
-		a->asked = c->ledger.report.capacity;
-		a->asked_s = now_s;
-	}
+	collector_note_capacity(c);
 	if (statvfs(c->root, &st) < 0)
 		return;
 	c->disk = (struct disk){
@@ -116,8 +135,10 @@ static uint64_t collector_share(const struct collector *c)
 		return UINT64_MAX;
 	for (size_t i = 0; i < c->survey.n_slots; i++) {
 		const struct surveyed_slot *s = &c->survey.slots[i];
+		const uint64_t asked =
+			collector_recently_asked(&s->ledger.advice);
 
-		share = MAX(share, MAX(s->ledger.advice.asked, s->alone.bytes));
+		share = MAX(share, MAX(asked, s->alone.bytes));
 	}
 	return share;
 }
