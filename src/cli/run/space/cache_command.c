@@ -17,9 +17,11 @@
 #include "cli/text.h"
 #include "launch/local_disk.h"
 #include "show/json.h"
-#include "store/pool/pool_key.h"
+#include "store/pool/pool.h"
 
 #define DESCRIPTION "job.json"
+/* This table of the pool never shrinks, and running jobs use it. */
+#define LATEST_KEYS POOL_NAME "/latest-keys"
 
 enum { OPT_CACHE_DIR = 500 };
 
@@ -125,12 +127,22 @@ static void cache_add_leftovers(json_t *list, const char *dir,
 	slot_unlock(&slot);
 }
 
+static uint64_t cache_measure_keys(const char *root)
+{
+	char *path = mem_printf("%s/" LATEST_KEYS, root);
+	struct stat st;
+	const uint64_t bytes = lstat(path, &st) == 0 ? survey_bytes(&st) : 0;
+
+	free(path);
+	return bytes;
+}
+
 static json_t *cache_gather(const char *root)
 {
 	json_t *jobs = json_array(), *leftovers = json_array(), *all;
 	struct survey s = { .root = root };
 	struct statvfs disk = { 0 };
-	uint64_t state = 0, size, available;
+	uint64_t state = cache_measure_keys(root), size, available;
 
 	survey_take(&s, SIZE_MAX);
 	for (size_t i = 0; i < s.n_slots; i++) {
@@ -236,6 +248,8 @@ static uint64_t cache_total(const json_t *all)
 static json_t *cache_clean(const char *root, json_t *before)
 {
 	struct slot_entry *all = slot_list(root);
+	char *keys = mem_printf("%s/" LATEST_KEYS, root);
+	bool is_used = false;
 	struct slot slot;
 	json_t *after;
 
@@ -244,10 +258,15 @@ static json_t *cache_clean(const char *root, json_t *before)
 			cache_load_slot(&slot);
 			slot_remove(&slot);
 			slot_unlock(&slot);
+		} else {
+			is_used = true;
 		}
 		free(e->dir);
 	}
 	free(all);
+	if (!is_used)
+		unlink(keys);
+	free(keys);
 	trash_empty(root, SIZE_MAX);
 	/* The second pass takes the files that the first has orphaned. */
 	for (unsigned i = 0; i < 2 * POOL_SUBDIRS; i++)
