@@ -9,6 +9,7 @@ import pathlib
 import random
 import shutil
 import signal
+import struct
 import subprocess
 import time
 from collections.abc import Iterator
@@ -153,6 +154,25 @@ def test_the_least_recently_used_go_first(node: SmallNode,
     assert .08 < node.read("b") < .14
 
 
+@pytest.mark.parametrize("is_old", [False, pytest.param(True, marks=full)])
+def test_a_trimmed_slot_is_not_damaged(node: SmallNode, is_old: bool) -> None:
+    old, why = released.program(released.PREVIOUS) if is_old else (None, "")
+    if is_old and not old:
+        pytest.skip(why)
+    node.put("a", .1)
+    node.read("a", program=old)
+    logs, = node.root.glob("*/log")
+    node.plant(int(.45 * node.size), -DAY)
+    task = node.hold("tiny")
+    acached.wait_for("half of the disk", lambda: node.cached() <= .5)
+    node.release(task)
+    assert .04 < node.read("a", program=old) < .07
+    text = "".join(path.read_text() for path in logs.glob("worker*"))
+    assert text and "damaged" not in text and "No such file" not in text
+    # After an unclean stop, a worker reads its whole cache.
+    assert ("unclean" in text) == is_old
+
+
 @full
 def test_the_files_of_a_removed_slot_keep_their_order(node: SmallNode) -> None:
     node.put("a", .2)
@@ -251,6 +271,26 @@ def test_a_larger_cache_size_holds(node: SmallNode) -> None:
     assert node.read("a") == node.read("a", "--cache-size=75%") == 0
 
 
+def test_each_job_renews_its_cache_size(node: SmallNode) -> None:
+    def pass_days(days: int) -> None:
+        ledger, = node.root.glob("*/space-ledger")
+        data = bytearray(ledger.read_bytes())
+        asked_s, = struct.unpack_from("Q", data, 40)
+        struct.pack_into("Q", data, 40, asked_s - days * DAY)
+        ledger.write_bytes(data)
+
+    for size in "600M", "590M":
+        node.read("tiny", f"--cache-size={size} --set=worker.min-free=0")
+        pass_days(10)
+    idle = node.plant(int(.6 * node.size), DAY)
+    for _ in range(2):
+        node.read("tiny")
+        assert idle.exists()
+    pass_days(10)
+    node.read("tiny")
+    assert not idle.exists()
+
+
 @full
 def test_a_job_gets_the_space_of_one_that_ends(node: SmallNode) -> None:
     node.put("a", .25)
@@ -318,6 +358,17 @@ def test_the_command_shows_all_and_keeps_writes(node: SmallNode) -> None:
     assert "Leftovers: none" in node.command("--cache-dir", str(node.root))
     assert "[clean]" in node.command("clear", status=2)
     assert "No such" in node.command("--cache-dir=/no/such", status=1)
+
+
+def test_the_table_of_keys_goes_when_no_job_runs(node: SmallNode) -> None:
+    task = node.hold("tiny")
+    keys = node.root / "objects-1/latest-keys"
+    keys.write_bytes(bytes(8 * MIB))
+    node.command("clean")
+    assert keys.exists()
+    node.release(task)
+    assert json.loads(node.command("clean", "--json"))["freed_bytes"] > 8 * MIB
+    assert not keys.exists()
 
 
 def test_unpersisted_writes_survive_a_full_disk(node: SmallNode) -> None:
