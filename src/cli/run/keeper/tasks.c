@@ -99,6 +99,13 @@ int tasks_connect(const struct launcher *l, const struct run_options *o,
 					 a.sun_path + 1);
 }
 
+void tasks_report_end(int fd, bool has_succeeded)
+{
+	if (has_succeeded)
+		send(fd, "", 1, MSG_NOSIGNAL);
+	shutdown(fd, SHUT_WR);
+}
+
 static bool tasks_send(int fd, const struct task_message *m)
 {
 	return send(fd, m, sizeof(*m), MSG_DONTWAIT | MSG_NOSIGNAL) > 0;
@@ -170,8 +177,10 @@ static void tasks_accept(struct tasks *t)
 static bool tasks_receive(struct tasks *t, int fd)
 {
 	struct task_greeting g;
+	const ssize_t len = recv(fd, &g, sizeof(g), MSG_DONTWAIT);
 
-	if (recv(fd, &g, sizeof(g), MSG_DONTWAIT) != sizeof(g))
+	t->succeeded += len == 1;
+	if (len != sizeof(g))
 		return false;
 	if (g.failure[0] && !t->failure.code)
 		err_set(&t->failure, -EIO, "a task cannot start: %.*s",

@@ -4,7 +4,7 @@
  * They meet at an abstract Unix socket, which only one process can bind and
  * which leaves nothing behind.  Both sides check the other's uid.  A task sends
  * one greeting.  It shuts its side down when its command has ended, which to
- * the keeper is the same as its death.
+ * the keeper is the same as its death, unless one byte reports a success first.
  */
 #pragma once
 
@@ -40,12 +40,13 @@ struct task_message {
  * process's CPUs, and o->launcher.failure. */
 int tasks_connect(const struct launcher *l, const struct run_options *o,
 		  int *listener, struct err *err) MUST_CHECK;
+void tasks_report_end(int fd, bool has_succeeded);
 
 /* ---- the keeper's side ---- */
 
 struct tasks {
 	int listener; /* -1 once all have arrived */
-	unsigned expected, arrived, ended;
+	unsigned expected, arrived, ended, succeeded;
 	cpu_set_t cpus; /* of all tasks; the keeper and its roles use them */
 	struct err failure; /* of the first task that cannot start */
 	int *fds;
