@@ -30,6 +30,9 @@ enum {
 	OPT_SIZE,
 	OPT_JOB,
 	OPT_MEETING_DIR,
+	OPT_MEET,
+	OPT_MEET_SECRET_FILE,
+	OPT_LAUNCHER,
 	OPT_TIMEOUT,
 	OPT_LINGER,
 	OPT_S3,
@@ -94,6 +97,16 @@ static const struct cli_flag flags[] = {
 	  "instead of running a job, delete this node's caches of these "
 	  "interrupted runs, with their unpersisted writes; a warning gives "
 	  "the IDs. Give the same --cache-dir as those runs" },
+	{ OPT_LAUNCHER, "launcher", "auto",
+	  "take the rank, the size and the job's name from Open MPI, MPICH, "
+	  "torchrun, Kubeflow or SkyPilot, unless options give them" },
+	{ OPT_MEET, "meet", "HOST[:PORT]",
+	  "meet at the host of rank 0 (default port: 29300), without a shared "
+	  "directory; the HOST auto is the launcher's address of rank 0. It "
+	  "implies --launcher auto, and needs the same secret on all nodes, "
+	  "in " POINT_SECRET_VARIABLE },
+	{ OPT_MEET_SECRET_FILE, "meet-secret-file", "FILE",
+	  "read that secret from FILE; `openssl rand -hex 32` makes one" },
 	{ OPT_RANK, "rank", "N",
 	  "the rank of this task, counted from 0, for launchers other than "
 	  "Slurm" },
@@ -121,6 +134,10 @@ static const struct option other_names[] = {
 	{ "cach", required_argument, NULL, OPT_CACHE_DIR },
 	{ "cache", required_argument, NULL, OPT_CACHE_DIR },
 	{ "cache-", required_argument, NULL, OPT_CACHE_DIR },
+	{ "l", required_argument, NULL, OPT_LINGER },
+	{ "m", required_argument, NULL, OPT_MEETING_DIR },
+	{ "me", required_argument, NULL, OPT_MEETING_DIR },
+	{ "mee", required_argument, NULL, OPT_MEETING_DIR },
 	{ "r", required_argument, NULL, OPT_RANK },
 	{ "readonly", no_argument, NULL, OPT_READ_ONLY },
 };
@@ -153,7 +170,8 @@ const struct cli_command run_usage = {
 		"attribute that only the earlier job had. It first persists "
 		"the writes that a failed or killed run has left; if it "
 		"cannot, it keeps them, warns, and goes on without them.\n"
-		"Under srun, or with --rank, --size and --job, the nodes form "
+		"Under srun, with --meet or --launcher auto, "
+		"or with --rank, --size and --job, the nodes form "
 		"one cluster, and the tasks on a node share one acached. "
 		"Signals reach COMMAND; only SIGKILL stops acached.\n"
 		"The cluster is private. " CONFIG_FILE " is not read, and "
@@ -173,7 +191,9 @@ const struct cli_command run_usage = {
 		"another name because another writer has changed the original, "
 		"and a symbolic link that the "
 		"storage cannot hold with acached.links-and-dirs=false. A pipe "
-		"or socket causes only a warning.",
+		"or socket causes only a warning. If another node has died, "
+		"the status is 125 too, unless all storages are read-only, or "
+		"that node had reported a clean end and everything is stored.",
 	.flags = flags,
 };
 
@@ -285,6 +305,25 @@ static int options_take_s3(struct run_options *o, int letter, char *value,
 	return 0;
 }
 
+static int options_take_meeting(struct launcher_options *o, int letter,
+				const char *value, struct err *err)
+{
+	if (letter == OPT_LAUNCHER && strcmp(value, "auto") != 0)
+		return err_set(
+			err, -EINVAL,
+			"--launcher takes only auto, which finds the launcher");
+	if (letter == OPT_LAUNCHER)
+		o->is_auto = true;
+	else if (letter == OPT_MEET_SECRET_FILE)
+		o->secret_file = value;
+	else if (*value == '.' || (strchr(value, '/') && !strstr(value, "://")))
+		o->meeting_dir =
+			value; /* an abbreviation until release 0.7.0 */
+	else
+		o->meet = value;
+	return 0;
+}
+
 static int options_take(struct run_options *o, int letter, char *value,
 			struct err *err)
 {
@@ -343,6 +382,10 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case OPT_MEETING_DIR:
 		o->launcher.meeting_dir = value;
 		break;
+	case OPT_MEET:
+	case OPT_MEET_SECRET_FILE:
+	case OPT_LAUNCHER:
+		return options_take_meeting(&o->launcher, letter, value, err);
 	case OPT_TIMEOUT:
 		return options_take_time(value, &o->launcher.timeout_ms, err);
 	case OPT_LINGER:
@@ -445,5 +488,6 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 			     : options_take(o, letter, optarg, err);
 	}
 	o->command = argv + optind;
+	o->launcher.command = o->command;
 	return rv || o->help ? rv : options_check_complete(o, err);
 }

@@ -8,3 +8,5 @@ check_PROGRAMS += %D%/test_redactor
 %C%_test_redactor_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_meeting
 %C%_test_meeting_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_launcher_facts
+%C%_test_launcher_facts_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)

@@ -4,27 +4,47 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
 #include "base/mem.h"
+#include "cli/run/meeting/launcher_facts.h"
 #include "cli/run/meeting/meeting_room.h"
 #include "cli/run/meeting/slurm.h"
+#include "cli/run/meeting/torchrun.h"
 #include "runtime/network/this_host.h"
 #include "runtime/secrets/secret.h"
+#include "runtime/system/io.h"
 
 #define TASKS_MAX 65536
 
-static const char *launcher_variable(const char *name)
+const char *launcher_variable(const char *name)
 {
 	const char *value = getenv(name);
 
 	return value ? value : "";
+}
+
+void launcher_read(const char *path, char *text, size_t size)
+{
+	struct stat st;
+	const int fd = stat(path, &st) == 0 && S_ISREG(st.st_mode)
+			       ? open(path, O_RDONLY | O_CLOEXEC)
+			       : -1;
+
+	memset(text, 0, size);
+	if (fd < 0)
+		return;
+	io_read_at(fd, text, size - 1, 0);
+	close(fd);
 }
 
 static bool launcher_number(const char *text, unsigned max, unsigned *out)
@@ -126,11 +146,7 @@ static int launcher_from_slurm(struct launcher *l, struct err *err)
 	if (l->nodes == 1 && l->local_tasks == 1)
 		return 0;
 	l->hosts = getenv("SLURM_STEP_NODELIST");
-	snprintf(name, sizeof(name), "%s.%s.%s.%s",
-		 launcher_variable("SLURM_JOB_ID"),
-		 launcher_variable("SLURM_STEP_ID"),
-		 launcher_variable("SLURM_RESTART_COUNT"),
-		 launcher_variable("SLURM_CLUSTER_NAME"));
+	slurm_step_name(name, sizeof(name));
 	launcher_set_job(l, name);
 	return 0;
 }
@@ -145,7 +161,7 @@ static void launcher_assign_nodes(void *arg, char **hosts, unsigned n)
 		unsigned first_rank, tasks;
 	} *nodes = mem_array(n, sizeof(*nodes));
 	unsigned *node_of = mem_array(n, sizeof(*node_of));
-	const struct launcher *l = arg;
+	const char *common = arg;
 	unsigned n_nodes = 0, k;
 
 	for (unsigned i = 0; i < n; i++) {
@@ -160,7 +176,7 @@ static void launcher_assign_nodes(void *arg, char **hosts, unsigned n)
 	for (unsigned i = 0; i < n; i++) {
 		free(hosts[i]);
 		hosts[i] = mem_printf("%u %u %u %s", node_of[i], n_nodes,
-				      nodes[node_of[i]].tasks, l->job);
+				      nodes[node_of[i]].tasks, common);
 	}
 	free(node_of);
 	free(nodes);
@@ -180,18 +196,49 @@ static char *launcher_host_identity(void)
 	return mem_printf("%s %s", host, boot);
 }
 
+/* The nodes then meet on another port, so that other jobs can have that of
+ * --meet.  Rank 0 keeps it reserved for its keeper until it exits. */
+static int launcher_meet(struct launcher *l, const struct room_options *ranks,
+			 const char *failure, struct err *err)
+{
+	char point[POINT_TEXT_SIZE] = "", common[LINK_TEXT_MAX];
+	char *host = launcher_host_identity();
+	struct room_round round = { .text = host,
+				    .failure = failure,
+				    .decide = launcher_assign_nodes,
+				    .arg = common };
+	struct room *room;
+	struct err own;
+	int len, rv = room_open(&room, ranks, err);
+
+	if (!rv && l->point.port && room_is_hub(room) &&
+	    point_reserve(point, &own) < 0)
+		round.failure = own.msg;
+	snprintf(common, sizeof(common), "%s %s", l->job, point);
+	if (!rv)
+		rv = room_round(room, &round, err);
+	if (!rv && (sscanf(round.answer, "%u %u %u %95s%n", &l->node, &l->nodes,
+			   &l->local_tasks, l->job, &len) != 4 ||
+		    (l->point.port && !point_move(&l->point, round.answer + len,
+						  room_hub_ip(room)))))
+		rv = err_set(err, -EPROTO, "rank 0 runs another release");
+	room_close(room);
+	free(host);
+	return rv;
+}
+
 static int launcher_from_options(struct launcher *l,
 				 const struct launcher_options *o,
-				 struct err *err)
+				 const char *first_host, struct err *err)
 {
 	struct room_options ranks = {
-		.job = *l, .member = "rank", .owner = o->owner, .warn = o->warn
+		.job = *l,
+		.member = "rank",
+		.allows_restarts = true,
+		.is_unnumbered = !o->rank,
+		.owner = o->owner,
+		.warn = o->warn,
 	};
-	struct room_round round = { .failure = o->failure,
-				    .decide = launcher_assign_nodes,
-				    .arg = l };
-	struct room *room;
-	char *host;
 	int rv;
 
 	if (!o->size ||
@@ -203,7 +250,7 @@ static int launcher_from_options(struct launcher *l,
 			       TASKS_MAX);
 	if (o->rank ? !launcher_number(o->rank, ranks.job.nodes - 1,
 				       &ranks.job.node)
-		    : ranks.job.nodes > 1)
+		    : ranks.job.nodes > 1 && !o->meet)
 		return err_set(err, -EINVAL,
 			       "--rank must be a number from 0 to %u",
 			       ranks.job.nodes - 1);
@@ -214,16 +261,100 @@ static int launcher_from_options(struct launcher *l,
 			       "--size needs --job, a name that all tasks of "
 			       "this job and no others have");
 	launcher_set_job(&ranks.job, o->job);
-	round.text = host = launcher_host_identity();
-	rv = room_open(&room, &ranks, err);
-	if (!rv)
-		rv = room_round(room, &round, err);
-	if (!rv && sscanf(round.answer, "%u %u %u %95s", &l->node, &l->nodes,
-			  &l->local_tasks, l->job) != 4)
-		rv = err_set(err, -EPROTO, "rank 0 runs another release");
-	room_close(room);
-	free(host);
-	return rv;
+	rv = o->meet ? point_load(&l->point, o, first_host, err) : 0;
+	ranks.job.point = l->point;
+	return rv ? rv : launcher_meet(l, &ranks, o->failure, err);
+}
+
+/* Fills in the rank and the size, unless the user has given them. */
+static int launcher_take_place(struct launcher_options *o,
+			       const struct launcher_facts *f, struct err *err)
+{
+	const bool uses_host = o->meet && strncmp(o->meet, "auto", 4) == 0 &&
+			       strchr(":", o->meet[4]);
+	unsigned size, rank;
+
+	if (!o->size && !*f->size)
+		return err_set(err, -EINVAL,
+			       "no launcher gives the number of tasks; give "
+			       "--size and --rank");
+	if (!o->size && strchr(f->size, ':'))
+		return err_set(err, -EINVAL,
+			       "%s has an elastic job of %s nodes, but the "
+			       "nodes of `acached run` cannot change; give a "
+			       "fixed --nnodes, or use a standing cluster",
+			       f->name, f->size);
+	if (!o->size && (!launcher_number(f->size, TASKS_MAX, &size) || !size))
+		return err_set(
+			err, -EINVAL,
+			"%s gives \"%s\" as the number of tasks; give --size",
+			f->name, f->size);
+	if (!o->size)
+		o->size = f->size;
+	if (o->rank || !launcher_number(o->size, TASKS_MAX, &size) || size < 2)
+		return 0;
+	if (o->meet && (!*f->rank || (uses_host && f->host_has_any_rank)))
+		return 0;
+	if (!*f->rank)
+		return err_set(err, -EINVAL,
+			       "no launcher gives the rank of this task; give "
+			       "--rank or --meet");
+	if (!launcher_number(f->rank, size - 1, &rank))
+		return err_set(err, -EINVAL,
+			       "%s gives the rank \"%s\" in a job of %u tasks; "
+			       "give --rank and --size",
+			       f->name ? f->name : "JOB_COMPLETION_INDEX",
+			       f->rank, size);
+	o->rank = f->rank;
+	return 0;
+}
+
+static int launcher_from_facts(struct launcher *l,
+			       const struct launcher_options *given,
+			       struct err *err)
+{
+	struct launcher_options o = *given;
+	struct launcher_facts f;
+	char job[sizeof(f.job) + sizeof(f.host)];
+	int rv;
+
+	facts_find(&f, o.command);
+	if (!f.name && !o.meet && !o.rank && !o.size)
+		return 0;
+	if (f.is_slurm && !o.rank && !o.size && !o.job) {
+		rv = launcher_from_slurm(l, err);
+		return rv || !o.meet || l->nodes == 1
+			       ? rv
+			       : point_load(&l->point, &o, f.host, err);
+	}
+	rv = launcher_take_place(&o, &f, err);
+	if (rv)
+		return rv;
+	/* A meeting directory serves the jobs of all hosts. */
+	snprintf(job, sizeof(job), "%s %s", f.job,
+		 o.meet || f.job_is_global ? "" : f.host);
+	if (!o.job && (o.meet || f.job_is_global || (*f.job && *f.host)))
+		o.job = job;
+	if (!o.job && strcmp(o.size, "1") != 0)
+		return err_set(err, -EINVAL,
+			       "no launcher gives the name of this job; give "
+			       "--job or --meet");
+	return launcher_from_options(l, &o, f.host, err);
+}
+
+static int launcher_check_options(const struct launcher_options *o,
+				  struct err *err)
+{
+	if (o->meeting_dir && strstr(o->meeting_dir, "://"))
+		return err_set(err, -EINVAL,
+			       "--meeting-dir takes a directory, not a URL; if "
+			       "the nodes share none, give --meet HOST");
+	if (o->meeting_dir && o->meet)
+		return err_set(err, -EINVAL,
+			       "give either --meet or --meeting-dir");
+	if (o->secret_file && !o->meet)
+		return err_set(err, -EINVAL, "--meet-secret-file needs --meet");
+	return 0;
 }
 
 int launcher_detect(struct launcher *out, const struct launcher_options *o,
@@ -236,7 +367,49 @@ int launcher_detect(struct launcher *out, const struct launcher_options *o,
 		.timeout_ms = o->timeout_ms,
 	};
 	launcher_invent_job(out);
+	if (launcher_check_options(o, err))
+		return -EINVAL;
+	if (o->is_auto || o->meet) {
+		const int rv = launcher_from_facts(out, o, err);
+
+		/* Many jobs write their environment to a log. */
+		unsetenv(POINT_SECRET_VARIABLE);
+		return rv;
+	}
 	if (o->rank || o->size || o->job)
-		return launcher_from_options(out, o, err);
+		return launcher_from_options(out, o, "", err);
 	return slurm_in_step() ? launcher_from_slurm(out, err) : 0;
+}
+
+void launcher_warn_if_apart(const struct launcher *l,
+			    const struct launcher_options *o)
+{
+	struct launcher_facts f;
+	const char *flags;
+	char *text;
+
+	if (o->size || l->nodes > 1 || l->local_tasks > 1)
+		return;
+	facts_find(&f, o->command);
+	if (!f.is_slurm &&
+	    (strtol(f.size, NULL, 10) > 1 || strchr(f.size, ':'))) {
+		if (strtol(f.rank, NULL, 10) >
+		    0) /* Rank 0 speaks for the job. */
+			return;
+		flags = *f.host ? "--meet auto" : "--meet FIRST_HOST";
+	} else if (torchrun_is_in_script(o->command)) {
+		f.name = "a torchrun command";
+		flags = "--meet FIRST_HOST --size NODES";
+	} else {
+		return;
+	}
+	text = mem_printf(
+		"%s shows further ranks, but this task has a cluster of its "
+		"own, so a checkpoint that several ranks write may be stored "
+		"incomplete. To form one cluster, give %s; with a shared home "
+		"directory, --launcher auto or --rank, --size and --job also "
+		"work. If the tasks are independent, give --size 1",
+		f.name, flags);
+	o->warn(o->owner, text);
+	free(text);
 }

@@ -1,19 +1,23 @@
 /*
  * Finds the place of a task in its job: from --rank, --size and --job, or else
  * from the variables of a Slurm step.  Without either, the job is this task.
+ * With --launcher auto or --meet, launcher_facts.h supplies missing options.
  */
 #pragma once
 
 #include <stdbool.h>
 #include <stdint.h>
 
-#include "base/err.h"
+#include "cli/run/meeting/meeting_point.h"
 
 struct launcher_options {
 	const char *rank, *size, *job; /* as typed, or NULL; they count tasks */
 	const char *meeting_dir;       /* NULL: below the home directory */
-	uint64_t timeout_ms;           /* for the others to arrive */
-	const char *failure;           /* why this task cannot start, or NULL */
+	const char *meet, *secret_file; /* as typed, or NULL */
+	bool is_auto;                   /* --launcher auto */
+	char *const *command;           /* may be NULL */
+	uint64_t timeout_ms;            /* for the others to arrive */
+	const char *failure; /* why this task cannot start, or NULL */
 	void *owner;
 	void (*warn)(void *owner, const char *text); /* may be NULL */
 };
@@ -26,6 +30,7 @@ struct launcher {
 	const char *hosts;    /* Slurm's list of the nodes, or NULL */
 	const char *meeting_dir;
 	uint64_t timeout_ms;
+	struct meeting_point point; /* of node 0 */
 };
 
 /* Every task calls this.  With --size it blocks until all tasks have, to learn
@@ -34,5 +39,13 @@ struct launcher {
 int launcher_detect(struct launcher *out, const struct launcher_options *o,
 		    struct err *err) MUST_CHECK;
 
+/* Warns if the job seems to have further tasks that are not in this cluster. */
+void launcher_warn_if_apart(const struct launcher *l,
+			    const struct launcher_options *o);
+
+/* Returns "" if the variable is not set. */
+const char *launcher_variable(const char *name);
+/* Reads the beginning of a regular file, or else nothing. */
+void launcher_read(const char *path, char *text, size_t size);
 /* Writes the name of a node from a list such as "a,gpu[01-04,07]", or "". */
 void launcher_host(const char *hosts, unsigned node, char *out, size_t size);

@@ -46,10 +46,11 @@ struct meeting {
 	bool began;
 };
 
-static int meeting_enter(struct meeting *m, unsigned hub, struct err *err)
+static int meeting_enter(struct meeting *m, const struct launcher *job,
+			 unsigned hub, struct err *err)
 {
 	const struct room_options o = {
-		.job = *m->o.launcher,
+		.job = *job,
 		.member = "node",
 		.hub = hub,
 		.owner = m->o.owner,
@@ -264,6 +265,41 @@ static int meeting_elect(struct meeting *m, struct err *err)
 	return meeting_clean_slots(m, rv ? own.msg : NULL, err);
 }
 
+static void meeting_relay_master(void *arg, char **texts, unsigned n)
+{
+	const struct meeting *m = arg;
+	char *text = mem_str(texts[m->master_node]);
+
+	meeting_broadcast(text, texts, n);
+	free(text);
+}
+
+/* Without a meeting directory, node 0 passes on the address of the new hub. */
+static int meeting_move_to_master(struct meeting *m, struct err *err)
+{
+	char text[POINT_TEXT_SIZE] = "";
+	struct room_round round = { .text = text,
+				    .decide = meeting_relay_master,
+				    .arg = m };
+	struct launcher job = *m->o.launcher;
+	int reserved = -1, rv;
+	struct err own;
+
+	if (!job.point.port)
+		return meeting_enter(m, &job, m->master_node, err);
+	if (job.node == m->master_node &&
+	    (reserved = point_reserve(text, &own)) < 0)
+		round.failure = own.msg;
+	rv = room_round(m->room, &round, err);
+	if (!rv && !point_move(&job.point, round.answer, NULL))
+		rv = meeting_malformed(err);
+	if (!rv)
+		rv = meeting_enter(m, &job, m->master_node, err);
+	if (reserved >= 0)
+		close(reserved);
+	return rv;
+}
+
 /* Answers with an empty text if the journal knows the node's last run. */
 static void meeting_compare_runs(void *slots, char **texts, unsigned n)
 {
@@ -434,12 +470,12 @@ int meeting_open(struct meeting **out, const struct meeting_options *o,
 
 	m->o = *o;
 	m->port_fd = -1;
-	rv = meeting_enter(m, 0, err);
+	rv = meeting_enter(m, o->launcher, 0, err);
 	if (!rv)
 		rv = meeting_elect(m, err);
 	/* The job can then outlive any node but the master's. */
 	if (!rv && m->master_node)
-		rv = meeting_enter(m, m->master_node, err);
+		rv = meeting_move_to_master(m, err);
 	if (!rv)
 		rv = meeting_check_history(m, err);
 	if (!rv)
@@ -459,7 +495,8 @@ void meeting_refuse(const struct meeting_options *o, const char *failure)
 
 	m->o = *o;
 	m->o.warn = NULL;
-	if (!meeting_enter(m, 0, &err) && !meeting_sync(m, failure, &err))
+	if (!meeting_enter(m, o->launcher, 0, &err) &&
+	    !meeting_sync(m, failure, &err))
 		assert(!"a round with a failure fails");
 	room_close(m->room);
 	free(m);
@@ -544,8 +581,16 @@ int meeting_begin_writes(struct meeting *m, struct err *err)
 	rv = meeting_sync(m, meeting_record_run(m, &own) ? own.msg : NULL, err);
 	if (rv || m->o.launcher->nodes == 1)
 		return rv;
+	if (m->o.only_reads)
+		room_set_standing(m->room, ROOM_READER);
 	rv = room_begin_watch(m->room, &m->watch, m->plan.state_dir, &own);
 	return meeting_drain(m, rv ? own.msg : NULL, err);
+}
+
+void meeting_note_clean_end(struct meeting *m)
+{
+	if (!m->plan.is_master && !m->o.only_reads)
+		room_set_standing(m->room, ROOM_FINISHED);
 }
 
 bool meeting_has_lost_node(const struct meeting *m)

@@ -20,8 +20,9 @@ struct meeting_options {
 	const char *cache_dir; /* NULL: choose a local disk */
 	const struct slot_use *use;
 	bool writable;
-	bool adopts;   /* --adopt-writes */
-	bool recovers; /* may choose a cluster that has unpersisted writes */
+	bool only_reads; /* Once the job runs, a dead node fails no barrier. */
+	bool adopts;     /* --adopt-writes */
+	bool recovers;   /* may choose a cluster that has unpersisted writes */
 	bool skips_others; /* but none that may have some for other storages */
 	const uint64_t *skipped; /* clusters not to choose; ends with 0 */
 	/* How long to wait for each other run that is persisting; 0: forever.
@@ -86,6 +87,11 @@ int meeting_begin_writes(struct meeting *m, struct err *err) MUST_CHECK;
  * frozen node (room_watch.h), and whether that is the master's node. */
 bool meeting_has_lost_node(const struct meeting *m);
 bool meeting_has_lost_master(const struct meeting *m);
+
+/* This node's commands have succeeded, and its mountpoints have stopped.  Once
+ * it has entered the next barrier, its death fails none, unless it has the
+ * master, which alone knows whether everything is stored. */
+void meeting_note_clean_end(struct meeting *m);
 
 /* Records where the rest of this cluster's writes is, for kept_writes.h. */
 void meeting_note_needs(struct meeting *m, const char *text);

@@ -8,11 +8,11 @@
 #include <netinet/tcp.h>
 #include <pthread.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <unistd.h>
 
-#include "runtime/network/resolver.h"
 #include "runtime/network/this_host.h"
 
 #define SOCKET_TYPE (SOCK_STREAM | SOCK_CLOEXEC | SOCK_NONBLOCK)
@@ -25,10 +25,11 @@ static void link_option(int fd, int level, int name, int value)
 	setsockopt(fd, level, name, &value, sizeof(value));
 }
 
-static int link_bind_family(sa_family_t family, struct address *bound)
+static int link_bind_family(sa_family_t family, int port, struct address *bound)
 {
 	const int fd = socket(family, SOCKET_TYPE, 0);
-	union ip_address at = { .v6.sin6_family = family };
+	union ip_address at = { .v6.sin6_family = family,
+				.v6.sin6_port = htons((uint16_t)port) };
 	socklen_t len = sizeof(at);
 	int rv;
 
@@ -36,6 +37,7 @@ static int link_bind_family(sa_family_t family, struct address *bound)
 		return -errno;
 	if (family == AF_INET6)
 		link_option(fd, IPPROTO_IPV6, IPV6_V6ONLY, 0);
+	link_option(fd, SOL_SOCKET, SO_REUSEADDR, port != 0);
 	if (bind(fd, &at.any, len) < 0 || getsockname(fd, &at.any, &len) < 0) {
 		rv = -errno;
 		close(fd);
@@ -49,12 +51,36 @@ static int link_bind_family(sa_family_t family, struct address *bound)
 	return fd;
 }
 
-int link_bind(struct address *bound, struct err *err)
+static int link_bind_port(int port, struct address *bound)
 {
-	int fd = link_bind_family(AF_INET6, bound);
+	const int fd = link_bind_family(AF_INET6, port, bound);
+
+	return fd >= 0 || fd == -EADDRINUSE
+		       ? fd
+		       : link_bind_family(AF_INET, port, bound);
+}
+
+int link_listen(int *port, int backlog)
+{
+	struct address bound = { 0 };
+	const int fd = link_bind_port(*port, &bound);
+	int rv;
 
 	if (fd < 0)
-		fd = link_bind_family(AF_INET, bound);
+		return fd;
+	if (listen(fd, backlog) < 0) {
+		rv = -errno;
+		close(fd);
+		return rv;
+	}
+	*port = bound.port;
+	return fd;
+}
+
+int link_bind(struct address *bound, struct err *err)
+{
+	const int fd = link_bind_port(0, bound);
+
 	if (fd < 0)
 		err_set(err, fd, "cannot open a TCP port: %s", err_text(fd));
 	return fd;
@@ -98,14 +124,43 @@ static void link_write(struct meeting_link *l, const void *data, size_t len)
 	pthread_mutex_unlock(&link_mutex);
 }
 
-void link_send(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
-	       const char *context, const char *text)
+void link_send_nonce(struct meeting_link *l)
+{
+	secret_random(l->nonce, sizeof(l->nonce));
+	link_write(l, l->nonce, sizeof(l->nonce));
+}
+
+int link_derive_key(struct meeting_link *l,
+		    const uint8_t secret[SECRET_KEY_LEN], bool is_hub)
+{
+	uint8_t nonces[2][LINK_NONCE_LEN];
+	const ssize_t n = recv(l->fd, l->frame + l->filled,
+			       LINK_NONCE_LEN - l->filled, 0);
+
+	if (n <= 0) {
+		const int rv = n ? -errno : -ECONNRESET;
+
+		if (rv != -EAGAIN)
+			link_close(l);
+		return rv;
+	}
+	l->filled += (size_t)n;
+	if (l->filled < LINK_NONCE_LEN)
+		return -EAGAIN;
+	l->filled = 0;
+	memcpy(nonces[is_hub], l->nonce, LINK_NONCE_LEN);
+	memcpy(nonces[!is_hub], l->frame, LINK_NONCE_LEN);
+	secret_mac(secret, nonces, sizeof(nonces), l->key);
+	return 0;
+}
+
+void link_send(struct meeting_link *l, const char *context, const char *text)
 {
 	char padded[LINK_TEXT_MAX] = "";
 	uint8_t frame[1 + sizeof(l->frame)] = { 0 };
 
 	snprintf(padded, sizeof(padded), "%s", text);
-	secret_seal(key, context, padded, sizeof(padded), frame + 1);
+	secret_seal(l->key, context, padded, sizeof(padded), frame + 1);
 	link_write(l, frame + !l->has_beats, sizeof(frame) - !l->has_beats);
 }
 
@@ -138,8 +193,8 @@ static int link_fill(struct meeting_link *l)
 	return n ? -errno : -ECONNRESET;
 }
 
-int link_receive(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
-		 const char *context, char text[LINK_TEXT_MAX])
+int link_receive(struct meeting_link *l, const char *context,
+		 char text[LINK_TEXT_MAX])
 {
 	int rv;
 
@@ -148,7 +203,7 @@ int link_receive(struct meeting_link *l, const uint8_t key[SECRET_KEY_LEN],
 	if (rv != -EAGAIN)
 		l->filled = 0;
 	if (!rv)
-		rv = secret_open(key, context, l->frame, sizeof(l->frame),
+		rv = secret_open(l->key, context, l->frame, sizeof(l->frame),
 				 text);
 	pthread_mutex_unlock(&link_mutex);
 	if (rv && rv != -EAGAIN)
@@ -201,8 +256,7 @@ bool link_has_text(const struct meeting_link *l)
 	return has;
 }
 
-static void link_list_address(char *list, size_t size,
-			      const union ip_address *at)
+void link_list_address(char *list, size_t size, const union ip_address *at)
 {
 	char ip[NI_MAXHOST];
 
@@ -229,6 +283,39 @@ void link_own_addresses(char *list, size_t size)
 		link_list_address(list, size, &own.at[i]);
 	if (!own.n)
 		address_list_add(list, size, "127.0.0.1");
+}
+
+/* The route to an address of this host has that address as its source. */
+static bool link_is_own_address(const char *ip)
+{
+	struct resolver_answer found;
+	union ip_address *to = &found.at[0], from = { 0 };
+	socklen_t len = sizeof(from);
+	bool is_own;
+	int fd;
+
+	resolver_query(ip, &found);
+	fd = socket(to->any.sa_family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+	if (fd < 0)
+		return false;
+	is_own = connect(fd, &to->any, sizeof(*to)) == 0 &&
+		 getsockname(fd, &from.any, &len) == 0;
+	close(fd);
+	from.v4.sin_port = 0;
+	return is_own &&
+	       (address_is_loopback(ip) || ip_address_equal(&from, to));
+}
+
+bool link_has_own_address(const char *list)
+{
+	bool has = false;
+	char *ip;
+
+	while (!has && (ip = address_list_next(&list))) {
+		has = link_is_own_address(ip);
+		free(ip);
+	}
+	return has;
 }
 
 void link_key_format(const uint8_t key[SECRET_KEY_LEN],

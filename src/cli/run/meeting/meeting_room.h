@@ -6,6 +6,10 @@
  * encrypted with that secret.  So the file of a killed job leads nowhere, and
  * the kernel detects dead members, even while the live ones are suspended.
  *
+ * With a meeting point, the hub listens there instead, and there is no file.
+ * Each link then has its own key, which is derived from the user's secret, the
+ * job's name and size, and a nonce of each side.
+ *
  * All calls block.
  */
 #pragma once
@@ -23,6 +27,11 @@ struct room_options {
 	struct launcher job;
 	const char *member; /* for messages: "node" or "rank" */
 	unsigned hub;
+	/* Until all have arrived, a member may leave and be started again. */
+	bool allows_restarts;
+	/* This member has no number.  It becomes hub 0 if it can listen at the
+	 * meeting point. */
+	bool is_unnumbered;
 	void *owner;
 	bool (*cancelled)(void *owner); /* may be NULL; true leaves the room */
 	void (*warn)(void *owner, const char *text); /* may be NULL */
@@ -41,6 +50,15 @@ struct room_round {
 	const char *answer; /* valid until the next call */
 };
 
+/* Decides whether a member's death fails the later rounds.  The value is the
+ * first byte of each of its texts. */
+enum room_standing {
+	ROOM_NEEDED = '+',
+	ROOM_READER = '~', /* Other readers do not need it. */
+	ROOM_FINISHED =
+		'=', /* No member needs it.  The hub is never finished. */
+};
+
 struct room;
 
 /* Returns when all members have arrived.  Call room_close() even after an
@@ -49,6 +67,9 @@ int room_open(struct room **out, const struct room_options *o,
 	      struct err *err) MUST_CHECK;
 int room_round(struct room *r, struct room_round *round,
 	       struct err *err) MUST_CHECK;
+/* The next round tells the peers, unless it has a failure of this member. */
+void room_set_standing(struct room *r, enum room_standing standing);
+bool room_is_hub(const struct room *r);
 /* Calls room_watch_start() for this member's links.  Stop the watch before
  * room_close().  All later rounds must be patient. */
 int room_begin_watch(struct room *r, struct room_watch **out,

@@ -2,17 +2,15 @@
 #include "cli/run/meeting/slurm.h"
 
 #include <ctype.h>
-#include <fcntl.h>
 #include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/run/meeting/launcher.h"
 #include "cli/run/processes.h"
-#include "runtime/system/io.h"
 
 /* Higher IDs are those of a batch script, or of the shell of salloc. */
 #define STEP_MAX    0xffffffefLL
@@ -29,21 +27,6 @@ static long long slurm_number(const char *name)
 		       : -1;
 }
 
-/* Reads the beginning of a regular file, or else nothing. */
-static void slurm_read(const char *path, char *text, size_t size)
-{
-	struct stat st;
-	const int fd = stat(path, &st) == 0 && S_ISREG(st.st_mode)
-			       ? open(path, O_RDONLY | O_CLOEXEC)
-			       : -1;
-
-	memset(text, 0, size);
-	if (fd < 0)
-		return;
-	io_read_at(fd, text, size - 1, 0);
-	close(fd);
-}
-
 /* ---- the step ---- */
 
 /* Finds the name of the job's step that contains this process, such as "3" or
@@ -56,13 +39,13 @@ static bool slurm_find_step(long long job, char step[32])
 	snprintf(start, sizeof(start), "slurmstepd: [%lld.", job);
 	for (pid_t pid = getppid(); pid > 0; pid = processes_parent(pid)) {
 		snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)pid);
-		slurm_read(path, text, sizeof(text));
+		launcher_read(path, text, sizeof(text));
 		if (strncmp(text, start, strlen(start)) == 0)
 			return sscanf(text + strlen(start), "%31[a-z0-9]",
 				      step) == 1;
 	}
 	snprintf(start, sizeof(start), "/job_%lld/step_", job);
-	slurm_read("/proc/self/cgroup", text, sizeof(text));
+	launcher_read("/proc/self/cgroup", text, sizeof(text));
 	at = strstr(text, start);
 	return at && sscanf(at + strlen(start), "%31[a-z0-9]", step) == 1;
 }
@@ -105,6 +88,14 @@ bool slurm_in_step(void)
 	if (!slurm_find_step(slurm_number("SLURM_JOB_ID"), step))
 		return slurm_step_is_plausible();
 	return isdigit((unsigned char)*step) && strtoll(step, NULL, 10) == id;
+}
+
+void slurm_step_name(char *name, size_t size)
+{
+	snprintf(name, size, "%s.%s.%s.%s", launcher_variable("SLURM_JOB_ID"),
+		 launcher_variable("SLURM_STEP_ID"),
+		 launcher_variable("SLURM_RESTART_COUNT"),
+		 launcher_variable("SLURM_CLUSTER_NAME"));
 }
 
 unsigned slurm_job_nodes(void)
@@ -183,7 +174,7 @@ static const char *slurm_search(char *const *command, const char *const *names)
 		name = slurm_launcher_in(text, names, &scripts);
 	}
 	for (unsigned i = 0; i < scripts.n && !name; i++) {
-		slurm_read(scripts.paths[i], text, SCRIPT_MAX);
+		launcher_read(scripts.paths[i], text, SCRIPT_MAX);
 		name = slurm_launcher_in(text, names, &scripts);
 	}
 	while (scripts.n)

@@ -7,9 +7,12 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 
 /* Whether all tasks of the step in SLURM_STEP_ID run this command. */
 bool slurm_in_step(void);
+/* Writes a name that no other step has. */
+void slurm_step_name(char *name, size_t size);
 
 /* The number of nodes of the job, or 0 outside Slurm. */
 unsigned slurm_job_nodes(void);

@@ -1,0 +1,21 @@
+/* What the launcher that has started this task says about the job. */
+#pragma once
+
+#include <stdbool.h>
+
+/* The texts are not validated.  Each is empty if the launcher lacks it. */
+struct launcher_facts {
+	const char *name; /* for messages; NULL if there is no launcher */
+	bool is_slurm;
+	char rank[32];
+	char size[32]; /* MIN:MAX for an elastic job */
+	char job[512]; /* unique among the jobs that have this `host` */
+	/* That of rank 0.  The tasks may spell it differently. */
+	char host[256];
+	bool job_is_global;     /* `job` is unique even without the host. */
+	bool host_has_any_rank; /* `host` need not be that of rank 0. */
+};
+
+/* Launchers can be nested, so this takes the innermost one.  `command` may be
+ * NULL. */
+void facts_find(struct launcher_facts *f, char *const *command);

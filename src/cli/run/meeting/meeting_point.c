@@ -1,0 +1,145 @@
+/* Implements meeting_point.h. */
+#include "cli/run/meeting/meeting_point.h"
+
+#include <errno.h>
+#include <netdb.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "cli/run/meeting/launcher.h"
+#include "cli/run/meeting/meeting_link.h"
+#include "runtime/config/textfile.h"
+#include "runtime/secrets/crypto.h"
+
+#define SECRET_ADVICE                                                     \
+	"make one with `openssl rand -hex 32`, and give the same to all " \
+	"nodes, in " POINT_SECRET_VARIABLE " or with --meet-secret-file"
+
+enum { SECRET_FILE_MAX = 4096, HEX_128_BITS = 32, BASE64_128_BITS = 22 };
+
+static int point_take_secret(struct meeting_point *p, char *text,
+			     const char *source, struct err *err)
+{
+	static const uint8_t salt[SECRET_KEY_LEN];
+	const char *secret = textfile_unquote(text);
+	const bool is_base64 = strpbrk(secret, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") &&
+			       strpbrk(secret, "abcdefghijklmnopqrstuvwxyz");
+
+	if (strlen(secret) < (is_base64 ? BASE64_128_BITS : HEX_128_BITS))
+		return err_set(err, -EINVAL,
+			       "%s: the secret has fewer than 128 "
+			       "bits; " SECRET_ADVICE,
+			       source);
+	secret_mac(salt, secret, strlen(secret), p->secret);
+	return 0;
+}
+
+/* A public file causes only a warning, since Kubernetes mounts Secrets so. */
+static int point_read_secret(struct meeting_point *p,
+			     const struct launcher_options *o, struct err *err)
+{
+	struct textfile f = { 0 };
+	struct err why;
+	struct stat st;
+	int rv = textfile_open(&f, o->secret_file, SECRET_FILE_MAX, &why);
+
+	if (rv)
+		rv = err_set(err, -EINVAL,
+			     "cannot read the secret: %s; " SECRET_ADVICE,
+			     why.msg);
+	else
+		rv = point_take_secret(p, f.text, o->secret_file, err);
+	textfile_close(&f);
+	if (!rv && o->warn && stat(o->secret_file, &st) == 0 &&
+	    S_ISREG(st.st_mode) && (st.st_mode & S_IROTH)) {
+		err_set(&why, -EACCES,
+			"%s: other users may read this secret; run chmod 600 "
+			"on it",
+			o->secret_file);
+		o->warn(o->owner, why.msg);
+	}
+	return rv;
+}
+
+static int point_load_secret(struct meeting_point *p,
+			     const struct launcher_options *o, struct err *err)
+{
+	const char *value = getenv(POINT_SECRET_VARIABLE);
+	char *copy;
+	int rv;
+
+	if (o->secret_file)
+		return point_read_secret(p, o, err);
+	if (!value || !*value)
+		return err_set(err, -EINVAL,
+			       "--meet needs a secret; " SECRET_ADVICE);
+	copy = mem_str(value);
+	rv = point_take_secret(p, copy, POINT_SECRET_VARIABLE, err);
+	secret_wipe(copy, strlen(value));
+	free(copy);
+	return rv;
+}
+
+int point_load(struct meeting_point *p, const struct launcher_options *o,
+	       const char *first_host, struct err *err)
+{
+	const char *why = "is not HOST or HOST:PORT";
+	struct address a;
+	int rv;
+
+	if (address_parse(&a, o->meet, &why) || !a.port)
+		return err_set(err, -EINVAL, "--meet: \"%s\" %s", o->meet, why);
+	p->port = a.port == ADDRESS_NO_PORT ? POINT_DEFAULT_PORT : a.port;
+	snprintf(p->hosts, sizeof(p->hosts), "%s",
+		 strcmp(a.host, "auto") ? a.host : first_host);
+	if (!*p->hosts)
+		return err_set(
+			err, -EINVAL,
+			"--meet auto: the launcher does not give the "
+			"address of rank 0; name that host with --meet HOST");
+	rv = crypto_check(CRYPTO_SECRETS, err);
+	return rv ? rv : point_load_secret(p, o, err);
+}
+
+int point_reserve(char text[POINT_TEXT_SIZE], struct err *err)
+{
+	struct address bound;
+	char ips[512];
+	const int fd = link_bind(&bound, err);
+
+	if (fd < 0)
+		return fd;
+	link_own_addresses(ips, sizeof(ips));
+	snprintf(text, POINT_TEXT_SIZE, "%d %s", bound.port, ips);
+	return fd;
+}
+
+bool point_move(struct meeting_point *p, const char *text, const char *known_ip)
+{
+	char ips[512];
+
+	if (sscanf(text, "%d %511s", &p->port, ips) != 2)
+		return false;
+	snprintf(p->hosts, sizeof(p->hosts), "%s%s%s", known_ip ? known_ip : "",
+		 known_ip ? "," : "", ips);
+	return true;
+}
+
+const char *point_resolve(const struct meeting_point *p, char *ips, size_t size)
+{
+	struct resolver_answer found = { 0 };
+	const char *hosts = p->hosts;
+	char *host;
+
+	ips[0] = '\0';
+	while ((host = address_list_next(&hosts))) {
+		resolver_query(host, &found);
+		for (unsigned i = 0; i < found.n; i++)
+			link_list_address(ips, size, &found.at[i]);
+		free(host);
+	}
+	return *ips ? NULL : gai_strerror(found.failure);
+}

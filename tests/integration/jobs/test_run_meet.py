@@ -1,0 +1,334 @@
+"""`acached run` on hosts that share no directory (doc/guides/launchers.md)."""
+
+import contextlib
+import os
+import re
+import select
+import socket
+import subprocess
+from collections.abc import Sequence
+from pathlib import Path
+
+import pytest
+
+import acached
+import test_run_nodes
+from rgw import clean_env
+from test_run_nodes import PAUSE, REFUSE_WRITES, Site, kill
+
+site = test_run_nodes.site
+SECRET = "0123456789abcdef" * 2
+PORT, NONCE, FRAME = 29300, 32, 4124
+SAVE = "echo saved >data/$(hostname)"
+
+
+def storage(site: Site) -> list[str]:
+    return ["--cache-dir=cache", "--cache-size=500M", "--ufs",
+            "s3://" + site.bucket.name,
+            *acached.s3_options(site.proxy.endpoint), "data"]
+
+
+class Process(test_run_nodes.Task):
+    """Runs on a host that has its own home directory."""
+
+    def __init__(self, site: Site, host: int, argv: Sequence[str],
+                 **variables: str) -> None:
+        self.dir = site.dir / site.hosts[host].name
+        self.dir.mkdir(exist_ok=True)
+        self.log = self.dir / ("out%d" % len(site.tasks))
+        self.mark = "%s/%d/" % (site.dir, host)
+        env = {**clean_env(), "HOME": str(self.dir), acached.MARK: self.mark,
+               "AWS_ENDPOINT_URL": "http://127.0.0.1:9",
+               "ACACHED_MEET_SECRET": SECRET, **variables}
+        with open(self.log, "w") as out:
+            self.process = subprocess.Popen(
+                site.hosts[host].argv(list(argv)), cwd=self.dir, env=env,
+                stdin=subprocess.PIPE, stdout=out, stderr=out)
+        site.tasks.append(self)
+
+    def wait_text(self, text: str) -> None:
+        acached.wait_for(text, lambda: self.process.poll() is not None or
+                         text in self.log.read_text())
+        assert text in self.log.read_text()
+
+
+def start(site: Site, host: int, options: str, script: str = SAVE,
+          **variables: str) -> Process:
+    return Process(site, host, [site.program, "run", *options.split(),
+                                *storage(site), "--", "sh", "-ec", script],
+                   **variables)
+
+
+def rank(site: Site, n: int, size: int, options: str = "", script: str = SAVE,
+         **variables: str) -> Process:
+    return start(site, n, f"--meet node1 --rank {n} --size {size} {options}",
+                 script, **variables)
+
+
+def finish(tasks: Sequence[Process], nodes: int) -> str:
+    out = "".join(task.finish() for task in tasks)
+    assert out.count("started a cluster") == 1, out
+    assert "a cluster of %d node" % nodes in out, out
+    return out
+
+
+def sockets(site: Site, host: int, *words: str) -> str:
+    return subprocess.check_output(site.hosts[host].argv(["ss", "-Htni", *words]),
+                                   text=True)
+
+
+def wait_listening(site: Site) -> None:
+    acached.wait_for("the port", lambda: ":%d" % PORT in sockets(site, 0, "-l"))
+
+
+def wait_admitted(site: Site, host: int) -> None:
+    acached.wait_for("the hello", lambda: "bytes_received:%d" % (NONCE + FRAME)
+                     in sockets(site, 0, "dst", site.hosts[host].address))
+
+
+# ---- the meeting ----
+
+def test_leftovers_are_persisted_with_the_journal_on_another_rank(site: Site) -> None:
+    site.proxy.inject(*REFUSE_WRITES)
+    tasks = [rank(site, n, 2, script=f"env; {SAVE}; {PAUSE}") for n in (1, 0)]
+    for task in tasks:
+        task.wait_paused()
+        for pid in acached.marked(task.mark):
+            assert SECRET not in " ".join(acached.argv_of(pid))
+    kill(tasks)
+    site.proxy.clear()
+    secret = site.dir / "secret"
+    secret.write_bytes((SECRET + "\r\n").encode("utf-16"))
+    finish([start(site, host, f"--meet node2:7 --rank {n} --size 3 " +
+                  f"--meet-secret-file {secret}" * (n == 1), "cat data/node[12]")
+            for n, host in enumerate([1, 0, 1])], 2)
+    assert site.stored()["node1"] == site.stored()["node2"] == b"saved\n"
+    for task in tasks:
+        assert not (task.dir / ".acached").exists()
+        for log in (task.log, *task.dir.glob("cache/**/*.log")):
+            assert SECRET not in log.read_text()
+
+
+def test_a_name_resolves_late_and_nobody_has_a_rank(site: Site) -> None:
+    site.hosts.publish_names(without=[site.hosts[1]])
+    tasks = [start(site, host, "--meet node2 --size 4") for host in (0, 1, 1, 2)]
+    tasks[0].wait_text("node2 does not resolve")
+    site.hosts.publish_names()
+    finish(tasks, 3)
+
+
+def test_strangers_neither_join_nor_end_a_meeting(site: Site) -> None:
+    first = rank(site, 0, 2)
+    wait_listening(site)
+    with contextlib.ExitStack() as stack:
+        for n in range(200):
+            s = stack.enter_context(socket.create_connection(("node1", PORT)))
+            s.recv(NONCE)
+            s.sendall(os.urandom([0, 1, NONCE, NONCE + FRAME][n % 4]))
+        for task in (rank(site, 1, 2, "--timeout 3s --job other"),
+                     rank(site, 1, 3, "--timeout 3s"),
+                     rank(site, 1, 2, "--timeout 3s", ACACHED_MEET_SECRET="f" * 32)):
+            assert "has another secret, --job or --size" in task.finish(125)
+        finish([first, rank(site, 1, 2)], 2)
+
+
+def relay(member: socket.socket) -> tuple[bytes, bytes]:
+    """Returns what the member and the hub have sent."""
+    with member, socket.create_connection(("node1", PORT)) as hub:
+        sent = {member: b"", hub: b""}
+        with contextlib.suppress(ConnectionError):
+            while data := (s := select.select(sent, [], [])[0][0]).recv(65536):
+                sent[s] += data
+                (hub if s is member else member).sendall(data)
+        return sent[member], sent[hub]
+
+
+def replay(s: socket.socket, recorded: bytes) -> int:
+    """Returns the number of bytes that the peer sends before it hangs up."""
+    count = 0
+    with s, contextlib.suppress(ConnectionError):
+        s.settimeout(acached.PATIENCE_S)
+        s.sendall(recorded)
+        while data := s.recv(65536):
+            count += len(data)
+    return count
+
+
+def test_a_recorded_meeting_cannot_be_replayed(site: Site) -> None:
+    with socket.create_server((site.hosts.gateway, 0)) as server:
+        server.settimeout(acached.PATIENCE_S)
+        detour = "--meet %s:%d" % server.getsockname()
+        tasks = [rank(site, 0, 2)]
+        wait_listening(site)
+        tasks.append(rank(site, 1, 2, detour))
+        of_member = of_hub = b""
+        while len(of_member) <= NONCE:  # A member leaves a slow connection.
+            of_member, of_hub = relay(server.accept()[0])
+        finish(tasks, 2)
+        assert b"node1" not in of_hub and b"node2" not in of_member
+
+        member = rank(site, 1, 2, detour)
+        assert replay(server.accept()[0], of_hub) <= NONCE
+        kill([member])
+    first = rank(site, 0, 2)
+    wait_listening(site)
+    assert replay(socket.create_connection(("node1", PORT)),
+                  of_member) <= NONCE + FRAME
+    finish([first, rank(site, 1, 2)], 2)
+
+
+def test_two_jobs_have_one_secret_and_port(site: Site) -> None:
+    a = [rank(site, 0, 2, "--job a -o ro", PAUSE)]
+    wait_listening(site)
+    b = [rank(site, n, 2, "--job b -o ro", PAUSE) for n in (0, 1)]
+    b[0].wait_text("cannot listen on port")
+    a.append(start(site, 2, "--meet node1 --rank 1 --size 2 --job a -o ro", PAUSE))
+    for task in a + b:
+        task.wait_paused()
+    for job in (a, b):  # One can end while the other runs.
+        for task in job:
+            task.resume()
+        finish(job, 2)
+
+
+@pytest.mark.parametrize("victim, is_silent", [(0, False), (1, False), (1, True)])
+@pytest.mark.parametrize("site", [4], indirect=True)
+def test_a_task_restarts_during_the_meeting(site: Site, victim: int,
+                                            is_silent: bool) -> None:
+    tasks = [rank(site, n, 3) for n in (0, 1)]
+    wait_admitted(site, 1)
+    if is_silent:
+        site.hosts[victim].unplug()
+    kill([tasks[victim]])
+    tasks[victim] = start(site, 3 * victim, f"--meet node1 --rank {victim} --size 3")
+    wait_admitted(site, 3 if victim else 1)
+    finish([*tasks, rank(site, 2, 3)], 3)
+
+
+def test_two_live_tasks_have_one_rank(site: Site) -> None:
+    for task in [rank(site, n, 3) for n in (0, 1, 1)]:
+        assert "two tasks have this rank" in task.finish(125)
+
+
+# ---- launchers ----
+
+LAUNCHERS = {
+    "open-mpi": "OMPI_COMM_WORLD_RANK=@ OMPI_COMM_WORLD_SIZE=2 PMIX_NAMESPACE=7",
+    "kubeflow": "RANK=@ WORLD_SIZE=16 PET_NODE_RANK=@ PET_NNODES=2 MASTER_ADDR=node1",
+    "slurm": "SLURM_STEP_ID=0 SLURM_NODEID=@ SLURM_STEP_NUM_NODES=2 "
+             "SLURM_STEP_TASKS_PER_NODE=1(x2) SLURM_STEP_NODELIST=node[1-2]",
+}
+
+
+def launch(site: Site, name: str, options: str, **variables: str) -> list[Process]:
+    return [start(site, n, options, "true", **variables, **dict(
+        word.replace("@", str(n)).split("=") for word in LAUNCHERS[name].split()))
+        for n in (1, 0)]
+
+
+@pytest.mark.parametrize("name, options", [
+    ("open-mpi", "--meet node1"), ("kubeflow", "--meet auto:99"),
+    ("slurm", "--meet auto"), ("open-mpi", "--launcher auto --meet ../shared")])
+def test_the_launcher_gives_the_place(site: Site, name: str, options: str) -> None:
+    assert "further ranks" not in finish(launch(site, name, options), 2)
+
+
+@pytest.mark.parametrize("options, warnings", [
+    ("", 1), ("--size 1", 0), ("--read-only", 0), ("--meet auto --size 1", 0)])
+def test_separate_clusters_cause_one_warning(site: Site, options: str,
+                                             warnings: int) -> None:
+    out = "".join(task.finish() for task in launch(site, "kubeflow", options))
+    assert out.count("a cluster of 1 node") == 2
+    assert out.count("give --meet auto") == warnings
+
+
+@pytest.mark.parametrize("options, variables, message", [
+    ("--meet localhost --size 2", {}, "openssl rand -hex 32"),
+    ("--meet localhost --size 2", {"ACACHED_MEET_SECRET": SECRET[1:]}, "128 bits"),
+    ("--meet localhost --size 2 --meet-secret-file none", {}, "openssl rand"),
+    ("--meet auto --size 2", {}, "--meet HOST"),
+    ("--meet tcp://localhost:1 --size 2", {}, "--meet: "),
+    ("--meet localhost", {}, "give --size"),
+    ("--meet localhost", {"PET_NNODES": "1:4"}, "standing cluster"),
+    ("--launcher auto", {"PMI_RANK": "0", "PMI_SIZE": "2"}, "--job or --meet"),
+    ("--launcher auto", {"RANK": "2", "WORLD_SIZE": "2"}, 'rank "2"'),
+    ("--meeting-dir s3://bucket/meet", {}, "not a URL")])
+def test_wrong_options(program: str, workdir: str, options: str,
+                       variables: dict[str, str], message: str) -> None:
+    Path(workdir, "source").mkdir()
+    done = subprocess.run(
+        [program, "run", *options.split(), "--cache-dir=cache", "--ufs",
+         "./source", "data", "--", "true"], cwd=workdir,
+        env={**clean_env(), **variables}, stderr=subprocess.PIPE, text=True)
+    assert done.returncode == 2 and message in done.stderr, done.stderr
+    assert SECRET[1:] not in done.stderr
+
+
+# ---- dead nodes ----
+
+def paused(site: Site, options: str, *scripts: str) -> list[Process]:
+    tasks = [rank(site, n, len(scripts), options, f"{PAUSE}; {script}")
+             for n, script in enumerate(scripts)]
+    for task in tasks:
+        task.wait_paused()
+    return tasks
+
+
+def end_and_kill(site: Site, task: Process, host: int) -> None:
+    """Waits until the keeper, a child of the task, has sent its report."""
+    def sent() -> int:
+        pids = Path("/proc/{0}/task/{0}/children".format(task.process.pid))
+        keeper = pids.read_text().split()[0]
+        return int(re.findall(rf"pid={keeper},.*\n.*bytes_acked:(\d+)",
+                              sockets(site, host, "-p"))[0])
+
+    before = sent()
+    task.resume()
+    acached.wait_for("the report", lambda: sent() >= before + FRAME)
+    kill([task])
+
+
+@pytest.mark.parametrize("victim", [0, 2])
+def test_readers_succeed_without_a_dead_node(site: Site, victim: int) -> None:
+    tasks = paused(site, "--read-only", "true", "true", "true")
+    kill([tasks.pop(victim)])
+    for task in tasks:
+        task.resume()
+    outs = [task.finish() for task in tasks]
+    assert outs[0].count("node %d (node%d)" % (victim, victim + 1)) == 1
+
+
+@pytest.mark.parametrize("last, status", [("true", 0), ("false", 125)])
+def test_a_node_dies_after_its_end(site: Site, last: str, status: int) -> None:
+    *others, dead = paused(site, "", "true", "true",
+                           f"{SAVE}; {site.program} fs persist /; {last}")
+    end_and_kill(site, dead, 2)
+    for task in others:
+        task.resume()
+    for task in others:
+        task.finish(status)
+    assert site.stored()["node3"] == b"saved\n"
+
+
+@pytest.mark.full
+@pytest.mark.failover
+def test_a_clean_end_does_not_excuse_a_missing_file(site: Site) -> None:
+    site.proxy.inject(*REFUSE_WRITES)
+    first, dead = paused(site, "--set=replication.durable=1 --persist-timeout=3s",
+                         "true", SAVE)
+    end_and_kill(site, dead, 1)
+    site.proxy.clear()
+    first.resume()
+    first.finish(125)
+    finish([rank(site, n, 2, script="cat data/node2") for n in (0, 1)], 2)
+
+
+@pytest.mark.parametrize("victim", [pytest.param(0, marks=pytest.mark.full), 1])
+def test_a_restarted_node_waits_for_the_next_meeting(site: Site, victim: int) -> None:
+    tasks = paused(site, "", "true", "true")
+    kill([tasks.pop(victim)])
+    restarted = rank(site, victim, 2)
+    restarted.wait_text("does not rejoin a running job")
+    tasks[0].resume()
+    tasks[0].finish(125)
+    finish([restarted, rank(site, 1 - victim, 2)], 2)

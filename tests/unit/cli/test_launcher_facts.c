@@ -1,0 +1,101 @@
+/* Tests what `acached run` learns from each launcher. */
+
+#include "lib/test.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "cli/run/meeting/launcher_facts.h"
+#include "cli/run/meeting/torchrun.h"
+
+#define OPEN_MPI \
+	"OMPI_COMM_WORLD_RANK=1 OMPI_COMM_WORLD_SIZE=4 PMIX_NAMESPACE=7 "
+#define SKYPILOT \
+	"SKYPILOT_NODE_RANK=1 SKYPILOT_NODE_IPS=a\nb\nc\n SKYPILOT_TASK_ID=t "
+#define KUBEFLOW \
+	"PET_NODE_RANK=1 PET_NNODES=2 PET_MASTER_ADDR=a PET_MASTER_PORT=5 "
+#define SLURM                                                    \
+	"SLURM_STEP_ID=0 SLURM_STEP_NUM_NODES=2 SLURM_PROCID=0 " \
+	"SLURM_STEP_NUM_TASKS=2 "
+
+/* `line` has variables, and then a command.  `want` is "RANK/SIZE HOST JOB". */
+static void assert_facts(const char *line, const char *want)
+{
+	char *copy = mem_str(line), *rest = copy, *word, *command[16] = { 0 };
+	struct launcher_facts f;
+	char got[1024];
+	unsigned n = 0;
+
+	clearenv();
+	while ((word = strsep(&rest, " ")))
+		if (!n && strchr(word, '='))
+			putenv(word);
+		else
+			command[n++] = word;
+	facts_find(&f, command);
+	clearenv();
+	free(copy);
+	snprintf(got, sizeof(got), "%s/%s %s %s", f.rank, f.size, f.host,
+		 f.job);
+	assert_string_equal(got, want);
+}
+
+static void each_launcher_is_understood(void **state ATTR_UNUSED)
+{
+	assert_facts("RANK=1 true", "/  ");
+	assert_facts(OPEN_MPI, "1/4  7");
+	assert_facts("PMI_RANK=1 PMI_SIZE=2 MASTER_ADDR=a", "1/2 a ");
+	assert_facts(SKYPILOT, "1/3 a t");
+	assert_facts(KUBEFLOW "RANK=1 WORLD_SIZE=16", "1/2 a .5");
+	assert_facts("RANK=1 WORLD_SIZE=2 MASTER_ADDR=a MASTER_PORT=5",
+		     "1/2 a .5");
+	assert_facts("JOB_COMPLETION_INDEX=3", "3/  ");
+}
+
+static void the_innermost_launcher_counts(void **state ATTR_UNUSED)
+{
+	assert_facts(SKYPILOT OPEN_MPI, "1/4  7");
+	assert_facts(SLURM OPEN_MPI, "1/4  7");
+	assert_facts(SLURM "PMI_RANK=1 PMI_SIZE=8 MPI_LOCALNRANKS=4", "1/8  ");
+	assert_facts(SLURM "PMI_RANK=0 PMI_SIZE=2", "0/2  .0..");
+	assert_facts(KUBEFLOW "TORCHELASTIC_RUN_ID=r RANK=9 WORLD_SIZE=16",
+		     "9/16  r.");
+}
+
+static void torchrun_has_many_spellings(void **state ATTR_UNUSED)
+{
+	assert_facts("torchrun --standalone t.py --nnodes 2", "/1  ");
+	assert_facts("torchrun --nnodes 2 -m t --node-rank 1", "0/2  .");
+	assert_facts("uv run /bin/torchrun --nnode=2:2 --node_rank 1 "
+		     "--master-addr a t",
+		     "1/2 a .");
+	assert_facts(
+		"python -m torch.distributed.run --nnodes 1:4 --rdzv_backend "
+		"c10d --rdzv-endpoint [::1]:5 --rdzv-id=r t",
+		"/1:4 ::1 r.5");
+	assert_facts(KUBEFLOW "torchrun --nnodes=3 t", "1/3 a .5");
+}
+
+static bool has_ranks(const char *script)
+{
+	char *command[] = { mem_str(script), NULL };
+	const bool has = torchrun_is_in_script(command);
+
+	free(*command);
+	return has;
+}
+
+static void scripts_show_further_nodes(void **state ATTR_UNUSED)
+{
+	assert_true(has_ranks("cd x; torchrun \\\n --nnodes 12 t"));
+	assert_true(has_ranks("N=16\ntorchrun --nnodes=\"$N\" t"));
+	assert_false(has_ranks("N=1\ntorchrun --nnodes=$N t"));
+	assert_false(has_ranks("torchrun --nnodes=${N:-1} t"));
+	assert_false(has_ranks("torchrun --nnodes=1 t # or --nnodes=2"));
+}
+
+TEST_MAIN(TEST(each_launcher_is_understood),
+	  TEST(the_innermost_launcher_counts),
+	  TEST(torchrun_has_many_spellings), TEST(scripts_show_further_nodes))
