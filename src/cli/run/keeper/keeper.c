@@ -103,6 +103,7 @@ static int keeper_meet(struct keeper *k, bool recovers)
 		.cache_dir = k->o->cache_dir,
 		.use = &k->settings.use,
 		.writable = k->o->writable,
+		.only_reads = !k->o->writable && !k->o->s3,
 		.adopts = k->o->adopts,
 		.recovers = recovers,
 		.skips_others = k->failed_for_others >= FAILED_PASSES_MAX,
@@ -399,6 +400,8 @@ static bool keeper_finish_writes(struct keeper *k)
 	if (k->o->writable)
 		keeper_check(k, writers_await(k));
 	keeper_check(k, keeper_stop_mountpoints(k));
+	if (!k->failure.code && k->tasks.succeeded == k->tasks.expected)
+		meeting_note_clean_end(k->meeting);
 	keeper_barrier(k, meeting_drain);
 	tasks_announce(&k->tasks, &ending);
 	keeper_show_findings(k);

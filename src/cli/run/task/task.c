@@ -80,7 +80,7 @@ static void task_end_command(struct run_task *t, int status)
 		close(t->lock_fd);
 	t->lock_fd = -1;
 	if (t->keeper_fd >= 0)
-		shutdown(t->keeper_fd, SHUT_WR);
+		tasks_report_end(t->keeper_fd, status == 0);
 }
 
 static void task_start_command(struct run_task *t, const struct task_message *m)
@@ -316,6 +316,8 @@ static void task_warn_of_launcher(struct run_task *t, const struct launcher *l)
 				   ? slurm_find_launcher(t->o.command)
 				   : NULL;
 
+	if (t->o.writable)
+		launcher_warn_if_apart(l, &t->o.launcher);
 	if (name && t->o.s3)
 		cli_warn(&t->cli,
 			 "only this node gets the S3 gateway, but the command "
