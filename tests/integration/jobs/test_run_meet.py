@@ -14,7 +14,7 @@ import pytest
 import acached
 import test_run_nodes
 from rgw import clean_env
-from test_run_nodes import PAUSE, REFUSE_WRITES, Site, kill
+from test_run_nodes import PAUSE, READ, REFUSE_WRITES, Site, kill
 
 site = test_run_nodes.site
 SECRET = "0123456789abcdef" * 2
@@ -267,7 +267,8 @@ def test_wrong_options(program: str, workdir: str, options: str,
 # ---- dead nodes ----
 
 def paused(site: Site, options: str, *scripts: str) -> list[Process]:
-    tasks = [rank(site, n, len(scripts), options, f"{PAUSE}; {script}")
+    tasks = [rank(site, n, len(scripts), options,
+                  f"{READ}; {PAUSE}; {script}")
              for n, script in enumerate(scripts)]
     for task in tasks:
         task.wait_paused()
