@@ -15,6 +15,7 @@ guidesdocdir = $(docdir)/guides
 dist_guidesdoc_DATA = %D%/guides/access-paths.md
 dist_guidesdoc_DATA += %D%/guides/concepts.md
 dist_guidesdoc_DATA += %D%/guides/kubernetes-volumes.md
+dist_guidesdoc_DATA += %D%/guides/launchers.md
 dist_guidesdoc_DATA += %D%/guides/leftover-writes.md
 dist_guidesdoc_DATA += %D%/guides/python.md
 dist_guidesdoc_DATA += %D%/guides/run.md
