@@ -34,7 +34,8 @@ def commands(site: Site, launcher: str) -> list[list[str]]:
     # PyTorch 1.13 cannot parse its default for -r and -t under Python 3.11.
     torchrun = ["torchrun", "-r", "1", "-t", "1", "--nnodes=2"]
     c10d = [*torchrun, "--rdzv_backend=c10d", "--rdzv_endpoint=node1"]
-    static = [[*torchrun, "--master_addr=node1", "--node_rank", n] for n in "01"]
+    static = [[*torchrun, "--master_addr=node1", "--node_rank", n]
+              for n in "01"]
     ssh, home = str(site.dir / "ssh"), str(site.dir / "home")
     mpi = ["-wdir", home, *run("node1"), "env", "MASTER_ADDR=node1",
            "MASTER_PORT=29500", sys.executable]
@@ -42,10 +43,12 @@ def commands(site: Site, launcher: str) -> list[list[str]]:
         "torchrun-static": [run("auto") + words for words in static],
         "torchrun-c10d": [run("auto") + c10d] * 2,
         "torchrun-outside": [[*words, "--nproc_per_node=2", "--no_python",
-                              *run("auto"), sys.executable] for words in static],
-        "mpirun.openmpi": [[launcher, "--allow-run-as-root", "--bind-to", "none",
-                            "--mca", "plm_rsh_agent", ssh, "-H", "node1:2,node2:1",
-                            "-x", "ACACHED_MEET_SECRET", *mpi]],
+                              *run("auto"), sys.executable]
+                             for words in static],
+        "mpirun.openmpi": [[
+            launcher, "--allow-run-as-root", "--bind-to", "none",
+            "--mca", "plm_rsh_agent", ssh, "-H", "node1:2,node2:1",
+            "-x", "ACACHED_MEET_SECRET", *mpi]],
         "mpiexec.hydra": [[launcher, "-launcher-exec", ssh, "-launcher", "ssh",
                            "-hosts", "node1,node2", "-n", "2", *mpi]],
     }[launcher]
@@ -66,7 +69,8 @@ def test_a_killed_job_resumes(site: Site, launcher: str, ranks: int) -> None:
             pytest.skip("needs " + program)
     for name in ("home", "node1", "node2"):
         (site.dir / name).mkdir()
-    (site.dir / "ssh").write_text(SSH.format(top=site.dir, bridge=site.hosts.bridge))
+    (site.dir / "ssh").write_text(SSH.format(top=site.dir,
+                                             bridge=site.hosts.bridge))
     (site.dir / "ssh").chmod(0o755)
     tasks = launch("3")
     tasks[0].wait_paused()

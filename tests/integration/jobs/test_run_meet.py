@@ -73,8 +73,8 @@ def finish(tasks: Sequence[Process], nodes: int) -> str:
 
 
 def sockets(site: Site, host: int, *words: str) -> str:
-    return subprocess.check_output(site.hosts[host].argv(["ss", "-Htni", *words]),
-                                   text=True)
+    return subprocess.check_output(
+        site.hosts[host].argv(["ss", "-Htni", *words]), text=True)
 
 
 def wait_listening(site: Site) -> None:
@@ -88,7 +88,8 @@ def wait_admitted(site: Site, host: int) -> None:
 
 # ---- the meeting ----
 
-def test_leftovers_are_persisted_with_the_journal_on_another_rank(site: Site) -> None:
+def test_leftovers_are_persisted_with_the_journal_on_another_rank(
+        site: Site) -> None:
     site.proxy.inject(*REFUSE_WRITES)
     tasks = [rank(site, n, 2, script=f"env; {SAVE}; {PAUSE}") for n in (1, 0)]
     for task in tasks:
@@ -100,7 +101,8 @@ def test_leftovers_are_persisted_with_the_journal_on_another_rank(site: Site) ->
     secret = site.dir / "secret"
     secret.write_bytes((SECRET + "\r\n").encode("utf-16"))
     finish([start(site, host, f"--meet node2:7 --rank {n} --size 3 " +
-                  f"--meet-secret-file {secret}" * (n == 1), "cat data/node[12]")
+                  f"--meet-secret-file {secret}" * (n == 1),
+                  "cat data/node[12]")
             for n, host in enumerate([1, 0, 1])], 2)
     assert site.stored()["node1"] == site.stored()["node2"] == b"saved\n"
     for task in tasks:
@@ -111,7 +113,8 @@ def test_leftovers_are_persisted_with_the_journal_on_another_rank(site: Site) ->
 
 def test_a_name_resolves_late_and_nobody_has_a_rank(site: Site) -> None:
     site.hosts.publish_names(without=[site.hosts[1]])
-    tasks = [start(site, host, "--meet node2 --size 4") for host in (0, 1, 1, 2)]
+    tasks = [start(site, host, "--meet node2 --size 4")
+             for host in (0, 1, 1, 2)]
     tasks[0].wait_text("node2 does not resolve")
     site.hosts.publish_names()
     finish(tasks, 3)
@@ -127,7 +130,8 @@ def test_strangers_neither_join_nor_end_a_meeting(site: Site) -> None:
             s.sendall(os.urandom([0, 1, NONCE, NONCE + FRAME][n % 4]))
         for task in (rank(site, 1, 2, "--timeout 3s --job other"),
                      rank(site, 1, 3, "--timeout 3s"),
-                     rank(site, 1, 2, "--timeout 3s", ACACHED_MEET_SECRET="f" * 32)):
+                     rank(site, 1, 2, "--timeout 3s",
+                          ACACHED_MEET_SECRET="f" * 32)):
             assert "has another secret, --job or --size" in task.finish(125)
         finish([first, rank(site, 1, 2)], 2)
 
@@ -182,7 +186,8 @@ def test_two_jobs_have_one_secret_and_port(site: Site) -> None:
     wait_listening(site)
     b = [rank(site, n, 2, "--job b -o ro", PAUSE) for n in (0, 1)]
     b[0].wait_text("cannot listen on port")
-    a.append(start(site, 2, "--meet node1 --rank 1 --size 2 --job a -o ro", PAUSE))
+    a.append(start(site, 2, "--meet node1 --rank 1 --size 2 --job a -o ro",
+                   PAUSE))
     for task in a + b:
         task.wait_paused()
     for job in (a, b):  # One can end while the other runs.
@@ -191,7 +196,8 @@ def test_two_jobs_have_one_secret_and_port(site: Site) -> None:
         finish(job, 2)
 
 
-@pytest.mark.parametrize("victim, is_silent", [(0, False), (1, False), (1, True)])
+@pytest.mark.parametrize("victim, is_silent",
+                         [(0, False), (1, False), (1, True)])
 @pytest.mark.parametrize("site", [4], indirect=True)
 def test_a_task_restarts_during_the_meeting(site: Site, victim: int,
                                             is_silent: bool) -> None:
@@ -200,7 +206,8 @@ def test_a_task_restarts_during_the_meeting(site: Site, victim: int,
     if is_silent:
         site.hosts[victim].unplug()
     kill([tasks[victim]])
-    tasks[victim] = start(site, 3 * victim, f"--meet node1 --rank {victim} --size 3")
+    tasks[victim] = start(site, 3 * victim,
+                          f"--meet node1 --rank {victim} --size 3")
     wait_admitted(site, 3 if victim else 1)
     finish([*tasks, rank(site, 2, 3)], 3)
 
@@ -213,23 +220,28 @@ def test_two_live_tasks_have_one_rank(site: Site) -> None:
 # ---- launchers ----
 
 LAUNCHERS = {
-    "open-mpi": "OMPI_COMM_WORLD_RANK=@ OMPI_COMM_WORLD_SIZE=2 PMIX_NAMESPACE=7",
-    "kubeflow": "RANK=@ WORLD_SIZE=16 PET_NODE_RANK=@ PET_NNODES=2 MASTER_ADDR=node1",
+    "open-mpi": "OMPI_COMM_WORLD_RANK=@ OMPI_COMM_WORLD_SIZE=2 "
+                "PMIX_NAMESPACE=7",
+    "kubeflow": "RANK=@ WORLD_SIZE=16 PET_NODE_RANK=@ PET_NNODES=2 "
+                "MASTER_ADDR=node1",
     "slurm": "SLURM_STEP_ID=0 SLURM_NODEID=@ SLURM_STEP_NUM_NODES=2 "
              "SLURM_STEP_TASKS_PER_NODE=1(x2) SLURM_STEP_NODELIST=node[1-2]",
 }
 
 
-def launch(site: Site, name: str, options: str, **variables: str) -> list[Process]:
+def launch(site: Site, name: str, options: str,
+           **variables: str) -> list[Process]:
     return [start(site, n, options, "true", **variables, **dict(
-        word.replace("@", str(n)).split("=") for word in LAUNCHERS[name].split()))
+        word.replace("@", str(n)).split("=")
+        for word in LAUNCHERS[name].split()))
         for n in (1, 0)]
 
 
 @pytest.mark.parametrize("name, options", [
     ("open-mpi", "--meet node1"), ("kubeflow", "--meet auto:99"),
     ("slurm", "--meet auto"), ("open-mpi", "--launcher auto --meet ../shared")])
-def test_the_launcher_gives_the_place(site: Site, name: str, options: str) -> None:
+def test_the_launcher_gives_the_place(site: Site, name: str,
+                                      options: str) -> None:
     assert "further ranks" not in finish(launch(site, name, options), 2)
 
 
@@ -244,7 +256,8 @@ def test_separate_clusters_cause_one_warning(site: Site, options: str,
 
 @pytest.mark.parametrize("options, variables, message", [
     ("--meet localhost --size 2", {}, "openssl rand -hex 32"),
-    ("--meet localhost --size 2", {"ACACHED_MEET_SECRET": SECRET[1:]}, "128 bits"),
+    ("--meet localhost --size 2", {"ACACHED_MEET_SECRET": SECRET[1:]},
+     "128 bits"),
     ("--meet localhost --size 2 --meet-secret-file none", {}, "openssl rand"),
     ("--meet auto --size 2", {}, "--meet HOST"),
     ("--meet tcp://localhost:1 --size 2", {}, "--meet: "),
@@ -315,8 +328,8 @@ def test_a_node_dies_after_its_end(site: Site, last: str, status: int) -> None:
 @pytest.mark.failover
 def test_a_clean_end_does_not_excuse_a_missing_file(site: Site) -> None:
     site.proxy.inject(*REFUSE_WRITES)
-    first, dead = paused(site, "--set=replication.durable=1 --persist-timeout=3s",
-                         "true", SAVE)
+    first, dead = paused(
+        site, "--set=replication.durable=1 --persist-timeout=3s", "true", SAVE)
     end_and_kill(site, dead, 1)
     site.proxy.clear()
     first.resume()
@@ -325,7 +338,8 @@ def test_a_clean_end_does_not_excuse_a_missing_file(site: Site) -> None:
 
 
 @pytest.mark.parametrize("victim", [pytest.param(0, marks=pytest.mark.full), 1])
-def test_a_restarted_node_waits_for_the_next_meeting(site: Site, victim: int) -> None:
+def test_a_restarted_node_waits_for_the_next_meeting(site: Site,
+                                                     victim: int) -> None:
     tasks = paused(site, "", "true", "true")
     kill([tasks.pop(victim)])
     restarted = rank(site, victim, 2)

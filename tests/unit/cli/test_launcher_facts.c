@@ -5,6 +5,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/run/meeting/launcher_facts.h"
@@ -26,16 +27,17 @@ static void assert_facts(const char *line, const char *want)
 	char *copy = mem_str(line), *rest = copy, *word, *command[16] = { 0 };
 	struct launcher_facts f;
 	char got[1024];
-	unsigned n = 0;
+	char *variables[16] = { 0 }, **saved = environ;
+	unsigned n = 0, n_variables = 0;
 
-	clearenv();
+	environ = variables;
 	while ((word = strsep(&rest, " ")))
 		if (!n && strchr(word, '='))
-			putenv(word);
+			variables[n_variables++] = word;
 		else
 			command[n++] = word;
 	facts_find(&f, command);
-	clearenv();
+	environ = saved;
 	free(copy);
 	snprintf(got, sizeof(got), "%s/%s %s %s", f.rank, f.size, f.host,
 		 f.job);
