@@ -212,6 +212,16 @@ def test_a_task_restarts_during_the_meeting(site: Site, victim: int,
     finish([*tasks, rank(site, 2, 3)], 3)
 
 
+def test_without_the_flags_a_dead_rank_0_ends_the_meeting(site: Site) -> None:
+    first, second = [
+        start(site, n, f"--meeting-dir ../shared --job j --rank {n} --size 3 "
+              "--timeout 30s") for n in (0, 1)]
+    acached.wait_for("the hello",
+                     lambda: "bytes_received:%d" % FRAME in sockets(site, 0))
+    kill([first])
+    assert "its acached process has exited" in second.finish(125)
+
+
 def test_two_live_tasks_have_one_rank(site: Site) -> None:
     for task in [rank(site, n, 3) for n in (0, 1, 1)]:
         assert "two tasks have this rank" in task.finish(125)

@@ -119,9 +119,9 @@ static void room_say_waiting(struct room *r)
 		r->o.job.timeout_ms / 1000, r->size, r->o.member,
 		r->obstacle.code ? ". So far, " : "",
 		r->obstacle.code ? r->obstacle.msg : "",
-		r->o.allows_restarts ? ". " ROOM_NO_REJOIN
-				       ", and waits for the next meeting"
-				     : "");
+		r->o.is_first ? ". " ROOM_NO_REJOIN
+				", and waits for the next meeting"
+			      : "");
 
 	r->notice_ms = 0;
 	r->o.warn(r->o.owner, text);

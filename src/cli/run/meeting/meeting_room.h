@@ -27,6 +27,7 @@ struct room_options {
 	struct launcher job;
 	const char *member; /* for messages: "node" or "rank" */
 	unsigned hub;
+	bool is_first; /* A task that was restarted waits in this room. */
 	/* Until all have arrived, a member may leave and be started again. */
 	bool allows_restarts;
 	/* This member has no number.  It becomes hub 0 if it can listen at the

@@ -59,7 +59,7 @@ static void room_time_out(struct room *r, unsigned first, unsigned missing)
 		"each other, or raise --timeout%s",
 		list, missing > named ? " and others" : "",
 		r->o.job.timeout_ms / 1000, r->size, r->o.member, needs,
-		r->o.allows_restarts ? ". " ROOM_NO_REJOIN : "");
+		r->o.is_first ? ". " ROOM_NO_REJOIN : "");
 	if (r->obstacle.code)
 		err_wrap(&r->failure, -ETIMEDOUT, "%s", r->obstacle.msg);
 	free(needs);
