@@ -234,6 +234,7 @@ LAUNCHERS = {
                 "PMIX_NAMESPACE=7",
     "kubeflow": "RANK=@ WORLD_SIZE=16 PET_NODE_RANK=@ PET_NNODES=2 "
                 "MASTER_ADDR=node1",
+    "workers": "RANK=@ LOCAL_RANK=@ WORLD_SIZE=2",
     "slurm": "SLURM_STEP_ID=0 SLURM_NODEID=@ SLURM_STEP_NUM_NODES=2 "
              "SLURM_STEP_TASKS_PER_NODE=1(x2) SLURM_STEP_NODELIST=node[1-2]",
 }
@@ -255,13 +256,16 @@ def test_the_launcher_gives_the_place(site: Site, name: str,
     assert "further ranks" not in finish(launch(site, name, options), 2)
 
 
-@pytest.mark.parametrize("options, warnings", [
-    ("", 1), ("--size 1", 0), ("--read-only", 0), ("--meet auto --size 1", 0)])
-def test_separate_clusters_cause_one_warning(site: Site, options: str,
-                                             warnings: int) -> None:
-    out = "".join(task.finish() for task in launch(site, "kubeflow", options))
+@pytest.mark.parametrize("name, options, warnings", [
+    ("open-mpi", "", 1), ("workers", "", 1), ("kubeflow", "", 2),
+    ("kubeflow", "--size 1", 0), ("kubeflow", "--read-only", 0),
+    ("kubeflow", "--meet auto --size 1", 0)])
+def test_separate_clusters_cause_one_warning_in_each_log(
+        site: Site, name: str, options: str, warnings: int) -> None:
+    out = "".join(task.finish() for task in launch(site, name, options))
     assert out.count("a cluster of 1 node") == 2
-    assert out.count("give --meet auto") == warnings
+    host = "auto" if name == "kubeflow" else "FIRST_HOST"
+    assert out.count("give --meet " + host) == warnings
 
 
 @pytest.mark.parametrize("options, variables, message", [

@@ -382,6 +382,15 @@ int launcher_detect(struct launcher *out, const struct launcher_options *o,
 	return slurm_in_step() ? launcher_from_slurm(out, err) : 0;
 }
 
+/* mpirun merges the output of all ranks.  Elsewhere, each node has a log. */
+static bool launcher_is_first_in_log(const struct launcher_facts *f)
+{
+	const char *rank =
+		f->is_mpi ? f->rank : launcher_variable("LOCAL_RANK");
+
+	return strtol(rank, NULL, 10) <= 0;
+}
+
 void launcher_warn_if_apart(const struct launcher *l,
 			    const struct launcher_options *o)
 {
@@ -394,8 +403,7 @@ void launcher_warn_if_apart(const struct launcher *l,
 	facts_find(&f, o->command);
 	if (!f.is_slurm &&
 	    (strtol(f.size, NULL, 10) > 1 || strchr(f.size, ':'))) {
-		if (strtol(f.rank, NULL, 10) >
-		    0) /* Rank 0 speaks for the job. */
+		if (!launcher_is_first_in_log(&f))
 			return;
 		flags = *f.host ? "--meet auto" : "--meet FIRST_HOST";
 	} else if (torchrun_is_in_script(o->command)) {

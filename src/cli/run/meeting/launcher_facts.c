@@ -161,9 +161,9 @@ static bool facts_of_any(struct launcher_facts *f, char *const *args)
 
 	if (getenv("TORCHELASTIC_RUN_ID") && facts_of_pytorch(f, "torchrun"))
 		return true;
-	return facts_of_open_mpi(f) || facts_of_mpich(f) ||
-	       (!is_single && facts_of_slurm(f)) || facts_of_skypilot(f) ||
-	       facts_of_torchrun_node(f, args) ||
+	f->is_mpi = facts_of_open_mpi(f) || facts_of_mpich(f);
+	return f->is_mpi || (!is_single && facts_of_slurm(f)) ||
+	       facts_of_skypilot(f) || facts_of_torchrun_node(f, args) ||
 	       facts_of_pytorch(f, "the environment (RANK, WORLD_SIZE)") ||
 	       facts_of_slurm(f);
 }

@@ -6,7 +6,7 @@
 /* The texts are not validated.  Each is empty if the launcher lacks it. */
 struct launcher_facts {
 	const char *name; /* for messages; NULL if there is no launcher */
-	bool is_slurm;
+	bool is_mpi, is_slurm;
 	char rank[32];
 	char size[32]; /* MIN:MAX for an elastic job */
 	char job[512]; /* unique among the jobs that have this `host` */
