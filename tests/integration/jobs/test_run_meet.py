@@ -120,6 +120,26 @@ def test_a_name_resolves_late_and_nobody_has_a_rank(site: Site) -> None:
     finish(tasks, 3)
 
 
+def test_a_secret_is_saved_in_several_ways(site: Site) -> None:
+    texts = [SECRET, f"{SECRET[:20]}\r\n{SECRET[20:]}\r\n",
+             f"A=b\nexport ACACHED_MEET_SECRET='{SECRET}'\nC=d\n"]
+    for n, text in enumerate(texts):
+        (site.dir / f"secret{n}").write_text(text)
+    finish([start(site, 0, "--meet [::1] --size 3 --timeout 30s "
+                  f"--meet-secret-file ../secret{n}") for n in range(3)], 1)
+
+
+@pytest.mark.parametrize("own, remote", [("127.0.1.1", "node1"),
+                                         ("fd00::1", "[fd00::1]:29300")])
+def test_the_first_node_has_another_address(site: Site, own: str,
+                                            remote: str) -> None:
+    for n in (0, 1):
+        subprocess.run(site.hosts[n].argv(
+            f"ip addr add fd00::{n + 1}/64 dev eth0 nodad".split()), check=True)
+    finish([start(site, host, f"--meet {remote if host else own} --size 3",
+                  READ) for host in (0, 0, 1)], 2)
+
+
 def test_strangers_neither_join_nor_end_a_meeting(site: Site) -> None:
     first = rank(site, 0, 2)
     wait_listening(site)
@@ -273,6 +293,9 @@ def test_separate_clusters_cause_one_warning_in_each_log(
     ("--meet localhost --size 2", {"ACACHED_MEET_SECRET": SECRET[1:]},
      "128 bits"),
     ("--meet localhost --size 2 --meet-secret-file none", {}, "openssl rand"),
+    ("--meet localhost --size 2 --meet-secret " + SECRET, {}, "name of a file"),
+    ("--meet localhost --size 2 --timeout 1s",
+     {"ACACHED_MEET_SECRET": "/home/Ann/.acached/secret"}, "128 bits"),
     ("--meet auto --size 2", {}, "--meet HOST"),
     ("--meet tcp://localhost:1 --size 2", {}, "--meet: "),
     ("--meet localhost", {}, "give --size"),

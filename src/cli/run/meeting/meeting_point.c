@@ -20,21 +20,58 @@
 
 enum { SECRET_FILE_MAX = 4096, HEX_128_BITS = 32, BASE64_128_BITS = 22 };
 
+#define UPPER "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define LOWER "abcdefghijklmnopqrstuvwxyz"
+#define HEX   "0123456789abcdefABCDEF"
+
+static bool point_has_128_bits(const char *s)
+{
+	const bool is_base64 = strpbrk(s, UPPER) && strpbrk(s, LOWER) &&
+			       s[strspn(s, HEX)] &&
+			       !s[strspn(s, UPPER LOWER HEX "+/-_=")];
+
+	return strlen(s) >= (is_base64 ? BASE64_128_BITS : HEX_128_BITS);
+}
+
+/* A file may assign the variable, and tools wrap long secrets into lines. */
+static const char *point_bare_secret(char *text)
+{
+	static const char assignment[] = POINT_SECRET_VARIABLE "=";
+	char *at = strstr(text, assignment);
+	size_t len = 0;
+
+	if (at) {
+		text = at + strlen(assignment);
+		text[strcspn(text, "\r\n")] = '\0';
+	}
+	text = textfile_unquote(text);
+	for (at = text; *at; at++)
+		if (!strchr(" \t\r\n", *at))
+			text[len++] = *at;
+	text[len] = '\0';
+	return text;
+}
+
 static int point_take_secret(struct meeting_point *p, char *text,
 			     const char *source, struct err *err)
 {
 	static const uint8_t salt[SECRET_KEY_LEN];
-	const char *secret = textfile_unquote(text);
-	const bool is_base64 = strpbrk(secret, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") &&
-			       strpbrk(secret, "abcdefghijklmnopqrstuvwxyz");
+	const char *secret = point_bare_secret(text);
 
-	if (strlen(secret) < (is_base64 ? BASE64_128_BITS : HEX_128_BITS))
+	if (!point_has_128_bits(secret))
 		return err_set(err, -EINVAL,
 			       "%s: the secret has fewer than 128 "
 			       "bits; " SECRET_ADVICE,
 			       source);
 	secret_mac(salt, secret, strlen(secret), p->secret);
 	return 0;
+}
+
+/* --meet-secret is an abbreviation, and invites the secret as its value. */
+static bool point_name_seems_secret(const char *name)
+{
+	return point_has_128_bits(name) &&
+	       (!strpbrk(name, "/.") || name[strlen(name) - 1] == '=');
 }
 
 /* A public file causes only a warning, since Kubernetes mounts Secrets so. */
@@ -46,7 +83,11 @@ static int point_read_secret(struct meeting_point *p,
 	struct stat st;
 	int rv = textfile_open(&f, o->secret_file, SECRET_FILE_MAX, &why);
 
-	if (rv)
+	if (rv == -ENOENT && point_name_seems_secret(o->secret_file))
+		rv = err_set(err, -EINVAL,
+			     "--meet-secret-file: there is no such file; give "
+			     "the name of a file, not the secret itself");
+	else if (rv)
 		rv = err_set(err, -EINVAL,
 			     "cannot read the secret: %s; " SECRET_ADVICE,
 			     why.msg);
