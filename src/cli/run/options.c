@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <getopt.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 #include "cli/commands.h"
 #include "cli/run/run.h"
 #include "cli/text.h"
+#include "launch/job_s3.h"
 
 #define MISSING_UFS                                                \
 	"put --ufs before each storage, as in `acached run --ufs " \
@@ -21,6 +23,7 @@ enum {
 	OPT_OPTION,
 	OPT_OPTION_FILE,
 	OPT_READ_ONLY,
+	OPT_REFRESH,
 	OPT_CACHE_DIR,
 	OPT_CACHE_SIZE,
 	OPT_PERSIST_TIMEOUT,
@@ -51,6 +54,10 @@ static const struct cli_flag flags[] = {
 	  "options for the mountpoint, as in acached(1); it is writable "
 	  "unless you give ro or dataset" },
 	{ OPT_READ_ONLY, "read-only", NULL, "the same as -o ro" },
+	{ OPT_REFRESH, "refresh", "TIME",
+	  "how late the mountpoint may show a change that others make in the "
+	  "storage, such as 30s; 0 checks at each use (default: never for "
+	  "`acached run`, 1m for `acached mount`)" },
 	{ OPT_S3, "s3", NULL,
 	  "send the command's own S3 requests through the cache; this needs no "
 	  "FUSE, and makes --ufs optional" },
@@ -114,7 +121,7 @@ static const struct cli_flag flags[] = {
 	{ 0 },
 };
 
-/* All but the last were unambiguous abbreviations in release 0.4.0. */
+/* All but the last were unambiguous abbreviations in an earlier release. */
 static const struct option other_names[] = {
 	{ "ca", required_argument, NULL, OPT_CACHE_DIR },
 	{ "cac", required_argument, NULL, OPT_CACHE_DIR },
@@ -122,6 +129,7 @@ static const struct option other_names[] = {
 	{ "cache", required_argument, NULL, OPT_CACHE_DIR },
 	{ "cache-", required_argument, NULL, OPT_CACHE_DIR },
 	{ "r", required_argument, NULL, OPT_RANK },
+	{ "re", no_argument, NULL, OPT_READ_ONLY },
 	{ "readonly", no_argument, NULL, OPT_READ_ONLY },
 };
 
@@ -137,7 +145,8 @@ const struct cli_command run_usage = {
 		"files, stops, and prints a summary on standard error. "
 		"MOUNTPOINT is created if it is missing.\n"
 		"With several storages, each --ufs is followed by its own "
-		"MOUNTPOINT, -o, --read-only, --option and --option-file. They "
+		"MOUNTPOINT, -o, --read-only, --refresh, --option and "
+		"--option-file. They "
 		"share one cluster and one cache. `acached fs` sees a single "
 		"storage at /, and each of several at /NAME, where NAME is the "
 		"last name of its MOUNTPOINT.\n"
@@ -230,6 +239,22 @@ static int options_take_time(const char *text, uint64_t *ms, struct err *err)
 	return 0;
 }
 
+static int options_take_refresh(struct run_storage *s, const char *text,
+				struct err *err)
+{
+	uint64_t ms;
+
+	s->has_refresh = true;
+	if (strcmp(text, "never") == 0)
+		run_words_add(&s->ufs_options, JOB_S3_INTERVAL_OPTION "=never");
+	else if (options_take_time(text, &ms, err))
+		return err_wrap(err, -EINVAL, "--refresh");
+	else
+		run_words_add(&s->ufs_options,
+			      JOB_S3_INTERVAL_OPTION "=%" PRIu64 "ms", ms);
+	return 0;
+}
+
 static bool options_describe_storage(const struct run_storage *s)
 {
 	return s->mountpoint || s->mount_options[1] || s->ufs_options.n ||
@@ -311,6 +336,8 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case OPT_READ_ONLY:
 		run_storage_add_words(s, "ro");
 		break;
+	case OPT_REFRESH:
+		return options_take_refresh(s, value, err);
 	case OPT_CACHE_SIZE:
 		run_words_add(&o->sets, "worker.capacity=%s", value);
 		break;
@@ -388,6 +415,10 @@ static int options_check_complete(struct run_options *o, struct err *err)
 			       "--s3-option and --s3-option-file need --s3; "
 			       "for a --ufs, give --option");
 	if (o->s3 && !o->storages[0].ufs) {
+		if (o->storages[0].has_refresh)
+			return err_set(err, -EINVAL,
+				       "--refresh applies only to --ufs; for "
+				       "--s3, give --s3-max-age");
 		if (o->storages[0].mountpoint ||
 		    o->storages[0].mount_options[1] || !*o->command)
 			return err_set(err, -EINVAL,

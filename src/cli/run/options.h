@@ -25,7 +25,7 @@ struct run_storage {
 	char *mountpoint;    /* absolute, without symbolic links */
 	char *path;          /* in the namespace; "/" for the only storage */
 	char *mount_options; /* each word has a comma on both sides */
-	bool writable;
+	bool writable, has_refresh;
 	struct run_words ufs_options, option_files;
 };
 
@@ -38,6 +38,8 @@ struct run_options {
 	bool writable;       /* any storage is */
 	bool quiet, help, adopts, s3, s3_any_key, s3_immutable;
 	struct run_storage s3_storage; /* It has only options. */
+	/* The sync interval of storages that are given none, or NULL. */
+	const char *default_refresh;
 	struct run_words sets;
 	const char *config, *cache_dir;
 	const char *discarded; /* IDs of runs; there is no job then */

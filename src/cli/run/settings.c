@@ -14,6 +14,7 @@
 #include "cli/run/run_memory.h"
 #include "cli/run/run_s3.h"
 #include "cli/run/run_s3_options.h"
+#include "launch/job_s3.h"
 #include "runtime/config/config.h"
 #include "runtime/config/textfile.h"
 #include "runtime/loop/timeout.h"
@@ -147,6 +148,12 @@ int settings_load(struct run_settings *s, const struct run_options *o,
 
 		if (rv)
 			return rv;
+		if (o->default_refresh &&
+		    !settings_has_option(&s->ufs_options[i],
+					 JOB_S3_INTERVAL_OPTION))
+			run_words_add(&s->ufs_options[i],
+				      JOB_S3_INTERVAL_OPTION "=%s",
+				      o->default_refresh);
 	}
 	if (hub_names_choose(s, o, err))
 		return -EINVAL;
