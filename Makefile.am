@@ -85,6 +85,8 @@ doc: tests/unit/wire/test_doc$(EXEEXT) \
 	./acached __man fs >$(top_srcdir)/doc/man/acached-fs.1
 	./acached __man admin >$(top_srcdir)/doc/man/acached-admin.1
 	./acached __man run >$(top_srcdir)/doc/man/acached-run.1
+	./acached __man mount >$(top_srcdir)/doc/man/acached-mount.1
+	./acached __man unmount >$(top_srcdir)/doc/man/acached-unmount.1
 
 EXTRA_DIST += .ci/run \
 	examples/acached_sampler.py examples/hub \

@@ -2,6 +2,7 @@ dist_man1_MANS = %D%/man/acached.1
 dist_man1_MANS += %D%/man/acached-admin.1
 dist_man1_MANS += %D%/man/acached-fs.1
 dist_man1_MANS += %D%/man/acached-run.1
+dist_man1_MANS += %D%/man/acached-mount.1 %D%/man/acached-unmount.1
 dist_man5_MANS = %D%/man/acached.conf.5
 
 dist_doc_DATA = examples/acached.conf
@@ -16,6 +17,7 @@ dist_guidesdoc_DATA = %D%/guides/access-paths.md
 dist_guidesdoc_DATA += %D%/guides/concepts.md
 dist_guidesdoc_DATA += %D%/guides/kubernetes-volumes.md
 dist_guidesdoc_DATA += %D%/guides/leftover-writes.md
+dist_guidesdoc_DATA += %D%/guides/mount.md
 dist_guidesdoc_DATA += %D%/guides/python.md
 dist_guidesdoc_DATA += %D%/guides/run.md
 dist_guidesdoc_DATA += %D%/guides/s3-programs.md

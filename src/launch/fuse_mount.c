@@ -3,6 +3,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdio.h>
@@ -327,7 +328,8 @@ static bool is_dead(const char *point)
 	       WEXITSTATUS(status) == 1;
 }
 
-static int fuse_mount_try_detach(const struct fuse_mount *m, struct err *err);
+static int fuse_mount_try_detach(const struct fuse_mount *m, bool lazy,
+				 struct err *err);
 
 static int clear_dead(struct fuse_mount *m, const char *type, struct err *err)
 {
@@ -340,7 +342,7 @@ static int clear_dead(struct fuse_mount *m, const char *type, struct err *err)
 			       "%s: another acached process serves this "
 			       "mountpoint; unmount it first",
 			       m->point);
-	return fuse_mount_try_detach(m, err);
+	return fuse_mount_try_detach(m, true, err);
 }
 
 static int check_dir(const struct fuse_mount *m, struct err *err)
@@ -600,12 +602,22 @@ void fuse_mount_disconnect(struct fuse_mount *m)
 	}
 }
 
-static int detach_as_user(const struct fuse_mount *m, struct err *err)
+/* fusermount3 has one exit status for all errors, and translates none. */
+static bool says_busy(int said)
+{
+	char text[PATH_MAX + 128] = "";
+
+	return pread(said, text, sizeof(text) - 1, 0) > 0 &&
+	       strstr(text, " busy\n");
+}
+
+static int detach_as_user(const struct fuse_mount *m, bool lazy,
+			  struct err *err)
 {
 	const int said = memfd_create("said", MFD_CLOEXEC);
 	char *const argv[] = { (char *)(uintptr_t) "fusermount3",
 			       (char *)(uintptr_t) "-u",
-			       (char *)(uintptr_t) "-z",
+			       (char *)(uintptr_t)(lazy ? "-z" : "-u"),
 			       (char *)(uintptr_t) "--",
 			       m->point,
 			       NULL };
@@ -614,8 +626,10 @@ static int detach_as_user(const struct fuse_mount *m, struct err *err)
 				 .out_fd = -1,
 				 .err_fd = said };
 	const pid_t pid = spawn(&s);
-	const int rv = pid < 0 || spawn_wait(pid) ? refused(m, said, err) : 0;
+	int rv = pid < 0 || spawn_wait(pid) ? refused(m, said, err) : 0;
 
+	if (rv && says_busy(said))
+		rv = -EBUSY;
 	if (said >= 0)
 		close(said);
 	return rv;
@@ -630,7 +644,8 @@ bool fuse_mount_exists(const struct fuse_mount *m)
 	return exists;
 }
 
-static int fuse_mount_try_detach(const struct fuse_mount *m, struct err *err)
+static int fuse_mount_try_detach(const struct fuse_mount *m, bool lazy,
+				 struct err *err)
 {
 	struct err why;
 	int rv = -EPERM;
@@ -639,11 +654,12 @@ static int fuse_mount_try_detach(const struct fuse_mount *m, struct err *err)
 	if (m->is_private || !fuse_mount_exists(m))
 		return 0;
 	if (geteuid() == 0)
-		rv = umount2(m->point, MNT_DETACH | UMOUNT_NOFOLLOW)
+		rv = umount2(m->point,
+			     (lazy ? MNT_DETACH : 0) | UMOUNT_NOFOLLOW)
 			     ? err_set(&why, -errno, "%s: %m", m->point)
 			     : 0;
 	if (rv == -EPERM)
-		rv = detach_as_user(m, &why);
+		rv = detach_as_user(m, lazy, &why);
 	if (!rv || !fuse_mount_exists(m))
 		return 0;
 	return err_set(err, rv,
@@ -657,8 +673,13 @@ void fuse_mount_detach(struct fuse_mount *m)
 {
 	struct err err;
 
-	if (fuse_mount_try_detach(m, &err))
+	if (fuse_mount_try_detach(m, true, &err))
 		process_warn(err.msg);
+}
+
+int fuse_mount_detach_if_idle(const struct fuse_mount *m, struct err *err)
+{
+	return fuse_mount_try_detach(m, false, err);
 }
 
 /* A client cannot ask its server.  These two refuse root by default. */

@@ -62,6 +62,9 @@ void fuse_mount_disconnect(struct fuse_mount *m);
 /* Takes it away from the tree, if it is still there; who has files open keeps
  * them as long as the descriptor lives.  Warns the user if that fails. */
 void fuse_mount_detach(struct fuse_mount *m);
+/* Unmounts it, or returns -EBUSY if it is in use. */
+int fuse_mount_detach_if_idle(const struct fuse_mount *m,
+			      struct err *err) MUST_CHECK;
 /* Whether m->point is below a private directory on NFS or FUSE.  With
  * root_squash, fusermount3 can mount there, but cannot unmount. */
 bool fuse_mount_may_be_hidden_from_root(const struct fuse_mount *m);

@@ -600,7 +600,9 @@ int node_check_stoppable(const struct local_node *n, struct err *err)
 			return err_set(
 				err, -EBUSY,
 				"%s belongs to a job of acached run, and "
-				"stops with it; end the job's command",
+				"stops with it; end the job's command, or "
+				"after `acached mount`, run `acached unmount "
+				"FOLDER`",
 				n->dir);
 	return 0;
 }

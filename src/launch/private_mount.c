@@ -256,6 +256,27 @@ static int shared_mount_attach(struct fuse_mount *m, struct err *err)
 	return fuse_mount_attach(m, err);
 }
 
+static int held_mount_attach(struct fuse_mount *m, struct err *err)
+{
+	const int lock = point_lock(m->point);
+	struct err why;
+	int rv = fuse_mount_prepare(m, err);
+
+	if (!rv && fuse_mount_attach(m, &why)) {
+		rv = device_check(err);
+		if (!rv)
+			rv = err_set(err, why.code,
+				     "cannot mount %s. To do without "
+				     "fusermount3, use `acached run --ufs "
+				     "STORAGE FOLDER -- COMMAND`; the command "
+				     "can be a shell or `jupyter lab`",
+				     why.msg);
+	}
+	if (lock >= 0)
+		close(lock);
+	return rv;
+}
+
 int private_mount_attach(struct fuse_mount *m, struct err *err)
 {
 	struct err refusal = { 0 };
@@ -264,6 +285,8 @@ int private_mount_attach(struct fuse_mount *m, struct err *err)
 
 	if (rv)
 		return rv;
+	if (getenv(PRIVATE_MOUNT_HELD))
+		return held_mount_attach(m, err);
 	lock = point_lock(m->point);
 	if (lock < 0)
 		return private_mount_create(m, NULL, err);

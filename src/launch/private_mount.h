@@ -17,6 +17,9 @@
 /* If this variable has the ID of a process, private_mount_attach() first enters
  * its namespaces. */
 #define PRIVATE_MOUNT_FOLLOW "_ACACHED_FOLLOW"
+/* `acached mount` sets this variable.  Other programs must see its mountpoint,
+ * so that is never private, and only the holder unmounts it. */
+#define PRIVATE_MOUNT_HELD "_ACACHED_HELD"
 
 /* Like fuse_mount_prepare() and fuse_mount_attach().  If the mount is refused,
  * might be impossible to unmount, or another acached has the directory, this

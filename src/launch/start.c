@@ -285,7 +285,7 @@ static void end_mount(void *owner)
 	if (l->c->managed)
 		return;
 	fuse_fdstore_clear();
-	if (!l->detached)
+	if (!l->detached && !getenv(PRIVATE_MOUNT_HELD))
 		fuse_mount_detach(&l->mount);
 	l->detached = true;
 	/* It may be served again, while our other roles go on. */

@@ -443,6 +443,81 @@ static int options_check_complete(struct run_options *o, struct err *err)
 	return 0;
 }
 
+/* ---- acached mount ---- */
+
+#define MOUNT_SYNOPSIS                                                      \
+	"expected STORAGE FOLDER, as in `acached mount s3://BUCKET/PREFIX " \
+	"./data`"
+
+bool run_option_fits_mount(int letter)
+{
+	switch (letter) {
+	case OPT_OPTION:
+	case OPT_OPTION_FILE:
+	case 'o':
+	case OPT_READ_ONLY:
+	case OPT_REFRESH:
+	case OPT_CACHE_DIR:
+	case OPT_CACHE_SIZE:
+	case OPT_SET:
+	case OPT_CONFIG:
+	case OPT_PERSIST_TIMEOUT:
+	case OPT_ADOPT_WRITES:
+	case 'q':
+	case 'h':
+		return true;
+	default:
+		return false;
+	}
+}
+
+/* The storage may also follow --ufs, as in a run. */
+static int options_take_for_mount(struct run_options *o, int letter,
+				  char *value, struct err *err)
+{
+	struct run_storage *s = o->storages;
+	const struct cli_flag *f = flags;
+
+	if (run_option_fits_mount(letter))
+		return options_take(o, letter, value, err);
+	if (letter != 1 && letter != OPT_UFS) {
+		while (f->letter != letter)
+			f++;
+		return err_set(err, -EINVAL,
+			       "--%s applies only to `acached run`", f->name);
+	}
+	if (s->mountpoint)
+		return err_set(err, -EINVAL,
+			       MOUNT_SYNOPSIS
+			       "; repeat that for each storage, "
+			       "or use `acached run` for a command");
+	if (letter == 1 && s->ufs) {
+		s->mountpoint = value;
+	} else {
+		s->mountpoint = s->ufs;
+		s->ufs = value;
+	}
+	return 0;
+}
+
+static int options_complete_mount(struct run_options *o, struct err *err)
+{
+	const struct run_storage *s = o->storages;
+
+	for (; *o->command; o->command++)
+		if (options_take_for_mount(o, 1, *o->command, err))
+			return -EINVAL;
+	if (!s->mountpoint || !*s->mountpoint || !*s->ufs)
+		return err_set(err, -EINVAL, MOUNT_SYNOPSIS);
+	if (strstr(s->mountpoint, "://"))
+		return err_set(err, -EINVAL,
+			       MOUNT_SYNOPSIS "; for a standing cluster, use "
+					      "`acached fs mount PATH URI`");
+	return 0;
+}
+
+/* ---- both commands ---- */
+
 int run_options_parse(struct run_options *o, int argc, char **argv,
 		      struct err *err)
 {
@@ -459,6 +534,7 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 				   .persist_ms = 60000,
 				   .s3_max_age_ms = 60000,
 				   .linger_ms = 10000 };
+	o->is_mount = strcmp(argv[0], "mount") == 0;
 	memcpy(longs, other_names, sizeof(other_names));
 	cli_add_flags(flags, letters, longs);
 	while (!rv && !o->help &&
@@ -471,10 +547,16 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 			return err_set(err, -EINVAL, "%s: %s", argv[optind - 1],
 				       letter == '?' ? "no such option"
 						     : "a value is required");
-		rv = letter == OPT_UFS
-			     ? options_take_ufs(o, optarg, &misplaced, err)
-			     : options_take(o, letter, optarg, err);
+		if (o->is_mount)
+			rv = options_take_for_mount(o, letter, optarg, err);
+		else if (letter == OPT_UFS)
+			rv = options_take_ufs(o, optarg, &misplaced, err);
+		else
+			rv = options_take(o, letter, optarg, err);
 	}
 	o->command = argv + optind;
-	return rv || o->help ? rv : options_check_complete(o, err);
+	if (rv || o->help)
+		return rv;
+	return o->is_mount ? options_complete_mount(o, err)
+			   : options_check_complete(o, err);
 }

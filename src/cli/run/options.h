@@ -46,8 +46,16 @@ struct run_options {
 	struct launcher_options launcher;
 	uint64_t persist_ms, linger_ms, s3_max_age_ms;
 	char **command; /* in argv */
+
+	/* For `acached mount`, which has one storage and no command. */
+	bool is_mount;
+	const struct run_settings *settings; /* It loads them itself. */
 };
 
-/* Overwrites the values of --option in `argv`, which other users can read. */
+/* Whether `acached mount` lists this option of run_usage. */
+bool run_option_fits_mount(int letter);
+
+/* argv[0] is "run" or "mount".  Overwrites the values of --option in `argv`,
+ * which other users can read. */
 int run_options_parse(struct run_options *o, int argc, char **argv,
 		      struct err *err) MUST_CHECK;

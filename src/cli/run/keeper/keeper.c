@@ -34,7 +34,6 @@
 #include "wire/leftovers.h"
 
 enum {
-	LISTENER_FD = STDERR_FILENO + 1,
 	SERVE_STEP_MS = 250,
 	/* After so many failures, a run leaves leftovers alone. */
 	FAILED_PASSES_MAX = 3,
@@ -358,7 +357,7 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 	struct tasks *t = &k->tasks;
 	bool has_said = false;
 
-	if (k->plan->is_master && !k->o->quiet)
+	if (k->plan->is_master && !k->o->quiet && !k->o->is_mount)
 		keeper_say_cluster(k);
 	snprintf(m.text, sizeof(m.text), "%s", k->plan->state_dir);
 	snprintf(m.master, sizeof(m.master), "%s", k->plan->master);
@@ -412,7 +411,13 @@ static bool keeper_finish_writes(struct keeper *k)
 		return true;
 	if (!k->failure.code)
 		keeper_check(k, -EIO);
-	if (k->o->writable)
+	if (k->o->writable && k->o->is_mount)
+		cli_fail(&k->cli,
+			 "the storage may lack some writes. The cache is kept "
+			 "in %s; to persist those that it has, remove the "
+			 "cause, and repeat the `acached mount` on this node",
+			 k->plan->state_dir);
+	else if (k->o->writable)
 		cli_fail(&k->cli,
 			 "the storage may lack some writes. The cache is kept "
 			 "in %s; to persist those that it has, remove the "
@@ -546,19 +551,18 @@ static void keeper_await_late_tasks(struct keeper *k)
 		tasks_poll(&k->tasks, -1, SERVE_STEP_MS);
 }
 
-/* Leaves the job's session, signals and descriptors. */
-static void keeper_detach(int listener)
+void keeper_detach(int listener, const char *name)
 {
 	const int null = open("/dev/null", O_RDWR);
 
 	setsid();
 	signals_init(SIGNALS_OF_JOB);
 	unsetenv("NOTIFY_SOCKET");
-	for (int fd = 0; fd < LISTENER_FD; fd++)
+	for (int fd = 0; fd < KEEPER_LISTENER_FD; fd++)
 		dup2(null, fd);
-	dup2(listener, LISTENER_FD);
-	sys_close_range(LISTENER_FD + 1, ~0u);
-	process_init("keeper");
+	dup2(listener, KEEPER_LISTENER_FD);
+	sys_close_range(KEEPER_LISTENER_FD + 1, ~0u);
+	process_init(name);
 }
 
 void keeper_main(const struct run_options *o, const struct launcher *l,
@@ -573,10 +577,12 @@ void keeper_main(const struct run_options *o, const struct launcher *l,
 	if (o->s3)
 		k.s3_environment = run_s3_environment(o);
 	environment_clean();
-	if (!o->launcher.failure)
+	if (o->settings)
+		k.settings = *o->settings;
+	else if (!o->launcher.failure)
 		misused = settings_load(&k.settings, o, &err);
-	keeper_detach(listener);
-	tasks_init(&k.tasks, LISTENER_FD, l->local_tasks);
+	keeper_detach(listener, "keeper");
+	tasks_init(&k.tasks, KEEPER_LISTENER_FD, l->local_tasks);
 	keeper_init_cli(&k);
 	k.cli.err = err;
 	if (o->launcher.failure) {

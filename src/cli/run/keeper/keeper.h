@@ -60,6 +60,11 @@ static inline enum slot_overlap keeper_overlap(const struct keeper *k)
 void keeper_main(const struct run_options *o, const struct launcher *l,
 		 int listener);
 
+/* Leaves the job's session, signals and descriptors, and names the process.
+ * `listener` becomes KEEPER_LISTENER_FD. */
+void keeper_detach(int listener, const char *name);
+enum { KEEPER_LISTENER_FD = 3 };
+
 /* The following functions leave their error message in k->cli.err.  Those of
  * the start fail with -ECANCELED once no task is waiting for it. */
 

@@ -342,8 +342,8 @@ static int keeper_stop_mountpoint(struct keeper *k, unsigned i)
 	const int rv = keeper_stop_role(k, KEEPER_FUSE + i);
 	struct err err;
 
-	/* This removes only a dead mountpoint. */
-	if (has_failed && fuse_mount_prepare(&m, &err))
+	/* This removes only a dead mountpoint.  A holder removes its own. */
+	if (has_failed && !k->o->is_mount && fuse_mount_prepare(&m, &err))
 		cli_warn(&k->cli, "%s", err.msg);
 	return k->has_killed_mountpoints ? 0 : rv;
 }
@@ -352,7 +352,9 @@ int keeper_stop_mountpoints(struct keeper *k)
 {
 	struct err first = { 0 };
 
-	if (keeper_has_served(k) && k->roles[KEEPER_FUSE].pid)
+	if (k->tasks.counters.mountpoints && k->roles[KEEPER_FUSE].pid)
+		k->summary = k->tasks.counters;
+	else if (keeper_has_served(k) && k->roles[KEEPER_FUSE].pid)
 		summary_collect(&k->summary, k->plan->state_dir, "fuse");
 	for (unsigned i = k->o->n_storages; i-- > 0;)
 		if (keeper_stop_mountpoint(k, i) && !first.code)

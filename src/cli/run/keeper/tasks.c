@@ -15,7 +15,8 @@ enum { FIRST_TASK = 2, CONNECT_TRIES = 3000, CONNECT_PAUSE_US = 10000 };
 
 struct task_greeting {
 	cpu_set_t cpus;
-	char failure[512]; /* or empty */
+	char failure[512];       /* or empty */
+	struct summary counters; /* only in a second greeting */
 };
 
 static bool is_our_user(int fd)
@@ -73,12 +74,10 @@ static int tasks_greet(int fd, const char *failure)
 	return fd;
 }
 
-int tasks_connect(const struct launcher *l, const struct run_options *o,
-		  int *listener, struct err *err)
+static int tasks_meet(struct sockaddr_un a, socklen_t len, int *listener,
+		      struct err *err)
 {
 	const int fd = socket(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0);
-	struct sockaddr_un a = tasks_address(l, o);
-	socklen_t len = l->local_tasks > 1 ? sizeof(a) : sizeof(a.sun_family);
 
 	if (fd < 0)
 		return err_set(err, -errno, "cannot create a socket: %m");
@@ -92,11 +91,37 @@ int tasks_connect(const struct launcher *l, const struct run_options *o,
 				       "cannot connect to the socket @%s: %m",
 				       a.sun_path + 1);
 	}
-	return is_our_user(fd) ? tasks_greet(fd, o->launcher.failure)
+	return is_our_user(fd) ? fd
 			       : err_set(err, -EACCES,
 					 "another user has taken the socket "
 					 "@%s; submit the job again",
 					 a.sun_path + 1);
+}
+
+int tasks_connect(const struct launcher *l, const struct run_options *o,
+		  int *listener, struct err *err)
+{
+	const struct sockaddr_un a = tasks_address(l, o);
+	const socklen_t len =
+		l->local_tasks > 1 ? sizeof(a) : sizeof(a.sun_family);
+	const int fd = tasks_meet(a, len, listener, err);
+
+	return fd < 0 ? fd : tasks_greet(fd, o->launcher.failure);
+}
+
+int tasks_connect_to(const char *name, int *listener, struct err *err)
+{
+	struct sockaddr_un a = { .sun_family = AF_UNIX };
+
+	snprintf(a.sun_path + 1, sizeof(a.sun_path) - 1, "%s", name);
+	return tasks_meet(a, sizeof(a), listener, err);
+}
+
+void tasks_send_counters(int fd, const struct summary *counters)
+{
+	const struct task_greeting g = { .counters = *counters };
+
+	send(fd, &g, sizeof(g), MSG_NOSIGNAL);
 }
 
 static bool tasks_send(int fd, const struct task_message *m)
@@ -146,16 +171,21 @@ void tasks_stop_listening(struct tasks *t)
 	t->listener = -1;
 }
 
+int tasks_accept_user(int listener)
+{
+	int fd;
+
+	while ((fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC)) >= 0 &&
+	       !is_our_user(fd))
+		close(fd);
+	return fd;
+}
+
 static void tasks_accept(struct tasks *t)
 {
 	int fd;
 
-	while (t->listener >= 0 &&
-	       (fd = accept4(t->listener, NULL, NULL, SOCK_CLOEXEC)) >= 0) {
-		if (!is_our_user(fd)) {
-			close(fd);
-			continue;
-		}
+	while (t->listener >= 0 && (fd = tasks_accept_user(t->listener)) >= 0) {
 		t->running[FIRST_TASK + t->arrived] =
 			(struct pollfd){ .fd = fd, .events = POLLIN };
 		t->fds[t->arrived++] = fd;
@@ -176,6 +206,7 @@ static bool tasks_receive(struct tasks *t, int fd)
 	if (g.failure[0] && !t->failure.code)
 		err_set(&t->failure, -EIO, "a task cannot start: %.*s",
 			(int)sizeof(g.failure), g.failure);
+	t->counters = g.counters;
 	CPU_OR(&g.cpus, &g.cpus, &t->cpus);
 	if (!CPU_EQUAL(&g.cpus, &t->cpus))
 		processes_set_cpus(&g.cpus);

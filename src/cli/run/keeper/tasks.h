@@ -13,6 +13,7 @@
 #include <stdio.h>
 #include <sys/types.h>
 
+#include "cli/run/keeper/summary.h"
 #include "cli/run/options.h"
 
 /* From the keeper. */
@@ -40,6 +41,14 @@ struct task_message {
  * process's CPUs, and o->launcher.failure. */
 int tasks_connect(const struct launcher *l, const struct run_options *o,
 		  int *listener, struct err *err) MUST_CHECK;
+/* For a task that has unmounted the mountpoint itself (mount/holder.h). */
+void tasks_send_counters(int fd, const struct summary *counters);
+
+/* Like tasks_connect(), for any abstract name and without a greeting. */
+int tasks_connect_to(const char *name, int *listener,
+		     struct err *err) MUST_CHECK;
+/* Returns the next connection of this user, or -1. */
+int tasks_accept_user(int listener);
 
 /* ---- the keeper's side ---- */
 
@@ -47,7 +56,8 @@ struct tasks {
 	int listener; /* -1 once all have arrived */
 	unsigned expected, arrived, ended;
 	cpu_set_t cpus; /* of all tasks; the keeper and its roles use them */
-	struct err failure; /* of the first task that cannot start */
+	struct err failure;      /* of the first task that cannot start */
+	struct summary counters; /* from tasks_send_counters() */
 	int *fds;
 	struct pollfd *running;   /* the listener, another descriptor, tasks */
 	struct task_message last; /* repeated for late tasks */
