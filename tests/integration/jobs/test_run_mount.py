@@ -53,7 +53,8 @@ class Desk:
         return finish(self.start_mount(*options, **more), status)
 
     def unmount(self, *options, status=0, folder="data"):
-        return finish(self.start("acached", "unmount", *options, folder), status)
+        return finish(self.start("acached", "unmount", *options, folder),
+                      status)
 
     def python(self, script):
         return finish(self.start(sys.executable, "-c", script))
@@ -104,8 +105,9 @@ def test_a_mount_persists_and_shares_the_cache_of_runs(desk, bucket):
     assert "is not mounted" in desk.unmount(status=125)
 
     bucket.proxy.reset()
-    assert finish(desk.start("acached", "run", "-q", "--cache-dir=cache", "--ufs",
-                             *desk.storage, "data", "--", "cat", "data/in")) == "input"
+    job = desk.start("acached", "run", "-q", "--cache-dir=cache", "--ufs",
+                     *desk.storage, "data", "--", "cat", "data/in")
+    assert finish(job) == "input"
     assert desk.mount("-q", "-o", "dataset") == ""
     assert (desk.data / "in").read_text() == "input"
     assert desk.unmount("-q") == ""
@@ -119,7 +121,8 @@ def test_a_mount_survives_a_hang_up_and_signals(desk):
     terminal, inner = pty.openpty()
     shell = subprocess.Popen(
         ["setsid", "-c", "sh", "-ec",
-         "acached mount --cache-dir cache source data; touch done; exec sleep 600"],
+         "acached mount --cache-dir cache source data; "
+         "touch done; exec sleep 600"],
         cwd=desk.dir, env=desk.env, stdin=inner, stdout=inner, stderr=inner)
     os.close(inner)
     acached.wait_for("the mount",
@@ -187,7 +190,8 @@ def test_a_folder_in_use_stays_mounted(desk):
 def test_a_failed_start_leaves_nothing(desk):
     desk.data.mkdir()
     desk.storage = [desk.source]
-    assert "working directory" in desk.mount(folder=".", cwd=desk.data, status=125)
+    assert "working directory" in desk.mount(
+        folder=".", cwd=desk.data, status=125)
     (desk.data / "mine").touch()
     for p in [desk.start_mount() for _ in range(2)]:
         assert finish(p, 125).count("directory is not empty") == 1
@@ -238,7 +242,8 @@ def test_unmount_reports_warnings_and_unpersisted_writes(desk, bucket, by_hand):
                      lambda: "a mode" in desk.mount("--persist-timeout=1s"))
     if by_hand:
         finish(desk.start("fusermount3", "-u", "data"))
-        acached.wait_for("the stop", lambda: not desk.processes("acached-keeper"))
+        acached.wait_for("the stop",
+                         lambda: not desk.processes("acached-keeper"))
     said = desk.unmount("-q", status=125)
     assert "acached unmount: warning: the job has set a mode" in said
     assert "AccessDenied" in said and "repeat the `acached mount`" in said
@@ -281,8 +286,9 @@ def test_no_program_writes_below_a_killed_mount(desk):
 
 
 def test_the_mountpoint_of_a_run_is_left_alone(desk):
-    job = desk.start("acached", "run", "-q", "--cache-dir=cache", "--ufs=source",
-                     "data", "--", "sh", "-c", "echo; cat; cat data/in")
+    job = desk.start("acached", "run", "-q", "--cache-dir=cache", "--ufs",
+                     "source", "data", "--", "sh", "-c",
+                     "echo; cat; cat data/in")
     while job.stdout.readline().strip():
         pass
     assert "ends with its command" in desk.unmount(status=125)
@@ -297,7 +303,18 @@ def test_a_mount_sees_the_files_of_others(desk, bucket, options):
     desk.mount(*options)
     assert os.listdir(desk.data) == ["in"]
     bucket.put("new", b"")
-    acached.wait_for("the file", lambda: "new" in os.listdir(desk.data), 150, 0.2)
+    acached.wait_for("the file",
+                     lambda: "new" in os.listdir(desk.data), 150, 0.2)
+    desk.unmount()
+
+
+@full
+def test_a_model_of_the_hub(hub, desk):
+    commit = hub.push("models/o/n", {"weights": b"123"})
+    desk.storage = ["hf://o/n"]
+    assert commit in desk.mount()
+    assert "already shows" in desk.mount()
+    assert (desk.data / "weights").read_text() == "123"
     desk.unmount()
 
 
@@ -315,7 +332,8 @@ def site(cluster):
 
 def test_a_mount_without_root(site):
     site.sh(f"{USER_MOUNT}; {USER_MOUNT}; echo saved >'my data/out'")
-    assert "(bash) has" in site.sh("cd 'my data'; acached unmount .; :", status=125)
+    assert "(bash) has" in site.sh(
+        "cd 'my data'; acached unmount .; :", status=125)
     # PR_SET_DUMPABLE hides this use in /proc, so only fusermount3 reports it.
     hidden = site.spawn("""cd 'my data'; exec python3 -uc 'import ctypes, sys
 ctypes.CDLL(None).prctl(4, 0); print(); sys.stdin.read()'""")
@@ -338,7 +356,8 @@ def test_a_killed_mount_without_root(site):
 
 @pytest.mark.parametrize("fault", [
     "mount --bind /dev/null /usr/bin/fusermount3",
-    "install -m 755 /usr/bin/fusermount3 ../bin"], ids=["missing", "not_setuid"])
+    "install -m 755 /usr/bin/fusermount3 ../bin"],
+    ids=["missing", "not_setuid"])
 def test_without_fusermount3_the_error_points_to_run(site, fault):
     site.sh(fault, root=True)
     assert "use `acached run --ufs" in site.sh(USER_MOUNT, status=125)
@@ -364,7 +383,8 @@ def test_the_context_manager(desk):
         import os, pathlib, pytest, acached
         def mount(**more):
             return acached.mount("~/source", pathlib.Path("data"), refresh=1.5,
-                                 cache_dir="cache", cache_size=10**8, flags={HELD},
+                                 cache_dir="cache", cache_size=10**8,
+                                 flags={HELD},
                                  options={{"acached.preload": False}}, **more)
         with pytest.raises(KeyError), mount() as data:
             with mount():
@@ -418,7 +438,8 @@ def test_a_jupyter_kernel(desk, bucket):
     manager.start_kernel(cwd=desk.dir, env=desk.env)
     try:
         assert "data shows s3://" in cell(mount)
-        assert "shell shows" in cell("!acached mount --cache-dir cache source shell")
+        assert "shell shows" in cell(
+            "!acached mount --cache-dir cache source shell")
         cell("import time; log = open(data / 'log', 'w'); log.write('step 1')\n"
              "print('training', flush=True)\n"
              "while True: time.sleep(0.1)", "KeyboardInterrupt")

@@ -42,7 +42,7 @@ def _run(arguments: Sequence[str], given: str = "") -> None:
             raise
     if command.returncode:
         error = MountError("".join(errors).strip() or
-                           f"acached has ended with status {command.returncode}")
+                           f"acached ended with status {command.returncode}")
         error.status = command.returncode
         raise error
     print("".join(errors), end="", file=sys.stderr)  # of an earlier mount
