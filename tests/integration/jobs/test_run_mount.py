@@ -138,6 +138,30 @@ def test_a_mount_survives_a_hang_up_and_signals(desk):
     assert (desk.source / "out").read_text() == "saved"
 
 
+def test_close_waits_for_the_storage_after_a_warning_signal(desk, bucket):
+    desk.use(bucket)
+    desk.mount()
+    os.kill(*desk.processes("acached-holder"), signal.SIGUSR1)
+    bucket.proxy.inject({"fault": "stall", "kind": "put"})
+    save = desk.start("cp", "source/in", "data/out")
+    acached.wait_for("the upload", bucket.proxy.held)
+    assert "a warning signal" in desk.mount()
+    assert save.poll() is None
+    bucket.proxy.clear()
+    bucket.proxy.release()
+    finish(save)
+    assert stored(bucket, "out") == b"input"
+    desk.unmount()
+
+
+def test_no_command_line_keeps_an_option(desk, bucket):
+    desk.use(bucket)
+    desk.mount()
+    secret, = (word for word in desk.storage if "secret" in word)
+    assert not desk.processes(secret)
+    desk.unmount()
+
+
 def test_a_repeat_must_ask_for_the_same(desk):
     first = "-o", "noatime,noexec"
     desk.mount(*first, folder="new//./data")
@@ -273,6 +297,22 @@ def test_a_killed_mount_loses_no_write(desk, victim, unmounts):
     desk.await_end()
 
 
+@pytest.mark.parametrize("role", ["master", "worker"])
+def test_unmount_does_not_wait_for_a_dead_role(desk, role):
+    desk.mount(*HELD, "--persist-timeout=0")
+    (desk.data / "out").write_text("saved")
+    keeper, = desk.processes("acached-keeper")
+    supervisor, = (
+        pid for pid in desk.processes(f"--role={role}") if f"PPid:\t{keeper}\n"
+        in pathlib.Path(f"/proc/{pid}/status").read_text())
+    os.kill(supervisor, signal.SIGKILL)
+    acached.wait_for("its end", lambda: not acached.alive(supervisor))
+    assert f"without the {role}" in desk.unmount(status=125)
+    desk.mount()
+    assert (desk.source / "out").read_text() == "saved"
+    desk.unmount()
+
+
 def test_no_program_writes_below_a_killed_mount(desk):
     desk.mount()
     inside = desk.start("cat", cwd=desk.data)
@@ -404,6 +444,39 @@ def test_the_context_manager(desk):
     assert "wrote 2B" in said
     assert (desk.source / "outer").read_text() == "2"
     desk.await_end()
+
+
+def test_a_block_persists_even_if_the_folder_is_in_use(desk):
+    desk.python(f"""if True:
+        import pytest, acached
+        with pytest.raises(acached.MountError, match="is in use"):
+            with acached.mount("source", "data", cache_dir="cache",
+                               flags={HELD}) as data:
+                reader = open(data / "in")
+                (data / "out").write_text("saved")
+        """)
+    assert (desk.source / "out").read_text() == "saved"
+    desk.unmount()
+
+
+def test_a_block_on_an_earlier_mount_fails_for_an_unpersisted_file(desk):
+    desk.mount()
+    desk.python("""if True:
+        import pytest, acached
+        with pytest.raises(acached.MountError, match="persist"):
+            with acached.mount("source", "data", cache_dir="cache") as data:
+                writer = open(data / "out", "wb", buffering=0)
+                writer.write(b"saved")
+        """)
+    desk.unmount()
+
+
+def test_an_option_of_none_is_left_out(desk):
+    desk.python("""if True:
+        import acached
+        acached.mount("source", "data", cache_dir="cache",
+                      options={"acached.preload": None}).unmount()
+        """)
 
 
 @full

@@ -80,10 +80,19 @@ class Mount:
 
     def __exit__(self, *exception: object) -> None:
         # Other code relies on an earlier mount, and would write below it.
-        if self._is_new or self._has_ended:
+        if not self._is_new and not self._has_ended:
+            self._persist("--strict")
+            return
+        try:
             self.unmount()
-        elif not os.statvfs(self.path).f_flag & os.ST_RDONLY:
-            _run(["fs", "persist", str(self.path)])
+        except MountError:
+            if _is_served(str(self.path)):  # It is in use.
+                self._persist()
+            raise
+
+    def _persist(self, *flags: str) -> None:
+        if not os.statvfs(self.path).f_flag & os.ST_RDONLY:
+            _run(["fs", "persist", *flags, str(self.path)])
 
     def __fspath__(self) -> str:
         return str(self.path)
@@ -109,13 +118,15 @@ def mount(storage: Path, folder: Path, *, read_only: bool = False,
     was mounted before the call.
 
     `refresh` is a time such as "30s", or a number of seconds.  `options` are
-    those of the storage, and appear in no command line.  `flags` are further
-    arguments of the command.  A failure raises MountError.
+    those of the storage, and appear in no command line; one that is None is
+    left out.  `flags` are further arguments of the command.  A failure raises
+    MountError.
     """
     if isinstance(flags, str):
         raise TypeError('flags must be a list, such as ["-o", "dataset"]')
     lines = [f"{key}={str(value).lower() if isinstance(value, bool) else value}"
-             .strip() for key, value in (options or {}).items()]
+             .strip() for key, value in (options or {}).items()
+             if value is not None]
     if any("\n" in line for line in lines):
         raise ValueError("each of the options must fit on one line")
     if isinstance(refresh, (int, float)):

@@ -86,6 +86,8 @@ void keeper_kill_mountpoints(struct keeper *k);
 /* Shows the roles' new warnings and storage errors. */
 void keeper_relay(struct keeper *k);
 bool keeper_has_dead_mountpoint(const struct keeper *k);
+/* Fails if the master or the worker has died.  Nothing restarts them. */
+int keeper_check_servers(struct keeper *k);
 /* Runs `acached` with these arguments, and with `fd` as its descriptor 3. */
 int keeper_run_command(struct keeper *k, const struct run_words *argv, int fd);
 

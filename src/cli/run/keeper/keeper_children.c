@@ -321,6 +321,16 @@ bool keeper_has_dead_mountpoint(const struct keeper *k)
 	return false;
 }
 
+int keeper_check_servers(struct keeper *k)
+{
+	for (unsigned role = 0; role < KEEPER_FUSE; role++)
+		if (child_has_failed(&k->roles[role]))
+			return err_set(&k->cli.err, -EIO,
+				       "cannot continue without the %s process",
+				       role_name(role));
+	return 0;
+}
+
 void keeper_kill_mountpoints(struct keeper *k)
 {
 	k->has_killed_mountpoints = true;

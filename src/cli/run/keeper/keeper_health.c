@@ -162,5 +162,6 @@ void keeper_show_findings(struct keeper *k)
 	/* The barriers report a dead node. */
 	if (meeting_gather(k->meeting, k->attrs_warning,
 			   keeper_on_attrs_warnings, k, &err) != -ECANCELED)
-		keeper_ask_health(k, LAST_WAIT_MS);
+		keeper_ask_health(k, keeper_check_servers(k) ? POLL_WAIT_MS
+							     : LAST_WAIT_MS);
 }

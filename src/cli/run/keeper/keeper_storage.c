@@ -119,6 +119,8 @@ static bool keeper_gives_up(struct cli *cli)
 
 int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms)
 {
+	if (k->o->is_mount && keeper_check_servers(k))
+		return -EIO;
 	return persist_wait_unless(&k->cli, path, stall_ms, keeper_gives_up);
 }
 

@@ -5,6 +5,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <signal.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +17,7 @@
 #include "cli/run/keeper/keeper.h"
 #include "cli/run/mount/folder.h"
 #include "cli/run/run.h"
+#include "cli/run/task/task_warning.h"
 #include "cli/text.h"
 #include "launch/private_mount.h"
 #include "launch/run_hints.h"
@@ -49,6 +51,8 @@ struct holder {
 	int status;                /* the keeper's; -1 until known */
 	char *state_dir;           /* NULL unless the start has succeeded */
 	int lock_fd, task_lock_fd; /* see launch/run_hints.h */
+	struct task_warning warning;
+	sigset_t warning_signals;
 	struct caller callers[CALLERS_MAX];
 	/* The latest lines since the start, for later callers. */
 	char backlog[HOLDER_PACKET_MAX - 1];
@@ -302,6 +306,8 @@ static void holder_on_keeper(struct holder *h)
 		h->task_lock_fd = run_task_lock(m.text);
 		h->lock_fd = run_job_lock(m.text);
 		h->backlog[0] = '\0';
+		if (h->o->writable)
+			task_warning_start(&h->warning, m.text);
 	} else if (m.type == TASK_RESULT) {
 		h->status = m.status;
 	}
@@ -318,6 +324,26 @@ static void holder_on_caller(struct holder *h, struct caller *c)
 	if (h->state == HOLDER_STOPPING)
 		caller_print(c, "acached: waiting until the last mount of this "
 				"folder has persisted its writes\n");
+}
+
+/* This need not be prompt, since the mountpoint sees a pending signal. */
+static void holder_take_warning_signals(struct holder *h)
+{
+	static const struct timespec no_wait;
+	char text[1024] = "";
+	struct cli cli = { .errors = fmemopen(text, sizeof(text) - 1, "w"),
+			   .group = run_usage.group,
+			   .command = &run_usage };
+	int number;
+
+	if (!cli.errors)
+		return;
+	task_warning_check(&h->warning, &cli);
+	while ((number = sigtimedwait(&h->warning_signals, NULL, &no_wait)) > 0)
+		task_warning_on_signal(&h->warning, number);
+	fclose(cli.errors);
+	if (text[0])
+		holder_print(h, text);
 }
 
 static void holder_poll(struct holder *h)
@@ -405,9 +431,14 @@ static void holder_main(const struct run_options *o,
 		h.status = RUN_FAILED;
 		holder_say(&h, PREFIX, &err);
 	}
+	sigemptyset(&h.warning_signals);
+	sigaddset(&h.warning_signals, SIGUSR1);
+	sigaddset(&h.warning_signals, SIGUSR2);
+	sigprocmask(SIG_BLOCK, &h.warning_signals, NULL);
 	holder_poll(&h); /* accepts the first caller */
 	while (h.state != HOLDER_DONE) {
 		holder_poll(&h);
+		holder_take_warning_signals(&h);
 		holder_advance(&h);
 	}
 	close(KEEPER_LISTENER_FD);
