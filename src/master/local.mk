@@ -206,6 +206,7 @@ libmaster_a_SOURCES += %D%/serve/serve_enroll.c
 libmaster_a_SOURCES += %D%/serve/serve_entry.c
 libmaster_a_SOURCES += %D%/serve/serve_events.c
 libmaster_a_SOURCES += %D%/serve/serve_file.c
+libmaster_a_SOURCES += %D%/serve/serve_getattr.c
 libmaster_a_SOURCES += %D%/serve/serve_find_object.c
 libmaster_a_SOURCES += %D%/serve/serve_fsck.c
 libmaster_a_SOURCES += %D%/serve/serve_gateway.c

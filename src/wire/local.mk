@@ -46,5 +46,6 @@ libwire_a_SOURCES += %D%/registration.h
 libwire_a_SOURCES += %D%/statistics.h
 libwire_a_SOURCES += %D%/security.c %D%/security.h
 libwire_a_SOURCES += %D%/call_access.h
+libwire_a_SOURCES += %D%/version_check.h
 libwire_a_SOURCES += %D%/tokens.c %D%/tokens.h
 libwire_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(LZ4_CFLAGS)

@@ -59,6 +59,13 @@ void deferred_open_missed(struct fs_reads *reads, uint64_t id)
 
 /* ---- opens that are deferred ---- */
 
+bool deferred_open_read_suffices(struct fs_reads *reads, const struct attr *a)
+{
+	return !(a->flags & ATTR_WRITABLE) &&
+	       client_read_can_open(reads->env->client, a->id, a->length) &&
+	       !client_is_restricted(reads->env->client);
+}
+
 bool deferred_open_defer(struct fs_reads *reads, uint64_t id)
 {
 	struct known_name room;
@@ -70,9 +77,8 @@ bool deferred_open_defer(struct fs_reads *reads, uint64_t id)
 	    !leases_is_valid(reads->view->leases, id, k->stamp))
 		return false;
 	if (!k->warm && !prefetch_has(reads->prefetch, id) &&
-	    ((k->attr.flags & ATTR_WRITABLE) ||
-	     !client_read_can_open(reads->env->client, id, k->attr.length) ||
-	     client_is_restricted(reads->env->client)))
+	    (!deferred_open_read_suffices(reads, &k->attr) ||
+	     version_check_is_due(reads, id)))
 		return false;
 	if (slot->id)
 		deferred_open_release(reads, slot->id);

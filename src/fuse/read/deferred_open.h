@@ -50,6 +50,9 @@ struct deferred_opens {
 
 /* Counts an open that a worker or an existing grant has served. */
 void deferred_open_count(struct fs_reads *reads, uint64_t id, bool cached);
+/* Whether a `read` call can report the open of a file that may be uncached.  If
+ * the version needs a check (version_check.h), the OPEN makes that call. */
+bool deferred_open_read_suffices(struct fs_reads *reads, const struct attr *a);
 /* Returns true, and records the open, if it needs no call to the worker. */
 bool deferred_open_defer(struct fs_reads *reads, uint64_t id);
 void deferred_open_release(struct fs_reads *reads, uint64_t id);

@@ -16,16 +16,17 @@
 #include "runtime/report/metrics.h"
 
 /* An OPEN that waits: for the master, if the attributes of the file are not
- * known, then for the worker. */
+ * known, then for the worker, and then for the check of an uncached version. */
 struct pending_open {
 	struct fs_reads *reads;
 	struct wait wait;
 	struct fuse_file_info fi;
 	fuse_ino_t node;
 	uint64_t unique;
-	bool asking; /* `getattr` is in flight; otherwise `open` is. */
+	enum { AWAITS_GETATTR, AWAITS_OPEN, AWAITS_CHECK } state;
 	struct cluster_call getattr;
 	struct client_open open;
+	struct version_check check;
 };
 
 /* An OPEN that waits to learn whether the mountpoint's pages have its file.
@@ -121,9 +122,9 @@ static bool opens_ended(const struct pending_open *o, fuse_req_t req)
 			     o->node);
 }
 
-static void on_open(struct client_open *open, int code)
+static void open_end(struct pending_open *o, int code)
 {
-	struct pending_open *o = container_of(open, struct pending_open, open);
+	const struct client_open *open = &o->open;
 	fuse_req_t req = o->wait.req;
 
 	wait_over(&o->wait);
@@ -133,21 +134,60 @@ static void on_open(struct client_open *open, int code)
 	} else if (req && code) {
 		fs_reply_error(req, o->node, "open", code, &open->err);
 	} else if (req) {
-		deferred_open_count(o->reads, open->id, open->complete);
 		fs_reply_open(req, o->node, &o->fi, o->unique);
 	}
 	free(o);
 }
 
+static void on_checked(struct version_check *c, bool is_stale)
+{
+	open_end(container_of(c, struct pending_open, check),
+		 is_stale || c->step == CHECK_REFUSED ? -ESTALE : 0);
+}
+
+/* Returns whether a check has begun.  O_DIRECT allows no read ahead of the
+ * program's own. */
+static bool open_check(struct pending_open *o, enum version_check_step step,
+		       bool opens)
+{
+	if (step == CHECK_READ && (o->fi.flags & O_DIRECT))
+		step = CHECK_COMPARE;
+	o->state = AWAITS_CHECK;
+	o->check = (struct version_check){ .reads = o->reads,
+					   .id = o->open.id,
+					   .step = step,
+					   .opens = opens,
+					   .done = on_checked };
+	return o->wait.req && version_check_begin(&o->check);
+}
+
+static void on_open(struct client_open *open, int code)
+{
+	struct pending_open *o = container_of(open, struct pending_open, open);
+
+	if (!code && o->wait.req)
+		deferred_open_count(o->reads, open->id, open->complete);
+	if (!code && !open->complete && open_check(o, CHECK_READ, false))
+		return;
+	if (code != -ESTALE || !open_check(o, CHECK_REFUSED, false))
+		open_end(o, code);
+}
+
 static void open_at_worker(struct pending_open *o)
 {
+	struct client *client = o->reads->env->client;
 	struct attr a;
+	const bool known = view_known_node(o->reads->view, o->node, &a);
 
 	o->open.id = view_id(o->reads->view, o->node);
-	o->open.length = view_known_node(o->reads->view, o->node, &a)
-				 ? a.length
-				 : UINT64_MAX;
-	client_open(o->reads->env->client, &o->open, on_open);
+	o->open.length = known ? a.length : UINT64_MAX;
+	if (known && deferred_open_read_suffices(o->reads, &a) &&
+	    open_check(o, CHECK_READ, true)) {
+		client_opens_without_replica(client, a.id, a.length);
+		return;
+	}
+	o->state = AWAITS_OPEN;
+	client_open(client, &o->open, on_open);
 }
 
 /* Running a program needs no right to read it, so an earlier ticket will do.
@@ -170,7 +210,6 @@ static void on_attr(struct cluster_call *call, int code, const void *reply)
 	const bool is_open = open_files_get(&o->reads->view->open, o->node);
 	struct stat st;
 
-	o->asking = false;
 	if (!code && !p->attr.ticket && client_is_user(o->reads->env->client) &&
 	    !open_may_execute(o, &p->attr))
 		code = err_set(&call->err, -EACCES,
@@ -191,10 +230,12 @@ static void on_open_cancel(struct wait *w)
 {
 	struct pending_open *o = container_of(w, struct pending_open, wait);
 
-	if (o->asking)
+	if (o->state == AWAITS_GETATTR)
 		client_cancel(&o->getattr);
-	else
+	else if (o->state == AWAITS_OPEN)
 		client_open_cancel(&o->open);
+	else
+		version_check_cancel(&o->check);
 }
 
 /* The kernel checks modes for the caller, but not for the user whose keys the
@@ -259,8 +300,8 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		return;
 	}
 	wait_begun(&o->wait);
-	o->asking = !known;
-	if (o->asking)
+	o->state = AWAITS_GETATTR;
+	if (!known)
 		client_run(reads->env->client, &o->getattr,
 			   client_getattr(id, 0), on_attr);
 	else

@@ -217,7 +217,9 @@ static void on_stream_cancel(struct wait *w)
 /* With O_DIRECT, a program asks for exactly its own reads. */
 static bool may_read_ahead(const struct reading *rd)
 {
-	return rd->len && rd->length > STREAM_PAGE &&
+	return rd->len &&
+	       (rd->length > STREAM_PAGE ||
+		read_streams_have_head(rd->reads->streams, rd->id)) &&
 	       rd->length != UINT64_MAX && !(rd->flags & O_DIRECT) &&
 	       !client_is_revoked(rd->reads->env->client);
 }
@@ -259,7 +261,8 @@ static void read_from_stream(struct reading *rd,
 	rd->ahead.done = on_stream;
 	result = stream_read_begin(reads->streams, &rd->ahead);
 	rd->remote.read.intent.run = rd->ahead.prediction;
-	direct_io_note_read(reads->direct_io, &rd->ahead, fi);
+	if (rd->length > STREAM_PAGE)
+		direct_io_note_read(reads->direct_io, &rd->ahead, fi);
 	if (result == STREAM_DECLINED)
 		read_through_client(rd);
 	else if (result == STREAM_READY)

@@ -12,6 +12,7 @@
 #include "fuse/read/audit_opens.h"
 #include "fuse/read/deferred_open.h"
 #include "fuse/read/passthrough.h"
+#include "fuse/read/version_check.h"
 
 enum { READ_RUN_BITS = 12 };
 
@@ -28,6 +29,7 @@ struct fs_reads {
 	/* State by file, which all requests for that file must see. */
 	struct passthrough passthrough;
 	struct deferred_opens deferred_opens;
+	struct version_checks version_checks;
 	struct read_streams *streams;
 	struct direct_io *direct_io;
 	struct kernel_window *kernel_window;

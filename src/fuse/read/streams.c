@@ -280,6 +280,7 @@ static void chunk_on_read(struct loops_read *remote, ssize_t n)
 		chunk_drop(c);
 	while ((l = list_pop_front(&c->waiting))) {
 		r = list_entry(l, struct stream_read, link);
+		r->code = n < 0 ? (int)n : 0;
 		result = stream_read_poll(r);
 		if (n == -ETIMEDOUT) {
 			assert(result == STREAM_DECLINED);
@@ -593,23 +594,59 @@ static struct read_stream *stream_new(struct read_streams *all,
 	return s;
 }
 
-enum stream_result stream_read_begin(struct read_streams *all,
-				     struct stream_read *r)
+static struct read_stream *stream_for(struct read_streams *all,
+				      struct stream_read *r)
 {
 	struct read_stream *s = map_get(&all->by_id, r->id);
-	struct stream_plan p = { .read = r };
-	struct read_intent kernel = { 0 };
 
 	/* An open has to reach the worker. */
 	if (!s || s->length != r->length || r->opens)
 		s = stream_new(all, r);
-	all->clock += r->len;
-	s->longest_read = most(s->longest_read, r->len);
 	s->used_ms = loop_now_ms(all->loop);
 	list_remove(&s->link);
 	list_push_back(&all->streams, &s->link);
 	list_init(&r->link);
-	p.stream = s;
+	return s;
+}
+
+/* The access pattern does not see it, as the program may start elsewhere. */
+enum stream_result stream_read_head(struct read_streams *all,
+				    struct stream_read *r)
+{
+	struct stream_plan p = { .stream = stream_for(all, r), .read = r };
+	struct stream_chunk *c = chunk_at(p.stream, 0);
+
+	assert(!r->offset && r->length);
+	r->len = r->length <= CHUNK_MAX ? r->length : STREAM_PAGE;
+	if (!c) {
+		chunks_reclaim(all, 2 * buffer_cost(r->len));
+		if (all->held + 2 * buffer_cost(r->len) > all->memory)
+			return STREAM_DECLINED;
+		c = chunk_start(&p, 0, r->len);
+	}
+	chunk_touch(c);
+	r->len = c->end;
+	r->chunks[r->n_parts++] = c;
+	c->refs++;
+	return stream_read_poll(r);
+}
+
+bool read_streams_have_head(const struct read_streams *all, uint64_t id)
+{
+	const struct read_stream *s = map_get(&all->by_id, id);
+
+	return s && chunk_at(s, 0);
+}
+
+enum stream_result stream_read_begin(struct read_streams *all,
+				     struct stream_read *r)
+{
+	struct read_stream *s = stream_for(all, r);
+	struct stream_plan p = { .stream = s, .read = r };
+	struct read_intent kernel = { 0 };
+
+	all->clock += r->len;
+	s->longest_read = most(s->longest_read, r->len);
 	p.cached_to = r->offset >= s->cached_from ? s->cached_to : 0;
 	/* In a stream, the kernel is up to two windows ahead of the program. */
 	if (r->paged)

@@ -71,6 +71,7 @@ struct stream_read {
 			*/
 	bool missed;   /* as in struct client_read */
 	const struct err *err; /* with STREAM_TIMED_OUT, during `done` */
+	int code;              /* the error of a chunk that it has waited for */
 	unsigned n_parts;
 	struct iovec parts[STREAM_PARTS]; /* Any thread may read the bytes. */
 
@@ -81,5 +82,11 @@ struct stream_read {
 
 enum stream_result stream_read_begin(struct read_streams *all,
 				     struct stream_read *r) MUST_CHECK;
+/* Like stream_read_begin(), but for the head of a file that is being opened.
+ * It sets `len` itself, and leaves the bytes for the first read.  It declines
+ * if memory is short. */
+enum stream_result stream_read_head(struct read_streams *all,
+				    struct stream_read *r) MUST_CHECK;
+bool read_streams_have_head(const struct read_streams *all, uint64_t id);
 /* Releases the parts of a ready read, or cancels a pending one. */
 void stream_read_end(struct stream_read *r);

@@ -10,9 +10,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/falloc.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/metadata/metadata.h"
 #include "fuse/read/reads.h"
@@ -180,6 +182,36 @@ static void open_committed(struct request *r, const void *reply ATTR_UNUSED)
 	open_begin(r);
 }
 
+struct checked_open {
+	struct version_check check;
+	struct request *request;
+};
+
+/* revalidate_for_write() finds out whether the version is stale. */
+static void open_on_checked(struct version_check *c, bool is_stale ATTR_UNUSED)
+{
+	struct checked_open *o = container_of(c, struct checked_open, check);
+
+	request_go_on(o->request, 0);
+	free(o);
+}
+
+static void open_check_version(struct request *r)
+{
+	struct checked_open *o = mem_alloc(sizeof(*o));
+
+	o->check = (struct version_check){ .reads = r->modules->reads,
+					   .id = view_id(r->view, r->node),
+					   .step = CHECK_COMPARE,
+					   .done = open_on_checked };
+	if (version_check_begin(&o->check)) {
+		o->request = request_hold(r);
+		return;
+	}
+	free(o);
+	open_committed(r, NULL);
+}
+
 /* Only a new write handle keeps the old content until the next close. */
 static void open_await_commit(struct request *r)
 {
@@ -187,6 +219,9 @@ static void open_await_commit(struct request *r)
 	    deferred_has_file(r->modules->writes, r->node))
 		deferred_wait_file(r->modules->writes, r->node, request_go_on,
 				   request_hold(r));
+	else if ((r->fi.flags & (O_ACCMODE | O_TRUNC)) == O_RDWR &&
+		 !nodes_get(&r->view->nodes, r->node))
+		open_check_version(r);
 	else
 		open_committed(r, NULL);
 }

@@ -7,6 +7,7 @@
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
@@ -26,6 +27,7 @@ enum {
 
 struct mount_freshness {
 	uint64_t interval_ms;
+	bool replaceable;
 	bool unreachable;  /* the storage has failed or timed out */
 	uint64_t tried_ms; /* time of the last request, to space out probes */
 };
@@ -74,6 +76,18 @@ void freshness_forget(struct freshness *f, uint32_t mount)
 	free(map_remove(&f->mounts, mount));
 }
 
+/* With an interval of 0, the lookup of each open has just checked the file. */
+bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount)
+{
+	const uint64_t interval_ms = own_options_of(ns, mount).sync_interval_ms;
+	struct mount_view v;
+
+	if (interval_ms != SYNC_NEVER)
+		return interval_ms > 0;
+	return !namespace_mount(ns, mount, &v) && v.uri.len > strlen("file:") &&
+	       memcmp(v.uri.ptr, "file:", strlen("file:")) == 0;
+}
+
 static struct mount_freshness *freshness_of(struct loader *l, uint32_t mount)
 {
 	struct mount_freshness *m = map_get(&l->fresh.mounts, mount);
@@ -82,6 +96,7 @@ static struct mount_freshness *freshness_of(struct loader *l, uint32_t mount)
 		m = mem_alloc(sizeof(*m));
 		m->interval_ms =
 			own_options_of(tree(l), mount).sync_interval_ms;
+		m->replaceable = freshness_mount_is_replaceable(tree(l), mount);
 		map_put(&l->fresh.mounts, mount, m);
 	}
 	return m;
@@ -90,6 +105,14 @@ static struct mount_freshness *freshness_of(struct loader *l, uint32_t mount)
 uint64_t freshness_interval(struct loader *l, uint32_t mount)
 {
 	return mount ? freshness_of(l, mount)->interval_ms : SYNC_NEVER;
+}
+
+bool freshness_is_replaceable(const struct loader *l, uint32_t mount)
+{
+	const struct mount_freshness *m = map_get(&l->fresh.mounts, mount);
+
+	return m ? m->replaceable
+		 : mount && freshness_mount_is_replaceable(tree(l), mount);
 }
 
 static bool was_ever_expired(const struct freshness *f, uint64_t hash)

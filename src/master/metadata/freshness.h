@@ -35,6 +35,10 @@ void freshness_forget(struct freshness *f, uint32_t mount);
 
 /* Returns the mount's sync interval, or SYNC_NEVER for mount 0 (no storage). */
 uint64_t freshness_interval(struct loader *l, uint32_t mount);
+/* Whether the mount's files get ATTR_REPLACEABLE.  The first form is faster;
+ * the second is for followers. */
+bool freshness_is_replaceable(const struct loader *l, uint32_t mount);
+bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount);
 /* Records that a lookup sent at `asked_ms` has refreshed the name with this
  * hash. */
 void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,

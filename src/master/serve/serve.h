@@ -172,7 +172,8 @@ unsigned quorum_warnings(const struct master *m, char (*texts)[QUORUM_WARNING],
 struct attr attr_of(const struct term *t, const struct inode_view *v,
 		    char version[VERSION_MAX]);
 /* The same without the leader's knowledge of workers: it is never LOST. */
-struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX]);
+struct attr stored_attr(const struct inode_view *v, bool replaceable,
+			char version[VERSION_MAX]);
 struct rules rules_of(const struct term *t, const struct inode_view *v);
 /* The bytes of a file that are in blocks which a live worker has entirely. */
 uint64_t cached_bytes_of(const struct term *t, const struct inode_view *v);
@@ -209,3 +210,16 @@ static inline schema_str str_of(const char *s)
 {
 	return (schema_str){ s, s ? strlen(s) : 0 };
 }
+
+/* Compares an entry below a mount's root with the storage, and journals any
+ * change.  `code` is the storage's answer. */
+typedef void (*suspect_fn)(void *owner, bool changed, int code,
+			   const struct err *err);
+void suspect_compare(struct term *t, const struct inode_view *v,
+		     suspect_fn done, void *owner);
+
+/* Whether the call has to wait because entries of `dir` are being forgotten.
+ * If the caller keeps the id of `dir`, `visitor` points to its session. */
+bool serve_is_deferred(struct term *t, uint64_t dir, const uint64_t *visitor,
+		       rpc_handler handler, struct rpc_call *call,
+		       const void *req);

@@ -197,7 +197,8 @@ void serve_paths(void *role, struct rpc_call *call, const void *request)
 
 struct suspect_op {
 	struct term *term;
-	struct rpc_call *call;
+	suspect_fn done;
+	void *owner;
 	uint64_t id;
 	bool older; /* `wait` joined a request that was already in flight */
 	struct loader_wait wait;
@@ -226,20 +227,37 @@ static bool stat_in_storage(struct suspect_op *op, const struct inode_view *v)
 static void on_suspect(struct loader_wait *w, int code, const struct err *err)
 {
 	struct suspect_op *op = container_of(w, struct suspect_op, wait);
-	struct suspect_reply reply;
 	struct inode_view v;
+	const bool changed = namespace_get(tree(op->term), op->id, &v) != 0;
 
-	reply.changed = namespace_get(tree(op->term), op->id, &v) != 0;
-	if (op->older && !reply.changed) {
+	if (op->older && !changed) {
 		op->older = false;
 		stat_in_storage(op, &v);
 		return;
 	}
-	if (code && code != -ENOENT && !reply.changed)
-		rpc_fail_err(op->call, code, err);
-	else
-		rpc_reply(op->call, &reply);
+	op->done(op->owner, changed, code, err);
 	free(op);
+}
+
+void suspect_compare(struct term *t, const struct inode_view *v,
+		     suspect_fn done, void *owner)
+{
+	struct suspect_op *op = mem_alloc(sizeof(*op));
+
+	op->term = t;
+	op->done = done;
+	op->owner = owner;
+	op->id = v->id;
+	op->older = stat_in_storage(op, v);
+}
+
+static void reply_suspect(void *call, bool changed, int code,
+			  const struct err *err)
+{
+	if (code && code != -ENOENT && !changed)
+		rpc_fail_err(call, code, err);
+	else
+		rpc_reply(call, &(struct suspect_reply){ changed });
 }
 
 void serve_suspect(void *role, struct rpc_call *call, const void *request)
@@ -248,7 +266,6 @@ void serve_suspect(void *role, struct rpc_call *call, const void *request)
 	const struct suspect_reply changed = { true }, same = { false };
 	struct term *t = role;
 	struct inode_view v;
-	struct suspect_op *op;
 
 	if (namespace_get(tree(t), req->id, &v)) {
 		rpc_reply(call, &changed);
@@ -258,9 +275,5 @@ void serve_suspect(void *role, struct rpc_call *call, const void *request)
 		rpc_reply(call, &same);
 		return;
 	}
-	op = mem_alloc(sizeof(*op));
-	op->term = t;
-	op->call = call;
-	op->id = req->id;
-	op->older = stat_in_storage(op, &v);
+	suspect_compare(t, &v, reply_suspect, call);
 }

@@ -285,7 +285,8 @@ static bool find_matches(const struct find_op *op,
 							  at->name));
 	return (a->id ? a->id == at->entry.file_id
 		      : op->req->keys_only && a->length == at->entry.length) &&
-	       answer_has_version(a, stored_attr(&at->entry, version).version);
+	       answer_has_version(
+		       a, stored_attr(&at->entry, false, version).version);
 }
 
 /* `at` is the object, or a file that has the name of one of its directories. */

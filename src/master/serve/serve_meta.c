@@ -12,10 +12,10 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/policy/rules.h"
 #include "core/namespace/tree/rename_log.h"
-#include "master/metadata/settle_time.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
 #include "runtime/report/metrics.h"
+#include "wire/version_check.h"
 
 #define PATH_BYTES 16384
 
@@ -74,8 +74,10 @@ static uint64_t shown_ctime(const struct inode_view *v)
 	return v->flags & ATTR_CTIME_IS_MTIME ? v->mtime_ns : v->ctime_ns;
 }
 
-struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX])
+struct attr stored_attr(const struct inode_view *v, bool replaceable,
+			char version[VERSION_MAX])
 {
+	const bool is_stored = S_ISREG(v->mode) && v->persistence == PERSISTED;
 	const schema_bytes text = version_text(v->version, version);
 
 	return (struct attr){
@@ -90,7 +92,8 @@ struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX])
 		.ino = v->file_ino == v->file_id ? 0 : v->file_ino,
 		.ctime_ns = shown_ctime(v),
 		.persistence = v->persistence,
-		.flags = v->flags,
+		.flags = v->flags |
+			 (replaceable && is_stored ? ATTR_REPLACEABLE : 0),
 		.other_names = v->other_names,
 	};
 }
@@ -98,7 +101,8 @@ struct attr stored_attr(const struct inode_view *v, char version[VERSION_MAX])
 struct attr attr_of(const struct term *t, const struct inode_view *v,
 		    char version[VERSION_MAX])
 {
-	struct attr a = stored_attr(v, version);
+	struct attr a = stored_attr(
+		v, freshness_is_replaceable(&t->loader, v->mount), version);
 	struct inode_view primary;
 
 	if (v->persistence != PERSISTED &&
@@ -167,11 +171,9 @@ uint64_t lease_on_entry(struct term *t, uint64_t session,
 		       : 0;
 }
 
-/* Whether the call has to wait because entries of `dir` are being forgotten.
- * If the caller keeps the id of `dir`, `visitor` points to its session. */
-static bool is_deferred(struct term *t, uint64_t dir, const uint64_t *visitor,
-			rpc_handler handler, struct rpc_call *call,
-			const void *req)
+bool serve_is_deferred(struct term *t, uint64_t dir, const uint64_t *visitor,
+		       rpc_handler handler, struct rpc_call *call,
+		       const void *req)
 {
 	if (visitor)
 		forgetter_note_visit(&t->forgetter, dir, call, *visitor);
@@ -341,7 +343,8 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 		rv = namespace_child(tree(t), req->parent, req->name.ptr,
 				     req->name.len, &v);
 	if (!namespace_get(tree(t), req->parent, &dir) &&
-	    is_deferred(t, dir.id, &req->session, serve_lookup, call, req))
+	    serve_is_deferred(t, dir.id, &req->session, serve_lookup, call,
+			      req))
 		return;
 	if (rv == 0 && freshness_is_stale(&t->loader, &v)) {
 		op = lookup_op(t, call, req);
@@ -367,72 +370,6 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 	else
 		loader_find(&t->loader, &dir, req->name, &op->wait,
 			    on_looked_up);
-}
-
-/* getattr */
-
-struct getattr_op {
-	struct term *term;
-	struct rpc_call *call;
-	const struct getattr_request *req;
-};
-
-/* Returns false if the call has been failed or deferred. */
-static bool getattr_find(const struct getattr_op *op, struct inode_view *v)
-{
-	const int rv = namespace_get(tree(op->term), op->req->id, v);
-
-	if (rv)
-		rpc_fail_err(op->call, rv, NULL);
-	return !rv &&
-	       !is_deferred(op->term, S_ISDIR(v->mode) ? v->id : v->parent,
-			    &op->req->session, serve_getattr, op->call,
-			    op->req);
-}
-
-static void reply_getattr(const struct getattr_op *op,
-			  const struct inode_view *v)
-{
-	char version[VERSION_MAX];
-	const struct getattr_reply reply = {
-		.attr = attr_of(op->term, v, version),
-		.leased = sessions_lease_entry(&op->term->sessions,
-					       op->req->session, v),
-		.parent = v->parent,
-	};
-
-	rpc_reply(op->call, &reply);
-}
-
-/* A directory that the storage refuses to list keeps the time that it has. */
-static void on_time_settled(void *owner, int code)
-{
-	struct getattr_op *op = owner;
-	struct inode_view v;
-
-	if (code == -ESHUTDOWN) {
-		rpc_fail_err(op->call, code, NULL);
-	} else if (getattr_find(op, &v)) {
-		if (code == -EACCES || code == -EPERM || code == -EOPNOTSUPP ||
-		    code == -ENOENT)
-			v.flags &= ~(uint32_t)ATTR_TIME_PENDING;
-		reply_getattr(op, &v);
-	}
-	free(op);
-}
-
-void serve_getattr(void *role, struct rpc_call *call, const void *request)
-{
-	const struct getattr_op op = { role, call, request };
-	struct inode_view v;
-
-	if (!getattr_find(&op, &v))
-		return;
-	if (v.flags & op.req->settle & ATTR_TIME_PENDING)
-		settle_time(&op.term->loader, v.id, on_time_settled,
-			    mem_copy(&op, sizeof(op)));
-	else
-		reply_getattr(&op, &v);
 }
 
 /* stat */
@@ -567,8 +504,8 @@ void serve_stat(void *role, struct rpc_call *call, const void *request)
 	if (req->known && (rv == -EAGAIN || rv == -ENOENT) &&
 	    !objects_locate(&t->objects, req->path, &at) && !at.is_hidden)
 		rv = -ENODATA;
-	if (rv == 0 && is_deferred(t, S_ISDIR(v.mode) ? v.id : v.parent, NULL,
-				   serve_stat, call, req))
+	if (rv == 0 && serve_is_deferred(t, S_ISDIR(v.mode) ? v.id : v.parent,
+					 NULL, serve_stat, call, req))
 		return;
 	if (rv == 0 && !old) {
 		reply_stat(t, call, &v);
@@ -854,9 +791,9 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	if (rv == 0 && S_ISDIR(dir.mode) &&
-	    is_deferred(t, dir.id,
-			req->id || req->session ? &req->session : NULL,
-			serve_list, call, req))
+	    serve_is_deferred(t, dir.id,
+			      req->id || req->session ? &req->session : NULL,
+			      serve_list, call, req))
 		return;
 	if (req->refresh)
 		sessions_hold_answer(&t->sessions, call);

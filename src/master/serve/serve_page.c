@@ -196,6 +196,7 @@ void page_answer(struct master *m, struct rpc_call *call,
 	char versions[LIST_MAX][VERSION_MAX];
 	struct dirent entries[LIST_MAX], *e;
 	size_t n = 0, bytes = 0;
+	bool replaceable;
 	struct inode_view v;
 	int rv;
 
@@ -205,11 +206,12 @@ void page_answer(struct master *m, struct rpc_call *call,
 			 "list it at the leader");
 		return;
 	}
+	replaceable = freshness_mount_is_replaceable(ns, v.mount);
 	for (rv = page_first(ns, req->id, req->after, req->after_name, &v);
 	     !rv && n < page_limit(req->limit) && bytes <= REPLY_BYTES;
 	     rv = namespace_next(ns, req->id, v.id, &v)) {
 		e = &entries[n];
-		*e = dirent_of(&v, stored_attr(&v, versions[n++]));
+		*e = dirent_of(&v, stored_attr(&v, replaceable, versions[n++]));
 		if (edit)
 			edit(arg, &e->attr);
 		bytes += dirent_bytes(e);

@@ -1,5 +1,9 @@
 """A job watches the files that another job saves."""
 
+import os
+import sys
+from typing import Any
+
 import pytest
 
 import acached
@@ -27,3 +31,71 @@ def test_refresh_needs_a_unit_and_a_storage(job: Job) -> None:
     job.storage = ["--s3"]
     job.run("true", "--refresh", "30s", status=2)
     assert "give --s3-max-age" in job.errors
+
+
+SIZES = (3, 200_000, 2_000_000, 6_000_000)
+# Each file is named after the way in which it is read, and its size.
+WATCHER = """
+import concurrent.futures, mmap, os, sys
+os.chdir("data")
+names = os.listdir()
+for name in names:
+    os.stat(name)
+with open("partly-6000000", "rb") as f:
+    f.read(10)
+print(flush=True)
+sys.stdin.readline()
+
+def read(name):
+    how, size = name.split("-")
+    try:
+        f = open(name, sys.argv[1] if how == "update" else "rb")
+    except FileNotFoundError:
+        assert how == "removed"
+        return
+    with f:
+        if how == "footer":
+            f.seek(-1, os.SEEK_END)
+            assert f.read() == b"n"
+            f.seek(0)
+        data = (mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ)[:]
+                if how == "mapped" else f.read())
+    assert data == b"n" * (int(size) + 1), name
+
+for name in names:
+    print(name, file=sys.stderr)
+    with concurrent.futures.ThreadPoolExecutor(8) as pool:
+        list(pool.map(read, [name] * (8 if "shared" in name else 1)))
+"""
+
+
+@pytest.mark.parametrize("mode", ["rb", "r+b"])
+@pytest.mark.parametrize("storage", ["file", "s3"])
+def test_a_file_that_was_replaced_before_its_open_is_read(
+        job: Job, bucket: Any, storage: str, mode: str) -> None:
+    def put(name: str, data: bytes) -> None:
+        if storage == "s3":
+            bucket.put(name, data)
+        else:
+            (job.dir / "new").write_bytes(data)
+            os.rename(job.dir / "new", job.source / name)
+
+    options = ["--option", "acached.preload=false"]
+    options += ["--read-only"] * (mode == "rb")
+    if storage == "s3":
+        job.use(bucket)
+        options += ["--option", "acached.sync.interval=1h"]
+    files = {f"{how}-{size}": size for size in SIZES
+             for how in ("whole", "footer", "mapped", "shared", "update")}
+    files["partly-6000000"] = 6_000_000
+    for name, size in {**files, "removed-3": 3}.items():
+        put(name, b"o" * size)
+    task = job.start([sys.executable, "-c", WATCHER, mode], *options)
+    task.stdout.readline()
+    for name, size in files.items():
+        put(name, b"n" * (size + 1))
+    if storage == "s3":
+        bucket.s3.delete_object(Bucket=bucket.name, Key="removed-3")
+    else:
+        (job.source / "removed-3").unlink()
+    job.finish(task, text="\n")

@@ -1,0 +1,61 @@
+/*
+ * Finds out during an OPEN whether the storage still has an uncached version.
+ * If it does not, ESTALE makes the kernel look the name up again and open the
+ * new version.  A READ has no such second attempt.
+ *
+ * Only files with ATTR_REPLACEABLE are checked.  The check reads the head of
+ * the file into a stream (streams.h), where the first READ finds it.  So a
+ * small file costs no further request.  A cached head proves nothing about the
+ * rest; the leader then compares the file with the storage.
+ *
+ * A check that fails or takes too long counts as passed, since each fetch
+ * names its version anyway.  Use it on the first loop.
+ */
+#pragma once
+
+#include "client/operations.h"
+#include "fuse/read/streams.h"
+
+struct fs_reads;
+
+enum { CHECKED_VERSIONS = 1 << 14 };
+
+/* Initialize it to zeros. */
+struct version_checks {
+	/* The large files that were checked recently, hashed by id. */
+	struct checked_version {
+		uint64_t id, at_ms;
+		uint64_t valid_ms; /* No check is needed for so long. */
+	} recent[CHECKED_VERSIONS];
+	uint64_t paused_until_ms; /* after a comparison has timed out */
+};
+
+enum version_check_step {
+	CHECK_READ,    /* reads the head */
+	CHECK_COMPARE, /* asks the leader */
+	/* A worker has answered ESTALE.  The leader must know the new version
+	 * before the kernel asks for it. */
+	CHECK_REFUSED,
+};
+
+/* The caller zeroes it, and sets the fields down to `done`. */
+struct version_check {
+	struct fs_reads *reads;
+	uint64_t id;
+	enum version_check_step step; /* the first one */
+	bool opens; /* The read takes the place of client_open(). */
+	/* Called once, also after a cancellation, and never at once. */
+	void (*done)(struct version_check *c, bool is_stale);
+
+	/* private */
+	struct stream_read head;
+	struct cluster_call call;
+	struct timer limit;
+	bool is_calling;
+};
+
+/* Whether an open of the version needs a check unless it is cached. */
+bool version_check_is_due(struct fs_reads *reads, uint64_t id);
+/* Returns false, without calling `done`, if there is nothing to wait for. */
+bool version_check_begin(struct version_check *c) MUST_CHECK;
+void version_check_cancel(struct version_check *c);
