@@ -42,7 +42,8 @@ enum {
 	IDLE_MS = 10000,    /* frees a chunk */
 	FORGET_MS = 120000, /* frees a stream, which remembers such losses */
 	SWEEP_MS = 1000,
-	PAUSE_MS = 1000, /* without read-ahead, after a chunk has failed */
+	UNSETTLED_MS = 200, /* from the arrival of such a head to its read */
+	PAUSE_MS = 1000,    /* without read-ahead, after a chunk has failed */
 };
 
 struct read_streams {
@@ -85,7 +86,8 @@ struct stream_chunk {
 	uint64_t unread;    /* bytes */
 	uint64_t cached_to; /* as in struct client_read, as far as is known */
 	uint64_t began_at, used_at; /* values of all->clock */
-	uint64_t began_ms, used_ms;
+	uint64_t began_ms, ended_ms, used_ms;
+	bool is_head;        /* stream_read_head() has started it. */
 	uint64_t distance;   /* from the reader to its far end, when it began */
 	struct list waiting; /* struct stream_read */
 	struct loops_read remote; /* has the buffer */
@@ -256,14 +258,15 @@ static void stream_note_latency(struct read_stream *s,
 		most(GAIN * c->distance * s->quickest_ms / took_ms, WINDOW_MIN);
 }
 
-/* Unsettled bytes may change without a new version, so they are not kept. */
+/* Unsettled bytes may change without a new version, so they are not kept,
+ * except for the read that directly follows an open. */
 static void chunk_on_read(struct loops_read *remote, ssize_t n)
 {
 	struct stream_chunk *c =
 		container_of(remote, struct stream_chunk, remote);
 	struct read_stream *s = map_get(&c->all->by_id, remote->read.id);
-	const bool ok =
-		n == (ssize_t)remote->read.len && !remote->read.unsettled;
+	const bool ok = n == (ssize_t)remote->read.len &&
+			(!remote->read.unsettled || c->is_head);
 	enum stream_result result;
 	struct stream_read *r;
 	struct list *l;
@@ -275,6 +278,7 @@ static void chunk_on_read(struct loops_read *remote, ssize_t n)
 	else if (s && c->state != CHUNK_CANCELLED)
 		s->paused_until_ms = loop_now_ms(c->all->loop) + PAUSE_MS;
 	c->state = ok ? CHUNK_READY : CHUNK_FAILED;
+	c->ended_ms = loop_now_ms(c->all->loop);
 	c->refs++;
 	if (!ok && c->stream)
 		chunk_drop(c);
@@ -598,7 +602,11 @@ static struct read_stream *stream_for(struct read_streams *all,
 				      struct stream_read *r)
 {
 	struct read_stream *s = map_get(&all->by_id, r->id);
+	struct stream_chunk *head = s ? chunk_at(s, 0) : NULL;
 
+	if (head && head->state == CHUNK_READY && head->remote.read.unsettled &&
+	    loop_now_ms(all->loop) >= head->ended_ms + UNSETTLED_MS)
+		chunk_drop(head);
 	/* An open has to reach the worker. */
 	if (!s || s->length != r->length || r->opens)
 		s = stream_new(all, r);
@@ -623,6 +631,7 @@ enum stream_result stream_read_head(struct read_streams *all,
 		if (all->held + 2 * buffer_cost(r->len) > all->memory)
 			return STREAM_DECLINED;
 		c = chunk_start(&p, 0, r->len);
+		c->is_head = true;
 	}
 	chunk_touch(c);
 	r->len = c->end;

@@ -69,8 +69,9 @@ for name in names:
 """
 
 
-@pytest.mark.parametrize("mode", ["rb", "r+b"])
-@pytest.mark.parametrize("storage", ["file", "s3"])
+@pytest.mark.parametrize("storage, mode", [
+    ("file", "rb"), ("file", "r+b"), ("s3", "r+b"),
+    pytest.param("s3", "rb", marks=pytest.mark.full)])
 def test_a_file_that_was_replaced_before_its_open_is_read(
         job: Job, bucket: Any, storage: str, mode: str) -> None:
     def put(name: str, data: bytes) -> None:
@@ -99,3 +100,23 @@ def test_a_file_that_was_replaced_before_its_open_is_read(
     else:
         (job.source / "removed-3").unlink()
     job.finish(task, text="\n")
+
+
+def test_the_check_is_the_first_get_and_spares_cached_files(
+        job: Job, bucket: Any) -> None:
+    job.use(bucket)
+    for size in SIZES[:3]:
+        bucket.put(f"small{size}", bytes(size))
+    bucket.put("large", bytes(SIZES[3]))
+    task = job.start("""ls -l data >&2; echo; read go
+        cat data/small* | wc -c; read go
+        $0 fs load / >&2; echo; read go; cat data/* | wc -c""",
+                     "--refresh=1h", "-oro", "--option=acached.preload=false")
+    counts = []
+    for _ in range(3):
+        task.stdout.readline()
+        counts.append(bucket.proxy.reset()["requests"])
+        print(file=task.stdin, flush=True)
+    assert int(job.finish(task)) == sum(SIZES)
+    assert counts[1] == {"get": 3}
+    assert not bucket.proxy.counts()["requests"]

@@ -5,6 +5,7 @@ import os
 import signal
 import subprocess
 import sys
+import time
 
 import data
 import pytest
@@ -159,3 +160,22 @@ def test_readers_wait_for_a_file_that_is_on_its_way(cluster, workdir):
     r.worker.signal(signal.SIGCONT)
     assert patient.wait(30) == 0
     assert r.metric(FILES % "read") >= 1
+
+
+def test_without_a_list_one_call_opens_checks_and_reads(
+        cluster: acached.Cluster, workdir: str) -> None:
+    remote = Remote(cluster, workdir, [1000] * 4 + [MIB, 2 * MIB, 6 * MIB])
+    for name in remote.names:
+        os.stat(remote.node.at("data", name))
+    written = os.stat(os.path.join(remote.top, remote.names[-1])).st_ctime
+    acached.wait_for("files may be cached", lambda: time.time() > written + 3)
+    remote.read(remote.names[:1])  # The mountpoint learns of the worker.
+    before = [remote.metric(CALLS % call) for call in ("open", "read")]
+    remote.read(remote.names[1:3])
+    assert remote.metric(CALLS % "open") == before[0]
+    assert remote.metric(CALLS % "read") == before[1] + 2
+    for name in remote.names[3:]:
+        with open(os.path.join(remote.top, name), "wb") as f:
+            f.write(b"newer")
+        with open(remote.node.at("data", name), "rb") as g:
+            assert g.read() == b"newer"
