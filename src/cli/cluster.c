@@ -334,6 +334,7 @@ void cli_close(struct cli *cli)
 	login_free(cli->login);
 	cli_take_login(cli, NULL);
 	mountpoints_free(cli->mountpoints);
+	places_close(&cli->places);
 	free(cli->key_file);
 	free(cli->cluster);
 	free(cli->values);

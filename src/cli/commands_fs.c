@@ -596,7 +596,10 @@ const struct cli_command cli_fs_commands[] = {
 	  "path if that path is absolute, and otherwise the one that contains "
 	  "the working directory.\n"
 	  "The command returns when the program has read the last file. If you "
-	  "interrupt it, the mountpoint discards the list.",
+	  "interrupt it, the mountpoint discards the list.\n"
+	  "A warning gives the number of paths that were not found, and the "
+	  "line of the first; the exit status is still 0. After 10,000 paths, "
+	  "a list whose files are cached on this host is only sampled.",
 	  NULL, prefetch_flags, 0, 1, cmd_prefetch },
 	{ "fs", "recover", "PATH",
 	  "give up LOST files, and return to the state of the storage",

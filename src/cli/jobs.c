@@ -225,7 +225,8 @@ int jobs_finish(struct cli *cli, const char *path, const struct jobs_seen *s)
 	char done[32];
 
 	if (status != CLI_DONE)
-		cli_fail(cli, "%s: job %llu %s, %llu skipped%s%s", path,
+		cli_fail(cli, "%s%sjob %llu %s, %llu skipped%s%s",
+			 cli->file ? "" : path, cli->file ? "" : ": ",
 			 (unsigned long long)s->ids[0], jobs_state(s),
 			 (unsigned long long)s->failed, s->error[0] ? ": " : "",
 			 s->error);

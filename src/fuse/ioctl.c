@@ -20,6 +20,7 @@
 #include "wire/file_cached.h"
 #include "wire/local_certificate.h"
 #include "wire/local_reads.h"
+#include "wire/prefetch_list.h"
 
 /* The result collected so far; stored in the request's `text`. */
 struct cached_query {
@@ -158,6 +159,8 @@ void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 	else if (cmd == (unsigned)DEFERRED_STATUS_IOCTL &&
 		 flags & FUSE_IOCTL_DIR)
 		deferred_reply_status(req);
+	else if (cmd == (unsigned)PREFETCH_STATUS_IOCTL)
+		prefetch_ioctl(reads_of(req)->prefetch, req, cmd, in, in_size);
 	else if (cmd == (unsigned)LOCAL_VERSION_IOCTL &&
 		 !(flags & FUSE_IOCTL_DIR))
 		ioctl_reply_version(req, ino);

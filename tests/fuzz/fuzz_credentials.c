@@ -60,6 +60,7 @@ static void try_options(struct cli *cli, const char *path)
 						 o.at[i].key.len) ||
 			       (o.at[i].sealed.len && !o.at[i].value.len));
 	mount_options_free(&o);
+	places_close(&cli->places);
 }
 
 static void try_user_keys(struct cli *cli, const char *path)

@@ -5,6 +5,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <time.h>
+#include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/commands.h"
@@ -27,6 +28,8 @@ struct load {
 
 static void load_close(struct load *l)
 {
+	l->cli->file = NULL;
+	l->cli->line = 0;
 	load_list_free(l->list);
 	load_options_free(&l->how);
 	free(l->ids.at);
@@ -99,6 +102,14 @@ static int run_jobs(struct load *l, struct jobs_seen *seen)
 	return rv ? cli_failed_at(l->cli, l->name) : 0;
 }
 
+static int load_finish(struct load *l, const struct jobs_seen *seen)
+{
+	if (cli_flag(l->cli, 'i'))
+		l->cli->line = load_list_find_line(l->list, seen->error);
+	l->cli->file = l->cli->line ? l->name : NULL;
+	return jobs_finish(l->cli, l->name, seen);
+}
+
 static int submit(struct load *l)
 {
 	struct jobs_seen seen;
@@ -109,7 +120,7 @@ static int submit(struct load *l)
 	if (rv)
 		return rv;
 	if (!l->detach)
-		return jobs_finish(l->cli, l->name, &seen);
+		return load_finish(l, &seen);
 	if (l->ids.n > 1)
 		cli_warn(l->cli,
 			 "the load is split into %zu jobs, of which only the "
@@ -366,6 +377,9 @@ int cmd_load(struct cli *cli, int argc, char **argv)
 		l.name = mem_str(cli->pattern);
 	else
 		rv = cli_path(cli, argv[0], &l.name);
+	/* The pipe of `<(COMMAND)` has no real path. */
+	if (index && !l.name && access(index, F_OK) == 0)
+		l.name = mem_str(index);
 	if (!rv && !l.name)
 		rv = cli_fail(cli, "%s: %m", index);
 	if (!rv && l.is_list)

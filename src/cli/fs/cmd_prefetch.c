@@ -14,15 +14,18 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/text.h"
+#include "runtime/config/textfile.h"
 #include "runtime/system/mountpoint.h"
 #include "wire/prefetch_list.h"
 
-enum { OPEN_TRIES = 50 };
+enum { OPEN_TRIES = 50, REPORT_S = 1 };
 
 struct prefetch_command {
 	struct cli *cli;
@@ -31,7 +34,19 @@ struct prefetch_command {
 	char *point;       /* path of the mountpoint for this process */
 	char *control;     /* path of its control file */
 	int fd;
+	unsigned paths;   /* that were sent */
+	unsigned skipped; /* lines since the last path */
+	enum { REPORTED_NOTHING, REPORTED_FIRST, REPORTED_TOTAL } reported;
+	time_t reported_s; /* of the last report_missing() */
 };
+
+static time_t monotonic_s(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	return now.tv_sec;
+}
 
 /* Finds the mountpoint and its control file.  It starts from the argument, else
  * from `line` (the first of the list) if that is absolute, else from the
@@ -71,15 +86,75 @@ static int open_control(struct prefetch_command *t)
 	while ((t->fd = open(t->control, O_WRONLY | O_CLOEXEC)) < 0 &&
 	       errno == EAGAIN && ++tries < OPEN_TRIES)
 		nanosleep(&pause, NULL);
-	return t->fd < 0
+	return t->fd < 0 || fcntl(t->fd, F_SETFL, O_NONBLOCK) < 0
 		       ? cli_fail(t->cli, "%s: %s", t->control, strerror(errno))
 		       : 0;
 }
 
+/* ---- paths that were not found ---- */
+
+/* Returns zeros for a mountpoint of release 0.7.0. */
+static struct prefetch_status read_status(const struct prefetch_command *t)
+{
+	const int dir = open(t->point, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	struct prefetch_status s = { 0 };
+	struct stat st;
+
+	if (dir < 0)
+		return s;
+	if (fstat(t->fd, &st) == 0) {
+		s.pipe = st.st_ino;
+		(void)ioctl(dir, PREFETCH_STATUS_IOCTL, &s);
+	}
+	close(dir);
+	return s;
+}
+
+/* Warns once while the list is in progress, since the command is often killed
+ * with its job, and once with the total. */
+static void report_missing(struct prefetch_command *t)
+{
+	struct prefetch_status s;
+	char *place;
+
+	t->reported_s = monotonic_s();
+	if (t->reported == REPORTED_TOTAL)
+		return;
+	s = read_status(t);
+	if (s.missing && (s.is_final || t->reported == REPORTED_NOTHING)) {
+		place = place_new(t->name, s.first_line);
+		cli_warn(t->cli,
+			 "%s: no such file; %s%u of %u paths were not found%s. "
+			 "Each must be absolute or relative to %s, without "
+			 "\"..\" or a symbolic link",
+			 place, s.is_sampled || !s.is_final ? "at least " : "",
+			 s.missing, t->paths, s.is_final ? "" : " so far",
+			 TEXT_PATH(t->point));
+		fflush(t->cli->errors);
+		free(place);
+		t->reported = REPORTED_FIRST;
+	}
+	if (s.is_final)
+		t->reported = REPORTED_TOTAL;
+}
+
+/* ---- sending ---- */
+
+/* Waits for `events`, or until the fuse process closes its end. */
+static void await_control(struct prefetch_command *t, short events)
+{
+	struct pollfd p = { .fd = t->fd, .events = events };
+
+	while (poll(&p, 1, REPORT_S * 1000) <= 0)
+		report_missing(t);
+}
+
 /* Writes one line.  If the fuse process has exited (EPIPE), writes the whole
  * line again to its successor. */
-static int send_line(struct prefetch_command *t, const char *line, size_t len)
+static int send_line(struct prefetch_command *t, const char *text)
 {
+	char *line = mem_printf("%s\n", text);
+	const size_t len = strlen(line);
 	size_t done = 0;
 	ssize_t n;
 	int rv = 0;
@@ -88,6 +163,8 @@ static int send_line(struct prefetch_command *t, const char *line, size_t len)
 		n = write(t->fd, line + done, len - done);
 		if (n >= 0) {
 			done += (size_t)n;
+		} else if (errno == EAGAIN) {
+			await_control(t, POLLOUT);
 		} else if (errno == EPIPE) {
 			done = 0;
 			rv = open_control(t);
@@ -96,45 +173,66 @@ static int send_line(struct prefetch_command *t, const char *line, size_t len)
 				      strerror(errno));
 		}
 	}
+	free(line);
 	return rv;
 }
 
-/* Sends one line of the list, unless it is blank or a comment.  The
- * mountpoint's path is stripped, because the fuse process may see it at another
- * path, for example in another container. */
-static int send_path(struct prefetch_command *t, char *line, size_t len)
+static int begin_list(struct prefetch_command *t, const char *line)
 {
-	size_t skip;
-	int rv = 0;
+	int rv;
 
-	if (len && line[len - 1] == '\n')
-		line[--len] = '\0';
-	if (line[strspn(line, " \t")] == '\0' || line[0] == '#')
-		return 0;
-	if (!t->control) {
-		rv = find_control(t, line);
-		rv = rv ? rv : open_control(t);
+	if (!t->given) {
+		t->cli->file = t->name;
+		t->cli->line = t->skipped + 1;
 	}
+	rv = find_control(t, line);
+	t->cli->file = NULL;
+	t->cli->line = 0;
+	if (!rv)
+		rv = open_control(t);
+	t->reported_s = monotonic_s();
+	return rv ? rv : send_line(t, PREFETCH_COUNT);
+}
+
+/* Sends one line of the list.  Comments become empty lines, so that the fuse
+ * process counts as the file does.  The mountpoint's path is stripped, because
+ * that process may see it at another path, as in another container. */
+static int send_path(void *arg, char *line)
+{
+	struct prefetch_command *t = arg;
+	size_t skip;
+	int rv;
+
+	if (line[strspn(line, " \t")] == '\0' || line[0] == '#') {
+		t->skipped++;
+		return 0;
+	}
+	rv = t->control ? 0 : begin_list(t, line);
+	for (; !rv && t->skipped; t->skipped--)
+		rv = send_line(t, "");
 	if (rv)
 		return rv;
+	if (monotonic_s() > t->reported_s + REPORT_S)
+		report_missing(t);
 	skip = strlen(t->point);
 	if (strncmp(line, t->point, skip) != 0 || line[skip] != '/')
 		skip = 0;
-	line[len] = '\n'; /* in place of the final NUL */
-	return send_line(t, line + skip, len + 1 - skip);
+	t->paths++;
+	return send_line(t, line + skip);
 }
 
 /* Ends the list and waits until the fuse process closes its end, which it does
  * when all files have been read. */
 static int wait_for_reader(struct prefetch_command *t)
 {
-	const char end[] = { PREFETCH_END, '\n' };
-	const int rv = send_line(t, end, sizeof(end));
-	struct pollfd p = { .fd = t->fd };
+	const char end[] = { PREFETCH_END, '\0' };
+	const int rv = send_line(t, end);
 
-	while (!rv && poll(&p, 1, -1) <= 0)
-		;
-	return rv;
+	if (rv)
+		return rv;
+	await_control(t, 0);
+	report_missing(t);
+	return 0;
 }
 
 int cmd_prefetch(struct cli *cli, int argc, char **argv)
@@ -145,31 +243,21 @@ int cmd_prefetch(struct cli *cli, int argc, char **argv)
 		.given = argc > 0 ? argv[0] : NULL,
 		.fd = -1,
 	};
-	size_t size = 0;
-	char *line = NULL;
-	FILE *list;
-	ssize_t n;
-	int rv = 0;
+	struct err err;
+	int rv;
 
 	if (!t.name)
 		return cli_misuse(cli, "--list FILE is required");
-	list = strcmp(t.name, "-") == 0 ? stdin : fopen(t.name, "re");
-	if (!list)
-		return cli_fail(cli, "%s: %s", t.name, strerror(errno));
 	signal(SIGPIPE, SIG_IGN); /* send_line() handles EPIPE */
-	while (!rv && (n = getline(&line, &size, list)) >= 0)
-		rv = send_path(&t, line, (size_t)n);
-	if (!rv && ferror(list))
-		rv = cli_fail(cli, "%s: cannot read the list", t.name);
+	rv = textfile_each_line(t.name, send_path, &t, &err);
+	if (rv < 0)
+		rv = cli_fail(cli, "%s", err.msg);
 	if (!rv && !t.control)
 		rv = cli_fail(cli, "%s: the list contains no paths", t.name);
 	if (!rv)
 		rv = wait_for_reader(&t);
-	free(line);
 	free(t.control);
 	free(t.point);
-	if (list != stdin)
-		fclose(list);
 	if (t.fd >= 0)
 		close(t.fd);
 	return rv;

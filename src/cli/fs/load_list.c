@@ -34,6 +34,9 @@ struct load_list {
 	struct cli *cli;
 	const char *name;
 	uint32_t n_paths, n_parts; /* the latter without the open part */
+	/* For each line without a path, the number of paths before it. */
+	uint32_t *gaps;
+	size_t n_gaps, gaps_size;
 	uint32_t part_len[PARTS_MAX];
 	uint8_t *in_memory[PARTS_IN_MEMORY];
 	int spool; /* the temporary file with the other parts, or -1 */
@@ -64,6 +67,7 @@ void load_list_free(struct load_list *list)
 		free(list->in_memory[i]);
 	if (list->spool >= 0)
 		close(list->spool);
+	free(list->gaps);
 	free(list);
 }
 
@@ -192,36 +196,85 @@ int load_list_add(struct load_list *list, const char *word)
 		return rv;
 	rv = append_path(list, (schema_bytes){ path, strlen(path) });
 	free(path);
+	if (rv && list->cli->file)
+		return cli_failed(list->cli);
 	return rv ? cli_failed_at(list->cli, list->name) : 0;
 }
 
-/* A path is taken as it is, since names may begin and end in blanks.  Windows
- * copies paths in quotes. */
-static int add_line(void *arg, char *line)
+/* Returns NULL if the line has no path.  A path is taken as it is, since names
+ * may begin and end in blanks.  Windows copies paths in quotes. */
+static const char *path_of_line(char *line)
 {
 	const size_t len = strlen(line);
 
 	if (line[strspn(line, " \t")] == '\0' || line[0] == '#')
-		return 0;
+		return NULL;
 	if (len > 2 && line[0] == '"' && line[1] == '/' &&
 	    line[len - 1] == '"') {
 		line[len - 1] = '\0';
 		line++;
 	}
-	return load_list_add(arg, line);
+	return line;
+}
+
+static int add_line(void *arg, char *line)
+{
+	struct load_list *list = arg;
+	const char *word = path_of_line(line);
+
+	list->cli->line++;
+	if (word)
+		return load_list_add(list, word);
+	if (list->n_gaps == list->gaps_size) {
+		list->gaps_size = 2 * list->gaps_size + 16;
+		list->gaps = mem_resize(list->gaps, list->gaps_size,
+					sizeof(*list->gaps));
+	}
+	list->gaps[list->n_gaps++] = list->n_paths;
+	return 0;
 }
 
 int load_list_read(struct load_list *list)
 {
+	struct cli *cli = list->cli;
 	struct err err;
-	const int rv = textfile_each_line(list->name, add_line, list, &err);
+	int rv;
 
+	cli->file = list->name;
+	rv = textfile_each_line(list->name, add_line, list, &err);
+	cli->file = NULL;
+	cli->line = 0;
 	if (rv < 0)
-		return cli_fail(list->cli, "%s", err.msg);
+		return cli_fail(cli, "%s", err.msg);
 	if (!rv && !list->n_paths)
-		return cli_fail(list->cli, "%s: the list contains no paths",
+		return cli_fail(cli, "%s: the list contains no paths",
 				list->name);
 	return rv;
+}
+
+static unsigned line_of_path(const struct load_list *list, uint32_t index)
+{
+	unsigned gaps = 0;
+
+	while (gaps < list->n_gaps && list->gaps[gaps] <= index)
+		gaps++;
+	return 1 + index + gaps;
+}
+
+unsigned load_list_find_line(struct load_list *list, const char *error)
+{
+	struct path_list_cursor *c = &list->cursor;
+	const size_t len = strlen(error);
+	uint32_t index = 0;
+	schema_bytes part;
+
+	for (uint32_t i = 0;
+	     len && i < list->n_parts && !get_part(list, i, &part); i++)
+		for (c->at = c->len = 0; path_list_next(c, part) == 1; index++)
+			if (c->len < len && error[c->len] == ':' &&
+			    memcmp(error, c->path, c->len) == 0)
+				return line_of_path(list, index);
+	return 0;
 }
 
 /* Submitting. */

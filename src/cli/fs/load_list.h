@@ -38,5 +38,9 @@ int load_list_read(struct load_list *list);
 int load_list_submit(struct load_list *list, struct client_load how,
 		     struct load_ids *ids, struct jobs_seen *seen);
 
+/* After the submission, returns the line of the path that a job's error begins
+ * with, or 0. */
+unsigned load_list_find_line(struct load_list *list, const char *error);
+
 /* The name of job `k` of `n`, which the caller frees. */
 char *load_list_job_name(const char *name, size_t k, size_t n);

@@ -25,6 +25,21 @@ static void add_host(schema_str *hosts, const char *name)
 	*hosts = text_str(all);
 }
 
+/* The master quotes a name that it does not know. */
+static void note_hosts(struct cli *cli, char *names, const char *path,
+		       unsigned line)
+{
+	char *place = place_new(path, line);
+
+	while (names) {
+		char *word = mem_printf("\"%s\"", strsep(&names, ", \t"));
+
+		places_add(&cli->places, word, place);
+		free(word);
+	}
+	free(place);
+}
+
 static int read_hosts(struct cli *cli, const char *path, schema_str *hosts)
 {
 	struct textfile f;
@@ -35,8 +50,10 @@ static int read_hosts(struct cli *cli, const char *path, schema_str *hosts)
 		return cli_fail(cli, "%s", err.msg);
 	while ((line = textfile_line(&f))) {
 		line = textfile_trim(line);
-		if (line[0] && line[0] != '#')
-			add_host(hosts, line);
+		if (!line[0] || line[0] == '#')
+			continue;
+		add_host(hosts, line);
+		note_hosts(cli, line, path, f.line);
 	}
 	textfile_close(&f);
 	if (!hosts->len)

@@ -65,6 +65,7 @@ static int add_option(struct cli *cli, struct mount_options *to, char *key,
 	int rv;
 
 	to->at = mem_resize(to->at, to->n + 1, sizeof(*to->at));
+	places_add_option(&cli->places, key, given, cli->file);
 	o = &to->at[to->n++];
 	*o = (struct mount_option){ .key = text_str(key) };
 	if (!option_is_secret(key, strlen(key))) {
@@ -126,33 +127,46 @@ static char *join_line(char *line)
 	return *line ? mem_printf("%s=%s", line, value) : NULL;
 }
 
+static int take_line(struct cli *cli, struct mount_options *to, char *line)
+{
+	const char *equals = strchr(line, '=');
+	char *option;
+	int rv;
+
+	if (!line[0] || line[0] == '#')
+		return 0;
+	if (equals && textfile_has_comment(equals + 1))
+		cli_warn(cli, "%s: " TEXTFILE_COMMENT_OR_QUOTE,
+			 cli->file ? cli->file : "--option");
+	option = join_line(line);
+	if (!option)
+		return cli_misuse(cli, "expected KEY=VALUE");
+	rv = take_option(cli, to, option);
+	secret_wipe(option, strlen(option));
+	free(option);
+	return rv;
+}
+
 int mount_options_read(struct cli *cli, struct mount_options *to,
 		       const char *path)
 {
+	const bool is_passed = strcmp(path, PLACE_PASSED_FILE) == 0;
+	const char *passed_place = NULL;
 	struct textfile f;
-	char *line, *equals, *option;
 	struct err err;
+	char *line;
 	int rv = 0;
 
 	if (textfile_open(&f, path, MAX_OPTION_FILE, &err))
 		return cli_fail(cli, "%s", err.msg);
 	while (!rv && (line = textfile_line(&f))) {
-		line = textfile_trim(line);
-		if (!line[0] || line[0] == '#')
-			continue;
-		equals = strchr(line, '=');
-		if (equals && textfile_has_comment(equals + 1))
-			cli_warn(cli, "%s:%u: " TEXTFILE_COMMENT_OR_QUOTE, path,
-				 f.line);
-		option = join_line(line);
-		if (!option) {
-			rv = cli_misuse(cli, "%s:%u: expected KEY=VALUE", path,
-					f.line);
-			break;
-		}
-		rv = take_option(cli, to, option);
-		secret_wipe(option, strlen(option));
-		free(option);
+		char *place = place_new(path, f.line);
+
+		cli->file = is_passed ? passed_place : place;
+		passed_place = place_in_comment(line);
+		rv = take_line(cli, to, textfile_trim(line));
+		cli->file = NULL;
+		free(place);
 	}
 	textfile_close(&f);
 	return rv;

@@ -29,19 +29,18 @@
 #define DIR_NODE UINT64_C(0xffffffffffff0000)
 
 enum {
-	PIPES = 64,
 	BIND_DIRS = 1024,
 	DIR_TTL_S = 1,
 };
 
-#define BIND_DIR_NODE (DIR_NODE + 1 + PIPES)
+#define BIND_DIR_NODE (DIR_NODE + 1 + CONTROL_PIPES)
 
 struct control {
 	struct loop *loop;
 	const char *mountpoint;
 	control_fn opened;
 	void *owner;
-	bool used[PIPES];
+	bool used[CONTROL_PIPES];
 	unsigned last;
 	/* The `dir` of control_fn for each pipe.  It is in the memory file, so
 	 * that a list goes on after a restart.  NULL if that has failed. */
@@ -79,7 +78,7 @@ struct control *control_new(struct loop *loop, const struct control_options *o)
 	c->opened = o->opened;
 	c->owner = o->owner;
 	c->pipe_dirs = memory_file_map(o->memory, MEMORY_PREFETCH,
-				       PIPES * sizeof(*c->pipe_dirs));
+				       CONTROL_PIPES * sizeof(*c->pipe_dirs));
 	c->bind_roots = (struct bind_roots){
 		.loop = loop,
 		.client = o->client,
@@ -92,6 +91,13 @@ struct control *control_new(struct loop *loop, const struct control_options *o)
 void control_closed(struct control *c, unsigned pipe)
 {
 	c->used[pipe] = false;
+}
+
+unsigned control_pipe_of(uint64_t ino)
+{
+	return ino > DIR_NODE && ino < BIND_DIR_NODE
+		       ? (unsigned)(ino - DIR_NODE - 1)
+		       : CONTROL_PIPES;
 }
 
 /* ---- opening the other end ---- */
@@ -230,7 +236,7 @@ static bool open_pipes(struct control *c, unsigned from, unsigned to, bool new)
 
 void control_take_over(struct control *c)
 {
-	(void)open_pipes(c, 0, PIPES, false);
+	(void)open_pipes(c, 0, CONTROL_PIPES, false);
 }
 
 /* ---- FUSE requests ---- */
@@ -289,8 +295,8 @@ static bool reply_pipe(struct control *c, fuse_req_t req, const char *dir)
 {
 	unsigned i, pipe;
 
-	for (i = 0; i < PIPES; i++) {
-		pipe = ++c->last % PIPES;
+	for (i = 0; i < CONTROL_PIPES; i++) {
+		pipe = ++c->last % CONTROL_PIPES;
 		if (c->used[pipe])
 			continue;
 		if (!open_pipes(c, pipe, pipe + 1, true))
@@ -328,7 +334,7 @@ bool control_lookup(struct control *c, fuse_req_t req, fuse_ino_t parent,
 	if (c && strcmp(name, FILE_NAME) == 0)
 		return reply_pipe(c, req, "");
 	pipe = strtoul(name, &end, 10);
-	if (strlen(name) == 2 && !*end && pipe < PIPES)
+	if (strlen(name) == 2 && !*end && pipe < CONTROL_PIPES)
 		return reply_entry(req, DIR_NODE + 1 + pipe, 0);
 	fuse_reply_err(req, ENOENT);
 	return true;

@@ -27,6 +27,8 @@
 
 struct control;
 
+enum { CONTROL_PIPES = 64 };
+
 /* `fd` is the non-blocking reading end of a pipe.  The owner closes it and then
  * calls control_closed().  If `new`, a program is about to open the writing
  * end. Otherwise the pipe is from before a restart, and may have no writer.
@@ -45,6 +47,8 @@ struct control_options {
 
 struct control *control_new(struct loop *loop, const struct control_options *o);
 void control_closed(struct control *c, unsigned pipe);
+/* Returns the pipe with this st_ino, or CONTROL_PIPES. */
+unsigned control_pipe_of(uint64_t ino);
 /* After a restart of the fuse process, reopens the pipes that programs may
  * still have open. */
 void control_take_over(struct control *c);

@@ -164,7 +164,7 @@ static void file_fetch(struct prefetch_file *a, int code)
 	a->state = FILE_DONE;
 	start_pulls_soon(p); /* Later files may have waited for this one. */
 	if (code)
-		o->lost++;
+		prefetch_list_note_missing(o, a->line);
 	if (code || !is_wanted(o, attr)) {
 		prefetch_file_drop(a);
 		return;
@@ -202,6 +202,7 @@ void prefetch_file_add(struct prefetch_list *o, const char *name, bool warm)
 
 	a->p = o->p;
 	a->list = o;
+	a->line = o->line;
 	a->warm = warm;
 	list_push_back(&o->unpulled, &a->pull_link);
 	list_push_back(&o->files, &a->link);

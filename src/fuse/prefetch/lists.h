@@ -4,6 +4,7 @@
 #include "base/map.h"
 #include "fuse/prefetch/prefetch.h"
 #include "fuse/prefetch/resolve.h"
+#include "wire/prefetch_list.h"
 
 enum {
 	PREFETCH_OPENED_BITS = 14,
@@ -24,6 +25,8 @@ struct prefetch {
 	unsigned calls;      /* fetch calls in flight */
 	struct timer tick;
 	bool ticking;
+	/* Of the latest list of each pipe, if that is counted. */
+	struct prefetch_status statuses[CONTROL_PIPES];
 
 	struct list pulled; /* unopened files with a pull, oldest first */
 	uint64_t pulled_bytes, max_pulled; /* the memory of all pulls */
@@ -63,6 +66,8 @@ struct prefetch_list {
 	uint64_t pulled_bytes;
 	unsigned strays;            /* other files opened while it was full */
 	unsigned named, read, lost; /* lines; files opened; no such file */
+	unsigned line;              /* the last one that was taken */
+	struct prefetch_status *status; /* NULL without PREFETCH_COUNT */
 };
 
 /* A file of a list. */
@@ -70,6 +75,7 @@ struct prefetch_file {
 	struct prefetch *p;
 	struct prefetch_list *list; /* NULL: opened, or the list has ended */
 	struct list link;           /* in list->files, or reading */
+	unsigned line;
 	uint64_t opened_ms;
 	uint64_t len;
 	enum {
@@ -92,6 +98,7 @@ struct prefetch_file {
 /* ---- prefetch.c ---- */
 
 void prefetch_list_advance(struct prefetch_list *o);
+void prefetch_list_note_missing(struct prefetch_list *o, unsigned line);
 
 /* ---- files.c ---- */
 

@@ -38,6 +38,9 @@ enum {
 	 * pull either, the other lines are skipped. */
 	WARM = 256,
 	SAMPLE = 16,
+	/* A counted list skips none of its first paths, and none after a
+	   missing one. */
+	COUNTED = 10000,
 	TICK_MS = 500,
 	CONNECT_MS = 2000,  /* timeout from the pipe's lookup to its open */
 	READING_MS = 10000, /* An opened file is held for at most this long. */
@@ -64,22 +67,39 @@ static const char *relative_path(const struct prefetch *p, const char *line)
 	return line + strspn(line, "/");
 }
 
+void prefetch_list_note_missing(struct prefetch_list *o, unsigned line)
+{
+	o->lost++;
+	if (o->status &&
+	    (!o->status->missing++ || line < o->status->first_line))
+		o->status->first_line = line;
+}
+
 static void take_line(struct prefetch_list *o, const char *line)
 {
 	const struct prefetch *p = o->p;
 	const char *name = relative_path(p, line);
 	bool warm;
 
+	if (!o->line && strcmp(line, PREFETCH_COUNT) == 0) {
+		o->status = &o->p->statuses[o->pipe];
+		return;
+	}
+	o->line++;
 	if (line[0] == PREFETCH_END && !line[1])
 		o->complete = true;
 	if (o->complete || !*line)
 		return;
 	o->named++;
 	warm = o->warm >= WARM && o->named % SAMPLE;
-	if (warm && o->near >= WARM)
+	if (warm && o->near >= WARM &&
+	    (!o->status || (o->named > COUNTED && !o->lost))) {
+		if (o->status)
+			o->status->is_sampled = true;
 		return;
+	}
 	if (!name)
-		o->lost++;
+		prefetch_list_note_missing(o, o->line);
 	else
 		prefetch_file_add(o, name, warm);
 }
@@ -131,7 +151,9 @@ static bool next_line(struct prefetch_list *o)
 		return false;
 	}
 	*end = '\0';
-	if (!o->too_long)
+	if (o->too_long)
+		prefetch_list_note_missing(o, ++o->line);
+	else
 		take_line(o, o->buf);
 	o->too_long = false;
 	len = (size_t)(end + 1 - o->buf);
@@ -160,6 +182,8 @@ void prefetch_list_advance(struct prefetch_list *o)
 	while (!o->over && can_take_more(o) &&
 	       (next_line(o) || (reads++ < READS_MAX && read_more(o))))
 		;
+	if (o->status)
+		o->status->is_final = o->complete && !o->resolving;
 	watch_set(o->watch, !o->over && can_take_more(o) ? WATCH_READ : 0);
 }
 
@@ -223,6 +247,7 @@ static void prefetch_on_pipe(void *owner, unsigned pipe, int fd,
 	struct prefetch_list *o = mem_alloc(sizeof(*o));
 
 	o->p = p;
+	p->statuses[pipe] = (struct prefetch_status){ 0 };
 	o->pipe = pipe;
 	o->fd = fd;
 	o->dir = mem_str(dir[0] ? dir : p->env->o.path);
@@ -361,6 +386,21 @@ struct prefetch *prefetch_new(struct fs_view *view,
 struct control *prefetch_control(const struct prefetch *p)
 {
 	return p->control;
+}
+
+void prefetch_ioctl(const struct prefetch *p, fuse_req_t req, unsigned cmd,
+		    const void *in, size_t in_size)
+{
+	struct prefetch_status asked = { 0 };
+	unsigned pipe;
+
+	if (cmd == (unsigned)PREFETCH_STATUS_IOCTL && in_size == sizeof(asked))
+		memcpy(&asked, in, sizeof(asked));
+	pipe = control_pipe_of(asked.pipe);
+	if (pipe == CONTROL_PIPES)
+		fuse_reply_err(req, ENOTTY);
+	else
+		fuse_reply_ioctl(req, 0, &p->statuses[pipe], sizeof(asked));
 }
 
 void prefetch_read_done(struct prefetch *p, uint64_t id, uint64_t end)

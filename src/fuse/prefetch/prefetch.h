@@ -42,6 +42,10 @@ struct prefetch *prefetch_new(struct fs_view *view,
 /* NULL if the mountpoint has no control file. */
 struct control *prefetch_control(const struct prefetch *p);
 
+/* The handler for PREFETCH_STATUS_IOCTL.  It refuses any other `cmd`. */
+void prefetch_ioctl(const struct prefetch *p, fuse_req_t req, unsigned cmd,
+		    const void *in, size_t in_size);
+
 /* Call before the process exits for a successor.  A child process keeps the
  * pipes open for a few seconds, so that their writers get no SIGPIPE. */
 void prefetch_keep_pipes(struct prefetch *p);

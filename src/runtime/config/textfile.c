@@ -158,7 +158,8 @@ static void fix_line_ends(struct textfile *f)
 }
 
 /* Turns the bytes that were read into lines.  f->line counts earlier lines. */
-static int prepare(struct textfile *f, enum encoding encoding, struct err *err)
+static int prepare(struct textfile *f, enum encoding encoding, bool has_lf,
+		   struct err *err)
 {
 	int rv;
 
@@ -167,7 +168,8 @@ static int prepare(struct textfile *f, enum encoding encoding, struct err *err)
 	rv = check_text(f, err);
 	if (rv)
 		return rv;
-	fix_line_ends(f);
+	if (!has_lf)
+		fix_line_ends(f);
 	if (!f->line && strncmp(f->text, BOM, strlen(BOM)) == 0) {
 		f->len -= strlen(BOM);
 		memmove(f->text, f->text + strlen(BOM), f->len + 1);
@@ -183,7 +185,7 @@ int textfile_read(struct textfile *f, int fd, size_t max, struct err *err)
 	*f = (struct textfile){ 0 };
 	rv = read_all(f, fd, max, err);
 	if (!rv)
-		rv = prepare(f, find_encoding(f->text, f->len), err);
+		rv = prepare(f, find_encoding(f->text, f->len), false, err);
 	if (rv)
 		textfile_close(f);
 	return rv;
@@ -225,52 +227,64 @@ int textfile_open(struct textfile *f, const char *path, size_t max,
 	return close_input(path, fd, textfile_read(f, fd, max, err), err);
 }
 
-/* Reads until `raw` has CHUNK_SIZE bytes, or the file ends. */
-static int fill_chunk(int fd, char *raw, size_t *len, struct err *err)
-{
-	ssize_t n = 1;
+/* The bytes that were read, and are not yet split into lines. */
+struct chunk {
+	char *raw;
+	size_t len;
+	enum encoding encoding;
+	bool is_last;
+	bool has_lf; /* The file has one, so a CR alone ends no line. */
+};
 
-	while (n && *len < CHUNK_SIZE) {
-		n = read(fd, raw + *len, CHUNK_SIZE - *len);
-		if (n < 0 && errno != EINTR)
-			return err_set(err, -errno, "%m");
-		*len += n > 0 ? (size_t)n : 0;
-	}
+/* Reads only once, so that the lines of a pipe are not held back. */
+static int chunk_fill(struct chunk *c, int fd, struct err *err)
+{
+	const ssize_t n = read(fd, c->raw + c->len, CHUNK_SIZE - c->len);
+
+	if (n < 0)
+		return errno == EINTR ? 0 : err_set(err, -errno, "%m");
+	c->len += (size_t)n;
+	c->is_last = n == 0;
 	return 0;
 }
 
-/* The length of a full chunk up to and including its last `c`, or 0. */
-static size_t chunk_through(const char *raw, enum encoding encoding, char c)
+/* Returns the length up to and including the last `end`, or 0.  CRs at the very
+ * end do not count, since an LF may follow. */
+static size_t chunk_through(const struct chunk *c, char end)
 {
-	const size_t unit = encoding == UTF8 ? 1 : 2;
-	const char wanted[2] = { encoding == UTF16_BIG ? '\0' : c,
-				 encoding == UTF16_BIG ? c : '\0' };
-	size_t len = CHUNK_SIZE;
+	const size_t unit = c->encoding == UTF8 ? 1 : 2;
+	const char wanted[2] = { c->encoding == UTF16_BIG ? '\0' : end,
+				 c->encoding == UTF16_BIG ? end : '\0' };
+	size_t len = c->len - c->len % unit;
 
-	while (len && memcmp(raw + len - unit, wanted, unit) != 0)
+	while (end == '\r' && len &&
+	       memcmp(c->raw + len - unit, wanted, unit) == 0)
+		len -= unit;
+	while (len && memcmp(c->raw + len - unit, wanted, unit) != 0)
 		len -= unit;
 	return len;
 }
 
-/* Moves the whole lines of `raw` into `f`. */
-static int take_chunk(struct textfile *f, char *raw, size_t *len,
-		      enum encoding encoding, struct err *err)
+/* Moves the whole lines, if there are any, into `f`. */
+static int chunk_take(struct chunk *c, struct textfile *f, struct err *err)
 {
-	size_t n =
-		*len < CHUNK_SIZE ? *len : chunk_through(raw, encoding, '\n');
+	size_t n = chunk_through(c, '\n');
 
-	if (!n)
-		n = chunk_through(raw, encoding, '\r');
-	if (!n)
+	c->has_lf |= n > 0;
+	if (c->is_last)
+		n = c->len;
+	else if (!c->has_lf)
+		n = chunk_through(c, '\r');
+	if (!n && c->len == CHUNK_SIZE)
 		return err_set(err, -EINVAL,
 			       "not a text file: line %u is longer than 1 MiB",
 			       f->line + 1);
 	replace_text(f, mem_array(n + 1, 1), n + 1);
-	memcpy(f->text, raw, n);
+	memcpy(f->text, c->raw, n);
 	f->len = n;
-	*len -= n;
-	memmove(raw, raw + n, *len);
-	return prepare(f, encoding, err);
+	c->len -= n;
+	memmove(c->raw, c->raw + n, c->len);
+	return prepare(f, c->encoding, c->has_lf, err);
 }
 
 int textfile_each_line(const char *path, int (*fn)(void *arg, char *line),
@@ -278,27 +292,25 @@ int textfile_each_line(const char *path, int (*fn)(void *arg, char *line),
 {
 	const int fd = open_input(path, err);
 	struct textfile f = { 0 };
-	enum encoding encoding;
-	char *raw, *line;
-	size_t len = 0;
-	int rv;
+	struct chunk c = { 0 };
+	char *line;
+	int rv = 0;
 
 	if (fd < 0)
 		return fd;
-	raw = mem_array(CHUNK_SIZE, 1);
-	rv = fill_chunk(fd, raw, &len, err);
-	encoding = find_encoding(raw, len);
-	while (!rv && len) {
-		const bool is_last = len < CHUNK_SIZE;
-
-		rv = take_chunk(&f, raw, &len, encoding, err);
+	c.raw = mem_array(CHUNK_SIZE, 1);
+	while (!rv && c.len < 2 && !c.is_last)
+		rv = chunk_fill(&c, fd, err);
+	c.encoding = find_encoding(c.raw, c.len);
+	while (!rv && (c.len || !c.is_last)) {
+		rv = chunk_take(&c, &f, err);
 		while (!rv && (line = textfile_line(&f)))
 			rv = fn(arg, line);
-		if (!rv && !is_last)
-			rv = fill_chunk(fd, raw, &len, err);
+		if (!rv && !c.is_last)
+			rv = chunk_fill(&c, fd, err);
 	}
 	textfile_close(&f);
-	free(raw);
+	free(c.raw);
 	return close_input(path, fd, rv, err);
 }
 

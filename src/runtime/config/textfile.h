@@ -39,8 +39,8 @@ void textfile_close(struct textfile *f);
  * file. The caller may modify the line. */
 char *textfile_line(struct textfile *f);
 
-/* Calls `fn` for each line of a file of any size, which is read 1 MiB at a
- * time. Stops if `fn` returns a positive number, and returns that number. */
+/* Calls `fn` for each line of a file of any size, as soon as it has been
+ * read.  Stops if `fn` returns a positive number, and returns that number. */
 int textfile_each_line(const char *path, int (*fn)(void *arg, char *line),
 		       void *arg, struct err *err) MUST_CHECK;
 

@@ -166,7 +166,43 @@ static void a_long_file_is_read_in_chunks(void **state ATTR_UNUSED)
 	assert_non_null(strstr(err.msg, "line 1 is longer"));
 }
 
-TEST_MAIN(TEST_WITH(a_long_file_is_read_in_chunks),
+/* Each line makes the writer send the next piece. */
+struct slow_writer {
+	int fd;
+	unsigned lines;
+};
+
+static int expect_and_write(void *arg, char *line)
+{
+	static const char *const lines[] = { "a", "b", "c\rd" };
+	struct slow_writer *w = arg;
+
+	assert_string_equal(line, lines[w->lines]);
+	if (++w->lines == 1)
+		assert_int_equal(write(w->fd, "\0\n\0c\0\r\0d\0", 9), 9);
+	if (w->lines == 2)
+		close(w->fd);
+	return 0;
+}
+
+static void a_pipe_is_read_as_it_is_written(void **state ATTR_UNUSED)
+{
+	struct slow_writer w = { 0 };
+	char path[32];
+	int fds[2];
+
+	assert_int_equal(pipe(fds), 0);
+	w.fd = fds[1];
+	assert_int_equal(write(w.fd, "a\0\r\0\n\0b\0\r", 9), 9);
+	snprintf(path, sizeof(path), "/proc/self/fd/%d", fds[0]);
+	assert_int_equal(textfile_each_line(path, expect_and_write, &w, &err),
+			 0);
+	assert_int_equal(w.lines, 3);
+	close(fds[0]);
+}
+
+TEST_MAIN(TEST_WITH(a_pipe_is_read_as_it_is_written),
+	  TEST_WITH(a_long_file_is_read_in_chunks),
 	  TEST_WITH(lines_end_in_any_way), TEST_WITH(encodings_are_told_apart),
 	  TEST_WITH(a_nul_is_refused_with_its_line),
 	  TEST_WITH(blanks_and_quotes_are_cut_off))
