@@ -37,6 +37,7 @@ static void split_free(struct ufs_option *at)
 }
 
 static int run_s3_take_line(struct run_words *options, char *line,
+			    struct places *places, const char *place,
 			    struct err *err)
 {
 	const char *key = textfile_unquote(strsep(&line, "="));
@@ -55,6 +56,7 @@ static int run_s3_take_line(struct run_words *options, char *line,
 		return err_set(err, -EINVAL, "%s " OPTION_PROXY_HAS_LOGIN, key);
 	if (option_uri_has_secret(value, strlen(value)))
 		return err_set(err, -EINVAL, "%s " OPTION_URI_HAS_SECRET, key);
+	places_add_option(places, key, value, place);
 	if (option_is_path(key, strlen(key)) && value[0] != '/' &&
 	    access(value, F_OK) == 0 && getcwd(here, sizeof(here)))
 		run_words_add(options, "%s=%s/%s", key, here, value);
@@ -95,19 +97,29 @@ static int run_s3_check_options(const struct ufs_options *o, struct err *err)
 int run_s3_options_take(struct run_words *options, struct run_words *lines,
 			struct err *err)
 {
+	struct places places = { 0 };
+	const char *place = NULL;
 	int rv = 0;
 
-	for (unsigned i = 0; !rv && i < lines->n; i++)
-		rv = run_s3_take_line(options, lines->at[i], err);
+	for (unsigned i = 0; !rv && i < lines->n; i++) {
+		place = i ? place_in_comment(lines->at[i - 1]) : NULL;
+		if (!place_in_comment(lines->at[i]))
+			rv = run_s3_take_line(options, lines->at[i], &places,
+					      place, err);
+	}
 	if (!rv && options->n) {
 		struct ufs_option *at = split_options(options);
 		const struct ufs_options o = { at, options->n,
 					       s3_option_aliases, NULL };
 
 		rv = run_s3_check_options(&o, err);
+		place = rv ? places_find(&places, err->msg) : NULL;
 		split_free(at);
 	}
-	return rv ? err_wrap(err, rv, "--s3") : 0;
+	if (rv)
+		err_wrap(err, rv, "%s", place ? place : "--s3");
+	places_close(&places);
+	return rv;
 }
 
 void run_s3_options_encode(const struct run_words *options, struct text *t)

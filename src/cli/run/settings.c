@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "cli/places.h"
 #include "cli/run/run_memory.h"
 #include "cli/run/run_s3.h"
 #include "cli/run/run_s3_options.h"
@@ -115,8 +116,13 @@ static int settings_load_options(struct run_words *lines,
 
 		if (rv)
 			return rv;
-		while ((line = textfile_line(&f)))
+		while ((line = textfile_line(&f))) {
+			char *place = place_new(s->option_files.at[i], f.line);
+
+			run_words_add(lines, PLACE_COMMENT "%s", place);
 			run_words_add(lines, "%s", line);
+			free(place);
+		}
 		textfile_close(&f);
 	}
 	for (unsigned i = 0; i < s->ufs_options.n; i++)
