@@ -40,6 +40,7 @@ void places_add(struct places *all, const char *word, const char *place)
 void places_add_option(struct places *all, const char *key, const char *value,
 		       const char *place)
 {
+	const char *dot = strrchr(key, '.');
 	char *both;
 
 	places_add(all, key, place);
@@ -48,6 +49,12 @@ void places_add_option(struct places *all, const char *key, const char *value,
 	both = mem_printf("%s=%s", key, value); /* A key may be repeated. */
 	places_add(all, both, place);
 	free(both);
+	both = mem_printf("%s %s", dot ? dot + 1 : key,
+			  value); /* "profile x" */
+	places_add(all, both, place);
+	free(both);
+	if (option_is_path(key, strlen(key)))
+		places_add(all, value, place);
 }
 
 static bool places_is_in_word(char c)

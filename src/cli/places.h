@@ -7,10 +7,10 @@
 
 #include <stddef.h>
 
-/* `acached run` reads the user's option files itself, and passes their lines to
- * `fs mount` in this file.  Before each, it puts PLACE_COMMENT and the place.
- */
-#define PLACE_PASSED_FILE "/proc/self/fd/3"
+/* `acached run` and `acached --ufs` pass options to `fs mount` in a file whose
+ * name matches this pattern, and means nothing to the user.  A line that is
+ * from a user's file follows a line with PLACE_COMMENT and its place. */
+#define PLACE_PASSED_FILE "/proc/self/fd/[34]"
 #define PLACE_COMMENT     "#place "
 
 /* Initialize it to zeros. */

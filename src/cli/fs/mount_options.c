@@ -150,7 +150,7 @@ static int take_line(struct cli *cli, struct mount_options *to, char *line)
 int mount_options_read(struct cli *cli, struct mount_options *to,
 		       const char *path)
 {
-	const bool is_passed = strcmp(path, PLACE_PASSED_FILE) == 0;
+	const bool is_passed = fnmatch(PLACE_PASSED_FILE, path, 0) == 0;
 	const char *passed_place = NULL;
 	struct textfile f;
 	struct err err;

@@ -46,7 +46,8 @@ def test_run_names_the_line_of_a_wrong_option(job: Job, line: str) -> None:
     assert "second:3: " in job.errors and "/proc" not in job.errors
 
 
-@pytest.mark.parametrize("line", ["words", "colour=red", "s3.path-style=7"])
+@pytest.mark.parametrize("line", [
+    "words", "colour=red", "s3.path-style=7", "aws.profile=none"])
 def test_run_names_the_line_of_a_wrong_s3_option(job: Job, line: str) -> None:
     (job.dir / "s3").write_text(f"s3.endpoint=http://127.0.0.1:1\n{line}\n")
     job.run("true", "--s3", "--s3-option-file=s3", status=2)
