@@ -8,7 +8,12 @@
  */
 #pragma once
 
+#include <fcntl.h>
 #include <stdint.h>
+
+/* With this flag, which means nothing for a regular file, an open fetches no
+ * bytes to check the version (fuse/read/version_check.h). */
+#define FILE_OPEN_UNCHECKED O_ASYNC
 
 struct file_cached {
 	uint64_t length;

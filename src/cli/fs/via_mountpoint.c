@@ -96,8 +96,8 @@ static void skip_file(struct file_walk *w, const char *path, int code)
 static void visit_file(struct file_walk *w, const char *path, uint64_t size,
 		       bool named)
 {
-	const int fd =
-		open(path, O_RDONLY | O_CLOEXEC | (named ? 0 : O_NOFOLLOW));
+	const int fd = open(path, O_RDONLY | O_CLOEXEC | FILE_OPEN_UNCHECKED |
+					  (named ? 0 : O_NOFOLLOW));
 	const int rv = fd < 0 ? -errno : w->visit(w, path, fd, size);
 
 	if (rv)
@@ -257,7 +257,7 @@ int via_mountpoint_load(struct cli *cli, const char *path)
 /* Does not report the last open, which would be this command's own. */
 int via_mountpoint_explain(struct cli *cli, const char *path)
 {
-	const int fd = open(path, O_RDONLY | O_CLOEXEC);
+	const int fd = open(path, O_RDONLY | O_CLOEXEC | FILE_OPEN_UNCHECKED);
 	struct file_cached c = { 0 };
 	struct stat st;
 	int rv = 0;

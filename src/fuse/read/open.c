@@ -14,6 +14,7 @@
 #include "fuse/read/streams.h"
 #include "fuse/session/wait.h"
 #include "runtime/report/metrics.h"
+#include "wire/file_cached.h"
 
 /* An OPEN that waits: for the master, if the attributes of the file are not
  * known, then for the worker, and then for the check of an uncached version. */
@@ -150,6 +151,8 @@ static void on_checked(struct version_check *c, bool is_stale)
 static bool open_check(struct pending_open *o, enum version_check_step step,
 		       bool opens)
 {
+	if (o->fi.flags & FILE_OPEN_UNCHECKED)
+		return false;
 	if (step == CHECK_READ && (o->fi.flags & O_DIRECT))
 		step = CHECK_COMPARE;
 	o->state = AWAITS_CHECK;

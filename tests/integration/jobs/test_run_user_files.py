@@ -46,8 +46,7 @@ def test_run_names_the_line_of_a_wrong_option(job: Job, line: str) -> None:
     assert "second:3: " in job.errors and "/proc" not in job.errors
 
 
-@pytest.mark.parametrize("line", [
-    "words", "colour=red", "s3.path-style=7", "aws.profile=none"])
+@pytest.mark.parametrize("line", ["words", "colour=red", "s3.path-style=7"])
 def test_run_names_the_line_of_a_wrong_s3_option(job: Job, line: str) -> None:
     (job.dir / "s3").write_text(f"s3.endpoint=http://127.0.0.1:1\n{line}\n")
     job.run("true", "--s3", "--s3-option-file=s3", status=2)
@@ -58,6 +57,8 @@ def test_fs_names_the_line_of_each_kind_of_file(job: Job) -> None:
     (job.source / "a").write_text("a")
     uses = {
         "mount /m $PWD/source --option-file": "umask=22\ncolour=red",
+        "mount /s s3://bucket --option-file":
+            "s3.endpoint=http://127.0.0.1:1\naws.profile=none",
         "updateMount / --option-file": "umask=22\nacached.preload=7",
         "load / --host-file": "\nnowhere",
         "load --index": "/a\nrelative",
