@@ -120,3 +120,17 @@ def test_the_check_is_the_first_get_and_spares_cached_files(
     assert int(job.finish(task)) == sum(SIZES)
     assert counts[1] == {"get": 3}
     assert not bucket.proxy.counts()["requests"]
+
+
+def test_a_signal_ends_an_open_that_waits_for_the_storage(
+        job: Job, bucket: Any) -> None:
+    job.use(bucket)
+    bucket.put("f", b"late")
+    bucket.proxy.inject({"kind": "get", "fault": "stall"})
+    task = job.start("""cat data/f & read go; kill $!; wait $! || echo $?
+        read go; cat data/f""", "--refresh=1h")
+    acached.wait_for("the GET of the open", bucket.proxy.held)
+    print(file=task.stdin, flush=True)
+    assert task.stdout.readline() == "143\n"
+    bucket.proxy.clear()
+    assert job.finish(task, text="\n") == "late"
