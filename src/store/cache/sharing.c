@@ -405,7 +405,12 @@ void store_read_pool(struct store *s, struct store_pool_read *r,
 static int sharing_rekey(struct entry *e, int fd, struct pool_key key)
 {
 	struct stat st;
+	int rv;
 
+	if (!pool_key_is_set(key)) {
+		sharing_withdraw(e, (nlink_t)-1);
+		return 0;
+	}
 	if (fstat(fd, &st) < 0 || (uint64_t)st.st_size != e->size)
 		return -EIO;
 	if (pool_key_same(e->key, key) && sharing_is_named(e, &st))
@@ -417,6 +422,12 @@ static int sharing_rekey(struct entry *e, int fd, struct pool_key key)
 		e->is_ours |= st.st_nlink == 1;
 	}
 	sharing_set_key(e, key);
+	rv = sharing_add(e, fd);
+	if (rv != -EEXIST)
+		return rv;
+	/* The name may be that of a replaced file with the same bytes, or of
+	 * one that a quick reader has begun to fetch. */
+	pool_remove(e->dir->store->pool, key);
 	return sharing_add(e, fd);
 }
 
@@ -446,6 +457,6 @@ static ssize_t sharing_share_work(struct task *t)
 
 void store_share(struct store *s, struct store_req *req, store_done_fn done)
 {
-	assert(s->pool >= 0 && pool_key_is_set(req->key));
+	assert(s->pool >= 0);
 	store_submit(s, req, sharing_share_work, done);
 }

@@ -23,5 +23,6 @@ void store_read_pool(struct store *s, struct store_pool_read *r,
 		     store_done_fn done);
 
 /* Publishes the cached pages of `req->file` under `req->key`, which replaces
- * any earlier key.  The result is 0, or a code if the file stays private. */
+ * any earlier key.  A key of zeros only removes its name from the pool.  The
+ * result is 0, or a code if the file stays private. */
 void store_share(struct store *s, struct store_req *req, store_done_fn done);

@@ -20,6 +20,7 @@
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "runtime/system/io.h"
+#include "store/pool/pool_objects.h"
 
 #define ATTRIBUTE  "user.sums"
 #define PROBE      "probe"
@@ -215,7 +216,7 @@ int pool_adopt(int pool, struct pool_key key, int dir, const char *path)
 	return linkat(pool, name, dir, path, 0) < 0 ? -errno : 0;
 }
 
-int pool_add(int pool, struct pool_key key, int dir, const char *path)
+static int pool_link(int pool, struct pool_key key, int dir, const char *path)
 {
 	char name[POOL_PATH];
 
@@ -226,6 +227,15 @@ int pool_add(int pool, struct pool_key key, int dir, const char *path)
 		return -errno;
 	(void)mkdirat(pool, (char[]){ name[0], name[1], '\0' }, 0700);
 	return linkat(dir, path, pool, name, 0) < 0 ? -errno : 0;
+}
+
+int pool_add(int pool, struct pool_key key, int dir, const char *path)
+{
+	const int rv = pool_link(pool, key, dir, path);
+
+	if (!rv)
+		pool_objects_add(pool, key);
+	return rv;
 }
 
 bool pool_names(int pool, struct pool_key key, const struct stat *st)
@@ -244,6 +254,7 @@ void pool_remove(int pool, struct pool_key key)
 {
 	char name[POOL_PATH];
 
+	pool_objects_remove(pool, key);
 	pool_key_path(key, POOL_SUMS, name);
 	(void)unlinkat(pool, name, 0);
 	pool_key_path(key, "", name);

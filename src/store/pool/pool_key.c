@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "store/pool/pool_objects.h"
 
 enum { NAME_DIGITS = 30, SUBDIR_SHIFT = 56 };
 
@@ -21,6 +22,7 @@ struct pool_key pool_key_make(const char *name, const void *version,
 	const size_t name_size = strlen(name) + 1;
 	const size_t len = sizeof(size) + name_size + version_len;
 	uint64_t hash[SHA256_DIGEST_LENGTH / sizeof(uint64_t)] = { 0 };
+	uint8_t of_name[SHA256_DIGEST_LENGTH];
 	uint8_t *text = mem_alloc(len);
 
 	size = htobe64(size);
@@ -28,7 +30,10 @@ struct pool_key pool_key_make(const char *name, const void *version,
 	memcpy(text + sizeof(size), name, name_size);
 	if (version_len)
 		memcpy(text + sizeof(size) + name_size, version, version_len);
-	if (!SHA256(text, len, (uint8_t *)hash))
+	if (SHA256(text, len, (uint8_t *)hash) &&
+	    SHA256(text + sizeof(size), name_size, of_name))
+		memcpy(hash, of_name, (64 - POOL_OBJECT_SHIFT) / 8);
+	else
 		memset(hash, 0, sizeof(hash));
 	free(text);
 	return (struct pool_key){ be64toh(hash[0]), be64toh(hash[1]) };
