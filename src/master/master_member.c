@@ -75,6 +75,8 @@ static void on_applying(void *owner, const struct namespace *ns,
 		leftovers_applying(m->o.leftovers, ns, record);
 	if (replaced)
 		replaced_applying(replaced, record);
+	if (m->term && m->o.leftovers)
+		policy_updater_applying(&m->term->policy_updater, record);
 	if (record->type != JOURNAL_remove ||
 	    record->remove.what != REMOVE_ALL ||
 	    precheck_follow(ns, &record->remove.at, &v, NULL) ||

@@ -6,6 +6,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/persist/recover.h"
 #include "master/serve/serve.h"
 
 static struct namespace *tree(const struct term *t)
@@ -73,6 +74,16 @@ static const void *others_copy(struct other_files *o, const void *from,
 	return len ? memcpy(to, from, len) : NULL;
 }
 
+/* Whether the info looks like that of a stored object, although the storage has
+ * not confirmed it.  A job's worker would share its bytes under that name. */
+static bool is_doubtful(const struct term *t, const struct inode_view *v,
+			const struct file_info *f)
+{
+	return t->o.leftovers && !f->staged.draft && !f->changing &&
+	       (v->persistence != PERSISTED ||
+		recover_doubts_version(tree(t), v->id));
+}
+
 static void others_add(struct term *t, struct other_files *o, uint64_t id)
 {
 	uint32_t *holders = &o->holders[o->n * FILE_HOLDERS];
@@ -82,7 +93,8 @@ static void others_add(struct term *t, struct other_files *o, uint64_t id)
 	struct inode_view v;
 
 	if (namespace_get(tree(t), id, &v) || v.id != v.file_id ||
-	    !S_ISREG(v.mode) || namespace_locate(tree(t), &v, f, &strings))
+	    !S_ISREG(v.mode) || namespace_locate(tree(t), &v, f, &strings) ||
+	    is_doubtful(t, &v, f))
 		return;
 	f->rules = rules_of(t, &v);
 	duplicates_find(&t->duplicates, &v, f, duplicates);

@@ -11,9 +11,11 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 
 #include "base/backoff.h"
 #include "base/mem.h"
+#include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/policy/rules.h"
 #include "master/workers/slot_set.h"
 
@@ -274,6 +276,28 @@ void policy_updater_moved(struct policy_updater *u, uint64_t id)
 	if (!u->stopped && list_empty(&u->notify.link))
 		loop_timer_start(u->loop, &u->notify, NOTIFY_MS, on_notify);
 	schedule_slice(u);
+}
+
+/* The workers of an uploaded draft need no hint, since they release it. */
+void policy_updater_applying(struct policy_updater *u,
+			     const struct journal_record *record)
+{
+	const schema_persist_op_end_array *ends = &record->persist.ends;
+	struct persist_op_view op;
+	struct inode_view v;
+
+	for (size_t i = 0; record->type == JOURNAL_persist && i < ends->n;
+	     i++) {
+		if (!persist_ops_get(tree(u), ends->at[i].step, &op) ||
+		    op.staged.draft || namespace_get_ino(tree(u), op.ino, &v))
+			continue;
+		if (S_ISREG(v.mode)) {
+			queue_for_holders(u, v.file_id);
+		} else if (op.kind == PERSIST_OP_MOVE) {
+			subtree_queue_add(&u->changed, v.id);
+			schedule_slice(u);
+		}
+	}
 }
 
 /* ---- registrations and reports ---- */

@@ -53,6 +53,11 @@ void policy_updater_close(struct policy_updater *u);
 void policy_updater_changed(struct policy_updater *u, uint64_t id);
 /* Call when a rename has given them other policies. */
 void policy_updater_moved(struct policy_updater *u, uint64_t id);
+/* A job's leader calls this before it applies a record.  If files get other
+ * paths or versions in their storage, their holders get an update as a hint
+ * (worker/write/saves.h). */
+void policy_updater_applying(struct policy_updater *u,
+			     const struct journal_record *record);
 /* Call whenever a worker registers, with the policy version that it reports. */
 void policy_updater_registered(struct policy_updater *u, uint32_t worker,
 			       uint64_t version);
