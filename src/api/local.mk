@@ -54,6 +54,7 @@ libapi_a_SOURCES += %D%/job/job.h
 libapi_a_SOURCES += %D%/job/reply_cache.c
 libapi_a_SOURCES += %D%/job/mounting.c
 libapi_a_SOURCES += %D%/job/outgoing.c %D%/job/outgoing.h
+libapi_a_SOURCES += %D%/job/pool_check.c
 libapi_a_SOURCES += %D%/job/service.c %D%/job/service.h
 libapi_a_SOURCES += %D%/request/accounting.c %D%/request/accounting.h
 libapi_a_SOURCES += %D%/request/attempts.c %D%/request/attempts.h

@@ -12,6 +12,7 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/report/metrics.h"
+#include "store/cache/sharing.h"
 #include "worker/state.h"
 
 /* A write is retried for about a second if its space is about to be freed. */
@@ -26,6 +27,7 @@ struct fill_call {
 	const struct fill_request *req;
 	struct file *file;
 	struct file_wait info;
+	struct mount_wait mount;
 	struct store_req store;
 	struct timer retry;
 	unsigned retries;
@@ -106,6 +108,23 @@ static void fill_write(struct timer *t)
 	store_fill(c->w->env.store, &c->store, fill_on_written);
 }
 
+/* The gateway has compared the version of its response with the file's. */
+static void fill_on_mount(struct mount_wait *wait, struct open_mount *m,
+			  int code ATTR_UNUSED,
+			  const struct err *err ATTR_UNUSED)
+{
+	struct fill_call *c = container_of(wait, struct fill_call, mount);
+	const struct file *f = c->file;
+
+	if (m && !f->staged.draft && !f->changing && !f->replaced &&
+	    !f->dropped)
+		c->store.key =
+			mount_pool_key(m, f->path, &f->version, f->length);
+	if (m)
+		mount_put(m);
+	fill_write(&c->retry);
+}
+
 static void fill_count(const struct fill_call *c)
 {
 	const struct fill_request *req = c->req;
@@ -160,7 +179,11 @@ static void fill_on_info(struct file_wait *wait, int code,
 		.purpose = STORE_FOR_READ,
 		.rules = f->rules,
 	};
-	fill_write(&c->retry);
+	c->mount.done = fill_on_mount;
+	if (store_pool(env->store) >= 0)
+		mount_get(&c->w->mounts, &c->mount, f->mount);
+	else
+		fill_write(&c->retry);
 }
 
 void serve_fill(void *role, struct rpc_call *call, const void *request)

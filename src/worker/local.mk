@@ -95,6 +95,7 @@ libworker_a_SOURCES += %D%/write/draft_write.c
 libworker_a_SOURCES += %D%/write/draft_writer.c
 libworker_a_SOURCES += %D%/write/drafts.c %D%/write/drafts.h
 libworker_a_SOURCES += %D%/write/retention.c %D%/write/retention.h
+libworker_a_SOURCES += %D%/write/saves.c %D%/write/saves.h
 libworker_a_SOURCES += %D%/write/spill.c %D%/write/spill.h
 libworker_a_SOURCES += %D%/write/spill_edits.c
 libworker_a_SOURCES += %D%/write/spill_note.c %D%/write/spill_note.h

@@ -5,6 +5,7 @@
  * A policy is stored both in a file's metadata entry and with its cached bytes,
  * so both are updated.  The master lists only the files that are cached here.
  * The policies of other files are looked up again before their next fetch.
+ * In a job, it also lists the files whose paths or versions may have changed.
  */
 
 #include "worker/state.h"
@@ -31,5 +32,6 @@ void serve_heed(void *role, struct rpc_call *call, const void *request)
 		if (rules.pinned)
 			replicas_update_role(&w->replicas, req->ids.at[i]);
 	}
+	saves_note_moved(&w->drafts.saves, req->ids);
 	rpc_reply(call, &reply);
 }

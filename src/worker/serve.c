@@ -43,6 +43,17 @@ static void serve_drop(void *role, struct rpc_call *call, const void *request)
 	rpc_reply(call, &reply);
 }
 
+/* The leader asks about deleted and replaced files, but not unmounted ones. */
+static void forward_readers(void *role, struct rpc_call *call,
+			    const void *request)
+{
+	const struct readers_request *req = request;
+	struct worker *w = role;
+
+	saves_note_ended(&w->drafts.saves, req->ids);
+	serve_readers(&w->fetcher, call, req);
+}
+
 static uint64_t bytes_in(struct worker *w, uint64_t file, uint64_t at,
 			 uint64_t end)
 {
@@ -308,7 +319,6 @@ FORWARD(busy, replicas)
 FORWARD(describe_primary, replicas)
 FORWARD(check_primaries, replicas)
 FORWARD(drop_replicas, replicas)
-FORWARD(readers, fetcher)
 FORWARD(carry_out, executor)
 FORWARD(drafts_spare, drafts)
 FORWARD(drafts_lacking, drafts)

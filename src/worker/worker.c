@@ -137,6 +137,7 @@ static void on_store_changed(void *owner, uint64_t file, enum store_change what)
 	struct worker *w = owner;
 
 	history_note_store_change(&w->fetcher, file, what);
+	saves_note_change(&w->drafts.saves, file, what);
 	if (what == STORE_REMOVED)
 		in_use_note_uncached(&w->fetcher, file);
 }

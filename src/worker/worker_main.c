@@ -119,13 +119,20 @@ static void on_flush_status(void *owner, const struct stop_status *status)
 	role_delay_stop(p->env);
 }
 
+static void on_saves_finished(void *owner)
+{
+	struct worker_process *p = owner;
+
+	identity_note_stop(&p->self);
+	worker_stop(p->worker, on_stopped, p);
+}
+
 static void on_flushed(void *owner)
 {
 	struct worker_process *p = owner;
 
 	p->flush = NULL;
-	identity_note_stop(&p->self);
-	worker_stop(p->worker, on_stopped, p);
+	saves_finish(&p->worker->drafts.saves, on_saves_finished, p);
 }
 
 static void begin_to_stop(struct worker_process *p)

@@ -1,6 +1,6 @@
 /*
  * Reads an object that is new to the cache with one request to the storage,
- * under a claim (wire/objects.h).
+ * under a claim (wire/objects.h), unless another job has it (pool_check.c).
  *
  * The request is widened to whole pages.  The client gets its part as it
  * arrives, but a short object with a checksum is verified first.  When the
@@ -304,6 +304,7 @@ static void first_end_claim(struct job_first *f, bool refused)
 
 	assert(f->cache != CACHE_DONE);
 	f->cache = CACHE_DONE;
+	job_pool_release(f->job);
 	report.refused = refused;
 	report.ends = true;
 	api_request_run(f->req, client_report_claim(&report), first_on_ended);
@@ -320,6 +321,7 @@ static void first_release_claim(struct job_first *f)
 {
 	struct report_claim_request report = first_report(f);
 
+	job_pool_release(f->job);
 	f->is_released = report.ends = true;
 	api_request_run(f->req, client_report_claim(&report),
 			first_on_released);
@@ -787,6 +789,22 @@ static void first_free(void *first)
 	free(f);
 }
 
+static void first_on_checked(struct job_request *j, bool is_cached)
+{
+	struct job_first *f = j->first;
+
+	if (is_cached) {
+		first_end_claim(f, false);
+		job_cached_ask(j);
+		api_request_release(f->req);
+		return;
+	}
+	f->is_receiving = true;
+	j->forwarded_ms = job_clock_ms(j);
+	loop_timer_start(f->req->api->loop, &f->limit, WAIT_MS, first_on_limit);
+	s3_relay_submit(j->bucket->relay, &f->request);
+}
+
 void job_first_read(struct job_request *j, uint64_t claim)
 {
 	struct job_first *f = j->first = mem_alloc(sizeof(*f));
@@ -801,7 +819,6 @@ void job_first_read(struct job_request *j, uint64_t claim)
 	f->req = req;
 	f->claim = claim;
 	f->body.shared = j->shared;
-	f->is_receiving = true;
 	list_init(&f->step.link);
 	list_init(&f->tick.link);
 	api_request_defer(req, first_free, f);
@@ -830,9 +847,7 @@ void job_first_read(struct job_request *j, uint64_t claim)
 		.payload = j->keys.access_key ? S3_EMPTY_SHA256 : NULL,
 		.keys = j->keys.access_key ? &j->keys : NULL,
 	};
-	j->forwarded_ms = job_clock_ms(j);
 	j->shared->report->filling++;
 	api_request_hold(req);
-	loop_timer_start(req->api->loop, &f->limit, WAIT_MS, first_on_limit);
-	s3_relay_submit(j->bucket->relay, &f->request);
+	job_pool_check(j, from, to, first_on_checked);
 }

@@ -12,6 +12,7 @@
 
 #include "api/s3/s3.h"
 #include "launch/job_s3.h"
+#include "ufs/identity.h"
 #include "ufs/s3/s3_relay.h"
 
 /* A storage of --ufs.  The cache has its keys there, and not in JOB_S3_ROOT. */
@@ -33,6 +34,7 @@ struct job_shared {
 	size_t n_views;
 	struct job_s3_report *report;
 	struct job_known *known;
+	struct job_pool *pool; /* NULL unless the job shares its files */
 };
 
 /* Each loop has its own. */
@@ -40,6 +42,7 @@ struct job_bucket {
 	struct job_bucket *next;
 	char *name;
 	struct s3_relay *relay;
+	struct ufs_identity identity;
 	enum job_mount { JOB_UNMOUNTED, JOB_MOUNTED, JOB_MOUNT_PAYS } mount;
 	/* The ends of the pauses of first_read.c: for all, and for HEADs. */
 	uint64_t claims_from_ms, head_claims_from_ms;
@@ -62,6 +65,7 @@ struct job_request {
 		uint64_t offset, len, length;
 	} read;
 	struct job_first *first;
+	struct job_pool_check *pool_check;
 	struct job_persist *persist;
 	struct job_outdate *outdate;
 	uint64_t forwarded_ms;
@@ -157,6 +161,20 @@ bool job_cached_select(struct job_request *j, schema_bytes headers,
 		       uint64_t length);
 /* Counts the response to j->read, and adds its headers. */
 void job_cached_begin(struct api_request *req);
+
+/* ---- pool_check.c ---- */
+
+typedef void (*job_pool_fn)(struct job_request *j, bool is_cached);
+
+/* Returns NULL if the job shares no files. */
+struct job_pool *job_pool_open(const char *state_dir);
+/* Guesses whether another job has cached the object.  `done` may be called at
+ * once.  Other jobs wait for the bytes from `from` up to `to`, until the caller
+ * releases them, which it may do repeatedly.  It holds the request until then.
+ */
+void job_pool_check(struct job_request *j, uint64_t from, uint64_t to,
+		    job_pool_fn done);
+void job_pool_release(struct job_request *j);
 
 /* ---- first_read.c ---- */
 

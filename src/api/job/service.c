@@ -204,6 +204,9 @@ static int job_find_bucket(struct job_gateway *g, struct job_request *j)
 	b->next = g->buckets;
 	b->name = mem_str(name);
 	b->relay = relay;
+	ufs_identity_init(&b->identity,
+			  api_request_printf(&j->s3.base, "s3://%s", name),
+			  env.options, env.n_options);
 	list_init(&b->mounting);
 	j->bucket = g->buckets = b;
 	return 0;
@@ -387,6 +390,7 @@ static void *job_open(struct api *api, const struct http *server,
 	g = job_share(NULL, api);
 	g->shared->report = report;
 	g->shared->known = job_known_new();
+	g->shared->pool = job_pool_open(api->env->state_dir);
 	job_read_variable(g->shared);
 	return g;
 }

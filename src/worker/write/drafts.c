@@ -320,6 +320,8 @@ static void on_ended(struct store_draft_req *req, int code)
 
 	drafts->ending--;
 	draft_shares_update(drafts, req->draft);
+	if (req->file)
+		saves_add(&drafts->saves, req->file);
 	if (req->file && req->rules.pinned)
 		drafts->o.pinned(drafts->o.owner, req->file);
 	draft_changes_progress(drafts, true);
@@ -584,6 +586,7 @@ void drafts_heartbeat(struct drafts *drafts)
 	close_abandoned(drafts);
 	draft_retention_heartbeat(drafts);
 	draft_shares_heartbeat(drafts);
+	saves_heartbeat(&drafts->saves);
 }
 
 void drafts_init(struct drafts *drafts, struct worker_env *env,
@@ -598,6 +601,7 @@ void drafts_init(struct drafts *drafts, struct worker_env *env,
 	drafts->fetcher = o->fetcher;
 	drafts->o = *o;
 	draft_retention_init(drafts);
+	saves_init(&drafts->saves, env, o->mounts);
 	list_init(&drafts->open);
 	list_init(&drafts->writer_timeout.link);
 	list_init(&drafts->leaving);
@@ -629,4 +633,5 @@ void drafts_close(struct drafts *drafts)
 	draft_shares_close(drafts);
 	spills_close(drafts);
 	draft_retention_close(drafts);
+	saves_close(&drafts->saves);
 }

@@ -9,6 +9,7 @@
  *	draft_base.h    reading the content that a draft starts from
  *	draft_shares.h  the limit on the space of one mount's drafts
  *	retention.h     garbage collection of drafts
+ *	saves.h         sharing persisted files with other jobs
  *	spill.h         uploading a draft that is larger than the cache
  *
  * Only drafts_drop() removes a draft.  Runs on the worker's loop.
@@ -19,6 +20,7 @@
 #include "worker/fetch/fetcher.h"
 #include "worker/write/draft_shares.h"
 #include "worker/write/retention.h"
+#include "worker/write/saves.h"
 #include "worker/write/spill.h"
 
 struct drafts_options {
@@ -63,6 +65,7 @@ struct drafts {
 	struct draft_shares shares;
 	struct spills spills;
 	struct draft_retention retention;
+	struct saves saves;
 	uint64_t writer_ms; /* when a writer last used or closed a draft */
 	bool evacuating;    /* Replies ask writers to move to other workers. */
 	bool stopped;

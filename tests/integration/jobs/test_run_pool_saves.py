@@ -1,0 +1,235 @@
+"""Jobs share checkpoints, and the objects that they read through --s3."""
+
+import collections
+import contextlib
+import os
+import random
+import signal
+import subprocess
+import threading
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+import acached
+import pytest
+import s3_job
+from amazon_s3 import AmazonS3, Request
+
+MIB = 1 << 20
+DATA = random.Random(1).randbytes(18 * MIB)
+MODEL = DATA[:2 * MIB + 5]
+OBJECTS = {"tiny": b"1", "a b/%41+é": DATA[1:300_000], "model": MODEL,
+           "long": DATA}
+PERSIST = '"$0" fs persist / >&2'
+# Each script leaves a copy of $M at d/model.
+SAVES = {
+    "plain": "mkdir d; cp $M d/model",
+    "synced": "mkdir d; dd if=$M of=d/model bs=1M conv=fsync",
+    "synced in parts": "mkdir d; dd if=$M of=d/model bs=1M oflag=sync",
+    "out of order": "mkdir d; (printf x; tail -c+2 $M; "
+                    "dd if=$M of=d/model count=1 conv=notrunc) > d/model",
+    "renamed": "mkdir t; cp $M t/t; mv t/t t/model; mv t d",
+    "file renamed later": f"mkdir d; cp $M t; {PERSIST}; mv t d/model",
+    "directory renamed later": f"mkdir t; cp $M t/model; {PERSIST}; mv t d",
+    "replaced": f"mkdir d; tr a b < $M > d/model; {PERSIST}; cp $M d/model",
+    "appended": f"mkdir d; head -c9 $M > d/model; {PERSIST}; "
+                "tail -c+10 $M >> d/model",
+}
+
+
+class Node:
+    def __init__(self, program: str, home: Path, s3: AmazonS3) -> None:
+        self.program, self.home, self.s3 = program, home, s3
+        self.env = s3_job.environment(home, s3.endpoint)
+        self.env["M"] = str(home / "model")
+        (home / "model").write_bytes(MODEL)
+
+    def run(self, prefix: str, script: str) -> bytes:
+        """Jobs with different prefixes never inherit each other's files."""
+        return subprocess.check_output(
+            [self.program, "run", "--cache-dir=cache", "--cache-size=500M",
+             "--ufs", f"s3://bucket/{prefix}", "mnt", "--", "sh", "-ec",
+             f"cd mnt; {script}", self.program], cwd=self.home, env=self.env)
+
+    def start(self, *options: str) -> s3_job.S3Job:
+        return s3_job.S3Job(self.program, self.home, self.env, options)
+
+    def job(self, *options: str) -> contextlib.AbstractContextManager:
+        return s3_job.running(self.start(*options))
+
+    def take_requests(self) -> collections.Counter:
+        requests, self.s3.requests = self.s3.requests, []
+        return collections.Counter(q.operation for q in requests)
+
+    def pooled(self) -> set[Path]:
+        return set(self.home.glob("cache/*/objects-1/??/" + "?" * 30))
+
+    def await_new_key(self, old: set[Path]) -> set[Path]:
+        """Waits until the pool has only one large file, under a new key."""
+        def is_done() -> bool:
+            now = list(self.pooled())
+            return (len(now) == 1 and now[0] not in old and
+                    now[0].with_suffix(".sums").exists())
+        acached.wait_for("the new key", is_done)
+        return self.pooled()
+
+
+@pytest.fixture
+def node(program: str, workdir: str) -> Iterator[Node]:
+    with AmazonS3() as s3:
+        s3.put("out/", b"")
+        yield Node(program, Path(workdir), s3)
+
+
+def put_objects(node: Node) -> str:
+    """Returns a script that prints them."""
+    for name, data in OBJECTS.items():
+        node.s3.put(f"in/{name}", data)
+    return "cat " + " ".join(f"'{name}'" for name in OBJECTS)
+
+
+def read_objects(job: s3_job.S3Job) -> None:
+    for name, data in OBJECTS.items():
+        assert job.read("bucket", f"in/{name}") == data
+
+
+def test_a_mountpoint_finds_what_a_gateway_has_read(node: Node) -> None:
+    script = put_objects(node)
+    with node.job() as job:
+        read_objects(job)
+    assert set(node.take_requests()) == {"get"}
+    assert node.run("in", script) == b"".join(OBJECTS.values())
+    assert not node.take_requests()["get"]
+
+
+def test_a_gateway_finds_what_a_mountpoint_has_read(node: Node) -> None:
+    node.run("in", put_objects(node))
+    node.take_requests()
+    with node.job() as job:
+        read_objects(job)
+        assert node.take_requests() == {"head": len(OBJECTS)}
+
+
+def test_gateways_share_ranges_but_not_old_versions(node: Node) -> None:
+    ranges = {"0-9": DATA[:10], "-10": DATA[-10:],
+              "9000000-9299999": DATA[9_000_000:9_300_000]}
+    for key in ranges:
+        node.s3.put(key, DATA)
+    node.s3.put("replaced", b"old")
+    node.s3.put("collected", b"12345")
+    with node.job() as second:
+        with node.job() as first:
+            assert first.read("bucket", "replaced") == b"old"
+            assert first.read("bucket", "collected") == b"12345"
+            for key, data in ranges.items():
+                assert first.read("bucket", key, Range=f"bytes={key}") == data
+        assert node.take_requests() == {"get": 5}
+        for key, data in ranges.items():
+            assert second.read("bucket", key, Range=f"bytes={key}") == data
+            assert node.take_requests() == {"head": 1}, key
+        next(p for p in node.pooled() if p.stat().st_size == 5).unlink()
+        assert second.read("bucket", "collected") == b"12345"
+        assert node.take_requests() == {"get": 1}
+        node.s3.put("replaced", b"new")
+        assert second.read("bucket", "replaced") == b"new"
+
+
+def test_a_sweep_of_gateways_fetches_one_copy(node: Node) -> None:
+    objects = {str(i): DATA[i:i + 50_000] for i in range(40)}
+    for key, data in objects.items():
+        node.s3.put(key, data)
+    jobs = [node.start() for _ in range(3)]
+    with s3_job.running(*jobs), ThreadPoolExecutor(3) as threads:
+        for key, data in objects.items():
+            reads = [threads.submit(job.read, "bucket", key) for job in jobs]
+            assert all(read.result() == data for read in reads)
+    requests = node.take_requests()
+    assert requests["get"] <= 1.1 * len(objects)
+    assert requests.total() <= 3.1 * len(objects)
+
+
+def test_a_frozen_gateway_does_not_stop_another(node: Node) -> None:
+    arrived, thawed = threading.Event(), threading.Event()
+
+    def hold_first(_: Request) -> None:
+        if not arrived.is_set():
+            arrived.set()
+            thawed.wait(acached.PATIENCE_S)
+
+    node.s3.put("k", MODEL)
+    with node.job() as a, node.job() as b, ThreadPoolExecutor() as threads:
+        node.s3.before = hold_first
+        held = threads.submit(a.read, "bucket", "k")
+        assert arrived.wait(acached.PATIENCE_S)
+        frozen = acached.marked(a.mark)
+        try:
+            for pid in frozen:
+                os.kill(pid, signal.SIGSTOP)
+            assert b.read("bucket", "k") == MODEL
+        finally:
+            for pid in frozen:
+                os.kill(pid, signal.SIGCONT)
+            thawed.set()
+        assert held.result() == MODEL
+
+
+@pytest.mark.parametrize("how", SAVES)
+def test_a_save_just_before_the_exit_is_shared(node: Node, how: str) -> None:
+    node.run("out", SAVES[how])
+    node.take_requests()
+    assert node.run("out/d", "cat model") == MODEL
+    assert not node.take_requests()["get"]
+    assert len(node.pooled()) == 1
+
+
+def test_the_key_follows_a_running_writer(node: Node) -> None:
+    out, keys = node.home / "out", set()
+
+    def check(name: str, data: bytes) -> None:
+        writer.s3.list_objects_v2(Bucket="bucket")  # This persists all.
+        keys.update(node.await_new_key(keys))
+        assert reader.read("bucket", f"out/{name}") == data
+        assert not node.take_requests()["get"]
+
+    with (node.job("--ufs", "s3://bucket/out", "out") as writer,
+          node.job("--s3-max-age=0") as reader):
+        (out / "t").mkdir()
+        (out / "t/t").write_bytes(MODEL)
+        check("t/t", MODEL)
+        (out / "t/t").rename(out / "t/model")
+        check("t/model", MODEL)
+        (out / "t").rename(out / "d")
+        check("d/model", MODEL)
+        with open(node.pooled().pop(), "rb") as shared:
+            with open(out / "d/model", "r+b") as f:
+                f.write(b"edit")
+                f.truncate(2 * MIB)
+            check("d/model", b"edit" + MODEL[4:2 * MIB])
+            assert shared.read() == MODEL
+        (out / "d/model").unlink()
+        acached.wait_for("an empty pool", lambda: not node.pooled())
+
+
+@pytest.mark.parametrize("rename", ["mkdir d; mv t/model d", "mv t d"])
+def test_a_rename_of_foreign_bytes_gives_ours_no_key(node: Node,
+                                                     rename: str) -> None:
+    def replace(key: str) -> None:
+        if key == "out/trigger":
+            node.s3.put("out/t/model", MODEL[::-1])
+
+    node.s3.changed = replace
+    node.run("out", f"mkdir t; cp $M t/model; {PERSIST}; : > trigger; "
+                    f"{PERSIST}; {rename}")
+    assert node.run("out/d", "cat model") == node.s3.get("out/d/model")
+
+
+def test_deleted_checkpoints_leave_the_disk(node: Node) -> None:
+    def copies() -> int:
+        stats = [p.stat() for p in node.home.glob("cache/**/*") if p.is_file()]
+        return len({s.st_ino for s in stats if s.st_size == len(MODEL)})
+
+    node.run("out", f"mkdir d; tee a b c < $M > d/d; {PERSIST}; rm a")
+    assert len(node.pooled()) == copies() == 3
+    node.run("out", "rm -r b d")
+    assert len(node.pooled()) == copies() == 1
