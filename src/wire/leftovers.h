@@ -24,3 +24,7 @@
 
 /* Another one.  The reply is `done` if no mount has an unpersisted change. */
 #define RESET_CHECK_PERSISTED 112
+
+/* Another one, for a job that has ended and is persisted.  No draft is retained
+ * for readers any more, so that all can become cached files at once. */
+#define RESET_RELEASE_DRAFTS 120

@@ -196,7 +196,14 @@ bool replaced_holds(const struct replaced *r, const struct persist_op_view *op,
 
 bool replaced_is_in(const struct replaced *r, uint64_t draft)
 {
-	return map_get(&r->drafts, draft) != NULL;
+	return !r->releases_drafts && map_get(&r->drafts, draft) != NULL;
+}
+
+void replaced_release_drafts(struct replaced *r)
+{
+	r->releases_drafts = true;
+	if (r->drafts.used)
+		reclaimable_notify_all(r->reclaimable);
 }
 
 const struct file_info *replaced_get(const struct replaced *r, uint64_t id)

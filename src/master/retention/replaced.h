@@ -61,6 +61,7 @@ struct replaced {
 	unsigned loads;     /* calls in flight */
 	uint64_t crowded_until_ms;
 	uint64_t keep_until_ms; /* No version is forgotten before then. */
+	bool releases_drafts;
 	bool stopped;
 };
 
@@ -90,6 +91,8 @@ void replaced_crowded(struct replaced *r);
 /* Returns the version's location, valid for this loop iteration; NULL if it is
  * not remembered. */
 const struct file_info *replaced_get(const struct replaced *r, uint64_t id);
+/* No reader is left, so replaced versions no longer retain their drafts. */
+void replaced_release_drafts(struct replaced *r);
 /* Likewise for the entry that it belonged to.  That is known for at least
  * ENDED_RECENT_MS: a snapshot learns only later that it needs a ticket. */
 const struct former_entry *replaced_entry(const struct replaced *r,

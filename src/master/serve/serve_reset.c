@@ -106,6 +106,11 @@ void serve_reset(void *role, struct rpc_call *call, const void *req)
 		rpc_reply(call, &(struct reset_reply){ done });
 		return;
 	}
+	if (r.reset.step == RESET_RELEASE_DRAFTS) {
+		replaced_release_drafts(&t->retention.replaced);
+		rpc_reply(call, &(struct reset_reply){ true });
+		return;
+	}
 	/* These compare the storage with entries that are about to go. */
 	syncer_stop(&t->syncer);
 	listing_stop_all(&t->loader);

@@ -461,6 +461,10 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 		persisted = keeper_finish_writes(k);
 		if (persisted && k->plan->is_master)
 			keeper_check(k, keeper_check_losses(k));
+		if (persisted && k->plan->is_master && k->o->writable)
+			(void)cli_call(&k->cli,
+				       client_reset(RESET_RELEASE_DRAFTS), NULL,
+				       NULL);
 		keeper_barrier(k, meeting_drain);
 	}
 	keeper_check(k, keeper_stop_mountpoints(k));
