@@ -2,12 +2,14 @@
 
 import collections
 import contextlib
+import itertools
 import os
 import random
+import shutil
 import signal
 import subprocess
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
@@ -33,6 +35,8 @@ SAVES = {
     "file renamed later": f"mkdir d; cp $M t; {PERSIST}; mv t d/model",
     "directory renamed later": f"mkdir t; cp $M t/model; {PERSIST}; mv t d",
     "replaced": f"mkdir d; tr a b < $M > d/model; {PERSIST}; cp $M d/model",
+    "linked": f"mkdir d; cp $M t; {PERSIST}; ln t d/model; rm t",
+    "mode changed": f"mkdir d; cp $M d/model; {PERSIST}; chmod 400 d/model",
     "appended": f"mkdir d; head -c9 $M > d/model; {PERSIST}; "
                 "tail -c+10 $M >> d/model",
 }
@@ -70,7 +74,8 @@ class Node:
         def is_done() -> bool:
             now = list(self.pooled())
             return (len(now) == 1 and now[0] not in old and
-                    now[0].with_suffix(".sums").exists())
+                    any(p.stat().st_size for p in
+                        now[0].parent.glob(now[0].name + ".sums")))
         acached.wait_for("the new key", is_done)
         return self.pooled()
 
@@ -174,6 +179,36 @@ def test_a_frozen_gateway_does_not_stop_another(node: Node) -> None:
         assert held.result() == MODEL
 
 
+@pytest.mark.full
+def test_a_hit_leaves_the_next_reads_to_the_workers(
+        node: Node, make_hosts: Callable) -> None:
+    hosts, sizes = make_hosts(2), set(range(1, 50))
+
+    def read(*keys: int) -> collections.Counter:
+        jobs = [s3_job.S3Job(
+            node.program, node.home, s3_job.environment(node.home, s3.endpoint),
+            ["--job=j", "--size=2", f"--rank={i}", f"--cache-dir={cache}"],
+            hosts[i].argv([])) for i, cache in enumerate(["cache", "other"])]
+        with s3_job.running(*jobs) as job:
+            urls = [job.s3.generate_presigned_url(
+                "get_object", {"Bucket": "bucket", "Key": str(key)})
+                for key in keys]
+            assert subprocess.check_output(hosts[0].argv(
+                ["curl", "-sf", "--noproxy", "*", *urls])) == b"".join(
+                    DATA[:key] for key in keys)
+        return node.take_requests()
+
+    with AmazonS3(host=hosts.gateway) as s3:
+        node.s3 = s3
+        for size in *sizes, 50:
+            s3.put(str(size), DATA[:size])
+        assert read(*sizes) == {"get": len(sizes)}
+        for worker in list(node.home.glob("*/*/*/worker")):
+            shutil.rmtree(worker.parent)
+        here = {path.stat().st_size for path in node.pooled()}
+        assert read(min(here), *list(sizes - here)[:4], 50)["head"] == 5
+
+
 @pytest.mark.parametrize("how", SAVES)
 def test_a_save_just_before_the_exit_is_shared(node: Node, how: str) -> None:
     node.run("out", SAVES[how])
@@ -181,6 +216,22 @@ def test_a_save_just_before_the_exit_is_shared(node: Node, how: str) -> None:
     assert node.run("out/d", "cat model") == MODEL
     assert not node.take_requests()["get"]
     assert len(node.pooled()) == 1
+
+
+@pytest.mark.full
+def test_many_files_are_renamed_and_deleted(node: Node) -> None:
+    node.run("out", f"mkdir t u; split -n 400 $M t/; split -n 200 $M u/; "
+                    f"{PERSIST}; mv t d; rm -r u")
+    assert node.run("out/d", "LC_ALL=C; cat *") == MODEL
+    assert not node.take_requests()["get"]
+    assert len(node.pooled()) == 400
+
+
+def test_a_save_with_the_same_etag_stays_shared(node: Node) -> None:
+    node.s3.numbers = itertools.repeat(1)
+    node.run("out", f"mkdir d; cp $M d/model; {PERSIST}; cp $M d/model")
+    assert node.run("out/d", "cat model") == MODEL
+    assert not node.take_requests()["get"]
 
 
 def test_the_key_follows_a_running_writer(node: Node) -> None:
