@@ -12,6 +12,7 @@
 #include "store/pool/pool_objects.h"
 
 #include <fcntl.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/defs.h"
@@ -90,11 +91,12 @@ void pool_objects_remove(int pool, struct pool_key key)
 static bool slot_has_file(int pool, struct pool_key slot, struct pool_key key)
 {
 	char path[POOL_PATH];
+	struct stat st;
 
 	if (pool_key_object(slot) != pool_key_object(key))
 		return false;
 	pool_key_path(slot, "", path);
-	return faccessat(pool, path, F_OK, 0) == 0;
+	return fstatat(pool, path, &st, 0) == 0;
 }
 
 bool pool_objects_has(int pool, struct pool_key key)
