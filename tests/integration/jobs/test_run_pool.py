@@ -231,7 +231,10 @@ def test_an_edit_leaves_the_shared_file_alone(node):
     data_set(node.s3, [KIB, 2 * MIB])
     reader = node.launch(storage(), epoch() + "echo; read line")
     assert reader.stdout.readline()
-    before = {path: path.read_bytes() for path in node.pool_files()}
+    # The names in the pool go when the objects are replaced.
+    before = {path: path.read_bytes()
+              for path in node.cache.glob("*/*/worker/cache/**/*")
+              if any(map(path.samefile, node.pool_files()))}
     node.sh("--ufs s3://bucket/sets/a data", epoch() + """for f in data/*; do
         echo x | dd of=$f conv=notrunc; echo y >>$f; truncate -s 9 $f; done""")
     assert len(before) == 2
