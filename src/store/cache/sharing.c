@@ -55,6 +55,19 @@ void sharing_close(struct store *s)
 		close(s->pool);
 }
 
+struct pool_key store_file_key(struct store *s, uint64_t file)
+{
+	struct pool_key key = { 0 };
+	const struct entry *e;
+
+	mutex_lock(&s->mutex);
+	e = map_get(&s->files, file);
+	if (e)
+		key = e->key;
+	mutex_unlock(&s->mutex);
+	return key;
+}
+
 int store_pool(const struct store *s)
 {
 	return s->pool;

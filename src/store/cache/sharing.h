@@ -9,6 +9,9 @@
 #include "store/pool/pool.h"
 #include "store/store.h"
 
+/* Returns the key under which a cached file is shared, or zeros. */
+struct pool_key store_file_key(struct store *s, uint64_t file);
+
 /* Returns the descriptor of the store's pool, or -1 if it has none.  The calls
  * below need a pool. */
 int store_pool(const struct store *s);
