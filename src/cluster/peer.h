@@ -55,6 +55,7 @@ struct peer {
 	/* Maintained by struct peer_set. */
 	struct list link;
 	bool live, restarting;
+	uint32_t pool; /* enum worker_pool */
 	struct failure_domain domain;
 	uint64_t weight, hash; /* see worker_entry_hash() */
 	unsigned asked; /* this process's block calls in flight to the worker */

@@ -48,6 +48,7 @@ static void learn_peer(struct peer_set *s, const struct worker_info *info)
 	s->digest += p->hash;
 	p->live = info->live;
 	p->restarting = info->restarting;
+	p->pool = info->pool;
 	p->weight = info->capacity;
 	p->domain.host = placement_label(info->host.ptr, info->host.len);
 	p->domain.zone = placement_label(info->zone.ptr, info->zone.len);

@@ -35,6 +35,8 @@ uint64_t worker_entry_hash(const struct worker_info *info)
 	 */
 	if (info->zone.len)
 		h = hash_text(h, info->zone);
+	if (info->pool) /* The same goes for releases up to 0.7.0. */
+		h = hash_number(h, info->pool);
 	for (size_t i = 0; i < info->addresses.n; i++)
 		h = hash_text(h, info->addresses.at[i]);
 	return h;
@@ -65,6 +67,7 @@ static struct worker_info copy_info(const struct worker_info *from)
 		.changed = from->changed,
 		.restart_ms = from->restart_ms,
 		.restarting = from->restarting && !from->live,
+		.pool = from->pool,
 	};
 }
 

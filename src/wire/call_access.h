@@ -171,6 +171,11 @@ enum {
 /* The call of a worker that cannot reach a storage. */
 #define CALL_ACCESS_storage_read BY_WORKER
 
+/* Calls about the pools of a job's nodes. */
+#define CALL_ACCESS_pool_list BY_WORKER
+#define CALL_ACCESS_pool_find BY_WORKER
+#define CALL_ACCESS_pool_read BY_WORKER
+
 /* Calls about local replicas. */
 #define CALL_ACCESS_describe_primary BY_WORKER
 #define CALL_ACCESS_check_primaries  BY_WORKER

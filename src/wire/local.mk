@@ -41,6 +41,7 @@ libwire_a_SOURCES += %D%/mounts.h
 libwire_a_SOURCES += %D%/path_list.c %D%/path_list.h
 libwire_a_SOURCES += %D%/policies.h
 libwire_a_SOURCES += %D%/objects.h
+libwire_a_SOURCES += %D%/pool_calls.h
 libwire_a_SOURCES += %D%/preload.h
 libwire_a_SOURCES += %D%/registration.h
 libwire_a_SOURCES += %D%/statistics.h

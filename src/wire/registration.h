@@ -20,7 +20,8 @@
  * Only replies for block placement have the fields from `changed` to
  * `restarting`.  `changed` is the epoch of the entry's last change.
  * `restarting` means that the worker is not live, but remains the home of its
- * blocks, for at most `restart_ms`. */
+ * blocks, for at most `restart_ms`.  They also have `pool`, an enum
+ * worker_pool. */
 #define WORKER_INFO(F)            \
 	F(u32, id)                \
 	F(str_array, addresses)   \
@@ -35,7 +36,8 @@
 	F(u64, changed)           \
 	F(u64, restart_ms)        \
 	F(bool, restarting)       \
-	F(str, zone)
+	F(str, zone)              \
+	F(u32, pool)
 
 /*
  * Registers a worker with the leader.
@@ -45,7 +47,7 @@
  *   the same worker id.
  * - `life`: a random number that identifies this run of the worker process.
  * - `holds`: the worker also sends block reports to followers.
- * - `node`, `restart_ms`, `zone`: see WORKER_INFO.
+ * - `node`, `restart_ms`, `zone`, `pool`: see WORKER_INFO.
  * - `weight`: the weight that the worker has in its own copy of the set, or 0.
  * - `policy_version`: from the last heartbeat reply to this run, or 0.
  * - `place`, `former_place`, `run`: see worker/identity.h; 0 up to release
@@ -76,7 +78,8 @@
 	F(u64, former_place)       \
 	F(u64, run)                \
 	F(u64, deferred_ms)        \
-	F(str, zone)
+	F(str, zone)               \
+	F(u32, pool)
 #define REGISTER_WORKER_REPLY(F) \
 	F(u32, id)               \
 	F(u64, epoch)            \
@@ -117,7 +120,7 @@
  * `activity` has the worker's counters, by enum activity_counter.
  * `mount_samples` has some of the mounts whose numbers have changed.
  * `unknown_mounts` lists cached files, and `file_mounts` in the reply has the
- * mount of each, or 0.
+ * mount of each, or 0.  For `pool`, see WORKER_INFO.
  */
 #define HEARTBEAT_REQUEST(F)                   \
 	F(u32, worker)                         \
@@ -138,7 +141,8 @@
 	F(mount_sample_array, mount_samples)   \
 	F(u64_array, unknown_mounts)           \
 	F(storage_fault_array, storage_faults) \
-	F(throttled_mount_array, throttled)
+	F(throttled_mount_array, throttled)    \
+	F(u32, pool)
 /* `format` is the cluster's (wire/format.h), or 0 up to release 0.3.0. */
 #define HEARTBEAT_REPLY(F)      \
 	F(u64, epoch)           \

@@ -395,9 +395,11 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 #define LOST_REPLICA UINT32_MAX
 
 /* Asks the home of a file's first block what the caller needs to make a local
- * replica.  Fails with -ENOENT unless the home has cached some of the file. */
+ * replica.  Fails with -ENOENT unless the home has cached some of the file.
+ * The key is the one that the file has in the home's pool, or zeros. */
 #define DESCRIBE_PRIMARY_REQUEST(F) F(u64, id)
-#define DESCRIBE_PRIMARY_REPLY(F)   F(file_info, file)
+#define DESCRIBE_PRIMARY_REPLY(F) \
+	F(file_info, file) F(u64, key_high) F(u64, key_low)
 
 /* Asks that home whether local replicas are still allowed.  `rules` has the
  * quota and the limit on replicas of each file, or `never` if the home no
@@ -525,6 +527,7 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	PERSIST_WORKER_CALLS(C)                                                \
 	SHARE_WORKER_CALLS(C)                                                  \
 	RETENTION_WORKER_CALLS(C)                                              \
+	POOL_WORKER_CALLS(C)                                                   \
 	OBJECT_WORKER_CALLS(C)
 
 /*

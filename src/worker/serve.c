@@ -303,6 +303,9 @@ FORWARD(load, loads)
 FORWARD(load_files, loads)
 FORWARD(known_set, heartbeat)
 FORWARD(names, names)
+FORWARD(pool_list, pools)
+FORWARD(pool_find, pools)
+FORWARD(pool_read, pools)
 FORWARD(copy, replicas)
 FORWARD(busy, replicas)
 FORWARD(describe_primary, replicas)
@@ -380,6 +383,9 @@ static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_worker_work] = serve_worker_work,
 	[WORKER_CALL_known_set] = forward_known_set,
 	[WORKER_CALL_names] = forward_names,
+	[WORKER_CALL_pool_list] = forward_pool_list,
+	[WORKER_CALL_pool_find] = forward_pool_find,
+	[WORKER_CALL_pool_read] = forward_pool_read,
 	[WORKER_CALL_fsck_store] = serve_fsck_store,
 	[WORKER_CALL_heed] = serve_heed,
 	[WORKER_CALL_copy] = forward_copy,

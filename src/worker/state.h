@@ -10,6 +10,7 @@
  *	common/     the environment, the memory budget, open storages
  *	heartbeat/  registration, heartbeats and block reports
  *	names/      serves the names of read-only mounts
+ *	pools/      finds and serves the files of other jobs
  *	fetch/      brings ranges into the cache, from peers or the storage
  *	load/       preloads files
  *	replicas/   keeps the copies that reads leave on other workers
@@ -41,6 +42,7 @@ struct worker {
 	struct open_mounts mounts;
 	struct heartbeat heartbeat;
 	struct name_pages names;
+	struct pools pools;
 	struct fetcher fetcher;
 	struct loads loads;
 	struct replicas replicas;

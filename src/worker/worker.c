@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/memory/job_memory.h"
 #include "runtime/memory/memory.h"
 #include "runtime/network/address.h"
 #include "worker/fetch/sources.h"
@@ -45,6 +46,7 @@ static void on_workers_learned(void *owner, const struct workers_reply *reply)
 {
 	struct worker *w = owner;
 
+	pools_workers_changed(&w->pools);
 	if (known_set_update(&w->heartbeat, reply))
 		replicas_workers_changed(&w->replicas);
 }
@@ -196,6 +198,7 @@ static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
 		log_info("cluster format", "format=%u", reply->format);
 	}
 	open_mounts_note_changes(&w->mounts, reply->mounts);
+	pools_heartbeat(&w->pools);
 	drafts_heartbeat(&w->drafts);
 	replicas_heartbeat(&w->replicas, reply->revocations);
 	announcer_heartbeat(&w->fetcher.in_use.announcer);
@@ -313,6 +316,7 @@ static void init_read_path(struct worker *w)
 	const struct fetcher_options fetcher = {
 		.budget = &w->budget,
 		.mounts = &w->mounts,
+		.pools = &w->pools,
 		.scan_rate = w->o.scan_rate,
 		.restart_ms = w->o.restart_ms,
 		.info_space = { .memory = memory / 16,
@@ -337,6 +341,8 @@ static void init_read_path(struct worker *w)
 	};
 
 	name_pages_init(&w->names, &w->env, &names);
+	pools_init(&w->pools, &w->env, &w->budget,
+		   (job_memory_budget() ? job_memory_budget() : memory) / 8);
 	fetcher_init(&w->fetcher, &w->env, &fetcher);
 	loads_init(&w->loads, &w->env, &w->fetcher,
 		   w->budget.limits.max_fetching, on_loaded, w);
@@ -580,6 +586,7 @@ void worker_free(struct worker *w)
 	replicas_close(&w->replicas);
 	open_mounts_close(&w->mounts);
 	fetcher_close(&w->fetcher);
+	pools_close(&w->pools);
 	name_pages_close(&w->names);
 	mount_counts_close(&w->env.mount_counts);
 	executor_close(&w->executor);

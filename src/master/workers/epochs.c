@@ -133,6 +133,7 @@ static void put_worker(const struct known_worker *k, bool restarting)
 		.changed = k->w->epoch + 1,
 		.restart_ms = k->restart_ms,
 		.restarting = restarting,
+		.pool = k->pool,
 	};
 
 	for (size_t i = 0; i < k->n_addresses; i++)

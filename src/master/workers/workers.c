@@ -216,7 +216,8 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	}
 	weight = epochs_steady_weight(former_weight(k, req), req->capacity);
 	changed = !k->live || !same_addresses(k, req) || k->weight != weight ||
-		  k->restart_ms != req->restart_ms;
+		  k->restart_ms != req->restart_ms || k->pool != req->pool;
+	k->pool = req->pool;
 	k->weight = weight;
 	k->restart_ms = req->restart_ms;
 	set_addresses(k, req);
@@ -500,6 +501,11 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	k->capacity = req->capacity;
 	if (k->weight != epochs_steady_weight(k->weight, k->capacity)) {
 		k->weight = k->capacity;
+		epochs_publish(k, false);
+		reply->epoch = w->epoch;
+	}
+	if (k->pool < req->pool) {
+		k->pool = req->pool;
 		epochs_publish(k, false);
 		reply->epoch = w->epoch;
 	}

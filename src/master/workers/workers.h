@@ -54,6 +54,7 @@ struct known_worker {
 	uint64_t node; /* see struct rpc_identity */
 	uint64_t capacity, used;
 	uint64_t restart_ms;              /* see WORKER_INFO */
+	uint32_t pool;                    /* likewise */
 	uint64_t draft_bytes, draft_free; /* see NUMBER_DRAFT_BYTES */
 	uint64_t dirs_failed;             /* see NUMBER_DIRS_FAILED */
 	bool has_local_replicas;          /* see NUMBER_LOCAL_REPLICAS */

@@ -24,6 +24,7 @@ struct worker_env {
 
 	/* Clients have asked for local replicas, so there may be some. */
 	bool has_local_replicas;
+	enum worker_pool pool; /* Only pools/ sets it. */
 
 	bool stopping; /* Shutdown has begun: start no background work. */
 	bool drained;  /* The RPC server is closed, too. */

@@ -10,6 +10,7 @@
  *	broadcast_fetch.h  receiving in a chain broadcast
  *	duplicates.h       cached files of other mounts with the same bytes
  *	pool_source.h      cached files of other jobs
+ *	peer_pools.h       files that other jobs have cached on other nodes
  *	draft_reader.h     reading bytes that are not persisted yet
  *	readahead.h        read-ahead, with streams.h and sweep.h
  *	prefetch.h         read-ahead that a client requests
@@ -42,6 +43,7 @@
 struct fetcher_options {
 	struct budget *budget;
 	struct open_mounts *mounts;
+	struct pools *pools;
 	uint64_t scan_rate;  /* bytes per second, see quota_throttle.h; 0: no
 				limit */
 	uint64_t restart_ms; /* how long an unreachable home is expected back */

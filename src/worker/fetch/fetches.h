@@ -16,6 +16,7 @@
 #include "worker/fetch/broadcast_fetch.h"
 #include "worker/fetch/files.h"
 #include "worker/fetch/history.h"
+#include "worker/fetch/peer_pools.h"
 
 #define FETCH_UNIT (UINT64_C(4) << 20) /* maximum size of a fetch */
 /* The bytes that one mount may have in flight however small its window is. */
@@ -99,6 +100,7 @@ struct fetch {
 	unsigned n_asked;
 	uint32_t asking;         /* the peer, in FETCH_FROM_PEER */
 	unsigned duplicate_step; /* the position of duplicates_next() */
+	struct peer_pools_search search;
 	enum broadcast_state broadcast;
 	uint32_t instead_of; /* an unreachable home, not to be tried */
 

@@ -157,6 +157,7 @@ static void heartbeat_send(struct heartbeat *hb)
 	req.tiers = tiers_infos(&t, tiers);
 	req.numbers = heartbeat_numbers(hb, &t, numbers);
 	req.life = hb->life;
+	req.pool = hb->env->pool;
 	req.leaving = hb->leaving;
 	hb->leave_reported = hb->leaving;
 	if (hb->handover == HANDOVER_DUE)
@@ -288,6 +289,7 @@ static void register_self(struct heartbeat *hb)
 		.host = str_of(hb->o.host),
 		.life = hb->life,
 		.holds = true,
+		.pool = hb->env->pool,
 		.node = hb->o.node,
 		.restart_ms = hb->o.restart_ms,
 		.zone = str_of(hb->o.zone ? hb->o.zone : ""),

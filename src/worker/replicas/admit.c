@@ -76,8 +76,11 @@ static void open_end(struct local_open *o, enum local_replica result)
 }
 
 /* Returns whether the file is being copied now. */
-static bool open_start_copy(struct local_open *o, const struct file_info *info)
+static bool open_start_copy(struct local_open *o,
+			    const struct describe_primary_reply *primary)
 {
+	const struct pool_key key = { primary->key_high, primary->key_low };
+	const struct file_info *info = &primary->file;
 	struct replicas *replicas = o->replicas;
 	const struct store_rules rules = file_rules(&info->rules);
 	struct store_file_state st;
@@ -93,7 +96,7 @@ static bool open_start_copy(struct local_open *o, const struct file_info *info)
 		return false;
 	f = file_get(replicas->fetcher, o->file);
 	file_take_info(f, info, replicas->cluster->set.live.epoch);
-	local_replicas_start_copy(replicas, f, o->revocations);
+	local_replicas_start_copy(replicas, f, key, o->revocations);
 	file_put(f);
 	o->length = info->length;
 	return true;
@@ -106,7 +109,7 @@ static void on_described(struct cluster_call *call, int code, const void *reply)
 	struct peer *home = peer_set_get(&replicas->cluster->set, call->worker);
 	const struct describe_primary_reply *r = reply;
 
-	if (!code && open_start_copy(o, &r->file)) {
+	if (!code && open_start_copy(o, r)) {
 		open_end(o, LOCAL_REPLICA_COPYING);
 		return;
 	}

@@ -31,6 +31,7 @@ static void copy_write(struct replicas *replicas, const struct file *f,
 {
 	req->loop = replicas->loop;
 	req->file = store_replica_id(f->id);
+	req->key = f->copy_key;
 	req->mount = f->mount;
 	req->place = f->place;
 	req->file_size = f->length;
@@ -203,13 +204,33 @@ void local_replicas_note_fetched(struct replicas *replicas, struct fetch *fetch)
 	copy_write(replicas, f, &r->req, on_relayed_written);
 }
 
+/* A replica stays out of the pool if this worker also caches blocks of the
+ * file. Both would be one inode, so evicting the replica would free nothing. */
+static bool copy_may_be_shared(const struct worker_env *env,
+			       const struct file *f)
+{
+	struct block_id block = { .file = f->id };
+	struct store_file_state st;
+
+	if (!env->pool || !env->block_size || !f->has_info ||
+	    !store_file_state(env->store, f->id, &st))
+		return false;
+	for (; block.index * env->block_size < f->length; block.index++)
+		if (env_is_home(env, block, 0))
+			return false;
+	return true;
+}
+
 void local_replicas_start_copy(struct replicas *replicas, struct file *f,
-			       uint64_t revocations)
+			       struct pool_key key, uint64_t revocations)
 {
 	const bool was_copying = f->copies_locally;
 	struct store_file_state st;
 	struct fetch *fetch;
 
+	if (!was_copying && pool_key_is_set(key) &&
+	    copy_may_be_shared(replicas->env, f))
+		f->copy_key = key;
 	f->copies_locally = true;
 	f->copy_revocations = revocations;
 	if (!store_file_state(replicas->store, store_replica_id(f->id), &st))

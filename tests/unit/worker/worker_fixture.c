@@ -296,7 +296,9 @@ static void open_store(struct node *n)
 		  .tier = f.hdd_capacity ? TIER_SSD : TIER_AUTO },
 		{ .path = hdd, .capacity = f.hdd_capacity, .tier = TIER_HDD },
 	};
+	char *pool = f.has_pools ? mem_printf("%s-pool", n->dir) : NULL;
 	const struct store_options o = {
+		.pool = pool,
 		.dirs = dirs,
 		.n_dirs = f.hdd_capacity ? 2 : 1,
 		.evictor = f.evictor,
@@ -305,6 +307,7 @@ static void open_store(struct node *n)
 	struct err err;
 
 	assert_int_equal(store_open(&n->store, &o, &err), 0);
+	free(pool);
 	free(hdd);
 }
 

@@ -42,7 +42,7 @@ struct fixture {
 	uint64_t hdd_capacity; /* of a second, slower directory; 0: none */
 	uint64_t block_size;   /* told to who registers from now on */
 	const char *evictor;
-	bool local_replicas;
+	bool local_replicas, has_pools;
 	char ending[16]; /* of the names of all files */
 	int (*open_ufs)(struct ufs **out, const struct ufs_env *env,
 			const char *uri, struct err *err); /* NULL: fake */

@@ -1,0 +1,172 @@
+/*
+ * Implements peer_pools.h.
+ *
+ * The key's owner names the holders of the block.  Each of them in turn sends
+ * the pages that it has at both ends of the gap.
+ *
+ * Failures: a worker that fails, times out or becomes unreachable is skipped.
+ * The storage supplies the rest.
+ */
+
+#include "worker/fetch/peer_pools.h"
+
+#include <assert.h>
+#include <string.h>
+
+#include "base/amount.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/report/metrics.h"
+#include "worker/fetch/fetcher.h"
+#include "worker/fetch/sources.h"
+
+/* It is longer than an owner waits for listings. */
+#define CALL_MS timeout_scaled(5000)
+/* An answer serves the block's further ranges for this long, because all blocks
+ * of a large file have the same owner. */
+#define REUSE_MS 1000
+
+/* The steps, in order. */
+static void peer_pools_on_found(struct rpc_pending *p, int code,
+				const void *reply);
+static void peer_pools_read_next(struct fetch *fetch);
+static void peer_pools_on_read(struct rpc_pending *p, int code,
+			       const void *reply);
+
+static struct pools *peer_pools_of(const struct fetch *fetch)
+{
+	return fetch->file->fetcher->o.pools;
+}
+
+static struct pool_holders *peer_pools_recent(struct pools *pools, uint32_t tag)
+{
+	return &pools->recent[tag % ARRAY_SIZE(pools->recent)];
+}
+
+/* Sets up fetch->peer, so that sources.c can cancel the call.  Returns NULL if
+ * the worker is not to be asked. */
+static struct rpc_client *peer_pools_prepare(struct fetch *fetch,
+					     uint32_t worker)
+{
+	const struct pools *pools = peer_pools_of(fetch);
+	struct peer *peer = pools_peer(pools, worker);
+
+	if (!peer || fetch->cancelled || worker == fetch->instead_of)
+		return NULL;
+	fetch->state = FETCH_FROM_PEER;
+	fetch->asking = worker;
+	fetch->peer = (struct rpc_pending){
+		.deadline_ms = loop_now_ms(pools->env->loop) + CALL_MS,
+	};
+	return peer_rpc(peer);
+}
+
+void peer_pools_start(struct fetch *fetch)
+{
+	struct pools *pools = peer_pools_of(fetch);
+	const struct pool_find_request req = {
+		.prefix = pool_key_prefix(fetch->key),
+		.tag = pool_tag(fetch->key, fetch_block(fetch).index),
+		.epoch = pools->env->cluster->set.live.epoch,
+	};
+	const struct pool_holders *recent = peer_pools_recent(pools, req.tag);
+	struct rpc_client *owner = NULL;
+
+	assert(pool_key_is_set(fetch->key) && fetch->got == fetch->kept);
+	fetch->search = (struct peer_pools_search){ .holders.tag = req.tag };
+	if (recent->tag == req.tag &&
+	    loop_now_ms(pools->env->loop) < recent->until_ms)
+		fetch->search.holders = *recent;
+	else if (pools->n_used_peers)
+		owner = peer_pools_prepare(fetch,
+					   pools_owner(pools, req.prefix));
+	if (owner)
+		rpc_call(owner, RPC_WORKER_METHOD(pool_find), &fetch->peer,
+			 &req, peer_pools_on_found);
+	else
+		peer_pools_read_next(fetch);
+}
+
+static void peer_pools_on_found(struct rpc_pending *p, int code,
+				const void *reply)
+{
+	struct fetch *fetch = container_of(p, struct fetch, peer);
+	struct pool_holders *h = &fetch->search.holders;
+	struct pools *pools = peer_pools_of(fetch);
+	const struct pool_find_reply *r = reply;
+
+	fetch->state = FETCH_LOCATING;
+	if (code) {
+		pools_note_failure(pools, fetch->asking, p, code);
+		source_use_storage(fetch);
+		return;
+	}
+	for (size_t i = 0; i < least(r->workers.n, POOL_HOLDERS); i++)
+		if (r->workers.at[i] != pools->env->id)
+			h->workers[h->n++] = r->workers.at[i];
+	h->until_ms = loop_now_ms(pools->env->loop) + REUSE_MS;
+	if (fetch->len < fetch->file->length)
+		*peer_pools_recent(pools, h->tag) = *h;
+	peer_pools_read_next(fetch);
+}
+
+static void peer_pools_read_next(struct fetch *fetch)
+{
+	struct peer_pools_search *s = &fetch->search;
+	const struct pool_read_request req = {
+		.key_high = fetch->key.high,
+		.key_low = fetch->key.low,
+		.size = fetch->file->length,
+		.offset = fetch->offset + fetch->kept,
+		.len = (uint32_t)fetch_gap(fetch),
+	};
+	struct rpc_client *holder = NULL;
+
+	assert(req.len && req.len <= POOL_READ_MAX);
+	while (!holder && s->next < s->holders.n)
+		holder = peer_pools_prepare(fetch,
+					    s->holders.workers[s->next++]);
+	if (!holder) {
+		source_use_storage(fetch);
+		return;
+	}
+	fetch->peer.data = fetch->buf + fetch->kept;
+	fetch->peer.data_len = req.len;
+	fetch->peer.lane = (uint32_t)(req.key_low + req.offset / FETCH_UNIT);
+	rpc_call(holder, RPC_WORKER_METHOD(pool_read), &fetch->peer, &req,
+		 peer_pools_on_read);
+}
+
+/* Narrows the gap by the bytes that have arrived at its start. */
+static void peer_pools_take_ends(struct fetch *fetch, size_t head, size_t tail)
+{
+	char *gap = fetch->buf + fetch->kept;
+
+	memmove(gap + fetch_gap(fetch) - tail, gap + head, tail);
+	fetch->kept += head;
+	fetch->kept_tail += tail;
+	if (head)
+		fetch_progress(fetch, fetch->kept);
+}
+
+static void peer_pools_on_read(struct rpc_pending *p, int code,
+			       const void *reply)
+{
+	struct fetch *fetch = container_of(p, struct fetch, peer);
+	const struct pool_read_reply *r = reply;
+
+	fetch->state = FETCH_LOCATING;
+	if (code || r->tail > p->data_got) {
+		pools_note_failure(peer_pools_of(fetch), fetch->asking, p,
+				   code);
+		peer_pools_read_next(fetch);
+		return;
+	}
+	metric_add(METRIC_pool_read_bytes, p->data_got);
+	fetch->source = SOURCE_PEER;
+	if (p->data_got == fetch_gap(fetch)) {
+		fetch_arrived(fetch);
+		return;
+	}
+	peer_pools_take_ends(fetch, p->data_got - r->tail, r->tail);
+	peer_pools_read_next(fetch);
+}
