@@ -269,7 +269,7 @@ static void pool_source_missed(struct pool_source *s)
 	fetch->source = SOURCE_LOCAL;
 	if (found.head)
 		fetch_progress(fetch, found.head);
-	source_use_storage(fetch);
+	peer_pools_start(fetch);
 }
 
 static void pool_source_renew(struct timer *t)
