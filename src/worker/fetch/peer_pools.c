@@ -24,6 +24,8 @@
 /* An answer serves the block's further ranges for this long, because all blocks
  * of a large file have the same owner. */
 #define REUSE_MS 1000
+/* A longer lookup would distort the measurements of the storage. */
+#define PROMPT_MS 50
 
 /* The steps, in order. */
 static void peer_pools_on_found(struct rpc_pending *p, int code,
@@ -95,6 +97,8 @@ static void peer_pools_on_found(struct rpc_pending *p, int code,
 	const struct pool_find_reply *r = reply;
 
 	fetch->state = FETCH_LOCATING;
+	fetch->is_untimed |=
+		loop_now_ms(pools->env->loop) > p->sent_ms + PROMPT_MS;
 	if (code) {
 		pools_note_failure(pools, fetch->asking, p, code);
 		source_use_storage(fetch);
@@ -155,6 +159,7 @@ static void peer_pools_on_read(struct rpc_pending *p, int code,
 	const struct pool_read_reply *r = reply;
 
 	fetch->state = FETCH_LOCATING;
+	fetch->is_untimed |= code || p->data_got;
 	if (code || r->tail > p->data_got) {
 		pools_note_failure(peer_pools_of(fetch), fetch->asking, p,
 				   code);

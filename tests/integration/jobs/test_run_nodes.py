@@ -129,6 +129,12 @@ class Site:
     def run(self, hosts, script, *options, status=0):
         return [t.finish(status) for t in self.start(hosts, script, *options)]
 
+    def lacking(self, hosts: list[int]) -> int:
+        """Counts the objects that none of these hosts has in its pool."""
+        return len(set(self.stored().values()) - {
+            path.read_bytes() for host in hosts
+            for path in self.cache(host).glob("*/objects-1/??/*")})
+
     def read(self, hosts):
         """Checks all files on all ranks, and returns the number of GETs."""
         want = hashlib.md5(b"".join(self.stored().values())).hexdigest()
@@ -155,9 +161,8 @@ def test_the_cache_is_warm_on_other_sets_of_nodes(site):
     site.put("f07", b"changed")
     site.hosts[0].readdress()
     assert site.read([1, 0]) == 1
-    assert site.read([2, 0]) < len(FILES)
-    assert site.read([0]) < len(FILES)
-    assert site.read([1, 2]) == len(FILES)  # The journal is on host 0.
+    for hosts in [2, 0], [0], [1, 2]:  # The journal is on host 0.
+        assert site.lacking(hosts) == site.read(hosts) < len(FILES)
     assert site.read([2, 1, 0]) == 0
     assert not list((site.dir / ".acached/meet").iterdir())
 
@@ -202,7 +207,7 @@ def test_a_cleaner_has_removed_files(site):
     assert site.read([1, 0]) < len(FILES)
     slot, = site.slots(0)
     max(slot.glob("master/raft/0*")).unlink()
-    assert site.read([0, 1]) == len(FILES)
+    assert site.lacking([0, 1]) == site.read([0, 1]) < len(FILES)
 
 
 def test_a_journal_returns_from_a_snapshot(site):

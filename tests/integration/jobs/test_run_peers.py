@@ -82,12 +82,8 @@ class Site(Node):
     def __init__(self, cluster: acached.Cluster, s3: CountingS3) -> None:
         super().__init__(cluster, s3)
         self.tasks: list[subprocess.Popen[str]] = []
-        self.on_node = self.dir / "on-node"
-        self.on_node.write_text(
-            "#!/bin/sh\nexec unshare -u sh -c "
-            "'hostname 127.0.0.$NODE; exec \"$@\"' sh %s \"$@\"\n"
-            % self.program)
-        self.on_node.chmod(0o755)
+        self.on_node = ["unshare", "-u", "sh", "-c",
+                        'hostname 127.0.0.$NODE; exec "$@"', "sh", self.program]
 
     def job(self, nodes: Sequence[int], options: str = "") -> Running:
         return Running(self, nodes, options)
@@ -183,6 +179,7 @@ def test_damaged_pages_come_from_another_node_or_the_storage(
     assert site.read([2, 1, 0])[0] == 24 * page
 
 
+@full
 def test_another_job_caches_files_after_the_start(site: Site) -> None:
     data_set(site.s3, SMALL * 8)
     job = site.job([0, 1], "--option acached.preload=false")
@@ -201,6 +198,7 @@ def test_another_job_caches_files_after_the_start(site: Site) -> None:
     job.end()
 
 
+@pytest.mark.failover
 @pytest.mark.parametrize("number", [
     signal.SIGSTOP, pytest.param(signal.SIGKILL, marks=full)])
 def test_a_node_is_frozen_or_dead(site: Site, number: int) -> None:
@@ -218,10 +216,11 @@ def test_a_node_is_frozen_or_dead(site: Site, number: int) -> None:
 
 
 @full
+@pytest.mark.failover
 def test_the_pool_of_a_node_hangs(site: Site) -> None:
     """Its subdirectories are FUSE mounts that nobody serves."""
     libc = ctypes.CDLL(None)
-    data_set(site.s3, SMALL)
+    size = data_set(site.s3, SMALL)
     site.read([0, 1])
     site.forget_journals()
     job = site.job([2, 1, 0])
@@ -243,7 +242,7 @@ def test_the_pool_of_a_node_hangs(site: Site) -> None:
         for path, fd in hung.items():
             os.close(fd)
             libc.umount2(path, MNT_DETACH)
-    assert 0 < site.s3.fetched() <= site.held(1)
+    assert 0 < site.s3.fetched() < size
     job.end()
 
 

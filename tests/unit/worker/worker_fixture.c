@@ -299,6 +299,7 @@ static void open_store(struct node *n)
 	char *pool = f.has_pools ? mem_printf("%s-pool", n->dir) : NULL;
 	const struct store_options o = {
 		.pool = pool,
+		.shares_disk = f.has_pools,
 		.dirs = dirs,
 		.n_dirs = f.hdd_capacity ? 2 : 1,
 		.evictor = f.evictor,
