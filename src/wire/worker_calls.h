@@ -101,6 +101,8 @@ enum local_replica {
  *   in any order.
  * - `sums`: one CRC32C for each READ_SUM_BYTES of the data.
  * - `opened`: the worker knows `opens`, which release 0.2.0 ignores.
+ * - `key_high`, `key_low`: for `if_present`, the file's key in the worker's
+ *   pool, or zeros.
  */
 #define READ_SUM_BYTES (UINT64_C(128) << 10)
 #define READ_REQUEST(F)       \
@@ -132,7 +134,9 @@ enum local_replica {
 	F(bool, rest_cached) \
 	F(u32_array, sums)   \
 	F(bool, opened)      \
-	F(u64, epoch)
+	F(u64, epoch)        \
+	F(u64, key_high)     \
+	F(u64, key_low)
 
 /*
  * Reports a client's use of files.
@@ -395,11 +399,9 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 #define LOST_REPLICA UINT32_MAX
 
 /* Asks the home of a file's first block what the caller needs to make a local
- * replica.  Fails with -ENOENT unless the home has cached some of the file.
- * The key is the one that the file has in the home's pool, or zeros. */
+ * replica.  Fails with -ENOENT unless the home has cached some of the file. */
 #define DESCRIBE_PRIMARY_REQUEST(F) F(u64, id)
-#define DESCRIBE_PRIMARY_REPLY(F) \
-	F(file_info, file) F(u64, key_high) F(u64, key_low)
+#define DESCRIBE_PRIMARY_REPLY(F)   F(file_info, file)
 
 /* Asks that home whether local replicas are still allowed.  `rules` has the
  * quota and the limit on replicas of each file, or `never` if the home no

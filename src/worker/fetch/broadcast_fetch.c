@@ -112,6 +112,7 @@ static void on_part(struct rpc_pending *p, int code, const void *reply)
 	fetch->needs_storage |= !code && r->source == SOURCE_UFS;
 	if (!code && p->data_got == p->data_len) {
 		if (fetch->got + p->data_got == fetch->len) {
+			peer_pools_take_key(fetch, r);
 			fetch_arrived(fetch);
 			return;
 		}

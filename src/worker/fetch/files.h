@@ -70,8 +70,8 @@ struct file {
 	 * allowed at this count of revocations. */
 	bool copies_locally, copies_own_blocks;
 	uint64_t copy_revocations;
-	struct pool_key copy_key; /* of that replica, or zeros */
-	struct list waiting;      /* struct file_wait */
+	bool shares_copy;    /* That replica may enter the pool. */
+	struct list waiting; /* struct file_wait */
 	struct list fetches;
 	/* For read-ahead: see streams.h and sweep.h. */
 	struct list streams;

@@ -175,3 +175,10 @@ static void peer_pools_on_read(struct rpc_pending *p, int code,
 	peer_pools_take_ends(fetch, p->data_got - r->tail, r->tail);
 	peer_pools_read_next(fetch);
 }
+
+void peer_pools_take_key(struct fetch *fetch, const struct read_reply *reply)
+{
+	if (fetch->file->fetcher->env->pool)
+		fetch->key =
+			(struct pool_key){ reply->key_high, reply->key_low };
+}

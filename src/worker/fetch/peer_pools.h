@@ -18,3 +18,6 @@ struct peer_pools_search {
 /* Fills the gap of a fetch that has a key.  Ends with fetch_arrived() or
  * source_use_storage(), perhaps at once. */
 void peer_pools_start(struct fetch *fetch);
+/* The range has come from another worker's copy of the same file.  If that is
+ * in a pool, ours enters this node's pool under the same key. */
+void peer_pools_take_key(struct fetch *fetch, const struct read_reply *reply);

@@ -237,6 +237,8 @@ static void on_peer(struct rpc_pending *p, int code, const void *reply)
 	fetch->state = FETCH_LOCATING;
 	if (!code && p->data_got == p->data_len) {
 		fetch->needs_storage |= r->source == SOURCE_UFS;
+		if (!fetch->duplicate_step)
+			peer_pools_take_key(fetch, r);
 		fetch_arrived(fetch);
 		return;
 	}

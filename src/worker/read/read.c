@@ -27,6 +27,7 @@
 
 #include "base/mem.h"
 #include "runtime/report/metrics.h"
+#include "store/cache/sharing.h"
 #include "worker/fetch/duplicates.h"
 #include "worker/read/offer.h"
 #include "worker/read/reads.h"
@@ -691,6 +692,10 @@ static bool is_rest_cached(const struct read_call *r)
 static struct read_reply begin_answer(struct read_call *r,
 				      uint32_t copies[PLAN_REPLICAS_MAX])
 {
+	const struct pool_key key =
+		r->reads->env->pool && r->kind != READ_DEMAND && !r->unsettled
+			? store_file_key(r->reads->store, r->id)
+			: (struct pool_key){ 0 };
 	const struct read_reply reply = {
 		.source = r->source,
 		.copies = { copies, r->kind != READ_DEMAND
@@ -704,6 +709,8 @@ static struct read_reply begin_answer(struct read_call *r,
 		.rest_cached = is_rest_cached(r),
 		.opened = true,
 		.epoch = r->reads->cluster->set.live.epoch,
+		.key_high = key.high,
+		.key_low = key.low,
 	};
 
 	reader_look_ahead(r, true);

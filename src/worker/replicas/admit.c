@@ -76,11 +76,8 @@ static void open_end(struct local_open *o, enum local_replica result)
 }
 
 /* Returns whether the file is being copied now. */
-static bool open_start_copy(struct local_open *o,
-			    const struct describe_primary_reply *primary)
+static bool open_start_copy(struct local_open *o, const struct file_info *info)
 {
-	const struct pool_key key = { primary->key_high, primary->key_low };
-	const struct file_info *info = &primary->file;
 	struct replicas *replicas = o->replicas;
 	const struct store_rules rules = file_rules(&info->rules);
 	struct store_file_state st;
@@ -96,7 +93,7 @@ static bool open_start_copy(struct local_open *o,
 		return false;
 	f = file_get(replicas->fetcher, o->file);
 	file_take_info(f, info, replicas->cluster->set.live.epoch);
-	local_replicas_start_copy(replicas, f, key, o->revocations);
+	local_replicas_start_copy(replicas, f, o->revocations);
 	file_put(f);
 	o->length = info->length;
 	return true;
@@ -109,7 +106,7 @@ static void on_described(struct cluster_call *call, int code, const void *reply)
 	struct peer *home = peer_set_get(&replicas->cluster->set, call->worker);
 	const struct describe_primary_reply *r = reply;
 
-	if (!code && open_start_copy(o, r)) {
+	if (!code && open_start_copy(o, &r->file)) {
 		open_end(o, LOCAL_REPLICA_COPYING);
 		return;
 	}

@@ -31,7 +31,6 @@ static void copy_write(struct replicas *replicas, const struct file *f,
 {
 	req->loop = replicas->loop;
 	req->file = store_replica_id(f->id);
-	req->key = f->copy_key;
 	req->mount = f->mount;
 	req->place = f->place;
 	req->file_size = f->length;
@@ -195,6 +194,8 @@ void local_replicas_note_fetched(struct replicas *replicas, struct fetch *fetch)
 	r->fetch = fetch;
 	r->is_first = store_file_state(replicas->store, store_replica_id(f->id),
 				       &st) != 0;
+	if (f->shares_copy)
+		r->req.key = pool_source_key(fetch);
 	r->req.offset = fetch->offset;
 	r->req.buf = fetch->buf;
 	r->req.len = fetch->len;
@@ -222,15 +223,14 @@ static bool copy_may_be_shared(const struct worker_env *env,
 }
 
 void local_replicas_start_copy(struct replicas *replicas, struct file *f,
-			       struct pool_key key, uint64_t revocations)
+			       uint64_t revocations)
 {
 	const bool was_copying = f->copies_locally;
 	struct store_file_state st;
 	struct fetch *fetch;
 
-	if (!was_copying && pool_key_is_set(key) &&
-	    copy_may_be_shared(replicas->env, f))
-		f->copy_key = key;
+	if (!was_copying)
+		f->shares_copy = copy_may_be_shared(replicas->env, f);
 	f->copies_locally = true;
 	f->copy_revocations = revocations;
 	if (!store_file_state(replicas->store, store_replica_id(f->id), &st))

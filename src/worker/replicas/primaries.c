@@ -8,7 +8,6 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "store/cache/sharing.h"
 #include "worker/fetch/broadcast_fetch.h"
 #include "worker/replicas/replicas.h"
 
@@ -71,14 +70,12 @@ static void on_info(struct file_wait *wait, int code,
 {
 	struct describe_call *d =
 		container_of(wait, struct describe_call, info);
-	const struct pool_key key = store_file_key(d->env->store, d->file->id);
 
 	if (code || d->file->replaced)
 		rpc_fail(d->call, -ENOENT, "the file has no current version");
 	else
-		rpc_reply(d->call,
-			  &(struct describe_primary_reply){
-				  primary_info(d->file), key.high, key.low });
+		rpc_reply(d->call, &(struct describe_primary_reply){
+					   primary_info(d->file) });
 	file_put(d->file);
 	env_release(d->env);
 	free(d);

@@ -175,10 +175,9 @@ bool local_replicas_allowed(const struct replicas *replicas, bool never,
 
 /* ---- copy.c ---- */
 
-/* From now on, relayed ranges of the file are written to its replica.  `key`
- * is the one that the file has in its home's pool, or zeros. */
+/* From now on, relayed ranges of the file are written to its replica. */
 void local_replicas_start_copy(struct replicas *replicas, struct file *f,
-			       struct pool_key key, uint64_t revocations);
+			       uint64_t revocations);
 /* All bytes of a fetch have arrived. */
 void local_replicas_note_fetched(struct replicas *replicas,
 				 struct fetch *fetch);

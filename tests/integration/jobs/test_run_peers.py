@@ -109,6 +109,10 @@ class Site(Node):
         return sum({p.name: p.stat().st_size
                     for p in self.files(*nodes)}.values())
 
+    def private_files(self) -> list[Path]:
+        return [p for p in self.dir.glob("cache*/*/*/worker/cache/??/*")
+                if p.stat().st_nlink == 1]
+
     def forget_journals(self) -> None:
         """Leaves only the pools, so that the next job has other homes."""
         slots = [p.parent for p in self.dir.glob("cache*/*/*/slot")]
@@ -128,7 +132,7 @@ def site(cluster: acached.Cluster) -> Iterator[Site]:
 
 
 @pytest.mark.parametrize("gone", [
-    0, *(pytest.param(n, marks=full) for n in (1, 2, 3))])
+    0, 3, *(pytest.param(n, marks=full) for n in (1, 2))])
 def test_a_node_is_replaced(site: Site, gone: int) -> None:
     size = data_set(site.s3, SMALL)
     assert site.read(range(4)) == (size, {})  # Fresh nodes make no call.
@@ -137,6 +141,7 @@ def test_a_node_is_replaced(site: Site, gone: int) -> None:
     fetched, calls = site.read(nodes)
     assert fetched == lacked < size
     assert calls["read"] < calls["find"] <= len(SMALL)
+    assert not site.private_files()
 
 
 @full
@@ -151,6 +156,7 @@ def test_ten_jobs_on_random_nodes(site: Site, nodes: int, each: int) -> None:
         fetched, calls = site.read(these)
         total += calls + Counter(lacked=lacked, fetched=fetched)
     print(size, total)
+    assert not site.private_files()
     assert total["fetched"] <= 1.15 * total["lacked"]
     assert total["read"] <= total["find"]
 
@@ -211,7 +217,6 @@ def test_a_node_is_frozen_or_dead(site: Site, number: int) -> None:
     began = time.monotonic()
     job.sh(epoch(), 0)
     assert time.monotonic() - began < 30
-    print(time.monotonic() - began)
     assert site.s3.fetched() < size
 
 
@@ -236,7 +241,6 @@ def test_the_pool_of_a_node_hangs(site: Site) -> None:
                 b"fd=%d,rootmode=40000,user_id=0,group_id=0" % hung[path])
         began = time.monotonic()
         job.sh(epoch(), 0)
-        print(time.monotonic() - began)
         assert time.monotonic() - began < 30
     finally:
         for path, fd in hung.items():
@@ -246,7 +250,8 @@ def test_the_pool_of_a_node_hangs(site: Site) -> None:
     job.end()
 
 
-@full
+@pytest.mark.long
+@pytest.mark.timeout(900)
 def test_large_pools_are_listed_only_as_needed(site: Site) -> None:
     data_set(site.s3, SMALL)
     site.read([0])
@@ -262,9 +267,7 @@ def test_large_pools_are_listed_only_as_needed(site: Site) -> None:
     job = site.job([1, 2, 0])
     job.sh("cat data/$(ls data | head -1) >/dev/null", 0)
     assert job.calls()["list"] <= 1
-    began = time.monotonic()
     job.sh(SHARE)
-    print(time.monotonic() - began, job.calls())
     assert site.s3.fetched() == 0
     job.end()
 
