@@ -99,6 +99,7 @@ enum attr_flags {
 	ATTR_UNCHECKED = 128,
 	/* Its last change was a commit with COMMIT_CTIME_IS_MTIME. */
 	ATTR_CTIME_IS_MTIME = 256,
+	/* Bit 9 is ATTR_REPLACEABLE of version_check.h. */
 	/* The time of a directory is provisional, until the directory itself or
 	 * its first subdirectory has been listed (tree/dir_time.c). */
 	ATTR_TIME_UNLISTED = 1 << 10,

@@ -95,7 +95,7 @@ def data_set(s3, sizes=SIZES):
 
 
 def epoch(folder="data"):
-    return "(cd %s; ls | shuf | sed 's/.*/&  &/' | md5sum -c --quiet); " % folder
+    return f"(cd {folder}; ls | shuf | sed 's/.*/&  &/' | md5sum -c --quiet); "
 
 
 def storage(prefix="sets/a"):
