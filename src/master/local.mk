@@ -128,6 +128,7 @@ libmaster_a_SOURCES += %D%/objects/objects.h
 libmaster_a_SOURCES += %D%/objects/listing_check.c
 libmaster_a_SOURCES += %D%/leftovers/absent.c %D%/leftovers/absent.h
 libmaster_a_SOURCES += %D%/leftovers/comparison.c %D%/leftovers/comparison.h
+libmaster_a_SOURCES += %D%/leftovers/confirmed.c %D%/leftovers/confirmed.h
 libmaster_a_SOURCES += %D%/leftovers/stored_objects.c %D%/leftovers/stored_objects.h
 libmaster_a_SOURCES += %D%/leftovers/leftovers.c %D%/leftovers/leftovers.h
 libmaster_a_SOURCES += %D%/leftovers/partial_dirs.c %D%/leftovers/partial_dirs.h

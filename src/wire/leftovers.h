@@ -28,3 +28,8 @@
 /* Another one, for a job that has ended and is persisted.  No draft is retained
  * for readers any more, so that all can become cached files at once. */
 #define RESET_RELEASE_DRAFTS 120
+
+/* As `next` of a job's `file` call, this asks for no following files.  Each of
+ * `others` then has a version only if the storage has confirmed it for the
+ * bytes that the job has saved (master/leftovers/confirmed.h). */
+#define FILE_ONLY_CONFIRMED (UINT32_C(1) << 31)

@@ -13,6 +13,7 @@
 #include "core/namespace/persist/refusals.h"
 #include "launch/run_hints.h"
 #include "master/leftovers/comparison.h"
+#include "master/leftovers/confirmed.h"
 #include "master/leftovers/siblings.h"
 #include "master/leftovers/version_log.h"
 #include "ufs/ufs_temporary.h"
@@ -29,6 +30,7 @@ enum leftovers_state {
 
 struct leftovers {
 	struct version_log log;
+	struct confirmed confirmed;
 	uint64_t interrupted_ms;
 	enum leftovers_state state;
 	struct comparison comparison;
@@ -111,6 +113,12 @@ void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r)
 {
 	version_log_applying(&l->log, ns, r);
+	confirmed_applying(&l->confirmed, ns, r);
+}
+
+bool leftovers_confirm(const struct leftovers *l, const struct file_info *f)
+{
+	return confirmed_has(&l->confirmed, f);
 }
 
 /* ---- records ---- */

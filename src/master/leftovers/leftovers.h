@@ -31,6 +31,8 @@ bool leftovers_stay_anywhere(const struct leftovers *l,
 /* Call it before each record is applied, also in a replay. */
 void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r);
+/* As confirmed_has(). */
+bool leftovers_confirm(const struct leftovers *l, const struct file_info *f);
 /* Serves RESET_COMPARE_LEFTOVERS.  Returns -EINPROGRESS until it is done.  It
  * stops the persister before it sets anything aside. */
 int leftovers_poll(struct leftovers *l, struct persister *p,

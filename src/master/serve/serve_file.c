@@ -6,8 +6,9 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "core/namespace/persist/recover.h"
+#include "master/leftovers/leftovers.h"
 #include "master/serve/serve.h"
+#include "wire/leftovers.h"
 
 static struct namespace *tree(const struct term *t)
 {
@@ -74,16 +75,6 @@ static const void *others_copy(struct other_files *o, const void *from,
 	return len ? memcpy(to, from, len) : NULL;
 }
 
-/* Whether the info looks like that of a stored object, although the storage has
- * not confirmed it.  A job's worker would share its bytes under that name. */
-static bool is_doubtful(const struct term *t, const struct inode_view *v,
-			const struct file_info *f)
-{
-	return t->o.leftovers && !f->staged.draft && !f->changing &&
-	       (v->persistence != PERSISTED ||
-		recover_doubts_version(tree(t), v->id));
-}
-
 static void others_add(struct term *t, struct other_files *o, uint64_t id)
 {
 	uint32_t *holders = &o->holders[o->n * FILE_HOLDERS];
@@ -93,8 +84,7 @@ static void others_add(struct term *t, struct other_files *o, uint64_t id)
 	struct inode_view v;
 
 	if (namespace_get(tree(t), id, &v) || v.id != v.file_id ||
-	    !S_ISREG(v.mode) || namespace_locate(tree(t), &v, f, &strings) ||
-	    is_doubtful(t, &v, f))
+	    !S_ISREG(v.mode) || namespace_locate(tree(t), &v, f, &strings))
 		return;
 	f->rules = rules_of(t, &v);
 	duplicates_find(&t->duplicates, &v, f, duplicates);
@@ -119,14 +109,20 @@ static bool others_have_room(const struct other_files *o)
 }
 
 static void reply_with_others(struct term *t, struct rpc_call *call,
-			      struct file_reply *reply, schema_u64_array ids)
+			      struct file_reply *reply,
+			      const struct file_request *req)
 {
+	const schema_u64_array ids = req->others;
 	struct other_files *o = mem_resize(NULL, 1, sizeof(*o));
 
 	o->n = o->used = 0;
 	for (size_t i = 0;
 	     i < ids.n && i < FILE_OTHERS_MAX && others_have_room(o); i++)
 		others_add(t, o, ids.at[i]);
+	for (size_t i = 0; req->next == FILE_ONLY_CONFIRMED && i < o->n; i++)
+		if (!t->o.leftovers ||
+		    !leftovers_confirm(t->o.leftovers, &o->at[i]))
+			o->at[i].version.len = 0;
 	reply->others = (schema_file_info_array){ o->at, o->n };
 	reply->other_holders =
 		(schema_u32_array){ o->holders, o->n * FILE_HOLDERS };
@@ -153,7 +149,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 		rv = add_file(t, &infos, &v);
 	if (!rv) {
 		last_use_note(&t->loader.use, v.parent);
-		add_next(t, &infos, &v, req->next);
+		add_next(t, &infos, &v, req->next & ~FILE_ONLY_CONFIRMED);
 	} else if (replaced) {
 		infos.at[infos.n++] = *replaced;
 	} else {
@@ -170,7 +166,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 		workers_holders(&t->workers, req->id, holders, FILE_HOLDERS);
 	reply.epoch = t->workers.epoch;
 	if (req->others.n)
-		reply_with_others(t, call, &reply, req->others);
+		reply_with_others(t, call, &reply, req);
 	else
 		rpc_reply(call, &reply);
 }

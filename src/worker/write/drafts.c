@@ -358,6 +358,7 @@ static void on_cached(struct store_req *req, ssize_t result)
 	struct draft_task *c = container_of(req, struct draft_task, fill);
 
 	c->req.offset += req->len;
+	saves_note_progress(&c->draft->drafts->saves);
 	if (result < 0)
 		end_in_store(c);
 	else
@@ -441,6 +442,7 @@ static void end_next(struct drafts *drafts)
 	while (drafts->ending < ENDING_MAX && !drafts->stopped &&
 	       (l = list_pop_front(&drafts->leaving)))
 		end_draft(list_entry(l, struct worker_draft, leaving));
+	saves_note_progress(&drafts->saves);
 }
 
 void drafts_drop(struct drafts *drafts, uint64_t draft, uint64_t mark,
@@ -601,7 +603,7 @@ void drafts_init(struct drafts *drafts, struct worker_env *env,
 	drafts->fetcher = o->fetcher;
 	drafts->o = *o;
 	draft_retention_init(drafts);
-	saves_init(&drafts->saves, env, o->mounts);
+	saves_init(&drafts->saves, env, o->mounts, &drafts->ending);
 	list_init(&drafts->open);
 	list_init(&drafts->writer_timeout.link);
 	list_init(&drafts->leaving);

@@ -23,6 +23,7 @@
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
 #include "store/cache/sharing.h"
+#include "wire/leftovers.h"
 
 #define FINISH_MS timeout_scaled(2000)
 
@@ -140,7 +141,7 @@ static void saves_share(struct saves *s, const struct file_info *f)
 	struct save_update *u;
 
 	if (f->staged.draft || f->changing || !f->path.len || !f->version.len ||
-	    f->version.len > sizeof(u->version.bytes))
+	    f->version.len > sizeof(u->version.bytes) || s->env->stopping)
 		return;
 	u = save_update_new(s, f->id, f->path.len);
 	memcpy(u->path, f->path.ptr, f->path.len);
@@ -191,7 +192,8 @@ static void saves_on_reply(struct cluster_call *call, int code,
 static void saves_start_batch(struct saves *s)
 {
 	uint64_t ids[BATCH];
-	struct file_request req = { .others.at = ids };
+	struct file_request req = { .next = FILE_ONLY_CONFIRMED,
+				    .others.at = ids };
 
 	assert(!s->busy && list_empty(&s->asked));
 	for (unsigned i = 0; i < BATCH && !list_empty(&s->queued); i++) {
@@ -231,13 +233,19 @@ static void saves_on_finished(struct timer *t)
 	finished(s->owner);
 }
 
+static bool saves_are_done(const struct saves *s)
+{
+	return !s->busy && list_empty(&s->queued) &&
+	       (!*s->ending || store_pool(s->env->store) < 0);
+}
+
 static void saves_run(struct saves *s)
 {
 	if (s->busy || s->env->stopping)
 		return;
 	if (!list_empty(&s->queued))
 		saves_start_batch(s);
-	else if (s->finished)
+	else if (s->finished && saves_are_done(s))
 		saves_on_finished(&s->finish_limit);
 }
 
@@ -247,6 +255,15 @@ void saves_add(struct saves *s, uint64_t file)
 {
 	if (save_get(s, file))
 		saves_note_moved(s, (schema_u64_array){ &file, 1 });
+}
+
+void saves_note_progress(struct saves *s)
+{
+	if (!s->finished)
+		return;
+	loop_timer_stop(&s->finish_limit);
+	loop_timer_start(s->env->loop, &s->finish_limit,
+			 saves_are_done(s) ? 0 : FINISH_MS, saves_on_finished);
 }
 
 void saves_note_moved(struct saves *s, schema_u64_array files)
@@ -306,8 +323,9 @@ void saves_finish(struct saves *s, void (*finished)(void *owner), void *owner)
 }
 
 void saves_init(struct saves *s, struct worker_env *env,
-		struct open_mounts *mounts)
+		struct open_mounts *mounts, const unsigned *ending)
 {
+	s->ending = ending;
 	s->env = env;
 	s->mounts = mounts;
 	list_init(&s->queued);

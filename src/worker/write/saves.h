@@ -12,6 +12,7 @@
 struct saves {
 	struct worker_env *env;
 	struct open_mounts *mounts;
+	const unsigned *ending; /* drafts that may become cached files */
 	struct map by_id;
 	struct list queued;   /* for the next batch */
 	struct list reported; /* in the block report that is being sent */
@@ -27,11 +28,13 @@ struct saves {
 
 /* `s` must be zeroed. */
 void saves_init(struct saves *s, struct worker_env *env,
-		struct open_mounts *mounts);
+		struct open_mounts *mounts, const unsigned *ending);
 void saves_close(struct saves *s);
 
 /* A persisted draft may have become this cached file. */
 void saves_add(struct saves *s, uint64_t file);
+/* A draft has ended, or a part of it was copied into the cache. */
+void saves_note_progress(struct saves *s);
 /* These files may have other paths or versions in their storages now. */
 void saves_note_moved(struct saves *s, schema_u64_array files);
 /* The job has deleted or replaced these files, whoever has saved them. */
@@ -41,6 +44,6 @@ void saves_note_change(struct saves *s, uint64_t file, enum store_change what);
 /* The leader has replied to a heartbeat. */
 void saves_heartbeat(struct saves *s);
 
-/* Brings the pool up to date when the job has ended, within a short time.
+/* Brings the pool up to date when the job has ended, unless that stalls.
  * `finished` may be called at once. */
 void saves_finish(struct saves *s, void (*finished)(void *owner), void *owner);

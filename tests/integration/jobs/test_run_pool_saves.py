@@ -16,7 +16,7 @@ from pathlib import Path
 import acached
 import pytest
 import s3_job
-from amazon_s3 import AmazonS3, Request
+from amazon_s3 import AmazonS3, Request, S3Error
 
 MIB = 1 << 20
 DATA = random.Random(1).randbytes(18 * MIB)
@@ -49,10 +49,11 @@ class Node:
         self.env["M"] = str(home / "model")
         (home / "model").write_bytes(MODEL)
 
-    def run(self, prefix: str, script: str) -> bytes:
+    def run(self, prefix: str, script: str, *wrapper: str) -> bytes:
         """Jobs with different prefixes never inherit each other's files."""
         return subprocess.check_output(
-            [self.program, "run", "--cache-dir=cache", "--cache-size=500M",
+            [*wrapper, self.program, "run", "--cache-dir=cache",
+             "--cache-size=500M",
              "--ufs", f"s3://bucket/{prefix}", "mnt", "--", "sh", "-ec",
              f"cd mnt; {script}", self.program], cwd=self.home, env=self.env)
 
@@ -273,6 +274,37 @@ def test_a_rename_of_foreign_bytes_gives_ours_no_key(node: Node,
     node.run("out", f"mkdir t; cp $M t/model; {PERSIST}; : > trigger; "
                     f"{PERSIST}; {rename}")
     assert node.run("out/d", "cat model") == node.s3.get("out/d/model")
+
+
+@pytest.mark.parametrize("fault", ["refused", "missing"])
+@pytest.mark.parametrize("rename", ["mkdir d; mv t/model d", "mv t d"])
+def test_a_failed_rename_gives_no_key(node: Node, rename: str,
+                                      fault: str) -> None:
+    """Another writer then gives the target the ETag of our source."""
+    def fail(q: Request) -> None:
+        if q.operation == "copy" and q.key == "out/d/model":
+            if fault == "refused":
+                raise S3Error(400, "KeyTooLongError")
+            node.s3.delete("out/t/model")
+
+    node.s3.numbers = itertools.repeat(1)
+    node.s3.before = fail
+    with contextlib.suppress(subprocess.CalledProcessError):
+        node.run("out", f"mkdir t; cp $M t/model; {PERSIST}; {rename}")
+    assert node.take_requests()["copy"]
+    node.s3.put("out/d/model", MODEL[::-1])
+    assert node.run("out/d", "head -c9 model") == MODEL[::-1][:9]
+
+
+@pytest.mark.failover
+@pytest.mark.full
+def test_the_exit_waits_for_a_slow_copy_into_the_cache(node: Node) -> None:
+    (node.home / "model").write_bytes(DATA * 2)
+    node.run("out", SAVES["out of order"], "strace", "-fo/dev/null",
+             "--seccomp-bpf", "-etrace=pwrite64",
+             "-einject=pwrite64:delay_enter=25000")
+    assert node.run("out/d", "cat model") == DATA * 2
+    assert not node.take_requests()["get"]
 
 
 def test_deleted_checkpoints_leave_the_disk(node: Node) -> None:
