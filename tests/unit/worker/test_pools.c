@@ -4,7 +4,7 @@
 
 #include <errno.h>
 
-#include "worker/pools/pools.h"
+#include "worker/state.h"
 
 static uint32_t tag_of(uint64_t n)
 {
@@ -61,6 +61,9 @@ static void restart_with_pool(enum rpc_role caller)
 	f.has_pools = true;
 	f.identity.role = caller;
 	node_start(0);
+	/* Simulated time would not wait for real threads. */
+	assert_int_equal(
+		workpool_new(&f.nodes[0].worker->pools.threads, "pool", 0), 0);
 	run(1000);
 }
 
