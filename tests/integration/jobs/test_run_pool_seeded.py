@@ -27,7 +27,8 @@ pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 node = test_run_pool.node
 SIZES = [100, 40 * KIB, 128 * KIB, 700 * KIB, MIB + 1, 3 * MIB, 7 * MIB + 9,
          13 * MIB]
-SETS, DISK, WAVES, JOBS = 3, "128M", 2, 3
+# The journals of three running jobs take more than half of this disk.
+SETS, DISK, WAVES, JOBS = 3, "256M", 2, 3
 
 
 def seeds():
