@@ -3,8 +3,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -17,56 +19,76 @@ enum {
 	TRIM_FILES = 16384, /* in one step */
 };
 
-/* Returns whether the file is gone.  The order is that of pool_remove(). */
-static bool reclaim_file(int dir, const char *path, uint64_t before_ms)
+static int reclaim_open_pool(const char *root)
 {
-	struct stat st;
-	char *sums;
+	char *path = mem_printf("%s/" POOL_NAME, root);
+	const int pool =
+		open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
 
-	if (fstatat(dir, path, &st, AT_SYMLINK_NOFOLLOW) < 0)
+	free(path);
+	return pool;
+}
+
+/* `path` is "XX/NAME".  Returns whether the file is gone. */
+static bool reclaim_file(int pool, const char *path, uint64_t before_ms)
+{
+	struct pool_key key;
+	const char *suffix = pool_key_parse((unsigned)strtoul(path, NULL, 16),
+					    strchr(path, '/') + 1, &key);
+	struct stat st;
+
+	if (fstatat(pool, path, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return errno == ENOENT;
-	if (slot_mtime_ms(&st) >= before_ms || !survey_is_loose(dir, path, &st))
+	if (slot_mtime_ms(&st) >= before_ms ||
+	    !survey_is_loose(pool, path, &st))
 		return false;
-	sums = mem_printf("%s" POOL_SUMS, path);
-	unlinkat(dir, sums, 0);
-	free(sums);
-	return unlinkat(dir, path, 0) == 0 || errno == ENOENT;
+	if (suffix && !*suffix)
+		pool_remove(pool, key);
+	return unlinkat(pool, path, 0) == 0 || errno == ENOENT;
 }
 
 void reclaim_older(const char *root, unsigned subdir, uint64_t before_ms)
 {
-	char *path = mem_printf("%s/" POOL_NAME "/%02x", root, subdir);
-	DIR *dir = slot_open_dir(AT_FDCWD, path);
+	const int pool = reclaim_open_pool(root);
+	char path[PATH_MAX];
 	const char *name;
+	DIR *dir;
 
-	while ((name = slot_next_name(dir)))
-		reclaim_file(dirfd(dir), name, before_ms);
+	if (pool < 0)
+		return;
+	snprintf(path, sizeof(path), "%02x", subdir);
+	dir = slot_open_dir(pool, path);
+	while ((name = slot_next_name(dir))) {
+		snprintf(path, sizeof(path), "%02x/%s", subdir, name);
+		reclaim_file(pool, path, before_ms);
+	}
 	if (dir)
 		closedir(dir);
-	free(path);
+	close(pool);
 }
 
 /* Returns whether it has removed a file that was last used by that time. */
 static bool reclaim_loose(const struct survey *s, uint64_t by_ms,
 			  struct amount *need)
 {
-	const int root = open(s->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const int pool = reclaim_open_pool(s->root);
 	const size_t most = s->pool_seen < 1 ? SAMPLE_MOST : s->n_loose;
 	size_t removed = 0;
 
-	if (root < 0)
+	if (pool < 0)
 		return false;
 	for (size_t i = 0; i < s->n_loose && removed < most; i++) {
 		const struct loose_file *f = &s->loose[i];
 
 		if (f->used_ms > by_ms || !amount_any(*need))
 			break;
-		if (!reclaim_file(root, f->path, f->used_ms + 1))
+		if (!reclaim_file(pool, f->path + strlen(POOL_NAME "/"),
+				  f->used_ms + 1))
 			continue;
 		amount_take(need, (struct amount){ f->bytes, 1 });
 		removed++;
 	}
-	close(root);
+	close(pool);
 	return removed > 0;
 }
 
