@@ -101,6 +101,8 @@ enum local_replica {
  *   in any order.
  * - `sums`: one CRC32C for each READ_SUM_BYTES of the data.
  * - `opened`: the worker knows `opens`, which release 0.2.0 ignores.
+ * - `key_high`, `key_low`: for `if_present`, the file's key in the worker's
+ *   pool, or zeros.
  */
 #define READ_SUM_BYTES (UINT64_C(128) << 10)
 #define READ_REQUEST(F)       \
@@ -132,7 +134,9 @@ enum local_replica {
 	F(bool, rest_cached) \
 	F(u32_array, sums)   \
 	F(bool, opened)      \
-	F(u64, epoch)
+	F(u64, epoch)        \
+	F(u64, key_high)     \
+	F(u64, key_low)
 
 /*
  * Reports a client's use of files.
@@ -525,6 +529,7 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	PERSIST_WORKER_CALLS(C)                                                \
 	SHARE_WORKER_CALLS(C)                                                  \
 	RETENTION_WORKER_CALLS(C)                                              \
+	POOL_WORKER_CALLS(C)                                                   \
 	OBJECT_WORKER_CALLS(C)
 
 /*

@@ -43,6 +43,17 @@ static void serve_drop(void *role, struct rpc_call *call, const void *request)
 	rpc_reply(call, &reply);
 }
 
+/* The leader asks about deleted and replaced files, but not unmounted ones. */
+static void forward_readers(void *role, struct rpc_call *call,
+			    const void *request)
+{
+	const struct readers_request *req = request;
+	struct worker *w = role;
+
+	saves_note_ended(&w->drafts.saves, req->ids);
+	serve_readers(&w->fetcher, call, req);
+}
+
 static uint64_t bytes_in(struct worker *w, uint64_t file, uint64_t at,
 			 uint64_t end)
 {
@@ -303,12 +314,14 @@ FORWARD(load, loads)
 FORWARD(load_files, loads)
 FORWARD(known_set, heartbeat)
 FORWARD(names, names)
+FORWARD(pool_list, pools)
+FORWARD(pool_find, pools)
+FORWARD(pool_read, pools)
 FORWARD(copy, replicas)
 FORWARD(busy, replicas)
 FORWARD(describe_primary, replicas)
 FORWARD(check_primaries, replicas)
 FORWARD(drop_replicas, replicas)
-FORWARD(readers, fetcher)
 FORWARD(carry_out, executor)
 FORWARD(drafts_spare, drafts)
 FORWARD(drafts_lacking, drafts)
@@ -380,6 +393,9 @@ static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_worker_work] = serve_worker_work,
 	[WORKER_CALL_known_set] = forward_known_set,
 	[WORKER_CALL_names] = forward_names,
+	[WORKER_CALL_pool_list] = forward_pool_list,
+	[WORKER_CALL_pool_find] = forward_pool_find,
+	[WORKER_CALL_pool_read] = forward_pool_read,
 	[WORKER_CALL_fsck_store] = serve_fsck_store,
 	[WORKER_CALL_heed] = serve_heed,
 	[WORKER_CALL_copy] = forward_copy,

@@ -3,6 +3,7 @@
 
 #include <errno.h>
 #include <getopt.h>
+#include <inttypes.h>
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
@@ -11,6 +12,7 @@
 #include "cli/commands.h"
 #include "cli/run/run.h"
 #include "cli/text.h"
+#include "launch/job_s3.h"
 
 #define MISSING_UFS                                                \
 	"put --ufs before each storage, as in `acached run --ufs " \
@@ -21,6 +23,7 @@ enum {
 	OPT_OPTION,
 	OPT_OPTION_FILE,
 	OPT_READ_ONLY,
+	OPT_REFRESH,
 	OPT_CACHE_DIR,
 	OPT_CACHE_SIZE,
 	OPT_PERSIST_TIMEOUT,
@@ -30,6 +33,9 @@ enum {
 	OPT_SIZE,
 	OPT_JOB,
 	OPT_MEETING_DIR,
+	OPT_MEET,
+	OPT_MEET_SECRET_FILE,
+	OPT_LAUNCHER,
 	OPT_TIMEOUT,
 	OPT_LINGER,
 	OPT_S3,
@@ -51,6 +57,10 @@ static const struct cli_flag flags[] = {
 	  "options for the mountpoint, as in acached(1); it is writable "
 	  "unless you give ro or dataset" },
 	{ OPT_READ_ONLY, "read-only", NULL, "the same as -o ro" },
+	{ OPT_REFRESH, "refresh", "TIME",
+	  "how late the mountpoint may show a change that others make in the "
+	  "storage, such as 30s; 0 checks at each use (default: never for "
+	  "`acached run`, 1m for `acached mount`)" },
 	{ OPT_S3, "s3", NULL,
 	  "send the command's own S3 requests through the cache; this needs no "
 	  "FUSE, and makes --ufs optional" },
@@ -94,6 +104,16 @@ static const struct cli_flag flags[] = {
 	  "instead of running a job, delete this node's caches of these "
 	  "interrupted runs, with their unpersisted writes; a warning gives "
 	  "the IDs. Give the same --cache-dir as those runs" },
+	{ OPT_LAUNCHER, "launcher", "auto",
+	  "take the rank, the size and the job's name from Open MPI, MPICH, "
+	  "torchrun, Kubeflow or SkyPilot, unless options give them" },
+	{ OPT_MEET, "meet", "HOST[:PORT]",
+	  "meet at the host of rank 0 (default port: 29300), without a shared "
+	  "directory; the HOST auto is the launcher's address of rank 0. It "
+	  "implies --launcher auto, and needs the same secret on all nodes, "
+	  "in " POINT_SECRET_VARIABLE },
+	{ OPT_MEET_SECRET_FILE, "meet-secret-file", "FILE",
+	  "read that secret from FILE; `openssl rand -hex 32` makes one" },
 	{ OPT_RANK, "rank", "N",
 	  "the rank of this task, counted from 0, for launchers other than "
 	  "Slurm" },
@@ -114,14 +134,19 @@ static const struct cli_flag flags[] = {
 	{ 0 },
 };
 
-/* All but the last were unambiguous abbreviations in release 0.4.0. */
+/* All but the last were unambiguous abbreviations in an earlier release. */
 static const struct option other_names[] = {
 	{ "ca", required_argument, NULL, OPT_CACHE_DIR },
 	{ "cac", required_argument, NULL, OPT_CACHE_DIR },
 	{ "cach", required_argument, NULL, OPT_CACHE_DIR },
 	{ "cache", required_argument, NULL, OPT_CACHE_DIR },
 	{ "cache-", required_argument, NULL, OPT_CACHE_DIR },
+	{ "l", required_argument, NULL, OPT_LINGER },
+	{ "m", required_argument, NULL, OPT_MEETING_DIR },
+	{ "me", required_argument, NULL, OPT_MEETING_DIR },
+	{ "mee", required_argument, NULL, OPT_MEETING_DIR },
 	{ "r", required_argument, NULL, OPT_RANK },
+	{ "re", no_argument, NULL, OPT_READ_ONLY },
 	{ "readonly", no_argument, NULL, OPT_READ_ONLY },
 };
 
@@ -137,7 +162,8 @@ const struct cli_command run_usage = {
 		"files, stops, and prints a summary on standard error. "
 		"MOUNTPOINT is created if it is missing.\n"
 		"With several storages, each --ufs is followed by its own "
-		"MOUNTPOINT, -o, --read-only, --option and --option-file. They "
+		"MOUNTPOINT, -o, --read-only, --refresh, --option and "
+		"--option-file. They "
 		"share one cluster and one cache. `acached fs` sees a single "
 		"storage at /, and each of several at /NAME, where NAME is the "
 		"last name of its MOUNTPOINT.\n"
@@ -153,7 +179,8 @@ const struct cli_command run_usage = {
 		"attribute that only the earlier job had. It first persists "
 		"the writes that a failed or killed run has left; if it "
 		"cannot, it keeps them, warns, and goes on without them.\n"
-		"Under srun, or with --rank, --size and --job, the nodes form "
+		"Under srun, with --meet or --launcher auto, "
+		"or with --rank, --size and --job, the nodes form "
 		"one cluster, and the tasks on a node share one acached. "
 		"Signals reach COMMAND; only SIGKILL stops acached.\n"
 		"The cluster is private. " CONFIG_FILE " is not read, and "
@@ -173,7 +200,9 @@ const struct cli_command run_usage = {
 		"another name because another writer has changed the original, "
 		"and a symbolic link that the "
 		"storage cannot hold with acached.links-and-dirs=false. A pipe "
-		"or socket causes only a warning.",
+		"or socket causes only a warning. If another node has died, "
+		"the status is 125 too, unless all storages are read-only, or "
+		"that node had reported a clean end and everything is stored.",
 	.flags = flags,
 };
 
@@ -227,6 +256,22 @@ static int options_take_time(const char *text, uint64_t *ms, struct err *err)
 		return err_set(err, -EINVAL,
 			       "\"%s\" is not a time such as 90s, 30m or 12h",
 			       text);
+	return 0;
+}
+
+static int options_take_refresh(struct run_storage *s, const char *text,
+				struct err *err)
+{
+	uint64_t ms;
+
+	s->has_refresh = true;
+	if (strcmp(text, "never") == 0)
+		run_words_add(&s->ufs_options, JOB_S3_INTERVAL_OPTION "=never");
+	else if (options_take_time(text, &ms, err))
+		return err_wrap(err, -EINVAL, "--refresh");
+	else
+		run_words_add(&s->ufs_options,
+			      JOB_S3_INTERVAL_OPTION "=%" PRIu64 "ms", ms);
 	return 0;
 }
 
@@ -285,6 +330,25 @@ static int options_take_s3(struct run_options *o, int letter, char *value,
 	return 0;
 }
 
+static int options_take_meeting(struct launcher_options *o, int letter,
+				const char *value, struct err *err)
+{
+	if (letter == OPT_LAUNCHER && strcmp(value, "auto") != 0)
+		return err_set(
+			err, -EINVAL,
+			"--launcher takes only auto, which finds the launcher");
+	if (letter == OPT_LAUNCHER)
+		o->is_auto = true;
+	else if (letter == OPT_MEET_SECRET_FILE)
+		o->secret_file = value;
+	else if (*value == '.' || (strchr(value, '/') && !strstr(value, "://")))
+		o->meeting_dir =
+			value; /* an abbreviation until release 0.7.0 */
+	else
+		o->meet = value;
+	return 0;
+}
+
 static int options_take(struct run_options *o, int letter, char *value,
 			struct err *err)
 {
@@ -311,6 +375,8 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case OPT_READ_ONLY:
 		run_storage_add_words(s, "ro");
 		break;
+	case OPT_REFRESH:
+		return options_take_refresh(s, value, err);
 	case OPT_CACHE_SIZE:
 		run_words_add(&o->sets, "worker.capacity=%s", value);
 		break;
@@ -343,6 +409,10 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case OPT_MEETING_DIR:
 		o->launcher.meeting_dir = value;
 		break;
+	case OPT_MEET:
+	case OPT_MEET_SECRET_FILE:
+	case OPT_LAUNCHER:
+		return options_take_meeting(&o->launcher, letter, value, err);
 	case OPT_TIMEOUT:
 		return options_take_time(value, &o->launcher.timeout_ms, err);
 	case OPT_LINGER:
@@ -388,6 +458,10 @@ static int options_check_complete(struct run_options *o, struct err *err)
 			       "--s3-option and --s3-option-file need --s3; "
 			       "for a --ufs, give --option");
 	if (o->s3 && !o->storages[0].ufs) {
+		if (o->storages[0].has_refresh)
+			return err_set(err, -EINVAL,
+				       "--refresh applies only to --ufs; for "
+				       "--s3, give --s3-max-age");
 		if (o->storages[0].mountpoint ||
 		    o->storages[0].mount_options[1] || !*o->command)
 			return err_set(err, -EINVAL,
@@ -412,6 +486,81 @@ static int options_check_complete(struct run_options *o, struct err *err)
 	return 0;
 }
 
+/* ---- acached mount ---- */
+
+#define MOUNT_SYNOPSIS                                                      \
+	"expected STORAGE FOLDER, as in `acached mount s3://BUCKET/PREFIX " \
+	"./data`"
+
+bool run_option_fits_mount(int letter)
+{
+	switch (letter) {
+	case OPT_OPTION:
+	case OPT_OPTION_FILE:
+	case 'o':
+	case OPT_READ_ONLY:
+	case OPT_REFRESH:
+	case OPT_CACHE_DIR:
+	case OPT_CACHE_SIZE:
+	case OPT_SET:
+	case OPT_CONFIG:
+	case OPT_PERSIST_TIMEOUT:
+	case OPT_ADOPT_WRITES:
+	case 'q':
+	case 'h':
+		return true;
+	default:
+		return false;
+	}
+}
+
+/* The storage may also follow --ufs, as in a run. */
+static int options_take_for_mount(struct run_options *o, int letter,
+				  char *value, struct err *err)
+{
+	struct run_storage *s = o->storages;
+	const struct cli_flag *f = flags;
+
+	if (run_option_fits_mount(letter))
+		return options_take(o, letter, value, err);
+	if (letter != 1 && letter != OPT_UFS) {
+		while (f->letter != letter)
+			f++;
+		return err_set(err, -EINVAL,
+			       "--%s applies only to `acached run`", f->name);
+	}
+	if (s->mountpoint)
+		return err_set(err, -EINVAL,
+			       MOUNT_SYNOPSIS
+			       "; repeat that for each storage, "
+			       "or use `acached run` for a command");
+	if (letter == 1 && s->ufs) {
+		s->mountpoint = value;
+	} else {
+		s->mountpoint = s->ufs;
+		s->ufs = value;
+	}
+	return 0;
+}
+
+static int options_complete_mount(struct run_options *o, struct err *err)
+{
+	const struct run_storage *s = o->storages;
+
+	for (; *o->command; o->command++)
+		if (options_take_for_mount(o, 1, *o->command, err))
+			return -EINVAL;
+	if (!s->mountpoint || !*s->mountpoint || !*s->ufs)
+		return err_set(err, -EINVAL, MOUNT_SYNOPSIS);
+	if (strstr(s->mountpoint, "://"))
+		return err_set(err, -EINVAL,
+			       MOUNT_SYNOPSIS "; for a standing cluster, use "
+					      "`acached fs mount PATH URI`");
+	return 0;
+}
+
+/* ---- both commands ---- */
+
 int run_options_parse(struct run_options *o, int argc, char **argv,
 		      struct err *err)
 {
@@ -428,6 +577,7 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 				   .persist_ms = 60000,
 				   .s3_max_age_ms = 60000,
 				   .linger_ms = 10000 };
+	o->is_mount = strcmp(argv[0], "mount") == 0;
 	memcpy(longs, other_names, sizeof(other_names));
 	cli_add_flags(flags, letters, longs);
 	while (!rv && !o->help &&
@@ -440,10 +590,17 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 			return err_set(err, -EINVAL, "%s: %s", argv[optind - 1],
 				       letter == '?' ? "no such option"
 						     : "a value is required");
-		rv = letter == OPT_UFS
-			     ? options_take_ufs(o, optarg, &misplaced, err)
-			     : options_take(o, letter, optarg, err);
+		if (o->is_mount)
+			rv = options_take_for_mount(o, letter, optarg, err);
+		else if (letter == OPT_UFS)
+			rv = options_take_ufs(o, optarg, &misplaced, err);
+		else
+			rv = options_take(o, letter, optarg, err);
 	}
 	o->command = argv + optind;
-	return rv || o->help ? rv : options_check_complete(o, err);
+	o->launcher.command = o->command;
+	if (rv || o->help)
+		return rv;
+	return o->is_mount ? options_complete_mount(o, err)
+			   : options_check_complete(o, err);
 }

@@ -25,7 +25,7 @@ struct run_storage {
 	char *mountpoint;    /* absolute, without symbolic links */
 	char *path;          /* in the namespace; "/" for the only storage */
 	char *mount_options; /* each word has a comma on both sides */
-	bool writable;
+	bool writable, has_refresh;
 	struct run_words ufs_options, option_files;
 };
 
@@ -38,14 +38,24 @@ struct run_options {
 	bool writable;       /* any storage is */
 	bool quiet, help, adopts, s3, s3_any_key, s3_immutable;
 	struct run_storage s3_storage; /* It has only options. */
+	/* The sync interval of storages that are given none, or NULL. */
+	const char *default_refresh;
 	struct run_words sets;
 	const char *config, *cache_dir;
 	const char *discarded; /* IDs of runs; there is no job then */
 	struct launcher_options launcher;
 	uint64_t persist_ms, linger_ms, s3_max_age_ms;
 	char **command; /* in argv */
+
+	/* For `acached mount`, which has one storage and no command. */
+	bool is_mount;
+	const struct run_settings *settings; /* It loads them itself. */
 };
 
-/* Overwrites the values of --option in `argv`, which other users can read. */
+/* Whether `acached mount` lists this option of run_usage. */
+bool run_option_fits_mount(int letter);
+
+/* argv[0] is "run" or "mount".  Overwrites the values of --option in `argv`,
+ * which other users can read. */
 int run_options_parse(struct run_options *o, int argc, char **argv,
 		      struct err *err) MUST_CHECK;

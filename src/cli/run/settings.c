@@ -11,9 +11,11 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "cli/places.h"
 #include "cli/run/run_memory.h"
 #include "cli/run/run_s3.h"
 #include "cli/run/run_s3_options.h"
+#include "launch/job_s3.h"
 #include "runtime/config/config.h"
 #include "runtime/config/textfile.h"
 #include "runtime/loop/timeout.h"
@@ -119,8 +121,13 @@ static int settings_load_options(struct run_words *lines,
 
 		if (rv)
 			return rv;
-		while ((line = textfile_line(&f)))
+		while ((line = textfile_line(&f))) {
+			char *place = place_new(s->option_files.at[i], f.line);
+
+			run_words_add(lines, PLACE_COMMENT "%s", place);
 			run_words_add(lines, "%s", line);
+			free(place);
+		}
 		textfile_close(&f);
 	}
 	for (unsigned i = 0; i < s->ufs_options.n; i++)
@@ -152,6 +159,12 @@ int settings_load(struct run_settings *s, const struct run_options *o,
 
 		if (rv)
 			return rv;
+		if (o->default_refresh &&
+		    !settings_has_option(&s->ufs_options[i],
+					 JOB_S3_INTERVAL_OPTION))
+			run_words_add(&s->ufs_options[i],
+				      JOB_S3_INTERVAL_OPTION "=%s",
+				      o->default_refresh);
 	}
 	if (hub_names_choose(s, o, err))
 		return -EINVAL;

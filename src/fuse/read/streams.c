@@ -42,7 +42,8 @@ enum {
 	IDLE_MS = 10000,    /* frees a chunk */
 	FORGET_MS = 120000, /* frees a stream, which remembers such losses */
 	SWEEP_MS = 1000,
-	PAUSE_MS = 1000, /* without read-ahead, after a chunk has failed */
+	UNSETTLED_MS = 200, /* from the arrival of such a head to its read */
+	PAUSE_MS = 1000,    /* without read-ahead, after a chunk has failed */
 };
 
 struct read_streams {
@@ -85,7 +86,8 @@ struct stream_chunk {
 	uint64_t unread;    /* bytes */
 	uint64_t cached_to; /* as in struct client_read, as far as is known */
 	uint64_t began_at, used_at; /* values of all->clock */
-	uint64_t began_ms, used_ms;
+	uint64_t began_ms, ended_ms, used_ms;
+	bool is_head;        /* stream_read_head() has started it. */
 	uint64_t distance;   /* from the reader to its far end, when it began */
 	struct list waiting; /* struct stream_read */
 	struct loops_read remote; /* has the buffer */
@@ -256,14 +258,15 @@ static void stream_note_latency(struct read_stream *s,
 		most(GAIN * c->distance * s->quickest_ms / took_ms, WINDOW_MIN);
 }
 
-/* Unsettled bytes may change without a new version, so they are not kept. */
+/* Unsettled bytes may change without a new version, so they are not kept,
+ * except for the read that directly follows an open. */
 static void chunk_on_read(struct loops_read *remote, ssize_t n)
 {
 	struct stream_chunk *c =
 		container_of(remote, struct stream_chunk, remote);
 	struct read_stream *s = map_get(&c->all->by_id, remote->read.id);
-	const bool ok =
-		n == (ssize_t)remote->read.len && !remote->read.unsettled;
+	const bool ok = n == (ssize_t)remote->read.len &&
+			(!remote->read.unsettled || c->is_head);
 	enum stream_result result;
 	struct stream_read *r;
 	struct list *l;
@@ -275,11 +278,13 @@ static void chunk_on_read(struct loops_read *remote, ssize_t n)
 	else if (s && c->state != CHUNK_CANCELLED)
 		s->paused_until_ms = loop_now_ms(c->all->loop) + PAUSE_MS;
 	c->state = ok ? CHUNK_READY : CHUNK_FAILED;
+	c->ended_ms = loop_now_ms(c->all->loop);
 	c->refs++;
 	if (!ok && c->stream)
 		chunk_drop(c);
 	while ((l = list_pop_front(&c->waiting))) {
 		r = list_entry(l, struct stream_read, link);
+		r->code = n < 0 ? (int)n : 0;
 		result = stream_read_poll(r);
 		if (n == -ETIMEDOUT) {
 			assert(result == STREAM_DECLINED);
@@ -593,23 +598,64 @@ static struct read_stream *stream_new(struct read_streams *all,
 	return s;
 }
 
-enum stream_result stream_read_begin(struct read_streams *all,
-				     struct stream_read *r)
+static struct read_stream *stream_for(struct read_streams *all,
+				      struct stream_read *r)
 {
 	struct read_stream *s = map_get(&all->by_id, r->id);
-	struct stream_plan p = { .read = r };
-	struct read_intent kernel = { 0 };
+	struct stream_chunk *head = s ? chunk_at(s, 0) : NULL;
 
+	if (head && head->state == CHUNK_READY && head->remote.read.unsettled &&
+	    loop_now_ms(all->loop) >= head->ended_ms + UNSETTLED_MS)
+		chunk_drop(head);
 	/* An open has to reach the worker. */
 	if (!s || s->length != r->length || r->opens)
 		s = stream_new(all, r);
-	all->clock += r->len;
-	s->longest_read = most(s->longest_read, r->len);
 	s->used_ms = loop_now_ms(all->loop);
 	list_remove(&s->link);
 	list_push_back(&all->streams, &s->link);
 	list_init(&r->link);
-	p.stream = s;
+	return s;
+}
+
+/* The access pattern does not see it, as the program may start elsewhere. */
+enum stream_result stream_read_head(struct read_streams *all,
+				    struct stream_read *r)
+{
+	struct stream_plan p = { .stream = stream_for(all, r), .read = r };
+	struct stream_chunk *c = chunk_at(p.stream, 0);
+
+	assert(!r->offset && r->length);
+	r->len = r->length <= CHUNK_MAX ? r->length : STREAM_PAGE;
+	if (!c) {
+		chunks_reclaim(all, 2 * buffer_cost(r->len));
+		if (all->held + 2 * buffer_cost(r->len) > all->memory)
+			return STREAM_DECLINED;
+		c = chunk_start(&p, 0, r->len);
+		c->is_head = true;
+	}
+	chunk_touch(c);
+	r->len = c->end;
+	r->chunks[r->n_parts++] = c;
+	c->refs++;
+	return stream_read_poll(r);
+}
+
+bool read_streams_have_head(const struct read_streams *all, uint64_t id)
+{
+	const struct read_stream *s = map_get(&all->by_id, id);
+
+	return s && chunk_at(s, 0);
+}
+
+enum stream_result stream_read_begin(struct read_streams *all,
+				     struct stream_read *r)
+{
+	struct read_stream *s = stream_for(all, r);
+	struct stream_plan p = { .stream = s, .read = r };
+	struct read_intent kernel = { 0 };
+
+	all->clock += r->len;
+	s->longest_read = most(s->longest_read, r->len);
 	p.cached_to = r->offset >= s->cached_from ? s->cached_to : 0;
 	/* In a stream, the kernel is up to two windows ahead of the program. */
 	if (r->paged)

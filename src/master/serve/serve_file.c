@@ -6,7 +6,9 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "master/leftovers/leftovers.h"
 #include "master/serve/serve.h"
+#include "wire/leftovers.h"
 
 static struct namespace *tree(const struct term *t)
 {
@@ -107,14 +109,20 @@ static bool others_have_room(const struct other_files *o)
 }
 
 static void reply_with_others(struct term *t, struct rpc_call *call,
-			      struct file_reply *reply, schema_u64_array ids)
+			      struct file_reply *reply,
+			      const struct file_request *req)
 {
+	const schema_u64_array ids = req->others;
 	struct other_files *o = mem_resize(NULL, 1, sizeof(*o));
 
 	o->n = o->used = 0;
 	for (size_t i = 0;
 	     i < ids.n && i < FILE_OTHERS_MAX && others_have_room(o); i++)
 		others_add(t, o, ids.at[i]);
+	for (size_t i = 0; req->next == FILE_ONLY_CONFIRMED && i < o->n; i++)
+		if (!t->o.leftovers ||
+		    !leftovers_confirm(t->o.leftovers, &o->at[i]))
+			o->at[i].version.len = 0;
 	reply->others = (schema_file_info_array){ o->at, o->n };
 	reply->other_holders =
 		(schema_u32_array){ o->holders, o->n * FILE_HOLDERS };
@@ -141,7 +149,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 		rv = add_file(t, &infos, &v);
 	if (!rv) {
 		last_use_note(&t->loader.use, v.parent);
-		add_next(t, &infos, &v, req->next);
+		add_next(t, &infos, &v, req->next & ~FILE_ONLY_CONFIRMED);
 	} else if (replaced) {
 		infos.at[infos.n++] = *replaced;
 	} else {
@@ -158,7 +166,7 @@ void serve_file(void *role, struct rpc_call *call, const void *request)
 		workers_holders(&t->workers, req->id, holders, FILE_HOLDERS);
 	reply.epoch = t->workers.epoch;
 	if (req->others.n)
-		reply_with_others(t, call, &reply, req->others);
+		reply_with_others(t, call, &reply, req);
 	else
 		rpc_reply(call, &reply);
 }
@@ -197,7 +205,8 @@ void serve_paths(void *role, struct rpc_call *call, const void *request)
 
 struct suspect_op {
 	struct term *term;
-	struct rpc_call *call;
+	suspect_fn done;
+	void *owner;
 	uint64_t id;
 	bool older; /* `wait` joined a request that was already in flight */
 	struct loader_wait wait;
@@ -226,20 +235,37 @@ static bool stat_in_storage(struct suspect_op *op, const struct inode_view *v)
 static void on_suspect(struct loader_wait *w, int code, const struct err *err)
 {
 	struct suspect_op *op = container_of(w, struct suspect_op, wait);
-	struct suspect_reply reply;
 	struct inode_view v;
+	const bool changed = namespace_get(tree(op->term), op->id, &v) != 0;
 
-	reply.changed = namespace_get(tree(op->term), op->id, &v) != 0;
-	if (op->older && !reply.changed) {
+	if (op->older && !changed) {
 		op->older = false;
 		stat_in_storage(op, &v);
 		return;
 	}
-	if (code && code != -ENOENT && !reply.changed)
-		rpc_fail_err(op->call, code, err);
-	else
-		rpc_reply(op->call, &reply);
+	op->done(op->owner, changed, code, err);
 	free(op);
+}
+
+void suspect_compare(struct term *t, const struct inode_view *v,
+		     suspect_fn done, void *owner)
+{
+	struct suspect_op *op = mem_alloc(sizeof(*op));
+
+	op->term = t;
+	op->done = done;
+	op->owner = owner;
+	op->id = v->id;
+	op->older = stat_in_storage(op, v);
+}
+
+static void reply_suspect(void *call, bool changed, int code,
+			  const struct err *err)
+{
+	if (code && code != -ENOENT && !changed)
+		rpc_fail_err(call, code, err);
+	else
+		rpc_reply(call, &(struct suspect_reply){ changed });
 }
 
 void serve_suspect(void *role, struct rpc_call *call, const void *request)
@@ -248,7 +274,6 @@ void serve_suspect(void *role, struct rpc_call *call, const void *request)
 	const struct suspect_reply changed = { true }, same = { false };
 	struct term *t = role;
 	struct inode_view v;
-	struct suspect_op *op;
 
 	if (namespace_get(tree(t), req->id, &v)) {
 		rpc_reply(call, &changed);
@@ -258,9 +283,5 @@ void serve_suspect(void *role, struct rpc_call *call, const void *request)
 		rpc_reply(call, &same);
 		return;
 	}
-	op = mem_alloc(sizeof(*op));
-	op->term = t;
-	op->call = call;
-	op->id = req->id;
-	op->older = stat_in_storage(op, &v);
+	suspect_compare(t, &v, reply_suspect, call);
 }

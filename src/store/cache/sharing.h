@@ -9,6 +9,9 @@
 #include "store/pool/pool.h"
 #include "store/store.h"
 
+/* Returns the key under which a cached file is shared, or zeros. */
+struct pool_key store_file_key(struct store *s, uint64_t file);
+
 /* Returns the descriptor of the store's pool, or -1 if it has none.  The calls
  * below need a pool. */
 int store_pool(const struct store *s);
@@ -23,5 +26,6 @@ void store_read_pool(struct store *s, struct store_pool_read *r,
 		     store_done_fn done);
 
 /* Publishes the cached pages of `req->file` under `req->key`, which replaces
- * any earlier key.  The result is 0, or a code if the file stays private. */
+ * any earlier key.  A key of zeros only removes its name from the pool.  The
+ * result is 0, or a code if the file stays private. */
 void store_share(struct store *s, struct store_req *req, store_done_fn done);

@@ -70,6 +70,7 @@ struct file {
 	 * allowed at this count of revocations. */
 	bool copies_locally, copies_own_blocks;
 	uint64_t copy_revocations;
+	bool shares_copy;    /* That replica may enter the pool. */
 	struct list waiting; /* struct file_wait */
 	struct list fetches;
 	/* For read-ahead: see streams.h and sweep.h. */

@@ -310,7 +310,7 @@ static void pool_source_missed(struct pool_source *s)
 	fetch->source = SOURCE_UFS;
 	if (found.head)
 		fetch_progress(fetch, found.head);
-	source_use_storage(fetch);
+	peer_pools_start(fetch);
 }
 
 static void pool_source_renew(struct timer *t)

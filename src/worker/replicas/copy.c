@@ -194,6 +194,8 @@ void local_replicas_note_fetched(struct replicas *replicas, struct fetch *fetch)
 	r->fetch = fetch;
 	r->is_first = store_file_state(replicas->store, store_replica_id(f->id),
 				       &st) != 0;
+	if (f->shares_copy)
+		r->req.key = pool_source_key(fetch);
 	r->req.offset = fetch->offset;
 	r->req.buf = fetch->buf;
 	r->req.len = fetch->len;
@@ -203,6 +205,23 @@ void local_replicas_note_fetched(struct replicas *replicas, struct fetch *fetch)
 	copy_write(replicas, f, &r->req, on_relayed_written);
 }
 
+/* A replica stays out of the pool if this worker also caches blocks of the
+ * file. Both would be one inode, so evicting the replica would free nothing. */
+static bool copy_may_be_shared(const struct worker_env *env,
+			       const struct file *f)
+{
+	struct block_id block = { .file = f->id };
+	struct store_file_state st;
+
+	if (!env->pool || !env->block_size || !f->has_info ||
+	    !store_file_state(env->store, f->id, &st))
+		return false;
+	for (; block.index * env->block_size < f->length; block.index++)
+		if (env_is_home(env, block, 0))
+			return false;
+	return true;
+}
+
 void local_replicas_start_copy(struct replicas *replicas, struct file *f,
 			       uint64_t revocations)
 {
@@ -210,6 +229,8 @@ void local_replicas_start_copy(struct replicas *replicas, struct file *f,
 	struct store_file_state st;
 	struct fetch *fetch;
 
+	if (!was_copying)
+		f->shares_copy = copy_may_be_shared(replicas->env, f);
 	f->copies_locally = true;
 	f->copy_revocations = revocations;
 	if (!store_file_state(replicas->store, store_replica_id(f->id), &st))

@@ -320,6 +320,8 @@ static void on_ended(struct store_draft_req *req, int code)
 
 	drafts->ending--;
 	draft_shares_update(drafts, req->draft);
+	if (req->file)
+		saves_add(&drafts->saves, req->file);
 	if (req->file && req->rules.pinned)
 		drafts->o.pinned(drafts->o.owner, req->file);
 	draft_changes_progress(drafts, true);
@@ -356,6 +358,7 @@ static void on_cached(struct store_req *req, ssize_t result)
 	struct draft_task *c = container_of(req, struct draft_task, fill);
 
 	c->req.offset += req->len;
+	saves_note_progress(&c->draft->drafts->saves);
 	if (result < 0)
 		end_in_store(c);
 	else
@@ -439,6 +442,7 @@ static void end_next(struct drafts *drafts)
 	while (drafts->ending < ENDING_MAX && !drafts->stopped &&
 	       (l = list_pop_front(&drafts->leaving)))
 		end_draft(list_entry(l, struct worker_draft, leaving));
+	saves_note_progress(&drafts->saves);
 }
 
 void drafts_drop(struct drafts *drafts, uint64_t draft, uint64_t mark,
@@ -584,6 +588,7 @@ void drafts_heartbeat(struct drafts *drafts)
 	close_abandoned(drafts);
 	draft_retention_heartbeat(drafts);
 	draft_shares_heartbeat(drafts);
+	saves_heartbeat(&drafts->saves);
 }
 
 void drafts_init(struct drafts *drafts, struct worker_env *env,
@@ -598,6 +603,7 @@ void drafts_init(struct drafts *drafts, struct worker_env *env,
 	drafts->fetcher = o->fetcher;
 	drafts->o = *o;
 	draft_retention_init(drafts);
+	saves_init(&drafts->saves, env, o->mounts, &drafts->ending);
 	list_init(&drafts->open);
 	list_init(&drafts->writer_timeout.link);
 	list_init(&drafts->leaving);
@@ -629,4 +635,5 @@ void drafts_close(struct drafts *drafts)
 	draft_shares_close(drafts);
 	spills_close(drafts);
 	draft_retention_close(drafts);
+	saves_close(&drafts->saves);
 }

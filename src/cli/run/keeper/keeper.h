@@ -60,6 +60,11 @@ static inline enum slot_overlap keeper_overlap(const struct keeper *k)
 void keeper_main(const struct run_options *o, const struct launcher *l,
 		 int listener);
 
+/* Leaves the job's session, signals and descriptors, and names the process.
+ * `listener` becomes KEEPER_LISTENER_FD. */
+void keeper_detach(int listener, const char *name);
+enum { KEEPER_LISTENER_FD = 3 };
+
 /* The following functions leave their error message in k->cli.err.  Those of
  * the start fail with -ECANCELED once no task is waiting for it. */
 
@@ -81,6 +86,8 @@ void keeper_kill_mountpoints(struct keeper *k);
 /* Shows the roles' new warnings and storage errors. */
 void keeper_relay(struct keeper *k);
 bool keeper_has_dead_mountpoint(const struct keeper *k);
+/* Fails if the master or the worker has died.  Nothing restarts them. */
+int keeper_check_servers(struct keeper *k);
 /* Runs `acached` with these arguments, and with `fd` as its descriptor 3. */
 int keeper_run_command(struct keeper *k, const struct run_words *argv, int fd);
 
