@@ -18,10 +18,11 @@
 #include "launch/local_disk.h"
 #include "show/json.h"
 #include "store/pool/pool.h"
+#include "store/pool/pool_objects.h"
 
 #define DESCRIPTION "job.json"
 /* This table of the pool never shrinks, and running jobs use it. */
-#define LATEST_KEYS POOL_NAME "/latest-keys"
+#define LATEST_KEYS POOL_NAME "/" POOL_OBJECTS
 
 enum { OPT_CACHE_DIR = 500 };
 
@@ -229,8 +230,9 @@ static void cache_print(FILE *out, const json_t *all)
 	cache_print_rows(out, "Leftovers", leftovers);
 	if (json_array_size(leftovers))
 		fputs("\nThese interrupted runs may have unpersisted writes. "
-		      "To persist them, repeat\ntheir `acached run` with the "
-		      "command `true`. To discard them, use\n`acached run "
+		      "To persist them, repeat\ntheir `acached mount`, or "
+		      "their `acached run` with the "
+		      "command `true`. To discard\nthem, use `acached run "
 		      "--discard-writes=RUN` with the same --cache-dir.",
 		      out);
 	fputc('\n', out);
