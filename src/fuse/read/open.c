@@ -167,10 +167,13 @@ static bool open_check(struct pending_open *o, enum version_check_step step,
 static void on_open(struct client_open *open, int code)
 {
 	struct pending_open *o = container_of(open, struct pending_open, open);
+	/* A read would wait for a missing worker.  A slow one is cancelled. */
+	const bool has_worker = !open->err.code || open->err.code == -ECANCELED;
 
 	if (!code && o->wait.req)
 		deferred_open_count(o->reads, open->id, open->complete);
-	if (!code && !open->complete && open_check(o, CHECK_READ, false))
+	if (!code && !open->complete &&
+	    open_check(o, has_worker ? CHECK_READ : CHECK_COMPARE, false))
 		return;
 	if (code != -ESTALE || !open_check(o, CHECK_REFUSED, false))
 		open_end(o, code);

@@ -626,6 +626,11 @@ enum stream_result stream_read_head(struct read_streams *all,
 
 	assert(!r->offset && r->length);
 	r->len = r->length <= CHUNK_MAX ? r->length : STREAM_PAGE;
+	/* Bytes from before this open prove nothing about the version. */
+	if (c && c->state == CHUNK_READY) {
+		chunk_drop(c);
+		c = NULL;
+	}
 	if (!c) {
 		chunks_reclaim(all, 2 * buffer_cost(r->len));
 		if (all->held + 2 * buffer_cost(r->len) > all->memory)

@@ -84,7 +84,7 @@ enum stream_result stream_read_begin(struct read_streams *all,
 				     struct stream_read *r) MUST_CHECK;
 /* Like stream_read_begin(), but for the head of a file that is being opened.
  * It sets `len` itself, and leaves the bytes for the first read.  It declines
- * if memory is short. */
+ * if memory is short, and is never ready at once. */
 enum stream_result stream_read_head(struct read_streams *all,
 				    struct stream_read *r) MUST_CHECK;
 bool read_streams_have_head(const struct read_streams *all, uint64_t id);

@@ -148,20 +148,11 @@ bool version_check_begin(struct version_check *c)
 		.done = check_on_read,
 	};
 	/* After a recent check, the worker would still have the head. */
-	if (c->step == CHECK_READ && check_age_ms(reads, c->id) >= CACHED_MS) {
-		switch (stream_read_head(reads->streams, &c->head)) {
-		case STREAM_PENDING:
-			loop_timer_start(reads->env->loop, &c->limit,
-					 READ_LIMIT_MS, check_on_read_late);
-			return true;
-		case STREAM_READY:
-			stream_read_end(&c->head);
-			if (c->head.length <= ACCESS_UNIT)
-				return false;
-			break;
-		default:
-			break;
-		}
+	if (c->step == CHECK_READ && check_age_ms(reads, c->id) >= CACHED_MS &&
+	    stream_read_head(reads->streams, &c->head) == STREAM_PENDING) {
+		loop_timer_start(reads->env->loop, &c->limit, READ_LIMIT_MS,
+				 check_on_read_late);
+		return true;
 	}
 	return !c->opens && check_compare(c, c->step == CHECK_REFUSED);
 }

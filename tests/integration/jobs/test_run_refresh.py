@@ -1,6 +1,7 @@
 """A job watches the files that another job saves."""
 
 import os
+import subprocess
 import sys
 from typing import Any
 
@@ -134,3 +135,30 @@ def test_a_signal_ends_an_open_that_waits_for_the_storage(
     assert task.stdout.readline() == "143\n"
     bucket.proxy.clear()
     assert job.finish(task, text="\n") == "late"
+
+
+def test_the_head_of_an_earlier_open_proves_nothing(
+        job: Job, bucket: Any) -> None:
+    job.use(bucket)
+    bucket.put("f", b"o" * SIZES[2])
+    task = job.start("""exec 3<data/f
+        until $0 fs du /f | grep -qF '(100%)'; do sleep .1; done
+        until $0 fs du /f | grep -qF '(0%)'
+        do $0 fs free /f; sleep .1; done >&2
+        echo; read go; cat data/f""", "--refresh=1h")
+    task.stdout.readline()
+    bucket.put("f", b"new")
+    assert job.finish(task, text="\n") == "new"
+
+
+def test_an_open_does_not_wait_for_a_missing_worker(
+        cluster: acached.Cluster, job: Job) -> None:
+    """The kernel may have all the pages that the program needs."""
+    names = [f"f{i}" for i in range(20)]
+    for name in names:
+        (job.source / name).write_text("x")
+    cluster.master_node()
+    cluster.fs("mount", "/m", f"file://{job.source}")
+    node = cluster.fuse_node("fuse")
+    subprocess.run(["sh", "-ec", 'for f; do : <"$f"; done', "-", *names],
+                   cwd=node.at("m"), check=True, timeout=30)
