@@ -39,7 +39,7 @@ class Host:
 
     def start(self, *more, load=True):
         self.cluster.start("--ufs", self.source.as_uri(), *more)
-        self.open().close()
+        self.open(flags=os.O_ASYNC).close()  # FILE_OPEN_UNCHECKED: no read
         if self.opens("no_kernel"):
             pytest.skip("the kernel has no FUSE passthrough")
         if load:
