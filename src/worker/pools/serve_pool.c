@@ -17,27 +17,26 @@
 #define STALL_MS timeout_scaled(2000)
 /* After so many names or blocks, a listing starts no further subdirectory. */
 #define LIST_ENOUGH 2048
-/* See common/fair_queue.h. */
-#define READ_PARTY UINT64_MAX
 
 /* Fails the call and returns false if the work has stalled. */
-static bool pool_work_begin(struct pools *pools, struct pool_work *work,
-			    struct rpc_call *call)
+static bool pool_work_admit(const struct pools *pools,
+			    const struct pool_work *work, struct rpc_call *call)
 {
 	const uint64_t now_ms = loop_now_ms(pools->env->loop);
 
-	if (!work->running)
-		work->progress_ms = now_ms;
-	if (now_ms > work->progress_ms + STALL_MS) {
+	if (work->running && now_ms > work->progress_ms + STALL_MS) {
 		rpc_fail(call, -EBUSY, "the worker's disk has stalled");
 		return false;
 	}
-	work->running++;
-	env_hold(pools->env);
 	return true;
 }
 
-/* The caller still has to call env_release(). */
+static void pool_work_begin(const struct pools *pools, struct pool_work *work)
+{
+	if (!work->running++)
+		work->progress_ms = loop_now_ms(pools->env->loop);
+}
+
 static void pool_work_end(const struct pools *pools, struct pool_work *work)
 {
 	work->running--;
@@ -95,8 +94,10 @@ void serve_pool_list(struct pools *pools, struct rpc_call *call,
 		rpc_fail(call, -EBUSY, "the worker cannot list its pool now");
 		return;
 	}
-	if (!pool_work_begin(pools, &pools->lists, call))
+	if (!pool_work_admit(pools, &pools->lists, call))
 		return;
+	pool_work_begin(pools, &pools->lists);
+	env_hold(pools->env);
 	l = mem_alloc(sizeof(*l));
 	l->pools = pools;
 	l->call = call;
@@ -144,6 +145,7 @@ static void served_read_on_buffer(struct read_buffer *b)
 {
 	struct served_read *r = container_of(b, struct served_read, buf);
 
+	pool_work_begin(r->pools, &r->pools->reads);
 	r->read.req.buf = b->at;
 	store_read_pool(r->pools->env->store, &r->read, served_read_on_read);
 }
@@ -154,7 +156,6 @@ static void served_read_on_cancel(void *owner)
 
 	if (r->buf.at) /* The disk has the buffer. */
 		return;
-	r->pools->reads.running--;
 	rpc_fail_err(r->call, -ECANCELED, NULL);
 	served_read_free(r);
 }
@@ -169,6 +170,8 @@ static bool served_read_is_valid(const struct pool_read_request *req)
 void serve_pool_read(struct pools *pools, struct rpc_call *call,
 		     const struct pool_read_request *req)
 {
+	/* The parties of read/read.c have one of the low two bits set. */
+	const uint64_t party = rpc_call_caller(call) << 2;
 	struct served_read *r;
 
 	if (!pools_admit(pools, call))
@@ -177,8 +180,9 @@ void serve_pool_read(struct pools *pools, struct rpc_call *call,
 		rpc_fail(call, -EINVAL, "pool_read: malformed request");
 		return;
 	}
-	if (!pool_work_begin(pools, &pools->reads, call))
+	if (!pool_work_admit(pools, &pools->reads, call))
 		return;
+	env_hold(pools->env);
 	r = mem_alloc(sizeof(*r));
 	r->pools = pools;
 	r->call = call;
@@ -191,6 +195,6 @@ void serve_pool_read(struct pools *pools, struct rpc_call *call,
 		.len = req->len,
 	};
 	rpc_call_on_cancel(call, served_read_on_cancel, r);
-	if (read_buffer_take(pools->budget, &r->buf, READ_PARTY, req->len))
+	if (read_buffer_take(pools->budget, &r->buf, party, req->len))
 		served_read_on_buffer(&r->buf);
 }
