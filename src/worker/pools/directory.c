@@ -27,6 +27,8 @@
 
 enum {
 	POLL_MS = 100,
+	/* Calls in flight, except overdue ones.  Each may need a handshake. */
+	LISTINGS_MAX = 16,
 	/* The terms of the lifetime. */
 	LIFE_MS_PER_MEMBER = 500,
 	LIFE_BLOCKS_PER_MS = 5,
@@ -108,17 +110,22 @@ static size_t directory_unlisted(const struct pool_member *m, bool needed,
 	return n;
 }
 
+static bool directory_may_call(const struct pool_member *m)
+{
+	return m->is_used && !m->listing && pools_peer(m->pools, m->id);
+}
+
 /* The call has no deadline, so a member that hangs is awaited only once. */
 static void directory_list(struct pool_member *m)
 {
 	const struct pool_directory *d = &m->pools->directory;
 	uint8_t subdirs[POOL_SUBDIRS];
 	size_t n = directory_unlisted(m, true, subdirs);
-	struct peer *peer = n ? pools_peer(m->pools, m->id) : NULL;
+	struct peer *peer = pools_peer(m->pools, m->id);
 	struct pool_listing *l;
 
-	assert(!m->listing);
-	if (!peer)
+	assert(peer && !m->listing);
+	if (!n)
 		return;
 	n += directory_unlisted(m, false, subdirs + n);
 	m->listing = l = mem_alloc(sizeof(*l));
@@ -132,14 +139,42 @@ static void directory_list(struct pool_member *m)
 		 &l->req, directory_on_listed);
 }
 
+static void directory_list_in_turn(struct pools *pools)
+{
+	const uint64_t now_ms = loop_now_ms(pools->env->loop);
+	struct pool_directory *d = &pools->directory;
+	struct pool_member *m;
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < pools->n_members; i++) {
+		m = pools->members[i];
+		n += m->listing &&
+		     now_ms < m->listing->call.sent_ms + PATIENCE_MS;
+	}
+	for (unsigned i = 0; i < pools->n_members && n < LISTINGS_MAX; i++) {
+		d->turn = (d->turn + 1) % pools->n_members;
+		m = pools->members[d->turn];
+		if (directory_may_call(m)) {
+			directory_list(m);
+			n += m->listing != NULL;
+		}
+	}
+}
+
 static bool directory_awaits(const struct pools *pools, unsigned part)
 {
 	const uint64_t now_ms = loop_now_ms(pools->env->loop);
 
+	if (now_ms >= pools->directory.parts[part].until_ms)
+		return false;
 	for (unsigned i = 0; i < pools->n_members; i++) {
 		const struct pool_member *m = pools->members[i];
 
-		if (m->listing && !m->is_listed[part] &&
+		if (m->is_listed[part] || m->spent_ms >= PATIENCE_MS)
+			continue;
+		if (directory_may_call(m)) /* It waits for its turn. */
+			return true;
+		if (m->listing &&
 		    m->spent_ms + now_ms <
 			    m->listing->call.sent_ms + PATIENCE_MS &&
 		    pools_peer(pools, m->id))
@@ -177,9 +212,7 @@ static void directory_advance(struct pools *pools)
 	struct list ready, *link;
 	bool waits = false;
 
-	for (unsigned i = 0; i < pools->n_members; i++)
-		if (pools->members[i]->is_used && !pools->members[i]->listing)
-			directory_list(pools->members[i]);
+	directory_list_in_turn(pools);
 	list_init(&ready);
 	for (unsigned i = 0; i < POOL_SUBDIRS; i++) {
 		if (d->parts[i].state != PART_LISTING)
@@ -233,6 +266,8 @@ void directory_assign(struct pools *pools, uint32_t first, uint32_t last)
 		directory_clear(pools);
 	d->first = first;
 	d->last = last;
+	/* Each owner begins with another member. */
+	d->turn = (unsigned)((uint64_t)first * pools->n_members >> 32);
 }
 
 static void directory_expire(struct pools *pools)
@@ -266,6 +301,7 @@ static void directory_on_epoch(struct peer_set_wait *wait, int code ATTR_UNUSED,
 	list_push_back(&part->lookups, &l->link);
 	if (part->state == PART_UNUSED) {
 		part->state = PART_LISTING;
+		part->until_ms = loop_now_ms(l->pools->env->loop) + PATIENCE_MS;
 		directory_advance(l->pools);
 	}
 }

@@ -46,7 +46,9 @@ struct pool_directory {
 	struct directory_part {
 		enum { PART_UNUSED, PART_LISTING, PART_READY } state;
 		struct list lookups; /* that wait, in PART_LISTING */
+		uint64_t until_ms;   /* when they stop waiting */
 	} parts[POOL_SUBDIRS];
+	unsigned turn; /* the place in pools.members that was last called */
 	uint64_t begun_ms;
 	uint64_t slowest_ms; /* the largest `spent_ms` */
 	uint64_t blocks;     /* that were listed */
