@@ -11,7 +11,7 @@
  *
  * Failures: lookups do not wait for a member that is unreachable, or whose
  * calls have taken PATIENCE_MS in all.  Its blocks are added when they arrive.
- * A member that fails a call is left out until the directory expires.
+ * A member that fails a call is called again after a growing pause.
  */
 
 #include <assert.h>
@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "base/amount.h"
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
 #include "worker/pools/pools.h"
@@ -29,6 +30,8 @@ enum {
 	POLL_MS = 100,
 	/* Calls in flight, except overdue ones.  Each may need a handshake. */
 	LISTINGS_MAX = 16,
+	RETRY_FIRST_MS = 500,
+	RETRY_MAX_MS = 60 * 1000,
 	/* The terms of the lifetime. */
 	LIFE_MS_PER_MEMBER = 500,
 	LIFE_BLOCKS_PER_MS = 5,
@@ -78,16 +81,19 @@ static void directory_on_listed(struct rpc_pending *p, int code,
 	struct pool_member *m = l->member;
 	struct pools *pools = m->pools;
 	struct pool_directory *d = &pools->directory;
+	const uint64_t now_ms = loop_now_ms(pools->env->loop);
 
-	m->spent_ms += loop_now_ms(pools->env->loop) - p->sent_ms;
+	m->spent_ms += now_ms - p->sent_ms;
 	d->slowest_ms = most(d->slowest_ms, least(m->spent_ms, PATIENCE_MS));
 	if (code || !r->done || r->done > l->req.subdirs.len) {
-		memset(m->is_listed, true, sizeof(m->is_listed));
+		m->retry_ms = now_ms + backoff_ms(m->failures++, RETRY_FIRST_MS,
+						  RETRY_MAX_MS);
 		pools_note_failure(pools, m->id, p, code);
 	} else if (l->req.first == d->first && l->req.last == d->last) {
 		for (unsigned i = 0; i < r->done; i++)
 			m->is_listed[l->subdirs[i]] = true;
 		directory_add(m, r->blocks);
+		m->failures = 0;
 	}
 	m->listing = NULL;
 	free(l);
@@ -112,7 +118,9 @@ static size_t directory_unlisted(const struct pool_member *m, bool needed,
 
 static bool directory_may_call(const struct pool_member *m)
 {
-	return m->is_used && !m->listing && pools_peer(m->pools, m->id);
+	return m->is_used && !m->listing &&
+	       loop_now_ms(m->pools->env->loop) >= m->retry_ms &&
+	       pools_peer(m->pools, m->id);
 }
 
 /* The call has no deadline, so a member that hangs is awaited only once. */
@@ -282,6 +290,12 @@ static void directory_expire(struct pools *pools)
 		directory_clear(pools);
 	if (!d->begun_ms)
 		d->begun_ms = now_ms;
+}
+
+void directory_heartbeat(struct pools *pools)
+{
+	if (pools->directory.begun_ms)
+		directory_advance(pools);
 }
 
 static void directory_on_epoch(struct peer_set_wait *wait, int code ATTR_UNUSED,

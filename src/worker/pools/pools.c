@@ -97,6 +97,7 @@ void pools_heartbeat(struct pools *pools)
 {
 	struct worker_env *env = pools->env;
 
+	directory_heartbeat(pools);
 	if (env->pool != WORKER_POOL_NEW || env->stopping ||
 	    pools->n_members < 2 || pools->is_checking || !pools_threads(pools))
 		return;

@@ -37,6 +37,8 @@ struct pool_member {
 	/* The listing of its pool for our directory. */
 	struct pool_listing *listing; /* the call in flight, or NULL */
 	uint64_t spent_ms;            /* on the finished calls */
+	unsigned failures;            /* in a row */
+	uint64_t retry_ms;            /* no call starts before this time */
 	bool is_listed[POOL_SUBDIRS];
 };
 
@@ -92,7 +94,7 @@ void pools_init(struct pools *pools, struct worker_env *env,
 		struct budget *budget, uint64_t memory);
 void pools_close(struct pools *pools);
 void pools_workers_changed(struct pools *pools);
-/* Brings env->pool up to date, in the background. */
+/* Brings env->pool and the directory up to date, in the background. */
 void pools_heartbeat(struct pools *pools);
 
 /* Returns the worker that owns a prefix.  There must be a member. */
@@ -110,6 +112,7 @@ struct workpool *pools_threads(struct pools *pools);
 
 /* The members have changed, and this worker now owns these prefixes. */
 void directory_assign(struct pools *pools, uint32_t first, uint32_t last);
+void directory_heartbeat(struct pools *pools);
 void serve_pool_find(struct pools *pools, struct rpc_call *call,
 		     const struct pool_find_request *req);
 
