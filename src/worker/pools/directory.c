@@ -220,6 +220,8 @@ static void directory_advance(struct pools *pools)
 	struct list ready, *link;
 	bool waits = false;
 
+	if (!d->begun_ms)
+		d->begun_ms = loop_now_ms(pools->env->loop);
 	directory_list_in_turn(pools);
 	list_init(&ready);
 	for (unsigned i = 0; i < POOL_SUBDIRS; i++) {
@@ -286,14 +288,14 @@ static void directory_expire(struct pools *pools)
 		(uint64_t)pools->n_members * LIFE_MS_PER_MEMBER +
 		d->blocks / LIFE_BLOCKS_PER_MS + d->slowest_ms * LIFE_PER_WAIT;
 
-	if (now_ms > d->begun_ms + life_ms && list_empty(&d->timer.link))
+	if (d->begun_ms && now_ms > d->begun_ms + life_ms &&
+	    list_empty(&d->timer.link))
 		directory_clear(pools);
-	if (!d->begun_ms)
-		d->begun_ms = now_ms;
 }
 
 void directory_heartbeat(struct pools *pools)
 {
+	directory_expire(pools);
 	if (pools->directory.begun_ms)
 		directory_advance(pools);
 }
