@@ -5,12 +5,14 @@
  * the pages that it has at both ends of the gap.
  *
  * Failures: a worker that fails, times out or becomes unreachable is skipped.
- * The storage supplies the rest.
+ * The storage supplies the rest.  One slow member delays each owner in turn, so
+ * slow lookups have a budget.  An owner goes on listing after we have given up.
  */
 
 #include "worker/fetch/peer_pools.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <string.h>
 
 #include "base/amount.h"
@@ -26,6 +28,11 @@
 #define REUSE_MS 1000
 /* A longer lookup would distort the measurements of the storage. */
 #define PROMPT_MS 50
+/* Lookups may exceed BRIEF_MS by WAIT_MS in all, and then by this part of the
+ * time. */
+#define BRIEF_MS  timeout_scaled(100)
+#define WAIT_MS   timeout_scaled(4000)
+#define WAIT_PART 20
 
 /* The steps, in order. */
 static void peer_pools_on_found(struct rpc_pending *p, int code,
@@ -62,6 +69,19 @@ static struct rpc_client *peer_pools_prepare(struct fetch *fetch,
 	return peer_rpc(peer);
 }
 
+/* Parallel waits count once. */
+static void peer_pools_note_wait(struct pools *pools, uint64_t sent_ms)
+{
+	const uint64_t now_ms = loop_now_ms(pools->env->loop);
+	const uint64_t since_ms = most(sent_ms + BRIEF_MS, pools->waited_ms);
+
+	if (now_ms <= since_ms)
+		return;
+	pools->forgotten_ms = most(pools->forgotten_ms, now_ms) +
+			      WAIT_PART * (now_ms - since_ms);
+	pools->waited_ms = now_ms;
+}
+
 void peer_pools_start(struct fetch *fetch)
 {
 	struct pools *pools = peer_pools_of(fetch);
@@ -71,16 +91,20 @@ void peer_pools_start(struct fetch *fetch)
 		.epoch = pools->env->cluster->set.live.epoch,
 	};
 	const struct pool_holders *recent = peer_pools_recent(pools, req.tag);
+	const uint64_t now_ms = loop_now_ms(pools->env->loop);
 	struct rpc_client *owner = NULL;
 
 	assert(pool_key_is_set(fetch->key) && fetch->got == fetch->kept);
 	fetch->search = (struct peer_pools_search){ .holders.tag = req.tag };
-	if (recent->tag == req.tag &&
-	    loop_now_ms(pools->env->loop) < recent->until_ms)
+	if (recent->tag == req.tag && now_ms < recent->until_ms)
 		fetch->search.holders = *recent;
 	else if (pools->n_used_peers)
 		owner = peer_pools_prepare(fetch,
 					   pools_owner(pools, req.prefix));
+	if (owner && pools->forgotten_ms > now_ms + WAIT_PART * WAIT_MS) {
+		fetch->search.is_brief = true;
+		fetch->peer.deadline_ms = now_ms + BRIEF_MS;
+	}
 	if (owner)
 		rpc_call(owner, RPC_WORKER_METHOD(pool_find), &fetch->peer,
 			 &req, peer_pools_on_found);
@@ -99,8 +123,11 @@ static void peer_pools_on_found(struct rpc_pending *p, int code,
 	fetch->state = FETCH_LOCATING;
 	fetch->is_untimed |=
 		loop_now_ms(pools->env->loop) > p->sent_ms + PROMPT_MS;
+	if (!fetch->search.is_brief)
+		peer_pools_note_wait(pools, p->sent_ms);
 	if (code) {
-		pools_note_failure(pools, fetch->asking, p, code);
+		if (code != -ETIMEDOUT || !fetch->search.is_brief)
+			pools_note_failure(pools, fetch->asking, p, code);
 		source_use_storage(fetch);
 		return;
 	}

@@ -13,6 +13,7 @@ struct fetch;
 struct peer_pools_search {
 	struct pool_holders holders;
 	unsigned next;
+	bool is_brief; /* The budget for slow lookups is used up. */
 };
 
 /* Fills the gap of a fetch that has a key.  Ends with fetch_arrived() or

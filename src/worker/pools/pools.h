@@ -80,6 +80,9 @@ struct pools {
 
 	struct pool_directory directory;
 	struct pool_holders recent[64]; /* by tag */
+	/* When this worker's last slow lookup ended, and when all of them are
+	 * forgotten. */
+	uint64_t waited_ms, forgotten_ms;
 
 	struct workpool *threads; /* NULL until they are needed */
 	struct pool_work lists, reads;
