@@ -78,6 +78,7 @@ bool broadcast_fetch_start(struct fetch *fetch)
 static void leave_chain(struct fetch *fetch)
 {
 	fetch->broadcast = BROADCAST_OVER;
+	fetch->key = (struct pool_key){ 0 };
 	source_continue(fetch);
 }
 
@@ -111,8 +112,10 @@ static void on_part(struct rpc_pending *p, int code, const void *reply)
 	fetch->unsettled |= !code && r->unsettled;
 	fetch->needs_storage |= !code && r->source == SOURCE_UFS;
 	if (!code && p->data_got == p->data_len) {
-		if (fetch->got + p->data_got == fetch->len) {
+		/* The range has a key only if all of its parts have one. */
+		if (!fetch->got || pool_key_is_set(fetch->key))
 			peer_pools_take_key(fetch, r);
+		if (fetch->got + p->data_got == fetch->len) {
 			fetch_arrived(fetch);
 			return;
 		}

@@ -108,6 +108,8 @@ struct read_call {
 	struct fetch *sending;
 	enum read_source source; /* for the reply */
 	bool unsettled;          /* likewise */
+	struct pool_key key;     /* likewise */
+	bool lacks_key;          /* Some of the bytes have none. */
 
 	struct accounted_read accounted;
 	struct fetch *awaited; /* NULL unless `fetched` is waiting */
@@ -331,6 +333,19 @@ static bool reader_take_buffer(struct read_call *r, bool all_here)
 	return false;
 }
 
+/* ---- the key under which another worker may share the bytes ---- */
+
+static bool reader_wants_key(const struct read_call *r)
+{
+	return r->reads->env->pool && r->kind != READ_DEMAND && !r->lacks_key;
+}
+
+static void reader_note_key(struct read_call *r, struct pool_key key)
+{
+	r->key = key;
+	r->lacks_key = !pool_key_is_set(key);
+}
+
 /* ---- from the store ---- */
 
 static void prepare_store_request(struct read_call *r)
@@ -350,6 +365,8 @@ static bool read_stored(struct read_call *r)
 	ssize_t n;
 
 	prepare_store_request(r);
+	if (reader_wants_key(r))
+		reader_note_key(r, store_file_key(s, r->id));
 	if (reader_offer(r, false))
 		return false;
 	if (!r->buf.at && !reader_take_buffer(r, is_stored(r)))
@@ -420,6 +437,8 @@ static bool may_fetch(struct read_call *r)
 
 static void note_source(struct read_call *r, const struct fetch *fetch)
 {
+	if (reader_wants_key(r))
+		reader_note_key(r, pool_source_key(fetch));
 	r->unsettled |= fetch->unsettled;
 	r->accounted.needed_storage |= fetch->needs_storage && !fetch->complete;
 	if (fetch->source > r->source)
@@ -692,10 +711,6 @@ static bool is_rest_cached(const struct read_call *r)
 static struct read_reply begin_answer(struct read_call *r,
 				      uint32_t copies[PLAN_REPLICAS_MAX])
 {
-	const struct pool_key key =
-		r->reads->env->pool && r->kind != READ_DEMAND && !r->unsettled
-			? store_file_key(r->reads->store, r->id)
-			: (struct pool_key){ 0 };
 	const struct read_reply reply = {
 		.source = r->source,
 		.copies = { copies, r->kind != READ_DEMAND
@@ -709,8 +724,8 @@ static struct read_reply begin_answer(struct read_call *r,
 		.rest_cached = is_rest_cached(r),
 		.opened = true,
 		.epoch = r->reads->cluster->set.live.epoch,
-		.key_high = key.high,
-		.key_low = key.low,
+		.key_high = r->key.high,
+		.key_low = r->key.low,
 	};
 
 	reader_look_ahead(r, true);
