@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "lib/sim.h"
 #include "lib/tempdir.h"
+#include "worker/state.h"
 
 #define MASTER "master:1"
 
@@ -111,6 +112,13 @@ static void serve_workers(void *role ATTR_UNUSED, struct rpc_call *call,
 		infos[i] = (struct worker_info){ .id = i + 1,
 						 .capacity = f.capacity,
 						 .live = true };
+	/* With pools, the second worker answers for the absent ones. */
+	for (i = 0; f.has_pools && i < n; i++) {
+		infos[i].pool = WORKER_POOL_USED;
+		infos[i].host = infos[1].host;
+		if (i >= N_WORKERS)
+			infos[i].addresses = infos[1].addresses;
+	}
 	rpc_reply(call, &reply);
 	free(infos);
 }
@@ -339,6 +347,9 @@ void node_start(unsigned i)
 	open_store(n);
 	o.store = n->store;
 	assert_int_equal(worker_start(&n->worker, &o, &err), 0);
+	if (f.has_pools) /* Simulated time would not wait for real threads. */
+		assert_int_equal(
+			workpool_new(&n->worker->pools.threads, "pool", 0), 0);
 	n->client = rpc_client_new(f.loop, n->address, &f.identity);
 	rpc_client_on_notice(n->client, on_notice, NULL);
 	f.live[i] = true;
