@@ -237,7 +237,7 @@ static void on_peer(struct rpc_pending *p, int code, const void *reply)
 	fetch->state = FETCH_LOCATING;
 	if (!code && p->data_got == p->data_len) {
 		fetch->needs_storage |= r->source == SOURCE_UFS;
-		if (!fetch->duplicate_step)
+		if (!fetch->duplicate_step && !fetch->kept)
 			peer_pools_take_key(fetch, r);
 		fetch_arrived(fetch);
 		return;
