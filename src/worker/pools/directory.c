@@ -11,7 +11,7 @@
  *
  * Failures: lookups do not wait for a member that is unreachable, or whose
  * calls have taken PATIENCE_MS in all.  Its blocks are added when they arrive.
- * A member that fails a call is left out until the directory expires.
+ * A member that fails a call is called again after a growing pause.
  */
 
 #include <assert.h>
@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "base/amount.h"
+#include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
 #include "worker/pools/pools.h"
@@ -27,6 +28,10 @@
 
 enum {
 	POLL_MS = 100,
+	/* Calls in flight, except overdue ones.  Each may need a handshake. */
+	LISTINGS_MAX = 16,
+	RETRY_FIRST_MS = 500,
+	RETRY_MAX_MS = 60 * 1000,
 	/* The terms of the lifetime. */
 	LIFE_MS_PER_MEMBER = 500,
 	LIFE_BLOCKS_PER_MS = 5,
@@ -76,16 +81,19 @@ static void directory_on_listed(struct rpc_pending *p, int code,
 	struct pool_member *m = l->member;
 	struct pools *pools = m->pools;
 	struct pool_directory *d = &pools->directory;
+	const uint64_t now_ms = loop_now_ms(pools->env->loop);
 
-	m->spent_ms += loop_now_ms(pools->env->loop) - p->sent_ms;
+	m->spent_ms += now_ms - p->sent_ms;
 	d->slowest_ms = most(d->slowest_ms, least(m->spent_ms, PATIENCE_MS));
 	if (code || !r->done || r->done > l->req.subdirs.len) {
-		memset(m->is_listed, true, sizeof(m->is_listed));
+		m->retry_ms = now_ms + backoff_ms(m->failures++, RETRY_FIRST_MS,
+						  RETRY_MAX_MS);
 		pools_note_failure(pools, m->id, p, code);
 	} else if (l->req.first == d->first && l->req.last == d->last) {
 		for (unsigned i = 0; i < r->done; i++)
 			m->is_listed[l->subdirs[i]] = true;
 		directory_add(m, r->blocks);
+		m->failures = 0;
 	}
 	m->listing = NULL;
 	free(l);
@@ -108,17 +116,24 @@ static size_t directory_unlisted(const struct pool_member *m, bool needed,
 	return n;
 }
 
+static bool directory_may_call(const struct pool_member *m)
+{
+	return m->is_used && !m->listing &&
+	       loop_now_ms(m->pools->env->loop) >= m->retry_ms &&
+	       pools_peer(m->pools, m->id);
+}
+
 /* The call has no deadline, so a member that hangs is awaited only once. */
 static void directory_list(struct pool_member *m)
 {
 	const struct pool_directory *d = &m->pools->directory;
 	uint8_t subdirs[POOL_SUBDIRS];
 	size_t n = directory_unlisted(m, true, subdirs);
-	struct peer *peer = n ? pools_peer(m->pools, m->id) : NULL;
+	struct peer *peer = pools_peer(m->pools, m->id);
 	struct pool_listing *l;
 
-	assert(!m->listing);
-	if (!peer)
+	assert(peer && !m->listing);
+	if (!n)
 		return;
 	n += directory_unlisted(m, false, subdirs + n);
 	m->listing = l = mem_alloc(sizeof(*l));
@@ -132,14 +147,42 @@ static void directory_list(struct pool_member *m)
 		 &l->req, directory_on_listed);
 }
 
+static void directory_list_in_turn(struct pools *pools)
+{
+	const uint64_t now_ms = loop_now_ms(pools->env->loop);
+	struct pool_directory *d = &pools->directory;
+	struct pool_member *m;
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < pools->n_members; i++) {
+		m = pools->members[i];
+		n += m->listing &&
+		     now_ms < m->listing->call.sent_ms + PATIENCE_MS;
+	}
+	for (unsigned i = 0; i < pools->n_members && n < LISTINGS_MAX; i++) {
+		d->turn = (d->turn + 1) % pools->n_members;
+		m = pools->members[d->turn];
+		if (directory_may_call(m)) {
+			directory_list(m);
+			n += m->listing != NULL;
+		}
+	}
+}
+
 static bool directory_awaits(const struct pools *pools, unsigned part)
 {
 	const uint64_t now_ms = loop_now_ms(pools->env->loop);
 
+	if (now_ms >= pools->directory.parts[part].until_ms)
+		return false;
 	for (unsigned i = 0; i < pools->n_members; i++) {
 		const struct pool_member *m = pools->members[i];
 
-		if (m->listing && !m->is_listed[part] &&
+		if (m->is_listed[part] || m->spent_ms >= PATIENCE_MS)
+			continue;
+		if (directory_may_call(m)) /* It waits for its turn. */
+			return true;
+		if (m->listing &&
 		    m->spent_ms + now_ms <
 			    m->listing->call.sent_ms + PATIENCE_MS &&
 		    pools_peer(pools, m->id))
@@ -177,9 +220,9 @@ static void directory_advance(struct pools *pools)
 	struct list ready, *link;
 	bool waits = false;
 
-	for (unsigned i = 0; i < pools->n_members; i++)
-		if (pools->members[i]->is_used && !pools->members[i]->listing)
-			directory_list(pools->members[i]);
+	if (!d->begun_ms)
+		d->begun_ms = loop_now_ms(pools->env->loop);
+	directory_list_in_turn(pools);
 	list_init(&ready);
 	for (unsigned i = 0; i < POOL_SUBDIRS; i++) {
 		if (d->parts[i].state != PART_LISTING)
@@ -233,6 +276,8 @@ void directory_assign(struct pools *pools, uint32_t first, uint32_t last)
 		directory_clear(pools);
 	d->first = first;
 	d->last = last;
+	/* Each owner begins with another member. */
+	d->turn = (unsigned)((uint64_t)first * pools->n_members >> 32);
 }
 
 static void directory_expire(struct pools *pools)
@@ -243,10 +288,16 @@ static void directory_expire(struct pools *pools)
 		(uint64_t)pools->n_members * LIFE_MS_PER_MEMBER +
 		d->blocks / LIFE_BLOCKS_PER_MS + d->slowest_ms * LIFE_PER_WAIT;
 
-	if (now_ms > d->begun_ms + life_ms && list_empty(&d->timer.link))
+	if (d->begun_ms && now_ms > d->begun_ms + life_ms &&
+	    list_empty(&d->timer.link))
 		directory_clear(pools);
-	if (!d->begun_ms)
-		d->begun_ms = now_ms;
+}
+
+void directory_heartbeat(struct pools *pools)
+{
+	directory_expire(pools);
+	if (pools->directory.begun_ms)
+		directory_advance(pools);
 }
 
 static void directory_on_epoch(struct peer_set_wait *wait, int code ATTR_UNUSED,
@@ -266,6 +317,7 @@ static void directory_on_epoch(struct peer_set_wait *wait, int code ATTR_UNUSED,
 	list_push_back(&part->lookups, &l->link);
 	if (part->state == PART_UNUSED) {
 		part->state = PART_LISTING;
+		part->until_ms = loop_now_ms(l->pools->env->loop) + PATIENCE_MS;
 		directory_advance(l->pools);
 	}
 }

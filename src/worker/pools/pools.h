@@ -37,6 +37,8 @@ struct pool_member {
 	/* The listing of its pool for our directory. */
 	struct pool_listing *listing; /* the call in flight, or NULL */
 	uint64_t spent_ms;            /* on the finished calls */
+	unsigned failures;            /* in a row */
+	uint64_t retry_ms;            /* no call starts before this time */
 	bool is_listed[POOL_SUBDIRS];
 };
 
@@ -46,7 +48,9 @@ struct pool_directory {
 	struct directory_part {
 		enum { PART_UNUSED, PART_LISTING, PART_READY } state;
 		struct list lookups; /* that wait, in PART_LISTING */
+		uint64_t until_ms;   /* when they stop waiting */
 	} parts[POOL_SUBDIRS];
+	unsigned turn; /* the place in pools.members that was last called */
 	uint64_t begun_ms;
 	uint64_t slowest_ms; /* the largest `spent_ms` */
 	uint64_t blocks;     /* that were listed */
@@ -76,6 +80,9 @@ struct pools {
 
 	struct pool_directory directory;
 	struct pool_holders recent[64]; /* by tag */
+	/* When this worker's last slow lookup ended, and when all of them are
+	 * forgotten. */
+	uint64_t waited_ms, forgotten_ms;
 
 	struct workpool *threads; /* NULL until they are needed */
 	struct pool_work lists, reads;
@@ -90,7 +97,7 @@ void pools_init(struct pools *pools, struct worker_env *env,
 		struct budget *budget, uint64_t memory);
 void pools_close(struct pools *pools);
 void pools_workers_changed(struct pools *pools);
-/* Brings env->pool up to date, in the background. */
+/* Brings env->pool and the directory up to date, in the background. */
 void pools_heartbeat(struct pools *pools);
 
 /* Returns the worker that owns a prefix.  There must be a member. */
@@ -108,6 +115,7 @@ struct workpool *pools_threads(struct pools *pools);
 
 /* The members have changed, and this worker now owns these prefixes. */
 void directory_assign(struct pools *pools, uint32_t first, uint32_t last);
+void directory_heartbeat(struct pools *pools);
 void serve_pool_find(struct pools *pools, struct rpc_call *call,
 		     const struct pool_find_request *req);
 
