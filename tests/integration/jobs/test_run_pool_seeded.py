@@ -143,4 +143,5 @@ def test_overlapping_jobs_read_right_bytes(node, seed):
             run.check_disk()
     finally:
         content.cache_clear()
+        node.s3.objects.clear()
         subprocess.run(["umount", "-l", node.cache], check=True)
