@@ -14,9 +14,9 @@ struct pool_key {
 /* For "XX/", 30 more digits, a short suffix and a NUL. */
 #define POOL_PATH 48
 
-static inline bool pool_key_is_set(struct pool_key key)
+static inline bool pool_key_is_set(struct pool_key k)
 {
-	return key.high || key.low;
+	return k.high || k.low;
 }
 
 static inline bool pool_key_same(struct pool_key a, struct pool_key b)
