@@ -16,6 +16,7 @@ import types
 
 import rgw
 import s3_model
+from certificates import Authority
 from process import die_with_parent
 from sigv4 import Presigner
 
@@ -188,10 +189,13 @@ class ModelPort(Counted):
 
 class Endpoint:
     """The S3 server of s3/main.c.  Requests to `counted` are counted and
-    delayed; requests to `port` are not."""
+    delayed; requests to `port` are not.  Both also serve HTTPS."""
 
     def __init__(self, program, control):
-        self.counted = ModelPort([program, control], control)
+        self.authority = Authority(control + ".ca")
+        pair = self.authority.issue("s3")
+        self.counted = ModelPort(
+            [program, control, pair + "/tls.crt", pair + "/tls.key"], control)
         self.port = self.counted.read_port()
         self.endpoint = "http://127.0.0.1:%d" % self.port
 

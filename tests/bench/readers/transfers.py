@@ -1,12 +1,17 @@
-"""The programs of the benchmarks `network` and `overview`.
+"""The programs of the benchmarks `network`, `https` and `overview`.
 
     transfers.py FUNCTION ARGUMENTS-AS-JSON
 
-It calls a function of this file, and prints the seconds that this took, without
-the start of Python and its imports.  Wrong bytes end it with an error.
+It calls a function of this file, and prints the seconds and the CPU time that
+this took, without the start of Python and its imports.  It also prints the CPU
+time of the busiest thread that is still alive.
+Wrong bytes end it with an error.
 """
 
+import collections
 import concurrent.futures
+import contextlib
+import glob
 import json
 import mmap
 import os
@@ -38,6 +43,9 @@ def check(name, offset, data):
 
 
 def in_threads(threads, function, items):
+    if threads == 1:
+        list(map(function, items))
+        return
     with concurrent.futures.ThreadPoolExecutor(threads) as pool:
         list(pool.map(function, items))
 
@@ -127,15 +135,23 @@ def query(top, files, groups):
         raise ValueError("the sum over %s is wrong" % top)
 
 
-def crt(port, gbits, bucket, listing, at_once, source=None):
+def crt(port, gbits, bucket, listing, at_once, source=None, top=None,
+        ca_file=None):
     """Downloads the objects with Amazon's CRT client, or uploads the file
     `source` as each of them.  The bytes are not verified, since handing them to
-    Python would slow it down.  It signs nothing, like the plain client."""
-    from awscrt import http, s3
+    Python would slow it down.  It signs nothing, like the plain client.
+    Downloads are kept only if there is a directory `top`."""
+    from awscrt import http, io, s3
     with open(listing) as f:
         names = f.read().splitlines()
+    tls = {"tls_mode": s3.S3RequestTlsMode.DISABLED}
+    if ca_file:
+        options = io.TlsContextOptions()
+        options.override_default_trust_store_from_path(ca_filepath=ca_file)
+        tls = {"tls_connection_options":
+               io.ClientTlsContext(options).new_connection_options()}
     client = s3.S3Client(region="us-east-1", throughput_target_gbps=gbits,
-                         tls_mode=s3.S3RequestTlsMode.DISABLED)
+                         **tls)
 
     # A client may remove its file after a failure, which this name prevents.
     sink = "/proc/self/fd/%d" % os.open(os.devnull, os.O_WRONLY)
@@ -148,8 +164,9 @@ def crt(port, gbits, bucket, listing, at_once, source=None):
             request.headers.add("Content-Length", str(os.path.getsize(source)))
             return client.make_request(type=s3.S3RequestType.PUT_OBJECT,
                                        request=request, send_filepath=source)
-        return client.make_request(type=s3.S3RequestType.GET_OBJECT,
-                                   request=request, recv_filepath=sink)
+        return client.make_request(
+            type=s3.S3RequestType.GET_OBJECT, request=request,
+            recv_filepath=os.path.join(top, name) if top else sink)
 
     yield
     for at in range(0, len(names), at_once):
@@ -158,14 +175,26 @@ def crt(port, gbits, bucket, listing, at_once, source=None):
     yield
 
 
+def thread_seconds():
+    found = collections.Counter()
+    for path in glob.glob("/proc/self/task/*/schedstat"):
+        with contextlib.suppress(OSError), open(path) as f:
+            found[path] = int(f.read().split()[0]) / 1e9
+    return found
+
+
 def main(function, arguments):
     """A function prepares itself up to its first `yield`, and is timed up to
     its second one or its end."""
     steps = globals()[function](**json.loads(arguments))
     next(steps)
-    began = time.monotonic()
+    threads = thread_seconds()
+    began, cpu = time.monotonic(), time.process_time()
     next(steps, None)
-    print(json.dumps({"seconds": time.monotonic() - began}), flush=True)
+    print(json.dumps({
+        "seconds": time.monotonic() - began, "cpu": time.process_time() - cpu,
+        "busiest": max((thread_seconds() - threads).values(), default=0)}),
+        flush=True)
 
 
 if __name__ == "__main__":

@@ -2,11 +2,12 @@
  * endpoint: an S3 server in memory that costs little CPU time, so that the
  * benchmarks measure its clients.
  *
- *	endpoint CONTROL-FILE
+ *	endpoint CONTROL-FILE [CERTIFICATE KEY]
  *
  * Prints two ports of 127.0.0.1, and serves until its input ends.  Requests to
  * the first port are counted, and are as slow as control.h says (pace.c).  The
- * second port does neither; it is for preparing data sets.
+ * second port does neither; it is for preparing data sets.  With a certificate,
+ * both ports also serve HTTPS.
  *
  * This file has the connections, all in one thread.  A malformed request, a
  * chunked one, or one that comes before the previous response, closes its
@@ -18,9 +19,9 @@
 #include <signal.h>
 #include <sys/epoll.h>
 #include <sys/resource.h>
-#include <sys/sendfile.h>
 
 #include "api.h"
+#include "channel.h"
 #include "pace.h"
 
 enum {
@@ -34,7 +35,7 @@ enum state { LISTENING, READING_HEAD, READING_BODY, SENDING };
 
 struct connection {
 	struct pace pace; /* first, for the cast in resume_due() */
-	int fd;
+	struct channel channel;
 	enum state state;
 	bool waiting;     /* in the queue of pace.c */
 	uint32_t watched; /* epoll events */
@@ -59,7 +60,7 @@ static void connection_watch(struct connection *c, uint32_t events)
 	struct epoll_event ev = { .events = events, .data.ptr = c };
 
 	if (events != c->watched &&
-	    epoll_ctl(epoll_fd, EPOLL_CTL_MOD, c->fd, &ev))
+	    epoll_ctl(epoll_fd, EPOLL_CTL_MOD, c->channel.fd, &ev))
 		fail("epoll_ctl");
 	c->watched = events;
 }
@@ -69,7 +70,7 @@ static void connection_new(int fd, enum state state, struct control *control)
 	struct connection *c = must(calloc(1, sizeof(*c)));
 	struct epoll_event ev = { .events = EPOLLIN, .data.ptr = c };
 
-	c->fd = fd;
+	c->channel.fd = fd;
 	c->state = state;
 	c->watched = EPOLLIN;
 	c->control = control;
@@ -95,13 +96,14 @@ static void connection_free(struct connection *c)
 {
 	connection_reset(c);
 	EVP_MD_CTX_free(c->md5);
-	close(c->fd);
+	channel_close(&c->channel);
 	free(c);
 }
 
 static void connection_accept(const struct connection *listener)
 {
-	int fd = accept4(listener->fd, NULL, NULL, SOCK_NONBLOCK), on = 1;
+	int fd = accept4(listener->channel.fd, NULL, NULL, SOCK_NONBLOCK);
+	int on = 1;
 
 	if (fd < 0)
 		return;
@@ -115,7 +117,8 @@ static uint64_t least(uint64_t a, uint64_t b)
 }
 
 /* Each page has its word (bench.h), and zeros after it. */
-static ssize_t send_generated(int fd, uint64_t seed, uint64_t at, uint64_t n)
+static ssize_t send_generated(struct channel *to, uint64_t seed, uint64_t at,
+			      uint64_t n)
 {
 	static uint64_t words[(CHUNK + BENCH_PAGE) / sizeof(uint64_t)];
 	const uint64_t skipped = at % BENCH_PAGE;
@@ -123,7 +126,7 @@ static ssize_t send_generated(int fd, uint64_t seed, uint64_t at, uint64_t n)
 	for (uint64_t i = 0; i < skipped + n; i += BENCH_PAGE)
 		words[i / sizeof(uint64_t)] =
 			bench_word(seed, (at + i) / BENCH_PAGE);
-	return send(fd, (char *)words + skipped, n, 0);
+	return channel_send(to, (char *)words + skipped, n, 0);
 }
 
 /* Sends the next bytes of the response's object, as sendfile() does. */
@@ -142,8 +145,9 @@ static ssize_t connection_send_object(struct connection *c)
 	n = least(least((*e)->length - skipped, c->pace.granted), CHUNK);
 	/* The count must be complete by the time the client has the bytes. */
 	*counted += n;
-	sent = (*e)->generated ? send_generated(c->fd, (*e)->seed, skipped, n)
-			       : sendfile(c->fd, objects_fd(), &at, n);
+	sent = (*e)->generated
+		       ? send_generated(&c->channel, (*e)->seed, skipped, n)
+		       : channel_sendfile(&c->channel, objects_fd(), at, n);
 	*counted -= n - (uint64_t)(sent > 0 ? sent : 0);
 	if (sent > 0) {
 		r->offset += (uint64_t)sent;
@@ -179,9 +183,9 @@ static bool connection_send(struct connection *c)
 		/* The head is not held back if its body has to wait. */
 		const bool waits = connection_waits(c, r->length);
 
-		n = send(c->fd, r->text + c->text_sent,
-			 r->text_length - c->text_sent,
-			 r->length && !waits ? MSG_MORE : 0);
+		n = channel_send(&c->channel, r->text + c->text_sent,
+				 r->text_length - c->text_sent,
+				 r->length && !waits ? MSG_MORE : 0);
 		c->text_sent += n > 0 ? (size_t)n : 0;
 		if (waits)
 			return true;
@@ -252,7 +256,8 @@ static bool connection_take_body(struct connection *c, const char *bytes,
 static bool connection_read_body(struct connection *c)
 {
 	static char bytes[CHUNK];
-	ssize_t n = recv(c->fd, bytes, least(c->pace.granted, CHUNK), 0);
+	ssize_t n =
+		channel_recv(&c->channel, bytes, least(c->pace.granted, CHUNK));
 
 	if (n == 0 || (n < 0 && errno != EAGAIN))
 		return false;
@@ -278,7 +283,8 @@ static bool connection_start_body(struct connection *c, const char *bytes,
 	if (!c->body_left && strcmp(q->method, "PUT") != 0)
 		return !n && connection_answer(c);
 	if (request_header(q, "Expect") &&
-	    send(c->fd, go_on, strlen(go_on), 0) != (ssize_t)strlen(go_on))
+	    channel_send(&c->channel, go_on, strlen(go_on), 0) !=
+		    (ssize_t)strlen(go_on))
 		return false;
 	if (!EVP_DigestInit_ex(c->md5, EVP_md5(), NULL))
 		fail("MD5");
@@ -292,8 +298,8 @@ static bool connection_start_body(struct connection *c, const char *bytes,
 
 static bool connection_read_head(struct connection *c)
 {
-	ssize_t n = recv(c->fd, c->head + c->head_used,
-			 HEAD_BYTES - c->head_used, 0);
+	ssize_t n = channel_recv(&c->channel, c->head + c->head_used,
+				 HEAD_BYTES - c->head_used);
 	char *end;
 
 	if (n <= 0)
@@ -333,6 +339,17 @@ static bool connection_on_event(struct connection *c)
 	return false;
 }
 
+static void connection_step(struct connection *c)
+{
+	do {
+		if (!connection_on_event(c)) {
+			connection_free(c);
+			return;
+		}
+	} while (c->state == READING_BODY && !c->waiting &&
+		 channel_has_pending(&c->channel));
+}
+
 /* Resumes the connections whose wait is over.  Returns how long it is until the
  * next one, or NULL if none waits. */
 static const struct timespec *resume_due(struct timespec *wait)
@@ -344,8 +361,7 @@ static const struct timespec *resume_due(struct timespec *wait)
 		struct connection *c = (struct connection *)pace_pop();
 
 		c->waiting = false;
-		if (!connection_on_event(c))
-			connection_free(c);
+		connection_step(c);
 	}
 	now = least(bench_now_ns(), due);
 	wait->tv_sec = (time_t)((due - now) / 1000000000);
@@ -366,8 +382,7 @@ static void serve(void)
 		for (int i = 0; i < n; i++) {
 			if (!ev[i].data.ptr)
 				return;
-			if (!connection_on_event(ev[i].data.ptr))
-				connection_free(ev[i].data.ptr);
+			connection_step(ev[i].data.ptr);
 		}
 	}
 }
@@ -379,10 +394,13 @@ int main(int argc, char **argv)
 	struct control *control;
 	struct rlimit files;
 
-	if (argc != 2) {
-		fputs("usage: endpoint CONTROL-FILE\n", stderr);
+	if (argc != 2 && argc != 4) {
+		fputs("usage: endpoint CONTROL-FILE [CERTIFICATE KEY]\n",
+		      stderr);
 		return 2;
 	}
+	if (argc == 4)
+		channel_use_certificate(argv[2], argv[3]);
 	signal(SIGPIPE, SIG_IGN);
 	if (getrlimit(RLIMIT_NOFILE, &files) == 0) {
 		files.rlim_cur = files.rlim_max;

@@ -175,6 +175,12 @@ def test_the_second_wave_of_a_sweep_fetches_nothing(tmp_path):
     assert second["fetched"] == 0
 
 
+def test_the_busiest_thread_has_a_part_of_the_cpu_time_of_https(tmp_path):
+    rows = rows_of(run_tiny("https", tmp_path), system="acached")
+    assert len(rows) == 3
+    assert all(0 < r["busiest thread us"] < r["CPU us"] for r in rows)
+
+
 def test_each_workload_of_the_network_has_its_figure(tmp_path):
     result = run_tiny("network", tmp_path, "--rows", "near,wide,guards")
     mine = rows_of(result, system="acached")

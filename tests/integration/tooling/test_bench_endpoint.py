@@ -71,6 +71,26 @@ def test_gets_honour_ranges_and_conditions_and_are_counted(server, s3):
     assert error_of(s3, "g") == "NoSuchKey"
 
 
+@pytest.mark.parametrize("mb_per_s", [0, 90])
+def test_https_moves_the_same_bytes(server, mb_per_s):
+    server.counted.behave(models.Model(mb_per_s=(mb_per_s, mb_per_s)))
+    tls = http.client.HTTPSConnection(
+        "127.0.0.1", server.counted.port, timeout=60,
+        context=server.authority.context())
+
+    def ask(*request):
+        tls.request(*request)
+        return tls.getresponse().read()
+
+    for body in b"x", BODY[:(1 << 20) + 5], BODY * 6:
+        # One write makes TLS records that end elsewhere than the paced steps.
+        tls.send(b"PUT /bucket/f HTTP/1.1\r\nContent-Length: %d\r\n\r\n%s" %
+                 (len(body), body))
+        assert tls.sock.recv(4096).startswith(b"HTTP/1.1 200")
+        assert ask("GET", "/bucket/f") == body
+    tls.close()
+
+
 @pytest.mark.parametrize("call", ["list_objects", "list_objects_v2"])
 def test_listings_have_each_name_once_at_any_page_size(s3, call):
     def listed(size, **more):
