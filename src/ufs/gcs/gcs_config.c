@@ -163,15 +163,21 @@ static int load_root(struct gcs_config *c, const char *root, struct err *err)
 	return 0;
 }
 
-static const char *paying_project(const struct ufs_options *o)
+static bool has_paying_mode(const struct ufs_options *o, const char *wanted)
 {
 	const char *mode =
 		ufs_option_text(o, "fs.gs.requester.pays.mode", NULL);
+
+	return mode && strcasecmp(mode, wanted) == 0;
+}
+
+static const char *paying_project(const struct ufs_options *o)
+{
 	const char *project = ufs_option_text(o, "gs.user-project", NULL);
 
-	if (mode && strcasecmp(mode, "DISABLED") == 0)
+	if (has_paying_mode(o, "DISABLED"))
 		return NULL;
-	if (!project && mode && strcasecmp(mode, "ENABLED") == 0)
+	if (!project && has_paying_mode(o, "ENABLED"))
 		return ufs_option_text(o, "fs.gs.project.id", NULL);
 	return project;
 }
@@ -184,6 +190,7 @@ int gcs_config_load(struct gcs_config *c, const char *root,
 
 	*c = (struct gcs_config){
 		.user_project = project ? mem_str(project) : NULL,
+		.never_pays = has_paying_mode(o, "DISABLED"),
 		.verify = !verify || strcmp(verify, "crc32c") == 0,
 	};
 	if (verify && !c->verify && strcmp(verify, "none") != 0)

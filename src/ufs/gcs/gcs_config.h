@@ -22,6 +22,7 @@ struct gcs_config {
 	 * process or the host may be sent to it. */
 	bool google;
 	char *user_project;     /* the project to bill; NULL: the bucket's */
+	bool never_pays;        /* not even if the bucket demands a project */
 	bool verify;            /* check whole objects against their CRC32C */
 	bool directory_markers; /* create a marker object for each directory */
 };

@@ -14,6 +14,7 @@
 #include "codec/url.h"
 #include "runtime/config/textfile.h"
 #include "ufs/gcs/gcs_config.h"
+#include "ufs/gcs/gcs_json.h"
 #include "ufs/gcs/gcs_oauth.h"
 
 #define LOG_MODULE "gs"
@@ -225,6 +226,15 @@ void gcs_identity_close(struct gcs_identity *id)
 	free(id->file);
 	free(id->oauth_url);
 	free(id->metadata_url);
+}
+
+const char *gcs_identity_quota_project(const struct gcs_identity *id)
+{
+	const char *project = getenv("GOOGLE_CLOUD_QUOTA_PROJECT");
+
+	if (project && project[0])
+		return project;
+	return gcs_json_text(id->credentials, "quota_project_id");
 }
 
 static int build_request(struct gcs_identity *id, bool writes,

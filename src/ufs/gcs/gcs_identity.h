@@ -31,6 +31,10 @@ int gcs_identity_find(struct gcs_identity *id, const struct ufs_options *o,
 		      bool google, struct err *err) MUST_CHECK;
 void gcs_identity_close(struct gcs_identity *id);
 
+/* Returns the project that Google's libraries would bill, or NULL.  The text is
+ * valid until the next token request. */
+const char *gcs_identity_quota_project(const struct gcs_identity *id);
+
 /* The make() callback of bearer.h, for a read-only token.  `identity` is a
  * struct gcs_identity that is not anonymous. */
 int gcs_identity_read_token(void *identity, struct bearer_request *q,

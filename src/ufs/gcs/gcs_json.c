@@ -175,12 +175,18 @@ static void quote(char to[MAX_MESSAGE], const char *message)
 			*to = '?';
 }
 
+bool gcs_demands_project(int status, const char *body)
+{
+	return status == 400 && (strcasestr(body, "requester pays") ||
+				 strcasestr(body, "UserProjectMissing"));
+}
+
 static const char *advice_for(int status, const char *message, bool anonymous)
 {
 	/* cli/fs/cmd_mount.c matches "check the bucket's name". */
 	if (status == 404)
 		return "; check the bucket's name and gs.endpoint";
-	if (status == 400 && strcasestr(message, "requester pays"))
+	if (gcs_demands_project(status, message))
 		return "; set gs.user-project";
 	if (status == 400 && strcasestr(message, "customer-supplied"))
 		return "; objects with a customer-supplied key cannot be read";
@@ -192,6 +198,8 @@ static const char *advice_for(int status, const char *message, bool anonymous)
 		return "; no credentials were sent, set gs.credentials-file";
 	if (status == 401)
 		return "; a new token was also rejected, check the credentials";
+	if (strstr(message, "serviceusage.services.use"))
+		return "; set gs.user-project to a project that you may bill";
 	if (strcasestr(message, "scope"))
 		return "; give the machine the access scope "
 		       "devstorage.read_only";

@@ -29,6 +29,9 @@ bool gcs_json_page(const char *text, struct keys_listing *l);
 /* Parses a bucket's metadata.  Any other text gives UFS_VERSIONING_UNKNOWN. */
 enum ufs_versioning gcs_json_versioning(const char *text);
 
+/* Whether this error comes from a bucket whose requesters pay. */
+bool gcs_demands_project(int status, const char *body);
+
 /* The properties of a request that affect the meaning of an error response. */
 struct gcs_request_info {
 	const char *key; /* of the object; NULL: it was a listing */

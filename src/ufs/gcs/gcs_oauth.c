@@ -1,6 +1,6 @@
 /*
  * Builds the OAuth token requests for each type of Google credentials: service
- * accounts, users, workload identity federation and impersonation.
+ * accounts, users, workload and workforce federation, and impersonation.
  */
 #include "ufs/gcs/gcs_oauth.h"
 
@@ -9,6 +9,7 @@
 #include <string.h>
 #include <time.h>
 
+#include "codec/base64.h"
 #include "codec/url.h"
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/gcs/gcs_jwt.h"
@@ -95,7 +96,54 @@ static int build_user_request(const struct gcs_oauth_grant *g,
 	return 0;
 }
 
-/* ---- workload identity federation ---- */
+/* ---- identity federation ---- */
+
+/* The security token service takes a client's secret only in a header. */
+static void add_client(struct bearer_request *q, const json_t *json)
+{
+	const char *secret = gcs_json_text(json, "client_secret");
+	struct text pair = { 0 }, field = { 0 };
+
+	text_addf(&pair, "%s:%s", gcs_json_text(json, "client_id"),
+		  secret ? secret : "");
+	text_add(&field, "Basic ");
+	base64_add(&field, pair.at, pair.len, false);
+	bearer_add_field(q, "Authorization", field.at);
+	text_close(&pair);
+	text_close(&field);
+}
+
+static int build_workforce_request(const struct gcs_oauth_grant *g,
+				   struct bearer_request *q,
+				   struct err *err ATTR_UNUSED)
+{
+	text_add(&q->url, g->url);
+	add_client(q, g->json);
+	bearer_add_param(q, "grant_type", "refresh_token");
+	add_member(q, g, "refresh_token");
+	q->advice = "run gcloud auth application-default login again, with "
+		    "your --login-config";
+	return 0;
+}
+
+/* A workforce pool belongs to no project, so an exchange must name one, either
+ * directly or through a client. */
+static void add_pool_project(struct bearer_request *q, const json_t *json)
+{
+	const char *project =
+		gcs_json_text(json, "workforce_pool_user_project");
+
+	if (gcs_json_text(json, "client_id")) {
+		add_client(q, json);
+	} else if (project) {
+		json_t *options = json_pack("{ss}", "userProject", project);
+		char *text = json_dumps(options, JSON_COMPACT);
+
+		bearer_add_param(q, "options", text);
+		free(text);
+		json_decref(options);
+	}
+}
 
 /* Whether the external provider's token must first be fetched from a URL. */
 static bool fetches_subject(const json_t *json)
@@ -163,6 +211,11 @@ static int build_workload_request(const struct gcs_oauth_grant *g,
 	add_member(q, g, "subject_token_type");
 	q->advice = "check the audience and the provider of the workload "
 		    "identity pool";
+	if (strstr(gcs_json_text(g->json, "audience"), "/workforcePools/")) {
+		add_pool_project(q, g->json);
+		q->advice = "check the audience, the provider and "
+			    "workforce_pool_user_project";
+	}
 	return 0;
 }
 
@@ -171,7 +224,7 @@ static int build_workload_request(const struct gcs_oauth_grant *g,
 static const struct grant_type {
 	const char *name;
 	const char *url_member;
-	const char *needs[3];
+	const char *needs[4];
 	int (*check)(const json_t *json, struct err *err);
 	int (*build_request)(const struct gcs_oauth_grant *g,
 			     struct bearer_request *q, struct err *err);
@@ -191,6 +244,11 @@ static const struct grant_type {
 	  { "audience", "subject_token_type", "token_url" },
 	  check_workload,
 	  build_workload_request },
+	{ "external_account_authorized_user",
+	  "token_url",
+	  { "client_id", "client_secret", "refresh_token", "token_url" },
+	  NULL,
+	  build_workforce_request },
 };
 
 /* Returns the credentials that obtain the first token, before impersonation. */
@@ -214,7 +272,8 @@ static const struct grant_type *type_of(const json_t *json, struct err *err)
 			return &grant_types[i];
 	err_set(err, -EINVAL,
 		"the type must be service_account, authorized_user, "
-		"external_account, or an impersonation based on one of them");
+		"external_account, external_account_authorized_user, or an "
+		"impersonation based on one of them");
 	return NULL;
 }
 

@@ -6,6 +6,8 @@
  *	authorized_user		sends a refresh token (RFC 6749)
  *	external_account	exchanges another provider's token, which is
  *				read from a file or a URL (RFC 8693)
+ *	external_account_authorized_user
+ *				sends the refresh token of a workforce login
  *	impersonated_service_account
  *				uses its source_credentials
  *

@@ -7,8 +7,12 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/mem.h"
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/ufs_expiry.h"
+
+#define LOG_MODULE "gs"
+#include "runtime/report/log.h"
 
 void gcs_op_init(struct gcs_op *op, struct ufs *u,
 		 const struct http_op_ops *ops, struct ufs_req *req,
@@ -33,14 +37,6 @@ void gcs_op_add_param(struct gcs_op *op, const char *name, const char *value,
 	text_encode(&op->http.url, value, len, false);
 }
 
-static void add_user_project(struct gcs_op *op)
-{
-	const char *project = op->gcs->config.user_project;
-
-	if (project)
-		gcs_op_add_param(op, "userProject", project, strlen(project));
-}
-
 void gcs_op_set_url(struct gcs_op *op, bool listing, const char *query)
 {
 	const struct gcs_config *c = &op->gcs->config;
@@ -60,7 +56,6 @@ void gcs_op_set_url(struct gcs_op *op, bool listing, const char *query)
 				 op->pinned.len);
 	if (listing && op->key.len)
 		gcs_op_add_param(op, "prefix", op->key.at, op->key.len);
-	add_user_project(op);
 }
 
 void gcs_op_get_bucket(struct gcs_op *op, http_op_fn then)
@@ -71,7 +66,6 @@ void gcs_op_get_bucket(struct gcs_op *op, http_op_fn then)
 	text_clear(&op->http.url);
 	text_addf(&op->http.url, "%s/storage/v1/b/%s?fields=kind,versioning",
 		  c->endpoint, c->bucket);
-	add_user_project(op);
 	http_op_document(&op->http, then);
 }
 
@@ -81,10 +75,21 @@ void gcs_op_get_metadata(struct gcs_op *op, http_op_fn then)
 	http_op_document(&op->http, then);
 }
 
+/* The URL of a retry or of an upload session may have the project already. */
+static void add_user_project(struct gcs_op *op)
+{
+	const char *project = op->gcs->config.user_project;
+
+	op->billed = project != NULL;
+	if (project && !strstr(op->http.url.at, "userProject="))
+		gcs_op_add_param(op, "userProject", project, strlen(project));
+}
+
 void gcs_op_send(struct http_call *c)
 {
 	struct gcs_op *op = container_of(c, struct gcs_op, http.call);
 
+	add_user_project(op);
 	c->req.url = op->http.url.at;
 	if (op->bearer)
 		bearer_send(op->bearer, &op->token, c);
@@ -97,17 +102,43 @@ void gcs_op_cancel_wait(struct http_op *http)
 	bearer_cancel_wait(&container_of(http, struct gcs_op, http)->token);
 }
 
+const char *gcs_op_refusal(const struct gcs_op *op)
+{
+	return op->http.call.refusal.len ? op->http.call.refusal.at : "";
+}
+
+/*
+ * Returns whether the mount now has a project to bill.  The quota project is
+ * named only on demand, because that needs a further permission, and would move
+ * the costs of any bucket to that project.
+ */
+static bool gcs_adopt_quota_project(struct gcs *g)
+{
+	const char *project = gcs_identity_quota_project(&g->identity);
+	struct gcs_config *c = &g->config;
+
+	if (!c->user_project && !c->never_pays && g->bearer && project) {
+		c->user_project = mem_str(project);
+		log_info("the bucket bills its requests to the quota project",
+			 "bucket=%s project=%s", c->bucket, project);
+	}
+	return c->user_project != NULL;
+}
+
 void gcs_op_on_error(struct http_call *c)
 {
 	struct gcs_op *op = container_of(c, struct gcs_op, http.call);
 	const struct gcs_request_info asked = { op->listing ? NULL : op->key.at,
 						!op->bearer };
 	const int status = c->req.answer.status;
+	const char *body = gcs_op_refusal(op);
 
 	if (status == 403)
 		ufs_expiry_note(op->gcs->ufs.env.expiry, false);
-	if (gcs_json_error(status, c->refusal.len ? c->refusal.at : "", &asked,
-			   &c->err))
+	if (!op->billed && gcs_demands_project(status, body) &&
+	    gcs_adopt_quota_project(op->gcs))
+		http_call_resend(c);
+	else if (gcs_json_error(status, body, &asked, &c->err))
 		http_call_retry(c);
 	else if (status == 401 && op->bearer)
 		bearer_refused(op->bearer, &op->token, c);

@@ -29,6 +29,7 @@ struct gcs_op {
 	struct ufs_version pinned; /* the generation to read, or empty */
 	struct bearer *bearer;     /* one of the mount's two */
 	struct bearer_use token;
+	bool billed; /* The last request named a project to bill. */
 };
 
 void gcs_op_init(struct gcs_op *op, struct ufs *u,
@@ -46,6 +47,9 @@ void gcs_op_get_metadata(struct gcs_op *op, http_op_fn then);
 void gcs_op_get_bucket(struct gcs_op *op, http_op_fn then);
 /* Returns the body of the completed response. */
 const char *gcs_op_document(const struct gcs_op *op);
+
+/* Returns the body of the error response. */
+const char *gcs_op_refusal(const struct gcs_op *op);
 
 /* Callbacks for struct http_op_ops. */
 void gcs_op_send(struct http_call *c);

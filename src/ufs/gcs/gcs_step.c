@@ -135,9 +135,6 @@ static void step_start(struct http_step *http)
 	gcs_op_init(&s->op, http->write->ufs, &ops, &s->req, NULL);
 	s->op.bearer = g->write_bearer;
 	text_addf(&s->op.http.url, "%s%s", g->config.endpoint, http->query.at);
-	if (g->config.user_project && !strstr(http->query.at, "&userProject="))
-		gcs_op_add_param(&s->op, "userProject", g->config.user_project,
-				 strlen(g->config.user_project));
 	c->unsized = true;
 	/* The 404 for a deleted session looks transient, so limit retries. */
 	c->max_attempts = http->write->cleaning_up ? 2 : 0;

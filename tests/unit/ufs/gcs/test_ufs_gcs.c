@@ -111,8 +111,8 @@ static void a_read_is_one_get_of_its_generation(void **state ATTR_UNUSED)
 {
 	respond(200, HASHED, BYTES);
 	assert_int_equal(run(ufs_gcs.read), 9);
-	assert_true(asked("GET /storage/v1/b/b/o/p%2Fk?alt=media&userProject="
-			  "ours&ifGenerationMatch=7 "));
+	assert_true(asked("GET /storage/v1/b/b/o/p%2Fk?alt=media&"
+			  "ifGenerationMatch=7&userProject=ours "));
 	assert_false(asked("Range") || asked("If-Match"));
 	assert_true(ufs_version_equal(&f.req.stat.version, &seven));
 
@@ -201,7 +201,7 @@ static void a_directory_is_found_behind_empty_pages(void **state ATTR_UNUSED)
 		"{\"kind\":\"storage#objects\",\"prefixes\":[\"p/k/d/\"]}");
 	assert_int_equal(run(ufs_gcs.stat), 0);
 	assert_true(S_ISDIR(f.req.stat.mode));
-	assert_true(asked("&prefix=p%2Fk%2F&") && asked("&pageToken=t%2B "));
+	assert_true(asked("&prefix=p%2Fk%2F&") && asked("&pageToken=t%2B&"));
 
 	respond(404, "", "No such object: b/p/k");
 	respond(200, "", EMPTY);
