@@ -13,6 +13,9 @@
 #include "base/mem.h"
 #include "ufs/http/http_call.h"
 
+#define NO_OBJECT "No such object"
+#define NO_BUCKET "bucket does not exist"
+
 enum {
 	MAX_KEY = 1024,    /* bytes in the name of an object */
 	MAX_MESSAGE = 240, /* bytes of a server's error message to quote */
@@ -217,10 +220,24 @@ static bool is_invalid_name(const char *key)
 	return impossible;
 }
 
+bool gcs_json_is_ambiguous(int status, const char *body)
+{
+	json_t *json = status == 404 ? json_loads(body, 0, NULL) : NULL;
+	const json_t *error = json_object_get(json, "error");
+	const char *message = gcs_json_text(error, "message");
+	const bool ambiguous =
+		json_integer_value(json_object_get(error, "code")) == 404 &&
+		message && !strstr(message, NO_OBJECT) &&
+		!strstr(message, NO_BUCKET);
+
+	json_decref(json);
+	return ambiguous;
+}
+
 bool gcs_json_error(int status, const char *body,
 		    const struct gcs_request_info *asked, struct err *err)
 {
-	static const char no_object[] = "No such object";
+	const bool ambiguous = gcs_json_is_ambiguous(status, body);
 	json_t *json = json_loads(body, 0, NULL);
 	const char *message =
 		gcs_json_text(json_object_get(json, "error"), "message");
@@ -230,14 +247,15 @@ bool gcs_json_error(int status, const char *body,
 	if (!message) /* Download errors are plain text. */
 		message = json || body[0] == '<' ? "" : body;
 	missing = status == 404 &&
-		  strncmp(message, no_object, strlen(no_object)) == 0;
+		  (ambiguous ||
+		   strncmp(message, NO_OBJECT, strlen(NO_OBJECT)) == 0);
 	if (asked->key &&
 	    (missing || (status == 400 && is_invalid_name(asked->key)))) {
 		err_set(err, -ENOENT, "%s", err_text(-ENOENT));
 	} else {
 		/* Any other 404 is assumed to come from a misrouting proxy. */
-		transient |= status == 404 &&
-			     !strstr(message, "bucket does not exist");
+		transient |= status == 404 && !ambiguous &&
+			     !strstr(message, NO_BUCKET);
 		quote(quoted, message);
 		err_set(err, status == 404 ? -EIO : http_status_code(status),
 			"%d%s%s", status, quoted,

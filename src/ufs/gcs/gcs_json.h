@@ -34,12 +34,16 @@ bool gcs_demands_project(int status, const char *body);
 
 /* The properties of a request that affect the meaning of an error response. */
 struct gcs_request_info {
-	const char *key; /* of the object; NULL: it was a listing */
+	const char *key; /* of the object; NULL if none has to exist */
 	bool anonymous;
 };
 
+/* Whether this is a 404 of the JSON API that does not say whether the object or
+ * the bucket is missing.  fake-gcs-server sends these. */
+bool gcs_json_is_ambiguous(int status, const char *body);
+
 /* Sets `err` to the code, cause and fix for an error response.  The code is
- * -ENOENT only if the storage itself reports the object as missing.  Returns
- * true if the error is transient. */
+ * -ENOENT only if the storage itself reports the object as missing, which may
+ * be ambiguous.  Returns true if the error is transient. */
 bool gcs_json_error(int status, const char *body,
 		    const struct gcs_request_info *asked, struct err *err);

@@ -226,6 +226,11 @@ static void on_probed(struct http_op *http, int rv)
 	}
 }
 
+static void lookup_answer(struct http_op *http, int rv)
+{
+	http_op_answer(http, rv);
+}
+
 static void on_described(struct http_op *http, int rv)
 {
 	const int status = http->call.req.answer.status;
@@ -240,7 +245,7 @@ static void on_described(struct http_op *http, int rv)
 		text_add(&l->op.key, "/");
 		lookup_page(l, NULL, 1, on_probed);
 	} else {
-		http_op_answer(http, rv);
+		gcs_op_confirm(&l->op, rv, lookup_answer);
 	}
 }
 

@@ -75,6 +75,31 @@ void gcs_op_get_metadata(struct gcs_op *op, http_op_fn then)
 	http_op_document(&op->http, then);
 }
 
+static void on_bucket_listed(struct http_op *http, int rv)
+{
+	struct gcs_op *op = container_of(http, struct gcs_op, http);
+	const http_op_fn then = op->confirmed;
+
+	op->confirmed = NULL;
+	if (!rv)
+		rv = err_set(&http->call.err, -ENOENT, "%s", err_text(-ENOENT));
+	then(http, rv);
+}
+
+void gcs_op_confirm(struct gcs_op *op, int rv, http_op_fn then)
+{
+	if (rv != -ENOENT ||
+	    !gcs_json_is_ambiguous(op->http.call.req.answer.status,
+				   gcs_op_refusal(op))) {
+		then(&op->http, rv);
+		return;
+	}
+	op->confirmed = then;
+	op->pinned.len = 0;
+	gcs_op_set_url(op, true, "maxResults=1&fields=kind");
+	http_op_document(&op->http, on_bucket_listed);
+}
+
 /* The URL of a retry or of an upload session may have the project already. */
 static void add_user_project(struct gcs_op *op)
 {

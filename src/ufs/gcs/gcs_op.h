@@ -25,11 +25,12 @@ struct gcs_op {
 	struct http_op http;
 	struct gcs *gcs;
 	struct text key; /* the mount's prefix and the request's path */
-	bool listing;    /* the URL is that of a listing, not of the object */
+	bool listing;    /* the URL is not that of an existing object */
 	struct ufs_version pinned; /* the generation to read, or empty */
 	struct bearer *bearer;     /* one of the mount's two */
 	struct bearer_use token;
-	bool billed; /* The last request named a project to bill. */
+	bool billed;          /* The last request named a project to bill. */
+	http_op_fn confirmed; /* set by gcs_op_confirm() while it lists */
 };
 
 void gcs_op_init(struct gcs_op *op, struct ufs *u,
@@ -45,6 +46,9 @@ void gcs_op_add_param(struct gcs_op *op, const char *name, const char *value,
 void gcs_op_get_metadata(struct gcs_op *op, http_op_fn then);
 /* Likewise for the bucket's versioning state. */
 void gcs_op_get_bucket(struct gcs_op *op, http_op_fn then);
+/* Passes the result of the call that has just ended to `then`.  If -ENOENT may
+ * also mean a missing bucket, a listing decides that first. */
+void gcs_op_confirm(struct gcs_op *op, int rv, http_op_fn then);
 /* Returns the body of the completed response. */
 const char *gcs_op_document(const struct gcs_op *op);
 

@@ -11,12 +11,14 @@
  *
  * An interrupted GET resumes at the first missing byte.  The JSON API does not
  * guarantee HEAD, so a metadata request checks whether a range starts beyond
- * the end of the object.
+ * the end of the object.  It also checks a bare "Not Found", which may come
+ * from an emulator or from a proxy.
  */
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <string.h>
 
 #include "base/crc32c.h"
 #include "base/mem.h"
@@ -29,7 +31,7 @@ enum download_mode {
 	DOWNLOAD_WHOLE,
 	DOWNLOAD_RANGE,
 	DOWNLOAD_NOTHING,    /* the range seems to start beyond the end */
-	DOWNLOAD_DESCRIBING, /* fetching the metadata to confirm that */
+	DOWNLOAD_DESCRIBING, /* checking that, or a 404 */
 };
 
 struct gcs_download {
@@ -39,6 +41,7 @@ struct gcs_download {
 	/* From the request, or else from the first response; empty before. */
 	struct ufs_version generation;
 	uint32_t crc32c; /* expected checksum of the withheld data */
+	bool exists;     /* The metadata has contradicted a 404. */
 };
 
 static struct gcs_download *download_of(struct http_call *c)
@@ -66,6 +69,11 @@ static int compare_generation(struct gcs_download *d,
 		       err_text(ERR_CHANGED));
 }
 
+static void download_answer(struct http_op *http, int rv)
+{
+	http_op_answer(http, rv);
+}
+
 static void on_end_described(struct http_op *http, int rv)
 {
 	const struct ufs_req *req = http->req;
@@ -77,7 +85,7 @@ static void on_end_described(struct http_op *http, int rv)
 		rv = err_set(&http->call.err, -EIO,
 			     "the storage rejected a range that lies within "
 			     "the file");
-	http_op_answer(http, rv);
+	gcs_op_confirm(&download_of(&http->call)->op, rv, download_answer);
 }
 
 static void on_field(struct http_req *r, const char *name, const char *value)
@@ -165,9 +173,10 @@ static void download_whole(struct http_call *c)
 	size_t len;
 
 	if (d->mode == DOWNLOAD_DESCRIBING) {
-		gcs_op_end_document(c,
-				    gcs_json_object(gcs_op_document(&d->op),
-						    d->op.key.at, &req->stat));
+		gcs_op_end_document(
+			c, d->op.confirmed ||
+				   gcs_json_object(gcs_op_document(&d->op),
+						   d->op.key.at, &req->stat));
 		return;
 	}
 	len = http_op_read_length(&d->op.http);
@@ -182,6 +191,56 @@ static void download_whole(struct http_call *c)
 	http_call_end(c, 0);
 }
 
+static bool download_may_be_missing(const struct gcs_download *d)
+{
+	const char *body = gcs_op_refusal(&d->op);
+
+	return d->mode != DOWNLOAD_DESCRIBING && !d->exists &&
+	       d->op.http.call.req.answer.status == 404 &&
+	       strncmp(body, "Not Found", strlen("Not Found")) == 0;
+}
+
+static void download_on_error(struct http_call *c)
+{
+	if (download_may_be_missing(download_of(c)))
+		http_call_end(c, -ENOENT);
+	else
+		gcs_op_on_error(c);
+}
+
+static void download_start(struct gcs_download *d);
+
+static void on_missing_described(struct http_op *http, int rv)
+{
+	struct gcs_download *d = download_of(&http->call);
+
+	d->exists = !rv;
+	if (d->exists)
+		download_start(d);
+	else
+		gcs_op_confirm(&d->op, rv, download_answer);
+}
+
+static void on_downloaded(struct http_op *http, int rv)
+{
+	struct gcs_download *d = download_of(&http->call);
+	const bool in_doubt = rv == -ENOENT && download_may_be_missing(d);
+
+	d->mode = DOWNLOAD_DESCRIBING;
+	if (in_doubt)
+		gcs_op_get_metadata(&d->op, on_missing_described);
+	else if (rv)
+		gcs_op_confirm(&d->op, rv, download_answer);
+	else
+		http_op_answer(http, (ssize_t)http_op_read_length(http));
+}
+
+static void download_start(struct gcs_download *d)
+{
+	d->mode = d->op.http.req->whole ? DOWNLOAD_WHOLE : DOWNLOAD_RANGE;
+	http_op_read(&d->op.http, on_downloaded);
+}
+
 static void download_free(struct http_op *http)
 {
 	struct gcs_download *d = download_of(&http->call);
@@ -194,7 +253,7 @@ void gcs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
 	static const struct http_op_ops ops = {
 		.call = { .make = download_make,
-			  .on_error = gcs_op_on_error,
+			  .on_error = download_on_error,
 			  .check = download_check,
 			  .adapt = download_adapt,
 			  .whole = download_whole,
@@ -205,10 +264,9 @@ void gcs_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	struct gcs_download *d = mem_alloc(sizeof(*d));
 
 	gcs_op_init(&d->op, u, &ops, req, done);
-	d->mode = req->whole ? DOWNLOAD_WHOLE : DOWNLOAD_RANGE;
 	if (req->version) {
 		d->generation = ufs_version_live(req->version);
 		d->op.pinned = ufs_version_id(req->version);
 	}
-	http_op_read(&d->op.http, NULL);
+	download_start(d);
 }

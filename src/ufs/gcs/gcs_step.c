@@ -14,6 +14,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "ufs/ufs_attempts.h"
 
 static struct gcs_step *gcs_step_of_call(struct http_call *c)
 {
@@ -51,9 +52,12 @@ static void on_field(struct http_req *r, const char *name, const char *value)
 
 static void step_make(struct http_call *c)
 {
-	gcs_step_of_call(c)->accepted = 0;
+	struct gcs_step *s = gcs_step_of_call(c);
+
+	s->accepted = 0;
 	c->req.on_field = on_field;
-	http_step_make(&gcs_step_of_call(c)->http, c);
+	if (!s->op.confirmed)
+		http_step_make(&s->http, c);
 	gcs_op_send(c);
 }
 
@@ -96,6 +100,11 @@ static bool is_protected(const struct http_call *c)
 	       strstr(body, " hold and cannot be deleted");
 }
 
+static void step_end(struct http_op *op, int rv)
+{
+	http_step_end(&gcs_step_of_call(&op->call)->http, rv, &op->call.err);
+}
+
 static void on_done(struct http_call *c, int rv)
 {
 	if (rv == -EACCES && is_protected(c))
@@ -107,7 +116,7 @@ static void on_done(struct http_call *c, int rv)
 			"%s; writing needs roles/storage.objectUser, and the "
 			"access scope devstorage.read_write",
 			c->err.msg);
-	http_step_end(&gcs_step_of_call(c)->http, rv, &c->err);
+	gcs_op_confirm(&gcs_step_of_call(c)->op, rv, step_end);
 }
 
 static void op_free(struct http_op *http)
@@ -135,9 +144,11 @@ static void step_start(struct http_step *http)
 	gcs_op_init(&s->op, http->write->ufs, &ops, &s->req, NULL);
 	s->op.bearer = g->write_bearer;
 	text_addf(&s->op.http.url, "%s%s", g->config.endpoint, http->query.at);
+	s->op.listing =
+		strncmp(http->query.at, "/upload/", strlen("/upload/")) == 0;
 	c->unsized = true;
 	/* The 404 for a deleted session looks transient, so limit retries. */
-	c->max_attempts = http->write->cleaning_up ? 2 : 0;
+	c->max_attempts = http->write->cleaning_up ? 2 : UFS_ATTEMPTS_USUAL;
 	c->on_data = on_data;
 	c->done = on_done;
 	http_call_start(c);
