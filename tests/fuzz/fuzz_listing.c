@@ -18,6 +18,7 @@
 #include "runtime/report/log.h"
 #include "ufs/azure/azure_listing.h"
 #include "ufs/gcs/gcs_json.h"
+#include "ufs/gcs/gcs_xml.h"
 #include "ufs/hdfs/hdfs_response.h"
 #include "ufs/hub/hub_parse.h"
 #include "ufs/web/web_names.h"
@@ -58,6 +59,7 @@ static void try_azure(const char *text, size_t len)
 static void try_gcs(const char *text)
 {
 	const struct gcs_request_info asked = { .key = "a" };
+	struct text ids = { 0 };
 	struct keys_listing l = { 0 };
 	struct ufs_stat st = { 0 };
 	struct err err;
@@ -69,6 +71,9 @@ static void try_gcs(const char *text)
 		assert(st.size <= INT64_MAX);
 	gcs_json_error(403, text, &asked, &err);
 	gcs_json_error(404, text, &asked, &err);
+	gcs_xml_uploads(text, "a", &ids);
+	assert(!ids.len || (ids.at[0] != '\n' && !strstr(ids.at, "\n\n")));
+	text_close(&ids);
 }
 
 static void try_hdfs(const char *text)
@@ -193,6 +198,10 @@ void fuzz_seeds(fuzz_seed_fn give)
 		  "</hdi_isfolder></Metadata></Blob><BlobPrefix><Name>d/</Name>"
 		  "</BlobPrefix></Blobs><NextMarker>m</NextMarker>"
 		  "</EnumerationResults>");
+	GIVE_TEXT(give, "gcs-uploads",
+		  "g<ListMultipartUploadsResult><Upload><Key>a</Key><UploadId>u"
+		  "</UploadId></Upload></ListMultipartUploadsResult>");
+	GIVE_TEXT(give, "gcs-error", "g<Error><Message>m</Message></Error>");
 	GIVE_TEXT(give, "gcs-page",
 		  "g{\"kind\":\"storage#objects\",\"nextPageToken\":\"t\","
 		  "\"prefixes\":[\"d/\"],\"items\":[{\"name\":\"a\\u0001\","

@@ -25,6 +25,9 @@ PLATFORM = "https://www.googleapis.com/auth/cloud-platform"
 METADATA = "/computeMetadata/v1/instance/service-accounts/default/token"
 USER = {"client_id": "our-client", "client_secret": "hush+client&secret",
         "refresh_token": "1//hush-refresh"}
+CLIENT = "Basic " + base64.b64encode(
+    "{client_id}:{client_secret}".format(**USER).encode()).decode()
+WORKFORCE = "//iam.invalid/locations/global/workforcePools/p/providers/p"
 TOKEN_PREFIX = "hush-token-"
 # RFC 8017 puts this before a SHA-256 digest that is signed.
 DIGEST_INFO = bytes.fromhex("003031300d060960864801650304020105000420")
@@ -97,7 +100,8 @@ class Handler(http.server.BaseHTTPRequestHandler):
             token = fake.token(who + " impersonating", READ)
             return {"accessToken": token["access_token"]}
         assert self.headers["Content-Type"].endswith("form-urlencoded")
-        return fake.grant(self.path, dict(urllib.parse.parse_qsl(body)))
+        return fake.grant(self.path, dict(urllib.parse.parse_qsl(body)),
+                          self.headers["Authorization"])
 
     def log_message(self, *args):
         pass
@@ -129,13 +133,22 @@ class GoogleAuth(http.server.ThreadingHTTPServer):
         self.tokens[token] = who, scope
         return {"access_token": token, "expires_in": 3599}
 
-    def grant(self, path, form):
+    def grant(self, path, form, client=None):
+        if path == "/oauthtoken":
+            assert client == CLIENT
+            assert form == {"grant_type": "refresh_token",
+                            "refresh_token": USER["refresh_token"]}
+            return self.token("employee", PLATFORM)
         if path == "/sts":
             assert form["grant_type"] == URN + "grant-type:token-exchange"
             assert form["requested_token_type"] == \
                 URN + "token-type:access_token"
             assert form["subject_token_type"] == URN + "token-type:jwt"
             assert form["subject_token"] == self.subject
+            if form["audience"] == WORKFORCE:
+                assert (client, json.loads(form.get("options", "{}"))) in (
+                    (CLIENT, {}), (None, {"userProject": "ours"}))
+                return self.token("employee", form["scope"])
             assert form["audience"] == "//our/pool"
             return self.token("workload", form["scope"])
         assert path == "/token"
@@ -169,6 +182,10 @@ class GoogleAuth(http.server.ThreadingHTTPServer):
     def user(self):
         return {"type": "authorized_user", "token_uri": self.url + "/token",
                 **USER}
+
+    def workforce_user(self) -> dict[str, str]:
+        return {"type": "external_account_authorized_user", **USER,
+                "audience": WORKFORCE, "token_url": self.url + "/oauthtoken"}
 
     def workload(self, **source):
         return {"type": "external_account", "audience": "//our/pool",

@@ -51,6 +51,7 @@ CI_MODULES = (
     "persist/*",
     "security/*",
     "storage/test_connection_limit.py",
+    "storage/test_gcs_mock.py",
     "storage/test_hedging.py",
     "storage/test_key_ranges.py",
     "storage/test_pushback.py",

@@ -18,6 +18,7 @@ const char *const gcs_option_names[] = {
 	"gs.user-project",
 	"gs.verify",
 	"gs.directory-markers",
+	"gs.multipart",
 	"gs.auth",
 	"gs.anonymous",
 	"gs.credentials",
@@ -191,12 +192,15 @@ int gcs_config_load(struct gcs_config *c, const char *root,
 	*c = (struct gcs_config){
 		.user_project = project ? mem_str(project) : NULL,
 		.never_pays = has_paying_mode(o, "DISABLED"),
+		.multipart = true,
 		.verify = !verify || strcmp(verify, "crc32c") == 0,
 	};
 	if (verify && !c->verify && strcmp(verify, "none") != 0)
 		return err_set(err, -EINVAL,
 			       "gs.verify=%s: expected crc32c or none", verify);
 	if (ufs_options_check(o, err) || load_root(c, root, err) ||
+	    ufs_option_bool(ufs_option_find(o, "gs.multipart"), &c->multipart,
+			    err) ||
 	    ufs_option_bool(ufs_option_find(o, "gs.directory-markers"),
 			    &c->directory_markers, err))
 		return -EINVAL;

@@ -24,6 +24,7 @@ struct gcs_config {
 	char *user_project;     /* the project to bill; NULL: the bucket's */
 	bool never_pays;        /* not even if the bucket demands a project */
 	bool verify;            /* check whole objects against their CRC32C */
+	bool multipart;         /* large files may use multipart uploads */
 	bool directory_markers; /* create a marker object for each directory */
 };
 

@@ -11,6 +11,7 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "ufs/gcs/gcs_xml.h"
 #include "ufs/http/http_call.h"
 
 #define NO_OBJECT "No such object"
@@ -242,6 +243,7 @@ bool gcs_json_error(int status, const char *body,
 	const char *message =
 		gcs_json_text(json_object_get(json, "error"), "message");
 	bool transient = http_status_is_transient(status), missing;
+	char *xml = body[0] == '<' ? gcs_xml_text(body, "Error/Message") : NULL;
 	char quoted[MAX_MESSAGE];
 
 	if (!message) /* Download errors are plain text. */
@@ -256,11 +258,14 @@ bool gcs_json_error(int status, const char *body,
 		/* Any other 404 is assumed to come from a misrouting proxy. */
 		transient |= status == 404 && !ambiguous &&
 			     !strstr(message, NO_BUCKET);
+		if (xml)
+			message = xml;
 		quote(quoted, message);
 		err_set(err, status == 404 ? -EIO : http_status_code(status),
 			"%d%s%s", status, quoted,
 			advice_for(status, message, asked->anonymous));
 	}
+	free(xml);
 	json_decref(json);
 	return transient;
 }

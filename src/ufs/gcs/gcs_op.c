@@ -106,7 +106,9 @@ static void add_user_project(struct gcs_op *op)
 	const char *project = op->gcs->config.user_project;
 
 	op->billed = project != NULL;
-	if (project && !strstr(op->http.url.at, "userProject="))
+	if (project && op->xml)
+		http_call_add(&op->http.call, "x-goog-user-project", project);
+	else if (project && !strstr(op->http.url.at, "userProject="))
 		gcs_op_add_param(op, "userProject", project, strlen(project));
 }
 

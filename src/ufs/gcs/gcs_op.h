@@ -19,6 +19,7 @@ struct gcs {
 	struct bearer *write_bearer; /* supplies tokens with write scope */
 	struct http_storage http;
 	struct key_ranges ranges;
+	uint64_t no_multipart_until_ms; /* after the server has refused one */
 };
 
 struct gcs_op {
@@ -29,6 +30,7 @@ struct gcs_op {
 	struct ufs_version pinned; /* the generation to read, or empty */
 	struct bearer *bearer;     /* one of the mount's two */
 	struct bearer_use token;
+	bool xml;             /* The URL belongs to the XML API. */
 	bool billed;          /* The last request named a project to bill. */
 	http_op_fn confirmed; /* set by gcs_op_confirm() while it lists */
 };

@@ -11,6 +11,28 @@
 /* The HTTP status for an upload chunk that is not the last. */
 enum { GCS_CHUNK_ACCEPTED = 308 };
 
+/* The metadata key for the tag of a write. */
+#define GCS_TAG_KEY "acached-tag"
+
+/* The state of gcs_multipart.c. */
+struct gcs_multipart {
+	struct text id; /* URL-encoded; empty until the upload has begun */
+	char **etags;   /* by part, without quotes */
+	size_t n_etags;
+	bool etags_are_md5; /* as the latest part has shown */
+	bool streams; /* The size was unknown, so no byte can be pulled again.
+		       */
+	bool completed;
+	void (*fallback)(struct http_write *x);
+
+	struct err cause; /* why the upload cannot continue */
+	bool refused;     /* The next upload would probably fail too. */
+
+	bool has_strays;       /* An upload with an unknown ID may exist. */
+	struct text abandoned; /* IDs to abort, one on each line */
+	size_t next_abandoned; /* an offset into them */
+};
+
 struct gcs_write {
 	struct http_write http;
 	struct gcs *gcs;
@@ -19,11 +41,22 @@ struct gcs_write {
 	uint32_t crc;       /* of the chunks so far */
 	const char *target; /* the object's path below the mount */
 	char *resource;     /* JSON metadata that includes the tag, or NULL */
+	struct gcs_multipart multipart;
 
-	/* for a staged put */
+	/* for a staged session */
 	struct text tail;     /* the bytes that are held back */
 	struct ufs_part last; /* sends them */
 	bool same_condition;  /* The session has the write's condition. */
+};
+
+enum gcs_step_kind {
+	GCS_JSON,
+	/* These are the requests for multipart uploads. */
+	GCS_XML_BEGIN,
+	GCS_XML_PART,
+	GCS_XML_COMPLETE,
+	GCS_XML_ABORT,
+	GCS_XML_LIST,
 };
 
 /* `http.query` holds the whole URL after the endpoint, including the path. */
@@ -31,6 +64,11 @@ struct gcs_step {
 	struct http_step http;
 	struct gcs_op op;
 	struct ufs_req req; /* only supplies the path to `op` */
+	enum gcs_step_kind kind;
+
+	/* from the response's headers */
+	struct ufs_version generation;
+	struct text md5; /* hexadecimal */
 	char *location;
 	uint64_t accepted; /* bytes that the upload session has stored */
 };
@@ -38,6 +76,11 @@ struct gcs_step {
 static inline struct gcs_write *gcs_write_of(const struct http_step *s)
 {
 	return container_of(s->write, struct gcs_write, http);
+}
+
+static inline struct gcs_step *gcs_step_of(struct http_step *s)
+{
+	return container_of(s, struct gcs_step, http);
 }
 
 static inline bool gcs_is_last_chunk(const struct ufs_part *part)

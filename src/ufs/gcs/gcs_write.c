@@ -2,14 +2,16 @@
  * Uploads, copies and deletes objects in Google Cloud Storage, using the JSON
  * API.
  *
- * A small file is uploaded in one request.  A larger file is sent as sequential
- * chunks of a resumable upload session.  The last request creates the object;
- * it carries the CRC32C of the whole file, which the server verifies first.  A
- * conditional upload always uses a session, because it must store the write's
- * tag (ufs_write.h) in the object's metadata.  A copy repeats the rewrite
- * request until the server reports that it is done.
+ * A small file is uploaded in one request, and a larger one in parallel parts
+ * (gcs_multipart.h).  If the write has a condition or the server refuses parts,
+ * the file is sent as sequential chunks of a resumable upload session.  The
+ * last request creates the object; it carries the CRC32C of the whole file,
+ * which the server verifies first.  Even a small conditional upload uses a
+ * session, because it must store the write's tag (ufs_write.h) in the object's
+ * metadata. A copy repeats the rewrite request until the server reports that it
+ * is done.
  *
- * A staged put is a session without its last chunk.  All other chunks must be
+ * A staged session lacks only its last chunk.  All other chunks must be
  * multiples of 256 KiB, so the receipt holds up to that much of the file.
  *
  * Failures: a failed chunk is resent, and the server skips the bytes that it
@@ -26,10 +28,9 @@
 #include "codec/base64.h"
 #include "codec/url.h"
 #include "ufs/gcs/gcs_json.h"
-#include "ufs/gcs/gcs_step.h"
+#include "ufs/gcs/gcs_multipart.h"
 #include "ufs/ufs_driver.h"
 
-#define TAG_KEY "acached-tag"
 /* A rewrite that sets any of these members has to repeat all of them. */
 #define KEPT_MEMBERS                                                       \
 	"cacheControl,contentDisposition,contentEncoding,contentLanguage," \
@@ -127,7 +128,7 @@ static void on_target_seen(struct http_step *s, int code)
 		code = err_set(&s->write->w->err, -EIO,
 			       "the response has no valid object metadata");
 	http_publish_seen(s->write, code, &st,
-			  gcs_json_text(metadata, TAG_KEY));
+			  gcs_json_text(metadata, GCS_TAG_KEY));
 	json_decref(object);
 }
 
@@ -155,7 +156,7 @@ static void set_resource(struct gcs_write *x, json_t *object)
 	http_publish_tag(x->http.w, tag);
 	if (!json_is_object(json_object_get(object, "metadata")))
 		json_object_set_new(object, "metadata", json_object());
-	json_object_set_new(json_object_get(object, "metadata"), TAG_KEY,
+	json_object_set_new(json_object_get(object, "metadata"), GCS_TAG_KEY,
 			    json_string(tag));
 	x->resource = json_dumps(object, JSON_COMPACT);
 	json_decref(object);
@@ -374,19 +375,39 @@ static void begin_session(struct http_write *x)
 	http_step_start(s, on_session_begun);
 }
 
+static void upload_by_session(struct http_write *http)
+{
+	struct gcs_write *x = container_of(http, struct gcs_write, http);
+
+	set_resource(x, json_object());
+	if (http->stages) {
+		begin_session(http);
+		return;
+	}
+	http->publish.once = true;
+	publish_by(x, begin_session);
+}
+
+static void begin_upload(struct gcs_write *x)
+{
+	if (gcs_multipart_suits(x)) {
+		x->http.publish.inspect = inspect_target;
+		gcs_multipart_begin(x, upload_by_session);
+	} else {
+		upload_by_session(&x->http);
+	}
+}
+
 static void gcs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct gcs_write *x = gcs_write_new(u, w, done);
 
 	if (!set_key(x, w->path, ""))
 		return;
-	if (w->condition.kind == UFS_ALWAYS && w->stat.size <= WHOLE_BYTES) {
+	if (w->condition.kind == UFS_ALWAYS && w->stat.size <= WHOLE_BYTES)
 		send_chunks(x, w->stat.size);
-		return;
-	}
-	set_resource(x, json_object());
-	x->http.publish.once = true;
-	publish_by(x, begin_session);
+	else
+		begin_upload(x);
 }
 
 static void gcs_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
@@ -396,8 +417,7 @@ static void gcs_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (!set_key(x, w->path, ""))
 		return;
 	x->http.stages = true;
-	set_resource(x, json_object());
-	begin_session(&x->http);
+	begin_upload(x);
 }
 
 /* The storage enforces only the condition with which the session began. */
@@ -427,7 +447,10 @@ static void gcs_publish(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		return;
 	x->http.publish.once = true;
 	x->http.publish.ended = http_write_end;
-	if (read_receipt(x))
+	x->http.publish.inspect = inspect_target;
+	if (gcs_multipart_read_receipt(x))
+		gcs_multipart_publish(x);
+	else if (read_receipt(x))
 		publish_by(x, send_tail);
 	else
 		http_write_end_soon(&x->http, ufs_write_stale(w));
@@ -439,8 +462,11 @@ static void gcs_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 
 	if (w->receipt && read_receipt(x))
 		cancel_session(x, 0);
-	else
+	else if (check_path(&x->gcs->ufs, w->path, NULL) ||
+		 (w->receipt && !gcs_multipart_read_receipt(x)))
 		http_write_end_soon(&x->http, 0);
+	else if (set_key(x, w->path, ""))
+		gcs_multipart_discard(x);
 }
 
 static void gcs_recognize(struct ufs *u, struct ufs_write *w,

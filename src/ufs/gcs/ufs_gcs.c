@@ -1,9 +1,10 @@
 /*
  * The storage driver for Google Cloud Storage: opens and closes a gs:// mount.
  *
- * The driver uses the JSON API.  Object names are paths, and an object's
- * version is its generation.  HMAC keys work only with the S3-compatible XML
- * API, so a mount that has HMAC keys is handed to the S3 driver.
+ * The driver uses the JSON API, except for multipart uploads.  Object names are
+ * paths, and an object's version is its generation.  HMAC keys work only with
+ * the S3-compatible XML API, so a mount that has HMAC keys is handed to the S3
+ * driver.
  */
 #include <errno.h>
 #include <stdlib.h>

@@ -702,6 +702,7 @@ static void a_chunk_that_was_cut_is_sent_again(void **state ATTR_UNUSED)
 {
 	open_gcs();
 	f.w.stat.size = 32 * MIB + 1;
+	answer(501, "", ""); /* to the multipart upload */
 	answer(200, "Location: http://127.0.0.1:1/upload/it?upload_id=1\r\n",
 	       "");
 	answer(308, "Range: bytes=0-262143\r\n", "");

@@ -8,6 +8,7 @@
 #include "lib/environment.h"
 #include "ufs/gcs/gcs_config.h"
 #include "ufs/gcs/gcs_identity.h"
+#include "ufs/place.h"
 
 /* These tests have no event loop, so the named hosts are never contacted. */
 
@@ -176,7 +177,24 @@ static void requester_pays_follows_hadoop_options(void **state ATTR_UNUSED)
 	assert_null(f.config.user_project);
 }
 
-TEST_MAIN(TEST_WITH(requester_pays_follows_hadoop_options),
+/* Bucket names are global, so no login or project leads to other objects. */
+static void only_the_endpoint_is_in_the_place(void **state ATTR_UNUSED)
+{
+	const struct ufs_option given[] = { { "gs.credentials", USER },
+					    { "gs.multipart", "false" },
+					    { "gs.endpoint", "http://h/" } };
+
+	setenv("GOOGLE_CLOUD_QUOTA_PROJECT", "p", 1);
+	for (unsigned n = 0; n <= ARRAY_SIZE(given); n++) {
+		char *place = ufs_place("gs://b", given, n);
+
+		assert_string_equal(place, n == 3 ? " http://h" : "");
+		free(place);
+	}
+}
+
+TEST_MAIN(TEST_WITH(only_the_endpoint_is_in_the_place),
+	  TEST_WITH(requester_pays_follows_hadoop_options),
 	  TEST_WITH(tokens_require_tls),
 	  TEST_WITH(credentials_override_hadoop_null_auth),
 	  TEST_WITH(credentials_may_have_bom_and_crlf),
