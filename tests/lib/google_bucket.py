@@ -192,7 +192,7 @@ class GoogleBucket(http.server.ThreadingHTTPServer):
         body = b"".join(parts)
         if not r.headers["Content-Range"].endswith("/%d" % len(body)):
             return 308, {"Range": "bytes=0-%d" % (len(body) - 1)}, b""
-        assert r.headers["x-goog-hash"] == crc32c_field(body)
+        assert not body or r.headers["x-goog-hash"] == crc32c_field(body)
         return self.put(key, body, metadata)
 
     def cancel(self, r: Request) -> Reply:

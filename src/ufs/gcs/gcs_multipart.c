@@ -11,8 +11,12 @@
  * parts have been pulled by then, the caller must repeat the write.  If the
  * result of the completion is unknown, the object's tag shows it.
  *
- * Google bills parts until their upload is aborted.  An upload whose ID is lost
- * is found by listing those of its key.  That list does not say who began them.
+ * A stream cannot be repeated, so it uses parts only after the server has
+ * completed an upload.  If necessary, a trial with one byte comes first.
+ *
+ * Google bills parts until their upload is aborted, but does not show who began
+ * an upload.  We therefore abort one only if we have its ID from this process
+ * or a receipt, or if its name is that of a spill, which nobody else uses.
  */
 #include "ufs/gcs/gcs_multipart.h"
 
@@ -24,6 +28,7 @@
 
 #include "base/mem.h"
 #include "ufs/gcs/gcs_xml.h"
+#include "ufs/ufs_temporary.h"
 
 #define LOG_MODULE "gs"
 #include "runtime/report/log.h"
@@ -44,12 +49,14 @@ static struct http_step *multipart_address(struct http_step *s,
 					   enum gcs_step_kind kind)
 {
 	const struct gcs_write *x = gcs_write_of(s);
+	const char *key =
+		x->multipart.trial_key ? x->multipart.trial_key : x->key;
 
 	gcs_step_of(s)->kind = kind;
 	text_addf(&s->query, "/%s", x->gcs->config.bucket);
 	if (kind != GCS_XML_LIST) {
 		text_add(&s->query, "/");
-		text_encode(&s->query, x->key, strlen(x->key), true);
+		text_encode(&s->query, key, strlen(key), true);
 	}
 	text_add(&s->query, "?");
 	return s;
@@ -101,21 +108,43 @@ static bool multipart_is_refused(struct http_step *s, int code)
 	       status != 401 && !http_status_is_throttling(status);
 }
 
-static void multipart_pause(struct gcs_write *x)
+static void multipart_pause(struct gcs_write *x, const struct err *why)
 {
 	struct gcs *g = x->gcs;
 
 	if (!multipart_is_paused(g))
 		log_warn("multipart upload refused, using one connection per "
 			 "file",
-			 "bucket=%s error=\"%s\"", g->config.bucket,
-			 x->http.w->err.msg);
+			 "bucket=%s error=\"%s\"", g->config.bucket, why->msg);
+	g->multipart_works = false;
 	g->no_multipart_until_ms = loop_now_ms(g->ufs.env.loop) + REFUSED_MS;
 }
 
 /* ---- aborting ---- */
 
 static void cleanup_next(struct gcs_write *x);
+
+static void cleanup_remember(struct gcs_write *x)
+{
+	struct gcs *g = x->gcs;
+	struct gcs_left_upload *u = &g->left[g->next_left++ % GCS_LEFT_UPLOADS];
+
+	free(u->key);
+	free(u->id);
+	*u = (struct gcs_left_upload){ x->http.w->tag, mem_str(x->key),
+				       mem_str(x->multipart.id.at) };
+}
+
+static void cleanup_recall(struct gcs_write *x)
+{
+	for (size_t i = 0; i < GCS_LEFT_UPLOADS; i++) {
+		const struct gcs_left_upload *u = &x->gcs->left[i];
+
+		if (u->id && u->tag == x->http.w->tag &&
+		    strcmp(u->key, x->key) == 0)
+			text_addf(&x->multipart.abandoned, "%s\n", u->id);
+	}
+}
 
 /* A discard fails only if a retry might succeed. */
 static void cleanup_fail(struct http_step *s, int code, bool is_final)
@@ -138,16 +167,24 @@ static bool cleanup_is_denied(struct http_step *s)
 	return status && status != 401 && !http_status_is_transient(status);
 }
 
+/* If aborts are denied, each further attempt could leave more parts. */
 static void on_upload_aborted(struct http_step *s, int code)
 {
-	if (!code || multipart_status(s) == 404)
-		cleanup_next(gcs_write_of(s));
-	else
-		cleanup_fail(s, code, cleanup_is_denied(s));
+	struct gcs_write *x = gcs_write_of(s);
+
+	if (!code || multipart_status(s) == 404) {
+		cleanup_next(x);
+		return;
+	}
+	if (cleanup_is_denied(s))
+		multipart_pause(x, &multipart_call(s)->err);
+	else if (x->http.cleaning_up)
+		cleanup_remember(x);
+	cleanup_fail(s, code, cleanup_is_denied(s));
 }
 
 /* A server without the XML API may fail in any way, and must block no write. */
-static void on_uploads_listed(struct http_step *s, int code)
+static void on_spills_listed(struct http_step *s, int code)
 {
 	struct gcs_write *x = gcs_write_of(s);
 	const bool has_api = x->gcs->config.google ||
@@ -161,55 +198,74 @@ static void on_uploads_listed(struct http_step *s, int code)
 	cleanup_next(x);
 }
 
+static void on_unknown_uploads_listed(struct http_step *s, int code)
+{
+	struct gcs_write *x = gcs_write_of(s);
+	struct text ids = { 0 };
+
+	if (!code)
+		gcs_xml_uploads(s->answer.at, x->key, &ids);
+	if (ids.len)
+		log_warn("incomplete multipart upload of an unknown writer "
+			 "remains, "
+			 "give the bucket an AbortIncompleteMultipartUpload "
+			 "rule",
+			 "bucket=%s key=%s", x->gcs->config.bucket, x->key);
+	text_close(&ids);
+	http_write_end(&x->http, code == -ECANCELED ? code : 0);
+}
+
 /* One page is enough, because longer keys sort later. */
 static void cleanup_list(struct gcs_write *x)
 {
 	struct http_step *s = multipart_step(x, "GET", GCS_XML_LIST);
 
-	x->multipart.has_strays = false;
+	x->multipart.must_list = false;
 	text_add(&s->query, "uploads&prefix=");
 	text_encode(&s->query, x->key, strlen(x->key), false);
-	http_step_start(s, on_uploads_listed);
+	http_step_start(s, ufs_is_spill(x->key) ? on_spills_listed
+						: on_unknown_uploads_listed);
 }
 
-static void cleanup_abort(struct gcs_write *x, const char *id)
+static void cleanup_abort(struct gcs_write *x, const char *id,
+			  http_step_fn then)
 {
 	struct http_step *s = multipart_step(x, "DELETE", GCS_XML_ABORT);
 
 	assert(id[0]); /* The request could otherwise delete the object. */
 	text_addf(&s->query, "uploadId=%s", id);
 	http_step_add(s, "Content-Length", "0");
-	http_step_start(s, on_upload_aborted);
+	http_step_start(s, then);
 }
 
 static void cleanup_next(struct gcs_write *x)
 {
 	struct gcs_multipart *m = &x->multipart;
 
-	while (m->next_abandoned < m->abandoned.len) {
+	if (m->next_abandoned < m->abandoned.len) {
 		char *rest = m->abandoned.at + m->next_abandoned;
 		const char *id = strsep(&rest, "\n");
 
 		m->next_abandoned += strlen(id) + 1;
-		if (!m->id.len || strcmp(id, m->id.at) != 0) {
-			cleanup_abort(x, id);
-			return;
-		}
-	}
-	if (m->has_strays)
+		cleanup_abort(x, id, on_upload_aborted);
+	} else if (m->must_list) {
 		cleanup_list(x);
-	else
+	} else {
 		http_write_end(&x->http, x->http.result);
+	}
 }
 
 void gcs_multipart_discard(struct gcs_write *x)
 {
-	if (x->multipart.id.len)
-		cleanup_abort(x, x->multipart.id.at);
-	else if (multipart_is_allowed(x))
-		cleanup_list(x);
-	else
+	if (x->multipart.id.len) {
+		cleanup_abort(x, x->multipart.id.at, on_upload_aborted);
+	} else if (multipart_is_allowed(x)) {
+		x->multipart.must_list = true;
+		cleanup_recall(x);
+		cleanup_next(x);
+	} else {
 		http_write_end_soon(&x->http, 0);
+	}
 }
 
 /* -ESTALE means that only a new upload can help, which a stream cannot begin.
@@ -225,15 +281,17 @@ static void multipart_end(struct http_write *http, int code)
 	if (code == -ESTALE && m->cause.code) {
 		w->err = m->cause;
 		if (m->refused)
-			multipart_pause(x);
+			multipart_pause(x, &w->err);
 		if (!w->receipt)
 			code = w->err.code = m->streams ? -EIO : -EAGAIN;
 	}
+	if (!code && http->stages)
+		cleanup_remember(x);
 	http_write_begin_cleanup(http, code);
 	if (code && m->id.len && !w->receipt)
-		cleanup_abort(x, m->id.at);
+		cleanup_abort(x, m->id.at, on_upload_aborted);
 	else
-		cleanup_next(x);
+		http_write_end(http, code);
 }
 
 /* Records why the upload cannot continue.  The first 404 or server error is
@@ -303,6 +361,7 @@ static void on_upload_completed(struct http_step *s, int code)
 	struct ufs_write *w = s->write->w;
 
 	gcs_write_of(s)->multipart.completed = !code;
+	gcs_write_of(s)->gcs->multipart_works |= !code;
 	if (!code && gcs_step_of(s)->generation.len)
 		w->version = gcs_step_of(s)->generation;
 	else if (!code)
@@ -318,13 +377,12 @@ static void on_upload_completed(struct http_step *s, int code)
 	http_publish_gone(s->write);
 }
 
-static void multipart_complete(struct http_write *http)
+static struct http_step *multipart_completion(struct gcs_write *x)
 {
-	struct gcs_write *x = container_of(http, struct gcs_write, http);
 	struct http_step *s = multipart_step(x, "POST", GCS_XML_COMPLETE);
 	const struct gcs_multipart *m = &x->multipart;
 
-	assert(http->w->condition.kind == UFS_ALWAYS);
+	assert(x->http.w->condition.kind == UFS_ALWAYS);
 	text_addf(&s->query, "uploadId=%s", m->id.at);
 	http_step_add(s, "Content-Type", "application/xml");
 	text_add(&s->body, "<CompleteMultipartUpload>");
@@ -334,6 +392,14 @@ static void multipart_complete(struct http_write *http)
 			  "<ETag>\"%s\"</ETag></Part>",
 			  i + 1, m->etags[i]);
 	text_add(&s->body, "</CompleteMultipartUpload>");
+	return s;
+}
+
+static void multipart_complete(struct http_write *http)
+{
+	struct http_step *s = multipart_completion(
+		container_of(http, struct gcs_write, http));
+
 	s->upload.copies = http->w->stat.size / JOIN_SPEEDUP;
 	http_step_publishes(s);
 	http_step_start(s, on_upload_completed);
@@ -365,26 +431,31 @@ static void on_parts_ended(struct ufs_parts *parts, int code)
 		gcs_multipart_publish(x);
 }
 
-static void on_part_sent(struct http_step *s, int code)
+static int multipart_take_etag(struct http_step *s, size_t index)
 {
 	const char *text = multipart_call(s)->req.answer.etag;
 	struct gcs_multipart *m = &gcs_write_of(s)->multipart;
 	const struct text *md5 = &gcs_step_of(s)->md5;
 	struct ufs_version etag = { 0 };
 
+	if (http_version(&etag, text) || strpbrk(text, "<&"))
+		return err_set(&s->write->w->err, -EIO,
+			       "the response to a part has no valid ETag");
+	multipart_set_etag(m, index, etag.bytes, etag.len);
+	m->etags_are_md5 = md5->len == etag.len &&
+			   memcmp(md5->at, etag.bytes, etag.len) == 0;
+	return 0;
+}
+
+static void on_part_sent(struct http_step *s, int code)
+{
 	if (ufs_parts_failed(s->part->parts)) {
 		http_step_end_part(s, code);
 		return;
 	}
-	if (!code && (http_version(&etag, text) || strpbrk(text, "<&")))
-		code = err_set(&s->write->w->err, -EIO,
-			       "the response to a part has no valid ETag");
-	if (!code) {
-		multipart_set_etag(m, (size_t)s->part->index, etag.bytes,
-				   etag.len);
-		m->etags_are_md5 = md5->len == etag.len &&
-				   memcmp(md5->at, etag.bytes, etag.len) == 0;
-	} else if (multipart_is_refused(s, code)) {
+	if (!code)
+		code = multipart_take_etag(s, (size_t)s->part->index);
+	if (multipart_is_refused(s, code)) {
 		multipart_note_cause(s);
 		code = -ESTALE;
 	}
@@ -403,8 +474,7 @@ static void multipart_send_part(struct ufs_part *part)
 	http_step_start(s, on_part_sent);
 }
 
-/* A server other than Google's may also crash or hang up on an unknown request.
- */
+/* An emulator may also crash or hang up on an unknown request. */
 static bool multipart_is_unavailable(struct http_step *s, int code)
 {
 	const int status = multipart_status(s);
@@ -416,48 +486,175 @@ static bool multipart_is_unavailable(struct http_step *s, int code)
 	       (code == -EIO && !status && s->upload.unsure);
 }
 
-static void on_upload_begun(struct http_step *s, int code)
+static int multipart_take_id(struct http_step *s)
 {
 	char *id = gcs_xml_text(s->answer.at,
 				"InitiateMultipartUploadResult/UploadId");
-	struct gcs_write *x = gcs_write_of(s);
-	struct gcs_multipart *m = &x->multipart;
+	struct gcs_multipart *m = &gcs_write_of(s)->multipart;
 
-	m->has_strays = s->upload.unsure;
 	if (id)
 		text_encode(&m->id, id, strlen(id), false);
 	free(id);
-	if (!code && !m->id.len)
-		code = err_set(&x->http.w->err, -EIO,
+	if (!m->id.len)
+		return err_set(&s->write->w->err, -EIO,
 			       "the response has no UploadId");
+	return 0;
+}
+
+static void on_upload_begun(struct http_step *s, int code)
+{
+	struct gcs_write *x = gcs_write_of(s);
+
+	if (!code)
+		code = multipart_take_id(s);
 	if (multipart_is_unavailable(s, code)) {
-		multipart_pause(x);
-		x->http.parts.grows = false;
-		m->fallback(&x->http);
+		multipart_pause(x, &x->http.w->err);
+		x->multipart.fallback(&x->http);
 	} else if (code) {
 		multipart_end(&x->http, code);
 	} else {
+		x->http.parts.grows = true;
 		ufs_parts_start(&x->http.parts);
 	}
+}
+
+/* A lost response leaves an upload without parts, which costs nothing. */
+static void multipart_initiate(struct gcs_write *x, http_step_fn then)
+{
+	struct http_step *s = multipart_step(x, "POST", GCS_XML_BEGIN);
+	char tag[HTTP_TAG_TEXT];
+
+	text_add(&s->query, "uploads");
+	http_publish_tag(x->http.w, tag);
+	http_step_add(s, "x-goog-meta-" GCS_TAG_KEY, "%s", tag);
+	http_step_needs_cleanup(s);
+	http_step_start(s, then);
+}
+
+/* ---- the trial before a stream ---- */
+
+static void trial_end(struct gcs_write *x)
+{
+	struct gcs_multipart *m = &x->multipart;
+
+	free(m->trial_key);
+	m->trial_key = NULL;
+	while (m->n_etags)
+		free(m->etags[--m->n_etags]);
+	if (x->http.cancelled)
+		http_write_end(&x->http, -ECANCELED);
+	else if (x->gcs->multipart_works)
+		multipart_initiate(x, on_upload_begun);
+	else
+		m->fallback(&x->http);
+}
+
+static void trial_clean(struct gcs_write *x);
+
+/* A request that the write's cancellation has interrupted is sent again. */
+static void on_trial_cleaned(struct http_step *s, int code ATTR_UNUSED)
+{
+	struct gcs_write *x = gcs_write_of(s);
+
+	if (!x->http.cancelled || x->http.cleaning_up) {
+		if (x->multipart.id.len)
+			text_clear(&x->multipart.id);
+		else
+			x->multipart.trial_may_exist = false;
+	}
+	trial_clean(x);
+}
+
+static void trial_clean(struct gcs_write *x)
+{
+	const struct gcs_multipart *m = &x->multipart;
+
+	if (x->http.cancelled)
+		http_write_begin_cleanup(&x->http, -ECANCELED);
+	if (m->id.len) {
+		cleanup_abort(x, m->id.at, on_trial_cleaned);
+	} else if (m->trial_may_exist) {
+		struct http_step *s =
+			http_step_new(&x->http, "DELETE", x->target);
+
+		text_addf(&s->query, "/storage/v1/b/%s/o/",
+			  x->gcs->config.bucket);
+		text_encode(&s->query, m->trial_key, strlen(m->trial_key),
+			    false);
+		text_add(&s->query, "?alt=json");
+		http_step_start(s, on_trial_cleaned);
+	} else {
+		trial_end(x);
+	}
+}
+
+static void on_trial_decided(struct http_step *s, int code)
+{
+	struct gcs_write *x = gcs_write_of(s);
+
+	if (!code) {
+		x->gcs->multipart_works = true;
+		text_clear(&x->multipart.id);
+	} else if (multipart_is_unavailable(s, code)) {
+		multipart_pause(x, &x->http.w->err);
+	}
+	trial_clean(x);
+}
+
+static void on_trial_part_sent(struct http_step *s, int code)
+{
+	struct gcs_write *x = gcs_write_of(s);
+
+	if (!code)
+		code = multipart_take_etag(s, 0);
+	x->multipart.trial_may_exist = !code;
+	if (code)
+		on_trial_decided(s, code);
+	else
+		http_step_start(multipart_completion(x), on_trial_decided);
+}
+
+static void on_trial_begun(struct http_step *s, int code)
+{
+	struct gcs_write *x = gcs_write_of(s);
+	struct http_step *part;
+
+	if (!code)
+		code = multipart_take_id(s);
+	if (code) {
+		on_trial_decided(s, code);
+		return;
+	}
+	part = multipart_step(x, "PUT", GCS_XML_PART);
+	text_addf(&part->query, "partNumber=1&uploadId=%s", x->multipart.id.at);
+	text_add(&part->body, "x");
+	http_step_start(part, on_trial_part_sent);
+}
+
+/* It has a hidden name of its own, so a late request cannot harm the file. */
+static void trial_start(struct gcs_write *x)
+{
+	const char *slash = strrchr(x->key, '/');
+	char *dir = mem_strn(x->key, slash ? (size_t)(slash - x->key) : 0);
+
+	x->multipart.trial_key = ufs_spill_path(dir, ~x->http.w->tag);
+	free(dir);
+	multipart_initiate(x, on_trial_begun);
 }
 
 void gcs_multipart_begin(struct gcs_write *x,
 			 void (*fallback)(struct http_write *x))
 {
-	struct http_step *s = multipart_step(x, "POST", GCS_XML_BEGIN);
 	struct ufs_parts *parts = &x->http.parts;
-	char tag[HTTP_TAG_TEXT];
 
 	parts->size = x->http.w->stat.size;
 	parts->part_size = ufs_part_size(parts->size, PART_BYTES, MAX_PARTS);
-	parts->grows = true;
 	parts->send = multipart_send_part;
 	parts->ended = on_parts_ended;
 	x->multipart.streams = parts->size == UFS_SIZE_OPEN;
 	x->multipart.fallback = fallback;
-	text_add(&s->query, "uploads");
-	http_publish_tag(x->http.w, tag);
-	http_step_add(s, "x-goog-meta-" GCS_TAG_KEY, "%s", tag);
-	http_step_needs_cleanup(s);
-	http_step_start(s, on_upload_begun);
+	if (x->multipart.streams && !x->gcs->multipart_works)
+		trial_start(x);
+	else
+		multipart_initiate(x, on_upload_begun);
 }

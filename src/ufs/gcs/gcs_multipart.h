@@ -12,7 +12,7 @@
 /* Whether this put or stage should try a multipart upload. */
 bool gcs_multipart_suits(const struct gcs_write *x);
 
-/* Puts or stages the file.  If the server refuses to begin the upload,
+/* Puts or stages the file.  If the server refuses at the start,
  * `fallback` continues the write, and no byte has been pulled. */
 void gcs_multipart_begin(struct gcs_write *x,
 			 void (*fallback)(struct http_write *x));
@@ -21,5 +21,6 @@ void gcs_multipart_begin(struct gcs_write *x,
 bool gcs_multipart_read_receipt(struct gcs_write *x);
 void gcs_multipart_publish(struct gcs_write *x);
 
-/* Aborts the restored upload, or else all multipart uploads of the key. */
+/* Aborts the restored upload, or else those that are known to be this
+ * write's. */
 void gcs_multipart_discard(struct gcs_write *x);

@@ -11,6 +11,14 @@
 #include "ufs/http/key_ranges.h"
 #include "ufs/ufs_write.h"
 
+enum { GCS_LEFT_UPLOADS = 256 };
+
+/* A multipart upload that was still open when its put or stage ended. */
+struct gcs_left_upload {
+	uint64_t tag;
+	char *key, *id; /* NULL in an unused entry */
+};
+
 struct gcs {
 	struct ufs ufs;
 	struct gcs_config config;
@@ -20,6 +28,10 @@ struct gcs {
 	struct http_storage http;
 	struct key_ranges ranges;
 	uint64_t no_multipart_until_ms; /* after the server has refused one */
+	bool multipart_works;           /* One has been completed since then. */
+	/* The oldest entry is overwritten. */
+	struct gcs_left_upload left[GCS_LEFT_UPLOADS];
+	size_t next_left;
 };
 
 struct gcs_op {

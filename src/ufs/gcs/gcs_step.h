@@ -20,15 +20,17 @@ struct gcs_multipart {
 	char **etags;   /* by part, without quotes */
 	size_t n_etags;
 	bool etags_are_md5; /* as the latest part has shown */
-	bool streams; /* The size was unknown, so no byte can be pulled again.
-		       */
+	bool streams;       /* No byte can be pulled again. */
 	bool completed;
 	void (*fallback)(struct http_write *x);
 
 	struct err cause; /* why the upload cannot continue */
 	bool refused;     /* The next upload would probably fail too. */
 
-	bool has_strays;       /* An upload with an unknown ID may exist. */
+	char *trial_key;      /* It replaces the write's key during a trial. */
+	bool trial_may_exist; /* as an object */
+
+	bool must_list;        /* An upload with an unknown ID may exist. */
 	struct text abandoned; /* IDs to abort, one on each line */
 	size_t next_abandoned; /* an offset into them */
 };

@@ -108,6 +108,10 @@ static int open_by_json(struct gcs *g, const struct ufs_env *env,
 
 static void gcs_free(struct gcs *g)
 {
+	for (size_t i = 0; i < GCS_LEFT_UPLOADS; i++) {
+		free(g->left[i].key);
+		free(g->left[i].id);
+	}
 	gcs_identity_close(&g->identity);
 	gcs_config_close(&g->config);
 	free(g);

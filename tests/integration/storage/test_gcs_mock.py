@@ -6,11 +6,14 @@ import errno
 import json
 import pathlib
 import random
+import subprocess
+import sys
 import threading
 from collections.abc import Iterator
 
 import acached
 import pytest
+import s3_job
 from google_auth import GoogleAuth
 from google_bucket import (XML_KINDS, GoogleBucket, Reply, Request, Upload,
                            json_error, xml_error)
@@ -150,6 +153,8 @@ def test_a_reply_is_lost(
     server.once(kind, server.lose_reply)
     written = (driver.must("publish", "f", **driver.stage("f", BODY))
                if staged else driver.put("f", BODY))
+    if kind == "begin":  # An upload without parts costs nothing.
+        assert not server.open.popitem()[1].parts
     assert has(server, written.version)
     assert written.unsure == (kind == "complete")
     assert server.kinds.count(kind) == IN_PARTS.count(kind) + 1
@@ -186,20 +191,54 @@ def test_a_failed_put_is_aborted(
     assert "abort" in server.kinds and has(server, old, body=b"old")
 
 
-def test_the_uploads_of_a_dead_process_are_discarded(
+def test_the_spills_of_a_dead_process_are_discarded(
         server: GoogleBucket, driver: WriteDriver) -> None:
-    server.open["other"] = Upload(ODD + "2", {}, {})
+    spill = ODD + "/.acached-%016x.spill" % 7
+    server.open["other"] = Upload(spill + "2", {}, {})
     for _ in range(2):
-        driver.run(driver.line("put", ODD, file=driver.source, die_at=0),
+        driver.run(driver.line("put", spill, file=driver.source, die_at=0),
                    status=9)
     assert len(server.open) == 3
     for kind in "uploads", "abort":
         for status, code in (503, -errno.EIO), (403, 0):
             server.hooks = {kind: lambda r, s=status: xml_error(s, "No")}
-            assert driver.do("discard", ODD).code == code
+            assert driver.do("discard", spill).code == code
     server.hooks = {}
-    driver.must("discard", ODD)
+    driver.must("discard", spill)
     assert list(server.open) == ["other"]
+
+
+def test_another_programs_upload_is_never_aborted(
+        server: GoogleBucket, driver: WriteDriver) -> None:
+    server.open["other"] = Upload("f", {}, {})
+    driver.must("discard", "f")
+    server.once("begin", server.lose_reply)
+    driver.put("f", BODY)
+    assert "abort" not in server.kinds
+
+
+def test_a_process_discards_its_own_uploads_without_a_listing(
+        server: GoogleBucket, driver: WriteDriver) -> None:
+    outage = [xml_error(500, "InternalError")] * 2
+    server.hooks = {
+        "uploads": lambda r: REFUSALS["role"],
+        "abort": lambda r: outage.pop() if outage else server.serve(r)}
+    driver.run(driver.line("put", "f", file=driver.source, fail_at=0),
+               *(driver.line("stage", "f", file=driver.source, tag=tag)
+                 for tag in (7, 8)), driver.line("discard", "f"))
+    assert [int(upload.metadata["acached-tag"])
+            for upload in server.open.values()] == [8]
+
+
+def test_a_role_that_cannot_abort_does_not_pile_up_parts(
+        server: GoogleBucket, driver: WriteDriver) -> None:
+    server.hooks = dict.fromkeys(["uploads", "abort"],
+                                 lambda r: REFUSALS["role"])
+    failure = [driver.line("put", "f", file=driver.source, fail_at=0),
+               driver.line("discard", "f")]
+    rows = driver.run(*failure * 2, driver.line("put", "f", file=driver.source))
+    assert [row[1] == "0" for row in rows] == [False, True] * 2 + [True]
+    assert len(server.open) == 1 and server.objects["f"].body == BODY
 
 
 def test_staged_parts_outlive_failures(
@@ -231,16 +270,22 @@ def test_a_receipt_of_release_0_7_is_published(
     assert has(server, written.version, body=b"123456789x")
 
 
-@pytest.mark.parametrize("refused", ["nothing", "begin"])
+@pytest.mark.parametrize("refused", ["nothing", "begin", "part", "complete"])
 def test_a_file_larger_than_the_cache_is_streamed(
         server: GoogleBucket, cluster: acached.Cluster, refused: str) -> None:
     server.hooks[refused] = lambda r: REFUSALS["role"]
     cluster.start("-o", "writable,write_type=through",
                   "--set", "worker.capacity=16M", "--set", "block.size=4M")
+    server.requester_pays = True
+    server.mount.options["gs.user-project"] = "ours"
     cluster.fs("mount", "--writable", "/m", *server.mount.words())
     pathlib.Path(cluster.at("m/f")).write_bytes(BODY * 4)
     assert has(server, server.objects["f"].generation, body=BODY * 4)
-    assert server.kinds.count("part") == (0 if refused == "begin" else 5)
+    assert ("chunk" in server.kinds) == (refused != "nothing")
+    assert all(found.body == BODY * 4 for found in [*server.objects.values()])
+    server.kinds.clear()
+    pathlib.Path(cluster.at("m/g")).write_bytes(BODY * 4)
+    assert server.kinds.count("part") == (5 if refused == "nothing" else 0)
 
 
 @pytest.mark.parametrize("refused", ["part", "complete"])
@@ -252,6 +297,38 @@ def test_a_late_refusal_does_not_fail_a_close(
     pathlib.Path(cluster.at("m/f")).write_bytes(BODY)
     assert has(server, server.objects["f"].generation)
     assert refused in server.kinds
+
+
+SAVE = """
+import os, sys, tempfile
+os.chdir(sys.argv[1])
+how = sys.argv[2]
+fd, name = tempfile.mkstemp(dir=".") if "mkstemp" in how else (how, how)
+with open(fd, "wb") as f:
+    f.write(bytes(9 << 20))
+    if "fsync" in how:
+        f.flush()
+        os.fsync(f)
+if how not in ("f", "new"):
+    os.replace(name, "f")
+"""
+
+
+@pytest.mark.parametrize("how", ["new", "f", "f.tmp", "mkstemp",
+                                 "mkstemp+fsync"])
+def test_the_usual_saves_of_a_job_use_parts(
+        server: GoogleBucket, cluster: acached.Cluster, workdir: str,
+        how: str) -> None:
+    home = pathlib.Path(workdir)
+    endpoint = server.mount.options["gs.endpoint"]
+    subprocess.run(
+        [cluster.program, "run", "--cache-dir", home / "cache",
+         "--cache-size=500M", "--ufs", server.mount.uri, home / "out",
+         "--option", "gs.endpoint=" + endpoint, "--",
+         sys.executable, "-c", SAVE, home / "out", how],
+        env=s3_job.environment(home, endpoint), check=True, timeout=120)
+    assert len(server.objects["new" if how == "new" else "f"].body) == 9 * MIB
+    assert "complete" in server.kinds and not server.open, server.kinds
 
 
 # ---- logins ----
