@@ -18,6 +18,7 @@ const char *const gcs_option_names[] = {
 	"gs.user-project",
 	"gs.verify",
 	"gs.directory-markers",
+	"gs.multipart",
 	"gs.auth",
 	"gs.anonymous",
 	"gs.credentials",
@@ -163,15 +164,21 @@ static int load_root(struct gcs_config *c, const char *root, struct err *err)
 	return 0;
 }
 
-static const char *paying_project(const struct ufs_options *o)
+static bool has_paying_mode(const struct ufs_options *o, const char *wanted)
 {
 	const char *mode =
 		ufs_option_text(o, "fs.gs.requester.pays.mode", NULL);
+
+	return mode && strcasecmp(mode, wanted) == 0;
+}
+
+static const char *paying_project(const struct ufs_options *o)
+{
 	const char *project = ufs_option_text(o, "gs.user-project", NULL);
 
-	if (mode && strcasecmp(mode, "DISABLED") == 0)
+	if (has_paying_mode(o, "DISABLED"))
 		return NULL;
-	if (!project && mode && strcasecmp(mode, "ENABLED") == 0)
+	if (!project && has_paying_mode(o, "ENABLED"))
 		return ufs_option_text(o, "fs.gs.project.id", NULL);
 	return project;
 }
@@ -184,12 +191,16 @@ int gcs_config_load(struct gcs_config *c, const char *root,
 
 	*c = (struct gcs_config){
 		.user_project = project ? mem_str(project) : NULL,
+		.never_pays = has_paying_mode(o, "DISABLED"),
+		.multipart = true,
 		.verify = !verify || strcmp(verify, "crc32c") == 0,
 	};
 	if (verify && !c->verify && strcmp(verify, "none") != 0)
 		return err_set(err, -EINVAL,
 			       "gs.verify=%s: expected crc32c or none", verify);
 	if (ufs_options_check(o, err) || load_root(c, root, err) ||
+	    ufs_option_bool(ufs_option_find(o, "gs.multipart"), &c->multipart,
+			    err) ||
 	    ufs_option_bool(ufs_option_find(o, "gs.directory-markers"),
 			    &c->directory_markers, err))
 		return -EINVAL;

@@ -11,7 +11,11 @@
 #include <time.h>
 
 #include "base/mem.h"
+#include "ufs/gcs/gcs_xml.h"
 #include "ufs/http/http_call.h"
+
+#define NO_OBJECT "No such object"
+#define NO_BUCKET "bucket does not exist"
 
 enum {
 	MAX_KEY = 1024,    /* bytes in the name of an object */
@@ -175,12 +179,18 @@ static void quote(char to[MAX_MESSAGE], const char *message)
 			*to = '?';
 }
 
+bool gcs_demands_project(int status, const char *body)
+{
+	return status == 400 && (strcasestr(body, "requester pays") ||
+				 strcasestr(body, "UserProjectMissing"));
+}
+
 static const char *advice_for(int status, const char *message, bool anonymous)
 {
 	/* cli/fs/cmd_mount.c matches "check the bucket's name". */
 	if (status == 404)
 		return "; check the bucket's name and gs.endpoint";
-	if (status == 400 && strcasestr(message, "requester pays"))
+	if (gcs_demands_project(status, message))
 		return "; set gs.user-project";
 	if (status == 400 && strcasestr(message, "customer-supplied"))
 		return "; objects with a customer-supplied key cannot be read";
@@ -192,6 +202,8 @@ static const char *advice_for(int status, const char *message, bool anonymous)
 		return "; no credentials were sent, set gs.credentials-file";
 	if (status == 401)
 		return "; a new token was also rejected, check the credentials";
+	if (strstr(message, "serviceusage.services.use"))
+		return "; set gs.user-project to a project that you may bill";
 	if (strcasestr(message, "scope"))
 		return "; give the machine the access scope "
 		       "devstorage.read_only";
@@ -209,32 +221,51 @@ static bool is_invalid_name(const char *key)
 	return impossible;
 }
 
+bool gcs_json_is_ambiguous(int status, const char *body)
+{
+	json_t *json = status == 404 ? json_loads(body, 0, NULL) : NULL;
+	const json_t *error = json_object_get(json, "error");
+	const char *message = gcs_json_text(error, "message");
+	const bool ambiguous =
+		json_integer_value(json_object_get(error, "code")) == 404 &&
+		message && !strstr(message, NO_OBJECT) &&
+		!strstr(message, NO_BUCKET);
+
+	json_decref(json);
+	return ambiguous;
+}
+
 bool gcs_json_error(int status, const char *body,
 		    const struct gcs_request_info *asked, struct err *err)
 {
-	static const char no_object[] = "No such object";
+	const bool ambiguous = gcs_json_is_ambiguous(status, body);
 	json_t *json = json_loads(body, 0, NULL);
 	const char *message =
 		gcs_json_text(json_object_get(json, "error"), "message");
 	bool transient = http_status_is_transient(status), missing;
+	char *xml = body[0] == '<' ? gcs_xml_text(body, "Error/Message") : NULL;
 	char quoted[MAX_MESSAGE];
 
 	if (!message) /* Download errors are plain text. */
 		message = json || body[0] == '<' ? "" : body;
 	missing = status == 404 &&
-		  strncmp(message, no_object, strlen(no_object)) == 0;
+		  (ambiguous ||
+		   strncmp(message, NO_OBJECT, strlen(NO_OBJECT)) == 0);
 	if (asked->key &&
 	    (missing || (status == 400 && is_invalid_name(asked->key)))) {
 		err_set(err, -ENOENT, "%s", err_text(-ENOENT));
 	} else {
 		/* Any other 404 is assumed to come from a misrouting proxy. */
-		transient |= status == 404 &&
-			     !strstr(message, "bucket does not exist");
+		transient |= status == 404 && !ambiguous &&
+			     !strstr(message, NO_BUCKET);
+		if (xml)
+			message = xml;
 		quote(quoted, message);
 		err_set(err, status == 404 ? -EIO : http_status_code(status),
 			"%d%s%s", status, quoted,
 			advice_for(status, message, asked->anonymous));
 	}
+	free(xml);
 	json_decref(json);
 	return transient;
 }

@@ -11,6 +11,14 @@
 #include "ufs/http/key_ranges.h"
 #include "ufs/ufs_write.h"
 
+enum { GCS_LEFT_UPLOADS = 256 };
+
+/* A multipart upload that was still open when its put or stage ended. */
+struct gcs_left_upload {
+	uint64_t tag;
+	char *key, *id; /* NULL in an unused entry */
+};
+
 struct gcs {
 	struct ufs ufs;
 	struct gcs_config config;
@@ -19,16 +27,24 @@ struct gcs {
 	struct bearer *write_bearer; /* supplies tokens with write scope */
 	struct http_storage http;
 	struct key_ranges ranges;
+	uint64_t no_multipart_until_ms; /* after the server has refused one */
+	bool multipart_works;           /* One has been completed since then. */
+	/* The oldest entry is overwritten. */
+	struct gcs_left_upload left[GCS_LEFT_UPLOADS];
+	size_t next_left;
 };
 
 struct gcs_op {
 	struct http_op http;
 	struct gcs *gcs;
 	struct text key; /* the mount's prefix and the request's path */
-	bool listing;    /* the URL is that of a listing, not of the object */
+	bool listing;    /* the URL is not that of an existing object */
 	struct ufs_version pinned; /* the generation to read, or empty */
 	struct bearer *bearer;     /* one of the mount's two */
 	struct bearer_use token;
+	bool xml;             /* The URL belongs to the XML API. */
+	bool billed;          /* The last request named a project to bill. */
+	http_op_fn confirmed; /* set by gcs_op_confirm() while it lists */
 };
 
 void gcs_op_init(struct gcs_op *op, struct ufs *u,
@@ -44,8 +60,14 @@ void gcs_op_add_param(struct gcs_op *op, const char *name, const char *value,
 void gcs_op_get_metadata(struct gcs_op *op, http_op_fn then);
 /* Likewise for the bucket's versioning state. */
 void gcs_op_get_bucket(struct gcs_op *op, http_op_fn then);
+/* Passes the result of the call that has just ended to `then`.  If -ENOENT may
+ * also mean a missing bucket, a listing decides that first. */
+void gcs_op_confirm(struct gcs_op *op, int rv, http_op_fn then);
 /* Returns the body of the completed response. */
 const char *gcs_op_document(const struct gcs_op *op);
+
+/* Returns the body of the error response. */
+const char *gcs_op_refusal(const struct gcs_op *op);
 
 /* Callbacks for struct http_op_ops. */
 void gcs_op_send(struct http_call *c);
