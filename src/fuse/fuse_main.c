@@ -534,6 +534,8 @@ static struct fs_settings settings_of(const struct role_env *env)
 		.async_close = env->writable && has_option(env, "async_close"),
 		.root_squash = has_option(env, "root_squash"),
 		.acl = has_option(env, "acl"),
+		.is_job = env->owned,
+		.owner_only = has_option(env, "owner_only"),
 		.mount_group = mount_group_of(env),
 		.write_type = (enum write_type)env->write_type,
 		.commit_interval_ms = env->config->fuse_commit_interval,

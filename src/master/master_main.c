@@ -739,6 +739,7 @@ static void start(struct process *p)
 
 	run_hints_read(p->env->state_dir, &hints);
 	o.most_workers = hints.workers;
+	o.storage.is_job = hints.workers != 0;
 	if (hints.workers)
 		o.leftovers =
 			leftovers_new(p->env->state_dir, hints.interrupted_ms);

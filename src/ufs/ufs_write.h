@@ -73,6 +73,12 @@ struct ufs_condition {
 	struct ufs_version version; /* for UFS_IF_VERSION */
 };
 
+/* A POSIX ACL as Linux stores it, or none if `len` is 0. */
+struct ufs_acl {
+	const void *ptr;
+	size_t len;
+};
+
 struct ufs_write;
 
 /* Lets the caller of a put decide how many parts are in flight. */
@@ -106,6 +112,15 @@ struct ufs_write {
 	 * path whose owner, group, permissions and ACL it gets.  If those
 	 * cannot be set, the copy grants less than the original. */
 	const char *original;
+	/* For a put, publish or new directory, if `given`: these replace the
+	 * inherited ACLs.  `access` is set before the group and the mode, so
+	 * its mask must admit only the owner. */
+	struct {
+		bool given;
+		struct ufs_acl access, inheritable;
+	} acls;
+	/* This process runs as the user who made the change. */
+	bool by_author;
 	/* For stage and publish, and optionally discard: an existing ancestor
 	 * of `path` ("" for the root) that stays in place.  A storage with
 	 * directories keeps the staged file there. */
@@ -156,6 +171,8 @@ struct ufs_write {
 	bool target_missing;
 	/* Set by a successful stage.  The caller frees it. */
 	char *new_receipt;
+	/* Set by read_acl.  The caller frees it. */
+	struct ufs_acl found_acl;
 	struct err err;
 
 	/* Set whenever the storage has accepted a part.  The caller may clear
@@ -234,6 +251,9 @@ struct ufs_write_ops {
 	 * existing directory is not an error. */
 	ufs_write_fn make;
 	ufs_write_fn set_attrs;
+	/* Reads a file's access ACL, or the default ACL if stat.mode is a
+	 * directory.  NULL if the storage has no POSIX ACLs. */
+	ufs_write_fn read_acl;
 	/* Atomically renames a directory, or a file (replacing any other).
 	 * Returns -ENOENT if the source is missing, and -EXDEV if the caller
 	 * has to copy it instead.  NULL for object stores,

@@ -257,6 +257,7 @@ enum stage_mode {
  *   uploads will replace them.
  * - `copies_first`: a move makes all its copies even if its deletes fail.  The
  *   reply has `copied` if only deletes remain.
+ * - `acls`: none, or the access ACL and the default ACL for ufs_write.acls.
  *
  * A put can be split into two calls with the same path, tag and attributes.
  * Both require the call carry_out_staged, which workers before 0.5.0 refuse:
@@ -305,7 +306,8 @@ enum stage_mode {
 	F(bytes, stage_dir)                \
 	F(bool, contested)                 \
 	F(bytes_array, spared)             \
-	F(bool, copies_first)
+	F(bool, copies_first)              \
+	F(bytes_array, acls)
 #define CARRY_OUT_REPLY(F)     \
 	F(persist_op_end, end) \
 	F(u32, trouble)        \

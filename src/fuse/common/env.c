@@ -31,6 +31,8 @@ void fs_negotiate(void *session, struct fuse_conn_info *conn)
 	if (modules->env->o.acl)
 		conn->want |= conn->capable &
 			      (FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
+	if (modules->env->o.is_job)
+		conn->want |= conn->capable & FUSE_CAP_DONT_MASK;
 	conn->max_write =
 		SESSION_MAX_WRITE; /* which libfuse makes max_pages of */
 	/* Read-ahead of an under-storage that is stuck counts against it. */

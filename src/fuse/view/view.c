@@ -153,6 +153,8 @@ void view_fill_stat(const struct fs_view *view, const struct attr *a,
 		.st_blocks = (blkcnt_t)((a->length + 511) / 512),
 	};
 	private_mount_show(&st->st_uid, &st->st_gid, &st->st_mode);
+	if (view->env->o.owner_only && a->id == view->root)
+		st->st_mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
 	st->st_atim = st->st_mtim = timespec_of(a->mtime_ns);
 	st->st_ctim = timespec_of(a->ctime_ns ? a->ctime_ns : a->mtime_ns);
 	if (S_ISLNK(a->mode))

@@ -66,6 +66,7 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	hidden_init(&l->hidden);
 	moving_init(&l->moving);
 	outages_init(&l->outages);
+	stored_acls_init(&l->acls);
 	listing_policy_init(&l->policy);
 	speculation_init(&l->speculation);
 	list_groups_init(&l->groups);
@@ -85,7 +86,7 @@ void loader_stop(struct loader *l)
 bool loader_idle(const struct loader *l)
 {
 	return l->listings.used == 0 && l->stats.used == 0 &&
-	       l->settlings.used == 0 && !l->samples &&
+	       l->settlings.used == 0 && !l->samples && !l->acls.running &&
 	       l->moving.ops.used == 0 && l->outages.hedges == 0 &&
 	       list_empty(&l->groups.running) && !l->absence.running &&
 	       list_empty(&l->hidden.poll.link);
@@ -122,6 +123,7 @@ void loader_close(struct loader *l)
 	absence_close(&l->absence);
 	moving_release(&l->moving);
 	outages_close(&l->outages);
+	stored_acls_close(&l->acls);
 	listing_policy_close(&l->policy);
 	speculation_close(&l->speculation);
 	list_groups_close(&l->groups);

@@ -22,6 +22,7 @@
 #include "master/metadata/outage.h"
 #include "master/metadata/skipped.h"
 #include "master/metadata/speculation.h"
+#include "master/metadata/stored_acls.h"
 
 #define LOADER_BATCH 500 /* entries a record */
 
@@ -55,6 +56,7 @@ struct loader {
 	struct hidden hidden;
 	struct moving_dirs moving;
 	struct outages outages;
+	struct stored_acls acls;
 	struct listing_policy policy;
 	struct speculation speculation;
 	struct list_groups groups;

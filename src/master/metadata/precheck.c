@@ -495,6 +495,10 @@ static void precheck_advance(struct precheck *g)
 
 	if (load_missing(g))
 		return;
+	g->checking = 0;
+	g->wait.done = on_loaded;
+	if (stored_acls_load(g->loader, r, &g->wait))
+		return;
 	if (check_link_names(g, &err) ||
 	    (r->type == JOURNAL_create &&
 	     precheck_new_name(g->loader, &r->create, &err))) {

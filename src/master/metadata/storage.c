@@ -6,6 +6,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/amount.h"
 #include "base/mem.h"
@@ -31,7 +32,7 @@ struct storage {
 	unsigned n_options;
 	bool has_link_objects, is_writable;
 	bool has_keys; /* see storage_has_keys() */
-	bool can_check_paths;
+	bool can_check_paths, has_acls;
 	struct ufs_throttling throttling;
 	struct ufs_expiry expiry;
 
@@ -51,6 +52,8 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 	unsigned i;
 
 	s->has_keys = driver && driver->lists_recursively;
+	s->has_acls = env->is_job && driver && driver->write &&
+		      driver->write->read_acl;
 	s->env = *env;
 	s->look = *look;
 	s->refs = 1;
@@ -531,6 +534,8 @@ static void begin(struct storage *s, struct storage_req *r, const char *path,
 	r->done = done;
 	r->path = mem_str(path);
 	r->ufs.path = r->path;
+	if (s->has_acls)
+		r->ufs.own_rights = R_OK | X_OK | (s->is_writable ? W_OK : 0);
 	if (s->is_writable && !r->checks_cached)
 		r->ufs.attempts = UFS_ATTEMPTS_USUAL;
 	storage_get(s);
@@ -654,6 +659,7 @@ void storage_scan(struct storage *s, struct storage_req *r,
 	begin(s, r, path, done);
 	free(path);
 	r->scans = true;
+	r->ufs.own_rights = 0; /* A manifest is for other accounts too. */
 	storage_list_ahead(r);
 	r->ufs.limit = scan->limit;
 	r->ufs.listing = scan->listing;
@@ -828,4 +834,53 @@ void storage_discard(struct storage *s, struct storage_req *r, const char *path,
 	q->discards = true;
 	r->page.bytes = (char *)q;
 	loop_post(s->env.ufs_loop, &r->task, go_tag_request);
+}
+
+bool storage_has_acls(const struct storage *s)
+{
+	return s->has_acls;
+}
+
+struct acl_request {
+	struct ufs_write write;
+	struct storage_req *r;
+};
+
+static void on_acl_read(struct ufs_write *w, int code)
+{
+	struct storage_req *r = container_of(w, struct acl_request, write)->r;
+	char *request = r->page.bytes;
+
+	r->err = w->err;
+	r->page.bytes = (char *)(uintptr_t)w->found_acl.ptr;
+	r->acl = (schema_bytes){ r->page.bytes ? r->page.bytes : "",
+				 w->found_acl.len };
+	free(request);
+	answer(r, code);
+}
+
+static void go_read_acl(struct task *t)
+{
+	struct storage_req *r = container_of(t, struct storage_req, task);
+	struct acl_request *q = (void *)r->page.bytes; /* freed with `r` */
+	const struct storage *s = r->storage;
+
+	if (open_storage(r))
+		storage_write_ops(s)->read_acl(s->driver, &q->write,
+					       on_acl_read);
+}
+
+void storage_read_acl(struct storage *s, struct storage_req *r,
+		      const char *path, uint32_t mode,
+		      void (*done)(struct storage_req *r))
+{
+	struct acl_request *q = mem_alloc(sizeof(*q));
+
+	assert(s->has_acls);
+	begin(s, r, path, done);
+	q->r = r;
+	q->write.path = r->path;
+	q->write.stat.mode = mode;
+	r->page.bytes = (char *)q;
+	loop_post(s->env.ufs_loop, &r->task, go_read_acl);
 }

@@ -21,6 +21,7 @@ struct storage_env {
 	int (*open)(struct ufs **out, const struct ufs_env *env,
 		    const char *uri, struct err *err);
 	const char *const *own; /* see struct ufs_env */
+	bool is_job;            /* It runs as the user of `acached run`. */
 };
 
 /* Who owns what has no owner, and what its mode loses. */
@@ -85,6 +86,7 @@ struct storage_req {
 	bool unsettled;           /* some file is, as in struct ufs_stat */
 	bool distant;             /* as struct ufs_ops says */
 	bool writes;              /* its kind of storage can be written */
+	schema_bytes acl;         /* of storage_read_acl() */
 	void (*done)(struct storage_req *r);
 	/* Set by the caller, and kept for later requests.  Checking a cached
 	 * entry counts as a read, in spite of storage_set_writable(). */
@@ -207,3 +209,9 @@ void storage_recognize(struct storage *s, struct storage_req *r,
 		       void (*done)(struct storage_req *r));
 void storage_discard(struct storage *s, struct storage_req *r, const char *path,
 		     uint64_t tag, void (*done)(struct storage_req *r));
+/* Whether the storage is that of a job, and may have POSIX ACLs. */
+bool storage_has_acls(const struct storage *s);
+/* As ufs_write_ops.read_acl.  The result is valid until storage_req_close(). */
+void storage_read_acl(struct storage *s, struct storage_req *r,
+		      const char *path, uint32_t mode,
+		      void (*done)(struct storage_req *r));

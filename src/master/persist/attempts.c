@@ -134,12 +134,13 @@ static bool is_admitted(struct scheduled_op *s, const struct persist_op_view *v)
 	return !rv;
 }
 
-/* Whether the operation must wait to learn if it is guarded, or must leave its
- * batch because it is.  If so, schedules it again. */
+/* Whether the operation must wait for an ACL or to learn if it is guarded, or
+ * must leave its batch because it is.  If so, schedules it again. */
 static bool awaits_guard(struct scheduled_op *s,
 			 const struct persist_op_view *v)
 {
-	if (refusals_delay(persister_tree(s->p), v)) {
+	if (refusals_delay(persister_tree(s->p), v) ||
+	    stored_acls_delay(s->p->o.loader, v)) {
 		op_schedule(s, PAUSE_MS);
 		return true;
 	}
@@ -294,8 +295,10 @@ static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 		    struct known_worker *k, struct carry_out_request req)
 {
 	schema_bytes others[PERSIST_BATCH];
+	struct put_acls acls;
 	struct list ops;
 
+	req.acls = stored_acls_for_put(s->p->o.loader, v, &acls);
 	list_init(&ops);
 	list_push_back(&ops, &s->link);
 	if (op_is_batchable(s))

@@ -6,20 +6,15 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <linux/limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "runtime/system/io.h"
 #include "ufs/ufs_driver.h"
 #include "ufs/ufs_temporary.h"
-
-#define ACCESS_ACL  "system.posix_acl_access"
-#define DEFAULT_ACL "system.posix_acl_default"
 
 enum { HOLE = 4096, WRITE_BEHIND = 1 << 20, COMPARE_BYTES = 256 << 10 };
 
@@ -147,122 +142,6 @@ void local_place_close(struct local_place *at)
 	if (at->dir >= 0)
 		close(at->dir);
 	at->dir = -1;
-}
-
-/* Attributes. */
-
-/* Returns whether errno means that we are not permitted to set the attribute,
- * or that the file system does not support it. */
-static bool is_unsupported_or_denied(void)
-{
-	return errno == EPERM || errno == EACCES || errno == EINVAL ||
-	       errno == EOPNOTSUPP || errno == ENOSYS;
-}
-
-static uint32_t permissions_for(const struct ufs_write *w, bool owned)
-{
-	uint32_t mode = w->stat.mode & 07777;
-
-	/* If chown failed, setuid and setgid would make the program run as our
-	 * user instead of its owner.  We must also keep access to the files and
-	 * directories that we write. */
-	if (!owned && !S_ISDIR(w->stat.mode))
-		mode &= ~(uint32_t)(S_ISUID | S_ISGID);
-	if (!owned || geteuid() != 0)
-		mode |= S_ISDIR(w->stat.mode) ? S_IRWXU : S_IRUSR;
-	return mode;
-}
-
-/* Sets owner, mode and mtime, as far as permitted, on `fd` or on the symbolic
- * link `link` in the directory `fd`. */
-static int apply_attrs(struct ufs_write *w, int fd, const char *link)
-{
-	const struct ufs_stat *st = &w->stat;
-	const struct timespec times[2] = {
-		{ .tv_nsec = UTIME_OMIT },
-		{ (time_t)(st->mtime_ns / NS_PER_S),
-		  (long)(st->mtime_ns % NS_PER_S) },
-	};
-	int rv;
-
-	if (st->uid != UINT32_MAX) {
-		rv = link ? fchownat(fd, link, st->uid, st->gid,
-				     AT_SYMLINK_NOFOLLOW)
-			  : fchown(fd, st->uid, st->gid);
-		if (rv < 0 && !is_unsupported_or_denied())
-			return local_failed(w, "chown");
-		if (!link && fchmod(fd, permissions_for(w, rv == 0)) < 0 &&
-		    !is_unsupported_or_denied())
-			return local_failed(w, "chmod");
-	} else if (!st->mtime_ns) {
-		return 0;
-	}
-	rv = link ? utimensat(fd, link, times, AT_SYMLINK_NOFOLLOW)
-		  : futimens(fd, times);
-	return rv < 0 && !is_unsupported_or_denied()
-		       ? local_failed(w, "set the modification time")
-		       : 0;
-}
-
-/* Replaces the inherited ACLs of `to` by the extended attributes of `from`.
- * Sets `lost_acl` if an ACL could not be copied. */
-static int copy_xattrs(struct ufs_write *w, int from, int to, bool *lost_acl)
-{
-	char *names = mem_alloc(XATTR_LIST_MAX + XATTR_SIZE_MAX);
-	char *value = names + XATTR_LIST_MAX;
-	const ssize_t len = flistxattr(from, names, XATTR_LIST_MAX);
-	int rv = len < 0 && errno != EOPNOTSUPP ? local_failed(w, "listxattr")
-						: 0;
-
-	(void)fremovexattr(to, ACCESS_ACL);
-	(void)fremovexattr(to, DEFAULT_ACL);
-	for (ssize_t at = 0; !rv && at < len;
-	     at += (ssize_t)strlen(names + at) + 1) {
-		const char *name = names + at;
-		const bool is_acl =
-			strncmp(name, "system.", 7) == 0 && strstr(name, "acl");
-		ssize_t n;
-
-		/* The others belong to their file system or security module. */
-		if (!is_acl && strncmp(name, "user.", 5) != 0)
-			continue;
-		n = fgetxattr(from, name, value, XATTR_SIZE_MAX);
-		if (n >= 0 && fsetxattr(to, name, value, (size_t)n, 0) == 0)
-			continue;
-		/* ENOSPC is also how ext4 rejects a large value. */
-		if (!is_unsupported_or_denied() && errno != ENOSPC &&
-		    errno != E2BIG && errno != ERANGE)
-			rv = local_failed(w, "copy an extended attribute");
-		*lost_acl |= is_acl && strcmp(name, DEFAULT_ACL) != 0;
-	}
-	free(names);
-	return rv;
-}
-
-/* Like apply_attrs(), for a copy of w->original. */
-static int copy_attrs(const struct local *l, struct ufs_write *w, int fd)
-{
-	struct ufs_write kept = { .stat = w->stat };
-	struct local_place at;
-	bool lost_acl = false;
-	int from, rv = local_place_open(l, w, w->original, false, &at);
-
-	if (rv)
-		return rv;
-	/* A member of the group can set it even if the owner must change. */
-	if (fchown(fd, (uid_t)-1, w->stat.gid) < 0)
-		kept.stat.mode = ufs_mode_without_group(kept.stat.mode);
-	from = open_name(at.dir, at.name, O_RDONLY | O_NONBLOCK | O_NOCTTY);
-	rv = from < 0 ? local_failed(w, "open the original")
-		      : copy_xattrs(w, from, fd, &lost_acl);
-	if (from >= 0)
-		close(from);
-	local_place_close(&at);
-	if (lost_acl)
-		kept.stat.mode &= ~(uint32_t)(S_IRWXG | S_IRWXO);
-	if (!rv && (rv = apply_attrs(&kept, fd, NULL)))
-		w->err = kept.err;
-	return rv;
 }
 
 int local_stat_fd(struct ufs_write *w, int fd, struct ufs_stat *st)
@@ -503,8 +382,8 @@ int local_file_sync(const struct local *l, struct ufs_write *w,
 	if (lseek(f->fd, 0, SEEK_END) != (off_t)w->stat.size &&
 	    ftruncate(f->fd, (off_t)w->stat.size) < 0)
 		return local_failed(w, "set the file size");
-	rv = w->original ? copy_attrs(l, w, f->fd)
-			 : apply_attrs(w, f->fd, NULL);
+	rv = w->original ? local_copy_attrs(l, w, f->fd)
+			 : local_apply_attrs(w, f->fd, NULL);
 	if (rv)
 		return rv;
 	return fsync(f->fd) < 0 ? local_failed(w, "fsync") : 0;
@@ -631,10 +510,10 @@ static int change_attrs(const struct local *l, struct ufs_write *w,
 	if (!rv)
 		rv = local_check_may_publish(w);
 	if (!rv && w->original)
-		rv = copy_attrs(l, w, fd);
+		rv = local_copy_attrs(l, w, fd);
 	else if (!rv)
-		rv = apply_attrs(w, link ? at->dir : fd,
-				 link ? at->name : NULL);
+		rv = local_apply_attrs(w, link ? at->dir : fd,
+				       link ? at->name : NULL);
 	if (!rv)
 		rv = local_stat_fd(w, fd, &after);
 	if (!rv) {
@@ -656,8 +535,7 @@ static int make_directory(const struct local *l, struct ufs_write *w)
 		rv = local_place_open(l, w, w->path, true, &at);
 	if (rv)
 		return rv;
-	if (mkdirat(at.dir, at.name, w->stat.uid == UINT32_MAX ? 0777 : 0700) &&
-	    errno != EEXIST)
+	if (local_mkdir(w, &at) < 0 && errno != EEXIST)
 		rv = local_failed(w, "mkdir");
 	if (!rv)
 		rv = change_attrs(l, w, &at);
@@ -683,7 +561,7 @@ static int make_link(const struct local *l, struct ufs_write *w)
 	if (!rv) {
 		f.fd = open_name(f.place.dir, f.temporary, O_PATH);
 		rv = f.fd < 0 ? local_failed(w, "open")
-			      : apply_attrs(w, f.place.dir, f.temporary);
+			      : local_apply_attrs(w, f.place.dir, f.temporary);
 	}
 	if (!rv)
 		rv = local_file_publish(w, &f);

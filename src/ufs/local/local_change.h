@@ -37,6 +37,15 @@ void local_place_close(struct local_place *at);
 int local_stat_fd(struct ufs_write *w, int fd, struct ufs_stat *st);
 void local_set_results(struct ufs_write *w, const struct ufs_stat *st);
 
+/* Sets owner, mode and mtime, as far as permitted, on `fd` or on the symbolic
+ * link `link` in the directory `fd`. */
+int local_apply_attrs(struct ufs_write *w, int fd, const char *link);
+/* Like local_apply_attrs(), for a copy of w->original. */
+int local_copy_attrs(const struct local *l, struct ufs_write *w, int fd);
+/* Like mkdirat(), with a mode that is safe until local_apply_attrs(). */
+int local_mkdir(const struct ufs_write *w, const struct local_place *at);
+int local_read_acl(const struct local *l, struct ufs_write *w);
+
 /* Creates the temporary file.  Call local_file_close() even if this fails. */
 int local_file_create(const struct local *l, struct ufs_write *w,
 		      struct local_file *f);

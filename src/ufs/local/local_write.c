@@ -256,6 +256,12 @@ static void write_set_attrs(struct ufs *u, struct ufs_write *w,
 	change(u, w, done, local_set_attrs);
 }
 
+static void write_read_acl(struct ufs *u, struct ufs_write *w,
+			   ufs_written_fn done)
+{
+	change(u, w, done, local_read_acl);
+}
+
 static void write_rename(struct ufs *u, struct ufs_write *w,
 			 ufs_written_fn done)
 {
@@ -294,6 +300,7 @@ const struct ufs_write_ops local_writes = {
 	.same_content = local_same_content,
 	.make = write_make,
 	.set_attrs = write_set_attrs,
+	.read_acl = write_read_acl,
 	.rename = write_rename,
 	.remove = write_remove,
 	.cancel = write_cancel,

@@ -153,6 +153,7 @@ static void operation_prepare(struct storage_call *op)
 		.condition = exec->condition,
 		.marker = req->empty,
 		.vacant = req->vacant,
+		.by_author = exec->executor->hints.workers != 0,
 		.stat = { .size = req->length,
 			  .mtime_ns = req->mtime_ns,
 			  .mode = req->mode,
@@ -160,6 +161,15 @@ static void operation_prepare(struct storage_call *op)
 			  .gid = req->gid,
 			  .target = operation_of(op)->target },
 	};
+	if (req->acls.n == 2) {
+		const schema_bytes *acls = req->acls.at;
+
+		op->write.acls.given = true;
+		op->write.acls.access =
+			(struct ufs_acl){ acls[0].ptr, acls[0].len };
+		op->write.acls.inheritable =
+			(struct ufs_acl){ acls[1].ptr, acls[1].len };
+	}
 }
 
 /* Gets the version that the leader knows the file to have had before this move

@@ -1,0 +1,380 @@
+/*
+ * Implements stored_acls.h.
+ *
+ * Only a create waits for a load, and not while the storage is down.  After the
+ * other changes, the upload waits instead.
+ */
+#include "master/metadata/stored_acls.h"
+
+#include <assert.h>
+#include <stdlib.h>
+#include <sys/stat.h>
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "master/metadata/precheck.h"
+
+#define LOG_MODULE "master"
+#include "runtime/report/log.h"
+
+/* Setting ACL_ACCESS_NAME would undo a concurrent chmod. */
+#define STORED_ACCESS_NAME "system.acached.stored_acl"
+
+enum { WAIT_MS = 10000, REFRESH_MS = 60000, RETRY_MS = 1000, PRUNE_MIN = 1024 };
+
+struct stored_acl {
+	uint64_t refresh_ms; /* 0 until the first load has ended */
+	uint32_t checksum;   /* of the ACL that the storage had; 0: none */
+	struct acl_load *load;
+};
+
+struct acl_load {
+	struct loader *loader;
+	struct stored_acl *entry;
+	struct storage *storage;
+	uint64_t ino;
+	uint32_t mode, checksum;
+	char *next_path; /* after a pending rename, or NULL */
+	bool is_overdue;
+	struct list waiters;
+	struct timer timer;
+	struct storage_req req;
+	struct journal_req journal;
+};
+
+static struct namespace *tree(const struct loader *l)
+{
+	return journal_namespace(l->o.journal);
+}
+
+void stored_acls_init(struct stored_acls *all)
+{
+	*all = (struct stored_acls){ .prune_at = PRUNE_MIN };
+	map_init(&all->entries);
+}
+
+void stored_acls_close(struct stored_acls *all)
+{
+	const struct map_slot *slot;
+
+	assert(!all->running && !all->overdue);
+	for (size_t at = 0; (slot = map_next(&all->entries, &at));)
+		free(slot->value);
+	map_close(&all->entries);
+}
+
+/* Forgets the entries that have been removed. */
+static void stored_acls_prune(struct loader *l)
+{
+	struct map old = l->acls.entries;
+	const struct map_slot *slot;
+	struct inode_view v;
+
+	map_init(&l->acls.entries);
+	for (size_t at = 0; (slot = map_next(&old, &at));) {
+		struct stored_acl *e = slot->value;
+
+		if (e->load || !namespace_get_ino(tree(l), slot->key, &v))
+			map_put(&l->acls.entries, slot->key, e);
+		else
+			free(e);
+	}
+	map_close(&old);
+	l->acls.prune_at = 2 * l->acls.entries.used + PRUNE_MIN;
+}
+
+/* Returns NULL unless the mount's ACLs are followed. */
+static struct storage *stored_acls_storage(struct loader *l, uint32_t mount)
+{
+	struct storage *s;
+
+	if (!l->o.mounts->env.is_job || !mount ||
+	    mounts_storage(l->o.mounts, tree(l), mount, &s, NULL))
+		return NULL;
+	return storage_has_acls(s) && storage_is_writable(s) ? s : NULL;
+}
+
+static schema_bytes acl_named(const struct loader *l, uint64_t id,
+			      const char *name)
+{
+	struct xattr x;
+
+	for (uint32_t at = 0; namespace_next_xattr(tree(l), id, &at, &x);)
+		if (x.name.len == strlen(name) &&
+		    memcmp(x.name.ptr, name, x.name.len) == 0 &&
+		    x.value.len <= ACL_BYTES_MAX &&
+		    acl_is_valid(x.value.ptr, x.value.len))
+			return x.value;
+	return (schema_bytes){ "", 0 };
+}
+
+/* ---- loading ---- */
+
+static void acl_load_wake(struct acl_load *load)
+{
+	struct list *link;
+
+	while ((link = list_pop_front(&load->waiters))) {
+		struct loader_wait *w =
+			list_entry(link, struct loader_wait, link);
+
+		w->done(w, load->loader->stopped ? -ESHUTDOWN : 0, NULL);
+	}
+}
+
+static void acl_load_on_overdue(struct timer *t)
+{
+	struct acl_load *load = container_of(t, struct acl_load, timer);
+
+	load->is_overdue = true;
+	load->loader->acls.overdue++;
+	acl_load_wake(load);
+}
+
+static void acl_load_end(struct acl_load *load, int code)
+{
+	struct loader *l = load->loader;
+	struct stored_acl *e = load->entry;
+	struct inode_view v;
+
+	if (!code) {
+		e->checksum = load->checksum;
+	} else if (!e->refresh_ms &&
+		   !namespace_get_ino(tree(l), load->ino, &v)) {
+		log_warn("cannot read an ACL", "error=\"%s\"",
+			 load->req.code ? load->req.err.msg : err_text(code));
+		l->acls.has_missed = true;
+	}
+	e->refresh_ms = loop_now_ms(l->o.loop) + (code ? RETRY_MS : REFRESH_MS);
+	e->load = NULL;
+	l->acls.overdue -= load->is_overdue;
+	l->acls.running--;
+	loop_timer_stop(&load->timer);
+	acl_load_wake(load);
+	storage_req_close(&load->req);
+	free(load->next_path);
+	free(load);
+}
+
+static void acl_load_on_applied(struct journal_req *req,
+				const struct namespace_result *res)
+{
+	acl_load_end(container_of(req, struct acl_load, journal), res->code);
+}
+
+static void acl_load_on_read(struct storage_req *req)
+{
+	struct acl_load *load = container_of(req, struct acl_load, req);
+	const char *name =
+		S_ISDIR(load->mode) ? ACL_DEFAULT_NAME : STORED_ACCESS_NAME;
+	struct journal_record r = {
+		.type = JOURNAL_set_xattr,
+		.set_xattr = { .at = { load->ino, { "", 0 } },
+			       .xattr = { { name, strlen(name) }, req->acl } },
+	};
+
+	if (req->code == -ENOENT && load->next_path) {
+		storage_req_close(req);
+		storage_read_acl(load->storage, req, load->next_path,
+				 load->mode, acl_load_on_read);
+		free(load->next_path);
+		load->next_path = NULL;
+		return;
+	}
+	if (req->acl.len)
+		load->checksum = crc32c(0, req->acl.ptr, req->acl.len) | 1;
+	if (req->code || load->loader->stopped ||
+	    load->checksum == load->entry->checksum)
+		acl_load_end(load, req->code);
+	else
+		journal_submit(load->loader->o.journal, &r, &load->journal,
+			       acl_load_on_applied);
+}
+
+static void acl_load_start(struct loader *l, struct storage *s,
+			   const struct inode_view *v, struct stored_acl *e)
+{
+	struct file_strings strings;
+	struct file_info info;
+	struct acl_load *load;
+
+	if (namespace_locate(tree(l), v, &info, &strings))
+		return;
+	load = e->load = mem_alloc(sizeof(*load));
+	load->loader = l;
+	load->entry = e;
+	load->storage = s;
+	load->ino = v->file_ino;
+	load->mode = v->mode;
+	if (info.next_path.len)
+		load->next_path = mem_str(strings.next_path);
+	list_init(&load->waiters);
+	list_init(&load->timer.link);
+	l->acls.running++;
+	loop_timer_start(l->o.loop, &load->timer, WAIT_MS, acl_load_on_overdue);
+	storage_read_acl(s, &load->req, strings.path, v->mode,
+			 acl_load_on_read);
+}
+
+/* Returns the entry's first load, if that is running. */
+static struct acl_load *acl_load_find(const struct loader *l, uint64_t ino)
+{
+	const struct stored_acl *e = map_get(&l->acls.entries, ino);
+
+	return e && !e->refresh_ms ? e->load : NULL;
+}
+
+/* Starts a load, unless the namespace has a recent ACL of the entry. */
+static void stored_acls_want(struct loader *l, const struct inode_view *v)
+{
+	struct storage *s = stored_acls_storage(l, v->mount);
+	struct stored_acl *e = map_get(&l->acls.entries, v->file_ino);
+	const uint64_t now_ms = loop_now_ms(l->o.loop);
+	struct backlog_view b;
+	const bool is_unstored =
+		s && backlog_get(tree(l), v->ino, &b) && b.needs_put;
+
+	if (!s || !(S_ISDIR(v->mode) || (S_ISREG(v->mode) && !is_unstored)))
+		return;
+	if (!e) {
+		if (l->acls.entries.used >= l->acls.prune_at)
+			stored_acls_prune(l);
+		e = mem_alloc(sizeof(*e));
+		map_put(&l->acls.entries, v->file_ino, e);
+	}
+	if (is_unstored)
+		e->refresh_ms = now_ms + REFRESH_MS;
+	else if (!e->load && now_ms >= e->refresh_ms)
+		acl_load_start(l, s, v, e);
+}
+
+/* Loads the directory that has, or will have, the name `at`. */
+static void stored_acls_want_parent(struct loader *l, const struct path_at *at)
+{
+	struct inode_view v;
+	const int rv = precheck_follow(tree(l), at, &v, NULL);
+
+	if (rv == -ENOENT || (!rv && !namespace_get(tree(l), v.parent, &v)))
+		stored_acls_want(l, &v);
+}
+
+static bool stored_acls_await(struct loader *l, const struct inode_view *dir,
+			      struct loader_wait *w)
+{
+	struct acl_load *load;
+
+	stored_acls_want(l, dir);
+	load = acl_load_find(l, dir->file_ino);
+	if (!load)
+		return false;
+	if (l->acls.overdue || outage_is_active(l, dir->mount)) {
+		l->acls.has_missed = true;
+		return false;
+	}
+	list_push_back(&load->waiters, &w->link);
+	return true;
+}
+
+bool stored_acls_load(struct loader *l, const struct journal_record *r,
+		      struct loader_wait *w)
+{
+	struct inode_view v;
+
+	if (!l->o.mounts->env.is_job || l->stopped)
+		return false;
+	if (r->type == JOURNAL_create &&
+	    precheck_follow(tree(l), &r->create.at, &v, NULL) == -ENOENT)
+		return stored_acls_await(l, &v, w);
+	if (r->type == JOURNAL_rename) {
+		stored_acls_want_parent(l, &r->rename.to);
+	} else if (r->type == JOURNAL_link &&
+		   !precheck_follow(tree(l), &r->link.from, &v, NULL)) {
+		stored_acls_want(l, &v);
+		stored_acls_want_parent(l, &r->link.to);
+	} else if (r->type == JOURNAL_commit &&
+		   !namespace_get_ino(tree(l), r->commit.ino, &v)) {
+		stored_acls_want(l, &v);
+		stored_acls_want_parent(l, &(struct path_at){ .dir = v.id });
+	}
+	return false;
+}
+
+/* ---- persisting ---- */
+
+bool stored_acls_delay(struct loader *l, const struct persist_op_view *op)
+{
+	struct inode_view v, dir;
+
+	return l->acls.running && !namespace_get_ino(tree(l), op->ino, &v) &&
+	       !namespace_get(tree(l), v.parent, &dir) &&
+	       (acl_load_find(l, v.file_ino) || acl_load_find(l, dir.file_ino));
+}
+
+/* The default ACL at the operation's path.  The entry may have left that
+ * directory since, or the directory may have been renamed. */
+static schema_bytes acl_inherited(const struct loader *l,
+				  const struct persist_op_view *op,
+				  const struct inode_view *v)
+{
+	const char *path = op->path.ptr;
+	struct path_at at = { .path = op->path };
+	struct mount_view m;
+	struct inode_view dir;
+
+	while (at.path.len && path[at.path.len - 1] != '/')
+		at.path.len--;
+	at.dir = namespace_mount(tree(l), op->mount, &m) ? 0 : m.root;
+	if (precheck_follow(tree(l), &at, &dir, NULL))
+		dir.id = v->parent;
+	return acl_named(l, dir.id, ACL_DEFAULT_NAME);
+}
+
+/* Copies an access ACL, and masks everyone but the owner. */
+static schema_bytes acl_private_copy(schema_bytes acl, unsigned char *to)
+{
+	if (!acl_is_extended(acl.len))
+		return (schema_bytes){ "", 0 };
+	memcpy(to, acl.ptr, acl.len);
+	acl_set_mode(to, acl.len, S_IRWXU);
+	return (schema_bytes){ to, acl.len };
+}
+
+static bool acl_equal(schema_bytes a, schema_bytes b)
+{
+	return a.len == b.len && memcmp(a.ptr, b.ptr, a.len) == 0;
+}
+
+schema_bytes_array stored_acls_for_put(struct loader *l,
+				       const struct persist_op_view *op,
+				       struct put_acls *buf)
+{
+	/* A spill gets its attributes by an operation of their own. */
+	const bool may_end_spill = op->kind == PERSIST_OP_ATTRS &&
+				   S_ISREG(op->mode) &&
+				   write_type_waits(op->type);
+	const schema_bytes_array inherit = { 0 };
+	unsigned char copy[ACL_BYTES_MAX];
+	schema_bytes access, inherited;
+	struct inode_view v;
+
+	if ((op->kind != PERSIST_OP_PUT && !may_end_spill) ||
+	    S_ISLNK(op->mode) || !stored_acls_storage(l, op->mount) ||
+	    namespace_get_ino(tree(l), op->ino, &v))
+		return inherit;
+	access = acl_named(l, v.id, ACL_ACCESS_NAME);
+	if (!access.len)
+		access = acl_named(l, v.id, STORED_ACCESS_NAME);
+	/* A plain chmod has loaded nothing. */
+	if (!access.len &&
+	    (l->acls.has_missed ||
+	     (may_end_spill && !map_get(&l->acls.entries, v.file_ino))))
+		return inherit;
+	inherited = acl_inherited(l, op, &v);
+	buf->both[0] = acl_private_copy(access, buf->access);
+	buf->both[1] = acl_named(l, v.id, ACL_DEFAULT_NAME);
+	if (acl_equal(buf->both[0], acl_private_copy(inherited, copy)) &&
+	    (!S_ISDIR(v.mode) || acl_equal(buf->both[1], inherited)))
+		return inherit;
+	return (schema_bytes_array){ buf->both, ARRAY_SIZE(buf->both) };
+}
