@@ -51,6 +51,7 @@ static const struct word {
 	{ .name = "root_squash", .role = true },
 	{ .name = "acl", .role = true },
 	{ .name = "aligned_direct", .role = true },
+	{ .name = "owner_only", .role = true }, /* from `acached run` */
 	{ .name = "ro", .read_only = true },
 	{ .name = "allow_other", .allow_other = true },
 	{ .name = "noexec", .flag = MS_NOEXEC },
@@ -411,7 +412,7 @@ int fuse_mount_attach_directly(struct fuse_mount *m, struct err *err)
 }
 
 /* Reads /etc/fuse.conf as fusermount3 does. */
-static bool others_allowed(void)
+bool fuse_mount_admits_others(void)
 {
 	FILE *f = fopen("/etc/fuse.conf", "re");
 	bool allowed = false;
@@ -474,7 +475,7 @@ static char *user_options(const struct fuse_mount *m)
 		"%s,nosuid,nodev,default_permissions,%s"
 		",subtype=acached,fsname=%s%s%s%s%s%s%s",
 		fuse_mount_is_writable(m) ? "rw" : "ro", fuse_mount_max_read(m),
-		source, others_allowed() ? ",allow_other" : "",
+		source, fuse_mount_admits_others() ? ",allow_other" : "",
 		m->flags & MS_NOEXEC ? ",noexec" : "",
 		m->flags & MS_NOATIME ? ",noatime" : "",
 		m->flags & MS_SYNCHRONOUS ? ",sync" : "",
@@ -525,7 +526,7 @@ static void fuse_mount_warn_if_private(const struct fuse_mount *m)
 	char *what;
 
 	if ((!m->allow_other && geteuid() >= FIRST_LOGIN_UID) ||
-	    others_allowed())
+	    fuse_mount_admits_others())
 		return;
 	what = mem_printf(
 		"%s: %sother users cannot enter this mountpoint, because "

@@ -36,6 +36,9 @@ bool fuse_mount_group(const char *role_words, uint32_t *gid);
  * mean nothing.  `ro` outweighs it, as in `mount -r` of a line of fstab. */
 bool fuse_mount_is_writable(const struct fuse_mount *m);
 
+/* Whether fusermount3 lets other accounts enter a user's mountpoint. */
+bool fuse_mount_admits_others(void);
+
 /* Sets m->point. */
 int fuse_mount_resolve(struct fuse_mount *m, const char *arg,
 		       struct err *err) MUST_CHECK;

@@ -177,6 +177,19 @@ static int child_wait(struct keeper *k, struct keeper_child *c,
 	return status ? k->cli.err.code : 0;
 }
 
+/* The kernel sees neither a directory's ACLs nor its ancestors.  So other
+ * accounts could use the mountpoint to act with this user's rights. */
+static bool keeper_shuts_others_out(const struct keeper *k, unsigned storage)
+{
+	const struct run_storage *s = &k->o->storages[storage];
+
+	return strncmp(s->ufs, "file://", strlen("file://")) == 0 &&
+	       geteuid() != 0 && !strstr(s->mount_options, ",allow_other,") &&
+	       !strstr(s->mount_options, ",mount_group=") &&
+	       !settings_has_option(&k->settings.ufs_options[storage], "uid") &&
+	       fuse_mount_admits_others();
+}
+
 int keeper_start_role(struct keeper *k, unsigned role)
 {
 	struct run_words argv = { 0 };
@@ -196,7 +209,10 @@ int keeper_start_role(struct keeper *k, unsigned role)
 		const struct run_storage *s =
 			&k->o->storages[role - KEEPER_FUSE];
 
-		run_words_add(&argv, "-o%s", s->mount_options);
+		run_words_add(&argv, "-o%s%s", s->mount_options,
+			      keeper_shuts_others_out(k, role - KEEPER_FUSE)
+				      ? "owner_only"
+				      : "");
 		run_words_add(&argv, "%s", s->mountpoint);
 		run_words_add(&argv, "%s", s->path);
 	}

@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/hub_options.h"
@@ -208,6 +209,35 @@ static int keeper_mount_at(struct keeper *k, unsigned storage, const char *path,
 	return rv;
 }
 
+static int keeper_on_root(void *mode, const void *reply)
+{
+	*(uint32_t *)mode = ((const struct set_attr_reply *)reply)->attr.mode;
+	return 0;
+}
+
+/* A mount's root has attributes of its own, but must pass on the group of a
+ * set-group-ID directory. */
+static int keeper_inherit_group(struct keeper *k, const struct run_storage *s)
+{
+	struct client_set_attr set = { .at = { 1, s->path },
+				       .given = GIVEN_GID };
+	struct stat st;
+	int rv;
+
+	if (!s->writable || ufs_driver_for(s->ufs) != &ufs_local)
+		return 0;
+	if (stat(s->ufs + strlen("file://"), &st) < 0)
+		return err_set(&k->cli.err, -errno, "%s: %m", s->ufs);
+	if (!(st.st_mode & S_ISGID))
+		return 0;
+	set.gid = st.st_gid;
+	rv = cli_call(&k->cli, client_set_attr(&set), keeper_on_root,
+		      &set.mode);
+	set.given = GIVEN_MODE;
+	set.mode |= S_ISGID;
+	return rv ? rv : cli_call(&k->cli, client_set_attr(&set), NULL, NULL);
+}
+
 int keeper_mount(struct keeper *k)
 {
 	int rv = cli_call(&k->cli, client_upgrade(false), keeper_on_format,
@@ -216,6 +246,8 @@ int keeper_mount(struct keeper *k)
 	for (unsigned i = 0; !rv && i < k->o->n_storages; i++)
 		rv = keeper_mount_at(k, i, k->o->storages[i].path,
 				     k->is_warm[i] ? MOUNT_UPDATE : MOUNT_ADD);
+	for (unsigned i = 0; !rv && i < k->o->n_storages; i++)
+		rv = keeper_inherit_group(k, &k->o->storages[i]);
 	return rv ? rv : keeper_choose_commits(k);
 }
 
