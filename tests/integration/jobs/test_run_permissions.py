@@ -1,0 +1,274 @@
+"""Groups, modes and ACLs under `acached run` on a file:// storage.
+
+The model is the same script, run directly on an equal directory.
+"""
+
+import itertools
+import os
+import signal
+import struct
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+import acached
+from user_hosts import PROJECT, UID, UserHosts, finish
+
+COLLEAGUE, STRANGER, FOREIGN = 4401, 4402, 4403  # FOREIGN is a group.
+RUN = "acached run --quiet --cache-dir ~/cache --cache-size 500M --ufs stored"
+NO_FUSERMOUNT = "mount --bind /dev/null /usr/bin/fusermount3"
+
+# The mode, the group and the default ACL.  An ACL lets the user write to each.
+DIRECTORIES = {
+    "plain": (0o775, PROJECT, ""),
+    "setgid": (0o2770, PROJECT, ""),
+    "minimal": (0o775, PROJECT, "u::7 g::7 o::0"),
+    "user": (0o2770, PROJECT, f"u::7 u:{COLLEAGUE}:7 g::0 m::7 o::0"),
+    "group": (0o775, PROJECT, f"u::7 g::5 g:{FOREIGN}:7 m::5 o::5"),
+    "guest": (0o2770, FOREIGN, f"u::7 u:{UID}:7 g::7 m::7 o::0"),
+    "guest-umask": (0o2770, FOREIGN, ""),
+}
+
+WRITER = """
+import os, subprocess, sys
+
+def save(path, mode=0o666, flags=os.O_TRUNC, size=1):
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | flags, mode)
+    os.write(fd, b"x" * size)
+    os.close(fd)
+
+places = [".", *sys.argv[2:]]
+for n, d in enumerate(places):
+    os.rename(f"{d}/old-dir", f"{d}/renamed-dir")
+    save(f"{d}/renamed-dir/new")
+    for umask in 0o022, 0o007, 0o077:
+        os.umask(umask)
+        at = f"{d}/{umask:o}-"
+        save(at + "file")
+        save(at + "program", 0o755)
+        save(at + "private", 0o600)
+        os.makedirs(at + "a/b")
+        save(at + "a/b/file")
+    os.umask(0o022)
+    os.mkdir(f"{d}/private-dir", 0o700)
+    save(f"{d}/private-dir/file")
+    os.mkdir(f"{d}/step.tmp")
+    save(f"{d}/step.tmp/large", size=1 << 20)
+    save(f"{d}/step.tmp/private-large", 0o600, size=1 << 20)
+    os.rename(f"{d}/step.tmp", f"{d}/step")
+    os.symlink("step", f"{d}/latest")
+    save(f"{d}/chmod", 0o600)
+    os.chmod(f"{d}/chmod", 0o640)
+    if sys.argv[1] != "namespace":
+        save(f"{d}/chgrp")
+        os.chown(f"{d}/chgrp", -1, os.getgid())
+    subprocess.run(["cp", "-p", f"{d}/22-file", f"{d}/copy"], check=True)
+    for kind in "acl", "bare", "theirs":
+        save(f"{d}/{kind}-overwritten")
+        save(f"{d}/{kind}-appended", flags=os.O_APPEND)
+        os.rename(f"{d}/{kind}-appended", f"{d}/{kind}-rotated")
+        os.link(f"{d}/{kind}-linked", f"{d}/{kind}-link")
+        save(f"{d}/new.tmp")
+        os.rename(f"{d}/new.tmp", f"{d}/{kind}-replaced")
+    # Only a member can take a group elsewhere.
+    for to in places if "guest" not in d else ():
+        save(f"{d}/new.tmp")
+        os.rename(f"{d}/new.tmp", f"{to}/file-from-{n}")
+        os.makedirs(f"{d}/dir.tmp/sub")
+        save(f"{d}/dir.tmp/sub/file", size=1 << 20 if to == "user" else 1)
+        os.rename(f"{d}/dir.tmp", f"{to}/dir-from-{n}")
+"""
+
+READER = """
+import os, sys
+
+for path in sys.argv[1:]:
+    try:
+        seen = os.listdir(path) if os.path.isdir(path) else open(path).read()
+    except PermissionError:
+        seen = "denied"
+    print(path, seen, os.access(path, os.R_OK), os.access(path + "/", os.X_OK))
+"""
+
+
+def set_acl(path: Path, kind: str, text: str) -> None:
+    tags = {"u": 1, "g": 4, "m": 16, "o": 32}
+    os.setxattr(path, "system.posix_acl_" + kind, b"\2\0\0\0" + b"".join(
+        struct.pack("<HHi", tags[tag] << bool(who), int(may), int(who or -1))
+        for tag, who, may in (entry.split(":") for entry in text.split())))
+
+
+def make_directory(path: Path, mode: int, group: int, default: str) -> None:
+    for kind, use in itertools.product(
+            ("acl", "bare", "theirs"),
+            ("overwritten", "appended", "linked", "replaced")):
+        file = path / f"{kind}-{use}"
+        file.write_text("old")
+        os.chown(file, COLLEAGUE if kind == "theirs" else UID, PROJECT)
+        file.chmod(0o660)
+        if kind == "acl":
+            set_acl(file, "access", f"u::6 u:{STRANGER}:4 g::0 m::4 o::0")
+    (path / "old-dir").mkdir()
+    for each in path, path / "old-dir":
+        os.chown(each, COLLEAGUE, group)
+        set_acl(each, "access", f"u::7 u:{UID}:7 g::7 m::7 o::0")
+        each.chmod(mode)
+        if default:
+            set_acl(each, "default", default)
+
+
+def make_project(top: Path) -> None:
+    for name, attributes in DIRECTORIES.items():
+        (top / name).mkdir(parents=True)
+        make_directory(top / name, *attributes)
+    make_directory(top, 0o2770, PROJECT, f"u::7 u:{STRANGER}:5 g::7 m::7 o::0")
+
+
+def permissions(top: Path) -> set[tuple[str, ...]]:
+    return {(str(p.relative_to(top)), f"{p.lstat().st_mode:o}",
+             str(p.lstat().st_gid),
+             *(os.getxattr(p, name).hex()
+               for name in sorted(os.listxattr(p, follow_symlinks=False))
+               if "acl" in name))
+            for p in [top, *top.rglob("*")]}
+
+
+def open_to_others(top: Path) -> set[tuple[int, int]]:
+    """The inodes and times of the files that are not private right now."""
+    found = set()
+    for directory, _, names in os.walk(top):
+        for name in names:
+            try:
+                st = os.lstat(f"{directory}/{name}")
+            except FileNotFoundError:
+                continue
+            if st.st_mode & 0o077:
+                found.add((st.st_ino, st.st_mtime_ns))
+    return found
+
+
+@pytest.fixture
+def site(cluster: Any) -> UserHosts:
+    hosts = UserHosts(cluster)
+    hosts.sh("mkdir m")
+    (hosts.home / "writer.py").write_text(WRITER)
+    (hosts.home / "reader.py").write_text(READER)
+    return hosts
+
+
+@pytest.mark.parametrize("how", [
+    "run", "killed", *(pytest.param(how, marks=pytest.mark.full)
+                       for how in ("namespace", "mount", "through"))])
+def test_results_get_the_same_permissions(site: UserHosts, how: str) -> None:
+    stored, direct = site.home / "stored", site.home / "direct"
+    make_project(stored)
+    make_project(direct)
+    write = f"python3 ~/writer.py {how} {' '.join(DIRECTORIES)}"
+    site.sh(f"cd direct; {write}")
+    options = "-o write_type=cache_through" if how == "through" else ""
+    script = f"{RUN} {options} m -- sh -ec 'cd m; {write}'"
+    if how == "namespace":
+        site.sh(NO_FUSERMOUNT, root=True)
+    elif how == "mount":
+        script = f"""acached mount --cache-dir ~/cache --cache-size 500M \
+            stored m; (cd m; {write}); acached unmount m"""
+    elif how == "killed":
+        job = site.spawn(f"""{RUN} m -- sh -ec \
+            'cd m; {write}; sync .; echo written; read x'""", host="doomed")
+        assert job.stdout.readline() == "written\n"
+        os.kill(site.init_of("doomed"), signal.SIGKILL)
+        job.communicate(timeout=120)
+        del site.inits["doomed"]
+        script = f"{RUN} m -- true"
+    job = site.spawn(script, host="doomed" if how == "killed" else "node1")
+    exposed: set[tuple[int, int]] = set()
+
+    def has_ended() -> bool:
+        exposed.update(open_to_others(stored / "user"))
+        assert not any(p.stat().st_mode & 0o077
+                       for p in stored.glob("*/private-dir"))
+        return job.poll() is not None
+
+    acached.wait_for("the job", has_ended, 300)
+    finish(job)
+    seen, right = permissions(stored), permissions(direct)
+    assert sorted(seen - right) == sorted(right - seen)
+    assert not exposed & {(p.stat().st_ino, p.stat().st_mtime_ns)
+                          for p in stored.rglob("*private*") if p.is_file()}
+
+
+@pytest.mark.full
+def test_a_spill_keeps_the_acl(site: UserHosts) -> None:
+    stored = site.home / "stored"
+    make_project(stored)
+    right = permissions(stored)
+    site.sh(f"""{RUN.replace("500M", "50M")} -o write_type=through m -- sh -ec \
+        'for f in acl bare; do yes | head -c 80M >m/$f-overwritten; done'""")
+    assert permissions(stored) == right
+
+
+def test_a_warm_job_follows_the_directory(site: UserHosts) -> None:
+    stored = site.home / "stored"
+    site.sh("mkdir stored")
+    os.chown(stored, UID, PROJECT)
+    for mode, default, right in [(0o2770, "u::7 g::7 o::0", (0o660, PROJECT)),
+                                 (0o770, "", (0o644, UID))]:
+        stored.chmod(mode)
+        set_acl(stored, "default", default)
+        site.sh(f"umask 022; {RUN} m -- touch m/{mode}")
+        st = (stored / str(mode)).stat()
+        assert (st.st_mode & 0o777, st.st_gid) == right
+
+
+def make_data_set(top: Path) -> list[str]:
+    """Each ACL is on a file, and on a directory that holds a public file."""
+    paths = []
+    for n, (group, named, may, owning, mask, others) in enumerate(
+            itertools.product((PROJECT, FOREIGN), (f"u:{UID}", f"g:{PROJECT}"),
+                              (0, 1, 5), (0, 5), (1, 5), (0, 5))):
+        entries = [f"{named}:{may}", f"g::{owning}"]
+        middle = " ".join(entries if named[0] == "u" else entries[::-1])
+        (top / f"d{n}").mkdir(parents=True)
+        for name in f"d{n}/f", f"f{n}":
+            (top / name).write_text(name)
+        for name in f"d{n}", f"f{n}":
+            os.chown(top / name, COLLEAGUE, group)
+            set_acl(top / name, "access",
+                    f"u::7 {middle} m::{mask} o::{others}")
+        paths += [f"d{n}/f", f"d{n}", f"f{n}"]
+    return paths
+
+
+@pytest.mark.parametrize("options, setup", [
+    ("--read-only", ""), ("", ""), ("", NO_FUSERMOUNT)],
+    ids=["read-only", "writable", "namespace"])
+def test_a_job_reads_what_its_user_can(site: UserHosts, options: str,
+                                       setup: str) -> None:
+    site.sh("mkdir stored")
+    if not os.major(site.home.stat().st_dev):
+        pytest.skip("access(2) shows denials only on a block device")
+    paths = make_data_set(site.home / "stored")
+    read = "python3 ~/reader.py " + " ".join(paths)
+    site.sh(setup, root=True)
+    seen = site.sh(f"{RUN} {options} m -- sh -ec 'cd m; {read}' 2>warnings")
+    assert seen.splitlines() == site.sh(f"cd stored; {read}").splitlines()
+
+
+@pytest.mark.parametrize("options, shares", [
+    ("", False), ("-o dataset", False), ("-o allow_other", True)])
+def test_no_other_account_gains_access(site: UserHosts, options: str,
+                                       shares: bool) -> None:
+    site.sh("mkdir stored; cd stored; echo a >public; echo b >shared")
+    os.chown(site.home / "stored/shared", COLLEAGUE, FOREIGN)
+    set_acl(site.home / "stored/shared", "access",
+            f"u::6 u:{UID}:4 g::0 m::4 o::0")
+    site.sh("""echo user_allow_other >../fuse.conf
+        mount --bind ../fuse.conf /etc/fuse.conf""", root=True)
+    job = site.spawn(f"{RUN} {options} m -- cat m/shared -")
+    assert job.stdout.readline() == "b\n"
+    said = site.sh(f"""setpriv --reuid={STRANGER} --regid={UID} \
+        --groups={PROJECT if shares else FOREIGN} \
+        cat m/public m/shared 2>/dev/null""", root=True, status=1)
+    assert said == ("a\n" if shares else "")
+    finish(job)
