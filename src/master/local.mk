@@ -114,6 +114,7 @@ libmaster_a_SOURCES += %D%/metadata/outage.c %D%/metadata/outage.h
 libmaster_a_SOURCES += %D%/metadata/own_options.c %D%/metadata/own_options.h
 libmaster_a_SOURCES += %D%/metadata/precheck.c %D%/metadata/precheck.h
 libmaster_a_SOURCES += %D%/metadata/stored_acls.c %D%/metadata/stored_acls.h
+libmaster_a_SOURCES += %D%/metadata/stored_acls_mode.h
 libmaster_a_SOURCES += %D%/metadata/resolve.c %D%/metadata/resolve.h
 libmaster_a_SOURCES += %D%/metadata/skipped.c %D%/metadata/skipped.h
 libmaster_a_SOURCES += %D%/metadata/settle_time.c %D%/metadata/settle_time.h

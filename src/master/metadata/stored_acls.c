@@ -1,19 +1,22 @@
 /*
- * Implements stored_acls.h.
+ * Implements stored_acls.h and stored_acls_mode.h.
  *
  * Only a create waits for a load, and not while the storage is down.  After the
- * other changes, the upload waits instead.
+ * other changes, the upload waits instead.  An entry that is created without
+ * its directory's default ACL is private, because that ACL may demand it.
  */
 #include "master/metadata/stored_acls.h"
 
 #include <assert.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "master/metadata/precheck.h"
+#include "master/metadata/stored_acls_mode.h"
 
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
@@ -26,6 +29,8 @@ enum { WAIT_MS = 10000, REFRESH_MS = 60000, RETRY_MS = 1000, PRUNE_MIN = 1024 };
 struct stored_acl {
 	uint64_t refresh_ms; /* 0 until the first load has ended */
 	uint32_t checksum;   /* of the ACL that the storage had; 0: none */
+	bool is_known;       /* The namespace has the ACL, if there is one. */
+	bool has_missed;     /* An entry was created here before that. */
 	struct acl_load *load;
 };
 
@@ -36,7 +41,7 @@ struct acl_load {
 	uint64_t ino;
 	uint32_t mode, checksum;
 	char *next_path; /* after a pending rename, or NULL */
-	bool is_overdue;
+	bool is_moving, is_overdue;
 	struct list waiters;
 	struct timer timer;
 	struct storage_req req;
@@ -146,6 +151,7 @@ static void acl_load_end(struct acl_load *load, int code)
 			 load->req.code ? load->req.err.msg : err_text(code));
 		l->acls.has_missed = true;
 	}
+	e->is_known |= !code || (code == -ENOENT && !load->is_moving);
 	e->refresh_ms = loop_now_ms(l->o.loop) + (code ? RETRY_MS : REFRESH_MS);
 	e->load = NULL;
 	l->acls.overdue -= load->is_overdue;
@@ -207,7 +213,8 @@ static void acl_load_start(struct loader *l, struct storage *s,
 	load->storage = s;
 	load->ino = v->file_ino;
 	load->mode = v->mode;
-	if (info.next_path.len)
+	load->is_moving = info.next_path.len != 0;
+	if (load->is_moving)
 		load->next_path = mem_str(strings.next_path);
 	list_init(&load->waiters);
 	list_init(&load->timer.link);
@@ -217,12 +224,26 @@ static void acl_load_start(struct loader *l, struct storage *s,
 			 acl_load_on_read);
 }
 
-/* Returns the entry's first load, if that is running. */
+/* Returns the running load of an entry whose ACL is unknown. */
 static struct acl_load *acl_load_find(const struct loader *l, uint64_t ino)
 {
 	const struct stored_acl *e = map_get(&l->acls.entries, ino);
 
-	return e && !e->refresh_ms ? e->load : NULL;
+	return e && !e->is_known ? e->load : NULL;
+}
+
+/* Whether a new directory may have been created without its parent's ACL. */
+static bool stored_acls_missed(const struct loader *l,
+			       const struct inode_view *dir)
+{
+	const struct stored_acl *e;
+	struct inode_view parent;
+
+	if (namespace_get(tree(l), dir->parent, &parent))
+		return false;
+	e = map_get(&l->acls.entries, parent.file_ino);
+	return e && e->has_missed &&
+	       (!e->is_known || !(dir->mode & (S_IRWXG | S_IRWXO)));
 }
 
 /* Starts a load, unless the namespace has a recent ACL of the entry. */
@@ -243,10 +264,13 @@ static void stored_acls_want(struct loader *l, const struct inode_view *v)
 		e = mem_alloc(sizeof(*e));
 		map_put(&l->acls.entries, v->file_ino, e);
 	}
-	if (is_unstored)
+	if (!is_unstored) {
+		if (!e->load && now_ms >= e->refresh_ms)
+			acl_load_start(l, s, v, e);
+	} else if (!e->has_missed && !stored_acls_missed(l, v)) {
+		e->is_known = true;
 		e->refresh_ms = now_ms + REFRESH_MS;
-	else if (!e->load && now_ms >= e->refresh_ms)
-		acl_load_start(l, s, v, e);
+	}
 }
 
 /* Loads the directory that has, or will have, the name `at`. */
@@ -266,12 +290,8 @@ static bool stored_acls_await(struct loader *l, const struct inode_view *dir,
 
 	stored_acls_want(l, dir);
 	load = acl_load_find(l, dir->file_ino);
-	if (!load)
+	if (!load || l->acls.overdue || outage_is_active(l, dir->mount))
 		return false;
-	if (l->acls.overdue || outage_is_active(l, dir->mount)) {
-		l->acls.has_missed = true;
-		return false;
-	}
 	list_push_back(&load->waiters, &w->link);
 	return true;
 }
@@ -298,6 +318,34 @@ bool stored_acls_load(struct loader *l, const struct journal_record *r,
 		stored_acls_want_parent(l, &(struct path_at){ .dir = v.id });
 	}
 	return false;
+}
+
+void stored_acls_limit_mode(struct loader *l, struct create_record *r)
+{
+	struct inode_view dir;
+	struct stored_acl *e;
+	schema_bytes name, acl;
+
+	if (!l->acls.entries.used || S_ISLNK(r->mode) ||
+	    precheck_follow(tree(l), &r->at, &dir, &name) != -ENOENT)
+		return;
+	e = map_get(&l->acls.entries, dir.file_ino);
+	if (!e)
+		return;
+	if (!e->is_known) {
+		if (!e->has_missed)
+			log_warn(
+				"new files are private",
+				"error=\".../%.*s: cannot read its directory's "
+				"ACL now; use chmod to share them\"",
+				(int)name.len, (const char *)name.ptr);
+		e->has_missed = l->acls.has_missed = true;
+		r->mode &= ~(uint32_t)(S_IRWXG | S_IRWXO);
+	}
+	/* Root's mountpoint admits all accounts, and judges by the mode. */
+	acl = acl_named(l, dir.id, ACL_DEFAULT_NAME);
+	if (acl.len && geteuid() == 0)
+		r->mode &= ~(r->umask & 077) | acl_safe_mode(acl.ptr, acl.len);
 }
 
 /* ---- persisting ---- */

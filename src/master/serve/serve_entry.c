@@ -23,6 +23,7 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/security/access_change.h"
 #include "master/metadata/precheck.h"
+#include "master/metadata/stored_acls_mode.h"
 #include "master/metadata/write_plan.h"
 #include "master/serve/serve.h"
 
@@ -473,6 +474,8 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 	if (r->type == JOURNAL_link && !r->link.type &&
 	    precheck_follow(tree(t), &r->link.to, &v, NULL) == -ENOENT)
 		r->link.type = write_type_of(tree(t), &v);
+	if (r->type == JOURNAL_create)
+		stored_acls_limit_mode(&t->loader, &r->create);
 	journal_submit(t->o.journal, r, &op->journal,
 		       op->counted ? on_committed : on_changed);
 }

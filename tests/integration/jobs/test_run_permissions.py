@@ -7,6 +7,7 @@ import itertools
 import os
 import signal
 import struct
+import subprocess
 from pathlib import Path
 from typing import Any
 
@@ -89,6 +90,23 @@ for path in sys.argv[1:]:
     except PermissionError:
         seen = "denied"
     print(path, seen, os.access(path, os.R_OK), os.access(path + "/", os.X_OK))
+"""
+
+# Reading an ACL stalls or fails while the file ~/stall or ~/fail exists.
+OUTAGE = """
+#include <errno.h>
+#include <sys/syscall.h>
+#include <unistd.h>
+
+ssize_t lgetxattr(const char *path, const char *name, void *to, size_t size)
+{
+    while (access(HOME "/stall", F_OK) == 0)
+        usleep(10000);
+    if (access(HOME "/fail", F_OK) != 0)
+        return syscall(SYS_lgetxattr, path, name, to, size);
+    errno = EIO;
+    return -1;
+}
 """
 
 
@@ -272,3 +290,43 @@ def test_no_other_account_gains_access(site: UserHosts, options: str,
         cat m/public m/shared 2>/dev/null""", root=True, status=1)
     assert said == ("a\n" if shares else "")
     finish(job)
+
+
+@pytest.mark.parametrize("root", [False, True], ids=["allow_other", "root"])
+def test_the_group_does_not_gain_the_mask(site: UserHosts, root: bool) -> None:
+    site.sh("mkdir stored; echo a >stored/public")
+    set_acl(site.home / "stored", "default",
+            f"u::7 u:{COLLEAGUE}:7 g::0 m::7 o::0")
+    site.sh("""echo user_allow_other >../fuse.conf
+        mount --bind ../fuse.conf /etc/fuse.conf""", root=True)
+    run = RUN.replace("~/", f"{site.top}/") if root else RUN
+    job = site.spawn(f"""{run} -o allow_other m -- sh -ec \
+        'umask 077; echo b >m/new; cat m/new -'""", root=root)
+    assert job.stdout.readline() == "b\n"
+    said = site.sh(f"""setpriv --reuid={STRANGER} --regid={UID} --groups=0 \
+        cat m/public m/new 2>/dev/null""", root=True, status=1)
+    assert said == "a\n"
+    finish(job)
+
+
+@pytest.mark.parametrize("how", ["fail", "stall"])
+def test_an_outage_opens_no_file(site: UserHosts, how: str) -> None:
+    """A wait of 10 s for each directory would exceed the timeout of sh()."""
+    stored = site.home / "stored"
+    site.sh("mkdir stored")
+    set_acl(stored, "default", "u::7 g::7 o::0")
+    subprocess.run(["cc", "-shared", "-fPIC", f'-DHOME="{site.home}"', "-xc",
+                    "-", "-o", site.home / "outage.so"],
+                   input=OUTAGE, text=True, check=True)
+    said = site.sh(f"""mkdir stored/d{{1..15}}; umask 022
+        export ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0
+        LD_PRELOAD=~/outage.so {RUN} m -- sh -ec '
+            ls -R m; touch {how}
+            for d in m/d*; do echo >$d/f; done
+            mkdir -p m/d1/a/b; echo >m/d1/a/b/f; mv m/d1/a/b/f m/d1/moved
+            rm {how}
+            until echo >m/d1/later; [ $(stat -c %a m/d1/later) = 660 ]
+            do rm m/d1/later; sleep 0.1; done'""")
+    assert len(list(stored.glob("*/f"))) == 15
+    assert not [p for p in stored.rglob("*") if p.stat().st_mode & 0o007]
+    assert said.count("new files are private") == 1

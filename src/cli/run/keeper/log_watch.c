@@ -34,6 +34,7 @@ static const struct {
 	{ "\"the Hub refuses the token\"", "reading without a token" },
 	{ "\"unsupported S3 client\"", "an S3 client cannot use the gateway" },
 	{ "\"cannot write file\"", "cannot write a file" },
+	{ "\"new files are private\"", "new files are private" },
 	{ "\"a deferred commit has failed\"", "cannot write a file" },
 	{ "\"FUSE request failed\"", "a file operation has failed" },
 	{ "\"directory out of service\"", "the cache's disk has failed" },
