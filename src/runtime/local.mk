@@ -53,5 +53,6 @@ libruntime_a_SOURCES += %D%/threads/background.h
 libruntime_a_SOURCES += %D%/threads/lock.h
 libruntime_a_SOURCES += %D%/threads/parallel.c %D%/threads/parallel.h
 libruntime_a_SOURCES += %D%/threads/workpool.c %D%/threads/workpool.h
+libruntime_a_SOURCES += %D%/threads/workpool_elastic.h
 libruntime_a_SOURCES += %D%/threads/workpool_growing.h
 libruntime_a_CFLAGS = $(AM_CFLAGS) $(UV_CFLAGS) $(CRYPTO_CFLAGS) $(YAML_CFLAGS)

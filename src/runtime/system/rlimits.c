@@ -4,7 +4,12 @@
 #include <malloc.h>
 #include <pthread.h>
 #include <stdbool.h>
+#include <stdio.h>
+#include <stdlib.h>
 #include <sys/resource.h>
+
+#include "base/amount.h"
+#include "runtime/system/cgroup.h"
 
 #define ENOUGH      (UINT64_C(16) << 30)
 #define USUAL_STACK ((size_t)8 << 20)
@@ -16,6 +21,8 @@ enum {
 	MALLOC_SHARE = 16,
 	MANY_THREADS = 512, /* of a role on a large host */
 	STACKS_SHARE = 4,
+	TASKS_SHARE = 8,
+	DESCRIPTORS_SHARE = 6,
 };
 
 static uint64_t rlimits_get(int resource)
@@ -72,6 +79,32 @@ void rlimits_adapt(void)
 	if (arenas < MANY_THREADS)
 		mallopt(M_ARENA_MAX, arenas ? (int)arenas : 1);
 	rlimits_bound_stacks(space);
+}
+
+/* Parses pids.max, which contains a number or "max". */
+static uint64_t rlimits_tasks_in(const char *path)
+{
+	FILE *file = fopen(path, "re");
+	uint64_t n = 0;
+	char line[32];
+
+	if (file && fgets(line, sizeof(line), file))
+		n = strtoull(line, NULL, 10);
+	if (file)
+		fclose(file);
+	return n ? n : UINT64_MAX;
+}
+
+unsigned rlimits_spare_threads(void)
+{
+	uint64_t n = rlimits_get(RLIMIT_NPROC);
+
+	n = least(n, cgroup_limit("", "pids", "pids.max", rlimits_tasks_in));
+	n = least(n, cgroup_limit("", "", "pids.max", rlimits_tasks_in));
+	n = least(n / TASKS_SHARE,
+		  rlimits_get(RLIMIT_NOFILE) / DESCRIPTORS_SHARE);
+	n = least(n, rlimits_address_space() / STACKS_SHARE / USUAL_STACK);
+	return (unsigned)least(n, MANY_THREADS);
 }
 
 const char *rlimits_advice(void)

@@ -22,3 +22,8 @@ void rlimits_adapt(void);
  * show in many ways.  Names the limits that are low, after a semicolon; ""
  * if none is. */
 const char *rlimits_advice(void);
+
+/* How many threads a role may start merely for speed, each with a descriptor or
+ * two.  The job's own processes share `ulimit -u` and the cgroup's pids.max.
+ * This reads files. */
+unsigned rlimits_spare_threads(void);

@@ -5,9 +5,26 @@
 #include <pthread.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <time.h>
 
+#include "base/amount.h"
 #include "runtime/threads/background.h"
+#include "runtime/threads/workpool_elastic.h"
 #include "runtime/threads/workpool_growing.h"
+
+enum { HELPERS_MAX = 128 }; /* for all batches of a pool */
+
+/* The threads that elastic pools have beyond their usual number. */
+static _Atomic unsigned spare_taken;
+
+/* One call of workpool_for_each().  The pool's mutex protects it. */
+struct batch {
+	struct list link;
+	void (*fn)(void *arg, size_t i);
+	void *arg;
+	size_t n, begun, ended;
+	pthread_cond_t done;
+};
 
 struct workpool {
 	struct mutex mutex;
@@ -20,9 +37,13 @@ struct workpool {
 	bool closing;
 	unsigned n_tasks; /* queued or running */
 	unsigned n_threads;
+	struct list batches; /* that have items to begin; they take turns */
+	unsigned n_helping;
+	uint64_t needed_ms; /* when most of the threads last had work */
 
+	_Atomic bool is_wide;
+	struct workpool_elastic o; /* Other pools have only `usual`. */
 	char name[9];
-	unsigned max_threads;
 	pthread_t threads[];
 };
 
@@ -47,6 +68,69 @@ static void pool_overtake_locked(struct workpool *pool)
 	pool->overtaken = 0;
 }
 
+static uint64_t pool_now_ms(void)
+{
+	struct timespec now;
+
+	clock_gettime(CLOCK_MONOTONIC, &now);
+	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+}
+
+/* Waits for a change.  Returns false instead if this thread should end. */
+static bool pool_wait_locked(struct workpool *pool)
+{
+	const uint64_t ms = pool->needed_ms + pool->o.idle_ms;
+	const struct timespec until = { (time_t)(ms / 1000),
+					(long)(ms % 1000) * 1000000 };
+
+	if (!pool->o.idle_ms || pool->n_threads == 1)
+		pthread_cond_wait(&pool->changed, &pool->mutex.os);
+	else if (pool_now_ms() < ms)
+		pthread_cond_timedwait(&pool->changed, &pool->mutex.os, &until);
+	else
+		return false;
+	return true;
+}
+
+static void pool_leave_locked(struct workpool *pool)
+{
+	unsigned i = 0;
+
+	while (!pthread_equal(pool->threads[i], pthread_self()))
+		i++;
+	assert(i < pool->n_threads && pool->n_threads > 1);
+	spare_taken -= pool->n_threads > pool->o.usual;
+	pool->threads[i] = pool->threads[--pool->n_threads];
+	lock_must(pthread_detach(pthread_self()));
+}
+
+/* Runs the next item, and unlocks the pool meanwhile. */
+static void batch_step_locked(struct workpool *pool, struct batch *b)
+{
+	const size_t i = b->begun++;
+
+	assert(i < b->n);
+	list_remove(&b->link);
+	if (b->begun < b->n)
+		list_push_back(&pool->batches, &b->link);
+	mutex_unlock(&pool->mutex);
+	b->fn(b->arg, i);
+	mutex_lock(&pool->mutex);
+	if (++b->ended == b->n)
+		pthread_cond_signal(&b->done);
+}
+
+static bool pool_help_locked(struct workpool *pool)
+{
+	if (list_empty(&pool->batches) || pool->n_helping == HELPERS_MAX)
+		return false;
+	pool->n_helping++;
+	batch_step_locked(pool,
+			  list_entry(pool->batches.next, struct batch, link));
+	pool->n_helping--;
+	return true;
+}
+
 static void *pool_main(void *arg)
 {
 	struct workpool *pool = arg;
@@ -58,8 +142,10 @@ static void *pool_main(void *arg)
 	while (!pool->closing) {
 		link = pool_take_locked(pool);
 		if (!link) {
-			pthread_cond_wait(&pool->changed, &pool->mutex.os);
-			continue;
+			if (pool_help_locked(pool) || pool_wait_locked(pool))
+				continue;
+			pool_leave_locked(pool);
+			break;
 		}
 		t = list_entry(link, struct task, link);
 		work = t->work;
@@ -85,7 +171,58 @@ static int pool_add_thread(struct workpool *pool)
 	snprintf(name, sizeof(name), "%s/%u", pool->name,
 		 pool->n_threads++ % 1000);
 	pthread_setname_np(*thread, name);
+	spare_taken += pool->n_threads > pool->o.usual;
 	return 0;
+}
+
+/* Starts one thread if the tasks and `helpers` need it, and returns whether it
+ * did.  If none can be started, the work waits for one of the others. */
+static bool pool_grow_locked(struct workpool *pool, size_t helpers)
+{
+	const size_t wanted = pool->n_tasks + helpers;
+	const unsigned n = pool->n_threads;
+
+	if (pool->o.idle_ms && 2 * wanted >= n)
+		pool->needed_ms = pool_now_ms();
+	if (wanted <= n || pool->closing)
+		return false;
+	if (n >= pool->o.usual &&
+	    (!pool->is_wide ||
+	     n - pool->o.usual + spare_taken >= pool->o.spare))
+		return false;
+	return pool_add_thread(pool) == 0;
+}
+
+static int pool_new(struct workpool **out, const char *name, unsigned threads,
+		    const struct workpool_elastic *o)
+{
+	struct workpool *pool = calloc(
+		1, sizeof(*pool) + (o->usual + o->spare) * sizeof(pthread_t));
+	pthread_condattr_t attr;
+	int rv = 0;
+
+	assert(threads <= o->usual && (threads || !o->usual));
+	if (!pool)
+		abort();
+	mutex_init(&pool->mutex);
+	lock_must(pthread_condattr_init(&attr));
+	lock_must(pthread_condattr_setclock(&attr, CLOCK_MONOTONIC));
+	lock_must(pthread_cond_init(&pool->changed, &attr));
+	pthread_condattr_destroy(&attr);
+	list_init(&pool->queued);
+	list_init(&pool->background);
+	list_init(&pool->batches);
+	snprintf(pool->name, sizeof(pool->name), "%.8s", name);
+	pool->o = *o;
+	mutex_lock(&pool->mutex);
+	while (!rv && pool->n_threads < threads)
+		rv = pool_add_thread(pool);
+	mutex_unlock(&pool->mutex);
+	if (rv)
+		workpool_close(pool);
+	else
+		*out = pool;
+	return rv;
 }
 
 int workpool_new(struct workpool **out, const char *name, unsigned threads)
@@ -96,28 +233,64 @@ int workpool_new(struct workpool **out, const char *name, unsigned threads)
 int workpool_new_growing(struct workpool **out, const char *name,
 			 unsigned threads, unsigned max_threads)
 {
-	struct workpool *pool = calloc(
-		1, sizeof(*pool) + max_threads * sizeof(pool->threads[0]));
-	int rv;
+	return pool_new(out, name, threads,
+			&(struct workpool_elastic){ .usual = max_threads });
+}
 
-	assert(threads <= max_threads && (threads || !max_threads));
-	if (!pool)
-		abort();
-	mutex_init(&pool->mutex);
-	lock_must(pthread_cond_init(&pool->changed, NULL));
-	list_init(&pool->queued);
-	list_init(&pool->background);
-	snprintf(pool->name, sizeof(pool->name), "%.8s", name);
-	pool->max_threads = max_threads;
-	while (pool->n_threads < threads) {
-		rv = pool_add_thread(pool);
-		if (rv) {
-			workpool_close(pool);
-			return rv;
-		}
+int workpool_new_elastic(struct workpool **out, const char *name,
+			 const struct workpool_elastic *o)
+{
+	assert(o->idle_ms);
+	return pool_new(out, name, 1, o);
+}
+
+/* A loop that submits work must not wait for many threads to start. */
+static void pool_yield_locked(struct workpool *pool)
+{
+	mutex_unlock(&pool->mutex);
+	pthread_cond_signal(&pool->changed);
+	mutex_lock(&pool->mutex);
+}
+
+void workpool_widen(struct workpool *pool)
+{
+	mutex_lock(&pool->mutex);
+	pool->is_wide = pool->o.idle_ms != 0;
+	while (pool_grow_locked(pool, pool->n_helping))
+		pool_yield_locked(pool);
+	mutex_unlock(&pool->mutex);
+}
+
+bool workpool_is_wide(const struct workpool *pool)
+{
+	return pool->is_wide;
+}
+
+void workpool_for_each(struct workpool *pool, size_t n,
+		       void (*fn)(void *arg, size_t i), void *arg)
+{
+	struct batch b = { .fn = fn, .arg = arg, .n = n };
+	size_t helpers;
+
+	if (!pool->is_wide || n < 2) {
+		for (size_t i = 0; i < n; i++)
+			fn(arg, i);
+		return;
 	}
-	*out = pool;
-	return 0;
+	lock_must(pthread_cond_init(&b.done, NULL));
+	mutex_lock(&pool->mutex);
+	list_push_back(&pool->batches, &b.link);
+	helpers = least(pool->n_helping + n - 1, HELPERS_MAX);
+	for (size_t i = pool->n_helping; i < helpers && b.begun < n; i++) {
+		pool_grow_locked(pool, helpers);
+		pool_yield_locked(pool);
+	}
+	while (b.begun < n)
+		batch_step_locked(pool, &b);
+	while (b.ended < n)
+		pthread_cond_wait(&b.done, &pool->mutex.os);
+	mutex_unlock(&pool->mutex);
+	pthread_cond_destroy(&b.done);
 }
 
 void workpool_set_background(struct workpool *pool)
@@ -136,7 +309,7 @@ static void pool_submit(struct workpool *pool, struct list *queue,
 			task_fn done)
 {
 	*t = (struct task){ .run = done, .loop = loop, .status = -ECANCELED };
-	if (pool->max_threads == 0) {
+	if (pool->o.usual == 0) {
 		t->status = work(t);
 		loop_post(loop, t, done);
 		return;
@@ -146,10 +319,8 @@ static void pool_submit(struct workpool *pool, struct list *queue,
 	if (queue == &pool->queued)
 		pool_overtake_locked(pool);
 	list_push_back(queue, &t->link);
-	/* If no thread can be started, the task waits for one of the others. */
-	if (++pool->n_tasks > pool->n_threads &&
-	    pool->n_threads < pool->max_threads && !pool->closing)
-		(void)pool_add_thread(pool);
+	pool->n_tasks++;
+	pool_grow_locked(pool, pool->n_helping);
 	mutex_unlock(&pool->mutex);
 	/* Unlocked: who wakes up needs the lock at once. */
 	pthread_cond_signal(&pool->changed);
@@ -194,6 +365,7 @@ void workpool_close(struct workpool *pool)
 	mutex_unlock(&pool->mutex);
 	for (i = 0; i < pool->n_threads; i++)
 		lock_must(pthread_join(pool->threads[i], NULL));
+	spare_taken -= (unsigned)excess(pool->n_threads, pool->o.usual);
 	while ((link = pool_take_locked(pool))) {
 		t = list_entry(link, struct task, link);
 		loop_post(t->loop, t, t->run);
