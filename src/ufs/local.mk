@@ -121,6 +121,7 @@ libufs_a_SOURCES += %D%/ufs_parts.c %D%/ufs_parts.h
 libufs_a_SOURCES += %D%/ufs_spread.c %D%/ufs_spread.h
 libufs_a_SOURCES += %D%/ufs_expiry.h
 libufs_a_SOURCES += %D%/ufs_temporary.c %D%/ufs_temporary.h
+libufs_a_SOURCES += %D%/ufs_threads.c %D%/ufs_threads.h
 libufs_a_SOURCES += %D%/ufs_write.h
 libufs_a_SOURCES += %D%/snapshot/snapshot_names.c %D%/snapshot/snapshot_names.h
 libufs_a_SOURCES += %D%/snapshot/ufs_snapshot.c

@@ -31,6 +31,7 @@
 #include "security/login.h"
 #include "store/eviction/free_space.h"
 #include "store/pool/pool.h"
+#include "ufs/ufs_threads.h"
 #include "worker/cache_dirs.h"
 #include "worker/identity.h"
 #include "worker/job_share.h"
@@ -42,8 +43,6 @@
 
 #define LISTEN_MAX   16
 #define DISK_THREADS 4 /* a directory */
-#define UFS_THREADS  8
-#define MOUNT_POOLS  16 /* Further file:// mounts share the threads of all. */
 
 /* What the heap of each thread may keep of what was freed.  Once this is set,
  * malloc() no longer raises it by itself, to as much as 64 MiB. */
@@ -67,12 +66,7 @@ struct worker_process {
 	struct loop *loop;
 	unsigned loops;               /* that may send */
 	struct loop_pool *data_loops; /* NULL if there is only one loop */
-	struct workpool *ufs_pool;
-	struct {
-		uint32_t mount;
-		struct workpool *pool;
-	} mount_pools[MOUNT_POOLS];
-	unsigned n_mount_pools;
+	struct ufs_threads ufs_threads;
 	char *spill_dir;
 	int spill_lock;  /* see stop_files.h; negative: none */
 	uint64_t memory; /* our part of memory.limit */
@@ -333,7 +327,7 @@ static int open_loop(struct worker_process *p, struct err *err)
 	}
 	p->signals = watch_new(p->loop, p->signal_fd, on_signal, p);
 	watch_set(p->signals, WATCH_READ);
-	rv = workpool_new(&p->ufs_pool, "ufs", UFS_THREADS);
+	rv = ufs_threads_open(&p->ufs_threads);
 	return rv ? err_set(err, rv, "threads: %s", err_text(rv)) : 0;
 }
 
@@ -574,20 +568,11 @@ static bool renew_uuid(void *owner)
 	return true;
 }
 
-/* A pool stays until the end, since closing it waits for its threads. */
 static struct workpool *mount_pool(void *owner, uint32_t mount)
 {
 	struct worker_process *p = owner;
-	unsigned i;
 
-	for (i = 0; i < p->n_mount_pools; i++)
-		if (p->mount_pools[i].mount == mount)
-			return p->mount_pools[i].pool;
-	if (i == MOUNT_POOLS ||
-	    workpool_new(&p->mount_pools[i].pool, "ufs", UFS_THREADS))
-		return NULL;
-	p->mount_pools[p->n_mount_pools++].mount = mount;
-	return p->mount_pools[i].pool;
+	return ufs_threads_for(&p->ufs_threads, mount);
 }
 
 static int start(struct worker_process *p, struct err *err)
@@ -605,7 +590,7 @@ static int start(struct worker_process *p, struct err *err)
 		.lineage = &p->self.lineage,
 		.renew_uuid = renew_uuid,
 		.host = p->host,
-		.pool = p->ufs_pool,
+		.pool = p->ufs_threads.common,
 		.fetch_loops = p->data_loops,
 		.mount_pool = mount_pool,
 		.own = p->own,
@@ -659,10 +644,8 @@ static void close_all(struct worker_process *p)
 {
 	loop_timer_stop(&p->patience);
 	http_admin_loop_ended(&p->http);
-	while (p->all_stopped && p->n_mount_pools)
-		workpool_close(p->mount_pools[--p->n_mount_pools].pool);
 	if (p->all_stopped)
-		workpool_close(p->ufs_pool);
+		ufs_threads_close(&p->ufs_threads);
 	if (p->data_loops && !p->all_stopped) /* Its reads use the store. */
 		loop_pool_stop(p->data_loops);
 	store_close(p->store);

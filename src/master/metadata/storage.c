@@ -14,6 +14,7 @@
 #include "ufs/ufs_attempts.h"
 #include "ufs/ufs_links.h"
 #include "ufs/ufs_temporary.h"
+#include "ufs/ufs_threads.h"
 #include "ufs/ufs_write.h"
 
 /* A second or so, where a storage's driver would go on for longer. */
@@ -384,6 +385,8 @@ static bool open_storage(struct storage_req *r)
 		answer(r, rv);
 		return false;
 	}
+	if (!s->ufs && s->bulk.limit && s->driver->ops == &ufs_local)
+		ufs_local_list_serially(s->driver);
 	if (!s->ufs)
 		s->ufs = s->has_link_objects
 				 ? ufs_links_wrap(&s->links, s->driver)

@@ -13,7 +13,9 @@
 
 struct local {
 	struct ufs ufs;
-	char *root; /* without a trailing slash */
+	bool lists_serially;
+	_Atomic dev_t known_dev; /* the last device whose type was checked */
+	char *root;              /* without a trailing slash */
 	struct own_dirs *own;
 };
 
