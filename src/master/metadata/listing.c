@@ -670,6 +670,29 @@ static void listing_start(struct listing *g, unsigned pages)
 	storage_list(s, &g->req, path, LISTING_PAGE, on_page);
 }
 
+/* On a file system each listing takes a thread, which lookups need too. */
+bool listing_may_begin_ahead(struct loader *l, uint32_t mount)
+{
+	enum { AHEAD_MAX = 48 };
+	const struct storage_bulk *b = mounts_bulk(
+		l->o.mounts, journal_namespace(l->o.journal), mount);
+	const struct map_slot *slot;
+	unsigned room;
+	size_t at = 0;
+
+	if (!b || b->distant)
+		return true;
+	room = b->limit && b->limit < AHEAD_MAX ? b->limit : AHEAD_MAX;
+	if (l->listings.used < room)
+		return true;
+	while (room && (slot = map_next(&l->listings, &at))) {
+		const struct listing *g = slot->value;
+
+		room -= g->mount == mount;
+	}
+	return room > 0;
+}
+
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
 {
 	struct listing *g = map_get(&l->listings, dir);

@@ -89,3 +89,6 @@ void loader_tell(struct list *waiters, int code, const struct err *err,
 		 const struct loader_found *found);
 /* The directory was moved meanwhile, so who waits is to ask again. */
 void loader_ask_later(struct list *waiters, struct list *late);
+
+/* Whether a listing that no program waits for may begin in this mount. */
+bool listing_may_begin_ahead(struct loader *l, uint32_t mount);

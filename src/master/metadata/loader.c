@@ -607,6 +607,8 @@ static void note_interest(struct loader *l, uint64_t dir, const void *name,
 	if (memory_limit_is_forgetting(&l->memory) &&
 	    !(v.flags & ATTR_WRITABLE))
 		return;
+	if (!map_get(&l->listings, dir) && !listing_may_begin_ahead(l, v.mount))
+		return;
 	pages = listing_policy_lookup(&l->policy, dir, loop_now_ms(l->o.loop));
 	if (pages)
 		listing_begin(l, dir, pages);

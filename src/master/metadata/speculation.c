@@ -148,7 +148,8 @@ static void speculate(struct loader *l, const struct inode_view *dir,
 		return;
 	/* Elsewhere, a listing can cost as much as a lookup of every name. */
 	b = mounts_bulk(l->o.mounts, tree(l), dir->mount);
-	if (reach == REACH_SUBTREE && !(b && b->recursive))
+	if ((reach == REACH_SUBTREE && !(b && b->recursive)) ||
+	    !listing_may_begin_ahead(l, dir->mount))
 		return;
 	map_put(&l->speculation.direct, dir->id, l);
 	listing_policy_try(&l->policy, dir->id, dir->parent, LISTING_PAGE,
@@ -169,6 +170,8 @@ static void list_ahead(struct loader *l)
 			return;
 		if (namespace_next(tree(l), c->dir, c->after, &v)) {
 			listing_policy_at_end(c);
+		} else if (!listing_may_begin_ahead(l, v.mount)) {
+			return;
 		} else {
 			c->after = v.id;
 			speculate(l, &v, REACH_SIBLINGS);

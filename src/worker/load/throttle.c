@@ -1,10 +1,12 @@
-/* Implements throttle.h: limits the fetches of load jobs while clients read. */
+/* Implements throttle.h: limits the fetches of load jobs while clients read,
+ * and those from a file server at all times. */
 
 #include <stdlib.h>
 
 #include "base/amount.h"
 #include "base/mem.h"
 #include "runtime/report/metrics.h"
+#include "runtime/threads/workpool_elastic.h"
 #include "worker/load/loads.h"
 
 /* How often waiting loads check whether the readers have finished. */
@@ -74,13 +76,29 @@ static bool throttle_is_in_window(const struct loads *loads,
 		       storage_window_size(w);
 }
 
+/* A file server never refuses requests as too many, and has other users. */
+static bool throttle_server_is_busy(const struct loads *loads, uint32_t id)
+{
+	const struct open_mount *m =
+		map_get(&loads->fetcher->mounts->by_id, id);
+
+	return m && m->local && !loads->env->stopping &&
+	       workpool_is_wide(m->ufs->env.pool) &&
+	       !storage_window_has_room(
+		       &mount_traffic(loads->fetcher->mounts, id)->reads);
+}
+
 /* A mount may use half of max_fetching, and its loads get half of that. */
 static bool throttle_has_slot(const struct loads *loads,
 			      const struct throttle_mount *m)
 {
-	return !throttle_has_readers(loads) || !m->n_taken ||
-	       ((m->n_taken < SLOTS_MIN || throttle_is_in_window(loads, m)) &&
-		m->taken_bytes < loads->max_fetching / 4);
+	const bool fits =
+		m->n_taken < SLOTS_MIN || throttle_is_in_window(loads, m);
+
+	if (!throttle_has_readers(loads))
+		return fits || !throttle_server_is_busy(loads, m->id);
+	return !m->n_taken ||
+	       (fits && m->taken_bytes < loads->max_fetching / 4);
 }
 
 static void throttle_grant(struct throttle_mount *m, struct throttle_slot *slot)
