@@ -24,6 +24,7 @@
 #include "fuse/dataset/dataset.h"
 #include "fuse/entries/entries.h"
 #include "fuse/fs.h"
+#include "fuse/metadata/outside_links.h"
 #include "fuse/metadata/root_squash.h"
 #include "fuse/session/receivers.h"
 #include "fuse/write/deferred.h"
@@ -417,6 +418,8 @@ static void start_session(struct server *s)
 	fs_ops(&ops, has_xattrs(s->env));
 	fs_init(&s->fs, &s->fs_options);
 	listen_for_owner(s);
+	if (s->env->owned)
+		outside_links_watch();
 	if (s->fs_options.view.snapshot) {
 		dataset_ops(&ops);
 		dataset_retain_versions(&s->fs.view);

@@ -27,6 +27,7 @@ libfuse_a_SOURCES += %D%/metadata/dir.c
 libfuse_a_SOURCES += %D%/metadata/kubelet.c %D%/metadata/kubelet.h
 libfuse_a_SOURCES += %D%/metadata/meta.c
 libfuse_a_SOURCES += %D%/metadata/metadata.h
+libfuse_a_SOURCES += %D%/metadata/outside_links.c %D%/metadata/outside_links.h
 libfuse_a_SOURCES += %D%/metadata/root_squash.c %D%/metadata/root_squash.h
 libfuse_a_SOURCES += %D%/nodes/node.c %D%/nodes/node.h
 libfuse_a_SOURCES += %D%/nodes/nodes.c %D%/nodes/nodes.h

@@ -182,9 +182,11 @@ bool names_has_id(const struct names *n, uint64_t id)
 
 char *names_copy_name(const struct names *n, uint64_t id, uint64_t *dir)
 {
-	const struct name *s = find_id(n, id, NULL);
+	struct name *s = find_id(n, id, NULL);
 
-	if (!s)
+	while (s && !s->len) /* The empty name is the last resort. */
+		s = find_id(n, id, s);
+	if (!s && !(s = find_id(n, id, NULL)))
 		return NULL;
 	*dir = s->parent;
 	return mem_strn(text_of(s), s->len);

@@ -119,6 +119,20 @@ enum intent intent_of(pid_t thread)
 	return intent_of_call(&call);
 }
 
+enum intent intent_of_link(pid_t thread)
+{
+	enum intent instead;
+	struct syscall_info call;
+
+	if (!intent_read_call(thread, &call, &instead))
+		return instead;
+#ifdef SYS_readlink
+	if (call.number == SYS_readlink)
+		return INTENT_READLINK;
+#endif
+	return call.number == SYS_readlinkat ? INTENT_READLINK : INTENT_READING;
+}
+
 /* Uses cached attributes only, so it sends no request to this mountpoint. */
 static bool descriptor_has_ino(pid_t thread, int fd, uint64_t ino)
 {

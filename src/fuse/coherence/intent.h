@@ -36,9 +36,13 @@ enum intent {
 	INTENT_FSTAT,
 	/* Only from intent_of_missing(). */
 	INTENT_CREATING,
+	/* Only from intent_of_link(): readlink, which follows no last link. */
+	INTENT_READLINK,
 };
 
 enum intent intent_of(pid_t thread);
+/* For a READLINK.  Any call that follows the link gives INTENT_READING. */
+enum intent intent_of_link(pid_t thread);
 enum intent intent_of_getattr(pid_t thread, uint64_t ino);
 /* Whether the thread looks up the last name of the path `missing` in order to
  * create it, or a directory below it.  The path may lack its beginning.  This

@@ -22,6 +22,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "fuse/metadata/outside_links.h"
 #include "fuse/prefetch/control_file.h"
 #include "fuse/read/audit_opens.h"
 #include "fuse/view/request.h"
@@ -197,7 +198,7 @@ static void dataset_readlink(fuse_req_t req, fuse_ino_t node)
 	struct snapshot_entry e;
 
 	if (snapshot_get(snapshot_of(req), node, &e) && S_ISLNK(e.attr.mode))
-		fuse_reply_buf(req, e.attr.target.ptr, e.attr.target.len);
+		outside_links_reply(req, node, e.attr.target);
 	else
 		fuse_reply_err(req, EINVAL);
 }

@@ -8,6 +8,7 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/metadata/kubelet.h"
 #include "fuse/metadata/metadata.h"
+#include "fuse/metadata/outside_links.h"
 #include "fuse/view/moved_dirs.h"
 #include "fuse/view/name_cache.h"
 
@@ -290,7 +291,7 @@ static void readlink_answer(struct request *r, const void *reply)
 	const struct getattr_reply *p = reply;
 
 	if (S_ISLNK(p->attr.mode))
-		fuse_reply_buf(r->req, p->attr.target.ptr, p->attr.target.len);
+		outside_links_reply(r->req, r->node, p->attr.target);
 	else
 		fuse_reply_err(r->req, EINVAL);
 }
