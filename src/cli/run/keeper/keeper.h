@@ -18,6 +18,9 @@
 /* Storage `i` has the role KEEPER_FUSE + i. */
 enum { KEEPER_MASTER, KEEPER_WORKER, KEEPER_FUSE };
 
+/* Warnings that a job gets once, on whichever nodes they arise. */
+enum keeper_notice { NOTICE_ATTRS, NOTICE_LINK, KEEPER_NOTICES };
+
 struct keeper {
 	const struct run_options *o;
 	const struct launcher *launcher;
@@ -36,8 +39,8 @@ struct keeper {
 	uint64_t s3_environment; /* of the first task */
 	struct err failure;      /* the first one, on any node */
 	struct log_watch log_watch;
-	uint64_t health_ms;      /* when the leader was last asked */
-	char attrs_warning[512]; /* about a mode or time that is not stored */
+	uint64_t health_ms;                /* when the leader was last asked */
+	char notices[KEEPER_NOTICES][768]; /* "" until there is one */
 	/* The clusters that this run has given up.  Ends with 0. */
 	uint64_t skipped[KEEPER_PASSES_MAX + 1];
 	unsigned n_skipped, failed_passes;
@@ -111,8 +114,8 @@ int keeper_warn_if_empty(struct keeper *k);
 
 /* Shows the leader's new findings, every few seconds. */
 void keeper_poll_health(struct keeper *k);
-/* The job has set a mode or time in that storage's mountpoint. */
-void keeper_note_attrs(struct keeper *k, unsigned storage);
+/* Looks for a notice in a line of the log of that storage's mountpoint. */
+void keeper_find_notice(struct keeper *k, unsigned storage, const char *line);
 /* Shows the rest.  All nodes call it when their mountpoints have stopped. */
 void keeper_show_findings(struct keeper *k);
 

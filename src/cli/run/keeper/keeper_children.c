@@ -83,9 +83,8 @@ static void keeper_relay_log_line(struct keeper *k,
 		cli_warn(&k->cli, "%s", TEXT_PATH(text));
 	free(text);
 	for (unsigned i = 0; i < k->o->n_storages; i++)
-		if (c == &k->roles[KEEPER_FUSE + i] &&
-		    strstr(line, "\"a program sets modes or times\""))
-			keeper_note_attrs(k, i);
+		if (c == &k->roles[KEEPER_FUSE + i])
+			keeper_find_notice(k, i, line);
 }
 
 /* Lines for the user begin with "acached...: ", unlike those of the log.  Shows

@@ -97,7 +97,7 @@ void keeper_poll_health(struct keeper *k)
 		keeper_ask_health(k, POLL_WAIT_MS);
 }
 
-/* ---- modes and times ---- */
+/* ---- notices ---- */
 
 /* Returns NULL if the storage keeps the modes and times of files. */
 static const char *keeper_attrs_advice(const struct keeper *k, unsigned storage)
@@ -125,16 +125,17 @@ static const char *keeper_attrs_advice(const struct keeper *k, unsigned storage)
 	       "for each later change";
 }
 
-static void keeper_take_attrs_warning(struct keeper *k, const char *text)
+static void keeper_take_notice(struct keeper *k, enum keeper_notice kind,
+			       const char *text)
 {
-	if (k->attrs_warning[0] || !text[0])
+	if (k->notices[kind][0] || !text || !text[0])
 		return;
-	snprintf(k->attrs_warning, sizeof(k->attrs_warning), "%s", text);
+	snprintf(k->notices[kind], sizeof(k->notices[kind]), "%s", text);
 	if (k->plan->is_master)
 		cli_warn(&k->cli, "%s", TEXT_PATH(text));
 }
 
-void keeper_note_attrs(struct keeper *k, unsigned storage)
+static void keeper_note_attrs(struct keeper *k, unsigned storage)
 {
 	const char *advice = keeper_attrs_advice(k, storage);
 	char *text;
@@ -145,23 +146,44 @@ void keeper_note_attrs(struct keeper *k, unsigned storage)
 			  "storage does not keep, so the next run will not see "
 			  "it; %s",
 			  k->o->storages[storage].mountpoint, advice);
-	keeper_take_attrs_warning(k, text);
+	keeper_take_notice(k, NOTICE_ATTRS, text);
 	free(text);
 }
 
-static void keeper_on_attrs_warnings(void *keeper, char **texts, unsigned n)
+void keeper_find_notice(struct keeper *k, unsigned storage, const char *line)
 {
-	for (unsigned i = 0; i < n; i++)
-		keeper_take_attrs_warning(keeper, texts[i]);
+	if (strstr(line, "\"a program sets modes or times\""))
+		keeper_note_attrs(k, storage);
+	if (strstr(line, "\"a link leaves the storage\"") &&
+	    ufs_driver_for(k->o->storages[storage].ufs) == &ufs_local) {
+		char *text = log_watch_error(line);
+
+		keeper_take_notice(k, NOTICE_LINK, text);
+		free(text);
+	}
+}
+
+static void keeper_on_notices(void *keeper, char **texts, unsigned n)
+{
+	for (unsigned i = 0; i < n; i++) {
+		char *both = mem_str(texts[i]), *rest = both;
+
+		keeper_take_notice(keeper, NOTICE_ATTRS, strsep(&rest, "\f"));
+		keeper_take_notice(keeper, NOTICE_LINK, rest);
+		free(both);
+	}
 }
 
 void keeper_show_findings(struct keeper *k)
 {
+	char both[sizeof(k->notices)];
 	struct err err;
 
+	snprintf(both, sizeof(both), "%s\f%s", k->notices[NOTICE_ATTRS],
+		 k->notices[NOTICE_LINK]);
 	/* The barriers report a dead node. */
-	if (meeting_gather(k->meeting, k->attrs_warning,
-			   keeper_on_attrs_warnings, k, &err) != -ECANCELED)
+	if (meeting_gather(k->meeting, both, keeper_on_notices, k, &err) !=
+	    -ECANCELED)
 		keeper_ask_health(k, keeper_check_servers(k) ? POLL_WAIT_MS
 							     : LAST_WAIT_MS);
 }

@@ -39,9 +39,8 @@ static const struct {
 	{ "\"directory out of service\"", "the cache's disk has failed" },
 };
 
-/* Returns a copy of the value of the key `error`, without quotes and escapes.
- * Both formats quote as JSON does. */
-static char *log_watch_error(const char *line)
+/* Both formats quote as JSON does. */
+char *log_watch_error(const char *line)
 {
 	const char *key = *line == '{' ? "\"error\":" : " error=";
 	const char *at = strstr(line, key);

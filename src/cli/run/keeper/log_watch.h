@@ -21,3 +21,6 @@ char *log_watch_line(struct log_watch *w, const char *line);
 bool log_watch_finding(struct log_watch *w, const char *kind, const char *text);
 /* Returns what to append to a message that is meant for a standing cluster. */
 const char *log_watch_advice(const char *text);
+/* Returns a copy of the value of the key `error`, without quotes and escapes,
+ * or NULL. */
+char *log_watch_error(const char *line);
