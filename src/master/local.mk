@@ -118,6 +118,7 @@ libmaster_a_SOURCES += %D%/metadata/skipped.c %D%/metadata/skipped.h
 libmaster_a_SOURCES += %D%/metadata/settle_time.c %D%/metadata/settle_time.h
 libmaster_a_SOURCES += %D%/metadata/speculation.c %D%/metadata/speculation.h
 libmaster_a_SOURCES += %D%/metadata/storage.c %D%/metadata/storage.h
+libmaster_a_SOURCES += %D%/metadata/storage_threads.c %D%/metadata/storage_threads.h
 libmaster_a_SOURCES += %D%/metadata/sync.c %D%/metadata/sync.h
 libmaster_a_SOURCES += %D%/metadata/tree_walk.c %D%/metadata/tree_walk.h
 libmaster_a_SOURCES += %D%/metadata/write_plan.c %D%/metadata/write_plan.h

@@ -10,7 +10,6 @@
 #include <time.h>
 #include <unistd.h>
 
-#include "base/crc64nvme.h"
 #include "base/mem.h"
 #include "http/admin.h"
 #include "launch/job_s3.h"
@@ -25,6 +24,7 @@
 #include "master/journal/restore.h"
 #include "master/leftovers/leftovers.h"
 #include "master/master.h"
+#include "master/metadata/storage_threads.h"
 #include "rpc/transport.h"
 #include "runtime/loop/loop_uv.h"
 #include "runtime/loop/timeout.h"
@@ -38,8 +38,6 @@
 #include "runtime/secrets/secret.h"
 #include "runtime/system/rlimits.h"
 #include "security/login.h"
-#include "ufs/driver.h"
-#include "ufs/ufs_threads.h"
 
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
@@ -73,7 +71,7 @@ struct process {
 	const struct role_env *env;
 	struct loop *loop, *ufs_loop;
 	struct workpool *ufs_thread; /* runs ufs_loop */
-	struct workpool *checkpoint_pool, *arena_pool;
+	struct workpool *ufs_pool, *checkpoint_pool, *arena_pool;
 	struct task ufs_task, ufs_stop;
 	struct workpool *key_pool; /* reads the key files */
 	struct task reload;
@@ -105,19 +103,6 @@ struct process {
 	uint64_t finish_until_ms;
 	int status;
 };
-
-static struct ufs_threads ufs_threads; /* belongs to ufs_loop */
-
-static int open_storage(struct ufs **out, const struct ufs_env *env,
-			const char *uri, struct err *err)
-{
-	struct ufs_env own = *env;
-
-	if (ufs_driver_for(uri) == &ufs_local)
-		own.pool = ufs_threads_for(&ufs_threads,
-					   crc64nvme(0, uri, strlen(uri)));
-	return ufs_open(out, &own, uri, err);
-}
 
 static uint64_t wall_ms(void *owner ATTR_UNUSED)
 {
@@ -432,7 +417,7 @@ static int open_loops(struct process *p, struct err *err)
 	if (!rv)
 		rv = workpool_new(&p->key_pool, "keys", 1);
 	if (!rv)
-		rv = ufs_threads_open(&ufs_threads);
+		rv = storage_threads_start(&p->ufs_pool);
 	if (!rv)
 		rv = workpool_new(&p->ufs_thread, "ufs-loop", 1);
 	if (rv)
@@ -705,8 +690,8 @@ static void start(struct process *p)
 	struct master_options o = {
 		.loop = p->loop,
 		.storage = { .ufs_loop = p->ufs_loop,
-			     .pool = ufs_threads.common,
-			     .open = open_storage,
+			     .pool = p->ufs_pool,
+			     .open = storage_threads_open,
 			     .own = p->own },
 		.pool = p->checkpoint_pool,
 		.io = raft_disk_io(p->disk),
@@ -779,7 +764,7 @@ static void close_all(struct process *p)
 	audit_close(p->audit, AUDIT_MS);
 	loop_post(p->ufs_loop, &p->ufs_stop, on_ufs_stop);
 	workpool_close(p->ufs_thread);
-	ufs_threads_close(&ufs_threads);
+	storage_threads_stop();
 	workpool_close(p->checkpoint_pool);
 	workpool_close(p->arena_pool);
 	workpool_close(p->key_pool);
