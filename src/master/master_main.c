@@ -24,6 +24,7 @@
 #include "master/journal/restore.h"
 #include "master/leftovers/leftovers.h"
 #include "master/master.h"
+#include "master/metadata/storage_threads.h"
 #include "rpc/transport.h"
 #include "runtime/loop/loop_uv.h"
 #include "runtime/loop/timeout.h"
@@ -46,7 +47,6 @@
 #define ARENA_MOST  (UINT64_C(4) << 40)
 #define ARENA_LEAST (UINT64_C(512) << 20)
 #define LISTEN_MAX  16
-#define UFS_THREADS 8
 #define AUDIT_MS    2000 /* for its last lines */
 /* With others; then it is ready without a leader. */
 #define READY_MS timeout_scaled(3000)
@@ -417,7 +417,7 @@ static int open_loops(struct process *p, struct err *err)
 	if (!rv)
 		rv = workpool_new(&p->key_pool, "keys", 1);
 	if (!rv)
-		rv = workpool_new(&p->ufs_pool, "ufs", UFS_THREADS);
+		rv = storage_threads_start(&p->ufs_pool);
 	if (!rv)
 		rv = workpool_new(&p->ufs_thread, "ufs-loop", 1);
 	if (rv)
@@ -691,7 +691,7 @@ static void start(struct process *p)
 		.loop = p->loop,
 		.storage = { .ufs_loop = p->ufs_loop,
 			     .pool = p->ufs_pool,
-			     .open = ufs_open,
+			     .open = storage_threads_open,
 			     .own = p->own },
 		.pool = p->checkpoint_pool,
 		.io = raft_disk_io(p->disk),
@@ -765,7 +765,7 @@ static void close_all(struct process *p)
 	audit_close(p->audit, AUDIT_MS);
 	loop_post(p->ufs_loop, &p->ufs_stop, on_ufs_stop);
 	workpool_close(p->ufs_thread);
-	workpool_close(p->ufs_pool);
+	storage_threads_stop();
 	workpool_close(p->checkpoint_pool);
 	workpool_close(p->arena_pool);
 	workpool_close(p->key_pool);
