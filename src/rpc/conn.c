@@ -64,6 +64,49 @@ void conn_send_bare(struct conn *c, enum frame_kind kind, uint32_t id)
 	conn_finish(c, o);
 }
 
+/* ---- slots for long calls ---- */
+
+static struct out *conn_begin_slots(struct conn *c, enum frame_kind kind,
+				    uint32_t id)
+{
+	msgpack_packer body;
+	struct out *o = conn_begin(c, kind, id, FRAME_PING_SLOTS, &body);
+
+	msgpack_pack_nil(&body);
+	return o;
+}
+
+void conn_request_slots(struct conn *c)
+{
+	if (c->slots_requested || !c->peer.local)
+		return;
+	c->slots_requested = true;
+	conn_finish(c, conn_begin_slots(c, FRAME_PING, 0));
+}
+
+static void conn_on_slots_sent(void *fd)
+{
+	close((int)(intptr_t)fd);
+}
+
+static void conn_answer_ping(struct conn *c, const struct envelope *ping)
+{
+	struct out *o;
+	int fd;
+
+	metric_add_for(METRIC_calls_served, "ping", 1);
+	if (ping->number != FRAME_PING_SLOTS || !c->trusted || c->tls ||
+	    c->slots || !(c->slots = call_slots_create(&fd))) {
+		conn_send_bare(c, FRAME_PONG, ping->id);
+		return;
+	}
+	o = conn_begin_slots(c, FRAME_PONG, ping->id);
+	o->write.pass_fd = fd;
+	o->sent = conn_on_slots_sent;
+	o->owner = (void *)(intptr_t)fd;
+	conn_finish(c, o);
+}
+
 /* ---- the end ---- */
 
 static void close_with(struct conn *c, int code)
@@ -147,6 +190,8 @@ void conn_release(struct conn *c)
 		credential_peer_free(c->verified);
 	c->verified = NULL;
 	c->peer.principal = NULL;
+	call_slots_free(c->slots);
+	c->slots = NULL;
 }
 
 /* ---- in ---- */
@@ -162,10 +207,11 @@ static void dispatch(struct conn *c, struct frame *f)
 			err_set(&err, rv, "unexpected frame type %u",
 				f->e.kind);
 	} else if (f->e.kind == FRAME_PING) {
-		metric_add_for(METRIC_calls_served, "ping", 1);
-		conn_send_bare(c, FRAME_PONG, f->e.id);
+		conn_answer_ping(c, &f->e);
 	} else if (f->e.kind != FRAME_PONG) {
 		rv = c->ops->frame(c->owner, f, &err);
+	} else if (f->fd >= 0 && c->slots_requested && !c->slots) {
+		c->slots = call_slots_attach(c->loop, f->fd);
 	}
 	if (f->fd >= 0)
 		close(f->fd);
@@ -178,14 +224,19 @@ static size_t header_max(const struct conn *c)
 	return c->phase == CONN_READY ? FRAME_HEADER_MAX : HELLO_FRAME_MAX;
 }
 
-/* The descriptor that belongs to a frame which says that it has one. */
+/* The descriptor that belongs to a frame which says that it has one.  A process
+ * that has run out of descriptors can do without slots. */
 static bool take_fd(struct conn *c, struct frame *f)
 {
+	const bool has_slots =
+		f->e.kind == FRAME_PONG && f->e.number == FRAME_PING_SLOTS;
+
 	f->fd = -1;
-	if (f->e.kind != FRAME_REPLY || !(f->e.extra & FRAME_HAS_FD))
+	if (!has_slots &&
+	    (f->e.kind != FRAME_REPLY || !(f->e.extra & FRAME_HAS_FD)))
 		return true;
 	if (c->n_fds == 0)
-		return false;
+		return has_slots;
 	f->fd = c->fds[0];
 	memmove(c->fds, c->fds + 1, --c->n_fds * sizeof(c->fds[0]));
 	return true;

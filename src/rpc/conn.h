@@ -7,6 +7,7 @@
 #pragma once
 
 #include "rpc/auth.h"
+#include "rpc/call_slots.h"
 #include "rpc/out.h"
 #include "rpc/transport.h"
 #include "runtime/loop/timeout.h"
@@ -111,6 +112,9 @@ struct conn {
 	int fds[CONN_FDS];
 	unsigned n_fds;
 
+	struct call_slots *slots; /* or NULL */
+	bool slots_requested;
+
 	/* Both hellos, as they travelled, until they are proved. */
 	uint8_t hello[2][CONN_HELLO_MAX];
 	size_t hello_len[2];
@@ -123,7 +127,8 @@ void conn_init(struct conn *c, struct loop *loop, struct connection *connection,
 	       const struct rpc_identity *me, struct out_pool *pool,
 	       const struct conn_ops *ops, void *owner);
 
-/* Frees the peer's principal.  Call it in closed() or later. */
+/* Frees the peer's principal and the slots.  Call it in closed() or later, when
+ * no call is being served. */
 void conn_release(struct conn *c);
 
 /* Takes a finished frame; it is given back when it has gone, or is dropped if
@@ -145,6 +150,8 @@ void conn_resume(struct conn *c);
 
 /* A call with so many bytes of file data is being sent or has been received. */
 void conn_note_bulk(struct conn *c, size_t bytes);
+/* Asks a server on this host for `slots`, unless that was done before. */
+void conn_request_slots(struct conn *c);
 /* Inside frame(): returns the memory that holds a long call, for the caller to
  * free.  Returns NULL if the caller must copy the call instead. */
 void *conn_take_call(struct conn *c) MUST_CHECK;

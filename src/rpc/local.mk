@@ -5,6 +5,7 @@ librpc_a_SOURCES = \
 	%D%/auth.h \
 	%D%/borrowed.c %D%/borrowed.h \
 	%D%/bundle.c %D%/bundle.h \
+	%D%/call_slots.c %D%/call_slots.h \
 	%D%/client.c %D%/client.h \
 	%D%/client_keepalive.c %D%/client_private.h \
 	%D%/conn.c %D%/conn.h \

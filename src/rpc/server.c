@@ -131,7 +131,8 @@ static struct rpc_call *call_new(struct rpc_session *s)
 static void keep_body(struct rpc_call *call, const struct envelope *e)
 {
 	call->memory = conn_take_call(&call->session->conn);
-	if (call->memory)
+	if (call->memory ||
+	    call_slots_contain(call->session->conn.slots, e->body))
 		call->body = e->body;
 	else if (e->body_len > sizeof(call->small))
 		call->body = call->memory = mem_copy(e->body, e->body_len);
@@ -192,6 +193,8 @@ void call_done(struct rpc_call *call)
 	list_remove(&call->link);
 	loop_timer_stop(&call->timer);
 	free(call->memory);
+	if (call_slots_contain(s->conn.slots, call->body))
+		call_slots_release(s->conn.slots, call->body);
 	msgpack_zone_clear(&call->zone);
 	s->bytes -= call->body_len - call->bulk;
 	server->bulk -= call->bulk;
@@ -321,6 +324,16 @@ static int on_bundle(struct rpc_session *s, const struct frame *f,
 	return rv;
 }
 
+static int on_slot(struct rpc_session *s, const struct frame *f,
+		   struct err *err)
+{
+	struct frame call = { .fd = -1 };
+	const int rv = call_slots_find(s->conn.slots, &f->e, &call.e);
+
+	return rv ? err_set(err, rv, "no call is in that slot")
+		  : on_call(s, &call, err);
+}
+
 static void on_cancel_frame(struct rpc_session *s, uint32_t id)
 {
 	struct rpc_call *call;
@@ -415,6 +428,8 @@ static int on_frame(void *owner, struct frame *f, struct err *err)
 	switch (f->e.kind) {
 	case FRAME_CALL:
 		return on_call(s, f, err);
+	case FRAME_SLOT:
+		return on_slot(s, f, err);
 	case FRAME_BUNDLE:
 		return on_bundle(s, f, err);
 	case FRAME_CANCEL:

@@ -69,7 +69,7 @@ struct rpc_call {
 	const struct rpc_method *method; /* NULL for an unknown call */
 	uint32_t id;
 	msgpack_zone zone;
-	const void *body; /* in `memory`, or in `small` if that is NULL */
+	const void *body; /* in `memory`, in `small`, or in a slot */
 	void *memory;
 	size_t body_len;
 	size_t bulk; /* of these, what counts for the server, not the session */

@@ -3,10 +3,12 @@ and memory.  The storage is a directory."""
 
 import mmap
 import os
+import re
 import time
 
+from acached import wait_for
 from fileio import MIB, get
-from two_mountpoints import fuse_pid
+from two_mountpoints import Two, fuse_pid
 
 
 def test_a_change_is_one_call_without_a_lookup_first(clusters):
@@ -58,6 +60,24 @@ def test_a_write_of_1_mib_is_one_fuse_request(two):
         for _ in range(32):
             f.write(pages)
     assert two.count("upcalls_total") - before <= 32 + 12
+
+
+def test_a_local_worker_gets_writes_through_shared_memory(two: Two) -> None:
+    node = two.nodes[0]
+
+    def shared_kib() -> int:
+        with open("/proc/%d/smaps" % fuse_pid(node)) as f:
+            return sum(map(int, re.findall(
+                r"memfd:acached-calls.*?Rss: *(\d+)", f.read(), re.S)))
+
+    data, seen = os.urandom(MIB + 1), []
+    with open(two.a("f"), "wb", buffering=0) as f:
+        for _ in range(16):
+            f.write(data)
+            seen.append(shared_kib())
+    assert max(seen) >= 512
+    assert get(two.b("f")) == data * 16
+    wait_for("idle slots are emptied", lambda: shared_kib() <= 128)
 
 
 def test_many_open_files_take_little_memory(two, opened):

@@ -13,6 +13,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/resource.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -63,6 +64,7 @@ static struct fixture {
 	struct rpc_call *slow;
 	struct rpc_call *kept[CALLS_MAX + FRAME_BUNDLE_MAX];
 	int n_kept, descriptors, written;
+	bool keeps_writes;
 	struct served *_Atomic parked;
 	atomic_int away, released, held;
 	atomic_bool let_go;
@@ -188,6 +190,11 @@ static void serve_write(void *role ATTR_UNUSED, struct rpc_call *call,
 
 	assert_int_equal(req->first, ++f.written);
 	assert_true(memcmp(data.ptr, f.content + req->first, data.len) == 0);
+	if (f.keeps_writes) {
+		rpc_call_is_bulk(call, data.len);
+		f.kept[f.n_kept++] = call;
+		return;
+	}
 	if (f.written <= 12 || f.written % 6 == 0)
 		rpc_call_is_bulk(call, data.len);
 	else /* The connection is recalled, often within a frame. */
@@ -674,6 +681,125 @@ static void other_loops_carry_written_data(void **state ATTR_UNUSED)
 	write_borrowed(25, MIB / 2); /* Unsent when the client is closed. */
 }
 
+/* ---- slots ---- */
+
+enum { SLOTS = 48, SLOT_CALL = 128 << 10 };
+
+/* The server keeps these calls.  The caller cancels them, and reuses its
+ * memory. */
+static void write_and_cancel(int n)
+{
+	struct writing *w;
+
+	f.keeps_writes = true;
+	for (int i = 1; i <= n; i++) {
+		w = write_borrowed(f.written + i, SLOT_CALL);
+		rpc_cancel(&w->pending);
+		memset(w->encoded.data, 0, w->encoded.size);
+	}
+	rpc_pair_run(&f.pair, &f.n_kept, f.n_kept + n);
+}
+
+/* Checks and answers the kept calls.  Returns how many were in slots. */
+static int answer_writes(void)
+{
+	int in_slots = 0;
+
+	for (int number = f.written; f.n_kept; number--) {
+		struct rpc_call *call = f.kept[--f.n_kept];
+		const struct draft_write_request *req = (void *)call->request;
+		const void *data = req->edits.at[0].bytes.ptr;
+
+		assert_true(memcmp(data, f.content + number, SLOT_CALL) == 0);
+		in_slots += call_slots_contain(call->session->conn.slots, data);
+		rpc_reply(call, &(struct draft_write_reply){ 0 });
+	}
+	return in_slots;
+}
+
+static void request_slots(void)
+{
+	write_borrowed(1, SLOT_CALL);
+	wait_for_all();
+}
+
+static void a_call_keeps_its_slot_until_it_is_answered(void **s ATTR_UNUSED)
+{
+	start(1);
+	request_slots();
+	write_and_cancel(SLOTS + 2);
+	assert_int_equal(answer_writes(), SLOTS);
+	write_and_cancel(3);
+	for (int i = 0; i < 3; i++) { /* Idle slots are emptied. */
+		skipped_ms += 1000;
+		rpc_pair_settle(&f.pair);
+	}
+	write_and_cancel(3);
+	rpc_client_close(f.pair.client);
+	f.pair.client = NULL;
+	rpc_pair_settle(&f.pair);
+	assert_int_equal(answer_writes(), 6);
+}
+
+static void an_untrusted_client_gets_no_slots(void **state ATTR_UNUSED)
+{
+	start(1);
+	list_entry(f.pair.server->sessions.next, struct rpc_session, link)
+		->conn.trusted = false;
+	request_slots();
+	write_and_cancel(2);
+	assert_int_equal(answer_writes(), 0);
+}
+
+static void a_limit_on_file_sizes_leaves_the_socket(void **state ATTR_UNUSED)
+{
+	struct rlimit old;
+
+	start(1);
+	assert_int_equal(getrlimit(RLIMIT_FSIZE, &old), 0);
+	assert_int_equal(
+		setrlimit(RLIMIT_FSIZE, &(struct rlimit){ MIB, old.rlim_max }),
+		0);
+	request_slots();
+	assert_int_equal(setrlimit(RLIMIT_FSIZE, &old), 0);
+	write_and_cancel(2);
+	assert_int_equal(answer_writes(), 0);
+}
+
+static void a_position_must_name_a_call_in_a_slot(void **state ATTR_UNUSED)
+{
+	static const uint8_t header[] = { 0x95, FRAME_CALL, 1, 2, 0, 0x90 };
+	static const struct envelope wrong[] = {
+		{ .id = 1, .number = 6 },
+		{ .id = SLOTS, .number = 6 },
+		{ .number = 5 },
+		{ .number = MIB + 1 },
+		{ .number = 6, .extra = MIB - 5 },
+		{ .number = 6, .extra = UINT64_MAX },
+	};
+	struct call_slots *server, *client;
+	struct envelope position, call;
+	char *slot;
+	int fd;
+
+	server = call_slots_create(&fd);
+	client = call_slots_attach(f.pair.client_loop, fd);
+	assert_int_equal(ftruncate(fd, 0), -1);
+	close(fd);
+	assert_null(call_slots_attach(f.pair.client_loop, f.file));
+	assert_null(call_slots_take(client, 1, MIB, &position));
+	slot = call_slots_take(client, 0, sizeof(header), &position);
+	memcpy(slot, header, sizeof(header));
+	assert_int_equal(call_slots_find(server, &position, &call), 0);
+	assert_true(call_slots_find(NULL, &position, &call) < 0);
+	for (size_t i = 0; i < ARRAY_SIZE(wrong); i++)
+		assert_true(call_slots_find(server, &wrong[i], &call) < 0);
+	slot[1] = FRAME_SLOT;
+	assert_true(call_slots_find(server, &position, &call) < 0);
+	call_slots_free(client);
+	call_slots_free(server);
+}
+
 /* Each write begins like a long frame, so all but the first are its content. */
 static void the_server_sees_a_slow_frame_arrive(void **state ATTR_UNUSED)
 {
@@ -733,6 +859,12 @@ TEST_MAIN(ON_ALL(reads_of_one_loop_iteration_are_one_frame),
 	  PAIR_TEST(a_full_session_is_read_no_further, PAIR_TLS, "(tls)"),
 	  PAIR_TEST(another_loop_passes_descriptors, PAIR_UNIX, "(unix)"),
 	  REAL(other_loops_carry_written_data),
+	  PAIR_TEST(a_call_keeps_its_slot_until_it_is_answered, PAIR_UNIX,
+		    "(unix)"),
+	  PAIR_TEST(an_untrusted_client_gets_no_slots, PAIR_UNIX, "(unix)"),
+	  PAIR_TEST(a_limit_on_file_sizes_leaves_the_socket, PAIR_UNIX,
+		    "(unix)"),
+	  SIMULATED(a_position_must_name_a_call_in_a_slot),
 	  PAIR_TEST(the_server_sees_a_slow_frame_arrive, PAIR_TLS, "(tls)"),
 	  REAL(loops_send_every_byte_in_its_place),
 	  REAL(loops_work_in_parallel), REAL(no_offer_is_sent_after_a_close),
