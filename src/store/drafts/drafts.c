@@ -19,6 +19,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/threads/workpool_growing.h"
 #include "store/drafts/draft_table.h"
 
 #define LOG_MODULE "store"
@@ -482,10 +483,13 @@ static ssize_t job_work(struct task *t)
 		  : 0;
 }
 
+/* Idle threads take turns, so a lone writer is cheapest with few of them. */
 static struct workpool *pool_of(struct dir *d)
 {
-	if (!d->drafting && workpool_new(&d->drafting, "draft",
-					 d->store->threads ? THREADS : 0))
+	const unsigned threads = d->store->threads ? THREADS : 0;
+
+	if (!d->drafting &&
+	    workpool_new_growing(&d->drafting, "draft", threads > 0, threads))
 		return d->pool;
 	return d->drafting;
 }

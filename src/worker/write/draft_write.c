@@ -6,8 +6,9 @@
  * Calls for one draft run one at a time.  The first call creates the draft in
  * the store.  If the store lacks the draft's base (the content that it starts
  * from), the base is read and filled in range by range.  Then the edits are
- * written directly from the request.  `draft_copy` creates a draft in the same
- * way, without edits, and then syncs it.
+ * written directly from the request, in one batch with those of the next queued
+ * calls.  `draft_copy` creates a draft in the same way, without edits, and then
+ * syncs it.
  *
  * Failures:
  *	the base    the error is the reply, and the draft is discarded
@@ -20,6 +21,7 @@
  *	            end, for the retry, unless the writer closes the draft.
  */
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -51,6 +53,8 @@
 #define HOLE_BYTES ((size_t)1 << 20)
 
 #define EDITS_MAX 65536 /* per call */
+/* Half of a writer's calls in flight, so that it can send more meanwhile. */
+#define BATCH_CALLS 3
 
 /* One call that changes a draft. */
 struct draft_change {
@@ -75,6 +79,7 @@ struct draft_change {
 	struct store_draft_start start;
 	struct store_draft_req req;
 	struct store_edit *edits;
+	unsigned followers; /* the next calls, whose edits are in `req` too */
 	struct draft_base *base; /* while the base is being read */
 	struct read_buffer buf;
 	struct store_edit fills[FETCH_UNIT / HOLE_BYTES];
@@ -502,21 +507,23 @@ static void on_base(struct draft_base *base, int code, const struct err *err)
 
 /* ---- the store ---- */
 
-static void change_write(struct draft_change *c)
+static void change_add_edits(struct draft_change *c,
+			     const struct draft_write_request *req)
 {
 	static const enum store_edit_kind kinds[] = {
 		[EDIT_WRITE] = STORE_WRITE,
 		[EDIT_RESIZE] = STORE_RESIZE,
 		[EDIT_ZERO] = STORE_ZERO,
 	};
-	const size_t n = c->write ? c->write->edits.n : 0;
+	const size_t n = req->edits.n;
 	const struct edit *e;
 	size_t i;
 
-	c->edits = mem_resize(c->edits, n + 1, sizeof(*c->edits));
+	c->edits =
+		mem_resize(c->edits, c->req.n_edits + n + 1, sizeof(*c->edits));
 	for (i = 0; i < n; i++) {
-		e = &c->write->edits.at[i];
-		c->edits[i] = (struct store_edit){
+		e = &req->edits.at[i];
+		c->edits[c->req.n_edits++] = (struct store_edit){
 			.kind = kinds[e->kind],
 			.offset = e->offset,
 			.len = e->kind == EDIT_WRITE ? e->bytes.len : e->len,
@@ -524,9 +531,42 @@ static void change_write(struct draft_change *c)
 		};
 	}
 	c->req.edits = c->edits;
-	c->req.n_edits = n;
+}
+
+/* Adds the queued calls that simply continue this one. */
+static void change_batch(struct draft_change *c)
+{
+	const struct draft_change *next = c;
+
+	while (c->followers + 1 < BATCH_CALLS &&
+	       next->link.next != &c->draft->calls) {
+		next = list_entry(next->link.next, struct draft_change, link);
+		if (!next->write || next->write->seal || next->cancelled ||
+		    next->write->ino != c->write->ino ||
+		    next->write->first != c->req.first + c->req.n_edits)
+			return;
+		change_add_edits(c, next->write);
+		c->followers++;
+	}
+}
+
+/* Only a single call may wait for space, spill or fail. */
+static void change_unbatch(struct draft_change *c)
+{
+	c->req.n_edits = c->write->edits.n;
+	c->followers = 0;
+}
+
+static void change_write(struct draft_change *c)
+{
+	assert(!c->followers);
+	c->req.n_edits = 0;
+	if (c->write)
+		change_add_edits(c, c->write);
 	c->req.first = c->write ? c->write->first : 1;
 	c->req.sync = !c->write || c->write->seal;
+	if (!c->req.sync && !c->preparing)
+		change_batch(c);
 	change_store(c);
 }
 
@@ -694,6 +734,11 @@ static void on_over_share(struct task *t)
 		why->stalled && why->stuck_ms >= SPACE_LEAST_MS &&
 		c->draft->drafts->n_awaiting_space > STALLED_WAITING;
 
+	if (c->followers) {
+		change_unbatch(c);
+		change_store(c);
+		return;
+	}
 	err_set(&c->req.err, -ENOSPC,
 		why->never_fits
 			? "the file is larger than one mount's share of the "
@@ -725,6 +770,13 @@ static void on_stored(struct store_draft_req *req, int code)
 	struct draft_change *c = container_of(req, struct draft_change, req);
 
 	draft_shares_written(c->draft->drafts, c->admitted);
+	if (code && c->followers) {
+		change_unbatch(c);
+		if (code == -ENOSPC) {
+			change_store(c);
+			return;
+		}
+	}
 	if (code == -ENOSPC && !req->never_fits) {
 		change_await_space(c, note_store_full(c->draft->drafts));
 		return;
@@ -762,6 +814,15 @@ static void change_reply(struct draft_change *c)
 	else
 		rpc_reply(c->call, &(struct draft_copy_reply){ c->req.length });
 	list_remove(&c->link);
+	for (; c->followers; c->followers--) {
+		struct draft_change *next = list_entry(
+			list_pop_front(&d->calls), struct draft_change, link);
+
+		assert(!c->code);
+		rpc_reply(next->call, &written);
+		free(next);
+		env_release(drafts->env);
+	}
 	free(c->edits);
 	free(c);
 	d->busy = false;

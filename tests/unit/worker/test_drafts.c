@@ -60,6 +60,37 @@ static void edits_are_applied_once_and_without_a_gap(void **state ATTR_UNUSED)
 	assert_int_equal(state_of(0, 1).sealed, 0);
 }
 
+static void queued_calls_are_written_together(void **state ATTR_UNUSED)
+{
+	static const struct {
+		uint64_t first, mark; /* The mark is 0 after a gap. */
+		bool seal;
+	} calls[] = {
+		{ 1, 1, false }, { 2, 4, false }, { 3, 4, false },
+		{ 4, 4, false }, { 5, 5, false }, { 5, 6, false },
+		{ 6, 6, false }, { 8, 0, false }, { 7, 7, false },
+		{ 8, 8, true },  { 9, 9, false },
+	};
+	struct draft_write_request req = { .draft = 1 };
+	struct draft_test_call a[ARRAY_SIZE(calls)];
+
+	put_file(1, 900);
+	for (size_t i = 0; i < ARRAY_SIZE(calls); i++) {
+		req.first = calls[i].first;
+		req.seal = calls[i].seal;
+		write_part_begin(&a[i], 0, req, 1, (req.first - 1) * 100, 100);
+	}
+	run(100);
+	for (size_t i = 0; i < ARRAY_SIZE(calls); i++) {
+		assert_int_equal(a[i].code, calls[i].mark ? 0 : -ENODATA);
+		assert_int_equal(a[i].numbers[0], calls[i].mark);
+	}
+	node_restart(0);
+	for (uint64_t mark = 1; mark <= 9; mark++)
+		assert_int_equal(read_draft(0, 1, mark, 1, 0, MIB), mark * 100);
+	assert_int_equal(state_of(0, 1).sealed, 8);
+}
+
 static void invalid_edits_are_refused(void **state ATTR_UNUSED)
 {
 	struct edit edit = { EDIT_RESIZE, FILE_BYTES_MAX + 1, 0, { 0 } };
@@ -297,6 +328,7 @@ static void another_clusters_drafts_are_set_aside(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(the_content_after_each_edit_can_be_read),
 	  TEST_WITH(edits_are_applied_once_and_without_a_gap),
+	  TEST_WITH(queued_calls_are_written_together),
 	  TEST_WITH(invalid_edits_are_refused),
 	  TEST_WITH(edits_are_listed_without_their_bytes),
 	  TEST_WITH(a_draft_is_open_until_it_is_closed_or_silent),

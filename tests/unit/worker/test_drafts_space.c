@@ -42,6 +42,25 @@ static void a_writer_waits_until_persisting_frees_space(void **s ATTR_UNUSED)
 	assert_int_equal(in_store(1), 0);
 }
 
+static void a_call_that_fits_does_not_wait_for_the_next(void **s ATTR_UNUSED)
+{
+	struct draft_write_request req = { .draft = 4 };
+	struct draft_test_call a[3];
+
+	fill_with_drafts();
+	for (size_t i = 0; i < 3; i++) {
+		req.first = i + 1;
+		write_part_begin(&a[i], 0, req, 4, i, i < 2 ? 1 : WRITE_BYTES);
+	}
+	run(100);
+	assert_int_equal(a[1].numbers[0], 2);
+	assert_int_equal(a[2].calls, 0);
+	persist(0, 1);
+	run(500);
+	assert_int_equal(a[2].numbers[0], 3);
+	assert_int_equal(read_draft(0, 4, 3, 4, 0, MIB), WRITE_BYTES + 2);
+}
+
 static void on_unreachable(void *owner, bool unreachable)
 {
 	*(bool *)owner |= unreachable;
@@ -163,6 +182,7 @@ static void a_draft_moves_to_a_larger_directory(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_writer_waits_until_persisting_frees_space),
+	  TEST_WITH(a_call_that_fits_does_not_wait_for_the_next),
 	  TEST_WITH(writes_that_wait_hold_up_no_other_call),
 	  TEST_WITH(a_writer_is_refused_when_persisting_stalls),
 	  TEST_WITH(a_write_that_can_never_fit_fails_at_once),
