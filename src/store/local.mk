@@ -22,6 +22,7 @@ libstore_a_SOURCES += %D%/dirs/index.c %D%/dirs/index.h
 libstore_a_SOURCES += %D%/dirs/sparse.c %D%/dirs/sparse.h
 libstore_a_SOURCES += %D%/drafts/draft_load.c
 libstore_a_SOURCES += %D%/drafts/draft_log.c %D%/drafts/draft_log.h
+libstore_a_SOURCES += %D%/drafts/draft_pages.c %D%/drafts/draft_pages.h
 libstore_a_SOURCES += %D%/drafts/draft_read.c
 libstore_a_SOURCES += %D%/drafts/draft_table.c %D%/drafts/draft_table.h
 libstore_a_SOURCES += %D%/drafts/draft_to_cache.c

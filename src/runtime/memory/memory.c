@@ -69,6 +69,62 @@ uint64_t memory_for_pages(const char *root, int pid, uint32_t *group)
 	return b.limit < total ? b.limit : total;
 }
 
+/* The kernel begins to reclaim before a limit is reached. */
+static uint64_t unused_below(uint64_t limit, uint64_t used)
+{
+	return excess(limit - limit / 16, used);
+}
+
+/* Reads the file `name` in the directory of `path`. */
+static uint64_t bytes_beside(const char *path, const char *name)
+{
+	char *other = mem_printf("%.*s/%s", (int)(strrchr(path, '/') - path),
+				 path, name);
+	const uint64_t bytes = bytes_in(other);
+
+	free(other);
+	return bytes;
+}
+
+static uint64_t unused_in_group(uint64_t limit, const char *usage)
+{
+	return limit == UINT64_MAX ? limit
+				   : unused_below(limit, bytes_in(usage));
+}
+
+static uint64_t unused_in_v1(const char *usage)
+{
+	return unused_in_group(bytes_beside(usage, "memory.limit_in_bytes"),
+			       usage);
+}
+
+static uint64_t unused_in_v2(const char *usage)
+{
+	return unused_in_group(least(bytes_beside(usage, "memory.max"),
+				     bytes_beside(usage, "memory.high")),
+			       usage);
+}
+
+uint64_t memory_unused(const char *root)
+{
+	char *path = mem_printf("%s/proc/meminfo", root);
+	const uint64_t total = number_in(path, "MemTotal:", 1024);
+	const uint64_t idle = number_in(path, "MemFree:", 1024);
+	uint64_t unused = 0;
+
+	free(path);
+	if (total != UINT64_MAX && idle <= total)
+		unused = unused_below(total, total - idle);
+	if (unused)
+		unused = least(unused, cgroup_limit(root, "", "memory.current",
+						    unused_in_v2));
+	if (unused)
+		unused = least(unused, cgroup_limit(root, "memory",
+						    "memory.usage_in_bytes",
+						    unused_in_v1));
+	return unused;
+}
+
 struct memory_resident memory_resident(void)
 {
 	const uint64_t anon = number_in("/proc/self/status", "RssAnon:", 1024);

@@ -28,6 +28,10 @@ struct memory_resident memory_resident(void);
  * or its cgroup is not visible. */
 uint64_t memory_for_pages(const char *root, int pid, uint32_t *group);
 
+/* The bytes that this process can fill before the kernel reclaims any pages,
+ * on the machine or in its cgroups.  0 if that is not known. */
+uint64_t memory_unused(const char *root);
+
 /* The least value of memory.limit, and what "auto" comes to with 8 to 32 GiB.
  * At its most, it lets reads and uploads each fill 100 Gbit/s. */
 #define MEMORY_LEAST     (UINT64_C(64) << 20)

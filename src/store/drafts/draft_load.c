@@ -448,6 +448,7 @@ static void load_dir(struct dir *d)
 		snprintf(folder->name + strlen(FOLDER) + 2 * i, 3, "%02x",
 			 s->cluster[i]);
 	mutex_init(&folder->sync_mutex);
+	mutex_init(&folder->pages.mutex);
 	list_push_back(&s->drafts->folders, &folder->link);
 	mutex_lock(&s->mutex);
 	if (d->folder)
@@ -511,6 +512,7 @@ void draft_tables_close(struct store *s)
 	while ((l = list_pop_front(&all->folders))) {
 		folder = list_entry(l, struct draft_folder, link);
 		mutex_close(&folder->sync_mutex);
+		mutex_close(&folder->pages.mutex);
 		free(folder);
 	}
 	free(all);

@@ -6,8 +6,8 @@
  * see pieces.h), evicts cached files to free space, and writes the record with
  * its data.  The kernel's write-back to the disk is started as data arrives, so
  * that a later sync has little left to do.  The pages of a large file are
- * dropped once they are on the disk.  O_DIRECT would need no pages, but would
- * leave the disk idle between appends.
+ * dropped once they are on the disk, unless draft_pages.h keeps them.  O_DIRECT
+ * would need no pages, but would leave the disk idle between appends.
  *
  * Failures:
  * - No free space: nothing is written.
@@ -26,14 +26,17 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
+#include "base/amount.h"
 #include "base/crc32c.h"
+#include "base/time_ns.h"
 #include "store/dirs/file_io.h"
 
 #define FLUSH_BYTES (UINT64_C(4) << 20)
-/* Only this much of a sequentially written file stays in the page cache.  The
- * rest would evict data that jobs read. */
+/* This much of a sequentially written file always stays in the page cache.  The
+ * rest could evict data that jobs read. */
 #define CACHED_BYTES (UINT64_C(8) << 20)
 /* An append waits for the write-back of all but the last so many bytes. */
 #define IN_FLIGHT_BYTES (UINT64_C(8) << 20)
@@ -490,14 +493,48 @@ static int wait_for_write_back(int fd, uint64_t from, uint64_t end)
 	return rv == -ENOSYS || sync_file_range(fd, 0, 0, 0) < 0 ? 0 : rv;
 }
 
-/* Waits for the write-back of the data file before `end`, and drops those
- * pages.  The wait consumes a write-back error, which a later sync would
- * therefore not report. */
-static int drop_written_pages(struct append *a, uint64_t end)
+static uint64_t monotonic_ns(void)
+{
+	struct timespec t;
+
+	clock_gettime(CLOCK_MONOTONIC, &t);
+	return (uint64_t)(t.tv_sec * TIME_NS_S + t.tv_nsec);
+}
+
+static void drop_pages(int fd, uint64_t from, uint64_t end)
+{
+	assert(from < end);
+	(void)posix_fadvise(fd, (off_t)from, (off_t)(end - from),
+			    POSIX_FADV_DONTNEED);
+}
+
+void draft_log_drop_kept_pages(struct log_files *f, int fd)
+{
+	if (f->kept)
+		drop_pages(fd, CACHED_BYTES, f->kept);
+	f->kept = 0;
+}
+
+static enum pages_verdict decide_pages(struct draft_folder *folder,
+				       uint64_t bytes, uint64_t since_ns)
+{
+	struct written_range r = { .bytes = bytes, .now_ns = monotonic_ns() };
+
+	r.waited_ns = r.now_ns - since_ns;
+	mutex_lock(&folder->dir->store->mutex);
+	r.draft_bytes = folder->dir->draft_bytes;
+	mutex_unlock(&folder->dir->store->mutex);
+	return draft_pages_decide(&folder->pages, &r);
+}
+
+/* Waits for the write-back of the data file before `end`, and drops or keeps
+ * those pages.  The wait consumes a write-back error, which a later sync would
+ * therefore not report.  The caller began to use the disk at `since_ns`. */
+static int finish_write_back(struct append *a, uint64_t end, uint64_t since_ns)
 {
 	struct log_files *f = &a->next;
-	const uint64_t from =
-		f->dropped > CACHED_BYTES ? f->dropped : CACHED_BYTES;
+	const uint64_t from = most(f->written, CACHED_BYTES);
+	enum pages_verdict verdict;
 	int rv;
 
 	end -= end % DROP_UNIT;
@@ -508,21 +545,28 @@ static int drop_written_pages(struct append *a, uint64_t end)
 		a->files->failed = true;
 		return rv;
 	}
-	(void)posix_fadvise(a->data, (off_t)from, (off_t)(end - from),
-			    POSIX_FADV_DONTNEED);
-	f->dropped = end;
+	verdict = decide_pages(f->folder, end - from, since_ns);
+	if (verdict == PAGES_KEEP)
+		f->kept = end;
+	else
+		drop_pages(a->data, from, end);
+	if (verdict == PAGES_DROP_ALL)
+		draft_log_drop_kept_pages(f, a->data);
+	f->written = end;
 	return 0;
 }
 
 static int write_behind(struct append *a)
 {
+	const uint64_t began_ns = monotonic_ns();
 	struct log_files *f = &a->next;
 
 	start_write_back(a->data, &f->flushed.data, f->end.data);
 	start_write_back(a->log, &f->flushed.log, f->end.log);
 	if (f->flushed.data < IN_FLIGHT_BYTES)
 		return 0;
-	return drop_written_pages(a, f->flushed.data - IN_FLIGHT_BYTES);
+	return finish_write_back(a, f->flushed.data - IN_FLIGHT_BYTES,
+				 began_ns);
 }
 
 /* Appends a RECORD_SYNCED.  A failure is harmless: the next startup merely has
@@ -542,6 +586,7 @@ static void append_synced_record(struct append *a)
 
 static int sync_files(struct append *a)
 {
+	const uint64_t began_ns = monotonic_ns();
 	struct log_files *f = &a->next;
 	const bool has_data = f->end.data > f->synced.data;
 	int rv = 0;
@@ -559,7 +604,7 @@ static int sync_files(struct append *a)
 	    (!f->synced.log || (has_data && !f->synced.data)))
 		rv = sync_names(f->folder);
 	if (!rv && really_syncs(f))
-		rv = drop_written_pages(a, f->end.data);
+		rv = finish_write_back(a, f->end.data, began_ns);
 	if (!rv)
 		append_synced_record(a);
 	return rv;

@@ -27,6 +27,7 @@
 
 #include "store/dirs/held_file.h"
 #include "store/disk.h"
+#include "store/drafts/draft_pages.h"
 #include "store/drafts/pieces.h"
 
 /* The folder that holds one cluster's drafts in one cache directory. */
@@ -39,6 +40,7 @@ struct draft_folder {
 	bool inactive;
 	/* Syncing a new file also makes its directory entry durable. */
 	bool syncs_names;
+	struct draft_pages pages;
 
 	/* Group commit: one fsync of the folder serves all waiting threads. */
 	struct mutex sync_mutex;
@@ -97,7 +99,8 @@ struct log_files {
 	struct log_ends flushed; /* Write-back was started up to here. */
 	/* Bytes before this may have been acknowledged as synced. */
 	struct log_ends acked;
-	uint64_t dropped; /* The data file's pages were dropped up to here. */
+	uint64_t written; /* The data file's write-back has ended up to here. */
+	uint64_t kept;    /* Some of its pages before this await the upload. */
 	uint64_t charged; /* bytes counted against the directory's capacity */
 	uint64_t next;    /* A write at this offset continues checksum `sum`. */
 	/* Both files stay open while they have unsynced edits. */
@@ -128,6 +131,8 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 /* Counts the current size of the files against the directory's capacity,
  * without evicting anything. */
 void draft_log_charge(struct log_files *f);
+/* Drops the pages that were kept for the upload.  `fd` is the data file. */
+void draft_log_drop_kept_pages(struct log_files *f, int fd);
 /* Closes the files that are open between appends. */
 void draft_log_release(struct log_files *f);
 /* Removes whichever of its files still exist. */

@@ -80,15 +80,25 @@ static int log_reader_file(struct log_reader *r, const struct piece *piece)
 	return *fd;
 }
 
-/* A large draft has left the page cache (draft_log.c), and its upload should
- * not bring it back.  Returns false if a buffered read must follow. */
+/* A few reclaimed pages are no reason to read a whole range from the disk. */
+static bool is_mostly_cached(int fd, size_t len, uint64_t at)
+{
+	enum { PROBES = 4 };
+	unsigned found = 0;
+
+	for (size_t i = 0; i < PROBES; i++)
+		found += page_cache_seems_to_have(fd, at + len / PROBES * i, 1);
+	return found >= PROBES / 2;
+}
+
+/* A large draft may have left the page cache (draft_pages.h), and its upload
+ * should not bring it back.  Returns false if a buffered read must follow. */
 static bool read_direct(int fd, void *to, size_t len, uint64_t at)
 {
 	bool whole;
 
 	if (len < DIRECT_BYTES || ((uintptr_t)to | len | at) % DISK_UNIT ||
-	    page_cache_seems_to_have(fd, at, len) ||
-	    fcntl(fd, F_SETFL, O_DIRECT) < 0)
+	    is_mostly_cached(fd, len, at) || fcntl(fd, F_SETFL, O_DIRECT) < 0)
 		return false;
 	whole = preadv(fd, &(struct iovec){ to, len }, 1, (off_t)at) ==
 		(ssize_t)len;

@@ -55,7 +55,8 @@ static bool fits_quota_locked(struct entry *e, const struct store_rules *rules,
 /* Makes the file at `from` the backing file of `e`.  That is refused if a
  * joined draft links to it, because eviction may punch holes in a backing file.
  */
-static int rename_to_backing_file(struct entry *e, const char *from)
+static int rename_to_backing_file(struct log_files *f, struct entry *e,
+				  const char *from)
 {
 	const int dir = e->dir->fd;
 	const int fd = openat(dir, from, O_WRONLY | O_CLOEXEC);
@@ -72,6 +73,7 @@ static int rename_to_backing_file(struct entry *e, const char *from)
 		rv = -EIO;
 	else
 		e->used = entry_disk_bytes(e->size, &st);
+	draft_log_drop_kept_pages(f, fd);
 	close(fd);
 	entry_path(e, to);
 	if (rv || renameat(dir, from, dir, to) == 0)
@@ -127,7 +129,7 @@ void draft_log_to_cache(struct log_files *f, const struct store_draft_req *req,
 	if (in_data_file)
 		(void)unlinkat(d->fd, path, 0);
 	draft_log_path(f, in_data_file, path);
-	taken = taken && rename_to_backing_file(e, path) == 0;
+	taken = taken && rename_to_backing_file(f, e, path) == 0;
 	draft_log_remove(f);
 
 	mutex_lock(&d->store->mutex);

@@ -181,7 +181,30 @@ static void a_container_finds_itself_in_the_hosts_hierarchy(
 	assert_int_equal(memory_limit(f.root), 2 * GIB);
 }
 
-TEST_MAIN(TEST_WITH(the_budget_grows_on_a_large_machine),
+static void unused_memory_is_the_least_of_all_groups(void **state ATTR_UNUSED)
+{
+	assert_int_equal(memory_unused(f.root), 0);
+	write_file("proc/meminfo",
+		   "MemTotal: 67108864 kB\nMemFree: 33554432 kB\n");
+	write_file("proc/self/cgroup", "4:memory:/old\n0::/job/step\n");
+	write_file("sys/fs/cgroup/job/step/memory.max", "max\n");
+	write_file("sys/fs/cgroup/job/step/memory.current", "1073741824\n");
+	assert_int_equal(memory_unused(f.root), 28 * GIB);
+	write_file("sys/fs/cgroup/job/step/memory.high", "17179869184\n");
+	assert_int_equal(memory_unused(f.root), 14 * GIB);
+	write_file("sys/fs/cgroup/job/memory.max", "17179869184\n");
+	assert_int_equal(memory_unused(f.root), 0);
+	write_file("sys/fs/cgroup/job/memory.current", "4294967296\n");
+	assert_int_equal(memory_unused(f.root), 11 * GIB);
+	write_file("sys/fs/cgroup/memory/old/memory.limit_in_bytes",
+		   "17179869184\n");
+	write_file("sys/fs/cgroup/memory/old/memory.usage_in_bytes",
+		   "8589934592\n");
+	assert_int_equal(memory_unused(f.root), 7 * GIB);
+}
+
+TEST_MAIN(TEST_WITH(unused_memory_is_the_least_of_all_groups),
+	  TEST_WITH(the_budget_grows_on_a_large_machine),
 	  TEST_WITH(a_quota_of_version_1_counts),
 	  TEST_WITH(a_container_finds_itself_in_the_hosts_hierarchy),
 	  TEST_WITH(a_quota_may_leave_fewer_cores),

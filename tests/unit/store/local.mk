@@ -116,7 +116,8 @@ check_PROGRAMS += %D%/test_drafts_faults
 %C%_test_drafts_faults_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=openat,--wrap=renameat,--wrap=unlinkat,--wrap=ftruncate \
 	-Wl,--wrap=pwrite,--wrap=fsync,--wrap=fdatasync,--wrap=syncfs \
-	-Wl,--wrap=fstatfs,--wrap=sync_file_range,--wrap=posix_fadvise
+	-Wl,--wrap=fstatfs,--wrap=sync_file_range,--wrap=posix_fadvise \
+	-Wl,--wrap=memory_unused
 check_PROGRAMS += %D%/test_drafts_power
 %C%_test_drafts_power_SOURCES = %D%/test_drafts_power.c $(DRAFT_FIXTURE)
 %C%_test_drafts_power_SOURCES += %D%/powercut.c %D%/powercut.h

@@ -24,6 +24,7 @@
 #include "lib/tempdir.h"
 #include "runtime/loop/loop_uv.h"
 #include "runtime/report/log.h"
+#include "store/drafts/draft_pages.h"
 
 enum { STEPS = 30, SEEDS = 3, POINTS = 40, KILL = -1 };
 
@@ -36,6 +37,7 @@ static atomic_int wait_error;     /* the errno of a wait for write-back, or 0 */
 static atomic_bool forbids_waits; /* as a seccomp filter may */
 /* The ends of the last ranges that were waited for, and dropped. */
 static _Atomic uint64_t waited_to, dropped_to, dropped_bytes;
+static _Atomic uint64_t unused_memory;
 
 static bool fails(void)
 {
@@ -130,6 +132,11 @@ WRAP(int, posix_fadvise, int fd ATTR_UNUSED, off_t at, off_t len, int advice)
 	return 0;
 }
 
+WRAP(uint64_t, memory_unused, const char *root ATTR_UNUSED)
+{
+	return unused_memory;
+}
+
 WRAP(int, fstatfs, int fd ATTR_UNUSED, struct statfs *st)
 {
 	*st = (struct statfs){ 0 };
@@ -156,7 +163,7 @@ static void start(void)
 	store_start();
 	calls = file_syncs = folder_syncs = 0;
 	sync_failed = false;
-	waited_to = dropped_to = dropped_bytes = 0;
+	waited_to = dropped_to = dropped_bytes = unused_memory = 0;
 	wait_error = 0;
 	forbids_waits = false;
 }
@@ -332,6 +339,60 @@ static void a_large_draft_leaves_the_page_cache(void **state ATTR_UNUSED)
 	end();
 }
 
+static void free_memory_holds_a_draft_until_it_is_stored(void **s ATTR_UNUSED)
+{
+	struct store_draft_req drop = { .draft = 1, .edit_seq = 24, .file = 1 };
+
+	prepare();
+	start();
+	unused_memory = 1024 * MIB;
+	for (unsigned i = 1; i <= 24; i++)
+		assert_int_equal(put_mib(i, i == 24), 0);
+	assert_int_equal(waited_to, 24 * MIB);
+	assert_int_equal(dropped_bytes, 0);
+	assert_int_equal(draft_do(store_draft_drop, &drop), 0);
+	assert_int_equal(dropped_bytes, 16 * MIB);
+	assert_true(is_complete(1));
+	end();
+}
+
+static struct draft_pages pages = { .mutex = { PTHREAD_MUTEX_INITIALIZER } };
+
+/* Simulates a save of 1 GiB, and returns how many MiB stay in memory.  The
+ * rates are in MB/s. */
+static uint64_t mib_kept(uint64_t writer, uint64_t disk, uint64_t unused_mib)
+{
+	static struct written_range r = { .bytes = 4 * MIB };
+	const uint64_t writer_ns = r.bytes * 1000 / writer;
+	uint64_t kept = 0;
+
+	r.now_ns += UINT64_C(60000000000);
+	r.waited_ns = disk < writer ? r.bytes * 1000 / disk - writer_ns : 0;
+	for (r.draft_bytes = r.bytes; r.draft_bytes <= 1024 * MIB;
+	     r.draft_bytes += r.bytes) {
+		r.now_ns += writer_ns + r.waited_ns;
+		unused_memory = (unused_mib - kept) * MIB;
+		if (draft_pages_decide(&pages, &r) == PAGES_KEEP)
+			kept += r.bytes / MIB;
+	}
+	return kept;
+}
+
+static void pages_stay_for_a_slow_disk_in_half_the_memory(void **s ATTR_UNUSED)
+{
+	assert_int_equal(mib_kept(50, 125, 4096), 1024);
+	assert_int_equal(mib_kept(1000, 125, 4096), 1024);
+	assert_int_equal(mib_kept(1000, 250, 4096), 1024);
+	assert_in_range(mib_kept(1000, 125, 512), 200, 256);
+	assert_int_equal(mib_kept(1000, 125, 0), 0);
+	assert_int_equal(
+		draft_pages_decide(&pages, &(struct written_range){ 0 }),
+		PAGES_DROP_ALL);
+	assert_in_range(mib_kept(1000, 3000, 4096), 1, 64);
+	assert_int_equal(mib_kept(50, 3000, 4096), 0);
+	assert_in_range(mib_kept(1000, 125, 4096), 1000, 1024);
+}
+
 /* The kernel reports such an error only once. */
 static void a_failed_write_back_fails_the_next_sync(void **state ATTR_UNUSED)
 {
@@ -488,6 +549,8 @@ TEST_MAIN(TEST(acknowledged_edits_survive_a_kill),
 	  TEST(a_failed_sync_cannot_be_retried),
 	  TEST(truncation_after_a_failed_sync_is_not_damage),
 	  TEST(a_large_draft_leaves_the_page_cache),
+	  TEST(free_memory_holds_a_draft_until_it_is_stored),
+	  TEST(pages_stay_for_a_slow_disk_in_half_the_memory),
 	  TEST(a_failed_write_back_fails_the_next_sync),
 	  TEST(a_forbidden_wait_is_not_a_failed_write_back),
 	  TEST(unsynced_files_stay_open),
