@@ -97,8 +97,15 @@ static bool read_direct(int fd, void *to, size_t len, uint64_t at)
 {
 	bool whole;
 
-	if (len < DIRECT_BYTES || ((uintptr_t)to | len | at) % DISK_UNIT ||
-	    is_mostly_cached(fd, len, at) || fcntl(fd, F_SETFL, O_DIRECT) < 0)
+	if (len < DIRECT_BYTES || ((uintptr_t)to | len | at) % DISK_UNIT)
+		return false;
+	if (is_mostly_cached(fd, len, at)) {
+		/* Read-ahead would make the next range look cached too, and so
+		 * on to the end of the file. */
+		(void)posix_fadvise(fd, 0, 0, POSIX_FADV_RANDOM);
+		return false;
+	}
+	if (fcntl(fd, F_SETFL, O_DIRECT) < 0)
 		return false;
 	whole = preadv(fd, &(struct iovec){ to, len }, 1, (off_t)at) ==
 		(ssize_t)len;

@@ -21,6 +21,7 @@ WRAP(page_cache_seems_to_have);
 
 static unsigned direct_reads;
 static bool refuses, resident;
+static int *probed; /* If set, it gets the next file that is probed. */
 
 /* Checks the alignment itself, since not all file systems do. */
 ssize_t __wrap_preadv(int fd, const struct iovec *iov, int n, off_t offset)
@@ -42,10 +43,12 @@ bool __wrap_medium_suits_direct_reads(int dir_fd ATTR_UNUSED)
 }
 
 /* The pages are really in memory, and dirty at first. */
-bool __wrap_page_cache_seems_to_have(int fd ATTR_UNUSED,
-				     uint64_t offset ATTR_UNUSED,
+bool __wrap_page_cache_seems_to_have(int fd, uint64_t offset ATTR_UNUSED,
 				     uint64_t len ATTR_UNUSED)
 {
+	if (probed)
+		*probed = fcntl(fd, F_DUPFD_CLOEXEC, 0);
+	probed = NULL;
 	return resident;
 }
 
@@ -210,9 +213,47 @@ static void an_upload_bypasses_the_page_cache(void **state ATTR_UNUSED)
 	}
 }
 
+static void read_start_of_draft(void *to, size_t len)
+{
+	struct store_draft_req req = {
+		.draft = 1, .edit_seq = 1, .buf = to, .len = len
+	};
+
+	store_draft_read(f.store, &req, on_draft);
+	sim_run(f.loop, 0);
+}
+
+static void a_partly_cached_range_starts_no_read_ahead(void **s ATTR_UNUSED)
+{
+	static _Alignas(4096) char bytes[5 * MIB];
+	const struct store_draft_start start = { .draft = 1, .ino = 1 };
+	const struct store_edit edit = { STORE_WRITE, 0, sizeof(bytes), bytes };
+	struct store_draft_req req = { 1, &edit, 1, .first = 1 };
+	const size_t len = 4 * MIB + STORE_PAGE;
+	static int fd;
+
+	start_with_memory(0);
+	assert_int_equal(store_draft_begin(f.store, &start, NULL), 0);
+	store_draft_write(f.store, &req, on_draft);
+	sim_run(f.loop, 0);
+	resident = true;
+	probed = &fd;
+	read_start_of_draft(bytes, len);
+	assert_int_equal(fdatasync(fd), 0);
+	assert_int_equal(posix_fadvise(fd, 4 * MIB, 0, POSIX_FADV_DONTNEED), 0);
+	if (__real_page_cache_seems_to_have(fd, len, 1)) { /* as on tmpfs */
+		close(fd);
+		skip();
+	}
+	read_start_of_draft(bytes, len);
+	assert_false(__real_page_cache_seems_to_have(fd, len, 1));
+	close(fd);
+}
+
 TEST_MAIN(TEST_WITH(any_range_takes_one_request),
 	  TEST_WITH(a_few_bytes_of_an_unverified_file_are_read),
 	  TEST_WITH(an_upload_bypasses_the_page_cache),
+	  TEST_WITH(a_partly_cached_range_starts_no_read_ahead),
 	  TEST_WITH(damage_in_any_part_is_found),
 	  TEST_WITH(data_that_fits_enters_the_page_cache),
 	  TEST_WITH(only_the_hot_part_of_larger_data_does),
