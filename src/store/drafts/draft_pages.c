@@ -5,9 +5,9 @@
 #include "runtime/memory/memory.h"
 
 #define SAMPLE_BYTES (UINT64_C(32) << 20)
-/* A disk is slow if writers wait for it 2 s per GB.  Otherwise it is fast if it
- * has taken 200 MB/s. */
-#define SLOW_WAIT_NS  (2 * SAMPLE_BYTES)
+/* A disk is slow if writers wait for it 0.5 s per GB, which is more than new
+ * pages cost them.  Otherwise it is fast if it has taken 200 MB/s. */
+#define SLOW_WAIT_NS  (SAMPLE_BYTES / 2)
 #define FAST_TOTAL_NS (5 * SAMPLE_BYTES)
 
 static void pages_sample_disk(struct draft_pages *p,
@@ -53,7 +53,9 @@ enum pages_verdict draft_pages_decide(struct draft_pages *p,
 
 	mutex_lock(&p->mutex);
 	pages_sample_disk(p, r);
-	verdict = p->disk_is_fast ? PAGES_DROP : pages_check_memory(p, r);
+	verdict = pages_check_memory(p, r);
+	if (verdict == PAGES_KEEP && p->disk_is_fast)
+		verdict = PAGES_DROP;
 	mutex_unlock(&p->mutex);
 	return verdict;
 }

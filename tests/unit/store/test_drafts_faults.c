@@ -383,6 +383,9 @@ static void pages_stay_for_a_slow_disk_in_half_the_memory(void **s ATTR_UNUSED)
 	assert_int_equal(mib_kept(50, 125, 4096), 1024);
 	assert_int_equal(mib_kept(1000, 125, 4096), 1024);
 	assert_int_equal(mib_kept(1000, 250, 4096), 1024);
+	assert_int_equal(mib_kept(400, 250, 4096), 1024);
+	assert_int_equal(mib_kept(1000, 500, 4096), 1024);
+	assert_int_equal(mib_kept(2500, 1000, 4096), 1024);
 	assert_in_range(mib_kept(1000, 125, 512), 200, 256);
 	assert_int_equal(mib_kept(1000, 125, 0), 0);
 	assert_int_equal(
@@ -391,6 +394,16 @@ static void pages_stay_for_a_slow_disk_in_half_the_memory(void **s ATTR_UNUSED)
 	assert_in_range(mib_kept(1000, 3000, 4096), 1, 64);
 	assert_int_equal(mib_kept(50, 3000, 4096), 0);
 	assert_in_range(mib_kept(1000, 125, 4096), 1000, 1024);
+}
+
+/* They may have been kept before the disk proved fast. */
+static void pages_of_a_fast_disk_go_when_memory_runs_out(void **s ATTR_UNUSED)
+{
+	assert_int_equal(mib_kept(1000, 3000, 0), 0);
+	assert_true(pages.disk_is_fast);
+	assert_int_equal(
+		draft_pages_decide(&pages, &(struct written_range){ 0 }),
+		PAGES_DROP_ALL);
 }
 
 /* The kernel reports such an error only once. */
@@ -551,6 +564,7 @@ TEST_MAIN(TEST(acknowledged_edits_survive_a_kill),
 	  TEST(a_large_draft_leaves_the_page_cache),
 	  TEST(free_memory_holds_a_draft_until_it_is_stored),
 	  TEST(pages_stay_for_a_slow_disk_in_half_the_memory),
+	  TEST(pages_of_a_fast_disk_go_when_memory_runs_out),
 	  TEST(a_failed_write_back_fails_the_next_sync),
 	  TEST(a_forbidden_wait_is_not_a_failed_write_back),
 	  TEST(unsynced_files_stay_open),
