@@ -21,6 +21,7 @@ struct borrowed {
 	void *copy;
 
 	char *in_slot; /* the place for the data, or NULL if there is no slot */
+	uint32_t slot;
 	struct mutex copying;
 	struct iovec uncopied; /* protected by `copying` */
 };
@@ -78,7 +79,10 @@ static void borrowed_fill_slot(struct borrowed *b)
 static enum write_opening borrowed_on_open(struct connection_write *w,
 					   struct loop *loop ATTR_UNUSED)
 {
-	borrowed_fill_slot(container_of(w, struct out, write)->owner);
+	struct borrowed *b = container_of(w, struct out, write)->owner;
+
+	borrowed_fill_slot(b);
+	call_slots_publish(b->conn->slots, b->slot);
 	w->open = NULL;
 	return WRITE_READY;
 }
@@ -99,6 +103,7 @@ static bool borrowed_send_in_slot(struct borrowed *b, struct out *call,
 	if (!to)
 		return false;
 	b->in_slot = mempcpy(to, call->buf + FRAME_LENGTHS, head);
+	b->slot = position.id;
 	b->uncopied = data;
 	memcpy(b->in_slot + data.iov_len, tail.iov_base, tail.iov_len);
 	o = out_new(call->pool, &position, &body);

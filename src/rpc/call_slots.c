@@ -192,3 +192,9 @@ char *call_slots_take(struct call_slots *s, size_t offset, size_t len,
 				       .extra = offset };
 	return s->memory->slots[i] + offset;
 }
+
+void call_slots_publish(struct call_slots *s, uint32_t slot)
+{
+	assert(slot < s->n);
+	atomic_store(&s->memory->busy[slot], 1);
+}

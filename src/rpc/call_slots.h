@@ -43,3 +43,6 @@ struct call_slots *call_slots_attach(struct loop *loop, int fd);
  * the header does not fit, or `s` is NULL. */
 char *call_slots_take(struct call_slots *s, size_t offset, size_t len,
 		      struct envelope *position);
+/* Orders the filling of a slot before its use and its reuse.  The thread that
+ * has filled it calls this, on any loop, before it sends the position. */
+void call_slots_publish(struct call_slots *s, uint32_t slot);
