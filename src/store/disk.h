@@ -50,6 +50,9 @@ struct origin {
 	uint32_t save, number; /* the last save that has it, and as which */
 };
 
+/* How near an unverified file is to its verification (verify/on_demand.h). */
+enum check_state { CHECK_UNWANTED, CHECK_AWAITS_READS, CHECK_QUEUED };
+
 struct entry {
 	struct place place; /* in dir->entries; of doomed ones in a list of
 			       those to remove */
@@ -86,7 +89,6 @@ struct entry {
 	bool found;         /* by the sweep after an unclean stop */
 	bool moving;        /* to another tier */
 	bool nominated;     /* for a faster tier */
-	bool check_wanted;  /* a grant waits for it */
 	bool listed;        /* by its directory: it is not doomed, nor a copy
 			       that is being made */
 	bool send_failed;   /* Opening a range always reads its bytes. */
@@ -99,12 +101,15 @@ struct entry {
 	uint8_t role;       /* enum store_role */
 	uint8_t tiers;
 	atomic_uchar opened; /* a stamp of residency.c */
+	atomic_uchar check;  /* enum check_state; it changes under the mutex */
 	uint16_t max_replicas;
+	/* Pages that reads have verified, and how often they did so again. */
+	uint32_t n_seen, n_seen_again;
 	/* The value from store_set_eviction(), and the effective value once the
 	 * role and the path policy are applied. */
 	enum store_eviction requested_eviction, eviction;
 	struct quota_member *member; /* NULL: no quota counts it */
-	/* A checksum a page, then a bit a page, then entry_stamps(). */
+	/* For each page a checksum, a bit, entry_seen() and entry_stamps(). */
 	uint32_t words[];
 };
 
@@ -252,7 +257,7 @@ struct dir {
 		bool is_urgent;  /* A save may be waiting for the disk. */
 	} ledger;
 	uint64_t n_unverified;
-	bool sound; /* the last stop was clean, or all was compared since */
+	bool sound; /* It needs no pass over all files after an unclean stop. */
 	unsigned bad_reads; /* that failed with EIO */
 	struct scrub scrub;
 	bool has_subdir[N_SUBDIRS];
@@ -360,6 +365,8 @@ static inline const struct evict_place *entry_place(const struct entry *e)
 
 struct entry *entry_new(struct dir *d, uint64_t file, uint64_t size);
 void entry_free(struct entry *e);
+/* A bit for each page that a read has verified (on_demand.c). */
+uint32_t *entry_seen(struct entry *e);
 /* For each page, the stamp of its last direct read (residency.c). */
 atomic_uchar *entry_stamps(struct entry *e);
 /* Whether a range is shorter than a page, and does not cover the short last
@@ -737,12 +744,18 @@ void check_bad(struct entry *e, uint64_t offset);
 void check_failed(struct entry *e, int code, uint64_t offset);
 /* All that is present has been compared. */
 void check_passed_locked(struct entry *e);
-void check_passed(struct entry *e);
 /* Compares the pages from *page on, which it moves, until `budget` bytes were
  * read or the end is reached, from the disk itself if `direct`.  The bytes; or
  * a code, when it is no use to go on. */
 int64_t check_pages(struct entry *e, uint64_t *page, uint64_t budget,
 		    bool direct);
+
+/* on_demand.c */
+/* A read has verified all pages that this range of an unverified file touches.
+ */
+void on_demand_note_read(struct entry *e, uint64_t offset, uint64_t len);
+/* The first page from `page` on that no read has verified. */
+uint64_t on_demand_next_page_locked(struct entry *e, uint64_t page);
 
 /* scrub.c */
 /* After the start. */

@@ -46,4 +46,5 @@ libstore_a_SOURCES += %D%/tiers/mover.c
 libstore_a_SOURCES += %D%/tiers/tiers.c
 libstore_a_SOURCES += %D%/verify/check.c
 libstore_a_SOURCES += %D%/verify/fsck.c
+libstore_a_SOURCES += %D%/verify/on_demand.c %D%/verify/on_demand.h
 libstore_a_SOURCES += %D%/verify/scrub.c

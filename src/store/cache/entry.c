@@ -34,9 +34,14 @@ void buffer_close(struct buffer *b)
 	*b = (struct buffer){ 0 };
 }
 
+static size_t entry_bitmap_words(uint64_t size)
+{
+	return (entry_pages(size) + 31) / 32;
+}
+
 static size_t entry_words(uint64_t size)
 {
-	return entry_pages(size) + (entry_pages(size) + 31) / 32;
+	return entry_pages(size) + 2 * entry_bitmap_words(size);
 }
 
 struct entry *entry_new(struct dir *d, uint64_t file, uint64_t size)
@@ -58,6 +63,11 @@ void entry_free(struct entry *e)
 {
 	free(e->member);
 	free(e);
+}
+
+uint32_t *entry_seen(struct entry *e)
+{
+	return e->words + entry_pages(e->size) + entry_bitmap_words(e->size);
 }
 
 atomic_uchar *entry_stamps(struct entry *e)

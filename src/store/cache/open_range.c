@@ -147,8 +147,8 @@ static ssize_t open_range(struct entry *e, const struct store_req *req,
 		return n;
 	}
 	range->entry = e;
-	if (!verified && req->len == e->size)
-		check_passed(e);
+	if (!verified && !req->sums_sent)
+		on_demand_note_read(e, req->offset, req->len);
 	return n;
 }
 

@@ -76,8 +76,8 @@ static ssize_t checked(struct entry *e, const void *buf, uint64_t offset,
 		check_bad(e, bad);
 		return -ENOENT;
 	}
-	if (!verified && len == e->size)
-		check_passed(e);
+	if (!verified) /* Such a file is read in whole pages. */
+		on_demand_note_read(e, offset, len);
 	return n;
 }
 
@@ -116,6 +116,8 @@ static ssize_t read_entry(struct entry *e, const struct store_req *req,
 		n = checked(e, req->buf, req->offset, len, n, verified);
 	} else {
 		n = read_around(e, fd, req, len);
+		if (n > 0 && !verified && !req->sums_sent)
+			on_demand_note_read(e, req->offset, len);
 	}
 	close(fd);
 	return n;

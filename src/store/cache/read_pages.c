@@ -140,7 +140,9 @@ int read_pages(struct entry *e, int fd, const struct store_req *req, size_t len,
 	const uint64_t span = r.to - r.from;
 	const enum residency residency = residency_of(e, fd, r.from, span);
 	const bool ahead = residency_wants_read_ahead(e->dir);
+	/* The rest of a file that a client wants will enter the page cache. */
 	const bool direct = residency == NOT_RESIDENT && !ahead &&
+			    e->check == CHECK_UNWANTED &&
 			    !residency_admits(e, r.offset, len);
 	int rv = 0;
 
@@ -160,7 +162,5 @@ int read_pages(struct entry *e, int fd, const struct store_req *req, size_t len,
 	if (!rv)
 		page_read_assemble(&r);
 	buffer_put(r.scratch, r.scratch_len);
-	if (!rv && !req->sums_sent && span == e->size)
-		check_passed(e);
 	return rv;
 }

@@ -7,11 +7,11 @@
  *   removed, the stop counts as unclean.
  * - After an unclean stop, the worker removes files without a record, drops
  *   records without a file, and measures files that may have grown unrecorded.
- *   It then verifies all files in the background, at full speed.
- * - After a clean stop, a file is verified when it is first granted or read
- *   whole.  A file of up to 1 MiB is verified on a disk thread before the open
- *   is answered, and a larger one afterwards.  Until then it is read through
- *   the worker, which verifies each page.
+ *   It then verifies all files in the background, at full speed.  A job's
+ *   worker does not: jobs are often killed, and the next one needs the disk.
+ * - Otherwise a file of up to 1 MiB is verified on a disk thread before its
+ *   first grant, and a larger one as it is read (verify/on_demand.h).  Until
+ *   then it is read through the worker, which verifies each page.
  */
 
 #include <dirent.h>
@@ -335,7 +335,7 @@ int dir_open(struct dir *d, struct store *s, const struct store_dir *o,
 	if (rv)
 		return permission_explain_dir(err, rv, d->path);
 	find_subdirs(d, !clean);
-	d->sound = clean;
+	d->sound = clean || s->shares_disk;
 	if (!clean || (s->shares_disk && d->n_subdirs < N_SUBDIRS))
 		forget_lost(d, clean);
 	keep_later_copies(d);

@@ -75,14 +75,8 @@ void check_passed_locked(struct entry *e)
 	if (e->doomed || e->verified)
 		return;
 	e->verified = true;
+	e->check = CHECK_UNWANTED;
 	e->dir->n_unverified--;
-}
-
-void check_passed(struct entry *e)
-{
-	mutex_lock(&e->dir->store->mutex);
-	check_passed_locked(e);
-	mutex_unlock(&e->dir->store->mutex);
 }
 
 static int open_file(struct entry *e, bool *direct)
@@ -116,12 +110,14 @@ static ssize_t read_piece(int fd, void *buf, size_t len, uint64_t offset,
 
 /* The bytes, up to a piece, that are present from *page on, which it moves to
  * the first of them; 0: none.  -ECANCELED: there is no use in going on. */
-static int64_t next_piece(struct entry *e, uint64_t *page)
+static int64_t next_piece(struct entry *e, uint64_t *page, bool skips_seen)
 {
 	struct store *s = e->dir->store;
 	int64_t len;
 
 	mutex_lock(&s->mutex);
+	if (skips_seen)
+		*page = on_demand_next_page_locked(e, *page);
 	*page = entry_next_page(e, *page, true);
 	len = (int64_t)entry_present(e, *page * STORE_PAGE, PIECE);
 	if (s->closing || e->doomed)
@@ -131,9 +127,9 @@ static int64_t next_piece(struct entry *e, uint64_t *page)
 }
 
 static int64_t check_piece(struct entry *e, int fd, char *buf, uint64_t *page,
-			   bool *direct)
+			   bool skips_seen, bool *direct)
 {
-	int64_t len = next_piece(e, page);
+	int64_t len = next_piece(e, page, skips_seen);
 	uint64_t offset = *page * STORE_PAGE, bad;
 	ssize_t n;
 
@@ -156,6 +152,7 @@ static int64_t check_piece(struct entry *e, int fd, char *buf, uint64_t *page,
 int64_t check_pages(struct entry *e, uint64_t *page, uint64_t budget,
 		    bool direct)
 {
+	const bool skips_seen = !direct; /* A scrub trusts no earlier read. */
 	int fd = open_file(e, &direct);
 	char *room, *buf;
 	uint64_t total = 0;
@@ -168,7 +165,7 @@ int64_t check_pages(struct entry *e, uint64_t *page, uint64_t budget,
 	room = mem_alloc(PIECE + DISK_UNIT);
 	buf = room + (DISK_UNIT - (uintptr_t)room % DISK_UNIT);
 	while (*page < entry_pages(e->size) && total < budget) {
-		n = check_piece(e, fd, buf, page, &direct);
+		n = check_piece(e, fd, buf, page, skips_seen, &direct);
 		if (n < 0)
 			break;
 		total += (uint64_t)n;

@@ -159,14 +159,14 @@ static void check_wanted_locked(struct dir *d, struct list *gone)
 		b->len -= sizeof(id);
 		id = *(uint64_t *)(void *)(b->at + b->len);
 		e = map_get(&d->store->files, id);
-		if (!e || e->dir != d || !e->check_wanted)
+		if (!e || e->dir != d || e->check != CHECK_QUEUED)
 			continue;
 		e->users++;
 		mutex_unlock(&d->store->mutex);
 		page = 0;
 		n = check_pages(e, &page, UINT64_MAX, false);
 		mutex_lock(&d->store->mutex);
-		e->check_wanted = false;
+		e->check = CHECK_UNWANTED;
 		if (n >= 0)
 			check_passed_locked(e);
 		dir_put_locked(e, gone);
@@ -226,9 +226,10 @@ void scrub_kick(struct dir *d)
 
 void scrub_want_locked(struct entry *e)
 {
-	if (e->check_wanted || e->doomed || !e->dir->checker)
+	if (e->check == CHECK_QUEUED || e->verified || e->doomed ||
+	    !e->dir->checker)
 		return;
-	e->check_wanted = true;
+	e->check = CHECK_QUEUED;
 	*(uint64_t *)buffer_add(&e->dir->scrub.files, sizeof(uint64_t)) =
 		e->node.id;
 }

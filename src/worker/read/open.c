@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "runtime/report/metrics.h"
+#include "store/verify/on_demand.h"
 #include "worker/read/reads.h"
 
 /* What is not longer is compared with its checksums before the answer, if that
@@ -202,8 +203,15 @@ static void open_stored(struct reads *reads, struct rpc_call *call, uint64_t id,
 	const bool scrubbed = !st->verified && st->size > CHECK_MAX;
 	int fd = -1;
 
-	if (st->complete && grant && rpc_call_peer(call)->local)
-		fd = grant_take(reads, rpc_call_session(call), id, scrubbed);
+	if (st->complete && grant && rpc_call_peer(call)->local) {
+		const bool is_unread =
+			scrubbed && !store_verify_on_demand(reads->store, id);
+
+		/* A late call without any read comes from a client that has the
+		 * descriptor of an earlier worker, so no read will follow. */
+		fd = grant_take(reads, rpc_call_session(call), id,
+				late && is_unread);
+	}
 	if (fd == -EAGAIN && !scrubbed)
 		check_first(reads, call, id, st->verified ? 0 : st->size, reply,
 			    late);

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "lib/sim.h"
+#include "store/verify/on_demand.h"
 
 static struct store_totals totals(void)
 {
@@ -164,7 +165,69 @@ static void a_half_filled_file_is_checked_and_completed(
 	assert_int_equal(read_all(1, 2 * MIB + 1), 2 * MIB + 1);
 }
 
-TEST_MAIN(TEST_WITH(unclean_files_are_not_granted_until_checked),
+#define LARGE (24 * MIB + 5)
+
+static void restart_with_a_large_file(void)
+{
+	for (uint64_t at = 0; at < LARGE; at += MIB)
+		fill_range(1, LARGE, at, LARGE - at < MIB ? LARGE - at : MIB);
+	store_stop();
+	store_start();
+}
+
+static bool is_verified_after_reading(uint64_t offset, size_t len)
+{
+	struct store_file_state st;
+
+	assert_int_equal(read_range(1, LARGE, offset, len), len);
+	sim_run(f.loop, 100);
+	return !store_file_state(f.store, 1, &st) && st.verified;
+}
+
+static void the_rest_is_verified_after_an_eighth(void **state ATTR_UNUSED)
+{
+	restart_with_a_large_file();
+	assert_false(store_verify_on_demand(f.store, 1));
+	assert_false(is_verified_after_reading(0, MIB));
+	assert_false(is_verified_after_reading(LARGE - MIB, MIB));
+	assert_true(store_verify_on_demand(f.store, 1));
+	assert_true(is_verified_after_reading(9 * MIB, MIB));
+}
+
+static void damage_between_reads_is_found(void **state ATTR_UNUSED)
+{
+	restart_with_a_large_file();
+	flip_bit(backing_path(1), 2 * MIB);
+	store_verify_on_demand(f.store, 1);
+	assert_false(is_verified_after_reading(0, 2 * MIB));
+	assert_false(is_verified_after_reading(2 * MIB + STORE_PAGE, 2 * MIB));
+	assert_int_equal(totals().corrupt, 1);
+}
+
+static void a_hot_page_pays_for_the_rest(void **state ATTR_UNUSED)
+{
+	unsigned reads = 0;
+
+	restart_with_a_large_file();
+	store_verify_on_demand(f.store, 1);
+	while (reads < 1000 && !is_verified_after_reading(7, 100))
+		reads++;
+	assert_int_equal(reads, LARGE / STORE_PAGE);
+}
+
+static void reads_alone_verify_only_with_every_page(void **state ATTR_UNUSED)
+{
+	restart_with_a_large_file();
+	for (unsigned i = 0; i < 48; i++)
+		assert_false(is_verified_after_reading(i % 24 * MIB, MIB));
+	assert_true(is_verified_after_reading(LARGE - 1, 1));
+}
+
+TEST_MAIN(TEST_WITH(the_rest_is_verified_after_an_eighth),
+	  TEST_WITH(damage_between_reads_is_found),
+	  TEST_WITH(a_hot_page_pays_for_the_rest),
+	  TEST_WITH(reads_alone_verify_only_with_every_page),
+	  TEST_WITH(unclean_files_are_not_granted_until_checked),
 	  TEST_WITH(small_files_are_checked_when_they_are_wanted),
 	  TEST_WITH(after_a_clean_stop_nothing_is_lent_unseen),
 	  TEST_WITH(the_check_drops_what_is_wrong),

@@ -74,8 +74,8 @@ static void a_file_opened_whole_can_be_granted(void **state ATTR_UNUSED)
 	assert_int_equal(store_try_grant(f.store, 1), -EAGAIN);
 	sim_run(f.loop, 100);
 	assert_int_equal(store_try_grant(f.store, 1), -EAGAIN);
-	assert_int_equal(open_range(&range, 1, 1, 300 * KIB - 1),
-			 300 * KIB - 1);
+	assert_int_equal(open_range(&range, 1, 128 * KIB, 172 * KIB),
+			 172 * KIB);
 	store_close_range(&range);
 	assert_int_equal(store_try_grant(f.store, 1), -EAGAIN);
 	assert_int_equal(open_range(&range, 1, 0, 300 * KIB), 300 * KIB);

@@ -159,8 +159,31 @@ static void after_a_restart_a_file_is_verified_and_granted(
 	assert_true(is_granted(1));
 	o = grant(2); /* too large to verify synchronously */
 	assert_true(o.fd < 0 && !o.reply.granted && o.reply.complete);
+	assert_int_equal(grant(2).fd, -1);
+	read_file(2);
 	close(grant(2).fd);
 	assert_true(is_granted(2));
+}
+
+/* With passthrough, the new worker sees no read of a file that stays open. */
+static void a_file_that_stayed_open_is_verified_unread(void **state ATTR_UNUSED)
+{
+	const struct open_request req = { .id = 1,
+					  .grant = true,
+					  .again = true };
+	struct opening o = { .fd = -1 };
+
+	put_file(1, 2 * MIB);
+	read_file(1);
+	run(100);
+	node_stop(0);
+	node_start(0);
+	open_file(1); /* the client reconnects */
+	rpc_call(f.nodes[0].client, RPC_WORKER_METHOD(open), &o.pending, &req,
+		 on_opened);
+	run(100);
+	close(grant(1).fd);
+	assert_true(is_granted(1));
 }
 
 static void a_cancelled_open_gets_no_grant(void **state ATTR_UNUSED)
@@ -279,6 +302,7 @@ TEST_MAIN(TEST_WITH(an_open_reports_length_and_completeness),
 	  TEST_WITH(an_open_prefetches_metadata_of_the_next_files),
 	  TEST_WITH(with_two_workers_each_open_asks_the_master),
 	  TEST_WITH(a_complete_file_is_granted),
+	  TEST_WITH(a_file_that_stayed_open_is_verified_unread),
 	  TEST_WITH(after_a_restart_a_file_is_verified_and_granted),
 	  TEST_WITH(a_cancelled_open_gets_no_grant),
 	  TEST_WITH(opens_of_granted_files_count_as_accesses),
