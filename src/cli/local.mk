@@ -130,6 +130,7 @@ libcli_a_SOURCES += %D%/run/run_s3.c %D%/run/run_s3.h
 libcli_a_SOURCES += %D%/run/run_s3_options.c %D%/run/run_s3_options.h
 libcli_a_SOURCES += %D%/run/settings.c %D%/run/settings.h
 libcli_a_SOURCES += %D%/run/storages.c %D%/run/storages.h
+libcli_a_SOURCES += %D%/run/keeper/disk_watch.c %D%/run/keeper/disk_watch.h
 libcli_a_SOURCES += %D%/run/keeper/keeper.c %D%/run/keeper/keeper.h
 libcli_a_SOURCES += %D%/run/keeper/keeper_children.c
 libcli_a_SOURCES += %D%/run/keeper/keeper_health.c

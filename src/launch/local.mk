@@ -4,6 +4,7 @@ liblaunch_a_SOURCES += %D%/account.c %D%/account.h
 liblaunch_a_SOURCES += %D%/child.c %D%/child.h
 liblaunch_a_SOURCES += %D%/closed_files.c %D%/closed_files.h
 liblaunch_a_SOURCES += %D%/command.c %D%/command.h
+liblaunch_a_SOURCES += %D%/disk_table.c %D%/disk_table.h
 liblaunch_a_SOURCES += %D%/find.c %D%/find.h
 liblaunch_a_SOURCES += %D%/find_mountpoint.c %D%/find_mountpoint.h
 liblaunch_a_SOURCES += %D%/fuse_abort.c %D%/fuse_abort.h

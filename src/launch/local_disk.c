@@ -13,7 +13,9 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "launch/disk_table.h"
 #include "launch/process.h"
+#include "runtime/config/textfile.h"
 #include "runtime/network/this_host.h"
 
 /* These outlast a job.  The first of the largest wins. */
@@ -21,6 +23,8 @@ static const char *const lasting[] = {
 	"/var/tmp", "/tmp",           "/local", "/localscratch",
 	"/scratch", "/scratch/local", "/raid",
 };
+
+#define FALLBACKS getenv("SLURM_TMPDIR"), getenv("TMPDIR"), "/dev/shm"
 
 static const struct {
 	uint32_t magic;
@@ -63,11 +67,18 @@ enum disk_kind disk_kind_of(const char *path, const char **type)
 	return i < ARRAY_SIZE(types) ? types[i].kind : DISK_NETWORK;
 }
 
+static bool disk_dir_is_private(const char *path)
+{
+	struct stat st;
+
+	return lstat(path, &st) == 0 && S_ISDIR(st.st_mode) &&
+	       st.st_uid == geteuid() && !(st.st_mode & 022);
+}
+
 /* Locks may not work between hosts, so each has its own remote directory. */
 int local_disk_use(char **dir, const char *parent, struct err *err)
 {
 	char host[THIS_HOST_SIZE] = "", *path;
-	struct stat st;
 	int rv;
 
 	if (disk_kind_of(parent, NULL) == DISK_NETWORK)
@@ -75,8 +86,7 @@ int local_disk_use(char **dir, const char *parent, struct err *err)
 	path = mem_printf("%s/acached-%u%s%s", parent, geteuid(),
 			  *host ? "-" : "", host);
 	rv = process_make_dir(path, 0700, err);
-	if (!rv && (lstat(path, &st) < 0 || !S_ISDIR(st.st_mode) ||
-		    st.st_uid != geteuid() || (st.st_mode & 022)))
+	if (!rv && !disk_dir_is_private(path))
 		rv = err_set(err, -EPERM,
 			     "%s is not a directory that only you can write",
 			     path);
@@ -109,10 +119,9 @@ static char *disk_choose_largest(const char *const *dirs, size_t n,
 	return best;
 }
 
-int local_disk_choose(char **dir, struct err *err)
+static int disk_choose_default(char **dir, struct err *err)
 {
-	const char *const others[] = { getenv("SLURM_TMPDIR"), getenv("TMPDIR"),
-				       "/dev/shm" };
+	const char *const others[] = { FALLBACKS };
 
 	for (enum disk_kind kind = DISK_LOCAL; kind != DISK_NETWORK; kind++) {
 		*dir = disk_choose_largest(lasting, ARRAY_SIZE(lasting), kind);
@@ -125,4 +134,80 @@ int local_disk_choose(char **dir, struct err *err)
 	return err_set(err, -ENOENT,
 		       "neither /var/tmp, /tmp nor $TMPDIR is a writable local "
 		       "disk");
+}
+
+/* A task of a job has not cleaned its environment, which its command gets. */
+static char *disk_variable_value(void)
+{
+	const char *raw = getenv(LOCAL_DISK_VARIABLE);
+	char *copy = mem_str(raw ? raw : "");
+	char *value = mem_str(textfile_unquote(copy));
+
+	free(copy);
+	return value;
+}
+
+/* A relative path would hide leftovers from a job that starts elsewhere. */
+int local_disk_from_variable(char **parent, struct err *err)
+{
+	char *value = disk_variable_value();
+	const char *home = getenv("HOME");
+	int rv = 0;
+
+	*parent = NULL;
+	if (*value == '/')
+		*parent = mem_str(value);
+	else if (*value == '~' && (!value[1] || value[1] == '/') && home &&
+		 *home == '/')
+		*parent = mem_printf("%s%s", home, value + 1);
+	else if (*value)
+		rv = err_set(err, -EINVAL,
+			     LOCAL_DISK_VARIABLE
+			     "=%s is relative, so your jobs "
+			     "would not share it; set it to an absolute path",
+			     value);
+	free(value);
+	return rv;
+}
+
+int local_disk_choose(char **dir, struct err *err)
+{
+	char *parent;
+	int rv = local_disk_from_variable(&parent, err);
+
+	*dir = NULL;
+	if (!parent)
+		return rv ? rv : disk_choose_default(dir, err);
+	rv = local_disk_use(dir, parent, err);
+	free(parent);
+	return rv ? err_wrap(err, rv, LOCAL_DISK_VARIABLE) : 0;
+}
+
+/* Returns the new end of the list. */
+static char **disk_list_existing(char **end, const char *const *dirs, size_t n)
+{
+	for (size_t i = 0; i < n; i++) {
+		char *parent = dirs[i] ? disk_table_resolve(dirs[i]) : NULL;
+		char *dir =
+			parent ? mem_printf("%s/acached-%u", parent, geteuid())
+			       : NULL;
+
+		if (dir && disk_dir_is_private(dir))
+			*end++ = dir;
+		else
+			free(dir);
+		free(parent);
+	}
+	return end;
+}
+
+char **local_disk_list_defaults(void)
+{
+	const char *const others[] = { FALLBACKS };
+	char **all = mem_array(ARRAY_SIZE(lasting) + ARRAY_SIZE(others) + 1,
+			       sizeof(*all));
+	char **end = disk_list_existing(all, lasting, ARRAY_SIZE(lasting));
+
+	*disk_list_existing(end, others, ARRAY_SIZE(others)) = NULL;
+	return all;
 }

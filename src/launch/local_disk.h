@@ -3,6 +3,9 @@
 
 #include "base/err.h"
 
+/* The default of --cache-dir. */
+#define LOCAL_DISK_VARIABLE "ACACHED_CACHE_DIR"
+
 enum disk_kind { DISK_LOCAL, DISK_MEMORY, DISK_NETWORK };
 
 /* Examines `path`, or its nearest ancestor that exists.  For DISK_NETWORK, sets
@@ -12,5 +15,15 @@ enum disk_kind disk_kind_of(const char *path, const char **type);
 /* Creates or checks the user's private directory PARENT/acached-UID.  The
  * caller frees *dir. */
 int local_disk_use(char **dir, const char *parent, struct err *err) MUST_CHECK;
-/* The same on the largest local disk, or if there is none, in memory. */
+/* The same in the variable's directory, or else on the largest local disk among
+ * the usual places, or else in memory. */
 int local_disk_choose(char **dir, struct err *err) MUST_CHECK;
+
+/* Sets *parent to the variable's directory, which the caller frees, or NULL. */
+int local_disk_from_variable(char **parent, struct err *err) MUST_CHECK;
+
+/* Lists the user's existing directories in the usual places, and ends with
+ * NULL. Touches no network file system.  The caller frees the array and its
+ * strings.
+ */
+char **local_disk_list_defaults(void);

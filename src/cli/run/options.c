@@ -13,6 +13,7 @@
 #include "cli/run/run.h"
 #include "cli/text.h"
 #include "launch/job_s3.h"
+#include "launch/local_disk.h"
 
 #define MISSING_UFS                                                \
 	"put --ufs before each storage, as in `acached run --ufs " \
@@ -86,7 +87,8 @@ static const struct cli_flag flags[] = {
 	  "key; they go to this job's server with this job's key, even if they "
 	  "were meant for another server" },
 	{ OPT_CACHE_DIR, "cache-dir", "DIR",
-	  "keep the cache below DIR (default: choose a local disk)" },
+	  "keep the cache below DIR (default: $" LOCAL_DISK_VARIABLE
+	  ", or else choose a local disk)" },
 	{ OPT_CACHE_SIZE, "cache-size", "SIZE",
 	  "the most that the cache takes on each node, such as 200GB, or 80% "
 	  "of the free space (default: 50%); the cache shrinks if the disk has "
@@ -185,7 +187,8 @@ const struct cli_command run_usage = {
 		"Signals reach COMMAND; only SIGKILL stops acached.\n"
 		"The cluster is private. " CONFIG_FILE " is not read, and "
 		"ACACHED_ variables that name an address, a directory or a "
-		"credential are ignored. Within COMMAND, `acached fs`, "
+		"credential are ignored, except for " LOCAL_DISK_VARIABLE ". "
+		"Within COMMAND, `acached fs`, "
 		"`acached status` and the libraries find this cluster. The "
 		"environment's HTTP proxy is used unless you set "
 		"storage.proxy. With --option hf.by-name=true, COMMAND also "

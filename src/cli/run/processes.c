@@ -3,6 +3,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <fnmatch.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -12,6 +13,7 @@
 #include <unistd.h>
 
 #define KILL_STEP_US 5000
+#define FAMILY_MAX   256 /* bounds the cost of a search for a thread */
 
 /* The numbers that follow the state in /proc/PID/stat. */
 enum stat_field {
@@ -98,6 +100,66 @@ pid_t processes_find_child(long ticks, pid_t spared)
 	if (all)
 		closedir(all);
 	return pid;
+}
+
+static FILE *thread_open(pid_t pid, pid_t thread, const char *name)
+{
+	char path[64];
+
+	snprintf(path, sizeof(path), "/proc/%d/task/%d/%s", (int)pid,
+		 (int)thread, name);
+	return fopen(path, "re");
+}
+
+static bool thread_matches(pid_t pid, pid_t thread, const char *names,
+			   char state)
+{
+	FILE *f = thread_open(pid, thread, "stat");
+	char text[64] = "", *name, *end;
+
+	if (!f)
+		return false;
+	name = fread(text, 1, sizeof(text) - 2, f) ? strchr(text, '(') : NULL;
+	fclose(f);
+	end = name ? strrchr(name, ')') : NULL;
+	if (!end || end[2] != state)
+		return false;
+	*end = '\0';
+	return fnmatch(names, name + 1, FNM_EXTMATCH) == 0;
+}
+
+/* Appends to the `n` processes in `all`, and returns their new number. */
+static size_t thread_add_children(pid_t pid, pid_t thread,
+				  pid_t all[FAMILY_MAX], size_t n)
+{
+	FILE *f = thread_open(pid, thread, "children");
+
+	while (f && n < FAMILY_MAX && fscanf(f, "%d", &all[n]) == 1)
+		n += all[n] != getpid();
+	if (f)
+		fclose(f);
+	return n;
+}
+
+bool processes_has_thread(pid_t top, const char *names, char state)
+{
+	pid_t all[FAMILY_MAX] = { top }, id;
+	bool found = false;
+	char path[32];
+
+	for (size_t i = 0, n = 1; i < n && !found; i++) {
+		DIR *threads;
+
+		snprintf(path, sizeof(path), "/proc/%d/task", (int)all[i]);
+		threads = opendir(path);
+		while (!found && (id = processes_next(threads))) {
+			found = thread_matches(all[i], id, names, state);
+			n = thread_add_children(all[i], id, all, n);
+		}
+		if (threads)
+			closedir(threads);
+	}
+	return found;
 }
 
 /* The ID of a child is not reused before we reap it. */

@@ -16,6 +16,11 @@ long processes_start_ticks(pid_t pid);
  * session `spared`, or 0. */
 pid_t processes_find_child(long ticks, pid_t spared);
 
+/* Whether `top` or a descendant has a thread in this state of proc(5), with a
+ * name that matches the extended pattern `names`.  Unless this process is
+ * `top`, it and its descendants are left out. */
+bool processes_has_thread(pid_t top, const char *names, char state);
+
 /* Kills and reaps all children, until a subreaper has no descendants left.
  * Spares the session `spared`, unless that is 0. */
 void processes_kill_descendants(pid_t spared);

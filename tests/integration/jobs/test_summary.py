@@ -17,7 +17,7 @@ def run(cluster, storage, script):
     found = re.search(
         r"acached: read (\S+), fetched (\S+) from the storage, and wrote (\S+) "
         r"to it\nacached: waited (\S+) s to start, (\S+) s for files, and "
-        r"(\S+) s to finish\n\Z", lines)
+        r"(\S+) s to finish\n(?:acached: the job waited mostly .*\n)?\Z", lines)
     assert found, lines
     return found.groups()[:3], [float(s) for s in found.groups()[3:]]
 

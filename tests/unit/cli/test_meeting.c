@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/run/keeper/summary.h"
 #include "cli/run/meeting/election.h"
 #include "cli/run/meeting/meeting.h"
 #include "cli/run/slots/kept_writes.h"
@@ -138,6 +139,26 @@ static void the_latest_settled_runs_of_each_node_stay(void **state ATTR_UNUSED)
 	assert_false(settled_has(&all, 10));
 }
 
+static void the_summary_shows_the_slowest_disk(void **state ATTR_UNUSED)
+{
+	const struct summary nodes[] = {
+		{ .slow_disk = { 1, 2000, "2 s on a" } },
+		{ .slow_disk = { 1, 9000, "9 s on b" } },
+		{ .read_bytes = 1 }
+	};
+	struct summary sum = { .slow_disk = { 1, 3000, "3 s on c" } };
+	char *text;
+
+	for (size_t i = 0; i < ARRAY_SIZE(nodes); i++) {
+		text = summary_encode(&nodes[i]);
+		summary_merge(&sum, text);
+		free(text);
+	}
+	text = summary_text(&sum, 4, 0, 0);
+	assert_non_null(strstr(text, "cache disk on 3 of 4 nodes: 9 s on b\n"));
+	free(text);
+}
+
 static void many_nodes_cause_one_short_warning(void **state ATTR_UNUSED)
 {
 	char *reports[1024], *text;
@@ -151,7 +172,7 @@ static void many_nodes_cause_one_short_warning(void **state ATTR_UNUSED)
 		kept_report_begin(reports[i], "h", "/a'b/acached-1");
 		kept_report_add(reports[i], &w);
 	}
-	text = kept_warning(reports, ARRAY_SIZE(reports));
+	text = kept_warning(reports, ARRAY_SIZE(reports), false);
 	assert_non_null(strstr(text, "a replica of each file"));
 	assert_non_null(strstr(text, "h and 1016 more"));
 	assert_non_null(strstr(text, "B there, 3 h old, with n5)"));
@@ -353,6 +374,7 @@ TEST_MAIN(TEST(only_a_slurm_step_has_several_nodes),
 	  TEST(many_nodes_cause_one_short_warning),
 	  TEST(a_slot_is_reused_if_idle_and_whole),
 	  TEST(unpersisted_writes_are_found_among_many_slots),
+	  TEST(the_summary_shows_the_slowest_disk),
 	  TEST(a_newer_slot_is_kept_but_not_chosen),
 	  TEST(a_slot_that_another_job_has_taken_is_contested),
 	  TEST(only_unpersisted_writes_never_expire))

@@ -282,7 +282,8 @@ static bool keeper_start(struct keeper *k)
 	keeper_check(k, keeper_start_role(k, KEEPER_WORKER));
 	keeper_check(k, hub_names_link(&k->settings, k->o, k->plan->state_dir,
 				       &k->cli.err));
-	if (!keeper_barrier(k, meeting_sync))
+	if (!keeper_barrier(k, meeting_sync) ||
+	    !keeper_check(k, meeting_review_disks(k->meeting, &k->cli.err)))
 		return false;
 	if (k->plan->is_master &&
 	    (!k->o->s3 || keeper_check(k, run_s3_revalidate(k))))
@@ -364,12 +365,14 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 	snprintf(m.text, sizeof(m.text), "%s", k->plan->state_dir);
 	snprintf(m.master, sizeof(m.master), "%s", k->plan->master);
 	snprintf(m.host_name, sizeof(m.host_name), "%s", k->settings.host_name);
+	disk_watch_start(&k->disk_watch, k->plan->state_dir, k->o->s3);
 	tasks_announce(t, &m);
 	while (tasks_remain(t) ||
 	       (t->arrived < t->expected && supervisor_now_ms() < end_ms)) {
 		tasks_poll(t, -1, SERVE_STEP_MS);
 		keeper_watch_roles(k);
 		keeper_poll_health(k);
+		disk_watch_sample(&k->disk_watch, t);
 		if (has_said || t->arrived == t->expected ||
 		    supervisor_now_ms() < begin_ms + ROOM_NOTICE_MS)
 			continue;
@@ -484,6 +487,7 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 	if (started && k->o->s3 && run_s3_read_report(k))
 		keeper_warn(k, k->cli.err.msg);
 	k->summary.has_no_mountpoint = !k->o->n_storages;
+	disk_watch_conclude(&k->disk_watch, &k->summary);
 	keeper_gather_summaries(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));
 	if (started && k->plan->is_master && !k->o->quiet) {

@@ -2,6 +2,7 @@
 #pragma once
 
 #include "cli/cli.h"
+#include "cli/run/keeper/disk_watch.h"
 #include "cli/run/keeper/log_watch.h"
 #include "cli/run/keeper/summary.h"
 #include "cli/run/keeper/tasks.h"
@@ -31,6 +32,7 @@ struct keeper {
 	} roles[KEEPER_FUSE + RUN_STORAGES_MAX];
 	struct cli cli;
 	struct summary summary;
+	struct disk_watch disk_watch;
 	bool has_killed_mountpoints;
 	unsigned s3_port;
 	uint64_t s3_environment; /* of the first task */

@@ -14,6 +14,8 @@
 #include "runtime/loop/timeout.h"
 
 #define ASK_MS timeout_scaled(10000)
+/* While the job runs, the keeper must not neglect its tasks. */
+#define ASK_BRIEFLY_MS 250
 #define INCOMPLETE                                                           \
 	"acached: these figures are incomplete, because some processes did " \
 	"not report\n"
@@ -39,6 +41,8 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 	s->throttled_ms = MAX(s->throttled_ms, (uint64_t)(1000 * throttled_s));
 	if (strcmp(role, "fuse") == 0) {
 		s->mountpoints++;
+		s->open_requests += (uint64_t)summary_metric(
+			text, "acached_fuse_in_flight");
 		s->read_bytes += (uint64_t)summary_metric(
 			text, "acached_fuse_read_bytes_total");
 		s->read_bytes += (uint64_t)summary_metric(
@@ -50,6 +54,8 @@ static void summary_add(struct summary *s, const char *role, const char *text)
 					   "acached_fuse_busy_seconds_sum"));
 	} else if (strcmp(role, "worker") == 0) {
 		s->workers++;
+		s->granted_bytes += (uint64_t)summary_metric(
+			text, "acached_granted_open_bytes_total");
 		s->shared_bytes += (uint64_t)summary_metric(
 			text, "acached_pool_read_bytes_total");
 		s->fetched_bytes += (uint64_t)summary_metric(
@@ -69,20 +75,22 @@ static int summary_on_metrics(void *text, const void *reply)
 	return 0;
 }
 
-static void summary_ask(struct summary *s, const struct node_role *role)
+static void summary_ask(struct summary *s, const struct node_role *role,
+			uint64_t ms)
 {
 	struct cli cli = { .out = stdout, .errors = stderr };
 	char *address = mem_printf("unix:%s/sock", role->folder), *text = NULL;
 
-	if (cli_call_at(&cli, address, ASK_MS, client_metrics(),
-			summary_on_metrics, &text) == 0)
+	if (cli_call_at(&cli, address, ms, client_metrics(), summary_on_metrics,
+			&text) == 0)
 		summary_add(s, role->name, text);
 	cli_close(&cli);
 	free(text);
 	free(address);
 }
 
-void summary_collect(struct summary *s, const char *state_dir, const char *role)
+static void summary_ask_all(struct summary *s, const char *state_dir,
+			    const char *role, uint64_t ms)
 {
 	struct local_node node;
 
@@ -90,8 +98,21 @@ void summary_collect(struct summary *s, const char *state_dir, const char *role)
 		for (size_t i = 0; i < node.n; i++)
 			if (node.roles[i].runs &&
 			    strcmp(node.roles[i].name, role) == 0)
-				summary_ask(s, &node.roles[i]);
+				summary_ask(s, &node.roles[i], ms);
 	node_close(&node);
+}
+
+void summary_collect(struct summary *s, const char *state_dir, const char *role)
+{
+	summary_ask_all(s, state_dir, role, ASK_MS);
+}
+
+bool summary_has_open_request(const char *state_dir)
+{
+	struct summary s = { 0 };
+
+	summary_ask_all(&s, state_dir, "fuse", ASK_BRIEFLY_MS);
+	return s.open_requests > 0;
 }
 
 char *summary_encode(const struct summary *s)
@@ -100,10 +121,23 @@ char *summary_encode(const struct summary *s)
 	return mem_printf(
 		"%" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
 		" %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64
-		" %" PRIu64 " %" PRIu64 " %" PRIu64,
+		" %" PRIu64 " %" PRIu64 " %" PRIu64 " %" PRIu64 " %s",
 		s->read_bytes, s->fetched_bytes, s->persisted_bytes, s->wait_ms,
 		s->mountpoints, s->workers, s->s3[0], s->s3[1], s->s3[2],
-		s->s3[3], s->throttled_ms, s->s3[4], s->shared_bytes);
+		s->s3[3], s->throttled_ms, s->s3[4], s->shared_bytes,
+		s->slow_disk.wait_ms, s->slow_disk.text);
+}
+
+static void summary_merge_disk(struct slow_disk *d, const char *rest)
+{
+	char *text;
+	const uint64_t wait_ms = strtoull(rest, &text, 10);
+
+	d->nodes += wait_ms > 0;
+	if (wait_ms <= d->wait_ms)
+		return;
+	d->wait_ms = wait_ms;
+	snprintf(d->text, sizeof(d->text), "%s", text + strspn(text, " "));
 }
 
 void summary_merge(struct summary *s, const char *line)
@@ -123,12 +157,13 @@ void summary_merge(struct summary *s, const char *line)
 	}
 	sum.throttled_ms = MAX(sum.throttled_ms, strtoull(line, &end, 10));
 	sum.s3[4] += strtoull(end, &end, 10);
-	sum.shared_bytes += strtoull(end, NULL, 10);
+	sum.shared_bytes += strtoull(end, &end, 10);
+	summary_merge_disk(&sum.slow_disk, end);
 	*s = sum;
 }
 
-char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
-		   uint64_t end_ms)
+static char *summary_figures(const struct summary *s, unsigned nodes,
+			     uint64_t start_ms, uint64_t end_ms)
 {
 	const bool is_complete =
 		(s->has_no_mountpoint || s->mountpoints >= nodes) &&
@@ -169,4 +204,22 @@ char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 			  (double)start_ms / 1000, (double)wait_ms / 1000,
 			  nodes > 1 ? " per node" : "", (double)end_ms / 1000,
 			  shared, throttled, is_complete ? "" : INCOMPLETE);
+}
+
+char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
+		   uint64_t end_ms)
+{
+	char *figures = summary_figures(s, nodes, start_ms, end_ms), *text;
+	char where[48] = "";
+
+	if (!s->slow_disk.nodes)
+		return figures;
+	if (nodes > 1)
+		snprintf(where, sizeof(where), " on %u of %u nodes",
+			 s->slow_disk.nodes, nodes);
+	text = mem_printf(
+		"%sacached: the job waited mostly for the cache disk%s: %s\n",
+		figures, where, s->slow_disk.text);
+	free(figures);
+	return text;
 }

@@ -11,6 +11,13 @@
 
 #include "launch/job_s3.h"
 
+/* The nodes that have waited mostly for their cache disks (disk_watch.h). */
+struct slow_disk {
+	unsigned nodes;
+	uint64_t wait_ms; /* the longest, which `text` describes */
+	char text[1024];
+};
+
 /* Initialize to zero. */
 struct summary {
 	uint64_t read_bytes, fetched_bytes, persisted_bytes;
@@ -19,6 +26,11 @@ struct summary {
 	uint64_t mountpoints, workers, masters; /* that have answered */
 	uint64_t s3[JOB_S3_COUNTERS];
 	uint64_t throttled_ms; /* the longest of any process */
+	/* Only of this node: files that clients have opened to read directly.
+	 */
+	uint64_t granted_bytes;
+	uint64_t open_requests; /* that its mountpoints have not answered */
+	struct slow_disk slow_disk;
 	bool has_no_mountpoint;
 };
 
@@ -27,6 +39,9 @@ struct summary {
  * stops: a worker fetches for other nodes until all of them are done. */
 void summary_collect(struct summary *s, const char *state_dir,
 		     const char *role);
+
+/* Whether a mountpoint is known to have an unanswered request just now. */
+bool summary_has_open_request(const char *state_dir);
 
 /* Returns one line without a newline, which the caller frees. */
 char *summary_encode(const struct summary *s);

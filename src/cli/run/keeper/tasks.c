@@ -246,6 +246,15 @@ bool tasks_remain(struct tasks *t)
 	return t->ended < t->arrived;
 }
 
+pid_t tasks_pid(const struct tasks *t, unsigned task)
+{
+	struct ucred peer = { 0 };
+	socklen_t len = sizeof(peer);
+
+	(void)getsockopt(t->fds[task], SOL_SOCKET, SO_PEERCRED, &peer, &len);
+	return peer.pid;
+}
+
 void tasks_announce(struct tasks *t, const struct task_message *m)
 {
 	tasks_accept(t);

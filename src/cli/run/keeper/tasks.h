@@ -72,5 +72,7 @@ void tasks_init(struct tasks *t, int listener, unsigned expected);
 bool tasks_poll(struct tasks *t, int fd, int ms);
 /* Whether any task that has arrived still needs the cluster. */
 bool tasks_remain(struct tasks *t);
+/* The process of a task that has arrived, or 0 if it is hidden. */
+pid_t tasks_pid(const struct tasks *t, unsigned task);
 void tasks_announce(struct tasks *t, const struct task_message *m);
 void tasks_stop_listening(struct tasks *t);

@@ -174,14 +174,17 @@ static int meeting_open_slots(struct meeting *m, struct err *err)
 	return rv;
 }
 
-static void meeting_warn_of_writes(void *arg, char **reports, unsigned n)
+/* Frees `text`, which may be NULL. */
+static void meeting_warn(const struct meeting *m, char *text)
 {
-	const struct meeting *m = arg;
-	char *text = kept_warning(reports, n);
-
 	if (text && m->o.warn)
 		m->o.warn(m->o.owner, text);
 	free(text);
+}
+
+static void meeting_warn_of_writes(void *m, char **reports, unsigned n)
+{
+	meeting_warn(m, kept_warning(reports, n, false));
 }
 
 /* A barrier.  Before the pass for the job, it deals with the other slots. */
@@ -509,6 +512,50 @@ void meeting_refuse(const struct meeting_options *o, const char *failure)
 const struct meeting_plan *meeting_plan(const struct meeting *m)
 {
 	return &m->plan;
+}
+
+/* ---- other disks ---- */
+
+static void meeting_warn_of_default(void *m, char **reports, unsigned n)
+{
+	meeting_warn(m, kept_warning(reports, n, true));
+}
+
+static void meeting_warn_of_larger(void *m, char **reports, unsigned n)
+{
+	const char *first = NULL;
+	unsigned nodes = 0;
+
+	for (unsigned i = 0; i < n; i++)
+		if (*reports[i] && nodes++ == 0)
+			first = reports[i];
+	if (nodes > 1)
+		meeting_warn(
+			m,
+			mem_printf(
+				"%s. Of the job's nodes, %u have such a disk",
+				first, nodes));
+	else if (first)
+		meeting_warn(m, mem_str(first));
+}
+
+int meeting_review_disks(struct meeting *m, struct err *err)
+{
+	char report[LINK_TEXT_MAX];
+	struct room_round leftovers = { .text = report,
+					.decide = meeting_warn_of_default,
+					.arg = m };
+	struct room_round larger = { .text = report,
+				     .decide = meeting_warn_of_larger,
+				     .arg = m };
+	int rv;
+
+	slots_report_default(&m->slots, report);
+	rv = room_round(m->room, &leftovers, err);
+	if (rv)
+		return rv;
+	slots_report_larger_disk(&m->slots, report);
+	return room_round(m->room, &larger, err);
 }
 
 /* ---- barriers and the end ---- */

@@ -17,7 +17,7 @@
 
 struct meeting_options {
 	const struct launcher *launcher;
-	const char *cache_dir; /* NULL: choose a local disk */
+	const char *cache_dir; /* NULL: local_disk_choose() */
 	const struct slot_use *use;
 	bool writable;
 	bool only_reads; /* Once the job runs, a dead node fails no barrier. */
@@ -78,6 +78,10 @@ int meeting_share(struct meeting *m, const char *failure, int *value,
 int meeting_gather(struct meeting *m, const char *text,
 		   void (*fn)(void *arg, char **texts, unsigned n), void *arg,
 		   struct err *err) MUST_CHECK;
+
+/* A barrier of the start.  Warns once for all nodes of a far larger disk, and
+ * of leftovers in a default directory that the job does not use. */
+int meeting_review_disks(struct meeting *m, struct err *err) MUST_CHECK;
 
 /* The last barrier before the command starts.  From then on the state directory
  * of a writable run is kept until a run closes it as MEETING_PERSISTED. */

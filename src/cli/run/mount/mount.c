@@ -17,6 +17,7 @@
 #include "cli/run/storages.h"
 #include "cli/text.h"
 #include "launch/fuse_mount.h"
+#include "launch/local_disk.h"
 #include "launch/process.h"
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
@@ -160,6 +161,24 @@ static char *mount_resolve(const char *path, int mode, struct err *err)
 	return m.point;
 }
 
+/* The flag and the variable give the same mount if they name one directory. */
+static bool mount_resolve_cache(struct run_options *o, struct err *err)
+{
+	char *variable = NULL, *root = NULL;
+
+	if (!o->cache_dir && local_disk_from_variable(&variable, err))
+		return false;
+	if (o->cache_dir)
+		o->cache_dir = mount_resolve(o->cache_dir, 0700, err);
+	else if (!variable)
+		return true;
+	else if (local_disk_choose(&root, err) == 0)
+		o->cache_dir = mount_resolve(variable, 0700, err);
+	free(variable);
+	free(root);
+	return o->cache_dir != NULL;
+}
+
 static int mount_start(struct cli *cli, const struct run_options *o,
 		       const struct holder_request *r, int listener)
 {
@@ -239,12 +258,9 @@ int mount_main(int argc, char **argv)
 	folder = mount_resolve(s->mountpoint, 0777, &cli.err);
 	free(s->mountpoint);
 	s->mountpoint = folder;
-	if (folder && o.cache_dir) {
-		o.cache_dir = mount_resolve(o.cache_dir, 0700, &cli.err);
-		if (!o.cache_dir)
-			return command_failed(&cli);
-	}
-	return folder ? mount_call(&cli, &o) : command_failed(&cli);
+	if (!folder || !mount_resolve_cache(&o, &cli.err))
+		return command_failed(&cli);
+	return mount_call(&cli, &o);
 }
 
 /* ---- unmount ---- */

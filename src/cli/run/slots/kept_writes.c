@@ -127,7 +127,7 @@ static void kept_print_command(FILE *out, const struct kept_sum *sum)
 		sum->dirs_differ ? ", with its own --cache-dir" : "");
 }
 
-char *kept_warning(char **reports, unsigned n)
+char *kept_warning(char **reports, unsigned n, bool is_elsewhere)
 {
 	struct kept_sum sum = { 0 };
 	char *text;
@@ -160,6 +160,12 @@ char *kept_warning(char **reports, unsigned n)
 			? "on nodes that have the journal and a replica of "
 			  "each file"
 			: "on that node");
+	if (is_elsewhere)
+		fprintf(out,
+			"They are in the default cache directory, which this "
+			"job "
+			"does not use, so give that job %s as --cache-dir. ",
+			sum.cache_dir);
 	if (sum.has_old_runs)
 		fputs("Release 0.4.0 has not recorded the server, so use the "
 		      "same profile and --adopt-writes. ",

@@ -27,5 +27,5 @@ void kept_report_add(char report[LINK_TEXT_MAX], const struct kept_writes *w);
 /* Prints a text such as "3 h old". */
 void kept_print_age(FILE *out, uint64_t age_s);
 /* Returns an allocated line, or NULL if no node keeps anything.  Overwrites the
- * reports. */
-char *kept_warning(char **reports, unsigned n);
+ * reports.  `is_elsewhere`: they describe a directory that is not the job's. */
+char *kept_warning(char **reports, unsigned n, bool is_elsewhere);

@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "cli/run/slots/trash.h"
+#include "launch/disk_table.h"
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
 #include "runtime/network/this_host.h"
@@ -33,16 +34,17 @@ enum {
 	CREATE_TRIES = 8,
 	AWAIT_STEP_US = 100000,
 	IDLE_SLOTS_MAX = 32,
+	FAR_LARGER = 3, /* times the size of the default disk */
 };
 
 /* Keeps a run from finding a slot locked only because another one is checking
  * or creating it, which would cost a warm journal or a retry.  The holder may
  * be frozen, so a process waits only for a limited time in all.  Returns a
  * descriptor to close. */
-static int slots_lock_root(const struct slots *s)
+static int slots_lock_root(const char *root)
 {
 	static uint64_t waited_ms;
-	const int fd = open(s->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	const int fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	const uint64_t begin_ms = supervisor_now_ms() - waited_ms;
 
 	while (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0 &&
@@ -127,7 +129,7 @@ static bool slots_load(const struct slots *s, struct slot *slot)
 
 static bool slots_is_busy(const struct slots *s, const char *dir)
 {
-	const int lock = slots_lock_root(s);
+	const int lock = slots_lock_root(s->root);
 	struct slot slot;
 	const bool idle = slot_lock(&slot, dir);
 
@@ -337,7 +339,7 @@ static void slots_offer(struct slots *s, struct slot *slot)
 
 bool slots_offer_all(struct slots *s)
 {
-	const int lock = slots_lock_root(s);
+	const int lock = slots_lock_root(s->root);
 	struct slot_entry *all = slot_list(s->root);
 	bool is_contested = false;
 	struct slot slot;
@@ -366,7 +368,7 @@ void slots_withdraw(struct slots *s)
  */
 static int slots_create(struct slots *s, struct err *err)
 {
-	const int lock = slots_lock_root(s);
+	const int lock = slots_lock_root(s->root);
 	int rv = -EIO;
 
 	for (unsigned i = 0; rv && i < CREATE_TRIES; i++) {
@@ -477,6 +479,90 @@ void slots_settle(struct slots *s, uint64_t run)
 	slots_write_settled(s);
 }
 
+/* ---- other disks ---- */
+
+static bool slots_is_given(const struct slots *s)
+{
+	const char *variable = getenv(LOCAL_DISK_VARIABLE);
+
+	return s->o->cache_dir || (variable && *variable);
+}
+
+void slots_report_larger_disk(const struct slots *s, char report[LINK_TEXT_MAX])
+{
+	char *advice = slots_is_given(s)
+			       ? NULL
+			       : disk_table_advise_larger(s->root, FAR_LARGER);
+	char host[THIS_HOST_SIZE];
+
+	this_host_name(NULL, host);
+	*report = '\0';
+	if (advice)
+		snprintf(report, LINK_TEXT_MAX,
+			 "the cache of %s is in %s, but %s", host, s->root,
+			 advice);
+	free(advice);
+}
+
+/* Returns whether the slot is idle, and has leftovers for the job's storages.
+ * Release 0.4.0 has not recorded their server. */
+static bool slots_report_stranded(const struct slots *s, const char *dir,
+				  char report[LINK_TEXT_MAX])
+{
+	struct kept_writes w = { 0 };
+	struct slot slot;
+
+	if (slot_lock(&slot, dir) && slot_has(&slot, SLOT_MARKER)) {
+		slot_load(&slot, s->o);
+		if (slot_use_wrote_to(&slot.use, s->o->use,
+				      slot.version <= SLOT_VERSION_0_4))
+			w = slot_measure_writes(&slot);
+	}
+	slot_unlock(&slot);
+	if (!w.bytes && !w.has_journal)
+		return false;
+	kept_report_add(report, &w);
+	return true;
+}
+
+static bool slots_report_root(const struct slots *s, const char *root,
+			      char report[LINK_TEXT_MAX])
+{
+	char host[THIS_HOST_SIZE];
+	struct stat own, other;
+	struct slot_entry *all;
+	bool has_writes = false;
+
+	if (stat(s->root, &own) < 0 || stat(root, &other) < 0 ||
+	    (own.st_dev == other.st_dev && own.st_ino == other.st_ino))
+		return false;
+	this_host_name(NULL, host);
+	kept_report_begin(report, host, root);
+	all = slot_list(root);
+	for (const struct slot_entry *e = all; e->dir; e++) {
+		const int lock = slots_lock_root(root);
+
+		has_writes |= slots_report_stranded(s, e->dir, report);
+		close(lock);
+		free(e->dir);
+	}
+	free(all);
+	return has_writes;
+}
+
+void slots_report_default(const struct slots *s, char report[LINK_TEXT_MAX])
+{
+	char **roots = slots_is_given(s) ? local_disk_list_defaults() : NULL;
+	bool has_writes = false;
+
+	*report = '\0';
+	for (char **root = roots; root && *root; root++) {
+		has_writes = has_writes || slots_report_root(s, *root, report);
+		free(*root);
+	}
+	free(roots);
+}
+
 /* ---- removing ---- */
 
 /* A journal may have renames and removals even if there is no draft. */
@@ -506,7 +592,7 @@ void slots_clean(const struct slots *s, char report[LINK_TEXT_MAX])
 	this_host_name(NULL, host);
 	kept_report_begin(report, host, s->root);
 	for (const struct slot_entry *e = all; e->dir; e++) {
-		const int lock = slots_lock_root(s);
+		const int lock = slots_lock_root(s->root);
 		const bool idle = slot_lock(&slot, e->dir);
 		const bool keep = idle && slot_load(&slot, s->o) &&
 				  e->used_ms >= oldest_ms &&
@@ -548,7 +634,7 @@ void slots_unlock(struct slots *s, bool worked)
 static int slots_discard_if_named(const struct slots *s, const char *dir,
 				  const char *ids, struct err *err)
 {
-	const int lock = slots_lock_root(s);
+	const int lock = slots_lock_root(s->root);
 	char id[SLOT_HASH_LEN + 1];
 	struct slot slot;
 	const bool idle = slot_lock(&slot, dir);

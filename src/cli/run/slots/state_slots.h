@@ -55,6 +55,12 @@ void slots_note_needs(const struct slots *s, const char *text);
 void slots_free_replicas(const struct slots *s);
 /* Notes that this run of the cluster in `own` is settled. */
 void slots_settle(struct slots *s, uint64_t run);
+/* Gives a warning if the default has passed over a far larger disk, or "". */
+void slots_report_larger_disk(const struct slots *s,
+			      char report[LINK_TEXT_MAX]);
+/* If the job was given a directory, reports its storages' leftovers in the
+ * default one.  Changes nothing there. */
+void slots_report_default(const struct slots *s, char report[LINK_TEXT_MAX]);
 /* Removes idle slots that are old, damaged or too many, and reports those that
  * have unpersisted writes. */
 void slots_clean(const struct slots *s, char report[LINK_TEXT_MAX]);

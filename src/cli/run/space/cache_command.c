@@ -338,8 +338,8 @@ static int cache_run(struct cli *cli, int argc, char **argv)
 
 static const struct cli_flag cache_flags[] = {
 	{ OPT_CACHE_DIR, "cache-dir", "DIR",
-	  "the --cache-dir of the jobs (default: the disk that `acached run` "
-	  "chooses)" },
+	  "the --cache-dir of the jobs (default: $" LOCAL_DISK_VARIABLE
+	  ", or else the disk that `acached run` chooses)" },
 	{ OPT_JSON, "json", NULL, "print one JSON object" },
 	{ OPT_HELP, "help", NULL, "show this help" },
 	{ 0 },

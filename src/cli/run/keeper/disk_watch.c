@@ -1,0 +1,192 @@
+/* Implements disk_watch.h. */
+
+#include "cli/run/keeper/disk_watch.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <sys/sysmacros.h>
+#include <unistd.h>
+
+#include "cli/run/processes.h"
+#include "launch/disk_table.h"
+#include "launch/supervisor.h"
+#include "runtime/network/this_host.h"
+
+/* The thread pools that serve reads and writes, unlike "fill" and "ufs". */
+#define SERVING_THREADS "@(disk|draft)/*"
+
+enum {
+	SECTOR = 512,
+	SAMPLE_MIN_MS = 100,
+	SAMPLE_MAX_MS = 5000, /* The job was probably suspended. */
+	SATURATED_PERCENT = 80,
+	/* A disk is fast if it reaches either of these. */
+	FAST_MB_PER_S = 500,
+	FAST_REQUEST_US = 300,
+	/* A wait is reported from this length and this part of the job on. */
+	WAIT_MIN_MS = 1000,
+	WAIT_MIN_PART = 5,
+};
+
+/* The columns are in Linux's Documentation/block/stat.rst. */
+static bool disk_counters_read(dev_t device, struct disk_counters *c)
+{
+	enum {
+		READS,
+		READ_SECTORS = 2,
+		READ_MS,
+		WRITES,
+		WRITTEN_SECTORS = 6,
+		WRITE_MS,
+		IN_FLIGHT,
+		BUSY_MS,
+		COLUMNS
+	};
+	uint64_t v[COLUMNS] = { 0 };
+	unsigned n = 0;
+	char path[64];
+	FILE *file;
+
+	snprintf(path, sizeof(path), "/sys/dev/block/%u:%u/stat", major(device),
+		 minor(device));
+	file = fopen(path, "re");
+	if (!file)
+		return false;
+	while (n < COLUMNS && fscanf(file, "%" SCNu64, &v[n]) == 1)
+		n++;
+	fclose(file);
+	*c = (struct disk_counters){
+		.read_bytes = v[READ_SECTORS] * SECTOR,
+		.written_bytes = v[WRITTEN_SECTORS] * SECTOR,
+		.requests = v[READS] + v[WRITES],
+		.request_ms = v[READ_MS] + v[WRITE_MS],
+		.busy_ms = v[BUSY_MS],
+		.is_active = v[IN_FLIGHT] > 0,
+	};
+	return n == COLUMNS;
+}
+
+/* The times wrap around at 32 bits. */
+static struct disk_counters disk_counters_since(struct disk_counters now,
+						const struct disk_counters *old)
+{
+	now.read_bytes -= old->read_bytes;
+	now.written_bytes -= old->written_bytes;
+	now.requests -= old->requests;
+	now.request_ms = (uint32_t)(now.request_ms - old->request_ms);
+	now.busy_ms = (uint32_t)(now.busy_ms - old->busy_ms);
+	now.is_active &= old->is_active;
+	return now;
+}
+
+static bool disk_is_slow_and_saturated(const struct disk_counters *c,
+				       uint64_t ms)
+{
+	/* Older kernels count no busy time until a request ends. */
+	if (!c->requests)
+		return c->is_active;
+	return c->busy_ms * 100 >= ms * SATURATED_PERCENT &&
+	       c->read_bytes + c->written_bytes <
+		       c->busy_ms * FAST_MB_PER_S * 1000 &&
+	       c->request_ms * 1000 > c->requests * FAST_REQUEST_US;
+}
+
+void disk_watch_start(struct disk_watch *w, const char *state_dir,
+		      bool has_gateway)
+{
+	*w = (struct disk_watch){ state_dir, has_gateway,
+				  .device = disk_table_device(state_dir) };
+	w->begin_ms = w->sampled_ms = supervisor_now_ms();
+	if (!disk_counters_read(w->device, &w->last))
+		w->device = 0;
+}
+
+static bool job_has_thread(const struct tasks *tasks, char state)
+{
+	for (unsigned i = 0; i < tasks->arrived; i++)
+		if (processes_has_thread(tasks_pid(tasks, i), "*", state))
+			return true;
+	return false;
+}
+
+/* Returns the sum to which the present moment belongs, or NULL. */
+static uint64_t *disk_watch_classify(struct disk_watch *w,
+				     const struct tasks *tasks, bool is_reading)
+{
+	const bool is_blocked =
+		processes_has_thread(getpid(), SERVING_THREADS, 'D');
+
+	if (!is_blocked && !(is_reading && job_has_thread(tasks, 'D')))
+		return NULL;
+	if (summary_has_open_request(w->state_dir))
+		return is_blocked ? &w->mountpoint_ms : NULL;
+	if (is_reading &&
+	    (job_has_thread(tasks, 'D') ||
+	     (is_blocked && w->has_gateway && !job_has_thread(tasks, 'R'))))
+		return &w->direct_ms;
+	return NULL;
+}
+
+void disk_watch_sample(struct disk_watch *w, const struct tasks *tasks)
+{
+	const uint64_t ms = supervisor_now_ms() - w->sampled_ms;
+	struct disk_counters now, c;
+	uint64_t *sum;
+
+	if (!w->device || ms < SAMPLE_MIN_MS ||
+	    !disk_counters_read(w->device, &now))
+		return;
+	c = disk_counters_since(now, &w->last);
+	w->last = now;
+	w->sampled_ms += ms;
+	if (ms > SAMPLE_MAX_MS || !disk_is_slow_and_saturated(&c, ms))
+		return;
+	sum = disk_watch_classify(w, tasks, c.read_bytes >= c.written_bytes);
+	if (!sum)
+		return;
+	*sum += ms;
+	w->bytes += c.read_bytes + c.written_bytes;
+}
+
+/* Returns the wait for the disk, or 0 unless it is most of all waiting. */
+static uint64_t disk_watch_judge(const struct disk_watch *w,
+				 const struct summary *s, uint64_t bytes_per_ms)
+{
+	const uint64_t job_ms = w->sampled_ms - w->begin_ms;
+	const uint64_t direct_bytes =
+		s->granted_bytes + s->s3[JOB_S3_READ_BYTES];
+	const uint64_t direct_ms =
+		MIN(w->direct_ms, direct_bytes / MAX(bytes_per_ms, 1));
+	const uint64_t disk_ms = MIN(w->mountpoint_ms, s->wait_ms) + direct_ms;
+	/* Nothing measures how long the job has waited for the gateway. */
+	const uint64_t all_ms =
+		w->has_gateway ? job_ms : MIN(s->wait_ms + direct_ms, job_ms);
+
+	if (disk_ms < MAX(WAIT_MIN_MS, job_ms / WAIT_MIN_PART))
+		return 0;
+	return disk_ms > all_ms / 2 ? disk_ms : 0;
+}
+
+void disk_watch_conclude(const struct disk_watch *w, struct summary *s)
+{
+	const uint64_t bytes_per_ms =
+		w->bytes / MAX(w->mountpoint_ms + w->direct_ms, 1);
+	struct slow_disk *d = &s->slow_disk;
+	char host[THIS_HOST_SIZE], *advice;
+
+	d->wait_ms = disk_watch_judge(w, s, bytes_per_ms);
+	if (!d->wait_ms)
+		return;
+	d->nodes = 1;
+	this_host_name(NULL, host);
+	advice = disk_table_advise_larger(w->state_dir, 1);
+	snprintf(d->text, sizeof(d->text),
+		 "%.1f s at %.*f MB/s for %.*s on %s; %s",
+		 (double)d->wait_ms / 1000, bytes_per_ms < 10000,
+		 (double)bytes_per_ms / 1000,
+		 (int)(strrchr(w->state_dir, '/') - w->state_dir), w->state_dir,
+		 host, advice ? advice : "give a faster disk with --cache-dir");
+	free(advice);
+}
