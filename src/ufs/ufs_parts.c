@@ -153,12 +153,15 @@ static void fill_with_next(struct ufs_part *part)
 		on_pulled(pull, -ENOMEM);
 }
 
+/* Copies need no memory, so their width may exceed the slots.  The driver may
+ * also change it whenever a part ends. */
 static void start_extra_parts(struct ufs_parts *p)
 {
 	struct ufs_part *part;
-	void *ticket;
+	void *ticket = NULL;
 
-	while (has_next(p) && (ticket = gate_begin(p, true))) {
+	while (has_next(p) && ((p->copy && p->busy < p->width) ||
+			       (ticket = gate_begin(p, true)))) {
 		part = mem_alloc(sizeof(*part));
 		*part = (struct ufs_part){ .parts = p,
 					   .ticket = ticket,
@@ -172,6 +175,8 @@ void ufs_parts_start(struct ufs_parts *p)
 {
 	uint64_t width = p->width ? p->width : UFS_PARTS_WIDTH;
 
+	if (width > UFS_PARTS_WIDTH)
+		width = UFS_PARTS_WIDTH;
 	if (!p->copy && width * p->part_size > MEMORY)
 		width = MEMORY / p->part_size;
 	if (width > ufs_parts_count(p))
@@ -194,6 +199,8 @@ static bool is_too_wide(const struct ufs_parts *p)
 	const uint64_t len =
 		part_offset(p, p->next + 1) - part_offset(p, p->next);
 
+	if (p->copy)
+		return p->width && p->busy > p->width;
 	return is_growing(p) && p->busy > 2 && p->busy * len > MEMORY;
 }
 
@@ -208,7 +215,7 @@ void ufs_part_done(struct ufs_part *part, int code)
 		p->w->gate->end(p->w, part->ticket, !p->code);
 	if (has_next(p) && !is_too_wide(p)) {
 		part->ticket = gate_begin(p, part->is_extra);
-		if (part->ticket || !part->is_extra) {
+		if (part->ticket || !part->is_extra || p->copy) {
 			fill_with_next(part);
 			start_extra_parts(p);
 			return;

@@ -203,7 +203,40 @@ static void a_gate_cannot_exceed_the_storages_width(void **state ATTR_UNUSED)
 	assert_int_equal(f.most_tickets, 0);
 }
 
-TEST_MAIN(TEST(a_gate_adds_and_withdraws_parts),
+/* The width goes from 64 to 3 and then to 40. */
+static void on_copied(struct task *t)
+{
+	if (++f.sent % 100 == 0) {
+		assert_int_equal(f.parts.busy, f.parts.width);
+		f.parts.width = f.sent == 100 ? 3 : 40;
+	}
+	on_sent(t);
+}
+
+static void copy_part(struct ufs_part *part)
+{
+	assert_int_equal(part->index, f.n++);
+	loop_post(f.parts.loop, &part->task, on_copied);
+}
+
+static void a_copy_follows_its_width(void **state ATTR_UNUSED)
+{
+	f = (struct fixture){ .parts = { .w = &f.write,
+					 .loop = sim_new(),
+					 .size = 399,
+					 .part_size = 1,
+					 .width = 64,
+					 .copy = true,
+					 .send = copy_part,
+					 .ended = on_ended } };
+	ufs_parts_start(&f.parts);
+	sim_run(f.parts.loop, 1);
+	sim_free(f.parts.loop);
+	assert_true(f.ended);
+	assert_int_equal(f.sent, 399);
+}
+
+TEST_MAIN(TEST(a_copy_follows_its_width), TEST(a_gate_adds_and_withdraws_parts),
 	  TEST(a_failure_returns_all_tickets),
 	  TEST(a_gate_cannot_exceed_the_storages_width),
 	  TEST(the_file_may_end_anywhere),
