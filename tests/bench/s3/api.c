@@ -2,7 +2,8 @@
  * The S3 calls that the compared systems need.  Others get NotImplemented.
  *
  * Unlike in S3, no signature is checked, deleting a bucket deletes its objects,
- * and completing a multipart upload takes all of its parts.
+ * and completing a multipart upload takes all of its parts.  Of the checksums,
+ * only the CRC32C of a body is verified, and none is stored.
  *
  * PUT with the parameter generate=SIZE makes a large object without a body.
  *
@@ -15,11 +16,15 @@
  */
 #include "api.h"
 
+#include <endian.h>
+#include <isa-l/crc.h>
+#include <openssl/evp.h>
 #include <strings.h>
 
 #include "../control.h"
 
-#define METADATA "x-amz-meta-"
+#define METADATA  "x-amz-meta-"
+#define CRC_FIELD "x-amz-checksum-crc32c"
 
 /* A response that is being written.  The handlers return its status. */
 struct reply {
@@ -118,6 +123,31 @@ static char *metadata_of(const struct request *q)
 	return lines;
 }
 
+void api_take_body(struct request *q, const char *bytes, size_t n)
+{
+	q->body_seen = true;
+	if (request_header(q, CRC_FIELD))
+		q->crc = ~crc32_iscsi((unsigned char *)(uintptr_t)bytes, (int)n,
+				      ~q->crc);
+}
+
+/* Returns false if the body is damaged.  Otherwise repeats its CRC, if any. */
+static bool api_check_crc(struct reply *p)
+{
+	const char *stated = request_header(p->q, CRC_FIELD);
+	const uint32_t crc = htobe32(p->q->crc);
+	char text[9];
+
+	if (!stated)
+		return true;
+	EVP_EncodeBlock((unsigned char *)text, (const unsigned char *)&crc,
+			sizeof(crc));
+	if (p->q->body_seen && strcmp(stated, text) != 0)
+		return false;
+	fprintf(p->headers, CRC_FIELD ": %s\r\n", stated);
+	return true;
+}
+
 static bool may_replace(const struct request *q)
 {
 	const char *match = request_header(q, "If-Match");
@@ -149,6 +179,8 @@ static int api_put(struct reply *p)
 	const char *size = request_parameter(p->q, "generate");
 	struct object *o = p->q->body;
 
+	if (!api_check_crc(p))
+		return api_error(p, 400, "BadDigest");
 	if (size)
 		object_generate(o, strtoull(size, NULL, 10),
 				bench_seed(p->q->key));
@@ -189,6 +221,9 @@ static int api_copy(struct reply *p, const char *source)
 
 static int api_create_upload(struct reply *p)
 {
+	const char *algorithm =
+		request_header(p->q, "x-amz-checksum-algorithm");
+	const char *type = request_header(p->q, "x-amz-checksum-type");
 	static unsigned last_id;
 	struct object *upload, *claim;
 	char name[16], claimed[CLAIM_BYTES];
@@ -197,6 +232,12 @@ static int api_create_upload(struct reply *p)
 	upload = object_new(name);
 	upload->metadata = metadata_of(p->q);
 	snprintf(upload->etag, sizeof(upload->etag), "%032x", last_id);
+	upload->wants_crc = algorithm && strcasecmp(algorithm, "CRC32C") == 0;
+	if (upload->wants_crc)
+		fprintf(p->headers,
+			"x-amz-checksum-algorithm: CRC32C\r\n"
+			"x-amz-checksum-type: %s\r\n",
+			type ? type : "COMPOSITE");
 	objects_insert(upload);
 	object_put(upload);
 	claim_name(claimed, p->q, name);
@@ -219,6 +260,10 @@ static int api_put_part(struct reply *p, const char *prefix)
 
 	if (!number || request_header(p->q, "x-amz-copy-source"))
 		return api_not_implemented(p);
+	if (objects_find(prefix)->wants_crc && !request_header(p->q, CRC_FIELD))
+		return api_error(p, 400, "InvalidRequest");
+	if (!api_check_crc(p))
+		return api_error(p, 400, "BadDigest");
 	snprintf(name, sizeof(name), "%s%05lu", prefix,
 		 strtoul(number, NULL, 10));
 	part = object_new(name);

@@ -21,6 +21,8 @@ struct request {
 	struct field parameters[FIELDS_MAX];
 	struct field headers[FIELDS_MAX];
 	struct object *body; /* called `name`; its ETag is the body's MD5 */
+	uint32_t crc;        /* of the body, if it states a CRC32C */
+	bool body_seen;      /* The body was not discarded. */
 };
 
 struct response {
@@ -45,6 +47,8 @@ void percent_decode(char *text);
 
 /* api.c */
 
+/* Call it with each piece of a body that is not discarded. */
+void api_take_body(struct request *q, const char *bytes, size_t n);
 void api_answer(const struct request *q, struct response *r);
 
 /* listing.c */

@@ -236,6 +236,7 @@ static bool connection_take_body(struct connection *c, const char *bytes,
 		    (ssize_t)n)
 			fail("storing an object");
 		EVP_DigestUpdate(c->md5, bytes, n);
+		api_take_body(&c->request, bytes, n);
 	}
 	c->control->uploaded += n;
 	c->body_at += n;
@@ -284,7 +285,8 @@ static bool connection_start_body(struct connection *c, const char *bytes,
 		fail("MD5");
 	q->body = object_new(q->name);
 	c->body_at = object_extend(q->body, c->body_left);
-	c->discards = c->control->model.discards;
+	/* A client may test with one byte whether checksums are verified. */
+	c->discards = c->control->model.discards && c->body_left != 1;
 	if (connection_uploads(c) && !c->control->first_upload_ns)
 		c->control->first_upload_ns = c->pace.due_ns;
 	return connection_take_body(c, bytes, n);

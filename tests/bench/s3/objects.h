@@ -24,6 +24,7 @@ struct object {
 	char *name;     /* BUCKET/KEY, or BUCKET for the bucket itself */
 	char *metadata; /* x-amz-meta-* header lines, or NULL */
 	char etag[48];  /* without quotes */
+	bool wants_crc; /* of an upload: its parts must state a CRC32C */
 	time_t modified;
 	uint64_t size;
 	struct extent **extents;

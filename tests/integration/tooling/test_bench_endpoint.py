@@ -103,6 +103,20 @@ def test_a_copy_of_a_multipart_upload_outlives_its_source(s3):
     assert get(s3, "g", Range="bytes=4990-5010") == BODY[4990:5011]
 
 
+def test_the_crc_of_a_part_is_verified(s3) -> None:
+    at = {"Bucket": "bucket", "Key": "f"}
+    begun = s3.create_multipart_upload(**at, ChecksumAlgorithm="CRC32C")
+    assert begun["ChecksumAlgorithm"] == "CRC32C"
+    at.update(UploadId=begun["UploadId"], PartNumber=1)
+    with pytest.raises(botocore.ClientError, match="InvalidRequest"):
+        s3.upload_part(Body=b"123456789", **at)
+    at["ChecksumCRC32C"] = crc = "4waSgw=="
+    assert s3.upload_part(Body=b"123456789", **at)["ChecksumCRC32C"] == crc
+    with pytest.raises(botocore.ClientError, match="BadDigest"):
+        rgw.boto_client(s3.meta.endpoint_url, attempts=1).upload_part(
+            Body=b"123456780", **at)
+
+
 def test_clients_that_leave_or_send_nonsense_harm_nobody(server, s3):
     server.request("PUT", "bucket/f", BODY)
     with server.counted.behaving(models.REAL):
