@@ -54,6 +54,8 @@ CI_MODULES = (
     "storage/test_hedging.py",
     "storage/test_key_ranges.py",
     "storage/test_pushback.py",
+    "storage/test_s3_checksums.py",
+    "storage/test_s3_copies.py",
     "tooling/test_sanitizers.py",
     "tooling/test_suites.py",
     "upgrade/*",

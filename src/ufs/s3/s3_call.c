@@ -169,7 +169,8 @@ static void s3_call_refused(struct s3_call *call, const struct s3_error *e)
 		err_set(&call->http.err, call->http.err.code,
 			"400; the credentials may have expired: renew %s",
 			s3_credentials_origin(s3->credentials));
-	passes = s3_error_is_transient(status, e);
+	passes = s3_error_is_transient(status, e) &&
+		 !(call->is_probe && s3_error_is_bad_checksum(e->code));
 	call->http.throttled |= s3_error_is_throttling(e);
 	if (s3_adapt(call, e))
 		http_call_resend(&call->http);

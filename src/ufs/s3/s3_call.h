@@ -47,7 +47,15 @@ struct s3 {
 	bool no_conditions[S3_PUBLISHERS]; /* It refuses them as unknown. */
 	/* It refuses versionId, so reads first ask for the current object. */
 	bool no_version_reads;
-	bool bare_etags; /* If-Match of a write must have no quotes. */
+	bool bare_etags;     /* If-Match of a write must have no quotes. */
+	bool no_part_copies; /* It rejects them, but copies whole objects. */
+	/* How it treats the parts of an upload (s3_crc.c). */
+	enum { S3_CRC_UNTRIED, S3_CRC_CHECKED, S3_CRC_UNUSABLE } crc;
+	enum { S3_ETAGS_UNKNOWN, S3_ETAGS_MD5, S3_ETAGS_OPAQUE } etags;
+
+	/* s3_copy.c's */
+	unsigned wide_copies; /* running copies that share their width */
+	bool logged_tags;     /* The log says that tags may not be read. */
 };
 
 struct s3_call {
@@ -65,6 +73,7 @@ struct s3_call {
 	 * signature says of that body. */
 	struct http_step *step;
 	const char *payload;
+	bool is_probe; /* Its checksum is wrong on purpose. */
 	/* NULL, or gets the object's own fields, as in struct ufs_object. */
 	struct text *object_fields;
 	/* NULL, or gets the fields of the answer too. */

@@ -205,6 +205,8 @@ static int set_writing(struct s3_config *c, const struct ufs_options *o,
 			       mib);
 	c->copy_cutoff =
 		c->dialect->copies_whole ? UINT64_MAX : (uint64_t)mib << 20;
+	c->splits_copies = c->dialect == s3_dialect_default &&
+			   !ufs_option_find(o, "s3.copy-cutoff");
 	return set_encryption(c, o, err);
 }
 

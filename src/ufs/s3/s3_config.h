@@ -58,6 +58,7 @@ struct s3_config {
 		*encryption;  /* "AES256", "aws:kms"; NULL: the bucket's own */
 	char *kms_key;        /* or NULL */
 	uint64_t copy_cutoff; /* Longer objects are copied in parts. */
+	bool splits_copies;   /* So are shorter ones, where that is faster. */
 	/* Bytes in each part of an upload of unknown size; 0: parts grow. */
 	uint64_t spill_part_size;
 };

@@ -98,6 +98,7 @@ static const struct meaning {
 	/* A body was damaged on its way, or met another write. */
 	{ "BadDigest", NULL, -EIO, PASSES, NULL },
 	{ "XAmzContentSHA256Mismatch", NULL, -EIO, PASSES, NULL },
+	{ "XAmzContentChecksumMismatch", NULL, -EIO, PASSES, NULL }, /* MinIO */
 	{ "IncompleteBody", NULL, -EIO, PASSES, NULL },
 	{ "OperationAborted", NULL, -EIO, PASSES, NULL },
 };
@@ -136,6 +137,12 @@ bool s3_error_is_transient(int status, const struct s3_error *e)
 
 	return http_status_is_transient(status) || is_of_proxy(status, e) ||
 	       (m && m->kind == PASSES);
+}
+
+bool s3_error_is_bad_checksum(const char *code)
+{
+	return strcmp(code, "BadDigest") == 0 ||
+	       strcmp(code, "XAmzContentChecksumMismatch") == 0;
 }
 
 bool s3_error_is_throttling(const struct s3_error *e)

@@ -47,3 +47,6 @@ int s3_error_answer(struct err *err, const struct s3_config *c, int status,
 /* No answer, or not a whole one; `rv` and the sentence are http_req's. */
 int s3_error_transport(struct err *err, const struct s3_config *c, int rv,
 		       const char *sentence);
+
+/* Whether the error code says that a body does not match its MD5 or CRC. */
+bool s3_error_is_bad_checksum(const char *code);

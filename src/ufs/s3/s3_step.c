@@ -82,6 +82,18 @@ bool s3_step_refused(struct http_step *s, const char *code)
 	return strcmp(s3_step_of(s)->call.refused, code) == 0;
 }
 
+bool s3_step_is_rejected(struct http_step *s, int code)
+{
+	const struct s3_call *call = &s3_step_of(s)->call;
+	const int status = call->http.req.answer.status;
+	struct s3_error e = { 0 };
+
+	memcpy(e.code, call->refused, sizeof(e.code));
+	return (code == -EIO || code == -EACCES) && status >= 400 &&
+	       status != 404 && !s3_error_is_transient(status, &e) &&
+	       !s3_error_is_expiry(&e);
+}
+
 static void take_error(void *owner, const struct xml_element *e)
 {
 	struct s3_step *s = owner;
@@ -120,8 +132,13 @@ static bool on_whole(struct s3_call *call)
 
 static bool on_data(struct s3_call *call, const void *data, size_t len)
 {
-	return http_step_take(&container_of(call, struct s3_step, call)->http,
-			      &call->http, data, len);
+	struct s3_step *s = container_of(call, struct s3_step, call);
+
+	if (s->max_answer && s->http.answer.len + len > s->max_answer) {
+		err_set(&call->http.err, -EIO, "the response is too long");
+		return false;
+	}
+	return http_step_take(&s->http, &call->http, data, len);
 }
 
 /* Amazon, Ceph and MinIO report Object Lock with a general code. */
@@ -151,14 +168,27 @@ static bool step_etag_is_md5(const struct s3_step *s)
 	return strcmp(sent, (const char *)text) == 0;
 }
 
+static void step_learn_etags(const struct s3_step *s)
+{
+	struct s3_write *x = s3_write_of(s->http.write);
+
+	if (s->digests != S3_DIGEST_CRC)
+		x->s3->etags =
+			step_etag_is_md5(s) ? S3_ETAGS_MD5 : S3_ETAGS_OPAQUE;
+	else if (s->call.answer.etag_no_md5)
+		x->s3->etags = S3_ETAGS_OPAQUE;
+	x->etags_are_md5 = x->s3->etags == S3_ETAGS_MD5;
+}
+
 static void on_done(struct s3_call *call, int rv)
 {
 	struct s3_step *s = container_of(call, struct s3_step, call);
 	struct err *err = &call->http.err;
 	size_t i;
 
-	if (!rv && call->http.hedges_upload)
-		s3_write_of(s->http.write)->etags_are_md5 = step_etag_is_md5(s);
+	if (!rv && s->http.part && s->http.upload.len &&
+	    s3_write_of(s->http.write)->upload_id)
+		step_learn_etags(s);
 	for (i = 0; rv && rv != -ECANCELED && i < ARRAY_SIZE(write_errors); i++)
 		if (strcmp(call->refused, write_errors[i].code) == 0)
 			rv = err->code = write_errors[i].rv;
@@ -186,17 +216,21 @@ static void on_done(struct s3_call *call, int rv)
 
 /*
  * Every server verifies Content-MD5, some operations require it, and the
- * signature covers it.  File data is therefore not hashed again with SHA-256
- * for the signature, unless the profile asks for that.
+ * signature covers it, as it does a CRC.  File data is therefore not hashed
+ * again with SHA-256 for the signature, unless the profile asks for that.
  */
 static void step_digest(struct http_step *http)
 {
 	struct s3_step *s = s3_step_of(http);
 	unsigned char hash[EVP_MAX_MD_SIZE];
+	bool is_protected = s->digests != S3_DIGEST_MD5;
 	size_t i;
 
-	if (http_step_add_md5(http) && http->part &&
-	    !s3_write_of(http->write)->s3->config.signs_payload)
+	if (is_protected)
+		s3_crc_add(http);
+	if (s->digests == S3_DIGEST_MD5 || s->digests == S3_DIGEST_BOTH)
+		is_protected |= http_step_add_md5(http) && http->part;
+	if (is_protected && !s3_write_of(http->write)->s3->config.signs_payload)
 		return;
 	if (!EVP_Digest(http->upload.body, (size_t)http->upload.len, hash, NULL,
 			EVP_sha256(), NULL))
@@ -250,6 +284,7 @@ static void step_start(struct http_step *http)
 	call->key = s->key;
 	call->query = http->query.at;
 	call->step = http;
+	call->is_probe = s->digests == S3_DIGEST_WRONG_CRC;
 	call->payload = s->sha256[0]       ? s->sha256
 			: http->upload.len ? S3_UNSIGNED_PAYLOAD
 					   : S3_EMPTY_SHA256;
@@ -271,19 +306,32 @@ static void step_close(struct http_step *http)
 	free(s3_step_of(http)->key);
 }
 
+void s3_write_forget_upload(struct s3_write *x)
+{
+	while (x->n_etags)
+		free(x->etags[--x->n_etags]);
+	free(x->etags);
+	free(x->crcs);
+	free(x->upload_id);
+	x->etags = NULL;
+	x->crcs = NULL;
+	x->upload_id = NULL;
+}
+
+/* Runs before the write's callback, so the storage is still open. */
 static void write_close(struct http_write *http)
 {
 	struct s3_write *x = s3_write_of(http);
 
-	while (x->n_etags--)
-		free(x->etags[x->n_etags]);
+	if (x->shares_width)
+		x->s3->wide_copies--;
+	s3_write_forget_upload(x);
 	while (x->n_kept--) {
 		free(x->kept[x->n_kept].name);
 		free(x->kept[x->n_kept].value);
 	}
-	free(x->etags);
 	free(x->kept);
-	free(x->upload_id);
+	text_close(&x->tags);
 }
 
 struct s3_write *s3_write_new(struct ufs *u, struct ufs_write *w,

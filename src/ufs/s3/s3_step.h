@@ -9,6 +9,8 @@
 
 #define S3_TAG_FIELD "x-amz-meta-acached-tag"
 
+enum { S3_CRC_TEXT = 9 }; /* a CRC32C in base64, with a NUL */
+
 struct s3_write {
 	struct http_write http;
 	struct s3 *s3;
@@ -19,7 +21,9 @@ struct s3_write {
 	char *upload_id; /* URL-encoded */
 	char **etags;    /* by part, without quotes */
 	size_t n_etags;
-	bool etags_are_md5; /* as the latest part has shown */
+	char (*crcs)[S3_CRC_TEXT]; /* by part, or NULL if they have MD5s */
+	bool full_object_crc;      /* The object's checksum is not composite. */
+	bool etags_are_md5;        /* as the latest part has shown */
 	/* A response was lost, so an upload with an unknown ID may exist. */
 	bool stray;
 	/* A put in parts has a tag, as KMS makes its ETag unpredictable. */
@@ -27,14 +31,25 @@ struct s3_write {
 	/* A put of unknown size cannot begin again, and has a private key. */
 	bool streams;
 
+	/* Continues the write without this upload, or is NULL. */
+	void (*fallback)(struct s3_write *x);
+	bool falls_back; /* as soon as no part is in flight */
+	bool rejected;   /* The cause of the fallback was not transient. */
+
 	/* for a copy */
 	struct ufs_version source;
 	bool new_attrs;
 	struct http_field *kept; /* the source's metadata */
 	size_t n_kept;
 	bool kept_incomplete; /* some metadata is unknown or did not fit */
-	bool adds_time;       /* `kept` has a time that the source lacks */
+	bool kept_inexact; /* some is empty, repeated or hidden by the server */
+	bool adds_time;    /* `kept` has a time that the source lacks */
 	uint64_t source_size;
+	enum { S3_SERVER_OTHER, S3_SERVER_CEPH, S3_SERVER_MINIO } server;
+	struct text tags;    /* the source's, as in x-amz-tagging */
+	bool has_tags;       /* The HEAD has counted some. */
+	bool parts_optional; /* The fallback is a single request. */
+	bool shares_width;   /* It counts in s3->wide_copies. */
 
 	struct s3_sweep *sweep; /* private to s3_uploads.c */
 };
@@ -49,6 +64,14 @@ struct s3_step {
 	void (*on_field)(struct s3_call *call, const char *name,
 			 const char *value);
 	char tag[HTTP_TAG_TEXT]; /* from the metadata in the response */
+	bool accepts_crc;  /* The response names CRC32C as the algorithm. */
+	size_t max_answer; /* in bytes; 0: the usual limit */
+	enum {
+		S3_DIGEST_MD5,
+		S3_DIGEST_CRC,
+		S3_DIGEST_BOTH,
+		S3_DIGEST_WRONG_CRC,
+	} digests; /* of the request's body */
 
 	/* private */
 	char *key;
@@ -75,6 +98,8 @@ static inline bool s3_write_is_tagged(const struct s3_write *x)
 /* Allocates a write.  A step of it whose path is NULL addresses the bucket. */
 struct s3_write *s3_write_new(struct ufs *u, struct ufs_write *w,
 			      ufs_written_fn done);
+/* Frees the ID and the parts of its multipart upload. */
+void s3_write_forget_upload(struct s3_write *x);
 
 /* Returns 0, or an error if `path` is not a valid object key. */
 int s3_check_path(struct ufs *u, const char *path, struct err *err) MUST_CHECK;
@@ -90,11 +115,55 @@ int s3_step_read(const struct http_step *s, xml_element_fn fn,
 char *s3_step_text(const struct http_step *s, const char *name) MUST_CHECK;
 /* Returns whether the step failed with the S3 error code `code`. */
 bool s3_step_refused(struct http_step *s, const char *code);
+/* Returns whether the server does not support or allow such a request. */
+bool s3_step_is_rejected(struct http_step *s, int code);
 
 /* s3_write.c */
 
+/* Sets the write's version from `etag`, which may be NULL. */
+int s3_take_version(struct s3_write *x, const char *etag) MUST_CHECK;
+/* Returns whether a copy should restate this header of its source. */
+bool s3_is_metadata(const char *name);
+/* Returns the value of such a header, or NULL. */
+const char *s3_kept_value(const struct s3_write *x, const char *name);
+/* These add headers for a new object.  The second includes the first. */
+void s3_add_storage_fields(const struct s3_write *x, struct http_step *s);
+void s3_add_metadata(struct s3_write *x, struct http_step *s);
+/* Runs a multipart upload, in parts of `usual` bytes if those are few enough,
+ * and completes the write. */
+void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual);
 /* Restores the upload from w->receipt, or returns false if that is invalid. */
 bool s3_read_receipt(struct s3_write *x);
+
+/* s3_copy.c */
+
+void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
+void s3_set_attrs(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
+/* Adds the headers that name the source and its version. */
+void s3_copy_add_source(const struct s3_write *x, struct http_step *s);
+/* Checks a HEAD of the source.  Returns ERR_CHANGED if its version differs. */
+int s3_copy_check_source(struct http_step *s, int code) MUST_CHECK;
+/* Returns how many parts the copy may have in flight now. */
+unsigned s3_copy_width(const struct s3_write *x);
+
+/* s3_crc.c, in the order of an upload */
+
+/* Asks for CRCs in a CreateMultipartUpload, or returns false. */
+bool s3_crc_offer(struct s3_step *begin);
+/* Allocates x->crcs if the server has agreed. */
+void s3_crc_begun(struct http_step *begin);
+/* Sends a part with a wrong CRC.  `then` must ask whether it was refused for
+ * that reason, and otherwise abort the upload. */
+void s3_crc_probe(struct s3_write *x, http_step_fn then);
+bool s3_crc_probe_passed(struct http_step *probe);
+/* Sets the part's `digests`. */
+void s3_crc_choose(struct s3_step *part);
+/* Adds the CRC of the body.  May run on any thread. */
+void s3_crc_add(struct http_step *s);
+/* Records the part's CRC, and returns whether the response has repeated it. */
+bool s3_crc_confirm(struct http_step *part);
+/* Makes the mount's later uploads use MD5. */
+void s3_crc_disable(struct s3 *s3);
 
 /* s3_publish.c */
 
@@ -114,6 +183,8 @@ void s3_step_add_tag(struct http_step *s);
 
 /* s3_uploads.c */
 
+/* Sends the abort of x->upload_id. */
+void s3_abort_upload(struct s3_write *x, http_step_fn then);
 /* Aborts any multipart upload that the write began, except the one that it has
  * staged.  Then completes the write with `code`. */
 void s3_cleanup_and_end(struct s3_write *x, int code);

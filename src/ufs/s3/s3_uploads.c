@@ -276,19 +276,19 @@ static void on_own_aborted(struct http_step *s, int code)
 		finish(x, NULL, 0);
 }
 
-static void abort_own(struct s3_write *x)
+void s3_abort_upload(struct s3_write *x, http_step_fn then)
 {
 	struct http_step *s = http_step_new(&x->http, "DELETE", x->target);
 
 	text_addf(&s->query, "uploadId=%s", x->upload_id);
-	http_step_start(s, on_own_aborted);
+	http_step_start(s, then);
 }
 
 void s3_cleanup_and_end(struct s3_write *x, int code)
 {
 	http_write_begin_cleanup(&x->http, code);
 	if (x->upload_id && !x->http.w->new_receipt)
-		abort_own(x);
+		s3_abort_upload(x, on_own_aborted);
 	else if (x->stray)
 		list_uploads(x);
 	else
@@ -302,7 +302,7 @@ void s3_discard(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (s3_check_path(&x->s3->ufs, w->path, NULL))
 		http_write_end_soon(&x->http, 0);
 	else if (w->receipt && s3_read_receipt(x))
-		abort_own(x);
+		s3_abort_upload(x, on_own_aborted);
 	else
 		list_uploads(x);
 }

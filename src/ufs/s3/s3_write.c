@@ -1,10 +1,12 @@
 /*
- * Creates S3 objects, by uploading data or by copying another object.
+ * Uploads S3 objects, and runs the multipart uploads of copies (s3_copy.c).
  *
  * A file that fits in one part is sent with a single PUT.  A larger file uses a
- * multipart upload, with parts sent in parallel.  Attributes are changed by
- * copying an object onto itself.  A copy first reads the source's metadata,
- * since S3 would otherwise apply the default storage class and encryption.
+ * multipart upload, with parts sent in parallel.
+ *
+ * Some uploads try a faster way that not every server or policy allows: a CRC
+ * (s3_crc.c), or a copy in parts.  If that is rejected, the upload is aborted,
+ * and the write continues with its `fallback`.
  *
  * A staged put is a multipart upload that has not been completed yet.
  *
@@ -19,6 +21,7 @@
  */
 #include "ufs/s3/s3_write.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <openssl/evp.h>
@@ -29,7 +32,6 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
-#include "base/time_ns.h"
 #include "runtime/secrets/crypto.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
@@ -41,16 +43,13 @@
 
 enum {
 	PART_BYTES = 8 << 20,
-	COPY_PART_BYTES = 256 << 20,
 	MAX_PARTS = 10000,
 	MD5_LEN = 16,
-	/* The remaining headers of a step are reserved for our own use. */
-	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 13,
 	/* Joining parts takes a server far less time than copying them. */
 	JOIN_SPEEDUP = 16,
 };
 
-static int take_version(struct s3_write *x, const char *etag)
+int s3_take_version(struct s3_write *x, const char *etag)
 {
 	struct ufs_write *w = x->http.w;
 
@@ -71,7 +70,7 @@ static int code_of(const struct s3_write *x, int code)
 
 /* ---- metadata of a new object ---- */
 
-static const char *kept_value(const struct s3_write *x, const char *name)
+const char *s3_kept_value(const struct s3_write *x, const char *name)
 {
 	size_t i;
 
@@ -84,7 +83,7 @@ static const char *kept_value(const struct s3_write *x, const char *name)
 static void add_kept(const struct s3_write *x, struct http_step *s,
 		     const char *name)
 {
-	const char *value = kept_value(x, name);
+	const char *value = s3_kept_value(x, name);
 
 	if (value && !http_step_field(s, name))
 		http_step_add(s, name, "%s", value);
@@ -92,9 +91,9 @@ static void add_kept(const struct s3_write *x, struct http_step *s,
 
 /* Adds the ACL, the storage class and the encryption.  A copy keeps its
  * source's KMS key, unless the mount names one. */
-static void add_storage_fields(const struct s3_write *x, struct http_step *s)
+void s3_add_storage_fields(const struct s3_write *x, struct http_step *s)
 {
-	const char *kind = kept_value(x, ENCRYPTION);
+	const char *kind = s3_kept_value(x, ENCRYPTION);
 
 	if (x->s3->config.acl)
 		http_step_add(s, "x-amz-acl", "%s", x->s3->config.acl);
@@ -113,12 +112,29 @@ static bool is_about_encryption(const char *name)
 	return strncasecmp(name, ENCRYPTION, strlen(ENCRYPTION)) == 0;
 }
 
-static void add_metadata(struct s3_write *x, struct http_step *s)
+bool s3_is_metadata(const char *name)
+{
+	static const char *const names[] = {
+		"Cache-Control",    "Content-Disposition", "Content-Encoding",
+		"Content-Language", "Content-Type",        "Expires",
+		STORAGE_CLASS,
+	};
+	size_t i;
+
+	for (i = 0; i < ARRAY_SIZE(names); i++)
+		if (strcasecmp(name, names[i]) == 0)
+			return true;
+	return is_about_encryption(name) ||
+	       (strncasecmp(name, S3_METADATA, strlen(S3_METADATA)) == 0 &&
+		strcasecmp(name, S3_TAG_FIELD) != 0);
+}
+
+void s3_add_metadata(struct s3_write *x, struct http_step *s)
 {
 	struct ufs_write *w = x->http.w;
 	size_t i;
 
-	add_storage_fields(x, s);
+	s3_add_storage_fields(x, s);
 	s3_step_add_tag(s);
 	if (x->new_attrs)
 		w->has_attrs =
@@ -129,47 +145,25 @@ static void add_metadata(struct s3_write *x, struct http_step *s)
 			add_kept(x, s, x->kept[i].name);
 }
 
-static void add_source(const struct s3_write *x, struct http_step *s)
-{
-	const struct s3_config *c = &x->s3->config;
-	const char *path = x->http.w->path;
-	struct text source = { 0 };
-
-	text_addf(&source, "/%s/", c->bucket);
-	text_encode(&source, c->prefix, strlen(c->prefix), true);
-	text_encode(&source, path, strlen(path), true);
-	http_step_add(s, "x-amz-copy-source", "%s", source.at);
-	if (!s->part || !c->dialect->no_part_conditions)
-		http_step_add(s, "x-amz-copy-source-if-match", "\"%.*s\"",
-			      (int)x->source.len, x->source.bytes);
-	s->upload.copies = s->part ? s->part->bytes.len : x->source_size;
-	text_close(&source);
-}
-
-/* Checks the HEAD of the source.  Returns ERR_CHANGED if its version
- * differs. */
-static int check_source(struct http_step *s, int code)
-{
-	struct s3_write *x = s3_write_of(s->write);
-	struct ufs_version now;
-
-	if (!code &&
-	    (http_version(&now, s3_step_of(s)->call.http.req.answer.etag) ||
-	     !ufs_version_equal(&now, &x->source)))
-		return err_set(&x->http.w->err, ERR_CHANGED, "%s",
-			       err_text(ERR_CHANGED));
-	return code;
-}
-
 /* ---- receipts ---- */
 
-/* Its lines are the upload ID, `has_attrs`, and the ETag of each part. */
+/*
+ * Its lines are the upload ID, `has_attrs`, and the ETag of each part.  Any
+ * CRCs follow `has_attrs` on its line, where 0.7.0 ignores them.  Amazon
+ * accepts that release's completion; MinIO's error makes it upload again.
+ *
+ * For a composite checksum it would get an error that it retries forever.  An
+ * empty first line makes it reject such a receipt, and upload again too.
+ */
 static int write_receipt(struct s3_write *x)
 {
 	struct ufs_write *w = x->http.w;
 	struct text t = { 0 };
 
-	text_addf(&t, "%s\n%d", x->upload_id, w->has_attrs);
+	text_addf(&t, "%s%s\n%d", x->crcs && !x->full_object_crc ? "\n" : "",
+		  x->upload_id, w->has_attrs);
+	for (size_t i = 0; x->crcs && i < x->n_etags; i++)
+		text_addf(&t, " %s", x->crcs[i]);
 	for (size_t i = 0; i < x->n_etags; i++)
 		text_addf(&t, "\n%s", x->etags[i]);
 	if (t.len > UFS_RECEIPT_MAX) {
@@ -183,15 +177,72 @@ static int write_receipt(struct s3_write *x)
 
 bool s3_read_receipt(struct s3_write *x)
 {
-	char *lines = mem_str(x->http.w->receipt), *rest = lines;
+	const char *receipt = x->http.w->receipt;
+	char *rest = mem_str(receipt + (receipt[0] == '\n')), *words;
+	size_t n_crcs = 0;
 
-	x->upload_id = lines;
-	(void)strsep(&rest, "\n");
-	x->http.w->has_attrs = rest && *strsep(&rest, "\n") == '1';
+	x->upload_id = strsep(&rest, "\n");
+	words = strsep(&rest, "\n");
+	x->http.w->has_attrs = words && *strsep(&words, " ") == '1';
 	x->etags = mem_array(MAX_PARTS, sizeof(*x->etags));
 	while (rest && x->n_etags < MAX_PARTS)
 		x->etags[x->n_etags++] = mem_str(strsep(&rest, "\n"));
-	return x->upload_id[0] && x->n_etags && !rest;
+	if (words)
+		x->crcs = mem_array(MAX_PARTS, sizeof(*x->crcs));
+	while (words && n_crcs < MAX_PARTS)
+		snprintf(x->crcs[n_crcs++], S3_CRC_TEXT, "%s",
+			 strsep(&words, " "));
+	return x->upload_id[0] && x->n_etags && !rest &&
+	       (!x->crcs || n_crcs == x->n_etags);
+}
+
+/* ---- falling back ---- */
+
+/* Whether the failure of `s` is a reason to use the write's fallback. */
+static bool upload_falls_back(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+
+	if (!x->fallback || ufs_parts_failed(&x->http.parts))
+		return false;
+	x->rejected = s3_step_is_rejected(s, code);
+	return x->rejected || (x->parts_optional && code != -ECANCELED);
+}
+
+static void upload_start_over(struct s3_write *x)
+{
+	void (*fallback)(struct s3_write *) = x->fallback;
+	struct http_write *http = &x->http;
+
+	s3_write_forget_upload(x);
+	x->fallback = NULL;
+	x->falls_back = false;
+	http->w->err = (struct err){ 0 };
+	http->publish = (struct http_publish){ 0 };
+	http->parts =
+		(struct ufs_parts){ .w = http->w, .loop = http->parts.loop };
+	fallback(x);
+}
+
+static void on_aborted(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+
+	if (code == -ECANCELED) {
+		s3_cleanup_and_end(x, code);
+		return;
+	}
+	x->stray |= code && s3_step_of(s)->call.http.req.answer.status != 404;
+	upload_start_over(x);
+}
+
+static void upload_fall_back(struct s3_write *x)
+{
+	assert(x->fallback && !x->streams);
+	if (x->upload_id)
+		s3_abort_upload(x, on_aborted);
+	else
+		upload_start_over(x);
 }
 
 /* ---- multipart uploads ---- */
@@ -229,7 +280,7 @@ static bool upload_is_stored(struct s3_write *x, const struct s3_step *s)
 	char etag[64], tag[HTTP_TAG_TEXT];
 
 	if (a->length != (int64_t)x->http.parts.size ||
-	    take_version(x, a->etag))
+	    s3_take_version(x, a->etag))
 		return false;
 	http_publish_tag(w, tag);
 	return ufs_version_equal(&w->version, &reported) ||
@@ -325,14 +376,27 @@ static bool completion_conflicts(struct http_step *s, int code)
 	       s3_step_refused(s, "ConditionalRequestConflict");
 }
 
+/* The next attempt uses MD5. */
+static bool completion_rejects_crc(struct http_step *s, int code)
+{
+	return code == -EIO && s3_step_is_rejected(s, code) &&
+	       s3_step_of(s)->call.http.req.answer.status == 400 &&
+	       (s3_write_of(s->write)->crcs ||
+		strcasestr(s3_step_of(s)->call.http.err.msg, "checksum"));
+}
+
 static void on_completed(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
 	const bool staged = x->http.w->receipt != NULL;
 	const bool conditional = x->http.w->condition.kind != UFS_ALWAYS;
 	char *etag = code ? NULL : s3_step_text(s, "ETag");
+	const bool rejects_crc = completion_rejects_crc(s, code);
 
-	if (completion_conflicts(s, code) ||
+	if (rejects_crc && !s->upload.unsure &&
+	    !s3_step_refused(s, "InvalidPart"))
+		s3_crc_disable(x->s3);
+	if (completion_conflicts(s, code) || (staged && rejects_crc) ||
 	    (staged && (code ? staged_is_gone(s, code) : !etag || !etag[0]))) {
 		http_publish_gone(&x->http);
 	} else if (staged && code == -EIO &&
@@ -349,7 +413,7 @@ static void on_completed(struct http_step *s, int code)
 	} else {
 		free(x->upload_id);
 		x->upload_id = NULL;
-		code = take_version(x, etag);
+		code = s3_take_version(x, etag);
 		if (code || conditional || x->streams)
 			s3_publish_sent(s, code);
 		else
@@ -368,11 +432,17 @@ static void send_completion(struct http_write *http)
 	text_addf(&s->http.query, "uploadId=%s", x->upload_id);
 	http_step_add(&s->http, "Content-Type", "application/xml");
 	text_add(&s->http.body, "<CompleteMultipartUpload>");
-	for (i = 0; i < x->n_etags; i++)
+	for (i = 0; i < x->n_etags; i++) {
 		text_addf(&s->http.body,
-			  "<Part><PartNumber>%zu</PartNumber><ETag>\"%s\"</"
-			  "ETag></Part>",
+			  "<Part><PartNumber>%zu</PartNumber>"
+			  "<ETag>\"%s\"</ETag>",
 			  i + 1, x->etags[i]);
+		if (x->crcs)
+			text_addf(&s->http.body,
+				  "<ChecksumCRC32C>%s</ChecksumCRC32C>",
+				  x->crcs[i]);
+		text_add(&s->http.body, "</Part>");
+	}
 	text_add(&s->http.body, "</CompleteMultipartUpload>");
 	s->http.upload.copies = http->parts.size / JOIN_SPEEDUP;
 	s3_step_publishes(&s->http);
@@ -386,6 +456,11 @@ static void on_upload_ended(struct http_write *http, int code)
 {
 	struct s3_write *x = s3_write_of(http);
 
+	if (x->parts_optional && !http->w->unsure &&
+	    (code == -EIO || code == -EACCES)) {
+		upload_fall_back(x);
+		return;
+	}
 	if (code == -ESTALE && !http->w->receipt)
 		code = upload_overtaken(http->w);
 	if (code ? http->w->receipt != NULL : http->w->unsure) {
@@ -408,7 +483,7 @@ static void complete_upload(struct s3_write *x, int code)
 
 static void on_part_source_checked(struct http_step *s, int code)
 {
-	complete_upload(s3_write_of(s->write), check_source(s, code));
+	complete_upload(s3_write_of(s->write), s3_copy_check_source(s, code));
 }
 
 /* R2 has no source condition for UploadPartCopy, and Ceph 16 ignores it.  Check
@@ -420,7 +495,9 @@ static void on_parts_ended(struct ufs_parts *parts, int code)
 	/* The size may have been unknown at the start. */
 	if (!code)
 		x->n_etags = (size_t)ufs_parts_count(parts);
-	if (code || !x->source.len || s3_config_is_amazon(&x->s3->config))
+	if (x->falls_back)
+		upload_fall_back(x);
+	else if (code || !x->source.len || s3_config_is_amazon(&x->s3->config))
 		complete_upload(x, code);
 	else
 		http_step_start(
@@ -444,6 +521,18 @@ static void on_part_sent(struct http_step *s, int code)
 	if (!code)
 		x->etags[s->part->index] = mem_strn(etag.bytes, etag.len);
 	free(xml_etag);
+	if (x->source.len)
+		x->http.parts.width = s3_copy_width(x);
+	if (code)
+		x->falls_back |= upload_falls_back(s, code);
+	else if (x->crcs && !s3_crc_confirm(s) &&
+		 !ufs_parts_failed(&x->http.parts))
+		x->falls_back = x->rejected = true;
+	/* Cancelling the other parts would cancel the fallback too. */
+	if (x->falls_back) {
+		ufs_part_done(s->part, -EIO);
+		return;
+	}
 	/* Some servers return NoSuchKey for an upload that no longer exists. */
 	http_step_end_part(s, code == -ENOENT ? -EIO : code_of(x, code));
 }
@@ -474,12 +563,29 @@ static void send_part(struct ufs_part *part)
 		  part->index + 1, x->upload_id);
 	if (x->source.len) {
 		s->root = "CopyPartResult";
-		add_source(x, &s->http);
+		s3_copy_add_source(x, &s->http);
 		http_step_add(&s->http, "x-amz-copy-source-range",
 			      "bytes=%" PRIu64 "-%" PRIu64, part->bytes.offset,
 			      part->bytes.offset + part->bytes.len - 1);
 	}
+	if (x->crcs)
+		s3_crc_choose(s);
 	http_step_start(&s->http, on_part_sent);
+}
+
+static void on_probed(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+
+	if (code != -ECANCELED && s3_crc_probe_passed(s)) {
+		x->http.w->err = (struct err){ 0 };
+		ufs_parts_start(&x->http.parts);
+	} else if (!code || upload_falls_back(s, code)) {
+		x->rejected = true;
+		upload_fall_back(x);
+	} else {
+		s3_cleanup_and_end(x, code_of(x, code));
+	}
 }
 
 static void on_begun(struct http_step *s, int code)
@@ -488,7 +594,11 @@ static void on_begun(struct http_step *s, int code)
 	char *id = code ? NULL : s3_step_text(s, "UploadId");
 	struct text encoded = { 0 };
 
-	x->stray = s->upload.unsure;
+	x->stray |= s->upload.unsure;
+	if (code && upload_falls_back(s, code)) {
+		upload_fall_back(x);
+		return;
+	}
 	if (code && code != -ECANCELED && x->http.stages &&
 	    s3_step_refused(s, "NotImplemented"))
 		code = -EOPNOTSUPP;
@@ -507,10 +617,23 @@ static void on_begun(struct http_step *s, int code)
 			     ? MAX_PARTS
 			     : (size_t)ufs_parts_count(&x->http.parts);
 	x->etags = mem_array(x->n_etags, sizeof(*x->etags));
-	ufs_parts_start(&x->http.parts);
+	if (x->source.len)
+		x->http.parts.width = s3_copy_width(x);
+	else
+		s3_crc_begun(s);
+	if (x->crcs && x->s3->crc != S3_CRC_CHECKED)
+		s3_crc_probe(x, on_probed);
+	else
+		ufs_parts_start(&x->http.parts);
 }
 
-static void begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
+static void upload_with_md5(struct s3_write *x)
+{
+	assert(x->rejected);
+	s3_begin_upload(x, x->http.w->stat.size, PART_BYTES);
+}
+
+void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
 {
 	struct s3_step *s = http_step_new(&x->http, "POST", x->target);
 	struct ufs_parts *parts = &x->http.parts;
@@ -525,7 +648,11 @@ static void begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
 	parts->ended = on_parts_ended;
 	s->root = "InitiateMultipartUploadResult";
 	text_add(&s->http.query, "uploads=");
-	add_metadata(x, &s->http);
+	s3_add_metadata(x, &s->http);
+	if (x->tags.len)
+		http_step_add(&s->http, "x-amz-tagging", "%s", x->tags.at);
+	if (s3_crc_offer(s))
+		x->fallback = upload_with_md5;
 	http_step_needs_cleanup(&s->http);
 	http_step_start(&s->http, on_begun);
 }
@@ -537,8 +664,8 @@ static void on_put(struct http_step *s, int code)
 	struct s3_write *x = s3_write_of(s->write);
 
 	if (!code)
-		code = take_version(x,
-				    s3_step_of(s)->call.http.req.answer.etag);
+		code = s3_take_version(
+			x, s3_step_of(s)->call.http.req.answer.etag);
 	s3_publish_sent(s, code_of(x, code));
 }
 
@@ -556,7 +683,7 @@ static void send_put(struct http_write *http)
 		http_step_for(http->publish.part, "PUT", x->target);
 
 	give_body(s);
-	add_metadata(x, s);
+	s3_add_metadata(x, s);
 	s3_step_publishes(s);
 	http_step_start(s, on_put);
 }
@@ -585,7 +712,7 @@ static void begin_put(struct s3_write *x)
 	} else if (w->stat.size > PART_BYTES || x->http.stages) {
 		x->tagged = true;
 		x->streams = w->stat.size == UFS_SIZE_OPEN;
-		begin_upload(x, w->stat.size, PART_BYTES);
+		s3_begin_upload(x, w->stat.size, PART_BYTES);
 	} else {
 		parts->size = w->stat.size;
 		parts->part_size = PART_BYTES;
@@ -644,196 +771,9 @@ static void s3_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	s->directory = x->new_attrs = true;
 	http_step_add(&s->http, "Content-Type", "application/x-directory");
 	give_body(&s->http);
-	add_metadata(x, &s->http);
+	s3_add_metadata(x, &s->http);
 	http_step_publishes(&s->http);
 	http_step_start(&s->http, on_marked);
-}
-
-/* ---- copy ---- */
-
-static void on_source_checked(struct http_step *s, int code)
-{
-	http_write_end(s->write, check_source(s, code));
-}
-
-/* Some servers, such as Ceph 16, ignore the source condition of a copy.  Unless
- * the new ETag proves that the right version was copied, check the source
- * again. */
-static void on_copy_ended(struct http_write *http, int code)
-{
-	struct s3_write *x = s3_write_of(http);
-
-	if (code || x->new_attrs || s3_config_is_amazon(&x->s3->config) ||
-	    ufs_version_equal(&http->w->version, &x->source))
-		http_write_end(http, code);
-	else
-		http_step_start(http_step_new(http, "HEAD", http->w->path),
-				on_source_checked);
-}
-
-static void on_copied(struct http_step *s, int code)
-{
-	char *etag = code ? NULL : s3_step_text(s, "ETag");
-
-	if (!code)
-		code = take_version(s3_write_of(s->write), etag);
-	free(etag);
-	s3_publish_sent(s, code);
-}
-
-static void send_copy(struct http_write *http)
-{
-	struct s3_write *x = s3_write_of(http);
-	struct s3_step *s = http_step_new(http, "PUT", x->target);
-	/* If not all metadata is available, omit our tag rather than lose
-	 * any. */
-	const bool tagged = ufs_write_is_tagged(http->w) && !x->kept_incomplete;
-
-	s->root = "CopyObjectResult";
-	add_source(x, &s->http);
-	if (x->new_attrs || x->adds_time || tagged) {
-		http_step_add(&s->http, "x-amz-metadata-directive", "REPLACE");
-		add_metadata(x, &s->http);
-	} else {
-		add_storage_fields(x, &s->http);
-	}
-	s3_step_publishes(&s->http);
-	http_step_start(&s->http, on_copied);
-}
-
-static void copy_whole(struct s3_write *x)
-{
-	x->http.publish.ended = on_copy_ended;
-	s3_publish_start(x, S3_BY_COPY, send_copy);
-}
-
-static bool is_metadata(const char *name)
-{
-	static const char *const names[] = {
-		"Cache-Control",    "Content-Disposition", "Content-Encoding",
-		"Content-Language", "Content-Type",        "Expires",
-		STORAGE_CLASS,
-	};
-	size_t i;
-
-	for (i = 0; i < ARRAY_SIZE(names); i++)
-		if (strcasecmp(name, names[i]) == 0)
-			return true;
-	return is_about_encryption(name) ||
-	       (strncasecmp(name, S3_METADATA, strlen(S3_METADATA)) == 0 &&
-		strcasecmp(name, S3_TAG_FIELD) != 0);
-}
-
-static void keep_field(struct s3_call *call, const char *name,
-		       const char *value)
-{
-	struct s3_step *s = container_of(call, struct s3_step, call);
-	struct s3_write *x = s3_write_of(s->http.write);
-
-	if (call->http.req.answer.status != 200 || !value[0] ||
-	    !is_metadata(name) || kept_value(x, name))
-		return;
-	if (x->n_kept == MAX_KEPT)
-		x->kept_incomplete = true;
-	else
-		x->kept[x->n_kept++] =
-			(struct http_field){ mem_str(name), mem_str(value) };
-}
-
-/* An object without a time in its metadata shows that of its last copy. */
-static void keep_time(struct s3_write *x, uint64_t mtime_ns)
-{
-	if (!x->s3->config.metadata || x->n_kept == MAX_KEPT ||
-	    kept_value(x, S3_METADATA "mtime"))
-		return;
-	x->kept[x->n_kept++] =
-		(struct http_field){ mem_str(S3_METADATA "mtime"),
-				     mem_printf("%" PRIu64,
-						mtime_ns / TIME_NS_S) };
-	x->adds_time = true;
-}
-
-static void on_source_seen(struct http_step *s, int code)
-{
-	struct s3_write *x = s3_write_of(s->write);
-	struct http_call *head = &s3_step_of(s)->call.http;
-	const uint64_t cutoff = x->s3->config.copy_cutoff;
-	struct ufs_write *w = x->http.w;
-	struct ufs_stat st = { 0 };
-
-	/* A HEAD cannot distinguish a missing key from a missing bucket, but a
-	 * copy can. */
-	if (code == -ENOENT && !x->new_attrs) {
-		x->kept_incomplete = true;
-		copy_whole(x);
-		return;
-	}
-	if (!code && http_call_stat(head, &st))
-		code = err_set(&w->err, -EIO, "%s", head->err.msg);
-	if (!code && !x->new_attrs &&
-	    !ufs_version_equal(&st.version, &x->source))
-		code = err_set(&w->err, ERR_CHANGED, "%s",
-			       err_text(ERR_CHANGED));
-	if (code) {
-		http_write_end(&x->http, code);
-		return;
-	}
-	x->source = st.version;
-	x->source_size = st.size;
-	if (x->new_attrs)
-		w->was = st.version;
-	else
-		keep_time(x, st.mtime_ns);
-	if (st.size > cutoff)
-		begin_upload(x, st.size,
-			     cutoff < COPY_PART_BYTES ? cutoff
-						      : COPY_PART_BYTES);
-	else
-		copy_whole(x);
-}
-
-static void head_source(struct s3_write *x)
-{
-	struct s3_step *s = http_step_new(&x->http, "HEAD", x->http.w->path);
-
-	x->kept = mem_array(MAX_KEPT, sizeof(*x->kept));
-	s->on_field = keep_field;
-	http_step_start(&s->http, on_source_seen);
-}
-
-static void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
-{
-	struct s3_write *x = s3_write_new(u, w, done);
-	int rv = s3_check_path(&x->s3->ufs, w->to, &w->err);
-
-	x->target = w->to;
-	x->source = w->stat.version;
-	if (!rv && s3_check_path(&x->s3->ufs, w->path, &w->err))
-		rv = -ENOENT;
-	if (!rv && !x->source.len)
-		rv = err_set(&w->err, ERR_CHANGED,
-			     "the version of the source is unknown");
-	if (rv)
-		http_write_end_soon(&x->http, rv);
-	else
-		head_source(x);
-}
-
-static void s3_set_attrs(struct ufs *u, struct ufs_write *w,
-			 ufs_written_fn done)
-{
-	struct s3_write *x = s3_write_new(u, w, done);
-
-	x->new_attrs = true;
-	if (!x->s3->config.metadata || !S_ISREG(w->stat.mode))
-		http_write_end_soon(
-			&x->http, err_set(&w->err, -EOPNOTSUPP,
-					  "the storage cannot store an owner, "
-					  "mode or modification time"));
-	else if (s3_check_path(&x->s3->ufs, w->path, &w->err))
-		http_write_end_soon(&x->http, -ENOENT);
-	else
-		head_source(x);
 }
 
 const struct ufs_write_ops s3_writes = {

@@ -28,6 +28,7 @@
 	"<CompleteMultipartUploadResult><ETag>\"e-2\"</ETag></" \
 	"CompleteMultipartUploadResult>"
 #define COPIED      "<CopyObjectResult><ETag>\"7\"</ETag></CopyObjectResult>"
+#define NO_TAGS     "<Tagging><TagSet/></Tagging>"
 #define OUR_TAG     "x-amz-meta-acached-tag: 00000000000000ab\r\n"
 #define ERROR(code) "<Error><Code>" code "</Code></Error>"
 #define UPLOADS(them) \
@@ -442,12 +443,13 @@ static void a_copy_over_5_gib_goes_in_parts(void **state ATTR_UNUSED)
 {
 	int i;
 
-	open_s3(NULL, NULL);
+	open_s3("s3.dialect", "rgw");
 	f.w.stat.size = 5120 * MIB + 1;
 	http_fake_answer(f.server,
 			 "HTTP/1.1 200 X\r\nContent-Length: "
 			 "5368709121\r\nETag: \"7\"\r\n\r\n",
 			 false);
+	answer(200, "", NO_TAGS);
 	answer(200, "", BEGUN);
 	for (i = 0; i < 21; i++)
 		answer(200, "",
@@ -490,6 +492,7 @@ static void a_copy_keeps_class_and_key(void **state ATTR_UNUSED)
 	assert_false(was_sent("REPLACE"));
 
 	describe(6 * MIB, "7", CLASS_AND_KEY);
+	answer(200, "", NO_TAGS);
 	answer(403, "", ERROR("QuotaExceeded"));
 	assert_int_equal(run(f.ops->copy), -EDQUOT);
 	assert_non_null(strstr(http_fake_head(f.server), "?uploads="));
@@ -522,7 +525,7 @@ static void a_long_copy_may_be_silent(void **state ATTR_UNUSED)
 
 	open_s3("s3.timeout", "1");
 	f.w.stat.size = 4096 * MIB;
-	describe(f.w.stat.size, "7", "");
+	describe(f.w.stat.size, "7", "Server: MinIO\r\n");
 	list_init(&late.link);
 	loop_timer_start(f.env.loop, &late, 2500, answer_copy);
 	assert_int_equal(run(f.ops->copy), 0);
@@ -536,6 +539,7 @@ static void parts_of_a_changed_source_are_dropped(void **state ATTR_UNUSED)
 
 	open_s3("s3.dialect", "r2");
 	describe(5120 * MIB + 1, "7", "");
+	answer(501, "", ERROR("NotImplemented"));
 	answer(200, "", BEGUN);
 	for (i = 0; i < 21; i++)
 		answer(200, "",

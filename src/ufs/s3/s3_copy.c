@@ -1,0 +1,378 @@
+/*
+ * Copies S3 objects on the server.  Attributes are changed by copying an object
+ * onto itself.  A copy first reads the source's metadata, since S3 would
+ * otherwise apply the default storage class and encryption.
+ *
+ * Amazon copies no faster than one connection transfers, so a large object is
+ * copied in parallel parts.  Parts inherit nothing from the source.  They are
+ * therefore used only if all of its metadata and tags can be restated, or if it
+ * is too large for one request.  If they fail, one request is tried instead.
+ */
+#include <errno.h>
+#include <inttypes.h>
+#include <stdlib.h>
+#include <string.h>
+#include <strings.h>
+#include <sys/param.h>
+#include <sys/stat.h>
+
+#include "base/mem.h"
+#include "base/time_ns.h"
+#include "ufs/s3/s3_attrs.h"
+#include "ufs/s3/s3_step.h"
+
+#define LOG_MODULE "s3"
+#include "runtime/report/log.h"
+
+enum {
+	MIN_PART_BYTES = 32 << 20,
+	MAX_PART_BYTES = 256 << 20,
+	/* Parts in flight.  One copy leaves some of a mount's first 64 requests
+	 * to readers.  The copies of a directory share the second limit. */
+	COPY_WIDTH = 48,
+	MOUNT_WIDTH = 128,
+	MAX_TAGS_BYTES = 256 << 10,
+	/* The remaining headers of a step are reserved for our own use. */
+	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 13,
+};
+
+void s3_copy_add_source(const struct s3_write *x, struct http_step *s)
+{
+	const struct s3_config *c = &x->s3->config;
+	const char *path = x->http.w->path;
+	struct text source = { 0 };
+
+	text_addf(&source, "/%s/", c->bucket);
+	text_encode(&source, c->prefix, strlen(c->prefix), true);
+	text_encode(&source, path, strlen(path), true);
+	http_step_add(s, "x-amz-copy-source", "%s", source.at);
+	if (!s->part || !c->dialect->no_part_conditions)
+		http_step_add(s, "x-amz-copy-source-if-match", "\"%.*s\"",
+			      (int)x->source.len, x->source.bytes);
+	s->upload.copies = s->part ? s->part->bytes.len : x->source_size;
+	text_close(&source);
+}
+
+int s3_copy_check_source(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+	struct ufs_version now;
+
+	if (!code &&
+	    (http_version(&now, s3_step_of(s)->call.http.req.answer.etag) ||
+	     !ufs_version_equal(&now, &x->source)))
+		return err_set(&x->http.w->err, ERR_CHANGED, "%s",
+			       err_text(ERR_CHANGED));
+	return code;
+}
+
+/* ---- in one request ---- */
+
+static void on_source_checked(struct http_step *s, int code)
+{
+	s3_cleanup_and_end(s3_write_of(s->write),
+			   s3_copy_check_source(s, code));
+}
+
+/* Some servers, such as Ceph 16, ignore the source condition of a copy.  Unless
+ * the new ETag proves that the right version was copied, check the source
+ * again. */
+static void on_copy_ended(struct http_write *http, int code)
+{
+	struct s3_write *x = s3_write_of(http);
+
+	if (!code && x->rejected && !x->tags.len)
+		x->s3->no_part_copies = true;
+	if (code || x->new_attrs || s3_config_is_amazon(&x->s3->config) ||
+	    ufs_version_equal(&http->w->version, &x->source))
+		s3_cleanup_and_end(x, code);
+	else
+		http_step_start(http_step_new(http, "HEAD", http->w->path),
+				on_source_checked);
+}
+
+static void on_copied(struct http_step *s, int code)
+{
+	char *etag = code ? NULL : s3_step_text(s, "ETag");
+
+	if (!code)
+		code = s3_take_version(s3_write_of(s->write), etag);
+	free(etag);
+	s3_publish_sent(s, code);
+}
+
+static void send_copy(struct http_write *http)
+{
+	struct s3_write *x = s3_write_of(http);
+	struct s3_step *s = http_step_new(http, "PUT", x->target);
+	/* If not all metadata is available, omit our tag rather than lose
+	 * any. */
+	const bool tagged = ufs_write_is_tagged(http->w) && !x->kept_incomplete;
+
+	s->root = "CopyObjectResult";
+	s3_copy_add_source(x, &s->http);
+	if (x->new_attrs || x->adds_time || tagged) {
+		http_step_add(&s->http, "x-amz-metadata-directive", "REPLACE");
+		s3_add_metadata(x, &s->http);
+	} else {
+		s3_add_storage_fields(x, &s->http);
+	}
+	s3_step_publishes(&s->http);
+	http_step_start(&s->http, on_copied);
+}
+
+static void copy_whole(struct s3_write *x)
+{
+	x->http.publish.ended = on_copy_ended;
+	s3_publish_start(x, S3_BY_COPY, send_copy);
+}
+
+/* ---- in parts ---- */
+
+static bool copy_needs_parts(const struct s3_write *x)
+{
+	return x->source_size > x->s3->config.copy_cutoff;
+}
+
+/* Ceph copies a whole object without moving its data, and MinIO at the speed of
+ * its disks.  A copy onto itself could undo a write that follows its parts. */
+static bool copy_gains_by_parts(const struct s3_write *x)
+{
+	return x->source_size >= 2 * MIN_PART_BYTES && !x->new_attrs &&
+	       x->s3->config.splits_copies && !x->s3->no_part_copies &&
+	       !x->kept_incomplete && !x->kept_inexact &&
+	       x->server == S3_SERVER_OTHER;
+}
+
+unsigned s3_copy_width(const struct s3_write *x)
+{
+	const unsigned least = copy_needs_parts(x) ? UFS_PARTS_WIDTH : 2;
+
+	if (!x->shares_width)
+		return UFS_PARTS_WIDTH;
+	return MAX(least, MIN(COPY_WIDTH, MOUNT_WIDTH / x->s3->wide_copies));
+}
+
+static void copy_in_parts(struct s3_write *x)
+{
+	uint64_t len = MIN(x->s3->config.copy_cutoff, MAX_PART_BYTES);
+
+	if (x->shares_width)
+		len = MIN(len, ufs_part_size(x->source_size, MIN_PART_BYTES,
+					     COPY_WIDTH));
+	s3_begin_upload(x, x->source_size, len);
+}
+
+static void copy_without_tags(struct s3_write *x)
+{
+	text_clear(&x->tags);
+	copy_in_parts(x);
+}
+
+struct tag_reader {
+	struct text *tags;
+	struct text key, value; /* of the current tag, URL-encoded */
+	bool has_root;
+};
+
+static void copy_take_tag(void *owner, const struct xml_element *e)
+{
+	struct tag_reader *r = owner;
+
+	if (strcmp(e->path, "Tagging/TagSet/Tag/Key") == 0) {
+		text_encode(&r->key, e->text, e->len, false);
+	} else if (strcmp(e->path, "Tagging/TagSet/Tag/Value") == 0) {
+		text_encode(&r->value, e->text, e->len, false);
+	} else if (strcmp(e->path, "Tagging/TagSet/Tag") == 0 && r->key.len) {
+		text_addf(r->tags, "%s%s=%s", r->tags->len ? "&" : "",
+			  r->key.at, r->value.len ? r->value.at : "");
+		text_clear(&r->key);
+		text_clear(&r->value);
+	}
+	r->has_root |= strcmp(e->path, "Tagging") == 0;
+}
+
+/* Returns whether x->tags now has all tags of the source.  A server without
+ * tags says so, or ignores the query and begins to send the object. */
+static bool copy_parse_tags(struct http_step *s, int code)
+{
+	const struct http_answer *a = &s3_step_of(s)->call.http.req.answer;
+	struct s3_write *x = s3_write_of(s->write);
+	struct tag_reader r = { .tags = &x->tags };
+	bool known;
+
+	if (code)
+		known = a->status == 501 ||
+			s3_step_refused(s, "NoSuchTagSet") ||
+			(a->status == 200 &&
+			 a->length == (int64_t)x->source_size);
+	else
+		known = !s3_step_read(s, copy_take_tag, &r) && r.has_root;
+	text_close(&r.key);
+	text_close(&r.value);
+	return known && (x->tags.len || !x->has_tags);
+}
+
+static void on_tags_read(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+	const bool known = copy_parse_tags(s, code);
+	struct s3 *s3 = x->s3;
+
+	if (code == -EACCES && !s3->logged_tags) {
+		s3->logged_tags = true;
+		log_info("renames of large files need s3:GetObjectTagging to "
+			 "be fast",
+			 "bucket=%s", s3->config.bucket);
+	}
+	x->http.w->err = (struct err){ 0 };
+	if (code == -ECANCELED) {
+		http_write_end(&x->http, code);
+	} else if (copy_needs_parts(x)) {
+		x->fallback = x->tags.len ? copy_without_tags : NULL;
+		copy_in_parts(x);
+	} else if (known && (!x->tags.len || s3->config.amazon)) {
+		/* Other servers may ignore the tags of a multipart upload. */
+		x->fallback = copy_whole;
+		x->parts_optional = true;
+		copy_in_parts(x);
+	} else {
+		copy_whole(x);
+	}
+}
+
+/* The HEAD does not prove that there are no tags: it counts them only on some
+ * servers, and only for credentials that may read them. */
+static void copy_read_tags(struct s3_write *x)
+{
+	struct s3_step *s = http_step_new(&x->http, "GET", x->http.w->path);
+
+	text_add(&s->http.query, "tagging=");
+	s->max_answer = MAX_TAGS_BYTES;
+	http_step_start(&s->http, on_tags_read);
+}
+
+/* ---- the source ---- */
+
+static void keep_field(struct s3_call *call, const char *name,
+		       const char *value)
+{
+	struct s3_step *s = container_of(call, struct s3_step, call);
+	struct s3_write *x = s3_write_of(s->http.write);
+
+	if (call->http.req.answer.status != 200)
+		return;
+	if (strcasecmp(name, "x-rgw-object-type") == 0)
+		x->server = S3_SERVER_CEPH;
+	else if (strcasecmp(name, "Server") == 0 && strcasestr(value, "MinIO"))
+		x->server = S3_SERVER_MINIO;
+	x->kept_inexact |= strcasecmp(name, "x-amz-missing-meta") == 0;
+	x->has_tags |= strcasecmp(name, "x-amz-tagging-count") == 0 &&
+		       strcmp(value, "0") != 0;
+	if (!s3_is_metadata(name))
+		return;
+	if (!value[0] || s3_kept_value(x, name))
+		x->kept_inexact = true;
+	else if (x->n_kept == MAX_KEPT)
+		x->kept_incomplete = true;
+	else
+		x->kept[x->n_kept++] =
+			(struct http_field){ mem_str(name), mem_str(value) };
+}
+
+/* An object without a time in its metadata shows that of its last copy. */
+static void keep_time(struct s3_write *x, uint64_t mtime_ns)
+{
+	if (!x->s3->config.metadata || x->n_kept == MAX_KEPT ||
+	    s3_kept_value(x, S3_METADATA "mtime"))
+		return;
+	x->kept[x->n_kept++] =
+		(struct http_field){ mem_str(S3_METADATA "mtime"),
+				     mem_printf("%" PRIu64,
+						mtime_ns / TIME_NS_S) };
+	x->adds_time = true;
+}
+
+static void on_source_seen(struct http_step *s, int code)
+{
+	struct s3_write *x = s3_write_of(s->write);
+	struct http_call *head = &s3_step_of(s)->call.http;
+	struct ufs_write *w = x->http.w;
+	struct ufs_stat st = { 0 };
+
+	/* A HEAD cannot distinguish a missing key from a missing bucket, but a
+	 * copy can. */
+	if (code == -ENOENT && !x->new_attrs) {
+		x->kept_incomplete = true;
+		copy_whole(x);
+		return;
+	}
+	if (!code && http_call_stat(head, &st))
+		code = err_set(&w->err, -EIO, "%s", head->err.msg);
+	if (!code && !x->new_attrs &&
+	    !ufs_version_equal(&st.version, &x->source))
+		code = err_set(&w->err, ERR_CHANGED, "%s",
+			       err_text(ERR_CHANGED));
+	if (code) {
+		http_write_end(&x->http, code);
+		return;
+	}
+	x->source = st.version;
+	x->source_size = st.size;
+	if (x->new_attrs)
+		w->was = st.version;
+	else
+		keep_time(x, st.mtime_ns);
+	x->shares_width = copy_gains_by_parts(x);
+	x->s3->wide_copies += x->shares_width;
+	/* Ceph 16 cannot read the tags that a multipart upload has stored. */
+	if (copy_needs_parts(x) && x->server == S3_SERVER_CEPH)
+		copy_in_parts(x);
+	else if (x->shares_width || copy_needs_parts(x))
+		copy_read_tags(x);
+	else
+		copy_whole(x);
+}
+
+static void head_source(struct s3_write *x)
+{
+	struct s3_step *s = http_step_new(&x->http, "HEAD", x->http.w->path);
+
+	x->kept = mem_array(MAX_KEPT, sizeof(*x->kept));
+	s->on_field = keep_field;
+	http_step_start(&s->http, on_source_seen);
+}
+
+void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct s3_write *x = s3_write_new(u, w, done);
+	int rv = s3_check_path(&x->s3->ufs, w->to, &w->err);
+
+	x->target = w->to;
+	x->source = w->stat.version;
+	if (!rv && s3_check_path(&x->s3->ufs, w->path, &w->err))
+		rv = -ENOENT;
+	if (!rv && !x->source.len)
+		rv = err_set(&w->err, ERR_CHANGED,
+			     "the version of the source is unknown");
+	if (rv)
+		http_write_end_soon(&x->http, rv);
+	else
+		head_source(x);
+}
+
+void s3_set_attrs(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
+{
+	struct s3_write *x = s3_write_new(u, w, done);
+
+	x->new_attrs = true;
+	if (!x->s3->config.metadata || !S_ISREG(w->stat.mode))
+		http_write_end_soon(
+			&x->http, err_set(&w->err, -EOPNOTSUPP,
+					  "the storage cannot store an owner, "
+					  "mode or modification time"));
+	else if (s3_check_path(&x->s3->ufs, w->path, &w->err))
+		http_write_end_soon(&x->http, -ENOENT);
+	else
+		head_source(x);
+}

@@ -1,0 +1,204 @@
+"""Large objects are copied in parallel parts, where that loses nothing."""
+
+import errno
+import itertools
+import threading
+from collections.abc import Iterator
+
+import pytest
+from test_pushback import count
+from test_s3_checksums import driver_for, refuse
+
+import storages
+from amazon_s3 import AmazonS3, Reply, Request, S3Error, document, xml
+from fileio import MIB, noise
+from storages.s3 import Minio
+from ufs_read import ERR_CHANGED
+from ufs_write import WriteDriver, Written
+
+DATA = noise(MIB + 1, 1) * 64  # three parts
+KEPT = {"content-type": "a/b", "cache-control": "no-cache", "x-amz-meta-a": "b",
+        "x-amz-storage-class": "STANDARD_IA",
+        "x-amz-server-side-encryption": "aws:kms",
+        "x-amz-server-side-encryption-aws-kms-key-id": "arn:key"}
+
+
+def tagging(**tags: str) -> Reply:
+    return document("Tagging", xml("TagSet", *(
+        xml("Tag", Key=key, Value=value) for key, value in tags.items())))
+
+
+@pytest.fixture
+def s3() -> Iterator[AmazonS3]:
+    """`tags` is its reply to GetObjectTagging."""
+    with AmazonS3() as server:
+        server.tags = tagging()
+        server.serve_unknown = lambda q: server.tags
+        server.put("a", DATA, KEPT)
+        yield server
+
+
+@pytest.fixture
+def driver(s3, workdir) -> WriteDriver:
+    return driver_for(s3.endpoint, workdir)
+
+
+def source(s3: AmazonS3) -> dict:
+    return {"version": s3.objects["a"].etag.strip('"'), "size": len(DATA)}
+
+
+def copy(s3: AmazonS3, driver: WriteDriver, **keys: object) -> Written:
+    written = driver.must("copy", "a", to="b", **source(s3), **keys)
+    same = s3.get("b") == DATA
+    assert same and written.version == s3.objects["b"].etag.strip('"')
+    return written
+
+
+def headers_of(s3: AmazonS3, operation: str) -> list:
+    return [q.headers for q in s3.requests if q.operation == operation]
+
+
+@pytest.mark.parametrize("tags", [
+    tagging(), S3Error(501, "NotImplemented").reply, Reply(body=DATA)],
+    ids=["none", "unsupported", "query-ignored"])
+def test_parts_run_at_once_and_keep_metadata(s3, driver, tags) -> None:
+    together = threading.Barrier(3, timeout=60)
+    s3.before = lambda q: q.operation == "copy_part" and together.wait()
+    s3.tags = tags
+    copy(s3, driver)
+    begin, = headers_of(s3, "begin")
+    assert {name: begin[name] for name in KEPT} == KEPT
+    # A tag would claim that the source was the version that the leader knows.
+    assert "x-amz-meta-acached-tag" not in begin
+    assert not count(s3, "copy") and len(s3.requests) == 9
+
+
+@pytest.mark.parametrize("headers, tags", [
+    ({}, tagging(team="a")), ({}, S3Error(403, "AccessDenied").reply),
+    ({}, S3Error(500, "InternalError").reply), ({}, document("html")),
+    ({"x-amz-tagging-count": "1"}, S3Error(501, "NotImplemented").reply),
+    ({"x-amz-missing-meta": "1"}, tagging()), ({"x-amz-meta-a": ""}, tagging()),
+    ({"x-amz-meta-%d" % i: "x" for i in range(50)}, tagging())])
+def test_one_request_if_parts_may_lose_anything(s3, driver, headers,
+                                                tags) -> None:
+    s3.put("a", DATA, headers)
+    s3.tags = tags
+    copy(s3, driver)
+    assert not count(s3, "begin")
+
+
+@pytest.mark.parametrize("options", [{"s3.copy-cutoff": "5120M"},
+                                     {"s3.dialect": "minio"}])
+def test_options_keep_the_single_request(s3, driver, options) -> None:
+    copy(s3, driver.but(options))
+    assert [q.operation for q in s3.requests] == ["head", "copy", "head"]
+
+
+@pytest.mark.parametrize("operations, status, code", [
+    (["begin"], 403, "AccessDenied"), (["complete"], 403, "AccessDenied"),
+    (["copy_part", "abort", "list_uploads"], 403, "AccessDenied"),
+    (["copy_part"], 500, "InternalError"), (["copy_part"], 404, "NoSuchUpload"),
+    (["copy_part"], 412, "PreconditionFailed")])
+def test_one_request_if_parts_fail(s3, driver, operations, status,
+                                   code) -> None:
+    s3.before = refuse(lambda q: q.operation in operations, status, code)
+    copy(s3, driver, **{"if": "absent"})
+    assert [h["If-None-Match"] for h in headers_of(s3, "copy")] == ["*"]
+    assert count(s3, "begin") == 1
+    assert len(s3.uploads) == ("abort" in operations)
+
+
+def test_a_server_without_parts_is_asked_once(s3, driver, monkeypatch) -> None:
+    monkeypatch.setenv("ACACHED_PARALLEL", "1")
+    s3.before = refuse(lambda q: q.operation == "copy_part", 501,
+                       "NotImplemented")
+    driver.run(*(driver.line("copy", "a", to=to, **source(s3)) for to in "bc"))
+    assert s3.keys() == ["a", "b", "c"] and count(s3, "begin") == 1
+
+
+def test_a_huge_object_is_copied_even_without_its_tags(s3, driver) -> None:
+    s3.tags = tagging(a="b c", d="")
+    s3.before = refuse(lambda q: "x-amz-tagging" in q.headers, 403,
+                       "AccessDenied")
+    copy(s3, driver.but({"s3.copy-cutoff": "32M"}))
+    assert [h["x-amz-tagging"] for h in headers_of(s3, "begin")] == [
+        "a=b%20c&d=", None]
+
+
+@pytest.mark.parametrize("new, code", [(b"new", ERR_CHANGED),
+                                       (None, -errno.ENOENT)])
+def test_a_source_that_changes_is_not_copied(s3, driver, new, code) -> None:
+    s3.before = lambda q: q.query.get("partNumber") == "2" and s3.change(
+        "a", new and s3.new_object(new))
+    assert driver.do("copy", "a", to="b", **source(s3)).code == code
+    assert "b" not in s3.keys() and not s3.uploads
+
+
+@pytest.mark.parametrize("operation", ["copy_part", "complete"])
+def test_the_condition_protects_the_target(s3, driver, operation) -> None:
+    s3.before = lambda q: q.operation == operation and s3.put("b", b"theirs")
+    assert driver.do("copy", "a", to="b", **source(s3), **{"if": "absent"}).code
+    assert s3.get("b") == b"theirs" and not s3.uploads
+
+
+def test_an_unanswered_completion_is_recognized(s3, driver) -> None:
+    def before(q: Request) -> None:
+        if q.operation == "complete" and next(completions) == 0:
+            s3.answer(q)
+            raise ConnectionError
+    completions = itertools.count()
+    s3.before = before
+    copy(s3, driver, tagged=1)
+    assert count(s3, "begin") == 1 and not count(s3, "copy")
+
+
+@pytest.mark.parametrize("copies, width", [(1, 48), (4, 32)])
+def test_copies_share_the_parts_in_flight(s3, driver, copies, width) -> None:
+    """The source claims 20 GiB, and no part is replaced, as all fail."""
+    class Huge(bytes):
+        def __len__(self) -> int:
+            return 20 << 30
+
+    def before(q: Request) -> None:
+        if q.operation == "begin":
+            begun.wait()
+        elif q.operation == "copy_part":
+            together.wait()
+            raise S3Error(400, "InvalidRequest")
+    begun = threading.Barrier(copies, timeout=60)
+    together = threading.Barrier(copies * width, timeout=60)
+    s3.put("a", Huge())
+    driver = driver.but({"s3.min-requests": "256"})
+    s3.before = before
+    driver.run(*(driver.line("copy", "a", to=i, **source(s3))
+                 for i in range(copies)))
+    assert not together.broken and not together.n_waiting
+    assert count(s3, "abort") == copies
+
+
+def assert_copies(s3, bucket: str, driver: WriteDriver, tags: list) -> None:
+    """One request by default.  Above the cutoff, the copy has these tags."""
+    etag = s3.put_object(Bucket=bucket, Key="a", Body=DATA, Metadata={"a": "b"},
+                         Tagging="a%20b=c%2Bd%3D")["ETag"].strip('"')
+    assert driver.but({"s3.copy-cutoff": "32M"}).must(
+        "copy", "a", to="b", version=etag).version.endswith("-3")
+    assert s3.get_object_tagging(Bucket=bucket, Key="b")["TagSet"] == tags
+    assert s3.head_object(Bucket=bucket, Key="b")["Metadata"] == {"a": "b"}
+    s3.delete_object_tagging(Bucket=bucket, Key="a")
+    assert driver.must("copy", "a", to="c", version=etag).version == etag
+
+
+def test_ceph_is_recognized(rgw, bucket, workdir) -> None:
+    assert_copies(bucket.s3, bucket.name,
+                  driver_for(rgw.endpoint, workdir, bucket.name), [])
+
+
+@pytest.mark.full
+def test_minio_is_recognized(workdir) -> None:
+    if Minio.missing():
+        pytest.skip(Minio.absent)
+    with storages.running(Minio) as minio:
+        minio.client().create_bucket(Bucket="bucket")
+        assert_copies(minio.client(), "bucket",
+                      driver_for(minio.endpoint, workdir),
+                      [{"Key": "a b", "Value": "c+d="}])
