@@ -17,7 +17,7 @@
 #include "runtime/report/log.h"
 #include "security/keyring.h"
 #include "security/login.h"
-#include "ufs/s3/s3_command.h"
+#include "ufs/http/login_command.h"
 #include "ufs/s3/s3_process.h"
 #include "ufs/s3/s3_profile.h"
 
@@ -43,7 +43,7 @@ static void try_process(const uint8_t *data, size_t size)
 	struct s3_keys keys;
 	struct err err;
 
-	free(s3_command_split(text));
+	free(login_command_split(text));
 	if (!s3_process_parse(&keys, text, &err))
 		assert(keys.access_key[0] && keys.secret_key[0]);
 	s3_keys_close(&keys);

@@ -39,7 +39,7 @@ struct s3_issuer {
 	s3_issued_fn issued;
 	void *owner;
 
-	struct s3_process *process; /* if it is set, `http` is not */
+	struct login_process *process; /* if it is set, `http` is not */
 	uint64_t process_seen;
 	struct timer poll;
 
@@ -134,7 +134,7 @@ static void destroy(struct s3_issuer *i)
 	loop_timer_stop(&i->fail);
 	loop_timer_stop(&i->poll);
 	if (i->process)
-		s3_process_close(i->process);
+		login_process_close(i->process);
 	else
 		http_client_free(i->http);
 	text_close(&i->where);

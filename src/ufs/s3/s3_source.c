@@ -12,7 +12,7 @@
 
 #include "base/mem.h"
 #include "runtime/secrets/validity.h"
-#include "ufs/s3/s3_command.h"
+#include "ufs/http/login_command.h"
 #include "ufs/s3/s3_endpoint.h"
 
 #define LOG_MODULE "s3"
@@ -284,7 +284,7 @@ static int from_chain(struct s3_source *s, unsigned n, const char *name,
 static int set_command(struct s3_issuer_config *to, const char *line,
 		       struct err *err)
 {
-	char **argv = s3_command_split(line);
+	char **argv = login_command_split(line);
 
 	if (!argv)
 		return err_set(err, -EINVAL,

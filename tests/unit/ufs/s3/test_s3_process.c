@@ -11,20 +11,23 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "ufs/s3/s3_command.h"
+#include "ufs/http/login_command.h"
 #include "ufs/s3/s3_process.h"
 
 #define KEYS "{\"Version\":1,\"AccessKeyId\":\"a\",\"SecretAccessKey\":\"hush\""
 
 enum { PATIENCE_MS = 60000 };
 
-static char output[S3_COMMAND_OUTPUT_MAX];
+static char output[LOGIN_COMMAND_OUTPUT_MAX];
 static struct err err;
 
 static int run(const char *line, uint64_t limit_ms)
 {
-	struct s3_command c = { .argv = s3_command_split(line) };
-	const int rv = s3_command_run(&c, limit_ms, output, &err);
+	struct login_command c = { .argv = login_command_split(line),
+				   .module = "s3",
+				   .event = "failed",
+				   .missing = "give the full path" };
+	const int rv = login_command_run(&c, limit_ms, output, &err);
 
 	free(c.argv);
 	return rv;
@@ -36,10 +39,10 @@ static void words_are_split_without_expansion(void **state ATTR_UNUSED)
 			     PATIENCE_MS),
 			 0);
 	assert_string_equal(output, "[a \\b\"\\c][ d][][$A][~][#;]");
-	assert_null(s3_command_split(" "));
-	assert_null(s3_command_split("a 'b"));
-	assert_null(s3_command_split("a \\"));
-	assert_null(s3_command_split("a \"\\"));
+	assert_null(login_command_split(" "));
+	assert_null(login_command_split("a 'b"));
+	assert_null(login_command_split("a \\"));
+	assert_null(login_command_split("a \"\\"));
 }
 
 static void descriptors_and_signals_are_reset(void **state ATTR_UNUSED)
@@ -104,7 +107,7 @@ static void the_output_is_validated(void **state ATTR_UNUSED)
 }
 
 /* Returns the access key as a number, or an error. */
-static int await(struct s3_process *p, uint64_t *seen)
+static int await(struct login_process *p, uint64_t *seen)
 {
 	struct s3_keys k = { 0 };
 	int rv;
@@ -120,8 +123,8 @@ static int await(struct s3_process *p, uint64_t *seen)
 static void users_share_each_run(void **state ATTR_UNUSED)
 {
 	const char *line = "sh -c 'printf \"$FORM\" $$'";
-	struct s3_process *a = s3_process_open(line),
-			  *b = s3_process_open(line);
+	struct login_process *a = s3_process_open(line),
+			     *b = s3_process_open(line);
 	uint64_t seen_a = 0, seen_b = 0;
 	int first, second;
 
@@ -133,15 +136,15 @@ static void users_share_each_run(void **state ATTR_UNUSED)
 	unsetenv("FORM");
 	assert_int_equal(await(b, &seen_b), -EAGAIN);
 	assert_int_equal(await(a, &seen_a), second);
-	s3_process_close(a);
-	s3_process_close(b);
+	login_process_close(a);
+	login_process_close(b);
 }
 
 /* The exit status tells the runs apart. */
 static void a_failure_delays_the_next_run(void **state ATTR_UNUSED)
 {
-	struct s3_process *p = s3_process_open("sh -c 'exit ${CODE-1}'");
-	const uint64_t start_ms = s3_command_now_ms();
+	struct login_process *p = s3_process_open("sh -c 'exit ${CODE-1}'");
+	const uint64_t start_ms = login_command_now_ms();
 	uint64_t seen = 0;
 	struct err first;
 
@@ -149,8 +152,8 @@ static void a_failure_delays_the_next_run(void **state ATTR_UNUSED)
 	setenv("CODE", "2", 1);
 	for (first = err; strcmp(first.msg, err.msg) == 0; poll(NULL, 0, 10))
 		assert_int_equal(await(p, &seen), -EACCES);
-	assert_true(s3_command_now_ms() - start_ms >= 1000);
-	s3_process_close(p);
+	assert_true(login_command_now_ms() - start_ms >= 1000);
+	login_process_close(p);
 }
 
 TEST_MAIN(TEST(words_are_split_without_expansion),

@@ -1,5 +1,5 @@
-/* Implements s3_command.h. */
-#include "ufs/s3/s3_command.h"
+/* Implements login_command.h. */
+#include "ufs/http/login_command.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -15,7 +15,7 @@
 #include "base/mem.h"
 #include "runtime/system/syscalls.h"
 
-#define LOG_MODULE "s3"
+#define LOG_MODULE (c->module)
 #include "runtime/report/log.h"
 
 #define BLANKS " \t\r\n"
@@ -55,7 +55,7 @@ static const char *command_take_word(const char *from, char *to)
 	return quote ? NULL : from;
 }
 
-char **s3_command_split(const char *line)
+char **login_command_split(const char *line)
 {
 	const size_t len = strlen(line), slots = len / 2 + 2;
 	char **argv = mem_alloc(slots * sizeof(*argv) + len + 1);
@@ -139,7 +139,7 @@ static pid_t command_start(struct command_run *r, char **argv)
 
 /* ---- the parent ---- */
 
-uint64_t s3_command_now_ms(void)
+uint64_t login_command_now_ms(void)
 {
 	struct timespec now;
 
@@ -168,7 +168,7 @@ static bool command_collect(struct command_run *r, int wait_ms)
 		return false;
 	r->output_len +=
 		command_read(&r->streams[STREAM_OUT], r->output + r->output_len,
-			     S3_COMMAND_OUTPUT_MAX - r->output_len);
+			     LOGIN_COMMAND_OUTPUT_MAX - r->output_len);
 	n = command_read(&r->streams[STREAM_ERR], text, sizeof(text));
 	for (size_t i = 0; i < n; i++) {
 		if (text[i] == '\n') {
@@ -185,19 +185,19 @@ static bool command_collect(struct command_run *r, int wait_ms)
 
 /* Waits for the exit, and not for the end of the output: the command may leave
  * an agent running that holds the pipes.  Does not reap it. */
-static int command_wait(struct s3_command *c, struct command_run *r,
+static int command_wait(struct login_command *c, struct command_run *r,
 			uint64_t limit_ms, struct err *err)
 {
-	const uint64_t end_ms = s3_command_now_ms() + limit_ms;
+	const uint64_t end_ms = login_command_now_ms() + limit_ms;
 	siginfo_t end = { 0 };
 
 	while (command_collect(r, end.si_pid ? 0 : EXIT_CHECK_MS) ||
 	       !end.si_pid) {
-		if (r->output_len == S3_COMMAND_OUTPUT_MAX)
+		if (r->output_len == LOGIN_COMMAND_OUTPUT_MAX)
 			return err_set(err, -EMSGSIZE,
 				       "it printed %d KiB or more",
-				       S3_COMMAND_OUTPUT_MAX >> 10);
-		if (c->cancelled || s3_command_now_ms() >= end_ms)
+				       LOGIN_COMMAND_OUTPUT_MAX >> 10);
+		if (c->cancelled || login_command_now_ms() >= end_ms)
 			return err_set(err, -ETIMEDOUT,
 				       "it did not end within %u s",
 				       (unsigned)(limit_ms / 1000));
@@ -214,8 +214,8 @@ static int command_wait(struct s3_command *c, struct command_run *r,
 		       end.si_status);
 }
 
-int s3_command_run(struct s3_command *c, uint64_t limit_ms,
-		   char output[S3_COMMAND_OUTPUT_MAX], struct err *err)
+int login_command_run(struct login_command *c, uint64_t limit_ms,
+		      char output[LOGIN_COMMAND_OUTPUT_MAX], struct err *err)
 {
 	struct command_run r = { .streams = { { .fd = -1 }, { .fd = -1 } },
 				 .output = output };
@@ -231,10 +231,8 @@ int s3_command_run(struct s3_command *c, uint64_t limit_ms,
 		while (waitpid(pid, NULL, 0) < 0 && errno == EINTR)
 			;
 	} else {
-		rv = err_set(
-			err, pid,
-			"cannot run it: %s; give the full path of a program",
-			err_text(pid));
+		rv = err_set(err, pid, "cannot run it: %s; %s", err_text(pid),
+			     c->missing);
 	}
 	for (int i = 0; i < STREAMS; i++)
 		if (r.streams[i].fd >= 0)
@@ -243,14 +241,14 @@ int s3_command_run(struct s3_command *c, uint64_t limit_ms,
 	if (!rv || !r.line[0])
 		return rv;
 	/* Errors reach every client, and the line may have a login code. */
-	log_warn("credential_process failed", "message=\"%s\"", r.line);
+	log_warn(c->event, "message=\"%s\"", r.line);
 	return err_set(err, rv,
 		       "%s; log in again if its session has ended; to see its "
 		       "message, run it yourself or read the log",
 		       err->msg);
 }
 
-void s3_command_cancel(struct s3_command *c)
+void login_command_cancel(struct login_command *c)
 {
 	pid_t pid;
 
