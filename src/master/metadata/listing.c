@@ -359,6 +359,15 @@ static void on_page(struct storage_req *req)
 	listing_step(g);
 }
 
+/* A listing that takes all pages lets an object store choose their size.  The
+ * others have a budget in pages of LISTING_PAGE. */
+static unsigned listing_page_limit(const struct listing *g)
+{
+	return g->pages == UINT_MAX && storage_has_keys(g->storage)
+		       ? 0
+		       : LISTING_PAGE;
+}
+
 /* What was newer than the page before is older than the next, and perhaps on
  * its way yet. */
 static void ask_more(struct listing *g)
@@ -376,6 +385,7 @@ static void ask_more(struct listing *g)
 	map_close(&g->fresh);
 	map_init(&g->fresh);
 	g->asked = ++g->l->n_asked;
+	storage_list_set_limit(&g->req, listing_page_limit(g));
 	g->ahead = g->pages == UINT_MAX && g->found.pages >= UFS_SERIAL_PAGES;
 	if (g->ahead)
 		storage_list_ahead(&g->req);
@@ -667,7 +677,7 @@ static void listing_start(struct listing *g, unsigned pages)
 	storage_get(s);
 	g->storage = s;
 	storage_bulk(s)->running += g->bulk;
-	storage_list(s, &g->req, path, LISTING_PAGE, on_page);
+	storage_list(s, &g->req, path, listing_page_limit(g), on_page);
 }
 
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages)

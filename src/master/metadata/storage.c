@@ -700,6 +700,11 @@ void storage_list_ahead(struct storage_req *r)
 	r->ufs.ahead = !r->storage->bulk.limit;
 }
 
+void storage_list_set_limit(struct storage_req *r, unsigned limit)
+{
+	r->ufs.limit = limit;
+}
+
 void storage_list_more(struct storage_req *r)
 {
 	storage_page_free(&r->page);

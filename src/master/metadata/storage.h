@@ -151,6 +151,8 @@ void storage_list_first(struct storage *s, struct storage_req *r,
 /* Lets the storage fetch the remaining pages ahead (ufs_req.ahead), unless the
  * mount limits listings.  Call it between two pages. */
 void storage_list_ahead(struct storage_req *r);
+/* Changes the `limit` between two pages.  0 leaves it to the storage. */
+void storage_list_set_limit(struct storage_req *r, unsigned limit);
 void storage_list_more(struct storage_req *r);
 /* Releases what a finished request holds, the page too. */
 void storage_req_close(struct storage_req *r);

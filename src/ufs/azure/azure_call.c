@@ -21,6 +21,10 @@
 #define LETTERS  "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 #define METADATA "x-ms-meta-"
 
+#define API_VERSION "2021-08-06"
+/* Only the ranges of a listing use it, because older servers refuse it. */
+#define START_FROM_VERSION "2023-05-03"
+
 enum {
 	MAX_MD5_RANGE = 4 << 20, /* Azure returns no MD5 for longer ranges. */
 	MAX_SKEW_S = 240,
@@ -85,8 +89,11 @@ static void azure_make(struct http_call *c)
 	const struct azure *a = op->azure;
 	const time_t now = time(NULL) + a->skew_s;
 	char date[40];
-	struct azure_signed_request request = { .date = date,
-						.step = op->step };
+	struct azure_signed_request request = {
+		.version = req->after ? START_FROM_VERSION : API_VERSION,
+		.date = date,
+		.step = op->step
+	};
 	struct tm tm;
 
 	if (op->step)
@@ -99,7 +106,7 @@ static void azure_make(struct http_call *c)
 	strftime(date, sizeof(date), "%a, %d %b %Y %T GMT",
 		 gmtime_r(&now, &tm));
 	http_call_add(c, "x-ms-date", date);
-	http_call_add(c, "x-ms-version", AZURE_API_VERSION);
+	http_call_add(c, "x-ms-version", request.version);
 	http_call_add_conditions(c);
 
 	/* A resumed read keeps the MD5 from its first response. */
@@ -285,6 +292,7 @@ void azure_op_set_version(struct azure_op *op, const struct ufs_version *v)
 void azure_op_list(struct azure_op *op, const char *cursor, unsigned limit,
 		   http_op_fn then)
 {
+	const char *start = op->http.req->after;
 	struct text *q = &op->query;
 	struct keys_cursor from;
 
@@ -306,6 +314,10 @@ void azure_op_list(struct azure_op *op, const char *cursor, unsigned limit,
 		text_encode(q, op->prefix.at, op->prefix.len, false);
 	}
 	text_add(q, "&restype=container");
+	if (start && !from.len) {
+		text_add(q, "&startFrom=");
+		text_encode(q, start, strlen(start), false);
+	}
 	http_op_document(&op->http, then);
 }
 

@@ -12,12 +12,13 @@
 #include "ufs/http/bearer.h"
 #include "ufs/http/http_op.h"
 #include "ufs/http/http_write.h"
-#include "ufs/http/keys.h"
+#include "ufs/http/key_ranges.h"
 
 struct azure {
 	struct ufs ufs;
 	struct azure_config config;
 	struct http_storage http;
+	struct key_ranges ranges;
 	struct azure_signer *signer; /* NULL without an account key */
 	struct bearer *bearer;       /* NULL without OAuth tokens */
 	int64_t skew_s;              /* the server's clock minus ours */

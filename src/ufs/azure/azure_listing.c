@@ -22,7 +22,8 @@ struct azure_listing_parser {
 	bool marked;  /* its metadata marks it as a directory */
 	bool current; /* IsCurrentVersion, which old versions lack */
 
-	bool has_blobs; /* the element Blobs has ended */
+	struct text previous; /* the name before `item` */
+	bool has_blobs;       /* the element Blobs has ended */
 	bool damaged;
 };
 
@@ -110,8 +111,19 @@ static bool add_blob(struct azure_listing_parser *r)
 	return true;
 }
 
+/* A hierarchical account lists "a/" before "a.json". */
+static void note_order(struct azure_listing_parser *r)
+{
+	if (r->previous.len && strcmp(r->previous.at, r->item.key) > 0)
+		r->listing->reordered = true;
+	text_clear(&r->previous);
+	text_add(&r->previous, r->item.key);
+}
+
 static void end_item(struct azure_listing_parser *r, bool blob)
 {
+	if (r->item.key)
+		note_order(r);
 	if (!r->item.key)
 		r->damaged = true;
 	else if (r->has_nul)
@@ -167,11 +179,13 @@ int azure_listing_read(struct keys_listing *l, const char *document, size_t len,
 	if (xml_read(document, len, on_element, &r, NULL))
 		r.damaged = true;
 	drop_item(&r);
+	text_close(&r.previous);
 	if (r.damaged || !r.has_blobs)
 		return err_set(err, -EIO,
 			       "the response is not a valid blob listing; "
 			       "check azure.endpoint");
-	/* Azure does not always sort names in byte order. */
+	if (!l->reordered)
+		return 0;
 	if (l->n_objects)
 		qsort(l->objects, l->n_objects, sizeof(l->objects[0]),
 		      compare_objects);

@@ -79,11 +79,11 @@ void azure_signer_free(struct azure_signer *s)
 }
 
 /* The path is signed as sent.  Each query parameter is signed decoded, on a
- * line of its own. */
+ * line of its own, with its name in lowercase. */
 static void add_resource(struct text *t, const char *account, const char *url)
 {
 	const char *at = url_path(url);
-	size_t len = strcspn(at, "?"), start;
+	size_t len = strcspn(at, "?"), start, name;
 
 	text_addf(t, "/%s%.*s", account, (int)len, at);
 	while (at[len]) {
@@ -92,7 +92,10 @@ static void add_resource(struct text *t, const char *account, const char *url)
 		text_add(t, "\n");
 		start = t->len;
 		text_addn(t, at, len);
-		t->at[start + strcspn(at, "=&")] = ':';
+		name = strcspn(at, "=&");
+		for (size_t i = 0; i < name; i++)
+			t->at[start + i] = (char)tolower((unsigned char)at[i]);
+		t->at[start + name] = ':';
 		text_cut(t, start + text_decode(t->at + start, len, false));
 	}
 }
@@ -162,7 +165,7 @@ const char *azure_sign(struct azure_signer *s,
 	text_addf(t, "x-ms-date:%s\n%s", r->date,
 		  r->range_md5 ? "x-ms-range-get-content-md5:true\n" : "");
 	add_between(t, r->step, "x-ms-date", "x-ms-version");
-	text_add(t, "x-ms-version:" AZURE_API_VERSION "\n");
+	text_addf(t, "x-ms-version:%s\n", r->version);
 	add_resource(t, s->account, r->url);
 	if (!EVP_MAC_init(s->mac, NULL, 0, NULL) ||
 	    !EVP_MAC_update(s->mac, (const unsigned char *)t->at, t->len) ||

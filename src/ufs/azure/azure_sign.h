@@ -9,13 +9,11 @@
 
 struct http_step;
 
-#define AZURE_API_VERSION "2021-08-06"
-
 /* The parts of a request that are signed.  Absent headers are NULL. */
 struct azure_signed_request {
 	const char *method;
 	const char *url; /* with its query parameters sorted by name */
-	const char *date, *if_match, *range;
+	const char *version, *date, *if_match, *range;
 	bool range_md5; /* it has x-ms-range-get-content-md5: true */
 	/* A write's body length and further headers, or NULL. */
 	const struct http_step *step;

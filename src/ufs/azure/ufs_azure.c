@@ -93,17 +93,30 @@ static int azure_open(struct ufs **out, const struct ufs_env *env,
 			.origin = c->origin,
 		});
 	a->ufs = (struct ufs){ .ops = &ufs_azure, .env = *env };
+	a->ranges = (struct key_ranges){ .ufs = &a->ufs,
+					 .driver = &ufs_azure,
+					 .module = "azure",
+					 .bucket = c->container,
+					 .prefix = c->prefix,
+					 .page_keys = MAX_PAGE };
+	key_ranges_init(&a->ranges);
 	*out = &a->ufs;
 	return 0;
 }
 
-static void azure_close(struct ufs *u)
+static void azure_on_ranges_closed(struct ufs *u)
 {
 	struct azure *a = container_of(u, struct azure, ufs);
 
 	validity_clear(a);
 	http_storage_close(&a->http);
 	azure_free(a);
+}
+
+static void azure_close(struct ufs *u)
+{
+	key_ranges_close(&container_of(u, struct azure, ufs)->ranges,
+			 azure_on_ranges_closed);
 }
 
 /* ---- missing paths ---- */
@@ -169,7 +182,7 @@ static void on_listing_failed(struct azure_op *op, int rv)
 
 	if (is_invalid_name(op)) {
 		answer_missing(&op->http);
-	} else if (of_the_path && op->key.len) {
+	} else if (of_the_path && op->key.len && !op->http.req->after) {
 		op->listing_error = mem_str(op->http.call.err.msg);
 		http_op_head(&op->http, on_ancestor);
 	} else {
@@ -223,9 +236,13 @@ static void on_listed(struct http_op *http, int rv)
 
 static void azure_list(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 {
-	struct azure_op *op = azure_op_new(u, req, done);
 	const bool fewer = req->limit && req->limit < MAX_PAGE;
+	struct azure_op *op;
 
+	if (key_ranges_list(&container_of(u, struct azure, ufs)->ranges, req,
+			    done))
+		return;
+	op = azure_op_new(u, req, done);
 	set_prefix(op, "/");
 	if (req->stem)
 		text_add(&op->prefix, req->stem);

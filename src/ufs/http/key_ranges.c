@@ -26,7 +26,8 @@ enum {
 	PAGE_KEYS = 1000,
 	MAX_RANGE_PAGES = 16, /* that a guess aims at */
 	MAX_REQUESTS = 24,    /* in flight for one listing */
-	/* A range pauses if it and those before it hold so many pages. */
+	/* A range pauses if it and those before it hold so many pages of
+	 * PAGE_KEYS. */
 	WINDOW_PAGES = 256,
 	HEAD_PAGES = 4, /* The head may always hold these. */
 	/* Of all listings of a storage together: about 80 MB. */
@@ -64,6 +65,7 @@ struct ranged_listing {
 	enum { LISTING_PARALLEL, LISTING_SERIAL, LISTING_ENDED } state;
 	char *path, *stem, *prefix;
 	enum ufs_listing kind;
+	unsigned limit;     /* of keys in a page */
 	char *token;        /* of the next page to deliver */
 	struct list ranges; /* by their start */
 	unsigned requests;  /* in flight, also of dropped ranges */
@@ -101,7 +103,7 @@ static bool page_is_sorted(const struct keys_listing *l, const char *from)
 	for (size_t i = 0; i < l->n_prefixes; i++)
 		if (strcmp(i ? l->prefixes[i - 1] : from, l->prefixes[i]) > 0)
 			return false;
-	return true;
+	return !l->reordered;
 }
 
 static const char *page_first(const struct keys_listing *l)
@@ -166,6 +168,7 @@ static void range_add(struct ranged_listing *g, struct list *after, char *start,
 	r->req = (struct ufs_req){ .path = g->path,
 				   .stem = g->stem,
 				   .listing = g->kind,
+				   .limit = g->limit,
 				   .after = start,
 				   .raw = &r->arriving };
 	r->req.token = token;
@@ -334,20 +337,30 @@ static void listing_set_waiter(struct ranged_listing *g, struct ufs_req *req)
 			 listing_on_timer);
 }
 
+/* Converts pages of this listing to pages of PAGE_KEYS. */
+static unsigned listing_weigh(const struct ranged_listing *g, unsigned pages)
+{
+	return pages * g->limit / PAGE_KEYS;
+}
+
 /* The ranges that are needed first get the requests and the memory first. */
 static void listing_fetch_ahead(struct ranged_listing *g)
 {
 	const struct list *listings = &g->all->listings;
 	unsigned before = 0, total = 0;
 
-	for (struct list *l = listings->next; l != listings; l = l->next)
-		total += list_entry(l, struct ranged_listing, link)->n_pages;
+	for (struct list *l = listings->next; l != listings; l = l->next) {
+		const struct ranged_listing *other =
+			list_entry(l, struct ranged_listing, link);
+
+		total += listing_weigh(other, other->n_pages);
+	}
 	for (struct range *r = listing_head(g); r; r = range_next(r)) {
 		before += r->n_pages;
 		if (r->state == RANGE_ENDED ||
 		    ((r != listing_head(g) || before >= HEAD_PAGES) &&
-		     (before >= WINDOW_PAGES || total >= MAX_PAGES ||
-		      g->requests >= MAX_REQUESTS)))
+		     (listing_weigh(g, before) >= WINDOW_PAGES ||
+		      total >= MAX_PAGES || g->requests >= MAX_REQUESTS)))
 			return;
 		if (range_has_reached_next(r))
 			continue;
@@ -497,6 +510,9 @@ static struct ranged_listing *listing_new(struct key_ranges *k,
 		mem_printf("%s%s%s%s", k->prefix, req->path,
 			   req->path[0] ? "/" : "", req->stem ? req->stem : "");
 	g->kind = req->listing;
+	g->limit = MAX(k->page_keys, PAGE_KEYS);
+	if (req->limit)
+		g->limit = MIN(g->limit, req->limit);
 	g->token = mem_str(req->token);
 	g->fetched = UFS_SERIAL_PAGES;
 	g->credit = (int64_t)UFS_SERIAL_PAGES * PAGE_CREDIT;

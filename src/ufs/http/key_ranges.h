@@ -18,6 +18,7 @@ struct key_ranges {
 	const struct ufs_ops *driver; /* lists and cancels single pages */
 	const char *module, *bucket;  /* as in struct keys_page */
 	const char *prefix;           /* of the mount's keys */
+	unsigned page_keys; /* the most that a page has, if not 1,000 */
 
 	/* private */
 	struct list listings;

@@ -99,7 +99,8 @@ void keys_listing_close(struct keys_listing *l)
 static void keys_listing_copy(struct keys_listing *to,
 			      const struct keys_listing *l)
 {
-	*to = (struct keys_listing){ .truncated = l->truncated,
+	*to = (struct keys_listing){ .reordered = l->reordered,
+				     .truncated = l->truncated,
 				     .next = l->next ? mem_str(l->next) : NULL,
 				     .by_marker = l->by_marker,
 				     .of_versions = l->of_versions };

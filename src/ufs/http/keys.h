@@ -50,6 +50,9 @@ struct keys_listing {
 	size_t n_prefixes;
 	char **nuls; /* encoded keys and prefixes that contain a NUL */
 	size_t n_nuls;
+	/* The storage used another order, and the driver has sorted the page.
+	 */
+	bool reordered;
 	bool truncated;
 	/* If `truncated`, the start of the next page: the storage's
 	 * continuation token or, with `by_marker`, a key. */
