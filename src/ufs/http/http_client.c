@@ -371,6 +371,7 @@ static int to_result(const struct http_client *c, struct http_req *r,
 			 http_trust_name(c->trust));
 		r->explained = true;
 	} else if (rv != -EPROTO && h->phase != HTTP_CONNECTED) {
+		r->unconnected = true;
 		r->unreached = !r->proxy && !r->direct;
 		if (r->proxy)
 			explain_proxy(r, 0);
@@ -394,7 +395,7 @@ static void http_finish(struct http_req *r, CURLcode code)
 	struct http_handle *h = r->handle;
 	int rv;
 
-	r->retry = r->explained = r->unreached = false;
+	r->retry = r->explained = r->unreached = r->unconnected = false;
 	r->advice = "";
 	r->error[0] = '\0';
 	r->location = NULL;

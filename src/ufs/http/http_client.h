@@ -149,6 +149,7 @@ struct http_req {
 	const char *location;
 	char error[384];    /* a sentence, if rv is not 0 */
 	bool retry;         /* if rv is not 0: whether it may pass */
+	bool unconnected;   /* It failed before it had a connection. */
 	bool explained;     /* `error` already names the server and the fix */
 	const char *advice; /* "" or "; ...", to append to the message */
 	const struct http_proxy *proxy; /* that was used, or NULL */
