@@ -7,8 +7,8 @@
  * not wait for it.
  *
  * If the fetch fails, that counts against the retry limit of each queued call,
- * and the call's retry triggers another fetch.  A token that has not expired
- * stays in use meanwhile.
+ * and the call's retry triggers another fetch; enum bearer_retries has the
+ * exceptions.  A token that has not expired stays in use meanwhile.
  */
 #include "ufs/http/bearer.h"
 
@@ -16,10 +16,14 @@
 #include <jansson.h>
 #include <stdlib.h>
 #include <string.h>
+#include <strings.h>
+#include <sys/param.h>
 #include <time.h>
 
 #include "base/mem.h"
 #include "runtime/config/textfile.h"
+#include "runtime/secrets/secret.h"
+#include "ufs/http/http_backoff.h"
 #include "ufs/ufs_expiry.h"
 
 #define LOG_MODULE "ufs"
@@ -36,6 +40,12 @@ enum {
 	EARLY_MS = 200000,
 	PAUSE_MS = 250, /* between a response and the next request */
 	RENEW_AGAIN_MS = 5000,
+	POLL_MS = 20,
+	/* Calls wait for so long while a token request is repeated. */
+	REPEAT_MS = 30000,
+	REPEAT_GONE_MS = 70000, /* the longest update of Azure's service */
+	PROBE_REPEATS = 3,
+	MAX_DOUBLINGS = 4, /* of a pause of one second */
 };
 
 enum bearer_state {
@@ -53,6 +63,10 @@ struct bearer {
 	struct text authorization; /* "Bearer ..." */
 	unsigned number;           /* number of tokens received */
 	uint64_t renew_ms, expires_ms, pause_until_ms;
+	/* Transient error responses since the last token. */
+	unsigned failures;
+	uint64_t first_failure_ms;
+	bool is_imds; /* The server calls itself Azure's metadata service. */
 
 	struct timer due;
 	struct http_client *http;
@@ -61,6 +75,8 @@ struct bearer {
 	const char **headers;
 	struct text answer;
 };
+
+static void on_due(struct timer *t);
 
 static void wipe_text(struct text *t)
 {
@@ -151,6 +167,11 @@ static long long member_number(const json_t *object, const char *name)
 	return json_integer_value(value);
 }
 
+static uint64_t bounded_life_ms(long long s)
+{
+	return (uint64_t)(s > 0 ? MIN(s, MAX_LIFE_S) : DEFAULT_LIFE_S) * 1000;
+}
+
 static uint64_t life_ms(const json_t *answer, unsigned default_s)
 {
 	const long long end = member_number(answer, "expires_on");
@@ -158,9 +179,7 @@ static uint64_t life_ms(const json_t *answer, unsigned default_s)
 
 	if (s <= 0 && end > 0)
 		s = end - time(NULL);
-	if (s <= 0)
-		s = default_s ? default_s : DEFAULT_LIFE_S;
-	return (uint64_t)(s < MAX_LIFE_S ? s : MAX_LIFE_S) * 1000;
+	return bounded_life_ms(s > 0 ? s : default_s);
 }
 
 /* Returns whether `s` is safe to send in an HTTP header. */
@@ -253,23 +272,22 @@ static void send_with_token(struct bearer *b, struct bearer_use *u,
 
 /* Resumes the queued calls.  `err` is NULL if a token was received.  The
  * callback of the last call may free `b`. */
-static void fetch_end(struct bearer *b, const struct err *err)
+static void resume_calls(struct bearer *b, struct list *waited,
+			 const struct err *err)
 {
-	struct list waited, *link;
 	struct bearer_use *u;
 	struct http_call *c;
+	struct list *link;
 
-	request_close(b);
-	b->state = BEARER_IDLE;
-	b->pause_until_ms = loop_now_ms(b->config.loop) + PAUSE_MS;
-	list_take(&waited, &b->waiting);
-	while ((link = list_pop_front(&waited))) {
+	while ((link = list_pop_front(waited))) {
 		u = list_entry(link, struct bearer_use, link);
 		c = u->waiting;
 		u->waiting = NULL;
 		ufs_expiry_end_wait(u->expiry);
 		if (!err) {
 			send_with_token(b, u, c);
+		} else if (err->code == -ERESTART) {
+			http_call_next(c);
 		} else if (err->code == -EAGAIN) {
 			err_set(&c->err, -EIO, "%s", err->msg);
 			http_call_retry(c);
@@ -278,6 +296,18 @@ static void fetch_end(struct bearer *b, const struct err *err)
 			http_call_end(c, -EACCES);
 		}
 	}
+}
+
+static void fetch_end(struct bearer *b, const struct err *err)
+{
+	struct list waited;
+
+	request_close(b);
+	b->state = BEARER_IDLE;
+	b->pause_until_ms =
+		MAX(b->pause_until_ms, loop_now_ms(b->config.loop) + PAUSE_MS);
+	list_take(&waited, &b->waiting);
+	resume_calls(b, &waited, err);
 }
 
 static void bearer_note_expiry(const struct bearer *b, bool expired,
@@ -291,8 +321,12 @@ static void bearer_note_expiry(const struct bearer *b, bool expired,
 
 static void fetch_fail(struct bearer *b, struct err *err)
 {
-	add_error_context(&b->request, err);
-	if (!list_empty(&b->waiting))
+	if (!b->config.poll)
+		add_error_context(&b->request, err);
+	if (err->code != -EAGAIN && !b->number && b->config.unavailable &&
+	    b->config.unavailable(b->config.owner, err))
+		err->code = -ERESTART;
+	else if (!list_empty(&b->waiting))
 		bearer_note_expiry(b, true, err);
 	else /* No call reports it. */
 		log_warn("cannot renew the storage token", "error=\"%s\"",
@@ -331,9 +365,51 @@ static void fetch_step(struct bearer *b, unsigned step, const char *previous)
 	http_submit(b->http, &b->req);
 }
 
+static void keep_token(struct bearer *b, const char *token, uint64_t life)
+{
+	wipe_text(&b->authorization);
+	text_addf(&b->authorization, "Bearer %s", token);
+	b->number++;
+	b->failures = 0;
+	b->expires_ms = loop_now_ms(b->config.loop) + life;
+	b->renew_ms =
+		b->expires_ms - (life / 2 < EARLY_MS ? life / 2 : EARLY_MS);
+}
+
+static void fetch_poll(struct bearer *b)
+{
+	struct text token = { 0 };
+	struct err err = { 0 };
+	long long life_s = 0;
+	int rv = b->config.poll(b->config.owner, &token, &life_s, &err);
+
+	if (!rv && !is_token(token.at))
+		rv = err_set(&err, -EACCES, "the command printed no token");
+	if (rv == -EINPROGRESS) {
+		loop_timer_start(b->config.loop, &b->due, POLL_MS, on_due);
+	} else if (rv) {
+		fetch_fail(b, &err);
+	} else {
+		keep_token(b, token.at, bounded_life_ms(life_s));
+		fetch_end(b, NULL);
+	}
+	wipe_text(&token);
+}
+
 static void on_due(struct timer *t)
 {
-	fetch_step(container_of(t, struct bearer, due), 0, NULL);
+	struct bearer *b = container_of(t, struct bearer, due);
+
+	if (b->config.poll)
+		fetch_poll(b);
+	else
+		fetch_step(b, 0, NULL);
+}
+
+static void on_field(struct http_req *r, const char *name, const char *value)
+{
+	if (strcasecmp(name, "Server") == 0 && strstr(value, "IMDS"))
+		container_of(r, struct bearer, req)->is_imds = true;
 }
 
 static bool on_body(struct http_req *r, const void *data, size_t len)
@@ -344,14 +420,74 @@ static bool on_body(struct http_req *r, const void *data, size_t len)
 	return b->answer.len <= MAX_ANSWER;
 }
 
-static void keep_token(struct bearer *b, const char *token, uint64_t life)
+/* Whether the error response that set `code` may pass. */
+static bool fetch_may_recover(const struct bearer *b, int code)
 {
-	wipe_text(&b->authorization);
-	text_addf(&b->authorization, "Bearer %s", token);
-	b->number++;
-	b->expires_ms = loop_now_ms(b->config.loop) + life;
-	b->renew_ms =
-		b->expires_ms - (life / 2 < EARLY_MS ? life / 2 : EARLY_MS);
+	const enum bearer_retries retries = b->config.retries;
+
+	if (retries == BEARER_RETRY_NOT_AT_FIRST && !b->number)
+		return false;
+	if (b->req.answer.status != 404)
+		return code == -EAGAIN;
+	if (retries == BEARER_RETRY_PROBE && !b->number && !b->is_imds)
+		return b->failures < PROBE_REPEATS;
+	return retries >= BEARER_RETRY_METADATA;
+}
+
+/* Schedules the next request.  Only calls with a single attempt fail now. */
+static void fetch_repeat(struct bearer *b, struct err *err)
+{
+	struct list failed;
+
+	add_error_context(&b->request, err);
+	bearer_note_expiry(b, true, err);
+	log_warn("cannot renew the storage token", "error=\"%s\"", err->msg);
+	b->state = BEARER_DUE;
+	loop_timer_start(b->config.loop, &b->due,
+			 b->pause_until_ms - loop_now_ms(b->config.loop),
+			 on_due);
+	list_init(&failed);
+	for (struct list *l = b->waiting.next, *next; l != &b->waiting;
+	     l = next) {
+		const struct http_call *c =
+			list_entry(l, struct bearer_use, link)->waiting;
+
+		next = l->next;
+		if (c->max_attempts == 1 || c->storage->attempts == 1) {
+			list_remove(l);
+			list_push_back(&failed, l);
+		}
+	}
+	resume_calls(b, &failed, err);
+}
+
+static void fetch_on_refusal(struct bearer *b, struct err *err)
+{
+	const uint64_t now = loop_now_ms(b->config.loop);
+	const struct http_answer *a = &b->req.answer;
+	const int64_t pause_s = 1 << MIN(b->failures, MAX_DOUBLINGS);
+	uint64_t random;
+	bool repeats;
+
+	err->code = fetch_may_recover(b, err->code) ? -EAGAIN : -EACCES;
+	if (err->code != -EAGAIN || b->config.retries == BEARER_RETRY_CALLS) {
+		fetch_fail(b, err);
+		return;
+	}
+	if (!b->failures++)
+		b->first_failure_ms = now;
+	repeats = !list_empty(&b->waiting) &&
+		  now - b->first_failure_ms <
+			  (a->status == 410 ? REPEAT_GONE_MS : REPEAT_MS);
+	secret_random(&random, sizeof(random));
+	random |= 1;
+	b->pause_until_ms = now + http_backoff_ms(&random, 1,
+						  MAX(repeats ? pause_s : 1,
+						      a->retry_after_s));
+	if (repeats)
+		fetch_repeat(b, err);
+	else
+		fetch_fail(b, err);
 }
 
 static void on_answered(struct http_req *r, int rv)
@@ -366,9 +502,12 @@ static void on_answered(struct http_req *r, int rv)
 	} else if (rv) {
 		err_set(&err, r->retry ? -EAGAIN : -EACCES, "%s%s", r->error,
 			r->advice);
+		if (r->unconnected && !b->number && !b->failures &&
+		    b->config.retries >= BEARER_RETRY_PROBE)
+			err.code = -EACCES;
 		fetch_fail(b, &err);
 	} else if (read_answer(b, &token, &life, &err)) {
-		fetch_fail(b, &err);
+		fetch_on_refusal(b, &err);
 	} else if (b->request.more) {
 		fetch_step(b, b->request.step + 1, token.at);
 	} else {
@@ -387,6 +526,7 @@ struct bearer *bearer_new(const struct bearer_config *c)
 	b->config = *c;
 	list_init(&b->waiting);
 	list_init(&b->due.link);
+	b->req.on_field = on_field;
 	b->req.on_body = on_body;
 	b->req.done = on_answered;
 	b->http = http_client_new(&(struct http_config){

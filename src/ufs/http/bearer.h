@@ -58,6 +58,21 @@ int bearer_add_file(struct bearer_request *q, const char *name,
 		    const char *path, const char *member,
 		    struct err *err) MUST_CHECK;
 
+enum bearer_retries {
+	/* Each failed token request counts as an attempt of the waiting calls.
+	 */
+	BEARER_RETRY_CALLS,
+	/* As Microsoft asks, 410, 429 and 5xx are repeated after growing
+	 * pauses, while the calls keep waiting. */
+	BEARER_RETRY_ENTRA,
+	BEARER_RETRY_METADATA, /* So is 404. */
+	/* The same, but other credentials are at hand.  The service may be
+	 * absent, or be another cloud's, which answers 404 for good. */
+	BEARER_RETRY_PROBE,
+	/* Until the first token, any error response counts as a refusal. */
+	BEARER_RETRY_NOT_AT_FIRST,
+};
+
 struct bearer_config {
 	struct loop *loop;
 	const char *ca_file; /* NULL for the system's CAs */
@@ -65,7 +80,18 @@ struct bearer_config {
 	/* Fills in the token request.  Returns 0 or an error code, which is
 	 * -EAGAIN if the error is transient. */
 	int (*make)(void *owner, struct bearer_request *q, struct err *err);
+	/* Replaces make() for a token that a command prints.  Also returns
+	 * -EINPROGRESS, and is then called again.  A *life_s of 0 is unknown.
+	 */
+	int (*poll)(void *owner, struct text *token, long long *life_s,
+		    struct err *err);
+	/* Optional.  The service is absent or refuses, and has never issued a
+	 * token.  If this returns true, the driver has chosen other
+	 * credentials, and the waiting calls are made again.  Otherwise it may
+	 * extend `err`. */
+	bool (*unavailable)(void *owner, struct err *err);
 	void *owner;
+	enum bearer_retries retries;
 	/* These may be NULL, and must outlive the bearer. */
 	struct ufs_expiry *expiry;
 	const char *origin; /* of the credentials, for errors */
