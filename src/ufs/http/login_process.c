@@ -17,7 +17,7 @@ enum { RUN_LIMIT_MS = 60000, FIRST_PAUSE_MS = 1000, MAX_PAUSE_MS = 10000 };
 
 /* Freed once it has no users and is not running. */
 struct login_process {
-	const struct login_kind *kind;
+	const struct login_program *kind;
 	char *line;
 	struct login_command command;
 
@@ -128,8 +128,8 @@ int login_process_poll(struct login_process *p, uint64_t *seen, char **output,
 
 /* ---- sharing ---- */
 
-static struct login_process *process_find_or_add(const struct login_kind *kind,
-						 const char *line)
+static struct login_process *process_find_or_add(
+	const struct login_program *kind, const char *line)
 {
 	struct login_process *p;
 
@@ -150,7 +150,7 @@ static struct login_process *process_find_or_add(const struct login_kind *kind,
 	return p;
 }
 
-struct login_process *login_process_open(const struct login_kind *kind,
+struct login_process *login_process_open(const struct login_program *kind,
 					 const char *line)
 {
 	struct login_process *p;

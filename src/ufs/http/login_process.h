@@ -14,7 +14,7 @@
 
 struct login_process;
 
-struct login_kind {
+struct login_program {
 	const char *name; /* precedes the program in errors */
 	const char *module, *event, *missing; /* as in struct login_command */
 	/* Validates the output on the run's thread, and never quotes it.  Sets
@@ -23,7 +23,7 @@ struct login_kind {
 };
 
 /* login_command_split() must accept `line`.  Runs nothing yet. */
-struct login_process *login_process_open(const struct login_kind *kind,
+struct login_process *login_process_open(const struct login_program *kind,
 					 const char *line);
 /* The last user kills a running command. */
 void login_process_close(struct login_process *p);

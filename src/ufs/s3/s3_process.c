@@ -62,7 +62,7 @@ static int process_check(const char *output, time_t *expires, struct err *err)
 
 struct login_process *s3_process_open(const char *line)
 {
-	static const struct login_kind kind = {
+	static const struct login_program kind = {
 		.name = "credential_process",
 		.module = "s3",
 		.event = "credential_process failed",
