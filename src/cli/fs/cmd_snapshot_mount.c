@@ -141,7 +141,8 @@ static int set_storage(struct snapshot_mount *m, schema_str storage)
  * Otherwise the result is empty. */
 static schema_str bucket_of(const char *uri)
 {
-	static const char *const schemes[] = { "s3://", "s3a://", "gs://" };
+	static const char *const schemes[] = { "s3://", "s3a://", "gs://",
+					       "gcs://" };
 
 	for (size_t i = 0; i < ARRAY_SIZE(schemes); i++) {
 		size_t len = strlen(schemes[i]);

@@ -53,6 +53,7 @@ static int open_by_s3(struct ufs **out, const struct ufs_env *env,
 		return err_set(err, -EINVAL,
 			       "gs.user-project does not work with HMAC keys; "
 			       "use gs.credentials-file instead of the keys");
+	its.scheme = ufs_gcs.scheme;
 	its.options = options;
 	its.n_options = 2;
 	for (i = 0; i < ARRAY_SIZE(names); i++) {
@@ -148,8 +149,11 @@ static void gcs_close(struct ufs *u)
 			 gcs_on_ranges_closed);
 }
 
+static const char *const other_schemes[] = { "gcs", NULL };
+
 const struct ufs_ops ufs_gcs = {
 	.scheme = "gs",
+	.other_schemes = other_schemes,
 	.options = gcs_option_names,
 	.aliases = gcs_aliases,
 	.distant = true,

@@ -94,7 +94,7 @@ class Versioned(AmazonS3):
     *((name, False) for name in KEYS), ("numbers", True)])
 @pytest.mark.parametrize("scheme, kind", [
     ("s3", "pinned"), ("s3", "readable"),
-    ("gs", ""), ("gs", "pinned"), ("gs", "readable")])
+    ("gs", ""), ("gs", "pinned"), ("gcs", "readable")])
 def test_ranges_equal_the_serial_listing(workdir, scheme, kind, keys,
                                          ignores_start):
     def listing():
@@ -105,7 +105,7 @@ def test_ranges_equal_the_serial_listing(workdir, scheme, kind, keys,
     with Versioned(map(KEYS[keys], range(2000)), ignores_start) as server:
         driver = S3Driver(None, workdir, uri=scheme + "://bucket/top",
                           endpoint=server.endpoint)
-        if scheme == "gs":
+        if scheme != "s3":
             driver.options = ["gs.endpoint=" + server.endpoint,
                               "gs.anonymous=true"]
         serial, requests = listing(), len(server.requests)
