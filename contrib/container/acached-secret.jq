@@ -17,7 +17,7 @@ def option_name:
       sessiontoken: "aws.sessionToken",
       region: "s3.region", defaultregion: "s3.region",
       endpoint: "s3.endpoint", endpointurl: "s3.endpoint", endpointurls3: "s3.endpoint"
-    } elif $storage.uri | test("^(abfs|wasb)"; "i") then {
+    } elif $storage.uri | test("^(abfs|wasb|az:)"; "i") then {
       azurestoragekey: "azure.key", azurestorageaccountkey: "azure.key",
       azurestorageaccount: "azure.account", azurestoragesastoken: "azure.sas",
       azureclientid: "azure.client-id", azureclientsecret: "azure.client-secret",
@@ -49,7 +49,7 @@ def profile:
 
 def options:
   .value |= trim
-  | if ($storage.uri | startswith("gs://")) and (.value | startswith("{")) then
+  | if ($storage.uri | test("^gc?s://")) and (.value | startswith("{")) then
       {key: "gs.credentials",
        value: (.value | (fromjson? // fail("has a key file that is not valid JSON")) | tojson)}
     elif .key | option_name then .key |= option_name

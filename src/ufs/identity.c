@@ -37,7 +37,7 @@ void ufs_identity_init(struct ufs_identity *id, const char *uri,
 		       const struct ufs_option *options, unsigned n)
 {
 	const char *prefix = "", *rest;
-	char *place;
+	char *place, *canonical;
 
 	if (uri_is_snapshot(uri, strlen(uri))) {
 		uri = identity_option(options, n, SNAPSHOT_STORAGE);
@@ -46,6 +46,7 @@ void ufs_identity_init(struct ufs_identity *id, const char *uri,
 	*id = (struct ufs_identity){ .driver = ufs_driver_for(uri) };
 	if (!id->driver)
 		return;
+	uri = canonical = ufs_canonical_uri(uri, options, n);
 	place = ufs_place(uri, options, n);
 	rest = strstr(uri, "://") + strlen("://");
 	/* The schemes of S3 differ only in their default servers. */
@@ -56,6 +57,7 @@ void ufs_identity_init(struct ufs_identity *id, const char *uri,
 								  : strlen(uri),
 			      uri, identity_missing_slash(uri), prefix,
 			      identity_missing_slash(prefix));
+	free(canonical);
 	free(place);
 }
 

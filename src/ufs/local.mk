@@ -1,11 +1,14 @@
 noinst_LIBRARIES += libufs.a
 libufs_a_SOURCES =
 libufs_a_SOURCES += %D%/driver.h
+libufs_a_SOURCES += %D%/azure/azure_account.c %D%/azure/azure_account.h
 libufs_a_SOURCES += %D%/azure/azure_call.c %D%/azure/azure_call.h
+libufs_a_SOURCES += %D%/azure/azure_cli.c %D%/azure/azure_cli.h
 libufs_a_SOURCES += %D%/azure/azure_config.c %D%/azure/azure_config.h
 libufs_a_SOURCES += %D%/azure/azure_error.c %D%/azure/azure_error.h
 libufs_a_SOURCES += %D%/azure/azure_identity.c %D%/azure/azure_identity.h
 libufs_a_SOURCES += %D%/azure/azure_listing.c %D%/azure/azure_listing.h
+libufs_a_SOURCES += %D%/azure/azure_login.c %D%/azure/azure_login.h
 libufs_a_SOURCES += %D%/azure/azure_sign.c %D%/azure/azure_sign.h
 libufs_a_SOURCES += %D%/azure/azure_step.c %D%/azure/azure_step.h
 libufs_a_SOURCES += %D%/azure/azure_write.c %D%/azure/azure_write.h

@@ -14,15 +14,13 @@ static const struct {
 	const struct ufs_ops *driver;
 	const char *option, *variable;
 } choices[] = {
-	{ &ufs_azure, "azure.endpoint", NULL },
-	{ &ufs_azure, "azure.account", "AZURE_STORAGE_ACCOUNT" },
 	{ &ufs_gcs, "gs.endpoint", "STORAGE_EMULATOR_HOST" },
 	{ &ufs_hdfs, "hdfs.endpoint", NULL },
 	{ &ufs_hdfs, "hdfs.conf-dir", "HADOOP_CONF_DIR" },
 	{ &ufs_hub, "hf.endpoint", "HF_ENDPOINT" },
 };
 
-static void place_add(char **place, const char *text)
+void ufs_place_add(char **place, const char *text)
 {
 	char *old = *place;
 
@@ -43,15 +41,40 @@ char *ufs_place(const char *uri, const struct ufs_option *options, unsigned n)
 	if (driver == &ufs_s3)
 		return s3_place(uri, &o);
 	place = mem_str("");
+	if (driver == &ufs_azure)
+		azure_place(&place, uri, &o);
 	for (size_t i = 0; i < ARRAY_SIZE(choices); i++)
 		if (choices[i].driver == driver)
-			place_add(&place, ufs_option_text(&o, choices[i].option,
-							  choices[i].variable));
+			ufs_place_add(&place,
+				      ufs_option_text(&o, choices[i].option,
+						      choices[i].variable));
 	for (unsigned i = 0; i < n; i++)
 		if (fnmatch("@(dfs.namenode.*-address*|fs.defaultFS)",
 			    options[i].key, FNM_EXTMATCH) == 0)
-			place_add(&place, options[i].value);
+			ufs_place_add(&place, options[i].value);
 	return place;
+}
+
+char *ufs_canonical_uri(const char *uri, const struct ufs_option *options,
+			unsigned n)
+{
+	char *other, *place, *other_place;
+	bool same;
+
+	if (fnmatch("gcs://*", uri, 0) == 0)
+		return mem_printf("gs%s", uri + strlen("gcs"));
+	if (fnmatch("az://*", uri, 0) != 0)
+		return mem_str(uri);
+	other = mem_printf("abfs%s", uri + strlen("az"));
+	place = ufs_place(uri, options, n);
+	other_place = ufs_place(other, options, n);
+	same = strcmp(place, other_place) == 0;
+	free(other_place);
+	free(place);
+	if (same)
+		return other;
+	free(other);
+	return mem_str(uri);
 }
 
 bool ufs_place_is_implied(const char *uri, const struct ufs_option *options,

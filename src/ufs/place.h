@@ -15,6 +15,15 @@ char *ufs_place(const char *uri, const struct ufs_option *options, unsigned n);
 bool ufs_place_is_implied(const char *uri, const struct ufs_option *options,
 			  unsigned n);
 
-/* The S3 driver's part of them. */
+/* Spells gcs:// as gs://, and az:// as abfs:// unless a variable leads only
+ * az:// to another server.  The caller frees the result. */
+char *ufs_canonical_uri(const char *uri, const struct ufs_option *options,
+			unsigned n);
+
+/* Appends one choice to a place, unless `text` is NULL. */
+void ufs_place_add(char **place, const char *text);
+
+/* The drivers' parts of them. */
+void azure_place(char **place, const char *uri, const struct ufs_options *o);
 char *s3_place(const char *uri, const struct ufs_options *o);
 bool s3_place_is_implied(const char *uri, const char *place);

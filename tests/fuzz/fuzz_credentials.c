@@ -17,6 +17,8 @@
 #include "runtime/report/log.h"
 #include "security/keyring.h"
 #include "security/login.h"
+#include "ufs/azure/azure_account.h"
+#include "ufs/azure/azure_cli.h"
 #include "ufs/http/login_command.h"
 #include "ufs/s3/s3_process.h"
 #include "ufs/s3/s3_profile.h"
@@ -47,6 +49,24 @@ static void try_process(const uint8_t *data, size_t size)
 	if (!s3_process_parse(&keys, text, &err))
 		assert(keys.access_key[0] && keys.secret_key[0]);
 	s3_keys_close(&keys);
+	free(text);
+}
+
+/* As a connection string, and as the output of az. */
+static void try_azure(const uint8_t *data, size_t size)
+{
+	char *text = mem_strn((const char *)data, size);
+	struct azure_account account;
+	struct text token = { 0 };
+	struct err err;
+	time_t expires;
+
+	if (!azure_account_parse(&account, text, &err))
+		assert(account.name || account.endpoint);
+	if (!azure_cli_parse(text, &token, &expires, &err))
+		assert(token.len);
+	azure_account_close(&account);
+	text_close(&token);
 	free(text);
 }
 
@@ -115,6 +135,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 	log_set_level(LOG_LEVEL_NONE);
 	try_profile(path);
 	try_process(data, size);
+	try_azure(data, size);
 	try_options(&cli, path);
 	try_user_keys(&cli, path);
 	try_key_ring(path);
@@ -139,6 +160,9 @@ void fuzz_seeds(fuzz_seed_fn give)
 	GIVE_TEXT(give, "output",
 		  "{\"Version\":1,\"AccessKeyId\":\"a\",\"SecretAccessKey\":"
 		  "\"b\"}");
+	GIVE_TEXT(give, "connection", "BlobEndpoint=h/a;AccountKey=k=");
+	GIVE_TEXT(give, "az",
+		  "{\"accessToken\":\"t\",\"expiresOn\":\"1-1-1 1:1:1\"}");
 	GIVE_TEXT(give, "stored", "acached-credential 1f a:1,b:2\n\x90");
 	GIVE_TEXT(give, "cluster-key",
 		  "0123456789abcdef0123456789ABCDEF"

@@ -50,6 +50,7 @@ CI_MODULES = (
     "operations/test_released*.py",
     "persist/*",
     "security/*",
+    "storage/test_azure_l*.py",
     "storage/test_connection_limit.py",
     "storage/test_hedging.py",
     "storage/test_key_ranges.py",

@@ -76,10 +76,26 @@ static void make_url(struct azure_op *op)
 		text_addf(url, "?%s", op->query.at);
 	if (has_query)
 		text_addf(url, "?%s", op->step->query.at);
-	if (config->auth == AZURE_SAS)
+	if (op->login->credential->auth == AZURE_SAS)
 		text_addf(url, "%c%s", strchr(url->at, '?') ? '&' : '?',
-			  config->secret);
+			  op->login->credential->secret);
 	op->http.call.req.url = url->at;
+}
+
+/* The source of a copy needs the SAS too, which a repeated request may be the
+ * first to use. */
+static void add_sas_to_source(struct http_step *step, const char *sas)
+{
+	for (size_t i = 0; i < step->n_fields; i++) {
+		struct http_field *f = &step->fields[i];
+		char *old = f->value;
+
+		if (strcmp(f->name, "x-ms-copy-source") != 0 ||
+		    strchr(old, '?'))
+			continue;
+		f->value = mem_printf("%s?%s", old, sas);
+		free(old);
+	}
 }
 
 static void azure_make(struct http_call *c)
@@ -96,6 +112,9 @@ static void azure_make(struct http_call *c)
 	};
 	struct tm tm;
 
+	op->login = a->login;
+	if (op->step && op->login->credential->auth == AZURE_SAS)
+		add_sas_to_source(op->step, op->login->credential->secret);
 	if (op->step)
 		http_step_make(op->step, c);
 	op->reason[0] = op->copy_status[0] = '\0';
@@ -117,17 +136,17 @@ static void azure_make(struct http_call *c)
 		op->md5[0] = '\0';
 		http_call_add(c, "x-ms-range-get-content-md5", "true");
 	}
-	if (a->signer) {
+	if (op->login->signer) {
 		request.method = c->req.method;
 		request.url = c->req.url;
 		request.type = http_call_field(c, "Content-Type");
 		request.if_match = http_call_field(c, "If-Match");
 		request.range = http_call_field(c, "Range");
 		http_call_add(c, "Authorization",
-			      azure_sign(a->signer, &request));
+			      azure_sign(op->login->signer, &request));
 	}
-	if (a->bearer)
-		bearer_send(a->bearer, &op->token, c);
+	if (op->login->bearer)
+		bearer_send(op->login->bearer, &op->token, c);
 	else
 		http_call_send(c);
 }
@@ -138,7 +157,7 @@ static bool adopt_clock(struct azure_op *op)
 {
 	const int64_t theirs = op->http.call.req.answer.date_s;
 
-	if (!op->azure->signer || op->clock_adopted || theirs < 0 ||
+	if (!op->login->signer || op->clock_adopted || theirs < 0 ||
 	    llabs(theirs - op->signed_s) <= MAX_SKEW_S)
 		return false;
 	op->azure->skew_s = theirs - time(NULL);
@@ -164,15 +183,16 @@ bool azure_op_is_unauthenticated(const struct azure_op *op)
 static void azure_note_refused_sas(const struct azure *a, struct http_call *c)
 {
 	const char *body = c->refusal.len ? c->refusal.at : "";
-	const bool expired =
-		(a->sas_end_s && a->sas_end_s <= c->req.answer.date_s) ||
-		strstr(body, "time frame") || strcasestr(body, "expir");
+	const bool expired = (a->login->sas_end_s &&
+			      a->login->sas_end_s <= c->req.answer.date_s) ||
+			     strstr(body, "time frame") ||
+			     strcasestr(body, "expir");
 
 	if (expired || body[0])
 		ufs_expiry_note(a->ufs.env.expiry, expired);
 	if (expired)
 		err_set(&c->err, c->err.code, "%s; the SAS in %s has expired",
-			c->err.msg, a->config.origin);
+			c->err.msg, a->login->credential->origin);
 }
 
 static void azure_on_error(struct http_call *c)
@@ -180,15 +200,21 @@ static void azure_on_error(struct http_call *c)
 	struct azure_op *op = azure_op_of(http_op_of(c));
 	const struct azure *a = op->azure;
 	const int status = c->req.answer.status;
-	const int rv = azure_error(a->config.auth, status, op->reason, &c->err);
+	const int rv = azure_error(op->login->credential->auth, status,
+				   op->reason, &c->err);
+	const bool of_the_blob = strncmp(op->reason, "Blob", 4) == 0;
 	const bool from_proxy = status == 404 && !op->reason[0];
 
-	if (a->config.auth == AZURE_SAS && azure_op_is_unauthenticated(op))
+	if (op->login->credential->auth == AZURE_SAS &&
+	    azure_op_is_unauthenticated(op))
 		azure_note_refused_sas(a, c);
 	else if (rv == -EACCES && !azure_op_is_unauthenticated(op))
 		ufs_expiry_note(a->ufs.env.expiry, false);
-	if (a->bearer && azure_op_is_unauthenticated(op))
-		bearer_refused(a->bearer, &op->token, c);
+	if (rv == -EACCES && !of_the_blob &&
+	    azure_login_denied(op->login, &c->err))
+		http_call_next(c);
+	else if (op->login->bearer && azure_op_is_unauthenticated(op))
+		bearer_refused(op->login->bearer, &op->token, c);
 	else if (status == 403 && adopt_clock(op))
 		http_call_resend(c);
 	else if (http_status_is_transient(status) || from_proxy ||
@@ -226,12 +252,14 @@ static void azure_whole(struct http_call *c)
 
 static int azure_explain_failure(struct http_call *c, int rv ATTR_UNUSED)
 {
-	return err_set(&c->err, -EIO, "%s%s", c->req.error,
-		       c->req.answer.status
-			       ? ""
-			       : "; check the account name, azure.endpoint and "
-				 "azure.ca-file; a private endpoint must serve "
-				 "the blob service, not only dfs");
+	err_set(&c->err, -EIO, "%s%s", c->req.error,
+		c->req.answer.status
+			? ""
+			: "; check the account name, azure.endpoint and "
+			  "azure.ca-file; a private endpoint must serve "
+			  "the blob service, not only dfs");
+	azure_login_explain(azure_op_of(http_op_of(c))->azure, &c->err);
+	return -EIO;
 }
 
 static void azure_cancel_wait(struct http_op *http)
@@ -269,6 +297,7 @@ struct azure_op *azure_op_new(struct ufs *u, struct ufs_req *req,
 	struct azure_op *op = mem_alloc(sizeof(*op));
 
 	op->azure = container_of(u, struct azure, ufs);
+	op->login = op->azure->login;
 	http_op_init(&op->http, &op->azure->http, &azure_op_ops, req, done);
 	text_add(&op->key, op->azure->config.prefix);
 	text_add(&op->key, req->path);

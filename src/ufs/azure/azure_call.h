@@ -8,7 +8,7 @@
  */
 #pragma once
 
-#include "ufs/azure/azure_config.h"
+#include "ufs/azure/azure_login.h"
 #include "ufs/http/bearer.h"
 #include "ufs/http/http_op.h"
 #include "ufs/http/http_write.h"
@@ -19,15 +19,15 @@ struct azure {
 	struct azure_config config;
 	struct http_storage http;
 	struct key_ranges ranges;
-	struct azure_signer *signer; /* NULL without an account key */
-	struct bearer *bearer;       /* NULL without OAuth tokens */
-	int64_t skew_s;              /* the server's clock minus ours */
-	int64_t sas_end_s;           /* 0 if it is not known */
+	struct azure_login logins[AZURE_MAX_CREDENTIALS];
+	struct azure_login *login; /* the current one */
+	int64_t skew_s;            /* the server's clock minus ours */
 };
 
 struct azure_op {
 	struct http_op http;
 	struct azure *azure;
+	struct azure_login *login; /* of the last request */
 	/* The name of the requested blob, without a trailing slash.  Initially
 	 * it is the mount's prefix followed by the request's path. */
 	struct text key;

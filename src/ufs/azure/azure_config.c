@@ -10,9 +10,9 @@
 
 #include "base/mem.h"
 #include "codec/url.h"
-#include "runtime/secrets/secret.h"
 #include "ufs/azure/azure_identity.h"
 #include "ufs/http/http_op.h"
+#include "ufs/place.h"
 
 #define NAME_LETTERS "abcdefghijklmnopqrstuvwxyz0123456789-"
 
@@ -123,30 +123,134 @@ static int read_prefix(struct azure_config *c, const char *path,
 		    : 0;
 }
 
-/* Parses CONTAINER[@HOST][/PATH].  The caller frees *host, even on failure. */
-static int read_root(struct azure_config *c, const struct ufs_options *o,
-		     const char *root, char **host, struct err *err)
+/* ---- the account and its server ---- */
+
+struct azure_server {
+	char *account, *host;
+	const char *endpoint;    /* NULL if it follows from `host` */
+	const char *origin;      /* of `endpoint` */
+	const char *new_account; /* `account`, if `tools` has chosen it */
+	struct azure_tools tools;
+	struct err unused; /* as in struct azure_config */
+};
+
+static bool server_is_meant(const struct azure_server *s,
+			    const struct azure_account *a)
 {
+	if (a->name)
+		return strcmp(a->name, s->account) == 0;
+	return s->endpoint ? url_same_origin(s->endpoint, a->endpoint)
+			   : s->new_account != NULL;
+}
+
+/* Takes the endpoint of `a`, or closes it if it describes another server. */
+static void server_match(struct azure_server *s, struct azure_account *a,
+			 bool may_redirect)
+{
+	const bool has_server = s->endpoint || strpbrk(s->host, ".:");
+
+	if (!a->name && !a->endpoint)
+		return;
+	if (!server_is_meant(s, a)) {
+		azure_account_close(a);
+	} else if (a->endpoint && !has_server && may_redirect) {
+		s->endpoint = a->endpoint;
+		s->origin = a->origin;
+		s->tools.come_first = true;
+	} else if (a->endpoint && !has_server) {
+		err_set(&s->unused, -EINVAL,
+			"%s names another endpoint; to use it, write az:// or "
+			"set azure.endpoint",
+			a->origin);
+		s->tools.are_elsewhere = true;
+		azure_account_close(a);
+	}
+}
+
+/*
+ * Parses the host in CONTAINER[@HOST][/PATH].  A mount that release 0.7.0 could
+ * resolve keeps its server, because it may have unpersisted writes.  So other
+ * tools' variables choose one only for az://, or if they also name the account.
+ */
+static void server_find(struct azure_server *s, const struct ufs_options *o,
+			const char *uri)
+{
+	const char *root = strstr(uri, "://") + strlen("://");
 	const size_t len = strcspn(root, "@/"), end = strcspn(root, "/");
 	const char *account = ufs_option_text(
 		o, "azure.account", len < end ? NULL : "AZURE_STORAGE_ACCOUNT");
+	struct azure_account *string = &s->tools.string,
+			     *plain = &s->tools.plain;
+	const bool is_new = !account && len == end;
+	const bool may_redirect =
+		is_new || strncmp(uri, "az:", strlen("az:")) == 0;
 
-	c->container = mem_strn(root, len);
-	*host = len < end ? mem_strn(root + len + 1, end - len - 1)
-			  : mem_str(account ? account : "");
-	c->account = account ? mem_str(account)
-			     : mem_strn(*host, strcspn(*host, ".:"));
+	*s = (struct azure_server){ .endpoint = ufs_option_text(
+					    o, "azure.endpoint", NULL),
+				    .origin = "azure.endpoint",
+				    .tools.come_first = is_new };
+	s->unused.code = azure_account_parse(
+		string, azure_variable(AZURE_CONNECTION_STRING), &s->unused);
+	azure_account_from_variables(plain);
+	if (is_new && !s->unused.code)
+		account = string->name ? string->name : plain->name;
+	/* A SAS for a custom domain needs no account. */
+	if (is_new && !account && string->sas)
+		account = "unnamed";
+	s->host = len < end ? mem_strn(root + len + 1, end - len - 1)
+			    : mem_str(account ? account : "");
+	s->account = account ? mem_str(account)
+			     : mem_strn(s->host, strcspn(s->host, ".:"));
+	s->new_account = is_new && account ? s->account : NULL;
+	server_match(s, string, may_redirect);
+	if (!string->name && !string->endpoint)
+		server_match(s, plain, may_redirect);
+}
+
+static void server_close(struct azure_server *s)
+{
+	azure_account_close(&s->tools.string);
+	azure_account_close(&s->tools.plain);
+	free(s->account);
+	free(s->host);
+}
+
+/* Slots have recorded AZURE_STORAGE_ACCOUNT even where the URI overrides it. */
+void azure_place(char **place, const char *uri, const struct ufs_options *o)
+{
+	struct azure_server s;
+
+	server_find(&s, o, uri);
+	ufs_place_add(place, s.endpoint);
+	ufs_place_add(place,
+		      s.new_account ? s.new_account
+				    : ufs_option_text(o, "azure.account",
+						      "AZURE_STORAGE_ACCOUNT"));
+	server_close(&s);
+}
+
+/* ---- the configuration ---- */
+
+static int read_root(struct azure_config *c, const struct azure_server *s,
+		     const char *root, struct err *err)
+{
+	c->container = mem_strn(root, strcspn(root, "@/"));
+	c->account = mem_str(s->account);
+	if (!s->account[0] && s->unused.code)
+		return err_set(err, -EINVAL, "%s", s->unused.msg);
 	if (strstr(root, "?sig=") || strstr(root, "&sig="))
 		return err_set(err, -EINVAL,
 			       "the URI is visible to all users and must not "
 			       "contain a SAS; pass the SAS as azure.sas");
 	if (!consists_of(c->container, NAME_LETTERS "$") ||
 	    !consists_of(c->account, NAME_LETTERS) ||
-	    !consists_of(*host, NAME_LETTERS ".:"))
+	    !consists_of(s->host, NAME_LETTERS ".:"))
 		return err_set(err, -EINVAL,
 			       "expected CONTAINER@ACCOUNT.dfs.core.windows.net"
-			       "[/PATH], with the names in lowercase");
-	return read_prefix(c, root + end, err);
+			       "[/PATH], with the names in lowercase; or name "
+			       "the account in AZURE_STORAGE_ACCOUNT "
+			       "or " AZURE_CONNECTION_STRING);
+	return read_prefix(c, strchrnul(root, '/'), err);
 }
 
 /* Both flat and hierarchical accounts are accessed through the Blob service. */
@@ -166,9 +270,10 @@ static char *container_url(const char *endpoint, const char *container)
 }
 
 static int read_endpoint(struct azure_config *c, const struct ufs_options *o,
-			 const char *scheme, const char *host, struct err *err)
+			 const char *scheme, const struct azure_server *s,
+			 struct err *err)
 {
-	const char *given = ufs_option_text(o, "azure.endpoint", NULL);
+	const char *given = s->endpoint, *host = s->host;
 	const bool secure =
 		strcmp(scheme, "abfss") == 0 || strcmp(scheme, "wasbs") == 0;
 	bool tls = true;
@@ -178,18 +283,18 @@ static int read_endpoint(struct azure_config *c, const struct ufs_options *o,
 		return -EINVAL;
 	if (given && (!url_is_web(given) || strpbrk(given, "?#@ ")))
 		return err_set(err, -EINVAL,
-			       "azure.endpoint: expected http[s]://HOST[:PORT]"
-			       "[/ACCOUNT], without a user or a query");
+			       "%s: expected http[s]://HOST[:PORT]"
+			       "[/ACCOUNT], without a user or a query",
+			       s->origin);
 	usual = mem_printf("%s://%s%s", secure || tls ? "https" : "http", host,
 			   strpbrk(host, ".:") ? "" : ".blob.core.windows.net");
 	c->url = container_url(given ? given : usual, c->container);
 	free(usual);
 	c->authority = authority_of(c->url);
 	if (secure && !url_is_private(c->url))
-		return err_set(
-			err, -EINVAL,
-			"%s:// requires TLS; use https:// in azure.endpoint",
-			scheme);
+		return err_set(err, -EINVAL,
+			       "%s:// requires TLS; use https:// in %s", scheme,
+			       s->origin);
 	return 0;
 }
 
@@ -208,7 +313,7 @@ static int read_flags(struct azure_config *c, const struct ufs_options *o,
 
 /* A SAS that is configured for this specific container overrides any other. */
 static int read_identity(struct azure_config *c, const struct ufs_options *o,
-			 struct err *err)
+			 const struct azure_tools *tools, struct err *err)
 {
 	char *scope = mem_printf("%s.%s", c->container, c->account);
 	const struct ufs_option *own = ufs_option_find(
@@ -232,7 +337,7 @@ static int read_identity(struct azure_config *c, const struct ufs_options *o,
 	}
 	rv = ufs_options_check(&rest, err);
 	if (!rv)
-		rv = azure_identity_load(c, &rest, err);
+		rv = azure_identity_load(c, &rest, tools, err);
 	free(kept);
 	free(scope);
 	return rv;
@@ -243,21 +348,23 @@ int azure_config_load(struct azure_config *c, const struct ufs_env *env,
 {
 	struct ufs_options o = { env->options, env->n_options, azure_aliases,
 				 NULL };
-	char *host;
+	struct azure_server server;
 	int rv;
 
 	*c = (struct azure_config){
 		.uri = mem_printf("%s://%s", env->scheme, root),
 	};
-	rv = read_root(c, &o, root, &host, err);
+	server_find(&server, &o, c->uri);
+	c->unused = server.unused;
+	rv = read_root(c, &server, root, err);
 	o.scope = c->account;
 	if (!rv)
-		rv = read_endpoint(c, &o, env->scheme, host, err);
+		rv = read_endpoint(c, &o, env->scheme, &server, err);
 	if (!rv)
 		rv = read_flags(c, &o, err);
 	if (!rv)
-		rv = read_identity(c, &o, err);
-	free(host);
+		rv = read_identity(c, &o, &server.tools, err);
+	server_close(&server);
 	if (rv)
 		azure_config_close(c);
 	return rv;
@@ -265,16 +372,12 @@ int azure_config_load(struct azure_config *c, const struct ufs_env *env,
 
 void azure_config_close(struct azure_config *c)
 {
-	if (c->secret)
-		secret_wipe(c->secret, strlen(c->secret));
-	free(c->secret);
+	for (unsigned i = 0; i < c->n_credentials; i++)
+		azure_credential_close(&c->credentials[i]);
 	free(c->uri);
 	free(c->account);
 	free(c->container);
 	free(c->prefix);
 	free(c->url);
-	free(c->token_url);
-	free(c->client_id);
-	free(c->token_file);
 	*c = (struct azure_config){ 0 };
 }

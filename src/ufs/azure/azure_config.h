@@ -11,10 +11,27 @@ enum azure_auth {
 	AZURE_ANONYMOUS,
 	AZURE_KEY,
 	AZURE_SAS,
-	/* These three use OAuth tokens. */
+	/* The others use OAuth tokens. */
 	AZURE_CLIENT_SECRET,
 	AZURE_WORKLOAD_IDENTITY,
 	AZURE_MANAGED_IDENTITY,
+	AZURE_CLI,
+};
+
+enum { AZURE_MAX_CREDENTIALS = 3 };
+
+/* Owns its strings, except for the constant ones. */
+struct azure_credential {
+	enum azure_auth auth;
+	const char *origin; /* the option or variable with the credential */
+	/* The key in base64, the SAS as a query, the client's secret, or the
+	 * value of `identity_field`. */
+	char *secret;
+	char *token_url, *client_id, *token_file;
+	char *tenant;               /* for az */
+	const char *identity_field; /* header for the metadata service */
+	bool lacks_client_id; /* Azure ML has named one, and may insist on it.
+			       */
 };
 
 /* Owns its strings.  Strings that do not apply are NULL. */
@@ -29,14 +46,10 @@ struct azure_config {
 	bool verify;            /* check each range against its MD5 */
 	bool directory_markers; /* create a marker blob for each directory */
 
-	/* The remaining fields are set by azure_identity_load(). */
-	enum azure_auth auth;
-	const char *origin; /* the option or variable with the credential */
-	/* The key in base64, the SAS as a query, the client's secret, or the
-	 * value of `identity_field`. */
-	char *secret;
-	char *token_url, *client_id, *token_file;
-	const char *identity_field; /* header for the metadata service */
+	/* In the order in which they are tried; see azure_identity.h. */
+	struct azure_credential credentials[AZURE_MAX_CREDENTIALS];
+	unsigned n_credentials;
+	struct err unused; /* why a variable has no effect, if `code` is set */
 };
 
 extern const char *const azure_option_names[];

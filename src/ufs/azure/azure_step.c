@@ -32,7 +32,7 @@ static void on_done(struct http_call *c, int rv)
 	    strstr(c->refusal.at, "archived blob"))
 		reason = "BlobArchived";
 	if (rv && rv != -ECANCELED && c->req.answer.status >= 400)
-		rv = azure_write_error(op->azure->config.auth, reason, rv,
+		rv = azure_write_error(op->login->credential->auth, reason, rv,
 				       &c->err);
 	http_step_end(op->step, rv, &c->err);
 }

@@ -257,7 +257,7 @@ static void on_blocks_listed(struct http_step *s, int code)
 		x->id_bytes = id_bytes_of(s->answer.at,
 					  ufs_parts_count(&x->http.parts));
 	if (!code && !x->id_bytes)
-		code = azure_write_error(x->azure->config.auth,
+		code = azure_write_error(x->azure->login->credential->auth,
 					 "InvalidBlobOrBlock", -EIO,
 					 &x->http.w->err);
 	if (code)
@@ -432,8 +432,6 @@ static void send_copy(struct http_write *http)
 	text_addf(&source, "%s/", c->url);
 	text_encode(&source, c->prefix, strlen(c->prefix), true);
 	text_encode(&source, w->path, strlen(w->path), true);
-	if (c->auth == AZURE_SAS)
-		text_addf(&source, "?%s", c->secret);
 	http_step_add(s, "x-ms-copy-source", "%s", source.at);
 	http_step_add(s, "x-ms-source-if-match", "\"%.*s\"",
 		      (int)w->stat.version.len, w->stat.version.bytes);

@@ -16,16 +16,12 @@
  */
 
 #include <errno.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #include "base/mem.h"
 #include "base/utf8.h"
-#include "runtime/secrets/validity.h"
 #include "ufs/azure/azure_call.h"
-#include "ufs/azure/azure_identity.h"
-#include "ufs/azure/azure_sign.h"
 #include "ufs/azure/azure_write.h"
 
 enum {
@@ -35,26 +31,8 @@ enum {
 
 static void azure_free(struct azure *a)
 {
-	bearer_free(a->bearer);
-	azure_signer_free(a->signer);
 	azure_config_close(&a->config);
 	free(a);
-}
-
-/* A SAS ends at its `se` parameter, unless a stored access policy has the time.
- */
-static void azure_register_sas(struct azure *a)
-{
-	const char *at = a->config.secret;
-	char end[64] = "";
-
-	while (at && sscanf(at, "se=%63[^&]", end) != 1)
-		if ((at = strchr(at, '&')))
-			at++;
-	end[text_decode(end, strlen(end), false)] = '\0';
-	a->sas_end_s = validity_parse_time(end);
-	validity_set(a, a->sas_end_s, NOTICE_TOKEN, "the SAS of %s",
-		     a->config.uri);
 }
 
 static int azure_open(struct ufs **out, const struct ufs_env *env,
@@ -66,13 +44,6 @@ static int azure_open(struct ufs **out, const struct ufs_env *env,
 	struct azure_config *c = &a->config;
 	int rv = azure_config_load(c, env, root, err);
 
-	if (!rv && c->auth == AZURE_KEY) {
-		a->signer = azure_signer_new(c->account, c->secret);
-		if (!a->signer)
-			rv = err_set(err, -EINVAL,
-				     "azure.key is not valid base64; copy one "
-				     "of the account's access keys in full");
-	}
 	if (!rv)
 		rv = http_storage_open_with(&a->http, env, &o, "azure", c->uri,
 					    err);
@@ -80,19 +51,8 @@ static int azure_open(struct ufs **out, const struct ufs_env *env,
 		azure_free(a);
 		return rv;
 	}
-	if (c->auth == AZURE_SAS)
-		azure_register_sas(a);
-	if (c->token_url)
-		a->bearer = bearer_new(&(struct bearer_config){
-			.loop = env->loop,
-			.ca_file = ufs_option_text(&o, "azure.ca-file", NULL),
-			.proxies = a->http.proxies,
-			.make = azure_identity_build_request,
-			.owner = c,
-			.expiry = env->expiry,
-			.origin = c->origin,
-		});
 	a->ufs = (struct ufs){ .ops = &ufs_azure, .env = *env };
+	azure_logins_open(a, ufs_option_text(&o, "azure.ca-file", NULL));
 	a->ranges = (struct key_ranges){ .ufs = &a->ufs,
 					 .driver = &ufs_azure,
 					 .module = "azure",
@@ -108,7 +68,7 @@ static void azure_on_ranges_closed(struct ufs *u)
 {
 	struct azure *a = container_of(u, struct azure, ufs);
 
-	validity_clear(a);
+	azure_logins_close(a);
 	http_storage_close(&a->http);
 	azure_free(a);
 }
@@ -348,7 +308,7 @@ static void on_searched_itself(struct http_op *http, int rv);
 static bool may_have_expired(const struct azure_op *op)
 {
 	return op->azure->ufs.env.expiry &&
-	       op->azure->config.auth >= AZURE_SAS &&
+	       op->login->credential->auth >= AZURE_SAS &&
 	       azure_op_is_unauthenticated(op);
 }
 
@@ -416,7 +376,8 @@ static void azure_read(struct ufs *u, struct ufs_req *req, ufs_done_fn done)
 	http_op_read(&op->http, NULL);
 }
 
-static const char *const other_schemes[] = { "abfss", "wasb", "wasbs", NULL };
+static const char *const other_schemes[] = { "abfss", "wasb", "wasbs", "az",
+					     NULL };
 
 const struct ufs_ops ufs_azure = {
 	.scheme = "abfs",

@@ -424,10 +424,12 @@ static bool on_body(struct http_req *r, const void *data, size_t len)
 static bool fetch_may_recover(const struct bearer *b, int code)
 {
 	const enum bearer_retries retries = b->config.retries;
+	const int status = b->req.answer.status;
 
-	if (retries == BEARER_RETRY_NOT_AT_FIRST && !b->number)
-		return false;
-	if (b->req.answer.status != 404)
+	if (retries == BEARER_RETRY_ONCE && !b->number &&
+	    (status == 404 || status == 500))
+		return !b->failures;
+	if (status != 404)
 		return code == -EAGAIN;
 	if (retries == BEARER_RETRY_PROBE && !b->number && !b->is_imds)
 		return b->failures < PROBE_REPEATS;
@@ -440,8 +442,12 @@ static void fetch_repeat(struct bearer *b, struct err *err)
 	struct list failed;
 
 	add_error_context(&b->request, err);
-	bearer_note_expiry(b, true, err);
-	log_warn("cannot renew the storage token", "error=\"%s\"", err->msg);
+	/* Some machines fail the first requests of every process. */
+	if (b->number || b->failures > PROBE_REPEATS) {
+		bearer_note_expiry(b, true, err);
+		log_warn("cannot renew the storage token", "error=\"%s\"",
+			 err->msg);
+	}
 	b->state = BEARER_DUE;
 	loop_timer_start(b->config.loop, &b->due,
 			 b->pause_until_ms - loop_now_ms(b->config.loop),
@@ -504,7 +510,7 @@ static void on_answered(struct http_req *r, int rv)
 			r->advice);
 		if (r->unconnected && !b->number && !b->failures &&
 		    b->config.retries >= BEARER_RETRY_PROBE)
-			err.code = -EACCES;
+			err.code = -ENOTCONN;
 		fetch_fail(b, &err);
 	} else if (read_answer(b, &token, &life, &err)) {
 		fetch_on_refusal(b, &err);

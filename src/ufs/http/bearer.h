@@ -69,8 +69,8 @@ enum bearer_retries {
 	/* The same, but other credentials are at hand.  The service may be
 	 * absent, or be another cloud's, which answers 404 for good. */
 	BEARER_RETRY_PROBE,
-	/* Until the first token, any error response counts as a refusal. */
-	BEARER_RETRY_NOT_AT_FIRST,
+	/* The same, for a request that may get a 404 or 500 for good. */
+	BEARER_RETRY_ONCE,
 };
 
 struct bearer_config {
@@ -85,10 +85,10 @@ struct bearer_config {
 	 */
 	int (*poll)(void *owner, struct text *token, long long *life_s,
 		    struct err *err);
-	/* Optional.  The service is absent or refuses, and has never issued a
-	 * token.  If this returns true, the driver has chosen other
-	 * credentials, and the waiting calls are made again.  Otherwise it may
-	 * extend `err`. */
+	/* Optional.  The service is absent (-ENOTCONN) or refuses, and has
+	 * never issued a token.  If this returns true, the driver has chosen
+	 * other credentials, and the waiting calls are made again.  Otherwise
+	 * it may change `err`. */
 	bool (*unavailable)(void *owner, struct err *err);
 	void *owner;
 	enum bearer_retries retries;

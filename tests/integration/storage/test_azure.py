@@ -100,6 +100,8 @@ WAYS = {
     "key": "azure.key={key}",
     "key, environment":
         "AZURE_STORAGE_ACCOUNT={account} AZURE_STORAGE_KEY={key}",
+    "key, connection string": "AZURE_STORAGE_CONNECTION_STRING="
+        "AccountName={account};AccountKey={key}",
     "sas": "azure.sas={sas}",
     "sas, decoded": "azure.sas=?{decoded}",
     "sas, environment":
@@ -137,7 +139,7 @@ def test_each_way_to_authenticate_in_host_style_and_path_style(driver, way):
         assert d.content(NAME) == BODY
 
 
-@pytest.mark.parametrize("scheme", ["abfs", "abfss", "wasb", "wasbs"])
+@pytest.mark.parametrize("scheme", ["abfs", "abfss", "wasb", "wasbs", "az"])
 def test_each_scheme_has_tls_and_verifies_it(driver, scheme):
     d = driver(scheme=scheme)
     assert d.content(NAME) == BODY

@@ -97,7 +97,7 @@ csi.http: "{{ include "acached.anyAddress" $root }}:7100"
 {{- fail (printf "%s.path: %s is also the path of %s; choose another" .value $path (get $paths $path)) }}
 {{- end }}
 {{- $_ := set $paths $path .value }}
-{{- if regexMatch "(?i)^[^/]*//[^/@]*:[^/@]*@|^(abfs|wasb|s?webhdfs|http|webdav).*[?&][^=&]*(sig|signature|token|password|secret|delegation)=" .uri }}
+{{- if regexMatch "(?i)^[^/]*//[^/@]*:[^/@]*@|^(abfs|wasb|az:|s?webhdfs|http|webdav).*[?&][^=&]*(sig|signature|token|password|secret|delegation)=" .uri }}
 {{- fail (printf "%s.uri: values are not secret; put the password or token into the Secret that %s.secret names" .value .value) }}
 {{- end }}
 {{- include "acached.flatten" (list $options "" (.options | default dict)) }}
