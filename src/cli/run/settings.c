@@ -221,13 +221,24 @@ static void parsed_options_close(struct parsed_options *p)
 	free(p->at);
 }
 
+char *settings_uri(const char *uri, const struct run_words *options)
+{
+	struct parsed_options p = parsed_options_of(options);
+	char *canonical = ufs_canonical_uri(uri, p.at, p.copies.n);
+
+	parsed_options_close(&p);
+	return canonical;
+}
+
 uint64_t settings_identity(const char *uri, const struct run_words *options)
 {
 	struct parsed_options p = parsed_options_of(options);
 	char *place = ufs_place(uri, p.at, p.copies.n);
-	const uint64_t identity =
-		XXH3_64bits_withSeed(place, strlen(place), settings_hash(uri));
+	char *canonical = ufs_canonical_uri(uri, p.at, p.copies.n);
+	const uint64_t identity = XXH3_64bits_withSeed(
+		place, strlen(place), settings_hash(canonical));
 
+	free(canonical);
 	free(place);
 	parsed_options_close(&p);
 	return identity;
@@ -253,7 +264,7 @@ static bool settings_implies_server(const char *uri,
 static uint64_t settings_environment(void)
 {
 	static const char *const uris[] = { "s3://bucket", "gs://bucket",
-					    "abfs://container", "hdfs://host" };
+					    "az://container", "hdfs://host" };
 	const char *profiles = getenv("AWS_CONFIG_FILE");
 	const struct run_words none = { 0 };
 	uint64_t sum = settings_hash(profiles ? profiles : "");
@@ -313,15 +324,18 @@ void settings_identify(struct run_settings *s, const struct run_options *o)
 
 	use->n = o->n_storages;
 	for (unsigned i = 0; i < use->n; i++) {
+		char *uri =
+			settings_uri(o->storages[i].ufs, &s->ufs_options[i]);
+
 		use->storages[i] = (struct slot_storage){
-			.identity = settings_identity(o->storages[i].ufs,
-						      &s->ufs_options[i]),
-			.uri = settings_hash(o->storages[i].ufs),
+			.identity = settings_identity(uri, &s->ufs_options[i]),
+			.uri = settings_hash(uri),
 			.path = settings_hash(o->storages[i].path),
 			.writable = o->storages[i].writable,
 		};
-		settings_set_old_key(&use->storages[i], o->storages[i].ufs,
+		settings_set_old_key(&use->storages[i], uri,
 				     &s->ufs_options[i]);
+		free(uri);
 	}
 	if (o->s3)
 		run_s3_identify(s, o);

@@ -32,6 +32,8 @@ void settings_identify(struct run_settings *s, const struct run_options *o);
 
 /* The hash of a path or URI in struct slot_use. */
 uint64_t settings_hash(const char *text);
+/* The URI that a run mounts, so that aliases share their slots.  Free it. */
+char *settings_uri(const char *uri, const struct run_words *options);
 /* Equal for the same directory on the same server.  Credentials do not count,
  * so that better ones can persist what a run has left. */
 uint64_t settings_identity(const char *uri, const struct run_words *options);

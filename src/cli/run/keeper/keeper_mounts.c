@@ -198,8 +198,13 @@ static int keeper_mount_at(struct keeper *k, unsigned storage, const char *path,
 	run_words_add(&argv, "--option-file=/proc/self/fd/3");
 	/* A bare path could also be below a mountpoint of this host. */
 	run_words_add(&argv, "acached:%s", path);
-	if (action == MOUNT_ADD)
-		run_words_add(&argv, "%s", s->ufs);
+	if (action == MOUNT_ADD) {
+		char *uri =
+			settings_uri(s->ufs, &k->settings.ufs_options[storage]);
+
+		run_words_add(&argv, "%s", uri);
+		free(uri);
+	}
 	rv = keeper_run_command(k, &argv, fd);
 	if (rv)
 		keeper_name_variables(&k->cli.err, s->ufs);
