@@ -22,8 +22,9 @@
 #define METADATA "x-ms-meta-"
 
 #define API_VERSION "2021-08-06"
-/* Only the ranges of a listing use it, because older servers refuse it. */
-#define START_FROM_VERSION "2023-05-03"
+/* Only the ranges of a listing use it, because older servers refuse it.
+ * Azure has startFrom since 2023-05-03, which Azurite does not accept. */
+#define START_FROM_VERSION "2023-11-03"
 
 enum {
 	MAX_MD5_RANGE = 4 << 20, /* Azure returns no MD5 for longer ranges. */
