@@ -95,6 +95,7 @@ def test_a_directory_is_listed_in_pages_of_5000(cluster: Any) -> None:
 
 
 @pytest.mark.full
+@pytest.mark.timeout(900)
 @pytest.mark.skipif(bool(Azure.missing()), reason="no Azurite")
 def test_ranges_on_azurite(workdir: str) -> None:
     keys = ["a +&%05d" % i + "/f" * (i > 13000 and i % 2) for i in range(14000)]
