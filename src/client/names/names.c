@@ -182,8 +182,12 @@ bool names_has_id(const struct names *n, uint64_t id)
 
 char *names_copy_name(const struct names *n, uint64_t id, uint64_t *dir)
 {
-	const struct name *s = find_id(n, id, NULL);
+	struct name *s = find_id(n, id, NULL);
 
+	while (s && !s->len) /* A GETATTR has stored it without a name. */
+		s = find_id(n, id, s);
+	if (!s)
+		s = find_id(n, id, NULL);
 	if (!s)
 		return NULL;
 	*dir = s->parent;
