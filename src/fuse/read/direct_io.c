@@ -96,6 +96,14 @@ static const struct direct_reader *direct_io_reader(struct direct_io *d,
 	return r;
 }
 
+bool direct_io_has_memory_of(struct direct_io *d, fuse_req_t req)
+{
+	const struct direct_reader *r =
+		direct_io_reader(d, fuse_req_ctx(req)->pid);
+
+	return r && direct_io_look_up(d, getpid()).memory >= r->memory;
+}
+
 /* A thread that /proc hides counts as a process. */
 static pid_t process_of_thread(pid_t thread)
 {

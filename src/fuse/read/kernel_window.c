@@ -86,16 +86,18 @@ static bool is_weights(const struct fs_view *view, const struct attr *file)
 	return found;
 }
 
-void kernel_window_choose(struct kernel_window *w, const struct attr *file)
+bool kernel_window_choose(struct kernel_window *w, const struct attr *file)
 {
 	if (is_weights(w->view, file)) {
 		kernel_window_set(w, LARGE_KIB);
 		loop_timer_stop(&w->shrink);
 		loop_timer_start(w->view->env->loop, &w->shrink, LARGE_MS,
 				 kernel_window_on_shrink);
-	} else if (file->length > LARGE_KIB << 10) {
-		kernel_window_set(w, SMALL_KIB);
+		return true;
 	}
+	if (file->length > LARGE_KIB << 10)
+		kernel_window_set(w, SMALL_KIB);
+	return false;
 }
 
 uint64_t kernel_window_excess(struct kernel_window *w, uint64_t id,

@@ -15,8 +15,9 @@
 #include "fuse/view/view.h"
 
 struct kernel_window *kernel_window_new(const struct fs_view *view);
-/* Call before the reply to a read-only OPEN. */
-void kernel_window_choose(struct kernel_window *w, const struct attr *file);
+/* Call before the reply to a read-only OPEN.  Returns whether the file has
+ * model weights. */
+bool kernel_window_choose(struct kernel_window *w, const struct attr *file);
 /* Returns how many bytes of a READ for the page cache the kernel may have added
  * to the program's first read at that place.  FUSE does not say so. */
 uint64_t kernel_window_excess(struct kernel_window *w, uint64_t id,

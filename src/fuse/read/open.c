@@ -10,6 +10,7 @@
 #include "fuse/common/squash_rules.h"
 #include "fuse/read/direct_io.h"
 #include "fuse/read/kernel_window.h"
+#include "fuse/read/pager.h"
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
 #include "fuse/session/wait.h"
@@ -59,7 +60,8 @@ static void open_reply(fuse_req_t req, fuse_ino_t node,
 	o.mode.direct |= direct;
 	view_set_streamed(reads->view, node,
 			  direct && o.attr.length > SMALL_FILE_MAX);
-	kernel_window_choose(reads->kernel_window, &o.attr);
+	if (kernel_window_choose(reads->kernel_window, &o.attr))
+		pager_watch(reads->pager, node, o.attr.length);
 	audit_opens_add(reads->audit, req, view_id(reads->view, node),
 			fi->flags);
 	passthrough_reply_open(&reads->passthrough, req, &o);
@@ -256,6 +258,21 @@ static bool open_is_known_to_be_allowed(const struct fs_reads *reads,
 	       (names_get_id(&reads->view->names, id, &k) && k.attr.ticket);
 }
 
+/* The program's own open was checked and counted already. */
+static void open_for_pager(fuse_req_t req, fuse_ino_t node, uint64_t unique)
+{
+	struct fs_reads *reads = reads_of(req);
+	struct passthrough_open o = { .node = node,
+				      .unique = unique,
+				      .mode.never = true };
+
+	if (view_known_node(reads->view, node, &o.attr) &&
+	    pager_admit_helper(reads->pager, req, node))
+		passthrough_reply_open(&reads->passthrough, req, &o);
+	else
+		fuse_reply_err(req, EBUSY);
+}
+
 void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 {
 	struct fs_reads *reads = reads_of(req);
@@ -280,6 +297,10 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 			   known && a.id == id ? a.ticket : 0);
 	if (client_is_revoked(reads->env->client)) {
 		fuse_reply_err(req, EACCES);
+		return;
+	}
+	if (pager_is_helper(reads->pager, req)) {
+		open_for_pager(req, ino, unique);
 		return;
 	}
 	prefetch_opened(reads->prefetch, id);
@@ -321,7 +342,9 @@ void fs_release(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 	deferred_open_release(reads_of(req), id);
 	prefetch_released(reads_of(req)->prefetch, id);
 	passthrough_release(&reads_of(req)->passthrough, ino, fi->fh);
-	if (!open_files_count(&view_of(req)->open, ino).all)
+	if (!open_files_count(&view_of(req)->open, ino).all) {
 		read_streams_forget(reads_of(req)->streams, id);
+		pager_forget(reads_of(req)->pager, ino);
+	}
 	fuse_reply_err(req, 0);
 }

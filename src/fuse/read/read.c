@@ -21,6 +21,7 @@
 #include "client/read/granted.h"
 #include "fuse/read/direct_io.h"
 #include "fuse/read/kernel_window.h"
+#include "fuse/read/pager.h"
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
 #include "fuse/session/receivers.h"
@@ -69,6 +70,7 @@ void fs_reads_init(struct fs_reads *reads, uint64_t stream_memory)
 		read_streams_new(reads->env->loop, reads->loops, stream_memory);
 	reads->direct_io = direct_io_new(reads->view);
 	reads->kernel_window = kernel_window_new(reads->view);
+	reads->pager = pager_new(reads->view, reads->direct_io);
 }
 
 static void reading_free(struct reading *rd)
@@ -501,6 +503,14 @@ static void read_note_large(struct reading *rd, const struct fuse_file_info *fi)
 	if (!rd->direct &&
 	    open_files_how(&reads->view->open, fi->fh) == OPEN_DIRECT)
 		direct_io_forbid(reads->direct_io, rd->id);
+	if (!rd->direct)
+		pager_note_read(
+			reads->pager,
+			&(struct pager_read){ .req = rd->req,
+					      .node = rd->node,
+					      .offset = rd->offset,
+					      .len = rd->len,
+					      .is_granted = rd->grant });
 	rd->drop = direct_io_note_large_read(
 		reads->direct_io, rd->req, rd->grant,
 		(struct local_read){ .offset = rd->offset,

@@ -1,0 +1,113 @@
+"""Mapped weights get pages ahead of their reader, although the kernel's window
+is small."""
+
+import contextlib
+import mmap
+import os
+import pathlib
+import signal
+from collections.abc import Iterator
+from typing import Any
+
+import acached
+import fuse_counters
+import kernels
+import page_cache
+import pytest
+
+MIB = 1 << 20
+SIZE = 72 * MIB + 123
+NAME = "a/b/model.safetensors"
+
+
+class Model(contextlib.ExitStack):
+    def __init__(self, cluster: acached.Cluster, bucket: Any) -> None:
+        super().__init__()
+        self.cluster, self.bucket = cluster, bucket
+        self.body = os.urandom(SIZE)
+
+    def open(self, name: str = NAME, cached: bool = False) -> None:
+        self.bucket.put(name, self.body)
+        self.cluster.start("--set", "fuse.passthrough=off",
+                           "--set", "fuse.http=127.0.0.1:0")
+        self.cluster.mount_s3("/s3", self.bucket.name,
+                              self.bucket.proxy.endpoint)
+        if cached:
+            self.cluster.fs("load", "/s3")
+        # acached does not raise a window that an administrator has chosen.
+        with contextlib.suppress(OSError):
+            pathlib.Path("/sys/class/bdi/0:%d/read_ahead_kb" % os.minor(
+                os.stat(self.cluster.at("s3")).st_dev)).write_text("120")
+        self.file = self.enter_context(
+            pathlib.Path(self.cluster.at("s3", name)).open("rb"))
+        self.map = self.enter_context(
+            mmap.mmap(self.file.fileno(), 0, prot=mmap.PROT_READ))
+
+    def read(self, start: int, end: int) -> None:
+        for at in range(start, end, 4096):
+            assert self.map[at:at + 4096] == self.body[at:at + 4096]
+
+    def wait_for_pages(self, size: int) -> None:
+        acached.wait_for("pages ahead of the reader",
+                         lambda: page_cache.entered(self.file) >= size, 30)
+
+
+@pytest.fixture
+def model(cluster: acached.Cluster, bucket: Any) -> Iterator[Model]:
+    with Model(cluster, bucket) as m:
+        yield m
+
+
+@pytest.mark.parametrize("case", ["cold", "cached", "old kernel"])
+def test_pages_arrive_ahead_of_a_load(model: Model, case: str,
+                                      monkeypatch: pytest.MonkeyPatch) -> None:
+    if case == "old kernel":
+        kernels.act_as((4, 18), monkeypatch)
+    model.open(cached=case == "cached")
+    model.read(0, 16 * MIB + MIB // 2)
+    model.wait_for_pages(18 * MIB)
+    assert page_cache.entered(model.file) <= 19 * MIB
+    opens = fuse_counters.requests(model.cluster)["open"]
+    model.read(0, SIZE)
+    acached.wait_for("further batches", lambda:
+                     fuse_counters.requests(model.cluster)["open"] > opens)
+    assert model.bucket.proxy.counts()["bytes"]["get"] == SIZE
+    assert sum(n for name, n in fuse_counters.metrics(model.cluster).items()
+               if name.startswith("acached_opens_total")) <= 2  # and fincore
+
+
+@pytest.mark.parametrize("case", ["slices", "MADV_RANDOM", "no weights"])
+def test_other_reads_get_no_batch(model: Model, case: str) -> None:
+    model.open("tokens.bin" if case == "no weights" else NAME)
+    if case == "MADV_RANDOM":
+        model.map.madvise(mmap.MADV_RANDOM)
+    for at in range(0, 60, 12) if case == "slices" else range(0, 20, 4):
+        model.read(at * MIB, (at + 4) * MIB)
+    assert fuse_counters.requests(model.cluster)["open"] == 1
+
+
+def test_holes_between_scattered_reads_get_no_batch(model: Model) -> None:
+    model.open()
+    for at in range(MIB // 2, SIZE, MIB):
+        model.read(at, at + 1)
+    model.read(0, 32 * MIB)
+    assert fuse_counters.requests(model.cluster)["open"] == 1
+
+
+def test_a_file_that_has_taken_the_name_is_not_read(model: Model) -> None:
+    model.open(cached=True)
+    model.read(0, MIB)
+    model.bucket.put(NAME, bytes(32 * MIB))
+    model.cluster.fs("loadMetadata", "-R", "/s3")
+    acached.wait_for("the new version",
+                     lambda: os.path.getsize(model.file.name) != SIZE)
+    model.read(0, SIZE)
+    assert model.bucket.proxy.counts()["bytes"]["get"] == SIZE
+
+
+def test_a_load_outlives_the_fuse_process(model: Model) -> None:
+    model.open()
+    fuse = model.cluster.child("fuse")
+    model.read(0, 16 * MIB + 4096)
+    os.kill(fuse, signal.SIGKILL)
+    model.read(0, SIZE)
