@@ -184,9 +184,11 @@ char *names_copy_name(const struct names *n, uint64_t id, uint64_t *dir)
 {
 	struct name *s = find_id(n, id, NULL);
 
-	while (s && !s->len) /* The empty name is the last resort. */
+	while (s && !s->len) /* A GETATTR has stored it without a name. */
 		s = find_id(n, id, s);
-	if (!s && !(s = find_id(n, id, NULL)))
+	if (!s)
+		s = find_id(n, id, NULL);
+	if (!s)
 		return NULL;
 	*dir = s->parent;
 	return mem_strn(text_of(s), s->len);
