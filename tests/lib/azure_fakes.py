@@ -64,7 +64,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
             "".join("%s: %s\r\n" % f for f in fields.items()))
         self.wfile.write(head.encode() + body * (self.command != "HEAD"))
 
-    do_HEAD = do_POST = do_GET
+    do_HEAD = do_POST = do_PUT = do_DELETE = do_GET
 
 
 class Fake(http.server.ThreadingHTTPServer):

@@ -2,6 +2,7 @@
 and then a warm cache.  costs.txt has the bounds; `pytest -s` prints the counts
 in its form."""
 
+import contextlib
 import io
 import itertools
 import os
@@ -10,11 +11,13 @@ import random
 import subprocess
 import sys
 import tarfile
+import time
 import typing
 
 import pytest
 
 from counting_s3 import COSTS, CountingS3
+from counting_storages import COUNTING, refill
 from rgw import clean_env
 from storages import SERVERS
 
@@ -288,19 +291,26 @@ def case(name):
         reason="needs contrib/install-deps --test")] if needs else [])
 
 
-def run(program, top, s3, job):
+def run(program, top, env, job, before=()):
     subprocess.run(
-        [os.path.abspath(program), "run", "-q", "--cache-dir", "cache",
+        [*before, os.path.abspath(program), "run", "-q", "--cache-dir", "cache",
          "--cache-size", "500M", "--set", "cluster.timeout-scale=10",
          *job.options, "--", sys.executable, "-Bc",
          "import glob, importlib, os, shutil, subprocess, sys\n"
          "keys = sys.stdin.read().split()\n" + job.script],
         input=" ".join(job.used), text=True, cwd=top, check=True, timeout=240,
-        env=clean_env() | s3.environment() | {
-            "HOME": str(top), "PYTHONPATH": job.libraries})
+        env=clean_env() | env | {"HOME": str(top), "PYTHONPATH": job.libraries})
 
 
-@pytest.mark.parametrize("name", map(case, bounds()))
+def excess_of(name, cache, costs):
+    print("\n%-13s %-6s" % (name, cache),
+          *("%6d" % costs[cost] for cost in COSTS), end="")
+    return ["%s %s: %d > %d" % (cache, cost, costs[cost], most)
+            for cost, most in bounds()[name][cache].items()
+            if costs[cost] > most]
+
+
+@pytest.mark.parametrize("name", [case(n) for n in bounds() if ":" not in n])
 def test_a_job_stays_within_its_costs(program, workdir, name):
     make = globals()[name.rstrip("+")]
     job = make(IMMUTABLE) if name.endswith("+") else make()
@@ -309,11 +319,26 @@ def test_a_job_stays_within_its_costs(program, workdir, name):
         for cache in "cold", "warm":
             s3.fill(job.objects)
             s3.costs.clear()
-            run(program, workdir, s3, job)
+            run(program, workdir, s3.environment(), job)
             assert job.stored in (None, len(s3.objects))
-            print("\n%-13s %-6s" % (name, cache),
-                  *("%6d" % s3.costs[cost] for cost in COSTS), end="")
-            excess += ["%s %s: %d > %d" % (cache, cost, s3.costs[cost], most)
-                       for cost, most in bounds()[name][cache].items()
-                       if s3.costs[cost] > most]
+            excess += excess_of(name, cache, s3.costs)
+    assert not excess
+
+
+@pytest.mark.parametrize("name", [n for n in bounds() if ":" in n])
+def test_costs_on_other_storages(program, workdir, name):
+    scheme, _, function = name.partition(":")
+    job, excess = globals()[function](), []
+    with contextlib.closing(COUNTING[scheme](workdir)) as storage:
+        job = job._replace(
+            options=("--ufs", *storage.mount.words(), *job.options[2:]))
+        for cache in "cold", "warm":
+            refill(storage, job.objects)
+            if (scheme, cache) == ("file", "cold"):
+                time.sleep(2.1)  # Younger files are never cached.
+            run(program, workdir, {}, job, storage.tracer)
+            assert job.stored in (None, len(storage.contents()))
+            costs = storage.take_costs()
+            assert costs["LIST"]
+            excess += excess_of(name, cache, costs)
     assert not excess

@@ -10,7 +10,7 @@ import urllib.parse
 
 import google_auth
 import rgw
-from storages import NODE, NODE_MODULES, Mount, Storage
+from storages import NODE, NODE_MODULES, SERVERS, Mount, Storage
 
 BUCKET = "storage"
 OBJECTS = "/storage/v1/b/%s/o" % BUCKET
@@ -180,6 +180,25 @@ class Gcs(Storage):
 
     def raw_target(self, key):
         return target_of(key) + "?alt=media"
+
+
+class FakeGcsServer(Gcs):
+    """The emulator that most users try their jobs on."""
+
+    needs = (SERVERS + "/fake_gcs_server/fake-gcs-server",)
+
+    def start(self):
+        self.port = rgw.free_ports(1)[0]
+        self.spawn([*self.needs, "-scheme=http", "-backend=memory",
+                    "-host=127.0.0.1", "-port=%d" % self.port,
+                    "-external-url=http://127.0.0.1:%d" % self.port], self.port)
+        self.ask("POST", "/storage/v1/b", json.dumps({"name": BUCKET}),
+                 "application/json")
+
+    def mount(self, directory, port):
+        return super().mount(directory, port).but({"gs.anonymous": "true"})
+
+    writable = mount
 
 
 STORAGES = [Gcs]
