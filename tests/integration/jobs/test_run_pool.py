@@ -185,7 +185,8 @@ def test_a_directory_is_shared_once_it_has_settled(node):
 
 @pytest.mark.root
 def test_images_with_fixed_times_share_nothing(node):
-    for text, folder, path in ("one", "/d", "f"), ("two", "", "d/f"):
+    for text, folder, path in (("one", "/d", "f"), ("two", "", "d/f"),
+                               ("six", "", "d/f")):
         subprocess.run(f"""printf {text} >f; export E2FSPROGS_FAKE_TIME=1000
             mkfs.ext4 -q {text} 4M; debugfs -wR 'mkdir d' {text}
             printf 'cd d\\nwrite f f\\n' | debugfs -w {text}

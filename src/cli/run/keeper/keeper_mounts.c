@@ -329,7 +329,7 @@ static int keeper_cancel_jobs(struct keeper *k)
 	return rv;
 }
 
-/* Returns whether the mount is one of this job's, and notes that. */
+/* Returns whether this job takes the mount and its cache, and notes that. */
 static bool keeper_keep_mount(struct keeper *k, const struct known_mount *m)
 {
 	const uint64_t identity = keeper_previous_identity(k, m);
@@ -337,8 +337,8 @@ static bool keeper_keep_mount(struct keeper *k, const struct known_mount *m)
 	for (unsigned i = 0; i < k->o->n_storages; i++)
 		if (k->settings.use.storages[i].identity == identity &&
 		    strcmp(k->o->storages[i].path, m->path) == 0) {
-			k->is_warm[i] = true;
-			return true;
+			k->is_warm[i] = !ufs_local_may_be_image(m->uri);
+			return k->is_warm[i];
 		}
 	return run_s3_keeps_mount(k, m->path, m->uri) &&
 	       (!m->names_server ||
