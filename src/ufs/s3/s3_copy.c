@@ -216,6 +216,7 @@ static bool copy_parse_tags(struct http_step *s, int code)
 static void on_tags_read(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
+	const int status = s3_step_of(s)->call.http.req.answer.status;
 	const bool known = copy_parse_tags(s, code);
 	struct s3 *s3 = x->s3;
 
@@ -225,10 +226,15 @@ static void on_tags_read(struct http_step *s, int code)
 			 "be fast",
 			 "bucket=%s", s3->config.bucket);
 	}
-	x->http.w->err = (struct err){ 0 };
-	if (code == -ECANCELED) {
+	/* After an outage, the caller's retry can still keep the tags. */
+	if (code == -ECANCELED ||
+	    (code && x->has_tags && copy_needs_parts(x) &&
+	     (!status || http_status_is_transient(status)))) {
 		http_write_end(&x->http, code);
-	} else if (copy_needs_parts(x)) {
+		return;
+	}
+	x->http.w->err = (struct err){ 0 };
+	if (copy_needs_parts(x)) {
 		x->fallback = x->tags.len ? copy_without_tags : NULL;
 		copy_in_parts(x);
 	} else if (known && (!x->tags.len || s3->config.amazon)) {

@@ -228,6 +228,16 @@ def test_many_files_are_renamed_and_deleted(node: Node) -> None:
     assert len(node.pooled()) == 400
 
 
+@pytest.mark.parametrize("rename", ["mkdir d; mv t/model d", "mv t d"])
+def test_a_copy_in_parts_stays_shared(node: Node, rename: str) -> None:
+    (node.home / "model").write_bytes(DATA * 4)
+    node.run("out", f"mkdir t; cp $M t/model; {PERSIST}; {rename}")
+    node.run("out/d", "cmp model $M")
+    requests = node.take_requests()
+    assert requests["copy_part"] and not requests["get"]
+    assert len(node.pooled()) == 1
+
+
 def test_a_save_with_the_same_etag_stays_shared(node: Node) -> None:
     node.s3.numbers = itertools.repeat(1)
     node.run("out", f"mkdir d; cp $M d/model; {PERSIST}; cp $M d/model")

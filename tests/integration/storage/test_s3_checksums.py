@@ -142,6 +142,16 @@ def test_only_the_first_upload_has_a_probe_and_md5s(s3, driver) -> None:
     assert s3.checksums("b") == ["crc"] * 3
 
 
+def test_a_late_probe_does_not_enter_the_object(s3, driver) -> None:
+    """A host that ignores the CRC stores it after the real first part."""
+    def before(q: Request) -> None:
+        if q.operation == "complete":
+            s3.upload_of(q).parts[1] = s3.new_object(b"?")
+    s3.before = before
+    assert driver.do("put", "a", file=driver.file_of(DATA)).code == -errno.EIO
+    assert not s3.keys() and not s3.uploads
+
+
 def test_a_damaged_part_is_sent_again(s3, driver) -> None:
     damage_last_parts(s3)
     put_a_and_b(s3, driver)

@@ -6,7 +6,7 @@ import threading
 from collections.abc import Iterator
 
 import pytest
-from test_pushback import count
+from test_pushback import count, mount
 from test_s3_checksums import driver_for, refuse
 
 import storages
@@ -125,6 +125,27 @@ def test_a_huge_object_is_copied_even_without_its_tags(s3, driver) -> None:
         "a=b%20c&d=", None]
 
 
+def test_an_outage_does_not_cost_a_huge_object_its_tags(s3, driver) -> None:
+    s3.put("a", DATA, {"x-amz-tagging-count": "1"})
+    s3.tags = S3Error(500, "InternalError").reply
+    driver = driver.but({"s3.copy-cutoff": "32M"})
+    assert driver.do("copy", "a", to="b", **source(s3)).code == -errno.EIO
+    assert not count(s3, "begin")
+    s3.tags = S3Error(403, "AccessDenied").reply
+    copy(s3, driver)
+
+
+def test_parts_of_two_versions_are_never_joined(s3, driver) -> None:
+    """The server ignores the condition on the source."""
+    def before(q: Request) -> None:
+        del q.headers["x-amz-copy-source-if-match"]
+        if q.query.get("partNumber") == "2":
+            s3.put("a", bytes(len(DATA)))
+    s3.before = before
+    assert driver.do("copy", "a", to="b", **source(s3)).code == ERR_CHANGED
+    assert s3.keys() == ["a"] and not s3.uploads
+
+
 @pytest.mark.parametrize("new, code", [(b"new", ERR_CHANGED),
                                        (None, -errno.ENOENT)])
 def test_a_source_that_changes_is_not_copied(s3, driver, new, code) -> None:
@@ -141,15 +162,34 @@ def test_the_condition_protects_the_target(s3, driver, operation) -> None:
     assert s3.get("b") == b"theirs" and not s3.uploads
 
 
-def test_an_unanswered_completion_is_recognized(s3, driver) -> None:
+@pytest.mark.parametrize("operation", ["begin", "copy_part", "complete"])
+def test_a_lost_response_leaves_nothing(s3, driver, operation) -> None:
     def before(q: Request) -> None:
-        if q.operation == "complete" and next(completions) == 0:
+        if q.operation == operation and next(attempts) == 0:
             s3.answer(q)
             raise ConnectionError
-    completions = itertools.count()
+    attempts = itertools.count()
     s3.before = before
     copy(s3, driver, tagged=1)
-    assert count(s3, "begin") == 1 and not count(s3, "copy")
+    assert count(s3, "begin") == 1 or operation == "begin"
+    assert not s3.uploads and not count(s3, "copy")
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("old, new", [("t/a", "t/b"), ("t", "u")])
+def test_a_worker_is_killed_in_mid_copy(cluster, s3, old, new) -> None:
+    def before(q: Request) -> None:
+        if q.query.get("partNumber") == "2" and not killed:
+            killed.append(cluster.kill("worker"))
+    killed = []
+    s3.put("t/a", DATA)
+    s3.before = before
+    top = mount(cluster, s3)
+    (top / old).rename(top / new)
+    cluster.fs("persist", "/d")
+    assert [key for key in s3.keys() if s3.get(key) == DATA] == [
+        "a", "t/a".replace(old, new)]
+    assert killed and not s3.uploads
 
 
 @pytest.mark.parametrize("copies, width", [(1, 48), (4, 32)])
