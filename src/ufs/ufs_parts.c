@@ -7,14 +7,14 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
+#include "runtime/memory/buffer.h"
 #include "runtime/memory/job_memory.h"
 
 #define MIB    (UINT64_C(1) << 20)
 #define MEMORY job_memory_cap(JOB_UPLOAD, 64 * MIB)
-/* Of a buffer, so that pull() can use O_DIRECT. */
-#define ALIGNMENT 4096
 
 uint64_t ufs_part_size(uint64_t size, uint64_t usual, unsigned max_parts)
 {
@@ -142,15 +142,12 @@ static void fill_with_next(struct ufs_part *part)
 		return;
 	}
 	if (pull->len > part->capacity) {
-		free(pull->buf);
-		if (posix_memalign(&pull->buf, ALIGNMENT, pull->len))
-			pull->buf = NULL;
-		part->capacity = pull->buf ? pull->len : 0;
+		buffer_put(pull->buf, part->capacity);
+		/* A shorter buffer would not be aligned for O_DIRECT. */
+		part->capacity = MAX(pull->len, BUFFER_PAGED);
+		pull->buf = buffer_get(part->capacity);
 	}
-	if (pull->buf)
-		p->w->pull(p->w, pull);
-	else
-		on_pulled(pull, -ENOMEM);
+	p->w->pull(p->w, pull);
 }
 
 /* Copies need no memory, so their width may exceed the slots.  The driver may
@@ -221,7 +218,7 @@ void ufs_part_done(struct ufs_part *part, int code)
 			return;
 		}
 	}
-	free(part->bytes.buf);
+	buffer_put(part->bytes.buf, part->capacity);
 	part->bytes.buf = NULL;
 	if (part->is_extra)
 		free(part);

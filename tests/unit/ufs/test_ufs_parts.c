@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "lib/sim.h"
+#include "runtime/memory/buffer.h"
 #include "ufs/ufs_parts.h"
 
 static struct fixture {
@@ -23,6 +24,7 @@ static struct fixture {
 	unsigned room, tickets, most_tickets; /* of the gate */
 	uint64_t failing;                     /* 1 + the index of a part */
 	int code;
+	uintptr_t buffer; /* of the latest pull */
 } f;
 
 static char byte_at(uint64_t offset)
@@ -33,6 +35,8 @@ static char byte_at(uint64_t offset)
 static void pull(struct ufs_write *w, struct ufs_pull *p)
 {
 	assert_int_equal(p->offset, f.pulled);
+	f.buffer = (uintptr_t)p->buf;
+	assert_int_equal(f.buffer % 4096, 0);
 	f.pulled += p->len;
 	if (f.pulled >= f.length) {
 		w->stat.size = f.length;
@@ -95,6 +99,21 @@ static uint64_t put_open(uint64_t length, bool grows)
 	assert_int_equal(f.sent, length);
 	assert_int_equal(ufs_parts_count(&f.parts), f.n);
 	return f.n;
+}
+
+static void buffers_return_to_the_pool(void **state ATTR_UNUSED)
+{
+	void *spares[UFS_PARTS_WIDTH];
+	bool is_reused = false;
+
+	put_open(1, false);
+	for (size_t i = 0; i < ARRAY_SIZE(spares); i++) {
+		spares[i] = buffer_get(BUFFER_PAGED);
+		is_reused |= (uintptr_t)spares[i] == f.buffer;
+	}
+	for (size_t i = 0; i < ARRAY_SIZE(spares); i++)
+		buffer_put(spares[i], BUFFER_PAGED);
+	assert_true(is_reused || WITH_ASAN);
 }
 
 static void the_file_may_end_anywhere(void **state ATTR_UNUSED)
@@ -239,5 +258,5 @@ static void a_copy_follows_its_width(void **state ATTR_UNUSED)
 TEST_MAIN(TEST(a_copy_follows_its_width), TEST(a_gate_adds_and_withdraws_parts),
 	  TEST(a_failure_returns_all_tickets),
 	  TEST(a_gate_cannot_exceed_the_storages_width),
-	  TEST(the_file_may_end_anywhere),
+	  TEST(buffers_return_to_the_pool), TEST(the_file_may_end_anywhere),
 	  TEST(the_longest_file_has_no_more_parts_than_s3_takes))
