@@ -14,8 +14,11 @@
 struct local {
 	struct ufs ufs;
 	bool lists_serially;
-	_Atomic dev_t known_dev; /* the last device whose type was checked */
-	char *root;              /* without a trailing slash */
+	/* Until when lookups are expected, by a hash of their directory. */
+	_Atomic uint64_t lookups_until_ns[251];
+	_Atomic size_t round_size; /* of listings beside lookups; 0 at first */
+	_Atomic dev_t known_dev;   /* the last device whose type was checked */
+	char *root;                /* without a trailing slash */
 	struct own_dirs *own;
 };
 

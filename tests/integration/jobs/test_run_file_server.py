@@ -101,6 +101,19 @@ def test_a_listing_gets_attributes_in_parallel(
     assert sorted(names.result()) == NAMES
 
 
+def test_a_listing_beside_lookups_begins_with_few_calls(
+        cluster: Cluster, server: Server, threads: ThreadPoolExecutor) -> None:
+    """Some kernels would make the next lookup wait for all of them."""
+    top = mount(cluster, server)
+    (top / "3/0").stat()
+    with server.stats.shut(after=1):
+        names = threads.submit(os.listdir, top / "3")
+        server.stats.await_running(16)
+        assert not (top / "4/none").exists()
+        assert server.stats.running == 16
+    assert sorted(names.result()) == NAMES
+
+
 def test_stalled_lookups_delay_no_other_mount(
         cluster: Cluster, server: Server, threads: ThreadPoolExecutor) -> None:
     top = mount(cluster, server)
