@@ -22,10 +22,11 @@ enum {
 	HOPS_MAX = 40,
 	/* These bound the cost for a job that never gets the warning. */
 	INVALIDATIONS_MAX = 256,
-	RETURNING_MAX = 1024,
+	EAGER_CHECKS = 1024,
+	PAUSE_MS = 100, /* after each further check */
 };
 
-enum link_use { LINK_LISTED, LINK_SHOWN, LINK_RETURNS, LINK_LEAVES };
+enum link_use { LINK_SHOWN, LINK_RETURNS, LINK_LEAVES };
 
 struct link_check {
 	const struct fs_env *env;
@@ -42,8 +43,8 @@ static struct {
 	bool is_watching;
 	/* An invalidation can wait for a reply, and thus for a check. */
 	struct workpool *checks, *invalidations;
-	unsigned n_overdue, n_invalidated, n_returning;
-	pid_t ls; /* the last one that was seen, or 0 */
+	unsigned n_overdue, n_invalidated;
+	uint64_t n_checks, paused_until_ms;
 } links;
 
 void outside_links_watch(void)
@@ -144,9 +145,8 @@ static ssize_t check_work(struct task *t)
 	char table[40];
 
 	/* ls follows links only to choose their colours. */
-	if (program_is_among(c->thread, "\nls\n"))
-		return LINK_LISTED;
-	if (!link_is_followed(c->thread))
+	if (program_is_among(c->thread, "\nls\n") ||
+	    !link_is_followed(c->thread))
 		return LINK_SHOWN;
 	snprintf(table, sizeof(table), "/proc/%d/mountinfo", (int)c->thread);
 	w.ours = mountpoints_read(NULL);
@@ -227,14 +227,12 @@ static void check_on_done(struct task *t)
 	struct link_check *c = container_of(t, struct link_check, task);
 
 	loop_timer_stop(&c->limit);
-	if (t->status == LINK_LISTED)
-		links.ls = c->thread;
-	if (t->status == LINK_RETURNS) {
-		links.is_watching &= ++links.n_returning < RETURNING_MAX;
-	} else if (links.is_watching && t->status == LINK_LEAVES && c->req) {
+	if (++links.n_checks >= EAGER_CHECKS)
+		links.paused_until_ms = loop_now_ms(c->env->loop) + PAUSE_MS;
+	if (links.is_watching && t->status == LINK_LEAVES && c->req) {
 		links.is_watching = false;
 		check_log(c);
-	} else if (links.is_watching) {
+	} else if (links.is_watching && t->status != LINK_RETURNS) {
 		link_invalidate(c->env, c->node);
 	}
 	if (c->req)
@@ -318,19 +316,13 @@ static bool check_is_needed(struct link_check *c, const struct fs_view *view)
 static bool check_begin(fuse_req_t req, fuse_ino_t node, schema_bytes target)
 {
 	struct link_check *c = mem_alloc(sizeof(*c));
-	bool is_needed;
 
 	c->env = env_of(req);
 	c->req = req;
 	c->node = node;
 	c->thread = fuse_req_ctx(req)->pid;
 	c->target = mem_strn(target.ptr, target.len);
-	is_needed = check_is_needed(c, view_of(req));
-	if (is_needed && c->thread && c->thread == links.ls) {
-		link_invalidate(c->env, node);
-		is_needed = false;
-	}
-	if (!is_needed ||
+	if (!check_is_needed(c, view_of(req)) ||
 	    (!links.checks && workpool_new(&links.checks, "links", 1))) {
 		check_free(c);
 		return false;
@@ -346,6 +338,7 @@ static bool check_begin(fuse_req_t req, fuse_ino_t node, schema_bytes target)
 void outside_links_reply(fuse_req_t req, fuse_ino_t node, schema_bytes target)
 {
 	if (!links.is_watching || links.n_overdue ||
+	    loop_now_ms(env_of(req)->loop) < links.paused_until_ms ||
 	    !check_begin(req, node, target))
 		fuse_reply_buf(req, target.ptr, target.len);
 }

@@ -4,7 +4,8 @@
  *
  * The kernel sends the same READLINK whether a program follows a link or only
  * shows it, so a thread asks /proc while the reply waits.  The kernel caches
- * the reply.  A link that was only shown is therefore invalidated again.
+ * the reply.  A link that was only shown is therefore invalidated again.  After
+ * many links without a warning, only samples are checked.
  *
  * Nothing here changes a reply.  Use it on the event loop's thread.
  */

@@ -1,5 +1,9 @@
 """The warning of `acached run` about links that leave a directory."""
 
+import contextlib
+import glob
+from pathlib import Path
+
 import pytest
 from test_run import Job
 
@@ -46,6 +50,32 @@ def test_other_uses_of_links_are_not_reported(job: Job) -> None:
         ls -lRF; find -ls) >/dev/null
         cat d/inside mounted aliased beside""", "-q") == "xxxx"
     assert job.errors == ""
+
+
+def reads_for_checks(pid: int) -> int:
+    reads = 0
+    for thread in glob.glob(f"/proc/{pid}/task/*"):
+        with contextlib.suppress(OSError):  # Other threads may end.
+            if Path(thread, "comm").read_text().startswith("links/"):
+                words = Path(thread, "io").read_text().split()
+                reads += int(words[words.index("syscr:") + 1])
+    return reads
+
+
+def test_only_samples_of_many_links_are_checked(job: Job) -> None:
+    for i in range(4000):
+        (job.source / f"d/{i}").symlink_to(job.dir / "blobs/f")
+        (job.source / str(i)).symlink_to(job.dir / "blobs/f")
+    task = job.start("""find data/d -printf %l >/dev/null; echo; read go
+        for link in data/[0-9]*; do
+            cat $link >/dev/null
+            ! grep -qs leaves $(find cache -name fuse.log) || break
+        done""", "-q")
+    task.stdout.readline()
+    reads = sum(map(reads_for_checks, job.processes()))
+    job.finish(task, text="\n")
+    assert 0 < reads < 2 * 4000  # Each check makes at least two.
+    assert job.errors.count(BYPASS) == 1
 
 
 def test_an_old_kernel_goes_by_the_name_of_the_program(job: Job) -> None:
