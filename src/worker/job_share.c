@@ -36,7 +36,7 @@ static void job_share_resize(void *worker, uint64_t bytes)
 				 spills_memory(&w->drafts);
 
 	budget_resize(b, share);
-	buffer_pool_set_limit(share, 0);
+	buffer_pool_set_limit(share);
 	w->fetcher.fetches.shares.max =
 		most(b->limits.max_fetching, FETCHING_LEAST);
 	w->fetcher.fetches.max_kept = b->limits.max_kept;

@@ -250,10 +250,10 @@ static void on_sweep(struct timer *t)
 	loop_timer_start(pool.loop, t, SWEEP_MS, on_sweep);
 }
 
-void buffer_pool_set_limit(uint64_t limit, uint64_t elsewhere)
+void buffer_pool_set_limit(uint64_t limit)
 {
 	mutex_lock(&pool.mutex);
-	pool.limit = excess(limit, elsewhere);
+	pool.limit = limit;
 	pool_unlock();
 	metric_set(METRIC_buffers_limit, limit);
 }
@@ -263,7 +263,7 @@ void buffer_pool_start(struct loop *loop, uint64_t limit)
 	mutex_lock(&pool.mutex);
 	pool.peak = 0;
 	mutex_unlock(&pool.mutex);
-	buffer_pool_set_limit(limit, 0);
+	buffer_pool_set_limit(limit);
 	pool.loop = loop;
 	list_init(&pool.timer.link);
 	loop_timer_start(loop, &pool.timer, SWEEP_MS, on_sweep);

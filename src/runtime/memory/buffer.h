@@ -54,7 +54,6 @@ void buffer_unreserve(size_t len);
 /* Sets the pool's limit in bytes (64 MiB by default), and starts a timer on
  * `loop` that releases idle buffers.  Call it on that loop's thread. */
 void buffer_pool_start(struct loop *loop, uint64_t limit);
-/* Changes the limit, of which buffers outside the pool take `elsewhere`. */
-void buffer_pool_set_limit(uint64_t limit, uint64_t elsewhere);
+void buffer_pool_set_limit(uint64_t limit);
 /* Stops the timer and releases all free buffers. */
 void buffer_pool_stop(void);
