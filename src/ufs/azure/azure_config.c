@@ -143,17 +143,17 @@ static bool server_is_meant(const struct azure_server *s,
 			   : s->new_account != NULL;
 }
 
-/* Takes the endpoint of `a`, or closes it if it describes another server. */
-static void server_match(struct azure_server *s, struct azure_account *a,
+/* Takes the endpoint of `a`, or returns false if it is for another server. */
+static bool server_match(struct azure_server *s, const struct azure_account *a,
 			 bool may_redirect)
 {
 	const bool has_server = s->endpoint || strpbrk(s->host, ".:");
 
 	if (!a->name && !a->endpoint)
-		return;
-	if (!server_is_meant(s, a)) {
-		azure_account_close(a);
-	} else if (a->endpoint && !has_server && may_redirect) {
+		return true;
+	if (!server_is_meant(s, a))
+		return false;
+	if (a->endpoint && !has_server && may_redirect) {
 		s->endpoint = a->endpoint;
 		s->origin = a->origin;
 		s->tools.come_first = true;
@@ -163,8 +163,9 @@ static void server_match(struct azure_server *s, struct azure_account *a,
 			"set azure.endpoint",
 			a->origin);
 		s->tools.are_elsewhere = true;
-		azure_account_close(a);
+		return false;
 	}
+	return true;
 }
 
 /*
@@ -202,7 +203,8 @@ static void server_find(struct azure_server *s, const struct ufs_options *o,
 	s->account = account ? mem_str(account)
 			     : mem_strn(s->host, strcspn(s->host, ".:"));
 	s->new_account = is_new && account ? s->account : NULL;
-	server_match(s, string, may_redirect);
+	if (!server_match(s, string, may_redirect))
+		azure_account_close(string);
 	if (!string->name && !string->endpoint)
 		server_match(s, plain, may_redirect);
 }
@@ -298,6 +300,23 @@ static int read_endpoint(struct azure_config *c, const struct ufs_options *o,
 	return 0;
 }
 
+/* Unlike a key, a SAS is revealed to the server.  If the variables name no
+ * endpoint, a foreign host in the URI is not enough to get it. */
+static bool server_may_see_sas(const struct azure_server *s,
+			       const struct azure_config *c,
+			       const struct azure_account *a)
+{
+	char *url;
+	bool same;
+
+	if (!a->endpoint)
+		return s->endpoint || c->authority;
+	url = container_url(a->endpoint, c->container);
+	same = url_same_origin(url, c->url);
+	free(url);
+	return same;
+}
+
 static int read_flags(struct azure_config *c, const struct ufs_options *o,
 		      struct err *err)
 {
@@ -362,8 +381,13 @@ int azure_config_load(struct azure_config *c, const struct ufs_env *env,
 		rv = read_endpoint(c, &o, env->scheme, &server, err);
 	if (!rv)
 		rv = read_flags(c, &o, err);
-	if (!rv)
-		rv = read_identity(c, &o, &server.tools, err);
+	if (!rv) {
+		struct azure_tools *t = &server.tools;
+
+		t->sas_fits = server_may_see_sas(
+			&server, c, t->string.sas ? &t->string : &t->plain);
+		rv = read_identity(c, &o, t, err);
+	}
 	server_close(&server);
 	if (rv)
 		azure_config_close(c);

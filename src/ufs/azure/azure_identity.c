@@ -188,7 +188,8 @@ static int choose_auth_method(const struct azure_config *c,
 		*auth = guess_auth_method(c, o, oauth);
 		if (option_for(o, *auth))
 			*allowed = METHOD(*auth);
-		else if (ufs_option_text(o, "azure.client-id", NULL))
+		else if (ufs_option_text(o, "azure.client-id", NULL) ||
+			 (oauth && !c->authority))
 			*allowed = TOKEN_METHODS & ~METHOD(AZURE_CLI);
 		else if (oauth)
 			*allowed = TOKEN_METHODS;
@@ -255,10 +256,7 @@ static const char *tool_value(const struct azure_config *c,
 		return strchr("Tt1", value[0]) ? value : NULL;
 	if (!v->account)
 		return value;
-	account = first_of(
-		azure_variable(v->account),
-		first_of(azure_variable("AZURE_STORAGE_ACCOUNT"),
-			 azure_variable("AZURE_STORAGE_ACCOUNT_NAME")));
+	account = first_of(azure_variable(v->account), tools->plain.name);
 	if (account)
 		return strcmp(account, c->account) == 0 ? value : NULL;
 	/* Unlike a key, a SAS is revealed to the server. */
@@ -505,6 +503,14 @@ int azure_identity_load(struct azure_config *c, const struct ufs_options *o,
 	if (tools->are_elsewhere)
 		allowed = 0;
 	has_tool = source_of_tools(&tool, c, o, tools, allowed);
+	if (has_tool && tool.auth == AZURE_SAS && !tools->sas_fits) {
+		has_tool = false;
+		if (is_default || !value_for(c, o, auth))
+			err_set(&c->unused, -EINVAL,
+				"the SAS in %s is for another server; to use "
+				"it here, set azure.sas",
+				tool.origin);
+	}
 	if (!has_tool || !tools->come_first)
 		add_credential(c, o, source_own(c, o, auth), err);
 	if (has_tool && (is_default || !c->n_credentials))
@@ -528,9 +534,9 @@ int azure_identity_build_request(const struct azure_credential *c,
 	if (c->auth == AZURE_MANAGED_IDENTITY) {
 		q->advice =
 			"check that this machine has a managed identity, and "
-			"check azure.client-id; or use az login, azure.key, "
-			"azure.sas "
-			"or, for a public container, azure.auth=none";
+			"check azure.client-id; or set azure.key, azure.sas, "
+			"azure.auth=cli after az login or, for a public "
+			"container, azure.auth=none";
 		q->direct = true;
 		bearer_add_field(q, c->identity_field, c->secret);
 		return 0;

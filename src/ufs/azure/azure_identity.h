@@ -26,6 +26,7 @@
 struct azure_tools {
 	struct azure_account string; /* empty if it is for another server */
 	struct azure_account plain;
+	bool sas_fits;      /* The server may see their SAS. */
 	bool come_first;    /* They have chosen the server. */
 	bool are_elsewhere; /* They have the account at another endpoint. */
 };

@@ -66,7 +66,8 @@ struct bearer {
 	/* Transient error responses since the last token. */
 	unsigned failures;
 	uint64_t first_failure_ms;
-	bool is_imds; /* The server calls itself Azure's metadata service. */
+	/* Whose metadata service the server calls itself. */
+	enum { CLOUD_UNKNOWN, CLOUD_AZURE, CLOUD_OTHER } cloud;
 
 	struct timer due;
 	struct http_client *http;
@@ -408,8 +409,14 @@ static void on_due(struct timer *t)
 
 static void on_field(struct http_req *r, const char *name, const char *value)
 {
-	if (strcasecmp(name, "Server") == 0 && strstr(value, "IMDS"))
-		container_of(r, struct bearer, req)->is_imds = true;
+	struct bearer *b = container_of(r, struct bearer, req);
+
+	if (strcasecmp(name, "Server") != 0)
+		return;
+	if (strstr(value, "IMDS"))
+		b->cloud = CLOUD_AZURE;
+	else if (strstr(value, "EC2ws") || strstr(value, "Metadata Server"))
+		b->cloud = CLOUD_OTHER;
 }
 
 static bool on_body(struct http_req *r, const void *data, size_t len)
@@ -431,9 +438,10 @@ static bool fetch_may_recover(const struct bearer *b, int code)
 		return !b->failures;
 	if (status != 404)
 		return code == -EAGAIN;
-	if (retries == BEARER_RETRY_PROBE && !b->number && !b->is_imds)
-		return b->failures < PROBE_REPEATS;
-	return retries >= BEARER_RETRY_METADATA;
+	if (retries == BEARER_RETRY_PROBE && !b->number &&
+	    b->cloud != CLOUD_AZURE)
+		return b->cloud == CLOUD_UNKNOWN && b->failures < PROBE_REPEATS;
+	return retries >= BEARER_RETRY_METADATA && b->cloud != CLOUD_OTHER;
 }
 
 /* Schedules the next request.  Only calls with a single attempt fail now. */

@@ -201,6 +201,43 @@ def test_an_unused_variable_is_named(cloud: Cloud) -> None:
         assert words in cloud.outcome(settings)
 
 
+@pytest.mark.parametrize("settings", [
+    STRING + "AccountName=lake;BlobEndpoint={url};SharedAccessSignature=sig=s",
+    variables("BLOB_ENDPOINT={url}/pond SAS_TOKEN=sig=s"),
+    variables("BLOB_ENDPOINT={url} SAS_TOKEN=sig=s"),
+    variables("BLOB_ENDPOINT={url} ACCOUNT_NAME=lake SAS_TOKEN=sig=s"),
+    variables("BLOB_ENDPOINT={url}/pond ACCESS_KEY={key}")], ids=range(5))
+def test_a_secret_stays_with_its_server(cloud: Cloud, settings: str) -> None:
+    cloud.machine = 400
+    assert "cannot get a token" in cloud.outcome(settings, "az://c@" + HOST)
+    assert not cloud.users
+
+
+def test_a_foreign_server_gets_no_sas_or_token_unasked(cloud: Cloud) -> None:
+    runs = cloud.install_az(LOGGED_IN)
+    assert "STRING is for another server" in cloud.outcome(
+        TOOLS[1][0] + " azure.account=lake azure.tls=false",
+        cloud.url.replace("http://", "az://c@"))
+    cloud.machine = 400
+    assert "cannot get a token" in cloud.outcome(
+        "azure.endpoint={url} azure.auth=OAuth" + variables("AUTH_TYPE=azcli"))
+    assert not runs.exists()
+
+
+@pytest.mark.parametrize("server", ["EC2ws", "Metadata Server for VM"])
+def test_another_cloud_is_asked_once(cloud: Cloud, server: str) -> None:
+    cloud.install_az(LOGGED_IN)
+    cloud.faults = [(404, {"Server": server})] * 9
+    assert cloud.outcome() == "person" and len(cloud.asked) == 1
+
+
+def test_a_failing_metadata_service_can_be_skipped(cloud: Cloud) -> None:
+    cloud.install_az(LOGGED_IN)
+    cloud.faults = [(503, {})]
+    assert "azure.auth=cli" in cloud.outcome("azure.attempts=1",
+                                             commands="list\t\t0\n")
+
+
 def test_a_denied_identity_is_not_replaced(cloud: Cloud) -> None:
     cloud.denied.add("machine")
     assert "set azure.auth=key" in cloud.outcome(TOOLS[0][0])
