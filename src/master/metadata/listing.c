@@ -360,10 +360,11 @@ static void on_page(struct storage_req *req)
 }
 
 /* A listing that takes all pages lets an object store choose their size.  The
- * others have a budget in pages of LISTING_PAGE. */
+ * others have a budget in pages of LISTING_PAGE.  A refresh keeps small pages
+ * too, because freshness.c takes a slow page for an outage. */
 static unsigned listing_page_limit(const struct listing *g)
 {
-	return g->pages == UINT_MAX && storage_has_keys(g->storage)
+	return g->pages == UINT_MAX && !g->known && storage_has_keys(g->storage)
 		       ? 0
 		       : LISTING_PAGE;
 }

@@ -91,7 +91,11 @@ def test_a_directory_is_listed_in_pages_of_5000(cluster: Any) -> None:
     with Container(names, "flat", 5000) as server:
         cluster.start().fs("mount", "/m", *server.mount.words())
         assert sorted(os.listdir(cluster.at("m"))) == names
-    assert sum("marker" in query for query in server.queries) <= 3
+        assert sum("marker" in query for query in server.queries) <= 3
+        # A refresh serves old names if a page is slow, so its pages are small.
+        server.queries.clear()
+        cluster.fs("ls", "-f", "/m")
+    assert max(int(query["maxresults"]) for query in server.queries) == 1000
 
 
 @pytest.mark.full
