@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "runtime/secrets/validity.h"
+#include "runtime/threads/lock.h"
 #include "ufs/azure/azure_call.h"
 #include "ufs/azure/azure_cli.h"
 #include "ufs/azure/azure_identity.h"
@@ -13,6 +14,41 @@
 
 #define LOG_MODULE "azure"
 #include "runtime/report/log.h"
+
+enum { SLOW_PROBE_MS = 1000, REMEMBER_PROBE_MS = 60000 };
+
+/* The last token service that was slow to give no token.  A process opens a
+ * storage several times, and should wait only once. */
+static struct {
+	struct mutex mutex;
+	char url[512];
+	uint64_t until_ms;
+} slow_probe = { .mutex = { PTHREAD_MUTEX_INITIALIZER } };
+
+static void login_note_failed_probe(const struct azure_login *l)
+{
+	const uint64_t now = loop_now_ms(l->azure->ufs.env.loop);
+
+	if (l != l->azure->logins || now - l->opened_ms < SLOW_PROBE_MS)
+		return;
+	mutex_lock(&slow_probe.mutex);
+	snprintf(slow_probe.url, sizeof(slow_probe.url), "%s",
+		 l->credential->token_url);
+	slow_probe.until_ms = now + REMEMBER_PROBE_MS;
+	mutex_unlock(&slow_probe.mutex);
+}
+
+static bool login_has_just_failed(const struct azure_login *l)
+{
+	const char *url = l->credential->token_url;
+	bool failed;
+
+	mutex_lock(&slow_probe.mutex);
+	failed = url && l->opened_ms < slow_probe.until_ms &&
+		 strcmp(url, slow_probe.url) == 0;
+	mutex_unlock(&slow_probe.mutex);
+	return failed;
+}
 
 /* A SAS ends at its `se` parameter, unless a stored access policy has the time.
  */
@@ -116,6 +152,7 @@ static bool login_on_unavailable(void *login, struct err *err)
 
 	l->was_absent = err->code == -ENOTCONN;
 	if (!login_is_last(l)) {
+		login_note_failed_probe(l);
 		login_give_way(l, err);
 		return true;
 	}
@@ -143,7 +180,10 @@ void azure_logins_open(struct azure *a, const char *ca_file)
 		const struct azure_credential *c = &a->config.credentials[i];
 		struct azure_login *l = &a->logins[i];
 
-		*l = (struct azure_login){ .azure = a, .credential = c };
+		*l = (struct azure_login){ .azure = a,
+					   .credential = c,
+					   .opened_ms = loop_now_ms(
+						   a->ufs.env.loop) };
 		if (c->auth == AZURE_KEY)
 			l->signer =
 				azure_signer_new(a->config.account, c->secret);
@@ -163,7 +203,10 @@ void azure_logins_open(struct azure *a, const char *ca_file)
 				.origin = c->origin,
 			});
 	}
-	login_make_current(a->logins);
+	/* If the others fail too, the first is tried after all. */
+	a->logins->was_absent =
+		!login_is_last(a->logins) && login_has_just_failed(a->logins);
+	login_make_current(&a->logins[a->logins->was_absent ? 1 : 0]);
 }
 
 void azure_logins_close(struct azure *a)

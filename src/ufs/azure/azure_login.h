@@ -22,6 +22,7 @@ struct azure_login {
 	/* private */
 	struct login_process *cli;
 	uint64_t cli_seen;
+	uint64_t opened_ms;
 	bool was_absent; /* Its token service may just be starting. */
 };
 

@@ -350,6 +350,19 @@ def test_a_job_renews_the_tokens_of_az(cloud: Cloud) -> None:
     assert cloud.blobs["g"] == b"bytes"
 
 
+def test_each_process_waits_for_one_probe(cloud: Cloud) -> None:
+    cloud.install_az(LOGGED_IN)
+    # With a used cache, the storage is opened once more.
+    with job(cloud, URI, "", "cat m/f"):
+        pass
+    cloud.asked.clear()
+    cloud.blobs["f"] = b"other bytes"
+    cloud.faults = [(429, {"Retry-After": "2"}), (400, {})] * 9
+    with job(cloud, URI, "", "cat m/f"):
+        pass
+    assert len(cloud.asked) == 2 * 2
+
+
 def test_leftovers_and_bytes_follow_the_account(cloud: Cloud) -> None:
     def run(uri: str, settings: str, script: str = "cat m/f",
             status: int = 0) -> tuple[bool, int]:
