@@ -326,7 +326,8 @@ def job(cloud: Cloud, uri: str, settings: str, script: str,
              "--cache-size", "500M", "--set", "cluster.timeout-scale=10",
              "--set", "log.level=debug", "--ufs", uri, "m",
              *["--persist-timeout=1s"] * bool(status),
-             *("--option=" + o for o in options), "--", "sh", "-ec", script],
+             *("--option=" + o for o in options if "//" in uri),
+             "--", "sh", "-ec", script],
             cwd=cloud.top, env=env) as process:
         try:
             yield process
@@ -379,3 +380,20 @@ def test_leftovers_and_bytes_follow_the_account(cloud: Cloud) -> None:
     assert run("az://c", string + "lake;BlobEndpoint={url}/b") == (False, 3)
     assert run("abfs://c", "azure.account=lake azure.endpoint={url} "
                "azure.key={key}") == (True, 3)
+
+
+def test_leftovers_of_an_added_mount_keep_their_endpoint(cloud: Cloud) -> None:
+    def run(path: str, script: str, status: int) -> bool:
+        with job(cloud, "./source", variables("ACCOUNT=pond") + " " + STRING +
+                 "AccountKey={key};AccountName=lake;BlobEndpoint={url}" + path,
+                 script, status):
+            pass
+        return "left" in cloud.blobs
+
+    (cloud.top / "source").mkdir()
+    cloud.takes_writes = False
+    assert not run("", "acached fs mount --writable m/more az://c@lake; "
+                   "echo >m/more/left", 125)
+    cloud.takes_writes = True
+    assert not run("/b", "true", 0)
+    assert run("", "true", 0)
