@@ -12,6 +12,9 @@ enum {
 	COVERAGE = 8,
 	/* A header and a footer take up to this many, with their read-ahead. */
 	HEADER_PAGES = 24,
+	/* A random read counts as this many pages, since each one waits. */
+	RANDOM_PAGES = 16,
+	RANDOM_REACH_WORDS = 32,
 };
 
 static bool on_demand_has_seen(struct entry *e, uint64_t page)
@@ -24,6 +27,23 @@ uint64_t on_demand_next_page_locked(struct entry *e, uint64_t page)
 	while (page < entry_pages(e->size) && on_demand_has_seen(e, page))
 		page++;
 	return page;
+}
+
+/* Whether a read has jumped back into an unread part.  A stream does not, and
+ * neither does a scan of an archive's headers. */
+static bool on_demand_is_random(struct entry *e, uint64_t page)
+{
+	const uint64_t word = page / 32;
+	const uint64_t end =
+		MIN(entry_pages(e->size) / 32, word + RANDOM_REACH_WORDS);
+
+	if (e->n_seen <= HEADER_PAGES || !page ||
+	    on_demand_has_seen(e, page - 1))
+		return false;
+	for (uint64_t i = word + 2; i < end; i++)
+		if (entry_seen(e)[i])
+			return true;
+	return false;
 }
 
 /* Returns whether the caller must call scrub_kick().  Repeated reads of a few
@@ -46,6 +66,8 @@ void on_demand_note_read(struct entry *e, uint64_t offset, uint64_t len)
 
 	assert(end <= entry_pages(e->size));
 	mutex_lock(&s->mutex);
+	if (len && on_demand_is_random(e, offset / STORE_PAGE))
+		e->n_seen_again += RANDOM_PAGES * COVERAGE;
 	for (uint64_t page = offset / STORE_PAGE; page < end; page++) {
 		if (on_demand_has_seen(e, page))
 			e->n_seen_again++;

@@ -165,7 +165,7 @@ static void a_half_filled_file_is_checked_and_completed(
 	assert_int_equal(read_all(1, 2 * MIB + 1), 2 * MIB + 1);
 }
 
-#define LARGE (24 * MIB + 5)
+#define LARGE (32 * MIB + 5)
 
 static void restart_with_a_large_file(void)
 {
@@ -191,7 +191,7 @@ static void the_rest_is_verified_after_an_eighth(void **state ATTR_UNUSED)
 	assert_false(is_verified_after_reading(0, MIB));
 	assert_false(is_verified_after_reading(LARGE - MIB, MIB));
 	assert_true(store_verify_on_demand(f.store, 1));
-	assert_true(is_verified_after_reading(9 * MIB, MIB));
+	assert_true(is_verified_after_reading(9 * MIB, 2 * MIB));
 }
 
 static void damage_between_reads_is_found(void **state ATTR_UNUSED)
@@ -200,6 +200,7 @@ static void damage_between_reads_is_found(void **state ATTR_UNUSED)
 	flip_bit(backing_path(1), 2 * MIB);
 	store_verify_on_demand(f.store, 1);
 	assert_false(is_verified_after_reading(0, 2 * MIB));
+	assert_false(is_verified_after_reading(9 * MIB, MIB));
 	assert_false(is_verified_after_reading(2 * MIB + STORE_PAGE, 2 * MIB));
 	assert_int_equal(totals().corrupt, 1);
 }
@@ -215,16 +216,26 @@ static void a_hot_page_pays_for_the_rest(void **state ATTR_UNUSED)
 	assert_int_equal(reads, LARGE / STORE_PAGE);
 }
 
+static void random_reads_count_more_than_a_scan(void **state ATTR_UNUSED)
+{
+	restart_with_a_large_file();
+	store_verify_on_demand(f.store, 1);
+	for (unsigned i = 0; i < 28; i++)
+		assert_false(is_verified_after_reading(i * MIB, 512));
+	assert_true(is_verified_after_reading(MIB / 4, 512));
+}
+
 static void reads_alone_verify_only_with_every_page(void **state ATTR_UNUSED)
 {
 	restart_with_a_large_file();
-	for (unsigned i = 0; i < 48; i++)
-		assert_false(is_verified_after_reading(i % 24 * MIB, MIB));
+	for (unsigned i = 0; i < 64; i++)
+		assert_false(is_verified_after_reading(i % 32 * MIB, MIB));
 	assert_true(is_verified_after_reading(LARGE - 1, 1));
 }
 
 TEST_MAIN(TEST_WITH(the_rest_is_verified_after_an_eighth),
 	  TEST_WITH(damage_between_reads_is_found),
+	  TEST_WITH(random_reads_count_more_than_a_scan),
 	  TEST_WITH(a_hot_page_pays_for_the_rest),
 	  TEST_WITH(reads_alone_verify_only_with_every_page),
 	  TEST_WITH(unclean_files_are_not_granted_until_checked),
