@@ -4,6 +4,7 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fnmatch.h>
+#include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -111,9 +112,14 @@ static FILE *thread_open(pid_t pid, pid_t thread, const char *name)
 	return fopen(path, "re");
 }
 
-static bool thread_matches(pid_t pid, pid_t thread, const char *names,
-			   char state)
+struct thread_query {
+	const char *names;
+	char state;
+};
+
+static bool thread_matches(void *query, pid_t pid, pid_t thread)
 {
+	const struct thread_query *q = query;
 	FILE *f = thread_open(pid, thread, "stat");
 	char text[64] = "", *name, *end;
 
@@ -122,10 +128,10 @@ static bool thread_matches(pid_t pid, pid_t thread, const char *names,
 	name = fread(text, 1, sizeof(text) - 2, f) ? strchr(text, '(') : NULL;
 	fclose(f);
 	end = name ? strrchr(name, ')') : NULL;
-	if (!end || end[2] != state)
+	if (!end || end[2] != q->state)
 		return false;
 	*end = '\0';
-	return fnmatch(names, name + 1, FNM_EXTMATCH) == 0;
+	return fnmatch(q->names, name + 1, FNM_EXTMATCH) == 0;
 }
 
 /* Appends to the `n` processes in `all`, and returns their new number. */
@@ -141,7 +147,10 @@ static size_t thread_add_children(pid_t pid, pid_t thread,
 	return n;
 }
 
-bool processes_has_thread(pid_t top, const char *names, char state)
+/* Visits the threads of `top` and its descendants until `fn` returns true. */
+static bool processes_visit(pid_t top,
+			    bool (*fn)(void *arg, pid_t pid, pid_t thread),
+			    void *arg)
 {
 	pid_t all[FAMILY_MAX] = { top }, id;
 	bool found = false;
@@ -153,13 +162,45 @@ bool processes_has_thread(pid_t top, const char *names, char state)
 		snprintf(path, sizeof(path), "/proc/%d/task", (int)all[i]);
 		threads = opendir(path);
 		while (!found && (id = processes_next(threads))) {
-			found = thread_matches(all[i], id, names, state);
+			found = fn(arg, all[i], id);
 			n = thread_add_children(all[i], id, all, n);
 		}
 		if (threads)
 			closedir(threads);
 	}
 	return found;
+}
+
+bool processes_has_thread(pid_t top, const char *names, char state)
+{
+	struct thread_query query = { names, state };
+
+	return processes_visit(top, thread_matches, &query);
+}
+
+/* The file of a process includes its threads and its reaped children. */
+static bool thread_add_disk_reads(void *sum, pid_t pid, pid_t thread)
+{
+	char path[32], name[32];
+	uint64_t value;
+	FILE *f;
+
+	snprintf(path, sizeof(path), "/proc/%d/io", (int)pid);
+	f = thread == pid ? fopen(path, "re") : NULL;
+	while (f && fscanf(f, "%31s %" SCNu64, name, &value) == 2)
+		if (strcmp(name, "read_bytes:") == 0)
+			*(uint64_t *)sum += value;
+	if (f)
+		fclose(f);
+	return false;
+}
+
+uint64_t processes_disk_reads(pid_t top)
+{
+	uint64_t sum = 0;
+
+	processes_visit(top, thread_add_disk_reads, &sum);
+	return sum;
 }
 
 /* The ID of a child is not reused before we reap it. */

@@ -3,6 +3,7 @@
 
 #include <sched.h>
 #include <stdbool.h>
+#include <stdint.h>
 #include <sys/types.h>
 
 /* Returns 0 if the process is gone or hidden. */
@@ -20,6 +21,8 @@ pid_t processes_find_child(long ticks, pid_t spared);
  * name that matches the extended pattern `names`.  Unless this process is
  * `top`, it and its descendants are left out. */
 bool processes_has_thread(pid_t top, const char *names, char state);
+/* The bytes that the same processes have read from disks, or 0 if unknown. */
+uint64_t processes_disk_reads(pid_t top);
 
 /* Kills and reaps all children, until a subreaper has no descendants left.
  * Spares the session `spared`, unless that is 0. */

@@ -65,7 +65,8 @@ def test_a_header_and_a_footer_cost_little(job: Job, bucket: Any,
     assert bucket.proxy.gets() == 0
 
 
-def run_slowly(job: Job, disk: SlowDisk, script: str, first: str = ":") -> None:
+def run_slowly(job: Job, disk: SlowDisk, script: str, first: str = ":",
+               delay: float = 0.3) -> None:
     """The disk is slow only while `script` runs."""
     task = job.start(f"{first}; echo; read x; {script}; echo", "--read-only")
     assert task.stdout.readline()
@@ -73,7 +74,7 @@ def run_slowly(job: Job, disk: SlowDisk, script: str, first: str = ":") -> None:
         with open(path, "rb") as f:
             os.fsync(f.fileno())
             os.posix_fadvise(f.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
-    disk.delay(0.3)
+    disk.delay(delay)
     print(file=task.stdin, flush=True)
     task.stdout.readline()
     disk.delay(0)
@@ -90,6 +91,11 @@ def test_the_summary_names_a_slow_disk(job: Job, bucket: Any, disk: SlowDisk,
     assert re.search(rf"to finish\nacached: the job {BLAME}: [\d.]+ s at "
                      rf"\d\.\d MB/s for {disk.top}/.*--cache-dir", job.errors)
     assert bucket.proxy.gets() == 0
+
+
+def test_a_single_stream_is_enough(job: Job, disk: SlowDisk) -> None:
+    run_slowly(job, disk, "timeout 4 cat data/d/shard >/dev/null || :", delay=1)
+    assert BLAME in job.errors
 
 
 @pytest.mark.parametrize("script", [

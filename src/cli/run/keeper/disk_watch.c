@@ -21,7 +21,9 @@ enum {
 	SECTOR = 512,
 	SAMPLE_MIN_MS = 100,
 	SAMPLE_MAX_MS = 5000, /* The job was probably suspended. */
+	BUSY_PERCENT = 50,    /* A throttled volume works in bursts. */
 	SATURATED_PERCENT = 80,
+	STALLED_PERCENT = 40, /* of a stream that the disk holds up */
 	/* A disk is fast if it reaches either of these. */
 	FAST_MB_PER_S = 500,
 	FAST_REQUEST_US = 300,
@@ -81,16 +83,17 @@ static struct disk_counters disk_counters_since(struct disk_counters now,
 	return now;
 }
 
-static bool disk_is_slow_and_saturated(const struct disk_counters *c,
-				       uint64_t ms)
+/* Returns for how much of `ms` the disk was busy, or 0 if it was fast. */
+static uint64_t disk_slow_ms(const struct disk_counters *c, uint64_t ms)
 {
 	/* Older kernels count no busy time until a request ends. */
 	if (!c->requests)
-		return c->is_active;
-	return c->busy_ms * 100 >= ms * SATURATED_PERCENT &&
-	       c->read_bytes + c->written_bytes <
-		       c->busy_ms * FAST_MB_PER_S * 1000 &&
-	       c->request_ms * 1000 > c->requests * FAST_REQUEST_US;
+		return c->is_active ? ms : 0;
+	if (c->read_bytes + c->written_bytes >=
+		    c->busy_ms * FAST_MB_PER_S * 1000 ||
+	    c->request_ms * 1000 <= c->requests * FAST_REQUEST_US)
+		return 0;
+	return MIN(c->busy_ms, ms);
 }
 
 void disk_watch_start(struct disk_watch *w, const char *state_dir,
@@ -129,11 +132,24 @@ static uint64_t *disk_watch_classify(struct disk_watch *w,
 	return NULL;
 }
 
+/* Returns whether acached and the job have read most of the disk's `bytes`. */
+static bool disk_watch_note_reads(struct disk_watch *w,
+				  const struct tasks *tasks, uint64_t bytes)
+{
+	const uint64_t before = w->own_reads;
+
+	w->own_reads = processes_disk_reads(getpid());
+	for (unsigned i = 0; i < tasks->arrived; i++)
+		w->own_reads += processes_disk_reads(tasks_pid(tasks, i));
+	return w->own_reads > before + bytes / 2;
+}
+
 void disk_watch_sample(struct disk_watch *w, const struct tasks *tasks)
 {
 	const uint64_t ms = supervisor_now_ms() - w->sampled_ms;
 	struct disk_counters now, c;
-	uint64_t *sum;
+	bool is_reading, is_streaming;
+	uint64_t *sum = NULL, bytes, busy_ms;
 
 	if (!w->device || ms < SAMPLE_MIN_MS ||
 	    !disk_counters_read(w->device, &now))
@@ -141,13 +157,45 @@ void disk_watch_sample(struct disk_watch *w, const struct tasks *tasks)
 	c = disk_counters_since(now, &w->last);
 	w->last = now;
 	w->sampled_ms += ms;
-	if (ms > SAMPLE_MAX_MS || !disk_is_slow_and_saturated(&c, ms))
+	busy_ms = disk_slow_ms(&c, ms);
+	if (ms > SAMPLE_MAX_MS || busy_ms * 100 < ms * BUSY_PERCENT)
 		return;
-	sum = disk_watch_classify(w, tasks, c.read_bytes >= c.written_bytes);
-	if (!sum)
-		return;
-	*sum += ms;
-	w->bytes += c.read_bytes + c.written_bytes;
+	bytes = c.read_bytes + c.written_bytes;
+	is_reading = c.read_bytes >= c.written_bytes;
+	is_streaming = disk_watch_note_reads(w, tasks, bytes) && is_reading;
+	if (busy_ms * 100 >= ms * SATURATED_PERCENT)
+		sum = disk_watch_classify(w, tasks, is_reading);
+	if (sum)
+		*sum += ms;
+	if (is_streaming)
+		w->streaming_ms += busy_ms;
+	if (is_streaming && (sum || job_has_thread(tasks, 'D')))
+		w->stalled_ms += ms;
+	if (sum || is_streaming) {
+		w->ms += ms;
+		w->bytes += bytes;
+	}
+}
+
+/* Uploads, verification and the job's other files also cause reads.  So this
+ * grants only the time that the disk needs for the job's cache hits. */
+static uint64_t disk_watch_streaming_ms(const struct disk_watch *w,
+					const struct summary *s,
+					uint64_t bytes_per_ms)
+{
+	const uint64_t served =
+		MAX(s->read_bytes, s->granted_bytes) + s->s3[JOB_S3_READ_BYTES];
+	const uint64_t hits = served - MIN(s->fetched_bytes, served);
+	const uint64_t upload_ms = s->persisted_bytes / bytes_per_ms;
+
+	/* Verification runs ahead of a slower reader in bursts. */
+	if (w->streaming_ms * 100 <
+		    (w->sampled_ms - w->begin_ms) * SATURATED_PERCENT &&
+	    MAX(w->stalled_ms, s->wait_ms) * 100 <
+		    w->streaming_ms * STALLED_PERCENT)
+		return 0;
+	return MIN(w->streaming_ms - MIN(upload_ms, w->streaming_ms),
+		   hits / bytes_per_ms);
 }
 
 /* Returns the wait for the disk, or 0 unless it is most of all waiting. */
@@ -158,8 +206,10 @@ static uint64_t disk_watch_judge(const struct disk_watch *w,
 	const uint64_t direct_bytes =
 		s->granted_bytes + s->s3[JOB_S3_READ_BYTES];
 	const uint64_t direct_ms =
-		MIN(w->direct_ms, direct_bytes / MAX(bytes_per_ms, 1));
-	const uint64_t disk_ms = MIN(w->mountpoint_ms, s->wait_ms) + direct_ms;
+		MIN(w->direct_ms, direct_bytes / bytes_per_ms);
+	const uint64_t disk_ms =
+		MAX(MIN(w->mountpoint_ms, s->wait_ms) + direct_ms,
+		    disk_watch_streaming_ms(w, s, bytes_per_ms));
 	/* Nothing measures how long the job has waited for the gateway. */
 	const uint64_t all_ms =
 		w->has_gateway ? job_ms : MIN(s->wait_ms + direct_ms, job_ms);
@@ -171,8 +221,7 @@ static uint64_t disk_watch_judge(const struct disk_watch *w,
 
 void disk_watch_conclude(const struct disk_watch *w, struct summary *s)
 {
-	const uint64_t bytes_per_ms =
-		w->bytes / MAX(w->mountpoint_ms + w->direct_ms, 1);
+	const uint64_t bytes_per_ms = MAX(w->bytes / MAX(w->ms, 1), 1);
 	struct slow_disk *d = &s->slow_disk;
 	char host[THIS_HOST_SIZE], *advice;
 

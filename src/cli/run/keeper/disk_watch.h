@@ -11,7 +11,12 @@
  *   library or the S3 gateway.  These *direct* waits count only for as long as
  *   the disk needs for the files that were read in those ways.
  *
- * While the disk is fast or has idle time, a sample reads one file in /sys.
+ * On busy CPUs, a look at the threads misses most waits of a stream, because
+ * the kernel reads ahead while they wait for a CPU.  So a second estimate sums
+ * the *streaming* samples, in which the job's own reads have kept the disk
+ * busy.
+ *
+ * While the disk is fast or mostly idle, a sample reads one file in /sys.
  */
 #pragma once
 
@@ -33,8 +38,10 @@ struct disk_watch {
 	dev_t device; /* 0: unknown */
 	uint64_t begin_ms, sampled_ms;
 	struct disk_counters last;
+	uint64_t own_reads; /* in bytes, when the disk was last busy */
 	/* Sums over the samples that count. */
-	uint64_t mountpoint_ms, direct_ms, bytes;
+	uint64_t mountpoint_ms, direct_ms, streaming_ms, ms, bytes;
+	uint64_t stalled_ms; /* The job was blocked in a streaming sample. */
 };
 
 /* `state_dir` must outlive the watch. */
