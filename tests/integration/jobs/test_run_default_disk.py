@@ -61,6 +61,10 @@ def test_a_far_larger_disk_is_named_once(site: UserHosts) -> None:
     for part in (f"{site.home}/fast one/bob ", "--cache-dir", "erases",
                  "leftover", f"is in /var/tmp/{ROOT}", "2 have such a disk"):
         assert part in said
+    assert not site.sh(RUN.format("-q"))
+    mount = "acached mount {} ./other m; acached unmount -q m"
+    assert not site.sh(mount.format("-q"))
+    assert site.sh(mount.format("")).count("larger local disk") == 1
     assert not site.sh("ls 'fast one/bob'")
     assert "larger" not in site.sh(
         "ACACHED_CACHE_DIR=/var/tmp " + RUN.format(""))
@@ -92,7 +96,7 @@ def test_leftovers_in_the_default_directory_are_named(site: UserHosts) -> None:
     site.sh("acached run --persist-timeout 1s --ufs ./store data -- sh -c "
             "'exec 3>data/save; chmod 555 store; echo saved >&3'", status=125)
     site.sh("chmod 755 store")
-    for command in (RUN.format("--cache-dir new"),
+    for command in (RUN.format("-q --cache-dir new"),
                     "ACACHED_CACHE_DIR=~/new " + RUN.format("")):
         said = site.sh(command)
         assert said.count("unpersisted writes") == 1, said

@@ -96,6 +96,14 @@ static void keeper_warn(void *owner, const char *text)
 	cli_warn(&((struct keeper *)owner)->cli, "%s", text);
 }
 
+/* `acached mount --quiet` omits the lines that name no command. */
+static void keeper_advise(void *owner, const char *text)
+{
+	const struct keeper *k = owner;
+
+	fprintf(k->cli.errors, "acached: warning: %s\n", text);
+}
+
 static int keeper_meet(struct keeper *k, bool recovers)
 {
 	const struct meeting_options o = {
@@ -112,6 +120,7 @@ static int keeper_meet(struct keeper *k, bool recovers)
 		.owner = k,
 		.cancelled = keeper_is_cancelled,
 		.warn = keeper_warn,
+		.advise = k->o->quiet ? NULL : keeper_advise,
 	};
 	int log;
 	const int rv = meeting_open(&k->meeting, &o, &k->cli.err);
@@ -282,13 +291,12 @@ static bool keeper_start(struct keeper *k)
 	keeper_check(k, keeper_start_role(k, KEEPER_WORKER));
 	keeper_check(k, hub_names_link(&k->settings, k->o, k->plan->state_dir,
 				       &k->cli.err));
-	if (!keeper_barrier(k, meeting_sync) ||
-	    !keeper_check(k, meeting_review_disks(k->meeting, &k->cli.err)))
+	if (!keeper_barrier(k, meeting_sync_leftovers))
 		return false;
 	if (k->plan->is_master &&
 	    (!k->o->s3 || keeper_check(k, run_s3_revalidate(k))))
 		keeper_check(k, keeper_warn_if_empty(k));
-	if (!keeper_barrier(k, meeting_sync))
+	if (!keeper_barrier(k, meeting_sync_disks))
 		return false;
 	ok = keeper_check(k, warning_create(k->plan->state_dir, &k->cli.err));
 	if (ok && k->o->s3)

@@ -521,41 +521,47 @@ static void meeting_warn_of_default(void *m, char **reports, unsigned n)
 	meeting_warn(m, kept_warning(reports, n, true));
 }
 
-static void meeting_warn_of_larger(void *m, char **reports, unsigned n)
+int meeting_sync_leftovers(struct meeting *m, const char *failure,
+			   struct err *err)
 {
+	char report[LINK_TEXT_MAX];
+	struct room_round round = { .text = report,
+				    .failure = failure,
+				    .decide = meeting_warn_of_default,
+				    .arg = m };
+
+	slots_report_default(&m->slots, report);
+	return room_round(m->room, &round, err);
+}
+
+static void meeting_advise_larger(void *arg, char **reports, unsigned n)
+{
+	const struct meeting *m = arg;
 	const char *first = NULL;
 	unsigned nodes = 0;
+	char *text;
 
 	for (unsigned i = 0; i < n; i++)
 		if (*reports[i] && nodes++ == 0)
 			first = reports[i];
-	if (nodes > 1)
-		meeting_warn(
-			m,
-			mem_printf(
-				"%s. Of the job's nodes, %u have such a disk",
-				first, nodes));
-	else if (first)
-		meeting_warn(m, mem_str(first));
+	if (!first || !m->o.advise)
+		return;
+	text = mem_printf("%s. Of the job's nodes, %u have such a disk", first,
+			  nodes);
+	m->o.advise(m->o.owner, nodes > 1 ? text : first);
+	free(text);
 }
 
-int meeting_review_disks(struct meeting *m, struct err *err)
+int meeting_sync_disks(struct meeting *m, const char *failure, struct err *err)
 {
 	char report[LINK_TEXT_MAX];
-	struct room_round leftovers = { .text = report,
-					.decide = meeting_warn_of_default,
-					.arg = m };
-	struct room_round larger = { .text = report,
-				     .decide = meeting_warn_of_larger,
-				     .arg = m };
-	int rv;
+	struct room_round round = { .text = report,
+				    .failure = failure,
+				    .decide = meeting_advise_larger,
+				    .arg = m };
 
-	slots_report_default(&m->slots, report);
-	rv = room_round(m->room, &leftovers, err);
-	if (rv)
-		return rv;
 	slots_report_larger_disk(&m->slots, report);
-	return room_round(m->room, &larger, err);
+	return room_round(m->room, &round, err);
 }
 
 /* ---- barriers and the end ---- */

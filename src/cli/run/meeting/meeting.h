@@ -32,6 +32,8 @@ struct meeting_options {
 	/* Called every 100 ms of a wait, which true ends with -ECANCELED. */
 	bool (*cancelled)(void *owner);
 	void (*warn)(void *owner, const char *text);
+	/* For a warning that concerns only speed.  May be NULL. */
+	void (*advise)(void *owner, const char *text);
 };
 
 struct meeting_plan {
@@ -79,9 +81,13 @@ int meeting_gather(struct meeting *m, const char *text,
 		   void (*fn)(void *arg, char **texts, unsigned n), void *arg,
 		   struct err *err) MUST_CHECK;
 
-/* A barrier of the start.  Warns once for all nodes of a far larger disk, and
- * of leftovers in a default directory that the job does not use. */
-int meeting_review_disks(struct meeting *m, struct err *err) MUST_CHECK;
+/* Like meeting_sync(), and warns once for all nodes of leftovers in a default
+ * directory that the job does not use. */
+int meeting_sync_leftovers(struct meeting *m, const char *failure,
+			   struct err *err) MUST_CHECK;
+/* The same for a far larger disk than the default one. */
+int meeting_sync_disks(struct meeting *m, const char *failure,
+		       struct err *err) MUST_CHECK;
 
 /* The last barrier before the command starts.  From then on the state directory
  * of a writable run is kept until a run closes it as MEETING_PERSISTED. */
