@@ -323,8 +323,10 @@ static int cache_run(struct cli *cli, int argc, char **argv)
 	if (cache_find_root(&root, cli_flag_value(cli, OPT_CACHE_DIR),
 			    &cli->err) ||
 	    !root)
-		return cli_fail(cli, "%s; give the --cache-dir of your jobs",
-				cli->err.msg);
+		return cli_fail(
+			cli,
+			"%s; you can also give the --cache-dir of your jobs",
+			cli->err.msg);
 	all = cache_gather(root);
 	if (cleans)
 		all = cache_clean(root, all);
