@@ -101,10 +101,11 @@ static const struct direct_reader *direct_io_reader(struct direct_io *d,
 
 bool direct_io_has_memory_of(struct direct_io *d, fuse_req_t req)
 {
-	const struct direct_reader *r =
-		direct_io_reader(d, fuse_req_ctx(req)->pid);
+	const struct direct_reader *r = direct_io_reader(d, getpid());
+	const uint64_t ours = r ? r->memory : 0;
 
-	return r && direct_io_look_up(d, getpid()).memory >= r->memory;
+	r = direct_io_reader(d, fuse_req_ctx(req)->pid);
+	return r && ours >= r->memory;
 }
 
 /* A thread that /proc hides counts as a process. */

@@ -39,7 +39,8 @@ enum direct_choice direct_io_choose(struct direct_io *d, struct direct_open *o);
 bool direct_io_confirm(struct direct_io *d, fuse_req_t req, fuse_ino_t node);
 /* Makes all later opens of a granted file use the mountpoint's pages. */
 void direct_io_forbid(struct direct_io *d, uint64_t id);
-/* Whether this process may fill as much page cache as the caller of `req`. */
+/* Whether this process may fill as much page cache as the caller of `req`.
+ * It is false for a moment after many new threads have appeared. */
 bool direct_io_has_memory_of(struct direct_io *d, fuse_req_t req);
 
 /* Call after stream_read_begin(). */

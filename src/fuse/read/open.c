@@ -300,7 +300,7 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		fuse_reply_err(req, EACCES);
 		return;
 	}
-	if (pager_is_helper(reads->pager, req)) {
+	if (pager_is_helper(reads->pager, req, fi->flags)) {
 		open_for_pager(req, ino, unique);
 		return;
 	}

@@ -28,6 +28,8 @@ int __clone(int (*fn)(void *), void *stack, int flags, void *arg, ...);
 
 #define UNIT       (UINT64_C(1) << 20)
 #define LENGTH_MAX (UINT64_C(1) << 40) /* bounds the table of units */
+/* No program combines these. */
+#define HELPER_FLAGS (O_RDONLY | O_NONBLOCK | O_NOFOLLOW | O_DSYNC)
 
 enum {
 	/* The lengths of READs that come from the default window.  Shorter ones
@@ -110,8 +112,7 @@ static int pager_helper_open(const struct pager_batch *b)
 	for (unsigned i = b->depth; fd >= 0 && i--;)
 		fd = openat(fd, b->names[i],
 			    O_NOFOLLOW | O_CLOEXEC |
-				    (i ? O_PATH | O_DIRECTORY
-				       : O_RDONLY | O_NONBLOCK));
+				    (i ? O_PATH | O_DIRECTORY : HELPER_FLAGS));
 	return fd;
 }
 
@@ -160,9 +161,13 @@ static int pager_find_helper(const struct pager *p, fuse_req_t req)
 	return -1;
 }
 
-bool pager_is_helper(const struct pager *p, fuse_req_t req)
+/* A request has the ids of the PID namespace that mounted.  If that is not
+ * ours, another program may have a helper's id. */
+bool pager_is_helper(const struct pager *p, fuse_req_t req, int flags)
 {
-	return pager_find_helper(p, req) >= 0;
+	return (flags & HELPER_FLAGS) == HELPER_FLAGS &&
+	       fuse_req_ctx(req)->uid == geteuid() &&
+	       pager_find_helper(p, req) >= 0;
 }
 
 bool pager_admit_helper(struct pager *p, fuse_req_t req, fuse_ino_t node)
@@ -202,13 +207,11 @@ static bool pager_batch_find_path(struct pager_batch *b)
 	return id == view->root;
 }
 
-/* The pages are charged to our cgroup, which in a container may be small. */
-static void pager_batch_start(struct pager_batch *b, fuse_req_t req)
+static void pager_batch_start(struct pager_batch *b)
 {
 	struct pager *p = b->pager;
 
-	if (direct_io_has_memory_of(p->direct_io, req) &&
-	    pager_batch_find_path(b) &&
+	if (pager_batch_find_path(b) &&
 	    (p->pool || !workpool_new_growing(&p->pool, "pager", 1, HELPERS)))
 		workpool_submit(p->pool, p->view->env->loop, &b->task,
 				pager_batch_run, pager_batch_end);
@@ -269,11 +272,14 @@ void pager_note_read(struct pager *p, const struct pager_read *r)
 		b++;
 	if (ahead < BATCH_MIN || b == p->batches + HELPERS)
 		return;
+	/* The pages are charged to our cgroup, which may be small. */
+	if (!direct_io_has_memory_of(p->direct_io, r->req))
+		return;
 	for (uint64_t i = 0; i < ahead; i++)
 		pager_unit_add(f, unit + i, UNIT);
 	b->pager = p;
 	b->node = r->node;
 	b->from = r->offset / FAULT_MAX * FAULT_MAX;
 	b->to = (unit + ahead) * UNIT;
-	pager_batch_start(b, r->req);
+	pager_batch_start(b);
 }

@@ -35,7 +35,7 @@ struct pager_read {
 /* Call for each READ of a large file that fills the page cache. */
 void pager_note_read(struct pager *p, const struct pager_read *r);
 
-bool pager_is_helper(const struct pager *p, fuse_req_t req);
+bool pager_is_helper(const struct pager *p, fuse_req_t req, int flags);
 /* For a helper's OPEN.  Returns false if its path has led to another node, or
  * if the program has closed the file. */
 bool pager_admit_helper(struct pager *p, fuse_req_t req, fuse_ino_t node);
