@@ -49,6 +49,7 @@ CI_MODULES = (
     "metadata/test_opening_by_path.py",
     "operations/test_released*.py",
     "persist/*",
+    "read/test_pager.py",
     "security/*",
     "storage/test_connection_limit.py",
     "storage/test_hedging.py",
