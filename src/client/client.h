@@ -148,7 +148,6 @@ struct client_open {
 	/* When done: it is cached whole on this host, but a container hides the
 	 * socket through which the worker could grant it. */
 	bool near;
-	bool has_room; /* when done: as in the reply to `open` */
 	client_open_fn done;
 	struct err err;
 

@@ -31,8 +31,6 @@
  *   as in `release`.
  * - `report_ms`: as in the reply to `release`.
  * - `fetch`: ignored.  Release 0.3.0 sets it for a file that it will read.
- * - `has_room`: nothing of this large file is cached, and the worker expects to
- *   keep all of it without an eviction.
  */
 #define OPEN_REQUEST(F)       \
 	F(u64, id)            \
@@ -50,8 +48,7 @@
 	F(u32, replica)      \
 	F(bool, quiet)       \
 	F(u32, report_ms)    \
-	F(u64, epoch)        \
-	F(bool, has_room)
+	F(u64, epoch)
 
 enum local_replica {
 	/* An ordinary open.  Unless it is `complete`, the worker keeps no local

@@ -461,7 +461,6 @@ static void on_open_answer(struct cluster_call *call, int code,
 	if (r && !code)
 		open->length = r->length;
 	open->complete = r && !code && r->complete;
-	open->has_room = r && !code && r->has_room;
 	open->near =
 		open->complete && is_socket_hidden(open->client, call->worker);
 	open->err = call->err;
@@ -537,7 +536,7 @@ void client_open(struct client *c, struct client_open *open,
 	open->err.msg[0] = '\0';
 	open->call.wait = CLUSTER_WAIT_NOTHING;
 	open->late = open->asked_near = open->asked_home = false;
-	open->complete = open->near = open->has_room = false;
+	open->complete = open->near = false;
 	list_init(&open->limit.link);
 	g = map_get(&c->grants, open->id);
 	if (g) {

@@ -4,17 +4,13 @@
 #include <string.h>
 #include <sys/param.h>
 
-#include "base/crc32c.h"
 #include "base/defs.h"
-#include "core/policy/access_pattern.h"
 
 enum {
 	/* A shorter direct read costs more than the mountpoint's pages do. */
 	LONG_READ = 32 << 10,
 	/* The kernel's first READ for such a read through the page cache. */
 	LONG_WINDOW = 2 * LONG_READ,
-	/* The average of reads of 128 KiB stays above this. */
-	FIRST_PASS_READ = 96 << 10,
 
 	/* Programs open a file several times to find out its format. */
 	COST_OF_START = 16 << 10,
@@ -45,21 +41,11 @@ static bool is_random_access_format(const char *name)
 	return false;
 }
 
-/* Shards may have their numbers there, as in train.tfrecord-00001-of-01024. */
-static uint32_t hash_of_suffix(const char *name)
-{
-	const char *suffix = strrchr(name, '.');
-
-	return suffix ? crc32c(0, suffix, strcspn(suffix, "0123456789")) : 0;
-}
-
 void local_pages_assign(struct local_pages *p, const char *name)
 {
 	*p = (struct local_pages){
 		.credit = p->credit,
 		.never_direct = is_random_access_format(name),
-		.is_weights = access_is_named_like_weights(name),
-		.suffix = hash_of_suffix(name),
 	};
 }
 
@@ -72,17 +58,6 @@ bool local_pages_open(struct local_pages *p, const struct local_reader *reader)
 	       reader->files[0].streamed &&
 	       (reader->files[1].streamed ||
 		reader->files[0].streams >= STREAMS_OF_ONE_FILE);
-}
-
-/* Several ranks read the same weights.  If a file is uncached after a read, its
- * pages may be all that saves a request to the storage. */
-bool local_pages_suit_first_pass(const struct local_pages *p,
-				 const struct local_reader *reader)
-{
-	return !p->is_weights && !p->was_read &&
-	       reader->files[0].suffix == p->suffix &&
-	       reader->files[1].suffix == p->suffix &&
-	       (!reader->direct_len || reader->direct_len >= FIRST_PASS_READ);
 }
 
 bool local_pages_are_unread(const struct local_pages *p)
@@ -183,8 +158,7 @@ static void local_pages_judge_reader(const struct local_pages *p,
 		return;
 	if (files[0].id != r->id) {
 		files[1] = files[0];
-		files[0] = (struct local_verdict){ .id = r->id,
-						   .suffix = p->suffix };
+		files[0] = (struct local_verdict){ .id = r->id };
 	}
 	files[0].streamed = streamed;
 	if (streamed && p->in_order - r->len < enough)
@@ -197,7 +171,6 @@ enum local_drop local_pages_note_read(struct local_pages *p,
 	const int64_t gain = local_pages_gain(p, r);
 
 	p->credit = MAX(MIN(p->credit + gain, CREDIT_MAX), -CREDIT_MAX);
-	p->was_read = true;
 	if (r->in_order)
 		p->in_order += r->len;
 	local_pages_judge_reader(p, r);
@@ -207,7 +180,6 @@ enum local_drop local_pages_note_read(struct local_pages *p,
 		p->short_reads = r->len < (r->direct ? LONG_READ : LONG_WINDOW);
 	if (!r->direct)
 		return local_pages_fill(p, r);
-	r->reader->direct_len = (7 * r->reader->direct_len + r->len) / 8;
 	p->direct_left -= MIN(p->direct_left, r->len);
 	/* A later open may have overtaken this reader. */
 	return p->pass == LOCAL_PASS_MOVING && p->paged >= r->length &&

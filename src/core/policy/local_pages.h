@@ -10,12 +10,8 @@
  * A descriptor cannot leave direct I/O, and loaders keep theirs for a whole
  * job.  So the process must also have streamed the last two large files that it
  * has read, or the last one three times.  And the file's name must not suggest
- * random reads.
- *
- * The first pass over an uncached file may be direct too.  That leaves more
- * work for a second pass, so it pays only with reads of at least 128 KiB.
- * Nothing is known of such a file, so the two streamed ones must have its
- * suffix.
+ * random reads.  An uncached file is never direct, since nothing shows yet
+ * whether it will be read at random.
  *
  * A direct read from another host leaves no pages that could show whether the
  * file would stay in memory.  So such a file is direct only for a few passes
@@ -38,9 +34,7 @@ struct local_reader {
 		uint64_t id;
 		bool streamed; /* by its latest reads */
 		unsigned streams;
-		uint32_t suffix;
 	} files[2];
-	uint64_t direct_len; /* the moving average of its direct reads, or 0 */
 };
 
 /* Zero it and call local_pages_assign(); the fields are private. */
@@ -54,8 +48,6 @@ struct local_pages {
 	bool sampled;         /* since the last open */
 	bool short_reads;     /* The last pass began with a short read. */
 	bool never_direct;
-	bool is_weights, was_read;
-	uint32_t suffix; /* a hash */
 	enum local_pass {
 		LOCAL_PASS_COPYING, /* The cache file's pages stay. */
 		LOCAL_PASS_MOVING,  /* The mountpoint's pages replace them. */
@@ -68,9 +60,6 @@ void local_pages_assign(struct local_pages *p, const char *name);
 /* Records an open.  Returns whether it should be direct if the file is not in
  * memory. */
 bool local_pages_open(struct local_pages *p, const struct local_reader *reader);
-/* Whether that also holds for a file that is about to be cached here. */
-bool local_pages_suit_first_pass(const struct local_pages *p,
-				 const struct local_reader *reader);
 /* Whether no stream has begun since the last open. */
 bool local_pages_are_unread(const struct local_pages *p);
 /* The offset of the byte that shows whether the file is in memory. */

@@ -20,8 +20,6 @@ enum { READER_MS = 60000 }; /* until a limit is read again */
 enum { LOOKUPS_PER_SECOND = 64 };
 /* A smaller file saves less than the additional READ at its end costs. */
 enum { DIRECT_MIN = 64 << 10 };
-/* The same for the first pass over an uncached file. */
-enum { FIRST_PASS_MIN = 16 << 20 };
 
 struct direct_io {
 	const struct fs_view *view;
@@ -38,8 +36,7 @@ struct direct_io {
 		uint64_t id;
 		uint64_t read_at; /* `large_bytes` when it was last streamed */
 		struct local_pages pages;
-		bool has_room; /* at its home, according to the last open */
-	} large[65521];        /* by id */
+	} large[65521]; /* by id */
 	struct direct_thread {
 		pid_t id, process;
 		uint64_t until_ms;
@@ -154,7 +151,6 @@ static struct large_file *direct_io_large_file(struct direct_io *d, uint64_t id)
 		char *name = names_copy_name(&d->view->names, id, &dir);
 
 		f->id = id;
-		f->has_room = false;
 		f->read_at = d->large_bytes;
 		local_pages_assign(&f->pages, name ? name : "");
 		free(name);
@@ -226,41 +222,6 @@ static bool direct_io_rereads_remote(struct direct_io *d, uint64_t id,
 	       client_is_far(d->view->env->client, id);
 }
 
-void direct_io_note_open(struct direct_io *d, const struct client_open *open)
-{
-	if (open->length >= FIRST_PASS_MIN && open->length != UINT64_MAX)
-		direct_io_large_file(d, open->id)->has_room = open->has_room;
-}
-
-/* Whether the fills of a worker on this host will leave the file in memory. */
-static bool direct_io_is_first_pass(struct direct_io *d, fuse_req_t req,
-				    uint64_t id, uint64_t length)
-{
-	const struct large_file *f = direct_io_large_file(d, id);
-	const struct local_reader *reader;
-	enum { SAMPLES = 16 };
-
-	if (!f->has_room)
-		return false;
-	reader = &direct_io_process(d, req)->reader;
-	/* A loader that keeps its files open may just be indexing them. */
-	if (!reader->files[1].id ||
-	    direct_io_is_shared(d, view_node(d->view, reader->files[1].id)))
-		return false;
-	for (unsigned i = 0; i < SAMPLES; i++)
-		if (!client_home_is_near(d->view->env->client, id,
-					 length / SAMPLES * i))
-			return false;
-	return local_pages_suit_first_pass(&f->pages, reader);
-}
-
-static bool direct_io_suits_ungranted(struct direct_io *d, fuse_req_t req,
-				      uint64_t id, uint64_t length)
-{
-	return direct_io_rereads_remote(d, id, length) ||
-	       direct_io_is_first_pass(d, req, id, length);
-}
-
 enum direct_choice direct_io_choose(struct direct_io *d, struct direct_open *o)
 {
 	const bool is_small = o->length <= SMALL_FILE_MAX;
@@ -284,8 +245,7 @@ enum direct_choice direct_io_choose(struct direct_io *d, struct direct_open *o)
 			return DIRECT_NO;
 	} else if (direct_io_exceeds_memory(d, id, o)) {
 		return DIRECT_YES;
-	} else if (is_small ||
-		   !direct_io_suits_ungranted(d, o->req, id, o->length)) {
+	} else if (is_small || !direct_io_rereads_remote(d, id, o->length)) {
 		return DIRECT_NO;
 	}
 	return direct_io_choose_large(d, id, o);
@@ -318,7 +278,7 @@ bool direct_io_confirm(struct direct_io *d, fuse_req_t req, fuse_ino_t node)
 			 direct_io_is_displaced(d, f, req);
 		client_grant_put(g);
 	} else {
-		direct = direct_io_suits_ungranted(d, req, id, a.length);
+		direct = direct_io_rereads_remote(d, id, a.length);
 	}
 	if (direct)
 		local_pages_note_loss(&f->pages, a.length);

@@ -32,8 +32,6 @@ enum direct_choice {
 	DIRECT_UNLESS_PAGED,
 };
 
-/* Call with the worker's answer to an open. */
-void direct_io_note_open(struct direct_io *d, const struct client_open *open);
 /* Call for each read-only OPEN. */
 enum direct_choice direct_io_choose(struct direct_io *d, struct direct_open *o);
 bool direct_io_confirm(struct direct_io *d, fuse_req_t req, fuse_ino_t node);

@@ -172,7 +172,6 @@ static void on_open(struct client_open *open, int code)
 	/* A read would wait for a missing worker.  A slow one is cancelled. */
 	const bool has_worker = !open->err.code || open->err.code == -ECANCELED;
 
-	direct_io_note_open(o->reads->direct_io, open);
 	if (!code && o->wait.req)
 		deferred_open_count(o->reads, open->id, open->complete);
 	if (!code && !open->complete &&

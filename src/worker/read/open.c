@@ -26,18 +26,6 @@
  * was not done since the start: that takes less than to send its bytes. */
 #define CHECK_MAX (UINT64_C(1) << 20)
 
-/* Other readers fill the cache at the same time, hence the margin. */
-static bool open_has_room(const struct reads *reads, const struct file *f)
-{
-	struct store_totals t;
-
-	if (!f->has_info || f->length <= FETCH_UNIT || f->rules.never ||
-	    f->rules.quota || reads->fetcher->streams.refusing)
-		return false;
-	store_totals(reads->store, &t);
-	return t.used + t.withheld + f->length <= t.capacity - t.capacity / 4;
-}
-
 /* ---- a file of which nothing is here ---- */
 
 /* A call of open that waits for the file's metadata. */
@@ -57,7 +45,6 @@ static void answer_unknown(struct open_call *o, int code, const struct err *err)
 	const struct open_reply reply = {
 		.length = o->file->length,
 		.complete = o->file->length == 0,
-		.has_room = open_has_room(reads, o->file),
 		.report_ms = use_report_ms(reads),
 		.epoch = reads->cluster->set.live.epoch,
 		.copies = { copies, broadcast_recommend_workers(

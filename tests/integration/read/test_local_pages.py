@@ -8,7 +8,6 @@ import pathlib
 import random
 import signal
 import subprocess
-from typing import Any
 
 import acached
 import cgroup
@@ -119,34 +118,6 @@ def test_pages_are_kept_where_they_cost_least(cluster, bucket):
             assert shard.read(piece) == "mountpoint"
     assert shard.epochs(8192) == [COLD, "mountpoint", "mountpoint"]
     assert shard.epochs(MIB) == ["mountpoint", COLD, COLD]
-
-
-@pytest.mark.parametrize("case, direct", [
-    ("plain", [2, 3]), ("short reads", [2]), ("small cache", []),
-    ("old kernel", []), ("kept open", [])])
-def test_uncached_shards_enter_memory_once(
-        cluster: acached.Cluster, bucket: Any, workdir: str,
-        monkeypatch: pytest.MonkeyPatch, case: str, direct: list[int]) -> None:
-    def is_direct(name: str) -> bool:
-        with open(cluster.at("s3", name), "rb", 0) as f:
-            same = b"".join(iter(lambda: f.read(piece), b"")) == body
-            assert same
-            if case == "kept open":
-                PINS.callback(os.close, os.dup(f.fileno()))
-            return page_cache.entered(f) < len(body) / 10
-
-    body = os.urandom(16 * MIB + 123)
-    piece = 32768 if case == "short reads" else MIB
-    for i in range(4):
-        bucket.put("%d/shard.tar" % i, body)
-    if case == "old kernel":
-        kernels.act_as((6, 8), monkeypatch)
-    cluster.start("--set=worker.dirs=%s/disk=%dM" % (
-        workdir, 20 if case == "small cache" else 200))
-    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint)
-    assert [i for i in range(4) if is_direct("%d/shard.tar" % i)] == (
-        direct if kernels.direct_is_safe() else [])
-    PINS.close()
 
 
 def test_a_cache_on_overlayfs_is_seen_in_memory(cluster, bucket, workdir):

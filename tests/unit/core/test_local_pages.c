@@ -26,8 +26,7 @@ static bool open_next(const char *name)
 
 static int setup(void **state ATTR_UNUSED)
 {
-	reader = (struct local_reader){ .files = { { 1, true, 1, 0 },
-						   { 2, true, 1, 0 } } };
+	reader = (struct local_reader){ { { 1, true, 1 }, { 2, true, 1 } } };
 	r = (struct local_read){ .id = 2, .length = LENGTH, .reader = &reader };
 	return !open_next("0.tar");
 }
@@ -162,26 +161,7 @@ static void a_single_file_needs_three_streams(void **state ATTR_UNUSED)
 	}
 }
 
-static void a_first_pass_needs_longer_reads(void **state ATTR_UNUSED)
-{
-	for (uint64_t piece = 32 * KIB; piece <= MIB; piece *= 2) {
-		stream(0, LENGTH, piece);
-		assert_false(local_pages_suit_first_pass(&p, &reader));
-		assert_true(open_next("1.tar"));
-		assert_int_equal(local_pages_suit_first_pass(&p, &reader),
-				 piece >= 128 * KIB);
-	}
-	open_next("train.jsonl");
-	assert_false(local_pages_suit_first_pass(&p, &reader));
-	for (int i = 0; i < 3; i++) {
-		open_next("model.safetensors");
-		assert_false(local_pages_suit_first_pass(&p, &reader));
-		stream(0, LENGTH, MIB);
-	}
-}
-
-TEST_MAIN(TEST_WITH(a_first_pass_needs_longer_reads),
-	  TEST_WITH(a_reader_must_have_streamed_two_files),
+TEST_MAIN(TEST_WITH(a_reader_must_have_streamed_two_files),
 	  TEST_WITH(a_single_file_needs_three_streams),
 	  TEST_WITH(refilling_a_hole_is_no_random_read),
 	  TEST_WITH(a_remote_file_tries_the_pages_again),
