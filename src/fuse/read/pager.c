@@ -42,7 +42,7 @@ enum {
 	BATCH_MAX = 32,
 	/* A longer burst would widen the worker's read-ahead, so that a partial
 	 * load would fetch more. */
-	BATCH_MAX_UNGRANTED = 8,
+	BATCH_MAX_UNGRANTED = 16,
 	BATCH_SHARE = 8,
 	WHOLE_SHARE = 3,
 
