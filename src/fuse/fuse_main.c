@@ -524,6 +524,14 @@ static struct region_options names_space(const struct role_env *env)
 	};
 }
 
+/* Other accounts are judged by the mode, which holds the ACL's mask.  So the
+ * umask stays if they can enter.  For root, the master decides. */
+static bool defers_umask(const struct role_env *env)
+{
+	return env->owned && (has_option(env, "owner_only") || geteuid() == 0 ||
+			      !fuse_mount_admits_others());
+}
+
 static struct fs_settings settings_of(const struct role_env *env)
 {
 	return (struct fs_settings){
@@ -537,7 +545,7 @@ static struct fs_settings settings_of(const struct role_env *env)
 		.async_close = env->writable && has_option(env, "async_close"),
 		.root_squash = has_option(env, "root_squash"),
 		.acl = has_option(env, "acl"),
-		.is_job = env->owned,
+		.defers_umask = defers_umask(env),
 		.owner_only = has_option(env, "owner_only"),
 		.mount_group = mount_group_of(env),
 		.write_type = (enum write_type)env->write_type,

@@ -7,7 +7,6 @@
 
 #include "base/mem.h"
 #include "base/path.h"
-#include "ufs/azure/azure_account.h"
 #include "ufs/driver.h"
 
 /* The options that choose a server, and the variables that stand in. */
@@ -76,18 +75,6 @@ char *ufs_canonical_uri(const char *uri, const struct ufs_option *options,
 		return other;
 	free(other);
 	return mem_str(uri);
-}
-
-char *ufs_place_of_named_account(void)
-{
-	const char *text = azure_variable(AZURE_CONNECTION_STRING);
-	struct azure_account a;
-	char *place = NULL;
-
-	if (azure_account_parse(&a, text, NULL) == 0 && a.endpoint)
-		place = mem_printf("%s %s", a.name ? a.name : "", a.endpoint);
-	azure_account_close(&a);
-	return place;
 }
 
 bool ufs_place_is_implied(const char *uri, const struct ufs_option *options,

@@ -22,7 +22,7 @@ char *ufs_canonical_uri(const char *uri, const struct ufs_option *options,
 
 /* Returns the endpoint to which the environment leads only URIs that name a
  * certain account, or NULL.  The caller frees it. */
-char *ufs_place_of_named_account(void);
+char *azure_place_of_named_account(void);
 
 /* Appends one choice to a place, unless `text` is NULL. */
 void ufs_place_add(char **place, const char *text);

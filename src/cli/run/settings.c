@@ -268,7 +268,7 @@ static uint64_t settings_environment(void)
 	const char *profiles = getenv("AWS_CONFIG_FILE");
 	const struct run_words none = { 0 };
 	uint64_t sum = settings_hash(profiles ? profiles : "");
-	char *named = ufs_place_of_named_account();
+	char *named = azure_place_of_named_account();
 
 	for (size_t i = 0; i < ARRAY_SIZE(uris); i++)
 		sum += settings_identity(uris[i], &none);

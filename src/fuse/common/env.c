@@ -2,10 +2,8 @@
 #include "fuse/common/env.h"
 
 #include <time.h>
-#include <unistd.h>
 
 #include "base/time_ns.h"
-#include "launch/fuse_mount.h"
 
 uint64_t fs_time_ns(void)
 {
@@ -33,11 +31,7 @@ void fs_negotiate(void *session, struct fuse_conn_info *conn)
 	if (modules->env->o.acl)
 		conn->want |= conn->capable &
 			      (FUSE_CAP_POSIX_ACL | FUSE_CAP_DONT_MASK);
-	/* Other accounts are judged by the mode, which holds the ACL's mask. So
-	 * the umask stays if they can enter.  For root, the master decides. */
-	if (modules->env->o.is_job &&
-	    (modules->env->o.owner_only || geteuid() == 0 ||
-	     !fuse_mount_admits_others()))
+	if (modules->env->o.defers_umask)
 		conn->want |= conn->capable & FUSE_CAP_DONT_MASK;
 	conn->max_write =
 		SESSION_MAX_WRITE; /* which libfuse makes max_pages of */

@@ -26,8 +26,9 @@ struct fs_settings {
 	bool async_close; /* commits are deferred (write/deferred.h) */
 	bool root_squash; /* root acts as nobody */
 	bool acl;         /* the kernel checks ACLs */
-	bool is_job;      /* of `acached run` */
 	bool owner_only;  /* the root admits only its owner */
+	/* The master applies the umask, unless there is a default ACL. */
+	bool defers_umask;
 	struct mount_group mount_group;
 	/* Of all that is written here; WRITE_INHERITED: as the master plans. */
 	enum write_type write_type;

@@ -231,6 +231,18 @@ void azure_place(char **place, const char *uri, const struct ufs_options *o)
 	server_close(&s);
 }
 
+char *azure_place_of_named_account(void)
+{
+	const char *text = azure_variable(AZURE_CONNECTION_STRING);
+	struct azure_account a;
+	char *place = NULL;
+
+	if (azure_account_parse(&a, text, NULL) == 0 && a.endpoint)
+		place = mem_printf("%s %s", a.name ? a.name : "", a.endpoint);
+	azure_account_close(&a);
+	return place;
+}
+
 /* ---- the configuration ---- */
 
 static int read_root(struct azure_config *c, const struct azure_server *s,
