@@ -18,6 +18,7 @@ import acached  # noqa: E402
 import data  # noqa: E402
 import hosts as net  # noqa: E402
 import lanes  # noqa: E402
+import outcomes  # noqa: E402
 import process  # noqa: E402
 import rgw as ceph  # noqa: E402
 import sanitizers  # noqa: E402
@@ -40,6 +41,8 @@ process.keep_freed_memory()
 
 def pytest_configure(config):
     config.pluginmanager.register(timeout_scale)
+    if path := config.getoption("--outcomes"):
+        config.pluginmanager.register(outcomes.Writer(path))
     if config.getoption("--sanitized"):
         config.pluginmanager.register(sanitizers.Plugin())
     config.addinivalue_line("markers", "basic: set by suites.py")
@@ -78,6 +81,8 @@ def pytest_addoption(parser):
                      help="keep the directories of failed tests")
     parser.addoption("--lanes", metavar="DIRECTORY",
                      help="share the modules with other runs: see lanes.py")
+    parser.addoption("--outcomes", metavar="FILE",
+                     help="append each test's outcome: see outcomes.py")
     parser.addoption("--sanitized", action="store_true",
                      help="fail on a sanitizer's report: see sanitizers.py")
 

@@ -53,7 +53,7 @@ def cpu_seconds():
 
 
 def take(directory, items):
-    """Yields (module, test), claiming a module just before its first test."""
+    """Claims one module at a time, and yields its name and its tests."""
     modules = {}
     for item in items:
         modules.setdefault(item.path.stem, []).append(item)
@@ -63,22 +63,18 @@ def take(directory, items):
             open(os.path.join(directory, name), "x").close()
         except FileExistsError:
             continue
-        for item in modules[name]:
-            yield name, item
+        yield name, modules[name]
 
 
 def run_lane(directory, items):
     """Runs this lane's share of the collected tests."""
-    taken = take(directory, items)
-    name, item = next(taken, (None, None))
-    wall, cpu = time.monotonic(), cpu_seconds()
-    while item:
-        # pytest needs the next test, to know which fixtures to keep.
-        next_name, next_item = next(taken, (None, None))
-        item.config.hook.pytest_runtest_protocol(item=item, nextitem=next_item)
-        if next_name != name:
-            with open(os.path.join(directory, name), "w") as f:
-                f.write("%-28s %4.0f %4.0f\n" % (
-                    name, time.monotonic() - wall, cpu_seconds() - cpu))
-            wall, cpu = time.monotonic(), cpu_seconds()
-        name, item = next_name, next_item
+    for name, tests in take(directory, items):
+        wall, cpu = time.monotonic(), cpu_seconds()
+        # pytest keeps the fixtures that the next item shares.  After a module's
+        # last test, those are the fixtures of the session.
+        for item, following in zip(tests, [*tests[1:], tests[0].session]):
+            item.config.hook.pytest_runtest_protocol(item=item,
+                                                     nextitem=following)
+        with open(os.path.join(directory, name), "w") as f:
+            f.write("%-28s %4.0f %4.0f\n" % (
+                name, time.monotonic() - wall, cpu_seconds() - cpu))

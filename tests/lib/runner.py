@@ -21,9 +21,9 @@ import sys
 import tempfile
 import threading
 import time
-import xml.etree.ElementTree as ElementTree
 
 import lanes
+import outcomes
 import selection
 import suites
 from process import die_with_parent
@@ -634,8 +634,8 @@ class Run:
 
     def pytest(self, stage, name, more=(), out=None):
         """Starts pytest in namespaces of its own; its results will be in
-        build/log/NAME.xml."""
-        report = os.path.join(BUILD, "log", name + ".xml")
+        build/log/NAME.outcomes."""
+        report = os.path.join(BUILD, "log", name + ".outcomes")
         where = self.ci
         if stage not in PYTEST_STAGES:
             where = os.path.join(BUILD, stage.partition("-")[0])
@@ -643,42 +643,30 @@ class Run:
         stalls = [sys.executable, "tests/lib/stalls.py"] \
             if self.args.stall else []
         argv = [sys.executable, "tests/lib/apart.py", *stalls, *PYTEST, "-rfE",
-                "--durations=5", "--timeout=300", "--junitxml=" + report,
+                "--durations=5", "--timeout=300", "--outcomes=" + report,
                 "-m", self.marks(stage), *more,
                 *(selection.FOLDER + m for m in self.modules(stage))]
         if self.is_filtered(stage):
             argv += ["--select=" + p for p in self.patterns]
-        if os.path.exists(report):
-            os.unlink(report)
         env = dict(os.environ, ACACHED=os.path.join(where, "acached"),
                    PYTHONDONTWRITEBYTECODE="1", top_builddir=self.ci,
                    **SANITIZER_ENV)
-        return subprocess.Popen(argv, cwd=TOP, env=env, stdout=out, stderr=out,
-                                stdin=subprocess.DEVNULL)
+        return outcomes.Watched(argv, report, cwd=TOP, env=env, stdout=out,
+                                stderr=out)
 
-    def take_report(self, stage, name, status):
-        report = os.path.join(BUILD, "log", name + ".xml")
-        if status == 5 and self.patterns:
-            return
-        if status not in (0, 1) or not os.path.exists(report):
-            self.results.add("FAIL", "%s: pytest exit code %d" %
-                             (stage, status))
-            return
-        for case in ElementTree.parse(report).iter("testcase"):
-            test = "%s: %s::%s" % (
-                stage, case.get("classname").rpartition(".")[2],
-                case.get("name"))
-            skip = case.find("skipped")
-            if case.find("failure") is not None or \
-                    case.find("error") is not None:
-                self.results.add("FAIL", test)
-            elif skip is not None:
-                reason = skip.get("message", "")
-                # Each lane reports the modules that it could not import.
-                if (test, reason) not in self.results.skipped:
-                    self.results.add("SKIP", test, reason)
-            else:
-                self.results.add("PASS", test)
+    def count(self, stage, start, lane_count):
+        """Runs pytest, and names each failure at once."""
+        before = self.results.count()
+        for verdict, name, text in outcomes.watch(start, lane_count):
+            test = "%s: %s" % (stage, name)
+            if verdict == "FAIL":
+                say("   FAILED: %s\n      %s" % (test, text.split("\n")[-1]))
+                self.results.add(verdict, test)
+            # Each lane reports the modules that it could not import.
+            elif (test, text) not in self.results.skipped:
+                self.results.add(verdict, test, text)
+        if self.results.count() == before and not self.patterns:
+            self.results.add("FAIL", stage + ": pytest found no tests")
 
     def run_lanes(self, stage):
         """Runs the stage's tests in parallel (lanes.py)."""
@@ -686,16 +674,17 @@ class Run:
         taken = os.path.join(BUILD, "log", prefix + ".modules")
         shutil.rmtree(taken, ignore_errors=True)
         os.makedirs(taken)
-        running = {}
-        count = (CI_LANES if self.suite == "ci" else LANES)[stage]
-        for name in ("%s.%d" % (prefix, i) for i in range(count)):
-            with open(os.path.join(BUILD, "log", name), "wb") as out:
-                running[name] = self.pytest(stage, name, ["--lanes=" + taken],
-                                            out)
+        names = []
+
+        def start(number):
+            names.append("%s.%d" % (prefix, number))
+            with open(os.path.join(BUILD, "log", names[-1]), "wb") as out:
+                return self.pytest(stage, names[-1], ["--lanes=" + taken], out)
+
         with progress(lambda: "%d modules started" % len(os.listdir(taken))):
-            for name, process in running.items():
-                self.take_report(stage, name, process.wait())
-        for name in running:
+            self.count(stage, start,
+                       (CI_LANES if self.suite == "ci" else LANES)[stage])
+        for name in names:
             with open(os.path.join(BUILD, "log", name), errors="replace") as f:
                 say("-- %s\n%s" % (name, f.read()))
         lanes.write_durations(
@@ -711,7 +700,7 @@ class Run:
                 self.results.add("SKIP", stage, "missing Python packages: " +
                                  ", ".join(missing))
             elif self.is_filtered(stage):
-                self.take_report(stage, stage, self.pytest(stage, stage).wait())
+                self.count(stage, lambda _: self.pytest(stage, stage), 0)
             else:
                 self.run_lanes(stage)
         return work
