@@ -42,7 +42,7 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 #   make bench [BENCH="NAME..."] [ROUNDS=N] [SYSTEMS=NAME,...] [QUICK=1]
 #              [PROFILE=1] [STORAGES=NAME,...] [WORKLOADS=NAME,...]
 #              [NODES=N,...] [FILES=N] [MASTERS=N] [EVENTS=NAME,...]
-#              [ROWS=NAME,...]
+#              [ROWS=NAME,...] [SEEDS=N-N,...] [AGAINST=PROGRAM,...]
 # bench-readme measures the tables of doc/development/benchmarks.md,
 # doc/operators/sizing.md and README.md, and writes them there.
 .PHONY: bench bench-readme doc
@@ -52,6 +52,7 @@ run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
 	$${WORKLOADS:+--workloads=$$WORKLOADS} $${ROWS:+--rows=$$ROWS} \
 	$${NODES:+--nodes=$$NODES} $${FILES:+--files=$$FILES} \
 	$${MASTERS:+--masters=$$MASTERS} $${EVENTS:+--events=$$EVENTS} \
+	$${SEEDS:+--seeds=$$SEEDS} $${AGAINST:+"--against=$$AGAINST"} \
 	$${ROUNDS:+--rounds=$$ROUNDS} $${SYSTEMS:+"--systems=$$SYSTEMS"}
 bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 	tests/bench/relay$(EXEEXT) tests/bench/load$(EXEEXT) \

@@ -27,6 +27,7 @@ struct model {
 	uint64_t rate_spread;
 	uint64_t link; /* bytes per second of all bodies in both directions */
 	uint64_t discards; /* Uploads are not kept, and read back as zeros. */
+	uint64_t most_in_flight; /* Further requests get 503 SlowDown. */
 };
 
 struct control {

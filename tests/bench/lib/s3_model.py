@@ -6,7 +6,7 @@ region.  They were not measured there."""
 import dataclasses
 import struct
 
-LAYOUT = struct.Struct("=8Q")
+LAYOUT = struct.Struct("=9Q")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -20,6 +20,7 @@ class Model:
     tail_s: float = 0
     link_mbit: float = 0  # shared by all connections; 0 is unlimited
     discards: bool = False  # whether the bodies of uploads are thrown away
+    most_in_flight: int = 0  # Further requests are throttled; 0 is unlimited.
     slow: int = 1  # the factor of slow motion
 
     def but(self, **changes):
@@ -34,7 +35,8 @@ class Model:
             (last - first) * 1000 * self.slow, self.listed_name_us * self.slow,
             self.tail_every, self.tail_s * 1e6 * self.slow,
             least * 1e6 / self.slow, (most - least) * 1e6 / self.slow,
-            self.link_mbit * 125000 / self.slow, self.discards)))
+            self.link_mbit * 125000 / self.slow, self.discards,
+            self.most_in_flight)))
 
     def __str__(self):
         if self == INSTANT:

@@ -78,6 +78,9 @@ SIZES = {name: {n: of[i] for n, of in {
     "turns": (4, 3, 1), "phase_ms": (1000, 1000, 50),
     # hosts that read one file at the same moment
     "broadcast_hosts": (16, 16, 3), "broadcast_mb": (32, 16, 1),
+    # for `compare`: its jobs, a factor for their data, and the other binaries
+    "seeds": (range(1, 151), range(1, 21), range(1, 4)),
+    "drawn_scale": (1, 1, 1 / 16), "against": ((), (), ()),
     # deaths of a master that leads
     "deaths": (50, 20, 2),
     # the clusters of `scale`, and the one of `scale_check`

@@ -378,6 +378,8 @@ static int api_dispatch(struct reply *p)
 	const char *digest = request_header(q, "x-amz-content-sha256");
 	char bucket[NAME_MAX_BYTES];
 
+	if (q->throttled)
+		return api_error(p, 503, "SlowDown");
 	if ((digest && strstr(digest, "STREAMING")) || !*q->name ||
 	    request_parameter(q, "acl") || request_parameter(q, "tagging"))
 		return api_not_implemented(p);

@@ -23,6 +23,7 @@ struct request {
 	struct object *body; /* called `name`; its ETag is the body's MD5 */
 	uint32_t crc;        /* of the body, if it states a CRC32C */
 	bool body_seen;      /* The body was not discarded. */
+	bool throttled;
 };
 
 struct response {

@@ -207,11 +207,15 @@ static bool connection_answer(struct connection *c)
 	struct control *control = c->control;
 	struct response *r = &c->response;
 
+	c->request.throttled =
+		control->model.most_in_flight &&
+		control->in_flight > control->model.most_in_flight;
 	api_answer(&c->request, r);
 	control->kinds[r->kind].requests++;
 	control->kinds[r->kind].bytes += r->text_length - r->head_length;
 	c->state = SENDING;
-	c->waiting = pace_latency(&c->pace, control, r->listed);
+	c->waiting = !c->request.throttled &&
+		     pace_latency(&c->pace, control, r->listed);
 	return c->waiting || connection_send(c);
 }
 

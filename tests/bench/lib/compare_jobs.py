@@ -1,0 +1,123 @@
+"""Draws the jobs of the benchmark `compare`, and judges their costs.
+
+The properties of a job are drawn independently, so that most jobs are
+combinations for which nobody has tuned.  The amount of data then follows from
+the storage's speed, so that a job takes a few seconds.
+"""
+
+import math
+import random
+import statistics
+import types
+
+from s3_model import REAL, Model
+
+KIB, MIB = 1 << 10, 1 << 20
+STORAGES = {
+    "near": Model(latency_ms=(1, 3)),
+    "usual": REAL,
+    "far": REAL.but(latency_ms=(140, 160), mb_per_s=(15, 25)),
+    "stalling": REAL.but(tail_every=100, tail_s=2),
+    "throttling": REAL.but(most_in_flight=48),
+    "narrow": REAL.but(link_mbit=500)}
+SHAPES = {
+    "flat": lambda n: "",
+    "classes": lambda n: "class%02d/" % (n % 20),
+    "samples": lambda n: "sample%05d/" % (n // 2),
+    "deep": lambda n: "y%d/m%d/d%d/" % (n // 320, n // 64 % 5, n // 8 % 8)}
+# The least and the most bytes of a file, and the suffixes of such files.
+SIZES = {
+    "tiny": (100, 8 * KIB, ("json", "txt")),
+    "small": (20 * KIB, 400 * KIB, ("jpg", "npy", "wav")),
+    "medium": (2 * MIB, 20 * MIB, ("mp4", "npz", "parquet", "jsonl")),
+    "large": (24 * MIB, 192 * MIB, ("tar", "safetensors", "bin", "jsonl")),
+    "mixed": (KIB, 32 * MIB, ("dat", "h5"))}
+# The number of files, and the most bytes of each.
+SAVES = {"nothing": (0, 1), "checkpoint": (2, 48 * MIB),
+         "rotated": (3, 16 * MIB), "results": (40, 100 * KIB),
+         "renamed": (1, 64 * MIB), "log": (1, 20 * KIB)}
+# A value that is listed twice is twice as likely.
+CHOICES = {
+    "access": ("read", "read", "read", "mmap", "--s3", "--s3"),
+    "shape": tuple(SHAPES),
+    "sizes": tuple(SIZES),
+    "finding": ("listing", "manifest", "stat"),
+    "percent": (100, 100, 50, 5),  # of the files are read
+    "order": ("sorted", "shuffled"),
+    "reading": ("all", "all", "header", "columns", "tensors", "records"),
+    "piece": (10 * KIB, 128 * KIB, MIB),
+    "readers": (1, 4, 16, 128),
+    "epochs": (1, 1, 2),
+    "saving": ("nothing",) * 4 + tuple(SAVES),
+    # An earlier run has read the files of a warm cache.  A small cache is cold.
+    "cache": ("cold", "cold", "small", "warm", "on-disk", "on-disk"),
+    "storage": tuple(STORAGES),
+    "memory_mb": (512, 2048, 16384),
+    "kernel": ("new", "new", "old")}
+READING_S, MOST_FILES, MOST_NAMES, MOST_BYTES = 3, 1500, 6000, 256 * MIB
+
+RATIO = 1.5
+# A smaller difference is noise, or matters to nobody.
+FLOORS = {"requests": 10, "MiB fetched": 4, "CPU s": 0.1, "peak MiB": 16,
+          "longest wait s": 0.1, "seconds": 0.5}
+
+
+def draw_files(job, rng, scale):
+    """Sets the files that the job reads, and the others of its data set."""
+    least, most, suffixes = SIZES[job.sizes]
+    # A page fault holds Python's lock, so mapped files are read one at a time.
+    parallel = 1 if job.access == "mmap" else min(job.readers, 16)
+    trips = READING_S * 1000 / statistics.mean(STORAGES[job.storage].latency_ms)
+    sizes, left = [], trips * parallel * scale
+    while left > 0 and len(sizes) < MOST_FILES * scale and \
+            sum(sizes) < MOST_BYTES * scale:
+        sizes.append(round(least * (most / least) ** rng.random()))
+        left -= 1 if job.reading in ("all", "header") else \
+            min(1 + sizes[-1] // (256 * KIB), 16)
+    if job.cache in ("warm", "on-disk") and job.access != "--s3":
+        job.records = math.ceil(10000 * scale / len(sizes))
+    else:
+        job.records = math.ceil(trips * min(parallel / len(sizes), 1) / 2)
+    job.records = min(job.records, math.ceil(most / (4 * KIB)))
+    count = min(len(sizes) * 100 // job.percent, MOST_NAMES)
+    suffix = rng.choice(suffixes)
+    names = ["data/%spart-%05d-of-%05d.%s" % (
+        SHAPES[job.shape](n), n + 1, count, suffix) for n in range(count)]
+    if rng.random() < 0.5:
+        rng.shuffle(names)
+    job.reads = dict(zip(names, sizes))
+    job.others = {name: rng.choice(sizes) for name in names[len(sizes):]}
+
+
+def draw(seed, scale=1):
+    rng = random.Random(seed)
+    job = types.SimpleNamespace(**{name: rng.choice(values)
+                                   for name, values in CHOICES.items()})
+    if job.access == "--s3" and job.saving in ("renamed", "log"):
+        job.saving = "nothing"
+    draw_files(job, rng, scale)
+    count, most = SAVES[job.saving]
+    job.saves = {"out/step%d/%d.out" % (n % 3, n):
+                 math.ceil(most * scale * rng.uniform(0.3, 1))
+                 for n in range(count)}
+    job.removes = list(job.saves)[:-1] if job.saving == "rotated" else []
+    return job
+
+
+def describe(job):
+    return " ".join("%s=%s" % (name, getattr(job, name)) for name in CHOICES) \
+        + " files=%d MiB=%d suffix=%s" % (
+            len(job.reads), sum(job.reads.values()) // MIB,
+            min(job.reads).rpartition(".")[2])
+
+
+def worse(ours, theirs):
+    """Takes the costs of each run of two binaries.  Returns both medians of
+    each cost that is RATIO times as high, if the runs' ranges are apart."""
+    found = {}
+    for cost, floor in FLOORS.items():
+        a, b = ([run[cost] for run in runs] for runs in (ours, theirs))
+        medians = statistics.median(a), statistics.median(b)
+        if medians[0] >= RATIO * medians[1] and min(a) > max(b) + floor:
+            found[cost] = medians
+    return found

@@ -1,0 +1,158 @@
+"""Runs a drawn job with one binary, and measures its costs.
+
+`acached run` has an ordinary account and a memory cgroup.  The memory is that
+group's anonymous and shared memory, less that of the job's own program.  The
+CPU time is that of acached's processes, plus the program's system time.
+"""
+
+import contextlib
+import json
+import os
+import pathlib
+import shutil
+import signal
+import subprocess
+import sys
+import time
+
+import acached
+import rgw
+import s3_model
+from account import Account
+from cgroup import MemoryGroup
+from compare_jobs import MIB, STORAGES
+from readers import drawn
+from world import Problem, drop_pages_below, remove
+
+LIMIT_S, SAMPLE_S = 120, 0.025
+OLD_KERNEL = {"ACACHED_TEST_NO_DIRECT_MMAP": "1", "ACACHED_TEST_NO_RESEND": "1"}
+
+
+class Meter:
+    """Samples the processes of a cgroup."""
+
+    def __init__(self, group):
+        self.group, self.cpu, self.peak = group, {}, 0
+
+    def anonymous_bytes(self):
+        words = self.group.words("memory.stat")
+        return sum(int(value) for name, value in zip(words[::2], words[1::2])
+                   if name in ("rss", "anon", "shmem"))
+
+    def sample(self):
+        before, own = self.anonymous_bytes(), 0
+        for pid in self.group.pids():
+            try:
+                program = os.readlink("/proc/%d/exe" % pid)
+                if "python" in os.path.basename(program):
+                    with open("/proc/%d/statm" % pid) as f:
+                        _, resident, shared, *_ = map(int, f.read().split())
+                    own += (resident - shared) * os.sysconf("SC_PAGE_SIZE")
+                else:
+                    self.cpu[pid] = time.clock_gettime((~pid << 3) | 2)
+            except OSError:
+                before = 0  # An exiting process still holds its memory.
+        self.peak = max(self.peak, min(before, self.anonymous_bytes()) - own)
+
+
+class Runs:
+    def __init__(self, world):
+        self.world = world
+        self.account = world.account or Account(world.path("account", ""))
+        self.script = shutil.copy(drawn.__file__, world.path("drawn.py"))
+        self.bucket = drawn.Bucket(world.server.endpoint)
+        self.top = pathlib.Path(world.path("job"))
+
+    @contextlib.contextmanager
+    def data_of(self, job):
+        self.world.server.request("PUT", drawn.BUCKET)
+        for name, size in job.reads.items():
+            self.bucket.save(name, drawn.contents(name, size), size)
+        for name, size in job.others.items():
+            self.bucket.request("PUT", "%s?generate=%d" % (name, size)).read()
+        try:
+            yield
+        finally:
+            self.world.server.request("DELETE", drawn.BUCKET)
+
+    def command(self, program, job):
+        if job.access == "--s3":
+            storages = ["--s3"]
+        else:
+            storages = ["--ufs", "s3://%s/data" % drawn.BUCKET, "data", "-o",
+                        "ro"]
+            if job.saves:
+                storages += ["--ufs", "s3://%s/out" % drawn.BUCKET, "out"]
+        return self.account.argv([
+            program, "run", "-q", "--cache-dir", str(self.top / "cache"),
+            "--cache-size", "160MB" if job.cache == "small" else "4GB",
+            *storages, "--", sys.executable, "-S", self.script, "job.json"])
+
+    def clean_up(self, group):
+        for pid in group.pids():
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
+        for mountpoint in acached.mounts_below(str(self.top)):
+            subprocess.run(["umount", "--lazy", mountpoint], check=False)
+        group.remove()
+
+    def run(self, program, job, **changes):
+        (self.top / "job.json").write_text(json.dumps({**vars(job), **changes}))
+        env = {**rgw.clean_env(), **(OLD_KERNEL if job.kernel == "old" else {}),
+               "HOME": str(self.top), "AWS_REGION": "us-east-1",
+               "AWS_ENDPOINT_URL": self.world.relay.endpoint}
+        out, log = self.top / "output", self.top / "errors"
+        argv = self.command(program, job)
+        meter = Meter(MemoryGroup(job.memory_mb * MIB))
+        before, began = self.world.relay.counts(), time.monotonic()
+        try:
+            with out.open("w") as stdout, log.open("w") as stderr:
+                process = subprocess.Popen(
+                    meter.group.argv(argv), cwd=self.top, env=env,
+                    stdin=subprocess.DEVNULL, stdout=stdout, stderr=stderr)
+            while process.poll() is None and time.monotonic() < began + LIMIT_S:
+                meter.sample()
+                time.sleep(SAMPLE_S)
+            seconds = time.monotonic() - began
+        finally:
+            self.clean_up(meter.group)
+        if process.wait():
+            raise Problem("status %d after %.0f s: %s" % (
+                process.returncode, seconds,
+                " ".join(log.read_text()[-400:].split())))
+        own, after = json.loads(out.read_text()), self.world.relay.counts()
+        return {"requests": sum(after[k][0] - before[k][0] for k in after),
+                "MiB fetched": sum(after[k][1] - before[k][1]
+                                   for k in after) / MIB,
+                "CPU s": sum(meter.cpu.values()) + own["system"],
+                "peak MiB": meter.peak / MIB, "longest wait s": own["wait"],
+                "seconds": seconds}
+
+    def check_saves(self, job):
+        stored = {n for n in self.bucket.names("out/") if not n.endswith("/")}
+        if stored != job.saves.keys() - job.removes:
+            raise Problem("the bucket has the wrong saves: %s" % sorted(stored))
+        for name in stored:
+            if self.bucket.request("GET", name).read() != b"".join(
+                    drawn.contents(name, job.saves[name])):
+                raise Problem("the bucket has wrong bytes in " + name)
+
+    def costs(self, program, job):
+        """Raises Problem if the job fails, or if a byte is wrong."""
+        self.top.mkdir()
+        self.account.give(self.top)
+        try:
+            if job.cache in ("warm", "on-disk"):
+                with self.world.relay.behaving(s3_model.INSTANT):
+                    self.run(program, job, reading="all", piece=MIB, readers=4,
+                             epochs=1, saves={}, removes=[])
+            if job.cache == "on-disk":
+                drop_pages_below(self.top / "cache")
+            with self.world.relay.behaving(STORAGES[job.storage]):
+                found = self.run(program, job)
+            self.check_saves(job)
+            return found
+        finally:
+            remove(self.top)
+            for name in list(self.bucket.names("out/")):
+                self.bucket.remove(name)

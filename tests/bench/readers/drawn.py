@@ -1,0 +1,206 @@
+"""The program of a job that lib/compare_jobs.py has drawn.
+
+    drawn.py JOB.json
+
+It reads ./data and saves to ./out, or uses the same prefixes of the bucket
+through $AWS_ENDPOINT_URL_S3.  It compares every byte that it reads, and prints
+its longest call and its system time as JSON.
+"""
+
+import concurrent.futures
+import contextlib
+import http.client
+import json
+import mmap
+import os
+import random
+import re
+import sys
+import threading
+import time
+import types
+import urllib.parse
+import zlib
+
+BUCKET = "drawn"
+KIB, MIB = 1 << 10, 1 << 20
+# Each file repeats these random bytes, from a place that its name decides.  The
+# period is a prime, so that a block at a wrong offset differs.
+PERIOD = 1048583
+PATTERN = random.Random(0).randbytes(PERIOD) * 2
+waits = [0.0]
+
+
+def pattern_at(name, offset):
+    return (zlib.crc32(name.encode()) + offset) % PERIOD
+
+
+def contents(name, size, piece=MIB):
+    for offset in range(0, size, piece):
+        at = pattern_at(name, offset)
+        yield memoryview(PATTERN)[at:at + min(piece, size - offset)]
+
+
+def check(name, offset, length, got):
+    if len(got) != length or \
+            not PATTERN.startswith(got, pattern_at(name, offset)):
+        raise ValueError("wrong bytes in %s at %d" % (name, offset))
+
+
+def timed(call, *arguments):
+    began = time.monotonic()
+    result = call(*arguments)
+    if (seconds := time.monotonic() - began) > waits[-1]:
+        waits.append(seconds)
+    return result
+
+
+def consume(read, name, offset, length, piece):
+    for at in range(offset, offset + length, piece):
+        n = min(piece, offset + length - at)
+        check(name, at, n, timed(read, n))
+
+
+def ranges(job, name, size, epoch):
+    """The offsets and lengths that the job reads of a file."""
+    rng = random.Random("%s %d" % (name, epoch))
+    step = max(size // 16, 64 * KIB)
+    starts = range(0, size, step)
+    if job.reading == "all":
+        found = [(0, size)]
+    elif job.reading == "header":
+        found = [(0, 4 * KIB)]
+    elif job.reading == "columns":
+        found = [(max(size - 64 * KIB, 0), size),
+                 *((at, step // 4) for at in starts)]
+    elif job.reading == "tensors":
+        found = [(0, 4 * KIB),
+                 *((at, step) for at in rng.sample(starts, len(starts)))]
+    else:
+        found = [(rng.randrange(size), 2 * KIB) for _ in range(job.records)]
+    return [(at, min(length, size - at)) for at, length in found]
+
+
+class Folder:
+    stat = staticmethod(os.path.getsize)
+    rename = staticmethod(os.rename)
+    remove = staticmethod(os.remove)
+
+    @staticmethod
+    def names():
+        walk = os.walk("data")
+        while step := timed(next, walk, None):
+            yield from (step[0] + "/" + name for name in step[2])
+
+    @staticmethod
+    def read(job, name, wanted):
+        with contextlib.ExitStack() as stack:
+            f = stack.enter_context(timed(open, name, "rb"))
+            if job.access == "mmap":
+                f = stack.enter_context(
+                    mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ))
+            for offset, length in wanted:
+                f.seek(offset)
+                consume(f.read, name, offset, length, job.piece)
+
+    @staticmethod
+    def save(name, pieces, _size, mode="wb"):
+        timed(os.makedirs, os.path.dirname(name), 0o777, True)
+        with timed(open, name, mode) as f:
+            for piece in pieces:
+                timed(f.write, piece)
+            timed(f.close)
+
+
+class Bucket(threading.local):
+    """A client with a connection for each thread."""
+
+    def __init__(self, endpoint):
+        self.connection = http.client.HTTPConnection(
+            urllib.parse.urlsplit(endpoint).netloc)
+
+    def request(self, method, target, body=None, headers=()):
+        """Retries after throttling, as the usual clients do."""
+        for attempt in range(20):
+            self.connection.request(method, "/%s/%s" % (BUCKET, target), body,
+                                    dict(headers))
+            response = self.connection.getresponse()
+            if response.status < 300:
+                return response
+            text = response.read()
+            if response.status != 503:
+                break
+            time.sleep(random.uniform(0, 0.05 * (attempt + 1)))
+        raise OSError("%s %s: %d %s" % (method, target, response.status, text))
+
+    def stat(self, name):
+        with self.request("HEAD", name) as response:
+            return int(response.headers["Content-Length"])
+
+    def remove(self, name):
+        self.request("DELETE", name).read()
+
+    def names(self, prefix="data/"):
+        query = {"list-type": 2, "prefix": prefix}
+        while True:
+            page = timed(self.request, "GET",
+                         "?" + urllib.parse.urlencode(query)).read().decode()
+            yield from re.findall("<Key>(.*?)<", page)
+            if not (token := re.search("<NextContinuationToken>(.+?)<", page)):
+                return
+            query["continuation-token"] = token[1]
+
+    def read(self, job, name, wanted):
+        for offset, length in wanted:
+            headers = {} if job.reading in ("all", "header") else {
+                "Range": "bytes=%d-%d" % (offset, offset + length - 1)}
+            response = timed(self.request, "GET", name, None, headers)
+            consume(response.read, name, offset, length, job.piece)
+            if not response.isclosed():
+                self.connection.close()
+
+    def save(self, name, pieces, size):
+        timed(self.request, "PUT", name, list(pieces),
+              {"Content-Length": size}).read()
+
+
+def save_all(job, files):
+    for name, size in job.saves.items():
+        if job.saving == "log":
+            for line in contents(name, size, 100):
+                files.save(name, [line], len(line), "ab")
+        elif job.saving == "renamed":
+            files.save(name + ".tmp", contents(name, size, job.piece), size)
+            timed(files.rename, name + ".tmp", name)
+        else:
+            files.save(name, contents(name, size, job.piece), size)
+    for name in job.removes:
+        timed(files.remove, name)
+
+
+def main(path):
+    def read(name):
+        size = job.reads[name]
+        if job.finding == "stat" and timed(files.stat, name) != size:
+            raise ValueError("wrong size of " + name)
+        files.read(job, name, ranges(job, name, size, epoch))
+
+    with open(path) as f:
+        job = types.SimpleNamespace(**json.load(f))
+    files = Bucket(os.environ["AWS_ENDPOINT_URL_S3"]) \
+        if job.access == "--s3" else Folder
+    if job.finding == "listing" and \
+            sorted(files.names()) != sorted([*job.reads, *job.others]):
+        raise ValueError("wrong names in the listing")
+    names = sorted(job.reads)
+    for epoch in range(job.epochs):
+        if job.order == "shuffled":
+            random.Random(epoch).shuffle(names)
+        with concurrent.futures.ThreadPoolExecutor(job.readers) as pool:
+            list(pool.map(read, names))
+    save_all(job, files)
+    print(json.dumps({"wait": max(waits), "system": os.times().system}))
+
+
+if __name__ == "__main__":
+    main(sys.argv[1])
