@@ -232,6 +232,18 @@ def test_a_response_of_the_tail_holds_up_no_other(server):
         assert server.counted.in_flight() == late
 
 
+def test_requests_beyond_the_limit_are_throttled(server):
+    server.counted.behave(models.Model(latency_ms=(3600000, 3600000),
+                                       most_in_flight=1))
+    address = "127.0.0.1", server.counted.port
+    with socket.create_connection(address) as first, \
+            socket.create_connection(address, 60) as second:
+        first.sendall(b"HEAD /bucket HTTP/1.1\r\n\r\n")
+        acached.wait_for("the first request", server.counted.in_flight)
+        second.sendall(b"GET /bucket HTTP/1.1\r\n\r\n")
+        assert b"<Code>SlowDown<" in second.recv(4096)
+
+
 def test_a_generated_object_is_the_same_in_any_range(server, s3, tmp_path):
     server.request("PUT", "bucket/d/f?generate=%d" % len(BODY))
     body = get(s3, "d/f")

@@ -1,0 +1,89 @@
+"""The benchmark `compare` finds higher costs and wrong bytes, and no noise."""
+
+import json
+import os
+import shutil
+import subprocess
+
+import pytest
+
+import acached
+import cgroup
+from bench_runs import bench_module, run_tiny
+
+jobs = bench_module("compare_jobs")
+
+
+def test_the_jobs_have_every_choice_and_repeat_by_their_seeds():
+    drawn = [jobs.draw(seed) for seed in range(1, 151)]
+    for name, values in jobs.CHOICES.items():
+        assert {getattr(job, name) for job in drawn} == set(values)
+    assert drawn[6] == jobs.draw(7) != drawn[7]
+
+
+@pytest.mark.parametrize("ours, theirs, is_worse", [
+    ([150, 160, 170], [100, 100, 100], True),
+    ([149, 149, 900], [100, 100, 100], False),
+    ([200, 200, 200], [100, 100, 195], False),
+    ([100, 100, 100], [200, 200, 200], False),
+    ([6], [2], False),
+    ([50], [0], True)])
+def test_a_cost_is_worse_only_beyond_noise(ours, theirs, is_worse):
+    found = jobs.worse(*([{**jobs.FLOORS, "requests": n} for n in counts]
+                         for counts in (ours, theirs)))
+    assert list(found) == ["requests"] * is_worse
+
+
+@pytest.fixture
+def compare(workdir, tmp_path):
+    """Compares acached with a wrapper that runs a shell script first."""
+    try:
+        cgroup.MemoryGroup(1 << 30).remove()
+    except cgroup.Unavailable as e:
+        pytest.skip("no memory cgroup: %s" % e)
+    os.chmod(workdir, 0o755)
+    program = shutil.copy(acached.binary(), workdir)
+
+    def run(script, **wanted):
+        wanted["storage"] = "near"
+        seed = next(n for n in range(10000)
+                    if vars(jobs.draw(n, 0.001)).items() >= wanted.items())
+        wrapper = tmp_path / "wrapper"
+        wrapper.write_text('#!/bin/sh\nrun() { %s "$@"; }\n%s\n' % (program,
+                                                                   script))
+        wrapper.chmod(0o755)
+        return run_tiny("compare", tmp_path, "--seeds", str(seed), "--rounds=2",
+                        "--program", str(wrapper), "--against", program,
+                        "--tools", os.path.dirname(acached.binary()) +
+                        "/tests/bench")
+    return run
+
+
+@pytest.mark.parametrize("access", ["read", "mmap", "--s3"])
+def test_a_binary_that_loses_its_cache_is_reported(compare, access):
+    result = compare('rm -rf cache; run "$@"', access=access, cache="warm",
+                     sizes="medium", reading="all")
+    assert "MiB fetched" in [t["target"].partition(":")[0]
+                             for t in result["targets"]
+                             if t["result"] == "MISS" and t["measured"] > 100]
+    assert [row["runs"] for row in result["rows"]] == [2, 2]
+
+
+DAMAGE = """/usr/bin/python3 -c '
+import json, os, urllib.request as u
+url = "%%s/drawn/%%s" %% (os.environ["AWS_ENDPOINT_URL"],
+                      min(json.load(open("job.json"))["%s"]))
+data = bytearray(u.urlopen(url).read())
+data[-1] ^= 1
+u.urlopen(u.Request(url, bytes(data), method="PUT"))'"""
+
+
+@pytest.mark.parametrize("script", [DAMAGE % "reads" + '; run "$@"',
+                                    'run "$@"; ' + DAMAGE % "saves"],
+                         ids=["read", "saved"])
+def test_one_wrong_bit_fails_the_benchmark(compare, tmp_path, script):
+    with pytest.raises(subprocess.CalledProcessError):
+        compare(script, cache="cold", reading="all", saving="checkpoint")
+    result = json.loads((tmp_path / "compare.json").read_text())
+    why, = result["skipped"].values()
+    assert "wrong bytes in" in why
