@@ -40,17 +40,18 @@ SAVES = {"nothing": (0, 1), "checkpoint": (2, 48 * MIB),
 CHOICES = {
     "access": ("read", "read", "read", "mmap", "--s3", "--s3"),
     "shape": tuple(SHAPES),
-    "sizes": tuple(SIZES),
+    "sizes": (*SIZES, "medium"),
     "finding": ("listing", "manifest", "stat"),
     "percent": (100, 100, 50, 5),  # of the files are read
     "order": ("sorted", "shuffled"),
-    "reading": ("all", "all", "header", "columns", "tensors", "records"),
+    "reading": ("all", "all", "header", "columns", "tensors", "records",
+                "indexed"),
     "piece": (10 * KIB, 128 * KIB, MIB),
     "readers": (1, 4, 16, 128),
     "epochs": (1, 1, 2),
     "saving": ("nothing",) * 4 + tuple(SAVES),
     # An earlier run has read the files of a warm cache.  A small cache is cold.
-    "cache": ("cold", "cold", "small", "warm", "on-disk", "on-disk"),
+    "cache": ("cold", "cold", "small", "warm", "on-disk"),
     "storage": tuple(STORAGES),
     "memory_mb": (512, 2048, 16384),
     "kernel": ("new", "new", "old")}
@@ -59,7 +60,8 @@ READING_S, MOST_FILES, MOST_NAMES, MOST_BYTES = 3, 1500, 6000, 256 * MIB
 RATIO = 1.5
 # A smaller difference is noise, or matters to nobody.
 FLOORS = {"requests": 10, "MiB fetched": 4, "CPU s": 0.1, "peak MiB": 16,
-          "longest wait s": 0.1, "seconds": 0.5}
+          "longest lookup s": 0.1, "longest open s": 0.1, "longest read s": 0.1,
+          "longest save s": 0.1, "seconds": 0.5}
 
 
 def draw_files(job, rng, scale):
@@ -72,9 +74,11 @@ def draw_files(job, rng, scale):
     while left > 0 and len(sizes) < MOST_FILES * scale and \
             sum(sizes) < MOST_BYTES * scale:
         sizes.append(round(least * (most / least) ** rng.random()))
-        left -= 1 if job.reading in ("all", "header") else \
+        left -= 1 if job.reading in ("all", "header", "indexed") else \
             min(1 + sizes[-1] // (256 * KIB), 16)
-    if job.cache in ("warm", "on-disk") and job.access != "--s3":
+    if job.access != "--s3" and (job.reading == "indexed" or
+                                 job.cache in ("warm", "on-disk")) and \
+            job.cache != "small":
         job.records = math.ceil(10000 * scale / len(sizes))
     else:
         job.records = math.ceil(trips * min(parallel / len(sizes), 1) / 2)

@@ -124,9 +124,8 @@ class Runs:
         return {"requests": sum(after[k][0] - before[k][0] for k in after),
                 "MiB fetched": sum(after[k][1] - before[k][1]
                                    for k in after) / MIB,
-                "CPU s": sum(meter.cpu.values()) + own["system"],
-                "peak MiB": meter.peak / MIB, "longest wait s": own["wait"],
-                "seconds": seconds}
+                "CPU s": sum(meter.cpu.values()) + own.pop("system"),
+                "peak MiB": meter.peak / MIB, **own, "seconds": seconds}
 
     def check_saves(self, job):
         stored = {n for n in self.bucket.names("out/") if not n.endswith("/")}

@@ -4,7 +4,7 @@
 
 It reads ./data and saves to ./out, or uses the same prefixes of the bucket
 through $AWS_ENDPOINT_URL_S3.  It compares every byte that it reads, and prints
-its longest call and its system time as JSON.
+its longest call of each kind and its system time as JSON.
 """
 
 import concurrent.futures
@@ -28,7 +28,8 @@ KIB, MIB = 1 << 10, 1 << 20
 # period is a prime, so that a block at a wrong offset differs.
 PERIOD = 1048583
 PATTERN = random.Random(0).randbytes(PERIOD) * 2
-waits = [0.0]
+# One figure for all kinds would hide a slow open behind a slower save.
+waits = {kind: [0.0] for kind in ("lookup", "open", "read", "save")}
 
 
 def pattern_at(name, offset):
@@ -47,18 +48,18 @@ def check(name, offset, length, got):
         raise ValueError("wrong bytes in %s at %d" % (name, offset))
 
 
-def timed(call, *arguments):
+def timed(kind, call, *arguments):
     began = time.monotonic()
     result = call(*arguments)
-    if (seconds := time.monotonic() - began) > waits[-1]:
-        waits.append(seconds)
+    if (seconds := time.monotonic() - began) > waits[kind][-1]:
+        waits[kind].append(seconds)
     return result
 
 
 def consume(read, name, offset, length, piece):
     for at in range(offset, offset + length, piece):
         n = min(piece, offset + length - at)
-        check(name, at, n, timed(read, n))
+        check(name, at, n, timed("read", read, n))
 
 
 def ranges(job, name, size, epoch):
@@ -89,13 +90,13 @@ class Folder:
     @staticmethod
     def names():
         walk = os.walk("data")
-        while step := timed(next, walk, None):
+        while step := timed("lookup", next, walk, None):
             yield from (step[0] + "/" + name for name in step[2])
 
     @staticmethod
     def read(job, name, wanted):
         with contextlib.ExitStack() as stack:
-            f = stack.enter_context(timed(open, name, "rb"))
+            f = stack.enter_context(timed("open", open, name, "rb"))
             if job.access == "mmap":
                 f = stack.enter_context(
                     mmap.mmap(f.fileno(), 0, prot=mmap.PROT_READ))
@@ -105,11 +106,11 @@ class Folder:
 
     @staticmethod
     def save(name, pieces, _size, mode="wb"):
-        timed(os.makedirs, os.path.dirname(name), 0o777, True)
-        with timed(open, name, mode) as f:
+        timed("save", os.makedirs, os.path.dirname(name), 0o777, True)
+        with timed("save", open, name, mode) as f:
             for piece in pieces:
-                timed(f.write, piece)
-            timed(f.close)
+                timed("save", f.write, piece)
+            timed("save", f.close)
 
 
 class Bucket(threading.local):
@@ -143,7 +144,7 @@ class Bucket(threading.local):
     def names(self, prefix="data/"):
         query = {"list-type": 2, "prefix": prefix}
         while True:
-            page = timed(self.request, "GET",
+            page = timed("lookup", self.request, "GET",
                          "?" + urllib.parse.urlencode(query)).read().decode()
             yield from re.findall("<Key>(.*?)<", page)
             if not (token := re.search("<NextContinuationToken>(.+?)<", page)):
@@ -154,13 +155,13 @@ class Bucket(threading.local):
         for offset, length in wanted:
             headers = {} if job.reading in ("all", "header") else {
                 "Range": "bytes=%d-%d" % (offset, offset + length - 1)}
-            response = timed(self.request, "GET", name, None, headers)
+            response = timed("open", self.request, "GET", name, None, headers)
             consume(response.read, name, offset, length, job.piece)
             if not response.isclosed():
                 self.connection.close()
 
     def save(self, name, pieces, size):
-        timed(self.request, "PUT", name, list(pieces),
+        timed("save", self.request, "PUT", name, list(pieces),
               {"Content-Length": size}).read()
 
 
@@ -171,20 +172,41 @@ def save_all(job, files):
                 files.save(name, [line], len(line), "ab")
         elif job.saving == "renamed":
             files.save(name + ".tmp", contents(name, size, job.piece), size)
-            timed(files.rename, name + ".tmp", name)
+            timed("save", files.rename, name + ".tmp", name)
         else:
             files.save(name, contents(name, size, job.piece), size)
     for name in job.removes:
-        timed(files.remove, name)
+        timed("save", files.remove, name)
 
 
-def main(path):
+def leave_memory(names):
+    """Drops the pages of the cache, as a data set beyond the memory would."""
+    cached = [os.path.join(where, name) for where, _, found in os.walk("cache")
+              for name in found]
+    for path in [*names, *cached]:
+        with contextlib.suppress(OSError):
+            fd = os.open(path, os.O_RDONLY | os.O_NONBLOCK)
+            with open(fd, "rb", buffering=0):
+                if os.fstat(fd).st_size > MIB:
+                    os.fdatasync(fd)
+                os.posix_fadvise(fd, 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def read_epoch(job, files, epoch):
     def read(name):
         size = job.reads[name]
-        if job.finding == "stat" and timed(files.stat, name) != size:
+        if job.finding == "stat" and timed("lookup", files.stat, name) != size:
             raise ValueError("wrong size of " + name)
         files.read(job, name, ranges(job, name, size, epoch))
 
+    names = sorted(job.reads)
+    if job.order == "shuffled":
+        random.Random(epoch).shuffle(names)
+    with concurrent.futures.ThreadPoolExecutor(job.readers) as pool:
+        list(pool.map(read, names))
+
+
+def main(path):
     with open(path) as f:
         job = types.SimpleNamespace(**json.load(f))
     files = Bucket(os.environ["AWS_ENDPOINT_URL_S3"]) \
@@ -192,14 +214,16 @@ def main(path):
     if job.finding == "listing" and \
             sorted(files.names()) != sorted([*job.reads, *job.others]):
         raise ValueError("wrong names in the listing")
-    names = sorted(job.reads)
+    if job.reading == "indexed":  # It finds the records by reading everything.
+        job.reading = "all"
+        read_epoch(job, files, -1)
+        leave_memory(job.reads)
+        job.reading = "records"
     for epoch in range(job.epochs):
-        if job.order == "shuffled":
-            random.Random(epoch).shuffle(names)
-        with concurrent.futures.ThreadPoolExecutor(job.readers) as pool:
-            list(pool.map(read, names))
+        read_epoch(job, files, epoch)
     save_all(job, files)
-    print(json.dumps({"wait": max(waits), "system": os.times().system}))
+    print(json.dumps({"system": os.times().system,
+                      **{"longest %s s" % k: max(waits[k]) for k in waits}}))
 
 
 if __name__ == "__main__":
