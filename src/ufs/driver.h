@@ -9,6 +9,7 @@ extern const struct ufs_ops ufs_hub;
 /* Returns the driver for the scheme of `uri`, or NULL if there is none. */
 const struct ufs_ops *ufs_driver_for(const char *uri);
 
-/* Whether `uri` is a directory of a file system image whose times may be fixed.
- * Another image at that path could have the same versions.  Blocks on it. */
+/* Whether `uri` lies in or contains a file system image whose times may be
+ * fixed. Another image at that path could have the same versions.  Blocks on
+ * it. */
 bool ufs_local_may_be_image(const char *uri);
