@@ -4,6 +4,10 @@
  * Only a create waits for a load, and not while the storage is down.  After the
  * other changes, the upload waits instead.  An entry that is created without
  * its directory's default ACL is private, because that ACL may demand it.
+ *
+ * A file is not replaced in the storage while its ACL is *unread*, which means
+ * that the first load has failed or stalled.  The journal records that, because
+ * a later run may have to persist the file.
  */
 #include "master/metadata/stored_acls.h"
 
@@ -17,12 +21,15 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "master/metadata/precheck.h"
 #include "master/metadata/stored_acls_mode.h"
+#include "ufs/ufs_temporary.h"
 
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
 
 /* Setting ACL_ACCESS_NAME would undo a concurrent chmod. */
 #define STORED_ACCESS_NAME "system.acached.stored_acl"
+/* Its value while the ACL is unread. */
+#define UNREAD_ACL ((schema_bytes){ "?", 1 })
 
 enum { WAIT_MS = 10000, REFRESH_MS = 60000, RETRY_MS = 1000, PRUNE_MIN = 1024 };
 
@@ -31,6 +38,8 @@ struct stored_acl {
 	uint32_t checksum;   /* of the ACL that the storage had; 0: none */
 	bool is_known;       /* The namespace has the ACL, if there is one. */
 	bool has_missed;     /* An entry was created here before that. */
+	bool is_unread;
+	int error; /* of the last load, until an upload has reported it */
 	struct acl_load *load;
 };
 
@@ -42,6 +51,8 @@ struct acl_load {
 	uint32_t mode, checksum;
 	char *next_path; /* after a pending rename, or NULL */
 	bool is_moving, is_overdue;
+	bool has_answer; /* The storage has given the ACL, or lacks the entry.
+			  */
 	struct list waiters;
 	struct timer timer;
 	struct storage_req req;
@@ -89,6 +100,16 @@ static void stored_acls_prune(struct loader *l)
 	l->acls.prune_at = 2 * l->acls.entries.used + PRUNE_MIN;
 }
 
+static struct stored_acl *stored_acls_add(struct loader *l, uint64_t ino)
+{
+	struct stored_acl *e = mem_alloc(sizeof(*e));
+
+	if (l->acls.entries.used >= l->acls.prune_at)
+		stored_acls_prune(l);
+	map_put(&l->acls.entries, ino, e);
+	return e;
+}
+
 /* Returns NULL unless the mount's ACLs are followed. */
 static struct storage *stored_acls_storage(struct loader *l, uint32_t mount)
 {
@@ -114,7 +135,59 @@ static schema_bytes acl_named(const struct loader *l, uint64_t id,
 	return (schema_bytes){ "", 0 };
 }
 
+static bool acl_equal(schema_bytes a, schema_bytes b)
+{
+	return a.len == b.len && memcmp(a.ptr, b.ptr, a.len) == 0;
+}
+
+/* Whether a load has journalled this value for the file. */
+static bool acl_is_recorded(const struct loader *l, uint64_t id,
+			    schema_bytes value)
+{
+	const schema_bytes name = { STORED_ACCESS_NAME,
+				    strlen(STORED_ACCESS_NAME) };
+	struct xattr x;
+
+	for (uint32_t at = 0; namespace_next_xattr(tree(l), id, &at, &x);)
+		if (acl_equal(x.name, name))
+			return acl_equal(x.value, value);
+	return false;
+}
+
 /* ---- loading ---- */
+
+static struct journal_record acl_load_record(const struct acl_load *load,
+					     schema_bytes acl)
+{
+	const char *name =
+		S_ISDIR(load->mode) ? ACL_DEFAULT_NAME : STORED_ACCESS_NAME;
+
+	return (struct journal_record){
+		.type = JOURNAL_set_xattr,
+		.set_xattr = { .at = { load->ino, { "", 0 } },
+			       .xattr = { { name, strlen(name) }, acl } },
+	};
+}
+
+static void acl_load_on_marked(struct journal_req *req,
+			       const struct namespace_result *res ATTR_UNUSED)
+{
+	free(req);
+}
+
+static void acl_load_mark_unread(struct acl_load *load)
+{
+	struct journal_record r = acl_load_record(load, UNREAD_ACL);
+	struct stored_acl *e = load->entry;
+
+	if (S_ISDIR(load->mode) || load->has_answer || e->is_known ||
+	    e->is_unread || load->loader->stopped)
+		return;
+	e->is_unread = true;
+	journal_submit(load->loader->o.journal, &r,
+		       mem_alloc(sizeof(struct journal_req)),
+		       acl_load_on_marked);
+}
 
 static void acl_load_wake(struct acl_load *load)
 {
@@ -134,6 +207,7 @@ static void acl_load_on_overdue(struct timer *t)
 
 	load->is_overdue = true;
 	load->loader->acls.overdue++;
+	acl_load_mark_unread(load);
 	acl_load_wake(load);
 }
 
@@ -143,9 +217,12 @@ static void acl_load_end(struct acl_load *load, int code)
 	struct stored_acl *e = load->entry;
 	struct inode_view v;
 
+	acl_load_mark_unread(load);
+	e->is_unread &= !load->has_answer;
+	e->error = code;
 	if (!code) {
 		e->checksum = load->checksum;
-	} else if (!e->refresh_ms &&
+	} else if (!e->refresh_ms && !e->is_unread &&
 		   !namespace_get_ino(tree(l), load->ino, &v)) {
 		log_warn("cannot read an ACL", "error=\"%s\"",
 			 load->req.code ? load->req.err.msg : err_text(code));
@@ -172,13 +249,7 @@ static void acl_load_on_applied(struct journal_req *req,
 static void acl_load_on_read(struct storage_req *req)
 {
 	struct acl_load *load = container_of(req, struct acl_load, req);
-	const char *name =
-		S_ISDIR(load->mode) ? ACL_DEFAULT_NAME : STORED_ACCESS_NAME;
-	struct journal_record r = {
-		.type = JOURNAL_set_xattr,
-		.set_xattr = { .at = { load->ino, { "", 0 } },
-			       .xattr = { { name, strlen(name) }, req->acl } },
-	};
+	struct journal_record r = acl_load_record(load, req->acl);
 
 	if (req->code == -ENOENT && load->next_path) {
 		storage_req_close(req);
@@ -188,10 +259,13 @@ static void acl_load_on_read(struct storage_req *req)
 		load->next_path = NULL;
 		return;
 	}
+	load->has_answer =
+		!req->code || (req->code == -ENOENT && !load->is_moving);
 	if (req->acl.len)
 		load->checksum = crc32c(0, req->acl.ptr, req->acl.len) | 1;
 	if (req->code || load->loader->stopped ||
-	    load->checksum == load->entry->checksum)
+	    (load->checksum == load->entry->checksum &&
+	     !load->entry->is_unread))
 		acl_load_end(load, req->code);
 	else
 		journal_submit(load->loader->o.journal, &r, &load->journal,
@@ -199,29 +273,24 @@ static void acl_load_on_read(struct storage_req *req)
 }
 
 static void acl_load_start(struct loader *l, struct storage *s,
-			   const struct inode_view *v, struct stored_acl *e)
+			   const struct inode_view *v, struct stored_acl *e,
+			   const char *path, const char *next_path)
 {
-	struct file_strings strings;
-	struct file_info info;
-	struct acl_load *load;
+	struct acl_load *load = e->load = mem_alloc(sizeof(*load));
 
-	if (namespace_locate(tree(l), v, &info, &strings))
-		return;
-	load = e->load = mem_alloc(sizeof(*load));
 	load->loader = l;
 	load->entry = e;
 	load->storage = s;
 	load->ino = v->file_ino;
 	load->mode = v->mode;
-	load->is_moving = info.next_path.len != 0;
+	load->is_moving = next_path[0] != '\0';
 	if (load->is_moving)
-		load->next_path = mem_str(strings.next_path);
+		load->next_path = mem_str(next_path);
 	list_init(&load->waiters);
 	list_init(&load->timer.link);
 	l->acls.running++;
 	loop_timer_start(l->o.loop, &load->timer, WAIT_MS, acl_load_on_overdue);
-	storage_read_acl(s, &load->req, strings.path, v->mode,
-			 acl_load_on_read);
+	storage_read_acl(s, &load->req, path, v->mode, acl_load_on_read);
 }
 
 /* Returns the running load of an entry whose ACL is unknown. */
@@ -258,15 +327,15 @@ static void stored_acls_want(struct loader *l, const struct inode_view *v)
 
 	if (!s || !(S_ISDIR(v->mode) || (S_ISREG(v->mode) && !is_unstored)))
 		return;
-	if (!e) {
-		if (l->acls.entries.used >= l->acls.prune_at)
-			stored_acls_prune(l);
-		e = mem_alloc(sizeof(*e));
-		map_put(&l->acls.entries, v->file_ino, e);
-	}
+	if (!e)
+		e = stored_acls_add(l, v->file_ino);
 	if (!is_unstored) {
-		if (!e->load && now_ms >= e->refresh_ms)
-			acl_load_start(l, s, v, e);
+		struct file_strings at;
+		struct file_info info;
+
+		if (!e->load && now_ms >= e->refresh_ms &&
+		    !namespace_locate(tree(l), v, &info, &at))
+			acl_load_start(l, s, v, e, at.path, at.next_path);
 	} else if (!e->has_missed && !stored_acls_missed(l, v)) {
 		e->is_known = true;
 		e->refresh_ms = now_ms + REFRESH_MS;
@@ -359,6 +428,65 @@ bool stored_acls_delay(struct loader *l, const struct persist_op_view *op)
 	       (acl_load_find(l, v.file_ino) || acl_load_find(l, dir.file_ino));
 }
 
+static bool op_stores_file(const struct persist_op_view *op)
+{
+	char *path = mem_strn(op->path.ptr, op->path.len);
+	const bool stores = op->kind == PERSIST_OP_PUT ||
+			    (op->kind == PERSIST_OP_MOVE && ufs_is_spill(path));
+
+	free(path);
+	return stores;
+}
+
+/* Returns where the storage has the file before the operation.  After a rename
+ * or a spill, that is `to`.  The caller frees it. */
+static char *op_stored_path(const struct loader *l,
+			    const struct persist_op_view *op,
+			    const struct inode_view *v)
+{
+	const schema_bytes path = op->to.len ? op->to : op->path;
+	struct inode_view primary;
+	struct file_strings at;
+	struct file_info info;
+
+	if (v->id != v->file_id &&
+	    !namespace_get(tree(l), v->file_id, &primary) &&
+	    !namespace_locate(tree(l), &primary, &info, &at) &&
+	    !(info.staged.draft && op->to.len))
+		return mem_str(at.path);
+	return mem_strn(path.ptr, path.len);
+}
+
+int stored_acls_retry(struct loader *l, const struct persist_op_view *op,
+		      struct err *err)
+{
+	struct storage *s = stored_acls_storage(l, op->mount);
+	struct stored_acl *e;
+	struct inode_view v;
+	char *path;
+	int rv = 0;
+
+	if (!s || !S_ISREG(op->mode) || namespace_get_ino(tree(l), op->ino, &v))
+		return 0;
+	e = map_get(&l->acls.entries, v.file_ino);
+	if (!e && acl_is_recorded(l, v.id, UNREAD_ACL)) {
+		e = stored_acls_add(l, v.file_ino);
+		e->is_unread = true;
+	}
+	if (!e || !e->is_unread || e->load || !op_stores_file(op))
+		return 0;
+	path = op_stored_path(l, op, &v);
+	if (e->error || l->stopped)
+		rv = err_set(err, -EAGAIN,
+			     "%s: cannot read its ACL in the storage: %s", path,
+			     err_text(e->error ? e->error : -ESHUTDOWN));
+	else
+		acl_load_start(l, s, &v, e, path, "");
+	e->error = 0;
+	free(path);
+	return rv;
+}
+
 /* The default ACL at the operation's path.  The entry may have left that
  * directory since, or the directory may have been renamed. */
 static schema_bytes acl_inherited(const struct loader *l,
@@ -388,11 +516,6 @@ static schema_bytes acl_private_copy(schema_bytes acl, unsigned char *to)
 	return (schema_bytes){ to, acl.len };
 }
 
-static bool acl_equal(schema_bytes a, schema_bytes b)
-{
-	return a.len == b.len && memcmp(a.ptr, b.ptr, a.len) == 0;
-}
-
 schema_bytes_array stored_acls_for_put(struct loader *l,
 				       const struct persist_op_view *op,
 				       struct put_acls *buf)
@@ -413,6 +536,11 @@ schema_bytes_array stored_acls_for_put(struct loader *l,
 	access = acl_named(l, v.id, ACL_ACCESS_NAME);
 	if (!access.len)
 		access = acl_named(l, v.id, STORED_ACCESS_NAME);
+	/* The file had no ACL, and that of its directory may be unknown. */
+	if (!access.len && acl_is_recorded(l, v.id, access)) {
+		buf->both[0] = buf->both[1] = access;
+		return (schema_bytes_array){ buf->both, ARRAY_SIZE(buf->both) };
+	}
 	/* A plain chmod has loaded nothing. */
 	if (!access.len &&
 	    (l->acls.has_missed ||

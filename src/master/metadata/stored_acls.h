@@ -15,6 +15,7 @@
 #include "core/acl.h"
 #include "wire/journal.h"
 
+struct err;
 struct loader;
 struct loader_wait;
 struct persist_op_view;
@@ -36,6 +37,11 @@ void stored_acls_close(struct stored_acls *all);
 bool stored_acls_load(struct loader *l, const struct journal_record *r,
 		      struct loader_wait *w);
 
+/* If the operation needs a file's ACL that could not be read, either starts
+ * another load, or reports the last one's failure as -EAGAIN.  Call it once
+ * the earlier operations on its paths have ended. */
+int stored_acls_retry(struct loader *l, const struct persist_op_view *op,
+		      struct err *err);
 /* Whether the operation must wait for such a load. */
 bool stored_acls_delay(struct loader *l, const struct persist_op_view *op);
 

@@ -139,6 +139,12 @@ static bool is_admitted(struct scheduled_op *s, const struct persist_op_view *v)
 static bool awaits_guard(struct scheduled_op *s,
 			 const struct persist_op_view *v)
 {
+	struct err err;
+
+	if (!s->hold.stage && stored_acls_retry(s->p->o.loader, v, &err)) {
+		op_failed(s, EAGAIN, err.msg, 0);
+		return true;
+	}
 	if (refusals_delay(persister_tree(s->p), v) ||
 	    stored_acls_delay(s->p->o.loader, v)) {
 		op_schedule(s, PAUSE_MS);

@@ -216,7 +216,8 @@ int local_read_acl(const struct local *l, struct ufs_write *w)
 	if (len > 0)
 		w->found_acl = (struct ufs_acl){ mem_copy(value, (size_t)len),
 						 (size_t)len };
-	else if (len < 0 && errno != ENODATA && errno != EOPNOTSUPP)
+	else if (len < 0 && errno != ENODATA && errno != EOPNOTSUPP &&
+		 errno != ENOSYS && errno != EINVAL)
 		rv = local_failed(w, "read the ACL");
 	free(value);
 	free(path);

@@ -309,15 +309,19 @@ def test_the_group_does_not_gain_the_mask(site: UserHosts, root: bool) -> None:
     finish(job)
 
 
+def build_outage(site: UserHosts) -> None:
+    subprocess.run(["cc", "-shared", "-fPIC", f'-DHOME="{site.home}"', "-xc",
+                    "-", "-o", site.home / "outage.so"],
+                   input=OUTAGE, text=True, check=True)
+
+
 @pytest.mark.parametrize("how", ["fail", "stall"])
 def test_an_outage_opens_no_file(site: UserHosts, how: str) -> None:
     """A wait of 10 s for each directory would exceed the timeout of sh()."""
     stored = site.home / "stored"
     site.sh("mkdir stored")
     set_acl(stored, "default", "u::7 g::7 o::0")
-    subprocess.run(["cc", "-shared", "-fPIC", f'-DHOME="{site.home}"', "-xc",
-                    "-", "-o", site.home / "outage.so"],
-                   input=OUTAGE, text=True, check=True)
+    build_outage(site)
     said = site.sh(f"""mkdir stored/d{{1..15}}; umask 022
         export ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0
         LD_PRELOAD=~/outage.so {RUN} m -- sh -ec '
@@ -330,3 +334,38 @@ def test_an_outage_opens_no_file(site: UserHosts, how: str) -> None:
     assert len(list(stored.glob("*/f"))) == 15
     assert not [p for p in stored.rglob("*") if p.stat().st_mode & 0o007]
     assert said.count("new files are private") == 1
+
+
+@pytest.mark.parametrize("how, seconds, killed", [
+    ("fail", 2, False), ("fail", 2, True),
+    pytest.param("stall", 15, True, marks=pytest.mark.full)])
+def test_an_upload_waits_for_an_unread_acl(
+        site: UserHosts, how: str, seconds: int, killed: bool) -> None:
+    stored, direct = site.home / "stored", site.home / "direct"
+    make_project(stored)
+    make_project(direct)
+    build_outage(site)
+    write = """for f in acl bare user/acl plain/acl; do
+            yes | head -c 2M >$f-overwritten; echo >>$f-appended
+            echo >$f-replaced; mv $f-replaced $f-1; mv $f-1 $f-2
+            ln $f-linked $f-link
+        done; mv user moved"""
+    site.sh(f"cd direct; {write}")
+    job = site.spawn(f"""
+        export ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0
+        LD_PRELOAD=~/outage.so {RUN} m -- sh -ec '
+            ls -R m >/dev/null; touch {how}; cd m; {write}; sync .
+            acached fs persist --timeout {seconds}s / >/dev/null 2>&1 || :
+            echo written; read x || :'""", host="doomed")
+    assert "written\n" in iter(job.stdout.readline, "")
+    assert (stored / "acl-overwritten").stat().st_size == len("old")
+    if killed:
+        os.kill(site.init_of("doomed"), signal.SIGKILL)
+        job.communicate(timeout=120)
+        del site.inits["doomed"]
+        job = site.spawn(f"{RUN} m -- true", host="doomed")
+    (site.home / how).unlink()
+    finish(job)
+    assert (stored / "acl-overwritten").stat().st_size == 2 << 20
+    seen, right = permissions(stored), permissions(direct)
+    assert sorted(seen - right) == sorted(right - seen)
