@@ -16,6 +16,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "wire/persist_errors.h"
 #include "worker/persist/execution.h"
 
 enum { PAGE = 1000, STEM_MAX = 255 - sizeof(".conflict-01234567") + 1 };
@@ -124,8 +125,6 @@ static void move_file(struct set_aside *a)
 	const struct execution *exec = a->op.exec;
 	const struct ufs_write_ops *ops = exec->ufs->ops->write;
 
-	free(a->new_path);
-	a->new_path = conflict_path(first_pair(a)->target, exec->req->tag);
 	a->op.write = (struct ufs_write){ .path = first_pair(a)->target,
 					  .to = a->new_path,
 					  .stat = a->op.query.stat,
@@ -135,6 +134,31 @@ static void move_file(struct set_aside *a)
 		storage_call_write(&a->op, ops->rename, on_pair_done);
 	else
 		storage_call_write(&a->op, ops->copy, on_copied);
+}
+
+static void on_discarded(struct storage_call *op, int code)
+{
+	if (code && persist_error_is_transient((uint32_t)err_errno(code)))
+		aside_end(aside_of(op), code);
+	else
+		move_file(aside_of(op));
+}
+
+/* An earlier attempt may have died during a copy in parts. */
+static void aside_file(struct set_aside *a)
+{
+	const struct execution *exec = a->op.exec;
+	const struct ufs_write_ops *ops = exec->ufs->ops->write;
+
+	free(a->new_path);
+	a->new_path = conflict_path(first_pair(a)->target, exec->req->tag);
+	if (!exec->req->again || ops->rename) {
+		move_file(a);
+		return;
+	}
+	a->op.write = (struct ufs_write){ .path = a->new_path,
+					  .tag = exec->req->tag };
+	storage_call_write(&a->op, ops->discard, on_discarded);
 }
 
 /* The entries of this page are processed before the listing continues. */
@@ -181,7 +205,7 @@ static void on_target(struct storage_call *op, int code)
 	struct set_aside *a = aside_of(op);
 
 	if (!code && !S_ISDIR(op->query.stat.mode))
-		move_file(a);
+		aside_file(a);
 	else if (!code && first_pair(a)->source)
 		list_source(a);
 	else
