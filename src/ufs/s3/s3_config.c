@@ -401,7 +401,7 @@ static const char *find_style(const struct s3_config *c,
 	const char *endpoint = s3_endpoint_configured(
 		S3_STORAGE, &(struct ufs_options){ 0 }, p);
 	const bool is_named = endpoint ? is_endpoint_of(endpoint, host)
-				       : s3_endpoint_is_amazon(host);
+				       : s3_endpoint_is_in_aws(host);
 
 	return is_named && !has_own_hosts(c) ? p->addressing_style : NULL;
 }
@@ -420,7 +420,7 @@ static bool default_path_style(const struct s3_config *c, const char *host,
 	if (s3_setting_is(style, "virtual"))
 		return strpbrk(c->bucket, "ABCDEFGHIJKLMNOPQRSTUVWXYZ_") ||
 		       (c->tls && strchr(c->bucket, '.'));
-	return (!c->dialect->bucket_in_host && !s3_endpoint_is_amazon(host)) ||
+	return (!c->dialect->bucket_in_host && !s3_endpoint_is_in_aws(host)) ||
 	       strchr(c->bucket, '.');
 }
 

@@ -3,6 +3,8 @@
  */
 #include "ufs/s3/s3_endpoint.h"
 
+#include <fnmatch.h>
+#include <stdlib.h>
 #include <string.h>
 #include <strings.h>
 
@@ -51,7 +53,8 @@ char *s3_endpoint_host(enum s3_service service, struct s3_amazon wanted,
 			  wanted.dualstack ? p->dualstack : p->domain);
 }
 
-bool s3_endpoint_is_amazon(const char *host)
+/* Returns the length of the labels before an AWS domain, or 0. */
+static size_t subdomain_length(const char *host)
 {
 	const size_t len = strcspn(host, ":/");
 	size_t i, n;
@@ -60,9 +63,40 @@ bool s3_endpoint_is_amazon(const char *host)
 		n = strlen(partitions[i].domain);
 		if (len > n && host[len - n - 1] == '.' &&
 		    strncasecmp(host + len - n, partitions[i].domain, n) == 0)
-			return true;
+			return len - n - 1;
 	}
-	return false;
+	return 0;
+}
+
+bool s3_endpoint_is_in_aws(const char *host)
+{
+	return subdomain_length(host) != 0;
+}
+
+/* Removes the last label of `name` if it matches the pattern. */
+static bool take_label(char *name, const char *pattern)
+{
+	char *dot = strrchr(name, '.');
+
+	if (fnmatch(pattern, dot ? dot + 1 : name, FNM_CASEFOLD) != 0)
+		return false;
+	*(dot ? dot : name) = '\0';
+	return true;
+}
+
+/* Customers choose the first labels, so the service is found from the end. */
+bool s3_endpoint_is_amazon(const char *host)
+{
+	char *name = mem_strn(host, subdomain_length(host));
+	bool is_s3;
+
+	take_label(name, "vpce");
+	take_label(name, "[a-z][a-z]*-*-[0-9]*"); /* the region */
+	take_label(name, "dualstack");
+	is_s3 = !take_label(name, "s3-outposts") &&
+		(take_label(name, "s3") || take_label(name, "s3-*"));
+	free(name);
+	return is_s3;
 }
 
 static bool is_true(const char *variable, const char *setting)
@@ -86,7 +120,7 @@ static const char *general(bool s3, const char *endpoint)
 	const char *host = endpoint ? strstr(endpoint, "://") : NULL;
 
 	host = host ? host + 3 : endpoint;
-	return host && !s3 && s3_endpoint_is_amazon(host) && strstr(host, "s3")
+	return host && !s3 && s3_endpoint_is_in_aws(host) && strstr(host, "s3")
 		       ? NULL
 		       : endpoint;
 }

@@ -32,6 +32,10 @@ struct s3_amazon s3_endpoint_wanted(const struct s3_profile *p);
 /* Returns a name such as "s3.eu-west-1.amazonaws.com".  The caller frees it. */
 char *s3_endpoint_host(enum s3_service service, struct s3_amazon wanted,
 		       const char *region) MUST_CHECK;
+/* Whether the host is in a domain of AWS.  It may be a customer's server, such
+ * as an EC2 instance or a load balancer. */
+bool s3_endpoint_is_in_aws(const char *host);
+/* Whether the host is Amazon S3 itself, which honours all conditions. */
 bool s3_endpoint_is_amazon(const char *host);
 
 /* Returns the endpoint from the mount options, the environment or the profile,

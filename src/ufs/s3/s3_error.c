@@ -197,7 +197,8 @@ bool s3_error_is_redirect(const struct s3_config *c, const char *location,
 {
 	if (!location || !region)
 		return location != NULL;
-	if (s3_config_is_amazon(c) && s3_endpoint_is_amazon(url_host(location)))
+	if (s3_endpoint_is_in_aws(c->host) &&
+	    s3_endpoint_is_in_aws(url_host(location)))
 		return false;
 	return !region[0] || strcmp(region, c->region) == 0;
 }

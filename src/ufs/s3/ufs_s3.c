@@ -61,7 +61,7 @@ static int refuse_directory_bucket(const struct s3_config *c, struct err *err)
 	static const char suffix[] = "--x-s3";
 	size_t len = strlen(c->bucket), n = strlen(suffix);
 
-	if (!s3_config_is_amazon(c) || len < n ||
+	if (!s3_endpoint_is_in_aws(c->host) || len < n ||
 	    strcmp(c->bucket + len - n, suffix) != 0)
 		return 0;
 	return err_set(
@@ -82,7 +82,7 @@ static int open_credentials(struct s3 *s3, const struct ufs_env *env,
 		.ca_file = c->ca_file,
 		.proxies = c->http.proxies,
 		.anonymous = c->anonymous,
-		.amazon = s3_config_is_amazon(c),
+		.amazon = s3_endpoint_is_in_aws(c->host),
 		.variables = c->variables,
 	};
 	int rv = refuse_directory_bucket(c, err);

@@ -1,7 +1,9 @@
 """Large objects are copied in parallel parts, where that loses nothing."""
 
+import contextlib
 import errno
 import itertools
+import os
 import threading
 from collections.abc import Iterator
 
@@ -192,6 +194,41 @@ def test_a_worker_is_killed_in_mid_copy(cluster, s3, old, new) -> None:
     assert killed and not s3.uploads
 
 
+def test_a_worker_is_killed_in_a_conflict_copy(cluster, s3: AmazonS3) -> None:
+    """A directory gets the name of an object that an outage hides."""
+    def before(q: Request) -> None:
+        if q.query.get("partNumber") == "2" and not killed:
+            killed.append(cluster.kill("worker"))
+    killed = []
+    s3.put("t/a", DATA)
+    mount(cluster, s3, "s3.attempts=1")
+    cluster.fs("stat", "/d/t")
+    s3.before = refuse(lambda q: True, 500, "InternalError")
+    cluster.fs("mkdir", "/d/t/a")
+    s3.before = before
+    cluster.fs("persist", "/d")
+    assert [s3.get(key) == DATA for key in s3.keys("t/a.conflict-")] == [True]
+    assert killed and not s3.uploads
+
+
+def test_a_refused_rename_mixes_no_contents(cluster, s3: AmazonS3) -> None:
+    """Source and target have the same ETag and size."""
+    size = 16 * MIB
+    s3.numbers = itertools.repeat(1)
+    s3.put("a", b"a" * size)
+    s3.put("b", b"b" * size)
+    s3.before = refuse(lambda q: q.operation == "copy", 403,
+                       "InvalidObjectState")
+    top = mount(cluster, s3, "acached.preload=false")
+    with open(top / "a", "rb") as f:
+        assert os.pread(f.fileno(), 1, size // 2) == b"a"
+        (top / "a").rename(top / "b")
+        cluster.fs("persist", "/d", check=False)
+        with contextlib.suppress(OSError):
+            assert os.pread(f.fileno(), 1, size - 1) == b"a"
+    assert (top / "b").read_bytes().count(b"a") in (0, size)
+
+
 @pytest.mark.parametrize("copies, width", [(1, 48), (4, 32)])
 def test_copies_share_the_parts_in_flight(s3, driver, copies, width) -> None:
     """The source claims 20 GiB, and no part is replaced, as all fail."""
@@ -242,3 +279,22 @@ def test_minio_is_recognized(workdir) -> None:
         assert_copies(minio.client(), "bucket",
                       driver_for(minio.endpoint, workdir),
                       [{"Key": "a b", "Value": "c+d="}])
+
+
+def test_a_server_behind_a_load_balancer_is_not_trusted(
+        s3: AmazonS3, driver: WriteDriver) -> None:
+    """The mock is its own proxy, and ignores conditions as Ceph 16 does."""
+    def before(q: Request) -> None:
+        q.bucket, q.key = "bucket", q.key.partition("/bucket/")[2]
+        del q.headers["If-None-Match"]
+    s3.before = before
+    s3.put("a", b"ours")
+    s3.put("b", b"theirs")
+    driver = driver.but({
+        "s3.endpoint": "http://s3-1.us-east-1.elb.amazonaws.com",
+        "s3.proxy": s3.endpoint, "s3.no-proxy": "127.0.0.1",
+        "s3.path-style": "true"})
+    for to in "bc":
+        driver.run(driver.line("copy", "a", to=to, **{"if": "absent"},
+                               version=source(s3)["version"]))
+    assert (s3.get("b"), s3.get("c")) == (b"theirs", b"ours")

@@ -72,6 +72,29 @@ static void each_partition_has_its_domains(void **state ATTR_UNUSED)
 
 static void amazons_hosts_are_known_by_their_domain(void **state ATTR_UNUSED)
 {
+	static const struct {
+		const char *host;
+		bool is_s3;
+	} hosts[] = {
+		{ "s3.amazonaws.com", true },
+		{ "a.elb.s3-us-west-2.amazonaws.com", true },
+		{ "b.s3-fips.dualstack.us-gov-west-1.amazonaws.com", true },
+		{ "b.s3-accelerate.dualstack.amazonaws.com", true },
+		{ "bucket.vpce-1a.s3.us-east-1.vpce.amazonaws.com", true },
+		{ "s3-1.us-east-1.elb.amazonaws.com", false },
+		{ "s3-1.elb.us-east-1.amazonaws.com", false },
+		{ "s3.ec2-192-0-2-1.compute-1.amazonaws.com:9000", false },
+		{ "ec2-192-0-2-1.eu-west-1.compute.amazonaws.com", false },
+		{ "s3.execute-api.us-east-1.amazonaws.com", false },
+		{ "vpce-1a.vpce-svc-2b.us-east-1.vpce.amazonaws.com", false },
+		{ "a.op-1.s3-outposts.us-east-1.amazonaws.com", false },
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(hosts); i++) {
+		assert_true(s3_endpoint_is_in_aws(hosts[i].host));
+		assert_int_equal(s3_endpoint_is_amazon(hosts[i].host),
+				 hosts[i].is_s3);
+	}
 	assert_true(s3_endpoint_is_amazon("b.s3.cn-north-1.amazonaws.com.cn"));
 	assert_true(s3_endpoint_is_amazon("s3.eusc-de-east-1.AmazonAWS.eu"));
 	assert_true(s3_endpoint_is_amazon("s3.us-east-1.amazonaws.com:443"));
