@@ -174,6 +174,22 @@ static enum bearer_retries login_retries(const struct azure_login *l)
 					      : BEARER_RETRY_PROBE;
 }
 
+/* Every virtual machine of Azure has this tag.  A container there may still be
+ * cut off from the metadata service. */
+static bool login_is_on_azure(void)
+{
+	FILE *file = fopen("/sys/class/dmi/id/chassis_asset_tag", "re");
+	char tag[64];
+	bool is_azure;
+
+	if (!file)
+		return false;
+	is_azure = fgets(tag, sizeof(tag), file) &&
+		   strcmp(tag, "7783-7084-3265-9085-8269-3286-77\n") == 0;
+	fclose(file);
+	return is_azure;
+}
+
 void azure_logins_open(struct azure *a, const char *ca_file)
 {
 	for (unsigned i = 0; i < a->config.n_credentials; i++) {
@@ -199,6 +215,7 @@ void azure_logins_open(struct azure *a, const char *ca_file)
 				.unavailable = login_on_unavailable,
 				.owner = l,
 				.retries = login_retries(l),
+				.is_expected = login_is_on_azure(),
 				.expiry = a->ufs.env.expiry,
 				.origin = c->origin,
 			});

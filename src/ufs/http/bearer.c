@@ -45,6 +45,7 @@ enum {
 	REPEAT_MS = 30000,
 	REPEAT_GONE_MS = 70000, /* the longest update of Azure's service */
 	PROBE_REPEATS = 3,
+	RECONNECT_MS = 1000,
 	MAX_DOUBLINGS = 4, /* of a pause of one second */
 };
 
@@ -66,6 +67,7 @@ struct bearer {
 	/* Transient error responses since the last token. */
 	unsigned failures;
 	uint64_t first_failure_ms;
+	unsigned reconnects; /* before the first response */
 	/* Whose metadata service the server calls itself. */
 	enum { CLOUD_UNKNOWN, CLOUD_AZURE, CLOUD_OTHER } cloud;
 
@@ -504,6 +506,20 @@ static void fetch_on_refusal(struct bearer *b, struct err *err)
 		fetch_fail(b, err);
 }
 
+/* A probe cannot connect to a service that has never answered. */
+static void fetch_on_absence(struct bearer *b, struct err *err)
+{
+	if (!b->config.is_expected || b->reconnects == PROBE_REPEATS) {
+		err->code = -ENOTCONN;
+		fetch_fail(b, err);
+		return;
+	}
+	b->reconnects++;
+	b->pause_until_ms = loop_now_ms(b->config.loop) + RECONNECT_MS;
+	err->code = -EAGAIN;
+	fetch_repeat(b, err);
+}
+
 static void on_answered(struct http_req *r, int rv)
 {
 	struct bearer *b = container_of(r, struct bearer, req);
@@ -518,8 +534,9 @@ static void on_answered(struct http_req *r, int rv)
 			r->advice);
 		if (r->unconnected && !b->number && !b->failures &&
 		    b->config.retries >= BEARER_RETRY_PROBE)
-			err.code = -ENOTCONN;
-		fetch_fail(b, &err);
+			fetch_on_absence(b, &err);
+		else
+			fetch_fail(b, &err);
 	} else if (read_answer(b, &token, &life, &err)) {
 		fetch_on_refusal(b, &err);
 	} else if (b->request.more) {

@@ -92,6 +92,9 @@ struct bearer_config {
 	bool (*unavailable)(void *owner, struct err *err);
 	void *owner;
 	enum bearer_retries retries;
+	/* A probed service should exist here, so it counts as absent only after
+	 * several failed connections. */
+	bool is_expected;
 	/* These may be NULL, and must outlive the bearer. */
 	struct ufs_expiry *expiry;
 	const char *origin; /* of the credentials, for errors */

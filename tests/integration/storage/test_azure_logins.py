@@ -25,6 +25,7 @@ from ufs_read import Answers, ufs_tool
 HOST = "lake.blob.core.windows.net"
 URI, KEY = "abfs://c@lake", "aHVzaGh1c2ho"
 STRING = "AZURE_STORAGE_CONNECTION_STRING="
+AZURE_TAG = "7783-7084-3265-9085-8269-3286-77"
 Reply = tuple[int, dict[str, str], str | bytes]
 
 
@@ -58,6 +59,7 @@ class Cloud(Fake):
         self.faults: list[tuple[int, dict[str, str]]] = []
         self.asked: list[float] = []
         self.reads, self.takes_writes = 0, True
+        self.wrapper: list[str] = []  # a command that runs the driver
 
     def issue(self, query: dict[str, str]) -> Reply:
         self.asked.append(time.monotonic())
@@ -113,9 +115,9 @@ class Cloud(Fake):
         """The identities that the storage has served, or else the error."""
         options, env = self.settings(settings)
         self.users.clear()
-        done = subprocess.run([ufs_tool(), uri, *options], env=env, text=True,
-                              input=commands, capture_output=True, timeout=120,
-                              check=False)
+        done = subprocess.run([*self.wrapper, ufs_tool(), uri, *options],
+                              env=env, text=True, input=commands,
+                              capture_output=True, timeout=120, check=False)
         assert not any(s in done.stdout + done.stderr for s in ("hush", KEY))
         a = Answers(done.stdout)
         assert done.returncode == bool(a.refused)
@@ -261,6 +263,21 @@ def test_az_serves_a_machine_without_metadata_service(cloud: Cloud) -> None:
     assert runs.read_text() == (
         "account get-access-token --output json --resource "
         "https://storage.azure.com/ --tenant t\n")
+
+
+@pytest.mark.root
+@pytest.mark.parametrize("tag, failures, user", [
+    (AZURE_TAG, 1, "machine"), (AZURE_TAG, 4, SIGNED), ("other", 1, SIGNED)])
+def test_a_machine_in_azure_connects_again(cloud: Cloud, tag: str,
+                                           failures: int, user: str) -> None:
+    cloud.wrapper = ["/usr/bin/unshare", "-m", "/bin/sh", "-ec", f"""
+        PATH=/usr/bin:/bin; mount -t tmpfs none /sys/class
+        mkdir -p /sys/class/dmi/id
+        echo {tag} >/sys/class/dmi/id/chassis_asset_tag
+        exec strace -fo/dev/null -etrace=connect \\
+            -einject=connect:error=ECONNREFUSED:when=1..{failures} "$@"
+        """, "sh"]
+    assert cloud.outcome(TOOLS[0][0]) == user
 
 
 def test_az_without_a_login_does_not_end_the_retries(cloud: Cloud) -> None:
