@@ -7,8 +7,10 @@ import json
 import sys
 import time
 import types
+from collections.abc import Iterator
 
 import acached
+import sweep
 import systems
 import workloads
 from measure import in_turns, medians, rate, target
@@ -33,6 +35,14 @@ class Task:
     def __init__(self, world, *cases):
         self.world, self.cases = world, cases
 
+    def classes(self) -> list[type]:
+        return systems.available(self.world, SYSTEMS)
+
+    def row(self, system: systems.System, case: str, seconds: float) -> dict:
+        self.world.say("%s, %s: %.2f s" % (system.name, case, seconds))
+        return {"case": case, "system": system.name, "seconds": seconds,
+                "per s": 1 / seconds, "uid": system.uid()}
+
     def call(self, function, **arguments):
         return self.world.ask(sys.executable, "-B", PROGRAMS, function,
                               json.dumps(arguments))["seconds"]
@@ -50,10 +60,7 @@ class Task:
                 acached.forget_pages(system.top, self.data.names)
             for top in system.stores():
                 drop_pages_below(top)
-            seconds = self.seconds(system)
-            self.world.say("%s, %s: %.2f s" % (system.name, case, seconds))
-            yield {"case": case, "system": system.name, "seconds": seconds,
-                   "per s": 1 / seconds}
+            yield self.row(system, case, self.seconds(system))
 
 
 class Epochs(Task):
@@ -88,6 +95,33 @@ class Model(Task):
                          tensor=self.data.size // TENSORS)
 
 
+class SharedSweep(Task):
+    """All jobs use one mountpoint, which suits the rivals best."""
+
+    def create(self) -> None:
+        self.data = self.world.few(2)
+
+    def seconds(self, system: systems.System) -> float:
+        return sweep.read_together(self.world, [system.top] * sweep.JOBS,
+                                   self.data)
+
+
+class Sweep(SharedSweep):
+    """The first wave of the benchmark `sweep`.  The second would be unfair to
+    geesefs, whose cache ends with its process."""
+
+    def classes(self) -> list[type]:
+        return systems.available(self.world, (systems.Native, *sweep.SYSTEMS))
+
+    def run(self, system: systems.System) -> Iterator[dict]:
+        if not system.cold:
+            yield from super().run(system)
+            return
+        got = sweep.wave(self.world, system, sweep.make_jobs(system, self.data),
+                         self.data)
+        yield {**self.row(system, self.cases[0], got["seconds"]), **got}
+
+
 class Writing(Task):
     def create(self):
         """Each system gets a new bucket when it starts."""
@@ -97,21 +131,30 @@ class Writing(Task):
 
 
 class Checkpoint(Writing):
-    def seconds(self, system):
+    """One save gives both cases: until `close` returns, and until S3 has it."""
+
+    def run(self, system: systems.System) -> Iterator[dict]:
+        self.start(system)
+        settle(self.world, system)
         size, server = 2 * self.world.sizes.big_mb * MIB, self.world.relay
         before = server.uploaded()
         with server.behaving(server.model.but(discards=True)):
-            seconds = self.call("save", top=system.top, names=["last.pt"],
+            stalled = self.call("save", top=system.top, names=["last.pt"],
                                 size=size)
             began = time.monotonic()
             system.write_back()
-            seconds += time.monotonic() - began
+            stored = stalled + time.monotonic() - began
         assert not system.cold or server.uploaded() >= before + size, \
             "the checkpoint is not stored"
-        return seconds
+        for case, seconds in zip(self.cases, (stalled, stored)):
+            yield self.row(system, case, seconds)
 
 
 class SmallWrites(Writing):
+    def classes(self) -> list[type]:
+        found = super().classes()
+        return found + [systems.AsyncClose] * (systems.Acached in found)
+
     def seconds(self, system):
         sizes = self.world.sizes
         return self.call("write_files", top=system.top, threads=WRITERS,
@@ -123,9 +166,12 @@ def tasks(world, formats):
                    "small files, later epoch"),
             Epochs(world, formats, "WebDataset", "shards, first epoch",
                    "shards, later epoch"),
+            Sweep(world, "a sweep of 8 jobs, a mountpoint each"),
+            SharedSweep(world, "a sweep of 8 jobs on one mountpoint"),
             Model(world, "loading a model"),
             Epochs(world, formats, "pyarrow", "reading Parquet"),
-            Checkpoint(world, "saving a checkpoint until it is stored"),
+            Checkpoint(world, "saving a checkpoint until the job goes on",
+                       "saving a checkpoint until it is stored"),
             SmallWrites(world, "writing small files")]
 
 
@@ -135,8 +181,7 @@ def bench(world):
         for task in tasks(world, formats):
             with world.part(task.cases[0]):
                 task.create()
-                in_turns(world,
-                         [s(world) for s in systems.available(world, SYSTEMS)],
+                in_turns(world, [cls(world) for cls in task.classes()],
                          lambda _, s, task=task: rows.extend(task.run(s)),
                          equal_rounds=True)
             world.discard_data()

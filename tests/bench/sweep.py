@@ -13,7 +13,8 @@ import acached
 import systems
 from measure import in_turns, medians, target
 from report import Figures
-from world import remove
+from settle import settle
+from world import DataSet, World, remove
 
 TITLE = "A sweep of eight jobs"
 KEYS = ("case", "system")
@@ -22,16 +23,17 @@ WAVES = ("first wave", "second wave")
 
 
 class Run(systems.System):
-    """The readers are outside the job, so it has their account."""
+    """The readers are outside the job, which only sleeps."""
 
     name = "acached"
     rival = False
 
     def serve(self):
-        self.spawn(self.binary(), "run", "--cache-dir", self.cache, "--ufs",
-                   "s3://" + self.bucket, self.mountpoint, "--read-only",
-                   *acached.s3_options(self.world.relay.endpoint), "--",
-                   "sleep", "1d", HOME=self.dir)
+        self.spawn(*self.as_account([
+            self.binary(), "run", "--cache-dir", self.cache, "--ufs",
+            "s3://" + self.bucket, self.mountpoint, "--read-only",
+            *acached.s3_options(self.world.relay.endpoint), "--", "sleep",
+            "1d"]), HOME=self.dir)
         self.wait_mounted()
 
     def stop(self):
@@ -59,19 +61,26 @@ def make_jobs(system, data):
     return jobs
 
 
+def read_together(world: World, tops: list[str], data: DataSet) -> float:
+    """Returns the seconds until each job has read all files below its top."""
+    began = time.monotonic()
+    with concurrent.futures.ThreadPoolExecutor(JOBS) as pool:
+        list(pool.map(lambda n: world.read("files", tops[n], data.list, THREADS,
+                                           n + 1, 1), range(JOBS)))
+    return time.monotonic() - began
+
+
 def wave(world, system, jobs, data):
     before = world.relay.counts()["get"][1]
     for job in jobs:
         job.serve()
-    began = time.monotonic()
-    with concurrent.futures.ThreadPoolExecutor(JOBS) as pool:
-        list(pool.map(lambda n: world.read("files", jobs[n].top, data.list,
-                                           THREADS, n + 1, 1), range(JOBS)))
-    seconds = time.monotonic() - began
+    settle(world, system)
+    seconds = read_together(world, [job.top for job in jobs], data)
+    uid = system.uid()
     for job in jobs:
         job.stop()
     disk = subprocess.check_output(["du", "-sB1", system.cache]).split()[0]
-    return {"seconds": seconds, "per s": 1 / seconds,
+    return {"seconds": seconds, "per s": 1 / seconds, "uid": uid,
             "fetched": (world.relay.counts()["get"][1] - before) / data.bytes,
             "on disk": int(disk) / data.bytes}
 

@@ -21,7 +21,7 @@ from measure import (in_turns, medians, pick, ratio, repeated, target,
 from report import Figures
 from s3_model import INSTANT
 from settle import FLUSHES, disk_stat, settle
-from systems import RELEASES, Acached, Native, available, find, released
+from systems import RELEASES, AsyncClose, Native, available, find, released
 from world import FAILURES, MIB, TOP, Problem
 
 TITLE = "Writing: throughput or latency, and time until the data is in S3"
@@ -50,10 +50,8 @@ class Direct(Native):
     open_flags = os.O_DIRECT
 
 
-class AsyncClose(Acached):
-    name = "acached (async_close)"
+class Deferring(AsyncClose):
     cases = (SMALL, PARALLEL, TAR)
-    write_options = "writable,async_close"
 
 
 def piece(number, size):
@@ -222,7 +220,7 @@ def targets(rows):
 def bench(world):
     rows, archive = [], make_archive(world)
     variants = {Native: Direct,
-                **dict(zip(RELEASES, (AsyncClose, released(AsyncClose))))}
+                **dict(zip(RELEASES, (Deferring, released(Deferring))))}
     systems = [s for s in find(world) if s.writes] + [
         variants[base](world) for base in available(world, variants)]
 

@@ -419,6 +419,11 @@ class AsRoot(Acached):
     as_root = True
 
 
+class AsyncClose(Acached):
+    name = "acached (async_close)"
+    write_options = "writable,async_close"
+
+
 def released_name(name):
     return "%s %s" % (name, RELEASE)
 

@@ -163,10 +163,16 @@ def test_real_libraries_are_compared_with_direct_s3(tmp_path):
 
 @pytest.mark.skipif(not os.path.exists(clients.home("workloads/versions")),
                     reason="needs contrib/install-deps --bench")
-def test_the_overview_has_eight_tasks(tmp_path):
-    result = run_tiny("overview", tmp_path)
+def test_the_overview_has_each_task_under_an_ordinary_account(tmp_path):
+    result = run_tiny("overview", tmp_path, "--published")
     for system in "acached", "native":
-        assert len(rows_of(result, system=system)) == 8
+        assert len(rows_of(result, system=system)) == 11
+    ours = rows_of(result, system="acached")
+    assert all(r["uid"] for r in ours)
+    stalled, stored = (r["seconds"] for r in ours if "checkpoint" in r["case"])
+    assert stalled < stored
+    deferred, = rows_of(result, system="acached (async_close)")
+    assert deferred["case"] == "writing small files"
 
 
 def test_the_second_wave_of_a_sweep_fetches_nothing(tmp_path):
