@@ -1,8 +1,8 @@
 """Benchmarks reading from another host's cache.
 
 CPU time is that of all processes, including the reader.  Contents are encrypted
-unless a row says otherwise.  doc/development/benchmarks.md explains the rows,
-and --rows selects them by their names in CASES.
+unless a row says otherwise.  --rows selects the rows by their names in CASES.
+"A local read" is a C program's read of such a file from the page cache.
 """
 
 import collections

@@ -102,8 +102,6 @@ class Bench:
     def cached(self, system, source):
         cache = os.path.join(self.disk.top, "cache")
         os.mkdir(cache, 0o700)
-        if system.account:
-            system.account.give(cache)
         cluster = system.new_cluster()
         cluster.master_node("--ufs", "file://" + source)
         worker = cluster.worker_node("worker", "--set",

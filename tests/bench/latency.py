@@ -16,7 +16,7 @@ CASE = "100 KB files"
 
 def bench(world):
     rows = []
-    counts = (READERS,) if world.brief else (8, READERS)
+    counts = (8, READERS)
 
     def add(readers, name, r):
         rows.append({"case": CASE, "readers": readers, "system": name, **r})

@@ -58,7 +58,7 @@ def walk(world, rows, system, label, action, prepare=None):
 def one_system(world, system, rows):
     data = world.tree(system.divisor)
     dirs = len({os.path.dirname(n) for n in data.names}) + 1  # "."
-    for name, argv in COMMANDS[:1] if world.brief else COMMANDS:
+    for name, argv in COMMANDS:
         def action():
             return count(run(argv, system.top), name, len(data.names) + dirs,
                          dirs)
@@ -96,12 +96,11 @@ def bench(world):
     rows = []
     in_turns(world, find(world),
              lambda _, system: one_system(world, system, rows))
-    if not world.brief:
-        top, files = world.path("listed"), min(LISTED_FILES, world.sizes.many)
-        many.make(top, files)
-        in_turns(world, [Acached(world)],
-                 lambda _, system: listed_tree(world, system, top, files, rows))
-        remove(top)
+    top, files = world.path("listed"), min(LISTED_FILES, world.sizes.many)
+    many.make(top, files)
+    in_turns(world, [Acached(world)],
+             lambda _, system: listed_tree(world, system, top, files, rows))
+    remove(top)
     rows = medians(rows, KEYS)
     cases = ["ls -lR, second run"] + [
         LISTED % (name, p) for p in PROFILES for name, _ in COMMANDS]

@@ -1,7 +1,5 @@
 """Emulates RetinaNet and U-Net3D workloads of MLPerf Storage v3.0 on a B200
-accelerator, using PyTorch's DataLoader (readers/trainer.py).
-doc/development/benchmarks.md describes the measurement and how it differs from
-MLPerf."""
+accelerator, using PyTorch's DataLoader (readers/trainer.py)."""
 
 import collections
 import os
@@ -74,7 +72,7 @@ class Training:
             os.mkdir(save)
 
         # Large files are read one by one with the package too.
-        batched = not world.brief and self.workload.file_bytes <= PART
+        batched = self.workload.file_bytes <= PART
         for name, package in [(SAVED, False), (RAW, False)] + \
                 [(RAW, True)] * batched:
             self.measure(Raw(world), name, COLD, prepare, package=package,
@@ -88,7 +86,7 @@ class Training:
             # A job lists its data set before it trains.
             os.listdir(os.path.join(system.top, "train"))
 
-        both = system.name == "acached" and not self.world.brief
+        both = system.name == "acached"
         for package in (False, True) if both else (False,):
             job = {"package": package, "seed": turn}
             if system.cold:

@@ -1,8 +1,12 @@
 """Benchmarks first reads and uploads against a storage that is slow for each
 connection, where the number of requests in flight decides the speed.
 
-lib/network_cases.py has the workloads.  doc/development/benchmarks.md describes
-the rows.  --rows takes their names, and those of GROUPS."""
+lib/network_cases.py has the workloads.  --rows takes the names of GROUPS and of
+their rows; all of them take about an hour.
+
+Outside the group `real`, the server and acached's clock run in slow motion, and
+the times are converted back.  Those rows say nothing about CPU cost, and are
+disturbed if their column `machine busy %` is high."""
 
 import collections
 import time
@@ -20,8 +24,6 @@ TITLE = "First reads and uploads: what each system keeps in flight"
 KEYS = ("case", "system")
 ROUNDS = 1
 WIDE = True
-NOTE = ("Slow motion shows what a system keeps in flight, and not its CPU "
-        "cost.")
 
 NEAR = REAL.but(slow=20)
 FAR = REAL.but(latency_ms=(230, 300), slow=10)

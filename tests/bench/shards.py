@@ -77,8 +77,8 @@ def from_disk(world, reader):
         for case, (piece, kernel, _) in FROM_DISK.items():
             run_case(system, case, piece, kernel)
 
-    in_turns(world, [s for s in find(world) if isinstance(s, (Native, Acached))
-                     and not s.as_root], run)
+    in_turns(world, [s for s in find(world)
+                     if isinstance(s, (Native, Acached))], run)
     return rows
 
 
@@ -122,8 +122,9 @@ def beyond_memory(world):
 
 def bench(world):
     rows = beyond_memory(world)
-    with PythonReader(world, "shards.py") as reader:
-        rows += from_disk(world, reader)
+    if not world.brief:
+        with PythonReader(world, "shards.py") as reader:
+            rows += from_disk(world, reader)
     rows = [{**r, "shown": shown(r)} for r in medians(rows, KEYS)]
     limits = {LATER: 4, **{case: how[-1] for case, how in FROM_DISK.items()}}
     return rows, [

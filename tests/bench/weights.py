@@ -11,7 +11,7 @@ import acached
 from measure import RAW, in_turns, medians, pick, ratio, repeated, target
 from report import Figures
 from settle import settle
-from systems import Acached, AsRoot, Native, Raw, find
+from systems import Acached, Native, Raw, find
 from world import MIB, PART, Problem, remove
 
 TITLE = "Model weights, tensors in random order: throughput, CPU time"
@@ -81,7 +81,7 @@ def bench(world):
         return [], []
     importlib.import_module("tensors")  # It adds safetensors to the path.
     cases = ["mmap, cold"]
-    if not world.brief and has(world, "safetensors"):
+    if has(world, "safetensors"):
         cases.append("safe_open, cold")
     data = world.data("weights", [NAME], make)
     rows = []
@@ -113,8 +113,6 @@ def bench(world):
 
     def direct(turn, system):
         cached(turn, system, DIRECT)
-        if system.account:  # The option needs passthrough.
-            return
         system.start_with("--ufs", "s3://" + data.bucket,
                           "-o", "aligned_direct",
                           *acached.s3_options(world.relay.endpoint))
@@ -140,8 +138,7 @@ def bench(world):
     rows = medians(rows, KEYS)
     for r in rows:
         r["shown"] = Figures({"MB/s": r["MB/s"], "CPU µs per MiB": r["CPU us"]})
-    root = AsRoot if world.account else Acached
-    passed = ratio(pick(rows, system=root.name, case=PASSED),
+    passed = ratio(pick(rows, system=Acached.name, case=PASSED),
                    pick(rows, system="native", case=DIRECT), "CPU us")
     return rows, targets(rows, cases) + [
         target("CPU time ÷ a local disk", passed, 1.3, True, case=PASSED)]

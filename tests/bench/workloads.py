@@ -2,7 +2,7 @@
 
 readers/formats.py has the workloads, except `training`, which is
 examples/train.py.  Each runs with an empty cache, and with one that is full of
-another data set."""
+another data set.  A published run has only the empty cache, and no FACTORS."""
 
 import itertools
 import os
@@ -19,7 +19,7 @@ from python_reader import PythonReader
 from readtree import files_of
 from report import LEAST_S, Figures
 from settle import settle
-from world import MIB, SIZES, WORKLOADS, DataSet, Problem
+from world import MIB, WORKLOADS, DataSet, Problem
 
 TITLE = "An epoch of real libraries: time, requests to S3, MB fetched"
 KEYS = ("case", "system")
@@ -29,17 +29,12 @@ SLOWER = 1.05
 FACTORS = {"pictures": 2, "WebDataset": 4, "np.memmap": 8, "pyarrow": 4,
            "DuckDB": 4, "Zarr": 1, "sparse-Zarr": 2, "HDF5": 8, "zip": 8,
            "os.walk": 8}
-NOTE = ("At full size, a full cache has %d MiB, and the data is multiplied: %s."
-        % (SIZES["full"]["full_cache_mb"], ", ".join(
-            "%s by %d" % item for item in FACTORS.items() if item[1] > 1)))
 BUCKET = "workloads"
 TRAINING = "training"
 COLD, WARM = "cold", "warm"
 FULL_COLD, FULL_WARM = "cold in a full cache", "warm in a full cache"
 LOADED = "cold beside fs load"
 FILLER_BYTES = MIB // 2
-# The manual shows a full cache only for these, of small and of large files.
-PUBLISHED_FULL = ("pictures", "WebDataset")
 
 
 def case_of(workload, state):
@@ -55,7 +50,10 @@ class Bench:
             top=self.top, list=world.path("training.list"))
         self.filler = world.path("filler.list")
         self.checksums, self.rows = {}, []
-        self.create_filler()
+        self.multiplies = world.size == "full" and not world.brief
+        os.makedirs(self.top)
+        if not world.brief:
+            self.create_filler()
         for workload in self.workloads:
             self.create(workload)
         self.data = world.data(BUCKET, files_of(self.top), DataSet.adopt)
@@ -92,7 +90,7 @@ class Bench:
         got = self.formats.read(
             self.pictures, workload=workload, top=top, **more,
             records=self.world.sizes.records * (
-                FACTORS[workload] if self.world.size == "full" else 1),
+                FACTORS[workload] if self.multiplies else 1),
             endpoint=endpoint or self.world.relay.endpoint)
         if got["checksum"] != self.checksums.setdefault(workload,
                                                         got["checksum"]):
@@ -145,15 +143,14 @@ class Bench:
             self.measure(system, workload, COLD)
         if type(system) is not systems.Direct:
             self.measure(system, workload, WARM)
-        if system.limits_cache and (
-                not brief or ours and not turn and workload in PUBLISHED_FULL):
+        if system.limits_cache and not brief:
             self.measure(system, workload, FULL_COLD)
             self.measure(system, workload, FULL_WARM)
 
     def run_training(self, system):
         """Only first epochs, since each takes up to two minutes."""
         states = [COLD if system.cold else WARM]
-        if system.name == "acached" and not self.world.brief:
+        if system.name == "acached":
             states += [FULL_COLD, LOADED]
         for state in states:
             self.measure(system, TRAINING, state)

@@ -226,8 +226,6 @@ def bench(world):
 
     def run(_, system):
         for case in getattr(system, "cases", CASES):
-            if case == LARGE and world.brief:
-                continue
             try:
                 for r in Row(world, system, archive, case).measure():
                     world.say("%s, %s: %s" % (system.name, r["case"], shown(r)))

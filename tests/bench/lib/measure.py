@@ -174,11 +174,11 @@ def medians(rows, keys):
 def in_turns(world, systems, run, begin=None, rounds=None, equal_rounds=False):
     """run(round, system), each system in another place each round, and
     begin(round) before.  A rival takes no part in later rounds if it fails.
-    A brief run has one round of the rivals, and of acached as root, unless
+    A brief run has one round of `begin`, the rivals and acached as root, unless
     `equal_rounds` is set."""
     systems, brief = list(systems), world.brief and not equal_rounds
     for turn in range(rounds or world.rounds):
-        if begin:
+        if begin and not (turn and brief):
             begin(turn)
         at = turn % max(1, len(systems))
         for system in systems[at:] + systems[:at]:

@@ -2,8 +2,8 @@
 
 --published runs the main rows of the benchmarks of PLAN, with acached under an
 ordinary account.  --readme replaces the text between `<!-- bench: NAME... -->`
-and `<!-- bench: end -->` with the tables of those benchmarks, less the last
-release.  SUMMARIES has further names.
+and `<!-- bench: end -->` with the tables of those benchmarks.  SUMMARIES has
+further names.
 """
 
 import glob
@@ -17,36 +17,34 @@ import sys
 import headline
 import report
 from measure import pick
-from systems import CLIENTS, RELEASE, released_name
+from systems import CLIENTS
 from world import Problem
 
-OURS, ROOT, GATEWAY = ([name, released_name(name)] for name in (
-    "acached", "acached as root", "acached --s3"))
 # s3fs and rclone are left out to save time.  They read more slowly.
-OTHERS = ["native", "juicefs", "mountpoint-s3", "geesefs"]
+MOUNTED = ["acached", "native", "juicefs", "mountpoint-s3", "geesefs"]
 SHORT = {"least_ms": 500}
-HALF = {**SHORT, "big_mb": 256}
-# Options by benchmark, the README's first.  The text of benchmarks.md
-# states these sizes.
-PLAN = {"overview": {"systems": ["acached", *OTHERS]},
-        "shards": {"systems": [*OURS, *ROOT, *OTHERS], "sizes": SHORT},
-        "workloads": {"systems": [*OURS, *OTHERS, "direct S3", *GATEWAY],
-                      "sizes": {**SHORT, "trained_pictures": 1600}},
-        "network": {"systems": [*OURS, "juicefs", "geesefs",
-                                *(cls.name for cls in CLIENTS)]},
-        "https": {"systems": [*OURS, "CRT"]},
-        "writing": {"systems": [*OURS, *OTHERS], "sizes": HALF},
-        "small": {"systems": [*OURS, *ROOT, *OTHERS, "alluxio"],
-                  "sizes": SHORT},
-        "big": {"systems": [*OURS, *ROOT, *OTHERS, "alluxio"], "sizes": SHORT},
-        "datapath": {"systems": OURS,
-                     "sizes": {**SHORT, "samples": 500, "memory_mb": 256,
+WITH_ALLUXIO = {"systems": ["acached", "acached as root", "native", "alluxio"],
+                "sizes": {**SHORT, "files": 1500}}
+# Options by benchmark, for about 45 minutes on two cores.  The text of
+# benchmarks.md states these sizes.  Alluxio comes last, because its processes
+# keep their memory until the run ends.
+PLAN = {"overview": {"systems": MOUNTED},
+        "shards": {"systems": [*MOUNTED, "acached as root"], "sizes": SHORT},
+        "workloads": {"systems": [*MOUNTED, "direct S3", "acached --s3"],
+                      "workloads": ["pictures", "WebDataset", "pyarrow",
+                                    "DuckDB", "sparse-Zarr", "HDF5"],
+                      "sizes": SHORT},
+        "network": {"systems": [*MOUNTED, *(cls.name for cls in CLIENTS)],
+                    "rows": ["real-file", "real-shards", "real-checkpoint",
+                             "real-small"],
+                    "sizes": {"real_time_scale": 1}},
+        "https": {"systems": ["acached", "CRT"]},
+        "datapath": {"systems": ["acached"], "rows": ["serial", "loops"],
+                     "sizes": {**SHORT, "memory_mb": 256,
                                "beyond_memory_mb": 384}},
-        "saving": {"systems": OURS, "sizes": SHORT},
-        "weights": {"systems": [*OURS, *ROOT, "native"], "sizes": HALF},
-        "disk": {"systems": [*OURS, "native"], "size": "quick", "rounds": 1,
-                 "sizes": SHORT},
-        "mixed": {"systems": OURS, "sizes": SHORT}}
+        "saving": {"systems": ["acached"], "sizes": SHORT},
+        "small": WITH_ALLUXIO,
+        "big": WITH_ALLUXIO}
 GBITS = (10, 25, 100)
 WORDS = {"DuckDB": "Parquet with DuckDB"}
 
@@ -136,15 +134,8 @@ def merged(earlier, result):
             **{k: {**earlier[k], **result[k]} for k in ("skipped", "versions")}}
 
 
-def without_release(result):
-    return {**result,
-            "rows": [r for r in result["rows"] if RELEASE not in r["system"]],
-            "skipped": {name: why for name, why in result["skipped"].items()
-                        if RELEASE not in name}}
-
-
 def write(path, out):
-    results = {name: without_release(r) for name, r in load(out).items()}
+    results = load(out)
 
     def replace(block):
         begin, label, end = block.groups()

@@ -119,20 +119,13 @@ def test_the_readme_gets_a_chart_and_mixes_no_commits(tmp_path):
     assert ours == 2 * rival
 
 
-def test_the_last_release_is_in_the_targets_and_not_in_the_pages(tmp_path):
+def test_the_last_release_is_in_the_targets():
     old = bench_module("systems").released_name
     result = result_of("small", {
         "acached": [100.0], old("acached"): [125.0], "native": [1.0],
         "acached --s3": [10.0], old("acached --s3"): [5.0]})
-    result["skipped"][old("acached as root")] = "not installed"
     assert [(t["measured"], t["result"]) for t in measure.no_slower(
         result["rows"], result["keys"], 1.1)] == [(1.25, "MISS"), (0.5, "hit")]
-    (tmp_path / "small.json").write_text(json.dumps(result))
-    page = tmp_path / "page.md"
-    page.write_text("<!-- bench: small -->\n<!-- bench: end -->\n")
-    publish.write(page, tmp_path)
-    assert "| cold | 100 | 1 | 10 |\n" in page.read_text()
-    assert old("") not in page.read_text()
 
 
 def test_some_rows_are_added_to_those_of_the_same_commit():
