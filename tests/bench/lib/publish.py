@@ -18,7 +18,7 @@ import headline
 import report
 from measure import pick
 from systems import CLIENTS
-from world import Problem
+from world import MIB, Problem
 
 # s3fs and rclone are left out to save time.  They read more slowly.
 MOUNTED = ["acached", "native", "juicefs", "mountpoint-s3", "geesefs"]
@@ -53,10 +53,7 @@ BLOCK = re.compile(
 
 
 def our_rows(result):
-    """Yields each row of acached, and the values that identify its case."""
-    for row in result["rows"]:
-        if row["system"] == "acached":
-            yield row, {k: row.get(k) for k in result["keys"] if k != "system"}
+    return [row for row in result["rows"] if row["system"] == "acached"]
 
 
 def main_figure(row):
@@ -78,6 +75,33 @@ def run_s3(results):
         for reader in ("pictures", "sparse-Zarr", "DuckDB")])
 
 
+def calculated(result: dict, rows: list[dict]) -> str:
+    return "%s\nCalculated from a run on %s.\n" % (report.table(rows),
+                                                   result["machine"])
+
+
+def rates(result: dict, threads: dict[str, str]) -> str:
+    """`threads` names the columns that have single threads' µs per MiB."""
+    def gb_per_s(us: float) -> float:
+        return MIB / us / 1000
+
+    return calculated(result, [
+        {"calculated for": row["case"],
+         "cores for each GB/s": "%.1f" % (1 / gb_per_s(row["CPU us"])),
+         **{"GB/s that fill " + thread: "%.1f" % gb_per_s(row[column])
+            for thread, column in threads.items()}}
+        for row in our_rows(result)])
+
+
+def https_rates(results: list[dict]) -> str:
+    return rates(results[0], {"the busiest thread": "busiest thread us",
+                              "the worker's main thread": "worker main us"})
+
+
+def saving_rates(results: list[dict]) -> str:
+    return rates(results[0], {"one mountpoint": "fuse main us"})
+
+
 def cores(results):
     """Scales the CPU time to faster links.  Only the rows with as many loops
     as a large host show the rate at which a main thread is full."""
@@ -94,17 +118,18 @@ def cores(results):
                  for part in ("reader", "fuse", "worker")]
         return math.ceil(sum(parts))
 
-    return "%s\nCalculated from a run on %s.\n" % (report.table([
+    return calculated(results[0], [
         {"cores, calculated (reader + fuse + worker)": row["case"],
          **{"%d Gbit/s" % n: needed(row, n) for n in GBITS},
          "Gbit/s that fill a main thread": round(bound_gbits(row))}
-        for row, _ in our_rows(results[0]) if "loops" in row]),
-        results[0]["machine"])
+        for row in our_rows(results[0]) if "loops" in row])
 
 
 # name: (the function that formats it, the benchmarks that it needs)
 SUMMARIES = {"headline": (headline.table, ("overview",)),
              "cores": (cores, ("datapath",)),
+             "https_rates": (https_rates, ("https",)),
+             "saving_rates": (saving_rates, ("saving",)),
              "run_s3": (run_s3, ("workloads",))}
 
 

@@ -90,6 +90,14 @@ def test_cores_are_calculated_from_the_cpu_time_per_byte():
     assert "| 4 | out of reach | 40 |" in publish.cores([result])
 
 
+def test_rates_are_calculated_from_the_cpu_time_per_mib():
+    result = result_of("https", {"acached": [1.0], "CRT": [1.0]})
+    result["rows"][0].update({"CPU us": 5243, "busiest thread us": 524,
+                              "worker main us": 131, "fuse main us": 262})
+    assert "| cold | 5.0 | 2.0 | 8.0 |\n\n" in publish.https_rates([result])
+    assert "| cold | 5.0 | 4.0 |\n\n" in publish.saving_rates([result])
+
+
 def test_a_failed_part_is_recorded_and_the_run_goes_on(tmp_path):
     world = bench_module("world").World(tmp_path, None, None)
     with world.part("zip"):
@@ -157,7 +165,8 @@ def test_the_published_benchmarks_are_those_that_the_pages_show():
     assert sorted(names_in("doc/development/benchmarks.md")) == \
         sorted(publish.PLAN)
     assert names_in("README.md") == ["headline"]
-    assert names_in("doc/operators/sizing.md") == ["cores"]
+    assert names_in("doc/operators/sizing.md") == [
+        "https_rates", "cores", "saving_rates"]
 
 
 def test_the_guide_to_s3_gets_the_gateways_rows():
