@@ -116,6 +116,7 @@ def test_a_full_disk_is_used_as_soon_as_it_has_room(cluster, bucket, workdir):
 
     site = Site(cluster, bucket, workdir, 35, MIB, "--set", "worker.min-free=0")
     for episode in 1, 2:
+        cluster.wait_idle()  # The last files may still be entering the cache.
         cluster.fs("free", "/s3")
         site.wait_free(98)
         site.others_use(95)

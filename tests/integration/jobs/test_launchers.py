@@ -73,7 +73,7 @@ def test_a_killed_job_resumes(site: Site, launcher: str, ranks: int) -> None:
                                              bridge=site.hosts.bridge))
     (site.dir / "ssh").chmod(0o755)
     tasks = launch("3")
-    tasks[0].wait_paused()
+    tasks[0].wait_paused(120)  # Up to six processes import PyTorch first.
     kill(tasks)
     assert finish(launch(), 2).count("resumed from 2") == ranks
     assert {key for key in site.stored() if key[-1] != "/"} - set(FILES) == {

@@ -55,9 +55,9 @@ class Task:
                 site.hosts[host].argv(argv), cwd=self.dir, env=env,
                 stdin=subprocess.PIPE, stdout=out, stderr=out)
 
-    def wait_paused(self):
+    def wait_paused(self, seconds=acached.PATIENCE_S):
         acached.wait_for("the pause", lambda: self.process.poll() is not None
-                         or "paused" in self.log.read_text())
+                         or "paused" in self.log.read_text(), seconds)
         assert self.process.poll() is None, self.log.read_text()
 
     def resume(self):

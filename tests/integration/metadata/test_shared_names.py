@@ -394,10 +394,9 @@ def test_the_leader_sends_each_name_once(cluster):
             later == 0 and sent < 2.1 * files) or nodes.leases_expired()
 
 
-def test_a_failed_read_renews_the_name_for_everyone(pair):
+def test_opening_a_replaced_file_renews_the_name_for_everyone(pair):
     put(pair.stored("a/f01"), b"replaced")
-    with pytest.raises(OSError, match="Stale"):
-        get(pair.readers[0].at("ro/a/f01"))
+    assert get(pair.readers[0].at("ro/a/f01")) == b"replaced"
     for path in (r.at("ro/a/f01") for r in pair.readers):
         wait_for("the new version",
                  lambda path=path: os.stat(path).st_size == len(b"replaced"))
