@@ -62,6 +62,7 @@ def loaded(cluster, role):
     return newest.loaded_by(cluster.child(role))
 
 
+@pytest.mark.hedging
 @pytest.mark.parametrize("name", ["test_http_client", "test_http_call"])
 def test_the_http_unit_tests_pass(program, lib, name):
     newest.install(lib)
