@@ -7,7 +7,8 @@
  *
  * A file is not replaced in the storage while its ACL is *unread*, which means
  * that the first load has failed or stalled.  The journal records that, because
- * a later run may have to persist the file.
+ * a later run may have to persist the file.  A denial does not count, since
+ * it could keep the file from ever being stored.
  */
 #include "master/metadata/stored_acls.h"
 
@@ -51,8 +52,8 @@ struct acl_load {
 	uint32_t mode, checksum;
 	char *next_path; /* after a pending rename, or NULL */
 	bool is_moving, is_overdue;
-	bool has_answer; /* The storage has given the ACL, or lacks the entry.
-			  */
+	/* The storage has given or denied the ACL, or lacks the entry. */
+	bool has_answer;
 	struct list waiters;
 	struct timer timer;
 	struct storage_req req;
@@ -259,8 +260,9 @@ static void acl_load_on_read(struct storage_req *req)
 		load->next_path = NULL;
 		return;
 	}
-	load->has_answer =
-		!req->code || (req->code == -ENOENT && !load->is_moving);
+	load->has_answer = !req->code || req->code == -EACCES ||
+			   req->code == -EPERM ||
+			   (req->code == -ENOENT && !load->is_moving);
 	if (req->acl.len)
 		load->checksum = crc32c(0, req->acl.ptr, req->acl.len) | 1;
 	if (req->code || load->loader->stopped ||

@@ -1,6 +1,7 @@
 """An image with fixed times is swapped for one with the same versions."""
 
 import contextlib
+import os
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -34,6 +35,26 @@ def test_a_run_reads_the_new_image(program: str, workdir: str, mounter: str,
                 [program, "run", "--cache-dir=cache", "--cache-size=500M",
                  "--ufs", f"file://{workdir}/link", "m", "--read-only", "--",
                  "cat", f"m/{below}/f"], cwd=workdir, text=True) == text
+
+
+@pytest.mark.parametrize("access", ["ro", "rw"])
+def test_a_stalled_mount_below_the_storage_delays_no_run(program, workdir,
+                                                         access):
+    stalled = Path(workdir, "source/a/b/unused")
+    stalled.mkdir(parents=True)
+    fd = os.open("/dev/fuse", os.O_RDWR)  # Nobody reads its requests.
+    subprocess.run(["mount", "-i", "-t", "fuse.sshfs", "host:", stalled, "-o",
+                    f"{access},fd={fd},rootmode=40000,user_id=0,group_id=0"],
+                   pass_fds=[fd], check=True)
+    try:
+        for _ in "cold", "warm":
+            subprocess.run(
+                [program, "run", "--cache-dir=cache", "--cache-size=500M",
+                 "--ufs", "source", "m", "--read-only", "--", "true"],
+                cwd=workdir, check=True, timeout=60)
+    finally:
+        os.close(fd)
+        subprocess.run(["umount", "-cl", stalled], check=True)
 
 
 def test_a_cluster_reads_it_after_a_new_mount(cluster: Any) -> None:

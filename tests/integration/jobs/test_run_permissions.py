@@ -104,7 +104,7 @@ ssize_t lgetxattr(const char *path, const char *name, void *to, size_t size)
         usleep(10000);
     if (access(HOME "/fail", F_OK) != 0)
         return syscall(SYS_lgetxattr, path, name, to, size);
-    errno = EIO;
+    errno = access(HOME "/deny", F_OK) == 0 ? EACCES : EIO;
     return -1;
 }
 """
@@ -369,3 +369,12 @@ def test_an_upload_waits_for_an_unread_acl(
     assert (stored / "acl-overwritten").stat().st_size == 2 << 20
     seen, right = permissions(stored), permissions(direct)
     assert sorted(seen - right) == sorted(right - seen)
+
+
+def test_a_denied_acl_does_not_block_the_upload(site):
+    build_outage(site)
+    site.sh(f"""mkdir stored; echo old >stored/f; touch fail deny
+        export ASAN_OPTIONS=$ASAN_OPTIONS:verify_asan_link_order=0
+        LD_PRELOAD=~/outage.so {RUN} m --persist-timeout 10s -- \\
+            sh -c 'echo new >m/f'""")
+    assert (site.home / "stored/f").read_text() == "new\n"
