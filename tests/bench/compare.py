@@ -33,7 +33,7 @@ def other_programs(world):
 
 
 def measure(world, runs, case, job, programs):
-    """The costs of each run, for each binary that has never failed."""
+    """The costs of each run, for each binary that has completed one."""
     costs = {name: [] for name in programs}
     names = list(programs)
     for turn in range(world.rounds):
@@ -45,11 +45,10 @@ def measure(world, runs, case, job, programs):
                     raise
                 world.say("%s, %s failed: %s" % (case, name, e))
                 world.skipped["%s, %s" % (case, name)] = "failed: %s" % e
-                del costs[name]
         better = [name for name in names
-                  if name in costs and worse(costs[OURS], costs[name])]
+                  if costs[name] and worse(costs[OURS], costs[name])]
         names = better and [OURS, *better]
-    return costs
+    return {name: of for name, of in costs.items() if of}
 
 
 def misses(world, case, costs):
@@ -87,4 +86,6 @@ def bench(world):
                          for cost in FLOORS},
                       "job": describe(job) if name == OURS else ""}
                      for name, of in costs.items()]
+    if rows and (failed := others.keys() - {r["system"] for r in rows}):
+        raise Problem("%s has failed every job" % min(failed))
     return rows, targets + [t for name in others for t in typical(rows, name)]

@@ -129,25 +129,38 @@ class Writing(Task):
     def start(self, system):
         system.start_writable()
 
+    def saved_bytes(self) -> int:
+        return 2 * self.world.sizes.big_mb * MIB
 
-class Checkpoint(Writing):
-    """One save gives both cases: until `close` returns, and until S3 has it."""
-
-    def run(self, system: systems.System) -> Iterator[dict]:
-        self.start(system)
-        settle(self.world, system)
-        size, server = 2 * self.world.sizes.big_mb * MIB, self.world.relay
-        before = server.uploaded()
+    def save(self, system: systems.System, syncs: bool) -> tuple[float, float]:
+        """The seconds until `close` returns, and those of the write-back."""
+        server = self.world.relay
         with server.behaving(server.model.but(discards=True)):
             stalled = self.call("save", top=system.top, names=["last.pt"],
-                                size=size)
+                                size=self.saved_bytes(), syncs=syncs)
             began = time.monotonic()
             system.write_back()
-            stored = stalled + time.monotonic() - began
-        assert not system.cold or server.uploaded() >= before + size, \
-            "the checkpoint is not stored"
-        for case, seconds in zip(self.cases, (stalled, stored)):
-            yield self.row(system, case, seconds)
+            return stalled, time.monotonic() - began
+
+
+class Stall(Writing):
+    """Like torch.save, the program does not call fsync."""
+
+    def classes(self) -> list[type]:
+        found = super().classes()
+        return found + [systems.JuiceFSWriteback] * (systems.JuiceFS in found)
+
+    def seconds(self, system: systems.System) -> float:
+        return self.save(system, syncs=False)[0]
+
+
+class Checkpoint(Writing):
+    def seconds(self, system: systems.System) -> float:
+        before = self.world.relay.uploaded()
+        seconds = sum(self.save(system, syncs=True))
+        assert not system.cold or self.world.relay.uploaded() >= \
+            before + self.saved_bytes(), "the checkpoint is not stored"
+        return seconds
 
 
 class SmallWrites(Writing):
@@ -170,8 +183,8 @@ def tasks(world, formats):
             SharedSweep(world, "a sweep of 8 jobs on one mountpoint"),
             Model(world, "loading a model"),
             Epochs(world, formats, "pyarrow", "reading Parquet"),
-            Checkpoint(world, "saving a checkpoint until the job goes on",
-                       "saving a checkpoint until it is stored"),
+            Stall(world, "saving a checkpoint until the job goes on"),
+            Checkpoint(world, "saving a checkpoint until it is stored"),
             SmallWrites(world, "writing small files")]
 
 

@@ -54,6 +54,8 @@ class Writer:
 
     def pytest_runtest_logreport(self, report):
         self.reports.append(report)
+        if report.failed:  # Its cleanup may hang.
+            self.write(failure=report.longreprtext)
 
     def pytest_runtest_logfinish(self, nodeid):
         self.write_outcome(nodeid, self.reports)
@@ -72,6 +74,7 @@ class Watched:
         self.grace_s = grace_s
         self.test = None  # the one that is running
         self.deadline = time.monotonic() + SESSION_S
+        self.failures = []  # pytest itself prints these only at its end.
         self.has_hung = self.has_failed = False
         self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL,
                                         **options)
@@ -86,6 +89,8 @@ class Watched:
         for record in map(json.loads, lines):
             if "deadline" in record:
                 self.test, self.deadline = record["name"], record["deadline"]
+            elif "failure" in record:
+                self.failures.append(record["failure"])
             else:
                 self.has_failed |= record["verdict"] == "FAIL"
                 found.append((record["verdict"], record["name"],
@@ -106,6 +111,7 @@ class Watched:
     def end(self):
         """apart.py passes this on as SIGKILL to all processes of the tests."""
         self.has_hung = True
+        print(*self.failures, sep="\n", flush=True)
         self.process.terminate()
         with contextlib.suppress(subprocess.TimeoutExpired):
             self.process.wait(30)

@@ -67,8 +67,7 @@ FLOORS = {"requests": 10, "MiB fetched": 4, "CPU s": 0.1, "peak MiB": 16,
 def draw_files(job, rng, scale):
     """Sets the files that the job reads, and the others of its data set."""
     least, most, suffixes = SIZES[job.sizes]
-    # A page fault holds Python's lock, so mapped files are read one at a time.
-    parallel = 1 if job.access == "mmap" else min(job.readers, 16)
+    parallel = min(job.readers, 16)
     trips = READING_S * 1000 / statistics.mean(STORAGES[job.storage].latency_ms)
     sizes, left = [], trips * parallel * scale
     while left > 0 and len(sizes) < MOST_FILES * scale and \
@@ -99,6 +98,8 @@ def draw(seed, scale=1):
                                    for name, values in CHOICES.items()})
     if job.access == "--s3" and job.saving in ("renamed", "log"):
         job.saving = "nothing"
+    if job.access == "mmap":  # A page fault would hold up all Python threads.
+        job.readers = 1
     draw_files(job, rng, scale)
     count, most = SAVES[job.saving]
     job.saves = {"out/step%d/%d.out" % (n % 3, n):

@@ -92,7 +92,7 @@ class Runs:
         for pid in group.pids():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
-        for mountpoint in acached.mounts_below(str(self.top)):
+        for mountpoint, *_ in acached.mounts_below(str(self.top)):
             subprocess.run(["umount", "--lazy", mountpoint], check=False)
         group.remove()
 

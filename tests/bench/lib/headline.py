@@ -9,10 +9,10 @@ from measure import best_of, pick
 from systems import RIVALS
 
 CHART = "doc/images/speed.svg"  # relative to the README
-NAMES = {"juicefs": "JuiceFS"}
+NAMES = {"juicefs": "JuiceFS", "juicefs --writeback": "JuiceFS --writeback"}
 # Where a rival works in another way: (the end of a case, the rival, a note).
 CAVEATS = (("later epoch", "geesefs", "reads from its own memory"),
-           ("the job goes on", "geesefs", "waits for S3"),
+           ("the job goes on", "geesefs", "keeps closed files in memory"),
            ("the job goes on", "juicefs", "waits for S3"),
            ("writing small files", "geesefs", "keeps closed files in memory"),
            ("writing small files", "juicefs", "waits for S3"))

@@ -540,6 +540,11 @@ class Rclone(System):
                 "RCLONE_CONFIG_BENCH_ENDPOINT": endpoint}
 
 
+class JuiceFSWriteback(JuiceFS):
+    name = "juicefs --writeback"
+    flags = ("--writeback",)
+
+
 class MountS3(System):
     name = "mountpoint-s3"
     program = "mount-s3"
@@ -579,6 +584,7 @@ class JuiceFS(System):
 
     name = "juicefs"
     program = "juicefs"
+    flags = ()
     limits_cache = True
     write_delay_s = 0
 
@@ -610,7 +616,7 @@ class JuiceFS(System):
 
     def serve(self):
         # Without --hide-internal, the root has four control files.
-        self.spawn("juicefs", "mount", "--cache-dir", self.cache,
+        self.spawn("juicefs", "mount", "--cache-dir", self.cache, *self.flags,
                    *self.cache_options("--cache-size={mb}"),
                    "--hide-internal", "--no-usage-report", "--metrics",
                    "127.0.0.1:0", "sqlite3://" + self.names, self.mountpoint)
@@ -624,7 +630,8 @@ BASELINES = (Direct, RunS3, released(RunS3))
 # The other systems cannot read from the cache of another host.
 REMOTE = (RemoteAcached, released(RemoteAcached), RemoteAlluxio)
 CLIENTS = (Crt, FastCrt)
-RIVALS = {cls.name: cls for cls in ALL + CLIENTS if cls.rival}
+RIVALS = {cls.name: cls for cls in (*ALL, *CLIENTS, JuiceFSWriteback)
+          if cls.rival}
 
 
 def available(world, classes):

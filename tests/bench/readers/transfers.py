@@ -79,7 +79,7 @@ def load_model(top, names, tensor, every=1):
                 len(mapped[at:at + tensor:PAGE])
 
 
-def save(top, names, size):
+def save(top, names, size, syncs=True):
     """Writes the files at the same time."""
     chunk = os.urandom(MIB)
 
@@ -88,7 +88,8 @@ def save(top, names, size):
             for _ in range(size // MIB):
                 f.write(chunk)
             f.flush()
-            os.fsync(f.fileno())
+            if syncs:
+                os.fsync(f.fileno())
 
     yield
     in_threads(len(names), write, names)
