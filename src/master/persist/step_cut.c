@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "core/temp_name.h"
 #include "master/metadata/own_options.h"
 
 enum {
@@ -18,9 +19,25 @@ static uint64_t step_age_ms(const struct step *s, uint64_t since_ms)
 	return steps_now_ms(s->all) - since_ms;
 }
 
+/* Whether its only file is about to be renamed by a gateway or a copy.  Storing
+ * it now would cost a copy and a delete in the storage. */
+static bool step_expects_rename(const struct step *s)
+{
+	struct inode_view v;
+
+	if (s->n_changes == 1)
+		FOR_EACH_CHANGE (c, s, CHANGE_HELD)
+			if (c->is_through &&
+			    !namespace_get_ino(steps_tree(s->all), c->ino, &v))
+				return temp_name_is_upload_or_copy(v.name.ptr,
+								   v.name.len);
+	return false;
+}
+
 bool step_is_due(const struct step *s)
 {
-	return s->awaited || s->is_closed || s->n_changes >= LARGE_CHANGES ||
+	return s->awaited || (s->is_closed && !step_expects_rename(s)) ||
+	       s->n_changes >= LARGE_CHANGES ||
 	       step_age_ms(s, s->last_ms) >= QUIET_MS ||
 	       step_age_ms(s, s->began_ms) >= BUSY_MS;
 }

@@ -134,16 +134,18 @@ def test_a_bucket_gets_an_upload_once_and_under_its_final_name(cluster, bucket):
     root = webhdfs.start(cluster, "--set", "replication.durable=2")
     cluster.mount_s3("/b", bucket.name, bucket.proxy.endpoint, "--writable")
 
-    def goes_straight(key):
+    def goes_straight(key, body, **more):
         bucket.proxy.reset()
-        root.put("/b/" + key, b"bytes")
+        root.put("/b/" + key, body, **more)
         assert bucket.s3.get_object(
-            Bucket=bucket.name, Key=key)["Body"].read() == b"bytes"
+            Bucket=bucket.name, Key=key)["Body"].read() == body
         return not [e for e in bucket.proxy.log("put") if ".acached-" in e[1]]
 
     for kind in ("through", "cache_through", "async_through"):
         cluster.fs("setWriteType", "/b", kind)
-        assert goes_straight(kind + "/f"), kind
+        assert goes_straight(kind + "/f", b"in a new directory"), kind
+        assert goes_straight(kind + "/g", b"in an old one"), kind
+        assert goes_straight(kind + "/f", b"replaced", overwrite="true"), kind
 
 
 def test_one_upload_too_many_is_refused_at_once(cluster, root):
