@@ -78,7 +78,7 @@ def draw_files(job, rng, scale):
     if job.access != "--s3" and (job.reading == "indexed" or
                                  job.cache in ("warm", "on-disk")) and \
             job.cache != "small":
-        job.records = math.ceil(10000 * scale / len(sizes))
+        job.records = math.ceil(40000 * scale / len(sizes))
     else:
         job.records = math.ceil(trips * min(parallel / len(sizes), 1) / 2)
     job.records = min(job.records, math.ceil(most / (4 * KIB)))

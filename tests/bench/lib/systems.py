@@ -540,11 +540,6 @@ class Rclone(System):
                 "RCLONE_CONFIG_BENCH_ENDPOINT": endpoint}
 
 
-class JuiceFSWriteback(JuiceFS):
-    name = "juicefs --writeback"
-    flags = ("--writeback",)
-
-
 class MountS3(System):
     name = "mountpoint-s3"
     program = "mount-s3"
@@ -621,6 +616,11 @@ class JuiceFS(System):
                    "--hide-internal", "--no-usage-report", "--metrics",
                    "127.0.0.1:0", "sqlite3://" + self.names, self.mountpoint)
         self.wait_mounted()
+
+
+class JuiceFSWriteback(JuiceFS):
+    name = "juicefs --writeback"
+    flags = ("--writeback",)
 
 
 RELEASES = (Acached, released(Acached))
