@@ -556,8 +556,11 @@ def test_another_key_needs_a_flag(s3, start):
     with start() as job:
         answer = job.ask("DELETE", "/bucket/k", user=other)
         assert answer.status == 403 and b"--s3-any-key" in answer.body
-        assert job.send("GET", job.s3.generate_presigned_url(
-            "get_object", {"Bucket": "bucket", "Key": "k"}, 0)).status == 403
+        # With awscrt installed, botocore refuses a lifetime of 0.
+        expired = job.s3.generate_presigned_url(
+            "get_object", {"Bucket": "bucket", "Key": "k"}, 1)
+        time.sleep(2)
+        assert job.send("GET", expired).status == 403
         assert not s3.requests
     with start("--s3-any-key") as job:
         assert job.ask("DELETE", "/bucket/k", user=other).status == 204

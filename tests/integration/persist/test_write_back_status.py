@@ -167,6 +167,7 @@ def test_a_file_system_that_hangs_leaves_threads_for_other_mounts(
     frozen = server.process.pid
     os.kill(frozen, signal.SIGSTOP)
     try:
+        os.waitpid(frozen, os.WUNTRACED)  # until all its threads have stopped
         assert cluster.fs("persist", "--timeout", "500", "/a",
                           check=False).returncode
         put(cluster.at("b/f"))
