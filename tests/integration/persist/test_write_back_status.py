@@ -156,7 +156,7 @@ def server(workdir):
 
 
 def test_a_file_system_that_hangs_leaves_threads_for_other_mounts(
-        server, cluster):
+        server, cluster, workdir):
     cluster.start("-o", "writable")
     cluster.fs("mount", "--writable", "--write-type", "must_cache", "/a",
                "file://" + server.where)
@@ -167,9 +167,12 @@ def test_a_file_system_that_hangs_leaves_threads_for_other_mounts(
     frozen = server.process.pid
     os.kill(frozen, signal.SIGSTOP)
     try:
-        os.waitpid(frozen, os.WUNTRACED)  # until all its threads have stopped
-        assert cluster.fs("persist", "--timeout", "500", "/a",
-                          check=False).returncode
+        waited = cluster.fs("persist", "--timeout", "500", "/a", check=False)
+        # A server that has exited or was continued does not hang.
+        assert os.WIFSTOPPED(
+            os.waitpid(frozen, os.WUNTRACED | os.WCONTINUED)[1])
+        assert os.listdir(os.path.join(workdir, "backing")) == ["0"]
+        assert waited.returncode
         put(cluster.at("b/f"))
         cluster.fs("persist", "--timeout", "30s", "/b")
         assert os.path.getsize(os.path.join(healthy, "f")) == MIB
