@@ -238,17 +238,20 @@ int persist_report_unstored(struct cli *cli, const char *path,
 		out->waiting = n.files;
 		rv = 0;
 	}
+	/* `acached run` names the waiting files itself. */
+	if (rv || !strcmp(cli->group, "run"))
+		return rv;
 	text_files(files, sizeof(files), n.files, n.bytes);
-	if (!rv && !n.in_mount && n.files)
+	if (!n.in_mount && n.files)
 		cli_warn(cli,
 			 "%s has %s only in the cache: outside all mounts, or "
 			 "written while this command ran",
 			 TEXT_PATH(path), files);
-	else if (!rv && out->waiting && strcmp(cli->group, "run") != 0)
+	else if (out->waiting)
 		cli_warn(cli,
 			 "%" PRIu64 " %s below %s changed while this command "
 			 "ran and %s not persisted yet",
 			 out->waiting, out->waiting == 1 ? "entry" : "entries",
 			 TEXT_PATH(path), out->waiting == 1 ? "is" : "are");
-	return rv;
+	return 0;
 }

@@ -204,8 +204,9 @@ const struct cli_command run_usage = {
 		"and a symbolic link that the "
 		"storage cannot hold with acached.links-and-dirs=false. A pipe "
 		"or socket causes only a warning. If another node has died, "
-		"the status is 125 too, unless all storages are read-only, or "
-		"that node had reported a clean end and everything is stored.",
+		"the status is 125 too, with two exceptions: the job has only "
+		"read-only storages and no --s3, or that node had reported a "
+		"clean end and everything is stored.",
 	.flags = flags,
 };
 

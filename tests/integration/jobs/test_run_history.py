@@ -174,6 +174,8 @@ def test_leftovers_of_several_storages(job, bucket):
     bucket.proxy.inject(DENY)
     job.run("echo x >data/x", "--persist-timeout", "1s", status=125)
     assert "source is empty" in job.errors
+    assert "x is not persisted" in job.errors
+    assert "outside all mounts" not in job.errors
     bucket.proxy.clear()
     job.storage = s3(bucket, "out")
     assert job.run("cat data/x") == "x\n"
