@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/persist/refusals.h"
 #include "master/metadata/loader.h"
 
 enum { POLL_MS = 20, SETTLE_WAIT_MS = 10000, TIMEOUT_MS = 120000 };
@@ -48,6 +49,14 @@ static void answer(struct hidden_request *q, int code, const char *text)
 	q->wait->done(q->wait, code, &err);
 }
 
+static bool awaits_settling(const struct namespace *ns,
+			    const struct hidden_request *q)
+{
+	return persist_ops_totals(ns).settled < q->settled ||
+	       refusals_hide_name(ns, q->dir,
+				  (schema_bytes){ q->name, q->len });
+}
+
 /* Returns false if the request must keep waiting. */
 static bool try_answer(struct loader *l, struct hidden_request *q)
 {
@@ -63,7 +72,7 @@ static bool try_answer(struct loader *l, struct hidden_request *q)
 			    q->wait->done);
 	else if (!is_hidden(ns, q->dir, q->name, q->len))
 		loader_list(l, q->dir, true, q->wait, q->wait->done);
-	else if (persist_ops_totals(ns).settled < q->settled &&
+	else if (awaits_settling(ns, q) &&
 		 loop_now_ms(l->o.loop) - q->asked_ms < SETTLE_WAIT_MS)
 		return false;
 	else if ((q->len && !rv) || !persist_ops_dir_waits(ns, q->dir))

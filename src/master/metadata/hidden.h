@@ -6,7 +6,8 @@
  * Normally the request is answered from the master's own metadata, in the next
  * loop iteration.  If the directory is being renamed in the storage and its
  * listing is incomplete, moving.h handles the request.  If that is impossible
- * too, the request waits until the storage has caught up.
+ * too, the request waits until the storage has caught up.  A lookup also waits
+ * if the storage has just refused to rename, replace or remove that name.
  *
  * Runs on the master's loop.
  */

@@ -9,6 +9,7 @@
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/persist/refusals.h"
 #include "master/metadata/name_search.h"
 
 enum { ASKS = 3 }; /* that pages may overtake */
@@ -692,7 +693,9 @@ void loader_find(struct loader *l, const struct inode_view *dir,
 			      const struct err *err))
 {
 	w->done = done;
-	if (needs_listing(l, dir) || !absence_await(l, dir, name, w))
+	if (needs_listing(l, dir) ||
+	    refusals_hide_name(tree(l), dir->id, name) ||
+	    !absence_await(l, dir, name, w))
 		loader_stat(l, dir->id, name.ptr, name.len, false, w, done);
 }
 
@@ -736,6 +739,8 @@ bool loader_absent(struct loader *l, const struct inode_view *dir,
 
 	if (!dir->mount)
 		return true;
+	if (refusals_hide_name(tree(l), dir->id, (schema_bytes){ name, len }))
+		return false;
 	if (persist_ops_hide_dir(tree(l), dir->id))
 		return !persist_ops_dir_waits(tree(l), dir->id) ||
 		       negative_has(&l->negative, dir->id, name, len,

@@ -229,6 +229,33 @@ def test_a_refused_rename_mixes_no_contents(cluster, s3: AmazonS3) -> None:
     assert (top / "b").read_bytes().count(b"a") in (0, size)
 
 
+@pytest.mark.parametrize("name", "ab")
+def test_both_names_exist_right_after_a_refused_rename(cluster, s3, name):
+    """A slow listing elsewhere keeps the rename from being settled."""
+    def before(q: Request) -> None:
+        if q.operation == "copy":
+            raise S3Error(403, "InvalidObjectState")
+        if q.query.get("prefix") == "slow/" and lister.ident:
+            listing.set()
+            released.wait(60)
+    listing, released = threading.Event(), threading.Event()
+    lister = threading.Thread(target=cluster.fs, args=("ls", "-f", "/d/slow"))
+    for key in "t/a", "t/b", "slow/c":
+        s3.put(key, key.encode())
+    s3.before = before
+    top = mount(cluster, s3, "acached.preload=false") / "t"
+    assert sorted(os.listdir(top)) == ["a", "b"]
+    lister.start()
+    assert listing.wait(60)
+    (top / "a").rename(top / "b")
+    cluster.fs("persist", "/d/t", check=False)
+    threading.Timer(0.5, released.set).start()
+    try:
+        assert (top / name).read_text() == "t/" + name
+    finally:
+        lister.join()
+
+
 @pytest.mark.parametrize("copies, width", [(1, 48), (4, 32)])
 def test_copies_share_the_parts_in_flight(s3, driver, copies, width) -> None:
     """The source claims 20 GiB, and no part is replaced, as all fail."""

@@ -250,6 +250,38 @@ bool refusals_delay(const struct namespace *ns,
 	return false;
 }
 
+bool refusals_hide_name(const struct namespace *ns, uint64_t dir,
+			schema_bytes name)
+{
+	const struct refusal_log *log = log_of(ns);
+	uint32_t ref = log ? log->leaving.first : 0, slot;
+	const struct mount *m;
+	struct storage_path path;
+	const struct persist_op *s;
+
+	if (!ref || !name.len || inode_lookup(ns, dir, &slot) ||
+	    !is_dir(ns, slot))
+		return false;
+	m = mount_of(ns, slot);
+	if (!m || tree_child(ns, slot, name.ptr, name.len) ||
+	    !storage_path_of(ns, slot, &path) ||
+	    path.len + 1 + name.len > PATH_BYTES_MAX)
+		return false;
+	if (path.len)
+		path.bytes[path.len++] = '/';
+	memcpy(path.bytes + path.len, name.ptr, name.len);
+	path.len += name.len;
+	for (; ref; ref = s->moves.behind) {
+		s = at_ref(ns, ref);
+		if (s->mount == m->id &&
+		    (paths_overlap(persist_op_path(s), path_bytes(&path)) ||
+		     (s->to_len &&
+		      paths_overlap(persist_op_to(s), path_bytes(&path)))))
+			return true;
+	}
+	return false;
+}
+
 static void guard_op(struct persist_op *s, schema_bytes leftovers)
 {
 	if (s->kind == PERSIST_OP_MOVE) {

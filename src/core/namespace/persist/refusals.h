@@ -52,3 +52,6 @@ bool refusals_may_end(const struct namespace *ns, uint64_t op);
  * a refused one is settled. */
 bool refusals_delay(const struct namespace *ns,
 		    const struct persist_op_view *op);
+/* Whether a missing name may reappear when a refused operation is settled. */
+bool refusals_hide_name(const struct namespace *ns, uint64_t dir,
+			schema_bytes name);
