@@ -36,9 +36,11 @@ struct account {
 };
 
 /* Patterns for the entries of each kind of directory. */
-static const char *const cache_names[] = { "lock",      "index",
-					   "index.new", "[0-9a-f][0-9a-f]",
-					   "drafts-*",  NULL };
+static const char *const cache_names[] = { "lock",        "index",
+					   "index.new",   "[0-9a-f][0-9a-f]",
+					   "drafts-*",    "recency",
+					   "recency.new", "probe",
+					   NULL };
 static const char *const state_names[] = { "master", "worker", "fuse",
 					   "cluster.key", NULL };
 static const char *const audit_names[] = { "*.jsonl", "*.jsonl.*", NULL };

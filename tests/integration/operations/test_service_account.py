@@ -92,6 +92,15 @@ def test_the_account_takes_over_what_root_has_written(sh, workdir):
     assert "unpersisted\nunpersisted\n/var/lib/acached\n" in said
 
 
+@pytest.mark.parametrize("name", ["recency", "recency.new", "probe"])
+def test_the_small_files_of_a_cache_change_owner(sh, name):
+    assert "owners: acached acached" in sh(f"""
+        mkdir disk; touch disk/lock disk/index disk/{name}
+        export ACACHED_WORKER_DIRS=$PWD/disk=1M
+        USER=acached acached __account prepare worker
+        echo owners: $(stat -c %U disk disk/{name})""")
+
+
 def test_only_acacheds_own_directories_change_owner(sh, workdir):
     sh("""
         mkdir -p empty/lost+found shared home target open; chmod 1777 open
