@@ -199,14 +199,15 @@ const struct cli_command run_usage = {
 		"it is not found, and 126 if it cannot be executed; 2 on a "
 		"usage error. 125 if acached cannot start, or if COMMAND "
 		"succeeds but a write is not persisted or a file is left open "
-		"for writing. That includes a file that is stored under "
-		"another name because another writer has changed the original, "
-		"and a symbolic link that the "
-		"storage cannot hold with acached.links-and-dirs=false. A pipe "
-		"or socket causes only a warning. If another node has died, "
-		"the status is 125 too, with two exceptions: the job has only "
-		"read-only storages and no --s3, or that node had reported a "
-		"clean end and everything is stored.",
+		"for writing. A file counts as not persisted if it is stored "
+		"under another name because another writer has changed the "
+		"original. So does a symbolic link that the storage cannot "
+		"hold with acached.links-and-dirs=false. A pipe or socket left "
+		"in the mountpoint causes only a warning. If COMMAND succeeds "
+		"but another node has died, the status is 125 too, with two "
+		"exceptions: the job has only read-only storages and no --s3, "
+		"or that node had already reported that it had finished "
+		"cleanly, and everything is stored.",
 	.flags = flags,
 };
 
