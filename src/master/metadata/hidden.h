@@ -7,7 +7,7 @@
  * loop iteration.  If the directory is being renamed in the storage and its
  * listing is incomplete, moving.h handles the request.  If that is impossible
  * too, the request waits until the storage has caught up.  A lookup also waits
- * if the storage has just refused to rename, replace or remove that name.
+ * if the storage has just refused a rename to that name.
  *
  * Runs on the master's loop.
  */

@@ -12,6 +12,7 @@ from test_pushback import count, mount
 from test_s3_checksums import driver_for, refuse
 
 import storages
+from acached import wait_for
 from amazon_s3 import AmazonS3, Reply, Request, S3Error, document, xml
 from fileio import MIB, noise
 from storages.s3 import Minio
@@ -229,31 +230,59 @@ def test_a_refused_rename_mixes_no_contents(cluster, s3: AmazonS3) -> None:
     assert (top / "b").read_bytes().count(b"a") in (0, size)
 
 
-@pytest.mark.parametrize("name", "ab")
-def test_both_names_exist_right_after_a_refused_rename(cluster, s3, name):
-    """A slow listing elsewhere keeps the rename from being settled."""
+@contextlib.contextmanager
+def refused_renames(cluster, s3, *renames):
+    """Yields the directory after the storage has refused these renames.  A
+    slow listing elsewhere keeps them from being settled until the block ends,
+    or has waited for 3 s."""
     def before(q: Request) -> None:
         if q.operation == "copy":
+            renamed.wait(60)
             raise S3Error(403, "InvalidObjectState")
         if q.query.get("prefix") == "slow/" and lister.ident:
             listing.set()
             released.wait(60)
-    listing, released = threading.Event(), threading.Event()
+    listing, renamed, released = (threading.Event() for _ in range(3))
     lister = threading.Thread(target=cluster.fs, args=("ls", "-f", "/d/slow"))
-    for key in "t/a", "t/b", "slow/c":
+    for key in "t/a", "t/b", "t/dir/f", "slow/c":
         s3.put(key, key.encode())
     s3.before = before
     top = mount(cluster, s3, "acached.preload=false") / "t"
-    assert sorted(os.listdir(top)) == ["a", "b"]
+    assert len(list(top.rglob("*"))) == 4
     lister.start()
     assert listing.wait(60)
-    (top / "a").rename(top / "b")
-    cluster.fs("persist", "/d/t", check=False)
-    threading.Timer(0.5, released.set).start()
+    for old, new in renames:
+        (top / old).rename(top / new)
+    renamed.set()
+    wait_for("the refusal", lambda: "InvalidObjectState" in str(
+        cluster.report()))
+    timer = threading.Timer(3, released.set)
+    timer.start()
     try:
-        assert (top / name).read_text() == "t/" + name
+        yield top
     finally:
+        timer.cancel()
+        released.set()
         lister.join()
+
+
+def test_the_target_exists_right_after_a_refused_rename(cluster, s3):
+    with refused_renames(cluster, s3, ("a", "b")) as top:
+        assert (top / "b").read_text() == "t/b"
+
+
+@pytest.mark.parametrize("renames, name", [
+    ([("a", "b")], "a"), ([("a", "new")], "a"), ([("dir", "new")], "dir/f"),
+    ([("b", "new"), ("a", "b")], "a")])
+def test_a_write_right_after_a_refused_rename_keeps_both_files(
+        cluster, s3, renames, name):
+    with refused_renames(cluster, s3, *renames) as top:
+        (top / name).parent.mkdir(exist_ok=True)
+        (top / name).write_text("written")
+    cluster.fs("persist", "/d/t", check=False)
+    assert s3.get("t/" + name) == b"t/" + name.encode()
+    assert [s3.get(key) for key in s3.keys()
+            if ".conflict-" in key] == [b"written"]
 
 
 @pytest.mark.parametrize("copies, width", [(1, 48), (4, 32)])

@@ -228,9 +228,11 @@ static bool paths_overlap(schema_bytes a, schema_bytes b)
 	return is_at_or_below(a, b) || is_at_or_below(b, a);
 }
 
-static bool op_overlaps(const struct persist_op_view *op, schema_bytes path)
+/* Whether the leftovers of an ended operation may overlap `path`. */
+static bool may_leave_at(const struct persist_op *s, schema_bytes path)
 {
-	return paths_overlap(op->path, path) || paths_overlap(op->to, path);
+	return (s->guarded && paths_overlap(path, persist_op_path(s))) ||
+	       (s->carries && paths_overlap(path, persist_op_to(s)));
 }
 
 bool refusals_delay(const struct namespace *ns,
@@ -243,8 +245,7 @@ bool refusals_delay(const struct namespace *ns,
 	     ref = s->moves.behind) {
 		s = at_ref(ns, ref);
 		if (s->mount == op->mount &&
-		    ((s->guarded && op_overlaps(op, persist_op_path(s))) ||
-		     (s->carries && op_overlaps(op, persist_op_to(s)))))
+		    (may_leave_at(s, op->path) || may_leave_at(s, op->to)))
 			return true;
 	}
 	return false;
@@ -258,9 +259,10 @@ bool refusals_hide_name(const struct namespace *ns, uint64_t dir,
 	const struct mount *m;
 	struct storage_path path;
 	const struct persist_op *s;
+	bool is_target = false;
 
-	if (!ref || !name.len || inode_lookup(ns, dir, &slot) ||
-	    !is_dir(ns, slot))
+	if (!ref || !persist_ops_hide_name(ns, dir, name) ||
+	    inode_lookup(ns, dir, &slot))
 		return false;
 	m = mount_of(ns, slot);
 	if (!m || tree_child(ns, slot, name.ptr, name.len) ||
@@ -273,13 +275,15 @@ bool refusals_hide_name(const struct namespace *ns, uint64_t dir,
 	path.len += name.len;
 	for (; ref; ref = s->moves.behind) {
 		s = at_ref(ns, ref);
-		if (s->mount == m->id &&
-		    (paths_overlap(persist_op_path(s), path_bytes(&path)) ||
-		     (s->to_len &&
-		      paths_overlap(persist_op_to(s), path_bytes(&path)))))
-			return true;
+		if (s->mount != m->id)
+			continue;
+		if (may_leave_at(s, path_bytes(&path)))
+			return false;
+		is_target |=
+			s->kind == PERSIST_OP_MOVE && s->to_len == path.len &&
+			is_at_or_below(persist_op_to(s), path_bytes(&path));
 	}
-	return false;
+	return is_target;
 }
 
 static void guard_op(struct persist_op *s, schema_bytes leftovers)

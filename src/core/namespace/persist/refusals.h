@@ -52,6 +52,8 @@ bool refusals_may_end(const struct namespace *ns, uint64_t op);
  * a refused one is settled. */
 bool refusals_delay(const struct namespace *ns,
 		    const struct persist_op_view *op);
-/* Whether a missing name may reappear when a refused operation is settled. */
+/* Whether a missing name is the target of a refused move, and so may reappear
+ * when that is settled.  This is false for leftovers: a writer that waited for
+ * them to reappear would replace them without a guard. */
 bool refusals_hide_name(const struct namespace *ns, uint64_t dir,
 			schema_bytes name);
