@@ -120,7 +120,8 @@ def test_a_mount_survives_a_hang_up_and_signals(desk):
                     SLURM_STEP_NUM_NODES="2", SLURM_STEP_TASKS_PER_NODE="1(x2)")
     terminal, inner = pty.openpty()
     shell = subprocess.Popen(
-        ["setsid", "-c", "sh", "-ec",
+        # Under nohup, the shell would inherit an ignored SIGHUP.
+        ["env", "--default-signal", "setsid", "-c", "sh", "-ec",
          "acached mount --cache-dir cache source data; "
          "touch done; exec sleep 600"],
         cwd=desk.dir, env=desk.env, stdin=inner, stdout=inner, stderr=inner)
