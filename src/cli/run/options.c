@@ -201,13 +201,14 @@ const struct cli_command run_usage = {
 		"succeeds but a write is not persisted or a file is left open "
 		"for writing. A file counts as not persisted if it is stored "
 		"under another name because another writer has changed the "
-		"original. So does a symbolic link that the storage cannot "
-		"hold with acached.links-and-dirs=false. A pipe or socket left "
-		"in the mountpoint causes only a warning. If COMMAND succeeds "
-		"but another node has died, the status is 125 too, with two "
-		"exceptions: the job has only read-only storages and no --s3, "
-		"or that node had already reported that it had finished "
-		"cleanly, and everything is stored.",
+		"original. A symbolic link is not persisted if the storage "
+		"cannot hold it and acached.links-and-dirs=false. A pipe or "
+		"socket left in the mountpoint causes only a warning. If "
+		"COMMAND succeeds but another node has died, the status is 125 "
+		"too. It is still 0 if the job cannot write, because it has "
+		"only read-only storages and no --s3. It is also 0 if "
+		"everything is stored and that node had already reported its "
+		"success.",
 	.flags = flags,
 };
 
