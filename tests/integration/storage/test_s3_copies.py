@@ -231,10 +231,10 @@ def test_a_refused_rename_mixes_no_contents(cluster, s3: AmazonS3) -> None:
 
 
 @contextlib.contextmanager
-def refused_renames(cluster, s3, *renames):
+def refused_renames(cluster, s3, *renames, delay_s=60):
     """Yields the directory after the storage has refused these renames.  A
     slow listing elsewhere keeps them from being settled until the block ends,
-    or has waited for 3 s."""
+    or for `delay_s` at most."""
     def before(q: Request) -> None:
         if q.operation == "copy":
             renamed.wait(60)
@@ -256,7 +256,7 @@ def refused_renames(cluster, s3, *renames):
     renamed.set()
     wait_for("the refusal", lambda: "InvalidObjectState" in str(
         cluster.report()))
-    timer = threading.Timer(3, released.set)
+    timer = threading.Timer(delay_s, released.set)
     timer.start()
     try:
         yield top
@@ -267,7 +267,7 @@ def refused_renames(cluster, s3, *renames):
 
 
 def test_the_target_exists_right_after_a_refused_rename(cluster, s3):
-    with refused_renames(cluster, s3, ("a", "b")) as top:
+    with refused_renames(cluster, s3, ("a", "b"), delay_s=2) as top:
         assert (top / "b").read_text() == "t/b"
 
 
