@@ -53,8 +53,6 @@ class Job:
     def __init__(self, world, c, nodes):
         self.world, self.c, self.nodes = world, c, nodes
         (self.leader,) = c.masters.nodes.values()
-        for emulators in (c.workers, c.mountpoints):
-            emulators.run("slow-timeouts")  # They do the work of many hosts.
         c.workers.start(range(WORKERS))
         acached.wait_for("the workers", lambda: self.metric(
             "acached_workers") == WORKERS, HANG_S, 0.1)

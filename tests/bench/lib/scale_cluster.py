@@ -100,6 +100,7 @@ class Emulators:
                 bufsize=0, env=cluster.env(), preexec_fn=die_with_parent,
                 start_new_session=True)
                 for _ in range(-(-nodes // NODES_PER_PROCESS))]
+        self.run("slow-timeouts")  # Each process does the work of many hosts.
 
     def answer(self, p):
         ready = select.select([p.stdout], [], [], HANG_S)[0]
