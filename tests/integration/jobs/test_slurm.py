@@ -314,8 +314,10 @@ def test_commands_in_an_interactive_shell(slurm, shell):
 
 
 def output_of_all_jobs(slurm):
+    """Shortens the two minutes for which a requeued job waits.  Slurm kills a
+    job that restarts in the second in which it revoked the job's credential."""
     def is_over():
-        slurm.login.sh("for job in $(squeue -h -t PD -o %A); do "
+        slurm.login.sh("for job in $(squeue -h -t PD -o %A); do sleep 2; "
                        "scontrol update job=$job StartTime=now; done || :")
         return not slurm.sh("squeue -h")
 
