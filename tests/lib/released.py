@@ -28,7 +28,8 @@ import acached
 import rgw
 
 STATES = os.path.join(acached.TOP, "tests", "state")
-PREVIOUS = "465326dc"  # the commit of release 0.7.0
+PREVIOUS = "d5188cf6"  # the commit of release 0.8.0
+RELEASE_0_7 = "465326dc"  # the last release without the pool
 RELEASE_0_6 = "5f0e67af"  # the last release with an older format
 NEWEST_FORMAT = 10
 FINALIZED = "format 10: finalized; masters of 0.6.0 cannot read it\n"
