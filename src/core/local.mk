@@ -62,6 +62,7 @@ libcore_a_SOURCES += %D%/namespace/security/former.c %D%/namespace/security/form
 libcore_a_SOURCES += %D%/namespace/security/keys.c %D%/namespace/security/keys.h
 libcore_a_SOURCES += %D%/namespace/security/subjects.c %D%/namespace/security/subjects.h
 libcore_a_SOURCES += %D%/namespace/security/users.c %D%/namespace/security/users.h
+libcore_a_SOURCES += %D%/namespace/server_times.c %D%/namespace/server_times.h
 libcore_a_SOURCES += %D%/namespace/tree/change.c
 libcore_a_SOURCES += %D%/namespace/tree/departed.c %D%/namespace/tree/departed.h
 libcore_a_SOURCES += %D%/namespace/tree/dir_time.c %D%/namespace/tree/dir_time.h

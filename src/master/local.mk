@@ -59,6 +59,7 @@ libmaster_a_SOURCES += %D%/journal/journal.c %D%/journal/journal.h
 libmaster_a_SOURCES += %D%/journal/journal_image.c
 libmaster_a_SOURCES += %D%/journal/journal_install.c
 libmaster_a_SOURCES += %D%/journal/journal_io.c
+libmaster_a_SOURCES += %D%/journal/saved_times.c %D%/journal/saved_times.h
 libmaster_a_SOURCES += %D%/journal/journal_receive.c
 libmaster_a_SOURCES += %D%/journal/journal_state.h
 libmaster_a_SOURCES += %D%/journal/journal_write.c

@@ -78,6 +78,7 @@ struct process {
 	struct timer reload_timer;
 	struct raft_disk *disk;
 	char *raft_dir, *members_file, *workers_file, *answers_file;
+	char *times_file;
 	struct checkpoints *checkpoints;
 	struct arena arena;
 	char host[THIS_HOST_SIZE];
@@ -484,6 +485,7 @@ static int open_raft(struct process *p, struct err *err)
 	if (rv)
 		return rv;
 	p->members_file = mem_printf("%s/members", p->env->dir);
+	p->times_file = mem_printf("%s/server-times", p->env->dir);
 	p->answers_file = mem_printf("%s/answers", p->env->dir);
 	p->workers_file = mem_printf("%s/workers", p->env->dir);
 	if (mkdir(dir, 0700) < 0 && errno != EEXIST)
@@ -706,6 +708,7 @@ static void start(struct process *p)
 		.members_file = p->members_file,
 		.syncs_on_use = getenv(JOB_S3_VARIABLE) != NULL,
 		.answers_file = p->answers_file,
+		.times_file = p->times_file,
 		.workers_file = p->workers_file,
 		.arena = &p->arena,
 		.block_size = c->block_size.bytes,
@@ -780,6 +783,7 @@ static void close_all(struct process *p)
 	free(p->raft_dir);
 	free(p->members_file);
 	free(p->answers_file);
+	free(p->times_file);
 	free(p->workers_file);
 }
 

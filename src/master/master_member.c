@@ -439,6 +439,7 @@ void master_open_journal(struct master *m)
 		.all_know = masters_all_know,
 		.is_too_old = master_is_too_old,
 		.silent_ms = silent_ms,
+		.times_file = m->o.times_file,
 		.checkpoints = m->o.checkpoints,
 		.arena = m->o.arena,
 		.checkpoint_bytes = m->o.checkpoint_bytes,

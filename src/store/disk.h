@@ -606,6 +606,7 @@ struct shared_fill {
 	const struct sparse_range *range;
 	const uint32_t *sums; /* one for each page */
 	struct pool_key key;  /* as in struct store_req */
+	uint64_t server_time; /* the same */
 	bool sparse;          /* Zeros may stay holes. */
 	bool may_be_first;    /* The backing file may not exist yet. */
 	uint64_t on_disk;     /* set to the space of the whole file */

@@ -153,7 +153,8 @@ struct store_req {
 	uint32_t mount;             /* fill: the file's mount, or 0 */
 	struct evict_place place;   /* fill: its directory, or zeros */
 	enum store_purpose purpose; /* fill */
-	struct pool_key key; /* fill: shares the pages, unless it is zero */
+	struct pool_key key;  /* fill: shares the pages, unless it is zero */
+	uint64_t server_time; /* with `key`; see base/server_time.h */
 	enum store_refusal refusal; /* set by a fill */
 	/* Set by a fill with -ENOSPC: a retry in a moment may succeed. */
 	bool space_is_coming;

@@ -15,6 +15,7 @@ static inline void ufs_write_begin(struct ufs_write *w, ufs_written_fn done,
 	w->done = done;
 	w->state = state;
 	w->version.len = w->was.len = 0;
+	w->server_time = 0;
 	w->has_attrs = w->unsure = w->target_missing = false;
 	w->err.code = 0;
 	w->err.msg[0] = '\0';

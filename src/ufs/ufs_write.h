@@ -167,6 +167,7 @@ struct ufs_write {
 	 */
 	struct ufs_version version, was;
 	bool has_attrs, unsure;
+	uint32_t server_time; /* of the new object, or 0 */
 	/* With ERR_CONFLICT: the target does not exist. */
 	bool target_missing;
 	/* Set by a successful stage.  The caller frees it. */

@@ -23,7 +23,8 @@
 	F(u64_array, expected)
 
 /* Something that under-storage has: `name` in its directory, `mode` with type
- * bits.  A known name with another version, length or type gets a new id. */
+ * bits.  A known name with another version, length or type gets a new id.
+ * `server_time` never affects the image (core/namespace/server_times.h). */
 #define FOUND_ENTRY(F)    \
 	F(bytes, name)    \
 	F(u32, mode)      \
@@ -32,7 +33,8 @@
 	F(u64, length)    \
 	F(u64, mtime_ns)  \
 	F(bytes, version) \
-	F(bytes, target)
+	F(bytes, target)  \
+	F(u64, server_time)
 
 /* The leader's note on the operation or the entry `id`.  It does not apply if
  * the entry has changed since the journal had applied `seen` commands.
@@ -222,12 +224,14 @@ SCHEMA_ARRAY(persist_note)
 	F(persist_note_array, notes)
 
 /* The persist operation `step`, which moves a directory, has copied the files
- * `paths` below it.  Their versions have changed from `were` to `versions`. */
-#define MOVED_RECORD(F)       \
-	F(u64, step)          \
-	F(bytes_array, paths) \
-	F(bytes_array, were)  \
-	F(bytes_array, versions)
+ * `paths` below it.  Their versions have changed from `were` to `versions`.
+ * `server_times` are those of the sources, or empty. */
+#define MOVED_RECORD(F)          \
+	F(u64, step)             \
+	F(bytes_array, paths)    \
+	F(bytes_array, were)     \
+	F(bytes_array, versions) \
+	F(u64_array, server_times)
 
 /* Frees the first `ended` finished persist operations.  No storage request that
  * was sent before they finished is still in flight. */

@@ -39,18 +39,20 @@ enum cached_share { CACHED_NOTHING, CACHED_PART, CACHED_ALL };
  * relative to the root of the mount's storage, or in the draft `staged` if it
  * is unpersisted.  `changing` means that acached is about to move the object to
  * `next_path` or to change its attributes, which may change its `version`.
- * The cached bytes of up to FILE_DUPLICATES `duplicates` may be copied. */
-#define FILE_INFO(F)        \
-	F(u64, id)          \
-	F(u32, mount)       \
-	F(bytes, path)      \
-	F(u64, length)      \
-	F(bytes, version)   \
-	F(rules, rules)     \
-	F(staged, staged)   \
-	F(bytes, next_path) \
-	F(bool, changing)   \
-	F(duplicate_array, duplicates)
+ * The cached bytes of up to FILE_DUPLICATES `duplicates` may be copied.
+ * Bytes of another `server_time` are not this file's (base/server_time.h). */
+#define FILE_INFO(F)                   \
+	F(u64, id)                     \
+	F(u32, mount)                  \
+	F(bytes, path)                 \
+	F(u64, length)                 \
+	F(bytes, version)              \
+	F(rules, rules)                \
+	F(staged, staged)              \
+	F(bytes, next_path)            \
+	F(bool, changing)              \
+	F(duplicate_array, duplicates) \
+	F(u64, server_time)
 
 /* A name whose cached metadata differs from the storage; see CHECK_REQUEST. */
 #define DIFFERENCE(F)  \

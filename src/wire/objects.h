@@ -67,11 +67,13 @@ enum claim_wish {
 	F(bool, rechecked)
 
 /* An object as a response has shown it.  `version` is empty if it is missing,
- * and `modified_s` is 0 if the response has no time. */
-#define SEEN_OBJECT(F)    \
-	F(bytes, path)    \
-	F(bytes, version) \
-	F(u64, modified_s)
+ * and `modified_s` is 0 if the response has no time.  Only `report_claim` has
+ * a `server_time` (base/server_time.h). */
+#define SEEN_OBJECT(F)     \
+	F(bytes, path)     \
+	F(bytes, version)  \
+	F(u64, modified_s) \
+	F(u64, server_time)
 
 /* Marks the objects that differ from their cached versions as not compared, or
  * all of them if they were `written`.  It sends no request to the storage.  The

@@ -38,6 +38,8 @@ enum persist_op_result {
  * - `has_attrs`: the storage itself records the entry's owner and mode.
  * - `trouble`, `why`: the cause of a refusal.  EEXIST means that
  *   REQUIRES_NO_LOSS has failed.
+ * - `server_time`: that of a put's object or of a move's source, if a response
+ *   has shown it (base/server_time.h).
  *
  * After a conflict, or an abandoned conditional put, `version` and the fields
  * from `mode` on describe the object that has the name in the storage, like
@@ -55,7 +57,8 @@ enum persist_op_result {
 	F(u64, length)     \
 	F(u64, mtime_ns)   \
 	F(u32, trouble)    \
-	F(bytes, why)
+	F(bytes, why)      \
+	F(u64, server_time)
 
 /* Values of persist_op_condition.kind. */
 enum persist_op_requirement {
@@ -211,13 +214,14 @@ enum unstored_reason {
 /* A worker that moves a directory reports the files that it has copied (see
  * MOVED_RECORD), and deletes their sources after the reply.  Fails with -ESTALE
  * if the operation is not assigned to this worker. */
-#define MOVED_REQUEST(F)      \
-	F(u32, worker)        \
-	F(u64, permit)        \
-	F(u64, step)          \
-	F(bytes_array, paths) \
-	F(bytes_array, were)  \
-	F(bytes_array, versions)
+#define MOVED_REQUEST(F)         \
+	F(u32, worker)           \
+	F(u64, permit)           \
+	F(u64, step)             \
+	F(bytes_array, paths)    \
+	F(bytes_array, were)     \
+	F(bytes_array, versions) \
+	F(u64_array, server_times)
 #define MOVED_REPLY(F) F(bool, taken)
 
 /* Values of carry_out_request.stage. */

@@ -469,7 +469,8 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	F(bool, background)     \
 	F(bool, probe)
 #define STORAGE_READ_REPLY(F) \
-	F(bool, has_length) F(u64, length) F(bool, unsettled)
+	F(bool, has_length)   \
+	F(u64, length) F(bool, unsettled) F(u64, server_time)
 
 /* A name in a storage, as its driver reports it (struct ufs_entry). */
 #define STORAGE_ENTRY(F)  \

@@ -35,7 +35,8 @@ static void relay_on_read(struct storage_access *a, ssize_t n)
 	struct relayed_read *r = container_of(a, struct relayed_read, access);
 	const struct ufs_stat *st = &a->req.stat;
 	const struct storage_read_reply reply = { st->version.len > 0, st->size,
-						  st->unsettled };
+						  st->unsettled,
+						  st->server_time };
 
 	if (n >= 0) {
 		rpc_reply_data(r->call, &reply, a->req.buf, (size_t)n,

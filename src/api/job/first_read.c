@@ -37,6 +37,7 @@
 #include "api/files/download.h"
 #include "api/job/first_body.h"
 #include "api/job/outgoing.h"
+#include "base/server_time.h"
 #include "client/read/fill.h"
 #include "runtime/loop/timeout.h"
 
@@ -251,7 +252,8 @@ static void first_on_head(struct http_req *r)
 		return;
 	f->has_object =
 		f->headers.len <= OBJECT_HEADERS_MAX &&
-		s3_relay_describe(f->job->bucket->relay, a, &f->s3_headers,
+		s3_relay_describe(f->job->bucket->relay, &f->request,
+				  &f->s3_headers,
 				  job_find_header(first_bytes_of(&f->fields),
 						  "Content-Encoding"),
 				  &f->object);
@@ -327,6 +329,15 @@ static void first_release_claim(struct job_first *f)
 			first_on_released);
 }
 
+static bool first_has_time(const struct job_first *f)
+{
+	const char *name = "Last-Modified";
+
+	return !server_time_is_known(f->object.server_time) ||
+	       strcmp(job_find_header(f->found.headers, name),
+		      job_find_header(first_bytes_of(&f->headers), name)) == 0;
+}
+
 /* The file may have another version by now. */
 static bool first_has_file(const struct job_first *f)
 {
@@ -335,7 +346,8 @@ static bool first_has_file(const struct job_first *f)
 
 	return a->id && a->length == f->object.length &&
 	       a->version.len == got->len &&
-	       memcmp(a->version.ptr, got->bytes, got->len) == 0;
+	       memcmp(a->version.ptr, got->bytes, got->len) == 0 &&
+	       first_has_time(f);
 }
 
 static void first_on_found(struct api_request *req, int code, const void *reply)
@@ -382,6 +394,7 @@ static void first_find_file(struct job_first *f)
 	report.object.version = (schema_bytes){ f->object.version.bytes,
 						f->object.version.len };
 	report.object.modified_s = f->object.modified_s;
+	report.object.server_time = f->object.server_time;
 	report.length = f->object.length;
 	report.headers = first_bytes_of(&f->headers);
 	report.ends = job_has_method(f->job, "HEAD");

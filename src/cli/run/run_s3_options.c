@@ -75,6 +75,7 @@ static int run_s3_check_options(const struct ufs_options *o, struct err *err)
 		"s3.custom-domain",     S3_OPTION_APP_ID, "s3.metadata",
 		"s3.directory-markers", "s3.encryption",  S3_OPTION_ENCRYPT,
 		"s3.kms-key",           "s3.copy-cutoff", "s3.spill-part-size",
+		"s3.parallel-copy",
 	};
 	const struct ufs_option *found = NULL;
 	struct s3_config config;

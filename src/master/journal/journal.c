@@ -69,6 +69,7 @@ static void apply_record(struct journal *j, const struct journal_record *r,
 	if (j->o.applying)
 		j->o.applying(j->o.owner, j->ns, r);
 	namespace_apply(j->ns, r, &res);
+	saved_times_offer(&j->saved_times, j->ns, &j->times);
 	j->n.records++;
 	metric_add(METRIC_journal_records, 1);
 	note_time(j, r);
@@ -356,6 +357,8 @@ static void journal_free(struct journal *j)
 {
 	msgpack_zone_destroy(&j->zone);
 	recent_close(&j->recent);
+	server_times_close(&j->times);
+	saved_times_close(&j->saved_times);
 	free(j);
 }
 
@@ -364,6 +367,8 @@ static void close_rest(struct journal *j)
 	void (*closed)(void *owner) = j->closed;
 	void *owner = j->closed_owner;
 
+	if (!j->broken && !j->saved_times.by_id.used)
+		saved_times_write(j->o.times_file, j->ns, &j->times);
 	journal_free(j);
 	closed(owner);
 }
@@ -529,6 +534,8 @@ struct journal *journal_start(const struct journal_options *o)
 		.restore = journal_restore,
 	};
 	j->ns = namespace_create(o->arena->base, o->arena->size);
+	server_times_attach(j->ns, &j->times);
+	saved_times_read(&j->saved_times, o->times_file);
 	if (o->has_space && !o->has_space(o->owner)) {
 		/* libraft could not even record a term or a vote. */
 		log_warn("journal is waiting for free disk space", "entries=%u",

@@ -38,6 +38,7 @@ struct journal_options {
 	bool empty; /* nothing there yet: a cluster of this one member begins */
 	bool alone; /* the other members are gone for good: go on without */
 	struct checkpoints *checkpoints;
+	const char *times_file;        /* saved_times.h; may be NULL */
 	struct arena *arena;           /* for the namespace; zeroed */
 	uint64_t checkpoint_bytes;     /* 0: 32 MiB */
 	uint64_t (*wall_ms)(void *at); /* time for the stamps */

@@ -256,6 +256,8 @@ int journal_restore(struct raft_fsm *fsm, struct raft_buffer *buf)
 			journal_broken(j);
 		return RAFT_CORRUPT;
 	}
+	server_times_attach(j->ns, &j->times);
+	saved_times_offer(&j->saved_times, j->ns, &j->times);
 	raft_free(buf->base);
 	j->saved = m.index;
 	return 0;

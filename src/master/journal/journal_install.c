@@ -143,6 +143,8 @@ bool install_restore(struct journal *j, uint64_t index)
 	if (namespace_open(&j->ns, a->base, a->size, j->install.len,
 			   &j->err)) /* load_work() has validated it */
 		journal_broken(j);
+	else
+		server_times_attach(j->ns, &j->times);
 	j->n.installs++;
 	log_info("installed the leader's checkpoint", "index=%" PRIu64, index);
 	j->saved = index;

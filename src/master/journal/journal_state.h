@@ -8,6 +8,7 @@
 #include "master/journal/group_commit.h"
 #include "master/journal/journal.h"
 #include "master/journal/recent.h"
+#include "master/journal/saved_times.h"
 
 /* Commands that go, or went, into one raft entry. */
 struct batch {
@@ -21,6 +22,8 @@ struct journal {
 	struct raft raft;
 	struct raft_fsm fsm;
 	struct namespace *ns;
+	struct server_times times;
+	struct saved_times saved_times;
 	msgpack_zone zone;
 	struct recent recent;
 	struct journal_numbers n;

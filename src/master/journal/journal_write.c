@@ -212,9 +212,17 @@ static void add_record(struct journal *j, struct journal_record *record,
 {
 	struct batch *b = batch_to_fill(j);
 	const size_t before = b->entry.payload.size;
+	struct journal_record marked;
+	struct found *entries = NULL;
 
 	record->stamp.time_ms = j->o.wall_ms(j->o.owner);
+	if (record->type == JOURNAL_learn) {
+		marked = *record;
+		record = &marked;
+		entries = server_times_mark_rewritten(j->ns, &marked.learn);
+	}
 	entry_add(&b->entry, record);
+	free(entries);
 	j->n.waiting += b->entry.payload.size - before;
 	list_push_back(&b->reqs, &req->link);
 	if (!j->full_ms &&

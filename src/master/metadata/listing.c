@@ -11,6 +11,7 @@
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/server_times.h"
 #include "runtime/report/metrics.h"
 
 enum {
@@ -268,7 +269,8 @@ static bool is_no_news(struct listing *g, const struct found *f)
 	listing_see(g, hash);
 	g->found.new += is_new && !same;
 	g->found.changed += !is_new && !same;
-	return same && !map_get(&g->doubtful, hash);
+	return same && !map_get(&g->doubtful, hash) &&
+	       !server_times_lack(tree(g), g->dir, f);
 }
 
 /* The next entries of the page become a record, if they are news. */

@@ -10,6 +10,7 @@
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/persist/refusals.h"
+#include "core/namespace/server_times.h"
 #include "master/metadata/name_search.h"
 
 enum { ASKS = 3 }; /* that pages may overtake */
@@ -365,7 +366,8 @@ static void stat_found(struct stat_op *s)
 	known = namespace_child(tree(s->l), s->dir, s->name, s->len, &v) == 0;
 	news = !loader_note_loading(s->l, s->dir) ||
 	       namespace_is_news(tree(s->l), s->dir, f);
-	if (!wanted && !news && !(known && stat_has_later_time(s, &v))) {
+	if (!wanted && !news && !(known && stat_has_later_time(s, &v)) &&
+	    !server_times_lack(tree(s->l), s->dir, f)) {
 		stat_end(s, 0);
 		return;
 	}

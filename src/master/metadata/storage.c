@@ -197,6 +197,7 @@ static struct found found_of(const struct storage *s, const struct ufs_stat *st)
 		.gid = st->gid == UINT32_MAX ? s->look.gid : st->gid,
 		.length = st->size,
 		.mtime_ns = st->mtime_ns,
+		.server_time = st->server_time,
 	};
 }
 

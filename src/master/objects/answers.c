@@ -13,6 +13,7 @@
 #include <unistd.h>
 
 #include "base/crc32c.h"
+#include "base/server_time.h"
 #include "master/metadata/negative.h"
 
 enum { LAYOUT = 1 }; /* the start value of each CRC */
@@ -29,6 +30,19 @@ bool answer_has_version(const struct kept_answer *a, schema_bytes version)
 	return a->version_len == version.len &&
 	       (!version.len ||
 		memcmp(a->bytes, version.ptr, version.len) == 0);
+}
+
+void answer_set_server_time(struct kept_answer *a, uint64_t time)
+{
+	a->needs_time = time != SERVER_TIME_UNUSED;
+	a->has_time = server_time_is_known(time);
+}
+
+uint64_t answer_server_time(const struct kept_answer *a)
+{
+	if (a->has_time)
+		return a->modified_s;
+	return a->needs_time ? SERVER_TIME_UNKNOWN : SERVER_TIME_UNUSED;
 }
 
 schema_bytes answer_headers(const struct kept_answer *a)

@@ -18,8 +18,9 @@ struct kept_answer {
 	uint64_t asked_us; /* when it was last confirmed; 0: not in this term */
 	uint16_t version_len;
 	uint16_t headers_len; /* 0: the cache cannot serve this key */
-	bool listed;  /* A listing has confirmed it, and it was not used since.
-		       */
+	/* A listing has confirmed it, and it was not used since. */
+	bool listed     : 1;
+	bool needs_time : 1, has_time : 1; /* for answer_server_time() */
 	char bytes[]; /* the version, and then the headers */
 };
 
@@ -36,6 +37,9 @@ void answers_close(struct answers *all);
 
 uint64_t answer_hash(schema_bytes bytes);
 bool answer_has_version(const struct kept_answer *a, schema_bytes version);
+/* A known server time (base/server_time.h) must equal `modified_s`. */
+void answer_set_server_time(struct kept_answer *a, uint64_t time);
+uint64_t answer_server_time(const struct kept_answer *a);
 schema_bytes answer_headers(const struct kept_answer *a);
 /* Whether they begin with OBJECT_RANGE_MARK.  Such an answer is not saved. */
 bool headers_are_of_range(schema_bytes headers);

@@ -119,6 +119,7 @@ static void check_keep_answer(struct check *c, const struct object_place *at,
 		a.version_len = (uint16_t)version.len;
 		a.headers_len = (uint16_t)object->len;
 	}
+	answer_set_server_time(&a, object->server_time);
 	answers_put(&c->objects->answers, &a, version.ptr, object->headers);
 }
 

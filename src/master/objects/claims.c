@@ -120,7 +120,7 @@ static void claim_keep_answer(const struct claim *c,
 	const struct seen_object *seen = &req->object;
 	struct answers *all = &c->objects->answers;
 	struct kept_answer *old = answers_find(all, c->path);
-	const struct kept_answer a = {
+	struct kept_answer a = {
 		.path = c->path,
 		.id = old && old->headers_len ? old->id : 0,
 		.length = req->length,
@@ -138,6 +138,9 @@ static void claim_keep_answer(const struct claim *c,
 		    !answer_has_version(old, seen->version) ||
 		    old->length != a.length || old->modified_s != a.modified_s))
 		return;
+	answer_set_server_time(&a, seen->server_time);
+	if (old)
+		answer_set_server_time(old, seen->server_time);
 	if (old && headers_are_of_range(req->headers))
 		old->asked_us = a.asked_us;
 	else

@@ -80,6 +80,7 @@ static void scan_compare(struct scan *s, const struct found *f)
 	    a->modified_s == f->mtime_ns / 1000000000) {
 		a->asked_us = s->asked_us;
 		a->listed = true;
+		answer_set_server_time(a, f->server_time);
 		s->confirmed++;
 	} else {
 		answers_drop(all, a);

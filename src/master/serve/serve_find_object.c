@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
+#include "core/namespace/server_times.h"
 #include "master/serve/serve.h"
 
 enum {
@@ -130,6 +131,7 @@ static int find_learn(struct find_op *op, const struct object_place *at,
 		f.mode = S_IFREG | (f.mode & 0666);
 		f.length = a->length;
 		f.mtime_ns = a->modified_s * 1000000000;
+		f.server_time = answer_server_time(a);
 		f.version = (schema_bytes){ a->bytes, a->version_len };
 	}
 	journal_submit(l->o.journal, &r, &op->journal, find_on_learned);
@@ -283,6 +285,9 @@ static bool find_matches(const struct find_op *op,
 		return op->req->keys_only &&
 		       (!a->id || namespace_is_uncompared(tree(op), at->dir.id,
 							  at->name));
+	if (server_time_differs(answer_server_time(a),
+				server_times_get(tree(op), at->entry.id)))
+		return false;
 	return (a->id ? a->id == at->entry.file_id
 		      : op->req->keys_only && a->length == at->entry.length) &&
 	       answer_has_version(

@@ -19,6 +19,7 @@
 #include "base/mem.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/server_times.h"
 #include "master/metadata/listing.h"
 #include "master/serve/serve.h"
 
@@ -205,7 +206,9 @@ static bool outdate_is_needed(struct outdate_op *op,
 	return !objects_locate(o, seen->path, &at) &&
 	       at.path.len == seen->path.len && !at.is_hidden &&
 	       S_ISREG(at.entry.mode) && at.entry.persistence == PERSISTED &&
-	       !version_is(at.entry.version, seen->version);
+	       (!version_is(at.entry.version, seen->version) ||
+		server_time_differs(server_times_get(tree(op), at.entry.id),
+				    server_time_of((int64_t)seen->modified_s)));
 }
 
 void serve_outdate_objects(void *role, struct rpc_call *call,

@@ -258,7 +258,8 @@ void serve_moved(void *role, struct rpc_call *call, const void *request)
 	const struct moved_request *req = request;
 	struct journal_record r = {
 		.type = JOURNAL_moved,
-		.moved = { req->step, req->paths, req->were, req->versions },
+		.moved = { req->step, req->paths, req->were, req->versions,
+			   req->server_times },
 	};
 	struct term *t = role;
 	struct moved_op *op;

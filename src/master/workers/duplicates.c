@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/pinned_version.h"
+#include "base/server_time.h"
 
 enum {
 	MOUNTS_SEARCHED = 16, /* for each file */
@@ -149,6 +150,7 @@ static bool is_duplicate(const struct namespace *ns, const struct inode_view *v,
 	return v->id == v->file_id && v->length == file->length &&
 	       !namespace_locate(ns, v, &found, &strings) &&
 	       is_in_storage(v, &found) && strcmp(strings.path, path) == 0 &&
+	       server_time_accepts(file->server_time, found.server_time) &&
 	       version_same_content(found.version.ptr, found.version.len,
 				    file->version.ptr, file->version.len);
 }

@@ -352,6 +352,7 @@ static int write_shared_file(struct fill *f)
 		.range = &range,
 		.sums = f->sums,
 		.key = req->key,
+		.server_time = req->server_time,
 		.sparse = leaves_holes(f, f->entry->dir),
 		.may_be_first = f->was_empty,
 	};

@@ -7,7 +7,8 @@
  * this process has seen in that very inode.
  *
  * Failures: a file that cannot be linked stays private.  A file that has other
- * bytes loses its name in the pool, and the fill starts a new one.
+ * bytes or another server time loses its name in the pool, and the fill starts
+ * a new one.
  */
 
 #include "store/cache/sharing.h"
@@ -212,7 +213,8 @@ static int sharing_fill_new(struct entry *e, struct shared_fill *f,
 		rv = -errno;
 	if (!rv)
 		rv = sharing_write(fd, f, f->sparse);
-	if (!rv && pool_key_is_set(f->key))
+	if (!rv && pool_key_is_set(f->key) &&
+	    !pool_set_time(fd, f->server_time))
 		added = sharing_add(e, fd);
 	if (!added)
 		pool_publish(e->dir->store->pool, &range, fd, f->sums);
@@ -237,6 +239,17 @@ static int sharing_compare(int fd, const struct sparse_range *r, short lock,
 	return *is_hole ? -ENODATA : shared_file_compare(fd, r);
 }
 
+/* A file that this job has begun without sharing it has the fill's bytes. */
+static bool sharing_has_time(const struct entry *e, const struct shared_fill *f,
+			     int fd, const struct stat *st)
+{
+	if (!pool_key_is_set(f->key) || !pool_key_same(e->key, f->key))
+		return true;
+	if (e->is_ours && st->st_nlink == 1)
+		return pool_set_time(fd, f->server_time) == 0;
+	return pool_match_time(fd, f->server_time);
+}
+
 /* Any number of jobs can adopt a range at once, under read locks. */
 static int sharing_merge(struct entry *e, const struct shared_fill *f, int fd,
 			 const struct stat *st)
@@ -252,7 +265,7 @@ static int sharing_merge(struct entry *e, const struct shared_fill *f, int fd,
 		rv = sharing_compare(fd, f->range, F_WRLCK, st, &is_hole);
 	if (is_named)
 		match = pool_compare(pool, &range, fd, f->sums);
-	if (match == POOL_DIFFERENT)
+	if (match == POOL_DIFFERENT || !sharing_has_time(e, f, fd, st))
 		return -EBADMSG;
 	if (rv == -ENODATA)
 		rv = sharing_write(fd, f, f->sparse && is_hole);
@@ -423,7 +436,8 @@ static ssize_t sharing_read_work(struct task *t)
 	const struct pool_range range = { r->req.key, r->req.file_size,
 					  r->req.offset, r->req.len };
 
-	r->found = pool_read(r->req.store->pool, &range, r->req.buf);
+	r->found = pool_read(r->req.store->pool, &range, r->req.server_time,
+			     r->req.buf);
 	return (ssize_t)r->found.head;
 }
 
@@ -445,7 +459,8 @@ void store_read_pool(struct store *s, struct store_pool_read *r,
 			sharing_read_work, sharing_on_read);
 }
 
-static int sharing_rekey(struct entry *e, int fd, struct pool_key key)
+static int sharing_rekey(struct entry *e, int fd, struct pool_key key,
+			 uint64_t server_time)
 {
 	struct stat st;
 	int rv;
@@ -457,13 +472,16 @@ static int sharing_rekey(struct entry *e, int fd, struct pool_key key)
 	if (fstat(fd, &st) < 0 || (uint64_t)st.st_size != e->size)
 		return -EIO;
 	if (pool_key_same(e->key, key) && sharing_is_named(e, &st))
-		return 0;
+		return pool_set_time(fd, server_time);
 	if (pool_key_is_set(e->key)) {
 		sharing_withdraw(e, (nlink_t)-1);
 		pool_unpublish(fd);
 	} else {
 		e->is_ours |= st.st_nlink == 1;
 	}
+	rv = pool_set_time(fd, server_time);
+	if (rv)
+		return rv;
 	sharing_set_key(e, key);
 	rv = sharing_add(e, fd);
 	if (rv != -EEXIST)
@@ -489,7 +507,7 @@ static ssize_t sharing_share_work(struct task *t)
 	mutex_lock(sharing_mutex(e));
 	rv = fd = entry_open_file(e, O_RDONLY);
 	if (fd >= 0) {
-		rv = sharing_rekey(e, fd, req->key);
+		rv = sharing_rekey(e, fd, req->key, req->server_time);
 		close(fd);
 	}
 	mutex_unlock(sharing_mutex(e));

@@ -19,12 +19,14 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/server_time.h"
 #include "runtime/system/io.h"
 #include "store/pool/pool_objects.h"
 
-#define ATTRIBUTE  "user.sums"
-#define PROBE      "probe"
-#define PROBE_LINK "probe-link"
+#define ATTRIBUTE      "user.sums"
+#define TIME_ATTRIBUTE "user.time"
+#define PROBE          "probe"
+#define PROBE_LINK     "probe-link"
 
 enum { SMALL_PAGES = POOL_SMALL / POOL_PAGE, WORD = sizeof(uint32_t) };
 
@@ -150,6 +152,32 @@ enum pool_match pool_compare(int pool, const struct pool_range *r, int fd,
 void pool_unpublish(int fd)
 {
 	(void)fremovexattr(fd, ATTRIBUTE);
+	(void)fremovexattr(fd, TIME_ATTRIBUTE);
+}
+
+/* ---- server times ---- */
+
+int pool_set_time(int fd, uint64_t server_time)
+{
+	const uint32_t time = (uint32_t)server_time;
+
+	if (!server_time_is_known(server_time))
+		return 0;
+	return fsetxattr(fd, TIME_ATTRIBUTE, &time, sizeof(time), 0) ? -errno
+								     : 0;
+}
+
+bool pool_match_time(int fd, uint64_t server_time)
+{
+	uint32_t has = SERVER_TIME_UNKNOWN;
+
+	if (!server_time_is_known(server_time))
+		return true;
+	if (fgetxattr(fd, TIME_ATTRIBUTE, &has, sizeof(has)) < 0 &&
+	    errno != ENODATA)
+		return false;
+	return server_time_accepts(server_time, has) &&
+	       (server_time_is_known(has) || !pool_set_time(fd, server_time));
 }
 
 /* ---- reading ---- */
@@ -186,7 +214,8 @@ static void pool_find_gap(const uint32_t *words, size_t n, size_t *first,
 		;
 }
 
-struct pool_found pool_read(int pool, const struct pool_range *r, void *buf)
+struct pool_found pool_read(int pool, const struct pool_range *r,
+			    uint64_t server_time, void *buf)
 {
 	const int fd = pool_open_file(pool, r->key, "", O_RDONLY);
 	const size_t n = pool_pages(r);
@@ -195,6 +224,10 @@ struct pool_found pool_read(int pool, const struct pool_range *r, void *buf)
 
 	if (fd < 0)
 		return (struct pool_found){ 0 };
+	if (!pool_match_time(fd, server_time)) {
+		close(fd);
+		return (struct pool_found){ 0 };
+	}
 	words = pool_load_words(pool, r, fd);
 	pool_find_gap(words, n, &first, &end);
 	pool_read_pages(fd, r, buf, words, 0, first);

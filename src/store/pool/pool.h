@@ -8,6 +8,9 @@
  * page.  So nothing is synced, a crash or a race causes only a miss, and any
  * process may remove any name at any time.
  *
+ * A second attribute has the server time of the bytes, if that matters and is
+ * known (base/server_time.h).
+ *
  * All calls are for any thread, and may wait for the disk.  None waits for
  * another process.
  */
@@ -49,7 +52,8 @@ int pool_open(const char *path) MUST_CHECK;
 
 /* Reads the published pages at both ends of a range into their places in
  * `buf`, and verifies them.  It may overwrite the rest of `buf`. */
-struct pool_found pool_read(int pool, const struct pool_range *r, void *buf);
+struct pool_found pool_read(int pool, const struct pool_range *r,
+			    uint64_t server_time, void *buf);
 
 /* Makes `path` a link to the key's file.  Returns 0 or -errno. */
 int pool_adopt(int pool, struct pool_key key, int dir, const char *path);
@@ -66,5 +70,10 @@ void pool_publish(int pool, const struct pool_range *r, int fd,
 		  const uint32_t *sums);
 enum pool_match pool_compare(int pool, const struct pool_range *r, int fd,
 			     const uint32_t *sums);
-/* Forgets the checksums in a file that is about to get another key. */
+/* Forgets the checksums and time of a file that is to get another key. */
 void pool_unpublish(int fd);
+/* Records the server time of the file's bytes, unless it is unknown. */
+int pool_set_time(int fd, uint64_t server_time) MUST_CHECK;
+/* Whether the file may have the bytes of this time.  If so, and it has no time
+ * yet, it gets this one. */
+bool pool_match_time(int fd, uint64_t server_time);

@@ -473,6 +473,7 @@ static void add_object(struct keys_page *page, const struct keys_listing *l,
 		return;
 	}
 	ufs_stat_file(&e->stat, o->size, o->mtime_s);
+	e->stat.server_time = o->server_time;
 	if (http_version(&e->stat.version, o->etag)) {
 		page->n_entries--;
 		skip(page, o->key, "ETag is empty or too long");
@@ -578,6 +579,7 @@ static struct ufs_entry descendant_entry(struct keys_object *o, size_t top)
 	}
 	e.name = o->key + top;
 	ufs_stat_file(st, o->size, o->mtime_s);
+	st->server_time = o->server_time;
 	if (is_marker ? !o->size : o->directory) {
 		ufs_stat_directory(st);
 		st->mtime_ns = marker_time(o);

@@ -32,7 +32,8 @@ struct keys_object {
 	bool noncurrent;  /* overwritten or deleted */
 	uint64_t size;
 	bool sized;
-	int64_t mtime_s; /* since the epoch */
+	int64_t mtime_s;      /* since the epoch */
+	uint32_t server_time; /* as in struct ufs_stat */
 	/* The object represents a directory (Azure's hdi_isfolder).  The same
 	 * directory may also be listed as a prefix. */
 	bool directory;

@@ -8,6 +8,8 @@
 #include <string.h>
 #include <strings.h>
 
+#include "base/defs.h"
+
 static void set_checksum(char out[16], const char *value, size_t len)
 {
 	if (len < 16)
@@ -38,8 +40,32 @@ bool s3_answer_is_transient(const char *name)
 	       fnmatch(pattern, name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
 }
 
+/* Ceph 16 sends no Server header, but its request IDs are "txNUMBER-TIME-ZONE".
+ * rclone has a fixed CORS header. */
+static void take_server(struct s3_answer *a, const char *name,
+			const char *value)
+{
+	static const struct {
+		const char *name, *pattern;
+		enum s3_server server;
+	} signs[] = {
+		{ "Server", "*MinIO*", S3_SERVER_MINIO },
+		{ "Server", "Ceph Object Gateway*", S3_SERVER_CEPH },
+		{ "x-rgw-object-type", "*", S3_SERVER_CEPH },
+		{ "x-amz-request-id", "tx00000*-*-*", S3_SERVER_CEPH },
+		{ "Access-Control-Allow-Headers",
+		  "*x-amz-meta-from, x-amz-meta-private*", S3_SERVER_RCLONE },
+	};
+
+	for (size_t i = 0; !a->server && i < ARRAY_SIZE(signs); i++)
+		if (strcasecmp(name, signs[i].name) == 0 &&
+		    fnmatch(signs[i].pattern, value, FNM_CASEFOLD) == 0)
+			a->server = signs[i].server;
+}
+
 void s3_answer_take(struct s3_answer *a, const char *name, const char *value)
 {
+	take_server(a, name, value);
 	if ((name[0] | 0x20) != 'x') /* fast path for standard headers */
 		return;
 	if (strcasecmp(name, "x-amz-bucket-region") == 0)

@@ -10,8 +10,17 @@
 
 #include <stdbool.h>
 
+/* "Server: AmazonS3" proves nothing, since rclone sends it too. */
+enum s3_server {
+	S3_SERVER_OTHER,
+	S3_SERVER_CEPH,
+	S3_SERVER_MINIO,
+	S3_SERVER_RCLONE,
+};
+
 /* Strings are "" if the header was absent. */
 struct s3_answer {
+	enum s3_server server;
 	char bucket_region[32];
 	/* Checksums of the object, in base64; "" if too long. */
 	char crc32c[16], crc32[16], crc64nvme[16];

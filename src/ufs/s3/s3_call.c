@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/server_time.h"
 #include "codec/url.h"
 #include "ufs/s3/s3_adapt.h"
 #include "ufs/s3/s3_request.h"
@@ -89,6 +90,35 @@ static void on_keys(struct s3_keys_wait *w, int code, const struct err *err)
 }
 
 /* ---- the answer ---- */
+
+uint32_t s3_listed_time(const struct s3 *s3, const struct s3_answer *a,
+			int64_t modified_s)
+{
+	const enum s3_choice trust = s3->config.trust_etags;
+	const bool is_safe = s3->safe_etags || a->server == S3_SERVER_CEPH ||
+			     a->server == S3_SERVER_MINIO;
+
+	if (trust == S3_YES || (trust == S3_BY_SERVER && is_safe))
+		return SERVER_TIME_UNUSED;
+	return server_time_of(modified_s);
+}
+
+/* rclone lists a file's mtime, but its header has the start of the upload. */
+uint32_t s3_header_time(const struct s3 *s3, const struct s3_answer *a,
+			int64_t modified_s)
+{
+	return s3_listed_time(s3, a,
+			      a->server == S3_SERVER_RCLONE ? 0 : modified_s);
+}
+
+/* A CDN may have times of its own. */
+uint32_t s3_call_time(const struct s3_call *call)
+{
+	const struct http_call *http = &call->http;
+
+	return s3_header_time(call->s3, &call->answer,
+			      http->redirects ? 0 : http->req.answer.mtime_s);
+}
 
 /* It may tell of bytes that are all of the object. */
 static void take_digest(struct s3_call *call)

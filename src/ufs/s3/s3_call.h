@@ -53,6 +53,8 @@ struct s3 {
 	enum { S3_CRC_UNTRIED, S3_CRC_CHECKED, S3_CRC_UNUSABLE } crc;
 	enum { S3_ETAGS_UNKNOWN, S3_ETAGS_MD5, S3_ETAGS_OPAQUE } etags;
 
+	bool safe_etags; /* as the host or the dialect shows */
+
 	/* s3_copy.c's */
 	unsigned wide_copies; /* running copies that share their width */
 	bool logged_tags;     /* The log says that tags may not be read. */
@@ -128,6 +130,15 @@ void s3_call_close(struct s3_call *call);
  * Without the permission to read by ID, a version is read while it is current.
  */
 void s3_call_set_version(struct s3_call *call, const struct ufs_version *v);
+
+/* These return the server time (base/server_time.h) of an object in a listing,
+ * and of the object whose headers `a` has. */
+uint32_t s3_listed_time(const struct s3 *s3, const struct s3_answer *a,
+			int64_t modified_s);
+uint32_t s3_header_time(const struct s3 *s3, const struct s3_answer *a,
+			int64_t modified_s);
+/* The same for the call's last response. */
+uint32_t s3_call_time(const struct s3_call *call);
 
 void s3_call_start(struct s3_call *call);
 /* done() comes with -ECANCELED, or its result if that was too late. */

@@ -179,6 +179,17 @@ static int set_spill_part_size(struct s3_config *c, const struct ufs_options *o,
 	return 0;
 }
 
+static int read_choice(const struct ufs_options *o, const char *key,
+		       enum s3_choice *out, struct err *err)
+{
+	bool yes = false;
+	const int rv = read_bool(o, key, &yes, err);
+
+	if (ufs_option_find(o, key))
+		*out = yes ? S3_YES : S3_NO;
+	return rv;
+}
+
 static int set_writing(struct s3_config *c, const struct ufs_options *o,
 		       struct err *err)
 {
@@ -194,6 +205,7 @@ static int set_writing(struct s3_config *c, const struct ufs_options *o,
 			       "s3.metadata=%s: expected none, s3fs or rclone",
 			       whose);
 	if (read_bool(o, "s3.directory-markers", &c->directory_markers, err) ||
+	    read_choice(o, "s3.parallel-copy", &c->parallel_copy, err) ||
 	    set_spill_part_size(c, o, err) || set_acl(c, o, err) ||
 	    ufs_option_number(ufs_option_find(o, "s3.copy-cutoff"),
 			      MAX_COPY_MIB, "M", &mib, err))
@@ -205,8 +217,8 @@ static int set_writing(struct s3_config *c, const struct ufs_options *o,
 			       mib);
 	c->copy_cutoff =
 		c->dialect->copies_whole ? UINT64_MAX : (uint64_t)mib << 20;
-	c->splits_copies = c->dialect == s3_dialect_default &&
-			   !ufs_option_find(o, "s3.copy-cutoff");
+	c->default_copies = c->dialect == s3_dialect_default &&
+			    !ufs_option_find(o, "s3.copy-cutoff");
 	return set_encryption(c, o, err);
 }
 
@@ -659,6 +671,8 @@ int s3_config_load(struct s3_config *c, const char *scheme, const char *root,
 		rv = set_ca_file(c, o, &p, err);
 	if (!rv)
 		rv = set_requests(c, o, err);
+	if (!rv)
+		rv = read_choice(o, "s3.trust-etags", &c->trust_etags, err);
 	if (!rv)
 		rv = set_writing(c, o, err);
 	if (!rv)

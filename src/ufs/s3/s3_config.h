@@ -18,6 +18,9 @@
 /* Whose way of keeping owner, mode and time in an object's metadata is used. */
 enum s3_metadata { S3_METADATA_NONE, S3_METADATA_S3FS, S3_METADATA_RCLONE };
 
+/* A boolean option whose default depends on the server. */
+enum s3_choice { S3_BY_SERVER, S3_NO, S3_YES };
+
 struct s3_config {
 	const char *scheme;
 	const struct s3_dialect *dialect;
@@ -44,6 +47,7 @@ struct s3_config {
 	struct http_config http; /* as http_config_read() leaves it */
 	unsigned attempts;
 	enum s3_verify verify;
+	enum s3_choice trust_etags;
 	/* For advice: settings that are present, but are not followed. */
 	bool wants_other_signature, wants_no_checksums;
 	const char *unread_keys; /* a source of credentials, or NULL */
@@ -58,7 +62,8 @@ struct s3_config {
 		*encryption;  /* "AES256", "aws:kms"; NULL: the bucket's own */
 	char *kms_key;        /* or NULL */
 	uint64_t copy_cutoff; /* Longer objects are copied in parts. */
-	bool splits_copies;   /* So are shorter ones, where that is faster. */
+	bool default_copies;  /* No cutoff or dialect is given. */
+	enum s3_choice parallel_copy;
 	/* Bytes in each part of an upload of unknown size; 0: parts grow. */
 	uint64_t spill_part_size;
 };

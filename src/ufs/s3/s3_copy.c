@@ -4,9 +4,10 @@
  * otherwise apply the default storage class and encryption.
  *
  * Amazon copies no faster than one connection transfers, so a large object is
- * copied in parallel parts.  Parts inherit nothing from the source.  They are
- * therefore used only if all of its metadata and tags can be restated, or if it
- * is too large for one request.  If they fail, one request is tried instead.
+ * copied in parallel parts there.  Parts inherit nothing from the source.  They
+ * are therefore used only if all of its metadata and tags can be restated, or
+ * if it is too large for one request.  If they fail, one request is tried
+ * instead.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -134,14 +135,26 @@ static bool copy_needs_parts(const struct s3_write *x)
 	return x->source_size > x->s3->config.copy_cutoff;
 }
 
-/* Ceph copies a whole object without moving its data, and MinIO at the speed of
- * its disks.  A copy onto itself could undo a write that follows its parts. */
+/* Other servers than Amazon get no parts that they do not need: SeaweedFS 4.18
+ * garbles those of an encrypted object, and reports success.  Ceph and MinIO
+ * gain nothing from more parts in flight. */
+static bool copy_may_be_wide(const struct s3_write *x)
+{
+	const struct s3_config *c = &x->s3->config;
+
+	if (c->parallel_copy != S3_BY_SERVER)
+		return c->parallel_copy == S3_YES && !c->dialect->copies_whole;
+	return c->default_copies &&
+	       (s3_config_is_amazon(c) ||
+		(copy_needs_parts(x) && x->server == S3_SERVER_OTHER));
+}
+
+/* A copy onto itself could undo a write that follows its parts. */
 static bool copy_gains_by_parts(const struct s3_write *x)
 {
 	return x->source_size >= 2 * MIN_PART_BYTES && !x->new_attrs &&
-	       x->s3->config.splits_copies && !x->s3->no_part_copies &&
-	       !x->kept_incomplete && !x->kept_inexact &&
-	       x->server == S3_SERVER_OTHER;
+	       copy_may_be_wide(x) && !x->s3->no_part_copies &&
+	       !x->kept_incomplete && !x->kept_inexact;
 }
 
 unsigned s3_copy_width(const struct s3_write *x)
@@ -268,10 +281,7 @@ static void keep_field(struct s3_call *call, const char *name,
 
 	if (call->http.req.answer.status != 200)
 		return;
-	if (strcasecmp(name, "x-rgw-object-type") == 0)
-		x->server = S3_SERVER_CEPH;
-	else if (strcasecmp(name, "Server") == 0 && strcasestr(value, "MinIO"))
-		x->server = S3_SERVER_MINIO;
+	x->server = call->answer.server;
 	x->kept_inexact |= strcasecmp(name, "x-amz-missing-meta") == 0;
 	x->has_tags |= strcasecmp(name, "x-amz-tagging-count") == 0 &&
 		       strcmp(value, "0") != 0;

@@ -63,8 +63,12 @@ static const struct s3_dialect dialects[] = {
 		.decompresses = true,
 		.copies_whole = true,
 	},
-	{ .name = "minio", .example = "s3.endpoint=http://HOST:9000" },
-	{ .name = "rgw", .example = "s3.endpoint=http://HOST:7480" },
+	{ .name = "minio",
+	  .example = "s3.endpoint=http://HOST:9000",
+	  .safe_etags = true },
+	{ .name = "rgw",
+	  .example = "s3.endpoint=http://HOST:7480",
+	  .safe_etags = true },
 };
 
 const struct s3_dialect *const s3_dialect_default = &dialects[0];

@@ -39,6 +39,7 @@ struct s3_dialect {
 	/* No UploadPartCopy, but copies objects of any size. */
 	bool copies_whole;
 	bool no_part_conditions; /* UploadPartCopy takes no source condition. */
+	bool safe_etags;         /* Each new content gets a new ETag. */
 	bool equal_parts; /* All parts but the last must have the same size. */
 };
 

@@ -32,6 +32,8 @@ const char *const s3_option_names[] = {
 	"s3.encryption",
 	"s3.kms-key",
 	"s3.copy-cutoff",
+	"s3.parallel-copy",
+	"s3.trust-etags",
 	"s3.spill-part-size",
 	"s3.proxy-port",
 	HTTP_OPTION_NAMES("s3"),

@@ -268,15 +268,19 @@ size_t s3_relay_object_headers(const struct s3_relay *r,
 	return n;
 }
 
-bool s3_relay_describe(const struct s3_relay *r, const struct http_answer *a,
+bool s3_relay_describe(const struct s3_relay *r,
+		       const struct s3_relay_request *q,
 		       const struct s3_answer *s3_headers, const char *encoding,
 		       struct s3_relay_object *out)
 {
+	const struct http_answer *a = &q->http.answer;
 	const int64_t length = a->status == 206 ? a->range_size : a->length;
 
 	*out = (struct s3_relay_object){
 		.length = (uint64_t)length,
 		.modified_s = a->mtime_s > 0 ? (uint64_t)a->mtime_s : 0,
+		.server_time = s3_header_time(r->s3, s3_headers,
+					      q->redirects ? 0 : a->mtime_s),
 	};
 	if (length < 0 || a->length < 0 ||
 	    http_version(&out->version, a->etag) || s3_headers->packed ||

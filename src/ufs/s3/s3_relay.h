@@ -66,14 +66,15 @@ size_t s3_relay_object_headers(const struct s3_relay *r,
 
 struct s3_relay_object {
 	struct ufs_version version;
-	uint64_t length, modified_s;
+	uint64_t length, modified_s, server_time;
 	struct s3_digest digest; /* of the body, if that is the whole object */
 };
 
 /* Parses the head of a successful response to such a request.  Returns false if
  * it lacks something, or if the storage may answer other clients differently.
  */
-bool s3_relay_describe(const struct s3_relay *r, const struct http_answer *a,
+bool s3_relay_describe(const struct s3_relay *r,
+		       const struct s3_relay_request *q,
 		       const struct s3_answer *s3_headers, const char *encoding,
 		       struct s3_relay_object *out);
 

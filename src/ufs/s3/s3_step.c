@@ -5,6 +5,7 @@
 #include "ufs/s3/s3_step.h"
 
 #include <errno.h>
+#include <fnmatch.h>
 #include <openssl/evp.h>
 #include <openssl/md5.h>
 #include <stdio.h>
@@ -103,7 +104,7 @@ static void take_error(void *owner, const struct xml_element *e)
 	else if (strcmp(e->path, "Error/Message") == 0)
 		snprintf(s->error.message, sizeof(s->error.message), "%s",
 			 e->text);
-	else if (s->root && strcmp(e->path, s->root) == 0)
+	else if (s->root && fnmatch(s->root, e->path, FNM_EXTMATCH) == 0)
 		s->has_root = true;
 }
 

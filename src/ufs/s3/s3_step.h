@@ -8,6 +8,8 @@
 #include "ufs/s3/s3_call.h"
 
 #define S3_TAG_FIELD "x-amz-meta-acached-tag"
+/* rclone omits the last word. */
+#define S3_UPLOAD_ROOT "InitiateMultipartUpload?(Result)"
 
 enum { S3_CRC_TEXT = 9 }; /* a CRC32C in base64, with a NUL */
 
@@ -45,7 +47,7 @@ struct s3_write {
 	bool kept_inexact; /* some is empty, repeated or hidden by the server */
 	bool adds_time;    /* `kept` has a time that the source lacks */
 	uint64_t source_size;
-	enum { S3_SERVER_OTHER, S3_SERVER_CEPH, S3_SERVER_MINIO } server;
+	enum s3_server server;
 	struct text tags;    /* the source's, as in x-amz-tagging */
 	bool has_tags;       /* The HEAD has counted some. */
 	bool parts_optional; /* The fallback is a single request. */
@@ -58,8 +60,8 @@ struct s3_step {
 	struct http_step http;
 	struct s3_call call;
 	bool directory; /* the step addresses the path's directory marker */
-	/* The root element required in a successful response, or NULL if it has
-	 * no body. */
+	/* A pattern for the root element of a successful response, or NULL if
+	 * it has no body. */
 	const char *root;
 	void (*on_field)(struct s3_call *call, const char *name,
 			 const char *value);

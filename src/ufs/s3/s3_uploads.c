@@ -220,7 +220,7 @@ static void on_listed(struct http_step *s, int code)
 		finish(x, code ? s : NULL, code);
 	} else if (!sweep->probe) {
 		probe = http_step_new(&x->http, "POST", x->target);
-		probe->root = "InitiateMultipartUploadResult";
+		probe->root = S3_UPLOAD_ROOT;
 		text_add(&probe->http.query, "uploads=");
 		s3_step_add_encryption(&probe->http);
 		http_step_start(&probe->http, on_probe_begun);

@@ -309,6 +309,8 @@ static void on_completion_verified(struct http_step *s, int code)
 		w->unsure = true;
 	else if (code || !upload_is_stored(x, s3_step_of(s)))
 		code = upload_overtaken(w);
+	else
+		w->server_time = s3_call_time(&s3_step_of(s)->call);
 	if (code)
 		w->version.len = 0;
 	s3_cleanup_and_end(x, code);
@@ -646,7 +648,7 @@ void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
 	parts->copy = x->source.len > 0;
 	parts->send = send_part;
 	parts->ended = on_parts_ended;
-	s->root = "InitiateMultipartUploadResult";
+	s->root = S3_UPLOAD_ROOT;
 	text_add(&s->http.query, "uploads=");
 	s3_add_metadata(x, &s->http);
 	if (x->tags.len)

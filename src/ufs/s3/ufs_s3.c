@@ -131,6 +131,8 @@ static int s3_open(struct ufs **out, const struct ufs_env *env,
 	s3->http.strict_versions = env->strict_versions;
 	s3->signer = s3_signer_new();
 	s3->packed = s3->config.dialect->decompresses || is_google(&s3->config);
+	s3->safe_etags = s3->config.dialect->safe_etags ||
+			 s3_config_is_amazon(&s3->config);
 	s3->plain = s3->config.dialect->no_checksum_mode;
 	list_init(&s3->idle_ops);
 	s3->ranges = (struct key_ranges){ .ufs = &s3->ufs,
@@ -232,6 +234,14 @@ static void answer(struct op *op, ssize_t rv)
 	}
 	req->state = NULL;
 	req->done(req, rv);
+}
+
+static int take_stat(struct op *op)
+{
+	const int rv = http_call_stat(&op->call.http, &op->req->stat);
+
+	op->req->stat.server_time = s3_call_time(&op->call);
+	return rv;
 }
 
 /* Listings. */
@@ -339,6 +349,9 @@ static ssize_t take_page(struct op *op)
 
 	if (!l)
 		return -EIO;
+	for (size_t i = 0; i < l->n_objects; i++)
+		l->objects[i].server_time = s3_listed_time(
+			op->call.s3, &op->call.answer, l->objects[i].mtime_s);
 	page->module = LOG_MODULE;
 	page->bucket = op->call.s3->config.bucket;
 	page->prefix = op->key.at;
@@ -618,8 +631,11 @@ static void on_listed_itself(struct s3_call *call, int rv)
 		answer(op, rv ? rv : -EIO);
 		return;
 	}
-	if (found)
+	if (found) {
 		ufs_stat_file(st, o->size, o->mtime_s);
+		st->server_time =
+			s3_listed_time(call->s3, &call->answer, o->mtime_s);
+	}
 	op->is_empty = found && !o->size;
 	if (found ? !o->sized || http_version(&st->version, o->etag)
 		  : !o && l->truncated)
@@ -640,7 +656,7 @@ static void answer_object(struct op *op, int rv)
 		return;
 	}
 	if (!rv)
-		rv = http_call_stat(&op->call.http, &op->req->stat);
+		rv = take_stat(op);
 	op->is_empty = !rv && !op->req->stat.size;
 	op->call.http.ranged = false;
 	if (op->is_empty && !op->req->key_only)
@@ -693,7 +709,7 @@ static void peek(struct op *op)
 static int take_object(struct op *op, struct ufs_object *o)
 {
 	const struct text *t = &op->fields;
-	const int rv = http_call_stat(&op->call.http, &op->req->stat);
+	const int rv = take_stat(op);
 
 	if (rv || !t->len ||
 	    (op->call.s3->packed &&
@@ -703,6 +719,7 @@ static int take_object(struct op *op, struct ufs_object *o)
 	o->headers = mem_copy(t->at, t->len);
 	o->len = t->len;
 	o->version = op->req->stat.version;
+	o->server_time = op->req->stat.server_time;
 	o->modified_s = op->req->stat.mtime_ns / 1000000000;
 	return 0;
 }
@@ -756,8 +773,8 @@ static bool on_bytes(struct s3_call *call, const void *data, size_t len)
 	size_t at =
 		(size_t)(call->http.from + call->http.received - req->offset);
 
-	if (!req->stat.version.len &&
-	    http_call_stat(&op->call.http, &op->req->stat))
+	/* A resumed read may have found another time. */
+	if ((!req->stat.version.len || !call->http.received) && take_stat(op))
 		return false;
 	memcpy((char *)req->buf + at, data, len);
 	/* Where they can be checked, not before they are. */
@@ -799,7 +816,7 @@ static void on_read(struct s3_call *call, int result)
 	ssize_t rv = result;
 
 	if (!rv)
-		rv = http_call_stat(&op->call.http, &op->req->stat);
+		rv = take_stat(op);
 	if (!rv)
 		rv = (ssize_t)(call->http.from + call->http.received -
 			       op->req->offset);

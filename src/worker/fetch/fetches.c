@@ -639,6 +639,7 @@ static void fetch_fill(struct fetch *fetch)
 		.buf = fetch->buf,
 		.len = fetch->len,
 		.key = pool_source_key(fetch),
+		.server_time = fetch->file->server_time,
 		.load = fetch->load,
 		.purpose = fetch->preload && !fetch->load && !fetch->use.read_ms
 				   ? STORE_FOR_PRELOAD

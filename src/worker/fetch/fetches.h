@@ -113,6 +113,7 @@ struct fetch {
 	struct {
 		char *path;
 		struct ufs_version version;
+		uint64_t server_time;
 		unsigned moves;  /* file->moves at that time */
 		unsigned misses; /* locations that failed */
 		bool at_next;    /* `path` is the file's next_path */

@@ -117,6 +117,7 @@ static bool lies_as_said(const struct file *f, const struct file_info *info)
 
 	return is_same(info->path, f->path, strlen(f->path)) &&
 	       is_same(info->version, f->version.bytes, f->version.len) &&
+	       info->server_time == f->server_time &&
 	       info->staged.draft == f->staged.draft &&
 	       info->staged.mark == f->staged.mark &&
 	       is_same((schema_bytes){ workers->at,
@@ -137,6 +138,7 @@ static void learn_place(struct file *f, const struct file_info *info)
 	f->version.len = (uint8_t)info->version.len;
 	if (info->version.len)
 		memcpy(f->version.bytes, info->version.ptr, info->version.len);
+	f->server_time = info->server_time;
 	f->staged.draft = info->staged.draft;
 	f->staged.mark = info->staged.mark;
 	for (n = 0; n < workers->n && n < FILE_STAGED; n++)

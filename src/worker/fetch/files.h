@@ -35,6 +35,7 @@ struct file {
 	char *path;
 	struct evict_place place;
 	struct ufs_version version;
+	uint64_t server_time;
 	struct {
 		/* Where unpersisted bytes are; `draft` is 0 once persisted. */
 		uint64_t draft, mark;

@@ -33,7 +33,7 @@ enum {
 /* Followed by struct rules if `has_rules`, the duplicates, the holders, the
  * version and the path. */
 struct info {
-	uint64_t id, length, epoch;
+	uint64_t id, length, epoch, server_time;
 	uint32_t mount, generation;
 	uint16_t path_len, version_len;
 	uint8_t n_holders, n_duplicates;
@@ -127,6 +127,7 @@ bool info_cache_get(struct info_cache *c, uint64_t id, struct cached_info *out)
 		.file = { .id = id,
 			  .mount = i->mount,
 			  .length = i->length,
+			  .server_time = i->server_time,
 			  .version = { text, i->version_len },
 			  .path = { text + i->version_len, i->path_len },
 			  .duplicates = { duplicates, i->n_duplicates } },
@@ -196,6 +197,7 @@ static void info_store(struct info_cache *c, const struct file_info *f,
 	*i = (struct info){
 		.id = f->id,
 		.length = f->length,
+		.server_time = f->server_time,
 		.epoch = epoch,
 		.mount = f->mount,
 		.generation = c->generation,

@@ -149,6 +149,7 @@ static void peer_pools_read_next(struct fetch *fetch)
 		.size = fetch->file->length,
 		.offset = fetch->offset + fetch->kept,
 		.len = (uint32_t)fetch_gap(fetch),
+		.server_time = fetch->file->server_time,
 	};
 	struct rpc_client *holder = NULL;
 

@@ -169,6 +169,7 @@ static void pool_source_read(struct pool_source *s, enum pool_step step)
 	s->read.req = (struct store_req){
 		.loop = fetcher->loop,
 		.key = s->fetch->key,
+		.server_time = s->fetch->file->server_time,
 		.file_size = s->claim.range.size,
 		.offset = s->fetch->offset,
 		.buf = s->fetch->buf,

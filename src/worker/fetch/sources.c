@@ -35,6 +35,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/server_time.h"
 #include "runtime/loop/timeout.h"
 #include "store/drafts/drafts.h"
 #include "worker/fetch/draft_reader.h"
@@ -279,6 +280,7 @@ static void source_prepare_read(struct fetch *fetch)
 	fetch->tried.path =
 		mem_str(fetch->tried.at_next ? f->next_path : f->path);
 	fetch->tried.version = f->version;
+	fetch->tried.server_time = f->server_time;
 	fetch->tried.moves = f->moves;
 	fetch->tried.staged = false;
 	fetch->ufs = (struct ufs_req){
@@ -404,6 +406,12 @@ static bool has_expected_length(const struct fetch *fetch,
 	return !req->stat.version.len || req->stat.size == fetch->file->length;
 }
 
+static bool has_expected_time(const struct fetch *fetch)
+{
+	return !server_time_differs(fetch->tried.server_time,
+				    fetch->ufs.stat.server_time);
+}
+
 static void on_ufs_progress(struct ufs_req *req, size_t n)
 {
 	struct fetch *fetch = container_of(req, struct fetch, ufs);
@@ -413,7 +421,7 @@ static void on_ufs_progress(struct ufs_req *req, size_t n)
 	storage_use_progress(&fetch->storage);
 	fetch->unsettled |= req->stat.unsettled;
 	/* Otherwise on_ufs() reports the error. */
-	if (has_expected_length(fetch, req))
+	if (has_expected_length(fetch, req) && has_expected_time(fetch))
 		fetch_progress(fetch, fetch->kept + n);
 }
 
@@ -514,6 +522,12 @@ static int source_check_length(struct fetch *fetch, ssize_t n)
 		return err_set(&req->err, ERR_CHANGED,
 			       "%s: has %" PRIu64 " bytes, not %" PRIu64,
 			       f->path, req->stat.size, f->length);
+	if (!has_expected_time(fetch))
+		return err_set(&req->err, ERR_CHANGED,
+			       "%s: has the same ETag but another "
+			       "Last-Modified; if the server's times are "
+			       "unreliable, set s3.trust-etags=true",
+			       f->path);
 	return 0;
 }
 
@@ -555,7 +569,9 @@ static void on_relayed(struct rpc_pending *p, int code, const void *reply)
 		fetch->ufs.stat =
 			(struct ufs_stat){ .size = r->length,
 					   .version.len = r->has_length,
-					   .unsettled = r->unsettled };
+					   .unsettled = r->unsettled,
+					   .server_time =
+						   (uint32_t)r->server_time };
 	else if (fetch->cancelled)
 		code = -ECANCELED;
 	else if (!p->answered || code == -ESHUTDOWN || code == -ECANCELED ||

@@ -47,6 +47,7 @@ struct execution {
 	/* Results, for the reply. */
 	enum persist_op_result result;
 	struct ufs_version version, was;
+	uint32_t server_time;
 	bool has_attrs, unsure;
 	bool copied;       /* Only the deletes of the move remain. */
 	char *new_receipt; /* or NULL */

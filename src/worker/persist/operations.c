@@ -210,6 +210,8 @@ static void take_answer(struct storage_call *op)
 	op->exec->version = op->write.version;
 	op->exec->was = op->write.was;
 	op->exec->has_attrs = op->write.has_attrs;
+	if (op->exec->req->kind == PERSIST_OP_PUT)
+		op->exec->server_time = op->write.server_time;
 	if (ufs_version_equal(&op->write.was, &operation_of(op)->with_mode))
 		(void)recognize_earlier_attempt(op, &op->write.was);
 }
@@ -425,6 +427,7 @@ static void on_copied(struct storage_call *op, int code)
 	}
 	take_answer(op);
 	op->exec->was = operation_of(op)->source.version;
+	op->exec->server_time = operation_of(op)->source.server_time;
 	op->exec->copied = true;
 	if (op->exec->req->spared.n &&
 	    op->exec->req->spared.at[0].len == op->exec->req->path.len &&

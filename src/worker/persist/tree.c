@@ -496,6 +496,7 @@ static void report_copies(struct tree_operation *t)
 	const struct cluster_call_options how = { .target = CLUSTER_MASTER };
 	schema_bytes *paths = mem_array((size_t)3 * PAGE, sizeof(*paths));
 	schema_bytes *were = paths + PAGE, *versions = were + PAGE;
+	uint64_t times[PAGE];
 	struct execution *exec = t->exec;
 	const size_t above = strlen(exec->path) + 1;
 	const struct found_entry *e;
@@ -507,6 +508,7 @@ static void report_copies(struct tree_operation *t)
 			continue;
 		paths[n] = (schema_bytes){ e->from + above,
 					   strlen(e->from) - above };
+		times[n] = e->stat.server_time;
 		were[n] = (schema_bytes){ e->was.bytes, e->was.len };
 		versions[n++] =
 			(schema_bytes){ e->version.bytes, e->version.len };
@@ -518,6 +520,7 @@ static void report_copies(struct tree_operation *t)
 		.paths = { paths, n },
 		.were = { were, n },
 		.versions = { versions, n },
+		.server_times = { times, n },
 	};
 	t->requests++;
 	exec->reporting = &t->report;

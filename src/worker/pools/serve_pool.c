@@ -190,6 +190,7 @@ void serve_pool_read(struct pools *pools, struct rpc_call *call,
 	r->read.req = (struct store_req){
 		.loop = pools->env->loop,
 		.key = { req->key_high, req->key_low },
+		.server_time = req->server_time,
 		.file_size = req->size,
 		.offset = req->offset,
 		.len = req->len,

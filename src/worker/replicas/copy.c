@@ -196,6 +196,7 @@ void local_replicas_note_fetched(struct replicas *replicas, struct fetch *fetch)
 				       &st) != 0;
 	if (f->shares_copy)
 		r->req.key = pool_source_key(fetch);
+	r->req.server_time = f->server_time;
 	r->req.offset = fetch->offset;
 	r->req.buf = fetch->buf;
 	r->req.len = fetch->len;

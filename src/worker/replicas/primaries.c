@@ -55,6 +55,7 @@ static struct file_info primary_info(const struct file *f)
 			    { f->staged.workers, f->staged.n_workers } },
 		.next_path = bytes_of(f->next_path),
 		.changing = f->changing,
+		.server_time = f->server_time,
 	};
 
 	/* Release 0.2.0 did not store the limit with the cached file. */

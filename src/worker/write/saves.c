@@ -32,7 +32,8 @@ enum { BATCH = 128 };
 struct save {
 	struct list link; /* in one of the lists, or in none */
 	uint64_t file;
-	struct pool_key key; /* that the store has got last */
+	struct pool_key key;  /* that the store has got last */
+	uint64_t server_time; /* the same */
 	bool has_ended;
 };
 
@@ -127,11 +128,13 @@ static void save_update_on_mount(struct mount_wait *wait, struct open_mount *m,
 					    u->req.file_size);
 	if (m)
 		mount_put(m);
-	if (!v || pool_key_same(v->key, u->req.key)) {
+	if (!v || (pool_key_same(v->key, u->req.key) &&
+		   v->server_time == u->req.server_time)) {
 		save_update_end(&u->req, 0);
 		return;
 	}
 	v->key = u->req.key;
+	v->server_time = u->req.server_time;
 	store_share(u->saves->env->store, &u->req, save_update_end);
 }
 
@@ -148,6 +151,7 @@ static void saves_share(struct saves *s, const struct file_info *f)
 	memcpy(u->version.bytes, f->version.ptr, f->version.len);
 	u->version.len = (uint8_t)f->version.len;
 	u->req.file_size = f->length;
+	u->req.server_time = f->server_time;
 	u->mount.done = save_update_on_mount;
 	mount_get(s->mounts, &u->mount, f->mount);
 }

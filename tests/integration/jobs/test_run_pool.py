@@ -268,8 +268,22 @@ def test_files_stay_private_on_a_simple_file_system(node, call):
     assert node.s3.fetched() == size and not node.pool_files()
 
 
-def test_the_last_release_and_the_pool_keep_apart(node):
+def test_the_last_release_shares_the_pool(node):
     old, why = released.program(released.PREVIOUS)
+    if not old:
+        pytest.skip(why)
+    data_set(node.s3, [KIB, 2 * MIB])
+    node.sh(storage(), epoch(), program=[old])
+    node.s3.put("sets/f", b"new")
+    node.sh(storage("sets"), epoch("data/a") + "cat data/f")
+    assert node.sh(storage(""), epoch("data/sets/a") + "cat data/sets/f",
+                   program=[old]) == "new"
+    assert node.s3.fetched() == KIB + 2 * MIB + 3
+
+
+@full
+def test_release_0_7_and_the_pool_keep_apart(node):
+    old, why = released.program(released.RELEASE_0_7)
     if not old:
         pytest.skip(why)
     size = data_set(node.s3, [KIB])

@@ -47,6 +47,7 @@ class Node:
         self.program, self.home, self.s3 = program, home, s3
         self.env = s3_job.environment(home, s3.endpoint)
         self.env["M"] = str(home / "model")
+        self.options: list[str] = []
         (home / "model").write_bytes(MODEL)
 
     def run(self, prefix: str, script: str, *wrapper: str) -> bytes:
@@ -54,8 +55,9 @@ class Node:
         return subprocess.check_output(
             [*wrapper, self.program, "run", "--cache-dir=cache",
              "--cache-size=500M",
-             "--ufs", f"s3://bucket/{prefix}", "mnt", "--", "sh", "-ec",
-             f"cd mnt; {script}", self.program], cwd=self.home, env=self.env)
+             "--ufs", f"s3://bucket/{prefix}", "mnt", *self.options, "--",
+             "sh", "-ec", f"cd mnt; {script}", self.program],
+            cwd=self.home, env=self.env)
 
     def start(self, *options: str) -> s3_job.S3Job:
         return s3_job.S3Job(self.program, self.home, self.env, options)
@@ -231,6 +233,7 @@ def test_many_files_are_renamed_and_deleted(node: Node) -> None:
 @pytest.mark.parametrize("rename", ["mkdir d; mv t/model d", "mv t d"])
 def test_a_copy_in_parts_stays_shared(node: Node, rename: str) -> None:
     (node.home / "model").write_bytes(DATA * 4)
+    node.options = ["--option", "s3.parallel-copy=true"]
     node.run("out", f"mkdir t; cp $M t/model; {PERSIST}; {rename}")
     node.run("out/d", "cmp model $M")
     requests = node.take_requests()

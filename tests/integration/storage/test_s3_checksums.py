@@ -239,16 +239,27 @@ def test_a_receipt_has_the_crcs(s3, driver) -> None:
     assert "crc" in s3.checksums("a") and not count(s3, "list_uploads")
 
 
-@pytest.mark.parametrize("way", [
-    "rollback", pytest.param("upgrade", marks=pytest.mark.full),
-    pytest.param("composite-rollback", marks=pytest.mark.full)])
-def test_a_receipt_survives_a_handover(cluster, s3, way) -> None:
+def test_the_reply_of_rclone_begins_an_upload(s3, driver) -> None:
+    def serve_begin(q, plain=s3.serve_begin):
+        reply = plain(q)
+        return reply._replace(body=reply.body.replace(b"Result", b""))
+    s3.serve_begin = serve_begin
+    driver.must("publish", "a", **driver.stage("a", DATA))
+    assert_stored(s3, "a")
+
+
+@pytest.mark.parametrize("way, release", [
+    ("rollback", released.PREVIOUS),
+    *(pytest.param(way, released.RELEASE_0_7, marks=pytest.mark.full)
+      for way in ("rollback", "upgrade", "composite-rollback"))])
+def test_a_receipt_survives_a_handover(cluster, s3, way, release) -> None:
+    """Release 0.7.0 knows no CRCs of parts."""
     def is_journaled() -> bool:
         return any(name.encode() + b"\n" in segment.read_bytes()
                    for name in list(s3.uploads) for segment in
                    pathlib.Path(cluster.state, "master/raft").glob("open-*"))
 
-    old, why = released.program(released.PREVIOUS)
+    old, why = released.program(release)
     if not old:
         pytest.skip(why)
     first, then = (old, acached.binary())[::1 if way == "upgrade" else -1]

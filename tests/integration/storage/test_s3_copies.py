@@ -43,7 +43,7 @@ def s3() -> Iterator[AmazonS3]:
 
 @pytest.fixture
 def driver(s3, workdir) -> WriteDriver:
-    return driver_for(s3.endpoint, workdir)
+    return driver_for(s3.endpoint, workdir).but({"s3.parallel-copy": "true"})
 
 
 def source(s3: AmazonS3) -> dict:
@@ -90,11 +90,24 @@ def test_one_request_if_parts_may_lose_anything(s3, driver, headers,
     assert not count(s3, "begin")
 
 
-@pytest.mark.parametrize("options", [{"s3.copy-cutoff": "5120M"},
-                                     {"s3.dialect": "minio"}])
-def test_options_keep_the_single_request(s3, driver, options) -> None:
-    copy(s3, driver.but(options))
+def test_other_servers_than_amazon_get_one_request(s3, workdir) -> None:
+    copy(s3, driver_for(s3.endpoint, workdir))
     assert [q.operation for q in s3.requests] == ["head", "copy", "head"]
+
+
+@pytest.mark.parametrize("host, options, parts", [
+    ("s3.zz-test-1", {}, 3), ("s3-1.zz-test-1.elb", {}, 0),
+    ("s3.zz-test-1", {"s3.copy-cutoff": "5120M"}, 0),
+    ("s3.zz-test-1", {"s3.parallel-copy": "false"}, 0)])
+def test_amazon_gets_parts(s3, workdir, host, options, parts) -> None:
+    """The mock is its own proxy, so the host is only a name."""
+    def before(q: Request) -> None:
+        q.bucket, q.key = "bucket", q.key.partition("/bucket/")[2]
+    s3.before = before
+    copy(s3, driver_for("http://%s.amazonaws.com" % host, workdir).but({
+        "s3.proxy": s3.endpoint, "s3.no-proxy": "127.0.0.1",
+        "s3.path-style": "true", **options}))
+    assert count(s3, "copy_part") == parts
 
 
 @pytest.mark.parametrize("operations, status, code", [
@@ -187,7 +200,7 @@ def test_a_worker_is_killed_in_mid_copy(cluster, s3, old, new) -> None:
     killed = []
     s3.put("t/a", DATA)
     s3.before = before
-    top = mount(cluster, s3)
+    top = mount(cluster, s3, "s3.parallel-copy=true")
     (top / old).rename(top / new)
     cluster.fs("persist", "/d")
     assert [key for key in s3.keys() if s3.get(key) == DATA] == [
@@ -202,7 +215,7 @@ def test_a_worker_is_killed_in_a_conflict_copy(cluster, s3: AmazonS3) -> None:
             killed.append(cluster.kill("worker"))
     killed = []
     s3.put("t/a", DATA)
-    mount(cluster, s3, "s3.attempts=1")
+    mount(cluster, s3, "s3.attempts=1", "s3.parallel-copy=true")
     cluster.fs("stat", "/d/t")
     s3.before = refuse(lambda q: True, 500, "InternalError")
     cluster.fs("mkdir", "/d/t/a")
@@ -286,7 +299,7 @@ def test_a_write_right_after_a_refused_rename_keeps_both_files(
 
 
 @pytest.mark.parametrize("copies, width", [(1, 48), (4, 32)])
-def test_copies_share_the_parts_in_flight(s3, driver, copies, width) -> None:
+def test_copies_share_the_parts_in_flight(s3, workdir, copies, width) -> None:
     """The source claims 20 GiB, and no part is replaced, as all fail."""
     class Huge(bytes):
         def __len__(self) -> int:
@@ -301,7 +314,7 @@ def test_copies_share_the_parts_in_flight(s3, driver, copies, width) -> None:
     begun = threading.Barrier(copies, timeout=60)
     together = threading.Barrier(copies * width, timeout=60)
     s3.put("a", Huge())
-    driver = driver.but({"s3.min-requests": "256"})
+    driver = driver_for(s3.endpoint, workdir).but({"s3.min-requests": "256"})
     s3.before = before
     driver.run(*(driver.line("copy", "a", to=i, **source(s3))
                  for i in range(copies)))

@@ -89,7 +89,7 @@ static void assert_found(uint64_t file, uint64_t size, size_t head, size_t tail)
 
 	as(current, file);
 	found = pool_read(store_pool(f.store),
-			  &(struct pool_range){ f.key, size, 0, size }, buf);
+			  &(struct pool_range){ f.key, size, 0, size }, 0, buf);
 	pattern(file, 0, wanted, size);
 	assert_int_equal(found.head, head);
 	assert_int_equal(found.tail, tail);

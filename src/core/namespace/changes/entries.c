@@ -18,6 +18,7 @@
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/links/links.h"
+#include "core/namespace/server_times.h"
 
 #define MODE_SETGID 02000U
 
@@ -311,6 +312,8 @@ int set_attr_apply(struct namespace *ns, const struct set_attr_record *r,
 	c.mtime_ns = r->given & GIVEN_TIME ? r->mtime_ns : c.mtime_ns;
 	if ((r->given & GIVEN_MODE) && !mode_is_link(c.mode))
 		c.mode = (c.mode & MODE_TYPE) | (r->mode & MODE_BITS);
+	if (r->given & GIVEN_TIME)
+		server_times_keep(ns, t.slot);
 	if (ns->image->writing)
 		entry_set_attrs(ns, t.slot, &c,
 				(r->given & owner ? OWN_OWNER : 0) |

@@ -13,6 +13,7 @@
 #include "base/path.h"
 #include "base/time_ns.h"
 #include "core/namespace/links/link_ops.h"
+#include "core/namespace/server_times.h"
 #include "core/namespace/tree/index.h"
 #include "core/namespace/tree/uncompared.h"
 
@@ -224,6 +225,21 @@ static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 	return tree_add(ns, dir, f->name, c);
 }
 
+/* The first known time of an id stays, so that small steps add up. */
+static uint32_t learn_file(struct namespace *ns, uint32_t slot,
+			   const struct learn_record *r, const struct found *f,
+			   const struct content *c)
+{
+	const uint64_t id = inode_id(ns, slot);
+	const uint64_t time = f->server_time ? server_times_at(ns, slot) : 0;
+
+	slot = file_over_file(ns, slot, f, c);
+	server_times_found(ns, slot, r, f);
+	if (inode_id(ns, slot) == id && server_time_is_known(time))
+		server_times_set(ns, slot, time);
+	return slot;
+}
+
 /* Whether it was not known so. */
 static bool learn_one(struct namespace *ns, uint32_t dir, uint32_t node,
 		      const struct learn_record *r, const struct found *f,
@@ -244,17 +260,19 @@ static bool learn_one(struct namespace *ns, uint32_t dir, uint32_t node,
 	if (slot && is_dir(ns, slot)) {
 		dir_over_dir(ns, slot, &c);
 	} else if (slot && !mode_is_dir(f->mode)) {
-		slot = file_over_file(ns, slot, f, &c);
+		slot = learn_file(ns, slot, r, f, &c);
 	} else {
 		if (slot)
 			tree_remove(ns, slot);
 		if (mode_is_dir(f->mode) && !f->mtime_ns)
 			c.mtime_ns = time_ms * (uint64_t)TIME_NS_MS;
 		slot = uncompared_take(ns, dir, f->name, &c);
-		if (!slot)
+		if (!slot) {
 			slot = tree_add(ns, dir, f->name, &c);
-		else if (!mode_is_dir(f->mode))
-			slot = file_over_file(ns, slot, f, &c);
+			server_times_found(ns, slot, r, f);
+		} else if (!mode_is_dir(f->mode)) {
+			slot = learn_file(ns, slot, r, f, &c);
+		}
 		if (mode_is_dir(f->mode))
 			dir_time_found(ns, slot, f->mtime_ns);
 	}
@@ -399,7 +417,9 @@ bool namespace_is_news(const struct namespace *ns, uint64_t dir,
 		return f->mtime_ns && c.mtime_ns != dir_time(ns, slot);
 	return is.length != c.length || is.mtime_ns != c.mtime_ns ||
 	       !same_bytes(is.version, c.version) ||
-	       !same_bytes(is.target, c.target);
+	       !same_bytes(is.target, c.target) ||
+	       (f->server_time &&
+		server_time_differs(server_times_at(ns, slot), f->server_time));
 }
 
 static bool found_ok(const struct found *f)

@@ -24,6 +24,7 @@
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
+#include "core/namespace/server_times.h"
 
 #define SWAP_NAME_MAX 48
 
@@ -135,6 +136,7 @@ static void note_renamed(struct namespace *ns, uint32_t slot)
 	 * only provisional. */
 	is_provisional = is_dir(ns, slot) && dir_time_pending(ns, slot) &&
 			 namespace_has_format(ns, FORMAT_0_5);
+	server_times_keep(ns, slot);
 	entry_changed(ns, slot)->flags |= is_provisional ? 0 : OWN_TIME;
 	l = dirty_of(ns, slot);
 	if (!l)

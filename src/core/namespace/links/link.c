@@ -14,6 +14,7 @@
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/links/links.h"
+#include "core/namespace/server_times.h"
 
 static int may_link(const struct namespace *ns, uint32_t primary,
 		    const struct target *to)
@@ -94,6 +95,7 @@ int link_apply(struct namespace *ns, const struct link_record *r,
 		return rv;
 	c = inode_content(ns, primary, version);
 	c.version.len = 0;
+	server_times_keep(ns, primary);
 	entry_changed(ns, primary)->flags |= OWN_TIME;
 	dir_written(ns, to.dir);
 	slot = tree_add(ns, to.dir, to.name, &c);

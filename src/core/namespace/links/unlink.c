@@ -16,6 +16,7 @@
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/links/link_ops.h"
+#include "core/namespace/server_times.h"
 #include "core/namespace/tree/index.h"
 
 #define SWAP(type, a, b)               \
@@ -163,6 +164,9 @@ static void hand_over(struct namespace *ns, uint32_t primary, uint32_t heir,
 	sums_add(ns, heir);
 	if (keeps_version)
 		inode_set_version(ns, primary, c.version);
+	server_times_set(ns, primary,
+			 keeps_version ? SERVER_TIME_UNKNOWN
+				       : server_times_at(ns, heir));
 }
 
 static void move_to_heir(struct namespace *ns, uint32_t primary, uint32_t heir)

@@ -15,6 +15,7 @@
 
 #include "base/path.h"
 #include "core/namespace/persist/written.h"
+#include "core/namespace/server_times.h"
 
 static const struct persist_op *move_at(const struct namespace *ns,
 					uint32_t ref)
@@ -103,6 +104,7 @@ static int locate(const struct namespace *ns, uint32_t slot,
 		.length = c.length,
 		.version = { strings->version, c.version.len },
 		.next_path = { strings->next_path, 0 },
+		.server_time = server_times_get(ns, inode_id(ns, slot)),
 	};
 	memmove(strings->version, c.version.ptr, c.version.len);
 	strings->path[0] = strings->next_path[0] = '\0';

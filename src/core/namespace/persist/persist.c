@@ -17,6 +17,7 @@
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/refusals.h"
+#include "core/namespace/server_times.h"
 
 #define PERSIST_BATCH 1000
 #define END_SPACE     (UINT64_C(16) << 10) /* a name, a version, a target */
@@ -50,6 +51,8 @@ static void follow_op(struct namespace *ns, uint32_t slot,
 	const bool was_sure = !own_has(ns, slot, OWN_UNSURE);
 
 	follow_version(ns, slot, end->was, end->version);
+	if (end->version.len)
+		server_times_copied(ns, slot, end->server_time);
 	if (was_sure && own_has(ns, slot, OWN_UNSURE) && end->was.len &&
 	    !condition_was_attempted(end) &&
 	    namespace_has_format(ns, FORMAT_0_3))
@@ -94,6 +97,7 @@ static void put_done(struct namespace *ns, uint32_t slot, struct dirty_state *l,
 	} else if (!(l->needs & NEEDS_PUT)) {
 		l->staged = (struct draft_ref){ 0 };
 		inode_set_version(ns, slot, end->version);
+		server_times_set(ns, slot, end->server_time);
 	}
 }
 
@@ -371,7 +375,11 @@ int moved_apply(struct namespace *ns, const struct moved_record *r)
 			    ns, persist_op_space(ns, slot) + CHANGE_SPACE, 0))
 			continue;
 		/* The copied object has a new mtime; keep the original one. */
+		server_times_keep(ns, slot);
 		inode_own(ns, slot)->flags |= OWN_TIME;
+		server_times_copied(
+			ns, slot,
+			i < r->server_times.n ? r->server_times.at[i] : 0);
 		follow_version(ns, slot, r->were.at[i], r->versions.at[i]);
 	}
 	return 0;

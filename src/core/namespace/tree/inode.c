@@ -4,6 +4,7 @@
 #include <string.h>
 
 #include "core/namespace/persist/written.h"
+#include "core/namespace/server_times.h"
 #include "core/namespace/tree/uncompared.h"
 
 /* Lengths are one byte up to 127, else two. */
@@ -215,11 +216,13 @@ void inode_disown(struct namespace *ns, uint32_t slot)
 {
 	char version[VERSION_MAX];
 	const struct content c = inode_content(ns, slot, version);
+	const uint64_t server_time = server_times_at(ns, slot);
 
 	if (!own_of(ns, slot))
 		return;
 	attrs_drop(ns, slot);
 	inode_at(ns, slot)->attrs = attrs_get(ns, &c);
+	server_times_set(ns, slot, server_time);
 }
 
 /* Gives it the attributes of `c`; whether they are others. */
@@ -319,6 +322,7 @@ static void is_stale(struct namespace *ns, uint32_t slot)
 {
 	if (is_dir(ns, slot))
 		return;
+	server_times_drop(ns, slot);
 	*--ns->stale = inode_id(ns, slot);
 	ns->n_stale++;
 }

@@ -297,6 +297,7 @@ struct namespace
 	size_t n_stale;
 	struct cursor *cursor;
 	struct cursor cursor_space;
+	struct server_times *times; /* or NULL */
 	/* Of the command that is applied, as struct namespace_result has it. */
 	struct change changes[CHANGES_MAX];
 	size_t n_changes;
