@@ -68,6 +68,7 @@ libcore_a_SOURCES += %D%/namespace/tree/departed.c %D%/namespace/tree/departed.h
 libcore_a_SOURCES += %D%/namespace/tree/dir_time.c %D%/namespace/tree/dir_time.h
 libcore_a_SOURCES += %D%/namespace/tree/index.c %D%/namespace/tree/index.h
 libcore_a_SOURCES += %D%/namespace/tree/inode.c
+libcore_a_SOURCES += %D%/namespace/tree/known_dirs.c %D%/namespace/tree/known_dirs.h
 libcore_a_SOURCES += %D%/namespace/tree/mounts.c
 libcore_a_SOURCES += %D%/namespace/tree/reclaim.c
 libcore_a_SOURCES += %D%/namespace/tree/rename_log.c %D%/namespace/tree/rename_log.h

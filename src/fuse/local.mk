@@ -67,6 +67,7 @@ libfuse_a_SOURCES += %D%/view/name_cache.c %D%/view/name_cache.h
 libfuse_a_SOURCES += %D%/view/request.c %D%/view/request.h
 libfuse_a_SOURCES += %D%/view/snapshot.c %D%/view/snapshot.h
 libfuse_a_SOURCES += %D%/view/view.c %D%/view/view.h
+libfuse_a_SOURCES += %D%/view/written_dirs.c %D%/view/written_dirs.h
 libfuse_a_SOURCES += %D%/write/change.c %D%/write/change.h
 libfuse_a_SOURCES += %D%/write/commit_on_close.c %D%/write/commit_on_close.h
 libfuse_a_SOURCES += %D%/write/deferred.c %D%/write/deferred.h

@@ -3,20 +3,15 @@
 
 #include <errno.h>
 #include <fcntl.h>
-#include <limits.h>
-#include <pthread.h>
-#include <stdatomic.h>
 #include <stdbool.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/syscall.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "base/path.h"
 #include "runtime/system/kernel.h"
 #include "runtime/system/proc_refusals.h"
 
@@ -35,7 +30,7 @@ static bool may_deadlock(void)
 }
 
 /* Returns false if the call is not known, with its intent in *instead. */
-static bool intent_read_proc(pid_t thread, struct syscall_info *call,
+static bool intent_read_call(pid_t thread, struct syscall_info *call,
 			     enum intent *instead)
 {
 	char path[32], line[256], *at;
@@ -44,7 +39,7 @@ static bool intent_read_proc(pid_t thread, struct syscall_info *call,
 
 	*instead = INTENT_OTHER;
 	snprintf(path, sizeof(path), "/proc/%d/syscall", (int)thread);
-	if (proc_is_refused(path, REFUSAL_OF_TRACING))
+	if (may_deadlock() || proc_is_refused(path, REFUSAL_OF_TRACING))
 		return false;
 	f = fopen(path, "re");
 	has_line = f && fgets(line, sizeof(line), f);
@@ -62,13 +57,6 @@ static bool intent_read_proc(pid_t thread, struct syscall_info *call,
 	for (unsigned i = 0; i < ARRAY_SIZE(call->args); i++)
 		call->args[i] = strtoull(at, &at, 16);
 	return true;
-}
-
-static bool intent_read_call(pid_t thread, struct syscall_info *call,
-			     enum intent *instead)
-{
-	*instead = INTENT_OTHER;
-	return !may_deadlock() && intent_read_proc(thread, call, instead);
 }
 
 /* Programs probe a destination with O_PATH or O_DIRECTORY before they
@@ -196,205 +184,43 @@ enum intent intent_of_getattr(pid_t thread, uint64_t ino)
 	}
 }
 
-/* ---- calls that create a name ---- */
-
-/*
- * A call also looks up its directories and its source, which must not seem
- * missing, and a lookup does not say which name of the call it is for.
- * Resolving the call's paths could wait for this process, and they may reach
- * the mountpoint under another name.  So the lookup is taken to be for the name
- * whose path ends most like `missing`.
- */
-struct path_match {
-	pid_t thread;
-	const char *missing;
-	/* count_common_names() for the latest name, and the most before it */
-	unsigned last, earlier;
-};
-
-/* Counts the equal components at the ends of two paths. */
-static unsigned count_common_names(const char *a, const char *b)
+/* A lookup does not say which name of its call it is for, so it may also be for
+ * a directory on the way, or for the source of a rename. */
+static bool intent_call_creates(const struct syscall_info *call)
 {
-	size_t i = strlen(a), j = strlen(b);
-	unsigned n = 0;
-
-	while (i && j && a[--i] == b[--j])
-		n += a[i] != '/' && (!i || a[i - 1] == '/') &&
-		     (!j || b[j - 1] == '/');
-	return n;
-}
-
-static bool read_path(pid_t thread, unsigned long long address,
-		      char path[PATH_MAX])
-{
-	char file[32];
-	ssize_t n;
-	int fd;
-
-	snprintf(file, sizeof(file), "/proc/%d/mem", (int)thread);
-	fd = open(file, O_RDONLY | O_CLOEXEC);
-	if (fd < 0)
-		return false;
-	n = pread(fd, path, PATH_MAX, (off_t)address);
-	close(fd);
-	return n > 0 && memchr(path, '\0', (size_t)n);
-}
-
-/* Returns the length of the unterminated path, or 0 if it is not known. */
-static size_t read_dir_path(pid_t thread, int dir, char path[PATH_MAX])
-{
-	char file[48];
-	ssize_t n;
-
-	if (dir == AT_FDCWD)
-		snprintf(file, sizeof(file), "/proc/%d/cwd", (int)thread);
-	else
-		snprintf(file, sizeof(file), "/proc/%d/fd/%d", (int)thread,
-			 dir);
-	n = readlink(file, path, PATH_MAX - 1);
-	return n > 1 ? (size_t)n : 0;
-}
-
-/* Compares each name of a path argument.  False: it cannot be read. */
-static bool match_path(struct path_match *m, int dir,
-		       unsigned long long address)
-{
-	char path[PATH_MAX], walked[2 * PATH_MAX];
-	const char *name;
-	size_t end;
-
-	if (!read_path(m->thread, address, path))
-		return false;
-	end = path[0] == '/' ? 0 : read_dir_path(m->thread, dir, walked);
-	for (size_t i = 0, len;
-	     (name = path_component(path, strlen(path), &i, &len)); i += len) {
-		if (len == 2 && memcmp(name, "..", 2) == 0) {
-			while (end && walked[--end] != '/')
-				continue;
-		} else if (len != 1 || name[0] != '.') {
-			walked[end++] = '/';
-			memcpy(walked + end, name, len);
-			end += len;
-			walked[end] = '\0';
-			if (m->earlier < m->last)
-				m->earlier = m->last;
-			m->last = count_common_names(walked, m->missing);
-		}
-	}
-	return true;
-}
-
-/* Whether the lookup is for the last name of this path, which comes last. */
-static bool match_target(struct path_match *m, int dir,
-			 unsigned long long address)
-{
-	return match_path(m, dir, address) && m->last > m->earlier;
-}
-
-/* Any name of a mkdir counts, since programs create its parents after ENOENT.
- */
-static bool call_creates(pid_t thread, const struct syscall_info *call,
-			 const char *missing)
-{
-	struct path_match m = { .thread = thread, .missing = missing };
-	const unsigned long long *a = call->args;
-
-	if (call->number == SYS_renameat2 && (a[4] & RENAME_EXCHANGE))
-		return false;
 	switch (call->number) {
 #ifdef SYS_open
 	case SYS_open:
-		return (a[1] & O_CREAT) && match_target(&m, AT_FDCWD, a[0]);
+		return call->args[1] & O_CREAT;
 	case SYS_creat:
-	case SYS_mknod:
-		return match_target(&m, AT_FDCWD, a[0]);
-	case SYS_symlink:
-		return match_target(&m, AT_FDCWD, a[1]);
-	case SYS_rename:
-	case SYS_link:
-		return match_path(&m, AT_FDCWD, a[0]) &&
-		       match_target(&m, AT_FDCWD, a[1]);
 	case SYS_mkdir:
+	case SYS_mknod:
+	case SYS_rename:
+	case SYS_symlink:
 #endif
-	case SYS_mkdirat:
-		return true;
-	case SYS_openat:
-		return (a[2] & O_CREAT) && match_target(&m, (int)a[0], a[1]);
-	case SYS_mknodat:
-		return match_target(&m, (int)a[0], a[1]);
-	case SYS_symlinkat:
-		return match_target(&m, (int)a[1], a[2]);
 #ifdef SYS_renameat
 	case SYS_renameat:
 #endif
+	case SYS_mkdirat:
+	case SYS_mknodat:
+	case SYS_symlinkat:
+		return true;
+	case SYS_openat:
+		return call->args[2] & O_CREAT;
 	case SYS_renameat2:
-	case SYS_linkat:
-		return match_path(&m, (int)a[0], a[1]) &&
-		       match_target(&m, (int)a[2], a[3]);
+		return !(call->args[4] & RENAME_EXCHANGE);
 	default:
 		return false;
 	}
 }
 
-static enum intent intent_read_missing(pid_t thread, const char *missing)
+enum intent intent_of_missing(pid_t thread)
 {
-	struct syscall_info call;
 	enum intent instead;
+	struct syscall_info call;
 
-	if (!intent_read_proc(thread, &call, &instead))
+	if (!intent_read_call(thread, &call, &instead))
 		return instead;
-	return call_creates(thread, &call, missing) ? INTENT_CREATING
-						    : INTENT_OTHER;
-}
-
-/* Shared by a handler and the thread that reads /proc for it. */
-struct intent_query {
-	atomic_uint refs;
-	pid_t thread;
-	enum intent intent;
-	char missing[];
-};
-
-static void intent_query_put(struct intent_query *q)
-{
-	if (atomic_fetch_sub(&q->refs, 1) == 1)
-		free(q);
-}
-
-static void *intent_query_run(void *query)
-{
-	struct intent_query *q = query;
-
-	q->intent = intent_read_missing(q->thread, q->missing);
-	intent_query_put(q);
-	return NULL;
-}
-
-/* A save depends on the answer, so a read that may deadlock gets its own
- * thread.  If the caller is in execve, our reply releases that thread. */
-enum intent intent_of_missing(pid_t thread, const char *missing)
-{
-	enum intent intent = INTENT_OTHER;
-	struct timespec deadline;
-	struct intent_query *q;
-	pthread_t reader;
-
-	if (!may_deadlock())
-		return intent_read_missing(thread, missing);
-	q = mem_alloc(sizeof(*q) + strlen(missing) + 1);
-	atomic_init(&q->refs, 2);
-	q->thread = thread;
-	memcpy(q->missing, missing, strlen(missing));
-	if (pthread_create(&reader, NULL, intent_query_run, q)) {
-		free(q);
-		return intent;
-	}
-	clock_gettime(CLOCK_REALTIME, &deadline);
-	deadline.tv_sec++;
-	if (pthread_timedjoin_np(reader, NULL, &deadline))
-		pthread_detach(reader);
-	else
-		intent = q->intent;
-	intent_query_put(q);
-	return intent;
+	return intent_call_creates(&call) ? INTENT_CREATING
+					  : intent_of_call(&call);
 }

@@ -44,7 +44,5 @@ enum intent intent_of(pid_t thread);
 /* For a READLINK.  Any call that follows the link gives INTENT_READING. */
 enum intent intent_of_link(pid_t thread);
 enum intent intent_of_getattr(pid_t thread, uint64_t ino);
-/* Whether the thread looks up the last name of the path `missing` in order to
- * create it, or a directory below it.  The path may lack its beginning.  This
- * works before Linux 5.7 too, but may take a second there. */
-enum intent intent_of_missing(pid_t thread, const char *missing);
+/* As intent_of(), but a call that may create a name gives INTENT_CREATING. */
+enum intent intent_of_missing(pid_t thread);

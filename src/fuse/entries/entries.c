@@ -143,6 +143,11 @@ static bool cache_created(struct request *r, const struct create_reply *p)
 		fuse_reply_err(r->req, ESTALE);
 		return false;
 	}
+	/* A save that has begun in the parent may go on in the new directory.
+	 */
+	if (S_ISDIR(p->attr.mode) &&
+	    written_dirs_has(&r->view->written, request_id(r)))
+		written_dirs_add(&r->view->written, p->attr.id);
 	name_cache_set(r->view, request_id(r), r->text, &p->attr, r->stamp);
 	if (S_ISDIR(p->attr.mode) && !(p->attr.flags & ATTR_UNCHECKED))
 		name_cache_note_empty_dir(r->view, p->attr.id, &p->applied);

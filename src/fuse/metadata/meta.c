@@ -67,7 +67,7 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 		fuse_reply_err(req, ENOENT);
 }
 
-/* r->plus: the caller only reads, and waits for a storage that is down. */
+/* r->plus: the caller waits for a storage that is down. */
 static void lookup_ask(struct request *r)
 {
 	const struct client_operation lookup =
@@ -113,23 +113,46 @@ static void lookup_moved(struct request *r, const struct attr *a,
 			request_go_on, request_hold(r));
 }
 
+/*
+ * The storage could not be asked, so the name may exist.  The kernel creates it
+ * only after ENOENT, which would make other callers conclude that there is no
+ * checkpoint or sample.  Expired credentials last until a person acts, so they
+ * give an error at once.
+ */
+static void lookup_unchecked(struct request *r, bool is_expiry)
+{
+	const enum intent intent = intent_of_missing(fuse_req_ctx(r->req)->pid);
+	const bool may_read =
+		intent == INTENT_READING || intent == INTENT_RUNNING;
+
+	/* A caller that has been preempted gets the time of another call to the
+	 * master to go to sleep. */
+	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {
+		lookup_ask(r);
+	} else if (intent == INTENT_CREATING ||
+		   (!is_expiry && !may_read &&
+		    written_dirs_has(&r->view->written, request_id(r)))) {
+		reply_lookup(r->req, r->node, r->text,
+			     &(struct known_name){ 0 }, intent);
+	} else if (is_expiry) {
+		stale_fail_in(r, r->node, -EACCES);
+	} else {
+		r->plus = true;
+		lookup_ask(r);
+	}
+}
+
 static void lookup_answer(struct request *r, const void *reply)
 {
 	const struct lookup_reply *p = reply;
 	const uint64_t parent = request_id(r);
 	const bool moved = moved_dirs_is_elsewhere(r->view, r->node, &p->attr);
-	const enum intent intent =
-		p->unchecked || moved ? intent_of(fuse_req_ctx(r->req)->pid)
-				      : retry_intent(r->req, &p->attr);
+	const enum intent intent = moved ? intent_of(fuse_req_ctx(r->req)->pid)
+					 : retry_intent(r->req, &p->attr);
 	struct known_name k;
 
-	/* A caller that has been preempted gets the time of another call to the
-	 * master to go to sleep.  In the end it counts as a reader. */
-	if (p->unchecked &&
-	    (intent == INTENT_READING || intent == INTENT_RUNNING)) {
-		r->plus = intent == INTENT_READING ||
-			  ++r->asked >= INTENT_MAX_TRIES;
-		lookup_ask(r);
+	if (p->unchecked) {
+		lookup_unchecked(r, false);
 		return;
 	}
 	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES) {
@@ -146,30 +169,12 @@ static void lookup_answer(struct request *r, const void *reply)
 		name_prefetch_note_lookup(r->view->name_prefetch, parent, p);
 }
 
-/* The storage's credentials have expired, so the name may exist.  The kernel
- * creates it only after ENOENT, which must reach no other caller. */
-static void lookup_expired(struct request *r)
-{
-	char *path = moved_dirs_path(r->view, r->node, r->text);
-	const enum intent intent =
-		intent_of_missing(fuse_req_ctx(r->req)->pid, path);
-
-	free(path);
-	if (intent == INTENT_RUNNING && ++r->asked < INTENT_MAX_TRIES)
-		lookup_ask(r);
-	else if (intent == INTENT_CREATING)
-		reply_lookup(r->req, r->node, r->text,
-			     &(struct known_name){ 0 }, intent);
-	else
-		stale_fail_in(r, r->node, -EACCES);
-}
-
 static void lookup_fail(struct request *r, int code)
 {
 	if (code == -ENOENT)
 		lookup_answer(r, &(struct lookup_reply){ 0 });
 	else if (code == -ENOKEY)
-		lookup_expired(r);
+		lookup_unchecked(r, true);
 	else
 		stale_fail_in(r, r->node, code);
 }

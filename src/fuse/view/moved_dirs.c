@@ -1,7 +1,6 @@
 /* Keeps the parent and name of the directories that the kernel has got. */
 #include "fuse/view/moved_dirs.h"
 
-#include <limits.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -127,33 +126,6 @@ void moved_dirs_rename(struct fs_view *view, fuse_ino_t from, const char *name,
 		dentry_name(m, source, to, new_name);
 	if (target && exchange)
 		dentry_name(m, target, from, name);
-}
-
-static char *prepend_dir(const char *dir, char *path)
-{
-	char *longer = mem_printf("%s/%s", dir, path);
-
-	free(path);
-	return longer;
-}
-
-char *moved_dirs_path(const struct fs_view *view, fuse_ino_t parent,
-		      const char *name)
-{
-	const char *mountpoint = view->env->o.mountpoint;
-	const struct moved_dirs *m = view->moved_dirs;
-	char *path = mem_str(name);
-
-	while (parent != FUSE_ROOT_ID) {
-		const struct dentry *d = m ? map_get(&m->by_id, parent) : NULL;
-
-		/* Outdated records may form a cycle. */
-		if (!d || !d->name || strlen(path) >= PATH_MAX)
-			return path;
-		path = prepend_dir(d->name, path);
-		parent = d->parent;
-	}
-	return mountpoint ? prepend_dir(mountpoint, path) : path;
 }
 
 bool moved_dirs_is_elsewhere(const struct fs_view *view, fuse_ino_t parent,

@@ -34,11 +34,6 @@ void moved_dirs_note(struct fs_view *view, fuse_ino_t parent, const char *name,
 void moved_dirs_rename(struct fs_view *view, fuse_ino_t from, const char *name,
 		       fuse_ino_t to, const char *new_name, bool exchange);
 
-/* Returns the path of `name`, or as much of its end as is recorded.  The caller
- * frees it. */
-char *moved_dirs_path(const struct fs_view *view, fuse_ino_t parent,
-		      const char *name);
-
 /* Whether `a` is a directory that the kernel may have under another parent. */
 bool moved_dirs_is_elsewhere(const struct fs_view *view, fuse_ino_t parent,
 			     const struct attr *a);

@@ -206,6 +206,8 @@ void name_cache_apply_commit(struct fs_view *view, uint64_t from,
 	leases_transfer_ttl(view->leases, from, p->attr.id);
 	names_renew(&view->names, from, &p->attr);
 	update_entry(&m, p->attr.id);
+	for (size_t i = 0; i < p->applied.changes.n; i++)
+		written_dirs_add(&view->written, p->applied.changes.at[i].dir);
 }
 
 /* The name gets a lasting lease only in a directory that we created: only there
@@ -215,6 +217,7 @@ void name_cache_set(struct fs_view *view, uint64_t dir, const char *name,
 {
 	struct lease_stamp complete = names_complete(&view->names, dir);
 
+	written_dirs_add(&view->written, dir);
 	stamp.lasting =
 		stamp.position && complete.lasting && is_complete(view, dir);
 	if (stamp.lasting) {

@@ -18,6 +18,7 @@
 #include "fuse/common/env.h"
 #include "fuse/nodes/nodes.h"
 #include "fuse/view/snapshot.h"
+#include "fuse/view/written_dirs.h"
 
 /* Part of the state of an open directory (metadata/dir.c). */
 struct open_dir {
@@ -40,6 +41,7 @@ struct fs_view {
 	struct nodes nodes; /* empty with a snapshot */
 
 	struct moved_dirs *moved_dirs; /* NULL until it is needed */
+	struct written_dirs written;
 
 	/* The files whose last open was a direct stream, by id. */
 	struct streamed_file {

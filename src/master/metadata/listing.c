@@ -12,6 +12,7 @@
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/server_times.h"
+#include "core/namespace/tree/known_dirs.h"
 #include "runtime/report/metrics.h"
 
 enum {
@@ -40,19 +41,20 @@ struct listing {
 	unsigned journalled; /* records on their way into the journal */
 	unsigned pages;      /* that it may take yet */
 	struct loader_found found;
-	size_t skipped; /* names that cannot be shown */
-	size_t at;      /* entries of the page that are done */
-	bool paged;     /* a page has come and is not done */
-	bool asking;    /* `req` is under way */
-	bool posted;    /* `task` is posted, or `memory_retry` runs */
-	bool listed;    /* the last page is done */
-	bool bulk;      /* for a tree walk */
-	bool pauses;    /* when it has taken its `pages` */
-	bool delivered; /* its only page comes from a group */
-	bool ahead;     /* All further pages may be as old as `asked`. */
-	bool complete;  /* the last record is on its way */
-	uint64_t asked; /* the page's place among all requests */
-	uint64_t begun; /* that of the first page */
+	size_t skipped;  /* names that cannot be shown */
+	size_t at;       /* entries of the page that are done */
+	bool paged;      /* a page has come and is not done */
+	bool asking;     /* `req` is under way */
+	bool posted;     /* `task` is posted, or `memory_retry` runs */
+	bool listed;     /* the last page is done */
+	bool bulk;       /* for a tree walk */
+	bool pauses;     /* when it has taken its `pages` */
+	bool delivered;  /* its only page comes from a group */
+	bool ahead;      /* All further pages may be as old as `asked`. */
+	bool names_only; /* for loader_prepare_outage() alone */
+	bool complete;   /* the last record is on its way */
+	uint64_t asked;  /* the page's place among all requests */
+	uint64_t begun;  /* that of the first page */
 
 	/* Names that were asked for by themselves, by hash: after the page was,
 	 * so that the page says nothing of them; and before, with the answer on
@@ -139,6 +141,16 @@ static void list_again(struct listing *g)
 	}
 }
 
+/* After a failure that may pass, the next write starts another listing. */
+static enum known_state listing_known_state(const struct listing *g)
+{
+	if (g->code && g->found.pages)
+		return KNOWN_GIVEN_UP;
+	return g->code == -EACCES && !outage_is_expiry(g->l, g->mount)
+		       ? KNOWN_GIVEN_UP
+		       : KNOWN_UNTRIED;
+}
+
 static void listing_end(struct listing *g)
 {
 	struct inode_view v;
@@ -154,6 +166,8 @@ static void listing_end(struct listing *g)
 	if (g->code == -ENOENT && !namespace_get(tree(g), g->dir, &v) &&
 	    !v.is_mount_point && (v.flags & ATTR_WRITABLE) && v.complete_ms)
 		g->code = g->err.code = 0;
+	if (!g->l->stopped)
+		known_dirs_end(tree(g), g->dir, listing_known_state(g));
 	map_remove(&g->l->listings, g->dir);
 	if (g->storage && g->bulk)
 		storage_bulk(g->storage)->running--;
@@ -164,7 +178,7 @@ static void listing_end(struct listing *g)
 	map_close(&g->doubtful);
 	for (i = 0; i < SEEN_PARTS; i++)
 		map_close(&g->seen[i]);
-	if (!g->delivered)
+	if (!g->delivered && !g->names_only)
 		speculation_note_listed(g->l, g->dir, g->code, g->found.pages);
 	loader_tell(&g->waiters, g->code, &g->err, &g->found);
 	list_groups_supersede(g->l, g->dir);
@@ -285,7 +299,7 @@ static void learn_some(struct listing *g)
 			p->at[from + n++] = p->at[g->at];
 		g->at++;
 	}
-	g->paged = g->at < p->n;
+	g->paged = g->at < p->n || g->names_only;
 	g->listed = !g->paged && !g->req.more;
 	r.learn.dir = g->dir;
 	r.learn.found.at = p->at + from;
@@ -544,12 +558,23 @@ static void listing_ask_or_pause(struct listing *g)
 	}
 }
 
+/* The record that would make the directory complete is left to a caller that
+ * joins the listing before it ends. */
+static bool listing_has_only_last_record(const struct listing *g)
+{
+	return g->names_only && g->paged && g->at == g->req.page.n;
+}
+
 /* Goes on, or ends when nothing is on its way any more. */
 static void listing_step(struct listing *g)
 {
 	while (!g->code && g->paged && g->journalled < RECORDS &&
-	       listing_has_memory(g))
+	       !listing_has_only_last_record(g) && listing_has_memory(g))
 		learn_some(g);
+	if (!g->code && !g->journalled && listing_has_only_last_record(g)) {
+		known_dirs_end(tree(g), g->dir, KNOWN_LISTED);
+		g->complete = true;
+	}
 	if (!g->code && !g->paged && !g->listed && !g->asking &&
 	    !loader_is_late(g->l, g->dir))
 		listing_ask_or_pause(g);
@@ -706,9 +731,38 @@ bool listing_may_begin_ahead(struct loader *l, uint32_t mount)
 	return room > 0;
 }
 
-void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
+/* Returns the listing that is under way, or NULL.  The caller wants its
+ * directory to become complete. */
+static struct listing *listing_join(struct loader *l, uint64_t dir)
 {
 	struct listing *g = map_get(&l->listings, dir);
+
+	if (g)
+		g->names_only = false;
+	return g;
+}
+
+void loader_prepare_outage(struct loader *l, uint64_t dir)
+{
+	struct namespace *ns = journal_namespace(l->o.journal);
+	struct inode_view v;
+	struct listing *g;
+
+	if (namespace_get(ns, dir, &v) || v.complete_ms || !v.mount ||
+	    !(v.flags & ATTR_WRITABLE) || map_get(&l->listings, dir) ||
+	    list_groups_cover(l, dir) || outage_is_active(l, v.mount) ||
+	    outage_is_expiry(l, v.mount) || !listing_has_spare_memory(l) ||
+	    !listing_may_begin_ahead(l, v.mount) ||
+	    persist_ops_hide_dir(ns, dir) || !known_dirs_begin(ns, dir))
+		return;
+	g = listing_new(l, dir);
+	g->names_only = true;
+	listing_start(g, 1);
+}
+
+void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
+{
+	struct listing *g = listing_join(l, dir);
 
 	if (g && g->pages < pages) {
 		g->pages = pages;
@@ -722,7 +776,7 @@ void listing_begin(struct loader *l, uint64_t dir, unsigned pages)
 void listing_await_pages(struct loader *l, uint64_t dir, unsigned pages,
 			 struct loader_wait *w)
 {
-	struct listing *g = map_get(&l->listings, dir);
+	struct listing *g = listing_join(l, dir);
 	const bool begins = !g;
 
 	if (begins)
@@ -736,7 +790,7 @@ void listing_await_pages(struct loader *l, uint64_t dir, unsigned pages,
 
 void listing_await_time(struct loader *l, uint64_t dir, struct loader_wait *w)
 {
-	struct listing *g = map_get(&l->listings, dir);
+	struct listing *g = listing_join(l, dir);
 	const bool begins = !g;
 
 	if (begins)
@@ -787,6 +841,7 @@ static void listing_await(struct loader *l, uint64_t dir, bool fresh, bool bulk,
 	}
 	if (g) {
 		g->pages = UINT_MAX;
+		g->names_only = false;
 		list_push_back(&g->waiters, &w->link);
 		return;
 	}

@@ -11,6 +11,7 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/persist/refusals.h"
 #include "core/namespace/server_times.h"
+#include "core/namespace/tree/known_dirs.h"
 #include "master/metadata/name_search.h"
 
 enum { ASKS = 3 }; /* that pages may overtake */
@@ -42,6 +43,7 @@ struct stat_op {
 	/* The name was not known when it was asked for, so that a page of a
 	 * listing that has it answers who waits. */
 	bool unknown;
+	bool is_patient; /* as its first waiter */
 	bool told; /* a page has answered; the storage's answer is dropped */
 	/* A page has come since the storage was asked, and may be newer than
 	 * its answer: it is asked again. */
@@ -58,6 +60,8 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	map_init(&l->stats);
 	map_init(&l->settlings);
 	map_init(&l->unlisted);
+	map_init(&l->known_dirs);
+	known_dirs_attach(journal_namespace(o->journal), &l->known_dirs);
 	negative_init(&l->negative, o->negative_ttl_ms);
 	negative_init(&l->written, o->negative_ttl_ms);
 	negative_init(&l->assumed, ASSUMED_MS);
@@ -82,6 +86,7 @@ void loader_init(struct loader *l, const struct loader_options *o)
 void loader_stop(struct loader *l)
 {
 	l->stopped = true;
+	known_dirs_attach(journal_namespace(l->o.journal), NULL);
 	listing_stop_all(l);
 }
 
@@ -116,6 +121,7 @@ void loader_close(struct loader *l)
 	map_close(&l->stats);
 	map_close(&l->settlings);
 	map_close(&l->unlisted);
+	map_close(&l->known_dirs);
 	negative_close(&l->negative);
 	negative_close(&l->written);
 	negative_close(&l->assumed);
@@ -487,10 +493,11 @@ static void stat_ask(struct stat_op *s)
 	s->asked_ms = loop_now_ms(l->o.loop);
 	l->n_stats++;
 	full = mem_printf("%s%s%s", path, path[0] ? "/" : "", s->name);
-	s->search.req.checks_cached =
+	s->search.req.is_patient =
 		storage_is_writable(storage) &&
-		namespace_is_uncompared(tree(l), s->dir,
-					(schema_bytes){ s->name, s->len });
+		(s->is_patient ||
+		 namespace_is_uncompared(tree(l), s->dir,
+					 (schema_bytes){ s->name, s->len }));
 	if (stat_may_be_directory(s))
 		name_search_start(&s->search, l, s->dir, s->name, storage, full,
 				  on_stat);
@@ -649,6 +656,7 @@ bool loader_stat(struct loader *l, uint64_t dir, const void *name, size_t len,
 	if (!map_get(&l->stats, hash))
 		map_put(&l->stats, hash, s);
 	s->unknown = unknown;
+	s->is_patient = w->is_patient;
 	if (counts)
 		note_interest(l, dir, name, len);
 	stat_ask(s);

@@ -53,6 +53,7 @@ struct loader {
 	/* Directories whose time has lately not come in time, and those whose
 	 * listing did not fit into memory. */
 	struct negative untimed, too_large;
+	struct map known_dirs; /* core/namespace/tree/known_dirs.h */
 	struct hidden hidden;
 	struct moving_dirs moving;
 	struct outages outages;
@@ -96,6 +97,8 @@ struct loader_wait {
 	void (*done)(struct loader_wait *w, int code, const struct err *err);
 	struct loader_found found; /* by what was waited for */
 	struct list link;
+	/* Set by the caller: a lookup is retried for as long as a read. */
+	bool is_patient;
 };
 
 /* Lists a directory from its beginning.  Joins a listing under way, or with
@@ -149,6 +152,12 @@ bool loader_note_used(struct loader *l, const struct inode_view *v) MUST_CHECK;
  * listed within a minute is asked only for names that are looked for again and
  * again. */
 void loader_note_written(struct loader *l, uint64_t dir);
+
+/* Lists at most one page of a writable directory in the background, and only
+ * once, so that writers can tell its free names during an outage.  The
+ * directory does not become complete, so a program's first listing of it is
+ * still current. */
+void loader_prepare_outage(struct loader *l, uint64_t dir);
 
 /* Names have left the namespace that their storage has: it may have lacked them
  * when it was last asked, which was before they were written. */

@@ -55,7 +55,7 @@ static void search_combine(struct name_search *q)
 	q->awaits_sample = false;
 	if (!below->code) {
 		search_found_directory(q);
-	} else if (key->code && q->sample->is_away && !key->checks_cached) {
+	} else if (key->code && q->sample->is_away && !key->is_patient) {
 		key->code = below->code;
 		key->err = below->err;
 		search_drop_sample(q);

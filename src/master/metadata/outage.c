@@ -468,6 +468,7 @@ static struct outage_request *outage_begin(struct loader *l,
 	q->asked_ms = now_ms;
 	q->l = l;
 	q->writer = w;
+	q->wait.is_patient = w->is_patient;
 	q->is_watch = is_watch;
 	q->health = h;
 	q->mount = mount;

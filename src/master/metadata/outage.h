@@ -12,8 +12,11 @@
  * sent as a probe with a short timeout.  Any reply ends the outage.
  *
  * Writers also proceed when credentials that have worked have expired
- * (ufs/ufs_expiry.h).  That lasts until a person acts, so only a caller that
- * creates a name may then take it for missing.  Runs on the master's loop.
+ * (ufs/ufs_expiry.h).
+ *
+ * A name that the storage was not asked for counts as missing if all names of
+ * its directory are known (core/namespace/tree/known_dirs.h).  Otherwise the
+ * client decides.  Runs on the master's loop.
  */
 #pragma once
 

@@ -533,14 +533,14 @@ static void go_read(struct task *t)
 static void begin(struct storage *s, struct storage_req *r, const char *path,
 		  void (*done)(struct storage_req *r))
 {
-	*r = (struct storage_req){ .checks_cached = r->checks_cached };
+	*r = (struct storage_req){ .is_patient = r->is_patient };
 	r->storage = s;
 	r->done = done;
 	r->path = mem_str(path);
 	r->ufs.path = r->path;
 	if (s->has_acls)
 		r->ufs.own_rights = R_OK | X_OK | (s->is_writable ? W_OK : 0);
-	if (s->is_writable && !r->checks_cached)
+	if (s->is_writable && !r->is_patient)
 		r->ufs.attempts = UFS_ATTEMPTS_USUAL;
 	storage_get(s);
 }

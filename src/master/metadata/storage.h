@@ -88,9 +88,9 @@ struct storage_req {
 	bool writes;              /* its kind of storage can be written */
 	schema_bytes acl;         /* of storage_read_acl() */
 	void (*done)(struct storage_req *r);
-	/* Set by the caller, and kept for later requests.  Checking a cached
-	 * entry counts as a read, in spite of storage_set_writable(). */
-	bool checks_cached;
+	/* Set by the caller, and kept for later requests.  The request is
+	 * retried like a read, in spite of storage_set_writable(). */
+	bool is_patient;
 
 	/* private */
 	bool recursive; /* the storage can list recursively */

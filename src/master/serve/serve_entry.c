@@ -213,6 +213,24 @@ static bool survives_rename(const struct entry_op *op, uint64_t renamed,
 	       namespace_get(tree(op->term), id, &v) == 0;
 }
 
+/* Only a mountpoint has to answer lookups without knowing their purpose. */
+static void note_written(struct entry_op *op,
+			 const struct namespace_result *res)
+{
+	struct loader *l = &op->term->loader;
+	const bool is_mountpoint = rpc_call_peer(op->call)->role == RPC_FUSE;
+
+	for (size_t i = 0; i < res->n_changes; i++) {
+		const struct change *c = &res->changes[i];
+
+		if (!c->id)
+			loader_note_written(l, c->dir);
+		if (is_mountpoint &&
+		    (!c->id || op->record.type == JOURNAL_commit))
+			loader_prepare_outage(l, c->dir);
+	}
+}
+
 static void succeed(struct entry_op *op, const struct namespace_result *res)
 {
 	const size_t n = op->session ? res->n_changes : 0;
@@ -234,9 +252,7 @@ static void succeed(struct entry_op *op, const struct namespace_result *res)
 		if (survives_rename(op, res->id, changes[i].id))
 			changes[i].gone = false;
 	}
-	for (size_t i = 0; i < res->n_changes; i++)
-		if (!res->changes[i].id)
-			loader_note_written(&t->loader, res->changes[i].dir);
+	note_written(op, res);
 	if (op->record.type == JOURNAL_remove && op->record.remove.cache_only)
 		loader_forget_absent(&t->loader);
 	describe(op, &o, version);

@@ -11,6 +11,7 @@
 #include "base/pinned_version.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/policy/rules.h"
+#include "core/namespace/tree/known_dirs.h"
 #include "core/namespace/tree/rename_log.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
@@ -262,19 +263,19 @@ static void fail_lookup(struct term *t, struct rpc_call *call,
 
 #define EXPIRED_TEXT "the storage's credentials have expired: renew them"
 
-/* In an outage, an earlier listing of the directory counts as a check, however
- * old it is.  Older clients would show an unchecked name as missing, so expired
- * credentials give an error. */
+/* An earlier listing of the directory counts as a check, however old it is.
+ * Older clients would show an unchecked name as missing, so expired credentials
+ * give an error. */
 static void reply_unchecked(const struct lookup *op)
 {
 	const struct lookup_reply unchecked = { .unchecked = true };
 	struct inode_view dir;
-	const int rv = namespace_get(tree(op->term), op->req->parent, &dir);
 
-	if (!rv && outage_is_expiry(&op->term->loader, dir.mount))
-		rpc_fail(op->call, -ENOKEY, EXPIRED_TEXT);
-	else if (!rv && dir.complete_ms)
+	if (known_dirs_has(tree(op->term), op->req->parent))
 		rpc_fail_err(op->call, -ENOENT, NULL);
+	else if (!namespace_get(tree(op->term), op->req->parent, &dir) &&
+		 outage_is_expiry(&op->term->loader, dir.mount))
+		rpc_fail(op->call, -ENOKEY, EXPIRED_TEXT);
 	else
 		rpc_reply(op->call, &unchecked);
 }
@@ -363,6 +364,8 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	op = lookup_op(t, call, req);
+	/* A writer's lookup too, since a reader may join it. */
+	op->wait.is_patient = !dir.complete_ms;
 	if (req->writer &&
 	    outage_allows_writing(&t->loader, &dir, req->write_type))
 		outage_stat(&t->loader, &dir, req->name, &op->wait,
@@ -669,6 +672,7 @@ static bool may_list_unchecked(struct term *t, uint64_t dir)
 	struct inode_view v;
 
 	return namespace_get(tree(t), dir, &v) ||
+	       known_dirs_has(tree(t), dir) ||
 	       !outage_is_expiry(&t->loader, v.mount);
 }
 
@@ -751,7 +755,8 @@ static void list_dir(struct term *t, struct rpc_call *call,
 			op = list_op(t, call, req);
 		op->dir = dir->id;
 		if (req->writer && !req->refresh &&
-		    (dir->flags & ATTR_UNCHECKED))
+		    ((dir->flags & ATTR_UNCHECKED) ||
+		     known_dirs_has(tree(t), dir->id)))
 			outage_list(&t->loader, dir, &op->wait, on_listed);
 		else
 			loader_list(&t->loader, dir->id, req->refresh,

@@ -19,6 +19,7 @@
 #include "base/option.h"
 #include "base/path.h"
 #include "base/snapshot_mount.h"
+#include "core/namespace/tree/known_dirs.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
 #include "master/serve/mount_pin.h"
@@ -53,6 +54,8 @@ struct mount_op {
 	const struct update_mount_request *changes; /* which it is made of */
 	bool empty;               /* the storage has nothing there */
 	struct storage_page root; /* These names go into the new mount. */
+	enum known_state
+		known;     /* of the root with them; untried without a page */
 	unsigned learning; /* So many records of them are on their way. */
 	struct mount_reply reply;
 };
@@ -174,17 +177,33 @@ struct root_record {
 	struct mount_op *op;
 };
 
+/* The check's page, if there is one, saves a listing of the root. */
+static void prepare_root(struct mount_op *op)
+{
+	struct mount_view v;
+
+	if (op->term->loader.stopped ||
+	    namespace_mount(tree(op->term), op->reply.id, &v))
+		return;
+	if (!op->reply.updated && op->known)
+		known_dirs_end(tree(op->term), v.root, op->known);
+	loader_prepare_outage(&op->term->loader, v.root);
+}
+
 /* The mount stands, whatever has become of the record. */
 static void on_root_learned(struct journal_req *journal,
-			    const struct namespace_result *res ATTR_UNUSED)
+			    const struct namespace_result *res)
 {
 	struct root_record *r =
 		container_of(journal, struct root_record, journal);
 	struct mount_op *op = r->op;
 
 	free(r);
+	if (res->code && op->known)
+		op->known = KNOWN_GIVEN_UP;
 	if (--op->learning)
 		return;
+	prepare_root(op);
 	rpc_reply(op->call, &op->reply);
 	mount_end(op);
 }
@@ -201,6 +220,8 @@ static void learn_root(struct mount_op *op)
 	if (namespace_mount(tree(op->term), op->reply.id, &v))
 		return;
 	loader_note_loading(&op->term->loader, v.root);
+	if (op->known && !known_dirs_begin(tree(op->term), v.root))
+		op->known = KNOWN_UNTRIED;
 	r.learn.dir = v.root;
 	for (at = 0; at < op->root.n; at += n) {
 		n = op->root.n - at;
@@ -235,6 +256,8 @@ static void on_mounted(struct journal_req *journal,
 		sessions_hold_answer(&op->term->sessions, op->call);
 	if (op->learning)
 		return;
+	if (!res->code && op->req->check)
+		prepare_root(op);
 	if (res->code == -EBUSY)
 		refuse_busy(op);
 	else if (res->code)
@@ -481,6 +504,8 @@ static void on_probed(struct storage_req *probe)
 				      "storage: omit --writable");
 	if (probe->distant) {
 		op->root = probe->page;
+		if (op->req->check && wants_writing(op->req))
+			op->known = probe->more ? KNOWN_GIVEN_UP : KNOWN_LISTED;
 		probe->page = (struct storage_page){ 0 };
 	}
 	storage_req_close(probe);

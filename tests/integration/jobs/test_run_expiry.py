@@ -1,5 +1,5 @@
-"""A job's credentials expire while it runs.  It can still save, and it is never
-told that a name is missing which the storage may have."""
+"""A job's credentials expire while it runs.  It can still save.
+test_run_unknown_names.py has the answers for each kind of directory."""
 
 import contextlib
 import json
@@ -15,8 +15,11 @@ import pytest
 import acached
 import iam
 import s3_gateway
+import untraceable
 from amazon_s3 import AmazonS3, Reply, S3Error
 from rgw import clean_env
+
+program = untraceable.program
 
 # Runs each line of its input, and prints "ok" or the errno.
 JOB = """
@@ -35,6 +38,8 @@ for line in sys.stdin:
         print("ok", flush=True)
     except OSError as e:
         print(errno.errorcode[e.errno], flush=True)
+    except (AssertionError, subprocess.CalledProcessError):
+        print("failed", flush=True)
 """
 
 # By the key that each leaves.
@@ -42,7 +47,6 @@ SAVES = {
     "plain": "save('plain')",
     "exclusive": "save('exclusive', 'x')",
     "log": "save('log', 'a')",
-    "run/next": "save('run/next')",
     "listed/next": "save('listed/next')",
     "d/f": "os.mkdir('d'); save('d/f')",
     "a/b/c/f": "os.makedirs('a/b/c', exist_ok=True); save('a/b/c/f')",
@@ -54,11 +58,10 @@ SAVES = {
     "copy": "shutil.copyfile('plain', 'copy')",
     "s/h/f": "sh('mkdir -p s/h && printf new >s/t && mv s/t s/h/f')",
     "listed/d/f": "os.mkdir('listed/d'); save('listed/d/f')",
-    "unseen/f": "os.makedirs('unseen', exist_ok=True); save('unseen/f')",
 }
-UNSEEN = ("last", "run/last", "listed/last", "unseen/last")
+UNSEEN = ("run/last", "run/deep/last")
 PROBES = ("os.stat(%r)", "open(%r)", "open(%r, 'r+')", "os.listdir(%r)",
-          "os.rename(%r, 'backup')", "os.unlink(%r)", "os.execv(%r, ['x'])")
+          "os.link(%r, 'backup')", "os.unlink(%r)", "os.execv(%r, ['x'])")
 
 
 class Job:
@@ -120,12 +123,6 @@ def refuse(s3, key, status=400, code="ExpiredToken"):
     s3.before = before
 
 
-def await_denial(job, name):
-    """A recent listing still answers, as it does with valid credentials."""
-    acached.wait_for("the end of the listing", lambda: job.do(
-        "os.stat(%r)" % name) == "EACCES", every=0.2)
-
-
 def log_in(top, key):
     (top / "keys.new").write_text(
         "[default]\naws_access_key_id=%s\naws_secret_access_key=s\n"
@@ -134,98 +131,57 @@ def log_in(top, key):
     return {"AWS_SHARED_CREDENTIALS_FILE": str(top / "keys")}
 
 
-@pytest.mark.parametrize("status, kernel", [
-    (400, {}), (403, {"ACACHED_TEST_NO_PROC_SYSCALL": "1"})])
-def test_a_job_saves_with_expired_credentials(program, top, s3, status, kernel):
+@pytest.mark.parametrize("status, kernel, settings", [
+    (400, {}, ()), (403, {"ACACHED_TEST_NO_PROC_SYSCALL": "1"},
+                    ("--set", "master.negative-ttl=0s"))])
+def test_a_job_saves_with_expired_credentials(program, top, s3, status, kernel,
+                                              settings):
     for i in range(30):
         s3.put("run/%d" % i, b"old")
     s3.put("listed/0", b"old")
-    with running(program, top, s3, log_in(top, "OLD") | kernel) as job:
+    with running(program, top, s3, log_in(top, "OLD") | kernel,
+                 settings=settings) as job:
         assert job.do("os.listdir('listed')") == "ok"
         refuse(s3, "OLD", status)
         for key in UNSEEN:
             s3.put(key, b"old")
-        assert job.do("os.stat('last')") == "EACCES"
+        assert job.do("os.stat('run/last')") == "EACCES"
         job.await_warning("the credentials have expired")
         job.await_warning(str(top / "keys"))
-        await_denial(job, "listed/last")
         for line in SAVES.values():
             assert job.do(line) == "ok", line
         for line in (probe % key for key in UNSEEN for probe in PROBES):
             assert job.do(line) == "EACCES", line
-        assert job.do("os.listdir('unseen')") == "EACCES"
-        assert job.do("save('run/7', 'x')") == "ok"
-        job.status = 125  # That name exists, so the file becomes a conflict.
+        if kernel or untraceable.is_wrapper(program):
+            assert job.do("save('run/7', 'x')") == "EACCES"
+        else:
+            assert job.do("os.mkdir('run/deep')") == "ok"
+            assert job.do("os.listdir('run/deep')") == "EACCES"
+            assert job.do("os.stat('run/deep/last')") == "EACCES"
+            assert job.do("save('run/7', 'x')") == "ok"
+            job.status = 125  # That name exists, so the file is a conflict.
         log_in(top, "NEW")
         for key in UNSEEN:
             assert job.do("os.stat(%r)" % key) == "ok"
-        assert job.do("os.stat('missing')") == "ENOENT"
+        assert job.do("os.stat('run/missing')") == "ENOENT"
     assert {key: s3.get(key) for key in SAVES} == dict.fromkeys(SAVES, b"new")
     assert {s3.get(key) for key in (*UNSEEN, "run/7")} == {b"old"}
 
 
-def test_an_old_listing_does_not_empty_a_directory(program, top, s3):
+def test_a_save_replaces_nothing_that_came_after_the_listing(program, top, s3):
     with running(program, top, s3, log_in(top, "OLD")) as job:
         assert job.do("os.listdir()") == "ok"
         refuse(s3, "OLD")
-        s3.put("ckpt/last", b"old")
-        await_denial(job, "ckpt")
-        assert job.do("os.makedirs('ckpt', exist_ok=True)") == "ok"
-        assert job.do("os.listdir('ckpt')") == "EACCES"
-        log_in(top, "NEW")
-
-
-def test_a_save_hides_no_name_with_the_default_ttl(program, top, s3):
-    s3.put("run/0", b"old")
-    s3.put("listed/0", b"old")
-    with running(program, top, s3, log_in(top, "OLD"), settings=()) as job:
-        assert job.do("list(os.walk('.'))") == "ok"
-        refuse(s3, "OLD")
-        for key in UNSEEN:
-            s3.put(key, b"old")
-        for name in "other", "run/other", "listed/other":
-            await_denial(job, name)
-        for line in SAVES.values():
-            assert job.do(line) == "ok", line
-        for line in (probe % key for key in UNSEEN for probe in PROBES):
-            assert job.do(line) == "EACCES", line
-        log_in(top, "NEW")
-    assert {key: s3.get(key) for key in SAVES} == dict.fromkeys(SAVES, b"new")
-
-
-def test_only_the_new_name_of_a_call_seems_missing(program, top, s3):
-    denied = (
-        "os.rename('ckpt/last', 'backup/last')",
-        "os.link('ckpt/last', 'backup/last')",
-        "os.rename('ckpt/last', 'backup/ckpt/last')",
-        "os.rename('ckpt/last', 'last')", "os.rename('last', 'backup/last')",
-        "os.rename('last', 'last', src_dir_fd=ckpt, dst_dir_fd=backup)",
-        "os.rename('a/b/old', 'b')", "os.rename('tmp/x', 'a/b/b')",
-        "save('a/b/f')", "save('a/b/b')", "os.symlink('x', 'a/b/f')",
-        "os.mknod('a/b/f')")
-    with running(program, top, s3, log_in(top, "OLD")) as job:
-        refuse(s3, "OLD")
-        for key in "last", "ckpt/last", "a/b/old":
-            s3.put(key, b"old")
+        job.do("os.stat('ckpt')")
+        s3.put("ckpt/f", b"old")
         assert job.do(
-            "sh('mkdir -p a ckpt backup/ckpt tmp t'); save('tmp/x'); "
-            "os.rename('t', 'final'); ckpt = os.open('ckpt', os.O_PATH); "
-            "backup = os.open('backup', os.O_PATH)") == "ok"
-        assert {line: job.do(line) for line in denied} == dict.fromkeys(
-            denied, "EACCES")
-        for line in (
-                "os.rename('tmp/x', 'final/x')", "os.rename('final/x', './x')",
-                "os.rename('x', os.path.abspath('backup/ckpt/x'))",
-                "os.rename('backup/ckpt/x', 'tmp/../ckpt//x')",
-                "os.rename('x', 'x', src_dir_fd=ckpt, dst_dir_fd=backup)",
-                "os.link('backup/x', 'a/x')", "save('a/a')", "save('out')",
-                "os.symlink('x', 'a/link')",
-                "pathlib.Path('p/p/q').mkdir(parents=True)"):
-            assert job.do(line) == "ok", line
+            "os.mkdir('t'); save('t/f'); os.rename('t', 'ckpt')") == "ok"
         log_in(top, "NEW")
-    assert s3.get("backup/x") == b"new"
+    assert sorted(s3.get(key) for key in s3.keys("ckpt/f")) == [b"new", b"old"]
 
 
+@pytest.mark.parametrize("program", ["traceable"], indirect=True,
+                         scope="function")
 def test_the_gateway_saves_with_expired_credentials(cluster, s3):
     gateway = s3_gateway.Gateway(cluster)
     cluster.fs("mount", "--writable", "/models", "s3://bucket",
@@ -249,7 +205,6 @@ def test_a_warm_job_saves_with_expired_credentials(program, top, s3):
         refuse(s3, "nobody")
         with running(program, top, s3, log_in(top, "OLD")) as job:
             refuse(s3, "OLD")
-            assert job.do("os.stat('last')") == "EACCES"
             assert job.do("save('t'); os.rename('t', 'last')") == "ok"
             assert job.do("save(%r)" % name) == "ok"
             log_in(top, "NEW")
@@ -260,7 +215,7 @@ def test_other_denials_fail_a_save(program, top, s3):
     with running(program, top, s3, log_in(top, "OLD")) as job:
         for code in "AccessDenied", "InvalidAccessKeyId", "InvalidToken":
             refuse(s3, "OLD")
-            assert job.do("os.stat('f')") == "EACCES"
+            assert job.do("os.stat('f')") == "ENOENT"
             refuse(s3, "OLD", 403, code)
             assert job.do("save('f')") == job.do("os.mkdir('d')") == "EACCES"
 
@@ -304,7 +259,6 @@ def test_each_source_may_expire(program, top, s3, source):
         refuse(s3, "OLD")
         token.write_text("expired")
         login.rename(top / "away")
-        assert job.do("os.stat('f')") == "EACCES"
         assert job.do("save('f')") == "ok"
         job.await_warning(source)
         refuse(s3, "nobody")
@@ -315,6 +269,7 @@ def test_each_source_may_expire(program, top, s3, source):
 
 def test_a_slow_command_that_fails_is_no_outage(program, top, s3):
     """Its keys end at once, so the storage never sees expired ones."""
+    s3.put("run/first", b"old")
     script = top / "login"
     working = "echo '%s'" % json.dumps({
         "Version": 1, "AccessKeyId": "K", "SecretAccessKey": "s",
@@ -323,12 +278,10 @@ def test_a_slow_command_that_fails_is_no_outage(program, top, s3):
     (top / "config").write_text("[default]\ncredential_process=sh %s" % script)
     with running(program, top, s3,
                  {"AWS_CONFIG_FILE": str(top / "config")}) as job:
-        assert job.do("os.listdir()") == "ok"
         script.write_text("sleep 4; exit 1")
-        end = iam.when(5)  # The mountpoint trusts its listing for so long.
+        end = iam.when(2)
         acached.wait_for("the end of the keys", lambda: iam.when(0) > end)
-        s3.put("last", b"old")
-        assert job.do("os.stat('last')") == "EACCES"
+        assert job.do("os.stat('run/first')") == "EACCES"
         assert job.do("save('f')") == "ok"
         script.write_text(working)
     assert s3.get("f") == b"new"
@@ -379,7 +332,6 @@ def test_other_clouds_may_expire(program, top, s3, mount, token, expiry,
     with running(program, top, s3, {}, mount[0],
                  [option.format(s3.endpoint) for option in mount[1:]]) as job:
         refusal = expiry
-        assert job.do("os.stat('f')") == "EACCES"
         assert job.do("f = open('f', 'x'); os.unlink('f'); f.close()") == "ok"
         job.await_warning(origin)
         refusal = azure_error(403, "AuthorizationPermissionMismatch")
@@ -412,10 +364,16 @@ def test_a_faulty_issuer_is_no_outage(program, top, s3, kind, fault):
         if kind != "token":
             return serve_s3(q)
         if q.key.endswith("/o"):
-            return Reply(200, b'{"kind": "storage#objects"}')
+            page = {} if state else {"prefixes": [n + "/" for n in names[1:]],
+                                     "nextPageToken": "more"}
+            return Reply(200, json.dumps(
+                page | {"kind": "storage#objects"}).encode())
         return Reply(200, b'{"name": "last.pt", "size": "3", "generation": '
                      b'"1", "updated": "2020-01-01T00:00:00Z"}')
 
+    names = ["%04d" % i for i in range(1001)]  # too many to be known
+    for name in names:
+        s3.put(name, b"old")
     serve_s3, s3.serve, state = s3.serve, serve, None
     uri, *options = GOOGLE if kind == "token" else ("s3://bucket",)
     env = {"AWS_CONTAINER_CREDENTIALS_FULL_URI": s3.endpoint + "/token"}
@@ -428,8 +386,8 @@ def test_a_faulty_issuer_is_no_outage(program, top, s3, kind, fault):
         result = job.do("os.stat('last.pt')")
         if fault == "down":
             assert result == "EACCES"
-            assert job.do(
-                "f = open('f', 'x'); os.unlink('f'); f.close()") == "ok"
+            assert job.do("f = open('f', 'x'); os.unlink('f'); f.close()") == (
+                "EACCES" if untraceable.is_wrapper(program) else "ok")
         elif kind == "refused-keys":
             assert result in ("ok", "EACCES")
         else:

@@ -10,6 +10,7 @@ import contextlib
 import os
 import pty
 import random
+import shutil
 import signal
 import subprocess
 import sys
@@ -186,7 +187,9 @@ class Site:
         self.rng, self.ranks = random.Random(seed), ranks
         self.hosts = make_hosts(2 * ranks + 2)
         self.alive = list(range(2 * ranks + 2))
-        self.script = [sys.executable, "-S", resumable_job.__file__]
+        # An ordinary account may not be able to read the checkout.
+        self.script = [sys.executable, "-S",
+                       shutil.copy(resumable_job.__file__, workdir)]
         self.layout = LAYOUTS[seed % len(LAYOUTS)]
         self.pause = self.rng.choice((0.5, 2.2, 2.2, 3))
         self.size = self.rng.choice((8000, 2 << 20, 9 << 20))

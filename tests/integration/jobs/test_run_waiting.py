@@ -10,8 +10,10 @@ import pytest
 from test_run import Job
 
 import acached
+import untraceable
 from amazon_s3 import AmazonS3, S3Error
 
+program = untraceable.program
 full = pytest.mark.full
 ATTEMPTS = 10  # on a standing cluster
 
@@ -100,18 +102,20 @@ def test_a_warm_writable_run_outlasts_failing_listings(job, s3):
     assert job.finish(task) == "more"
 
 
-@full
-def test_an_unknown_name_on_a_writable_mount_does_not_wait(job, s3):
+def test_a_missing_name_in_the_root_does_not_wait(job, s3):
     task, _ = start_into_outage(job, s3, "! cat data/unknown",
                                 "--option=s3.retry-time=1h", **EVERYTHING)
     job.finish(task)
+    assert "No such file" in job.errors
 
 
 @full
-@pytest.mark.parametrize("operations", [("get",), ("head", "list")])
-def test_a_waiting_job_can_be_interrupted(job, s3, operations):
+@pytest.mark.parametrize("operations, options", [
+    (("get",), ["--read-only"]), (("head", "list"), ["--read-only"]),
+    (("head", "list"), [])])
+def test_a_waiting_job_can_be_interrupted(job, s3, operations, options):
     task, failed = start_into_outage(
-        job, s3, "exec cat data/d/f", "--read-only",
+        job, s3, "exec cat data/d/f", *options,
         "--option=s3.retry-time=1h", operations=operations)
     acached.wait_for("retries", lambda: len(failed) > 6)
     task.terminate()

@@ -241,6 +241,114 @@ static void a_directory_made_unchecked_hides_no_file(void **state ATTR_UNUSED)
 	assert_int_equal(f.n, 2);
 }
 
+/* The lookup of a directory finds its first few names. */
+static void fill(const char *dir, unsigned files)
+{
+	char path[32];
+
+	for (unsigned i = 0; i < files; i++) {
+		snprintf(path, sizeof(path), "%s/%u", dir, i);
+		fake_ufs_put(f.bucket, path, 10);
+	}
+}
+
+/* What a writer is told about a name that the namespace lacks. */
+static bool seems_missing(uint64_t dir)
+{
+	static unsigned n; /* The leader remembers a missing name. */
+	char name[32];
+	int rv;
+
+	snprintf(name, sizeof(name), "unseen-%u", n++);
+	rv = look_up(dir, name, true, WRITE_INHERITED);
+	assert_true(rv == -ENOENT || (!rv && looked_up.unchecked));
+	return rv == -ENOENT;
+}
+
+static void a_directory_is_known_if_its_name_was_known_to_be_free(
+	void **state ATTR_UNUSED)
+{
+	fill("unlisted", 100);
+	assert_int_equal(list("/m"), 0);
+	bucket_down();
+	create("a", S_IFDIR | 0755, false);
+	create("a/b", S_IFDIR | 0755, false);
+	create("unlisted/c", S_IFDIR | 0755, false);
+	assert_true(seems_missing(id_of("a/b")));
+	assert_false(seems_missing(id_of("unlisted")));
+	assert_false(seems_missing(id_of("unlisted/c")));
+	move("unlisted/c", "a/c");
+	move("a", "d");
+	assert_true(seems_missing(id_of("d/b")));
+	assert_false(seems_missing(id_of("d/c")));
+	move("d", "unlisted/d");
+	assert_false(seems_missing(id_of("unlisted/d")));
+	assert_false(seems_missing(id_of("unlisted/d/b")));
+	bucket_up();
+	bucket_down();
+	assert_true(seems_missing(id_of("")));
+	bucket_up();
+}
+
+static void a_directory_that_may_have_lost_a_name_is_not_known(
+	void **state ATTR_UNUSED)
+{
+	uint64_t top;
+
+	fill("top", 100);
+	fake_ufs_put(f.bucket, "top/run/old", 10);
+	top = id_of("top");
+	bucket_down();
+	create("top/run", S_IFDIR | 0755, false);
+	bucket_up();
+	assert_int_equal(list("/m/top"), 0);
+	bucket_down();
+	create("top/scratch", S_IFDIR | 0755, false);
+	take_away("top/scratch", REMOVE_DIRECTORY);
+	bucket_up();
+	bucket_down();
+	assert_true(seems_missing(top));
+	take_away("top/run", REMOVE_DIRECTORY);
+	bucket_up();
+	bucket_down();
+	assert_false(seems_missing(top));
+	bucket_up();
+}
+
+/* Returns the number of listings that it has started. */
+static uint64_t prepare_outage(uint64_t dir)
+{
+	struct loader *l = &f.master.master->term->loader;
+	const uint64_t before = l->n_lists;
+
+	loader_prepare_outage(l, dir);
+	run(SOON_MS);
+	return l->n_lists - before;
+}
+
+static void a_written_directory_gets_one_page_once(void **state ATTR_UNUSED)
+{
+	uint64_t small, large;
+
+	fill("small", 100);
+	fill("large", 1500);
+	small = id_of("small");
+	large = id_of("large");
+	bucket_down();
+	prepare_outage(small);
+	set_bucket(0, 0);
+	assert_int_equal(prepare_outage(small) + prepare_outage(large), 2);
+	assert_int_equal(prepare_outage(small) + prepare_outage(large), 0);
+	bucket_down();
+	assert_true(seems_missing(small));
+	assert_false(seems_missing(large));
+	assert_int_equal(look_up(small, "99", true, WRITE_INHERITED), 0);
+	assert_int_equal(looked_up.attr.length, 10);
+	assert_int_equal(list_as("/m/small", true), 0);
+	assert_int_equal(list_as("/m/small", false), -EIO);
+	bucket_up();
+}
+
 static void one_stalled_request_is_no_outage(void **state ATTR_UNUSED)
 {
 	struct lookup_request req = { .name = bytes("log"), .writer = true };
@@ -273,7 +381,12 @@ static void a_storage_that_is_known_to_be_slow_is_not_down(
 	assert_int_equal(looked_up.attr.length, 10);
 }
 
-TEST_MAIN(FLAT(one_stalled_request_is_no_outage),
+TEST_MAIN(FLAT(a_written_directory_gets_one_page_once),
+	  DIRS(a_written_directory_gets_one_page_once),
+	  FLAT(a_directory_is_known_if_its_name_was_known_to_be_free),
+	  DIRS(a_directory_is_known_if_its_name_was_known_to_be_free),
+	  FLAT(a_directory_that_may_have_lost_a_name_is_not_known),
+	  FLAT(one_stalled_request_is_no_outage),
 	  FLAT(a_storage_that_is_known_to_be_slow_is_not_down),
 	  FLAT(a_directory_made_unchecked_hides_no_file),
 	  DIRS(a_directory_made_unchecked_hides_no_file),

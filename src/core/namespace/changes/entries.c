@@ -258,8 +258,8 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 					  : PERSIST_OP_DELETE);
 	if (!stays)
 		condition_leave_name(ns, condition_exclusive_put(ns, t.slot));
-	if (own_has(ns, t.slot, OWN_ASSUMED)) /* it may stay in the storage */
-		dir_invalidate_on_settle(ns, t.dir, t.name);
+	if (own_has(ns, t.slot, OWN_ASSUMED))
+		unchecked_removed(ns, t.slot);
 	tree_remove(ns, t.slot);
 	dir_written(ns, t.dir);
 	if (stays)

@@ -8,6 +8,7 @@
 #include "core/namespace/arena/arena_pool.h"
 #include "core/namespace/persist/written.h"
 #include "core/namespace/tree/index.h"
+#include "core/namespace/tree/known_dirs.h"
 #include "core/namespace/tree/uncompared.h"
 
 struct namespace_memory namespace_memory(const struct namespace *ns)
@@ -120,6 +121,7 @@ static void dir_begin_forgetting(struct namespace *ns, uint32_t dir)
 	/* In a tree of an old release, the time derives from complete_ms. */
 	inode_at(ns, dir)->mtime_ns = dir_time(ns, dir);
 	d->complete_ms = 0;
+	known_dirs_drop(ns, dir);
 	d->flags &= (uint8_t)~DIR_SWEEPING;
 	note_new_name(ns, dir);
 }

@@ -25,6 +25,7 @@
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/server_times.h"
+#include "core/namespace/tree/known_dirs.h"
 
 #define SWAP_NAME_MAX 48
 
@@ -229,6 +230,9 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	const uint32_t slot = from->slot;
 	const bool merges =
 		r->unchecked && is_dir(ns, slot) && may_be_stored(ns, to->dir);
+	const bool was_free =
+		merges &&
+		known_dirs_has_slot(ns, to->slot ? to->slot : to->dir);
 	const bool placed = may_be_stored(ns, slot);
 	const bool shadows = to->slot && own_has(ns, to->slot, OWN_SHADOWS);
 	struct new_condition condition;
@@ -275,7 +279,8 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	if (merges)
 		unchecked_merge(ns, slot,
 				placed ? path_bytes(&was)
-				       : (schema_bytes){ "", 0 });
+				       : (schema_bytes){ "", 0 },
+				was_free);
 	if (placed) {
 		get_storage_path(ns, slot, &is);
 		mirror_rename(ns, slot, &was, &is);

@@ -10,6 +10,7 @@
 #include "core/namespace/persist/written.h"
 #include "core/namespace/policy/rule_tree.h"
 #include "core/namespace/tree/index.h"
+#include "core/namespace/tree/known_dirs.h"
 #include "core/namespace/tree/uncompared.h"
 
 typedef bool (*reset_filter_fn)(const struct namespace *ns, uint32_t slot);
@@ -111,6 +112,7 @@ static void reset_dir(struct namespace *ns, uint32_t slot)
 	const bool marks = ns->image->version >= FORMAT_0_6;
 	struct dir *d = dir_of(ns, slot);
 
+	known_dirs_drop(ns, slot);
 	d->flags &= (uint8_t) ~(DIR_SWEEPING | DIR_TIME_LISTED);
 	if (marks)
 		d->flags &= (uint8_t)~DIR_RESETTING;

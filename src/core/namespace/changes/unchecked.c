@@ -20,6 +20,7 @@
 
 #include "core/namespace/persist/written.h"
 #include "core/namespace/tree/index.h"
+#include "core/namespace/tree/known_dirs.h"
 
 enum {
 	/* The most entries of a renamed directory that one command visits. */
@@ -41,22 +42,46 @@ static void assume_dir(struct namespace *ns, uint32_t slot)
 	dir_of(ns, slot)->complete_ms = 0;
 }
 
+/* Call before the directory becomes incomplete.  `was_free`: the name that has
+ * changed was known to be absent from the storage. */
+static void assume_names(struct namespace *ns, uint32_t slot, bool was_free)
+{
+	if (was_free)
+		known_dirs_keep(ns, slot);
+	else
+		known_dirs_drop(ns, slot);
+}
+
 /* The object's new name shows up only in a listing after the operation. */
 static void set_aside(struct namespace *ns, uint32_t slot, schema_bytes source)
 {
 	persist_op_set_aside(ns, slot, source);
+	known_dirs_keep(ns, inode_at(ns, slot)->parent);
 	dir_invalidate_on_settle(ns, inode_at(ns, slot)->parent,
 				 inode_name(ns, slot));
 }
 
 void unchecked_created(struct namespace *ns, uint32_t slot)
 {
-	if (!may_be_stored(ns, inode_at(ns, slot)->parent))
+	const uint32_t parent = inode_at(ns, slot)->parent;
+
+	if (!may_be_stored(ns, parent))
 		return;
-	if (is_dir(ns, slot))
+	if (is_dir(ns, slot)) {
+		assume_names(ns, slot, known_dirs_has_slot(ns, parent));
 		assume_dir(ns, slot);
+	}
 	if (is_dir(ns, slot) || mode_is_link(mode_of(ns, slot)))
 		set_aside(ns, slot, no_path);
+}
+
+/* The directory stays in the storage if it has unseen entries there. */
+void unchecked_removed(struct namespace *ns, uint32_t slot)
+{
+	const uint32_t parent = inode_at(ns, slot)->parent;
+
+	assume_names(ns, parent, known_dirs_has_slot(ns, slot));
+	dir_invalidate_on_settle(ns, parent, inode_name(ns, slot));
 }
 
 /* Returns the child of `dir` after `after` (0 for the first); 0 at the end. */
@@ -99,10 +124,13 @@ int unchecked_may_merge(const struct namespace *ns, uint32_t top)
 
 /* A file with a pending put gets its own operation, because it may not be at
  * `source` when the directory's operation compares the two directories. */
-void unchecked_merge(struct namespace *ns, uint32_t top, schema_bytes source)
+void unchecked_merge(struct namespace *ns, uint32_t top, schema_bytes source,
+		     bool was_free)
 {
 	inode_own(ns, top)->flags |= OWN_MERGED;
 	for (uint32_t slot = top; slot; slot = next_below(ns, top, slot)) {
+		if (is_dir(ns, slot))
+			assume_names(ns, slot, was_free);
 		if (!is_dir(ns, slot) && is_unpersisted(ns, slot)) {
 			set_aside(ns, slot, no_path);
 		} else if (is_dir(ns, slot) && dir_of(ns, slot)->complete_ms) {

@@ -13,6 +13,7 @@
 
 #include "base/path.h"
 #include "core/namespace/persist/written.h"
+#include "core/namespace/tree/known_dirs.h"
 
 size_t node_bytes(size_t name_len)
 {
@@ -102,8 +103,10 @@ void node_put(struct namespace *ns, uint32_t ref)
 		while (*at != ref)
 			at = &node_of(ns, *at)->next;
 		*at = n->next;
-		if (inode_lookup(ns, n->stale_dir, &dir) == 0)
+		if (inode_lookup(ns, n->stale_dir, &dir) == 0) {
 			dir_mark_incomplete(ns, dir);
+			known_dirs_note_settled(ns, dir);
+		}
 		dir = n->up;
 		arena_free(&ns->arena, ref, node_bytes(n->name_len));
 		ref = dir;
@@ -168,6 +171,7 @@ void dir_invalidate_on_settle(struct namespace *ns, uint32_t dir,
 void dir_invalidate(struct namespace *ns, uint32_t dir, schema_bytes name)
 {
 	dir_mark_incomplete(ns, dir);
+	known_dirs_drop(ns, dir);
 	dir_invalidate_on_settle(ns, dir, name);
 }
 

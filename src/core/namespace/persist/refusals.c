@@ -21,6 +21,7 @@
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_table.h"
 #include "core/namespace/tree/index.h"
+#include "core/namespace/tree/known_dirs.h"
 
 #define LEAVING offsetof(struct persist_op, moves)
 
@@ -166,6 +167,7 @@ static void relist_dir(struct namespace *ns, uint32_t dir)
 		o->flags |= OWN_LISTING_STALE;
 	}
 	dir_of(ns, dir)->complete_ms = 0;
+	known_dirs_drop(ns, dir);
 	note_new_name(ns, dir);
 }
 

@@ -513,8 +513,12 @@ void unchecked_created(struct namespace *ns, uint32_t slot);
  * -EIO if it has too many known descendants. */
 int unchecked_may_merge(const struct namespace *ns, uint32_t slot);
 /* Called after that rename, before the directory is moved from `source`.
- * `source` is empty if the storage does not have the directory. */
-void unchecked_merge(struct namespace *ns, uint32_t top, schema_bytes source);
+ * `source` is empty if the storage does not have the directory.  `was_free`:
+ * the storage was known to have nothing at the new name. */
+void unchecked_merge(struct namespace *ns, uint32_t top, schema_bytes source,
+		     bool was_free);
+/* Called before a directory with OWN_ASSUMED is removed. */
+void unchecked_removed(struct namespace *ns, uint32_t slot);
 
 /* locate.c */
 

@@ -5,6 +5,7 @@
 
 #include "core/namespace/persist/written.h"
 #include "core/namespace/server_times.h"
+#include "core/namespace/tree/known_dirs.h"
 #include "core/namespace/tree/uncompared.h"
 
 /* Lengths are one byte up to 127, else two. */
@@ -354,6 +355,7 @@ void inode_free(struct namespace *ns, uint32_t slot)
 
 	is_stale(ns, slot);
 	if (is_dir(ns, slot)) {
+		known_dirs_drop(ns, slot);
 		tree_drop_rival(ns, dir_of(ns, slot));
 		assert(!dir_of(ns, slot)->index && !uncompared_count(ns, slot));
 		arena_free(&ns->arena, i->dir, dir_size(dir_of(ns, slot)));

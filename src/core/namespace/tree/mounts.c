@@ -6,6 +6,7 @@
 #include "base/path.h"
 #include "core/namespace/persist/written.h"
 #include "core/namespace/tree/index.h"
+#include "core/namespace/tree/known_dirs.h"
 
 #define PATH_LIMIT    4096
 #define URI_LIMIT     4096
@@ -293,6 +294,7 @@ static void remove_mount_point(struct namespace *ns, uint32_t slot,
 		 !tree_is_mount_point(ns, slot));
 	dir_time_changed(ns, slot, time_ms);
 	dir_of(ns, slot)->complete_ms = 0;
+	known_dirs_drop(ns, slot);
 	/* Its names are no longer kept in sync with the storage. */
 	if (attrs_of(ns, inode_at(ns, slot))->mount)
 		note_subtree(ns, slot);
@@ -333,6 +335,7 @@ int unmount_apply(struct namespace *ns, const struct unmount_record *r,
 	stays = slot == ROOT_SLOT || (d->flags & DIR_STAYS);
 	d->flags = 0;
 	d->complete_ms = 0;
+	known_dirs_drop(ns, slot);
 	if (!stays)
 		remove_mount_point(ns, slot, time_ms);
 	free_mount(ns, ref);

@@ -295,6 +295,7 @@ struct namespace
 	size_t room;     /* the image may not grow beyond */
 	uint64_t *stale; /* the last one, which lies first */
 	size_t n_stale;
+	struct map *known_dirs; /* or NULL */
 	struct cursor *cursor;
 	struct cursor cursor_space;
 	struct server_times *times; /* or NULL */

@@ -6,6 +6,7 @@
 
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/tree/index.h"
+#include "core/namespace/tree/known_dirs.h"
 
 enum { INDEX_ENTRY_SPACE = 32 }; /* more than an entry takes in an index */
 
@@ -107,6 +108,7 @@ static struct dir *uncompared_prepare(struct namespace *ns, uint32_t dir)
 	assert(ns->image->version >= FORMAT_0_6 && mount_of(ns, dir));
 	i->mtime_ns = dir_time(ns, dir);
 	d->complete_ms = 0;
+	known_dirs_drop(ns, dir);
 	d->flags &= (uint8_t)~DIR_SWEEPING;
 	if (!d->has_uncompared) {
 		const uint32_t old = i->dir;
