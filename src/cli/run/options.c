@@ -97,8 +97,8 @@ static const struct cli_flag flags[] = {
 	{ OPT_CONFIG, "config", "FILE", "read configuration keys from FILE" },
 	{ OPT_PERSIST_TIMEOUT, "persist-timeout", "TIME",
 	  "how long to wait for uploads that keep failing, or for the uploads "
-	  "of an earlier run on this node, before the run fails; 0 waits "
-	  "forever (default: 1m)" },
+	  "of an earlier run or of a mount on this node, before the run fails; "
+	  "0 waits forever (default: 1m)" },
 	{ OPT_ADOPT_WRITES, "adopt-writes", NULL,
 	  "confirm that the unpersisted writes that release 0.4.0 has left for "
 	  "this URI belong to the server of this run" },

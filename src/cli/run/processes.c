@@ -10,10 +10,12 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
+#include <sys/stat.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
 #define KILL_STEP_US 5000
+#define STATE_OPTION "--set=state.dir="
 #define FAMILY_MAX   256 /* bounds the cost of a search for a thread */
 
 /* The numbers that follow the state in /proc/PID/stat. */
@@ -201,6 +203,51 @@ uint64_t processes_disk_reads(pid_t top)
 
 	processes_visit(top, thread_add_disk_reads, &sum);
 	return sum;
+}
+
+/* The name is checked before the arguments are read, which blocks while a
+ * process hangs in a page fault. */
+static bool processes_is_own_role(pid_t pid)
+{
+	char path[32], name[32] = "";
+	struct stat st;
+	FILE *f;
+
+	snprintf(path, sizeof(path), "/proc/%d", (int)pid);
+	if (stat(path, &st) < 0 || st.st_uid != geteuid())
+		return false;
+	f = thread_open(pid, pid, "comm");
+	if (f && !fgets(name, sizeof(name), f))
+		name[0] = '\0';
+	if (f)
+		fclose(f);
+	return fnmatch("acached-@(master|worker)\n", name, FNM_EXTMATCH) == 0;
+}
+
+void processes_each_state_dir(void (*fn)(void *arg, const char *dir), void *arg)
+{
+	DIR *all = opendir("/proc");
+	char *word = NULL;
+	size_t size = 0;
+	pid_t pid;
+
+	while ((pid = processes_next(all))) {
+		FILE *f = processes_is_own_role(pid)
+				  ? thread_open(pid, pid, "cmdline")
+				  : NULL;
+		bool is_owned = false;
+
+		while (f && getdelim(&word, &size, '\0', f) > 0) {
+			is_owned |= strcmp(word, "--owned") == 0;
+			if (is_owned && !fnmatch(STATE_OPTION "/*", word, 0))
+				fn(arg, word + strlen(STATE_OPTION));
+		}
+		if (f)
+			fclose(f);
+	}
+	free(word);
+	if (all)
+		closedir(all);
 }
 
 /* The ID of a child is not reused before we reap it. */

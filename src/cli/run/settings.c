@@ -230,10 +230,12 @@ char *settings_uri(const char *uri, const struct run_words *options)
 	return canonical;
 }
 
-uint64_t settings_identity(const char *uri, const struct run_words *options)
+/* The identity that the storage `uri` has on the server of `via`. */
+static uint64_t settings_identity_via(const char *uri, const char *via,
+				      const struct run_words *options)
 {
 	struct parsed_options p = parsed_options_of(options);
-	char *place = ufs_place(uri, p.at, p.copies.n);
+	char *place = ufs_place(via, p.at, p.copies.n);
 	char *canonical = ufs_canonical_uri(uri, p.at, p.copies.n);
 	const uint64_t identity = XXH3_64bits_withSeed(
 		place, strlen(place), settings_hash(canonical));
@@ -242,6 +244,30 @@ uint64_t settings_identity(const char *uri, const struct run_words *options)
 	free(place);
 	parsed_options_close(&p);
 	return identity;
+}
+
+uint64_t settings_identity(const char *uri, const struct run_words *options)
+{
+	return settings_identity_via(uri, uri, options);
+}
+
+bool settings_share_server(const char *uri, const struct run_words *options,
+			   const char *other, uint64_t identity)
+{
+	static const char *const styles[] = { "true", "false" };
+	bool shares = false;
+
+	for (size_t i = 0; !shares && i < ARRAY_SIZE(styles); i++) {
+		struct run_words lines = { 0 };
+
+		/* The first option with a key counts. */
+		run_words_add(&lines, "s3.path-style=%s", styles[i]);
+		for (unsigned k = 0; k < options->n; k++)
+			run_words_add(&lines, "%s", options->at[k]);
+		shares = settings_identity_via(other, uri, &lines) == identity;
+		run_words_close(&lines);
+	}
+	return shares;
 }
 
 bool settings_names_server(const char *uri, const struct run_words *options)

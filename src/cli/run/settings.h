@@ -37,6 +37,10 @@ char *settings_uri(const char *uri, const struct run_words *options);
 /* Equal for the same directory on the same server.  Credentials do not count,
  * so that better ones can persist what a run has left. */
 uint64_t settings_identity(const char *uri, const struct run_words *options);
+/* Whether `uri` and `options` lead to the server of the storage `other`, which
+ * has that identity.  The style of addressing S3 does not count. */
+bool settings_share_server(const char *uri, const struct run_words *options,
+			   const char *other, uint64_t identity);
 /* Whether the mount has the same server in every environment. */
 bool settings_names_server(const char *uri, const struct run_words *options);
 /* `key` may be a pattern. */

@@ -104,7 +104,7 @@ static void keeper_advise(void *owner, const char *text)
 	fprintf(k->cli.errors, "acached: warning: %s\n", text);
 }
 
-static int keeper_meet(struct keeper *k, bool recovers)
+static int keeper_meet(struct keeper *k, unsigned pass)
 {
 	const struct meeting_options o = {
 		.launcher = k->launcher,
@@ -113,11 +113,13 @@ static int keeper_meet(struct keeper *k, bool recovers)
 		.writable = k->o->writable,
 		.only_reads = !k->o->writable && !k->o->s3,
 		.adopts = k->o->adopts,
-		.recovers = recovers,
+		.recovers = k->failed_passes < FAILED_PASSES_MAX &&
+			    pass < KEEPER_PASSES_MAX,
 		.skips_others = k->failed_for_others >= FAILED_PASSES_MAX,
 		.await_ms = k->o->persist_ms,
 		.skipped = k->skipped,
 		.owner = k,
+		.prepare = pass ? NULL : keeper_await_live_mounts,
 		.cancelled = keeper_is_cancelled,
 		.warn = keeper_warn,
 		.advise = k->o->quiet ? NULL : keeper_advise,
@@ -541,10 +543,7 @@ static bool keeper_try_job(struct keeper *k, uint64_t begin_ms)
 static void keeper_make_passes(struct keeper *k, uint64_t begin_ms)
 {
 	for (unsigned pass = 0; !k->failure.code; pass++) {
-		const bool recovers = k->failed_passes < FAILED_PASSES_MAX &&
-				      pass < KEEPER_PASSES_MAX;
-
-		if (!keeper_check(k, keeper_meet(k, recovers)))
+		if (!keeper_check(k, keeper_meet(k, pass)))
 			return;
 		if (k->plan->interrupted_ms)
 			keeper_recover(k);

@@ -96,6 +96,13 @@ int keeper_check_servers(struct keeper *k);
 /* Runs `acached` with these arguments, and with `fd` as its descriptor 3. */
 int keeper_run_command(struct keeper *k, const struct run_words *argv, int fd);
 
+/* ---- keeper_live_mounts.c ---- */
+
+/* For meeting_options.prepare.  Waits until the account's mounts on this node
+ * have persisted their changes to the job's storages.  A job that cannot write
+ * only warns.  The error message goes to `err`. */
+int keeper_await_live_mounts(void *keeper, const char *root, struct err *err);
+
 /* ---- keeper_mounts.c, for the master's node before the workers start ---- */
 
 /* Finalizes the cluster of an earlier job, and removes what that job has added,

@@ -152,6 +152,15 @@ static void meeting_merge_settled(void *arg ATTR_UNUSED, char **texts,
 	meeting_broadcast(text, texts, n);
 }
 
+static int meeting_prepare_node(struct meeting *m, struct err *err)
+{
+	const int rv = slots_open(&m->slots, &m->o, err);
+
+	if (rv || !m->o.prepare)
+		return rv;
+	return m->o.prepare(m->o.owner, m->slots.root, err);
+}
+
 /* No node locks a slot before this barrier, or two jobs could wait for each
  * other. */
 static int meeting_open_slots(struct meeting *m, struct err *err)
@@ -163,7 +172,7 @@ static int meeting_open_slots(struct meeting *m, struct err *err)
 	int rv;
 
 	_Static_assert(SETTLED_TEXT_SIZE < LINK_TEXT_MAX, "a list must fit");
-	if ((!m->slots.root && slots_open(&m->slots, &m->o, &own)) ||
+	if ((!m->slots.root && meeting_prepare_node(m, &own)) ||
 	    slots_await(&m->slots, &own))
 		round.failure = own.msg;
 	settled_format(&m->slots.settled, text);

@@ -29,6 +29,9 @@ struct meeting_options {
 	 */
 	uint64_t await_ms;
 	void *owner;
+	/* Called once all nodes have met, and before any takes a slot.  `root`
+	 * has this node's slots.  May be NULL. */
+	int (*prepare)(void *owner, const char *root, struct err *err);
 	/* Called every 100 ms of a wait, which true ends with -ECANCELED. */
 	bool (*cancelled)(void *owner);
 	void (*warn)(void *owner, const char *text);

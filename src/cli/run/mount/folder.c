@@ -12,7 +12,6 @@
 #include "base/mem.h"
 #include "launch/fuse_mount.h"
 #include "launch/node.h"
-#include "runtime/system/mountpoint.h"
 #include "runtime/system/syscalls.h"
 
 #define SCHEME "unix:"
@@ -21,21 +20,25 @@
 /* A file browser, or a process that is exiting, uses a folder for a moment. */
 enum { BUSY_TRIES = 10, BUSY_PAUSE_US = 50000 };
 
+char *folder_state_dir_of(const struct mountpoint *m)
+{
+	const char *end = strstr(m->masters, SOCKET), *begin;
+
+	if (!end || m->owner != getuid() ||
+	    strncmp(m->masters, SCHEME, strlen(SCHEME)) != 0)
+		return NULL;
+	begin = m->masters + strlen(SCHEME);
+	return mem_strn(begin, (size_t)(end - begin));
+}
+
 char *folder_state_dir(const char *folder)
 {
 	struct mountpoint m;
-	char *dir = NULL;
-	const char *end;
+	char *dir;
 
 	if (mountpoint_of(folder, NULL, &m))
 		return NULL;
-	end = strstr(m.masters, SOCKET);
-	if (end && m.owner == getuid() && strcmp(m.point, folder) == 0 &&
-	    strncmp(m.masters, SCHEME, strlen(SCHEME)) == 0) {
-		const char *begin = m.masters + strlen(SCHEME);
-
-		dir = mem_strn(begin, (size_t)(end - begin));
-	}
+	dir = strcmp(m.point, folder) == 0 ? folder_state_dir_of(&m) : NULL;
 	mountpoint_close(&m);
 	return dir;
 }

@@ -5,10 +5,12 @@
 #include <stdbool.h>
 
 #include "base/err.h"
+#include "runtime/system/mountpoint.h"
 
 /* If the folder is this user's mountpoint of a local master, dead or
  * alive, returns its state directory, which the caller frees. */
 char *folder_state_dir(const char *folder);
+char *folder_state_dir_of(const struct mountpoint *m);
 /* Whether any process of that directory's mountpoint is left. */
 bool folder_fuse_runs(const char *state_dir);
 /* Whether its master, worker and mountpoint are all alive. */

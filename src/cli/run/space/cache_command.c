@@ -20,7 +20,6 @@
 #include "store/pool/pool.h"
 #include "store/pool/pool_objects.h"
 
-#define DESCRIPTION "job.json"
 /* This table of the pool never shrinks, and running jobs use it. */
 #define LATEST_KEYS POOL_NAME "/" POOL_OBJECTS
 
@@ -36,7 +35,7 @@ void cache_describe_job(const char *slot, const struct run_options *o)
 {
 	const char *slurm = getenv("SLURM_JOB_ID");
 	const char *name = o->launcher.job ? o->launcher.job : slurm;
-	char *path = mem_printf("%s/" DESCRIPTION, slot);
+	char *path = mem_printf("%s/" SLOT_DESCRIPTION, slot);
 	const int fd =
 		open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
 	json_t *all = json_array(), *writable = json_array(), *job;
@@ -54,6 +53,9 @@ void cache_describe_job(const char *slot, const struct run_options *o)
 		o->command && *o->command ? cache_string(*o->command) : NULL,
 		"pid", (int)getppid(), "started", (json_int_t)time(NULL),
 		"storages", all, "writable", writable);
+	if (o->is_mount)
+		json_object_set_new(job, "folder",
+				    cache_string(o->storages->mountpoint));
 	if (fd >= 0) {
 		json_dumpfd(job, fd, 0);
 		close(fd);
@@ -148,7 +150,7 @@ static json_t *cache_gather(const char *root)
 	survey_take(&s, SIZE_MAX);
 	for (size_t i = 0; i < s.n_slots; i++) {
 		const struct surveyed_slot *slot = &s.slots[i];
-		char *path = mem_printf("%s/" DESCRIPTION, slot->dir);
+		char *path = mem_printf("%s/" SLOT_DESCRIPTION, slot->dir);
 		json_t *about = json_load_file(path, 0, NULL);
 
 		state += survey_state(slot->dir).bytes;
