@@ -366,6 +366,70 @@ static void a_slot_that_another_job_has_taken_is_contested(
 	tempdir_remove(cache);
 }
 
+/* Returns the slot that the node offers, by its position in `dirs`, or -1. */
+static int offer_of(struct slots *node, char dirs[][512], int n)
+{
+	assert_true(slots_offer_all(node));
+	assert_in_range(node->n_offered, 0, 1);
+	for (int i = 0; node->n_offered && i < n; i++)
+		if (strcmp(node->offered[0].dir, dirs[i]) == 0)
+			return i;
+	return -1;
+}
+
+/* The hosts 1, 2 and 3 have left a slot each, and the first has the journal. */
+static void nodes_on_one_disk_take_a_slot_each(void **state ATTR_UNUSED)
+{
+	static const struct launcher job = { "a", .nodes = 2 };
+	static const struct slot_use use = { .key = 'a' };
+	static const struct {
+		uint64_t hosts[2]; /* in the order in which they choose */
+		enum disk_kind kind;
+		int slots[2];
+	} cases[] = {
+		{ { 2, 1 }, DISK_LOCAL, { 1, 0 } },
+		{ { 3, 9 }, DISK_LOCAL, { 2, 0 } },
+		{ { 9, 3 }, DISK_LOCAL, { 0, 2 } },
+		{ { 2, 3 }, DISK_LOCAL, { 1, 0 } },
+		{ { 9, 2 }, DISK_NETWORK, { -1, 1 } },
+	};
+	static struct slots nodes[2];
+	struct meeting_options o = { &job, .use = &use, .writable = true };
+	char dirs[3][512];
+	struct slot slots[3];
+	struct meeting *m[3];
+	struct err err;
+
+	o.cache_dir = cache = tempdir_make();
+	for (int i = 0; i < 3; i++)
+		m[i] = begin("a", false, dirs[i]);
+	for (int i = 0; i < 3; i++) {
+		meeting_close(m[i], MEETING_PERSISTED);
+		assert_true(slot_lock(&slots[i], dirs[i]));
+		assert_true(slot_load(&slots[i], &o));
+		slots[i].offer = (struct election_offer){
+			.cluster = 7, .run = 5, .has_journal = i == 0
+		};
+		slots[i].host = (uint64_t)i + 1;
+		assert_int_equal(slot_store(&slots[i], 0), 0);
+		slot_unlock(&slots[i]);
+	}
+	for (size_t c = 0; c < ARRAY_SIZE(cases); c++) {
+		for (int i = 0; i < 2; i++) {
+			assert_int_equal(slots_open(&nodes[i], &o, &err), 0);
+			nodes[i].host = cases[c].hosts[i];
+			nodes[i].kind = cases[c].kind;
+			assert_int_equal(slots_await(&nodes[i], &err), 0);
+		}
+		for (int i = 0; i < 2; i++)
+			assert_int_equal(offer_of(&nodes[i], dirs, 3),
+					 cases[c].slots[i]);
+		for (int i = 0; i < 2; i++)
+			slots_unlock(&nodes[i], false);
+	}
+	tempdir_remove(cache);
+}
+
 TEST_MAIN(TEST(only_a_slurm_step_has_several_nodes),
 	  TEST(wrong_options_are_refused), TEST(host_lists_are_expanded),
 	  TEST(the_journal_of_most_nodes_wins),
@@ -377,4 +441,5 @@ TEST_MAIN(TEST(only_a_slurm_step_has_several_nodes),
 	  TEST(the_summary_shows_the_slowest_disk),
 	  TEST(a_newer_slot_is_kept_but_not_chosen),
 	  TEST(a_slot_that_another_job_has_taken_is_contested),
+	  TEST(nodes_on_one_disk_take_a_slot_each),
 	  TEST(only_unpersisted_writes_never_expire))

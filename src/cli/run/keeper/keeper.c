@@ -374,7 +374,7 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 		keeper_say_cluster(k);
 	snprintf(m.text, sizeof(m.text), "%s", k->plan->state_dir);
 	snprintf(m.master, sizeof(m.master), "%s", k->plan->master);
-	snprintf(m.host_name, sizeof(m.host_name), "%s", k->settings.host_name);
+	snprintf(m.host_name, sizeof(m.host_name), "%s", keeper_host_name(k));
 	disk_watch_start(&k->disk_watch, k->plan->state_dir, k->o->s3);
 	tasks_announce(t, &m);
 	while (tasks_remain(t) ||

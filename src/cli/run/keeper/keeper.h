@@ -60,6 +60,13 @@ static inline enum slot_overlap keeper_overlap(const struct keeper *k)
 	return slot_use_overlap(&k->plan->previous, &k->settings.use);
 }
 
+/* The host.name of the roles and the command, or "" for the system's. */
+static inline const char *keeper_host_name(const struct keeper *k)
+{
+	return *k->settings.host_name ? k->settings.host_name
+				      : k->plan->host_name;
+}
+
 /* Call it in a new child of a task, with signals blocked.  With
  * o->launcher.failure, it only tells the other tasks. */
 void keeper_main(const struct run_options *o, const struct launcher *l,

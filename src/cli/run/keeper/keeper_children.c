@@ -204,6 +204,8 @@ int keeper_start_role(struct keeper *k, unsigned role)
 		run_words_add(&argv, "--set=%s", *set);
 	for (char *const *set = k->settings.sets.at; *set; set++)
 		run_words_add(&argv, "--set=%s", *set);
+	if (*keeper_host_name(k))
+		run_words_add(&argv, "--set=host.name=%s", keeper_host_name(k));
 	if (role >= KEEPER_FUSE) {
 		const struct run_storage *s =
 			&k->o->storages[role - KEEPER_FUSE];

@@ -182,8 +182,7 @@ static void launcher_assign_nodes(void *arg, char **hosts, unsigned n)
 	free(nodes);
 }
 
-/* Hosts that were made from one image may have the same name. */
-static char *launcher_host_identity(void)
+char *launcher_host_identity(void)
 {
 	FILE *f = fopen("/proc/sys/kernel/random/boot_id", "re");
 	char host[THIS_HOST_SIZE], boot[40] = "";

@@ -49,3 +49,7 @@ const char *launcher_variable(const char *name);
 void launcher_read(const char *path, char *text, size_t size);
 /* Writes the name of a node from a list such as "a,gpu[01-04,07]", or "". */
 void launcher_host(const char *hosts, unsigned node, char *out, size_t size);
+
+/* Returns the host's name, a space and its boot ID, since hosts that were made
+ * from one image may have the same name.  The caller frees it. */
+char *launcher_host_identity(void);

@@ -3,6 +3,7 @@
 #include "cli/run/meeting/meeting.h"
 
 #include <assert.h>
+#include <ctype.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdio.h>
@@ -15,6 +16,7 @@
 #include "base/mem.h"
 #include "cli/run/meeting/meeting_link.h"
 #include "cli/run/meeting/meeting_room.h"
+#include "cli/run/settings.h"
 #include "cli/run/slots/state_slots.h"
 #include "launch/run_hints.h"
 #include "runtime/memory/memory.h"
@@ -25,6 +27,8 @@
 #define RESULT_FORMAT "v3 %" PRIx64 " %u %" PRIx64 " %" PRIu64 " %d"
 /* Stands for a node's offers, and then for the result, if the job must wait. */
 #define CONTESTED "contested"
+/* Tells a node that another machine has its name. */
+#define NAMESAKE "namesake"
 
 enum { BACKOFF_MAX_US = 100000 };
 
@@ -403,6 +407,7 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 	if (!m->resumes) {
 		m->slots.own.use = *m->o.use;
 		m->slots.own.version = SLOT_VERSION;
+		m->slots.own.host = m->slots.host;
 		own->run = m->run;
 		m->slots.own.nodes = m->o.launcher->nodes;
 		own->unpersisted = m->began && m->o.writable;
@@ -450,6 +455,53 @@ static int meeting_prepare_worker(struct meeting *m, const char *text,
 	return meeting_record_run(m, err);
 }
 
+/* Takes two results of launcher_host_identity().  A node of release 0.8.0 sends
+ * an empty text instead. */
+static bool meeting_are_namesakes(const char *a, const char *b)
+{
+	const char *boot = strrchr(a, ' ');
+
+	return boot && strncmp(a, b, (size_t)(boot - a) + 1) == 0 &&
+	       strcmp(a, b) != 0;
+}
+
+static void meeting_find_namesakes(void *arg ATTR_UNUSED, char **hosts,
+				   unsigned n)
+{
+	bool *has = mem_array(n, sizeof(*has));
+
+	for (unsigned i = 0; i < n; i++)
+		for (unsigned k = 0; k < n && !has[i]; k++)
+			has[i] = meeting_are_namesakes(hosts[i], hosts[k]);
+	for (unsigned i = 0; i < n; i++) {
+		free(hosts[i]);
+		hosts[i] = mem_str(has[i] ? NAMESAKE : "");
+	}
+	free(has);
+}
+
+/* A barrier.  The cluster knows a host only by its name.  It would keep a
+ * single replica on all namesakes, and try their local sockets. */
+static int meeting_name_host(struct meeting *m, const char *failure,
+			     struct err *err)
+{
+	char *host = launcher_host_identity(), *name = m->plan.host_name;
+	struct room_round round = { .text = host,
+				    .failure = failure,
+				    .decide = meeting_find_namesakes };
+	const int rv = room_round(m->room, &round, err);
+
+	if (!rv && strcmp(round.answer, NAMESAKE) == 0)
+		snprintf(name, sizeof(m->plan.host_name), "%.*s_%08" PRIx32,
+			 (int)strcspn(host, " "), host,
+			 (uint32_t)settings_hash(host));
+	for (; *name; name++) /* The kernel allows more than host.name does. */
+		if (!isalnum((unsigned char)*name) && !strchr(".-", *name))
+			*name = '_';
+	free(host);
+	return rv;
+}
+
 /* Passes the master's key and port to the other nodes. */
 static int meeting_introduce_master(struct meeting *m, struct err *err)
 {
@@ -475,7 +527,7 @@ static int meeting_introduce_master(struct meeting *m, struct err *err)
 		return rv;
 	if (!m->plan.is_master)
 		rv = meeting_prepare_worker(m, round.answer, &own);
-	return meeting_sync(m, rv ? own.msg : NULL, err);
+	return meeting_name_host(m, rv ? own.msg : NULL, err);
 }
 
 int meeting_open(struct meeting **out, const struct meeting_options *o,

@@ -49,6 +49,9 @@ struct meeting_plan {
 	/* KEY=VALUE for --set of every role, ahead of the user's.  Ends with
 	 * NULL. */
 	char *sets[12];
+	/* The default of host.name.  It is "" unless another machine of the job
+	 * has the name of this one. */
+	char host_name[80];
 	/* If not 0, the cluster may have unpersisted writes of an earlier run,
 	 * which ended at this time since 1970.  It then serves only to persist
 	 * them, and no job may begin. */

@@ -242,6 +242,7 @@ bool slot_lock(struct slot *slot, const char *dir)
 		if (node_read(&node, dir, NULL) == 0)
 			for (size_t i = 0; i < node.n; i++)
 				idle &= !node.roles[i].runs;
+		idle &= !node.other_host[0];
 		node_close(&node);
 	}
 	if (!idle)

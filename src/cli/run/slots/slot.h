@@ -51,7 +51,7 @@ struct slot {
 	struct election_offer offer;
 	struct slot_use use;
 	unsigned version;
-	uint64_t host;
+	uint64_t host;   /* a hash of its node's name in its last run */
 	uint64_t digest; /* of the journal's files; 0 while they may change */
 	unsigned nodes;  /* of its last run */
 };

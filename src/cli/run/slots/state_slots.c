@@ -64,13 +64,6 @@ static void slots_warn(const struct slots *s, const char *dir, const char *what)
 	free(text);
 }
 
-/* The nodes of a job may be containers that share a disk. */
-static bool slots_is_of_this_node(const struct slots *s,
-				  const struct slot *slot)
-{
-	return slot->host == s->host || s->o->launcher->nodes == 1;
-}
-
 /* Whether the slot may have leftovers that the job is to apply. */
 static bool slots_has_our_writes(const struct slots *s, const struct slot *slot)
 {
@@ -207,6 +200,81 @@ static int slots_await_predecessors(const struct slots *s, struct err *err)
 	return rv;
 }
 
+/* ---- claims ---- */
+
+/* A claim is a lock on one byte of the root.  Each job has a range of bytes,
+ * and each name a byte in it. */
+static struct flock slots_claim_range(const struct slots *s, short type)
+{
+	const char *job = s->o->launcher->job;
+
+	return (struct flock){
+		.l_type = type,
+		.l_start = (off_t)(XXH3_64bits(job, strlen(job)) >> 34 << 32),
+		.l_len = (off_t)1 << 32,
+	};
+}
+
+static struct flock slots_claim_byte(const struct slots *s, short type,
+				     uint64_t host)
+{
+	struct flock byte = slots_claim_range(s, type);
+
+	byte.l_start += (uint32_t)host;
+	byte.l_len = 1;
+	return byte;
+}
+
+/* Without the lock, the nodes may only swap their slots. */
+static void slots_claim(struct slots *s)
+{
+	struct flock ours = slots_claim_byte(s, F_RDLCK, s->host);
+
+	assert(s->claim_fd < 0);
+	s->claim_fd = open(s->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (s->claim_fd >= 0)
+		fcntl(s->claim_fd, F_OFD_SETLK, &ours);
+}
+
+static void slots_end_claim(struct slots *s)
+{
+	if (s->claim_fd >= 0)
+		close(s->claim_fd);
+	s->claim_fd = -1;
+}
+
+static bool slots_others_claim(const struct slots *s, struct flock bytes)
+{
+	return s->claim_fd >= 0 && !fcntl(s->claim_fd, F_OFD_GETLK, &bytes) &&
+	       bytes.l_type != F_UNLCK;
+}
+
+/* On a network file system, another host's lock may be invisible. */
+static bool slots_may_take(const struct slots *s, const struct slot *slot)
+{
+	return slot->host == s->host ||
+	       (s->kind != DISK_NETWORK &&
+		!slots_others_claim(s,
+				    slots_claim_byte(s, F_WRLCK, slot->host)));
+}
+
+/* Compares two slots of one cluster.  Only those of its last run have the
+ * leftovers.  The journal is worth more than the name if no other node is left
+ * to take it. */
+static bool slots_prefers(const struct slots *s, const struct slot *a,
+			  const struct slot *b)
+{
+	const bool a_is_own = a->host == s->host, b_is_own = b->host == s->host;
+
+	if (a->offer.run != b->offer.run)
+		return a->offer.run > b->offer.run;
+	if (a->offer.has_journal == b->offer.has_journal ||
+	    (a_is_own != b_is_own &&
+	     slots_others_claim(s, slots_claim_range(s, F_WRLCK))))
+		return a_is_own && !b_is_own;
+	return a->offer.has_journal;
+}
+
 /* ---- choosing ---- */
 
 static void slots_read_settled(struct slots *s)
@@ -243,6 +311,7 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 	*s = (struct slots){
 		.o = o,
 		.host = XXH3_64bits(host, strlen(host)),
+		.claim_fd = -1,
 	};
 	if (o->cache_dir ? local_disk_use(&s->root, o->cache_dir, &why)
 			 : local_disk_choose(&s->root, &why))
@@ -274,6 +343,7 @@ int slots_await(struct slots *s, struct err *err)
 	assert(!s->n_offered && !s->own.dir);
 	rv = slots_await_predecessors(s, err);
 	slots_read_settled(s);
+	slots_claim(s);
 	return rv;
 }
 
@@ -298,24 +368,38 @@ static bool slots_is_contested(const struct slots *s, const char *dir)
 	struct slot slot;
 	const bool is =
 		slots_peek(s, &slot, dir) && !run_has_task(dir) &&
-		slots_is_of_this_node(s, &slot) &&
 		(fcntl(slot.fd, F_OFD_GETLK, &ours) || ours.l_type == F_UNLCK);
 
 	slot_unlock(&slot);
 	return is;
 }
 
-/* If there are too many slots, a cache gives way to leftovers. */
+static void slots_withdraw_one(struct slots *s, unsigned i)
+{
+	slot_unlock(&s->offered[i]);
+	memmove(&s->offered[i], &s->offered[i + 1],
+		(--s->n_offered - i) * sizeof(*s->offered));
+}
+
+/* A slot gives way to a better one of its cluster.  If there are too many, a
+ * cache gives way to leftovers. */
 static bool slots_make_room(struct slots *s, const struct slot *slot)
 {
+	for (unsigned i = 0; i < s->n_offered; i++) {
+		if (s->offered[i].offer.cluster != slot->offer.cluster)
+			continue;
+		if (!slots_prefers(s, slot, &s->offered[i]))
+			return false;
+		slots_withdraw_one(s, i);
+		break;
+	}
 	if (s->n_offered < SLOTS_OFFERED_MAX)
 		return true;
 	if (!slots_has_our_writes(s, slot))
 		return false;
 	for (unsigned i = s->n_offered; i-- > 0;)
 		if (!slots_has_our_writes(s, &s->offered[i])) {
-			slot_unlock(&s->offered[i]);
-			s->offered[i] = s->offered[--s->n_offered];
+			slots_withdraw_one(s, i);
 			return true;
 		}
 	return false;
@@ -326,7 +410,7 @@ static void slots_offer(struct slots *s, struct slot *slot)
 {
 	struct flock ours = slots_job_byte(s, F_RDLCK);
 
-	if (slots_load(s, slot) && slots_is_of_this_node(s, slot) &&
+	if (slots_load(s, slot) && slots_may_take(s, slot) &&
 	    !slots_is_skipped(s, slot) &&
 	    (slots_has_our_writes(s, slot) || slots_has_our_cache(s, slot)) &&
 	    slots_make_room(s, slot)) {
@@ -353,6 +437,7 @@ bool slots_offer_all(struct slots *s)
 	}
 	if (is_contested)
 		slots_withdraw(s);
+	slots_end_claim(s);
 	free(all);
 	close(lock);
 	return !is_contested;
@@ -396,18 +481,15 @@ int slots_acquire(struct slots *s, uint64_t cluster, struct err *err)
 	while (s->n_offered) {
 		struct slot *slot = &s->offered[--s->n_offered];
 
-		if (slot->offer.cluster == cluster &&
-		    !s->own.offer.has_journal) {
-			slot_unlock(&s->own);
+		assert(slot->offer.cluster != cluster || !s->own.dir);
+		if (slot->offer.cluster == cluster)
 			s->own = *slot;
-		} else {
+		else
 			slot_unlock(slot);
-		}
 	}
 	if (!s->own.dir)
 		rv = slots_create(s, err);
 	s->own.offer.cluster = cluster;
-	s->own.host = s->host;
 	if (!rv)
 		slots_write_settled(s);
 	return rv;
@@ -625,8 +707,10 @@ void slots_unlock(struct slots *s, bool worked)
 		slot_remove(own);
 	slot_unlock(own);
 	slots_withdraw(s);
-	if (s->root)
+	if (s->root) {
+		slots_end_claim(s);
 		trash_empty(s->root, TRASH_STEP);
+	}
 	free(s->root);
 }
 

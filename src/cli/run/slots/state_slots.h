@@ -1,6 +1,11 @@
 /*
  * Chooses, awaits and removes the slots (slot.h) of `acached run` on one node.
  *
+ * A node offers one slot of each cluster, since it starts one worker.  Several
+ * nodes of a job may be containers that share a disk, and their names may
+ * change from run to run.  So each node *claims* the slots with its name until
+ * it has chosen, and may choose any slot that no other node claims.
+ *
  * All calls block.
  */
 #pragma once
@@ -16,7 +21,8 @@ struct slots {
 	char *root;
 	enum disk_kind kind;
 	uint64_t host;
-	struct slot offered[SLOTS_OFFERED_MAX]; /* the most recent first */
+	int claim_fd; /* holds the claim; -1 at other times */
+	struct slot offered[SLOTS_OFFERED_MAX]; /* one for each cluster */
 	unsigned n_offered;
 	struct slot own;
 	struct settled settled; /* as far as any slot knows */
@@ -27,11 +33,13 @@ struct slots {
 int slots_open(struct slots *s, const struct meeting_options *o,
 	       struct err *err) MUST_CHECK;
 /* Waits for the runs that are persisting the writes of an ended job to a
- * storage of this one.  Then reads `settled`. */
+ * storage of this one.  Then reads `settled`, and claims the node's slots.  A
+ * barrier must come before slots_offer_all(). */
 int slots_await(struct slots *s, struct err *err) MUST_CHECK;
 /* Frees the replicas of settled runs.  Locks the idle slots that have the job's
- * key, or leftovers for one of its writable storages.  Returns false, and locks
- * none, if another job has meanwhile taken a slot that must be awaited. */
+ * key, or leftovers for one of its writable storages, and ends the claim.
+ * Returns false, and locks none, if another job has meanwhile taken a slot that
+ * must be awaited. */
 bool slots_offer_all(struct slots *s);
 /* Unlocks the offered slots. */
 void slots_withdraw(struct slots *s);
