@@ -73,11 +73,18 @@ struct ufs_condition {
 	struct ufs_version version; /* for UFS_IF_VERSION */
 };
 
-/* A POSIX ACL as Linux stores it, or none if `len` is 0. */
+/* A POSIX or NFSv4 ACL as Linux shows it, or none if `len` is 0. */
 struct ufs_acl {
 	const void *ptr;
 	size_t len;
 };
+
+/* A POSIX ACL begins with its version 2 in little-endian order, and an NFSv4
+ * ACL with its number of entries in big-endian order. */
+static inline bool ufs_acl_is_nfs4(struct ufs_acl acl)
+{
+	return acl.len >= 4 && *(const unsigned char *)acl.ptr == 0;
+}
 
 struct ufs_write;
 
@@ -114,7 +121,8 @@ struct ufs_write {
 	const char *original;
 	/* For a put, publish or new directory, if `given`: these replace the
 	 * inherited ACLs.  `access` is set before the group and the mode, so
-	 * its mask must admit only the owner. */
+	 * its mask must admit only the owner.  Only a file's `access` may be an
+	 * NFSv4 ACL, which has no mask. */
 	struct {
 		bool given;
 		struct ufs_acl access, inheritable;
@@ -252,8 +260,8 @@ struct ufs_write_ops {
 	 * existing directory is not an error. */
 	ufs_write_fn make;
 	ufs_write_fn set_attrs;
-	/* Reads a file's access ACL, or the default ACL if stat.mode is a
-	 * directory.  NULL if the storage has no POSIX ACLs. */
+	/* Reads a file's POSIX or NFSv4 ACL, or the POSIX default ACL if
+	 * stat.mode is a directory.  NULL if the storage has no ACLs. */
 	ufs_write_fn read_acl;
 	/* Atomically renames a directory, or a file (replacing any other).
 	 * Returns -ENOENT if the source is missing, and -EXDEV if the caller

@@ -23,6 +23,7 @@
 #include "master/metadata/precheck.h"
 #include "master/metadata/stored_acls_mode.h"
 #include "ufs/ufs_temporary.h"
+#include "ufs/ufs_write.h"
 
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
@@ -122,18 +123,27 @@ static struct storage *stored_acls_storage(struct loader *l, uint32_t mount)
 	return storage_has_acls(s) && storage_is_writable(s) ? s : NULL;
 }
 
-static schema_bytes acl_named(const struct loader *l, uint64_t id,
-			      const char *name)
+static schema_bytes xattr_named(const struct loader *l, uint64_t id,
+				const char *name)
 {
 	struct xattr x;
 
 	for (uint32_t at = 0; namespace_next_xattr(tree(l), id, &at, &x);)
 		if (x.name.len == strlen(name) &&
-		    memcmp(x.name.ptr, name, x.name.len) == 0 &&
-		    x.value.len <= ACL_BYTES_MAX &&
-		    acl_is_valid(x.value.ptr, x.value.len))
+		    memcmp(x.name.ptr, name, x.name.len) == 0)
 			return x.value;
 	return (schema_bytes){ "", 0 };
+}
+
+/* Returns a POSIX ACL, or an empty one. */
+static schema_bytes acl_named(const struct loader *l, uint64_t id,
+			      const char *name)
+{
+	const schema_bytes acl = xattr_named(l, id, name);
+
+	return acl.len <= ACL_BYTES_MAX && acl_is_valid(acl.ptr, acl.len)
+		       ? acl
+		       : (schema_bytes){ "", 0 };
 }
 
 static bool acl_equal(schema_bytes a, schema_bytes b)
@@ -535,6 +545,12 @@ schema_bytes_array stored_acls_for_put(struct loader *l,
 	    S_ISLNK(op->mode) || !stored_acls_storage(l, op->mount) ||
 	    namespace_get_ino(tree(l), op->ino, &v))
 		return inherit;
+	access = xattr_named(l, v.id, STORED_ACCESS_NAME);
+	if (ufs_acl_is_nfs4((struct ufs_acl){ access.ptr, access.len })) {
+		buf->both[0] = access;
+		buf->both[1] = (schema_bytes){ "", 0 };
+		return (schema_bytes_array){ buf->both, ARRAY_SIZE(buf->both) };
+	}
 	access = acl_named(l, v.id, ACL_ACCESS_NAME);
 	if (!access.len)
 		access = acl_named(l, v.id, STORED_ACCESS_NAME);

@@ -5,7 +5,8 @@
  * A directory's default ACL is copied into the namespace before the first entry
  * is created in it, so the namespace computes each new mode and ACL.  A file's
  * ACL is copied before the file is overwritten or linked.  An upload usually
- * inherits the right ACL in the storage, and otherwise carries it along.
+ * inherits the right ACL in the storage, and otherwise carries it along.  A
+ * file's NFSv4 ACL is not interpreted, so its upload always carries it.
  *
  * Runs on the master's loop.
  */

@@ -2,8 +2,10 @@
  * Sets the owners, modes, times and ACLs of entries in a file:// storage.
  *
  * A new entry is private until it has its ACL and its group, and gets its mode
- * last.
+ * last.  An NFSv4 ACL sets the mode too, so it admits the readers of the
+ * replaced file until a chmod that follows it.
  */
+#include <endian.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/limits.h>
@@ -18,6 +20,7 @@
 
 #define ACCESS_ACL  "system.posix_acl_access"
 #define DEFAULT_ACL "system.posix_acl_default"
+#define NFS4_ACL    "system.nfs4_acl"
 
 /* Returns whether errno means that we are not permitted to set the attribute,
  * or that the file system does not support it. */
@@ -77,10 +80,31 @@ static bool local_replace_acl(int fd, const char *name, struct ufs_acl acl)
 	       errno == EOPNOTSUPP;
 }
 
+/* Whether an NFSv4 ACL has entries only for OWNER@, GROUP@ and EVERYONE@.  An
+ * entry is three words, the length of a name, and that name in whole words. */
+static bool local_nfs4_acl_is_mode(struct ufs_acl acl)
+{
+	const char *bytes = acl.ptr;
+	size_t at = 4;
+
+	while (at + 16 < acl.len) {
+		uint32_t len;
+
+		memcpy(&len, bytes + at + 12, sizeof(len));
+		len = be32toh(len);
+		at += 16;
+		if (!len || len > acl.len - at || bytes[at + len - 1] != '@')
+			return false;
+		at += ((size_t)len + 3) & ~(size_t)3;
+	}
+	return at == acl.len;
+}
+
 static int local_set_permissions(struct ufs_write *w, int fd)
 {
 	const struct ufs_stat *st = &w->stat;
 	const bool owned = fchown(fd, st->uid, st->gid) == 0;
+	const bool is_nfs4 = ufs_acl_is_nfs4(w->acls.access);
 	uint32_t mode;
 	struct stat sb;
 
@@ -93,15 +117,19 @@ static int local_set_permissions(struct ufs_write *w, int fd)
 	    sb.st_gid != st->gid)
 		mode = ufs_mode_without_group(mode);
 	if (w->acls.given &&
-	    (!local_replace_acl(fd, ACCESS_ACL, w->acls.access) ||
+	    (!local_replace_acl(fd, is_nfs4 ? NFS4_ACL : ACCESS_ACL,
+				w->acls.access) ||
 	     (S_ISDIR(st->mode) &&
 	      !local_replace_acl(fd, DEFAULT_ACL, w->acls.inheritable)))) {
 		if (!is_unsupported_or_denied())
 			return local_failed(w, "set the ACL");
-		mode &= ~(uint32_t)(S_IRWXG | S_IRWXO);
+		/* A server may show the mode as an ACL, but accept none. */
+		if (!is_nfs4 || !local_nfs4_acl_is_mode(w->acls.access))
+			mode &= ~(uint32_t)(S_IRWXG | S_IRWXO);
 	}
-	if (local_chmod_drops_setgid(w) && fstat(fd, &sb) == 0 &&
-	    (sb.st_mode & 07777) == mode)
+	/* Some NFS servers discard an ACL at any chmod. */
+	if ((local_chmod_drops_setgid(w) || is_nfs4 || w->original) &&
+	    fstat(fd, &sb) == 0 && (sb.st_mode & 07777) == mode)
 		return 0;
 	return fchmod(fd, mode) < 0 && !is_unsupported_or_denied()
 		       ? local_failed(w, "chmod")
@@ -174,7 +202,7 @@ static int copy_xattrs(struct ufs_write *w, int from, int to, bool *lost_acl)
 
 int local_copy_attrs(const struct local *l, struct ufs_write *w, int fd)
 {
-	struct ufs_write kept = { .stat = w->stat };
+	struct ufs_write kept = { .stat = w->stat, .original = w->original };
 	struct local_place at;
 	bool lost_acl = false;
 	int from, rv = local_place_open(l, w, w->original, false, &at);
@@ -213,6 +241,9 @@ int local_read_acl(const struct local *l, struct ufs_write *w)
 	path = mem_printf("/proc/self/fd/%d/%s", at.dir, at.name);
 	value = mem_alloc(XATTR_SIZE_MAX);
 	len = lgetxattr(path, name, value, XATTR_SIZE_MAX);
+	/* The NFSv4 client refuses that without a round trip. */
+	if (len < 0 && errno == EOPNOTSUPP && !S_ISDIR(w->stat.mode))
+		len = lgetxattr(path, NFS4_ACL, value, XATTR_SIZE_MAX);
 	if (len > 0)
 		w->found_acl = (struct ufs_acl){ mem_copy(value, (size_t)len),
 						 (size_t)len };

@@ -75,7 +75,8 @@ check_PROGRAMS += \
 %C%_local_test_beneath_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_local_write_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_local_write_LDFLAGS = $(AM_LDFLAGS) \
-	-Wl,--wrap=renameat2,--wrap=unlinkat
+	-Wl,--wrap=renameat2,--wrap=unlinkat \
+	-Wl,--wrap=lgetxattr,--wrap=fsetxattr,--wrap=fchmod
 %C%_local_test_own_dirs_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_ufs_local_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_s3_test_s3_adapt_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)

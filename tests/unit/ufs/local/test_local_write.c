@@ -12,6 +12,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -42,7 +43,55 @@ static struct fixture {
 	bool as_nfs; /* RENAME_NOREPLACE is unsupported */
 	bool rival;  /* another writer creates the target at the last moment */
 	unsigned open_unlinks; /* of names through which a file is open */
+	bool has_nfs4_acl;     /* NFS4_ACL has been set since the last chmod */
+	bool refuses_acls;
 } f;
+
+/* With as_nfs, each file has this ACL.  Setting it gives the mode 0640, and a
+ * chmod discards it, as on some servers. */
+static const char NFS4_ACL[] = "\0\0\0\1 entry";
+
+ssize_t __real_lgetxattr(const char *path, const char *name, void *value,
+			 size_t size);
+ssize_t __wrap_lgetxattr(const char *path, const char *name, void *value,
+			 size_t size);
+int __real_fsetxattr(int fd, const char *name, const void *value, size_t size,
+		     int flags);
+int __wrap_fsetxattr(int fd, const char *name, const void *value, size_t size,
+		     int flags);
+int __real_fchmod(int fd, mode_t mode);
+int __wrap_fchmod(int fd, mode_t mode);
+
+ssize_t __wrap_lgetxattr(const char *path, const char *name, void *value,
+			 size_t size)
+{
+	if (!f.as_nfs)
+		return __real_lgetxattr(path, name, value, size);
+	errno = EOPNOTSUPP;
+	if (strcmp(name, "system.nfs4_acl") != 0)
+		return -1;
+	memcpy(value, NFS4_ACL, sizeof(NFS4_ACL));
+	return sizeof(NFS4_ACL);
+}
+
+int __wrap_fsetxattr(int fd, const char *name, const void *value, size_t size,
+		     int flags)
+{
+	if (!f.as_nfs)
+		return __real_fsetxattr(fd, name, value, size, flags);
+	errno = EOPNOTSUPP;
+	if (strcmp(name, "system.nfs4_acl") != 0 || f.refuses_acls)
+		return -1;
+	f.has_nfs4_acl =
+		size == sizeof(NFS4_ACL) && memcmp(value, NFS4_ACL, size) == 0;
+	return __real_fchmod(fd, 0640);
+}
+
+int __wrap_fchmod(int fd, mode_t mode)
+{
+	f.has_nfs4_acl = false;
+	return __real_fchmod(fd, mode);
+}
 
 int __real_renameat2(int from_dir, const char *from, int to_dir, const char *to,
 		     unsigned flags);
@@ -525,6 +574,48 @@ static void an_unavailable_root_is_not_a_missing_file(void **state ATTR_UNUSED)
 #test " (fake)", test, setup_fake, teardown, NULL \
 	}
 
+static void a_put_carries_an_nfs4_acl(void **state ATTR_UNUSED)
+{
+	struct ufs_acl acl;
+
+	f.as_nfs = true;
+	assert_int_equal(put("file", 5), 0);
+	prepare("file", S_IFREG);
+	assert_int_equal(run(f.ops->read_acl), 0);
+	acl = f.w.found_acl;
+	assert_true(ufs_acl_is_nfs4(acl));
+	for (uint32_t mode = 0600; mode <= 0640; mode += 040) {
+		prepare("file", S_IFREG | mode);
+		f.w.acls.given = true;
+		f.w.acls.access = acl;
+		assert_int_equal(run(f.ops->put), 0);
+		assert_true(f.w.has_attrs);
+		assert_int_equal(f.has_nfs4_acl, mode == 0640);
+	}
+	free((void *)(uintptr_t)acl.ptr);
+}
+
+static void a_refused_nfs4_acl_opens_no_file(void **state ATTR_UNUSED)
+{
+	char acl[] = "\0\0\0\1"
+		     "\0\0\0\0"
+		     "\0\0\0\0"
+		     "\0\0\0\1"
+		     "\0\0\0\6"
+		     "GROUP@\0";
+
+	f.as_nfs = f.refuses_acls = true;
+	for (int is_named = 0; is_named < 2; is_named++) {
+		if (is_named)
+			acl[25] = '2';
+		prepare("file", S_IFREG | 0640);
+		f.w.acls.given = true;
+		f.w.acls.access = (struct ufs_acl){ acl, sizeof(acl) };
+		assert_int_equal(run(f.ops->put), 0);
+		assert_int_equal(f.w.has_attrs, !is_named);
+	}
+}
+
 int main(void)
 {
 	const struct CMUnitTest tests[] = {
@@ -542,6 +633,8 @@ int main(void)
 		REAL(a_rename_over_a_hard_link_leaves_one),
 		REAL(an_exclusive_put_is_atomic_on_nfs_too),
 		REAL(a_new_name_keeps_its_version_on_nfs),
+		REAL(a_put_carries_an_nfs4_acl),
+		REAL(a_refused_nfs4_acl_opens_no_file),
 		REAL(a_repeated_publish_keeps_its_version),
 		REAL(an_unavailable_root_is_not_a_missing_file),
 	};
