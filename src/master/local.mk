@@ -113,6 +113,7 @@ libmaster_a_SOURCES += %D%/metadata/name_search.c %D%/metadata/name_search.h
 libmaster_a_SOURCES += %D%/metadata/negative.c %D%/metadata/negative.h
 libmaster_a_SOURCES += %D%/metadata/outage.c %D%/metadata/outage.h
 libmaster_a_SOURCES += %D%/metadata/own_options.c %D%/metadata/own_options.h
+libmaster_a_SOURCES += %D%/metadata/page_order.c %D%/metadata/page_order.h
 libmaster_a_SOURCES += %D%/metadata/precheck.c %D%/metadata/precheck.h
 libmaster_a_SOURCES += %D%/metadata/stored_acls.c %D%/metadata/stored_acls.h
 libmaster_a_SOURCES += %D%/metadata/stored_acls_mode.h
@@ -242,6 +243,8 @@ libmaster_a_SOURCES += %D%/state/options.h
 libmaster_a_SOURCES += %D%/state/state.c %D%/state/state.h
 libmaster_a_SOURCES += %D%/state/term.c %D%/state/term.h
 libmaster_a_SOURCES += %D%/state/departures.c %D%/state/departures.h
+libmaster_a_SOURCES += %D%/state/mount_roots.c %D%/state/mount_roots.h
+libmaster_a_SOURCES += %D%/state/mount_turns.c %D%/state/mount_turns.h
 libmaster_a_SOURCES += %D%/state/root_wait.c %D%/state/root_wait.h
 libmaster_a_SOURCES += %D%/state/worker_wait.c %D%/state/worker_wait.h
 

@@ -13,3 +13,9 @@ const struct ufs_ops *ufs_driver_for(const char *uri);
  * fixed. Another image at that path could have the same versions.  Blocks on
  * it. */
 bool ufs_local_may_be_image(const char *uri);
+
+enum { UFS_ROOT_RECORD_BYTES = 128 };
+
+/* Writes the text that later instances of this file:// storage should get as
+ * ufs_env.root_record, which may be empty.  Any thread; does not block. */
+void ufs_local_root_record(struct ufs *u, char out[UFS_ROOT_RECORD_BYTES]);

@@ -298,6 +298,7 @@ int ufs_spread_open(struct ufs_spread **out, const struct ufs_env *env,
 	s->env.slots = &s->slots;
 	s->env.loops = o->loops;
 	rv = s->o.open(&s->primary, &s->env, uri, err);
+	s->env.root_record = NULL; /* It is the caller's, and not for HTTP. */
 	if (rv)
 		spread_free(s);
 	else

@@ -16,14 +16,17 @@
 	F(str, value)   \
 	F(bytes, sealed)
 
-#define MOUNT_INFO(F) \
-	F(u32, id)    \
-	F(str, path)  \
-	F(str, uri)   \
-	F(u32, uid)   \
-	F(u32, gid)   \
-	F(u32, umask) \
-	F(mount_option_array, options)
+/* The last two fields are for workers, as in struct ufs_env. */
+#define MOUNT_INFO(F)                  \
+	F(u32, id)                     \
+	F(str, path)                   \
+	F(str, uri)                    \
+	F(u32, uid)                    \
+	F(u32, gid)                    \
+	F(u32, umask)                  \
+	F(mount_option_array, options) \
+	F(str, root_record)            \
+	F(bool, root_is_fixed)
 
 /* What the whole cluster may read from a mount's storage per second; 0 means no
  * limit.  It counts toward the mount `budget`, which is itself, or the source

@@ -15,6 +15,7 @@
 #include "core/namespace/format.h"
 #include "master/health/mount_reads.h"
 #include "master/health/worker_names.h"
+#include "master/state/mount_roots.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/report/metrics.h"
 #include "runtime/secrets/validity.h"
@@ -388,8 +389,10 @@ static void monitor_on_update(struct timer *timer)
 	}
 	loop_timer_start(m->o.loop, timer, UPDATE_MS, monitor_on_update);
 	due_credentials_update(&h->credentials, m);
-	if (m->term)
+	if (m->term) {
 		outages_check(&m->term->loader);
+		mount_roots_renew(m->term);
+	}
 	if (m->term && !health_monitor_is_waiting(h))
 		health_monitor_assess(h, &result);
 	else if (!m->term && !m->leader && !m->removed)

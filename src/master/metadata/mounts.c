@@ -198,6 +198,8 @@ int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
 	storage_bulk(*out)->limit = own_options_of(ns, id).background_requests;
 	if (own_options_of(ns, id).writable)
 		storage_set_writable(*out);
+	storage_expect_root(*out, own_options_root(ns, id),
+			    storage_is_writable(*out));
 	map_put(&m->by_id, id, *out);
 	return 0;
 }

@@ -40,6 +40,11 @@ bool own_option(const schema_str *key)
 	       memcmp(key->ptr, PREFIX, strlen(PREFIX)) == 0;
 }
 
+bool own_option_is_root(const schema_str *key)
+{
+	return str_equals(key, ROOT_OPTION);
+}
+
 static int read_interval(const schema_str *value, uint64_t *out)
 {
 	const char *why = NULL;
@@ -114,6 +119,9 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 			out->recover_ms = 0;
 		else if (read_interval(&o->value, &out->recover_ms))
 			expected = "manual, auto or a duration such as 5m";
+	} else if (own_option_is_root(&o->key)) {
+		if (!str_equals(&o->value, "current"))
+			expected = "current";
 	} else if (str_equals(&o->key, STEP_WAIT)) {
 		if (read_interval(&o->value, &out->step_wait_ms) ||
 		    out->step_wait_ms > STEP_WAIT_MAX_MS)
@@ -141,8 +149,9 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 			"unknown option %.*s: the valid options are " INTERVAL
 			", " REQUESTS ", " LINKS_OPTION ", " PRELOAD
 			", " READ_BANDWIDTH_OPTION ", " READ_RATE_OPTION
-			", " RECOVER ", " STEP_WAIT ", " WRITERS_OPTION
-			", " WRITABLE_OPTION " and " WRITE_TYPE_OPTION,
+			", " RECOVER ", " ROOT_OPTION ", " STEP_WAIT
+			", " WRITERS_OPTION ", " WRITABLE_OPTION
+			" and " WRITE_TYPE_OPTION,
 			(int)o->key.len, o->key.ptr);
 	}
 	if (!expected)
@@ -179,6 +188,21 @@ struct own_options own_options_of(const struct namespace *ns, uint32_t mount)
 			own = next;
 	}
 	return own;
+}
+
+schema_str own_options_root(const struct namespace *ns, uint32_t mount)
+{
+	struct mount_option o;
+	struct mount_view v;
+
+	if (namespace_mount(ns, mount, &v))
+		v.n_options = 0;
+	for (uint32_t i = 0; i < v.n_options; i++) {
+		namespace_mount_option(ns, mount, i, &o);
+		if (own_option_is_root(&o.key))
+			return o.value;
+	}
+	return (schema_str){ "", 0 };
 }
 
 schema_read_limit_array own_options_read_limits(const struct namespace *ns)

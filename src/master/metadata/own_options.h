@@ -9,6 +9,10 @@
 #include "core/namespace/namespace.h"
 #include "wire/messages.h"
 
+/* See master/state/mount_roots.h.  A user can only give the value "current",
+ * which drops the record. */
+#define ROOT_OPTION "acached.root"
+
 #define SYNC_NEVER     UINT64_MAX
 #define RECOVER_MANUAL UINT64_MAX
 
@@ -39,6 +43,7 @@ struct own_options {
 };
 
 bool own_option(const schema_str *key);
+bool own_option_is_root(const schema_str *key);
 
 /* Fails with a message for an unknown "acached." option or an invalid value.
  * Ignores all other options. */
@@ -47,6 +52,9 @@ int own_options_read(const struct mount_option *options, size_t n,
 
 /* Returns the options of an existing mount. */
 struct own_options own_options_of(const struct namespace *ns, uint32_t mount);
+
+/* Returns the value of ROOT_OPTION, which may be empty. */
+schema_str own_options_root(const struct namespace *ns, uint32_t mount);
 
 /* Lists the mounts whose reads are limited.  The caller frees the array. */
 schema_read_limit_array own_options_read_limits(const struct namespace *ns);

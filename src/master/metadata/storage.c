@@ -11,6 +11,7 @@
 #include "base/amount.h"
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
+#include "master/metadata/page_order.h"
 #include "ufs/driver.h"
 #include "ufs/ufs_attempts.h"
 #include "ufs/ufs_links.h"
@@ -34,6 +35,8 @@ struct storage {
 	bool has_link_objects, is_writable;
 	bool has_keys; /* see storage_has_keys() */
 	bool can_check_paths, has_acls;
+	char *root_record; /* or NULL */
+	bool root_is_fixed;
 	struct ufs_throttling throttling;
 	struct ufs_expiry expiry;
 
@@ -94,6 +97,22 @@ void storage_set_writable(struct storage *s)
 bool storage_is_writable(const struct storage *s)
 {
 	return s->is_writable;
+}
+
+void storage_expect_root(struct storage *s, schema_str record, bool is_fixed)
+{
+	assert(!s->driver && !s->root_record);
+	s->root_record = mem_strn(record.ptr, record.len);
+	s->root_is_fixed = is_fixed;
+}
+
+char *storage_root_record(const struct storage *s)
+{
+	char record[UFS_ROOT_RECORD_BYTES] = "";
+
+	if (s->can_check_paths && s->driver->ops == &ufs_local)
+		ufs_local_root_record(s->driver, record);
+	return mem_str(record);
 }
 
 void storage_get(struct storage *s)
@@ -163,6 +182,7 @@ static void on_close(struct task *t)
 	for (i = 0; i < s->n_options; i++)
 		free_option(&s->options[i]);
 	free(s->options);
+	free(s->root_record);
 	free(s->uri);
 	free(s);
 }
@@ -239,40 +259,6 @@ static size_t target_len(const struct ufs_stat *st)
 	return st->target ? strlen(st->target) : 0;
 }
 
-/* The key of a directory ends in a slash. */
-static int key_byte(const struct found *f, size_t at)
-{
-	if (at < f->name.len)
-		return ((const unsigned char *)f->name.ptr)[at];
-	return S_ISDIR(f->mode) ? '/' : 0;
-}
-
-/* Equal keys keep their order, which is that of their names in memory. */
-static int compare_by_key(const void *left, const void *right)
-{
-	const struct found *a = left, *b = right;
-	const size_t len = least(a->name.len, b->name.len);
-	int order = memcmp(a->name.ptr, b->name.ptr, len);
-
-	if (!order)
-		order = key_byte(a, len) - key_byte(b, len);
-	if (!order)
-		order = (a->name.ptr > b->name.ptr) -
-			(a->name.ptr < b->name.ptr);
-	return order;
-}
-
-/* An object store puts a page's files before its subdirectories, but the time
- * of a directory depends on which keys come first. */
-static void sort_subdirectories(struct storage_page *p)
-{
-	for (size_t i = 0; i < p->n; i++)
-		if (S_ISDIR(p->at[i].mode) && !p->at[i].mtime_ns) {
-			qsort(p->at, p->n, sizeof(*p->at), compare_by_key);
-			return;
-		}
-}
-
 static void fill_page(struct storage_req *r, const struct ufs_entry *entries,
 		      size_t n)
 {
@@ -304,7 +290,7 @@ static void fill_page(struct storage_req *r, const struct ufs_entry *entries,
 		r->unsettled |= st->unsettled && S_ISREG(f->mode);
 	}
 	if (!r->stem && !r->scans)
-		sort_subdirectories(&r->page);
+		page_order_sort(&r->page);
 }
 
 void storage_page_free(struct storage_page *p)
@@ -380,6 +366,8 @@ static bool open_storage(struct storage_req *r)
 				     .n_options = s->n_options,
 				     .throttling = &s->throttling,
 				     .expiry = &s->expiry,
+				     .root_record = s->root_record,
+				     .root_is_fixed = s->root_is_fixed,
 				     .own = s->env.own };
 	int rv;
 

@@ -43,6 +43,10 @@ bool storage_has_link_objects(const struct storage *s);
  * writers have their own way through an outage (outage.h). */
 void storage_set_writable(struct storage *s);
 bool storage_is_writable(const struct storage *s);
+/* Sets the root's fields of struct ufs_env, before the first request. */
+void storage_expect_root(struct storage *s, schema_str record, bool is_fixed);
+/* As ufs_local_root_record(), or "".  The caller frees it. */
+char *storage_root_record(const struct storage *s);
 void storage_get(struct storage *s);
 void storage_put(struct storage *s);
 /* Whether both have the same endpoint, credentials and other options, apart

@@ -20,10 +20,13 @@
 #include "base/path.h"
 #include "base/snapshot_mount.h"
 #include "core/namespace/tree/known_dirs.h"
+#include "master/leftovers/leftovers.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
 #include "master/serve/mount_pin.h"
 #include "master/serve/serve.h"
+#include "master/state/mount_roots.h"
+#include "master/state/mount_turns.h"
 
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
@@ -33,13 +36,6 @@
 #define NOT_PERSISTED_TEXT                                         \
 	"the mount has unpersisted changes: write them back with " \
 	"`acached fs persist`"
-
-/* Changes of the mount table go into the journal one after the other: an update
- * is made of what the mount is when its turn comes. */
-struct mount_turn {
-	struct list link; /* of the term's */
-	void (*go)(struct mount_turn *turn);
-};
 
 struct mount_op {
 	struct mount_turn turn;
@@ -70,28 +66,6 @@ static struct namespace *tree(const struct term *t)
 static bool is_done(const struct term *t, const struct origin *origin)
 {
 	return namespace_has_applied(tree(t), origin->client, origin->sequence);
-}
-
-static void turn_wait(struct term *t, struct mount_turn *turn,
-		      void (*go)(struct mount_turn *turn))
-{
-	const bool first = list_empty(&t->mount_turns);
-
-	turn->go = go;
-	list_push_back(&t->mount_turns, &turn->link);
-	if (first)
-		go(turn);
-}
-
-static void turn_over(struct term *t)
-{
-	struct mount_turn *next;
-
-	list_pop_front(&t->mount_turns);
-	if (list_empty(&t->mount_turns))
-		return;
-	next = list_entry(t->mount_turns.next, struct mount_turn, link);
-	next->go(next);
 }
 
 /* An update is a mount request of our own. */
@@ -250,7 +224,7 @@ static void on_mounted(struct journal_req *journal,
 		outage_note_checked(&op->term->loader, op->reply.id);
 	if (!res->code && !res->updated && !op->term->loader.stopped)
 		learn_root(op);
-	turn_over(op->term);
+	mount_turn_over(op->term);
 	/* A start renews the options before its own mountpoint is back. */
 	if (!res->code && (op->update || !res->updated || res->n_changes))
 		sessions_hold_answer(&op->term->sessions, op->call);
@@ -330,7 +304,7 @@ static struct mount_request *update_merge(
 
 	for (i = 0; i < v->n_options; i++) {
 		namespace_mount_option(tree(t), v->id, (uint32_t)i, &o);
-		if (option_stays(req, &o.key))
+		if (option_stays(req, &o.key) && !own_option_is_root(&o.key))
 			options[n++] = copy_option(&o);
 	}
 	for (i = 0; i < req->options.n; i++)
@@ -391,7 +365,7 @@ static void submit_mount(struct mount_op *op, struct journal_record *r)
 		journal_submit(t->o.journal, r, &op->journal, on_mounted);
 	} else {
 		rpc_fail_err(op->call, rv, &err);
-		turn_over(t);
+		mount_turn_over(t);
 		mount_end(op);
 	}
 	msgpack_zone_destroy(&zone);
@@ -404,6 +378,13 @@ static bool is_starting_run(const struct term *t)
 		if (t->workers.at[i]->live)
 			return false;
 	return t->o.most_workers != 0;
+}
+
+/* Such a run has no write that belongs to the earlier run's file system. */
+static bool is_starting_clean_run(const struct term *t)
+{
+	return is_starting_run(t) && t->o.leftovers &&
+	       !leftovers_are_inherited(t->o.leftovers);
 }
 
 static int mount_keep_pin(struct mount_op *op, struct err *err)
@@ -426,6 +407,7 @@ static void on_mount_turn(struct mount_turn *turn)
 	struct journal_record r = { .type = JOURNAL_mount };
 	const struct mount_request *req;
 	struct mount_view v;
+	void *options;
 
 	if (op->changes && find_mount(op->term, &op->req->path, &v)) {
 		update_free(op->update);
@@ -433,7 +415,7 @@ static void on_mount_turn(struct mount_turn *turn)
 	}
 	if (mount_keep_pin(op, &op->probe.err)) {
 		rpc_fail_err(op->call, -EINVAL, &op->probe.err);
-		turn_over(op->term);
+		mount_turn_over(op->term);
 		mount_end(op);
 		return;
 	}
@@ -450,12 +432,14 @@ static void on_mount_turn(struct mount_turn *turn)
 	r.mount.umask = req->umask;
 	r.mount.options = mount_pin_options(&op->pin, req);
 	r.mount.update = op->update != NULL;
+	options = mount_root_attach(op->term, op->storage, &r.mount);
 	submit_mount(op, &r);
+	free(options);
 }
 
 static void journal_mount(struct mount_op *op)
 {
-	turn_wait(op->term, &op->turn, on_mount_turn);
+	mount_turn_wait(op->term, &op->turn, on_mount_turn);
 }
 
 static void mount_refuse(struct mount_op *op, struct storage_req *probe)
@@ -599,6 +583,9 @@ static void mount_probe(struct mount_op *op)
 		mount_end(op);
 		return;
 	}
+	storage_expect_root(op->storage,
+			    mount_root_kept(t, req->path, req->uri, options),
+			    wants_writing(req) && !is_starting_clean_run(t));
 	if (mount_pin_is_missing(&op->pin, req))
 		storage_stat(op->storage, &op->probe, "", on_pin_found);
 	else if (req->check && !find_mount(t, &req->path, &there))
@@ -752,7 +739,7 @@ static void on_unmounted(struct journal_req *journal,
 	const struct unmount_reply reply = { true };
 	const schema_str *path = &op->req->path;
 
-	turn_over(op->term);
+	mount_turn_over(op->term);
 	if (res->code)
 		rpc_fail(op->call, res->code, "unmount %.*s: %s",
 			 (int)path->len, path->ptr,
@@ -775,7 +762,7 @@ static void on_unmount_turn(struct mount_turn *turn)
 	if (!is_done(op->term, &op->req->origin) &&
 	    mounts_check_unused(tree(op->term), op->req->path, &err)) {
 		rpc_fail_err(op->call, err.code, &err);
-		turn_over(op->term);
+		mount_turn_over(op->term);
 		free(op);
 		return;
 	}
@@ -795,7 +782,7 @@ void serve_unmount(void *role, struct rpc_call *call, const void *request)
 	op->term = t;
 	op->call = call;
 	op->req = request;
-	turn_wait(t, &op->turn, on_unmount_turn);
+	mount_turn_wait(t, &op->turn, on_unmount_turn);
 }
 
 /* mounts */
@@ -822,8 +809,8 @@ static void describe_mount(struct term *t, const struct mount_view *v,
 		namespace_mount_option(tree(t), v->id, i, &options[n]);
 		if (!keys)
 			options[n].sealed = (schema_bytes){ 0 };
-		else if (own_option(&options[n].key))
-			continue; /* it opens no storage */
+		if ((keys ? own_option : own_option_is_root)(&options[n].key))
+			continue; /* it opens no storage, or is internal */
 		n++;
 	}
 	*out = (struct mount_info){
@@ -834,6 +821,9 @@ static void describe_mount(struct term *t, const struct mount_view *v,
 		.gid = v->gid,
 		.umask = v->umask,
 		.options = { options, n },
+		.root_record = own_options_root(tree(t),
+						source.id ? source.id : v->id),
+		.root_is_fixed = own_options_of(tree(t), v->id).writable,
 	};
 }
 

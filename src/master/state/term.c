@@ -373,7 +373,8 @@ void term_answer(struct term *t, struct rpc_call *call, const void *req,
 
 static bool is_quiet(const struct term *t)
 {
-	return !t->calls && !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
+	return !t->calls && list_empty(&t->mount_turns) &&
+	       !t->reclaimer.waiting && jobs_idle(&t->jobs) &&
 	       preloader_idle(&t->preloader) &&
 	       load_dispatcher_idle(&t->dispatcher) &&
 	       lock_keeper_idle(&t->locks) && forgetter_idle(&t->forgetter) &&

@@ -6,7 +6,7 @@
 
 #include <sys/stat.h>
 
-#include "ufs/local/own_dirs.h"
+#include "ufs/local/local_root.h"
 #include "ufs/ufs_write.h"
 
 #define NS_PER_S 1000000000
@@ -20,6 +20,7 @@ struct local {
 	_Atomic dev_t known_dev;   /* the last device whose type was checked */
 	char *root;                /* without a trailing slash */
 	struct own_dirs *own;
+	struct local_root *guard;
 };
 
 void local_fill_stat(struct ufs_stat *st, const struct stat *sb);

@@ -108,15 +108,9 @@ int local_place_open(const struct local *l, struct ufs_write *w,
 {
 	const char *slash;
 	char *name;
-	int dir = own_dirs_check(l->own, &w->err), next;
+	int dir = local_root_open(l->guard, l->own, &w->err), next;
 
 	*at = (struct local_place){ .dir = -1, .name = "." };
-	if (dir >= 0) {
-		dir = open(l->root[0] ? l->root : "/",
-			   O_PATH | O_DIRECTORY | O_CLOEXEC);
-		if (dir < 0)
-			dir = local_failed(w, "open the root");
-	}
 	/* An unavailable root must not be mistaken for a deleted file. */
 	if (dir < 0)
 		return dir == -ENOENT || dir == -ENOTDIR ? -ENODEV : dir;

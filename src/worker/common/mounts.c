@@ -45,6 +45,8 @@ static uint64_t digest_mount(const struct mount_info *m)
 		digest(UINT64_C(0xcbf29ce484222325), m->uri.ptr, m->uri.len);
 	const struct mount_option *o;
 
+	d = digest(d, m->root_record.ptr, m->root_record.len);
+	d = digest(d, &m->root_is_fixed, sizeof(m->root_is_fixed));
 	for (o = m->options.at; o < m->options.at + m->options.n; o++) {
 		d = digest(d, o->key.ptr, o->key.len);
 		d = digest(d, o->value.ptr, o->value.len);
@@ -146,11 +148,16 @@ static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
 {
 	const struct ufs_spread_options how = { mounts->o.fetch_loops,
 						mounts->o.open_ufs };
+	char *root_record =
+		mem_strn(m->root_record.len ? m->root_record.ptr : "",
+			 m->root_record.len);
 	struct ufs_env env = {
 		.loop = mounts->loop,
 		.pool = pool_for(mounts, m),
 		.own = mounts->o.own,
 		.throttling = &out->throttling,
+		.root_record = root_record,
+		.root_is_fixed = m->root_is_fixed,
 	};
 	struct ufs_option *options = mem_array(m->options.n, sizeof(*options));
 	char *uri = mem_strn(m->uri.ptr, m->uri.len);
@@ -165,6 +172,7 @@ static int open_ufs(struct open_mounts *mounts, const struct mount_info *m,
 	if (!rv && store_pool(mounts->env->store) >= 0)
 		ufs_identity_init(&out->identity, uri, options, n);
 	free_options(options, n);
+	free(root_record);
 	free(uri);
 	return rv;
 }

@@ -9,6 +9,9 @@ from typing import Any
 
 import pytest
 
+import acached
+import released
+
 pytestmark = pytest.mark.root
 KERNEL = "mount -o loop,ro"
 
@@ -57,11 +60,89 @@ def test_a_stalled_mount_below_the_storage_delays_no_run(program, workdir,
         subprocess.run(["umount", "-cl", stalled], check=True)
 
 
-def test_a_cluster_reads_it_after_a_new_mount(cluster: Any) -> None:
-    """This is the remedy in risks.md."""
+def await_text(path: str, text: str) -> None:
+    def has_it() -> bool:
+        with contextlib.suppress(OSError):
+            return Path(path).read_text() == text
+        return False
+
+    acached.wait_for(f"{text} in {path}", has_it)
+
+
+@pytest.mark.parametrize("mounter, below", [
+    (KERNEL, "."), (KERNEL, "a b/c"), ("squashfuse", "."), ("squashfuse", "a")])
+def test_a_cluster_reads_it_after_a_refresh(cluster: Any, mounter: str,
+                                            below: str) -> None:
+    """The last swap happens while the cluster is stopped."""
+    cluster.start()
+    for text in "one", "two", "six", "ten":
+        if text == "ten":
+            cluster.stop()
+        with image(Path(cluster.dir), text, mounter, f"source/{below}"):
+            if text == "one":
+                cluster.fs("mount", "/m", f"file://{cluster.dir}/source")
+            elif text == "ten":
+                cluster.start()
+            cluster.fs("ls", "-f", os.path.normpath(f"/m/{below}"))
+            await_text(cluster.at("m", below, "f"), text)
+            cluster.wait_idle()
+
+
+def test_an_image_that_is_rewritten_under_its_loop_device(cluster: Any) -> None:
+    top = Path(cluster.dir)
     cluster.start()
     for text in "one", "two":
-        with image(Path(cluster.dir), text, KERNEL, "source"):
-            cluster.fs("mount", "/m", f"file://{cluster.dir}/source")
-            assert Path(cluster.at("m/f")).read_text() == text
-            cluster.fs("unmount", "/m")
+        with image(top, text, KERNEL, "source"):
+            pass
+    device = subprocess.check_output(
+        ["losetup", "--find", "--show", top / "one"], text=True).strip()
+    try:
+        for text in "one", "two":
+            subprocess.run(f"""set -e; dd if={text} of={device} conv=fsync
+                mount -o ro {device} source""", shell=True, cwd=top, check=True)
+            cluster.fs("mount", "/m", f"file://{top}/source")
+            cluster.fs("ls", "-f", "/m")
+            await_text(cluster.at("m/f"), text)
+            cluster.wait_idle()
+            subprocess.run(["umount", top / "source"], check=True)
+    finally:
+        subprocess.run(["losetup", "--detach", device], check=True)
+
+
+def test_a_writable_image_with_fixed_times(cluster: Any) -> None:
+    cluster.start()
+    for text in "one", "two":
+        subprocess.run(f"""set -e; export E2FSPROGS_FAKE_TIME=1000
+            mkdir -p source; printf {text} >f; mkfs.ext4 -q {text} 8M
+            debugfs -w -R 'write f f' {text}; mount -o loop {text} source""",
+                       shell=True, cwd=cluster.dir, check=True)
+        cluster.fs("mount", "/m", f"file://{cluster.dir}/source")
+        cluster.fs("ls", "-f", "/m")
+        await_text(cluster.at("m/f"), text)
+        cluster.wait_idle()
+        subprocess.run(["umount", f"{cluster.dir}/source"], check=True)
+
+
+def test_new_bytes_are_never_cached_as_the_old_version(cluster: Any) -> None:
+    cluster.start()
+    with image(Path(cluster.dir), "one", KERNEL, "source"):
+        cluster.fs("mount", "/m", f"file://{cluster.dir}/source")
+        cluster.fs("ls", "/m")
+    with image(Path(cluster.dir), "two", KERNEL, "source"):
+        before = cluster.fs_json("stat", "/m/f")
+        await_text(cluster.at("m/f"), "two")
+        assert cluster.fs_json("stat", "/m/f")["id"] != before["id"]
+
+
+def test_a_worker_of_the_last_release_reads_an_image(cluster: Any) -> None:
+    old, why = released.program(released.PREVIOUS)
+    if not old:
+        pytest.skip(why)
+    cluster.master_node()
+    new, cluster.program = cluster.program, old
+    cluster.worker_node("old")
+    cluster.program = new
+    cluster.wait_workers(1)
+    with image(Path(cluster.dir), "one", KERNEL, "source"):
+        cluster.fs("mount", "/m", f"file://{cluster.dir}/source")
+        assert cluster.fs("cat", "/m/f").stdout == "one"

@@ -63,6 +63,15 @@ def test_writes_to_the_nfs_of_the_kernel(program, workdir):
                              "([file or -file]) and not inherits_the_acl"])]))
 
 
+def test_acls_and_unmounts_on_the_nfs_of_the_kernel(program, workdir):
+    require(guest.LINUX_5_10)
+    vm = guest.Guest(guest.LINUX_5_10, workdir, os.path.dirname(program),
+                     guest.NFS_MODULES)
+    output = vm.run("\n".join([
+        guest.MOUNT_NFS, guest.pytest_script(["platforms/in_nfs_guest.py"])]))
+    assert " 2 passed" in output
+
+
 @pytest.fixture(scope="module")
 def arm64_build(tmp_path_factory):
     require(guest.ARM64_16K)

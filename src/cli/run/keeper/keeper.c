@@ -169,7 +169,8 @@ static enum meeting_end keeper_judge_leftovers(struct keeper *k, int rv)
 {
 	if (rv == REPLICAS_ABSENT) /* The next meeting warns of that. */
 		return MEETING_UNCHANGED;
-	if (rv == -ECANCELED)
+	/* -ENODEV: in a new cluster, the job would write beneath the mount. */
+	if (rv == -ECANCELED || rv == -ENODEV)
 		keeper_check(k, rv);
 	else if (rv)
 		cli_warn(&k->cli,

@@ -381,6 +381,22 @@ int keeper_reset(struct keeper *k)
 	return rv;
 }
 
+/* Returns -ENODEV if the file system of a file:// storage is not mounted. */
+static int keeper_renew_mount(struct keeper *k, unsigned storage,
+			      const struct known_mount *m)
+{
+	const int rv =
+		keeper_mount_at(k, storage, m->path, MOUNT_UPDATE_WRITABLE);
+	const struct err why = k->cli.err;
+
+	if (!rv || rv == -ECANCELED || ufs_driver_for(m->uri) != &ufs_local)
+		return rv;
+	if (cli_call(&k->cli, client_probe(m->id), NULL, NULL) == -ENODEV)
+		return -ENODEV;
+	k->cli.err = why;
+	return rv;
+}
+
 /* The workers will have this job's environment.  It must lead a mount to the
  * server that it had, unless the job has that storage and gives its options. */
 static int keeper_adopt_mount(struct keeper *k, const struct known_mount *m)
@@ -390,8 +406,7 @@ static int keeper_adopt_mount(struct keeper *k, const struct known_mount *m)
 
 	for (unsigned i = 0; i < k->o->n_storages; i++)
 		if (use->storages[i].identity == identity)
-			return keeper_mount_at(k, i, m->path,
-					       MOUNT_UPDATE_WRITABLE);
+			return keeper_renew_mount(k, i, m);
 	if (identity ? identity == m->identity
 		     : m->names_server || use->environment ==
 						  k->plan->previous.environment)

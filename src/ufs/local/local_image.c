@@ -1,0 +1,157 @@
+/*
+ * Implements local_image.h.
+ *
+ * The kernel makes a directory in /sys for each attached loop device and each
+ * FUSE mount, with an inode number that it does not use again.  A stamp is made
+ * of that number and of the image's file, which may have been rewritten under
+ * one loop device.  The upper half says which stamps are comparable: those of
+ * the same boot, from processes that can see the same of these two.
+ */
+#include "ufs/local/local_image.h"
+
+#include <inttypes.h>
+#include <limits.h>
+#include <linux/major.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
+
+#include "base/crc32c.h"
+#include "base/mem.h"
+
+enum { STAMP_SEPARATOR = '+', STAMP_DIGITS = 16 };
+
+static void stamps_clear(struct map *stamps)
+{
+	const struct map_slot *slot;
+
+	for (size_t at = 0; (slot = map_next(stamps, &at));)
+		free(slot->value);
+	map_close(stamps);
+	map_init(stamps);
+}
+
+void local_images_init(struct local_images *all, struct mount_watch *watch,
+		       bool may_write)
+{
+	*all = (struct local_images){ .watch = watch, .may_write = may_write };
+	mutex_init(&all->mutex);
+}
+
+void local_images_close(struct local_images *all)
+{
+	stamps_clear(&all->by_device);
+	stamps_clear(&all->partners);
+	mutex_close(&all->mutex);
+}
+
+static bool mount_is_image(const struct local_images *all,
+			   const struct kernel_mount *m, dev_t dev)
+{
+	if (strstr(m->type, "squash") || strstr(m->type, "erofs"))
+		return true;
+	if (major(dev) == LOOP_MAJOR)
+		return m->read_only || !all->may_write;
+	return m->read_only && strstr(m->type, "fuse") && m->source[0] == '/';
+}
+
+static uint64_t image_make_stamp(const struct kernel_mount *m, dev_t dev)
+{
+	struct {
+		uint64_t attachment, inode, size, mtime_s, mtime_ns;
+	} id = { 0 };
+	char path[96], file[PATH_MAX], boot[40];
+	struct stat sb;
+	uint8_t seen;
+	int len;
+
+	len = snprintf(path, sizeof(path), "/sys/%s/%u:%u%s",
+		       major(dev) ? "dev/block" : "class/bdi", major(dev),
+		       minor(dev), major(dev) == LOOP_MAJOR ? "/loop" : "");
+	if (stat(path, &sb) == 0)
+		id.attachment = sb.st_ino;
+	snprintf(path + len, sizeof(path) - (size_t)len, "/backing_file");
+	mount_table_read_text(path, file, sizeof(file));
+	if (stat(m->source[0] == '/' && !file[0] ? m->source : file, &sb) ==
+		    0 &&
+	    S_ISREG(sb.st_mode)) {
+		id.inode = sb.st_ino;
+		id.size = (uint64_t)sb.st_size;
+		id.mtime_s = (uint64_t)sb.st_mtim.tv_sec;
+		id.mtime_ns = (uint64_t)sb.st_mtim.tv_nsec;
+	}
+	mount_table_read_text("/proc/sys/kernel/random/boot_id", boot,
+			      sizeof(boot));
+	seen = (uint8_t)((id.attachment != 0) | (id.inode != 0) << 1);
+	return (uint64_t)(crc32c(seen, boot, strlen(boot)) | 1) << 32 |
+	       crc32c(0, &id, sizeof(id));
+}
+
+uint64_t local_image_stamp(struct local_images *all, dev_t dev)
+{
+	const uint64_t epoch = mount_watch_epoch(all->watch);
+	struct kernel_mount m;
+	const uint64_t *known;
+	uint64_t stamp;
+
+	mutex_lock(&all->mutex);
+	if (all->epoch < epoch) {
+		stamps_clear(&all->by_device);
+		all->epoch = epoch;
+	}
+	known = map_get(&all->by_device, dev);
+	stamp = known ? *known : 0;
+	mutex_unlock(&all->mutex);
+	if (known || !mount_table_find_device(dev, &m))
+		return stamp;
+	if (mount_is_image(all, &m, dev))
+		stamp = image_make_stamp(&m, dev);
+	free(m.line);
+	mutex_lock(&all->mutex);
+	if (all->epoch == epoch)
+		free(map_put(&all->by_device, dev,
+			     mem_copy(&stamp, sizeof(stamp))));
+	mutex_unlock(&all->mutex);
+	return stamp;
+}
+
+/* Only reading all of two hosts' images could compare them.  So another host's
+ * stamp stands for the image that this process has first read for it. */
+bool local_image_serves(struct local_images *all, uint64_t own, uint64_t wanted)
+{
+	const uint64_t *partner;
+	bool serves;
+
+	if (!wanted || own >> 32 == wanted >> 32)
+		return !wanted || own == wanted;
+	mutex_lock(&all->mutex);
+	partner = map_get(&all->partners, wanted);
+	serves = !partner || *partner == own;
+	if (!partner)
+		map_put(&all->partners, wanted, mem_copy(&own, sizeof(own)));
+	mutex_unlock(&all->mutex);
+	return serves;
+}
+
+void local_version_add_stamp(struct ufs_version *v, uint64_t stamp)
+{
+	const size_t room = sizeof(v->bytes) - v->len;
+
+	assert(room > 1 + STAMP_DIGITS);
+	v->len += (uint8_t)snprintf(v->bytes + v->len, room, "%c%0*" PRIx64,
+				    STAMP_SEPARATOR, STAMP_DIGITS, stamp);
+}
+
+uint64_t local_version_take_stamp(struct ufs_version *v)
+{
+	char digits[STAMP_DIGITS + 1] = "";
+
+	if (v->len <= STAMP_DIGITS ||
+	    v->bytes[v->len - STAMP_DIGITS - 1] != STAMP_SEPARATOR)
+		return 0;
+	memcpy(digits, v->bytes + v->len - STAMP_DIGITS, STAMP_DIGITS);
+	v->len -= 1 + STAMP_DIGITS;
+	return strtoull(digits, NULL, 16);
+}
