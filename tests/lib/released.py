@@ -34,9 +34,10 @@ RELEASE_0_6 = "5f0e67af"  # the last release with an older format
 NEWEST_FORMAT = 10
 FINALIZED = "format 10: finalized; masters of 0.6.0 cannot read it\n"
 FINALIZED_IN_LOG = "to=0.6.0 format=10"
-# contrib/install-deps builds releases here.  CI has only these two, so a test
-# that runs another needs the marker `full`.
+# contrib/install-deps builds releases here.  CI has only PREVIOUS and
+# RELEASE_0_6, so a test that runs another needs the marker `full`.
 INSTALLED = sorted(pathlib.Path("/opt/acached-servers").glob("*release*"))
+XATTRS = "--xattrs", "--xattrs-include=user.*"  # The pool has checksums there.
 KEY = hashlib.sha256(b"the key of the clusters in tests/state").hexdigest()
 
 FILES = {"empty": 0, "one byte": 1, "a/4096": 4096, "a/100000": 100000,
@@ -129,7 +130,7 @@ def next_program():
 def unpack(name, to):
     """Makes `to`/stopped and `to`/killed."""
     os.makedirs(to)
-    subprocess.run(["tar", "-C", to, "-xJf",
+    subprocess.run(["tar", "-C", to, *XATTRS, "-xJf",
                     os.path.join(STATES, name + ".tar.xz")], check=True)
 
 
@@ -253,7 +254,7 @@ def main(usage, keep_state, suffix=""):
         for how in ("stopped", "killed"):
             keep_state(os.path.abspath(sys.argv[1]), top, how)
         subprocess.run(
-            ["tar", "-C", top / "kept", "-cSJf",
+            ["tar", "-C", top / "kept", *XATTRS, "-cSJf",
              os.path.join(STATES, sys.argv[2] + suffix + ".tar.xz"),
              "--owner=0", "--group=0", "--sort=name", "--exclude=sock",
              "--exclude=handover", "stopped", "killed"], check=True)

@@ -38,15 +38,16 @@ def proxy_for(server, address=ADDRESS):
                                               more=("--listen", address)))
 
 
-def start(cluster, cache, script, *options, address=ADDRESS):
+def start(cluster, cache, script, *options, address=ADDRESS, prefix=""):
     """Runs a shell script with the bucket at ./mnt."""
     env = {k: v for k, v in cluster.env(HOME=cluster.dir).items()
            if not k.startswith("SLURM_")}
     return subprocess.Popen(
         [os.path.abspath(cluster.program), "run", "--cache-dir", cache,
-         "--ufs", "s3://" + BUCKET, *acached.s3_options("http://" + address),
-         *options, "./mnt", "--", "sh", "-ec", script], cwd=cluster.dir,
-        env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+         "--ufs", "s3://" + BUCKET + prefix,
+         *acached.s3_options("http://" + address), *options, "./mnt", "--",
+         "sh", "-ec", script], cwd=cluster.dir, env=env,
+        stdin=subprocess.PIPE, stdout=subprocess.PIPE)
 
 
 def use(cluster, cache, proxy, how):

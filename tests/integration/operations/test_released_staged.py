@@ -19,7 +19,9 @@ import s3proxy
     pytest.param("5f0e67af", "stopped", False, marks=pytest.mark.full),
     ("5f0e67af", "killed", False),
     pytest.param("465326dc", "stopped", False, marks=pytest.mark.full),
-    ("465326dc", "killed", False)])
+    ("465326dc", "killed", False),
+    pytest.param("d5188cf6", "stopped", False, marks=pytest.mark.full),
+    ("d5188cf6", "killed", False)])
 def test_a_released_step_is_published_in_order(cluster, rgw, release, how,
                                                finalize):
     released.install_state(cluster, release + kept.SUFFIX, how)

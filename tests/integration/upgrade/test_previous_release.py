@@ -1,4 +1,4 @@
-"""Upgrades from the real binaries of the last four releases, and rollbacks to
+"""Upgrades from the real binaries of the last five releases, and rollbacks to
 them.  Every change must keep these tests passing."""
 
 import collections
@@ -20,7 +20,8 @@ from rgw import free_ports
 # `refusal` is what its master says of the newest format.
 Release = collections.namedtuple("Release",
                                  "version commit format before refusal")
-PREVIOUS = Release("0.7.0", released.PREVIOUS, 10, "0.6.0", None)
+PREVIOUS = Release("0.8.0", released.PREVIOUS, 10, "0.6.0", None)
+RELEASE_0_7 = Release("0.7.0", released.RELEASE_0_7, 10, "0.6.0", None)
 RELEASE_0_6 = Release("0.6.0", released.RELEASE_0_6, 9, "0.5.0",
                       "a newer release than acached 0.6.0")
 RELEASE_0_5 = Release("0.5.0", "e00690f1", 8, "0.4.0",
@@ -37,7 +38,8 @@ def for_releases(*releases):
         for r in releases])
 
 
-all_releases = for_releases(PREVIOUS, RELEASE_0_6, RELEASE_0_5, RELEASE_0_4)
+all_releases = for_releases(PREVIOUS, RELEASE_0_7, RELEASE_0_6, RELEASE_0_5,
+                            RELEASE_0_4)
 older_formats = for_releases(RELEASE_0_6, RELEASE_0_5, RELEASE_0_4)
 
 
@@ -79,6 +81,7 @@ def test_open_files_survive_a_handover_and_back(
 @pytest.mark.parametrize("release, direction", [
     (PREVIOUS, "upgrade"), (PREVIOUS, "rollback"), (RELEASE_0_6, "finalize"),
     *(pytest.param(*row, marks=pytest.mark.full) for row in (
+        (RELEASE_0_7, "upgrade"), (RELEASE_0_7, "rollback"),
         (RELEASE_0_6, "upgrade"), (RELEASE_0_6, "rollback"),
         (RELEASE_0_5, "upgrade"), (RELEASE_0_5, "rollback"),
         (RELEASE_0_5, "finalize")))], ids=lambda v: getattr(v, "version", v))
@@ -118,7 +121,7 @@ def test_a_release_takes_over_a_mountpoint_of_this_one(
     assert committed(cluster, "log") == b"kept"
 
 
-@for_releases(PREVIOUS)
+@for_releases(PREVIOUS, RELEASE_0_7)
 def test_a_release_with_the_same_format_can_always_return(
         cluster, installed, old):
     """Even to a cluster that this release has created and finalized."""
