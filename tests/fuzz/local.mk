@@ -103,6 +103,12 @@ check_PROGRAMS += %D%/replay_backup
 %C%_replay_backup_LDADD = libtest.a $(MASTER_LIBS)
 %C%_replay_backup_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_CHECKSUM)
 
+check_PROGRAMS += %D%/replay_saved_times
+%C%_replay_saved_times_SOURCES = %D%/fuzz_saved_times.c $(FUZZ_RECORDS) $(FUZZ_REPLAY)
+%C%_replay_saved_times_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"saved_times"'
+%C%_replay_saved_times_LDADD = libtest.a $(MASTER_LIBS)
+%C%_replay_saved_times_LDFLAGS = $(AM_LDFLAGS) $(FUZZ_NO_CHECKSUM)
+
 check_PROGRAMS += %D%/replay_gateways
 %C%_replay_gateways_SOURCES = %D%/fuzz_gateways.c $(FUZZ_FILES) $(FUZZ_REPLAY)
 %C%_replay_gateways_CPPFLAGS = $(AM_CPPFLAGS) -DFUZZER='"gateways"'
@@ -196,6 +202,11 @@ noinst_PROGRAMS += %D%/fuzz_backup
 %C%_fuzz_backup_SOURCES = %D%/fuzz_backup.c $(FUZZ_RECORDS)
 %C%_fuzz_backup_LDADD = $(%C%_replay_backup_LDADD)
 %C%_fuzz_backup_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_CHECKSUM)
+
+noinst_PROGRAMS += %D%/fuzz_saved_times
+%C%_fuzz_saved_times_SOURCES = %D%/fuzz_saved_times.c $(FUZZ_RECORDS)
+%C%_fuzz_saved_times_LDADD = $(%C%_replay_saved_times_LDADD)
+%C%_fuzz_saved_times_LDFLAGS = $(FUZZER_LINK) $(FUZZ_NO_CHECKSUM)
 
 noinst_PROGRAMS += %D%/fuzz_gateways
 %C%_fuzz_gateways_SOURCES = %D%/fuzz_gateways.c $(FUZZ_FILES)

@@ -166,7 +166,7 @@ static void reply_end(struct execution *exec, int code, const struct err *err)
 			.gid = exec->theirs.gid,
 			.length = exec->theirs.size,
 			.mtime_ns = exec->theirs.mtime_ns,
-.server_time = exec->server_time,
+			.server_time = exec->server_time,
 		},
 		.unsure = exec->unsure,
 		.copied = exec->copied,

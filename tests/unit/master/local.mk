@@ -15,6 +15,8 @@ check_PROGRAMS += %D%/test_access_sessions
 %C%_test_access_sessions_LDFLAGS = -Wl,--wrap=rpc_call_principal
 check_PROGRAMS += %D%/test_arena
 %C%_test_arena_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_saved_times
+%C%_test_saved_times_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_entry
 %C%_test_entry_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_group_commit
