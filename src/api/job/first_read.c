@@ -236,6 +236,7 @@ static void first_on_field(struct http_req *r, const char *name,
 	struct job_first *f = first_of(r);
 
 	s3_answer_take(&f->s3_headers, name, value);
+	s3_answer_correct_status(&f->s3_headers, &r->answer);
 	if (!outgoing_is_hop_header(name))
 		first_add_header(&f->fields, name, value);
 	if (!s3_answer_is_transient(name) &&

@@ -50,6 +50,7 @@ static void take_server(struct s3_answer *a, const char *name,
 		enum s3_server server;
 	} signs[] = {
 		{ "Server", "*MinIO*", S3_SERVER_MINIO },
+		{ "Server", "SeaweedFS*", S3_SERVER_SEAWEEDFS },
 		{ "Server", "Ceph Object Gateway*", S3_SERVER_CEPH },
 		{ "x-rgw-object-type", "*", S3_SERVER_CEPH },
 		{ "x-amz-request-id", "tx00000*-*-*", S3_SERVER_CEPH },
@@ -61,6 +62,19 @@ static void take_server(struct s3_answer *a, const char *name,
 		if (strcasecmp(name, signs[i].name) == 0 &&
 		    fnmatch(signs[i].pattern, value, FNM_CASEFOLD) == 0)
 			a->server = signs[i].server;
+}
+
+bool s3_answer_hides_range(const struct http_answer *http)
+{
+	return http->status == 200 && http->range_from >= 0 &&
+	       (http->range_from > 0 || http->range_to < http->range_size - 1);
+}
+
+void s3_answer_correct_status(const struct s3_answer *a,
+			      struct http_answer *http)
+{
+	if (a->server == S3_SERVER_RCLONE && s3_answer_hides_range(http))
+		http->status = 206;
 }
 
 void s3_answer_take(struct s3_answer *a, const char *name, const char *value)

@@ -10,12 +10,15 @@
 
 #include <stdbool.h>
 
+#include "ufs/http/http_answer.h"
+
 /* "Server: AmazonS3" proves nothing, since rclone sends it too. */
 enum s3_server {
 	S3_SERVER_OTHER,
 	S3_SERVER_CEPH,
 	S3_SERVER_MINIO,
 	S3_SERVER_RCLONE,
+	S3_SERVER_SEAWEEDFS,
 };
 
 /* Strings are "" if the header was absent. */
@@ -36,3 +39,10 @@ bool s3_answer_is_transient(const char *name);
 
 /* Parses one response header.  Ignores unknown headers. */
 void s3_answer_take(struct s3_answer *a, const char *name, const char *value);
+
+/* Whether the response has status 200, but only a part of the object. */
+bool s3_answer_hides_range(const struct http_answer *http);
+/* rclone always answers so.  Call this after each header, to give such a
+ * response status 206. */
+void s3_answer_correct_status(const struct s3_answer *a,
+			      struct http_answer *http);

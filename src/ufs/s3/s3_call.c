@@ -34,6 +34,7 @@ static void on_field(struct http_req *r, const char *name, const char *value)
 	struct s3_call *call = container_of(r, struct s3_call, http.req);
 
 	s3_answer_take(&call->answer, name, value);
+	s3_answer_correct_status(&call->answer, &r->answer);
 	if (call->object_fields && !s3_answer_is_transient(name)) {
 		text_addn(call->object_fields, name, strlen(name) + 1);
 		text_addn(call->object_fields, value, strlen(value) + 1);

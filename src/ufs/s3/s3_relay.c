@@ -282,7 +282,7 @@ bool s3_relay_describe(const struct s3_relay *r,
 		.server_time = s3_header_time(r->s3, s3_headers,
 					      q->redirects ? 0 : a->mtime_s),
 	};
-	if (length < 0 || a->length < 0 ||
+	if (length < 0 || a->length < 0 || s3_answer_hides_range(a) ||
 	    http_version(&out->version, a->etag) || s3_headers->packed ||
 	    (r->s3->packed && strstr(encoding, "gzip")))
 		return false;

@@ -6,6 +6,7 @@ import errno
 import itertools
 import os
 import pathlib
+import random
 
 import pytest
 import test_run_peers
@@ -19,6 +20,8 @@ from acached import wait_for
 full = pytest.mark.full
 node, site = test_run_pool.node, test_run_peers.site
 WRITABLE = "--ufs s3://bucket/d data "
+RCLONE = {"Server": "AmazonS3",
+          "Access-Control-Allow-Headers": "x-amz-meta-from, x-amz-meta-private"}
 
 
 def rewrite(s3, key, data, later_s=2):
@@ -80,9 +83,8 @@ def test_a_safe_server_gets_no_miss(node, headers, options):
 
 
 def test_only_the_listings_of_rclone_count(node):
-    add_headers(node.s3, {
-        "Server": "AmazonS3", "Last-Modified": "Mon, 01 Jan 2024 00:00:00 GMT",
-        "Access-Control-Allow-Headers": "x-amz-meta-from, x-amz-meta-private"})
+    add_headers(node.s3, RCLONE | {
+        "Last-Modified": "Mon, 01 Jan 2024 00:00:00 GMT"})
     node.s3.put("d/f", b"old")
     assert read(node) == node.sh(storage("d"), "cat data/*") == "old"
     assert node.s3.fetched() == 3
@@ -189,6 +191,29 @@ def test_programs_that_speak_s3_get_the_new_bytes(node):
     rewrite(node.s3, "f", b"ten")
     with job() as later:
         assert get(later.client()) == b"ten"
+
+
+@pytest.mark.parametrize("headers", [RCLONE, {}], ids=["rclone", "other"])
+def test_a_range_with_status_200_is_not_the_object(node, headers):
+    def serve_get(q, plain=node.s3.serve_get):
+        return plain(q)._replace(status=200)
+
+    def get(**more):
+        return job.client().get_object(Bucket="bucket", Key="f",
+                                       **more)["Body"].read()
+
+    data = random.Random(1).randbytes(20 * MIB)
+    node.s3.put("f", data)
+    node.s3.serve_get = serve_get
+    add_headers(node.s3, headers)
+    with s3_job.running(s3_job.S3Job(
+            node.program, node.dir,
+            s3_job.environment(node.dir, node.s3.endpoint), ())) as job:
+        for first in 9 * MIB, 0:
+            assert get(Range="bytes=%d-%d" % (first, first + 9)) == \
+                data[first:first + 10]
+        same = get() == data
+        assert same
 
 
 def test_an_open_file_mixes_no_contents(cluster, node):

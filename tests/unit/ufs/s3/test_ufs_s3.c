@@ -228,6 +228,15 @@ static void another_range_than_asked_for_is_refused(void **state ATTR_UNUSED)
 	check_refused(-EIO);
 }
 
+static void rclone_sends_a_range_with_status_200(void **state ATTR_UNUSED)
+{
+	answer("200 OK", ETAG RANGE "Access-Control-Allow-Headers: "
+				    "x-amz-meta-from, x-amz-meta-private\r\n");
+	run(f.ufs->ops->read);
+	assert_int_equal(f.result, 10);
+	assert_int_equal(f.req.stat.size, 1000);
+}
+
 static void a_wrong_length_is_asked_for_again(void **state ATTR_UNUSED)
 {
 	static const char *const fields[] = {
@@ -689,6 +698,7 @@ TEST_MAIN(TEST_WITH(tokens_and_payers_are_signed),
 	  TEST_WITH(a_server_without_if_match_is_found_out),
 	  TEST_WITH(an_etag_without_quotes_is_the_same),
 	  TEST_WITH(another_range_than_asked_for_is_refused),
+	  TEST_WITH(rclone_sends_a_range_with_status_200),
 	  TEST_WITH(a_wrong_length_is_asked_for_again),
 	  TEST_WITH(bytes_behind_a_body_are_no_answer),
 	  TEST_WITH(all_of_a_small_object_is_a_good_answer),
