@@ -8,6 +8,9 @@
  * are therefore used only if all of its metadata and tags can be restated, or
  * if it is too large for one request.  If they fail, one request is tried
  * instead.
+ *
+ * Ceph 16 refuses to copy an encrypted object in one request, so it gets parts
+ * then.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -16,6 +19,7 @@
 #include <strings.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <time.h>
 
 #include "base/mem.h"
 #include "base/time_ns.h"
@@ -37,6 +41,28 @@ enum {
 	MAX_KEPT = HTTP_STEP_MAX_FIELDS - 13,
 };
 
+/* SeaweedFS 4.18 refuses the ETag of an encrypted multipart object as a source
+ * condition.  on_copy_ended() compares that ETag after the copy. */
+static bool copy_needs_time_condition(const struct s3_write *x)
+{
+	return x->server == S3_SERVER_SEAWEEDFS && x->source_mtime_s > 0 &&
+	       !x->new_attrs &&
+	       s3_kept_value(x, "x-amz-server-side-encryption") &&
+	       memchr(x->source.bytes, '-', x->source.len);
+}
+
+static void copy_add_time_condition(const struct s3_write *x,
+				    struct http_step *s)
+{
+	const time_t mtime = (time_t)x->source_mtime_s;
+	char date[64];
+	struct tm tm = { 0 };
+
+	gmtime_r(&mtime, &tm);
+	strftime(date, sizeof(date), "%a, %d %b %Y %H:%M:%S GMT", &tm);
+	http_step_add(s, "x-amz-copy-source-if-unmodified-since", "%s", date);
+}
+
 void s3_copy_add_source(const struct s3_write *x, struct http_step *s)
 {
 	const struct s3_config *c = &x->s3->config;
@@ -47,7 +73,9 @@ void s3_copy_add_source(const struct s3_write *x, struct http_step *s)
 	text_encode(&source, c->prefix, strlen(c->prefix), true);
 	text_encode(&source, path, strlen(path), true);
 	http_step_add(s, "x-amz-copy-source", "%s", source.at);
-	if (!s->part || !c->dialect->no_part_conditions)
+	if (!s->part && copy_needs_time_condition(x))
+		copy_add_time_condition(x, s);
+	else if (!s->part || !c->dialect->no_part_conditions)
 		http_step_add(s, "x-amz-copy-source-if-match", "\"%.*s\"",
 			      (int)x->source.len, x->source.bytes);
 	s->upload.copies = s->part ? s->part->bytes.len : x->source_size;
@@ -92,12 +120,30 @@ static void on_copy_ended(struct http_write *http, int code)
 				on_source_checked);
 }
 
+static void copy_in_parts(struct s3_write *x);
+
+/* Whether the server can copy this object only in parts. */
+static bool copy_is_unsupported(struct http_step *s, int code)
+{
+	const struct s3_write *x = s3_write_of(s->write);
+
+	return code == -EIO && x->server == S3_SERVER_CEPH &&
+	       s3_step_refused(s, "NotImplemented") && !s->upload.unsure &&
+	       !x->new_attrs && !x->kept_incomplete && !x->shares_width;
+}
+
 static void on_copied(struct http_step *s, int code)
 {
+	struct s3_write *x = s3_write_of(s->write);
 	char *etag = code ? NULL : s3_step_text(s, "ETag");
 
+	if (copy_is_unsupported(s, code)) {
+		x->http.w->err = (struct err){ 0 };
+		copy_in_parts(x);
+		return;
+	}
 	if (!code)
-		code = s3_take_version(s3_write_of(s->write), etag);
+		code = s3_take_version(x, etag);
 	free(etag);
 	s3_publish_sent(s, code);
 }
@@ -146,7 +192,8 @@ static bool copy_may_be_wide(const struct s3_write *x)
 		return c->parallel_copy == S3_YES && !c->dialect->copies_whole;
 	return c->default_copies &&
 	       (s3_config_is_amazon(c) ||
-		(copy_needs_parts(x) && x->server == S3_SERVER_OTHER));
+		(copy_needs_parts(x) && x->server != S3_SERVER_CEPH &&
+		 x->server != S3_SERVER_MINIO));
 }
 
 /* A copy onto itself could undo a write that follows its parts. */
@@ -335,6 +382,7 @@ static void on_source_seen(struct http_step *s, int code)
 	}
 	x->source = st.version;
 	x->source_size = st.size;
+	x->source_mtime_s = head->req.answer.mtime_s;
 	if (x->new_attrs)
 		w->was = st.version;
 	else

@@ -47,6 +47,7 @@ struct s3_write {
 	bool kept_inexact; /* some is empty, repeated or hidden by the server */
 	bool adds_time;    /* `kept` has a time that the source lacks */
 	uint64_t source_size;
+	int64_t source_mtime_s; /* its Last-Modified, or 0 or less */
 	enum s3_server server;
 	struct text tags;    /* the source's, as in x-amz-tagging */
 	bool has_tags;       /* The HEAD has counted some. */

@@ -566,6 +566,8 @@ static void send_part(struct ufs_part *part)
 	if (x->source.len) {
 		s->root = "CopyPartResult";
 		s3_copy_add_source(x, &s->http);
+	}
+	if (x->source.len && part->bytes.len) {
 		http_step_add(&s->http, "x-amz-copy-source-range",
 			      "bytes=%" PRIu64 "-%" PRIu64, part->bytes.offset,
 			      part->bytes.offset + part->bytes.len - 1);

@@ -110,6 +110,43 @@ def test_amazon_gets_parts(s3, workdir, host, options, parts) -> None:
     assert count(s3, "copy_part") == parts
 
 
+def pose_as(s3: AmazonS3, server: str) -> None:
+    def answer(q: Request, plain=s3.answer) -> Reply:
+        reply = plain(q)
+        return reply._replace(headers=reply.headers | {"Server": server})
+    s3.answer = answer
+
+
+@pytest.mark.parametrize("server, parts", [("Ceph Object Gateway", 1),
+                                           ("SeaweedFS", 0)])
+def test_only_ceph_gets_parts_if_it_cannot_copy(s3, workdir, server,
+                                                parts) -> None:
+    pose_as(s3, server)
+    s3.before = refuse(lambda q: q.operation == "copy", 501, "NotImplemented")
+    written = driver_for(s3.endpoint, workdir).do("copy", "a", to="b",
+                                                  **source(s3))
+    same = "b" in s3.objects and s3.get("b") == DATA
+    assert count(s3, "copy_part") == parts == same == (not written.code)
+
+
+@pytest.mark.parametrize("is_replaced", [False, True])
+def test_seaweedfs_copies_an_encrypted_upload_by_its_time(s3, workdir,
+                                                          is_replaced) -> None:
+    """A replacement within the same second passes that condition."""
+    def source_of(q: Request):
+        if "x-amz-copy-source-if-match" in q.headers:
+            raise S3Error(412, "PreconditionFailed")
+        assert "GMT" in q.headers["x-amz-copy-source-if-unmodified-since"]
+        return s3.put("a", b"other") if is_replaced else s3.objects["a"]
+
+    pose_as(s3, "SeaweedFS 30GB 4.18")
+    s3.change("a", s3.objects["a"]._replace(etag='"%s-3"' % ("1" * 32)))
+    s3.source_of = source_of
+    written = driver_for(s3.endpoint, workdir).do("copy", "a", to="b",
+                                                  **source(s3))
+    assert written.code == (ERR_CHANGED if is_replaced else 0)
+
+
 @pytest.mark.parametrize("operations, status, code", [
     (["begin"], 403, "AccessDenied"), (["complete"], 403, "AccessDenied"),
     (["copy_part", "abort", "list_uploads"], 403, "AccessDenied"),
