@@ -161,7 +161,14 @@ def release(commit):
     return program or pytest.skip(why)
 
 
-@pytest.mark.parametrize("commit", [released.RELEASE_0_6, released.PREVIOUS])
+def test_the_last_release_persists_our_leftovers(job, s3):
+    interrupt(job, s3, SAVE)
+    job.program = release(released.PREVIOUS)
+    assert_resumes(job)
+
+
+@pytest.mark.parametrize("commit", [
+    released.RELEASE_0_6, pytest.param(released.RELEASE_0_7, marks=full)])
 def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, commit):
     before = interrupt(job, s3, SAVE)
     element(job, 1).run("cat in/f")
@@ -174,7 +181,8 @@ def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, commit):
 
 
 @full
-@pytest.mark.parametrize("commit", [released.RELEASE_0_6, released.PREVIOUS])
+@pytest.mark.parametrize("commit", [released.RELEASE_0_6, released.RELEASE_0_7,
+                                    released.PREVIOUS])
 def test_an_older_release_keeps_the_use_of_its_leftovers(job, s3, commit):
     current, job.program = job.program, release(commit)
     interrupt(job, s3, SAVE + LOG, LOGS)

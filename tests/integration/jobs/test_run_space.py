@@ -156,7 +156,7 @@ def test_the_least_recently_used_go_first(node: SmallNode,
 
 @pytest.mark.parametrize("is_old", [False, pytest.param(True, marks=full)])
 def test_a_trimmed_slot_is_not_damaged(node: SmallNode, is_old: bool) -> None:
-    old, why = released.program(released.PREVIOUS) if is_old else (None, "")
+    old, why = released.program(released.RELEASE_0_7) if is_old else (None, "")
     if is_old and not old:
         pytest.skip(why)
     node.put("a", .1)
