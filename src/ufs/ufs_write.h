@@ -276,6 +276,10 @@ struct ufs_write_ops {
 	 * stat.mode is a directory.  A missing path is not an error, and
 	 * neither is a directory that remains because it is not empty. */
 	ufs_write_fn remove;
+	/* Returns whether a listing has shown that a directory stays in its
+	 * parent after its last key is gone, until it is removed like a marker.
+	 * May be NULL.  Sends no request. */
+	bool (*keeps_empty_dirs)(struct ufs *u);
 	/* Works like `cancel` in struct ufs_ops. */
 	void (*cancel)(struct ufs *u, struct ufs_write *w);
 };

@@ -53,7 +53,8 @@ struct s3 {
 	enum { S3_CRC_UNTRIED, S3_CRC_CHECKED, S3_CRC_UNUSABLE } crc;
 	enum { S3_ETAGS_UNKNOWN, S3_ETAGS_MD5, S3_ETAGS_OPAQUE } etags;
 
-	bool safe_etags; /* as the host or the dialect shows */
+	bool safe_etags;       /* as the host or the dialect shows */
+	bool keeps_empty_dirs; /* as in struct ufs_write_ops */
 
 	/* s3_copy.c's */
 	unsigned wide_copies; /* running copies that share their width */

@@ -780,7 +780,13 @@ static void s3_make(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	http_step_start(&s->http, on_marked);
 }
 
+static bool s3_keeps_empty_dirs(struct ufs *u)
+{
+	return container_of(u, struct s3, ufs)->keeps_empty_dirs;
+}
+
 const struct ufs_write_ops s3_writes = {
+	.keeps_empty_dirs = s3_keeps_empty_dirs,
 	.check_path = s3_check_path,
 	.put = s3_put,
 	.stage = s3_stage,

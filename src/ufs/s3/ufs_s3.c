@@ -349,6 +349,8 @@ static ssize_t take_page(struct op *op)
 
 	if (!l)
 		return -EIO;
+	if (op->call.answer.server == S3_SERVER_SEAWEEDFS)
+		op->call.s3->keeps_empty_dirs = true;
 	for (size_t i = 0; i < l->n_objects; i++)
 		l->objects[i].server_time = s3_listed_time(
 			op->call.s3, &op->call.answer, l->objects[i].mtime_s);

@@ -285,12 +285,25 @@ static void on_root_sought(struct storage_call *op, int code)
 	request_end(op, 0);
 }
 
+static bool tree_keeps_empty_dirs(const struct tree_operation *t)
+{
+	return write_ops(t)->keeps_empty_dirs &&
+	       write_ops(t)->keeps_empty_dirs(t->exec->ufs);
+}
+
 static void on_listed(struct storage_call *op, int code)
 {
 	struct tree_request *r = container_of(op, struct tree_request, op);
 	struct found_entry *dir = r->entry;
 	size_t i;
 
+	if (code == -ENOENT && r->tree->passes > 1 &&
+	    tree_keeps_empty_dirs(r->tree)) {
+		dir->has_entries = true; /* It is not made at the target. */
+		keep_dir(r->tree, dir);
+		request_end(op, 0);
+		return;
+	}
 	if (code == -ENOENT && !dir->depth && r->tree->passes > 1 &&
 	    !write_ops(r->tree)->rename) {
 		storage_call_query(op, op->exec->ufs->ops->stat,
