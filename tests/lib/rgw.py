@@ -160,9 +160,10 @@ def boto_client(endpoint, connections=16, attempts=5):
 
 
 class Rgw:
-    def __init__(self, path, keep=False):
+    def __init__(self, path, keep=False, settings=""):
+        """`settings` are further lines of the gateway's configuration."""
         self.dir = os.path.abspath(path)
-        self.keep = keep
+        self.keep, self.settings = keep, settings
         self.conf = os.path.join(self.dir, "ceph.conf")
         self.port = None
         self.killed = False  # a gateway of ours
@@ -182,6 +183,7 @@ class Rgw:
             f.write(CONF.format(
                 dir=self.dir, port=self.port, mon1=mon1, mon2=mon2, fsid=fsid,
                 quiet="\n".join("debug_%s = 0/0" % q for q in QUIET)))
+            f.write(self.settings)
         try:
             self.bring_up(fsid, mon1, mon2)
         except BaseException:

@@ -1,5 +1,7 @@
-"""Test servers for S3: Ceph's RADOS gateway, and MinIO."""
+"""Test servers for S3: Ceph's RADOS gateway, MinIO, SeaweedFS and rclone."""
 
+import base64
+import json
 import os
 import urllib.parse
 
@@ -10,6 +12,7 @@ from sigv4 import Presigner
 from storages import SERVERS, Mount, Storage
 
 BUCKET = "storage"
+ENCRYPTION_KEY = base64.b64encode(bytes(range(32))).decode()
 
 
 class S3(Storage):
@@ -96,16 +99,22 @@ class S3(Storage):
         return self.signer.target("GET", BUCKET, key)
 
 
-class Minio(Storage):
+class OtherS3(Storage):
     """Only the server, without a bucket; the common tests run on Ceph."""
-
-    name = "minio"
-    needs = (SERVERS + "/minio/env/bin/minio",)
-    absent = "no MinIO: contrib/install-deps --test gets it by micromamba"
 
     @property
     def endpoint(self):
         return "http://127.0.0.1:%d" % self.port
+
+    def client(self):
+        """A server may return 500 or 503 while it starts."""
+        return rgw.boto_client(self.endpoint, attempts=9)
+
+
+class Minio(OtherS3):
+    name = "minio"
+    needs = (SERVERS + "/minio/env/bin/minio",)
+    absent = "no MinIO: contrib/install-deps --test gets it by micromamba"
 
     def start(self):
         self.port, = rgw.free_ports(1)
@@ -113,11 +122,47 @@ class Minio(Storage):
                     "127.0.0.1:%d" % self.port, self.dir + "/data"], self.port,
                    {"MINIO_ROOT_USER": rgw.ACCESS_KEY, "MINIO_UPDATE": "off",
                     "MINIO_ROOT_PASSWORD": rgw.SECRET_KEY,
+                    "MINIO_KMS_SECRET_KEY": "key:" + ENCRYPTION_KEY,
                     "MINIO_BROWSER": "off", "HOME": self.dir})
 
-    def client(self):
-        """MinIO returns 503 while it starts."""
-        return rgw.boto_client(self.endpoint, attempts=9)
+
+class Seaweed(OtherS3):
+    name = "seaweedfs"
+    needs = (SERVERS + "/seaweedfs/env/bin/weed",)
+    absent = "no SeaweedFS: contrib/install-deps --test gets it by micromamba"
+
+    def start(self):
+        options = [part + ".port" + protocol for protocol in ("", ".grpc")
+                   for part in ("s3", "master", "volume", "filer")]
+        ports = dict(zip(options, rgw.free_ports(len(options)), strict=True))
+        self.port = ports["s3.port"]
+        with open(self.dir + "/s3.json", "w") as f:
+            json.dump({"identities": [{
+                "name": "test", "actions": ["Admin"],
+                "credentials": [{"accessKey": rgw.ACCESS_KEY,
+                                 "secretKey": rgw.SECRET_KEY}]}]}, f)
+        self.spawn(
+            [self.needs[0], "-logdir=.", "server", "-dir=.", "-ip=127.0.0.1",
+             "-master.telemetry=false", "-master.electionTimeout=1s",
+             "-master.volumeSizeLimitMB=500", "-volume.max=60", "-s3",
+             "-s3.config=s3.json", "-s3.port.iceberg=0",
+             "-s3.localSocket=s3.sock", "-filer.localSocket=filer.sock",
+             *("-%s=%d" % option for option in ports.items())], self.port,
+            {"WEED_S3_SSE_KEY": ENCRYPTION_KEY, "HOME": self.dir})
+
+
+class Rclone(OtherS3):
+    name = "rclone"
+    needs = (SERVERS + "/rclone/env/bin/rclone",)
+    absent = "no rclone 1.73: contrib/install-deps --test gets it by micromamba"
+
+    def start(self):
+        self.port, = rgw.free_ports(1)
+        os.mkdir(self.dir + "/data")
+        self.spawn([self.needs[0], "serve", "s3",
+                    "--addr=127.0.0.1:%d" % self.port,
+                    "--auth-key=%s,%s" % (rgw.ACCESS_KEY, rgw.SECRET_KEY),
+                    "data"], self.port, {"HOME": self.dir})
 
 
 STORAGES = [S3]
