@@ -28,10 +28,10 @@ enum worker_pool {
 /* Reads whole pages of an object of `size` bytes.  The reply's data is the
  * verified bytes at the start of the range, and then `tail` bytes at its end.
  */
-#define POOL_READ_REQUEST(F)                                    \
-	F(u64, key_high)                                        \
-	F(u64, key_low) F(u64, size) F(u64, offset) F(u32, len) \
-		F(u64, server_time)
+#define POOL_READ_REQUEST(F) \
+	F(u64, key_high)     \
+	F(u64, key_low)      \
+	F(u64, size) F(u64, offset) F(u32, len) F(u64, server_time)
 #define POOL_READ_REPLY(F) F(u32, tail)
 #define POOL_READ_MAX      (4 << 20)
 
