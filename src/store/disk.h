@@ -248,12 +248,14 @@ struct dir {
 	} overdraft;
 	/* Of a job that has a collector (store/pool/ledger.h). */
 	struct {
-		int fd; /* or -1; it does not change */
-		uint64_t spare_files, quota_errors;
-		uint64_t traffic; /* store->disk_traffic at the last measurement
-				   */
+		int fd;           /* or -1; it does not change */
+		bool has_journal; /* likewise */
+		uint64_t spare_files, quota_errors, filled, saved;
+		uint64_t traffic; /* with saves, at the last measurement */
 		uint64_t
 			unfreed; /* evicted bytes that other slots still link */
+		bool is_short;   /* The disk withholds space, and not only a
+				    ceiling. */
 		bool is_urgent;  /* A save may be waiting for the disk. */
 	} ledger;
 	uint64_t n_unverified;
@@ -440,10 +442,11 @@ void dir_failed(struct dir *d, int code, const char *doing);
 
 /* free_space.c */
 void free_space_open_ledger(struct dir *d);
+void free_space_close_ledger(struct dir *d);
 /* Updates disk_bytes, disk_full and withheld.  Returns the bytes that can be
  * cached once idle files have gone. */
 uint64_t free_space_measure(struct dir *d);
-/* Measures again if a job has filled much since the last time. */
+/* Measures again if a job has filled or saved much since the last time. */
 void free_space_follow_fills(struct dir *d);
 /* A write has failed with `code`. */
 void free_space_note_error(struct dir *d, int code);
@@ -598,8 +601,6 @@ uint64_t recency_reserve_locked(const struct dir *d);
 /* mapped.c: true only if it is certain that no process, including this one, has
  * the backing file open or mapped. */
 bool mapped_is_surely_closed(struct entry *e);
-/* The same, apart from this descriptor. */
-bool mapped_is_only_descriptor(int fd);
 
 /* sharing.c */
 struct shared_fill {

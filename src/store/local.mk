@@ -41,6 +41,7 @@ libstore_a_SOURCES += %D%/pool/ledger.c %D%/pool/ledger.h
 libstore_a_SOURCES += %D%/pool/pool.c %D%/pool/pool.h
 libstore_a_SOURCES += %D%/pool/pool_key.c %D%/pool/pool_key.h
 libstore_a_SOURCES += %D%/pool/pool_objects.c %D%/pool/pool_objects.h
+libstore_a_SOURCES += %D%/pool/unshared.c %D%/pool/unshared.h
 libstore_a_SOURCES += %D%/tiers/medium.c %D%/tiers/medium.h
 libstore_a_SOURCES += %D%/tiers/move.c %D%/tiers/move.h
 libstore_a_SOURCES += %D%/tiers/mover.c

@@ -349,23 +349,13 @@ static void check_room(const struct worker_process *p)
 	}
 }
 
-static bool has_chosen_capacity(const struct config *c)
-{
-	size_t i = 0;
-
-	while (strcmp(config_docs[i].name, "worker.capacity") != 0)
-		i++;
-	return c->worker_dirs.n || strcmp(c->sources[i].where, "default") != 0;
-}
-
 /* The owner of a job does not read the log. */
 static void check_room_of_job(const struct worker_process *p)
 {
 	struct err err;
 	char *text;
 
-	if (!has_chosen_capacity(p->env->config) ||
-	    !store_check_capacity(p->store, &err))
+	if (!store_check_capacity(p->store, &err))
 		return;
 	text = mem_printf("%s; free some space, %sor choose another "
 			  "--cache-dir or --cache-size",

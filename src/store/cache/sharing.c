@@ -25,6 +25,7 @@
 #include "store/cache/shared_file.h"
 #include "store/dirs/file_io.h"
 #include "store/dirs/index.h"
+#include "store/pool/unshared.h"
 
 #define LOG_MODULE "store"
 #include "runtime/report/log.h"
@@ -373,7 +374,7 @@ void sharing_release(struct entry *e)
 	if (fstatat(d->fd, path, &st, AT_SYMLINK_NOFOLLOW) < 0)
 		return;
 	mutex_lock(&d->store->mutex);
-	is_short = d->withheld > 0 && !d->ledger.spare_files;
+	is_short = d->ledger.is_short && !d->ledger.spare_files;
 	if (st.st_nlink > 2)
 		d->ledger.unfreed += e->used;
 	mutex_unlock(&d->store->mutex);
@@ -401,12 +402,14 @@ static bool sharing_make_private(struct entry *e, int fd)
 	if (sharing_was_never_shared(e, &st))
 		return true;
 	if (shared_file_lock(fd, F_WRLCK, 0, 0) || fstat(fd, &st) < 0 ||
-	    (st.st_mode & WAS_ADOPTED && !mapped_is_only_descriptor(fd)))
+	    (st.st_mode & WAS_ADOPTED && !unshared_is_only_descriptor(fd)))
 		return false;
 	mutex_lock(&d->store->mutex);
-	is_short = d->withheld > 0;
+	is_short = d->ledger.is_short;
 	mutex_unlock(&d->store->mutex);
-	/* A job's own limit does not shrink what other jobs have cached. */
+	/* A job's own limit does not shrink what other jobs have cached.  It
+	 * drops its link instead, and the collector cuts what the account
+	 * lacks. */
 	if (e->is_ours || is_short)
 		sharing_withdraw(e, 2);
 	return fstat(fd, &st) == 0 && st.st_nlink == 1;

@@ -375,6 +375,7 @@ static void free_entries(struct dir *d)
 void dir_close(struct dir *d)
 {
 	dir_remove_all(&d->doomed);
+	free_space_close_ledger(d);
 	release_chore(d->reaper);
 	release_chore(d->checker);
 	release_chore(d->measurer);
@@ -390,8 +391,6 @@ void dir_close(struct dir *d)
 	buffer_close(&d->copied);
 	d->evictor->ops->destroy(d->evictor);
 	d->replicas->ops->destroy(d->replicas);
-	if (d->ledger.fd >= 0)
-		close(d->ledger.fd);
 	if (d->lock_fd >= 0)
 		close(d->lock_fd);
 	if (d->fd >= 0)

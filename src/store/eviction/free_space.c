@@ -41,6 +41,8 @@
 /* A job measures the disk whenever it has filled this part of its capacity. */
 #define MEASURE_PART 64
 
+#define DEFAULT_PERCENT 50 /* of worker.capacity */
+
 /* How much faster a job evicts while that frees nothing for a waiting save. */
 #define URGENT_FACTOR 4
 
@@ -90,6 +92,7 @@ uint64_t free_space_entry_limit_locked(const struct dir *d,
 void free_space_open_ledger(struct dir *d)
 {
 	struct flock lock = { .l_type = F_WRLCK };
+	struct ledger_report last;
 	int fd;
 
 	if (!d->store->shares_disk)
@@ -102,6 +105,11 @@ void free_space_open_ledger(struct dir *d)
 		d->ledger.fd = fd;
 	else
 		close(fd);
+	d->ledger.has_journal =
+		d->ledger.fd >= 0 && !faccessat(d->fd, "../../master", F_OK, 0);
+	last = ledger_read(d->ledger.fd).report;
+	d->ledger.filled = last.filled;
+	d->ledger.saved = last.saved;
 }
 
 static void free_space_report(struct dir *d)
@@ -111,6 +119,9 @@ static void free_space_report(struct dir *d)
 	if (d->ledger.fd < 0)
 		return;
 	mutex_lock(&d->store->mutex);
+	/* An older release has not counted how its files came here. */
+	if (!d->ledger.filled && !d->ledger.saved)
+		d->ledger.filled = d->entry_bytes;
 	report = (struct ledger_report){
 		.capacity = d->capacity,
 		.bytes = d->entry_bytes,
@@ -119,9 +130,21 @@ static void free_space_report(struct dir *d)
 		.is_limited = d->n_entries >= d->entry_limit ||
 			      (d->withheld &&
 			       dir_used_locked(d) > dir_limit_locked(d) / 2),
+		.draft_bytes = d->draft_bytes,
+		.filled = d->ledger.filled,
+		.saved = d->ledger.saved,
 	};
 	mutex_unlock(&d->store->mutex);
 	ledger_report(d->ledger.fd, &report);
+}
+
+void free_space_close_ledger(struct dir *d)
+{
+	if (d->ledger.fd < 0)
+		return;
+	free_space_report(d);
+	close(d->ledger.fd);
+	d->ledger.fd = -1;
 }
 
 void free_space_note_error(struct dir *d, int code)
@@ -129,6 +152,17 @@ void free_space_note_error(struct dir *d, int code)
 	mutex_lock(&d->store->mutex);
 	d->ledger.quota_errors += code == -EDQUOT;
 	mutex_unlock(&d->store->mutex);
+}
+
+/* A job's journal goes when the job ends.  So like a draft it may use the space
+ * that is kept free, while the cache takes at most half of its `room`. */
+static uint64_t free_space_limit(const struct dir *d, uint64_t keep,
+				 uint64_t room)
+{
+	const uint64_t journal = d->ledger.has_journal * LEDGER_JOURNAL_BYTES;
+	const uint64_t lent = room + journal > keep ? room + journal - keep : 0;
+
+	return MAX(ledger_limit(keep, room), journal ? MIN(lent, room / 2) : 0);
 }
 
 uint64_t free_space_measure(struct dir *d)
@@ -150,11 +184,12 @@ uint64_t free_space_measure(struct dir *d)
 	d->disk_full = d->disk_bytes < FULL_BYTES;
 	if (available > d->overdraft.floor / 2 * 3)
 		d->overdraft.lacked_ms = 0;
-	limit = later = ledger_limit(keep, d->disk_bytes);
+	limit = later = free_space_limit(d, keep, d->disk_bytes);
 	/* The cache stops growing while the collector is far behind. */
 	if (available < keep / 2)
 		limit = MIN(later, MAX(ledger_limit(keep, used + available),
 				       used + 2 * DIR_SLACK));
+	d->ledger.is_short = limit < d->capacity;
 	if (advice.ceiling)
 		limit = MIN(limit, advice.ceiling + used - d->entry_bytes);
 	d->withheld = limit < d->capacity ? d->capacity - limit : 0;
@@ -173,12 +208,13 @@ uint64_t free_space_measure(struct dir *d)
 
 void free_space_follow_fills(struct dir *d)
 {
-	const uint64_t traffic = d->store->disk_traffic;
+	uint64_t traffic;
 	bool is_due;
 
 	if (d->ledger.fd < 0)
 		return;
 	mutex_lock(&d->store->mutex);
+	traffic = d->store->disk_traffic + d->ledger.saved;
 	is_due = traffic > d->ledger.traffic + d->capacity / MEASURE_PART;
 	if (is_due)
 		d->ledger.traffic = traffic;
@@ -192,6 +228,7 @@ bool free_space_takes_draft(struct dir *d, uint64_t bytes)
 {
 	uint64_t available, floor;
 	struct statvfs st;
+	bool takes;
 
 	if (d->ledger.fd < 0 || fstatvfs(d->fd, &st) < 0 || !st.f_blocks)
 		return true;
@@ -199,8 +236,12 @@ bool free_space_takes_draft(struct dir *d, uint64_t bytes)
 	floor = ledger_least_free(disk_size_of(&st)) / 2;
 	mutex_lock(&d->store->mutex);
 	floor = MIN(floor, (available + d->draft_bytes) / LEDGER_LEAST_PART);
+	takes = available >= floor + bytes;
+	if (takes)
+		d->ledger.saved += bytes;
 	mutex_unlock(&d->store->mutex);
-	return available >= floor + bytes;
+	free_space_follow_fills(d);
+	return takes;
 }
 
 /* statvfs() does not show a user's quota, so only a write can tell. */
@@ -259,6 +300,14 @@ void store_measure_disks(struct store *s)
 			dir_start_chore(d->measurer, free_space_work);
 }
 
+static const char *free_space_blame(const struct dir *d)
+{
+	return d->store->min_free || d->store->min_free_percent
+		       ? ", and worker.min-free keeps the rest free for other "
+			 "programs"
+		       : "";
+}
+
 static int free_space_check_locked(const struct dir *d, uint64_t most,
 				   struct err *err)
 {
@@ -273,11 +322,32 @@ static int free_space_check_locked(const struct dir *d, uint64_t most,
 	return err_set(err, -ENOSPC,
 		       "%s can cache only %s instead of %s, because its disk "
 		       "has %s available%s",
-		       d->path, possible, wanted, room,
-		       d->store->min_free || d->store->min_free_percent
-			       ? ", and worker.min-free keeps the rest "
-				 "free for other programs"
-			       : "");
+		       d->path, possible, wanted, room, free_space_blame(d));
+}
+
+/* A share such as the default shrinks with the free space.  It is too little if
+ * the rest is less than what is to stay free.  Other jobs of the account are no
+ * reason, since they may have the same files. */
+static int free_space_check_share_locked(const struct dir *d, uint64_t cached,
+					 const struct statvfs *st,
+					 struct err *err)
+{
+	const uint64_t size = disk_size_of(st), keep = free_space_kept(d, size);
+	const uint64_t room = (uint64_t)st->f_bavail * st->f_frsize +
+			      MAX(dir_used_locked(d), cached);
+	char possible[32], left[32], all[32];
+
+	if (ledger_limit(keep, room) >= room / 100 * d->percent)
+		return 0;
+	text_size(possible, sizeof(possible),
+		  MIN(free_space_limit(d, keep, room), d->capacity));
+	text_size(left, sizeof(left), room);
+	text_size(all, sizeof(all), size);
+	return err_set(err, -ENOSPC,
+		       "%s can cache only %s, because other users and programs "
+		       "leave %s "
+		       "of its disk's %s%s",
+		       d->path, possible, left, all, free_space_blame(d));
 }
 
 int store_check_capacity(struct store *s, struct err *err)
@@ -286,9 +356,16 @@ int store_check_capacity(struct store *s, struct err *err)
 
 	for (struct dir *d = s->dirs; !rv && d < s->dirs + s->n_dirs; d++) {
 		const uint64_t most = free_space_measure(d);
+		const uint64_t cached = ledger_read(d->ledger.fd).advice.cached;
+		struct statvfs st;
+		const bool is_share = d->percent &&
+				      d->percent <= DEFAULT_PERCENT &&
+				      !fstatvfs(d->fd, &st);
 
 		mutex_lock(&s->mutex);
-		rv = free_space_check_locked(d, most, err);
+		rv = is_share ? free_space_check_share_locked(d, cached, &st,
+							      err)
+			      : free_space_check_locked(d, most, err);
 		mutex_unlock(&s->mutex);
 	}
 	return rv;

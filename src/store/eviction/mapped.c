@@ -1,21 +1,19 @@
-/* Implements mapped.h.  The kernel refuses a write lease on a file that has
- * another open file description, and each mapping holds one. */
+/* Implements mapped.h, with leases (store/pool/unshared.h). */
 #include "store/eviction/mapped.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <linux/magic.h>
-#include <signal.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
 #include <unistd.h>
 
 #include "store/disk.h"
+#include "store/pool/unshared.h"
 
 /* Older kernel headers lack these. */
 #define CIFS_TYPE 0xff534d42
 #define SMB2_TYPE 0xfe534d42
-#define XFS_TYPE  0x58465342
 
 /* Network file systems also refuse leases for other reasons. */
 static bool mapped_has_local_leases(int fd)
@@ -28,29 +26,6 @@ static bool mapped_has_local_leases(int fd)
 	       fs.f_type != SMB2_TYPE;
 }
 
-/* Others may grant a lease on a mapped file, as overlayfs does. */
-static bool mapped_has_exact_leases(int fd)
-{
-	struct statfs fs;
-
-	if (fstatfs(fd, &fs) < 0)
-		return false;
-	return fs.f_type == EXT4_SUPER_MAGIC || fs.f_type == XFS_TYPE ||
-	       fs.f_type == BTRFS_SUPER_MAGIC || fs.f_type == TMPFS_MAGIC;
-}
-
-/* Takes a write lease and returns it.  Returns 0 or -errno. */
-static int mapped_try_lease(int fd)
-{
-	/* An open during the lease raises a signal.  SIGURG is ignored, whereas
-	 * the default, SIGIO, would end the process. */
-	if (fcntl(fd, F_SETSIG, SIGURG) < 0 ||
-	    fcntl(fd, F_SETLEASE, F_WRLCK) < 0)
-		return -errno;
-	(void)fcntl(fd, F_SETLEASE, F_UNLCK);
-	return 0;
-}
-
 /* If another job links the file, a lease would show that job's opens too, and
  * would block them if this process were frozen with it. */
 static bool mapped_is_open_elsewhere(int fd)
@@ -58,12 +33,7 @@ static bool mapped_is_open_elsewhere(int fd)
 	struct stat st;
 
 	return fstat(fd, &st) == 0 && st.st_nlink <= 2 &&
-	       mapped_try_lease(fd) == -EAGAIN && mapped_has_local_leases(fd);
-}
-
-bool mapped_is_only_descriptor(int fd)
-{
-	return mapped_has_exact_leases(fd) && !mapped_try_lease(fd);
+	       unshared_try_lease(fd) == -EAGAIN && mapped_has_local_leases(fd);
 }
 
 bool mapped_is_surely_closed(struct entry *e)
@@ -75,7 +45,7 @@ bool mapped_is_surely_closed(struct entry *e)
 	if (fd < 0)
 		return false;
 	closed = fstat(fd, &st) == 0 && st.st_nlink <= 2 &&
-		 mapped_is_only_descriptor(fd);
+		 unshared_is_only_descriptor(fd);
 	close(fd);
 	return closed;
 }

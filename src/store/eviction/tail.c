@@ -21,6 +21,7 @@
 
 #include "store/dirs/index.h"
 #include "store/disk.h"
+#include "store/pool/unshared.h"
 
 /* Each cut writes the file's checksums to the index again, so it takes at least
  * this part of the file. */
@@ -29,20 +30,11 @@
 /* The start checks only files that take at least this part of a directory. */
 #define CHECKED_PART 256
 
-/* The size of the page cache's largest folios.  A hole that begins inside one
- * zeroes bytes in place, which sendfile may still have in a socket. */
-static uint64_t cut_unit(void)
-{
-	const uint64_t page = (uint64_t)getpagesize();
-
-	return page / sizeof(uint64_t) * page;
-}
-
 void tail_open(struct dir *d)
 {
 	for (struct entry *e = dir_next_locked(d, &d->entries); e;
 	     e = dir_next_locked(d, &e->place.link))
-		if (!entry_complete(e) && e->size > cut_unit() &&
+		if (!entry_complete(e) && e->size > unshared_cut_unit() &&
 		    e->used >= d->entry_bytes / CHECKED_PART)
 			e->may_cut = mapped_is_surely_closed(e);
 }
@@ -50,7 +42,7 @@ void tail_open(struct dir *d)
 /* Returns the first page of a tail with at least `bytes`, or 0. */
 static uint64_t tail_first_page(const struct entry *e, uint64_t bytes)
 {
-	const uint64_t unit = cut_unit() / STORE_PAGE;
+	const uint64_t unit = unshared_cut_unit() / STORE_PAGE;
 	uint64_t keep = (entry_present_bytes(e) - bytes) / STORE_PAGE;
 	const uint64_t first = entry_next_page(e, 0, true);
 	uint64_t page = first;
@@ -105,7 +97,8 @@ void tail_remove(struct entry *tail, struct list *gone)
 	struct entry *e = tail->tail_of;
 	struct store *s = e->dir->store;
 	const uint64_t from = e->cut_at * STORE_PAGE;
-	const uint64_t end = (e->size / cut_unit() + 1) * cut_unit();
+	const uint64_t end =
+		(e->size / unshared_cut_unit() + 1) * unshared_cut_unit();
 	const int fd = entry_open_file(e, O_WRONLY);
 	bool punched = false;
 	struct stat st;

@@ -3,7 +3,8 @@
  * collector (cli/run/space/collector.h) divide the disk.
  *
  * Each of them writes only its own part, without locks or syncs.  A lost write
- * changes only how much is cached.
+ * changes only how much is cached.  Release 0.8.0 uses the same file, so new
+ * fields go to its end.
  */
 #pragma once
 
@@ -14,6 +15,9 @@
 /* The cache may always use this part of the space that others leave, so that it
  * still works on a disk that is nearly full without it. */
 #define LEDGER_LEAST_PART 16
+
+/* A running master has three segments of its log. */
+#define LEDGER_JOURNAL_BYTES (UINT64_C(48) << 20)
 
 struct ledger {
 	/* From the collector. */
@@ -30,6 +34,10 @@ struct ledger {
 		uint64_t capacity, bytes, files;
 		uint64_t quota_errors;
 		uint64_t is_limited; /* The disk will soon stop its growth. */
+		uint64_t draft_bytes;
+		/* The bytes that all jobs in this slot have read into the
+		 * cache, and have written. */
+		uint64_t filled, saved;
 	} report;
 };
 

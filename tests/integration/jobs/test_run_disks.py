@@ -98,7 +98,8 @@ def test_a_save_leaves_room_on_a_disk_without_caches(small_disk_job):
 
 
 @pytest.mark.parametrize("options, reason", [
-    ((), None),
+    ((), "other users and programs leave"),
+    (("--set=worker.min-free=0",), None),
     (("--cache-size=10M",), None),
     (("--cache-size=150M",), "worker.min-free keeps the rest"),
     (("--cache-size=1T", "--set=worker.min-free=0"), "available; free some")])
