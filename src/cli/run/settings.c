@@ -100,7 +100,6 @@ static int settings_load_keys(struct run_settings *s,
 	s->space = (struct collector_options){
 		.min_free = c.worker_min_free.bytes,
 		.min_free_percent = c.worker_min_free.percent,
-		.has_default_size = c.worker_capacity.percent == 50,
 	};
 	s->host_name = mem_str(c.host_name);
 	timeout_set_scale(c.cluster_timeout_scale);

@@ -9,7 +9,6 @@ import pathlib
 import random
 import shutil
 import signal
-import struct
 import subprocess
 import time
 from collections.abc import Iterator
@@ -162,9 +161,9 @@ def test_a_trimmed_slot_is_not_damaged(node: SmallNode, is_old: bool) -> None:
     node.put("a", .1)
     node.read("a", program=old)
     logs, = node.root.glob("*/log")
-    node.plant(int(.45 * node.size), -DAY)
+    node.plant(int(.415 * node.size), -DAY)
     task = node.hold("tiny")
-    acached.wait_for("half of the disk", lambda: node.cached() <= .5)
+    acached.wait_for("the limit", lambda: node.cached() <= .47)
     node.release(task)
     assert .04 < node.read("a", program=old) < .07
     text = "".join(path.read_text() for path in logs.glob("worker*"))
@@ -269,26 +268,6 @@ def test_a_larger_cache_size_holds(node: SmallNode) -> None:
     node.release(task)
     node.read("tiny")
     assert node.read("a") == node.read("a", "--cache-size=75%") == 0
-
-
-def test_each_job_renews_its_cache_size(node: SmallNode) -> None:
-    def pass_days(days: int) -> None:
-        ledger, = node.root.glob("*/space-ledger")
-        data = bytearray(ledger.read_bytes())
-        asked_s, = struct.unpack_from("Q", data, 40)
-        struct.pack_into("Q", data, 40, asked_s - days * DAY)
-        ledger.write_bytes(data)
-
-    for size in "600M", "590M":
-        node.read("tiny", f"--cache-size={size} --set=worker.min-free=0")
-        pass_days(10)
-    idle = node.plant(int(.6 * node.size), DAY)
-    for _ in range(2):
-        node.read("tiny")
-        assert idle.exists()
-    pass_days(10)
-    node.read("tiny")
-    assert not idle.exists()
 
 
 @full

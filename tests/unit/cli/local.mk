@@ -4,6 +4,9 @@ check_PROGRAMS += %D%/test_cli
 check_PROGRAMS += %D%/test_text
 %C%_test_text_CPPFLAGS = $(AM_CPPFLAGS) $(MSGPACK_CFLAGS) $(JANSSON_CFLAGS)
 %C%_test_text_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_limit
+%C%_test_limit_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
+%C%_test_limit_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=time
 check_PROGRAMS += %D%/test_redactor
 %C%_test_redactor_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_meeting

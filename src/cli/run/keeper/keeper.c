@@ -25,6 +25,7 @@
 #include "cli/run/run.h"
 #include "cli/run/run_s3.h"
 #include "cli/run/space/cache_command.h"
+#include "cli/run/space/headroom.h"
 #include "launch/process.h"
 #include "launch/signals.h"
 #include "launch/supervisor.h"
@@ -244,6 +245,7 @@ static void keeper_recover(struct keeper *k)
 	const bool is_master = k->plan->is_master;
 	bool has_worker;
 
+	headroom_for_roles(k->plan->state_dir, is_master);
 	if (keeper_check(k, keeper_list_old_workers(k, &has_worker)) &&
 	    is_master)
 		end = keeper_start_old_master(k);
@@ -520,8 +522,8 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 /* Returns false if the job is still to be run, in another cluster. */
 static bool keeper_try_job(struct keeper *k, uint64_t begin_ms)
 {
-	struct collector *collector =
-		collector_start(k->plan->state_dir, &k->settings.space);
+	struct collector *collector = collector_start(
+		k->plan->state_dir, k->plan->is_master, &k->settings.space);
 	enum meeting_end end = MEETING_UNCHANGED;
 
 	if (k->plan->is_master)
@@ -544,6 +546,7 @@ static bool keeper_try_job(struct keeper *k, uint64_t begin_ms)
 static void keeper_make_passes(struct keeper *k, uint64_t begin_ms)
 {
 	for (unsigned pass = 0; !k->failure.code; pass++) {
+		headroom_for_slot(k->o->cache_dir);
 		if (!keeper_check(k, keeper_meet(k, pass)))
 			return;
 		if (k->plan->interrupted_ms)

@@ -14,6 +14,7 @@
 #include "cli/commands.h"
 #include "cli/run/mount/folder.h"
 #include "cli/run/mount/holder.h"
+#include "cli/run/space/headroom.h"
 #include "cli/run/storages.h"
 #include "cli/text.h"
 #include "launch/fuse_mount.h"
@@ -256,6 +257,10 @@ int mount_main(int argc, char **argv)
 				  without_prefix(cli.err.msg, "--ufs "));
 	o.settings = &settings;
 	folder = mount_resolve(s->mountpoint, 0777, &cli.err);
+	if (!folder && (cli.err.code == -EDQUOT || cli.err.code == -ENOSPC)) {
+		headroom_for_slot(o.cache_dir);
+		folder = mount_resolve(s->mountpoint, 0777, &cli.err);
+	}
 	free(s->mountpoint);
 	s->mountpoint = folder;
 	if (!folder || !mount_resolve_cache(&o, &cli.err))

@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "cli/commands.h"
 #include "cli/run/slots/trash.h"
+#include "cli/run/space/limit.h"
 #include "cli/run/space/reclaim.h"
 #include "cli/text.h"
 #include "launch/local_disk.h"
@@ -271,6 +272,7 @@ static json_t *cache_clean(const char *root, json_t *before)
 	if (!is_used)
 		unlink(keys);
 	free(keys);
+	limit_forget(root);
 	trash_empty(root, SIZE_MAX);
 	/* The second pass takes the files that the first has orphaned. */
 	for (unsigned i = 0; i < 2 * POOL_SUBDIRS; i++)
@@ -358,7 +360,8 @@ const struct cli_command cache_usage = {
 		   "the running jobs, and the leftovers of interrupted ones. "
 		   "It needs no running job.\n"
 		   "`acached cache clean` first frees all that no running job "
-		   "uses. It never removes unpersisted writes.",
+		   "uses, and forgets the --cache-size of ended jobs. It never "
+		   "removes unpersisted writes.",
 	.statuses = EXIT_STATUS_DEFAULT,
 	.flags = cache_flags,
 	.max_args = INT32_MAX,

@@ -15,6 +15,8 @@
 
 #include "base/mem.h"
 #include "cli/run/slots/trash.h"
+#include "cli/run/space/headroom.h"
+#include "cli/run/space/limit.h"
 #include "cli/run/space/reclaim.h"
 #include "launch/supervisor.h"
 #include "store/pool/pool.h"
@@ -27,6 +29,8 @@
 
 /* Surveys continue until a huge file has only this chance to be unknown. */
 #define UNSEEN_MAX 0.02
+/* A job's end is not delayed for surveys that see a smaller part. */
+#define SEARCHED_LEAST 0.05
 
 enum {
 	TICK_MS = 100,
@@ -34,11 +38,12 @@ enum {
 	FOREGROUND_MS = 1000, /* the longest delay of a start or a stop */
 	RECHECK_MS = 1000,    /* while the job lacks space */
 	REST_FACTOR = 20,     /* A pause lasts as long as so many surveys. */
+	YIELD_MS = 5000,      /* for another job's start to take the space */
 	START_EFFORT = 512,
-	HUGE_PART = 32768, /* of the disk, for a file that surveys remember */
-	GROWTH_PART = 256, /* of the disk, after which new ones may exist */
-	QUOTA_PART = 16,   /* of the cache, which goes after a quota error */
-	SIMILAR_PART = 16, /* of a capacity, by which a similar one differs */
+	HUGE_PART = 16384, /* of the limit, for a file that surveys remember */
+	GROWTH_PART = 128, /* of the limit, after which new ones may exist */
+	SLACK_PART = 64, /* of the limit, by which running jobs may exceed it */
+	QUOTA_PART = 16, /* of the cache, which goes after a quota error */
 	RENEW_S = 3600,
 	EXPIRY_PERIOD_S = 24 * 3600,
 	EXPIRY_SLICE_MS = 100,
@@ -51,7 +56,7 @@ struct disk {
 struct collector {
 	struct collector_options o;
 	char *slot, *root;
-	int ledger_fd, stop_fd;
+	int root_fd, ledger_fd, stop_fd;
 	pthread_t thread;
 	bool has_thread;
 	_Atomic uint64_t deadline_ms; /* for all work */
@@ -59,13 +64,19 @@ struct collector {
 	struct ledger ledger;
 	struct disk disk;
 	struct survey survey;
-	struct amount state; /* the journals and logs that may be removed */
-	struct amount grown; /* the disk's use, since the last survey */
-	uint64_t unsearched; /* the same in bytes, since `unseen` was 1 */
+	struct limit limit;
+	uint64_t other_drafts; /* bytes, of the running jobs in the survey */
+	struct amount state;   /* the journals and logs that may be removed */
+	struct amount grown;   /* at most, since the last survey */
+	uint64_t unsearched;   /* the same in bytes, since `unseen` was 1 */
 	double unseen;
 	bool is_exhausted;     /* Space was needed, and nothing was idle. */
 	uint64_t quota_errors; /* that have been answered */
+	uint64_t saved_before; /* by earlier jobs in the slot */
 	uint64_t surveyed_ms, rest_ms;
+	/* A further ceiling, or 0, and when a start has last asked for space.
+	 */
+	uint64_t yielded, asked_ms;
 };
 
 static bool collector_may_work(const struct collector *c)
@@ -75,37 +86,79 @@ static bool collector_may_work(const struct collector *c)
 
 /* ---- the limit ---- */
 
-static uint64_t collector_recently_asked(const struct ledger_advice *a)
-{
-	return (uint64_t)time(NULL) > a->asked_s + SLOT_IDLE_SECONDS ? 0
-								     : a->asked;
-}
-
-/* A percentage gives each job a slightly different capacity, so one that is
- * nearly as large renews the largest. */
+/* The collectors of release 0.8.0 keep this much too. */
 static void collector_note_capacity(struct collector *c)
 {
 	const uint64_t capacity = c->ledger.report.capacity;
 	const uint64_t now_s = (uint64_t)time(NULL);
 	struct ledger_advice *a = &c->ledger.advice;
 
-	if (capacity > collector_recently_asked(a)) {
+	if (capacity > a->asked || now_s > a->asked_s + SLOT_IDLE_SECONDS ||
+	    (capacity == a->asked && now_s > a->asked_s + RENEW_S)) {
 		a->asked = capacity;
-		a->asked_s = now_s;
-	} else if (capacity >= a->asked - a->asked / SIMILAR_PART &&
-		   now_s > a->asked_s + RENEW_S) {
 		a->asked_s = now_s;
 	}
 }
 
+/* The account's limit in bytes, whatever worker.min-free leaves. */
+static uint64_t collector_share(const struct collector *c)
+{
+	const struct ledger_report *own = &c->ledger.report;
+	const uint64_t ours = c->survey.cached.bytes + c->other_drafts +
+			      MAX(c->grown.bytes, own->draft_bytes);
+
+	/* The worker has not yet said how much this job asks for. */
+	if (!own->capacity || !c->disk.size.bytes)
+		return UINT64_MAX;
+	return MAX(limit_bytes(c->limit, c->disk.free.bytes + ours),
+		   own->capacity);
+}
+
+static uint64_t collector_share_part(const struct collector *c, unsigned part)
+{
+	return MIN(collector_share(c), c->disk.size.bytes / 2) / part;
+}
+
+/* Uses the last survey, and the present ledger of this job. */
+static void collector_find_limit(struct collector *c)
+{
+	c->other_drafts = 0;
+	for (size_t i = 0; i < c->survey.n_slots; i++) {
+		struct surveyed_slot *s = &c->survey.slots[i];
+
+		if (s->runs && strcmp(s->dir, c->slot) == 0)
+			s->ledger = c->ledger;
+		else if (s->runs)
+			c->other_drafts += s->ledger.report.draft_bytes;
+	}
+	c->limit = limit_update(&c->survey, c->disk.size.bytes);
+	c->survey.huge_bytes =
+		MAX(collector_share_part(c, HUGE_PART), POOL_SMALL);
+}
+
+/* Returns by how much the job's files have grown. */
+static uint64_t collector_read_report(struct collector *c)
+{
+	const struct ledger_report old = c->ledger.report,
+				   *now = &c->ledger.report;
+
+	if (c->ledger_fd < 0)
+		return 0;
+	c->ledger.report = ledger_read(c->ledger_fd).report;
+	collector_note_capacity(c);
+	if (now->capacity != old.capacity ||
+	    limit_is_output(now) != limit_is_output(&old))
+		collector_find_limit(c);
+	return amount_less(now->filled + now->saved, old.filled + old.saved);
+}
+
+/* The free space alone would not show growth while other programs delete. */
 static void collector_measure(struct collector *c)
 {
 	const struct amount before = c->disk.free;
+	const uint64_t added = collector_read_report(c);
 	struct statvfs st;
 
-	if (c->ledger_fd >= 0)
-		c->ledger.report = ledger_read(c->ledger_fd).report;
-	collector_note_capacity(c);
 	if (statvfs(c->root, &st) < 0)
 		return;
 	c->disk = (struct disk){
@@ -113,7 +166,8 @@ static void collector_measure(struct collector *c)
 		  MIN(st.f_files, INT64_MAX) },
 		{ st.f_bavail * st.f_frsize, MIN(st.f_favail, INT64_MAX) },
 	};
-	c->grown.bytes += amount_less(before.bytes, c->disk.free.bytes);
+	c->grown.bytes +=
+		MAX(amount_less(before.bytes, c->disk.free.bytes), added);
 	c->grown.files += amount_less(before.files, c->disk.free.files);
 }
 
@@ -123,24 +177,6 @@ static struct amount collector_disk_use(const struct collector *c)
 
 	amount_take(&used, c->disk.free);
 	return used;
-}
-
-/* A slot of an older release shows its capacity only by its size. */
-static uint64_t collector_share(const struct collector *c)
-{
-	uint64_t share = MAX(c->disk.size.bytes / 2, c->ledger.advice.asked);
-
-	/* The worker has not yet said how much this job asks for. */
-	if (!c->ledger.report.capacity || !c->disk.size.bytes)
-		return UINT64_MAX;
-	for (size_t i = 0; i < c->survey.n_slots; i++) {
-		const struct surveyed_slot *s = &c->survey.slots[i];
-		const uint64_t asked =
-			collector_recently_asked(&s->ledger.advice);
-
-		share = MAX(share, MAX(asked, s->alone.bytes));
-	}
-	return share;
 }
 
 /* By how much the account is above its limit, if it has cached that much. */
@@ -161,7 +197,9 @@ static struct amount collector_excess(const struct collector *c,
 			     excess.files + d->free.files),
 	};
 	const uint64_t above =
-		amount_less(MIN(cached.bytes, collector_disk_use(c).bytes),
+		amount_less(MIN(cached.bytes + c->other_drafts +
+					c->ledger.report.draft_bytes,
+				collector_disk_use(c).bytes),
 			    collector_share(c));
 
 	amount_take(&excess, limit);
@@ -174,10 +212,28 @@ static struct amount collector_excess(const struct collector *c,
 static void collector_publish(const struct collector *c)
 {
 	const struct ledger old = ledger_read(c->ledger_fd);
+	struct ledger_advice a = c->ledger.advice;
 
-	if (c->ledger_fd >= 0 &&
-	    memcmp(&old.advice, &c->ledger.advice, sizeof(old.advice)) != 0)
-		ledger_advise(c->ledger_fd, &c->ledger.advice);
+	if (c->yielded && (!a.ceiling || c->yielded < a.ceiling))
+		a.ceiling = c->yielded;
+	if (c->ledger_fd >= 0 && memcmp(&old.advice, &a, sizeof(a)) != 0)
+		ledger_advise(c->ledger_fd, &a);
+}
+
+/* Gives up the space of one journal at a time, while a start asks for it. */
+static void collector_yield(struct collector *c)
+{
+	const struct ledger_report *own = &c->ledger.report;
+
+	if (own->capacity && headroom_is_asked(c->root_fd)) {
+		c->asked_ms = supervisor_now_ms();
+		if (!c->yielded || own->bytes <= c->yielded)
+			c->yielded =
+				amount_less(own->bytes, LEDGER_JOURNAL_BYTES) +
+				1;
+	} else if (supervisor_now_ms() > c->asked_ms + YIELD_MS) {
+		c->yielded = 0;
+	}
 }
 
 /* A link count does not tell whether an idle or a running job has the file.  So
@@ -207,20 +263,31 @@ static void collector_find_spare(struct collector *c)
 }
 
 /* Each job sheds its part of the excess, but may keep an equal share.  Jobs
- * that link the same files need no ceiling while those fit. */
+ * that link the same files need no ceiling while those fit.  A job does not
+ * count the pages that earlier jobs have put into its partly cached files, so
+ * even a single one may need a ceiling. */
 static void collector_find_ceiling(struct collector *c)
 {
 	struct ledger_advice *a = &c->ledger.advice;
 	const uint64_t share = collector_share(c), own = c->ledger.report.bytes;
+	uint64_t uncounted = amount_less(a->cached, a->spare_bytes);
 	uint64_t jobs = 0, wanted;
 
-	for (size_t i = 0; i < c->survey.n_slots; i++)
-		jobs += c->survey.slots[i].runs;
-	if (!c->o.has_default_size || jobs < 2 || a->cached < share / 4 * 3) {
+	for (size_t i = 0; i < c->survey.n_slots; i++) {
+		const struct surveyed_slot *s = &c->survey.slots[i];
+
+		jobs += s->runs;
+		if (s->runs)
+			uncounted = amount_less(
+				uncounted,
+				MAX(s->ledger.report.bytes, s->alone.bytes));
+	}
+	if (!jobs || a->cached < share / 4 * 3) {
 		a->ceiling = 0;
 		return;
 	}
-	if (a->cached > share && c->is_exhausted)
+	if (amount_less(a->cached, share) > share / SLACK_PART &&
+	    c->is_exhausted)
 		wanted = (uint64_t)((double)own * (double)share /
 				    (double)a->cached);
 	else if (a->ceiling)
@@ -228,7 +295,7 @@ static void collector_find_ceiling(struct collector *c)
 			 amount_less(share + a->spare_bytes, a->cached) / jobs;
 	else
 		return;
-	a->ceiling = MAX(wanted, c->disk.size.bytes / 2 / jobs);
+	a->ceiling = MAX(wanted, amount_less(share, uncounted) / jobs + 1);
 }
 
 /* ---- collecting ---- */
@@ -247,7 +314,7 @@ static void collector_survey(struct collector *c)
 	struct survey *s = &c->survey;
 
 	c->unsearched += c->grown.bytes;
-	if (c->unsearched > c->disk.size.bytes / GROWTH_PART) {
+	if (c->unsearched > collector_share_part(c, GROWTH_PART)) {
 		c->unsearched = 0;
 		c->unseen = 1;
 	}
@@ -263,6 +330,7 @@ static void collector_survey(struct collector *c)
 		c->state.files += state.files;
 	}
 	collector_measure(c);
+	collector_find_limit(c);
 	c->surveyed_ms = supervisor_now_ms();
 	c->rest_ms = (collector_cpu_us() - begin_us) * REST_FACTOR / 1000;
 }
@@ -309,11 +377,21 @@ static bool collector_may_exceed(const struct collector *c)
 	return amount_any(collector_excess(c, most));
 }
 
+static bool collector_has_grown(const struct collector *c)
+{
+	return c->grown.bytes > collector_share_part(c, GROWTH_PART);
+}
+
+/* Whether huge files that no survey has seen may exceed the limit. */
+static bool collector_may_overlook(const struct collector *c)
+{
+	return (collector_has_grown(c) || c->unseen > UNSEEN_MAX) &&
+	       amount_any(collector_excess(c, collector_disk_use(c)));
+}
+
 static bool collector_is_due(const struct collector *c)
 {
 	const uint64_t rested_ms = supervisor_now_ms() - c->surveyed_ms;
-	const bool has_grown =
-		c->grown.bytes > c->disk.size.bytes / GROWTH_PART;
 
 	if (rested_ms < c->rest_ms)
 		return false;
@@ -325,10 +403,8 @@ static bool collector_is_due(const struct collector *c)
 	     c->ledger.report.is_limited))
 		return true;
 	if (c->is_exhausted)
-		return has_grown;
-	return collector_may_exceed(c) ||
-	       ((has_grown || c->unseen > UNSEEN_MAX) &&
-		amount_any(collector_excess(c, collector_disk_use(c))));
+		return collector_has_grown(c);
+	return collector_may_exceed(c) || collector_may_overlook(c);
 }
 
 /* Searches the pool once a day.  A short job leaves the rest to the next. */
@@ -374,6 +450,7 @@ static void *collector_main(void *arg)
 		collector_measure(c);
 		if (collector_may_work(c) && collector_is_due(c))
 			collector_collect(c);
+		collector_yield(c);
 		collector_publish(c);
 		poll(&stop, 1, TICK_MS);
 	}
@@ -392,10 +469,12 @@ static void collector_open_ledger(struct collector *c)
 	c->ledger = ledger_read(c->ledger_fd);
 	c->ledger.advice.ceiling = c->ledger.report.is_limited = 0;
 	c->ledger.report.capacity = c->ledger.report.quota_errors = 0;
+	c->ledger.report.draft_bytes = 0;
+	c->saved_before = c->ledger.report.saved;
 	ledger_report(c->ledger_fd, &c->ledger.report);
 }
 
-struct collector *collector_start(const char *slot,
+struct collector *collector_start(const char *slot, bool has_journal,
 				  const struct collector_options *o)
 {
 	struct collector *c = mem_alloc(sizeof(*c));
@@ -403,17 +482,18 @@ struct collector *collector_start(const char *slot,
 	c->o = *o;
 	c->slot = mem_str(slot);
 	c->root = mem_strn(slot, (size_t)(strrchr(slot, '/') - slot));
-	collector_open_ledger(c);
-	collector_measure(c);
+	c->root_fd = open(c->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	c->ledger_fd = -1;
 	c->survey.root = c->root;
-	c->survey.huge_bytes = MAX(c->disk.size.bytes / HUGE_PART, POOL_SMALL);
+	collector_measure(c);
+	/* This records the request of the slot's last job. */
+	survey_take(&c->survey, 0);
+	collector_find_limit(c);
+	collector_open_ledger(c);
+	headroom_for_roles(slot, has_journal);
+	collector_measure(c);
 	survey_take(&c->survey, START_EFFORT);
 	collector_find_spare(c);
-	/* The roles cannot start on a full disk. */
-	c->deadline_ms = supervisor_now_ms() + FOREGROUND_MS;
-	if (c->disk.free.bytes < ledger_least_free(c->disk.size.bytes) ||
-	    c->disk.free.files < MIN(c->disk.size.files, SLOT_SUBDIRS))
-		collector_collect(c);
 	collector_publish(c);
 	c->deadline_ms = UINT64_MAX;
 	c->stop_fd = eventfd(0, EFD_CLOEXEC);
@@ -425,6 +505,15 @@ struct collector *collector_start(const char *slot,
 		collector_publish(c);
 	}
 	return c;
+}
+
+static void collector_search(struct collector *c)
+{
+	while (collector_may_work(c) && collector_may_overlook(c)) {
+		collector_collect(c);
+		if (c->unseen <= UNSEEN_MAX || c->survey.seen < SEARCHED_LEAST)
+			return;
+	}
 }
 
 void collector_stop(struct collector *c)
@@ -443,7 +532,14 @@ void collector_stop(struct collector *c)
 	c->deadline_ms = supervisor_now_ms() + FOREGROUND_MS;
 	if (collector_may_exceed(c))
 		collector_collect(c);
+	/* A short job has had no time to find its checkpoints among many files.
+	 */
+	if (c->ledger.report.saved >
+	    c->saved_before + collector_share_part(c, GROWTH_PART))
+		collector_search(c);
 	survey_close(&c->survey);
+	if (c->root_fd >= 0)
+		close(c->root_fd);
 	free(c->slot);
 	free(c->root);
 	free(c);

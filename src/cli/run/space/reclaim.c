@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "cli/run/slots/slot_dirs.h"
 #include "store/pool/pool.h"
+#include "store/pool/unshared.h"
 
 enum {
 	/* Older files may be outside a sample, so only its oldest ones go. */
@@ -79,13 +80,19 @@ static bool reclaim_loose(const struct survey *s, uint64_t by_ms,
 		return false;
 	for (size_t i = 0; i < s->n_loose && removed < most; i++) {
 		const struct loose_file *f = &s->loose[i];
+		const char *path = f->path + strlen(POOL_NAME "/");
+		int64_t cut = 0;
 
 		if (f->used_ms > by_ms || !amount_any(*need))
 			break;
-		if (!reclaim_file(pool, f->path + strlen(POOL_NAME "/"),
-				  f->used_ms + 1))
+		if (!need->files && need->bytes < f->bytes)
+			cut = unshared_cut(pool, path, need->bytes);
+		if (cut > 0)
+			amount_take(need, (struct amount){ (uint64_t)cut, 0 });
+		else if (!cut && reclaim_file(pool, path, f->used_ms + 1))
+			amount_take(need, (struct amount){ f->bytes, 1 });
+		else
 			continue;
-		amount_take(need, (struct amount){ f->bytes, 1 });
 		removed++;
 	}
 	close(pool);
@@ -136,6 +143,17 @@ static struct trim trim_plan(const char *slot, struct amount need)
 	return t;
 }
 
+static bool reclaim_lock(struct slot *slot, const struct surveyed_slot *idle)
+{
+	if (!idle->is_held)
+		return slot_lock(slot, idle->dir);
+	*slot = (struct slot){
+		.dir = mem_str(idle->dir),
+		.fd = open(idle->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
+	};
+	return true;
+}
+
 /* All that takes time comes before the lock, because a job may be waiting for
  * the slot's leftovers. */
 static bool reclaim_slot(const struct surveyed_slot *idle, struct amount *need)
@@ -146,7 +164,7 @@ static bool reclaim_slot(const struct surveyed_slot *idle, struct amount *need)
 
 	if (!idle->has_files)
 		t.freed = survey_state(idle->dir);
-	if (!slot_lock(&slot, idle->dir))
+	if (!reclaim_lock(&slot, idle))
 		return false;
 	if (idle->has_files) {
 		has_shrunk = slot_trim(&slot, t.subdirs, t.n);
@@ -166,7 +184,9 @@ bool reclaim_step(const struct survey *s, struct amount *need)
 		const struct surveyed_slot *slot = &s->slots[i];
 		bool has_removed;
 
-		if (slot->runs || (slot->is_marked && !slot->has_files))
+		if (slot->runs && !slot->is_held)
+			continue;
+		if ((slot->is_marked || slot->is_held) && !slot->has_files)
 			continue;
 		has_removed = reclaim_loose(s, slot->used_ms, need);
 		/* Samples find few loose files among many linked ones. */

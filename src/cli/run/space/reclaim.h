@@ -5,6 +5,7 @@
  * ended.  When a slot is the oldest, it gives up its links, which makes its
  * shared files loose with that time (slots/trash.h).  Its journal goes last,
  * and stays if it may have unpersisted writes.  Drafts are never touched.
+ * A partly cached large file gives up only as much of its tail as is needed.
  *
  * Any number of processes may do this at once.  They choose the same files.
  */

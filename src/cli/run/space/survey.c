@@ -196,17 +196,28 @@ static struct surveyed_slot survey_slot(const struct slot_entry *e)
 {
 	const int dir = open(e->dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	const int fd = openat(dir, LEDGER_NAME, O_RDONLY | O_CLOEXEC);
+	const struct meeting_options none = { .use = &(struct slot_use){ 0 } };
+	struct slot record = { .dir = e->dir, .fd = dir };
 	struct flock lock = { .l_type = F_WRLCK };
 	struct surveyed_slot slot = {
 		.dir = e->dir,
 		.used_ms = e->used_ms,
-		.is_marked = slot_has(&(struct slot){ .fd = dir }, SLOT_MARKER),
+		.reported_s = e->used_ms / 1000,
 		.ledger = ledger_read(fd),
 	};
+	struct stat st;
 
+	slot_load(&record, &none);
+	slot.use = record.use;
+	slot.is_marked = record.offer.unpersisted;
 	if (fd >= 0) {
 		slot.runs = !fcntl(fd, F_OFD_GETLK, &lock) &&
 			    lock.l_type != F_UNLCK;
+		slot.is_starting = slot.runs && !slot.ledger.report.capacity &&
+				   !slot_has(&record, "master/sock") &&
+				   !slot_has(&record, "worker/sock");
+		if (fstat(fd, &st) == 0)
+			slot.reported_s = (uint64_t)st.st_mtime;
 		close(fd);
 	} else {
 		slot.runs = run_has_task(e->dir);

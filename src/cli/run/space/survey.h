@@ -29,7 +29,13 @@ struct loose_file {
 struct surveyed_slot {
 	char *dir;
 	uint64_t used_ms;
+	uint64_t reported_s; /* the last change of the ledger, or else the last
+				use */
 	bool runs, has_files, is_marked;
+	bool is_starting; /* It runs, but none of its roles does yet. */
+	bool is_held;     /* The caller sets it if it has the lock, and no role
+			     runs. */
+	struct slot_use use;
 	struct amount alone; /* the cached files without another name */
 	struct ledger ledger;
 };

@@ -1,0 +1,231 @@
+/* Implements limit.h. */
+#include "cli/run/space/limit.h"
+
+#include <fcntl.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
+#include <time.h>
+#include <unistd.h>
+
+#include "base/mem.h"
+#include "cli/run/slots/slot_dirs.h"
+
+#define RECORDS       "cache-sizes"
+#define RECORD_FORMAT "%" PRIx64 "-%" PRIu64 "-%" PRIu64
+
+enum {
+	NO_DATA_SET = 1, /* of all jobs that have only outputs */
+	/* A data set has at most one record for each such period. */
+	PERIOD_S = 3600,
+};
+
+/* A running job's data set may still change, so its request is not recorded. */
+enum origin { FROM_RECORD, FROM_IDLE_SLOT, FROM_RUNNING_JOB };
+
+struct request {
+	uint64_t data_set, bytes, time_s;
+	enum origin origin;
+};
+
+struct requests {
+	struct request *at;
+	size_t n;
+};
+
+static void requests_add(struct requests *all, struct request r)
+{
+	if (!r.bytes)
+		return;
+	if (powerof2(all->n))
+		all->at = mem_resize(all->at, 2 * all->n + 1, sizeof(r));
+	all->at[all->n++] = r;
+}
+
+/* ---- the requests of slots ---- */
+
+/* Releases up to 0.8.0 count neither. */
+bool limit_is_output(const struct ledger_report *r)
+{
+	return r->saved || r->filled ? r->saved >= r->filled
+				     : r->capacity && !r->bytes;
+}
+
+/* The slot's key names a storage (settings_identify()).  If that is writable, a
+ * model or the gateway of --s3 is the better guess. */
+static uint64_t limit_data_set(const struct surveyed_slot *s)
+{
+	const struct slot_storage *read_only = NULL;
+	const struct slot_use *use = &s->use;
+
+	for (unsigned i = 0; i < use->n; i++) {
+		const struct slot_storage *at = &use->storages[i];
+
+		if (!at->writable &&
+		    (!read_only || at->identity + (use->n > 1) == use->key))
+			read_only = at;
+	}
+	if (read_only)
+		return read_only->identity;
+	if (limit_is_output(&s->ledger.report))
+		return NO_DATA_SET;
+	return use->n ? use->storages[0].identity
+		      : strtoull(strrchr(s->dir, '/') + 1, NULL, 16);
+}
+
+/* A slot of release 0.7.0 or older shows its capacity only by its size. */
+static void requests_add_slot(struct requests *all,
+			      const struct surveyed_slot *s)
+{
+	const uint64_t data_set = limit_data_set(s);
+	const enum origin origin = s->runs ? FROM_RUNNING_JOB : FROM_IDLE_SLOT;
+	const struct ledger *l = &s->ledger;
+
+	requests_add(all, (struct request){ data_set, l->advice.asked,
+					    l->advice.asked_s, origin });
+	requests_add(all,
+		     (struct request){ data_set,
+				       l->advice.asked || l->report.capacity
+					       ? l->report.capacity
+					       : s->alone.bytes,
+				       s->runs ? (uint64_t)time(NULL)
+					       : s->reported_s,
+				       origin });
+}
+
+/* ---- records ---- */
+
+static void requests_read(struct requests *all, const char *records)
+{
+	DIR *dir = slot_open_dir(AT_FDCWD, records);
+	struct request r = { .origin = FROM_RECORD };
+	const char *name;
+
+	while ((name = slot_next_name(dir)))
+		if (sscanf(name, RECORD_FORMAT, &r.data_set, &r.bytes,
+			   &r.time_s) == 3)
+			requests_add(all, r);
+	if (dir)
+		closedir(dir);
+}
+
+static char *request_path(const struct request *r, const char *records)
+{
+	return mem_printf("%s/" RECORD_FORMAT, records, r->data_set, r->bytes,
+			  r->time_s);
+}
+
+static bool request_record(const struct request *r, const char *records)
+{
+	char *path = request_path(r, records);
+	int fd;
+
+	mkdir(records, 0700);
+	fd = open(path, O_WRONLY | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	free(path);
+	return fd >= 0 && close(fd) == 0;
+}
+
+static void request_remove(const struct request *r, const char *records)
+{
+	char *path = request_path(r, records);
+
+	unlink(path);
+	free(path);
+}
+
+void limit_forget(const char *root)
+{
+	char *records = mem_printf("%s/" RECORDS, root);
+	struct requests all = { 0 };
+
+	requests_read(&all, records);
+	for (size_t i = 0; i < all.n; i++)
+		request_remove(&all.at[i], records);
+	rmdir(records);
+	free(all.at);
+	free(records);
+}
+
+/* ---- the sum ---- */
+
+static int request_order(uint64_t a, uint64_t b)
+{
+	return (a > b) - (a < b);
+}
+
+/* The latest come first, and running jobs last.  The order is total, so that
+ * two processes never remove each other's choice among equal records. */
+static int request_compare(const void *x, const void *y)
+{
+	const struct request *a = x, *b = y;
+	const int orders[] = {
+		request_order(a->origin == FROM_RUNNING_JOB,
+			      b->origin == FROM_RUNNING_JOB),
+		request_order(b->time_s / PERIOD_S, a->time_s / PERIOD_S),
+		request_order(b->bytes, a->bytes),
+		request_order(b->time_s, a->time_s),
+		request_order(a->data_set, b->data_set),
+		request_order(a->origin, b->origin),
+	};
+
+	for (size_t i = 0; i < ARRAY_SIZE(orders); i++)
+		if (orders[i])
+			return orders[i];
+	return 0;
+}
+
+/* Returns false if the request adds nothing to those before it, which outlast
+ * it.  `largest` maps each data set to its largest request so far. */
+static bool limit_add(struct limit *l, struct map *largest, struct request *r,
+		      uint64_t disk_size)
+{
+	const uint64_t key = r->data_set | 1;
+	const struct request *known = map_get(largest, key);
+	const uint64_t before = known ? known->bytes : 0;
+
+	if (r->time_s + SLOT_IDLE_SECONDS < (uint64_t)time(NULL) ||
+	    r->bytes <= before ||
+	    (l->sum >= disk_size / 2 && r->bytes <= l->largest))
+		return false;
+	map_put(largest, key, r);
+	l->sum += MIN(r->bytes - before, UINT64_MAX - l->sum);
+	l->largest = MAX(l->largest, r->bytes);
+	return true;
+}
+
+struct limit limit_update(const struct survey *s, uint64_t disk_size)
+{
+	char *records = mem_printf("%s/" RECORDS, s->root);
+	struct requests all = { 0 };
+	bool has_recorded_all = true;
+	struct limit l = { 0 };
+	struct map largest;
+
+	requests_read(&all, records);
+	for (size_t i = 0; i < s->n_slots; i++)
+		requests_add_slot(&all, &s->slots[i]);
+	if (all.n)
+		qsort(all.at, all.n, sizeof(*all.at), request_compare);
+	map_init(&largest);
+	for (size_t i = 0; i < all.n; i++) {
+		struct request *r = &all.at[i];
+		const bool matters = limit_add(&l, &largest, r, disk_size);
+
+		if (matters && r->origin == FROM_IDLE_SLOT)
+			has_recorded_all &= request_record(r, records);
+		if (!matters && r->origin == FROM_RECORD && has_recorded_all)
+			request_remove(r, records);
+	}
+	map_close(&largest);
+	free(all.at);
+	free(records);
+	return l;
+}
+
+uint64_t limit_bytes(struct limit l, uint64_t room)
+{
+	return MIN(l.sum, MAX(room / 2, l.largest));
+}

@@ -1,0 +1,30 @@
+/*
+ * The *limit* of an account's cached files on one disk.
+ *
+ * Each job *requests* its capacity for its data set.  The limit is the sum,
+ * over the data sets, of the largest request in 14 days.  It is capped by the
+ * larger of the default size and the largest single request.
+ *
+ * A slot's ledger has the requests of its jobs, in release 0.8.0 too.  They
+ * must outlast the slot, so those of idle slots are copied to the directory
+ * `cache-sizes`, as the names of empty files.  That needs no lock.
+ */
+#pragma once
+
+#include "cli/run/space/survey.h"
+
+struct limit {
+	uint64_t sum, largest; /* of the requests, in bytes */
+};
+
+/* Takes the slots from the survey.  Also records their requests, and removes
+ * the records that cannot matter any more. */
+struct limit limit_update(const struct survey *s, uint64_t disk_size);
+/* `room` is the space that is free or has the account's files. */
+uint64_t limit_bytes(struct limit l, uint64_t room);
+/* Removes the records.  The requests of the remaining slots still count. */
+void limit_forget(const char *root);
+
+/* Whether the slot's jobs have saved at least as much as they have read into
+ * the cache.  Their writable storages are then outputs, and no data set. */
+bool limit_is_output(const struct ledger_report *r);

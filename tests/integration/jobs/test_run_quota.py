@@ -1,0 +1,95 @@
+"""Idle cached files never keep a job from starting.  A quota of Btrfs is real,
+and statvfs() does not show it."""
+
+import contextlib
+import os
+import subprocess
+
+import pytest
+from test_run_pool import MIB
+from test_run_space import DAY, READ, SmallNode, node
+
+import acached
+
+__all__ = ["node"]
+full = pytest.mark.full
+
+
+def shell(node: SmallNode, script: str) -> None:
+    subprocess.run(["sh", "-ec", script], cwd=node.dir, check=True)
+
+
+def set_quota(node: SmallNode, free_mib: int) -> None:
+    """With 0, not even a directory can be created."""
+    shown = subprocess.run("sync -f .; btrfs qgroup show --raw -f .", shell=True,
+                           cwd=node.cache, check=True, capture_output=True)
+    used = int(shown.stdout.splitlines()[-1].split()[1])
+    shell(node, f"btrfs qgroup limit {used + free_mib * MIB} cache")
+    if not free_mib:
+        with pytest.raises(OSError, match="quota"):
+            (node.cache / "directory").mkdir()
+
+
+@pytest.fixture
+def btrfs(node: SmallNode) -> SmallNode:
+    shell(node, "umount cache; rm image; truncate -s 4G image; "
+          "mkfs.btrfs -q image >/dev/null; mount -o loop image cache; "
+          "btrfs quota enable cache; btrfs quota rescan -w cache >/dev/null")
+    return node
+
+
+@pytest.mark.parametrize("name, free_mib", [
+    ("a", 0), ("a", 10), ("tiny", 0), pytest.param("tiny", 30, marks=full)])
+def test_a_job_starts_on_a_full_quota(btrfs: SmallNode, name: str,
+                                      free_mib: int) -> None:
+    btrfs.put("a", 150 * MIB / btrfs.size)
+    btrfs.read("a")
+    set_quota(btrfs, free_mib)
+    btrfs.sh(f"--ufs s3://bucket/{name} data --read-only", "ls data")
+    assert btrfs.cached_bytes() > 40 * MIB
+    btrfs.sh(f"--ufs s3://bucket/{name} data --read-only", READ)
+
+
+def test_jobs_start_together_on_a_full_quota(btrfs: SmallNode) -> None:
+    """The first job inherits all idle files."""
+    btrfs.put("a", 300 * MIB / btrfs.size, 4 * MIB)
+    btrfs.read("a")
+    set_quota(btrfs, 0)
+    tasks = [btrfs.launch("--ufs s3://bucket/a data --read-only",
+                          "echo; read line") for _ in range(4)]
+    for task in tasks:
+        assert task.stdout.readline(), task.communicate()
+    btrfs.release(*tasks)
+
+
+def test_leftovers_are_persisted_on_a_full_quota(btrfs: SmallNode) -> None:
+    btrfs.put("a", 100 * MIB / btrfs.size)
+    btrfs.kill(btrfs.hold("a", "-o write_type=must_cache",
+                          READ + "; seq 1000000 >data/save"))
+    set_quota(btrfs, 0)
+    btrfs.sh("--ufs s3://bucket/a data", "seq 1000000 | cmp - data/save")
+
+
+def test_a_mount_gets_its_folder_on_a_full_quota(btrfs: SmallNode) -> None:
+    btrfs.read("tiny")
+    for _ in range(25):
+        btrfs.plant(4 * MIB, DAY)
+    set_quota(btrfs, 0)
+    subprocess.run(
+        ["sh", "-ec", '"$0" mount --cache-dir cache --ufs s3://bucket/tiny '
+         'cache/data; cat cache/data/*; "$0" unmount cache/data',
+         btrfs.program], cwd=btrfs.dir, env=btrfs.env, check=True, timeout=120)
+    acached.wait_for("its end", lambda: not btrfs.processes())
+
+
+@pytest.mark.parametrize("size", [0, MIB], ids=["inodes", "blocks"])
+def test_a_job_starts_on_a_full_disk(node: SmallNode, size: int) -> None:
+    node.format(inodes=2048)
+    node.read("tiny")
+    with contextlib.suppress(OSError):
+        while True:
+            node.plant(size, DAY)
+    disk = os.statvfs(node.cache)
+    assert not disk.f_favail or disk.f_bavail * disk.f_frsize < MIB
+    node.put("a", .01)
+    node.sh("--ufs s3://bucket/a data --read-only", READ)
