@@ -25,6 +25,7 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -106,7 +107,8 @@ void free_space_open_ledger(struct dir *d)
 	else
 		close(fd);
 	d->ledger.has_journal =
-		d->ledger.fd >= 0 && !faccessat(d->fd, "../../master", F_OK, 0);
+		d->ledger.fd >= 0 &&
+		!fstatat(d->fd, "../../master", &(struct stat){ 0 }, 0);
 	last = ledger_read(d->ledger.fd).report;
 	d->ledger.filled = last.filled;
 	d->ledger.saved = last.saved;

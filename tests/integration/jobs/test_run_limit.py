@@ -153,11 +153,13 @@ class LargeFile:
         self.node, self.data = node, random.randbytes(MIB + 1) * 160
         node.s3.put("l/large", self.data)
 
-    def start(self, mib: int, pieces: range, then: str = "") -> subprocess.Popen:
+    def start(self, mib: int, pieces: range,
+              then: str = "") -> subprocess.Popen:
         task = self.node.launch(
             f"--ufs s3://bucket/l data --read-only {size(mib)}",
             PIECES % " ".join(map(str, pieces)) + then)
-        want = b"".join(self.data[4 * MIB * n:4 * MIB * (n + 1)] for n in pieces)
+        want = b"".join(self.data[4 * MIB * n:4 * MIB * (n + 1)]
+                        for n in pieces)
         assert task.stdout.readline().startswith(hashlib.md5(want).hexdigest())
         return task
 
@@ -207,6 +209,8 @@ def test_a_series_of_jobs_keeps_the_limit(node: SmallNode, seed: int) -> None:
     room = shutil.disk_usage(node.cache).free / MIB
     for name in "abc":
         put(node, name, rng.choice([6, 24, 50]))
+    for _ in range(50):
+        node.plant(2 * MIB, DAY)
 
     def start(n: int) -> subprocess.Popen:
         name = rng.choice(["a", "a", "b", "c", "--s3", None])

@@ -21,8 +21,9 @@ def shell(node: SmallNode, script: str) -> None:
 
 def set_quota(node: SmallNode, free_mib: int) -> None:
     """With 0, not even a directory can be created."""
-    shown = subprocess.run("sync -f .; btrfs qgroup show --raw -f .", shell=True,
-                           cwd=node.cache, check=True, capture_output=True)
+    shown = subprocess.run("sync -f .; btrfs qgroup show --raw -f .",
+                           shell=True, cwd=node.cache, check=True,
+                           capture_output=True)
     used = int(shown.stdout.splitlines()[-1].split()[1])
     shell(node, f"btrfs qgroup limit {used + free_mib * MIB} cache")
     if not free_mib:

@@ -74,9 +74,8 @@ struct collector {
 	uint64_t quota_errors; /* that have been answered */
 	uint64_t saved_before; /* by earlier jobs in the slot */
 	uint64_t surveyed_ms, rest_ms;
-	/* A further ceiling, or 0, and when a start has last asked for space.
-	 */
-	uint64_t yielded, asked_ms;
+	uint64_t yielded;  /* a further ceiling for another job's start, or 0 */
+	uint64_t asked_ms; /* when a start has last asked for space */
 };
 
 static bool collector_may_work(const struct collector *c)
@@ -139,8 +138,8 @@ static void collector_find_limit(struct collector *c)
 /* Returns by how much the job's files have grown. */
 static uint64_t collector_read_report(struct collector *c)
 {
-	const struct ledger_report old = c->ledger.report,
-				   *now = &c->ledger.report;
+	const struct ledger_report old = c->ledger.report;
+	const struct ledger_report *now = &c->ledger.report;
 
 	if (c->ledger_fd < 0)
 		return 0;
@@ -532,8 +531,7 @@ void collector_stop(struct collector *c)
 	c->deadline_ms = supervisor_now_ms() + FOREGROUND_MS;
 	if (collector_may_exceed(c))
 		collector_collect(c);
-	/* A short job has had no time to find its checkpoints among many files.
-	 */
+	/* A short job may not have found its checkpoints among many files. */
 	if (c->ledger.report.saved >
 	    c->saved_before + collector_share_part(c, GROWTH_PART))
 		collector_search(c);
