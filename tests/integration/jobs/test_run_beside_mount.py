@@ -87,6 +87,21 @@ def test_a_late_removal_spares_the_next_save(desk, bucket, mounted, below,
     assert stored(bucket, "a/ckpt/sub/last") == b"new"
 
 
+@pytest.mark.parametrize("change", [
+    "rm -r a; ln -s elsewhere a", "mv a old; ln -s old a", "rm -r a; : >a"])
+def test_a_parent_of_the_storage_is_no_directory_now(desk, bucket, change):
+    mount(desk, bucket)
+    (desk.data / "slow").write_text("slow")
+    finish(desk.start("sh", "-ec", change, cwd=desk.data))
+    acached.wait_for("the upload", bucket.proxy.held)
+    job = run(desk, bucket, save("job"), below="/a/ckpt/sub")
+    await_waiting(job)
+    release(bucket)
+    finish(job)
+    desk.unmount()
+    assert stored(bucket, "a/ckpt/sub/last") == b"new"
+
+
 def test_a_mount_of_release_0_8_0(desk, bucket):
     old, why = released.program("d5188cf6")
     if not old:

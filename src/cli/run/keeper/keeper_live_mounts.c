@@ -39,6 +39,7 @@ enum {
 
 struct mount_wait {
 	const struct live_mount *mount;
+	const char *path; /* that of `mount`, or "/" */
 	struct client *client;
 	struct cluster_call call;
 	enum {
@@ -85,8 +86,13 @@ static void mount_wait_on_persist(struct cluster_call *call, int code,
 	if (w->state == MOUNT_DONE)
 		return;
 	w->state = MOUNT_PAUSED;
-	if (code == -ENOENT || code == -ENOTDIR || (!code && r->done)) {
+	if (code == -ENOENT || (!code && r->done)) {
 		w->state = MOUNT_DONE;
+	} else if (code == -ENOTDIR) {
+		/* A file or link has replaced a parent, whose removal or
+		 * rename may be pending. */
+		w->path = "/";
+		w->since = 0;
 	} else if (!code) {
 		mount_wait_note_progress(w, r);
 	} else {
@@ -103,7 +109,7 @@ static void mount_wait_persist(struct mount_wait *w)
 {
 	w->state = MOUNT_PERSISTING;
 	client_run(w->client, &w->call,
-		   client_persist(cli_at(w->mount->path), false, w->since),
+		   client_persist(cli_at(w->path), false, w->since),
 		   mount_wait_on_persist);
 }
 
@@ -129,6 +135,7 @@ static void mount_wait_start(struct mount_wait *w, const struct live_mount *m,
 
 	*w = (struct mount_wait){
 		.mount = m,
+		.path = m->path,
 		.client = client_new(loop, &o),
 		.state = MOUNT_CHECKING,
 		.progress_ms = supervisor_now_ms(),
