@@ -139,16 +139,18 @@ static void make_ask(struct request *r)
  * resent and the entry has been removed since. */
 static bool cache_created(struct request *r, const struct create_reply *p)
 {
+	struct written_dirs *written = &r->view->written;
+	const enum written before = written_dirs_get(written, request_id(r));
+
 	if (!p->attr.mode) {
 		fuse_reply_err(r->req, ESTALE);
 		return false;
 	}
-	/* A save that has begun in the parent may go on in the new directory.
-	 */
-	if (S_ISDIR(p->attr.mode) &&
-	    written_dirs_has(&r->view->written, request_id(r)))
-		written_dirs_add(&r->view->written, p->attr.id);
 	name_cache_set(r->view, request_id(r), r->text, &p->attr, r->stamp);
+	if (S_ISDIR(p->attr.mode) && before == WRITTEN_FULLY)
+		written_dirs_set(written, p->attr.id, WRITTEN_FULLY);
+	else if (p->attr.flags & ATTR_UNCHECKED)
+		written_dirs_set(written, request_id(r), WRITTEN_UNCHECKED);
 	if (S_ISDIR(p->attr.mode) && !(p->attr.flags & ATTR_UNCHECKED))
 		name_cache_note_empty_dir(r->view, p->attr.id, &p->applied);
 	return true;

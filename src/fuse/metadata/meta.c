@@ -131,7 +131,7 @@ static void lookup_unchecked(struct request *r, bool is_expiry)
 		lookup_ask(r);
 	} else if (intent == INTENT_CREATING ||
 		   (!is_expiry && !may_read &&
-		    written_dirs_has(&r->view->written, request_id(r)))) {
+		    written_dirs_get(&r->view->written, request_id(r)))) {
 		reply_lookup(r->req, r->node, r->text,
 			     &(struct known_name){ 0 }, intent);
 	} else if (is_expiry) {

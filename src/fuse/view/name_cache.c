@@ -207,7 +207,8 @@ void name_cache_apply_commit(struct fs_view *view, uint64_t from,
 	names_renew(&view->names, from, &p->attr);
 	update_entry(&m, p->attr.id);
 	for (size_t i = 0; i < p->applied.changes.n; i++)
-		written_dirs_add(&view->written, p->applied.changes.at[i].dir);
+		written_dirs_set(&view->written, p->applied.changes.at[i].dir,
+				 WRITTEN_FULLY);
 }
 
 /* The name gets a lasting lease only in a directory that we created: only there
@@ -217,7 +218,7 @@ void name_cache_set(struct fs_view *view, uint64_t dir, const char *name,
 {
 	struct lease_stamp complete = names_complete(&view->names, dir);
 
-	written_dirs_add(&view->written, dir);
+	written_dirs_set(&view->written, dir, WRITTEN_FULLY);
 	stamp.lasting =
 		stamp.position && complete.lasting && is_complete(view, dir);
 	if (stamp.lasting) {

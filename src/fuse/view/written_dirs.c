@@ -1,9 +1,12 @@
 /* Implements written_dirs.h. */
 #include "fuse/view/written_dirs.h"
 
-void written_dirs_add(struct written_dirs *w, uint64_t dir)
+#include <assert.h>
+
+void written_dirs_set(struct written_dirs *w, uint64_t dir, enum written how)
 {
-	map_put(&w->recent, dir, w);
+	assert(how != WRITTEN_NOT);
+	map_put(&w->recent, dir, (void *)(uintptr_t)how);
 	if (w->recent.used < WRITTEN_DIRS_KEPT)
 		return;
 	map_close(&w->older);
@@ -11,7 +14,9 @@ void written_dirs_add(struct written_dirs *w, uint64_t dir)
 	map_init(&w->recent);
 }
 
-bool written_dirs_has(const struct written_dirs *w, uint64_t dir)
+enum written written_dirs_get(const struct written_dirs *w, uint64_t dir)
 {
-	return map_get(&w->recent, dir) || map_get(&w->older, dir);
+	const void *how = map_get(&w->recent, dir);
+
+	return (enum written)(uintptr_t)(how ? how : map_get(&w->older, dir));
 }

@@ -8,16 +8,22 @@
  */
 #pragma once
 
-#include <stdbool.h>
-
 #include "base/map.h"
 
 enum { WRITTEN_DIRS_KEPT = 65536 };
 
-/* Zeroed, it is empty. */
-struct written_dirs {
-	struct map recent, older; /* sets of ids */
+enum written {
+	WRITTEN_NOT,
+	/* Only by making directories while the storage was down.  They may
+	 * exist there, as after `mkdir -p`, so they do not count as written. */
+	WRITTEN_UNCHECKED,
+	WRITTEN_FULLY, /* Directories that are made in it count too. */
 };
 
-void written_dirs_add(struct written_dirs *w, uint64_t dir);
-bool written_dirs_has(const struct written_dirs *w, uint64_t dir);
+/* Zeroed, it is empty. */
+struct written_dirs {
+	struct map recent, older; /* enum written, by id */
+};
+
+void written_dirs_set(struct written_dirs *w, uint64_t dir, enum written how);
+enum written written_dirs_get(const struct written_dirs *w, uint64_t dir);

@@ -12,6 +12,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/tree/known_dirs.h"
 #include "ufs/ufs_links.h"
 
 #define MOUNT_PATH_MAX 8192 /* for the path of a mount */
@@ -93,7 +94,8 @@ static bool refresh_missing(struct key_refresh *k, const struct inode_view *dir,
 	if (!len)
 		return false;
 	list_groups_supersede(k->loader, dir->id);
-	if (!dir->complete_ms && !map_get(&k->loader->listings, dir->id) &&
+	if (!known_dirs_has(journal_namespace(k->loader->o.journal), dir->id) &&
+	    !map_get(&k->loader->listings, dir->id) &&
 	    !map_get(&k->loader->stats, negative_hash(dir->id, name, len)) &&
 	    !loader_absent(k->loader, dir, name, len))
 		return k->removed && refresh_if_empty(k, dir->id);

@@ -263,6 +263,19 @@ static void fail_lookup(struct term *t, struct rpc_call *call,
 
 #define EXPIRED_TEXT "the storage's credentials have expired: renew them"
 
+/* Whether the names that `dir` is known to have answer a writer's request that
+ * the storage has failed with `code`.  This is for requests that have waited
+ * for the storage, and not in outage.h. */
+static bool known_names_answer(struct term *t, uint64_t dir, int code)
+{
+	struct inode_view v;
+
+	return code < 0 && known_dirs_has(tree(t), dir) &&
+	       !namespace_get(tree(t), dir, &v) && (v.flags & ATTR_WRITABLE) &&
+	       (code == -EACCES ? outage_is_expiry(&t->loader, v.mount)
+				: loader_is_away(code));
+}
+
 /* An earlier listing of the directory counts as a check, however old it is.
  * Older clients would show an unchecked name as missing, so expired credentials
  * give an error. */
@@ -283,7 +296,10 @@ static void reply_unchecked(const struct lookup *op)
 static void on_looked_up(struct loader_wait *w, int code, const struct err *err)
 {
 	struct lookup *op = container_of(w, struct lookup, wait);
-	const bool unchecked = code == OUTAGE_UNCHECKED;
+	const bool unchecked =
+		code == OUTAGE_UNCHECKED ||
+		(op->req->writer &&
+		 known_names_answer(op->term, op->req->parent, code));
 	struct inode_view v;
 
 	if (!code || unchecked)
@@ -365,7 +381,8 @@ void serve_lookup(void *role, struct rpc_call *call, const void *request)
 	}
 	op = lookup_op(t, call, req);
 	/* A writer's lookup too, since a reader may join it. */
-	op->wait.is_patient = !dir.complete_ms;
+	op->wait.is_patient = req->writer ? !known_dirs_has(tree(t), dir.id)
+					  : !dir.complete_ms;
 	if (req->writer &&
 	    outage_allows_writing(&t->loader, &dir, req->write_type))
 		outage_stat(&t->loader, &dir, req->name, &op->wait,
@@ -695,7 +712,9 @@ static void on_listed(struct loader_wait *w, int code, const struct err *err)
 		free(op);
 		return;
 	}
-	if (!code || code == OUTAGE_UNCHECKED)
+	if (!code || code == OUTAGE_UNCHECKED ||
+	    (op->req->writer && !op->req->refresh &&
+	     known_names_answer(op->term, op->dir, code)))
 		code = namespace_get(tree(op->term), op->dir, &dir);
 	if (!code)
 		last_use_note(&op->term->loader.use, dir.id);
@@ -722,6 +741,15 @@ static struct list_op *list_op(struct term *t, struct rpc_call *call,
 	op->call = call;
 	op->req = req;
 	return op;
+}
+
+/* Whether a writer may get the known entries without waiting long.  One slow
+ * listing is no outage, so a known directory needs other evidence. */
+static bool may_list_at_once(struct term *t, const struct inode_view *dir)
+{
+	return (dir->flags & ATTR_UNCHECKED) ||
+	       (outage_is_active(&t->loader, dir->mount) &&
+		known_dirs_has(tree(t), dir->id));
 }
 
 /* `op`, or NULL if there is none yet. */
@@ -754,9 +782,7 @@ static void list_dir(struct term *t, struct rpc_call *call,
 		if (!op)
 			op = list_op(t, call, req);
 		op->dir = dir->id;
-		if (req->writer && !req->refresh &&
-		    ((dir->flags & ATTR_UNCHECKED) ||
-		     known_dirs_has(tree(t), dir->id)))
+		if (req->writer && !req->refresh && may_list_at_once(t, dir))
 			outage_list(&t->loader, dir, &op->wait, on_listed);
 		else
 			loader_list(&t->loader, dir->id, req->refresh,

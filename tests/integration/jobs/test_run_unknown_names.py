@@ -2,6 +2,8 @@
 is down or its credentials have expired.  Each call is tried in each kind of
 directory, and compared with the rules in write-path.md."""
 
+import time
+
 import pytest
 import test_run_expiry as expiry
 
@@ -134,7 +136,7 @@ def test_no_stored_name_seems_missing_in_other_directories(program, top, s3,
             for probe in PROBES:
                 assert job.do(probe.format(directory, "0099")) == error, probe
         if is_visible:  # It is not known that this name was free.
-            assert job.do("os.mkdir('small/sub')") == "ok"
+            assert job.do("sh('mkdir small/logs small/sub')") == "ok"
             assert job.do(STAT.format("small/sub", "0099")) == error
             saved |= save_all(job, "large", CREATES)
         else:
@@ -181,6 +183,27 @@ def test_an_unknown_name_waits_as_a_read_does(program, top, s3):
         s3.before = before
         assert job.do("assert open('train/1099').read() == 'old'") == "ok"
     assert len(failed) > ATTEMPTS
+
+
+@pytest.mark.parametrize("fault", ERRORS)
+def test_a_known_directory_answers_with_each_write_type(program, top, s3,
+                                                        fault):
+    with expiry.running(program, top, s3, expiry.log_in(top, "OLD"),
+                        options=["s3.attempts=1"],
+                        settings=["-o", "write_type=cache_through"]) as job:
+        begin(s3, fault)
+        assert job.do("os.stat('missing')") == "ENOENT"
+        assert job.do("assert not os.listdir()") == "ok"
+        end(s3)
+
+
+def test_a_slow_listing_is_no_outage(program, top, s3):
+    """It takes longer than a writer waits for a lookup."""
+    with start(program, top, s3) as job:
+        s3.put("late", b"old")
+        s3.before = lambda q: time.sleep(4 * (q.operation == "list"))
+        assert job.do("assert os.listdir() == ['late']") == "ok"
+    assert job.errors.read_text() == ""
 
 
 def test_a_directory_costs_one_page_and_is_listed_afresh(program, top, s3):

@@ -349,6 +349,25 @@ static void a_written_directory_gets_one_page_once(void **state ATTR_UNUSED)
 	bucket_up();
 }
 
+static void an_event_adds_a_name_to_a_known_directory(void **state ATTR_UNUSED)
+{
+	const schema_bytes name = bytes("late");
+	const struct look_at_request req = { { "bucket", 6 },
+					     { &name, 1 },
+					     true };
+
+	fake_ufs_put(f.bucket, "late", 10);
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(look_at), &f.pending, &req,
+		 on_any);
+	assert_int_equal(await(), 0);
+	bucket_down();
+	assert_true(seems_missing(id_of("")));
+	assert_int_equal(look_up(id_of(""), "late", true, WRITE_INHERITED), 0);
+	assert_int_equal(looked_up.attr.length, 10);
+	bucket_up();
+}
+
 static void one_stalled_request_is_no_outage(void **state ATTR_UNUSED)
 {
 	struct lookup_request req = { .name = bytes("log"), .writer = true };
@@ -381,7 +400,8 @@ static void a_storage_that_is_known_to_be_slow_is_not_down(
 	assert_int_equal(looked_up.attr.length, 10);
 }
 
-TEST_MAIN(FLAT(a_written_directory_gets_one_page_once),
+TEST_MAIN(FLAT(an_event_adds_a_name_to_a_known_directory),
+	  FLAT(a_written_directory_gets_one_page_once),
 	  DIRS(a_written_directory_gets_one_page_once),
 	  FLAT(a_directory_is_known_if_its_name_was_known_to_be_free),
 	  DIRS(a_directory_is_known_if_its_name_was_known_to_be_free),
