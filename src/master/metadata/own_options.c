@@ -18,6 +18,11 @@
 #define STEP_WAIT "acached.step-wait"
 #define RECOVER   "acached.recover"
 
+/* Release 0.8.0 cannot update a mount that has an unknown option.
+ * But it reads a duration only up to a NUL, and the last of two equal options
+ * wins.  So a root's record follows the default of STEP_WAIT and a NUL. */
+static const char root_prefix[ROOT_PREFIX_BYTES] = "2m";
+
 #define REQUESTS_MAX     1000000
 #define STEP_WAIT_MAX_MS 86400000
 #define BANDWIDTH_MIN    (1 << 20)
@@ -40,9 +45,26 @@ bool own_option(const schema_str *key)
 	       memcmp(key->ptr, PREFIX, strlen(PREFIX)) == 0;
 }
 
-bool own_option_is_root(const schema_str *key)
+static bool own_option_has_record(const struct mount_option *o)
 {
-	return str_equals(key, ROOT_OPTION);
+	return str_equals(&o->key, STEP_WAIT) &&
+	       o->value.len > sizeof(root_prefix) &&
+	       memcmp(o->value.ptr, root_prefix, sizeof(root_prefix)) == 0;
+}
+
+bool own_option_is_root(const struct mount_option *o)
+{
+	return str_equals(&o->key, ROOT_OPTION) || own_option_has_record(o);
+}
+
+struct mount_option own_option_for_root(schema_str record, char *value)
+{
+	memcpy(value, root_prefix, sizeof(root_prefix));
+	memcpy(value + sizeof(root_prefix), record.ptr, record.len);
+	return (struct mount_option){
+		.key = { STEP_WAIT, strlen(STEP_WAIT) },
+		.value = { value, sizeof(root_prefix) + record.len },
+	};
 }
 
 static int read_interval(const schema_str *value, uint64_t *out)
@@ -119,7 +141,7 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 			out->recover_ms = 0;
 		else if (read_interval(&o->value, &out->recover_ms))
 			expected = "manual, auto or a duration such as 5m";
-	} else if (own_option_is_root(&o->key)) {
+	} else if (own_option_is_root(o)) {
 		if (!str_equals(&o->value, "current"))
 			expected = "current";
 	} else if (str_equals(&o->key, STEP_WAIT)) {
@@ -199,8 +221,10 @@ schema_str own_options_root(const struct namespace *ns, uint32_t mount)
 		v.n_options = 0;
 	for (uint32_t i = 0; i < v.n_options; i++) {
 		namespace_mount_option(ns, mount, i, &o);
-		if (own_option_is_root(&o.key))
-			return o.value;
+		if (own_option_has_record(&o))
+			return (schema_str){ o.value.ptr + sizeof(root_prefix),
+					     o.value.len -
+						     sizeof(root_prefix) };
 	}
 	return (schema_str){ "", 0 };
 }

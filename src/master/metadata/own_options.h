@@ -10,7 +10,7 @@
 #include "wire/messages.h"
 
 /* See master/state/mount_roots.h.  A user can only give the value "current",
- * which drops the record. */
+ * which drops the record's description of the root. */
 #define ROOT_OPTION "acached.root"
 
 #define SYNC_NEVER     UINT64_MAX
@@ -43,7 +43,8 @@ struct own_options {
 };
 
 bool own_option(const schema_str *key);
-bool own_option_is_root(const schema_str *key);
+/* Whether it is ROOT_OPTION, or holds the record of a root. */
+bool own_option_is_root(const struct mount_option *o);
 
 /* Fails with a message for an unknown "acached." option or an invalid value.
  * Ignores all other options. */
@@ -53,7 +54,12 @@ int own_options_read(const struct mount_option *options, size_t n,
 /* Returns the options of an existing mount. */
 struct own_options own_options_of(const struct namespace *ns, uint32_t mount);
 
-/* Returns the value of ROOT_OPTION, which may be empty. */
+/* Returns the option that holds `record`, with its value in `value`, which has
+ * room for ROOT_PREFIX_BYTES more.  It must be the mount's first option. */
+enum { ROOT_PREFIX_BYTES = 3 };
+struct mount_option own_option_for_root(schema_str record, char *value);
+
+/* Returns the record of the mount's root, which may be empty. */
 schema_str own_options_root(const struct namespace *ns, uint32_t mount);
 
 /* Lists the mounts whose reads are limited.  The caller frees the array. */

@@ -304,7 +304,7 @@ static struct mount_request *update_merge(
 
 	for (i = 0; i < v->n_options; i++) {
 		namespace_mount_option(tree(t), v->id, (uint32_t)i, &o);
-		if (option_stays(req, &o.key) && !own_option_is_root(&o.key))
+		if (option_stays(req, &o.key) && !own_option_is_root(&o))
 			options[n++] = copy_option(&o);
 	}
 	for (i = 0; i < req->options.n; i++)
@@ -809,7 +809,8 @@ static void describe_mount(struct term *t, const struct mount_view *v,
 		namespace_mount_option(tree(t), v->id, i, &options[n]);
 		if (!keys)
 			options[n].sealed = (schema_bytes){ 0 };
-		if ((keys ? own_option : own_option_is_root)(&options[n].key))
+		if (keys ? own_option(&options[n].key)
+			 : own_option_is_root(&options[n]))
 			continue; /* it opens no storage, or is internal */
 		n++;
 	}

@@ -26,21 +26,36 @@ static struct namespace *tree(const struct term *t)
 	return journal_namespace(t->o.journal);
 }
 
+/* The last field, with its colon, is a record of the first image alone. */
+static schema_str mount_root_image_only(schema_str record)
+{
+	const char *last = memrchr(record.ptr, ':', record.len);
+
+	if (last) {
+		record.len -= (size_t)(last - record.ptr);
+		record.ptr = last;
+	}
+	return record;
+}
+
 schema_str mount_root_kept(const struct term *t, schema_str path,
 			   schema_str uri, schema_mount_option_array options)
 {
 	const schema_str none = { "", 0 };
 	struct mount_view v;
+	schema_str record;
 
-	for (size_t i = 0; i < options.n; i++)
-		if (own_option_is_root(&options.at[i].key))
-			return none;
 	if (!mounts_find(tree(t), path, &v))
 		return none;
 	uri.len = path_trimmed(uri.ptr, uri.len);
 	v.uri.len = path_trimmed(v.uri.ptr, v.uri.len);
-	return schema_str_same(&uri, &v.uri) ? own_options_root(tree(t), v.id)
-					     : none;
+	if (!schema_str_same(&uri, &v.uri))
+		return none;
+	record = own_options_root(tree(t), v.id);
+	for (size_t i = 0; i < options.n; i++)
+		if (own_option_is_root(&options.at[i]))
+			return mount_root_image_only(record);
+	return record;
 }
 
 void *mount_root_attach(const struct term *t, const struct storage *checked,
@@ -51,20 +66,16 @@ void *mount_root_attach(const struct term *t, const struct storage *checked,
 		*found ? (schema_str){ found, strlen(found) }
 		       : mount_root_kept(t, r->path, r->uri, r->options);
 	const size_t array_bytes = (r->options.n + 1) * sizeof(*r->options.at);
-	struct mount_option *options = mem_alloc(array_bytes + record.len);
+	struct mount_option *options =
+		mem_alloc(array_bytes + ROOT_PREFIX_BYTES + record.len);
 	char *text = (char *)options + array_bytes;
 	size_t n = 0;
 
+	if (record.len)
+		options[n++] = own_option_for_root(record, text);
 	for (size_t i = 0; i < r->options.n; i++)
-		if (!own_option_is_root(&r->options.at[i].key))
+		if (!own_option_is_root(&r->options.at[i]))
 			options[n++] = r->options.at[i];
-	if (record.len) {
-		memcpy(text, record.ptr, record.len);
-		options[n++] = (struct mount_option){
-			.key = { ROOT_OPTION, strlen(ROOT_OPTION) },
-			.value = { text, record.len },
-		};
-	}
 	r->options = (schema_mount_option_array){ options, n };
 	free(found);
 	return options;
@@ -112,6 +123,7 @@ static void root_renewal_on_turn(struct mount_turn *turn)
 	char path[PATH_BYTES + 1];
 	struct mount_view v;
 	void *options;
+	size_t n = 0;
 
 	if (namespace_mount(tree(t), x->mount, &v) ||
 	    namespace_path(tree(t), v.root, path, sizeof(path)) < 0) {
@@ -119,14 +131,16 @@ static void root_renewal_on_turn(struct mount_turn *turn)
 		return;
 	}
 	old = mem_array(v.n_options + 1, sizeof(*old));
-	for (uint32_t i = 0; i < v.n_options; i++)
-		namespace_mount_option(tree(t), v.id, i, &old[i]);
+	for (uint32_t i = 0; i < v.n_options; i++) {
+		namespace_mount_option(tree(t), v.id, i, &old[n]);
+		n += !own_option_is_root(&old[n]);
+	}
 	r.mount = (struct mount_record){ .path = { path, strlen(path) },
 					 .uri = v.uri,
 					 .uid = v.uid,
 					 .gid = v.gid,
 					 .umask = v.umask,
-					 .options = { old, v.n_options },
+					 .options = { old, n },
 					 .update = true };
 	options =
 		mount_root_attach(t, map_get(&t->mounts.by_id, v.id), &r.mount);

@@ -1,6 +1,6 @@
 /*
  * Keeps the record of each file:// mount's root (ufs/local/local_root.h) in the
- * journal, as the option ROOT_OPTION.  Older releases ignore that option.
+ * journal, in an option that older releases accept (own_option_for_root()).
  *
  * A new mount gets the record from its check, and keeps it when its options
  * change.  The leader renews the record if its driver has another one: for the
@@ -11,7 +11,8 @@
 #include "master/state/term.h"
 
 /* Returns the record that the mount at `path` keeps through a request with this
- * URI and these options.  It is valid until the namespace changes. */
+ * URI and these options.  With ROOT_OPTION, that is only its first image, since
+ * cached files have its versions.  It is valid until the namespace changes. */
 schema_str mount_root_kept(const struct term *t, schema_str path,
 			   schema_str uri, schema_mount_option_array options);
 

@@ -5,23 +5,41 @@
  * FUSE mount, with an inode number that it does not use again.  A stamp is made
  * of that number and of the image's file, which may have been rewritten under
  * one loop device.  The upper half says which stamps are comparable: those of
- * the same boot, from processes that can see the same of these two.
+ * the same boot, from processes that can see the same of these facts.
+ *
+ * The number is left out if a read-only loop device confirms that it has that
+ * file open, and the file has not changed since it was attached.  Such an image
+ * keeps its stamp when it is mounted again.  FUSE confirms nothing of the kind.
  */
 #include "ufs/local/local_image.h"
 
+#include <errno.h>
+#include <fcntl.h>
 #include <inttypes.h>
 #include <limits.h>
+#include <linux/loop.h>
 #include <linux/major.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/ioctl.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
+#include <time.h>
+#include <unistd.h>
 
 #include "base/crc32c.h"
 #include "base/mem.h"
 
 enum { STAMP_SEPARATOR = '+', STAMP_DIGITS = 16 };
+
+struct device_stamp {
+	uint64_t stamp;
+	/* A file's ctime changes without a new epoch, and all processes must
+	 * come to the same stamp.  So one that depends on it lasts a second. */
+	bool expires;
+	time_t second;
+};
 
 static void stamps_clear(struct map *stamps)
 {
@@ -57,21 +75,54 @@ static bool mount_is_image(const struct local_images *all,
 	return m->read_only && strstr(m->type, "fuse") && m->source[0] == '/';
 }
 
-static uint64_t image_make_stamp(const struct kernel_mount *m, dev_t dev)
+/* Fails for an account that may not read the device. */
+static bool image_query_loop(const struct kernel_mount *m, dev_t dev,
+			     struct loop_info64 *info)
+{
+	struct stat sb;
+	bool ok;
+	int fd;
+
+	if (major(dev) != LOOP_MAJOR || !m->read_only ||
+	    stat(m->source, &sb) < 0 || !S_ISBLK(sb.st_mode) ||
+	    sb.st_rdev != dev)
+		return false;
+	fd = open(m->source, O_RDONLY | O_CLOEXEC);
+	if (fd < 0)
+		return false;
+	ok = ioctl(fd, LOOP_GET_STATUS64, info) == 0;
+	close(fd);
+	return ok;
+}
+
+static uint64_t image_ns(struct timespec t)
+{
+	return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
+}
+
+static void image_make_stamp(const struct kernel_mount *m, dev_t dev,
+			     struct device_stamp *out)
 {
 	struct {
-		uint64_t attachment, inode, size, mtime_s, mtime_ns;
+		uint64_t attachment, inode, size, mtime, ctime, offset, limit;
 	} id = { 0 };
 	char path[96], file[PATH_MAX], boot[40];
+	struct loop_info64 loop = { 0 };
+	const bool is_queried = image_query_loop(m, dev, &loop);
+	uint64_t attached_ns = 0;
 	struct stat sb;
+	bool has_file;
 	uint8_t seen;
 	int len;
 
 	len = snprintf(path, sizeof(path), "/sys/%s/%u:%u%s",
 		       major(dev) ? "dev/block" : "class/bdi", major(dev),
 		       minor(dev), major(dev) == LOOP_MAJOR ? "/loop" : "");
-	if (stat(path, &sb) == 0)
+	if (stat(path, &sb) == 0) {
 		id.attachment = sb.st_ino;
+		/* Linux has no better time than that of the first lookup. */
+		attached_ns = image_ns(sb.st_ctim);
+	}
 	snprintf(path + len, sizeof(path) - (size_t)len, "/backing_file");
 	mount_table_read_text(path, file, sizeof(file));
 	if (stat(m->source[0] == '/' && !file[0] ? m->source : file, &sb) ==
@@ -79,22 +130,34 @@ static uint64_t image_make_stamp(const struct kernel_mount *m, dev_t dev)
 	    S_ISREG(sb.st_mode)) {
 		id.inode = sb.st_ino;
 		id.size = (uint64_t)sb.st_size;
-		id.mtime_s = (uint64_t)sb.st_mtim.tv_sec;
-		id.mtime_ns = (uint64_t)sb.st_mtim.tv_nsec;
+		id.mtime = image_ns(sb.st_mtim);
+	}
+	/* A replaced file must stay comparable with its successor. */
+	has_file = id.inode || (is_queried && strstr(file, " (deleted)"));
+	seen = (uint8_t)((id.attachment != 0) | has_file << 1 |
+			 is_queried << 2);
+	if (is_queried && id.inode && loop.lo_inode == id.inode &&
+	    loop.lo_device == sb.st_dev &&
+	    image_ns(sb.st_ctim) <= attached_ns) {
+		id.attachment = 0;
+		id.ctime = image_ns(sb.st_ctim);
+		id.offset = loop.lo_offset;
+		id.limit = loop.lo_sizelimit;
 	}
 	mount_table_read_text("/proc/sys/kernel/random/boot_id", boot,
 			      sizeof(boot));
-	seen = (uint8_t)((id.attachment != 0) | (id.inode != 0) << 1);
-	return (uint64_t)(crc32c(seen, boot, strlen(boot)) | 1) << 32 |
-	       crc32c(0, &id, sizeof(id));
+	out->stamp = (uint64_t)(crc32c(seen, boot, strlen(boot)) | 1) << 32 |
+		     crc32c(0, &id, sizeof(id));
+	out->expires = is_queried;
 }
 
 uint64_t local_image_stamp(struct local_images *all, dev_t dev)
 {
 	const uint64_t epoch = mount_watch_epoch(all->watch);
+	struct device_stamp found = { .second = time(NULL) };
+	const struct device_stamp *known;
 	struct kernel_mount m;
-	const uint64_t *known;
-	uint64_t stamp;
+	bool is_known;
 
 	mutex_lock(&all->mutex);
 	if (all->epoch < epoch) {
@@ -102,19 +165,25 @@ uint64_t local_image_stamp(struct local_images *all, dev_t dev)
 		all->epoch = epoch;
 	}
 	known = map_get(&all->by_device, dev);
-	stamp = known ? *known : 0;
+	is_known = known && (!known->expires || known->second == found.second);
+	if (known)
+		found.stamp = known->stamp;
 	mutex_unlock(&all->mutex);
-	if (known || !mount_table_find_device(dev, &m))
-		return stamp;
-	if (mount_is_image(all, &m, dev))
-		stamp = image_make_stamp(&m, dev);
-	free(m.line);
+	if (is_known)
+		return found.stamp;
+	if (mount_table_find_device(dev, &m)) {
+		if (mount_is_image(all, &m, dev))
+			image_make_stamp(&m, dev, &found);
+		free(m.line);
+	} else if (errno != ENOENT) {
+		return found.stamp;
+	}
 	mutex_lock(&all->mutex);
 	if (all->epoch == epoch)
 		free(map_put(&all->by_device, dev,
-			     mem_copy(&stamp, sizeof(stamp))));
+			     mem_copy(&found, sizeof(found))));
 	mutex_unlock(&all->mutex);
-	return stamp;
+	return found.stamp;
 }
 
 /* Only reading all of two hosts' images could compare them.  So another host's

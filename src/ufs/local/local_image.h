@@ -2,9 +2,10 @@
  * Tells file system images apart.  They are often built with fixed times, so
  * two images can give the same inode number, size and times to different bytes.
  *
- * A *stamp* identifies one mounting of an image on one host.  It is appended to
- * the versions of the image's files.  The image that the storage had at first
- * is the exception: its versions stay plain, as older releases expect them.
+ * A *stamp* identifies an image's file, or else one mounting of it, on one
+ * host. It is appended to the versions of the image's files.  The image that
+ * the storage had at first is the exception: its versions stay plain, as older
+ * releases expect them.
  *
  * Any thread; the calls may block.
  */
@@ -18,10 +19,10 @@ struct local_images {
 	struct mount_watch *watch;
 	bool may_write; /* Writes compare versions without stamps. */
 	struct mutex mutex;
-	/* Protected by the mutex.  The values are allocated uint64_t. */
+	/* Protected by the mutex.  The values are allocated. */
 	uint64_t epoch;
-	struct map by_device; /* stamps, in that epoch */
-	struct map partners;  /* our stamp for each one of another host */
+	struct map by_device; /* struct device_stamp, in that epoch */
+	struct map partners;  /* our uint64_t for each stamp of another host */
 };
 
 void local_images_init(struct local_images *all, struct mount_watch *watch,

@@ -17,6 +17,7 @@
 #include <sys/vfs.h>
 #include <unistd.h>
 
+#include "base/crc32c.h"
 #include "base/crc64nvme.h"
 #include "base/mem.h"
 #include "base/path.h"
@@ -25,15 +26,13 @@
 /* The depth of a root that nothing can unmount, such as one on "/". */
 #define UNMOUNTABLE UINT64_C(0xffff)
 
-#define ROOT_FIX                                              \
-	"mount it again, or accept the change with --option " \
-	"acached.root=current"
+#define ROOT_FIX "--option acached.root=current"
 
 struct root_view {
 	uint64_t depth; /* below its mount point, which has 0 */
 	uint64_t stack; /* the number of mounts at that point */
 	uint64_t inode; /* All hosts must agree on it. */
-	uint64_t place; /* a hash of the host name and the resolved path */
+	uint64_t place; /* hashes: the host name above the resolved path */
 	uint64_t
 		volume; /* a hash of the file system; comparable at one place */
 };
@@ -52,7 +51,7 @@ struct local_root {
 	struct mutex mutex;
 	/* protected by mutex */
 	bool is_known;    /* by a record or an open; the next three are valid */
-	bool is_recorded; /* A record was given. */
+	bool is_recorded; /* A record was given, and with it first_image. */
 	struct root_view record, last;
 	uint64_t first_image; /* its stamp, or 0 */
 	struct root_key accepted;
@@ -60,6 +59,7 @@ struct local_root {
 
 /* ---- records ---- */
 
+/* A record that starts with a colon has only the last field. */
 static bool root_parse_record(struct local_root *r, const char *text)
 {
 	uint64_t *const fields[] = { &r->record.depth,  &r->record.stack,
@@ -67,7 +67,8 @@ static bool root_parse_record(struct local_root *r, const char *text)
 				     &r->record.volume, &r->first_image };
 	char *end;
 
-	for (size_t i = 0; i < ARRAY_SIZE(fields); i++, text = end) {
+	for (size_t i = *text == ':' ? ARRAY_SIZE(fields) - 1 : 0;
+	     i < ARRAY_SIZE(fields); i++, text = end) {
 		text += i && *text == ':';
 		*fields[i] = strtoull(text, &end, 16);
 		if (end == text)
@@ -82,8 +83,8 @@ void local_root_record(struct local_root *r, char out[UFS_ROOT_RECORD_BYTES])
 
 	out[0] = '\0';
 	mutex_lock(&r->mutex);
-	if (r->is_recorded ||
-	    (r->is_known && (v->depth != UNMOUNTABLE || r->first_image)))
+	if (r->is_known &&
+	    (r->is_recorded || v->depth != UNMOUNTABLE || r->first_image))
 		snprintf(out, UFS_ROOT_RECORD_BYTES,
 			 "%" PRIx64 ":%" PRIx64 ":%" PRIx64 ":%" PRIx64
 			 ":%" PRIx64 ":%" PRIx64,
@@ -98,8 +99,9 @@ struct local_root *local_root_new(const char *path, const struct ufs_env *env)
 
 	r->path = mem_str(path);
 	r->is_fixed = env->root_is_fixed;
-	r->is_known = r->is_recorded =
+	r->is_recorded =
 		env->root_record && root_parse_record(r, env->root_record);
+	r->is_known = r->is_recorded && env->root_record[0] != ':';
 	r->last = r->record;
 	mount_watch_init(&r->watch);
 	local_images_init(&r->images, &r->watch, r->is_fixed);
@@ -118,10 +120,24 @@ void local_root_free(struct local_root *r)
 
 /* ---- describing a root ---- */
 
+/* Continues `sum` with a slash and each name of `path`. */
+static uint64_t root_hash_path(uint64_t sum, const char *path)
+{
+	while (*(path += strspn(path, "/"))) {
+		const size_t len = strcspn(path, "/");
+
+		sum = crc64nvme(crc64nvme(sum, "/", 1), path, len);
+		path += len;
+	}
+	return sum;
+}
+
 /* Hashes only what stays when the same file system is mounted again.  A server
  * may then have another address, and a disk another name.  The f_fsid of other
- * types is 0, or is made from the device number. */
-static uint64_t root_volume(int fd, const struct kernel_mount *m)
+ * types is 0, or is made from the device number.  An export counts with the
+ * root's whole path in it, whichever of its directories is mounted. */
+static uint64_t root_volume(int fd, const struct kernel_mount *m,
+			    const char *below)
 {
 	const char *colon = strrchr(m->source, ':');
 	const char *export = colon ? colon + 1 : m->source;
@@ -141,12 +157,13 @@ static uint64_t root_volume(int fd, const struct kernel_mount *m)
 		return crc64nvme(sum, &x.stx_btime, sizeof(x.stx_btime));
 	if (strncmp(export, "/dev/", strlen("/dev/")) == 0)
 		return sum;
-	return crc64nvme(sum, export, path_trimmed(export, strlen(export)));
+	return root_hash_path(
+		root_hash_path(root_hash_path(sum, export), m->root),
+		below ? below : "");
 }
 
-static uint64_t root_depth(const char *real, const struct kernel_mount *m)
+static uint64_t root_depth(const struct kernel_mount *m, const char *below)
 {
-	const char *below = path_inside(m->point, strlen(m->point), real);
 	uint64_t depth;
 
 	/* An autofs mount only waits for the real one. */
@@ -170,12 +187,14 @@ static int root_describe(const struct local_root *r, int fd,
 		return err_set(err, -errno, "open the root: %m");
 	gethostname(host, sizeof(host) - 1);
 	v->inode = own.st_ino;
-	v->place =
-		crc64nvme(crc64nvme(0, host, strlen(host)), real, strlen(real));
+	v->place = (uint64_t)crc32c(0, host, strlen(host)) << 32 |
+		   crc32c(0, real, strlen(real));
 	if (mount_table_find_fd(fd, &m)) {
-		v->depth = root_depth(real, &m);
+		const char *below = path_inside(m.point, strlen(m.point), real);
+
+		v->depth = root_depth(&m, below);
 		v->stack = mount_table_count(m.point);
-		v->volume = root_volume(fd, &m);
+		v->volume = root_volume(fd, &m, below);
 		free(m.line);
 	} else if (stat(real, &named) < 0 || named.st_dev != own.st_dev ||
 		   named.st_ino != own.st_ino) {
@@ -195,6 +214,15 @@ static bool root_is_same(const struct root_view *was,
 	       (now->place != was->place || now->volume == was->volume);
 }
 
+/* Whether a symbolic link leads elsewhere now, and may be followed there. */
+static bool root_is_relinked(const struct local_root *r,
+			     const struct root_view *was,
+			     const struct root_view *now)
+{
+	return !r->is_fixed && now->place != was->place &&
+	       now->place >> 32 == was->place >> 32;
+}
+
 /* Hosts have different tables of mounts: a file server has a plain directory
  * where its clients have a mount point.  So the same directory always passes.
  */
@@ -204,22 +232,23 @@ static int root_compare(const struct local_root *r, const struct root_view *was,
 	const bool is_here = now->place == was->place;
 	bool is_unmounted;
 
-	if (root_is_same(was, now))
+	if (root_is_same(was, now) || root_is_relinked(r, was, now))
 		return 0;
 	if (was->depth)
-		is_unmounted =
-			r->is_fixed && is_here && now->depth > was->depth;
+		is_unmounted = r->is_fixed && now->depth > was->depth;
 	else
 		is_unmounted =
 			now->depth || (is_here && now->stack < was->stack);
 	if (is_unmounted)
 		return err_set(err, -ENODEV,
 			       "the storage's file system is not "
-			       "mounted: " ROOT_FIX);
+			       "mounted: mount it again, or, if this is meant "
+			       "to be a plain directory now, give " ROOT_FIX);
 	if (!was->depth && r->is_fixed)
 		return err_set(err, -ENODEV,
 			       "another file system has replaced that of the "
-			       "storage: " ROOT_FIX);
+			       "storage: mount that again, or accept the "
+			       "change with " ROOT_FIX);
 	return 0;
 }
 
@@ -230,14 +259,16 @@ static int root_accept(struct local_root *r, const struct root_view *now,
 	if (!r->is_known) {
 		r->is_known = true;
 		r->record = r->last = *now;
-		r->first_image = image;
+		if (!r->is_recorded)
+			r->first_image = image;
 	}
 	if (root_compare(r, &r->record, now, err) ||
 	    root_compare(r, &r->last, now, err))
 		return -ENODEV;
 	r->last = *now;
-	if (r->record.depth ? now->depth != r->record.depth
-			    : !now->depth && !root_is_same(&r->record, now))
+	if (root_is_relinked(r, &r->record, now) ||
+	    (r->record.depth ? now->depth != r->record.depth
+			     : !now->depth && !root_is_same(&r->record, now)))
 		r->record = *now;
 	return 0;
 }

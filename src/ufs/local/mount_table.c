@@ -1,6 +1,7 @@
 /* Implements mount_table.h. */
 #include "ufs/local/mount_table.h"
 
+#include <errno.h>
 #include <fcntl.h>
 #include <fnmatch.h>
 #include <poll.h>
@@ -55,6 +56,31 @@ void mount_table_read_text(const char *path, char *text, size_t size)
 		close(fd);
 }
 
+/* Returns field number `field`, from 0, and the rest of the line. */
+static char *mount_table_field(char *line, unsigned field)
+{
+	for (unsigned i = 0; i < field; i++)
+		line += strcspn(line, " ") + (strchr(line, ' ') != NULL);
+	return line;
+}
+
+/* Decodes the kernel's octal escapes, such as \040. */
+static void mount_table_unescape(char *s)
+{
+	char *to = s;
+
+	while (*s) {
+		if (*s == '\\' && strspn(s + 1, "01234567") >= 3) {
+			*to++ = (char)((s[1] - '0') * 64 + (s[2] - '0') * 8 +
+				       (s[3] - '0'));
+			s += 4;
+		} else {
+			*to++ = *s++;
+		}
+	}
+	*to = '\0';
+}
+
 /* Finds the first line whose field number `field`, from 0, is `value`. */
 static bool mount_table_find(unsigned field, const char *value,
 			     struct kernel_mount *out)
@@ -63,24 +89,28 @@ static bool mount_table_find(unsigned field, const char *value,
 	const size_t len = strlen(value);
 	bool found = false;
 	size_t size = 0;
+	int code;
 
 	*out = (struct kernel_mount){ 0 };
 	if (!f)
 		return false;
 	while (!found && getline(&out->line, &size, f) > 0) {
-		const char *at = out->line;
+		const char *at = mount_table_field(out->line, field);
 
-		for (unsigned i = 0; i < field; i++)
-			at += strcspn(at, " ") + (strchr(at, ' ') != NULL);
 		if (strncmp(at, value, len) != 0 || at[len] != ' ')
 			continue;
 		out->read_only = fnmatch("* - * * ro[,\n]*", at, 0) == 0;
+		out->root = mount_table_field(out->line, 3);
 		found = mountpoint_split_line(out->line, &out->point,
 					      &out->type, &out->source);
 	}
+	code = feof(f) ? ENOENT : EIO;
 	fclose(f);
-	if (!found)
+	if (found)
+		mount_table_unescape(out->root);
+	else
 		free(out->line);
+	errno = code;
 	return found;
 }
 

@@ -22,12 +22,14 @@ uint64_t mount_watch_epoch(struct mount_watch *w);
 
 struct kernel_mount {
 	char *point, *type, *source; /* These point into `line`. */
-	bool read_only;              /* the file system, in all its mounts */
+	char *root; /* So does this: the file system's directory at `point`. */
+	bool read_only; /* the file system, in all its mounts */
 	char *line;
 };
 
 /* Find the mount that `fd` is on, or any mount of a device.  They do not touch
- * the file system.  After true, the caller frees out->line. */
+ * the file system.  After true, the caller frees out->line.  After false,
+ * errno is ENOENT unless the table was unreadable. */
 bool mount_table_find_fd(int fd, struct kernel_mount *out);
 bool mount_table_find_device(dev_t dev, struct kernel_mount *out);
 /* Returns how many mounts are stacked at `point`. */

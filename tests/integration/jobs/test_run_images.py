@@ -146,3 +146,103 @@ def test_a_worker_of_the_last_release_reads_an_image(cluster: Any) -> None:
     with image(Path(cluster.dir), "one", KERNEL, "source"):
         cluster.fs("mount", "/m", f"file://{cluster.dir}/source")
         assert cluster.fs("cat", "/m/f").stdout == "one"
+
+
+def shell(cluster: Any, script: str) -> None:
+    subprocess.run(["sh", "-ec", script], cwd=cluster.dir, check=True)
+
+
+def refreshed_id(cluster: Any) -> int:
+    cluster.fs("ls", "-f", "/m")
+    return cluster.fs_json("stat", "/m/f")["id"]
+
+
+@pytest.mark.parametrize("is_mounted", [True, False])
+def test_accepting_a_root_keeps_images_apart(cluster: Any,
+                                             is_mounted: bool) -> None:
+    accept = "updateMount", "/m", "--option", "acached.root=current"
+    cluster.start()
+    with image(Path(cluster.dir), "one", KERNEL, "source"):
+        cluster.fs("mount", "/m", f"file://{cluster.dir}/source")
+        assert cluster.fs("cat", "/m/f").stdout == "one"
+    if not is_mounted:
+        cluster.fs(*accept)
+    with image(Path(cluster.dir), "two", KERNEL, "source"):
+        if is_mounted:
+            cluster.fs(*accept)
+        cluster.fs("ls", "-f", "/m")
+        assert cluster.fs("cat", "/m/f").stdout == "two"
+
+
+def test_the_same_image_keeps_its_versions(cluster: Any) -> None:
+    cluster.start()
+    with image(Path(cluster.dir), "one", KERNEL, "source"):
+        cluster.fs("mount", "/m", f"file://{cluster.dir}/source")
+        before = refreshed_id(cluster)
+        shell(cluster, f"umount source; {KERNEL} one source")
+        assert cluster.fs("cat", "/m/f").stdout == "one"
+        acached.wait_for("the cached file", lambda: cluster.fs_json(
+            "stat", "/m/f")["cached"] == "all")
+        shell(cluster, f"umount -l source; {KERNEL} one source")
+        assert refreshed_id(cluster) == before
+        assert cluster.fs_json("stat", "/m/f")["cached"] == "all"
+
+
+@pytest.mark.parametrize("change", [
+    "cp -p two new; mv new one", "dd if=two of=one conv=notrunc",
+    "mount --bind two one"], ids=["replaced", "rewritten", "covered"])
+def test_an_old_mount_is_not_taken_for_the_new_file(cluster: Any,
+                                                    change: str) -> None:
+    top = Path(cluster.dir)
+    cluster.start()
+    with image(top, "two", KERNEL, "source"):
+        pass
+    with image(top, "one", KERNEL, "source"):
+        cluster.fs("mount", "/m", f"file://{top}/source")
+        assert cluster.fs("cat", "/m/f").stdout == "one"
+        shell(cluster, change)
+        # A change of the table of mounts renews all stamps.
+        shell(cluster, "mount --bind tree tree; umount tree")
+        cluster.fs("ls", "-f", "/m")
+        await_text(cluster.at("m/f"), "one")
+        cluster.wait_idle()
+        shell(cluster, f"umount source; {KERNEL} one source")
+        cluster.fs("ls", "-f", "/m")
+        assert cluster.fs("cat", "/m/f").stdout == "two"
+    subprocess.run(["umount", "-ql", top / "one"], check=False)
+
+
+def test_two_images_in_one_file(cluster: Any) -> None:
+    top = Path(cluster.dir)
+    cluster.start()
+    for text in "one", "two":
+        with image(top, text, KERNEL, "source"):
+            pass
+    shell(cluster, "cat one two >both")
+    for text, offset in ("one", 0), ("two", (top / "one").stat().st_size):
+        shell(cluster, f"{KERNEL},offset={offset} both source")
+        cluster.fs("mount", "/m", f"file://{top}/source")
+        cluster.fs("ls", "-f", "/m")
+        assert cluster.fs("cat", "/m/f").stdout == text
+        shell(cluster, "umount -l source")
+
+
+def test_an_overlay_costs_no_table_of_mounts_per_file(cluster: Any) -> None:
+    """With xino=off, the device of its files is not in that table."""
+    def bytes_read() -> int:
+        return int(Path(f"/proc/{master.pid}/io").read_text().split()[1])
+
+    top, files = Path(cluster.dir), 300
+    shell(cluster, f"mkdir tree empty source; cd tree; touch $(seq {files})")
+    master = cluster.master_node()
+    with image(top, "one", KERNEL, "lower"):
+        shell(cluster, "mount -t overlay o -o lowerdir=lower:empty,xino=off "
+              "source")
+        try:
+            cluster.fs("mount", "/m", f"file://{top}/source")
+            before = bytes_read()
+            cluster.fs("ls", "-f", "/m")
+            table = len(Path("/proc/self/mountinfo").read_bytes())
+            assert bytes_read() - before < table * files / 10
+        finally:
+            shell(cluster, "umount -l source")

@@ -281,3 +281,78 @@ def test_a_warm_run_takes_another_file_system_but_not_none(job, export):
     assert save("second") == ["second"]
     export.unmount()
     assert save("third", "--option", "acached.root=current") == ["third"]
+
+
+def test_a_renamed_host_saves_nothing_beneath(cluster, export):
+    class Renamed(acached.NamedHost):
+        address = "127.0.0.1"
+
+        def argv(self, argv):
+            return ["unshare", "--mount", "sh", "-ec",
+                    'umount "$0"; mkdir "$0/project"; exec "$@"',
+                    str(export.at), *super().argv(argv)]
+
+    (export.server / "project").mkdir()
+    cluster.master_node()
+    cluster.fs("mount", "--writable", "/m", f"{export.uri}/project")
+    cluster.worker_node("w", host=Renamed("renamed"))
+    cluster.wait_workers(1)
+    source = Path(cluster.dir, "f")
+    source.write_text("data")
+    cluster.fs("copyFromLocal", str(source), "/m/f")
+    await_refusal(cluster, GONE)
+    export.unmount()
+    assert not os.listdir(export.at / "project")
+
+
+def test_the_same_directory_by_another_mount_of_its_export(cluster, export):
+    (export.server / "project").mkdir()
+    root = export.at / "project"
+    export.unmount()
+    root.mkdir()
+    sh("bindfs", export.server / "project", root)
+    try:
+        cluster.start_writable(storage=f"file://{root}")
+    finally:
+        sh("umount", "-l", root)
+    sh("bindfs", "-o", "nonempty", export.server, export.at)
+    for name in "below", "bound":
+        cluster.fs("ls", "-f", "/")
+        Path(cluster.at(name)).write_text(name)
+        cluster.fs("persist", "/")
+        assert (export.server / "project" / name).read_text() == name
+        sh("mount", "--bind", root, root)
+
+
+def test_a_link_moves_to_a_plain_directory(cluster, export):
+    link, plain = Path(cluster.dir, "link"), Path(cluster.dir, "plain")
+    plain.mkdir()
+    (plain / "f").write_text("data")
+    link.symlink_to(export.at)
+    cluster.start("-o", "writable")
+    cluster.fs("mount", "/r", f"file://{link}")
+    cluster.fs("mount", "--writable", "/w", f"file://{link}")
+    sh("ln", "-sfn", plain, link)
+    cluster.fs("ls", "-f", "/r")
+    assert cluster.fs("cat", "/r/f").stdout == "data"
+    assert_is_down(cluster, "meant to be a plain directory", "/w")
+
+
+def test_the_last_release_updates_a_recorded_mount(cluster, export):
+    old, why = released.program(released.PREVIOUS)
+    if not old:
+        pytest.skip(why)
+    cluster.start()
+    cluster.fs("mount", "/m", export.uri)
+    assert "acached." not in cluster.fs("mount").stdout
+    cluster.fs("updateMount", "/m", "--option", "acached.step-wait=7m")
+    cluster.stop()
+    new, cluster.program = cluster.program, old
+    cluster.start()
+    cluster.fs("updateMount", "/m", "--option", "acached.sync.interval=1m")
+    stop_and_unmount(cluster, export)
+    cluster.program = new
+    cluster.start()
+    assert_is_down(cluster, GONE, "/m")
+    shown = cluster.fs("mount").stdout
+    assert shown.count("acached.") == 2 and "step-wait=7m" in shown
