@@ -20,7 +20,6 @@
 #include "base/path.h"
 #include "base/snapshot_mount.h"
 #include "core/namespace/tree/known_dirs.h"
-#include "master/leftovers/leftovers.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
 #include "master/serve/mount_pin.h"
@@ -371,22 +370,6 @@ static void submit_mount(struct mount_op *op, struct journal_record *r)
 	msgpack_zone_destroy(&zone);
 }
 
-/* Only `acached run` knows the number of workers in advance. */
-static bool is_starting_run(const struct term *t)
-{
-	for (size_t i = 0; i < t->workers.n; i++)
-		if (t->workers.at[i]->live)
-			return false;
-	return t->o.most_workers != 0;
-}
-
-/* Such a run has no write that belongs to the earlier run's file system. */
-static bool is_starting_clean_run(const struct term *t)
-{
-	return is_starting_run(t) && t->o.leftovers &&
-	       !leftovers_are_inherited(t->o.leftovers);
-}
-
 static int mount_keep_pin(struct mount_op *op, struct err *err)
 {
 	struct mount_view v;
@@ -394,7 +377,7 @@ static int mount_keep_pin(struct mount_op *op, struct err *err)
 	if (is_done(op->term, &op->req->origin) ||
 	    !find_mount(op->term, &op->req->path, &v))
 		return 0;
-	if (mount_pin_follows(op->req) && !is_starting_run(op->term))
+	if (mount_pin_follows(op->req) && !mount_turn_starts_run(op->term))
 		return err_set(err, -EINVAL,
 			       "only `acached run` can set hf.follow; to get "
 			       "another commit, unmount first");
@@ -583,9 +566,9 @@ static void mount_probe(struct mount_op *op)
 		mount_end(op);
 		return;
 	}
-	storage_expect_root(op->storage,
-			    mount_root_kept(t, req->path, req->uri, options),
-			    wants_writing(req) && !is_starting_clean_run(t));
+	storage_expect_root(
+		op->storage, mount_root_kept(t, req->path, req->uri, options),
+		wants_writing(req) && !mount_turn_starts_clean_run(t));
 	if (mount_pin_is_missing(&op->pin, req))
 		storage_stat(op->storage, &op->probe, "", on_pin_found);
 	else if (req->check && !find_mount(t, &req->path, &there))

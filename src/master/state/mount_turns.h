@@ -17,3 +17,8 @@ struct mount_turn {
 void mount_turn_wait(struct term *t, struct mount_turn *turn,
 		     void (*go)(struct mount_turn *turn));
 void mount_turn_over(struct term *t);
+
+/* Whether a change is part of the start of `acached run`. */
+bool mount_turn_starts_run(const struct term *t);
+/* The same, for a run without writes that belong to an earlier run. */
+bool mount_turn_starts_clean_run(const struct term *t);
