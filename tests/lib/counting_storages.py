@@ -87,6 +87,8 @@ class CountingDirectory:
             for call, arguments, result in re.findall(
                     r"(?m)^(\w+)\((.*/shared-directory.*)\) += (-?\d+)",
                     log.read_text()):
+                if "AT_STATX_DONT_SYNC" in arguments:  # asks no server
+                    continue
                 cost = self.CALLS.get(call, "other")
                 costs[cost] += 1
                 costs["bytes"] += int(result) * (cost in ("GET", "PUT"))
