@@ -180,10 +180,10 @@ static int mount_wait_fail(const struct mount_wait *w, struct err *err)
 {
 	return err_set(
 		err, -ETIMEDOUT,
-		"the mount %s has not persisted its changes, which "
-		"could overwrite or delete this job's files; run "
-		"`acached fs persist` or `acached unmount` on it%s. The "
-		"cause: %s",
+		"the mount %s has not persisted its changes, which this job "
+		"would miss, and which could replace its files; remove the "
+		"cause, or run `acached unmount` on it%s. The mount's cause: "
+		"%s",
 		w->mount->folder,
 		w->state == MOUNT_REFUSED ? "" : ", or raise --persist-timeout",
 		mount_wait_cause(w));
