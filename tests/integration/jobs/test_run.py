@@ -158,6 +158,16 @@ def test_the_status_of_a_command_in_the_storage(job, script, status):
     assert not script or (job.source / "x").read_text() == "x\n"
 
 
+def test_the_end_of_the_command_sends_no_hangup(job):
+    """Without a terminal, a script's process group is orphaned.  The kernel
+    hangs up on a group that becomes so while one of its members is stopped."""
+    script = """sleep 100 >&- 2>&- & trap "kill -9 $!" EXIT; kill -STOP $!
+        until grep -q stopped /proc/$!/status; do sleep .01; done
+        "$@"; grep -c stopped /proc/$!/status"""
+    assert job.run("true", before=["bash", "-c", script, "-"],
+                   start_new_session=True) == "1\n"
+
+
 @full
 def test_another_cluster_on_the_host_is_left_alone(job):
     other = job.dir / "other"

@@ -36,12 +36,14 @@ static void guard_on_signal(int signals, int fd, pid_t task, pid_t command)
 		}
 }
 
-/* Its own process group lets it survive a SIGKILL for the task's. */
+/* It leaves the task's process group, to survive a SIGKILL for that.  It leaves
+ * the session too.  Otherwise the command's exit could orphan that group, which
+ * then gets SIGHUP if one of its members is stopped. */
 static void guard_serve(int fd, int signals, pid_t task, pid_t command)
 {
 	struct pollfd p[] = { { fd, POLLIN, 0 }, { signals, POLLIN, 0 } };
 
-	setpgid(0, 0);
+	setsid();
 	guard_send(fd, command);
 	while (poll(p, 2, -1) < 0 || !p[0].revents)
 		guard_on_signal(signals, fd, task, command);
