@@ -135,6 +135,7 @@ static void free_space_report(struct dir *d)
 		.draft_bytes = d->draft_bytes,
 		.filled = d->ledger.filled,
 		.saved = d->ledger.saved,
+		.given = d->percent == DEFAULT_PERCENT ? 0 : d->capacity,
 	};
 	mutex_unlock(&d->store->mutex);
 	ledger_report(d->ledger.fd, &report);

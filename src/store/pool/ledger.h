@@ -38,6 +38,9 @@ struct ledger {
 		/* The bytes that all jobs in this slot have read into the
 		 * cache, and have written. */
 		uint64_t filled, saved;
+		/* Equals `capacity` unless that is the default, or an older
+		 * release has reported it. */
+		uint64_t given;
 	} report;
 };
 

@@ -114,7 +114,15 @@ def test_the_request_of_an_older_release_counts(node: SmallNode,
     assert node.read("a", size(40), program=old) == node.read("b") == 0
 
 
-def test_the_default_is_half_of_what_others_leave(node: SmallNode) -> None:
+@pytest.mark.parametrize("earlier", [
+    "this", pytest.param(None, marks=full),
+    pytest.param(released.PREVIOUS, marks=full)])
+def test_the_default_is_half_of_what_others_leave(node: SmallNode,
+                                                  earlier: str | None) -> None:
+    """An earlier job's default was half of the empty disk."""
+    if earlier:
+        node.read("tiny",
+                  program=None if earlier == "this" else old_program(earlier))
     node.occupy(.5)
     for name in "abc":
         node.put(name, .12)

@@ -25,19 +25,23 @@ struct job {
 	unsigned data_set; /* 0: it has only an output */
 	uint64_t bytes;
 	time_t time_s;
+	bool is_default;
 };
 
-static uint64_t model(const struct job *jobs, size_t n, uint64_t room)
+static uint64_t model(const struct job *jobs, size_t n, uint64_t room,
+		      bool last_runs)
 {
 	uint64_t of[DATA_SETS] = { 0 }, sum = 0, largest = 0;
 
-	for (const struct job *j = jobs; j < jobs + n; j++)
-		if (now_s - j->time_s <= 14 * DAY_S)
-			of[j->data_set] = MAX(of[j->data_set], j->bytes);
-	for (size_t i = 0; i < DATA_SETS; i++) {
-		sum += of[i];
-		largest = MAX(largest, of[i]);
+	for (const struct job *j = jobs; j < jobs + n; j++) {
+		if (now_s - j->time_s > 14 * DAY_S)
+			continue;
+		of[j->data_set] = MAX(of[j->data_set], j->bytes);
+		if (!j->is_default || (last_runs && j == jobs + n - 1))
+			largest = MAX(largest, j->bytes);
 	}
+	for (size_t i = 0; i < DATA_SETS; i++)
+		sum += of[i];
 	return MIN(sum, MAX(room / 2, largest));
 }
 
@@ -48,7 +52,9 @@ static struct surveyed_slot slot_of(const struct job *j, unsigned *seed)
 	const uint64_t output = 2 * (uint64_t)rand_r(seed);
 	struct surveyed_slot s = {
 		.reported_s = (uint64_t)j->time_s,
-		.ledger.report = { .capacity = j->bytes, .saved = 2 },
+		.ledger.report = { .capacity = j->bytes,
+				   .saved = 2,
+				   .given = j->is_default ? 0 : j->bytes },
 		.use = { output, .n = 1,
 			 .storages = { { output, .writable = true } } },
 	};
@@ -96,15 +102,18 @@ static void the_limit_is_that_of_the_model(void **state ATTR_UNUSED)
 			now_s += rand_r(&seed) % 3 * (time_t)DAY_S;
 			jobs[n] = (struct job){
 				(unsigned)rand_r(&seed) % DATA_SETS,
-				1 + (uint64_t)(rand_r(&seed) % most), now_s
+				1 + (uint64_t)(rand_r(&seed) % most), now_s,
+				false
 			};
+			jobs[n].is_default =
+				jobs[n].bytes <= DISK / 2 && rand_r(&seed) % 2;
 			slot = slot_of(&jobs[n], &seed);
 			for (int runs = 1; runs >= 0; runs--) {
 				slot.runs = runs;
 				assert_int_equal(
 					limit_bytes(limit_update(&s, DISK),
 						    room),
-					model(jobs, n + 1, room));
+					model(jobs, n + 1, room, runs));
 			}
 		}
 		tempdir_remove(root);
@@ -122,7 +131,8 @@ static void many_jobs_leave_few_records(void **state ATTR_UNUSED)
 	now_s = 20000 * (time_t)DAY_S;
 	for (unsigned n = 0; n < 1000; n++) {
 		now_s += 10;
-		slot = slot_of(&(struct job){ n, DISK / 2 - n, now_s }, &seed);
+		slot = slot_of(&(struct job){ n, DISK / 2 - n, now_s, true },
+			       &seed);
 		limit_update(&s, DISK);
 	}
 	assert_in_range(count_records(root), 1, 6);

@@ -15,6 +15,7 @@
 
 #define RECORDS       "cache-sizes"
 #define RECORD_FORMAT "%" PRIx64 "-%" PRIu64 "-%" PRIu64
+#define DEFAULT_MARK  "default-" /* before the name of such a record */
 
 enum {
 	NO_DATA_SET = 1, /* of all jobs that have only outputs */
@@ -28,6 +29,7 @@ enum origin { FROM_RECORD, FROM_IDLE_SLOT, FROM_RUNNING_JOB };
 struct request {
 	uint64_t data_set, bytes, time_s;
 	enum origin origin;
+	bool is_default;
 };
 
 struct requests {
@@ -75,24 +77,35 @@ static uint64_t limit_data_set(const struct surveyed_slot *s)
 		      : strtoull(strrchr(s->dir, '/') + 1, NULL, 16);
 }
 
+/* Older releases do not say, but no default exceeds half of the disk. */
+static bool limit_may_be_default(const struct ledger *l, uint64_t bytes,
+				 uint64_t disk_size)
+{
+	return bytes != l->report.given && bytes <= disk_size / 2;
+}
+
 /* A slot of release 0.7.0 or older shows its capacity only by its size. */
 static void requests_add_slot(struct requests *all,
-			      const struct surveyed_slot *s)
+			      const struct surveyed_slot *s, uint64_t disk_size)
 {
 	const uint64_t data_set = limit_data_set(s);
 	const enum origin origin = s->runs ? FROM_RUNNING_JOB : FROM_IDLE_SLOT;
 	const struct ledger *l = &s->ledger;
+	const uint64_t last = l->advice.asked || l->report.capacity
+				      ? l->report.capacity
+				      : s->alone.bytes;
 
-	requests_add(all, (struct request){ data_set, l->advice.asked,
-					    l->advice.asked_s, origin });
 	requests_add(all,
-		     (struct request){ data_set,
-				       l->advice.asked || l->report.capacity
-					       ? l->report.capacity
-					       : s->alone.bytes,
-				       s->runs ? (uint64_t)time(NULL)
-					       : s->reported_s,
-				       origin });
+		     (struct request){ data_set, l->advice.asked,
+				       l->advice.asked_s, origin,
+				       limit_may_be_default(l, l->advice.asked,
+							    disk_size) });
+	requests_add(
+		all,
+		(struct request){
+			data_set, last,
+			s->runs ? (uint64_t)time(NULL) : s->reported_s, origin,
+			!s->runs && limit_may_be_default(l, last, disk_size) });
 }
 
 /* ---- records ---- */
@@ -103,18 +116,24 @@ static void requests_read(struct requests *all, const char *records)
 	struct request r = { .origin = FROM_RECORD };
 	const char *name;
 
-	while ((name = slot_next_name(dir)))
+	while ((name = slot_next_name(dir))) {
+		r.is_default =
+			!strncmp(name, DEFAULT_MARK, strlen(DEFAULT_MARK));
+		if (r.is_default)
+			name += strlen(DEFAULT_MARK);
 		if (sscanf(name, RECORD_FORMAT, &r.data_set, &r.bytes,
 			   &r.time_s) == 3)
 			requests_add(all, r);
+	}
 	if (dir)
 		closedir(dir);
 }
 
 static char *request_path(const struct request *r, const char *records)
 {
-	return mem_printf("%s/" RECORD_FORMAT, records, r->data_set, r->bytes,
-			  r->time_s);
+	return mem_printf("%s/%s" RECORD_FORMAT, records,
+			  r->is_default ? DEFAULT_MARK : "", r->data_set,
+			  r->bytes, r->time_s);
 }
 
 static bool request_record(const struct request *r, const char *records)
@@ -166,6 +185,7 @@ static int request_compare(const void *x, const void *y)
 			      b->origin == FROM_RUNNING_JOB),
 		request_order(b->time_s / PERIOD_S, a->time_s / PERIOD_S),
 		request_order(b->bytes, a->bytes),
+		request_order(a->is_default, b->is_default),
 		request_order(b->time_s, a->time_s),
 		request_order(a->data_set, b->data_set),
 		request_order(a->origin, b->origin),
@@ -185,14 +205,18 @@ static bool limit_add(struct limit *l, struct map *largest, struct request *r,
 	const uint64_t key = r->data_set | 1;
 	const struct request *known = map_get(largest, key);
 	const uint64_t before = known ? known->bytes : 0;
+	const bool raises_sum = r->bytes > before && l->sum < disk_size / 2;
+	const bool raises_cap = !r->is_default && r->bytes > l->largest;
 
 	if (r->time_s + SLOT_IDLE_SECONDS < (uint64_t)time(NULL) ||
-	    r->bytes <= before ||
-	    (l->sum >= disk_size / 2 && r->bytes <= l->largest))
+	    (!raises_sum && !raises_cap))
 		return false;
-	map_put(largest, key, r);
-	l->sum += MIN(r->bytes - before, UINT64_MAX - l->sum);
-	l->largest = MAX(l->largest, r->bytes);
+	if (r->bytes > before) {
+		map_put(largest, key, r);
+		l->sum += MIN(r->bytes - before, UINT64_MAX - l->sum);
+	}
+	if (raises_cap)
+		l->largest = r->bytes;
 	return true;
 }
 
@@ -206,7 +230,7 @@ struct limit limit_update(const struct survey *s, uint64_t disk_size)
 
 	requests_read(&all, records);
 	for (size_t i = 0; i < s->n_slots; i++)
-		requests_add_slot(&all, &s->slots[i]);
+		requests_add_slot(&all, &s->slots[i], disk_size);
 	if (all.n)
 		qsort(all.at, all.n, sizeof(*all.at), request_compare);
 	map_init(&largest);

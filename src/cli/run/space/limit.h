@@ -3,7 +3,9 @@
  *
  * Each job *requests* its capacity for its data set.  The limit is the sum,
  * over the data sets, of the largest request in 14 days.  It is capped by the
- * larger of the default size and the largest single request.
+ * larger of the default size and the largest single request.  The default
+ * follows the free space, so an ended job's default size does not raise the
+ * cap.
  *
  * A slot's ledger has the requests of its jobs, in release 0.8.0 too.  They
  * must outlast the slot, so those of idle slots are copied to the directory
@@ -14,7 +16,8 @@
 #include "cli/run/space/survey.h"
 
 struct limit {
-	uint64_t sum, largest; /* of the requests, in bytes */
+	uint64_t sum;     /* of the requests, in bytes */
+	uint64_t largest; /* of those that raise the cap */
 };
 
 /* Takes the slots from the survey.  Also records their requests, and removes
