@@ -2,8 +2,10 @@
 and statvfs() does not show it."""
 
 import contextlib
+import fcntl
 import os
 import subprocess
+import threading
 
 import pytest
 from test_run_pool import MIB
@@ -69,6 +71,50 @@ def test_leftovers_are_persisted_on_a_full_quota(btrfs: SmallNode) -> None:
                           READ + "; seq 1000000 >data/save"))
     set_quota(btrfs, 0)
     btrfs.sh("--ufs s3://bucket/a data", "seq 1000000 | cmp - data/save")
+
+
+def test_a_job_starts_while_another_persists_leftovers(
+        btrfs: SmallNode) -> None:
+    """All idle files are in the slot that has the leftovers."""
+    arrived, may_store = threading.Event(), threading.Event()
+
+    def hold_uploads(request) -> None:
+        if request.method == "PUT":
+            arrived.set()
+            may_store.wait()
+
+    btrfs.put("a", 150 * MIB / btrfs.size)
+    btrfs.kill(btrfs.hold("a", "-o write_type=must_cache",
+                          READ + "; echo saved >data/save"))
+    btrfs.s3.before = hold_uploads
+    try:
+        task = btrfs.launch("--ufs s3://bucket/a data", "cat data/save")
+        acached.wait_for("the upload", arrived.is_set)
+        set_quota(btrfs, 10)
+        btrfs.sh("--ufs s3://bucket/tiny data --read-only", READ)
+    finally:
+        may_store.set()
+    assert btrfs.finish(task, last=False) == "saved\n"
+
+
+def test_a_start_waits_for_a_locked_slot(btrfs: SmallNode) -> None:
+    """A job locks a slot some time before its collector starts."""
+    def is_asked() -> bool:
+        with open("/proc/locks") as locks:
+            return any("OFDLCK" in line and line.endswith(request)
+                       for line in locks)
+
+    btrfs.put("a", 150 * MIB / btrfs.size)
+    btrfs.read("a")
+    request = f":{btrfs.root.stat().st_ino} 0 EOF\n"
+    slot = os.open(next(btrfs.root.glob("*/slot")).parent, os.O_RDONLY)
+    fcntl.flock(slot, fcntl.LOCK_EX)
+    set_quota(btrfs, 10)
+    task = btrfs.launch("--ufs s3://bucket/tiny data --read-only", READ)
+    acached.wait_for("the request for space",
+                     lambda: is_asked() or task.poll() is not None)
+    os.close(slot)
+    btrfs.finish(task, last=False)
 
 
 def test_a_mount_gets_its_folder_on_a_full_quota(btrfs: SmallNode) -> None:

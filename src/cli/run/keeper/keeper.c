@@ -243,9 +243,10 @@ static void keeper_recover(struct keeper *k)
 {
 	enum meeting_end end = MEETING_UNCHANGED;
 	const bool is_master = k->plan->is_master;
+	struct collector *collector = collector_start_recovery(
+		k->plan->state_dir, is_master, &k->settings.space);
 	bool has_worker;
 
-	headroom_for_roles(k->plan->state_dir, is_master);
 	if (keeper_check(k, keeper_list_old_workers(k, &has_worker)) &&
 	    is_master)
 		end = keeper_start_old_master(k);
@@ -267,6 +268,7 @@ static void keeper_recover(struct keeper *k)
 	keeper_leave(k, end == MEETING_SETTLED || end == MEETING_OTHERS_REMAIN
 				? end
 				: MEETING_UNCHANGED);
+	collector_stop(collector);
 }
 
 /* ---- the pass for the job ---- */

@@ -58,10 +58,11 @@ struct collector {
 	char *slot, *root;
 	int root_fd, ledger_fd, stop_fd;
 	pthread_t thread;
-	bool has_thread;
+	bool has_thread, is_recovery;
 	_Atomic uint64_t deadline_ms; /* for all work */
 
 	struct ledger ledger;
+	struct ledger_report before; /* of the slot's last job */
 	struct disk disk;
 	struct survey survey;
 	struct limit limit;
@@ -72,7 +73,6 @@ struct collector {
 	double unseen;
 	bool is_exhausted;     /* Space was needed, and nothing was idle. */
 	uint64_t quota_errors; /* that have been answered */
-	uint64_t saved_before; /* by earlier jobs in the slot */
 	uint64_t surveyed_ms, rest_ms;
 	uint64_t yielded;  /* a further ceiling for another job's start, or 0 */
 	uint64_t asked_ms; /* when a start has last asked for space */
@@ -144,7 +144,8 @@ static uint64_t collector_read_report(struct collector *c)
 	if (c->ledger_fd < 0)
 		return 0;
 	c->ledger.report = ledger_read(c->ledger_fd).report;
-	collector_note_capacity(c);
+	if (!c->is_recovery)
+		collector_note_capacity(c);
 	if (now->capacity != old.capacity ||
 	    limit_is_output(now) != limit_is_output(&old))
 		collector_find_limit(c);
@@ -466,19 +467,36 @@ static void collector_open_ledger(struct collector *c)
 		return;
 	fcntl(c->ledger_fd, F_OFD_SETLK, &(struct flock){ .l_type = F_RDLCK });
 	c->ledger = ledger_read(c->ledger_fd);
+	c->before = c->ledger.report;
 	c->ledger.advice.ceiling = c->ledger.report.is_limited = 0;
 	c->ledger.report.capacity = c->ledger.report.quota_errors = 0;
 	c->ledger.report.draft_bytes = 0;
-	c->saved_before = c->ledger.report.saved;
 	ledger_report(c->ledger_fd, &c->ledger.report);
 }
 
-struct collector *collector_start(const char *slot, bool has_journal,
-				  const struct collector_options *o)
+static void collector_close_ledger(struct collector *c)
+{
+	struct ledger_report last = c->ledger.report;
+
+	if (c->ledger_fd < 0)
+		return;
+	if (c->is_recovery) {
+		last.capacity = c->before.capacity;
+		last.given = c->before.given;
+		ledger_report(c->ledger_fd, &last);
+	}
+	close(c->ledger_fd);
+	c->ledger_fd = -1;
+}
+
+static struct collector *collector_create(const char *slot, bool has_journal,
+					  bool is_recovery,
+					  const struct collector_options *o)
 {
 	struct collector *c = mem_alloc(sizeof(*c));
 
 	c->o = *o;
+	c->is_recovery = is_recovery;
 	c->slot = mem_str(slot);
 	c->root = mem_strn(slot, (size_t)(strrchr(slot, '/') - slot));
 	c->root_fd = open(c->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -506,6 +524,18 @@ struct collector *collector_start(const char *slot, bool has_journal,
 	return c;
 }
 
+struct collector *collector_start(const char *slot, bool has_journal,
+				  const struct collector_options *o)
+{
+	return collector_create(slot, has_journal, false, o);
+}
+
+struct collector *collector_start_recovery(const char *slot, bool has_journal,
+					   const struct collector_options *o)
+{
+	return collector_create(slot, has_journal, true, o);
+}
+
 static void collector_search(struct collector *c)
 {
 	while (collector_may_work(c) && collector_may_overlook(c)) {
@@ -525,15 +555,13 @@ void collector_stop(struct collector *c)
 	collector_publish(c);
 	if (c->stop_fd >= 0)
 		close(c->stop_fd);
-	if (c->ledger_fd >= 0)
-		close(c->ledger_fd);
-	c->ledger_fd = -1;
+	collector_close_ledger(c);
 	c->deadline_ms = supervisor_now_ms() + FOREGROUND_MS;
 	if (collector_may_exceed(c))
 		collector_collect(c);
 	/* A short job may not have found its checkpoints among many files. */
 	if (c->ledger.report.saved >
-	    c->saved_before + collector_share_part(c, GROWTH_PART))
+	    c->before.saved + collector_share_part(c, GROWTH_PART))
 		collector_search(c);
 	survey_close(&c->survey);
 	if (c->root_fd >= 0)

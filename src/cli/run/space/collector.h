@@ -28,6 +28,10 @@ struct collector_options {
  * them (headroom.h). */
 struct collector *collector_start(const char *slot, bool has_journal,
 				  const struct collector_options *o);
+/* The same for a pass that only persists leftovers.  It gives up the slot's
+ * files like a job, but leaves the request of the slot's last job. */
+struct collector *collector_start_recovery(const char *slot, bool has_journal,
+					   const struct collector_options *o);
 /* Call it after unlocking the slot.  If the account is above its limit, it
  * first collects for up to a second. */
 void collector_stop(struct collector *c);

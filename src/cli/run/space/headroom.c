@@ -153,12 +153,14 @@ static bool headroom_take_idle(struct headroom *h)
 	return !lacks;
 }
 
+/* Nothing idle is left, so such a slot is locked.  Its job may not have a
+ * collector yet. */
 static bool headroom_others_have_files(const struct headroom *h)
 {
 	for (size_t i = 0; i < h->survey.n_slots; i++) {
 		const struct surveyed_slot *s = &h->survey.slots[i];
 
-		if (s->runs && s->has_files && !headroom_is_own(h, s))
+		if (s->has_files && !headroom_is_own(h, s))
 			return true;
 	}
 	return false;
