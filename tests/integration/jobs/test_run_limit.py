@@ -5,6 +5,7 @@ import os
 import random
 import shutil
 import subprocess
+import sys
 
 import pytest
 from test_run_pool import MIB
@@ -152,6 +153,22 @@ def test_running_jobs_divide_their_common_limit(node: SmallNode) -> None:
     acached.wait_for("the limit", lambda: cached_mib(node) <= 40 * SLACK)
     node.release(*tasks)
     assert 20 < cached_mib(node) <= 40 * SLACK
+
+
+def test_saves_are_searched_for_only_near_the_limit(node: SmallNode) -> None:
+    """A search lowers the recorded bound to what it has found."""
+    def hidden_mib() -> float:
+        record = (node.root / "objects-1/hidden-bytes").read_bytes()
+        return int.from_bytes(record, sys.byteorder) / MIB
+
+    node.format(inodes=65536)
+    node.occupy(.3)
+    for _ in range(20000):
+        node.plant(0, -DAY)
+    for n in 1, 2:
+        node.sh(f"--ufs s3://bucket/out out {size(100)}",
+                "yes | head -c 10M >out/save")
+        assert hidden_mib() >= 10 * n
 
 
 # ---- partly cached large files ----

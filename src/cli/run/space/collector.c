@@ -26,6 +26,8 @@
 
 /* Its length is the next subdirectory to search for expired files. */
 #define EXPIRY POOL_NAME "/expiry"
+/* Has the bytes of huge files that a new job's sample may miss, at most. */
+#define HIDDEN POOL_NAME "/hidden-bytes"
 
 /* Surveys continue until a huge file has only this chance to be unknown. */
 #define UNSEEN_MAX 0.02
@@ -545,6 +547,36 @@ static void collector_search(struct collector *c)
 	}
 }
 
+/* A short job may not have found its checkpoints among many files, nor those of
+ * the jobs before it.  So each job adds its growth to HIDDEN, and searches only
+ * if that much could exceed the limit. */
+static void collector_find_hidden(struct collector *c)
+{
+	const struct ledger_report *own = &c->ledger.report;
+	const uint64_t saved = amount_less(own->saved, c->before.saved);
+	char *path = mem_printf("%s/" HIDDEN, c->root);
+	const int fd =
+		open(path, O_RDWR | O_CREAT | O_NOFOLLOW | O_CLOEXEC, 0600);
+	struct amount most = c->survey.cached;
+	uint64_t hidden = 0;
+
+	free(path);
+	(void)!pread(fd, &hidden, sizeof(hidden), 0);
+	hidden = MIN(hidden, c->disk.size.bytes) + saved +
+		 amount_less(own->filled, c->before.filled);
+	(void)!pwrite(fd, &hidden, sizeof(hidden), 0);
+	most.bytes += hidden;
+	if (saved > collector_share_part(c, GROWTH_PART) &&
+	    (fd < 0 || amount_any(collector_excess(c, most)))) {
+		collector_search(c);
+		hidden = c->survey.huge_total + c->grown.bytes;
+		if (c->unseen <= UNSEEN_MAX)
+			(void)!pwrite(fd, &hidden, sizeof(hidden), 0);
+	}
+	if (fd >= 0)
+		close(fd);
+}
+
 void collector_stop(struct collector *c)
 {
 	c->deadline_ms = 0;
@@ -559,10 +591,7 @@ void collector_stop(struct collector *c)
 	c->deadline_ms = supervisor_now_ms() + FOREGROUND_MS;
 	if (collector_may_exceed(c))
 		collector_collect(c);
-	/* A short job may not have found its checkpoints among many files. */
-	if (c->ledger.report.saved >
-	    c->before.saved + collector_share_part(c, GROWTH_PART))
-		collector_search(c);
+	collector_find_hidden(c);
 	survey_close(&c->survey);
 	if (c->root_fd >= 0)
 		close(c->root_fd);

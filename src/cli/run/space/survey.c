@@ -102,6 +102,7 @@ static void walk_file(struct walk *w, int dir, const char *subdir,
 	sample_add(&w->files, 1);
 	if (s->huge_bytes && survey_bytes(&st) >= s->huge_bytes) {
 		sample_add(&w->huge, survey_bytes(&st));
+		s->huge_total += survey_bytes(&st);
 		map_put(&s->huge, st.st_ino, mem_printf("%s/%s", subdir, name));
 	} else {
 		sample_add(&w->small, survey_bytes(&st));
@@ -185,6 +186,7 @@ static void survey_count_huge(struct survey *s, int root)
 		map_put(&s->huge, e->key, path);
 		sum->bytes += survey_bytes(&st);
 		sum->files++;
+		s->huge_total += survey_bytes(&st);
 		if (in_pool && survey_is_loose(root, path, &st))
 			survey_add_loose(s, mem_str(path), &st);
 	}
@@ -255,6 +257,7 @@ static void survey_clear(struct survey *s)
 	while (s->n_slots)
 		free(s->slots[--s->n_slots].dir);
 	s->cached = (struct amount){ 0 };
+	s->huge_total = 0;
 	s->seen = s->pool_seen = 1;
 }
 

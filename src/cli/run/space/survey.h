@@ -48,6 +48,7 @@ struct survey {
 
 	/* The results of the last survey. */
 	struct amount cached;
+	uint64_t huge_total; /* the bytes of the remembered files */
 	double seen; /* the smallest part seen of the pool or a slot, up to 1 */
 	double pool_seen;
 	struct loose_file *loose; /* those seen, the oldest first */
