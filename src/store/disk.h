@@ -251,6 +251,7 @@ struct dir {
 		int fd;           /* or -1; it does not change */
 		bool has_journal; /* likewise */
 		uint64_t spare_files, quota_errors, filled, saved;
+		uint64_t top_mount, top_lead;
 		uint64_t traffic; /* with saves, at the last measurement */
 		uint64_t
 			unfreed; /* evicted bytes that other slots still link */
@@ -443,6 +444,7 @@ void dir_failed(struct dir *d, int code, const char *doing);
 /* free_space.c */
 void free_space_open_ledger(struct dir *d);
 void free_space_close_ledger(struct dir *d);
+void free_space_count_fill_locked(struct dir *d, const struct store_req *req);
 /* Updates disk_bytes, disk_full and withheld.  Returns the bytes that can be
  * cached once idle files have gone. */
 uint64_t free_space_measure(struct dir *d);

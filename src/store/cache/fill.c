@@ -398,7 +398,7 @@ static void present_locked(struct fill *f)
 	uint64_t page = req->offset / STORE_PAGE, n = entry_pages(req->len);
 	bool first = e->n_present == 0;
 
-	e->dir->ledger.filled += req->len;
+	free_space_count_fill_locked(e->dir, req);
 	entry_filled_locked(e, page, n, f->sums);
 	(void)settle_locked(f);
 	index_filled_locked(e, page, n);

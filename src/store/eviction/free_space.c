@@ -114,6 +114,22 @@ void free_space_open_ledger(struct dir *d)
 	d->ledger.saved = last.saved;
 }
 
+/* Boyer and Moore's vote finds the mount that has the majority of the bytes. */
+void free_space_count_fill_locked(struct dir *d, const struct store_req *req)
+{
+	if (req->purpose == STORE_FOR_WRITE)
+		return;
+	d->ledger.filled += req->len;
+	if (req->mount == d->ledger.top_mount) {
+		d->ledger.top_lead += req->len;
+	} else if (req->len <= d->ledger.top_lead) {
+		d->ledger.top_lead -= req->len;
+	} else {
+		d->ledger.top_mount = req->mount;
+		d->ledger.top_lead = req->len - d->ledger.top_lead;
+	}
+}
+
 static void free_space_report(struct dir *d)
 {
 	struct ledger_report report;
@@ -121,9 +137,6 @@ static void free_space_report(struct dir *d)
 	if (d->ledger.fd < 0)
 		return;
 	mutex_lock(&d->store->mutex);
-	/* An older release has not counted how its files came here. */
-	if (!d->ledger.filled && !d->ledger.saved)
-		d->ledger.filled = d->entry_bytes;
 	report = (struct ledger_report){
 		.capacity = d->capacity,
 		.bytes = d->entry_bytes,
@@ -135,6 +148,8 @@ static void free_space_report(struct dir *d)
 		.draft_bytes = d->draft_bytes,
 		.filled = d->ledger.filled,
 		.saved = d->ledger.saved,
+		.top_mount = d->ledger.top_mount,
+		.top_lead = d->ledger.top_lead,
 		.given = d->percent == DEFAULT_PERCENT ? 0 : d->capacity,
 	};
 	mutex_unlock(&d->store->mutex);

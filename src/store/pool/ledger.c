@@ -22,6 +22,12 @@ void ledger_advise(int fd, const struct ledger_advice *advice)
 		      offsetof(struct ledger, advice));
 }
 
+void ledger_request(int fd, const struct ledger_request *request)
+{
+	(void)!pwrite(fd, request, sizeof(*request),
+		      offsetof(struct ledger, request));
+}
+
 void ledger_report(int fd, const struct ledger_report *report)
 {
 	(void)!pwrite(fd, report, sizeof(*report),

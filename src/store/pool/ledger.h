@@ -41,12 +41,22 @@ struct ledger {
 		/* Equals `capacity` unless that is the default, or an older
 		 * release has reported it. */
 		uint64_t given;
+		/* The mount that this job has read most from, and by how many
+		 * bytes at least it leads the others. */
+		uint64_t top_mount, top_lead;
 	} report;
+	/* From the collector too.  Older releases leave it as it is. */
+	struct ledger_request {
+		/* For jobs without a read-only storage: the data set, or 0 if
+		 * it is unknown, and the lead that has decided it. */
+		uint64_t data_set, lead;
+	} request;
 };
 
 /* Gives zeros if the file cannot be read. */
 struct ledger ledger_read(int fd);
 void ledger_advise(int fd, const struct ledger_advice *advice);
+void ledger_request(int fd, const struct ledger_request *request);
 void ledger_report(int fd, const struct ledger_report *report);
 
 /* Returns the most that a cache may take if `room` is its own or free, and

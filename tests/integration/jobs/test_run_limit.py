@@ -50,11 +50,10 @@ def old_program(name: str) -> str:
     ("--ufs s3://bucket/a data --read-only --ufs s3://bucket/out{} out", READ),
     ("--ufs s3://bucket/out{} out", "true"),
     ("--s3 --ufs s3://bucket/out{} out", "true"),
-    pytest.param("--ufs s3://bucket/out{} out --ufs s3://bucket/a data", READ,
-                 marks=full)])
+    ("--ufs s3://bucket/out{} out --ufs s3://bucket/a data", READ)])
 def test_jobs_that_differ_in_their_outputs_count_once(
         node: SmallNode, storages: str, script: str) -> None:
-    put(node, "a", 4)
+    put(node, "a", 14)
     for n in range(4):
         node.sh(f"{size(30)} {storages.format(n)}", f"{script}; {save(12)}")
         assert 12 <= cached_mib(node) <= 30
@@ -72,6 +71,21 @@ def test_data_sets_add_up(node: SmallNode, access: str) -> None:
     idle = node.plant(20 * MIB, DAY)
     node.sh(f"--ufs s3://bucket/a data {access} {size(20)}", "true")
     assert not idle.exists() and cached_mib(node) >= 32
+
+
+@pytest.mark.parametrize("storages, folder", [
+    ("--ufs s3://bucket/{} data", "data"),
+    pytest.param("--ufs s3://bucket/out out --ufs s3://bucket/{} data", "out",
+                 marks=full)])
+def test_projects_that_save_more_than_they_read_add_up(
+        node: SmallNode, storages: str, folder: str) -> None:
+    for name in "ab":
+        put(node, name, 16)
+    for fetched in 16 * MIB, 0, 0:
+        for name in "ab":
+            node.sh(f"{size(60)} {storages.format(name)}",
+                    f"{READ}; yes | head -c 18M >{folder}/.save-{name}")
+            assert node.s3.fetched() == fetched
 
 
 def test_a_request_outlasts_its_slot_for_14_days(node: SmallNode) -> None:

@@ -45,7 +45,7 @@ static uint64_t model(const struct job *jobs, size_t n, uint64_t room,
 	return MIN(sum, MAX(room / 2, largest));
 }
 
-/* A data set is read-only beside an output, or it is the only storage. */
+/* A data set follows an output, and is read-only or writable. */
 static struct surveyed_slot slot_of(const struct job *j, unsigned *seed)
 {
 	const uint64_t data = 1000 * (uint64_t)j->data_set;
@@ -59,12 +59,14 @@ static struct surveyed_slot slot_of(const struct job *j, unsigned *seed)
 			 .storages = { { output, .writable = true } } },
 	};
 
-	if (data && rand_r(seed) % 2) {
+	if (data)
 		s.use.storages[s.use.n++].identity = data;
+	if (data && rand_r(seed) % 2) {
 		s.use.key = data + 1;
 	} else if (data) {
-		s.use.key = s.use.storages[0].identity = data;
-		s.ledger.report.filled = 3;
+		s.use.storages[1].writable = true;
+		s.ledger.report.top_lead = j->bytes;
+		limit_note_reads(&s.ledger, data);
 	}
 	return s;
 }
@@ -142,5 +144,35 @@ static void many_jobs_leave_few_records(void **state ATTR_UNUSED)
 	tempdir_remove(root);
 }
 
-TEST_MAIN(TEST(the_limit_is_that_of_the_model),
+static void the_data_set_outlasts_warm_jobs(void **state ATTR_UNUSED)
+{
+	enum { OUTPUT = 10, DATA = 20, OTHER = 30 };
+	struct surveyed_slot s = {
+		.use = { .n = 2,
+			 .storages = { { OUTPUT, .writable = true },
+				       { DATA, .writable = true } } },
+	};
+	struct ledger *l = &s.ledger;
+	uint64_t none;
+
+	limit_inherit(l, &s);
+	none = l->request.data_set;
+	l->report = (struct ledger_report){ .capacity = 6400, .top_lead = 100 };
+	limit_note_reads(l, OUTPUT);
+	assert_int_equal(l->request.data_set, none);
+	l->report.top_lead = 3000;
+	limit_note_reads(l, DATA);
+
+	limit_inherit(l, &s);
+	l->report.top_lead = 2000;
+	limit_note_reads(l, OUTPUT);
+	assert_int_equal(l->request.data_set, DATA);
+
+	s.use.storages[1].identity = OTHER;
+	limit_inherit(l, &s);
+	assert_int_equal(l->request.data_set, none);
+}
+
+TEST_MAIN(TEST(the_data_set_outlasts_warm_jobs),
+	  TEST(the_limit_is_that_of_the_model),
 	  TEST(many_jobs_leave_few_records))

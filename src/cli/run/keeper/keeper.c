@@ -473,7 +473,8 @@ static void keeper_gather_summaries(struct keeper *k)
 	free(line);
 }
 
-static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
+static void keeper_run_job(struct keeper *k, struct collector *collector,
+			   uint64_t begin_ms)
 {
 	const bool started = keeper_start(k);
 	const uint64_t start_ms = supervisor_now_ms() - begin_ms;
@@ -481,6 +482,7 @@ static void keeper_run_job(struct keeper *k, uint64_t begin_ms)
 	uint64_t end_ms = 0;
 
 	if (started) {
+		keeper_name_mounts(k, collector);
 		keeper_serve(k, begin_ms);
 		end_ms = supervisor_now_ms();
 		if (k->o->s3)
@@ -532,7 +534,7 @@ static bool keeper_try_job(struct keeper *k, uint64_t begin_ms)
 		end = keeper_start_master(k);
 	if (keeper_share(k, &end) && end == MEETING_UNCHANGED) {
 		cache_describe_job(k->plan->state_dir, k->o);
-		keeper_run_job(k, begin_ms);
+		keeper_run_job(k, collector, begin_ms);
 		collector_stop(collector);
 		return true;
 	}

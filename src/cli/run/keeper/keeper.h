@@ -125,6 +125,9 @@ int keeper_adopt_mounts(struct keeper *k);
 /* Records the URIs of the other writable ones, for later warnings. */
 void keeper_note_other_mounts(struct keeper *k);
 int keeper_warn_if_empty(struct keeper *k);
+/* Tells the collector the job's mounts, unless a read-only one is its data set.
+ */
+void keeper_name_mounts(struct keeper *k, struct collector *c);
 
 /* ---- keeper_health.c ---- */
 

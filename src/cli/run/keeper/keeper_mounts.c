@@ -299,6 +299,24 @@ int keeper_warn_if_empty(struct keeper *k)
 	return rv;
 }
 
+void keeper_name_mounts(struct keeper *k, struct collector *c)
+{
+	const struct slot_use *use = &k->settings.use;
+	struct mount_table t;
+
+	for (unsigned i = 0; i < use->n; i++)
+		if (!use->storages[i].writable)
+			return;
+	mount_table_load(&t, k);
+	for (unsigned i = 0; i < use->n; i++)
+		for (size_t m = 0; m < t.n; m++)
+			if (use->storages[i].path ==
+			    settings_hash(t.at[m].path))
+				collector_add_mount(c, t.at[m].id,
+						    use->storages[i].identity);
+	mount_table_close(&t);
+}
+
 /* ---- what earlier jobs have left ---- */
 
 static int keeper_on_jobs(void *arg, const void *reply)

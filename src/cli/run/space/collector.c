@@ -1,6 +1,7 @@
 /* Implements collector.h. */
 #include "cli/run/space/collector.h"
 
+#include <assert.h>
 #include <fcntl.h>
 #include <poll.h>
 #include <pthread.h>
@@ -62,6 +63,10 @@ struct collector {
 	pthread_t thread;
 	bool has_thread, is_recovery;
 	_Atomic uint64_t deadline_ms; /* for all work */
+	struct {
+		uint64_t id, storage;
+	} mounts[RUN_STORAGES_MAX];
+	atomic_uint n_mounts; /* An element does not change once it counts. */
 
 	struct ledger ledger;
 	struct ledger_report before; /* of the slot's last job */
@@ -137,19 +142,40 @@ static void collector_find_limit(struct collector *c)
 		MAX(collector_share_part(c, HUGE_PART), POOL_SMALL);
 }
 
+void collector_add_mount(struct collector *c, uint32_t mount, uint64_t storage)
+{
+	const unsigned n = c->n_mounts;
+
+	assert(n < ARRAY_SIZE(c->mounts));
+	c->mounts[n].id = mount;
+	c->mounts[n].storage = storage;
+	c->n_mounts = n + 1;
+}
+
+/* Returns the storage that the job has read most, or 0. */
+static uint64_t collector_top_storage(const struct collector *c)
+{
+	for (unsigned i = 0; i < c->n_mounts; i++)
+		if (c->mounts[i].id == c->ledger.report.top_mount)
+			return c->mounts[i].storage;
+	return 0;
+}
+
 /* Returns by how much the job's files have grown. */
 static uint64_t collector_read_report(struct collector *c)
 {
 	const struct ledger_report old = c->ledger.report;
 	const struct ledger_report *now = &c->ledger.report;
+	const uint64_t data_set = c->ledger.request.data_set;
 
 	if (c->ledger_fd < 0)
 		return 0;
 	c->ledger.report = ledger_read(c->ledger_fd).report;
 	if (!c->is_recovery)
 		collector_note_capacity(c);
+	limit_note_reads(&c->ledger, collector_top_storage(c));
 	if (now->capacity != old.capacity ||
-	    limit_is_output(now) != limit_is_output(&old))
+	    c->ledger.request.data_set != data_set)
 		collector_find_limit(c);
 	return amount_less(now->filled + now->saved, old.filled + old.saved);
 }
@@ -220,6 +246,9 @@ static void collector_publish(const struct collector *c)
 		a.ceiling = c->yielded;
 	if (c->ledger_fd >= 0 && memcmp(&old.advice, &a, sizeof(a)) != 0)
 		ledger_advise(c->ledger_fd, &a);
+	if (c->ledger_fd >= 0 &&
+	    memcmp(&old.request, &c->ledger.request, sizeof(old.request)) != 0)
+		ledger_request(c->ledger_fd, &c->ledger.request);
 }
 
 /* Gives up the space of one journal at a time, while a start asks for it. */
@@ -470,9 +499,12 @@ static void collector_open_ledger(struct collector *c)
 	fcntl(c->ledger_fd, F_OFD_SETLK, &(struct flock){ .l_type = F_RDLCK });
 	c->ledger = ledger_read(c->ledger_fd);
 	c->before = c->ledger.report;
+	for (size_t i = 0; i < c->survey.n_slots && !c->is_recovery; i++)
+		if (strcmp(c->survey.slots[i].dir, c->slot) == 0)
+			limit_inherit(&c->ledger, &c->survey.slots[i]);
 	c->ledger.advice.ceiling = c->ledger.report.is_limited = 0;
 	c->ledger.report.capacity = c->ledger.report.quota_errors = 0;
-	c->ledger.report.draft_bytes = 0;
+	c->ledger.report.draft_bytes = c->ledger.report.top_lead = 0;
 	ledger_report(c->ledger_fd, &c->ledger.report);
 }
 

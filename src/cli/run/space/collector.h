@@ -32,6 +32,9 @@ struct collector *collector_start(const char *slot, bool has_journal,
  * files like a job, but leaves the request of the slot's last job. */
 struct collector *collector_start_recovery(const char *slot, bool has_journal,
 					   const struct collector_options *o);
+/* Says which mount has one of the job's storages (slot_use.h), so that the
+ * collector can find the one that the job reads most. */
+void collector_add_mount(struct collector *c, uint32_t mount, uint64_t storage);
 /* Call it after unlocking the slot.  If the account is above its limit, it
  * first collects for up to a second. */
 void collector_stop(struct collector *c);

@@ -18,7 +18,8 @@
 #define DEFAULT_MARK  "default-" /* before the name of such a record */
 
 enum {
-	NO_DATA_SET = 1, /* of all jobs that have only outputs */
+	NO_DATA_SET = 1,      /* of all jobs that have only outputs */
+	LEAST_READ_PART = 64, /* of a job's request, for a data set */
 	/* A data set has at most one record for each such period. */
 	PERIOD_S = 3600,
 };
@@ -48,11 +49,38 @@ static void requests_add(struct requests *all, struct request r)
 
 /* ---- the requests of slots ---- */
 
-/* Releases up to 0.8.0 count neither. */
-bool limit_is_output(const struct ledger_report *r)
+/* Releases up to 0.8.0 do not count their reads. */
+static uint64_t limit_most_read(const struct surveyed_slot *s)
 {
-	return r->saved || r->filled ? r->saved >= r->filled
-				     : r->capacity && !r->bytes;
+	const struct ledger *l = &s->ledger;
+
+	if (l->request.data_set)
+		return l->request.data_set;
+	if (l->report.capacity && !l->report.bytes)
+		return NO_DATA_SET;
+	return s->use.n ? s->use.storages[0].identity
+			: strtoull(strrchr(s->dir, '/') + 1, NULL, 16);
+}
+
+void limit_inherit(struct ledger *l, const struct surveyed_slot *s)
+{
+	const uint64_t data_set = limit_most_read(s);
+
+	if ((l->request.data_set || l->report.bytes) &&
+	    slot_use_writes_to(&s->use, data_set))
+		l->request.data_set = data_set;
+	else
+		l->request = (struct ledger_request){ .data_set = NO_DATA_SET };
+}
+
+void limit_note_reads(struct ledger *l, uint64_t storage)
+{
+	if (storage &&
+	    l->report.top_lead > MAX(l->request.lead,
+				     l->report.capacity / LEAST_READ_PART)) {
+		l->request.data_set = storage;
+		l->request.lead = l->report.top_lead;
+	}
 }
 
 /* The slot's key names a storage (settings_identify()).  If that is writable, a
@@ -69,12 +97,7 @@ static uint64_t limit_data_set(const struct surveyed_slot *s)
 		    (!read_only || at->identity + (use->n > 1) == use->key))
 			read_only = at;
 	}
-	if (read_only)
-		return read_only->identity;
-	if (limit_is_output(&s->ledger.report))
-		return NO_DATA_SET;
-	return use->n ? use->storages[0].identity
-		      : strtoull(strrchr(s->dir, '/') + 1, NULL, 16);
+	return read_only ? read_only->identity : limit_most_read(s);
 }
 
 /* Older releases do not say, but no default exceeds half of the disk. */

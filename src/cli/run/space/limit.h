@@ -28,6 +28,8 @@ uint64_t limit_bytes(struct limit l, uint64_t room);
 /* Removes the records.  The requests of the remaining slots still count. */
 void limit_forget(const char *root);
 
-/* Whether the slot's jobs have saved at least as much as they have read into
- * the cache.  Their writable storages are then outputs, and no data set. */
-bool limit_is_output(const struct ledger_report *r);
+/* Prepares l->request for a job in this slot.  The data set of the earlier jobs
+ * stays if the job has that storage, since a warm job fills nothing. */
+void limit_inherit(struct ledger *l, const struct surveyed_slot *s);
+/* Updates l->request.  `storage` is the identity of l->report.top_mount. */
+void limit_note_reads(struct ledger *l, uint64_t storage);
