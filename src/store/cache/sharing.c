@@ -25,6 +25,7 @@
 #include "store/cache/shared_file.h"
 #include "store/dirs/file_io.h"
 #include "store/dirs/index.h"
+#include "store/pool/ledger.h"
 #include "store/pool/unshared.h"
 
 #define LOG_MODULE "store"
@@ -279,10 +280,12 @@ static int sharing_merge(struct entry *e, const struct shared_fill *f, int fd,
 static int sharing_note_adoption(const struct entry *e, int fd,
 				 const struct stat *st)
 {
-	if (e->is_ours || e->size <= POOL_SMALL || st->st_mode & WAS_ADOPTED ||
-	    !pool_key_is_set(e->key))
+	const mode_t mode = e->size > POOL_SMALL ? WAS_ADOPTED : 0;
+
+	if (e->is_ours || !pool_key_is_set(e->key) ||
+	    (st->st_mode & (mode | LEDGER_GOES_FIRST)) == mode)
 		return 0;
-	return fchmod(fd, 0600 | WAS_ADOPTED);
+	return fchmod(fd, 0600 | mode);
 }
 
 /* Whatever is wrong with the file, a new one may work. */

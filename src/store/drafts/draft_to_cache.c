@@ -73,6 +73,8 @@ static int rename_to_backing_file(struct log_files *f, struct entry *e,
 		rv = -EIO;
 	else
 		e->used = entry_disk_bytes(e->size, &st);
+	if (!rv)
+		free_space_mark_save(e->dir, fd);
 	draft_log_drop_kept_pages(f, fd);
 	close(fd);
 	entry_path(e, to);

@@ -130,6 +130,14 @@ void free_space_count_fill_locked(struct dir *d, const struct store_req *req)
 	}
 }
 
+void free_space_mark_save(const struct dir *d, int fd)
+{
+	const struct ledger l = ledger_read(d->ledger.fd);
+
+	if (ledger_is_smaller(&l))
+		(void)fchmod(fd, 0600 | LEDGER_GOES_FIRST);
+}
+
 static void free_space_report(struct dir *d)
 {
 	struct ledger_report report;

@@ -34,6 +34,12 @@ void ledger_report(int fd, const struct ledger_report *report)
 		      offsetof(struct ledger, report));
 }
 
+bool ledger_is_smaller(const struct ledger *l)
+{
+	return l->report.given && l->report.given == l->report.capacity &&
+	       l->report.given < l->request.largest;
+}
+
 uint64_t ledger_limit(uint64_t keep, uint64_t room)
 {
 	const uint64_t least = room / LEDGER_LEAST_PART;

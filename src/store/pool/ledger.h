@@ -8,7 +8,9 @@
  */
 #pragma once
 
+#include <stdbool.h>
 #include <stdint.h>
+#include <sys/stat.h>
 
 #define LEDGER_NAME "space-ledger"
 
@@ -18,6 +20,10 @@
 
 /* A running master has three segments of its log. */
 #define LEDGER_JOURNAL_BYTES (UINT64_C(48) << 20)
+
+/* This bit of a cached file's mode marks a checkpoint of a smaller job.  A job
+ * that adopts the file clears it. */
+#define LEDGER_GOES_FIRST S_ISVTX
 
 struct ledger {
 	/* From the collector. */
@@ -50,6 +56,7 @@ struct ledger {
 		/* For jobs without a read-only storage: the data set, or 0 if
 		 * it is unknown, and the lead that has decided it. */
 		uint64_t data_set, lead;
+		uint64_t largest; /* of all the account's requests */
 	} request;
 };
 
@@ -58,6 +65,9 @@ struct ledger ledger_read(int fd);
 void ledger_advise(int fd, const struct ledger_advice *advice);
 void ledger_request(int fd, const struct ledger_request *request);
 void ledger_report(int fd, const struct ledger_report *report);
+/* Whether the job has asked for less than another one of the account.  It then
+ * marks its checkpoints with LEDGER_GOES_FIRST. */
+bool ledger_is_smaller(const struct ledger *l);
 
 /* Returns the most that a cache may take if `room` is its own or free, and
  * `keep` is to stay free.  In bytes or in inodes. */

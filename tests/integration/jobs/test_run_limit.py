@@ -169,6 +169,46 @@ def test_running_jobs_divide_their_common_limit(node: SmallNode) -> None:
     assert 20 < cached_mib(node) <= 40 * SLACK
 
 
+@pytest.mark.parametrize("data", [
+    "--ufs s3://bucket/a data --read-only",
+    pytest.param("--ufs s3://bucket/tiny data --read-only", marks=full)])
+def test_small_jobs_leave_the_idle_files_of_a_large_one(node: SmallNode,
+                                                        data: str) -> None:
+    put(node, "a", 76)
+    node.read("a", size(100))
+    for n in range(6):
+        node.sh(f"{size(15)} {data} --ufs s3://bucket/out{n} out", save(10))
+    assert cached_mib(node) <= (115 if "tiny" in data else 100) * SLACK
+    assert node.read("a", size(100)) == 0
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_running_small_job_drops_its_checkpoints_first(
+        node: SmallNode, is_running: bool) -> None:
+    """Each save is stored before the next, since drafts displace idle files."""
+    put(node, "a", 90)
+    large = node.hold("a", f"--read-only {size(100)}")
+    if not is_running:
+        node.release(large)
+    small = node.launch(
+        f"{size(40)} --ufs s3://bucket/a data --read-only "
+        "--ufs s3://bucket/out out",
+        "while read n; do yes $n | head -c 4M >out/$n; done")
+    for n in range(7):
+        print(n, file=small.stdin, flush=True)
+        acached.wait_for("the upload", lambda n=n:
+                         len(node.s3.objects) == 47 + n and
+                         not list(node.root.glob("*/worker/cache/drafts-*/*")))
+        acached.wait_for("the limit", lambda: cached_mib(node) <= 100 * SLACK)
+    node.finish(small, last=False)
+    node.s3.fetched()
+    if is_running:
+        node.release(large)
+    else:
+        node.sh(f"--ufs s3://bucket/a data --read-only {size(100)}", READ)
+    assert node.s3.fetched() == 0
+
+
 def test_saves_are_searched_for_only_near_the_limit(node: SmallNode) -> None:
     """A search lowers the recorded bound to what it has found."""
     def hidden_mib() -> float:

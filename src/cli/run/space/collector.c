@@ -42,6 +42,7 @@ enum {
 	RECHECK_MS = 1000,    /* while the job lacks space */
 	REST_FACTOR = 20,     /* A pause lasts as long as so many surveys. */
 	YIELD_MS = 5000,      /* for another job's start to take the space */
+	PATIENCE_MS = 10000,  /* for smaller jobs to drop their checkpoints */
 	START_EFFORT = 512,
 	HUGE_PART = 16384, /* of the limit, for a file that surveys remember */
 	GROWTH_PART = 128, /* of the limit, after which new ones may exist */
@@ -80,6 +81,10 @@ struct collector {
 	double unseen;
 	bool is_exhausted;     /* Space was needed, and nothing was idle. */
 	uint64_t quota_errors; /* that have been answered */
+	/* Running smaller jobs are to drop `owed` bytes, so no other file goes
+	 * for those.  `first_bytes` is the survey's, and last fell at
+	 * `owed_ms`. */
+	uint64_t owed, first_bytes, owed_ms;
 	uint64_t surveyed_ms, rest_ms;
 	uint64_t yielded;  /* a further ceiling for another job's start, or 0 */
 	uint64_t asked_ms; /* when a start has last asked for space */
@@ -138,6 +143,7 @@ static void collector_find_limit(struct collector *c)
 			c->other_drafts += s->ledger.report.draft_bytes;
 	}
 	c->limit = limit_update(&c->survey, c->disk.size.bytes);
+	c->ledger.request.largest = c->limit.largest_of_all;
 	c->survey.huge_bytes =
 		MAX(collector_share_part(c, HUGE_PART), POOL_SMALL);
 }
@@ -208,6 +214,15 @@ static struct amount collector_disk_use(const struct collector *c)
 }
 
 /* By how much the account is above its limit, if it has cached that much. */
+static uint64_t collector_above(const struct collector *c, uint64_t cached)
+{
+	return amount_less(
+		MIN(cached + c->other_drafts + c->ledger.report.draft_bytes,
+		    collector_disk_use(c).bytes),
+		collector_share(c));
+}
+
+/* The same with worker.min-free, and without the bytes that are owed. */
 static struct amount collector_excess(const struct collector *c,
 				      struct amount cached)
 {
@@ -225,10 +240,7 @@ static struct amount collector_excess(const struct collector *c,
 			     excess.files + d->free.files),
 	};
 	const uint64_t above =
-		amount_less(MIN(cached.bytes + c->other_drafts +
-					c->ledger.report.draft_bytes,
-				collector_disk_use(c).bytes),
-			    collector_share(c));
+		amount_less(collector_above(c, cached.bytes), c->owed);
 
 	amount_take(&excess, limit);
 	excess.bytes = MAX(excess.bytes, above);
@@ -313,13 +325,17 @@ static void collector_find_ceiling(struct collector *c)
 				uncounted,
 				MAX(s->ledger.report.bytes, s->alone.bytes));
 	}
+	if (c->owed && survey_has_smaller_saves(&c->ledger)) {
+		a->ceiling = amount_less(own, c->owed) + 1;
+		return;
+	}
 	if (!jobs || a->cached < share / 4 * 3) {
 		a->ceiling = 0;
 		return;
 	}
-	if (amount_less(a->cached, share) > share / SLACK_PART &&
+	if (amount_less(a->cached, share + c->owed) > share / SLACK_PART &&
 	    c->is_exhausted)
-		wanted = (uint64_t)((double)own * (double)share /
+		wanted = (uint64_t)((double)own * (double)(share + c->owed) /
 				    (double)a->cached);
 	else if (a->ceiling)
 		wanted = own +
@@ -373,6 +389,38 @@ static void collector_empty_trash(const struct collector *c)
 		;
 }
 
+/* A job may be frozen or have its checkpoints open, so the wait is limited. */
+static void collector_find_owed(struct collector *c, uint64_t above)
+{
+	const struct survey *s = &c->survey;
+	uint64_t held = 0;
+
+	for (size_t i = 0; i < s->n_slots; i++)
+		if (s->slots[i].runs &&
+		    survey_has_smaller_saves(&s->slots[i].ledger))
+			held += s->slots[i].ledger.report.bytes;
+	c->owed = MIN(above, MIN(held, s->first_bytes));
+	if (!c->owed)
+		c->owed_ms = 0;
+	else if (!c->owed_ms || s->first_bytes < c->first_bytes)
+		c->owed_ms = supervisor_now_ms();
+	else if (supervisor_now_ms() > c->owed_ms + PATIENCE_MS)
+		c->owed = 0;
+	c->first_bytes = s->first_bytes;
+}
+
+/* Returns whether it has taken a step towards removing idle checkpoints of
+ * smaller jobs.  If not, it finds what the running ones owe. */
+static bool collector_take_smaller_saves(struct collector *c)
+{
+	struct amount above = { collector_above(c, c->survey.cached.bytes), 0 };
+
+	if (above.bytes && reclaim_smaller_saves(&c->survey, &above))
+		return true;
+	collector_find_owed(c, above.bytes);
+	return false;
+}
+
 static void collector_collect(struct collector *c)
 {
 	struct amount need;
@@ -384,6 +432,12 @@ static void collector_collect(struct collector *c)
 	collector_empty_trash(c);
 	do {
 		collector_survey(c);
+		while (collector_take_smaller_saves(c)) {
+			collector_empty_trash(c);
+			if (!collector_may_work(c))
+				return;
+			collector_survey(c);
+		}
 		need = collector_excess(c, c->survey.cached);
 		need.bytes = MAX(need.bytes, quota);
 		c->is_exhausted =
@@ -430,7 +484,7 @@ static bool collector_is_due(const struct collector *c)
 		return true;
 	/* Another job may have ended, and left idle files. */
 	if (rested_ms >= RECHECK_MS + 8 * c->rest_ms &&
-	    (c->is_exhausted || c->ledger.advice.ceiling ||
+	    (c->is_exhausted || c->owed || c->ledger.advice.ceiling ||
 	     c->ledger.report.is_limited))
 		return true;
 	if (c->is_exhausted)
@@ -502,6 +556,7 @@ static void collector_open_ledger(struct collector *c)
 	for (size_t i = 0; i < c->survey.n_slots && !c->is_recovery; i++)
 		if (strcmp(c->survey.slots[i].dir, c->slot) == 0)
 			limit_inherit(&c->ledger, &c->survey.slots[i]);
+	c->ledger.request.largest = c->limit.largest_of_all;
 	c->ledger.advice.ceiling = c->ledger.report.is_limited = 0;
 	c->ledger.report.capacity = c->ledger.report.quota_errors = 0;
 	c->ledger.report.draft_bytes = c->ledger.report.top_lead = 0;
@@ -620,6 +675,7 @@ void collector_stop(struct collector *c)
 	if (c->stop_fd >= 0)
 		close(c->stop_fd);
 	collector_close_ledger(c);
+	c->owed = 0;
 	c->deadline_ms = supervisor_now_ms() + FOREGROUND_MS;
 	if (collector_may_exceed(c))
 		collector_collect(c);

@@ -11,8 +11,11 @@
  *    free space (store/pool/ledger.h).  After that it keeps worker.min-free by
  *    itself, and the jobs divide the limit.
  *
- * Collectors never wait for each other.  They poll the free space, and survey
- * the files only if the limit may have been reached.
+ * Above the account's limit, the checkpoints of smaller jobs go before all
+ * that, even if those jobs run.
+ *
+ * Collectors take no locks from each other.  They poll the free space, and
+ * survey the files only if the limit may have been reached.
  */
 #pragma once
 

@@ -238,6 +238,7 @@ static bool limit_add(struct limit *l, struct map *largest, struct request *r,
 		map_put(largest, key, r);
 		l->sum += MIN(r->bytes - before, UINT64_MAX - l->sum);
 	}
+	l->largest_of_all = MAX(l->largest_of_all, r->bytes);
 	if (raises_cap)
 		l->largest = r->bytes;
 	return true;

@@ -18,6 +18,7 @@
 struct limit {
 	uint64_t sum;     /* of the requests, in bytes */
 	uint64_t largest; /* of those that raise the cap */
+	uint64_t largest_of_all;
 };
 
 /* Takes the slots from the survey.  Also records their requests, and removes

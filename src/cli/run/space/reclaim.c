@@ -68,9 +68,11 @@ void reclaim_older(const char *root, unsigned subdir, uint64_t before_ms)
 	close(pool);
 }
 
+enum choice { ANY_FILES, SMALLER_SAVES };
+
 /* Returns whether it has removed a file that was last used by that time. */
-static bool reclaim_loose(const struct survey *s, uint64_t by_ms,
-			  struct amount *need)
+static bool reclaim_loose(const struct survey *s, enum choice choice,
+			  uint64_t by_ms, struct amount *need)
 {
 	const int pool = reclaim_open_pool(s->root);
 	const size_t most = s->pool_seen < 1 ? SAMPLE_MOST : s->n_loose;
@@ -85,6 +87,8 @@ static bool reclaim_loose(const struct survey *s, uint64_t by_ms,
 
 		if (f->used_ms > by_ms || !amount_any(*need))
 			break;
+		if (choice == SMALLER_SAVES && !f->goes_first)
+			continue;
 		if (!need->files && need->bytes < f->bytes)
 			cut = unshared_cut(pool, path, need->bytes);
 		if (cut > 0)
@@ -101,6 +105,7 @@ static bool reclaim_loose(const struct survey *s, uint64_t by_ms,
 
 /* What a slot is to give up. */
 struct trim {
+	enum choice choice;
 	uint8_t subdirs[SLOT_SUBDIRS];
 	unsigned n;
 	size_t files;
@@ -117,7 +122,8 @@ static void trim_add_subdir(struct trim *t, const char *cache)
 
 	for (; (name = slot_next_name(dir)); t->files++) {
 		if (fstatat(dirfd(dir), name, &st, AT_SYMLINK_NOFOLLOW) < 0 ||
-		    st.st_nlink > 2)
+		    st.st_nlink > 2 ||
+		    (t->choice == SMALLER_SAVES && !survey_goes_first(&st)))
 			continue;
 		amount_take(&t->lacking,
 			    (struct amount){ survey_bytes(&st), 1 });
@@ -131,10 +137,11 @@ static void trim_add_subdir(struct trim *t, const char *cache)
 	free(path);
 }
 
-static struct trim trim_plan(const char *slot, struct amount need)
+static struct trim trim_plan(const char *slot, enum choice choice,
+			     struct amount need)
 {
 	char *cache = mem_printf("%s/" SLOT_CACHE, slot);
-	struct trim t = { .lacking = need };
+	struct trim t = { .choice = choice, .lacking = need };
 	const unsigned n = slot_list_subdirs(AT_FDCWD, cache, t.subdirs);
 
 	while (t.n < n && amount_any(t.lacking) && t.files < TRIM_FILES)
@@ -156,12 +163,16 @@ static bool reclaim_lock(struct slot *slot, const struct surveyed_slot *idle)
 
 /* All that takes time comes before the lock, because a job may be waiting for
  * the slot's leftovers. */
-static bool reclaim_slot(const struct surveyed_slot *idle, struct amount *need)
+static bool reclaim_slot(const struct surveyed_slot *idle, enum choice choice,
+			 struct amount *need)
 {
-	struct trim t = trim_plan(idle->dir, *need);
+	struct trim t = trim_plan(idle->dir, choice, *need);
 	bool has_shrunk = false;
 	struct slot slot;
 
+	if (choice == SMALLER_SAVES && t.lacking.bytes == need->bytes &&
+	    t.files < TRIM_FILES)
+		return false;
 	if (!idle->has_files)
 		t.freed = survey_state(idle->dir);
 	if (!reclaim_lock(&slot, idle))
@@ -188,13 +199,30 @@ bool reclaim_step(const struct survey *s, struct amount *need)
 			continue;
 		if ((slot->is_marked || slot->is_held) && !slot->has_files)
 			continue;
-		has_removed = reclaim_loose(s, slot->used_ms, need);
+		has_removed = reclaim_loose(s, ANY_FILES, slot->used_ms, need);
 		/* Samples find few loose files among many linked ones. */
 		if (has_removed && (s->pool_seen >= 1 || !amount_any(*need) ||
 				    s->n_loose >= SAMPLE_MOST))
 			return true;
-		if (reclaim_slot(slot, need) || has_removed)
+		if (reclaim_slot(slot, ANY_FILES, need) || has_removed)
 			return true;
 	}
-	return reclaim_loose(s, UINT64_MAX, need);
+	return reclaim_loose(s, ANY_FILES, UINT64_MAX, need);
+}
+
+/* A slot gives up whole subdirectories.  Their other files become loose, and
+ * keep their place in the order. */
+bool reclaim_smaller_saves(const struct survey *s, struct amount *need)
+{
+	if (reclaim_loose(s, SMALLER_SAVES, UINT64_MAX, need))
+		return true;
+	for (size_t i = s->n_slots; s->first_bytes && i-- > 0;) {
+		const struct surveyed_slot *slot = &s->slots[i];
+
+		if (!slot->runs && slot->has_files &&
+		    survey_has_smaller_saves(&slot->ledger) &&
+		    reclaim_slot(slot, SMALLER_SAVES, need))
+			return true;
+	}
+	return false;
 }

@@ -79,8 +79,9 @@ static void survey_add_loose(struct survey *s, char *path,
 	if (powerof2(s->n_loose))
 		s->loose = mem_resize(s->loose, 2 * s->n_loose + 1,
 				      sizeof(*s->loose));
-	s->loose[s->n_loose++] = (struct loose_file){ path, slot_mtime_ms(st),
-						      survey_bytes(st) };
+	s->loose[s->n_loose++] =
+		(struct loose_file){ path, slot_mtime_ms(st), survey_bytes(st),
+				     survey_goes_first(st) };
 }
 
 static void walk_file(struct walk *w, int dir, const char *subdir,
@@ -100,6 +101,8 @@ static void walk_file(struct walk *w, int dir, const char *subdir,
 	if (map_get(&s->huge, st.st_ino))
 		return;
 	sample_add(&w->files, 1);
+	if (survey_goes_first(&st))
+		s->first_bytes += survey_bytes(&st);
 	if (s->huge_bytes && survey_bytes(&st) >= s->huge_bytes) {
 		sample_add(&w->huge, survey_bytes(&st));
 		s->huge_total += survey_bytes(&st);
@@ -186,6 +189,8 @@ static void survey_count_huge(struct survey *s, int root)
 		map_put(&s->huge, e->key, path);
 		sum->bytes += survey_bytes(&st);
 		sum->files++;
+		if (survey_goes_first(&st))
+			s->first_bytes += survey_bytes(&st);
 		s->huge_total += survey_bytes(&st);
 		if (in_pool && survey_is_loose(root, path, &st))
 			survey_add_loose(s, mem_str(path), &st);
@@ -257,7 +262,7 @@ static void survey_clear(struct survey *s)
 	while (s->n_slots)
 		free(s->slots[--s->n_slots].dir);
 	s->cached = (struct amount){ 0 };
-	s->huge_total = 0;
+	s->huge_total = s->first_bytes = 0;
 	s->seen = s->pool_seen = 1;
 }
 

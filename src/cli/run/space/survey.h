@@ -24,6 +24,7 @@ struct amount {
 struct loose_file {
 	char *path; /* below the root */
 	uint64_t used_ms, bytes;
+	bool goes_first; /* see LEDGER_GOES_FIRST */
 };
 
 struct surveyed_slot {
@@ -48,7 +49,8 @@ struct survey {
 
 	/* The results of the last survey. */
 	struct amount cached;
-	uint64_t huge_total; /* the bytes of the remembered files */
+	uint64_t huge_total;  /* the bytes of the remembered files */
+	uint64_t first_bytes; /* of the files seen with LEDGER_GOES_FIRST */
 	double seen; /* the smallest part seen of the pool or a slot, up to 1 */
 	double pool_seen;
 	struct loose_file *loose; /* those seen, the oldest first */
@@ -70,6 +72,17 @@ struct amount survey_state(const char *slot);
 static inline uint64_t survey_bytes(const struct stat *st)
 {
 	return (uint64_t)st->st_blocks * 512;
+}
+
+static inline bool survey_goes_first(const struct stat *st)
+{
+	return S_ISREG(st->st_mode) && st->st_mode & LEDGER_GOES_FIRST;
+}
+
+/* Whether the slot may link files with LEDGER_GOES_FIRST. */
+static inline bool survey_has_smaller_saves(const struct ledger *l)
+{
+	return l->report.saved && ledger_is_smaller(l);
 }
 
 static inline uint64_t amount_less(uint64_t a, uint64_t b)
