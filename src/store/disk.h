@@ -444,6 +444,8 @@ void dir_failed(struct dir *d, int code, const char *doing);
 /* free_space.c */
 void free_space_open_ledger(struct dir *d);
 void free_space_close_ledger(struct dir *d);
+/* A draft of this size has gone, or has become a cached file. */
+void free_space_follow_drop(struct dir *d, uint64_t bytes);
 /* Takes a new backing file with saved bytes. */
 void free_space_mark_save(const struct dir *d, int fd);
 void free_space_count_fill_locked(struct dir *d, const struct store_req *req);

@@ -146,6 +146,7 @@ void draft_log_to_cache(struct log_files *f, const struct store_draft_req *req,
 		entry_free(e);
 	}
 	dir_remove_all(&gone);
+	free_space_follow_drop(d, req->length);
 	space_recall_grants(d->store, &recalls);
 	index_flush(d);
 }

@@ -249,6 +249,13 @@ void free_space_follow_fills(struct dir *d)
 		free_space_measure(d);
 }
 
+/* Until the next report, collectors would count the draft and its file. */
+void free_space_follow_drop(struct dir *d, uint64_t bytes)
+{
+	if (bytes > d->capacity / MEASURE_PART)
+		free_space_report(d);
+}
+
 /* The rest is for the journals, whose masters stop on a full disk. */
 bool free_space_takes_draft(struct dir *d, uint64_t bytes)
 {
