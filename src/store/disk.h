@@ -616,6 +616,7 @@ struct shared_fill {
 	uint64_t server_time; /* the same */
 	bool sparse;          /* Zeros may stay holes. */
 	bool may_be_first;    /* The backing file may not exist yet. */
+	bool is_save;         /* The bytes come from a draft. */
 	uint64_t on_disk;     /* set to the space of the whole file */
 };
 

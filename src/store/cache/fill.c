@@ -355,6 +355,7 @@ static int write_shared_file(struct fill *f)
 		.server_time = req->server_time,
 		.sparse = leaves_holes(f, f->entry->dir),
 		.may_be_first = f->was_empty,
+		.is_save = req->purpose == STORE_FOR_WRITE,
 	};
 	const int rv = sharing_fill(f->entry, &shared);
 

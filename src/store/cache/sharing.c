@@ -211,6 +211,8 @@ static int sharing_fill_new(struct entry *e, struct shared_fill *f,
 
 	if (fd < 0)
 		return fd;
+	if (f->is_save)
+		free_space_mark_save(e->dir, fd);
 	if (range.len < e->size && ftruncate(fd, (off_t)e->size) < 0)
 		rv = -errno;
 	if (!rv)
@@ -283,7 +285,7 @@ static int sharing_note_adoption(const struct entry *e, int fd,
 	const mode_t mode = e->size > POOL_SMALL ? WAS_ADOPTED : 0;
 
 	if (e->is_ours || !pool_key_is_set(e->key) ||
-	    (st->st_mode & (mode | LEDGER_GOES_FIRST)) == mode)
+	    (st->st_mode & (mode | LEDGER_WAS_SAVED)) == mode)
 		return 0;
 	return fchmod(fd, 0600 | mode);
 }
@@ -361,7 +363,8 @@ uint64_t sharing_charge_locked(const struct entry *e, uint64_t on_disk)
 /* ---- removing ---- */
 
 /* A file that stays in the pool gets the time of its last use as its mtime, by
- * which the collector orders it. */
+ * which the collector orders it.  A checkpoint has most likely been replaced.
+ */
 void sharing_release(struct entry *e)
 {
 	struct dir *d = e->dir;
@@ -387,9 +390,13 @@ void sharing_release(struct entry *e)
 	if (e->is_damaged || (st.st_nlink <= 2 && (e->is_ours || is_short))) {
 		if (sharing_is_named(e, &st))
 			pool_remove(d->store->pool, e->key);
-	} else if (times[1].tv_sec > st.st_mtime) {
-		(void)utimensat(d->fd, path, times, AT_SYMLINK_NOFOLLOW);
+		return;
 	}
+	if (times[1].tv_sec > st.st_mtime)
+		(void)utimensat(d->fd, path, times, AT_SYMLINK_NOFOLLOW);
+	if (S_ISREG(st.st_mode) && st.st_mode & LEDGER_WAS_SAVED &&
+	    st.st_nlink <= 2)
+		(void)fchmodat(d->fd, path, 0600 | LEDGER_GOES_FIRST, 0);
 }
 
 /* A job that links the file after the check must wait for the lock, and then

@@ -133,9 +133,11 @@ void free_space_count_fill_locked(struct dir *d, const struct store_req *req)
 void free_space_mark_save(const struct dir *d, int fd)
 {
 	const struct ledger l = ledger_read(d->ledger.fd);
+	const mode_t mark =
+		ledger_is_smaller(&l) ? LEDGER_GOES_FIRST : LEDGER_WAS_SAVED;
 
-	if (ledger_is_smaller(&l))
-		(void)fchmod(fd, 0600 | LEDGER_GOES_FIRST);
+	if (d->ledger.fd >= 0)
+		(void)fchmod(fd, 0600 | mark);
 }
 
 static void free_space_report(struct dir *d)

@@ -21,9 +21,12 @@
 /* A running master has three segments of its log. */
 #define LEDGER_JOURNAL_BYTES (UINT64_C(48) << 20)
 
-/* This bit of a cached file's mode marks a checkpoint of a smaller job.  A job
- * that adopts the file clears it. */
-#define LEDGER_GOES_FIRST S_ISVTX
+/* These bits of a cached file's mode mark a checkpoint, and one that is of a
+ * smaller job or has left its slot.  A job that adopts the file removes the
+ * mark.  Alone, S_IXUSR only keeps a job from taking the file for private
+ * (store/cache/sharing.c). */
+#define LEDGER_WAS_SAVED  S_ISVTX
+#define LEDGER_GOES_FIRST (LEDGER_WAS_SAVED | S_IXUSR)
 
 struct ledger {
 	/* From the collector. */

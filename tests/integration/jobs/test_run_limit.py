@@ -83,7 +83,7 @@ def test_projects_that_save_more_than_they_read_add_up(
         put(node, name, 16)
     for fetched in 16 * MIB, 0, 0:
         for name in "ab":
-            node.sh(f"{size(60)} {storages.format(name)}",
+            node.sh(f"{size(40)} {storages.format(name)}",
                     f"{READ}; yes | head -c 18M >{folder}/.save-{name}")
             assert node.s3.fetched() == fetched
 
@@ -199,7 +199,7 @@ def test_a_running_small_job_drops_its_checkpoints_first(
         acached.wait_for("the upload", lambda n=n:
                          len(node.s3.objects) == 47 + n and
                          not list(node.root.glob("*/worker/cache/drafts-*/*")))
-        acached.wait_for("the limit", lambda: cached_mib(node) <= 100 * SLACK)
+        acached.wait_for("the limit", lambda: cached_mib(node) <= 100)
     node.finish(small, last=False)
     node.s3.fetched()
     if is_running:

@@ -409,13 +409,13 @@ static void collector_find_owed(struct collector *c, uint64_t above)
 	c->first_bytes = s->first_bytes;
 }
 
-/* Returns whether it has taken a step towards removing idle checkpoints of
- * smaller jobs.  If not, it finds what the running ones owe. */
-static bool collector_take_smaller_saves(struct collector *c)
+/* Returns whether it has taken a step towards removing idle checkpoints that
+ * go first.  If not, it finds what the running jobs owe. */
+static bool collector_take_marked_saves(struct collector *c)
 {
 	struct amount above = { collector_above(c, c->survey.cached.bytes), 0 };
 
-	if (above.bytes && reclaim_smaller_saves(&c->survey, &above))
+	if (above.bytes && reclaim_marked_saves(&c->survey, &above))
 		return true;
 	collector_find_owed(c, above.bytes);
 	return false;
@@ -432,7 +432,7 @@ static void collector_collect(struct collector *c)
 	collector_empty_trash(c);
 	do {
 		collector_survey(c);
-		while (collector_take_smaller_saves(c)) {
+		while (collector_take_marked_saves(c)) {
 			collector_empty_trash(c);
 			if (!collector_may_work(c))
 				return;

@@ -12,7 +12,8 @@
  *    itself, and the jobs divide the limit.
  *
  * Above the account's limit, the checkpoints of smaller jobs go before all
- * that, even if those jobs run.
+ * that, even if those jobs run.  So do the checkpoints that have left their
+ * slots.
  *
  * Collectors take no locks from each other.  They poll the free space, and
  * survey the files only if the limit may have been reached.

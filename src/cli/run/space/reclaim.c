@@ -68,7 +68,7 @@ void reclaim_older(const char *root, unsigned subdir, uint64_t before_ms)
 	close(pool);
 }
 
-enum choice { ANY_FILES, SMALLER_SAVES };
+enum choice { ANY_FILES, MARKED_SAVES };
 
 /* Returns whether it has removed a file that was last used by that time. */
 static bool reclaim_loose(const struct survey *s, enum choice choice,
@@ -87,7 +87,7 @@ static bool reclaim_loose(const struct survey *s, enum choice choice,
 
 		if (f->used_ms > by_ms || !amount_any(*need))
 			break;
-		if (choice == SMALLER_SAVES && !f->goes_first)
+		if (choice == MARKED_SAVES && !f->goes_first)
 			continue;
 		if (!need->files && need->bytes < f->bytes)
 			cut = unshared_cut(pool, path, need->bytes);
@@ -123,7 +123,7 @@ static void trim_add_subdir(struct trim *t, const char *cache)
 	for (; (name = slot_next_name(dir)); t->files++) {
 		if (fstatat(dirfd(dir), name, &st, AT_SYMLINK_NOFOLLOW) < 0 ||
 		    st.st_nlink > 2 ||
-		    (t->choice == SMALLER_SAVES && !survey_goes_first(&st)))
+		    (t->choice == MARKED_SAVES && !survey_goes_first(&st)))
 			continue;
 		amount_take(&t->lacking,
 			    (struct amount){ survey_bytes(&st), 1 });
@@ -170,7 +170,7 @@ static bool reclaim_slot(const struct surveyed_slot *idle, enum choice choice,
 	bool has_shrunk = false;
 	struct slot slot;
 
-	if (choice == SMALLER_SAVES && t.lacking.bytes == need->bytes &&
+	if (choice == MARKED_SAVES && t.lacking.bytes == need->bytes &&
 	    t.files < TRIM_FILES)
 		return false;
 	if (!idle->has_files)
@@ -212,16 +212,16 @@ bool reclaim_step(const struct survey *s, struct amount *need)
 
 /* A slot gives up whole subdirectories.  Their other files become loose, and
  * keep their place in the order. */
-bool reclaim_smaller_saves(const struct survey *s, struct amount *need)
+bool reclaim_marked_saves(const struct survey *s, struct amount *need)
 {
-	if (reclaim_loose(s, SMALLER_SAVES, UINT64_MAX, need))
+	if (reclaim_loose(s, MARKED_SAVES, UINT64_MAX, need))
 		return true;
 	for (size_t i = s->n_slots; s->first_bytes && i-- > 0;) {
 		const struct surveyed_slot *slot = &s->slots[i];
 
 		if (!slot->runs && slot->has_files &&
 		    survey_has_smaller_saves(&slot->ledger) &&
-		    reclaim_slot(slot, SMALLER_SAVES, need))
+		    reclaim_slot(slot, MARKED_SAVES, need))
 			return true;
 	}
 	return false;

@@ -16,8 +16,8 @@
 /* Takes a bounded step towards freeing *need, and subtracts what it has freed
  * or put into the trash.  Returns false if it has found nothing idle. */
 bool reclaim_step(const struct survey *s, struct amount *need);
-/* The same for only the checkpoints of smaller jobs (LEDGER_GOES_FIRST). */
-bool reclaim_smaller_saves(const struct survey *s, struct amount *need);
+/* The same for only the checkpoints with LEDGER_GOES_FIRST. */
+bool reclaim_marked_saves(const struct survey *s, struct amount *need);
 /* Removes the loose files of one of the pool's subdirectories that were last
  * used before that time. */
 void reclaim_older(const char *root, unsigned subdir, uint64_t before_ms);

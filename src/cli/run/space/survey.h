@@ -76,7 +76,8 @@ static inline uint64_t survey_bytes(const struct stat *st)
 
 static inline bool survey_goes_first(const struct stat *st)
 {
-	return S_ISREG(st->st_mode) && st->st_mode & LEDGER_GOES_FIRST;
+	return S_ISREG(st->st_mode) &&
+	       (st->st_mode & LEDGER_GOES_FIRST) == LEDGER_GOES_FIRST;
 }
 
 /* Whether the slot may link files with LEDGER_GOES_FIRST. */
