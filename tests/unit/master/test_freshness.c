@@ -137,7 +137,7 @@ static void an_invalid_option_gets_a_clear_message(void **state ATTR_UNUSED)
 			    "acached.links-and-dirs, acached.preload, "
 			    "acached.read-bandwidth, "
 			    "acached.reads-per-second, "
-			    "acached.recover, acached.step-wait, "
+			    "acached.recover, acached.root, acached.step-wait, "
 			    "acached.writers, "
 			    "acached.writable and acached.write-type");
 	assert_int_equal(stat_path("/data", false), -ENOENT);
