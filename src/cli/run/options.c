@@ -90,9 +90,10 @@ static const struct cli_flag flags[] = {
 	  "keep the cache below DIR (default: $" LOCAL_DISK_VARIABLE
 	  ", or else choose a local disk)" },
 	{ OPT_CACHE_SIZE, "cache-size", "SIZE",
-	  "the most that the cache takes on each node, such as 200GB, or 80% "
-	  "of the free space (default: 50%); the cache shrinks if the disk has "
-	  "less free space than the key worker.min-free requires" },
+	  "the most that this job's data takes in each node's cache, such as "
+	  "200GB, or 80% of the free space (default: 50%); the cache shrinks "
+	  "if the disk has less free space than the key worker.min-free "
+	  "requires" },
 	{ OPT_SET, "set", "KEY=VALUE", "set a key of acached.conf(5)" },
 	{ OPT_CONFIG, "config", "FILE", "read configuration keys from FILE" },
 	{ OPT_PERSIST_TIMEOUT, "persist-timeout", "TIME",

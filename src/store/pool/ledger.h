@@ -60,6 +60,7 @@ struct ledger {
 		 * it is unknown, and the lead that has decided it. */
 		uint64_t data_set, lead;
 		uint64_t largest; /* of all the account's requests */
+		uint64_t inputs;  /* the data set of other jobs, or 0 */
 	} request;
 };
 

@@ -73,6 +73,16 @@ def test_data_sets_add_up(node: SmallNode, access: str) -> None:
     assert not idle.exists() and cached_mib(node) >= 32
 
 
+def test_a_common_first_input_does_not_merge_data_sets(node: SmallNode) -> None:
+    for name in "ab":
+        put(node, name, 16)
+    for fetched in 16 * MIB, 0:
+        for name in "ab":
+            node.sh(f"{size(20)} --ufs s3://bucket/tiny config --read-only "
+                    f"--ufs s3://bucket/{name} data --read-only", READ)
+            assert node.s3.fetched() == fetched
+
+
 @pytest.mark.parametrize("storages, folder", [
     ("--ufs s3://bucket/{} data", "data"),
     pytest.param("--ufs s3://bucket/out out --ufs s3://bucket/{} data", "out",

@@ -62,15 +62,30 @@ static uint64_t limit_most_read(const struct surveyed_slot *s)
 			: strtoull(strrchr(s->dir, '/') + 1, NULL, 16);
 }
 
+/* Identifies the read-only storages, in any order.  0: there is none. */
+static uint64_t limit_inputs(const struct slot_use *use)
+{
+	uint64_t inputs = 0;
+
+	for (unsigned i = 0; i < use->n; i++)
+		if (!use->storages[i].writable)
+			inputs += use->storages[i].identity;
+	return inputs;
+}
+
 void limit_inherit(struct ledger *l, const struct surveyed_slot *s)
 {
 	const uint64_t data_set = limit_most_read(s);
+	const uint64_t inputs = limit_inputs(&s->use);
 
+	if (l->request.inputs && l->request.inputs != inputs)
+		l->advice.asked = l->advice.asked_s = 0;
 	if ((l->request.data_set || l->report.bytes) &&
 	    slot_use_writes_to(&s->use, data_set))
 		l->request.data_set = data_set;
 	else
 		l->request = (struct ledger_request){ .data_set = NO_DATA_SET };
+	l->request.inputs = inputs;
 }
 
 void limit_note_reads(struct ledger *l, uint64_t storage)
@@ -83,21 +98,14 @@ void limit_note_reads(struct ledger *l, uint64_t storage)
 	}
 }
 
-/* The slot's key names a storage (settings_identify()).  If that is writable, a
- * model or the gateway of --s3 is the better guess. */
+/* Jobs with other inputs may share a slot, whose `use` is renewed before the
+ * request of its last job is recorded. */
 static uint64_t limit_data_set(const struct surveyed_slot *s)
 {
-	const struct slot_storage *read_only = NULL;
-	const struct slot_use *use = &s->use;
-
-	for (unsigned i = 0; i < use->n; i++) {
-		const struct slot_storage *at = &use->storages[i];
-
-		if (!at->writable &&
-		    (!read_only || at->identity + (use->n > 1) == use->key))
-			read_only = at;
-	}
-	return read_only ? read_only->identity : limit_most_read(s);
+	if (s->ledger.request.inputs)
+		return s->ledger.request.inputs;
+	return limit_inputs(&s->use) ? limit_inputs(&s->use)
+				     : limit_most_read(s);
 }
 
 /* Older releases do not say, but no default exceeds half of the disk. */
