@@ -62,6 +62,7 @@ void local_images_close(struct local_images *all)
 {
 	stamps_clear(&all->by_device);
 	stamps_clear(&all->partners);
+	stamps_clear(&all->attached);
 	mutex_close(&all->mutex);
 }
 
@@ -100,7 +101,26 @@ static uint64_t image_ns(struct timespec t)
 	return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
 }
 
-static void image_make_stamp(const struct kernel_mount *m, dev_t dev,
+/* Linux has no better time of an attachment than that of its lookup in /sys,
+ * which it forgets when it reclaims the inode.  So the first one counts. */
+static uint64_t image_attached_ns(struct local_images *all,
+				  const struct stat *sys)
+{
+	uint64_t ns = image_ns(sys->st_ctim);
+	const uint64_t *first;
+
+	mutex_lock(&all->mutex);
+	first = map_get(&all->attached, sys->st_ino);
+	if (first)
+		ns = *first;
+	else
+		map_put(&all->attached, sys->st_ino, mem_copy(&ns, sizeof(ns)));
+	mutex_unlock(&all->mutex);
+	return ns;
+}
+
+static void image_make_stamp(struct local_images *all,
+			     const struct kernel_mount *m, dev_t dev,
 			     struct device_stamp *out)
 {
 	struct {
@@ -120,8 +140,7 @@ static void image_make_stamp(const struct kernel_mount *m, dev_t dev,
 		       minor(dev), major(dev) == LOOP_MAJOR ? "/loop" : "");
 	if (stat(path, &sb) == 0) {
 		id.attachment = sb.st_ino;
-		/* Linux has no better time than that of the first lookup. */
-		attached_ns = image_ns(sb.st_ctim);
+		attached_ns = image_attached_ns(all, &sb);
 	}
 	snprintf(path + len, sizeof(path) - (size_t)len, "/backing_file");
 	mount_table_read_text(path, file, sizeof(file));
@@ -173,7 +192,7 @@ uint64_t local_image_stamp(struct local_images *all, dev_t dev)
 		return found.stamp;
 	if (mount_table_find_device(dev, &m)) {
 		if (mount_is_image(all, &m, dev))
-			image_make_stamp(&m, dev, &found);
+			image_make_stamp(all, &m, dev, &found);
 		free(m.line);
 	} else if (errno != ENOENT) {
 		return found.stamp;
@@ -186,18 +205,18 @@ uint64_t local_image_stamp(struct local_images *all, dev_t dev)
 	return found.stamp;
 }
 
-/* Only reading all of two hosts' images could compare them.  So another host's
- * stamp stands for the image that this process has first read for it. */
+/* Only reading all of two hosts' images could compare them.  So a stamp stands
+ * for the image that this process has first read for it. */
 bool local_image_serves(struct local_images *all, uint64_t own, uint64_t wanted)
 {
 	const uint64_t *partner;
 	bool serves;
 
-	if (!wanted || own >> 32 == wanted >> 32)
-		return !wanted || own == wanted;
+	if (!wanted || (own != wanted && own >> 32 == wanted >> 32))
+		return !wanted;
 	mutex_lock(&all->mutex);
 	partner = map_get(&all->partners, wanted);
-	serves = !partner || *partner == own;
+	serves = own == wanted || !partner || *partner == own;
 	if (!partner)
 		map_put(&all->partners, wanted, mem_copy(&own, sizeof(own)));
 	mutex_unlock(&all->mutex);

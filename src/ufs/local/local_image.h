@@ -22,7 +22,8 @@ struct local_images {
 	/* Protected by the mutex.  The values are allocated. */
 	uint64_t epoch;
 	struct map by_device; /* struct device_stamp, in that epoch */
-	struct map partners;  /* our uint64_t for each stamp of another host */
+	struct map partners;  /* our uint64_t for each wanted stamp */
+	struct map attached;  /* a uint64_t time for each attachment */
 };
 
 void local_images_init(struct local_images *all, struct mount_watch *watch,

@@ -22,6 +22,7 @@ check_PROGRAMS += \
 	%D%/hdfs/test_hdfs_config \
 	%D%/hdfs/test_hdfs_token \
 	%D%/local/test_beneath \
+	%D%/local/test_local_image \
 	%D%/local/test_local_write \
 	%D%/local/test_own_dirs \
 	%D%/local/test_ufs_local \
@@ -73,6 +74,7 @@ check_PROGRAMS += \
 %C%_hdfs_test_hdfs_config_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_hdfs_test_hdfs_token_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_beneath_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
+%C%_local_test_local_image_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_local_write_LDADD = libtest.a $(UFS_LIBS) $(CMOCKA_LIBS)
 %C%_local_test_local_write_LDFLAGS = $(AM_LDFLAGS) \
 	-Wl,--wrap=renameat2,--wrap=unlinkat \
