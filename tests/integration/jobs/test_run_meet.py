@@ -330,8 +330,10 @@ def end_and_kill(site: Site, task: Process, host: int) -> None:
     def sent() -> int:
         pids = Path("/proc/{0}/task/{0}/children".format(task.process.pid))
         keeper = pids.read_text().split()[0]
-        return int(re.findall(rf"pid={keeper},.*\n.*bytes_acked:(\d+)",
-                              sockets(site, host, "-p"))[0])
+        found = re.findall(rf"pid={keeper},fd=(\d+).*\n.*bytes_acked:(\d+)",
+                           sockets(site, host, "-p"))
+        # It connects to the meeting before it connects to the master.
+        return int(min(found, key=lambda socket: int(socket[0]))[1])
 
     before = sent()
     task.resume()
