@@ -5,10 +5,12 @@ import os
 import random
 import shutil
 import subprocess
+import signal
 import sys
 
 import pytest
 from test_run_pool import MIB
+from test_run_killed import send
 from test_run_space import DAY, READ, SmallNode, node
 
 import acached
@@ -217,6 +219,25 @@ def test_a_running_small_job_drops_its_checkpoints_first(
     else:
         node.sh(f"--ufs s3://bucket/a data --read-only {size(100)}", READ)
     assert node.s3.fetched() == 0
+
+
+@full
+def test_a_small_job_drops_no_data_for_a_frozen_one(node: SmallNode) -> None:
+    put(node, "a", 20)
+    node.sh(f"--ufs s3://bucket/a data --read-only {size(100)}", "true")
+    small = f"--read-only {size(40)} --ufs s3://bucket/%s out"
+    frozen = node.hold("a", small % "frozen", save(30))
+    reader = node.hold("a", small % "reader", f"{READ}; {save(1)}")
+    acached.wait_for("the uploads", lambda: len(node.s3.objects) == 13 and
+                     not list(node.root.glob("*/worker/cache/drafts-*/*")))
+    assert cached_mib(node) >= 30 + 20 + 1
+    pids = acached.marked(frozen.mark)
+    send(pids, signal.SIGSTOP)
+    idle = node.plant(70 * MIB, DAY)
+    acached.wait_for("the end of the patience", lambda: not idle.exists())
+    assert cached_mib(node) >= 30 + 18  # A file of 2 MiB goes whole.
+    send(pids, signal.SIGCONT)
+    node.release(reader, frozen)
 
 
 def test_saves_are_searched_for_only_near_the_limit(node: SmallNode) -> None:

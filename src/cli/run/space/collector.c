@@ -82,9 +82,9 @@ struct collector {
 	bool is_exhausted;     /* Space was needed, and nothing was idle. */
 	uint64_t quota_errors; /* that have been answered */
 	/* Running smaller jobs are to drop `owed` bytes, so no other file goes
-	 * for those.  `first_bytes` is the survey's, and last fell at
-	 * `owed_ms`. */
-	uint64_t owed, first_bytes, owed_ms;
+	 * for those.  `held` is the least that they have had, since `owed_ms`.
+	 * This job keeps `least`, since it has saved no more than the rest. */
+	uint64_t owed, held, owed_ms, least;
 	uint64_t surveyed_ms, rest_ms;
 	uint64_t yielded;  /* a further ceiling for another job's start, or 0 */
 	uint64_t asked_ms; /* when a start has last asked for space */
@@ -326,7 +326,7 @@ static void collector_find_ceiling(struct collector *c)
 				MAX(s->ledger.report.bytes, s->alone.bytes));
 	}
 	if (c->owed && survey_has_smaller_saves(&c->ledger)) {
-		a->ceiling = amount_less(own, c->owed) + 1;
+		a->ceiling = MAX(amount_less(own, c->owed), c->least) + 1;
 		return;
 	}
 	if (!jobs || a->cached < share / 4 * 3) {
@@ -393,6 +393,7 @@ static void collector_empty_trash(const struct collector *c)
 static void collector_find_owed(struct collector *c, uint64_t above)
 {
 	const struct survey *s = &c->survey;
+	const bool is_new = !c->owed_ms;
 	uint64_t held = 0;
 
 	for (size_t i = 0; i < s->n_slots; i++)
@@ -400,13 +401,16 @@ static void collector_find_owed(struct collector *c, uint64_t above)
 		    survey_has_smaller_saves(&s->slots[i].ledger))
 			held += s->slots[i].ledger.report.bytes;
 	c->owed = MIN(above, MIN(held, s->first_bytes));
+	if (is_new)
+		c->least = amount_less(c->ledger.report.bytes,
+				       c->ledger.report.saved);
 	if (!c->owed)
 		c->owed_ms = 0;
-	else if (!c->owed_ms || s->first_bytes < c->first_bytes)
+	else if (is_new || held < c->held)
 		c->owed_ms = supervisor_now_ms();
 	else if (supervisor_now_ms() > c->owed_ms + PATIENCE_MS)
 		c->owed = 0;
-	c->first_bytes = s->first_bytes;
+	c->held = is_new ? held : MIN(held, c->held);
 }
 
 /* Returns whether it has taken a step towards removing idle checkpoints that
