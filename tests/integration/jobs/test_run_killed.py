@@ -85,10 +85,21 @@ def send(pids, number):
     return not pids
 
 
+def has_exited(pid):
+    try:
+        return not acached.alive(pid) and len(
+            os.listdir("/proc/%d/task" % pid)) == 1
+    except OSError:
+        return True
+
+
 def kill_marked(mark):
-    send(acached.marked(mark), signal.SIGSTOP)
+    """A dying process loses its mark before it releases its locks."""
+    pids = acached.marked(mark)
+    send(pids, signal.SIGSTOP)
     acached.wait_for("the end",
                      lambda: send(acached.marked(mark), signal.SIGKILL))
+    acached.wait_for("the last thread", lambda: all(map(has_exited, pids)))
 
 
 class Start:

@@ -232,6 +232,10 @@ def test_an_edit_leaves_the_shared_file_alone(node):
     data_set(node.s3, [KIB, 2 * MIB])
     reader = node.launch(storage(), epoch() + "echo; read line")
     assert reader.stdout.readline()
+    # A read returns before its bytes are in the cache.
+    wanted = sorted(map(node.s3.get, node.s3.keys()))
+    acached.wait_for("the fills", lambda: sorted(
+        path.read_bytes() for path in node.pool_files()) == wanted)
     # The names in the pool go when the objects are replaced.
     before = {path: path.read_bytes()
               for path in node.cache.glob("*/*/worker/cache/**/*")
