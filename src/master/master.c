@@ -87,13 +87,32 @@ static bool is_active(void *owner)
 	return m->serves && !m->stopped;
 }
 
+/* A call that has passed the lease may run at any later time in the term: its
+ * caller sent it before any other leader existed. */
+static void on_call_admitted(void *owner, struct rpc_call *call,
+			     const void *request, rpc_handler handler)
+{
+	struct master *m = owner;
+
+	if (master_accepts_calls(m))
+		call_queue_add(&m->calls, call, request, handler);
+	else
+		master_refuse(m, call);
+}
+
 static void init_quorum(struct master *m)
 {
+	m->calls = (struct call_queue){
+		.loop = m->o.loop,
+		.dispatch = master_dispatch,
+		.owner = m,
+	};
+	call_queue_init(&m->calls);
 	m->lease = (struct leader_lease){
 		.loop = m->o.loop,
 		.roster = &m->roster,
 		.leads = master_accepts_calls,
-		.dispatch = master_dispatch,
+		.dispatch = on_call_admitted,
 		.owner = m,
 	};
 	leader_lease_init(&m->lease);
@@ -213,6 +232,7 @@ static void stop_term(struct master *m, uint64_t drain_ms)
 {
 	root_wait_resume(m);
 	compare_follow(&m->compare);
+	call_queue_flush(&m->calls);
 	leader_lease_update(&m->lease);
 	trust_publisher_stop(&m->trust);
 	quorum_changed(m);

@@ -215,6 +215,13 @@ static uint64_t silent_ms(void *owner, raft_id member)
 	return peers_silent_ms(m->peers, member);
 }
 
+static uint64_t probe(void *owner, raft_id member, uint64_t step_ms)
+{
+	const struct master *m = owner;
+
+	return peers_probe(m->peers, member, step_ms);
+}
+
 static void send_message(void *owner, const struct raft_message *message)
 {
 	struct master *m = owner;
@@ -341,6 +348,7 @@ static void on_follows(void *owner, const char *leader)
 		root_wait_resume(m);
 		compare_follow(&m->compare);
 		metric_set(METRIC_leads, 0);
+		call_queue_flush(&m->calls);
 		leader_lease_update(&m->lease);
 		trust_publisher_follow(&m->trust);
 		rpc_server_disconnect(m->server);
@@ -439,6 +447,7 @@ void master_open_journal(struct master *m)
 		.all_know = masters_all_know,
 		.is_too_old = master_is_too_old,
 		.silent_ms = silent_ms,
+		.probe = probe,
 		.times_file = m->o.times_file,
 		.checkpoints = m->o.checkpoints,
 		.arena = m->o.arena,

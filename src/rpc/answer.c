@@ -271,6 +271,11 @@ const struct principal *rpc_call_principal(const struct rpc_call *call)
 	return call->session->conn.peer.principal;
 }
 
+const struct rpc_method *rpc_call_method(const struct rpc_call *call)
+{
+	return call->method;
+}
+
 uint64_t rpc_call_caller(const struct rpc_call *call)
 {
 	const struct rpc_session *s = call->session;

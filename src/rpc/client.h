@@ -126,6 +126,9 @@ size_t rpc_client_count_calls(const struct rpc_client *c); /* in flight */
 bool rpc_client_is_idle(const struct rpc_client *c);
 /* When the peer was last heard of, by loop_now_ms(). */
 uint64_t rpc_client_heard_ms(const struct rpc_client *c);
+/* Whether the peer's host acknowledges what is sent on the connection.  The
+ * process then exists, even if it does not respond. */
+bool rpc_client_is_acknowledged(struct rpc_client *c);
 /* Has the peer say something, as soon as it can. */
 void rpc_client_ping(struct rpc_client *c);
 

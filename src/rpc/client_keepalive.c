@@ -88,6 +88,14 @@ static bool has_received(const struct rpc_client *c)
 	return times_heard(c) != c->heard;
 }
 
+/* All clients share a master, and their pings add to its backlog when it
+ * is slow.  So the interval between them doubles. */
+static bool is_ping_due(const struct rpc_client *c)
+{
+	return c->silent && (c->expected_role != RPC_MASTER ||
+			     (c->silent & (c->silent - 1)) == 0);
+}
+
 static void watched_tick(struct rpc_client *c)
 {
 	if (c->silent == c->away_ticks)
@@ -98,7 +106,7 @@ static void watched_tick(struct rpc_client *c)
 		rpc_client_connect(c);
 	else if (c->silent >= GONE_TICKS && c->first.ready)
 		close_silent(c);
-	else if (c->silent && c->first.ready)
+	else if (c->first.ready && is_ping_due(c))
 		conn_send_bare(&c->first.conn, FRAME_PING, 0);
 }
 
@@ -202,6 +210,15 @@ uint64_t rpc_client_heard_ms(const struct rpc_client *c)
 		if (c->lanes[i]->connected && c->lanes[i]->conn.heard_ms > last)
 			last = c->lanes[i]->conn.heard_ms;
 	return last;
+}
+
+bool rpc_client_is_acknowledged(struct rpc_client *c)
+{
+	const struct transport_ops *ops = c->loop->transport->ops;
+
+	return c->first.connected && c->first.conn.phase != CONN_CLOSED &&
+	       ops->is_acknowledged &&
+	       ops->is_acknowledged(c->first.conn.connection);
 }
 
 void rpc_client_ping(struct rpc_client *c)

@@ -139,6 +139,9 @@ struct transport_ops {
 	/* Whether the peer's host has acknowledged nothing of what was sent
 	 * repeatedly.  May be NULL. */
 	bool (*is_retransmitting)(struct connection *c);
+	/* Whether the peer's host has accepted the connection, and is not known
+	 * to have stopped acknowledging.  May be NULL. */
+	bool (*is_acknowledged)(struct connection *c);
 	/* It carries written data, so another loop should drive its socket for
 	 * a while.  receive_clear() must not follow.  May be NULL. */
 	void (*note_bulk)(struct connection *c);

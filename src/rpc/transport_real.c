@@ -588,6 +588,12 @@ static bool real_is_retransmitting(struct connection *c)
 	       socket_is_retransmitting(c->fd);
 }
 
+static bool real_is_acknowledged(struct connection *c)
+{
+	return (c->relay || c->state == OPEN || c->state == SECURING) &&
+	       !socket_is_retransmitting(c->fd);
+}
+
 static void real_note_bulk(struct connection *c)
 {
 	c->bulk = true;
@@ -709,6 +715,7 @@ static const struct transport_ops real_ops = {
 	.confirm = real_confirm,
 	.has_moved = real_has_moved,
 	.is_retransmitting = real_is_retransmitting,
+	.is_acknowledged = real_is_acknowledged,
 	.note_bulk = real_note_bulk,
 	.start_tls = real_start_tls,
 	.stop_tls = real_stop_tls,

@@ -9,6 +9,7 @@ libruntime_a_SOURCES += %D%/config/config_yaml.c %D%/config/config_yaml.h
 libruntime_a_SOURCES += %D%/config/environment.c %D%/config/environment.h
 libruntime_a_SOURCES += %D%/config/once.c %D%/config/once.h
 libruntime_a_SOURCES += %D%/config/textfile.c %D%/config/textfile.h
+libruntime_a_SOURCES += %D%/loop/awake.c %D%/loop/awake.h
 libruntime_a_SOURCES += %D%/loop/loop.c %D%/loop/loop.h
 libruntime_a_SOURCES += %D%/loop/loop_pool.c %D%/loop/loop_pool.h
 libruntime_a_SOURCES += %D%/loop/loop_uv.c %D%/loop/loop_uv.h

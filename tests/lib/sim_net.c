@@ -9,6 +9,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "lib/sim.h"
 
 struct sim_net {
 	uint64_t random;
@@ -120,6 +121,8 @@ static void push(struct connection *to, struct chunk *chunk)
 	struct sim_net *net = to->node->net;
 
 	chunk->at_ms = loop_now_ms(to->node->loop) + delay(net);
+	if (to->other)
+		chunk->at_ms += sim_ahead_ms(to->other->node->loop);
 	if (chunk->at_ms < to->last_ms)
 		chunk->at_ms = to->last_ms;
 	to->last_ms = chunk->at_ms;
@@ -457,6 +460,12 @@ static void on_task(struct task *t)
 	free(c);
 }
 
+static bool net_is_acknowledged(struct connection *c)
+{
+	return c->other && !is_parted(c->node, c->other->node) &&
+	       !is_parted(c->other->node, c->node);
+}
+
 static const struct transport_ops net_ops = {
 	.listen = net_listen,
 	.unlisten = net_unlisten,
@@ -465,6 +474,7 @@ static const struct transport_ops net_ops = {
 	.write = net_write,
 	.resume = net_resume,
 	.close = net_close,
+	.is_acknowledged = net_is_acknowledged,
 };
 
 /* ---- the net ---- */

@@ -6,10 +6,12 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "lib/sim.h"
 
 #define KEPT       2
 #define IMAGES_MAX 64 /* crashes leave some behind */
 #define SYNC_MS    100
+#define META_SYNCS 3 /* for a term or a vote */
 
 struct image {
 	uint64_t index;
@@ -28,7 +30,7 @@ struct sim_disk {
 	struct image images[IMAGES_MAX]; /* oldest first */
 	unsigned n_images;
 	struct image coming; /* from another master */
-	uint64_t delay_ms;
+	uint64_t delay_ms, sync_ms;
 	unsigned failing, failing_appends, failing_terms;
 	enum sim_disk_lie lie;
 	raft_index synced; /* a disk that lies: what is behind gets lost */
@@ -260,6 +262,7 @@ static int io_set_term(struct raft_io *io, raft_term term)
 		d->failing_terms--;
 		return RAFT_IOERR;
 	}
+	sim_spend(to_sim(io)->loop, META_SYNCS * d->sync_ms);
 	d->term = term;
 	d->vote = 0;
 	return 0;
@@ -267,8 +270,12 @@ static int io_set_term(struct raft_io *io, raft_term term)
 
 static int io_set_vote(struct raft_io *io, raft_id id)
 {
-	if (!to_sim(io)->crashed)
-		to_sim(io)->disk->vote = id;
+	struct sim_disk *d = to_sim(io)->disk;
+
+	if (to_sim(io)->crashed)
+		return 0;
+	sim_spend(to_sim(io)->loop, META_SYNCS * d->sync_ms);
+	d->vote = id;
 	return 0;
 }
 
@@ -697,6 +704,11 @@ void sim_disk_fail_terms(struct sim_disk *d, unsigned n)
 void sim_disk_lies(struct sim_disk *d, enum sim_disk_lie lie)
 {
 	d->lie = lie;
+}
+
+void sim_disk_sync_time(struct sim_disk *d, uint64_t ms)
+{
+	d->sync_ms = ms;
 }
 
 void sim_disk_fail_checkpoints(struct sim_disk *d, unsigned n)

@@ -19,6 +19,9 @@ void sim_disk_free(struct sim_disk *d);
 
 /* How long a write takes; 0 at first. */
 void sim_disk_delay(struct sim_disk *d, uint64_t ms);
+/* How long each of the three syncs takes with which a term or a vote is
+ * written.  They block the master's loop.  0 at first. */
+void sim_disk_sync_time(struct sim_disk *d, uint64_t ms);
 /* The next `n` checkpoints fail. */
 void sim_disk_fail_checkpoints(struct sim_disk *d, unsigned n);
 

@@ -59,18 +59,27 @@ check_PROGRAMS += %D%/test_states
 
 # Several masters.
 masters_sources = $(seeds_sources)
+masters_sources += %D%/call_cost.c %D%/call_cost.h
 masters_sources += %D%/membership.c
 masters_sources += %D%/masters.c %D%/masters.h
 masters_sources += %D%/masters_faults.c
 masters_sources += %D%/invariants.c
 masters_sources += %D%/mount_client.c
-MASTERS_WRAP = $(SIM_WRAP) -Wl,--wrap=journal_receive -Wl,--wrap=namespace_apply
+MASTERS_WRAP = $(SIM_WRAP) -Wl,--wrap=journal_receive -Wl,--wrap=namespace_apply \
+	-Wl,--wrap=term_answer
 
 check_PROGRAMS += %D%/test_masters
 %C%_test_masters_SOURCES = %D%/test_masters.c $(masters_sources)
 %C%_test_masters_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(RAFT_CFLAGS)
 %C%_test_masters_LDFLAGS = $(AM_LDFLAGS) $(MASTERS_WRAP)
 %C%_test_masters_LDADD = $(SIM_LIBS)
+
+check_PROGRAMS += %D%/test_progress
+%C%_test_progress_SOURCES = %D%/test_progress.c %D%/call_cost.c %D%/call_cost.h \
+	$(seeds_sources)
+%C%_test_progress_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(RAFT_CFLAGS)
+%C%_test_progress_LDFLAGS = $(AM_LDFLAGS) $(SIM_WRAP) -Wl,--wrap=term_answer
+%C%_test_progress_LDADD = $(SIM_LIBS)
 
 check_PROGRAMS += %D%/test_masters_planted
 %C%_test_masters_planted_SOURCES = %D%/test_masters_planted.c $(masters_sources)

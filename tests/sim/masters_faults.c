@@ -1,12 +1,13 @@
 /*
  * Injects random faults into the quorum simulation (masters.h): partitions,
- * lost messages, slow and failing disks, pauses, crashes, new addresses and
- * membership changes.
+ * lost messages, slow and failing disks, slow calls, pauses, crashes, new
+ * addresses and membership changes.
  */
 
 #include <inttypes.h>
 
 #include "lib/sim.h"
+#include "sim/call_cost.h"
 #include "sim/masters.h"
 
 #define LOG_MODULE "sim"
@@ -86,6 +87,7 @@ static void randomize_disk(struct masters_sim *sim, unsigned which)
 	struct sim_disk *d = sim->slots[which].master.disk;
 
 	sim_disk_delay(d, random_below(random_once_in(4) ? 600 : 20));
+	sim_disk_sync_time(d, random_once_in(4) ? random_below(200) : 0);
 	if (random_once_in(4))
 		sim_disk_fail_appends(d, 1);
 	else if (random_once_in(4))
@@ -165,6 +167,9 @@ void masters_faults(struct masters_sim *sim)
 	} else if (what < 44) {
 		log_fault(sim, "moves", which);
 		slots_swap_addresses(sim, which, (unsigned)random_below(SLOTS));
+	} else if (what < 47) {
+		log_fault(sim, twice ? "slow calls" : "fast calls", 0);
+		call_cost_set(twice ? random_below(200) : 0, 0);
 	}
 }
 
@@ -176,11 +181,13 @@ void masters_repair(struct masters_sim *sim)
 
 	sim_net_set(sim->net, &fair);
 	raft_drop_messages(0);
+	call_cost_set(0, 0);
 	rejoin_all(sim);
 	wake_all(sim);
 	for (i = 0; i < sim->n; i++) {
 		d = sim->slots[i].master.disk;
 		sim_disk_delay(d, 1);
+		sim_disk_sync_time(d, 0);
 		sim_disk_fail_appends(d, 0);
 		sim_disk_fail_terms(d, 0);
 		sim_disk_fail_checkpoints(d, 0);

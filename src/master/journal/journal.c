@@ -524,6 +524,7 @@ struct journal *journal_start(const struct journal_options *o)
 	list_init(&j->space_poll.link);
 	list_init(&j->transfer_timeout.link);
 	recent_init(&j->recent);
+	election_timer_init(j);
 	if (!msgpack_zone_init(&j->zone, 8192))
 		abort();
 	j->fsm = (struct raft_fsm){

@@ -19,6 +19,7 @@
 #include "master/journal/arena.h"
 #include "master/journal/checkpoint.h"
 #include "master/journal/command_times.h"
+#include "runtime/loop/awake.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/threads/workpool.h"
 
@@ -59,6 +60,9 @@ struct journal_options {
 	void (*send)(void *owner, const struct raft_message *m);
 	/* Since when a member has said nothing; NULL: all are there. */
 	uint64_t (*silent_ms)(void *owner, raft_id member);
+	/* Pings a member.  Returns for how long it has been busy, or 0; see
+	 * peers_probe().  May be NULL. */
+	uint64_t (*probe)(void *owner, raft_id member, uint64_t step_ms);
 	/* Whether every member can apply records of that type; NULL: yes. */
 	bool (*all_know)(void *owner, enum journal_type type);
 	/* Whether the member is known to be too old for the namespace's format.
@@ -161,6 +165,10 @@ uint64_t journal_term(const struct journal *j);
 uint64_t journal_follows(const struct journal *j, raft_id leader);
 /* Whether this leader has started a leadership transfer in this term. */
 bool journal_has_started_transfer(const struct journal *j);
+
+/* The clock by which a leader judges the silence of workers and clients.  It
+ * stops while this master is paused, or waits for a busy majority. */
+const struct awake_clock *journal_serving_clock(const struct journal *j);
 
 struct namespace *journal_namespace(struct journal *j);
 

@@ -42,7 +42,7 @@ uint64_t journal_clock_ms(const struct journal *j)
 
 static raft_time io_time(struct raft_io *io)
 {
-	return journal_clock_ms(journal_of(io));
+	return awake_clock_ms(&journal_of(io)->election.clock);
 }
 
 /* `rv` is a libraft error code. */
@@ -207,10 +207,7 @@ static int snapshot_get(struct raft_io *io, struct raft_io_snapshot_get *req,
 
 static void on_tick(struct raft_io *io)
 {
-	struct journal *j = journal_of(io);
-
-	only_voter_tick(j);
-	j->tick(io);
+	election_timer_tick(journal_of(io));
 }
 
 /* The reply to a message of an older term must contain only our term; see

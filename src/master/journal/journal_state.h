@@ -17,6 +17,16 @@ struct batch {
 	struct entry entry;
 };
 
+/* See election_timer.c.  All times are by `clock`. */
+struct election_timer {
+	struct awake_clock clock; /* libraft's */
+	uint64_t tick_ms;
+	/* The current run of libraft's timer. */
+	uint64_t start_ms, extension_ms, patience_ms;
+	unsigned give_ups;     /* how often the patience has run out lately */
+	uint64_t long_wait_ms; /* when the shortest patience last did not do */
+};
+
 struct journal {
 	struct journal_options o;
 	struct raft raft;
@@ -48,6 +58,8 @@ struct journal {
 	raft_io_recv_cb raft_receive;
 	bool outdated; /* raft has a message of an older term */
 	raft_io_tick_cb tick;
+	struct election_timer election;
+	struct awake_clock serving_clock;
 	raft_term snapshot_term; /* of the one that was read last */
 	uint64_t started_ms;
 	uint64_t heard_ms;        /* a leader, last */
@@ -139,6 +151,12 @@ void journal_io_open(struct journal *j);
 void journal_io_cancel(struct journal *j);
 /* When raft is closed. */
 void journal_io_close(struct journal *j);
+
+/* election_timer.c */
+
+void election_timer_init(struct journal *j);
+/* Passes a tick on to libraft. */
+void election_timer_tick(struct journal *j);
 
 /* journal_receive.c */
 

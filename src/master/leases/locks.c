@@ -50,8 +50,8 @@ struct lock_session {
 	} state;
 	bool reported;          /* all of its locks are known */
 	struct rpc_call *renew; /* the pending renewal; or NULL */
-	struct timer
-		timer; /* answers the renewal, or else expires the session */
+	/* Answers the renewal, or else expires the session. */
+	struct awake_timer next;
 	struct journal_req record;
 };
 
@@ -328,7 +328,7 @@ static struct lock_session *session_new(struct lock_keeper *k, uint64_t id)
 
 	s->k = k;
 	s->id = id;
-	list_init(&s->timer.link);
+	list_init(&s->next.timer.link);
 	list_push_back(&k->all, &s->link);
 	return s;
 }
@@ -345,20 +345,17 @@ static void fail_renew(struct lock_session *s, int code)
 	if (s->renew)
 		rpc_fail_err(s->renew, code, NULL);
 	s->renew = NULL;
-	loop_timer_stop(&s->timer);
+	loop_timer_stop(&s->next.timer);
 }
 
 static void on_expired(struct timer *timer);
 
-/* Uses the clock, because the loop's cached time may be stale. */
 static void expire_later(struct lock_session *s)
 {
-	struct loop *loop = s->k->loop;
-	const uint64_t at_ms = loop_clock_us(loop) / 1000 + SILENT_MS;
-
 	if (!s->k->stopped)
-		loop_timer_start(loop, &s->timer, at_ms - loop_now_ms(loop),
-				 on_expired);
+		awake_timer_start(&s->next,
+				  journal_serving_clock(s->k->journal),
+				  SILENT_MS, on_expired);
 }
 
 static void on_ended(struct journal_req *req,
@@ -401,7 +398,7 @@ static void session_revoke(struct lock_session *s)
 static void on_expired(struct timer *timer)
 {
 	struct lock_session *s =
-		container_of(timer, struct lock_session, timer);
+		container_of(timer, struct lock_session, next.timer);
 
 	if (s->state != SESSION_LIVE || !s->reported ||
 	    !has_locks(s->k, s->id)) {
@@ -425,7 +422,8 @@ static void answer_renew(struct lock_session *s, bool tell)
 
 static void on_reply_due(struct timer *timer)
 {
-	answer_renew(container_of(timer, struct lock_session, timer), false);
+	answer_renew(container_of(timer, struct lock_session, next.timer),
+		     false);
 }
 
 static void on_begun(struct journal_req *req,
@@ -506,7 +504,7 @@ static void session_renew(struct lock_session *s, struct rpc_call *call,
 	else if (overtaken || !s->reported)
 		answer_renew(s, true);
 	else
-		loop_timer_start(s->k->loop, &s->timer, RENEW_WAIT_MS,
+		loop_timer_start(s->k->loop, &s->next.timer, RENEW_WAIT_MS,
 				 on_reply_due);
 }
 
@@ -541,7 +539,7 @@ bool lock_keeper_confirm(struct lock_keeper *k, uint64_t session)
 	if (!s)
 		return false;
 	if (s->state == SESSION_SILENT) {
-		loop_timer_stop(&s->timer);
+		loop_timer_stop(&s->next.timer);
 		expire_later(s);
 	}
 	s->state = SESSION_LIVE;

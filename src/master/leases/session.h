@@ -39,8 +39,8 @@ struct client_session {
 	uint64_t id;
 	unsigned holder; /* its number in the lease table */
 	struct list link, behind;
-	struct timer expiry; /* runs once the journal has the session */
-	uint64_t connection; /* of the last renewal */
+	struct awake_timer expiry; /* runs once the journal has the session */
+	uint64_t connection;       /* of the last renewal */
 
 	bool program; /* its client is the library */
 	pid_t pid;    /* of a program whose exit the leader can see; else 0 */

@@ -142,7 +142,7 @@ static struct client_session *session_new(struct sessions *t, uint64_t id)
 	s->holder = (unsigned)holder;
 	list_init(&s->behind);
 	list_init(&s->returning);
-	list_init(&s->expiry.link);
+	list_init(&s->expiry.timer.link);
 	list_init(&s->reply.link);
 	list_init(&s->exit_check.link);
 	map_init(&s->endings);
@@ -199,7 +199,7 @@ static void on_ended(struct journal_req *req,
 static void on_expired(struct timer *timer)
 {
 	struct client_session *s =
-		container_of(timer, struct client_session, expiry);
+		container_of(timer, struct client_session, expiry.timer);
 	struct journal_record r = {
 		.type = JOURNAL_session,
 		.session = { s->id, true },
@@ -218,16 +218,16 @@ static void on_expired(struct timer *timer)
 	journal_submit(s->t->o.journal, &r, &s->record, on_ended);
 }
 
-/* Uses the clock, because the loop's cached time may be stale. */
+static const struct awake_clock *session_clock(const struct client_session *s)
+{
+	return journal_serving_clock(s->t->o.journal);
+}
+
 static void expire_in(struct client_session *s, uint64_t ms)
 {
-	struct loop *loop = s->t->o.loop;
-	const uint64_t at_ms = loop_clock_us(loop) / 1000 + ms;
-
-	loop_timer_stop(&s->expiry);
+	loop_timer_stop(&s->expiry.timer);
 	if (!s->beginning && !s->t->stopped)
-		loop_timer_start(loop, &s->expiry, at_ms - loop_now_ms(loop),
-				 on_expired);
+		awake_timer_start(&s->expiry, session_clock(s), ms, on_expired);
 }
 
 static bool process_has_exited(pid_t pid)
@@ -321,7 +321,7 @@ static void take_renewal(struct client_session *s,
 /* Returns false if the renewal must be refused. */
 static bool acknowledges_in_time(struct client_session *s)
 {
-	const uint64_t now_ms = loop_now_ms(s->t->o.loop);
+	const uint64_t now_ms = awake_clock_ms(session_clock(s));
 
 	if (list_empty(&s->behind)) {
 		s->due = 0;
@@ -338,7 +338,8 @@ static bool postpones_expiry(const struct client_session *s,
 			     const struct renew_request *req)
 {
 	return principal_is_restricted(p) &&
-	       loop_now_ms(s->t->o.loop) + req->leave_ms > s->expiry.at_ms;
+	       awake_clock_ms(session_clock(s)) + req->leave_ms >
+		       s->expiry.due_ms;
 }
 
 static bool sessions_admit(const struct sessions *t, bool program)
@@ -496,7 +497,7 @@ void sessions_stop(struct sessions *t)
 	metric_set(METRIC_leased_dirs, 0);
 	for (l = t->all.next; l != &t->all; l = l->next) {
 		s = list_entry(l, struct client_session, link);
-		loop_timer_stop(&s->expiry);
+		loop_timer_stop(&s->expiry.timer);
 		loop_timer_stop(&s->exit_check);
 		fail_renew(s, -ESHUTDOWN);
 		session_release_replies(s, -ESHUTDOWN);

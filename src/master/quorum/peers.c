@@ -18,7 +18,8 @@
 #define PIECE           ((size_t)512 << 10) /* of a message, in one call */
 #define CALL_TIMEOUT_MS timeout_scaled(10000)
 /* Reconnect after this long without a reply.  After an outage, TCP's
- * retransmission backoff could delay the old connection for seconds. */
+ * retransmission backoff could delay the old connection for seconds.  A member
+ * whose host acknowledges our packets gets CALL_TIMEOUT_MS instead. */
 #define STUCK_MS timeout_scaled(1000)
 /* The same, if the member was found at another address. */
 #define MOVED_MS 200
@@ -51,6 +52,10 @@ struct peer_master {
 	/* The first and the last of the failures since the last contact; 0 if
 	 * there was none. */
 	uint64_t first_failure_ms, last_failure_ms;
+
+	/* See peers_probe(). */
+	uint64_t probed_heard_ms; /* its last response before the last probe */
+	uint64_t busy_ms;
 
 	/* Incoming: the message that is being reassembled. */
 	uint64_t number;
@@ -197,6 +202,16 @@ static bool peer_is_paused(const struct peer_master *m, uint64_t now_ms)
 	       now_ms - m->last_failure_ms < PAUSE_MS;
 }
 
+static bool peer_is_stuck(struct peer_master *m, bool moved, uint64_t now_ms)
+{
+	const uint64_t waited_ms = m->calls ? now_ms - m->progress_ms : 0;
+
+	if (moved)
+		return waited_ms >= MOVED_MS;
+	return waited_ms >= CALL_TIMEOUT_MS ||
+	       (waited_ms >= STUCK_MS && !rpc_client_is_acknowledged(m->rpc));
+}
+
 /* Returns whether there is a connection to send on.  A connection that works is
  * kept, even if the locator now prefers another address. */
 static bool peer_connect(struct peers *p, struct peer_master *m,
@@ -205,8 +220,7 @@ static bool peer_connect(struct peers *p, struct peer_master *m,
 	const uint64_t now_ms = loop_now_ms(p->o.loop);
 	const char *route = locator_route(p->o.locator, m->id, recorded);
 	const bool moved = !m->rpc || strcmp(m->address, route) != 0;
-	const bool stuck = m->calls && now_ms - m->progress_ms >=
-					       (moved ? MOVED_MS : STUCK_MS);
+	const bool stuck = peer_is_stuck(m, moved, now_ms);
 
 	if (!moved && peer_is_paused(m, now_ms))
 		return false;
@@ -284,6 +298,22 @@ void peers_send(struct peers *p, const struct raft_message *m)
 		at += len;
 	} while (at < buf.size);
 	msgpack_sbuffer_destroy(&buf);
+}
+
+/* A connection that is not ready proves nothing: a restarted master listens
+ * long before it has loaded its namespace. */
+uint64_t peers_probe(struct peers *p, raft_id id, uint64_t step_ms)
+{
+	struct peer_master *m = lookup_peer(p, id);
+	uint64_t heard_ms;
+
+	if (!m || !m->rpc || !rpc_client_is_ready(m->rpc))
+		return 0;
+	heard_ms = rpc_client_heard_ms(m->rpc);
+	m->busy_ms = heard_ms == m->probed_heard_ms ? m->busy_ms + step_ms : 0;
+	m->probed_heard_ms = heard_ms;
+	rpc_client_ping(m->rpc);
+	return rpc_client_is_acknowledged(m->rpc) ? m->busy_ms : 0;
 }
 
 /* ---- receiving ---- */

@@ -49,6 +49,11 @@ uint32_t peers_records(const struct peers *p, raft_id id);
  */
 uint64_t peers_silent_ms(const struct peers *p, raft_id id);
 
+/* Pings the member.  Returns 0 if it has responded since the last probe, or if
+ * its process or host is gone.  Otherwise it is busy, and the result is the sum
+ * of `step_ms` over the probes that have found it so. */
+uint64_t peers_probe(struct peers *p, raft_id id, uint64_t step_ms);
+
 /* The send time of the last message for which the member acknowledged this
  * master as the leader of `term`; 0 if none.  The member votes for no other
  * master within the election timeout from then. */

@@ -201,7 +201,7 @@ void worker_report_waits(void *master, uint32_t worker)
 		m->term ? workers_get(&m->term->workers, worker) : NULL;
 
 	if (k && k->live)
-		k->seen_ms = loop_now_ms(m->o.loop);
+		workers_seen(k);
 }
 
 void serve_heartbeat(void *role, struct rpc_call *call, const void *request)

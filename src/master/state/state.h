@@ -14,6 +14,7 @@
 #include "master/quorum/peers.h"
 #include "master/quorum/transfer.h"
 #include "master/security/trust.h"
+#include "master/state/call_queue.h"
 #include "master/state/options.h"
 #include "master/state/root_wait.h"
 #include "master/state/term.h"
@@ -38,6 +39,7 @@ struct master {
 	char own_addresses[RPC_ADDRESSES_LEN];
 	struct timer advertise; /* keeps own_addresses up to date */
 	struct leader_lease lease;
+	struct call_queue calls; /* that have passed the lease */
 	struct trust_publisher trust;
 	struct reports reports; /* of the workers */
 	struct report_pacer report_pacer;

@@ -201,6 +201,7 @@ static void init_parts(struct term *t)
 	};
 	const struct workers_options workers = {
 		.loop = t->o.loop,
+		.clock = journal_serving_clock(t->o.journal),
 		.identity = t->o.identity,
 		.tree = tree_of,
 		.wall_ms = wall_ms,

@@ -51,7 +51,7 @@ static void resume_calls(struct term *t, struct list *queue)
 
 static bool in_progress(const struct worker_wait *w)
 {
-	return !list_empty(&w->timeout.link);
+	return !list_empty(&w->timeout.timer.link);
 }
 
 static void end_registration(struct term *t)
@@ -66,7 +66,8 @@ static void end_registration(struct term *t)
 
 static void on_timeout(struct timer *timer)
 {
-	struct term *t = container_of(timer, struct term, worker_wait.timeout);
+	struct term *t =
+		container_of(timer, struct term, worker_wait.timeout.timer);
 	const uint64_t now_ms = loop_now_ms(t->o.loop);
 
 	/* In a large cluster, workers may still be queueing to connect.  Each
@@ -81,7 +82,7 @@ static void on_timeout(struct timer *timer)
 
 void worker_wait_init(struct worker_wait *w)
 {
-	list_init(&w->timeout.link);
+	list_init(&w->timeout.timer.link);
 	list_init(&w->calls);
 	list_init(&w->commands);
 }
@@ -96,15 +97,15 @@ void worker_wait_begin(struct term *t)
 	w->next = 1;
 	w->registering = totals.workers > 0;
 	if (w->registering)
-		loop_timer_start(t->o.loop, &w->timeout, TIMEOUT_MS,
-				 on_timeout);
+		awake_timer_start(&w->timeout, t->workers.o.clock, TIMEOUT_MS,
+				  on_timeout);
 	else
 		jobs_resume(&t->jobs);
 }
 
 void worker_wait_end(struct term *t)
 {
-	loop_timer_stop(&t->worker_wait.timeout);
+	loop_timer_stop(&t->worker_wait.timeout.timer);
 	end_registration(t);
 	if (t->state == TERM_SERVES)
 		jobs_resume(&t->jobs);

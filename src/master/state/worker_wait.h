@@ -20,7 +20,7 @@
 
 #include "rpc/client.h"
 #include "rpc/server.h"
-#include "runtime/loop/timers.h"
+#include "runtime/loop/awake.h"
 
 struct term;
 
@@ -37,9 +37,9 @@ struct worker_wait {
 	uint32_t source; /* the worker to fetch it from next, or 0 */
 	bool fetching;
 	struct rpc_pending fetch;
-	struct timer timeout; /* runs until stage 2 ends */
-	struct list calls;    /* waiting for stage 1 */
-	struct list commands; /* waiting for stage 2 */
+	struct awake_timer timeout; /* runs until stage 2 ends */
+	struct list calls;          /* waiting for stage 1 */
+	struct list commands;       /* waiting for stage 2 */
 };
 
 /* Call first, before the other parts of the term are initialized. */

@@ -21,8 +21,8 @@ struct registered_gateway {
 	char *name; /* the host for redirects; "": one of its addresses */
 	char *ips[GATEWAY_IPS_MAX];
 	size_t n_ips;
-	struct rpc_call *held; /* NULL: waiting for the next announcement */
-	struct timer timer;    /* for the reply, or else for expiry */
+	struct rpc_call *held;   /* NULL: waiting for the next announcement */
+	struct awake_timer next; /* for the reply, or else for expiry */
 };
 
 /* ---- addresses ---- */
@@ -156,7 +156,7 @@ static void gateway_remove(struct registered_gateway *gw, int code)
 {
 	if (gw->held)
 		rpc_fail_err(gw->held, code, NULL);
-	loop_timer_stop(&gw->timer);
+	loop_timer_stop(&gw->next.timer);
 	map_remove(&gw->registry->by_worker, gw->worker->id);
 	list_remove(&gw->link);
 	forget_addresses(gw);
@@ -183,7 +183,7 @@ static void on_cancelled(void *owner)
 static void on_gateway_timer(struct timer *timer)
 {
 	struct registered_gateway *gw =
-		container_of(timer, struct registered_gateway, timer);
+		container_of(timer, struct registered_gateway, next.timer);
 	const struct announce_face_reply reply = { gw->worker->id };
 
 	if (!gw->held) {
@@ -192,8 +192,8 @@ static void on_gateway_timer(struct timer *timer)
 	}
 	rpc_reply(gw->held, &reply);
 	gw->held = NULL;
-	loop_timer_start(gw->registry->workers->o.loop, timer,
-			 GATEWAYS_GRACE_MS, on_gateway_timer);
+	awake_timer_start(&gw->next, gw->registry->workers->o.clock,
+			  GATEWAYS_GRACE_MS, on_gateway_timer);
 }
 
 static bool is_local_worker(const struct known_worker *k,
@@ -247,7 +247,7 @@ void gateways_announce(struct gateways *all_gateways, struct rpc_call *call,
 		gw = mem_alloc(sizeof(*gw));
 		gw->registry = all_gateways;
 		gw->worker = k;
-		list_init(&gw->timer.link);
+		list_init(&gw->next.timer.link);
 		list_push_back(&all_gateways->all, &gw->link);
 		map_put(&all_gateways->by_worker, k->id, gw);
 	}
@@ -263,8 +263,8 @@ void gateways_announce(struct gateways *all_gateways, struct rpc_call *call,
 		gw->ips[gw->n_ips++] = mem_strn(ip->ptr, ip->len);
 	}
 	gw->held = call;
-	loop_timer_stop(&gw->timer);
-	loop_timer_start(all_gateways->workers->o.loop, &gw->timer,
+	loop_timer_stop(&gw->next.timer);
+	loop_timer_start(all_gateways->workers->o.loop, &gw->next.timer,
 			 GATEWAY_HOLD_MS, on_gateway_timer);
 	rpc_call_on_cancel(call, on_cancelled, gw);
 }

@@ -161,8 +161,9 @@ static struct known_worker *worker_new(struct workers *w, uint32_t id)
 	return k;
 }
 
-static void seen(struct known_worker *k)
+void workers_seen(struct known_worker *k)
 {
+	k->seen_awake_ms = awake_clock_ms(k->w->o.clock);
 	k->seen_ms = loop_now_ms(k->w->o.loop);
 	k->seen_wall_ms = k->w->o.wall_ms(k->w->o.owner);
 }
@@ -236,7 +237,7 @@ uint64_t workers_register(struct workers *w, uint32_t id,
 	k->life = req->life;
 	k->place = req->place;
 	k->run = req->run;
-	seen(k);
+	workers_seen(k);
 	heard = reports_last_number(w->o.reports, id, req->life);
 	if (changed)
 		epochs_publish(k, false);
@@ -334,13 +335,14 @@ static void die(struct known_worker *k)
 static void on_check(struct timer *t)
 {
 	struct workers *w = container_of(t, struct workers, check);
-	uint64_t now_ms = loop_now_ms(w->o.loop);
+	const uint64_t now_ms = loop_now_ms(w->o.loop);
+	const uint64_t awake_ms = awake_clock_ms(w->o.clock);
 	struct known_worker *k;
 	size_t i;
 
 	for (i = 0; i < w->n; i++) {
 		k = w->at[i];
-		if (k->live && now_ms - k->seen_ms >= WORKERS_DEAD_MS)
+		if (k->live && awake_ms >= k->seen_awake_ms + WORKERS_DEAD_MS)
 			die(k);
 	}
 	epochs_expire_restarts(w);
@@ -483,7 +485,7 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 		reply->register_again = true;
 		return;
 	}
-	seen(k);
+	workers_seen(k);
 	k->heartbeats++;
 	k->used = req->used;
 	k->draft_bytes = number_named(&req->numbers, NUMBER_DRAFT_BYTES, 0);

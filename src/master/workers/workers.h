@@ -20,6 +20,7 @@
 #include "core/policy/tiers.h"
 #include "master/workers/reports.h"
 #include "rpc/method.h"
+#include "runtime/loop/awake.h"
 #include "runtime/loop/timeout.h"
 
 #define WORKERS_HEARTBEAT_MS 1000
@@ -28,6 +29,7 @@
 
 struct workers_options {
 	struct loop *loop;
+	const struct awake_clock *clock; /* measures the workers' silence */
 	const struct rpc_identity *identity;
 	struct namespace *(*tree)(void *owner);
 	uint64_t (*wall_ms)(void *owner);
@@ -66,12 +68,13 @@ struct known_worker {
 	size_t n_throttled;
 	struct tier_info tiers[N_TIERS]; /* as it has said */
 	unsigned n_tiers;
-	uint64_t seen_ms;      /* loop's time */
-	uint64_t seen_wall_ms; /* for reports */
-	uint64_t heartbeats;   /* So many have come from it. */
-	uint64_t life;         /* of the process that has registered last */
-	uint64_t former_life;  /* of the process that it has replaced */
-	uint64_t place, run;   /* see worker/identity.h */
+	uint64_t seen_ms;       /* loop's time */
+	uint64_t seen_awake_ms; /* by workers_options.clock */
+	uint64_t seen_wall_ms;  /* for reports */
+	uint64_t heartbeats;    /* So many have come from it. */
+	uint64_t life;          /* of the process that has registered last */
+	uint64_t former_life;   /* of the process that it has replaced */
+	uint64_t place, run;    /* see worker/identity.h */
 	/* That process has claimed the id from a new place, and whether a
 	 * restart was expected then. */
 	bool moved, was_restarting;
@@ -119,6 +122,8 @@ struct workers {
 };
 
 void workers_init(struct workers *w, const struct workers_options *o);
+/* Notes that the worker is alive now. */
+void workers_seen(struct known_worker *k);
 /* Ends calls under way; their callbacks come on the next turns, then: */
 void workers_stop(struct workers *w);
 void workers_close(struct workers *w);

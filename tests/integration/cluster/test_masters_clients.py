@@ -142,6 +142,23 @@ def test_clients_leave_an_unresponsive_leader(masters, mounted, tree):
         leader.signal(signal.SIGCONT)
 
 
+@pytest.mark.failover
+def test_a_leader_that_pauses_for_two_seconds_stays(masters, mounted, tree):
+    def elections():
+        return sum(len(times(node, "elected leader"))
+                   for node in masters.nodes.values())
+
+    _, fuse = mounted
+    name, before = masters.leader(), elections()
+    masters[name].signal(signal.SIGSTOP)
+    resume = threading.Timer(2, masters[name].signal, [signal.SIGCONT])
+    resume.start()
+    masters.write("/meanwhile", tree[0])
+    resume.join()
+    wait_listed(fuse, "meanwhile")
+    assert (masters.leader(), elections()) == (name, before)
+
+
 def test_open_files_are_read_while_no_master_leads(masters, mounted, tree):
     _, fuse = mounted
     top, names = tree

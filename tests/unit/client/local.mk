@@ -18,6 +18,8 @@ check_PROGRAMS += %D%/test_referrals
 %C%_test_referrals_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 %C%_test_referrals_LDFLAGS = -Wl,--wrap=rpc_call_principal,--wrap=page_wait
 check_PROGRAMS += %D%/test_leases
+%C%_test_leases_SOURCES = %D%/test_leases.c tests/sim/call_cost.c
+%C%_test_leases_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=term_answer
 %C%_test_leases_LDADD = libtest.a libclient.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_census
 %C%_test_census_LDADD = libtest.a $(CLIENT_LIBS) $(CMOCKA_LIBS)

@@ -18,6 +18,7 @@
 #include "lib/sim_quorum.h"
 #include "master/state/state.h"
 #include "runtime/report/metrics.h"
+#include "sim/call_cost.h"
 
 #define URI "fake://bucket"
 
@@ -47,6 +48,7 @@ static struct fixture {
 	bool done;
 	int code;
 	struct kept kept;
+	unsigned in_burst; /* calls that have no answer yet */
 } f;
 
 static struct client *client_on(struct loop *loop)
@@ -734,6 +736,64 @@ static void no_fault_lets_an_old_answer_outlive_a_change(
 	assert_true(held > 150);
 }
 
+static void on_burst_done(struct cluster_call *call ATTR_UNUSED, int code,
+			  const void *reply ATTR_UNUSED)
+{
+	assert_int_equal(code, 0);
+	f.in_burst--;
+}
+
+/* Renewals overtake the calls that the leader has queued, among them the
+ * holder's lookups and the change. */
+static void a_slow_leader_lets_no_old_answer_outlive_a_change(
+	void **state ATTR_UNUSED)
+{
+	enum { BURST = 100 };
+	static struct cluster_call burst[BURST];
+	unsigned seed = 1, held = 0;
+
+	for (unsigned round = 0; round < 40; round++) {
+		const struct kept a = look_up(f.data, "a");
+
+		held += holds(a);
+		call_cost_set((unsigned)rand_r(&seed) % 40, 0);
+		f.in_burst = BURST;
+		for (unsigned i = 0; i < BURST; i++)
+			client_run(
+				i % 4 ? f.writer : f.holder, &burst[i],
+				client_lookup(f.data, "b", 1, 0, i % 4 ? 0 : 7),
+				on_burst_done);
+		sim_run(f.loop, (unsigned)rand_r(&seed) % 1000);
+		replace("a");
+		assert_false(holds(a));
+		call_cost_set(0, 0);
+		sim_run(f.loop, 1000);
+		assert_int_equal(f.in_burst, 0);
+		assert_false(holds(a));
+	}
+	assert_int_equal(held, 40);
+}
+
+/* 20 s of calls wait on the holder's connection. */
+static void a_lease_outlasts_a_burst(void **state ATTR_UNUSED)
+{
+	enum { BURST = 2000 };
+	static struct cluster_call burst[BURST];
+	const struct kept a = look_up(f.data, "a");
+
+	call_cost_set(10, 0);
+	f.in_burst = BURST;
+	for (unsigned i = 0; i < BURST; i++)
+		client_run(f.holder, &burst[i],
+			   client_lookup(f.data, "b", 1, 0, 7), on_burst_done);
+	for (unsigned ms = 0; f.in_burst; ms += 10) {
+		assert_true(ms < 30000);
+		sim_run(f.loop, 10);
+		assert_true(holds(a));
+	}
+	call_cost_set(0, 0);
+}
+
 TEST_MAIN(TEST_WITH(a_reply_is_valid_until_its_entry_changes),
 	  TEST_WITH(a_negative_reply_is_valid_until_the_name_exists),
 	  TEST_WITH(an_earlier_change_leaves_a_reply_valid),
@@ -755,4 +815,6 @@ TEST_MAIN(TEST_WITH(a_reply_is_valid_until_its_entry_changes),
 	  TEST_WITH(many_leases_are_reported_to_a_new_leader),
 	  TEST_WITH(a_recall_ends_a_lease_that_is_not_in_use),
 	  TEST_WITH(a_change_ends_an_idle_lease),
+	  TEST_WITH(a_slow_leader_lets_no_old_answer_outlive_a_change),
+	  TEST_WITH(a_lease_outlasts_a_burst),
 	  TEST_WITH(no_fault_lets_an_old_answer_outlive_a_change))

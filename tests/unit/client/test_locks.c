@@ -218,6 +218,33 @@ static void a_new_leader_waits_for_all_lock_tables(void **state ATTR_UNUSED)
 	assert_false(locks_lost(a->locks, INO));
 }
 
+/* The holder is slow too, so the leader finds no renewal when it goes on. */
+static void locks_outlast_pauses_of_the_masters(void **state ATTR_UNUSED)
+{
+	enum { LEADER = 1, FOLLOWERS = 2 };
+	const unsigned leader = sim_quorum_elect(&f.masters);
+
+	assert_int_equal(try(a, LOCK_EXCLUSIVE), 0);
+	begin(b, LOCKS_WAIT, whole(1, LOCK_EXCLUSIVE));
+	for (unsigned round = 0; round < 30; round++) {
+		const unsigned paused = 1 + round % 3;
+		const uint64_t ms = paused == LEADER ? 3000 : 8000;
+
+		sim_run(f.loop, 3000 + 37 * round);
+		for (unsigned i = 0; i < MASTERS; i++)
+			if (paused & (i == leader ? LEADER : FOLLOWERS))
+				sim_spend(f.masters.at[i].loop, ms);
+		sim_spend(a->loop, ms + 3000);
+		sim_run(f.loop, ms + 3000);
+		assert_int_equal(b->code, RUNS);
+		assert_int_equal(sim_quorum_leader(&f.masters), leader);
+	}
+	assert_false(locks_lost(a->locks, INO));
+	assert_int_equal(try(a, LOCK_NONE), 0);
+	await(b);
+	assert_int_equal(b->code, 0);
+}
+
 static void locks_outlast_a_long_time_without_masters(void **state ATTR_UNUSED)
 {
 	unsigned i;
@@ -443,6 +470,7 @@ TEST_MAIN(TEST_WITH(a_lock_holds_against_all_other_owners),
 	  TEST_WITH(a_waiter_gets_a_released_lock_at_once),
 	  TEST_WITH(a_cancelled_lock_leaves_nothing),
 	  TEST_WITH(a_new_leader_waits_for_all_lock_tables),
+	  TEST_WITH(locks_outlast_pauses_of_the_masters),
 	  TEST_WITH(locks_outlast_a_long_time_without_masters),
 	  TEST_WITH(the_next_process_takes_over_the_locks),
 	  TEST_WITH(a_partitioned_client_learns_of_lost_locks),

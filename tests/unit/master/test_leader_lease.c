@@ -3,6 +3,8 @@
 
 #include "quorum_fixture.h"
 
+#define FROZEN_MS 10000 /* to replace a frozen leader, with a scale of 2 */
+
 /* A client that repeatedly requests the mounts from one master. */
 struct reader {
 	struct rpc_pending pending;
@@ -49,7 +51,7 @@ static void lead_elsewhere(struct reader *r)
 {
 	unsigned ms, next = 0;
 
-	for (ms = 0; ms < ELECT_MS && !next; ms++) {
+	for (ms = 0; ms < FROZEN_MS && !next; ms++) {
 		run_reader(r);
 		next = master(1)->term ? 1 : master(2)->term ? 2 : 0;
 	}
@@ -145,16 +147,39 @@ static void a_leader_with_shorter_timeouts_serves_no_stale_reads(void **state)
 static void the_timeout_scale_delays_an_election(void **state ATTR_UNUSED)
 {
 	restart_with_scales(5, 5);
-	sim_stop(f.q.at[0].loop);
+	part(true);
 	sim_run(f.loop, 2400);
 	assert_false(master(1)->term || master(2)->term);
 	sim_run(f.loop, 10000);
 	assert_true(master(1)->term || master(2)->term);
-	sim_continue(f.q.at[0].loop);
+	part(false);
 	sim_run(f.loop, ELECT_MS);
 }
 
-TEST_MAIN(TEST_WITH(a_leader_with_longer_timeouts_serves_no_stale_reads),
+/* The first silences could be those of frozen leaders. */
+static void a_leader_that_keeps_pausing_gets_more_time(void **state ATTR_UNUSED)
+{
+	unsigned elections = 0, frozen;
+
+	for (unsigned round = 0; round < 20; round++) {
+		const uint64_t term = journal_term(master(leader())->journal);
+
+		sim_spend(f.q.at[leader()].loop, 5500);
+		sim_run(f.loop, 8000);
+		elections += journal_term(master(leader())->journal) > term;
+	}
+	assert_in_range(elections, 3, 6);
+
+	/* A quiet minute restores the short wait. */
+	sim_run(f.loop, 61000);
+	frozen = leader();
+	sim_spend(f.q.at[frozen].loop, 5500);
+	sim_run(f.loop, 8000);
+	assert_int_not_equal(leader(), frozen);
+}
+
+TEST_MAIN(TEST_WITH(a_leader_that_keeps_pausing_gets_more_time),
+	  TEST_WITH(a_leader_with_longer_timeouts_serves_no_stale_reads),
 	  TEST_WITH(a_leader_with_shorter_timeouts_serves_no_stale_reads),
 	  TEST_WITH(the_timeout_scale_delays_an_election),
 	  TEST_WITH(a_partitioned_leader_serves_no_stale_reads),

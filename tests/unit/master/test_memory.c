@@ -41,6 +41,7 @@ static struct {
 	struct arena arena;
 	struct namespace *ns;
 	struct loop *loop;
+	struct awake_clock clock;
 	struct reports reports;
 	struct workers workers;
 	unsigned dirs;
@@ -95,6 +96,8 @@ static int setup(void **state ATTR_UNUSED)
 	f.ns = namespace_create(f.arena.base, f.arena.size);
 	f.workers.o = o;
 	f.workers.o.loop = f.loop;
+	f.workers.o.clock = &f.clock;
+	awake_clock_init(&f.clock, f.loop);
 	reports_init(&f.reports);
 	workers_init(&f.workers, &f.workers.o);
 	f.ids = calloc(IDS_PER_REPORT, sizeof(*f.ids));

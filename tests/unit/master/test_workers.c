@@ -435,6 +435,19 @@ static void a_new_leader_waits_for_the_original(void **state ATTR_UNUSED)
 	assert_int_equal(claim(12, THERE, 1, 0), -EEXIST);
 }
 
+static void the_masters_pause_is_not_the_workers_silence(
+	void **state ATTR_UNUSED)
+{
+	register_worker(1);
+	report(1, 1, true, 0, 0);
+	sim_run(f.loop, 4000);
+	sim_spend(f.master.loop, 12000);
+	sim_run(f.loop, 12000 + 4000);
+	assert_int_equal(live_workers(), 1);
+	sim_run(f.loop, 2000);
+	assert_int_equal(live_workers(), 0);
+}
+
 static void two_processes_never_share_an_id(void **state ATTR_UNUSED)
 {
 	assert_int_equal(claim(11, HERE, 1, 0), 0);
@@ -449,6 +462,7 @@ TEST_MAIN(TEST_WITH(a_copy_of_a_running_worker_is_a_clone),
 	  TEST_WITH(a_new_leader_waits_for_the_original),
 	  TEST_WITH(two_processes_never_share_an_id),
 	  TEST_WITH(a_loss_is_noticed_within_ten_seconds_of_the_last_heartbeat),
+	  TEST_WITH(the_masters_pause_is_not_the_workers_silence),
 	  TEST_WITH(who_leaves_is_out_of_the_set_at_once),
 	  TEST_WITH(who_is_back_has_what_it_had),
 	  TEST_WITH(who_has_begun_anew_reports_all),

@@ -11,6 +11,7 @@
 #include "lib/sim.h"
 #include "lib/tempdir.h"
 #include "rpc/method.h"
+#include "runtime/report/metrics.h"
 
 #define BIG (3u << 20)
 
@@ -663,6 +664,23 @@ static void an_overdue_long_poll_is_watched(void **state ATTR_UNUSED)
 	rpc_pair_run(&f.pair, &f.done, 1);
 }
 
+static void a_silent_master_gets_few_pings(void **state ATTR_UNUSED)
+{
+	uint64_t pings;
+
+	rpc_client_watch(f.pair.client, 300, on_watch, NULL);
+	open_id(ID_HOLD);
+	sim_run(f.pair.client_loop, 100);
+	rpc_client_expect(f.pair.client, RPC_MASTER, 0); /* from now on */
+	pings = metric_value_for(METRIC_calls_served, "ping");
+	sim_spend(f.pair.server_loop, 9000);
+	sim_run(f.pair.client_loop, 9010);
+	assert_in_range(metric_value_for(METRIC_calls_served, "ping") - pings,
+			1, 5);
+	answer_held();
+	rpc_pair_run(&f.pair, &f.done, 1);
+}
+
 /* Within the millisecond, as on one host. */
 static void who_answers_pings_at_once_is_there(void **state ATTR_UNUSED)
 {
@@ -748,6 +766,7 @@ TEST_MAIN(ON_ALL(a_call_is_answered),
 	  ON_ALL(who_is_away_may_be_closed),
 	  PAIR_TEST(an_overdue_long_poll_is_watched, PAIR_SIM, ""),
 	  PAIR_TEST(a_long_poll_causes_no_pings, PAIR_SIM, ""),
+	  PAIR_TEST(a_silent_master_gets_few_pings, PAIR_SIM, ""),
 	  PAIR_TEST(who_answers_pings_at_once_is_there, PAIR_SIM, ""),
 	  ON_ALL(a_notice_reaches_the_client),
 	  ON_ALL(draining_waits_for_calls_and_takes_no_more),
