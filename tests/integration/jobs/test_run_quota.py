@@ -106,7 +106,7 @@ def test_a_start_waits_for_a_locked_slot(btrfs: SmallNode) -> None:
 
     btrfs.put("a", 150 * MIB / btrfs.size)
     btrfs.read("a")
-    request = f":{btrfs.root.stat().st_ino} 0 EOF\n"
+    request = f":{btrfs.root.stat().st_ino} {1 << 62} {1 << 62}\n"
     slot = os.open(next(btrfs.root.glob("*/slot")).parent, os.O_RDONLY)
     fcntl.flock(slot, fcntl.LOCK_EX)
     set_quota(btrfs, 10)
@@ -115,6 +115,18 @@ def test_a_start_waits_for_a_locked_slot(btrfs: SmallNode) -> None:
                      lambda: is_asked() or task.poll() is not None)
     os.close(slot)
     btrfs.finish(task, last=False)
+
+
+def test_a_slow_start_does_not_ask_for_space(node: SmallNode) -> None:
+    """The start waits for the account's directory while it claims its slots."""
+    node.put("a", .1)
+    reader = node.hold("a", "--read-only")
+    root = os.open(node.root, os.O_RDONLY)
+    fcntl.flock(root, fcntl.LOCK_EX)
+    node.read("tiny")
+    os.close(root)
+    node.release(reader)
+    assert node.read("a") == 0
 
 
 def test_a_mount_gets_its_folder_on_a_full_quota(btrfs: SmallNode) -> None:

@@ -203,7 +203,7 @@ static int slots_await_predecessors(const struct slots *s, struct err *err)
 /* ---- claims ---- */
 
 /* A claim is a lock on one byte of the root.  Each job has a range of bytes,
- * and each name a byte in it. */
+ * and each name a byte in it.  The bytes from 2^62 on are for headroom.c. */
 static struct flock slots_claim_range(const struct slots *s, short type)
 {
 	const char *job = s->o->launcher->job;

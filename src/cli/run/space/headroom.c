@@ -166,8 +166,19 @@ static bool headroom_others_have_files(const struct headroom *h)
 	return false;
 }
 
+/* The lower bytes of the account's directory are for claims (state_slots.c). */
+static struct flock headroom_ask_byte(short type)
+{
+	return (struct flock){
+		.l_type = type,
+		.l_start = (off_t)1 << 62,
+		.l_len = 1,
+	};
+}
+
 static void headroom_await(struct headroom *h)
 {
+	const struct flock ask = headroom_ask_byte(F_RDLCK);
 	uint64_t least = UINT64_MAX, end_ms = 0;
 
 	h->lock_end_ms = supervisor_now_ms() + LOCK_WAIT_MS;
@@ -179,15 +190,14 @@ static void headroom_await(struct headroom *h)
 		}
 		if (supervisor_now_ms() >= end_ms)
 			return;
-		fcntl(h->root, F_OFD_SETLK,
-		      &(struct flock){ .l_type = F_RDLCK });
+		fcntl(h->root, F_OFD_SETLK, &ask);
 		usleep(ASK_STEP_US);
 	}
 }
 
 bool headroom_is_asked(int root)
 {
-	struct flock lock = { .l_type = F_WRLCK };
+	struct flock lock = headroom_ask_byte(F_WRLCK);
 
 	return !fcntl(root, F_OFD_GETLK, &lock) && lock.l_type != F_UNLCK;
 }
