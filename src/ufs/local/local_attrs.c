@@ -241,8 +241,10 @@ int local_read_acl(const struct local *l, struct ufs_write *w)
 	path = mem_printf("/proc/self/fd/%d/%s", at.dir, at.name);
 	value = mem_alloc(XATTR_SIZE_MAX);
 	len = lgetxattr(path, name, value, XATTR_SIZE_MAX);
-	/* The NFSv4 client refuses that without a round trip. */
-	if (len < 0 && errno == EOPNOTSUPP && !S_ISDIR(w->stat.mode))
+	/* The NFSv4 client refuses that without a round trip.  From Linux 6.2
+	 * to 6.6, it claims to support POSIX ACLs, and so gives ENODATA. */
+	if (len < 0 && (errno == EOPNOTSUPP || errno == ENODATA) &&
+	    !S_ISDIR(w->stat.mode))
 		len = lgetxattr(path, NFS4_ACL, value, XATTR_SIZE_MAX);
 	if (len > 0)
 		w->found_acl = (struct ufs_acl){ mem_copy(value, (size_t)len),

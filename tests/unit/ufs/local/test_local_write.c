@@ -45,6 +45,7 @@ static struct fixture {
 	unsigned open_unlinks; /* of names through which a file is open */
 	bool has_nfs4_acl;     /* NFS4_ACL has been set since the last chmod */
 	bool refuses_acls;
+	bool as_linux_6_2; /* An NFSv4 file lacks a POSIX ACL with ENODATA. */
 } f;
 
 /* With as_nfs, each file has this ACL.  Setting it gives the mode 0640, and a
@@ -67,7 +68,7 @@ ssize_t __wrap_lgetxattr(const char *path, const char *name, void *value,
 {
 	if (!f.as_nfs)
 		return __real_lgetxattr(path, name, value, size);
-	errno = EOPNOTSUPP;
+	errno = f.as_linux_6_2 ? ENODATA : EOPNOTSUPP;
 	if (strcmp(name, "system.nfs4_acl") != 0)
 		return -1;
 	memcpy(value, NFS4_ACL, sizeof(NFS4_ACL));
@@ -595,6 +596,12 @@ static void a_put_carries_an_nfs4_acl(void **state ATTR_UNUSED)
 	free((void *)(uintptr_t)acl.ptr);
 }
 
+static void an_nfs4_acl_is_found_on_linux_6_2(void **state)
+{
+	f.as_linux_6_2 = true;
+	a_put_carries_an_nfs4_acl(state);
+}
+
 static void a_refused_nfs4_acl_opens_no_file(void **state ATTR_UNUSED)
 {
 	char acl[] = "\0\0\0\1"
@@ -634,6 +641,7 @@ int main(void)
 		REAL(an_exclusive_put_is_atomic_on_nfs_too),
 		REAL(a_new_name_keeps_its_version_on_nfs),
 		REAL(a_put_carries_an_nfs4_acl),
+		REAL(an_nfs4_acl_is_found_on_linux_6_2),
 		REAL(a_refused_nfs4_acl_opens_no_file),
 		REAL(a_repeated_publish_keeps_its_version),
 		REAL(an_unavailable_root_is_not_a_missing_file),
