@@ -148,8 +148,11 @@ static void image_make_stamp(struct local_images *all,
 		    0 &&
 	    S_ISREG(sb.st_mode)) {
 		id.inode = sb.st_ino;
-		id.size = (uint64_t)sb.st_size;
-		id.mtime = image_ns(sb.st_mtim);
+		/* Any write to the mount changes these, even of an atime. */
+		if (m->read_only || major(dev) != LOOP_MAJOR) {
+			id.size = (uint64_t)sb.st_size;
+			id.mtime = image_ns(sb.st_mtim);
+		}
 	}
 	/* A replaced file must stay comparable with its successor. */
 	has_file = id.inode || (is_queried && strstr(file, " (deleted)"));

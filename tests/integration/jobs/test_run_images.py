@@ -152,6 +152,24 @@ def shell(cluster: Any, script: str) -> None:
     subprocess.run(["sh", "-ec", script], cwd=cluster.dir, check=True)
 
 
+def test_a_write_to_a_loop_mount_changes_no_other_file(cluster: Any) -> None:
+    """The worker first sees the image's file after the write has changed it."""
+    cluster.start()
+    shell(cluster, """export E2FSPROGS_FAKE_TIME=1000
+        mkdir -p source; printf one >f; mkfs.ext4 -q one 8M
+        debugfs -w -R 'write f f' one; mount -o loop one source""")
+    try:
+        cluster.fs("mount", "/m", f"file://{cluster.dir}/source")
+        before = refreshed_id(cluster)
+        shell(cluster, "echo >source/log; sync -f source")
+        assert cluster.fs("cat", "/m/f").stdout == "one"
+        # A change of the table of mounts renews all stamps.
+        shell(cluster, "mount --bind f f; umount f")
+        assert refreshed_id(cluster) == before
+    finally:
+        shell(cluster, "umount -l source")
+
+
 def refreshed_id(cluster: Any) -> int:
     cluster.fs("ls", "-f", "/m")
     return cluster.fs_json("stat", "/m/f")["id"]
