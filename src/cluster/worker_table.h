@@ -16,7 +16,9 @@
 struct worker_entry {
 	struct worker_info info; /* without statistics; owns its strings */
 	uint64_t hash;
-	uint64_t restart_end_ms; /* for the leader: see workers/epochs.c */
+	/* For the leader: see workers/epochs.c. */
+	uint64_t changed_ms;     /* loop time */
+	uint64_t restart_end_ms; /* by workers_options.clock */
 	bool stopped; /* likewise: the worker has announced its stop */
 };
 

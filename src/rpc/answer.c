@@ -276,6 +276,13 @@ const struct rpc_method *rpc_call_method(const struct rpc_call *call)
 	return call->method;
 }
 
+bool rpc_call_is_abandoned(const struct rpc_call *call)
+{
+	return call->cancelled ||
+	       (call->deadline_ms &&
+		loop_now_ms(rpc_call_loop(call)) >= call->deadline_ms);
+}
+
 uint64_t rpc_call_caller(const struct rpc_call *call)
 {
 	const struct rpc_session *s = call->session;

@@ -131,6 +131,8 @@ void rpc_call_is_bulk(struct rpc_call *call, size_t bytes);
 
 /* Valid in a handler, and from then on. */
 const struct rpc_method *rpc_call_method(const struct rpc_call *call);
+/* Whether the caller has cancelled, timed out or gone. */
+bool rpc_call_is_abandoned(const struct rpc_call *call);
 /* Tells clients apart; all connections of one have the same number. */
 uint64_t rpc_call_caller(const struct rpc_call *call);
 const struct rpc_peer *rpc_call_peer(const struct rpc_call *call);

@@ -425,3 +425,12 @@ bool socket_is_retransmitting(int fd)
 	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
 	       info.tcpi_unacked && info.tcpi_retransmits >= 2;
 }
+
+bool socket_is_unacknowledged(int fd)
+{
+	struct tcp_info info;
+	socklen_t len = sizeof(info);
+
+	return getsockopt(fd, IPPROTO_TCP, TCP_INFO, &info, &len) == 0 &&
+	       (info.tcpi_retransmits >= 2 || info.tcpi_probes >= 2);
+}

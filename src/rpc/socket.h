@@ -59,3 +59,6 @@ ssize_t socket_receive(int sock, bool local, void *to, size_t len, int *fd);
 
 /* Whether TCP has retransmitted twice or more without an acknowledgment. */
 bool socket_is_retransmitting(int fd);
+/* Whether that is so, or two of TCP's probes are unanswered.  It sends only
+ * those if there is no route. */
+bool socket_is_unacknowledged(int fd);

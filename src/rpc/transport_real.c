@@ -591,7 +591,7 @@ static bool real_is_retransmitting(struct connection *c)
 static bool real_is_acknowledged(struct connection *c)
 {
 	return (c->relay || c->state == OPEN || c->state == SECURING) &&
-	       !socket_is_retransmitting(c->fd);
+	       !socket_is_unacknowledged(c->fd);
 }
 
 static void real_note_bulk(struct connection *c)

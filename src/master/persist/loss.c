@@ -15,9 +15,8 @@ static uint64_t worker_gone_ms(const struct persister *p, uint32_t id)
 	const uint64_t due_ms = p->recoveries.began_ms + UNHEARD_MS;
 
 	if (e)
-		return e->info.live || e->info.restarting
-			       ? LOSS_UNKNOWN
-			       : e->restart_end_ms - e->info.restart_ms;
+		return e->info.live || e->info.restarting ? LOSS_UNKNOWN
+							  : e->changed_ms;
 	if (persister_now_ms(p) >= due_ms)
 		return due_ms;
 	return namespace_worker_retired(persister_tree(p), id) &&

@@ -59,6 +59,8 @@ struct old_version {
 	uint64_t position; /* of its replacement, in the change log */
 	uint64_t named_ms; /* when it was last known to be open, or ended_ms */
 	uint64_t due_ms;   /* of the next poll */
+	/* By awake_ms(), because readers must have had time to report. */
+	uint64_t ended_awake_ms;
 	uint64_t until_ms; /* it is remembered at least until then */
 	struct reader_poll poll;
 	enum evidence readers; /* the result of the last poll */
@@ -81,6 +83,11 @@ struct replaced_call {
 static uint64_t now_ms(const struct replaced *r)
 {
 	return loop_now_ms(r->workers->o.loop);
+}
+
+static uint64_t awake_ms(const struct replaced *r)
+{
+	return awake_clock_ms(r->workers->o.clock);
 }
 
 static const struct namespace *tree(const struct replaced *r)
@@ -474,11 +481,11 @@ static void version_answered(struct replaced *r, struct old_version *v)
 		v->named_ms = now_ms(r);
 	/* A restarted worker needs time to learn of its readers again. */
 	if (v->readers == READERS_CERTAIN || unknown)
-		v->until_ms = now_ms(r) + REPLACED_MS;
+		v->until_ms = awake_ms(r) + REPLACED_MS;
 
 	if (v->readers || !list_empty(&v->calls) || unknown)
 		version_queue(r, v, QUEUE_READ);
-	else if (now_ms(r) >= v->until_ms && !unreported)
+	else if (awake_ms(r) >= v->until_ms && !unreported)
 		version_forget(r, v);
 	else
 		version_queue(r, v,
@@ -500,7 +507,7 @@ static void on_polled(struct readers *readers, struct reader_poll *poll)
 
 static bool is_too_early(const struct replaced *r, const struct old_version *v)
 {
-	return now_ms(r) < v->ended_ms + INVALIDATION_WAIT_MS &&
+	return awake_ms(r) < v->ended_awake_ms + INVALIDATION_WAIT_MS &&
 	       !r->invalidations.has_received(r->invalidations.owner,
 					      v->position);
 }
@@ -554,7 +561,8 @@ void replaced_add(struct replaced *r, const struct file_info *ended,
 	v->info->rules =
 		(struct rules){ 0 }; /* no quota may prevent its load */
 	v->ended_ms = v->named_ms = now_ms(r);
-	v->until_ms = v->ended_ms + REPLACED_MS;
+	v->ended_awake_ms = awake_ms(r);
+	v->until_ms = v->ended_awake_ms + REPLACED_MS;
 	v->position = r->invalidations.position(r->invalidations.owner);
 	list_init(&v->calls);
 	reader_poll_init(&v->poll, &r->readers, ended->id);

@@ -2,6 +2,7 @@
 #include "master/state/call_queue.h"
 
 #include <assert.h>
+#include <errno.h>
 #include <stdlib.h>
 
 #include "base/mem.h"
@@ -23,8 +24,8 @@ struct connection_calls {
 	struct list calls;
 };
 
-/* Calls whose order matters are of one kind: all calls for locks, and a
- * worker's block reports. */
+/* Calls whose order matters are of one kind: all calls for locks, and the
+ * reports that a worker's next heartbeat vouches for. */
 static enum call_kind call_kind_of(const struct rpc_call *call)
 {
 	switch (rpc_call_method(call)->number) {
@@ -35,7 +36,9 @@ static enum call_kind call_kind_of(const struct rpc_call *call)
 	case MASTER_CALL_register_worker:
 	case MASTER_CALL_heartbeat:
 	case MASTER_CALL_holds:
+	case MASTER_CALL_announce_readers:
 	case MASTER_CALL_announce_face:
+	case MASTER_CALL_permit:
 		return CALLS_LIVENESS;
 	case MASTER_CALL_list:
 	case MASTER_CALL_share_page:
@@ -66,7 +69,10 @@ static void call_queue_run_one(struct call_queue *q, struct kind_queue *k)
 		map_close(&k->by_connection);
 		map_init(&k->by_connection);
 	}
-	q->dispatch(q->owner, next->call, next->req, next->handler);
+	if (rpc_call_is_abandoned(next->call))
+		rpc_fail_err(next->call, -ECANCELED, NULL);
+	else
+		q->dispatch(q->owner, next->call, next->req, next->handler);
 	free(next);
 }
 

@@ -11,6 +11,9 @@
  * overtake a queued change, but no invalidation: that exists only once the
  * change is applied, and the reply to a renewal has all that exist.
  *
+ * A queued call that its caller has given up is dropped.  It could otherwise
+ * run after later calls of that caller's next process, and undo them.
+ *
  * Runs on the master's loop.
  */
 #pragma once

@@ -109,7 +109,8 @@ static void put_entry(struct workers *w, const struct worker_info *info)
 {
 	struct worker_entry *e = worker_table_put(&w->table, info);
 
-	e->restart_end_ms = loop_now_ms(w->o.loop) + e->info.restart_ms;
+	e->changed_ms = loop_now_ms(w->o.loop);
+	e->restart_end_ms = awake_clock_ms(w->o.clock) + e->info.restart_ms;
 	e->stopped &= !e->info.live;
 	if (w->table.last_id < e->info.id)
 		w->table.last_id = e->info.id;
@@ -181,7 +182,7 @@ void epochs_end_restart(struct workers *w, uint32_t id)
 
 void epochs_expire_restarts(struct workers *w)
 {
-	const uint64_t now_ms = loop_now_ms(w->o.loop);
+	const uint64_t now_ms = awake_clock_ms(w->o.clock);
 	const struct worker_entry *e;
 	bool changed = false;
 

@@ -329,7 +329,7 @@ static void die(struct known_worker *k)
 {
 	take_out(k, k->hands_over);
 	log_warn("worker lost", "worker=%" PRIu32 " silent_ms=%" PRIu64, k->id,
-		 loop_now_ms(k->w->o.loop) - k->seen_ms);
+		 awake_clock_ms(k->w->o.clock) - k->seen_awake_ms);
 }
 
 static void on_check(struct timer *t)

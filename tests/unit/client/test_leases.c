@@ -794,6 +794,40 @@ static void a_lease_outlasts_a_burst(void **state ATTR_UNUSED)
 	call_cost_set(0, 0);
 }
 
+static void on_abandoned(struct cluster_call *call ATTR_UNUSED,
+			 int code ATTR_UNUSED, const void *reply ATTR_UNUSED)
+{
+	f.in_burst--;
+}
+
+/* Its successor may have made later changes by the time of its turn. */
+static void a_queued_change_ends_with_its_client(void **state ATTR_UNUSED)
+{
+	enum { BURST = 100 };
+	static struct cluster_call burst[BURST + 1];
+	struct loop *loop = sim_new_beside(f.loop);
+	struct client *client;
+
+	sim_net_join(f.net, loop);
+	client = client_on(loop);
+	call_cost_set(10, 0);
+	f.in_burst = BURST + 1;
+	for (unsigned i = 0; i < BURST; i++)
+		client_run(client, &burst[i], client_stat("/data/b", false),
+			   on_abandoned);
+	client_run(client, &burst[BURST], client_unmount("/data"),
+		   on_abandoned);
+	sim_run(f.loop, 300);
+	assert_in_range(f.in_burst, 2, BURST);
+	sim_net_crash(f.net, loop);
+	client_close(client);
+	sim_run(f.loop, 3000);
+	call_cost_set(0, 0);
+	command(client_stat("/data/b", false));
+	sim_net_leave(f.net, loop);
+	sim_free(loop);
+}
+
 TEST_MAIN(TEST_WITH(a_reply_is_valid_until_its_entry_changes),
 	  TEST_WITH(a_negative_reply_is_valid_until_the_name_exists),
 	  TEST_WITH(an_earlier_change_leaves_a_reply_valid),
@@ -817,4 +851,5 @@ TEST_MAIN(TEST_WITH(a_reply_is_valid_until_its_entry_changes),
 	  TEST_WITH(a_change_ends_an_idle_lease),
 	  TEST_WITH(a_slow_leader_lets_no_old_answer_outlive_a_change),
 	  TEST_WITH(a_lease_outlasts_a_burst),
+	  TEST_WITH(a_queued_change_ends_with_its_client),
 	  TEST_WITH(no_fault_lets_an_old_answer_outlive_a_change))

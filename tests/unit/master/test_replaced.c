@@ -149,8 +149,7 @@ static bool not_received(void *owner ATTR_UNUSED, uint64_t position ATTR_UNUSED)
 
 /* Only the invalidation makes a mountpoint report a file that it has just
  * opened for writing. */
-static void a_mountpoint_that_stalls_for_a_second_keeps_its_version(
-	void **state ATTR_UNUSED)
+static void report_a_second_after(uint64_t pause_ms)
 {
 	struct invalidation_progress *progress =
 		&f.master.master->term->retention.replaced.invalidations;
@@ -161,12 +160,24 @@ static void a_mountpoint_that_stalls_for_a_second_keeps_its_version(
 
 	progress->has_received = not_received;
 	w = write_file(old.path, MIB, ON(1), WRITE_CACHE_THROUGH);
-	run(1000);
+	sim_spend(f.master.loop, pause_ms);
+	run(pause_ms + 1000);
 	ask(1, RPC_WORKER_METHOD(release), &req, NULL, 0);
 	*progress = real;
 	persist(w.path);
 	assert_true(bucket_has("a", &w));
 	assert_readable(&old);
+}
+
+static void a_mountpoint_that_stalls_for_a_second_keeps_its_version(
+	void **state ATTR_UNUSED)
+{
+	report_a_second_after(0);
+}
+
+static void a_version_outlasts_a_pause_of_the_master(void **state ATTR_UNUSED)
+{
+	report_a_second_after(8000);
 }
 
 static void an_open_file_is_loaded_before_a_rename_over_it(
@@ -610,6 +621,7 @@ TEST_MAIN(TEST_WITH(a_draft_stays_for_its_reader),
 	  TEST_WITH(an_earlier_version_in_a_draft_is_readable),
 	  TEST_WITH(an_open_file_is_loaded_before_its_removal),
 	  TEST_WITH(an_open_file_is_loaded_before_an_overwrite),
+	  TEST_WITH(a_version_outlasts_a_pause_of_the_master),
 	  TEST_WITH(a_mountpoint_that_stalls_for_a_second_keeps_its_version),
 	  TEST_WITH(an_open_file_is_loaded_before_a_rename_over_it),
 	  TEST_WITH(an_open_file_is_loaded_before_a_directory_move),

@@ -265,6 +265,18 @@ static void a_worker_that_stays_away_loses_its_blocks(void **state ATTR_UNUSED)
 	assert_sizes(N - 2, N - 2);
 }
 
+static void the_masters_pause_does_not_end_a_restart(void **state ATTR_UNUSED)
+{
+	leave(3);
+	sim_spend(f.master.loop, GRACE_MS);
+	sim_run(f.loop, 2 * GRACE_MS - 500);
+	refresh();
+	assert_sizes(N - 1, N);
+	sim_run(f.loop, 1000);
+	refresh();
+	assert_sizes(N - 1, N - 1);
+}
+
 static void a_slow_handover_counts_as_a_restart(void **state ATTR_UNUSED)
 {
 	const struct named_number handover = {
@@ -419,6 +431,7 @@ static void an_older_release_gets_the_whole_set(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(only_changed_entries_are_sent),
 	  TEST_WITH(a_restart_changes_no_home),
+	  TEST_WITH(the_masters_pause_does_not_end_a_restart),
 	  TEST_WITH(a_worker_that_stays_away_loses_its_blocks),
 	  TEST_WITH(a_slow_handover_counts_as_a_restart),
 	  TEST_WITH(removing_a_worker_ends_its_restart),
