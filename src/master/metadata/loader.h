@@ -20,6 +20,7 @@
 #include "master/metadata/moving.h"
 #include "master/metadata/negative.h"
 #include "master/metadata/outage.h"
+#include "master/metadata/resume_notes.h"
 #include "master/metadata/skipped.h"
 #include "master/metadata/speculation.h"
 #include "master/metadata/stored_acls.h"
@@ -30,6 +31,7 @@ struct loader_options {
 	struct loop *loop;
 	struct journal *journal;
 	struct mounts *mounts;
+	struct resume_notes *notes;
 	uint64_t negative_ttl_ms;
 	uint64_t memory_limit, memory_ceiling; /* see memory_limit_init() */
 	uint64_t (*wall_ms)(void *owner);
@@ -99,6 +101,9 @@ struct loader_wait {
 	struct list link;
 	/* Set by the caller: a lookup is retried for as long as a read. */
 	bool is_patient;
+	/* Set by the caller: the job that wants a listing, or 0.  The next
+	 * leader can then continue that listing (listing_resume.h). */
+	uint64_t job;
 };
 
 /* Lists a directory from its beginning.  Joins a listing under way, or with
