@@ -155,6 +155,7 @@ struct master *master_start(const struct master_options *o)
 	m->health = health_monitor_new(m);
 	change_log_init(&m->changes);
 	ended_log_init(&m->ended);
+	resume_notes_init(&m->notes);
 	list_init(&m->past);
 	list_init(&m->leader_waits);
 	list_init(&m->page_calls);
@@ -193,6 +194,7 @@ static void on_journal_closed(void *owner)
 	guard_peers_free(m->guard_peers);
 	change_log_close(&m->changes);
 	ended_log_close(&m->ended);
+	resume_notes_close(&m->notes);
 	free(m);
 	stopped(stopped_owner, true);
 }

@@ -105,6 +105,7 @@ static void on_applied(void *owner, const struct journal_record *record,
 		reports_ttl_ended(&m->reports, res->id, loop_now_ms(m->o.loop));
 	ended_log_add(&m->ended, record->stamp.time_ms,
 		      res->code ? NULL : res->ended, res->ended_entry);
+	resume_notes_applied(&m->notes, record);
 	if (m->journal)
 		trust_publisher_update(&m->trust);
 	if (m->term)
@@ -267,6 +268,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.host = m->o.host,
 		.reports = &m->reports,
 		.changes = &m->changes,
+		.notes = &m->notes,
 		.times = &m->times,
 		.member = m->o.member,
 		.leftovers = m->o.leftovers,

@@ -48,6 +48,7 @@ struct master {
 	struct guard_peers *guard_peers; /* of master/access; or NULL */
 	struct change_log changes;
 	struct ended_log ended;
+	struct resume_notes notes;
 	struct command_times times;
 	struct root_wait root_wait;
 	struct term *term; /* NULL unless this master is the leader */

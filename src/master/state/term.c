@@ -193,6 +193,7 @@ static void init_parts(struct term *t)
 		.loop = t->o.loop,
 		.journal = t->o.journal,
 		.mounts = &t->mounts,
+		.notes = t->o.notes,
 		.negative_ttl_ms = t->o.negative_ttl_ms,
 		.memory_limit = t->o.memory_limit,
 		.memory_ceiling = t->o.memory_ceiling,
@@ -248,6 +249,7 @@ static void init_parts(struct term *t)
 	gateways_init(&t->gateways, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);
+	resume_notes_lead(t->o.notes, numbers.installs);
 	retention_init(&t->retention, t->o.journal, &t->workers,
 		       (struct invalidation_progress){ invalidation_position,
 						       invalidations_received,

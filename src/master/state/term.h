@@ -5,8 +5,8 @@
  * The term owns the modules that only a leader runs, such as metadata loading,
  * the worker registry and the jobs.  The journal and the RPC server outlive it.
  * Everything else is discarded with the term, because another master may lead
- * before the next one: workers register and report again, and jobs restart.
- * Runs on the master's loop.
+ * before the next one: workers register and report again, and jobs continue
+ * from their notes.  Runs on the master's loop.
  */
 #pragma once
 
@@ -43,6 +43,7 @@ struct term_options {
 	const char *host;                    /* this machine's name */
 	struct reports *reports;             /* of the workers */
 	struct change_log *changes;          /* of the namespace */
+	struct resume_notes *notes;          /* of the jobs */
 	struct leftovers *leftovers;         /* or NULL */
 	const struct command_times *times;
 	uint64_t member;            /* this master */
