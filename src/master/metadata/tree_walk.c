@@ -39,6 +39,9 @@ enum {
 	LONGEST_PATH = 65536, /* in an error message */
 };
 
+SCHEMA_STRUCT_DEFINE(tree_walk_place, TREE_WALK_PLACE)
+SCHEMA_ARRAY_DEFINE(tree_walk_place)
+
 /* A position in a directory. */
 struct walk_cursor {
 	uint64_t after; /* the last child */
@@ -56,6 +59,8 @@ struct walk_dir {
 	 * it is renamed, and end the walk if it was removed long ago. */
 	char *last_name;
 	size_t last_len;
+	bool resumed;  /* It may have been forgotten under another leader. */
+	bool revisits; /* The last child is returned again. */
 	struct list ahead; /* its subdirectories that are not entered yet */
 	struct list ahead_link; /* in `ahead` of its parent */
 	struct list scan_link;  /* in `unscanned` of its level */
@@ -109,6 +114,7 @@ static struct walk_dir *walk_dir_new(struct tree_walk *w, uint64_t id,
 	d->w = w;
 	d->id = id;
 	d->depth = depth;
+	d->wait.job = w->job;
 	list_init(&d->ahead);
 	list_init(&d->ahead_link);
 	list_init(&d->scan_link);
@@ -476,11 +482,16 @@ static int keep_error(struct tree_walk *w, const struct walk_dir *d)
 
 static int next_child(struct walk_dir *d, struct inode_view *out)
 {
-	const int rv = d->last_name ? namespace_next_name(tree(d->w), d->id,
-							  d->last_name,
-							  d->last_len, out)
-				    : namespace_next(tree(d->w), d->id, 0, out);
+	const struct namespace *ns = tree(d->w);
+	int rv = 0;
 
+	if (!d->last_name)
+		rv = namespace_next(ns, d->id, 0, out);
+	else if (!d->revisits ||
+		 namespace_child(ns, d->id, d->last_name, d->last_len, out))
+		rv = namespace_next_name(ns, d->id, d->last_name, d->last_len,
+					 out);
+	d->revisits = false;
 	if (rv)
 		return rv;
 	if (out->name.len > d->last_len)
@@ -503,6 +514,78 @@ void tree_walk_start(struct tree_walk *w, uint64_t root)
 	enter_dir(w, root);
 }
 
+struct tree_walk_place tree_walk_place(const struct tree_walk *w, size_t depth)
+{
+	const struct walk_dir *d = w->levels[depth]->entered;
+
+	assert(depth < w->depth);
+	return (struct tree_walk_place){ d->id,
+					 { d->last_name, d->last_len },
+					 d->revisits };
+}
+
+static bool is_refreshed(const struct walk_dir *d)
+{
+	return d->state == DIR_LISTED && !d->err && !d->last_name;
+}
+
+size_t tree_walk_refreshed(const struct tree_walk *w, uint64_t *dirs,
+			   size_t most)
+{
+	const struct map_slot *slot;
+	size_t n = 0, at = 0;
+
+	if (!w->refresh || !w->depth || !most)
+		return 0;
+	if (is_refreshed(w->levels[w->depth - 1]->entered))
+		dirs[n++] = w->levels[w->depth - 1]->entered->id;
+	while (n < most && (slot = map_next(&w->expected, &at)))
+		if (is_refreshed(slot->value))
+			dirs[n++] = slot->key;
+	for (at = 0; n < most && (slot = map_next(&w->refreshed, &at));)
+		dirs[n++] = slot->key;
+	return n;
+}
+
+/* Moves the walk, and the scan, of the directory to a place. */
+static void resume_dir(struct walk_dir *d, const struct tree_walk_place *p)
+{
+	const schema_bytes last = p->last;
+	const struct namespace *ns = tree(d->w);
+	struct inode_view v;
+
+	d->resumed = true;
+	d->revisits = p->revisits;
+	if (!namespace_get(ns, d->id, &v))
+		d->mount = v.mount;
+	else if (d->depth) /* It may be back with another id. */
+		d->w->levels[d->depth - 1]->entered->revisits = true;
+	if (!last.len)
+		return;
+	d->state = DIR_LISTED;
+	d->last_name = mem_copy(last.ptr, last.len);
+	d->last_len = last.len;
+	if (!namespace_child(ns, d->id, last.ptr, last.len, &v) ||
+	    !namespace_next_name(ns, d->id, last.ptr, last.len, &v))
+		d->walked = (struct walk_cursor){ v.id, 1 };
+	else
+		list_remove(&d->scan_link);
+}
+
+void tree_walk_resume(struct tree_walk *w, const struct tree_walk_place *places,
+		      size_t depth, schema_u64_array refreshed)
+{
+	assert(depth);
+	tree_walk_start(w, places[0].dir);
+	for (size_t i = 0; i < depth; i++) {
+		if (i)
+			enter_dir(w, places[i].dir);
+		resume_dir(w->levels[i]->entered, &places[i]);
+	}
+	for (size_t i = 0; i < refreshed.n; i++)
+		map_put(&w->refreshed, refreshed.at[i], w);
+}
+
 int tree_walk_next(struct tree_walk *w, struct inode_view *out)
 {
 	struct walk_dir *d;
@@ -512,9 +595,9 @@ int tree_walk_next(struct tree_walk *w, struct inode_view *out)
 		d = w->levels[w->depth - 1]->entered;
 		if (d->state == DIR_QUEUED)
 			begin_listing(d);
-		else if (w->just_entered)
+		else if (w->just_entered || d->resumed)
 			list_entered(d);
-		w->just_entered = false;
+		w->just_entered = d->resumed = false;
 		scan_ahead(w,
 			   d->state == DIR_LISTING ? SCAN_NAMES : SCAN_SPEED);
 		if (d->state == DIR_LISTING)

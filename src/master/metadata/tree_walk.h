@@ -23,6 +23,7 @@ struct tree_walk {
 	/* About the most names that are listed ahead at each depth, if that is
 	 * below the default, or 0.  It may change during the walk. */
 	uint64_t window;
+	uint64_t job; /* as in struct loader_wait */
 	/* May be called: there is more to take, or an error, or a listing has
 	 * ended. */
 	void (*go_on)(struct tree_walk *w);
@@ -31,11 +32,11 @@ struct tree_walk {
 	bool (*may_enter)(struct tree_walk *w, const struct inode_view *dir);
 
 	struct loader_found found; /* by all listings that have ended */
+	size_t depth;              /* directories that the walk is in */
 
 	/* private */
 	struct tree_walk_level **levels;
 	size_t n_levels;
-	size_t depth; /* directories that the walk is in */
 	bool just_entered;
 	struct map expected;  /* directories ahead of the walk, by id */
 	unsigned listing;     /* listings in flight */
@@ -53,6 +54,25 @@ void tree_walk_start(struct tree_walk *w, uint64_t root);
  */
 int tree_walk_next(struct tree_walk *w, struct inode_view *out);
 const char *tree_walk_error(const struct tree_walk *w);
+
+/* A directory that a walk is in, and the child that it has returned last, if
+ * any.  With `revisits`, it returns that child again. */
+#define TREE_WALK_PLACE(F) F(u64, dir) F(bytes, last) F(bool, revisits)
+SCHEMA_STRUCT(tree_walk_place, TREE_WALK_PLACE)
+SCHEMA_ARRAY(tree_walk_place)
+
+/* Gets one of the `depth` places, from the root on.  It is valid until the next
+ * call of tree_walk_next(). */
+struct tree_walk_place tree_walk_place(const struct tree_walk *w, size_t depth);
+/* Gets up to `most` of the directories that a refresh has listed, but of which
+ * it has not returned a child yet.  Returns their number. */
+size_t tree_walk_refreshed(const struct tree_walk *w, uint64_t *dirs,
+			   size_t most);
+/* Like tree_walk_start(), but continues a walk from what those two have given.
+ */
+void tree_walk_resume(struct tree_walk *w, const struct tree_walk_place *places,
+		      size_t depth, schema_u64_array refreshed);
+
 /* Whether listings are under way: go_on() comes. */
 bool tree_walk_busy(const struct tree_walk *w);
 /* Not while it is busy. */
