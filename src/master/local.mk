@@ -105,6 +105,7 @@ libmaster_a_SOURCES += %D%/metadata/key_tree.c %D%/metadata/key_tree.h
 libmaster_a_SOURCES += %D%/metadata/last_use.c %D%/metadata/last_use.h
 libmaster_a_SOURCES += %D%/metadata/list_groups.c %D%/metadata/list_groups.h
 libmaster_a_SOURCES += %D%/metadata/listing.c %D%/metadata/listing.h
+libmaster_a_SOURCES += %D%/metadata/listing_resume.c %D%/metadata/listing_resume.h
 libmaster_a_SOURCES += %D%/metadata/resume_notes.c %D%/metadata/resume_notes.h
 libmaster_a_SOURCES += %D%/metadata/loader.c %D%/metadata/loader.h
 libmaster_a_SOURCES += %D%/metadata/memory_limit.c %D%/metadata/memory_limit.h

@@ -13,6 +13,7 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/server_times.h"
 #include "core/namespace/tree/known_dirs.h"
+#include "master/metadata/listing_resume.h"
 #include "runtime/report/metrics.h"
 
 enum {
@@ -68,6 +69,9 @@ struct listing {
 	bool known;
 	struct map seen[SEEN_PARTS];
 	uint64_t after;
+
+	struct listing_resume resume;
+	bool continues; /* `req` has the token of an earlier leader */
 };
 
 /* A record of a listing on its way. */
@@ -176,6 +180,7 @@ static void listing_end(struct listing *g)
 	storage_req_close(&g->req);
 	map_close(&g->fresh);
 	map_close(&g->doubtful);
+	listing_resume_close(&g->resume);
 	for (i = 0; i < SEEN_PARTS; i++)
 		map_close(&g->seen[i]);
 	if (!g->delivered && !g->names_only)
@@ -224,6 +229,7 @@ static void on_applied(struct journal_req *req,
 	loader_learned(g->l, g->dir);
 	listing_report_time(g);
 	g->journalled--;
+	listing_resume_applied(&g->resume, g->code ? g->code : res->code);
 	if (res->code)
 		listing_fail(g, res->code, err_text(res->code));
 	listing_step(g);
@@ -312,8 +318,11 @@ static void learn_some(struct listing *g)
 	if (n || r.learn.first || r.learn.last)
 		listing_submit(g, &r);
 	g->complete = r.learn.last;
-	if (!g->paged)
-		storage_page_free(&g->req.page);
+	if (g->paged)
+		return;
+	storage_page_free(&g->req.page);
+	listing_resume_end_page(&g->resume, &g->req, g->journalled, &g->found,
+				g->skipped);
 }
 
 static void take_page(struct listing *g)
@@ -323,7 +332,9 @@ static void take_page(struct listing *g)
 	g->skipped += g->req.skipped;
 	if (!g->req.more)
 		skipped_set(&g->l->skipped, g->dir, g->skipped);
+	listing_resume_take_page(&g->resume, &g->req);
 	g->paged = true;
+	g->continues = false;
 	g->at = 0;
 	g->found.pages++;
 	if (g->pages && g->pages != UINT_MAX)
@@ -363,6 +374,8 @@ static void on_page(struct storage_req *req)
 		listing_fail(g, -ESTALE, err_text(-ESTALE));
 	} else if (persist_ops_hide_dir(tree(g), g->dir)) {
 		listing_fail(g, -EAGAIN, "the directory is being moved");
+	} else if (req->code && g->continues) {
+		listing_fail(g, -ERESTART, "the listing cannot be continued");
 	} else if (req->code) {
 		listing_fail(g, req->code,
 			     req->err.code ? req->err.msg
@@ -411,8 +424,9 @@ static void ask_more(struct listing *g)
 
 /* ---- what was not seen ---- */
 
-static bool is_seen(struct listing *g, const struct inode_view *v)
+static bool is_seen(struct listing_resume *r, const struct inode_view *v)
 {
+	struct listing *g = container_of(r, struct listing, resume);
 	uint64_t hash = negative_hash(g->dir, v->name.ptr, v->name.len);
 
 	return v->is_mount_point || map_get(seen_part(g, hash), hash);
@@ -441,7 +455,8 @@ static void listing_walk(struct listing *g)
 		if (rv)
 			break;
 		g->after = v.id;
-		if (!is_seen(g, &v))
+		if (!is_seen(&g->resume, &v) &&
+		    !listing_resume_had(&g->resume, &v))
 			names[n++] = v.name;
 	}
 	g->found.gone += n;
@@ -656,6 +671,7 @@ static struct listing *listing_new(struct loader *l, uint64_t dir)
 
 	g->l = l;
 	g->dir = dir;
+	listing_resume_init(&g->resume, l, dir, is_seen);
 	list_init(&g->waiters);
 	list_init(&g->late);
 	list_init(&g->time_waiters);
@@ -686,7 +702,7 @@ static void listing_open(struct listing *g)
 static void listing_start(struct listing *g, unsigned pages)
 {
 	struct loader *l = g->l;
-	char path[LOADER_PATH];
+	char path[LOADER_PATH], *token;
 	struct storage *s;
 
 	loader_doubt(l, g->dir);
@@ -698,14 +714,18 @@ static void listing_start(struct listing *g, unsigned pages)
 		return;
 	}
 	listing_open(g);
-	if (!g->known)
+	token = listing_resume_begin(&g->resume, g->known, &g->found,
+				     &g->skipped);
+	g->continues = token != NULL;
+	if (!g->known && !token)
 		begin_sweep(g);
 	l->n_lists++;
 	g->asking = true;
 	storage_get(s);
 	g->storage = s;
 	storage_bulk(s)->running += g->bulk;
-	storage_list(s, &g->req, path, listing_page_limit(g), on_page);
+	storage_list_from(s, &g->req, path, listing_page_limit(g), token,
+			  on_page);
 }
 
 /* On a file system each listing takes a thread, which lookups need too. */
@@ -842,6 +862,8 @@ static void listing_await(struct loader *l, uint64_t dir, bool fresh, bool bulk,
 	if (g) {
 		g->pages = UINT_MAX;
 		g->names_only = false;
+		if (!g->resume.job)
+			g->resume.job = w->job;
 		list_push_back(&g->waiters, &w->link);
 		return;
 	}
@@ -849,6 +871,7 @@ static void listing_await(struct loader *l, uint64_t dir, bool fresh, bool bulk,
 		return;
 	g = listing_new(l, dir);
 	g->bulk = bulk;
+	g->resume.job = w->job;
 	list_push_back(&g->waiters, &w->link);
 	listing_start(g, UINT_MAX);
 }

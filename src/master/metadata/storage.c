@@ -604,7 +604,15 @@ void storage_stat_link(struct storage *s, struct storage_req *r,
 void storage_list(struct storage *s, struct storage_req *r, const char *path,
 		  unsigned limit, void (*done)(struct storage_req *r))
 {
+	storage_list_from(s, r, path, limit, NULL, done);
+}
+
+void storage_list_from(struct storage *s, struct storage_req *r,
+		       const char *path, unsigned limit, char *token,
+		       void (*done)(struct storage_req *r))
+{
 	begin(s, r, path, done);
+	r->ufs.token = token;
 	r->ufs.limit = limit;
 	if (limit == 1) /* a mount's check: somebody waits for it */
 		r->ufs.attempts = CHECK_ATTEMPTS;

@@ -138,6 +138,11 @@ void storage_stat_link(struct storage *s, struct storage_req *r,
 /* Calls back once a page, of about `limit` entries. */
 void storage_list(struct storage *s, struct storage_req *r, const char *path,
 		  unsigned limit, void (*done)(struct storage_req *r));
+/* The same after the page that gave `token` (storage_scanned()), or from the
+ * beginning if that is NULL.  It takes ownership of the token. */
+void storage_list_from(struct storage *s, struct storage_req *r,
+		       const char *path, unsigned limit, char *token,
+		       void (*done)(struct storage_req *r));
 /* The first page of the root, as the check of a new mount.  Of a storage that
  * is not `distant` it has one entry. */
 void storage_list_root(struct storage *s, struct storage_req *r,

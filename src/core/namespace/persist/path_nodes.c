@@ -206,6 +206,17 @@ bool persist_ops_hide_dir(const struct namespace *ns, uint64_t dir)
 	return slot && persist_ops_above_dir(ns, slot).covered;
 }
 
+bool persist_ops_touch_dir(const struct namespace *ns, uint64_t dir)
+{
+	const uint32_t slot = dir_by_id(ns, dir);
+	struct persist_ops_above a;
+
+	if (!slot)
+		return false;
+	a = persist_ops_above_dir(ns, slot);
+	return a.covered || a.node;
+}
+
 bool persist_ops_dir_waits(const struct namespace *ns, uint64_t dir)
 {
 	const uint32_t slot = dir_by_id(ns, dir);

@@ -167,6 +167,9 @@ bool persist_ops_may_be_stored(const struct namespace *ns, uint64_t id);
  * fail with -EAGAIN.  The reply to a storage request from before it became
  * hidden must be discarded, even a "not found". */
 bool persist_ops_hide_dir(const struct namespace *ns, uint64_t dir);
+/* Returns true if an operation that is not settled yet refers to the directory,
+ * or to a path below it. */
+bool persist_ops_touch_dir(const struct namespace *ns, uint64_t dir);
 /* Returns true if the directory is hidden and its listing is incomplete.
  * Unknown names must then be looked up through core/namespace/persist/route.h,
  * or after it stops being hidden.  For any other hidden directory, the
