@@ -9,6 +9,10 @@
  * 4. Set the directories' mtimes, deepest first.  A move removes the source
  *    directories that are empty.
  *
+ * Phases 3 and 4 go through a list of the copied entries, which the next leader
+ * does not have.  So a job that continues from a checkpoint walks the source
+ * once more after phase 2, and *recalls* each copy by its attributes.
+ *
  * Failures: a failed entry is counted, and the job continues.  The job waits
  * for an unreachable storage until it is cancelled.
  */
@@ -166,14 +170,22 @@ static bool must_wait(struct copy_job *c, const struct inode_view *v)
 	       job->bytes_at_work + v->length > cache_capacity(c) / SPACE_SHARE;
 }
 
+/* Like job_walk_next(), but returns the entry that had to wait first. */
+static int source_next(struct copy_job *c, struct inode_view *v)
+{
+	const uint64_t held = c->held;
+
+	c->held = 0;
+	if (held && !namespace_get_ino(tree(c), held, v))
+		return 1;
+	return job_walk_next(&c->walk, v);
+}
+
 static int entries_next(struct copy_job *c)
 {
 	struct inode_view v;
-	int rv = 1;
+	const int rv = source_next(c, &v);
 
-	if (!c->held || namespace_get_ino(tree(c), c->held, &v))
-		rv = job_walk_next(&c->walk, &v);
-	c->held = 0;
 	if (rv != 1)
 		return rv;
 	if (must_wait(c, &v)) {
@@ -260,16 +272,12 @@ static void on_poll(struct timer *t)
 	job_schedule(&container_of(t, struct copy_job, poll)->job);
 }
 
-static int settle_next(struct copy_job *c)
+/* Returns 1, or -EAGAIN if the copy is still being persisted. */
+static int settle(struct copy_job *c, const struct copied *k)
 {
-	const struct copied *k;
 	struct inode_view copy;
-	bool is_safe;
+	bool is_safe = namespace_get_ino(tree(c), k->ino, &copy) == 0;
 
-	if (c->at == c->n_copied)
-		return 0;
-	k = &c->copied[c->at];
-	is_safe = namespace_get_ino(tree(c), k->ino, &copy) == 0;
 	if (is_safe && k->awaited && copy.mount &&
 	    copy.persistence != PERSISTED) {
 		if (copy.persistence == TO_BE_PERSISTED) {
@@ -280,7 +288,6 @@ static int settle_next(struct copy_job *c)
 		}
 		is_safe = false;
 	}
-	c->at++;
 	if (!c->move || k->is_directory)
 		return 1;
 	if (is_safe)
@@ -291,11 +298,65 @@ static int settle_next(struct copy_job *c)
 	return 1;
 }
 
+static int settle_next(struct copy_job *c)
+{
+	if (c->at == c->n_copied)
+		return 0;
+	if (settle(c, &c->copied[c->at]) == -EAGAIN)
+		return -EAGAIN;
+	c->at++;
+	return 1;
+}
+
+static void set_directory_time(struct copy_job *c, const struct copied *k)
+{
+	struct journal_record r = { .type = JOURNAL_set_attr };
+
+	r.set_attr.at.dir = k->ino;
+	r.set_attr.given = GIVEN_TIME;
+	r.set_attr.mtime_ns = k->mtime_ns;
+	if (k->mtime_ns)
+		change(c, &r, 0);
+}
+
+/*
+ * Does the work of phases 3 and 4 for one entry.  A move leaves two things to
+ * those phases: removing a directory, and settling a file with hard links,
+ * since the removal of one name would make the others look changed.
+ */
+static int recall_next(struct copy_job *c)
+{
+	struct inode_view v;
+	struct copied k;
+	int rv = source_next(c, &v);
+
+	if (rv != 1)
+		return rv;
+	if (!copy_entry_recall(c, &v, &k)) {
+		if (c->move && !c->job.err.code)
+			report_source_kept(c, v.id, -ESTALE,
+					   "it or its copy was changed during "
+					   "the job");
+	} else if (k.is_directory) {
+		/* An earlier leader's removals may have changed the time. */
+		if (!c->move || (int64_t)k.mtime_ns < (int64_t)c->started_ns)
+			set_directory_time(c, &k);
+		k.mtime_ns = 0;
+		if (c->move)
+			copy_job_note(c, &k);
+	} else if (k.link_path) {
+		copy_job_note(c, &k);
+	} else {
+		rv = settle(c, &k);
+		c->held = rv == -EAGAIN ? v.ino : 0;
+	}
+	return rv;
+}
+
 /* Records are applied in order, so a directory need not wait for the records of
  * its contents. */
 static int directories_next(struct copy_job *c)
 {
-	struct journal_record r = { .type = JOURNAL_set_attr };
 	const struct copied *k;
 
 	if (!c->at)
@@ -303,11 +364,7 @@ static int directories_next(struct copy_job *c)
 	k = &c->copied[--c->at];
 	if (!k->is_directory)
 		return 1;
-	r.set_attr.at.dir = k->ino;
-	r.set_attr.given = GIVEN_TIME;
-	r.set_attr.mtime_ns = k->mtime_ns;
-	if (k->mtime_ns)
-		change(c, &r, 0);
+	set_directory_time(c, k);
 	if (c->move)
 		remove_source(c, k);
 	return 1;
@@ -324,6 +381,8 @@ static int copy_next(struct running_job *job)
 		return count_next(c);
 	case COPY_ENTRIES:
 		return entries_next(c);
+	case COPY_RECALL:
+		return recall_next(c);
 	case COPY_SETTLE:
 		return settle_next(c);
 	default:
@@ -347,10 +406,32 @@ static bool begin_entries(struct copy_job *c)
 		}
 		return false;
 	}
-	if (S_ISDIR(v.mode))
-		c->held = v.ino;
+	c->held = c->root = S_ISDIR(v.mode) ? v.ino : 0;
 	job_walk_restart(&c->walk);
 	return true;
+}
+
+static void end_entries(struct copy_job *c)
+{
+	struct running_job *job = &c->job;
+
+	/* A leader of release 0.8.0 may have moved files since the checkpoint.
+	 */
+	if (c->move && job->checkpoints.is_continued && !job->err.code) {
+		job->files = job->files_done;
+		job->bytes = job->bytes_done;
+	}
+	if (!job->err.code && job->files_done < job->files) {
+		job->left_out += job->files - job->files_done;
+		job_keep_error(job, -ENOENT,
+			       "files were removed or renamed before they were "
+			       "copied");
+	}
+	if (!c->must_recall)
+		return;
+	job->files_failed += job->left_out; /* which the walk resets */
+	c->held = c->root;
+	job_walk_restart(&c->walk);
 }
 
 static bool copy_next_phase(struct running_job *job)
@@ -360,16 +441,52 @@ static bool copy_next_phase(struct running_job *job)
 	if (c->phase == COPY_DIRECTORIES ||
 	    (c->phase == COPY_COUNT && !begin_entries(c)))
 		return false;
-	if (c->phase == COPY_ENTRIES && !job->err.code &&
-	    job->files_done < job->files) {
-		job->left_out += job->files - job->files_done;
-		job_keep_error(job, -ENOENT,
-			       "files were removed or renamed before they were "
-			       "copied");
-	}
+	if (c->phase == COPY_ENTRIES)
+		end_entries(c);
 	c->phase++;
-	job->verifying = c->phase == COPY_SETTLE;
+	if (c->phase == COPY_RECALL && !c->must_recall)
+		c->phase++;
+	job->verifying = c->phase == COPY_RECALL || c->phase == COPY_SETTLE;
 	return true;
+}
+
+/* A move recalls from the start of its source, which shrinks meanwhile. */
+static bool copy_save(struct running_job *job, uint64_t words[CHECKPOINT_WORDS])
+{
+	const struct copy_job *c = copy_of(job);
+	const bool walks =
+		c->phase < COPY_RECALL || (c->phase == COPY_RECALL && !c->move);
+
+	words[0] = walks ? c->phase : COPY_RECALL;
+	words[1] = walks ? c->held : c->root;
+	words[2] = c->root;
+	return walks;
+}
+
+/* begin_entries() decides about a source that is gone. */
+static bool copy_may_restore(struct running_job *job,
+			     const uint64_t words[CHECKPOINT_WORDS])
+{
+	const struct copy_job *c = copy_of(job);
+	struct inode_view v;
+	size_t rest;
+
+	return words[0] == COPY_COUNT ||
+	       (words[0] <= COPY_RECALL &&
+		!namespace_find(tree(c), c->from, strlen(c->from), &v, &rest) &&
+		words[2] == (S_ISDIR(v.mode) ? v.ino : 0));
+}
+
+static void copy_restore(struct running_job *job,
+			 const uint64_t words[CHECKPOINT_WORDS])
+{
+	struct copy_job *c = copy_of(job);
+
+	c->phase = (enum copy_phase)words[0];
+	c->held = words[1];
+	c->root = words[2];
+	c->must_recall = c->phase != COPY_COUNT;
+	job->verifying = c->phase == COPY_RECALL;
 }
 
 static void copy_cancel(struct running_job *job)
@@ -400,6 +517,9 @@ const struct job_kind job_copy = {
 	.size = sizeof(struct copy_job),
 	.check = copy_check,
 	.begin = copy_begin,
+	.save = copy_save,
+	.may_restore = copy_may_restore,
+	.restore = copy_restore,
 	.next = copy_next,
 	.next_phase = copy_next_phase,
 	.cancel = copy_cancel,
@@ -411,6 +531,9 @@ const struct job_kind job_move = {
 	.size = sizeof(struct copy_job),
 	.check = copy_check,
 	.begin = copy_begin,
+	.save = copy_save,
+	.may_restore = copy_may_restore,
+	.restore = copy_restore,
 	.next = copy_next,
 	.next_phase = copy_next_phase,
 	.cancel = copy_cancel,

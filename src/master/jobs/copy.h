@@ -27,7 +27,15 @@ struct copy_job {
 	uint64_t started_ns;
 
 	/* private to copy.c */
-	enum { COPY_COUNT, COPY_ENTRIES, COPY_SETTLE, COPY_DIRECTORIES } phase;
+	enum copy_phase {
+		COPY_COUNT,
+		COPY_ENTRIES,
+		COPY_RECALL,
+		COPY_SETTLE,
+		COPY_DIRECTORIES,
+	} phase;
+	bool must_recall; /* `copied` would lack an earlier leader's entries */
+	uint64_t root;    /* ino of the source if it is a directory, or 0 */
 	struct job_walk walk;
 	uint64_t held; /* ino of the next entry, if it had to wait; or 0 */
 	struct copied *copied; /* each directory precedes its contents */
@@ -42,6 +50,11 @@ void copy_job_note(struct copy_job *c, const struct copied *copied);
  * `from`. */
 int copy_job_source_path(const struct copy_job *c, uint64_t id,
 			 char path[PATH_BYTES]);
+
+/* Finds the copy that this job has made of `source`, under any leader.  Returns
+ * false if there is none, or if the source has changed since. */
+bool copy_entry_recall(const struct copy_job *c,
+		       const struct inode_view *source, struct copied *out);
 
 /* Starts copying one entry, as a struct job_file. */
 void copy_entry_start(struct copy_job *c, const struct inode_view *source);

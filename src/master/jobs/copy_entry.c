@@ -30,7 +30,6 @@ struct copy_entry {
 	char *temporary; /* NULL for a directory, which is created in place */
 	uint32_t mode;
 	uint64_t mtime_ns;
-	bool from_stored;
 	char *link_path; /* as in struct copied */
 
 	uint64_t ino; /* of the created entry; 0: none yet */
@@ -86,25 +85,25 @@ static void forget_paths(struct copy_entry *e)
 static void entry_done(struct copy_entry *e)
 {
 	struct copy_job *c = job_of(e);
-	const struct copied copied = {
+	struct copied copied = {
 		.source = e->file.id,
 		.ino = e->ino,
 		.mtime_ns = e->mtime_ns,
-		.link_path = e->link_path ? mem_str(e->link_path) : NULL,
 		.is_directory = S_ISDIR(e->mode),
 		.awaited = e->awaited,
 	};
 
-	if (S_ISREG(e->mode)) {
-		c->job.files_done++;
-		c->job.bytes_done += e->file.length;
-	}
+	if (S_ISREG(e->mode))
+		job_file_count_done(&e->file);
 	if (c->job.files_done > c->job.files) { /* The tree has grown. */
 		c->job.files = c->job.files_done;
 		c->job.bytes += e->file.length;
 	}
-	if (c->move || copied.is_directory || copied.awaited)
+	if (!c->must_recall &&
+	    (c->move || copied.is_directory || copied.awaited)) {
+		copied.link_path = e->link_path ? mem_str(e->link_path) : NULL;
 		copy_job_note(c, &copied);
+	}
 	forget_paths(e);
 	job_file_end(&e->file, 0, NULL);
 }
@@ -316,32 +315,32 @@ static void on_created(struct journal_req *req,
 }
 
 /* Chooses the write type.  A file that is moved out of a storage must be
- * persisted in the destination's, whatever the write type there. */
-static void plan_copy(struct copy_entry *e, const struct inode_view *beside)
+ * persisted in the destination's, whatever the write type there.  Returns true
+ * if the job must wait until the copy is persisted. */
+static bool plan_copy(const struct copy_job *c, const struct inode_view *source,
+		      const struct inode_view *beside, struct write_plan *plan)
 {
-	const struct copy_job *c = job_of(e);
-	const bool wants_storage = c->move && e->from_stored && beside->mount;
+	const bool wants_storage = c->move && source->mount && beside->mount;
 
-	e->plan = write_plan_of(tree(e), beside, c->job.jobs->o.durable);
+	*plan = write_plan_of(journal_namespace(c->job.jobs->o.journal), beside,
+			      c->job.jobs->o.durable);
 	if (c->type && beside->mount)
-		e->plan.type = c->type;
-	if (wants_storage && e->plan.type == WRITE_MUST_CACHE)
-		e->plan.type = WRITE_ASYNC_THROUGH;
-	e->awaited = S_ISREG(e->mode) &&
-		     (wants_storage || e->plan.type == WRITE_CACHE_THROUGH ||
-		      e->plan.type == WRITE_THROUGH);
+		plan->type = c->type;
+	if (wants_storage && plan->type == WRITE_MUST_CACHE)
+		plan->type = WRITE_ASYNC_THROUGH;
+	return S_ISREG(source->mode) &&
+	       (wants_storage || plan->type == WRITE_CACHE_THROUGH ||
+		plan->type == WRITE_THROUGH);
 }
 
 /* Whether `there` is a copy of the source that an earlier leader made. */
-static bool is_copy(const struct copy_entry *e, const struct inode_view *source,
+static bool is_copy(const struct copy_job *c, const struct inode_view *source,
 		    const struct inode_view *existing)
 {
-	const uint64_t started_ns = job_of(e)->started_ns;
-
-	return e->file.job->resumed && existing->mode == source->mode &&
+	return c->job.resumed && existing->mode == source->mode &&
 	       existing->length == source->length &&
 	       existing->mtime_ns == source->mtime_ns &&
-	       (int64_t)existing->ctime_ns >= (int64_t)started_ns &&
+	       (int64_t)existing->ctime_ns >= (int64_t)c->started_ns &&
 	       (int64_t)source->ctime_ns < (int64_t)existing->ctime_ns;
 }
 
@@ -381,10 +380,11 @@ static void on_destination_resolved(struct resolve *r, int code,
 	if (!may_continue(e, 0, &source))
 		return;
 	code = namespace_find(tree(e), e->to, strlen(e->to), &existing, &rest);
-	plan_copy(e,
-		  &existing); /* if it does not exist, its parent directory */
-	if (!code && (S_ISDIR(e->mode) ? S_ISDIR(existing.mode)
-				       : is_copy(e, &source, &existing))) {
+	/* If it does not exist, `existing` is its parent directory. */
+	e->awaited = plan_copy(job_of(e), &source, &existing, &e->plan);
+	if (!code &&
+	    (S_ISDIR(e->mode) ? S_ISDIR(existing.mode)
+			      : is_copy(job_of(e), &source, &existing))) {
 		e->ino = existing.ino;
 		if (!e->file.job->resumed)
 			e->mtime_ns = 0;
@@ -397,19 +397,58 @@ static void on_destination_resolved(struct resolve *r, int code,
 	}
 }
 
+/* Returns the path of the copy of the entry at `path`. */
+static char *destination_of(const struct copy_job *c, const char *path)
+{
+	const char *below = path + strlen(c->from);
+
+	return mem_printf("%s%s", *below && !c->to[1] ? "" : c->to, below);
+}
+
+bool copy_entry_recall(const struct copy_job *c,
+		       const struct inode_view *source, struct copied *out)
+{
+	const struct namespace *ns = journal_namespace(c->job.jobs->o.journal);
+	char path[PATH_BYTES], *to;
+	struct write_plan plan;
+	struct inode_view copy;
+	size_t rest;
+	int rv;
+
+	if (copy_job_source_path(c, source->id, path))
+		return false;
+	to = destination_of(c, path);
+	rv = namespace_find(ns, to, strlen(to), &copy, &rest);
+	free(to);
+	if (rv || !(S_ISDIR(source->mode) ? S_ISDIR(copy.mode)
+					  : is_copy(c, source, &copy)))
+		return false;
+	*out = (struct copied){
+		.source = source->file_id,
+		.ino = copy.ino,
+		.mtime_ns = source->mtime_ns,
+		.is_directory = S_ISDIR(source->mode),
+		.awaited = plan_copy(c, source, &copy, &plan),
+	};
+	if (copy.staged.workers.n && copy.staged.workers.n < plan.durable &&
+	    plan.type != WRITE_MUST_CACHE)
+		out->awaited = true;
+	if (c->move && source->other_names)
+		out->link_path = mem_str(path);
+	return true;
+}
+
 /* Computes the destination paths.  -ENOENT: `source` has been moved out of the
  * tree that is being copied. */
 static int find_paths(struct copy_entry *e, const struct inode_view *source)
 {
 	const struct copy_job *c = job_of(e);
-	const size_t len = strlen(c->from);
 	char path[PATH_BYTES];
 	const int rv = copy_job_source_path(c, source->id, path);
 
 	if (rv)
 		return rv;
-	e->to = mem_printf("%s%s", path[len] && !c->to[1] ? "" : c->to,
-			   path + len);
+	e->to = destination_of(c, path);
 	if (c->move && source->other_names)
 		e->link_path = mem_str(path);
 	if (!S_ISDIR(source->mode))
@@ -435,7 +474,6 @@ static void copy_entry_try(struct job_file *f)
 	}
 	e->mode = source.mode;
 	e->mtime_ns = source.mtime_ns;
-	e->from_stored = source.mount;
 	e->ino = 0;
 	e->next_xattr = 0;
 	resolve_start(&e->resolve, f->job->jobs->o.loader, e->to, strlen(e->to),

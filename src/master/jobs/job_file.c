@@ -26,6 +26,7 @@ void job_file_start(struct running_job *job, const struct inode_view *v,
 	memcpy(name, v->name.ptr, v->name.len);
 	f->job = job;
 	f->try = try;
+	f->batch = job_batch_enter(job);
 	f->ino = v->ino;
 	f->parent = v->parent;
 	f->name = name;
@@ -117,15 +118,23 @@ void job_file_try_later(struct job_file *f, int code, const char *text)
 				 on_next_try);
 }
 
+void job_file_count_done(struct job_file *f)
+{
+	job_batch_count(f->job, f->batch,
+			(struct job_results){ .files = 1, .bytes = f->length });
+}
+
 void job_file_end(struct job_file *f, int code, const char *text)
 {
 	struct running_job *job = f->job;
 
 	if (code) {
-		job->files_failed++;
+		job_batch_count(job, f->batch,
+				(struct job_results){ .failed = 1 });
 		job_keep_error(job, code, text);
 	}
 	job_file_uncount(f);
+	job_batch_leave(f->batch);
 	list_remove(&f->link);
 	free(f);
 	job_work_end(job);

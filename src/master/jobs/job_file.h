@@ -21,6 +21,7 @@ struct job_file {
 
 	/* private */
 	void (*try)(struct job_file *f);
+	struct job_batch *batch;
 	struct timer next_try;
 	struct list retry_link; /* in job->retries */
 	unsigned tries;         /* failed attempts */
@@ -41,6 +42,8 @@ void job_file_try(struct job_file *f);
 void job_file_try_later(struct job_file *f, int code, const char *text);
 /* For jobs.c: starts up to `most` of the retries that are due. */
 void job_file_retry_due(struct running_job *job, unsigned most);
+/* Counts the file and its length as done. */
+void job_file_count_done(struct job_file *f);
 /* Ends the piece of work and frees `f`.  A nonzero `code` counts the file as
- * failed; a success must be counted by the kind. */
+ * failed. */
 void job_file_end(struct job_file *f, int code, const char *text);

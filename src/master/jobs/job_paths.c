@@ -83,6 +83,15 @@ bool job_paths_next(struct job_paths *p, schema_bytes *out)
 	return true;
 }
 
+void job_paths_rewind(struct job_paths *p)
+{
+	p->place = 0;
+	if (p->source != PATHS_LIST)
+		return;
+	p->bytes.len = 0;
+	p->cursor->at = p->cursor->len = 0;
+}
+
 void job_paths_close(struct job_paths *p)
 {
 	loop_timer_stop(&p->silence);

@@ -29,4 +29,6 @@ void job_paths_open(struct job_paths *p, struct running_job *job,
 /* Gets the next of the `n` paths, which is valid until the next call.  Returns
  * false if it has not arrived; job_schedule() is called when it has. */
 bool job_paths_next(struct job_paths *p, schema_bytes *out) MUST_CHECK;
+/* Goes back to the first path. */
+void job_paths_rewind(struct job_paths *p);
 void job_paths_close(struct job_paths *p);

@@ -1,6 +1,7 @@
 /* Resolves a job's paths, then walks them one after another (job_walk.h). */
 #include "master/jobs/job_walk.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
@@ -21,8 +22,31 @@
 #define TURN_STEPS 1024
 #define STEP_BYTES 256
 
+/* Limits of a saved position. */
+#define SAVED_RENAMED   4096
+#define SAVED_REFRESHED 16384
+#define COSTLY_PAGES    16 /* of one listing, or of one group of them */
+
 #define ROOT_PENDING 0
 #define ROOT_MISSING UINT64_MAX
+
+/* A saved position.  `places` is empty if the walk has not entered the root. */
+#define WALK_STATE(F)                    \
+	F(u32, at_root)                  \
+	F(tree_walk_place_array, places) \
+	F(u64_array, refreshed)          \
+	F(u64, began)                    \
+	F(u64, read)                     \
+	F(u64_array, renamed)            \
+	F(u64, pages)                    \
+	F(u64, added)                    \
+	F(u64, changed)                  \
+	F(u64, gone)
+
+SCHEMA_STRUCT(walk_state, WALK_STATE)
+SCHEMA_STRUCT_DEFINE(walk_state, WALK_STATE)
+SCHEMA_MESSAGE(walk_state)
+SCHEMA_MESSAGE_DEFINE(walk_state)
 
 /* The lookup of one path. */
 struct root_op {
@@ -41,7 +65,12 @@ static struct namespace *tree(const struct job_walk *w)
 
 static void on_tree(struct tree_walk *t)
 {
-	job_schedule(container_of(t, struct job_walk, tree)->job);
+	struct job_walk *w = container_of(t, struct job_walk, tree);
+	const uint64_t pages = job_walk_found(w).pages;
+
+	job_checkpoints_listed(w->job, pages >= w->pages + COSTLY_PAGES);
+	w->pages = pages;
+	job_schedule(w->job);
 }
 
 static bool may_enter(struct tree_walk *t, const struct inode_view *dir)
@@ -71,6 +100,7 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 		.tree = { .loader = job->jobs->o.loader,
 			  .refresh = o->refresh,
 			  .recursive = o->recursive,
+			  .job = job->id,
 			  .go_on = on_tree,
 			  .may_enter = may_enter },
 	};
@@ -102,6 +132,7 @@ static void leave_out_path(struct job_walk *w, uint64_t *root,
 static void root_op_end(struct root_op *op)
 {
 	op->walk->resolving--;
+	job_checkpoints_listed(op->walk->job, false);
 	job_schedule(op->walk->job);
 	free(op->path);
 	free(op);
@@ -139,6 +170,7 @@ static void on_resolved(struct resolve *r, int code, const struct err *err)
 		leave_out_path(w, op->root, path, code, err->msg);
 	} else if (lists_ahead(w, &r->at)) {
 		op->id = r->at.id;
+		op->listing.job = w->job->id;
 		loader_list(w->job->jobs->o.loader, op->id, false, &op->listing,
 			    on_root_listed);
 		return;
@@ -161,6 +193,24 @@ static bool may_resolve(const struct job_walk *w)
 	       w->resolving < job_share(w->job, limit);
 }
 
+/* An earlier leader has walked or entered the path, so it matters only for
+ * renames, and the storage is not asked. */
+static void pass_inherited(struct job_walk *w, uint64_t *root,
+			   schema_bytes path)
+{
+	struct inode_view v;
+
+	if (*root != ROOT_PENDING)
+		return;
+	*root = ROOT_MISSING;
+	if (resolve_known(w->job->jobs->o.loader, path.ptr, path.len, &v) ||
+	    !S_ISDIR(v.mode) || is_forbidden(w, &v, true) ||
+	    job_owner_check_path(w->owner, tree(w), path))
+		return;
+	*root = v.id;
+	entry_set_add(&w->entered, v.id);
+}
+
 /* Resolves the next path, or starts to.  Returns false if it has to wait. */
 static bool resolve_next(struct job_walk *w)
 {
@@ -175,6 +225,10 @@ static bool resolve_next(struct job_walk *w)
 		return false;
 	root = &w->roots[w->next_path++];
 	w->steps += (unsigned)(path.len / STEP_BYTES);
+	if (w->next_path <= w->inherited) {
+		pass_inherited(w, root, path);
+		return true;
+	}
 	rv = job_owner_check_path(w->owner, tree(w), path);
 	if (rv) {
 		leave_out_path(w, root, path, rv, err_text(rv));
@@ -268,6 +322,8 @@ void job_walk_read_renames(struct job_walk *w)
 	/* An entry can also move from one of several paths to another. */
 	const uint64_t top = w->paths.n == 1 ? w->roots[0] : NAMESPACE_ROOT;
 
+	if (w->next_path < w->inherited) /* `entered` is incomplete */
+		return;
 	if (!rename_log_read(tree(w), &w->cursor, top, SIZE_MAX, on_renamed, w))
 		return;
 	w->cursor = rename_log_now(tree(w));
@@ -315,6 +371,7 @@ static int next_of_root(struct job_walk *w, struct inode_view *out)
 	if (!w->tree_open) {
 		rv = get_root(w, out);
 		if (!rv || !S_ISDIR(out->mode)) {
+			w->missing_behind += !rv;
 			w->at_root++;
 			return rv;
 		}
@@ -332,6 +389,7 @@ static int next_of_root(struct job_walk *w, struct inode_view *out)
 /* The same after the last root, for a missed entry and then its contents. */
 static int next_missed(struct job_walk *w, struct inode_view *out)
 {
+	uint64_t renamed;
 	int rv;
 
 	if (w->tree_open) {
@@ -340,8 +398,17 @@ static int next_missed(struct job_walk *w, struct inode_view *out)
 			close_tree(w);
 		return rv;
 	}
+	renamed = w->renamed[w->n_renamed - 1];
 	if (!get_missed(w, out))
 		return 0;
+	/* An earlier leader has probably walked this ancestor, which may be
+	 * huge.  So only the way to the renamed entry is returned. */
+	if (w->is_restored && S_ISDIR(out->mode) && out->ino != renamed &&
+	    out->id != renamed) {
+		entry_set_add(&w->entered, out->id);
+		w->n_renamed++;
+		return 1;
+	}
 	if (S_ISDIR(out->mode) && w->tree.recursive && may_enter(&w->tree, out))
 		open_tree(w, out->id);
 	return 1;
@@ -383,7 +450,9 @@ int job_walk_next(struct job_walk *w, struct inode_view *out)
 		w->steps++;
 		if (first)
 			resolve_next(w);
-		if (w->at_root == w->paths.n) {
+		if (w->next_path < w->inherited) {
+			rv = has_resolved ? 0 : -EAGAIN;
+		} else if (w->at_root == w->paths.n) {
 			job_walk_read_renames(w);
 			if (!w->tree_open && !w->n_renamed)
 				return 0;
@@ -393,7 +462,8 @@ int job_walk_next(struct job_walk *w, struct inode_view *out)
 		} else {
 			rv = next_of_root(w, out);
 		}
-		if (rv == 1)
+		if (rv == 1 &&
+		    (w->tree_open || !w->is_restored || !S_ISDIR(out->mode)))
 			entry_set_add(&w->met, out->id);
 		if (rv == 1 && is_forbidden(w, out, false))
 			leave_out_forbidden(w, out);
@@ -416,9 +486,133 @@ struct loader_found job_walk_found(const struct job_walk *w)
 	return found;
 }
 
+/* Saving and restoring. */
+
+bool job_walk_save(struct job_walk *w, schema_bytes *out)
+{
+	const size_t depth = w->tree_open ? w->tree.depth : 0;
+	const size_t most = depth && w->tree.refresh ? SAVED_REFRESHED : 0;
+	const struct loader_found found = job_walk_found(w);
+	struct tree_walk_place *places;
+	msgpack_sbuffer encoded;
+	msgpack_packer packer;
+	uint64_t *refreshed;
+
+	job_walk_read_renames(w);
+	if (w->next_path < w->inherited || w->n_renamed > SAVED_RENAMED ||
+	    (w->tree_open && (!depth || w->at_root == w->paths.n)))
+		return false;
+	places = mem_array(depth + 1, sizeof(*places));
+	for (size_t i = 0; i < depth; i++)
+		places[i] = tree_walk_place(&w->tree, i);
+	refreshed = mem_array(most + 1, sizeof(*refreshed));
+	msgpack_sbuffer_init(&encoded);
+	msgpack_packer_init(&packer, &encoded, msgpack_sbuffer_write);
+	walk_state_encode(
+		&(struct walk_state){
+			.at_root = w->at_root,
+			.places = { places, depth },
+			.refreshed = { refreshed,
+				       tree_walk_refreshed(&w->tree, refreshed,
+							   most) },
+			.began = w->cursor.began,
+			.read = w->cursor.read,
+			.renamed = { w->renamed, w->n_renamed },
+			.pages = found.pages,
+			.added = found.new,
+			.changed = found.changed,
+			.gone = found.gone,
+		},
+		&packer);
+	*out = (schema_bytes){ mem_copy(encoded.data, encoded.size),
+			       encoded.size };
+	msgpack_sbuffer_destroy(&encoded);
+	free(refreshed);
+	free(places);
+	return true;
+}
+
+uint64_t job_walk_missing_ahead(const struct job_walk *w)
+{
+	assert(w->missing_behind <= w->missing);
+	return w->missing - w->missing_behind;
+}
+
+static void ignore_rename(void *arg ATTR_UNUSED, uint64_t ino ATTR_UNUSED)
+{
+}
+
+static bool walk_state_is_usable(const struct job_walk *w,
+				 const struct walk_state *s)
+{
+	struct rename_cursor cursor = { s->began, s->read };
+	struct inode_view root;
+
+	if (s->at_root > w->paths.n - (s->places.n > 0) ||
+	    (s->places.n && namespace_get(tree(w), s->places.at[0].dir, &root)))
+		return false;
+	return rename_log_read(tree(w), &cursor, NAMESPACE_ROOT, 0,
+			       ignore_rename, NULL) >= 0;
+}
+
+static void walk_state_restore(struct job_walk *w, const struct walk_state *s)
+{
+	w->is_restored = true;
+	w->at_root = w->inherited = s->at_root;
+	w->cursor = (struct rename_cursor){ s->began, s->read };
+	w->n_renamed = s->renamed.n;
+	w->renamed_capacity = s->renamed.n + 1;
+	w->renamed = mem_array(w->renamed_capacity, sizeof(*w->renamed));
+	for (size_t i = 0; i < s->renamed.n; i++)
+		w->renamed[i] = s->renamed.at[i];
+	w->found = (struct loader_found){ s->pages, s->added, s->changed,
+					  s->gone };
+	w->pages = s->pages;
+	if (!s->places.n)
+		return;
+	w->roots[w->inherited++] = s->places.at[0].dir;
+	entry_set_add(&w->entered, s->places.at[0].dir);
+	for (size_t i = 1; i < s->places.n; i++)
+		entry_set_add(&w->met, s->places.at[i].dir);
+	tree_walk_resume(&w->tree, s->places.at, s->places.n, s->refreshed);
+	w->tree_open = true;
+}
+
+bool job_walk_restore(struct job_walk *w, schema_bytes saved)
+{
+	struct walk_state s;
+	msgpack_zone zone;
+	struct err err;
+	bool usable;
+
+	assert(!w->next_path && !w->tree_open && !w->renamed);
+	if (!msgpack_zone_init(&zone, MSGPACK_ZONE_CHUNK_SIZE))
+		return false;
+	usable = !walk_state_decode(&s, saved.ptr, saved.len, &zone, &err) &&
+		 walk_state_is_usable(w, &s);
+	if (usable)
+		walk_state_restore(w, &s);
+	msgpack_zone_destroy(&zone);
+	return usable;
+}
+
+/* The paths that an earlier leader has walked are needed again. */
+static void resolve_anew(struct job_walk *w)
+{
+	assert(!w->resolving);
+	memset(w->roots, 0, w->paths.n * sizeof(*w->roots));
+	w->next_path = w->inherited = 0;
+	w->missing = 0;
+	job_paths_rewind(&w->paths);
+}
+
 void job_walk_restart(struct job_walk *w)
 {
+	if (w->inherited > 1 || (w->inherited && w->roots[0] == ROOT_MISSING))
+		resolve_anew(w);
 	w->again = true;
+	w->is_restored = false;
+	w->missing_behind = 0;
 	w->job->left_out = w->missing;
 	close_tree(w);
 	w->at_root = 0;

@@ -10,6 +10,10 @@
  * Entries that a rename has taken behind the walk are returned at its end
  * (core/namespace/tree/rename_log.h).  One that was taken ahead is returned
  * twice.
+ *
+ * The next leader can continue a walk from its saved position.  It does not
+ * know which entries were met, so it returns each one that is renamed from then
+ * on.
  */
 #pragma once
 
@@ -29,6 +33,7 @@ struct job_walk {
 	uint32_t at_root;
 	bool again;                /* the walk has been restarted */
 	struct loader_found found; /* totals of the finished roots */
+	uint64_t pages;            /* listed, as of the last callback */
 
 	struct rename_cursor cursor;
 	struct entry_set met;
@@ -36,11 +41,15 @@ struct job_walk {
 	uint64_t *renamed;        /* inos that the walk may miss */
 	size_t n_renamed, renamed_capacity;
 
-	uint32_t next_path;     /* index of the next path to resolve */
-	unsigned resolving;     /* lookups in flight */
-	unsigned storage_limit; /* of the last lookup's mount, or 0 */
-	unsigned steps;         /* since the walk last yielded */
-	uint64_t missing;       /* paths that were not found */
+	uint32_t next_path;      /* index of the next path to resolve */
+	unsigned resolving;      /* lookups in flight */
+	unsigned storage_limit;  /* of the last lookup's mount, or 0 */
+	unsigned steps;          /* since the walk last yielded */
+	uint64_t missing;        /* paths that were not found */
+	uint64_t missing_behind; /* those of them before `at_root` */
+
+	bool is_restored;   /* `met` lacks the entries of an earlier leader */
+	uint32_t inherited; /* paths that an earlier leader has resolved */
 };
 
 struct job_walk_options {
@@ -59,6 +68,17 @@ int job_walk_next(struct job_walk *w, struct inode_view *out);
 void job_walk_read_renames(struct job_walk *w);
 /* The changes that its storage listings have found so far. */
 struct loader_found job_walk_found(const struct job_walk *w);
+
+/* Encodes the position between two calls of job_walk_next(), into memory that
+ * the caller frees.  Returns false if that is not possible now. */
+bool job_walk_save(struct job_walk *w, schema_bytes *out);
+/* The paths ahead of that position that are counted in the job's `left_out`. */
+uint64_t job_walk_missing_ahead(const struct job_walk *w);
+/* Continues from a position, before the first call of job_walk_next().  Returns
+ * false, and changes nothing, if its root is gone, or if this master does not
+ * know all renames since then. */
+bool job_walk_restore(struct job_walk *w, schema_bytes saved) MUST_CHECK;
+
 /* Restarts the walk for another phase.  Failed listings are tried again. */
 void job_walk_restart(struct job_walk *w);
 /* Returns false if a request is still in flight; job_schedule() is called when

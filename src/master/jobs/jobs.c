@@ -77,6 +77,7 @@ static void job_free(struct running_job *job)
 	list_remove(&job->link);
 	list_remove(&job->claim.link);
 	map_close(&job->directories_at_work);
+	job_checkpoints_close(job);
 	job->jobs->n_running--;
 	free(job);
 }
@@ -171,6 +172,7 @@ static bool begin_work(struct running_job *job)
 
 	for (i = 0; i < job_share(job, TURN) && has_room(job); i++) {
 		rv = job->kind->next(job);
+		job_checkpoints_step(job, rv == 1);
 		if (rv == -EAGAIN)
 			return false;
 		if (rv == 0)
@@ -199,12 +201,14 @@ static void job_turn(struct running_job *job)
 			job_end(job);
 		return;
 	}
+	job_checkpoints_turn(job);
 	if (!job->all_begun)
 		job->all_begun = begin_work(job);
 	if (!job->all_begun || job->in_flight)
 		return;
 	if (job->kind->next_phase && job->kind->next_phase(job)) {
 		job->all_begun = false;
+		job_checkpoints_phase(job);
 		job_schedule(job);
 		return;
 	}
@@ -350,6 +354,7 @@ static void start_job(struct jobs *j, const struct job_info *info, bool resumed,
 	log_info("job started", "job=%" PRIu64 " kind=%s path=%.*s", job->id,
 		 kind->name, (int)info->path.len, (const char *)info->path.ptr);
 	kind->begin(job, info);
+	job_checkpoints_open(job);
 	job_cancel_if_revoked(job);
 	job_schedule(job);
 }

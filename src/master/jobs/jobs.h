@@ -1,9 +1,9 @@
 /*
  * Jobs: what the master does in the background, because somebody asked for it.
  *
- * A job's beginning and end are in the journal; its progress is soft.  One that
- * ran when the master stopped begins again, and what was done by then is soon
- * passed.  What a job does is up to its kind (kind.h).  Master's loop.
+ * A job's beginning and end are in the namespace.  The next leader continues it
+ * from its last checkpoint (job_checkpoint.h), or else from its beginning.
+ * What a job does is up to its kind (kind.h).  Master's loop.
  */
 #pragma once
 

@@ -7,8 +7,8 @@
  * file. When all work has finished, next_phase() starts another phase or
  * reports that there is none.  The result is then journalled.
  *
- * A job that was running when the leader stopped restarts from its first phase,
- * so a kind must skip finished work quickly.
+ * The next leader continues a job from its last checkpoint (job_checkpoint.h),
+ * or else from its first phase.  So it must be safe to repeat any work.
  *
  * Each kind finds its own work.  job_walk.h walks the job's paths, and
  * job_file.h runs and retries an operation on one file.
@@ -16,6 +16,7 @@
 #pragma once
 
 #include "master/jobs/admission.h"
+#include "master/jobs/job_checkpoint.h"
 
 struct running_job;
 
@@ -32,6 +33,19 @@ struct job_kind {
 	/* Sets up the first phase.  `info` is the submitted job, and is valid
 	 * only during the call. */
 	void (*begin)(struct running_job *job, const struct job_info *info);
+
+	/* Gives the phase, and what else the next leader needs besides the
+	 * counters.  Returns true if the phase continues at the position of the
+	 * walk, and false if it starts anew.  NULL: the walk is enough. */
+	bool (*save)(struct running_job *job, uint64_t words[CHECKPOINT_WORDS]);
+
+	/* Whether the job can continue from those words.  NULL if save() is. */
+	bool (*may_restore)(struct running_job *job,
+			    const uint64_t words[CHECKPOINT_WORDS]);
+
+	/* Takes them, after begin() and the counters.  NULL if save() is. */
+	void (*restore)(struct running_job *job,
+			const uint64_t words[CHECKPOINT_WORDS]);
 
 	/* Whether next() may be called while work is in flight.  It is asked
 	 * again after job_work_end().  NULL: up to job_worker_share() pieces.
@@ -73,7 +87,7 @@ struct running_job {
 
 	/* Progress, counted by the kind.  It is shown to clients, and
 	 * journalled at the end.  A job with failed or skipped items ends as
-	 * "failed". */
+	 * "failed".  A struct job_file must be counted through job_file.h. */
 	uint64_t files, bytes; /* totals */
 	uint64_t files_done, bytes_done;
 	uint64_t files_failed;
@@ -86,6 +100,8 @@ struct running_job {
 	uint64_t bytes_at_work;         /* the sum of their lengths */
 	struct map directories_at_work; /* those of directories, by id */
 	unsigned in_flight; /* pieces of work; see job_work_begin() */
+
+	struct job_checkpoints checkpoints;
 
 	/* private to jobs.c */
 	struct list link;

@@ -92,12 +92,11 @@ static void file_loaded(struct load_file *f, const struct load_outcome *o)
 	} else if (f->reloading) {
 		f->reloading = false;
 		f->reloaded = true;
-		job->files_done += f->was_unmet;
-		job->bytes_done += f->was_unmet ? f->file.length : 0;
+		if (f->was_unmet)
+			job_file_count_done(&f->file);
 		job_file_try(&f->file); /* checks it */
 	} else {
-		job->files_done++;
-		job->bytes_done += f->file.length;
+		job_file_count_done(&f->file);
 		job_file_end(&f->file, 0, NULL);
 	}
 }
@@ -251,6 +250,35 @@ static void load_begin(struct running_job *job, const struct job_info *info)
 	job_walk_open(&l->walk, job, info, &o);
 }
 
+static bool load_save(struct running_job *job, uint64_t words[CHECKPOINT_WORDS])
+{
+	const struct load_job *l = container_of(job, struct load_job, job);
+
+	words[0] = l->phase;
+	words[1] = l->begun;
+	words[2] = l->reloads;
+	words[3] = l->unmet;
+	return l->phase != AWAIT_REPORTS;
+}
+
+static bool load_may_restore(struct running_job *job ATTR_UNUSED,
+			     const uint64_t words[CHECKPOINT_WORDS])
+{
+	return words[0] <= AWAIT_REPORTS;
+}
+
+static void load_restore(struct running_job *job,
+			 const uint64_t words[CHECKPOINT_WORDS])
+{
+	struct load_job *l = container_of(job, struct load_job, job);
+
+	l->phase = words[0];
+	l->begun = words[1];
+	l->reloads = words[2];
+	l->unmet = words[3];
+	job->verifying = l->phase == CHECK;
+}
+
 static void on_reports_due(struct timer *t)
 {
 	job_work_end(&container_of(t, struct load_job, reports_due)->job);
@@ -368,6 +396,9 @@ const struct job_kind job_load = {
 	.size = sizeof(struct load_job),
 	.check = load_check,
 	.begin = load_begin,
+	.save = load_save,
+	.may_restore = load_may_restore,
+	.restore = load_restore,
 	.has_room = load_has_room,
 	.next = load_next,
 	.next_phase = load_next_phase,
