@@ -57,6 +57,7 @@ struct client *client_new(struct loop *loop, const struct client_options *o)
 		.masters = o->masters,
 		.host = host,
 		.wait_ms = o->wait_ms ? o->wait_ms : CLIENT_WAIT_MS,
+		.leader_wait_ms = o->leader_wait_ms,
 		.owner = c,
 		.hold = hold,
 		.release = release,
@@ -150,6 +151,7 @@ struct client *client_twin(const struct client *c, struct loop *loop,
 			      .key = c->identity.key,
 			      .credential = c->identity.credential },
 		.wait_ms = c->cluster.o.wait_ms,
+		.leader_wait_ms = c->cluster.o.leader_wait_ms,
 		.host = c->cluster.host,
 	};
 	struct client *twin = client_new(loop, &o);
@@ -202,4 +204,14 @@ void client_close(struct client *c)
 void client_cancel(struct cluster_call *call)
 {
 	cluster_cancel(call);
+}
+
+void client_hurry(struct cluster_call *call)
+{
+	cluster_hurry(call);
+}
+
+void client_hurry_all(struct client *c)
+{
+	cluster_hurry_all(&c->cluster);
 }

@@ -22,8 +22,11 @@ struct login;
 struct client_options {
 	const char *const *masters; /* addresses, NULL-terminated */
 	struct rpc_identity identity;
-	struct login *login;   /* see struct cluster_options */
-	uint64_t wait_ms;      /* 0: 30,000 */
+	struct login *login; /* see struct cluster_options */
+	uint64_t wait_ms;    /* 0: 30,000 */
+	/* How long calls wait for a leader (cluster/leader_wait.h); 0: as for a
+	 * worker. */
+	uint64_t leader_wait_ms;
 	struct workpool *disk; /* for reads of granted files; NULL: no
 				  grants are asked for */
 	unsigned max_grants;   /* descriptors kept at most */
@@ -81,6 +84,9 @@ uint64_t client_keep_ticket(struct client *c, uint64_t id, uint64_t saved);
 
 /* See cluster_cancel(). */
 void client_cancel(struct cluster_call *call);
+/* See cluster_hurry() and cluster_hurry_all(). */
+void client_hurry(struct cluster_call *call);
+void client_hurry_all(struct client *c);
 
 struct client_read;
 /* `n`: the bytes read, short only at the end of the file, or a negative code:

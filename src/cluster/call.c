@@ -8,9 +8,10 @@
  * If the server is unavailable (is_unavailable()), the call refreshes the
  * worker set, tries another address of the worker, or waits until the leader is
  * known (masters.c).  Attempts are separated by exponential backoff, and take
- * at most the cluster's `wait_ms` in total.  When a worker becomes unreachable,
- * its calls move to other workers that can serve them (cluster_move_calls()).
- * When the leader changes, calls move to the new leader.
+ * at most the cluster's `wait_ms` in total, unless leader_wait.h extends that.
+ * When a worker becomes unreachable, its calls move to other workers that can
+ * serve them (cluster_move_calls()). When the leader changes, calls move to the
+ * new leader.
  *
  * If a worker refuses the call's tickets, it waits for new ones (tickets.h).
  * A call also waits while the process has no certificate (agent.h).
@@ -24,6 +25,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/amount.h"
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "cluster/agent.h"
@@ -36,10 +38,6 @@
 #define RETRY_MAX_MS   500
 #define RETRY_WORKER_MAX_MS \
 	200 /* maximum for a worker, which has substitutes */
-/* For TIMEOUT_MEMORY_MS after a call has timed out, calls wait only
- * SHORT_WAIT_MS. */
-#define TIMEOUT_MEMORY_MS 5000
-#define SHORT_WAIT_MS     1000
 /* Shorter data is copied, even if it could be borrowed. */
 #define BORROW_BYTES (128u << 10)
 
@@ -106,6 +104,7 @@ static void stop_waiting(struct cluster_call *call)
 	list_remove(&call->set_wait.link);
 	loop_timer_stop(&call->retry);
 	loop_timer_stop(&call->limit);
+	leader_wait_stop(call);
 }
 
 static void finish(struct cluster_call *call, int code, const void *reply)
@@ -163,6 +162,13 @@ static void time_out(struct cluster_call *call)
 		call->how.target == CLUSTER_MASTER ? "the master" : "a worker";
 	struct err last = call->err;
 
+	if (leader_wait_outlasts_request(call)) {
+		call->heard = false;
+		finish(call, err_set(&call->err, -EAGAIN, "there is no leader"),
+		       NULL);
+		return;
+	}
+	leader_wait_timed_out(call);
 	if (call->wait == CLUSTER_WAIT_SET) {
 		what = "the master";
 		last = call->cluster->refresh_call.err;
@@ -184,29 +190,51 @@ static void time_out(struct cluster_call *call)
 
 static void attempt(struct cluster_call *call);
 
-/* Whether a worker turned the previous attempt away.  One that reaches no
- * master holds each attempt for seconds first, and so would always seem slow.
- */
-static bool was_turned_away(const struct cluster_call *call)
+bool cluster_was_turned_away(const struct cluster_call *call)
 {
 	return call->how.target != CLUSTER_MASTER && call->heard &&
 	       call->err.code == -ESHUTDOWN;
 }
 
-/* `wait_ms` has passed.  A server that is connected and merely slow may finish
+static bool is_late(const struct cluster_call *call)
+{
+	return call->deadline_ms && loop_now_ms(call->cluster->o.loop) >=
+					    leader_wait_deadline_ms(call);
+}
+
+/* The time until on_limit() should run next. */
+static uint64_t limit_delay_ms(const struct cluster_call *call)
+{
+	const struct cluster_options *o = &call->cluster->o;
+	const uint64_t now_ms = loop_now_ms(o->loop);
+	const uint64_t left_ms = excess(leader_wait_deadline_ms(call), now_ms);
+
+	return o->leader_wait_ms ? least(left_ms, LEADER_WAIT_CHECK_MS)
+				 : left_ms;
+}
+
+/* The wait may be over.  A server that is connected and merely slow may finish
  * the call, and a new wait starts if it becomes unavailable later.  But if each
  * attempt has its own timeout, or the previous one was turned away, the current
  * attempt is the last. */
 static void on_limit(struct timer *t)
 {
 	struct cluster_call *call = container_of(t, struct cluster_call, limit);
+	const bool connected = call->wait == CLUSTER_WAIT_ANSWER &&
+			       rpc_client_is_ready(call->pending.client);
 
-	if (call->wait != CLUSTER_WAIT_ANSWER) {
+	if (!connected || call->how.target != CLUSTER_MASTER)
+		leader_wait_update(call);
+	if (!is_late(call)) {
+		loop_timer_start(call->cluster->o.loop, t, limit_delay_ms(call),
+				 on_limit);
+	} else if (call->wait != CLUSTER_WAIT_ANSWER) {
 		time_out(call);
-	} else if (!rpc_client_is_ready(call->pending.client)) {
+	} else if (!connected) {
 		call->expired = true;
 		rpc_cancel(&call->pending);
-	} else if (!call->how.answer_ms && !was_turned_away(call)) {
+	} else if (!call->how.answer_ms && !cluster_was_turned_away(call)) {
+		leader_wait_stop(call);
 		call->deadline_ms = 0;
 	}
 }
@@ -234,13 +262,8 @@ static void start_limit(struct cluster_call *call)
 		return;
 	call->wait_ms = wait_limit_ms(c, call->how.target);
 	call->deadline_ms = loop_now_ms(c->o.loop) + call->wait_ms;
-	loop_timer_start(c->o.loop, &call->limit, call->wait_ms, on_limit);
-}
-
-static bool is_late(const struct cluster_call *call)
-{
-	return call->deadline_ms &&
-	       loop_now_ms(call->cluster->o.loop) >= call->deadline_ms;
+	loop_timer_start(c->o.loop, &call->limit, limit_delay_ms(call),
+			 on_limit);
 }
 
 static void on_retry(struct timer *t)
@@ -260,13 +283,14 @@ static void retry_later(struct cluster_call *call)
 	    call->cluster->masters.reports_leader)
 		delay = max;
 
+	start_limit(call);
+	leader_wait_update(call);
 	if (is_late(call)) {
 		time_out(call);
 		return;
 	}
 	call->retries++;
 	call->wait = CLUSTER_WAIT_RETRY;
-	start_limit(call);
 	loop_timer_start(loop, &call->retry, delay, on_retry);
 }
 
@@ -496,10 +520,12 @@ static void on_reply(struct rpc_pending *p, int code, const void *reply)
 		p->fd = -1;
 	}
 	if (call->how.target == CLUSTER_MASTER && !cancelled) {
-		if (missing || !call->heard)
+		if (missing || !call->heard) {
 			masters_failed(&c->masters, p->client);
-		else
+		} else {
 			masters_answered(&c->masters, p->client);
+			leader_wait_answered(c);
+		}
 	}
 	if (call->expired) {
 		time_out(call);
@@ -699,6 +725,7 @@ void cluster_send(struct cluster *c, struct cluster_call *call,
 	call->passed = call->retries = call->unreached = 0;
 	call->sent_to_replica = call->skip_replicas = false;
 	call->deadline_ms = 0;
+	call->leader_wait = (struct leader_wait){ 0 };
 	call->pending.data = how->data;
 	call->pending.data_len = how->data_len;
 	call->pending.get_data = NULL;

@@ -4,10 +4,12 @@
  *
  * While the server is unavailable, a call is retried for up to the cluster's
  * `wait_ms`, and then fails with -ETIMEDOUT.  A server that is reachable may
- * take any time to reply.  call.c describes the retries.
+ * take any time to reply.  call.c describes the retries, and leader_wait.h a
+ * longer wait for a leader.
  */
 #pragma once
 
+#include "cluster/leader_wait.h"
 #include "cluster/set.h"
 #include "rpc/method.h"
 
@@ -47,8 +49,12 @@ struct cluster_call_options {
 	bool borrows;
 	uint64_t held_ms;   /* of a long poll; see struct rpc_pending */
 	uint64_t answer_ms; /* timeout of each attempt */
-	void *data;         /* buffer for the reply's raw payload */
-	size_t data_len;    /* its size */
+	/* If the call still lacks a leader at `valid_until_ms`, it ends with
+	 * -EAGAIN.  The caller may then renew the request and send it again,
+	 * with the time of its first call in `began_ms`. */
+	uint64_t valid_until_ms, began_ms;
+	void *data;      /* buffer for the reply's raw payload */
+	size_t data_len; /* its size */
 	/* Called before each attempt, when call->worker, ->instead_of and
 	 * ->epoch are set.  It may encode a new request and set
 	 * call->pending.data. */
@@ -98,7 +104,8 @@ struct cluster_call {
 	bool moved;           /* cancelled to retry at another server */
 	uint64_t deadline_ms; /* for reaching a server; 0: not waiting */
 	uint64_t wait_ms;     /* the length of that wait */
-	struct peer_set_wait set_wait; /* also used to wait for tickets */
+	struct leader_wait leader_wait; /* may move that deadline */
+	struct peer_set_wait set_wait;  /* also used to wait for tickets */
 	struct timer retry, limit;
 	struct task task;
 	struct list link;
@@ -123,8 +130,12 @@ void cluster_record_hints(const struct cluster_call *call,
 			  const schema_u32_array *copies, unsigned waits,
 			  bool has);
 
-/* The remaining functions are for cluster.c only. */
+/* The remaining functions are for cluster/ only. */
 
+/* Whether a worker turned the previous attempt away.  One that reaches no
+ * master holds each attempt for seconds first, and so would always seem slow.
+ */
+bool cluster_was_turned_away(const struct cluster_call *call);
 void cluster_cancel_all(struct cluster *c);
 /* The worker is unreachable: moves its calls to other workers where possible.
  */

@@ -28,6 +28,7 @@ struct cluster_options {
 	const char *const *masters; /* addresses, NULL-terminated */
 	const char *host;           /* the name of this host */
 	uint64_t wait_ms; /* how long a call waits for an unavailable server */
+	uint64_t leader_wait_ms; /* see leader_wait.h; 0: no special wait */
 	/* The timeout of each attempt at a master, after which the call is
 	 * retried.  0: no timeout while the master is reachable. */
 	uint64_t answer_ms;
@@ -64,6 +65,8 @@ struct cluster {
 		bool logged;
 		uint64_t at_ms; /* time of the last timeout, or 0 */
 	} timeouts[CLUSTER_HOME + 1];
+	struct leader_outage outage;
+	uint64_t leaderless_ms; /* when a call last found no leader, or 0 */
 	bool refreshing; /* the request for the worker set is in flight */
 	struct cluster_call refresh_call;
 	struct err refresh_err; /* of the last finished request; code 0: none */

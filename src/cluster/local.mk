@@ -4,6 +4,7 @@ libcluster_a_SOURCES = \
 	%D%/agent.c %D%/agent.h \
 	%D%/call.c %D%/call.h \
 	%D%/cluster.c %D%/cluster.h \
+	%D%/leader_wait.c %D%/leader_wait.h \
 	%D%/local_files.c %D%/local_files.h \
 	%D%/replicas.c %D%/replicas.h \
 	%D%/masters.c %D%/masters.h \

@@ -521,6 +521,16 @@ void locks_run(struct locks *l, struct lock_op *op)
 	schedule_queued_ops(l);
 }
 
+void locks_hurry(struct lock_op *op)
+{
+	const struct locks *l = op->locks;
+	struct lock_op *setting = map_get(&l->setting, op->lock.range.ino);
+
+	client_hurry(&op->call);
+	if (op->state == LOCK_OP_QUEUED)
+		client_hurry(setting ? &setting->call : &op->locks->renewal);
+}
+
 void locks_cancel(struct lock_op *op)
 {
 	if (op->cancelled || unlocks(op))

@@ -71,6 +71,8 @@ void locks_run(struct locks *l, struct lock_op *op);
 /* The operation completes soon, and may still succeed.  An unlock is never
  * cancelled. */
 void locks_cancel(struct lock_op *op);
+/* Applies client_hurry() to the call that the operation waits for. */
+void locks_hurry(struct lock_op *op);
 
 /* Whether an unlock or release operation would have any work to do. */
 bool locks_has_work(const struct locks *l, const struct lock_op *op);

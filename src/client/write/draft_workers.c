@@ -400,7 +400,8 @@ static void wait_for_workers(struct draft *d)
 	if (c->stopped) {
 		draft_fail(d, err_set(&d->err, -ECANCELED,
 				      "the client was closed"));
-	} else if (now_ms - d->workerless_ms >= c->o.wait_ms) {
+	} else if (now_ms - d->workerless_ms >= c->o.wait_ms &&
+		   !cluster_awaits_first_set(c, d->workerless_ms)) {
 		draft_fail(d, err_set(&d->err, -ETIMEDOUT,
 				      "waited %" PRIu64
 				      " ms for a worker to accept the "

@@ -89,6 +89,8 @@ bool writer_may_commit_in_background(const struct writer *w, bool upgraded);
 /* Whether the next commit is expected to succeed without the storage: the write
  * type does not wait for it, and no error is pending. */
 bool writer_may_defer_commit(const struct writer *w);
+/* Applies client_hurry() to the calls that the writer has in flight. */
+void writer_hurry(struct writer *w);
 /* While `hold` is set, a new commit syncs the edits and then waits. */
 void writer_hold_commits(struct writer *w, bool hold);
 

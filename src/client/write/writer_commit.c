@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "client/internal.h"
+#include "client/write/draft_private.h"
 
 enum { MERGE_ATTEMPTS = 3 }; /* onto one version that cannot be read */
 
@@ -160,6 +161,13 @@ static void on_committed(struct cluster_call *call, int code, const void *reply)
 	struct writer *w = container_of(call, struct writer, call);
 	const bool replaces_any = !w->draft.s.intent.base;
 
+	/* There is still no leader.  check_intent() has to run again. */
+	if (code == -EAGAIN && !call->heard) {
+		free_merge(w);
+		end_step(w, 0, NULL);
+		return;
+	}
+	w->first_sent_ms = 0;
 	/* The master no longer remembers whether it has applied this commit.
 	 * Resend it with a base: if the version is unchanged, it has not. */
 	if (code == -ETIME && replaces_any) {
@@ -217,7 +225,12 @@ static int check_intent(struct writer *w)
 static void send_intent(struct writer *w)
 {
 	const struct writer_state *s = &w->draft.s;
-	const struct cluster_call_options how = { .target = CLUSTER_MASTER };
+	const uint64_t now_ms = loop_now_ms(w->draft.client->loop);
+	const struct cluster_call_options how = {
+		.target = CLUSTER_MASTER,
+		.valid_until_ms = now_ms + DRAFT_SYNC_MS,
+		.began_ms = w->first_sent_ms,
+	};
 	struct commit_request req = {
 		.origin = s->intent.origin,
 		.session = s->session,
@@ -231,6 +244,8 @@ static void send_intent(struct writer *w)
 		.flags = s->intent.flags,
 	};
 
+	if (!w->first_sent_ms)
+		w->first_sent_ms = now_ms;
 	draft_fill_commit(&w->draft, &req);
 	set_step(w, COMMIT_STEP_MASTER);
 	cluster_send(&w->draft.client->cluster, &w->call, &how,
@@ -416,7 +431,17 @@ struct commit_reply *writer_commit_finish(struct writer *w)
 	w->reply = NULL;
 	w->storage = (struct storage_wait){ 0 };
 	w->failed_merges = 0;
+	w->first_sent_ms = 0;
 	return reply;
+}
+
+void writer_hurry(struct writer *w)
+{
+	const struct list *calls = &w->draft.calls;
+
+	cluster_hurry(&w->call);
+	for (struct list *l = calls->next; l != calls; l = l->next)
+		cluster_hurry(&list_entry(l, struct draft_call, link)->call);
 }
 
 void writer_hold_commits(struct writer *w, bool hold)

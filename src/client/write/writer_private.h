@@ -59,9 +59,10 @@ struct writer {
 	enum commit_outcome outcome;
 	int error; /* with OUTCOME_FAILED; otherwise 0 */
 	struct cluster_call call;
-	struct merge *merge;        /* kept until its commit has a reply */
-	uint64_t unreadable;        /* a version that a merge could not read */
-	unsigned failed_merges;     /* onto that version */
+	uint64_t first_sent_ms; /* of a commit that has no reply yet, or 0 */
+	struct merge *merge;    /* kept until its commit has a reply */
+	uint64_t unreadable;    /* a version that a merge could not read */
+	unsigned failed_merges; /* onto that version */
 	struct commit_reply *reply; /* a copy of the master's, or NULL */
 	struct storage_wait storage;
 };

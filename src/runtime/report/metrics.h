@@ -622,6 +622,9 @@
 	  "from samples.")                                                     \
 	M(GAUGE, upcalls_in_flight, "acached_fuse_in_flight", "",              \
 	  "FUSE requests that have not been answered yet.")                    \
+	M(GAUGE, leader_waits, "acached_fuse_leader_waits", "",                \
+	  "Calls that wait because the masters have no leader, including "     \
+	  "the mountpoint's own.")                                             \
 	M(HISTOGRAM, fuse_busy_us, "acached_fuse_busy_seconds", "",            \
 	  "Periods in which at least one FUSE request was unanswered.")        \
 	M(GAUGE, deferred_commits, "acached_fuse_deferred_commits", "",        \

@@ -317,10 +317,16 @@ static void free_node(struct fake_node *n)
 
 void fake_init(struct fake *f)
 {
+	fake_init_waiting(f, 0);
+}
+
+void fake_init_waiting(struct fake *f, uint64_t leader_wait_ms)
+{
 	static const char *const masters[] = { "unix:/m0", "unix:/m1", NULL };
 	struct client_options o = {
 		.masters = masters,
 		.identity = { .role = RPC_FUSE },
+		.leader_wait_ms = leader_wait_ms,
 		.max_grants = 2,
 		.host = "here",
 	};

@@ -54,6 +54,8 @@ struct fake {
 };
 
 void fake_init(struct fake *f);
+/* The same, with client_options.leader_wait_ms. */
+void fake_init_waiting(struct fake *f, uint64_t leader_wait_ms);
 void fake_close(struct fake *f);
 
 void fake_start(struct fake_node *n);
