@@ -18,6 +18,7 @@
 #include "ufs/ufs_driver.h"
 
 enum { PULLS = 3, PULL_BYTES = 1 << 20, STAGE_MIN_BYTES = 1 << 20 };
+enum { OPEN_MAX_BYTES = 32 << 20 }; /* of a put of UFS_SIZE_OPEN */
 
 struct write;
 
@@ -562,6 +563,8 @@ static void on_pulled(struct ufs_pull *pull, int code)
 
 	p->open = false;
 	p->write->n_open--;
+	if (p->write->w->stat.size < p->write->size) /* It was open. */
+		p->write->size = p->write->asked = p->write->w->stat.size;
 	if (!p->write->code)
 		p->write->code = code;
 	wake(p->write, 0);
@@ -639,7 +642,8 @@ static void begin_upload(struct write *x)
 {
 	x->h->f->numbers.stages += x->run == run_stage;
 	x->h->f->numbers.puts++;
-	x->size = x->w->stat.size;
+	x->size = x->w->stat.size == UFS_SIZE_OPEN ? OPEN_MAX_BYTES
+						   : x->w->stat.size;
 	x->bytes = mem_alloc(x->size + 1);
 }
 

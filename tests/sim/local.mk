@@ -57,6 +57,12 @@ check_PROGRAMS += %D%/test_states
 %C%_test_states_SOURCES = %D%/test_states.c %D%/states.c %D%/states.h
 %C%_test_states_LDADD = $(SIM_LIBS) $(CMOCKA_LIBS)
 
+# The same without a master for 14 minutes.
+check_PROGRAMS += %D%/test_outage
+%C%_test_outage_SOURCES = %D%/test_outage.c $(site_sources)
+%C%_test_outage_LDFLAGS = $(AM_LDFLAGS) $(SITE_WRAP)
+%C%_test_outage_LDADD = $(SIM_LIBS)
+
 # Several masters.
 masters_sources = $(seeds_sources)
 masters_sources += %D%/call_cost.c %D%/call_cost.h

@@ -66,8 +66,9 @@ struct sim_worker {
 	const uint8_t *key;
 	uint64_t capacity;
 	const char *evictor;
+	bool spills;
 
-	char *dir;
+	char *dir, *spill_dir;
 	char addresses[2][32], host[16];
 	const char *listen[3];
 	struct rpc_identity identity;

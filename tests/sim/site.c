@@ -31,9 +31,11 @@ static void site_add_host(struct site *s, struct host *h)
 		.net = s->net,
 		.near = s->near,
 		.key = s->key,
-		.capacity = CAPACITY,
+		.capacity = s->capacity ? s->capacity : CAPACITY,
 		.evictor = "retain",
+		.spills = s->capacity != 0,
 	};
+	h->leader_wait_ms = s->leader_wait_ms;
 	host_start(h);
 }
 
@@ -70,7 +72,7 @@ void site_start(struct site *s, uint64_t seed)
 	};
 	const struct fake_ufs_faults latency = { .min_ms = 1, .max_ms = 50 };
 
-	s->has_directories = random_once_in(3);
+	s->has_directories |= random_once_in(3);
 	log_info("site", "directories=%d", s->has_directories);
 	memset(s->key, 7, sizeof(s->key));
 	s->near = sim_new();

@@ -25,6 +25,7 @@ struct text text_of(const char *fmt, ...) ATTR_PRINTF(1, 2);
 
 struct host {
 	struct sim_worker worker; /* the caller sets its first fields */
+	uint64_t leader_wait_ms;  /* and this one */
 	struct loop *loop;
 	struct client *client; /* the one of `clients` that makes the calls */
 	struct client *clients[HOST_JOBS];
@@ -71,12 +72,16 @@ struct site {
 	bool recovers;   /* The mount recovers from losses automatically. */
 	bool one_writer; /* All hosts count as one, as under `acached run`. */
 	struct fake_ufs_observer observer;
+	/* If this is set, workers have a cache of that size, and may spill. */
+	uint64_t capacity;
+	uint64_t leader_wait_ms; /* of the clients */
+	/* The storage is a file system.  If not set, it is chosen at random. */
+	bool has_directories;
 
 	struct loop *near;
 	struct sim_net *net;
 	uint8_t key[32];
 	struct fake_ufs *storage;
-	bool has_directories; /* The storage is a file system. */
 	struct sim_master master;
 	struct host hosts[HOSTS_MAX];
 	unsigned last_host;

@@ -43,6 +43,7 @@ void host_start(struct host *h)
 	const struct client_options o = {
 		.masters = masters,
 		.identity = { .role = RPC_CLIENT, .key = h->worker.key },
+		.leader_wait_ms = h->leader_wait_ms,
 		.host = h->worker.host,
 	};
 

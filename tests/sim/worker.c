@@ -22,6 +22,7 @@ static const char *const masters[] = { SIM_MASTER_TCP, NULL };
 void sim_worker_init(struct sim_worker *w)
 {
 	w->dir = tempdir_make();
+	w->spill_dir = w->spills ? tempdir_make() : NULL;
 	snprintf(w->addresses[0], sizeof(w->addresses[0]), "unix:/worker%u",
 		 w->number);
 	snprintf(w->addresses[1], sizeof(w->addresses[1]), "worker%u:1",
@@ -39,6 +40,8 @@ void sim_worker_init(struct sim_worker *w)
 void sim_worker_close(struct sim_worker *w)
 {
 	tempdir_remove(w->dir);
+	if (w->spill_dir)
+		tempdir_remove(w->spill_dir);
 }
 
 static void on_failed(void *owner, const char *dir, const struct err *err)
@@ -83,6 +86,7 @@ void sim_worker_start(struct sim_worker *w)
 	o.store = w->store;
 	o.pool = w->pool;
 	o.host = w->host;
+	o.spill_dir = w->spill_dir;
 	if (worker_start(&w->worker, &o, &err))
 		fail("worker %u: %s", w->number, err.msg);
 }

@@ -64,6 +64,8 @@ struct worker_draft *draft_note_call(struct drafts *drafts, uint64_t id,
 void draft_mark_closed(struct drafts *drafts, uint64_t id);
 /* Starts the draft's next change, unless one is running.  May free `d`. */
 void draft_run_next(struct worker_draft *d);
+/* Whether the last heartbeats have got no reply. */
+bool drafts_lack_master(const struct drafts *drafts);
 
 /* draft_writer.c */
 /* The result is not `known` for an unrestricted caller. */

@@ -16,6 +16,7 @@
  *	            that outgrows its cache directory is copied to a larger one.
  *	            If neither helps, it may spill to its storage (spill.h).
  *	            A caller that has other workers is refused much sooner.
+ *	            Without a master, the caller is told to retry.
  *	the disk    the error is the reply; acknowledged edits are kept
  *	the caller  may cancel at any time.  The base is still read to its
  *	            end, for the retry, unless the writer closes the draft.
@@ -692,6 +693,7 @@ static void change_await_space(struct draft_change *c, uint64_t stuck_ms)
 	struct drafts *drafts = c->draft->drafts;
 	const uint64_t now_ms = loop_now_ms(drafts->loop) + 1;
 	const bool timed_out = stuck_ms >= SPACE_STUCK_MS &&
+			       now_ms >= drafts->in_touch_ms + SPACE_STUCK_MS &&
 			       c->awaiting_space_ms &&
 			       now_ms >= c->awaiting_space_ms + SPACE_LEAST_MS;
 
@@ -710,6 +712,13 @@ static void change_await_space(struct draft_change *c, uint64_t stuck_ms)
 	} else if (change_gives_way(c, stuck_ms,
 				    now_ms - c->awaiting_space_ms)) {
 		change_end(c, -ENOSPC, NULL);
+	} else if (timed_out && drafts_lack_master(drafts)) {
+		change_end(c,
+			   err_set(&c->err, -ESHUTDOWN,
+				   "%s, and nothing is persisted while the "
+				   "worker cannot reach any master",
+				   c->req.err.msg),
+			   NULL);
 	} else if (timed_out && change_blocks_others(c) && change_spill(c)) {
 		return;
 	} else if (timed_out && !spills_are_starting(drafts)) {

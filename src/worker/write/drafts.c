@@ -123,6 +123,12 @@ static bool draft_is_abandoned(const struct worker_draft *d, uint64_t silent_ms)
 	return signs >= 2 || (!d->session && silent_ms >= DISCONNECTED_MS);
 }
 
+bool drafts_lack_master(const struct drafts *drafts)
+{
+	return loop_now_ms(drafts->loop) >
+	       drafts->heartbeat_ms + HEARTBEAT_GAP_MS;
+}
+
 /* Silence counts only while this worker is in touch with the cluster. */
 static void close_abandoned(struct drafts *drafts)
 {
@@ -131,7 +137,7 @@ static void close_abandoned(struct drafts *drafts)
 	struct list *l, *next;
 	uint64_t silent_ms;
 
-	if (now_ms > drafts->heartbeat_ms + HEARTBEAT_GAP_MS)
+	if (drafts_lack_master(drafts))
 		drafts->in_touch_ms = now_ms;
 	drafts->heartbeat_ms = now_ms;
 	for (l = drafts->open.next; l != &drafts->open; l = next) {

@@ -9,7 +9,8 @@
  * Failures: before the upload has begun, the waiting calls fail with -ENOSPC
  * and the draft is unchanged.  Later, a storage error, an edit of uploaded
  * bytes or a shutdown aborts the upload, and all further calls for the draft
- * fail.
+ * fail.  The lack of a master aborts nothing: the calls fail with -ESHUTDOWN,
+ * so the writer retries them for as long as it waits for a leader.
  */
 #include "worker/write/spill.h"
 
@@ -107,7 +108,9 @@ void spill_fail(struct spill *s, int code, const char *why)
 		return;
 	if (s->state == SPILL_PREPARING) {
 		err_set(&s->err,
-			s->drafts->env->stopping ? -ESHUTDOWN : -ENOSPC,
+			s->drafts->env->stopping || code == -ESHUTDOWN
+				? -ESHUTDOWN
+				: -ENOSPC,
 			"%s, and the file cannot be uploaded to its storage "
 			"while it is written: %s",
 			full.msg, why);

@@ -38,6 +38,12 @@ static struct rpc_call *spill_pop_call(struct spill *s)
 	return call;
 }
 
+void spill_fail_calls(struct spill *s, const struct err *why)
+{
+	while (!list_empty(&s->calls))
+		rpc_fail_err(spill_pop_call(s), why->code, why);
+}
+
 static void spill_reply(struct spill *s)
 {
 	const struct spill_note *n = s->note;
@@ -270,8 +276,7 @@ void spill_advance(struct spill *s)
 {
 	if (s->state == SPILL_FAILED) {
 		spill_end_pulls(s);
-		while (!list_empty(&s->calls))
-			rpc_fail_err(spill_pop_call(s), s->err.code, &s->err);
+		spill_fail_calls(s, &s->err);
 	} else if (s->state == SPILL_ENDING) {
 		spill_end_pulls(s);
 	} else if (s->state == SPILL_PREPARING || s->reading) {

@@ -173,12 +173,19 @@ static void on_locate_state(struct cluster_call *call, int code,
 {
 	struct spill_note *n = container_of(call, struct spill_note, call);
 	const struct spill_state_reply *r = reply;
+	const uint64_t now_ms = loop_now_ms(n->drafts->loop);
 
+	/* No directory moves without a master, so that time does not count. */
+	if (env_master_error(call, code) == -ESHUTDOWN) {
+		n->until_ms = now_ms + DRAFT_SILENT_MS;
+		if (now_ms > n->stalled_ms)
+			n->stalled(n->owner, &call->err);
+	}
 	if (!code && !r->moving && r->path.len) {
 		free(n->present_path);
 		n->present_path = mem_strn(r->path.ptr, r->path.len);
 		n->located(n, 0);
-	} else if (n->given_up || loop_now_ms(n->drafts->loop) > n->until_ms) {
+	} else if (n->given_up || now_ms > n->until_ms) {
 		n->located(n, -ETIMEDOUT);
 	} else {
 		loop_timer_start(n->drafts->loop, &n->pause, LOCATE_PAUSE_MS,
@@ -197,6 +204,7 @@ static void locate(struct spill_note *n,
 {
 	n->located = then;
 	n->until_ms = loop_now_ms(n->drafts->loop) + DRAFT_SILENT_MS;
+	n->stalled_ms = n->until_ms;
 	ask_state(n, on_locate_state);
 }
 

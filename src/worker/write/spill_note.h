@@ -21,6 +21,9 @@ struct spill_note {
 	/* The upload's latest path, if it has moved; owned by the note. */
 	char *last_path;
 	bool given_up; /* Makes spill_note_locate() and _follow() end soon. */
+	/* Called repeatedly with their `owner` once these two have waited long
+	 * for a master.  They go on waiting.  `why` has the code -ESHUTDOWN. */
+	void (*stalled)(void *owner, const struct err *why);
 
 	/* private */
 	struct list link;
@@ -36,7 +39,8 @@ struct spill_note {
 	struct ufs_write write;
 	char *present_path;
 	unsigned failures;
-	uint64_t until_ms;
+	uint64_t until_ms;   /* for the end of the directory's move */
+	uint64_t stalled_ms; /* from when on `stalled` is called */
 	void (*located)(struct spill_note *n, int code);
 	struct ufs *ufs;
 	struct ufs_req stat_req;

@@ -80,6 +80,8 @@ void spill_upload_start(struct spill *s, uint64_t ino);
 
 /* Feeds the upload and answers waiting calls, as far as the state allows. */
 void spill_advance(struct spill *s);
+/* Fails the waiting calls, but not the spill. */
+void spill_fail_calls(struct spill *s, const struct err *why);
 /* Returns the end of the draft's written bytes.  The rest is a hole, for
  * example if the writer set the length first. */
 uint64_t spill_written_end(struct store *store, uint64_t draft,

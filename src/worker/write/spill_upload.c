@@ -100,6 +100,11 @@ static void on_locate(struct ufs_write *put,
 	spill_note_locate(s->note, on_located, s);
 }
 
+static void on_stalled(void *owner, const struct err *why)
+{
+	spill_fail_calls(owner, why);
+}
+
 static void on_pull(struct ufs_write *put, struct ufs_pull *pull)
 {
 	struct spill *s = container_of(put, struct spill, put);
@@ -165,6 +170,7 @@ static void on_place(struct cluster_call *call, int code, const void *reply)
 	struct spill_note *n;
 	char *dir;
 
+	code = env_master_error(call, code);
 	if (code)
 		spill_fail(s, code, call->err.msg);
 	if (s->state == SPILL_FAILED) {
@@ -175,6 +181,7 @@ static void on_place(struct cluster_call *call, int code, const void *reply)
 	n->draft = s->draft;
 	n->mount = r->mount;
 	n->dir = r->dir;
+	n->stalled = on_stalled;
 	secret_random(&n->tag, sizeof(n->tag));
 	dir = mem_strn(r->path.len ? r->path.ptr : "", r->path.len);
 	n->path = ufs_spill_path(dir, n->tag);
