@@ -154,6 +154,7 @@ static void leave(struct server *s)
 		log_drain();
 		_exit(EXIT_SUCCESS);
 	}
+	client_hurry_all(s->client);
 	tails_stop(&s->fs.coherence);
 	if (s->fs_options.env.o.async_close) {
 		report_uncommitted(s);
@@ -247,6 +248,13 @@ static struct rpc_identity fuse_identity(const struct server *s)
 	};
 }
 
+/* The masters of `acached run` and `acached mount` end with their job. */
+static uint64_t leader_wait_ms(const struct role_env *env)
+{
+	return env->owned ? 0
+			  : most(env->config->fuse_leader_wait, SHORT_WAIT_MS);
+}
+
 static void start_client(struct server *s)
 {
 	struct client_options o = {
@@ -254,6 +262,7 @@ static void start_client(struct server *s)
 		.identity = fuse_identity(s),
 		.login = s->env->login,
 		.wait_ms = WAIT_MS,
+		.leader_wait_ms = leader_wait_ms(s->env),
 		.max_grants = max_grants(),
 	};
 	struct err err = { 0 };

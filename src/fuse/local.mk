@@ -17,6 +17,7 @@ libfuse_a_SOURCES += %D%/common/loops.c %D%/common/loops.h
 libfuse_a_SOURCES += %D%/common/modules.h
 libfuse_a_SOURCES += %D%/common/open_access.c %D%/common/open_access.h
 libfuse_a_SOURCES += %D%/common/squash_rules.c %D%/common/squash_rules.h
+libfuse_a_SOURCES += %D%/common/urgent.c %D%/common/urgent.h
 libfuse_a_SOURCES += %D%/dataset/dataset.c %D%/dataset/dataset.h
 libfuse_a_SOURCES += %D%/dataset/retain_versions.c
 libfuse_a_SOURCES += %D%/entries/confirm_create.c %D%/entries/confirm_create.h

@@ -35,6 +35,7 @@ static const char *const names[SAMPLE_NUMBERS] = {
 	"acached_cache_capacity_bytes",
 	"acached_cache_used_bytes",
 	"acached_cache_pinned_bytes",
+	"acached_fuse_leader_waits",
 };
 
 static void take_line(struct sample_numbers *to, const char *line, size_t len)

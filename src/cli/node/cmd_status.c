@@ -106,6 +106,10 @@ static void print_numbers(struct cli *cli, const struct node_role *r,
 		text_size(capacity, sizeof(capacity), n->at[CACHE_CAPACITY]);
 		fprintf(cli->out, ", %s of %s used", used, capacity);
 	}
+	if (r->mountpoint && n->at[LEADER_WAITS])
+		fprintf(cli->out, ", %llu %s for a leader",
+			(unsigned long long)n->at[LEADER_WAITS],
+			n->at[LEADER_WAITS] == 1 ? "call waits" : "calls wait");
 }
 
 /* Returns the namespace path that a mountpoint of the CSI driver shows, or NULL
@@ -183,6 +187,8 @@ static json_t *json_role(const char *dir, const struct node_role *r,
 		json_object_set_new(o, "hit_ratio",
 				    counts_opens(n) ? json_real(hit_ratio(n))
 						    : json_null());
+		json_object_set_new(o, "leader_waits",
+				    text_json_number(n->at[LEADER_WAITS]));
 	}
 	return o;
 }

@@ -212,6 +212,8 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
  * through it, so both wait for a pending time. */
 static void getattr_ask(struct request *r)
 {
+	r->urgent.has_fallback =
+		open_files_get(&r->view->open, r->node) != NULL;
 	request_call(r, client_getattr_settled(request_id(r),
 					       r->env->lease_session,
 					       ATTR_TIME_PENDING));
@@ -239,6 +241,10 @@ static void getattr_fail(struct request *r, int code)
 	    (last.flags & ATTR_WRITABLE) && (a || (n && n->write_handle))) {
 		coherence_reply_attr(r->req, r->node, &last,
 				     (struct lease_stamp){ 0 });
+		return;
+	}
+	if (!a && r->urgent.has_fallback && code == -ETIMEDOUT) {
+		getattr_ask(r); /* The file was closed meanwhile. */
 		return;
 	}
 	if (!a) {

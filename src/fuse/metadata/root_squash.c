@@ -16,6 +16,7 @@
 #include "client/operations.h"
 #include "fuse/common/open_access.h"
 #include "fuse/common/squash_rules.h"
+#include "fuse/common/urgent.h"
 #include "fuse/prefetch/control_file.h"
 #include "fuse/session/errors.h"
 #include "fuse/view/name_cache.h"
@@ -30,12 +31,14 @@ struct squash_check_state {
 	unsigned n, known;
 	struct attr attr; /* of the subject whose ACL is asked for */
 	struct cluster_call call;
+	struct urgent_watch urgent;
 };
 
 static void check_next(struct squash_check_state *c);
 
 static void check_end(struct squash_check_state *c, int refusal)
 {
+	urgent_watch_stop(&c->urgent);
 	if (refusal)
 		session_refuse(c->session, c->request, refusal);
 	else
@@ -189,6 +192,13 @@ bool squash_screen(struct fs_view *view, struct session *s, void *request,
 	c->request = mem_copy(request, len);
 	c->len = len;
 	c->n = squash_subjects(c->request, c->subjects);
+	c->urgent = (struct urgent_watch){
+		.env = view->env,
+		.call = &c->call,
+		.pid = (int)head->pid,
+		.polls_signals = true,
+	};
+	urgent_watch_start(&c->urgent);
 	check_next(c);
 	return true;
 }

@@ -74,6 +74,24 @@ static bool should_end(struct wait *w)
 	return ended;
 }
 
+/* An unknown signal may be SIGKILL. */
+static bool should_hurry(const struct wait *w)
+{
+	char path[32];
+	FILE *status;
+	bool ended;
+
+	if (!w->hurry || !w->steadfast || !w->begun)
+		return false;
+	snprintf(path, sizeof(path), "/proc/%d/status", w->pid);
+	status = w->pid > 0 ? fopen(path, "re") : NULL;
+	if (!status)
+		return true;
+	ended = is_ended_by(status, ENDING);
+	fclose(status);
+	return ended;
+}
+
 fuse_req_t wait_take(struct wait *w)
 {
 	return atomic_exchange(&w->req, NULL);
@@ -85,6 +103,8 @@ static void look(struct timer *t)
 	fuse_req_t req;
 
 	if (!should_end(w)) {
+		if (w->interrupted && should_hurry(w))
+			w->hurry(w);
 		loop_timer_start(w->loop, t,
 				 w->interrupted ? LOOK_MS : WATCH_MS, look);
 		return;

@@ -10,6 +10,9 @@
  *
  * If /proc does not show the program, the signal is unknown.  The request then
  * gets a few seconds to finish, since even SIGKILL waits for the answer.
+ *
+ * A request that such a signal may not interrupt is hurried instead, so that it
+ * does not wait long for a leader.
  */
 #pragma once
 
@@ -24,6 +27,9 @@ struct wait {
 	/* Set before wait_init(): only the end of the program ends the wait. */
 	bool steadfast;
 	bool binding; /* While this is set, not even that does. */
+	/* Set before wait_init(), or NULL.  Called repeatedly while `steadfast`
+	 * or `binding` keeps a signal from ending the wait. */
+	void (*hurry)(struct wait *w);
 
 	/* private */
 	struct loop *loop;

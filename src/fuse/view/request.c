@@ -17,6 +17,11 @@ struct request *request_new(fuse_req_t req, const struct request_ops *ops,
 	r->req = req;
 	r->ops = ops;
 	r->node = node;
+	r->urgent = (struct urgent_watch){
+		.env = r->env,
+		.call = &r->call,
+		.pid = fuse_req_ctx(req)->pid,
+	};
 	r->text = text ? mem_str(text) : NULL;
 	return r;
 }
@@ -65,6 +70,7 @@ static bool still_wanted(struct request *r)
 {
 	r->calling = false;
 	wait_over(&r->wait);
+	urgent_watch_stop(&r->urgent);
 	return r->wait.req != NULL;
 }
 
@@ -116,6 +122,7 @@ void request_call(struct request *r, struct client_operation operation)
 {
 	r->calling = true;
 	wait_begun(&r->wait);
+	urgent_watch_start(&r->urgent);
 	if (!shared_names_run(r->view->shared_names, &r->call, &operation,
 			      on_reply))
 		client_run(r->env->client, &r->call, operation, on_reply);
@@ -149,6 +156,7 @@ static void begin(struct request *r)
 	}
 	r->calling = true;
 	wait_begun(&r->wait);
+	urgent_watch_start(&r->urgent);
 	client_run(r->env->client, &r->call, client_stat(r->env->o.path, false),
 		   on_root);
 }

@@ -8,6 +8,7 @@
 #pragma once
 
 #include "client/operations.h"
+#include "fuse/common/urgent.h"
 #include "fuse/session/wait.h"
 #include "fuse/view/view.h"
 
@@ -33,6 +34,7 @@ struct request {
 	struct wait wait;
 	const struct request_ops *ops;
 	struct cluster_call call;
+	struct urgent_watch urgent; /* runs with `call` */
 	fuse_ino_t node;
 	bool calling;   /* an operation runs */
 	bool retried;   /* with node 1 found again */

@@ -10,6 +10,17 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/common/squash_rules.h"
 #include "fuse/view/name_cache.h"
+#include "fuse/write/writable.h"
+
+/* The request waits for its own call, or for the writer of its file. */
+static void change_hurry(struct wait *w)
+{
+	struct request *r = container_of(w, struct request, wait);
+
+	client_hurry(&r->call);
+	if (!w->binding)
+		writable_hurry(r->modules->writes, r->node);
+}
 
 struct request *change_new(fuse_req_t req, const struct request_ops *ops,
 			   fuse_ino_t node, const char *text)
@@ -19,6 +30,7 @@ struct request *change_new(fuse_req_t req, const struct request_ops *ops,
 	r->unique = session_unique(req, &r->resent);
 	r->drops_privileges = session_drops_privileges(req);
 	r->wait.steadfast = true;
+	r->wait.hurry = change_hurry;
 	return r;
 }
 

@@ -12,7 +12,7 @@
  * `answer` nor `fail` is called then.  While the change is in flight to the
  * master, even that interrupt has no effect.  Otherwise the kernel would keep
  * names that the change has invalidated, and would let the next program proceed
- * before it is applied.
+ * before it is applied.  Such a change does not wait long for a leader.
  */
 #pragma once
 

@@ -157,7 +157,8 @@ static void job_end_attrs(struct deferred_job *job)
 {
 	job->saved->parts &= PART_COMMIT;
 	job->node->deferred_attrs = 0;
-	write_handle_hold_commits(job->node->write_handle, false);
+	writer_hold_commits(write_handle_writer(job->node->write_handle),
+			    false);
 	job_end_step(job);
 }
 
@@ -181,8 +182,9 @@ static void job_on_attrs(struct cluster_call *call, int code, const void *reply)
 	if (timed_out || code == -ETIME) {
 		job_send_attrs(job);
 		if (timed_out) {
-			write_handle_hold_commits(job->node->write_handle,
-						  false);
+			writer_hold_commits(
+				write_handle_writer(job->node->write_handle),
+				false);
 			deferred_wake(writes->deferred, job);
 		}
 		return;
@@ -242,7 +244,7 @@ static void job_start(struct deferred_job *job)
 	if ((parts & PART_ATTRS) && node_is_removed(n)) {
 		job_end_attrs(job);
 	} else if (parts & PART_ATTRS) {
-		write_handle_hold_commits(n->write_handle, true);
+		writer_hold_commits(write_handle_writer(n->write_handle), true);
 		job_send_attrs(job);
 	}
 	if (parts & PART_COMMIT)

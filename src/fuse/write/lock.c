@@ -28,6 +28,7 @@
 #include "fuse/session/wait.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/revalidate.h"
+#include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 
 /* The handlers that lock_ops() has wrapped. */
@@ -89,6 +90,16 @@ static void on_cancel(struct wait *w)
 
 	if (k->running)
 		locks_cancel(&k->op);
+}
+
+static void on_hurry(struct wait *w)
+{
+	struct pending_lock *k = container_of(w, struct pending_lock, wait);
+
+	if (k->running)
+		locks_hurry(&k->op);
+	else
+		writable_hurry(k->writes, k->node);
 }
 
 /* ---- the steps of a request ---- */
@@ -260,6 +271,7 @@ static void pending_lock_start(fuse_req_t req, fuse_ino_t node,
 	k->blocking = blocking;
 	k->type = op->lock.range.type;
 	k->wait.steadfast = true;
+	k->wait.hurry = on_hurry;
 	if (wait_init(&k->wait, k->writes->env->loop, req, on_cancel))
 		wait_begun(&k->wait);
 	if (op->verb == LOCKS_TEST)

@@ -42,3 +42,12 @@ int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 	ops->setattr = fs_setattr;
 	return 0;
 }
+
+void writable_hurry(const struct fs_writes *writes, fuse_ino_t node)
+{
+	const struct node *n = nodes_get(&writes->view->nodes,
+					 write_handle_node(writes, node));
+
+	if (n && n->write_handle)
+		writer_hurry(write_handle_writer(n->write_handle));
+}

@@ -317,9 +317,9 @@ uint64_t write_handle_weight(const struct write_handle *p)
 	return p->weight;
 }
 
-void write_handle_hold_commits(struct write_handle *p, bool hold)
+struct writer *write_handle_writer(const struct write_handle *p)
 {
-	writer_hold_commits(p->writer, hold);
+	return p->writer;
 }
 
 bool write_handle_set_time(struct fs_writes *writes, struct node *n,

@@ -104,8 +104,8 @@ void write_handle_expedite(struct write_handle *p);
  * weight is an upper bound of the bytes in its buffer. */
 bool write_handle_may_defer(const struct write_handle *p);
 uint64_t write_handle_weight(const struct write_handle *p);
-/* As writer_hold_commits(). */
-void write_handle_hold_commits(struct write_handle *p, bool hold);
+/* Only for writer_hold_commits() and writer_hurry(). */
+struct writer *write_handle_writer(const struct write_handle *p);
 
 /* Sets the mtime locally if the next commit can carry it; a later write still
  * overrides it.  False: the caller must send the time to the master. */

@@ -220,6 +220,11 @@
 	  "How soon new files and appended data are committed, and so "        \
 	  "become visible to other hosts, while the file stays open. If 0, "   \
 	  "only close and fsync commit.")                                      \
+	K("fuse.leader-wait", duration, fuse_leader_wait, "15m",               \
+	  "a duration such as 500ms, 5s, 2m or 1h",                            \
+	  "How long a call on a mountpoint waits while the masters have no "   \
+	  "leader, before it fails with ETIMEDOUT. It waits at least 1s. "     \
+	  "Under `acached run` and `acached mount`, it always waits 30s.")     \
 	K("fuse.loops", count, fuse_loops, "auto", "auto, or 1 to 1024",       \
 	  "Number of event loops (threads) with which the fuse process "       \
 	  "reads from workers and writes to them. "                            \

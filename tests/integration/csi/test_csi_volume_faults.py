@@ -66,12 +66,16 @@ def test_stat_fails_as_the_kubelet_expects_of_a_broken_mount(volumes):
             return e.errno
         return None
 
+    volumes.driver.stop()
+    volumes.driver.start("--set", "fuse.leader-wait=45s")
     target, removed = volumes.publish(), volumes.publish(path="/team-a/other")
     volumes.cluster.fs("rm", "-R", "/team-a/other")
     assert wait_for("stat fails", lambda: error_of(removed)) == errno.ESTALE
     volumes.master.signal(signal.SIGKILL)
-    assert wait_for("stat fails", lambda: error_of(target), 120) == \
-        errno.EHOSTDOWN
+    error, seconds = timed(wait_for, "stat fails", lambda: error_of(target),
+                           120)
+    assert error == errno.EHOSTDOWN
+    assert seconds < 44  # The kubelet does not wait as long as a pod.
     in_pod = subprocess.run(["unshare", "--pid", "--fork", "stat", target],
                             capture_output=True, text=True, check=False)
     assert "timed out" in in_pod.stderr

@@ -292,7 +292,8 @@ def test_cached_data_stays_readable_for_the_grace_period(cluster):
                            host=clock)
     worker.argv += ["--set", "worker.listen=" + worker.ready["worker"]]
     host = joined.mountpoint(cluster, "f", joined.token(cluster, "client"),
-                             "-o", "dataset", host=clock)
+                             "-o", "dataset", "--set", "fuse.leader-wait=30s",
+                             host=clock)
 
     def read_through_a_new_connection():
         worker.signal(signal.SIGTERM)

@@ -29,7 +29,8 @@ LONG = [pytest.mark.long, pytest.mark.timeout(180)]
 numbers = itertools.count()
 
 
-def start(cluster):
+def start(cluster, *more):
+    """`more`: options of the first mountpoint."""
     os.makedirs(cluster.storage, exist_ok=True)
     cluster.leader = cluster.master_node("--set", "master.http=127.0.0.1:0")
     cluster.worker = cluster.worker_node("w")
@@ -39,7 +40,8 @@ def start(cluster):
     address = "127.%d.%d.%d:9650" % tuple(random.sample(range(1, 255), 3))
     # A commit waits until the names that b has cached expire.
     return cluster, [
-        cluster.fuse_node("a", "-o", OPTIONS, "--set", "fuse.http=" + address),
+        cluster.fuse_node("a", "-o", OPTIONS, "--set", "fuse.http=" + address,
+                          *more),
         cluster.fuse_node("b", "-o", "writable", "--set", "fuse.attr-ttl=1ms")]
 
 
@@ -453,7 +455,7 @@ def test_an_unmount_waits_while_there_is_progress(clusters):
 @pytest.mark.long
 @pytest.mark.timeout(180)
 def test_a_wait_for_deferred_commits_ends_without_a_master(clusters):
-    two = Two(*start(clusters()))
+    two = Two(*start(clusters(), "--set", "fuse.leader-wait=30s"))
     fd = create(two.a("f"))
     directory = os.open(two.a(), os.O_RDONLY)
     with suspended(two.cluster.leader):

@@ -399,6 +399,10 @@ void client_certify(struct client *c ATTR_UNUSED,
 	abort(); /* No program of these tests asks for a certificate. */
 }
 
+void client_hurry(struct cluster_call *call ATTR_UNUSED)
+{
+}
+
 void client_cancel(struct cluster_call *call)
 {
 	fake_cancel((void *)call->request, on_call);

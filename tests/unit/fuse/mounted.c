@@ -20,6 +20,7 @@
 #include "fuse/session/receivers.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/own_copy.h"
+#include "fuse/write/writable.h"
 #include "lib/tempdir.h"
 #include "runtime/loop/loop_uv.h"
 
@@ -38,6 +39,11 @@ bool deferred_has_attrs(const struct fs_writes *writes ATTR_UNUSED,
 			fuse_ino_t node ATTR_UNUSED)
 {
 	return false;
+}
+
+void writable_hurry(const struct fs_writes *writes ATTR_UNUSED,
+		    fuse_ino_t node ATTR_UNUSED)
+{
 }
 
 void deferred_wait_file(struct fs_writes *writes ATTR_UNUSED,

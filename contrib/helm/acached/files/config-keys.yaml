@@ -29,6 +29,7 @@ user:
   fuse.attr-ttl: []
   fuse.commit-interval: []
   fuse.http: []
+  fuse.leader-wait: []
   fuse.loops: []
   fuse.passthrough: []
   api.loops: []
