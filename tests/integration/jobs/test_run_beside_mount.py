@@ -169,7 +169,7 @@ def test_a_writer_fails_and_a_reader_warns(desk, bucket):
     bucket.proxy.inject({"fault": "status", "kind": "put"})
     (desk.data / "a/new").write_text("new")
     said = finish(run(desk, bucket, "echo begun", "-q", IMPATIENT), 125)
-    assert f"the mount {desk.data} has not persisted" in said
+    assert f"the mount {desk.data} may have unpersisted changes" in said
     assert "begun" not in said and len(said.splitlines()) == 1
     said = finish(run(desk, bucket, "echo begun", "-q", "--read-only"))
     assert f"the mount {desk.data} may have unpersisted" in said

@@ -180,7 +180,7 @@ static int mount_wait_fail(const struct mount_wait *w, struct err *err)
 {
 	return err_set(
 		err, -ETIMEDOUT,
-		"the mount %s has not persisted its changes, which this job "
+		"the mount %s may have unpersisted changes, which this job "
 		"would miss, and which could replace its files; remove the "
 		"cause, or run `acached unmount` on it%s. The mount's cause: "
 		"%s",
