@@ -483,7 +483,7 @@ static void run_op(struct lock_op *op)
 	const uint64_t ino = op->lock.range.ino;
 
 	if (op->cancelled && !op->released)
-		end_op(op, -ECANCELED);
+		end_op(op, op->timed_out ? -ETIMEDOUT : -ECANCELED);
 	else if (map_get(&l->setting, ino))
 		return;
 	else if (!unlocks(op) && locks_lost(l, ino))
@@ -515,7 +515,8 @@ void locks_run(struct locks *l, struct lock_op *op)
 {
 	op->locks = l;
 	op->state = LOCK_OP_QUEUED;
-	op->released = op->cancelled = false;
+	op->released = op->cancelled = op->timed_out = false;
+	op->began_ms = loop_now_ms(l->loop);
 	op->version = 0;
 	list_push_back(&l->ops, &op->link);
 	schedule_queued_ops(l);
@@ -527,8 +528,16 @@ void locks_hurry(struct lock_op *op)
 	struct lock_op *setting = map_get(&l->setting, op->lock.range.ino);
 
 	client_hurry(&op->call);
-	if (op->state == LOCK_OP_QUEUED)
-		client_hurry(setting ? &setting->call : &op->locks->renewal);
+	if (op->state != LOCK_OP_QUEUED || op->cancelled)
+		return;
+	if (unlocks(op) || op->released) {
+		if (setting)
+			client_hurry(&setting->call);
+	} else if (loop_now_ms(l->loop) - op->began_ms >=
+		   l->client->cluster.o.wait_ms) {
+		op->timed_out = true;
+		locks_cancel(op);
+	}
 }
 
 void locks_cancel(struct lock_op *op)

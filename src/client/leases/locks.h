@@ -62,6 +62,8 @@ struct lock_op {
 	} state;
 	bool released; /* a release or downgrade that is already in the table */
 	bool cancelled;
+	bool timed_out; /* cancelled by locks_hurry() */
+	uint64_t began_ms;
 	uint64_t session, sequence; /* of its last request */
 	struct cluster_call call;
 };
@@ -71,7 +73,9 @@ void locks_run(struct locks *l, struct lock_op *op);
 /* The operation completes soon, and may still succeed.  An unlock is never
  * cancelled. */
 void locks_cancel(struct lock_op *op);
-/* Applies client_hurry() to the call that the operation waits for. */
+/* The operation does not wait long for a leader (client_hurry()).  Call it
+ * repeatedly.  It affects no other operation, except that an unlock hurries the
+ * one that it is queued behind. */
 void locks_hurry(struct lock_op *op);
 
 /* Whether an unlock or release operation would have any work to do. */
