@@ -13,7 +13,8 @@
 #include "runtime/system/mountpoint.h"
 #include "wire/deferred_status.h"
 
-#define POLL_US 5000
+#define POLL_US         5000
+#define LEADER_CHECK_MS 1000
 
 struct deferred_wait {
 	struct cli *cli;
@@ -97,21 +98,47 @@ static int deferred_wait_report(struct deferred_wait *w)
 		 : 0;
 }
 
+static uint64_t deferred_wait_now_ms(const struct deferred_wait *w)
+{
+	return loop_clock_us(w->cli->loop) / 1000;
+}
+
+/* The mountpoint waits much longer for a leader than a command should.  Returns
+ * 0 if `end_ms` comes first. */
+static int deferred_wait_check_leader(struct deferred_wait *w, uint64_t now_ms)
+{
+	const struct client_operation probe = client_paths(NULL, 0);
+	int rv;
+
+	if (!w->end_ms)
+		return cli_call(w->cli, probe, NULL, NULL);
+	rv = cli_call_within(w->cli, w->end_ms - now_ms, probe, NULL, NULL);
+	return deferred_wait_now_ms(w) >= w->end_ms ? 0 : rv;
+}
+
 static int deferred_wait_poll(struct deferred_wait *w, int fd)
 {
-	uint64_t last = UINT64_MAX;
+	uint64_t last = UINT64_MAX, checked_ms = deferred_wait_now_ms(w),
+		 now_ms;
+	int rv;
 
 	while (ioctl(fd, DEFERRED_STATUS_IOCTL, &w->status) == 0) {
 		if (last == UINT64_MAX)
 			last = w->status.newest;
 		if (w->status.oldest > last)
 			return deferred_wait_report(w);
-		if (w->end_ms &&
-		    loop_clock_us(w->cli->loop) / 1000 >= w->end_ms)
+		now_ms = deferred_wait_now_ms(w);
+		if (w->end_ms && now_ms >= w->end_ms)
 			return err_set(&w->cli->err, -ETIMEDOUT,
 				       "%s: timed out while %s was committing "
 				       "closed files",
 				       w->path, w->at->point);
+		if (now_ms - checked_ms >= LEADER_CHECK_MS) {
+			rv = deferred_wait_check_leader(w, now_ms);
+			if (rv)
+				return rv;
+			checked_ms = deferred_wait_now_ms(w);
+		}
 		usleep(POLL_US);
 	}
 	return err_set(&w->cli->err, -errno,
