@@ -9,9 +9,11 @@
 
 #include "base/mem.h"
 #include "client/calls/storage_wait.h"
+#include "fuse/write/writes.h"
 
 struct confirming {
 	struct cluster_call call;
+	struct awaited_call awaited;
 	struct storage_wait wait;
 	struct request *request;
 	struct client *client;
@@ -30,6 +32,7 @@ static void on_persisted(struct cluster_call *call, int code, const void *reply)
 			   storage_wait_request(&c->wait, c->id), on_persisted);
 		return;
 	}
+	list_remove(&c->awaited.link);
 	request_go_on(c->request, code);
 	free(c);
 }
@@ -49,6 +52,7 @@ void confirm_start(struct request *r, uint64_t id,
 	c->ops = (struct request_ops){ r->ops->name, NULL, confirmed, done };
 	r->ops = &c->ops;
 	c->request = request_hold(r);
+	awaited_call_add(r->modules->writes, &c->awaited, &c->call, r);
 	client_run(c->client, &c->call, storage_wait_request(&c->wait, id),
 		   on_persisted);
 }

@@ -8,6 +8,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 
 enum { LOOK_MS = 50, WATCH_MS = 500, UNKNOWN_SIGNAL_MS = 5000 };
 
@@ -92,6 +93,62 @@ static bool should_hurry(const struct wait *w)
 	return ended;
 }
 
+static FILE *wait_open_proc(const struct wait *w, const char *name)
+{
+	char path[32];
+
+	snprintf(path, sizeof(path), "/proc/%d/%s", w->pid, name);
+	return w->pid > 0 ? fopen(path, "re") : NULL;
+}
+
+/* An exiting thread gives up its memory before it closes its files. */
+static bool wait_caller_is_exiting(const struct wait *w)
+{
+	FILE *status = wait_open_proc(w, "status");
+	bool has_memory = false, is_complete = false;
+	char line[256];
+
+	if (!status)
+		return false;
+	while (fgets(line, sizeof(line), status)) {
+		has_memory |= strncmp(line, "VmSize:", 7) == 0;
+		is_complete |= strncmp(line, "Threads:", 8) == 0;
+	}
+	fclose(status);
+	return is_complete && !has_memory;
+}
+
+/* Returns the status as for waitpid(2), or 0 if /proc does not show it.  Only
+ * for an exiting thread: during execve(2), reading `stat` would block until the
+ * FLUSH is answered. */
+static int wait_caller_exit_status(const struct wait *w)
+{
+	enum { NAME_FIELD = 2, EXIT_CODE_FIELD = 52 };
+	FILE *stat = wait_open_proc(w, "stat");
+	char line[2048];
+	const char *at;
+
+	if (!stat)
+		return 0;
+	line[fread(line, 1, sizeof(line) - 1, stat)] = '\0';
+	fclose(stat);
+	at = strrchr(line, ')');
+	for (int field = NAME_FIELD; at && field < EXIT_CODE_FIELD; field++)
+		at = strchr(at + 1, ' ');
+	return at ? (int)strtol(at, NULL, 10) : 0;
+}
+
+/* By convention, a program that handles a signal exits with 128 plus its
+ * number. */
+static bool wait_caller_exits_by_signal(const struct wait *w)
+{
+	const int status =
+		wait_caller_is_exiting(w) ? wait_caller_exit_status(w) : 0;
+
+	return WIFSIGNALED(status) || WEXITSTATUS(status) == 128 + SIGINT ||
+	       WEXITSTATUS(status) == 128 + SIGTERM;
+}
+
 fuse_req_t wait_take(struct wait *w)
 {
 	return atomic_exchange(&w->req, NULL);
@@ -102,7 +159,9 @@ static void look(struct timer *t)
 	struct wait *w = container_of(t, struct wait, timer);
 	fuse_req_t req;
 
-	if (!should_end(w)) {
+	if (w->watches_exit && w->begun && wait_caller_exits_by_signal(w))
+		w->hurry(w);
+	if ((w->watches_exit && !w->interrupted) || !should_end(w)) {
 		if (w->interrupted && should_hurry(w))
 			w->hurry(w);
 		loop_timer_start(w->loop, t,
@@ -152,6 +211,8 @@ void wait_begun(struct wait *w)
 	w->begun = true;
 	if (w->interrupted && list_empty(&w->timer.link))
 		loop_timer_start(w->loop, &w->timer, LOOK_MS, look);
+	else if (w->watches_exit && list_empty(&w->timer.link))
+		loop_timer_start(w->loop, &w->timer, WATCH_MS, look);
 }
 
 void wait_read_begun(struct wait *w, int flags)

@@ -30,6 +30,9 @@ struct wait {
 	/* Set before wait_init(), or NULL.  Called repeatedly while `steadfast`
 	 * or `binding` keeps a signal from ending the wait. */
 	void (*hurry)(struct wait *w);
+	/* Set before wait_init(), for a FLUSH.  An exiting program gets no
+	 * interrupts, so `hurry` is also called if a signal made it exit. */
+	bool watches_exit;
 
 	/* private */
 	struct loop *loop;

@@ -12,14 +12,15 @@
 #include "fuse/view/name_cache.h"
 #include "fuse/write/writable.h"
 
-/* The request waits for its own call, or for the writer of its file. */
+/* The request waits for its own call, for an awaited_call, or for the writer of
+ * its file. */
 static void change_hurry(struct wait *w)
 {
 	struct request *r = container_of(w, struct request, wait);
 
 	client_hurry(&r->call);
 	if (!w->binding)
-		writable_hurry(r->modules->writes, r->node);
+		writable_hurry(r->modules->writes, r->node, r);
 }
 
 struct request *change_new(fuse_req_t req, const struct request_ops *ops,

@@ -49,6 +49,7 @@ struct late_errors {
 struct late_query {
 	struct fs_writes *writes;
 	struct cluster_call call;
+	struct awaited_call awaited;
 	fs_done_fn done;
 	void *arg;
 	bool is_for_name; /* see late_errors_check_name() */
@@ -250,6 +251,7 @@ static void late_on_paths(struct cluster_call *call, int code,
 	struct late_error *e;
 	schema_bytes path;
 
+	list_remove(&q->awaited.link);
 	if (!code && !n)
 		code = -EPROTO;
 	for (size_t i = SCOPE_DIRS; i < n; i++) {
@@ -283,6 +285,7 @@ static void late_query_start(struct fs_writes *writes,
 	for (unsigned i = 0; i < LATE_ERRORS_MAX; i++)
 		if (all[i].version)
 			q->ids[q->n++] = all[i].version;
+	awaited_call_add(writes, &q->awaited, &q->call, arg);
 	client_run(writes->env->client, &q->call, client_paths(q->ids, q->n),
 		   late_on_paths);
 }

@@ -99,7 +99,7 @@ static void on_hurry(struct wait *w)
 	if (k->running)
 		locks_hurry(&k->op);
 	else
-		writable_hurry(k->writes, k->node);
+		writable_hurry(k->writes, k->node, k);
 }
 
 /* ---- the steps of a request ---- */
@@ -272,6 +272,7 @@ static void pending_lock_start(fuse_req_t req, fuse_ino_t node,
 	k->type = op->lock.range.type;
 	k->wait.steadfast = true;
 	k->wait.hurry = on_hurry;
+	k->wait.watches_exit = op->verb == LOCKS_TRY && k->type == LOCK_NONE;
 	if (wait_init(&k->wait, k->writes->env->loop, req, on_cancel))
 		wait_begun(&k->wait);
 	if (op->verb == LOCKS_TEST)

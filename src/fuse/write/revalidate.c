@@ -30,11 +30,12 @@ enum {
 struct node_revalidation {
 	struct fs_writes *writes;
 	fuse_ino_t node;
-	bool for_write, truncates;
+	bool for_write, truncates, hurried;
 	pid_t thread; /* that opens it for writing */
 	fs_done_fn done;
 	void *arg;
 	struct cluster_call call;
+	struct awaited_call awaited;
 	uint64_t version; /* of the node when the master was asked */
 	unsigned calls;
 };
@@ -196,6 +197,7 @@ static void on_plan(struct cluster_call *call, int code, const void *reply)
 	struct node *n = node_of(f);
 	struct write_handle *write_handle = n ? n->write_handle : NULL;
 
+	list_remove(&f->awaited.link);
 	if (code == -ESTALE && call->heard && f->for_write) {
 		revalidation_end(f, write_unlinked(f));
 		return;
@@ -250,9 +252,12 @@ static void revalidate(struct node_revalidation *f)
 		return;
 	}
 	f->calls++;
+	awaited_call_add(f->writes, &f->awaited, &f->call, f->arg);
 	client_run(f->writes->env->client, &f->call,
 		   client_plan_write(view_ino(f->writes->view, f->node)),
 		   on_plan);
+	if (f->hurried)
+		client_hurry(&f->call);
 }
 
 void revalidate_for_write(struct fs_writes *writes, fuse_ino_t node,
@@ -276,6 +281,18 @@ void revalidate_node(struct fs_writes *writes, fuse_ino_t node, fs_done_fn done,
 	const struct node_revalidation f = {
 		.writes = writes, .node = node, .done = done, .arg = arg
 	};
+
+	revalidate(mem_copy(&f, sizeof(f)));
+}
+
+void revalidate_node_hurried(struct fs_writes *writes, fuse_ino_t node,
+			     fs_done_fn done, void *arg)
+{
+	const struct node_revalidation f = { .writes = writes,
+					     .node = node,
+					     .hurried = true,
+					     .done = done,
+					     .arg = arg };
 
 	revalidate(mem_copy(&f, sizeof(f)));
 }

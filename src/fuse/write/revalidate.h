@@ -29,6 +29,9 @@ void revalidate_for_write(struct fs_writes *writes, fuse_ino_t node,
 /* After `done`, the node's open descriptors see the latest version. */
 void revalidate_node(struct fs_writes *writes, fuse_ino_t node, fs_done_fn done,
 		     void *arg);
+/* The same, but it does not wait long for a leader (client_hurry()). */
+void revalidate_node_hurried(struct fs_writes *writes, fuse_ino_t node,
+			     fs_done_fn done, void *arg);
 
 /* For tails_set_writer_ops(). */
 extern const struct tail_writer_ops revalidate_tail_ops;

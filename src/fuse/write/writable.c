@@ -25,6 +25,7 @@ int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 	if (workpool_new(&writes->slow, "slow", SLOW_THREADS))
 		return err_set(err, -EAGAIN, "cannot start threads");
 	list_init(&writes->direct_writes);
+	list_init(&writes->awaited_calls);
 	map_init(&writes->mapped_nodes);
 	list_init(&writes->mapping_searches);
 	list_init(&writes->mapping_commits);
@@ -43,11 +44,21 @@ int writable_start(struct fs_writes *writes, struct fuse_lowlevel_ops *ops,
 	return 0;
 }
 
-void writable_hurry(const struct fs_writes *writes, fuse_ino_t node)
+void writable_hurry(const struct fs_writes *writes, fuse_ino_t node,
+		    const void *waiter)
 {
+	const struct list *calls = &writes->awaited_calls;
+	const struct awaited_call *a;
 	const struct node *n = nodes_get(&writes->view->nodes,
 					 write_handle_node(writes, node));
 
+	for (struct list *l = calls->next; l && l != calls; l = l->next) {
+		a = list_entry(l, struct awaited_call, link);
+		if (a->waiter == waiter) {
+			client_hurry(a->call);
+			return;
+		}
+	}
 	if (n && n->write_handle)
 		writer_hurry(write_handle_writer(n->write_handle));
 }

@@ -34,5 +34,7 @@ void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
  * started, and r->ops->answer runs again when it completes. */
 bool setattr_drops_privileges(struct request *r);
 
-/* Applies writer_hurry() to the writer of the node's file, if it has one. */
-void writable_hurry(const struct fs_writes *writes, fuse_ino_t node);
+/* Applies client_hurry() to the awaited_call of `waiter`.  Without one, applies
+ * writer_hurry() to the writer of the node's file, if it has one. */
+void writable_hurry(const struct fs_writes *writes, fuse_ino_t node,
+		    const void *waiter);

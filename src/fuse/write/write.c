@@ -263,6 +263,13 @@ static void write_open(fuse_req_t req, fuse_ino_t ino,
 
 /* ---- attributes ---- */
 
+/* getattr_fail() can answer without a leader. */
+static void getattr_ask(struct request *r)
+{
+	revalidate_node_hurried(r->modules->writes, r->node, request_go_on,
+				request_hold(r));
+}
+
 static void getattr_answer(struct request *r, const void *reply ATTR_UNUSED)
 {
 	fuse_req_interrupt_func(r->req, NULL, NULL);
@@ -295,7 +302,7 @@ static void reply_removed(fuse_req_t req, const struct attr *a)
 static void write_getattr(fuse_req_t req, fuse_ino_t ino,
 			  struct fuse_file_info *fi)
 {
-	static const struct request_ops ops = { "getattr", refresh_ask,
+	static const struct request_ops ops = { "getattr", getattr_ask,
 						getattr_answer, getattr_fail };
 	const struct node *n = nodes_get(&view_of(req)->nodes, ino);
 	struct known_name room;
@@ -711,6 +718,7 @@ static void write_flush(fuse_req_t req, fuse_ino_t ino,
 		struct request *r = change_new(req, &ops, ino, NULL);
 
 		r->fi = *fi;
+		r->wait.watches_exit = true;
 		request_start(r);
 	} else {
 		fuse_reply_err(req, 0);

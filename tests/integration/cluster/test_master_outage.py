@@ -20,7 +20,7 @@ USUAL_S = 30  # the wait that all other calls keep
 # Says when it is ready, and makes its call after a line of input.  Prints the
 # errno of a failure.
 PROGRAM = """
-import os, signal, sys
+import fcntl, os, signal, sys
 signal.signal(signal.SIGTERM, lambda *_: None)
 top = sys.argv[1]
 %s
@@ -38,11 +38,12 @@ class Site:
     def __init__(self, cluster):
         self.cluster = cluster
         os.makedirs(cluster.storage)
-        for name in ("cached", "open"):
+        for name in ("cached", "open", "reopened", "examined", "held", "one",
+                     "two"):
             pathlib.Path(cluster.storage, name).write_text(name)
         self.master = cluster.master_node()
         self.master.argv += ["--set", "master.listen=" + cluster.master]
-        cluster.worker_node("worker")
+        self.worker = cluster.worker_node("worker")
         cluster.wait_workers(1)
         cluster.fs("mount", "--writable", "/", "file://" + cluster.storage)
 
@@ -58,11 +59,18 @@ def prepare(top, first, call):
     return p
 
 
+def outcome(p):
+    """The next number that the program prints."""
+    assert select.select([p.stdout], [], [], USUAL_S + 10)[0]
+    return int(p.stdout.readline())
+
+
 def test_only_ordinary_calls_outlast_the_usual_wait(cluster):
     """One test has them all, since each takes half a minute."""
     site = Site(cluster)
     node, idle, squashed = (site.mountpoint("a"), site.mountpoint("idle"),
                             site.mountpoint("root", "-o", "root_squash"))
+    deferring = site.mountpoint("deferring", "-o", "async_close")
     top = node.mountpoint
     cached = pathlib.Path(node.at("cached"))
     assert cached.read_text() == "cached"
@@ -71,19 +79,44 @@ def test_only_ordinary_calls_outlast_the_usual_wait(cluster):
     closer = prepare(top, write % "closed", "os.close(fd)")
     warned = prepare(top, write % "warned", "os.fsync(fd)")
     unsaved = prepare(top, write % "unsaved", "pass")
+    reads = "fd = os.open(top + '/%s', os.O_RDONLY)"
+    edits = "fd = os.open(top + '/%s', os.O_RDWR)"
+    # Their last close is in exit(2), which no signal interrupts.
+    finished = prepare(top, write % "finished", "os._exit(0)")
+    terminated = prepare(top, write % "terminated", "os._exit(143)")
+    holder = prepare(top, edits % "held" + "; fcntl.lockf(fd, fcntl.LOCK_EX)",
+                     "os._exit(143)")
+    # Both wait for their mountpoint's first lock session.
+    locker, quitter = (prepare(deferring.mountpoint, reads % name,
+                               "fcntl.flock(fd, fcntl.LOCK_EX)")
+                       for name in ("one", "two"))
+    examiner = prepare(top, edits % "examined",
+                       "print(os.fstat(fd).st_size, flush=True)")
+    opener = prepare(top, reads % "reopened",
+                     "os.open('/proc/self/fd/%d' % fd, os.O_WRONLY)")
     # The kernel sends this change without a lookup before it.
-    killed = prepare(top, "fd = os.open(top + '/open', os.O_RDONLY)",
-                     "os.utime(fd, (1, 1))")
+    killed = prepare(top, reads % "open", "os.utime(fd, (1, 1))")
     checked = prepare(squashed.mountpoint, "", "os.listdir(top)")
     opened = os.open(node.at("open"), os.O_RDONLY)
 
     with concurrent.futures.ThreadPoolExecutor() as pool:
-        site.master.kill()
+        # The command is already waiting for a commit when the leader is lost.
+        site.worker.signal(signal.SIGSTOP)
         try:
-            for p in closer, warned, killed:
+            pathlib.Path(deferring.at("deferred")).write_text("saved")
+            persist = pool.submit(cluster.fs, "persist",
+                                  deferring.at("deferred"), check=False)
+            time.sleep(1)
+            site.master.kill()
+        finally:
+            site.worker.signal(signal.SIGCONT)
+        try:
+            for p in (opener, killed, closer, warned, finished, terminated,
+                      holder, locker, quitter):
                 p.stdin.write(b"\n")
             time.sleep(6)  # The leases expire.
             checked.stdin.write(b"\n")
+            examiner.stdin.write(b"\n")
             began = time.monotonic()
             reader = pool.submit(cached.read_text)
             size = pool.submit(lambda: os.fstat(opened).st_size)
@@ -104,23 +137,31 @@ def test_only_ordinary_calls_outlast_the_usual_wait(cluster):
             assert unsaved.wait(5) == -signal.SIGKILL
             killed.kill()
             checked.kill()
-            warned.terminate()
+            for p in warned, opener, quitter:
+                p.terminate()
             assert killed.wait(USUAL_S + 10) == -signal.SIGKILL
             assert checked.wait(USUAL_S + 10) == -signal.SIGKILL
-            assert select.select([warned.stdout], [], [], USUAL_S + 10)[0]
-            assert int(warned.stdout.readline()) == errno.ETIMEDOUT
+            for p in warned, opener, quitter:
+                assert outcome(p) == errno.ETIMEDOUT
+            for p in terminated, holder:
+                assert p.wait(USUAL_S + 10) == 143
+            assert "master" in persist.result(USUAL_S + 10).stderr
+            assert outcome(examiner) == len("examined")
             assert size.result(USUAL_S + 10) == len("open")
             assert umount.wait(USUAL_S + 10) == 0
             time.sleep(max(0, began + USUAL_S + 3 - time.monotonic()))
-            assert closer.poll() is None
+            for p in closer, finished, locker:
+                assert p.poll() is None
             assert not reader.done()
         finally:
             site.master.restart()
         assert reader.result(30) == "cached"
     os.close(opened)
-    assert closer.wait(30) == 0
-    assert warned.wait(30) == 1
-    for name in "/closed", "/warned":
+    for p in closer, finished, locker, examiner:
+        assert p.wait(30) == 0
+    for p in warned, opener, quitter:
+        assert p.wait(30) == 1
+    for name in "/closed", "/warned", "/finished":
         assert cluster.fs("cat", name).stdout == "saved"
     assert "the masters have a leader again" in node.started.tail(100000)
 

@@ -42,7 +42,7 @@ bool deferred_has_attrs(const struct fs_writes *writes ATTR_UNUSED,
 }
 
 void writable_hurry(const struct fs_writes *writes ATTR_UNUSED,
-		    fuse_ino_t node ATTR_UNUSED)
+		    fuse_ino_t node ATTR_UNUSED, const void *waiter ATTR_UNUSED)
 {
 }
 
