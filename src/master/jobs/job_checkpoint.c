@@ -132,6 +132,22 @@ static void checkpoints_retire(struct job_checkpoints *c)
 	}
 }
 
+/* A kind that polls begins the same phase again and again, so a note is written
+ * only if it differs from the last one. */
+static void checkpoint_note(struct running_job *job, schema_bytes state)
+{
+	struct job_checkpoints *c = &job->checkpoints;
+
+	if (state.len == c->noted.len &&
+	    memcmp(state.ptr, c->noted.ptr, state.len) == 0)
+		return;
+	free((void *)(uintptr_t)c->noted.ptr);
+	c->noted = (schema_bytes){ mem_copy(state.ptr, state.len), state.len };
+	resume_note_submit(
+		job->jobs->o.journal,
+		&(struct resume_note){ .job = job->id, .state = state });
+}
+
 static void checkpoint_submit(struct running_job *job)
 {
 	struct job_checkpoints *c = &job->checkpoints;
@@ -159,11 +175,7 @@ static void checkpoint_submit(struct running_job *job)
 	msgpack_sbuffer_init(&encoded);
 	msgpack_packer_init(&packer, &encoded, msgpack_sbuffer_write);
 	job_state_encode(&state, &packer);
-	resume_note_submit(job->jobs->o.journal,
-			   &(struct resume_note){
-				   .job = job->id,
-				   .state = { encoded.data, encoded.size },
-			   });
+	checkpoint_note(job, (schema_bytes){ encoded.data, encoded.size });
 	msgpack_sbuffer_destroy(&encoded);
 	snapshot_free(c->latest);
 	c->latest = NULL;
@@ -276,6 +288,7 @@ void job_checkpoints_close(struct running_job *job)
 	struct list *link;
 
 	loop_timer_stop(&c->timer);
+	free((void *)(uintptr_t)c->noted.ptr);
 	snapshot_free(c->latest);
 	while ((link = list_pop_front(&c->batches))) {
 		struct job_batch *b = list_entry(link, struct job_batch, link);

@@ -45,6 +45,7 @@ struct job_checkpoints {
 	struct job_results
 		complete; /* of those before the latest complete one */
 	struct job_snapshot *latest; /* complete and not journalled; or NULL */
+	schema_bytes noted;          /* the state in the last note; owned */
 	struct timer timer;
 	bool has_advanced; /* since the last checkpoint */
 	bool is_due;       /* the next turn journals a note */

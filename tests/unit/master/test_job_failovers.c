@@ -412,6 +412,30 @@ static void a_refused_token_starts_the_listing_anew(void **state ATTR_UNUSED)
 	assert_int_equal(fake_ufs_numbers(f.bucket)->failed, 1);
 }
 
+static uint64_t journal_records(void)
+{
+	struct journal_numbers n;
+
+	journal_numbers(f.master.master->journal, &n);
+	return n.records;
+}
+
+/* The worker sends no heartbeat, so the job keeps polling for its report. */
+static void waiting_for_reports_writes_no_notes(void **state ATTR_UNUSED)
+{
+	uint64_t job, before;
+
+	prepare(&(struct scenario){ "load", FLAT, 10, 0, 1, true, false });
+	job = submit("load", TREE, true);
+	sim_run(f.loop, 2 * SECOND_MS);
+	before = journal_records();
+	sim_run(f.loop, 2 * SECOND_MS);
+	assert_in_range(journal_records() - before, 0, 2);
+	look_at(job);
+	assert_string_equal(f.state, "running");
+	finish(job, false);
+}
+
 TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(a_deep_tree_is_listed), TEST_WITH(a_flat_tree_is_synced),
 	  TEST_WITH(a_wide_tree_is_synced), TEST_WITH(a_deep_tree_is_synced),
@@ -424,4 +448,5 @@ TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(a_list_of_paths_is_continued),
 	  TEST_WITH(a_move_keeps_a_file_that_has_changed),
 	  TEST_WITH(another_listing_voids_the_note),
-	  TEST_WITH(a_refused_token_starts_the_listing_anew))
+	  TEST_WITH(a_refused_token_starts_the_listing_anew),
+	  TEST_WITH(waiting_for_reports_writes_no_notes))
