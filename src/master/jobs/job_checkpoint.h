@@ -18,7 +18,7 @@
 #include "wire/schema.h"
 
 #define CHECKPOINT_FILES 128
-#define CHECKPOINT_WORDS 4 /* that a kind may save */
+#define CHECKPOINT_WORDS 5 /* that a kind may save */
 
 struct running_job;
 

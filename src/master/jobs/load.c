@@ -20,7 +20,8 @@
  * is retried (job_file.h).  A file that the check finds missing, for example
  * after a worker crash, is loaded once more, unless so many are missing that
  * the cache must be too small.  If any file has failed, phase 3 is skipped, but
- * not phase 4.
+ * not phase 4.  The next leader continues phases 2 to 4 only with the same
+ * worker processes, because others may not have the earlier files.
  */
 #include <errno.h>
 #include <stdlib.h>
@@ -54,6 +55,7 @@ struct load_job {
 	uint64_t begun; /* cache space for the files started so far, in bytes */
 	uint64_t reloads;
 	uint64_t unmet; /* files that were counted, but not met for loading */
+	uint64_t lives; /* targets_lives() when the loading began */
 	struct unreported unreported;
 	struct timer reports_due;
 };
@@ -220,6 +222,20 @@ static bool reserve_space(struct load_job *l, uint64_t length)
 
 /* The phases. */
 
+/* Identifies the processes of the selected workers.  0: there are none. */
+static uint64_t targets_lives(struct load_job *l)
+{
+	const struct worker_set *set = load_targets_now(&l->targets);
+	uint64_t sum = 0;
+
+	for (unsigned i = 0; i < set->n; i++) {
+		const uint32_t id = set->workers[i].id;
+
+		sum += workers_get(l->job.jobs->o.workers, id)->life ^ id;
+	}
+	return sum;
+}
+
 static int load_check(const struct jobs *jobs,
 		      const struct submit_job_request *req, struct err *err)
 {
@@ -247,6 +263,7 @@ static void load_begin(struct running_job *job, const struct job_info *info)
 	load_stream_open(&l->stream, job->jobs->o.dispatcher);
 	if (l->partial_listing && !l->metadata_only)
 		l->phase = LOAD;
+	l->lives = targets_lives(l);
 	job_walk_open(&l->walk, job, info, &o);
 }
 
@@ -258,13 +275,19 @@ static bool load_save(struct running_job *job, uint64_t words[CHECKPOINT_WORDS])
 	words[1] = l->begun;
 	words[2] = l->reloads;
 	words[3] = l->unmet;
+	words[4] = l->lives;
 	return l->phase != AWAIT_REPORTS;
 }
 
-static bool load_may_restore(struct running_job *job ATTR_UNUSED,
+/* Notes are replayed from the log, so they also survive a restart of the whole
+ * cluster, in which the workers may lose their caches. */
+static bool load_may_restore(struct running_job *job,
 			     const uint64_t words[CHECKPOINT_WORDS])
 {
-	return words[0] <= AWAIT_REPORTS;
+	const struct load_job *l = container_of(job, struct load_job, job);
+
+	return words[0] == COUNT ||
+	       (words[0] <= AWAIT_REPORTS && l->lives && words[4] == l->lives);
 }
 
 static void load_restore(struct running_job *job,
@@ -357,10 +380,12 @@ static bool load_next_phase(struct running_job *job)
 	if (l->metadata_only)
 		return false;
 	if (l->phase < CHECK && job->files && !job->files_failed) {
-		if (l->phase == COUNT)
+		if (l->phase == COUNT) {
 			check_space(l);
-		else if (job->files_done < job->files)
+			l->lives = targets_lives(l);
+		} else if (job->files_done < job->files) {
 			l->unmet = job->files - job->files_done;
+		}
 		l->phase++;
 		job->verifying = l->phase == CHECK;
 		/* The check adds each file again, with its number of blocks. */

@@ -436,6 +436,54 @@ static void waiting_for_reports_writes_no_notes(void **state ATTR_UNUSED)
 	finish(job, false);
 }
 
+/* The worker comes back as a new process with an empty cache. */
+static void restart_cluster(void)
+{
+	struct fake_worker *w = &f.workers[0];
+	const schema_str address = str(w->address);
+	const uint8_t uuid[16] = { 1 };
+	const struct register_worker_request req = {
+		.uuid = { uuid, sizeof(uuid) },
+		.addresses = { &address, 1 },
+		.host = str("elsewhere"),
+		.capacity = 1 << 30,
+		.life = 77,
+	};
+
+	restart_master();
+	map_close(&w->has);
+	map_init(&w->has);
+	begin(&f.pending);
+	rpc_call(w->master, RPC_MASTER_METHOD(register_worker), &f.pending,
+		 &req, on_any);
+	assert_int_equal(await(), 0);
+}
+
+static void lost_caches_void_a_note_of_loading(void **state ATTR_UNUSED)
+{
+	uint64_t job;
+
+	prepare(&slow_load);
+	job = submit("load", TREE, true);
+	while (f.workers[0].has.used < 1500)
+		assert_false(run_until(job, now_ms() + SECOND_MS));
+	restart_cluster();
+	finish(job, false);
+	assert_int_equal(f.workers[0].has.used, slow_load.files);
+}
+
+static void lost_caches_void_a_note_of_waiting(void **state ATTR_UNUSED)
+{
+	uint64_t job;
+
+	prepare(&(struct scenario){ "load", FLAT, 10, 0, 1, true, false });
+	job = submit("load", TREE, true);
+	sim_run(f.loop, 2 * SECOND_MS);
+	restart_cluster();
+	finish(job, false);
+	assert_int_equal(f.workers[0].has.used, 10);
+}
+
 TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(a_deep_tree_is_listed), TEST_WITH(a_flat_tree_is_synced),
 	  TEST_WITH(a_wide_tree_is_synced), TEST_WITH(a_deep_tree_is_synced),
@@ -449,4 +497,6 @@ TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(a_move_keeps_a_file_that_has_changed),
 	  TEST_WITH(another_listing_voids_the_note),
 	  TEST_WITH(a_refused_token_starts_the_listing_anew),
-	  TEST_WITH(waiting_for_reports_writes_no_notes))
+	  TEST_WITH(waiting_for_reports_writes_no_notes),
+	  TEST_WITH(lost_caches_void_a_note_of_loading),
+	  TEST_WITH(lost_caches_void_a_note_of_waiting))
