@@ -10,6 +10,10 @@
 
 #define UNSEEN_MAX 16384
 
+/* The last page marks the directory as completely listed at that time, so the
+ * earlier pages must not be much older. */
+#define NOTE_AGE_MAX_MS 60000
+
 #define LISTING_STATE(F)     \
 	F(bool, known)       \
 	F(bytes, token)      \
@@ -18,7 +22,8 @@
 	F(u64, pages)        \
 	F(u64, added)        \
 	F(u64, changed)      \
-	F(u64, skipped)
+	F(u64, skipped)      \
+	F(u64, wall_ms)
 
 SCHEMA_STRUCT(listing_state, LISTING_STATE)
 SCHEMA_STRUCT_DEFINE(listing_state, LISTING_STATE)
@@ -28,6 +33,21 @@ SCHEMA_MESSAGE_DEFINE(listing_state)
 static struct namespace *tree(const struct listing_resume *r)
 {
 	return journal_namespace(r->loader->o.journal);
+}
+
+static uint64_t wall_ms(const struct listing_resume *r)
+{
+	return r->loader->o.wall_ms(r->loader->o.owner);
+}
+
+/* The clock of the note's author may be ahead of ours. */
+static bool note_is_recent(const struct listing_resume *r,
+			   const struct listing_state *s)
+{
+	const uint64_t now_ms = wall_ms(r);
+
+	return now_ms <= s->wall_ms + NOTE_AGE_MAX_MS &&
+	       s->wall_ms <= now_ms + NOTE_AGE_MAX_MS;
 }
 
 /* In the order of the namespace. */
@@ -60,7 +80,7 @@ static char *resume_from(struct listing_resume *r,
 			 struct loader_found *found, size_t *skipped)
 {
 	if (s->known != r->known || !s->token.len ||
-	    s->highest.len > PATH_NAME_MAX)
+	    s->highest.len > PATH_NAME_MAX || !note_is_recent(r, s))
 		return NULL;
 	name_set(&r->inherited, s->highest);
 	r->highest = r->compared = r->inherited;
@@ -194,6 +214,7 @@ void listing_resume_end_page(struct listing_resume *r,
 		.added = found->new,
 		.changed = found->changed,
 		.skipped = skipped,
+		.wall_ms = wall_ms(r),
 	};
 	msgpack_packer_init(&packer, &r->next_note, msgpack_sbuffer_write);
 	listing_state_encode(&s, &packer);

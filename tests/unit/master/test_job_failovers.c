@@ -484,6 +484,24 @@ static void lost_caches_void_a_note_of_waiting(void **state ATTR_UNUSED)
 	assert_int_equal(f.workers[0].has.used, 10);
 }
 
+static void an_old_note_starts_the_listing_anew(void **state ATTR_UNUSED)
+{
+	uint64_t job;
+
+	prepare(&slow_listing);
+	job = submit("loadMetadata", TREE, true);
+	assert_false(run_until(job, now_ms() + TERM_MS));
+	sim_master_crash(&f.master);
+	fake_ufs_put(f.bucket, "t/early", 10);
+	sim_run(f.loop, 120 * SECOND_MS);
+	sim_master_start(&f.master);
+	while (!f.master.ready)
+		sim_run(f.loop, 10);
+	worker_register(0);
+	finish(job, false);
+	assert_true(exists(TREE, "t/early"));
+}
+
 TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(a_deep_tree_is_listed), TEST_WITH(a_flat_tree_is_synced),
 	  TEST_WITH(a_wide_tree_is_synced), TEST_WITH(a_deep_tree_is_synced),
@@ -499,4 +517,5 @@ TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(a_refused_token_starts_the_listing_anew),
 	  TEST_WITH(waiting_for_reports_writes_no_notes),
 	  TEST_WITH(lost_caches_void_a_note_of_loading),
-	  TEST_WITH(lost_caches_void_a_note_of_waiting))
+	  TEST_WITH(lost_caches_void_a_note_of_waiting),
+	  TEST_WITH(an_old_note_starts_the_listing_anew))
