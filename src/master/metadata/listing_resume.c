@@ -92,7 +92,8 @@ static char *resume_from(struct listing_resume *r,
 }
 
 /* A persist operation that the directory has now may be settled before the last
- * page, although its file lies behind the token. */
+ * page, although its file lies behind the token.  A record that forgets entries
+ * of the directory ends the sweep that the note relies on. */
 char *listing_resume_begin(struct listing_resume *r, bool known,
 			   struct loader_found *found, size_t *skipped)
 {
@@ -108,6 +109,7 @@ char *listing_resume_begin(struct listing_resume *r, bool known,
 	r->has_notes = true;
 	r->due_ms = loop_now_ms(r->loader->o.loop) + RESUME_NOTE_MS;
 	if (!note || persist_ops_touch_dir(tree(r), r->dir) ||
+	    last_use_has(&r->loader->use, r->dir, USE_FORGETTING) ||
 	    !msgpack_zone_init(&zone, MSGPACK_ZONE_CHUNK_SIZE))
 		return NULL;
 	if (!listing_state_decode(&s, note->state.ptr, note->state.len, &zone,

@@ -502,6 +502,26 @@ static void an_old_note_starts_the_listing_anew(void **state ATTR_UNUSED)
 	assert_true(exists(TREE, "t/early"));
 }
 
+static void forgetting_starts_the_listing_anew(void **state ATTR_UNUSED)
+{
+	struct last_use *use;
+	uint64_t job, dir;
+
+	prepare(&slow_listing);
+	job = submit("loadMetadata", TREE, true);
+	assert_false(run_until(job, now_ms() + TERM_MS));
+	restart_master();
+	fake_ufs_put(f.bucket, "t/early", 10);
+	use = &f.master.master->term->loader.use;
+	dir = stat_path(TREE, false);
+	last_use_set(use, dir, USE_FORGETTING);
+	worker_register(0);
+	assert_false(run_until(job, now_ms() + 4 * SECOND_MS));
+	last_use_unset(use, dir, USE_FORGETTING);
+	finish(job, false);
+	assert_true(exists(TREE, "t/early"));
+}
+
 TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(a_deep_tree_is_listed), TEST_WITH(a_flat_tree_is_synced),
 	  TEST_WITH(a_wide_tree_is_synced), TEST_WITH(a_deep_tree_is_synced),
@@ -518,4 +538,5 @@ TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(waiting_for_reports_writes_no_notes),
 	  TEST_WITH(lost_caches_void_a_note_of_loading),
 	  TEST_WITH(lost_caches_void_a_note_of_waiting),
-	  TEST_WITH(an_old_note_starts_the_listing_anew))
+	  TEST_WITH(an_old_note_starts_the_listing_anew),
+	  TEST_WITH(forgetting_starts_the_listing_anew))
