@@ -198,7 +198,7 @@ def test_a_refused_file_fails_the_run_at_once(desk, bucket):
                          "code": "KeyTooLongError"})
     (desk.data / "a/new").write_text("new")
     said = finish(run(desk, bucket, "true", "--persist-timeout=0"), 125)
-    assert f"{desk.data} has not" in said and "refuses a change" in said
+    assert f"{desk.data} may have" in said and "refuses a change" in said
     (desk.data / "a/new").unlink()
     finish(run(desk, bucket, "true", IMPATIENT))
     desk.unmount()
@@ -211,7 +211,7 @@ def test_a_frozen_mount(desk, bucket):
     try:
         finish(run(desk, bucket, "true", IMPATIENT, below="/b"))
         said = finish(run(desk, bucket, "true", IMPATIENT, folder="data"), 125)
-        assert f"{desk.data} has not" in said and "does not answer" in said
+        assert f"{desk.data} may have" in said and "does not answer" in said
         assert "may have" in finish(run(desk, bucket, "true", "--read-only"))
         job = run(desk, bucket, "echo begun", "--persist-timeout=0")
         await_waiting(job)
