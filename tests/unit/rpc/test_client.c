@@ -664,6 +664,18 @@ static void an_overdue_long_poll_is_watched(void **state ATTR_UNUSED)
 	rpc_pair_run(&f.pair, &f.done, 1);
 }
 
+/* metric_value_for() would need the address of the server's own label. */
+static uint64_t pings_served(void)
+{
+	static const char label[] = "\"ping\"} ";
+	char *text = metrics_text();
+	const char *at = strstr(text, label);
+	const uint64_t n = at ? strtoull(at + strlen(label), NULL, 10) : 0;
+
+	free(text);
+	return n;
+}
+
 static void a_silent_master_gets_few_pings(void **state ATTR_UNUSED)
 {
 	uint64_t pings;
@@ -672,11 +684,10 @@ static void a_silent_master_gets_few_pings(void **state ATTR_UNUSED)
 	open_id(ID_HOLD);
 	sim_run(f.pair.client_loop, 100);
 	rpc_client_expect(f.pair.client, RPC_MASTER, 0); /* from now on */
-	pings = metric_value_for(METRIC_calls_served, "ping");
+	pings = pings_served();
 	sim_spend(f.pair.server_loop, 9000);
 	sim_run(f.pair.client_loop, 9010);
-	assert_in_range(metric_value_for(METRIC_calls_served, "ping") - pings,
-			1, 5);
+	assert_in_range(pings_served() - pings, 1, 5);
 	answer_held();
 	rpc_pair_run(&f.pair, &f.done, 1);
 }
