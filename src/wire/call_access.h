@@ -132,6 +132,7 @@ enum {
 /* Calls to a worker by masters and administrators. */
 #define CALL_ACCESS_load             BY_ADMIN_ONLY
 #define CALL_ACCESS_load_files       BY_ADMIN_ONLY
+#define CALL_ACCESS_preload_files    BY_ADMIN_ONLY
 #define CALL_ACCESS_drop             BY_ADMIN_ONLY
 #define CALL_ACCESS_scrub            BY_ADMIN_ONLY
 #define CALL_ACCESS_fsck_store       BY_ADMIN_ONLY

@@ -16,7 +16,8 @@
 	F(str, value)   \
 	F(bytes, sealed)
 
-/* The last two fields are for workers, as in struct ufs_env. */
+/* The last three fields are for workers.  Those of the root are as in struct
+ * ufs_env.  `no_preload` means that the leader ignores the mount's reads. */
 #define MOUNT_INFO(F)                  \
 	F(u32, id)                     \
 	F(str, path)                   \
@@ -26,7 +27,8 @@
 	F(u32, umask)                  \
 	F(mount_option_array, options) \
 	F(str, root_record)            \
-	F(bool, root_is_fixed)
+	F(bool, root_is_fixed)         \
+	F(bool, no_preload)
 
 /* What the whole cluster may read from a mount's storage per second; 0 means no
  * limit.  It counts toward the mount `budget`, which is itself, or the source

@@ -252,6 +252,24 @@ enum local_replica {
 	F(u64_array, preload)
 #define LOAD_FILES_REPLY(F) F(load_result_array, results) F(u64_array, fetched)
 
+/*
+ * Preloads whole files of one block and at most LOAD_REQUEST_BYTES, as far as
+ * their home is this worker.  It has `lanes` of them in flight, and begins them
+ * in order.  It begins no further one after `begin_ms` milliseconds, or once a
+ * file has failed or was wasted.
+ *
+ * The reply counts the files that were `begun`.  Of those, `fetched` needed a
+ * fetch, of `bytes` in all.  The ones that are not cached now were `refused`
+ * without a fetch, have `failed`, or were `wasted`: fetched in vain.
+ */
+#define PRELOAD_FILES_MAX 512
+#define PRELOAD_FILES_REQUEST(F) \
+	F(u64_array, files) F(u64, epoch) F(u32, lanes) F(u32, begin_ms)
+#define PRELOAD_FILES_REPLY(F) \
+	F(u32, begun)          \
+	F(u32, fetched)        \
+	F(u64, bytes) F(u32, refused) F(u32, failed) F(u32, wasted)
+
 enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 
 /* Drops files from the cache.  `stale` means that the storage no longer has
@@ -525,6 +543,7 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	  DESCRIBE_PRIMARY_REPLY)                                              \
 	C(64, check_primaries, CHECK_PRIMARIES_REQUEST, CHECK_PRIMARIES_REPLY) \
 	C(65, drop_replicas, DROP_REPLICAS_REQUEST, DROP_REPLICAS_REPLY)       \
+	C(151, preload_files, PRELOAD_FILES_REQUEST, PRELOAD_FILES_REPLY)      \
 	BACKGROUND_WORKER_CALLS(C)                                             \
 	DRAFT_CALLS(C)                                                         \
 	PERSIST_WORKER_CALLS(C)                                                \

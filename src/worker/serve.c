@@ -312,6 +312,7 @@ FORWARD(open, reads)
 FORWARD(busiest, reads)
 FORWARD(load, loads)
 FORWARD(load_files, loads)
+FORWARD(preload_files, loads)
 FORWARD(known_set, heartbeat)
 FORWARD(names, names)
 FORWARD(pool_list, pools)
@@ -385,6 +386,7 @@ static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_release] = forward_release,
 	[WORKER_CALL_load] = forward_load,
 	[WORKER_CALL_load_files] = forward_load_files,
+	[WORKER_CALL_preload_files] = forward_preload_files,
 	[WORKER_CALL_drop] = serve_drop,
 	[WORKER_CALL_explain] = serve_explain,
 	[WORKER_CALL_worker_report] = serve_worker_report,

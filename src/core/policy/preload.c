@@ -134,6 +134,13 @@ static void order_note(struct preload_order *o, struct preload_policy *names,
 	o->last = to;
 }
 
+static const struct preload_node *started_above(const struct preload_node *node)
+{
+	while (node && !node->started)
+		node = node->parent;
+	return node;
+}
+
 static void count_miss(struct preload_policy *p, struct preload_node *node,
 		       const struct preload_node *child, uint64_t offset)
 {
@@ -141,16 +148,9 @@ static void count_miss(struct preload_policy *p, struct preload_node *node,
 	node->since_new_child++;
 	if (child && child->misses > node->busiest_child)
 		node->busiest_child = child->misses;
-	if (!node->started)
+	if (!started_above(node))
 		order_note(&node->order, child ? p : NULL,
 			   child ? child->id : offset);
-}
-
-static const struct preload_node *started_above(const struct preload_node *node)
-{
-	while (node && !node->started)
-		node = node->parent;
-	return node;
 }
 
 /* A file that was evicted and is read again counts for no more than its length.

@@ -773,6 +773,7 @@ void serve_unmount(void *role, struct rpc_call *call, const void *request)
 static void describe_mount(struct term *t, const struct mount_view *v,
 			   bool keys, struct mount_info *out)
 {
+	const struct own_options own = own_options_of(tree(t), v->id);
 	char *path = mem_alloc(PATH_BYTES);
 	struct mount_view source = { 0 };
 	struct mount_option *options;
@@ -807,7 +808,8 @@ static void describe_mount(struct term *t, const struct mount_view *v,
 		.options = { options, n },
 		.root_record = own_options_root(tree(t),
 						source.id ? source.id : v->id),
-		.root_is_fixed = own_options_of(tree(t), v->id).writable,
+		.root_is_fixed = own.writable,
+		.no_preload = !own.preload,
 	};
 }
 

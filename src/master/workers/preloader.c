@@ -2,10 +2,8 @@
  * Runs preloads (preloader.h).
  *
  * A preload walks its tree twice.  The survey measures it, and waits whenever
- * it has found more than the reads cover.  The second walk submits the files in
- * pieces of one request each, and waits whenever the credit is spent or the
- * reads have stopped.  A piece is charged in full, and the bytes that its
- * worker did not have to fetch are refunded.
+ * it has found more than the reads cover.  The second walk submits the files
+ * (preload_feed.c).
  *
  * While the leader knows a storage to throttle any process, its preloads pause,
  * because each worker gives way only to its own readers.  They take back the
@@ -16,10 +14,10 @@
  * gives up, and holds its tree for a while so that no other one starts there.
  *
  * Workers report no misses while they have no free or idle space.  The leader
- * sets the pause between reports: 20 ms, or more to stay under 100,000 reads a
- * second.  Workers cannot count reads through a grant, so while a preload runs,
- * its files are granted only after their first read.  That ends once a fifth of
- * the preloaded bytes has been read.
+ * sets the pause between reports: 20 ms, or more to stay under 1,000 calls and
+ * 100,000 reads a second.  Workers cannot count reads through a grant, so while
+ * a preload runs, its files are granted only after their first read.  That ends
+ * once a fifth of the preloaded bytes has been read.
  */
 
 #include "master/workers/preloader.h"
@@ -32,11 +30,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/amount.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "core/namespace/policy/rules.h"
 #include "master/metadata/own_options.h"
-#include "master/metadata/tree_walk.h"
+#include "master/workers/preload_state.h"
 #include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
@@ -47,64 +46,13 @@ enum {
 	DEPTH_MAX = 64,    /* Reads of deeper files are ignored. */
 	TURN_STEPS = 1024, /* entries or pieces in one loop iteration */
 
-	/* All workers together report this many reads in a millisecond. */
+	/* Each call takes a millisecond of the budget for reports, and so do
+	 * this many reads. */
 	READS_PER_MS = 100,
-	CALL_COST = 16, /* in reads */
 	PAUSE_MIN_MS = 20,
 
-	QUIET_MS = 2000, /* without reads, after which nothing is submitted */
 	HOLD_MS = 60000,
-	FAILURES_MAX = 64,
 	THROTTLED_EVERY_MS = 250, /* between visits of all workers */
-
-	/* In flight for each worker, and so fetched after the reads stop. */
-	WINDOW_PIECES = 256,
-	WINDOW_BYTES = 128 << 20,
-	/* For each worker.  A full one refuses its pieces at no cost, and long
-	 * before the others have fetched theirs. */
-	REFUSALS_MAX = 4 * WINDOW_PIECES,
-};
-
-enum preload_state {
-	PRELOAD_SETTLING, /* waits for other reports, and the root's listing */
-	PRELOAD_SURVEYING,
-	PRELOAD_LOADING,
-	PRELOAD_FINISHING, /* waits for its last pieces */
-	PRELOAD_PAUSED,    /* The storage throttles. */
-	PRELOAD_HOLDING,   /* has given up */
-	PRELOAD_ENDED,     /* is freed when nothing is in flight */
-};
-
-/* Determines who may read an entry. */
-struct read_access {
-	uint32_t uid, gid, mode, acl;
-};
-
-struct preload {
-	struct preloader *preloader;
-	struct list link; /* in `ready`, or in no list */
-	enum preload_state state;
-	struct preload_node *node; /* NULL once it has ended */
-	uint32_t mount;
-	struct read_access file_access,
-		dir_access; /* of a file that was read */
-	uint64_t read_ms;
-	struct timer timer; /* ends settling and holding */
-	bool is_working;
-	bool is_throttled; /* until `next_check_ms` */
-	uint64_t next_check_ms;
-
-	enum { WALK_NEW, WALK_IN_TREE, WALK_DONE } walk_state;
-	struct tree_walk walk;
-	struct preload_survey survey;
-	bool is_size_unknown;
-
-	struct load_stream stream;
-	struct file_load next; /* the next piece, unless it is past the end */
-	uint64_t spent, in_flight; /* bytes */
-	uint64_t spent_requests;   /* see preload_requests() */
-	unsigned failures;         /* Each success cancels one. */
-	unsigned refusals;         /* since the last success */
 };
 
 static void preloader_turn(struct timer *t);
@@ -114,17 +62,18 @@ static struct namespace *tree(const struct preloader *p)
 	return journal_namespace(p->loader->o.journal);
 }
 
-static uint32_t report_pause_ms(const struct preloader *p, size_t reads)
+/* Every worker may report again within this time. */
+static uint32_t report_pause_ms(const struct preloader *p)
 {
-	const size_t ms =
-		p->workers->n_live * (reads + CALL_COST) / READS_PER_MS;
+	const uint64_t now_ms = loop_now_ms(p->loop);
 
-	return ms > PAUSE_MIN_MS ? (uint32_t)ms : PAUSE_MIN_MS;
+	return (uint32_t)(most(p->reports_until_ms, now_ms + PAUSE_MIN_MS) -
+			  now_ms);
 }
 
 static uint64_t settle_ms(const struct preloader *p)
 {
-	return UINT64_C(2) * report_pause_ms(p, CALL_COST);
+	return UINT64_C(2) * report_pause_ms(p);
 }
 
 static void preloader_schedule(struct preloader *p)
@@ -140,7 +89,7 @@ static void preload_set_working(struct preload *l, bool is_working)
 	metric_set(METRIC_preloads_active, l->preloader->n_working);
 }
 
-static void preload_wake(struct preload *l)
+void preload_wake(struct preload *l)
 {
 	if (!list_empty(&l->link))
 		return;
@@ -157,7 +106,7 @@ static void preload_log(const struct preload *l, const char *event)
 			   sizeof(path)) > 0)
 		log_info(event,
 			 "path=\"%s\" bytes=%" PRIu64 " fetched=%" PRIu64, path,
-			 l->survey.bytes, l->spent - l->in_flight);
+			 l->survey.bytes, l->fetched);
 }
 
 static void preload_end(struct preload *l)
@@ -167,7 +116,7 @@ static void preload_end(struct preload *l)
 	l->node->user = NULL;
 	l->node = NULL;
 	loop_timer_stop(&l->timer);
-	load_stream_cancel(&l->stream);
+	preload_feed_cancel(l);
 	preload_wake(l);
 }
 
@@ -181,7 +130,9 @@ static uint32_t read_bits(const struct inode_view *v)
 static struct read_access read_access_of(const struct preloader *p,
 					 const struct inode_view *v)
 {
-	const schema_bytes acl = namespace_access_acl(tree(p), v->id);
+	const schema_bytes acl = v->flags & ATTR_HAS_XATTRS
+					 ? namespace_access_acl(tree(p), v->id)
+					 : (schema_bytes){ 0 };
 
 	return (struct read_access){ v->uid, v->gid, v->mode & read_bits(v),
 				     acl.len ? crc32c(0, acl.ptr, acl.len)
@@ -237,8 +188,7 @@ static void on_walk_ready(struct tree_walk *w)
 	preload_wake(container_of(w, struct preload, walk));
 }
 
-/* Like tree_walk_next(), but the root comes first, and may be a file. */
-static int preload_next_entry(struct preload *l, struct inode_view *v)
+int preload_next_entry(struct preload *l, struct inode_view *v)
 {
 	int rv;
 
@@ -262,7 +212,7 @@ static int preload_next_entry(struct preload *l, struct inode_view *v)
 	return rv;
 }
 
-static bool preload_wants(const struct preload *l, const struct inode_view *v)
+bool preload_wants(const struct preload *l, const struct inode_view *v)
 {
 	struct rules rules;
 
@@ -272,12 +222,12 @@ static bool preload_wants(const struct preload *l, const struct inode_view *v)
 	       !rules.never;
 }
 
-static bool preload_has_readers(const struct preload *l)
+uint64_t preload_readers_left_ms(const struct preload *l)
 {
 	const struct preloader *p = l->preloader;
+	const uint64_t end_ms = l->read_ms + QUIET_MS + report_pause_ms(p);
 
-	return loop_now_ms(p->loop) <
-	       l->read_ms + QUIET_MS + report_pause_ms(p, FIRST_READS_MAX);
+	return end_ms - least(end_ms, loop_now_ms(p->loop));
 }
 
 static void on_settled(struct timer *t)
@@ -285,7 +235,7 @@ static void on_settled(struct timer *t)
 	struct preload *l = container_of(t, struct preload, timer);
 	struct preloader *p = l->preloader;
 
-	if (awaits_listing(p, l->node->id) && preload_has_readers(l)) {
+	if (awaits_listing(p, l->node->id) && preload_readers_left_ms(l)) {
 		loop_timer_start(p->loop, t, settle_ms(p), on_settled);
 		return;
 	}
@@ -329,97 +279,6 @@ static bool survey_step(struct preload *l)
 	return true;
 }
 
-/* Loading. */
-
-static bool preload_find_file(struct preload *l)
-{
-	const struct workers *workers = l->preloader->workers;
-	uint32_t holders[LOAD_HOLDERS];
-	struct inode_view v;
-	const int rv = preload_next_entry(l, &v);
-
-	if (!rv)
-		l->state = PRELOAD_FINISHING;
-	if (rv != 1 || !preload_wants(l, &v) ||
-	    !preload_resembles(l->node, v.length))
-		return rv != -EAGAIN;
-	for (unsigned n = workers_holders(workers, v.id, holders, LOAD_HOLDERS);
-	     n; n--)
-		if (holders_is_complete(&workers->o.reports->holders, v.id,
-					holders[n - 1]))
-			return true;
-	l->next = (struct file_load){
-		.id = v.id,
-		.length = v.length,
-		.mount = v.mount,
-		.copies = 1,
-		.action = LOAD_PRELOAD,
-	};
-	return true;
-}
-
-/* A mount's limit on requests makes the window smaller, so that it takes no
- * longer to drain. */
-static bool preload_may_submit(struct preload *l, uint64_t request_limit)
-{
-	const struct preloader *p = l->preloader;
-	const uint64_t workers = p->workers->n_live;
-
-	return preload_has_readers(l) &&
-	       l->stream.n_files < workers * WINDOW_PIECES &&
-	       l->in_flight < workers * WINDOW_BYTES &&
-	       (!request_limit || l->stream.n_files < 8 * request_limit) &&
-	       load_stream_has_room(&l->stream);
-}
-
-static bool load_step(struct preload *l, unsigned request_limit)
-{
-	uint64_t bytes, requests;
-
-	if (!preload_may_submit(l, request_limit))
-		return false;
-	if (l->next.offset == l->next.length)
-		return preload_find_file(l);
-	bytes = load_bytes(&l->next);
-	requests = preload_requests(bytes, l->next.length);
-	if (l->spent + bytes > preload_credit(l->node) ||
-	    l->spent_requests + requests > l->node->request_credit)
-		return false;
-	l->spent_requests += requests;
-	l->spent += bytes;
-	l->in_flight += bytes;
-	load_stream_submit(&l->stream, mem_copy(&l->next, sizeof(l->next)));
-	l->next.offset += bytes;
-	return true;
-}
-
-static void on_piece_done(struct load_stream *s, struct file_load *piece,
-			  const struct load_outcome *o)
-{
-	struct preload *l = container_of(s, struct preload, stream);
-	const uint64_t bytes = load_bytes(piece);
-	const bool is_taken_back = l->state == PRELOAD_PAUSED && o->code;
-
-	l->in_flight -= bytes;
-	if ((!o->code || is_taken_back) && o->fetched < bytes) {
-		l->spent -= bytes - o->fetched;
-		l->spent_requests -=
-			preload_requests(bytes - o->fetched, piece->length);
-	}
-	free(piece);
-	if (o->complete) {
-		l->refusals = 0;
-		l->failures -= l->failures > 0;
-	} else if (o->code || o->fetched) {
-		/* Bytes that were fetched in vain weigh more. */
-		l->failures += o->fetched ? FAILURES_MAX / 8 : !is_taken_back;
-	} else if (++l->refusals >
-		   l->preloader->workers->n_live * REFUSALS_MAX) {
-		l->failures = FAILURES_MAX;
-	}
-	preload_wake(l);
-}
-
 /* The life of a preload. */
 
 static void on_hold_ended(struct timer *t)
@@ -456,32 +315,25 @@ static bool preload_is_throttled(struct preload *l)
 	return l->is_throttled;
 }
 
-static void preload_pause(struct preload *l)
+static void preload_pause(struct preload *l, const char *event)
 {
 	if (l->state != PRELOAD_LOADING && l->state != PRELOAD_FINISHING)
 		return;
-	preload_log(l, "preload paused, since the storage throttles");
+	preload_log(l, event);
 	l->state = PRELOAD_PAUSED;
-	load_stream_cancel(&l->stream);
-}
-
-static void preload_open_stream(struct preload *l)
-{
-	l->stream = (struct load_stream){ .done = on_piece_done };
-	load_stream_open(&l->stream, l->preloader->dispatcher);
+	preload_feed_cancel(l);
 }
 
 static bool preload_resume(struct preload *l)
 {
-	if (l->stream.n_files ||
+	if (preload_feed_unfinished(l) ||
 	    (l->walk_state == WALK_IN_TREE && tree_walk_busy(&l->walk)))
 		return false;
 	if (l->walk_state == WALK_IN_TREE)
 		tree_walk_close(&l->walk);
 	l->walk_state = WALK_NEW;
-	l->next = (struct file_load){ 0 };
-	load_stream_close(&l->stream);
-	preload_open_stream(l);
+	preload_feed_close(l);
+	preload_feed_open(l);
 	l->state = PRELOAD_LOADING;
 	preload_log(l, "preload resumed");
 	return true;
@@ -493,8 +345,14 @@ static bool preload_step(struct preload *l, const struct own_options *options)
 
 	if (l->state == PRELOAD_ENDED)
 		return false;
+	if (l->listed_max &&
+	    (l->has_old_worker || options->background_requests)) {
+		l->listed_max = 0;
+		preload_pause(l,
+			      "preload paused, to continue with single files");
+	}
 	if (!options->preload ||
-	    (l->state == PRELOAD_FINISHING && !l->stream.n_files &&
+	    (l->state == PRELOAD_FINISHING && !preload_feed_unfinished(l) &&
 	     l->failures < FAILURES_MAX)) {
 		preload_log(l, "preload ended");
 		preload_forget(&p->policy, l->node);
@@ -503,16 +361,18 @@ static bool preload_step(struct preload *l, const struct own_options *options)
 			l,
 			"preload stopped, since workers do not cache its data");
 		l->state = PRELOAD_HOLDING;
-		load_stream_cancel(&l->stream);
+		preload_feed_cancel(l);
+		loop_timer_stop(&l->timer);
 		loop_timer_start(p->loop, &l->timer, HOLD_MS, on_hold_ended);
 	} else if (preload_is_throttled(l)) {
-		preload_pause(l);
+		preload_pause(l, "preload paused, since the storage throttles");
 	} else if (l->state == PRELOAD_PAUSED) {
 		return preload_resume(l);
 	} else if (l->state == PRELOAD_SURVEYING) {
 		return survey_step(l);
-	} else if (l->state == PRELOAD_LOADING) {
-		return load_step(l, options->background_requests);
+	} else if (l->state == PRELOAD_LOADING ||
+		   l->state == PRELOAD_FINISHING) {
+		return preload_feed_step(l, options->background_requests);
 	}
 	return false;
 }
@@ -521,9 +381,16 @@ static void preload_free(struct preload *l)
 {
 	if (l->walk_state == WALK_IN_TREE)
 		tree_walk_close(&l->walk);
-	load_stream_close(&l->stream);
+	preload_feed_close(l);
 	l->preloader->n_preloads--;
 	free(l);
+}
+
+static bool preload_is_working(const struct preload *l)
+{
+	return !list_empty(&l->link) || l->stream.n_files || l->lists.n_calls ||
+	       (l->state != PRELOAD_HOLDING && !list_empty(&l->timer.link)) ||
+	       (l->walk_state == WALK_IN_TREE && tree_walk_busy(&l->walk));
 }
 
 static void preloader_turn(struct timer *t)
@@ -541,11 +408,7 @@ static void preloader_turn(struct timer *t)
 			;
 		if (steps == TURN_STEPS)
 			preload_wake(l);
-		preload_set_working(l, !list_empty(&l->link) ||
-					       l->stream.n_files ||
-					       l->state == PRELOAD_SETTLING ||
-					       (l->walk_state == WALK_IN_TREE &&
-						tree_walk_busy(&l->walk)));
+		preload_set_working(l, preload_is_working(l));
 		if (l->state == PRELOAD_ENDED && !l->is_working)
 			preload_free(l);
 	}
@@ -557,6 +420,7 @@ static void preload_begin(struct preloader *p, struct preload_node *node,
 			  const struct inode_view *file)
 {
 	struct preload *l = mem_alloc(sizeof(*l));
+	struct namespace_totals totals;
 	struct inode_view dir;
 
 	l->preloader = p;
@@ -571,7 +435,9 @@ static void preload_begin(struct preloader *p, struct preload_node *node,
 		.go_on = on_walk_ready,
 		.may_enter = preload_may_enter,
 	};
-	preload_open_stream(l);
+	preload_feed_open(l);
+	namespace_totals(tree(p), &totals);
+	l->listed_max = least(totals.block_size, LOAD_REQUEST_BYTES);
 	list_init(&l->link);
 	/* The survey of one file needs no reports about its neighbours. */
 	loop_timer_start(p->loop, &l->timer,
@@ -660,7 +526,9 @@ uint32_t preloader_note_reads(struct preloader *p,
 		if (enabled)
 			preloader_note_read(p, &reads.at[i], &v);
 	}
-	return report_pause_ms(p, n);
+	p->reports_until_ms = most(p->reports_until_ms, loop_now_ms(p->loop)) +
+			      1 + (n + READS_PER_MS / 2) / READS_PER_MS;
+	return report_pause_ms(p);
 }
 
 static bool is_below(const struct preloader *p, uint64_t id, uint64_t top)

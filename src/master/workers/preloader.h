@@ -22,6 +22,8 @@ struct preloader {
 	struct preload_policy policy;
 	unsigned n_preloads;
 	unsigned n_working; /* Those that do not wait for further reads. */
+	/* Time at which the reports so far are within their budget. */
+	uint64_t reports_until_ms;
 	struct list ready;
 	struct timer turn;
 	bool stopped;

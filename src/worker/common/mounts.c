@@ -201,6 +201,8 @@ static void mount_learn(struct open_mounts *mounts,
 	uint64_t d = digest_mount(info);
 	struct err err = { 0 };
 
+	if (old)
+		old->no_preload = info->no_preload;
 	if (old && old->digest == d)
 		return;
 	m = mem_alloc(sizeof(*m));
@@ -215,6 +217,7 @@ static void mount_learn(struct open_mounts *mounts,
 	m->id = info->id;
 	m->ufs = ufs_spread_primary(m->spread);
 	m->digest = d;
+	m->no_preload = info->no_preload;
 	m->local = m->ufs->ops == &ufs_local ||
 		   (m->ufs->ops == &ufs_snapshot && is_directory(info));
 	map_put(&mounts->by_id, m->id, m);

@@ -8,6 +8,10 @@
  * Bytes that a request calls speculative count only when a later request shows
  * that the program has reached them.
  *
+ * Reads of preloaded files are reported only until they have paid for what was
+ * preloaded here, so most reads of an epoch cause no report.  They also wait
+ * for a fuller batch, unless a miss shows that the preload is behind.
+ *
  * Failures: reads that do not fit into the next call, or whose call fails, are
  * dropped.  The leader then only preloads less.
  */
@@ -25,6 +29,10 @@
 /* The preloaded bytes that a byte read pays for.  The leader allows twice as
  * many, so it has credit left when reads are no longer visible. */
 #define PAID_PER_BYTE 5
+
+/* The longest wait for a fuller batch.  The leader stops after 2 s without
+ * reads. */
+#define LINGER_MS(workers) least(UINT64_C(5) * (workers), 1000)
 
 #define FAILED_PAUSE_MS      1000
 #define UNSUPPORTED_PAUSE_MS 60000 /* The leader runs an older release. */
@@ -59,13 +67,15 @@ static void schedule_call(struct loads *loads)
 {
 	struct first_reads *r = &loads->first_reads;
 	const uint64_t now_ms = loop_now_ms(loads->loop);
+	const uint64_t wait_ms =
+		r->is_urgent ? 0 : LINGER_MS(loads->cluster->set.live.n);
 
 	if (r->n_queued && !r->calling && !loads->env->stopping &&
 	    list_empty(&r->send.link))
-		loop_timer_start(
-			loads->loop, &r->send,
-			r->next_call_ms > now_ms ? r->next_call_ms - now_ms : 0,
-			on_send);
+		loop_timer_start(loads->loop, &r->send,
+				 most(r->next_call_ms, now_ms + wait_ms) -
+					 now_ms,
+				 on_send);
 }
 
 static void on_sent(struct cluster_call *call, int code, const void *reply)
@@ -83,23 +93,68 @@ static void on_sent(struct cluster_call *call, int code, const void *reply)
 	schedule_call(loads);
 }
 
-static void on_send(struct timer *t)
+/* Returns NULL for mount 0, and until the worker has opened the mount. */
+static const struct open_mount *find_mount(const struct loads *loads,
+					   uint32_t id)
 {
-	struct loads *loads = container_of(t, struct loads, first_reads.send);
-	struct first_reads *r = &loads->first_reads;
-	const struct first_reads_request req = { { r->queued, r->n_queued } };
+	return id ? map_get(&loads->fetcher->mounts->by_id, id) : NULL;
+}
 
+static bool may_be_preloaded(const struct loads *loads, uint32_t mount)
+{
+	const struct open_mount *m = find_mount(loads, mount);
+
+	return !m || !m->no_preload;
+}
+
+static void send_reads(struct loads *loads)
+{
+	struct first_reads *r = &loads->first_reads;
+	struct first_reads_request req = { { r->queued, 0 } };
+
+	for (size_t i = 0; i < r->n_queued; i++)
+		if (may_be_preloaded(loads, r->mounts[i]))
+			r->queued[req.reads.n++] = r->queued[i];
 	r->n_queued = 0;
-	if (!loads->env->id || loads->env->stopping)
+	r->is_urgent = false;
+	r->calling = req.reads.n && loads->env->id && !loads->env->stopping;
+	if (!r->calling)
 		return;
-	r->calling = true;
 	r->calls++;
 	cluster_send(loads->cluster, &r->call,
 		     &(struct cluster_call_options){ .once = true },
 		     RPC_MASTER_METHOD(first_reads), &req, on_sent);
 }
 
-static void queue_read(struct loads *loads, struct read_report read)
+static void on_mount_known(struct mount_wait *wait, struct open_mount *m,
+			   int code ATTR_UNUSED,
+			   const struct err *err ATTR_UNUSED)
+{
+	if (m)
+		mount_put(m);
+	send_reads(container_of(wait, struct loads, first_reads.mount_wait));
+}
+
+/* The first misses on a mount are queued before its options are known.  One
+ * call gets those of all mounts, and the misses need it anyway. */
+static void on_send(struct timer *t)
+{
+	struct loads *loads = container_of(t, struct loads, first_reads.send);
+	struct first_reads *r = &loads->first_reads;
+
+	for (size_t i = 0; i < r->n_queued && !loads->env->stopping; i++) {
+		if (!r->mounts[i] || find_mount(loads, r->mounts[i]))
+			continue;
+		r->calling = true;
+		r->mount_wait.done = on_mount_known;
+		mount_get(loads->fetcher->mounts, &r->mount_wait, r->mounts[i]);
+		return;
+	}
+	send_reads(loads);
+}
+
+static void queue_read(struct loads *loads, struct read_report read,
+		       uint32_t mount)
 {
 	struct first_reads *r = &loads->first_reads;
 
@@ -113,8 +168,15 @@ static void queue_read(struct loads *loads, struct read_report read)
 			return;
 		}
 	}
-	if (r->n_queued < FIRST_READS_MAX)
+	if (r->n_queued < FIRST_READS_MAX) {
+		r->mounts[r->n_queued] = mount;
 		r->queued[r->n_queued++] = read;
+	}
+	if (!r->is_urgent && (read.kind != FIRST_READ_PRELOADED ||
+			      r->n_queued >= FIRST_READS_MAX / 2)) {
+		r->is_urgent = true;
+		loop_timer_stop(&r->send);
+	}
 	schedule_call(loads);
 }
 
@@ -211,7 +273,8 @@ void first_reads_note_miss(struct loads *loads, const struct file *f,
 	struct read_report read = { .id = f->id, .offset = offset };
 	uintptr_t tag;
 
-	if (f->staged.draft || !preload_room_has(loads, &f->rules, len))
+	if (f->staged.draft || !may_be_preloaded(loads, f->mount) ||
+	    !preload_room_has(loads, &f->rules, len))
 		return;
 	tag = follow_file(loads, f, 0);
 	/* The previous block may have been read at another worker. */
@@ -220,7 +283,7 @@ void first_reads_note_miss(struct loads *loads, const struct file *f,
 		read.kind = FIRST_READ_MORE;
 	read.bytes = count_read(r, f->id, offset, len, speculative);
 	if (read.bytes)
-		queue_read(loads, read);
+		queue_read(loads, read, f->mount);
 }
 
 void first_reads_note_preload(struct loads *loads, const struct file *f,
@@ -228,9 +291,13 @@ void first_reads_note_preload(struct loads *loads, const struct file *f,
 {
 	struct first_reads *r = &loads->first_reads;
 	const uint64_t now_ms = loop_now_ms(loads->loop);
+	const uintptr_t tag = follow_file(loads, f, TAG_PRELOADED);
 
-	follow_file(loads, f, TAG_PRELOADED);
-	r->unpaid = (now_ms < r->watch_until_ms ? r->unpaid : 0) + len;
+	if (now_ms >= r->watch_until_ms) {
+		r->unpaid = 0;
+		r->first_paying_tag = tag - tag % TAG_STEP;
+	}
+	r->unpaid += len;
 	r->watch_until_ms = now_ms + WATCH_MS;
 }
 
@@ -247,11 +314,14 @@ void first_reads_note_read(struct loads *loads, uint64_t file, uint64_t offset,
 		.kind = tag & TAG_PRELOADED ? FIRST_READ_PRELOADED
 					    : FIRST_READ_MORE,
 	};
+	const struct file *f;
 
-	if (tag & TAG_PRELOADED)
+	if (!read.bytes || (tag & TAG_PRELOADED && !r->unpaid))
+		return;
+	if (tag & TAG_PRELOADED && tag >= r->first_paying_tag)
 		r->unpaid -= least(r->unpaid, PAID_PER_BYTE * read.bytes);
-	if (read.bytes)
-		queue_read(loads, read);
+	f = file_find(loads->fetcher, file);
+	queue_read(loads, read, f ? f->mount : 0);
 }
 
 bool first_reads_awaits(const struct loads *loads, uint64_t file)

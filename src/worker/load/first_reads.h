@@ -1,7 +1,8 @@
 /*
  * Tells the leader which bytes programs read for the first time, so that it can
  * preload (wire/preload.h).  Only files that have recently missed or were
- * preloaded are followed, so a warm cache reports nothing.
+ * preloaded are followed, so a warm cache reports nothing.  Nor does a mount
+ * whose preloading is off.
  *
  * Runs on the worker's loop.
  */
@@ -27,14 +28,18 @@ struct first_reads {
 	} unconfirmed[1 << UNCONFIRMED_BITS];
 	uint64_t last_tag;
 	uint64_t watch_until_ms;
+	uint64_t first_paying_tag; /* Older files are of earlier preloads. */
 	uint64_t unpaid; /* preloaded bytes; see first_reads_awaits() */
 
 	struct read_report queued[FIRST_READS_MAX];
+	uint32_t mounts[FIRST_READS_MAX]; /* of their files; 0: unknown */
 	size_t n_queued;
+	bool is_urgent; /* They do not wait for a fuller batch. */
 	uint64_t calls; /* since the start */
 	bool calling;
 	uint64_t next_call_ms;
 	struct timer send;
+	struct mount_wait mount_wait;
 	struct cluster_call call;
 };
 

@@ -1,13 +1,13 @@
 /*
- * Serves the calls `load_files`, `load` and `copy`.  The last two are batches
- * of one file, of which `copy` wants one block.
+ * Serves the calls `load_files`, `preload_files`, `load` and `copy`.  The last
+ * two are batches of one file, of which `copy` wants one block.
  *
  * The call first waits until this worker knows the caller's set of workers.
- * All its files then start at once (load.c), and the reply is sent when the
- * last has ended, and the index has them all.
+ * All its files then start at once (load.c), or in lanes for `preload_files`.
+ * The reply is sent when the last has ended, and the index has them all.
  *
- * Failures: an outdated epoch or a cancellation fails the whole call.  Any
- * other error is the result of one file.
+ * Failures: a cancellation fails the whole call, and so does an outdated epoch,
+ * except in `preload_files`.  Any other error is the result of one file.
  */
 #include "worker/load/load_order.h"
 
@@ -168,15 +168,36 @@ static void order_free(struct load_order *o, size_t n_results)
 	free(o->results);
 	free(o->fetched);
 	free(o->chosen);
+	if (o->kind == LOAD_LIST)
+		free((void *)(uintptr_t)o->items.at);
 	free(o);
 	env_release(loads->env);
+}
+
+static void order_reply_counts(const struct load_order *o)
+{
+	struct preload_files_reply reply = { .begun = (uint32_t)o->begun };
+
+	for (size_t i = 0; i < o->begun; i++) {
+		reply.fetched += o->fetched[i] > 0;
+		reply.bytes += o->fetched[i];
+		if (o->results[i].error)
+			reply.failed++;
+		else if (!o->results[i].complete && o->fetched[i])
+			reply.wasted++;
+		else if (!o->results[i].complete)
+			reply.refused++;
+	}
+	rpc_reply(o->call, &reply);
 }
 
 static void order_answer(struct load_order *o)
 {
 	const struct load_result *r = o->results;
 
-	if (o->kind == LOAD_BATCH)
+	if (o->kind == LOAD_LIST)
+		order_reply_counts(o);
+	else if (o->kind == LOAD_BATCH)
 		rpc_reply(o->call, &(struct load_files_reply){
 					   { r, o->items.n },
 					   { o->fetched, o->preload.n } });
@@ -201,9 +222,9 @@ static void order_answer(struct load_order *o)
 /* A job expects the loaded files in the next block report. */
 static void order_answer_once_indexed(struct timer *t)
 {
-	struct load_order *o = container_of(t, struct load_order, index_poll);
+	struct load_order *o = container_of(t, struct load_order, timer);
 
-	for (size_t i = 0; i < o->items.n; i++)
+	for (size_t i = 0; i < o->begun; i++)
 		if (!store_is_indexed(o->loads->store,
 				      o->items.at[i].file.id)) {
 			loop_timer_start(o->loads->loop, t, INDEX_POLL_MS,
@@ -213,10 +234,27 @@ static void order_answer_once_indexed(struct timer *t)
 	order_answer(o);
 }
 
-static void order_release(struct load_order *o)
+static void order_begin_items(struct timer *t);
+
+static bool order_may_begin_item(const struct load_order *o)
 {
-	if (--o->unfinished == 0)
-		order_answer_once_indexed(&o->index_poll);
+	return o->begun < o->items.n &&
+	       (o->kind != LOAD_LIST ||
+		(o->unfinished < o->lanes &&
+		 loop_now_ms(o->loads->loop) < o->begin_until_ms));
+}
+
+/* A file ends inside the callbacks of other modules, so the next one begins
+ * later. */
+static void order_continue(struct load_order *o)
+{
+	if (o->is_beginning || !list_empty(&o->timer.link))
+		return;
+	if (order_may_begin_item(o))
+		loop_timer_start(o->loads->loop, &o->timer, 0,
+				 order_begin_items);
+	else if (!o->unfinished)
+		order_answer_once_indexed(&o->timer);
 }
 
 void load_order_finish(struct load_order *o, const struct load_item *item,
@@ -238,7 +276,10 @@ void load_order_finish(struct load_order *o, const struct load_item *item,
 					       loaded->length);
 	o->length = loaded->length;
 	o->fetched[item - o->items.at] = loaded->fetched;
-	order_release(o);
+	if (loaded->code || (loaded->fetched && !loaded->complete))
+		o->begin_until_ms = 0;
+	o->unfinished--;
+	order_continue(o);
 }
 
 /* The request. */
@@ -290,6 +331,19 @@ static void order_start_item(struct load_order *o, const struct load_item *item)
 	load_order_finish(o, item, &checked);
 }
 
+static void order_begin_items(struct timer *t)
+{
+	struct load_order *o = container_of(t, struct load_order, timer);
+
+	o->is_beginning = true;
+	while (order_may_begin_item(o)) {
+		o->unfinished++;
+		order_start_item(o, &o->items.at[o->begun++]);
+	}
+	o->is_beginning = false;
+	order_continue(o);
+}
+
 /* With another set of workers than the caller's, this worker would load or
  * check other blocks than the caller expects. */
 static void order_start(struct load_order *o)
@@ -297,7 +351,8 @@ static void order_start(struct load_order *o)
 	const uint64_t ours = o->loads->cluster->set.live.epoch;
 	const bool is_batch = o->kind == LOAD_BATCH;
 
-	if (o->epoch && (o->epoch < ours || (is_batch && o->epoch != ours))) {
+	if (o->epoch && o->kind != LOAD_LIST &&
+	    (o->epoch < ours || (is_batch && o->epoch != ours))) {
 		rpc_fail(o->call, ERR_WRONG_EPOCH,
 			 "the set of workers has changed: its epoch is %" PRIu64
 			 ", not %" PRIu64,
@@ -306,10 +361,7 @@ static void order_start(struct load_order *o)
 		return;
 	}
 	order_choose_workers(o);
-	o->unfinished = o->items.n + 1;
-	for (size_t i = 0; i < o->items.n; i++)
-		order_start_item(o, &o->items.at[i]);
-	order_release(o);
+	order_begin_items(&o->timer);
 }
 
 static void on_order_set(struct peer_set_wait *wait, int code ATTR_UNUSED,
@@ -323,8 +375,8 @@ static void on_order_cancel(void *owner)
 	struct load_order *o = owner;
 
 	list_remove(&o->set.link);
-	loop_timer_stop(&o->index_poll);
-	o->unfinished++;
+	loop_timer_stop(&o->timer);
+	o->is_beginning = true; /* so that no file answers the call */
 	while (!list_empty(&o->files))
 		file_load_cancel_first(o);
 	rpc_fail(o->call, -ECANCELED, "load: %s", err_text(-ECANCELED));
@@ -344,7 +396,7 @@ static void order_begin(struct load_order *o, struct loads *loads,
 		o->requests_per_file = LOAD_REQUESTS_PER_FILE;
 	o->set.done = on_order_set;
 	list_init(&o->set.link);
-	list_init(&o->index_poll.link);
+	list_init(&o->timer.link);
 	list_init(&o->files);
 	env_hold(loads->env);
 	rpc_call_on_cancel(call, on_order_cancel, o);
@@ -372,6 +424,32 @@ void serve_load_files(struct loads *loads, struct rpc_call *call,
 	o->job = req->job;
 	o->bandwidth = req->bandwidth;
 	o->requests_per_file = req->requests_per_file;
+	order_begin(o, loads, call);
+}
+
+void serve_preload_files(struct loads *loads, struct rpc_call *call,
+			 const struct preload_files_request *req)
+{
+	static const uint64_t offsets[PRELOAD_FILES_MAX];
+	struct load_item *items;
+	struct load_order *o;
+
+	if (!req->files.n || req->files.n > PRELOAD_FILES_MAX) {
+		rpc_fail(call, -EINVAL,
+			 "preload_files: a call has 1 to %d files",
+			 PRELOAD_FILES_MAX);
+		return;
+	}
+	items = mem_array(req->files.n, sizeof(*items));
+	for (size_t i = 0; i < req->files.n; i++)
+		items[i].file.id = req->files.at[i];
+	o = mem_alloc(sizeof(*o));
+	o->kind = LOAD_LIST;
+	o->items = (schema_load_item_array){ items, req->files.n };
+	o->preload = (schema_u64_array){ offsets, req->files.n };
+	o->epoch = req->epoch;
+	o->lanes = req->lanes;
+	o->begin_until_ms = loop_now_ms(loads->loop) + req->begin_ms;
 	order_begin(o, loads, call);
 }
 

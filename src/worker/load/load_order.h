@@ -1,6 +1,6 @@
 /*
- * One `load_files`, `load` or `copy` call on this worker.  load_order.c
- * receives and answers it, and load.c fetches each of its files.
+ * One `load_files`, `preload_files`, `load` or `copy` call on this worker.
+ * load_order.c receives and answers it, and load.c fetches each of its files.
  */
 #pragma once
 
@@ -8,6 +8,7 @@
 
 enum load_kind {
 	LOAD_BATCH, /* `load_files` */
+	LOAD_LIST,  /* `preload_files` */
 	LOAD_FILE,  /* `load` */
 	LOAD_BLOCK, /* `copy`: one hot block, wherever its home is */
 };
@@ -30,12 +31,16 @@ struct load_order {
 	uint64_t *fetched; /* by item */
 	uint64_t length;   /* of `only` */
 	size_t unfinished;
+	size_t begun;            /* items */
+	unsigned lanes;          /* the most files in flight */
+	uint64_t begin_until_ms; /* No item begins from then on. */
+	bool is_beginning;
 	schema_u32_array ids;            /* of the workers that take part, */
 	struct placement_worker *chosen; /* and those of them that are live */
 	unsigned n_chosen;
 	uint64_t rule_changes; /* as counted when the call arrived */
 	struct peer_set_wait set;
-	struct timer index_poll;
+	struct timer timer; /* begins items, or polls the index */
 };
 
 /* What became of one file. */

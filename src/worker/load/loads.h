@@ -2,7 +2,7 @@
  * The load module preloads files into this worker's cache, for `acached fs
  * load` and for other jobs of the master.
  *
- *	load_order.h the calls `load_files`, `load` and `copy`
+ *	load_order.h the calls `load_files`, `preload_files`, `load` and `copy`
  *	load.c       fetches one file
  *	job_limit.h  the bandwidth limit of a job
  *	throttle.h   gives client reads priority over jobs that have no limit
@@ -60,3 +60,5 @@ void serve_load(struct loads *loads, struct rpc_call *call,
 		const struct load_request *req);
 void serve_load_files(struct loads *loads, struct rpc_call *call,
 		      const struct load_files_request *req);
+void serve_preload_files(struct loads *loads, struct rpc_call *call,
+			 const struct preload_files_request *req);

@@ -61,6 +61,10 @@ class Preloading:
     def started(self):
         return self.master.metrics("master")["acached_preloads_total"]
 
+    def reports(self):
+        return self.master.metrics("master").get(
+            'acached_rpc_calls_served_total{call="first_reads"}', 0)
+
     def total(self, metric):
         return sum(w.metrics()["acached_" + metric] for w in self.workers)
 
@@ -125,6 +129,41 @@ def test_what_starts_nothing(p):
     p.read(control[:100])  # Each worker reports its reads in order.
     p.fetched("control", 300 * SIZE)
     assert (p.proxy.gets(), p.started()) == (150 + 63 + 100 + 100 + 300, 1)
+
+
+def test_reads_are_reported_only_while_preloading_is_on(p):
+    def read_and_count(names):
+        before = p.reports()
+        p.read(names, mount="off")
+        p.cluster.wait_idle()
+        return p.reports() - before
+
+    def wait_until(is_reported):
+        wait_for("the workers know the option", lambda: is_reported == bool(
+            read_and_count([next(names) for _ in range(20)])), every=0.5)
+
+    names = iter(sorted(p.put("set", 1, 600, 100)))
+    large = p.put("large", 1, 1, 20 * MIB)
+    p.cluster.mount_s3("/off", p.bucket.name, p.proxy.endpoint,
+                       "--option", "acached.preload=false")
+    assert read_and_count(large + [next(names) for _ in range(100)]) == 0
+    p.cluster.fs("updateMount", "/off", "--option", "acached.preload=true")
+    wait_until(True)
+    p.cluster.fs("updateMount", "/off", "--option", "acached.preload=false")
+    wait_until(False)
+
+
+def test_reads_that_have_paid_are_not_reported(p):
+    names = p.put("set", 1, 600)
+    p.list()
+    p.read(names[:80])
+    p.fetched("set", 600 * SIZE)
+    p.read(names[80:400])
+    p.cluster.wait_idle()
+    before = p.reports()
+    p.read(names[400:])
+    p.cluster.wait_idle()
+    assert (p.reports(), p.proxy.gets()) == (before, 600)
 
 
 def test_opens_and_the_kernels_excess_pay_for_nothing(p):

@@ -6,6 +6,7 @@
 #include <errno.h>
 #include <stdio.h>
 
+#include "base/amount.h"
 #include "master/jobs/kind.h"
 #include "master/state/state.h"
 
@@ -24,20 +25,28 @@ static struct node {
 	struct held_call {
 		struct rpc_call *call;
 		size_t files;
+		bool is_list;
 	} held[LOAD_WINDOW];
 	unsigned n_held, requests;
 	unsigned calls, files;
+	bool is_old;     /* It lacks `preload_files`. */
+	unsigned begins; /* the most files of one such call, unless it is 0 */
+	unsigned lanes, lists; /* of those calls */
 } nodes[NODES];
 static unsigned n_nodes;
+static struct map preloaded; /* the set of files that were begun */
 
 static void answer(struct rpc_call *call, size_t files)
 {
 	struct load_result results[LOAD_BATCH] = { 0 };
+	uint64_t fetched[LOAD_BATCH];
 
-	for (size_t i = 0; i < files; i++)
+	for (size_t i = 0; i < files; i++) {
 		results[i].complete = true;
-	rpc_reply(call,
-		  &(struct load_files_reply){ .results = { results, files } });
+		fetched[i] = 1000;
+	}
+	rpc_reply(call, &(struct load_files_reply){ { results, files },
+						    { fetched, files } });
 }
 
 static void serve_load_files(void *role, struct rpc_call *call,
@@ -64,17 +73,67 @@ static void serve_load_files(void *role, struct rpc_call *call,
 		rpc_reply(call, &(struct load_files_reply){
 					.results = { refused, req->files.n } });
 	else if (n->holds)
-		n->held[n->n_held++] = (struct held_call){ call, req->files.n };
+		n->held[n->n_held++] =
+			(struct held_call){ call, req->files.n, false };
 	else
 		answer(call, req->files.n);
 }
 
+static void answer_list(const struct node *n, struct held_call c)
+{
+	const uint32_t fetched = n->refuses ? 0 : (uint32_t)c.files;
+
+	rpc_reply(c.call, &(struct preload_files_reply){
+				  .begun = (uint32_t)c.files,
+				  .fetched = fetched,
+				  .bytes = fetched * UINT64_C(1000),
+				  .refused = (uint32_t)c.files - fetched });
+}
+
+static void serve_preload_files(void *role, struct rpc_call *call,
+				const void *request)
+{
+	const struct preload_files_request *req = request;
+	const struct worker_set set =
+		workers_set(&f.master.master->term->workers);
+	struct node *n = role;
+	const struct held_call c = { call,
+				     n->begins ? least(n->begins, req->files.n)
+					       : req->files.n,
+				     true };
+
+	if (n->is_old) {
+		rpc_fail_err(call, -EOPNOTSUPP, NULL);
+		return;
+	}
+	assert_in_range(req->files.n, 1, PRELOAD_FILES_MAX);
+	assert_true(req->begin_ms > 0);
+	for (size_t i = 0; i < c.files; i++) {
+		const struct block_id block = { req->files.at[i], 0 };
+
+		assert_int_equal(placement_home(&set, block), n->id);
+		assert_null(map_put(&preloaded, block.file, n));
+	}
+	n->lists++;
+	n->files += (unsigned)c.files;
+	n->lanes += n->holds ? req->lanes : 0;
+	if (n->holds)
+		n->held[n->n_held++] = c;
+	else
+		answer_list(n, c);
+}
+
 static void release(struct node *n)
 {
-	for (; n->n_held; n->n_held--)
-		answer(n->held[n->n_held - 1].call,
-		       n->held[n->n_held - 1].files);
-	n->requests = 0;
+	while (n->n_held) {
+		const struct held_call c = n->held[--n->n_held];
+
+		if (c.is_list)
+			answer_list(n, c);
+		else
+			answer(c.call, c.files);
+	}
+	n->requests = n->lanes = 0;
 }
 
 static void on_registered(struct rpc_pending *p, int code, const void *reply)
@@ -89,6 +148,7 @@ static void add_node(bool holds)
 {
 	static const rpc_handler handlers[] = {
 		[WORKER_CALL_load_files] = serve_load_files,
+		[WORKER_CALL_preload_files] = serve_preload_files,
 	};
 	struct node *n = &nodes[n_nodes++];
 	const struct rpc_service service = {
@@ -173,6 +233,8 @@ static int nodes_teardown(void **state)
 		sim_free(n->loop);
 	}
 	n_nodes = 0;
+	map_close(&preloaded);
+	map_init(&preloaded);
 	return teardown(state);
 }
 
@@ -212,8 +274,8 @@ static void limit_storage(const char *requests)
 	await();
 }
 
-/* Reports misses in scattered files among the first 1,009. */
-static void report_misses(unsigned from, unsigned n)
+/* Reports misses in scattered files among the first `prime`. */
+static void report_misses_of(unsigned prime, unsigned from, unsigned n)
 {
 	struct read_report reads[FIRST_READS_MAX];
 	const struct first_reads_request req = { { reads, n } };
@@ -221,15 +283,29 @@ static void report_misses(unsigned from, unsigned n)
 
 	for (unsigned i = 0; i < n; i++) {
 		snprintf(path, sizeof(path), "/data/set/%05u",
-			 (from + i) * 389 % 1009);
+			 (from + i) * 389 % prime);
 		reads[i] = (struct read_report){ .id = stat_path(path, false),
-						 .bytes = 1000 };
+						 .bytes = LOAD_REQUEST_BYTES };
 	}
 	begin(&nodes->pending);
 	rpc_call(nodes->master, RPC_MASTER_METHOD(first_reads), &nodes->pending,
 		 &req, on_any);
 	assert_int_equal(await(), 0);
+}
+
+static void report_misses(unsigned from, unsigned n)
+{
+	report_misses_of(1009, from, n);
 	sim_run(f.loop, 100);
+}
+
+static unsigned files_of_all(void)
+{
+	unsigned sum = 0;
+
+	for (unsigned i = 0; i < n_nodes; i++)
+		sum += nodes[i].files;
+	return sum;
 }
 
 static void a_preload_follows_the_reads(void **state ATTR_UNUSED)
@@ -255,18 +331,148 @@ static void a_preload_follows_the_reads(void **state ATTR_UNUSED)
 	assert_int_equal(requests_in_flight(), 4);
 }
 
-static void a_full_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
+static void preload_beside_a_full_worker(bool is_old)
 {
 	put_files(1009, 1000);
 	add_node(true);
 	add_node(false);
 	nodes[1].refuses = true;
+	nodes[0].is_old = nodes[1].is_old = is_old;
 	wait_for(submit("loadMetadata", "/data/set", true));
 	report_misses(0, 64);
 	nodes->holds = false;
 	release(nodes);
 	tick();
 	assert_int_equal(nodes[0].files + nodes[1].files, 1009);
+}
+
+static void a_full_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
+{
+	preload_beside_a_full_worker(false);
+}
+
+static void nor_does_a_full_older_worker(void **state ATTR_UNUSED)
+{
+	preload_beside_a_full_worker(true);
+}
+
+/* Each report pays for only nine files, which have as many homes. */
+static void a_preload_calls_a_worker_for_many_files(void **state ATTR_UNUSED)
+{
+	const unsigned files = 10007;
+	unsigned calls = 0;
+
+	put_files(files, 1000);
+	while (n_nodes < NODES)
+		add_node(false);
+	wait_for(submit("loadMetadata", "/data/set", true));
+	for (unsigned read = 0; read < files / 9 + 1; read++) {
+		report_misses_of(files, read, 1);
+		sim_run(f.loop, 2);
+		assert_in_range(files_of_all(), 0, 9 * (read + 1));
+	}
+	tick();
+	for (unsigned i = 0; i < n_nodes; i++)
+		calls += nodes[i].calls + nodes[i].lists;
+	assert_int_equal(files_of_all(), files);
+	assert_in_range(calls, NODES, files / 5);
+}
+
+static void a_preload_keeps_few_files_in_flight(void **state ATTR_UNUSED)
+{
+	put_files(5003, 1000);
+	add_node(true);
+	wait_for(submit("loadMetadata", "/data/set", true));
+	for (unsigned read = 0; read < 600; read += 10) {
+		report_misses_of(5003, read, 10);
+		sim_run(f.loop, 20);
+	}
+	assert_in_range(nodes->lanes, 256 - 63, 256);
+}
+
+static void unbegun_files_wait_for_further_reads(void **state ATTR_UNUSED)
+{
+	unsigned begun;
+
+	put_files(1009, 1000);
+	add_node(true);
+	nodes->begins = 10;
+	wait_for(submit("loadMetadata", "/data/set", true));
+	report_misses(0, 120);
+	begun = nodes->files;
+	assert_in_range(begun, 10, 40);
+	for (unsigned i = 0; i < 3; i++)
+		tick();
+	nodes->holds = false;
+	release(nodes);
+	tick();
+	assert_int_equal(nodes->files, begun);
+
+	report_misses(120, 1);
+	tick();
+	assert_int_equal(nodes->files, 1009);
+}
+
+static void a_preload_includes_older_workers(void **state ATTR_UNUSED)
+{
+	put_files(1009, 1000);
+	add_node(false);
+	nodes->is_old = true;
+	wait_for(submit("loadMetadata", "/data/set", true));
+	report_misses(0, 64);
+	tick();
+	assert_int_equal(nodes->files, 9 * 64);
+}
+
+static void a_new_limit_takes_back_the_lists(void **state ATTR_UNUSED)
+{
+	put_files(1009, 1000);
+	add_node(true);
+	wait_for(submit("loadMetadata", "/data/set", true));
+	report_misses(0, 64);
+	assert_int_equal(nodes->lanes, 256);
+	limit_storage("4");
+	report_misses(64, 1);
+	assert_int_equal(requests_in_flight(), 4);
+	nodes->holds = false;
+	release(nodes);
+	tick();
+	assert_int_equal(nodes->files, 9 * 65); /* The lists stay charged. */
+}
+
+static void a_few_large_files_do_not_slow_a_list(void **state ATTR_UNUSED)
+{
+	char name[32];
+
+	put_files(1009, 1000);
+	for (unsigned i = 0; i < 1009; i += 40) {
+		snprintf(name, sizeof(name), "set/%05u", i);
+		fake_ufs_put(f.bucket, name, LOAD_REQUEST_BYTES);
+	}
+	add_node(true);
+	wait_for(submit("loadMetadata", "/data/set", true));
+	report_misses(0, 120);
+	assert_int_equal(nodes->lanes, 256);
+}
+
+static void a_lost_worker_does_not_end_a_preload(void **state ATTR_UNUSED)
+{
+	unsigned before;
+
+	put_files(5003, 1000);
+	add_node(false);
+	add_node(true);
+	wait_for(submit("loadMetadata", "/data/set", true));
+	report_misses_of(5003, 0, 200);
+	tick();
+	assert_true(nodes[1].lanes > 0);
+	nodes[1].silent = true;
+	while (f.master.master->term->workers.n_live > 1)
+		tick();
+	before = nodes->files;
+	report_misses_of(5003, 200, 100);
+	tick();
+	assert_int_equal(nodes->files, before + 9 * 100);
 }
 
 static void requests_grow_with_the_workers(void **state ATTR_UNUSED)
@@ -496,5 +702,13 @@ TEST_MAIN(TEST_NODES(requests_grow_with_the_workers),
 	  TEST_NODES(a_new_worker_gets_its_share_of_the_queues),
 	  TEST_NODES(a_preload_follows_the_reads),
 	  TEST_NODES(a_full_worker_does_not_end_a_preload),
+	  TEST_NODES(nor_does_a_full_older_worker),
+	  TEST_NODES(a_preload_calls_a_worker_for_many_files),
+	  TEST_NODES(a_preload_keeps_few_files_in_flight),
+	  TEST_NODES(unbegun_files_wait_for_further_reads),
+	  TEST_NODES(a_preload_includes_older_workers),
+	  TEST_NODES(a_new_limit_takes_back_the_lists),
+	  TEST_NODES(a_few_large_files_do_not_slow_a_list),
+	  TEST_NODES(a_lost_worker_does_not_end_a_preload),
 	  TEST_NODES(jobs_share_a_worker),
 	  TEST_NODES(a_storage_limits_the_whole_cluster))

@@ -143,6 +143,75 @@ static void a_preload_fetches_only_what_is_kept(void **state ATTR_UNUSED)
 	assert_int_equal(in_store(2), fetched);
 }
 
+/* Preloads the files 1 to `n`. */
+static struct preload_files_reply preload_list(size_t n, uint32_t lanes,
+					       uint32_t begin_ms)
+{
+	uint64_t ids[N_FILES];
+	const struct preload_files_request req = {
+		{ ids, n }, f.epoch, lanes, begin_ms
+	};
+	struct preload_files_reply reply;
+
+	for (size_t i = 0; i < n; i++)
+		ids[i] = i + 1;
+	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(preload_files), &req,
+				     &reply, sizeof(reply)),
+			 0);
+	return reply;
+}
+
+static void a_list_is_preloaded_in_lanes(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults slow = { .min_ms = 200, .max_ms = 200 };
+	struct preload_files_reply r;
+
+	for (uint64_t id = 1; id <= 20; id++)
+		put_file(id, 10 * KIB);
+	read_file(1);
+	run(100);
+	fake_ufs_set(f.ufs, &slow);
+	r = preload_list(20, 3, 500);
+	assert_int_equal(r.begun, 1 + 3 * 3);
+	assert_int_equal(r.fetched, 3 * 3);
+	assert_int_equal(r.bytes, 10 * KIB * 3 * 3);
+	assert_int_equal(r.refused + r.failed + r.wasted, 0);
+	for (uint64_t id = 1; id <= 20; id++)
+		assert_int_equal(in_store(id), id <= r.begun ? 10 * KIB : 0);
+
+	r = preload_list(20, 20, 500);
+	assert_int_equal(r.begun, 20);
+	assert_int_equal(r.fetched, 10);
+}
+
+static void a_list_stops_at_a_failure(void **state ATTR_UNUSED)
+{
+	struct preload_files_reply r;
+
+	put_file(1, 10 * KIB);
+	put_file(3, 10 * KIB);
+	r = preload_list(3, 1, 10000);
+	assert_int_equal(r.begun, 2);
+	assert_int_equal(r.fetched, 1);
+	assert_int_equal(r.failed, 1);
+}
+
+static void a_list_fetches_only_what_is_kept(void **state ATTR_UNUSED)
+{
+	struct preload_files_reply r;
+	uint64_t cached = 0;
+
+	for (uint64_t id = 1; id <= 25; id++)
+		put_file(id, 4 * MIB);
+	r = preload_list(25, 2, 10000);
+	for (uint64_t id = 1; id <= 25; id++)
+		cached += in_store(id);
+	assert_int_equal(r.begun, 25);
+	assert_in_range(r.refused, 9, 13);
+	assert_int_equal(r.fetched, 25 - r.refused);
+	assert_int_equal(r.bytes, cached);
+}
+
 static void a_file_that_does_not_fit_is_not_loaded(void **state ATTR_UNUSED)
 {
 	const struct load_request req = { .id = 1 };
@@ -437,6 +506,9 @@ TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
 	  TEST_WITH(who_is_not_named_loads_nothing),
 	  TEST_WITH(a_batch_has_a_result_for_each_file),
 	  TEST_WITH(a_preload_fetches_only_what_is_kept),
+	  TEST_WITH(a_list_is_preloaded_in_lanes),
+	  TEST_WITH(a_list_stops_at_a_failure),
+	  TEST_WITH(a_list_fetches_only_what_is_kept),
 	  TEST_WITH(a_refused_preload_is_cached_by_its_read),
 	  TEST_WITH(a_file_that_does_not_fit_is_not_loaded),
 	  TEST_WITH(a_load_replaces_what_is_not_used))
