@@ -51,7 +51,9 @@ static int out_append(void *data, const char *bytes, size_t len)
 {
 	struct out *o = data;
 
-	if (len)
+	if (len == 1 && o->len < o->size) /* as for most fields */
+		o->buf[o->len] = (uint8_t)*bytes;
+	else if (len)
 		memcpy(out_room(o, len), bytes, len);
 	o->len += len;
 	return 0;

@@ -611,6 +611,17 @@ int namespace_next(const struct namespace *ns, uint64_t dir, uint64_t after,
 	return next_child(ns, dir, out);
 }
 
+static bool cursor_is_after(const struct namespace *ns, uint64_t dir,
+			    const void *name, size_t len)
+{
+	schema_bytes last;
+
+	if (ns->cursor->dir != dir)
+		return false;
+	last = inode_name(ns, (uint32_t)ns->cursor->after);
+	return last.len == len && memcmp(last.ptr, name, len) == 0;
+}
+
 int namespace_next_name(const struct namespace *ns, uint64_t dir,
 			const void *name, size_t len, struct inode_view *out)
 {
@@ -622,7 +633,8 @@ int namespace_next_name(const struct namespace *ns, uint64_t dir,
 		return rv;
 	if (!is_dir(ns, slot))
 		return -ENOTDIR;
-	if (index_seek(ns, dir_of(ns, slot), name, len, place))
+	if (!cursor_is_after(ns, dir, name, len) &&
+	    index_seek(ns, dir_of(ns, slot), name, len, place))
 		index_step(place);
 	return next_child(ns, dir, out);
 }
