@@ -23,13 +23,18 @@ LIMITS = [("idle", "% of a core", 20),
           ("master restart", "ready s", 5)]
 
 
-def targets(rows, sizes):
+def targets(rows, sizes, masters):
     small, large = min(sizes), max(sizes)
     found = [target(column, value(pick(rows, case=case, nodes=large), column),
                     limit, True, case=case, nodes=large)
              for case, column, limit in LIMITS]
     found.append(target("unfinished events", sum(
         r["finished"] != "yes" for r in rows), 0, True, case="all"))
+    # A killed leader causes one election.  A lone master is killed only there.
+    killed = "failover" if masters > 1 else "master restart"
+    found.append(target("other elections", sum(
+        max(0, r.get("elections", 0) - (r["case"] == killed)) for r in rows),
+        0, True, case="all"))
     if small < large:
         found.append(target(
             "reads in flight, × those at %d nodes" % small,
@@ -44,4 +49,4 @@ def bench(world):
     for nodes in world.sizes.nodes:
         rows += scale_events.run(world, nodes, world.sizes.cached_files,
                                  "acached")
-    return rows, targets(rows, world.sizes.nodes)
+    return rows, targets(rows, world.sizes.nodes, world.sizes.masters)

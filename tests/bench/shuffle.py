@@ -16,23 +16,19 @@ which the sampling multiplies.  It is shown apart, as "us left out"."""
 import collections
 import contextlib
 import shutil
-import time
 
-import acached
 from measure import pick, ratio, target, value
-from scale_cluster import DIR_FILES, HANG_S, Emulators, ScaleCluster
-from scale_events import KEYS as SCALE_KEYS, WAVE
-from scale_meter import Interval, Sample, names_of
+from scale_cluster import DIR_FILES, ScaleCluster
+from scale_events import KEYS as SCALE_KEYS
+from scale_job import Job
+from scale_meter import names_of
 from systems import Acached, available
 
 TITLE = "A global shuffle: the leader's CPU time and calls for one epoch"
 KEYS = SCALE_KEYS
 ONCE = True
 WORKERS, FIRST, SAMPLE = 4, 100, 100
-REPORT_S = 2  # until the last block reports have arrived
 KNOWN, UNLISTED, LATER = "names known", "names not listed", "later epoch"
-
-Cost = collections.namedtuple("Cost", "main_s cpu_s left_out_s calls")
 
 
 class Unshared(Acached):
@@ -42,61 +38,9 @@ class Unshared(Acached):
     program = "acached-0.5.0"
 
 
-def main_thread_s(node):
-    with open("/proc/%d/schedstat" % node.pid) as f:
-        return int(f.read().split()[0]) / 1e9
-
-
-class Job:
-    """Nodes with empty name caches."""
-
+class SampledJob(Job):
     def __init__(self, world, c, nodes):
-        self.world, self.c, self.nodes = world, c, nodes
-        (self.leader,) = c.masters.nodes.values()
-        c.workers.start(range(WORKERS))
-        acached.wait_for("the workers", lambda: self.metric(
-            "acached_workers") == WORKERS, HANG_S, 0.1)
-        for first in range(0, nodes, WAVE):
-            c.mountpoints.run("mount",
-                              "%d-%d" % (first, min(first + WAVE, nodes) - 1))
-        time.sleep(world.sizes.idle_s)
-        self.idle = self.measure(lambda: time.sleep(world.sizes.idle_s))
-
-    def end(self):
-        c = self.c
-        c.mountpoints.close()
-        c.mountpoints = Emulators(self.world, c.cluster, "mountpoints", c.nodes)
-        c.workers.kill("0-%d" % (WORKERS - 1))
-
-    def metric(self, name):
-        return self.leader.metrics("master")[name]
-
-    def measure(self, work):
-        before, main_s = Sample(self.leader), main_thread_s(self.leader)
-        work()
-        main_s = main_thread_s(self.leader) - main_s
-        interval = Interval(before, Sample(self.leader))
-        interval.main_s = main_s
-        return interval
-
-    def cost(self, work, times):
-        """Beyond that of the idle cluster."""
-        part = self.measure(work)
-        calls, share = part.event_calls(), part.seconds / self.idle.seconds
-        self.world.say("  %.0f s: main thread %.2f s, idle %.2f s; %s" % (
-            part.seconds, part.main_s, share * self.idle.main_s,
-            names_of(calls)))
-        main_s = times * (part.main_s - share * self.idle.main_s)
-        cpu_s = times * (part.cpu_s - share * self.idle.cpu_s)
-        if not calls:
-            return Cost(0, 0, main_s, calls)
-        return Cost(max(0, main_s), max(0, cpu_s), 0,
-                    collections.Counter({name: round(times * n)
-                                         for name, n in calls.items()}))
-
-    def shuffle(self, tree, seed, places, active, reads=False):
-        self.c.mountpoints.run("shuffle", "%s,%d,%d,%d,%d,%d,%d,%d" % (
-            tree, self.c.files(tree), self.nodes, seed, *places, active, reads))
+        super().__init__(world, c, nodes, WORKERS)
 
     def look_up(self, seed):
         files, active = self.c.files("data"), -(-self.nodes // SAMPLE)
@@ -111,16 +55,9 @@ class Job:
             lambda: self.shuffle("data", seed, (files // FIRST, files), active),
             self.nodes / active)]
 
-    def read(self, seed):
+    def read_sample(self, seed):
         tree = "read%d" % self.nodes
-        files = self.c.files(tree)
-
-        def work():
-            self.shuffle(tree, seed, (0, files), self.nodes, reads=True)
-            time.sleep(REPORT_S)
-
-        self.shuffle(tree, seed, (0, files), self.nodes)
-        return self.cost(work, self.c.files("data") / files)
+        return self.read(tree, seed, self.c.files("data") / self.c.files(tree))
 
 
 def make_row(job, system, case, lookups, reads):
@@ -145,18 +82,19 @@ def epochs(world, c, system, sizes):
     c.fs("ls", "/s3")
     for nodes in sizes:
         c.fs("loadMetadata", "-R", "/s3/read%d" % nodes)
-    job = Job(world, c, c.nodes)
+    job = SampledJob(world, c, c.nodes)
     unlisted = job.look_up(1)
     for nodes in sizes:
         job.end()
-        job = Job(world, c, nodes)
-        known, reads = job.look_up(1), job.read(1)
+        job = SampledJob(world, c, nodes)
+        known, reads = job.look_up(1), job.read_sample(1)
         yield make_row(job, system, KNOWN, known, reads)
         if nodes != c.nodes:
             continue
         yield make_row(job, system, UNLISTED, unlisted, reads)
         if system is Acached:
-            yield make_row(job, system, LATER, job.look_up(2), job.read(2))
+            yield make_row(job, system, LATER, job.look_up(2),
+                           job.read_sample(2))
 
 
 def bench(world):

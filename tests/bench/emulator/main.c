@@ -31,6 +31,29 @@ struct emulator emulator;
 static unsigned holds;
 static uint64_t count;
 
+enum { TICK_MS = 100 };
+static uint64_t tick_ms, longest_stall_ms;
+
+static void on_tick(struct timer *t)
+{
+	const uint64_t now_ms = loop_now_ms(emulator.loop);
+
+	if (tick_ms && now_ms - tick_ms > longest_stall_ms)
+		longest_stall_ms = now_ms - tick_ms;
+	tick_ms = now_ms;
+	loop_timer_start(emulator.loop, t, TICK_MS, on_tick);
+}
+
+/* The longest time without a timer, and so without a heartbeat, since the last
+ * call. */
+static uint64_t take_longest_stall_ms(void)
+{
+	const uint64_t ms = longest_stall_ms;
+
+	longest_stall_ms = 0;
+	return ms;
+}
+
 void command_hold(void)
 {
 	holds++;
@@ -136,6 +159,8 @@ static void command_run(const char *line)
 		timeout_set_scale(TIMEOUT_SCALE_MAX);
 	else if (!strcmp(name, "invalidations"))
 		command_count(mountpoints_count_invalidations());
+	else if (!strcmp(name, "stall"))
+		command_count(take_longest_stall_ms());
 	else if (!strcmp(name, "settled"))
 		mountpoints_ask_settled();
 	else
@@ -158,6 +183,7 @@ static void on_input(void *owner ATTR_UNUSED, int fd ATTR_UNUSED,
 int main(int argc, char **argv)
 {
 	struct rlimit files;
+	struct timer tick;
 
 	if (argc < 4) {
 		fputs("usage: emulator DIRECTORY KEY-FILE MASTER...\n", stderr);
@@ -178,6 +204,8 @@ int main(int argc, char **argv)
 	transport_real_init(emulator.loop);
 	watch_set(watch_new(emulator.loop, STDIN_FILENO, on_input, NULL),
 		  WATCH_READ);
+	list_init(&tick.link);
+	on_tick(&tick);
 	loop_uv_run(emulator.loop);
 	return 0;
 }

@@ -87,18 +87,25 @@ class Bucket(pages.Pages):
         """Stopped workers reset their connections."""
 
 
+def yield_to_masters():
+    """A preexec_fn.  Real masters have cores of their own.  The process stays
+    in our session, since Linux may divide the CPU equally among sessions."""
+    die_with_parent()
+    os.setpgid(0, 0)
+    os.nice(10)
+
+
 class Emulators:
     """Processes of tests/bench/emulator.  Each node belongs to one of them."""
 
-    def __init__(self, world, cluster, role, nodes):
+    def __init__(self, tools, cluster, role, nodes):
         self.log = os.path.join(cluster.dir, role + ".log")
-        argv = [os.path.join(world.tools, "emulator", "emulator"), cluster.dir,
+        argv = [os.path.join(tools, "emulator", "emulator"), cluster.dir,
                 cluster.key, *cluster.master.split(",")]
         with open(self.log, "ab") as log:
             self.processes = [subprocess.Popen(
                 argv, stdin=subprocess.PIPE, stdout=subprocess.PIPE, stderr=log,
-                bufsize=0, env=cluster.env(), preexec_fn=die_with_parent,
-                start_new_session=True)
+                bufsize=0, env=cluster.env(), preexec_fn=yield_to_masters)
                 for _ in range(-(-nodes // NODES_PER_PROCESS))]
         self.run("slow-timeouts")  # Each process does the work of many hosts.
 
@@ -110,12 +117,12 @@ class Emulators:
                 raise Problem("an emulator has failed: " + f.read()[-600:])
         return int(line)
 
-    def run(self, command, argument="-"):
-        """Runs a command in all processes, and adds up their answers."""
+    def run(self, command, argument="-", combine=sum):
+        """Runs a command in all processes, and combines their answers."""
         for i, p in enumerate(self.processes):
             p.stdin.write(("%s %s %d %d\n" % (
                 command, argument, i, len(self.processes))).encode())
-        return sum(self.answer(p) for p in self.processes)
+        return combine(self.answer(p) for p in self.processes)
 
     def close(self):
         for p in self.processes:
@@ -124,8 +131,8 @@ class Emulators:
 
 
 class EmulatedWorkers(Emulators):
-    def __init__(self, world, cluster, nodes):
-        super().__init__(world, cluster, "workers", nodes)
+    def __init__(self, tools, cluster, nodes):
+        super().__init__(tools, cluster, "workers", nodes)
 
     def start(self, nodes):
         self.run("start", "%d-%d" % (nodes[0], nodes[-1]))
@@ -138,7 +145,7 @@ class EmulatedWorkers(Emulators):
 
 
 class RealWorkers:
-    def __init__(self, world, cluster, nodes):
+    def __init__(self, tools, cluster, nodes):
         self.cluster = cluster
         self.nodes = {}
 
@@ -174,16 +181,19 @@ class RealWorkers:
 class ScaleCluster:
     """Has the bucket at /s3, and a writable local directory at /out."""
 
-    def __init__(self, world, nodes, masters, trees, workers=EmulatedWorkers):
+    def __init__(self, world, nodes, masters, trees, workers=EmulatedWorkers,
+                 tools=None):
+        self.tools = tools or world.tools
         self.nodes = nodes
         self.trees = trees
         self.cluster = acached.Cluster(world.path("scale"), world.program)
         self.masters = quorum.Masters(self.cluster, masters)
         self.bucket = Bucket(trees)
-        self.workers = workers(world, self.cluster, nodes)
-        self.mountpoints = Emulators(world, self.cluster, "mountpoints", nodes)
+        self.workers = workers(self.tools, self.cluster, nodes)
+        self.mountpoints = Emulators(self.tools, self.cluster, "mountpoints",
+                                     nodes)
 
-    def start_masters(self):
+    def start_masters(self, *bucket_options):
         os.makedirs(self.cluster.storage)
         for name in ("removed", "replaced"):
             with open(os.path.join(self.cluster.storage, name), "wb") as f:
@@ -192,7 +202,7 @@ class ScaleCluster:
         self.masters.start_all(*("--set", "master.memory-limit=1T")
                                if self.files("data") > 20000000 else ())
         self.fs("mount", "--writable", "/out", "file://" + self.cluster.storage)
-        self.fs("mount", "/s3", "s3://scale",
+        self.fs("mount", "/s3", "s3://scale", *bucket_options,
                 *acached.s3_options(self.bucket.endpoint))
 
     def fs(self, *argv):

@@ -34,6 +34,7 @@ class Events:
         self.idle_cost = None
         self.last = None  # the interval of the last row
         self.rows = []
+        self.terms = {}  # how often each master's process has become the leader
         self.registered_at = self.mounted_at = 0  # by time.monotonic()
 
     # ---- measuring ----
@@ -65,7 +66,20 @@ class Events:
     def is_settled(self):
         return self.has_all_workers() and self.c.mountpoints.run("settled")
 
+    def new_elections(self):
+        before = sum(self.terms.values())
+        for n in self.running_masters():
+            self.terms[n.pid] = n.metrics("master")["acached_master_terms_total"]
+        return int(sum(self.terms.values()) - before)
+
     def add_row(self, case, interval, finished=True, **more):
+        if elections := self.new_elections():
+            more["elections"] = elections
+        # The leader rightly gives up the workers of a starved emulator.
+        if isinstance(self.c.workers, EmulatedWorkers):
+            stall_s = self.c.workers.run("stall", combine=max) / 1000
+            if stall_s >= 1:
+                more["emulator's longest stall s"] = stall_s
         row = {"case": case, "nodes": self.c.nodes, "system": self.system,
                **meter.costs(interval, self.idle_cost), **more}
         row["shown"] = "%s s CPU, %s ms, %s MB, %s calls%s" % (
@@ -103,6 +117,7 @@ class Events:
 
     def start(self):
         self.c.start_masters()
+        self.new_elections()
         with self.event("start of all nodes", limit_s=HANG_S):
             waves = [range(first, min(first + WAVE, self.c.nodes))
                      for first in range(0, self.c.nodes, WAVE)]

@@ -87,7 +87,10 @@ SIZES = {name: {n: of[i] for n, of in {
     "nodes": ((100, 1000), (100,), (20,)), "masters": (3, 3, 3),
     "cached_files": (10000000, 100000, 5000),
     "real_nodes": (100, 20, 3), "real_files": (20000, 5000, 1000),
-    # their events; none means all
+    # the workers and the files of `cold`
+    "cold_workers": ((4, 200), (4, 50), (4,)),
+    "cold_files": (60000, 20000, 2000),
+    # the events of `scale`; none means all
     "events": ((), (), ()), "idle_s": (10, 3, 1), "event_s": (120, 60, 120),
     # whether they wait for the aftermath of earlier events to end
     "settles": (True, True, False),

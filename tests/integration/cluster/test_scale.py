@@ -39,6 +39,7 @@ def test_emulated_nodes_go_through_all_events(tmp_path):
     assert row("all hosts list one directory")["calls"] >= nodes
     assert row("writes beside mountpoints")["calls"] >= 20
     assert row("failover")["total CPU s"] > 0
+    assert row("failover")["elections"] >= 1
 
 
 def missed(result):
@@ -78,3 +79,13 @@ def test_emulated_nodes_shuffle(tmp_path):
     (first,), (later,) = (rows_of(result, case=case)
                           for case in ("names known", "later epoch"))
     assert later["calls"] < first["calls"]
+
+
+@pytest.mark.full
+@pytest.mark.timeout(HANG_S)
+def test_emulated_nodes_read_cold_files(tmp_path):
+    result = run_tiny("cold", tmp_path)
+    (on,), (off,) = (rows_of(result, case=case, system="acached")
+                     for case in ("preloading", "no preloading"))
+    assert on["fetches per file"] == off["fetches per file"] == 1
+    assert on["reports"] > off["reports"] == 0
