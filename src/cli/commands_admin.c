@@ -370,7 +370,8 @@ const struct cli_command cli_admin_commands[] = {
 	  "Hashing assigns each block to a home worker, so adding workers "
 	  "changes the home of some blocks. Normally such a block moves when "
 	  "it is next read. This command moves all of them now, directly "
-	  "between workers. By default it waits until they have moved.",
+	  "between workers, and frees their old copies. By default it waits "
+	  "until they have moved.",
 	  "0 on success, 1 on failure, 2 on a usage error, 3 if some blocks "
 	  "could not be moved.",
 	  rebalance_flags, 0, 0, cmd_rebalance },

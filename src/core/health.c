@@ -78,6 +78,14 @@ static const struct fault_kind {
 				   "workers make its requests meanwhile",
 				   "worker", "cannot use a storage",
 				   "cannot use a storage" },
+	[FAULT_PIN_EVICTED] = { "pin_evicted",
+				"pin less with `acached fs unpin PATH`, remove "
+				"pinned files, or add cache space",
+				"pin",
+				"has lost cached files to writes that had no "
+				"other space",
+				"have lost cached files to writes that had no "
+				"other space" },
 	[FAULT_FILES_LOST] = { "files_lost",
 			       "start the lost workers with their cache "
 			       "directories; if they are gone, run `acached fs "
@@ -328,6 +336,10 @@ static void health_assess_data(const struct health_facts *facts,
 	struct health_finding *stalled = &out->faults[FAULT_PERSIST_STALLED];
 	struct health_finding *lost = &out->faults[FAULT_FILES_LOST];
 
+	for (size_t i = 0; i < facts->n_evicted_pins; i++)
+		if (finding_count(&out->faults[FAULT_PIN_EVICTED]))
+			finding_append(&out->faults[FAULT_PIN_EVICTED],
+				       "%.160s", facts->evicted_pins[i]);
 	lost->count = facts->lost_files;
 	if (lost->count)
 		finding_append(

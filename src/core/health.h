@@ -40,6 +40,7 @@ enum health_fault {
 	FAULT_WORKER_LOST,
 	FAULT_CACHE_DIR_FAILED,
 	FAULT_WORKER_CUT_OFF,
+	FAULT_PIN_EVICTED,
 	FAULT_FILES_LOST,
 	FAULT_PERSIST_STALLED,
 	FAULT_STORAGE_THROTTLED,
@@ -98,6 +99,9 @@ struct health_facts {
 	bool upgrade_pending; /* so that nothing can be forgotten */
 	bool persist_stalled; /* on any mount */
 	uint64_t lost_files;
+	/* The paths of the pins whose files were evicted for writes. */
+	const char *const *evicted_pins;
+	size_t n_evicted_pins;
 	const char *const *expired; /* a sentence for each credential */
 	size_t n_expired;
 };

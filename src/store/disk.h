@@ -77,7 +77,7 @@ struct entry {
 	uint32_t open_ranges;
 	int range_fd;
 	uint32_t asked_ms;  /* the low bits of the time of `asked` */
-	uint32_t cut_at;    /* the first page of a tail being removed, or 0 */
+	uint32_t cut_at;    /* 1 + the first page of a hole to come, or 0 */
 	uint32_t n_present; /* pages */
 	uint32_t n_copied;  /* pages, since its last use: see copied.c */
 	uint32_t n_runs;    /* of pages that lie side by side */
@@ -92,7 +92,8 @@ struct entry {
 	bool listed;        /* by its directory: it is not doomed, nor a copy
 			       that is being made */
 	bool send_failed;   /* Opening a range always reads its bytes. */
-	bool may_cut;       /* While it is partial, no client has it open. */
+	bool may_cut;       /* No client has it open. */
+	bool requested;     /* see store_set_requested() */
 	bool is_new;        /* Its first pages may still wait for the index. */
 	bool is_ours;       /* This process has created the file (sharing.c). */
 	bool is_damaged;
@@ -327,6 +328,12 @@ struct store {
 	uint64_t cluster_capacity;   /* bytes; 0: not known */
 	uint64_t cluster_block_size; /* likewise */
 	struct store_totals totals;
+	/* See store_evicted_pins().  It has one file for each origin. */
+	struct {
+		uint64_t files[STORE_EVICTED_PINS], origins[STORE_EVICTED_PINS];
+		size_t n;
+		uint64_t at_ms, left_bytes; /* as of the last one */
+	} evicted_pins;
 	struct buffer changes; /* see changes.c */
 	uint64_t n_changes;    /* since the start */
 	uint32_t next_seq;     /* The later copy of a file has the higher. */
@@ -383,7 +390,8 @@ uint64_t entry_next_page(const struct entry *e, uint64_t page, bool present);
 /* `n` pages from `first` on are present now, with these checksums. */
 void entry_filled_locked(struct entry *e, uint64_t first, uint64_t n,
 			 const uint32_t *sums);
-void entry_forget_from_locked(struct entry *e, uint64_t page);
+/* Forgets the pages from `page` on that are before `to`. */
+void entry_forget_locked(struct entry *e, uint64_t page, uint64_t to);
 bool entry_complete(const struct entry *e);
 uint64_t entry_present_bytes(const struct entry *e);
 /* Whether eviction must pass it by. */
@@ -496,8 +504,9 @@ void space_evict(struct dir *d, struct space need);
  * added to `ask`, for space_recall_grants(). */
 int space_make_locked(struct dir *d, const struct evict_need *n,
 		      struct space need, struct list *gone, struct buffer *ask);
-/* Like space_make_locked(), but falls back on the withheld space. */
-int space_make_for_draft_locked(struct dir *d, uint64_t bytes,
+/* Like space_make_locked(), but falls back on pinned files if `evicts_pins`,
+ * and then on the withheld space. */
+int space_make_for_draft_locked(struct dir *d, uint64_t bytes, bool evicts_pins,
 				struct list *gone, struct buffer *ask);
 /* Like space_make_locked(), but evicts only replicas, and files in
  * d->first_to_go. */
@@ -583,6 +592,10 @@ struct quota_group *rules_group_locked(struct store *s,
 /* Bytes that the group would have over its share with `more`. */
 uint64_t rules_over_locked(const struct store *s, const struct quota_group *g,
 			   uint64_t more);
+/* Whether only its pin keeps the file from being evicted. */
+bool rules_is_held_by_pin(const struct entry *e);
+/* Such a file is about to be evicted. */
+void rules_note_evicted_pin_locked(const struct entry *e);
 void rules_close(struct store *s);
 
 /* use.c */
@@ -593,6 +606,8 @@ uint64_t use_now_ms(const struct store *s);
 void use_begin_locked(struct entry *e, uint32_t mount,
 		      const struct evict_place *place,
 		      enum store_purpose purpose);
+/* Returns 0 for an unknown place. */
+uint64_t origin_key(const struct evict_place *place);
 void origin_set_locked(struct entry *e, const struct evict_place *place);
 void origin_clear_locked(struct entry *e);
 

@@ -285,7 +285,7 @@ static int grant_locked(struct entry *e)
 		d->granted_bytes += e->used;
 		d->store->totals.granted++;
 	}
-	e->asked = false;
+	e->asked = e->may_cut = false;
 	return 0;
 }
 
@@ -426,6 +426,7 @@ int store_file_state(struct store *s, uint64_t file,
 			.granted = e->grants > 0,
 			.stays = e->eviction == STORE_EVICTS_NEVER,
 			.unread = e->purpose != STORE_FOR_READ,
+			.requested = e->requested,
 			.mount = e->mount,
 			.role = e->role,
 			.dir = e->dir->path,

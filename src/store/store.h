@@ -106,7 +106,8 @@ void store_close(struct store *s);
  * restart.
  */
 struct store_rules {
-	/* It is not evicted, and whatever can go goes for it. */
+	/* Whatever can go goes for it.  Only a draft with `evicts_pins` evicts
+	 * it. */
 	bool pinned;
 	/* It is not written, and goes before all others if it is here.  It
 	 * then has no pin and no quota. */
@@ -315,6 +316,10 @@ enum store_role {
 };
 void store_set_role(struct store *s, uint64_t file, enum store_role role);
 
+/* A load has asked for this copy, wherever the file's home is.  A restart
+ * forgets that. */
+void store_set_requested(struct store *s, uint64_t file);
+
 /* Overrides how a file is evicted, whatever its role. */
 enum store_eviction {
 	STORE_EVICTS_BY_POLICY, /* no override */
@@ -331,6 +336,11 @@ void store_set_eviction(struct store *s, uint64_t file,
  */
 bool store_set_rules(struct store *s, uint64_t file,
 		     const struct store_rules *rules);
+/* Gets some of the pinned files that were last evicted for drafts, and returns
+ * their number.  There are none after an hour, or once a quarter of the other
+ * pinned bytes have gone. */
+#define STORE_EVICTED_PINS 8
+size_t store_evicted_pins(struct store *s, uint64_t files[STORE_EVICTED_PINS]);
 /* Whether there is a quota, and it has no room for the last file that came. */
 bool store_quota_is_full(struct store *s, const struct store_rules *rules);
 /* Bytes of capacity that all workers have together: a quota is divided by it.
@@ -341,12 +351,18 @@ void store_set_cluster_capacity(struct store *s, uint64_t bytes);
  * last release.  It can be filled again at once, but is not granted before
  * that release. */
 uint64_t store_drop(struct store *s, uint64_t file);
+/* Forgets a range of a file, and frees its space.  The result is 0, -ENOENT,
+ * -EOPNOTSUPP if jobs share the disk, or -EBUSY if anybody may be reading the
+ * file.  Its grants are then recalled. */
+void store_drop_range(struct store *s, struct store_req *req,
+		      store_done_fn done);
 
 struct store_file_state {
 	uint64_t size, present; /* bytes */
 	bool complete, verified, granted;
 	bool stays;     /* no eviction takes it */
 	bool unread;    /* It was preloaded or written, and not used since. */
+	bool requested; /* see store_set_requested() */
 	uint32_t mount; /* 0: not known */
 	enum store_role role;
 	enum tier tier;

@@ -120,7 +120,8 @@
  * `activity` has the worker's counters, by enum activity_counter.
  * `mount_samples` has some of the mounts whose numbers have changed.
  * `unknown_mounts` lists cached files, and `file_mounts` in the reply has the
- * mount of each, or 0.  For `pool`, see WORKER_INFO.
+ * mount of each, or 0.  For `pool`, see WORKER_INFO.  `evicted_pins` has some
+ * of the pinned files that were evicted for writes, while the cause lasts.
  */
 #define HEARTBEAT_REQUEST(F)                   \
 	F(u32, worker)                         \
@@ -142,7 +143,8 @@
 	F(u64_array, unknown_mounts)           \
 	F(storage_fault_array, storage_faults) \
 	F(throttled_mount_array, throttled)    \
-	F(u32, pool)
+	F(u32, pool)                           \
+	F(u64_array, evicted_pins)
 /* `format` is the cluster's (wire/format.h), or 0 up to release 0.3.0. */
 #define HEARTBEAT_REPLY(F)      \
 	F(u64, epoch)           \
@@ -162,6 +164,8 @@
 #define NUMBER_HANDOVER "handover"
 /* Another one: it is 1 if the worker may have local replicas. */
 #define NUMBER_LOCAL_REPLICAS "local_replicas"
+/* Another one: the bytes of its capacity that stay free for other programs. */
+#define NUMBER_WITHHELD "withheld"
 
 /* A block report to a follower, so that it knows the block locations when it
  * becomes the leader.  Reports are numbered separately for each master.

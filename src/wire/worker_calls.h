@@ -274,11 +274,17 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 
 /* Drops files from the cache.  `stale` means that the storage no longer has
  * these versions; clients that have one open keep reading its cached data.
- * Otherwise `cause` is a drop_cause, for `explain`. */
-#define DROP_REQUEST(F)   \
-	F(u64_array, ids) \
-	F(bool, stale)    \
-	F(u32, cause)
+ * Otherwise `cause` is a drop_cause, for `explain`.
+ *
+ * A request may have `moved` instead: files whose blocks are all on their homes
+ * in the set of `epoch`.  The worker drops only the blocks of other homes, or
+ * fails with ERR_WRONG_EPOCH.  Releases up to 0.8.0 drop nothing. */
+#define DROP_REQUEST(F)     \
+	F(u64_array, ids)   \
+	F(bool, stale)      \
+	F(u32, cause)       \
+	F(u64_array, moved) \
+	F(u64, epoch)
 #define DROP_REPLY(F) \
 	F(u64, files) \
 	F(u64, bytes)

@@ -28,6 +28,10 @@ static void serve_drop(void *role, struct rpc_call *call, const void *request)
 	uint64_t freed;
 	size_t i;
 
+	if (req->moved.n) {
+		serve_drop_moved(&w->replicas, call, req);
+		return;
+	}
 	for (i = 0; i < req->ids.n; i++) {
 		if (req->stale) {
 			in_use_mark_stale(&w->fetcher, req->ids.at[i], true);

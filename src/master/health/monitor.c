@@ -13,6 +13,7 @@
 #include "base/mem.h"
 #include "core/namespace/cluster/worker_ids.h"
 #include "core/namespace/format.h"
+#include "core/namespace/policy/rules.h"
 #include "master/health/mount_reads.h"
 #include "master/health/worker_names.h"
 #include "master/state/mount_roots.h"
@@ -277,6 +278,34 @@ static struct health_mount *monitor_mounts(struct term *t, bool persist_stalled,
 	return all;
 }
 
+/* Returns the paths of the pins that still exist, and whose files a live worker
+ * has evicted.  The caller frees them and the array. */
+static char **monitor_evicted_pins(const struct term *t, size_t *n)
+{
+	const struct namespace *ns = journal_namespace(t->o.journal);
+	char path[PATH_SHOWN], **all = NULL;
+	struct map seen = { 0 };
+	struct rules rules;
+
+	*n = 0;
+	for (size_t i = 0; i < t->workers.n; i++) {
+		struct known_worker *k = t->workers.at[i];
+
+		for (size_t j = 0; k->live && j < WORKERS_EVICTED_PINS; j++) {
+			const uint64_t pin = k->evicted_pins[j];
+
+			if (!pin || map_put(&seen, pin, k) ||
+			    namespace_rules(ns, pin, &rules) || !rules.pinned ||
+			    namespace_path(ns, pin, path, sizeof(path)) < 0)
+				continue;
+			all = mem_resize(all, *n + 1, sizeof(*all));
+			all[(*n)++] = mem_str(path);
+		}
+	}
+	map_close(&seen);
+	return all;
+}
+
 /* ---- the verdict ---- */
 
 /* With NULL, this process has no verdict. */
@@ -321,6 +350,7 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	struct health_mount *mounts;
 	struct map failing = { 0 };
 	const char *expired[CREDENTIALS_LISTED];
+	char **pins = monitor_evicted_pins(t, &facts.n_evicted_pins);
 	struct journal_numbers journal;
 
 	journal_numbers(h->m->journal, &journal);
@@ -337,6 +367,7 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	for (; facts.n_expired < h->credentials.n_expired; facts.n_expired++)
 		expired[facts.n_expired] =
 			h->credentials.at[facts.n_expired].text;
+	facts.evicted_pins = (const char *const *)pins;
 	facts.lost_files = persist.lost;
 	/* Leave out the causes of a stall that are reasons of their own. */
 	facts.persist_stalled = persist.stalls & ~(1U << STALL_WORKERLESS) &
@@ -352,6 +383,9 @@ void health_monitor_assess(struct health_monitor *h, struct health_result *out)
 	}
 	for (size_t i = 0; i < facts.n_workers; i++)
 		free((char *)(uintptr_t)workers[i].cut_off_from);
+	for (size_t i = 0; i < facts.n_evicted_pins; i++)
+		free(pins[i]);
+	free(pins);
 	map_close(&failing);
 	free(mounts);
 	free(workers);

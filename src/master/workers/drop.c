@@ -83,9 +83,11 @@ static void on_dropped(struct rpc_pending *p, int code, const void *reply)
 
 static void call_worker(struct drop_batch *b, struct known_worker *k)
 {
-	const struct drop_request req = { .ids = { b->ids, b->n },
-					  .cause = b->d->cause };
+	struct drop_request req = { .cause = b->d->cause,
+				    .epoch = b->d->moved_epoch };
 
+	*(req.epoch ? &req.moved : &req.ids) =
+		(schema_u64_array){ b->ids, b->n };
 	b->pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(b->d->loop) + DROP_MS,
 		.fd = -1,
@@ -222,7 +224,7 @@ static void end_primaries(struct drop_below *d)
 	struct workers *w = d->workers;
 	struct drop_batch *b;
 
-	w->revocations++;
+	w->revocations += !d->moved_epoch;
 	d->replicas_told = true;
 	for (size_t i = 0; d->n_dropped && i < w->n; i++) {
 		if (!w->at[i]->live || !w->at[i]->has_local_replicas)

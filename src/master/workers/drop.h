@@ -23,6 +23,8 @@ struct drop_below {
 	struct workers *workers;
 	uint32_t only; /* restrict the drop to this worker; 0: all workers */
 	enum drop_cause cause;
+	/* Unless 0, the files are sent as `moved`, with this epoch. */
+	uint64_t moved_epoch;
 	/* Retry an unreachable worker until it is declared lost, because it may
 	 * be restarting. */
 	bool retry_unreachable;

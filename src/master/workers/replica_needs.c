@@ -2,6 +2,7 @@
 
 #include "master/workers/replica_needs.h"
 
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "core/namespace/policy/rules.h"
@@ -117,6 +118,25 @@ static bool lacks_a_home(const struct need_context *c,
 	return false;
 }
 
+/* Whether there are more copies of blocks than their homes and a policy need.
+ */
+static bool has_duplicates(const struct need_context *c,
+			   const struct replica_need *need,
+			   const struct replica_census *census)
+{
+	uint64_t blocks = 0;
+
+	for (unsigned i = 0; i < census->n; i++)
+		blocks +=
+			census->at[i].complete
+				? need->blocks
+				: MAX(1,
+				      held_blocks_count(
+					      &c->workers->o.reports->blocks,
+					      need->id, census->at[i].worker));
+	return blocks > need->blocks * MAX(1, need->min);
+}
+
 static uint32_t zone_of(const struct need_context *c, uint32_t worker)
 {
 	const struct known_worker *k = workers_get(c->workers, worker);
@@ -188,7 +208,39 @@ struct replica_need replica_need_of(const struct need_context *c, uint32_t slot)
 		need.kind = NEED_MOVE_HOME;
 	else if (need.max && census.reachable > need.max && need.blocks == 1)
 		need.kind = NEED_FEWER_REPLICAS;
+	else if (c->rebalancing && need.home &&
+		 has_duplicates(c, &need, &census))
+		need.is_at_home = true;
+	if (need.is_at_home)
+		need.kind = NEED_MOVE_HOME;
 	return need;
+}
+
+unsigned replica_need_former_homes(const struct need_context *c,
+				   const struct replica_need *need,
+				   uint32_t out[FILE_HOLDERS_MAX])
+{
+	const struct worker_set set = workers_set(c->workers);
+	uint32_t kept[REPLICAS_MAX];
+	unsigned n, n_kept;
+
+	if (need->blocks > 1 && need->min > 1)
+		return 0;
+	n = workers_holders(c->workers, need->id, out, FILE_HOLDERS_MAX);
+	n_kept = need->blocks > 1
+			 ? 0
+			 : placement_spread(
+				   &set, (struct block_id){ .file = need->id },
+				   kept, MAX(1, need->min));
+	for (unsigned i = n; i-- > 0;) {
+		bool stays = workers_get(c->workers, out[i])->retired;
+
+		for (unsigned k = 0; k < n_kept; k++)
+			stays |= out[i] == kept[k];
+		if (stays)
+			out[i] = out[--n];
+	}
+	return n;
 }
 
 /* Keeps the replicas that come first in the placement order, because clients

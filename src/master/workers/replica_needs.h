@@ -11,9 +11,9 @@
 #define REPLICAS_MAX 16 /* the most replicas that a policy can require */
 
 enum need_kind {
-	NEED_MORE_REPLICAS,  /* a policy requires more replicas */
-	NEED_EVACUATION,     /* only decommissioned workers have the file */
-	NEED_MOVE_HOME,      /* rebalancing must move it to its home worker */
+	NEED_MORE_REPLICAS, /* a policy requires more replicas */
+	NEED_EVACUATION,    /* only decommissioned workers have the file */
+	NEED_MOVE_HOME, /* it must move to its home worker, or leave others */
 	NEED_FEWER_REPLICAS, /* a policy allows fewer replicas */
 	NEED_NOTHING,
 };
@@ -34,6 +34,7 @@ struct replica_need {
 	unsigned min, max; /* by policy; 0: no limit */
 	uint32_t source;   /* a decommissioned worker that has it, or 0 */
 	uint32_t home;     /* of its first block; only for NEED_MOVE_HOME */
+	bool is_at_home;   /* NEED_MOVE_HOME probably copies nothing */
 };
 
 /* Whether the worker is down, but expected back.  One that does not announce a
@@ -42,6 +43,12 @@ bool replicas_are_expected(const struct workers *w, uint32_t worker);
 
 struct replica_need replica_need_of(const struct need_context *c,
 				    uint32_t slot);
+
+/* After a move: lists the workers that may have blocks of other homes, which
+ * no policy requires.  Returns their number. */
+unsigned replica_need_former_homes(const struct need_context *c,
+				   const struct replica_need *need,
+				   uint32_t out[FILE_HOLDERS_MAX]);
 
 /* For NEED_FEWER_REPLICAS: lists the workers that should drop the file, and
  * returns their number. */

@@ -28,10 +28,13 @@
 struct replica_copy {
 	struct file_load load;
 	struct replica_lane *drain; /* NULL unless it is evacuated */
-	bool is_one_block;
+	struct replica_need need;
+	uint64_t epoch;   /* of the workers, when it began */
+	struct list link; /* in `moved` or `releasing` */
 };
 
 static void on_replica_slice(struct timer *t);
+static void start_releases(struct replica_queue *q);
 
 static void schedule_slice(struct replica_queue *q)
 {
@@ -234,7 +237,8 @@ static void copy_start(struct replica_queue *q, struct replica_lane *lane,
 	copy->load.length = need->length;
 	copy->load.mount = need->mount;
 	copy->load.copies = need->min ? (uint8_t)need->min : 1;
-	copy->is_one_block = need->blocks == 1;
+	copy->need = *need;
+	copy->epoch = q->context.workers->epoch;
 	if (lane->source) {
 		copy->drain = lane;
 		lane->requests += requests_of(need->length);
@@ -256,10 +260,15 @@ static void on_copied(struct load_stream *s, struct file_load *load,
 		copy->drain->requests -= requests_of(load->length);
 	/* The worker may be lost before it reports the replica.  Reports cannot
 	 * confirm a file of several blocks, which would be checked forever. */
-	if (!failed && copy->is_one_block)
+	if (!failed && copy->need.blocks == 1)
 		replica_queue_postpone(b->queue, slot);
 	else if (!failed && copy->drain)
 		slot_set_add(&b->queue->spread, slot);
+	if (!failed && !outcome->code && copy->need.kind == NEED_MOVE_HOME) {
+		list_push_back(&b->queue->moved, &copy->link);
+		start_releases(b->queue);
+		return;
+	}
 	file_end(b, slot, load->length, failed);
 	free(copy);
 }
@@ -294,6 +303,8 @@ static void start_drains(struct replica_queue *q, uint64_t *cost)
 	struct replica_lane *lane;
 	struct replica_need need;
 
+	if (!q->drain_by_source.used || !q->may_drain(q))
+		return;
 	for (size_t n = q->drain_by_source.used; n > 0 && *cost < SLICE; n--) {
 		lane = list_entry(list_pop_front(&q->drains),
 				  struct replica_lane, link);
@@ -331,7 +342,9 @@ static void start_moves(struct replica_queue *q, uint64_t *cost)
 				 (uint32_t)need.id, need.length, true);
 			continue;
 		}
-		rate_limiter_charge(&q->rebalancing, now_ms, need.length);
+		if (!need.is_at_home)
+			rate_limiter_charge(&q->rebalancing, now_ms,
+					    need.length);
 		copy_start(q, &q->moves, &need);
 	}
 }
@@ -381,6 +394,59 @@ static void start_drops(struct replica_queue *q)
 		.done = on_surplus_dropped,
 	};
 	drop_below_start(&q->drop, 0);
+}
+
+/* A file whose homes may have changed during its move is checked again. */
+static bool next_moved(struct drop_below *d, struct drop_choice *out)
+{
+	struct replica_queue *q =
+		container_of(d, struct replica_queue, release);
+	struct list *link = list_pop_front(&q->moved);
+	const struct replica_copy *copy;
+
+	if (!link)
+		return false;
+	list_push_back(&q->releasing, link);
+	copy = list_entry(link, struct replica_copy, link);
+	out->file = copy->need.id;
+	if (copy->epoch != d->moved_epoch)
+		slot_set_add(&q->changed, (uint32_t)copy->need.id);
+	else if (!q->stopped)
+		out->n = replica_need_former_homes(&q->context, &copy->need,
+						   out->workers);
+	return true;
+}
+
+static void on_released(struct drop_below *d)
+{
+	struct replica_queue *q =
+		container_of(d, struct replica_queue, release);
+
+	for (struct list *link; (link = list_pop_front(&q->releasing));) {
+		struct replica_copy *copy =
+			list_entry(link, struct replica_copy, link);
+
+		file_end(&q->backlogs[NEED_MOVE_HOME], (uint32_t)copy->need.id,
+			 copy->need.length, d->code != 0);
+		free(copy);
+	}
+	q->release_runs = false;
+	start_releases(q);
+}
+
+static void start_releases(struct replica_queue *q)
+{
+	if (q->release_runs || list_empty(&q->moved))
+		return;
+	q->release_runs = true;
+	q->release = (struct drop_below){
+		.loop = q->loop,
+		.workers = q->context.workers,
+		.moved_epoch = q->context.workers->epoch,
+		.choose = next_moved,
+		.done = on_released,
+	};
+	drop_below_start(&q->release, 0);
 }
 
 /* ---- slices ---- */
@@ -469,6 +535,11 @@ void replica_queue_check_postponed(struct replica_queue *q)
 	on_postponed(&q->postpone);
 }
 
+void replica_queue_resume(struct replica_queue *q)
+{
+	schedule_slice(q);
+}
+
 void replica_queue_rebalance(struct replica_queue *q, uint64_t rate)
 {
 	if (rate == q->rebalancing.rate)
@@ -498,6 +569,8 @@ void replica_queue_init(struct replica_queue *q, struct workers *workers,
 		load_stream_open(&q->backlogs[kind].stream, dispatcher);
 	}
 	list_init(&q->drains);
+	list_init(&q->moved);
+	list_init(&q->releasing);
 	list_init(&q->slice.link);
 	list_init(&q->rate.link);
 	list_init(&q->retry.link);

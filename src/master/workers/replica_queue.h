@@ -6,7 +6,8 @@
  * load dispatcher only as fast as it has room, so the receiving workers' limits
  * apply.  Files with the fewest replicas go first.  A decommissioned worker
  * serves at most DRAIN_WINDOW requests at once, and rebalancing keeps its rate.
- * Files that fail are retried with a backoff.
+ * The former homes of a moved file then drop it.  Files that fail are retried
+ * with a backoff.
  *
  * Runs on the master's loop, one slice per iteration.
  */
@@ -46,6 +47,8 @@ struct replica_queue {
 	struct need_context context; /* the owner keeps `in_service` current */
 	struct need_backlog backlogs[NEED_NOTHING];
 	uint64_t checked; /* files, since the term began */
+	/* Set by the owner.  If it is false, replica_queue_resume() follows. */
+	bool (*may_drain)(struct replica_queue *q);
 
 	/* private */
 	struct loop *loop;
@@ -64,6 +67,11 @@ struct replica_queue {
 	struct drop_below drop;
 	struct slot_set dropping; /* the files of `drop` */
 	bool drop_runs;
+	/* The copies that have been moved, and those of them that `release` is
+	 * dropping at their former homes. */
+	struct list moved, releasing;
+	struct drop_below release;
+	bool release_runs;
 	unsigned retries; /* rounds since no file had failed */
 	struct timer slice, rate, retry, postpone;
 	bool stopped;
@@ -85,6 +93,8 @@ void replica_queue_postpone(struct replica_queue *q, uint32_t slot);
 void replica_queue_check_postponed(struct replica_queue *q);
 /* Retries the failed files now, because their cause may be gone. */
 void replica_queue_retry(struct replica_queue *q);
+/* Asks may_drain() again. */
+void replica_queue_resume(struct replica_queue *q);
 /* Moves misplaced files at `rate` bytes per second; 0 stops that. */
 void replica_queue_rebalance(struct replica_queue *q, uint64_t rate);
 

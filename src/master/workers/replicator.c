@@ -17,12 +17,17 @@
 
 #include "master/workers/replicator.h"
 
+#include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "base/mem.h"
 #include "core/namespace/policy/rules.h"
+
+#define LOG_MODULE "master"
+#include "runtime/report/log.h"
 
 #define SLICE          2000 /* files or inodes per walk and loop iteration */
 #define POLICIES_SLICE 200
@@ -30,6 +35,18 @@
 #define REPORTS_MS     600000 /* a new leader waits so long for full reports */
 /* The time within which a worker reports a change. */
 #define REPORT_LAG_MS (3 * WORKERS_HEARTBEAT_MS)
+
+/* Making room.  Bytes per second: for each worker that can take blocks, and in
+ * all once nobody has waited for ROOM_WAIT_MS. */
+#define ROOM_RATE    (UINT64_C(1) << 30)
+#define REST_RATE    (UINT64_C(100) << 20)
+#define ROOM_WAIT_MS 3000
+#define UNEVEN       1.25 /* Hashing may give a worker this times its share. */
+/* Parts of the cache space. */
+#define WORKER_FULL  0.99
+#define CLUSTER_FULL 0.95
+#define START_GAP    0.1 /* between the fullest worker and a reliever */
+#define END_GAP      0.02
 
 /* How a worker's replicas count. */
 enum replica_standing {
@@ -259,6 +276,7 @@ static void update_workers(struct replicator *r)
 		search_begin(r, before + 1);
 	if (changed || in_service > before)
 		replica_queue_retry(&r->queue);
+	r->is_balanced &= !changed;
 	if (changed)
 		walk_all_begin(r);
 }
@@ -358,11 +376,20 @@ void replicator_reported(struct replicator *r,
 			 const struct heartbeat_request *req)
 {
 	const struct known_worker *k = workers_get(r->workers, req->worker);
+	const struct need_backlog *moves = &r->queue.backlogs[NEED_MOVE_HOME];
 
-	/* Rebalancing ends when it has nothing left to do. */
+	/* Rebalancing ends when it has nothing left to do.  It retries failed
+	 * moves only for an operator. */
 	if (r->queue.context.rebalancing && is_counted(r) &&
-	    !r->queue.backlogs[NEED_MOVE_HOME].files.n)
+	    moves->files.n == (r->room_wanted_ms ? moves->failed.n : 0)) {
 		replica_queue_rebalance(&r->queue, 0);
+		r->is_balanced = true;
+	}
+	if (r->queue.context.rebalancing && r->room_wanted_ms &&
+	    loop_now_ms(r->workers->o.loop) > r->room_wanted_ms + ROOM_WAIT_MS)
+		replica_queue_rebalance(&r->queue, REST_RATE);
+	if (r->drain_waits)
+		replica_queue_resume(&r->queue);
 	schedule_slice(r);
 	if (!k || !holders_matter(r))
 		return;
@@ -391,9 +418,93 @@ void replicator_rebalance(struct replicator *r, uint64_t rate)
 	const bool was_rebalancing = r->queue.context.rebalancing;
 
 	replica_queue_rebalance(&r->queue, rate);
+	r->is_balanced = !rate;
+	r->room_wanted_ms = 0;
 	if (!rate || !was_rebalancing)
 		walk_all_begin(r);
 	replicator_workers_changed(r);
+}
+
+/* ---- making room ---- */
+
+static double space_of(const struct known_worker *k)
+{
+	return k->capacity > k->withheld ? (double)(k->capacity - k->withheld)
+					 : 1;
+}
+
+/* Returns 0 unless some worker lacks room for its share of `bytes`, while the
+ * cluster has it.  Otherwise counts the *relievers*, which are emptier than the
+ * fullest worker by `gap`.  All their data may be duplicates. */
+static unsigned count_relievers(const struct workers *w, uint64_t bytes,
+				double gap)
+{
+	const struct worker_set set = workers_set(w);
+	double weight = 0, space = 0, fullest = 0, needed = (double)bytes;
+	bool lacks_room = false;
+	unsigned n = 0;
+
+	for (unsigned i = 0; i < set.n; i++) {
+		const struct known_worker *k =
+			workers_get(w, set.workers[i].id);
+
+		if (!set.workers[i].weight)
+			continue;
+		weight += (double)set.workers[i].weight;
+		space += space_of(k);
+		fullest = MAX(fullest, (double)k->used / space_of(k));
+	}
+	for (unsigned i = 0; i < set.n; i++) {
+		const struct known_worker *k =
+			workers_get(w, set.workers[i].id);
+		const double used = (double)k->used;
+		double share;
+
+		if (!set.workers[i].weight)
+			continue;
+		share = (double)bytes * (double)set.workers[i].weight / weight;
+		lacks_room |= used + share * UNEVEN > space_of(k) * WORKER_FULL;
+		if (used / space_of(k) < fullest - gap)
+			n++;
+		else
+			needed += used;
+	}
+	return lacks_room && needed <= space * CLUSTER_FULL ? n : 0;
+}
+
+bool replicator_makes_room(struct replicator *r, uint64_t bytes)
+{
+	const struct need_backlog *moves = &r->queue.backlogs[NEED_MOVE_HOME];
+	const bool runs = r->queue.context.rebalancing;
+	unsigned relievers;
+
+	if (r->phase != REPLICATOR_RUNS ||
+	    (r->is_balanced && !r->workers_changed) ||
+	    (runs && is_counted(r) && moves->files.n == moves->failed.n))
+		return false;
+	relievers =
+		count_relievers(r->workers, bytes, runs ? END_GAP : START_GAP);
+	if (!relievers)
+		return false;
+	if (!runs) {
+		log_info("rebalancing to make room", "bytes=%" PRIu64, bytes);
+		replicator_rebalance(r, ROOM_RATE);
+	}
+	/* An operator's rate stays. */
+	if (!runs || r->room_wanted_ms) {
+		r->room_wanted_ms = loop_now_ms(r->workers->o.loop) + 1;
+		replica_queue_rebalance(&r->queue, relievers * ROOM_RATE);
+	}
+	return true;
+}
+
+static bool may_drain(struct replica_queue *q)
+{
+	struct replicator *r = container_of(q, struct replicator, queue);
+	const uint64_t bytes = q->backlogs[NEED_EVACUATION].bytes;
+
+	r->drain_waits = bytes && replicator_makes_room(r, bytes);
+	return !r->drain_waits;
 }
 
 struct replicator_state replicator_state(const struct replicator *r)
@@ -437,6 +548,7 @@ void replicator_init(struct replicator *r, struct workers *workers,
 {
 	*r = (struct replicator){ .workers = workers };
 	replica_queue_init(&r->queue, workers, dispatcher);
+	r->queue.may_drain = may_drain;
 	list_init(&r->walks);
 	list_init(&r->slice.link);
 	list_init(&r->poll.link);

@@ -5,7 +5,11 @@
  * policy requires; all workers that have it are being decommissioned
  * (workers_retire()); or the cluster is being rebalanced and its home worker,
  * which hashing assigns to it, lacks it.  Replicas beyond a policy's maximum
- * are dropped.
+ * are dropped, and so are those that rebalancing has moved.
+ *
+ * After workers have joined, the others still hold the new workers' blocks, and
+ * may be full although the cluster is not.  A load or a drain then starts
+ * rebalancing, and waits for it, instead of evicting files.
  *
  * This module finds the files that an event can affect, and replica_queue.h
  * checks and copies them:
@@ -61,6 +65,11 @@ struct replicator {
 	/* The walk over all cached files, for rebalancing. */
 	bool walks_all;
 	uint64_t all_at;
+	bool is_balanced; /* Rebalancing has ended since the workers changed. */
+	/* When a caller last waited for room; 0 if an operator has started it.
+	 */
+	uint64_t room_wanted_ms;
+	bool drain_waits; /* for rebalancing */
 };
 
 struct replicator_state {
@@ -97,6 +106,9 @@ void replicator_retry(struct replicator *r);
 /* Moves blocks to their home workers at `rate` bytes per second, until none is
  * left to move.  A rate of 0 stops rebalancing. */
 void replicator_rebalance(struct replicator *r, uint64_t rate);
+/* Whether the caller should wait before it spreads `bytes` over the workers,
+ * because rebalancing is making room for them.  Starts that if necessary. */
+bool replicator_makes_room(struct replicator *r, uint64_t bytes);
 
 struct replicator_state replicator_state(const struct replicator *r);
 /* Whether repairs are put off because a worker is expected back. */

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/policy/rules.h"
 #include "master/workers/epochs.h"
 
 #define LOG_MODULE "master"
@@ -452,6 +453,18 @@ static uint64_t number_named(const schema_named_number_array *numbers,
 	return otherwise;
 }
 
+/* A file that has been removed is no longer missed. */
+static void take_evicted_pins(struct known_worker *k, schema_u64_array files)
+{
+	const struct namespace *ns = k->w->o.tree(k->w->o.owner);
+	uint64_t by[RULE_KINDS];
+
+	memset(k->evicted_pins, 0, sizeof(k->evicted_pins));
+	for (size_t i = 0; i < files.n && i < WORKERS_EVICTED_PINS; i++)
+		if (!namespace_ruled_by(ns, files.at[i], by))
+			k->evicted_pins[i] = by[RULE_PIN];
+}
+
 static void take_storage_faults(struct known_worker *k,
 				schema_storage_fault_array faults)
 {
@@ -495,6 +508,8 @@ void workers_heartbeat(struct workers *w, const struct heartbeat_request *req,
 	k->has_local_replicas =
 		number_named(&req->numbers, NUMBER_LOCAL_REPLICAS, 0);
 	k->hands_over = number_named(&req->numbers, NUMBER_HANDOVER, 0);
+	k->withheld = number_named(&req->numbers, NUMBER_WITHHELD, 0);
+	take_evicted_pins(k, req->evicted_pins);
 	take_tiers(k, &req->tiers);
 	take_storage_faults(k, req->storage_faults);
 	k->n_throttled = 0;

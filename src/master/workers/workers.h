@@ -23,6 +23,7 @@
 #include "runtime/loop/awake.h"
 #include "runtime/loop/timeout.h"
 
+#define WORKERS_EVICTED_PINS 8
 #define WORKERS_HEARTBEAT_MS 1000
 /* Noticed within 500 ms more. */
 #define WORKERS_DEAD_MS timeout_scaled(9000)
@@ -59,7 +60,10 @@ struct known_worker {
 	uint32_t pool;                    /* likewise */
 	uint64_t draft_bytes, draft_free; /* see NUMBER_DRAFT_BYTES */
 	uint64_t dirs_failed;             /* see NUMBER_DIRS_FAILED */
-	bool has_local_replicas;          /* see NUMBER_LOCAL_REPLICAS */
+	uint64_t withheld;                /* see NUMBER_WITHHELD */
+	/* The entries that have the pins of its `evicted_pins`; or 0. */
+	uint64_t evicted_pins[WORKERS_EVICTED_PINS];
+	bool has_local_replicas; /* see NUMBER_LOCAL_REPLICAS */
 	/* From its last heartbeat, in one allocation with their messages, which
 	 * end with a NUL. */
 	struct storage_fault *storage_faults;

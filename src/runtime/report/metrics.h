@@ -467,6 +467,8 @@
 	  "fault=\"cache_dir_failed\"", "")                                    \
 	M(GAUGE, fault_worker_cut_off, "acached_cluster_faults",               \
 	  "fault=\"worker_cut_off\"", "")                                      \
+	M(GAUGE, fault_pin_evicted, "acached_cluster_faults",                  \
+	  "fault=\"pin_evicted\"", "")                                         \
 	M(GAUGE, fault_files_lost, "acached_cluster_faults",                   \
 	  "fault=\"files_lost\"", "")                                          \
 	M(GAUGE, fault_persist_stalled, "acached_cluster_faults",              \

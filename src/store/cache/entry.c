@@ -133,15 +133,19 @@ void entry_filled_locked(struct entry *e, uint64_t first, uint64_t n,
 	e->dir->live_bytes += index_record_bytes(e);
 }
 
-void entry_forget_from_locked(struct entry *e, uint64_t page)
+void entry_forget_locked(struct entry *e, uint64_t page, uint64_t to)
 {
 	const uint64_t n = entry_pages(e->size);
 	uint32_t *bits = e->words + n;
 	uint64_t end;
 
 	e->dir->live_bytes -= index_record_bytes(e);
-	while ((page = entry_next_page(e, page, true)) < n) {
+	while ((page = entry_next_page(e, page, true)) < to) {
 		end = entry_next_page(e, page, false);
+		if (end > to) {
+			end = to;
+			e->n_runs++;
+		}
 		e->n_runs -= page == 0 || !entry_has(e, page - 1);
 		e->n_present -= (uint32_t)(end - page);
 		for (; page < end; page++)

@@ -112,6 +112,7 @@ void dir_replace_locked(struct entry *old, struct entry *by)
 	unlist_locked(old);
 	by->requested_eviction = old->requested_eviction;
 	by->role = old->role;
+	by->requested = old->requested;
 	by->mount = old->mount;
 	by->purpose = old->purpose;
 	by->node.used_ms = old->node.used_ms;

@@ -153,7 +153,7 @@ static int overdraw_space(struct log_files *f, uint64_t bytes, bool *never_fits)
 }
 
 static int reserve_space(struct log_files *f, struct log_ends end,
-			 bool *never_fits)
+			 bool evicts_pins, bool *never_fits)
 {
 	const uint64_t bytes = disk_bytes(end), before = f->charged;
 	struct dir *d = f->folder->dir;
@@ -169,8 +169,8 @@ static int reserve_space(struct log_files *f, struct log_ends end,
 			      d->draft_bytes + DIR_SLACK >
 		      d->capacity;
 	if (!*never_fits)
-		rv = space_make_for_draft_locked(d, bytes - f->charged, &gone,
-						 &recalls);
+		rv = space_make_for_draft_locked(d, bytes - f->charged,
+						 evicts_pins, &gone, &recalls);
 	/* Waiting is also futile if pinned files take all the other space. */
 	*never_fits |= rv == ERR_NOT_ADMITTED && d->draft_bytes == f->charged &&
 		       !d->leaving_bytes;
@@ -674,7 +674,8 @@ static int close_file(struct append *a, int fd, int rv)
 }
 
 int draft_log_append(struct log_files *f, struct draft_record *r,
-		     const void *const *bytes, bool *never_fits)
+		     const void *const *bytes, bool evicts_pins,
+		     bool *never_fits)
 {
 	struct append a = { .files = f, .log = -1, .data = -1 };
 	int rv = f->failed ? -EIO : 0;
@@ -689,7 +690,7 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 	/* Linked data takes no more space, although it is counted twice until
 	 * its part is dropped. */
 	if (r->head.n_pieces && !r->link)
-		rv = reserve_space(f, a.next.end, never_fits);
+		rv = reserve_space(f, a.next.end, evicts_pins, never_fits);
 	if (rv)
 		return rv;
 	a.next.charged = f->charged;

@@ -127,7 +127,8 @@ uint32_t record_sum(const struct draft_record *r, uint64_t at);
  * if waiting will not help.
  */
 int draft_log_append(struct log_files *f, struct draft_record *r,
-		     const void *const *bytes, bool *never_fits);
+		     const void *const *bytes, bool evicts_pins,
+		     bool *never_fits);
 /* Counts the current size of the files against the directory's capacity,
  * without evicting anything. */
 void draft_log_charge(struct log_files *f);

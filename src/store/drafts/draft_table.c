@@ -345,8 +345,9 @@ void store_draft_totals(struct store *s, struct store_draft_totals *out)
 		capacity += d->capacity;
 		out->free += free_bytes_locked(d);
 	}
-	out->free -=
+	out->pinned =
 		out->free < s->totals.pinned ? out->free : s->totals.pinned;
+	out->free -= out->pinned;
 	capacity -= capacity < s->totals.pinned ? capacity : s->totals.pinned;
 	mutex_unlock(&s->mutex);
 	if (all->memory < all->max_memory)

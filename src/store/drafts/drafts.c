@@ -463,7 +463,7 @@ static ssize_t job_work(struct task *t)
 		return 0;
 	}
 	rv = draft_log_append(&log->files, &job->record, job->bytes,
-			      &req->never_fits);
+			      req->evicts_pins, &req->never_fits);
 	if (rv == -ENOSPC && req->never_fits)
 		return err_set(
 			&req->err, rv,

@@ -39,6 +39,7 @@ struct store_draft_req {
 	size_t n_edits;
 	uint64_t first;
 	bool sync;
+	bool evicts_pins; /* if no other file can make room */
 
 	/* Selects the content for a read or a drop.  A write sets it to the
 	 * sequence number of the draft's last edit. */
@@ -159,7 +160,8 @@ bool store_path_has_drafts(const char *path);
 
 struct store_draft_totals {
 	uint64_t drafts, bytes;
-	uint64_t free; /* bytes of content that new drafts can still store */
+	uint64_t free;   /* bytes of content that new drafts can still store */
+	uint64_t pinned; /* further bytes, for those with `evicts_pins` */
 	/* The number of small drafts that still fit into the tables' memory. */
 	uint64_t free_drafts;
 	unsigned percent; /* usage of space or of memory, whichever is higher */

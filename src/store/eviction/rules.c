@@ -16,8 +16,9 @@
  * Policies are written to the index before the data that they cover, so they
  * survive a crash.
  *
- * A pinned file is hidden from the eviction policies, so it is never evicted,
- * even if the directory's capacity shrinks.  Any evictable file makes way for
+ * A pinned file is hidden from the eviction policies, so it stays even if the
+ * directory's capacity shrinks.  Only a write that would otherwise fail evicts
+ * it (space.c).  Any evictable file makes way for
  * it.  If it is pinned to tiers, it is placed in the fastest of them that has
  * space, or is moved there ahead of ordinary promotions.  Otherwise it stays
  * where it was written.
@@ -37,6 +38,8 @@
 /* Limit on the files examined or evicted in one step after a quota shrinks. */
 #define TRIM 16
 
+#define EVICTED_PINS_MS 3600000 /* see store_evicted_pins() */
+
 static enum store_eviction eviction_of(const struct entry *e)
 {
 	if (e->requested_eviction == STORE_EVICTS_NEVER ||
@@ -45,6 +48,46 @@ static enum store_eviction eviction_of(const struct entry *e)
 	if (e->role == STORE_SPARE_REPLICA || e->role == STORE_LOCAL_REPLICA)
 		return STORE_EVICTS_FIRST;
 	return e->never ? STORE_EVICTS_FIRST : e->requested_eviction;
+}
+
+/* ---- pinned files that writes evict ---- */
+
+bool rules_is_held_by_pin(const struct entry *e)
+{
+	return e->eviction == STORE_EVICTS_NEVER &&
+	       e->requested_eviction != STORE_EVICTS_NEVER;
+}
+
+void rules_note_evicted_pin_locked(const struct entry *e)
+{
+	struct store *s = e->dir->store;
+	const uint64_t origin = e->origin ? origin_key(entry_place(e)) : 0;
+	size_t at = 0;
+
+	assert(e->pinned && s->totals.pinned >= e->used);
+	while (at < s->evicted_pins.n && s->evicted_pins.origins[at] != origin)
+		at++;
+	if (at == STORE_EVICTED_PINS)
+		at = origin % STORE_EVICTED_PINS;
+	s->evicted_pins.n += at == s->evicted_pins.n;
+	s->evicted_pins.files[at] = e->node.id;
+	s->evicted_pins.origins[at] = origin;
+	s->evicted_pins.at_ms = use_now_ms(s);
+	s->evicted_pins.left_bytes = s->totals.pinned - e->used;
+}
+
+size_t store_evicted_pins(struct store *s, uint64_t files[STORE_EVICTED_PINS])
+{
+	size_t n;
+
+	mutex_lock(&s->mutex);
+	if (use_now_ms(s) - s->evicted_pins.at_ms >= EVICTED_PINS_MS ||
+	    s->totals.pinned < s->evicted_pins.left_bytes / 4 * 3)
+		s->evicted_pins.n = 0;
+	n = s->evicted_pins.n;
+	memcpy(files, s->evicted_pins.files, n * sizeof(*files));
+	mutex_unlock(&s->mutex);
+	return n;
 }
 
 /* ---- evictors ---- */
@@ -471,6 +514,17 @@ void store_set_eviction(struct store *s, uint64_t file,
 	}
 	mutex_unlock(&s->mutex);
 	space_recall_grants(s, &ask);
+}
+
+void store_set_requested(struct store *s, uint64_t file)
+{
+	struct entry *e;
+
+	mutex_lock(&s->mutex);
+	e = map_get(&s->files, file);
+	if (e)
+		e->requested = true;
+	mutex_unlock(&s->mutex);
 }
 
 void store_set_role(struct store *s, uint64_t file, enum store_role role)

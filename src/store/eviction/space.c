@@ -144,7 +144,7 @@ uint64_t store_preload_room(struct store *s, const struct store_rules *rules)
 
 #define NO_FILE (UINT64_MAX & ~STORE_REPLICA_BITS)
 
-/* The files that may go, in the order of the last three members. */
+/* The files that may go, in the order of the last four members. */
 struct search {
 	struct dir *dir;
 	struct quota_group *group; /* not NULL: of this one only */
@@ -153,6 +153,7 @@ struct search {
 	const struct evict_need *replicas; /* NULL: none of them */
 	bool first_to_go;
 	const struct evict_need *others; /* likewise */
+	bool pins;
 };
 
 struct evict_need space_forced(const struct store *s)
@@ -199,6 +200,22 @@ static struct evict_node *next_in_dir(const struct search *s,
 	return s->others ? evictor_victim(d->evictor, s->others, v) : NULL;
 }
 
+/* The most recently cached files come first, because those have made a pin
+ * grow. */
+static struct entry *next_pinned(struct dir *d, struct entry *after)
+{
+	struct list *l = after ? after->place.link.prev : d->entries.prev;
+
+	for (; d->pinned_bytes && l != &d->entries; l = l->prev) {
+		struct place *p = list_entry(l, struct place, link);
+
+		if (p->is_entry &&
+		    rules_is_held_by_pin(container_of(p, struct entry, place)))
+			return container_of(p, struct entry, place);
+	}
+	return NULL;
+}
+
 /* The next victim after `after`, or the first; NULL: there are no more. */
 static struct entry *next_victim(const struct search *s, struct entry *after)
 {
@@ -207,9 +224,12 @@ static struct entry *next_victim(const struct search *s, struct entry *after)
 	do {
 		if (s->group) {
 			after = next_in_group(s, after);
+		} else if (after && rules_is_held_by_pin(after)) {
+			after = next_pinned(s->dir, after);
+		} else if ((v = next_in_dir(s, after ? &after->node : NULL))) {
+			after = entry_of(v);
 		} else {
-			v = next_in_dir(s, after ? &after->node : NULL);
-			after = v ? entry_of(v) : NULL;
+			after = s->pins ? next_pinned(s->dir, NULL) : NULL;
 		}
 	} while (after && after->node.id == s->file);
 	return after;
@@ -220,7 +240,8 @@ struct evict_node *space_victim_locked(struct dir *d, struct evict_node *after)
 	const struct evict_need all = space_forced(d->store);
 
 	return next_in_dir(
-		&(struct search){ d, NULL, NO_FILE, &all, true, &all }, after);
+		&(struct search){ d, NULL, NO_FILE, &all, true, &all, false },
+		after);
 }
 
 void space_ask_locked(struct entry *e, struct buffer *ask)
@@ -257,6 +278,9 @@ static int check_victims(const struct search *s, struct space need,
 	for (struct entry *e = next_victim(s, NULL);
 	     e && !covers(have, need) && skipped < MAX_SKIPPED;
 	     e = next_victim(s, e)) {
+		/* A pinned file is worth the wait for those before it. */
+		if (rules_is_held_by_pin(e) && covers(soon, need))
+			break;
 		if (!entry_stays(e)) {
 			count_in(&have, e);
 			count_in(&soon, e);
@@ -318,6 +342,8 @@ static void evict(const struct search *s, struct space need, uint64_t promised,
 		next = next_victim(s, e);
 		if (entry_stays(e))
 			continue;
+		if (rules_is_held_by_pin(e))
+			rules_note_evicted_pin_locked(e);
 		tail = NULL;
 		if (have.files >= need.files && !is_for_idle(s) &&
 		    e->eviction == STORE_EVICTS_BY_POLICY)
@@ -342,7 +368,7 @@ static struct space evict_step_locked(struct dir *d, struct space need,
 				      struct list *gone, struct buffer *ask)
 {
 	const struct evict_need all = space_forced(d->store);
-	const struct search s = { d, NULL, NO_FILE, &all, true, &all };
+	const struct search s = { d, NULL, NO_FILE, &all, true, &all, false };
 	struct space have = { 0 }, soon = { 0 };
 	unsigned skipped = 0;
 
@@ -429,7 +455,7 @@ static int make_from_idle_locked(struct dir *d, const struct evict_need *n,
 					 .place = n->place,
 					 .now_ms = n->now_ms };
 	const struct search search = {
-		d, NULL, n->id, &idle, !store_is_replica(n->id), &idle
+		d, NULL, n->id, &idle, !store_is_replica(n->id), &idle, false
 	};
 
 	return make_locked(&search, lacks, lacks.bytes, gone, ask);
@@ -440,7 +466,8 @@ int space_make_locked(struct dir *d, const struct evict_need *n,
 {
 	const struct evict_need all = space_forced(d->store);
 	const struct search search = { d,    NULL, n ? n->id : NO_FILE,
-				       &all, true, n ? n : &all };
+				       &all, true, n ? n : &all,
+				       false };
 	const struct space lacks = lacking_locked(d, need);
 	int rv = ERR_NOT_ADMITTED;
 
@@ -459,12 +486,18 @@ int space_make_locked(struct dir *d, const struct evict_need *n,
 	return rv;
 }
 
-int space_make_for_draft_locked(struct dir *d, uint64_t bytes,
+int space_make_for_draft_locked(struct dir *d, uint64_t bytes, bool evicts_pins,
 				struct list *gone, struct buffer *ask)
 {
-	const int rv = space_make_locked(d, NULL, (struct space){ bytes, 0 },
-					 gone, ask);
+	const struct evict_need all = space_forced(d->store);
+	const struct search search = {
+		d, NULL, NO_FILE, &all, true, &all, true
+	};
+	const struct space need = { bytes, 0 }, lacks = lacking_locked(d, need);
+	int rv = space_make_locked(d, NULL, need, gone, ask);
 
+	if (rv && rv != -EAGAIN && evicts_pins)
+		rv = make_locked(&search, lacks, lacks.bytes, gone, ask);
 	return d->withheld && charged_locked(d) + bytes <= d->capacity ? 0 : rv;
 }
 
@@ -473,7 +506,9 @@ int space_make_spare_locked(struct dir *d, const struct evict_need *n,
 			    struct buffer *ask)
 {
 	const struct evict_need all = space_forced(d->store);
-	const struct search search = { d, NULL, n->id, &all, true, NULL };
+	const struct search search = {
+		d, NULL, n->id, &all, true, NULL, false
+	};
 	const struct space lacks = lacking_locked(d, need);
 	const int rv = make_locked(&search, lacks, lacks.bytes, gone, ask);
 
@@ -486,7 +521,7 @@ int space_make_for_replica_locked(struct dir *d, const struct evict_need *n,
 				  struct space need, struct list *gone,
 				  struct buffer *ask)
 {
-	const struct search search = { d, NULL, n->id, n, false, NULL };
+	const struct search search = { d, NULL, n->id, n, false, NULL, false };
 	const uint64_t idle = space_idle_locked(d);
 	struct space lacks = lacking_locked(
 		d,
@@ -510,7 +545,8 @@ int space_make_in_group_locked(struct dir *d, struct quota_group *g,
 {
 	const struct evict_need all = space_forced(d->store);
 	const struct search search = { d,    g,     n ? n->id : NO_FILE,
-				       NULL, false, n ? n : &all };
+				       NULL, false, n ? n : &all,
+				       false };
 	const struct space lacks = lacking_locked(d, need);
 	struct space goes = lacks;
 

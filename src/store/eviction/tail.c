@@ -9,12 +9,16 @@
  * The pages are forgotten at once.  Their space passes to a doomed entry, the
  * tail, whose removal punches a hole.  The file takes no fills until then.
  *
- * Failures: if the hole cannot be punched, or other jobs share the file, the
- * whole file is evicted.  After a crash, the checksums reveal a hole whose
- * record was lost.
+ * store_drop_range() cuts any range, also of a complete file, once it is
+ * certain that no client has the file open.
+ *
+ * Failures: if the hole of a tail cannot be punched, or other jobs share the
+ * file, the whole file is evicted.  After a crash, the checksums reveal a hole
+ * whose record was lost.
  */
 
 #include <assert.h>
+#include <errno.h>
 #include <fcntl.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -53,6 +57,46 @@ static uint64_t tail_first_page(const struct entry *e, uint64_t bytes)
 	return page > first ? page : 0;
 }
 
+static void cut_begin_locked(struct entry *e, uint64_t page, uint64_t to)
+{
+	entry_forget_locked(e, page, to);
+	e->cut_at = (uint32_t)page + 1;
+}
+
+static void cut_report_locked(struct entry *e)
+{
+	index_replace_locked(e);
+	/* This replaces the masters' list of its whole blocks. */
+	store_changed_locked(e->dir->store, e->node.id, STORE_ADDED);
+}
+
+/* Punches the hole up to `end`.  Returns the file's space afterwards, or 0. */
+static uint64_t cut_punch(struct entry *e, uint64_t end)
+{
+	const uint64_t from = (e->cut_at - 1) * STORE_PAGE;
+	const int fd = entry_open_file(e, O_WRONLY);
+	struct stat st;
+	bool punched;
+
+	index_flush(e->dir);
+	if (fd < 0)
+		return 0;
+	if (end >= e->size)
+		end = (e->size / unshared_cut_unit() + 1) * unshared_cut_unit();
+	punched = sharing_punch(e, fd, from, end - from) && !fstat(fd, &st);
+	close(fd);
+	return punched ? entry_disk_bytes(e->size, &st) : 0;
+}
+
+static void cut_end_locked(struct entry *e, uint64_t on_disk)
+{
+	e->cut_at = 0;
+	if (e->doomed || !on_disk)
+		return;
+	entry_resize_locked(e, sharing_charge_locked(e, on_disk));
+	index_resized_locked(e);
+}
+
 struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,
 				struct list *gone)
 {
@@ -71,8 +115,7 @@ struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,
 	page = tail_first_page(e, bytes);
 	if (!page)
 		return NULL;
-	entry_forget_from_locked(e, page);
-	e->cut_at = (uint32_t)page;
+	cut_begin_locked(e, page, entry_pages(e->size));
 	e->users++;
 
 	tail = entry_new(d, e->node.id, 0);
@@ -86,9 +129,7 @@ struct entry *tail_evict_locked(struct entry *e, uint64_t bytes,
 	d->store->totals.evicted_bytes += tail->used;
 	if (e->purpose == STORE_FOR_PRELOAD)
 		d->store->totals.evicted_unread_bytes += tail->used;
-	index_replace_locked(e);
-	/* This replaces the masters' list of its whole blocks. */
-	store_changed_locked(d->store, e->node.id, STORE_ADDED);
+	cut_report_locked(e);
 	return tail;
 }
 
@@ -96,30 +137,93 @@ void tail_remove(struct entry *tail, struct list *gone)
 {
 	struct entry *e = tail->tail_of;
 	struct store *s = e->dir->store;
-	const uint64_t from = e->cut_at * STORE_PAGE;
-	const uint64_t end =
-		(e->size / unshared_cut_unit() + 1) * unshared_cut_unit();
-	const int fd = entry_open_file(e, O_WRONLY);
-	bool punched = false;
-	struct stat st;
+	const uint64_t on_disk = cut_punch(e, e->size);
 
-	index_flush(e->dir);
-	if (fd >= 0) {
-		punched = sharing_punch(e, fd, from, end - from) &&
-			  !fstat(fd, &st);
-		close(fd);
-	}
 	mutex_lock(&s->mutex);
 	dir_forget_locked(tail);
-	e->cut_at = 0;
-	if (!e->doomed && punched) {
-		entry_resize_locked(e,
-				    sharing_charge_locked(
-					    e, entry_disk_bytes(e->size, &st)));
-		index_resized_locked(e);
-	} else if (!e->doomed) {
+	cut_end_locked(e, on_disk);
+	if (!e->doomed && !on_disk)
 		dir_evict_locked(e, gone);
-	}
 	dir_put_locked(e, gone);
 	mutex_unlock(&s->mutex);
+}
+
+/* ---- dropping a range ---- */
+
+/* The caller uses the file.  A grant during the check clears `may_cut`. */
+static bool range_may_cut_locked(struct entry *e)
+{
+	struct store *s = e->dir->store;
+	bool closed;
+
+	if (!e->may_cut && !e->grants && e->users == 1) {
+		e->may_cut = true;
+		mutex_unlock(&s->mutex);
+		closed = mapped_is_surely_closed(e);
+		mutex_lock(&s->mutex);
+		e->may_cut &= closed;
+	}
+	return e->may_cut && !e->doomed && !e->grants && e->users == 1;
+}
+
+/* It releases the mutex for the disk. */
+static void range_cut_locked(struct entry *e, uint64_t from, uint64_t end,
+			     struct list *gone)
+{
+	struct store *s = e->dir->store;
+	const uint64_t unit = unshared_cut_unit();
+	uint64_t on_disk;
+
+	from = (from + unit - 1) / unit * unit;
+	end = end < e->size ? end / unit * unit : e->size;
+	if (from >= end)
+		return;
+	if (entry_next_page(e, 0, true) >= from / STORE_PAGE &&
+	    entry_next_page(e, entry_pages(end), true) ==
+		    entry_pages(e->size)) {
+		dir_doom_locked(e, gone);
+		return;
+	}
+	cut_begin_locked(e, from / STORE_PAGE, entry_pages(end));
+	cut_report_locked(e);
+	mutex_unlock(&s->mutex);
+	on_disk = cut_punch(e, end);
+	mutex_lock(&s->mutex);
+	cut_end_locked(e, on_disk);
+}
+
+static ssize_t drop_range_work(struct task *t)
+{
+	const struct store_req *req = container_of(t, struct store_req, task);
+	struct store *s = req->store;
+	struct buffer ask = { 0 };
+	struct list gone;
+	struct entry *e;
+	int rv = -ENOENT;
+
+	if (s->shares_disk)
+		return -EOPNOTSUPP;
+	list_init(&gone);
+	mutex_lock(&s->mutex);
+	e = map_get(&s->files, req->file);
+	if (e) {
+		e->users++;
+		rv = range_may_cut_locked(e) ? 0 : -EBUSY;
+		if (!rv)
+			range_cut_locked(e, req->offset, req->offset + req->len,
+					 &gone);
+		else if (e->grants && !e->asked)
+			space_ask_locked(e, &ask);
+		dir_put_locked(e, &gone);
+	}
+	mutex_unlock(&s->mutex);
+	dir_remove_all(&gone);
+	space_recall_grants(s, &ask);
+	return rv;
+}
+
+void store_drop_range(struct store *s, struct store_req *req,
+		      store_done_fn done)
+{
+	store_submit(s, req, drop_range_work, done);
 }

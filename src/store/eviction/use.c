@@ -36,8 +36,7 @@ uint64_t store_idle_ms(const struct store *s)
 
 /* ---- origins ---- */
 
-/* Returns 0 for an unknown place. */
-static uint64_t origin_key(const struct evict_place *place)
+uint64_t origin_key(const struct evict_place *place)
 {
 	uint64_t key = 0;
 

@@ -22,6 +22,7 @@
 /* The bytes that one mount may have in flight however small its window is. */
 #define FETCH_ALLOWANCE (32 * FETCH_UNIT)
 #define PEERS_ASKED     3 /* maximum peers tried per fetch */
+#define FORMER_HOMES    5 /* further ones: see former_homes.h */
 
 enum fetch_state {
 	FETCH_QUEUED,     /* see quota_throttle.h and common/fair_queue.h */
@@ -99,7 +100,7 @@ struct fetch {
 	bool is_untimed;
 
 	/* The peers that were tried. */
-	uint32_t asked[PEERS_ASKED];
+	uint32_t asked[PEERS_ASKED + FORMER_HOMES];
 	unsigned n_asked;
 	uint32_t asking;         /* the peer, in FETCH_FROM_PEER */
 	unsigned duplicate_step; /* the position of duplicates_next() */

@@ -189,6 +189,7 @@ static void learn_holders(struct file *f, const struct file_reply *r)
 {
 	f->epoch = r->epoch;
 	f->was_home = false;
+	f->former_homes_lack = 0;
 	for (f->n_holders = 0;
 	     f->n_holders < r->holders.n && f->n_holders < FILE_HOLDERS;
 	     f->n_holders++)

@@ -24,7 +24,7 @@
  *
  * Up to three peers are asked: the home, the holders that the master names, and
  * for a minute after a change of the workers the previous home.  So a new
- * worker gets its share from its peers.
+ * worker gets its share from its peers.  For large files, see former_homes.h.
  */
 
 #include "worker/fetch/sources.h"
@@ -40,7 +40,7 @@
 #include "store/drafts/drafts.h"
 #include "worker/fetch/draft_reader.h"
 #include "worker/fetch/duplicates.h"
-#include "worker/fetch/fetcher.h"
+#include "worker/fetch/former_homes.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/report/log.h"
@@ -115,15 +115,22 @@ static struct peer *next_peer(const struct fetcher *fetcher,
 {
 	const struct peer_set *set = &fetcher->cluster->set;
 	const struct block_id block = fetch_block(fetch);
-	const struct file *f = fetch->file;
+	struct file *f = fetch->file;
+	const unsigned more = former_homes_are_needed(f) ? FORMER_HOMES : 0;
+	uint32_t former[FORMER_HOMES];
 	struct peer *p;
-	unsigned i;
+	unsigned i, n;
 
-	if (!fetcher->env->id || fetch->n_asked == PEERS_ASKED)
+	if (!fetcher->env->id || fetch->n_asked >= PEERS_ASKED + more)
 		return NULL;
 	p = usable_peer(fetcher, fetch, f->replicate_from);
 	if (!p)
 		p = usable_peer(fetcher, fetch, peer_set_home(set, block));
+	n = p ? 0 : former_homes_guess(f, block, former);
+	for (i = 0; i < n && !p; i++)
+		p = usable_peer(fetcher, fetch, former[i]);
+	if (n && !p)
+		f->former_homes_lack = block.index + 1;
 	for (i = 0; i < f->n_holders && !p; i++)
 		if (f->holders[i].lacks != block.index + 1)
 			p = usable_peer(fetcher, fetch, f->holders[i].worker);

@@ -108,7 +108,7 @@ static void heartbeat_leave_end(struct heartbeat *hb)
 
 static schema_named_number_array heartbeat_numbers(
 	struct heartbeat *hb, const struct store_totals *totals,
-	struct named_number out[5])
+	struct named_number out[6])
 {
 	struct store_draft_totals t;
 	size_t n = 3;
@@ -120,6 +120,9 @@ static schema_named_number_array heartbeat_numbers(
 					t.free_drafts ? t.free : 0 };
 	out[2] = (struct named_number){ str_of(NUMBER_DIRS_FAILED),
 					totals->dirs_failed };
+	if (totals->withheld)
+		out[n++] = (struct named_number){ str_of(NUMBER_WITHHELD),
+						  totals->withheld };
 	if (hb->handover)
 		out[n++] = (struct named_number){ str_of(NUMBER_HANDOVER), 1 };
 	if (hb->env->has_local_replicas || totals->roles[STORE_LOCAL_REPLICA])
@@ -134,7 +137,8 @@ static void heartbeat_send(struct heartbeat *hb)
 	struct report_target *master = hb->targets.leader;
 	struct holds_request changes = { 0 };
 	struct tier_info tiers[N_TIERS];
-	struct named_number numbers[5];
+	struct named_number numbers[6];
+	uint64_t pins[STORE_EVICTED_PINS];
 	struct storage_fault faults[STORAGE_FAULTS_MAX];
 	struct throttled_mount throttled[STORAGE_FAULTS_MAX];
 	uint64_t activity[ACTIVITY_COUNTERS];
@@ -174,6 +178,8 @@ static void heartbeat_send(struct heartbeat *hb)
 		hb->flush = FLUSH_SENT;
 	req.storage_faults = storage_watches_report(hb->o.mounts, faults);
 	req.throttled = open_mounts_throttled(hb->o.mounts, throttled);
+	req.evicted_pins =
+		(schema_u64_array){ pins, store_evicted_pins(hb->store, pins) };
 	activity_counters_read(activity);
 	req.activity = (schema_u64_array){ activity, ACTIVITY_COUNTERS };
 	ask_master_once(hb, RPC_MASTER_METHOD(heartbeat), &req, on_reported);

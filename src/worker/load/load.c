@@ -69,6 +69,8 @@ static void loader_end(struct file_load *l, const struct file_loaded *loaded)
 	if (l->limit)
 		job_limit_put(&loads->limits, l->limit);
 	l->file->replicate_from = 0;
+	if (l->order->job && (l->item->copies > 1 || l->order->ids.n))
+		store_set_requested(loads->store, l->file->id);
 	loads->loaded(loads->owner, l->file->id,
 		      l->order->kind == LOAD_BLOCK && loaded->complete);
 	file_put(l->file);

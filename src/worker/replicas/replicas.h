@@ -195,3 +195,7 @@ void serve_describe_primary(struct replicas *replicas, struct rpc_call *call,
 			    const struct describe_primary_request *req);
 void serve_check_primaries(struct replicas *replicas, struct rpc_call *call,
 			   const struct check_primaries_request *req);
+
+/* moved.c: serves a `drop` call that has `moved`. */
+void serve_drop_moved(struct replicas *replicas, struct rpc_call *call,
+		      const struct drop_request *req);

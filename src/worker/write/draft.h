@@ -37,6 +37,7 @@ struct worker_draft {
 	/* The store's closed flag must be updated.  A timeout does not set
 	 * this, because it should not survive a restart. */
 	bool flag_dirty;
+	bool evicts_pins;      /* A write to it would otherwise have failed. */
 	uint64_t persisted_to; /* Uploads have read up to this offset. */
 
 	/* Set by drafts_drop().  A call that arrives before the removal begins
@@ -66,6 +67,15 @@ void draft_mark_closed(struct drafts *drafts, uint64_t id);
 void draft_run_next(struct worker_draft *d);
 /* Whether the last heartbeats have got no reply. */
 bool drafts_lack_master(const struct drafts *drafts);
+
+/* draft_pins.c */
+/* A write is about to fail for lack of space.  Returns whether the draft may
+ * evict pinned files from now on, which it could not before. */
+bool draft_pins_allow(struct worker_draft *d, enum space_wait wait);
+/* Whether the draft's next write may evict pinned files. */
+bool draft_pins_yield(const struct worker_draft *d, enum space_wait wait);
+/* Whether all drafts wait for space, so that none is about to be persisted. */
+bool draft_pins_all_wait(const struct drafts *drafts);
 
 /* draft_writer.c */
 /* The result is not `known` for an unrestricted caller. */

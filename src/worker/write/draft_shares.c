@@ -208,7 +208,8 @@ static uint64_t note_refusal(struct mount_share *share, uint64_t now_ms)
 }
 
 static bool may_grow(struct drafts *drafts, uint64_t draft, uint64_t ino,
-		     uint64_t bytes, struct share_refusal *why)
+		     uint64_t bytes, bool evicts_pins,
+		     struct share_refusal *why)
 {
 	const uint64_t now_ms = loop_now_ms(drafts->loop);
 	struct draft_shares *all = shares_of(drafts);
@@ -218,6 +219,8 @@ static bool may_grow(struct drafts *drafts, uint64_t draft, uint64_t ino,
 	uint64_t limit, most_drafts;
 
 	store_draft_totals(drafts->store, &t);
+	if (evicts_pins)
+		t.free += t.pinned;
 	limit = t.free > more ? MOUNT_SHARE * (t.free - more) : 0;
 	most_drafts = MOUNT_SHARE * t.free_drafts;
 	if (!bytes || (t.bytes + more <= limit && t.drafts <= most_drafts))
@@ -243,10 +246,11 @@ static bool may_grow(struct drafts *drafts, uint64_t draft, uint64_t ino,
 }
 
 bool draft_shares_admit(struct drafts *drafts, uint64_t draft, uint64_t ino,
-			uint64_t bytes, struct share_refusal *why)
+			uint64_t bytes, bool evicts_pins,
+			struct share_refusal *why)
 {
 	*why = (struct share_refusal){ 0 };
-	if (!may_grow(drafts, draft, ino, bytes, why))
+	if (!may_grow(drafts, draft, ino, bytes, evicts_pins, why))
 		return false;
 	shares_of(drafts)->admitted += bytes;
 	return true;

@@ -50,7 +50,9 @@ struct share_refusal {
 };
 
 /* Returns whether the draft of the file `ino` may grow by `bytes`.  If so, call
- * draft_shares_written() after the write.  If not, retry soon. */
+ * draft_shares_written() after the write.  If not, retry soon.  With
+ * `evicts_pins`, the space of pinned files counts as free. */
 bool draft_shares_admit(struct drafts *drafts, uint64_t draft, uint64_t ino,
-			uint64_t bytes, struct share_refusal *why);
+			uint64_t bytes, bool evicts_pins,
+			struct share_refusal *why);
 void draft_shares_written(struct drafts *drafts, uint64_t bytes);

@@ -15,6 +15,7 @@
  *	no space    the call waits while persisting makes progress.  A draft
  *	            that outgrows its cache directory is copied to a larger one.
  *	            If neither helps, it may spill to its storage (spill.h).
+ *	            As the last resort, it evicts pinned files.
  *	            A caller that has other workers is refused much sooner.
  *	            Without a master, the caller is told to retry.
  *	the disk    the error is the reply; acknowledged edits are kept
@@ -579,9 +580,10 @@ static bool change_admit(struct draft_change *c)
 	for (i = 0; i < c->req.n_edits; i++)
 		if (c->req.edits[i].kind == STORE_WRITE)
 			bytes += c->req.edits[i].len;
+	c->req.evicts_pins = draft_pins_yield(c->draft, change_space_wait(c));
 	if (!draft_shares_admit(c->draft->drafts, c->draft->id,
 				c->write ? c->write->ino : c->copy->ino, bytes,
-				&c->refusal))
+				c->req.evicts_pins, &c->refusal))
 		return false;
 	c->admitted = bytes;
 	return true;
@@ -625,6 +627,27 @@ static void change_stop_waiting(struct draft_change *c)
 {
 	c->draft->drafts->n_awaiting_space -= c->awaiting_space_ms != 0;
 	c->awaiting_space_ms = 0;
+}
+
+/* The last resort of a call that is about to fail for lack of space, and of
+ * those that wait.  Their waits start anew, since clients may first have to
+ * release the files.  Returns whether the call is tried again. */
+static bool change_retry_with_pins(struct draft_change *c)
+{
+	const struct list *all = &c->draft->drafts->awaiting_space;
+
+	if (c->cancelled || !draft_pins_allow(c->draft, change_space_wait(c)))
+		return false;
+	for (struct list *l = all->next; l != all; l = l->next) {
+		struct draft_change *o =
+			list_entry(l, struct draft_change, awaiting_space);
+
+		if (draft_pins_allow(o->draft, change_space_wait(o)))
+			change_stop_waiting(o);
+	}
+	change_stop_waiting(c);
+	change_store(c);
+	return true;
 }
 
 /* Returns whether the draft spills from now on.  If so, this call and the
@@ -692,10 +715,10 @@ static void change_await_space(struct draft_change *c, uint64_t stuck_ms)
 {
 	struct drafts *drafts = c->draft->drafts;
 	const uint64_t now_ms = loop_now_ms(drafts->loop) + 1;
-	const bool timed_out = stuck_ms >= SPACE_STUCK_MS &&
-			       now_ms >= drafts->in_touch_ms + SPACE_STUCK_MS &&
-			       c->awaiting_space_ms &&
-			       now_ms >= c->awaiting_space_ms + SPACE_LEAST_MS;
+	const bool has_waited = c->awaiting_space_ms &&
+				now_ms >= c->awaiting_space_ms + SPACE_LEAST_MS;
+	const bool timed_out = has_waited && stuck_ms >= SPACE_STUCK_MS &&
+			       now_ms >= drafts->in_touch_ms + SPACE_STUCK_MS;
 
 	c->err = c->req.err;
 	if (!c->awaiting_space_ms) {
@@ -719,7 +742,11 @@ static void change_await_space(struct draft_change *c, uint64_t stuck_ms)
 				   "worker cannot reach any master",
 				   c->req.err.msg),
 			   NULL);
-	} else if (timed_out && change_blocks_others(c) && change_spill(c)) {
+	} else if ((timed_out && change_blocks_others(c) && change_spill(c)) ||
+		   ((timed_out ||
+		     (has_waited && draft_pins_all_wait(drafts))) &&
+		    !spills_are_starting(drafts) &&
+		    change_retry_with_pins(c))) {
 		return;
 	} else if (timed_out && !spills_are_starting(drafts)) {
 		err_set(&c->err, -ENOSPC,
@@ -759,7 +786,7 @@ static void on_over_share(struct task *t)
 		return;
 	}
 	change_stop_waiting(c);
-	if (!change_spill(c))
+	if (!change_spill(c) && !(why->never_fits && change_retry_with_pins(c)))
 		change_end(c, -ENOSPC, &c->req.err);
 }
 
@@ -791,7 +818,8 @@ static void on_stored(struct store_draft_req *req, int code)
 		return;
 	}
 	change_stop_waiting(c);
-	if (code == -ENOSPC && (begin_outgrown(c) || change_spill(c)))
+	if (code == -ENOSPC &&
+	    (begin_outgrown(c) || change_spill(c) || change_retry_with_pins(c)))
 		return;
 	if (!code && c->filling) {
 		change_filled(c);

@@ -62,6 +62,7 @@ struct drafts {
 	unsigned n_awaiting_space; /* also counts those being retried */
 	uint64_t stuck_ms;  /* since when persisting has freed no space; or 0 */
 	uint64_t lacked_ms; /* when a write last found no space */
+	uint64_t pins_yield_until_ms; /* see draft_pins.c */
 	struct draft_shares shares;
 	struct spills spills;
 	struct draft_retention retention;

@@ -284,6 +284,48 @@ static void enospc_reports_whether_waiting_can_help(void **state ATTR_UNUSED)
 	assert_true(write_never_fits(2, 1, 4 * MIB));
 }
 
+static int write_with_pins(uint64_t draft, uint64_t number, size_t len)
+{
+	char *bytes = mem_alloc(len);
+	const struct store_edit edit = { STORE_WRITE, 0, len, bytes };
+	struct store_draft_req req = { draft, &edit, 1, .first = number,
+				       .evicts_pins = true };
+	const int rv = draft_do(store_draft_write, &req);
+
+	free(bytes);
+	return rv;
+}
+
+static void pinned_files_go_last_and_newest_first(void **state ATTR_UNUSED)
+{
+	uint64_t files[STORE_EVICTED_PINS];
+
+	f.capacity = 8 * MIB + MIB / 2;
+	restart();
+	assert_int_equal(fill(1, MIB), MIB);
+	f.rules.pinned = true;
+	for (uint64_t file = 2; file <= 8; file++)
+		assert_int_equal(fill(file, MIB), MIB);
+	assert_int_equal(read_all(2, MIB), MIB);
+	restart();
+	store_set_eviction(f.store, 8, STORE_EVICTS_NEVER);
+	put_all(1, 1, 10);
+	assert_int_equal(write_with_pins(1, 2, MIB), 0);
+	assert_false(is_complete(1));
+	assert_int_equal(store_evicted_pins(f.store, files), 0);
+	assert_int_equal(write_with_pins(1, 3, 2 * MIB), 0);
+	for (uint64_t file = 2; file <= 8; file++)
+		assert_int_equal(is_complete(file), file != 6 && file != 7);
+	assert_int_equal(store_evicted_pins(f.store, files), 1);
+	assert_int_equal(files[0], 6);
+	/* Nothing goes for a write that fails anyway. */
+	assert_int_equal(write_with_pins(1, 4, 5 * MIB), -ENOSPC);
+	assert_true(is_complete(5));
+	store_drop(f.store, 2);
+	store_drop(f.store, 3);
+	assert_int_equal(store_evicted_pins(f.store, files), 0);
+}
+
 static void start_with(const struct store_dir *dirs, unsigned n,
 		       uint64_t memory)
 {
@@ -565,6 +607,7 @@ TEST_MAIN(TEST_WITH(random_edits_match_the_model),
 	  TEST_WITH(a_draft_is_cached_only_within_its_quota),
 	  TEST_WITH(drafts_evict_and_are_not_evicted),
 	  TEST_WITH(enospc_reports_whether_waiting_can_help),
+	  TEST_WITH(pinned_files_go_last_and_newest_first),
 	  TEST_WITH(the_tables_respect_their_memory_limit),
 	  TEST_WITH(drafts_use_memory_only_without_a_disk),
 	  TEST_WITH(drafts_are_hidden_from_another_cluster),
