@@ -52,6 +52,7 @@ enum {
 	OPT_BANDWIDTH,
 	OPT_PARTIAL_LISTING,
 	OPT_METADATA_ONLY,
+	OPT_NO_SYNC,
 };
 
 #define EXIT_STATUS_DEFAULT "0 on success, 1 on failure, 2 on a usage error."

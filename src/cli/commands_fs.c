@@ -362,6 +362,8 @@ static const struct cli_flag load_flags[] = {
 	  "files is then known only later" },
 	{ OPT_METADATA_ONLY, "metadata-only", NULL,
 	  "load only names and attributes, and cache no data" },
+	{ OPT_NO_SYNC, "no-sync", NULL,
+	  "do not list directories again whose entries are known" },
 	{ OPT_FORMAT, "format", "TEXT|JSON",
 	  "print the report of --progress as Alluxio does, in TEXT (the "
 	  "default) or JSON" },
@@ -504,6 +506,11 @@ const struct cli_command cli_fs_commands[] = {
 	  "Fetches every file at or below PATH from the storage into the "
 	  "cache. By default the command shows progress and waits until the "
 	  "load has finished.\n"
+	  "A directory is first compared with the storage, as by "
+	  "syncMetadata, and the numbers of new, changed and gone entries go "
+	  "to standard error. If that fails, the command warns and loads the "
+	  "known files. There is no comparison with --index, in a snapshot, "
+	  "or under `acached run`.\n"
 	  "The master runs the load as a background job, which continues if "
 	  "you interrupt this command or the master restarts. By default, "
 	  "a worker limits its fetches for the load while programs read from "
@@ -582,7 +589,8 @@ const struct cli_command cli_fs_commands[] = {
 	{ "fs", "pin", "PATH [TIER...]", "protect cached data from eviction",
 	  "The command loads nothing; files are cached when they are read. "
 	  "It fails if all files below PATH would not fit into the cache. "
-	  "Pinned data is not evicted, and free refuses to drop it without "
+	  "Pinned data is evicted only for a write that would otherwise fail, "
+	  "and free refuses to drop it without "
 	  "--force. If you name tiers (memory, ssd or hdd), the data is kept "
 	  "on those tiers.\n" POLICY_SCOPE,
 	  NULL, cli_no_flags, 1, 4, cmd_pin },

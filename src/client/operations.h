@@ -337,6 +337,7 @@ struct client_load {
 	 * At most 512 KiB in total. */
 	schema_bytes_array paths;
 	bool verify; /* read the loaded data again and compare it */
+	bool sync;   /* list known directories again */
 	struct load_options how;
 };
 

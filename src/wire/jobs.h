@@ -53,7 +53,8 @@
  * from the workers' disks and checks its checksums.  Fails with -EINVAL and an
  * explanation if the `load` options cannot be satisfied, and with -EBUSY if the
  * caller has too many jobs (master/jobs/admission.h).  `list` is for the call
- * submit_list.
+ * submit_list.  With `sync`, a load lists known directories again, except in
+ * snapshots and under `acached run`.
  */
 #define SUBMIT_JOB_REQUEST(F) \
 	F(origin, origin)     \
@@ -63,7 +64,8 @@
 	F(bytes_array, paths) \
 	F(bool, verify)       \
 	F(load_options, load) \
-	F(list_size, list)
+	F(list_size, list)    \
+	F(bool, sync)
 #define SUBMIT_JOB_REPLY(F) F(u64, id)
 
 /*
@@ -92,15 +94,17 @@
 	F(u64, id)
 #define CANCEL_JOB_REPLY(F) F(bool, done)
 
-/* Returns the progress of a "loadMetadata" job: the number of listing requests,
- * and of names that were new, changed or gone.  Fails with -ENOENT if the job
- * ran under another leader, or too long ago. */
+/* Returns the progress of a "loadMetadata" job, or of a load with `sync`: the
+ * number of listing requests, and of names that were new, changed or gone.  If
+ * a load has used old names because a listing failed, `warning` has the error.
+ * Fails with -ENOENT if the job ran under another leader, or too long ago. */
 #define JOB_FOUND_REQUEST(F) F(u64, id)
 #define JOB_FOUND_REPLY(F) \
 	F(u64, requests)   \
 	F(u64, new)        \
 	F(u64, changed)    \
-	F(u64, gone)
+	F(u64, gone)       \
+	F(str, warning)
 
 /* Drops the cached data at and below a path.  Fails with -EBUSY if any of it is
  * pinned, unless `force` is set. */

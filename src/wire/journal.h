@@ -110,7 +110,9 @@ SCHEMA_ARRAY(persist_note)
 
 /* `paths`, `verify`, `load` as in SUBMIT_JOB_REQUEST.  `owner` is the encoded
  * principal of a restricted caller, and is otherwise empty.  `list_parts` and
- * `list_paths` declare a long list (core/namespace/cluster/job_list.h). */
+ * `list_paths` declare a long list (core/namespace/cluster/job_list.h).  A load
+ * is always recursive, so it clears `recursive` to record the request's `sync`.
+ */
 #define JOB_RECORD(F)         \
 	F(str, kind)          \
 	F(bytes, path)        \

@@ -77,10 +77,10 @@ static void load_path(struct api_request *req, int code,
 		      const struct files_found *found)
 {
 	if (accept_path(req, code, found))
-		api_request_run(
-			req,
-			client_load(&(struct client_load){ .path = req->path }),
-			on_submitted);
+		api_request_run(req,
+				client_load(&(struct client_load){
+					.path = req->path, .sync = true }),
+				on_submitted);
 }
 
 void route_load(struct web_request *r)

@@ -24,6 +24,7 @@ struct load {
 	struct load_list *list; /* NULL unless `is_list` */
 	struct load_options how;
 	struct load_ids ids;
+	struct job_found_reply found; /* the sums over those jobs */
 };
 
 static void load_close(struct load *l)
@@ -76,12 +77,20 @@ static int warn_of_overlap(void *arg, const void *reply)
 	return 0;
 }
 
+/* `cli->refresh` has synchronized the paths already. */
+static bool load_syncs(const struct cli *cli)
+{
+	return !cli_flag(cli, 'i') && !cli_flag(cli, OPT_NO_SYNC) &&
+	       !cli->refresh;
+}
+
 /* Unless the command detaches, this waits for the jobs and fills `seen`. */
 static int run_jobs(struct load *l, struct jobs_seen *seen)
 {
 	const struct client_load load = {
 		.path = l->name,
 		.verify = cli_flag(l->cli, 'v'),
+		.sync = load_syncs(l->cli),
 		.how = l->how,
 	};
 	int rv;
@@ -102,8 +111,45 @@ static int run_jobs(struct load *l, struct jobs_seen *seen)
 	return rv ? cli_failed_at(l->cli, l->name) : 0;
 }
 
+static int on_found(void *arg, const void *reply)
+{
+	const struct job_found_reply *r = reply;
+	struct load *l = arg;
+
+	l->found.requests += r->requests;
+	l->found.new += r->new;
+	l->found.changed += r->changed;
+	l->found.gone += r->gone;
+	if (r->warning.len)
+		cli_warn(l->cli,
+			 "a listing failed, so the load has used the known "
+			 "files, which may be outdated: %s",
+			 TEXT_SHOWN(r->warning));
+	return 0;
+}
+
+/* The numbers are not known if another leader has ended a job.  Zeros
+ * would mislead after a failure. */
+static void print_found(struct load *l, bool failed)
+{
+	for (size_t i = 0; i < l->ids.n; i++)
+		if (cli_call(l->cli, client_job_found(l->ids.at[i]), on_found,
+			     l))
+			return;
+	if (l->found.new || l->found.changed || l->found.gone ||
+	    (l->found.requests && !failed))
+		fprintf(l->cli->errors,
+			"%s: %llu new, %llu changed, %llu gone in the "
+			"storage\n",
+			TEXT_PATH(l->name), (unsigned long long)l->found.new,
+			(unsigned long long)l->found.changed,
+			(unsigned long long)l->found.gone);
+}
+
 static int load_finish(struct load *l, const struct jobs_seen *seen)
 {
+	if (load_syncs(l->cli))
+		print_found(l, seen->failed > 0);
 	if (cli_flag(l->cli, 'i'))
 		l->cli->line = load_list_find_line(l->list, seen->error);
 	l->cli->file = l->cli->line ? l->name : NULL;

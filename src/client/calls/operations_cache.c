@@ -17,6 +17,7 @@ struct client_operation client_load(const struct client_load *l)
 			.paths = l->paths,
 			.verify = l->verify,
 			.load = l->how,
+			.sync = l->sync,
 		},
 	};
 }

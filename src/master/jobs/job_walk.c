@@ -22,6 +22,10 @@
 #define TURN_STEPS 1024
 #define STEP_BYTES 256
 
+/* A sync ends after this many listings have failed, because each may take long
+ * if the storage is down. */
+#define SYNC_FAILURES 16
+
 /* Limits of a saved position. */
 #define SAVED_RENAMED   4096
 #define SAVED_REFRESHED 16384
@@ -84,9 +88,8 @@ static bool may_enter(struct tree_walk *t, const struct inode_view *dir)
 static bool is_forbidden(const struct job_walk *w, const struct inode_view *v,
 			 bool is_root)
 {
-	const bool reads = S_ISDIR(v->mode)
-				   ? is_root || w->tree.recursive
-				   : S_ISREG(v->mode) && !w->tree.refresh;
+	const bool reads = S_ISDIR(v->mode) ? is_root || w->tree.recursive
+					    : S_ISREG(v->mode) && !w->refresh;
 
 	return reads && !job_owner_may_read(w->owner, tree(w), v);
 }
@@ -97,8 +100,11 @@ void job_walk_open(struct job_walk *w, struct running_job *job,
 {
 	*w = (struct job_walk){
 		.job = job,
+		.refresh = o->refresh,
 		.tree = { .loader = job->jobs->o.loader,
-			  .refresh = o->refresh,
+			  .refresh = o->refresh || o->sync,
+			  .spares_snapshots = o->sync,
+			  .uses_known = o->sync,
 			  .recursive = o->recursive,
 			  .job = job->id,
 			  .go_on = on_tree,
@@ -235,7 +241,7 @@ static bool resolve_next(struct job_walk *w)
 		return true;
 	}
 	rv = resolve_known(loader, path.ptr, path.len, &v);
-	if (!rv && !w->tree.refresh && S_ISREG(v.mode) &&
+	if (!rv && !w->refresh && S_ISREG(v.mode) &&
 	    !is_forbidden(w, &v, true) && loader_note_used(loader, &v)) {
 		*root = v.id;
 		return true;
@@ -246,7 +252,9 @@ static bool resolve_next(struct job_walk *w)
 	op->root = root;
 	op->path = mem_strn(path.ptr, path.len);
 	w->resolving++;
-	resolve_start(&op->resolve, loader, path.ptr, path.len, w->tree.refresh,
+	/* A sync also finds a path that was absent from an old listing. */
+	resolve_start(&op->resolve, loader, path.ptr, path.len,
+		      w->refresh || (w->tree.refresh && rv == -ENOENT),
 		      on_resolved);
 	return true;
 }
@@ -414,6 +422,25 @@ static int next_missed(struct job_walk *w, struct inode_view *out)
 	return 1;
 }
 
+void job_walk_end_sync(struct job_walk *w)
+{
+	w->tree.refresh = w->refresh;
+}
+
+static void note_unsynced(struct job_walk *w, int code)
+{
+	const char *why = tree_walk_error(&w->tree);
+
+	if (!w->n_unsynced++) {
+		err_set(&w->unsynced, code, "%s", why);
+		log_warn("cannot list a directory again, using its known "
+			 "entries",
+			 "job=%" PRIu64 " error=\"%s\"", w->job->id, why);
+	}
+	if (w->n_unsynced >= SYNC_FAILURES && loader_is_away(code))
+		job_walk_end_sync(w);
+}
+
 static void leave_out_directory(struct job_walk *w, int code)
 {
 	const char *why = tree_walk_error(&w->tree);
@@ -469,6 +496,9 @@ int job_walk_next(struct job_walk *w, struct inode_view *out)
 			leave_out_forbidden(w, out);
 		else if (rv == 1 || rv == -EAGAIN)
 			return rv;
+		else if (rv && w->tree.uses_known &&
+			 tree_walk_knows_all(&w->tree))
+			note_unsynced(w, rv);
 		else if (rv)
 			leave_out_directory(w, rv);
 	}
@@ -615,6 +645,7 @@ void job_walk_restart(struct job_walk *w)
 	w->missing_behind = 0;
 	w->job->left_out = w->missing;
 	close_tree(w);
+	job_walk_end_sync(w);
 	w->at_root = 0;
 	w->cursor = rename_log_now(tree(w));
 	w->n_renamed = 0;

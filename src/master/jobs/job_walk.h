@@ -27,6 +27,11 @@ struct job_walk {
 	struct job_owner *owner; /* or NULL */
 	struct tree_walk tree;   /* of the directory at `at_root` */
 	bool tree_open;
+	bool refresh; /* see struct job_walk_options */
+	/* The known directories that a sync could not list, and the first
+	 * error. */
+	unsigned n_unsynced;
+	struct err unsynced;
 
 	struct job_paths paths;
 	uint64_t *roots; /* the id of each path, ROOT_PENDING or ROOT_MISSING */
@@ -53,7 +58,10 @@ struct job_walk {
 };
 
 struct job_walk_options {
-	bool refresh;   /* revalidate known metadata against the storage */
+	bool refresh; /* revalidate known metadata against the storage */
+	/* List known directories again, but look up no known path.  If that
+	 * fails, use their known entries, and note it in `unsynced`. */
+	bool sync;
 	bool recursive; /* descend into subdirectories */
 	bool only_path; /* walk the job's `path`, and ignore its `paths` */
 };
@@ -79,7 +87,10 @@ uint64_t job_walk_missing_ahead(const struct job_walk *w);
  * know all renames since then. */
 bool job_walk_restore(struct job_walk *w, schema_bytes saved) MUST_CHECK;
 
-/* Restarts the walk for another phase.  Failed listings are tried again. */
+/* Lists known directories no more. */
+void job_walk_end_sync(struct job_walk *w);
+/* Restarts the walk for another phase, without a sync.  Directories that were
+ * left out are tried again. */
 void job_walk_restart(struct job_walk *w);
 /* Returns false if a request is still in flight; job_schedule() is called when
  * it completes. */

@@ -264,19 +264,20 @@ void job_keep_error(struct running_job *job, int code, const char *text)
 		err_set(&job->err, code, "%s", text);
 }
 
-void job_keep_found(struct running_job *job, const struct loader_found *found)
+void job_keep_found(struct running_job *job)
 {
 	job->jobs->found[job->id % JOBS_FOUND] =
-		(struct job_found){ job->id, *found };
+		(struct job_found){ job->id, job_walk_found(job->walk),
+				    job->walk->unsynced };
 }
 
 /* From outside. */
 
-const struct loader_found *jobs_found(const struct jobs *j, uint64_t id)
+const struct job_found *jobs_found(const struct jobs *j, uint64_t id)
 {
 	const struct job_found *f = &j->found[id % JOBS_FOUND];
 
-	return id && f->id == id ? &f->found : NULL;
+	return id && f->id == id ? f : NULL;
 }
 
 void jobs_init(struct jobs *j, const struct jobs_options *o)

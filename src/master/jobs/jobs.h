@@ -8,7 +8,7 @@
 #pragma once
 
 #include "master/metadata/loader.h"
-#include "master/workers/load_dispatcher.h"
+#include "master/workers/replicator.h"
 
 /* The pieces of work that all jobs together have in flight, unless their kind
  * has a limit of its own: so many for each live worker, and in the whole
@@ -22,6 +22,7 @@ struct jobs_options {
 	struct loader *loader;
 	struct workers *workers;
 	struct load_dispatcher *dispatcher;
+	struct replicator *replicator;
 	unsigned durable; /* replication.durable */
 };
 
@@ -29,6 +30,7 @@ struct jobs_options {
 struct job_found {
 	uint64_t id;
 	struct loader_found found;
+	struct err warning; /* see JOB_FOUND_REPLY */
 };
 
 #define JOBS_FOUND 64
@@ -72,6 +74,6 @@ void jobs_cancel(struct jobs *j, uint64_t id, const struct origin *origin,
 		 void (*done)(struct journal_req *req,
 			      const struct namespace_result *res));
 /* Of a job of this term; NULL: it is forgotten. */
-const struct loader_found *jobs_found(const struct jobs *j, uint64_t id);
+const struct job_found *jobs_found(const struct jobs *j, uint64_t id);
 /* Puts the progress of a job that runs into what the journal knows of it. */
 void jobs_progress(const struct jobs *j, struct job_info *info);

@@ -129,8 +129,9 @@ void job_work_end(struct running_job *job);
 /* Records the job's error, unless it already has one. */
 void job_keep_error(struct running_job *job, int code, const char *text);
 
-/* Records what the job's listings have found so far, for jobs_found(). */
-void job_keep_found(struct running_job *job, const struct loader_found *found);
+/* Records what the listings of the job's walk have found so far, for
+ * jobs_found(). */
+void job_keep_found(struct running_job *job);
 
 /* This job's equal share, at least 1, of a limit that all jobs share. */
 unsigned job_share(const struct running_job *job, unsigned all);

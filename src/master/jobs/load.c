@@ -7,8 +7,10 @@
  * sends the files to the workers, and decides how many the job may have in
  * progress (master/workers/load_dispatcher.h).  The phases are:
  *
- * 1. Count the files, listing directories from the storage where needed.
+ * 1. Count the files, listing directories from the storage where needed.  A
+ *    sync lists the known ones too.
  * 2. Load each file: first one replica, then the others, which copy from it.
+ *    Before that, rebalancing may have to make room (replicator.h).
  * 3. Check that the workers still have what they loaded.
  * 4. Wait for the block reports, so that a query after the job sees the files.
  *
@@ -34,7 +36,7 @@
 #include "master/jobs/load_targets.h"
 #include "master/jobs/unreported.h"
 
-#define REPORTS_MS 10 /* polling interval for the block reports */
+#define POLL_MS 10 /* for room, and for the block reports */
 /* At most RELOADS_LEAST files, plus 1/RELOADS_SHARE of all, are loaded again.
  */
 #define RELOADS_LEAST  256
@@ -50,14 +52,15 @@ struct load_job {
 	struct load_targets targets;
 	struct load_stream stream;
 	unsigned copies; /* replicas per block, at least 1 */
-	bool partial_listing, metadata_only;
+	bool partial_listing, metadata_only, sync;
 	bool verify;    /* the check also verifies checksums */
 	uint64_t begun; /* cache space for the files started so far, in bytes */
+	uint64_t wanted; /* cache space that the counted files still lack */
 	uint64_t reloads;
 	uint64_t unmet; /* files that were counted, but not met for loading */
 	uint64_t lives; /* targets_lives() when the loading began */
 	struct unreported unreported;
-	struct timer reports_due;
+	struct timer poll;
 };
 
 /* A file that is being loaded or checked. */
@@ -245,8 +248,11 @@ static int load_check(const struct jobs *jobs,
 static void load_begin(struct running_job *job, const struct job_info *info)
 {
 	struct load_job *l = container_of(job, struct load_job, job);
-	const struct job_walk_options o = { .recursive = true };
+	const struct job_walk_options o = {
+		.recursive = true, .sync = !info->recursive
+	}; /* see JOB_RECORD */
 
+	l->sync = o.sync;
 	l->verify = info->verify;
 	l->copies = info->load.copies ? info->load.copies : 1;
 	l->partial_listing = info->load.partial_listing;
@@ -300,11 +306,42 @@ static void load_restore(struct running_job *job,
 	l->reloads = words[2];
 	l->unmet = words[3];
 	job->verifying = l->phase == CHECK;
+	if (l->phase > (l->partial_listing ? LOAD : COUNT))
+		job_walk_end_sync(&l->walk);
 }
 
-static void on_reports_due(struct timer *t)
+static void on_poll(struct timer *t)
 {
-	job_work_end(&container_of(t, struct load_job, reports_due)->job);
+	job_work_end(&container_of(t, struct load_job, poll)->job);
+}
+
+static void load_poll(struct load_job *l)
+{
+	job_work_begin(&l->job);
+	loop_timer_start(l->job.jobs->o.loop, &l->poll, POLL_MS, on_poll);
+}
+
+static void count_file(struct load_job *l, const struct inode_view *v)
+{
+	uint32_t holders[LOAD_REPLICAS_MAX];
+	const unsigned n = workers_holders(l->job.jobs->o.workers, v->file_id,
+					   holders, l->copies);
+
+	l->job.files_done += l->metadata_only;
+	l->wanted += v->length * (l->copies - n);
+}
+
+/* Rebalancing does not help a load that has chosen its workers. */
+static bool awaits_room(struct load_job *l)
+{
+	if (l->phase != LOAD || !l->wanted)
+		return false;
+	if (load_targets_ids(&l->targets).n ||
+	    !replicator_makes_room(l->job.jobs->o.replicator, l->wanted))
+		l->wanted = 0;
+	else if (!l->job.in_flight)
+		load_poll(l);
+	return l->wanted > 0;
 }
 
 static void begin_file(struct load_job *l, const struct inode_view *v)
@@ -323,11 +360,11 @@ static int load_next(struct running_job *job)
 	int rv;
 
 	if (l->phase == AWAIT_REPORTS) {
-		job_work_begin(job);
-		loop_timer_start(job->jobs->o.loop, &l->reports_due, REPORTS_MS,
-				 on_reports_due);
+		load_poll(l);
 		return 0;
 	}
+	if (awaits_room(l))
+		return -EAGAIN;
 	if (l->phase != COUNT)
 		load_stream_expect_files(&l->stream);
 	rv = job_walk_next(&l->walk, &v);
@@ -338,7 +375,7 @@ static int load_next(struct running_job *job)
 		job->bytes += v.length;
 	}
 	if (l->phase == COUNT)
-		job->files_done += l->metadata_only;
+		count_file(l, &v);
 	else if (v.length)
 		begin_file(l, &v);
 	else if (l->phase == LOAD)
@@ -377,6 +414,8 @@ static bool load_next_phase(struct running_job *job)
 {
 	struct load_job *l = container_of(job, struct load_job, job);
 
+	if (l->sync)
+		job_keep_found(job);
 	if (l->metadata_only)
 		return false;
 	if (l->phase < CHECK && job->files && !job->files_failed) {

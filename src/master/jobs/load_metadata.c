@@ -27,17 +27,14 @@ static int load_metadata_next(struct running_job *job)
 	struct load_metadata *l = container_of(job, struct load_metadata, job);
 	struct inode_view v;
 	const int rv = job_walk_next(&l->walk, &v);
-	struct loader_found found;
 
 	if (rv == 1 && S_ISREG(v.mode)) {
 		job->files++;
 		job->files_done++;
 		job->bytes += v.length;
 	}
-	if (rv != 1) {
-		found = job_walk_found(&l->walk);
-		job_keep_found(job, &found);
-	}
+	if (rv != 1)
+		job_keep_found(job);
 	return rv;
 }
 

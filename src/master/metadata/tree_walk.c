@@ -21,6 +21,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "master/metadata/mount_origin.h"
 
 enum {
 	OWN_LISTINGS = 16, /* that each walk may have in flight */
@@ -186,11 +187,20 @@ static void on_listed(struct loader_wait *wait, int code, const struct err *err)
 	w->go_on(w);
 }
 
+static bool refreshes(const struct tree_walk *w, uint32_t mount)
+{
+	struct mount_origin origin;
+
+	return w->refresh &&
+	       !(w->spares_snapshots &&
+		 mounts_origin(tree(w), mount, &origin) && origin.snapshot);
+}
+
 static bool must_list(const struct tree_walk *w, const struct inode_view *v)
 {
 	if (w->known_of)
 		return v->mount == w->known_of && v->complete_ms;
-	return v->mount && (w->refresh || !v->complete_ms);
+	return v->mount && (!v->complete_ms || refreshes(w, v->mount));
 }
 
 static bool may_enter(struct tree_walk *w, const struct inode_view *v)
@@ -320,7 +330,8 @@ static void begin_listing(struct walk_dir *d)
 	if (take_delivery(d) || await_group(d))
 		return;
 	w->listing++;
-	loader_list_bulk(w->loader, d->id, w->refresh && !w->known_of, &d->wait,
+	loader_list_bulk(w->loader, d->id,
+			 refreshes(w, d->mount) && !w->known_of, &d->wait,
 			 on_listed);
 }
 
@@ -604,7 +615,10 @@ int tree_walk_next(struct tree_walk *w, struct inode_view *out)
 			return -EAGAIN;
 		if (d->err) { /* Its known entries are old or incomplete. */
 			rv = keep_error(w, d);
-			leave_dir(w);
+			free(d->err);
+			d->err = NULL;
+			if (!w->uses_known)
+				leave_dir(w);
 			return rv;
 		}
 		if (next_child(d, out)) {
@@ -621,6 +635,16 @@ int tree_walk_next(struct tree_walk *w, struct inode_view *out)
 const char *tree_walk_error(const struct tree_walk *w)
 {
 	return w->err.msg;
+}
+
+bool tree_walk_knows_all(const struct tree_walk *w)
+{
+	struct inode_view v;
+
+	assert(w->uses_known && w->depth);
+	return !namespace_get(tree(w), w->levels[w->depth - 1]->entered->id,
+			      &v) &&
+	       v.complete_ms;
 }
 
 bool tree_walk_busy(const struct tree_walk *w)

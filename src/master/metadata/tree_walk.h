@@ -14,7 +14,11 @@ struct tree_walk_level;
 
 struct tree_walk {
 	struct loader *loader;
-	bool refresh;   /* lists every directory again */
+	bool refresh; /* lists every directory again */
+	/* With `refresh`: not those of snapshots, which never change. */
+	bool spares_snapshots;
+	/* After a listing has failed, it returns the known entries. */
+	bool uses_known;
 	bool recursive; /* goes into directories below the first */
 	/* Only what lies in this mount, and lists again only what was known in
 	 * full; 0: all. */
@@ -50,10 +54,12 @@ void tree_walk_start(struct tree_walk *w, uint64_t root);
 /*
  * 1: *out is the next inode below the root; 0: the end; -EAGAIN: go_on() comes;
  * else why a directory could not be listed (tree_walk_error() has the sentence;
- * calling again goes on without that directory).
+ * calling again goes on without that directory, unless `uses_known` is set).
  */
 int tree_walk_next(struct tree_walk *w, struct inode_view *out);
 const char *tree_walk_error(const struct tree_walk *w);
+/* After an error with `uses_known`: whether an earlier listing was complete. */
+bool tree_walk_knows_all(const struct tree_walk *w);
 
 /* A directory that a walk is in, and the child that it has returned last, if
  * any.  With `revisits`, it returns that child again. */

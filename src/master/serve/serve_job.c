@@ -96,6 +96,18 @@ static int admit(struct term *t, const struct submit_job_request *req,
 	return rv ? rv : job_claim_admit(&t->jobs, claim, err);
 }
 
+/* See JOB_RECORD.  The cluster of `acached run` has its own rules for changes
+ * in a storage. */
+static bool record_recursive(const struct term *t,
+			     const struct submit_job_request *req)
+{
+	const schema_str load = str_of("load");
+
+	if (!schema_str_same(&req->kind, &load))
+		return req->recursive;
+	return !req->sync || t->o.leftovers;
+}
+
 /* `list` is all zeros unless the job has a long list. */
 static void submit(struct term *t, struct rpc_call *call,
 		   const struct submit_job_request *req, struct list_size list)
@@ -122,7 +134,7 @@ static void submit(struct term *t, struct rpc_call *call,
 	r.stamp.sequence = req->origin.sequence;
 	r.job.kind = req->kind;
 	r.job.path = req->path;
-	r.job.recursive = req->recursive;
+	r.job.recursive = record_recursive(t, req);
 	r.job.paths = req->paths;
 	r.job.verify = req->verify;
 	r.job.load = req->load;
@@ -284,18 +296,19 @@ void serve_job_found(void *role, struct rpc_call *call, const void *request)
 {
 	const struct job_found_request *req = request;
 	const struct term *t = role;
-	const struct loader_found *found = jobs_found(&t->jobs, req->id);
+	const struct job_found *job = jobs_found(&t->jobs, req->id);
 	struct job_found_reply reply;
 
-	if (!found) {
+	if (!job) {
 		rpc_fail(call, -ENOENT,
 			 "the leader has no results for that job");
 		return;
 	}
-	reply = (struct job_found_reply){ .requests = found->pages,
-					  .new = found->new,
-					  .changed = found->changed,
-					  .gone = found->gone };
+	reply = (struct job_found_reply){ .requests = job->found.pages,
+					  .new = job->found.new,
+					  .changed = job->found.changed,
+					  .gone = job->found.gone,
+					  .warning = str_of(job->warning.msg) };
 	rpc_reply(call, &reply);
 }
 

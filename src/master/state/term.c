@@ -217,6 +217,7 @@ static void init_parts(struct term *t)
 		.loader = &t->loader,
 		.workers = &t->workers,
 		.dispatcher = &t->dispatcher,
+		.replicator = &t->replicator,
 		.durable = t->o.durable,
 	};
 	const struct sessions_options sessions = {
