@@ -9,8 +9,9 @@
  * The pages are forgotten at once.  Their space passes to a doomed entry, the
  * tail, whose removal punches a hole.  The file takes no fills until then.
  *
- * store_drop_range() cuts any range, also of a complete file, once it is
- * certain that no client has the file open.
+ * store_drop_range() cuts any range, also of a complete file if this process
+ * knows that it was never granted.  A released grant is not enough, because a
+ * mapping can outlive it, and leases do not show that on every file system.
  *
  * Failures: if the hole of a tail cannot be punched, or other jobs share the
  * file, the whole file is evicted.  After a crash, the checksums reveal a hole
@@ -150,22 +151,6 @@ void tail_remove(struct entry *tail, struct list *gone)
 
 /* ---- dropping a range ---- */
 
-/* The caller uses the file.  A grant during the check clears `may_cut`. */
-static bool range_may_cut_locked(struct entry *e)
-{
-	struct store *s = e->dir->store;
-	bool closed;
-
-	if (!e->may_cut && !e->grants && e->users == 1) {
-		e->may_cut = true;
-		mutex_unlock(&s->mutex);
-		closed = mapped_is_surely_closed(e);
-		mutex_lock(&s->mutex);
-		e->may_cut &= closed;
-	}
-	return e->may_cut && !e->doomed && !e->grants && e->users == 1;
-}
-
 /* It releases the mutex for the disk. */
 static void range_cut_locked(struct entry *e, uint64_t from, uint64_t end,
 			     struct list *gone)
@@ -196,29 +181,29 @@ static ssize_t drop_range_work(struct task *t)
 {
 	const struct store_req *req = container_of(t, struct store_req, task);
 	struct store *s = req->store;
-	struct buffer ask = { 0 };
 	struct list gone;
 	struct entry *e;
-	int rv = -ENOENT;
+	int rv = 0;
 
 	if (s->shares_disk)
 		return -EOPNOTSUPP;
 	list_init(&gone);
 	mutex_lock(&s->mutex);
 	e = map_get(&s->files, req->file);
-	if (e) {
+	if (!e) {
+		rv = -ENOENT;
+	} else if (!e->may_cut) {
+		rv = -EPERM;
+	} else if (e->users) {
+		rv = -EBUSY;
+	} else {
+		assert(!e->grants && !e->cut_at);
 		e->users++;
-		rv = range_may_cut_locked(e) ? 0 : -EBUSY;
-		if (!rv)
-			range_cut_locked(e, req->offset, req->offset + req->len,
-					 &gone);
-		else if (e->grants && !e->asked)
-			space_ask_locked(e, &ask);
+		range_cut_locked(e, req->offset, req->offset + req->len, &gone);
 		dir_put_locked(e, &gone);
 	}
 	mutex_unlock(&s->mutex);
 	dir_remove_all(&gone);
-	space_recall_grants(s, &ask);
 	return rv;
 }
 

@@ -6,8 +6,9 @@
  * one run of blocks is cut at a time.  Hot replicas stay, and so do the copies
  * that a load has asked for.
  *
- * Failures: the blocks of a file that is being read stay after a few attempts.
- * The call fails if the set of workers is not the caller's.
+ * Failures: nothing is cut from a file that may have been granted, or that is
+ * still being read after a few attempts.  The call fails if the set of workers
+ * is not the caller's.
  */
 
 #include <errno.h>

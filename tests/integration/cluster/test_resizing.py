@@ -90,9 +90,6 @@ def test_rebalancing_frees_the_copies_of_a_drain_that_was_undone(c):
     c.load("set", 48)
     c.cluster.admin("decommission", "1")
     c.cluster.admin("recommission", "1")
-    c.workers[1].kill()
-    c.workers[1].restart()
-    c.cluster.wait_workers(2)
     c.cluster.admin("rebalance")
     assert c.copies() == 1
     c.workers[1].kill()

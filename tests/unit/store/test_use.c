@@ -365,7 +365,44 @@ static void copied_files_in_use_outlast_idle_ones(void **state ATTR_UNUSED)
 	assert_int_equal(cached(BUSY), 5);
 }
 
-TEST_MAIN(TEST_WITH(a_copy_displaces_the_files_already_copied),
+static void on_range_dropped(struct store_req *req, ssize_t result)
+{
+	*(ssize_t *)req->buf = result;
+}
+
+static ssize_t drop_second_half(uint64_t file)
+{
+	ssize_t result = 1;
+	struct store_req req = { .loop = f.loop,
+				 .file = file,
+				 .offset = 4 * MIB,
+				 .len = 4 * MIB,
+				 .buf = &result };
+
+	store_drop_range(f.store, &req, on_range_dropped);
+	while (result == 1)
+		sim_run(f.loop, 1);
+	return result;
+}
+
+static void a_file_that_was_granted_is_never_cut(void **state ATTR_UNUSED)
+{
+	for (uint64_t file = 1; file <= 2; file++)
+		assert_int_equal(fill(file, 8 * MIB), 8 * MIB);
+	assert_int_equal(close(store_grant(f.store, 1)), 0);
+	assert_int_equal(drop_second_half(1), -EPERM);
+	store_release(f.store, 1);
+	assert_int_equal(drop_second_half(1), -EPERM);
+	assert_int_equal(drop_second_half(2), 0);
+	store_stop();
+	store_start();
+	assert_int_equal(drop_second_half(1), -EPERM);
+	assert_int_equal(read_all(1, 8 * MIB), 8 * MIB);
+	assert_int_equal(read_range(2, 8 * MIB, 0, 4 * MIB), 4 * MIB);
+}
+
+TEST_MAIN(TEST_WITH(a_file_that_was_granted_is_never_cut),
+	  TEST_WITH(a_copy_displaces_the_files_already_copied),
 	  TEST_WITH(copied_files_in_use_outlast_idle_ones),
 	  TEST_WITH(use_survives_a_long_stop), TEST_WITH(use_survives_a_crash),
 	  TEST_WITH(use_is_saved_in_several_batches),
