@@ -259,8 +259,9 @@ static void on_copied(struct load_stream *s, struct file_load *load,
 	if (copy->drain)
 		copy->drain->requests -= requests_of(load->length);
 	/* The worker may be lost before it reports the replica.  Reports cannot
-	 * confirm a file of several blocks, which would be checked forever. */
-	if (!failed && copy->need.blocks == 1)
+	 * confirm a file of several blocks, which would be checked forever.
+	 * So would a file whose duplicates stay. */
+	if (!failed && copy->need.blocks == 1 && !copy->need.is_at_home)
 		replica_queue_postpone(b->queue, slot);
 	else if (!failed && copy->drain)
 		slot_set_add(&b->queue->spread, slot);

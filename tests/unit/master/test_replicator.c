@@ -140,6 +140,21 @@ static void rebalancing_keeps_its_rate(void **state_ ATTR_UNUSED)
 	assert_int_equal(state.move_files, 0);
 }
 
+/* These workers keep moved files, as those of release 0.8.0 do.  Rebalancing
+ * of many files would never end if it came back to them. */
+static void duplicates_that_stay_are_left_alone(void **state_ ATTR_UNUSED)
+{
+	worker_register(0);
+	wait_for(submit("load", "/data", false));
+	worker_register(1);
+	run_with_reports(3);
+	query_state(true, 10); /* one file per second */
+	run_with_reports(FILES);
+	query_state(false, 0);
+	assert_true(state.settled);
+	assert_in_range(f.workers[1].loads, 1, 2 * f.workers[1].has.used);
+}
+
 static void set_replication(uint32_t given, uint32_t copies)
 {
 	const struct set_rule_request req = {
@@ -352,6 +367,7 @@ static void commands_wait_for_workers_that_come_back(void **state_ ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(files_only_on_a_decommissioned_worker_are_copied),
 	  TEST_WITH(failed_copies_are_counted_and_retried),
 	  TEST_WITH(rebalancing_keeps_its_rate),
+	  TEST_WITH(duplicates_that_stay_are_left_alone),
 	  TEST_WITH(a_policy_creates_and_drops_replicas),
 	  TEST_WITH(a_new_policy_restores_a_replica_that_was_just_dropped),
 	  TEST_WITH(a_new_leader_continues_the_replication),
