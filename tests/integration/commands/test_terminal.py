@@ -100,8 +100,8 @@ def test_load_progress_stays_on_one_line(cluster, tree, terminal, columns):
     cluster.start("--ufs", "file://" + tree[0], mountpoint=False)
     worker = cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)  # so that there is progress to show
-    t = terminal(cluster, "fs", "load", "/", "--state", cluster.state,
-                 columns=columns)
+    t = terminal(cluster, "fs", "load", "--no-sync", "/",
+                 "--state", cluster.state, columns=columns)
     try:
         t.until(b" files, ")
         time_shown = len(t.read())

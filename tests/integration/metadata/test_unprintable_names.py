@@ -81,10 +81,9 @@ def test_names_in_json_are_distinct_and_reversible(odd):
     assert sorted(paths) == sorted(
         n.decode(errors="strict") if n != b"latin\xe9" else "latin\ufffde9"
         for n in ODD)
-    for command in ("mount", "load", "unmount"):
-        value = json.loads(ask(odd, "fs", command, "--json", *(
-            () if command == "mount" else (b"/m\x1b[1m",))))
-        assert value, command
+    for words in (["mount"], ["load", "--no-sync", b"/m\x1b[1m"],
+                  ["unmount", b"/m\x1b[1m"]):
+        assert json.loads(ask(odd, "fs", *words, "--json")), words
 
 
 def test_names_are_escaped_in_the_log(odd):

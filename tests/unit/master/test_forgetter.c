@@ -634,9 +634,10 @@ static void nothing_goes_below_a_running_job(void **state ATTR_UNUSED)
 	put_tree(DIRS, FILES);
 	start_limited(true);
 	assert_int_equal(walk(0, 2), 0);
-	submit(&(struct journal_record){
-		.type = JOURNAL_job,
-		.job = { .kind = str("load"), .path = bytes("/m/00000") } });
+	submit(&(struct journal_record){ .type = JOURNAL_job,
+					 .job = { .kind = str("load"),
+						  .path = bytes("/m/00000"),
+						  .recursive = true } });
 	assert_int_equal(walk(2, DIRS), 0);
 	assert_int_equal(known_files(0), FILES);
 	assert_int_equal(known_files(1), 0);
