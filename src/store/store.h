@@ -352,8 +352,8 @@ void store_set_cluster_capacity(struct store *s, uint64_t bytes);
  * that release. */
 uint64_t store_drop(struct store *s, uint64_t file);
 /* Forgets a range of a file, and frees its space.  The result is 0, -ENOENT,
- * -EOPNOTSUPP if jobs share the disk, or -EBUSY if anybody may be reading the
- * file.  Its grants are then recalled. */
+ * -EOPNOTSUPP if jobs share the disk, -EPERM if the file may ever have been
+ * granted, or -EBUSY while it is in use. */
 void store_drop_range(struct store *s, struct store_req *req,
 		      store_done_fn done);
 
