@@ -186,6 +186,7 @@ static void on_journal_closed(void *owner)
 	}
 	free(m->leader);
 	free(m->block_size_warning);
+	free(m->appendix.bytes);
 	locator_close(&m->locator);
 	trust_publisher_close(&m->trust);
 	reports_close(&m->reports);

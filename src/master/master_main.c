@@ -23,6 +23,7 @@
 #include "master/journal/raft_format.h"
 #include "master/journal/restore.h"
 #include "master/leftovers/leftovers.h"
+#include "master/leftovers/version_log.h"
 #include "master/master.h"
 #include "master/metadata/storage_threads.h"
 #include "rpc/transport.h"
@@ -80,6 +81,7 @@ struct process {
 	char *raft_dir, *members_file, *workers_file, *answers_file;
 	char *times_file;
 	struct checkpoints *checkpoints;
+	struct version_log *versions;
 	struct arena arena;
 	char host[THIS_HOST_SIZE];
 	char *socket;
@@ -456,6 +458,34 @@ static const uint8_t *key_of_backup(const struct keyring *ring,
 	return keyring_oldest(ring);
 }
 
+static struct storage_env storage_env_of(struct process *p)
+{
+	p->own[0] = p->env->state_dir;
+	return (struct storage_env){ .ufs_loop = p->ufs_loop,
+				     .pool = p->ufs_pool,
+				     .open = storage_threads_open,
+				     .own = p->own };
+}
+
+/* The master's loop must not run yet, so the requests get another one. */
+static int compare_backup(void *owner, struct namespace *ns,
+			  schema_bytes versions, struct err *err)
+{
+	struct process *p = owner;
+	struct storage_env env = storage_env_of(p);
+	struct mounts mounts;
+	int rv;
+
+	version_log_import(versions.ptr, versions.len, p->versions->follower);
+	env.loop = loop_uv_new();
+	mounts_init(&mounts, &env, p->env->login->key);
+	mounts.credential = p->env->login->credential;
+	rv = leftovers_of_backup(ns, versions, wall_ms(p), &mounts, err);
+	mounts_end(&mounts);
+	loop_uv_free(env.loop);
+	return rv;
+}
+
 static int restore_backup(struct process *p, struct err *err)
 {
 	struct restore r = {
@@ -463,6 +493,8 @@ static int restore_backup(struct process *p, struct err *err)
 		.raft_dir = p->raft_dir,
 		.checkpoints = p->checkpoints,
 		.arena_size = p->arena.size,
+		.compare = compare_backup,
+		.owner = p,
 	};
 	struct keyring ring;
 	int rv;
@@ -691,10 +723,7 @@ static void start(struct process *p)
 	const char *const *join = (const char *const *)c->master_join;
 	struct master_options o = {
 		.loop = p->loop,
-		.storage = { .ufs_loop = p->ufs_loop,
-			     .pool = p->ufs_pool,
-			     .open = storage_threads_open,
-			     .own = p->own },
+		.storage = storage_env_of(p),
 		.pool = p->checkpoint_pool,
 		.io = raft_disk_io(p->disk),
 		.member = member->id,
@@ -746,9 +775,10 @@ static void start(struct process *p)
 	if (hints.workers)
 		o.leftovers =
 			leftovers_new(p->env->state_dir, hints.interrupted_ms);
+	else
+		o.versions = p->versions;
 	memcpy(o.uuid, member->uuid, sizeof(o.uuid));
 	raft_disk_on_failure(p->disk, on_broken, p);
-	p->own[0] = p->env->state_dir;
 	this_host_name(p->env->config, p->host);
 	list_addresses(p);
 	o.seeds = p->seeds = list_seeds(c);
@@ -794,6 +824,7 @@ int master_main(const struct role_env *env)
 	int rv, status;
 
 	p->env = env;
+	p->versions = version_log_new_in_memory();
 	/* libuv's own pool writes raft's log; set before there are threads. */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
 	list_init(&p->linger.link);

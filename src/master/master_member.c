@@ -13,6 +13,7 @@
 #include "core/namespace/format.h"
 #include "master/audit_calls.h"
 #include "master/leftovers/leftovers.h"
+#include "master/leftovers/version_log.h"
 #include "master/metadata/precheck.h"
 #include "master/quorum/reachable.h"
 #include "master/serve/serve.h"
@@ -73,6 +74,8 @@ static void on_applying(void *owner, const struct namespace *ns,
 
 	if (m->o.leftovers)
 		leftovers_applying(m->o.leftovers, ns, record);
+	if (m->o.versions)
+		version_log_applying(m->o.versions, ns, record);
 	if (replaced)
 		replaced_applying(replaced, record);
 	if (m->term && m->o.leftovers)

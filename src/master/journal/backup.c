@@ -5,11 +5,13 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stddef.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/crc32c.h"
+#include "base/mem.h"
 #include "runtime/system/io.h"
 
 #define TRAILER_VERSION 1
@@ -28,6 +30,52 @@ struct backup_trailer {
 
 _Static_assert(sizeof(struct backup_trailer) == BACKUP_TRAILER_LEN,
 	       "size of the trailer");
+
+#define APPENDIX_MAGIC UINT64_C(0x3152455642434100) /* "\0ACBVER1" */
+#define VERSIONS_MAX   (16 << 20)
+
+/* The end of the appendix, after the versions. */
+struct appendix_end {
+	uint32_t len, crc; /* of the versions */
+	uint64_t magic;
+};
+
+char *backup_make_appendix(const char *versions, size_t len, size_t *total)
+{
+	struct appendix_end e = { .len = (uint32_t)len,
+				  .magic = APPENDIX_MAGIC };
+	char *bytes;
+
+	*total = len ? len + sizeof(e) : 0;
+	if (!len)
+		return NULL;
+	e.crc = crc32c(0, versions, len);
+	bytes = memcpy(mem_alloc(*total), versions, len);
+	memcpy(bytes + len, &e, sizeof(e));
+	return bytes;
+}
+
+char *backup_read_versions(int fd, size_t *len)
+{
+	struct appendix_end e;
+	const off_t at =
+		lseek(fd, -(off_t)(BACKUP_TRAILER_LEN + sizeof(e)), SEEK_END);
+	char *versions;
+
+	*len = 0;
+	if (at < 0 || io_read_at(fd, &e, sizeof(e), at) != sizeof(e) ||
+	    e.magic != APPENDIX_MAGIC || !e.len || e.len > VERSIONS_MAX ||
+	    e.len > at)
+		return NULL;
+	versions = mem_alloc(e.len);
+	if (io_read_at(fd, versions, e.len, at - e.len) != e.len ||
+	    crc32c(0, versions, e.len) != e.crc) {
+		free(versions);
+		return NULL;
+	}
+	*len = e.len;
+	return versions;
+}
 
 static void make_mac(const struct backup_trailer *e,
 		     const uint8_t key[SECRET_KEY_LEN], uint8_t out[32])

@@ -1,6 +1,7 @@
 /*
  * The format of a backup file: a checkpoint of the namespace (checkpoint.h),
- * followed by a trailer that identifies the cluster.
+ * followed by a trailer that identifies the cluster.  Between them may be an
+ * *appendix* with the stored versions that unpersisted changes would destroy.
  *
  * The trailer has a MAC made with the cluster key.  A restore checks it before
  * reading anything else, and so learns whether it can decrypt the storage
@@ -9,6 +10,7 @@
  */
 #pragma once
 
+#include <stddef.h>
 #include <stdint.h>
 
 #include "base/err.h"
@@ -25,6 +27,12 @@ struct backup {
 
 /* Builds the trailer `b->end` from the other fields. */
 void backup_make_trailer(struct backup *b, const uint8_t key[SECRET_KEY_LEN]);
+
+/* Returns NULL if `len` is 0.  The caller frees the result. */
+char *backup_make_appendix(const char *versions, size_t len, size_t *total);
+/* Returns the versions of an open backup, which the caller frees, or NULL if it
+ * has no intact appendix. */
+char *backup_read_versions(int fd, size_t *len);
 
 /* Opens a backup and checks its trailer.  Returns a descriptor for
  * image_file_read(), which the caller closes.  Errors:

@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/cluster_id.h"
 #include "base/mem.h"
 #include "core/namespace/namespace.h"
 #include "master/journal/arena.h"
@@ -103,10 +104,34 @@ static int make_log(const struct backup *b, int dir, raft_id member)
 	return rv;
 }
 
+/* If outdated changes remain, the cluster gets an unrelated UUID.  Its workers
+ * then have none of the drafts, which would overwrite newer objects. */
+static void adopt_namespace(const struct restore *r, int fd,
+			    const struct backup *b, struct namespace *ns,
+			    const uint8_t random[CLUSTER_ID_LEN])
+{
+	size_t len;
+	char *versions = backup_read_versions(fd, &len);
+	uint8_t uuid[CLUSTER_ID_LEN];
+	struct err err;
+
+	memcpy(uuid, random, sizeof(uuid));
+	cluster_id_derive(uuid, b->cluster);
+	namespace_set_cluster(ns, uuid);
+	if (r->compare &&
+	    r->compare(r->owner, ns, (schema_bytes){ versions, len }, &err)) {
+		log_warn("the backup's unpersisted files are lost",
+			 "error=\"%s\" fix=\"%s\"", err.msg,
+			 "restart the workers, and run acached fs recover");
+		namespace_set_cluster(ns, random);
+	}
+	free(versions);
+}
+
 /* Writes the checkpoint and Raft's files, and commits the restore. */
-static int create_cluster(const struct restore *r, const struct backup *b,
-			  struct namespace *ns, const char *part,
-			  struct err *err)
+static int create_cluster(const struct restore *r, int fd,
+			  const struct backup *b, struct namespace *ns,
+			  const char *part, struct err *err)
 {
 	struct raft_member member = { .empty = true };
 	int rv, dir;
@@ -117,7 +142,7 @@ static int create_cluster(const struct restore *r, const struct backup *b,
 	rv = raft_member_get(part, &member, err);
 	if (rv)
 		return rv;
-	namespace_set_cluster(ns, member.uuid);
+	adopt_namespace(r, fd, b, ns, member.uuid);
 	rv = save_image(r->checkpoints, b->index, ns, err);
 	if (rv)
 		return rv;
@@ -158,7 +183,7 @@ int restore(const struct restore *r, struct err *err)
 	if (!rv)
 		rv = read_namespace(r, fd, &b, &arena, &ns, err);
 	if (!rv) {
-		rv = create_cluster(r, &b, ns, part, err);
+		rv = create_cluster(r, fd, &b, ns, part, err);
 		if (rv)
 			io_remove_folder(part);
 		else

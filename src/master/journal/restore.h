@@ -4,7 +4,9 @@
  * The result is a new cluster with one master and a new UUID.  The UUID must
  * change because, after the backup was made, the old cluster assigned file ids
  * that the new one will assign to other files.  Workers and mountpoints must
- * not mistake cached data of one cluster for that of the other.
+ * not mistake cached data of one cluster for that of the other.  The new UUID
+ * is derived from the old one (base/cluster_id.h), so that workers join it and
+ * supply the drafts that the backup names.
  *
  * The functions block.  Call them at startup, before the loop runs.
  */
@@ -13,6 +15,7 @@
 #include <stddef.h>
 #include <stdint.h>
 
+#include "core/namespace/namespace.h"
 #include "master/journal/checkpoint.h"
 #include "runtime/secrets/secret.h"
 
@@ -22,6 +25,11 @@ struct restore {
 	const uint8_t *key;   /* the cluster key, SECRET_KEY_LEN bytes */
 	struct checkpoints *checkpoints;
 	size_t arena_size; /* memory limit of the namespace */
+	/* Optional.  Sets aside the unpersisted changes that no longer fit
+	 * their storages.  `versions` is from the backup's appendix. */
+	int (*compare)(void *owner, struct namespace *ns, schema_bytes versions,
+		       struct err *err);
+	void *owner;
 };
 
 /*

@@ -94,6 +94,7 @@ static struct check *check_new(const struct check *like, enum check_kind kind,
 	k->storage = like->storage;
 	k->mount = like->mount;
 	k->kind = kind;
+	k->req.is_patient = k->c->of_backup;
 	k->path = mem_strn(path.ptr, path.len);
 	storage_get(k->storage);
 	list_push_back(&k->c->queue, &k->link);
@@ -703,7 +704,7 @@ void comparison_start(struct comparison *c, struct mounts *mounts,
 		    !check_choose_mount(&in, mounts, ns, v.mount))
 			continue;
 		map_put(&changed, v.mount, c);
-		if (S_ISDIR(v.mode) || pending_was_left_open(&b))
+		if (S_ISDIR(v.mode) || !comparison_takes(c, &b))
 			continue;
 		check_once(&in, CHECK_FILE, bytes_of(path));
 		comparison_add_siblings(&in, ns, bytes_of(path));

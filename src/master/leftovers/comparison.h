@@ -34,6 +34,9 @@ struct comparison {
 	struct known known;
 	uint64_t interrupted_ms;
 	const struct map *adopted; /* the mounts to compare, by ID; NULL: all */
+	/* The changes are those of a backup.  Files that were open are compared
+	 * too, because their writers may have gone on. */
+	bool of_backup;
 
 	struct inquiry all;
 	struct map gone; /* by id, from comparison_find_gone() */
@@ -48,6 +51,13 @@ struct comparison {
 	struct list queue;
 	struct map queued, writes; /* by the hash of mount and path */
 };
+
+/* Whether an entry from pending_next_entry() is compared, and may be kept. */
+static inline bool comparison_takes(const struct comparison *c,
+				    const struct backlog_view *b)
+{
+	return c->of_backup || !pending_was_left_open(b);
+}
 
 void comparison_start(struct comparison *c, struct mounts *mounts,
 		      const struct namespace *ns);

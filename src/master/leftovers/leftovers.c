@@ -16,7 +16,11 @@
 #include "master/leftovers/confirmed.h"
 #include "master/leftovers/siblings.h"
 #include "master/leftovers/version_log.h"
+#include "runtime/loop/loop_uv.h"
 #include "ufs/ufs_temporary.h"
+
+#define LOG_MODULE "master"
+#include "runtime/report/log.h"
 
 enum leftovers_state {
 	LEFTOVERS_IDLE,
@@ -45,8 +49,10 @@ struct leftovers {
 	struct map refusing;   /* the mounts whose foreign object is logged */
 
 	struct journal *journal;
-	uint64_t made;    /* as in struct recover_record */
-	unsigned records; /* in flight */
+	struct namespace *backup; /* if set, it takes the records instead */
+	uint64_t now_ms;          /* the time of those */
+	uint64_t made;            /* as in struct recover_record */
+	unsigned records;         /* in flight */
 	/* The steps that are still to be journalled, the next one last. */
 	struct leftovers_step {
 		enum recover_action action;
@@ -145,11 +151,21 @@ static void leftovers_on_record(struct journal_req *req,
 static void leftovers_submit(struct leftovers *l, struct journal_record *record)
 {
 	struct leftovers_record *r = mem_alloc(sizeof(*r));
+	struct namespace_result res = { .code = ERR_NOT_FINALIZED };
 
 	r->l = l;
 	r->type = record->type;
 	l->records++;
-	journal_submit(l->journal, record, &r->req, leftovers_on_record);
+	if (!l->backup) {
+		journal_submit(l->journal, record, &r->req,
+			       leftovers_on_record);
+		return;
+	}
+	record->stamp.time_ms = l->now_ms;
+	if (!format_missing_step(namespace_format(l->backup),
+				 journal_record_needs(record)))
+		namespace_apply(l->backup, record, &res);
+	leftovers_on_record(&r->req, &res);
 }
 
 static void leftovers_push(struct leftovers *l, enum recover_action action,
@@ -305,7 +321,7 @@ static void leftovers_keep(struct leftovers *l, const struct namespace *ns)
 
 		if (gone)
 			leftovers_push(l, RECOVER_KEEP_GONE, gone);
-		if (gone || pending_was_left_open(&b) ||
+		if (gone || !comparison_takes(&l->comparison, &b) ||
 		    !comparison_foreign(&l->comparison, v.mount) ||
 		    memmem(v.name.ptr, v.name.len, KEPT_PREFIX,
 			   strlen(KEPT_PREFIX)))
@@ -438,6 +454,120 @@ int leftovers_poll(struct leftovers *l, struct persister *p,
 		return leftovers_end(l, &l->verdict, err);
 	}
 	return -EINPROGRESS;
+}
+
+/* ---- the leftovers of a backup ---- */
+
+static void backup_await_checks(struct leftovers *l, struct mounts *mounts)
+{
+	loop_uv_update_clock(mounts->env.loop);
+	while (l->comparison.all.checks)
+		loop_uv_run_once(mounts->env.loop);
+}
+
+static void backup_apply_steps(struct leftovers *l)
+{
+	while (l->n_steps && !l->comparison.all.failure.code)
+		leftovers_submit_steps(l);
+	l->n_steps = 0;
+}
+
+/* Returns whether the changes to the mount must be set aside. */
+static bool backup_compare(struct leftovers *l, struct mounts *mounts,
+			   uint32_t mount)
+{
+	struct comparison *c = &l->comparison;
+	const char *path;
+
+	comparison_start(c, mounts, l->backup);
+	backup_await_checks(l, mounts);
+	path = comparison_foreign(c, mount);
+	if (path)
+		err_set(&l->verdict, -ESTALE, "%s is not as the backup knew it",
+			path);
+	else
+		l->verdict = c->all.failure;
+	if (l->verdict.code)
+		known_apply(&c->known, KNOWN_FOREIGN, mount,
+			    (schema_bytes){ "", 0 }, (schema_bytes){ "", 0 });
+	return l->verdict.code;
+}
+
+static void backup_set_aside(struct leftovers *l, struct mounts *mounts)
+{
+	struct comparison *c = &l->comparison;
+	const struct namespace *ns = l->backup;
+	const bool has_answered = !c->all.failure.code;
+
+	c->all.failure = (struct err){ 0 };
+	l->made = persist_ops_totals(ns).made;
+	leftovers_undo(l, ns);
+	backup_apply_steps(l);
+	if (c->all.failure.code)
+		return;
+	if (!namespace_has_format(ns, FORMAT_0_7)) {
+		leftovers_keep_spills(l, ns);
+	} else if (has_answered) {
+		comparison_find_gone(c, mounts, ns);
+		backup_await_checks(l, mounts);
+		/* At worst, a kept file brings its directory back. */
+		c->all.failure = (struct err){ 0 };
+	}
+	leftovers_keep(l, ns);
+	backup_apply_steps(l);
+	if (namespace_has_format(ns, FORMAT_0_7))
+		leftovers_keep_spills(l, ns);
+	backup_apply_steps(l);
+}
+
+static void backup_find_mounts(struct leftovers *l, struct map *changed)
+{
+	struct persist_op_view op = { 0 };
+	struct backlog_view b = { 0 };
+	struct inode_view v;
+
+	while (pending_next_entry(l->backup, &b, &v))
+		if (v.mount)
+			map_put(changed, v.mount, l);
+	while (persist_ops_next(l->backup, op.number, &op))
+		map_put(changed, op.mount, l);
+}
+
+int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
+			uint64_t now_ms, struct mounts *mounts, struct err *err)
+{
+	struct leftovers l = { .log.fd = -1, .backup = ns, .now_ms = now_ms };
+	struct comparison *c = &l.comparison;
+	struct mount_view m = { 0 };
+	struct map changed = { 0 };
+	int rv = 0;
+
+	backup_find_mounts(&l, &changed);
+	/* One mount at a time, since a failure ends a comparison. */
+	while (!rv && !namespace_next_mount(ns, m.id, &m)) {
+		if (!map_get(&changed, m.id))
+			continue;
+		map_put(&l.adopted, m.id, &l);
+		c->adopted = &l.adopted;
+		c->of_backup = true;
+		c->interrupted_ms = 1; /* No date excuses an unknown version. */
+		version_log_import(versions.ptr, versions.len, &c->known);
+		if (backup_compare(&l, mounts, m.id)) {
+			log_warn("the backup's unpersisted changes are set "
+				 "aside",
+				 "uri=%.*s why=\"%s\" effect=\"%s\"",
+				 (int)m.uri.len, m.uri.ptr, l.verdict.msg,
+				 "renames and removals are dropped, and files "
+				 "go to " KEPT_PREFIX "ID");
+			backup_set_aside(&l, mounts);
+		}
+		rv = leftovers_end(&l, &c->all.failure, err);
+		map_remove(&l.adopted, m.id);
+	}
+	map_close(&l.adopted);
+	map_close(&changed);
+	free(l.steps);
+	return rv;
 }
 
 /* ---- while the leftovers are being persisted ---- */

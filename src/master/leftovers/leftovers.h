@@ -47,3 +47,15 @@ int leftovers_admit(struct leftovers *l, struct mounts *mounts,
 		    const struct namespace *ns,
 		    const struct persist_op_view *op,
 		    struct err *err) MUST_CHECK;
+
+/*
+ * Decides in the same way on the unpersisted changes of a backup, before a
+ * cluster starts from it.  `versions` is from version_log_export().  A storage
+ * that cannot be examined counts as changed.
+ *
+ * It changes `ns` without a journal, and runs the loop of `mounts` until it is
+ * done.  It fails if some changes had to be set aside, and could not.
+ */
+int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
+			uint64_t now_ms, struct mounts *mounts,
+			struct err *err) MUST_CHECK;

@@ -26,6 +26,11 @@ enum {
 	/* A larger log is emptied as soon as everything is persisted. */
 	LARGE_BYTES = 16 << 20,
 	COMPACT_BYTES = 2 << 20, /* the least growth between compactions */
+
+	/* For a log in memory.  These bound the work of one loop iteration. */
+	MEMORY_WALKED_MAX = 1000,
+	MEMORY_COMPACT_OBJECTS = 4096,
+	EXPORT_MAX = 1 << 20,
 };
 
 struct frame_head {
@@ -61,6 +66,8 @@ static void frame_add(struct version_log *log, enum known_event event,
 	log->is_settled = event == KNOWN_SETTLED;
 	if (log->follower)
 		known_apply(log->follower, event, mount, path, value);
+	if (log->in_memory)
+		return;
 	if (!log->len)
 		frame_append(log, &(struct frame_head){ 0 },
 			     sizeof(struct frame_head));
@@ -87,7 +94,7 @@ static int frame_write(struct version_log *log)
 	return 0;
 }
 
-static void frame_apply(const char *events, size_t len, struct known *into)
+void version_log_import(const char *events, size_t len, struct known *into)
 {
 	struct event_head e;
 
@@ -120,7 +127,7 @@ void version_log_load(struct version_log *log, struct known *into)
 		    crc64nvme(head.next, events, head.len) != head.checksum)
 			break;
 		if (into)
-			frame_apply(events, head.len, into);
+			version_log_import(events, head.len, into);
 		log->size += sizeof(head) + head.len;
 		log->next = head.next;
 	}
@@ -220,6 +227,61 @@ static void version_log_compact(struct version_log *log,
 	free(path);
 }
 
+/* ---- a log in memory ---- */
+
+struct version_log *version_log_new_in_memory(void)
+{
+	struct version_log *log = mem_alloc(sizeof(*log));
+
+	log->fd = -1;
+	log->in_memory = true;
+	log->follower = mem_alloc(sizeof(*log->follower));
+	return log;
+}
+
+static void export_add(void *owner, enum known_event event, uint32_t mount,
+		       schema_bytes path, schema_bytes value)
+{
+	struct compaction *c = owner;
+
+	if (c->log.len < EXPORT_MAX)
+		frame_add(&c->log, event, mount, path, value);
+}
+
+char *version_log_export(const struct version_log *log,
+			 const struct namespace *ns, size_t *len)
+{
+	struct compaction c = { .ns = ns };
+
+	*len = 0;
+	if (pending_is_none(ns))
+		return NULL;
+	known_export(log->follower, &(struct known_export){ compaction_needs,
+							    export_add, &c });
+	*len = c.log.len - sizeof(struct frame_head);
+	return memmove(c.log.frame, c.log.frame + sizeof(struct frame_head),
+		       *len);
+}
+
+/* Here `compacted_size` counts objects. */
+static void version_log_trim(struct version_log *log,
+			     const struct namespace *ns)
+{
+	const size_t objects = log->follower->objects.used;
+	char *events;
+	size_t len;
+
+	if (!objects ||
+	    (objects < log->compacted_size + MEMORY_COMPACT_OBJECTS &&
+	     !pending_is_none(ns)))
+		return;
+	events = version_log_export(log, ns, &len);
+	known_clear(log->follower);
+	version_log_import(events, len, log->follower);
+	log->compacted_size = log->follower->objects.used;
+	free(events);
+}
+
 /* ---- changes of the namespace ---- */
 
 /* Logs the event at the path that the entry has in the storage by now. */
@@ -262,6 +324,7 @@ static void note_file(struct version_log *log, const struct namespace *ns,
 static void note_name(struct version_log *log, const struct namespace *ns,
 		      const struct path_at *at, bool is_recursive)
 {
+	const unsigned max = log->in_memory ? MEMORY_WALKED_MAX : WALKED_MAX;
 	struct subtree walk = { 0 };
 	struct inode_view top, v;
 	unsigned n = 0;
@@ -273,10 +336,10 @@ static void note_name(struct version_log *log, const struct namespace *ns,
 	if (!S_ISDIR(top.mode) || !is_recursive)
 		return;
 	subtree_start(&walk, top.id);
-	while (subtree_next(&walk, ns, &v) && n++ < WALKED_MAX)
+	while (subtree_next(&walk, ns, &v) && n++ < max)
 		note_entry(log, ns, &v);
 	subtree_end(&walk);
-	if (n > WALKED_MAX)
+	if (n > max)
 		note_located(log, ns, &top, KNOWN_UNSURE);
 }
 
@@ -299,7 +362,7 @@ static void note_upload(struct version_log *log, const struct namespace *ns,
 	struct witness_tags tags;
 	char *source, *target;
 
-	if (!log->uploads++)
+	if (!log->uploads++ && !log->in_memory)
 		log->job_goes_on = run_job_goes_on(log->state_dir);
 	if (!log->job_goes_on || log->uploads > WITNESSES_MAX)
 		return;
@@ -414,6 +477,11 @@ void version_log_applying(struct version_log *log, const struct namespace *ns,
 {
 	struct namespace_totals totals;
 
+	if (log->in_memory) {
+		version_log_trim(log, ns);
+		note_record(log, ns, r);
+		return;
+	}
 	namespace_totals(ns, &totals);
 	if (log->fd < 0 || r->type == JOURNAL_compare ||
 	    totals.applied < log->next)

@@ -10,6 +10,9 @@
  *
  * A log that has doubled is *compacted*: it is replaced by one with only the
  * last uploads, and the objects that pending changes concern.
+ *
+ * The masters of a standing cluster need the versions only for backups, and
+ * keep a bounded log *in memory*.  It begins empty at each start.
  */
 #pragma once
 
@@ -29,10 +32,13 @@ struct version_log {
 	size_t len, capacity;
 	bool is_settled;        /* The last event is KNOWN_SETTLED. */
 	struct known *follower; /* also gets each new event, unless NULL */
+	bool in_memory;         /* `follower` is all there is */
 };
 
 /* After a failure, nothing is logged.  `state_dir` must stay valid. */
 void version_log_open(struct version_log *log, const char *state_dir);
+/* Lives as long as the process. */
+struct version_log *version_log_new_in_memory(void);
 /* Call it before each record is applied, also in a replay. */
 void version_log_applying(struct version_log *log, const struct namespace *ns,
 			  const struct journal_record *r);
@@ -43,3 +49,9 @@ void version_log_removing(struct version_log *log, uint32_t mount,
 int version_log_foreign(struct version_log *log, uint32_t mount,
 			const char *path) MUST_CHECK;
 void version_log_load(struct version_log *log, struct known *into);
+
+/* Returns the events of a log in memory that the pending changes need, as far
+ * as they fit into 1 MiB.  The caller frees them.  NULL if there are none. */
+char *version_log_export(const struct version_log *log,
+			 const struct namespace *ns, size_t *len);
+void version_log_import(const char *events, size_t len, struct known *into);

@@ -17,6 +17,7 @@
 #include <assert.h>
 #include <stdlib.h>
 
+#include "base/kept_name.h"
 #include "master/persist/loss.h"
 #include "master/persist/step_changes.h"
 #include "master/persist/step_order.h"
@@ -134,13 +135,29 @@ static void stranded_mark_loss(struct step *stranded, struct step_change *c)
 	stranded->has_lost_data |= c->is_lost;
 }
 
+/* No job resumes from a file that was set aside, so nothing depends on it.  A
+ * restore sets aside files whose drafts the old cluster has long released. */
+static bool is_lost_kept_file(const struct steps *all,
+			      const struct step_change *c)
+{
+	const struct namespace *ns = steps_tree(all);
+	char path[PERSIST_PATH];
+	struct inode_view v;
+	ssize_t len;
+
+	if (!c->is_lost || namespace_get_ino(ns, c->ino, &v))
+		return false;
+	len = namespace_ufs_path(ns, v.id, path, sizeof(path));
+	return len > 0 && kept_name_matches(path, (size_t)len);
+}
+
 void stranded_add(struct step *stranded, struct step_change *c)
 {
 	const bool is_bad = c->is_lost || c->is_refused;
 
 	c->was_marker &= c->step == stranded;
 	step_mark(stranded, c);
-	if (is_bad && !c->is_through)
+	if (is_bad && !c->is_through && !is_lost_kept_file(stranded->all, c))
 		stranded_mark_loss(stranded, c);
 	change_move(c, stranded, is_bad ? CHANGE_LOST : CHANGE_HELD);
 	if (is_bad) { /* Lost files precede tombstones. */

@@ -7,6 +7,7 @@
 
 #include "base/mem.h"
 #include "master/journal/backup.h"
+#include "master/leftovers/version_log.h"
 #include "master/serve/serve.h"
 #include "runtime/loop/timeout.h"
 
@@ -17,7 +18,24 @@ struct backup_op {
 	struct journal_save save;
 	struct master *m;
 	struct rpc_call *call;
+	/* Taken before the checkpoint.  A restore must not mistake a later
+	 * version for one that the backup's changes may replace. */
+	char *versions;
+	size_t len;
 };
+
+/* Another backup of the same checkpoint may be reading its appendix. */
+static void backup_set_appendix(struct backup_op *op, uint64_t index)
+{
+	struct master *m = op->m;
+
+	if (m->appendix.index == index)
+		return;
+	free(m->appendix.bytes);
+	m->appendix.index = index;
+	m->appendix.bytes =
+		backup_make_appendix(op->versions, op->len, &m->appendix.len);
+}
 
 static void on_saved(struct journal_save *s, int code, uint64_t index)
 {
@@ -39,11 +57,13 @@ static void on_saved(struct journal_save *s, int code, uint64_t index)
 		rpc_fail(op->call, -ENOKEY, "the leader has no cluster key");
 	} else {
 		journal_keep_checkpoint(m->journal, KEEP_MS);
+		backup_set_appendix(op, index);
 		memcpy(b.cluster, m->identity.cluster, sizeof(b.cluster));
 		backup_make_trailer(&b, keyring_active(&ring));
 		keyring_wipe(&ring);
 		rpc_reply(op->call, &reply);
 	}
+	free(op->versions);
 	free(op);
 }
 
@@ -58,5 +78,9 @@ void serve_backup(void *role, struct rpc_call *call,
 	op = mem_alloc(sizeof(*op));
 	op->m = t->o.owner;
 	op->call = call;
+	if (op->m->o.versions)
+		op->versions = version_log_export(
+			op->m->o.versions, journal_namespace(t->o.journal),
+			&op->len);
 	journal_save(t->o.journal, &op->save, on_saved);
 }

@@ -3,11 +3,14 @@
  * thread.
  *
  * The caller is a master that has fallen behind (quorum/transfer.h), or
- * `acached admin backup`.
+ * `acached admin backup`.  For the latter, the file continues with the backup's
+ * appendix (journal/backup.h).
  */
 
 #include <errno.h>
 #include <stdlib.h>
+#include <string.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "master/serve/serve.h"
@@ -20,6 +23,7 @@
 struct piece_read {
 	struct task task;
 	struct rpc_call *call;
+	const struct master *m;
 	struct checkpoints *checkpoints;
 	struct checkpoint_request req;
 	uint64_t size;
@@ -41,23 +45,41 @@ static ssize_t read_piece(struct task *t)
 					  op->req.len, &op->size, &op->err);
 }
 
+static bool is_master(const struct rpc_call *call)
+{
+	return rpc_call_peer(call)->role == RPC_MASTER;
+}
+
+/* The piece has `len` bytes of the checkpoint.  Returns its new length. */
+static size_t piece_add_appendix(struct piece_read *op, size_t len)
+{
+	const struct master *m = op->m;
+	const uint64_t at = op->req.offset + len, start = op->size;
+	size_t more;
+
+	if (is_master(op->call) || m->appendix.index != op->req.index)
+		return len;
+	op->size += m->appendix.len;
+	if (at < start || at >= op->size)
+		return len;
+	more = MIN(op->req.len - len, op->size - at);
+	memcpy(op->piece + len, m->appendix.bytes + (at - start), more);
+	return len + more;
+}
+
 static void on_read(struct task *t)
 {
 	struct piece_read *op = container_of(t, struct piece_read, task);
-	const struct checkpoint_reply reply = { op->size };
+	size_t len;
 
 	if (t->status < 0) {
 		rpc_fail_err(op->call, (int)t->status, &op->err);
 		free(op);
 		return;
 	}
-	rpc_reply_data(op->call, &reply, op->piece, (size_t)t->status, on_sent,
-		       op);
-}
-
-static bool is_master(const struct rpc_call *call)
-{
-	return rpc_call_peer(call)->role == RPC_MASTER;
+	len = piece_add_appendix(op, (size_t)t->status);
+	rpc_reply_data(op->call, &(struct checkpoint_reply){ op->size },
+		       op->piece, len, on_sent, op);
 }
 
 void serve_checkpoint(void *role, struct rpc_call *call, const void *request)
@@ -76,6 +98,7 @@ void serve_checkpoint(void *role, struct rpc_call *call, const void *request)
 				is_master(call) ? KEEP_MS : BACKUP_KEEP_MS);
 	op = mem_alloc(sizeof(*op));
 	op->call = call;
+	op->m = m;
 	op->checkpoints = m->o.checkpoints;
 	op->req = *req;
 	if (op->req.len > TRANSFER_PIECE)

@@ -27,6 +27,7 @@
 #include <sys/statfs.h>
 #include <unistd.h>
 
+#include "base/cluster_id.h"
 #include "base/mem.h"
 #include "base/too_new.h"
 #include "runtime/memory/memory.h"
@@ -256,6 +257,7 @@ static void add_branch(struct store *s, struct branch *b)
 	struct stored_draft *d = stored_draft_get(s, b->draft);
 	struct list *l = d->branches.next;
 
+	b->closed |= b->log->files.folder->inherited;
 	while (l != &d->branches &&
 	       list_entry(l, struct branch, link)->log->files.seq >
 		       b->log->files.seq)
@@ -313,7 +315,7 @@ static int parse_name(const char *name, struct log_files *f)
 		      &f->seq, &f->head);
 }
 
-static void load_folder(struct draft_folder *folder, DIR *stream)
+static void load_logs(struct draft_folder *folder, DIR *stream)
 {
 	struct draft_table *all = folder->dir->store->drafts;
 	struct map logs = { 0 }; /* the logs that are kept, by seq */
@@ -407,8 +409,84 @@ int draft_check_format(const char *path, struct err *err)
 	return rv;
 }
 
-/* Removes the empty draft folders of other clusters, and warns of the rest. */
-static void warn_of_other_clusters(const struct dir *d)
+/* On ext4 and XFS, syncing a new file also syncs its directory entry. */
+static bool syncs_names(int dir)
+{
+	struct statfs st;
+
+	return fstatfs(dir, &st) == 0 &&
+	       (st.f_type == EXT4_SUPER_MAGIC || st.f_type == XFS_SUPER_MAGIC);
+}
+
+static struct draft_folder *folder_new(struct dir *d,
+				       const uint8_t cluster[CLUSTER_ID_LEN])
+{
+	struct draft_folder *folder = mem_alloc(sizeof(*folder));
+
+	folder->dir = d;
+	strcpy(folder->name, FOLDER);
+	for (size_t i = 0; i < CLUSTER_ID_LEN; i++)
+		snprintf(folder->name + strlen(FOLDER) + 2 * i, 3, "%02x",
+			 cluster[i]);
+	mutex_init(&folder->sync_mutex);
+	mutex_init(&folder->pages.mutex);
+	list_push_back(&d->store->drafts->folders, &folder->link);
+	return folder;
+}
+
+static void folder_load(struct draft_folder *folder)
+{
+	const struct dir *d = folder->dir;
+	DIR *stream = open_folder(d->fd, folder->name);
+
+	if (stream) {
+		load_logs(folder, stream);
+		closedir(stream);
+	} else if (errno != ENOENT) {
+		log_error("cannot read drafts", "path=%s/%s error=\"%s\"",
+			  d->path, folder->name, err_text(-errno));
+	}
+}
+
+static bool parse_cluster(const char *hex, uint8_t out[CLUSTER_ID_LEN])
+{
+	if (strlen(hex) != (size_t)2 * CLUSTER_ID_LEN)
+		return false;
+	for (size_t i = 0; i < CLUSTER_ID_LEN; i++) {
+		const char digits[] = { hex[2 * i], hex[2 * i + 1], '\0' };
+		char *end;
+
+		out[i] = (uint8_t)strtoul(digits, &end, 16);
+		if (*end)
+			return false;
+	}
+	return true;
+}
+
+static void load_other_folder(struct dir *d, const char *name)
+{
+	uint8_t cluster[CLUSTER_ID_LEN];
+	struct draft_folder *folder;
+
+	if (!parse_cluster(name + strlen(FOLDER), cluster) ||
+	    !cluster_id_same_family(cluster, d->store->cluster)) {
+		log_warn("ignoring unpersisted data of another cluster until "
+			 "this worker rejoins it; remove the path if the data "
+			 "is not needed",
+			 "path=%s/%s", d->path, name);
+		return;
+	}
+	log_warn("found unpersisted data from before a restore; what the "
+		 "backup lacks stays there; once the rest is persisted, remove "
+		 "the path if it is not needed",
+		 "path=%s/%s", d->path, name);
+	folder = folder_new(d, cluster);
+	folder->inherited = true;
+	folder_load(folder);
+}
+
+/* Removes those that are empty. */
+static void load_other_folders(struct dir *d)
 {
 	DIR *stream = open_folder(d->fd, ".");
 	struct dirent *de;
@@ -419,56 +497,32 @@ static void warn_of_other_clusters(const struct dir *d)
 		if (strncmp(de->d_name, FOLDER, strlen(FOLDER)) == 0 &&
 		    strcmp(de->d_name, d->folder->name) != 0 &&
 		    unlinkat(d->fd, de->d_name, AT_REMOVEDIR) < 0)
-			log_warn("ignoring unpersisted data of another cluster "
-				 "until this worker rejoins it; remove the "
-				 "path if the data is not needed",
-				 "path=%s/%s", d->path, de->d_name);
+			load_other_folder(d, de->d_name);
 	closedir(stream);
-}
-
-/* On ext4 and XFS, syncing a new file also syncs its directory entry. */
-static bool syncs_names(int dir)
-{
-	struct statfs st;
-
-	return fstatfs(dir, &st) == 0 &&
-	       (st.f_type == EXT4_SUPER_MAGIC || st.f_type == XFS_SUPER_MAGIC);
 }
 
 static void load_dir(struct dir *d)
 {
-	struct draft_folder *folder = mem_alloc(sizeof(*folder));
 	struct store *s = d->store;
-	DIR *stream;
-	size_t i;
+	const struct list *all = &s->drafts->folders;
+	struct draft_folder *own = folder_new(d, s->cluster);
 
-	folder->dir = d;
-	strcpy(folder->name, FOLDER);
-	for (i = 0; i < sizeof(s->cluster); i++)
-		snprintf(folder->name + strlen(FOLDER) + 2 * i, 3, "%02x",
-			 s->cluster[i]);
-	mutex_init(&folder->sync_mutex);
-	mutex_init(&folder->pages.mutex);
-	list_push_back(&s->drafts->folders, &folder->link);
 	mutex_lock(&s->mutex);
-	if (d->folder)
-		d->folder->inactive = true;
-	d->folder = folder;
+	for (struct list *l = all->next; l != &own->link; l = l->next) {
+		struct draft_folder *old =
+			list_entry(l, struct draft_folder, link);
+
+		old->inactive |= old->dir == d;
+	}
+	d->folder = own;
 	d->draft_bytes = 0;
 	mutex_unlock(&s->mutex);
 	if (d->fd < 0)
 		return;
-	folder->syncs_names = syncs_names(d->fd);
-	stream = open_folder(d->fd, folder->name);
-	if (stream) {
-		load_folder(folder, stream);
-		closedir(stream);
-	} else if (errno != ENOENT) {
-		log_error("cannot read drafts", "path=%s/%s error=\"%s\"",
-			  d->path, folder->name, err_text(-errno));
-	}
+	own->syncs_names = syncs_names(d->fd);
+	folder_load(own);
 	if (store_is_bound(s))
-		warn_of_other_clusters(d);
+		load_other_folders(d);
 }
 
 static void deactivate_drafts(struct draft_table *all)

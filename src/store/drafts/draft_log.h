@@ -38,6 +38,8 @@ struct draft_folder {
 	/* The store is now bound to another cluster.  Protected by
 	 * store->mutex. */
 	bool inactive;
+	/* It belongs to another cluster of the same family (drafts.h). */
+	bool inherited;
 	/* Syncing a new file also makes its directory entry durable. */
 	bool syncs_names;
 	struct draft_pages pages;

@@ -27,6 +27,7 @@ struct draft_log {
 	bool damaged;     /* Some part of it could not be read. */
 	bool leaving;     /* Its files are being removed, or already are. */
 	bool loaded;      /* It was written by an earlier process. */
+	bool stays;       /* Leaving must not remove its inherited files. */
 	/* The loop's copy of `files`, valid only for building file names. */
 	struct log_files named;
 };

@@ -153,7 +153,7 @@ static struct branch *share_base(struct store *s,
 	struct view view;
 
 	if (!log || log->failed || log->damaged || log->leaving ||
-	    start->base == start->draft ||
+	    log->named.folder->inherited || start->base == start->draft ||
 	    start->length > branch_length(base, start->base_seq))
 		return NULL;
 	view = branch_view(base, start->base_seq);
@@ -388,14 +388,17 @@ static int plan_drop(struct draft_job *job)
 	struct store_draft_req *req = job->req;
 	struct branch *b = job->branch;
 	struct draft_log *log = b->log;
+	const bool inherited = log->named.folder->inherited;
 	struct view view;
 
+	if (inherited && (!req->file || req->edit_seq < branch_last_seq(b)))
+		log->stays = true;
 	if (log->branches.next != log->branches.prev) {
 		job->record.head.flags = RECORD_DROPS;
-		return !b->begun;
+		return !b->begun || inherited;
 	}
 	log->leaving = true;
-	if (job->kind != JOB_DROP || !req->file || log->damaged ||
+	if (job->kind != JOB_DROP || !req->file || log->damaged || log->stays ||
 	    stored_draft_branch_at(job->store, b->draft, req->edit_seq) != b)
 		return 0;
 	view = branch_view(b, req->edit_seq);
@@ -424,6 +427,11 @@ static int plan(struct draft_job *job)
 		head->flags = RECORD_CLOSES;
 		return b->closed;
 	}
+	if (b->log->named.folder->inherited)
+		return err_set(&job->req->err, -EIO,
+			       "draft %016" PRIx64 " is from before a restore, "
+			       "and cannot be changed",
+			       b->draft);
 	if (!b->begun) {
 		head->flags = RECORD_BEGINS;
 		head->ino = b->ino;
@@ -456,6 +464,11 @@ static ssize_t job_work(struct task *t)
 	if (job->sums) {
 		draft_log_to_cache(&log->files, req, job->in_data_file,
 				   job->sums, job->verified);
+		return 0;
+	}
+	if (log->leaving && log->stays) {
+		log->files.end = (struct log_ends){ 0 };
+		draft_log_charge(&log->files);
 		return 0;
 	}
 	if (log->leaving) {

@@ -10,6 +10,11 @@
  * only if the store has no other.  The drafts of another cluster stay on disk,
  * and reappear when the store is bound to that cluster again.
  *
+ * A restored cluster *inherits* the drafts of its family (base/cluster_id.h),
+ * since its backup may name them.  They are closed and read-only.  Dropping one
+ * only hides it until the next start, unless its last edit has become a file.
+ * So the drafts and edits that the backup lacks stay on disk.
+ *
  * Call these functions on the thread of the store's loop.  `done` is called
  * once, never before the function returns.  All requests except reads modify
  * the draft, and only one of those may be in flight per draft.

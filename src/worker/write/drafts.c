@@ -574,6 +574,15 @@ void drafts_reload(struct drafts *drafts)
 
 	while ((slot = map_next(all, &at)))
 		ids[n++] = slot->key;
+	/* A restored cluster inherits the drafts, but neither their writers nor
+	 * the ids under which they were to be cached. */
+	for (size_t i = 0; i < n; i++) {
+		d = find(drafts, ids[i]);
+		d->dropped = false;
+		list_remove(&d->leaving);
+		if (d->open)
+			set_closed(d);
+	}
 	while (n > 0)
 		if ((d = find(drafts, ids[--n])))
 			draft_run_next(d);

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/cluster_id.h"
 #include "base/mem.h"
 #include "lib/sim.h"
 #include "runtime/report/log.h"
@@ -385,6 +386,47 @@ static void drafts_are_hidden_from_another_cluster(void **state ATTR_UNUSED)
 	assert_int_equal(draft_compare(1, 1, 1, 0, 99), 10);
 }
 
+/* Binds the store to a cluster that was restored from its present one. */
+static void restore_cluster(uint8_t random)
+{
+	uint8_t id[CLUSTER_ID_LEN] = { random };
+
+	cluster_id_derive(id, store_cluster(f.store));
+	assert_true(cluster_id_is_restored_from(id, store_cluster(f.store)));
+	assert_false(cluster_id_is_restored_from(store_cluster(f.store), id));
+	assert_true(store_bind(f.store, id));
+	f.cluster = NULL;
+}
+
+static void inherited_drafts_stay_unless_fully_persisted(
+	void **state ATTR_UNUSED)
+{
+	enum { PERSISTED = 1, EDITED, UNKNOWN };
+	const uint8_t *original = f.cluster;
+
+	for (uint64_t draft = PERSISTED; draft <= UNKNOWN; draft++)
+		put_all(draft, draft, 10);
+	assert_int_equal(draft_put(EDITED, 2, EDITED, 10, 10, true), 0);
+	restore_cluster(1);
+	restore_cluster(2);
+	restart();
+	assert_true(state_of(EDITED).closed);
+	assert_int_equal(draft_put(EDITED, 3, EDITED, 20, 10, true), -EIO);
+	assert_int_equal(draft_compare(EDITED, 1, EDITED, 0, 99), 10);
+
+	drop(PERSISTED, 1, 7);
+	drop(EDITED, 1, 8);
+	drop(UNKNOWN, 0, 0);
+	assert_int_equal(store_present(f.store, 7, 0, 99), 10);
+	assert_int_equal(draft_compare(UNKNOWN, 1, UNKNOWN, 0, 99), -ENODATA);
+	assert_int_equal(draft_bytes(), 0);
+
+	assert_true(store_bind(f.store, original));
+	assert_int_equal(draft_compare(PERSISTED, 1, 1, 0, 99), -ENODATA);
+	assert_int_equal(draft_compare(EDITED, 2, EDITED, 0, 99), 20);
+	assert_int_equal(draft_compare(UNKNOWN, 1, UNKNOWN, 0, 99), 10);
+}
+
 /* ---- damage ---- */
 
 static void corrupt_data_is_neither_served_nor_cached(void **state ATTR_UNUSED)
@@ -611,6 +653,7 @@ TEST_MAIN(TEST_WITH(random_edits_match_the_model),
 	  TEST_WITH(the_tables_respect_their_memory_limit),
 	  TEST_WITH(drafts_use_memory_only_without_a_disk),
 	  TEST_WITH(drafts_are_hidden_from_another_cluster),
+	  TEST_WITH(inherited_drafts_stay_unless_fully_persisted),
 	  TEST_WITH(corrupt_data_is_neither_served_nor_cached),
 	  TEST_WITH(edits_after_a_torn_edit_never_reappear),
 	  TEST_WITH(a_flipped_bit_in_a_log_is_detected))

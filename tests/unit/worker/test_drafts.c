@@ -317,11 +317,11 @@ static void a_draft_that_is_held_stays(void **state ATTR_UNUSED)
 static void another_clusters_drafts_are_set_aside(void **state ATTR_UNUSED)
 {
 	write_unpersisted(0, 1, 10, false);
-	f.cluster[0] = 2;
+	f.cluster[15] = 1; /* of another family */
 	f.register_again = true;
 	run(3000);
 	assert_false(has_draft(0, 1));
-	f.cluster[0] = 1;
+	f.cluster[15] = 0;
 	node_restart(0);
 	assert_int_equal(read_draft(0, 1, 1, 1, 0, 10), 10);
 }
