@@ -444,8 +444,9 @@ const struct cli_command cli_admin_commands[] = {
 	  "all state directories are shown.",
 	  "0 on success, 1 if nothing is running, 2 on a usage error, 3 if a "
 	  "mountpoint is dead or a process does not respond, 4 if the "
-	  "processes respond but no master leads or the cluster refuses the "
-	  "credential of one, or if there is a mountpoint "
+	  "processes respond but no master leads, the cluster refuses the "
+	  "credential of one, a worker refuses the master of another cluster, "
+	  "or if there is a mountpoint "
 	  "and the cluster has no usable worker.",
 	  cli_no_flags, 0, 1, cmd_status },
 	{ "admin", "stop", "[DIR|MOUNTPOINT]",

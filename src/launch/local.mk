@@ -33,6 +33,7 @@ liblaunch_a_SOURCES += %D%/shared_home.c
 liblaunch_a_SOURCES += %D%/signals.c %D%/signals.h
 liblaunch_a_SOURCES += %D%/spawn.c %D%/spawn.h
 liblaunch_a_SOURCES += %D%/start.c %D%/start.h
+liblaunch_a_SOURCES += %D%/role_fault.c %D%/role_fault.h
 liblaunch_a_SOURCES += %D%/stop_files.c %D%/stop_files.h
 liblaunch_a_SOURCES += %D%/warning.c %D%/warning.h
 liblaunch_a_SOURCES += %D%/supervisor.c %D%/supervisor.h

@@ -5,6 +5,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/cluster_id.h"
 #include "runtime/secrets/secret.h"
 #include "security/credential.h"
 
@@ -110,6 +111,24 @@ void handshake_send_hello(struct conn *c, bool prove)
 	conn_finish(c, o);
 }
 
+/* The peer belongs to another cluster than `me->joined`.  A worker accepts one
+ * that was restored from its own.  Its error is not final, so its calls go on
+ * as if that master were down. */
+static int check_other_cluster(const struct rpc_identity *me,
+			       const struct hello *h, struct err *err)
+{
+	if (me->role != RPC_WORKER)
+		return err_set(err, -ESTALE,
+			       "the cluster was recreated: unmount and mount "
+			       "it again");
+	if (h->role != RPC_MASTER ||
+	    cluster_id_is_restored_from(h->cluster.ptr, me->joined))
+		return 0;
+	return err_set(err, -EXDEV,
+		       "the master belongs to another cluster than the "
+		       "worker's data");
+}
+
 static int check(const struct rpc_identity *me, const struct hello *h,
 		 struct err *err)
 {
@@ -129,9 +148,7 @@ static int check(const struct rpc_identity *me, const struct hello *h,
 			"the two processes belong to different clusters");
 	if (h->cluster.len && me->joined && is_known(me->joined) &&
 	    memcmp(h->cluster.ptr, me->joined, 16) != 0)
-		return err_set(err, -ESTALE,
-			       "the cluster was recreated: unmount and mount "
-			       "it again");
+		return check_other_cluster(me, h, err);
 	return 0;
 }
 

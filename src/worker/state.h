@@ -37,6 +37,15 @@ struct worker {
 	char advertised_tcp[RPC_ADDRESSES_LEN]; /* its TCP addresses */
 	struct cluster cluster;
 
+	/* The handshake refuses the masters of other clusters than `joined`
+	 * (struct rpc_identity), so no call mixes the ids of two clusters. */
+	uint8_t joined[16];
+	enum {
+		WORKER_NEW, /* This process has never registered. */
+		WORKER_JOINED,
+		WORKER_REFUSING,
+	} membership;
+
 	struct worker_env env;
 	struct budget budget;
 	struct open_mounts mounts;

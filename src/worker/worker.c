@@ -13,6 +13,7 @@
 #include "runtime/memory/job_memory.h"
 #include "runtime/memory/memory.h"
 #include "runtime/network/address.h"
+#include "store/drafts/drafts.h"
 #include "worker/fetch/sources.h"
 #include "worker/state.h"
 #include "worker/write/spill_note.h"
@@ -90,12 +91,45 @@ static void bind_cluster(struct worker *w, const uint8_t *cluster)
 	open_mounts_forget(&w->mounts);
 }
 
+static bool worker_holds_data(struct worker *w)
+{
+	struct store_draft_totals drafts;
+	struct store_totals cache;
+
+	store_totals(w->env.store, &cache);
+	store_draft_totals(w->env.store, &drafts);
+	return cache.files || drafts.drafts;
+}
+
+/* A master that was started without its state has founded a new cluster.
+ * Joining that would empty the cache, so only a restart of the worker does. */
+static void on_other_cluster(void *owner)
+{
+	struct worker *w = owner;
+
+	if (w->membership == WORKER_NEW || !worker_holds_data(w)) {
+		memset(w->joined, 0, sizeof(w->joined));
+	} else if (w->membership == WORKER_JOINED) {
+		w->membership = WORKER_REFUSING;
+		w->o.refusing(w->o.owner, true);
+	}
+}
+
+static void worker_note_joined(struct worker *w)
+{
+	memcpy(w->joined, store_cluster(w->env.store), sizeof(w->joined));
+	if (w->membership == WORKER_REFUSING)
+		w->o.refusing(w->o.owner, false);
+	w->membership = WORKER_JOINED;
+}
+
 static void on_registered(void *owner, const uint8_t *cluster)
 {
 	struct worker *w = owner;
 
 	if (cluster)
 		bind_cluster(w, cluster);
+	worker_note_joined(w);
 	if (w->o.registered)
 		w->o.registered(w->o.owner);
 	draft_retention_registered(&w->drafts);
@@ -194,6 +228,8 @@ static void on_heartbeat_reply(void *owner, const struct heartbeat_reply *reply)
 {
 	struct worker *w = owner;
 
+	if (!reply->register_again)
+		worker_note_joined(w);
 	if (reply->format > w->env.format) {
 		w->env.format = reply->format;
 		log_info("cluster format", "format=%u", reply->format);
@@ -402,8 +438,10 @@ static void start_server(struct worker *w)
 		.role = w,
 		.lost = on_session_lost,
 	};
+	struct rpc_identity identity = w->identity;
 
-	w->server = rpc_server_new(w->env.loop, &service, &w->identity);
+	identity.joined = NULL;
+	w->server = rpc_server_new(w->env.loop, &service, &identity);
 	rpc_server_joined(w->server, store_cluster(w->env.store));
 }
 
@@ -422,6 +460,7 @@ static void start_heartbeat(struct worker *w)
 		.owner = w,
 		.registered = on_registered,
 		.unheard = on_unheard,
+		.other_cluster = on_other_cluster,
 		.store_changed = on_store_changed,
 		.sending = on_heartbeat_sending,
 		.replied = on_heartbeat_reply,
@@ -440,6 +479,7 @@ int worker_start(struct worker **out, const struct worker_options *o,
 	w->identity = *o->identity;
 	w->identity.lanes = o->lanes ? o->lanes : 1;
 	w->identity.node = node_of(o->uuid);
+	w->identity.joined = o->refusing ? w->joined : NULL;
 	w->guard.credential = w->identity.credential;
 	open_cluster(w);
 	init_common(w);

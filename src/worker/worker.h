@@ -68,6 +68,9 @@ struct worker_options {
 	/* May be NULL: each master failed so, with nobody answering; it is
 	 * tried again. */
 	void (*unheard)(void *owner, int code, const struct err *err);
+	/* The worker has begun or ceased to refuse the master of another
+	 * cluster, to keep its data.  If this is NULL, it joins any cluster. */
+	void (*refusing)(void *owner, bool refuses);
 	void *owner;
 };
 

@@ -15,6 +15,7 @@
 #include "base/path.h"
 #include "http/admin.h"
 #include "launch/role.h"
+#include "launch/role_fault.h"
 #include "launch/run_hints.h"
 #include "launch/signals.h"
 #include "rpc/transport.h"
@@ -93,6 +94,7 @@ struct worker_process {
 	struct timer patience; /* with masters that do not answer */
 	struct err unheard;    /* what asking them last came to */
 	bool ready, refused, registered;
+	bool is_job; /* of `acached run` or `acached mount` */
 };
 
 /* ---- the end ---- */
@@ -400,7 +402,8 @@ static int open_store(struct worker_process *p, struct err *err)
 	if (rv)
 		return rv;
 	run_hints_read(p->env->state_dir, &hints);
-	if (!hints.workers)
+	p->is_job = hints.workers > 0;
+	if (!p->is_job)
 		check_room(p);
 	o.shares_disk = hints.workers > 0;
 	o.dirs = p->dirs.at;
@@ -544,6 +547,20 @@ static void on_registered(void *owner)
 	say_ready(p);
 }
 
+static void on_refusing(void *owner, bool refuses)
+{
+	static const char why[] =
+		"the master belongs to another cluster than this worker's "
+		"data: start the master with its own state directory, or with "
+		"--restore; a restart of this worker joins the new cluster, "
+		"which empties its cache";
+	const struct worker_process *p = owner;
+
+	role_fault_set(p->env->dir, refuses ? why : NULL);
+	if (refuses)
+		log_error("the worker refuses a master", "why=\"%s\"", why);
+}
+
 static bool renew_uuid(void *owner)
 {
 	struct worker_process *p = owner;
@@ -595,6 +612,7 @@ static int start(struct worker_process *p, struct err *err)
 		.lanes = p->loops > LANES_LEAST ? p->loops : LANES_LEAST,
 		.registered = on_registered,
 		.unheard = on_unheard,
+		.refusing = p->is_job ? NULL : on_refusing,
 		.owner = p,
 	};
 
@@ -675,6 +693,7 @@ int worker_main(const struct role_env *env)
 	 * process. */
 	if (!env->starts)
 		stop_files_clear(env->state_dir);
+	role_fault_set(env->dir, NULL);
 	rv = open_signals(p, &err);
 	if (!rv)
 		rv = open_loop(p, &err);

@@ -19,6 +19,7 @@
 #include "cli/sample.h"
 #include "cli/text.h"
 #include "launch/role.h"
+#include "launch/role_fault.h"
 #include "runtime/system/mountpoint.h"
 
 /* The exit status if the local processes respond, but their cluster is down
@@ -193,6 +194,21 @@ static json_t *json_role(const char *dir, const struct node_role *r,
 	return o;
 }
 
+/* Adds to the role that was shown last. */
+static void show_fault(struct status_command *s, const struct node_role *r)
+{
+	char *fault = role_fault_get(r->folder);
+
+	if (fault && s->json)
+		json_object_set_new(
+			json_array_get(s->json, json_array_size(s->json) - 1),
+			"fault", text_json(fault, strlen(fault)));
+	else if (fault)
+		fprintf(s->cli->out, "    %s\n", TEXT_PATH(fault));
+	s->down |= fault != NULL;
+	free(fault);
+}
+
 /* Returns whether the role answers. */
 static bool show_role(struct status_command *s, const char *dir,
 		      const struct node_role *r)
@@ -207,6 +223,8 @@ static bool show_role(struct status_command *s, const char *dir,
 			s->json, json_role(dir, r, answers ? &numbers : NULL));
 	else
 		print_role(s->cli, r, answers ? &numbers : NULL);
+	if (answers)
+		show_fault(s, r);
 	return answers;
 }
 

@@ -93,6 +93,13 @@ static void ask_master_once(struct heartbeat *hb,
 	cluster_send(hb->cluster, &hb->call, &how, method, request, done);
 }
 
+static void heartbeat_call_ended(struct heartbeat *hb, int code)
+{
+	hb->calling = false;
+	if (code == -EXDEV && !hb->call.heard)
+		hb->o.other_cluster(hb->o.owner);
+}
+
 static void on_reported(struct cluster_call *call, int code, const void *reply);
 
 /* The master knows that we leave, or does not listen. */
@@ -201,7 +208,7 @@ static void on_reported(struct cluster_call *call, int code, const void *reply)
 	struct block_report *changes = &hb->targets.leader->changes;
 	bool taken = !code && !r->report && !r->register_again;
 
-	hb->calling = false;
+	heartbeat_call_ended(hb, code);
 	if (hb->handover == HANDOVER_SENT)
 		hb->handover = HANDOVER_TOLD;
 	if (hb->flush == FLUSH_SENT)
@@ -246,7 +253,7 @@ static void on_registered(struct cluster_call *call, int code,
 	struct heartbeat *hb = container_of(call, struct heartbeat, call);
 	const struct register_worker_reply *r = reply;
 
-	hb->calling = false;
+	heartbeat_call_ended(hb, code);
 	hb->unheard = call->heard ? 0 : hb->unheard + 1;
 	if (hb->unheard && !hb->env->stopping &&
 	    hb->unheard % hb->cluster->masters.n == 0)

@@ -44,6 +44,8 @@ struct heartbeat_options {
 	/* Registration has failed at every master, and none replied, or
 	 * the leader has deferred it.  It is retried. */
 	void (*unheard)(void *owner, int code, const struct err *err);
+	/* A master was refused, because it belongs to another cluster. */
+	void (*other_cluster)(void *owner);
 	/* Called for each change in the store, before it is reported. */
 	void (*store_changed)(void *owner, uint64_t file,
 			      enum store_change what);

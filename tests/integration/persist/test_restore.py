@@ -1,0 +1,241 @@
+"""The only master loses its state while the workers keep running."""
+
+import os
+import re
+import shutil
+from pathlib import Path
+
+import pytest
+
+from acached import wait_for
+
+SHARD = os.urandom(2 << 20)  # too large for a marker
+STORED = {"run/latest": b"1", "run/step-1/shard": b"old", "run/log": b"log",
+          "other/file": b"other"}
+SAVED = {"run/latest": b"2", "run/step-2/a": SHARD, "run/step-2/b": SHARD[1:],
+         "run/log.1": b"log", "other/file": b"other"}
+KEPT = {"run/.recovered/latest.kept": b"2",
+        "run/.recovered/step-2.kept/a": SHARD,
+        "run/.recovered/step-2.kept/b": SHARD[1:]}
+
+
+def fail(kind, status=503, **more):
+    return {"fault": "status", "kind": kind, "status": status, **more}
+
+
+class Site:
+    """A master, a worker and a mountpoint, with STORED in a bucket."""
+
+    def __init__(self, cluster, bucket):
+        self.cluster, self.bucket = cluster, bucket
+        self.backup = os.path.join(cluster.dir, "backup")
+        self.disk = os.path.join(cluster.state, "master")
+        for key, body in STORED.items():
+            bucket.put(key, body)
+        self.master = cluster.master_node()
+        self.worker = cluster.worker_node("worker")
+        cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint,
+                         "--writable")
+        self.top = Path(cluster.fuse_node("job", "-o", "writable").at("s3"))
+
+    def save(self):
+        """Makes the changes from STORED to SAVED, which stay unpersisted."""
+        self.bucket.proxy.inject(fail("put"), fail("post"))
+        run = self.top / "run"
+        (run / "step-2").mkdir()
+        for key in "run/step-2/a", "run/step-2/b", "run/latest":
+            (self.top / key).write_bytes(SAVED[key])
+        shutil.rmtree(run / "step-1")
+        (run / "log").rename(run / "log.1")
+
+    def lose_master(self):
+        self.master.kill()
+        os.rename(self.disk, self.disk + ".lost")
+
+    def start_master(self, *more):
+        self.master.start("master", "--set",
+                          "master.listen=" + self.cluster.master, *more)
+
+    def restore(self):
+        self.start_master("--restore", self.backup)
+        self.cluster.wait_workers(1)
+        self.bucket.proxy.clear()
+
+    def objects(self):
+        s3, name = self.bucket.s3, self.bucket.name
+        return {re.sub(r"\.recovered-\w+", ".recovered", o["Key"]):
+                s3.get_object(Bucket=name, Key=o["Key"])["Body"].read()
+                for o in s3.list_objects_v2(Bucket=name).get("Contents", [])
+                if not o["Key"].endswith("/")}
+
+    def persisted(self):
+        self.cluster.fs("persist", "/s3")
+        return self.objects()
+
+    def drafts(self):
+        return b"".join(p.read_bytes() for p in
+                        Path(self.worker.state).glob("**/drafts-1-*/*"))
+
+    def status(self):
+        return self.cluster.run("status", "--state", self.worker.state,
+                                check=False)
+
+    def wait_refusal(self):
+        wait_for("the refusal", lambda:
+                 "a restart of this worker joins" in self.status().stdout, 30)
+        assert self.status().returncode == 4
+        assert not self.cluster.workers()
+
+
+@pytest.fixture
+def site(cluster, bucket):
+    return Site(cluster, bucket)
+
+
+@pytest.mark.parametrize("data", ["cached", "unpersisted"])
+def test_a_worker_with_data_waits_for_its_own_master(site, cluster, data):
+    if data == "cached":
+        cluster.fs("load", "/s3")
+    else:
+        site.save()
+    site.lose_master()
+    site.start_master()
+    site.wait_refusal()
+
+    site.master.kill()
+    shutil.rmtree(site.disk)
+    os.rename(site.disk + ".lost", site.disk)
+    site.start_master()
+    cluster.wait_workers(1)
+    wait_for("a good status", lambda: site.status().returncode == 0, 30)
+    site.bucket.proxy.clear()
+    if data == "cached":
+        site.bucket.proxy.reset()
+        assert {k: (site.top / k).read_bytes() for k in STORED} == STORED
+        cluster.fs("load", "/s3")
+        assert site.bucket.proxy.gets() == 0
+    else:
+        assert site.persisted() == SAVED
+
+
+def test_a_restarted_worker_joins_the_new_cluster(site, cluster):
+    cluster.fs("load", "/s3")
+    site.lose_master()
+    site.start_master()
+    site.wait_refusal()
+    site.worker.kill()
+    site.worker.restart()
+    cluster.wait_workers(1)
+    assert site.status().returncode == 0
+
+
+def test_a_worker_without_data_joins_the_new_cluster(site, cluster):
+    site.lose_master()
+    site.start_master()
+    cluster.wait_workers(1)
+
+
+@pytest.mark.parametrize("before", ["nothing", "an empty master",
+                                    "a restart of the worker", "a restore"])
+def test_a_restore_persists_the_changes_of_the_backup(site, cluster, before):
+    site.save()
+    cluster.admin("backup", site.backup)
+    site.lose_master()
+    site.bucket.put("other/file", b"unrelated")
+    if before == "an empty master":
+        site.start_master()
+        site.wait_refusal()
+    elif before == "a restart of the worker":
+        site.worker.kill()
+        site.worker.restart()
+    elif before == "a restore":
+        site.start_master("--restore", site.backup)
+        cluster.wait_workers(1)
+        cluster.admin("backup", "--force", site.backup)
+    if os.path.exists(site.disk):
+        site.master.kill()
+        shutil.rmtree(site.disk)
+    site.restore()
+    assert site.persisted() == {**SAVED, "other/file": b"unrelated"}
+    wait_for("no drafts", lambda: not site.drafts(), 30)
+
+
+@pytest.mark.parametrize("key", ["run/latest", "run/step-1/shard", "run/log",
+                                 "run/log.1", "run/step-2/a"])
+def test_a_restore_destroys_no_newer_object(site, cluster, key):
+    site.save()
+    cluster.admin("backup", site.backup)
+    site.lose_master()
+    site.bucket.put(key, b"new")
+    site.restore()
+    assert site.persisted() == {**STORED, key: b"new", **KEPT}
+    cluster.fs("loadMetadata", "-R", "/s3")
+    assert cluster.fs("cat", "/s3/" + key).stdout == "new"
+
+
+def test_a_restore_does_not_trust_a_storage_that_fails(site, cluster):
+    site.save()
+    cluster.admin("backup", site.backup)
+    site.lose_master()
+    site.bucket.proxy.inject(fail("any", 403, code="AccessDenied"))
+    site.restore()
+    assert site.persisted() == {**STORED, **KEPT}
+
+
+@pytest.mark.parametrize("folder, kept", [
+    ("other", "other/.recovered/second.kept"),
+    ("new", ".recovered/new.kept/second")])
+def test_a_restore_after_the_old_cluster_has_stored_a_part(
+        site, cluster, folder, kept):
+    """The worker no longer has the draft of the stored file."""
+    first = folder + "/first"
+    site.bucket.proxy.inject(fail("put"))
+    (site.top / folder).mkdir(exist_ok=True)
+    (site.top / first).write_bytes(SHARD)
+    (site.top / folder / "second").write_bytes(b"second")
+    cluster.admin("backup", site.backup)
+    site.bucket.proxy.inject(fail("put", key="second"))
+    wait_for("the first file", lambda: first in site.objects() and
+             SHARD not in site.drafts(), 30)
+    site.lose_master()
+    site.restore()
+    want = {**STORED, first: SHARD, kept: b"second"}
+    wait_for("the second file", lambda: site.objects() == want, 40)
+    assert cluster.fs("cat", "/s3/" + first, text=False).stdout == SHARD
+    assert cluster.fs_json("recover", "--force", "/s3")["lost"] == 1
+    assert site.persisted() == want
+
+
+def test_a_backup_knows_the_versions_after_many_other_files(site, cluster):
+    """The master has compacted its log of versions meanwhile."""
+    for i in range(6):
+        Path(cluster.storage, str(i)).mkdir(parents=True)
+        for name in range(900):
+            Path(cluster.storage, str(i), str(name)).touch()
+    cluster.fs("mount", "--writable", "/local", "file://" + cluster.storage)
+    site.bucket.proxy.inject(fail("put"))
+    (site.top / "run/latest").write_bytes(b"2")
+    cluster.fs("loadMetadata", "-R", "/local")
+    for i in range(6):
+        cluster.fs("rm", "-R", "/local/%d" % i)
+    cluster.fs("persist", "/local")
+    cluster.admin("backup", site.backup)
+    site.lose_master()
+    site.restore()
+    assert site.persisted() == {**STORED, "run/latest": b"2"}
+
+
+def test_what_the_backup_lacks_stays_on_the_disk(site, cluster):
+    site.bucket.proxy.inject(fail("put"))
+    with open(site.top / "edited", "wb", 0) as f:
+        f.write(b"early")
+        os.fsync(f.fileno())
+        cluster.admin("backup", site.backup)
+        f.write(b"a later edit")
+    (site.top / "later").write_bytes(b"a later file")
+    site.lose_master()
+    site.restore()
+    assert site.persisted() == {**STORED, "edited": b"early"}
+    wait_for("the release of the drafts", lambda:
+             site.worker.metrics()["acached_drafts"] == 0, 30)
+    assert b"a later edit" in site.drafts() and b"a later file" in site.drafts()
