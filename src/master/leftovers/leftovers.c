@@ -472,32 +472,10 @@ static void backup_apply_steps(struct leftovers *l)
 	l->n_steps = 0;
 }
 
-/* Returns whether the changes to the mount must be set aside. */
-static bool backup_compare(struct leftovers *l, struct mounts *mounts,
-			   uint32_t mount)
-{
-	struct comparison *c = &l->comparison;
-	const char *path;
-
-	comparison_start(c, mounts, l->backup);
-	backup_await_checks(l, mounts);
-	path = comparison_foreign(c, mount);
-	if (path)
-		err_set(&l->verdict, -ESTALE, "%s is not as the backup knew it",
-			path);
-	else
-		l->verdict = c->all.failure;
-	if (l->verdict.code)
-		known_apply(&c->known, KNOWN_FOREIGN, mount,
-			    (schema_bytes){ "", 0 }, (schema_bytes){ "", 0 });
-	return l->verdict.code;
-}
-
 static void backup_set_aside(struct leftovers *l, struct mounts *mounts)
 {
 	struct comparison *c = &l->comparison;
 	const struct namespace *ns = l->backup;
-	const bool has_answered = !c->all.failure.code;
 
 	c->all.failure = (struct err){ 0 };
 	l->made = persist_ops_totals(ns).made;
@@ -507,7 +485,7 @@ static void backup_set_aside(struct leftovers *l, struct mounts *mounts)
 		return;
 	if (!namespace_has_format(ns, FORMAT_0_7)) {
 		leftovers_keep_spills(l, ns);
-	} else if (has_answered) {
+	} else {
 		comparison_find_gone(c, mounts, ns);
 		backup_await_checks(l, mounts);
 		/* At worst, a kept file brings its directory back. */
@@ -518,6 +496,35 @@ static void backup_set_aside(struct leftovers *l, struct mounts *mounts)
 	if (namespace_has_format(ns, FORMAT_0_7))
 		leftovers_keep_spills(l, ns);
 	backup_apply_steps(l);
+}
+
+static void backup_judge(struct leftovers *l, struct mounts *mounts,
+			 const struct mount_view *m)
+{
+	struct comparison *c = &l->comparison;
+	const char *path;
+
+	comparison_start(c, mounts, l->backup);
+	backup_await_checks(l, mounts);
+	path = comparison_foreign(c, m->id);
+	if (path) {
+		err_set(&l->verdict, -ESTALE, "%s is not as the backup knew it",
+			path);
+		log_warn("the backup's unpersisted changes are set aside",
+			 "uri=%.*s why=\"%s\" effect=\"%s\"", (int)m->uri.len,
+			 m->uri.ptr, l->verdict.msg,
+			 "renames and removals are dropped, and files go "
+			 "to " KEPT_PATTERN);
+		backup_set_aside(l, mounts);
+	} else if (c->all.failure.code &&
+		   refusals_guard_mount(l->backup, m->id)) {
+		log_warn("cannot compare the backup with its storage",
+			 "uri=%.*s error=\"%s\" effect=\"%s\"", (int)m->uri.len,
+			 m->uri.ptr, c->all.failure.msg,
+			 "its unpersisted changes will replace or delete no "
+			 "object");
+		c->all.failure = (struct err){ 0 };
+	}
 }
 
 static void backup_find_mounts(struct leftovers *l, struct map *changed)
@@ -552,15 +559,7 @@ int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
 		c->of_backup = true;
 		c->interrupted_ms = 1; /* No date excuses an unknown version. */
 		version_log_import(versions.ptr, versions.len, &c->known);
-		if (backup_compare(&l, mounts, m.id)) {
-			log_warn("the backup's unpersisted changes are set "
-				 "aside",
-				 "uri=%.*s why=\"%s\" effect=\"%s\"",
-				 (int)m.uri.len, m.uri.ptr, l.verdict.msg,
-				 "renames and removals are dropped, and files "
-				 "go to " KEPT_PREFIX "ID");
-			backup_set_aside(&l, mounts);
-		}
+		backup_judge(&l, mounts, &m);
 		rv = leftovers_end(&l, &c->all.failure, err);
 		map_remove(&l.adopted, m.id);
 	}

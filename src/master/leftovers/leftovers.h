@@ -50,11 +50,11 @@ int leftovers_admit(struct leftovers *l, struct mounts *mounts,
 
 /*
  * Decides in the same way on the unpersisted changes of a backup, before a
- * cluster starts from it.  `versions` is from version_log_export().  A storage
- * that cannot be examined counts as changed.
+ * cluster starts from it.  `versions` is from version_log_export().  If a
+ * storage cannot be examined, the changes to it are guarded (refusals.h).
  *
  * It changes `ns` without a journal, and runs the loop of `mounts` until it is
- * done.  It fails if some changes had to be set aside, and could not.
+ * done.  It fails if some changes could be neither set aside nor guarded.
  */
 int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
 			uint64_t now_ms, struct mounts *mounts,

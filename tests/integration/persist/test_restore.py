@@ -63,7 +63,7 @@ class Site:
 
     def objects(self):
         s3, name = self.bucket.s3, self.bucket.name
-        return {re.sub(r"\.recovered-\w+", ".recovered", o["Key"]):
+        return {re.sub(r"(recovered|conflict)-\w+", r"\1", o["Key"]):
                 s3.get_object(Bucket=name, Key=o["Key"])["Body"].read()
                 for o in s3.list_objects_v2(Bucket=name).get("Contents", [])
                 if not o["Key"].endswith("/")}
@@ -173,13 +173,18 @@ def test_a_restore_destroys_no_newer_object(site, cluster, key):
     assert cluster.fs("cat", "/s3/" + key).stdout == "new"
 
 
-def test_a_restore_does_not_trust_a_storage_that_fails(site, cluster):
+def test_a_restore_during_an_outage_destroys_nothing(site, cluster):
     site.save()
     cluster.admin("backup", site.backup)
     site.lose_master()
     site.bucket.proxy.inject(fail("any", 403, code="AccessDenied"))
+    site.bucket.put("run/latest", b"3")
     site.restore()
-    assert site.persisted() == {**STORED, **KEPT}
+    cluster.fs("persist", "/s3", check=False)  # It reports the refusals.
+    assert site.objects() == {**SAVED, "run/latest": b"3",
+                              "run/latest.conflict": b"2",
+                              "run/step-1/shard": b"old"}
+    cluster.admin("fsck")
 
 
 @pytest.mark.parametrize("folder, kept", [

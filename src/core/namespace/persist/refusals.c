@@ -319,6 +319,31 @@ static void protect_leftovers(struct namespace *ns, const struct persist_op *s,
 	}
 }
 
+bool refusals_guard_mount(struct namespace *ns, uint32_t mount)
+{
+	struct persist_op_view op = { 0 };
+	struct backlog_view b;
+	uint32_t slot;
+
+	if (!namespace_has_format(ns, FORMAT_0_4))
+		return false;
+	while (persist_ops_next(ns, op.number, &op)) {
+		struct persist_op *s = persist_op_find(ns, op.number);
+
+		if (s->mount == mount)
+			guard_op(s,
+				 s->kind == PERSIST_OP_MOVE ? op.to : op.path);
+	}
+	for (enum backlog list = BACKLOG_QUEUED; list < BACKLOGS; list++)
+		for (b.ino = 0; backlog_next(ns, list, b.ino, &b);)
+			if (b.needs_put &&
+			    !inode_lookup_ino(ns, b.ino, &slot) &&
+			    !is_dir(ns, slot) && mount_of(ns, slot) &&
+			    mount_of(ns, slot)->id == mount)
+				own_of(ns, slot)->flags |= OWN_SHADOWS;
+	return true;
+}
+
 void refusals_settle(struct namespace *ns, uint32_t ref)
 {
 	const struct persist_op *s = at_ref(ns, ref);

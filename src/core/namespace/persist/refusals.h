@@ -57,3 +57,7 @@ bool refusals_delay(const struct namespace *ns,
  * them to reappear would replace them without a guard. */
 bool refusals_hide_name(const struct namespace *ns, uint64_t dir,
 			schema_bytes name);
+
+/* Guards all pending changes of a mount.  Only for a namespace that is in no
+ * journal yet.  Returns false, and does nothing, before FORMAT_0_4. */
+bool refusals_guard_mount(struct namespace *ns, uint32_t mount);
