@@ -34,3 +34,12 @@ static inline bool kept_name_matches(const void *path, size_t len)
 	return memmem(path, len, KEPT_PREFIX, strlen(KEPT_PREFIX)) ||
 	       memmem(path, len, ".incomplete-", strlen(".incomplete-"));
 }
+
+/* Whether a relative path leads through a directory for kept entries. */
+static inline bool kept_name_is_in(const void *path, size_t len)
+{
+	const size_t n = strlen(KEPT_PREFIX);
+
+	return (len >= n && memcmp(path, KEPT_PREFIX, n) == 0) ||
+	       memmem(path, len, "/" KEPT_PREFIX, n + 1);
+}

@@ -148,7 +148,7 @@ static bool is_lost_kept_file(const struct steps *all,
 	if (!c->is_lost || namespace_get_ino(ns, c->ino, &v))
 		return false;
 	len = namespace_ufs_path(ns, v.id, path, sizeof(path));
-	return len > 0 && kept_name_matches(path, (size_t)len);
+	return len > 0 && kept_name_is_in(path, (size_t)len);
 }
 
 void stranded_add(struct step *stranded, struct step_change *c)

@@ -236,6 +236,17 @@ static void the_lost_file_may_have_been_removed(void **state ATTR_UNUSED)
 	assert_first_checkpoint(".latest~ latest s1 s2 ");
 }
 
+/* The name only resembles those of entries that are set aside. */
+static void a_loss_below_any_name_holds_removals(void **state ATTR_UNUSED)
+{
+	first_checkpoint();
+	make_dir("s2.incomplete-1.recovered-1");
+	write_and_lose("s2.incomplete-1.recovered-1/a");
+	take_away("s1", REMOVE_ALL);
+	run(GONE_MS + FENCED_MS);
+	assert_stored("s1/a", 1, SHARD);
+}
+
 static void a_replaced_directory_returns(void **state ATTR_UNUSED)
 {
 	first_checkpoint();
@@ -903,6 +914,7 @@ static void the_newest_format_recovers_alike(void **state)
 TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(changes_held_above_the_path_are_included),
 	  FLAT(the_lost_file_may_have_been_removed),
+	  FLAT(a_loss_below_any_name_holds_removals),
 	  FLAT(a_replaced_directory_returns),
 	  DIRS(a_replaced_directory_returns),
 	  FLAT(a_marker_that_moves_back_is_set_aside),
