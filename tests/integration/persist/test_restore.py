@@ -244,3 +244,22 @@ def test_what_the_backup_lacks_stays_on_the_disk(site, cluster):
     wait_for("the release of the drafts", lambda:
              site.worker.metrics()["acached_drafts"] == 0, 30)
     assert b"a later edit" in site.drafts() and b"a later file" in site.drafts()
+
+
+def test_a_second_restore_keeps_the_work_of_the_first(site, cluster):
+    site.save()
+    cluster.admin("backup", site.backup)
+    site.lose_master()
+    site.bucket.put("run/latest", b"3")
+    site.restore()
+    first = site.persisted()
+    wait_for("no drafts", lambda: not site.drafts(), 30)
+    site.master.kill()
+    shutil.rmtree(site.disk)
+    site.worker.kill()
+    site.start_master("--restore", site.backup)
+    site.worker.restart()
+    cluster.wait_workers(1)
+    wait_for("the loss of the released drafts", lambda:
+             cluster.fs_json("recover", "--force", "/s3")["lost"], 40)
+    assert site.persisted() == first == {**STORED, "run/latest": b"3", **KEPT}

@@ -152,17 +152,17 @@ static void a_reply_is_ignored_if_the_draft_was_open(void **state ATTR_UNUSED)
 	assert_true(is_here(DRAFT));
 }
 
-static void restart_in_cluster(uint8_t first_byte)
+static void restart_in_cluster(uint8_t family)
 {
 	node_stop(0);
-	f.cluster[0] = first_byte;
+	f.cluster[15] = family;
 	memcpy(f.master_identity.cluster, f.cluster, sizeof(f.cluster));
 	node_start(0);
 }
 
 static void drafts_outlast_another_cluster(void **state ATTR_UNUSED)
 {
-	const uint8_t ours = f.cluster[0];
+	const uint8_t ours = f.cluster[15];
 
 	master.needed = true;
 	seal(DRAFT, 1);
