@@ -14,7 +14,7 @@
 #include "core/namespace/persist/refusals.h"
 #include "master/metadata/loader.h"
 
-enum { POLL_MS = 20, SETTLE_WAIT_MS = 10000, TIMEOUT_MS = 120000 };
+enum { POLL_MS = 20, TIMEOUT_MS = 120000 };
 
 struct hidden_request {
 	struct list link;
@@ -57,6 +57,14 @@ static bool awaits_settling(const struct namespace *ns,
 				  (schema_bytes){ q->name, q->len });
 }
 
+/* A listing would pass over the names of operations that are not settled. */
+static bool listing_is_early(const struct namespace *ns, uint64_t dir,
+			     size_t len, uint64_t settled)
+{
+	return !len && persist_ops_totals(ns).settled < settled &&
+	       persist_ops_touch_dir(ns, dir);
+}
+
 /* Returns false if the request must keep waiting. */
 static bool try_answer(struct loader *l, struct hidden_request *q)
 {
@@ -64,16 +72,19 @@ static bool try_answer(struct loader *l, struct hidden_request *q)
 	struct inode_view v;
 	const int rv = q->len ? namespace_child(ns, q->dir, q->name, q->len, &v)
 			      : namespace_get(ns, q->dir, &v);
+	const bool may_wait =
+		loop_now_ms(l->o.loop) - q->asked_ms < SETTLE_WAIT_MS;
 
 	if (l->stopped)
 		answer(q, -ESHUTDOWN, NULL);
+	else if (may_wait && listing_is_early(ns, q->dir, q->len, q->settled))
+		return false;
 	else if (!is_hidden(ns, q->dir, q->name, q->len) && q->len)
 		loader_stat(l, q->dir, q->name, q->len, true, q->wait,
 			    q->wait->done);
 	else if (!is_hidden(ns, q->dir, q->name, q->len))
 		loader_list(l, q->dir, true, q->wait, q->wait->done);
-	else if (awaits_settling(ns, q) &&
-		 loop_now_ms(l->o.loop) - q->asked_ms < SETTLE_WAIT_MS)
+	else if (may_wait && awaits_settling(ns, q))
 		return false;
 	else if ((q->len && !rv) || !persist_ops_dir_waits(ns, q->dir))
 		answer(q, rv, NULL);
@@ -111,9 +122,11 @@ static void on_poll(struct timer *t)
 static bool hidden_queue(struct loader *l, uint64_t dir, const void *name,
 			 size_t len, struct loader_wait *w, uint64_t settled)
 {
+	const struct namespace *ns = journal_namespace(l->o.journal);
 	struct hidden_request *q;
 
-	if (!is_hidden(journal_namespace(l->o.journal), dir, name, len))
+	if (!is_hidden(ns, dir, name, len) &&
+	    !listing_is_early(ns, dir, len, settled))
 		return false;
 	q = mem_alloc(sizeof(*q) + len);
 	q->wait = w;

@@ -16,6 +16,9 @@
 #include "base/list.h"
 #include "runtime/loop/timers.h"
 
+/* The longest wait for operations that have ended to be settled. */
+enum { SETTLE_WAIT_MS = 10000 };
+
 struct loader;
 struct loader_wait;
 
@@ -31,6 +34,7 @@ void hidden_init(struct hidden *h);
 bool hidden_intercept(struct loader *l, uint64_t dir, const void *name,
 		      size_t len, struct loader_wait *w);
 /* The same, but first waits a few seconds for the operations that have ended to
- * be settled.  If only they hide the name, the storage is then asked. */
+ * be settled.  If only they hide the name, the storage is then asked.  It also
+ * takes over a listing if they hide only some names in the directory. */
 bool hidden_await_settled(struct loader *l, uint64_t dir, const void *name,
 			  size_t len, struct loader_wait *w);

@@ -627,7 +627,8 @@ uint64_t listing_oldest(const struct loader *l)
 
 	while ((slot = map_next(&l->listings, &at))) {
 		g = slot->value;
-		if (g->begun && g->begun < oldest)
+		if (g->begun && g->begun < oldest &&
+		    persist_ops_touch_dir(tree(g), g->dir))
 			oldest = g->begun;
 	}
 	return oldest;

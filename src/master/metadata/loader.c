@@ -109,7 +109,9 @@ uint64_t loader_oldest(const struct loader *l)
 
 	while ((slot = map_next(&l->stats, &at))) {
 		s = slot->value;
-		if (s->asked && s->asked < oldest)
+		if (s->asked && s->asked < oldest &&
+		    persist_ops_touch_dir(journal_namespace(l->o.journal),
+					  s->dir))
 			oldest = s->asked;
 	}
 	return moving < oldest ? moving : oldest;

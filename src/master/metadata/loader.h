@@ -80,7 +80,9 @@ void loader_stop(struct loader *l);
 /* Whether nothing is under way. */
 bool loader_idle(const struct loader *l);
 /* The place in `n_asked` of the oldest request from which something may yet be
- * journalled, which for a listing is its first; UINT64_MAX: there is none. */
+ * journalled, which for a listing is its first; UINT64_MAX: there is none.
+ * Requests in a directory that no persist operation touches are left out, so a
+ * long listing of a data set does not keep written names hidden. */
 uint64_t loader_oldest(const struct loader *l);
 void loader_close(struct loader *l); /* it is idle */
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/persist/persist_ops.h"
 
 static void resolve_step(struct resolve *r);
 
@@ -72,6 +73,17 @@ static void resolve_refresh(struct resolve *r, uint64_t dir, const void *name,
 		loader_stat(r->loader, dir, name, len, true, &r->wait, on_name);
 }
 
+/* Like resolve_refresh(), for the mounts at and below the path.  The storage is
+ * not asked for their roots, and their operations hide no name above them. */
+static bool resolve_awaits_settling(const struct resolve *r,
+				    const struct namespace *ns)
+{
+	return r->refresh && !r->loader->stopped &&
+	       persist_ops_totals(ns).settled < r->ops_ended &&
+	       loop_now_ms(r->loader->o.loop) - r->began_ms < SETTLE_WAIT_MS &&
+	       persist_ops_touch_mounts(ns, r->at.id);
+}
+
 static void on_retry(struct timer *t)
 {
 	resolve_step(container_of(t, struct resolve, retry));
@@ -84,7 +96,8 @@ static void resolve_step(struct resolve *r)
 	int rv = namespace_find(ns, r->path, r->len, &r->at, &rest);
 	bool fresh;
 
-	if (rv != -EINVAL && !loader_note_used(r->loader, &r->at)) {
+	if ((rv != -EINVAL && !loader_note_used(r->loader, &r->at)) ||
+	    (rv == 0 && resolve_awaits_settling(r, ns))) {
 		loop_timer_start(r->loader->o.loop, &r->retry, USE_RETRY_MS,
 				 on_retry);
 		return;
@@ -134,6 +147,9 @@ void resolve_start(struct resolve *r, struct loader *l, const void *path,
 	r->loader = l;
 	list_init(&r->retry.link);
 	r->refresh = refresh;
+	r->began_ms = loop_now_ms(l->o.loop);
+	r->ops_ended =
+		persist_ops_totals(journal_namespace(l->o.journal)).ended;
 	r->writer = false;
 	r->done = done;
 	r->path = mem_strn(path, len);

@@ -23,7 +23,8 @@ struct resolve {
 	struct loader *loader;
 	struct loader_wait wait;
 	struct task task;
-	struct timer retry; /* while entries on the path are being forgotten */
+	struct timer retry; /* while entries are being forgotten or settled */
+	uint64_t began_ms, ops_ended; /* at the start */
 	struct err err;
 	int code;
 	bool refresh;
@@ -37,6 +38,8 @@ struct resolve {
 int resolve_known(struct loader *l, const void *path, size_t len,
 		  struct inode_view *at);
 
-/* `refresh`: the last name is asked for even if it is known. */
+/* `refresh`: the last name is asked for even if it is known.  Before that, the
+ * changes that were persisted at or below it are settled, so that a listing
+ * afterwards does not pass over their names (persist_ops.h). */
 void resolve_start(struct resolve *r, struct loader *l, const void *path,
 		   size_t len, bool refresh, resolve_fn done);

@@ -782,9 +782,12 @@ static void list_dir(struct term *t, struct rpc_call *call,
 		if (!op)
 			op = list_op(t, call, req);
 		op->dir = dir->id;
+		op->wait.done = on_listed;
 		if (req->writer && !req->refresh && may_list_at_once(t, dir))
 			outage_list(&t->loader, dir, &op->wait, on_listed);
-		else
+		else if (!req->refresh ||
+			 !hidden_await_settled(&t->loader, dir->id, NULL, 0,
+					       &op->wait))
 			loader_list(&t->loader, dir->id, req->refresh,
 				    &op->wait, on_listed);
 		return;

@@ -536,7 +536,53 @@ static void a_listing_from_before_a_put_does_not_forget_the_file(
 	assert_int_equal(f.id, id);
 }
 
-TEST_MAIN(FLAT(a_file_is_put_a_short_while_after_its_commit),
+/* Another writer replaces the object just after the put has ended.  A job
+ * resolves its path anew, and may list anything below it afterwards. */
+static void a_refresh_sees_a_change_right_after_a_put(void **state ATTR_UNUSED)
+{
+	const char *const tops[] = { "/", "/m", "/m/d", NULL };
+
+	create("d", S_IFDIR | 0755, false);
+	for (unsigned i = 0; i < ARRAY_SIZE(tops); i++) {
+		uint64_t id;
+
+		write_file("d/a", i, 10, FIRST);
+		set_mode("d/a", 0600);
+		persist("d/a");
+		id = id_of("d/a");
+		assert_true(op_totals().settled < op_totals().ended);
+		fake_ufs_put(f.bucket, "d/a", 20);
+		if (tops[i]) {
+			assert_int_equal(stat_path(tops[i], true), 0);
+			assert_int_equal(op_totals().settled,
+					 op_totals().ended);
+		}
+		assert_int_equal(list_after("/m/d", 0, 0, true), 0);
+		assert_int_not_equal(id_of("d/a"), id);
+	}
+}
+
+static void a_slow_listing_elsewhere_does_not_delay_settling(
+	void **state ATTR_UNUSED)
+{
+	const struct list_request req = { .path = bytes("/other") };
+	struct rpc_pending listing = { .fd = -1 };
+
+	assert_int_equal(mount("/other"), 0);
+	write_file("a", 1, 10, FIRST);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = 2000 });
+	rpc_call(f.client, RPC_MASTER_METHOD(list), &listing, &req, on_list);
+	run(10);
+	persist("a");
+	run(1000);
+	assert_int_equal(op_totals().settled, 1);
+	run(4 * SOON_MS);
+}
+
+TEST_MAIN(FLAT(a_refresh_sees_a_change_right_after_a_put),
+	  FLAT(a_slow_listing_elsewhere_does_not_delay_settling),
+	  FLAT(a_file_is_put_a_short_while_after_its_commit),
 	  FLAT(temporary_files_cost_the_storage_nothing),
 	  FLAT(a_constantly_changing_file_is_put_periodically),
 	  FLAT(low_space_on_a_worker_skips_the_delay),

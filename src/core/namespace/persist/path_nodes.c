@@ -12,6 +12,7 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "core/namespace/changes/target.h"
 #include "core/namespace/persist/written.h"
 #include "core/namespace/tree/known_dirs.h"
 
@@ -215,6 +216,22 @@ bool persist_ops_touch_dir(const struct namespace *ns, uint64_t dir)
 		return false;
 	a = persist_ops_above_dir(ns, slot);
 	return a.covered || a.node;
+}
+
+bool persist_ops_touch_mounts(const struct namespace *ns, uint64_t dir)
+{
+	const uint32_t slot = dir_by_id(ns, dir);
+	const struct mount *m;
+
+	if (!slot || !tree_leads_to_mount(ns, slot))
+		return false;
+	for (uint32_t ref = ns->image->mounts; ref; ref = m->next) {
+		m = at_ref(ns, ref);
+		if (persist_ops_above_dir(ns, m->root).node &&
+		    is_in_subtree(ns, m->root, slot))
+			return true;
+	}
+	return false;
 }
 
 bool persist_ops_dir_waits(const struct namespace *ns, uint64_t dir)

@@ -170,6 +170,8 @@ bool persist_ops_hide_dir(const struct namespace *ns, uint64_t dir);
 /* Returns true if an operation that is not settled yet refers to the directory,
  * or to a path below it. */
 bool persist_ops_touch_dir(const struct namespace *ns, uint64_t dir);
+/* The same for the root of any mount that is at or below the directory. */
+bool persist_ops_touch_mounts(const struct namespace *ns, uint64_t dir);
 /* Returns true if the directory is hidden and its listing is incomplete.
  * Unknown names must then be looked up through core/namespace/persist/route.h,
  * or after it stops being hidden.  For any other hidden directory, the
