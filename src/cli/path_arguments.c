@@ -245,7 +245,8 @@ static int path_make_destination(struct path_arguments *p, const char *path)
 	const char *local = path_local(p, p->end);
 	const struct client_create directory = {
 		.at = cli_at(path),
-		.mode = S_IFDIR | (0777 & ~cli_umask()),
+		.mode = S_IFDIR | 0777,
+		.umask = cli_umask(),
 		.uid = geteuid(),
 		.gid = getegid(),
 	};

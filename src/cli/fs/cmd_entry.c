@@ -31,6 +31,7 @@ static int create_one(void *arg, const char *path)
 	struct client_create what = {
 		.at = cli_at(path),
 		.mode = c->mode,
+		.umask = cli_umask(),
 		.uid = geteuid(),
 		.gid = getegid(),
 		.parents = c->parents,
@@ -62,7 +63,7 @@ int cmd_mkdir(struct cli *cli, int argc, char **argv)
 {
 	struct create_command c = {
 		.cli = cli,
-		.mode = S_IFDIR | (0777 & ~cli_umask()),
+		.mode = S_IFDIR | 0777,
 		.parents = cli_flag(cli, 'p'),
 		.text = "Successfully created directory %s",
 	};
@@ -75,7 +76,7 @@ int cmd_touch(struct cli *cli, int argc, char **argv)
 {
 	struct create_command c = {
 		.cli = cli,
-		.mode = S_IFREG | (0666 & ~cli_umask()),
+		.mode = S_IFREG | 0666,
 		.text = "%s has been created",
 	};
 
