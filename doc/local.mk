@@ -42,6 +42,7 @@ dist_operatorsdoc_DATA += %D%/operators/spot-nodes.md
 dist_operatorsdoc_DATA += %D%/operators/standing-cluster.md
 dist_operatorsdoc_DATA += %D%/operators/tokens.md
 dist_operatorsdoc_DATA += %D%/operators/upgrading.md
+dist_operatorsdoc_DATA += %D%/operators/teams.md
 dist_operatorsdoc_DATA += %D%/operators/users.md
 
 runbooksdocdir = $(docdir)/runbooks

@@ -554,7 +554,9 @@ const struct cli_command cli_fs_commands[] = {
 	  "updateMount for that, or to change single options.\n"
 	  "The mount options of each storage are listed under STORAGES in "
 	  "acached(1). In addition, uid=, gid= and umask= (octal) set the "
-	  "owner, group and permissions that files appear to have. "
+	  "owner, group and permissions that files appear to have. If the "
+	  "storage has no modes, acached.file-mode= and acached.dir-mode= "
+	  "replace the defaults 644 and 755. "
 	  "Credentials are encrypted when they are sent and stored, and are "
 	  "shown as ******.",
 	  NULL, mount_flags, 0, 2, cmd_mount },

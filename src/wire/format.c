@@ -50,6 +50,12 @@ static const char *const features_0_7[] = {
 	NULL,
 };
 
+static const char *const features_0_9[] = {
+	"keeping the permissions of replaced objects",
+	"mount options for modes",
+	NULL,
+};
+
 static const struct format_step steps[] = {
 	{ .format = FORMAT_0_3,
 	  .record = JOURNAL_upgrade,
@@ -72,6 +78,10 @@ static const struct format_step steps[] = {
 	  .record = JOURNAL_finalize_0_7,
 	  .old_release = "0.6.0",
 	  .features = features_0_7 },
+	{ .format = FORMAT_0_9,
+	  .record = JOURNAL_finalize_0_9,
+	  .old_release = "0.8.0",
+	  .features = features_0_9 },
 };
 
 const struct format_step *format_last_step(uint32_t format)
@@ -112,8 +122,10 @@ struct journal_record format_step_record(const struct format_step *step,
 		r.finalize_0_5.reason = reason;
 	else if (r.type == JOURNAL_finalize_0_6)
 		r.finalize_0_6.reason = reason;
-	else
+	else if (r.type == JOURNAL_finalize_0_7)
 		r.finalize_0_7.reason = reason;
+	else
+		r.finalize_0_9.reason = reason;
 	return r;
 }
 
@@ -149,6 +161,8 @@ schema_str format_reason(const struct journal_record *r)
 {
 	const char *implied = format_implied_reason(r);
 
+	if (r->type == JOURNAL_finalize_0_9)
+		return r->finalize_0_9.reason;
 	if (r->type == JOURNAL_finalize_0_7)
 		return r->finalize_0_7.reason;
 	if (r->type == JOURNAL_finalize_0_6)

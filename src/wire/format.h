@@ -19,7 +19,8 @@ enum {
 	FORMAT_0_5 = 8,
 	FORMAT_0_6 = 9,
 	FORMAT_0_7 = 10,
-	FORMAT_NEWEST = FORMAT_0_7,
+	FORMAT_0_9 = 11,
+	FORMAT_NEWEST = FORMAT_0_9,
 };
 
 struct format_step {

@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/snapshot_mount.h"
+#include "wire/mount_modes.h"
 
 SCHEMA_STRUCT_DEFINE(journal_stamp, JOURNAL_STAMP)
 SCHEMA_STRUCT_DEFINE(found, FOUND_ENTRY)
@@ -109,6 +110,14 @@ static bool options_limit_reads(const schema_mount_option_array *options)
 	return false;
 }
 
+static bool options_set_modes(const schema_mount_option_array *options)
+{
+	for (size_t i = 0; i < options->n; i++)
+		if (mount_modes_has_key(&options->at[i].key))
+			return true;
+	return false;
+}
+
 static bool uses_writing(const struct journal_record *r)
 {
 	if (r->type == JOURNAL_mount)
@@ -131,6 +140,8 @@ static bool uses_conditions(const struct journal_record *r)
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
+	if (r->type == JOURNAL_mount && options_set_modes(&r->mount.options))
+		return JOURNAL_finalize_0_9;
 	if (r->type == JOURNAL_learn && r->learn.sampled_ns)
 		return JOURNAL_finalize_0_7;
 	if ((r->type == JOURNAL_forget && r->forget.uncompared) ||

@@ -24,17 +24,20 @@
 
 /* Something that under-storage has: `name` in its directory, `mode` with type
  * bits.  A known name with another version, length or type gets a new id.
- * `server_time` never affects the image (core/namespace/server_times.h). */
-#define FOUND_ENTRY(F)    \
-	F(bytes, name)    \
-	F(u32, mode)      \
-	F(u32, uid)       \
-	F(u32, gid)       \
-	F(u64, length)    \
-	F(u64, mtime_ns)  \
-	F(bytes, version) \
-	F(bytes, target)  \
-	F(u64, server_time)
+ * `server_time` never affects the image (core/namespace/server_times.h).
+ * `no_owner`: the storage has neither an owner nor a mode for it, so these are
+ * the mount's.  That has no effect before FORMAT_0_9. */
+#define FOUND_ENTRY(F)      \
+	F(bytes, name)      \
+	F(u32, mode)        \
+	F(u32, uid)         \
+	F(u32, gid)         \
+	F(u64, length)      \
+	F(u64, mtime_ns)    \
+	F(bytes, version)   \
+	F(bytes, target)    \
+	F(u64, server_time) \
+	F(bool, no_owner)
 
 /* The leader's note on the operation or the entry `id`.  It does not apply if
  * the entry has changed since the journal had applied `seen` commands.
@@ -385,7 +388,8 @@ SCHEMA_ARRAY(persist_note)
 	R(46, finalize_0_5, FINALIZE_RECORD)     \
 	R(50, reset, RESET_RECORD)               \
 	R(51, finalize_0_6, FINALIZE_RECORD)     \
-	R(52, finalize_0_7, FINALIZE_RECORD)
+	R(52, finalize_0_7, FINALIZE_RECORD)     \
+	R(53, finalize_0_9, FINALIZE_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

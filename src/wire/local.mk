@@ -11,6 +11,7 @@ libwire_a_SOURCES += %D%/local_reads.h
 libwire_a_SOURCES += %D%/deferred_status.h
 libwire_a_SOURCES += %D%/leftovers.h
 libwire_a_SOURCES += %D%/messages.c %D%/messages.h
+libwire_a_SOURCES += %D%/mount_modes.c %D%/mount_modes.h
 libwire_a_SOURCES += %D%/prefetch_list.h
 libwire_a_SOURCES += %D%/process_calls.h
 libwire_a_SOURCES += %D%/quorum.c %D%/quorum.h

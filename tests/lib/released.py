@@ -30,10 +30,10 @@ import rgw
 STATES = os.path.join(acached.TOP, "tests", "state")
 PREVIOUS = "d5188cf6"  # the commit of release 0.8.0
 RELEASE_0_7 = "465326dc"  # the last release without the pool
-RELEASE_0_6 = "5f0e67af"  # the last release with an older format
-NEWEST_FORMAT = 10
-FINALIZED = "format 10: finalized; masters of 0.6.0 cannot read it\n"
-FINALIZED_IN_LOG = "to=0.6.0 format=10"
+RELEASE_0_6 = "5f0e67af"  # the last release with format 9
+NEWEST_FORMAT = 11
+FINALIZED = "format 11: finalized; masters of 0.8.0 cannot read it\n"
+FINALIZED_IN_LOG = "to=0.8.0 format=11"
 # contrib/install-deps builds releases here.  CI has only PREVIOUS and
 # RELEASE_0_6, so a test that runs another needs the marker `full`.
 INSTALLED = sorted(pathlib.Path("/opt/acached-servers").glob("*release*"))

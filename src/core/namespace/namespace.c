@@ -259,24 +259,22 @@ static int apply_activity(struct namespace *ns, const struct journal_record *r,
 static int apply(struct namespace *ns, const struct journal_record *r,
 		 struct namespace_result *res)
 {
-	const uint64_t time_ms = r->stamp.time_ms;
-
-	ns->now_ms = time_ms;
+	ns->now_ms = r->stamp.time_ms;
 	ns->client = r->stamp.client;
 	raise_format(ns, r);
 	if (!expected_holds(ns, r))
 		return -EAGAIN;
 	switch (r->type) {
 	case JOURNAL_cluster:
-		return cluster_apply(ns, &r->cluster, time_ms);
+		return cluster_apply(ns, &r->cluster, ns->now_ms);
 	case JOURNAL_mount:
-		return mount_apply(ns, &r->mount, time_ms, res);
+		return mount_apply(ns, &r->mount, ns->now_ms, res);
 	case JOURNAL_unmount:
-		return unmount_apply(ns, &r->unmount, time_ms, res);
+		return unmount_apply(ns, &r->unmount, ns->now_ms, res);
 	case JOURNAL_learn:
-		return learn_apply(ns, &r->learn, time_ms);
+		return learn_apply(ns, &r->learn, ns->now_ms);
 	case JOURNAL_forget:
-		return forget_apply(ns, &r->forget, time_ms);
+		return forget_apply(ns, &r->forget, ns->now_ms);
 	case JOURNAL_job:
 	case JOURNAL_job_paths:
 	case JOURNAL_job_end:
@@ -314,6 +312,7 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_finalize_0_5:
 	case JOURNAL_finalize_0_6:
 	case JOURNAL_finalize_0_7:
+	case JOURNAL_finalize_0_9:
 		return 0;
 	case JOURNAL_recover:
 		return recover_apply(ns, &r->recover, res);
@@ -332,9 +331,9 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_reclaim:
 		return reclaim_apply(ns, &r->reclaim);
 	case JOURNAL_rule:
-		return rule_apply(ns, &r->rule, time_ms, res);
+		return rule_apply(ns, &r->rule, ns->now_ms, res);
 	case JOURNAL_expire:
-		return expire_apply(ns, &r->expire, time_ms, res);
+		return expire_apply(ns, &r->expire, ns->now_ms, res);
 	}
 	return -EINVAL;
 }

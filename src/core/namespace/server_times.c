@@ -2,8 +2,6 @@
 
 #include "core/namespace/server_times.h"
 
-#include <string.h>
-
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
 #include "base/time_ns.h"
@@ -40,24 +38,6 @@ static bool times_are_used(const struct namespace *ns, uint32_t slot)
 	       !map_get(&ns->times->unused, mount_of(ns, slot)->id);
 }
 
-static bool times_text_is(schema_str s, const char *text)
-{
-	return schema_str_same(&s, &(schema_str){ text, strlen(text) });
-}
-
-static bool times_come_from_metadata(const struct namespace *ns,
-				     const struct mount *m)
-{
-	struct mount_option o;
-
-	for (uint32_t i = 0; i < m->n_options; i++) {
-		namespace_mount_option(ns, m->id, i, &o);
-		if (times_text_is(o.key, "s3.metadata"))
-			return !times_text_is(o.value, "none");
-	}
-	return false;
-}
-
 /* The time of a file that is not in the table.  Drivers report whole seconds,
  * so an mtime with a fraction was set through acached. */
 static uint64_t times_implied(const struct namespace *ns, uint32_t slot)
@@ -65,7 +45,7 @@ static uint64_t times_implied(const struct namespace *ns, uint32_t slot)
 	const uint64_t mtime_ns = inode_at(ns, slot)->mtime_ns;
 
 	if (own_has(ns, slot, OWN_TIME) || mtime_ns % TIME_NS_S ||
-	    times_come_from_metadata(ns, mount_of(ns, slot)))
+	    mount_stores_metadata(ns, mount_of(ns, slot)))
 		return SERVER_TIME_UNKNOWN;
 	return server_time_of((int64_t)(mtime_ns / TIME_NS_S));
 }

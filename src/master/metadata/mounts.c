@@ -150,22 +150,21 @@ int mounts_open(struct mounts *m, const struct namespace *ns,
 		size_t n, const struct storage_look *look, struct storage **out,
 		struct err *err)
 {
+	const schema_mount_option_array given = { options, n };
 	struct clear_options clear = { 0 };
 	char *uri_text;
 	int rv = 0;
 
 	if (uri_is_snapshot(uri->ptr, uri->len))
-		rv = clear_inherit(m, ns,
-				   (schema_mount_option_array){ options, n },
-				   &clear, err);
+		rv = clear_inherit(m, ns, given, &clear, err);
 	for (size_t i = 0; i < n && !rv; i++)
 		rv = clear_add(m, &clear, "", &options[i], err);
 	if (!rv) {
 		uri_text = mem_strn(uri->ptr, uri->len);
-		*out = storage_new(&m->env, uri_text, clear.at, clear.n, look);
+		*out = storage_new(&m->env, uri_text, clear.at, clear.n, look,
+				   mount_modes_of(&given));
 		free(uri_text);
-		if (options_store_links(
-			    &(schema_mount_option_array){ options, n }))
+		if (options_store_links(&given))
 			storage_show_links(*out);
 	}
 	wipe(clear.at, clear.n);

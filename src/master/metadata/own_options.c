@@ -10,6 +10,7 @@
 #include "master/metadata/mount_origin.h"
 #include "runtime/config/config.h"
 #include "runtime/config/config_value.h"
+#include "wire/mount_modes.h"
 
 #define PREFIX    "acached."
 #define INTERVAL  "acached.sync.interval"
@@ -130,6 +131,8 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 	} else if (str_equals(&o->key, READ_RATE_OPTION)) {
 		if (!read_requests(&o->value, &out->reads_per_s))
 			expected = "unlimited or a number from 1 to 1000000";
+	} else if (mount_modes_has_key(&o->key)) {
+		expected = mount_modes_read(&MOUNT_MODES_DEFAULT, o);
 	} else if (str_equals(&o->key, PRELOAD)) {
 		out->preload = str_equals(&o->value, "true");
 		if (!out->preload && !str_equals(&o->value, "false"))
@@ -169,7 +172,8 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 		return err_set(
 			err, -EINVAL,
 			"unknown option %.*s: the valid options are " INTERVAL
-			", " REQUESTS ", " LINKS_OPTION ", " PRELOAD
+			", " REQUESTS ", " DIR_MODE_OPTION ", " FILE_MODE_OPTION
+			", " LINKS_OPTION ", " PRELOAD
 			", " READ_BANDWIDTH_OPTION ", " READ_RATE_OPTION
 			", " RECOVER ", " ROOT_OPTION ", " STEP_WAIT
 			", " WRITERS_OPTION ", " WRITABLE_OPTION

@@ -27,6 +27,7 @@ enum { PAGE_NAMES = 1000 };
 struct storage {
 	struct storage_env env;
 	struct storage_look look;
+	struct mount_modes modes;
 	unsigned refs; /* master's loop */
 	struct storage_bulk bulk;
 	char *uri;
@@ -49,7 +50,8 @@ struct storage {
 
 struct storage *storage_new(const struct storage_env *env, const char *uri,
 			    const struct ufs_option *options, unsigned n,
-			    const struct storage_look *look)
+			    const struct storage_look *look,
+			    struct mount_modes modes)
 {
 	const struct ufs_ops *driver = ufs_driver_for(uri);
 	struct storage *s = mem_alloc(sizeof(*s));
@@ -60,6 +62,7 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 		      driver->write->read_acl;
 	s->env = *env;
 	s->look = *look;
+	s->modes = modes;
 	s->refs = 1;
 	s->uri = mem_str(uri);
 	s->options = mem_array(n ? n : 1, sizeof(*s->options));
@@ -196,28 +199,25 @@ void storage_put(struct storage *s)
 
 /* Pages. */
 
-static uint32_t mode_of(const struct storage *s, const struct ufs_stat *e)
-{
-	uint32_t type = e->mode & S_IFMT, bits = e->mode & 07777;
-
-	if (!type)
-		type = S_IFREG;
-	/* A storage without owners has no permissions.  Otherwise a file's
-	 * permissions may really be 0. */
-	if (!bits && e->uid == UINT32_MAX)
-		bits = type == S_IFDIR ? 0755 : type == S_IFLNK ? 0777 : 0644;
-	return type | (bits & ~s->look.umask);
-}
-
 static struct found found_of(const struct storage *s, const struct ufs_stat *st)
 {
+	const uint32_t type = st->mode & S_IFMT ? st->mode & S_IFMT : S_IFREG;
+	uint32_t bits = st->mode & 07777;
+	/* With an owner, a file's permissions may really be 0. */
+	const bool no_owner = !bits && st->uid == UINT32_MAX;
+
+	if (no_owner)
+		bits = type == S_IFDIR   ? s->modes.dir
+		       : type == S_IFLNK ? 0777
+					 : s->modes.file;
 	return (struct found){
-		.mode = mode_of(s, st),
+		.mode = type | (bits & ~s->look.umask),
 		.uid = st->uid == UINT32_MAX ? s->look.uid : st->uid,
 		.gid = st->gid == UINT32_MAX ? s->look.gid : st->gid,
 		.length = st->size,
 		.mtime_ns = st->mtime_ns,
 		.server_time = st->server_time,
+		.no_owner = no_owner,
 	};
 }
 

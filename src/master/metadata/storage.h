@@ -12,6 +12,7 @@
 #include "ufs/ufs_expiry.h"
 #include "wire/journal.h"
 #include "wire/messages.h"
+#include "wire/mount_modes.h"
 
 struct storage_env {
 	struct loop *loop;     /* the master's */
@@ -34,7 +35,8 @@ struct storage;
 /* Copies all it is given; asks the storage nothing.  One reference. */
 struct storage *storage_new(const struct storage_env *env, const char *uri,
 			    const struct ufs_option *options, unsigned n,
-			    const struct storage_look *look);
+			    const struct storage_look *look,
+			    struct mount_modes modes);
 /* Shows link objects as links, if the storage has none of its own
  * (ufs/ufs_links.h).  Call it before the first request. */
 void storage_show_links(struct storage *s);

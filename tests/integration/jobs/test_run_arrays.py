@@ -161,14 +161,9 @@ def release(commit):
     return program or pytest.skip(why)
 
 
-def test_the_last_release_persists_our_leftovers(job, s3):
-    interrupt(job, s3, SAVE)
-    job.program = release(released.PREVIOUS)
-    assert_resumes(job)
-
-
 @pytest.mark.parametrize("commit", [
-    released.RELEASE_0_6, pytest.param(released.RELEASE_0_7, marks=full)])
+    released.PREVIOUS, released.RELEASE_0_6,
+    pytest.param(released.RELEASE_0_7, marks=full)])
 def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, commit):
     before = interrupt(job, s3, SAVE)
     element(job, 1).run("cat in/f")

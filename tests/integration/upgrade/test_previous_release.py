@@ -20,8 +20,10 @@ from rgw import free_ports
 # `refusal` is what its master says of the newest format.
 Release = collections.namedtuple("Release",
                                  "version commit format before refusal")
-PREVIOUS = Release("0.8.0", released.PREVIOUS, 10, "0.6.0", None)
-RELEASE_0_7 = Release("0.7.0", released.RELEASE_0_7, 10, "0.6.0", None)
+PREVIOUS = Release("0.8.0", released.PREVIOUS, 10, "0.6.0",
+                   "a newer release than acached 0.8.0")
+RELEASE_0_7 = Release("0.7.0", released.RELEASE_0_7, 10, "0.6.0",
+                      "a newer release than acached 0.7.0")
 RELEASE_0_6 = Release("0.6.0", released.RELEASE_0_6, 9, "0.5.0",
                       "a newer release than acached 0.6.0")
 RELEASE_0_5 = Release("0.5.0", "e00690f1", 8, "0.4.0",
@@ -40,7 +42,7 @@ def for_releases(*releases):
 
 all_releases = for_releases(PREVIOUS, RELEASE_0_7, RELEASE_0_6, RELEASE_0_5,
                             RELEASE_0_4)
-older_formats = for_releases(RELEASE_0_6, RELEASE_0_5, RELEASE_0_4)
+older_formats = for_releases(PREVIOUS, RELEASE_0_6, RELEASE_0_5, RELEASE_0_4)
 
 
 @pytest.fixture
@@ -79,10 +81,11 @@ def test_open_files_survive_a_handover_and_back(
 
 
 @pytest.mark.parametrize("release, direction", [
-    (PREVIOUS, "upgrade"), (PREVIOUS, "rollback"), (RELEASE_0_6, "finalize"),
+    (PREVIOUS, "upgrade"), (PREVIOUS, "rollback"), (PREVIOUS, "finalize"),
     *(pytest.param(*row, marks=pytest.mark.full) for row in (
         (RELEASE_0_7, "upgrade"), (RELEASE_0_7, "rollback"),
         (RELEASE_0_6, "upgrade"), (RELEASE_0_6, "rollback"),
+        (RELEASE_0_6, "finalize"),
         (RELEASE_0_5, "upgrade"), (RELEASE_0_5, "rollback"),
         (RELEASE_0_5, "finalize")))], ids=lambda v: getattr(v, "version", v))
 def test_a_staged_step_survives_a_handover(cluster, installed, old, bucket,
@@ -121,31 +124,28 @@ def test_a_release_takes_over_a_mountpoint_of_this_one(
     assert committed(cluster, "log") == b"kept"
 
 
-@for_releases(PREVIOUS, RELEASE_0_7)
-def test_a_release_with_the_same_format_can_always_return(
-        cluster, installed, old):
-    """Even to a cluster that this release has created and finalized."""
-    def status():
-        return {admin(cluster, program, "upgrade").stdout
-                for program in (old, cluster.program)}
+@for_releases(PREVIOUS)
+def test_a_replaced_object_is_learned_alike_until_finalizing(
+        cluster, installed, old, bucket):
+    """After a rollback, the old master replays the same records."""
+    def mode_after_replacing(body):
+        cluster.fs("chmod", "600", "/s3/f")
+        cluster.fs("persist", "/s3")
+        bucket.put("f", body)
+        cluster.fs("syncMetadata", "/s3/f")
+        return cluster.fs_json("stat", "/s3/f")["mode"]
 
-    top = pathlib.Path(cluster.mountpoint)
-    installed.install(cluster.program)
-    cluster.start_writable("-o", "write_type=must_cache")
-    assert cluster.admin_json("upgrade finalize")["rollback_to"] is None
-    assert status() == {released.FINALIZED}
-    (top / "checkpointed").write_bytes((top / "data").read_bytes())
-    cluster.admin("backup", os.path.join(cluster.dir, "backup"))  # a checkpoint
-    (top / "journaled").write_bytes(Jobs.DATA)
-
-    cluster.kill_tree()
-    acached.clear_mounts(cluster.dir)
-    installed.install(old)
-    cluster.start_writable()
-    assert status() == {released.FINALIZED}
-    for name in "data", "checkpointed", "journaled":
-        assert (top / name).read_bytes() == Jobs.DATA
+    bucket.put("f", b"1")
+    cluster.start()
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--writable")
+    hand_over(cluster, installed, cluster.program)
+    assert mode_after_replacing(b"22") == "0644"
+    hand_over(cluster, installed, old)
+    assert cluster.fs("cat", "/s3/f").stdout == "22"
     cluster.admin("fsck")
+    hand_over(cluster, installed, cluster.program)
+    cluster.admin("upgrade finalize")
+    assert mode_after_replacing(b"333") == "0600"
 
 
 @older_formats

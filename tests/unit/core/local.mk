@@ -138,3 +138,7 @@ check_PROGRAMS += %D%/test_format
 check_PROGRAMS += %D%/test_keys
 %C%_test_keys_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_keys_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_replaced_objects
+%C%_test_replaced_objects_SOURCES = %D%/test_replaced_objects.c %D%/writing_fixture.h
+%C%_test_replaced_objects_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_replaced_objects_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

@@ -134,6 +134,7 @@ static void an_invalid_option_gets_a_clear_message(void **state ATTR_UNUSED)
 			    "unknown option acached.sync.intervall: the valid "
 			    "options are acached.sync.interval, "
 			    "acached.background-requests, "
+			    "acached.dir-mode, acached.file-mode, "
 			    "acached.links-and-dirs, acached.preload, "
 			    "acached.read-bandwidth, "
 			    "acached.reads-per-second, "

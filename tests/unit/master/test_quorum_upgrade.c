@@ -21,6 +21,7 @@ enum {
 	RECORDS_0_4_0 = JOURNAL_recover,
 	RECORDS_0_5_0 = JOURNAL_reset,
 	RECORDS_0_6_0 = JOURNAL_finalize_0_6,
+	RECORDS_0_8_0 = JOURNAL_finalize_0_7,
 };
 
 static raft_id old_member;   /* 0: none */
@@ -252,6 +253,7 @@ static void a_master_that_cannot_read_the_format_gets_no_vote(
 	assert_no_vote(FORMAT_0_5, RECORDS_0_4_0);
 	assert_no_vote(FORMAT_0_6, RECORDS_0_5_0);
 	assert_no_vote(FORMAT_0_7, RECORDS_0_6_0);
+	assert_no_vote(FORMAT_0_9, RECORDS_0_8_0);
 }
 
 static void a_new_feature_is_refused_until_finalizing(void **state ATTR_UNUSED)
@@ -298,9 +300,13 @@ static void an_older_or_silent_master_prevents_finalizing(
 	assert_int_equal(finalize_to(FORMAT_0_6), 0);
 	assert_int_equal(finalize_to(FORMAT_0_7), -EOPNOTSUPP);
 	assert_format(FORMAT_0_6);
-	old_member = 0;
+	old_records = RECORDS_0_8_0;
 	assert_int_equal(finalize_to(FORMAT_0_7), 0);
+	assert_int_equal(finalize_to(FORMAT_0_9), -EOPNOTSUPP);
 	assert_format(FORMAT_0_7);
+	old_member = 0;
+	assert_int_equal(finalize_to(FORMAT_0_9), 0);
+	assert_format(FORMAT_0_9);
 }
 
 TEST_MAIN(TEST_WITH(a_command_that_a_master_does_not_know_is_refused),

@@ -393,10 +393,10 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 	const struct run_hints hints = {
 		.workers = m->o.launcher->nodes,
 		.interrupted_ms = m->plan.interrupted_ms,
-		/* An older release would overwrite and cut shared files. */
-		.shares_files =
-			m->slots.kind != DISK_NETWORK &&
-			(!m->resumes || m->slots.own.version == SLOT_VERSION),
+		/* Release 0.7.0 would overwrite and cut shared files. */
+		.shares_files = m->slots.kind != DISK_NETWORK &&
+				(!m->resumes ||
+				 m->slots.own.version >= SLOT_VERSION_0_8),
 	};
 	const int rv = run_hints_write(m->plan.state_dir, &hints);
 

@@ -39,7 +39,7 @@ enum {
 	OLD_INDEX_CLEAN = 3,
 };
 
-_Static_assert(FORMAT_NEWEST == FORMAT_0_7 && SLOT_VERSION == 3,
+_Static_assert(FORMAT_NEWEST == FORMAT_0_9 && SLOT_VERSION == 4,
 	       "a new format needs a new SLOT_VERSION");
 
 uint64_t slot_mtime_ms(const struct stat *st)

@@ -4,7 +4,8 @@
  * Where the storage is behind the namespace, what it says is passed over: of
  * names with persist operations, and of entries that it lacks.  An entry that
  * somebody has changed keeps what only the journal has for as long as the
- * storage has that version of it.
+ * storage has that version of it.  Its permissions also pass to the next
+ * version, if the storage has none for that.
  */
 
 #include <errno.h>
@@ -12,6 +13,8 @@
 
 #include "base/path.h"
 #include "base/time_ns.h"
+#include "core/acl.h"
+#include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/server_times.h"
 #include "core/namespace/tree/index.h"
@@ -20,6 +23,8 @@
 /* More than an entry can take beside its bytes: the inode's share of a segment,
  * attributes, a directory, nodes of its index. */
 #define ENTRY_SPACE 4096
+
+#define MODE_SET_IDS 06000U
 
 static bool same_bytes(schema_bytes a, schema_bytes b)
 {
@@ -41,9 +46,15 @@ static struct content content_of(const struct found *f, uint32_t mount)
 	};
 }
 
-/* What was found, with the owner, mode and time that only the journal has.  The
- * storage's mode has lost the umask of the mount. */
+static bool has_no_owner(const struct namespace *ns, const struct found *f)
+{
+	return f->no_owner && namespace_has_format(ns, FORMAT_0_9);
+}
+
+/* What was found, with the owner, mode and time that only the journal has.  A
+ * mode that a storage has stored has lost the umask of the mount. */
 static struct content with_own(const struct namespace *ns, uint32_t slot,
+			       const struct found *f,
 			       const struct content *found)
 {
 	const struct own *o = own_of(ns, slot);
@@ -53,7 +64,8 @@ static struct content with_own(const struct namespace *ns, uint32_t slot,
 		return c;
 	/* All names of a file have one owner and mode. */
 	if ((o->flags & (OWN_OWNER | OWN_LINKED)) ||
-	    c.mode == (o->attrs.mode & ~mount_of(ns, slot)->umask))
+	    (!has_no_owner(ns, f) &&
+	     c.mode == (o->attrs.mode & ~mount_of(ns, slot)->umask)))
 		c.mode = o->attrs.mode;
 	if (o->flags & (OWN_OWNER | OWN_LINKED)) {
 		c.uid = o->attrs.uid;
@@ -167,10 +179,10 @@ static bool file_over_dir(struct namespace *ns, uint32_t dir, uint32_t slot,
 }
 
 static void dir_over_dir(struct namespace *ns, uint32_t slot,
-			 const struct content *found)
+			 const struct found *f, const struct content *found)
 {
 	struct dir *d = dir_of(ns, slot);
-	struct content c = with_own(ns, slot, found);
+	struct content c = with_own(ns, slot, f, found);
 
 	if (tree_is_mount_point(ns, slot))
 		return;
@@ -188,13 +200,63 @@ static void dir_over_dir(struct namespace *ns, uint32_t slot,
 	dir_time_found(ns, slot, found->mtime_ns);
 }
 
+/* Another writer's object takes the name, as a new file with `c`. */
+static uint32_t file_replace(struct namespace *ns, uint32_t slot,
+			     schema_bytes name, const struct content *c)
+{
+	const uint32_t dir = inode_at(ns, slot)->parent;
+
+	slot = links_split(ns, slot);
+	if (own_of(ns, slot))
+		inode_disown(ns, slot);
+	if (inode_renew(ns, slot, c))
+		return slot;
+	tree_remove(ns, slot);
+	return tree_add(ns, dir, name, c);
+}
+
+/* Whether the file has permissions that were set through acached, and that the
+ * object `f` would otherwise replace by the mount's.  OWN_OWNER is not set for
+ * those that the old object has stored, or for an ACL that changed no mode. */
+static bool file_passes_access(const struct namespace *ns, uint32_t slot,
+			       const struct found *f)
+{
+	if (!has_no_owner(ns, f) || !own_of(ns, slot) ||
+	    ((mode_of(ns, slot) ^ f->mode) & MODE_TYPE))
+		return false;
+	return own_has(ns, slot, OWN_OWNER | OWN_LINKED) ||
+	       namespace_access_acl(ns, inode_id(ns, slot)).len ||
+	       mount_stores_metadata(ns, mount_of(ns, slot));
+}
+
+/* Like file_replace(), but keeps the owner, group, mode and ACL.  The new bytes
+ * must not run with the rights of the old file's owner or group. */
+static uint32_t file_replace_keeping_access(struct namespace *ns, uint32_t slot,
+					    schema_bytes name, struct content c)
+{
+	const struct attrs *was = attrs_of(ns, inode_at(ns, slot));
+	schema_bytes acl = namespace_access_acl(ns, inode_id(ns, slot));
+	unsigned char copy[ACL_BYTES_MAX];
+
+	assert(acl.len <= sizeof(copy));
+	if (acl.len)
+		acl.ptr = memcpy(copy, acl.ptr, acl.len);
+	c.mode = was->mode & ~MODE_SET_IDS;
+	c.uid = was->uid;
+	c.gid = was->gid;
+	slot = file_replace(ns, slot, name, &c);
+	inode_own(ns, slot)->flags |= OWN_OWNER;
+	if (acl.len)
+		xattrs_set_access_acl(ns, slot, acl);
+	return slot;
+}
+
 /* A known file was found: the slot, another one if need be. */
 static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 			       const struct found *f, const struct content *c)
 {
 	const struct inode *i = inode_at(ns, slot);
-	const uint32_t dir = i->parent;
-	const struct content ours = with_own(ns, slot, c);
+	const struct content ours = with_own(ns, slot, f, c);
 	struct stored_version version;
 	schema_bytes target;
 	bool alike;
@@ -210,19 +272,16 @@ static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 	}
 	/* The id is new, since the bytes may be others. */
 	if (alike && own_has(ns, slot, OWN_UNSURE) &&
+	    !(own_has(ns, slot, OWN_FOREIGN) && has_no_owner(ns, f)) &&
 	    inode_renew(ns, slot, &ours)) {
 		own_of(ns, slot)->flags &=
 			~(uint32_t)(OWN_UNSURE | OWN_FOREIGN);
 		xattrs_follow_mode(ns, slot);
 		return slot;
 	}
-	slot = links_split(ns, slot);
-	if (own_of(ns, slot))
-		inode_disown(ns, slot);
-	if (inode_renew(ns, slot, c))
-		return slot;
-	tree_remove(ns, slot);
-	return tree_add(ns, dir, f->name, c);
+	if (file_passes_access(ns, slot, f))
+		return file_replace_keeping_access(ns, slot, f->name, *c);
+	return file_replace(ns, slot, f->name, c);
 }
 
 /* The first known time of an id stays, so that small steps add up. */
@@ -258,7 +317,7 @@ static bool learn_one(struct namespace *ns, uint32_t dir, uint32_t node,
 	if (slot && is_dir(ns, slot) && !mode_is_dir(f->mode))
 		return file_over_dir(ns, dir, slot, r, f, &c);
 	if (slot && is_dir(ns, slot)) {
-		dir_over_dir(ns, slot, &c);
+		dir_over_dir(ns, slot, f, &c);
 	} else if (slot && !mode_is_dir(f->mode)) {
 		slot = learn_file(ns, slot, r, f, &c);
 	} else {
@@ -408,7 +467,7 @@ bool namespace_is_news(const struct namespace *ns, uint64_t dir,
 	if (!slot || own_has(ns, slot, OWN_JOURNAL_ONLY) ||
 	    ((mode_of(ns, slot) ^ f->mode) & MODE_TYPE))
 		return true;
-	c = with_own(ns, slot, &c);
+	c = with_own(ns, slot, f, &c);
 	is = inode_content(ns, slot, version);
 	if (is.mode != c.mode || is.uid != c.uid || is.gid != c.gid)
 		return true;
@@ -429,7 +488,8 @@ static bool found_ok(const struct found *f)
 	       f->target.len <= TARGET_MAX;
 }
 
-static int may_learn(const struct namespace *ns, const struct learn_record *r)
+static int may_learn(const struct namespace *ns, uint32_t dir,
+		     const struct learn_record *r)
 {
 	uint64_t room = SEGMENT_SLOTS * sizeof(struct inode);
 
@@ -438,6 +498,8 @@ static int may_learn(const struct namespace *ns, const struct learn_record *r)
 			return -EINVAL;
 		room += ENTRY_SPACE + 2 * (r->found.at[i].name.len +
 					   r->found.at[i].target.len);
+		if (own_of(ns, dir) && has_no_owner(ns, &r->found.at[i]))
+			room += ACL_BYTES_MAX;
 	}
 	return tree_has_space(ns, room, r->found.n) ? 0 : -ENOSPC;
 }
@@ -476,7 +538,7 @@ static int learn_moving(struct namespace *ns, const struct learn_record *r,
 	if (!rv && (!is_dir(ns, dir) || !may_be_stored(ns, dir)))
 		rv = -EINVAL;
 	if (!rv)
-		rv = may_learn(ns, r);
+		rv = may_learn(ns, dir, r);
 	if (rv)
 		return rv;
 	if (!inode_at(ns, dir)->mtime_ns)
@@ -524,7 +586,7 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 		return learn_moving(ns, r, time_ms);
 	rv = find_dir(ns, r->dir, &slot, &node);
 	if (!rv)
-		rv = may_learn(ns, r);
+		rv = may_learn(ns, slot, r);
 	if (rv)
 		return rv;
 	d = dir_of(ns, slot);

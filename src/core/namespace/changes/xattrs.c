@@ -169,6 +169,13 @@ void xattrs_follow_mode(struct namespace *ns, uint32_t slot)
 			acl.len, mode_of(ns, slot));
 }
 
+void xattrs_set_access_acl(struct namespace *ns, uint32_t slot,
+			   schema_bytes acl)
+{
+	xattr_store(ns, slot, &(struct xattr){ access_name, acl }, false);
+	xattrs_follow_mode(ns, slot);
+}
+
 size_t xattrs_inherited_space(const struct namespace *ns, uint32_t dir)
 {
 	return 6 * value_of(list_of(ns, dir), default_name).len;
@@ -184,11 +191,8 @@ void xattrs_inherit(struct namespace *ns, uint32_t slot, uint32_t umask)
 	if (acl.ptr && is_dir(ns, slot))
 		xattr_store(ns, slot, &(struct xattr){ default_name, acl },
 			    false);
-	if (acl_is_extended(acl.len)) {
-		xattr_store(ns, slot, &(struct xattr){ access_name, acl },
-			    false);
-		xattrs_follow_mode(ns, slot);
-	}
+	if (acl_is_extended(acl.len))
+		xattrs_set_access_acl(ns, slot, acl);
 }
 
 static int may_add(const struct namespace *ns, uint32_t slot,

@@ -283,6 +283,14 @@ static inline schema_bytes path_bytes(const struct storage_path *p)
 bool storage_path_of(const struct namespace *ns, uint32_t slot,
 		     struct storage_path *out);
 
+/* mounts.c */
+
+/* Finds the last option with this key. */
+bool mount_find_option(const struct namespace *ns, const struct mount *m,
+		       const char *key, struct mount_option *out);
+/* Whether its objects carry an owner, a mode and a time (`s3.metadata`). */
+bool mount_stores_metadata(const struct namespace *ns, const struct mount *m);
+
 /* inode.c */
 
 size_t own_size(uint32_t mode);
@@ -565,6 +573,9 @@ size_t xattrs_size(const struct namespace *ns, const struct own *o);
 size_t xattrs_inherited_space(const struct namespace *ns, uint32_t dir);
 /* Gives a new entry its directory's default ACL, or else applies `umask`. */
 void xattrs_inherit(struct namespace *ns, uint32_t slot, uint32_t umask);
+/* Gives a valid access ACL to an entry that has a struct own. */
+void xattrs_set_access_acl(struct namespace *ns, uint32_t slot,
+			   schema_bytes acl);
 /* Updates the entry's ACL, if it has one, to match its mode. */
 void xattrs_follow_mode(struct namespace *ns, uint32_t slot);
 int set_xattr_apply(struct namespace *ns, const struct set_xattr_record *r,

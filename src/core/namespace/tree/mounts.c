@@ -7,6 +7,7 @@
 #include "core/namespace/persist/written.h"
 #include "core/namespace/tree/index.h"
 #include "core/namespace/tree/known_dirs.h"
+#include "wire/mount_modes.h"
 
 #define PATH_LIMIT    4096
 #define URI_LIMIT     4096
@@ -145,7 +146,7 @@ static void set_owner(struct mount *m, const struct mount_record *r,
 	m->uid = r->uid;
 	m->gid = r->gid;
 	m->umask = r->umask & 0777;
-	c->mode = MODE_DIR | (0755 & ~m->umask);
+	c->mode = MODE_DIR | (mount_modes_of(&r->options).dir & ~m->umask);
 	c->uid = r->uid;
 	c->gid = r->gid;
 }
@@ -403,4 +404,25 @@ void namespace_mount_option(const struct namespace *ns, uint32_t mount,
 	out->value = (schema_str){ (const char *)at, h.value_len };
 	at += h.value_len;
 	out->sealed = (schema_bytes){ at, h.sealed_len };
+}
+
+bool mount_find_option(const struct namespace *ns, const struct mount *m,
+		       const char *key, struct mount_option *out)
+{
+	const schema_str wanted = { key, strlen(key) };
+
+	for (uint32_t i = m->n_options; i-- > 0;) {
+		namespace_mount_option(ns, m->id, i, out);
+		if (schema_str_same(&out->key, &wanted))
+			return true;
+	}
+	return false;
+}
+
+bool mount_stores_metadata(const struct namespace *ns, const struct mount *m)
+{
+	struct mount_option o;
+
+	return mount_find_option(ns, m, "s3.metadata", &o) &&
+	       !schema_str_same(&o.value, &(schema_str){ "none", 4 });
 }

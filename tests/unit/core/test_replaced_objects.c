@@ -1,0 +1,227 @@
+/* Tests the permissions of a file whose object another writer has replaced. */
+
+#include "writing_fixture.h"
+
+#include "core/acl.h"
+#include "wire/mount_modes.h"
+
+enum { MOUNT_ID = 50 }; /* the owner and group of what is found */
+
+/* The mode 0644, but the user 9 may not read. */
+static const unsigned char denies[] = {
+	2, 0, 0, 0, 1, 0, 6,  0, 9, 0, 0, 0, 2, 0, 0,  0, 9, 0, 0, 0, 4, 0,
+	4, 0, 9, 0, 0, 0, 16, 0, 4, 0, 9, 0, 0, 0, 32, 0, 4, 0, 9, 0, 0, 0,
+};
+
+static schema_str text(const char *s)
+{
+	return (schema_str){ s, strlen(s) };
+}
+
+static void finalize_to(uint32_t format)
+{
+	struct journal_record r =
+		format_step_record(format_last_step(format), text("test"));
+
+	tree_apply(&t, &r, 0);
+}
+
+static void remount(const char *key, const char *value, uint32_t umask)
+{
+	const struct mount_option o[] = {
+		{ text(WRITABLE_OPTION), text("true") },
+		{ text(key), text(value) },
+	};
+
+	APPLY(0, mount, .path = text("/m"), .uri = text("x://"), .umask = umask,
+	      .options = { o, 2 });
+}
+
+static struct found object(const char *name, const char *version)
+{
+	return (struct found){ .name = bytes(name),
+			       .mode = S_IFREG | 0644,
+			       .uid = MOUNT_ID,
+			       .gid = MOUNT_ID,
+			       .length = 1,
+			       .mtime_ns = 5000000000,
+			       .version = bytes(version),
+			       .no_owner = true };
+}
+
+/* Afterwards, the same answer of the storage must need no record. */
+static void learn(struct found f)
+{
+	APPLY(0, learn, .dir = get("/m").id, .found = { &f, 1 });
+	assert_false(namespace_is_news(t.ns, get("/m").id, &f));
+	namespace_check(t.ns);
+}
+
+static void assert_access(const char *path, uint32_t uid, uint32_t gid,
+			  uint32_t mode)
+{
+	assert_int_equal(get(path).uid, uid);
+	assert_int_equal(get(path).gid, gid);
+	assert_int_equal(get(path).mode & MODE_BITS, mode);
+}
+
+static void make_private(const char *path)
+{
+	APPLY(0, set_attr, at(path), GIVEN_MODE | GIVEN_UID | GIVEN_GID, 06750,
+	      7, 8);
+}
+
+enum {
+	BY_CREATING = 1,
+	BY_CHMOD = 2,
+	BY_ACL = 4,
+	LINKED = 8,
+	BY_SECOND_NAME = 16, /* with LINKED: that object is replaced */
+	RENAMED = 32,
+	IN_METADATA = 64, /* The first object has stored its permissions. */
+	HISTORIES = 128,
+};
+
+static void persist_with(unsigned history)
+{
+	struct persist_op_view s;
+
+	claim_all();
+	while (persist_ops_next(t.ns, 0, &s)) {
+		const struct persist_op_end end = { s.number, PERSIST_OP_DONE,
+						    bytes("1"), bytes("1"),
+						    history & IN_METADATA };
+
+		APPLY(0, persist, .ends = { &end, 1 });
+	}
+	settle();
+}
+
+/* Returns the path of the file to replace. */
+static const char *play(unsigned history)
+{
+	const char *path = "/m/g";
+
+	finalize_to(FORMAT_0_9);
+	remount("s3.metadata", history & IN_METADATA ? "s3fs" : "none", 0);
+	if (history & BY_CREATING)
+		write_file(path, 1);
+	else
+		learn(object("g", "1"));
+	if (history & BY_CHMOD)
+		make_private(path);
+	if (history & BY_ACL)
+		set_xattr(path, ACL_ACCESS_NAME,
+			  (schema_bytes){ denies, sizeof(denies) }, 0, 0);
+	set_xattr(path, "user.checksum", bytes("old"), 0, 0);
+	persist_with(history);
+	if (history & RENAMED) {
+		move(path, "/m/h", 0);
+		path = "/m/h";
+	}
+	if (history & LINKED)
+		APPLY(0, link, at(path), at("/m/link"), WRITE_ASYNC_THROUGH);
+	persist_with(history);
+	return (history & LINKED) && (history & BY_SECOND_NAME) ? "/m/link"
+								: path;
+}
+
+static void permissions_outlive_the_object(void **state)
+{
+	for (unsigned history = 0; history < HISTORIES; history++) {
+		const char *path = play(history);
+		const struct inode_view was = get(path);
+
+		for (const char *version = "234"; *version; version++) {
+			const struct inode_view last = get(path);
+
+			learn(object(path + strlen("/m/"), version));
+			assert_access(path, was.uid, was.gid, was.mode & 0777);
+			assert_int_not_equal(get(path).ino, last.ino);
+			assert_int_equal(get(path).mtime_ns, 5000000000);
+			assert_null(xattr_of(path, "user.checksum").ptr);
+			assert_int_equal(xattr_of(path, ACL_ACCESS_NAME).len,
+					 history & BY_ACL ? sizeof(denies) : 0);
+			if (history & BY_ACL)
+				assert_memory_equal(
+					xattr_of(path, ACL_ACCESS_NAME).ptr,
+					denies, sizeof(denies));
+			assert_int_equal(backlog_of(path), BACKLOG_NONE);
+			tree_reopen(&t, TREE_ARENA);
+		}
+		teardown(state);
+		setup(state);
+	}
+}
+
+static void older_formats_apply_the_record_as_ever(void **state ATTR_UNUSED)
+{
+	finalize_to(FORMAT_0_7);
+	make_private("/m/f");
+	persist_all();
+	learn(object("f", "2"));
+	assert_access("/m/f", MOUNT_ID, MOUNT_ID, 0644);
+}
+
+static void the_permissions_of_a_storage_win(void **state ATTR_UNUSED)
+{
+	struct found f = object("f", "2");
+
+	finalize_to(FORMAT_0_9);
+	make_private("/m/f");
+	persist_all();
+	f.no_owner = false;
+	learn(f);
+	assert_access("/m/f", MOUNT_ID, MOUNT_ID, 0644);
+}
+
+static void a_link_does_not_open_a_file_to_all(void **state ATTR_UNUSED)
+{
+	finalize_to(FORMAT_0_9);
+	create("/m/l", S_IFLNK | 0777, 0);
+	persist_with(0);
+	learn(object("l", "2"));
+	assert_access("/m/l", MOUNT_ID, MOUNT_ID, 0644);
+}
+
+/* The rename finds an object of the same length, but of another version. */
+static void a_rename_that_finds_another_object_clears_set_id(
+	void **state ATTR_UNUSED)
+{
+	finalize_to(FORMAT_0_9);
+	make_private("/m/f");
+	persist_all();
+	move("/m/f", "/m/g", 0);
+	end_first(PERSIST_OP_DONE, "3", "2");
+	settle();
+	learn(object("g", "3"));
+	assert_access("/m/g", 7, 8, 0750);
+}
+
+static void other_entries_follow_the_mount(void **state ATTR_UNUSED)
+{
+	struct found file = object("f", "2"), dir = object("d", "");
+
+	finalize_to(FORMAT_0_9);
+	dir.mode = S_IFDIR | 0755;
+	dir.mtime_ns = 0;
+	learn(dir);
+	write_file("/m/d/new", 1);
+	set_xattr("/m/f", "user.a", bytes("1"), 0, 0);
+	persist_all();
+	remount(DIR_MODE_OPTION, "2775", 027);
+	assert_access("/m", 0, 0, 02750);
+	dir.mode = S_IFDIR | 0750;
+	file.mode = S_IFREG | 0640;
+	learn(dir);
+	learn(file);
+	assert_access("/m/d", MOUNT_ID, MOUNT_ID, 0750);
+	assert_access("/m/f", MOUNT_ID, MOUNT_ID, 0640);
+}
+
+TEST_MAIN(TEST_WITH(permissions_outlive_the_object),
+	  TEST_WITH(older_formats_apply_the_record_as_ever),
+	  TEST_WITH(the_permissions_of_a_storage_win),
+	  TEST_WITH(a_link_does_not_open_a_file_to_all),
+	  TEST_WITH(a_rename_that_finds_another_object_clears_set_id),
+	  TEST_WITH(other_entries_follow_the_mount))
