@@ -342,12 +342,16 @@ def test_the_last_release_updates_a_recorded_mount(cluster, export):
     old, why = released.program(released.PREVIOUS)
     if not old:
         pytest.skip(why)
+    new, cluster.program = cluster.program, old
+    cluster.start()  # The cluster gets that release's format.
+    cluster.stop()
+    cluster.program = new
     cluster.start()
     cluster.fs("mount", "/m", export.uri)
     assert "acached." not in cluster.fs("mount").stdout
     cluster.fs("updateMount", "/m", "--option", "acached.step-wait=7m")
     cluster.stop()
-    new, cluster.program = cluster.program, old
+    cluster.program = old
     cluster.start()
     cluster.fs("updateMount", "/m", "--option", "acached.sync.interval=1m")
     stop_and_unmount(cluster, export)

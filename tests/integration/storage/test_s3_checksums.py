@@ -268,6 +268,9 @@ def test_a_receipt_survives_a_handover(cluster, s3, way, release) -> None:
     s3.before = refuse(lambda q: (q.operation, q.key) == ("begin", "new/b") and
                        not s3.go.is_set(), 500, "InternalError")
     installed = Installed(cluster)
+    installed.install(old)
+    cluster.start()  # The cluster gets that release's format.
+    cluster.stop()
     installed.install(first)
     top = mount(cluster, s3)
     (top / "new").mkdir()

@@ -148,6 +148,11 @@ def test_a_replaced_object_is_learned_alike_until_finalizing(
     assert mode_after_replacing(b"333") == "0600"
 
 
+def test_the_help_names_the_release_to_roll_back_to(cluster):
+    text = " ".join(cluster.run("admin", "upgrade", "--help").stdout.split())
+    assert "roll back to %s." % PREVIOUS.version in text
+
+
 @older_formats
 def test_only_the_command_ends_the_option_to_roll_back(
         cluster, installed, old, release):
