@@ -2,10 +2,12 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -120,8 +122,57 @@ static void it_dies_with_its_parent(void **state ATTR_UNUSED)
 	assert_int_equal(read(f.out[0], f.text, 1), 0);
 }
 
+static void *exit_with_the_child(void *child)
+{
+	_exit(spawn_wait(*(pid_t *)child));
+}
+
+/* Writes whether the parent counts as dead before its signal, and after it. */
+static void watch_parent(int ready)
+{
+	char seen[2];
+	sigset_t stop;
+
+	signals_init(SIGNALS_OF_JOB);
+	signals_obey_parent(true);
+	seen[0] = signals_parent_has_died() ? 'y' : 'n';
+	close(ready);
+	sigemptyset(&stop);
+	sigaddset(&stop, SIGNAL_STOP);
+	while (sigwaitinfo(&stop, NULL) < 0)
+		;
+	seen[1] = signals_parent_has_died() ? 'y' : 'n';
+	_exit(write(f.out[1], seen, sizeof(seen)) != sizeof(seen));
+}
+
+/* The threads of a killed process exit one by one. */
+static void a_parent_is_dead_with_its_first_thread(void **state ATTR_UNUSED)
+{
+	const pid_t parent = fork();
+	static pid_t child;
+	pthread_t thread;
+	int ready[2];
+
+	if (parent == 0) {
+		if (pipe(ready) || (child = fork()) < 0)
+			_exit(1);
+		if (child == 0)
+			watch_parent(ready[1]);
+		close(ready[1]);
+		if (read(ready[0], f.text, 1) ||
+		    pthread_create(&thread, NULL, exit_with_the_child, &child))
+			_exit(1);
+		syscall(SYS_exit, 0);
+	}
+	close(f.out[1]);
+	assert_int_equal(read(f.out[0], f.text, 2), 2);
+	assert_string_equal(f.text, "ny");
+	assert_int_equal(spawn_wait(parent), 0);
+}
+
 TEST_MAIN(TEST_WITH(a_child_has_what_it_is_given),
 	  TEST_WITH(only_the_stop_signal_stays_blocked),
 	  TEST_WITH(a_variable_can_be_added),
 	  TEST_WITH(a_missing_program_is_127),
-	  TEST_WITH(it_dies_with_its_parent))
+	  TEST_WITH(it_dies_with_its_parent),
+	  TEST_WITH(a_parent_is_dead_with_its_first_thread))
