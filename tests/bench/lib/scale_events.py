@@ -69,7 +69,8 @@ class Events:
     def new_elections(self):
         before = sum(self.terms.values())
         for n in self.running_masters():
-            self.terms[n.pid] = n.metrics("master")["acached_master_terms_total"]
+            metrics = n.metrics("master")
+            self.terms[n.pid] = metrics["acached_master_terms_total"]
         return int(sum(self.terms.values()) - before)
 
     def add_row(self, case, interval, finished=True, **more):

@@ -99,17 +99,15 @@ def test_a_writer_that_finds_the_change_before_the_master(clusters, bucket):
 
 def test_a_writer_that_finds_a_change_just_after_an_upload(clusters, bucket):
     """The master ignores what the storage says about an uploaded file until
-    all earlier listings have ended."""
-    bucket.put("slow/file", b"")
+    all earlier listings of its directory have ended."""
     m = SharedBucket(clusters(), "through", bucket)
-    os.close(os.open(m.at("slow"), os.O_PATH))  # A stat would list it.
     with ThreadPoolExecutor() as pool:
         with open(m.at("log"), "wb") as f:
             f.write(b"first ")
             bucket.proxy.reset()
             bucket.proxy.inject({"fault": "latency", "kind": "list",
                                  "ms": 4000, "count": 1})
-            pool.submit(m.cluster.fs, "ls", "/m/slow")
+            pool.submit(m.cluster.fs, "ls", "-f", "/m")
             wait_for("the listing", lambda: bucket.proxy.log("list"), 30)
         m.cluster.fs("free", "/m/log")
         fd = os.open(m.at("log"), os.O_WRONLY | os.O_APPEND)

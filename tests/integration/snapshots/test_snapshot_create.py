@@ -261,7 +261,7 @@ def test_a_renamed_directory_is_complete(snap, bucket):
     c.fs("ls", "/s3")
     # This listing keeps the rename from being settled.
     bucket.proxy.inject({"fault": "stall", "kind": "list", "count": 1})
-    with subprocess.Popen([c.program, "fs", "ls", "/s3/slow"], env=c.env()):
+    with subprocess.Popen([c.program, "fs", "ls", "-f", "/s3"], env=c.env()):
         acached.wait_for("the listing", bucket.proxy.held)
         c.fs("mv", "/s3/new", "/s3/final")
         made = snap.create("/s3", "v1")

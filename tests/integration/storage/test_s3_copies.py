@@ -283,18 +283,19 @@ def test_a_refused_rename_mixes_no_contents(cluster, s3: AmazonS3) -> None:
 @contextlib.contextmanager
 def refused_renames(cluster, s3, *renames, delay_s=60):
     """Yields the directory after the storage has refused these renames.  A
-    slow listing elsewhere keeps them from being settled until the block ends,
-    or for `delay_s` at most."""
+    slow listing of its parent keeps them from being settled until the block
+    ends, or for `delay_s` at most."""
     def before(q: Request) -> None:
         if q.operation == "copy":
             renamed.wait(60)
             raise S3Error(403, "InvalidObjectState")
-        if q.query.get("prefix") == "slow/" and lister.ident:
+        if q.query.get("delimiter") and not q.query.get("prefix") \
+                and lister.ident:
             listing.set()
             released.wait(60)
     listing, renamed, released = (threading.Event() for _ in range(3))
-    lister = threading.Thread(target=cluster.fs, args=("ls", "-f", "/d/slow"))
-    for key in "t/a", "t/b", "t/dir/f", "slow/c":
+    lister = threading.Thread(target=cluster.fs, args=("ls", "-f", "/d"))
+    for key in "t/a", "t/b", "t/dir/f":
         s3.put(key, key.encode())
     s3.before = before
     top = mount(cluster, s3, "acached.preload=false") / "t"
