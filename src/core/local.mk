@@ -18,6 +18,7 @@ libcore_a_SOURCES += %D%/namespace/arena/arena.c %D%/namespace/arena/arena.h
 libcore_a_SOURCES += %D%/namespace/arena/arena_pool.c %D%/namespace/arena/arena_pool.h
 libcore_a_SOURCES += %D%/namespace/changes/commit.c
 libcore_a_SOURCES += %D%/namespace/changes/entries.c
+libcore_a_SOURCES += %D%/namespace/changes/file_access.c %D%/namespace/changes/file_access.h
 libcore_a_SOURCES += %D%/namespace/changes/forget_ids.c %D%/namespace/changes/forget_ids.h
 libcore_a_SOURCES += %D%/namespace/changes/reset.c %D%/namespace/changes/reset.h
 libcore_a_SOURCES += %D%/namespace/changes/learn.c

@@ -123,6 +123,18 @@ def test_a_mountpoint_and_the_gateway_agree(site):
         assert not (data / "z/y/new").exists()
 
 
+def test_a_private_file_stays_private_after_a_put(site):
+    path = site.dir / "data/f"
+    with site.job("--ufs", f"s3://{site.name}", "data") as job:
+        path.touch(0o600)
+        for body in b"first", b"first", b"second":
+            assert job.read(site.name, "f") == path.read_bytes()
+            job.s3.put_object(**site.at("f"), Body=body)
+            assert os.listdir(path.parent) == ["f"]
+            assert path.read_bytes() == body
+            assert path.stat().st_mode & 0o777 == 0o600
+
+
 @pytest.mark.root
 def test_whom_the_gateway_admits(site):
     site.put("k", b"secret")

@@ -117,6 +117,20 @@ def test_commands_inherit_like_programs(cluster, bucket, top):
     assert access("m/shared/a/f") == (0, VISION, 0o660)
 
 
+def test_other_changes_set_no_permissions(cluster, bucket, top):
+    for key in "emptied/f", "d/f", "appended", "touched":
+        bucket.put("m/" + key, b"old")
+    mount(cluster, bucket, "/m", "--writable")
+    subprocess.run(["sh", "-ec", "cd m; mv emptied/f f; mv d e; touch touched; "
+                    "echo >>appended"], check=True)
+    cluster.fs("persist", "/m")
+    bucket.put("m/emptied/later", b"new")
+    cluster.fs("updateMount", "/m", "--option=gid=2001", *MODES)
+    cluster.fs("syncMetadata", "/m")
+    assert [str(p) for p in sorted(Path("m").rglob("*")) if access(p) !=
+            (0, VISION, 0o2770 if p.is_dir() else 0o660)] == []
+
+
 def test_the_modes_of_a_mount_can_change(cluster, bucket, top):
     def modes_after(*update):
         cluster.fs("updateMount", "/m", *update)
@@ -181,4 +195,29 @@ def test_a_replaced_object_stays_private(cluster, bucket, top, metadata):
         assert [sh(uid, "cat " + path) for uid in (ANN, BOB, EVE)] == \
             ["new", "new", None]
         assert sh(ANN, "printf er >>%s; cat %s" % (path, path)) == "newer"
+    cluster.admin("fsck")
+
+
+@pytest.mark.parametrize("how", ["conflict", "check", "interval", "read"])
+def test_it_stays_private_however_that_is_noticed(cluster, bucket, top, how):
+    bucket.put("m/f", b"labels")
+    mount(cluster, bucket, "/m", "--writable")
+    if how != "read":
+        assert Path("m/f").read_text() == "labels"
+    os.chown("m/f", ANN, VISION)
+    os.chmod("m/f", 0o600)
+    cluster.fs("persist", "/m")
+    bucket.put("m/f", b"new")
+    if how == "conflict":
+        assert sh(ANN, "printf 2 >>m/f") == ""
+        cluster.fs("persist", "/m", check=False)
+        assert any(".conflict-" in name for name in os.listdir("m"))
+    elif how == "check":
+        acached.wait_for("the repair", lambda: "repaired" in cluster.fs(
+            "checkConsistency", "-r", "/m", check=False).stdout)
+    elif how == "interval":
+        cluster.fs("updateMount", "/m", "--option=acached.sync.interval=0")
+    acached.wait_for("the new version", lambda: cluster.fs(
+        "cat", "/m/f", check=False).stdout == "new")
+    assert access("m/f") == (ANN, VISION, 0o600)
     cluster.admin("fsck")

@@ -3,6 +3,8 @@
 #include "writing_fixture.h"
 
 #include "core/acl.h"
+#include "core/namespace/changes/reset.h"
+#include "core/namespace/persist/recover.h"
 #include "wire/mount_modes.h"
 
 enum { MOUNT_ID = 50 }; /* the owner and group of what is found */
@@ -154,6 +156,171 @@ static void permissions_outlive_the_object(void **state)
 	}
 }
 
+/* ---- files that lose their names before the object is found ---- */
+
+static const schema_bytes private_acl = { denies, sizeof(denies) };
+
+static void prepare_private_file(void)
+{
+	finalize_to(FORMAT_0_9);
+	make_private("/m/f");
+	set_xattr("/m/f", ACL_ACCESS_NAME, private_acl, 0, 0);
+	persist_all();
+}
+
+static void assert_private(const char *path)
+{
+	assert_access(path, 7, 8, 0644);
+	assert_int_equal(xattr_of(path, ACL_ACCESS_NAME).len, sizeof(denies));
+}
+
+static void assert_public(const char *path)
+{
+	assert_access(path, MOUNT_ID, MOUNT_ID, 0644);
+	assert_null(xattr_of(path, ACL_ACCESS_NAME).ptr);
+}
+
+static void end_first_with(struct persist_op_end end)
+{
+	struct persist_op_view s;
+
+	claim_all();
+	assert_true(persist_ops_next(t.ns, 0, &s));
+	end.step = s.number;
+	APPLY(0, persist, .ends = { &end, 1 });
+}
+
+static void end_first_with_conflict(void)
+{
+	end_first_with((struct persist_op_end){ .result = PERSIST_OP_CONFLICT,
+						.version = bytes("2"),
+						.mode = S_IFREG,
+						.uid = UINT32_MAX,
+						.gid = UINT32_MAX,
+						.length = 1 });
+}
+
+static void recover_file(enum recover_action action)
+{
+	const uint64_t id = get("/m/f").id;
+	const uint32_t step = action;
+
+	APPLY(0, recover, .actions = { &step, 1 }, .ids = { &id, 1 });
+	assert_int_equal(tree_id(&t, "/m/f"), 0);
+}
+
+static void lose_to_a_mark(void)
+{
+	const schema_bytes name = bytes("f");
+	const uint64_t ino = get("/m/f").ino;
+	struct inode_view v;
+
+	APPLY(0, forget, .dir = get("/m").id, .names = { &name, 1 },
+	      .uncompared = true);
+	assert_int_equal(namespace_get_ino(t.ns, ino, &v), -ESTALE);
+}
+
+static void lose_to_a_conflict(void)
+{
+	APPLY(0, commit, .ino = get("/m/f").ino, .base = get("/m/f").id);
+	end_first_with_conflict();
+	assert_private("/m/f");
+	persist_all();
+}
+
+static void lose_to_a_refusal(void)
+{
+	commit_as("/m/f", 1, WRITE_ASYNC_THROUGH, 0);
+	end_first_with((struct persist_op_end){ .result = PERSIST_OP_REFUSED,
+						.trouble = EEXIST });
+	assert_int_equal(tree_id(&t, "/m/f"), 0);
+	/* The name is hidden from these listings. */
+	tree_learn(&t, "/m", true, true, 0, "f=2", "d/");
+	APPLY(0, learn, .dir = get("/m").id, .whole = true);
+	persist_all();
+}
+
+static void lose_to_a_drop(void)
+{
+	commit_as("/m/f", 1, WRITE_ASYNC_THROUGH, 0);
+	recover_file(RECOVER_DROP);
+	/* A listing was in progress. */
+	APPLY(0, learn, .dir = get("/m").id, .whole = true);
+}
+
+static void lose_to_a_keep(void)
+{
+	commit_as("/m/f", 1, WRITE_ASYNC_THROUGH, 0);
+	recover_file(RECOVER_KEEP_FILE);
+}
+
+#define LOSS_TEST(name, lose)                      \
+	static void name(void **state ATTR_UNUSED) \
+	{                                          \
+		prepare_private_file();            \
+		lose();                            \
+		namespace_check(t.ns);             \
+		tree_reopen(&t, TREE_ARENA);       \
+		learn(object("f", "2"));           \
+		assert_private("/m/f");            \
+	}
+
+LOSS_TEST(permissions_outlive_a_mark, lose_to_a_mark)
+LOSS_TEST(permissions_outlive_a_conflict, lose_to_a_conflict)
+LOSS_TEST(permissions_outlive_a_refusal, lose_to_a_refusal)
+LOSS_TEST(permissions_outlive_a_dropped_file, lose_to_a_drop)
+LOSS_TEST(permissions_outlive_a_kept_file, lose_to_a_keep)
+
+static void a_listing_without_the_object_ends_them(void **state ATTR_UNUSED)
+{
+	prepare_private_file();
+	lose_to_a_drop();
+	tree_learn(&t, "/m", true, true, 0, "d/");
+	learn(object("f", "2"));
+	assert_public("/m/f");
+}
+
+static void another_entry_of_the_name_ends_them(void **state ATTR_UNUSED)
+{
+	prepare_private_file();
+	lose_to_a_mark();
+	write_file("/m/f", 1);
+	remove_entry("/m/f", REMOVE_FILE, 0);
+	persist_all();
+	learn(object("f", "2"));
+	assert_public("/m/f");
+}
+
+static void a_reset_ends_them(void **state ATTR_UNUSED)
+{
+	prepare_private_file();
+	lose_to_a_mark();
+	APPLY(0, reset, RESET_ENTRIES);
+	namespace_check(t.ns);
+	learn(object("f", "2"));
+	assert_public("/m/f");
+}
+
+static void a_failed_exclusive_creation_passes_nothing(void **state ATTR_UNUSED)
+{
+	finalize_to(FORMAT_0_9);
+	APPLY(0, create, .at = at("/m/lock"), .mode = S_IFREG | 0666, .uid = 7,
+	      .writing = true, .exclusive = true);
+	commit_as("/m/lock", 1, WRITE_THROUGH, 0);
+	end_first_with_conflict();
+	assert_access("/m/lock", 0, 0, 0644);
+}
+
+/* The upload has the same bytes, and so the same ETag. */
+static void an_object_may_lose_only_its_metadata(void **state ATTR_UNUSED)
+{
+	play(BY_CREATING | IN_METADATA);
+	learn(object("g", "1"));
+	assert_access("/m/g", 7, 8, 0600);
+}
+
+/* ---- other entries ---- */
+
 static void older_formats_apply_the_record_as_ever(void **state ATTR_UNUSED)
 {
 	finalize_to(FORMAT_0_7);
@@ -219,7 +386,53 @@ static void other_entries_follow_the_mount(void **state ATTR_UNUSED)
 	assert_access("/m/f", MOUNT_ID, MOUNT_ID, 0640);
 }
 
+/* The rename empties the directory, which then gets a marker. */
+static void other_changes_set_no_permissions(void **state)
+{
+	static const char *const paths[] = { "/m/d", "/m/moved", "/m/written",
+					     "/m/touched" };
+
+	for (unsigned history = 0; history <= IN_METADATA;
+	     history += IN_METADATA) {
+		struct found f = object("d", "");
+
+		play(history);
+		f.mode = S_IFDIR | 0755;
+		f.mtime_ns = 0;
+		learn(f);
+		tree_learn(&t, "/m/d", true, true, 0, "f=1");
+		move("/m/d/f", "/m/moved", 0);
+		learn(object("written", "1"));
+		commit_as("/m/written", 1, WRITE_ASYNC_THROUGH, 0);
+		learn(object("touched", "1"));
+		APPLY(0, set_attr, at("/m/touched"), GIVEN_TIME, .mtime_ns = 9);
+		persist_with(0);
+		for (size_t i = 0; i < ARRAY_SIZE(paths); i++) {
+			f = object(paths[i] + strlen("/m/"),
+				   history ? "2" : "1");
+			f.mode = (get(paths[i]).mode & S_IFMT) | 0770;
+			f.gid = 60;
+			learn(f);
+			assert_access(paths[i], MOUNT_ID, 60, 0770);
+		}
+		teardown(state);
+		setup(state);
+	}
+}
+
 TEST_MAIN(TEST_WITH(permissions_outlive_the_object),
+	  TEST_WITH(permissions_outlive_a_mark),
+	  TEST_WITH(permissions_outlive_a_conflict),
+	  TEST_WITH(permissions_outlive_a_refusal),
+	  TEST_WITH(permissions_outlive_a_dropped_file),
+	  TEST_WITH(permissions_outlive_a_kept_file),
+	  TEST_WITH(a_listing_without_the_object_ends_them),
+	  TEST_WITH(another_entry_of_the_name_ends_them),
+	  TEST_WITH(a_reset_ends_them),
+	  TEST_WITH(a_failed_exclusive_creation_passes_nothing),
+	  TEST_WITH(an_object_may_lose_only_its_metadata),
+	  TEST_WITH(other_changes_set_no_permissions),
+
 	  TEST_WITH(older_formats_apply_the_record_as_ever),
 	  TEST_WITH(the_permissions_of_a_storage_win),
 	  TEST_WITH(a_link_does_not_open_a_file_to_all),

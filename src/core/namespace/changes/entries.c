@@ -283,6 +283,8 @@ void entry_set_attrs(struct namespace *ns, uint32_t slot,
 	inode_set_attrs(ns, slot, c);
 	xattrs_follow_mode(ns, slot);
 	o->flags |= differs ? flags : flags & OWN_TIME;
+	if (differs && (flags & OWN_OWNER))
+		o->flags &= ~(uint32_t)OWN_ACCESS_FOUND;
 	/* A mount point's attributes are not those of the storage's root. */
 	if (differs && o->attrs.mount && !(o->flags & OWN_JOURNAL_ONLY) &&
 	    !tree_is_mount_point(ns, slot))

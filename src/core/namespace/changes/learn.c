@@ -5,7 +5,7 @@
  * names with persist operations, and of entries that it lacks.  An entry that
  * somebody has changed keeps what only the journal has for as long as the
  * storage has that version of it.  Its permissions also pass to the next
- * version, if the storage has none for that.
+ * version, if the storage has none for that (file_access.h).
  */
 
 #include <errno.h>
@@ -13,7 +13,7 @@
 
 #include "base/path.h"
 #include "base/time_ns.h"
-#include "core/acl.h"
+#include "core/namespace/changes/file_access.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/server_times.h"
@@ -23,8 +23,6 @@
 /* More than an entry can take beside its bytes: the inode's share of a segment,
  * attributes, a directory, nodes of its index. */
 #define ENTRY_SPACE 4096
-
-#define MODE_SET_IDS 06000U
 
 static bool same_bytes(schema_bytes a, schema_bytes b)
 {
@@ -59,15 +57,19 @@ static struct content with_own(const struct namespace *ns, uint32_t slot,
 {
 	const struct own *o = own_of(ns, slot);
 	struct content c = *found;
+	bool overrides;
 
 	if (!o)
 		return c;
 	/* All names of a file have one owner and mode. */
-	if ((o->flags & (OWN_OWNER | OWN_LINKED)) ||
+	overrides = has_no_owner(ns, f)
+			    ? file_access_is_set(ns, slot)
+			    : own_has(ns, slot, OWN_OWNER | OWN_LINKED);
+	if (overrides ||
 	    (!has_no_owner(ns, f) &&
 	     c.mode == (o->attrs.mode & ~mount_of(ns, slot)->umask)))
 		c.mode = o->attrs.mode;
-	if (o->flags & (OWN_OWNER | OWN_LINKED)) {
+	if (overrides) {
 		c.uid = o->attrs.uid;
 		c.gid = o->attrs.gid;
 	}
@@ -215,42 +217,6 @@ static uint32_t file_replace(struct namespace *ns, uint32_t slot,
 	return tree_add(ns, dir, name, c);
 }
 
-/* Whether the file has permissions that were set through acached, and that the
- * object `f` would otherwise replace by the mount's.  OWN_OWNER is not set for
- * those that the old object has stored, or for an ACL that changed no mode. */
-static bool file_passes_access(const struct namespace *ns, uint32_t slot,
-			       const struct found *f)
-{
-	if (!has_no_owner(ns, f) || !own_of(ns, slot) ||
-	    ((mode_of(ns, slot) ^ f->mode) & MODE_TYPE))
-		return false;
-	return own_has(ns, slot, OWN_OWNER | OWN_LINKED) ||
-	       namespace_access_acl(ns, inode_id(ns, slot)).len ||
-	       mount_stores_metadata(ns, mount_of(ns, slot));
-}
-
-/* Like file_replace(), but keeps the owner, group, mode and ACL.  The new bytes
- * must not run with the rights of the old file's owner or group. */
-static uint32_t file_replace_keeping_access(struct namespace *ns, uint32_t slot,
-					    schema_bytes name, struct content c)
-{
-	const struct attrs *was = attrs_of(ns, inode_at(ns, slot));
-	schema_bytes acl = namespace_access_acl(ns, inode_id(ns, slot));
-	unsigned char copy[ACL_BYTES_MAX];
-
-	assert(acl.len <= sizeof(copy));
-	if (acl.len)
-		acl.ptr = memcpy(copy, acl.ptr, acl.len);
-	c.mode = was->mode & ~MODE_SET_IDS;
-	c.uid = was->uid;
-	c.gid = was->gid;
-	slot = file_replace(ns, slot, name, &c);
-	inode_own(ns, slot)->flags |= OWN_OWNER;
-	if (acl.len)
-		xattrs_set_access_acl(ns, slot, acl);
-	return slot;
-}
-
 /* A known file was found: the slot, another one if need be. */
 static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 			       const struct found *f, const struct content *c)
@@ -258,8 +224,9 @@ static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 	const struct inode *i = inode_at(ns, slot);
 	const struct content ours = with_own(ns, slot, f, c);
 	struct stored_version version;
+	struct file_access access;
 	schema_bytes target;
-	bool alike;
+	bool alike, passes;
 
 	inode_strings(ns, slot, &version, &target);
 	alike = ((attrs_of(ns, i)->mode ^ c->mode) & MODE_TYPE) == 0 &&
@@ -279,9 +246,11 @@ static uint32_t file_over_file(struct namespace *ns, uint32_t slot,
 		xattrs_follow_mode(ns, slot);
 		return slot;
 	}
-	if (file_passes_access(ns, slot, f))
-		return file_replace_keeping_access(ns, slot, f->name, *c);
-	return file_replace(ns, slot, f->name, c);
+	passes = has_no_owner(ns, f) && file_access_get(ns, slot, &access);
+	slot = file_replace(ns, slot, f->name, c);
+	if (passes)
+		file_access_set(ns, slot, &access);
+	return slot;
 }
 
 /* The first known time of an id stays, so that small steps add up. */
@@ -561,6 +530,17 @@ static int learn_moving(struct namespace *ns, const struct learn_record *r,
 	return 0;
 }
 
+/* Whether a listing of a complete directory has left out entries that were
+ * marked since.  Those of file_access_leave() come with an invalidation. */
+static bool dir_was_marked(const struct namespace *ns, uint32_t slot)
+{
+	if (namespace_has_format(ns, FORMAT_0_9) &&
+	    (dir_of(ns, slot)->complete_ms ||
+	     own_has(ns, slot, OWN_LISTING_STALE)))
+		return false;
+	return uncompared_count(ns, slot) != 0;
+}
+
 static void learn_sampled(struct namespace *ns, uint32_t slot,
 			  const struct learn_record *r)
 {
@@ -592,8 +572,7 @@ int learn_apply(struct namespace *ns, const struct learn_record *r,
 	d = dir_of(ns, slot);
 	if (r->last && !r->first && !(d->flags & DIR_SWEEPING))
 		return -EINVAL;
-	/* That listing has left out entries which were marked since. */
-	if (r->whole && uncompared_count(ns, slot))
+	if (r->whole && dir_was_marked(ns, slot))
 		return -EAGAIN;
 	if (!inode_at(ns, slot)->mtime_ns)
 		dir_time_found(ns, slot, 0);

@@ -98,6 +98,7 @@ static void reset_modified(struct namespace *ns, uint32_t slot)
 	inode_disown(ns, slot);
 	if (!is_dir(ns, slot))
 		return;
+	uncompared_disown_all(ns, slot);
 	c = inode_content(ns, slot, version);
 	if (!c.mount)
 		c.mode = MODE_DIR | 0755;

@@ -17,6 +17,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/namespace/changes/file_access.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/format.h"
@@ -227,10 +228,12 @@ static uint32_t default_file_mode(const struct namespace *ns,
 }
 
 /* Adds the other writer's file immediately, so that a caller that got -EEXIST
- * can find it.  Other file types are left to the next listing. */
+ * can find it.  Other file types are left to the next listing.  `access` has
+ * the permissions of the file that it replaces, or is NULL. */
 static void add_foreign_file(struct namespace *ns, uint32_t dir,
 			     schema_bytes name,
-			     const struct persist_op_end *end)
+			     const struct persist_op_end *end,
+			     const struct file_access *access)
 {
 	const struct mount *m = mount_of(ns, dir);
 	const bool anonymous = end->uid == UINT32_MAX;
@@ -247,11 +250,17 @@ static void add_foreign_file(struct namespace *ns, uint32_t dir,
 		.mtime_ns = end->mtime_ns,
 		.version = end->version,
 	};
+	uint32_t slot;
 
-	if (mode_is_file(end->mode))
-		stored_below(ns, tree_add(ns, dir, name, &c));
-	else if (end->mode)
-		dir_invalidate(ns, dir, name);
+	if (!mode_is_file(end->mode)) {
+		if (end->mode)
+			dir_invalidate(ns, dir, name);
+		return;
+	}
+	slot = tree_add(ns, dir, name, &c);
+	stored_below(ns, slot);
+	if (access && anonymous && !bits)
+		file_access_set(ns, slot, access);
 }
 
 /* A move cannot drop its file, which must go somewhere.  For a hard-linked
@@ -328,6 +337,7 @@ static void forget_name(struct namespace *ns, uint32_t slot)
 	struct conflict_name name;
 
 	name_set(&name, inode_name(ns, slot));
+	file_access_leave(ns, slot);
 	tree_remove(ns, slot);
 	dir_invalidate(ns, dir, name.text);
 	dir_written(ns, dir);
@@ -367,6 +377,7 @@ bool conflict_rename(struct namespace *ns, struct persist_op *s, uint32_t slot)
 	    !choose_resolution(ns, s, slot, &aside, &e))
 		return false;
 	log_add(ns, s, e.outcome, true);
+	file_access_leave(ns, slot);
 	name_set(&taken, inode_name(ns, slot));
 	if (s->kind == PERSIST_OP_PUT)
 		release_put(ns, slot);
@@ -388,8 +399,9 @@ void conflict_resolve(struct namespace *ns, struct persist_op *s,
 	const struct condition *c;
 	struct conflict_name taken;
 	uint32_t slot, dir;
+	struct file_access access;
 	struct resolution e;
-	bool awaited;
+	bool awaited, passes;
 
 	if (inode_lookup_ino(ns, s->ino, &slot)) {
 		redirect_replaced(ns, s);
@@ -402,6 +414,10 @@ void conflict_resolve(struct namespace *ns, struct persist_op *s,
 		return;
 	awaited = c->outcome != CONFLICT_SET_ASIDE ||
 		  write_type_waits(dirty_of(ns, slot)->type);
+	/* An exclusive creation that fails has never had the name. */
+	passes = (c->kind != REQUIRES_ABSENT ||
+		  c->outcome == CONFLICT_SET_ASIDE) &&
+		 file_access_get(ns, slot, &access);
 	dir = inode_at(ns, slot)->parent;
 	name_set(&taken, inode_name(ns, slot));
 	log_add(ns, s, e.outcome, c->kind == REQUIRES_ABSENT);
@@ -421,6 +437,6 @@ void conflict_resolve(struct namespace *ns, struct persist_op *s,
 		persist_op_redirect(ns, s, e.path);
 	else
 		persist_op_end(ns, s);
-	add_foreign_file(ns, dir, taken.text, end);
+	add_foreign_file(ns, dir, taken.text, end, passes ? &access : NULL);
 	dir_written(ns, dir);
 }

@@ -7,6 +7,7 @@
 #include <stdio.h>
 
 #include "core/acl.h"
+#include "core/namespace/changes/file_access.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/format.h"
@@ -27,6 +28,7 @@ static void reveal_name(struct namespace *ns, uint32_t dir, schema_bytes name)
 
 static void reveal_entry(struct namespace *ns, uint32_t slot)
 {
+	file_access_leave(ns, slot);
 	reveal_name(ns, inode_at(ns, slot)->parent, inode_name(ns, slot));
 }
 
@@ -266,6 +268,7 @@ static int move_back(struct namespace *ns, const struct recover_record *r,
 		   !tree_child(ns, dir, name.ptr, name.len) &&
 		   path_fits(ns, slot, dir, name.len)) {
 		conditions_drop(ns, slot);
+		file_access_leave(ns, slot);
 		rules_move(ns, slot, dir, name);
 		tree_move(ns, slot, dir, name);
 		return 0;
@@ -274,6 +277,7 @@ static int move_back(struct namespace *ns, const struct recover_record *r,
 	stays = is_dir(ns, slot) ? sums_of(ns, slot).kept != 0
 				 : is_unpersisted(ns, slot);
 	if (!stays) {
+		file_access_leave(ns, slot);
 		tree_remove(ns, slot);
 		return 0;
 	}

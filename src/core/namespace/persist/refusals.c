@@ -17,6 +17,7 @@
 #include <string.h>
 
 #include "base/path.h"
+#include "core/namespace/changes/file_access.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_table.h"
@@ -433,6 +434,7 @@ static uint32_t relist_moved(struct namespace *ns, const struct persist_op *s)
 
 static void forget_name(struct namespace *ns, uint32_t slot)
 {
+	file_access_leave(ns, slot);
 	dir_invalidate(ns, inode_at(ns, slot)->parent, inode_name(ns, slot));
 	dir_written(ns, inode_at(ns, slot)->parent);
 	tree_remove(ns, slot);

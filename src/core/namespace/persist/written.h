@@ -61,6 +61,9 @@ enum own_flags {
 	/* This new file may hide an object that a refused operation has left
 	 * at its path, so its put is guarded (refusals.h). */
 	OWN_SHADOWS = 512,
+	/* The owner and mode are still those that were found, even if an
+	 * operation has set OWN_OWNER.  Never set before FORMAT_0_9. */
+	OWN_ACCESS_FOUND = 1024,
 	/* As ATTR_CTIME_IS_MTIME.  `ctime_ns` is still the master's time, by
 	 * which write-back is ordered. */
 	OWN_CTIME_IS_MTIME = 1 << 13,

@@ -3,6 +3,7 @@
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/tree/departed.h"
 #include "core/namespace/tree/index.h"
+#include "core/namespace/tree/uncompared.h"
 
 bool tree_is_mount_point(const struct namespace *ns, uint32_t slot)
 {
@@ -37,8 +38,13 @@ void tree_link(struct namespace *ns, uint32_t slot)
 	const schema_bytes name = inode_name(ns, slot);
 	struct index_place p;
 	bool known = index_seek(ns, d, name.ptr, name.len, &p);
+	const uint32_t former =
+		uncompared_child(ns, inode_at(ns, slot)->parent, name);
 
 	assert(!known);
+	/* The permissions of an earlier file no longer belong to this name. */
+	if (former && own_of(ns, former))
+		uncompared_drop(ns, former);
 	index_insert(ns, d, &p, slot);
 	d->n_children++;
 	if (own_of(ns, slot))

@@ -191,6 +191,8 @@ struct own *inode_own(struct namespace *ns, uint32_t slot)
 		o = at_ref(ns, ref);
 		memcpy(&o->attrs, shared, offsetof(struct attrs, refs));
 		o->ino = inode_id(ns, at);
+		if (ns->image->version >= FORMAT_0_9)
+			o->flags = OWN_ACCESS_FOUND;
 		attrs_put(ns, i->attrs);
 		i->attrs = ref;
 	}

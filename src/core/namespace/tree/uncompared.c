@@ -4,6 +4,7 @@
 
 #include <sys/param.h>
 
+#include "core/namespace/changes/file_access.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/tree/index.h"
 #include "core/namespace/tree/known_dirs.h"
@@ -33,10 +34,10 @@ static bool uncompared_has(const struct namespace *ns, uint32_t slot)
 				inode_name(ns, slot)) == slot;
 }
 
-/* A modified entry is never marked, and its ancestors count as modified. */
+/* A modified directory is never marked, and neither are its ancestors. */
 bool uncompared_covers(const struct namespace *ns, uint32_t slot)
 {
-	for (; slot != ROOT_SLOT && !own_of(ns, slot);
+	for (; slot != ROOT_SLOT && !own_dir_of(ns, slot);
 	     slot = inode_at(ns, slot)->parent)
 		if (uncompared_has(ns, slot))
 			return true;
@@ -52,7 +53,7 @@ static bool uncompared_insert(struct namespace *ns, struct dir *u,
 	const schema_bytes name = inode_name(ns, slot);
 	struct index_place p;
 
-	assert(!own_of(ns, slot));
+	assert(!own_dir_of(ns, slot) && !dirty_of(ns, slot));
 	if (index_seek(ns, u, name.ptr, name.len, &p))
 		return false;
 	index_insert(ns, u, &p, slot);
@@ -89,27 +90,51 @@ bool uncompared_drop(struct namespace *ns, uint32_t slot)
 	return true;
 }
 
+/* Whether a listing may have passed over a name whose permissions are here. */
+static bool uncompared_await_settling(const struct namespace *ns, uint32_t dir)
+{
+	const uint32_t node = persist_ops_above_dir(ns, dir).node;
+	struct index_place p;
+	uint32_t slot;
+
+	index_seek(ns, uncompared_of(dir_of(ns, dir)), "", 0, &p);
+	for (; node && (slot = index_at(ns, &p)); index_step(&p))
+		if (own_of(ns, slot) &&
+		    node_below(ns, node, inode_name(ns, slot)))
+			return true;
+	return false;
+}
+
 void uncompared_drop_all(struct namespace *ns, uint32_t dir)
 {
-	if (!uncompared_count(ns, dir))
+	if (!uncompared_count(ns, dir) || uncompared_await_settling(ns, dir))
 		return;
 	cut_off(ns, uncompared_of(dir_of(ns, dir)));
 	reclaim(ns, RECLAIM_AT_ONCE);
 }
 
+void uncompared_disown_all(struct namespace *ns, uint32_t dir)
+{
+	struct index_place p;
+	uint32_t slot;
+
+	if (!uncompared_count(ns, dir))
+		return;
+	index_seek(ns, uncompared_of(dir_of(ns, dir)), "", 0, &p);
+	for (; (slot = index_at(ns, &p)); index_step(&p))
+		if (own_of(ns, slot))
+			inode_disown(ns, slot);
+}
+
 /* ---- marking ---- */
 
 /* Gives the directory its second index, and returns the first. */
-static struct dir *uncompared_prepare(struct namespace *ns, uint32_t dir)
+static struct dir *uncompared_make_index(struct namespace *ns, uint32_t dir)
 {
-	struct dir *d = dir_of(ns, dir);
+	const struct dir *d = dir_of(ns, dir);
 	struct inode *i = inode_at(ns, dir);
 
 	assert(ns->image->version >= FORMAT_0_6 && mount_of(ns, dir));
-	i->mtime_ns = dir_time(ns, dir);
-	d->complete_ms = 0;
-	known_dirs_drop(ns, dir);
-	d->flags &= (uint8_t)~DIR_SWEEPING;
 	if (!d->has_uncompared) {
 		const uint32_t old = i->dir;
 
@@ -121,12 +146,32 @@ static struct dir *uncompared_prepare(struct namespace *ns, uint32_t dir)
 	return dir_of(ns, dir);
 }
 
+/* The same, but also makes it incomplete and ends a listing in progress. */
+static struct dir *uncompared_prepare(struct namespace *ns, uint32_t dir)
+{
+	struct dir *d = dir_of(ns, dir);
+
+	inode_at(ns, dir)->mtime_ns = dir_time(ns, dir);
+	d->complete_ms = 0;
+	known_dirs_drop(ns, dir);
+	d->flags &= (uint8_t)~DIR_SWEEPING;
+	return uncompared_make_index(ns, dir);
+}
+
 /* Adds an entry that is in no index, in place of an older one of its name. */
 static void uncompared_add(struct namespace *ns, uint32_t dir, uint32_t slot)
 {
 	while (!uncompared_insert(ns, uncompared_of(dir_of(ns, dir)), slot))
 		uncompared_drop(
 			ns, uncompared_child(ns, dir, inode_name(ns, slot)));
+}
+
+void uncompared_add_new(struct namespace *ns, uint32_t slot)
+{
+	const uint32_t dir = inode_at(ns, slot)->parent;
+
+	uncompared_make_index(ns, dir);
+	uncompared_add(ns, dir, slot);
 }
 
 /* Only the entries of the smaller index move, so this mostly takes no time. */
@@ -182,6 +227,8 @@ void uncompared_mark_all(struct namespace *ns, uint32_t dir)
 void uncompared_mark(struct namespace *ns, uint32_t dir, schema_bytes name)
 {
 	uint32_t slot = tree_child(ns, dir, name.ptr, name.len);
+	struct file_access access;
+	bool passes;
 
 	uncompared_prepare(ns, dir);
 	note_new_name(ns, dir);
@@ -189,10 +236,13 @@ void uncompared_mark(struct namespace *ns, uint32_t dir, schema_bytes name)
 		note_gone(ns, slot); /* Clients must look it up again. */
 	if (!slot || is_dir(ns, slot) || sums_of(ns, slot).kept)
 		return;
+	passes = file_access_get(ns, slot, &access);
 	slot = links_split(ns, slot);
 	tree_unlink(ns, slot);
 	inode_disown(ns, slot);
 	uncompared_add(ns, dir, slot);
+	if (passes)
+		file_access_set(ns, slot, &access);
 }
 
 uint32_t uncompared_take(struct namespace *ns, uint32_t dir, schema_bytes name,

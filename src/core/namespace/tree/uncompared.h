@@ -9,6 +9,8 @@
  *
  * The children of an uncompared directory are marked only when it is used
  * again.  A name can be in both indexes.  All of this needs FORMAT_0_6.
+ *
+ * A file has a struct own here only to hold permissions (file_access.h).
  */
 #pragma once
 
@@ -34,6 +36,10 @@ void uncompared_mark_all(struct namespace *ns, uint32_t dir);
 /* Marks the child, unless it is a directory or has unpersisted changes. */
 void uncompared_mark(struct namespace *ns, uint32_t dir, schema_bytes name);
 
+/* Adds an inode from inode_new().  The caller must make its directory
+ * incomplete.  This may move the struct dir too. */
+void uncompared_add_new(struct namespace *ns, uint32_t slot);
+
 /* Puts an entry back under its name, which must be free.  A directory is like
  * a new one with `c`; the caller compares a file.  Returns 0 if no uncompared
  * entry has that name and type. */
@@ -41,4 +47,7 @@ uint32_t uncompared_take(struct namespace *ns, uint32_t dir, schema_bytes name,
 			 const struct content *c);
 /* Frees the entry and returns true if it is in the second index. */
 bool uncompared_drop(struct namespace *ns, uint32_t slot);
+/* For the end of a listing.  Frees nothing if that may have passed over a name
+ * whose permissions are here; the directory is listed again then. */
 void uncompared_drop_all(struct namespace *ns, uint32_t dir);
+void uncompared_disown_all(struct namespace *ns, uint32_t dir);

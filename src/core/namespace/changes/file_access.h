@@ -1,0 +1,32 @@
+/*
+ * The permissions that were set through acached for a file, and their way to
+ * the next object of its name.  They apply to that object if the storage has no
+ * permissions for it.  All of this needs FORMAT_0_9.
+ *
+ * Usually the file is still there when the object is found (learn.c).  If its
+ * name becomes unknown first, an uncompared entry (tree/uncompared.h) holds the
+ * permissions until the object is found, another entry takes the name, or a
+ * listing shows that there is no such object.
+ */
+#pragma once
+
+#include "core/acl.h"
+#include "core/namespace/persist/written.h"
+
+struct file_access {
+	uint32_t mode, uid, gid;
+	size_t acl_len;
+	unsigned char acl[ACL_BYTES_MAX];
+};
+
+/* Whether the entry's owner, group, mode or ACL were set through acached. */
+bool file_access_is_set(const struct namespace *ns, uint32_t slot);
+/* Returns false if the file has nothing to pass on.  Omits the set-ID bits:
+ * other bytes must not run with the rights of its owner or group. */
+bool file_access_get(const struct namespace *ns, uint32_t slot,
+		     struct file_access *out);
+void file_access_set(struct namespace *ns, uint32_t slot,
+		     const struct file_access *a);
+/* Call this before an entry loses its name to whatever the storage has there.
+ * It may move the struct dir of the parent. */
+void file_access_leave(struct namespace *ns, uint32_t slot);
