@@ -124,7 +124,7 @@ static void on_mkdir_found(struct api_request *req, int code,
 }
 
 void change_mkdir(struct api_request *req, const char *path, uint32_t mode,
-		  unsigned flags, api_request_fn done)
+		  uint32_t umask, unsigned flags, api_request_fn done)
 {
 	const struct files_query s = { .path = path,
 				       .internal = flags & CHANGE_INTERNAL,
@@ -132,6 +132,7 @@ void change_mkdir(struct api_request *req, const char *path, uint32_t mode,
 	struct api_change *c = change_begin(req, done);
 
 	c->create.mode = S_IFDIR | (mode & 01777);
+	c->create.umask = umask;
 	c->create.parents = true;
 	c->exclusive = flags & CHANGE_NEW;
 	files_find(req, &s, on_mkdir_found);
@@ -146,7 +147,8 @@ void change_symlink(struct api_request *req, const char *path,
 				       .creates = true };
 
 	change_begin(req, done)->create = (struct client_create){
-		.mode = S_IFLNK | 0755, /* the permissions of new parents */
+		.mode = S_IFLNK | 0777, /* the permissions of new parents */
+		.umask = FILES_UMASK,
 		.target = target,
 		.parents = parents,
 	};

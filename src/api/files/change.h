@@ -18,9 +18,10 @@ enum change_flags {
 	CHANGE_NEW = 2,      /* fail with -EEXIST if the directory exists */
 };
 
-/* Also creates missing parent directories, like mkdir -p. */
+/* Also creates missing parent directories, like mkdir -p.  A default ACL
+ * overrides `umask`. */
 void change_mkdir(struct api_request *req, const char *path, uint32_t mode,
-		  unsigned flags, api_request_fn done);
+		  uint32_t umask, unsigned flags, api_request_fn done);
 
 /* Removes a symbolic link, not its target.  REMOVE_ALL needs read, write and
  * search permission on every non-empty directory at or below `path`. */

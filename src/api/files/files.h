@@ -19,6 +19,9 @@
 #include "api/request/request.h"
 #include "core/temp_name.h"
 
+/* The umask for a request that gives no mode. */
+#define FILES_UMASK 022U
+
 /* Internal names start with TEMP_NAME_RESERVED_PREFIX and hold unfinished
  * uploads.  Listings omit them, and only a query with `internal` can have them
  * in its path. */

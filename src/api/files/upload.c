@@ -228,6 +228,7 @@ static void on_first_access(struct api_request *req, int code)
 		client_create(&(struct client_create){
 			.at = { u->dir, u->name },
 			.mode = S_IFREG | upload_access_mode(&u->access),
+			.umask = u->access.umask,
 			.uid = u->access.uid,
 			.gid = u->access.gid,
 			.writing = true,
@@ -299,6 +300,7 @@ void upload_open(struct api_request *req, struct api_upload **out,
 	u->api = req->api;
 	u->o = *o;
 	u->access = (struct upload_access){ .mode = o->mode & 01777,
+					    .umask = o->umask,
 					    .uid = req->user->uid,
 					    .gid = req->user->gid };
 	*out = req->upload = u;
@@ -420,7 +422,7 @@ static void on_access_applied(struct api_request *req, int code)
 						   (int)(slash - f->rest),
 						   f->rest) },
 			.mode = S_IFDIR | 0777,
-			.umask = 022,
+			.umask = FILES_UMASK,
 			.uid = req->user->uid,
 			.gid = req->user->gid,
 			.parents = true,

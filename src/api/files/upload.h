@@ -39,7 +39,8 @@ struct upload_options {
 	/* For UPLOAD_REPLACE: if nonzero, the commit fails with ERR_CHANGED
 	 * unless the path still has the version with this id. */
 	uint64_t only;
-	uint32_t mode;                 /* the permissions of a new file */
+	/* The permissions of a new file.  A default ACL overrides `umask`. */
+	uint32_t mode, umask;
 	enum upload_inherits inherits; /* as far as the user is permitted */
 	enum write_type type;          /* 0: use the path's policy */
 	bool internal; /* allow names with TEMP_NAME_RESERVED_PREFIX */

@@ -10,7 +10,7 @@
 
 struct upload_access {
 	bool is_inherited; /* false: the defaults for a new file */
-	uint32_t mode, uid, gid;
+	uint32_t mode, umask, uid, gid;
 	schema_bytes acl;
 };
 

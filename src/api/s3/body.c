@@ -177,8 +177,9 @@ static void on_filled(struct api_request *req, int code)
 	if (p->algorithm && !w->store.is_part)
 		s3_meta_set(w->request, &w->meta, S3_META_CHECKSUM_TYPE,
 			    "FULL_OBJECT");
-	if (w->store.is_part && w->has_private_source)
-		s3_meta_set(w->request, &w->meta, S3_META_PRIVATE, "");
+	if (w->store.is_part && w->source_denies)
+		s3_meta_set(w->request, &w->meta, S3_META_PRIVATE,
+			    w->source_denies & 070 ? "" : "group");
 	upload_commit(w->upload, s3_annotate_upload, store_end);
 }
 

@@ -417,8 +417,8 @@ static void on_new_bucket_lookup(struct api_request *req, int code,
 			"must not be an IP address or have a prefix or suffix "
 			"that S3 reserves");
 	else
-		change_mkdir(req, s->at.top, s3_acl_is_private(s) ? 0700 : 0755,
-			     CHANGE_NEW, on_made);
+		change_mkdir(req, s->at.top, s3_acl_is_private(s) ? 0700 : 0777,
+			     FILES_UMASK, CHANGE_NEW, on_made);
 }
 
 void s3_create_bucket(struct s3_request *s)

@@ -413,10 +413,13 @@ static void complete_open(struct complete_op *c)
 
 	if (s3_meta_get(&c->m.record, S3_RECORD_PRIVATE))
 		w->is_private = true;
-	for (i = 0; i < c->n_parts; i++)
-		if (s3_meta_get(&c->m.metas[c->parts[i].found],
-				S3_META_PRIVATE))
-			w->has_private_source = true;
+	for (i = 0; i < c->n_parts; i++) {
+		const char *readers = s3_meta_get(
+			&c->m.metas[c->parts[i].found], S3_META_PRIVATE);
+
+		if (readers)
+			w->source_denies |= *readers ? 007 : 077;
+	}
 	s3_match_target(w, on_matched);
 }
 

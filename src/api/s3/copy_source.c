@@ -26,7 +26,10 @@ static void on_source_meta(struct api_request *req, int code)
 	};
 	const struct s3_etag etag = s3_etag(&c->source_meta, attr);
 
-	c->w.has_private_source = (~attr->mode & (S_IRGRP | S_IROTH)) != 0;
+	if (!(attr->mode & S_IRGRP))
+		c->w.source_denies = S_IRWXG | S_IRWXO;
+	else if (!(attr->mode & S_IROTH))
+		c->w.source_denies = S_IRWXO;
 	if (!code && s3_conditions_evaluate(&conditions, etag.text,
 					    attr->mtime_ns) != S3_MET)
 		code = s3_refuse(s, S3_PreconditionFailed,

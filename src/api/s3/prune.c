@@ -48,11 +48,12 @@ static bool directory_is_implied(struct api_request *req,
 {
 	struct s3_prune *p = prune_of(req);
 	const struct attr *dir = &p->found->attr, *parent = &p->found->parent;
-	const uint32_t plain = S_IFDIR | S3_DIRECTORY_MODE;
-	/* A key's new parent gets this mode, and a PUT of "dir/" masks it. */
+	const uint32_t plain = S_IFDIR | (0777 & ~FILES_UMASK);
+	/* A new directory gets this mode.  Before 0.9.0, a PUT of "dir/" masked
+	 * it. */
 	const uint32_t inherited =
 		S_IFDIR | (parent->mode & S_ISGID) |
-		(p->acl ? acl_mode(p->acl, p->acl_len) : S3_DIRECTORY_MODE);
+		(p->acl ? acl_mode(p->acl, p->acl_len) : plain);
 
 	return (dir->uid == req->user->uid || dir->uid == parent->uid) &&
 	       (dir->gid == req->user->gid || dir->gid == parent->gid) &&

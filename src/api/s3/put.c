@@ -120,7 +120,7 @@ static void put_directory(struct api_request *req, int code)
 	if (code)
 		put_end(req, code);
 	else
-		change_mkdir(req, s->at.path, S3_DIRECTORY_MODE,
+		change_mkdir(req, s->at.path, 0777, FILES_UMASK,
 			     w->how == UPLOAD_NEW ? CHANGE_NEW : 0,
 			     on_directory_made);
 }

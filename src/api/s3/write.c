@@ -120,8 +120,9 @@ struct upload_options s3_write_options(const struct s3_gateway_write *w,
 		.path = path,
 		.how = w->how,
 		.only = w->matched.id,
-		.mode = w->is_private || w->has_private_source ? S3_PRIVATE_MODE
-							       : S3_FILE_MODE,
+		.mode = w->is_private ? S3_PRIVATE_MODE
+				      : 0666 & ~w->source_denies,
+		.umask = w->source_denies ? 077 : FILES_UMASK,
 		.inherits = w->is_private ? UPLOAD_INHERITS_OWNER
 					  : UPLOAD_INHERITS_ALL,
 	};

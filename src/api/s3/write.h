@@ -16,10 +16,11 @@
 #define S3_META_CHECKSUM_TYPE "x-amz-checksum-type"
 /* The ID of the multipart upload that created the object. */
 #define S3_META_UPLOAD "upload"
-/* Present on a part that was copied from a private source. */
+/* Present on a part that was copied from a source that not everyone can read.
+ * It is empty unless the source's group can. */
 #define S3_META_PRIVATE "private"
 
-enum { S3_FILE_MODE = 0644, S3_PRIVATE_MODE = 0600, S3_DIRECTORY_MODE = 0755 };
+enum { S3_PRIVATE_MODE = 0600 };
 
 /* Describes the data that s3_store() writes to a file. */
 struct s3_store {
@@ -36,12 +37,12 @@ struct s3_store {
 /* The first member of the state of each modifying operation. */
 struct s3_gateway_write {
 	struct s3_request *request;
-	struct s3_meta meta;     /* for the new object or part */
-	enum upload_how how;     /* from If-None-Match */
-	bool is_private;         /* from x-amz-acl */
-	bool has_private_source; /* group or others cannot read the source */
-	const char *if_match;    /* the If-Match header, or NULL */
-	struct attr matched;     /* the version that matched it, or zeros */
+	struct s3_meta meta;    /* for the new object or part */
+	enum upload_how how;    /* from If-None-Match */
+	bool is_private;        /* from x-amz-acl */
+	uint32_t source_denies; /* mode bits that a copy must not get */
+	const char *if_match;   /* the If-Match header, or NULL */
+	struct attr matched;    /* the version that matched it, or zeros */
 	struct s3_payload payload;
 
 	/* private */

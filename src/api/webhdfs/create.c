@@ -36,14 +36,17 @@ static struct create_op *create_op_of(struct api_request *req)
 
 /* ---- checking the path and choosing the mode ---- */
 
+/* `mode` is the default, before the umask. */
 static bool read_modes(struct api_request *req, uint32_t mode)
 {
 	struct create_op *m = create_op_of(req);
 
-	m->mode = mode;
+	m->mode = UINT32_MAX;
 	if (!webhdfs_octal(req, "permission", &m->mode))
 		return false;
-	m->unmasked = m->mode;
+	m->unmasked = m->mode == UINT32_MAX ? mode : m->mode;
+	if (m->mode == UINT32_MAX)
+		m->mode = mode & ~FILES_UMASK;
 	return webhdfs_octal(req, "unmaskedpermission", &m->unmasked);
 }
 
@@ -220,7 +223,7 @@ void webhdfs_create(struct api_request *req)
 	unsigned given = 0;
 
 	m->parents = true;
-	if (!read_modes(req, 0644) ||
+	if (!read_modes(req, 0666) ||
 	    !webhdfs_flag(req, "overwrite", &m->overwrite) ||
 	    !webhdfs_flag(req, "createparent", &m->parents) ||
 	    !webhdfs_words(req, "createflag", flags, &given) ||
@@ -282,7 +285,7 @@ static void on_directory_mode_chosen(struct api_request *req, int code)
 	if (code)
 		webhdfs_fail(req, code);
 	else
-		change_mkdir(req, req->path, create_op_of(req)->mode, 0,
+		change_mkdir(req, req->path, create_op_of(req)->mode, 0, 0,
 			     on_made);
 }
 
@@ -296,7 +299,7 @@ static void on_mkdirs_found(struct api_request *req, int code,
 void webhdfs_mkdirs(struct api_request *req)
 {
 	create_op_of(req)->parents = true;
-	if (read_modes(req, 0755))
+	if (read_modes(req, 0777))
 		files_find(req, &(struct files_query){ .path = req->path },
 			   on_mkdirs_found);
 }

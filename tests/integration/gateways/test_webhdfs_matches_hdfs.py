@@ -260,7 +260,8 @@ def test_acls(same):
             ("REMOVEACL", "/none", "")):
         same(op, path, aclspec=spec, **(
             {"permission": "755", "unmaskedpermission": "777"}
-            if op == "MKDIRS" else {}))
+            if op == "MKDIRS" else
+            {"permission": "644"} if op == "CREATE" else {}))
         same("GETACLSTATUS", path)
         same("GETFILESTATUS", path)
     same("SETACL", "/f", aclspec="nonsense", words=False)

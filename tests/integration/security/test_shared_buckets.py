@@ -13,6 +13,8 @@ import pytest
 import acached
 import joined
 import released
+import s3_job
+import webhdfs
 from fileio import ACCESS, DEFAULT, acl
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0,
@@ -115,6 +117,86 @@ def test_commands_inherit_like_programs(cluster, bucket, top):
         os.umask(before)
     assert access("m/a/f") == (0, VISION, 0o640)
     assert access("m/shared/a/f") == (0, VISION, 0o660)
+
+
+def inherited(path):
+    names = {ACCESS, DEFAULT} & set(os.listxattr(path))
+    return access(path)[1:], {name: os.getxattr(path, name) for name in names}
+
+
+@pytest.mark.parametrize("default", [None, FOR_THE_GROUP, acl(EVE, 7)],
+                         ids=["no ACL", "group", "named user"])
+def test_all_front_ends_inherit_like_a_local_disk(cluster, bucket, workdir,
+                                                  default):
+    cluster.start("-o", "writable,acl", "--set=api.s3=0", "--set=api.webhdfs=0")
+    mount(cluster, bucket, "/team", "--writable")
+    s3 = s3_job.Endpoint("http://" + cluster.ready["api.s3"], cluster.add_user(
+        "hdfs", "--uid", "0", "--rights", "read,write")).client()
+    hdfs = webhdfs.WebHdfs(cluster.ready["api.webhdfs"])
+    local, top = Path(workdir, "local"), Path(cluster.mountpoint, "team")
+    local.mkdir()
+    source = Path(workdir, "source")
+    for tree in source, top / "source":
+        tree.mkdir()
+        (tree / "f").write_bytes(b"data")
+        (tree / "f").chmod(0o664)
+        tree.chmod(0o775)
+    for mode in 0o600, 0o660:
+        (top / oct(mode)).write_bytes(b"data")
+        (top / oct(mode)).chmod(mode)
+    for path in local, top:
+        os.chown(path, 0, VISION)
+        path.chmod(0o2770)
+        if default:
+            os.setxattr(path, DEFAULT, default)
+
+    def copy_in_parts(key, **more):
+        at = {"Bucket": "team", "Key": key}
+        at["UploadId"] = s3.create_multipart_upload(**at)["UploadId"]
+        part = s3.upload_part_copy(**at, PartNumber=1, **more)["CopyPartResult"]
+        s3.complete_multipart_upload(**at, MultipartUpload={
+            "Parts": [{"PartNumber": 1, "ETag": part["ETag"]}]})
+
+    before = os.umask(0o022)
+    try:
+        for name, umask in ("unmasked", 0), ("tree", 0o022):
+            os.umask(umask)
+            (local / name).mkdir(0o775)
+            (local / name / "f").touch(0o664)
+        (local / "dir").mkdir()
+        (local / "file").touch()
+        (local / "private").touch(0o600)
+        (local / "of the group").touch(0o660 if default else 0o600)
+        cluster.fs("mkdir", "-p", "/team/mkdir/d")
+        cluster.fs("copyFromLocal", str(source), "/team/copied")
+        cluster.fs("cp", "-R", "/team/source", "/team/cp")
+        cluster.fs("distributedCp", "/team/source", "/team/job")
+    finally:
+        os.umask(before)
+    for key in "s3/f", "s3-dir/":
+        s3.put_object(Bucket="team", Key=key)
+    s3.put_object(Bucket="team", Key="s3/private", ACL="private")
+    for name in "0o600", "0o660", "source/f":
+        s3.copy_object(Bucket="team", Key="copy/" + name,
+                       CopySource="team/" + name)
+        copy_in_parts("parts/" + name, CopySource="team/" + name)
+    hdfs.put("/team/hdfs/f", b"")
+    hdfs.put("/team/hdfs/hadoop", b"", permission="644",
+             unmaskedpermission="666")
+    hdfs.put("/team/hdfs/private", b"", permission="600")
+    hdfs.call("MKDIRS", "/team/mkdirs/d")
+    hdfs.call("CREATESYMLINK", "/team/links/l", destination="/team/hdfs/f",
+              createparent="true")
+
+    models = {
+        "dir": "mkdir mkdir/d s3 s3-dir hdfs mkdirs mkdirs/d links",
+        "file": "s3/f copy/source/f parts/source/f hdfs/f hdfs/hadoop",
+        "private": "s3/private copy/0o600 parts/0o600 hdfs/private",
+        "of the group": "copy/0o660 parts/0o660",
+        "tree": "copied cp", "tree/f": "copied/f cp/f",
+        "unmasked": "job", "unmasked/f": "job/f"}
+    assert [name for model, names in models.items() for name in names.split()
+            if inherited(top / name) != inherited(local / model)] == []
 
 
 def test_other_changes_set_no_permissions(cluster, bucket, top):
