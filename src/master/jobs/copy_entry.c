@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/acl.h"
 #include "core/temp_name.h"
 #include "master/jobs/copy.h"
 #include "master/jobs/copy_draft.h"
@@ -333,11 +334,29 @@ static bool plan_copy(const struct copy_job *c, const struct inode_view *source,
 		plan->type == WRITE_THROUGH);
 }
 
-/* Whether `there` is a copy of the source that an earlier leader made. */
+/* Returns the mode that a default ACL of `dir` leaves of `mode`. */
+static uint32_t copy_mode_in(const struct copy_job *c, uint64_t dir,
+			     uint32_t mode)
+{
+	const struct namespace *ns = journal_namespace(c->job.jobs->o.journal);
+	uint32_t place = 0;
+	struct xattr x;
+
+	while (namespace_next_xattr(ns, dir, &place, &x))
+		if (x.name.len == strlen(ACL_DEFAULT_NAME) &&
+		    !memcmp(x.name.ptr, ACL_DEFAULT_NAME, x.name.len))
+			mode &= ~0777U | acl_mode(x.value.ptr, x.value.len);
+	return mode;
+}
+
+/* Whether `existing` is a copy of the source that an earlier leader made. */
 static bool is_copy(const struct copy_job *c, const struct inode_view *source,
 		    const struct inode_view *existing)
 {
-	return c->job.resumed && existing->mode == source->mode &&
+	return c->job.resumed &&
+	       (existing->mode == source->mode ||
+		existing->mode ==
+			copy_mode_in(c, existing->parent, source->mode)) &&
 	       existing->length == source->length &&
 	       existing->mtime_ns == source->mtime_ns &&
 	       (int64_t)existing->ctime_ns >= (int64_t)c->started_ns &&

@@ -10,6 +10,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "core/acl.h"
 #include "master/state/state.h"
 #include "wire/copy_job.h"
 
@@ -360,6 +361,34 @@ static void a_move_keeps_a_file_that_has_changed(void **state ATTR_UNUSED)
 	assert_false(exists(TREE, "t/f00001"));
 }
 
+/* The default ACL gives the copies another mode than their sources have. */
+static void a_move_into_a_shared_directory_is_continued(
+	void **state ATTR_UNUSED)
+{
+	static const unsigned char for_the_group[] = {
+		2, 0, 0, 0, 1, 0, 7,  0, 0, 0, 0, 0, 4, 0,
+		7, 0, 0, 0, 0, 0, 32, 0, 0, 0, 0, 0, 0, 0,
+	};
+	struct set_xattr_request req = {
+		.at = { 1, bytes("/") },
+		.xattr = { bytes(ACL_DEFAULT_NAME),
+			   { for_the_group, sizeof(for_the_group) } },
+	};
+	uint64_t job;
+
+	prepare(&(struct scenario){ MOVE_JOB, FLAT, 1000, 0, 40, true, false });
+	req.origin = (struct origin){ 9, ++f.sequence };
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(set_xattr), &f.pending, &req,
+		 on_any);
+	assert_int_equal(await(), 0);
+	job = submit_copy(MOVE_JOB, TREE, "/to");
+	assert_false(run_until(job, now_ms() + 5000));
+	fail_over();
+	finish(job, false);
+	assert_false(exists(TREE, "t/"));
+}
+
 static const struct scenario slow_listing = {
 	"loadMetadata", FLAT, 1000, 400, 1, false, false
 };
@@ -533,6 +562,7 @@ TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(no_rename_hides_a_file),
 	  TEST_WITH(a_list_of_paths_is_continued),
 	  TEST_WITH(a_move_keeps_a_file_that_has_changed),
+	  TEST_WITH(a_move_into_a_shared_directory_is_continued),
 	  TEST_WITH(another_listing_voids_the_note),
 	  TEST_WITH(a_refused_token_starts_the_listing_anew),
 	  TEST_WITH(waiting_for_reports_writes_no_notes),
