@@ -29,6 +29,7 @@
 
 enum { RETRY_MS = 50, RETRY_LIMIT_MS = 30000, SETTLING_MS = 5000 };
 enum { DRAIN_RETRY_MS = 2, DRAIN_LIMIT_MS = 10000 };
+enum { FORMAT_WRITING = 4 }; /* the first one with writes and ACLs */
 
 /* The values from which the reply is built. */
 struct entry_outcome {
@@ -440,6 +441,22 @@ static bool has_memory(struct entry_op *op)
 	return false;
 }
 
+/* A record with a umask would raise the format.  Until then there is no default
+ * ACL, so that is needed only to inherit a group. */
+static void create_apply_umask(const struct namespace *ns,
+			       struct create_record *r)
+{
+	struct inode_view dir;
+
+	if (namespace_has_format(ns, FORMAT_WRITING) || r->writing ||
+	    !(S_ISDIR(r->mode) || S_ISREG(r->mode)) ||
+	    (precheck_follow(ns, &r->at, &dir, NULL) == -ENOENT &&
+	     (dir.mode & S_ISGID)))
+		return;
+	r->mode &= ~(r->umask & 0777);
+	r->umask = 0;
+}
+
 static void on_precheck(struct precheck *g, int code, const struct err *err)
 {
 	struct entry_op *op = container_of(g, struct entry_op, precheck);
@@ -478,6 +495,7 @@ static void on_precheck(struct precheck *g, int code, const struct err *err)
 		r->create.unchecked = g->unchecked;
 		/* The caller's type was only for the precheck. */
 		r->create.type = WRITE_INHERITED;
+		create_apply_umask(tree(t), &r->create);
 	}
 	if (r->type == JOURNAL_rename) {
 		r->rename.unchecked = g->unchecked;

@@ -47,6 +47,20 @@ def test_a_new_cluster_needs_no_finalizing(cluster):
     assert_traces(cluster)
 
 
+def test_new_entries_keep_the_format_of_0_1_0(cluster):
+    released.install_state(cluster, "a02107b")
+    cluster.start(mountpoint=False)
+    before = os.umask(0o027)
+    try:
+        cluster.fs("mkdir", "-p", "/a/b")
+        cluster.fs("touch", "/a/f")
+    finally:
+        os.umask(before)
+    assert cluster.admin_json("upgrade")["format"] == 3
+    assert [cluster.fs_json("stat", path)["mode"]
+            for path in ("/a", "/a/b", "/a/f")] == ["0750", "0750", "0640"]
+
+
 def test_each_step_from_0_2_0_is_logged_once(cluster):
     released.install_state(cluster, "080668f")
     cluster.start(mountpoint=False)
