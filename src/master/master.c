@@ -186,7 +186,8 @@ static void on_journal_closed(void *owner)
 	}
 	free(m->leader);
 	free(m->block_size_warning);
-	free(m->appendix.bytes);
+	free(m->appendices[0].bytes);
+	free(m->appendices[1].bytes);
 	locator_close(&m->locator);
 	trust_publisher_close(&m->trust);
 	reports_close(&m->reports);

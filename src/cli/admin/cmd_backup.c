@@ -13,6 +13,7 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
@@ -68,9 +69,21 @@ static char *name_of(const struct backup_command *b)
 			  when);
 }
 
+/* Fails if another backup has the file, or has renamed it since it was opened.
+ * A file system without locks is accepted. */
+static bool lock_part(const struct backup_command *b, int fd)
+{
+	struct stat opened, named;
+
+	return (flock(fd, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK) &&
+	       fstat(fd, &opened) == 0 && stat(b->part, &named) == 0 &&
+	       opened.st_ino == named.st_ino;
+}
+
 static int open_file(struct backup_command *b)
 {
 	struct stat st;
+	int fd;
 
 	b->file = name_of(b);
 	b->part = mem_printf("%s.part", b->file);
@@ -79,8 +92,18 @@ static int open_file(struct backup_command *b)
 			&b->cli->err, -EEXIST, "%s already exists%s", b->file,
 			S_ISREG(st.st_mode) ? "; use --force to overwrite it"
 					    : " and is not a regular file");
-	b->fd = open(b->part, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-	return b->fd < 0 ? err_set(&b->cli->err, -errno, "%s: %m", b->part) : 0;
+	fd = open(b->part, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+	if (fd >= 0 && !lock_part(b, fd)) {
+		close(fd);
+		return err_set(&b->cli->err, -EBUSY,
+			       "another backup is writing %s; wait for it, or "
+			       "choose another name",
+			       b->file);
+	}
+	b->fd = fd;
+	return fd < 0 || ftruncate(fd, 0) < 0
+		       ? err_set(&b->cli->err, -errno, "%s: %m", b->part)
+		       : 0;
 }
 
 /* Syncs and renames the file if `rv` is 0; removes it on any error.  Returns 0
@@ -91,7 +114,6 @@ static int close_file(struct backup_command *b, int rv)
 		return rv;
 	if (!rv && fsync(b->fd) < 0)
 		rv = err_set(&b->cli->err, -errno, "%s: %m", b->part);
-	close(b->fd);
 	if (!rv) {
 		rv = io_rename(b->part, b->file, b->replace);
 		if (rv)
@@ -100,6 +122,7 @@ static int close_file(struct backup_command *b, int rv)
 	}
 	if (rv)
 		unlink(b->part);
+	close(b->fd);
 	return rv;
 }
 

@@ -202,6 +202,9 @@ struct journal_save {
 	/* 0: checkpoint `index` is durable, and the newest.  Else why there is
 	 * none. */
 	void (*done)(struct journal_save *s, int code, uint64_t index);
+	/* Optional, and set by the caller.  The tree is now as that checkpoint
+	 * will have it. */
+	void (*begins)(struct journal_save *s);
 	uint64_t least; /* the journal's: it has this entry */
 	struct list link;
 };

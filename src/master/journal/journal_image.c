@@ -118,6 +118,13 @@ int journal_snapshot(struct raft_fsm *fsm, struct raft_buffer *bufs[],
 	j->checkpoint = WRITING;
 	j->wanted = false;
 	j->saving = m.index;
+	for (struct list *l = j->saves.next; l != &j->saves; l = l->next) {
+		struct journal_save *s =
+			list_entry(l, struct journal_save, link);
+
+		if (s->begins)
+			s->begins(s);
+	}
 	j->at_bytes = j->n.bytes;
 	*bufs = raft_malloc(sizeof(**bufs));
 	(*bufs)[0].base = raft_malloc(sizeof(m));
@@ -276,6 +283,9 @@ void journal_save(struct journal *j, struct journal_save *s,
 	s->done = done;
 	s->least = j->n.index;
 	list_push_back(&j->saves, &s->link);
+	if (s->begins &&
+	    (j->checkpoint == IDLE ? j->saved : j->saving) >= s->least)
+		s->begins(s);
 	if (j->stopped || j->broken)
 		journal_finish_saves(j, -ESHUTDOWN);
 	else if (j->saved && j->saved >= s->least)

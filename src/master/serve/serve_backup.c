@@ -18,23 +18,32 @@ struct backup_op {
 	struct journal_save save;
 	struct master *m;
 	struct rpc_call *call;
-	/* Taken before the checkpoint.  A restore must not mistake a later
-	 * version for one that the backup's changes may replace. */
 	char *versions;
 	size_t len;
 };
 
-/* Another backup of the same checkpoint may be reading its appendix. */
+/* The versions must be those of the checkpoint's moment.  Earlier ones would
+ * lack some, and a restore must not let its changes replace later ones. */
+static void on_begins(struct journal_save *s)
+{
+	struct backup_op *op = container_of(s, struct backup_op, save);
+
+	free(op->versions);
+	op->versions = version_log_export(
+		op->m->o.versions, journal_namespace(op->m->journal), &op->len);
+}
+
+/* Other backups may be reading this checkpoint, or the one before it. */
 static void backup_set_appendix(struct backup_op *op, uint64_t index)
 {
-	struct master *m = op->m;
+	struct appendix *a = op->m->appendices;
 
-	if (m->appendix.index == index)
+	if (a->index == index)
 		return;
-	free(m->appendix.bytes);
-	m->appendix.index = index;
-	m->appendix.bytes =
-		backup_make_appendix(op->versions, op->len, &m->appendix.len);
+	free(a[1].bytes);
+	a[1] = a[0];
+	a->index = index;
+	a->bytes = backup_make_appendix(op->versions, op->len, &a->len);
 }
 
 static void on_saved(struct journal_save *s, int code, uint64_t index)
@@ -79,8 +88,6 @@ void serve_backup(void *role, struct rpc_call *call,
 	op->m = t->o.owner;
 	op->call = call;
 	if (op->m->o.versions)
-		op->versions = version_log_export(
-			op->m->o.versions, journal_namespace(t->o.journal),
-			&op->len);
+		op->save.begins = on_begins;
 	journal_save(t->o.journal, &op->save, on_saved);
 }

@@ -53,17 +53,18 @@ static bool is_master(const struct rpc_call *call)
 /* The piece has `len` bytes of the checkpoint.  Returns its new length. */
 static size_t piece_add_appendix(struct piece_read *op, size_t len)
 {
-	const struct master *m = op->m;
+	const struct appendix *all = op->m->appendices,
+			      *a = &all[all[0].index != op->req.index];
 	const uint64_t at = op->req.offset + len, start = op->size;
 	size_t more;
 
-	if (is_master(op->call) || m->appendix.index != op->req.index)
+	if (is_master(op->call) || a->index != op->req.index)
 		return len;
-	op->size += m->appendix.len;
+	op->size += a->len;
 	if (at < start || at >= op->size)
 		return len;
 	more = MIN(op->req.len - len, op->size - at);
-	memcpy(op->piece + len, m->appendix.bytes + (at - start), more);
+	memcpy(op->piece + len, a->bytes + (at - start), more);
 	return len + more;
 }
 

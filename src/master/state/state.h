@@ -54,12 +54,13 @@ struct master {
 	struct term *term; /* NULL unless this master is the leader */
 	char *leader;      /* address of another master that leads; or NULL */
 	uint64_t started_ms;
-	/* A backup has these bytes after the checkpoint with this index. */
-	struct {
+	/* A backup has these bytes after the checkpoint with this index.  The
+	 * two newest checkpoints can be read, and the newest is first here. */
+	struct appendix {
 		uint64_t index;
 		char *bytes;
 		size_t len;
-	} appendix;
+	} appendices[2];
 	char *block_size_warning; /* or NULL */
 	bool fscking;             /* a namespace check is running */
 	bool removing;            /* a member is being removed; one at a time */

@@ -1,8 +1,12 @@
 """The only master loses its state while the workers keep running."""
 
+import contextlib
+import fcntl
 import os
 import re
 import shutil
+import subprocess
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -263,3 +267,58 @@ def test_a_second_restore_keeps_the_work_of_the_first(site, cluster):
     wait_for("the loss of the released drafts", lambda:
              cluster.fs_json("recover", "--force", "/s3")["lost"], 40)
     assert site.persisted() == first == {**STORED, "run/latest": b"3", **KEPT}
+
+
+@contextlib.contextmanager
+def slow_backup(site):
+    """Its first piece waits in a pipe until the block ends."""
+    cluster = site.cluster
+    with subprocess.Popen([cluster.program, "admin", "backup", "-",
+                           "--master", cluster.master],
+                          env=cluster.env(), stdout=subprocess.PIPE) as backup:
+        first = backup.stdout.read(1)
+        yield
+        Path(site.backup).write_bytes(first + backup.stdout.read())
+    assert backup.returncode == 0
+
+
+def test_a_backup_keeps_its_versions_while_another_is_taken(site, cluster):
+    Path(cluster.storage).mkdir()
+    for _ in range(12000):  # The checkpoint has several pieces.
+        Path(cluster.storage, os.urandom(120).hex()).touch()
+    cluster.fs("mount", "/local", "file://" + cluster.storage)
+    cluster.fs("loadMetadata", "-R", "/local")
+    site.save()
+    with slow_backup(site):
+        cluster.fs("mkdir", "/later")
+        cluster.admin("backup", site.backup + ".other")
+    site.lose_master()
+    site.restore()
+    assert site.persisted() == SAVED
+
+
+def test_a_backup_has_the_versions_of_changes_made_while_it_waits(
+        site, cluster):
+    """No checkpoint is taken for some seconds after a backup."""
+    cluster.admin("backup", site.backup + ".other")
+    cluster.fs("mkdir", "/later")
+    with ThreadPoolExecutor() as pool:
+        backup = pool.submit(cluster.admin, "backup", site.backup)
+        cluster.admin("fsck")
+        site.save()
+        if backup.done():
+            cluster.admin("backup", "--force", site.backup)
+        backup.result()
+    site.lose_master()
+    site.restore()
+    assert site.persisted() == SAVED
+
+
+def test_two_backups_do_not_write_one_file(site, cluster):
+    with open(site.backup + ".part", "wb", 0) as other:
+        fcntl.flock(other, fcntl.LOCK_EX)
+        other.write(b"the first piece")
+        result = cluster.admin("backup", site.backup, check=False)
+    assert "another backup is writing" in result.stderr
+    assert Path(other.name).read_bytes() == b"the first piece"
+    cluster.admin("backup", site.backup)
