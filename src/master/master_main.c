@@ -23,7 +23,6 @@
 #include "master/journal/raft_format.h"
 #include "master/journal/restore.h"
 #include "master/leftovers/leftovers.h"
-#include "master/leftovers/version_log.h"
 #include "master/master.h"
 #include "master/metadata/storage_threads.h"
 #include "rpc/transport.h"
@@ -81,7 +80,6 @@ struct process {
 	char *raft_dir, *members_file, *workers_file, *answers_file;
 	char *times_file;
 	struct checkpoints *checkpoints;
-	struct version_log *versions;
 	struct arena arena;
 	char host[THIS_HOST_SIZE];
 	char *socket;
@@ -476,11 +474,11 @@ static int compare_backup(void *owner, struct namespace *ns,
 	struct mounts mounts;
 	int rv;
 
-	version_log_import(versions.ptr, versions.len, p->versions->follower);
 	env.loop = loop_uv_new();
 	mounts_init(&mounts, &env, p->env->login->key);
 	mounts.credential = p->env->login->credential;
-	rv = leftovers_of_backup(ns, versions, wall_ms(p), &mounts, err);
+	rv = leftovers_of_backup(ns, versions, p->env->dir, wall_ms(p), &mounts,
+				 err);
 	mounts_end(&mounts);
 	loop_uv_free(env.loop);
 	return rv;
@@ -776,7 +774,7 @@ static void start(struct process *p)
 		o.leftovers =
 			leftovers_new(p->env->state_dir, hints.interrupted_ms);
 	else
-		o.versions = p->versions;
+		o.backups = leftovers_new_for_backups(p->env->dir);
 	memcpy(o.uuid, member->uuid, sizeof(o.uuid));
 	raft_disk_on_failure(p->disk, on_broken, p);
 	this_host_name(p->env->config, p->host);
@@ -824,7 +822,6 @@ int master_main(const struct role_env *env)
 	int rv, status;
 
 	p->env = env;
-	p->versions = version_log_new_in_memory();
 	/* libuv's own pool writes raft's log; set before there are threads. */
 	setenv("UV_THREADPOOL_SIZE", "16", 0);
 	list_init(&p->linger.link);

@@ -13,7 +13,6 @@
 #include "core/namespace/format.h"
 #include "master/audit_calls.h"
 #include "master/leftovers/leftovers.h"
-#include "master/leftovers/version_log.h"
 #include "master/metadata/precheck.h"
 #include "master/quorum/reachable.h"
 #include "master/serve/serve.h"
@@ -74,8 +73,8 @@ static void on_applying(void *owner, const struct namespace *ns,
 
 	if (m->o.leftovers)
 		leftovers_applying(m->o.leftovers, ns, record);
-	if (m->o.versions)
-		version_log_applying(m->o.versions, ns, record);
+	if (m->o.backups)
+		leftovers_applying(m->o.backups, ns, record);
 	if (replaced)
 		replaced_applying(replaced, record);
 	if (m->term && m->o.leftovers)
@@ -275,6 +274,7 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.times = &m->times,
 		.member = m->o.member,
 		.leftovers = m->o.leftovers,
+		.backups = m->o.backups,
 		.most_workers = m->o.most_workers,
 		.forget_workers_ms = m->o.forget_workers_ms,
 		.syncs_on_use = m->o.syncs_on_use,

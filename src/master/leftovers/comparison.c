@@ -94,7 +94,7 @@ static struct check *check_new(const struct check *like, enum check_kind kind,
 	k->storage = like->storage;
 	k->mount = like->mount;
 	k->kind = kind;
-	k->req.is_patient = k->c->of_backup;
+	k->req.is_patient = k->c->of_backup && !k->c->is_live;
 	k->path = mem_strn(path.ptr, path.len);
 	storage_get(k->storage);
 	list_push_back(&k->c->queue, &k->link);
@@ -212,8 +212,10 @@ static bool is_result_of(struct check *k, const struct pending_write *w,
 	const bool has_tags =
 		S_ISREG(f->mode) && storage_write_ops(k->storage)->recognize;
 	char *source = w->source ? mem_printf("%s%s", w->source, below) : NULL;
-	bool is = source && (!has_tags || k->c->lacks_versions) &&
-		  is_known_at(k, source, f);
+	/* Only `acached run` tags the copies of a directory's move. */
+	const bool lacks_tag = !has_tags || k->c->lacks_versions ||
+			       (k->c->of_backup && k->c->is_live);
+	bool is = source && lacks_tag && is_known_at(k, source, f);
 
 	if (has_tags && source)
 		check_add_tag(k, tag_of_copy(w->tag, source));
@@ -450,6 +452,24 @@ static void check_found(const struct check *k)
 		check_absence(k);
 }
 
+static void check_note_target(const struct check *k)
+{
+	const struct found *f = k->req.page.at;
+	struct inquiry *q = k->inquiry;
+
+	if (k->kind != CHECK_FILE ||
+	    q->target != pending_key(k->mount, bytes_of(k->path)))
+		return;
+	if (k->req.code == -ENOENT) {
+		q->kind = REQUIRES_ABSENT;
+	} else if (!k->req.code && S_ISREG(f->mode) && f->version.len &&
+		   f->version.len <= sizeof(q->version.bytes)) {
+		q->kind = REQUIRES_VERSION;
+		q->version.len = (uint8_t)f->version.len;
+		memcpy(q->version.bytes, f->version.ptr, f->version.len);
+	}
+}
+
 static void check_on_answer(struct storage_req *r)
 {
 	struct check *k = container_of(r, struct check, req);
@@ -457,6 +477,7 @@ static void check_on_answer(struct storage_req *r)
 	const int code = r->code;
 	const bool has_other_tag = check_reads_tag(k) && code == ERR_CONFLICT;
 
+	check_note_target(k);
 	if (!code) {
 		check_found(k);
 	} else if (code == -ENOENT || code == -ENOTDIR || code == -ELOOP) {
@@ -749,6 +770,10 @@ void comparison_check_op(struct comparison *c, struct inquiry *inquiry,
 
 	if (!check_choose_mount(&in, mounts, ns, op->mount))
 		return;
+	if (S_ISREG(op->mode) && !pending_is_removal(op))
+		inquiry->target = pending_key(
+			op->mount,
+			op->kind == PERSIST_OP_MOVE ? op->to : op->path);
 	if (!comparison_foreign(c, op->mount))
 		comparison_add_op(&in, ns, op);
 	else if (op->kind == PERSIST_OP_PUT && S_ISREG(op->mode))

@@ -27,6 +27,11 @@
 struct inquiry {
 	size_t checks; /* that have not ended */
 	struct err failure;
+	/* From comparison_check_op(): what the target of a file's put or move
+	 * was found to be.  The kind is REQUIRES_NOTHING for anything else. */
+	uint64_t target; /* its pending_key() */
+	enum persist_op_requirement kind;
+	struct ufs_version version;
 };
 
 struct comparison {

@@ -22,6 +22,12 @@
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
 
+enum {
+	NO_DATE_EXCUSES =
+		1,       /* as `interrupted_ms`: unknown versions are foreign */
+	FRESH_MS = 2000, /* see struct admission */
+};
+
 enum leftovers_state {
 	LEFTOVERS_IDLE,
 	LEFTOVERS_COMPARING,
@@ -47,6 +53,7 @@ struct leftovers {
 	struct comparison live;
 	struct map admissions; /* by operation */
 	struct map refusing;   /* the mounts whose foreign object is logged */
+	struct ufs_version admitted; /* that of the last condition */
 
 	struct journal *journal;
 	struct namespace *backup; /* if set, it takes the records instead */
@@ -89,6 +96,22 @@ struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms)
 	return l;
 }
 
+struct leftovers *leftovers_new_for_backups(const char *dir)
+{
+	struct leftovers *l = mem_alloc(sizeof(*l));
+
+	version_log_open_in_memory(&l->log, dir, &l->live.known);
+	l->live.of_backup = true;
+	l->interrupted_ms = NO_DATE_EXCUSES;
+	return l;
+}
+
+char *leftovers_export(const struct leftovers *l, const struct namespace *ns,
+		       size_t *len)
+{
+	return version_log_export(&l->log, ns, len);
+}
+
 const char *leftovers_state_dir(const struct leftovers *l)
 {
 	return l->state_dir;
@@ -119,7 +142,8 @@ void leftovers_applying(struct leftovers *l, const struct namespace *ns,
 			const struct journal_record *r)
 {
 	version_log_applying(&l->log, ns, r);
-	confirmed_applying(&l->confirmed, ns, r);
+	if (!l->live.of_backup)
+		confirmed_applying(&l->confirmed, ns, r);
 }
 
 bool leftovers_confirm(const struct leftovers *l, const struct file_info *f)
@@ -541,15 +565,22 @@ static void backup_find_mounts(struct leftovers *l, struct map *changed)
 }
 
 int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
-			uint64_t now_ms, struct mounts *mounts, struct err *err)
+			const char *dir, uint64_t now_ms, struct mounts *mounts,
+			struct err *err)
 {
-	struct leftovers l = { .log.fd = -1, .backup = ns, .now_ms = now_ms };
+	struct leftovers l = { .backup = ns, .now_ms = now_ms };
 	struct comparison *c = &l.comparison;
 	struct mount_view m = { 0 };
 	struct map changed = { 0 };
-	int rv = 0;
+	int rv;
 
 	backup_find_mounts(&l, &changed);
+	if (!changed.used)
+		return 0;
+	refusals_mark_restored(ns);
+	rv = version_log_restore(&l.log, dir, ns, versions);
+	if (rv)
+		err_set(err, rv, "%s: %s", l.log.path, err_text(rv));
 	/* One mount at a time, since a failure ends a comparison. */
 	while (!rv && !namespace_next_mount(ns, m.id, &m)) {
 		if (!map_get(&changed, m.id))
@@ -557,14 +588,15 @@ int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
 		map_put(&l.adopted, m.id, &l);
 		c->adopted = &l.adopted;
 		c->of_backup = true;
-		c->interrupted_ms = 1; /* No date excuses an unknown version. */
-		version_log_import(versions.ptr, versions.len, &c->known);
+		c->interrupted_ms = NO_DATE_EXCUSES;
+		version_log_load(&l.log, &c->known);
 		backup_judge(&l, mounts, &m);
 		rv = leftovers_end(&l, &c->all.failure, err);
 		map_remove(&l.adopted, m.id);
 	}
 	map_close(&l.adopted);
 	map_close(&changed);
+	version_log_close(&l.log);
 	free(l.steps);
 	return rv;
 }
@@ -574,12 +606,19 @@ int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
 struct admission {
 	struct inquiry inquiry;
 	bool is_refused; /* The inquiry only cleans up. */
+	/* The result is outdated if the next poll comes this much later, as
+	 * when no worker was live.  It doubles, so that a busy queue moves. */
+	uint64_t polled_ms, fresh_ms;
 };
 
-/* Files that are kept aside have names that no other writer uses. */
-static bool op_may_destroy(const struct persist_op_view *op)
+/* Files that are kept aside have names that no other writer uses.  However, a
+ * restored change may remove or move one that the old cluster has kept. */
+static bool op_may_destroy(const struct persist_op_view *op, bool is_restored)
 {
-	if ((sibling_is_aside(op->path) || op_is_for_spill(op)) &&
+	const bool is_aside = sibling_is_aside(op->path) &&
+			      (!is_restored || op->kind == PERSIST_OP_PUT);
+
+	if ((is_aside || op_is_for_spill(op)) &&
 	    (op->kind != PERSIST_OP_MOVE || sibling_is_aside(op->to)))
 		return false;
 	if (op->kind == PERSIST_OP_PUT || op->kind == PERSIST_OP_DELETE)
@@ -588,57 +627,100 @@ static bool op_may_destroy(const struct persist_op_view *op)
 	       op->kind == PERSIST_OP_DELETE_TREE;
 }
 
+/* A guard does not protect the source of a move. */
+static bool op_needs_admission(const struct leftovers *l,
+			       const struct namespace *ns,
+			       const struct persist_op_view *op)
+{
+	if (l->live.of_backup && (!refusals_op_is_restored(ns, op) ||
+				  (op->guarded && op->kind != PERSIST_OP_MOVE)))
+		return false;
+	return op_may_destroy(op, l->live.of_backup) &&
+	       refusals_may_end(ns, op->number) &&
+	       (l->live.of_backup || !run_has_task(l->state_dir));
+}
+
 static void admission_start(struct leftovers *l, struct mounts *mounts,
 			    const struct namespace *ns,
 			    const struct persist_op_view *op)
 {
 	struct admission *a = mem_alloc(sizeof(*a));
+	struct admission *old = map_put(&l->admissions, op->number, a);
 
 	if (!l->log.follower) {
 		l->log.follower = &l->live.known;
-		l->live.interrupted_ms = l->interrupted_ms;
 		version_log_load(&l->log, &l->live.known);
+	}
+	if (!l->live.is_live) {
+		l->live.interrupted_ms = l->interrupted_ms;
 		comparison_start_live(&l->live, ns);
 	}
 	a->is_refused = comparison_foreign(&l->live, op->mount);
-	free(map_put(&l->admissions, op->number, a));
+	a->polled_ms = loop_now_ms(mounts->env.loop);
+	a->fresh_ms = old ? 2 * old->fresh_ms : FRESH_MS;
+	free(old);
 	comparison_check_op(&l->live, &a->inquiry, mounts, ns, op);
+}
+
+/* The condition of a restored put cannot become outdated unnoticed. */
+static bool admission_is_outdated(const struct leftovers *l,
+				  const struct admission *a,
+				  const struct persist_op_view *op,
+				  uint64_t now_ms)
+{
+	if (comparison_foreign(&l->live, op->mount))
+		return !a->is_refused;
+	return l->live.of_backup && now_ms > a->polled_ms + a->fresh_ms &&
+	       !(op->kind == PERSIST_OP_PUT && a->inquiry.kind);
 }
 
 static int admission_poll(struct leftovers *l, struct mounts *mounts,
 			  const struct namespace *ns,
-			  const struct persist_op_view *op, struct err *err)
+			  const struct persist_op_view *op,
+			  struct persist_op_condition *condition,
+			  struct err *err)
 {
 	struct admission *a = map_get(&l->admissions, op->number);
 	const char *foreign = comparison_foreign(&l->live, op->mount);
+	const uint64_t now_ms = loop_now_ms(mounts->env.loop);
 
-	if (!a && (!op_may_destroy(op) || !refusals_may_end(ns, op->number) ||
-		   run_has_task(l->state_dir)))
+	if (!a && !op_needs_admission(l, ns, op))
 		return 0;
-	if (!a || (!a->inquiry.checks && foreign && !a->is_refused)) {
+	if (!a ||
+	    (!a->inquiry.checks && admission_is_outdated(l, a, op, now_ms))) {
 		admission_start(l, mounts, ns, op);
 		return -EINPROGRESS;
 	}
+	a->polled_ms = now_ms;
 	if (a->inquiry.checks)
 		return -EINPROGRESS;
 	*err = a->inquiry.failure;
+	l->admitted = a->inquiry.version;
+	if (l->live.of_backup)
+		*condition = (struct persist_op_condition){
+			.kind = a->inquiry.kind,
+			.version = { l->admitted.bytes, l->admitted.len },
+		};
 	free(map_remove(&l->admissions, op->number));
 	if (!foreign)
 		return err->code;
 	if (!map_get(&l->refusing, op->mount) &&
 	    !version_log_foreign(&l->log, op->mount, foreign))
 		map_put(&l->refusing, op->mount, l);
-	return err_set(err, ERR_REFUSED,
-		       "another writer has added, changed or removed %s since "
-		       "this run was interrupted",
-		       foreign);
+	return err_set(
+		err, l->live.of_backup ? ERR_CONFLICT : ERR_REFUSED,
+		"another writer has added, changed or removed %s since %s",
+		foreign,
+		l->live.of_backup ? "the restored backup was made"
+				  : "this run was interrupted");
 }
 
 int leftovers_admit(struct leftovers *l, struct mounts *mounts,
 		    const struct namespace *ns,
-		    const struct persist_op_view *op, struct err *err)
+		    const struct persist_op_view *op,
+		    struct persist_op_condition *condition, struct err *err)
 {
-	const int rv = admission_poll(l, mounts, ns, op, err);
+	const int rv = admission_poll(l, mounts, ns, op, condition, err);
 
 	if (!rv && pending_is_removal(op))
 		version_log_removing(&l->log, op->mount, op->path);

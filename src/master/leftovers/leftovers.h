@@ -19,6 +19,12 @@ struct leftovers;
 
 /* Lives as long as the process.  `interrupted_ms`: as in struct run_hints. */
 struct leftovers *leftovers_new(const char *state_dir, uint64_t interrupted_ms);
+/* The same for a standing cluster, whose only leftovers are the changes that it
+ * has restored from a backup.  `dir` is the master's directory. */
+struct leftovers *leftovers_new_for_backups(const char *dir);
+/* For those, as version_log_export(). */
+char *leftovers_export(const struct leftovers *l, const struct namespace *ns,
+		       size_t *len);
 const char *leftovers_state_dir(const struct leftovers *l);
 /* Whether this master serves only to persist the changes of an earlier run. */
 bool leftovers_are_inherited(const struct leftovers *l);
@@ -42,20 +48,26 @@ int leftovers_poll(struct leftovers *l, struct persister *p,
  * run or in the background.  So without a task on this node, each operation is
  * compared just before it starts.  Returns -EINPROGRESS meanwhile, and
  * ERR_REFUSED for the whole mount once it has a foreign object.
+ *
+ * The restored changes of a backup are compared in the same way, however late
+ * they run, but get ERR_CONFLICT.  The put or move of a file then has what was
+ * found at its target as its `condition`, which is valid until the next call.
  */
 int leftovers_admit(struct leftovers *l, struct mounts *mounts,
 		    const struct namespace *ns,
 		    const struct persist_op_view *op,
+		    struct persist_op_condition *condition,
 		    struct err *err) MUST_CHECK;
 
 /*
  * Decides in the same way on the unpersisted changes of a backup, before a
- * cluster starts from it.  `versions` is from version_log_export().  If a
- * storage cannot be examined, the changes to it are guarded (refusals.h).
+ * cluster starts from it.  `versions` is from leftovers_export(), and is
+ * saved in `dir` for leftovers_new_for_backups().  If a storage cannot be
+ * examined, the changes to it are guarded (refusals.h).
  *
  * It changes `ns` without a journal, and runs the loop of `mounts` until it is
  * done.  It fails if some changes could be neither set aside nor guarded.
  */
 int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
-			uint64_t now_ms, struct mounts *mounts,
+			const char *dir, uint64_t now_ms, struct mounts *mounts,
 			struct err *err) MUST_CHECK;

@@ -23,13 +23,16 @@ static struct known_object *known_child(struct known *k,
 		o->key = key;
 		o->mount = dir->mount;
 		o->parent = dir;
+		dir->n_below++;
 		memcpy(o->name, name, len);
 		map_put(&k->objects, key, o);
 	}
-	if (!o->is_listed) {
+	if (!o->link) {
 		o->sibling = dir->children;
+		if (o->sibling)
+			o->sibling->link = &o->sibling;
 		dir->children = o;
-		o->is_listed = true;
+		o->link = &dir->children;
 	}
 	return o;
 }
@@ -133,7 +136,7 @@ static void known_move(struct known *k, struct known_object *from,
 			to && known_has_objects(c)
 				? known_child(k, to, c->name, strlen(c->name))
 				: NULL);
-		c->is_listed = false;
+		c->link = NULL;
 	}
 	from->children = NULL;
 }
@@ -295,6 +298,14 @@ static void export_mount(const struct known_export *to, uint32_t id,
 		to->add(to->owner, KNOWN_SETTLED, id, nothing, nothing);
 }
 
+static bool exported_is_needed(const struct exported *e,
+			       const struct known_export *to)
+{
+	return e->turn >= TURN_RECENT || e->o->foreign ||
+	       to->needs(to->owner, e->mount,
+			 (schema_bytes){ e->path, strlen(e->path) });
+}
+
 void known_export(const struct known *k, const struct known_export *to)
 {
 	struct exported *all = mem_array(k->objects.used + 1, sizeof(*all));
@@ -305,9 +316,7 @@ void known_export(const struct known *k, const struct known_export *to)
 	for (size_t at = 0; (slot = map_next(&k->objects, &at));) {
 		const struct exported e = exported_new(slot->value);
 
-		if (e.turn >= TURN_RECENT || e.o->foreign ||
-		    to->needs(to->owner, e.mount,
-			      (schema_bytes){ e.path, strlen(e.path) }))
+		if (exported_is_needed(&e, to))
 			all[n++] = e;
 		else
 			free(e.path);
@@ -327,19 +336,53 @@ void known_export(const struct known *k, const struct known_export *to)
 	free(all);
 }
 
+/* ---- freeing ---- */
+
+static void known_object_free(struct known_object *o)
+{
+	free(o->seen.bytes);
+	free(o->written.bytes);
+	free(o->previous.bytes);
+	free(o->foreign);
+	free(o);
+}
+
+static void known_drop(struct known *k, struct known_object *o)
+{
+	if (o->link) {
+		*o->link = o->sibling;
+		if (o->sibling)
+			o->sibling->link = o->link;
+	}
+	o->parent->n_below--;
+	known_object_free(map_remove(&k->objects, o->key));
+}
+
+/* The map changes between the calls, so a pass may leave some to the next. */
+void known_sweep(struct known *k, size_t n, const struct known_export *to)
+{
+	while (n--) {
+		const struct map_slot *slot = map_next(&k->objects, &k->swept);
+		struct known_object *o = slot ? slot->value : NULL;
+		struct exported e;
+
+		if (!o)
+			k->swept = 0;
+		if (!o || !o->parent || o->n_below)
+			continue;
+		e = exported_new(o);
+		if (!exported_is_needed(&e, to))
+			known_drop(k, o);
+		free(e.path);
+	}
+}
+
 void known_clear(struct known *k)
 {
 	const struct map_slot *slot;
 
-	for (size_t at = 0; (slot = map_next(&k->objects, &at));) {
-		struct known_object *o = slot->value;
-
-		free(o->seen.bytes);
-		free(o->written.bytes);
-		free(o->previous.bytes);
-		free(o->foreign);
-		free(o);
-	}
+	for (size_t at = 0; (slot = map_next(&k->objects, &at));)
+		known_object_free(slot->value);
 	map_close(&k->objects);
 	map_init(&k->objects);
 	for (size_t at = 0; (slot = map_next(&k->mounts, &at));) {

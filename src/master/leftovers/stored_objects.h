@@ -27,14 +27,15 @@ struct known_object {
 	/* A move or a removal empties `children`, so that the next one does not
 	 * visit them again.  known_find() still finds them. */
 	struct known_object *parent, *children, *sibling;
+	struct known_object **link; /* in its parent's `children`, or NULL */
+	size_t n_below;             /* objects of which it is the parent */
 	struct known_version {
 		char *bytes;
 		size_t len;
 	} seen, written, previous; /* The last is only for `keeps_previous`. */
 	uint64_t write; /* the number of the write that has produced it, or 0 */
 	bool is_present, is_unsure, is_removing;
-	bool is_listed; /* among the children of its parent */
-	char *foreign;  /* at the root of a mount, from KNOWN_FOREIGN */
+	char *foreign; /* at the root of a mount, from KNOWN_FOREIGN */
 	char name[];
 };
 
@@ -51,6 +52,7 @@ struct known {
 	struct map mounts; /* struct known_mount, by ID */
 	/* Answers in flight may still have the version before a write. */
 	bool keeps_previous;
+	size_t swept; /* the position of known_sweep() in `objects` */
 };
 
 void known_apply(struct known *k, enum known_event event, uint32_t mount,
@@ -76,4 +78,6 @@ struct known_export {
 /* Produces the events that restore the needed objects, the recent ones, the
  * witnesses, and the findings of foreign ones. */
 void known_export(const struct known *k, const struct known_export *to);
+/* Visits the next `n` objects, and frees those that an export would omit. */
+void known_sweep(struct known *k, size_t n, const struct known_export *to);
 void known_clear(struct known *k);

@@ -3,8 +3,10 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -29,7 +31,10 @@ enum {
 
 	/* For a log in memory.  These bound the work of one loop iteration. */
 	MEMORY_WALKED_MAX = 1000,
-	MEMORY_COMPACT_OBJECTS = 4096,
+	MEMORY_OBJECTS_MAX = 16384,
+	SWEEP_FROM = 2048, /* objects; a smaller log is not swept */
+	SWEEP_MIN = 8,     /* objects that a record visits */
+	SWEEP_MAX = 256,
 	EXPORT_MAX = 1 << 20,
 };
 
@@ -64,9 +69,10 @@ static void frame_add(struct version_log *log, enum known_event event,
 					 (uint32_t)value.len };
 
 	log->is_settled = event == KNOWN_SETTLED;
-	if (log->follower)
+	if (log->follower &&
+	    (!log->in_memory || log->follower->objects.used < log->objects_max))
 		known_apply(log->follower, event, mount, path, value);
-	if (log->in_memory)
+	if (log->in_memory && event != KNOWN_FOREIGN)
 		return;
 	if (!log->len)
 		frame_append(log, &(struct frame_head){ 0 },
@@ -94,7 +100,7 @@ static int frame_write(struct version_log *log)
 	return 0;
 }
 
-void version_log_import(const char *events, size_t len, struct known *into)
+static void frame_import(const char *events, size_t len, struct known *into)
 {
 	struct event_head e;
 
@@ -127,7 +133,7 @@ void version_log_load(struct version_log *log, struct known *into)
 		    crc64nvme(head.next, events, head.len) != head.checksum)
 			break;
 		if (into)
-			version_log_import(events, head.len, into);
+			frame_import(events, head.len, into);
 		log->size += sizeof(head) + head.len;
 		log->next = head.next;
 	}
@@ -153,11 +159,21 @@ void version_log_open(struct version_log *log, const char *state_dir)
 	version_log_truncate(log, log->size);
 }
 
+void version_log_close(struct version_log *log)
+{
+	if (log->fd >= 0)
+		close(log->fd);
+	free(log->frame);
+	free(log->path);
+}
+
 int version_log_foreign(struct version_log *log, uint32_t mount,
 			const char *path)
 {
 	int rv;
 
+	if (log->in_memory && log->fd < 0)
+		return 0;
 	frame_add(log, KNOWN_FOREIGN, mount, nothing,
 		  (schema_bytes){ path, strlen(path) });
 	rv = frame_write(log);
@@ -167,7 +183,7 @@ int version_log_foreign(struct version_log *log, uint32_t mount,
 void version_log_removing(struct version_log *log, uint32_t mount,
 			  schema_bytes path)
 {
-	if (log->fd < 0)
+	if (log->fd < 0 || log->in_memory)
 		return;
 	frame_add(log, KNOWN_REMOVING, mount, path, nothing);
 	(void)frame_write(log);
@@ -229,22 +245,35 @@ static void version_log_compact(struct version_log *log,
 
 /* ---- a log in memory ---- */
 
-struct version_log *version_log_new_in_memory(void)
+static void version_log_open_restored(struct version_log *log, const char *dir,
+				      int flags)
 {
-	struct version_log *log = mem_alloc(sizeof(*log));
+	char *path = mem_printf("%s/restored-versions", dir);
 
-	log->fd = -1;
-	log->in_memory = true;
-	log->follower = mem_alloc(sizeof(*log->follower));
-	return log;
+	*log = (struct version_log){
+		.fd = open(path, O_RDWR | O_CLOEXEC | flags, 0600),
+		.path = path,
+	};
 }
 
+/* A restored move adds an object at its target for each one at its source. */
+void version_log_open_in_memory(struct version_log *log, const char *dir,
+				struct known *follower)
+{
+	version_log_open_restored(log, dir, 0);
+	version_log_load(log, follower);
+	log->follower = follower;
+	log->in_memory = true;
+	log->objects_max = 2 * follower->objects.used + MEMORY_OBJECTS_MAX;
+}
+
+/* A finding concerns only the changes of an earlier backup. */
 static void export_add(void *owner, enum known_event event, uint32_t mount,
 		       schema_bytes path, schema_bytes value)
 {
 	struct compaction *c = owner;
 
-	if (c->log.len < EXPORT_MAX)
+	if (c->log.len < EXPORT_MAX && event != KNOWN_FOREIGN)
 		frame_add(&c->log, event, mount, path, value);
 }
 
@@ -263,23 +292,27 @@ char *version_log_export(const struct version_log *log,
 		       *len);
 }
 
-/* Here `compacted_size` counts objects. */
-static void version_log_trim(struct version_log *log,
-			     const struct namespace *ns)
+/* Visits twice as many objects as the last record has added. */
+static void version_log_sweep(struct version_log *log,
+			      const struct namespace *ns)
 {
-	const size_t objects = log->follower->objects.used;
-	char *events;
-	size_t len;
+	struct known *k = log->follower;
+	const size_t added = k->objects.used - log->objects;
+	struct compaction c = { .ns = ns };
 
-	if (!objects ||
-	    (objects < log->compacted_size + MEMORY_COMPACT_OBJECTS &&
-	     !pending_is_none(ns)))
-		return;
-	events = version_log_export(log, ns, &len);
-	known_clear(log->follower);
-	version_log_import(events, len, log->follower);
-	log->compacted_size = log->follower->objects.used;
-	free(events);
+	if ((k->objects.used || log->fd >= 0) && pending_is_none(ns)) {
+		known_clear(k);
+		if (log->fd >= 0) {
+			unlink(log->path);
+			close(log->fd);
+			log->fd = -1;
+		}
+	} else if (k->objects.used > SWEEP_FROM) {
+		known_sweep(
+			k, MIN(SWEEP_MIN + 2 * added, SWEEP_MAX),
+			&(struct known_export){ compaction_needs, NULL, &c });
+	}
+	log->objects = k->objects.used;
 }
 
 /* ---- changes of the namespace ---- */
@@ -321,26 +354,57 @@ static void note_file(struct version_log *log, const struct namespace *ns,
 	while (v.other_names && !namespace_next_link(ns, v.id, &v));
 }
 
+static void note_tree(struct version_log *log, const struct namespace *ns,
+		      const struct inode_view *top, unsigned max)
+{
+	struct subtree walk = { 0 };
+	struct inode_view v;
+	unsigned n = 0;
+
+	subtree_start(&walk, top->id);
+	while (subtree_next(&walk, ns, &v) && n++ < max)
+		note_entry(log, ns, &v);
+	subtree_end(&walk);
+	if (n > max)
+		note_located(log, ns, top, KNOWN_UNSURE);
+}
+
 static void note_name(struct version_log *log, const struct namespace *ns,
 		      const struct path_at *at, bool is_recursive)
 {
-	const unsigned max = log->in_memory ? MEMORY_WALKED_MAX : WALKED_MAX;
-	struct subtree walk = { 0 };
-	struct inode_view top, v;
-	unsigned n = 0;
+	struct inode_view top;
 
 	if (precheck_follow(ns, at, &top, NULL))
 		return;
 	if (!S_ISDIR(top.mode))
 		note_file(log, ns, top);
-	if (!S_ISDIR(top.mode) || !is_recursive)
-		return;
-	subtree_start(&walk, top.id);
-	while (subtree_next(&walk, ns, &v) && n++ < max)
-		note_entry(log, ns, &v);
-	subtree_end(&walk);
-	if (n > max)
-		note_located(log, ns, &top, KNOWN_UNSURE);
+	else if (is_recursive)
+		note_tree(log, ns, &top,
+			  log->in_memory ? MEMORY_WALKED_MAX : WALKED_MAX);
+}
+
+int version_log_restore(struct version_log *log, const char *dir,
+			const struct namespace *ns, schema_bytes events)
+{
+	struct persist_op_view op = { 0 };
+	struct inode_view v;
+	int rv;
+
+	version_log_open_restored(log, dir, O_CREAT | O_TRUNC);
+	if (log->fd < 0)
+		return -errno;
+	frame_append(log, &(struct frame_head){ 0 }, sizeof(struct frame_head));
+	frame_append(log, events.ptr, events.len);
+	while (persist_ops_next(ns, op.number, &op))
+		if (op.kind == PERSIST_OP_MOVE && S_ISDIR(op.mode) &&
+		    !namespace_get_ino(ns, op.ino, &v))
+			note_tree(log, ns, &v, UINT_MAX);
+	/* An empty frame would end the file. */
+	frame_add(log, KNOWN_SETTLED, 0, nothing, nothing);
+	rv = frame_write(log);
+	if (!rv && fsync(log->fd) < 0)
+		rv = -errno;
+	return rv ? rv : io_sync_directory_of(log->path);
 }
 
 /* ---- changes of the storage ---- */
@@ -453,9 +517,11 @@ static void note_record(struct version_log *log, const struct namespace *ns,
 		note_name(log, ns, &r->remove.at, r->remove.what == REMOVE_ALL);
 		break;
 	case JOURNAL_rename:
-		note_name(log, ns, &r->rename.from, true);
+		note_name(log, ns, &r->rename.from,
+			  !log->in_memory || r->rename.into);
 		note_name(log, ns, &r->rename.to,
-			  r->rename.exchange || r->rename.into);
+			  (!log->in_memory && r->rename.exchange) ||
+				  r->rename.into);
 		break;
 	case JOURNAL_persist:
 		for (size_t i = 0; i < r->persist.ends.n; i++)
@@ -478,7 +544,7 @@ void version_log_applying(struct version_log *log, const struct namespace *ns,
 	struct namespace_totals totals;
 
 	if (log->in_memory) {
-		version_log_trim(log, ns);
+		version_log_sweep(log, ns);
 		note_record(log, ns, r);
 		return;
 	}

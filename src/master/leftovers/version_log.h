@@ -12,7 +12,12 @@
  * last uploads, and the objects that pending changes concern.
  *
  * The masters of a standing cluster need the versions only for backups, and
- * keep a bounded log *in memory*.  It begins empty at each start.
+ * keep a bounded log *in memory*.  Each record sweeps a few of its objects.  It
+ * omits the entries of a moved directory, which the namespace still has.
+ *
+ * A restore writes the backup's versions to a file.  A log in memory begins
+ * with that, adds only KNOWN_FOREIGN to it, and removes it once everything is
+ * persisted.  Otherwise it begins empty at each start.
  */
 #pragma once
 
@@ -32,13 +37,22 @@ struct version_log {
 	size_t len, capacity;
 	bool is_settled;        /* The last event is KNOWN_SETTLED. */
 	struct known *follower; /* also gets each new event, unless NULL */
-	bool in_memory;         /* `follower` is all there is */
+
+	bool in_memory;     /* `follower` is the log */
+	size_t objects_max; /* It ignores events while it has that many. */
+	size_t objects;     /* after the last sweep */
 };
 
 /* After a failure, nothing is logged.  `state_dir` must stay valid. */
 void version_log_open(struct version_log *log, const char *state_dir);
-/* Lives as long as the process. */
-struct version_log *version_log_new_in_memory(void);
+void version_log_open_in_memory(struct version_log *log, const char *dir,
+				struct known *follower);
+/* Creates the file for that from version_log_export() and the namespace of the
+ * same backup.  Returns 0 or -errno; close the log in either case. */
+int version_log_restore(struct version_log *log, const char *dir,
+			const struct namespace *ns,
+			schema_bytes events) MUST_CHECK;
+void version_log_close(struct version_log *log);
 /* Call it before each record is applied, also in a replay. */
 void version_log_applying(struct version_log *log, const struct namespace *ns,
 			  const struct journal_record *r);
@@ -54,4 +68,3 @@ void version_log_load(struct version_log *log, struct known *into);
  * as they fit into 1 MiB.  The caller frees them.  NULL if there are none. */
 char *version_log_export(const struct version_log *log,
 			 const struct namespace *ns, size_t *len);
-void version_log_import(const char *events, size_t len, struct known *into);

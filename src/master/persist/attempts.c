@@ -114,20 +114,25 @@ static bool is_held(struct scheduled_op *s, const struct persist_op_view *v)
 }
 
 /* Whether the attempt may start.  If not, pauses or ends the operation. */
-static bool is_admitted(struct scheduled_op *s, const struct persist_op_view *v)
+static bool is_admitted(struct scheduled_op *s, const struct persist_op_view *v,
+			struct persist_op_condition *condition)
 {
 	const struct persister_options *o = &s->p->o;
+	struct persist_op_condition found = { 0 };
 	struct err err = { 0 };
-	const int rv = o->admit ? o->admit(o->owner, v, &err) : 0;
+	const int rv = o->admit ? o->admit(o->owner, v, &found, &err) : 0;
 	const struct persist_op_end refusal = {
 		.result = PERSIST_OP_REFUSED,
-		.trouble = EPERM,
+		.trouble = rv == ERR_CONFLICT ? EEXIST : EPERM,
 		.why = { err.msg, strlen(err.msg) },
 	};
 
+	s->condition_is_admitted = found.kind && !condition->kind;
+	if (s->condition_is_admitted)
+		*condition = found;
 	if (rv == -EINPROGRESS)
 		op_schedule(s, ADMIT_MS);
-	else if (rv == ERR_REFUSED)
+	else if (rv == ERR_REFUSED || rv == ERR_CONFLICT)
 		op_ended(s, &refusal, 0);
 	else if (rv)
 		op_failed(s, (uint32_t)err_errno(rv), err.msg, 0);
@@ -175,7 +180,7 @@ static size_t collect_deletes(struct persister *p, struct persist_storage *st,
 			continue;
 		}
 		if (awaits_guard(s, &v) || is_held(s, &v) ||
-		    !is_admitted(s, &v))
+		    !is_admitted(s, &v, &(struct persist_op_condition){ 0 }))
 			continue;
 		list_push_back(ops, link);
 		others[n++] = v.path;
@@ -386,7 +391,7 @@ void op_start(struct scheduled_op *s)
 	if (req.stage && list_empty(&s->watch))
 		health_progress(s);
 	if (!req.give_up && !req.stage &&
-	    (is_held(s, &v) || !is_admitted(s, &v)))
+	    (is_held(s, &v) || !is_admitted(s, &v, &req.condition)))
 		return;
 	op_send(s, &v, k, req);
 }

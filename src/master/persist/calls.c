@@ -304,6 +304,12 @@ static void on_executed(struct rpc_pending *pending, int code,
 		} else if (call->publishes && err.code == -ESTALE) {
 			op_set_receipt(s, (schema_bytes){ 0 });
 			op_failed(s, EAGAIN, err.msg, clear_ms);
+		} else if (!err.code && s->condition_is_admitted &&
+			   r->end.result == PERSIST_OP_CONFLICT) {
+			op_set_receipt(s, (schema_bytes){ 0 });
+			op_failed(s, EAGAIN,
+				  "another writer has just changed the object",
+				  clear_ms);
 		} else if (!err.code && r->staged) {
 			op_staged(s, r->receipt);
 		} else if (err.code) {

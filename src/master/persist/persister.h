@@ -73,9 +73,12 @@ struct persister_options {
 	/* Whether such a version is being cached.  Required with `holds`. */
 	bool (*is_loading)(void *owner, const struct persist_op_view *op);
 	/* Optional, and asked before each attempt.  -EINPROGRESS delays it, and
-	 * any other error counts as the storage's answer. */
+	 * any other error counts as the storage's answer.  ERR_CONFLICT is a
+	 * refusal after which a file gets its conflict name.  `condition` is
+	 * all zeros.  If it is set, and then fails, the question is repeated.
+	 */
 	int (*admit)(void *owner, const struct persist_op_view *op,
-		     struct err *err);
+		     struct persist_op_condition *condition, struct err *err);
 	/* Optional.  In a *suspended* mount, no operation starts, and no
 	 * automatic recovery. */
 	bool (*suspends)(void *owner, uint32_t mount);

@@ -152,9 +152,10 @@ struct scheduled_op {
 	struct list waits; /* those that depend on nothing else */
 	/* No earlier attempt can take effect after this time. */
 	uint64_t clear_ms;
-	struct persist_call *call; /* while it runs */
-	bool checks_version;       /* a conditional delete */
-	bool journal_only;         /* as in struct persist_op_view */
+	struct persist_call *call;  /* while it runs */
+	bool checks_version;        /* a conditional delete */
+	bool journal_only;          /* as in struct persist_op_view */
+	bool condition_is_admitted; /* the attempt's, by options.admit */
 	bool awaited; /* a `persist` call waits, or has waited, for it */
 	bool urgent;  /* and that call waits for little else */
 	/* All operations that block it are awaited too. */

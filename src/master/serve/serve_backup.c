@@ -7,7 +7,7 @@
 
 #include "base/mem.h"
 #include "master/journal/backup.h"
-#include "master/leftovers/version_log.h"
+#include "master/leftovers/leftovers.h"
 #include "master/serve/serve.h"
 #include "runtime/loop/timeout.h"
 
@@ -29,8 +29,8 @@ static void on_begins(struct journal_save *s)
 	struct backup_op *op = container_of(s, struct backup_op, save);
 
 	free(op->versions);
-	op->versions = version_log_export(
-		op->m->o.versions, journal_namespace(op->m->journal), &op->len);
+	op->versions = leftovers_export(
+		op->m->o.backups, journal_namespace(op->m->journal), &op->len);
 }
 
 /* Other backups may be reading this checkpoint, or the one before it. */
@@ -87,7 +87,7 @@ void serve_backup(void *role, struct rpc_call *call,
 	op = mem_alloc(sizeof(*op));
 	op->m = t->o.owner;
 	op->call = call;
-	if (op->m->o.versions)
+	if (op->m->o.backups)
 		op->save.begins = on_begins;
 	journal_save(t->o.journal, &op->save, on_saved);
 }

@@ -61,8 +61,8 @@ struct master_options {
 	struct audit *audit;     /* runtime/report/audit.h; or NULL */
 	/* NULL except under `acached run`. */
 	struct leftovers *leftovers;
-	/* Optional: the stored versions for backups, in memory. */
-	struct version_log *versions;
+	/* Otherwise optional: from leftovers_new_for_backups(). */
+	struct leftovers *backups;
 
 	void *owner; /* passed to the callbacks */
 	uint64_t (*wall_ms)(void *owner);

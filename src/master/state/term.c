@@ -280,11 +280,13 @@ static bool loads_for_persist_op(void *owner, const struct persist_op_view *op)
 }
 
 static int admit_persist_op(void *owner, const struct persist_op_view *op,
+			    struct persist_op_condition *condition,
 			    struct err *err)
 {
 	struct term *t = owner;
 
-	return leftovers_admit(t->o.leftovers, &t->mounts, tree(t), op, err);
+	return leftovers_admit(t->o.leftovers ? t->o.leftovers : t->o.backups,
+			       &t->mounts, tree(t), op, condition, err);
 }
 
 static bool suspends_persisting(void *owner, uint32_t mount)
@@ -302,7 +304,8 @@ static void begin_persisting(struct term *t)
 		.loader = &t->loader,
 		.workers = &t->workers,
 		.times = t->o.times,
-		.admit = t->o.leftovers ? admit_persist_op : NULL,
+		.admit = t->o.leftovers || t->o.backups ? admit_persist_op
+							: NULL,
 		.suspends = t->o.leftovers ? suspends_persisting : NULL,
 		.holds = delays_persist_op,
 		.is_loading = loads_for_persist_op,

@@ -45,6 +45,7 @@ struct term_options {
 	struct change_log *changes;          /* of the namespace */
 	struct resume_notes *notes;          /* of the jobs */
 	struct leftovers *leftovers;         /* or NULL */
+	struct leftovers *backups;           /* as in struct master_options */
 	const struct command_times *times;
 	uint64_t member;            /* this master */
 	unsigned most_workers;      /* that will register; 0 if unknown */

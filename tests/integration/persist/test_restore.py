@@ -177,6 +177,122 @@ def test_a_restore_destroys_no_newer_object(site, cluster, key):
     assert cluster.fs("cat", "/s3/" + key).stdout == "new"
 
 
+def restore_without_worker(site):
+    site.cluster.admin("backup", site.backup)
+    site.lose_master()
+    site.worker.kill()
+    site.start_master("--restore", site.backup)
+    site.bucket.proxy.clear()
+
+
+def restart_master(site):
+    site.master.kill()
+    site.start_master()
+
+
+def let_worker_persist(site):
+    site.worker.restart()
+    site.cluster.wait_workers(1)
+    site.cluster.fs("persist", "/s3", check=False)  # It reports refusals.
+    site.cluster.admin("fsck")
+    return site.objects()
+
+
+@pytest.mark.parametrize("key", ["run/latest", "run/step-1/shard", "run/log",
+                                 "run/log.1", "run/step-2/a"])
+def test_an_object_written_after_a_restore_stays(site, cluster, key):
+    site.save()
+    restore_without_worker(site)
+    site.bucket.put(key, b"new")
+    if key == "run/latest":
+        restart_master(site)
+    objects = let_worker_persist(site)
+    assert objects.get(key) == b"new"
+    for ours in "run/latest", "run/step-2/a", "run/step-2/b":
+        assert SAVED[ours] in (objects.get(ours),
+                               objects.get(ours + ".conflict"))
+    if key in ("run/latest", "run/step-2/a"):
+        assert objects["run/step-1/shard"] == b"old"
+
+    # The new cluster's own changes are not compared.
+    cluster.fs("loadMetadata", "-R", "/s3")
+    cluster.fs("rm", "/s3/" + key)
+    cluster.fs("persist", "/s3", check=False)
+    assert key not in site.objects()
+
+
+@pytest.mark.parametrize("change", ["mv", "rm"])
+@pytest.mark.parametrize("key", [None, "run/step-1/shard", "run/step-1/added"])
+def test_a_restored_change_of_a_directory(site, cluster, change, key):
+    cluster.fs("loadMetadata", "-R", "/s3")
+    site.bucket.proxy.inject(fail("put"), fail("post"), fail("delete"))
+    want = dict(STORED)
+    if change == "mv":
+        cluster.fs("mv", "/s3/run/step-1", "/s3/run/moved")
+    else:
+        cluster.fs("rm", "-R", "/s3/run/step-1")
+    restore_without_worker(site)
+    restart_master(site)
+    if key:
+        site.bucket.put(key, b"new")
+        want[key] = b"new"
+    else:
+        del want["run/step-1/shard"]
+        want.update({"run/moved/shard": b"old"} if change == "mv" else {})
+    assert let_worker_persist(site) == want
+
+
+@pytest.mark.parametrize("key", ["run/latest", "run/free"])
+def test_an_object_written_during_a_restored_upload_stays(site, cluster, key):
+    site.bucket.proxy.inject(fail("put"))
+    (site.top / "run/ours").write_bytes(b"ours")
+    (site.top / "run/ours").rename(site.top / key)
+    restore_without_worker(site)
+    site.bucket.proxy.inject({"fault": "stall", "kind": "put"})
+    site.worker.restart()
+    wait_for("the upload", site.bucket.proxy.held, 40)
+    site.bucket.put(key, b"new")
+    site.bucket.proxy.clear()
+    cluster.fs("persist", "/s3", check=False)
+    assert site.objects() == {**STORED, key: b"new",
+                              key + ".conflict": b"ours"}
+
+
+def test_a_restore_moves_a_large_directory(site, cluster):
+    top = Path(cluster.storage)
+    (top / "a").mkdir(parents=True)
+    for name in range(1500):
+        (top / "a" / str(name)).write_text(str(name))
+    cluster.fs("mount", "--writable", "/local", "file://" + cluster.storage)
+    cluster.fs("loadMetadata", "-R", "/local")
+    site.worker.kill()
+    cluster.fs("mv", "/local/a", "/local/b")
+    cluster.fs("rm", "/local/b/1")
+    cluster.fs("mv", "/local/b/0", "/local/b/1")
+    cluster.fs("mv", "/local/b", "/local/c")
+    cluster.admin("backup", site.backup)
+    site.lose_master()
+    site.start_master("--restore", site.backup)
+    site.worker.restart()
+    cluster.wait_workers(1)
+    cluster.fs("persist", "/local")
+    assert os.listdir(top) == ["c"] and len(os.listdir(top / "c")) == 1499
+    assert (top / "c/1").read_text() == "0"
+
+
+def test_a_master_stops_while_it_compares(site, cluster):
+    site.save()
+    restore_without_worker(site)
+    site.bucket.proxy.inject({"fault": "stall", "kind": "head"})
+    site.worker.restart()
+    wait_for("a comparison", site.bucket.proxy.held, 40)
+    cluster.run("stop", "--state", cluster.state)
+    site.bucket.proxy.clear()
+    site.start_master()
+    cluster.wait_workers(1)
+    assert site.persisted() == SAVED
+
+
 def test_a_restore_during_an_outage_destroys_nothing(site, cluster):
     site.save()
     cluster.admin("backup", site.backup)

@@ -3,6 +3,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
+#include <sys/param.h>
 #include <unistd.h>
 
 #include "lib/tree.h"
@@ -178,7 +179,39 @@ static void one_pending_file_keeps_the_log_bounded(void **state)
 	teardown(state);
 }
 
-TEST_MAIN(TEST(a_reused_directory_loads_linearly),
+static void a_log_in_memory_works_in_slices(void **state)
+{
+	struct known k = { 0 };
+	char path[32];
+	size_t before;
+
+	version_log_open_in_memory(&versions, "/nonexistent", &k);
+	setup(state);
+	commit_as("/m/f", 1, WRITE_MUST_CACHE, 0);
+	for (unsigned i = 0; i < 12000; i++) {
+		before = k.objects.used;
+		snprintf(path, sizeof(path), "/m/d/%u", i);
+		write_file(path, 1);
+		persist_all();
+		assert_in_range(before, 1, MIN(k.objects.used + 256, 6000));
+	}
+	assert_memory_equal(find(&k, "f")->seen.bytes, "1", 1);
+	for (unsigned i = 11000; i < 12000; i++) {
+		snprintf(path, sizeof(path), "d/%u", i);
+		assert_true(known_is_recent(find(&k, path)));
+	}
+	before = k.objects.used;
+	move("/m/d", "/m/e", 0);
+	assert_in_range(k.objects.used, 1, before);
+	persist_all();
+	assert_true(find(&k, "e/11999")->is_present);
+	known_clear(&k);
+	version_log_close(&versions);
+	teardown(state);
+}
+
+TEST_MAIN(TEST(a_log_in_memory_works_in_slices),
+	  TEST(a_reused_directory_loads_linearly),
 	  TEST(one_pending_file_keeps_the_log_bounded),
 	  TEST(the_latest_witnesses_survive_a_compaction),
 	  TEST(each_mount_has_its_own_last_batch),

@@ -345,6 +345,26 @@ bool refusals_guard_mount(struct namespace *ns, uint32_t mount)
 	return true;
 }
 
+void refusals_mark_restored(struct namespace *ns)
+{
+	struct writing *w = writing_of(ns);
+
+	assert(ns->image->writing);
+	w->restored_made = w->made;
+	w->restored_applied = ns->image->applied;
+}
+
+bool refusals_op_is_restored(const struct namespace *ns,
+			     const struct persist_op_view *op)
+{
+	const struct writing *w = writing_of(ns);
+	struct backlog_view b;
+
+	return op->number <= w->restored_made ||
+	       (w->restored_applied && op->kind == PERSIST_OP_PUT &&
+		backlog_get(ns, op->ino, &b) && b.since <= w->restored_applied);
+}
+
 void refusals_settle(struct namespace *ns, uint32_t ref)
 {
 	const struct persist_op *s = at_ref(ns, ref);

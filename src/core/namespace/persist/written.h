@@ -202,6 +202,9 @@ struct writing {
 	uint32_t op_bucket[OP_BUCKETS];
 	uint32_t node_bucket[NODE_BUCKETS];
 	struct upgraded upgraded;
+	/* `made` and the count of applied records at the last restore of a
+	 * backup, or 0.  No record reads or changes them. */
+	uint64_t restored_made, restored_applied;
 };
 
 _Static_assert(sizeof(struct writing) <= 384 << 10,
