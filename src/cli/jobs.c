@@ -54,6 +54,8 @@ static void add(struct jobs_seen *seen, const struct job_info *j)
 	seen->verifying |= j->verifying;
 	seen->persisting |= j->verifying && !same_text(&j->kind, "load");
 	seen->bandwidth = j->load.bandwidth;
+	if (j->unmoved)
+		seen->unmoved = j->unmoved;
 	if (!seen->room && j->room) {
 		seen->room = j->room;
 		seen->takes = j->bytes * (j->load.copies ? j->load.copies : 1);
@@ -154,6 +156,24 @@ static uint64_t next_look_ms(const struct jobs_seen *s, uint64_t took_ms)
 				  : ms;
 }
 
+static void show_progress(struct progress *p, const struct jobs_seen *s)
+{
+	const struct progress_count count = { s->files_done, s->files,
+					      s->bytes_done, s->bytes };
+	char size[32];
+
+	text_size(size, sizeof(size), s->unmoved);
+	if (s->unmoved)
+		progress_print(p,
+			       "waiting for rebalancing to make room: %s left",
+			       size);
+	else
+		progress_count(p, &count,
+			       s->persisting               ? ", persisting"
+			       : s->verifying && s->verify ? ", verifying"
+							   : "");
+}
+
 int jobs_watch(struct cli *cli, struct jobs_seen *seen)
 {
 	struct progress p;
@@ -168,13 +188,7 @@ int jobs_watch(struct cli *cli, struct jobs_seen *seen)
 			warn_of_room(cli, seen);
 			warned = true;
 		}
-		progress_count(&p,
-			       &(struct progress_count){
-				       seen->files_done, seen->files,
-				       seen->bytes_done, seen->bytes },
-			       seen->persisting ? ", persisting"
-			       : seen->verifying && seen->verify ? ", verifying"
-								 : "");
+		show_progress(&p, seen);
 		cli_wait(cli, next_look_ms(seen, progress_took_ms(&p)));
 	}
 	progress_clear(&p);

@@ -21,7 +21,8 @@ struct jobs_seen {
 	/* Of the first one that is larger than the cache: what its files take,
 	 * and what there is room for; 0: none is. */
 	uint64_t takes, room;
-	char error[508]; /* the first; as long as one is (base/err.h) */
+	uint64_t unmoved; /* see JOB_INFO */
+	char error[508];  /* the first; as long as one is (base/err.h) */
 };
 
 /* "running", "done", "failed" or "cancelled". */

@@ -26,7 +26,9 @@
 
 /* The status of a job.  `state` is "running", "done", "failed" or "cancelled".
  * If a running load needs more space than its workers have, `room` is the
- * number of bytes that they can cache. */
+ * number of bytes that they can cache.  While it waits for rebalancing to make
+ * room, `unmoved` is the size of the files that are not on their home workers.
+ */
 #define JOB_INFO(F)           \
 	F(u64, id)            \
 	F(str, kind)          \
@@ -44,7 +46,8 @@
 	F(bool, verify)       \
 	F(bool, verifying)    \
 	F(load_options, load) \
-	F(u64, room)
+	F(u64, room)          \
+	F(u64, unmoved)
 
 /*
  * Starts a job.  `kind` is "load", "loadMetadata", or one of the kinds in

@@ -242,7 +242,7 @@
  *
  * - `settled`: all workers have reported, the files that earlier changes affect
  *   have been checked, and no cached file is left to copy or drop.  Unpersisted
- *   files may remain; see `unpersisted_files`.
+ *   files may remain; see `unpersisted_files`.  So may automatic rebalancing.
  * - `looked`: the counts are complete.
  * - `rule_files`: files with fewer replicas than their policy requires.
  * - `retire_files`: files that only decommissioned workers cache.
@@ -251,6 +251,7 @@
  * - `unpersisted_files`: files whose data is only on decommissioned workers,
  *   and not in the storage.  `unpersisted_failed` of them could not be copied.
  * - `open_drafts`: files that are being written on decommissioned workers.
+ * - `drain_waits`: `retire_files` wait until rebalancing has made room.
  */
 #define REPLICATION_REQUEST(F) \
 	F(bool, rebalance)     \
@@ -267,4 +268,5 @@
 	F(u64, unpersisted_files)  \
 	F(u64, unpersisted_bytes)  \
 	F(u64, unpersisted_failed) \
-	F(u64, open_drafts)
+	F(u64, open_drafts)        \
+	F(bool, drain_waits)

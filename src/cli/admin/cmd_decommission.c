@@ -168,7 +168,11 @@ static int await_copies(struct cli *cli, uint32_t worker, uint64_t rate)
 		}
 		if (l.last.settled && !files)
 			return CLI_DONE;
-		if (!l.last.settled && l.last.looked)
+		if (!moves && files && l.last.drain_waits)
+			print_left(
+				cli, "are being rebalanced first, to make room",
+				l.last.move_files, l.last.move_bytes, &printed);
+		else if (!l.last.settled && l.last.looked)
 			print_left(cli,
 				   moves ? "are not on their home workers"
 					 : "are only on this worker",

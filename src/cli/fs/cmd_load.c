@@ -282,7 +282,7 @@ static double failure_rate(const struct jobs_seen *s)
 static void print_progress(const struct load *l, const struct jobs_seen *s)
 {
 	const bool failed = strcmp(jobs_state(s), "failed") == 0;
-	char done[32], all[32], rate[32], limit[32];
+	char done[32], all[32], rate[32], limit[32], unmoved[32];
 	FILE *out = l->cli->out;
 
 	text_size(done, sizeof(done), s->bytes_done);
@@ -301,6 +301,11 @@ static void print_progress(const struct load *l, const struct jobs_seen *s)
 		failed ? TEXT_PATH(s->error) : "", failed ? ")" : "",
 		(unsigned long long)s->files_done, done,
 		s->bytes ? " out of " : "", s->bytes ? all : "");
+	text_size(unmoved, sizeof(unmoved), s->unmoved);
+	if (s->unmoved)
+		fprintf(out,
+			"\tWaiting for rebalancing to make room: %s left\n",
+			unmoved);
 	if (throughput(s))
 		fprintf(out, "\tThroughput: %s/s\n", rate);
 	fprintf(out,

@@ -93,8 +93,9 @@ struct running_job {
 	uint64_t files_failed;
 	uint64_t left_out; /* paths and directories that could not be read */
 	bool verifying;    /* the verification phase is running */
-	uint64_t room;  /* cache space, if the files do not fit; see JOB_INFO */
-	struct err err; /* the first failure */
+	uint64_t room; /* cache space, if the files do not fit; see JOB_INFO */
+	uint64_t unmoved; /* bytes; see JOB_INFO */
+	struct err err;   /* the first failure */
 
 	struct list at_work;            /* the struct job_file in progress */
 	uint64_t bytes_at_work;         /* the sum of their lengths */

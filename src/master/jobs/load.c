@@ -334,13 +334,16 @@ static void count_file(struct load_job *l, const struct inode_view *v)
 /* Rebalancing does not help a load that has chosen its workers. */
 static bool awaits_room(struct load_job *l)
 {
+	struct replicator *r = l->job.jobs->o.replicator;
+
 	if (l->phase != LOAD || !l->wanted)
 		return false;
 	if (load_targets_ids(&l->targets).n ||
-	    !replicator_makes_room(l->job.jobs->o.replicator, l->wanted))
+	    !replicator_makes_room(r, l->wanted, l->stream.bandwidth))
 		l->wanted = 0;
 	else if (!l->job.in_flight)
 		load_poll(l);
+	l->job.unmoved = l->wanted ? replicator_state(r).move_bytes : 0;
 	return l->wanted > 0;
 }
 

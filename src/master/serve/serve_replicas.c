@@ -107,6 +107,7 @@ void serve_replication(void *role, struct rpc_call *call, const void *request)
 		.unpersisted_bytes = unpersisted.only.bytes,
 		.unpersisted_failed = unpersisted.only.failed,
 		.open_drafts = unpersisted.open_drafts,
+		.drain_waits = s.drain_waits,
 	};
 	rpc_reply(call, &reply);
 }

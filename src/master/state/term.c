@@ -247,6 +247,7 @@ static void init_parts(struct term *t)
 	load_dispatcher_init(&t->dispatcher, &t->workers, &t->duplicates,
 			     storage_limit, t);
 	replicator_init(&t->replicator, &t->workers, &t->dispatcher);
+	t->replicator.is_for_job = t->o.most_workers != 0;
 	gateways_init(&t->gateways, &t->workers);
 	journal_numbers(t->o.journal, &numbers);
 	workers_lead(&t->workers, numbers.begun);

@@ -137,6 +137,23 @@ static bool has_duplicates(const struct need_context *c,
 	return blocks > need->blocks * MAX(1, need->min);
 }
 
+/* While a holder is restarting, its blocks are assumed to be there. */
+static bool may_move(const struct need_context *c,
+		     const struct replica_need *need,
+		     const struct replica_census *census, uint64_t block_size)
+{
+	const struct worker_set live = workers_set(c->workers);
+	const struct held_file_size size = { need->id, need->length,
+					     block_size };
+
+	if (!c->rebalancing || !c->in_service || !census->n)
+		return false;
+	return !c->is_automatic || need->replicas ||
+	       census->reachable < census->n ||
+	       held_blocks_bytes(&c->workers->o.reports->blocks, holders_of(c),
+				 &live, size) == need->length;
+}
+
 static uint32_t zone_of(const struct need_context *c, uint32_t worker)
 {
 	const struct known_worker *k = workers_get(c->workers, worker);
@@ -203,17 +220,31 @@ struct replica_need replica_need_of(const struct need_context *c, uint32_t slot)
 		need.kind = NEED_EVACUATION;
 	else if (need.replicas < need.min || lacks_a_zone(c, &need, &census))
 		need.kind = NEED_MORE_REPLICAS;
-	else if (c->rebalancing && c->in_service && census.n &&
+	else if (may_move(c, &need, &census, totals.block_size) &&
 		 lacks_a_home(c, &need, &census))
 		need.kind = NEED_MOVE_HOME;
 	else if (need.max && census.reachable > need.max && need.blocks == 1)
 		need.kind = NEED_FEWER_REPLICAS;
-	else if (c->rebalancing && need.home &&
-		 has_duplicates(c, &need, &census))
+	else if (need.home && has_duplicates(c, &need, &census))
 		need.is_at_home = true;
 	if (need.is_at_home)
 		need.kind = NEED_MOVE_HOME;
 	return need;
+}
+
+uint64_t replica_need_bytes_to_move(const struct need_context *c,
+				    const struct replica_need *need)
+{
+	const struct worker_set set = workers_homes(c->workers);
+	struct block_id block = { .file = need->id };
+	uint64_t n = 0;
+
+	if (need->blocks == 1)
+		return need->length;
+	for (; block.index < need->blocks; block.index++)
+		n += !holders_has(holders_of(c), need->id,
+				  placement_home(&set, block));
+	return need->length / need->blocks * n;
 }
 
 unsigned replica_need_former_homes(const struct need_context *c,

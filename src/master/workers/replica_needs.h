@@ -22,6 +22,9 @@ struct need_context {
 	struct workers *workers;
 	unsigned in_service; /* live workers that accept new blocks */
 	bool rebalancing;
+	/* No operator has asked for it.  It leaves partly cached files alone,
+	 * because their homes would fetch the rest from the storage. */
+	bool is_automatic;
 };
 
 struct replica_need {
@@ -43,6 +46,10 @@ bool replicas_are_expected(const struct workers *w, uint32_t worker);
 
 struct replica_need replica_need_of(const struct need_context *c,
 				    uint32_t slot);
+
+/* For NEED_MOVE_HOME: the bytes whose homes have no part of the file. */
+uint64_t replica_need_bytes_to_move(const struct need_context *c,
+				    const struct replica_need *need);
 
 /* After a move: lists the workers that may have blocks of other homes, which
  * no policy requires.  Returns their number. */

@@ -10,6 +10,7 @@
 
 #include "master/workers/replica_queue.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 
@@ -323,12 +324,23 @@ static void on_rate(struct timer *t)
 	schedule_slice(container_of(t, struct replica_queue, rate));
 }
 
+/* An estimate is enough if the workers have limits too. */
+static uint64_t move_charge(const struct replica_queue *q,
+			    const struct replica_need *need)
+{
+	return q->context.is_automatic
+		       ? replica_need_bytes_to_move(&q->context, need)
+		       : need->length;
+}
+
 static void start_moves(struct replica_queue *q, uint64_t *cost)
 {
 	const uint64_t now_ms = loop_now_ms(q->loop);
 	struct replica_need need;
 	uint64_t delay_ms;
 
+	if (!q->moves.waiting.n || !q->may_move(q))
+		return;
 	while (*cost < SLICE && list_empty(&q->rate.link) &&
 	       lane_has_room(q, &q->moves, NEED_MOVE_HOME)) {
 		delay_ms = rate_limiter_delay_ms(&q->rebalancing, now_ms);
@@ -345,7 +357,7 @@ static void start_moves(struct replica_queue *q, uint64_t *cost)
 		}
 		if (!need.is_at_home)
 			rate_limiter_charge(&q->rebalancing, now_ms,
-					    need.length);
+					    move_charge(q, &need));
 		copy_start(q, &q->moves, &need);
 	}
 }
@@ -541,10 +553,16 @@ void replica_queue_resume(struct replica_queue *q)
 	schedule_slice(q);
 }
 
-void replica_queue_rebalance(struct replica_queue *q, uint64_t rate)
+void replica_queue_rebalance(struct replica_queue *q, uint64_t rate,
+			     uint64_t worker_rate)
 {
-	if (rate == q->rebalancing.rate)
+	struct load_stream *moves = &q->backlogs[NEED_MOVE_HOME].stream;
+
+	assert(rate || !worker_rate);
+	if (rate == q->rebalancing.rate && worker_rate == moves->bandwidth)
 		return;
+	moves->bandwidth = worker_rate;
+	q->context.is_automatic = worker_rate > 0;
 	q->rebalancing = (struct rate_limiter){ .rate = rate };
 	q->context.rebalancing = rate > 0;
 	loop_timer_stop(&q->rate);

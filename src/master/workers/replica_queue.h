@@ -47,8 +47,9 @@ struct replica_queue {
 	struct need_context context; /* the owner keeps `in_service` current */
 	struct need_backlog backlogs[NEED_NOTHING];
 	uint64_t checked; /* files, since the term began */
-	/* Set by the owner.  If it is false, replica_queue_resume() follows. */
+	/* Set by the owner.  After false, replica_queue_resume() follows. */
 	bool (*may_drain)(struct replica_queue *q);
+	bool (*may_move)(struct replica_queue *q);
 
 	/* private */
 	struct loop *loop;
@@ -93,10 +94,13 @@ void replica_queue_postpone(struct replica_queue *q, uint32_t slot);
 void replica_queue_check_postponed(struct replica_queue *q);
 /* Retries the failed files now, because their cause may be gone. */
 void replica_queue_retry(struct replica_queue *q);
-/* Asks may_drain() again. */
+/* Asks may_drain() and may_move() again. */
 void replica_queue_resume(struct replica_queue *q);
-/* Moves misplaced files at `rate` bytes per second; 0 stops that. */
-void replica_queue_rebalance(struct replica_queue *q, uint64_t rate);
+/* Moves misplaced files at `rate` bytes per second; 0 stops that.  Automatic
+ * rebalancing also has a `worker_rate`, which limits each receiving worker.  It
+ * is 0 for an operator's. */
+void replica_queue_rebalance(struct replica_queue *q, uint64_t rate,
+			     uint64_t worker_rate);
 
 /* Whether all files that are to be checked soon have been checked. */
 bool replica_queue_has_checked(const struct replica_queue *q);

@@ -36,8 +36,8 @@
 /* The time within which a worker reports a change. */
 #define REPORT_LAG_MS (3 * WORKERS_HEARTBEAT_MS)
 
-/* Making room.  Bytes per second: for each worker that can take blocks, and in
- * all once nobody has waited for ROOM_WAIT_MS. */
+/* Making room.  Bytes per second for each worker that can take blocks: while a
+ * caller waits, and once nobody has waited for ROOM_WAIT_MS. */
 #define ROOM_RATE    (UINT64_C(1) << 30)
 #define REST_RATE    (UINT64_C(100) << 20)
 #define ROOM_WAIT_MS 3000
@@ -47,6 +47,10 @@
 #define CLUSTER_FULL 0.95
 #define START_GAP    0.1 /* between the fullest worker and a reliever */
 #define END_GAP      0.02
+/* Rebalancing starts when a worker uses START_USED, and the blocks of new
+ * workers take START_MISPLACED.  Less is not worth a walk over all files. */
+#define START_USED      0.5
+#define START_MISPLACED 0.05
 
 /* How a worker's replicas count. */
 enum replica_standing {
@@ -174,6 +178,43 @@ static void walk_all_begin(struct replicator *r)
 	r->all_at = 0;
 }
 
+/* ---- the workers' space ---- */
+
+static double space_of(const struct known_worker *k)
+{
+	return k->capacity > k->withheld ? (double)(k->capacity - k->withheld)
+					 : 1;
+}
+
+static double used_part(const struct known_worker *k)
+{
+	return (double)k->used / space_of(k);
+}
+
+/* Of the workers in service. */
+struct cluster_space {
+	double weight, bytes;
+	double fullest; /* the highest used_part() */
+};
+
+static struct cluster_space cluster_space_of(const struct workers *w)
+{
+	const struct worker_set set = workers_set(w);
+	struct cluster_space all = { 0 };
+
+	for (unsigned i = 0; i < set.n; i++) {
+		const struct known_worker *k =
+			workers_get(w, set.workers[i].id);
+
+		if (!set.workers[i].weight)
+			continue;
+		all.weight += (double)set.workers[i].weight;
+		all.bytes += space_of(k);
+		all.fullest = MAX(all.fullest, used_part(k));
+	}
+	return all;
+}
+
 /* ---- changes of the workers ---- */
 
 static enum replica_standing standing_of(const struct replicator *r,
@@ -235,6 +276,27 @@ static bool update_standing(struct replicator *r, struct worker_walk *w)
 	return true;
 }
 
+/* Estimates how much of the other workers' data belongs to new ones.  Those
+ * have higher ids than all before, so no restart or failover adds to that. */
+static void note_new_workers(struct replicator *r)
+{
+	const struct worker_set set = workers_set(r->workers);
+	const uint32_t known = r->last_id;
+	struct cluster_space all;
+
+	r->last_id = r->workers->table.last_id;
+	if (r->last_id == known || r->phase != REPLICATOR_RUNS || r->is_for_job)
+		return;
+	all = cluster_space_of(r->workers);
+	for (unsigned i = 0; all.fullest >= START_GAP && i < set.n; i++) {
+		if (set.workers[i].id <= known)
+			continue;
+		r->n_joined++;
+		r->misplaced += all.fullest * (double)set.workers[i].weight /
+				all.weight;
+	}
+}
+
 static void on_workers_poll(struct timer *t)
 {
 	replicator_workers_changed(container_of(t, struct replicator, poll));
@@ -260,6 +322,7 @@ static void update_workers(struct replicator *r)
 		r->n_retired += k && k->live && k->retired;
 	}
 	r->queue.context.in_service = in_service;
+	note_new_workers(r);
 	while ((slot = map_next(&r->by_worker, &at))) {
 		struct worker_walk *w = slot->value;
 
@@ -372,23 +435,16 @@ static void check_each(struct replicator *r, const schema_u64_array *files,
 		check(&r->queue, (uint32_t)files->at[i]);
 }
 
+static void steer_rebalancing(struct replicator *r,
+			      const struct known_worker *k);
+
 void replicator_reported(struct replicator *r,
 			 const struct heartbeat_request *req)
 {
 	const struct known_worker *k = workers_get(r->workers, req->worker);
-	const struct need_backlog *moves = &r->queue.backlogs[NEED_MOVE_HOME];
 
-	/* Rebalancing ends when it has nothing left to do.  It retries failed
-	 * moves only for an operator. */
-	if (r->queue.context.rebalancing && is_counted(r) &&
-	    moves->files.n == (r->room_wanted_ms ? moves->failed.n : 0)) {
-		replica_queue_rebalance(&r->queue, 0);
-		r->is_balanced = true;
-	}
-	if (r->queue.context.rebalancing && r->room_wanted_ms &&
-	    loop_now_ms(r->workers->o.loop) > r->room_wanted_ms + ROOM_WAIT_MS)
-		replica_queue_rebalance(&r->queue, REST_RATE);
-	if (r->drain_waits)
+	steer_rebalancing(r, k);
+	if (r->drain_waits || r->queue.context.is_automatic)
 		replica_queue_resume(&r->queue);
 	schedule_slice(r);
 	if (!k || !holders_matter(r))
@@ -413,24 +469,90 @@ void replicator_retry(struct replicator *r)
 	replica_queue_retry(&r->queue);
 }
 
-void replicator_rebalance(struct replicator *r, uint64_t rate)
-{
-	const bool was_rebalancing = r->queue.context.rebalancing;
+/* ---- rebalancing ---- */
 
-	replica_queue_rebalance(&r->queue, rate);
-	r->is_balanced = !rate;
-	r->room_wanted_ms = 0;
-	if (!rate || !was_rebalancing)
-		walk_all_begin(r);
+static void rebalancing_end(struct replicator *r)
+{
+	replica_queue_rebalance(&r->queue, 0, 0);
+	r->is_balanced = true;
+	r->n_joined = 0;
+	r->misplaced = 0;
+	r->wanted_until_ms = r->wanted_rate = 0;
+}
+
+/* Starts rebalancing, or changes its rates; see replica_queue_rebalance(). */
+static void rebalancing_run(struct replicator *r, uint64_t rate,
+			    uint64_t worker_rate)
+{
+	const struct need_context before = r->queue.context;
+
+	replica_queue_rebalance(&r->queue, rate, worker_rate);
+	r->is_balanced = false;
+	if (before.rebalancing &&
+	    before.is_automatic == r->queue.context.is_automatic)
+		return;
+	if (worker_rate)
+		log_info("rebalancing to make room", "rate=%" PRIu64, rate);
+	walk_all_begin(r);
 	replicator_workers_changed(r);
 }
 
-/* ---- making room ---- */
-
-static double space_of(const struct known_worker *k)
+void replicator_rebalance(struct replicator *r, uint64_t rate)
 {
-	return k->capacity > k->withheld ? (double)(k->capacity - k->withheld)
-					 : 1;
+	if (rate) {
+		rebalancing_run(r, rate, 0);
+		return;
+	}
+	rebalancing_end(r);
+	walk_all_begin(r);
+	replicator_workers_changed(r);
+}
+
+static bool room_is_wanted(const struct replicator *r)
+{
+	return loop_now_ms(r->workers->o.loop) < r->wanted_until_ms;
+}
+
+/* Each sender and each receiver has about REST_RATE.  A load's lower limit
+ * stays after its wait. */
+static void rebalancing_run_modestly(struct replicator *r)
+{
+	const unsigned in_service = r->queue.context.in_service;
+	const unsigned joined = MIN(r->n_joined, in_service);
+	const unsigned pairs = MIN(joined, in_service - joined);
+	const uint64_t rate =
+		r->wanted_rate ? MIN(r->wanted_rate, REST_RATE) : REST_RATE;
+
+	rebalancing_run(r, MAX(1, pairs) * rate, rate);
+}
+
+/* Runs for each heartbeat, so it takes constant time.  `k` has sent that, and
+ * may be NULL.  Failed moves are retried only for an operator. */
+static void steer_rebalancing(struct replicator *r,
+			      const struct known_worker *k)
+{
+	const struct need_backlog *moves = &r->queue.backlogs[NEED_MOVE_HOME];
+	const struct need_context *c = &r->queue.context;
+
+	if (!c->rebalancing) {
+		if (r->misplaced >= START_MISPLACED && k && k->live &&
+		    !k->retired && used_part(k) >= START_USED)
+			rebalancing_run_modestly(r);
+	} else if (is_counted(r) &&
+		   moves->files.n == (c->is_automatic ? moves->failed.n : 0)) {
+		rebalancing_end(r);
+	} else if (c->is_automatic && !room_is_wanted(r)) {
+		rebalancing_run_modestly(r);
+	}
+}
+
+/* Stand-ins would fetch the blocks of a restarting worker from the storage. */
+static bool may_move(struct replica_queue *q)
+{
+	const struct replicator *r = container_of(q, struct replicator, queue);
+
+	return !q->context.is_automatic || room_is_wanted(r) ||
+	       (!r->workers->n_restarting && workers_have_reported(r->workers));
 }
 
 /* Returns 0 unless some worker lacks room for its share of `bytes`, while the
@@ -440,20 +562,11 @@ static unsigned count_relievers(const struct workers *w, uint64_t bytes,
 				double gap)
 {
 	const struct worker_set set = workers_set(w);
-	double weight = 0, space = 0, fullest = 0, needed = (double)bytes;
+	const struct cluster_space all = cluster_space_of(w);
+	double needed = (double)bytes;
 	bool lacks_room = false;
 	unsigned n = 0;
 
-	for (unsigned i = 0; i < set.n; i++) {
-		const struct known_worker *k =
-			workers_get(w, set.workers[i].id);
-
-		if (!set.workers[i].weight)
-			continue;
-		weight += (double)set.workers[i].weight;
-		space += space_of(k);
-		fullest = MAX(fullest, (double)k->used / space_of(k));
-	}
 	for (unsigned i = 0; i < set.n; i++) {
 		const struct known_worker *k =
 			workers_get(w, set.workers[i].id);
@@ -462,19 +575,22 @@ static unsigned count_relievers(const struct workers *w, uint64_t bytes,
 
 		if (!set.workers[i].weight)
 			continue;
-		share = (double)bytes * (double)set.workers[i].weight / weight;
+		share = (double)bytes * (double)set.workers[i].weight /
+			all.weight;
 		lacks_room |= used + share * UNEVEN > space_of(k) * WORKER_FULL;
-		if (used / space_of(k) < fullest - gap)
+		if (used_part(k) < all.fullest - gap)
 			n++;
 		else
 			needed += used;
 	}
-	return lacks_room && needed <= space * CLUSTER_FULL ? n : 0;
+	return lacks_room && needed <= all.bytes * CLUSTER_FULL ? n : 0;
 }
 
-bool replicator_makes_room(struct replicator *r, uint64_t bytes)
+bool replicator_makes_room(struct replicator *r, uint64_t bytes,
+			   uint64_t bandwidth)
 {
 	const struct need_backlog *moves = &r->queue.backlogs[NEED_MOVE_HOME];
+	const uint64_t rate = bandwidth ? MIN(bandwidth, ROOM_RATE) : ROOM_RATE;
 	const bool runs = r->queue.context.rebalancing;
 	unsigned relievers;
 
@@ -486,15 +602,13 @@ bool replicator_makes_room(struct replicator *r, uint64_t bytes)
 		count_relievers(r->workers, bytes, runs ? END_GAP : START_GAP);
 	if (!relievers)
 		return false;
-	if (!runs) {
-		log_info("rebalancing to make room", "bytes=%" PRIu64, bytes);
-		replicator_rebalance(r, ROOM_RATE);
-	}
-	/* An operator's rate stays. */
-	if (!runs || r->room_wanted_ms) {
-		r->room_wanted_ms = loop_now_ms(r->workers->o.loop) + 1;
-		replica_queue_rebalance(&r->queue, relievers * ROOM_RATE);
-	}
+	/* An operator's rate stays, and so does that of a faster caller. */
+	if ((runs && !r->queue.context.is_automatic) ||
+	    (room_is_wanted(r) && rate < r->wanted_rate))
+		return true;
+	r->wanted_until_ms = loop_now_ms(r->workers->o.loop) + ROOM_WAIT_MS;
+	r->wanted_rate = rate;
+	rebalancing_run(r, relievers * rate, rate);
 	return true;
 }
 
@@ -503,7 +617,7 @@ static bool may_drain(struct replica_queue *q)
 	struct replicator *r = container_of(q, struct replicator, queue);
 	const uint64_t bytes = q->backlogs[NEED_EVACUATION].bytes;
 
-	r->drain_waits = bytes && replicator_makes_room(r, bytes);
+	r->drain_waits = bytes && replicator_makes_room(r, bytes, 0);
 	return !r->drain_waits;
 }
 
@@ -517,10 +631,13 @@ struct replicator_state replicator_state(const struct replicator *r)
 		.retire_bytes = b[NEED_EVACUATION].bytes,
 		.move_files = b[NEED_MOVE_HOME].files.n,
 		.move_bytes = b[NEED_MOVE_HOME].bytes,
+		.drain_waits = r->drain_waits,
 	};
 
 	s.settled = s.counted && workers_have_reported(r->workers);
 	for (unsigned kind = 0; kind < NEED_NOTHING; kind++) {
+		if (kind == NEED_MOVE_HOME && r->queue.context.is_automatic)
+			continue;
 		s.failed += b[kind].failed.n;
 		s.settled &= !b[kind].files.n;
 	}
@@ -549,6 +666,7 @@ void replicator_init(struct replicator *r, struct workers *workers,
 	*r = (struct replicator){ .workers = workers };
 	replica_queue_init(&r->queue, workers, dispatcher);
 	r->queue.may_drain = may_drain;
+	r->queue.may_move = may_move;
 	list_init(&r->walks);
 	list_init(&r->slice.link);
 	list_init(&r->poll.link);

@@ -8,8 +8,10 @@
  * are dropped, and so are those that rebalancing has moved.
  *
  * After workers have joined, the others still hold the new workers' blocks, and
- * may be full although the cluster is not.  A load or a drain then starts
- * rebalancing, and waits for it, instead of evicting files.
+ * may fill up although the cluster has room.  So rebalancing starts
+ * automatically, at a modest rate, once a worker is half full.  A load or a
+ * drain would be faster than that, so it raises the rate, and waits instead of
+ * evicting files.
  *
  * This module finds the files that an event can affect, and replica_queue.h
  * checks and copies them:
@@ -42,6 +44,9 @@ enum replicator_phase {
 struct replicator {
 	struct replica_queue queue;
 	uint64_t visited; /* inodes and files, since the term began */
+	/* Set by the owner under `acached run`, whose workers all start
+	 * together.  Then only a load or a drain starts rebalancing. */
+	bool is_for_job;
 
 	/* private */
 	struct workers *workers;
@@ -66,21 +71,27 @@ struct replicator {
 	bool walks_all;
 	uint64_t all_at;
 	bool is_balanced; /* Rebalancing has ended since the workers changed. */
-	/* When a caller last waited for room; 0 if an operator has started it.
-	 */
-	uint64_t room_wanted_ms;
+	/* The workers that have joined since the last rebalancing, and the part
+	 * of the fullest worker's space that their blocks take, by estimate. */
+	unsigned n_joined;
+	double misplaced;
+	uint32_t last_id; /* the highest id of a worker so far */
+	/* Until then a load or a drain waits for automatic rebalancing, and
+	 * each worker may receive `wanted_rate` bytes per second. */
+	uint64_t wanted_until_ms, wanted_rate;
 	bool drain_waits; /* for rebalancing */
 };
 
 struct replicator_state {
-	bool settled; /* all work is done */
+	bool settled; /* all work is done, except automatic rebalancing */
 	bool counted; /* the following numbers are complete */
 	/* Files with fewer replicas than a policy requires. */
 	uint64_t rule_files;
 	uint64_t retire_files,
 		retire_bytes;            /* only on decommissioned workers */
 	uint64_t move_files, move_bytes; /* not on their home worker */
-	uint64_t failed; /* how many of these files could not be copied */
+	uint64_t failed;  /* how many of these files could not be copied */
+	bool drain_waits; /* for rebalancing to make room */
 };
 
 void replicator_init(struct replicator *r, struct workers *workers,
@@ -107,8 +118,10 @@ void replicator_retry(struct replicator *r);
  * left to move.  A rate of 0 stops rebalancing. */
 void replicator_rebalance(struct replicator *r, uint64_t rate);
 /* Whether the caller should wait before it spreads `bytes` over the workers,
- * because rebalancing is making room for them.  Starts that if necessary. */
-bool replicator_makes_room(struct replicator *r, uint64_t bytes);
+ * because rebalancing is making room for them.  Starts that if necessary, with
+ * at most `bandwidth` bytes per second for each worker, unless that is 0. */
+bool replicator_makes_room(struct replicator *r, uint64_t bytes,
+			   uint64_t bandwidth);
 
 struct replicator_state replicator_state(const struct replicator *r);
 /* Whether repairs are put off because a worker is expected back. */

@@ -26,6 +26,7 @@ struct node {
 	uint32_t id;
 	bool runs;
 	uint64_t life, number;
+	uint64_t percent_used;
 	struct map has;
 	uint64_t unreported[MANY];
 	size_t n_unreported;
@@ -77,6 +78,7 @@ static void node_report(struct node *n, struct heartbeat_request req)
 {
 	req.worker = n->id;
 	req.capacity = UINT64_C(1) << 40;
+	req.used = req.capacity / 100 * n->percent_used;
 	req.life = n->life;
 	req.full = !n->number;
 	req.number = ++n->number;
@@ -123,10 +125,18 @@ static void node_stop(struct node *n)
 	n->runs = false;
 }
 
+/* Moved files stay, which rebalancing tolerates. */
+static void serve_drop(void *role ATTR_UNUSED, struct rpc_call *call,
+		       const void *request ATTR_UNUSED)
+{
+	rpc_reply(call, &(struct drop_reply){ 0 });
+}
+
 static void node_add(void)
 {
 	static const rpc_handler handlers[] = {
 		[WORKER_CALL_load_files] = serve_load_files,
+		[WORKER_CALL_drop] = serve_drop,
 	};
 	struct node *n = &nodes[n_nodes];
 	const struct rpc_service service = {
@@ -446,6 +456,105 @@ static void copies_in_flight_grow_with_the_workers(void **state)
 	}
 }
 
+/* ---- automatic rebalancing ---- */
+
+static void fill(unsigned workers, unsigned percent)
+{
+	for (unsigned i = 0; i < workers; i++)
+		nodes[i].percent_used = percent;
+	pass(2);
+}
+
+static bool is_rebalancing(void)
+{
+	return term()->replicator.queue.context.rebalancing;
+}
+
+/* Returns while the new worker is receiving its files. */
+static void grow_full_cluster(void)
+{
+	cluster_load(2, 2 * FEW);
+	fill(2, 80);
+	node_add();
+	pass(4);
+	assert_true(copied > 0);
+}
+
+static void a_new_worker_relieves_half_full_ones(void **state ATTR_UNUSED)
+{
+	cluster_load(2, 2 * FEW);
+	fill(2, 40);
+	node_add();
+	pass(60);
+	assert_int_equal(term()->replicator.visited, 0);
+	fill(1, 60);
+	pass(8);
+	assert_in_range(copied * FILE_BYTES >> 20, 500, 1200); /* 100 MiB/s */
+	pass(300);
+	assert_in_range(nodes[2].has.used, FEW / 2, FEW);
+	assert_false(is_rebalancing());
+	visits();
+	pass(300);
+	assert_int_equal(visits(), 0);
+}
+
+static void one_more_among_many_visits_no_file(void **state ATTR_UNUSED)
+{
+	cluster_load(20, 2 * FEW);
+	fill(20, 90);
+	node_add();
+	pass(60);
+	assert_int_equal(term()->replicator.visited, 0);
+}
+
+static void a_job_starts_no_rebalancing(void **state ATTR_UNUSED)
+{
+	cluster_load(2, 2 * FEW);
+	f.master.master->term->replicator.is_for_job = true;
+	fill(2, 80);
+	node_add();
+	pass(60);
+	assert_int_equal(term()->replicator.visited, 0);
+}
+
+static void stopped_rebalancing_stays_stopped(void **state ATTR_UNUSED)
+{
+	grow_full_cluster();
+	call_master(RPC_MASTER_METHOD(replication),
+		    &(struct replication_request){ .rebalance = true }, on_any);
+	pass(2);
+	asked = 0;
+	/* Not even restarts that take too long are a reason to go on. */
+	for (unsigned i = 0; i < n_nodes; i++) {
+		node_stop(&nodes[i]);
+		pass(GRACE_MS / SECOND_MS + 4);
+		node_start(&nodes[i]);
+		pass(4);
+	}
+	assert_int_equal(asked, 0);
+}
+
+static void automatic_rebalancing_pauses_for_a_restart(void **state ATTR_UNUSED)
+{
+	grow_full_cluster();
+	node_stop(&nodes[0]);
+	sim_run(f.loop, 100);
+	asked = 0;
+	pass(20);
+	assert_int_equal(asked, 0);
+	node_start(&nodes[0]);
+	pass(4);
+	assert_true(asked > 0);
+}
+
+static void a_drain_does_not_outwait_automatic_rebalancing(
+	void **state ATTR_UNUSED)
+{
+	grow_full_cluster();
+	assert_true(is_rebalancing());
+	assert_true(is_drained());
+}
+
 #define SCALE_TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, cluster_end)
 
 TEST_MAIN(SCALE_TEST(without_policies_no_event_visits_a_file),
@@ -458,4 +567,10 @@ TEST_MAIN(SCALE_TEST(without_policies_no_event_visits_a_file),
 	  SCALE_TEST(a_drain_needs_another_worker),
 	  SCALE_TEST(a_drain_does_not_rely_on_a_stopped_worker),
 	  SCALE_TEST(a_repeated_drain_restores_evicted_files),
-	  SCALE_TEST(copies_in_flight_grow_with_the_workers))
+	  SCALE_TEST(copies_in_flight_grow_with_the_workers),
+	  SCALE_TEST(a_new_worker_relieves_half_full_ones),
+	  SCALE_TEST(one_more_among_many_visits_no_file),
+	  SCALE_TEST(a_job_starts_no_rebalancing),
+	  SCALE_TEST(stopped_rebalancing_stays_stopped),
+	  SCALE_TEST(automatic_rebalancing_pauses_for_a_restart),
+	  SCALE_TEST(a_drain_does_not_outwait_automatic_rebalancing))
