@@ -269,7 +269,7 @@ class Model(Growing):
 
 
 @pytest.mark.parametrize(
-    "seed", os.environ.get("RESIZING_SEEDS", "1 2 3").split())
+    "seed", os.environ.get("RESIZING_SEEDS", "19 20 21").split())
 def test_generated_changes_make_no_data_set_cold(
         cluster, bucket, workdir, seed):
     m = Model(cluster, bucket, workdir, int(seed))
