@@ -319,6 +319,32 @@ static void an_object_may_lose_only_its_metadata(void **state ATTR_UNUSED)
 	assert_access("/m/g", 7, 8, 0600);
 }
 
+/* Another writer has copied the object onto itself with a new mode. */
+static void stored_permissions_win_after_a_mark(void **state ATTR_UNUSED)
+{
+	const schema_bytes name = bytes("g");
+	struct found f = object("g", "1");
+
+	play(BY_CHMOD | IN_METADATA);
+	APPLY(0, forget, .dir = get("/m").id, .names = { &name, 1 },
+	      .uncompared = true);
+	f.mode = S_IFREG | 0600;
+	f.no_owner = false;
+	learn(f);
+	assert_access("/m/g", MOUNT_ID, MOUNT_ID, 0600);
+}
+
+static void stored_permissions_outlive_a_mark(void **state ATTR_UNUSED)
+{
+	const schema_bytes name = bytes("g");
+
+	play(BY_CHMOD | IN_METADATA);
+	APPLY(0, forget, .dir = get("/m").id, .names = { &name, 1 },
+	      .uncompared = true);
+	learn(object("g", "1"));
+	assert_access("/m/g", 7, 8, 0750);
+}
+
 /* ---- other entries ---- */
 
 static void older_formats_apply_the_record_as_ever(void **state ATTR_UNUSED)
@@ -431,8 +457,9 @@ TEST_MAIN(TEST_WITH(permissions_outlive_the_object),
 	  TEST_WITH(a_reset_ends_them),
 	  TEST_WITH(a_failed_exclusive_creation_passes_nothing),
 	  TEST_WITH(an_object_may_lose_only_its_metadata),
+	  TEST_WITH(stored_permissions_win_after_a_mark),
+	  TEST_WITH(stored_permissions_outlive_a_mark),
 	  TEST_WITH(other_changes_set_no_permissions),
-
 	  TEST_WITH(older_formats_apply_the_record_as_ever),
 	  TEST_WITH(the_permissions_of_a_storage_win),
 	  TEST_WITH(a_link_does_not_open_a_file_to_all),

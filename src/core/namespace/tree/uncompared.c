@@ -228,7 +228,7 @@ void uncompared_mark(struct namespace *ns, uint32_t dir, schema_bytes name)
 {
 	uint32_t slot = tree_child(ns, dir, name.ptr, name.len);
 	struct file_access access;
-	bool passes;
+	bool passes, overrides;
 
 	uncompared_prepare(ns, dir);
 	note_new_name(ns, dir);
@@ -237,12 +237,17 @@ void uncompared_mark(struct namespace *ns, uint32_t dir, schema_bytes name)
 	if (!slot || is_dir(ns, slot) || sums_of(ns, slot).kept)
 		return;
 	passes = file_access_get(ns, slot, &access);
+	overrides = own_has(ns, slot, OWN_OWNER | OWN_LINKED);
 	slot = links_split(ns, slot);
 	tree_unlink(ns, slot);
 	inode_disown(ns, slot);
 	uncompared_add(ns, dir, slot);
-	if (passes)
-		file_access_set(ns, slot, &access);
+	if (!passes)
+		return;
+	file_access_set(ns, slot, &access);
+	/* The storage may report this version again, with new permissions. */
+	if (!overrides)
+		own_of(ns, slot)->flags &= ~(uint32_t)OWN_OWNER;
 }
 
 uint32_t uncompared_take(struct namespace *ns, uint32_t dir, schema_bytes name,
