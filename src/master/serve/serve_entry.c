@@ -441,8 +441,10 @@ static bool has_memory(struct entry_op *op)
 	return false;
 }
 
-/* A record with a umask would raise the format.  Until then there is no default
- * ACL, so that is needed only to inherit a group. */
+/* A record with a umask raises the format to FORMAT_WRITING.  Older formats
+ * have no default ACLs, so the leader applies the umask itself.  They do not
+ * inherit groups either, so the record keeps its umask in a set-group-ID
+ * directory. */
 static void create_apply_umask(const struct namespace *ns,
 			       struct create_record *r)
 {
