@@ -23,8 +23,8 @@
 #include "runtime/report/log.h"
 
 enum {
-	NO_DATE_EXCUSES =
-		1,       /* as `interrupted_ms`: unknown versions are foreign */
+	/* As `interrupted_ms`: an unknown version is foreign at any date. */
+	NO_DATE_EXCUSES = 1,
 	FRESH_MS = 2000, /* see struct admission */
 };
 
@@ -580,7 +580,11 @@ int leftovers_of_backup(struct namespace *ns, schema_bytes versions,
 	refusals_mark_restored(ns);
 	rv = version_log_restore(&l.log, dir, ns, versions);
 	if (rv)
-		err_set(err, rv, "%s: %s", l.log.path, err_text(rv));
+		log_warn("cannot save the backup's versions",
+			 "file=%s error=\"%s\" effect=\"%s\"", l.log.path,
+			 err_text(rv),
+			 "its unpersisted changes may be set aside");
+	rv = 0;
 	/* One mount at a time, since a failure ends a comparison. */
 	while (!rv && !namespace_next_mount(ns, m.id, &m)) {
 		if (!map_get(&changed, m.id))

@@ -14,6 +14,7 @@
 #include "base/mem.h"
 #include "core/namespace/links/links.h"
 #include "core/namespace/persist/recover.h"
+#include "core/namespace/persist/refusals.h"
 #include "core/namespace/persist/tags.h"
 #include "core/namespace/tree/subtree.h"
 #include "launch/run_hints.h"
@@ -72,7 +73,7 @@ static void frame_add(struct version_log *log, enum known_event event,
 	if (log->follower &&
 	    (!log->in_memory || log->follower->objects.used < log->objects_max))
 		known_apply(log->follower, event, mount, path, value);
-	if (log->in_memory && event != KNOWN_FOREIGN)
+	if (log->in_memory && !log->is_restored && event != KNOWN_FOREIGN)
 		return;
 	if (!log->len)
 		frame_append(log, &(struct frame_head){ 0 },
@@ -306,6 +307,7 @@ static void version_log_sweep(struct version_log *log,
 			unlink(log->path);
 			close(log->fd);
 			log->fd = -1;
+			log->len = 0;
 		}
 	} else if (k->objects.used > SWEEP_FROM) {
 		known_sweep(
@@ -501,9 +503,27 @@ static void note_copies(struct version_log *log, const struct namespace *ns,
 	}
 }
 
+/* Gets the operation whose result is to be logged.  The file has the results of
+ * restored operations, so a replay must not log those again. */
+static bool note_op(struct version_log *log, const struct namespace *ns,
+		    uint64_t number, struct persist_op_view *op)
+{
+	struct namespace_totals totals;
+
+	if (!persist_ops_get(ns, number, op))
+		return false;
+	log->is_restored = log->in_memory && log->fd >= 0 &&
+			   refusals_op_is_restored(ns, op);
+	if (!log->is_restored)
+		return true;
+	namespace_totals(ns, &totals);
+	return totals.applied >= log->next;
+}
+
 static void note_record(struct version_log *log, const struct namespace *ns,
 			const struct journal_record *r)
 {
+	struct namespace_totals totals;
 	struct persist_op_view op;
 	struct inode_view v;
 
@@ -525,17 +545,22 @@ static void note_record(struct version_log *log, const struct namespace *ns,
 		break;
 	case JOURNAL_persist:
 		for (size_t i = 0; i < r->persist.ends.n; i++)
-			if (persist_ops_get(ns, r->persist.ends.at[i].step,
-					    &op))
+			if (note_op(log, ns, r->persist.ends.at[i].step, &op))
 				note_end(log, ns, &op, &r->persist.ends.at[i]);
 		break;
 	case JOURNAL_moved:
-		if (persist_ops_get(ns, r->moved.step, &op))
+		if (note_op(log, ns, r->moved.step, &op))
 			note_copies(log, ns, &op, &r->moved);
 		break;
 	default:
 		break;
 	}
+	log->is_restored = false;
+	if (!log->len)
+		return;
+	namespace_totals(ns, &totals);
+	log->next = MAX(log->next, totals.applied + 1);
+	(void)frame_write(log);
 }
 
 void version_log_applying(struct version_log *log, const struct namespace *ns,
@@ -564,8 +589,4 @@ void version_log_applying(struct version_log *log, const struct namespace *ns,
 	if (log->size && !log->is_settled && pending_is_none(ns))
 		frame_add(log, KNOWN_SETTLED, 0, nothing, nothing);
 	note_record(log, ns, r);
-	if (!log->len)
-		return;
-	log->next = totals.applied + 1;
-	(void)frame_write(log);
 }

@@ -16,8 +16,9 @@
  * omits the entries of a moved directory, which the namespace still has.
  *
  * A restore writes the backup's versions to a file.  A log in memory begins
- * with that, adds only KNOWN_FOREIGN to it, and removes it once everything is
- * persisted.  Otherwise it begins empty at each start.
+ * with that file, adds the findings and the results of restored operations to
+ * it, and removes it once everything is persisted.  Without the file, it begins
+ * empty at each start.
  */
 #pragma once
 
@@ -41,6 +42,7 @@ struct version_log {
 	bool in_memory;     /* `follower` is the log */
 	size_t objects_max; /* It ignores events while it has that many. */
 	size_t objects;     /* after the last sweep */
+	bool is_restored;   /* The events are those of a restored operation. */
 };
 
 /* After a failure, nothing is logged.  `state_dir` must stay valid. */

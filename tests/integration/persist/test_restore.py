@@ -293,6 +293,36 @@ def test_a_master_stops_while_it_compares(site, cluster):
     assert site.persisted() == SAVED
 
 
+def test_a_restore_goes_on_after_a_checkpoint_and_a_restart(site, cluster):
+    """The second rename needs the version that the first one has made."""
+    cluster.fs("loadMetadata", "-R", "/s3")
+    site.bucket.proxy.inject(fail("put"), fail("post"), fail("delete"))
+    cluster.fs("mv", "/s3/run/step-1", "/s3/run/first")
+    cluster.fs("mv", "/s3/run/first/shard", "/s3/run/first/second")
+    restore_without_worker(site)
+    site.bucket.proxy.inject({"fault": "stall", "kind": "head",
+                              "key": "first/second"})
+    site.worker.restart()
+    wait_for("the second rename", site.bucket.proxy.held, 40)
+    cluster.admin("backup", site.backup + ".other")  # for its checkpoint
+    restart_master(site)
+    site.bucket.proxy.clear()
+    cluster.wait_workers(1)
+    want = dict(STORED)
+    want["run/first/second"] = want.pop("run/step-1/shard")
+    assert site.persisted() == want
+
+
+def test_a_restore_that_cannot_save_its_versions_keeps_the_files(
+        site, cluster):
+    site.save()
+    cluster.admin("backup", site.backup)
+    site.lose_master()
+    os.makedirs(os.path.join(site.disk, "restored-versions"))
+    site.restore()
+    assert site.persisted() == {**STORED, **KEPT}
+
+
 def test_a_restore_during_an_outage_destroys_nothing(site, cluster):
     site.save()
     cluster.admin("backup", site.backup)
