@@ -1,10 +1,11 @@
 /*
  * Fuzzes what a restore reads, behind the checksums (no_checksum.c): the
- * trailer of a backup, its checkpoint file, and the header of the namespace
- * image.  The rest of an image is the master's memory, and is not parsed.
+ * trailer of a backup, its checkpoint file, its versions, and the header of the
+ * namespace image.  The rest of an image is the master's memory, and is not
+ * parsed.
  *
- * The smallest image has 400 KB, so each input is used twice: as a file, and as
- * a list of changes to a valid image.
+ * The smallest image has 400 KB, so each input is used as a file, as a list of
+ * changes to a valid image, and as the events of an appendix.
  */
 
 #include <assert.h>
@@ -20,6 +21,7 @@
 #include "fuzz/scratch.h"
 #include "master/journal/backup.h"
 #include "master/journal/image_file.h"
+#include "master/leftovers/version_log.h"
 
 #define ARENA_SIZE ((size_t)16 << 20)
 
@@ -42,6 +44,7 @@ static ssize_t try_file(const uint8_t *data, size_t size)
 	if (fd < 0)
 		return fd;
 	len = image_file_read(fd, b.index, image, sizeof(image), &err);
+	free(backup_read_versions(fd, &(size_t){ 0 }));
 	assert(len < 0 || image_file_verify(fd, b.index, &err) == len);
 	close(fd);
 	return len;
@@ -84,10 +87,32 @@ static int try_image(const uint8_t *data, size_t size)
 	return namespace_open(&ns, words, ARENA_SIZE, len, &err);
 }
 
+/* Returns the number of known objects. */
+static size_t try_versions(const uint8_t *data, size_t size)
+{
+	struct version_log log;
+	struct known known = { 0 };
+	struct namespace *ns;
+	struct err err;
+	size_t len, objects;
+	uint32_t *words = valid_image(&len);
+
+	if (namespace_open(&ns, words, ARENA_SIZE, len, &err) ||
+	    version_log_restore(&log, scratch_dir(), ns,
+				(schema_bytes){ (const void *)data, size }))
+		abort();
+	version_log_load(&log, &known);
+	objects = known.objects.used;
+	known_clear(&known);
+	version_log_close(&log);
+	return objects;
+}
+
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
 {
 	try_file(data, size);
 	try_image(data, size);
+	try_versions(data, size);
 	return 0;
 }
 
@@ -125,8 +150,22 @@ static void give_image(fuzz_seed_fn give)
 	give("image", (uint8_t *)changes, n * sizeof(*changes));
 }
 
+/* The second event moves an object below itself. */
+static void give_versions(fuzz_seed_fn give)
+{
+	static const struct {
+		uint32_t event, mount, path_len, value_len;
+		char bytes[4];
+	} events[] = { { KNOWN_SEEN, 1, 1, 3, { 'a', '1', '2', '3' } },
+		       { KNOWN_MOVED, 1, 1, 3, { 'a', 'a', '/', 'b' } } };
+
+	assert(try_versions((const uint8_t *)events, sizeof(events)) >= 2);
+	give("versions", (const uint8_t *)events, sizeof(events));
+}
+
 void fuzz_seeds(fuzz_seed_fn give)
 {
 	give_file(give);
 	give_image(give);
+	give_versions(give);
 }

@@ -101,21 +101,36 @@ static int frame_write(struct version_log *log)
 	return 0;
 }
 
-static void frame_import(const char *events, size_t len, struct known *into)
-{
-	struct event_head e;
+struct event {
+	struct event_head head;
+	schema_bytes path, value;
+};
 
-	for (size_t at = 0; len - at >= sizeof(e);
-	     at += (size_t)e.path_len + e.value_len) {
-		memcpy(&e, events + at, sizeof(e));
-		at += sizeof(e);
-		if ((uint64_t)e.path_len + e.value_len > len - at)
-			return;
-		known_apply(into, e.event, e.mount,
-			    (schema_bytes){ events + at, e.path_len },
-			    (schema_bytes){ events + at + e.path_len,
-					    e.value_len });
-	}
+/* Takes the first event off `events`.  Returns false if it is incomplete. */
+static bool event_take(schema_bytes *events, struct event *e)
+{
+	const char *at = events->ptr;
+	uint64_t len;
+
+	if (events->len < sizeof(e->head))
+		return false;
+	memcpy(&e->head, at, sizeof(e->head));
+	len = sizeof(e->head) + (uint64_t)e->head.path_len + e->head.value_len;
+	if (len > events->len)
+		return false;
+	*events = (schema_bytes){ at + len, events->len - len };
+	at += sizeof(e->head);
+	e->path = (schema_bytes){ at, e->head.path_len };
+	e->value = (schema_bytes){ at + e->path.len, e->head.value_len };
+	return true;
+}
+
+static void frame_import(schema_bytes events, struct known *into)
+{
+	struct event e;
+
+	while (event_take(&events, &e))
+		known_apply(into, e.head.event, e.head.mount, e.path, e.value);
 }
 
 /* Stops at the first damaged frame.  `into` may be NULL. */
@@ -134,7 +149,7 @@ void version_log_load(struct version_log *log, struct known *into)
 		    crc64nvme(head.next, events, head.len) != head.checksum)
 			break;
 		if (into)
-			frame_import(events, head.len, into);
+			frame_import((schema_bytes){ events, head.len }, into);
 		log->size += sizeof(head) + head.len;
 		log->next = head.next;
 	}
@@ -390,13 +405,18 @@ int version_log_restore(struct version_log *log, const char *dir,
 {
 	struct persist_op_view op = { 0 };
 	struct inode_view v;
+	struct event e;
 	int rv;
 
 	version_log_open_restored(log, dir, O_CREAT | O_TRUNC);
 	if (log->fd < 0)
 		return -errno;
-	frame_append(log, &(struct frame_head){ 0 }, sizeof(struct frame_head));
-	frame_append(log, events.ptr, events.len);
+	/* An export has no move.  One into itself, or a very deep path, would
+	 * overflow the stack. */
+	while (event_take(&events, &e))
+		if (e.head.event != KNOWN_MOVED && e.path.len <= PATH_MAX)
+			frame_add(log, e.head.event, e.head.mount, e.path,
+				  e.value);
 	while (persist_ops_next(ns, op.number, &op))
 		if (op.kind == PERSIST_OP_MOVE && S_ISDIR(op.mode) &&
 		    !namespace_get_ino(ns, op.ino, &v))
