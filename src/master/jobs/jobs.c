@@ -438,5 +438,5 @@ void jobs_progress(const struct jobs *j, struct job_info *info)
 	info->failed = all_failed(job);
 	info->verifying = job->verifying && !job->ended;
 	info->room = job->room;
-	info->unmoved = job->unmoved;
+	info->unmoved = job->ended ? 0 : job->unmoved;
 }

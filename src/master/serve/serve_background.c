@@ -43,7 +43,7 @@ void serve_leader_work(void *role, struct rpc_call *call,
 		{ "replica repairs",
 		  replicas.rule_files + replicas.retire_files +
 			  replicas.move_files,
-		  live.n && !replicas.settled },
+		  live.n && (!replicas.settled || replicas.surveys) },
 		{ "replica repairs that await a worker's restart", 0,
 		  replicator_awaits_worker(&t->replicator) },
 		{ "repairs of unpersisted files",

@@ -482,6 +482,8 @@ static void check_files(struct replica_queue *q, uint64_t *cost)
 	}
 	while (*cost < SLICE && slot_set_take(&q->due, &slot))
 		check_file(q, slot, false, cost);
+	while (*cost < SLICE && slot_set_take(&q->unsurveyed, &slot))
+		check_file(q, slot, false, cost);
 }
 
 static void on_replica_slice(struct timer *t)
@@ -508,6 +510,12 @@ static void on_replica_slice(struct timer *t)
 void replica_queue_check(struct replica_queue *q, uint32_t slot)
 {
 	slot_set_add(&q->unchecked, slot);
+	schedule_slice(q);
+}
+
+void replica_queue_survey(struct replica_queue *q, uint32_t slot)
+{
+	slot_set_add(&q->unsurveyed, slot);
 	schedule_slice(q);
 }
 
@@ -565,6 +573,8 @@ void replica_queue_rebalance(struct replica_queue *q, uint64_t rate,
 	q->context.is_automatic = worker_rate > 0;
 	q->rebalancing = (struct rate_limiter){ .rate = rate };
 	q->context.rebalancing = rate > 0;
+	if (!rate)
+		slot_set_clear(&q->unsurveyed);
 	loop_timer_stop(&q->rate);
 	replica_queue_retry(q);
 }
@@ -617,7 +627,7 @@ void replica_queue_close(struct replica_queue *q)
 	struct slot_set *const sets[] = {
 		&q->unchecked,       &q->postponed, &q->due,
 		&q->active,          &q->changed,   &q->moves.waiting,
-		&q->surplus.waiting, &q->spread,
+		&q->surplus.waiting, &q->spread,    &q->unsurveyed,
 	};
 
 	for (size_t i = 0; i < ARRAY_SIZE(sets); i++)

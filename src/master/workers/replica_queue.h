@@ -46,7 +46,8 @@ struct replica_lane {
 struct replica_queue {
 	struct need_context context; /* the owner keeps `in_service` current */
 	struct need_backlog backlogs[NEED_NOTHING];
-	uint64_t checked; /* files, since the term began */
+	uint64_t checked;           /* files, since the term began */
+	struct slot_set unsurveyed; /* see replica_queue_survey() */
 	/* Set by the owner.  After false, replica_queue_resume() follows. */
 	bool (*may_drain)(struct replica_queue *q);
 	bool (*may_move)(struct replica_queue *q);
@@ -92,6 +93,8 @@ void replica_queue_check(struct replica_queue *q, uint32_t slot);
 void replica_queue_postpone(struct replica_queue *q, uint32_t slot);
 /* Checks the postponed files now.  They include the latest copies. */
 void replica_queue_check_postponed(struct replica_queue *q);
+/* Checks a file for rebalancing, after all others. */
+void replica_queue_survey(struct replica_queue *q, uint32_t slot);
 /* Retries the failed files now, because their cause may be gone. */
 void replica_queue_retry(struct replica_queue *q);
 /* Asks may_drain() and may_move() again. */

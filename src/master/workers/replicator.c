@@ -66,6 +66,9 @@ struct worker_walk {
 	uint32_t worker;
 	enum replica_standing standing;
 	uint64_t at;
+	/* The part of the fullest worker's space that this one's blocks took
+	 * when it joined, by estimate. */
+	double misplaced;
 };
 
 static struct holders *holders_of(const struct replicator *r)
@@ -84,10 +87,10 @@ static bool holders_matter(const struct replicator *r)
 	return r->phase == REPLICATOR_RUNS && (r->has_policies || r->n_retired);
 }
 
+/* Apart from the walk of rebalancing. */
 static bool has_walks(const struct replicator *r)
 {
-	return r->workers_changed || r->search.runs || r->walks_all ||
-	       !list_empty(&r->walks) ||
+	return r->workers_changed || r->search.runs || !list_empty(&r->walks) ||
 	       !subtree_queue_is_empty(&r->subtrees) ||
 	       holders_need_sweep(holders_of(r));
 }
@@ -96,7 +99,7 @@ static void on_replicator_slice(struct timer *t);
 
 static void schedule_slice(struct replicator *r)
 {
-	if (r->phase == REPLICATOR_RUNS && has_walks(r) &&
+	if (r->phase == REPLICATOR_RUNS && (has_walks(r) || r->walks_all) &&
 	    list_empty(&r->slice.link))
 		loop_timer_start(r->workers->o.loop, &r->slice, 0,
 				 on_replicator_slice);
@@ -154,7 +157,10 @@ static unsigned walk_files(struct replicator *r, uint32_t worker, uint64_t *at,
 
 	r->visited += n;
 	for (unsigned i = 0; i < n; i++)
-		replica_queue_check(&r->queue, (uint32_t)files[i]);
+		if (worker)
+			replica_queue_check(&r->queue, (uint32_t)files[i]);
+		else
+			replica_queue_survey(&r->queue, (uint32_t)files[i]);
 	return n;
 }
 
@@ -172,10 +178,34 @@ static void walk_workers(struct replicator *r)
 	}
 }
 
+/* A new worker that has left again is no reason to rebalance. */
+static void count_new_workers(struct replicator *r)
+{
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	r->n_joined = 0;
+	r->misplaced = 0;
+	while ((slot = map_next(&r->by_worker, &at))) {
+		const struct worker_walk *w = slot->value;
+
+		if (w->standing == REPLICAS_ABSENT ||
+		    w->standing == REPLICAS_LEAVE)
+			continue;
+		r->n_joined += w->worker > r->balanced_id && w->misplaced > 0;
+		if (w->worker > r->surveyed_id)
+			r->misplaced += w->misplaced;
+	}
+}
+
 static void walk_all_begin(struct replicator *r)
 {
 	r->walks_all = r->queue.context.rebalancing;
 	r->all_at = 0;
+	r->is_surveyed = true;
+	r->surveyed_id = r->last_id;
+	r->misplaced = 0;
+	schedule_slice(r);
 }
 
 /* ---- the workers' space ---- */
@@ -289,11 +319,13 @@ static void note_new_workers(struct replicator *r)
 		return;
 	all = cluster_space_of(r->workers);
 	for (unsigned i = 0; all.fullest >= START_GAP && i < set.n; i++) {
-		if (set.workers[i].id <= known)
-			continue;
-		r->n_joined++;
-		r->misplaced += all.fullest * (double)set.workers[i].weight /
-				all.weight;
+		struct worker_walk *w =
+			map_get(&r->by_worker, set.workers[i].id);
+
+		if (w->worker > known)
+			w->misplaced = all.fullest *
+				       (double)set.workers[i].weight /
+				       all.weight;
 	}
 }
 
@@ -339,8 +371,11 @@ static void update_workers(struct replicator *r)
 		search_begin(r, before + 1);
 	if (changed || in_service > before)
 		replica_queue_retry(&r->queue);
-	r->is_balanced &= !changed;
-	if (changed)
+	count_new_workers(r);
+	r->is_surveyed &= !changed;
+	/* If workers keep changing, an automatic walk would never end. */
+	if (changed && r->queue.context.rebalancing &&
+	    !r->queue.context.is_automatic)
 		walk_all_begin(r);
 }
 
@@ -427,6 +462,11 @@ static bool is_counted(const struct replicator *r)
 	       replica_queue_has_checked(&r->queue);
 }
 
+static bool surveys(const struct replicator *r)
+{
+	return r->walks_all || r->queue.unsurveyed.n;
+}
+
 static void check_each(struct replicator *r, const schema_u64_array *files,
 		       void (*check)(struct replica_queue *q, uint32_t slot))
 {
@@ -474,9 +514,9 @@ void replicator_retry(struct replicator *r)
 static void rebalancing_end(struct replicator *r)
 {
 	replica_queue_rebalance(&r->queue, 0, 0);
-	r->is_balanced = true;
-	r->n_joined = 0;
-	r->misplaced = 0;
+	r->walks_all = false;
+	r->balanced_id = r->surveyed_id;
+	count_new_workers(r);
 	r->wanted_until_ms = r->wanted_rate = 0;
 }
 
@@ -487,7 +527,6 @@ static void rebalancing_run(struct replicator *r, uint64_t rate,
 	const struct need_context before = r->queue.context;
 
 	replica_queue_rebalance(&r->queue, rate, worker_rate);
-	r->is_balanced = false;
 	if (before.rebalancing &&
 	    before.is_automatic == r->queue.context.is_automatic)
 		return;
@@ -503,8 +542,9 @@ void replicator_rebalance(struct replicator *r, uint64_t rate)
 		rebalancing_run(r, rate, 0);
 		return;
 	}
-	rebalancing_end(r);
+	/* The present workers are no reason to start again. */
 	walk_all_begin(r);
+	rebalancing_end(r);
 	replicator_workers_changed(r);
 }
 
@@ -526,20 +566,31 @@ static void rebalancing_run_modestly(struct replicator *r)
 	rebalancing_run(r, MAX(1, pairs) * rate, rate);
 }
 
-/* Runs for each heartbeat, so it takes constant time.  `k` has sent that, and
- * may be NULL.  Failed moves are retried only for an operator. */
+/* Failed moves are retried only for an operator. */
+static bool has_moved_all(const struct replicator *r)
+{
+	const struct need_backlog *moves = &r->queue.backlogs[NEED_MOVE_HOME];
+
+	return is_counted(r) && !surveys(r) &&
+	       moves->files.n ==
+		       (r->queue.context.is_automatic ? moves->failed.n : 0);
+}
+
+/* Runs for each heartbeat, so it must be cheap.  `k` has sent that, and may be
+ * NULL. */
 static void steer_rebalancing(struct replicator *r,
 			      const struct known_worker *k)
 {
-	const struct need_backlog *moves = &r->queue.backlogs[NEED_MOVE_HOME];
 	const struct need_context *c = &r->queue.context;
+	const bool is_due = r->misplaced >= START_MISPLACED && k && k->live &&
+			    !k->retired && used_part(k) >= START_USED;
 
 	if (!c->rebalancing) {
-		if (r->misplaced >= START_MISPLACED && k && k->live &&
-		    !k->retired && used_part(k) >= START_USED)
+		if (is_due)
 			rebalancing_run_modestly(r);
-	} else if (is_counted(r) &&
-		   moves->files.n == (c->is_automatic ? moves->failed.n : 0)) {
+	} else if (is_due) {
+		walk_all_begin(r);
+	} else if (has_moved_all(r)) {
 		rebalancing_end(r);
 	} else if (c->is_automatic && !room_is_wanted(r)) {
 		rebalancing_run_modestly(r);
@@ -594,14 +645,18 @@ bool replicator_makes_room(struct replicator *r, uint64_t bytes,
 	const bool runs = r->queue.context.rebalancing;
 	unsigned relievers;
 
-	if (r->phase != REPLICATOR_RUNS ||
-	    (r->is_balanced && !r->workers_changed) ||
-	    (runs && is_counted(r) && moves->files.n == moves->failed.n))
+	if (r->phase != REPLICATOR_RUNS)
+		return false;
+	if (r->is_surveyed && !r->workers_changed &&
+	    (!runs || (is_counted(r) && !surveys(r) &&
+		       moves->files.n == moves->failed.n)))
 		return false;
 	relievers =
 		count_relievers(r->workers, bytes, runs ? END_GAP : START_GAP);
 	if (!relievers)
 		return false;
+	if (runs && !r->is_surveyed)
+		walk_all_begin(r);
 	/* An operator's rate stays, and so does that of a faster caller. */
 	if ((runs && !r->queue.context.is_automatic) ||
 	    (room_is_wanted(r) && rate < r->wanted_rate))
@@ -625,7 +680,9 @@ struct replicator_state replicator_state(const struct replicator *r)
 {
 	const struct need_backlog *b = r->queue.backlogs;
 	struct replicator_state s = {
-		.counted = is_counted(r),
+		.surveys = surveys(r),
+		.counted = is_counted(r) &&
+			   (r->queue.context.is_automatic || !surveys(r)),
 		.rule_files = b[NEED_MORE_REPLICAS].files.n,
 		.retire_files = b[NEED_EVACUATION].files.n,
 		.retire_bytes = b[NEED_EVACUATION].bytes,

@@ -70,12 +70,13 @@ struct replicator {
 	/* The walk over all cached files, for rebalancing. */
 	bool walks_all;
 	uint64_t all_at;
-	bool is_balanced; /* Rebalancing has ended since the workers changed. */
-	/* The workers that have joined since the last rebalancing, and the part
-	 * of the fullest worker's space that their blocks take, by estimate. */
-	unsigned n_joined;
-	double misplaced;
-	uint32_t last_id; /* the highest id of a worker so far */
+	/* No worker has come or gone since that walk began, or was stopped. */
+	bool is_surveyed;
+	/* The highest id of a worker: now, when that walk began, and when the
+	 * walk of the last finished rebalancing began. */
+	uint32_t last_id, surveyed_id, balanced_id;
+	unsigned n_joined; /* new workers above `balanced_id` */
+	double misplaced;  /* the sum for those above `surveyed_id` */
 	/* Until then a load or a drain waits for automatic rebalancing, and
 	 * each worker may receive `wanted_rate` bytes per second. */
 	uint64_t wanted_until_ms, wanted_rate;
@@ -84,7 +85,10 @@ struct replicator {
 
 struct replicator_state {
 	bool settled; /* all work is done, except automatic rebalancing */
-	bool counted; /* the following numbers are complete */
+	/* Rebalancing is still looking for files to move. */
+	bool surveys;
+	/* The following numbers are complete, except for automatic moves. */
+	bool counted;
 	/* Files with fewer replicas than a policy requires. */
 	uint64_t rule_files;
 	uint64_t retire_files,

@@ -555,6 +555,52 @@ static void a_drain_does_not_outwait_automatic_rebalancing(
 	assert_true(is_drained());
 }
 
+static void workers_that_have_left_start_nothing(void **state ATTR_UNUSED)
+{
+	cluster_load(2, 2 * FEW);
+	fill(2, 40);
+	node_add();
+	pass(4);
+	nodes[2].runs = false;
+	pass(60);
+	fill(2, 80);
+	pass(60);
+	assert_int_equal(term()->replicator.visited, 0);
+}
+
+/* In a large cluster of spot nodes, the walk would never end. */
+static void a_loss_does_not_repeat_the_automatic_walk(void **state ATTR_UNUSED)
+{
+	grow_full_cluster();
+	const uint64_t visited = term()->replicator.visited;
+
+	nodes[0].runs = false;
+	pass(14);
+	assert_true(is_rebalancing());
+	assert_int_equal(term()->replicator.visited, visited);
+}
+
+static void further_new_workers_are_filled_too(void **state ATTR_UNUSED)
+{
+	grow_full_cluster();
+	node_add();
+	pass(300);
+	assert_in_range(nodes[3].has.used, FEW * 2 / 5, FEW);
+	assert_false(is_rebalancing());
+}
+
+/* `admin decommission` waits for complete counts, even with --unpersisted. */
+static void the_automatic_walk_delays_no_count(void **state ATTR_UNUSED)
+{
+	struct replicator *r;
+
+	grow_full_cluster();
+	r = &f.master.master->term->replicator;
+	r->walks_all = true;
+	assert_true(replicator_state(r).settled);
+	r->walks_all = false;
+}
+
 #define SCALE_TEST(fn) cmocka_unit_test_setup_teardown(fn, setup, cluster_end)
 
 TEST_MAIN(SCALE_TEST(without_policies_no_event_visits_a_file),
@@ -571,6 +617,10 @@ TEST_MAIN(SCALE_TEST(without_policies_no_event_visits_a_file),
 	  SCALE_TEST(a_new_worker_relieves_half_full_ones),
 	  SCALE_TEST(one_more_among_many_visits_no_file),
 	  SCALE_TEST(a_job_starts_no_rebalancing),
+	  SCALE_TEST(workers_that_have_left_start_nothing),
+	  SCALE_TEST(a_loss_does_not_repeat_the_automatic_walk),
+	  SCALE_TEST(further_new_workers_are_filled_too),
+	  SCALE_TEST(the_automatic_walk_delays_no_count),
 	  SCALE_TEST(stopped_rebalancing_stays_stopped),
 	  SCALE_TEST(automatic_rebalancing_pauses_for_a_restart),
 	  SCALE_TEST(a_drain_does_not_outwait_automatic_rebalancing))
