@@ -368,10 +368,10 @@ const struct cli_command cli_admin_commands[] = {
 	  NULL, cli_no_flags, 0, 2, cmd_quorum },
 	{ "admin", "rebalance", "", "move cached blocks to their home workers",
 	  "Hashing assigns each block to a home worker, so adding workers "
-	  "changes the home of some blocks. Normally such a block moves when "
-	  "it is next read. This command moves all of them now, directly "
-	  "between workers, and frees their old copies. By default it waits "
-	  "until they have moved.",
+	  "changes the home of some blocks. Such a block moves when it is next "
+	  "read, or automatically once a worker is half full. This command "
+	  "moves all of them now, directly between workers, and frees their "
+	  "old copies. By default it waits until they have moved.",
 	  "0 on success, 1 on failure, 2 on a usage error, 3 if some blocks "
 	  "could not be moved.",
 	  rebalance_flags, 0, 0, cmd_rebalance },
@@ -535,10 +535,10 @@ const struct cli_command cli_admin_commands[] = {
 	  NULL, user_flags, 0, 2, cmd_user },
 	{ "admin", "waitIdle", "", "wait until background work has finished",
 	  "Returns when the leader and all live workers have finished their "
-	  "writes to the cache and its index, block reports, jobs, preloads "
-	  "and replica repairs. Their metrics and statistics are then up to "
-	  "date. After the timeout, it names each process that is busy, with "
-	  "its work, or that does not answer.\n"
+	  "writes to the cache and its index, block reports, jobs, preloads, "
+	  "replica repairs and rebalancing. Their metrics and statistics are "
+	  "then up to date. After the timeout, it names each process that is "
+	  "busy, with its work, or that does not answer.\n"
 	  "It does not wait for mountpoints, for scrubs, or for files to be "
 	  "persisted; use fs persist for that. A replica that was evicted is "
 	  "restored up to a minute later; it does not wait for that either.",
