@@ -159,6 +159,27 @@ def test_rebalancing_that_nobody_asked_for_fetches_nothing(
     assert bucket.proxy.gets() == 0
 
 
+def test_rebalancing_keeps_unpersisted_files(cluster, bucket, workdir):
+    c = Growing(cluster, bucket, workdir, MIB)
+    c.add_worker()
+    c.load("set", 28)
+    results, expected = (os.path.join(workdir, d) for d in ("out", "expected"))
+    os.makedirs(results)
+    cluster.fs("mount", "--writable", "--write-type", "must_cache", "/results",
+               "file://" + results)
+    writer = cluster.fuse_node("writer", "-o", "writable")
+    for i, size in enumerate([MIB // 4] * 8 + [5 * MIB] * 2):
+        data.fill(writer.at("results", str(i)), size, i)
+        data.fill(os.path.join(expected, str(i)), size, i)
+    acached.read_all(cluster.fuse_node("before").at("results"), expected)
+    cluster.wait_idle()
+    c.add_worker(2 * CAPACITY)
+    assert cluster.workers()[2]["used"] > 10 * MIB
+    c.workers[1].signal(signal.SIGTERM)
+    cluster.wait_workers(1)
+    acached.read_all(cluster.fuse_node("after").at("results"), expected)
+
+
 def wait_for_line(cluster, text, group, command, *argv):
     """Runs a command until it has printed `text` on standard error."""
     argv = [cluster.program, group, command, "--state", cluster.state, *argv]
