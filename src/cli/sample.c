@@ -4,9 +4,6 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "runtime/loop/timeout.h"
-
-#define ASK_MS timeout_scaled(3000)
 
 void sample_open(struct sample *s, struct cli *cli)
 {
@@ -27,13 +24,6 @@ static int on_metrics(void *arg, const void *reply)
 {
 	counts_read(arg, reply);
 	return 0;
-}
-
-int sample_ask(struct cli *cli, const char *address, struct sample_numbers *out)
-{
-	*out = (struct sample_numbers){ { 0 } };
-	return cli_call_at(cli, address, ASK_MS, client_metrics(), on_metrics,
-			   out);
 }
 
 static struct sample_process *before_of(struct sample *s, const char *name)

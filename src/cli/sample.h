@@ -29,7 +29,3 @@ void sample_open(struct sample *s, struct cli *cli);
 void sample_close(struct sample *s);
 /* Asks all; an error only if the master does not answer. */
 int sample_take(struct sample *s);
-/* What one process has counted since it began, by its address; the code of
- * cli_call_at(). */
-int sample_ask(struct cli *cli, const char *address,
-	       struct sample_numbers *out);

@@ -15,7 +15,8 @@
 #define LOG_MODULE "client" /* the name in `admin log-level` */
 #include "runtime/report/log.h"
 
-#define RECHECK_MS 1000
+#define RECHECK_MS    1000
+#define IDLE_RECHECKS 10 /* for each refresh while no call waits */
 
 /* ---- the set of workers ---- */
 
@@ -104,8 +105,30 @@ void cluster_note_epoch(const struct cluster_call *call, uint64_t epoch)
 		cluster_refresh_from(call->cluster, call->worker);
 }
 
+static bool has_calls_for(const struct cluster *c, uint32_t worker)
+{
+	for (struct list *at = c->calls.next; at != &c->calls; at = at->next)
+		if (list_entry(at, struct cluster_call, link)->worker == worker)
+			return true;
+	return false;
+}
+
+/* A call may have found a worker unreachable after it had left the set. */
+static void forget_departed(struct cluster *c)
+{
+	const struct list *peers = &c->set.peers;
+
+	for (struct list *at = peers->next; at != peers; at = at->next) {
+		struct peer *p = list_entry(at, struct peer, link);
+
+		if (p->away && !p->live && !has_calls_for(c, p->id))
+			peer_forget(p);
+	}
+}
+
 /* A call that only one worker can serve waits on its silent connection.  The
- * worker may meanwhile have registered another address. */
+ * worker may meanwhile have registered another address.  Even an idle process
+ * must learn when the worker has left, to stop probing and reporting it. */
 static void on_recheck(struct timer *t)
 {
 	struct cluster *c = container_of(t, struct cluster, recheck);
@@ -114,6 +137,7 @@ static void on_recheck(struct timer *t)
 	bool any_away = false, waiting = false;
 	struct list *at;
 
+	forget_departed(c);
 	for (at = c->set.peers.next; at != &c->set.peers; at = at->next)
 		any_away |= list_entry(at, struct peer, link)->away;
 	for (at = c->calls.next; at != &c->calls && !waiting; at = at->next) {
@@ -123,7 +147,7 @@ static void on_recheck(struct timer *t)
 	}
 	if (any_away)
 		loop_timer_start(c->o.loop, t, RECHECK_MS, on_recheck);
-	if (waiting)
+	if (waiting || (any_away && ++c->rechecks % IDLE_RECHECKS == 0))
 		cluster_refresh(c);
 }
 

@@ -71,6 +71,7 @@ struct cluster {
 	struct cluster_call refresh_call;
 	struct err refresh_err; /* of the last finished request; code 0: none */
 	struct timer recheck;   /* runs while a worker is unreachable */
+	unsigned rechecks;
 };
 
 /* Copies the options, including their strings. */

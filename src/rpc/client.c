@@ -505,6 +505,8 @@ void rpc_client_close(struct rpc_client *c)
 	struct rpc_pending *p;
 
 	c->closed = true;
+	unreachable_remove(c->listed);
+	c->listed = NULL;
 	loop_timer_stop(&c->keepalive);
 	while (!list_empty(&c->pending)) {
 		p = list_entry(c->pending.next, struct rpc_pending, link);

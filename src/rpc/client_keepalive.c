@@ -59,6 +59,10 @@ static void set_unreachable(struct rpc_client *c, bool away)
 	if (c->away == away)
 		return;
 	c->away = away;
+	unreachable_remove(c->listed);
+	c->listed = away && !c->closed && c->expected_role == RPC_WORKER
+			    ? unreachable_add(c->address)
+			    : NULL;
 	c->watch(c->watch_owner, away);
 }
 

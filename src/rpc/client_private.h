@@ -8,6 +8,7 @@
 #include "rpc/client.h"
 #include "rpc/conn.h"
 #include "rpc/lanes.h"
+#include "rpc/unreachable.h"
 
 /* One connection. */
 struct rpc_lane {
@@ -56,6 +57,7 @@ struct rpc_client {
 	int away_ticks;                        /* silent ticks before `away` */
 	void *watch_owner;
 	bool away;
+	struct unreachable *listed; /* while a worker is away */
 
 	rpc_notice_fn notice;
 	void *notice_owner;

@@ -30,5 +30,6 @@ librpc_a_SOURCES = \
 	%D%/tcp_flow.c %D%/tcp_flow.h \
 	%D%/tls_stream.c %D%/tls_stream.h \
 	%D%/transport.h \
-	%D%/transport_real.c
+	%D%/transport_real.c \
+	%D%/unreachable.c %D%/unreachable.h
 librpc_a_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS) $(CRYPTO_CFLAGS)

@@ -7,6 +7,7 @@
 #include "base/mem.h"
 #include "base/option.h"
 #include "rpc/serving.h"
+#include "rpc/unreachable.h"
 #include "runtime/config/config.h"
 #include "runtime/report/metrics.h"
 
@@ -21,10 +22,16 @@ static schema_str str_of(const char *s)
 static void serve_metrics(void *role ATTR_UNUSED, struct rpc_call *call,
 			  const void *request ATTR_UNUSED)
 {
-	char *text = metrics_text();
-	const struct metrics_reply reply = { str_of(text) };
+	char *text = metrics_text(), *addresses[UNREACHABLE_LISTED];
+	const size_t n = unreachable_list(addresses, UNREACHABLE_LISTED);
+	schema_str unreachable[UNREACHABLE_LISTED];
+	const struct metrics_reply reply = { str_of(text), { unreachable, n } };
 
+	for (size_t i = 0; i < n; i++)
+		unreachable[i] = str_of(addresses[i]);
 	rpc_reply(call, &reply);
+	for (size_t i = 0; i < n; i++)
+		free(addresses[i]);
 	free(text);
 }
 

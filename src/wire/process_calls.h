@@ -8,9 +8,13 @@
 
 #pragma once
 
-/* Returns the metrics in the Prometheus text format. */
+/* Returns the metrics in the Prometheus text format, and the addresses of up to
+ * UNREACHABLE_LISTED workers that the process cannot reach. */
+#define UNREACHABLE_LISTED 16
 #define METRICS_REQUEST(F) F(bool, all)
-#define METRICS_REPLY(F)   F(str, text)
+#define METRICS_REPLY(F) \
+	F(str, text)     \
+	F(str_array, unreachable)
 
 /* Returns the log levels.  If `level` is not empty, first sets the level of
  * `module`, or of all modules if that is empty.  The setting lasts until the

@@ -16,11 +16,14 @@
 #include "cli/health.h"
 #include "cli/node/node_health.h"
 #include "cli/node/nodes.h"
-#include "cli/sample.h"
 #include "cli/text.h"
 #include "launch/role.h"
 #include "launch/role_fault.h"
+#include "runtime/loop/timeout.h"
 #include "runtime/system/mountpoint.h"
+#include "show/counts.h"
+
+#define ASK_MS timeout_scaled(3000)
 
 /* The exit status if the local processes respond, but their cluster is down
  * or refuses them.  It differs from CLI_PARTLY, because restarting them would
@@ -36,11 +39,31 @@ struct status_command {
 	bool down;              /* see cluster_fails_node() */
 };
 
-static bool fetch_metrics(struct cli *cli, const struct node_role *r,
-			  struct sample_numbers *out)
+/* What a running role says about itself. */
+struct role_answer {
+	struct sample_numbers numbers;
+	json_t *unreachable; /* addresses of workers */
+};
+
+static int on_metrics(void *arg, const void *reply)
+{
+	const struct metrics_reply *m = reply;
+	struct role_answer *a = arg;
+
+	counts_read(&a->numbers, m);
+	for (size_t i = 0; i < m->unreachable.n; i++)
+		json_array_append_new(a->unreachable,
+				      text_json(m->unreachable.at[i].ptr,
+						m->unreachable.at[i].len));
+	return 0;
+}
+
+static bool ask_role(struct cli *cli, const struct node_role *r,
+		     struct role_answer *out)
 {
 	char *address = mem_printf("unix:%s/sock", r->folder);
-	const int rv = sample_ask(cli, address, out);
+	const int rv = cli_call_at(cli, address, ASK_MS, client_metrics(),
+				   on_metrics, out);
 
 	free(address);
 	return rv == 0;
@@ -209,22 +232,47 @@ static void show_fault(struct status_command *s, const struct node_role *r)
 	free(fault);
 }
 
+/* Adds to the role that was shown last.  Other workers may serve the role, so
+ * the exit status does not change. */
+static void show_unreachable(struct status_command *s, json_t *addresses)
+{
+	const size_t n = json_array_size(addresses);
+	FILE *out = s->cli->out;
+
+	if (n && s->json)
+		json_object_set(
+			json_array_get(s->json, json_array_size(s->json) - 1),
+			"unreachable_workers", addresses);
+	if (!n || s->json)
+		return;
+	fprintf(out, "    cannot reach the worker%s at ", n > 1 ? "s" : "");
+	for (size_t i = 0; i < n; i++)
+		fprintf(out, "%s%s", i ? ", " : "",
+			TEXT_PATH(json_string_value(
+				json_array_get(addresses, i))));
+	fprintf(out, "%s; check that %s, and that no firewall is in between\n",
+		n == UNREACHABLE_LISTED ? " and perhaps more" : "",
+		n > 1 ? "they run" : "it runs");
+}
+
 /* Returns whether the role answers. */
 static bool show_role(struct status_command *s, const char *dir,
 		      const struct node_role *r)
 {
-	struct sample_numbers numbers;
-	const bool answers = r->runs && fetch_metrics(s->cli, r, &numbers);
+	struct role_answer a = { .unreachable = json_array() };
+	const bool answers = r->runs && ask_role(s->cli, r, &a);
+	const struct sample_numbers *numbers = answers ? &a.numbers : NULL;
 
 	s->run += r->runs;
 	s->bad += !answers;
 	if (s->json)
-		json_array_append_new(
-			s->json, json_role(dir, r, answers ? &numbers : NULL));
+		json_array_append_new(s->json, json_role(dir, r, numbers));
 	else
-		print_role(s->cli, r, answers ? &numbers : NULL);
+		print_role(s->cli, r, numbers);
 	if (answers)
 		show_fault(s, r);
+	show_unreachable(s, a.unreachable);
+	json_decref(a.unreachable);
 	return answers;
 }
 

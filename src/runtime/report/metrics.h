@@ -463,6 +463,8 @@
 	  "fault=\"credential_expired\"", "")                                  \
 	M(GAUGE, fault_worker_lost, "acached_cluster_faults",                  \
 	  "fault=\"worker_lost\"", "")                                         \
+	M(GAUGE, fault_worker_unreachable, "acached_cluster_faults",           \
+	  "fault=\"worker_unreachable\"", "")                                  \
 	M(GAUGE, fault_cache_dir_failed, "acached_cluster_faults",             \
 	  "fault=\"cache_dir_failed\"", "")                                    \
 	M(GAUGE, fault_worker_cut_off, "acached_cluster_faults",               \
