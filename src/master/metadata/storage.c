@@ -12,6 +12,7 @@
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
 #include "master/metadata/page_order.h"
+#include "master/metadata/storage_private.h"
 #include "ufs/driver.h"
 #include "ufs/ufs_attempts.h"
 #include "ufs/ufs_links.h"
@@ -21,32 +22,6 @@
 
 /* A second or so, where a storage's driver would go on for longer. */
 enum { CHECK_ATTEMPTS = 4 };
-
-enum { PAGE_NAMES = 1000 };
-
-struct storage {
-	struct storage_env env;
-	struct storage_look look;
-	struct mount_modes modes;
-	unsigned refs; /* master's loop */
-	struct storage_bulk bulk;
-	char *uri;
-	struct ufs_option *options;
-	unsigned n_options;
-	bool has_link_objects, is_writable;
-	bool has_keys; /* see storage_has_keys() */
-	bool can_check_paths, has_acls;
-	char *root_record; /* or NULL */
-	bool root_is_fixed;
-	struct ufs_throttling throttling;
-	struct ufs_expiry expiry;
-
-	/* the other loop's */
-	struct ufs *driver; /* NULL until the first request */
-	struct ufs *ufs;    /* `driver`, or `links` around it */
-	struct ufs_links links;
-	struct task task;
-};
 
 struct storage *storage_new(const struct storage_env *env, const char *uri,
 			    const struct ufs_option *options, unsigned n,
@@ -131,6 +106,11 @@ struct storage_bulk *storage_bulk(struct storage *s)
 uint64_t storage_throttling_ms(const struct storage *s)
 {
 	return ufs_throttling_ms(&s->throttling, loop_now_ms(s->env.loop));
+}
+
+uint64_t storage_silent_ms(const struct storage *s)
+{
+	return s->in_flight ? loop_now_ms(s->env.loop) - s->heard_ms : 0;
 }
 
 const struct ufs_expiry *storage_expiry(const struct storage *s)
@@ -307,6 +287,9 @@ static void on_answer(struct task *t)
 	struct storage_req *r = container_of(t, struct storage_req, task);
 	struct storage *s = r->storage;
 
+	assert(s->in_flight);
+	s->in_flight--;
+	s->heard_ms = loop_now_ms(s->env.loop);
 	s->can_check_paths |= r->writes;
 	s->bulk.distant |= r->distant;
 	s->bulk.recursive |= r->recursive;
@@ -317,7 +300,7 @@ static void on_answer(struct task *t)
 }
 
 /* On the other loop, as all down to the next mark. */
-static void answer(struct storage_req *r, int code)
+void storage_answer(struct storage_req *r, int code)
 {
 	r->code = code;
 	loop_post(r->storage->env.loop, &r->task, on_answer);
@@ -327,7 +310,7 @@ static void answer_lookup(struct storage_req *r, ssize_t result)
 {
 	if (result >= 0 || result == -ENOENT)
 		ufs_expiry_note(&r->storage->expiry, false);
-	answer(r, result < 0 ? (int)result : 0);
+	storage_answer(r, result < 0 ? (int)result : 0);
 }
 
 static void on_stat(struct ufs_req *req, ssize_t result)
@@ -357,7 +340,7 @@ static void on_list(struct ufs_req *req, ssize_t result)
 	answer_lookup(r, result);
 }
 
-static bool open_storage(struct storage_req *r)
+bool storage_open_driver(struct storage_req *r)
 {
 	struct storage *s = r->storage;
 	const struct ufs_env env = { .loop = s->env.ufs_loop,
@@ -374,7 +357,7 @@ static bool open_storage(struct storage_req *r)
 	rv = s->driver ? 0 : s->env.open(&s->driver, &env, s->uri, &r->err);
 	if (rv) {
 		s->driver = NULL;
-		answer(r, rv);
+		storage_answer(r, rv);
 		return false;
 	}
 	if (!s->ufs && s->bulk.limit && s->driver->ops == &ufs_local)
@@ -393,18 +376,18 @@ static void go_check(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 
-	if (open_storage(r))
-		answer(r, 0);
+	if (storage_open_driver(r))
+		storage_answer(r, 0);
 }
 
 static void go_open(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 
-	if (!open_storage(r))
+	if (!storage_open_driver(r))
 		return;
 	r->distant = r->recursive = false; /* It has not answered yet. */
-	answer(r, 0);
+	storage_answer(r, 0);
 }
 
 static int check_move(struct ufs *u, const char *from, const char *to,
@@ -422,20 +405,20 @@ static void go_check_move(struct task *t)
 	struct storage_req *r = container_of(t, struct storage_req, task);
 	int rv;
 
-	if (!open_storage(r))
+	if (!storage_open_driver(r))
 		return;
 	rv = check_move(r->storage->ufs, r->path, r->to, &r->err);
 	if (!rv && r->both_ways)
 		rv = check_move(r->storage->ufs, r->to, r->path, &r->err);
-	answer(r, rv);
+	storage_answer(r, rv);
 }
 
-static void go_stat(struct task *t)
+void storage_go_stat(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 	struct ufs *u;
 
-	if (!open_storage(r))
+	if (!storage_open_driver(r))
 		return;
 	u = r->ufs.key_only ? r->storage->driver : r->storage->ufs;
 	u->ops->stat(u, &r->ufs, on_stat);
@@ -445,16 +428,16 @@ static void go_stat_link(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 
-	if (open_storage(r))
+	if (storage_open_driver(r))
 		ufs_links_stat_link(r->storage->ufs, &r->ufs, on_stat);
 }
 
-static void go_list(struct task *t)
+void storage_go_list(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 	struct ufs *u;
 
-	if (!open_storage(r))
+	if (!storage_open_driver(r))
 		return;
 	u = r->storage->ufs;
 	u->ops->list(u, &r->ufs, on_list);
@@ -464,34 +447,35 @@ static void go_list_first(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 
-	if (!open_storage(r))
+	if (!storage_open_driver(r))
 		return;
 	if (r->recursive)
-		go_list(t);
+		storage_go_list(t);
 	else
-		answer(r, err_set(&r->err, -EOPNOTSUPP,
-				  "the storage lists only directories"));
+		storage_answer(r,
+			       err_set(&r->err, -EOPNOTSUPP,
+				       "the storage lists only directories"));
 }
 
 static void go_list_root(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 
-	if (!open_storage(r))
+	if (!storage_open_driver(r))
 		return;
 	r->ufs.limit = r->distant ? PAGE_NAMES : 1;
-	go_list(t);
+	storage_go_list(t);
 }
 
 static void go_scan(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
 
-	if (!open_storage(r))
+	if (!storage_open_driver(r))
 		return;
 	if (r->recursive || r->storage->ufs->ops->lists_versions)
 		r->ufs.stem = r->stem = mem_str("");
-	go_list(t);
+	storage_go_list(t);
 }
 
 static void on_read(struct ufs_req *req, ssize_t result)
@@ -502,7 +486,7 @@ static void on_read(struct ufs_req *req, ssize_t result)
 	if (code)
 		err_set(&r->err, code, "%s",
 			req->err.msg[0] ? req->err.msg : err_text(code));
-	answer(r, code);
+	storage_answer(r, code);
 }
 
 static void go_read(struct task *t)
@@ -510,7 +494,7 @@ static void go_read(struct task *t)
 	struct storage_req *r = container_of(t, struct storage_req, task);
 	struct ufs *u;
 
-	if (!open_storage(r))
+	if (!storage_open_driver(r))
 		return;
 	u = r->storage->driver;
 	u->ops->read(u, &r->ufs, on_read);
@@ -518,8 +502,15 @@ static void go_read(struct task *t)
 
 /* On the master's loop again. */
 
-static void begin(struct storage *s, struct storage_req *r, const char *path,
-		  void (*done)(struct storage_req *r))
+static void storage_count_request(struct storage *s)
+{
+	if (!s->in_flight++)
+		s->heard_ms = loop_now_ms(s->env.loop);
+	storage_get(s);
+}
+
+void storage_begin(struct storage *s, struct storage_req *r, const char *path,
+		   void (*done)(struct storage_req *r))
 {
 	*r = (struct storage_req){ .is_patient = r->is_patient };
 	r->storage = s;
@@ -530,20 +521,20 @@ static void begin(struct storage *s, struct storage_req *r, const char *path,
 		r->ufs.own_rights = R_OK | X_OK | (s->is_writable ? W_OK : 0);
 	if (s->is_writable && !r->is_patient)
 		r->ufs.attempts = UFS_ATTEMPTS_USUAL;
-	storage_get(s);
+	storage_count_request(s);
 }
 
 void storage_open(struct storage *s, struct storage_req *r,
 		  void (*done)(struct storage_req *r))
 {
-	begin(s, r, "", done);
+	storage_begin(s, r, "", done);
 	loop_post(s->env.ufs_loop, &r->task, go_open);
 }
 
 void storage_check(struct storage *s, struct storage_req *r,
 		   void (*done)(struct storage_req *r))
 {
-	begin(s, r, "", done);
+	storage_begin(s, r, "", done);
 	loop_post(s->env.ufs_loop, &r->task, go_check);
 }
 
@@ -563,7 +554,7 @@ void storage_check_move(struct storage *s, struct storage_req *r,
 			const char *from, const char *to, bool both_ways,
 			void (*done)(struct storage_req *r))
 {
-	begin(s, r, from, done);
+	storage_begin(s, r, from, done);
 	r->to = mem_str(to);
 	r->both_ways = both_ways;
 	loop_post(s->env.ufs_loop, &r->task, go_check_move);
@@ -579,25 +570,25 @@ void storage_stat_object(struct storage *s, struct storage_req *r,
 			 const char *path, struct ufs_object *object,
 			 void (*done)(struct storage_req *r))
 {
-	begin(s, r, path, done);
+	storage_begin(s, r, path, done);
 	r->ufs.object = object;
 	if (object) /* The clients of `acached run --s3` retry. */
 		r->ufs.attempts = UFS_ATTEMPTS_USUAL;
-	loop_post(s->env.ufs_loop, &r->task, go_stat);
+	loop_post(s->env.ufs_loop, &r->task, storage_go_stat);
 }
 
 void storage_stat_key(struct storage *s, struct storage_req *r,
 		      const char *path, void (*done)(struct storage_req *r))
 {
-	begin(s, r, path, done);
+	storage_begin(s, r, path, done);
 	r->ufs.key_only = true;
-	loop_post(s->env.ufs_loop, &r->task, go_stat);
+	loop_post(s->env.ufs_loop, &r->task, storage_go_stat);
 }
 
 void storage_stat_link(struct storage *s, struct storage_req *r,
 		       const char *path, void (*done)(struct storage_req *r))
 {
-	begin(s, r, path, done);
+	storage_begin(s, r, path, done);
 	loop_post(s->env.ufs_loop, &r->task, go_stat_link);
 }
 
@@ -611,18 +602,18 @@ void storage_list_from(struct storage *s, struct storage_req *r,
 		       const char *path, unsigned limit, char *token,
 		       void (*done)(struct storage_req *r))
 {
-	begin(s, r, path, done);
+	storage_begin(s, r, path, done);
 	r->ufs.token = token;
 	r->ufs.limit = limit;
 	if (limit == 1) /* a mount's check: somebody waits for it */
 		r->ufs.attempts = CHECK_ATTEMPTS;
-	loop_post(s->env.ufs_loop, &r->task, go_list);
+	loop_post(s->env.ufs_loop, &r->task, storage_go_list);
 }
 
 void storage_list_root(struct storage *s, struct storage_req *r,
 		       void (*done)(struct storage_req *r))
 {
-	begin(s, r, "", done);
+	storage_begin(s, r, "", done);
 	r->ufs.attempts = CHECK_ATTEMPTS;
 	loop_post(s->env.ufs_loop, &r->task, go_list_root);
 }
@@ -631,18 +622,18 @@ void storage_list_recursive(struct storage *s, struct storage_req *r,
 			    const char *path, const char *stem,
 			    void (*done)(struct storage_req *r))
 {
-	begin(s, r, path, done);
+	storage_begin(s, r, path, done);
 	r->ufs.stem = r->stem = mem_str(stem);
 	r->ufs.limit = PAGE_NAMES;
 	r->ufs.attempts = CHECK_ATTEMPTS; /* The caller has another way. */
-	loop_post(s->env.ufs_loop, &r->task, go_list);
+	loop_post(s->env.ufs_loop, &r->task, storage_go_list);
 }
 
 void storage_list_first(struct storage *s, struct storage_req *r,
 			const char *path, unsigned n,
 			void (*done)(struct storage_req *r))
 {
-	begin(s, r, path, done);
+	storage_begin(s, r, path, done);
 	r->ufs.stem = r->stem = mem_str("");
 	r->ufs.limit = n;
 	if (n > 1) /* The caller can still ask for one. */
@@ -656,7 +647,7 @@ void storage_scan(struct storage *s, struct storage_req *r,
 {
 	char *path = mem_strn(scan->path.ptr, scan->path.len);
 
-	begin(s, r, path, done);
+	storage_begin(s, r, path, done);
 	free(path);
 	r->scans = true;
 	r->ufs.own_rights = 0; /* A manifest is for other accounts too. */
@@ -678,7 +669,7 @@ void storage_try_read(struct storage *s, struct storage_req *r,
 		char byte;
 	} *read = mem_alloc(sizeof(*read));
 
-	begin(s, r, text, done);
+	storage_begin(s, r, text, done);
 	free(text);
 	if (version.len && version.len <= sizeof(read->version.bytes)) {
 		read->version.len = (uint8_t)version.len;
@@ -714,8 +705,8 @@ void storage_list_set_limit(struct storage_req *r, unsigned limit)
 void storage_list_more(struct storage_req *r)
 {
 	storage_page_free(&r->page);
-	storage_get(r->storage);
-	loop_post(r->storage->env.ufs_loop, &r->task, go_list);
+	storage_count_request(r->storage);
+	loop_post(r->storage->env.ufs_loop, &r->task, storage_go_list);
 }
 
 void storage_req_close(struct storage_req *r)
@@ -726,166 +717,4 @@ void storage_req_close(struct storage_req *r)
 	free(r->to);
 	free(r->stem);
 	r->path = r->to = r->stem = NULL;
-}
-
-/* Targets of writes.  The static functions run on the other loop. */
-
-const struct ufs_write_ops *storage_write_ops(const struct storage *s)
-{
-	return s->driver->ops->write;
-}
-
-static bool open_target(struct storage_req *r)
-{
-	struct ufs *u;
-
-	if (!open_storage(r))
-		return false;
-	u = r->storage->ufs;
-	if (r->writes && !u->ops->write->check_path(u, r->path, NULL))
-		return true;
-	answer(r, -ENOENT);
-	return false;
-}
-
-static void go_stat_target(struct task *t)
-{
-	if (open_target(container_of(t, struct storage_req, task)))
-		go_stat(t);
-}
-
-static void go_list_target(struct task *t)
-{
-	if (open_target(container_of(t, struct storage_req, task)))
-		go_list(t);
-}
-
-struct tag_request {
-	struct ufs_write write;
-	struct storage_req *r;
-	bool discards;
-};
-
-static void on_tag_request(struct ufs_write *w, int code)
-{
-	const struct tag_request *q =
-		container_of(w, struct tag_request, write);
-
-	q->r->err = w->err;
-	answer(q->r,
-	       code || q->discards || w->version.len ? code : ERR_CONFLICT);
-}
-
-static void go_tag_request(struct task *t)
-{
-	struct storage_req *r = container_of(t, struct storage_req, task);
-	struct tag_request *q = (void *)r->page.bytes; /* freed with `r` */
-	const struct ufs_write_ops *ops;
-
-	if (!open_target(r))
-		return;
-	ops = storage_write_ops(r->storage);
-	q->r = r;
-	q->write.path = r->path;
-	q->write.stat.mode = S_IFREG;
-	(q->discards ? ops->discard : ops->recognize)(
-		r->storage->driver, &q->write, on_tag_request);
-}
-
-bool storage_dates_uploads(const struct storage *s)
-{
-	for (unsigned i = 0; i < s->n_options; i++)
-		if (strcmp(s->options[i].key, "s3.metadata") == 0 &&
-		    strcmp(s->options[i].value, "none") != 0)
-			return false;
-	return storage_write_ops(s)->recognize != NULL;
-}
-
-void storage_stat_target(struct storage *s, struct storage_req *r,
-			 const char *path, void (*done)(struct storage_req *r))
-{
-	begin(s, r, path, done);
-	loop_post(s->env.ufs_loop, &r->task, go_stat_target);
-}
-
-void storage_list_target(struct storage *s, struct storage_req *r,
-			 const char *path, void (*done)(struct storage_req *r))
-{
-	begin(s, r, path, done);
-	r->ufs.limit = PAGE_NAMES;
-	loop_post(s->env.ufs_loop, &r->task, go_list_target);
-}
-
-void storage_recognize(struct storage *s, struct storage_req *r,
-		       const char *path, uint64_t tag, uint64_t size,
-		       void (*done)(struct storage_req *r))
-{
-	struct tag_request *q = mem_alloc(sizeof(*q));
-
-	begin(s, r, path, done);
-	q->write.tag = tag;
-	q->write.stat.size = size;
-	r->page.bytes = (char *)q;
-	loop_post(s->env.ufs_loop, &r->task, go_tag_request);
-}
-
-void storage_discard(struct storage *s, struct storage_req *r, const char *path,
-		     uint64_t tag, void (*done)(struct storage_req *r))
-{
-	struct tag_request *q = mem_alloc(sizeof(*q));
-
-	begin(s, r, path, done);
-	q->write.tag = tag;
-	q->discards = true;
-	r->page.bytes = (char *)q;
-	loop_post(s->env.ufs_loop, &r->task, go_tag_request);
-}
-
-bool storage_has_acls(const struct storage *s)
-{
-	return s->has_acls;
-}
-
-struct acl_request {
-	struct ufs_write write;
-	struct storage_req *r;
-};
-
-static void on_acl_read(struct ufs_write *w, int code)
-{
-	struct storage_req *r = container_of(w, struct acl_request, write)->r;
-	char *request = r->page.bytes;
-
-	r->err = w->err;
-	r->page.bytes = (char *)(uintptr_t)w->found_acl.ptr;
-	r->acl = (schema_bytes){ r->page.bytes ? r->page.bytes : "",
-				 w->found_acl.len };
-	free(request);
-	answer(r, code);
-}
-
-static void go_read_acl(struct task *t)
-{
-	struct storage_req *r = container_of(t, struct storage_req, task);
-	struct acl_request *q = (void *)r->page.bytes; /* freed with `r` */
-	const struct storage *s = r->storage;
-
-	if (open_storage(r))
-		storage_write_ops(s)->read_acl(s->driver, &q->write,
-					       on_acl_read);
-}
-
-void storage_read_acl(struct storage *s, struct storage_req *r,
-		      const char *path, uint32_t mode,
-		      void (*done)(struct storage_req *r))
-{
-	struct acl_request *q = mem_alloc(sizeof(*q));
-
-	assert(s->has_acls);
-	begin(s, r, path, done);
-	q->r = r;
-	q->write.path = r->path;
-	q->write.stat.mode = mode;
-	r->page.bytes = (char *)q;
-	loop_post(s->env.ufs_loop, &r->task, go_read_acl);
 }

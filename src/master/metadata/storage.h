@@ -72,6 +72,8 @@ struct storage_bulk *storage_bulk(struct storage *s);
 
 /* See ufs_throttling_ms(). */
 uint64_t storage_throttling_ms(const struct storage *s);
+/* How long requests have been in flight without any of them ending. */
+uint64_t storage_silent_ms(const struct storage *s);
 const struct ufs_expiry *storage_expiry(const struct storage *s);
 
 /* What was found, as the journal wants it. */

@@ -333,3 +333,19 @@ def test_a_full_journal_disk_counts_until_there_is_space(cluster, workdir):
     os.unlink(filler)
     acached.wait_for("that ends without a further command",
                      lambda: "journal_full" not in faults(), 60)
+
+
+@pytest.mark.failover
+def test_an_idle_mountpoint_forgets_a_worker_that_is_lost(cluster):
+    def status():
+        return cluster.run("status", client.state).stdout
+
+    (_, worker), (client,) = cluster.start_writable_nodes(2, 1)
+    for i in range(20):
+        with open("%s/%d" % (cluster.storage, i), "w") as f:
+            f.write("content")
+    cluster.fs("syncMetadata", "/")
+    worker.signal(signal.SIGSTOP)
+    assert {read(client.at(str(i))) for i in range(20)} == {"content"}
+    assert "cannot reach the worker at " in status()
+    acached.wait_for("it is forgotten", lambda: "cannot reach" not in status())
