@@ -201,7 +201,7 @@ void peer_forget(struct peer *p)
 {
 	disconnect(p);
 	p->away = false;
-	p->missing_ms = p->stopping_ms = 0;
+	p->missing_ms = p->stopping_ms = p->failing_ms = 0;
 }
 
 void peer_close(struct peer *p)
@@ -320,10 +320,26 @@ bool peer_unreached(struct peer *p, const struct rpc_pending *call, int code)
 
 	if (!p->rpc || p->rpc != call->client) /* an earlier connection */
 		return false;
+	if (!p->failing_ms)
+		p->failing_ms = loop_now_ms(p->env->loop);
 	if (is_missing_long(p) && p->env->health_changed && !p->away) {
 		rpc_client_doubt(p->rpc);
 		health_changed = true;
 	}
 	next_address(p, code);
 	return health_changed;
+}
+
+uint64_t peer_probe(struct peer *p)
+{
+	if (p->failing_ms && rpc_client_is_ready(peer_rpc(p)))
+		p->failing_ms = 0;
+	if (!p->failing_ms)
+		return 0;
+	/* A container may hide the socket of a worker that TCP reaches. */
+	if (peer_is_local(p) &&
+	    loop_now_ms(p->env->loop) >= p->failing_ms + UNREACHABLE_MS)
+		next_address(p, 0);
+	rpc_client_ping(peer_rpc(p));
+	return p->failing_ms;
 }

@@ -73,6 +73,7 @@ struct peer {
 	uint64_t moved_ms;       /* when the address was last switched */
 	uint64_t missing_ms;     /* start of the current outage, or 0 */
 	uint64_t last_missed_ms; /* time of the last failed attempt */
+	uint64_t failing_ms;     /* see peer_probe() */
 	uint64_t suspected_ms;   /* suspect until data arrives after this */
 	struct rpc_client *rpc;  /* NULL until first used */
 };
@@ -112,3 +113,7 @@ bool peer_is_suspect(const struct peer *p);
  * use another address.  Returns true if the worker has just become unreachable.
  */
 bool peer_unreached(struct peer *p, const struct rpc_pending *call, int code);
+/* For an owner without health checks.  If calls have failed and no connection
+ * has been made since, tries to connect, and returns the time of the first
+ * failure.  Otherwise returns 0. */
+uint64_t peer_probe(struct peer *p);

@@ -63,6 +63,14 @@ static const struct fault_kind {
 				"start it, or remove it with `acached admin "
 				"removeWorker ID`",
 				"worker", "is lost", "are lost" },
+	[FAULT_WORKER_UNREACHABLE] = { "worker_unreachable",
+				       "open its port to all hosts, or correct "
+				       "its worker.listen or worker.advertise",
+				       "worker",
+				       "is live, but the leader cannot connect "
+				       "to it",
+				       "are live, but the leader cannot "
+				       "connect to them" },
 	[FAULT_CACHE_DIR_FAILED] = { "cache_dir_failed",
 				     "find the directory with `acached admin "
 				     "logs -t worker:ID`, and free or replace "
@@ -295,6 +303,9 @@ static void health_assess_workers(const struct health_facts *facts,
 		live += w->live;
 		in_service += w->live && !w->decommissioned;
 		usable += w->live && !w->decommissioned && !w->no_capacity;
+		if (w->live && w->unreachable)
+			finding_add_worker(
+				&out->faults[FAULT_WORKER_UNREACHABLE], w);
 		if (w->live && w->cut_off_from)
 			finding_add_worker(&out->faults[FAULT_WORKER_CUT_OFF],
 					   w);

@@ -38,6 +38,7 @@ enum health_fault {
 	FAULT_NAMESPACE_FULL,
 	FAULT_CREDENTIAL_EXPIRED,
 	FAULT_WORKER_LOST,
+	FAULT_WORKER_UNREACHABLE,
 	FAULT_CACHE_DIR_FAILED,
 	FAULT_WORKER_CUT_OFF,
 	FAULT_PIN_EVICTED,
@@ -63,6 +64,7 @@ struct health_worker {
 	uint32_t id;
 	const char *host, *address;
 	bool live, decommissioned, forgotten;
+	bool unreachable; /* it sends heartbeats, but takes no connection */
 	bool no_capacity; /* all of its cache directories are out of service */
 	bool dir_failed;  /* a cache directory is full or out of service */
 	/* A mount whose storage only other workers can use, or NULL. */

@@ -22,6 +22,7 @@
 #include "runtime/secrets/validity.h"
 
 enum { UPDATE_MS = 500, MEMBERS_MAX = 64, PATH_SHOWN = 4096 };
+enum { STORAGE_SILENT_MS = 15000 };
 
 _Static_assert(METRIC_health_down - METRIC_health_healthy == HEALTH_DOWN,
 	       "one metric per verdict, in the same order");
@@ -170,6 +171,7 @@ struct health_worker *health_monitor_workers(const struct health_monitor *h,
 
 		assert(k->id >= 1 && k->id <= *n);
 		all[k->id - 1].live = k->live;
+		all[k->id - 1].unreachable = k->unreachable;
 		all[k->id - 1].dir_failed = k->dirs_failed > 0;
 		all[k->id - 1].no_capacity = k->capacity == 0;
 	}
@@ -261,6 +263,9 @@ static struct health_mount *monitor_mounts(struct term *t, bool persist_stalled,
 		mount.throttled_ms = (uintptr_t)map_get(&throttled, v.id);
 		if (own && !mount.throttled_ms)
 			mount.throttled_ms = storage_throttling_ms(own);
+		if (own && !cause && !mount.throttled_ms &&
+		    storage_silent_ms(own) >= STORAGE_SILENT_MS)
+			cause = "the storage does not answer the leader";
 		mount.persist_stalled =
 			persist_stalled &&
 			persister_is_stalled(&t->persister, v.id);

@@ -9,18 +9,23 @@
 #include "base/mem.h"
 #include "core/namespace/policy/rules.h"
 #include "master/workers/epochs.h"
+#include "runtime/loop/timeout.h"
 
 #define LOG_MODULE "master"
 #include "runtime/report/log.h"
 
-#define DROPS_A_CALL  1000
-#define DROP_MS       30000
-#define AGAIN_MS      1000
-#define HOLDERS_MAX   64
-#define VERSIONS_MAX  256 /* of one file */
-#define ORPHANS_SLICE 4000
-#define CHECK_MS      500
-#define DROPS_MAX     1000000 /* that are remembered for a lost worker */
+#define DROPS_A_CALL   1000
+#define DROP_MS        30000
+#define AGAIN_MS       1000
+#define HOLDERS_MAX    64
+#define VERSIONS_MAX   256 /* of one file */
+#define ORPHANS_SLICE  4000
+#define CHECK_MS       500
+#define UNREACHABLE_MS timeout_scaled(3000)
+#define DROPS_MAX      1000000 /* that are remembered for a lost worker */
+/* The number of `drop` calls per CHECK_MS that are sent at once.  Further calls
+ * wait until they are full, or for the worker's next heartbeat. */
+#define PROMPT_DROPS 256
 
 static void send_drops(struct known_worker *k);
 
@@ -333,6 +338,14 @@ static void die(struct known_worker *k)
 		 awake_clock_ms(k->w->o.clock) - k->seen_awake_ms);
 }
 
+/* Heartbeats after the first failure tell a closed port from a dead worker. */
+static bool is_unreachable(struct known_worker *k)
+{
+	const uint64_t since_ms = k->live ? peer_probe(&k->peer) : 0;
+
+	return since_ms && k->seen_ms >= since_ms + UNREACHABLE_MS;
+}
+
 static void on_check(struct timer *t)
 {
 	struct workers *w = container_of(t, struct workers, check);
@@ -345,7 +358,9 @@ static void on_check(struct timer *t)
 		k = w->at[i];
 		if (k->live && awake_ms >= k->seen_awake_ms + WORKERS_DEAD_MS)
 			die(k);
+		k->unreachable = is_unreachable(k);
 	}
+	w->drop_calls = 0;
 	epochs_expire_restarts(w);
 	reports_expire(w->o.reports, now_ms);
 	if (w->newcomers) /* the next heartbeat looks at these orphans again */
@@ -393,6 +408,12 @@ static bool drop_file(struct workers *w, uint64_t file)
 	return n > dropped;
 }
 
+static void send_drops_if_due(struct known_worker *k)
+{
+	if (k->w->drop_calls < PROMPT_DROPS || k->n_drops >= DROPS_A_CALL)
+		send_drops(k);
+}
+
 static void on_more_orphans(struct timer *t)
 {
 	workers_drop_stale(container_of(t, struct workers, orphans));
@@ -417,7 +438,8 @@ void workers_drop_stale(struct workers *w)
 	if (r->orphans.n && !list_empty(&w->check.link))
 		loop_timer_start(w->o.loop, &w->orphans, 0, on_more_orphans);
 	while ((link = list_pop_front(&w->with_new_drops)))
-		send_drops(list_entry(link, struct known_worker, new_drops));
+		send_drops_if_due(
+			list_entry(link, struct known_worker, new_drops));
 }
 
 static void take_tiers(struct known_worker *k,
@@ -591,7 +613,7 @@ static void on_dropped(struct rpc_pending *p, int code,
 	k->w->revocations++;
 	k->n_drops -= sent;
 	memmove(k->drops, k->drops + sent, k->n_drops * sizeof(*k->drops));
-	send_drops(k);
+	send_drops_if_due(k);
 }
 
 static void send_drops(struct known_worker *k)
@@ -602,6 +624,7 @@ static void send_drops(struct known_worker *k)
 	    !list_empty(&k->again.link))
 		return;
 	k->sent = k->n_drops < DROPS_A_CALL ? k->n_drops : DROPS_A_CALL;
+	k->w->drop_calls++;
 	req.ids.at = k->drops;
 	req.ids.n = k->sent;
 	k->pending = (struct rpc_pending){

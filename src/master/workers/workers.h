@@ -87,6 +87,8 @@ struct known_worker {
 	bool fenced;
 	/* That process is stopping, and wants its drafts on other workers. */
 	bool evacuating;
+	/* Its heartbeats arrive, but connecting to it keeps failing. */
+	bool unreachable;
 	/* Commits of its drafts that were submitted before that, and are not
 	 * applied yet. */
 	unsigned commits;
@@ -120,6 +122,7 @@ struct workers {
 	struct placement_worker *live;
 	unsigned n_live, n_restarting;
 	struct list with_new_drops;
+	unsigned drop_calls; /* since the last check */
 	struct timer check;
 	struct timer orphans; /* continues workers_drop_stale() */
 	bool newcomers;       /* have registered since the last check */

@@ -108,6 +108,9 @@ static void make_healthy(size_t n_workers)
 	R(the_only_worker_is_decommissioned,                                   \
 	  (facts.n_workers = 1, workers[0].decommissioned = true), DOWN,       \
 	  "no_worker: all live workers are decommissioned\n")                  \
+	R(a_port_is_closed, workers[0].unreachable = true, DEGRADED, \
+	  "worker_unreachable: worker 1 (gpu, gpu:7001) is live, but the " \
+	  "leader cannot connect to it\n") \
 	R(a_cache_disk_has_failed, workers[0].dir_failed = true, DEGRADED,     \
 	  "cache_dir_failed: worker 1 (gpu, gpu:7001) has a cache directory "  \
 	  "that is full or out of service\n")                                  \

@@ -2,6 +2,7 @@
 #include "lib/test.h"
 
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
@@ -22,7 +23,7 @@ static struct fixture {
 	struct rpc_client *client, *worker;
 	struct rpc_server *server; /* the worker's, which counts drops */
 	struct fake_ufs *bucket;
-	uint64_t dropped;
+	uint64_t dropped, drop_calls, dropped_files;
 
 	struct rpc_pending pending;
 	int calls, code;
@@ -69,6 +70,8 @@ static void serve_drop(void *role ATTR_UNUSED, struct rpc_call *call,
 
 	assert_true(req->stale);
 	f.dropped = req->ids.at[0];
+	f.drop_calls++;
+	f.dropped_files += req->ids.n;
 	rpc_reply(call, &reply);
 }
 
@@ -99,10 +102,10 @@ static void on_register(struct rpc_pending *p, int code, const void *reply)
 	on_any(p, code, reply);
 }
 
-static void register_worker(uint64_t life)
+static void register_as(uint8_t name, uint64_t life)
 {
 	const schema_str address = { "worker:1", 8 };
-	const uint8_t uuid[16] = { 1 };
+	const uint8_t uuid[16] = { name };
 	const struct register_worker_request req = {
 		.uuid = { uuid, sizeof(uuid) },
 		.addresses = { &address, 1 },
@@ -112,6 +115,11 @@ static void register_worker(uint64_t life)
 	};
 
 	call(f.worker, RPC_MASTER_METHOD(register_worker), &req, on_register);
+}
+
+static void register_worker(uint64_t life)
+{
+	register_as(1, life);
 }
 
 static void on_heartbeat(struct rpc_pending *p, int code, const void *reply)
@@ -370,6 +378,44 @@ static void the_epoch_grows_whatever_the_clock_says(void **state ATTR_UNUSED)
 	}
 }
 
+/* Creates or replaces a file in the storage, and returns its ID. */
+static uint64_t put_file(unsigned number)
+{
+	struct stat_request req = { .refresh = true };
+	char path[32];
+
+	snprintf(path, sizeof(path), "/data/%u", number);
+	req.path = (schema_bytes){ path, strlen(path) };
+	fake_ufs_put(f.bucket, path + strlen("/data/"), 10);
+	call(f.client, RPC_MASTER_METHOD(stat), &req, on_stat);
+	return f.id;
+}
+
+static void a_stream_of_stale_files_takes_few_calls(void **state ATTR_UNUSED)
+{
+	enum { WORKERS = 20, FILES = 500 };
+	struct heartbeat_request req = {
+		.capacity = 1 << 30, .full = true, .life = 1, .number = 1
+	};
+	uint64_t files[FILES];
+
+	for (unsigned i = 0; i < FILES; i++)
+		files[i] = put_file(i);
+	req.complete = (schema_u64_array){ files, FILES };
+	for (req.worker = 1; req.worker <= WORKERS; req.worker++) {
+		register_as((uint8_t)req.worker, 1);
+		call(f.worker, RPC_MASTER_METHOD(heartbeat), &req,
+		     on_heartbeat);
+	}
+	for (unsigned i = 0; i < FILES; i++)
+		put_file(i);
+	for (f.registered.id = 1; f.registered.id <= WORKERS; f.registered.id++)
+		report(1, 2, false, 0, 0);
+	sim_run(f.loop, 100);
+	assert_int_equal(f.dropped_files, WORKERS * FILES);
+	assert_in_range(f.drop_calls, WORKERS, WORKERS * FILES / 3);
+}
+
 /* ---- clones ---- */
 
 enum { HERE = 1, THERE, ELSEWHERE };
@@ -469,4 +515,5 @@ TEST_MAIN(TEST_WITH(a_copy_of_a_running_worker_is_a_clone),
 	  TEST_WITH(a_report_may_come_twice_but_not_be_missing),
 	  TEST_WITH(a_version_that_went_meanwhile_is_dropped),
 	  TEST_WITH(what_a_worker_had_is_forgotten_in_the_end),
+	  TEST_WITH(a_stream_of_stale_files_takes_few_calls),
 	  TEST_WITH(the_epoch_grows_whatever_the_clock_says))
