@@ -240,6 +240,9 @@ struct dir {
 	/* Our files and the free space of the file system, as last measured. */
 	uint64_t disk_bytes;
 	bool disk_full; /* Other programs leave next to nothing. */
+	/* Crowded: other programs take most of the capacity.  Starved: a file
+	 * has lacked space since then.  A job's directory is never crowded. */
+	enum { DISK_HAS_ROOM, DISK_CROWDED, DISK_STARVED } crowding;
 	/* The part of the capacity that stays free for other programs. */
 	uint64_t withheld, withheld_logged;
 	/* Drafts may take `limit` bytes while the disk has `floor` bytes free.

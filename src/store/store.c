@@ -451,6 +451,8 @@ static void add_dir_locked(const struct dir *d, struct store_totals *out)
 	out->used += used;
 	out->withheld += d->withheld;
 	out->dirs_failed += d->disk_full && d->service == IN_SERVICE;
+	out->dirs_starved += d->crowding == DISK_STARVED && !d->disk_full &&
+			     d->service == IN_SERVICE;
 	if (!d->sound)
 		out->unverified += d->n_unverified;
 	if (d->in_memory) {

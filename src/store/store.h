@@ -394,6 +394,8 @@ struct store_totals {
 	uint64_t evicted_unread_bytes;          /* of preloaded files */
 	uint64_t refused_bytes[STORE_REFUSALS]; /* of fills for readers */
 	unsigned dirs_failed;
+	/* Directories in service that lack space because of other programs. */
+	unsigned dirs_starved;
 	uint64_t unverified; /* files the background check has yet to see */
 	uint64_t corrupt;    /* files dropped since their bytes were wrong */
 	struct store_tier tiers[N_TIERS];

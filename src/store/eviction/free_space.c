@@ -213,6 +213,11 @@ uint64_t free_space_measure(struct dir *d)
 	if (available > d->overdraft.floor / 2 * 3)
 		d->overdraft.lacked_ms = 0;
 	limit = later = free_space_limit(d, keep, d->disk_bytes);
+	if (d->ledger.fd >= 0 || d->disk_bytes >= keep ||
+	    limit >= d->capacity / 2)
+		d->crowding = DISK_HAS_ROOM;
+	else if (d->crowding == DISK_HAS_ROOM)
+		d->crowding = DISK_CROWDED;
 	/* The cache stops growing while the collector is far behind. */
 	if (available < keep / 2)
 		limit = MIN(later, MAX(ledger_limit(keep, used + available),

@@ -476,6 +476,8 @@ int space_make_locked(struct dir *d, const struct evict_need *n,
 	if (is_for_idle(&search))
 		return make_from_idle_locked(d, search.others, lacks, gone,
 					     ask);
+	if (lacks.bytes && d->crowding == DISK_CROWDED)
+		d->crowding = DISK_STARVED;
 	/* Idle files go before replicas in use, and are worth waiting for. */
 	if (space_idle_locked(d))
 		rv = make_from_idle_locked(d, search.others, lacks, gone, ask);

@@ -126,7 +126,8 @@ static schema_named_number_array heartbeat_numbers(
 	out[1] = (struct named_number){ str_of(NUMBER_DRAFT_FREE),
 					t.free_drafts ? t.free : 0 };
 	out[2] = (struct named_number){ str_of(NUMBER_DIRS_FAILED),
-					totals->dirs_failed };
+					totals->dirs_failed +
+						totals->dirs_starved };
 	if (totals->withheld)
 		out[n++] = (struct named_number){ str_of(NUMBER_WITHHELD),
 						  totals->withheld };

@@ -94,6 +94,24 @@ def test_a_nearly_full_disk_still_caches(cluster, bucket, workdir):
     site.fill(1)
 
 
+def test_a_cache_that_others_have_crowded_out_is_a_fault(cluster, bucket,
+                                                         workdir):
+    def faults():
+        return [r["fault"] for r in cluster.report()["health"]["reasons"]]
+
+    site = Site(cluster, bucket, workdir, 32, MIB)
+    for others, expected in (58, []), (88, ["cache_dir_failed"]), (0, []):
+        cluster.fs("free", "/s3")
+        acached.wait_for("the cache is empty", lambda: site.cached() < 5)
+        site.others_use(others)
+
+        def agrees(expected=expected, fits=not others):
+            loaded = not cluster.fs("load", "/s3", check=False).returncode
+            cluster.wait_idle()
+            return loaded == fits and faults() == expected
+        acached.wait_for("the health is %s" % expected, agrees)
+
+
 @pytest.mark.parametrize("min_free", ["25%", "25M"])
 def test_inodes_stay_free_too(cluster, bucket, workdir, min_free):
     def free_inodes():
