@@ -188,6 +188,10 @@ ssize_t namespace_ufs_path(const struct namespace *ns, uint64_t id, char *buf,
  * the journal has of an entry, such as its owner, is no difference. */
 bool namespace_is_news(const struct namespace *ns, uint64_t dir,
 		       const struct found *f);
+/* Returns true if the storage should have the entry under its present name: it
+ * is persisted, and no pending operation concerns that name. */
+bool namespace_expects_stored(const struct namespace *ns,
+			      const struct inode_view *v);
 
 /* What the strings of a struct file_info point to. */
 struct file_strings {

@@ -455,11 +455,12 @@ static void listing_walk(struct listing *g)
 		if (rv)
 			break;
 		g->after = v.id;
-		if (!is_seen(&g->resume, &v) &&
-		    !listing_resume_had(&g->resume, &v))
-			names[n++] = v.name;
+		if (is_seen(&g->resume, &v) ||
+		    listing_resume_had(&g->resume, &v))
+			continue;
+		names[n++] = v.name;
+		g->found.gone += namespace_expects_stored(tree(g), &v);
 	}
-	g->found.gone += n;
 	if (n)
 		listing_forget(g, g->dir, names, n);
 	if (rv == -ENOENT)

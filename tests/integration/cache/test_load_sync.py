@@ -119,3 +119,19 @@ def test_a_directory_that_was_never_listed_still_fails_the_load(d):
     d.proxy.inject({"fault": "status", "status": 403, "kind": "list"})
     p = d.cluster.fs("load", "/s3", check=False)
     assert p.returncode == 3 and "/s3/other" in p.stderr, p
+
+
+def test_unpersisted_entries_do_not_count_as_gone(cluster, bucket):
+    for name in "deleted", "renamed":
+        bucket.put(name, b"stored")
+    cluster.start("-o", "writable")
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--writable")
+    cluster.fs("load", "/s3")
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 500})
+    bucket.s3.delete_object(Bucket=bucket.name, Key="deleted")
+    os.rename(cluster.at("s3", "renamed"), cluster.at("s3", "moved"))
+    os.mkdir(cluster.at("s3", "made"))
+    with open(cluster.at("s3", "saved"), "w") as f:
+        f.write("new")
+    assert " 0 changed, 1 gone in" in cluster.fs("load", "/s3").stderr
+    bucket.proxy.clear()

@@ -450,6 +450,16 @@ bool namespace_is_news(const struct namespace *ns, uint64_t dir,
 		server_time_differs(server_times_at(ns, slot), f->server_time));
 }
 
+bool namespace_expects_stored(const struct namespace *ns,
+			      const struct inode_view *v)
+{
+	uint32_t slot, node;
+
+	return v->persistence == PERSISTED &&
+	       !find_dir(ns, v->parent, &slot, &node) &&
+	       !has_ops(ns, node, v->name);
+}
+
 static bool found_ok(const struct found *f)
 {
 	return path_name_ok(f->name.ptr, f->name.len) &&
