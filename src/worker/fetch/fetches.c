@@ -691,12 +691,13 @@ bool fetch_is_overdue(const struct fetch *fetch)
 	       loop_now_ms(fetch->file->fetcher->loop) >= fetch->kept_until_ms;
 }
 
-/* Offers a range that is only in memory to the store. */
-static void fetch_fill_again(struct fetch *fetch)
+void fetch_offer_again(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 
 	assert(fetch->state == FETCH_KEPT || fetch->state == FETCH_ENDED);
+	if (fetch_outcome(fetch) != OUTCOME_CACHED)
+		return;
 	if (fetch->state == FETCH_KEPT) {
 		fetcher->fetches.kept_bytes -= fetch->len;
 		loop_timer_stop(&fetch->forget);
@@ -728,9 +729,8 @@ void fetch_note_delivery(struct fetch *fetch, size_t bytes)
 	if (fetch->kept_until_ms &&
 	    (fetch_is_overdue(fetch) ||
 	     ((is_reused || is_admitting || was_read_after_preload(fetch)) &&
-	      fetch_was_refused(fetch))) &&
-	    fetch_outcome(fetch) == OUTCOME_CACHED)
-		fetch_fill_again(fetch);
+	      fetch_was_refused(fetch))))
+		fetch_offer_again(fetch);
 }
 
 static void on_fill_retry(struct timer *t)

@@ -218,6 +218,9 @@ bool fetch_is_overdue(const struct fetch *fetch);
  * offers it to the store again, since the policy admits data that is reused.
  * So does a read of an overdue range. */
 void fetch_note_delivery(struct fetch *fetch, size_t bytes);
+/* Offers a range that is only in memory to the store, unless it must not be
+ * cached now. */
+void fetch_offer_again(struct fetch *fetch);
 /* Discards a fetch in FETCH_KEPT.  The next read fetches the range again. */
 void fetch_forget(struct fetch *fetch);
 

@@ -196,9 +196,7 @@ static void load_ahead(struct file_load *l)
 			break;
 		fetch = fetch_find(l->file, at);
 		if (fetch && fetch->state == FETCH_KEPT && !is_preload(l) &&
-		    (fetch->unsettled || fetch->outcome == OUTCOME_DISK_SLOW ||
-		     fetch->outcome == OUTCOME_UNPERSISTED ||
-		     fetch->outcome == OUTCOME_NOT_HOME)) {
+		    fetch->unsettled) {
 			fetch_forget(fetch); /* it may be otherwise by now */
 			fetch = NULL;
 		}
@@ -208,6 +206,8 @@ static void load_ahead(struct file_load *l)
 			fetch->load = l->loads->number;
 		fetch->is_home = true; /* a copy is kept as well */
 		at = fetch->end;
+		if (fetch->state == FETCH_KEPT && !is_preload(l))
+			fetch_offer_again(fetch);
 	}
 }
 

@@ -246,6 +246,28 @@ static void a_load_replaces_what_is_not_used(void **state ATTR_UNUSED)
 	assert_true(reply.complete);
 }
 
+/* The range is still in memory, so the storage is not asked again. */
+static void a_load_caches_a_range_that_was_refused(void **state ATTR_UNUSED)
+{
+	struct load_request req = { .id = 0 };
+	struct load_reply reply;
+
+	node_stop(0);
+	f.evictor = "retain";
+	node_start(0);
+	do {
+		put_file(++req.id, 3 * MIB);
+		read_file(req.id);
+		run(100);
+	} while (in_store(req.id));
+	assert_int_equal(call_worker(0, RPC_WORKER_METHOD(load), &req, &reply,
+				     sizeof(reply)),
+			 0);
+	assert_true(reply.complete);
+	assert_int_equal(reply.fetched, 0);
+	assert_int_equal(in_store(req.id), 3 * MIB);
+}
+
 struct loading {
 	struct rpc_pending pending;
 	unsigned ended;
@@ -511,4 +533,5 @@ TEST_MAIN(TEST_WITH(a_file_is_loaded_whole),
 	  TEST_WITH(a_list_fetches_only_what_is_kept),
 	  TEST_WITH(a_refused_preload_is_cached_by_its_read),
 	  TEST_WITH(a_file_that_does_not_fit_is_not_loaded),
-	  TEST_WITH(a_load_replaces_what_is_not_used))
+	  TEST_WITH(a_load_replaces_what_is_not_used),
+	  TEST_WITH(a_load_caches_a_range_that_was_refused))
