@@ -3,8 +3,6 @@
 
 #include "runtime/loop/timeout.h"
 
-#define SILENT_MS 2000 /* after this, a silent member counts as unreachable */
-
 const char *member_address(const struct roster *r,
 			   const struct journal_member *member)
 {
@@ -24,14 +22,14 @@ bool member_responds(const struct roster *r,
 		     const struct journal_member *member)
 {
 	return member->self || peers_silent_ms(r->peers, member->id) <
-				       timeout_scaled(SILENT_MS);
+				       timeout_scaled(MEMBER_SILENT_MS);
 }
 
 bool member_was_just_heard(const struct roster *r,
 			   const struct journal_member *member)
 {
 	return member->self ||
-	       peers_silent_ms(r->peers, member->id) < SILENT_MS;
+	       peers_silent_ms(r->peers, member->id) < MEMBER_SILENT_MS;
 }
 
 bool roster_self_votes(const struct roster *r)

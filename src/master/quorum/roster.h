@@ -23,7 +23,9 @@ const char *member_address(const struct roster *r,
 const char *member_addresses(const struct roster *r,
 			     const struct journal_member *member);
 
-/* Whether the member is this master, or sent a message in the last 2 s. */
+#define MEMBER_SILENT_MS 2000
+
+/* Whether the member is this master, or sent a message within that time. */
 bool member_was_just_heard(const struct roster *r,
 			   const struct journal_member *member);
 /* The same, with that time multiplied by the timeout scale. */

@@ -329,7 +329,8 @@ static int find_member(struct term *t, schema_str name, struct rpc_call *call,
 }
 
 /* Fails the call unless the remaining voters have a responsive majority and no
- * other removal is running. */
+ * other removal is running.  A new leader cannot tell yet who responds, since
+ * followers do not talk to each other.  Its caller tries again. */
 static int check_removal(struct term *t, const struct journal_member *gone,
 			 struct rpc_call *call)
 {
@@ -338,10 +339,19 @@ static int check_removal(struct term *t, const struct journal_member *gone,
 	unsigned i, voters = 0, there = 0;
 
 	for (i = 0; journal_member(t->o.journal, i, &other); i++) {
+		const bool heard = member_was_just_heard(&m->roster, &other);
+
+		if (!heard &&
+		    loop_now_ms(t->o.loop) < t->began_ms + MEMBER_SILENT_MS) {
+			rpc_fail(call, ERR_NOT_LEADER,
+				 "the new leader has not heard from all "
+				 "masters yet");
+			return ERR_NOT_LEADER;
+		}
 		if (!other.votes || other.id == gone->id)
 			continue;
 		voters++;
-		there += member_was_just_heard(&m->roster, &other);
+		there += heard;
 	}
 	if (m->removing) {
 		rpc_fail(call, -EBUSY,

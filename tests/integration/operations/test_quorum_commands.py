@@ -4,6 +4,7 @@ leader changes."""
 import concurrent.futures
 import json
 import signal
+import threading
 
 import pytest
 
@@ -30,6 +31,24 @@ def test_the_list_is_current_after_a_join_and_during_an_election(cluster):
     for node in masters.nodes.values():
         node.restart(wait=False)
     assert "leader" in roles(masters, "first").values()
+
+
+@pytest.mark.failover
+def test_a_new_leader_waits_to_hear_from_the_others_before_a_removal(cluster):
+    """Followers do not talk to each other, so a new leader knows nothing about
+    a master that is a little slow.  Every removal of a leader meets that."""
+    masters = Masters(cluster).start_all()
+    old = masters.leader()
+    new, slow = (name for name in masters.nodes if name != old)
+    masters[slow].signal(signal.SIGSTOP)
+    cluster.run("admin", "quorum", "transfer", "--master", masters[old].address,
+                masters[new].address)
+    resume = threading.Timer(0.7, masters[slow].signal, [signal.SIGCONT])
+    resume.start()
+    p = cluster.run("admin", "quorum", "remove", "--master",
+                    masters[new].address, masters[old].address, check=False)
+    resume.join()
+    assert "is no longer a master" in p.stdout, p.stderr
 
 
 @pytest.mark.long
