@@ -393,6 +393,12 @@ static bool is_probe(const struct call *c)
 	return c->req->len == 1 && c->req->attempts == 1;
 }
 
+/* Such a read belongs to another worker's fetch; see worker/relay.c. */
+static bool is_relayed(const struct call *c)
+{
+	return !c->req->awaited;
+}
+
 /* Such a read transfers nothing.  A worker that notices the change drops its
  * state of the file, so it no longer joins that version's readers. */
 static bool is_outdated(const struct call *c)
@@ -434,7 +440,8 @@ static void count_read(struct call *c)
 		    !overlap(c, other))
 			continue;
 		any = true;
-		own |= other->h->ufs.env.loop == c->h->ufs.env.loop;
+		own |= other->h->ufs.env.loop == c->h->ufs.env.loop &&
+		       !is_relayed(c) && !is_relayed(other);
 	}
 	n->any_overlaps += any;
 	n->overlaps += own;

@@ -51,7 +51,7 @@ struct fake_ufs_numbers {
 	uint64_t failed;              /* requests that were made to fail */
 	unsigned reading, most_reading;
 	/* Reads that overlapped one of the same version in flight: from the
-	 * same loop, and from any. */
+	 * same worker, and from any. */
 	uint64_t overlaps, any_overlaps;
 
 	uint64_t puts, discards, makes, set_attrs, renames, copies, removes;
