@@ -179,7 +179,8 @@ class Site:
             self.mount(team, "--writable", "--option=gid=%d" % gid,
                        "--option=acached.dir-mode=2770",
                        "--option=acached.file-mode=660")
-            self.fs("setQuota", "/" + team, "16M")
+            # One worker's share has room for all of a team's files.
+            self.fs("setQuota", "/" + team, "64M")
 
     def running(self):
         return [*self.masters, *self.workers, *self.clients]

@@ -181,7 +181,8 @@ static int await_copies(struct cli *cli, uint32_t worker, uint64_t rate)
 		if (stuck * POLL_MS > STUCK_MS) {
 			fprintf(cli->errors,
 				"%llu files cannot be copied: check that the "
-				"other workers have free space\n",
+				"other workers have free space, also within "
+				"their share of a quota\n",
 				(unsigned long long)files);
 			return CLI_PARTLY;
 		}

@@ -224,6 +224,19 @@ def test_a_decommissioning_names_its_wait(cluster, bucket, workdir):
                   "admin", "decommission", "1")
 
 
+def test_rebalancing_names_a_quota_whose_share_is_full(cluster, bucket,
+                                                       workdir):
+    """The quota has room for all files.  But the new worker's share holds only
+    one, and placement gives it more."""
+    c = Growing(cluster, bucket, workdir, 2 * MIB)
+    c.add_worker(15 * CAPACITY)
+    c.load("set", 56)
+    cluster.fs("setQuota", "/s3/set", "64M")
+    c.add_worker()
+    p = cluster.admin("rebalance", check=False)
+    assert p.returncode == 3 and "their share of a quota" in p.stderr, p
+
+
 class Model(Growing):
     """Knows the capacity and the data of a cluster.  While the data fits, each
     old file that is fetched again is an error.
