@@ -19,6 +19,8 @@
 /* How long `add` waits for the leader to hear from the master. */
 #define CONTACT_MS timeout_scaled(10000)
 #define POLL_MS    100
+/* A successor must have been heard within this time. */
+#define SUCCESSOR_MS 500
 
 /* ---- info ---- */
 
@@ -322,6 +324,46 @@ static int quorum_change(struct cli *cli, const char *master,
 	return rv ? cli_failed(cli) : CLI_DONE;
 }
 
+/* Returns the follower with the longest log among those that respond and have
+ * not been `tried`, or 0. */
+static uint64_t quorum_successor(const struct quorum_view *q, uint64_t tried)
+{
+	const struct quorum_member *best = NULL;
+
+	for (const struct quorum_member *m = q->members; m < q->members + q->n;
+	     m++)
+		if (m->votes && m->id != q->leader && m->id != tried &&
+		    quorum_hears(q, m->id, timeout_scaled(SUCCESSOR_MS)) &&
+		    (!best || m->index > best->index))
+			best = m;
+	return best ? best->id : 0;
+}
+
+/* The call names the successor, because it may be retried at the new leader,
+ * which would otherwise pass the leadership on again.  Without a successor, the
+ * leader's error gives the reason. */
+static int quorum_transfer_to_any(struct cli *cli)
+{
+	struct quorum_view q = { 0 };
+	uint64_t member = 0;
+	int rv = -ETIMEDOUT;
+
+	/* The first choice may have died a moment ago. */
+	for (unsigned i = 0; i < 2 && rv == -ETIMEDOUT; i++) {
+		char id[17] = "";
+
+		rv = quorum_view_fetch_current(cli, &q);
+		if (rv)
+			break;
+		member = quorum_successor(&q, member);
+		if (member)
+			snprintf(id, sizeof(id), "%016" PRIx64, member);
+		rv = cli_call(cli, client_hand_over(id), on_leader, cli);
+	}
+	quorum_view_free(&q);
+	return rv ? cli_failed(cli) : CLI_DONE;
+}
+
 int cmd_quorum(struct cli *cli, int argc, char **argv)
 {
 	const char *what = argc ? argv[0] : "info";
@@ -330,7 +372,9 @@ int cmd_quorum(struct cli *cli, int argc, char **argv)
 	if (strcmp(what, "info") == 0 && argc < 2)
 		return info(cli);
 	if (strcmp(what, "transfer") == 0)
-		return quorum_change(cli, master, client_hand_over, on_leader);
+		return *master ? quorum_change(cli, master, client_hand_over,
+					       on_leader)
+			       : quorum_transfer_to_any(cli);
 	if (strcmp(what, "add") != 0 && strcmp(what, "remove") != 0)
 		return cli_misuse(
 			cli,

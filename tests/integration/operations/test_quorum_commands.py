@@ -34,6 +34,23 @@ def test_the_list_is_current_after_a_join_and_during_an_election(cluster):
 
 
 @pytest.mark.failover
+def test_a_transfer_without_a_target_happens_once(cluster):
+    """The old leader may step down before it knows the new one.  The command
+    is then retried at the new leader."""
+    masters = Masters(cluster).start_all()
+
+    def terms():
+        return sum(len(times(node, "elected leader"))
+                   for node in masters.nodes.values())
+
+    for _ in range(10):
+        before, old = terms(), masters.leader()
+        masters.run("admin", "quorum", "transfer")
+        acached.wait_for("the term begins", lambda n=before: terms() > n)
+        assert masters.leader() != old and terms() == before + 1
+
+
+@pytest.mark.failover
 def test_a_new_leader_waits_to_hear_from_the_others_before_a_removal(cluster):
     """Followers do not talk to each other, so a new leader knows nothing about
     a master that is a little slow.  Every removal of a leader meets that."""
