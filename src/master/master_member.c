@@ -357,6 +357,7 @@ static void on_follows(void *owner, const char *leader)
 		leader_lease_update(&m->lease);
 		trust_publisher_follow(&m->trust);
 		rpc_server_disconnect(m->server);
+		loop_timer_stop(&m->look); /* An earlier term may linger. */
 		loop_timer_start(m->o.loop, &m->look, LOOK_MS,
 				 master_free_past_terms);
 	}

@@ -179,6 +179,7 @@ check_PROGRAMS += %D%/test_serve_worker
 QUORUM_FIXTURE = %D%/quorum_fixture.c %D%/quorum_fixture.h
 check_PROGRAMS += %D%/test_quorum
 %C%_test_quorum_SOURCES = %D%/test_quorum.c $(QUORUM_FIXTURE)
+%C%_test_quorum_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=loop_timer_start
 %C%_test_quorum_LDADD = libtest.a $(MASTER_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_quorum_addresses
 %C%_test_quorum_addresses_SOURCES = %D%/test_quorum_addresses.c $(QUORUM_FIXTURE)

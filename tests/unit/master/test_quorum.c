@@ -474,6 +474,39 @@ static void the_removal_of_a_leader_outlasts_slow_disks(
 	rpc_client_close(client);
 }
 
+void __real_loop_timer_start(struct loop *l, struct timer *t, uint64_t delay_ms,
+			     timer_fn fire);
+void __wrap_loop_timer_start(struct loop *l, struct timer *t, uint64_t delay_ms,
+			     timer_fn fire);
+
+/* Starting a timer that runs damages the loop's lists, but only now and then
+ * with a visible result. */
+void __wrap_loop_timer_start(struct loop *l, struct timer *t, uint64_t delay_ms,
+			     timer_fn fire)
+{
+	assert_true(!t->link.next || list_empty(&t->link));
+	__real_loop_timer_start(l, t, delay_ms, fire);
+}
+
+/* The first term waits for a call that hangs, as on a stuck file system. */
+static void a_term_ends_while_an_earlier_one_lingers(void **state ATTR_UNUSED)
+{
+	struct term *first = master(0)->term;
+
+	first->calls++;
+	for (unsigned i = 0; i < 5; i++) {
+		hand_over(0, 1);
+		sim_run(f.loop, 100 + i);
+		hand_over(1, 0);
+		sim_run(f.loop, 100);
+	}
+	assert_int_equal(mount_at("/a"), 0);
+	assert_false(list_empty(&master(0)->past));
+	first->calls--;
+	sim_run(f.loop, 1000);
+	assert_true(list_empty(&master(0)->past));
+}
+
 TEST_MAIN(TEST_WITH(all_members_have_the_same_tree),
 	  TEST_WITH(a_crashed_leader_is_replaced),
 	  TEST_WITH(a_follower_far_behind_gets_a_checkpoint),
@@ -495,4 +528,5 @@ TEST_MAIN(TEST_WITH(all_members_have_the_same_tree),
 	  TEST_WITH(a_briefly_full_disk_does_not_prevent_a_join),
 	  TEST_WITH(a_leader_starts_its_term_on_full_disks),
 	  TEST_WITH(leadership_goes_to_a_responsive_master),
-	  TEST_WITH(the_removal_of_a_leader_outlasts_slow_disks))
+	  TEST_WITH(the_removal_of_a_leader_outlasts_slow_disks),
+	  TEST_WITH(a_term_ends_while_an_earlier_one_lingers))
