@@ -5,6 +5,7 @@ import hashlib
 import itertools
 import os
 import random
+import re
 import shutil
 import signal
 import subprocess
@@ -30,8 +31,17 @@ class CountingS3(AmazonS3):
 
     def serve_get(self, q):
         reply = super().serve_get(q)
-        self.sent += len(reply.body) * (q.method == "GET")
+        if q.method == "GET" and not self.is_probe(reply):
+            self.sent += len(reply.body)
         return reply
+
+    @staticmethod
+    def is_probe(reply):
+        """Workers probe a storage that has been silent for 2 s, as this one can
+        be on a busy machine.  A fetch of one byte is the end of a file."""
+        found = re.fullmatch(r"bytes (\d+)-\1/(\d+)",
+                             reply.headers.get("Content-Range", ""))
+        return found and int(found[1]) + 1 < int(found[2])
 
     def fetched(self):
         """Returns the bytes that were sent since the last call."""
