@@ -31,6 +31,7 @@ libruntime_a_SOURCES += %D%/network/resolver.c %D%/network/resolver.h
 libruntime_a_SOURCES += %D%/network/this_host.c %D%/network/this_host.h
 libruntime_a_SOURCES += %D%/report/audit.c %D%/report/audit.h
 libruntime_a_SOURCES += %D%/report/log.c %D%/report/log.h
+libruntime_a_SOURCES += %D%/report/log_job.h
 libruntime_a_SOURCES += %D%/report/log_writer.h
 libruntime_a_SOURCES += %D%/report/metrics.c %D%/report/metrics.h
 libruntime_a_SOURCES += %D%/secrets/core_dump.c %D%/secrets/core_dump.h

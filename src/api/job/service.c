@@ -21,7 +21,7 @@
 #include "runtime/memory/job_page.h"
 
 #define LOG_MODULE "api"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 #include "runtime/system/io.h"
 
 struct job_gateway {
@@ -98,7 +98,8 @@ void job_repeat_header(struct job_request *j, const struct http_pair *p)
 static void job_warn_once(atomic_bool *is_logged, const char *why)
 {
 	if (!atomic_exchange(is_logged, true))
-		log_warn("unsupported S3 client", "error=\"%s\"", why);
+		log_job_warn("an S3 client cannot use the gateway",
+			     "unsupported S3 client", "error=\"%s\"", why);
 }
 
 void job_s3_on_tls(void)

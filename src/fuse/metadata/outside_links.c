@@ -14,7 +14,7 @@
 #include "runtime/system/mountpoint.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum {
 	LIMIT_MS = 1000,
@@ -182,7 +182,8 @@ static void check_log(const struct link_check *c)
 				  "relative links, and a storage that also "
 				  "contains their targets");
 
-	log_warn(
+	log_job_notice(
+		LOG_LEVEL_WARN, LOG_JOB_NOTICE_LINK,
 		"a link leaves the storage",
 		"error=\"the link %.250s -> %.250s leaves the storage, so %s\"",
 		c->path, c->target, advice);

@@ -10,7 +10,7 @@
 #include "launch/private_mount.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum { LOGGED_A_SECOND = 10 };
 
@@ -239,10 +239,11 @@ static void log_eio(struct fs_view *view, uint64_t node, const char *what,
 		view->logged = 0;
 	}
 	if (view->logged++ < LOGGED_A_SECOND)
-		log_warn("FUSE request failed",
-			 "request=%s node=%" PRIu64 " code=%d error=\"%s\"",
-			 what, node, code,
-			 err && err->msg[0] ? err->msg : err_text(code));
+		log_job_warn("a file operation has failed",
+			     "FUSE request failed",
+			     "request=%s node=%" PRIu64 " code=%d error=\"%s\"",
+			     what, node, code,
+			     err && err->msg[0] ? err->msg : err_text(code));
 	else if (view->logged == LOGGED_A_SECOND + 1)
 		log_warn("further failed FUSE requests are not logged in this "
 			 "second",

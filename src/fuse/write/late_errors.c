@@ -20,7 +20,7 @@
 #include "runtime/report/metrics.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 /* A file that was replaced in its storage has no version that could be removed,
  * so its error is dropped after this time. */
@@ -134,8 +134,8 @@ static struct late_error *late_record(struct fs_writes *writes,
 void late_errors_add(struct fs_writes *writes, const struct node *n, int code,
 		     bool is_final)
 {
-	log_error("a deferred commit has failed",
-		  "ino=%" PRIu64 " error=\"%s\"", n->s.ino, err_text(code));
+	log_job_error(LOG_JOB_CANNOT_WRITE, "a deferred commit has failed",
+		      "ino=%" PRIu64 " error=\"%s\"", n->s.ino, err_text(code));
 	metric_add(METRIC_late_errors, 1);
 	(void)late_record(writes, n, code, is_final);
 }

@@ -27,7 +27,7 @@
 #include "launch/private_mount.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum setattr_step {
 	OPEN_WRITE_HANDLE,
@@ -360,8 +360,9 @@ void fs_note_own_attrs(fuse_ino_t ino)
 	static atomic_flag logged = ATOMIC_FLAG_INIT;
 
 	if (!atomic_flag_test_and_set(&logged))
-		log_info("a program sets modes or times", "ino=%llu",
-			 (unsigned long long)ino);
+		log_job_notice(LOG_LEVEL_INFO, LOG_JOB_NOTICE_ATTRS,
+			       "a program sets modes or times", "ino=%llu",
+			       (unsigned long long)ino);
 }
 
 /* Whether an object store would show something else. */

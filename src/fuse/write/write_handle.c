@@ -30,7 +30,7 @@
 #include "runtime/memory/job_memory.h"
 
 #define LOG_MODULE "fuse"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 /* When all handles together use more memory than this, the least recently
  * written one releases its buffers. */
@@ -129,10 +129,10 @@ static void op_end(struct write_handle_op *o, ssize_t result)
 
 	if (result < 0 && result != p->logged && p->node) {
 		p->logged = (int)result;
-		log_warn("cannot write file", "ino=%" PRIu64 " error=\"%s\"",
-			 p->node->s.ino,
-			 o->op.err.msg[0] ? o->op.err.msg
-					  : err_text((int)result));
+		log_job_warn(LOG_JOB_CANNOT_WRITE, "cannot write file",
+			     "ino=%" PRIu64 " error=\"%s\"", p->node->s.ino,
+			     o->op.err.msg[0] ? o->op.err.msg
+					      : err_text((int)result));
 	}
 	if (o->done)
 		o->done(o->arg, (int)result);

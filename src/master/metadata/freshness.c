@@ -15,7 +15,7 @@
 #include "master/metadata/own_options.h"
 
 #define LOG_MODULE "master"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum {
 	TIMEOUT_MS = 2000,  /* how long a client waits for the storage */
@@ -262,10 +262,11 @@ static void mark_unreachable(struct loader *l, uint32_t mount, const char *why)
 	struct mount_freshness *m = freshness_of(l, mount);
 
 	if (!m->unreachable)
-		log_warn("storage is unreachable",
-			 "mount=%u error=\"%s\" effect=\"cached metadata is "
-			 "served regardless of its age\"",
-			 mount, why);
+		log_job_warn(
+			LOG_JOB_UNREACHABLE, "storage is unreachable",
+			"mount=%u error=\"%s\" effect=\"cached metadata is "
+			"served regardless of its age\"",
+			mount, why);
 	m->unreachable = true;
 }
 

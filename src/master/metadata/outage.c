@@ -17,7 +17,7 @@
 #include "wire/persist_errors.h"
 
 #define LOG_MODULE "master"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum {
 	LOG_EVERY_MS = 60000,
@@ -164,11 +164,13 @@ static void outage_log(struct loader *l, uint32_t mount, struct mount_health *h,
 		return;
 	h->quiet_until_ms = now_ms + LOG_EVERY_MS;
 	if (outage_is_expiry(l, mount))
-		log_warn("storage credentials have expired",
-			 "mount=%u error=\"%s\"", mount, err->msg);
+		log_job_warn("the credentials have expired, so writes stay "
+			     "in the cache",
+			     "storage credentials have expired",
+			     "mount=%u error=\"%s\"", mount, err->msg);
 	else
-		log_warn("lookup or listing failed", "mount=%u error=\"%s\"",
-			 mount, err->msg);
+		log_job_warn(LOG_JOB_CANNOT_READ, "lookup or listing failed",
+			     "mount=%u error=\"%s\"", mount, err->msg);
 }
 
 void outage_note(struct loader *l, uint32_t mount,
@@ -311,10 +313,11 @@ static void outage_confirm(struct outage_request *q, const char *why)
 	const uint64_t now_ms = loop_now_ms(q->l->o.loop);
 
 	if (!outage_is_expiry(q->l, q->mount) && !q->health->down_until_ms)
-		log_warn("storage is down",
-			 "mount=%u error=\"%s\" effect=\"writers assume that "
-			 "uncached names do not exist\"",
-			 q->mount, why);
+		log_job_warn(
+			"the storage is down", "storage is down",
+			"mount=%u error=\"%s\" effect=\"writers assume that "
+			"uncached names do not exist\"",
+			q->mount, why);
 	q->health->down_until_ms = now_ms + CONFIRMED_MS;
 	q->health->next_probe_ms[q->is_watch] = now_ms + PROBE_EVERY_MS;
 }

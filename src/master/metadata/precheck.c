@@ -23,7 +23,7 @@
 #include "ufs/ufs_links.h"
 
 #define LOG_MODULE "master"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 #define PATH_BYTES 8192
 #define VALID_PATH "a" /* in every storage */
@@ -503,7 +503,8 @@ static void precheck_advance(struct precheck *g)
 	    (r->type == JOURNAL_create &&
 	     precheck_new_name(g->loader, &r->create, &err))) {
 		/* A program on a mountpoint gets only the errno. */
-		log_warn("cannot write file", "error=\"%s\"", err.msg);
+		log_job_warn(LOG_JOB_CANNOT_WRITE, "cannot write file",
+			     "error=\"%s\"", err.msg);
 		g->done(g, err.code, &err);
 		return;
 	}

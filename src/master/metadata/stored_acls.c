@@ -26,7 +26,7 @@
 #include "ufs/ufs_write.h"
 
 #define LOG_MODULE "master"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 /* Setting ACL_ACCESS_NAME would undo a concurrent chmod. */
 #define STORED_ACCESS_NAME "system.acached.stored_acl"
@@ -415,7 +415,8 @@ void stored_acls_limit_mode(struct loader *l, struct create_record *r)
 		return;
 	if (!e->is_known) {
 		if (!e->has_missed)
-			log_warn(
+			log_job_warn(
+				"new files are private",
 				"new files are private",
 				"error=\".../%.*s: cannot read its directory's "
 				"ACL now; use chmod to share them\"",

@@ -27,7 +27,7 @@
 #include "wire/persist_errors.h"
 
 #define LOG_MODULE "master"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum {
 	START_SLICE = 500, /* operations started per loop iteration */
@@ -412,10 +412,10 @@ void op_failed(struct scheduled_op *s, uint32_t error, const char *why,
 
 	if (!st->failing && !s->p->stopped &&
 	    !(error == ECANCELED && s->hold.abandons))
-		log_warn("change not persisted",
-			 "mount=%" PRIu32 " operation=%" PRIu64
-			 " error=\"%s\" effect=\"it will be retried\"",
-			 st->mount, s->number, why);
+		log_job_warn(LOG_JOB_NOT_STORED, "change not persisted",
+			     "mount=%" PRIu32 " operation=%" PRIu64
+			     " error=\"%s\" effect=\"it will be retried\"",
+			     st->mount, s->number, why);
 	metric_add(METRIC_persist_failures, 1);
 	if (list_empty(&s->watch))
 		health_progress(s);

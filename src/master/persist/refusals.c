@@ -18,7 +18,7 @@
 #include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum { REPORTED_MS = 3600 * 1000 };
 
@@ -103,13 +103,14 @@ void persister_log_refusals(struct persister *p)
 		r = refusals_get(ns, p->refusals_logged++);
 		if (!r)
 			continue;
-		log_warn("the storage refuses a change",
-			 "mount=%" PRIu32
-			 " change=%s path=\"%s\" error=\"%s\" effect=\"%s\"",
-			 r->mount, refusal_verb(r), r->path, refusal_why(r),
-			 r->kind == PERSIST_OP_PUT
-				 ? "the file stays in the cache"
-				 : "refused objects keep their old names");
+		log_job_warn(
+			LOG_JOB_NOT_STORED, "the storage refuses a change",
+			"mount=%" PRIu32
+			" change=%s path=\"%s\" error=\"%s\" effect=\"%s\"",
+			r->mount, refusal_verb(r), r->path, refusal_why(r),
+			r->kind == PERSIST_OP_PUT
+				? "the file stays in the cache"
+				: "refused objects keep their old names");
 	}
 }
 

@@ -19,7 +19,7 @@
 #include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 /* Time allowed for a worker to restart. */
 #define RESTART_MS timeout_scaled(3000)
@@ -144,10 +144,10 @@ static void on_mount_probed(struct storage_req *req)
 	struct mount_probe *r = container_of(req, struct mount_probe, req);
 
 	if (req->code)
-		log_warn("storage is unreachable",
-			 "uri=%s error=\"%s\" effect=\"cached metadata is "
-			 "served\"",
-			 r->uri, req->err.msg);
+		log_job_warn(LOG_JOB_UNREACHABLE, "storage is unreachable",
+			     "uri=%s error=\"%s\" effect=\"cached metadata is "
+			     "served\"",
+			     r->uri, req->err.msg);
 	storage_req_close(req);
 	storage_put(r->storage);
 	free(r->uri);

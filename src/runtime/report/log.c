@@ -16,6 +16,7 @@
 
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "runtime/report/log_job.h"
 #include "runtime/report/log_writer.h"
 #include "runtime/threads/lock.h"
 
@@ -667,24 +668,48 @@ static void put_pairs(struct line *l, const char *fmt, va_list values,
 	}
 }
 
-void log_write(enum log_level level, const char *module, const char *event,
-	       const char *fmt, ...)
+ATTR_PRINTF(6, 0)
+static void log_event(enum log_level level, const char *module, const char *key,
+		      const char *value, const char *event, const char *fmt,
+		      va_list ap)
 {
 	struct line l;
 	char pairs[MAX_PAIRS];
-	va_list ap, again;
+	va_list again;
 
 	if (!wanted(level, module))
 		return;
-	va_start(ap, fmt);
 	va_copy(again, ap);
 	vsnprintf(pairs, sizeof(pairs), fmt, again);
 	va_end(again);
 	begin_line(&l, level, module, event);
 	put_pairs(&l, fmt, ap, pairs);
-	va_end(ap);
+	if (value)
+		put_word(&l, key, value);
 	end_line(&l);
 	submit_line(&l);
 	if (level == LOG_LEVEL_ERROR)
 		keep_error(event, pairs);
+}
+
+void log_write(enum log_level level, const char *module, const char *event,
+	       const char *fmt, ...)
+{
+	va_list ap;
+
+	va_start(ap, fmt);
+	log_event(level, module, NULL, NULL, event, fmt, ap);
+	va_end(ap);
+}
+
+void log_write_with(enum log_level level, const char *module, const char *key,
+		    const char *value, const char *event, const char *fmt, ...)
+{
+	va_list ap;
+
+	if (!log_enabled(level))
+		return;
+	va_start(ap, fmt);
+	log_event(level, module, key, value, event, fmt, ap);
+	va_end(ap);
 }

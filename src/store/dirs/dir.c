@@ -10,7 +10,7 @@
 #include "store/disk.h"
 
 #define LOG_MODULE "store"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 struct entry *dir_next_locked(struct dir *d, struct list *after)
 {
@@ -295,8 +295,8 @@ void dir_lost(struct dir *d, const struct err *err)
 		dir_doom_locked(e, &gone);
 	mutex_unlock(&s->mutex);
 	dir_remove_all(&gone);
-	log_error("directory out of service", "dir=%s error=\"%s\"", d->path,
-		  err->msg);
+	log_job_error(LOG_JOB_DISK_FAILED, "directory out of service",
+		      "dir=%s error=\"%s\"", d->path, err->msg);
 	if (s->failed)
 		s->failed(s->owner, d->path, err);
 }
@@ -328,11 +328,13 @@ void dir_failed(struct dir *d, int code, const char *doing)
 	if (left <= was)
 		return;
 	err_set(&err, code, "%s: %s: %s", d->path, doing, err_text(code));
-	log_error(left == NO_FILLS
-			  ? "disk full or read-only, not caching new data on it"
-			  : "directory out of service",
-		  "dir=%s operation=%s error=\"%s\"", d->path, doing,
-		  err_text(code));
+	log_job_error(
+		left == NO_FILLS ? NULL : LOG_JOB_DISK_FAILED,
+		left == NO_FILLS
+			? "disk full or read-only, not caching new data on it"
+			: "directory out of service",
+		"dir=%s operation=%s error=\"%s\"", d->path, doing,
+		err_text(code));
 	if (s->failed)
 		s->failed(s->owner, d->path, &err);
 }

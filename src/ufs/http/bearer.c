@@ -27,7 +27,7 @@
 #include "ufs/ufs_expiry.h"
 
 #define LOG_MODULE "ufs"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum {
 	CONNECT_TIMEOUT_MS = 2000,
@@ -332,8 +332,9 @@ static void fetch_fail(struct bearer *b, struct err *err)
 	else if (!list_empty(&b->waiting))
 		bearer_note_expiry(b, true, err);
 	else /* No call reports it. */
-		log_warn("cannot renew the storage token", "error=\"%s\"",
-			 err->msg);
+		log_job_warn(LOG_JOB_CANNOT_RENEW,
+			     "cannot renew the storage token", "error=\"%s\"",
+			     err->msg);
 	b->renew_ms = loop_now_ms(b->config.loop) + RENEW_AGAIN_MS;
 	fetch_end(b, err);
 }
@@ -455,8 +456,9 @@ static void fetch_repeat(struct bearer *b, struct err *err)
 	/* Some machines fail the first requests of every process. */
 	if (b->number || b->failures > PROBE_REPEATS) {
 		bearer_note_expiry(b, true, err);
-		log_warn("cannot renew the storage token", "error=\"%s\"",
-			 err->msg);
+		log_job_warn(LOG_JOB_CANNOT_RENEW,
+			     "cannot renew the storage token", "error=\"%s\"",
+			     err->msg);
 	}
 	b->state = BEARER_DUE;
 	loop_timer_start(b->config.loop, &b->due,

@@ -27,7 +27,7 @@
 #include "base/crc64nvme.h"
 #include "base/pinned_version.h"
 #include "codec/url.h"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 #include "runtime/report/metrics.h"
 #include "runtime/secrets/secret.h"
 #include "ufs/http/http_backoff.h"
@@ -710,8 +710,9 @@ static void on_notice(struct timer *t)
 	    !http_storage_take_notice(c->storage, c->err.msg))
 		return;
 	c->name(c, &name);
-	log_write(LOG_LEVEL_WARN, c->storage->scheme, "waiting for the storage",
-		  "error=\"%s: %s\"", name.at, c->err.msg);
+	log_write_with(LOG_LEVEL_WARN, c->storage->scheme, LOG_JOB_WARNING,
+		       "waiting for the storage", "waiting for the storage",
+		       "error=\"%s: %s\"", name.at, c->err.msg);
 	text_close(&name);
 }
 

@@ -26,7 +26,7 @@
 #include "ufs/ufs_attempts.h"
 
 #define LOG_MODULE "hf"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum {
 	MAX_WAIT_S = 300,
@@ -237,8 +237,9 @@ static void hub_note_token(struct hub_mount *h, bool refused)
 		     "the token of %.100s (to renew it, " TOKEN_FIX ")",
 		     h->name);
 	if (refused)
-		log_warn("the Hub refuses the token",
-			 "error=\"%s: " TOKEN_EXPIRED "\"", h->name);
+		log_job_warn("reading without a token",
+			     "the Hub refuses the token",
+			     "error=\"%s: " TOKEN_EXPIRED "\"", h->name);
 }
 
 static void on_field(struct http_req *r, const char *name, const char *value)

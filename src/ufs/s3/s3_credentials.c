@@ -11,7 +11,7 @@
 #include "ufs/s3/s3_source.h"
 
 #define LOG_MODULE "s3"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 enum {
 	LOOK_MS = 5000,  /* between two looks at the files */
@@ -183,8 +183,9 @@ static void on_issued(void *owner, int code, struct s3_keys *keys,
 				 "requests",
 				 "metadata=\"%s\"", err->msg);
 		else
-			log_warn("cannot renew storage credentials",
-				 "error=\"%s\"", err->msg);
+			log_job_warn(LOG_JOB_CANNOT_RENEW,
+				     "cannot renew storage credentials",
+				     "error=\"%s\"", err->msg);
 		c->err = *err;
 	}
 	end_waiting(c);

@@ -22,7 +22,7 @@
 #include "worker/common/storage_watch.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 /* A mount that refuses is not asked about more often. */
 #define RECHECK_MS 5000
@@ -208,9 +208,10 @@ static void mount_learn(struct open_mounts *mounts,
 	m = mem_alloc(sizeof(*m));
 	if (open_ufs(mounts, info, m, &err)) {
 		free(m);
-		log_warn("cannot open the storage of a mount",
-			 "path=%.*s error=\"%s\"", (int)info->path.len,
-			 info->path.ptr, err.msg);
+		log_job_warn("cannot use the storage",
+			     "cannot open the storage of a mount",
+			     "path=%.*s error=\"%s\"", (int)info->path.len,
+			     info->path.ptr, err.msg);
 		map_put(refusals, info->id, mem_str(err.msg));
 		return;
 	}

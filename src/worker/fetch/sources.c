@@ -43,7 +43,7 @@
 #include "worker/fetch/former_homes.h"
 
 #define LOG_MODULE "worker"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 #define PEER_MS timeout_scaled(5000)
 
@@ -500,9 +500,9 @@ static void ufs_failed(struct fetch *fetch, int code, struct err *err)
 	if (code != -ESTALE)
 		history_note_file(f, OUTCOME_FAILED, code);
 	if (code != -ECANCELED && code != -ESTALE)
-		log_warn("fetch failed",
-			 "file=%" PRIu64 " path=%s error=\"%s\"", f->id,
-			 f->path, err->msg);
+		log_job_warn(LOG_JOB_CANNOT_READ, "fetch failed",
+			     "file=%" PRIu64 " path=%s error=\"%s\"", f->id,
+			     f->path, err->msg);
 	if (code == -EIO && fetch_is_read(fetch))
 		file_failed(f, code, err);
 	fetch_failed(fetch, code, err);

@@ -13,3 +13,5 @@ check_PROGRAMS += %D%/test_meeting
 %C%_test_meeting_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_launcher_facts
 %C%_test_launcher_facts_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_log_watch
+%C%_test_log_watch_LDADD = libtest.a $(CLI_LIBS) $(CMOCKA_LIBS)

@@ -14,6 +14,7 @@
 #include "cli/text.h"
 #include "launch/supervisor.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/report/log_job.h"
 #include "ufs/driver.h"
 
 #define POLL_MS 2000
@@ -25,6 +26,14 @@
 
 /* ---- the leader's findings ---- */
 
+/* The details of these faults are in the logs.  So are those of some warnings,
+ * which have no kind other than their text. */
+static bool keeper_finding_needs_logs(const char *kind, schema_str fix)
+{
+	return !fix.len || !strcmp(kind, "checkpoints_failing") ||
+	       !strcmp(kind, "cache_dir_failed");
+}
+
 static void keeper_show_finding(struct keeper *k, schema_str kind,
 				schema_str what, schema_str fix)
 {
@@ -35,9 +44,10 @@ static void keeper_show_finding(struct keeper *k, schema_str kind,
 
 	key[strcspn(key, ";")] = '\0'; /* The fix may vary. */
 	if (log_watch_finding(&k->log_watch, key, cause)) {
-		if (strstr(text, " log"))
-			cli_warn(&k->cli, "%s; the logs are in %s/log",
-				 TEXT_PATH(text), k->plan->state_dir);
+		if (keeper_finding_needs_logs(key, fix))
+			cli_warn(&k->cli, "%s%s; the logs are in %s/log",
+				 TEXT_PATH(text), log_watch_advice(text),
+				 k->plan->state_dir);
 		else
 			cli_warn(&k->cli, "%s%s", TEXT_PATH(text),
 				 log_watch_advice(text));
@@ -152,15 +162,20 @@ static void keeper_note_attrs(struct keeper *k, unsigned storage)
 
 void keeper_find_notice(struct keeper *k, unsigned storage, const char *line)
 {
-	if (strstr(line, "\"a program sets modes or times\""))
+	char *notice = log_watch_field(line, LOG_JOB_NOTICE);
+
+	if (!notice)
+		return;
+	if (!strcmp(notice, LOG_JOB_NOTICE_ATTRS))
 		keeper_note_attrs(k, storage);
-	if (strstr(line, "\"a link leaves the storage\"") &&
+	if (!strcmp(notice, LOG_JOB_NOTICE_LINK) &&
 	    ufs_driver_for(k->o->storages[storage].ufs) == &ufs_local) {
-		char *text = log_watch_error(line);
+		char *text = log_watch_field(line, "error");
 
 		keeper_take_notice(k, NOTICE_LINK, text);
 		free(text);
 	}
+	free(notice);
 }
 
 static void keeper_on_notices(void *keeper, char **texts, unsigned n)

@@ -9,56 +9,55 @@
 #include "base/crc64nvme.h"
 #include "base/mem.h"
 #include "base/utf8.h"
+#include "runtime/report/log_job.h"
 
-#define NOT_STORED   "a write has not reached the storage"
 #define CACHE_ADVICE "; with `acached run`, see --cache-size and --cache-dir"
 
 enum { LINES_MAX = 16 };
 enum source { FROM_LOG = 1, FROM_LEADER };
 
-static const struct {
-	const char *event, *effect;
-} events[] = {
-	{ "\"change not persisted\"", NOT_STORED },
-	{ "\"the storage refuses a change\"", NOT_STORED },
-	{ "\"fetch failed\"", "cannot read from the storage" },
-	{ "\"lookup or listing failed\"", "cannot read from the storage" },
-	{ "\"waiting for the storage\"", "waiting for the storage" },
-	{ "\"storage credentials have expired\"",
-	  "the credentials have expired, so writes stay in the cache" },
-	{ "\"storage is down\"", "the storage is down" },
-	{ "\"storage is unreachable\"", "the storage is unreachable" },
-	{ "\"cannot open the storage of a mount\"", "cannot use the storage" },
-	{ "\"cannot renew storage credentials\"", "cannot renew credentials" },
-	{ "\"cannot renew the storage token\"", "cannot renew credentials" },
-	{ "\"the Hub refuses the token\"", "reading without a token" },
-	{ "\"unsupported S3 client\"", "an S3 client cannot use the gateway" },
-	{ "\"cannot write file\"", "cannot write a file" },
-	{ "\"new files are private\"", "new files are private" },
-	{ "\"a deferred commit has failed\"", "cannot write a file" },
-	{ "\"FUSE request failed\"", "a file operation has failed" },
-	{ "\"directory out of service\"", "the cache's disk has failed" },
-};
-
-/* Both formats quote as JSON does. */
-char *log_watch_error(const char *line)
+/* Returns the end of the key or value at `at`.  Both formats quote as JSON
+ * does. */
+static const char *log_watch_skip(const char *at, const char *separators)
 {
-	const char *key = *line == '{' ? "\"error\":" : " error=";
-	const char *at = strstr(line, key);
-	json_t *quoted;
-	char *error;
-
-	if (!at)
-		return NULL;
-	at += strlen(key);
 	if (*at != '"')
-		return mem_strn(at, strcspn(at, " \n"));
-	quoted = json_loads(at, JSON_DECODE_ANY | JSON_DISABLE_EOF_CHECK, NULL);
+		return at + strcspn(at, separators);
+	for (at++; *at && *at != '"'; at++)
+		at += *at == '\\' && at[1];
+	return at + (*at == '"');
+}
+
+static char *log_watch_unquote(const char *at, size_t len)
+{
+	json_t *quoted;
+	char *value;
+
+	if (*at != '"')
+		return mem_strn(at, len);
+	quoted = json_loadb(at, len, JSON_DECODE_ANY, NULL);
 	if (!quoted) /* The line is truncated. */
 		return mem_strn(at + 1, strcspn(at + 1, "\n"));
-	error = utf8_from_json(json_string_value(quoted), NULL);
+	value = utf8_from_json(json_string_value(quoted), NULL);
 	json_decref(quoted);
-	return error;
+	return value;
+}
+
+char *log_watch_field(const char *line, const char *key)
+{
+	const bool is_json = *line == '{';
+	const size_t len = strlen(key);
+	const char *value, *end;
+
+	for (line += is_json; *line; line = end + (*end != '\0')) {
+		value = log_watch_skip(line, "=");
+		if (!*value++)
+			break;
+		end = log_watch_skip(value, is_json ? ",}" : " \n");
+		if (value == line + len + 2 * (size_t)is_json + 1 &&
+		    !strncmp(line + is_json, key, len))
+			return log_watch_unquote(value, (size_t)(end - value));
+	}
+	return NULL;
 }
 
 /* Leaves out the words that may be names of files, sizes or IDs. */
@@ -115,18 +114,17 @@ const char *log_watch_advice(const char *text)
 
 char *log_watch_line(struct log_watch *w, const char *line)
 {
-	char *error, *text = NULL;
-	size_t i = 0;
+	char *warning = log_watch_field(line, LOG_JOB_WARNING);
+	char *error = warning ? log_watch_field(line, "error") : NULL;
+	char *text = NULL;
 
-	while (i < ARRAY_SIZE(events) && !strstr(line, events[i].event))
-		i++;
-	error = i < ARRAY_SIZE(events) ? log_watch_error(line) : NULL;
 	if (error && w->n_lines < LINES_MAX &&
 	    log_watch_is_new(w, error, error, FROM_LOG)) {
-		text = mem_printf("%s: %s%s", events[i].effect, error,
+		text = mem_printf("%s: %s%s", warning, error,
 				  log_watch_advice(error));
 		w->n_lines++;
 	}
 	free(error);
+	free(warning);
 	return text;
 }

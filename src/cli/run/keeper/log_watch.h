@@ -1,6 +1,6 @@
 /*
- * Picks the errors of the storage and the cache out of the roles' logs, so that
- * the user sees them while the job runs.
+ * Picks the warnings for a job (runtime/report/log_job.h) out of the roles'
+ * logs, so that the user sees them while the job runs.
  */
 #pragma once
 
@@ -21,6 +21,5 @@ char *log_watch_line(struct log_watch *w, const char *line);
 bool log_watch_finding(struct log_watch *w, const char *kind, const char *text);
 /* Returns what to append to a message that is meant for a standing cluster. */
 const char *log_watch_advice(const char *text);
-/* Returns a copy of the value of the key `error`, without quotes and escapes,
- * or NULL. */
-char *log_watch_error(const char *line);
+/* Returns a copy of the value of `key`, without quotes and escapes, or NULL. */
+char *log_watch_field(const char *line, const char *key);
