@@ -363,17 +363,20 @@ def run(job: MainJob, args: argparse.Namespace) -> None:
         show_commands(job, args.dir)
         return
     say("training through %s" % job.data)
-    results = job.train(3)
+    results = job.train(2)
     judge(results)
     job.verify()
     judge([results[0], {"epoch": "the comparison", "samples": len(job.names),
                         "s3": job.proxy.counts()}])
-    say("for comparison: epoch 1 again, with an empty cache and no preloading")
-    plain = job.train_without_preloading()
-    show_table([plain, *results])
-    say("preloading made epoch 1 %.1f times as fast" %
-        (plain["seconds"] / results[0]["seconds"]))
-    say("epochs 2 and 3 read nothing from S3, and every byte was right")
+    if args.compare:
+        say("epoch 1 again, with an empty cache and no preloading")
+        plain = job.train_without_preloading()
+        show_table([plain, *results])
+        say("preloading made epoch 1 %.1f times as fast" %
+            (plain["seconds"] / results[0]["seconds"]))
+    else:
+        show_table(results)
+    say("epoch 2 read nothing from S3, and every byte was right")
 
 
 def interrupted(*_: object) -> NoReturn:
@@ -414,6 +417,7 @@ def conduct(job: MainJob, work: Callable[[], None] | None) -> int:
 def main() -> int:
     p = argparse.ArgumentParser(prog="examples/quickstart")
     p.add_argument("--no-train", action="store_true")
+    p.add_argument("--compare", action="store_true")
     p.add_argument("--stop", action="store_true")
     p.add_argument("--dir")
     args = p.parse_args()

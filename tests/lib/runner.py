@@ -80,8 +80,13 @@ LANES = {"integration": min(2 * int(JOBS), 8),
 CI_LANES = {**LANES, "integration": min(3 * int(JOBS), 8)}
 # -O2 would take longer.  At -Og gcc has false warnings; build/ci has none.
 SANITIZER_CFLAGS = "CFLAGS=-Og -g1 -Wno-error"
-# The sanitized test programs are large, and gold links them faster.
-SANITIZER_LDFLAGS = ["LDFLAGS=-fuse-ld=gold"] if shutil.which("ld.gold") else []
+# Gold links test programs several times as fast.
+GOLD = "-fuse-ld=gold" if shutil.which("ld.gold") else ""
+SANITIZER_LDFLAGS = ["LDFLAGS=" + GOLD] if GOLD else []
+# The unit tests' own files compile in half the time at -Og.
+CHEAP_TESTS = ("--eval=tests/unit/%.o: override CFLAGS += -Og "
+               "-Wno-maybe-uninitialized -Wno-format-truncation",
+               "--eval=tests/%: private override LDFLAGS += " + GOLD)
 # The options of each build.
 OPTIONS = {"ci": ["CFLAGS=-O2 -g1"], "fuzzers": ["--enable-fuzzers"],
            "asan": ["--enable-asan", SANITIZER_CFLAGS, *SANITIZER_LDFLAGS],
@@ -319,17 +324,19 @@ def is_stale(log):
         return "No rule to make target" in f.read()
 
 
-def build(name, results, targets=everything):
+def build(name, results, targets=everything, fallback=()):
     """Configures build/NAME, and makes what `targets(directory)` returns.
-    Returns that directory or None."""
-    def make():
+    After a failure it tries make's further arguments `fallback`.  Returns that
+    directory or None."""
+    def make(*more):
         try:
             wanted = targets(where)
         except subprocess.CalledProcessError as e:  # The Makefile is broken.
             with open(log, "w") as f:
                 f.write(e.stdout + e.stderr)
             return False
-        return not quietly(["make", "-k", "-j" + JOBS, "config.h", *wanted],
+        return not quietly(["make", "-k", "-j" + JOBS, "config.h", *wanted,
+                            *(CHEAP_TESTS if name == "ci" else ()), *more],
                            log, where)
 
     where = os.path.join(BUILD, name)
@@ -342,12 +349,26 @@ def build(name, results, targets=everything):
         shutil.rmtree(where)
         os.unlink(os.path.join(MIRROR, "configure"))
         good = configure(name) and make()
-    if not good:
+    if not good and not (fallback and make(*fallback)):
         results.add("FAIL", "build " + name)
         say("make failed in build/%s:" % name)
         show_errors(log)
         return None
     return where
+
+
+def compiled():
+    n = len(glob.glob(os.path.join(BUILD, "ci/*/**/*.o"), recursive=True))
+    return "%d files compiled" % n if n else "configuring"
+
+
+def build_program():
+    """Builds build/ci/acached for examples/prepare.  The warnings of a newer
+    compiler must not fail that."""
+    os.makedirs(os.path.join(BUILD, "log"), exist_ok=True)
+    update_mirror()
+    with progress(compiled):
+        return build("ci", Results(), roles, ["CPPFLAGS=-w"]) is not None
 
 
 # tests that automake runs
@@ -733,8 +754,7 @@ class Run:
             return True
         started = time.monotonic()
         say("== build")
-        with progress(lambda: "%d files compiled" % len(glob.glob(
-                os.path.join(BUILD, "ci/**/*.o"), recursive=True))):
+        with progress(compiled):
             self.ci = build("ci", self.results, self.targets)
         self.results.seconds.append(("build", time.monotonic() - started,
                                      "ok" if self.ci else "failed"))
@@ -801,6 +821,8 @@ def main():
     os.environ["CCACHE_DEPEND"] = "1"  # A miss then preprocesses once.
     # Checkouts in different directories share their compiled files.
     os.environ.update(CCACHE_BASEDIR=TOP, CCACHE_NOHASHDIR="1")
+    if sys.argv[1:] == ["--program"]:
+        return 0 if build_program() else 1
     return Run(parse_arguments(sys.argv[1:])).all()
 
 
