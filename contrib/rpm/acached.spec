@@ -39,7 +39,6 @@ BuildRequires:  pkgconfig(yaml-0.1)
 BuildRequires:  protobuf-c-compiler
 BuildRequires:  python3-devel >= 3.11
 BuildRequires:  systemd-rpm-macros
-BuildRequires:  uthash-devel
 Requires:       acl
 Requires:       fuse3
 Requires(post): findutils

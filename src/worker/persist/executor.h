@@ -6,7 +6,6 @@
  *	executor.c    the call, its fencing lease and its memory
  *	operations.c  the storage requests for each kind of operation
  *	conflict.c    preconditions, and conflicts with other writers
- *	newer.c       protecting newer objects from an interrupted run
  *	hard_link.c   uploading or copying a hard link
  *	tree.c        renaming or deleting a directory file by file
  *	set_aside.c   renaming objects that would be silently overwritten
