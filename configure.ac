@@ -23,10 +23,17 @@ PKG_PROG_PKG_CONFIG
 AS_IF([test -z "$PKG_CONFIG"],
   [AC_MSG_ERROR([pkg-config was not found: install the Debian package pkg-config (contrib/install-deps --build installs all build dependencies)])])
 
+dnl ACACHED_LACKS(WHAT, DEBIAN-PACKAGE): fails.
+AC_DEFUN([ACACHED_LACKS],
+  [AC_MSG_ERROR([$1 was not found: install the Debian package $2 (contrib/install-deps --build installs all build dependencies; on an older system or without root, use contrib/bundle/make-bundle)])])
 dnl ACACHED_NEED(VARIABLE, MODULE, DEBIAN-PACKAGE): a library that must be here.
-AC_DEFUN([ACACHED_NEED], [PKG_CHECK_MODULES([$1], [$2], [],
-  [AC_MSG_ERROR([$2 was not found: install the Debian package $3 (contrib/install-deps --build installs all build dependencies)])])])
+AC_DEFUN([ACACHED_NEED],
+  [PKG_CHECK_MODULES([$1], [$2], [], [ACACHED_LACKS([$2], [$3])])])
 
+AC_CHECK_DECL([FUSE_TMPFILE], [],
+  [ACACHED_LACKS([linux/fuse.h of Linux 6.1 or later], [linux-libc-dev])],
+  [#include <linux/fuse.h>])
+dnl The source compiles with the headers of each of these versions.
 ACACHED_NEED([UV], [libuv >= 1.44], [libuv1-dev])
 PKG_CHECK_MODULES([MSGPACK], [msgpack-c >= 4.0], [], dnl its name from Debian 13 on
   [ACACHED_NEED([MSGPACK], [msgpack >= 4.0], [libmsgpack-dev])])
@@ -34,14 +41,14 @@ ACACHED_NEED([RAFT], [raft >= 0.22], [libraft-dev (from bookworm-backports on De
 ACACHED_NEED([FUSE], [fuse3 >= 3.14], [libfuse3-dev])
 ACACHED_NEED([CURL], [libcurl >= 7.88], [libcurl4-openssl-dev])
 ACACHED_NEED([CRYPTO], [libssl >= 3.0 libcrypto >= 3.0], [libssl-dev])
-ACACHED_NEED([EXPAT], [expat], [libexpat1-dev])
+ACACHED_NEED([EXPAT], [expat >= 2.2], [libexpat1-dev])
 ACACHED_NEED([GSSAPI], [krb5-gssapi >= 1.17], [libkrb5-dev])
-ACACHED_NEED([JANSSON], [jansson], [libjansson-dev])
-ACACHED_NEED([YAML], [yaml-0.1], [libyaml-dev])
-ACACHED_NEED([MHD], [libmicrohttpd], [libmicrohttpd-dev])
-ACACHED_NEED([LZ4], [liblz4], [liblz4-dev])
-ACACHED_NEED([ISAL], [libisal], [libisal-dev])
-ACACHED_NEED([XXHASH], [libxxhash], [libxxhash-dev])
+ACACHED_NEED([JANSSON], [jansson >= 2.14], [libjansson-dev])
+ACACHED_NEED([YAML], [yaml-0.1 >= 0.2.1], [libyaml-dev])
+ACACHED_NEED([MHD], [libmicrohttpd >= 0.9.74], [libmicrohttpd-dev])
+ACACHED_NEED([LZ4], [liblz4 >= 1.8], [liblz4-dev])
+ACACHED_NEED([ISAL], [libisal >= 2.22], [libisal-dev])
+ACACHED_NEED([XXHASH], [libxxhash >= 0.8], [libxxhash-dev])
 AC_ARG_WITH([cmocka],
   [AS_HELP_STRING([--without-cmocka], [do not build the unit tests, even if cmocka is installed])])
 AS_IF([test "$with_cmocka" != no],

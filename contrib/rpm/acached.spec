@@ -19,23 +19,23 @@ Source0:        %{name}-%{version}.tar.xz
 
 BuildRequires:  gcc
 BuildRequires:  make
-BuildRequires:  pkgconfig(expat)
+BuildRequires:  pkgconfig(expat) >= 2.2
 BuildRequires:  pkgconfig(fuse3) >= 3.14
-BuildRequires:  pkgconfig(jansson)
+BuildRequires:  pkgconfig(jansson) >= 2.14
 BuildRequires:  pkgconfig(krb5-gssapi) >= 1.17
 BuildRequires:  pkgconfig(libcrypto) >= 3.0
 BuildRequires:  pkgconfig(libssl) >= 3.0
 BuildRequires:  pkgconfig(libcurl) >= 7.88
-BuildRequires:  pkgconfig(libisal)
-BuildRequires:  pkgconfig(liblz4)
-BuildRequires:  pkgconfig(libmicrohttpd)
+BuildRequires:  pkgconfig(libisal) >= 2.22
+BuildRequires:  pkgconfig(liblz4) >= 1.8
+BuildRequires:  pkgconfig(libmicrohttpd) >= 0.9.74
 BuildRequires:  pkgconfig(libnghttp2) >= 1.43
 BuildRequires:  pkgconfig(libprotobuf-c) >= 1.3
 BuildRequires:  pkgconfig(libuv) >= 1.44
-BuildRequires:  pkgconfig(libxxhash)
+BuildRequires:  pkgconfig(libxxhash) >= 0.8
 BuildRequires:  (pkgconfig(msgpack-c) >= 4.0 or pkgconfig(msgpack) >= 4.0)
 BuildRequires:  pkgconfig(raft) >= 0.22
-BuildRequires:  pkgconfig(yaml-0.1)
+BuildRequires:  pkgconfig(yaml-0.1) >= 0.2.1
 BuildRequires:  protobuf-c-compiler
 BuildRequires:  python3-devel >= 3.11
 BuildRequires:  systemd-rpm-macros

@@ -160,7 +160,7 @@ static int get_entries(struct raft_append_entries *to,
 		e = &from->entries.at[i];
 		to->entries[i] = (struct raft_entry){
 			.term = e->term,
-			.type = (enum raft_entry_type)e->type,
+			.type = e->type,
 			.buf = { e->data.len ? at : NULL, e->data.len },
 			.batch = i ? to->entries[0].batch : at,
 		};
@@ -246,7 +246,7 @@ int message_read(struct raft_message *m, const void *buf, size_t len,
 	*m = (struct raft_message){ 0 };
 	rv = quorum_message_decode(&q, buf, len, &zone, err);
 	if (!rv) {
-		m->type = (enum raft_message_type)q.type;
+		m->type = (unsigned short)q.type;
 		m->append_entries.version = (unsigned char)q.version;
 		m->append_entries.term = q.term;
 		rv = get_fields(m, &q);
