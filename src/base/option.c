@@ -136,3 +136,32 @@ bool option_proxy_has_login(const char *key, size_t key_len, const char *value,
 	       (has(key, key_len, ".proxy.host") ||
 		(key_len >= 6 && has_at(key, key_len, key_len - 6, ".proxy")));
 }
+
+#define HINT(option, variable)                                     \
+	"; for an S3 storage, give --option " option ", or start " \
+	"acached with the variable " variable
+
+const char *option_hint_for_flag(const char *word)
+{
+	static const struct {
+		const char *flag, *hint;
+	} hints[] = {
+		{ "endpoint-url", HINT("s3.endpoint=URL", "AWS_ENDPOINT_URL") },
+		{ "endpoint", HINT("s3.endpoint=URL", "AWS_ENDPOINT_URL") },
+		{ "profile", HINT("aws.profile=NAME", "AWS_PROFILE") },
+		{ "region", HINT("s3.region=NAME", "AWS_REGION") },
+		{ "no-sign-request",
+		  "; for an S3 storage, give --option s3.anonymous=true" },
+	};
+	size_t len;
+
+	word += strspn(word, "-");
+	if (strncmp(word, "s3-", strlen("s3-")) == 0)
+		word += strlen("s3-");
+	len = strcspn(word, "=");
+	for (size_t i = 0; i < ARRAY_SIZE(hints); i++)
+		if (strlen(hints[i].flag) == len &&
+		    strncmp(hints[i].flag, word, len) == 0)
+			return hints[i].hint;
+	return "";
+}

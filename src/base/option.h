@@ -37,3 +37,8 @@ bool option_proxy_has_login(const char *key, size_t key_len, const char *value,
  * the same for all.  Those of "aws." are not: each role finds a relative one
  * from its own working directory. */
 bool option_is_path(const char *key, size_t len);
+
+/* For an unknown flag, with or without "=VALUE".  If the AWS CLI or rclone has
+ * it, returns "; " and how to say the same to acached.  Otherwise returns "".
+ */
+const char *option_hint_for_flag(const char *word);

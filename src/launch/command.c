@@ -467,8 +467,9 @@ static int parse_all(struct command *c, const struct command_roles *roles,
 			return err_set(err, -EINVAL, "no such option: -%c",
 				       optopt);
 		if (id == '?')
-			return err_set(err, -EINVAL, "no such option: %s",
-				       argv[optind - 1]);
+			return err_set(err, -EINVAL, "no such option: %s%s",
+				       argv[optind - 1],
+				       option_hint_for_flag(argv[optind - 1]));
 		rv = take(c, roles, id, optarg, err);
 	}
 	if (rv == 0)

@@ -9,6 +9,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "base/option.h"
 #include "cli/commands.h"
 #include "cli/run/run.h"
 #include "cli/text.h"
@@ -594,9 +595,11 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 			return err_set(err, -EINVAL, "-%c: no such option",
 				       optopt);
 		if (letter == '?' || letter == ':')
-			return err_set(err, -EINVAL, "%s: %s", argv[optind - 1],
+			return err_set(err, -EINVAL, "%s: %s%s",
+				       argv[optind - 1],
 				       letter == '?' ? "no such option"
-						     : "a value is required");
+						     : "a value is required",
+				       option_hint_for_flag(argv[optind - 1]));
 		if (o->is_mount)
 			rv = options_take_for_mount(o, letter, optarg, err);
 		else if (letter == OPT_UFS)
