@@ -161,6 +161,7 @@ libcli_a_SOURCES += %D%/run/mount/live_mounts.c %D%/run/mount/live_mounts.h
 libcli_a_SOURCES += %D%/run/mount/mount.c %D%/run/mount/mount.h
 libcli_a_SOURCES += %D%/run/mount/usage.c
 libcli_a_SOURCES += %D%/run/slots/kept_writes.c %D%/run/slots/kept_writes.h
+libcli_a_SOURCES += %D%/run/slots/remapped.c %D%/run/slots/remapped.h
 libcli_a_SOURCES += %D%/run/slots/settled.c %D%/run/slots/settled.h
 libcli_a_SOURCES += %D%/run/slots/slot.c %D%/run/slots/slot.h
 libcli_a_SOURCES += %D%/run/slots/slot_dirs.c %D%/run/slots/slot_dirs.h

@@ -35,6 +35,7 @@
 #include "launch/closed_files.h"
 #include "launch/fuse_mount.h"
 #include "launch/open_writes.h"
+#include "launch/private_mount.h"
 #include "launch/role.h"
 #include "launch/signals.h"
 #include "rpc/server.h"
@@ -413,7 +414,10 @@ static void start_session(struct server *s)
 		.owner = &s->fs.modules,
 		.receivers = s->fs_options.env.receivers,
 		.is_at_rest = fs_is_at_rest,
-		.screen = s->fs_options.env.o.root_squash ? on_request : NULL,
+		.screen = s->fs_options.env.o.root_squash ||
+					  private_mount_is_remapped()
+				  ? on_request
+				  : NULL,
 		.drained = s->fs_options.env.o.writable ? on_queue_empty : NULL,
 		.probed = fs_note_probe,
 		.ended = on_ended,

@@ -17,6 +17,7 @@
 #include "launch/process.h"
 #include "runtime/config/textfile.h"
 #include "runtime/network/this_host.h"
+#include "runtime/system/id_map.h"
 
 /* These outlast a job.  The first of the largest wins. */
 static const char *const lasting[] = {
@@ -24,7 +25,8 @@ static const char *const lasting[] = {
 	"/scratch", "/scratch/local", "/raid",
 };
 
-#define FALLBACKS getenv("SLURM_TMPDIR"), getenv("TMPDIR"), "/dev/shm"
+#define FALLBACKS    getenv("SLURM_TMPDIR"), getenv("TMPDIR"), "/dev/shm"
+#define DEFAULTS_MAX (ARRAY_SIZE(lasting) + 3)
 
 static const struct {
 	uint32_t magic;
@@ -76,16 +78,36 @@ static bool disk_dir_is_private(const char *path)
 }
 
 /* Locks may not work between hosts, so each has its own remote directory. */
-int local_disk_use(char **dir, const char *parent, struct err *err)
+static char *disk_dir_of(const char *parent, uint32_t uid)
 {
-	char host[THIS_HOST_SIZE] = "", *path;
-	int rv;
+	char host[THIS_HOST_SIZE] = "";
 
 	if (disk_kind_of(parent, NULL) == DISK_NETWORK)
 		this_host_name(NULL, host);
-	path = mem_printf("%s/acached-%u%s%s", parent, geteuid(),
-			  *host ? "-" : "", host);
-	rv = process_make_dir(path, 0700, err);
+	return mem_printf("%s/acached-%u%s%s", parent, uid, *host ? "-" : "",
+			  host);
+}
+
+char *local_disk_former(const char *dir)
+{
+	char *parent, *former;
+
+	if (id_map_account() == geteuid())
+		return NULL;
+	parent = mem_strn(dir, (size_t)(strrchr(dir, '/') - dir) + 1);
+	former = disk_dir_of(parent, 0);
+	free(parent);
+	if (disk_dir_is_private(former))
+		return former;
+	free(former);
+	return NULL;
+}
+
+int local_disk_use(char **dir, const char *parent, struct err *err)
+{
+	char *path = disk_dir_of(parent, id_map_account());
+	int rv = process_make_dir(path, 0700, err);
+
 	if (!rv && !disk_dir_is_private(path))
 		rv = err_set(err, -EPERM,
 			     "%s is not a directory that only you can write",
@@ -95,6 +117,62 @@ int local_disk_use(char **dir, const char *parent, struct err *err)
 		rv = err_set(err, -errno, "%s: %m", path);
 	free(path);
 	return rv;
+}
+
+/* Returns the new end of the list. */
+static char **disk_list_existing(char **end, const char *const *dirs, size_t n,
+				 uint32_t uid)
+{
+	for (size_t i = 0; i < n; i++) {
+		char *parent = dirs[i] ? disk_table_resolve(dirs[i]) : NULL;
+		char *dir = parent ? mem_printf("%s/acached-%u", parent, uid)
+				   : NULL;
+
+		if (dir && disk_dir_is_private(dir))
+			*end++ = dir;
+		else
+			free(dir);
+		free(parent);
+	}
+	return end;
+}
+
+static char **disk_list_defaults(char **end, uint32_t uid)
+{
+	const char *const others[] = { FALLBACKS };
+
+	end = disk_list_existing(end, lasting, ARRAY_SIZE(lasting), uid);
+	return disk_list_existing(end, others, ARRAY_SIZE(others), uid);
+}
+
+char **local_disk_list_defaults(void)
+{
+	char **all = mem_array(2 * DEFAULTS_MAX + 1, sizeof(*all));
+	char **end = disk_list_defaults(all, id_map_account());
+
+	if (id_map_account() != geteuid())
+		disk_list_defaults(end, 0);
+	return all;
+}
+
+/* Up to release 0.8.0, a remapped root passed over a disk on which another
+ * account had acached-0.  It stays where it went, since leftovers cannot be
+ * renamed to another disk. */
+static bool disk_was_passed_over(const char *parent)
+{
+	char *former[DEFAULTS_MAX], **end = former, *dir;
+	bool was;
+
+	if (id_map_account() == geteuid())
+		return false;
+	dir = disk_dir_of(parent, 0);
+	if (access(dir, F_OK) == 0 && !disk_dir_is_private(dir))
+		end = disk_list_defaults(former, 0);
+	was = end != former;
+	while (end != former)
+		free(*--end);
+	free(dir);
+	return was;
 }
 
 static char *disk_choose_largest(const char *const *dirs, size_t n,
@@ -110,6 +188,7 @@ static char *disk_choose_largest(const char *const *dirs, size_t n,
 		    statfs(dirs[i], &fs) < 0 ||
 		    fs.f_blocks * (uint64_t)fs.f_bsize <= best_bytes ||
 		    disk_kind_of(dirs[i], NULL) != kind ||
+		    disk_was_passed_over(dirs[i]) ||
 		    local_disk_use(&dir, dirs[i], &ignored))
 			continue;
 		free(best);
@@ -181,33 +260,4 @@ int local_disk_choose(char **dir, struct err *err)
 	rv = local_disk_use(dir, parent, err);
 	free(parent);
 	return rv ? err_wrap(err, rv, LOCAL_DISK_VARIABLE) : 0;
-}
-
-/* Returns the new end of the list. */
-static char **disk_list_existing(char **end, const char *const *dirs, size_t n)
-{
-	for (size_t i = 0; i < n; i++) {
-		char *parent = dirs[i] ? disk_table_resolve(dirs[i]) : NULL;
-		char *dir =
-			parent ? mem_printf("%s/acached-%u", parent, geteuid())
-			       : NULL;
-
-		if (dir && disk_dir_is_private(dir))
-			*end++ = dir;
-		else
-			free(dir);
-		free(parent);
-	}
-	return end;
-}
-
-char **local_disk_list_defaults(void)
-{
-	const char *const others[] = { FALLBACKS };
-	char **all = mem_array(ARRAY_SIZE(lasting) + ARRAY_SIZE(others) + 1,
-			       sizeof(*all));
-	char **end = disk_list_existing(all, lasting, ARRAY_SIZE(lasting));
-
-	*disk_list_existing(end, others, ARRAY_SIZE(others)) = NULL;
-	return all;
 }

@@ -18,6 +18,7 @@
 #include "base/mem.h"
 #include "launch/spawn.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/id_map.h"
 
 #define LOG_MODULE "start"
 #include "runtime/report/log.h"
@@ -32,7 +33,8 @@
 int capset(cap_user_header_t header, cap_user_data_t data);
 
 static struct {
-	const char *groups; /* NULL unless owners are hidden */
+	const char *groups; /* NULL unless some owners are hidden */
+	bool is_remapped;   /* The whole job is root in a user namespace. */
 	uint32_t uid, gid;
 } user;
 
@@ -68,7 +70,8 @@ static bool proc_starts_with(const char *file, char digit)
 	return same;
 }
 
-static void groups_export(void)
+/* Returns ",GID,GID,", which the caller frees. */
+static char *groups_text(void)
 {
 	gid_t *groups = mem_array(NGROUPS_MAX, sizeof(*groups));
 	const int n = getgroups(NGROUPS_MAX, groups);
@@ -77,10 +80,17 @@ static void groups_export(void)
 
 	for (int i = 0; i < n; i++)
 		end += sprintf(end, "%u,", groups[i]);
-	setenv(GROUPS_VARIABLE, text,
-	       0); /* An outer namespace has hidden them. */
-	free(text);
 	free(groups);
+	return mem_resize(text, strlen(text) + 1, 1);
+}
+
+/* If the variable is set, an outer namespace has hidden the groups. */
+static void groups_export(void)
+{
+	char *text = groups_text();
+
+	setenv(GROUPS_VARIABLE, text, 0);
+	free(text);
 }
 
 static int namespaces_create(void)
@@ -352,23 +362,33 @@ int private_mount_join(pid_t fuse_command, struct err *err)
 
 /* ---- owners ---- */
 
-void private_mount_inherit(void)
+void private_mount_inherit(bool is_job)
 {
 	user.groups = getenv(GROUPS_VARIABLE);
+	user.is_remapped =
+		is_job && !user.groups && geteuid() == 0 && !id_map_is_whole();
+	if (user.is_remapped)
+		user.groups = groups_text();
 	user.uid = geteuid();
 	user.gid = getegid();
 }
 
 bool private_mount_hides_owners(void)
 {
-	return user.groups != NULL;
+	return user.is_remapped ? id_map_is_single() : user.groups != NULL;
+}
+
+bool private_mount_is_remapped(void)
+{
+	return user.is_remapped;
 }
 
 void private_mount_show(uint32_t *uid, uint32_t *gid, uint32_t *mode)
 {
 	char group[16];
 
-	if (!user.groups)
+	if (!user.groups || (user.is_remapped && id_map_has_user(*uid) &&
+			     id_map_has_group(*gid)))
 		return;
 	if (*uid != user.uid) {
 		snprintf(group, sizeof(group), ",%u,", *gid);

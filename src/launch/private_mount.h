@@ -35,9 +35,13 @@ int private_mount_join(pid_t fuse_command, struct err *err) MUST_CHECK;
 /* ---- for the fuse process ---- */
 
 /* Call it before there are threads. */
-void private_mount_inherit(void);
-/* Whether the mountpoint is in such a user namespace. */
+void private_mount_inherit(bool is_job);
+/* Whether the mountpoint is in a user namespace that has only the user's IDs.
+ */
 bool private_mount_hides_owners(void);
+/* Whether the whole job runs as a remapped root (runtime/system/id_map.h). Only
+ * the owners that its namespace lacks are hidden then. */
+bool private_mount_is_remapped(void);
 /* The kernel refuses all changes to a file whose owner or group is not mapped.
  * So if owners are hidden, this makes the file the user's own, with the
  * permissions that the user has outside. */

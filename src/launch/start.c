@@ -755,7 +755,7 @@ int start_child(const struct command *c, start_role_fn run)
 	if (c->log && log_to_file(c->log) < 0)
 		log_warn("cannot open the log file", "file=%s", c->log);
 	log_copy_errors(SUPERVISOR_CTL_FD);
-	private_mount_inherit();
+	private_mount_inherit(c->owned);
 	job_memory_inherit();
 	job_page_inherit();
 	init(&l, c);

@@ -42,6 +42,7 @@ libruntime_a_SOURCES += %D%/secrets/validity.c %D%/secrets/validity.h
 libruntime_a_SOURCES += %D%/system/cgroup.c %D%/system/cgroup.h
 libruntime_a_SOURCES += %D%/system/cores.c %D%/system/cores.h
 libruntime_a_SOURCES += %D%/system/held_dirs.c %D%/system/held_dirs.h
+libruntime_a_SOURCES += %D%/system/id_map.c %D%/system/id_map.h
 libruntime_a_SOURCES += %D%/system/io.c %D%/system/io.h
 libruntime_a_SOURCES += %D%/system/kernel.c %D%/system/kernel.h
 libruntime_a_SOURCES += %D%/system/mountpoint.c %D%/system/mountpoint.h

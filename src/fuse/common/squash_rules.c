@@ -5,12 +5,15 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/mem.h"
 #include "core/access_bits.h"
 #include "core/ownership.h"
+#include "fuse/session/opcodes.h"
 
 struct rights squash_rights(const struct attr *a, schema_bytes acl)
 {
@@ -222,6 +225,28 @@ int squash_check(struct fuse_in_header *request, const struct rights *of)
 
 	if (!refusal)
 		request->uid = request->gid = NOBODY;
+	return refusal;
+}
+
+bool squash_is_change(const struct fuse_in_header *request)
+{
+	const struct fuse_open_in *in = (const void *)(request + 1);
+
+	return request->opcode == FUSE_OPEN ? in->flags & (O_ACCMODE | O_TRUNC)
+					    : opcode_is_write(request);
+}
+
+int squash_check_change(const struct fuse_in_header *request,
+			const struct rights *of)
+{
+	struct fuse_in_header *copy = mem_copy(request, request->len);
+	int refusal;
+
+	if (copy->opcode == FUSE_SETATTR)
+		((struct fuse_setattr_in *)(copy + 1))->valid &=
+			~(uint32_t)(FATTR_UID | FATTR_GID);
+	refusal = check_request(copy, of);
+	free(copy);
 	return refusal;
 }
 

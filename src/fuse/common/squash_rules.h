@@ -42,6 +42,14 @@ unsigned squash_subjects(const struct fuse_in_header *request,
  * same order.  An allowed request is rewritten as if it came from `nobody`. */
 int squash_check(struct fuse_in_header *request, const struct rights *of);
 
+/* For a remapped root: whether the request changes an entry, or opens one for
+ * that. */
+bool squash_is_change(const struct fuse_in_header *request);
+/* Like squash_check(), but changes nothing and ignores new owners.  In `of`,
+ * `nobody` stands for the caller. */
+int squash_check_change(const struct fuse_in_header *request,
+			const struct rights *of);
+
 /* Marks a request that changes a file's content so that it clears set-user-ID
  * and set-group-ID.  The kernel does not clear them for root. */
 void squash_drop_privileges(struct fuse_in_header *request);

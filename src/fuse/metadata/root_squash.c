@@ -20,6 +20,8 @@
 #include "fuse/prefetch/control_file.h"
 #include "fuse/session/errors.h"
 #include "fuse/view/name_cache.h"
+#include "launch/private_mount.h"
+#include "runtime/system/id_map.h"
 
 struct squash_check_state {
 	struct fs_view *view;
@@ -47,9 +49,26 @@ static void check_end(struct squash_check_state *c, int refusal)
 	free(c);
 }
 
+/* The mode that the mountpoint shows has the account's rights. */
+static struct rights remapped_rights(const struct attr *a)
+{
+	struct rights r = { a->mode, NOBODY, NOBODY, R_OK | W_OK | X_OK };
+	uint32_t uid = a->uid, gid = a->gid, mode = a->mode;
+
+	if (id_map_gives_power(a->uid, a->gid))
+		return r;
+	private_mount_show(&uid, &gid, &mode);
+	r.granted = mode >> 6 & 7;
+	if (a->uid != 0)
+		r.uid = 0;
+	return r;
+}
+
 static void take_rights(struct squash_check_state *c, schema_bytes acl)
 {
-	c->rights[c->known++] = squash_rights(&c->attr, acl);
+	c->rights[c->known++] = c->view->env->o.root_squash
+					? squash_rights(&c->attr, acl)
+					: remapped_rights(&c->attr);
 	check_next(c);
 }
 
@@ -154,7 +173,10 @@ static void check_next(struct squash_check_state *c)
 	uint64_t id;
 
 	if (c->known == c->n) {
-		check_end(c, squash_check(c->request, c->rights));
+		check_end(c,
+			  c->view->env->o.root_squash
+				  ? squash_check(c->request, c->rights)
+				  : squash_check_change(c->request, c->rights));
 		return;
 	}
 	id = view_id(c->view, s->node);
@@ -171,6 +193,22 @@ static void check_next(struct squash_check_state *c)
 		client_run(client, &c->call, client_getattr(id, 0), on_getattr);
 }
 
+/* Saves calls to the master where the kernel's own check is right. */
+static bool remapped_needs_check(const struct fs_view *view,
+				 const struct fuse_in_header *request)
+{
+	struct subject subjects[SUBJECTS_MAX];
+	struct attr a;
+
+	if (!squash_is_change(request))
+		return false;
+	for (unsigned i = squash_subjects(request, subjects); i-- > 0;)
+		if (!view_known_node(view, subjects[i].node, &a) ||
+		    !id_map_gives_power(a.uid, a.gid))
+			return true;
+	return false;
+}
+
 bool squash_screen(struct fs_view *view, struct session *s, void *request,
 		   size_t len)
 {
@@ -180,7 +218,10 @@ bool squash_screen(struct fs_view *view, struct session *s, void *request,
 
 	if (head->uid != 0)
 		return false;
-	squash_drop_privileges(request);
+	if (view->env->o.root_squash)
+		squash_drop_privileges(request);
+	else if (!remapped_needs_check(view, head))
+		return false;
 	if (!squash_subjects(head, subjects) ||
 	    control_is_own_node(head->nodeid, head->opcode == FUSE_LOOKUP
 						      ? (const char *)(head + 1)

@@ -4,7 +4,13 @@
  * The kernel lets root do everything, so each request from root is checked here
  * before its handler runs.  The kernel must not cache names on such a
  * mountpoint, or root could traverse directories that other users have looked
- * up.  Runs on the event loop's thread.
+ * up.
+ *
+ * A remapped root (launch/private_mount.h) sees the entries of unmapped owners
+ * as its own, so the kernel would let it change them all.  Its changes are
+ * checked here too, against the rights of its account.
+ *
+ * Runs on the event loop's thread.
  */
 #pragma once
 

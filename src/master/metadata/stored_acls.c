@@ -22,6 +22,7 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "master/metadata/precheck.h"
 #include "master/metadata/stored_acls_mode.h"
+#include "runtime/system/id_map.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
 
@@ -426,7 +427,7 @@ void stored_acls_limit_mode(struct loader *l, struct create_record *r)
 	}
 	/* Root's mountpoint admits all accounts, and judges by the mode. */
 	acl = acl_named(l, dir.id, ACL_DEFAULT_NAME);
-	if (acl.len && geteuid() == 0)
+	if (acl.len && geteuid() == 0 && !id_map_is_single())
 		r->mode &= ~(r->umask & 077) | acl_safe_mode(acl.ptr, acl.len);
 }
 

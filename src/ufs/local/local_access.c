@@ -7,6 +7,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/id_map.h"
 
 /* Only a clear answer overrides the mode. */
 static unsigned local_ask_rights(const char *path, unsigned asked,
@@ -42,21 +43,27 @@ static unsigned local_doubtful_rights(const struct stat *sb, unsigned shown)
 	/* A mount with noexec denies X_OK too, which does not count. */
 	if (S_ISREG(sb->st_mode))
 		doubtful = (R_OK | mask | shown) & ~(shown & X_OK);
+	if (major(sb->st_dev))
+		return doubtful;
 	/* Without a device, each entry may cost a round trip.  So a denial is
-	 * left to the read. */
-	return major(sb->st_dev) ? doubtful : doubtful & ~shown;
+	 * left to the read.  But all unmapped groups look like the account's.
+	 */
+	if (!id_map_has_group(sb->st_gid))
+		shown &= ~(unsigned)W_OK;
+	return doubtful & ~shown;
 }
 
 void local_show_own_rights(const struct ufs_req *req, const char *name,
 			   struct stat *sb)
 {
 	const struct local *l = req->driver;
-	const uid_t uid = req->own_rights ? geteuid() : 0;
 	unsigned shown, asked, rights;
 	bool is_member;
 	char *path;
 
-	if (!uid || sb->st_uid == uid || S_ISLNK(sb->st_mode))
+	if (!req->own_rights || S_ISLNK(sb->st_mode) ||
+	    sb->st_uid == geteuid() ||
+	    id_map_gives_power(sb->st_uid, sb->st_gid))
 		return;
 	is_member = sb->st_gid == getegid() || group_member(sb->st_gid);
 	shown = sb->st_mode >> (is_member ? 3 : 0) & 7;
@@ -71,7 +78,7 @@ void local_show_own_rights(const struct ufs_req *req, const char *name,
 	if (rights == shown)
 		return;
 	/* On a read-only mount S_IWUSR stays, so that copies are writable. */
-	sb->st_uid = uid;
+	sb->st_uid = geteuid();
 	sb->st_mode &= ~(S_ISUID | (mode_t)req->own_rights << 6);
 	sb->st_mode |= rights << 6;
 }

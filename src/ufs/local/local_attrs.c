@@ -16,6 +16,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/id_map.h"
 #include "ufs/local/local_change.h"
 
 #define ACCESS_ACL  "system.posix_acl_access"
@@ -39,18 +40,31 @@ static uint32_t permissions_for(const struct ufs_write *w, bool owned)
 	 * directories that we write. */
 	if (!owned && !S_ISDIR(w->stat.mode))
 		mode &= ~(uint32_t)(S_ISUID | S_ISGID);
-	if (!owned || geteuid() != 0)
+	if (!owned || !id_map_gives_power(w->stat.uid, w->stat.gid))
 		mode |= S_ISDIR(w->stat.mode) ? S_IRWXU : S_IRUSR;
 	return mode;
 }
 
 /* An account outside a directory's group can inherit set-group-ID, but loses it
- * by any chmod. */
+ * by any chmod.  Nothing tells whether it is in an unmapped group. */
 static bool local_chmod_drops_setgid(const struct ufs_write *w)
 {
 	return w->by_author && S_ISDIR(w->stat.mode) &&
-	       (w->stat.mode & S_ISGID) && geteuid() != 0 &&
-	       w->stat.gid != getegid() && !group_member(w->stat.gid);
+	       (w->stat.mode & S_ISGID) &&
+	       (!id_map_has_group(w->stat.gid) ||
+		(geteuid() != 0 && w->stat.gid != getegid() &&
+		 !group_member(w->stat.gid)));
+}
+
+/* In a user namespace, 65534 stands for every unmapped group.  Setting it would
+ * fail, or would replace the group that the entry has inherited. */
+static int local_chown(int fd, uid_t uid, gid_t gid)
+{
+	struct stat sb;
+
+	if (!id_map_is_whole() && fstat(fd, &sb) == 0 && sb.st_gid == gid)
+		gid = (gid_t)-1;
+	return fchown(fd, uid, gid);
 }
 
 int local_mkdir(const struct ufs_write *w, const struct local_place *at)
@@ -103,7 +117,7 @@ static bool local_nfs4_acl_is_mode(struct ufs_acl acl)
 static int local_set_permissions(struct ufs_write *w, int fd)
 {
 	const struct ufs_stat *st = &w->stat;
-	const bool owned = fchown(fd, st->uid, st->gid) == 0;
+	const bool owned = local_chown(fd, st->uid, st->gid) == 0;
 	const bool is_nfs4 = ufs_acl_is_nfs4(w->acls.access);
 	uint32_t mode;
 	struct stat sb;
@@ -112,7 +126,7 @@ static int local_set_permissions(struct ufs_write *w, int fd)
 		return local_failed(w, "chown");
 	mode = permissions_for(w, owned);
 	/* A colleague's file changes its owner, but can keep its group. */
-	if (!owned && w->by_author && fchown(fd, (uid_t)-1, st->gid) < 0 &&
+	if (!owned && w->by_author && local_chown(fd, (uid_t)-1, st->gid) < 0 &&
 	    fstat(fd, &sb) == 0 && sb.st_uid == geteuid() &&
 	    sb.st_gid != st->gid)
 		mode = ufs_mode_without_group(mode);
@@ -210,7 +224,7 @@ int local_copy_attrs(const struct local *l, struct ufs_write *w, int fd)
 	if (rv)
 		return rv;
 	/* A member of the group can set it even if the owner must change. */
-	if (fchown(fd, (uid_t)-1, w->stat.gid) < 0)
+	if (local_chown(fd, (uid_t)-1, w->stat.gid) < 0)
 		kept.stat.mode = ufs_mode_without_group(kept.stat.mode);
 	from = openat(at.dir, at.name,
 		      O_RDONLY | O_NONBLOCK | O_NOCTTY | O_NOFOLLOW |

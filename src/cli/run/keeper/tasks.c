@@ -10,6 +10,7 @@
 #include "base/crc64nvme.h"
 #include "base/mem.h"
 #include "cli/run/processes.h"
+#include "runtime/system/id_map.h"
 
 enum { FIRST_TASK = 2, CONNECT_TRIES = 3000, CONNECT_PAUSE_US = 10000 };
 
@@ -42,7 +43,7 @@ static struct sockaddr_un tasks_address(const struct launcher *l,
 		hash = crc64nvme(hash, s->ufs, strlen(s->ufs) + 1);
 	}
 	snprintf(a.sun_path + 1, sizeof(a.sun_path) - 1,
-		 "acached-run/%u/%016llx/%u", (unsigned)geteuid(),
+		 "acached-run/%u/%016llx/%u", id_map_account(),
 		 (unsigned long long)hash, l->node);
 	return a;
 }

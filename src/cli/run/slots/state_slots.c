@@ -18,6 +18,7 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
+#include "cli/run/slots/remapped.h"
 #include "cli/run/slots/trash.h"
 #include "launch/disk_table.h"
 #include "launch/run_hints.h"
@@ -80,7 +81,7 @@ static bool slots_has_our_writes(const struct slots *s, const struct slot *slot)
  * is left to the job that it belongs to. */
 static bool slots_has_our_cache(const struct slots *s, const struct slot *slot)
 {
-	if (slot->use.key != s->o->use->key)
+	if (slot->use.key != s->o->use->key || !remapped_fits(slot))
 		return false;
 	return !slot->offer.unpersisted || !slot->offer.has_journal ||
 	       (s->o->writable && slot->version == SLOT_VERSION &&
@@ -186,9 +187,10 @@ static int slots_await_one(const struct slots *s, const char *dir,
 	return 0;
 }
 
-static int slots_await_predecessors(const struct slots *s, struct err *err)
+static int slots_await_predecessors(const struct slots *s, const char *root,
+				    struct err *err)
 {
-	struct slot_entry *all = slot_list(s->root);
+	struct slot_entry *all = slot_list(root);
 	int rv = 0;
 
 	for (const struct slot_entry *e = all; e->dir; e++) {
@@ -338,10 +340,14 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 
 int slots_await(struct slots *s, struct err *err)
 {
-	int rv;
+	char *former = local_disk_former(s->root);
+	int rv = former ? slots_await_predecessors(s, former, err) : 0;
 
 	assert(!s->n_offered && !s->own.dir);
-	rv = slots_await_predecessors(s, err);
+	free(former);
+	remapped_adopt(s->root);
+	if (!rv)
+		rv = slots_await_predecessors(s, s->root, err);
 	slots_read_settled(s);
 	slots_claim(s);
 	return rv;
@@ -469,6 +475,8 @@ static int slots_create(struct slots *s, struct err *err)
 				dir);
 		free(dir);
 	}
+	if (!rv)
+		remapped_mark(&s->own);
 	s->own.version = SLOT_VERSION;
 	close(lock);
 	return rv;
@@ -749,8 +757,12 @@ int slots_discard_runs(const char *cache_dir, const char *ids, struct err *err)
 					   .use = &(struct slot_use){ 0 } };
 	struct slots *s = mem_alloc(sizeof(*s));
 	int removed = 0, rv = slots_open(s, &o, err);
-	struct slot_entry *all = rv ? NULL : slot_list(s->root);
+	struct slot_entry *all = NULL;
 
+	if (!rv) {
+		remapped_adopt(s->root);
+		all = slot_list(s->root);
+	}
 	for (const struct slot_entry *e = all; e && e->dir; e++) {
 		if (rv >= 0)
 			rv = slots_discard_if_named(s, e->dir, ids, err);

@@ -12,11 +12,13 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/run/slots/remapped.h"
 #include "cli/run/slots/trash.h"
 #include "cli/run/space/limit.h"
 #include "cli/run/space/reclaim.h"
 #include "cli/text.h"
 #include "launch/local_disk.h"
+#include "runtime/system/id_map.h"
 #include "show/json.h"
 #include "store/pool/pool.h"
 #include "store/pool/pool_objects.h"
@@ -297,7 +299,7 @@ static int cache_find_root(char **root, const char *dir, struct err *err)
 	if (!path)
 		return err_set(err, -errno, "%s: %m", dir);
 	name = strrchr(path, '/') + 1;
-	len = snprintf(own, sizeof(own), "acached-%u", geteuid());
+	len = snprintf(own, sizeof(own), "acached-%u", id_map_account());
 	if (strncmp(name, own, (size_t)len) == 0 && !name[len]) {
 		char *nested = mem_printf("%s/%s", path, own);
 
@@ -331,6 +333,7 @@ static int cache_run(struct cli *cli, int argc, char **argv)
 			cli,
 			"%s; you can also give the --cache-dir of your jobs",
 			cli->err.msg);
+	remapped_adopt(root);
 	all = cache_gather(root);
 	if (cleans)
 		all = cache_clean(root, all);
