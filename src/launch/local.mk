@@ -21,6 +21,7 @@ liblaunch_a_SOURCES += %D%/job_s3.h %D%/launch.h
 liblaunch_a_SOURCES += %D%/local_disk.c %D%/local_disk.h
 liblaunch_a_SOURCES += %D%/logins.c
 liblaunch_a_SOURCES += %D%/managed.c %D%/managed.h
+liblaunch_a_SOURCES += %D%/mount_obstacle.c %D%/mount_obstacle.h
 liblaunch_a_SOURCES += %D%/node.c %D%/node.h
 liblaunch_a_SOURCES += %D%/plan.c
 liblaunch_a_SOURCES += %D%/private_mount.c %D%/private_mount.h

@@ -16,6 +16,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "launch/mount_obstacle.h"
 #include "launch/spawn.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/system/id_map.h"
@@ -58,16 +59,6 @@ static int proc_write(const char *file, const char *text)
 	if (fd >= 0)
 		close(fd);
 	return rv;
-}
-
-static bool proc_starts_with(const char *file, char digit)
-{
-	FILE *f = fopen(file, "re");
-	const bool same = f && fgetc(f) == digit;
-
-	if (f)
-		fclose(f);
-	return same;
 }
 
 /* Returns ",GID,GID,", which the caller frees. */
@@ -142,42 +133,7 @@ static bool namespaces_allow_mount(struct fuse_mount *m)
 	return pid > 0 && spawn_wait(pid) == 0;
 }
 
-/* What the administrator must do about this error. */
-static const char *namespace_fix(int code)
-{
-	if (code == -ENOSPC)
-		return "raise the sysctls user.max_user_namespaces and "
-		       "user.max_mnt_namespaces";
-	if (proc_starts_with("/proc/sys/kernel/unprivileged_userns_clone", '0'))
-		return "set the sysctl kernel.unprivileged_userns_clone=1";
-	if (proc_starts_with(
-		    "/proc/sys/kernel/apparmor_restrict_unprivileged_userns",
-		    '1'))
-		return "give acached an AppArmor profile with the rule "
-		       "\"userns,\" (or set the sysctl "
-		       "kernel.apparmor_restrict_unprivileged_userns=0)";
-	return "allow unprivileged user namespaces, which a container, a "
-	       "chroot or a security policy may forbid";
-}
-
 /* ---- mounting ---- */
-
-static int device_check(struct err *err)
-{
-	const int fd = open("/dev/fuse", O_RDWR | O_CLOEXEC);
-
-	if (fd >= 0)
-		return close(fd);
-	return err_set(err, -errno,
-		       "/dev/fuse: %m; ask the administrator to %s. A program "
-		       "that reads s3:// itself needs no FUSE: use `acached "
-		       "run --s3 -- COMMAND`",
-		       errno == EACCES ? "give it mode 666"
-		       : errno == EPERM
-			       ? "allow this device for jobs and containers"
-			       : "run modprobe fuse, or to add this device to "
-				 "the container");
-}
 
 /* Keeps two jobs from both finding the directory free.  The lock is an abstract
  * socket, which works among users and leaves nothing behind.  Returns it or -1.
@@ -205,7 +161,8 @@ static int point_lock(const char *point)
 static int private_mount_create(struct fuse_mount *m, const char *refusal,
 				struct err *err)
 {
-	int rv = device_check(err);
+	const char *obstacle = refusal ? mount_obstacle_of(refusal) : NULL;
+	int rv = mount_obstacle_check_device(err);
 
 	if (rv)
 		return rv;
@@ -216,18 +173,26 @@ static int private_mount_create(struct fuse_mount *m, const char *refusal,
 		rv = fuse_mount_attach_directly(m, err);
 	if (!rv)
 		rv = capabilities_drop();
+	if (rv && obstacle)
+		return err_set(err, rv,
+			       "cannot mount: %s. Or ask the administrator to "
+			       "%s (user namespace: %s; %s)",
+			       obstacle, mount_obstacle_namespace_fix(rv),
+			       err_text(rv), refusal);
 	if (rv && refusal)
 		return err_set(err, rv,
 			       "cannot mount: ask the administrator to install "
 			       "fuse3 with a setuid-root fusermount3, or to %s "
 			       "(user namespace: %s; %s)",
-			       namespace_fix(rv), err_text(rv), refusal);
+			       mount_obstacle_namespace_fix(rv), err_text(rv),
+			       refusal);
 	if (rv)
 		return err_set(err, rv,
 			       "%s: another acached has mounted it, and a user "
 			       "namespace was refused (%s); give each job its "
 			       "own mountpoint, or ask the administrator to %s",
-			       m->point, err_text(rv), namespace_fix(rv));
+			       m->point, err_text(rv),
+			       mount_obstacle_namespace_fix(rv));
 	m->is_private = true;
 	log_info("mounted in a private namespace", "why=\"%s\"",
 		 refusal ? refusal : "the directory is in use");
@@ -273,14 +238,17 @@ static int held_mount_attach(struct fuse_mount *m, struct err *err)
 	int rv = fuse_mount_prepare(m, err);
 
 	if (!rv && fuse_mount_attach(m, &why)) {
-		rv = device_check(err);
+		const char *obstacle = mount_obstacle_of(why.msg);
+
+		rv = mount_obstacle_check_device(err);
 		if (!rv)
 			rv = err_set(err, why.code,
-				     "cannot mount %s. To do without "
+				     "cannot mount %s%s%s. To do without "
 				     "fusermount3, use `acached run --ufs "
 				     "STORAGE FOLDER -- COMMAND`; the command "
 				     "can be a shell or `jupyter lab`",
-				     why.msg);
+				     why.msg, obstacle ? "; " : "",
+				     obstacle ? obstacle : "");
 	}
 	if (lock >= 0)
 		close(lock);

@@ -52,6 +52,7 @@
 #include "launch/handover/handover.h"
 #include "launch/handover/state.h"
 #include "launch/managed.h"
+#include "launch/mount_obstacle.h"
 #include "launch/node.h"
 #include "launch/private_mount.h"
 #include "launch/process.h"
@@ -246,10 +247,14 @@ static int take_mountpoint(struct launch *l, struct err *err)
 	if (l->c->owned)
 		return private_mount_attach(&l->mount, err);
 	rv = fuse_mount_prepare(&l->mount, err);
-	if (rv == 0)
-		rv = fuse_mount_attach(&l->mount, err);
+	if (rv)
+		return rv;
+	rv = fuse_mount_attach(&l->mount, err);
 	if (rv == 0)
 		fuse_fdstore_save(&l->mount, l->memory_fd);
+	else if (mount_obstacle_of(err->msg))
+		err_set(err, rv, "%s; %s", err->msg,
+			mount_obstacle_of(err->msg));
 	return rv;
 }
 

@@ -1,6 +1,7 @@
 """`acached run` for an ordinary account that cannot mount in the usual way."""
 
 import os
+import re
 import shutil
 
 import pytest
@@ -109,6 +110,27 @@ def test_a_refusal_says_what_to_ask_for(site, prefix, advice):
     said = site.sh(f"{NO_FUSERMOUNT}\n{prefix} {job('a', 'true')}", root=True,
                    status=125)
     assert "ask the administrator" in said and advice in said
+
+
+CHROOT = "mount --rbind / ../mnt; unshare -R ../mnt -w ~"
+LIKE_APPARMOR = """printf '%s\\n' '#!/bin/sh' 'exec >&2' \\
+    'echo fusermount3: mount failed: Permission denied; exit 1' \\
+    >../bin/fusermount3; chmod 755 ../bin/fusermount3"""
+
+
+@pytest.mark.parametrize("command", [
+    job("a", "true"), "acached mount --cache-dir ~/cache ./a data",
+    "acached --role=master,worker,fuse --state ~/state data"],
+    ids=["run", "mount", "role"])
+@pytest.mark.parametrize("prefix, advice", [
+    (f"{LIKE_APPARMOR}; {CHROOT} setpriv {USER}", "AppArmor.*/tmp"),
+    (f"{CHROOT} setpriv --bounding-set=-sys_admin", "container.*SYS_ADMIN"),
+    (f"{CHROOT} setpriv --no-new-privs {USER}", "container.*no-new-priv")],
+    ids=["apparmor", "capability", "setuid"])
+def test_a_refusal_names_apparmor_or_the_container(site, prefix, advice,
+                                                   command):
+    said = site.sh(f"{prefix} {command} || true", root=True)
+    assert re.search(advice, said) and "install fuse3" not in said, said
 
 
 def test_a_failed_unmount_is_reported(site):
