@@ -505,12 +505,8 @@ static void on_master(struct cluster_call *call, int code,
 static void on_no_master(struct timer *t)
 {
 	struct server *s = container_of(t, struct server, patience);
-	char *what = mem_printf("no master answers yet, the mountpoint keeps "
-				"retrying: %s",
-				s->call.err.msg);
 
-	role_warn(s->env, what);
-	free(what);
+	role_warn_no_master(s->env, "mountpoint", &s->call.err);
 	start_session(s);
 }
 

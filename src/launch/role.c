@@ -97,6 +97,19 @@ void role_warn(const struct role_env *env, const char *what)
 	free(packet);
 }
 
+void role_warn_no_master(const struct role_env *env, const char *who,
+			 const struct err *last)
+{
+	char *what = mem_printf(
+		"no master answers yet, the %s keeps retrying: %s%sif the "
+		"master runs, a firewall may block it: open the port of "
+		"master.listen",
+		who, last->msg, last->msg[0] ? "; " : "");
+
+	role_warn(env, what);
+	free(what);
+}
+
 void role_delay_stop(const struct role_env *env)
 {
 	if (env->ctl_fd < 0)

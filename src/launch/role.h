@@ -75,6 +75,9 @@ void role_set_exit_hook(void (*hook)(void *owner), void *owner);
 /* Before role_ready(): a sentence for who starts us, of what is missing and may
  * yet come. */
 void role_warn(const struct role_env *env, const char *what);
+/* Such a warning.  `last` is the last error of calling a master, if any. */
+void role_warn_no_master(const struct role_env *env, const char *who,
+			 const struct err *last);
 
 /* After SIGTERM: the role is still persisting.  Whoever would kill it, the
  * supervisor or systemd, waits anew.  Call it every second or so. */

@@ -507,12 +507,8 @@ static void on_no_master(struct timer *t)
 {
 	struct worker_process *p =
 		container_of(t, struct worker_process, patience);
-	char *what = mem_printf(
-		"no master answers yet, the worker keeps retrying: %s",
-		p->unheard.msg);
 
-	role_warn(p->env, what);
-	free(what);
+	role_warn_no_master(p->env, "worker", &p->unheard);
 	say_ready(p);
 }
 

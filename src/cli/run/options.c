@@ -110,14 +110,17 @@ static const struct cli_flag flags[] = {
 	  "the IDs. Give the same --cache-dir as those runs" },
 	{ OPT_LAUNCHER, "launcher", "auto",
 	  "take the rank, the size and the job's name from Open MPI, MPICH, "
-	  "torchrun, Kubeflow or SkyPilot, unless options give them" },
+	  "torchrun, Accelerate, Lightning, Kubeflow or SkyPilot, unless "
+	  "options give them" },
 	{ OPT_MEET, "meet", "HOST[:PORT]",
 	  "meet at the host of rank 0 (default port: 29300), without a shared "
 	  "directory; the HOST auto is the launcher's address of rank 0. It "
 	  "implies --launcher auto, and needs the same secret on all nodes, "
-	  "in " POINT_SECRET_VARIABLE },
+	  "in " POINT_SECRET_VARIABLE ". With the keys master.listen and "
+	  "worker.listen, a job uses no other ports than these three" },
 	{ OPT_MEET_SECRET_FILE, "meet-secret-file", "FILE",
-	  "read that secret from FILE; `openssl rand -hex 32` makes one" },
+	  "read that secret from FILE, which may have comments; `openssl rand "
+	  "-hex 32` makes one" },
 	{ OPT_RANK, "rank", "N",
 	  "the rank of this task, counted from 0, for launchers other than "
 	  "Slurm" },

@@ -5,6 +5,7 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <unistd.h>
 
 #define XXH_INLINE_ALL
 #include <xxhash.h>
@@ -17,8 +18,10 @@
 #include "cli/run/run_s3_options.h"
 #include "launch/job_s3.h"
 #include "runtime/config/config.h"
+#include "runtime/config/once.h"
 #include "runtime/config/textfile.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/network/address.h"
 #include "runtime/secrets/core_dump.h"
 #include "security/login.h"
 #include "ufs/place.h"
@@ -67,6 +70,48 @@ void settings_export(const char *master, const char *state_dir,
 	free(key_file);
 }
 
+/* Returns the first address that other hosts can reach, or one with port 0. */
+static struct address settings_public_address(config_list addresses)
+{
+	struct address a;
+
+	for (; *addresses; addresses++)
+		if (!address_is_loopback(*addresses) &&
+		    !address_parse(&a, *addresses, NULL))
+			return a;
+	return (struct address){ 0 };
+}
+
+/* The task's variables are not cleaned, and none of them sets these keys. */
+struct job_ports settings_ports(const struct run_options *o)
+{
+	char key[] = "ACACHED_CLUSTER_KEY_FILE=/dev/null";
+	char *variables[] = { key, NULL }, **saved = environ;
+	struct job_ports ports = { 0 };
+	struct address master;
+	struct err ignored;
+	struct config c;
+	int rv;
+
+	if (!o->config && !o->sets.n)
+		return ports;
+	once_read(o->config);
+	environ = variables;
+	rv = config_load(&c, o->config ? once_path(o->config) : "/dev/null",
+			 (const char *const *)o->sets.at, &ignored);
+	environ = saved;
+	if (rv)
+		return ports;
+	master = settings_public_address(c.master_listen);
+	ports.master = master.port;
+	ports.worker = settings_public_address(c.worker_listen).port;
+	if (master.numeric && !matches("@(0.0.0.0|::)", master.host))
+		snprintf(ports.master_ip, sizeof(ports.master_ip), "%.63s",
+			 master.host);
+	config_close(&c);
+	return ports;
+}
+
 static int settings_load_keys(struct run_settings *s,
 			      const struct run_options *o, struct err *err)
 {
@@ -75,7 +120,8 @@ static int settings_load_keys(struct run_settings *s,
 
 	/* Listeners are refused without a key file, which is not known yet. */
 	setenv("ACACHED_CLUSTER_KEY_FILE", "/dev/null", 1);
-	rv = config_load(&c, o->config, (const char *const *)o->sets.at, err);
+	rv = config_load(&c, o->config ? once_path(o->config) : NULL,
+			 (const char *const *)o->sets.at, err);
 	unsetenv("ACACHED_CLUSTER_KEY_FILE");
 	if (rv)
 		return rv;

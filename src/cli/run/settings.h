@@ -24,6 +24,8 @@ void settings_isolate(void);
 void settings_export(const char *master, const char *state_dir,
 		     const char *host_name);
 
+/* For a task, before it meets others.  settings_load() reports any error. */
+struct job_ports settings_ports(const struct run_options *o);
 /* Reads the files that `o` names, which may be pipes. */
 int settings_load(struct run_settings *s, const struct run_options *o,
 		  struct err *err) MUST_CHECK;

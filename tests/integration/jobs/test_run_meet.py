@@ -4,6 +4,7 @@ import contextlib
 import os
 import re
 import select
+import shutil
 import socket
 import subprocess
 from collections.abc import Sequence
@@ -122,11 +123,63 @@ def test_a_name_resolves_late_and_nobody_has_a_rank(site: Site) -> None:
 
 def test_a_secret_is_saved_in_several_ways(site: Site) -> None:
     texts = [SECRET, f"{SECRET[:20]}\r\n{SECRET[20:]}\r\n",
-             f"A=b\nexport ACACHED_MEET_SECRET='{SECRET}'\nC=d\n"]
+             f"A=b\nexport ACACHED_MEET_SECRET='{SECRET}'\nC=d\n",
+             f"# Ann's job\n{SECRET}  # don't share\n; the end\n",
+             f"#ACACHED_MEET_SECRET=old\nACACHED_MEET_SECRET='{SECRET}'# x"]
     for n, text in enumerate(texts):
         (site.dir / f"secret{n}").write_text(text)
-    finish([start(site, 0, "--meet [::1] --size 3 --timeout 30s "
-                  f"--meet-secret-file ../secret{n}") for n in range(3)], 1)
+    finish([start(site, 0, "--meet [::1] --size 5 --timeout 30s "
+                  f"--meet-secret-file ../secret{n}") for n in range(5)], 1)
+
+
+def test_a_secret_may_have_the_signs_of_comments(site: Site) -> None:
+    finish([start(site, 0, "--meet [::1] --size 2 --timeout 30s",
+                  ACACHED_MEET_SECRET=text.format(f"#a#;{SECRET}"))
+            for text in ("{}", "'{}' # quoted")], 1)
+
+
+def close_ports(site: Site, ports: str) -> None:
+    """Each host admits only these."""
+    if not shutil.which("nft"):
+        pytest.skip("needs nft (contrib/install-deps --ci-test)")
+    for n in range(3):
+        subprocess.run(site.hosts[n].argv(["nft", """add table inet f
+            add chain inet f i { type filter hook input priority 0; }
+            add rule inet f i iif lo accept
+            add rule inet f i ct state established accept
+            add rule inet f i tcp dport { %s } accept
+            add rule inet f i meta l4proto tcp drop""" % ports]), check=True)
+
+
+LISTEN = "--set master.listen=0.0.0.0:7100 --set worker.listen=0.0.0.0"
+
+
+@pytest.mark.parametrize("meet", ["--meet node{}",
+                                  "--job j --meeting-dir ../shared"])
+def test_a_job_with_listen_keys_passes_a_firewall(site: Site,
+                                                  meet: str) -> None:
+    """The second job has a pass for leftovers, and moves to their journal."""
+    def launch(hosts: list[int], script: str) -> list[Process]:
+        return [start(site, host, f"{meet.format(hosts[0] + 1)} --rank {n} "
+                      f"--size 2 --timeout 60s {LISTEN}", script)
+                for n, host in enumerate(hosts)]
+
+    close_ports(site, f"7100, 7001, {PORT}")
+    site.proxy.inject(*REFUSE_WRITES)
+    tasks = launch([0, 1], f"{SAVE}; {PAUSE}")
+    for task in tasks:
+        task.wait_paused()
+    kill(tasks)
+    site.proxy.clear()
+    finish(launch([1, 0], "cat data/node[12]"), 2)
+    assert site.stored()["node1"] == site.stored()["node2"] == b"saved\n"
+
+
+def test_a_timeout_names_the_ports_for_a_firewall(site: Site) -> None:
+    close_ports(site, str(PORT))
+    for task in [rank(site, n, 2, "--timeout 4s") for n in (0, 1)]:
+        out = task.finish(125)
+        assert "firewall" in out and "--set worker.listen=" in out
 
 
 @pytest.mark.parametrize("own, remote", [("127.0.1.1", "node1"),
@@ -254,6 +307,7 @@ LAUNCHERS = {
                 "PMIX_NAMESPACE=7",
     "kubeflow": "RANK=@ WORLD_SIZE=16 PET_NODE_RANK=@ PET_NNODES=2 "
                 "MASTER_ADDR=node1",
+    "lightning": "NODE_RANK=@ WORLD_SIZE=2 MASTER_ADDR=node1",
     "workers": "RANK=@ LOCAL_RANK=@ WORLD_SIZE=2",
     "slurm": "SLURM_STEP_ID=0 SLURM_NODEID=@ SLURM_STEP_NUM_NODES=2 "
              "SLURM_STEP_TASKS_PER_NODE=1(x2) SLURM_STEP_NODELIST=node[1-2]",
@@ -270,6 +324,7 @@ def launch(site: Site, name: str, options: str,
 
 @pytest.mark.parametrize("name, options", [
     ("open-mpi", "--meet node1"), ("kubeflow", "--meet auto:99"),
+    ("lightning", "--meet auto"), ("lightning", "--meet node2 --size 2"),
     ("slurm", "--meet auto"), ("open-mpi", "--launcher auto --meet ../shared")])
 def test_the_launcher_gives_the_place(site: Site, name: str,
                                       options: str) -> None:
@@ -279,12 +334,12 @@ def test_the_launcher_gives_the_place(site: Site, name: str,
 @pytest.mark.parametrize("name, options, warnings", [
     ("open-mpi", "", 1), ("workers", "", 1), ("kubeflow", "", 2),
     ("kubeflow", "--size 1", 0), ("kubeflow", "--read-only", 0),
-    ("kubeflow", "--meet auto --size 1", 0)])
+    ("kubeflow", "--meet auto --size 1", 0), ("lightning", "", 2)])
 def test_separate_clusters_cause_one_warning_in_each_log(
         site: Site, name: str, options: str, warnings: int) -> None:
     out = "".join(task.finish() for task in launch(site, name, options))
     assert out.count("a cluster of 1 node") == 2
-    host = "auto" if name == "kubeflow" else "FIRST_HOST"
+    host = "auto" if "MASTER_ADDR" in LAUNCHERS[name] else "FIRST_HOST"
     assert out.count("give --meet " + host) == warnings
 
 
@@ -296,6 +351,8 @@ def test_separate_clusters_cause_one_warning_in_each_log(
     ("--meet localhost --size 2 --meet-secret " + SECRET, {}, "name of a file"),
     ("--meet localhost --size 2 --timeout 1s",
      {"ACACHED_MEET_SECRET": "/home/Ann/.acached/secret"}, "128 bits"),
+    ("--meet localhost --size 2", {"ACACHED_MEET_SECRET": "# " + SECRET},
+     "128 bits"),
     ("--meet auto --size 2", {}, "--meet HOST"),
     ("--meet tcp://localhost:1 --size 2", {}, "--meet: "),
     ("--meet localhost", {}, "give --size"),

@@ -280,7 +280,7 @@ def test_hosts_start_in_any_order(cluster, other_host, tree, role):
     p = other_host(role, key, address)
     assert p.stdout.startswith("ready ")
     assert "warning: no master answers yet" in p.stderr
-    assert address in p.stderr
+    assert address in p.stderr and "firewall" in p.stderr
     cluster.spawn("--role=master", "--state", cluster.state, "--set",
                   "master.listen=" + address,
                   env=cluster.env(ACACHED_CLUSTER_KEY_FILE=key)).wait_ready()

@@ -5,11 +5,12 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/mman.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "cli/run/meeting/launcher_command.h"
 #include "cli/run/meeting/launcher_facts.h"
-#include "cli/run/meeting/torchrun.h"
 
 #define OPEN_MPI \
 	"OMPI_COMM_WORLD_RANK=1 OMPI_COMM_WORLD_SIZE=4 PMIX_NAMESPACE=7 "
@@ -17,6 +18,7 @@
 	"SKYPILOT_NODE_RANK=1 SKYPILOT_NODE_IPS=a\nb\nc\n SKYPILOT_TASK_ID=t "
 #define KUBEFLOW \
 	"PET_NODE_RANK=1 PET_NNODES=2 PET_MASTER_ADDR=a PET_MASTER_PORT=5 "
+#define LIGHTNING "NODE_RANK=1 MASTER_ADDR=a MASTER_PORT=5 "
 #define SLURM                                                    \
 	"SLURM_STEP_ID=0 SLURM_STEP_NUM_NODES=2 SLURM_PROCID=0 " \
 	"SLURM_STEP_NUM_TASKS=2 "
@@ -80,10 +82,58 @@ static void torchrun_has_many_spellings(void **state ATTR_UNUSED)
 	assert_facts(KUBEFLOW "torchrun --nnodes=3 t", "1/3 a .5");
 }
 
+static void accelerate_has_options_and_a_file(void **state ATTR_UNUSED)
+{
+	static const char *const files[] = {
+		"# num_machines: 9\nmachine_rank: 2\nmain_process_ip: 'a' # "
+		"b\r\n"
+		"main_process_port: null\nnum_machines: 3\n",
+		"{\"machine_rank\": 2, \"main_process_ip\": \"a\",\n"
+		"\"num_machines\": 3}",
+	};
+	char line[128];
+
+	assert_facts("accelerate launch t.py --num_machines 2", "/1  ");
+	assert_facts("accelerate launch --multi_gpu t --num_machines 2",
+		     "/1  ");
+	assert_facts("accelerate env --num_machines 2", "/  ");
+	assert_facts(
+		"uv run /bin/accelerate launch --use_fsdp --num-machines=2 "
+		"--machine_rank 1 --main_process_ip a t",
+		"1/2 a .29500");
+	assert_facts("python -m accelerate.commands.launch --num_machines 2 "
+		     "--main_process_port 5 -m t",
+		     "0/2  .5");
+	for (size_t i = 0; i < ARRAY_SIZE(files); i++) {
+		const int fd = memfd_create("config", MFD_CLOEXEC);
+
+		dprintf(fd, "%s", files[i]);
+		snprintf(line, sizeof(line),
+			 "accelerate launch --config_file /proc/self/fd/%d %s",
+			 fd, i ? "--machine_rank 1 t" : "t");
+		assert_facts(line, i ? "1/3 a .29500" : "2/3 a .29500");
+		close(fd);
+	}
+}
+
+static void lightning_has_variables_and_a_command(void **state ATTR_UNUSED)
+{
+	assert_facts(LIGHTNING "WORLD_SIZE=2 t", "1/2 a .5");
+	assert_facts(LIGHTNING "WORLD_SIZE=16 t fit --trainer.num_nodes 2",
+		     "1/2 a .5");
+	assert_facts(LIGHTNING "t trainer.num_nodes=4", "1/4 a .5");
+	assert_facts(LIGHTNING "t", "1/ a .5");
+	assert_facts(LIGHTNING "WORLD_SIZE=16 LOCAL_RANK=3 t", "/16 a .5");
+	assert_facts(LIGHTNING "WORLD_SIZE=16 RANK=9 t", "9/16 a .5");
+	assert_facts(
+		"fabric run t --num-nodes 2 --node_rank=1 --main-address a",
+		"1/2 a .29400");
+}
+
 static bool has_ranks(const char *script)
 {
 	char *command[] = { mem_str(script), NULL };
-	const bool has = torchrun_is_in_script(command);
+	const bool has = launcher_command_in_script(command);
 
 	free(*command);
 	return has;
@@ -96,8 +146,15 @@ static void scripts_show_further_nodes(void **state ATTR_UNUSED)
 	assert_false(has_ranks("N=1\ntorchrun --nnodes=$N t"));
 	assert_false(has_ranks("torchrun --nnodes=${N:-1} t"));
 	assert_false(has_ranks("torchrun --nnodes=1 t # or --nnodes=2"));
+	assert_true(has_ranks("accelerate launch --num_machines $N t"));
+	assert_false(has_ranks("accelerate launch --num_machines=1 t"));
+	assert_true(has_ranks("fabric run --num-nodes=2 t"));
+	assert_true(has_ranks("export NODE_RANK=$1 WORLD_SIZE=4\npython t"));
+	assert_false(has_ranks("NODE_RANK=0 WORLD_SIZE=1 python t"));
 }
 
 TEST_MAIN(TEST(each_launcher_is_understood),
 	  TEST(the_innermost_launcher_counts),
+	  TEST(accelerate_has_options_and_a_file),
+	  TEST(lightning_has_variables_and_a_command),
 	  TEST(torchrun_has_many_spellings), TEST(scripts_show_further_nodes))

@@ -16,10 +16,10 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
+#include "cli/run/meeting/launcher_command.h"
 #include "cli/run/meeting/launcher_facts.h"
 #include "cli/run/meeting/meeting_room.h"
 #include "cli/run/meeting/slurm.h"
-#include "cli/run/meeting/torchrun.h"
 #include "runtime/network/this_host.h"
 #include "runtime/secrets/secret.h"
 #include "runtime/system/io.h"
@@ -211,7 +211,7 @@ static int launcher_meet(struct launcher *l, const struct room_options *ranks,
 	int len, rv = room_open(&room, ranks, err);
 
 	if (!rv && l->point.port && room_is_hub(room) &&
-	    point_reserve(point, &own) < 0)
+	    point_reserve(l->ports.worker, point, &own) < 0)
 		round.failure = own.msg;
 	snprintf(common, sizeof(common), "%s %s", l->job, point);
 	if (!rv)
@@ -277,7 +277,8 @@ static int launcher_take_place(struct launcher_options *o,
 	if (!o->size && !*f->size)
 		return err_set(err, -EINVAL,
 			       "no launcher gives the number of tasks; give "
-			       "--size and --rank");
+			       "--size%s",
+			       *f->rank ? "" : " and --rank");
 	if (!o->size && strchr(f->size, ':'))
 		return err_set(err, -EINVAL,
 			       "%s has an elastic job of %s nodes, but the "
@@ -319,8 +320,14 @@ static int launcher_from_facts(struct launcher *l,
 	int rv;
 
 	facts_find(&f, o.command);
-	if (!f.name && !o.meet && !o.rank && !o.size)
+	/* A stray NODE_RANK is no launcher. */
+	if ((!f.name || (!*f.size && !f.is_slurm)) && !o.meet && !o.rank &&
+	    !o.size)
 		return 0;
+	if (f.yields_to_options && o.meet && o.size)
+		*f.rank = *f.job = '\0';
+	if (!o.size)
+		l->size_advice = f.size_advice;
 	if (f.is_slurm && !o.rank && !o.size && !o.job) {
 		rv = launcher_from_slurm(l, err);
 		return rv || !o.meet || l->nodes == 1
@@ -365,6 +372,7 @@ int launcher_detect(struct launcher *out, const struct launcher_options *o,
 		.local_tasks = 1,
 		.meeting_dir = o->meeting_dir,
 		.timeout_ms = o->timeout_ms,
+		.ports = o->ports,
 	};
 	launcher_invent_job(out);
 	if (launcher_check_options(o, err))
@@ -379,6 +387,13 @@ int launcher_detect(struct launcher *out, const struct launcher_options *o,
 	if (o->rank || o->size || o->job)
 		return launcher_from_options(out, o, "", err);
 	return slurm_in_step() ? launcher_from_slurm(out, err) : 0;
+}
+
+static bool facts_show_others(const struct launcher_facts *f)
+{
+	if (!*f->size)
+		return strtol(f->rank, NULL, 10) > 0;
+	return strtol(f->size, NULL, 10) > 1 || strchr(f->size, ':');
 }
 
 /* mpirun merges the output of all ranks.  Elsewhere, each node has a log. */
@@ -400,13 +415,13 @@ void launcher_warn_if_apart(const struct launcher *l,
 	if (o->size || l->nodes > 1 || l->local_tasks > 1)
 		return;
 	facts_find(&f, o->command);
-	if (!f.is_slurm &&
-	    (strtol(f.size, NULL, 10) > 1 || strchr(f.size, ':'))) {
+	if (f.name && !f.is_slurm && facts_show_others(&f)) {
 		if (!launcher_is_first_in_log(&f))
 			return;
-		flags = *f.host ? "--meet auto" : "--meet FIRST_HOST";
-	} else if (torchrun_is_in_script(o->command)) {
-		f.name = "a torchrun command";
+		flags = !*f.size  ? "--meet FIRST_HOST --size NODES"
+			: *f.host ? "--meet auto"
+				  : "--meet FIRST_HOST";
+	} else if ((f.name = launcher_command_in_script(o->command))) {
 		flags = "--meet FIRST_HOST --size NODES";
 	} else {
 		return;

@@ -10,6 +10,13 @@
 
 #include "cli/run/meeting/meeting_point.h"
 
+/* What the keys master.listen and worker.listen fix.  0 is any free port.  The
+ * worker never runs during a meeting, so meetings borrow its port. */
+struct job_ports {
+	int master, worker;
+	char master_ip[64]; /* "" unless the master listens only there */
+};
+
 struct launcher_options {
 	const char *rank, *size, *job; /* as typed, or NULL; they count tasks */
 	const char *meeting_dir;       /* NULL: below the home directory */
@@ -17,6 +24,7 @@ struct launcher_options {
 	bool is_auto;                   /* --launcher auto */
 	char *const *command;           /* may be NULL */
 	uint64_t timeout_ms;            /* for the others to arrive */
+	struct job_ports ports;
 	const char *failure; /* why this task cannot start, or NULL */
 	void *owner;
 	void (*warn)(void *owner, const char *text); /* may be NULL */
@@ -31,6 +39,8 @@ struct launcher {
 	const char *meeting_dir;
 	uint64_t timeout_ms;
 	struct meeting_point point; /* of node 0 */
+	struct job_ports ports;
+	const char *size_advice; /* if tasks are missing; may be NULL */
 };
 
 /* Every task calls this.  With --size it blocks until all tasks have, to learn

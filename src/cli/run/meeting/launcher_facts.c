@@ -1,14 +1,16 @@
 /* Implements launcher_facts.h. */
 #include "cli/run/meeting/launcher_facts.h"
 
+#include <ctype.h>
+#include <fnmatch.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "cli/run/meeting/launcher.h"
+#include "cli/run/meeting/launcher_command.h"
 #include "cli/run/meeting/slurm.h"
-#include "cli/run/meeting/torchrun.h"
 #include "cli/run/processes.h"
 #include "runtime/network/address.h"
 
@@ -110,10 +112,11 @@ static bool facts_of_skypilot(struct launcher_facts *f)
 	return true;
 }
 
-static void facts_take_endpoint(struct launcher_facts *f, char *const *args)
+static void facts_take_endpoint(struct launcher_facts *f,
+				struct launcher_command *c)
 {
-	const char *endpoint = torchrun_option(args, "rdzv-endpoint", "");
-	const char *id = torchrun_option(args, "rdzv-id", "");
+	const char *endpoint = launcher_command_option(c, "rdzv-endpoint", "");
+	const char *id = launcher_command_option(c, "rdzv-id", "");
 	struct address a;
 
 	if (*endpoint && !address_parse(&a, endpoint, NULL)) {
@@ -121,39 +124,119 @@ static void facts_take_endpoint(struct launcher_facts *f, char *const *args)
 		FACT(f->job, "%s.%d", id, a.port);
 		return;
 	}
-	FACT(f->host, "%s", torchrun_option(args, "master-addr", ""));
+	FACT(f->host, "%s", launcher_command_option(c, "master-addr", ""));
 	FACT(f->job, "%s.%s", id,
-	     torchrun_option(args, "master-port",
-			     launcher_variable("MASTER_PORT")));
+	     launcher_command_option(c, "master-port",
+				     launcher_variable("MASTER_PORT")));
 }
 
 /* Each node has one task, whose command may be torchrun.  Kubeflow sets that
  * program's variables.  Its WORLD_SIZE counts processes, and its RANK pods. */
-static bool facts_of_torchrun_node(struct launcher_facts *f, char *const *args)
+static bool facts_of_torchrun_node(struct launcher_facts *f,
+				   struct launcher_command *c)
 {
-	const char *size = torchrun_option(args, "nnodes", NULL);
+	const char *size = launcher_command_option(c, "nnodes", NULL);
 	const bool is_static =
-		strcmp(torchrun_option(args, "rdzv-backend", "static"),
+		strcmp(launcher_command_option(c, "rdzv-backend", "static"),
 		       "static") == 0;
 	unsigned min, max;
 
 	if (!size)
 		return false;
-	f->name = args ? "torchrun" : "Kubeflow";
+	f->name = c->args ? "torchrun" : "Kubeflow";
 	f->host_has_any_rank = !is_static;
 	FACT(f->size, "%s", size);
 	if (sscanf(size, "%u:%u", &min, &max) == 2 && min == max)
 		FACT(f->size, "%u", min);
 	FACT(f->rank, "%s",
-	     torchrun_option(args, "node-rank",
-			     args && is_static ? "0"
-					       : launcher_variable("RANK")));
-	facts_take_endpoint(f, args);
+	     launcher_command_option(
+		     c, "node-rank",
+		     c->args && is_static ? "0" : launcher_variable("RANK")));
+	facts_take_endpoint(f, c);
 	return true;
 }
 
-static bool facts_of_any(struct launcher_facts *f, char *const *args)
+/* Each machine has one task, whose command is `accelerate launch`. */
+static bool facts_of_accelerate(struct launcher_facts *f, char *const *command)
 {
+	struct launcher_command c =
+		launcher_command_find(PROGRAM_ACCELERATE, command);
+
+	if (strcmp(launcher_command_option(&c, "num-machines", "1"), "1") == 0)
+		return false;
+	f->name = "Accelerate";
+	f->yields_to_options = true;
+	f->host_has_any_rank =
+		strcmp(launcher_command_option(&c, "rdzv-backend", "static"),
+		       "static") != 0;
+	FACT(f->size, "%s", launcher_command_option(&c, "num-machines", ""));
+	FACT(f->rank, "%s", launcher_command_option(&c, "machine-rank", "0"));
+	FACT(f->host, "%s", launcher_command_option(&c, "main-process-ip", ""));
+	FACT(f->job, ".%s",
+	     launcher_command_option(&c, "main-process-port", "29500"));
+	return true;
+}
+
+static bool facts_of_fabric(struct launcher_facts *f, char *const *command)
+{
+	struct launcher_command c =
+		launcher_command_find(PROGRAM_FABRIC, command);
+
+	if (strcmp(launcher_command_option(&c, "num-nodes", "1"), "1") == 0)
+		return false;
+	f->name = "Lightning";
+	f->yields_to_options = true;
+	FACT(f->size, "%s", launcher_command_option(&c, "num-nodes", ""));
+	FACT(f->rank, "%s", launcher_command_option(&c, "node-rank", "0"));
+	FACT(f->host, "%s", launcher_command_option(&c, "main-address", ""));
+	FACT(f->job, ".%s", launcher_command_option(&c, "main-port", "29400"));
+	return true;
+}
+
+/* Finds an argument such as --trainer.num_nodes=2, or returns NULL. */
+static const char *facts_num_nodes(char *const *command)
+{
+	for (; command && *command; command++) {
+		const char *equals = strchr(*command, '=');
+		const char *value = equals ? equals + 1 : command[1];
+
+		if (fnmatch("?(--|+)?(*([a-z_]).)num[-_]nodes?(=*)", *command,
+			    FNM_EXTMATCH) == 0 &&
+		    value && isdigit((unsigned char)*value))
+			return value;
+	}
+	return NULL;
+}
+
+/* Without a scheduler, Lightning starts a node's further processes itself.  It
+ * ignores WORLD_SIZE, so users count either nodes or processes there.  With
+ * LOCAL_RANK, each process is a task, and nothing gives its global rank. */
+static bool facts_of_lightning(struct launcher_facts *f, char *const *command)
+{
+	const char *nodes = facts_num_nodes(command);
+
+	if (!*launcher_variable("NODE_RANK") ||
+	    (!nodes && !*launcher_variable("WORLD_SIZE") && slurm_in_step()))
+		return false;
+	f->name = "the environment (NODE_RANK)";
+	f->yields_to_options = true;
+	FACT(f->size, "%s", launcher_variable("WORLD_SIZE"));
+	FACT(f->job, ".%s", launcher_variable("MASTER_PORT"));
+	if (*launcher_variable("LOCAL_RANK") && *f->size)
+		return true;
+	FACT(f->rank, "%s", launcher_variable("NODE_RANK"));
+	if (nodes)
+		FACT(f->size, "%s", nodes);
+	else
+		f->size_advice = "If WORLD_SIZE counts processes, give the "
+				 "number of nodes with --size";
+	return true;
+}
+
+static bool facts_of_any(struct launcher_facts *f, char *const *command)
+{
+	struct launcher_command torchrun =
+		launcher_command_find(PROGRAM_TORCHRUN, command);
 	/* A step of one task may be a part of another launcher's job. */
 	const bool is_single =
 		strcmp(launcher_variable("SLURM_STEP_TASKS_PER_NODE"), "1") ==
@@ -163,20 +246,30 @@ static bool facts_of_any(struct launcher_facts *f, char *const *args)
 		return true;
 	f->is_mpi = facts_of_open_mpi(f) || facts_of_mpich(f);
 	return f->is_mpi || (!is_single && facts_of_slurm(f)) ||
-	       facts_of_skypilot(f) || facts_of_torchrun_node(f, args) ||
+	       facts_of_skypilot(f) || facts_of_torchrun_node(f, &torchrun) ||
 	       facts_of_pytorch(f, "the environment (RANK, WORLD_SIZE)") ||
-	       facts_of_slurm(f);
+	       facts_of_accelerate(f, command) || facts_of_fabric(f, command) ||
+	       facts_of_lightning(f, command) || facts_of_slurm(f);
+}
+
+/* Each of these programs defaults to one node. */
+static void facts_of_single_node(struct launcher_facts *f, char *const *command)
+{
+	if (launcher_command_find(PROGRAM_TORCHRUN, command).args)
+		f->name = "torchrun";
+	else if (launcher_command_find(PROGRAM_ACCELERATE, command).args)
+		f->name = "Accelerate";
+	else if (launcher_command_find(PROGRAM_FABRIC, command).args)
+		f->name = "Lightning";
+	if (f->name)
+		FACT(f->size, "1");
 }
 
 void facts_find(struct launcher_facts *f, char *const *command)
 {
-	char *const *args = torchrun_arguments(command);
-
 	*f = (struct launcher_facts){ 0 };
-	if (!facts_of_any(f, args) && args) {
-		f->name = "torchrun";
-		FACT(f->size, "1");
-	}
+	if (!facts_of_any(f, command))
+		facts_of_single_node(f, command);
 	if (!*f->rank) /* an indexed Job of Kubernetes */
 		FACT(f->rank, "%s", launcher_variable("JOB_COMPLETION_INDEX"));
 	if (!*f->host)

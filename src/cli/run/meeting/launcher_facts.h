@@ -14,6 +14,10 @@ struct launcher_facts {
 	char host[256];
 	bool job_is_global;     /* `job` is unique even without the host. */
 	bool host_has_any_rank; /* `host` need not be that of rank 0. */
+	/* With both --meet and --size, `rank` and `job` do not count.  Such
+	 * jobs ran with release 0.8.0, which did not know this launcher. */
+	bool yields_to_options;
+	const char *size_advice; /* NULL unless `size` may be too large */
 };
 
 /* Launchers can be nested, so this takes the innermost one.  `command` may be

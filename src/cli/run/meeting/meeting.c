@@ -304,7 +304,7 @@ static int meeting_move_to_master(struct meeting *m, struct err *err)
 	if (!job.point.port)
 		return meeting_enter(m, &job, m->master_node, err);
 	if (job.node == m->master_node &&
-	    (reserved = point_reserve(text, &own)) < 0)
+	    (reserved = point_reserve(job.ports.worker, text, &own)) < 0)
 		round.failure = own.msg;
 	rv = room_round(m->room, &round, err);
 	if (!rv && !point_move(&job.point, round.answer, NULL))
@@ -430,8 +430,9 @@ static int meeting_prepare_master(struct meeting *m, char text[LINK_TEXT_MAX],
 	link_key_format(key, key_text);
 	m->master = mem_printf("unix:%s/master/sock", m->plan.state_dir);
 	m->plan.interrupted_ms = m->resumes ? m->slots.own.offer.ended_ms : 0;
-	snprintf(text, LINK_TEXT_MAX, "%s %d %" PRIu64, key_text, m->bound.port,
-		 m->plan.interrupted_ms);
+	snprintf(text, LINK_TEXT_MAX, "%s %d %" PRIu64 " %s", key_text,
+		 m->bound.port, m->plan.interrupted_ms,
+		 m->o.launcher->ports.master_ip);
 	return meeting_record_run(m, err);
 }
 
@@ -442,10 +443,10 @@ static int meeting_prepare_worker(struct meeting *m, const char *text,
 	char key[LINK_KEY_TEXT];
 	int rv;
 
-	if (sscanf(text, "%64s %d %" SCNu64, key, &master.port,
-		   &m->plan.interrupted_ms) != 3)
-		return meeting_malformed(err);
 	snprintf(master.host, sizeof(master.host), "%s", room_hub_ip(m->room));
+	if (sscanf(text, "%64s %d %" SCNu64 " %255s", key, &master.port,
+		   &m->plan.interrupted_ms, master.host) < 3)
+		return meeting_malformed(err);
 	m->master = address_format(&master);
 	rv = io_replace_file(m->plan.state_dir, "cluster.key", key,
 			     strlen(key));
@@ -518,7 +519,9 @@ static int meeting_introduce_master(struct meeting *m, struct err *err)
 		    m->slots.own.nodes > 1)
 			m->shared_run = m->slots.own.offer.run;
 	if (m->o.launcher->nodes > 1)
-		rv = m->port_fd = link_bind(&m->bound, &own);
+		rv = m->port_fd = link_bind(
+			m->plan.is_master ? m->o.launcher->ports.master : 0,
+			&m->bound, &own);
 	if (rv >= 0 && m->plan.is_master)
 		rv = meeting_prepare_master(m, text, &own);
 	round.failure = rv < 0 ? own.msg : NULL;

@@ -77,11 +77,15 @@ int link_listen(int *port, int backlog)
 	return fd;
 }
 
-int link_bind(struct address *bound, struct err *err)
+int link_bind(int port, struct address *bound, struct err *err)
 {
-	const int fd = link_bind_port(0, bound);
+	const int fd = link_bind_port(port, bound);
 
-	if (fd < 0)
+	if (fd < 0 && port)
+		err_set(err, fd,
+			"cannot open TCP port %d: %s; " LINK_PORT_ADVICE, port,
+			err_text(fd));
+	else if (fd < 0)
 		err_set(err, fd, "cannot open a TCP port: %s", err_text(fd));
 	return fd;
 }

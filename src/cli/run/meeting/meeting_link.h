@@ -8,6 +8,10 @@
 #define LINK_TEXT_MAX  4096 /* with the NUL; longer texts are truncated */
 #define LINK_NONCE_LEN 32
 
+#define LINK_PORT_ADVICE                                              \
+	"give each job on a node its own ports in master.listen and " \
+	"worker.listen"
+
 /* The heartbeats of room_watch.h, which are single bytes between the frames. */
 enum link_beat { LINK_SILENT, LINK_BEAT, LINK_BEAT_LOSS };
 
@@ -22,9 +26,10 @@ struct meeting_link {
 	uint8_t frame[LINK_TEXT_MAX + SECRET_OVERHEAD];
 };
 
-/* Returns a socket that is bound to a free port on all interfaces.  As long as
- * it does not listen, it reserves the port for a role that does. */
-int link_bind(struct address *bound, struct err *err) MUST_CHECK;
+/* Returns a socket that is bound to `port`, or if that is 0 to a free one, on
+ * all interfaces.  As long as it does not listen, it reserves the port for a
+ * role that does. */
+int link_bind(int port, struct address *bound, struct err *err) MUST_CHECK;
 /* Returns a socket that listens on all interfaces.  If *port is 0, it is set.
  */
 int link_listen(int *port, int backlog) MUST_CHECK;

@@ -20,9 +20,10 @@
 
 enum { SECRET_FILE_MAX = 4096, HEX_128_BITS = 32, BASE64_128_BITS = 22 };
 
-#define UPPER "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
-#define LOWER "abcdefghijklmnopqrstuvwxyz"
-#define HEX   "0123456789abcdefABCDEF"
+#define BLANKS " \t\r\n"
+#define UPPER  "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
+#define LOWER  "abcdefghijklmnopqrstuvwxyz"
+#define HEX    "0123456789abcdefABCDEF"
 
 static bool point_has_128_bits(const char *s)
 {
@@ -33,20 +34,46 @@ static bool point_has_128_bits(const char *s)
 	return strlen(s) >= (is_base64 ? BASE64_128_BITS : HEX_128_BITS);
 }
 
+/* Blanks out each comment: a # or ; outside quotes that begins a word, and the
+ * rest of its line.  Password generators use these characters too, so a text of
+ * one word has no comment. */
+static void point_drop_comments(char *text)
+{
+	bool begins_word = true;
+
+	text = textfile_trim(text);
+	if (!strpbrk(text, BLANKS) && !strstr(text, POINT_SECRET_VARIABLE))
+		return;
+	for (char *at = text; *at; at++) {
+		const bool may_quote = begins_word || at[-1] == '=';
+		char *end = may_quote && strchr("\"'", *at)
+				    ? strchr(at + 1, *at)
+				    : NULL;
+
+		if (begins_word && strchr("#;", *at))
+			memset(at, ' ', strcspn(at, "\r\n"));
+		begins_word = end || strchr(BLANKS, *at);
+		if (end)
+			at = end;
+	}
+}
+
 /* A file may assign the variable, and tools wrap long secrets into lines. */
 static const char *point_bare_secret(char *text)
 {
 	static const char assignment[] = POINT_SECRET_VARIABLE "=";
-	char *at = strstr(text, assignment);
 	size_t len = 0;
+	char *at;
 
+	point_drop_comments(text);
+	at = strstr(text, assignment);
 	if (at) {
 		text = at + strlen(assignment);
 		text[strcspn(text, "\r\n")] = '\0';
 	}
 	text = textfile_unquote(text);
 	for (at = text; *at; at++)
-		if (!strchr(" \t\r\n", *at))
+		if (!strchr(BLANKS, *at))
 			text[len++] = *at;
 	text[len] = '\0';
 	return text;
@@ -145,11 +172,11 @@ int point_load(struct meeting_point *p, const struct launcher_options *o,
 	return rv ? rv : point_load_secret(p, o, err);
 }
 
-int point_reserve(char text[POINT_TEXT_SIZE], struct err *err)
+int point_reserve(int port, char text[POINT_TEXT_SIZE], struct err *err)
 {
 	struct address bound;
 	char ips[512];
-	const int fd = link_bind(&bound, err);
+	const int fd = link_bind(port, &bound, err);
 
 	if (fd < 0)
 		return fd;
@@ -164,6 +191,7 @@ bool point_move(struct meeting_point *p, const char *text, const char *known_ip)
 
 	if (sscanf(text, "%d %511s", &p->port, ips) != 2)
 		return false;
+	p->has_moved = true;
 	snprintf(p->hosts, sizeof(p->hosts), "%s%s%s", known_ip ? known_ip : "",
 		 known_ip ? "," : "", ips);
 	return true;

@@ -9,6 +9,7 @@
 
 struct meeting_point {
 	int port;        /* 0 if the job meets in a directory */
+	bool has_moved;  /* by point_move() */
 	char hosts[600]; /* a list of the hub's names or addresses */
 	uint8_t secret[SECRET_KEY_LEN];
 };
@@ -21,8 +22,9 @@ int point_load(struct meeting_point *p, const struct launcher_options *o,
 	       const char *first_host, struct err *err) MUST_CHECK;
 
 /* Reserves a port of this host for later meetings, and describes it in `text`.
- * Returns the descriptor that holds the reservation. */
-int point_reserve(char text[POINT_TEXT_SIZE], struct err *err) MUST_CHECK;
+ * A `port` of 0 is any.  Returns the descriptor that holds the reservation. */
+int point_reserve(int port, char text[POINT_TEXT_SIZE],
+		  struct err *err) MUST_CHECK;
 /* Moves the point to such a port.  `known_ip` is tried first, unless it is
  * NULL.  Returns false if the text is malformed. */
 bool point_move(struct meeting_point *p, const char *text,

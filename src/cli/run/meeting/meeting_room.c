@@ -113,12 +113,14 @@ static void room_receive(struct room *r, unsigned from)
 
 static void room_say_waiting(struct room *r)
 {
+	char *advice = room_advice(r);
 	char *text = mem_printf(
 		"waiting up to %" PRIu64 " s until all %u %ss of this job have "
-		"started `acached run`; to run it alone, give --size 1%s%s%s",
+		"started `acached run`; to run it alone, give --size 1%s%s. "
+		"%s%s",
 		r->o.job.timeout_ms / 1000, r->size, r->o.member,
 		r->obstacle.code ? ". So far, " : "",
-		r->obstacle.code ? r->obstacle.msg : "",
+		r->obstacle.code ? r->obstacle.msg : "", advice,
 		r->o.is_first ? ". " ROOM_NO_REJOIN
 				", and waits for the next meeting"
 			      : "");
@@ -126,6 +128,7 @@ static void room_say_waiting(struct room *r)
 	r->notice_ms = 0;
 	r->o.warn(r->o.owner, text);
 	free(text);
+	free(advice);
 }
 
 bool room_poll(struct room *r, struct pollfd *fds, size_t n)

@@ -33,9 +33,28 @@ enum {
 	NAMED_MAX = 8,     /* missing members in a message */
 };
 
+char *room_advice(const struct room *r)
+{
+	const struct launcher *job = &r->o.job;
+	const char *size = r->o.is_first ? job->size_advice : NULL;
+	char meet[32] = "", ports[128];
+
+	if (room_is_at_meet(r))
+		snprintf(meet, sizeof(meet), "port %d and ", job->point.port);
+	if (job->ports.master && job->ports.worker)
+		snprintf(ports, sizeof(ports), "the ports %d and %d",
+			 job->ports.master, job->ports.worker);
+	else
+		snprintf(ports, sizeof(ports),
+			 "the ports that you give, as in --set master.listen="
+			 "0.0.0.0:7000 --set worker.listen=0.0.0.0:7001");
+	return mem_printf("%s%sA firewall must admit %s%s", size ? size : "",
+			  size ? ". " : "", meet, ports);
+}
+
 static void room_time_out(struct room *r, unsigned first, unsigned missing)
 {
-	char list[256] = "", host[65], *needs;
+	char list[256] = "", host[65], *needs, *advice = room_advice(r);
 	unsigned named = 0;
 
 	for (unsigned i = first; named < MIN(missing, NAMED_MAX); i++) {
@@ -56,12 +75,13 @@ static void room_time_out(struct room *r, unsigned first, unsigned missing)
 	err_set(&r->failure, -ETIMEDOUT,
 		"%s%s did not arrive within %" PRIu64
 		" s: check that all %u %ss start `acached run`, %s and reach "
-		"each other, or raise --timeout%s",
+		"each other, or raise --timeout. %s%s",
 		list, missing > named ? " and others" : "",
-		r->o.job.timeout_ms / 1000, r->size, r->o.member, needs,
+		r->o.job.timeout_ms / 1000, r->size, r->o.member, needs, advice,
 		r->o.is_first ? ". " ROOM_NO_REJOIN : "");
 	if (r->obstacle.code)
 		err_wrap(&r->failure, -ETIMEDOUT, "%s", r->obstacle.msg);
+	free(advice);
 	free(needs);
 }
 
@@ -305,14 +325,18 @@ static void room_host(struct room *r, int listener, int port)
  */
 static bool room_try_hosting(struct room *r)
 {
-	int port = r->o.job.point.port;
+	int port =
+		room_has_point(r) ? r->o.job.point.port : r->o.job.ports.worker;
 	const int listener = link_listen(&port, (int)r->size + SPARE_GUESTS);
 
 	if (listener < 0) {
 		err_set(listener == -EADDRINUSE ? &r->obstacle : &r->failure,
 			listener, "this node cannot listen on port %d: %s%s",
 			port, err_text(listener),
-			port ? "; choose another with --meet HOST:PORT" : "");
+			room_is_at_meet(r)
+				? "; choose another with --meet HOST:PORT"
+			: r->o.job.ports.worker ? "; " LINK_PORT_ADVICE
+						: "");
 		return listener != -EADDRINUSE;
 	}
 	r->obstacle.code = 0;

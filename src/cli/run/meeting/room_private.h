@@ -35,6 +35,14 @@ static inline bool room_has_point(const struct room *r)
 	return r->o.job.point.port;
 }
 
+/* Whether it meets at the port of --meet, and not at one that the hub chose. */
+static inline bool room_is_at_meet(const struct room *r)
+{
+	return room_has_point(r) && !r->o.job.point.has_moved;
+}
+
+/* Returns sentences for a user whose members do not arrive.  Free them. */
+char *room_advice(const struct room *r);
 void room_fail(struct room *r, unsigned member, const char *why);
 void room_send(struct room *r, struct meeting_link *link, unsigned to,
 	       const char *text, const char *failure);

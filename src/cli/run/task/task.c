@@ -402,6 +402,7 @@ int run_main(int argc, char **argv)
 		return task_discard_writes(&t);
 	settings_isolate();
 	config_load_timeout_scale(NULL);
+	t.o.launcher.ports = settings_ports(&t.o);
 	rv = task_check(&t);
 	if (rv) {
 		task_tell_failure(&t);

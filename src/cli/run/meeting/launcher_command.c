@@ -1,0 +1,249 @@
+/* Implements launcher_command.h. */
+#include "cli/run/meeting/launcher_command.h"
+
+#include <ctype.h>
+#include <fnmatch.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "base/mem.h"
+#include "cli/run/meeting/launcher.h"
+
+enum { SCRIPT_MAX = 65536 };
+
+/* The first rows are those of enum launcher_program.  All but `phrase` and
+ * `verb` are patterns. */
+static const struct program {
+	const char *phrase;
+	const char *name;
+	const char *verb;     /* may follow the name */
+	const char *switches; /* the options that take no value */
+	const char *nodes;    /* in a script, precedes the number of nodes */
+} programs[] = {
+	{ "a torchrun command",
+	  "@(torchrun|*/torchrun|?(-m)torch.distributed.@(run|launch))", "",
+	  "@(-m|--@(module|standalone|no?python|run?path|use?env|"
+	  "virtual?local?rank))",
+	  "--nn?(o?(d?(e?(s))))" },
+	{ "an Accelerate command",
+	  "@(?(*/)accelerate?(-launch)|"
+	  "?(-m)accelerate.commands.@(launch|accelerate_cli))",
+	  "launch",
+	  "@(-[mq]|--@(module|quiet|debug|cpu|multi?gpu|tpu|no?python|"
+	  "same?network|?(dynamo?|fp8?|tpu?)use?*|enable?cpu?affinity|"
+	  "?(no?)tpu?cluster|downcast?bf16))",
+	  "--num[-_]machines" },
+	{ "a Lightning command", "?(*/)fabric", "run", "", "--num[-_]nodes" },
+	{ "a command with NODE_RANK", "NODE_RANK", "", "",
+	  "@(WORLD_SIZE|*num[-_]nodes)" },
+};
+
+static bool command_matches(const char *pattern, const char *word)
+{
+	return fnmatch(pattern, word, FNM_EXTMATCH) == 0;
+}
+
+struct launcher_command launcher_command_find(enum launcher_program program,
+					      char *const *command)
+{
+	const struct program *p = &programs[program];
+	struct launcher_command c = { .program = program };
+
+	for (; command && *command && !c.args; command++) {
+		if (!command_matches(p->name, *command))
+			continue;
+		if (!*p->verb || command_matches("*[-.]launch", *command))
+			c.args = command + 1;
+		else if (command[1] && strcmp(command[1], p->verb) == 0)
+			c.args = command + 2;
+	}
+	return c;
+}
+
+/* ---- options ---- */
+
+/* Each program accepts underscores.  Only torchrun accepts abbreviations, and
+ * it refuses ambiguous ones. */
+static bool command_is_option(const struct launcher_command *c,
+			      const char *word, const char *name)
+{
+	const size_t len = strcspn(word, "=");
+
+	if (len < 4 || strncmp(word, "--", 2) != 0)
+		return false;
+	for (size_t i = 2; i < len; i++)
+		if ((word[i] == '_' ? '-' : word[i]) != name[i - 2])
+			return false;
+	return c->program == PROGRAM_TORCHRUN || !name[len - 2];
+}
+
+/* Returns NULL unless the option is given.  A switch has the value "". */
+static const char *command_argument(const struct launcher_command *c,
+				    const char *name)
+{
+	char *const *args = c->args;
+	const char *found = NULL;
+
+	while (args && *args && strcmp(*args, "--") != 0) {
+		const char *word = *args++, *value = strchr(word, '=');
+
+		/* Only fabric takes options after the script's name. */
+		if (*word != '-' && c->program == PROGRAM_FABRIC)
+			continue;
+		if (*word != '-')
+			break;
+		if (value)
+			value++;
+		else if (*args && **args != '-' &&
+			 !command_matches(programs[c->program].switches, word))
+			value = *args++;
+		if (command_is_option(c, word, name))
+			found = value ? value : "";
+	}
+	return found;
+}
+
+static const char *torchrun_variable(const char *name)
+{
+	char variable[32];
+
+	snprintf(variable, sizeof(variable), "PET_%s", name);
+	for (char *c = variable; *c; c++)
+		*c = *c == '-' ? '_' : (char)toupper((unsigned char)*c);
+	return getenv(variable);
+}
+
+static void accelerate_default_file(char path[PATH_MAX])
+{
+	const char *home = launcher_variable("HOME"), *below = "";
+	const char *top = getenv("HF_HOME");
+
+	if (!top) {
+		top = getenv("XDG_CACHE_HOME");
+		below = "/huggingface";
+	}
+	if (!top)
+		top = "~/.cache";
+	snprintf(path, PATH_MAX, "%s%s%s/accelerate/default_config.yaml",
+		 *top == '~' ? home : "", top + (*top == '~'), below);
+}
+
+/* Reads "NAME: VALUE" from YAML or JSON.  A NULL `file` is the default one. */
+static const char *accelerate_setting(const char *file, const char *name,
+				      char out[LAUNCHER_VALUE_SIZE])
+{
+	char *text = mem_alloc(SCRIPT_MAX), *rest = text, *line, *entry;
+	char path[PATH_MAX], key[32];
+	bool found = false;
+
+	accelerate_default_file(path);
+	launcher_read(file ? file : path, text, SCRIPT_MAX);
+	while (!found && (line = strsep(&rest, "\n"))) {
+		line[strcspn(line, "#")] = '\0';
+		while (!found && (entry = strsep(&line, ",{}"))) {
+			entry += strspn(entry, " \t\"'");
+			if (sscanf(entry, "%31[a-z_]%*[: \t\"']%255[^ \t\r\"']",
+				   key, out) != 2)
+				continue;
+			for (char *c = key; (c = strchr(c, '_'));)
+				*c = '-';
+			found = strcmp(key, name) == 0;
+		}
+	}
+	free(text);
+	return found && strcmp(out, "null") != 0 ? out : NULL;
+}
+
+const char *launcher_command_option(struct launcher_command *c,
+				    const char *name, const char *fallback)
+{
+	const char *found = command_argument(c, name);
+
+	if (!found && c->program == PROGRAM_TORCHRUN)
+		found = torchrun_variable(name);
+	if (!found && c->program == PROGRAM_ACCELERATE && c->args) {
+		const char *file = command_argument(c, "config-file");
+
+		if (file || !command_argument(c, "cpu"))
+			found = accelerate_setting(file, name, c->value);
+	}
+	return found && *found ? found : fallback;
+}
+
+/* ---- scripts ---- */
+
+/* A variable counts as several nodes unless its value or default is 1. */
+static bool script_is_several(const char *value, const char *script)
+{
+	char name[64], pattern[96];
+
+	if (sscanf(value, "%*[${]%63[A-Za-z0-9_]", name) != 1)
+		return !command_matches("1?(:1)", value);
+	if (*launcher_variable(name))
+		return strcmp(launcher_variable(name), "1") != 0;
+	snprintf(pattern, sizeof(pattern), "*%s@(=|:-|:=)?(\")1[!0-9:]*", name);
+	return !command_matches(pattern, script);
+}
+
+static bool script_starts_nodes(const char *script, const struct program *p)
+{
+	char *copy = mem_str(script), *text = copy, *line, *word;
+	bool has_program = false, has_nodes = false, has_count = false;
+	const char *last = "", *file = NULL;
+	char count[LAUNCHER_VALUE_SIZE];
+
+	while ((line = strsep(&text, "\n"))) {
+		while ((word = strsep(&line, " \t\r;&|()'\"=\\")) &&
+		       *word != '#') {
+			if (!*word)
+				continue;
+			has_program |= command_matches(p->name, last) &&
+				       (!*p->verb || !strcmp(word, p->verb) ||
+					command_matches("*[-.]launch", last));
+			if (command_matches(p->nodes, last)) {
+				has_count = true;
+				has_nodes |= script_is_several(word, script);
+			}
+			if (command_matches("--config[-_]file", last))
+				file = word;
+			last = word;
+		}
+	}
+	if (has_program && !has_count && p == &programs[PROGRAM_ACCELERATE] &&
+	    accelerate_setting(file, "num-machines", count))
+		has_nodes = strtol(count, NULL, 10) > 1;
+	free(copy);
+	return has_program && has_nodes;
+}
+
+static const char *script_launcher(const char *script)
+{
+	for (size_t i = 0; i < ARRAY_SIZE(programs); i++)
+		if (script_starts_nodes(script, &programs[i]))
+			return programs[i].phrase;
+	return NULL;
+}
+
+/* Python files are not searched, since many describe their usage in a string.
+ */
+const char *launcher_command_in_script(char *const *command)
+{
+	char *text = mem_alloc(SCRIPT_MAX);
+	const char *found = NULL;
+
+	for (unsigned i = 0; command && command[i] && !found; i++) {
+		char first_line[64];
+
+		found = script_launcher(command[i]);
+		if (found || (i && !command_matches("*.?(ba)sh", command[i])))
+			continue;
+		launcher_read(command[i], text, SCRIPT_MAX);
+		if (i || (sscanf(text, "#!%63[^\n]", first_line) == 1 &&
+			  !strstr(first_line, "python")))
+			found = script_launcher(text);
+	}
+	free(text);
+	return found;
+}

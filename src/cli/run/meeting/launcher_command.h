@@ -1,0 +1,33 @@
+/* Reads the options of a launcher that is the job's command. */
+#pragma once
+
+#include <stdbool.h>
+
+enum launcher_program {
+	PROGRAM_TORCHRUN,
+	PROGRAM_ACCELERATE, /* accelerate launch */
+	PROGRAM_FABRIC,     /* fabric run, of Lightning */
+};
+
+#define LAUNCHER_VALUE_SIZE 256
+
+struct launcher_command {
+	enum launcher_program program;
+	char *const *args; /* NULL if the command does not run that program */
+	char value[LAUNCHER_VALUE_SIZE]; /* the last one from a file */
+};
+
+/* `command` may be NULL. */
+struct launcher_command launcher_command_find(enum launcher_program program,
+					      char *const *command);
+
+/* Returns the value of an option such as "node-rank".  Like the program, it
+ * falls back to torchrun's variable, such as PET_NODE_RANK, or to Accelerate's
+ * configuration file.  The result is valid until the next call. */
+const char *launcher_command_option(struct launcher_command *c,
+				    const char *name, const char *fallback);
+
+/* If a shell command or script in `command` seems to start a job of several
+ * nodes, returns a phrase such as "a torchrun command".  Otherwise returns
+ * NULL.  This is a guess, for a warning. */
+const char *launcher_command_in_script(char *const *command);
