@@ -155,7 +155,8 @@ const char *option_hint_for_flag(const char *word)
 	};
 	size_t len;
 
-	word += strspn(word, "-");
+	while (*word == '-')
+		word++;
 	if (strncmp(word, "s3-", strlen("s3-")) == 0)
 		word += strlen("s3-");
 	len = strcspn(word, "=");
