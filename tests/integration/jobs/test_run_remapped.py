@@ -9,7 +9,6 @@ import pytest
 import acached
 from user_hosts import PROJECT, UID, UserHosts, finish
 
-PREVIOUS = "/opt/acached-servers/previous_release/acached"
 OTHER = 4323
 REMAP = "unshare -Urm"
 
@@ -65,13 +64,15 @@ def test_it_has_the_cache_of_its_account(site):
         f"acached-{UID}", f"acached-{OTHER}"]
 
 
-def test_leftovers_in_acached_0_are_persisted_first(site):
-    if not os.path.exists(PREVIOUS):
+@pytest.mark.parametrize("release", ["previous_release", "release_0_6"])
+def test_leftovers_in_acached_0_are_persisted_first(site, release):
+    program = f"/opt/acached-servers/{release}/acached"
+    if not os.path.exists(program):
         pytest.skip("needs contrib/install-deps --ci-test")
-    shutil.copy(PREVIOUS, site.top / "bin/previous")
+    shutil.copy(program, site.top / "bin/previous")
     run = job("echo saved >data/file; echo; cat", "own", "previous")
     p = site.spawn(f"{REMAP} " + run.replace(
-        " data ", " data -o write_type=must_cache "), host="killed")
+        " data ", " data -o writable,write_type=must_cache "), host="killed")
     assert p.stdout.readline() == "\n"
     os.kill(site.inits["killed"], 9)
     p.wait()
