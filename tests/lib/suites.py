@@ -60,6 +60,7 @@ CI_MODULES = (
     "storage/test_s3_checksums.py",
     "storage/test_s3_copies.py",
     "tooling/test_outcomes.py",
+    "tooling/test_requirements.py",
     "tooling/test_sanitizers.py",
     "tooling/test_suites.py",
     "upgrade/*",
