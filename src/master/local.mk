@@ -131,6 +131,7 @@ libmaster_a_SOURCES += %D%/metadata/storage_targets.c
 libmaster_a_SOURCES += %D%/metadata/storage_threads.c %D%/metadata/storage_threads.h
 libmaster_a_SOURCES += %D%/metadata/sync.c %D%/metadata/sync.h
 libmaster_a_SOURCES += %D%/metadata/tree_walk.c %D%/metadata/tree_walk.h
+libmaster_a_SOURCES += %D%/metadata/used_dirs.c %D%/metadata/used_dirs.h
 libmaster_a_SOURCES += %D%/metadata/write_plan.c %D%/metadata/write_plan.h
 libmaster_a_SOURCES += %D%/objects/answers.c %D%/objects/answers.h
 libmaster_a_SOURCES += %D%/objects/checks.c

@@ -12,7 +12,6 @@
 
 #include "base/mem.h"
 #include "http/admin.h"
-#include "launch/job_s3.h"
 #include "launch/role.h"
 #include "launch/run_hints.h"
 #include "launch/signals.h"
@@ -733,7 +732,6 @@ static void start(struct process *p)
 		.checkpoints = p->checkpoints,
 		.raft_dir = p->raft_dir,
 		.members_file = p->members_file,
-		.syncs_on_use = getenv(JOB_S3_VARIABLE) != NULL,
 		.answers_file = p->answers_file,
 		.times_file = p->times_file,
 		.workers_file = p->workers_file,

@@ -277,7 +277,6 @@ static void on_leads(void *owner, int code, const struct err *err)
 		.backups = m->o.backups,
 		.most_workers = m->o.most_workers,
 		.forget_workers_ms = m->o.forget_workers_ms,
-		.syncs_on_use = m->o.syncs_on_use,
 		.answers_file = m->o.answers_file,
 		.negative_ttl_ms = m->o.negative_ttl_ms,
 		.memory_limit = m->o.memory_limit,

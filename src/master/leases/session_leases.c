@@ -215,6 +215,7 @@ static bool add_lease(struct client_session *s, uint64_t dir,
 		mark_ancestors(t, dir, s->holder);
 		publish_size(t);
 	}
+	syncer_note_lease(t->o.syncer, dir);
 	return added;
 }
 

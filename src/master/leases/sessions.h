@@ -28,7 +28,7 @@ struct sessions_options {
 	struct loop *loop;
 	struct journal *journal;
 	struct change_log *log;
-	const struct syncer *syncer;
+	struct syncer *syncer;
 	struct last_use *use;
 };
 

@@ -235,6 +235,15 @@ bool freshness_listing_is_stale(struct loader *l, const struct inode_view *dir)
 	       !was_listed(l, dir, m->interval_ms);
 }
 
+bool freshness_listing_is_overdue(struct loader *l, uint64_t dir)
+{
+	struct inode_view v;
+
+	return !namespace_get(tree(l), dir, &v) && v.complete_ms &&
+	       freshness_interval(l, v.mount) &&
+	       freshness_listing_is_stale(l, &v);
+}
+
 bool freshness_is_maintained(struct loader *l, uint64_t dir)
 {
 	struct inode_view v;

@@ -53,6 +53,9 @@ bool freshness_is_expired(const struct loader *l, const struct inode_view *v);
  * before they are served. */
 bool freshness_is_stale(struct loader *l, const struct inode_view *v);
 bool freshness_listing_is_stale(struct loader *l, const struct inode_view *dir);
+/* The same for a complete listing that should be fresh, but is not.  Its
+ * entries must not reach a client's cache ahead of their use. */
+bool freshness_listing_is_overdue(struct loader *l, uint64_t dir);
 
 /* Whether the directory's names need no revalidation on use: either the
  * background sync keeps them fresh (sync.h), or they may be of any age. */

@@ -36,10 +36,10 @@ struct mount_sync {
 	uint64_t interval_ms;
 	struct timer timer; /* for the next slice, or the next round */
 	struct tree_walk walk;
+	uint64_t top; /* the directory at which the round has begun */
 	uint64_t began_ms, took_ms; /* of the last round */
 	uint64_t clean_round_ms; /* start of the last round without failures */
 	bool had_clean_round;    /* there has been such a round */
-	bool awaits_use;         /* a round is due */
 	bool walking;            /* a round is in progress */
 	unsigned failures;       /* failed listings in this round */
 	unsigned failed_rounds;  /* consecutive rounds with failures */
@@ -74,36 +74,39 @@ static void on_listed(struct tree_walk *w)
 
 /* ---- a round ---- */
 
-static void begin_round(struct mount_sync *m)
+static void begin_round(struct mount_sync *m, uint64_t top)
 {
-	struct mount_view v;
-
-	if (namespace_mount(tree(m->s), m->mount, &v))
-		return; /* unmounted; syncer_update() will clean up */
+	m->top = top;
 	m->walk = (struct tree_walk){ .loader = m->s->loader,
 				      .refresh = true,
 				      .recursive = true,
 				      .known_of = m->mount,
 				      .go_on = on_listed };
-	tree_walk_start(&m->walk, v.root);
+	tree_walk_start(&m->walk, top);
 	m->walking = true;
 	m->failures = 0;
 	m->began_ms = now_ms(m->s);
 	schedule_slice(m, 0);
 }
 
-static void count_round(struct mount_sync *m)
+static void count_found(void *syncer, const struct loader_found *found)
 {
-	const struct loader_found *found = &m->walk.found;
-	struct sync_numbers *n = &m->s->numbers;
+	struct syncer *s = syncer;
 
-	n->rounds += !m->failures;
-	loader_found_add(&n->found, found);
-	metric_add(METRIC_sync_rounds, !m->failures);
+	loader_found_add(&s->numbers.found, found);
 	metric_add(METRIC_sync_requests, found->pages);
 	metric_add(METRIC_sync_new, found->new);
 	metric_add(METRIC_sync_changed, found->changed);
 	metric_add(METRIC_sync_gone, found->gone);
+}
+
+static void count_round(struct mount_sync *m)
+{
+	const struct loader_found *found = &m->walk.found;
+
+	m->s->numbers.rounds += !m->failures;
+	metric_add(METRIC_sync_rounds, !m->failures);
+	count_found(m->s, found);
 	log_debug("mount synced",
 		  "mount=%" PRIu32 " ms=%" PRIu64 " requests=%" PRIu64
 		  " new=%" PRIu64 " changed=%" PRIu64 " gone=%" PRIu64,
@@ -140,6 +143,8 @@ static void end_round(struct mount_sync *m)
 	} else if (m->failed_rounds < 16) {
 		m->failed_rounds++;
 	}
+	if (m->s->used)
+		return;
 	period = period_ms(m);
 	schedule_slice(m, period > m->took_ms ? period - m->took_ms : PAUSE_MS);
 }
@@ -182,6 +187,7 @@ static bool run_slice(struct mount_sync *m)
 static void on_sync_timer(struct timer *t)
 {
 	struct mount_sync *m = container_of(t, struct mount_sync, timer);
+	struct mount_view v;
 
 	if (m->walking && is_aborted(m) && tree_walk_busy(&m->walk))
 		return; /* on_listed() will resume it */
@@ -190,11 +196,10 @@ static void on_sync_timer(struct timer *t)
 			tree_walk_close(&m->walk);
 		list_remove(&m->link);
 		free(m);
-	} else if (!m->walking && m->s->on_use &&
-		   (m->had_clean_round || m->failed_rounds)) {
-		m->awaits_use = true;
 	} else if (!m->walking) {
-		begin_round(m);
+		/* If it is unmounted, syncer_update() will clean up. */
+		if (!m->s->used && !namespace_mount(tree(m->s), m->mount, &v))
+			begin_round(m, v.root);
 	} else if (is_aborted(m) || run_slice(m)) {
 		end_round(m);
 	}
@@ -258,24 +263,59 @@ void syncer_update(struct syncer *s)
 	v.id = 0;
 	while (namespace_next_mount(tree(s), v.id, &v) == 0)
 		update_mount(s, v.id);
+	if (s->used)
+		used_dirs_update(s->used);
 }
 
-void syncer_note_use(struct syncer *s)
-{
-	for (struct list *at = s->mounts.next; at != &s->mounts;
-	     at = at->next) {
-		struct mount_sync *m = list_entry(at, struct mount_sync, link);
+/* ---- the cluster of a job ---- */
 
-		if (m->awaits_use && !m->stopping)
-			begin_round(m);
-		m->awaits_use = false;
-	}
+static void sweep(void *syncer, const struct inode_view *dir)
+{
+	struct mount_sync *m = find_mount(syncer, dir->mount);
+
+	if (m && !m->walking)
+		begin_round(m, dir->id);
 }
 
-void syncer_init(struct syncer *s, struct loader *loader, bool on_use)
+static bool is_swept(void *syncer, uint64_t dir)
 {
-	*s = (struct syncer){ .loader = loader, .on_use = on_use };
+	const struct mount_sync *m;
+	struct inode_view v;
+
+	if (namespace_get(tree(syncer), dir, &v))
+		return false;
+	m = find_mount(syncer, v.mount);
+	return m && m->walking && m->top == dir;
+}
+
+void syncer_note_lease(struct syncer *s, uint64_t dir)
+{
+	if (s->used)
+		used_dirs_note_lease(s->used, dir);
+}
+
+void syncer_note_stale(struct syncer *s, const struct inode_view *dir)
+{
+	if (s->used)
+		used_dirs_note_stale(s->used, dir);
+}
+
+/* ---- lifecycle ---- */
+
+void syncer_init(struct syncer *s, struct loader *loader,
+		 const struct lease_holders *holders)
+{
+	*s = (struct syncer){ .loader = loader };
 	list_init(&s->mounts);
+	if (holders)
+		s->used = used_dirs_new(&(struct used_dirs_options){
+			.loader = loader,
+			.holders = *holders,
+			.sweep = sweep,
+			.is_swept = is_swept,
+			.listed = count_found,
+			.owner = s,
+		});
 }
 
 void syncer_stop(struct syncer *s)
@@ -284,11 +324,19 @@ void syncer_stop(struct syncer *s)
 
 	for (link = s->mounts.next; link != &s->mounts; link = link->next)
 		end_mount(list_entry(link, struct mount_sync, link));
+	if (s->used)
+		used_dirs_stop(s->used);
 }
 
 bool syncer_idle(const struct syncer *s)
 {
-	return list_empty(&s->mounts);
+	return list_empty(&s->mounts) && (!s->used || used_dirs_idle(s->used));
+}
+
+void syncer_close(struct syncer *s)
+{
+	if (s->used)
+		used_dirs_free(s->used);
 }
 
 bool syncer_is_late(const struct syncer *s)
@@ -296,10 +344,12 @@ bool syncer_is_late(const struct syncer *s)
 	const struct mount_sync *m;
 	const struct list *link;
 
+	if (s->used)
+		return used_dirs_are_late(s->used);
 	for (link = s->mounts.next; link != &s->mounts; link = link->next) {
 		m = list_entry(link, struct mount_sync, link);
 		if (!m->stopping &&
-		    (!m->had_clean_round || m->awaits_use ||
+		    (!m->had_clean_round ||
 		     now_ms(s) - m->clean_round_ms >= m->interval_ms))
 			return true;
 	}

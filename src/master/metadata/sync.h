@@ -9,9 +9,8 @@
  * previous one began, or earlier if that one took long.  Clients therefore
  * usually find the metadata fresh and need not wait (freshness.h).
  *
- * With `on_use`, a round that is due waits for a client's next lookup or
- * listing.  It counts as late meanwhile, so clients that have all their names
- * cached also ask.  An idle cluster then sends no requests.
+ * In a job's cluster, only the directories in use are kept fresh (used_dirs.h).
+ * A round then covers one subtree, and runs only when that module asks for it.
  *
  * A round is aborted after repeated storage failures, and retried with
  * exponential backoff.  A new leader starts with a round.  Mounts with no
@@ -20,7 +19,7 @@
 #pragma once
 
 #include "base/list.h"
-#include "master/metadata/loader.h"
+#include "master/metadata/used_dirs.h"
 
 struct sync_numbers {
 	uint64_t mounts; /* with background sync */
@@ -34,19 +33,23 @@ struct syncer {
 	struct loader *loader;
 	struct list mounts; /* struct mount_sync */
 	struct sync_numbers numbers;
-	bool on_use;
+	struct used_dirs *used; /* NULL unless the cluster is a job's */
 };
 
-void syncer_init(struct syncer *s, struct loader *loader, bool on_use);
+/* `holders` is NULL unless the cluster is a job's. */
+void syncer_init(struct syncer *s, struct loader *loader,
+		 const struct lease_holders *holders);
 /* Starts and stops syncing to match the mounts.  Call at the start, and
  * whenever the mounts have changed. */
 void syncer_update(struct syncer *s);
-/* Begins the rounds that wait for a client. */
-void syncer_note_use(struct syncer *s);
-/* Aborts all rounds. syncer_idle() becomes true when no listing is in flight
- * and all memory is freed. */
+/* As in used_dirs.h. */
+void syncer_note_lease(struct syncer *s, uint64_t dir);
+void syncer_note_stale(struct syncer *s, const struct inode_view *dir);
+/* Aborts all rounds. syncer_idle() becomes true when no listing is in flight.
+ */
 void syncer_stop(struct syncer *s);
 bool syncer_idle(const struct syncer *s);
+void syncer_close(struct syncer *s); /* stopped and idle */
 
 /* Whether some cached metadata may be older than its mount's interval, because
  * a round is late or none has completed yet. */

@@ -133,7 +133,6 @@ static uint64_t change_of(struct term *t, uint64_t dir)
 {
 	struct namespace_totals totals;
 
-	syncer_note_use(&t->syncer);
 	if (syncer_is_late(&t->syncer) ||
 	    !freshness_is_maintained(&t->loader, dir))
 		return 0;
@@ -202,6 +201,8 @@ static size_t names_behind(struct term *t, const struct lookup_request *req,
 	char version[VERSION_MAX];
 	size_t n = 0;
 
+	if (req->next && freshness_listing_is_overdue(&t->loader, v->parent))
+		return 0;
 	for (size_t i = 0; i < most_next(req->next); i++) {
 		if (namespace_next(tree(t), v->parent, at.id, &at))
 			break;
@@ -752,6 +753,17 @@ static bool may_list_at_once(struct term *t, const struct inode_view *dir)
 		known_dirs_has(tree(t), dir->id));
 }
 
+/* A session fetches known entries to answer later lookups from its cache. */
+static bool list_is_stale(struct term *t, const struct list_request *req,
+			  const struct inode_view *dir)
+{
+	if (req->known)
+		return req->session &&
+		       freshness_listing_is_overdue(&t->loader, dir->id);
+	return !req->refresh && !req->after &&
+	       freshness_listing_is_stale(&t->loader, dir);
+}
+
 /* `op`, or NULL if there is none yet. */
 static void list_dir(struct term *t, struct rpc_call *call,
 		     const struct list_request *req, struct list_op *op,
@@ -768,8 +780,8 @@ static void list_dir(struct term *t, struct rpc_call *call,
 		speculation_note_use(&t->loader, dir->id, USED_BY_LISTING);
 	if (!S_ISDIR(dir->mode)) {
 		rpc_fail_err(call, -ENOTDIR, NULL);
-	} else if (known && !as_known &&
-		   freshness_listing_is_stale(&t->loader, dir)) {
+	} else if (known && list_is_stale(t, req, dir)) {
+		syncer_note_stale(&t->syncer, dir);
 		if (!op)
 			op = list_op(t, call, req);
 		op->dir = dir->id;

@@ -187,6 +187,16 @@ static bool invalidations_received(void *sessions, uint64_t position)
 
 /* Startup. */
 
+static bool dir_is_leased(void *sessions, uint64_t dir)
+{
+	return sessions_dir_is_leased(sessions, dir);
+}
+
+static void recall_leases(void *sessions, uint64_t dir)
+{
+	sessions_recall(sessions, dir);
+}
+
 static void init_parts(struct term *t)
 {
 	const struct loader_options loader = {
@@ -227,6 +237,8 @@ static void init_parts(struct term *t)
 		.syncer = &t->syncer,
 		.use = &t->loader.use,
 	};
+	const struct lease_holders holders = { dir_is_leased, recall_leases,
+					       &t->sessions };
 	struct journal_numbers numbers;
 
 	list_init(&t->mount_turns);
@@ -238,7 +250,8 @@ static void init_parts(struct term *t)
 	t->mount_changes = wall_ms(t);
 	loader_init(&t->loader, &loader);
 	objects_init(&t->objects, &t->loader, t->o.answers_file);
-	syncer_init(&t->syncer, &t->loader, t->o.syncs_on_use);
+	syncer_init(&t->syncer, &t->loader,
+		    t->o.most_workers ? &holders : NULL);
 	sessions_init(&t->sessions, &sessions);
 	lock_keeper_init(&t->locks, t->o.loop, t->o.journal);
 	workers_init(&t->workers, &workers);
@@ -449,6 +462,7 @@ void term_free(struct term *t)
 {
 	forgetter_close(&t->forgetter);
 	sessions_close(&t->sessions);
+	syncer_close(&t->syncer);
 	page_demand_close(&t->page_demand);
 	lock_keeper_close(&t->locks);
 	policy_updater_close(&t->policy_updater);

@@ -51,7 +51,6 @@ struct term_options {
 	unsigned most_workers;      /* that will register; 0 if unknown */
 	uint64_t forget_workers_ms; /* see departures.h; 0: never */
 	const char *answers_file;   /* see objects/answers.h; or NULL */
-	bool syncs_on_use;          /* see metadata/sync.h */
 	uint64_t negative_ttl_ms;
 	uint64_t memory_limit;   /* of the namespace, in bytes; 0: none */
 	uint64_t memory_ceiling; /* see memory_limit_init() */

@@ -1,0 +1,94 @@
+"""With --refresh, a mount or run lists only the directories that are in use."""
+
+import contextlib
+import os
+import time
+import urllib.parse
+
+import pytest
+
+import acached
+from test_run_mount import Desk
+from user_hosts import finish
+
+INTERVAL = 2
+OPTIONS = f"--refresh={INTERVAL}s", "--option=acached.preload=false"
+
+
+@pytest.fixture
+def desk(cluster, bucket):
+    desk = Desk(cluster)
+    desk.use(bucket)
+    return desk
+
+
+@contextlib.contextmanager
+def mounted(desk, command="mount"):
+    if command == "mount":
+        desk.mount(*OPTIONS)
+        yield
+        desk.unmount()
+        return
+    job = desk.start("acached", "run", "-q", "--cache-dir=cache", "--ufs",
+                     *desk.storage, *OPTIONS, "data", "--", "sh", "-c",
+                     "echo; cat")
+    while job.stdout.readline().strip():
+        pass
+    yield
+    finish(job)
+
+
+def walk(top):
+    return sorted(os.path.join(d, f) for d, _, fs in os.walk(top) for f in fs)
+
+
+def requests_during(bucket, intervals, work=lambda: None):
+    bucket.proxy.reset()
+    end = time.monotonic() + intervals * INTERVAL
+    while time.monotonic() < end:
+        work()
+        time.sleep(0.1)
+    return bucket.proxy.log()
+
+
+@pytest.mark.parametrize("command", [
+    "mount", pytest.param("run", marks=pytest.mark.full)])
+def test_idle_directories_cost_nothing_and_are_fresh(desk, bucket, command):
+    def lists_only_a():
+        log = requests_during(bucket, 2, lambda: os.listdir(desk.data / "a"))
+        return log and not any("b/" in urllib.parse.unquote(e[1]).split(
+            "?")[-1] for e in log)
+
+    for key in "a/old", *(f"b/{i:02}" for i in range(40)):
+        bucket.put(key, b"old")
+    with mounted(desk, command):
+        assert len(walk(desk.data)) == 42
+        with open(desk.data / "a/old"):
+            acached.wait_for("two intervals without a request",
+                             lambda: not requests_during(bucket, 2))
+        acached.wait_for("the listings of a alone", lists_only_a)
+
+        # No reply may bring the stale neighbours of a name along.
+        for i in range(39):
+            bucket.put(f"b/{i:02}", b"newer")
+        bucket.s3.delete_object(Bucket=bucket.name, Key="b/39")
+        bucket.put("a/new", b"")
+        requests_during(bucket, 1.1)
+        assert {(desk.data / f"b/{i:02}").stat().st_size
+                for i in range(39)} == {5}
+        assert not (desk.data / "b/39").exists()
+        assert sorted(os.listdir(desk.data / "a")) == ["new", "old"]
+
+
+@pytest.mark.full
+def test_a_walk_after_a_pause_lists_many_directories_at_once(desk, bucket):
+    for i in range(120):
+        bucket.put(f"d{i:03}/f", b"")
+    with mounted(desk):
+        files = walk(desk.data)
+        bucket.put("d119/new", b"")
+        requests_during(bucket, 5)
+        bucket.proxy.reset()
+        bucket.proxy.inject({"fault": "latency", "kind": "list", "ms": 20})
+        assert len(walk(desk.data)) == len(files) + 1
+        assert len(bucket.proxy.log()) < 80
