@@ -9,6 +9,11 @@
 #include "cli/commands.h"
 #include "cli/process.h"
 
+#define MOUNT_FOLDER                                                    \
+	"FOLDER selects the cluster of an `acached mount`. If nothing " \
+	"selects a cluster, the default is the mount of the working "   \
+	"directory, or your only one."
+
 /* ---- text that several commands share ---- */
 
 #define DEFAULT_TARGETS                                                     \
@@ -260,17 +265,17 @@ const struct cli_command cli_admin_commands[] = {
 	  "could not be copied, for example because the other workers have no "
 	  "free space.",
 	  decommission_flags, 1, 1, cmd_decommission },
-	{ "admin", "doctor", "",
+	{ "admin", "doctor", "[FOLDER]",
 	  "check this host and the cluster for common problems",
 	  "Checks the kernel, FUSE, resource limits, the clock, the "
 	  "configuration, ports, directories, mountpoints, the cluster and its "
 	  "storages. Prints one line per check, marked ok, warning or problem; "
 	  "the check health has one line per reason. "
 	  "Each warning and problem ends with advice on how to fix it. The "
-	  "command changes nothing.",
+	  "command changes nothing.\n" MOUNT_FOLDER,
 	  "0 if there is no problem (warnings do not count), 1 if there is a "
 	  "problem, 2 on a usage error.",
-	  cli_no_flags, 0, 0, cmd_doctor },
+	  cli_no_flags, 0, 1, cmd_doctor },
 	{ "admin", "fsck", "",
 	  "check the consistency of the masters and the workers",
 	  "Checks the master's namespace and its checkpoints (snapshots of "
@@ -392,18 +397,18 @@ const struct cli_command cli_admin_commands[] = {
 	  "0 on success, 1 on failure, 2 on a usage error, 3 if only some of "
 	  "the workers were removed.",
 	  remove_worker_flags, 0, INT_MAX, cmd_remove_worker },
-	{ "admin", "report", "",
+	{ "admin", "report", "[FOLDER]",
 	  "show the health of the cluster, its masters and its workers",
 	  "Prints whether the cluster is healthy, degraded or down, with the "
 	  "reasons and their fixes. Then it lists the masters, the ID, state "
 	  "and "
 	  "cache usage of each worker, the leader's version, uptime and "
-	  "counters, and any warnings.",
+	  "counters, and any warnings.\n" MOUNT_FOLDER,
 	  "0 if the leader responded, whatever the verdict, 1 if no leader "
 	  "responded or on another failure, 2 on a usage error, 3 if a live "
 	  "worker "
 	  "did not respond.",
-	  report_flags, 0, 0, cmd_report },
+	  report_flags, 0, 1, cmd_report },
 	{ "admin", "restart", "[DIR|MOUNTPOINT]",
 	  "hand the running roles over to a new binary",
 	  "Restarts the master, the worker, the gateways and the mountpoints "

@@ -11,6 +11,7 @@ libcli_a_SOURCES += %D%/jobs.c %D%/jobs.h
 libcli_a_SOURCES += %D%/list.c %D%/list.h
 libcli_a_SOURCES += %D%/mountpoint_probe.c %D%/mountpoint_probe.h
 libcli_a_SOURCES += %D%/node_cluster.c %D%/node_cluster.h
+libcli_a_SOURCES += %D%/own_mounts.c %D%/own_mounts.h
 libcli_a_SOURCES += %D%/path_arguments.c %D%/path_arguments.h
 libcli_a_SOURCES += %D%/persist_wait.c %D%/persist_wait.h
 libcli_a_SOURCES += %D%/process.c %D%/process.h

@@ -10,8 +10,12 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "cli/own_mounts.h"
 #include "cli/progress.h"
 #include "cli/text.h"
+
+/* An upload shows progress only when a part is complete. */
+enum { FIRST_PART_MS = 5000 };
 
 struct cli_persist_wait {
 	struct progress progress;
@@ -22,7 +26,9 @@ struct cli_persist_wait {
 	struct err error;    /* the error that was reported last */
 	bool failing;        /* the last reply also had an error */
 	uint64_t sum;        /* of the counts in the last reply */
-	uint64_t changed_ms; /* last reply with progress or without an error */
+	uint64_t changed_ms; /* last reply that counts as progress */
+	/* Otherwise each reply without an error counts. */
+	bool needs_progress;
 };
 
 /* Shows progress.  An error is reported only if its code differs from that of
@@ -43,7 +49,7 @@ static int on_persist(void *arg, const void *reply)
 	w->failing = code;
 	if (r->done)
 		return 0;
-	if (!code || sum != w->sum)
+	if (sum != w->sum || (!code && (r->uploading || !w->needs_progress)))
 		w->changed_ms = loop_now_ms(w->progress.cli->loop);
 	w->sum = sum;
 	if (code && code != w->error.code) {
@@ -74,20 +80,31 @@ static bool has_time(const struct cli_persist_wait *w, uint64_t end_ms,
 {
 	const uint64_t now_ms = loop_now_ms(w->progress.cli->loop);
 
+	if (stall_ms && stall_ms < FIRST_PART_MS && !w->failing)
+		stall_ms = FIRST_PART_MS;
 	return (!end_ms || now_ms < end_ms) &&
 	       (!stall_ms || w->uploading || now_ms < w->changed_ms + stall_ms);
 }
 
+/* A wait for an `acached mount` always has a limit, unless its
+ * --persist-timeout is 0. */
 static int wait_until(struct cli *cli, const char *path, bool all,
 		      uint64_t end_ms, uint64_t stall_ms,
 		      bool (*gives_up)(struct cli *))
 {
 	struct cli_persist_wait w = { .path = path };
+	struct own_mount mount;
 	unsigned in_a_row = 0;
 	int rv = cli_connect(cli);
 
 	if (rv)
 		return rv;
+	if (own_mount_of_cluster(&mount, cli)) {
+		w.needs_progress = true;
+		if (!end_ms && !stall_ms)
+			stall_ms = mount.persist_ms;
+		own_mount_close(&mount);
+	}
 	progress_init(&w.progress, cli);
 	do {
 		rv = cli_call(cli, client_persist(cli_at(path), all, w.since),
@@ -105,7 +122,10 @@ static int wait_until(struct cli *cli, const char *path, bool all,
 		       strcmp(cli->group, "run") == 0
 			       ? ""
 			       : "; persisting continues in the background",
-		       w.failing ? ": " : "", w.failing ? w.error.msg : "");
+		       w.failing ? ": " : "",
+		       w.failing             ? w.error.msg
+		       : stall_ms && !end_ms ? ": the uploads do not advance"
+					     : "");
 }
 
 int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms)

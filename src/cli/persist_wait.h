@@ -10,7 +10,9 @@
  * shows progress and errors.  With `all`, NOT_PERSISTED entries (must_cache
  * files) are persisted too.  Returns -ETIMEDOUT at the loop time `end_ms`,
  * unless that is 0, and ERR_REFUSED if only changes remain that the
- * storage refuses.  On failure cli->err has the message.
+ * storage refuses.  On failure cli->err has the message.  Without `end_ms`, a
+ * wait for an `acached mount` ends after its --persist-timeout without
+ * progress.
  */
 int persist_wait(struct cli *cli, const char *path, bool all, uint64_t end_ms);
 /* Like persist_wait() with `all`, but also gives up once persisting has

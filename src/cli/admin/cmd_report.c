@@ -8,6 +8,7 @@
 #include "base/mem.h"
 #include "cli/cli.h"
 #include "cli/health.h"
+#include "cli/own_mounts.h"
 #include "cli/text.h"
 #include "runtime/loop/timeout.h"
 #include "show/cluster.h"
@@ -231,12 +232,14 @@ static json_t *report_begin(struct cli *cli, const struct cli_health *h)
 	return NULL;
 }
 
-int cmd_report(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+int cmd_report(struct cli *cli, int argc, char **argv)
 {
 	struct report report = { .cli = cli };
 	struct cli_health h;
-	int status;
+	int status = own_mounts_select(cli, argc ? argv[0] : NULL);
 
+	if (status)
+		return status;
 	cli->wait_ms = WAIT_MS;
 	cli_health_ask(cli, client_report(), on_report, &report, &h);
 	if (h.health)

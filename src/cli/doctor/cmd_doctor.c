@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "cli/doctor/doctor.h"
+#include "cli/own_mounts.h"
 #include "cli/text.h"
 #include "runtime/loop/timeout.h"
 
@@ -90,14 +91,18 @@ static unsigned show_health(struct cli *cli, json_t *all,
 	return bad;
 }
 
-int cmd_doctor(struct cli *cli, int argc ATTR_UNUSED, char **argv ATTR_UNUSED)
+int cmd_doctor(struct cli *cli, int argc, char **argv)
 {
-	json_t *all = cli->json ? json_array() : NULL;
+	const int status = own_mounts_select(cli, argc ? argv[0] : NULL);
+	json_t *all;
 	struct finding f;
 	bool has_leader = false;
 	unsigned bad = 0;
 	size_t i;
 
+	if (status)
+		return status;
+	all = cli->json ? json_array() : NULL;
 	cli->wait_ms = WAIT_MS;
 	for (i = 0; i < ARRAY_SIZE(checks); i++) {
 		f = (struct finding){ 0 };

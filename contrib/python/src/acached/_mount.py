@@ -115,7 +115,8 @@ def mount(storage: Path, folder: Path, *, read_only: bool = False,
 
     The mount outlives this process, and repeating the call succeeds.  The end
     of a `with` block persists all writes.  It also unmounts, unless the folder
-    was mounted before the call.
+    was mounted before the call.  It raises MountError if the uploads make no
+    progress for the --persist-timeout of `flags`; the writes are kept then.
 
     `refresh` is a time such as "30s", or a number of seconds.  `options` are
     those of the storage, and appear in no command line; one that is None is

@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "cli/own_mounts.h"
 #include "cli/run/mount/folder.h"
 #include "cli/run/processes.h"
 #include "cli/run/slots/slot.h"

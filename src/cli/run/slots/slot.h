@@ -28,8 +28,6 @@
 /* A job has found that the journal has leftovers for other storages.  It has
  * kept_writes.uris. */
 #define SLOT_EXAMINED "examined"
-/* See cache_describe_job().  Other releases read it to find the mounts. */
-#define SLOT_DESCRIPTION "job.json"
 
 /*
  * The version of the record.  No release chooses a slot of a later version, so

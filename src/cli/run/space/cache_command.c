@@ -12,19 +12,24 @@
 
 #include "base/mem.h"
 #include "cli/commands.h"
+#include "cli/own_mounts.h"
 #include "cli/run/slots/remapped.h"
 #include "cli/run/slots/trash.h"
 #include "cli/run/space/limit.h"
 #include "cli/run/space/reclaim.h"
 #include "cli/text.h"
 #include "launch/local_disk.h"
+#include "runtime/loop/timeout.h"
 #include "runtime/system/id_map.h"
 #include "show/json.h"
 #include "store/pool/pool.h"
 #include "store/pool/pool_objects.h"
+#include "wire/leftovers.h"
 
 /* This table of the pool never shrinks, and running jobs use it. */
 #define LATEST_KEYS POOL_NAME "/" POOL_OBJECTS
+
+#define ANSWER_MS timeout_scaled(3000)
 
 enum { OPT_CACHE_DIR = 500 };
 
@@ -56,9 +61,12 @@ void cache_describe_job(const char *slot, const struct run_options *o)
 		o->command && *o->command ? cache_string(*o->command) : NULL,
 		"pid", (int)getppid(), "started", (json_int_t)time(NULL),
 		"storages", all, "writable", writable);
-	if (o->is_mount)
+	if (o->is_mount) {
 		json_object_set_new(job, "folder",
 				    cache_string(o->storages->mountpoint));
+		json_object_set_new(job, "persist_timeout_ms",
+				    text_json_number(o->persist_ms));
+	}
 	if (fd >= 0) {
 		json_dumpfd(job, fd, 0);
 		close(fd);
@@ -177,6 +185,66 @@ static json_t *cache_gather(const char *root)
 	return all;
 }
 
+/* ---- mounts ---- */
+
+static int cache_on_root(void *row, const void *reply)
+{
+	const struct stat_reply *r = reply;
+
+	json_object_set_new(row, "pending_files",
+			    text_json_number(r->unpersisted_files));
+	json_object_set_new(row, "pending_bytes",
+			    text_json_number(r->unpersisted_bytes));
+	return 0;
+}
+
+/* Removals and renames count here too. */
+static int cache_on_check(void *row, const void *reply)
+{
+	const struct reset_reply *r = reply;
+
+	json_object_set_new(
+		row, "pending",
+		json_boolean(!r->done || cache_number(row, "pending_files")));
+	return 0;
+}
+
+/* "pending" is null for a mount that does not answer. */
+static json_t *cache_mount(struct cli *cli, const struct own_mount *m)
+{
+	char *address = mem_printf("unix:%s/master/sock", m->dir);
+	json_t *row = json_pack(
+		"{s:o, s:o, s:b, s:o, s:n}", "folder", cache_string(m->folder),
+		"storage", cache_string(m->storage), "writable", m->writable,
+		"directory", cache_string(m->dir), "pending");
+
+	if (!cli_call_at(cli, address, ANSWER_MS, client_stat("/", false),
+			 cache_on_root, row))
+		cli_call_at(cli, address, ANSWER_MS,
+			    client_reset(RESET_CHECK_PERSISTED), cache_on_check,
+			    row);
+	free(address);
+	return row;
+}
+
+/* Without --cache-dir, it also has the mounts that use another cache. */
+static json_t *cache_mounts(struct cli *cli, const json_t *jobs)
+{
+	struct own_mounts all = { 0 };
+	json_t *rows = json_array();
+
+	for (size_t i = 0; i < json_array_size(jobs); i++)
+		own_mounts_add(&all,
+			       json_string_value(json_object_get(
+				       json_array_get(jobs, i), "directory")));
+	if (!cli_flag_value(cli, OPT_CACHE_DIR))
+		own_mounts_find(&all);
+	for (size_t i = 0; i < all.n; i++)
+		json_array_append_new(rows, cache_mount(cli, &all.at[i]));
+	own_mounts_close(&all);
+	return rows;
+}
+
 /* ---- printing ---- */
 
 static void cache_print_size(FILE *out, const char *before,
@@ -220,9 +288,30 @@ static void cache_print_rows(FILE *out, const char *title, const json_t *rows)
 	}
 }
 
+static void cache_print_mount(FILE *out, const json_t *row)
+{
+	const json_t *pending = json_object_get(row, "pending");
+	char files[64];
+
+	cache_print_text(out, "\n  ", json_object_get(row, "folder"));
+	cache_print_text(out, " shows ", json_object_get(row, "storage"));
+	text_files(files, sizeof(files), cache_number(row, "pending_files"),
+		   cache_number(row, "pending_bytes"));
+	if (json_is_null(pending))
+		fputs(": it does not answer", out);
+	else if (json_is_true(pending))
+		fprintf(out, ": pending writes: %s",
+			cache_number(row, "pending_files")
+				? files
+				: "changes of names");
+	else if (json_is_true(json_object_get(row, "writable")))
+		fputs(": all closed files are stored", out);
+}
+
 static void cache_print(FILE *out, const json_t *all)
 {
 	const json_t *leftovers = json_object_get(all, "leftovers");
+	const json_t *mounts = json_object_get(all, "mounts");
 
 	cache_print_text(out, "Cache: ", json_object_get(all, "directory"));
 	if (json_object_get(all, "freed_bytes"))
@@ -232,6 +321,10 @@ static void cache_print(FILE *out, const json_t *all)
 	cache_print_size(out, "\nDisk: ", all, "free_bytes");
 	cache_print_size(out, " free of ", all, "disk_bytes");
 	cache_print_rows(out, "Running jobs", json_object_get(all, "jobs"));
+	if (json_array_size(mounts))
+		fputs("\nMounts:", out);
+	for (size_t i = 0; i < json_array_size(mounts); i++)
+		cache_print_mount(out, json_array_get(mounts, i));
 	cache_print_rows(out, "Leftovers", leftovers);
 	if (json_array_size(leftovers))
 		fputs("\nThese interrupted runs may have unpersisted writes. "
@@ -338,6 +431,8 @@ static int cache_run(struct cli *cli, int argc, char **argv)
 	if (cleans)
 		all = cache_clean(root, all);
 	free(root);
+	json_object_set_new(all, "mounts",
+			    cache_mounts(cli, json_object_get(all, "jobs")));
 	if (cli->json)
 		return cli_print_json(cli, all);
 	cache_print(cli->out, all);
@@ -360,7 +455,8 @@ const struct cli_command cache_usage = {
 	.synopsis = "[clean]",
 	.summary = "show or clean the cache of your jobs on this node",
 	.details = "Shows the place and size of the cache of `acached run`, "
-		   "the running jobs, and the leftovers of interrupted ones. "
+		   "the running jobs, each folder of `acached mount` with its "
+		   "pending writes, and the leftovers of interrupted jobs. "
 		   "It needs no running job.\n"
 		   "`acached cache clean` first frees all that no running job "
 		   "uses, and forgets the --cache-size of ended jobs. It never "
