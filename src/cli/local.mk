@@ -156,6 +156,7 @@ libcli_a_SOURCES += %D%/run/meeting/meeting_room.c %D%/run/meeting/meeting_room.
 libcli_a_SOURCES += %D%/run/meeting/room_arrival.c %D%/run/meeting/room_private.h
 libcli_a_SOURCES += %D%/run/meeting/room_watch.c %D%/run/meeting/room_watch.h
 libcli_a_SOURCES += %D%/run/meeting/slurm.c %D%/run/meeting/slurm.h
+libcli_a_SOURCES += %D%/run/mount/cgroup.c %D%/run/mount/cgroup.h
 libcli_a_SOURCES += %D%/run/mount/folder.c %D%/run/mount/folder.h
 libcli_a_SOURCES += %D%/run/mount/holder.c %D%/run/mount/holder.h
 libcli_a_SOURCES += %D%/run/mount/live_mounts.c %D%/run/mount/live_mounts.h

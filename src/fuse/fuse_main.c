@@ -295,7 +295,8 @@ static void on_writes_asked(void *owner, int fd, unsigned events ATTR_UNUSED)
 		    open_files_count(&s->fs.view.open, n->s.id).writers)
 			id = n->s.version;
 	}
-	open_writes_answer(fd, id);
+	open_writes_answer(
+		fd, &(struct open_writes){ id, s->fs.view.open.by_id.used });
 }
 
 static void listen_for_owner(struct server *s)

@@ -43,17 +43,17 @@ int open_writes_listen(const char *folder)
 	return open_writes_socket(folder, true);
 }
 
-void open_writes_answer(int listener, uint64_t id)
+void open_writes_answer(int listener, const struct open_writes *w)
 {
 	const int fd = accept4(listener, NULL, NULL, SOCK_CLOEXEC);
 
 	if (fd < 0)
 		return;
-	send(fd, &id, sizeof(id), MSG_DONTWAIT | MSG_NOSIGNAL);
+	send(fd, w, sizeof(*w), MSG_DONTWAIT | MSG_NOSIGNAL);
 	close(fd);
 }
 
-int open_writes_ask(const char *folder, uint64_t *id)
+int open_writes_ask(const char *folder, struct open_writes *w)
 {
 	struct pollfd p = { open_writes_socket(folder, false), POLLIN, 0 };
 	bool answered;
@@ -61,7 +61,7 @@ int open_writes_ask(const char *folder, uint64_t *id)
 	if (p.fd < 0)
 		return -ECONNREFUSED;
 	answered = poll(&p, 1, (int)ANSWER_MS) > 0 &&
-		   recv(p.fd, id, sizeof(*id), 0) == sizeof(*id);
+		   recv(p.fd, w, sizeof(*w), 0) == sizeof(*w);
 	close(p.fd);
 	return answered ? 0 : -ETIMEDOUT;
 }

@@ -29,6 +29,7 @@ enum event_state { EVENT_NONE, EVENT_HAPPENED, EVENT_REPORTED };
 /* The content of the file. */
 struct warning_file {
 	_Atomic uint64_t until_us; /* by CLOCK_MONOTONIC */
+	_Atomic uint64_t patience_ms;
 	atomic_uint events[WARNING_EVENTS];
 	atomic_uint n_tasks;
 	_Atomic pid_t tasks[TASKS_MAX];
@@ -100,6 +101,16 @@ void warning_begin(struct warning *w)
 	atomic_store(&w->file->until_us,
 		     warning_now_us() + WARNING_MINUTES * UINT64_C(60000000));
 	warning_note_event(w, WARNING_BEGUN);
+}
+
+void warning_limit_patience(struct warning *w, uint64_t ms)
+{
+	atomic_store(&w->file->patience_ms, ms);
+}
+
+uint64_t warning_patience_ms(const struct warning *w)
+{
+	return atomic_load(&w->file->patience_ms);
 }
 
 static bool event_advance(struct warning *w, enum warning_event event,

@@ -14,6 +14,7 @@
 
 #include <signal.h>
 #include <stdbool.h>
+#include <stdint.h>
 
 #include "base/err.h"
 
@@ -45,10 +46,14 @@ struct warning *warning_open(const char *dir);
 void warning_join(struct warning *w);
 /* Starts the period, or starts it again. */
 void warning_begin(struct warning *w);
+/* No change waits longer than `ms` without progress; 0 sets no limit. */
+void warning_limit_patience(struct warning *w, uint64_t ms);
 /* Whether the event has happened, and it is the caller's turn to report it. */
 bool warning_take_event(struct warning *w, enum warning_event event);
 
 /* ---- for a mountpoint ---- */
 
 bool warning_is_active(struct warning *w);
+/* That limit, or 0. */
+uint64_t warning_patience_ms(const struct warning *w);
 void warning_note_event(struct warning *w, enum warning_event event);

@@ -46,6 +46,7 @@ enum {
 	OPT_S3_ANY_KEY,
 	OPT_S3_OPTION,
 	OPT_S3_OPTION_FILE,
+	OPT_FOREGROUND,
 };
 
 static const struct cli_flag flags[] = {
@@ -98,8 +99,9 @@ static const struct cli_flag flags[] = {
 	{ OPT_SET, "set", "KEY=VALUE", "set a key of acached.conf(5)" },
 	{ OPT_CONFIG, "config", "FILE", "read configuration keys from FILE" },
 	{ OPT_PERSIST_TIMEOUT, "persist-timeout", "TIME",
-	  "how long to wait for uploads that keep failing, or for the uploads "
-	  "of an earlier run or of a mount on this node, before the run fails; "
+	  "how long to wait for uploads that make no progress, or for those "
+	  "of an earlier run or of a mount on this node, before the command "
+	  "fails; "
 	  "0 waits forever (default: 1m)" },
 	{ OPT_ADOPT_WRITES, "adopt-writes", NULL,
 	  "confirm that the unpersisted writes that release 0.4.0 has left for "
@@ -503,6 +505,12 @@ static int options_check_complete(struct run_options *o, struct err *err)
 	"expected STORAGE FOLDER, as in `acached mount s3://BUCKET/PREFIX " \
 	"./data`"
 
+const struct cli_flag mount_foreground_flag = {
+	OPT_FOREGROUND, "foreground", NULL,
+	"stay in the foreground, tell systemd when FOLDER works, and unmount "
+	"on SIGTERM"
+};
+
 bool run_option_fits_mount(int letter)
 {
 	switch (letter) {
@@ -532,6 +540,10 @@ static int options_take_for_mount(struct run_options *o, int letter,
 	struct run_storage *s = o->storages;
 	const struct cli_flag *f = flags;
 
+	if (letter == OPT_FOREGROUND) {
+		o->foreground = true;
+		return 0;
+	}
 	if (run_option_fits_mount(letter))
 		return options_take(o, letter, value, err);
 	if (letter != 1 && letter != OPT_UFS) {
@@ -575,7 +587,7 @@ static int options_complete_mount(struct run_options *o, struct err *err)
 int run_options_parse(struct run_options *o, int argc, char **argv,
 		      struct err *err)
 {
-	struct option longs[ARRAY_SIZE(other_names) + ARRAY_SIZE(flags)] = {
+	struct option longs[ARRAY_SIZE(other_names) + ARRAY_SIZE(flags) + 1] = {
 		{ 0 }
 	};
 	char letters[8] = "-:";
@@ -591,6 +603,10 @@ int run_options_parse(struct run_options *o, int argc, char **argv,
 	o->is_mount = strcmp(argv[0], "mount") == 0;
 	memcpy(longs, other_names, sizeof(other_names));
 	cli_add_flags(flags, letters, longs);
+	if (o->is_mount)
+		cli_add_flags(
+			(struct cli_flag[]){ mount_foreground_flag, { 0 } },
+			letters, longs);
 	while (!rv && !o->help &&
 	       (letter = getopt_long(argc, argv, letters, longs, NULL)) >= 0) {
 		if (letter == '?' && optopt > 0 && optopt <= '~' &&

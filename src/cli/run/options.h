@@ -48,9 +48,12 @@ struct run_options {
 	char **command; /* in argv */
 
 	/* For `acached mount`, which has one storage and no command. */
-	bool is_mount;
+	bool is_mount, foreground;
 	const struct run_settings *settings; /* It loads them itself. */
 };
+
+/* The option that only `acached mount` has. */
+extern const struct cli_flag mount_foreground_flag;
 
 /* Whether `acached mount` lists this option of run_usage. */
 bool run_option_fits_mount(int letter);

@@ -112,8 +112,11 @@ static void wait_give_up(struct timer *t)
 
 static void wait_at_least(struct warned_wait *w, uint64_t ms)
 {
+	const uint64_t limit_ms = warning_patience_ms(w->all->warning);
 	struct loop *loop = w->all->env->loop;
 
+	if (limit_ms && ms > limit_ms + RETRYING_MS)
+		ms = limit_ms + RETRYING_MS;
 	if (!w->done || loop_now_ms(loop) + ms < w->deadline_ms)
 		return;
 	w->deadline_ms = loop_now_ms(loop) + ms;

@@ -1,5 +1,6 @@
 """`acached mount`, `acached unmount` and acached.mount()."""
 
+import json
 import mmap
 import os
 import pathlib
@@ -95,7 +96,9 @@ def stored(bucket, key):
 
 def test_a_mount_persists_and_shares_the_cache_of_runs(desk, bucket):
     desk.use(bucket)
-    assert f"{desk.data} shows s3://" in desk.mount(*HELD)
+    said = desk.mount(*HELD)
+    assert f"{desk.data} shows s3://" in said
+    assert "only `acached unmount` waits for uploads" in said
     (desk.data / "out").write_text((desk.data / "in").read_text() * 2)
     said = desk.unmount()
     assert stored(bucket, "out") == b"inputinput"
@@ -210,6 +213,60 @@ def test_a_folder_in_use_stays_mounted(desk):
     desk.unmount()
     assert (desk.source / "out").read_text() == "later"
     desk.unmount(folder="second")
+
+
+@pytest.mark.parametrize("use, options", [
+    ("os.open('volume/log', os.O_CREAT | os.O_WRONLY)", []),
+    ("os.chdir('volume')", []),
+    ("os.open('volume/in', os.O_RDONLY)", ["-o", "dataset"]),
+    ("m = libc.mmap(0, 5, 1, 1, f := os.open('volume/in', 0), 0); os.close(f)",
+     [])], ids=["file", "directory", "dataset", "mapping"])
+def test_a_folder_that_a_container_uses_stays_mounted(desk, use, options):
+    desk.mount(*options)
+    (desk.dir / "volume").mkdir()
+    container = desk.start(
+        "unshare", "-Urm", "sh", "-ec", 'mount -R data volume; exec "$@"', "sh",
+        sys.executable, "-uc", "import ctypes, os; libc = ctypes.CDLL(None)\n"
+        f"{use}; print(); os.read(0, 1); print(open('{desk.dir}/volume/in')"
+        ".read())")
+    assert container.stdout.readline() == "\n"
+    assert "is in use" in desk.unmount(status=125)
+    assert finish(container) == "input\n"
+    desk.unmount()
+    desk.await_end()
+
+
+def test_commands_find_and_describe_the_mounts(desk, bucket):
+    def ask(*words, status=0, **more):
+        return finish(desk.start("acached", *words, **more), status)
+
+    desk.env["ACACHED_CACHE_DIR"] = str(desk.dir / "bin")
+    desk.use(bucket)
+    desk.mount("--persist-timeout=1s")
+    assert f"{desk.data} shows {bucket.uri}: all closed" in ask("cache")
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403,
+                         "code": "AccessDenied"})
+    (desk.data / "out").write_text("saved")
+    assert "AccessDenied" in ask("fs", "persist", "data", status=1)
+    assert "pending writes: 1 file of 5B" in ask("cache")
+    assert f"{desk.data}: runs since" in ask("status", "data")
+    assert "unpersisted_files" in ask("admin", "report", "--json")
+    assert "cannot reach" not in desk.start(
+        "acached", "admin", "doctor").communicate()[0]
+
+    desk.storage = ["source"]
+    desk.mount("--read-only", folder="second")
+    rows = json.loads(ask("cache", "--json", "--cache-dir=cache"))["mounts"]
+    assert [(row["folder"], row["pending"]) for row in rows] == [
+        (str(desk.data), True), (str(desk.dir / "second"), False)]
+    assert f"{desk.data}, " in ask("admin", "report", status=1)
+    assert "no `acached mount`" in ask("admin", "doctor", "bin", status=1)
+    assert "healthy" in ask("admin", "report", "second")
+    assert "healthy" in ask("admin", "report", cwd=desk.dir / "second")
+    bucket.proxy.clear()
+    desk.unmount(folder="second")
+    acached.wait_for("the upload", lambda: "all closed" in ask("cache"))
+    desk.unmount()
 
 
 def test_a_failed_start_leaves_nothing(desk):
@@ -469,6 +526,29 @@ def test_a_block_on_an_earlier_mount_fails_for_an_unpersisted_file(desk):
                 writer = open(data / "out", "wb", buffering=0)
                 writer.write(b"saved")
         """)
+    desk.unmount()
+
+
+@pytest.mark.parametrize("fault", [
+    {"fault": "status", "status": 403, "code": "AccessDenied"},
+    pytest.param({"fault": "stall"}, marks=full)], ids=["errors", "silence"])
+def test_no_wait_for_uploads_is_endless(desk, bucket, fault):
+    desk.use(bucket)
+    desk.mount("--persist-timeout=1s")
+    bucket.proxy.inject({"kind": "put", **fault})
+    desk.python(f"""if True:
+        import pytest, acached
+        with pytest.raises(acached.MountError, match="timed out"):
+            with acached.mount({bucket.uri!r}, "data", cache_dir="cache", flags=[
+                    "--persist-timeout=1s", *{desk.storage[1:]}]) as data:
+                (data / "out").write_text("saved")
+        with pytest.raises(acached.MountError, match="timed out"):
+            acached.unmount("data")
+        """)
+    desk.await_end()
+    bucket.proxy.clear()
+    desk.mount()
+    assert stored(bucket, "out") == b"saved"
     desk.unmount()
 
 

@@ -387,6 +387,8 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 		tasks_poll(t, -1, SERVE_STEP_MS);
 		keeper_watch_roles(k);
 		keeper_poll_health(k);
+		if (k->o->is_mount && k->o->writable)
+			keeper_hurry_writes(k);
 		disk_watch_sample(&k->disk_watch, t);
 		if (has_said || t->arrived == t->expected ||
 		    supervisor_now_ms() < begin_ms + ROOM_NOTICE_MS)

@@ -37,6 +37,7 @@ struct keeper {
 	struct summary summary;
 	struct disk_watch disk_watch;
 	bool has_killed_mountpoints;
+	uint64_t hurry_ms, hurry_since; /* for keeper_hurry_writes() */
 	unsigned s3_port;
 	uint64_t s3_environment; /* of the first task */
 	struct err failure;      /* the first one, on any node */
@@ -151,6 +152,9 @@ int keeper_choose_commits(struct keeper *k);
 /* Like persist_wait_unless_stalled().  If keeper_hurries(), it does not wait
  * for lost files. */
 int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms);
+/* Has all writes persisted at once if a mount has got SIGTERM.  Call it
+ * regularly; it blocks for about a second at most. */
+void keeper_hurry_writes(struct keeper *k);
 /* Fails unless the storages have all files below `path` afterwards.  Gives up
  * after errors and no progress for `stall_ms`, unless that is 0. */
 int keeper_persist(struct keeper *k, const char *path, uint64_t stall_ms);

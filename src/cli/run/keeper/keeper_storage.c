@@ -4,13 +4,21 @@
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
+#include <unistd.h>
 
 #include "cli/persist_wait.h"
 #include "cli/run/keeper/keeper.h"
 #include "cli/text.h"
+#include "launch/run_hints.h"
+#include "launch/supervisor.h"
 #include "wire/leftovers.h"
 
-enum { HELD_NAMES_MAX = 100 };
+enum {
+	HELD_NAMES_MAX = 100,
+	HURRY_CALL_MS = 2000,
+	HURRY_PAUSE_MS = 1000,
+	HURRY_RETRY_MS = 30000, /* Each call repeats the refused uploads. */
+};
 
 static int keeper_on_stat(void *arg, const void *reply)
 {
@@ -122,6 +130,38 @@ int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms)
 	if (k->o->is_mount && keeper_check_servers(k))
 		return -EIO;
 	return persist_wait_unless(&k->cli, path, stall_ms, keeper_gives_up);
+}
+
+static int keeper_on_hurried(void *keeper, const void *reply)
+{
+	const struct persist_reply *r = reply;
+
+	((struct keeper *)keeper)->hurry_since = r->done ? 0 : r->since;
+	return 0;
+}
+
+void keeper_hurry_writes(struct keeper *k)
+{
+	bool is_terminated;
+	int fd, rv;
+
+	if (supervisor_now_ms() < k->hurry_ms)
+		return;
+	fd = run_tasks_open(k->plan->state_dir);
+	is_terminated = run_is_terminated(fd);
+	if (fd >= 0)
+		close(fd);
+	if (!is_terminated)
+		return;
+	if (k->cli.loop) /* Its clock has stood still. */
+		cli_wait(&k->cli, 0);
+	rv = cli_call_within(&k->cli, HURRY_CALL_MS,
+			     client_persist(cli_at("/"), true, k->hurry_since),
+			     keeper_on_hurried, k);
+	if (rv)
+		k->hurry_since = 0;
+	k->hurry_ms = supervisor_now_ms() +
+		      (rv == ERR_REFUSED ? HURRY_RETRY_MS : HURRY_PAUSE_MS);
 }
 
 int keeper_persist(struct keeper *k, const char *path, uint64_t stall_ms)

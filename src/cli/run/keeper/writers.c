@@ -20,14 +20,15 @@
 /* Sets *id to a file that is open for writing on this node, or to 0. */
 static int writers_find(const char *state_dir, uint64_t *id)
 {
+	struct open_writes w = { 0 };
 	struct local_node node;
 	int rv = node_read(&node, state_dir, NULL);
 
-	*id = 0;
-	for (size_t i = 0; !rv && !*id && i < node.n; i++)
+	for (size_t i = 0; !rv && !w.id && i < node.n; i++)
 		if (node.roles[i].runs &&
 		    strcmp(node.roles[i].name, "fuse") == 0)
-			rv = open_writes_ask(node.roles[i].folder, id);
+			rv = open_writes_ask(node.roles[i].folder, &w);
+	*id = w.id;
 	node_close(&node);
 	return rv;
 }

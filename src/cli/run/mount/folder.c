@@ -2,20 +2,32 @@
 #include "cli/run/mount/folder.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <glob.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "base/path.h"
 #include "launch/fuse_mount.h"
 #include "launch/node.h"
+#include "launch/open_writes.h"
 #include "runtime/system/syscalls.h"
 
 #define SCHEME "unix:"
 #define SOCKET "/master/sock"
+/* A link in the state directory, whose target is the mountpoint's device. */
+#define CLEAN_END "%s/log/ended"
+
+/* Each pattern ends with a wildcard, so that glob() does not follow links. */
+#define DESCRIPTORS "/proc/[0-9]*/fd/*"
+#define USES        "/proc/[0-9]*/{cw[d],fd/*}"
+#define ALL_USES    "/proc/[0-9]*/{cw[d],fd/*,map_files/*}"
 
 /* A file browser, or a process that is exiting, uses a folder for a moment. */
 enum { BUSY_TRIES = 10, BUSY_PAUSE_US = 50000 };
@@ -83,6 +95,34 @@ bool folder_has_all_roles(const char *state_dir)
 	return alive >= 3;
 }
 
+static dev_t folder_device(const char *folder)
+{
+	struct mountpoint m;
+	dev_t device;
+
+	if (mountpoint_of(folder, NULL, &m))
+		return 0;
+	device = m.device;
+	mountpoint_close(&m);
+	return device;
+}
+
+void folder_identify(struct folder *f)
+{
+	f->device = folder_device(f->path);
+}
+
+bool folder_is_mounted(const struct folder *f)
+{
+	char *dir = folder_state_dir(f->path);
+	const bool is = dir && strcmp(dir, f->state_dir) == 0;
+
+	free(dir);
+	return is;
+}
+
+/* ---- its users ---- */
+
 static int folder_name_user(const char *folder, const char *link,
 			    const char *target, struct err *err)
 {
@@ -104,46 +144,118 @@ static int folder_name_user(const char *folder, const char *link,
 			       : "open; close it or end that process");
 }
 
-/* Returns -EBUSY if a visible process uses the folder.  Each pattern ends with
- * a wildcard, so that glob() does not follow the links. */
-static int folder_find_user(const char *folder, struct err *err)
+/* This sends no FUSE request.  Only root can follow the link of a mapping. */
+static bool folder_is_behind(const struct folder *f, const char *link,
+			     const char *target)
 {
-	const size_t len = strlen(folder);
+	struct statx st;
+
+	if (statx(AT_FDCWD, link, AT_STATX_DONT_SYNC | AT_NO_AUTOMOUNT, 0, &st))
+		return strstr(link, "map_files") &&
+		       path_inside(f->path, strlen(f->path), target);
+	return makedev(st.stx_dev_major, st.stx_dev_minor) == f->device;
+}
+
+/* Returns -EBUSY if a visible process uses the folder by one of these links. */
+static int folder_find_user(const struct folder *f, const char *pattern,
+			    struct err *err)
+{
 	char target[PATH_MAX];
 	glob_t links = { 0 };
 	int rv = 0;
 
-	glob("/proc/[0-9]*/{cw[d],fd/*,map_files/*}", GLOB_BRACE, NULL, &links);
+	glob(pattern, GLOB_BRACE, NULL, &links);
 	for (size_t i = 0; !rv && i < links.gl_pathc; i++) {
 		const char *link = links.gl_pathv[i];
 		const ssize_t n = readlink(link, target, sizeof(target) - 1);
 
 		target[n > 0 ? n : 0] = '\0';
-		if (strncmp(target, folder, len) == 0 &&
-		    (!target[len] || target[len] == '/'))
-			rv = folder_name_user(folder, link, target, err);
+		if (target[0] == '/' && folder_is_behind(f, link, target))
+			rv = folder_name_user(f->path, link, target, err);
 	}
 	globfree(&links);
 	return rv;
 }
 
-int folder_unmount(char *folder, struct err *err)
+/* The fuse process knows the files of hidden processes.  /proc has directories,
+ * and the files of -o dataset. */
+static bool folder_is_used(const struct folder *f, const char *pattern)
 {
-	const struct fuse_mount m = { .point = folder, .fd = -1 };
+	struct open_writes w = { 0 };
+	struct local_node node;
+	bool answers = false;
+
+	if (node_read(&node, f->state_dir, NULL) == 0)
+		for (size_t i = 0; i < node.n; i++)
+			if (node.roles[i].runs &&
+			    strcmp(node.roles[i].name, "fuse") == 0)
+				answers = !open_writes_ask(node.roles[i].folder,
+							   &w);
+	node_close(&node);
+	return answers && (w.open_files || folder_find_user(f, pattern, NULL));
+}
+
+bool folder_has_open_files(const struct folder *f)
+{
+	return folder_is_used(f, DESCRIPTORS);
+}
+
+/* ---- its end ---- */
+
+/* The kernel refuses only for users of this very mount, and not for those of a
+ * bind mount or of another namespace. */
+static int folder_try_unmount(const struct folder *f, struct err *err)
+{
+	const struct fuse_mount m = { .point = f->path, .fd = -1 };
+
+	if (folder_is_used(f, USES))
+		return -EBUSY;
+	return folder_is_mounted(f) ? fuse_mount_detach_if_idle(&m, err) : 0;
+}
+
+int folder_unmount(const struct folder *f, struct err *err)
+{
 	unsigned tries = 0;
 	int rv;
 
-	while ((rv = fuse_mount_detach_if_idle(&m, err)) == -EBUSY &&
+	while ((rv = folder_try_unmount(f, err)) == -EBUSY &&
 	       ++tries < BUSY_TRIES)
 		usleep(BUSY_PAUSE_US);
-	if (rv == -EBUSY && folder_clear(folder, err) == 0)
+	if (rv == -EBUSY && folder_is_mounted(f) &&
+	    folder_clear(f->path, err) == 0)
 		return 0;
 	if (rv == -EBUSY)
 		err_set(err, rv,
-			"%s is in use; close its files, leave it, remove any "
-			"mount below it, and unmount again",
-			folder);
-	return rv && folder_find_user(folder, err) ? -EBUSY : rv;
+			"%s is in use; close its files, also in containers, "
+			"leave it, remove any mount below it, and unmount "
+			"again",
+			f->path);
+	return rv && folder_find_user(f, ALL_USES, err) ? -EBUSY : rv;
+}
+
+void folder_note_clean_end(const struct folder *f, bool has_ended)
+{
+	char *link = mem_printf(CLEAN_END, f->state_dir);
+	char *device = mem_printf("%llu", (unsigned long long)f->device);
+
+	unlink(link);
+	if (has_ended)
+		(void)!symlink(device, link);
+	free(device);
+	free(link);
+}
+
+bool folder_has_ended_cleanly(const char *folder)
+{
+	char *dir = folder_state_dir(folder), device[32] = "";
+	char *link = dir ? mem_printf(CLEAN_END, dir) : NULL;
+	const bool has = link &&
+			 readlink(link, device, sizeof(device) - 1) > 0 &&
+			 strtoull(device, NULL, 10) == folder_device(folder);
+
+	free(link);
+	free(dir);
+	return has;
 }
 
 int folder_clear(char *folder, struct err *err)

@@ -9,25 +9,36 @@
 #include <stdarg.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "cli/run/keeper/keeper.h"
+#include "cli/run/mount/cgroup.h"
 #include "cli/run/mount/folder.h"
 #include "cli/run/run.h"
 #include "cli/run/task/task_warning.h"
 #include "cli/text.h"
 #include "launch/private_mount.h"
+#include "launch/process.h"
 #include "launch/run_hints.h"
+#include "launch/service.h"
+#include "launch/signals.h"
 #include "launch/spawn.h"
+#include "launch/warning.h"
 #include "runtime/system/mountpoint.h"
 
 #define PREFIX  "acached run: " /* Callers replace it with their own. */
 #define WARNING PREFIX "warning: "
 
-enum { CALLERS_MAX = 64, CHECK_MS = 1000, SEND_MS = 1000 };
+enum {
+	CALLERS_MAX = 64,
+	CHECK_MS = 1000,
+	TERMINATED_CHECK_MS = 250,
+	SEND_MS = 1000,
+};
 
 struct caller {
 	int fd;                        /* -1 in an unused entry */
@@ -36,7 +47,9 @@ struct caller {
 
 struct holder {
 	const struct run_options *o;
-	char *folder;
+	const struct holder_owner *owner; /* NULL in the background */
+	struct folder folder; /* It has no state_dir before the start. */
+	int listener;
 	bool found_bare_folder; /* A failed start must leave it so. */
 	struct holder_request mounted;
 	enum {
@@ -49,10 +62,13 @@ struct holder {
 	pid_t keeper;
 	int keeper_fd;             /* -1 once the keeper has exited */
 	int status;                /* the keeper's; -1 until known */
-	char *state_dir;           /* NULL unless the start has succeeded */
 	int lock_fd, task_lock_fd; /* see launch/run_hints.h */
 	struct task_warning warning;
 	sigset_t warning_signals;
+	int signal_fd;      /* for SIGTERM */
+	bool is_terminated; /* It has got that signal. */
+	bool was_refused;   /* the unmount for that signal */
+	pid_t neighbour;    /* It was in our cgroup at the last look. */
 	struct caller callers[CALLERS_MAX];
 	/* The latest lines since the start, for later callers. */
 	char backlog[HOLDER_PACKET_MAX - 1];
@@ -119,6 +135,12 @@ static void holder_print(struct holder *h, const char *text)
 	for (unsigned i = 0; i < CALLERS_MAX; i++)
 		if (h->callers[i].request.verb)
 			caller_print(&h->callers[i], "%s", text);
+	if (h->owner) {
+		char *lines = mem_str(text);
+
+		h->owner->print(h->owner->arg, lines);
+		free(lines);
+	}
 	while (strlen(log) + len >= sizeof(h->backlog)) {
 		const char *next = strchrnul(log, '\n');
 
@@ -154,19 +176,10 @@ static bool holder_has_callers(const struct holder *h)
 
 /* ---- the mount ---- */
 
-static bool holder_is_mounted(const struct holder *h)
-{
-	char *dir = folder_state_dir(h->folder);
-	const bool is = dir && strcmp(dir, h->state_dir) == 0;
-
-	free(dir);
-	return is;
-}
-
 static bool holder_works(const struct holder *h)
 {
-	return h->keeper_fd >= 0 && holder_is_mounted(h) &&
-	       folder_has_all_roles(h->state_dir);
+	return h->keeper_fd >= 0 && folder_is_mounted(&h->folder) &&
+	       folder_has_all_roles(h->folder.state_dir);
 }
 
 /* To the keeper, this is the end of a task's command. */
@@ -195,7 +208,7 @@ static void holder_serve_mount(struct holder *h, struct caller *c)
 			     PREFIX "%s already shows %s, %s; run `acached "
 				    "unmount` on it first, or choose another "
 				    "folder\n",
-			     TEXT_PATH(h->folder),
+			     TEXT_PATH(h->folder.path),
 			     TEXT_PATH(h->o->storages->ufs),
 			     c->request.storage == h->mounted.storage
 				     ? "but with other options"
@@ -211,27 +224,48 @@ static void holder_serve_mount(struct holder *h, struct caller *c)
 	caller_finish(c, 0);
 }
 
-/* The kernel decides whether the folder is in use, so no process can enter it
- * after the check.  The counters end with the mountpoint. */
-static void holder_serve_unmount(struct holder *h, struct caller *c)
+/* Fails only if the folder is in use.  The counters end with the mountpoint. */
+static int holder_unmount(struct holder *h, struct err *err)
 {
 	struct summary counters = { 0 };
-	struct err err;
-	int rv = 0;
+	int rv;
 
-	summary_collect(&counters, h->state_dir, "fuse");
-	if (holder_is_mounted(h))
-		rv = folder_unmount(h->folder, &err);
-	if (rv == -EBUSY) {
-		caller_print(c, PREFIX "%s\n", TEXT_PATH(err.msg));
-		caller_finish(c, RUN_FAILED);
-		return;
-	}
+	summary_collect(&counters, h->folder.state_dir, "fuse");
+	rv = folder_unmount(&h->folder, err);
+	if (rv == -EBUSY)
+		return rv;
 	if (rv)
-		holder_say(h, WARNING, &err);
+		holder_say(h, WARNING, err);
 	if (h->keeper_fd >= 0)
 		tasks_send_counters(h->keeper_fd, &counters);
 	holder_stop(h);
+	return 0;
+}
+
+static void holder_serve_unmount(struct holder *h, struct caller *c)
+{
+	struct err err;
+
+	if (holder_unmount(h, &err) == 0)
+		return;
+	caller_print(c, PREFIX "%s\n", TEXT_PATH(err.msg));
+	caller_finish(c, RUN_FAILED);
+}
+
+/* The cgroup comes first, since its last process may hand a file on. */
+static void holder_obey_termination(struct holder *h)
+{
+	struct err err;
+
+	if (!h->owner) {
+		h->neighbour = cgroup_find_other(h->neighbour);
+		if (!h->neighbour && !folder_has_open_files(&h->folder))
+			holder_stop(h);
+	} else if (holder_unmount(h, &err) && !h->was_refused) {
+		h->was_refused = true;
+		err_wrap(&err, -EBUSY, "waiting until the folder is free");
+		holder_say(h, WARNING, &err);
+	}
 }
 
 /* Returns whether any caller has learnt of the end.  A failed start concerns
@@ -244,7 +278,8 @@ static bool holder_conclude(struct holder *h)
 		is_known |= c->request.verb != 0;
 		if (h->state == HOLDER_STARTING
 			    ? holder_matches(h, c)
-			    : h->state_dir && c->request.verb == HOLDER_UNMOUNT)
+			    : h->folder.state_dir &&
+				      c->request.verb == HOLDER_UNMOUNT)
 			caller_finish(c, h->status);
 	}
 	return is_known;
@@ -260,25 +295,63 @@ static void holder_advance(struct holder *h)
 			holder_serve_mount(h, c);
 		else if (c->request.verb == HOLDER_UNMOUNT)
 			holder_serve_unmount(h, c);
-	if (h->state == HOLDER_STARTING && !holder_has_callers(h))
+	if (h->state == HOLDER_STARTING &&
+	    (h->owner ? h->is_terminated : !holder_has_callers(h)))
+		holder_stop(h);
+	if (h->state == HOLDER_SERVING && h->is_terminated)
+		holder_obey_termination(h);
+	/* A service manager restarts only a command that has ended. */
+	if (h->state == HOLDER_SERVING && h->owner &&
+	    !folder_has_all_roles(h->folder.state_dir))
 		holder_stop(h);
 	/* Another program, such as fusermount3, may have unmounted it. */
-	if (h->state == HOLDER_SERVING && !folder_fuse_runs(h->state_dir) &&
-	    !holder_is_mounted(h))
+	if (h->state == HOLDER_SERVING &&
+	    !folder_fuse_runs(h->folder.state_dir) &&
+	    !folder_is_mounted(&h->folder))
 		holder_stop(h);
 	if (h->state == HOLDER_SERVING || h->keeper_fd >= 0)
 		return;
+	if (h->folder.state_dir && h->is_terminated && !h->status)
+		folder_note_clean_end(&h->folder, true);
 	if (h->task_lock_fd >= 0)
 		close(h->task_lock_fd);
 	h->task_lock_fd = -1;
-	if (!h->state_dir && h->found_bare_folder)
-		(void)!folder_clear(h->folder, &err);
-	h->state = holder_conclude(h) || !h->status || !h->state_dir
+	if (!h->folder.state_dir && h->found_bare_folder)
+		(void)!folder_clear(h->folder.path, &err);
+	h->state = holder_conclude(h) || h->owner || h->is_terminated ||
+				   !h->status || !h->folder.state_dir
 			   ? HOLDER_DONE
 			   : HOLDER_FAILED;
 }
 
 /* ---- events ---- */
+
+/* SIGKILL may follow.  So the keeper persists all writes from now on, and later
+ * saves wait for the storage as after a warning signal. */
+static void holder_hurry_writes(struct holder *h)
+{
+	run_task_note_terminated(h->task_lock_fd);
+	if (h->warning.shared) {
+		warning_begin(h->warning.shared);
+		warning_take_event(h->warning.shared, WARNING_BEGUN);
+	}
+}
+
+static void holder_on_termination(struct holder *h)
+{
+	struct signalfd_siginfo info;
+
+	if (read(h->signal_fd, &info, sizeof(info)) != sizeof(info))
+		return;
+	h->is_terminated = true;
+	h->was_refused = false;
+	if (h->state == HOLDER_SERVING)
+		holder_hurry_writes(h);
+	if (h->state == HOLDER_SERVING && !h->owner)
+		holder_print(h, WARNING "the mount has got SIGTERM, so it ends "
+					"once no file is open and its cgroup "
+					"has no other process\n");
+}
 
 static void holder_on_keeper(struct holder *h)
 {
@@ -296,18 +369,29 @@ static void holder_on_keeper(struct holder *h)
 		if (h->status >= 0)
 			return;
 		h->status = RUN_FAILED;
-		err_set(&err, -EIO, HOLDER_KILLED, h->folder);
+		err_set(&err, -EIO, HOLDER_KILLED, h->folder.path);
 		holder_say(h, PREFIX, &err);
 	} else if (m.type == TASK_TEXT) {
 		holder_print(h, m.text);
 	} else if (m.type == TASK_READY && h->state == HOLDER_STARTING) {
 		h->state = HOLDER_SERVING;
-		h->state_dir = mem_str(m.text);
+		h->folder.state_dir = mem_str(m.text);
 		h->task_lock_fd = run_task_lock(m.text);
 		h->lock_fd = run_job_lock(m.text);
 		h->backlog[0] = '\0';
+		folder_identify(&h->folder);
+		folder_note_clean_end(&h->folder, false);
 		if (h->o->writable)
 			task_warning_start(&h->warning, m.text);
+		if (h->warning.shared)
+			warning_limit_patience(h->warning.shared,
+					       h->o->persist_ms);
+		if (h->is_terminated)
+			holder_hurry_writes(h);
+		if (h->owner) {
+			h->owner->ready(h->owner->arg);
+			service_notify("READY=1");
+		}
 	} else if (m.type == TASK_RESULT) {
 		h->status = m.status;
 	}
@@ -346,10 +430,19 @@ static void holder_take_warning_signals(struct holder *h)
 		holder_print(h, text);
 }
 
+static int holder_poll_ms(const struct holder *h)
+{
+	if (h->state == HOLDER_SERVING)
+		return h->is_terminated && !h->owner ? TERMINATED_CHECK_MS
+						     : CHECK_MS;
+	return h->owner ? CHECK_MS : -1;
+}
+
 static void holder_poll(struct holder *h)
 {
-	struct pollfd p[CALLERS_MAX + 2];
+	struct pollfd p[CALLERS_MAX + 3];
 	struct pollfd *keeper = &p[CALLERS_MAX], *listener = keeper + 1;
+	struct pollfd *signals = listener + 1;
 	struct caller *unused = NULL;
 
 	for (unsigned i = 0; i < CALLERS_MAX; i++) {
@@ -358,9 +451,11 @@ static void holder_poll(struct holder *h)
 			unused = &h->callers[i];
 	}
 	*keeper = (struct pollfd){ h->keeper_fd, POLLIN, 0 };
-	*listener =
-		(struct pollfd){ unused ? KEEPER_LISTENER_FD : -1, POLLIN, 0 };
-	poll(p, ARRAY_SIZE(p), h->state == HOLDER_SERVING ? CHECK_MS : -1);
+	*listener = (struct pollfd){ unused ? h->listener : -1, POLLIN, 0 };
+	*signals = (struct pollfd){ h->signal_fd, POLLIN, 0 };
+	poll(p, ARRAY_SIZE(p), holder_poll_ms(h));
+	if (signals->revents)
+		holder_on_termination(h);
 	for (unsigned i = 0; i < CALLERS_MAX; i++)
 		if (p[i].revents)
 			holder_on_caller(h, &h->callers[i]);
@@ -411,12 +506,32 @@ static int holder_fork_keeper(struct holder *h, struct err *err)
 	return 0;
 }
 
-static void holder_main(const struct run_options *o,
-			const struct holder_request *r)
+static int holder_take_signals(struct holder *h, struct err *err)
+{
+	sigset_t set;
+
+	sigemptyset(&h->warning_signals);
+	sigaddset(&h->warning_signals, SIGUSR1);
+	sigaddset(&h->warning_signals, SIGUSR2);
+	sigprocmask(SIG_BLOCK, &h->warning_signals, NULL);
+	sigemptyset(&set);
+	sigaddset(&set, SIGTERM);
+	if (h->owner)
+		sigaddset(&set, SIGINT);
+	sigprocmask(SIG_BLOCK, &set, NULL);
+	h->signal_fd = signalfd(-1, &set, SFD_CLOEXEC | SFD_NONBLOCK);
+	return h->signal_fd < 0 ? err_set(err, -errno, "signalfd: %m") : 0;
+}
+
+static int holder_main(const struct run_options *o,
+		       const struct holder_request *r, int listener,
+		       const struct holder_owner *owner)
 {
 	const struct fuse_mount m = { .point = o->storages->mountpoint };
 	struct holder h = { .o = o,
-			    .folder = m.point,
+			    .owner = owner,
+			    .folder.path = m.point,
+			    .listener = listener,
 			    .found_bare_folder = !fuse_mount_exists(&m),
 			    .mounted = *r,
 			    .keeper_fd = -1,
@@ -427,22 +542,31 @@ static void holder_main(const struct run_options *o,
 
 	for (unsigned i = 0; i < CALLERS_MAX; i++)
 		h.callers[i].fd = -1;
-	if (holder_leave_mountpoint(&err) || holder_fork_keeper(&h, &err)) {
+	if (holder_take_signals(&h, &err) || holder_leave_mountpoint(&err) ||
+	    holder_fork_keeper(&h, &err)) {
 		h.status = RUN_FAILED;
 		holder_say(&h, PREFIX, &err);
 	}
-	sigemptyset(&h.warning_signals);
-	sigaddset(&h.warning_signals, SIGUSR1);
-	sigaddset(&h.warning_signals, SIGUSR2);
-	sigprocmask(SIG_BLOCK, &h.warning_signals, NULL);
 	holder_poll(&h); /* accepts the first caller */
 	while (h.state != HOLDER_DONE) {
 		holder_poll(&h);
 		holder_take_warning_signals(&h);
 		holder_advance(&h);
+		/* --persist-timeout limits the start and the stop. */
+		if (owner && h.state != HOLDER_SERVING)
+			service_extend_timeout();
 	}
-	close(KEEPER_LISTENER_FD);
-	free(h.state_dir);
+	close(listener);
+	free(h.folder.state_dir);
+	return h.status;
+}
+
+int holder_run(const struct run_options *o, const struct holder_request *r,
+	       int listener, const struct holder_owner *owner)
+{
+	signals_init(SIGNALS_OF_WARNING);
+	process_init(HOLDER_NAME);
+	return holder_main(o, r, listener, owner);
 }
 
 /* It forks twice, since a notebook may kill all descendants of its kernel. */
@@ -452,10 +576,10 @@ int holder_start(const struct run_options *o, const struct holder_request *r,
 	pid_t pid = fork();
 
 	if (pid == 0) {
-		keeper_detach(listener, "holder");
+		keeper_detach(listener, HOLDER_NAME);
 		pid = fork();
 		if (pid == 0)
-			holder_main(o, r);
+			holder_main(o, r, KEEPER_LISTENER_FD, NULL);
 		_exit(pid < 0);
 	}
 	if (pid < 0 || spawn_wait(pid) > 0)

@@ -1,7 +1,7 @@
 /*
  * The *holder*: the task (run.h) of `acached mount`.
  *
- * It runs in the background, and has no command.  It keeps the keeper's
+ * It has no command, and usually runs in the background.  It keeps the keeper's
  * messages, and answers its *callers*, the mount and unmount commands for its
  * folder.  They meet at an abstract Unix socket, which is also the folder's
  * lock.
@@ -10,12 +10,18 @@
  * end the mountpoint stays dead, because the programs that use it live on, and
  * must not write into that directory.
  *
+ * SIGTERM also reaches the programs of a service or container, which may save
+ * now.  So the holder keeps serving until they are gone (cgroup.h).  A holder
+ * in the foreground is stopped after its programs, and unmounts.
+ *
  * A caller may be of a later release, so the address and the packets must keep
  * their meaning.
  */
 #pragma once
 
 #include "cli/run/settings.h"
+
+#define HOLDER_NAME "holder"
 
 #define HOLDER_KILLED                                                      \
 	"the acached of %s has ended unexpectedly; the next mount or run " \
@@ -45,3 +51,14 @@ int holder_connect(const char *folder, const struct holder_request *r,
 /* Forks the holder for that request.  o->settings must be set. */
 int holder_start(const struct run_options *o, const struct holder_request *r,
 		 int listener, struct err *err) MUST_CHECK;
+
+/* The command of a holder in the foreground. */
+struct holder_owner {
+	void (*print)(void *arg, char *lines);
+	void (*ready)(void *arg);
+	void *arg;
+};
+
+/* Makes this process the holder instead.  Returns the exit status. */
+int holder_run(const struct run_options *o, const struct holder_request *r,
+	       int listener, const struct holder_owner *owner);

@@ -180,8 +180,7 @@ static bool mount_resolve_cache(struct run_options *o, struct err *err)
 	return o->cache_dir != NULL;
 }
 
-static int mount_start(struct cli *cli, const struct run_options *o,
-		       const struct holder_request *r, int listener)
+static int mount_prepare(struct cli *cli, const struct run_options *o)
 {
 	const struct fuse_mount m = { .point = o->storages->mountpoint };
 	char cwd[PATH_MAX];
@@ -200,7 +199,47 @@ static int mount_start(struct cli *cli, const struct run_options *o,
 			 "folder on a local disk",
 			 TEXT_PATH(m.point));
 	command_await_orphan(m.point);
-	return holder_start(o, r, listener, &cli->err);
+	return 0;
+}
+
+static void mount_say_ready(const struct cli *cli, const struct run_options *o,
+			    bool is_new)
+{
+	if (!cli->quiet)
+		fprintf(stderr, "acached: %s %sshows %s%s\n",
+			TEXT_PATH(o->storages->mountpoint),
+			is_new ? "" : "already ", TEXT_PATH(o->storages->ufs),
+			o->writable
+				? "; only `acached unmount` waits for uploads"
+				: "");
+}
+
+struct foreground {
+	const struct cli *cli;
+	const struct run_options *o;
+};
+
+static void foreground_print(void *foreground, char *lines)
+{
+	command_print(((struct foreground *)foreground)->cli, lines);
+}
+
+static void foreground_on_ready(void *foreground)
+{
+	const struct foreground *f = foreground;
+
+	mount_say_ready(f->cli, f->o, true);
+}
+
+static int mount_in_foreground(const struct cli *cli,
+			       const struct run_options *o,
+			       const struct holder_request *r, int listener)
+{
+	struct foreground f = { cli, o };
+	const struct holder_owner owner = { foreground_print,
+					    foreground_on_ready, &f };
+
+	return holder_run(o, r, listener, &owner);
 }
 
 static int mount_call(struct cli *cli, const struct run_options *o)
@@ -212,8 +251,13 @@ static int mount_call(struct cli *cli, const struct run_options *o)
 	while (status == NO_STATUS && listener < 0) {
 		const int fd = holder_connect(folder, &r, &listener, &cli->err);
 
-		if (fd < 0 ||
-		    (listener >= 0 && mount_start(cli, o, &r, listener)))
+		if (fd < 0 || (listener >= 0 && mount_prepare(cli, o)))
+			return command_failed(cli);
+		if (listener >= 0 && o->foreground) {
+			close(fd);
+			return mount_in_foreground(cli, o, &r, listener);
+		}
+		if (listener >= 0 && holder_start(o, &r, listener, &cli->err))
 			return command_failed(cli);
 		if (listener >= 0)
 			close(listener);
@@ -224,10 +268,15 @@ static int mount_call(struct cli *cli, const struct run_options *o)
 		cli_fail(cli, HOLDER_KILLED, folder);
 		return RUN_FAILED;
 	}
-	if (!status && !cli->quiet)
-		fprintf(stderr, "acached: %s %sshows %s\n", TEXT_PATH(folder),
-			listener < 0 ? "already " : "",
-			TEXT_PATH(o->storages->ufs));
+	if (!status && o->foreground) {
+		cli_fail(cli,
+			 "%s is already mounted by another process; for "
+			 "--foreground, run `acached unmount` on it first",
+			 folder);
+		return RUN_FAILED;
+	}
+	if (!status)
+		mount_say_ready(cli, o, listener >= 0);
 	return status;
 }
 
@@ -272,6 +321,7 @@ int mount_main(int argc, char **argv)
 
 static int unmount_without_holder(struct cli *cli, const struct fuse_mount *m)
 {
+	bool was_clean;
 	int rv;
 
 	command_await_orphan(m->point);
@@ -282,7 +332,10 @@ static int unmount_without_holder(struct cli *cli, const struct fuse_mount *m)
 			 m->point);
 		return RUN_FAILED;
 	}
+	was_clean = folder_has_ended_cleanly(m->point);
 	rv = folder_clear(m->point, &cli->err);
+	if (!rv && was_clean)
+		return 0;
 	if (rv == -EBUSY)
 		cli_fail(cli,
 			 "no `acached mount` of this account and container "

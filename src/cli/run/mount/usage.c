@@ -21,9 +21,16 @@ static const struct cli_command mount_command = {
 		"uses the same cache, and first persists the writes that a "
 		"failed or killed run or mount has left. Without root, it "
 		"needs fusermount3.\n"
-		"The mount lasts until `acached unmount FOLDER`, and no signal "
-		"but SIGKILL ends it. After that signal, FOLDER gives errors "
-		"until you mount or unmount it.\n"
+		"The mount lasts until `acached unmount FOLDER`. Only that "
+		"command waits for uploads; sync, umount and fusermount3 do "
+		"not.\n"
+		"On SIGTERM, the mount persists its writes and keeps serving. "
+		"It ends once no file is open and its cgroup has no other "
+		"process. After that or SIGKILL, FOLDER gives errors until you "
+		"mount or unmount it.\n"
+		"With --foreground, SIGTERM and SIGINT mean `acached unmount`, "
+		"which is repeated until FOLDER is free. The command then has "
+		"the exit status of acached-unmount(1).\n"
 		"Repeating the command succeeds, and prints the warnings so "
 		"far. To change the storage, the options or the credentials, "
 		"unmount first. To add a storage to a standing cluster, see "
@@ -38,6 +45,7 @@ const struct cli_command *mount_usage(void)
 {
 	size_t n = 0;
 
+	mount_flags[n++] = mount_foreground_flag;
 	for (const struct cli_flag *f = run_usage.flags; f->letter; f++) {
 		if (run_option_fits_mount(f->letter))
 			mount_flags[n++] = *f;
@@ -62,8 +70,11 @@ const struct cli_command unmount_usage = {
 		"It prints the mount's warnings and a summary on standard "
 		"error. The cache stays for the next mount or run.\n"
 		"It refuses a folder in which a process has an open file or "
-		"its working directory. If you interrupt it, persisting "
-		"continues; repeat it to wait again.",
+		"its working directory, also in a container. If you interrupt "
+		"it, persisting "
+		"continues; repeat it to wait again. If the uploads make no "
+		"progress for the mount's --persist-timeout, it fails, and "
+		"keeps the writes for the next mount or run.",
 	.statuses = "0 if all writes are persisted; 2 on a usage error; 125 if "
 		    "FOLDER is in use or not mounted, if its acached was "
 		    "killed, or if a write is not persisted, as in "

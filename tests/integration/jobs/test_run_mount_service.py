@@ -1,0 +1,246 @@
+"""`acached mount` in a service or container: SIGTERM, and --foreground."""
+
+import os
+import pathlib
+import re
+import shutil
+import signal
+import socket
+import subprocess
+import textwrap
+
+import pytest
+
+import acached
+import booted
+from test_run_mount import HELD, Desk, stored
+from user_hosts import finish
+
+full = pytest.mark.full
+MOUNT = "acached mount -q --cache-dir cache"
+
+
+@pytest.fixture
+def desk(cluster):
+    return Desk(cluster)
+
+
+class Service:
+    """A cgroup, which is stopped as systemd does it."""
+
+    def __init__(self, desk):
+        self.desk = desk
+        self.groups = booted.create_cgroups(f"service-{os.getpid()}")
+
+    def start(self, script, before=()):
+        """Returns when the script has printed an empty line."""
+        enter = "".join(f"echo $$ >{g}/cgroup.procs; " for g in self.groups)
+        p = self.desk.start(*before, "sh", "-ec", enter + script)
+        assert p.stdout.readline() == "\n"
+        return p
+
+    def processes(self):
+        procs = pathlib.Path(self.groups[0], "cgroup.procs")
+        return [int(pid) for pid in procs.read_text().split()]
+
+    def send(self, number):
+        subprocess.run(["kill", f"-{number:d}", *map(str, self.processes())],
+                       check=False, capture_output=True)
+
+    def await_end(self):
+        acached.wait_for("an empty cgroup", lambda: not self.processes())
+
+
+@pytest.fixture
+def service(desk):
+    if os.geteuid() != 0:
+        pytest.skip("needs root")
+    s = Service(desk)
+    yield s
+    s.send(signal.SIGKILL)
+    for group in s.groups:
+        acached.wait_for("its removal", lambda g=group: booted.remove_cgroup(g))
+
+
+@pytest.mark.parametrize("delay", [2, pytest.param(15, marks=full)])
+def test_mounts_serve_their_cgroup_until_it_is_empty(desk, service, delay):
+    job = service.start(f"""{MOUNT} source data {" ".join(HELD)}
+        {MOUNT} bin second --read-only
+        trap '' TERM; echo early >data/early; echo
+        read go; sleep {delay}; echo late >data/late""")
+    service.send(signal.SIGTERM)
+    acached.wait_for("the early file", (desk.source / "early").exists)
+    job.stdin.write("\n")
+    finish(job)
+    service.await_end()
+    assert (desk.source / "late").read_text() == "late\n"
+    with pytest.raises(OSError, match="not connected"):
+        (desk.data / "later").write_text("lost")
+    for folder in "data", "second":
+        assert desk.unmount(folder=folder) == ""
+    desk.await_end()
+
+
+def test_a_file_that_is_open_elsewhere_keeps_the_mount(desk, service):
+    job = service.start(f"{MOUNT} source data; echo; exec cat")
+    with open(desk.data / "log", "w") as log:
+        service.send(signal.SIGTERM)
+        finish(job, -signal.SIGTERM)
+        finish(desk.start("sleep", "2"))
+        log.write("saved")
+    service.await_end()
+    assert (desk.source / "log").read_text() == "saved"
+    assert "already" not in desk.mount()
+    desk.unmount()
+
+
+def test_the_last_save_of_a_container_is_stored(desk, service, bucket):
+    """The end of its first process kills the mount."""
+    desk.use(bucket)
+    bucket.proxy.inject({"fault": "latency", "kind": "put", "ms": 1000})
+    first = service.start(
+        f"""{MOUNT} {" ".join(desk.storage)} data; echo
+        read go; sleep 2; echo saved >data/out""",
+        before=("unshare", "-pf", "--mount-proc"))
+    service.send(signal.SIGTERM)
+    first.stdin.write("\n")
+    finish(first)
+    assert stored(bucket, "out") == b"saved\n"
+
+
+def test_a_failing_storage_does_not_stall_the_end(desk, service, bucket):
+    desk.use(bucket)
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403,
+                         "code": "AccessDenied"})
+    job = service.start(
+        f"""{MOUNT} --persist-timeout=1s {" ".join(desk.storage)} data
+        trap '' TERM; echo; read go; sleep 1; echo saved >data/out""")
+    service.send(signal.SIGTERM)
+    job.stdin.write("\n")
+    job.stdin.flush()
+    job.wait(20)  # Without the option, the save may wait for 30 s.
+    finish(job)
+    service.await_end()
+    desk.unmount(status=125)
+    bucket.proxy.clear()
+    desk.mount()
+    assert stored(bucket, "out") == b"saved\n"
+    desk.unmount()
+
+
+# ---- --foreground ----
+
+def start_in_foreground(desk, *options):
+    with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
+        manager.bind("")
+        manager.settimeout(120)
+        desk.env["NOTIFY_SOCKET"] = "@" + manager.getsockname()[1:].decode()
+        mount = desk.start_mount("--foreground", *options)
+        while manager.recv(100) != b"READY=1":
+            pass
+    assert (desk.data / "in").read_text() == "input"
+    return mount
+
+
+@pytest.mark.parametrize("name", ["SIGTERM", "SIGINT"])
+def test_in_the_foreground_a_signal_unmounts(desk, name):
+    mount = start_in_foreground(desk, *HELD)
+    assert "only `acached unmount`" in mount.stdout.readline()
+    assert "already mounted" in desk.mount("--foreground", *HELD, status=125)
+    with open(desk.data / "out", "w") as f:
+        mount.send_signal(signal.Signals[name])
+        assert "is in use" in mount.stdout.readline()
+        f.write("saved")
+    assert "wrote 5B" in finish(mount)
+    assert (desk.source / "out").read_text() == "saved"
+    desk.await_end()
+
+
+def test_the_foreground_has_the_status_of_an_unmount(desk, bucket):
+    desk.use(bucket)
+    mount = start_in_foreground(desk, "--persist-timeout=1s")
+    bucket.proxy.inject({"fault": "status", "kind": "put", "status": 403,
+                         "code": "AccessDenied"})
+    (desk.data / "out").write_text("saved")
+    desk.unmount(status=125)
+    assert "may lack some writes" in finish(mount, 125)
+    desk.await_end()
+
+
+def test_the_foreground_ends_with_its_mount(desk):
+    mount = start_in_foreground(desk)
+    finish(desk.start("fusermount3", "-u", "data"))
+    finish(mount)
+    mount = start_in_foreground(desk)
+    desk.kill("--role=fuse")
+    finish(mount, 125)
+    desk.unmount(status=125)
+    desk.storage = ["missing"]
+    assert "missing" in desk.start_mount("--foreground").communicate()[0]
+    desk.await_end()
+
+
+# ---- the units of the manual ----
+
+TRAIN = """import os, signal, time
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+assert open("out/in").read() == "input"
+open("started", "w").close()
+signal.sigwait([signal.SIGTERM])
+time.sleep(15)
+with open("out/last", "w") as f:
+    f.write("saved")
+"""
+
+
+@pytest.fixture
+def machine(cluster, workdir):
+    """It has the binary under test, with this host's libraries."""
+    if os.geteuid() != 0 or \
+            not os.path.isdir(booted.image("bookworm", bare=True)):
+        pytest.skip("needs root, and contrib/install-deps --package-tests")
+    m = booted.Machine("bookworm", workdir, bare=True)
+    shutil.copy(cluster.program, m.root + "/usr/local/bin/acached")
+    for library in re.findall(r"=> (/\S+)", subprocess.check_output(
+            ["ldd", cluster.program], text=True)):
+        if not os.path.exists(m.root + library):
+            shutil.copy(library, m.root + "/usr/lib")
+    yield m
+    m.power_off()
+
+
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_the_units_of_the_manual(machine, bucket):
+    def alice(script):
+        return machine.sh("export XDG_RUNTIME_DIR=/run/user/1000; "
+                          "cd /home/alice\n" + script, user="alice")
+
+    manual = pathlib.Path(acached.TOP, "doc/guides/mount.md").read_text()
+    storage = " ".join([bucket.uri, *HELD,
+                        *acached.s3_options(bucket.proxy.endpoint)])
+    for name, unit in re.findall(r"# (\w+\.service)\n((?:    .*\n)+)", manual):
+        machine.write(
+            "/home/alice/.config/systemd/user/" + name,
+            textwrap.dedent(unit).replace("s3://BUCKET/run7", storage))
+    machine.write("/home/alice/train.py", TRAIN)
+    # The image lacks pam_systemd, which would set the first variable.
+    machine.write("/etc/systemd/system/user@.service.d/tests.conf",
+                  "[Service]\nEnvironment=XDG_RUNTIME_DIR=/run/user/%i\n")
+    bucket.put("in", b"input")
+    bucket.proxy.inject({"fault": "latency", "kind": "put", "ms": 3000})
+    machine.boot()
+    machine.sh("""echo 'u alice 1000 - /home/alice' | systemd-sysusers -
+        chown -R alice: /home/alice; systemctl start user@1000""")
+    for stops_unit in True, False:
+        alice("rm -f started; systemctl --user start train")
+        acached.wait_for("the job", pathlib.Path(
+            machine.root, "home/alice/started").exists)
+        if stops_unit:
+            assert alice("""systemctl --user stop out; ls -A out
+                systemctl --user show -P Result out train""").split() == [
+                    "success", "success"]
+        else:
+            machine.power_off()
+        assert stored(bucket, "last") == b"saved"
+        bucket.put("last", b"old")
