@@ -196,8 +196,8 @@ static int own_mounts_refuse(struct cli *cli, const struct own_mounts *all)
 	}
 	status = cli_fail(cli,
 			  "you have several mounts; choose one with `acached "
-			  "%s %s FOLDER`: %s",
-			  cli->group, cli->command->name, list);
+			  "admin %s FOLDER`: %s",
+			  cli->command->name, list);
 	free(list);
 	return status;
 }

@@ -538,9 +538,10 @@ def test_no_wait_for_uploads_is_endless(desk, bucket, fault):
     bucket.proxy.inject({"kind": "put", **fault})
     desk.python(f"""if True:
         import pytest, acached
+        flags = ["--persist-timeout=1s", *{desk.storage[1:]}]
         with pytest.raises(acached.MountError, match="timed out"):
-            with acached.mount({bucket.uri!r}, "data", cache_dir="cache", flags=[
-                    "--persist-timeout=1s", *{desk.storage[1:]}]) as data:
+            with acached.mount({bucket.uri!r}, "data", cache_dir="cache",
+                               flags=flags) as data:
                 (data / "out").write_text("saved")
         with pytest.raises(acached.MountError, match="timed out"):
             acached.unmount("data")
