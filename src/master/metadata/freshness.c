@@ -19,6 +19,7 @@
 
 enum {
 	TIMEOUT_MS = 2000,  /* how long a client waits for the storage */
+	JOB_MS = 10000,     /* the same in a job, after each pause */
 	EXPIRED_MS = 20000, /* the same after freshness_expire() */
 	RETRY_MS = 5000,    /* between probes of an unreachable storage */
 	ASKED_MAX = 65536,  /* names in each map */
@@ -257,6 +258,11 @@ bool freshness_is_maintained(struct loader *l, uint64_t dir)
 
 /* ---- revalidation ---- */
 
+static uint64_t timeout_of(const struct loader *l)
+{
+	return l->o.mounts->env.is_job ? JOB_MS : TIMEOUT_MS;
+}
+
 static void notify_waiter(struct revalidation_request *a)
 {
 	struct revalidation *w = a->waiter;
@@ -303,7 +309,7 @@ static void on_timeout(struct timer *t)
 
 	if (pages != a->pages) {
 		a->pages = pages;
-		loop_timer_start(a->l->o.loop, t, TIMEOUT_MS, on_timeout);
+		loop_timer_start(a->l->o.loop, t, timeout_of(a->l), on_timeout);
 		return;
 	}
 	mark_unreachable(a->l, a->mount, "request timed out");
@@ -335,7 +341,8 @@ void freshness_revalidate(struct loader *l, const struct inode_view *v,
 {
 	struct revalidation_request *a = request_new(
 		l, v->mount,
-		freshness_is_expired(l, v) ? EXPIRED_MS : TIMEOUT_MS, w, done);
+		freshness_is_expired(l, v) ? EXPIRED_MS : timeout_of(l), w,
+		done);
 
 	loader_stat(l, v->parent, v->name.ptr, v->name.len,
 		    !freshness_interval(l, v->mount), &a->wait, on_revalidated);
@@ -347,7 +354,7 @@ void freshness_revalidate_listing(struct loader *l,
 				  void (*done)(struct revalidation *w))
 {
 	struct revalidation_request *a =
-		request_new(l, dir->mount, TIMEOUT_MS, w, done);
+		request_new(l, dir->mount, timeout_of(l), w, done);
 
 	a->dir = dir->id;
 	loader_list(l, dir->id, !freshness_interval(l, dir->mount), &a->wait,

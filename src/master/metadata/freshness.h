@@ -4,9 +4,9 @@
  *
  * A listing refreshes all names of a directory, and a lookup refreshes one
  * name.  If both are too old, the storage is queried before the client gets its
- * reply.  A storage that does not reply within two seconds counts as
- * unreachable.  Until it replies again, stale metadata is served and the
- * storage is probed periodically.  Runs on the master's loop.
+ * reply.  A storage that does not reply within two seconds, or ten in a job,
+ * counts as unreachable.  Until it replies again, stale metadata is served and
+ * the storage is probed periodically.  Runs on the master's loop.
  */
 #pragma once
 

@@ -92,3 +92,15 @@ def test_a_walk_after_a_pause_lists_many_directories_at_once(desk, bucket):
         bucket.proxy.inject({"fault": "latency", "kind": "list", "ms": 20})
         assert len(walk(desk.data)) == len(files) + 1
         assert len(bucket.proxy.log()) < 80
+
+
+@pytest.mark.full
+def test_the_first_use_waits_for_a_slow_storage(desk, bucket):
+    with mounted(desk):
+        assert os.listdir(desk.data) == ["in"]
+        requests_during(bucket, 1)
+        bucket.put("new", b"")
+        requests_during(bucket, 1.1)
+        bucket.proxy.inject({"fault": "latency", "kind": "list", "ms": 4000})
+        assert sorted(os.listdir(desk.data)) == ["in", "new"]
+        bucket.proxy.clear()
