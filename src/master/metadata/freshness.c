@@ -37,9 +37,11 @@ struct mount_freshness {
 struct revalidation_request {
 	struct loader_wait wait;
 	struct timer timeout;
+	struct timer patience; /* runs while it waits for a group */
 	struct loader *l;
 	struct revalidation *waiter; /* NULL: already notified */
 	uint32_t mount;
+	uint64_t id;    /* the inode being looked up; 0 for a listing */
 	uint64_t dir;   /* the directory being listed; 0 for a lookup */
 	unsigned pages; /* pages received when the timer last fired */
 };
@@ -316,6 +318,16 @@ static void on_timeout(struct timer *t)
 	notify_waiter(a);
 }
 
+/* A client does not wait for a storage that was just unreachable.  After a
+ * pause in a job, that knowledge is too old to serve stale names at once. */
+static uint64_t probe_timeout(const struct loader *l,
+			      const struct mount_freshness *m)
+{
+	const bool has_paused = loop_now_ms(l->o.loop) - m->tried_ms >= JOB_MS;
+
+	return l->o.mounts->env.is_job && has_paused ? TIMEOUT_MS : 0;
+}
+
 static struct revalidation_request *request_new(
 	struct loader *l, uint32_t mount, uint64_t timeout_ms,
 	struct revalidation *w, void (*done)(struct revalidation *w))
@@ -327,12 +339,73 @@ static struct revalidation_request *request_new(
 	a->mount = mount;
 	a->waiter = w;
 	w->done = done;
-	/* Do not make the client wait for a storage that was just
-	 * unreachable. */
 	loop_timer_start(l->o.loop, &a->timeout,
-			 m->unreachable ? 0 : timeout_ms, on_timeout);
+			 m->unreachable ? probe_timeout(l, m) : timeout_ms,
+			 on_timeout);
 	m->tried_ms = loop_now_ms(l->o.loop);
 	return a;
+}
+
+static void request_send(struct revalidation_request *a,
+			 const struct inode_view *v)
+{
+	const bool fresh = !freshness_interval(a->l, v->mount);
+
+	if (a->dir)
+		loader_list(a->l, v->id, fresh, &a->wait, on_revalidated);
+	else
+		loader_stat(a->l, v->parent, v->name.ptr, v->name.len, fresh,
+			    &a->wait, on_revalidated);
+}
+
+static void request_resume(struct revalidation_request *a)
+{
+	struct inode_view v, dir;
+
+	if (namespace_get(tree(a->l), a->dir ? a->dir : a->id, &v) ||
+	    namespace_get(tree(a->l), a->dir ? a->dir : v.parent, &dir) ||
+	    was_listed(a->l, &dir, freshness_interval(a->l, a->mount)))
+		on_revalidated(&a->wait, 0, NULL);
+	else
+		request_send(a, &v);
+}
+
+static void on_group_ended(struct loader_wait *wait, int code ATTR_UNUSED,
+			   const struct err *err ATTR_UNUSED)
+{
+	struct revalidation_request *a =
+		container_of(wait, struct revalidation_request, wait);
+
+	loop_timer_stop(&a->patience);
+	request_resume(a);
+}
+
+static void on_patience_over(struct timer *t)
+{
+	struct revalidation_request *a =
+		container_of(t, struct revalidation_request, patience);
+
+	list_remove(&a->wait.link);
+	request_resume(a);
+}
+
+/* In a job, it first waits for a group that is to refresh `dir`.  A request of
+ * its own would make that group's keys useless for the directory. */
+static void request_begin(struct revalidation_request *a,
+			  const struct inode_view *v, uint64_t dir)
+{
+	struct loader *l = a->l;
+	struct inode_view d;
+
+	a->wait.done = on_group_ended;
+	if (l->o.mounts->env.is_job && freshness_interval(l, a->mount) &&
+	    !freshness_is_expired(l, v) && list_groups_cover(l, dir) &&
+	    !namespace_get(tree(l), dir, &d) && d.complete_ms &&
+	    list_groups_await(l, &d, &a->wait))
+		loop_timer_start(l->o.loop, &a->patience, TIMEOUT_MS,
+				 on_patience_over);
+	else
+		request_send(a, v);
 }
 
 void freshness_revalidate(struct loader *l, const struct inode_view *v,
@@ -344,8 +417,8 @@ void freshness_revalidate(struct loader *l, const struct inode_view *v,
 		freshness_is_expired(l, v) ? EXPIRED_MS : timeout_of(l), w,
 		done);
 
-	loader_stat(l, v->parent, v->name.ptr, v->name.len,
-		    !freshness_interval(l, v->mount), &a->wait, on_revalidated);
+	a->id = v->id;
+	request_begin(a, v, v->parent);
 }
 
 void freshness_revalidate_listing(struct loader *l,
@@ -357,6 +430,5 @@ void freshness_revalidate_listing(struct loader *l,
 		request_new(l, dir->mount, timeout_of(l), w, done);
 
 	a->dir = dir->id;
-	loader_list(l, dir->id, !freshness_interval(l, dir->mount), &a->wait,
-		    on_revalidated);
+	request_begin(a, dir, dir->id);
 }

@@ -225,6 +225,16 @@ static bool group_entries(struct group *g, uint64_t dir,
 	       key_tree_list(&g->tree, s, path + top, out);
 }
 
+/* A job's lookups overtake a refresh only by chance (freshness.c). */
+static bool is_overtaken_by_chance(const struct group *g, uint64_t dir)
+{
+	struct inode_view v;
+
+	return g->l->o.mounts->env.is_job &&
+	       (is_superseded(g, dir) || map_get(&g->l->listings, dir)) &&
+	       !namespace_get(tree(g->l), dir, &v) && v.complete_ms;
+}
+
 /* Returns the number of names. */
 static size_t group_deliver(struct group *g, uint64_t dir)
 {
@@ -242,8 +252,9 @@ static size_t group_deliver(struct group *g, uint64_t dir)
 		return namespace_count_children(tree(l), dir);
 	}
 	if (!group_entries(g, dir, &page)) {
-		listing_policy_set_direct(&l->policy, dir,
-					  loop_now_ms(l->o.loop));
+		if (!is_overtaken_by_chance(g, dir))
+			listing_policy_set_direct(&l->policy, dir,
+						  loop_now_ms(l->o.loop));
 		return 0;
 	}
 	d = mem_alloc(sizeof(*d));

@@ -74,6 +74,13 @@ static void on_listed(struct tree_walk *w)
 
 /* ---- a round ---- */
 
+static bool may_enter(struct tree_walk *w, const struct inode_view *dir)
+{
+	const struct syncer *s = container_of(w, struct mount_sync, walk)->s;
+
+	return !s->used || used_dirs_sweep_enters(s->used, dir);
+}
+
 static void begin_round(struct mount_sync *m, uint64_t top)
 {
 	m->top = top;
@@ -81,6 +88,7 @@ static void begin_round(struct mount_sync *m, uint64_t top)
 				      .refresh = true,
 				      .recursive = true,
 				      .known_of = m->mount,
+				      .may_enter = may_enter,
 				      .go_on = on_listed };
 	tree_walk_start(&m->walk, top);
 	m->walking = true;
@@ -285,7 +293,13 @@ static bool is_swept(void *syncer, uint64_t dir)
 	if (namespace_get(tree(syncer), dir, &v))
 		return false;
 	m = find_mount(syncer, v.mount);
-	return m && m->walking && m->top == dir;
+	if (!m || !m->walking)
+		return false;
+	while (v.id != m->top)
+		if (v.is_mount_point || v.parent == v.id ||
+		    namespace_get(tree(syncer), v.parent, &v))
+			return false;
+	return true;
 }
 
 void syncer_note_lease(struct syncer *s, uint64_t dir)

@@ -21,7 +21,8 @@ enum {
 	RECALL_MS = 1000, /* at least, between two recalls of a directory */
 	RETRY_MS = 10000, /* after a listing has failed */
 	LISTINGS_MAX = 48,
-	/* A sweep needs so many siblings in use, and one in SWEEP_SHARE. */
+	/* A directory is busy if so many of its children are in use, and one in
+	 * SWEEP_SHARE. */
 	SWEEP_MIN = 16,
 	SWEEP_SHARE = 8,
 };
@@ -85,16 +86,59 @@ static void set_used_children(struct used_dirs *u, uint64_t parent, uintptr_t n)
 		map_put(&u->children, parent, (void *)n);
 }
 
+static bool is_busy(const struct used_dirs *u, uint64_t dir)
+{
+	const uintptr_t n = used_children(u, dir);
+
+	return n >= SWEEP_MIN &&
+	       n * SWEEP_SHARE >= namespace_count_children(tree(u), dir);
+}
+
+/* Replaces *v with its parent.  Returns false at the root of its mount. */
+static bool go_up(const struct used_dirs *u, struct inode_view *v)
+{
+	return !v->is_mount_point && v->parent != v->id &&
+	       !namespace_get(tree(u), v->parent, v);
+}
+
+bool used_dirs_sweep_enters(const struct used_dirs *u,
+			    const struct inode_view *dir)
+{
+	struct inode_view v = *dir;
+
+	if (map_get(&u->by_id, v.id) || used_children(u, v.id))
+		return true;
+	while (go_up(u, &v))
+		if (is_busy(u, v.id))
+			return true;
+	return false;
+}
+
 void used_dirs_note_stale(struct used_dirs *u, const struct inode_view *dir)
 {
-	const uintptr_t n = used_children(u, dir->parent);
-	struct inode_view parent;
+	struct inode_view v = *dir;
 
-	if (n >= SWEEP_MIN && !u->stopped && !u->failing &&
-	    !dir->is_mount_point &&
-	    n * SWEEP_SHARE >= namespace_count_children(tree(u), dir->parent) &&
-	    !namespace_get(tree(u), dir->parent, &parent))
-		u->o.sweep(u->o.owner, &parent);
+	if (!u->stopped && !u->failing && go_up(u, &v) && is_busy(u, v.id))
+		u->o.sweep(u->o.owner, &v);
+}
+
+/* Sweeps the highest tree around `dir` that has several children in use, unless
+ * that was done lately.  Its directories are then due together. */
+static void sweep_around(struct used_dirs *u, const struct inode_view *dir)
+{
+	const struct loader *l = u->o.loader;
+	struct inode_view v = *dir, top = { 0 };
+
+	do {
+		if (used_children(u, v.id) > 1)
+			top = v;
+		else if (v.id != dir->id && !used_children(u, v.id))
+			break;
+	} while (go_up(u, &v));
+	if (top.id && !u->failing &&
+	    l->o.wall_ms(l->o.owner) - top.complete_ms >=
+		    (uint64_t)interval_of(u, top.mount) / 2)
+		u->o.sweep(u->o.owner, &top);
 }
 
 /* ---- one directory ---- */
@@ -188,7 +232,7 @@ static void dir_list(struct used_dir *d)
 	if (namespace_get(tree(u), d->id, &v))
 		return;
 	dir_update(d, &v);
-	if (d->state != DIR_DUE || u->o.is_swept(u->o.owner, v.parent))
+	if (d->state != DIR_DUE || u->o.is_swept(u->o.owner, d->id))
 		return;
 	d->state = DIR_LISTING;
 	d->began_ms = now_ms(u);
@@ -250,8 +294,11 @@ static bool dir_advance(struct used_dir *d)
 		dir_plan_recall(d);
 	}
 	dir_update(d, &v);
-	if (now >= d->due_ms && may_list)
-		dir_queue(d, &v);
+	if (now < d->due_ms || !may_list)
+		return true;
+	if (d->state == DIR_FRESH)
+		sweep_around(u, &v);
+	dir_queue(d, &v);
 	return true;
 }
 

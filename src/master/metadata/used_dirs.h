@@ -12,8 +12,9 @@
  * the next request.  It counts as late meanwhile, so clients that have all
  * their names cached also ask.  An idle cluster then sends no requests.
  *
- * If a good part of a directory's subdirectories are in use, its whole tree
- * is *swept* instead, which takes fewer requests.  Runs on the master's loop.
+ * Several directories of one tree are refreshed together by a *sweep*, a walk
+ * whose recursive listings take fewer requests.  It skips unused directories,
+ * except below one that has many children in use.  Runs on the master's loop.
  */
 #pragma once
 
@@ -32,6 +33,7 @@ struct used_dirs_options {
 	struct lease_holders holders;
 	/* Starts a sweep of the tree at `dir`, unless its mount has one. */
 	void (*sweep)(void *owner, const struct inode_view *dir);
+	/* Whether `dir` is in the tree of a running sweep. */
 	bool (*is_swept)(void *owner, uint64_t dir);
 	/* Called after each listing. */
 	void (*listed)(void *owner, const struct loader_found *found);
@@ -50,6 +52,10 @@ void used_dirs_free(struct used_dirs *u); /* stopped and idle */
 void used_dirs_note_lease(struct used_dirs *u, uint64_t dir);
 /* Call if a client waits for a new listing of a stale directory. */
 void used_dirs_note_stale(struct used_dirs *u, const struct inode_view *dir);
+
+/* Whether a sweep refreshes the directory. */
+bool used_dirs_sweep_enters(const struct used_dirs *u,
+			    const struct inode_view *dir);
 
 /* Whether a leased directory is too old, or may be before clients hear again.
  */

@@ -104,3 +104,41 @@ def test_the_first_use_waits_for_a_slow_storage(desk, bucket):
         bucket.proxy.inject({"fault": "latency", "kind": "list", "ms": 4000})
         assert sorted(os.listdir(desk.data)) == ["in", "new"]
         bucket.proxy.clear()
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("pattern", ["{0}{1}/{2}", "{0}/{1}/{2}"],
+                         ids=["flat", "nested"])
+def test_directories_in_use_share_their_listings(desk, bucket, pattern):
+    def use_all():
+        for key in keys:
+            (desk.data / key).stat()
+
+    keys = [pattern.format(i, j, k)
+            for i in range(5) for j in range(10) for k in range(2)]
+    for key in keys:
+        bucket.put(key, b"")
+    with mounted(desk):
+        walk(desk.data)
+        # Lookups find stale names while a slow listing is in flight.
+        bucket.proxy.inject({"fault": "latency", "kind": "list", "ms": 400})
+        requests_during(bucket, 3, use_all)
+        bucket.proxy.clear()
+        requests_during(bucket, 1, use_all)
+        log = requests_during(bucket, 4, use_all)
+        assert len(log) < 50  # the number of directories
+
+
+@pytest.mark.full
+def test_a_past_outage_does_not_outlast_a_pause(desk, bucket):
+    with mounted(desk):
+        assert os.listdir(desk.data) == ["in"]
+        requests_during(bucket, 3)
+        bucket.proxy.inject({"fault": "status", "kind": "list", "status": 400,
+                             "code": "InvalidRequest"})
+        assert os.listdir(desk.data) == ["in"]
+        requests_during(bucket, 3)
+        bucket.proxy.clear()
+        bucket.put("new", b"")
+        requests_during(bucket, 6)
+        assert sorted(os.listdir(desk.data)) == ["in", "new"]

@@ -1,0 +1,180 @@
+/*
+ * Tests what a job's master lists in the background.  The test plays the
+ * clients, and has a lease on each directory in `used`.
+ */
+
+#include "master_fixture.h"
+
+#include <stdio.h>
+
+#include "master/state/state.h"
+
+enum { INTERVAL_MS = 3000, STEP_MS = 100, ROUNDS = 10 };
+
+static uint64_t used[128];
+static size_t n_used;
+
+static struct term *term(void)
+{
+	return f.master.master->term;
+}
+
+static bool is_leased(void *owner ATTR_UNUSED, uint64_t dir)
+{
+	for (size_t i = 0; i < n_used; i++)
+		if (used[i] == dir)
+			return true;
+	return false;
+}
+
+static void recall(void *owner ATTR_UNUSED, uint64_t dir ATTR_UNUSED)
+{
+}
+
+static void use(const char *path)
+{
+	assert_int_equal(list(path), 0);
+	assert_int_equal(stat_path(path, false), 0);
+	used[n_used++] = f.id;
+}
+
+static void mount_as_job(void)
+{
+	const struct lease_holders holders = { is_leased, recall, NULL };
+	const struct mount_option o = { .key = str("acached.sync.interval"),
+					.value = str("3s") };
+	struct term *t = term();
+
+	n_used = 0;
+	syncer_init(&t->syncer, &t->loader, &holders);
+	t->loader.o.mounts->env.is_job = true;
+	fake_ufs_set_recursive(f.bucket);
+	assert_int_equal(mount_with("/data", URI, &o, 1), 0);
+	use("/data");
+}
+
+/* Makes and uses `n` directories, each with `below` others in it. */
+static void use_tree(int n, int below)
+{
+	char path[64];
+
+	for (int i = 0; i < n; i++) {
+		for (int j = 0; j <= below; j++) {
+			snprintf(path, sizeof(path), j ? "%02d/%d/f" : "%02d/f",
+				 i, j);
+			fake_ufs_put(f.bucket, path, 1);
+		}
+	}
+	mount_as_job();
+	for (int i = 0; i < n; i++) {
+		for (int j = 0; j <= below; j++) {
+			snprintf(path, sizeof(path),
+				 j ? "/data/%02d/%d" : "/data/%02d", i, j);
+			use(path);
+		}
+	}
+}
+
+/* Returns the number of listings. */
+static uint64_t work(int intervals)
+{
+	const uint64_t before = n_lists();
+
+	for (int ms = 0; ms < intervals * INTERVAL_MS; ms += STEP_MS) {
+		for (size_t i = 0; i < n_used; i++)
+			syncer_note_lease(&term()->syncer, used[i]);
+		sim_run(f.loop, STEP_MS);
+	}
+	return n_lists() - before;
+}
+
+/* A round lists the root and one group, a little more than once an interval. */
+static void assert_shared_listings(void)
+{
+	work(2);
+	assert_in_range(work(ROUNDS), ROUNDS, 3 * ROUNDS);
+}
+
+static void idle_leases_cost_nothing(void **state ATTR_UNUSED)
+{
+	uint64_t lists;
+
+	use_tree(3, 0);
+	work(2);
+	sim_run(f.loop, INTERVAL_MS);
+	lists = n_lists();
+	sim_run(f.loop, 600000);
+	assert_int_equal(n_lists(), lists);
+	assert_true(syncer_is_late(&term()->syncer));
+}
+
+static void only_used_directories_are_refreshed(void **state ATTR_UNUSED)
+{
+	uint64_t stats;
+
+	use_tree(4, 0);
+	n_used = 3; /* the root, 00 and 01 */
+	work(3);
+	fake_ufs_put(f.bucket, "00/f", 2);
+	fake_ufs_put(f.bucket, "03/f", 3);
+	work(1);
+	stats = n_stats();
+	assert_int_equal(stat_path("/data/00/f", false), 0);
+	assert_int_equal(f.length, 2);
+	assert_int_equal(n_stats(), stats);
+	assert_int_equal(stat_path("/data/03/f", false), 0);
+	assert_int_equal(f.length, 3);
+	assert_int_equal(n_stats(), stats + 1);
+}
+
+static void few_siblings_share_listings(void **state ATTR_UNUSED)
+{
+	use_tree(8, 0);
+	assert_shared_listings();
+}
+
+static void a_nested_tree_shares_listings(void **state ATTR_UNUSED)
+{
+	use_tree(8, 8);
+	assert_shared_listings();
+}
+
+static void lookups_do_not_split_groups(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults slow = { .min_ms = 100, .max_ms = 400 };
+	char path[32];
+
+	use_tree(50, 0);
+	fake_ufs_set(f.bucket, &slow);
+	for (int i = 0; i < 200; i++) {
+		for (size_t j = 0; j < n_used; j++)
+			syncer_note_lease(&term()->syncer, used[j]);
+		snprintf(path, sizeof(path), "/data/%02d/f", i * 7 % 50);
+		assert_int_equal(stat_path(path, true), 0);
+	}
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
+	assert_shared_listings();
+}
+
+static void a_past_outage_does_not_outlast_a_pause(void **state ATTR_UNUSED)
+{
+	const struct fake_ufs_faults slow = { .min_ms = 50, .max_ms = 50 };
+	const struct fake_ufs_faults failing = { .fail_per_million = 1000000 };
+
+	use_tree(1, 0);
+	sim_run(f.loop, 60000);
+	fake_ufs_set(f.bucket, &failing);
+	assert_int_equal(stat_path("/data/00/f", false), 0);
+	sim_run(f.loop, 60000);
+	fake_ufs_set(f.bucket, &slow);
+	fake_ufs_put(f.bucket, "00/f", 2);
+	assert_int_equal(stat_path("/data/00/f", false), 0);
+	assert_int_equal(f.length, 2);
+}
+
+TEST_MAIN(TEST_WITH(idle_leases_cost_nothing),
+	  TEST_WITH(only_used_directories_are_refreshed),
+	  TEST_WITH(few_siblings_share_listings),
+	  TEST_WITH(a_nested_tree_shares_listings),
+	  TEST_WITH(lookups_do_not_split_groups),
+	  TEST_WITH(a_past_outage_does_not_outlast_a_pause))
