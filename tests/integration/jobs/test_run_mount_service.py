@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import textwrap
+import uuid
 
 import pytest
 
@@ -30,7 +31,7 @@ class Service:
 
     def __init__(self, desk):
         self.desk = desk
-        self.groups = booted.create_cgroups(f"service-{os.getpid()}")
+        self.groups = booted.create_cgroups(f"service-{uuid.uuid4().hex}")
 
     def start(self, script, before=()):
         """Returns when the script has printed an empty line."""
