@@ -178,21 +178,22 @@ static int folder_find_user(const struct folder *f, const char *pattern,
 }
 
 /* The fuse process knows the files of hidden processes.  /proc has directories,
- * and the files of -o dataset. */
+ * the files of -o dataset, and those of a fuse process that is slow to answer.
+ */
 static bool folder_is_used(const struct folder *f, const char *pattern)
 {
 	struct open_writes w = { 0 };
 	struct local_node node;
-	bool answers = false;
+	bool serves = false;
 
 	if (node_read(&node, f->state_dir, NULL) == 0)
 		for (size_t i = 0; i < node.n; i++)
 			if (node.roles[i].runs &&
 			    strcmp(node.roles[i].name, "fuse") == 0)
-				answers = !open_writes_ask(node.roles[i].folder,
-							   &w);
+				serves = open_writes_ask(node.roles[i].folder,
+							 &w) != -ECONNREFUSED;
 	node_close(&node);
-	return answers && (w.open_files || folder_find_user(f, pattern, NULL));
+	return serves && (w.open_files || folder_find_user(f, pattern, NULL));
 }
 
 bool folder_has_open_files(const struct folder *f)
