@@ -100,7 +100,8 @@ int cmd_doctor(struct cli *cli, int argc, char **argv)
 	unsigned bad = 0;
 	size_t i;
 
-	if (status)
+	/* The host is checked even if the mount is ambiguous. */
+	if (status && argc)
 		return status;
 	all = cli->json ? json_array() : NULL;
 	cli->wait_ms = WAIT_MS;

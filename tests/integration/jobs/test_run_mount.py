@@ -260,6 +260,8 @@ def test_commands_find_and_describe_the_mounts(desk, bucket):
     assert [(row["folder"], row["pending"]) for row in rows] == [
         (str(desk.data), True), (str(desk.dir / "second"), False)]
     assert f"{desk.data}, " in ask("admin", "report", status=1)
+    said = desk.start("acached", "admin", "doctor").communicate()[0]
+    assert "several mounts" in said and "kernel" in said
     assert "no `acached mount`" in ask("admin", "doctor", "bin", status=1)
     assert "healthy" in ask("admin", "report", "second")
     assert "healthy" in ask("admin", "report", cwd=desk.dir / "second")
