@@ -234,6 +234,11 @@ static int on_stat(void *arg, const void *reply)
 	n->in_mount = r->mount_path.len;
 	n->files = r->unpersisted_files;
 	n->bytes = r->unpersisted_bytes;
+	if (flags_are_scratch(r->attr.flags))
+		return err_set(&n->cli->err, -EROFS,
+			       "%.*s cannot be persisted because its storage "
+			       "has --scratch: copy it to a writable one",
+			       (int)r->path.len, (const char *)r->path.ptr);
 	if (n->in_mount || S_ISDIR(r->attr.mode))
 		return 0;
 	return err_set(&n->cli->err, -ENODEV,

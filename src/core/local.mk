@@ -23,6 +23,7 @@ libcore_a_SOURCES += %D%/namespace/changes/forget_ids.c %D%/namespace/changes/fo
 libcore_a_SOURCES += %D%/namespace/changes/reset.c %D%/namespace/changes/reset.h
 libcore_a_SOURCES += %D%/namespace/changes/learn.c
 libcore_a_SOURCES += %D%/namespace/changes/rename.c
+libcore_a_SOURCES += %D%/namespace/changes/scratch.c %D%/namespace/changes/scratch.h
 libcore_a_SOURCES += %D%/namespace/changes/spill.c %D%/namespace/changes/spill.h
 libcore_a_SOURCES += %D%/namespace/changes/target.c %D%/namespace/changes/target.h
 libcore_a_SOURCES += %D%/namespace/changes/unchecked.c

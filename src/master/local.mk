@@ -228,6 +228,7 @@ libmaster_a_SOURCES += %D%/serve/serve_keys.c
 libmaster_a_SOURCES += %D%/serve/serve_lock.c
 libmaster_a_SOURCES += %D%/serve/serve_memory.c
 libmaster_a_SOURCES += %D%/serve/serve_meta.c
+libmaster_a_SOURCES += %D%/serve/mount_check.c %D%/serve/mount_check.h
 libmaster_a_SOURCES += %D%/serve/mount_pin.c %D%/serve/mount_pin.h
 libmaster_a_SOURCES += %D%/serve/serve_mount.c
 libmaster_a_SOURCES += %D%/serve/serve_reset.c

@@ -46,12 +46,13 @@
 	F(str_array, records) \
 	F(bool, more)
 
-enum reset_step { RESET_ENTRIES = 1, RESET_TIMES };
+enum reset_step { RESET_ENTRIES = 1, RESET_TIMES, RESET_SCRATCH };
 
 /* Prepares the cluster of an earlier `acached run` for the next job
- * (core/namespace/changes/reset.h).  Other clusters refuse with -EPERM. */
+ * (core/namespace/changes/reset.h).  Other clusters refuse with -EPERM.
+ * `files` and `bytes` count what RESET_SCRATCH has removed. */
 #define RESET_REQUEST(F) F(u32, step)
-#define RESET_REPLY(F)   F(bool, done)
+#define RESET_REPLY(F)   F(bool, done) F(u64, files) F(u64, bytes)
 
 /* Checks the consistency of the namespace, in a forked process, and of the
  * checkpoints on disk.  `findings` has one message per problem, and `found` is

@@ -22,6 +22,27 @@
 
 #pragma once
 
+#include <stdbool.h>
+#include <stdint.h>
+
+/* In a cluster with a mount that has SCRATCH_OPTION, this first byte marks the
+ * drafts of scratch files.  So their files can be freed without the journal.
+ * In other clusters it means nothing, since older clients choose any id. */
+#define DRAFT_SCRATCH_BYTE UINT64_C(0x5c)
+
+static inline bool draft_id_is_scratch(uint64_t draft)
+{
+	return draft >> 56 == DRAFT_SCRATCH_BYTE;
+}
+
+/* Makes an id from a random number.  Returns 0 if it needs another one. */
+static inline uint64_t draft_id_from(uint64_t random, bool is_scratch)
+{
+	if (is_scratch)
+		return DRAFT_SCRATCH_BYTE << 56 | random >> 8;
+	return draft_id_is_scratch(random) ? 0 : random;
+}
+
 enum edit_kind {
 	EDIT_WRITE,  /* write `bytes` at `offset` */
 	EDIT_RESIZE, /* set the length to `offset` */

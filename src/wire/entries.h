@@ -29,6 +29,10 @@
 /* The mount option that makes a mount writable if its value is "true". */
 #define WRITABLE_OPTION "acached.writable"
 
+/* The mount option that allows scratch entries on a read-only mount if its
+ * value is "true" (core/namespace/changes/scratch.h).  Needs FORMAT_0_9. */
+#define SCRATCH_OPTION "acached.scratch"
+
 /* The mount option that has symbolic links and empty directories stored in any
  * writable storage if its value is "true".  Needs FORMAT_0_5. */
 #define LINKS_OPTION "acached.links-and-dirs"
@@ -107,9 +111,23 @@ enum attr_flags {
 	ATTR_TIME_PENDING = ATTR_TIME_UNLISTED | ATTR_TIME_NESTED,
 	ATTR_LINKS_MOUNT = 1 << 12, /* Its mount has LINKS_OPTION. */
 	ATTR_LINKS_ROOT = 1 << 13,  /* It is the root of such a mount. */
-	ATTR_GROWING = 1 << 18,     /* Its last commit had COMMIT_GROWING. */
-	ATTR_PACED = 1 << 19,       /* Its last commit had COMMIT_PACED. */
+	/* It is on a mount with SCRATCH_OPTION.  Only the scratch entries
+	 * there have ATTR_WRITABLE, but all directories take new names. */
+	ATTR_SCRATCH_MOUNT = 1 << 14,
+	ATTR_GROWING = 1 << 18, /* Its last commit had COMMIT_GROWING. */
+	ATTR_PACED = 1 << 19,   /* Its last commit had COMMIT_PACED. */
 };
+
+static inline bool flags_are_scratch(uint32_t flags)
+{
+	return (flags & ATTR_SCRATCH_MOUNT) && (flags & ATTR_WRITABLE);
+}
+
+/* Whether a directory with these flags takes new names. */
+static inline bool flags_allow_names(uint32_t flags)
+{
+	return flags & (ATTR_WRITABLE | ATTR_SCRATCH_MOUNT);
+}
 
 /* The bits from this position up count how many of the file's latest commits
  * only appended data. */

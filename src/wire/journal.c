@@ -92,6 +92,11 @@ bool options_take_writes(const schema_mount_option_array *options)
 	return option_is_true(options, WRITABLE_OPTION);
 }
 
+bool options_allow_scratch(const schema_mount_option_array *options)
+{
+	return option_is_true(options, SCRATCH_OPTION);
+}
+
 bool options_store_links(const schema_mount_option_array *options)
 {
 	return option_is_true(options, LINKS_OPTION);
@@ -140,7 +145,9 @@ static bool uses_conditions(const struct journal_record *r)
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
-	if (r->type == JOURNAL_mount && options_set_modes(&r->mount.options))
+	if (r->type == JOURNAL_mount &&
+	    (options_set_modes(&r->mount.options) ||
+	     options_allow_scratch(&r->mount.options)))
 		return JOURNAL_finalize_0_9;
 	if (r->type == JOURNAL_learn && r->learn.sampled_ns)
 		return JOURNAL_finalize_0_7;

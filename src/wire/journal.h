@@ -430,6 +430,8 @@ enum journal_type journal_record_needs(const struct journal_record *r);
 
 /* Whether they have WRITABLE_OPTION. */
 bool options_take_writes(const schema_mount_option_array *options);
+/* Whether they have SCRATCH_OPTION. */
+bool options_allow_scratch(const schema_mount_option_array *options);
 /* Whether they have LINKS_OPTION. */
 bool options_store_links(const schema_mount_option_array *options);
 

@@ -47,13 +47,16 @@
 #define MOUNT_SHARE 3
 
 /* Returns in `mounts` the mount of each of `inos`, or 0 if the file is outside
- * all mounts or was removed.  `writable` lists all writable mounts, and
- * `stalled` those where persisting fails or makes no progress. */
+ * all mounts or was removed.  `writable` lists all mounts that take writes, and
+ * `stalled` those where persisting fails or makes no progress.  `frees_nothing`
+ * means that the cluster allows scratch files, and that hardly any draft is
+ * waiting to be persisted or released. */
 #define DRAFT_MOUNTS_REQUEST(F) F(u64_array, inos)
 #define DRAFT_MOUNTS_REPLY(F)  \
 	F(u32_array, mounts)   \
 	F(u32_array, writable) \
-	F(u32_array, stalled)
+	F(u32_array, stalled)  \
+	F(bool, frees_nothing)
 
 /* Returns the numbers for statfs(2).  `capacity` and `used` are totals over the
  * caches of all live workers.  `available` is how many bytes a writer on `host`

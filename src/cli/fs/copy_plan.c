@@ -36,8 +36,9 @@ static int on_to(void *arg, const void *reply)
 	const struct stat_reply *r = reply;
 	struct copy_plan *m = arg;
 
-	m->to_stored = r->mount_path.len;
-	m->to_writable = r->attr.flags & ATTR_WRITABLE;
+	m->to_stored =
+		r->mount_path.len && !(r->attr.flags & ATTR_SCRATCH_MOUNT);
+	m->to_writable = flags_allow_names(r->attr.flags);
 	if (m->to_exists && S_ISDIR(r->attr.mode) != m->from_directory)
 		return err_set(&m->cli->err, -EEXIST,
 			       "%s already exists and is %s directory",

@@ -25,6 +25,7 @@ enum {
 	OPT_OPTION,
 	OPT_OPTION_FILE,
 	OPT_READ_ONLY,
+	OPT_SCRATCH,
 	OPT_REFRESH,
 	OPT_CACHE_DIR,
 	OPT_CACHE_SIZE,
@@ -60,6 +61,10 @@ static const struct cli_flag flags[] = {
 	  "options for the mountpoint, as in acached(1); it is writable "
 	  "unless you give ro or dataset" },
 	{ OPT_READ_ONLY, "read-only", NULL, "the same as -o ro" },
+	{ OPT_SCRATCH, "scratch", NULL,
+	  "never change the storage, but allow new files and directories "
+	  "beside the stored ones, such as indexes and lock files; they stay "
+	  "in the cache, and vanish at the end" },
 	{ OPT_REFRESH, "refresh", "TIME",
 	  "how late the mountpoint may show a change that others make in the "
 	  "storage, such as 30s; 0 checks at each use (default: never for "
@@ -171,8 +176,8 @@ const struct cli_command run_usage = {
 		"files, stops, and prints a summary on standard error. "
 		"MOUNTPOINT is created if it is missing.\n"
 		"With several storages, each --ufs is followed by its own "
-		"MOUNTPOINT, -o, --read-only, --refresh, --option and "
-		"--option-file. They "
+		"MOUNTPOINT, -o, --read-only, --scratch, --refresh, --option "
+		"and --option-file. They "
 		"share one cluster and one cache. `acached fs` sees a single "
 		"storage at /, and each of several at /NAME, where NAME is the "
 		"last name of its MOUNTPOINT.\n"
@@ -213,7 +218,8 @@ const struct cli_command run_usage = {
 		"socket left in the mountpoint causes only a warning. If "
 		"COMMAND succeeds but another node has died, the status is 125 "
 		"too. It is still 0 if the job cannot write, because it has "
-		"only read-only storages and no --s3. It is also 0 if "
+		"only storages with --read-only or --scratch, and no --s3. "
+		"It is also 0 if "
 		"everything is stored and that node had already reported its "
 		"success.",
 	.flags = flags,
@@ -290,8 +296,8 @@ static int options_take_refresh(struct run_storage *s, const char *text,
 
 static bool options_describe_storage(const struct run_storage *s)
 {
-	return s->mountpoint || s->mount_options[1] || s->ufs_options.n ||
-	       s->option_files.n;
+	return s->mountpoint || s->mount_options[1] || s->scratch ||
+	       s->ufs_options.n || s->option_files.n;
 }
 
 /* With a single storage, its options may also precede --ufs. */
@@ -388,6 +394,9 @@ static int options_take(struct run_options *o, int letter, char *value,
 	case OPT_READ_ONLY:
 		run_storage_add_words(s, "ro");
 		break;
+	case OPT_SCRATCH:
+		s->scratch = true;
+		break;
 	case OPT_REFRESH:
 		return options_take_refresh(s, value, err);
 	case OPT_CACHE_SIZE:
@@ -475,6 +484,11 @@ static int options_check_complete(struct run_options *o, struct err *err)
 			return err_set(err, -EINVAL,
 				       "--refresh applies only to --ufs; for "
 				       "--s3, give --s3-max-age");
+		if (o->storages[0].scratch)
+			return err_set(err, -EINVAL,
+				       "--scratch applies only to --ufs; the "
+				       "command's own S3 requests always reach "
+				       "the server");
 		if (o->storages[0].mountpoint ||
 		    o->storages[0].mount_options[1] || !*o->command)
 			return err_set(err, -EINVAL,
@@ -518,6 +532,7 @@ bool run_option_fits_mount(int letter)
 	case OPT_OPTION_FILE:
 	case 'o':
 	case OPT_READ_ONLY:
+	case OPT_SCRATCH:
 	case OPT_REFRESH:
 	case OPT_CACHE_DIR:
 	case OPT_CACHE_SIZE:

@@ -25,7 +25,8 @@ struct run_storage {
 	char *mountpoint;    /* absolute, without symbolic links */
 	char *path;          /* in the namespace; "/" for the only storage */
 	char *mount_options; /* each word has a comma on both sides */
-	bool writable, has_refresh;
+	/* With `scratch`, only the mountpoint is writable, not the storage. */
+	bool writable, scratch, has_refresh;
 	struct run_words ufs_options, option_files;
 };
 
@@ -34,8 +35,8 @@ void run_storage_add_words(struct run_storage *s, const char *words);
 /* Lives as long as the process. */
 struct run_options {
 	struct run_storage storages[RUN_STORAGES_MAX];
-	unsigned n_storages; /* may be 0 with `s3` */
-	bool writable;       /* any storage is */
+	unsigned n_storages;    /* may be 0 with `s3` */
+	bool writable, scratch; /* any storage is */
 	bool quiet, help, adopts, s3, s3_any_key, s3_immutable;
 	struct run_storage s3_storage; /* It has only options. */
 	/* The sync interval of storages that are given none, or NULL. */

@@ -162,14 +162,24 @@ static int storage_resolve_ufs(struct run_storage *s, struct err *err)
 
 static int storage_check_mount_words(struct run_storage *s, struct err *err)
 {
-	struct fuse_mount m = { .words = mem_str(""), .fd = -1 };
+	const bool is_read_only =
+		matches("*,@(ro|dataset),*", s->mount_options);
+	struct fuse_mount m = { .fd = -1 };
 	int rv;
 
-	if (!matches("@(http|hf:|webdav)*", s->ufs) &&
-	    !matches("*,@(ro|dataset),*", s->mount_options))
+	if (s->scratch && is_read_only)
+		return err_set(err, -EINVAL,
+			       "%s: --scratch already keeps the storage "
+			       "read-only, but needs a writable mountpoint; "
+			       "omit --read-only, -o ro and -o dataset",
+			       s->ufs);
+	m.words = mem_str("");
+	if (s->scratch) /* No other write type makes sense. */
+		run_storage_add_words(s, "writable,write_type=must_cache");
+	else if (!is_read_only && !matches("@(http|hf:|webdav)*", s->ufs))
 		run_storage_add_words(s, "writable");
 	rv = fuse_mount_options(&m, s->mount_options, err);
-	s->writable = fuse_mount_is_writable(&m);
+	s->writable = !s->scratch && fuse_mount_is_writable(&m);
 	fuse_mount_close(&m);
 	return rv;
 }
@@ -227,6 +237,7 @@ int storages_resolve(struct run_options *o, struct err *err)
 		if (!rv)
 			rv = storage_check_mount_words(s, err);
 		o->writable |= s->writable;
+		o->scratch |= s->scratch;
 	}
 	for (s = o->storages; !rv && s < end; s++) {
 		for (unsigned i = 0; !rv && i < o->n_storages; i++)

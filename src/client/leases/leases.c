@@ -465,6 +465,38 @@ static bool hold_applied(struct leases *l, const struct applied *a)
 	return held;
 }
 
+/* After leaving, the session learns of earlier changes when it joins again. */
+static void leave_shares(struct leases *l)
+{
+	l->sharing.epoch++;
+	free(l->pages_changed);
+	l->pages_changed = NULL;
+}
+
+static void outdate_pages(struct leases *l, uint64_t dir, uint64_t position)
+{
+	if (!l->pages_changed)
+		l->pages_changed = mem_array(LEASE_SLOTS, sizeof(uint64_t));
+	raise_to(&l->pages_changed[lease_slot(dir)], position);
+}
+
+/* A session may create scratch entries in a shared directory.  The leader does
+ * not wait until it has told that session of the outdated pages. */
+static void outdate_own_pages(struct leases *l, const struct applied *a)
+{
+	if (l->sharing.mountpoints < 2)
+		return;
+	if (a->all)
+		leave_shares(l);
+	for (size_t i = 0; i < a->changes.n; i++) {
+		const struct change *c = &a->changes.at[i];
+
+		outdate_pages(l, c->dir, c->position);
+		if (c->id)
+			outdate_pages(l, c->id, c->position);
+	}
+}
+
 /* The stamp serves for entries of several directories. */
 struct lease_stamp leases_apply_own(struct leases *l, const struct applied *a)
 {
@@ -486,6 +518,7 @@ struct lease_stamp leases_apply_own(struct leases *l, const struct applied *a)
 		if (c->id)
 			raise_to(&l->keys[lease_slot(c->id)].changed, position);
 	}
+	outdate_own_pages(l, a);
 	if (a->all) {
 		leases_invalidate_all(l);
 		if (a->position)
@@ -495,7 +528,6 @@ struct lease_stamp leases_apply_own(struct leases *l, const struct applied *a)
 	return stamp;
 }
 
-/* After leaving, the session learns of earlier changes when it joins again. */
 static void apply_sharing(struct leases *l, const struct renew_reply *r)
 {
 	if (l->sharing.mountpoints > 1 && now_ms(l) >= l->until_ms)
@@ -504,18 +536,11 @@ static void apply_sharing(struct leases *l, const struct renew_reply *r)
 	l->sharing.mountpoints = r->sharers;
 	if (r->sharers >= SHARE_CROWD) /* in time for the first lookup */
 		client_knows_workers(l->o.client);
-	if (r->all || r->tell_held || (r->report && r->report != l->report)) {
-		l->sharing.epoch++;
-		free(l->pages_changed);
-		l->pages_changed = NULL;
-	}
-	for (size_t i = 0; i < r->outdated.n; i++) {
-		if (!l->pages_changed)
-			l->pages_changed =
-				mem_array(LEASE_SLOTS, sizeof(uint64_t));
-		raise_to(&l->pages_changed[lease_slot(r->outdated.at[i].dir)],
-			 r->outdated.at[i].position);
-	}
+	if (r->all || r->tell_held || (r->report && r->report != l->report))
+		leave_shares(l);
+	for (size_t i = 0; i < r->outdated.n; i++)
+		outdate_pages(l, r->outdated.at[i].dir,
+			      r->outdated.at[i].position);
 }
 
 static void apply_reply(struct leases *l, const struct renew_reply *r)

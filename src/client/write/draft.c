@@ -74,6 +74,7 @@ struct writer_state draft_first_state(const struct attr *attr,
 			   : plan->durable > DURABLE_MAX ? DURABLE_MAX
 							 : plan->durable,
 		.wanted = plan->wanted > 1 ? AUTO_REPLICAS : 0,
+		.is_scratch = flags_are_scratch(attr->flags),
 		.version = attr->id,
 		.version_place = location_from_wire(&plan->staged),
 		.committed_length = attr->length,

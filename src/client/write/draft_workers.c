@@ -431,7 +431,9 @@ void draft_choose_workers(struct draft *d)
 		cluster_refresh(&d->client->cluster);
 	list_remove(&d->set_wait.link);
 	d->workerless_ms = 0;
-	while (!p->draft)
+	while (!p->draft) {
 		secret_random(&p->draft, sizeof(p->draft));
+		p->draft = draft_id_from(p->draft, d->s.is_scratch);
+	}
 	draft_save(d);
 }

@@ -357,6 +357,11 @@ uint64_t writer_version(const struct writer *w)
 	return w->draft.s.version;
 }
 
+bool writer_is_scratch(const struct writer *w)
+{
+	return w->draft.s.is_scratch;
+}
+
 bool writer_is_dirty(const struct writer *w)
 {
 	const struct writer_state *s = &w->draft.s;

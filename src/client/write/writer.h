@@ -69,6 +69,7 @@ uint64_t writers_min_capacity(struct client *c);
 uint64_t writer_length(const struct writer *w);
 /* The id of the version that the writer last committed, or started from. */
 uint64_t writer_version(const struct writer *w);
+bool writer_is_scratch(const struct writer *w);
 /* Whether a commit would have any work to do. */
 bool writer_is_dirty(const struct writer *w);
 /* Whether the writer has edits that are not known to be committed. */

@@ -114,8 +114,11 @@ static void join_call_workers(struct writer_join *j)
 	};
 	struct cluster_call_options how = { .target = CLUSTER_WORKER_NOW };
 
-	while (!j->place.draft)
+	while (!j->place.draft) {
 		secret_random(&j->place.draft, sizeof(j->place.draft));
+		j->place.draft =
+			draft_id_from(j->place.draft, j->draft->s.is_scratch);
+	}
 	req.draft = j->place.draft;
 	for (unsigned i = j->place.n_workers; i-- && j->place.n_workers > 1;)
 		if (!draft_worker_is_up(j->draft, j->place.workers[i]) &&

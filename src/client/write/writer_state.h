@@ -107,6 +107,8 @@ struct writer_state {
 	/* See WRITE_PLAN.  Release 0.3.0 has padding here, so use
 	 * state_replicas(). */
 	uint8_t wanted;
+	/* For draft_id_from().  Release 0.8.0 has padding here. */
+	uint8_t is_scratch;
 };
 
 enum first_commit state_first_commit(const struct writer_state *s);

@@ -420,6 +420,7 @@ static void view_own(const struct namespace *ns, uint32_t slot,
 	out->ctime_ns = o->ctime_ns;
 	out->persistence = persistence_of(ns, slot);
 	out->flags |= o->attrs.xattrs ? ATTR_HAS_XATTRS : 0;
+	out->flags |= is_scratch(ns, slot) ? ATTR_SCRATCH_MOUNT : 0;
 	out->flags |= o->flags & OWN_ASSUMED ? ATTR_UNCHECKED : 0;
 	out->flags |= growth_flags(ns, slot);
 	out->flags |= o->flags & OWN_CTIME_IS_MTIME ? ATTR_CTIME_IS_MTIME : 0;
@@ -454,6 +455,8 @@ static void view(const struct namespace *ns, uint32_t slot,
 	out->ctime_ns = 0;
 	out->persistence = m ? PERSISTED : NOT_PERSISTED;
 	out->flags = !m || m->writable ? ATTR_WRITABLE : 0;
+	if (m && m->has_scratch)
+		out->flags |= ATTR_SCRATCH_MOUNT;
 	if (m && m->stores_links)
 		out->flags |= ATTR_LINKS_MOUNT |
 			      (out->is_mount_point ? ATTR_LINKS_ROOT : 0);

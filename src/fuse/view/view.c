@@ -3,6 +3,7 @@
 
 #include <inttypes.h>
 #include <string.h>
+#include <unistd.h>
 
 #include "base/time_ns.h"
 #include "fuse/session/errors.h"
@@ -135,6 +136,28 @@ void view_set_streamed(struct fs_view *view, fuse_ino_t node, bool streamed)
 	view_expire_block_size(view, node);
 }
 
+/* The kernel checks the owner and the mode before it sends us a change.  But
+ * scratch entries need only the right to read the storage, and a change to a
+ * stored entry is to fail with EROFS.  So each stored entry appears as the
+ * user's own, with the rights that the user has, and as writable. */
+static void view_show_as_own(struct stat *st)
+{
+	const uid_t uid = geteuid();
+
+	if (!uid && !private_mount_hides_owners())
+		return;
+	if (st->st_uid != uid) {
+		const bool is_member =
+			st->st_gid == getegid() || group_member(st->st_gid);
+		const mode_t rights = st->st_mode >> (is_member ? 3 : 0) & 7;
+
+		st->st_mode &= ~(mode_t)(S_ISUID | S_IRWXU);
+		st->st_mode |= rights << 6;
+		st->st_uid = uid;
+	}
+	st->st_mode |= S_IWUSR;
+}
+
 void view_fill_stat(const struct fs_view *view, const struct attr *a,
 		    struct stat *st)
 {
@@ -153,6 +176,8 @@ void view_fill_stat(const struct fs_view *view, const struct attr *a,
 		.st_blocks = (blkcnt_t)((a->length + 511) / 512),
 	};
 	private_mount_show(&st->st_uid, &st->st_gid, &st->st_mode);
+	if ((a->flags & ATTR_SCRATCH_MOUNT) && !(a->flags & ATTR_WRITABLE))
+		view_show_as_own(st);
 	if (view->env->o.owner_only && a->id == view->root)
 		st->st_mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
 	st->st_atim = st->st_mtim = timespec_of(a->mtime_ns);

@@ -648,7 +648,7 @@ static void on_last_commit(void *arg, int result)
 static bool has_live_edits(const struct write_handle *p)
 {
 	return p->node && !node_is_removed(p->node) &&
-	       writer_has_edits(p->writer);
+	       writer_has_edits(p->writer) && !writer_is_scratch(p->writer);
 }
 
 bool write_handle_holds_version(const struct write_handle *p)

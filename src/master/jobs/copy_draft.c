@@ -158,6 +158,8 @@ int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
 		.seal = true,
 	};
 	struct copy_draft_call *c;
+	struct inode_view v;
+	bool is_scratch;
 	size_t i;
 
 	d->err.code = 0;
@@ -165,8 +167,13 @@ int copy_draft_start(struct copy_draft *d, const struct inode_view *source,
 	if (!d->staged.workers.n)
 		return err_set(&d->err, ERR_NO_WORKER,
 			       "no worker is available");
-	while (!req.draft)
+	is_scratch =
+		!namespace_get_ino(journal_namespace(j->o.journal), ino, &v) &&
+		flags_are_scratch(v.flags);
+	while (!req.draft) {
 		secret_random(&req.draft, sizeof(req.draft));
+		req.draft = draft_id_from(req.draft, is_scratch);
+	}
 	d->staged.draft = req.draft;
 	d->unanswered = (unsigned)d->staged.workers.n;
 	d->keepalive_ms = loop_now_ms(j->o.loop);

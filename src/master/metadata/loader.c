@@ -592,7 +592,7 @@ static struct stat_op *stat_op_new(struct loader *l, uint64_t hash,
 static bool is_trusted(const struct loader *l, const struct inode_view *dir)
 {
 	return dir->complete_ms &&
-	       (!(dir->flags & ATTR_WRITABLE) ||
+	       (!flags_allow_names(dir->flags) ||
 		l->o.wall_ms(l->o.owner) < dir->complete_ms + TRUSTED_MS ||
 		negative_has(&l->unreached, dir->id, "", 0,
 			     loop_now_ms(l->o.loop)));

@@ -159,6 +159,10 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 		out->writable = str_equals(&o->value, "true");
 		if (!out->writable && !str_equals(&o->value, "false"))
 			expected = "true or false";
+	} else if (str_equals(&o->key, SCRATCH_OPTION)) {
+		out->has_scratch = str_equals(&o->value, "true");
+		if (!out->has_scratch && !str_equals(&o->value, "false"))
+			expected = "true or false";
 	} else if (str_equals(&o->key, LINKS_OPTION)) {
 		out->stores_links = str_equals(&o->value, "true");
 		if (!out->stores_links && !str_equals(&o->value, "false"))

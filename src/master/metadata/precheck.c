@@ -88,6 +88,12 @@ static bool is_writable(const struct inode_view *dir)
 	return dir->mount && (dir->flags & ATTR_WRITABLE);
 }
 
+/* A new name must not hide a stored entry, even if it is never stored. */
+static bool checks_names(const struct inode_view *dir)
+{
+	return dir->mount && flags_allow_names(dir->flags);
+}
+
 /* Whether the record creates `name`, the first missing component of `at`. */
 static bool creates_name(const struct precheck *g, enum precheck_item item,
 			 const struct path_at *at, schema_bytes name)
@@ -154,7 +160,7 @@ static bool load_path(struct precheck *g, enum precheck_item item,
 	schema_bytes name;
 	const int rv = precheck_follow(tree(g), at, v, &name);
 	const bool undecided =
-		rv == -ENOENT && !(g->checked & item) && is_writable(v);
+		rv == -ENOENT && !(g->checked & item) && checks_names(v);
 	const bool optional = undecided && creates_name(g, item, at, name) &&
 			      may_go_unchecked(g, v);
 

@@ -64,8 +64,8 @@ static bool find_path(struct loader *l, uint64_t dir, struct listing_path *path)
 
 static bool is_untried(const struct loader *l, const struct inode_view *v)
 {
-	return S_ISDIR(v->mode) && !v->complete_ms && !v->is_mount_point &&
-	       listing_policy_may_try(&l->policy, v->id);
+	return S_ISDIR(v->mode) && v->mount && !v->complete_ms &&
+	       !v->is_mount_point && listing_policy_may_try(&l->policy, v->id);
 }
 
 static bool may_speculate(const struct loader *l)

@@ -22,7 +22,7 @@ enum write_type write_type_of(const struct namespace *ns,
 {
 	enum write_type type = rules_of(ns, v->id).write_type;
 
-	if (!v->mount)
+	if (!v->mount || (v->flags & ATTR_SCRATCH_MOUNT))
 		return WRITE_MUST_CACHE;
 	if (!type)
 		type = own_options_of(ns, v->mount).write_type;

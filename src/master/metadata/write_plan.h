@@ -7,8 +7,8 @@
 
 #include "core/namespace/namespace.h"
 
-/* Never returns WRITE_INHERITED.  Returns WRITE_MUST_CACHE outside all
- * mounts. */
+/* Never returns WRITE_INHERITED.  Returns WRITE_MUST_CACHE for scratch entries
+ * and outside all mounts. */
 enum write_type write_type_of(const struct namespace *ns,
 			      const struct inode_view *v);
 

@@ -22,6 +22,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/changes/scratch.h"
 #include "master/metadata/own_options.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
@@ -188,7 +189,7 @@ static void survey_entry(void *owner, const struct backlog_view *b,
 	    b->backlog != BACKLOG_HELD && !(v->flags & ATTR_PACED))
 		st->has_waiting = true;
 	s->refused |= b->refused_at != 0;
-	if (!v->staged.draft)
+	if (!v->staged.draft || flags_are_scratch(v->flags))
 		return;
 	for (i = 0; i < ARRAY_SIZE(times_ms); i++)
 		if (!s->oldest_ms || times_ms[i] < s->oldest_ms)
@@ -224,7 +225,7 @@ static void survey(struct persister *p)
 struct persist_numbers persister_numbers(const struct persister *p)
 {
 	const struct backlog_totals all =
-		backlog_below(persister_tree(p), NAMESPACE_ROOT);
+		backlog_without_scratch(persister_tree(p), NAMESPACE_ROOT);
 	const struct health_survey *last = &p->health.survey;
 	const uint64_t oldest_ms = last->oldest_ms;
 	struct persist_numbers n = {

@@ -124,7 +124,8 @@ static void search_visit(struct unstored_search *s, const struct inode_view *v)
 	const struct namespace *ns = persister_tree(s->p);
 	struct backlog_view b;
 
-	if (!backlog_below(ns, v->ino).unstored) {
+	if (!backlog_below(ns, v->ino).unstored ||
+	    flags_are_scratch(v->flags)) {
 		if (S_ISDIR(v->mode))
 			subtree_skip(&s->walk);
 	} else if (!backlog_get(ns, v->ino, &b)) {

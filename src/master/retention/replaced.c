@@ -253,6 +253,7 @@ static void version_forget(struct replaced *r, struct old_version *v)
 		map_remove(&r->moving, moving_key(v->info));
 	if (staged->draft) {
 		adjust_count(&r->drafts, staged->draft, -1);
+		r->draft_bytes -= v->info->length;
 		if (!r->stopped && !replaced_is_in(r, staged->draft))
 			reclaimable_notify(r->reclaimable, staged);
 	}
@@ -569,6 +570,7 @@ void replaced_add(struct replaced *r, const struct file_info *ended,
 	map_put(&r->by_id, ended->id, v);
 	if (ended->staged.draft) {
 		adjust_count(&r->drafts, ended->staged.draft, 1);
+		r->draft_bytes += ended->length;
 		version_queue(r, v, QUEUE_UNREAD);
 	} else {
 		if (ended->changing)

@@ -53,6 +53,7 @@ struct replaced {
 	struct map moving; /* versions with a pending move, by their path */
 	/* The number of versions per draft, and at or below each path. */
 	struct map drafts, paths[HOLDS];
+	uint64_t draft_bytes; /* the lengths of the versions in `drafts` */
 
 	struct list queues[QUEUES];
 	struct list asked; /* the versions whose polls are in progress */

@@ -187,6 +187,7 @@ static bool removes_a_tree(const struct journal_record *record,
 	return record->type == JOURNAL_unmount ||
 	       record->type == JOURNAL_expire ||
 	       record->type == JOURNAL_recover ||
+	       record->type == JOURNAL_reset ||
 	       (record->type == JOURNAL_remove && !res->ended &&
 		record->remove.what == REMOVE_ALL);
 }

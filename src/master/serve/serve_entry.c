@@ -18,6 +18,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/changes/scratch.h"
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
@@ -66,6 +67,10 @@ static const char *refusal_text(const struct entry_op *op, int code)
 {
 	switch (code) {
 	case -EROFS:
+		if (scratch_is_enabled(tree(op->term)))
+			return "the entry is in a read-only storage; with "
+			       "--scratch, a job can change only what it has "
+			       "created";
 		return "the path is on a read-only mount: make it writable "
 		       "with `acached fs updateMount --writable`";
 	case -EBUSY:
@@ -670,6 +675,19 @@ void serve_set_xattr(void *role, struct rpc_call *call, const void *request)
 	change(role, call, req->origin, req->session, &r);
 }
 
+/* An older client may choose such an id by chance.  The next run would delete
+ * the draft, so the write must not be acknowledged. */
+static bool mistakes_for_scratch(const struct term *t,
+				 const struct commit_request *req)
+{
+	struct inode_view v;
+
+	return draft_id_is_scratch(req->staged.draft) &&
+	       scratch_is_enabled(tree(t)) &&
+	       !namespace_get_ino(tree(t), req->ino, &v) &&
+	       !flags_are_scratch(v.flags);
+}
+
 void serve_commit(void *role, struct rpc_call *call, const void *request)
 {
 	const struct commit_request *req = request;
@@ -689,8 +707,12 @@ void serve_commit(void *role, struct rpc_call *call, const void *request)
 		r.commit.mtime_ns = base.mtime_ns;
 		r.commit.flags &= ~(uint32_t)COMMIT_CTIME_IS_MTIME;
 	}
-	if (req->lock_session &&
-	    !lock_keeper_confirm(&t->locks, req->lock_session))
+	if (mistakes_for_scratch(t, req))
+		rpc_fail(call, -EIO,
+			 "the client is too old for a job with --scratch: use "
+			 "the acached that has started the job");
+	else if (req->lock_session &&
+		 !lock_keeper_confirm(&t->locks, req->lock_session))
 		rpc_fail(
 			call, -ENOLCK,
 			"the file was written under a lock that has been lost");

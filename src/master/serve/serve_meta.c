@@ -9,6 +9,7 @@
 
 #include "base/mem.h"
 #include "base/pinned_version.h"
+#include "core/namespace/changes/scratch.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/policy/rules.h"
 #include "core/namespace/tree/known_dirs.h"
@@ -450,7 +451,8 @@ static void reply_stat(struct term *t, struct rpc_call *call,
 	char path[PATH_BYTES], mount_path[PATH_BYTES], uri[2 * PATH_BYTES];
 	char version[VERSION_MAX];
 	struct stat_reply reply = { .attr = attr_of(t, v, version) };
-	const struct backlog_totals backlog = backlog_below(tree(t), v->ino);
+	const struct backlog_totals backlog =
+		backlog_without_scratch(tree(t), v->ino);
 	struct mount_view mount = { 0 };
 	uint32_t holders[STAT_HOLDERS];
 	struct namespace_totals totals;

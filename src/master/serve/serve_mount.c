@@ -22,6 +22,7 @@
 #include "core/namespace/tree/known_dirs.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/own_options.h"
+#include "master/serve/mount_check.h"
 #include "master/serve/mount_pin.h"
 #include "master/serve/serve.h"
 #include "master/state/mount_roots.h"
@@ -136,6 +137,8 @@ static const char *mount_error_text(int code)
 		return "not an absolute path";
 	case -EINPROGRESS:
 		return NOT_PERSISTED_TEXT;
+	case -EROFS:
+		return "the path has scratch files: remove them first";
 	case -EOPNOTSUPP:
 		return "a master is too old for this operation: upgrade all "
 		       "masters first";
@@ -485,32 +488,6 @@ static void on_probed(struct storage_req *probe)
 	}
 }
 
-/* A secret that is not sealed must not reach the journal; the storage's driver
- * looks at its own options. */
-static int check_options(const struct mount_request *req, struct err *err)
-{
-	const struct mount_option *o;
-	struct own_options own;
-	size_t i;
-
-	if (option_uri_has_secret(req->uri.ptr, req->uri.len))
-		return err_set(err, -EINVAL, "the URI " OPTION_URI_HAS_SECRET);
-	for (i = 0; i < req->options.n; i++) {
-		o = &req->options.at[i];
-		if (option_proxy_has_login(o->key.ptr, o->key.len, o->value.ptr,
-					   o->value.len))
-			return err_set(err, -EINVAL,
-				       "%.*s " OPTION_PROXY_HAS_LOGIN,
-				       (int)o->key.len, o->key.ptr);
-		if (o->value.len && option_is_secret(o->key.ptr, o->key.len))
-			return err_set(err, -EINVAL,
-				       "option %.*s is a secret, but was sent "
-				       "unencrypted",
-				       (int)o->key.len, o->key.ptr);
-	}
-	return own_options_read(req->options.at, req->options.n, &own, err);
-}
-
 /* Up to release 0.3.0, a worker has no place, and cannot read a snapshot. */
 static int check_workers(struct term *t, const struct mount_request *req,
 			 struct err *err)
@@ -599,7 +576,7 @@ static void mount_begin(struct term *t, struct rpc_call *call,
 		journal_mount(op);
 		return;
 	}
-	rv = check_options(req, &err);
+	rv = mount_check_options(req, t->o.most_workers != 0, &err);
 	if (!rv)
 		rv = check_workers(t, req, &err);
 	if (!rv)

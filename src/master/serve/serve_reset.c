@@ -6,6 +6,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/changes/scratch.h"
 #include "master/health/worker_names.h"
 #include "master/leftovers/absent.h"
 #include "master/leftovers/leftovers.h"
@@ -18,6 +19,7 @@ struct reset_op {
 	struct term *term;
 	struct rpc_call *call;
 	struct journal_req journal;
+	struct scratch_totals scratch;
 };
 
 static void reset_on_applied(struct journal_req *journal,
@@ -31,7 +33,9 @@ static void reset_on_applied(struct journal_req *journal,
 		rpc_fail(op->call, res->code, "cannot reset the namespace: %s",
 			 err_text(res->code));
 	else
-		rpc_reply(op->call, &(struct reset_reply){ true });
+		rpc_reply(op->call,
+			  &(struct reset_reply){ true, op->scratch.files,
+						 op->scratch.bytes });
 	free(op);
 }
 
@@ -44,7 +48,7 @@ static void reset_compare_leftovers(struct term *t, struct rpc_call *call)
 	if (rv && rv != -EINPROGRESS)
 		rpc_fail_err(call, rv, &err);
 	else
-		rpc_reply(call, &(struct reset_reply){ !rv });
+		rpc_reply(call, &(struct reset_reply){ .done = !rv });
 }
 
 static void reset_check_replicas(struct term *t, struct rpc_call *call)
@@ -66,7 +70,7 @@ static void reset_check_replicas(struct term *t, struct rpc_call *call)
 		rpc_fail(call, REPLICAS_ABSENT, "some files only on %s%s",
 			 hosts, absent.has_more ? " and others" : "");
 	else
-		rpc_reply(call, &(struct reset_reply){ true });
+		rpc_reply(call, &(struct reset_reply){ .done = true });
 }
 
 void serve_reset(void *role, struct rpc_call *call, const void *req)
@@ -96,19 +100,25 @@ void serve_reset(void *role, struct rpc_call *call, const void *req)
 	if (r.reset.step == RESET_CHECK_STUCK) {
 		const bool is_stuck = absent_workers_block_all(&t->persister);
 
-		rpc_reply(call, &(struct reset_reply){ is_stuck });
+		rpc_reply(call, &(struct reset_reply){ .done = is_stuck });
 		return;
 	}
 	if (r.reset.step == RESET_CHECK_PERSISTED) {
 		const bool done =
 			pending_is_none(journal_namespace(t->o.journal));
 
-		rpc_reply(call, &(struct reset_reply){ done });
+		rpc_reply(call, &(struct reset_reply){ .done = done });
 		return;
 	}
 	if (r.reset.step == RESET_RELEASE_DRAFTS) {
 		replaced_release_drafts(&t->retention.replaced);
-		rpc_reply(call, &(struct reset_reply){ true });
+		rpc_reply(call, &(struct reset_reply){ .done = true });
+		return;
+	}
+	/* The journal of an older release must stay open to that release. */
+	if (r.reset.step == RESET_SCRATCH &&
+	    !scratch_is_enabled(journal_namespace(t->o.journal))) {
+		rpc_reply(call, &(struct reset_reply){ .done = true });
 		return;
 	}
 	/* These compare the storage with entries that are about to go. */
@@ -117,5 +127,7 @@ void serve_reset(void *role, struct rpc_call *call, const void *req)
 	op = mem_alloc(sizeof(*op));
 	op->term = t;
 	op->call = call;
+	if (r.reset.step == RESET_SCRATCH)
+		op->scratch = scratch_count(journal_namespace(t->o.journal));
 	journal_submit(t->o.journal, &r, &op->journal, reset_on_applied);
 }

@@ -108,6 +108,8 @@ static void scan_descend(struct scan_page *p, struct scan_place *place,
 							     : PLACE_UNKNOWN;
 	else if (place->at.is_mount_point)
 		place->state = PLACE_HIDDEN;
+	else if (flags_are_scratch(place->at.flags))
+		place->state = PLACE_UNKNOWN;
 }
 
 static int scan_page_init(struct scan_page *p, const struct term *t,

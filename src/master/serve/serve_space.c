@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/changes/scratch.h"
 #include "core/namespace/policy/rules.h"
 #include "master/metadata/own_options.h"
 #include "master/metadata/write_plan.h"
@@ -18,7 +19,8 @@
 /* A worker with less free space counts as full. */
 #define USABLE_BYTES (UINT64_C(1) << 20)
 
-/* The caller frees the array. */
+/* Scratch files must leave space for the writes to other mounts, so their mount
+ * counts too.  The caller frees the array. */
 static uint32_t *writable_mounts(const struct namespace *ns, size_t *n)
 {
 	struct mount_view m = { 0 };
@@ -26,12 +28,23 @@ static uint32_t *writable_mounts(const struct namespace *ns, size_t *n)
 
 	*n = 0;
 	while (namespace_next_mount(ns, m.id, &m) == 0) {
-		if (!own_options_of(ns, m.id).writable)
+		const struct own_options own = own_options_of(ns, m.id);
+
+		if (!own.writable && !own.has_scratch)
 			continue;
 		ids = mem_resize(ids, *n + 1, sizeof(*ids));
 		ids[(*n)++] = m.id;
 	}
 	return ids;
+}
+
+/* The bytes in drafts that will be freed even if no file is removed. */
+static uint64_t space_to_be_freed(const struct term *t)
+{
+	const struct namespace *ns = journal_namespace(t->o.journal);
+
+	return backlog_without_scratch(ns, NAMESPACE_ROOT).bytes +
+	       t->retention.replaced.draft_bytes;
 }
 
 void serve_draft_mounts(void *role, struct rpc_call *call, const void *request)
@@ -57,6 +70,8 @@ void serve_draft_mounts(void *role, struct rpc_call *call, const void *request)
 	for (i = 0; i < reply.writable.n; i++)
 		if (persister_is_stalled(&t->persister, writable[i]))
 			stalled[reply.stalled.n++] = writable[i];
+	reply.frees_nothing =
+		scratch_is_enabled(ns) && space_to_be_freed(t) < USABLE_BYTES;
 	rpc_reply(call, &reply);
 	free(mounts);
 	free(writable);

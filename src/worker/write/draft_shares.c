@@ -5,7 +5,9 @@
 
 #include "worker/write/draft_shares.h"
 
+#include <errno.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
@@ -17,6 +19,9 @@ enum {
 	ASK_PERCENT = 50,
 	ANSWER_MS = 2000,
 	FAILED_MS = 5000,
+	/* The drafts of files that were just removed are freed by then. */
+	FUTILE_MS = 400,
+	FUTILE_BYTES = 1 << 20, /* A smaller draft frees next to nothing. */
 	/* A mount is no longer stuck after this long without a refusal. */
 	FORGET_MS = 20000,
 };
@@ -74,6 +79,8 @@ static void draft_forget(struct draft_shares *all, struct shared_draft *d)
 {
 	struct mount_share *share = d->share;
 
+	if (d->bytes >= FUTILE_BYTES)
+		all->futile_from_ms = all->futile_to_ms = 0;
 	if (share) {
 		share->bytes -= d->bytes;
 		if (d->bytes)
@@ -138,6 +145,9 @@ static void apply_reply(struct draft_shares *all,
 			share->stalled = true;
 	}
 	all->n_writable = r->writable.n;
+	all->futile_to_ms = r->frees_nothing ? all->asked_ms : 0;
+	if (!all->futile_from_ms || !r->frees_nothing)
+		all->futile_from_ms = all->futile_to_ms;
 	all->answered = true;
 	all->failed_until_ms = 0;
 }
@@ -180,6 +190,7 @@ static void lookup_mounts(struct drafts *drafts)
 		inos[n++] = d->ino;
 	}
 	all->n_asked = n;
+	all->asked_ms = loop_now_ms(drafts->loop);
 	cluster_send(drafts->cluster, &all->call, &how,
 		     RPC_MASTER_METHOD(draft_mounts),
 		     &(struct draft_mounts_request){ { inos, n } }, on_mounts);
@@ -259,6 +270,28 @@ bool draft_shares_admit(struct drafts *drafts, uint64_t draft, uint64_t ino,
 void draft_shares_written(struct drafts *drafts, uint64_t bytes)
 {
 	shares_of(drafts)->admitted -= bytes;
+}
+
+/* With few drafts, the space is taken by cached files that are in use. */
+int draft_shares_check_wait(struct drafts *drafts, uint64_t draft,
+			    uint64_t since_ms, struct err *err)
+{
+	const struct draft_shares *all = shares_of(drafts);
+	struct store_draft_totals t;
+
+	store_draft_totals(drafts->store, &t);
+	if (!draft_id_is_scratch(draft) || t.bytes < t.free)
+		return 0;
+	if (all->futile_to_ms >=
+		    MAX(since_ms, all->futile_from_ms) + FUTILE_MS &&
+	    !drafts->ending && !drafts->retention.asked &&
+	    list_empty(&drafts->retention.queue))
+		return err_set(err, -ENOSPC,
+			       "scratch files fill the cache: remove some, or "
+			       "raise --cache-size");
+	if (loop_now_ms(drafts->loop) >= all->asked_ms + FUTILE_MS / 2)
+		lookup_mounts(drafts);
+	return 0;
 }
 
 void draft_shares_open(struct drafts *drafts)

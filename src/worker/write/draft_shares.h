@@ -28,6 +28,10 @@ struct draft_shares {
 	size_t n_asked;
 	bool answered; /* The leader has replied at least once. */
 	size_t n_writable;
+	uint64_t asked_ms; /* when the last call was sent */
+	/* The same for the first and the last of a series of replies with
+	 * `frees_nothing`, during which no draft was freed; or 0. */
+	uint64_t futile_from_ms, futile_to_ms;
 	/* Until then, writes do not wait for the leader. */
 	uint64_t failed_until_ms;
 };
@@ -56,3 +60,9 @@ bool draft_shares_admit(struct drafts *drafts, uint64_t draft, uint64_t ino,
 			uint64_t bytes, bool evicts_pins,
 			struct share_refusal *why);
 void draft_shares_written(struct drafts *drafts, uint64_t bytes);
+
+/* Fails with -ENOSPC if a write that has lacked space since `since_ms` waits in
+ * vain, because scratch files fill the store.  It may ask the leader, so repeat
+ * the call while the write waits. */
+int draft_shares_check_wait(struct drafts *drafts, uint64_t draft,
+			    uint64_t since_ms, struct err *err);

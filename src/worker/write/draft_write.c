@@ -732,6 +732,9 @@ static void change_await_space(struct draft_change *c, uint64_t stuck_ms)
 			   NULL);
 	} else if (c->cancelled) {
 		change_end(c, -ECANCELED, NULL);
+	} else if (draft_shares_check_wait(drafts, c->draft->id,
+					   c->awaiting_space_ms, &c->err)) {
+		change_end(c, -ENOSPC, NULL);
 	} else if (change_gives_way(c, stuck_ms,
 				    now_ms - c->awaiting_space_ms)) {
 		change_end(c, -ENOSPC, NULL);

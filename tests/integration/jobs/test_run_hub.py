@@ -150,3 +150,13 @@ def test_an_online_job_downloads_what_is_not_mounted(
         """, BY_NAME, HF_HUB_OFFLINE="0", PYTHONPATH=clients.home(
             "transformers")).stdout == "mounted\ndownloaded\n"
     assert not list(pathlib.Path(cluster.state).rglob("models--*"))
+
+
+@pytest.mark.full
+def test_scratch_files_lie_beside_those_of_a_repository(
+        run: Run, hub: Hub) -> None:
+    hub.push("models/o/n", FILES)
+    for _ in "cold", "warm":
+        assert run("test ! -e m/d/own; echo own >m/d/own; cat m/d/own",
+                   "--scratch").stdout == "own\n"
+    assert run(SHOW).stdout == shown(FILES)

@@ -25,6 +25,7 @@ enum { NEW_KINDS = 9 };
 
 static struct tree t;
 static uint64_t dice;
+static const char *write_option = WRITABLE_OPTION; /* of mounts */
 
 static uint32_t roll(uint32_t n)
 {
@@ -87,8 +88,9 @@ static void apply_any(bool writes)
 	};
 	const struct found f = { bytes(bits & 1 ? "a" : "f"), mode,
 				 .mtime_ns = bits & 8, .version = text };
-	const struct mount_option writable = { { WRITABLE_OPTION, 16 },
-					       { "true", 4 } };
+	const struct mount_option writable = {
+		{ write_option, strlen(write_option) }, { "true", 4 }
+	};
 	const struct xattr acl = { bytes(bits & 1 ? "system.posix_acl_access"
 						  : "system.posix_acl_default"),
 				   { list, sizeof(list) - 1 - (few == 1) } };
@@ -183,6 +185,31 @@ static void no_record_damages_the_tree(void **state ATTR_UNUSED)
 	}
 }
 
+static void no_record_persists_a_scratch_entry(void **state ATTR_UNUSED)
+{
+	struct backlog_view b;
+
+	write_option = SCRATCH_OPTION;
+	for (unsigned seed = 1; seed <= 40; seed++) {
+		dice = seed;
+		tree_open(&t, TREE_ARENA);
+		for (unsigned i = 1; i <= 2000; i++) {
+			apply_any(true);
+			assert_false(backlog_next(t.ns, BACKLOG_QUEUED, 0, &b));
+			if (i % 200 == 0)
+				namespace_check(t.ns);
+		}
+		assert_int_equal(persist_ops_totals(t.ns).made, 0);
+		tree_apply(&t,
+			   &(struct journal_record){
+				   JOURNAL_reset, .reset = { RESET_SCRATCH } },
+			   0);
+		namespace_check(t.ns);
+		tree_close(&t);
+	}
+	write_option = WRITABLE_OPTION;
+}
+
 /* The expected checksum comes from the release before write support, on a
  * little-endian machine.  The images include the results of the commands. */
 static void older_records_give_the_same_image(void **state ATTR_UNUSED)
@@ -204,4 +231,5 @@ static void older_records_give_the_same_image(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(no_record_damages_the_tree),
+	  TEST(no_record_persists_a_scratch_entry),
 	  TEST(older_records_give_the_same_image))

@@ -107,8 +107,8 @@ class Mount:
 
 
 def mount(storage: Path, folder: Path, *, read_only: bool = False,
-          refresh: str | float | None = None, cache_dir: Path | None = None,
-          cache_size: str | int | None = None,
+          scratch: bool = False, refresh: str | float | None = None,
+          cache_dir: Path | None = None, cache_size: str | int | None = None,
           options: Mapping[str, object] | None = None,
           flags: Sequence[str] = (), quiet: bool = False) -> Mount:
     """Shows `storage`, a URI or a directory, in `folder`; see acached-mount(1).
@@ -117,6 +117,9 @@ def mount(storage: Path, folder: Path, *, read_only: bool = False,
     of a `with` block persists all writes.  It also unmounts, unless the folder
     was mounted before the call.  It raises MountError if the uploads make no
     progress for the --persist-timeout of `flags`; the writes are kept then.
+
+    With `scratch`, the storage is never changed, but the folder takes new files
+    until it is unmounted.
 
     `refresh` is a time such as "30s", or a number of seconds.  `options` are
     those of the storage, and appear in no command line; one that is None is
@@ -139,6 +142,8 @@ def mount(storage: Path, folder: Path, *, read_only: bool = False,
                  if value is not None]
     if read_only:
         arguments.append("--read-only")
+    if scratch:
+        arguments.append("--scratch")
     if quiet:
         arguments.append("--quiet")
     point = _expand(folder)

@@ -112,6 +112,7 @@ static int keeper_meet(struct keeper *k, unsigned pass)
 		.cache_dir = k->o->cache_dir,
 		.use = &k->settings.use,
 		.writable = k->o->writable,
+		.has_scratch = k->o->scratch,
 		.only_reads = !k->o->writable && !k->o->s3,
 		.adopts = k->o->adopts,
 		.recovers = k->failed_passes < FAILED_PASSES_MAX &&
@@ -203,6 +204,8 @@ static enum meeting_end keeper_start_old_master(struct keeper *k)
 {
 	int rv = keeper_start_role(k, KEEPER_MASTER);
 
+	if (!rv)
+		rv = keeper_drop_scratch(k, NULL);
 	if (keeper_overlap(k) == OVERLAP_NONE)
 		return keeper_conclude_pass(k, rv);
 	if (!rv)
@@ -480,6 +483,7 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 {
 	const bool started = keeper_start(k);
 	const uint64_t start_ms = supervisor_now_ms() - begin_ms;
+	const bool has_drafts = k->o->writable || k->o->scratch;
 	bool persisted = false;
 	uint64_t end_ms = 0;
 
@@ -492,19 +496,22 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 		persisted = keeper_finish_writes(k);
 		if (persisted && k->plan->is_master)
 			keeper_check(k, keeper_check_losses(k));
-		if (persisted && k->plan->is_master && k->o->writable)
+		if (persisted && k->plan->is_master && k->o->scratch)
+			keeper_check(k, keeper_drop_scratch(k, &k->scratch));
+		if (persisted && k->plan->is_master && has_drafts)
 			(void)cli_call(&k->cli,
 				       client_reset(RESET_RELEASE_DRAFTS), NULL,
 				       NULL);
 		keeper_barrier(k, meeting_drain);
 	}
 	keeper_check(k, keeper_stop_mountpoints(k));
-	if (persisted && k->o->writable)
+	if (persisted && has_drafts)
 		keeper_await_drafts(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_WORKER));
 	hub_names_unlink(k->plan->state_dir);
 	if (started && k->o->s3 && run_s3_read_report(k))
 		keeper_warn(k, k->cli.err.msg);
+	k->summary.scratch = k->scratch;
 	k->summary.has_no_mountpoint = !k->o->n_storages;
 	disk_watch_conclude(&k->disk_watch, &k->summary);
 	keeper_gather_summaries(k);

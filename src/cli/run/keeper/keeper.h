@@ -53,6 +53,7 @@ struct keeper {
 	uint32_t format;
 	bool is_warm[RUN_STORAGES_MAX]; /* An earlier run has mounted it. */
 	bool has_lost_links;
+	struct scratch_summary scratch;
 	struct run_words adopted; /* the paths whose leftovers are applied */
 };
 
@@ -117,6 +118,9 @@ int keeper_await_live_mounts(void *keeper, const char *root, struct err *err);
  * except for this job's storages.  Returns -EINPROGRESS if it has unpersisted
  * writes. */
 int keeper_reset(struct keeper *k);
+/* Removes all scratch entries, and counts them unless `out` is NULL.  The end
+ * of a job calls it too. */
+int keeper_drop_scratch(struct keeper *k, struct scratch_summary *out);
 /* Mounts the storages, or replaces the options of their mounts. */
 int keeper_mount(struct keeper *k);
 /* Prepares those mounts of an interrupted run for persisting that this job

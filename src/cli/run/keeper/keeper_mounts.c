@@ -193,6 +193,8 @@ static int keeper_mount_at(struct keeper *k, unsigned storage, const char *path,
 	run_words_add(&argv, s->writable || action == MOUNT_UPDATE_WRITABLE
 				     ? "--writable"
 				     : "--readonly");
+	if (s->scratch && action != MOUNT_UPDATE_WRITABLE)
+		run_words_add(&argv, "--option=" SCRATCH_OPTION "=true");
 	if (action != MOUNT_ADD && keeper_is_hub(k, storage))
 		run_words_add(&argv, "--no-check");
 	run_words_add(&argv, "--state=%s", k->plan->state_dir);
@@ -381,12 +383,30 @@ static int keeper_unmount_others(struct keeper *k, const struct mount_table *t)
 	return rv;
 }
 
+static int keeper_on_scratch(void *out, const void *reply)
+{
+	const struct reset_reply *r = reply;
+
+	if (out)
+		*(struct scratch_summary *)out =
+			(struct scratch_summary){ r->done, r->files, r->bytes };
+	return 0;
+}
+
+int keeper_drop_scratch(struct keeper *k, struct scratch_summary *out)
+{
+	return cli_call(&k->cli, client_reset(RESET_SCRATCH), keeper_on_scratch,
+			out);
+}
+
 /* The first reset fails unless all is persisted, so no unmount loses data. */
 int keeper_reset(struct keeper *k)
 {
 	struct mount_table t = { 0 };
 	int rv = keeper_cancel_jobs(k);
 
+	if (!rv)
+		rv = keeper_drop_scratch(k, NULL);
 	if (!rv)
 		rv = cli_call(&k->cli, client_upgrade(true), NULL, NULL);
 	if (!rv)

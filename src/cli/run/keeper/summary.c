@@ -206,11 +206,27 @@ static char *summary_figures(const struct summary *s, unsigned nodes,
 			  shared, throttled, is_complete ? "" : INCOMPLETE);
 }
 
+/* Takes over `text`. */
+static char *summary_add_scratch(char *text, const struct scratch_summary *s)
+{
+	char size[32], *all;
+
+	if (!s->is_known)
+		return text;
+	text_size(size, sizeof(size), s->bytes);
+	all = mem_printf("%sacached: discarded %" PRIu64
+			 " scratch file%s (%s)\n",
+			 text, s->files, s->files == 1 ? "" : "s", size);
+	free(text);
+	return all;
+}
+
 char *summary_text(const struct summary *s, unsigned nodes, uint64_t start_ms,
 		   uint64_t end_ms)
 {
-	char *figures = summary_figures(s, nodes, start_ms, end_ms), *text;
-	char where[48] = "";
+	char *figures = summary_add_scratch(
+		summary_figures(s, nodes, start_ms, end_ms), &s->scratch);
+	char where[48] = "", *text;
 
 	if (!s->slow_disk.nodes)
 		return figures;

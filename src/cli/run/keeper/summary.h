@@ -18,6 +18,12 @@ struct slow_disk {
 	char text[1024];
 };
 
+/* The scratch files that the end of the job has discarded. */
+struct scratch_summary {
+	bool is_known;
+	uint64_t files, bytes;
+};
+
 /* Initialize to zero. */
 struct summary {
 	uint64_t read_bytes, fetched_bytes, persisted_bytes;
@@ -31,6 +37,7 @@ struct summary {
 	uint64_t granted_bytes;
 	uint64_t open_requests; /* that its mountpoints have not answered */
 	struct slow_disk slow_disk;
+	struct scratch_summary scratch; /* Only the master's node has it. */
 	bool has_no_mountpoint;
 };
 

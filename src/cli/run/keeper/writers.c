@@ -17,16 +17,26 @@
 #define STEP_MS  20
 #define PATH_MS  timeout_scaled(2000) /* The master may be dead. */
 
-/* Sets *id to a file that is open for writing on this node, or to 0. */
-static int writers_find(const char *state_dir, uint64_t *id)
+static bool writers_role_is_scratch(const struct keeper *k, pid_t pid)
+{
+	for (unsigned i = 0; i < k->o->n_storages; i++)
+		if (k->roles[KEEPER_FUSE + i].pid == pid)
+			return k->o->storages[i].scratch;
+	return false;
+}
+
+/* Sets *id to a file that is open for writing on this node, or to 0.  Scratch
+ * files do not count. */
+static int writers_find(const struct keeper *k, uint64_t *id)
 {
 	struct open_writes w = { 0 };
 	struct local_node node;
-	int rv = node_read(&node, state_dir, NULL);
+	int rv = node_read(&node, k->plan->state_dir, NULL);
 
 	for (size_t i = 0; !rv && !w.id && i < node.n; i++)
 		if (node.roles[i].runs &&
-		    strcmp(node.roles[i].name, "fuse") == 0)
+		    strcmp(node.roles[i].name, "fuse") == 0 &&
+		    !writers_role_is_scratch(k, node.roles[i].pid))
 			rv = open_writes_ask(node.roles[i].folder, &w);
 	*id = w.id;
 	node_close(&node);
@@ -73,7 +83,7 @@ int writers_await(struct keeper *k)
 	char *path;
 	int rv;
 
-	while (((rv = writers_find(k->plan->state_dir, &id)) || id) &&
+	while (((rv = writers_find(k, &id)) || id) &&
 	       supervisor_now_ms() < end_ms)
 		tasks_poll(&k->tasks, -1, STEP_MS);
 	if (rv)

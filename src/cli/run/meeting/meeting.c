@@ -412,6 +412,8 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 		m->slots.own.nodes = m->o.launcher->nodes;
 		own->unpersisted = m->began && m->o.writable;
 		own->ended_ms = 0;
+		if (m->o.has_scratch)
+			slot_write_text(&m->slots.own, SLOT_SCRATCH, "yes");
 	}
 	return slots_save(&m->slots, err);
 }
@@ -741,6 +743,8 @@ void meeting_close(struct meeting *m, enum meeting_end end)
 	if (!m)
 		return;
 	own = &m->slots.own;
+	if (own->dir)
+		slot_free_scratch(own);
 	if (end == MEETING_SETTLED && m->o.writable) {
 		slots_free_replicas(&m->slots);
 		if (own->nodes != 1)

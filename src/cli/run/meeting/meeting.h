@@ -20,9 +20,10 @@ struct meeting_options {
 	const char *cache_dir; /* NULL: local_disk_choose() */
 	const struct slot_use *use;
 	bool writable;
-	bool only_reads; /* Once the job runs, a dead node fails no barrier. */
-	bool adopts;     /* --adopt-writes */
-	bool recovers;   /* may choose a cluster that has unpersisted writes */
+	bool has_scratch; /* a storage has --scratch */
+	bool only_reads;  /* Once the job runs, a dead node fails no barrier. */
+	bool adopts;      /* --adopt-writes */
+	bool recovers;    /* may choose a cluster that has unpersisted writes */
 	bool skips_others; /* but none that may have some for other storages */
 	const uint64_t *skipped; /* clusters not to choose; ends with 0 */
 	/* How long to wait for each other run that is persisting; 0: forever.

@@ -124,6 +124,8 @@ static uint64_t mount_hash_options(const struct run_options *o)
 		run_words_add(&words, "%s", *set);
 	/* Its default depends on the caller's memory limit. */
 	run_words_add(&words, "metadata.cache-disk=");
+	if (o->scratch)
+		run_words_add(&words, "scratch");
 	run_words_add(&words, "cache-dir=%s", o->cache_dir ? o->cache_dir : "");
 	hash = mount_hash_words(&words) +
 	       mount_hash_words(o->settings->ufs_options) + o->persist_ms;

@@ -22,6 +22,7 @@
 #include "cli/run/slots/trash.h"
 #include "launch/node.h"
 #include "runtime/system/io.h"
+#include "wire/drafts.h"
 #include "wire/format.h"
 
 #define INDEX  SLOT_CACHE "/index"
@@ -271,6 +272,26 @@ void slot_remove_drafts(const struct slot *slot)
 	globfree(&drafts);
 }
 
+/* The names of a draft's files begin with its id. */
+static bool slot_draft_is_scratch(const char *path)
+{
+	return draft_id_is_scratch(strtoull(strrchr(path, '/') + 1, NULL, 16));
+}
+
+void slot_free_scratch(const struct slot *slot)
+{
+	glob_t drafts;
+
+	if (!slot_has(slot, SLOT_SCRATCH))
+		return;
+	drafts = slot_find_drafts(slot);
+	for (size_t i = 0; i < drafts.gl_pathc; i++)
+		if (slot_draft_is_scratch(drafts.gl_pathv[i]))
+			unlink(drafts.gl_pathv[i]);
+	globfree(&drafts);
+	unlinkat(slot->fd, SLOT_SCRATCH, 0);
+}
+
 struct kept_writes slot_measure_writes(const struct slot *slot)
 {
 	struct kept_writes w = {
@@ -282,11 +303,14 @@ struct kept_writes slot_measure_writes(const struct slot *slot)
 	};
 	glob_t drafts = slot_find_drafts(slot);
 	time_t last = (time_t)(slot->offer.ended_ms / 1000);
+	const bool has_scratch = slot_has(slot, SLOT_SCRATCH);
 	const time_t now = time(NULL);
 	struct stat st;
 
 	for (size_t i = 0; i < drafts.gl_pathc; i++) {
-		if (stat(drafts.gl_pathv[i], &st) < 0)
+		if ((has_scratch &&
+		     slot_draft_is_scratch(drafts.gl_pathv[i])) ||
+		    stat(drafts.gl_pathv[i], &st) < 0)
 			continue;
 		w.bytes += (uint64_t)st.st_size;
 		last = MAX(last, st.st_mtime);

@@ -28,6 +28,9 @@
 /* A job has found that the journal has leftovers for other storages.  It has
  * kept_writes.uris. */
 #define SLOT_EXAMINED "examined"
+/* The last job had --scratch, so the ids of its drafts tell which are those of
+ * scratch files (wire/drafts.h). */
+#define SLOT_SCRATCH "scratch"
 
 /*
  * The version of the record.  No release chooses a slot of a later version, so
@@ -86,6 +89,8 @@ void slot_write_text(const struct slot *slot, const char *name,
 uint64_t slot_mtime_ms(const struct stat *st);
 struct kept_writes slot_measure_writes(const struct slot *slot);
 void slot_remove_drafts(const struct slot *slot);
+/* Removes the drafts of scratch files.  The slot must have no worker. */
+void slot_free_scratch(const struct slot *slot);
 bool slot_may_have_writes(const struct slot *slot);
 /* Puts the slot into the trash (trash.h).  Of a slot with unpersisted writes,
  * it takes only the cached files. */

@@ -104,12 +104,13 @@ static bool slots_is_skipped(const struct slots *s, const struct slot *slot)
 	       slot_use_overlap(&slot->use, s->o->use) != OVERLAP_ALL;
 }
 
-/* Returns whether this release can use the slot.  Frees replicas that are no
- * longer needed. */
+/* Returns whether this release can use the slot.  Frees scratch files, and
+ * replicas that are no longer needed. */
 static bool slots_load(const struct slots *s, struct slot *slot)
 {
 	if (!slot_load(slot, s->o) || slot->version > SLOT_VERSION)
 		return false;
+	slot_free_scratch(slot);
 	if (slot->offer.unpersisted && !slot->offer.has_journal &&
 	    settled_has(&s->settled, slot_run_id(slot))) {
 		slot_remove_drafts(slot);

@@ -80,6 +80,8 @@ static void own_new(struct namespace *ns, uint32_t slot,
 	o->flags = OWN_OWNER | OWN_TIME;
 	if (o->attrs.mount)
 		o->flags |= OWN_NOT_STORED;
+	else if (dir_has_scratch(ns, inode_at(ns, slot)->parent))
+		o->flags |= OWN_SCRATCH;
 	if (o->attrs.mount && mode_is_dir(mode)) {
 		o->flags |= OWN_NEW;
 		dir_of(ns, slot)->complete_ms = ns->now_ms;
@@ -108,7 +110,7 @@ static uint32_t make_entry(struct namespace *ns, const struct target *t,
 		.mode = mode,
 		.uid = r->uid,
 		.gid = r->gid,
-		.mount = above->mount,
+		.mount = dir_has_scratch(ns, t->dir) ? 0 : above->mount,
 		.mtime_ns = ns->now_ms * (uint64_t)TIME_NS_MS,
 	};
 	uint32_t slot;

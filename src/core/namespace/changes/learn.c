@@ -111,7 +111,8 @@ static bool is_passed_over(const struct namespace *ns, uint32_t node,
 		return true;
 	if (!slot || !own_of(ns, slot) || !sums_of(ns, slot).kept)
 		return false;
-	return dirty_of(ns, slot) || !is_dir(ns, slot) || !mode_is_dir(f->mode);
+	return dirty_of(ns, slot) || is_scratch(ns, slot) ||
+	       !is_dir(ns, slot) || !mode_is_dir(f->mode);
 }
 
 /* Notes that it was found, if there is a listing. */

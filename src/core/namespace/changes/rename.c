@@ -85,7 +85,7 @@ static int may_move_into(const struct namespace *ns, uint32_t slot,
 
 	if (!ns->image->writing)
 		return 0;
-	if (mount_of(ns, slot) != mount_of(ns, dir))
+	if (mount_around(ns, slot) != mount_around(ns, dir))
 		return -EXDEV;
 	if (len > path_length(ns, slot) && len + below > PATH_BYTES_MAX)
 		return -ENAMETOOLONG;
@@ -107,7 +107,7 @@ static int resolve_destination(const struct namespace *ns,
 	if (rv)
 		return rv;
 	if (r->into && to->slot && is_dir(ns, to->slot)) {
-		if (is_read_only(ns, to->slot))
+		if (refuses_names(ns, to->slot))
 			return -EROFS;
 		to->dir = to->slot;
 		to->name = inode_name(ns, from->slot);
@@ -228,8 +228,8 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 		       const struct target *from, const struct target *to)
 {
 	const uint32_t slot = from->slot;
-	const bool merges =
-		r->unchecked && is_dir(ns, slot) && may_be_stored(ns, to->dir);
+	const bool merges = r->unchecked && is_dir(ns, slot) &&
+			    !is_scratch(ns, slot) && may_be_stored(ns, to->dir);
 	const bool was_free =
 		merges &&
 		known_dirs_has_slot(ns, to->slot ? to->slot : to->dir);

@@ -194,6 +194,32 @@ static void reset_finish_dir(struct namespace *ns, uint32_t dir)
 	reset_time(ns, dir);
 }
 
+/* ---- RESET_SCRATCH ---- */
+
+static bool reset_has_kept(const struct namespace *ns, uint32_t slot)
+{
+	return sums_of(ns, slot).kept != 0;
+}
+
+/* The entry may have hidden an object, which only a new listing shows. */
+static void reset_scratch_entry(struct namespace *ns, uint32_t slot)
+{
+	if (!is_scratch(ns, slot))
+		return;
+	dir_of(ns, inode_at(ns, slot)->parent)->complete_ms = 0;
+	tree_remove(ns, slot);
+}
+
+/* The files of a removed tree stay in the backlog until they are reclaimed. */
+static int reset_scratch(struct namespace *ns)
+{
+	if (!tree_has_space(ns, 0, sums_of(ns, ROOT_SLOT).kept))
+		return -ENOSPC;
+	reset_walk(ns, reset_has_kept, reset_scratch_entry);
+	reclaim(ns, UINT32_MAX);
+	return 0;
+}
+
 int reset_apply(struct namespace *ns, const struct reset_record *r)
 {
 	int rv = 0;
@@ -202,6 +228,8 @@ int reset_apply(struct namespace *ns, const struct reset_record *r)
 		rv = reset_entries(ns);
 	else if (r->step == RESET_TIMES)
 		reset_walk(ns, reset_is_dir, reset_finish_dir);
+	else if (r->step == RESET_SCRATCH)
+		rv = reset_scratch(ns);
 	else
 		rv = -EINVAL;
 	if (!rv)

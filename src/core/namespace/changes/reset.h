@@ -9,6 +9,9 @@
  * a change is unpersisted, and with -ENOTEMPTY if the cluster has state that it
  * cannot drop, such as users.
  *
+ * RESET_SCRATCH removes the scratch entries (scratch.h), which RESET_ENTRIES
+ * would take for unpersisted changes.
+ *
  * Before FORMAT_0_6 the entries stay, and a job compares them.  RESET_TIMES
  * follows that job, and gives directories without a time in their storage the
  * one that their first listing would give them.

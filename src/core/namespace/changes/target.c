@@ -50,7 +50,7 @@ int target_follow(const struct namespace *ns, const struct path_at *at,
 		t->name = name;
 		t->slot = tree_child(ns, t->dir, name.ptr, name.len);
 		/* A writable mount may be nested in a read-only one. */
-		read_only = is_read_only(ns, t->dir) &&
+		read_only = refuses_names(ns, t->dir) &&
 			    (!t->slot || is_read_only(ns, t->slot));
 	}
 	return read_only ? -EROFS : 0;
@@ -128,7 +128,7 @@ void dir_left(struct namespace *ns, uint32_t dir)
 	const struct dir *d = dir_of(ns, dir);
 	const bool is_prefix = d->flags & DIR_TIME_OURS;
 
-	if (d->n_children || !may_be_stored(ns, dir) ||
+	if (d->n_children || !may_be_stored(ns, dir) || is_read_only(ns, dir) ||
 	    tree_is_mount_point(ns, dir))
 		return;
 	if (mount_of(ns, dir)->stores_links

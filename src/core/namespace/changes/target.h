@@ -22,8 +22,13 @@ static inline bool is_read_only(const struct namespace *ns, uint32_t slot)
 	return m && !m->writable;
 }
 
+static inline bool refuses_names(const struct namespace *ns, uint32_t dir)
+{
+	return is_read_only(ns, dir) && !dir_has_scratch(ns, dir);
+}
+
 /* Resolves the path up to its first missing component.  Returns -EROFS if it
- * ends inside a read-only mount. */
+ * ends inside a mount that takes no new names. */
 int target_follow(const struct namespace *ns, const struct path_at *at,
 		  struct target *t) MUST_CHECK;
 /* The same, but the entry must exist and be writable. */

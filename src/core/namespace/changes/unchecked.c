@@ -65,7 +65,7 @@ void unchecked_created(struct namespace *ns, uint32_t slot)
 {
 	const uint32_t parent = inode_at(ns, slot)->parent;
 
-	if (!may_be_stored(ns, parent))
+	if (!may_be_stored(ns, parent) || is_scratch(ns, slot))
 		return;
 	if (is_dir(ns, slot)) {
 		assume_names(ns, slot, known_dirs_has_slot(ns, parent));

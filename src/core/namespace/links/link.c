@@ -25,8 +25,10 @@ static int may_link(const struct namespace *ns, uint32_t primary,
 		return -EEXIST;
 	if (to->more)
 		return -ENOENT;
-	if (mount_of(ns, primary) != mount_of(ns, to->dir))
+	if (mount_around(ns, primary) != mount_around(ns, to->dir))
 		return -EXDEV;
+	if (is_read_only(ns, primary))
+		return -EROFS;
 	if (is_dir(ns, primary))
 		return -EPERM;
 	if (link_count(ns, primary) >= HARD_LINKS_MAX)
@@ -56,6 +58,8 @@ static void secondary_init(struct namespace *ns, uint32_t slot,
 	o->flags = OWN_OWNER | OWN_TIME;
 	if (o->attrs.mount)
 		o->flags |= OWN_NOT_STORED;
+	else if (is_scratch(ns, primary))
+		o->flags |= OWN_SCRATCH;
 	if (o->attrs.mount && !mode_is_file(o->attrs.mode) &&
 	    !mode_is_link(o->attrs.mode)) {
 		o->flags |= OWN_JOURNAL_ONLY;

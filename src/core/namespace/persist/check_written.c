@@ -102,6 +102,10 @@ static void check_own(struct findings *f, uint32_t slot)
 		f, !(o->flags & OWN_NOT_STORED) || sums_of_one(ns, slot).kept,
 		id,
 		"a file is neither in the storage nor waiting to be persisted");
+	check_that(f,
+		   mount_of(ns, slot) ||
+			   is_scratch(ns, slot) == dir_has_scratch(ns, up),
+		   id, "a scratch entry and its directory do not match");
 	if (o->dirty)
 		check_dirty_state(f, slot);
 	if (is_dir(ns, slot))

@@ -228,7 +228,7 @@ void persist_op_retire_link(struct namespace *ns, uint32_t slot)
 {
 	const struct dirty_state *l = dirty_of(ns, slot);
 
-	if (namespace_has_format(ns, FORMAT_0_5) &&
+	if (namespace_has_format(ns, FORMAT_0_5) && !is_scratch(ns, slot) &&
 	    mode_is_link(mode_of(ns, slot)) &&
 	    (own_has(ns, slot, OWN_JOURNAL_ONLY) ||
 	     (l && (l->claimed & NEEDS_PUT))))

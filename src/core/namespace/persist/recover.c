@@ -495,7 +495,8 @@ static int apply_step(struct namespace *ns, const struct recover_record *r,
 		s = persist_op_find(ns, r->ids.at[i]);
 		return s ? undo_op(ns, r, s) : 0;
 	}
-	if (inode_lookup(ns, r->ids.at[i], &slot) || is_read_only(ns, slot))
+	if (inode_lookup(ns, r->ids.at[i], &slot) || is_read_only(ns, slot) ||
+	    (is_scratch(ns, slot) && action != RECOVER_DROP))
 		return 0;
 	rv = may_change(ns, slot);
 	if (rv)

@@ -46,7 +46,8 @@ enum own_flags {
 	OWN_NOT_STORED = 4,
 	/* A directory created through acached whose put has not ended. */
 	OWN_NEW = 8,
-	/* The storage cannot represent this entry. */
+	/* The storage cannot represent this entry.  On an entry without a
+	 * mount, it marks a scratch entry (changes/scratch.h). */
 	OWN_JOURNAL_ONLY = 16,
 	/* An operation may have given the stored object an unknown version.
 	 * The next version that is seen there still counts as this entry. */
@@ -257,6 +258,31 @@ static inline struct mount *mount_of(const struct namespace *ns, uint32_t slot)
 	const uint32_t ref = attrs_of(ns, inode_at(ns, slot))->mount;
 
 	return ref ? at_ref(ns, ref) : NULL;
+}
+
+/* The flags that make an entry without a mount a scratch entry. */
+#define OWN_SCRATCH (OWN_JOURNAL_ONLY | OWN_NOT_STORED)
+
+static inline bool is_scratch(const struct namespace *ns, uint32_t slot)
+{
+	return own_has(ns, slot, OWN_JOURNAL_ONLY) && !mount_of(ns, slot);
+}
+
+/* Like mount_of(), but a scratch entry gives the mount that it lies in. */
+static inline struct mount *mount_around(const struct namespace *ns,
+					 uint32_t slot)
+{
+	while (is_scratch(ns, slot))
+		slot = inode_at(ns, slot)->parent;
+	return mount_of(ns, slot);
+}
+
+/* Whether a new entry in the directory is a scratch entry. */
+static inline bool dir_has_scratch(const struct namespace *ns, uint32_t dir)
+{
+	const struct mount *m = mount_of(ns, dir);
+
+	return m ? m->has_scratch : is_scratch(ns, dir);
 }
 
 /* Returns true if the storage may have something at the entry's path once all

@@ -75,6 +75,7 @@ static void set_options(struct namespace *ns, struct mount *m,
 	m->options = 0;
 	m->writable = options_take_writes(options);
 	m->stores_links = options_store_links(options);
+	m->has_scratch = !m->writable && options_allow_scratch(options);
 	if (!options->n)
 		return;
 	m->options = arena_alloc(&ns->arena, m->options_size);
@@ -214,6 +215,10 @@ static int mount_existing(struct namespace *ns, const struct mount_record *r,
 			return -EBUSY;
 		if (!options_take_writes(&r->options) && mount_is_dirty(ns, m))
 			return -EINPROGRESS;
+		if (m->has_scratch && sums_of(ns, slot).kept &&
+		    (options_take_writes(&r->options) ||
+		     !options_allow_scratch(&r->options)))
+			return -EROFS;
 		set_options(ns, m, &r->options);
 		set_owner(m, r, c);
 		c->mount = attrs_of(ns, inode_at(ns, slot))->mount;
@@ -253,7 +258,7 @@ int mount_apply(struct namespace *ns, const struct mount_record *r,
 			     .mode = MODE_DIR | 0755,
 			     .uid = r->uid,
 			     .gid = r->gid };
-	struct inode_view v;
+	struct inode_view v = { 0 };
 	struct mount *m;
 	uint32_t slot;
 	size_t rest;
@@ -261,6 +266,8 @@ int mount_apply(struct namespace *ns, const struct mount_record *r,
 
 	if (!rv)
 		rv = namespace_find(ns, r->path.ptr, r->path.len, &v, &rest);
+	if ((!rv || rv == -ENOENT) && flags_are_scratch(v.flags))
+		return -EROFS;
 	if (!rv)
 		return mount_existing(ns, r, &v, &c, res);
 	if (rv != -ENOENT || r->update)

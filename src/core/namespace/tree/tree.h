@@ -144,7 +144,8 @@ struct mount {
 	uint32_t uri, uri_len;
 	uint32_t options, options_size, n_options;
 	uint16_t writable;
-	uint16_t stores_links; /* LINKS_OPTION; 0 before FORMAT_0_5 */
+	uint8_t stores_links; /* LINKS_OPTION; 0 before FORMAT_0_5 */
+	uint8_t has_scratch;  /* SCRATCH_OPTION; 0 before FORMAT_0_9 */
 };
 
 struct job {
