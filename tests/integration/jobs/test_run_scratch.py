@@ -1,5 +1,6 @@
 """--scratch: a job's own files beside those of a read-only storage."""
 
+import concurrent.futures
 import errno
 import json
 import os
@@ -159,6 +160,33 @@ def test_no_later_run_takes_them_for_leftovers(job, next_run):
         job.run("true")
     assert not draft_bytes(job.dir)
     assert state(job.source) == before
+
+
+@full
+def test_an_older_release_may_give_any_id_to_a_draft(job):
+    """Only the journal knows of its writes, so the job starts in their slot."""
+    program = job.program
+    job.program, reason = released.program(released.PREVIOUS)
+    if not job.program:
+        pytest.skip(reason)
+    (job.dir / "results").mkdir()
+    job.storage = ["--ufs", "results", "out", "-o", "write_type=must_cache",
+                   *job.storage]
+    task = pause(job, "true", "--read-only")
+    marker, = job.dir.glob("cache/**/unpersisted")
+    names = []
+    with concurrent.futures.ThreadPoolExecutor(32) as pool:
+        while not any(marker.parent.glob("worker/cache/drafts-*/5c*")):
+            more = [str(len(names) + i) for i in range(32)]
+            list(pool.map(lambda name: (job.dir / "out" / name).write_text(
+                "saved"), more))
+            names += more
+    kill(job, task)
+    marker.unlink()
+    job.program = program
+    job.run("true", "--scratch")
+    assert {p.name: p.read_text() for p in (job.dir / "results").iterdir()} == \
+        dict.fromkeys(names, "saved")
 
 
 @full

@@ -412,8 +412,6 @@ static int meeting_record_run(struct meeting *m, struct err *err)
 		m->slots.own.nodes = m->o.launcher->nodes;
 		own->unpersisted = m->began && m->o.writable;
 		own->ended_ms = 0;
-		if (m->o.has_scratch)
-			slot_write_text(&m->slots.own, SLOT_SCRATCH, "yes");
 	}
 	return slots_save(&m->slots, err);
 }
@@ -701,7 +699,13 @@ int meeting_begin_writes(struct meeting *m, struct err *err)
 		snprintf(needs, sizeof(needs), "the journal on %s",
 			 room_hub_host(m->room));
 	meeting_note_needs(m, needs);
-	rv = meeting_sync(m, meeting_record_run(m, &own) ? own.msg : NULL, err);
+	rv = meeting_record_run(m, &own);
+	/* No sooner: until the reset, the slot may have unpersisted drafts of
+	 * an older release, and until it is recorded, that release may use it.
+	 */
+	if (!rv && m->o.has_scratch)
+		slot_write_text(&m->slots.own, SLOT_SCRATCH, "yes");
+	rv = meeting_sync(m, rv ? own.msg : NULL, err);
 	if (rv || m->o.launcher->nodes == 1)
 		return rv;
 	if (m->o.only_reads)
