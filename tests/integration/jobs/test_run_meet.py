@@ -132,10 +132,29 @@ def test_a_secret_is_saved_in_several_ways(site: Site) -> None:
                   f"--meet-secret-file ../secret{n}") for n in range(5)], 1)
 
 
-def test_a_secret_may_have_the_signs_of_comments(site: Site) -> None:
-    finish([start(site, 0, "--meet [::1] --size 2 --timeout 30s",
-                  ACACHED_MEET_SECRET=text.format(f"#a#;{SECRET}"))
-            for text in ("{}", "'{}' # quoted")], 1)
+@pytest.mark.parametrize("secret, text", [
+    (f"#a#;{SECRET}", "{}"), (f"{SECRET} #a ;b", "'{}' # quoted")])
+def test_a_secret_may_have_the_signs_of_comments(site: Site, secret: str,
+                                                 text: str) -> None:
+    """The variable has no comments."""
+    (site.dir / "secret").write_text(text.format(secret))
+    out = finish([start(site, 0, f"--meet [::1] --size 2 --timeout 30s {file}",
+                        ACACHED_MEET_SECRET=secret)
+                  for file in ("", "--meet-secret-file ../secret")], 1)
+    assert "comment" not in out
+
+
+@pytest.mark.parametrize("text, warns", [
+    (f"{SECRET} # key", False), (f"# key\nmy {SECRET}", False),
+    (f"my {SECRET} #1 phrase", True), (f"{SECRET}!? ;x", True),
+    ("short #" + SECRET, True)])
+def test_a_comment_that_may_be_part_of_the_secret_causes_a_warning(
+        site: Site, text: str, warns: bool) -> None:
+    (site.dir / "secret").write_text(text)
+    out = start(site, 0, "--meet [::1] --size 2 --timeout 1s "
+                "--meet-secret-file ../secret").finish(
+                    2 if "short" in text else 125)
+    assert ("in quotes" in out) == warns and SECRET not in out
 
 
 def close_ports(site: Site, ports: str) -> None:
@@ -351,8 +370,6 @@ def test_separate_clusters_cause_one_warning_in_each_log(
     ("--meet localhost --size 2 --meet-secret " + SECRET, {}, "name of a file"),
     ("--meet localhost --size 2 --timeout 1s",
      {"ACACHED_MEET_SECRET": "/home/Ann/.acached/secret"}, "128 bits"),
-    ("--meet localhost --size 2", {"ACACHED_MEET_SECRET": "# " + SECRET},
-     "128 bits"),
     ("--meet auto --size 2", {}, "--meet HOST"),
     ("--meet tcp://localhost:1 --size 2", {}, "--meet: "),
     ("--meet localhost", {}, "give --size"),

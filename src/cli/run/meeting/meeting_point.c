@@ -17,6 +17,9 @@
 #define SECRET_ADVICE                                                     \
 	"make one with `openssl rand -hex 32`, and give the same to all " \
 	"nodes, in " POINT_SECRET_VARIABLE " or with --meet-secret-file"
+#define CUT_WARNING                                                          \
+	"the text from # or ; on is a comment, and not part of the secret; " \
+	"put the secret in quotes to show where it ends"
 
 enum { SECRET_FILE_MAX = 4096, HEX_128_BITS = 32, BASE64_128_BITS = 22 };
 
@@ -24,66 +27,76 @@ enum { SECRET_FILE_MAX = 4096, HEX_128_BITS = 32, BASE64_128_BITS = 22 };
 #define UPPER  "ABCDEFGHIJKLMNOPQRSTUVWXYZ"
 #define LOWER  "abcdefghijklmnopqrstuvwxyz"
 #define HEX    "0123456789abcdefABCDEF"
+#define BASE64 UPPER LOWER HEX "+/-_="
 
 static bool point_has_128_bits(const char *s)
 {
 	const bool is_base64 = strpbrk(s, UPPER) && strpbrk(s, LOWER) &&
-			       s[strspn(s, HEX)] &&
-			       !s[strspn(s, UPPER LOWER HEX "+/-_=")];
+			       s[strspn(s, HEX)] && !s[strspn(s, BASE64)];
 
 	return strlen(s) >= (is_base64 ? BASE64_128_BITS : HEX_128_BITS);
 }
 
 /* Blanks out each comment: a # or ; outside quotes that begins a word, and the
  * rest of its line.  Password generators use these characters too, so a text of
- * one word has no comment. */
-static void point_drop_comments(char *text)
+ * one word has no comment.  Returns whether one followed text on its line. */
+static bool point_drop_comments(char *text)
 {
-	bool begins_word = true;
+	bool begins_word = true, follows_text = false, has_cut = false;
 
 	text = textfile_trim(text);
 	if (!strpbrk(text, BLANKS) && !strstr(text, POINT_SECRET_VARIABLE))
-		return;
+		return false;
 	for (char *at = text; *at; at++) {
 		const bool may_quote = begins_word || at[-1] == '=';
 		char *end = may_quote && strchr("\"'", *at)
 				    ? strchr(at + 1, *at)
 				    : NULL;
 
-		if (begins_word && strchr("#;", *at))
+		if (begins_word && strchr("#;", *at)) {
 			memset(at, ' ', strcspn(at, "\r\n"));
+			has_cut |= follows_text;
+		}
 		begins_word = end || strchr(BLANKS, *at);
+		if (!strchr(" \t", *at))
+			follows_text = !strchr("\r\n", *at);
 		if (end)
 			at = end;
 	}
+	return has_cut;
 }
 
-/* A file may assign the variable, and tools wrap long secrets into lines. */
-static const char *point_bare_secret(char *text)
+/* A file may assign the variable. */
+static char *point_find_value(char *text)
 {
 	static const char assignment[] = POINT_SECRET_VARIABLE "=";
-	size_t len = 0;
-	char *at;
+	char *at = strstr(text, assignment);
 
-	point_drop_comments(text);
-	at = strstr(text, assignment);
 	if (at) {
 		text = at + strlen(assignment);
 		text[strcspn(text, "\r\n")] = '\0';
 	}
-	text = textfile_unquote(text);
-	for (at = text; *at; at++)
+	return textfile_trim(text);
+}
+
+/* Tools wrap long secrets into lines. */
+static const char *point_bare_secret(char *value)
+{
+	char *text = textfile_unquote(value);
+	size_t len = 0;
+
+	for (const char *at = text; *at; at++)
 		if (!strchr(BLANKS, *at))
 			text[len++] = *at;
 	text[len] = '\0';
 	return text;
 }
 
-static int point_take_secret(struct meeting_point *p, char *text,
+static int point_take_secret(struct meeting_point *p, char *value,
 			     const char *source, struct err *err)
 {
 	static const uint8_t salt[SECRET_KEY_LEN];
-	const char *secret = point_bare_secret(text);
+	const char *secret = point_bare_secret(value);
 
 	if (!point_has_128_bits(secret))
 		return err_set(err, -EINVAL,
@@ -92,6 +105,24 @@ static int point_take_secret(struct meeting_point *p, char *text,
 			       source);
 	secret_mac(salt, secret, strlen(secret), p->secret);
 	return 0;
+}
+
+/* Only a file has comments.  Unless the secret is quoted, or is hex or base64,
+ * a comment on its line may be the rest of a passphrase. */
+static int point_take_file(struct meeting_point *p, char *text,
+			   const struct launcher_options *o, struct err *err)
+{
+	const bool has_cut = point_drop_comments(text);
+	char *value = point_find_value(text);
+	struct err why;
+
+	if (has_cut && o->warn && !strchr("\"'", *value) &&
+	    (value[strspn(value, BASE64 "\r\n")] ||
+	     !point_has_128_bits(value))) {
+		err_set(&why, -EINVAL, "%s: " CUT_WARNING, o->secret_file);
+		o->warn(o->owner, why.msg);
+	}
+	return point_take_secret(p, value, o->secret_file, err);
 }
 
 /* --meet-secret is an abbreviation, and invites the secret as its value. */
@@ -119,7 +150,7 @@ static int point_read_secret(struct meeting_point *p,
 			     "cannot read the secret: %s; " SECRET_ADVICE,
 			     why.msg);
 	else
-		rv = point_take_secret(p, f.text, o->secret_file, err);
+		rv = point_take_file(p, f.text, o, err);
 	textfile_close(&f);
 	if (!rv && o->warn && stat(o->secret_file, &st) == 0 &&
 	    S_ISREG(st.st_mode) && (st.st_mode & S_IROTH)) {
@@ -145,7 +176,8 @@ static int point_load_secret(struct meeting_point *p,
 		return err_set(err, -EINVAL,
 			       "--meet needs a secret; " SECRET_ADVICE);
 	copy = mem_str(value);
-	rv = point_take_secret(p, copy, POINT_SECRET_VARIABLE, err);
+	rv = point_take_secret(p, point_find_value(copy), POINT_SECRET_VARIABLE,
+			       err);
 	secret_wipe(copy, strlen(value));
 	free(copy);
 	return rv;
