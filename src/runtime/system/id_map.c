@@ -6,6 +6,8 @@
 #include <stdlib.h>
 #include <unistd.h>
 
+#define FOREIGN_VARIABLE "_ACACHED_FOREIGN_IDS"
+
 enum { RANGES_MAX = 340 }; /* the kernel's limit */
 
 struct id_map {
@@ -83,6 +85,19 @@ bool id_map_gives_power(uint32_t uid, uint32_t gid)
 {
 	return geteuid() == 0 && (id_map_is_whole() || (id_map_has_user(uid) &&
 							id_map_has_group(gid)));
+}
+
+void id_map_set_foreign(bool is_foreign)
+{
+	if (is_foreign)
+		setenv(FOREIGN_VARIABLE, "1", 1);
+	else
+		unsetenv(FOREIGN_VARIABLE);
+}
+
+bool id_map_is_foreign(void)
+{
+	return getenv(FOREIGN_VARIABLE);
 }
 
 uint32_t id_map_account(void)

@@ -22,6 +22,12 @@ bool id_map_has_group(uint32_t gid);
 /* Whether this process is root, with root's power over such an entry. */
 bool id_map_gives_power(uint32_t uid, uint32_t gid);
 
+/* A remapped root may persist the leftovers of a job outside its namespace. The
+ * IDs in that journal would mean other accounts here.  The setting is for the
+ * child processes that start afterwards, and is not thread-safe. */
+void id_map_set_foreign(bool is_foreign);
+bool id_map_is_foreign(void);
+
 /* The effective user ID, or for a remapped root that of its account.  A root
  * that merely begins a range, as in LXC or a pod, is no account, and may get
  * another range at its next start.  Its result is 0. */

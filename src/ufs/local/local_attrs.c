@@ -62,6 +62,10 @@ static int local_chown(int fd, uid_t uid, gid_t gid)
 {
 	struct stat sb;
 
+	if (id_map_is_foreign()) {
+		errno = EPERM;
+		return -1;
+	}
 	if (!id_map_is_whole() && fstat(fd, &sb) == 0 && sb.st_gid == gid)
 		gid = (gid_t)-1;
 	return fchown(fd, uid, gid);
@@ -167,7 +171,8 @@ int local_apply_attrs(struct ufs_write *w, int fd, const char *link)
 		rv = local_set_permissions(w, fd);
 		if (rv)
 			return rv;
-	} else if (fchownat(fd, link, st->uid, st->gid, AT_SYMLINK_NOFOLLOW) <
+	} else if (!id_map_is_foreign() &&
+		   fchownat(fd, link, st->uid, st->gid, AT_SYMLINK_NOFOLLOW) <
 			   0 &&
 		   !is_unsupported_or_denied()) {
 		return local_failed(w, "chown");

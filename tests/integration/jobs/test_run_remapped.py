@@ -29,6 +29,30 @@ def site(cluster):
     return site
 
 
+def leave_writes(site, prefix, program="acached"):
+    run = job("echo saved >data/file; echo; cat", "own", program)
+    p = site.spawn(f"{prefix} " + run.replace(
+        " data ", " data -o writable,write_type=must_cache "), host="killed")
+    assert p.stdout.readline() == "\n"
+    os.kill(site.inits["killed"], 9)
+    p.wait()
+    acached.wait_for("the host's end", lambda: not os.path.exists(
+        "/proc/%d" % site.inits["killed"]))
+
+
+def sh_with_range(site, count, script):
+    """As under rootless Podman, root has `count` further IDs."""
+    p = site.spawn("""exec unshare -Um sh -ec 'echo; read go; exec bash -e'""")
+    assert p.stdout.readline() == "\n"
+    pid = acached.descendants(p.pid)[-1]
+    for name in ("uid_map", "gid_map"):
+        subprocess.run(["dd", "status=none", f"of=/proc/{pid}/{name}"],
+                       input=f"0 {UID} 1\n1 100000 {count}\n", text=True,
+                       check=True)
+    p.stdin.write(f"\n{script}\n")
+    return finish(p)
+
+
 def test_it_has_the_rights_of_its_account(site):
     said = site.sh(f"{REMAP} " + job("""cd data; cat team/shared closed/file
         echo new >>team/shared; mkdir out; echo new >out/tmp; mv out/tmp out/a
@@ -70,14 +94,7 @@ def test_leftovers_in_acached_0_are_persisted_first(site, release):
     if not os.path.exists(program):
         pytest.skip("needs contrib/install-deps --ci-test")
     shutil.copy(program, site.top / "bin/previous")
-    run = job("echo saved >data/file; echo; cat", "own", "previous")
-    p = site.spawn(f"{REMAP} " + run.replace(
-        " data ", " data -o writable,write_type=must_cache "), host="killed")
-    assert p.stdout.readline() == "\n"
-    os.kill(site.inits["killed"], 9)
-    p.wait()
-    acached.wait_for("the host's end", lambda: not os.path.exists(
-        "/proc/%d" % site.inits["killed"]))
+    leave_writes(site, REMAP, "previous")
     assert not os.listdir(site.home / "own")
     assert site.sh(f"{REMAP} " + job("cat data/file", "own")) == "saved\n"
     assert (site.home / "own/file").read_text() == "saved\n"
@@ -85,22 +102,34 @@ def test_leftovers_in_acached_0_are_persisted_first(site, release):
     site.sh(job("echo more >>data/file", "own"))
 
 
+@pytest.mark.parametrize("first, second", [
+    ("", "range"), ("", REMAP), (REMAP, "")])
+def test_leftovers_belong_to_the_account_whoever_persists_them(site, first,
+                                                               second):
+    leave_writes(site, first)
+    script = job("cat data/file", "own")
+    assert "saved\n" == (sh_with_range(site, 65536, script) if second == "range"
+                         else site.sh(f"{second} {script}"))
+    st = (site.home / "own/file").stat()
+    assert (st.st_uid, st.st_gid) == (UID, UID)
+
+
+def test_leftovers_that_cannot_leave_acached_0_cause_a_warning(site):
+    leave_writes(site, REMAP)
+    site.sh(f"mv cache/acached-{UID} cache/acached-0")
+    site.sh("mount --bind cache/acached-0 cache/acached-0", root=True)
+    said = site.sh(f"{REMAP} " + job("true", "own"))
+    assert "acached-0" in said and "cannot be moved" in said
+
+
 @pytest.mark.parametrize("count", [2000, 65536])
 def test_root_with_a_range_keeps_its_powers(site, count):
     site.sh("""install -d -m 700 -o 100999 -g 100999 project/inner
         install -m 600 -o 100999 -g 100999 project/team/shared project/inner
         """, root=True)
-    p = site.spawn("""exec unshare -Um sh -ec 'echo; read go; exec bash -e'""")
-    assert p.stdout.readline() == "\n"
-    pid = acached.descendants(p.pid)[-1]
-    for name in ("uid_map", "gid_map"):
-        subprocess.run(["dd", "status=none", f"of=/proc/{pid}/{name}"],
-                       input=f"0 {UID} 1\n1 100000 {count}\n", text=True,
-                       check=True)
-    p.stdin.write("\n" + job("""cd data; stat -c %u inner
+    assert sh_with_range(site, count, job("""cd data; stat -c %u inner
         echo new >>inner/shared; touch inner/new; chown 7:8 inner/new
-        echo new >team/new""") + "\n")
-    assert finish(p) == "1000\n"
+        echo new >team/new""")) == "1000\n"
     owners = {name: (site.home / "project" / name).stat()
               for name in ("inner/shared", "inner/new", "team/new")}
     assert [(st.st_uid, st.st_gid) for st in owners.values()] == [

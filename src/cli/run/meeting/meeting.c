@@ -17,6 +17,7 @@
 #include "cli/run/meeting/meeting_link.h"
 #include "cli/run/meeting/meeting_room.h"
 #include "cli/run/settings.h"
+#include "cli/run/slots/remapped.h"
 #include "cli/run/slots/state_slots.h"
 #include "launch/run_hints.h"
 #include "runtime/memory/memory.h"
@@ -372,6 +373,7 @@ static void meeting_fill_plan(struct meeting *m)
 	struct statvfs disk;
 
 	m->plan.master = m->master;
+	remapped_start_run(&m->slots.own, m->resumes);
 	meeting_set(m, mem_printf("cluster.key-file=%s/cluster.key",
 				  m->plan.state_dir));
 	if (!m->plan.is_master)

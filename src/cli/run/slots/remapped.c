@@ -1,6 +1,7 @@
 /* Implements remapped.h. */
 #include "cli/run/slots/remapped.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -31,17 +32,22 @@ bool remapped_fits(const struct slot *slot)
 	return slot_has(slot, MARKER) == remapped_is_us();
 }
 
-static bool remapped_move(const char *path, const char *root)
+void remapped_start_run(const struct slot *slot, bool resumes)
+{
+	id_map_set_foreign(resumes && remapped_is_us() && !remapped_fits(slot));
+}
+
+static int remapped_move(const char *path, const char *root)
 {
 	char *to = mem_printf("%s%s", root, strrchr(path, '/'));
-	const bool has_moved = rename(path, to) == 0;
+	const int rv = rename(path, to) ? -errno : 0;
 
-	if (has_moved) {
+	if (!rv) {
 		io_sync_directory_of(to);
 		io_sync_directory_of(path);
 	}
 	free(to);
-	return has_moved;
+	return rv;
 }
 
 /* No collector visits the former directory, so nothing may stay in it. */
@@ -50,26 +56,31 @@ static void remapped_adopt_pool(const char *former, const char *root)
 	char *pool = mem_printf("%s/" POOL_NAME, former);
 	char *spare = mem_printf("%s/former-pool", root);
 
-	if (!remapped_move(pool, root) && rename(pool, spare) == 0)
+	if (remapped_move(pool, root) < 0 && rename(pool, spare) == 0)
 		trash_put(spare, "", 0);
 	trash_empty(former, SIZE_MAX);
 	free(spare);
 	free(pool);
 }
 
-void remapped_adopt(const char *root)
+int remapped_adopt(const char *root)
 {
 	char *former = local_disk_former(root);
 	struct slot_entry *all = former ? slot_list(former) : NULL;
 	bool has_all = true;
 	struct slot slot;
+	int rv = 0;
 
 	for (const struct slot_entry *e = all; e && e->dir; e++) {
-		const bool is_idle = slot_lock(&slot, e->dir);
+		int code = -EBUSY;
 
-		if (is_idle)
+		if (slot_lock(&slot, e->dir)) {
 			remapped_mark(&slot);
-		has_all &= is_idle && remapped_move(e->dir, root);
+			code = remapped_move(e->dir, root);
+			if (code && slot_has(&slot, SLOT_MARKER))
+				rv = code;
+		}
+		has_all &= !code;
 		slot_unlock(&slot);
 		free(e->dir);
 	}
@@ -77,4 +88,5 @@ void remapped_adopt(const char *root)
 		remapped_adopt_pool(former, root);
 	free(all);
 	free(former);
+	return rv;
 }

@@ -15,6 +15,9 @@
 void remapped_mark(const struct slot *slot);
 /* Whether a job of this process may reuse the slot. */
 bool remapped_fits(const struct slot *slot);
+/* Call it before the roles start.  `resumes`: they are to persist leftovers. */
+void remapped_start_run(const struct slot *slot, bool resumes);
 
-/* Moves the idle slots and the pool from local_disk_former() into `root`. */
-void remapped_adopt(const char *root);
+/* Moves the idle slots and the pool from local_disk_former() into `root`.
+ * Returns an error if a slot that may have leftovers cannot be moved. */
+int remapped_adopt(const char *root);

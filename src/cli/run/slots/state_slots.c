@@ -339,14 +339,29 @@ int slots_open(struct slots *s, const struct meeting_options *o,
 	return 0;
 }
 
+static void slots_adopt(const struct slots *s, const char *former)
+{
+	const int rv = former ? remapped_adopt(s->root) : 0;
+	char *text;
+
+	if (!rv)
+		return;
+	text = mem_printf("may have unpersisted writes, which cannot be moved "
+			  "to %s (%s); let the container mount the directory "
+			  "that has both, or persist them with release 0.8.0",
+			  s->root, err_text(rv));
+	slots_warn(s, former, text);
+	free(text);
+}
+
 int slots_await(struct slots *s, struct err *err)
 {
 	char *former = local_disk_former(s->root);
 	int rv = former ? slots_await_predecessors(s, former, err) : 0;
 
 	assert(!s->n_offered && !s->own.dir);
+	slots_adopt(s, former);
 	free(former);
-	remapped_adopt(s->root);
 	if (!rv)
 		rv = slots_await_predecessors(s, s->root, err);
 	slots_read_settled(s);
