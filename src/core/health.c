@@ -64,10 +64,9 @@ static const struct fault_kind {
 				"removeWorker ID`",
 				"worker", "is lost", "are lost" },
 	[FAULT_WORKER_UNREACHABLE] = { "worker_unreachable",
-				       "open its port to all hosts in the "
-				       "firewall, "
-				       "or correct its worker.listen or "
-				       "worker.advertise",
+				       "let the firewall admit all hosts to "
+				       "its port, or correct its worker.listen "
+				       "or worker.advertise",
 				       "worker",
 				       "is live, but the leader cannot connect "
 				       "to it",

@@ -123,8 +123,9 @@ static const struct cli_flag flags[] = {
 	  "meet at the host of rank 0 (default port: 29300), without a shared "
 	  "directory; the HOST auto is the launcher's address of rank 0. It "
 	  "implies --launcher auto, and needs the same secret on all nodes, "
-	  "in " POINT_SECRET_VARIABLE ". With the keys master.listen and "
-	  "worker.listen, a job uses no other ports than these three" },
+	  "in " POINT_SECRET_VARIABLE
+	  ". Behind a firewall, also --set master.listen and worker.listen; "
+	  "the job then uses only their ports and PORT" },
 	{ OPT_MEET_SECRET_FILE, "meet-secret-file", "FILE",
 	  "read that secret from FILE, which may have comments; `openssl rand "
 	  "-hex 32` makes one" },

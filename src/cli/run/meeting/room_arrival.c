@@ -46,8 +46,9 @@ char *room_advice(const struct room *r)
 			 job->ports.master, job->ports.worker);
 	else
 		snprintf(ports, sizeof(ports),
-			 "the ports that you give, as in --set master.listen="
-			 "0.0.0.0:7000 --set worker.listen=0.0.0.0:7001");
+			 "the job's random ports; choose those with --set "
+			 "master.listen=0.0.0.0:7000 --set "
+			 "worker.listen=0.0.0.0:7001");
 	return mem_printf("%s%sA firewall must admit %s%s", size ? size : "",
 			  size ? ". " : "", meet, ports);
 }
