@@ -153,9 +153,10 @@ static void dir_plan_recall(struct used_dir *d)
 
 static void dir_set_listed(struct used_dir *d, int64_t listed_ms)
 {
-	const int64_t lead_ms =
-		d->interval_ms / 10 +
-		MIN(d->took_ms + d->took_ms / 4, d->interval_ms / 2);
+	/* Ticks round the duration up. */
+	const int64_t took_ms = MAX(d->took_ms - TICK_MS, 0);
+	const int64_t lead_ms = d->interval_ms / 10 +
+				MIN(took_ms + took_ms / 4, d->interval_ms / 2);
 
 	d->state = DIR_FRESH;
 	d->listed_ms = listed_ms;
