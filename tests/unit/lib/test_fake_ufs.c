@@ -193,6 +193,7 @@ static void overlapping_reads_are_counted(void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_numbers *n = fake_ufs_numbers(f.storage);
 	const uint64_t offsets[] = { 0, 10, 19 };
+	const _Atomic bool awaited = true; /* as in a worker's own fetch */
 	struct ufs_req req[3];
 	char buf[10];
 	unsigned i;
@@ -204,6 +205,7 @@ static void overlapping_reads_are_counted(void **state ATTR_UNUSED)
 		req[i].offset = offsets[i];
 		req[i].buf = buf;
 		req[i].len = 10;
+		req[i].awaited = &awaited;
 		f.ufs->ops->read(f.ufs, &req[i], on_done);
 		assert_int_equal(n->overlaps, i == 2);
 	}
