@@ -480,11 +480,20 @@ static void outdate_pages(struct leases *l, uint64_t dir, uint64_t position)
 	raise_to(&l->pages_changed[lease_slot(dir)], position);
 }
 
+/* A command changes one mount.  A reply without attributes may concern any. */
+static bool may_concern_scratch(const struct applied *a)
+{
+	for (size_t i = 0; i < a->attrs.n; i++)
+		if (a->attrs.at[i].flags & ATTR_SCRATCH_MOUNT)
+			return true;
+	return !a->attrs.n;
+}
+
 /* A session may create scratch entries in a shared directory.  The leader does
  * not wait until it has told that session of the outdated pages. */
 static void outdate_own_pages(struct leases *l, const struct applied *a)
 {
-	if (l->sharing.mountpoints < 2)
+	if (l->sharing.mountpoints < 2 || !may_concern_scratch(a))
 		return;
 	if (a->all)
 		leave_shares(l);

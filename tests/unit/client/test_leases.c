@@ -828,12 +828,66 @@ static void a_queued_change_ends_with_its_client(void **state ATTR_UNUSED)
 	sim_free(loop);
 }
 
+/* Returns whether a change in `dir` outdates the shared pages of `dir`. */
+static bool outdates_pages(struct leases *l, uint64_t dir, struct attr *attr)
+{
+	struct change c = { .dir = dir, .id = dir + 1, .position = 1 };
+	const struct applied a = { .changes = { &c, 1 },
+				   .attrs = { attr, attr != NULL } };
+
+	leases_apply_own(l, &a);
+	return leases_pages_changed(l, dir);
+}
+
+static void on_sharer_closed(void *owner)
+{
+	*(bool *)owner = true;
+}
+
+/* Directories share slots, so a job's results would outdate its data set. */
+static void only_scratch_entries_outdate_pages(void **state ATTR_UNUSED)
+{
+	const char *const all[] = { sim_address(1), sim_address(2),
+				    sim_address(3), NULL };
+	const struct client_options as_mountpoint = {
+		.masters = all,
+		.identity = { .role = RPC_FUSE, .key = key },
+	};
+	struct client *client = client_new(f.holder_loop, &as_mountpoint);
+	struct attr result = { .flags = ATTR_WRITABLE };
+	struct attr scratch = { .flags = ATTR_WRITABLE | ATTR_SCRATCH_MOUNT };
+	bool by_result, by_scratch, by_unknown, closed = false;
+	struct leases *sharers[2];
+
+	for (int i = 0; i < 2; i++)
+		sharers[i] = leases_new(
+			f.holder_loop,
+			&(struct leases_options){ .client = client,
+						  .session = 8 + (uint64_t)i,
+						  .changed = on_changed,
+						  .relisted = on_relisted,
+						  .list_open = list_open,
+						  .owner = &closed });
+	sim_run(f.loop, LEASE_MS);
+	by_result = outdates_pages(sharers[0], 100, &result);
+	by_scratch = outdates_pages(sharers[0], 200, &scratch);
+	by_unknown = outdates_pages(sharers[0], 300, NULL);
+	for (int i = 0; i < 2; i++)
+		leases_close(sharers[i], true, on_sharer_closed);
+	sim_run(f.loop, 210);
+	client_close(client);
+	assert_true(closed);
+	assert_false(by_result);
+	assert_true(by_scratch && by_unknown);
+}
+
 TEST_MAIN(TEST_WITH(a_reply_is_valid_until_its_entry_changes),
 	  TEST_WITH(a_negative_reply_is_valid_until_the_name_exists),
 	  TEST_WITH(an_earlier_change_leaves_a_reply_valid),
 	  TEST_WITH(a_change_waits_for_the_kernel_ttl),
 	  TEST_WITH(an_attribute_ttl_delays_no_change),
 	  TEST_WITH(own_changes_are_not_reported_back),
+	  TEST_WITH(only_scratch_entries_outdate_pages),
 	  TEST_WITH(a_partitioned_client_is_waited_for_once),
 	  TEST_WITH(leases_outlive_their_leader),
 	  TEST_WITH(a_new_leader_waits_for_a_partitioned_client),
