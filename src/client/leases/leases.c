@@ -581,6 +581,8 @@ static void apply_reply(struct leases *l, const struct renew_reply *r)
 	if (l->o.kernel_ttl_ms <= LEASE_MS)
 		census_taker_ask(l->census, r->census);
 	l->late = r->late;
+	if (l->late)
+		l->o.relisted(l->o.owner, 0);
 	l->unsupported = l->refused = false;
 	acknowledge(l);
 }

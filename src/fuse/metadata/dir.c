@@ -122,19 +122,28 @@ static struct dir *dir_new(struct fs_metadata *meta, uint64_t handle)
 	return d;
 }
 
-/* Who has the directory open may rewind it, of which the kernel
- * tells nobody. */
+/* A program may rewind an open directory, and the kernel does not report it. */
+static void drop_if_invalid(const struct fs_metadata *meta,
+			    const struct listed *l)
+{
+	if (l && l->handles &&
+	    !leases_is_valid(meta->view->leases, lease_listing(l->id),
+			     l->stamp))
+		session_drop_listing(meta->env->device,
+				     view_node(meta->view, l->id));
+}
+
 void fs_dirs_changed(const struct fs_metadata *meta, uint64_t dir)
 {
-	const struct listed *l = dir ? listed_slot(meta, dir) : meta->listed;
-	const struct listed *end = l + (dir ? 1 : LISTED);
+	const struct map_slot *slot;
 
-	for (; l < end; l++)
-		if (l->handles &&
-		    !leases_is_valid(meta->view->leases, lease_listing(l->id),
-				     l->stamp))
-			session_drop_listing(meta->env->device,
-					     view_node(meta->view, l->id));
+	if (dir) {
+		drop_if_invalid(meta, listed_slot(meta, dir));
+		return;
+	}
+	for (size_t at = 0; (slot = map_next(&meta->view->dirs, &at));)
+		drop_if_invalid(meta,
+				((const struct dir *)slot->value)->listed);
 }
 
 void fs_releasedir(fuse_req_t req, fuse_ino_t ino ATTR_UNUSED,

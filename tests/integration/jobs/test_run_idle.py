@@ -80,6 +80,19 @@ def test_idle_directories_cost_nothing_and_are_fresh(desk, bucket, command):
         assert sorted(os.listdir(desk.data / "a")) == ["new", "old"]
 
 
+def test_an_open_directory_is_fresh_when_it_is_rewound(desk, bucket):
+    """The kernel would answer from its cache, without asking."""
+    with mounted(desk), contextlib.ExitStack() as stack:
+        directory = os.open(desk.data, os.O_RDONLY)
+        stack.callback(os.close, directory)
+        assert os.listdir(directory) == os.listdir(directory) == ["in"]
+        acached.wait_for("an interval without a request",
+                         lambda: not requests_during(bucket, 1.5))
+        bucket.put("new", b"")
+        requests_during(bucket, 1.1)
+        assert sorted(os.listdir(directory)) == ["in", "new"]
+
+
 @pytest.mark.full
 def test_a_walk_after_a_pause_lists_many_directories_at_once(desk, bucket):
     for i in range(120):
