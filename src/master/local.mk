@@ -129,6 +129,7 @@ libmaster_a_SOURCES += %D%/metadata/storage.c %D%/metadata/storage.h
 libmaster_a_SOURCES += %D%/metadata/storage_private.h
 libmaster_a_SOURCES += %D%/metadata/storage_targets.c
 libmaster_a_SOURCES += %D%/metadata/storage_threads.c %D%/metadata/storage_threads.h
+libmaster_a_SOURCES += %D%/metadata/sweep_account.c %D%/metadata/sweep_account.h
 libmaster_a_SOURCES += %D%/metadata/sync.c %D%/metadata/sync.h
 libmaster_a_SOURCES += %D%/metadata/tree_walk.c %D%/metadata/tree_walk.h
 libmaster_a_SOURCES += %D%/metadata/used_dirs.c %D%/metadata/used_dirs.h

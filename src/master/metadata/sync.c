@@ -277,12 +277,14 @@ void syncer_update(struct syncer *s)
 
 /* ---- the cluster of a job ---- */
 
-static void sweep(void *syncer, const struct inode_view *dir)
+static bool sweep(void *syncer, const struct inode_view *dir)
 {
 	struct mount_sync *m = find_mount(syncer, dir->mount);
 
-	if (m && !m->walking)
-		begin_round(m, dir->id);
+	if (!m || m->walking)
+		return false;
+	begin_round(m, dir->id);
+	return true;
 }
 
 static bool is_swept(void *syncer, uint64_t dir)

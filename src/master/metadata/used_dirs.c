@@ -9,6 +9,7 @@
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
 #include "master/metadata/own_options.h"
+#include "master/metadata/sweep_account.h"
 #include "wire/leases.h"
 
 #define LOG_MODULE "master"
@@ -38,6 +39,13 @@ struct used_dir {
 	struct loader_wait wait;
 };
 
+/* The uses of stale directories in one mount. */
+struct stale_uses {
+	struct sweep_account account;
+	int64_t used_ms;
+	bool paid; /* for the mount's last sweep, which then skips nothing */
+};
+
 struct used_dirs {
 	struct used_dirs_options o;
 	struct map by_id;
@@ -46,6 +54,7 @@ struct used_dirs {
 	struct timer tick, pump;
 	int64_t used_ms;     /* the last request of a client */
 	struct map children; /* the number of those in use, by parent */
+	struct map stale;    /* struct stale_uses, by mount */
 	bool late, failing, stopped;
 };
 
@@ -104,9 +113,11 @@ static bool go_up(const struct used_dirs *u, struct inode_view *v)
 bool used_dirs_sweep_enters(const struct used_dirs *u,
 			    const struct inode_view *dir)
 {
+	const struct stale_uses *s = map_get(&u->stale, dir->mount);
 	struct inode_view v = *dir;
 
-	if (map_get(&u->by_id, v.id) || used_children(u, v.id))
+	if ((s && s->paid) || map_get(&u->by_id, v.id) ||
+	    used_children(u, v.id))
 		return true;
 	while (go_up(u, &v))
 		if (is_busy(u, v.id))
@@ -114,12 +125,53 @@ bool used_dirs_sweep_enters(const struct used_dirs *u,
 	return false;
 }
 
-void used_dirs_note_stale(struct used_dirs *u, const struct inode_view *dir)
+static bool sweep(struct used_dirs *u, const struct inode_view *top)
+{
+	struct stale_uses *s = map_get(&u->stale, top->mount);
+
+	if (u->stopped || u->failing || !u->o.sweep(u->o.owner, top))
+		return false;
+	if (s)
+		s->paid = false;
+	return true;
+}
+
+static void sweep_busy_parent(struct used_dirs *u, const struct inode_view *dir)
 {
 	struct inode_view v = *dir;
 
-	if (!u->stopped && !u->failing && go_up(u, &v) && is_busy(u, v.id))
-		u->o.sweep(u->o.owner, &v);
+	if (go_up(u, &v) && is_busy(u, v.id))
+		sweep(u, &v);
+}
+
+/* A job that waits for each directory has too few in use to make a tree busy.
+ */
+static void sweep_if_paid(struct used_dirs *u, const struct inode_view *dir)
+{
+	struct stale_uses *s = map_get(&u->stale, dir->mount);
+	struct inode_view top;
+
+	if (!s) {
+		s = mem_alloc(sizeof(*s));
+		map_put(&u->stale, dir->mount, s);
+	}
+	if (now_ms(u) - s->used_ms > interval_of(u, dir->mount))
+		sweep_account_clear(&s->account);
+	s->used_ms = now_ms(u);
+	if (sweep_account_add(&s->account, tree(u), dir->id) &&
+	    !namespace_get(tree(u), s->account.top, &top) && sweep(u, &top)) {
+		s->paid = true;
+		sweep_account_clear(&s->account);
+	}
+}
+
+void used_dirs_note_stale(struct used_dirs *u, const struct inode_view *dir)
+{
+	/* Clients that wait for the same listing count once. */
+	if (interval_of(u, dir->mount) && !u->o.is_swept(u->o.owner, dir->id) &&
+	    !map_get(&u->o.loader->listings, dir->id))
+		sweep_if_paid(u, dir);
+	sweep_busy_parent(u, dir);
 }
 
 /* Sweeps the highest tree around `dir` that has several children in use, unless
@@ -135,10 +187,9 @@ static void sweep_around(struct used_dirs *u, const struct inode_view *dir)
 		else if (v.id != dir->id && !used_children(u, v.id))
 			break;
 	} while (go_up(u, &v));
-	if (top.id && !u->failing &&
-	    l->o.wall_ms(l->o.owner) - top.complete_ms >=
-		    (uint64_t)interval_of(u, top.mount) / 2)
-		u->o.sweep(u->o.owner, &top);
+	if (top.id && l->o.wall_ms(l->o.owner) - top.complete_ms >=
+			      (uint64_t)interval_of(u, top.mount) / 2)
+		sweep(u, &top);
 }
 
 /* ---- one directory ---- */
@@ -266,7 +317,7 @@ static void dir_queue(struct used_dir *d, const struct inode_view *v)
 {
 	if (d->state == DIR_FRESH) {
 		d->began_ms = now_ms(d->u);
-		used_dirs_note_stale(d->u, v);
+		sweep_busy_parent(d->u, v);
 	}
 	d->state = DIR_QUEUED;
 	list_push_back(&d->u->queue, &d->link);
@@ -348,6 +399,8 @@ void used_dirs_note_lease(struct used_dirs *u, uint64_t dir)
 	map_put(&u->by_id, dir, d);
 	set_used_children(u, v.parent, used_children(u, v.parent) + 1);
 	u->late |= dir_is_late(d);
+	if (u->used_ms >= d->listed_ms + d->interval_ms)
+		used_dirs_note_stale(u, &v);
 	if (u->used_ms >= d->due_ms)
 		dir_queue(d, &v);
 	used_dirs_plan_tick(u);
@@ -388,6 +441,7 @@ struct used_dirs *used_dirs_new(const struct used_dirs_options *o)
 	u->stopped = true;
 	map_init(&u->by_id);
 	map_init(&u->children);
+	map_init(&u->stale);
 	list_init(&u->queue);
 	list_init(&u->tick.link);
 	list_init(&u->pump.link);
@@ -415,5 +469,12 @@ void used_dirs_free(struct used_dirs *u)
 		free(slot->value);
 	map_close(&u->by_id);
 	map_close(&u->children);
+	for (size_t at = 0; (slot = map_next(&u->stale, &at));) {
+		struct stale_uses *s = slot->value;
+
+		sweep_account_clear(&s->account);
+		free(s);
+	}
+	map_close(&u->stale);
 	free(u);
 }

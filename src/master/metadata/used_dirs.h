@@ -14,7 +14,9 @@
  *
  * Several directories of one tree are refreshed together by a *sweep*, a walk
  * whose recursive listings take fewer requests.  It skips unused directories,
- * except below one that has many children in use.  Runs on the master's loop.
+ * except below one that has many children in use, and in a tree that uses of
+ * stale directories have paid for (sweep_account.h).  Runs on the master's
+ * loop.
  */
 #pragma once
 
@@ -31,8 +33,9 @@ struct lease_holders {
 struct used_dirs_options {
 	struct loader *loader;
 	struct lease_holders holders;
-	/* Starts a sweep of the tree at `dir`, unless its mount has one. */
-	void (*sweep)(void *owner, const struct inode_view *dir);
+	/* Starts a sweep of the tree at `dir`, unless its mount has one.
+	 * Returns whether it did. */
+	bool (*sweep)(void *owner, const struct inode_view *dir);
 	/* Whether `dir` is in the tree of a running sweep. */
 	bool (*is_swept)(void *owner, uint64_t dir);
 	/* Called after each listing. */

@@ -6,12 +6,14 @@
 #include "master_fixture.h"
 
 #include <stdio.h>
+#include <string.h>
 
+#include "master/metadata/resolve.h"
 #include "master/state/state.h"
 
 enum { INTERVAL_MS = 3000, STEP_MS = 100, ROUNDS = 10 };
 
-static uint64_t used[128];
+static uint64_t used[512];
 static size_t n_used;
 
 static struct term *term(void)
@@ -156,6 +158,114 @@ static void lookups_do_not_split_groups(void **state ATTR_UNUSED)
 	assert_shared_listings();
 }
 
+static uint64_t known_length(const char *path)
+{
+	struct inode_view v;
+
+	assert_int_equal(resolve_known(&term()->loader, path, strlen(path), &v),
+			 0);
+	return v.length;
+}
+
+/* After a pause, a job examines a file in each of `n` directories. */
+static void resume_with(int n)
+{
+	char path[32];
+
+	n_used = 0;
+	sim_run(f.loop, 60000);
+	for (int i = 0; i < n; i++) {
+		snprintf(path, sizeof(path), "/data/%02d", i * 7 % 300);
+		assert_int_equal(stat_path(path, false), 0);
+		used[n_used++] = f.id;
+		strcat(path, "/f");
+		assert_int_equal(stat_path(path, false), 0);
+		syncer_note_lease(&term()->syncer, used[i]);
+		sim_run(f.loop, 5);
+	}
+}
+
+static void an_epoch_after_a_pause_shares_listings(void **state ATTR_UNUSED)
+{
+	uint64_t stats;
+
+	use_tree(300, 0);
+	work(1);
+	for (int epoch = 0; epoch < 3; epoch++) {
+		stats = n_stats();
+		resume_with(300);
+		assert_in_range(n_stats() - stats, 1, 30);
+	}
+}
+
+/* It waits for the storage, so few of its directories are in use at once. */
+static void a_slowed_job_gets_a_sweep(void **state ATTR_UNUSED)
+{
+	char path[32];
+
+	use_tree(300, 0);
+	n_used = 0;
+	sim_run(f.loop, 60000);
+	fake_ufs_put(f.bucket, "299/f", 2);
+	for (int i = 0; i < 60; i++) {
+		snprintf(path, sizeof(path), "/data/%02d", i);
+		assert_int_equal(stat_path(path, false), 0);
+		used[i % 5] = f.id;
+		n_used = 5;
+		syncer_note_lease(&term()->syncer, f.id);
+		sim_run(f.loop, 300);
+	}
+	assert_int_equal(known_length("/data/299/f"), 2);
+}
+
+static void a_walk_of_a_nested_tree_gets_a_sweep(void **state ATTR_UNUSED)
+{
+	char path[32];
+	uint64_t lists;
+
+	use_tree(12, 12);
+	n_used = 0;
+	sim_run(f.loop, 60000);
+	lists = n_lists();
+	assert_int_equal(list("/data"), 0);
+	for (int i = 0; i < 12; i++) {
+		for (int j = 0; j <= 12; j++) {
+			snprintf(path, sizeof(path),
+				 j ? "/data/%02d/%d" : "/data/%02d", i, j);
+			assert_int_equal(list(path), 0);
+			sim_run(f.loop, 10);
+		}
+	}
+	assert_in_range(n_lists() - lists, 1, 30);
+}
+
+static void a_few_uses_do_not_pay_for_a_large_tree(void **state ATTR_UNUSED)
+{
+	char path[32];
+
+	for (int i = 0; i < 20000; i++) {
+		snprintf(path, sizeof(path), "large/%d", i);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+	use_tree(300, 0);
+	assert_int_equal(list("/data/large"), 0);
+	fake_ufs_put(f.bucket, "299/f", 2);
+	resume_with(10);
+	work(2);
+	assert_int_equal(known_length("/data/299/f"), 1);
+}
+
+static void a_paid_sweep_is_not_repeated(void **state ATTR_UNUSED)
+{
+	use_tree(300, 0);
+	work(1);
+	resume_with(10);
+	work(3);
+	fake_ufs_put(f.bucket, "299/f", 2);
+	work(3);
+	assert_int_equal(known_length("/data/299/f"), 1);
+}
+
 static void a_past_outage_does_not_outlast_a_pause(void **state ATTR_UNUSED)
 {
 	const struct fake_ufs_faults slow = { .min_ms = 50, .max_ms = 50 };
@@ -177,4 +287,9 @@ TEST_MAIN(TEST_WITH(idle_leases_cost_nothing),
 	  TEST_WITH(few_siblings_share_listings),
 	  TEST_WITH(a_nested_tree_shares_listings),
 	  TEST_WITH(lookups_do_not_split_groups),
+	  TEST_WITH(an_epoch_after_a_pause_shares_listings),
+	  TEST_WITH(a_slowed_job_gets_a_sweep),
+	  TEST_WITH(a_walk_of_a_nested_tree_gets_a_sweep),
+	  TEST_WITH(a_few_uses_do_not_pay_for_a_large_tree),
+	  TEST_WITH(a_paid_sweep_is_not_repeated),
 	  TEST_WITH(a_past_outage_does_not_outlast_a_pause))
