@@ -20,6 +20,7 @@
 #include "base/mem.h"
 #include "runtime/config/textfile.h"
 #include "runtime/secrets/validity.h"
+#include "runtime/system/clock.h"
 #include "runtime/threads/lock.h"
 
 #define LOG_MODULE "http"
@@ -262,8 +263,7 @@ static void *certificate_thread(void *arg)
 
 	while (!closing) {
 		certificate_poll(c);
-		clock_gettime(CLOCK_MONOTONIC, &due);
-		due.tv_sec += POLL_S;
+		due = clock_deadline(CLOCK_MONOTONIC, POLL_S * 1000);
 		mutex_lock(&c->mutex);
 		if (!c->closing)
 			pthread_cond_timedwait(&c->changed, &c->mutex.os, &due);
@@ -344,8 +344,7 @@ void http_certificate_put(struct http_certificate *c)
 	c->closing = true;
 	pthread_cond_signal(&c->changed);
 	mutex_unlock(&c->mutex);
-	clock_gettime(CLOCK_REALTIME, &due);
-	due.tv_sec += STOP_S;
+	due = clock_deadline(CLOCK_REALTIME, STOP_S * 1000);
 	if (pthread_timedjoin_np(c->thread, NULL, &due) == 0)
 		certificate_free(c);
 }

@@ -12,6 +12,7 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
 
 #define READY_MS       timeout_scaled(60000)
 #define FIRST_PAUSE_MS 50
@@ -117,7 +118,7 @@ unsigned child_next_pause(struct child *c, bool settled)
 
 bool child_dies_too_often(struct child *c)
 {
-	const uint64_t now = supervisor_now_ms();
+	const uint64_t now = clock_now_ms();
 
 	if (now - c->deaths_since_ms > DEATHS_MS) {
 		c->deaths_since_ms = now;
@@ -131,5 +132,5 @@ bool child_failed_enough(struct child *c, int status)
 	if (!c->addresses && (WIFEXITED(status) || c->killed))
 		return true;
 	return ++c->failures >= MAX_FAILURES ||
-	       supervisor_now_ms() >= child_ready_by(c);
+	       clock_now_ms() >= child_ready_by(c);
 }

@@ -20,7 +20,6 @@
 #include <string.h>
 #include <sys/socket.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -28,6 +27,7 @@
 #include "launch/service.h"
 #include "launch/signals.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/rlimits.h"
 
 #define LOG_MODULE "supervisor"
@@ -51,14 +51,6 @@ struct supervisor {
 	struct err *err;
 	int rv;
 };
-
-uint64_t supervisor_now_ms(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
 
 static bool is_command(const struct child *c)
 {
@@ -135,7 +127,7 @@ static void allow_drain(struct child *c)
 {
 	const unsigned ms = c->spec->drain_ms;
 
-	c->kill_ms = supervisor_now_ms() + (ms ? ms : DRAIN_MS);
+	c->kill_ms = clock_now_ms() + (ms ? ms : DRAIN_MS);
 }
 
 static void ask_to_end(struct child *c)
@@ -164,7 +156,7 @@ static void start(struct supervisor *s, struct child *c)
 	c->reason[0] = '\0';
 	c->killed = c->slow = false;
 	c->state = CHILD_STARTING;
-	c->started_ms = supervisor_now_ms();
+	c->started_ms = clock_now_ms();
 	c->kill_ms = child_ready_by(c);
 	rv = child_spawn(c, s->o->program);
 	if (rv && c->on_trial) {
@@ -188,7 +180,7 @@ static bool may_start(struct supervisor *s, const struct child *c)
 {
 	const struct child *other;
 
-	if (c->state != CHILD_WAITING || supervisor_now_ms() < c->start_ms)
+	if (c->state != CHILD_WAITING || clock_now_ms() < c->start_ms)
 		return false;
 	for (other = s->children; other < end_of(s); other++)
 		if (c->starts == 0 && c->spec->after &&
@@ -234,7 +226,7 @@ static void announce(struct supervisor *s)
 static void on_ready(struct child *c, const char *addresses)
 {
 	c->state = CHILD_READY;
-	c->ready_ms = supervisor_now_ms();
+	c->ready_ms = clock_now_ms();
 	c->kill_ms = 0;
 	c->failures = 0;
 	if (c->starts > 1)
@@ -303,7 +295,7 @@ static void on_death(struct supervisor *s, struct child *c, int status)
 {
 	const bool was_ready = c->state == CHILD_READY;
 	const bool settled =
-		was_ready && supervisor_now_ms() - c->ready_ms >= SETTLED_MS;
+		was_ready && clock_now_ms() - c->ready_ms >= SETTLED_MS;
 	char how[64];
 
 	child_describe_end(c, status, how, sizeof(how));
@@ -317,9 +309,9 @@ static void on_death(struct supervisor *s, struct child *c, int status)
 			 c->spec->name);
 	}
 	if (was_ready)
-		c->down_ms = supervisor_now_ms();
+		c->down_ms = clock_now_ms();
 	c->state = CHILD_WAITING;
-	c->start_ms = supervisor_now_ms() + child_next_pause(c, settled);
+	c->start_ms = clock_now_ms() + child_next_pause(c, settled);
 	if (was_ready && child_dies_too_often(c))
 		give_up(s, c, "crashes too often");
 	else if (!was_ready && child_failed_enough(c, status))
@@ -422,7 +414,7 @@ static void on_mounts(struct supervisor *s)
 
 	for (c = s->children; c < end_of(s); c++)
 		if (is_over(s, c) && !c->kill_ms && c->pid > 0)
-			c->kill_ms = supervisor_now_ms() +
+			c->kill_ms = clock_now_ms() +
 				     (c->spec->over_ms ? c->spec->over_ms
 						       : UNMOUNT_MS);
 		else if (is_over(s, c) && c->state == CHILD_WAITING)
@@ -463,7 +455,7 @@ static uint64_t slow_at(const struct supervisor *s, const struct child *c)
 /* Who waits for `ready` learns for whom. */
 static void tell_slow(struct supervisor *s)
 {
-	const uint64_t now = supervisor_now_ms();
+	const uint64_t now = clock_now_ms();
 	struct child *c;
 	char *what;
 
@@ -487,7 +479,7 @@ static void tell_slow(struct supervisor *s)
 
 static void kill_due(struct supervisor *s)
 {
-	const uint64_t now = supervisor_now_ms();
+	const uint64_t now = clock_now_ms();
 	struct child *c;
 
 	for (c = s->children; c < end_of(s); c++) {
@@ -514,7 +506,7 @@ static bool start_is_scheduled(struct supervisor *s, const struct child *c,
 /* Until the next start or kill. */
 static int timeout(struct supervisor *s)
 {
-	const uint64_t now = supervisor_now_ms();
+	const uint64_t now = clock_now_ms();
 	uint64_t until = now + 3600000, at;
 	struct child *c;
 
@@ -595,7 +587,7 @@ void supervisor_suspend(struct supervisor *s, unsigned i)
 
 	if (c->state == CHILD_READY) {
 		kill_child(c, c->spec->restart_signal);
-		c->kill_ms = supervisor_now_ms() + c->spec->restart_ms;
+		c->kill_ms = clock_now_ms() + c->spec->restart_ms;
 	} else if (c->pid > 0) {
 		kill(-c->pid, SIGKILL); /* A script may have children. */
 		kill_child(c, SIGKILL);
@@ -625,7 +617,7 @@ void supervisor_resume(struct supervisor *s, unsigned i)
 	if (c->state != CHILD_SUSPENDED)
 		return;
 	c->state = CHILD_WAITING;
-	c->start_ms = c->down_ms = supervisor_now_ms();
+	c->start_ms = c->down_ms = clock_now_ms();
 	c->failures = 0;
 	if (!c->addresses) /* It has served under another supervisor. */
 		c->addresses = mem_str("");

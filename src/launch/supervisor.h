@@ -131,7 +131,6 @@ struct child_status supervisor_child(const struct supervisor *s, unsigned i);
 bool supervisor_is_running(const struct supervisor *s);
 /* True from `ready` until it is asked to stop. */
 bool supervisor_is_serving(const struct supervisor *s);
-uint64_t supervisor_now_ms(void);
 
 /* Supervises until the next event, for at most `ms`.  Returns whether `fd`,
  * which may be -1, is readable. */

@@ -14,6 +14,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/clock.h"
 
 #define NAME "run-warning"
 
@@ -39,14 +40,6 @@ struct warning {
 	struct warning_file *file;
 	uint64_t next_look_us;
 };
-
-static uint64_t warning_now_us(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
 
 /* The zeros are written, so that a full disk cannot cause SIGBUS later. */
 int warning_create(const char *dir, struct err *err)
@@ -99,7 +92,7 @@ void warning_join(struct warning *w)
 void warning_begin(struct warning *w)
 {
 	atomic_store(&w->file->until_us,
-		     warning_now_us() + WARNING_MINUTES * UINT64_C(60000000));
+		     clock_now_us() + WARNING_MINUTES * UINT64_C(60000000));
 	warning_note_event(w, WARNING_BEGUN);
 }
 
@@ -155,7 +148,7 @@ bool warning_is_active(struct warning *w)
 {
 	const unsigned joined = atomic_load(&w->file->n_tasks);
 	const unsigned n = joined < TASKS_MAX ? joined : TASKS_MAX;
-	const uint64_t now_us = warning_now_us();
+	const uint64_t now_us = clock_now_us();
 
 	if (n && now_us >= w->next_look_us &&
 	    now_us >= atomic_load(&w->file->until_us)) {

@@ -22,6 +22,7 @@
 #include "library/path_cache.h"
 #include "rpc/transport.h"
 #include "runtime/loop/loop_uv.h"
+#include "runtime/system/clock.h"
 #include "runtime/threads/lock.h"
 
 #define LOG_MODULE "client"
@@ -156,8 +157,7 @@ static void before_openssl_cleanup(void)
 	struct engine *e;
 	struct list *at;
 
-	clock_gettime(CLOCK_REALTIME, &until);
-	until.tv_sec += EXIT_WAIT_S;
+	until = clock_deadline(CLOCK_REALTIME, EXIT_WAIT_S * 1000);
 	atomic_store(&exiting, true);
 	if (pthread_mutex_timedlock(&lock.os, &until))
 		return;
@@ -396,10 +396,9 @@ bool engine_wait(sem_t *s)
 	while (until.tv_sec ? sem_timedwait(s, &until) : sem_wait(s)) {
 		if (errno == ETIMEDOUT)
 			return false;
-		if (until.tv_sec)
-			continue;
-		clock_gettime(CLOCK_REALTIME, &until);
-		until.tv_sec += SIGNAL_GRACE_S;
+		if (!until.tv_sec)
+			until = clock_deadline(CLOCK_REALTIME,
+					       SIGNAL_GRACE_S * 1000);
 	}
 	return true;
 }

@@ -7,10 +7,10 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/sysmacros.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/io.h"
 #include "wire/local_reads.h"
 
@@ -36,14 +36,6 @@ struct mountpoint_file {
 
 /* The results of mountpoint_file_open().  A forked child inherits them. */
 static atomic_uint n_open;
-
-static uint64_t mountpoint_file_now_us(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
 
 /* On a read-only mountpoint, the bytes of an open file never change.  If its
  * current version is its first, no older one has its inode number.  So the
@@ -95,7 +87,7 @@ static bool mountpoint_file_init(struct mountpoint_file *f,
 				 const struct attr *a)
 {
 	f->version = a->id;
-	f->opened_us = mountpoint_file_now_us();
+	f->opened_us = clock_now_us();
 	atomic_init(&f->state, VERSION_UNCHECKED);
 	f->fd = mountpoint_file_open_path(e, path);
 	if (f->fd < 0)
@@ -114,7 +106,7 @@ static enum mountpoint_file_state mountpoint_file_check(
 
 	/* Both processes round their times down, hence the extra 1 us. */
 	if (ioctl(f->fd, LOCAL_VERSION_IOCTL, &v) < 0 || v.id != f->version ||
-	    v.unchanged_us <= mountpoint_file_now_us() - since_us + 1)
+	    v.unchanged_us <= clock_now_us() - since_us + 1)
 		return VERSION_WRONG;
 	return v.is_final ? VERSION_RIGHT : VERSION_RIGHT_SO_FAR;
 }
@@ -123,9 +115,8 @@ bool mountpoint_file_read(struct mountpoint_file *f, void *buf, size_t len,
 			  uint64_t offset)
 {
 	enum mountpoint_file_state before = atomic_load(&f->state), after;
-	const uint64_t since_us = before == VERSION_UNCHECKED
-					  ? f->opened_us
-					  : mountpoint_file_now_us();
+	const uint64_t since_us =
+		before == VERSION_UNCHECKED ? f->opened_us : clock_now_us();
 
 	if (before == VERSION_WRONG)
 		return false;

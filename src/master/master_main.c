@@ -7,7 +7,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -35,6 +34,7 @@
 #include "runtime/report/audit.h"
 #include "runtime/report/metrics.h"
 #include "runtime/secrets/secret.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/rlimits.h"
 #include "security/login.h"
 
@@ -106,10 +106,7 @@ struct process {
 
 static uint64_t wall_ms(void *owner ATTR_UNUSED)
 {
-	struct timespec t;
-
-	clock_gettime(CLOCK_REALTIME, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
+	return clock_wall_ms();
 }
 
 /* The end. */

@@ -40,6 +40,7 @@ libruntime_a_SOURCES += %D%/secrets/secret.c %D%/secrets/secret.h
 libruntime_a_SOURCES += %D%/secrets/throttle.c %D%/secrets/throttle.h
 libruntime_a_SOURCES += %D%/secrets/validity.c %D%/secrets/validity.h
 libruntime_a_SOURCES += %D%/system/cgroup.c %D%/system/cgroup.h
+libruntime_a_SOURCES += %D%/system/clock.h
 libruntime_a_SOURCES += %D%/system/cores.c %D%/system/cores.h
 libruntime_a_SOURCES += %D%/system/held_dirs.c %D%/system/held_dirs.h
 libruntime_a_SOURCES += %D%/system/id_map.c %D%/system/id_map.h

@@ -32,14 +32,6 @@ void certificate_must(bool ok)
 		abort();
 }
 
-uint64_t certificate_now_ms(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_REALTIME, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
 schema_bytes certificate_zone_copy(msgpack_zone *zone, const void *bytes,
 				   size_t len)
 {

@@ -47,8 +47,6 @@ struct authorities {
 
 /* Aborts unless an OpenSSL call succeeded that fails only without memory. */
 void certificate_must(bool ok);
-/* The time of day, in ms since 1970. */
-uint64_t certificate_now_ms(void);
 
 struct authority *authority_derive(const uint8_t key[SECRET_KEY_LEN]);
 /* Returns NULL if `der` is not a certificate. */

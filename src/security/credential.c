@@ -9,7 +9,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/mem.h"
 #include "runtime/secrets/core_dump.h"
@@ -33,14 +32,6 @@ __attribute__((constructor)) static void credential_prepare_for_fork(void)
 {
 	lock_must(pthread_atfork(credential_lock, credential_unlock,
 				 credential_unlock));
-}
-
-uint64_t credential_uptime_ms(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
 bool credential_id_is_in(const uint64_t *ids, size_t n, uint64_t id)

@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "base/crc32c.h"
+#include "runtime/system/clock.h"
 
 #define LOG_MODULE "rpc"
 #include "runtime/report/log.h"
@@ -61,15 +62,15 @@ static void credential_schedule_renewal(struct credential *c,
 
 	secret_random(&random, sizeof(random));
 	delay_ms = life_ms / 2 - random % (life_ms / 10 + 1);
-	c->renew_wall_ms = certificate_now_ms() + delay_ms;
-	c->renew_uptime_ms = credential_uptime_ms() + delay_ms;
+	c->renew_wall_ms = clock_wall_ms() + delay_ms;
+	c->renew_uptime_ms = clock_now_ms() + delay_ms;
 }
 
 /* A renewal goes ahead in spite of a skewed clock, to keep jobs running. */
 static int credential_check_clock(uint64_t master_ms, bool is_renewal,
 				  struct err *err)
 {
-	const uint64_t now_ms = certificate_now_ms();
+	const uint64_t now_ms = clock_wall_ms();
 	const uint64_t skew_ms =
 		now_ms > master_ms ? now_ms - master_ms : master_ms - now_ms;
 	struct err skew;
@@ -142,9 +143,8 @@ uint64_t credential_renew_in_ms(struct credential *c)
 		return UINT64_MAX;
 	}
 	credential_view(c, &c->trust->state.keys, &view);
-	wall_ms = credential_time_left(c->renew_wall_ms, certificate_now_ms());
-	uptime_ms = credential_time_left(c->renew_uptime_ms,
-					 credential_uptime_ms());
+	wall_ms = credential_time_left(c->renew_wall_ms, clock_wall_ms());
+	uptime_ms = credential_time_left(c->renew_uptime_ms, clock_now_ms());
 	if (!own->x509 || (view.key && (own->key != view.key ||
 					own->authority != view.authority)))
 		wall_ms = 0;

@@ -1,6 +1,7 @@
 /* Issues certificates with the cluster key: to the holder itself, and to the
  * processes that enroll. */
 
+#include "runtime/system/clock.h"
 #include "security/credential_state.h"
 
 #include <errno.h>
@@ -67,7 +68,7 @@ int credential_issue(struct credential *c, const struct principal *p,
 		     msgpack_zone *zone, schema_bytes_array *chain,
 		     struct err *err)
 {
-	struct claims claims = { .issued_ms = certificate_now_ms(),
+	struct claims claims = { .issued_ms = clock_wall_ms(),
 				 .principal = *p };
 	schema_bytes *items = msgpack_zone_malloc(zone, 2 * sizeof(*items));
 	struct authority *issuer = NULL;

@@ -58,7 +58,7 @@ struct credential {
 	struct trust_copy *trust;
 	bool leader_reachable;
 	bool leader_was_lost;
-	uint64_t grace_until_ms; /* by credential_uptime_ms() */
+	uint64_t grace_until_ms; /* by clock_now_ms() */
 	credential_psk_fn find_psk;
 	void *find_psk_owner;
 
@@ -83,7 +83,6 @@ void credential_lock(void);
 void credential_unlock(void);
 
 struct credential *credential_new_holder(void);
-uint64_t credential_uptime_ms(void);
 /* For qsort() and bsearch(). */
 int credential_compare_ids(const void *a, const void *b);
 bool credential_id_is_in(const uint64_t *ids, size_t n, uint64_t id);

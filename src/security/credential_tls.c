@@ -23,6 +23,7 @@
 
 #include "base/mem.h"
 #include "runtime/secrets/crypto.h"
+#include "runtime/system/clock.h"
 
 #define EXTENSION_TYPE 0xffac /* from the range for private use */
 /* A pre-shared key belongs to one hash function, so both suites have it. */
@@ -109,7 +110,7 @@ static int tls_add_extension(SSL *ssl, unsigned type ATTR_UNUSED,
 	struct credential_view view;
 	size_t n;
 
-	s->sent[0] = certificate_now_ms();
+	s->sent[0] = clock_wall_ms();
 	credential_lock();
 	credential_view(c, &c->trust->state.keys, &view);
 	n = 1 + credential_view_ids(&view, s->sent + 1);
@@ -433,7 +434,7 @@ static int tls_check_revocation(const struct credential *c,
 static uint64_t tls_grace_ms(const struct credential *c)
 {
 	return c->find_psk || !c->leader_reachable ||
-			       credential_uptime_ms() < c->grace_until_ms
+			       clock_now_ms() < c->grace_until_ms
 		       ? c->trust->state.grace_ms
 		       : 0;
 }
@@ -442,7 +443,7 @@ static int tls_check_time(const struct tls_session *s,
 			  const struct claims *claims, uint64_t grace_ms,
 			  struct err *err)
 {
-	const uint64_t now_ms = certificate_now_ms();
+	const uint64_t now_ms = clock_wall_ms();
 	const uint64_t peer_ms = s->n_received ? s->received[0] : now_ms;
 	char who[TEXT_MAX], when[TEXT_MAX];
 	uint64_t skew_ms = 0;
@@ -514,7 +515,7 @@ static int tls_check_issuer(struct credential *c, X509 *certificate,
 	authorities_clear(&view.authorities);
 	if (!peer->authority)
 		return tls_refuse_foreign(claims, is_holder, knows_key, err);
-	if (expires_ms < certificate_now_ms())
+	if (expires_ms < clock_wall_ms())
 		return err_set(err, -EKEYEXPIRED,
 			       "the CA's certificate expired at %s: renew it "
 			       "in cluster.ca-cert-file, or correct the clock",

@@ -7,6 +7,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "runtime/system/clock.h"
 
 /* After an outage, peers get this long to renew their expired certificates. */
 #define GRACE_AFTER_OUTAGE_MS 30000
@@ -164,8 +165,7 @@ void credential_set_leader_reachable(struct credential *c, bool reachable)
 {
 	credential_lock();
 	if (reachable && c->leader_was_lost)
-		c->grace_until_ms =
-			credential_uptime_ms() + GRACE_AFTER_OUTAGE_MS;
+		c->grace_until_ms = clock_now_ms() + GRACE_AFTER_OUTAGE_MS;
 	c->leader_was_lost = !reachable;
 	c->leader_reachable = reachable;
 	credential_unlock();

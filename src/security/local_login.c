@@ -6,12 +6,12 @@
 #include <poll.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "runtime/secrets/core_dump.h"
+#include "runtime/system/clock.h"
 #include "wire/local_reads.h"
 
 #define RETRY_FIRST_MS 20
@@ -99,23 +99,15 @@ static int local_login_ask_once(const struct login *l,
 		       "%.*s", (int)r->len, r->body);
 }
 
-static uint64_t local_login_now_ms(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
-}
-
 int local_login_ask(const struct login *l, struct local_certificate *request,
 		    uint64_t wait_ms, struct err *err)
 {
-	const uint64_t began_ms = local_login_now_ms();
+	const uint64_t began_ms = clock_now_ms();
 
 	for (unsigned retries = 0;; retries++) {
 		const int rv = local_login_ask_once(l, request, err);
 
-		if (rv != -EAGAIN || local_login_now_ms() - began_ms >= wait_ms)
+		if (rv != -EAGAIN || clock_now_ms() - began_ms >= wait_ms)
 			return rv;
 		poll(NULL, 0,
 		     (int)backoff_ms(retries, RETRY_FIRST_MS, RETRY_MAX_MS));

@@ -25,7 +25,6 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 
 #include "api/request/users.h"
 #include "api/s3/conditions.h"
@@ -34,6 +33,7 @@
 #include "base/time_ns.h"
 #include "client/write/writer_join.h"
 #include "runtime/secrets/secret.h"
+#include "runtime/system/clock.h"
 
 enum {
 	TIME_DIGITS = 12,
@@ -94,15 +94,12 @@ uint64_t s3_multipart_began(const char *id)
 /* `home` is the length of the mount's path, or 0 for the root. */
 static const char *id_new(struct api_request *req, size_t home)
 {
-	struct timespec now;
 	uint64_t random[2];
 
-	clock_gettime(CLOCK_REALTIME, &now);
 	secret_random(random, sizeof(random));
 	return api_request_printf(
 		req, "%0*" PRIx64 "%0*zx%016" PRIx64 "%016" PRIx64, TIME_DIGITS,
-		(uint64_t)(now.tv_sec * 1000 + now.tv_nsec / TIME_NS_MS),
-		HOME_DIGITS, home, random[0], random[1]);
+		clock_wall_ms(), HOME_DIGITS, home, random[0], random[1]);
 }
 
 /* Sets m->id and m->directory.  False if `id` is invalid for the request's

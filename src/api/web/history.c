@@ -2,9 +2,8 @@
 
 #include "api/web/history.h"
 
-#include <time.h>
-
 #include "api/web/timed_call.h"
+#include "runtime/system/clock.h"
 
 /* The leader's next point is final 2 s after it ends. */
 #define FETCH_OFFSET_MS 2100
@@ -40,7 +39,6 @@ static void history_on_points(void *arg, int code, const void *reply,
 	struct web_history *h = arg;
 	struct history_point *to;
 	uint64_t wait_ms = RETRY_MS;
-	struct timespec now;
 
 	for (size_t i = 0; !code && i < r->points.n; i++) {
 		from = &r->points.at[i];
@@ -56,11 +54,9 @@ static void history_on_points(void *arg, int code, const void *reply,
 	if (!code) {
 		h->end_ms = r->end_ms;
 		h->fetched_ms = loop_now_ms(h->api->loop);
-		clock_gettime(CLOCK_REALTIME, &now);
-		wait_ms = ACTIVITY_STEP_MS -
-			  ((uint64_t)now.tv_sec * 1000 +
-			   (uint64_t)now.tv_nsec / 1000000 - FETCH_OFFSET_MS) %
-				  ACTIVITY_STEP_MS;
+		wait_ms =
+			ACTIVITY_STEP_MS -
+			(clock_wall_ms() - FETCH_OFFSET_MS) % ACTIVITY_STEP_MS;
 	}
 	loop_timer_start(h->api->loop, &h->next_fetch, wait_ms, history_fetch);
 }

@@ -18,11 +18,11 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "api/web/leaderless.h"
 #include "api/web/timed_call.h"
 #include "api/web/totals.h"
+#include "runtime/system/clock.h"
 #include "show/cluster.h"
 #include "show/health.h"
 #include "show/mount_reads.h"
@@ -393,7 +393,6 @@ static void query_members(struct cluster_snapshot *s)
 {
 	json_t *masters = json_object_get(s->result, "masters");
 	json_t *workers = json_object_get(s->result, "workers"), *one;
-	struct timespec now;
 	json_int_t now_ms;
 	size_t i;
 
@@ -410,8 +409,7 @@ static void query_members(struct cluster_snapshot *s)
 		json_object_set_new(
 			s->result, "health",
 			health_json_of_old_leader(s->result, masters));
-	clock_gettime(CLOCK_REALTIME, &now);
-	now_ms = (json_int_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+	now_ms = (json_int_t)clock_wall_ms();
 	json_object_set_new(s->result, "time_ms", json_integer(now_ms));
 	s->queried_ms = loop_now_ms(s->api->loop);
 	s->members = mem_array(json_array_size(masters) +

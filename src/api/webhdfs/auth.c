@@ -24,13 +24,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <strings.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "api/request/users.h"
 #include "api/webhdfs/auth_state.h"
 #include "codec/base64.h"
 #include "codec/url.h"
+#include "runtime/system/clock.h"
 
 #define LOG_MODULE "api"
 #include "runtime/report/log.h"
@@ -40,14 +40,6 @@
 /* Indexed by enum auth_mode.  A cookie records its login method by these names
  * too. */
 static const char *const modes[] = { "simple", "secret", "kerberos" };
-
-uint64_t auth_now_ms(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
 
 /* ---- completing the authentication ---- */
 
@@ -125,7 +117,7 @@ static void logged_in(struct api_request *req, int code, const struct user *u,
 		api_response_header(
 			req, "Set-Cookie",
 			COOKIE "=\"%s\"; Path=/; HttpOnly; SameSite=Strict%s",
-			cookie_for(req, u, how, auth_now_ms() + LOGIN_MS,
+			cookie_for(req, u, how, clock_wall_ms() + LOGIN_MS,
 				   keyring_active(&keys)),
 			req->head.https ? "; Secure" : "");
 	keyring_wipe(&keys);
@@ -186,7 +178,7 @@ static void on_cookie_user(struct api_request *req, int code,
 	const char *end = strstr(attempt_of(req)->cookie, "&e=");
 	const uint64_t expires_ms = end ? strtoull(end + 3, NULL, 10) : 0;
 
-	if (!code && expires_ms <= auth_now_ms())
+	if (!code && expires_ms <= clock_wall_ms())
 		code = -ENOENT;
 	if (!code && !cookie_is_valid(req, u, expires_ms)) {
 		if (auth_retry_with_fresh_users(req))

@@ -17,6 +17,7 @@
 
 #include "api/request/users.h"
 #include "api/webhdfs/auth_state.h"
+#include "runtime/system/clock.h"
 
 enum {
 	ROUND_MS = 2000,
@@ -75,7 +76,7 @@ static int read_token(struct api_request *req, struct delegation_token *t,
 	if (!token_parse(t, url_string))
 		return invalid(req,
 			       "is malformed, or was not issued by acached");
-	return t->last_ms <= auth_now_ms() ? invalid(req, "has expired") : 0;
+	return t->last_ms <= clock_wall_ms() ? invalid(req, "has expired") : 0;
 }
 
 /* CREATE and APPEND share a scope, because fsspec appends using the URL that it
@@ -184,7 +185,7 @@ static struct delegation_token token_of_request(const struct api_request *req,
 						uint64_t life_ms)
 {
 	const struct user *real = attempt_of(req)->authenticated;
-	struct delegation_token t = { .issued_ms = auth_now_ms() };
+	struct delegation_token t = { .issued_ms = clock_wall_ms() };
 
 	t.last_ms = t.issued_ms + life_ms;
 	snprintf(t.owner, sizeof(t.owner), "%s", req->user->name);

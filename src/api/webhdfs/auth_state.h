@@ -71,9 +71,6 @@ static inline struct auth_attempt *attempt_of(const struct api_request *req)
 
 /* auth.c */
 
-/* Milliseconds since 1970. */
-uint64_t auth_now_ms(void);
-
 /* Reports that the client is authenticated as `user`, or that it failed with
  * `code`.  Applies doas, and completes the authentication. */
 void auth_complete(struct api_request *req, int code, const struct user *user);

@@ -3,7 +3,6 @@
 
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/mem.h"
 #include "cli/cli.h"
@@ -11,6 +10,7 @@
 #include "cli/own_mounts.h"
 #include "cli/text.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
 #include "show/cluster.h"
 
 /* A worker that does not answer is part of the report. */
@@ -28,13 +28,9 @@ static void print_strings(struct cli *cli, const char *what,
 /* By the clock of this machine, which is not the master's. */
 static double seconds_since(uint64_t wall_ms)
 {
-	struct timespec now;
-	double since;
+	const uint64_t now_ms = clock_wall_ms();
 
-	clock_gettime(CLOCK_REALTIME, &now);
-	since = (double)now.tv_sec + (double)now.tv_nsec / 1e9 -
-		(double)wall_ms / 1e3;
-	return since > 0 ? since : 0;
+	return now_ms > wall_ms ? (double)(now_ms - wall_ms) / 1e3 : 0;
 }
 
 static void print_tiers(struct cli *cli, const schema_tier_info_array *a)

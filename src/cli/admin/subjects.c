@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "cli/text.h"
+#include "runtime/system/clock.h"
 #include "security/token.h"
 
 #define ID_DIGITS 16
@@ -40,14 +41,9 @@ static json_t *time_json(uint64_t ms)
 
 static const char *subject_state(const struct subject_info *s)
 {
-	struct timespec now;
-
-	clock_gettime(CLOCK_REALTIME, &now);
 	if (s->revoked_ms)
 		return "revoked";
-	if (s->expires_ms &&
-	    s->expires_ms <= (uint64_t)now.tv_sec * 1000 +
-				     (uint64_t)now.tv_nsec / 1000000)
+	if (s->expires_ms && s->expires_ms <= clock_wall_ms())
 		return "expired";
 	return "active";
 }

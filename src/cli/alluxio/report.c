@@ -3,12 +3,12 @@
 
 #include <inttypes.h>
 #include <string.h>
-#include <time.h>
 
 #include "base/mem.h"
 #include "cli/alluxio/dialect.h"
 #include "cli/health.h"
 #include "cli/text.h"
+#include "runtime/system/clock.h"
 
 enum { OPT_LIVE = 500, OPT_LOST, OPT_DECOMMISSIONED, OPT_WORKERS };
 
@@ -58,14 +58,6 @@ static void report_print_sizes(FILE *out, const struct report_space *s,
 	}
 }
 
-static uint64_t report_now_ms(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 /* ---- summary ---- */
 
 static int report_on_summary(void *arg, const void *reply)
@@ -91,7 +83,7 @@ static int report_on_summary(void *arg, const void *reply)
 	if (strchr(address, ':') && strncmp(address, "unix:", 5) != 0)
 		fprintf(out, "    Rpc Port: %s\n", strrchr(address, ':') + 1);
 	text_time(text, sizeof(text),
-		  (report_now_ms() - r->uptime_ms) * 1000000);
+		  (clock_wall_ms() - r->uptime_ms) * 1000000);
 	fprintf(out,
 		"    Started: %s\n"
 		"    Uptime: %" PRIu64 " day(s), %" PRIu64 " hour(s), %" PRIu64
@@ -197,7 +189,7 @@ static void report_print_cells(FILE *out, const struct report_space *all,
 static void report_print_worker(struct cli *cli, const struct worker_info *w,
 				const struct report_space *all, int width)
 {
-	const uint64_t now = report_now_ms();
+	const uint64_t now = clock_wall_ms();
 	const uint64_t silent_s = now > w->last_heartbeat_ms
 					  ? (now - w->last_heartbeat_ms) / 1000
 					  : 0;

@@ -4,7 +4,6 @@
 #include <errno.h>
 #include <stdlib.h>
 #include <string.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -14,6 +13,7 @@
 #include "cli/fs/via_mountpoint.h"
 #include "cli/jobs.h"
 #include "cli/text.h"
+#include "runtime/system/clock.h"
 
 /* What is to be loaded: a path, or a list of them. */
 struct load {
@@ -260,13 +260,8 @@ static const char *old_state(const struct jobs_seen *s)
 /* Bytes a second; 0: it took too short to tell. */
 static uint64_t throughput(const struct jobs_seen *s)
 {
-	struct timespec now;
-	uint64_t end = s->ended_ms;
+	const uint64_t end = s->running ? clock_wall_ms() : s->ended_ms;
 
-	if (s->running) {
-		clock_gettime(CLOCK_REALTIME, &now);
-		end = (uint64_t)now.tv_sec * 1000;
-	}
 	return end > s->started_ms + 1000
 		       ? s->bytes_done * 1000 / (end - s->started_ms)
 		       : 0;

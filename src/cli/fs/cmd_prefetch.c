@@ -22,6 +22,7 @@
 #include "cli/commands.h"
 #include "cli/text.h"
 #include "runtime/config/textfile.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/mountpoint.h"
 #include "wire/prefetch_list.h"
 
@@ -37,16 +38,8 @@ struct prefetch_command {
 	unsigned paths;   /* that were sent */
 	unsigned skipped; /* lines since the last path */
 	enum { REPORTED_NOTHING, REPORTED_FIRST, REPORTED_TOTAL } reported;
-	time_t reported_s; /* of the last report_missing() */
+	uint64_t reported_ms; /* of the last report_missing() */
 };
-
-static time_t monotonic_s(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return now.tv_sec;
-}
 
 /* Finds the mountpoint and its control file.  It starts from the argument, else
  * from `line` (the first of the list) if that is absolute, else from the
@@ -117,7 +110,7 @@ static void report_missing(struct prefetch_command *t)
 	struct prefetch_status s;
 	char *place;
 
-	t->reported_s = monotonic_s();
+	t->reported_ms = clock_now_ms();
 	if (t->reported == REPORTED_TOTAL)
 		return;
 	s = read_status(t);
@@ -190,7 +183,7 @@ static int begin_list(struct prefetch_command *t, const char *line)
 	t->cli->line = 0;
 	if (!rv)
 		rv = open_control(t);
-	t->reported_s = monotonic_s();
+	t->reported_ms = clock_now_ms();
 	return rv ? rv : send_line(t, PREFETCH_COUNT);
 }
 
@@ -212,7 +205,7 @@ static int send_path(void *arg, char *line)
 		rv = send_line(t, "");
 	if (rv)
 		return rv;
-	if (monotonic_s() > t->reported_s + REPORT_S)
+	if (clock_now_ms() > t->reported_ms + REPORT_S * 1000)
 		report_missing(t);
 	skip = strlen(t->point);
 	if (strncmp(line, t->point, skip) != 0 || line[skip] != '/')

@@ -9,6 +9,7 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/coherence/tail.h"
 #include "fuse/view/moved_dirs.h"
+#include "runtime/system/clock.h"
 
 /* A descriptor with passthrough can never see what is written later.  A file
  * that was written this recently is likely to be written again. */
@@ -127,7 +128,7 @@ static bool is_new(const struct attr *a)
 {
 	const uint64_t ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
 
-	return fs_time_ns() + NEW_NS - ctime_ns < 2 * NEW_NS;
+	return clock_wall_ns() + NEW_NS - ctime_ns < 2 * NEW_NS;
 }
 
 /* Another host's commit, rename or removal waits until the kernel has forgotten
@@ -258,7 +259,7 @@ static bool is_young(const struct coherence *coherence, const struct attr *a)
 {
 	return coherence->env->o.writable && (a->flags & ATTR_WRITABLE) &&
 	       (a->mode & 0222) &&
-	       fs_time_ns() + YOUNG_NS - a->mtime_ns < 2 * YOUNG_NS;
+	       clock_wall_ns() + YOUNG_NS - a->mtime_ns < 2 * YOUNG_NS;
 }
 
 struct open_mode coherence_open(struct coherence *coherence, fuse_ino_t node,

@@ -10,6 +10,7 @@
 #include "client/write/writer.h"
 #include "fuse/coherence/page_cache.h"
 #include "fuse/view/name_cache.h"
+#include "runtime/system/clock.h"
 
 enum {
 	ROUND_MS = 200,
@@ -49,7 +50,7 @@ struct tail {
 bool tail_is_growing(const struct attr *a)
 {
 	return (a->flags & ATTR_GROWING) &&
-	       fs_time_ns() + GROWING_NS - a->mtime_ns < 2 * GROWING_NS;
+	       clock_wall_ns() + GROWING_NS - a->mtime_ns < 2 * GROWING_NS;
 }
 
 /* Every background commit is paced or held. */

@@ -1,18 +1,6 @@
 /* Implements env.h. */
 #include "fuse/common/env.h"
 
-#include <time.h>
-
-#include "base/time_ns.h"
-
-uint64_t fs_time_ns(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_REALTIME, &t);
-	return (uint64_t)t.tv_sec * TIME_NS_S + (uint64_t)t.tv_nsec;
-}
-
 void fs_negotiate(void *session, struct fuse_conn_info *conn)
 {
 	const struct fs_modules *modules = session_owner_of(session);

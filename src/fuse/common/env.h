@@ -54,7 +54,5 @@ static inline const struct fs_env *env_of(fuse_req_t req)
 	return modules_of(req)->env;
 }
 
-/* The time of day. */
-uint64_t fs_time_ns(void);
 /* The handler for INIT, which selects the features of FUSE. */
 void fs_negotiate(void *session, struct fuse_conn_info *conn);

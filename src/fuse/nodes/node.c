@@ -2,19 +2,12 @@
 #include "fuse/nodes/node.h"
 
 #include <assert.h>
-#include <time.h>
 
-static uint64_t node_now_us(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
+#include "runtime/system/clock.h"
 
 void node_note_change(struct node *n)
 {
-	n->changed_us = node_now_us();
+	n->changed_us = clock_now_us();
 }
 
 uint64_t node_unchanged_us(const struct node *n)
@@ -23,7 +16,7 @@ uint64_t node_unchanged_us(const struct node *n)
 	    node_is_dirty(n) || node_was_emptied(n) ||
 	    n->pages != NODE_PAGES_VALID)
 		return 0;
-	return node_now_us() - n->changed_us;
+	return clock_now_us() - n->changed_us;
 }
 
 void node_mark_removed(struct node *n)

@@ -29,6 +29,7 @@
 #include "fuse/session/wait.h"
 #include "runtime/memory/buffer.h"
 #include "runtime/report/metrics.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/page_cache.h"
 
 /* A READ that was not answered at once. */
@@ -90,7 +91,7 @@ static void count_remote(const struct reading *rd, bool cached)
 {
 	if (rd->remote.read.opens)
 		metric_add(cached ? METRIC_opens_remote : METRIC_opens_miss, 1);
-	metric_observe_us(METRIC_fuse_read_us, session_now_us() - rd->began_us);
+	metric_observe_us(METRIC_fuse_read_us, clock_now_us() - rd->began_us);
 }
 
 /* On any loop. */
@@ -412,7 +413,7 @@ static void on_granted(struct task *t)
 		read_through_client(rd);
 		return;
 	}
-	metric_observe_us(METRIC_fuse_read_us, session_now_us() - rd->began_us);
+	metric_observe_us(METRIC_fuse_read_us, clock_now_us() - rd->began_us);
 	reading_free(rd);
 }
 
@@ -561,7 +562,7 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	rd->flags = fi->flags;
 	rd->offset = offset;
 	rd->len = size;
-	rd->began_us = session_now_us();
+	rd->began_us = clock_now_us();
 	rd->grant = g;
 	rd->remote.read.opens = opens;
 	if (length > SMALL_FILE_MAX && length != UINT64_MAX)

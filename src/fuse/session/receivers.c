@@ -26,13 +26,13 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/epoll.h>
-#include <time.h>
 
 #include "base/mem.h"
 #include "fuse/session/opcodes.h"
 #include "runtime/loop/loop_pool.h"
 #include "runtime/loop/loop_uv.h"
 #include "runtime/report/metrics.h"
+#include "runtime/system/clock.h"
 
 enum {
 	BATCH = 16,          /* requests */
@@ -361,14 +361,6 @@ static void receiver_await_buffer(struct receiver *r)
 	mutex_lock(&r->busy);
 }
 
-static uint64_t thread_cpu_us(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
 /* `busy` is held before and after.  If reading has `failed`, the first loop
  * will get the same error. */
 static void receiver_serve(struct receiver *r, bool failed)
@@ -378,14 +370,14 @@ static void receiver_serve(struct receiver *r, bool failed)
 
 	mutex_unlock(&r->busy);
 	loop_uv_enter(r->all->first);
-	began_us = timed ? thread_cpu_us() : 0;
+	began_us = timed ? clock_thread_cpu_us() : 0;
 	receiver_handle(r);
 	if (failed)
 		receivers_recall(r->all);
 	mutex_lock(&r->busy); /* so that no flush misses the deferred calls */
 	if (timed)
 		metric_add(METRIC_fuse_lock_us,
-			   TIMED_EVERY * (thread_cpu_us() - began_us));
+			   TIMED_EVERY * (clock_thread_cpu_us() - began_us));
 	loop_uv_leave(r->all->first);
 
 	receiver_run_deferred(r);

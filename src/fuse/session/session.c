@@ -9,7 +9,6 @@
 #include <string.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -21,6 +20,7 @@
 #include "runtime/loop/watch.h"
 #include "runtime/report/metrics.h"
 #include "runtime/secrets/secret.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/kernel.h"
 #include "wire/messages.h"
 
@@ -397,7 +397,7 @@ bool session_reply_from_pipe(fuse_req_t req, const struct fuse_out_header *head,
 			     int pipe)
 {
 	struct session *s = fuse_req_userdata(req);
-	const uint64_t busy_us = session_now_us() - s->busy_since_us;
+	const uint64_t busy_us = clock_now_us() - s->busy_since_us;
 
 	if (splice(pipe, NULL, s->device, NULL, head->len, SPLICE_F_NONBLOCK) !=
 	    (ssize_t)head->len)
@@ -412,7 +412,7 @@ static ssize_t reply_send(struct session *s, struct iovec *iov, int n)
 {
 	const struct fuse_out_header *head = iov[0].iov_base;
 	/* Taken first, because the woken program may preempt this thread. */
-	const uint64_t busy_us = session_now_us() - s->busy_since_us;
+	const uint64_t busy_us = clock_now_us() - s->busy_since_us;
 	ssize_t rv;
 
 	if (!s->memory->answer_len || s->replaying)
@@ -430,7 +430,7 @@ static ssize_t reply_send(struct session *s, struct iovec *iov, int n)
 static void reply_shorten_ttl(const struct late_reply *r, uint64_t *seconds,
 			      uint32_t *ns)
 {
-	const uint64_t waited = (session_now_us() - r->made_us) * 1000,
+	const uint64_t waited = (clock_now_us() - r->made_us) * 1000,
 		       ttl = *seconds * TIME_NS_S + *ns,
 		       left = ttl > waited ? ttl - waited : 0;
 
@@ -498,7 +498,7 @@ static ssize_t io_writev(int fd ATTR_UNUSED, struct iovec *iov, int n,
 	r->session = s;
 	r->opcode = received->opcode;
 	if (r->opcode == FUSE_LOOKUP || r->opcode == FUSE_GETATTR)
-		r->made_us = session_now_us();
+		r->made_us = clock_now_us();
 	return (ssize_t)flatten((char *)r + at, sizeof(*r) - at, iov, n);
 }
 
@@ -557,7 +557,7 @@ static void session_count(struct session *s, const struct fuse_in_header *head)
 	opcode_count(head);
 	if (head->opcode != FUSE_INIT && opcode_is_answered(head) &&
 	    atomic_fetch_add(&s->in_flight, 1) == 0)
-		s->busy_since_us = session_now_us();
+		s->busy_since_us = clock_now_us();
 }
 
 /* A request, just read or replayed from the in-flight log. */

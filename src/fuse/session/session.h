@@ -75,15 +75,6 @@ void session_refuse(struct session *s, const void *request, int refusal);
 
 /* Requests that were read and not answered.  Any thread. */
 unsigned session_in_flight(const struct session *s);
-/* The monotonic clock for timing requests.  Any thread. */
-static inline uint64_t session_now_us(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
 void *session_owner(fuse_req_t req);
 /* The same for the handler `init`, which is given the session. */
 void *session_owner_of(const struct session *s);

@@ -25,6 +25,7 @@
 #include "fuse/write/lock.h"
 #include "fuse/write/write_handle.h"
 #include "runtime/report/metrics.h"
+#include "runtime/system/clock.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/report/log.h"
@@ -366,7 +367,7 @@ bool deferred_set_attrs(struct fs_writes *writes, struct node *n,
 	saved->parts |= set->given;
 	n->deferred_attrs |= set->given;
 	node_set_attrs(n, set->given, set->mode, set->uid, set->gid);
-	n->s.ctime_ns = fs_time_ns();
+	n->s.ctime_ns = clock_wall_ns();
 	nodes_save(&writes->view->nodes, n);
 	return true;
 }

@@ -25,6 +25,7 @@
 #include "fuse/write/writable.h"
 #include "fuse/write/write_handle.h"
 #include "launch/private_mount.h"
+#include "runtime/system/clock.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/report/log_job.h"
@@ -102,7 +103,7 @@ static void set_removed(struct request *r, struct node *n)
 	node_set_attrs(n, set->given, set->mode, set->uid, set->gid);
 	if (set->given & GIVEN_TIME)
 		n->s.mtime_ns = set->mtime_ns;
-	n->s.ctime_ns = fs_time_ns();
+	n->s.ctime_ns = clock_wall_ns();
 	nodes_save(&r->view->nodes, n);
 	coherence_reply_setattr(r->req, r->node, &nothing,
 				(struct lease_stamp){ 0 });
@@ -393,7 +394,7 @@ void fs_setattr(fuse_req_t req, fuse_ino_t ino, struct stat *st, int to_set,
 		.uid = st->st_uid,
 		.gid = st->st_gid,
 		.mtime_ns = to_set & FUSE_SET_ATTR_MTIME_NOW
-				    ? fs_time_ns()
+				    ? clock_wall_ns()
 				    : time_of(&st->st_mtim),
 	};
 	if (setattr_is_own(st, to_set))

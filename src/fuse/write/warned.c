@@ -18,6 +18,7 @@
 #include "base/time_ns.h"
 #include "client/operations.h"
 #include "launch/warning.h"
+#include "runtime/system/clock.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/report/log.h"
@@ -97,7 +98,7 @@ static void wait_give_up(struct timer *t)
 
 	if (!all->setbacks) {
 		all->down_since_ns =
-			fs_time_ns() - PATIENCE_MS * (TIME_NS_S / 1000);
+			clock_wall_ns() - PATIENCE_MS * (TIME_NS_S / 1000);
 		log_warn(
 			"the storage is down, so changes no longer wait for it",
 			"id=%" PRIu64, w->id);

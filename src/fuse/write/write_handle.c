@@ -28,6 +28,7 @@
 #include "fuse/write/writeback.h"
 #include "fuse/write/writer_slots.h"
 #include "runtime/memory/job_memory.h"
+#include "runtime/system/clock.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/report/log_job.h"
@@ -236,7 +237,7 @@ static void run_edit(struct write_handle_op *o)
 	}
 	p->edits++;
 	node_set_content(n, NODE_DIRTY);
-	n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
+	n->s.mtime_ns = n->s.ctime_ns = clock_wall_ns();
 	nodes_save(&p->writes->view->nodes, n);
 	o->op.done = on_edited;
 	writeback_edit_begins(p->writeback);
@@ -333,7 +334,7 @@ bool write_handle_set_time(struct fs_writes *writes, struct node *n,
 	     !writer_is_dirty(p->writer)))
 		return false;
 	n->s.mtime_ns = mtime_ns;
-	n->s.ctime_ns = fs_time_ns();
+	n->s.ctime_ns = clock_wall_ns();
 	nodes_save(&writes->view->nodes, n);
 	return true;
 }
@@ -745,7 +746,7 @@ int write_handle_open(struct fs_writes *writes, struct node *n,
 			 start == START_FROM_VERSION ? NODE_CLEAN : NODE_DIRTY);
 	p->edits = node_is_dirty(n);
 	if (node_is_dirty(n))
-		n->s.mtime_ns = n->s.ctime_ns = fs_time_ns();
+		n->s.mtime_ns = n->s.ctime_ns = clock_wall_ns();
 	n->writer_expected_until_ms = 0;
 	nodes_save(&writes->view->nodes, n);
 	if (other) /* The kernel empties the file itself. */

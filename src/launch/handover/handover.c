@@ -17,6 +17,7 @@
 #include "launch/role.h"
 #include "launch/stop_files.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
 #include "runtime/threads/lock.h"
 #include "runtime/threads/workpool.h"
 
@@ -64,12 +65,12 @@ void handover_close(struct launch *l)
 
 int handover_await(struct supervisor *s, int fd, struct message *m, unsigned ms)
 {
-	const uint64_t until_ms = supervisor_now_ms() + ms;
+	const uint64_t until_ms = clock_now_ms() + ms;
 
 	if (!s)
 		return message_receive(fd, m, (int)ms);
 	while (!supervisor_turn(s, fd, POLL_MS) && supervisor_is_running(s) &&
-	       supervisor_now_ms() < until_ms)
+	       clock_now_ms() < until_ms)
 		;
 	return message_receive(fd, m, 0);
 }
@@ -356,7 +357,7 @@ int handover_try_child(struct launch *l, struct supervisor *s, unsigned i,
 		       struct err *err)
 {
 	const struct supervised *spec = &l->children[i];
-	uint64_t working_ms = supervisor_now_ms();
+	uint64_t working_ms = clock_now_ms();
 	unsigned long ticks = 0;
 	int rv = 0;
 
@@ -365,9 +366,8 @@ int handover_try_child(struct launch *l, struct supervisor *s, unsigned i,
 		rv = handover_turn(l, s, POLL_MS, err);
 		if (handover_child_is_working(supervisor_child(s, i).pid,
 					      &ticks))
-			working_ms = supervisor_now_ms();
-		else if (!rv &&
-			 supervisor_now_ms() - working_ms >= spec->stall_ms)
+			working_ms = clock_now_ms();
+		else if (!rv && clock_now_ms() - working_ms >= spec->stall_ms)
 			rv = err_set(err, -ETIMEDOUT,
 				     "the new %s process did nothing for %u s "
 				     "and is not ready",
@@ -381,11 +381,11 @@ int handover_try_child(struct launch *l, struct supervisor *s, unsigned i,
 int handover_watch_trials(struct launch *l, struct supervisor *s, unsigned ms,
 			  struct err *err)
 {
-	const uint64_t until_ms = supervisor_now_ms() + ms;
+	const uint64_t until_ms = clock_now_ms() + ms;
 	int rv = handover_check_trials(l, s, err);
 	uint64_t now_ms;
 
-	while (!rv && (now_ms = supervisor_now_ms()) < until_ms)
+	while (!rv && (now_ms = clock_now_ms()) < until_ms)
 		rv = handover_turn(l, s, (unsigned)(until_ms - now_ms), err);
 	return rv;
 }

@@ -10,6 +10,7 @@
 
 #include "base/mem.h"
 #include "runtime/loop/loop_uv.h"
+#include "runtime/system/clock.h"
 
 enum {
 	SAMPLE_MS = 100,
@@ -54,10 +55,7 @@ struct loop_pool {
 
 static uint64_t cpu_us(clockid_t clock)
 {
-	struct timespec t = { 0 };
-
-	clock_gettime(clock, &t);
-	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
+	return clock_read_ns(clock) / 1000;
 }
 
 struct loop_pool *loop_pool_new(struct loop *owner,

@@ -9,6 +9,8 @@
 #include <unistd.h>
 #include <uv.h>
 
+#include "runtime/system/clock.h"
+
 #define LOG_MODULE "role"
 #include "runtime/report/log.h"
 #include "runtime/report/log_writer.h"
@@ -96,20 +98,12 @@ static const struct loop_ops real_ops = {
 	.wake_at = real_wake_at,
 };
 
-static uint64_t thread_ns(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-	return (uint64_t)t.tv_sec * 1000000000 + (uint64_t)t.tv_nsec;
-}
-
 /* What was done before is no turn. */
 static void first_wait(struct measure *m)
 {
 	m->at_ns = uv_hrtime();
 	m->idle_ns = uv_metrics_idle_time(m->prepare.loop);
-	m->cpu_ns = thread_ns();
+	m->cpu_ns = clock_read_ns(CLOCK_THREAD_CPUTIME_ID);
 }
 
 static void on_prepare(uv_prepare_t *prepare)
@@ -128,7 +122,7 @@ static void on_prepare(uv_prepare_t *prepare)
 	m->unseen_ns += wall;
 	if (m->unseen_ns < SHORT_NS)
 		return;
-	cpu = thread_ns();
+	cpu = clock_read_ns(CLOCK_THREAD_CPUTIME_ID);
 	if (wall >= SHORT_NS)
 		m->turn(m->owner, wall / 1000, (cpu - m->cpu_ns) / 1000);
 	m->cpu_ns = cpu;

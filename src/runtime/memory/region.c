@@ -15,6 +15,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/rlimits.h"
 
 #define LOG_MODULE "role"
@@ -142,13 +143,11 @@ static bool has_failed_writes(const struct region *r)
 
 void region_check(struct region *r)
 {
-	struct timespec now;
 	uint64_t ns;
 
 	if (r->fd < 0)
 		return;
-	clock_gettime(CLOCK_MONOTONIC_COARSE, &now);
-	ns = (uint64_t)now.tv_sec * 1000000000 + (uint64_t)now.tv_nsec;
+	ns = clock_read_ns(CLOCK_MONOTONIC_COARSE);
 	if (ns != r->checked_ns && has_failed_writes(r))
 		raise(SIGBUS);
 	r->checked_ns = ns;

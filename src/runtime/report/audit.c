@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "base/utf8.h"
 #include "runtime/report/metrics.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/io.h"
 #include "runtime/threads/lock.h"
 
@@ -153,10 +154,9 @@ static void begin_line(struct audit_lines *l)
 {
 	static _Thread_local time_t second;
 	static _Thread_local char text[32];
-	struct timespec now;
+	const struct timespec now = clock_deadline(CLOCK_REALTIME, 0);
 	struct tm utc;
 
-	clock_gettime(CLOCK_REALTIME, &now);
 	if (now.tv_sec != second) {
 		second = now.tv_sec;
 		strftime(text, sizeof(text), "%Y-%m-%dT%H:%M:%S",
@@ -346,17 +346,6 @@ static void write_batch(struct audit *a, uint64_t dropped)
 	metric_add(METRIC_audit_lost, lost);
 }
 
-static struct timespec time_in(clockid_t clock, unsigned ms)
-{
-	struct timespec t;
-
-	clock_gettime(clock, &t);
-	t.tv_nsec += (long)(ms % 1000) * 1000000;
-	t.tv_sec += ms / 1000 + t.tv_nsec / 1000000000;
-	t.tv_nsec %= 1000000000;
-	return t;
-}
-
 static void *writer_main(void *arg)
 {
 	struct audit *a = arg;
@@ -369,7 +358,7 @@ static void *writer_main(void *arg)
 		mutex_lock(&a->mutex);
 		while (!a->pending.len && !a->closing)
 			pthread_cond_wait(&a->changed, &a->mutex.os);
-		due = time_in(CLOCK_MONOTONIC, BATCH_MS);
+		due = clock_deadline(CLOCK_MONOTONIC, BATCH_MS);
 		if (!a->closing && a->pending.len < BUFFER / 2)
 			pthread_cond_timedwait(&a->changed, &a->mutex.os, &due);
 		full = a->pending;
@@ -450,7 +439,7 @@ struct audit *audit_open(const struct config *c, const char *state_dir,
 
 bool audit_finish(struct audit *a, unsigned wait_ms)
 {
-	const struct timespec due = time_in(CLOCK_REALTIME, wait_ms);
+	const struct timespec due = clock_deadline(CLOCK_REALTIME, wait_ms);
 
 	if (!a)
 		return false;

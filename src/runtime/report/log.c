@@ -18,6 +18,7 @@
 #include "base/utf8.h"
 #include "runtime/report/log_job.h"
 #include "runtime/report/log_writer.h"
+#include "runtime/system/clock.h"
 #include "runtime/threads/lock.h"
 
 #define MAX_FILE ((off_t)16 << 20)
@@ -320,10 +321,9 @@ static void put_word(struct line *l, const char *key, const char *value)
 static void put_time(struct line *l)
 {
 	char when[40], all[48];
-	struct timespec now;
+	const struct timespec now = clock_deadline(CLOCK_REALTIME, 0);
 	struct tm utc;
 
-	clock_gettime(CLOCK_REALTIME, &now);
 	gmtime_r(&now.tv_sec, &utc);
 	strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%S", &utc);
 	snprintf(all, sizeof(all), "%s.%03dZ", when,
@@ -534,10 +534,9 @@ static void *writer_run(void *arg ATTR_UNUSED)
 static void writer_wait(void)
 {
 	const uint64_t end = ring_end;
-	struct timespec until;
+	const struct timespec until =
+		clock_deadline(CLOCK_MONOTONIC, WRITER_WAIT_S * 1000);
 
-	clock_gettime(CLOCK_MONOTONIC, &until);
-	until.tv_sec += WRITER_WAIT_S;
 	while (writer.state == WRITER_PROMPT && writer.written < end)
 		if (pthread_cond_timedwait(&writer.changed, &mutex.os,
 					   &until) &&

@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/amount.h"
+#include "runtime/system/clock.h"
 #include "runtime/threads/background.h"
 #include "runtime/threads/workpool_elastic.h"
 #include "runtime/threads/workpool_growing.h"
@@ -68,14 +69,6 @@ static void pool_overtake_locked(struct workpool *pool)
 	pool->overtaken = 0;
 }
 
-static uint64_t pool_now_ms(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 /* Waits for a change.  Returns false instead if this thread should end. */
 static bool pool_wait_locked(struct workpool *pool)
 {
@@ -85,7 +78,7 @@ static bool pool_wait_locked(struct workpool *pool)
 
 	if (!pool->o.idle_ms || pool->n_threads == 1)
 		pthread_cond_wait(&pool->changed, &pool->mutex.os);
-	else if (pool_now_ms() < ms)
+	else if (clock_now_ms() < ms)
 		pthread_cond_timedwait(&pool->changed, &pool->mutex.os, &until);
 	else
 		return false;
@@ -183,7 +176,7 @@ static bool pool_grow_locked(struct workpool *pool, size_t helpers)
 	const unsigned n = pool->n_threads;
 
 	if (pool->o.idle_ms && 2 * wanted >= n)
-		pool->needed_ms = pool_now_ms();
+		pool->needed_ms = clock_now_ms();
 	if (wanted <= n || pool->closing)
 		return false;
 	if (n >= pool->o.usual &&

@@ -26,12 +26,11 @@
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/amount.h"
 #include "base/crc32c.h"
-#include "base/time_ns.h"
+#include "runtime/system/clock.h"
 #include "store/dirs/file_io.h"
 
 #define FLUSH_BYTES (UINT64_C(4) << 20)
@@ -493,14 +492,6 @@ static int wait_for_write_back(int fd, uint64_t from, uint64_t end)
 	return rv == -ENOSYS || sync_file_range(fd, 0, 0, 0) < 0 ? 0 : rv;
 }
 
-static uint64_t monotonic_ns(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_MONOTONIC, &t);
-	return (uint64_t)(t.tv_sec * TIME_NS_S + t.tv_nsec);
-}
-
 static void drop_pages(int fd, uint64_t from, uint64_t end)
 {
 	assert(from < end);
@@ -518,7 +509,7 @@ void draft_log_drop_kept_pages(struct log_files *f, int fd)
 static enum pages_verdict decide_pages(struct draft_folder *folder,
 				       uint64_t bytes, uint64_t since_ns)
 {
-	struct written_range r = { .bytes = bytes, .now_ns = monotonic_ns() };
+	struct written_range r = { .bytes = bytes, .now_ns = clock_now_ns() };
 
 	r.waited_ns = r.now_ns - since_ns;
 	mutex_lock(&folder->dir->store->mutex);
@@ -558,7 +549,7 @@ static int finish_write_back(struct append *a, uint64_t end, uint64_t since_ns)
 
 static int write_behind(struct append *a)
 {
-	const uint64_t began_ns = monotonic_ns();
+	const uint64_t began_ns = clock_now_ns();
 	struct log_files *f = &a->next;
 
 	start_write_back(a->data, &f->flushed.data, f->end.data);
@@ -586,7 +577,7 @@ static void append_synced_record(struct append *a)
 
 static int sync_files(struct append *a)
 {
-	const uint64_t began_ns = monotonic_ns();
+	const uint64_t began_ns = clock_now_ns();
 	struct log_files *f = &a->next;
 	const bool has_data = f->end.data > f->synced.data;
 	int rv = 0;

@@ -8,9 +8,9 @@
 
 #include <assert.h>
 #include <stdlib.h>
-#include <time.h>
 
 #include "base/mem.h"
+#include "runtime/system/clock.h"
 #include "store/disk.h"
 
 /* How often per idle time all directories learn that a tree is in use. */
@@ -20,13 +20,9 @@ _Static_assert(EVICT_PAGE == STORE_PAGE, "the policies count fetched pages");
 
 uint64_t use_now_ms(const struct store *s)
 {
-	struct timespec now;
-
 	if (!s->threads)
 		return USE_AGE_MAX + 1 + (s->loop ? loop_now_ms(s->loop) : 0);
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return USE_AGE_MAX + 1 + (uint64_t)now.tv_sec * 1000 +
-	       (uint64_t)now.tv_nsec / 1000000;
+	return USE_AGE_MAX + 1 + clock_now_ms();
 }
 
 uint64_t store_idle_ms(const struct store *s)

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "runtime/report/metrics.h"
+#include "runtime/system/clock.h"
 #include "runtime/threads/background.h"
 #include "ufs/http/limit.h"
 #include "ufs/ufs.h"
@@ -56,14 +57,6 @@ struct http_slots {
 static bool adapts(const struct limit *l)
 {
 	return l->min < l->max;
-}
-
-static uint64_t slots_wall_clock_ms(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_REALTIME, &t);
-	return (uint64_t)t.tv_sec * 1000 + (uint64_t)t.tv_nsec / 1000000;
 }
 
 static struct http_slots *slots_new(const struct http_config *c)
@@ -400,7 +393,7 @@ void http_slots_release(struct http_slots_user *u, const struct http_outcome *o)
 	/* The clock may have been set since the storage was opened. */
 	if (o->for_pace == PACE_REFUSED && s->has_system_clock)
 		pace_set_clock(&s->pace, loop_clock_us(u->loop) / 1000,
-			       slots_wall_clock_ms());
+			       clock_wall_ms());
 	if (s->may_pace)
 		pace_note_outcome(&s->pace, s->now_ms, o->sent_ms, o->for_pace);
 	before = s->limit.now;

@@ -9,10 +9,10 @@
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/wait.h>
-#include <time.h>
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/syscalls.h"
 
 #define LOG_MODULE (c->module)
@@ -139,14 +139,6 @@ static pid_t command_start(struct command_run *r, char **argv)
 
 /* ---- the parent ---- */
 
-uint64_t login_command_now_ms(void)
-{
-	struct timespec now;
-
-	clock_gettime(CLOCK_MONOTONIC, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
-}
-
 static size_t command_read(struct pollfd *stream, char *to, size_t size)
 {
 	const ssize_t n = stream->revents ? read(stream->fd, to, size) : -1;
@@ -188,7 +180,7 @@ static bool command_collect(struct command_run *r, int wait_ms)
 static int command_wait(struct login_command *c, struct command_run *r,
 			uint64_t limit_ms, struct err *err)
 {
-	const uint64_t end_ms = login_command_now_ms() + limit_ms;
+	const uint64_t end_ms = clock_now_ms() + limit_ms;
 	siginfo_t end = { 0 };
 
 	while (command_collect(r, end.si_pid ? 0 : EXIT_CHECK_MS) ||
@@ -197,7 +189,7 @@ static int command_wait(struct login_command *c, struct command_run *r,
 			return err_set(err, -EMSGSIZE,
 				       "it printed %d KiB or more",
 				       LOGIN_COMMAND_OUTPUT_MAX >> 10);
-		if (c->cancelled || login_command_now_ms() >= end_ms)
+		if (c->cancelled || clock_now_ms() >= end_ms)
 			return err_set(err, -ETIMEDOUT,
 				       "it did not end within %u s",
 				       (unsigned)(limit_ms / 1000));

@@ -38,6 +38,3 @@ int login_command_run(struct login_command *c, uint64_t limit_ms,
 
 /* Kills the command and its children, also in later runs.  Any thread. */
 void login_command_cancel(struct login_command *c);
-
-/* The monotonic clock, for threads without a loop. */
-uint64_t login_command_now_ms(void);

@@ -10,6 +10,7 @@
 #include "base/list.h"
 #include "base/mem.h"
 #include "runtime/secrets/secret.h"
+#include "runtime/system/clock.h"
 #include "runtime/threads/lock.h"
 #include "ufs/http/login_command.h"
 
@@ -61,7 +62,7 @@ static void process_note_failure(struct login_process *p, const char *cause)
 		"cannot get credentials from %s %s: %s", p->kind->name,
 		p->command.argv[0], cause);
 	p->pause_until_ms =
-		login_command_now_ms() +
+		clock_now_ms() +
 		backoff_ms(p->failures++, FIRST_PAUSE_MS, MAX_PAUSE_MS);
 }
 
@@ -116,7 +117,7 @@ int login_process_poll(struct login_process *p, uint64_t *seen, char **output,
 		*seen = p->successes;
 		*output = mem_str(p->output);
 		rv = 0;
-	} else if (login_command_now_ms() < p->pause_until_ms) {
+	} else if (clock_now_ms() < p->pause_until_ms) {
 		*err = p->err;
 		rv = err->code;
 	} else if (!p->running) {

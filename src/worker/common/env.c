@@ -7,21 +7,16 @@
 
 #include <assert.h>
 #include <errno.h>
-#include <time.h>
 
 #include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
 
 /* How long a request waits for a newer set of workers. */
 #define EPOCH_TIMEOUT_MS timeout_scaled(1000)
 
 uint64_t env_wall_ms(const struct worker_env *env)
 {
-	struct timespec now;
-
-	if (env->wall_ms)
-		return env->wall_ms();
-	clock_gettime(CLOCK_REALTIME, &now);
-	return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+	return env->wall_ms ? env->wall_ms() : clock_wall_ms();
 }
 
 void env_hold(struct worker_env *env)

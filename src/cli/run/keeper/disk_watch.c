@@ -13,6 +13,7 @@
 #include "launch/disk_table.h"
 #include "launch/supervisor.h"
 #include "runtime/network/this_host.h"
+#include "runtime/system/clock.h"
 
 /* The thread pools that serve reads and writes, unlike "fill" and "ufs". */
 #define SERVING_THREADS "@(disk|draft)/*"
@@ -101,7 +102,7 @@ void disk_watch_start(struct disk_watch *w, const char *state_dir,
 {
 	*w = (struct disk_watch){ state_dir, has_gateway,
 				  .device = disk_table_device(state_dir) };
-	w->begin_ms = w->sampled_ms = supervisor_now_ms();
+	w->begin_ms = w->sampled_ms = clock_now_ms();
 	if (!disk_counters_read(w->device, &w->last))
 		w->device = 0;
 }
@@ -146,7 +147,7 @@ static bool disk_watch_note_reads(struct disk_watch *w,
 
 void disk_watch_sample(struct disk_watch *w, const struct tasks *tasks)
 {
-	const uint64_t ms = supervisor_now_ms() - w->sampled_ms;
+	const uint64_t ms = clock_now_ms() - w->sampled_ms;
 	struct disk_counters now, c;
 	bool is_reading, is_streaming;
 	uint64_t *sum = NULL, bytes, busy_ms;

@@ -32,6 +32,7 @@
 #include "launch/warning.h"
 #include "runtime/config/environment.h"
 #include "runtime/secrets/crypto.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/syscalls.h"
 #include "wire/leftovers.h"
 
@@ -386,7 +387,7 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 	disk_watch_start(&k->disk_watch, k->plan->state_dir, k->o->s3);
 	tasks_announce(t, &m);
 	while (tasks_remain(t) ||
-	       (t->arrived < t->expected && supervisor_now_ms() < end_ms)) {
+	       (t->arrived < t->expected && clock_now_ms() < end_ms)) {
 		tasks_poll(t, -1, SERVE_STEP_MS);
 		keeper_watch_roles(k);
 		keeper_poll_health(k);
@@ -394,7 +395,7 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 			keeper_hurry_writes(k);
 		disk_watch_sample(&k->disk_watch, t);
 		if (has_said || t->arrived == t->expected ||
-		    supervisor_now_ms() < begin_ms + ROOM_NOTICE_MS)
+		    clock_now_ms() < begin_ms + ROOM_NOTICE_MS)
 			continue;
 		has_said = true;
 		cli_warn(&k->cli,
@@ -482,7 +483,7 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 			   uint64_t begin_ms)
 {
 	const bool started = keeper_start(k);
-	const uint64_t start_ms = supervisor_now_ms() - begin_ms;
+	const uint64_t start_ms = clock_now_ms() - begin_ms;
 	const bool has_drafts = k->o->writable || k->o->scratch;
 	bool persisted = false;
 	uint64_t end_ms = 0;
@@ -490,7 +491,7 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 	if (started) {
 		keeper_name_mounts(k, collector);
 		keeper_serve(k, begin_ms);
-		end_ms = supervisor_now_ms();
+		end_ms = clock_now_ms();
 		if (k->o->s3)
 			run_s3_await_fills(k);
 		persisted = keeper_finish_writes(k);
@@ -517,9 +518,8 @@ static void keeper_run_job(struct keeper *k, struct collector *collector,
 	keeper_gather_summaries(k);
 	keeper_check(k, keeper_stop_role(k, KEEPER_MASTER));
 	if (started && k->plan->is_master && !k->o->quiet) {
-		char *text =
-			summary_text(&k->summary, k->launcher->nodes, start_ms,
-				     supervisor_now_ms() - end_ms);
+		char *text = summary_text(&k->summary, k->launcher->nodes,
+					  start_ms, clock_now_ms() - end_ms);
 
 		fputs(text, k->cli.errors);
 		free(text);
@@ -584,11 +584,11 @@ static void keeper_refuse(struct keeper *k, const char *failure)
 /* A task that came after a failed start would start the node again. */
 static void keeper_await_late_tasks(struct keeper *k)
 {
-	const uint64_t end_ms = supervisor_now_ms() +
-				MIN(k->launcher->timeout_ms, KEEPER_TELL_MS);
+	const uint64_t end_ms =
+		clock_now_ms() + MIN(k->launcher->timeout_ms, KEEPER_TELL_MS);
 
 	while (k->tasks.listener >= 0 && tasks_remain(&k->tasks) &&
-	       supervisor_now_ms() < end_ms)
+	       clock_now_ms() < end_ms)
 		tasks_poll(&k->tasks, -1, SERVE_STEP_MS);
 }
 
@@ -609,7 +609,7 @@ void keeper_detach(int listener, const char *name)
 void keeper_main(const struct run_options *o, const struct launcher *l,
 		 int listener)
 {
-	const uint64_t begin_ms = supervisor_now_ms();
+	const uint64_t begin_ms = clock_now_ms();
 	struct task_message result = { .type = TASK_RESULT };
 	struct keeper k = { .o = o, .launcher = l };
 	struct err err = { 0 };

@@ -17,6 +17,7 @@
 #include "launch/supervisor.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/memory/job_page.h"
+#include "runtime/system/clock.h"
 
 #define WARNING "warning: "
 /* keeper_warn_if_empty() replaces this warning of `fs mount`. */
@@ -288,12 +289,11 @@ static bool child_runs(const struct keeper_child *c)
 static void keeper_hurry_stop(struct keeper *k, unsigned role)
 {
 	const bool commits = role >= KEEPER_FUSE && keeper_has_served(k);
-	const uint64_t due_ms = supervisor_now_ms() + HURRIED_STOP_MS;
+	const uint64_t due_ms = clock_now_ms() + HURRIED_STOP_MS;
 
 	while (k->launcher->nodes > 1 && child_runs(&k->roles[role])) {
 		if (commits ? meeting_has_lost_master(k->meeting)
-			    : supervisor_now_ms() >= due_ms &&
-				      keeper_hurries(k)) {
+			    : clock_now_ms() >= due_ms && keeper_hurries(k)) {
 			kill(k->roles[role].pid, SIGNAL_STOP);
 			return;
 		}

@@ -15,6 +15,7 @@
 #include "launch/supervisor.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/report/log_job.h"
+#include "runtime/system/clock.h"
 #include "ufs/driver.h"
 
 #define POLL_MS 2000
@@ -98,12 +99,12 @@ static void keeper_ask_health(struct keeper *k, uint64_t wait_ms)
 				    text_str(misses.what),
 				    text_str(misses.fix));
 	k->cli.err = before;
-	k->health_ms = supervisor_now_ms();
+	k->health_ms = clock_now_ms();
 }
 
 void keeper_poll_health(struct keeper *k)
 {
-	if (supervisor_now_ms() >= k->health_ms + POLL_MS)
+	if (clock_now_ms() >= k->health_ms + POLL_MS)
 		keeper_ask_health(k, POLL_WAIT_MS);
 }
 

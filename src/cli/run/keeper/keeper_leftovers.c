@@ -15,6 +15,7 @@
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
 #include "runtime/secrets/secret.h"
+#include "runtime/system/clock.h"
 #include "wire/format.h"
 #include "wire/leftovers.h"
 #include "wire/persist_errors.h"
@@ -50,7 +51,7 @@ static bool keeper_may_retry(const struct keeper *k, int rv, uint64_t begin_ms)
 	return rv != -ESTALE &&
 	       persist_error_is_transient((uint32_t)err_errno(rv)) &&
 	       (!k->o->persist_ms ||
-		supervisor_now_ms() - begin_ms < k->o->persist_ms);
+		clock_now_ms() - begin_ms < k->o->persist_ms);
 }
 
 static void keeper_name_partial_dir(void *cli, const char *dir)
@@ -64,7 +65,7 @@ static void keeper_name_partial_dir(void *cli, const char *dir)
 
 int keeper_compare_leftovers(struct keeper *k)
 {
-	const uint64_t begin_ms = supervisor_now_ms();
+	const uint64_t begin_ms = clock_now_ms();
 	bool done = false;
 	int rv = 0;
 

@@ -22,6 +22,7 @@
 #include "rpc/transport.h"
 #include "runtime/loop/loop_uv.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
 #include "wire/leftovers.h"
 
 enum {
@@ -69,7 +70,7 @@ static void mount_wait_note_progress(struct mount_wait *w,
 	/* Of very many changes, the reply also counts the later ones. */
 	if (r->uploading || r->entries < w->entries || r->moved > w->moved ||
 	    (w->since && r->entries > w->entries && !w->trouble.code))
-		w->progress_ms = supervisor_now_ms();
+		w->progress_ms = clock_now_ms();
 	w->since = r->since;
 	w->entries = r->entries;
 	w->bytes = r->bytes;
@@ -98,7 +99,7 @@ static void mount_wait_on_persist(struct cluster_call *call, int code,
 	} else {
 		err_set(&w->trouble, code, "%s",
 			call->err.msg[0] ? call->err.msg : err_text(code));
-		w->call_ms = supervisor_now_ms() + RETRY_MS;
+		w->call_ms = clock_now_ms() + RETRY_MS;
 		if (code == ERR_REFUSED)
 			w->state = MOUNT_REFUSED;
 	}
@@ -138,8 +139,8 @@ static void mount_wait_start(struct mount_wait *w, const struct live_mount *m,
 		.path = m->path,
 		.client = client_new(loop, &o),
 		.state = MOUNT_CHECKING,
-		.progress_ms = supervisor_now_ms(),
-		.line_ms = supervisor_now_ms() + FIRST_LINE_MS,
+		.progress_ms = clock_now_ms(),
+		.line_ms = clock_now_ms() + FIRST_LINE_MS,
 	};
 	free(address);
 	client_run(w->client, &w->call, client_reset(RESET_CHECK_PERSISTED),
@@ -162,7 +163,7 @@ static void mount_wait_show(struct mount_wait *w, struct keeper *k)
 	FILE *out = k->cli.errors;
 	char bytes[32];
 
-	w->line_ms = supervisor_now_ms() + LINE_MS;
+	w->line_ms = clock_now_ms() + LINE_MS;
 	text_size(bytes, sizeof(bytes), w->bytes);
 	fprintf(out, "acached: waiting until the mount %s has persisted ",
 		TEXT_PATH(w->mount->folder));
@@ -216,7 +217,7 @@ static bool mount_wait_is_stuck(const struct mount_wait *w, uint64_t idle_ms,
 static int mount_wait_advance(struct mount_wait *w, struct keeper *k,
 			      struct err *err)
 {
-	const uint64_t now_ms = supervisor_now_ms();
+	const uint64_t now_ms = clock_now_ms();
 	const uint64_t idle_ms = now_ms - w->progress_ms;
 
 	if (w->state == MOUNT_DONE || mount_wait_has_ended(w, k)) {

@@ -11,6 +11,7 @@
 #include "cli/text.h"
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
+#include "runtime/system/clock.h"
 #include "wire/leftovers.h"
 
 enum {
@@ -145,7 +146,7 @@ void keeper_hurry_writes(struct keeper *k)
 	bool is_terminated;
 	int fd, rv;
 
-	if (supervisor_now_ms() < k->hurry_ms)
+	if (clock_now_ms() < k->hurry_ms)
 		return;
 	fd = run_tasks_open(k->plan->state_dir);
 	is_terminated = run_is_terminated(fd);
@@ -160,7 +161,7 @@ void keeper_hurry_writes(struct keeper *k)
 			     keeper_on_hurried, k);
 	if (rv)
 		k->hurry_since = 0;
-	k->hurry_ms = supervisor_now_ms() +
+	k->hurry_ms = clock_now_ms() +
 		      (rv == ERR_REFUSED ? HURRY_RETRY_MS : HURRY_PAUSE_MS);
 }
 

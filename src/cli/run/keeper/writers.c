@@ -11,6 +11,7 @@
 #include "launch/open_writes.h"
 #include "launch/supervisor.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
 
 /* For a process such as tee(1), which ends just after the command. */
 #define GRACE_MS 5000
@@ -78,13 +79,12 @@ static char *writers_path(struct keeper *k, uint64_t id)
 
 int writers_await(struct keeper *k)
 {
-	const uint64_t end_ms = supervisor_now_ms() + GRACE_MS;
+	const uint64_t end_ms = clock_now_ms() + GRACE_MS;
 	uint64_t id;
 	char *path;
 	int rv;
 
-	while (((rv = writers_find(k, &id)) || id) &&
-	       supervisor_now_ms() < end_ms)
+	while (((rv = writers_find(k, &id)) || id) && clock_now_ms() < end_ms)
 		tasks_poll(&k->tasks, -1, STEP_MS);
 	if (rv)
 		cli_warn(&k->cli,

@@ -19,6 +19,7 @@
 #include "launch/supervisor.h"
 #include "runtime/network/this_host.h"
 #include "runtime/secrets/crypto.h"
+#include "runtime/system/clock.h"
 
 enum {
 	POLL_MS = 100,
@@ -134,7 +135,7 @@ static void room_say_waiting(struct room *r)
 bool room_poll(struct room *r, struct pollfd *fds, size_t n)
 {
 	poll(fds, n, POLL_MS);
-	if (!r->round && r->notice_ms && supervisor_now_ms() >= r->notice_ms)
+	if (!r->round && r->notice_ms && clock_now_ms() >= r->notice_ms)
 		room_say_waiting(r);
 	if (!r->o.cancelled || !r->o.cancelled(r->o.owner))
 		return true;
@@ -221,7 +222,7 @@ int room_open(struct room **out, const struct room_options *o, struct err *err)
 	assert(!o->is_unnumbered || (room_has_point(r) && !o->hub));
 	r->self = o->is_unnumbered ? 1 : o->job.node;
 	r->size = o->job.nodes;
-	r->notice_ms = o->warn ? supervisor_now_ms() + ROOM_NOTICE_MS : 0;
+	r->notice_ms = o->warn ? clock_now_ms() + ROOM_NOTICE_MS : 0;
 	r->peers = mem_array(r->size, sizeof(*r->peers));
 	r->texts = mem_array(r->size, sizeof(*r->texts));
 	for (unsigned i = 0; i < r->size; i++) {

@@ -23,6 +23,7 @@
 #include "cli/run/meeting/room_private.h"
 #include "launch/process.h"
 #include "launch/supervisor.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/io.h"
 
 #define UNNUMBERED UINT_MAX
@@ -241,7 +242,7 @@ static void lobby_close(struct room_lobby *l)
 
 static void room_await_members(struct room *r, int listener)
 {
-	const uint64_t until_ms = supervisor_now_ms() + r->o.job.timeout_ms;
+	const uint64_t until_ms = clock_now_ms() + r->o.job.timeout_ms;
 	const unsigned n = r->size + SPARE_GUESTS;
 	struct room_lobby l = { .room = r,
 				.seats = mem_array(n, sizeof(*l.seats)),
@@ -250,8 +251,7 @@ static void room_await_members(struct room *r, int listener)
 	struct pollfd *fds = mem_array(n + 1, sizeof(*fds));
 
 	fds[n] = (struct pollfd){ listener, POLLIN, 0 };
-	while (l.missing && !r->failure.code &&
-	       supervisor_now_ms() < until_ms) {
+	while (l.missing && !r->failure.code && clock_now_ms() < until_ms) {
 		for (unsigned i = 0; i < SPARE_GUESTS / 4; i++)
 			if (!lobby_accept(&l, listener))
 				break;
@@ -401,8 +401,7 @@ static bool room_await_hub(struct room *r, short event, uint64_t until_ms)
 {
 	struct pollfd p = { r->peers[r->o.hub].link.fd, event, 0 };
 
-	while (p.fd >= 0 && supervisor_now_ms() < until_ms &&
-	       room_poll(r, &p, 1))
+	while (p.fd >= 0 && clock_now_ms() < until_ms && room_poll(r, &p, 1))
 		if (p.revents)
 			return true;
 	return false;
@@ -444,7 +443,7 @@ static bool room_dial(struct room *r, const struct room_invitation *to,
 
 	while (!r->failure.code && (ip = address_list_next(&ips))) {
 		link_connect(l, ip, to->port);
-		rv = room_await_greeting(r, supervisor_now_ms() + limit_ms);
+		rv = room_await_greeting(r, clock_now_ms() + limit_ms);
 		if (!rv) {
 			free(r->hub_ip);
 			r->hub_ip = ip;
@@ -537,11 +536,11 @@ static void room_prepare(struct room *r)
 
 void room_arrive(struct room *r)
 {
-	const uint64_t began_ms = supervisor_now_ms();
+	const uint64_t began_ms = clock_now_ms();
 
 	room_prepare(r);
 	while (!r->failure.code) {
-		const uint64_t waited_ms = supervisor_now_ms() - began_ms;
+		const uint64_t waited_ms = clock_now_ms() - began_ms;
 		/* Large or late jobs poll the file or name server less often.
 		 */
 		const uint64_t pauses =

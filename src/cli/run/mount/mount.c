@@ -23,6 +23,7 @@
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
 
 #define REFRESH   "60000ms" /* as --refresh 1m spells it */
 #define ENDING_MS timeout_scaled(30000)
@@ -79,14 +80,14 @@ static int command_await(const struct cli *cli, int fd)
 /* The mountpoint of a killed holder, or of an ended job, is about to stop. */
 static void command_await_orphan(const char *folder)
 {
-	const uint64_t end_ms = supervisor_now_ms() + ENDING_MS;
+	const uint64_t end_ms = clock_now_ms() + ENDING_MS;
 	char *dir = folder_state_dir(folder);
 	struct run_hints run = { 0 }; /* A standing cluster has none. */
 
 	if (dir)
 		run_hints_read(dir, &run);
 	while (run.workers && !run_job_goes_on(dir) && folder_fuse_runs(dir) &&
-	       supervisor_now_ms() < end_ms)
+	       clock_now_ms() < end_ms)
 		usleep(ENDING_STEP_US);
 	free(dir);
 }

@@ -24,6 +24,7 @@
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
 #include "runtime/network/this_host.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/io.h"
 
 #define HISTORY "runs"
@@ -46,12 +47,12 @@ static int slots_lock_root(const char *root)
 {
 	static uint64_t waited_ms;
 	const int fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-	const uint64_t begin_ms = supervisor_now_ms() - waited_ms;
+	const uint64_t begin_ms = clock_now_ms() - waited_ms;
 
 	while (fd >= 0 && flock(fd, LOCK_EX | LOCK_NB) < 0 &&
 	       errno == EWOULDBLOCK && waited_ms < ROOT_WAIT_MS) {
 		usleep(ROOT_STEP_US);
-		waited_ms = supervisor_now_ms() - begin_ms;
+		waited_ms = clock_now_ms() - begin_ms;
 	}
 	return fd;
 }
@@ -162,7 +163,7 @@ static bool slots_is_predecessor(const struct slots *s, const char *dir)
 static int slots_await_one(const struct slots *s, const char *dir,
 			   struct err *err)
 {
-	const uint64_t begin_ms = supervisor_now_ms();
+	const uint64_t begin_ms = clock_now_ms();
 	const struct meeting_options *o = s->o;
 
 	for (unsigned i = 0; slots_is_predecessor(s, dir); i++) {
@@ -176,7 +177,7 @@ static int slots_await_one(const struct slots *s, const char *dir,
 			return err_set(err, -ECANCELED,
 				       "the start was interrupted");
 		if (i >= 2 && o->await_ms &&
-		    supervisor_now_ms() - begin_ms >= o->await_ms)
+		    clock_now_ms() - begin_ms >= o->await_ms)
 			return err_set(err, -ETIMEDOUT,
 				       "an earlier run is still persisting to "
 				       "the same storage; start this job "

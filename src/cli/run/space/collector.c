@@ -20,6 +20,7 @@
 #include "cli/run/space/limit.h"
 #include "cli/run/space/reclaim.h"
 #include "launch/supervisor.h"
+#include "runtime/system/clock.h"
 #include "store/pool/pool.h"
 
 #define LOG_MODULE "store"
@@ -92,7 +93,7 @@ struct collector {
 
 static bool collector_may_work(const struct collector *c)
 {
-	return supervisor_now_ms() < c->deadline_ms;
+	return clock_now_ms() < c->deadline_ms;
 }
 
 /* ---- the limit ---- */
@@ -269,12 +270,12 @@ static void collector_yield(struct collector *c)
 	const struct ledger_report *own = &c->ledger.report;
 
 	if (own->capacity && headroom_is_asked(c->root_fd)) {
-		c->asked_ms = supervisor_now_ms();
+		c->asked_ms = clock_now_ms();
 		if (!c->yielded || own->bytes <= c->yielded)
 			c->yielded =
 				amount_less(own->bytes, LEDGER_JOURNAL_BYTES) +
 				1;
-	} else if (supervisor_now_ms() > c->asked_ms + YIELD_MS) {
+	} else if (clock_now_ms() > c->asked_ms + YIELD_MS) {
 		c->yielded = 0;
 	}
 }
@@ -347,17 +348,9 @@ static void collector_find_ceiling(struct collector *c)
 
 /* ---- collecting ---- */
 
-static uint64_t collector_cpu_us(void)
-{
-	struct timespec t;
-
-	clock_gettime(CLOCK_THREAD_CPUTIME_ID, &t);
-	return (uint64_t)t.tv_sec * 1000000 + (uint64_t)t.tv_nsec / 1000;
-}
-
 static void collector_survey(struct collector *c)
 {
-	const uint64_t begin_us = collector_cpu_us();
+	const uint64_t begin_us = clock_thread_cpu_us();
 	struct survey *s = &c->survey;
 
 	c->unsearched += c->grown.bytes;
@@ -378,8 +371,8 @@ static void collector_survey(struct collector *c)
 	}
 	collector_measure(c);
 	collector_find_limit(c);
-	c->surveyed_ms = supervisor_now_ms();
-	c->rest_ms = (collector_cpu_us() - begin_us) * REST_FACTOR / 1000;
+	c->surveyed_ms = clock_now_ms();
+	c->rest_ms = (clock_thread_cpu_us() - begin_us) * REST_FACTOR / 1000;
 }
 
 static void collector_empty_trash(const struct collector *c)
@@ -407,8 +400,8 @@ static void collector_find_owed(struct collector *c, uint64_t above)
 	if (!c->owed)
 		c->owed_ms = 0;
 	else if (is_new || held < c->held)
-		c->owed_ms = supervisor_now_ms();
-	else if (supervisor_now_ms() > c->owed_ms + PATIENCE_MS)
+		c->owed_ms = clock_now_ms();
+	else if (clock_now_ms() > c->owed_ms + PATIENCE_MS)
 		c->owed = 0;
 	c->held = is_new ? held : MIN(held, c->held);
 }
@@ -480,7 +473,7 @@ static bool collector_may_overlook(const struct collector *c)
 
 static bool collector_is_due(const struct collector *c)
 {
-	const uint64_t rested_ms = supervisor_now_ms() - c->surveyed_ms;
+	const uint64_t rested_ms = clock_now_ms() - c->surveyed_ms;
 
 	if (rested_ms < c->rest_ms)
 		return false;
@@ -499,7 +492,7 @@ static bool collector_is_due(const struct collector *c)
 /* Searches the pool once a day.  A short job leaves the rest to the next. */
 static void collector_expire(const struct collector *c)
 {
-	const uint64_t end_ms = supervisor_now_ms() + EXPIRY_SLICE_MS;
+	const uint64_t end_ms = clock_now_ms() + EXPIRY_SLICE_MS;
 	char *path = mem_printf("%s/" EXPIRY, c->root);
 	const int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
 	const time_t now = time(NULL);
@@ -514,7 +507,7 @@ static void collector_expire(const struct collector *c)
 	if (next >= POOL_SUBDIRS && labs(now - st.st_mtime) >= EXPIRY_PERIOD_S)
 		next = 0;
 	while (next < POOL_SUBDIRS && collector_may_work(c) &&
-	       supervisor_now_ms() < end_ms) {
+	       clock_now_ms() < end_ms) {
 		reclaim_older(c->root, (unsigned)next++,
 			      (uint64_t)(now - SLOT_IDLE_SECONDS) * 1000);
 		(void)!ftruncate(fd, next);
@@ -529,12 +522,12 @@ static void *collector_main(void *arg)
 	uint64_t chores_ms = 0;
 
 	while (collector_may_work(c)) {
-		if (supervisor_now_ms() >= chores_ms) {
+		if (clock_now_ms() >= chores_ms) {
 			/* A killed job cannot record its last use. */
 			utimensat(AT_FDCWD, c->slot, NULL, 0);
 			collector_empty_trash(c);
 			collector_expire(c);
-			chores_ms = supervisor_now_ms() + CHORES_MS;
+			chores_ms = clock_now_ms() + CHORES_MS;
 		}
 		collector_measure(c);
 		if (collector_may_work(c) && collector_is_due(c))
@@ -680,7 +673,7 @@ void collector_stop(struct collector *c)
 		close(c->stop_fd);
 	collector_close_ledger(c);
 	c->owed = 0;
-	c->deadline_ms = supervisor_now_ms() + FOREGROUND_MS;
+	c->deadline_ms = clock_now_ms() + FOREGROUND_MS;
 	if (collector_may_exceed(c))
 		collector_collect(c);
 	collector_find_hidden(c);

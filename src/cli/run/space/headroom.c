@@ -15,6 +15,7 @@
 #include "cli/run/space/reclaim.h"
 #include "launch/local_disk.h"
 #include "launch/supervisor.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/rlimits.h"
 
 #define SLOT_BYTES (UINT64_C(2) << 20)
@@ -144,7 +145,7 @@ static bool headroom_take_idle(struct headroom *h)
 	enum shortage lacks;
 
 	while (flock(h->root, LOCK_EX | LOCK_NB) < 0 && errno == EWOULDBLOCK &&
-	       supervisor_now_ms() < h->lock_end_ms)
+	       clock_now_ms() < h->lock_end_ms)
 		usleep(LOCK_STEP_US);
 	h->step = (struct amount){ h->wanted.bytes / 16, 1 };
 	while ((lacks = headroom_check_all(h)) && headroom_reclaim(h, lacks))
@@ -181,14 +182,14 @@ static void headroom_await(struct headroom *h)
 	const struct flock ask = headroom_ask_byte(F_RDLCK);
 	uint64_t least = UINT64_MAX, end_ms = 0;
 
-	h->lock_end_ms = supervisor_now_ms() + LOCK_WAIT_MS;
+	h->lock_end_ms = clock_now_ms() + LOCK_WAIT_MS;
 	while (!headroom_take_idle(h) && headroom_others_have_files(h)) {
 		if (h->survey.cached.bytes + SLOT_BYTES < least) {
 			least = h->survey.cached.bytes;
-			end_ms = supervisor_now_ms() + ASK_MS;
-			h->lock_end_ms = supervisor_now_ms() + LOCK_WAIT_MS;
+			end_ms = clock_now_ms() + ASK_MS;
+			h->lock_end_ms = clock_now_ms() + LOCK_WAIT_MS;
 		}
-		if (supervisor_now_ms() >= end_ms)
+		if (clock_now_ms() >= end_ms)
 			return;
 		fcntl(h->root, F_OFD_SETLK, &ask);
 		usleep(ASK_STEP_US);

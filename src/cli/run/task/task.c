@@ -26,6 +26,7 @@
 #include "launch/spawn.h"
 #include "launch/supervisor.h"
 #include "runtime/secrets/core_dump.h"
+#include "runtime/system/clock.h"
 
 /* After a signal, other tasks may be saving a checkpoint through this node. */
 #define SIGNAL_LINGER_MS 300000
@@ -60,8 +61,8 @@ struct run_task {
 
 static void task_linger(struct run_task *t, uint64_t ms)
 {
-	if (t->linger_end_ms < supervisor_now_ms() + ms)
-		t->linger_end_ms = supervisor_now_ms() + ms;
+	if (t->linger_end_ms < clock_now_ms() + ms)
+		t->linger_end_ms = clock_now_ms() + ms;
 }
 
 static void task_end_command(struct run_task *t, int status)
@@ -264,7 +265,7 @@ static int task_run(struct run_task *t)
 			task_on_signal(t);
 		else if (p[1].revents)
 			task_on_message(t);
-		else if (lingers && supervisor_now_ms() >= t->linger_end_ms)
+		else if (lingers && clock_now_ms() >= t->linger_end_ms)
 			task_leave_early(t);
 	}
 	if (t->persister && kill(t->persister, SIGKILL) == 0)

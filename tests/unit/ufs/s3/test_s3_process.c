@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/clock.h"
 #include "ufs/http/login_command.h"
 #include "ufs/s3/s3_process.h"
 
@@ -144,7 +145,7 @@ static void users_share_each_run(void **state ATTR_UNUSED)
 static void a_failure_delays_the_next_run(void **state ATTR_UNUSED)
 {
 	struct login_process *p = s3_process_open("sh -c 'exit ${CODE-1}'");
-	const uint64_t start_ms = login_command_now_ms();
+	const uint64_t start_ms = clock_now_ms();
 	uint64_t seen = 0;
 	struct err first;
 
@@ -152,7 +153,7 @@ static void a_failure_delays_the_next_run(void **state ATTR_UNUSED)
 	setenv("CODE", "2", 1);
 	for (first = err; strcmp(first.msg, err.msg) == 0; poll(NULL, 0, 10))
 		assert_int_equal(await(p, &seen), -EACCES);
-	assert_true(login_command_now_ms() - start_ms >= 1000);
+	assert_true(clock_now_ms() - start_ms >= 1000);
 	login_process_close(p);
 }
 
