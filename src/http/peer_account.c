@@ -6,12 +6,12 @@
 #include <linux/netlink.h>
 #include <linux/sock_diag.h>
 #include <netinet/tcp.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
 #include "http/internal.h"
+#include "runtime/system/proc.h"
 
 static int peer_find_socket(const struct inet_diag_sockid *id,
 			    struct inet_diag_msg *found)
@@ -48,27 +48,16 @@ static int peer_find_socket(const struct inet_diag_sockid *id,
 	return rv;
 }
 
-static void peer_read_line(const char *path, char *line, int size)
-{
-	FILE *f = fopen(path, "re");
-
-	if (f && !fgets(line, size, f))
-		line[0] = '\0';
-	if (f)
-		fclose(f);
-}
-
 /* In a user namespace, one uid stands for all accounts that are not mapped. */
 static bool peer_uid_is_ambiguous(uid_t uid)
 {
-	char overflow[16] = "65534", map[64] = "";
+	char overflow[16], map[64];
 
-	peer_read_line("/proc/sys/kernel/overflowuid", overflow,
-		       sizeof(overflow));
-	if (uid != strtoul(overflow, NULL, 10))
+	proc_read(overflow, sizeof(overflow), "/proc/sys/kernel/overflowuid");
+	if (uid != strtoul(*overflow ? overflow : "65534", NULL, 10))
 		return false;
-	peer_read_line("/proc/self/uid_map", map, sizeof(map));
-	return !strstr(map, " 4294967295\n");
+	proc_read(map, sizeof(map), "/proc/self/uid_map");
+	return !strstr(map, " 4294967295");
 }
 
 static int peer_check_socket(int fd)

@@ -5,21 +5,18 @@
 #include <fcntl.h>
 #include <linux/capability.h>
 #include <stdbool.h>
-#include <stdio.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <unistd.h>
 
+#include "runtime/system/proc.h"
+
 static bool proc_has(const char *file, const char *text)
 {
-	FILE *f = fopen(file, "re");
 	char line[256];
-	const bool has =
-		f && fgets(line, sizeof(line), f) && strstr(line, text);
 
-	if (f)
-		fclose(f);
-	return has;
+	return proc_read(line, sizeof(line), "%s", file) > 0 &&
+	       strstr(line, text);
 }
 
 int mount_obstacle_check_device(struct err *err)

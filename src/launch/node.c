@@ -24,6 +24,7 @@
 #include "runtime/loop/timeout.h"
 #include "runtime/system/io.h"
 #include "runtime/system/mountpoint.h"
+#include "runtime/system/proc.h"
 #include "runtime/system/syscalls.h"
 
 /* Longer than all roles take to drain. */
@@ -110,16 +111,13 @@ static bool has_lock(const struct node_role *r)
 /* Processes with the same scope see each other's locks on any file system. */
 static void lock_scope(const char *folder, char out[SCOPE_SIZE])
 {
-	FILE *f = fopen("/proc/sys/kernel/random/boot_id", "re");
+	char boot[PROC_BOOT_ID_SIZE];
 	struct stat st;
-	char boot[40];
 
 	out[0] = '\0';
-	if (f && fscanf(f, "%39s", boot) == 1 && stat(folder, &st) == 0)
+	if (proc_boot_id(boot) && stat(folder, &st) == 0)
 		snprintf(out, SCOPE_SIZE, "%s/%llx", boot,
 			 (unsigned long long)st.st_dev);
-	if (f)
-		fclose(f);
 }
 
 static struct node_holder read_holder(const char *folder)
@@ -501,26 +499,20 @@ static void add_dir(char ***dirs, size_t *n, const char *dir)
 }
 
 /* Whether process `pid` runs a role; with `own`, only as our effective user. */
-static bool is_role(const char *pid, bool own)
+static bool is_role(pid_t pid, bool own)
 {
-	char *file = mem_printf("/proc/%s/comm", pid), name[32] = "";
-	FILE *f = fopen(file, "re");
+	char path[32], name[PROC_NAME_SIZE];
 	struct stat st;
-	bool is = false;
 
-	if (f && fgets(name, sizeof(name), f) && fstat(fileno(f), &st) == 0)
-		is = strncmp(name, "acached-", 8) == 0 &&
-		     (!own || st.st_uid == geteuid());
-	if (f)
-		fclose(f);
-	free(file);
-	return is;
+	snprintf(path, sizeof(path), "/proc/%d/fd", (int)pid);
+	return proc_name(pid, name) && strncmp(name, "acached-", 8) == 0 &&
+	       (!own || (stat(path, &st) == 0 && st.st_uid == geteuid()));
 }
 
 /* Adds the state directory of process `pid`, found from its open lock file. */
-static void add_dir_of(char ***dirs, size_t *n, const char *pid)
+static void add_dir_of(char ***dirs, size_t *n, pid_t pid)
 {
-	char *fds = mem_printf("/proc/%s/fd", pid), path[4096], *link;
+	char *fds = mem_printf("/proc/%d/fd", (int)pid), path[4096], *link;
 	DIR *d = opendir(fds);
 	struct dirent *e;
 	ssize_t len;
@@ -546,15 +538,14 @@ char **node_find(const char *first, bool own)
 {
 	char **dirs = NULL, *real = realpath(first, NULL);
 	DIR *d = opendir("/proc");
-	struct dirent *e;
 	size_t n = 0;
+	pid_t pid;
 
 	add_dir(&dirs, &n, real ? real : first);
 	free(real);
-	while (d && (e = readdir(d)))
-		if (e->d_name[0] >= '1' && e->d_name[0] <= '9' &&
-		    is_role(e->d_name, own))
-			add_dir_of(&dirs, &n, e->d_name);
+	while ((pid = proc_next(d)))
+		if (is_role(pid, own))
+			add_dir_of(&dirs, &n, pid);
 	if (d)
 		closedir(d);
 	return dirs;
@@ -562,11 +553,10 @@ char **node_find(const char *first, bool own)
 
 char **node_find_process(pid_t pid, const char *otherwise)
 {
-	char **dirs = NULL, name[16];
+	char **dirs = NULL;
 	size_t n = 0;
 
-	snprintf(name, sizeof(name), "%d", (int)pid);
-	add_dir_of(&dirs, &n, name);
+	add_dir_of(&dirs, &n, pid);
 	if (!n)
 		add_dir(&dirs, &n, otherwise);
 	return dirs;

@@ -19,6 +19,7 @@
 #include "runtime/network/this_host.h"
 #include "runtime/report/audit.h"
 #include "runtime/secrets/secret.h"
+#include "runtime/system/proc.h"
 #include "security/login.h"
 
 #define LOG_MODULE "role"
@@ -167,24 +168,21 @@ void role_ready(const struct role_env *env, const char *addresses)
 uint64_t role_lease_session(const struct role_env *env)
 {
 	struct {
-		char boot[40];
+		char boot[PROC_BOOT_ID_SIZE];
 		/* Machines that were cloned while they ran share a boot ID. */
 		char host[THIS_HOST_SIZE];
 		uint64_t device, inode;
 	} of = { 0 };
-	const int fd =
-		open("/proc/sys/kernel/random/boot_id", O_RDONLY | O_CLOEXEC);
 	struct stat st;
 
 	this_host_name(env->config, of.host);
-	if (fd >= 0 && read(fd, of.boot, sizeof(of.boot)) > 0 &&
-	    stat(env->dir, &st) == 0) {
+	if (proc_boot_id(of.boot) && stat(env->dir, &st) == 0) {
+		/* Earlier releases hash the newline too. */
+		of.boot[strlen(of.boot)] = '\n';
 		of.device = st.st_dev;
 		of.inode = st.st_ino;
 	} else {
 		secret_random(&of, sizeof(of));
 	}
-	if (fd >= 0)
-		close(fd);
 	return XXH3_64bits(&of, sizeof(of)) | 1;
 }

@@ -1,7 +1,5 @@
 #include "launch/signals.h"
 
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <sys/prctl.h>
 #include <sys/signalfd.h>
@@ -9,6 +7,7 @@
 
 #include "base/defs.h"
 #include "runtime/report/log.h"
+#include "runtime/system/proc.h"
 
 static const int warnings[] = { SIGHUP,  SIGUSR1, SIGUSR2,   SIGPIPE,
 				SIGALRM, SIGXCPU, SIGXFSZ,   SIGVTALRM,
@@ -54,30 +53,14 @@ void signals_obey_parent(bool outlive)
 		prctl(PR_SET_PDEATHSIG, SIGNAL_STOP);
 }
 
-static bool first_thread_is_exiting(pid_t pid)
-{
-	enum { STAT_COMMAND = 2, STAT_FLAGS = 9, PF_EXITING = 4 };
-	char text[512] = "", path[40];
-	const char *at;
-	FILE *f;
-
-	snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-	f = fopen(path, "re");
-	if (!f)
-		return false;
-	at = fread(text, 1, sizeof(text) - 1, f) ? strrchr(text, ')') : NULL;
-	fclose(f);
-	for (int field = STAT_COMMAND; at && field < STAT_FLAGS; field++)
-		at = strchr(at + 1, ' ');
-	return at && strtoul(at, NULL, 10) & PF_EXITING;
-}
-
 /* The signal comes when the parent's first thread exits, but getppid() changes
  * only with its last. */
 bool signals_parent_has_died(void)
 {
-	return parent > 0 &&
-	       (first_thread_is_exiting(parent) || getppid() != parent);
+	struct proc_stat s;
+
+	return parent > 0 && ((proc_stat(parent, &s) == 0 && s.is_exiting) ||
+			      getppid() != parent);
 }
 
 /* The children of an ordinary command may be of release 0.3.0. */

@@ -15,6 +15,7 @@
 
 #include "base/mem.h"
 #include "runtime/system/clock.h"
+#include "runtime/system/proc.h"
 
 #define NAME "run-warning"
 
@@ -125,22 +126,10 @@ bool warning_take_event(struct warning *w, enum warning_event event)
 
 static bool task_has_pending_signal(pid_t task)
 {
-	static const char field[] = "ShdPnd:";
-	char path[32], line[256];
-	uint64_t pending = 0;
-	FILE *status;
+	const uint64_t warnings = 1U << (SIGUSR1 - 1) | 1U << (SIGUSR2 - 1);
+	struct proc_status s;
 
-	snprintf(path, sizeof(path), "/proc/%d/status", (int)task);
-	status = fopen(path, "re");
-	if (!status)
-		return false;
-	while (fgets(line, sizeof(line), status))
-		if (strncmp(line, field, strlen(field)) == 0) {
-			pending = strtoull(line + strlen(field), NULL, 16);
-			break;
-		}
-	fclose(status);
-	return (pending >> (SIGUSR1 - 1) | pending >> (SIGUSR2 - 1)) & 1;
+	return proc_status(task, &s) == 0 && (s.process_pending & warnings);
 }
 
 /* A signal that leaves its queue during the look is in the file afterwards. */

@@ -50,6 +50,7 @@ libruntime_a_SOURCES += %D%/system/mountpoint.c %D%/system/mountpoint.h
 libruntime_a_SOURCES += %D%/system/page_cache.c %D%/system/page_cache.h
 libruntime_a_SOURCES += %D%/system/permission.c %D%/system/permission.h
 libruntime_a_SOURCES += %D%/system/pid_space.c %D%/system/pid_space.h
+libruntime_a_SOURCES += %D%/system/proc.c %D%/system/proc.h
 libruntime_a_SOURCES += %D%/system/proc_refusals.c %D%/system/proc_refusals.h
 libruntime_a_SOURCES += %D%/system/rlimits.c %D%/system/rlimits.h
 libruntime_a_SOURCES += %D%/system/syscalls.c %D%/system/syscalls.h

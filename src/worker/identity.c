@@ -16,11 +16,10 @@
 #include "runtime/network/this_host.h"
 #include "runtime/secrets/secret.h"
 #include "runtime/system/io.h"
+#include "runtime/system/proc.h"
 
 #define LOG_MODULE "worker"
 #include "runtime/report/log.h"
-
-#define BOOT_ID_LEN 36
 
 struct saved_place {
 	uint64_t place, run;
@@ -47,8 +46,7 @@ static uint64_t identity_place(const char *dir, const char *host)
 	} of = { 0 };
 	struct stat st;
 
-	if (!identity_read("/proc/sys/kernel/random", "boot_id", of.kernel,
-			   BOOT_ID_LEN))
+	if (!proc_boot_id(of.kernel))
 		snprintf(of.kernel, sizeof(of.kernel), "%s", host);
 	if (stat(dir, &st) == 0) {
 		of.device = st.st_dev;

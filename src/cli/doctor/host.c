@@ -15,6 +15,7 @@
 #include "cli/mountpoint_probe.h"
 #include "runtime/system/kernel.h"
 #include "runtime/system/mountpoint.h"
+#include "runtime/system/proc.h"
 
 void doctor_kernel(struct cli *cli ATTR_UNUSED, struct finding *f)
 {
@@ -102,15 +103,10 @@ void doctor_clock(struct cli *cli ATTR_UNUSED, struct finding *f)
 
 void doctor_memory(struct cli *cli ATTR_UNUSED, struct finding *f)
 {
-	FILE *file = fopen("/proc/sys/vm/overcommit_memory", "re");
-	int mode = 0;
+	char mode[8];
 
-	if (file) {
-		if (fscanf(file, "%d", &mode) != 1)
-			mode = 0;
-		fclose(file);
-	}
-	if (mode == 2)
+	proc_read(mode, sizeof(mode), "/proc/sys/vm/overcommit_memory");
+	if (strcmp(mode, "2") == 0)
 		FOUND(f, WARN,
 		      "run `sysctl vm.overcommit_memory=1`, because a master "
 		      "forks to write its checkpoints",

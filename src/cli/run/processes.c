@@ -14,51 +14,29 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "runtime/system/proc.h"
+
 #define KILL_STEP_US 5000
 #define STATE_OPTION "--set=state.dir="
 #define FAMILY_MAX   256 /* bounds the cost of a search for a thread */
 
-/* The numbers that follow the state in /proc/PID/stat. */
-enum stat_field {
-	STAT_PARENT,
-	STAT_GROUP,
-	STAT_SESSION,
-	STAT_TERMINAL,
-	STAT_START = 18
-};
-
-/* Returns 0 if the process is gone or hidden. */
-static long processes_stat(pid_t pid, enum stat_field field)
+/* Returns zeros if the process is gone or hidden. */
+static struct proc_stat processes_stat(pid_t pid)
 {
-	char text[512], *at;
-	long value = 0;
-	size_t len;
-	FILE *f;
+	struct proc_stat s;
 
-	snprintf(text, sizeof(text), "/proc/%d/stat", (int)pid);
-	f = fopen(text, "re");
-	if (!f)
-		return 0;
-	len = fread(text, 1, sizeof(text) - 1, f);
-	fclose(f);
-	text[len] = '\0';
-	at = strrchr(text, ')');
-	if (!at || strlen(at) < strlen(") S 1"))
-		return 0;
-	at += strlen(") S ");
-	for (unsigned i = 0; i <= field; i++)
-		value = strtol(at, &at, 10);
-	return value;
+	proc_stat(pid, &s);
+	return s;
 }
 
 pid_t processes_parent(pid_t pid)
 {
-	return (pid_t)processes_stat(pid, STAT_PARENT);
+	return processes_stat(pid).parent;
 }
 
 bool processes_has_terminal(pid_t pid)
 {
-	return processes_stat(pid, STAT_TERMINAL) != 0;
+	return processes_stat(pid).has_terminal;
 }
 
 bool processes_is_descendant(pid_t pid)
@@ -73,20 +51,9 @@ bool processes_is_descendant(pid_t pid)
 	return false;
 }
 
-/* Returns the next number in a directory of /proc, or 0.  `d` may be NULL. */
-static pid_t processes_next(DIR *d)
-{
-	const struct dirent *e;
-	pid_t pid = 0;
-
-	while (d && pid <= 0 && (e = readdir(d)))
-		pid = (pid_t)strtol(e->d_name, NULL, 10);
-	return pid;
-}
-
 long processes_start_ticks(pid_t pid)
 {
-	return processes_stat(pid, STAT_START);
+	return (long)processes_stat(pid).start_ticks;
 }
 
 pid_t processes_find_child(long ticks, pid_t spared)
@@ -94,7 +61,7 @@ pid_t processes_find_child(long ticks, pid_t spared)
 	DIR *all = opendir("/proc");
 	pid_t pid;
 
-	while ((pid = processes_next(all)))
+	while ((pid = proc_next(all)))
 		if (processes_parent(pid) == getpid() &&
 		    processes_start_ticks(pid) >= ticks &&
 		    (!spared || getsid(pid) != spared) &&
@@ -122,18 +89,10 @@ struct thread_query {
 static bool thread_matches(void *query, pid_t pid, pid_t thread)
 {
 	const struct thread_query *q = query;
-	FILE *f = thread_open(pid, thread, "stat");
-	char text[64] = "", *name, *end;
+	struct proc_stat s;
 
-	if (!f)
-		return false;
-	name = fread(text, 1, sizeof(text) - 2, f) ? strchr(text, '(') : NULL;
-	fclose(f);
-	end = name ? strrchr(name, ')') : NULL;
-	if (!end || end[2] != q->state)
-		return false;
-	*end = '\0';
-	return fnmatch(q->names, name + 1, FNM_EXTMATCH) == 0;
+	return proc_thread_stat(pid, thread, &s) == 0 && s.state == q->state &&
+	       fnmatch(q->names, s.name, FNM_EXTMATCH) == 0;
 }
 
 /* Appends to the `n` processes in `all`, and returns their new number. */
@@ -163,7 +122,7 @@ static bool processes_visit(pid_t top,
 
 		snprintf(path, sizeof(path), "/proc/%d/task", (int)all[i]);
 		threads = opendir(path);
-		while (!found && (id = processes_next(threads))) {
+		while (!found && (id = proc_next(threads))) {
 			found = fn(arg, all[i], id);
 			n = thread_add_children(all[i], id, all, n);
 		}
@@ -209,19 +168,13 @@ uint64_t processes_disk_reads(pid_t top)
  * process hangs in a page fault. */
 static bool processes_is_own_role(pid_t pid)
 {
-	char path[32], name[32] = "";
+	char path[32], name[PROC_NAME_SIZE];
 	struct stat st;
-	FILE *f;
 
 	snprintf(path, sizeof(path), "/proc/%d", (int)pid);
-	if (stat(path, &st) < 0 || st.st_uid != geteuid())
-		return false;
-	f = thread_open(pid, pid, "comm");
-	if (f && !fgets(name, sizeof(name), f))
-		name[0] = '\0';
-	if (f)
-		fclose(f);
-	return fnmatch("acached-@(master|worker)\n", name, FNM_EXTMATCH) == 0;
+	return stat(path, &st) == 0 && st.st_uid == geteuid() &&
+	       proc_name(pid, name) &&
+	       fnmatch("acached-@(master|worker)", name, FNM_EXTMATCH) == 0;
 }
 
 void processes_each_state_dir(void (*fn)(void *arg, const char *dir), void *arg)
@@ -231,7 +184,7 @@ void processes_each_state_dir(void (*fn)(void *arg, const char *dir), void *arg)
 	size_t size = 0;
 	pid_t pid;
 
-	while ((pid = processes_next(all))) {
+	while ((pid = proc_next(all))) {
 		FILE *f = processes_is_own_role(pid)
 				  ? thread_open(pid, pid, "cmdline")
 				  : NULL;
@@ -257,7 +210,7 @@ static bool processes_kill_children(pid_t spared)
 	bool found = false;
 	pid_t pid;
 
-	while ((pid = processes_next(all))) {
+	while ((pid = proc_next(all))) {
 		if (processes_parent(pid) != getpid() ||
 		    (spared && getsid(pid) == spared))
 			continue;
@@ -287,7 +240,7 @@ static bool processes_set_threads(pid_t pid, const cpu_set_t *cpus)
 
 	snprintf(path, sizeof(path), "/proc/%d/task", (int)pid);
 	threads = opendir(path);
-	while ((id = processes_next(threads)))
+	while ((id = proc_next(threads)))
 		changed |= sched_getaffinity(id, sizeof(was), &was) == 0 &&
 			   sched_setaffinity(id, sizeof(*cpus), cpus) == 0 &&
 			   sched_getaffinity(id, sizeof(is), &is) == 0 &&
@@ -305,7 +258,7 @@ void processes_set_cpus(const cpu_set_t *cpus)
 		pid_t pid;
 
 		changed = processes_set_threads(getpid(), cpus);
-		while ((pid = processes_next(all)))
+		while ((pid = proc_next(all)))
 			if (processes_is_descendant(pid))
 				changed |= processes_set_threads(pid, cpus);
 		if (all)

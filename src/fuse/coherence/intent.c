@@ -13,6 +13,7 @@
 
 #include "base/mem.h"
 #include "runtime/system/kernel.h"
+#include "runtime/system/proc.h"
 #include "runtime/system/proc_refusals.h"
 
 /* A system call, as /proc shows it. */
@@ -34,22 +35,16 @@ static bool intent_read_call(pid_t thread, struct syscall_info *call,
 			     enum intent *instead)
 {
 	char path[32], line[256], *at;
-	bool has_line;
-	FILE *f;
+	ssize_t n;
 
 	*instead = INTENT_OTHER;
 	snprintf(path, sizeof(path), "/proc/%d/syscall", (int)thread);
 	if (may_deadlock() || proc_is_refused(path, REFUSAL_OF_TRACING))
 		return false;
-	f = fopen(path, "re");
-	has_line = f && fgets(line, sizeof(line), f);
-	if (!f || ferror(f))
-		proc_refusal_note(path, REFUSAL_OF_TRACING, errno);
-	if (f)
-		fclose(f);
-	if (!has_line)
-		return false;
-	if (strcmp(line, "running\n") == 0)
+	n = proc_read(line, sizeof(line), "%s", path);
+	if (n < 0)
+		proc_refusal_note(path, REFUSAL_OF_TRACING, (int)-n);
+	if (strcmp(line, "running") == 0)
 		*instead = INTENT_RUNNING;
 	call->number = strtol(line, &at, 10);
 	if (at == line)
@@ -135,21 +130,14 @@ static bool descriptor_has_ino(pid_t thread, int fd, uint64_t ino)
 /* From Linux 5.14 on, fdinfo tells without entering any file system. */
 static bool is_descriptor_of(pid_t thread, int fd, uint64_t ino)
 {
-	char path[48], line[256];
-	bool same = false;
-	FILE *f;
+	char text[256];
+	const char *at;
 
 	if (kernel_is_disabled(KERNEL_FDINFO_INO) || kernel_is_before(5, 14))
 		return descriptor_has_ino(thread, fd, ino);
-	snprintf(path, sizeof(path), "/proc/%d/fdinfo/%d", (int)thread, fd);
-	f = fopen(path, "re");
-	if (!f)
-		return false;
-	while (!same && fgets(line, sizeof(line), f))
-		same = !strncmp(line, "ino:", 4) &&
-		       strtoull(line + 4, NULL, 10) == ino;
-	fclose(f);
-	return same;
+	proc_read(text, sizeof(text), "/proc/%d/fdinfo/%d", (int)thread, fd);
+	at = strstr(text, "\nino:");
+	return at && strtoull(at + strlen("\nino:"), NULL, 10) == ino;
 }
 
 /* AT_EMPTY_PATH also allows a path, which would lead to another inode. */

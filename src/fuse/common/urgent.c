@@ -1,10 +1,10 @@
 /* Implements urgent.h. */
 #include "fuse/common/urgent.h"
 
-#include <stdio.h>
 #include <string.h>
 
 #include "fuse/session/wait.h"
+#include "runtime/system/proc.h"
 #include "runtime/system/proc_refusals.h"
 
 enum { CHECK_MS = 1000 };
@@ -15,39 +15,24 @@ bool urgent_may_be_kubelet(const struct fs_env *env, int pid)
 	return env->o.is_volume && proc_shares_namespace(pid, "pid");
 }
 
-static FILE *urgent_open(int pid, const char *name)
-{
-	char path[48];
-
-	snprintf(path, sizeof(path), "/proc/%d/%s", pid, name);
-	return pid > 0 ? fopen(path, "re") : NULL;
-}
-
 static bool urgent_has_name(int pid)
 {
-	static const char *const names[] = { "acached\n", "fusermount\n",
-					     "fusermount3\n", "umount\n" };
-	FILE *comm = urgent_open(pid, "comm");
+	static const char *const names[] = { "acached", "fusermount",
+					     "fusermount3", "umount" };
+	char name[PROC_NAME_SIZE];
 	bool found = false;
-	char name[32];
 
-	if (!comm)
-		return false;
-	if (fgets(name, sizeof(name), comm))
+	if (proc_name(pid, name))
 		for (size_t i = 0; i < ARRAY_SIZE(names); i++)
 			found |= strcmp(name, names[i]) == 0;
-	fclose(comm);
 	return found;
 }
 
 static bool urgent_may_have_signal(int pid)
 {
-	FILE *status = urgent_open(pid, "status");
-	const bool ended = !status || wait_is_ended_by(status);
+	struct proc_status status;
 
-	if (status)
-		fclose(status);
-	return ended;
+	return proc_status(pid, &status) || wait_is_ended_by(&status);
 }
 
 /* It repeats, because a request may make several calls. */

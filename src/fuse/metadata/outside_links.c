@@ -12,6 +12,7 @@
 #include "fuse/coherence/intent.h"
 #include "fuse/session/invalidate.h"
 #include "runtime/system/mountpoint.h"
+#include "runtime/system/proc.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/report/log_job.h"
@@ -57,17 +58,12 @@ void outside_links_watch(void)
 /* `names` has a newline on both sides of each name. */
 static bool program_is_among(pid_t thread, const char *names)
 {
-	char path[32], name[32] = "\n";
-	bool found;
-	FILE *f;
+	char name[PROC_NAME_SIZE], line[PROC_NAME_SIZE + 2];
 
-	snprintf(path, sizeof(path), "/proc/%d/comm", (int)thread);
-	f = fopen(path, "re");
-	if (!f)
+	if (!proc_name(thread, name))
 		return false;
-	found = fgets(name + 1, sizeof(name) - 1, f) && strstr(names, name);
-	fclose(f);
-	return found;
+	snprintf(line, sizeof(line), "\n%s\n", name);
+	return strstr(names, line);
 }
 
 static bool link_is_followed(pid_t thread)

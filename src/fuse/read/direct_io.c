@@ -2,7 +2,6 @@
 #include "fuse/read/direct_io.h"
 
 #include <fcntl.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
@@ -15,6 +14,7 @@
 #include "runtime/memory/memory.h"
 #include "runtime/system/cgroup.h"
 #include "runtime/system/page_cache.h"
+#include "runtime/system/proc.h"
 
 enum { READER_MS = 60000 }; /* until a limit is read again */
 enum { LOOKUPS_PER_SECOND = 64 };
@@ -108,19 +108,9 @@ bool direct_io_has_memory_of(struct direct_io *d, fuse_req_t req)
 /* A thread that /proc hides counts as a process. */
 static pid_t process_of_thread(pid_t thread)
 {
-	static const char field[] = "\nTgid:";
-	char path[32], status[256] = "";
-	const char *at = NULL;
-	int fd;
+	struct proc_status s;
 
-	snprintf(path, sizeof(path), "/proc/%d/status", (int)thread);
-	fd = open(path, O_RDONLY | O_CLOEXEC);
-	if (fd < 0)
-		return thread;
-	if (read(fd, status, sizeof(status) - 1) > 0)
-		at = strstr(status, field);
-	close(fd);
-	return at ? (pid_t)strtol(at + strlen(field), NULL, 10) : thread;
+	return proc_status(thread, &s) ? thread : s.process;
 }
 
 /* All threads outside our PID namespace have the id 0, and count as one. */

@@ -5,10 +5,11 @@
 #include <inttypes.h>
 #include <signal.h>
 #include <stdatomic.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/wait.h>
+
+#include "runtime/system/proc.h"
 
 enum { LOOK_MS = 50, WATCH_MS = 500, UNKNOWN_SIGNAL_MS = 5000 };
 
@@ -23,127 +24,68 @@ enum { LOOK_MS = 50, WATCH_MS = 500, UNKNOWN_SIGNAL_MS = 5000 };
 	(BIT(SIGCHLD) | BIT(SIGCONT) | BIT(SIGURG) | BIT(SIGWINCH) | \
 	 BIT(SIGSTOP) | BIT(SIGTSTP) | BIT(SIGTTIN) | BIT(SIGTTOU))
 
-static uint64_t mask(const char *line, const char *name)
+/* A signal that ends the program is pending as SIGKILL in each thread. */
+static bool is_ended_by(const struct proc_status *s, uint64_t ending)
 {
-	const size_t len = strlen(name);
+	const uint64_t pending = (s->thread_pending | s->process_pending) &
+				 ~(s->blocked | s->ignored);
 
-	return strncmp(line, name, len) ? 0 : strtoull(line + len, NULL, 16);
+	return (pending & ending) || (pending & ~HARMLESS & ~s->handled);
 }
 
-/* A signal that ends the program is pending as SIGKILL in each thread.  The
- * line of groups may be long: it comes in pieces, which are no names. */
-static bool is_ended_by(FILE *status, uint64_t ending)
-{
-	uint64_t pending = 0, held = 0, handled = 0;
-	bool gone = true;
-	char line[256];
-
-	while (fgets(line, sizeof(line), status)) {
-		gone = false;
-		pending |= mask(line, "SigPnd:") | mask(line, "ShdPnd:");
-		held |= mask(line, "SigBlk:") | mask(line, "SigIgn:");
-		handled |= mask(line, "SigCgt:");
-	}
-	pending &= ~held;
-	return gone || (pending & ending) || (pending & ~HARMLESS & ~handled);
-}
-
-bool wait_is_ended_by(FILE *status)
+bool wait_is_ended_by(const struct proc_status *status)
 {
 	return is_ended_by(status, ENDING);
 }
 
 static bool should_end(struct wait *w)
 {
-	char path[32];
-	FILE *status;
-	bool ended;
+	struct proc_status status;
+	int rv;
 
 	if (w->binding)
 		return false;
-	snprintf(path, sizeof(path), "/proc/%d/status", w->pid);
-	status = w->pid > 0 ? fopen(path, "re") : NULL;
-	if (!status && (errno == EACCES || errno == EPERM))
+	rv = proc_status(w->pid, &status);
+	if (rv == -EACCES || rv == -EPERM)
 		w->pid = 0;
-	if (!status)
+	if (rv == -ESRCH)
+		return w->interrupted;
+	if (rv)
 		return w->interrupted && !w->steadfast &&
 		       loop_now_ms(w->loop) - w->interrupted_ms >=
 			       UNKNOWN_SIGNAL_MS;
-	ended = is_ended_by(status, w->steadfast ? 0 : ENDING) &&
-		(w->interrupted || !ferror(status));
-	fclose(status);
-	return ended;
+	return is_ended_by(&status, w->steadfast ? 0 : ENDING);
 }
 
 /* An unknown signal may be SIGKILL. */
 static bool should_hurry(const struct wait *w)
 {
-	char path[32];
-	FILE *status;
-	bool ended;
+	struct proc_status status;
 
-	if (!w->hurry || !w->steadfast || !w->begun)
-		return false;
-	snprintf(path, sizeof(path), "/proc/%d/status", w->pid);
-	status = w->pid > 0 ? fopen(path, "re") : NULL;
-	if (!status)
-		return true;
-	ended = is_ended_by(status, ENDING);
-	fclose(status);
-	return ended;
+	return w->hurry && w->steadfast && w->begun &&
+	       (proc_status(w->pid, &status) || wait_is_ended_by(&status));
 }
 
-static FILE *wait_open_proc(const struct wait *w, const char *name)
-{
-	char path[32];
-
-	snprintf(path, sizeof(path), "/proc/%d/%s", w->pid, name);
-	return w->pid > 0 ? fopen(path, "re") : NULL;
-}
-
-/* An exiting thread gives up its memory before it closes its files. */
-static bool wait_caller_is_exiting(const struct wait *w)
-{
-	FILE *status = wait_open_proc(w, "status");
-	bool has_memory = false, is_complete = false;
-	char line[256];
-
-	if (!status)
-		return false;
-	while (fgets(line, sizeof(line), status)) {
-		has_memory |= strncmp(line, "VmSize:", 7) == 0;
-		is_complete |= strncmp(line, "Threads:", 8) == 0;
-	}
-	fclose(status);
-	return is_complete && !has_memory;
-}
-
-/* Returns the status as for waitpid(2), or 0 if /proc does not show it.  Only
- * for an exiting thread: during execve(2), reading `stat` would block until the
+/* Returns the status as for waitpid(2), or 0 if the caller is not known to be
+ * exiting.  An exiting thread gives up its memory before it closes its files.
+ * That is checked first: during execve(2), proc_stat() would block until the
  * FLUSH is answered. */
 static int wait_caller_exit_status(const struct wait *w)
 {
-	enum { NAME_FIELD = 2, EXIT_CODE_FIELD = 52 };
-	FILE *stat = wait_open_proc(w, "stat");
-	char line[2048];
-	const char *at;
+	struct proc_status status;
+	struct proc_stat stat;
 
-	if (!stat)
+	if (proc_status(w->pid, &status) || status.has_memory ||
+	    proc_stat(w->pid, &stat))
 		return 0;
-	line[fread(line, 1, sizeof(line) - 1, stat)] = '\0';
-	fclose(stat);
-	at = strrchr(line, ')');
-	for (int field = NAME_FIELD; at && field < EXIT_CODE_FIELD; field++)
-		at = strchr(at + 1, ' ');
-	return at ? (int)strtol(at, NULL, 10) : 0;
+	return stat.exit_status;
 }
 
 /* By convention, a program that handles a signal exits with 128 plus its
  * number. */
 static bool wait_caller_exits_by_signal(const struct wait *w)
 {
-	const int status =
-		wait_caller_is_exiting(w) ? wait_caller_exit_status(w) : 0;
+	const int status = wait_caller_exit_status(w);
 
 	return WIFSIGNALED(status) || WEXITSTATUS(status) == 128 + SIGINT ||
 	       WEXITSTATUS(status) == 128 + SIGTERM;

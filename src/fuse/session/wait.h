@@ -17,7 +17,6 @@
 #pragma once
 
 #include <stdbool.h>
-#include <stdio.h>
 
 #include "fuse/session/session.h"
 
@@ -60,7 +59,6 @@ void wait_over(struct wait *w);
 /* On any thread: the request is the caller's to answer, unless it is NULL. */
 fuse_req_t wait_take(struct wait *w);
 
-/* Whether the signals that are pending for a thread should end its wait.
- * `status` is its /proc/PID/status; an empty one is of a thread that has ended.
- */
-bool wait_is_ended_by(FILE *status);
+struct proc_status;
+/* Whether the signals that are pending for a thread should end its wait. */
+bool wait_is_ended_by(const struct proc_status *status);

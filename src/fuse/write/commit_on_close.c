@@ -15,6 +15,7 @@
 #include "base/mem.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/write_handle.h"
+#include "runtime/system/proc.h"
 #include "runtime/system/proc_refusals.h"
 #include "runtime/system/syscalls.h"
 
@@ -157,20 +158,10 @@ static ssize_t scan_on_pool(struct task *t)
 static bool scan_is_blocked(struct fd_scan *l)
 {
 	const pid_t thread = atomic_load(&l->thread);
-	const char *name_end = NULL;
-	char path[48], line[64];
-	FILE *f;
+	struct proc_stat s;
 
-	if (!thread)
-		return false;
-	snprintf(path, sizeof(path), "/proc/self/task/%d/stat", thread);
-	f = fopen(path, "re");
-	if (!f)
-		return true;
-	if (fgets(line, sizeof(line), f))
-		name_end = strrchr(line, ')');
-	fclose(f);
-	return !name_end || strncmp(name_end, ") D", 3) == 0;
+	return thread &&
+	       (proc_thread_stat(getpid(), thread, &s) || s.state == 'D');
 }
 
 static void on_scan_timeout(struct timer *t)

@@ -18,6 +18,7 @@
 #include "launch/stop_files.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/system/clock.h"
+#include "runtime/system/proc.h"
 #include "runtime/threads/lock.h"
 #include "runtime/threads/workpool.h"
 
@@ -303,24 +304,13 @@ void handover_fall_back(struct launch *l)
  * *ticks was set. */
 static bool handover_child_is_working(pid_t pid, unsigned long *ticks)
 {
-	unsigned long user = 0, system = 0, before = *ticks;
-	char path[32], line[1024], state = 'S';
-	const char *fields = NULL;
-	FILE *f;
+	const unsigned long before = *ticks;
+	struct proc_stat s;
 
-	snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-	f = fopen(path, "re");
-	if (f && fgets(line, sizeof(line), f))
-		fields = strrchr(line, ')');
-	if (f)
-		fclose(f);
-	if (!fields ||
-	    sscanf(fields,
-		   ") %c %*s %*s %*s %*s %*s %*s %*s %*s %*s %*s %lu %lu",
-		   &state, &user, &system) != 3)
+	if (proc_stat(pid, &s))
 		return false;
-	*ticks = user + system;
-	return state == 'R' || state == 'D' || *ticks != before;
+	*ticks = s.cpu_ticks;
+	return s.state == 'R' || s.state == 'D' || *ticks != before;
 }
 
 static int handover_check_trials(const struct launch *l,

@@ -15,11 +15,11 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "runtime/system/proc.h"
+
 enum {
 	POLL_MS = 20,
 	DEFAULT_NR_OPEN = 1 << 20,
-	STAT_STATE = 3, /* fields of /proc/PID/stat */
-	STAT_THREADS = 20,
 	HOW_CACHED = 32, /* RESOLVE_CACHED of linux/openat2.h */
 };
 
@@ -145,21 +145,14 @@ void sys_process_close(struct sys_process *p)
 	p->fd = -1;
 }
 
-/* A process is shown as a zombie as soon as its first thread has exited, while
- * the others still hold its descriptors. */
 static bool sys_stat_shows_exit(int stat_fd)
 {
-	char line[512] = "";
-	const char *at;
+	char text[PROC_STAT_SIZE] = "";
+	struct proc_stat s;
 
-	if (pread(stat_fd, line, sizeof(line) - 1, 0) < 0)
+	if (pread(stat_fd, text, sizeof(text) - 1, 0) < 0)
 		return errno == ESRCH;
-	at = strrchr(line, ')');
-	if (!at || strncmp(at, ") Z", 3) != 0)
-		return false;
-	for (int field = STAT_STATE; at && field <= STAT_THREADS; field++)
-		at = strchr(at + 1, ' ');
-	return at && strncmp(at, " 1 ", 3) == 0;
+	return proc_stat_parse(text, &s) == 0 && proc_stat_has_exited(&s);
 }
 
 static bool sys_process_has_exited(const struct sys_process *p)

@@ -30,6 +30,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "runtime/system/proc.h"
 
 enum { STAMP_SEPARATOR = '+', STAMP_DIGITS = 16 };
 
@@ -126,7 +127,7 @@ static void image_make_stamp(struct local_images *all,
 	struct {
 		uint64_t attachment, inode, size, mtime, ctime, offset, limit;
 	} id = { 0 };
-	char path[96], file[PATH_MAX], boot[40];
+	char path[96], file[PATH_MAX], boot[PROC_BOOT_ID_SIZE];
 	struct loop_info64 loop = { 0 };
 	const bool is_queried = image_query_loop(m, dev, &loop);
 	uint64_t attached_ns = 0;
@@ -143,7 +144,7 @@ static void image_make_stamp(struct local_images *all,
 		attached_ns = image_attached_ns(all, &sb);
 	}
 	snprintf(path + len, sizeof(path) - (size_t)len, "/backing_file");
-	mount_table_read_text(path, file, sizeof(file));
+	proc_read(file, sizeof(file), "%s", path);
 	if (stat(m->source[0] == '/' && !file[0] ? m->source : file, &sb) ==
 		    0 &&
 	    S_ISREG(sb.st_mode)) {
@@ -166,8 +167,7 @@ static void image_make_stamp(struct local_images *all,
 		id.offset = loop.lo_offset;
 		id.limit = loop.lo_sizelimit;
 	}
-	mount_table_read_text("/proc/sys/kernel/random/boot_id", boot,
-			      sizeof(boot));
+	proc_boot_id(boot);
 	out->stamp = (uint64_t)(crc32c(seen, boot, strlen(boot)) | 1) << 32 |
 		     crc32c(0, &id, sizeof(id));
 	out->expires = is_queried;

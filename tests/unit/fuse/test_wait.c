@@ -3,6 +3,7 @@
 #include <stdio.h>
 
 #include "fuse/session/wait.h"
+#include "runtime/system/proc.h"
 
 static char groups[800000]; /* the line of them, or nothing */
 
@@ -13,7 +14,7 @@ static bool ended_by_handled(const char *thread, const char *process,
 			     const char *handled)
 {
 	FILE *status = tmpfile();
-	bool ended;
+	struct proc_status parsed;
 
 	assert_non_null(status);
 	fprintf(status,
@@ -21,9 +22,9 @@ static bool ended_by_handled(const char *thread, const char *process,
 		"ShdPnd:\t%s\nSigBlk:\t%s\nSigIgn:\t%s\nSigCgt:\t%s\n",
 		groups, thread, process, blocked, ignored, handled);
 	rewind(status);
-	ended = wait_is_ended_by(status);
+	assert_int_equal(proc_status_read(fileno(status), &parsed), 0);
 	fclose(status);
-	return ended;
+	return wait_is_ended_by(&parsed);
 }
 
 static bool ended_by(const char *thread, const char *process,

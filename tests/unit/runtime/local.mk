@@ -29,6 +29,8 @@ check_PROGRAMS += %D%/test_mountpoint
 check_PROGRAMS += %D%/test_parallel
 %C%_test_parallel_LDFLAGS = -Wl,--wrap=pthread_create
 %C%_test_parallel_LDADD = $(RUNTIME_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_proc
+%C%_test_proc_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_record_cache
 %C%_test_record_cache_LDADD = libtest.a $(RUNTIME_LIBS) $(CMOCKA_LIBS)
 %C%_test_record_cache_LDFLAGS = $(AM_LDFLAGS) -Wl,--wrap=fallocate \

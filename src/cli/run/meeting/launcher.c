@@ -23,6 +23,7 @@
 #include "runtime/network/this_host.h"
 #include "runtime/secrets/secret.h"
 #include "runtime/system/io.h"
+#include "runtime/system/proc.h"
 
 #define TASKS_MAX 65536
 
@@ -184,13 +185,9 @@ static void launcher_assign_nodes(void *arg, char **hosts, unsigned n)
 
 char *launcher_host_identity(void)
 {
-	FILE *f = fopen("/proc/sys/kernel/random/boot_id", "re");
-	char host[THIS_HOST_SIZE], boot[40] = "";
+	char host[THIS_HOST_SIZE], boot[PROC_BOOT_ID_SIZE];
 
-	if (f && !fgets(boot, sizeof(boot), f))
-		boot[0] = '\0';
-	if (f)
-		fclose(f);
+	proc_boot_id(boot);
 	this_host_name(NULL, host);
 	return mem_printf("%s %s", host, boot);
 }

@@ -4,54 +4,30 @@
 
 #include <dirent.h>
 #include <stdbool.h>
-#include <stdio.h>
-#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
-#include "base/mem.h"
 #include "cli/run/mount/holder.h"
-#include "cli/run/processes.h"
+#include "runtime/system/proc.h"
 
-/* Returns the whole file, to be freed, or NULL if the process is gone. */
-static char *process_file(pid_t pid, const char *name)
+/* It has a path of up to PATH_MAX bytes for each of about 15 hierarchies. */
+enum { CGROUPS_SIZE = 64 << 10 };
+
+static void cgroups_read(pid_t pid, char text[CGROUPS_SIZE])
 {
-	char *path = mem_printf("/proc/%d/%s", (int)pid, name), *text = NULL;
-	FILE *f = fopen(path, "re");
-	size_t size = 0;
-
-	if (f && getdelim(&text, &size, '\0', f) <= 0) {
-		free(text);
-		text = NULL;
-	}
-	if (f)
-		fclose(f);
-	free(path);
-	return text;
+	proc_read(text, CGROUPS_SIZE, "/proc/%d/cgroup", (int)pid);
 }
 
-/* A zombie whose other threads still run is alive. */
-static bool process_has_exited(pid_t pid)
-{
-	char *status = process_file(pid, "status");
-	const bool has = !status || (strstr(status, "\nState:\tZ") &&
-				     strstr(status, "\nThreads:\t1\n"));
-
-	free(status);
-	return has;
-}
-
+/* Unlike a process's program, environment and descriptors, its name is visible
+ * to all accounts, and is the same in all releases. */
 static bool process_is_of_a_mount(pid_t pid)
 {
-	bool is = false;
+	struct proc_stat s;
 
-	for (; pid > 0 && !is; pid = processes_parent(pid)) {
-		char *name = process_file(pid, "comm");
-
-		is = name && strcmp(name, "acached-" HOLDER_NAME "\n") == 0;
-		free(name);
-	}
-	return is;
+	for (; proc_stat(pid, &s) == 0; pid = s.parent)
+		if (strcmp(s.name, "acached-" HOLDER_NAME) == 0)
+			return true;
+	return false;
 }
 
 /* Both have one line for each hierarchy, in the same order.  A path outside our
@@ -63,7 +39,7 @@ static bool cgroups_contain(const char *ours, const char *its)
 		const size_t len = line - (line && ours[line - 1] == '/');
 
 		if (strncmp(ours, its, len) != 0 ||
-		    (its[len] != '\n' && its[len] != '/') ||
+		    (its[len] && its[len] != '\n' && its[len] != '/') ||
 		    strncmp(its + len, "/..", strlen("/..")) == 0)
 			return false;
 		ours += line + (ours[line] != '\0');
@@ -76,39 +52,37 @@ static bool cgroups_contain(const char *ours, const char *its)
 /* Without cgroups, all processes are stopped together. */
 static bool cgroup_has(const char *ours, pid_t pid)
 {
-	char *its = process_file(pid, "cgroup");
-	const bool shares = !ours || (its && cgroups_contain(ours, its));
+	char its[CGROUPS_SIZE];
+	struct proc_stat s;
 
-	free(its);
-	return shares && !process_is_of_a_mount(pid) &&
-	       !process_has_exited(pid);
+	cgroups_read(pid, its);
+	return (!*ours || (*its && cgroups_contain(ours, its))) &&
+	       !process_is_of_a_mount(pid) && proc_stat(pid, &s) == 0 &&
+	       !proc_stat_has_exited(&s);
 }
 
 static pid_t cgroup_search(const char *ours)
 {
 	DIR *all = opendir("/proc");
-	const struct dirent *e;
-	pid_t found = 0;
+	pid_t pid;
 
-	while (all && !found && (e = readdir(all))) {
-		const pid_t pid = (pid_t)strtol(e->d_name, NULL, 10);
-
-		if (pid > 0 && cgroup_has(ours, pid))
-			found = pid;
-	}
+	while ((pid = proc_next(all)))
+		if (cgroup_has(ours, pid))
+			break;
 	if (all)
 		closedir(all);
-	return found;
+	return pid;
 }
 
 /* One search can miss a process that forks and exits meanwhile. */
 pid_t cgroup_find_other(pid_t last)
 {
-	char *ours = process_file(getpid(), "cgroup");
-	pid_t found = last && cgroup_has(ours, last) ? last : 0;
+	char ours[CGROUPS_SIZE];
+	pid_t found;
 
+	cgroups_read(getpid(), ours);
+	found = last && cgroup_has(ours, last) ? last : 0;
 	for (int i = 0; i < 2 && !found; i++)
 		found = cgroup_search(ours);
-	free(ours);
 	return found;
 }

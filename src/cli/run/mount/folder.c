@@ -5,7 +5,6 @@
 #include <fcntl.h>
 #include <glob.h>
 #include <limits.h>
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
@@ -17,6 +16,7 @@
 #include "launch/fuse_mount.h"
 #include "launch/node.h"
 #include "launch/open_writes.h"
+#include "runtime/system/proc.h"
 #include "runtime/system/syscalls.h"
 
 #define SCHEME "unix:"
@@ -127,14 +127,9 @@ static int folder_name_user(const char *folder, const char *link,
 			    const char *target, struct err *err)
 {
 	const long pid = strtol(link + strlen("/proc/"), NULL, 10);
-	char *path = mem_printf("/proc/%ld/comm", pid), name[32] = "";
-	FILE *f = fopen(path, "re");
+	char name[PROC_NAME_SIZE];
 
-	if (f && fgets(name, sizeof(name), f))
-		name[strcspn(name, "\n")] = '\0';
-	if (f)
-		fclose(f);
-	free(path);
+	proc_name((pid_t)pid, name);
 	return err_set(err, -EBUSY,
 		       "%s is in use: process %ld (%s) has %s %s, and unmount "
 		       "again",
