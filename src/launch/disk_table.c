@@ -4,7 +4,6 @@
 
 #include <fnmatch.h>
 #include <limits.h>
-#include <mntent.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -16,6 +15,7 @@
 #include "base/mem.h"
 #include "base/size.h"
 #include "launch/local_disk.h"
+#include "runtime/system/mountinfo.h"
 
 #define DISK_TYPES      "@(ext[234]|xfs|btrfs|f2fs|zfs|bcachefs|jfs|nilfs2|reiserfs)"
 #define HARMLESS_TYPES  "@(overlay|?(dev)tmpfs|ramfs|rootfs|squashfs|erofs)"
@@ -40,25 +40,23 @@ static bool matches(const char *pattern, const char *text)
 
 static struct disk_table disk_table_read(void)
 {
-	FILE *file = setmntent("/proc/self/mounts", "re");
 	struct disk_table t = { 0 };
-	char line[2 * PATH_MAX];
-	struct mntent e;
+	struct mountinfo all;
 
-	while (file && getmntent_r(file, &e, line, sizeof(line))) {
-		struct disk_mount m = { mem_str(e.mnt_dir),
-					mem_str(e.mnt_fsname), MOUNT_MAY_HANG };
+	mountinfo_read(&all, MOUNTINFO_OWN);
+	mountinfo_each (e, &all) {
+		struct disk_mount m = { mem_str(e->point), mem_str(e->source),
+					MOUNT_MAY_HANG };
 
-		if (matches(DISK_TYPES, e.mnt_type) &&
-		    !matches(NETWORK_DEVICES, e.mnt_fsname))
+		if (matches(DISK_TYPES, e->type) &&
+		    !matches(NETWORK_DEVICES, e->source))
 			m.kind = MOUNT_DISK;
-		else if (matches(HARMLESS_TYPES, e.mnt_type))
+		else if (matches(HARMLESS_TYPES, e->type))
 			m.kind = MOUNT_HARMLESS;
 		t.at = mem_resize(t.at, t.n + 1, sizeof(m));
 		t.at[t.n++] = m;
 	}
-	if (file)
-		endmntent(file);
+	mountinfo_close(&all);
 	return t;
 }
 

@@ -3,14 +3,15 @@
 
 #include "launch/fuse_fdstore.h"
 
-#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/sysmacros.h>
 #include <unistd.h>
 
 #include "base/mem.h"
 #include "launch/fuse_abort.h"
 #include "launch/service.h"
+#include "runtime/system/mountinfo.h"
 #include "runtime/system/mountpoint.h"
 
 #define LOG_MODULE "start"
@@ -41,29 +42,20 @@ static const char *memory_kind(const struct fuse_mount *m)
 
 /* Gets the minor device number and the source of the topmost mount at `point`.
  * Returns false if there is none, or if it is not an acached mountpoint. */
-static bool find_mount(const char *point, unsigned *minor, char **source)
+static bool find_mount(const char *point, unsigned *number, char **source)
 {
-	FILE *f = fopen("/proc/self/mountinfo", "re");
-	char *line = NULL, *at, *type, *from;
-	bool found = false;
-	size_t size = 0;
-	unsigned its;
+	const struct mountinfo_entry *top;
+	struct mountinfo t;
 
+	mountinfo_read(&t, MOUNTINFO_OWN);
+	top = mountinfo_top(&t, point);
 	*source = NULL;
-	while (f && getline(&line, &size, f) > 0) {
-		if (sscanf(line, "%*u %*u %*u:%u", &its) != 1 ||
-		    !mountpoint_split_line(line, &at, &type, &from) ||
-		    strcmp(at, point) != 0)
-			continue;
-		free(*source);
-		*source = mem_str(from);
-		*minor = its;
-		found = strcmp(type, MOUNTPOINT_TYPE) == 0;
+	if (top && strcmp(top->type, MOUNTPOINT_TYPE) == 0) {
+		*source = mem_str(top->source);
+		*number = minor(top->device);
 	}
-	free(line);
-	if (f)
-		fclose(f);
-	return found;
+	mountinfo_close(&t);
+	return *source != NULL;
 }
 
 static int take(const char *kind, unsigned minor)

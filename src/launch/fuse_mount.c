@@ -22,6 +22,7 @@
 #include "launch/spawn.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/system/kernel.h"
+#include "runtime/system/mountinfo.h"
 #include "runtime/system/mountpoint.h"
 #include "runtime/system/syscalls.h"
 #include "wire/entries.h"
@@ -257,20 +258,14 @@ static char *resolve(const char *arg)
 /* The type of what is mounted on top at `point`, to be freed; NULL: nothing. */
 static char *mounted_type(const char *point)
 {
-	char *type = NULL, *line = NULL, *at, *its, *source;
-	FILE *f = fopen("/proc/self/mountinfo", "re");
-	size_t size = 0;
+	const struct mountinfo_entry *top;
+	struct mountinfo t;
+	char *type;
 
-	while (f && getline(&line, &size, f) > 0) {
-		if (!mountpoint_split_line(line, &at, &its, &source) ||
-		    strcmp(at, point) != 0)
-			continue;
-		free(type);
-		type = mem_str(its);
-	}
-	free(line);
-	if (f)
-		fclose(f);
+	mountinfo_read(&t, MOUNTINFO_OWN);
+	top = mountinfo_top(&t, point);
+	type = top ? mem_str(top->type) : NULL;
+	mountinfo_close(&t);
 	return type;
 }
 

@@ -23,6 +23,7 @@
 #include "launch/stop_files.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/system/io.h"
+#include "runtime/system/mountinfo.h"
 #include "runtime/system/mountpoint.h"
 #include "runtime/system/proc.h"
 #include "runtime/system/syscalls.h"
@@ -198,22 +199,19 @@ static int add_role(struct local_node *n, const char *name, char *folder,
  * if it is not mounted.  The caller frees the result. */
 static char *mountpoint_of_folder(const char *dir, const char *folder)
 {
-	FILE *f = fopen("/proc/self/mountinfo", "re");
-	char *line = NULL, *found = NULL, *point, *type, *source, *its;
-	size_t size = 0;
+	char *found = NULL, *its;
+	struct mountinfo t;
 
-	while (f && !found && getline(&line, &size, f) > 0) {
-		if (!mountpoint_split_line(line, &point, &type, &source) ||
-		    strcmp(type, MOUNTPOINT_TYPE) != 0)
+	mountinfo_read(&t, MOUNTINFO_OWN);
+	mountinfo_each (m, &t) {
+		if (found || strcmp(m->type, MOUNTPOINT_TYPE) != 0)
 			continue;
-		its = process_role_dir(dir, "fuse", point);
+		its = process_role_dir(dir, "fuse", m->point);
 		if (strcmp(its, folder) == 0)
-			found = mem_str(point);
+			found = mem_str(m->point);
 		free(its);
 	}
-	free(line);
-	if (f)
-		fclose(f);
+	mountinfo_close(&t);
 	return found;
 }
 

@@ -28,6 +28,7 @@
 #include "launch/signals.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/system/clock.h"
+#include "runtime/system/mountinfo.h"
 #include "runtime/system/rlimits.h"
 
 #define LOG_MODULE "supervisor"
@@ -708,7 +709,7 @@ int supervisor_run(const struct supervisor_options *o, struct err *err)
 	s.signals = signals_open(SIGCHLD);
 	if (s.signals < 0)
 		return err_set(err, -errno, "signalfd: %m");
-	s.mounts = open("/proc/self/mountinfo", O_RDONLY | O_CLOEXEC);
+	s.mounts = open(MOUNTINFO_OWN, O_RDONLY | O_CLOEXEC);
 	for (i = 0; i < o->n; i++)
 		s.children[i] = child_of(&o->children[i]);
 	run(&s);

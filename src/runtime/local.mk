@@ -46,6 +46,7 @@ libruntime_a_SOURCES += %D%/system/held_dirs.c %D%/system/held_dirs.h
 libruntime_a_SOURCES += %D%/system/id_map.c %D%/system/id_map.h
 libruntime_a_SOURCES += %D%/system/io.c %D%/system/io.h
 libruntime_a_SOURCES += %D%/system/kernel.c %D%/system/kernel.h
+libruntime_a_SOURCES += %D%/system/mountinfo.c %D%/system/mountinfo.h
 libruntime_a_SOURCES += %D%/system/mountpoint.c %D%/system/mountpoint.h
 libruntime_a_SOURCES += %D%/system/page_cache.c %D%/system/page_cache.h
 libruntime_a_SOURCES += %D%/system/permission.c %D%/system/permission.h

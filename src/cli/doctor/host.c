@@ -14,6 +14,7 @@
 #include "cli/doctor/doctor.h"
 #include "cli/mountpoint_probe.h"
 #include "runtime/system/kernel.h"
+#include "runtime/system/mountinfo.h"
 #include "runtime/system/mountpoint.h"
 #include "runtime/system/proc.h"
 
@@ -129,28 +130,24 @@ static void add_broken(struct finding *f, const char *point, const char *how)
 
 void doctor_mountpoints(struct cli *cli ATTR_UNUSED, struct finding *f)
 {
-	FILE *file = fopen("/proc/self/mountinfo", "re");
-	char *line = NULL, *point, *type, *source;
+	struct mountinfo t;
 	unsigned ours = 0;
-	size_t size = 0;
 	int code;
 
 	FOUND(f, GOOD, NULL, "no acached mountpoint");
-	while (file && getline(&line, &size, file) > 0) {
-		if (!mountpoint_split_line(line, &point, &type, &source) ||
-		    strcmp(type, MOUNTPOINT_TYPE) != 0)
+	mountinfo_read(&t, MOUNTINFO_OWN);
+	mountinfo_each (m, &t) {
+		if (strcmp(m->type, MOUNTPOINT_TYPE) != 0)
 			continue;
 		ours++;
-		code = mountpoint_probe(point);
+		code = mountpoint_probe(m->point);
 		if (code == -ENOTCONN)
-			add_broken(f, point, "is dead");
+			add_broken(f, m->point, "is dead");
 		else if (code == -ETIMEDOUT)
-			add_broken(f, point, "does not respond");
+			add_broken(f, m->point, "does not respond");
 		else if (f->level == GOOD)
 			FOUND(f, GOOD, NULL,
 			      "%u acached mountpoints, all alive", ours);
 	}
-	free(line);
-	if (file)
-		fclose(file);
+	mountinfo_close(&t);
 }

@@ -11,7 +11,6 @@
 #include <grp.h>
 #include <linux/posix_acl.h>
 #include <linux/posix_acl_xattr.h>
-#include <mntent.h>
 #include <pwd.h>
 #include <stdlib.h>
 #include <string.h>
@@ -23,6 +22,7 @@
 #include "cli/list.h"
 #include "cli/process.h"
 #include "cli/text.h"
+#include "runtime/system/mountinfo.h"
 #include "runtime/system/mountpoint.h"
 #include "show/acl_spec.h"
 
@@ -205,21 +205,20 @@ static int acl_probe(const char *point)
 static int acl_check_mountpoints(struct acl_command *c)
 {
 	struct processes own = { 0 };
-	const struct mntent *m;
 	bool enforced = false;
-	FILE *table;
+	struct mountinfo table;
 	int rv = 0;
 
 	if (c->checked || cli_flag(c->cli, 'f'))
 		return 0;
 	if (processes_find(c->cli, "fuse", &own))
 		own = (struct processes){ 0 };
-	table = setmntent("/proc/self/mounts", "re");
-	while (table && !rv && (m = getmntent(table))) {
-		if (strcmp(m->mnt_type, MOUNTPOINT_TYPE) != 0 ||
-		    !acl_is_of_cluster(c->cli, m->mnt_dir, &own))
+	mountinfo_read(&table, MOUNTINFO_OWN);
+	mountinfo_each (m, &table) {
+		if (rv || strcmp(m->type, MOUNTPOINT_TYPE) != 0 ||
+		    !acl_is_of_cluster(c->cli, m->point, &own))
 			continue;
-		const int code = acl_probe(m->mnt_dir);
+		const int code = acl_probe(m->point);
 
 		enforced |= code == 0;
 		if (code == -EOPNOTSUPP)
@@ -227,10 +226,9 @@ static int acl_check_mountpoints(struct acl_command *c)
 				     "the mountpoint %s would not enforce this "
 				     "ACL; restart it with -o acl, or use "
 				     "--force to set the ACL anyway",
-				     m->mnt_dir);
+				     m->point);
 	}
-	if (table)
-		endmntent(table);
+	mountinfo_close(&table);
 	processes_free(&own);
 	if (!rv && !enforced)
 		cli_warn(c->cli, "a mountpoint enforces this ACL only if it "

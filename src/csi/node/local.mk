@@ -1,4 +1,4 @@
-libcsi_a_SOURCES += %D%/mountinfo.c %D%/mountinfo.h
+libcsi_a_SOURCES += %D%/mounts.c %D%/mounts.h
 libcsi_a_SOURCES += %D%/node.c %D%/node.h
 libcsi_a_SOURCES += %D%/preload.c %D%/preload.h
 libcsi_a_SOURCES += %D%/probe.c %D%/probe.h

@@ -13,7 +13,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "csi/node/mountinfo.h"
+#include "csi/node/mounts.h"
 
 #define LOG_MODULE "csi"
 #include "runtime/report/log.h"
@@ -88,7 +88,7 @@ static ssize_t sweep_scan(struct task *t)
 		return 0;
 	rv = mountinfo_read(&own, MOUNTINFO_OWN);
 	if (!rv && sweep_mark_bound(s, &own))
-		mountinfo_visit_all(sweep_mark_bound, s);
+		mounts_visit_all(sweep_mark_bound, s);
 	mountinfo_close(&own);
 	return rv;
 }

@@ -20,7 +20,8 @@
 #include <unistd.h>
 
 #include "base/mem.h"
-#include "csi/node/mountinfo.h"
+#include "csi/node/mounts.h"
+#include "runtime/system/mountpoint.h"
 #include "runtime/system/syscalls.h"
 
 #define LOG_MODULE "csi"
@@ -57,7 +58,7 @@ static enum target_state target_classify(const struct mountinfo *t,
 
 	for (size_t i = 0; i < t->n && e && !strcmp(e->point, top->point);
 	     i++) {
-		if (e->is_acached)
+		if (strcmp(e->type, MOUNTPOINT_TYPE) == 0)
 			return e == top ? TARGET_VOLUME : TARGET_COVERED;
 		e = mountinfo_find(t, e->parent);
 	}
@@ -67,7 +68,7 @@ static enum target_state target_classify(const struct mountinfo *t,
 static int target_parent_mount(const char *path)
 {
 	char *copy = mem_str(path);
-	const int id = mountinfo_id_of(dirname(copy), 0);
+	const int id = mounts_id_of(dirname(copy), 0);
 
 	free(copy);
 	return id;
@@ -75,7 +76,7 @@ static int target_parent_mount(const char *path)
 
 int target_inspect(const char *path, struct target *out, struct err *err)
 {
-	const int id = mountinfo_id_of(path, O_NOFOLLOW);
+	const int id = mounts_id_of(path, O_NOFOLLOW);
 	const struct mountinfo_entry *top;
 	struct mountinfo table;
 	int rv = id < 0 ? id : target_parent_mount(path);
@@ -96,9 +97,12 @@ int target_inspect(const char *path, struct target *out, struct err *err)
 			     "%s: another process is unmounting it; try again",
 			     path);
 	else
-		*out = (struct target){ target_classify(&table, top),
-					top->device, top->read_only,
-					top->noexec, top->nosymfollow };
+		*out = (struct target){
+			target_classify(&table, top), top->device,
+			top->read_only,
+			mountinfo_has_option(top->options, "noexec"),
+			mountinfo_has_option(top->options, "nosymfollow")
+		};
 	mountinfo_close(&table);
 	return rv;
 }
@@ -223,7 +227,7 @@ static int target_bind_staged(const char *path,
 
 	target_remove_staging(staging);
 	rv = target_attach(-1, source->point, staging, err);
-	if (rv && mountinfo_id_of(source->point, 0) == -ENOENT)
+	if (rv && mounts_id_of(source->point, 0) == -ENOENT)
 		rv = target_source_is_gone(source, err);
 	if (!rv)
 		rv = target_set_staged_flags(staging, source, err);

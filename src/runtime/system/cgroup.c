@@ -18,6 +18,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "runtime/system/mountinfo.h"
 
 /* A mounted hierarchy. */
 struct cgroup_mount {
@@ -25,35 +26,12 @@ struct cgroup_mount {
 	char point[4096];
 };
 
-static FILE *cgroup_open(const char *root, const char *name)
-{
-	char *path = mem_printf("%s%s", root, name);
-	FILE *file = fopen(path, "re");
-
-	free(path);
-	return file;
-}
-
-/* Whether a list such as "cpu,cpuacct" has `word`.  Only an empty list has "".
- */
-static bool cgroup_list_has(const char *list, const char *word)
-{
-	size_t len;
-
-	for (;; list += len + 1) {
-		len = strcspn(list, ",");
-		if (len == strlen(word) && strncmp(list, word, len) == 0)
-			return true;
-		if (!list[len])
-			return false;
-	}
-}
-
 /* Returns a process's cgroup, such as "/a/b", or NULL if it has none. */
 static char *cgroup_named_in(const char *root, const char *name,
 			     const char *controller)
 {
-	FILE *file = cgroup_open(root, name);
+	char *file_name = mem_printf("%s%s", root, name);
+	FILE *file = fopen(file_name, "re");
 	char line[4096], *group = NULL, *list, *path;
 
 	while (file && !group && fgets(line, sizeof(line), file)) {
@@ -63,11 +41,12 @@ static char *cgroup_named_in(const char *root, const char *name,
 		if (!path)
 			continue;
 		*path++ = '\0';
-		if (*path == '/' && cgroup_list_has(list, controller))
+		if (*path == '/' && mountinfo_has_option(list, controller))
 			group = mem_str(path);
 	}
 	if (file)
 		fclose(file);
+	free(file_name);
 	return group;
 }
 
@@ -75,30 +54,24 @@ static char *cgroup_named_in(const char *root, const char *name,
 static void cgroup_find_mount(const char *root, const char *controller,
 			      struct cgroup_mount *out)
 {
-	FILE *file = cgroup_open(root, "/proc/self/mountinfo");
-	char *line = NULL, type[16], options[256];
-	struct cgroup_mount m;
-	const char *tail;
-	size_t size = 0;
+	char *file = mem_printf("%s" MOUNTINFO_OWN, root);
+	struct mountinfo t;
 
 	strcpy(out->top, "/");
 	snprintf(out->point, sizeof(out->point), "/sys/fs/cgroup%s%s",
 		 *controller ? "/" : "", controller);
-	while (file && getline(&line, &size, file) > 0) {
-		tail = strstr(line, " - ");
-		if (!tail ||
-		    sscanf(tail, " - %15s %*s %255s", type, options) != 2 ||
-		    strcmp(type, *controller ? "cgroup" : "cgroup2") != 0 ||
-		    (*controller && !cgroup_list_has(options, controller)))
+	mountinfo_read(&t, file);
+	mountinfo_each (m, &t) {
+		if (strcmp(m->type, *controller ? "cgroup" : "cgroup2") != 0 ||
+		    (*controller &&
+		     !mountinfo_has_option(m->fs_options, controller)) ||
+		    strncmp(m->point, "/sys/fs/cgroup", 14) != 0)
 			continue;
-		if (sscanf(line, "%*s %*s %*s %4095s %4095s", m.top, m.point) ==
-			    2 &&
-		    strncmp(m.point, "/sys/fs/cgroup", 14) == 0)
-			*out = m;
+		snprintf(out->top, sizeof(out->top), "%s", m->root);
+		snprintf(out->point, sizeof(out->point), "%s", m->point);
 	}
-	free(line);
-	if (file)
-		fclose(file);
+	mountinfo_close(&t);
+	free(file);
 }
 
 static bool cgroup_has_us(const char *procs)

@@ -5,11 +5,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/sysmacros.h>
 
 #include "base/crc32c.h"
 #include "base/map.h"
 #include "base/mem.h"
+#include "runtime/system/mountinfo.h"
 
 int mountpoint_parse_source(const char *source, struct mountpoint *m,
 			    struct err *err)
@@ -27,44 +27,6 @@ int mountpoint_parse_source(const char *source, struct mountpoint *m,
 	return 0;
 }
 
-/* Undoes the \040 of proc(5), in place. */
-static void unescape(char *s)
-{
-	char *to = s;
-
-	for (; *s; s++, to++) {
-		if (s[0] == '\\' && s[1] >= '0' && s[1] <= '3' && s[2] &&
-		    s[3]) {
-			*to = (char)((s[1] - '0') * 64 + (s[2] - '0') * 8 +
-				     (s[3] - '0'));
-			s += 3;
-		} else {
-			*to = *s;
-		}
-	}
-	*to = '\0';
-}
-
-bool mountpoint_split_line(char *line, char **point, char **type, char **source)
-{
-	char *dash = strstr(line, " - "), *save;
-	int i;
-
-	if (!dash)
-		return false;
-	*dash = '\0';
-	*point = strtok_r(line, " ", &save);
-	for (i = 0; *point && i < 4; i++)
-		*point = strtok_r(NULL, " ", &save);
-	*type = strtok_r(dash + 3, " ", &save);
-	*source = strtok_r(NULL, " \n", &save);
-	if (!*point || !*type || !*source)
-		return false;
-	unescape(*point);
-	unescape(*source);
-	return true;
-}
-
 static bool lies_in(const char *path, const char *point)
 {
 	size_t n = strlen(point);
@@ -80,7 +42,8 @@ struct entry {
 	char *point;
 	char *layers;             /* the options of an overlay, or NULL */
 	unsigned long id, parent; /* of the mount */
-	bool hidden, shared;      /* set only for ours */
+	bool hidden;              /* set only for ours */
+	bool shared;
 	struct mountpoint ours;
 	const struct entry
 		*same_checksum; /* the previous one; see entry_index */
@@ -90,59 +53,42 @@ struct mountpoints {
 	struct entry *at;
 	size_t n;
 	FILE *file; /* what it was read from; NULL: it could not be opened */
-	int error;  /* why not, as -errno */
+	int error;  /* of opening or reading it, as -errno */
 };
 
-/* Takes the rest of our line: "ID PARENT MAJOR:MINOR ROOT POINT OPTIONS ...".
- * ROOT is the directory that a bind mount shows. */
-static void take_details(struct mountpoint *m, char *line)
+/* The root is the directory that a bind mount shows. */
+static void take_details(struct mountpoint *m,
+			 const struct mountinfo_entry *from)
 {
-	const char *shared = strrchr(line, ' ') + 1; /* by its bind mounts */
-	const char *owner = strstr(shared, ",user_id=");
-	char *field[6], *save, *minor, *path;
-	unsigned major;
+	const char *owner = strstr(from->fs_options, ",user_id=");
+	char *path;
 
+	m->point = mem_str(from->point);
 	m->owner = owner ? (uid_t)strtoul(strchr(owner, '=') + 1, NULL, 10) : 0;
-	m->async_close = strstr(shared, "," MOUNTPOINT_MAX_READ_ASYNC_CLOSE);
-	for (size_t i = 0; i < ARRAY_SIZE(field); i++)
-		if (!(field[i] = strtok_r(i ? NULL : line, " ", &save)))
-			return;
-	major = (unsigned)strtoul(field[2], &minor, 10);
-	m->device =
-		makedev(major, (unsigned)strtoul(minor + !!*minor, NULL, 10));
-	m->read_only = strncmp(field[5], "rw", 2) != 0 ||
-		       strncmp(shared, "rw", 2) != 0;
-	if (strcmp(field[3], "/") == 0)
+	m->async_close = mountinfo_has_option(from->fs_options,
+					      MOUNTPOINT_MAX_READ_ASYNC_CLOSE);
+	m->device = from->device;
+	m->read_only = from->read_only || from->fs_read_only;
+	if (strcmp(from->root, "/") == 0)
 		return;
-	unescape(field[3]);
-	path = mem_printf("%s%s", m->path[1] ? m->path : "", field[3]);
+	path = mem_printf("%s%s", m->path[1] ? m->path : "", from->root);
 	free(m->path);
 	m->path = path;
 }
 
-static void add_entry(struct mountpoints *t, char *line)
+static void add_entry(struct mountpoints *t, const struct mountinfo_entry *m)
 {
-	char *copy = mem_str(line), *point, *type, *source, *rest;
-	struct entry *e;
+	struct entry *e = &t->at[t->n++];
 
-	if (mountpoint_split_line(copy, &point, &type, &source)) {
-		t->at = mem_resize(t->at, t->n + 1, sizeof(*t->at));
-		e = &t->at[t->n++];
-		*e = (struct entry){ .point = mem_str(point) };
-		e->id = strtoul(line, &rest, 10);
-		e->parent = strtoul(rest, NULL, 10);
-		if (strcmp(type, "overlay") == 0) {
-			e->layers = mem_str(strrchr(line, ' '));
-			unescape(e->layers);
-		}
-		if (strcmp(type, MOUNTPOINT_TYPE) == 0 &&
-		    mountpoint_parse_source(source, &e->ours, NULL) == 0) {
-			e->ours.point = mem_str(point);
-			e->shared = strstr(line, " shared:");
-			take_details(&e->ours, line);
-		}
-	}
-	free(copy);
+	*e = (struct entry){ .point = mem_str(m->point),
+			     .id = m->id,
+			     .parent = m->parent,
+			     .shared = m->shared };
+	if (strcmp(m->type, "overlay") == 0)
+		e->layers = mem_str(m->fs_options);
+	if (strcmp(m->type, MOUNTPOINT_TYPE) == 0 &&
+	    mountpoint_parse_source(m->source, &e->ours, NULL) == 0)
+		take_details(&e->ours, m);
 }
 
 /* Finds the entries of a table, which has thousands on a Kubernetes node. */
@@ -201,13 +147,13 @@ static void mountpoints_mark_hidden(struct mountpoints *t)
 	struct entry_index index = { 0 };
 	struct entry *e;
 
-	for (e = t->at; t->n && e < t->at + t->n; e++) {
+	for (e = t->at; e < t->at + t->n; e++) {
 		map_put(&index.by_id, e->id, e);
 		e->same_checksum =
 			map_put(&index.by_point,
 				crc32c(0, e->point, strlen(e->point)), e);
 	}
-	for (e = t->at; t->n && e < t->at + t->n; e++)
+	for (e = t->at; e < t->at + t->n; e++)
 		e->hidden = e->ours.point && is_covered(&index, e);
 	map_close(&index.by_id);
 	map_close(&index.by_point);
@@ -215,18 +161,16 @@ static void mountpoints_mark_hidden(struct mountpoints *t)
 
 struct mountpoints *mountpoints_read(const char *mountinfo)
 {
-	FILE *f = fopen(mountinfo ? mountinfo : "/proc/self/mountinfo", "re");
-	const int error = f ? 0 : -errno;
 	struct mountpoints *t = mem_alloc(sizeof(*t));
-	char *line = NULL;
-	size_t size = 0;
+	struct mountinfo all = { 0 };
 
-	while (f && getline(&line, &size, f) > 0)
-		add_entry(t, line);
+	t->file = fopen(mountinfo ? mountinfo : MOUNTINFO_OWN, "re");
+	t->error = t->file ? mountinfo_read_stream(&all, t->file) : -errno;
+	t->at = mem_array(all.n + 1, sizeof(*t->at));
+	mountinfo_each (m, &all)
+		add_entry(t, m);
+	mountinfo_close(&all);
 	mountpoints_mark_hidden(t);
-	free(line);
-	t->file = f;
-	t->error = error;
 	return t;
 }
 
@@ -368,7 +312,7 @@ static bool has_overlay_layer(const struct mountpoints *t, const char *point)
 		for (const char *at = t->at[i].layers;
 		     at && (at = strstr(at + 1, point));)
 			if (strchr("=:", at[-1]) &&
-			    strchr("/:,\n", at[strlen(point)]))
+			    strchr("/:,", at[strlen(point)]))
 				return true;
 	return false;
 }

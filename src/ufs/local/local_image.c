@@ -30,6 +30,7 @@
 
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "runtime/system/mountinfo.h"
 #include "runtime/system/proc.h"
 
 enum { STAMP_SEPARATOR = '+', STAMP_DIGITS = 16 };
@@ -68,24 +69,25 @@ void local_images_close(struct local_images *all)
 }
 
 static bool mount_is_image(const struct local_images *all,
-			   const struct kernel_mount *m, dev_t dev)
+			   const struct mountinfo_entry *m, dev_t dev)
 {
 	if (strstr(m->type, "squash") || strstr(m->type, "erofs"))
 		return true;
 	if (major(dev) == LOOP_MAJOR)
-		return m->read_only || !all->may_write;
-	return m->read_only && strstr(m->type, "fuse") && m->source[0] == '/';
+		return m->fs_read_only || !all->may_write;
+	return m->fs_read_only && strstr(m->type, "fuse") &&
+	       m->source[0] == '/';
 }
 
 /* Fails for an account that may not read the device. */
-static bool image_query_loop(const struct kernel_mount *m, dev_t dev,
+static bool image_query_loop(const struct mountinfo_entry *m, dev_t dev,
 			     struct loop_info64 *info)
 {
 	struct stat sb;
 	bool ok;
 	int fd;
 
-	if (major(dev) != LOOP_MAJOR || !m->read_only ||
+	if (major(dev) != LOOP_MAJOR || !m->fs_read_only ||
 	    stat(m->source, &sb) < 0 || !S_ISBLK(sb.st_mode) ||
 	    sb.st_rdev != dev)
 		return false;
@@ -121,7 +123,7 @@ static uint64_t image_attached_ns(struct local_images *all,
 }
 
 static void image_make_stamp(struct local_images *all,
-			     const struct kernel_mount *m, dev_t dev,
+			     const struct mountinfo_entry *m, dev_t dev,
 			     struct device_stamp *out)
 {
 	struct {
@@ -150,7 +152,7 @@ static void image_make_stamp(struct local_images *all,
 	    S_ISREG(sb.st_mode)) {
 		id.inode = sb.st_ino;
 		/* Any write to the mount changes these, even of an atime. */
-		if (m->read_only || major(dev) != LOOP_MAJOR) {
+		if (m->fs_read_only || major(dev) != LOOP_MAJOR) {
 			id.size = (uint64_t)sb.st_size;
 			id.mtime = image_ns(sb.st_mtim);
 		}
@@ -178,8 +180,9 @@ uint64_t local_image_stamp(struct local_images *all, dev_t dev)
 	const uint64_t epoch = mount_watch_epoch(all->watch);
 	struct device_stamp found = { .second = time(NULL) };
 	const struct device_stamp *known;
-	struct kernel_mount m;
+	struct mountinfo t;
 	bool is_known;
+	int rv;
 
 	mutex_lock(&all->mutex);
 	if (all->epoch < epoch) {
@@ -193,13 +196,18 @@ uint64_t local_image_stamp(struct local_images *all, dev_t dev)
 	mutex_unlock(&all->mutex);
 	if (is_known)
 		return found.stamp;
-	if (mount_table_find_device(dev, &m)) {
-		if (mount_is_image(all, &m, dev))
-			image_make_stamp(all, &m, dev, &found);
-		free(m.line);
-	} else if (errno != ENOENT) {
-		return found.stamp;
+	rv = mountinfo_read(&t, MOUNTINFO_OWN);
+	mountinfo_each (m, &t) {
+		if (m->device != dev)
+			continue;
+		if (mount_is_image(all, m, dev))
+			image_make_stamp(all, m, dev, &found);
+		rv = 0;
+		break;
 	}
+	mountinfo_close(&t);
+	if (rv && rv != -ENOENT)
+		return found.stamp;
 	mutex_lock(&all->mutex);
 	if (all->epoch == epoch)
 		free(map_put(&all->by_device, dev,

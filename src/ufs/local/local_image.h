@@ -12,7 +12,7 @@
 #pragma once
 
 #include "base/map.h"
-#include "ufs/local/mount_table.h"
+#include "ufs/local/mount_watch.h"
 #include "ufs/ufs.h"
 
 struct local_images {

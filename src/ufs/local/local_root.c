@@ -21,6 +21,7 @@
 #include "base/crc64nvme.h"
 #include "base/mem.h"
 #include "base/path.h"
+#include "runtime/system/mountinfo.h"
 #include "ufs/local/local_image.h"
 
 /* The depth of a root that nothing can unmount, such as one on "/". */
@@ -136,11 +137,13 @@ static uint64_t root_hash_path(uint64_t sum, const char *path)
  * may then have another address, and a disk another name.  The f_fsid of other
  * types is 0, or is made from the device number.  An export counts with the
  * root's whole path in it, whichever of its directories is mounted. */
-static uint64_t root_volume(int fd, const struct kernel_mount *m,
+static uint64_t root_volume(int fd, const struct mountinfo_entry *m,
 			    const char *below)
 {
-	const char *colon = strrchr(m->source, ':');
-	const char *export = colon ? colon + 1 : m->source;
+	/* Recorded hashes have the options in place of an empty source. */
+	const char *source = *m->source ? m->source : m->fs_options;
+	const char *colon = strrchr(source, ':');
+	const char *export = colon ? colon + 1 : source;
 	const bool is_nfs = strncmp(m->type, "nfs", 3) == 0;
 	const uint64_t sum =
 		crc64nvme(0, m->type, is_nfs ? 3 : strlen(m->type));
@@ -162,7 +165,7 @@ static uint64_t root_volume(int fd, const struct kernel_mount *m,
 		below ? below : "");
 }
 
-static uint64_t root_depth(const struct kernel_mount *m, const char *below)
+static uint64_t root_depth(const struct mountinfo_entry *m, const char *below)
 {
 	uint64_t depth;
 
@@ -180,7 +183,9 @@ static int root_describe(const struct local_root *r, int fd,
 {
 	char real[PATH_MAX], host[HOST_NAME_MAX + 1] = "";
 	struct stat own, named;
-	struct kernel_mount m;
+	const struct mountinfo_entry *m;
+	struct mountinfo t;
+	int rv = 0;
 
 	*v = (struct root_view){ .depth = UNMOUNTABLE };
 	if (fstat(fd, &own) < 0 || !realpath(r->path, real))
@@ -189,20 +194,24 @@ static int root_describe(const struct local_root *r, int fd,
 	v->inode = own.st_ino;
 	v->place = (uint64_t)crc32c(0, host, strlen(host)) << 32 |
 		   crc32c(0, real, strlen(real));
-	if (mount_table_find_fd(fd, &m)) {
-		const char *below = path_inside(m.point, strlen(m.point), real);
+	mountinfo_read(&t, MOUNTINFO_OWN);
+	m = mountinfo_find(&t, (uint64_t)mountinfo_id_of_fd(fd));
+	if (m) {
+		const char *below =
+			path_inside(m->point, strlen(m->point), real);
 
-		v->depth = root_depth(&m, below);
-		v->stack = mount_table_count(m.point);
-		v->volume = root_volume(fd, &m, below);
-		free(m.line);
+		v->depth = root_depth(m, below);
+		mountinfo_each (other, &t)
+			v->stack += strcmp(other->point, m->point) == 0;
+		v->volume = root_volume(fd, m, below);
 	} else if (stat(real, &named) < 0 || named.st_dev != own.st_dev ||
 		   named.st_ino != own.st_ino) {
 		/* Otherwise it is only outside this process's chroot. */
-		return err_set(err, -ENODEV,
-			       "the storage's file system is being unmounted");
+		rv = err_set(err, -ENODEV,
+			     "the storage's file system is being unmounted");
 	}
-	return 0;
+	mountinfo_close(&t);
+	return rv;
 }
 
 /* ---- comparing ---- */

@@ -10,6 +10,7 @@
 #include <unistd.h>
 
 #include "base/mem.h"
+#include "runtime/system/mountinfo.h"
 #include "runtime/system/mountpoint.h"
 #include "runtime/threads/lock.h"
 
@@ -46,7 +47,7 @@ struct own_dirs *own_dirs_new(const char *root, const char *const *own,
 	o->own = mem_array(n + 1, sizeof(o->own[0]));
 	for (i = 0; i < n; i++)
 		o->own[i] = trim(own[i]);
-	o->mountinfo = mem_str(mountinfo ? mountinfo : "/proc/self/mountinfo");
+	o->mountinfo = mem_str(mountinfo ? mountinfo : MOUNTINFO_OWN);
 	o->changes_fd = open(o->mountinfo, O_RDONLY | O_CLOEXEC);
 	mutex_init(&o->mutex);
 	return o;
@@ -100,19 +101,14 @@ int own_dirs_check_names(const struct own_dirs *o, struct err *err)
 static int check_mounts(const struct own_dirs *o, const char *root,
 			struct err *err)
 {
-	char *line = NULL, *point, *type, *source;
-	FILE *f = fopen(o->mountinfo, "re");
-	size_t size = 0;
+	struct mountinfo t;
 	int rv = 0;
 
-	if (!f)
-		return 0; /* without /proc nobody can tell */
-	while (!rv && getline(&line, &size, f) > 0)
-		if (mountpoint_split_line(line, &point, &type, &source) &&
-		    strcmp(type, MOUNTPOINT_TYPE) == 0)
-			rv = refuse(root, point, "mountpoint", err);
-	free(line);
-	fclose(f);
+	mountinfo_read(&t, o->mountinfo); /* without /proc nobody can tell */
+	mountinfo_each (m, &t)
+		if (!rv && strcmp(m->type, MOUNTPOINT_TYPE) == 0)
+			rv = refuse(root, m->point, "mountpoint", err);
+	mountinfo_close(&t);
 	return rv;
 }
 
