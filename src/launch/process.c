@@ -22,6 +22,7 @@
 #include "runtime/network/this_host.h"
 #include "runtime/report/log.h"
 #include "runtime/system/permission.h"
+#include "runtime/system/proc.h"
 #include "runtime/system/rlimits.h"
 #include "runtime/system/syscalls.h"
 
@@ -160,23 +161,6 @@ static void sleep_ms(long ms)
 	nanosleep(&t, NULL);
 }
 
-/* One that was killed may stay a zombie for as long as its parent likes. */
-static bool is_alive(pid_t pid)
-{
-	char path[40], state = 'X';
-	FILE *f;
-
-	snprintf(path, sizeof(path), "/proc/%d/stat", (int)pid);
-	f = pid > 0 ? fopen(path, "re") : NULL;
-	if (!f)
-		return false;
-	/* Our own command's name has no parenthesis. */
-	if (fscanf(f, "%*d (%*[^)]) %c", &state) != 1)
-		state = 'X';
-	fclose(f);
-	return state != 'Z' && state != 'X';
-}
-
 static int lock(int fd, const char *dir, struct err *err)
 {
 	unsigned waited;
@@ -190,7 +174,7 @@ static int lock(int fd, const char *dir, struct err *err)
 		pid = read_pid(fd);
 		/* Process 1 may be that of another container, which is ending.
 		 */
-		if ((is_alive(pid) && !(pid == 1 && process_is_init())) ||
+		if ((proc_is_alive(pid) && !(pid == 1 && process_is_init())) ||
 		    waited >= DEAD_HOLDER_WAIT_MS)
 			return err_set(err, -EBUSY,
 				       "%s is in use by process %d", dir,

@@ -128,6 +128,24 @@ int proc_thread_stat(pid_t pid, pid_t thread, struct proc_stat *out)
 	return n < 0 ? (int)n : rv;
 }
 
+bool proc_is_alive(pid_t pid)
+{
+	struct proc_stat s;
+	char path[32];
+	DIR *threads;
+	pid_t id;
+
+	snprintf(path, sizeof(path), "/proc/%d/task", (int)pid);
+	threads = opendir(path);
+	while ((id = proc_next(threads)))
+		if (proc_thread_stat(pid, id, &s) == 0 && !s.is_exiting &&
+		    !s.is_killed)
+			break;
+	if (threads)
+		closedir(threads);
+	return id != 0;
+}
+
 /* ---- status ---- */
 
 /* Returns 0 for the line of another key. */

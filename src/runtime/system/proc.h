@@ -5,7 +5,7 @@
  * as does an ID that is not positive.  -ESRCH means that it was reaped while it
  * was being read.  A thread's ID may stand for `pid`.
  *
- * Any thread.  Nothing here allocates.
+ * Any thread.  Only proc_is_alive() allocates.
  */
 #pragma once
 
@@ -56,6 +56,10 @@ static inline bool proc_stat_has_exited(const struct proc_stat *s)
 {
 	return (s->state == 'Z' || s->state == 'X') && s->threads == 1;
 }
+
+/* Whether any thread of it runs on, and is neither exiting nor killed.  After
+ * false, the process may hold its descriptors for a while longer. */
+bool proc_is_alive(pid_t pid);
 
 struct proc_status {
 	pid_t process; /* that the thread belongs to */

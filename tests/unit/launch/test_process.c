@@ -2,17 +2,24 @@
 
 #include <errno.h>
 #include <fcntl.h>
+#include <pthread.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/prctl.h>
+#include <sys/ptrace.h>
 #include <sys/stat.h>
+#include <sys/syscall.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
 
 #include "launch/process.h"
 #include "lib/tempdir.h"
+#include "runtime/loop/timeout.h"
+#include "runtime/system/clock.h"
+#include "runtime/system/proc.h"
 
 static struct fixture {
 	char *dir;
@@ -95,6 +102,89 @@ static void a_dead_holders_children_are_waited_for(void **state ATTR_UNUSED)
 	close(gate[0]);
 	assert_int_equal(process_lock(f.folder, &fd, &f.err), 0);
 	close(fd);
+	assert_int_equal(waitpid(holder, NULL, 0), holder);
+}
+
+static void *report_and_pause(void *fd)
+{
+	const pid_t thread = (pid_t)syscall(SYS_gettid);
+
+	if (write(*(int *)fd, &thread, sizeof(thread)) == sizeof(thread))
+		pause();
+	_exit(1);
+}
+
+static void await_zombie(pid_t pid)
+{
+	struct proc_stat s;
+
+	while (proc_stat(pid, &s) == 0 && s.state != 'Z')
+		usleep(1000);
+}
+
+/* Starts a holder that is shown as a zombie, while *thread runs on.  If `gate`
+ * is a pipe, its child has the lock too, until shortly after that is closed. */
+static pid_t start_zombie_holder(const int *gate, pid_t *thread)
+{
+	static int report[2];
+	pthread_t second;
+	pid_t holder;
+	int fd;
+
+	assert_int_equal(pipe(report), 0);
+	holder = fork();
+	if (holder == 0) {
+		prctl(PR_SET_PDEATHSIG, SIGKILL);
+		if (process_lock(f.folder, &fd, NULL))
+			_exit(1);
+		if (gate && fork() == 0) {
+			close(gate[1]);
+			_exit(read(gate[0], &fd, 1) || usleep(100000));
+		}
+		pthread_create(&second, NULL, report_and_pause, &report[1]);
+		syscall(SYS_exit, 0);
+	}
+	close(report[1]);
+	assert_int_equal(read(report[0], thread, sizeof(*thread)),
+			 sizeof(*thread));
+	close(report[0]);
+	await_zombie(holder);
+	return holder;
+}
+
+/* A dead holder would be awaited for 20 s. */
+static void a_holder_lives_on_in_any_thread(void **state ATTR_UNUSED)
+{
+	pid_t thread, holder = start_zombie_holder(NULL, &thread);
+	const uint64_t began_ms = clock_now_ms();
+	int fd;
+
+	timeout_set_scale(4);
+	assert_int_equal(process_lock(f.folder, &fd, &f.err), -EBUSY);
+	timeout_set_scale(1);
+	kill(holder, SIGKILL);
+	assert_int_equal(waitpid(holder, NULL, 0), holder);
+	assert_in_range(clock_now_ms() - began_ms, 0, 10000);
+}
+
+/* A traced thread stays until it is reaped, like one that is slow to exit. */
+static void a_killed_holders_threads_are_waited_for(void **state ATTR_UNUSED)
+{
+	pid_t thread, holder;
+	bool is_traced;
+	int fd, gate[2];
+
+	assert_int_equal(pipe(gate), 0);
+	holder = start_zombie_holder(gate, &thread);
+	is_traced = ptrace(PTRACE_SEIZE, thread, NULL, NULL) == 0;
+	kill(holder, SIGKILL);
+	await_zombie(thread);
+	close(gate[1]);
+	close(gate[0]);
+	assert_int_equal(process_lock(f.folder, &fd, &f.err), 0);
+	close(fd);
+	if (is_traced)
+		assert_int_equal(waitpid(thread, NULL, __WALL), thread);
 	assert_int_equal(waitpid(holder, NULL, 0), holder);
 }
 
@@ -239,6 +329,8 @@ static void the_background_tells_its_starter(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_folder_is_used_by_one_process),
 	  TEST_WITH(a_dead_holders_children_are_waited_for),
+	  TEST_WITH(a_holder_lives_on_in_any_thread),
+	  TEST_WITH(a_killed_holders_threads_are_waited_for),
 	  TEST_WITH(folders_of_a_role_are_its_own),
 	  TEST_WITH(the_state_directory_has_a_default),
 	  TEST_WITH(keys_and_masters_are_in_it_unless_named),
