@@ -1,13 +1,16 @@
 """`acached mount`, `acached unmount` and acached.mount()."""
 
+import contextlib
 import json
 import mmap
 import os
 import pathlib
 import pty
 import signal
+import socket
 import subprocess
 import sys
+import threading
 
 import pytest
 
@@ -234,6 +237,43 @@ def test_a_folder_that_a_container_uses_stays_mounted(desk, use, options):
     assert finish(container) == "input\n"
     desk.unmount()
     desk.await_end()
+
+
+@contextlib.contextmanager
+def unanswered(path):
+    """Replaces a socket with one that hangs up.  To the caller, that is the
+    timeout of a frozen process, without the wait."""
+    def hang_up():
+        with contextlib.suppress(OSError):
+            while True:
+                listener.accept()[0].close()
+
+    folder = os.open(path.parent, os.O_PATH)
+    path.rename(f"{path}.real")
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
+        listener.bind(f"/proc/self/fd/{folder}/{path.name}")
+        os.close(folder)
+        listener.listen()
+        threading.Thread(target=hang_up, daemon=True).start()
+        yield
+        os.rename(f"{path}.real", path)
+        listener.shutdown(socket.SHUT_RDWR)
+
+
+def test_an_open_file_is_found_without_the_fuse_process(desk):
+    """The kernel would allow the unmount, since the file is in a bind mount."""
+    desk.mount()
+    (desk.dir / "volume").mkdir()
+    container = desk.start(
+        "unshare", "-Urm", "sh", "-ec",
+        "mount -R data volume; exec 3>volume/log; echo; read go; echo late >&3")
+    assert container.stdout.readline() == "\n"
+    with unanswered(*desk.dir.glob("cache/**/fuse/*/writes")):
+        assert f"process {container.pid} (sh)" in desk.unmount(status=125)
+    container.stdin.write("\n")
+    finish(container)
+    desk.unmount()
+    assert (desk.source / "log").read_text() == "late\n"
 
 
 def test_commands_find_and_describe_the_mounts(desk, bucket):
