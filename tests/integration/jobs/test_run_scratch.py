@@ -410,6 +410,16 @@ def test_generated_operations_end_as_on_a_local_disk(site, size):
     assert not draft_bytes(site.dir)
 
 
+@full
+@pytest.mark.parametrize("site", [2], indirect=True)
+@pytest.mark.parametrize("rank", [0, 1])
+def test_the_nodes_must_agree_on_the_option(site, rank):
+    tasks = site.start([0, None], "true", *["--scratch"] * (rank == 0)) + \
+        site.start([None, 1], "true", *["--scratch"] * (rank == 1))
+    for task in tasks:
+        assert "all need the same --scratch" in task.finish(125)
+
+
 SHUFFLE = """
 import datasets, glob, os, time
 rank = int(os.environ["RANK"])

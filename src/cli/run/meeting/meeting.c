@@ -97,14 +97,18 @@ static bool meeting_parse_offer(const char **text, struct election_offer *o)
 	return true;
 }
 
-/* All nodes must have the same storages, in the same order. */
+/* All nodes must have the same storages, in the same order.  The master's node
+ * decides which of them keep their writes, so with --scratch all must agree on
+ * that too.  Older releases compute the same sum without --scratch. */
 static uint64_t meeting_storages(const struct meeting *m)
 {
 	uint64_t sum = 0;
 
 	for (unsigned i = 0; i < m->o.use->n; i++)
 		sum = sum * 31 + m->o.use->storages[i].identity +
-		      m->o.use->storages[i].path;
+		      m->o.use->storages[i].path +
+		      (m->o.has_scratch ? 1 + m->o.use->storages[i].writable
+					: 0);
 	return sum;
 }
 
@@ -276,7 +280,9 @@ static int meeting_elect(struct meeting *m, struct err *err)
 			&own, -EINVAL,
 			"its storage differs from that of node 0: give "
 			"all nodes the same --ufs, endpoint and name of the "
-			"mountpoint, or run each alone with --size 1");
+			"mountpoint, or run each alone with --size 1; if a "
+			"node has --scratch, all need the same --scratch and "
+			"--read-only");
 	else
 		rv = slots_acquire(&m->slots, m->cluster, &own);
 	return meeting_clean_slots(m, rv ? own.msg : NULL, err);
