@@ -1,6 +1,7 @@
 /*
  * Implements warned.h.  A wait polls the master, and *gives up* at a deadline
- * that is put off for as long as the storage works.
+ * that is put off for as long as the storage works.  A mount's
+ * --persist-timeout also limits the time without progress.
  *
  * A checkpoint may have thousands of files, which cannot each wait for a dead
  * storage.  So after each wait that gives up, the next ones have an eighth of
@@ -13,6 +14,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/param.h>
 
 #include "base/mem.h"
 #include "base/time_ns.h"
@@ -52,6 +54,7 @@ struct warned_wait {
 	void *arg;
 	unsigned setbacks;    /* at its start */
 	uint64_t since, left; /* from the last reply */
+	uint64_t progress_ms; /* when it began, or last saw progress */
 	uint64_t deadline_ms;
 	struct timer timer;
 	struct cluster_call call;
@@ -115,14 +118,16 @@ static void wait_at_least(struct warned_wait *w, uint64_t ms)
 {
 	const uint64_t limit_ms = warning_patience_ms(w->all->warning);
 	struct loop *loop = w->all->env->loop;
+	const uint64_t now_ms = loop_now_ms(loop);
+	uint64_t end_ms = now_ms + ms;
 
-	if (limit_ms && ms > limit_ms + RETRYING_MS)
-		ms = limit_ms + RETRYING_MS;
-	if (!w->done || loop_now_ms(loop) + ms < w->deadline_ms)
+	if (limit_ms)
+		end_ms = MIN(end_ms, w->progress_ms + limit_ms + RETRYING_MS);
+	if (!w->done || end_ms < MAX(w->deadline_ms, now_ms))
 		return;
-	w->deadline_ms = loop_now_ms(loop) + ms;
+	w->deadline_ms = end_ms;
 	loop_timer_stop(&w->timer);
-	loop_timer_start(loop, &w->timer, ms, wait_give_up);
+	loop_timer_start(loop, &w->timer, end_ms - now_ms, wait_give_up);
 }
 
 static void wait_on_attr(struct cluster_call *call, int code, const void *reply)
@@ -172,6 +177,8 @@ static void wait_on_reply(struct cluster_call *call, int code,
 		return;
 	}
 	left = p->entries + p->bytes + p->moved;
+	if (p->uploading || (w->since && left != w->left))
+		w->progress_ms = loop_now_ms(w->all->env->loop);
 	if (w->since && left != w->left)
 		wait_at_least(w, PATIENCE_MS);
 	else if (!p->trouble && !p->stalled.len && !w->all->setbacks)
@@ -205,6 +212,7 @@ void warned_await_storage(struct fs_writes *writes, uint64_t id,
 	w->done = done;
 	w->arg = arg;
 	w->setbacks = all->setbacks;
+	w->progress_ms = loop_now_ms(all->env->loop);
 	list_init(&w->timer.link);
 	wait_at_least(w, patience_ms < PATIENCE_MS ? patience_ms : PATIENCE_MS);
 	wait_poll(w);

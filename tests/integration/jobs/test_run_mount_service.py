@@ -8,6 +8,7 @@ import signal
 import socket
 import subprocess
 import textwrap
+import time
 import uuid
 
 import pytest
@@ -127,6 +128,20 @@ def test_a_failing_storage_does_not_stall_the_end(desk, service, bucket):
     desk.mount()
     assert stored(bucket, "out") == b"saved\n"
     desk.unmount()
+
+
+@full
+@pytest.mark.parametrize("fault", ["status", "stall"])
+def test_an_attempt_without_progress_does_not_hold_a_save(desk, bucket, fault):
+    """The worker reports no error while it retries a 503, or gets no answer."""
+    desk.use(bucket)
+    desk.mount("--persist-timeout=1s")
+    bucket.proxy.inject({"fault": fault, "kind": "put"})
+    os.kill(*desk.processes("acached-holder"), signal.SIGUSR1)
+    start = time.monotonic()
+    (desk.data / "out").write_text("saved")
+    assert 1 < time.monotonic() - start < 12
+    desk.unmount(status=125)
 
 
 # ---- --foreground ----
