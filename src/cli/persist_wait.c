@@ -232,6 +232,7 @@ static int on_stat(void *arg, const void *reply)
 
 	n->ino = r->attr.ino ? r->attr.ino : r->attr.id;
 	n->in_mount = r->mount_path.len;
+	n->out->has_scratch = r->attr.flags & ATTR_SCRATCH_MOUNT;
 	n->files = r->unpersisted_files;
 	n->bytes = r->unpersisted_bytes;
 	if (flags_are_scratch(r->attr.flags))
@@ -252,11 +253,13 @@ int persist_report_unstored(struct cli *cli, const char *path,
 {
 	struct unstored_report n = { .cli = cli, .out = out };
 	char files[64];
-	int rv = cli_call(cli, client_stat(path, false), on_stat, &n);
-	struct client_operation search = client_unstored(n.ino);
+	struct client_operation search;
+	int rv;
 
-	search.request.unstored.dropped = true;
 	*out = (struct unstored){ 0 };
+	rv = cli_call(cli, client_stat(path, false), on_stat, &n);
+	search = client_unstored(n.ino);
+	search.request.unstored.dropped = true;
 	if (!rv)
 		rv = cli_call(cli, search, on_unstored, &n);
 	if (rv == -EOPNOTSUPP) { /* a master of release 0.2.0 */

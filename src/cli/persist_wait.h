@@ -33,6 +33,7 @@ struct unstored {
 	uint64_t uncommitted; /* of those: files that were never closed */
 	uint64_t unlisted;    /* of those: beyond the report, so of any kind */
 	uint64_t waiting;     /* changed during the wait */
+	bool has_scratch;     /* the path is on a mount with --scratch */
 };
 
 /* Prints a warning for each entry that cannot be persisted, and fills *out.

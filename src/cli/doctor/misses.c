@@ -35,7 +35,8 @@ static const struct cause {
 	[MOUNT_OVERFLOW_UNPERSISTED] = { "unpersisted data holds the space",
 					 "write that data to its storage with "
 					 "`acached fs persist /`, or remove "
-					 "it" },
+					 "it; scratch files can only be "
+					 "removed" },
 };
 
 struct starved_mount {

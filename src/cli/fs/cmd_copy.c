@@ -105,10 +105,9 @@ static int on_copied(void *arg, const void *reply)
 	const struct stat_reply *r = reply;
 
 	if (!r->mount_path.len)
-		cli_warn(arg,
-			 "%s is outside all mounts, so it exists only in the "
-			 "cache",
-			 TEXT_SHOWN(r->path));
+		cli_warn(arg, "%s is %s, so it exists only in the cache",
+			 TEXT_SHOWN(r->path),
+			 copy_plan_why_unstored(r->attr.flags));
 	return 0;
 }
 

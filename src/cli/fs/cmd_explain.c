@@ -21,6 +21,7 @@ struct place {
 	struct cli *cli;
 	uint64_t id, length;
 	enum persistence persistence;
+	bool is_scratch;
 	uint32_t *holders;
 	size_t n_holders;
 	char *path, *uri;
@@ -39,6 +40,7 @@ static int on_place(void *arg, const void *reply)
 	p->id = r->attr.id;
 	p->length = r->attr.length;
 	p->persistence = r->attr.persistence;
+	p->is_scratch = flags_are_scratch(r->attr.flags);
 	p->path = mem_strn(r->path.ptr, r->path.len);
 	p->uri = mem_strn(r->uri.ptr, r->uri.len);
 	p->n_holders = r->holders.n;
@@ -245,6 +247,8 @@ static void explain_persistence(const struct place *p)
 			"%s: the file is waiting to be written to the "
 			"storage\n",
 			name);
+	else if (p->is_scratch)
+		fprintf(out, "%s: a scratch file is never uploaded\n", name);
 	else if (p->persistence == NOT_PERSISTED)
 		fprintf(out, "%s: %s\n", name,
 			*p->uri ? "run `acached fs persist` to write the file "

@@ -63,7 +63,13 @@ static int persist_one(void *arg, const char *path)
 	if (rv)
 		return rv;
 	if (!refused && !unstored.entries && !unstored.waiting)
-		cli_tell_done(p->cli, "%s is persisted", path);
+		cli_tell_done(
+			p->cli,
+			unstored.has_scratch
+				? "%s has nothing to persist: with --scratch, "
+				  "new files are never uploaded"
+				: "%s is persisted",
+			path);
 	else if (refused || cli_flag(p->cli, 's'))
 		rv = err_set(&p->cli->err, -EIO,
 			     "%s is persisted only in part: resolve the "

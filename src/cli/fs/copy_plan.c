@@ -18,6 +18,12 @@
 	"the path is read-only for your credential, or is on a read-only " \
 	"mount; `acached fs updateMount --writable` makes a mount writable"
 
+const char *copy_plan_why_unstored(uint32_t flags)
+{
+	return flags & ATTR_SCRATCH_MOUNT ? "on a mount with --scratch"
+					  : "outside all mounts";
+}
+
 static int on_from(void *arg, const void *reply)
 {
 	const struct stat_reply *r = reply;
@@ -38,6 +44,7 @@ static int on_to(void *arg, const void *reply)
 
 	m->to_stored =
 		r->mount_path.len && !(r->attr.flags & ATTR_SCRATCH_MOUNT);
+	m->to_flags = r->attr.flags;
 	m->to_writable = flags_allow_names(r->attr.flags);
 	if (m->to_exists && S_ISDIR(r->attr.mode) != m->from_directory)
 		return err_set(&m->cli->err, -EEXIST,
@@ -148,9 +155,11 @@ int copy_plan_check_move(const struct copy_plan *m)
 	rv = cli_call(m->cli, client_mounts(), on_mounts, (void *)(uintptr_t)m);
 	if (!rv && m->from_stored && !m->to_stored)
 		rv = cli_confirm(m->cli,
-				 "%s is outside all mounts, so the contents of "
-				 "%s would exist only in the cache",
-				 m->to.path, m->from.path);
+				 "%s is %s, so the contents of %s would exist "
+				 "only in the cache",
+				 m->to.path,
+				 copy_plan_why_unstored(m->to_flags),
+				 m->from.path);
 	return rv;
 }
 

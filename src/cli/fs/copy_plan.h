@@ -18,7 +18,12 @@ struct copy_plan {
 	/* private */
 	bool from_writable, to_writable;
 	bool from_directory;
+	uint32_t to_flags;
 };
+
+/* Says why a new file with these ATTR_ flags has no storage, as the words after
+ * "PATH is". */
+const char *copy_plan_why_unstored(uint32_t flags);
 
 /* `word` is the destination as the user typed it.  If it ends with a slash and
  * `from` is not a directory, checks that `to` is one.  On failure cli->err has

@@ -6,6 +6,7 @@
 #include <xxhash.h>
 
 #include "base/path.h"
+#include "core/namespace/changes/scratch.h"
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/notes.h"
@@ -42,10 +43,13 @@ bool pending_is_none(const struct namespace *ns)
 	struct persist_op_view op;
 	struct backlog_view b;
 
-	for (enum backlog list = BACKLOG_QUEUED; list < BACKLOGS; list++)
-		if (backlog_next(ns, list, 0, &b))
-			return false;
-	return !persist_ops_next(ns, 0, &op);
+	if (persist_ops_next(ns, 0, &op) ||
+	    backlog_next(ns, BACKLOG_QUEUED, 0, &b) ||
+	    backlog_next(ns, BACKLOG_CLAIMED, 0, &b))
+		return false;
+	return !backlog_next(ns, BACKLOG_HELD, 0, &b) ||
+	       (scratch_is_enabled(ns) &&
+		!backlog_without_scratch(ns, NAMESPACE_ROOT).entries);
 }
 
 uint64_t pending_op_tag(const struct namespace *ns,

@@ -24,7 +24,7 @@ bool pending_holds_removal(const struct pending *p, const struct namespace *ns,
 			   const struct persist_op_view *op);
 void pending_clear(struct pending *p);
 
-/* Whether everything is persisted. */
+/* Whether everything is persisted, apart from scratch entries. */
 bool pending_is_none(const struct namespace *ns);
 /* The tag that the operation gives to its object. */
 uint64_t pending_op_tag(const struct namespace *ns,

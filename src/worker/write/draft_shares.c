@@ -5,6 +5,7 @@
 
 #include "worker/write/draft_shares.h"
 
+#include <assert.h>
 #include <errno.h>
 #include <stdlib.h>
 #include <sys/param.h>
@@ -265,6 +266,22 @@ bool draft_shares_admit(struct drafts *drafts, uint64_t draft, uint64_t ino,
 		return false;
 	shares_of(drafts)->admitted += bytes;
 	return true;
+}
+
+const char *draft_shares_explain(uint64_t draft,
+				 const struct share_refusal *why)
+{
+	static_assert(MOUNT_SHARE == 3, "The message names the share.");
+
+	if (draft_id_is_scratch(draft))
+		return "scratch files get at most three quarters of the cache "
+		       "if the job also has a writable storage: write less, or "
+		       "raise --cache-size";
+	return why->never_fits
+		       ? "the file is larger than one mount's share of the "
+			 "cache: see worker.dirs"
+		       : "unpersisted files of this mount fill its share of "
+			 "the cache";
 }
 
 void draft_shares_written(struct drafts *drafts, uint64_t bytes)

@@ -60,6 +60,9 @@ bool draft_shares_admit(struct drafts *drafts, uint64_t draft, uint64_t ino,
 			uint64_t bytes, bool evicts_pins,
 			struct share_refusal *why);
 void draft_shares_written(struct drafts *drafts, uint64_t bytes);
+/* Returns the error message for a refusal. */
+const char *draft_shares_explain(uint64_t draft,
+				 const struct share_refusal *why);
 
 /* Fails with -ENOSPC if a write that has lacked space since `since_ms` waits in
  * vain, because scratch files fill the store.  It may ask the leader, so repeat

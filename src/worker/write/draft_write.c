@@ -778,12 +778,8 @@ static void on_over_share(struct task *t)
 		change_store(c);
 		return;
 	}
-	err_set(&c->req.err, -ENOSPC,
-		why->never_fits
-			? "the file is larger than one mount's share of the "
-			  "cache: see worker.dirs"
-			: "unpersisted files of this mount fill its share of "
-			  "the cache");
+	err_set(&c->req.err, -ENOSPC, "%s",
+		draft_shares_explain(c->draft->id, why));
 	if (!why->never_fits && !blocks_connections) {
 		change_await_space(c, why->stuck_ms);
 		return;

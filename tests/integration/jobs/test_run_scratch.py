@@ -367,6 +367,40 @@ def test_an_account_needs_only_the_right_to_read(cluster, has_fusermount):
 
 
 @full
+def test_commands_do_not_take_them_for_pending_writes(desk):
+    def ask(*words):
+        return test_run_mount.finish(desk.start("acached", *words))
+
+    def is_pending():
+        row, = json.loads(ask("cache", "--json", "--cache-dir=cache"))["mounts"]
+        return row["pending"]
+
+    desk.mount("--scratch")
+    (desk.data / "dir").mkdir()
+    (desk.data / "dir/own").write_text("own")
+    with open(desk.data / "open", "w"):
+        assert is_pending() is False
+    assert "with --scratch" in ask("fs", "cp", "data/in", "data/copy")
+    assert "a scratch file" in ask("fs", "explain", "data/dir/own")
+    assert "nothing to persist" in ask("fs", "persist", "data")
+    desk.unmount()
+    desk.mount()
+    with open(desk.data / "open", "w"):
+        assert is_pending()
+        assert "files that are open" in ask("cache", "--cache-dir=cache")
+    desk.unmount()
+
+
+@full
+def test_one_file_that_exceeds_their_share(job):
+    (job.dir / "results").mkdir()
+    job.storage = ["--ufs", "results", "out", *job.storage]
+    job.run("! head -c 60M /dev/zero >data/big", "--scratch",
+            "--cache-size", "64M")
+    assert "scratch files get at most three quarters" in job.errors
+
+
+@full
 def test_a_mount_and_its_python_call(desk):
     desk.mount("--scratch")
     (desk.data / "own").write_text("own")

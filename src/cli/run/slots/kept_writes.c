@@ -154,7 +154,7 @@ char *kept_warning(char **reports, unsigned n, bool is_elsewhere)
 	fprintf(out,
 		"%s). They cannot be persisted or seen by this job. To persist "
 		"them, run a job with that run's storages and servers, without "
-		"--read-only, -o ro or -o dataset, %s. ",
+		"--read-only, --scratch, -o ro or -o dataset, %s. ",
 		sum.has_more_runs ? "; and more" : "",
 		n > 1 || sum.needs_other_nodes
 			? "on nodes that have the journal and a replica of "

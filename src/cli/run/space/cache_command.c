@@ -198,7 +198,7 @@ static int cache_on_root(void *row, const void *reply)
 	return 0;
 }
 
-/* Removals and renames count here too. */
+/* Removals, renames and new files without a commit count here too. */
 static int cache_on_check(void *row, const void *reply)
 {
 	const struct reset_reply *r = reply;
@@ -303,7 +303,8 @@ static void cache_print_mount(FILE *out, const json_t *row)
 		fprintf(out, ": pending writes: %s",
 			cache_number(row, "pending_files")
 				? files
-				: "changes of names");
+				: "new files that are open, or changes of "
+				  "names");
 	else if (json_is_true(json_object_get(row, "writable")))
 		fputs(": all closed files are stored", out);
 }
