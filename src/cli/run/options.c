@@ -104,10 +104,10 @@ static const struct cli_flag flags[] = {
 	{ OPT_SET, "set", "KEY=VALUE", "set a key of acached.conf(5)" },
 	{ OPT_CONFIG, "config", "FILE", "read configuration keys from FILE" },
 	{ OPT_PERSIST_TIMEOUT, "persist-timeout", "TIME",
-	  "how long to wait for uploads that make no progress, or for those "
-	  "of an earlier run or of a mount on this node, before the command "
-	  "fails; "
-	  "0 waits forever (default: 1m)" },
+	  "how long uploads may make no progress before acached fails and "
+	  "keeps the writes. It also limits the wait for the uploads of an "
+	  "earlier run, or of a mount on this node; 0 waits forever "
+	  "(default: 1m)" },
 	{ OPT_ADOPT_WRITES, "adopt-writes", NULL,
 	  "confirm that the unpersisted writes that release 0.4.0 has left for "
 	  "this URI belong to the server of this run" },

@@ -212,9 +212,11 @@ static void mount_say_ready(const struct cli *cli, const struct run_options *o,
 		fprintf(stderr, "acached: %s %sshows %s%s\n",
 			TEXT_PATH(o->storages->mountpoint),
 			is_new ? "" : "already ", TEXT_PATH(o->storages->ufs),
-			o->writable
-				? "; only `acached unmount` waits for uploads"
-				: "");
+			!o->writable ? ""
+			: o->foreground
+				? "; only `acached unmount`, SIGINT and "
+				  "SIGTERM wait for uploads"
+				: "; only `acached unmount` waits for uploads");
 }
 
 struct foreground {
