@@ -83,6 +83,24 @@ def test_mounts_serve_their_cgroup_until_it_is_empty(desk, service, delay):
     desk.await_end()
 
 
+@full
+def test_a_job_may_be_the_child_of_another_mount(desk, service):
+    other = service.start(f"""{MOUNT} source data; exec 3<&0
+        (trap '' TERM; read go <&3; sleep 3; echo late >data/late) &
+        echo; exec {MOUNT} --foreground bin second --read-only""")
+    acached.wait_for("the other mount",
+                     (desk.dir / "second/acached").is_symlink)
+    holder, = set(desk.processes("acached-holder")) - {other.pid}
+    os.kill(holder, signal.SIGTERM)
+    other.stdin.write("\n")
+    other.stdin.flush()
+    acached.wait_for("its end", lambda: not acached.alive(holder))
+    assert (desk.source / "late").read_text() == "late\n"
+    other.terminate()
+    finish(other)
+    desk.unmount()
+
+
 def test_a_file_that_is_open_elsewhere_keeps_the_mount(desk, service):
     job = service.start(f"{MOUNT} source data; echo; exec cat")
     with open(desk.data / "log", "w") as log:

@@ -22,11 +22,17 @@ static void cgroups_read(pid_t pid, char text[CGROUPS_SIZE])
  * to all accounts, and is the same in all releases. */
 static bool process_is_of_a_mount(pid_t pid)
 {
+	/* A mount consists of its holder, and of its keeper's tree.  After an
+	 * exec, or as PID 1, a holder has other children too. */
+	bool may_be_holder = true;
 	struct proc_stat s;
 
-	for (; proc_stat(pid, &s) == 0; pid = s.parent)
-		if (strcmp(s.name, "acached-" HOLDER_NAME) == 0)
+	for (; proc_stat(pid, &s) == 0; pid = s.parent) {
+		if (may_be_holder &&
+		    strcmp(s.name, "acached-" HOLDER_NAME) == 0)
 			return true;
+		may_be_holder = strcmp(s.name, "acached-keeper") == 0;
+	}
 	return false;
 }
 
