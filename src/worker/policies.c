@@ -19,8 +19,10 @@ void serve_heed(void *role, struct rpc_call *call, const void *request)
 	struct file *f;
 	size_t i;
 
-	if (req->others)
+	if (req->others) {
 		files_note_policy_change(&w->fetcher);
+		fetches_forget_never_cached(&w->fetcher);
+	}
 	for (i = 0; i < req->ids.n && i < req->rules.n; i++) {
 		rules = file_rules(&req->rules.at[i]);
 		f = file_find(&w->fetcher, req->ids.at[i]);

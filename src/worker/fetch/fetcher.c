@@ -2,6 +2,15 @@
 
 #include "worker/fetch/fetcher.h"
 
+#include "worker/fetch/reclaim.h"
+
+static const struct fetch_hooks hooks = {
+	.arrived = streams_note_arrival,
+	.landed = streams_note_room,
+	.settled = streams_note_outcome,
+	.reclaim = fetch_memory_reclaim,
+};
+
 void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 		  const struct fetcher_options *o)
 {
@@ -15,8 +24,9 @@ void fetcher_init(struct fetcher *fetcher, struct worker_env *env,
 	files_init(fetcher);
 	info_cache_init(&fetcher->infos, env, &o->info_space);
 	readahead_init(fetcher);
+	streams_init(fetcher);
 	in_use_init(fetcher);
-	fetches_open(fetcher);
+	fetches_open(fetcher, &hooks);
 	pool_sources_open(fetcher);
 	prefetch_open(fetcher);
 }
@@ -47,17 +57,4 @@ void fetcher_close(struct fetcher *fetcher)
 	pool_sources_close(fetcher);
 	history_close(&fetcher->history);
 	refetches_close(&fetcher->refetches);
-}
-
-const struct err *fetcher_error_for(const struct rpc_call *call, int code,
-				    const struct err *err, struct err *room)
-{
-	if (!err || !err->msg[0] || code == ERR_WRONG_EPOCH ||
-	    !principal_is_restricted(rpc_call_principal(call)))
-		return err;
-	err_set(room, code,
-		"the worker cannot get the file: %s; an administrator finds "
-		"the cause in the worker's log",
-		err_text(code));
-	return room;
 }

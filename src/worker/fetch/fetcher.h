@@ -93,9 +93,3 @@ void fetcher_forget_files(struct fetcher *fetcher);
  * fetches_stop(). */
 void fetcher_stop_readahead(struct fetcher *fetcher);
 void fetcher_close(struct fetcher *fetcher);
-
-/* Returns `err` as the caller may see it, using `room` if necessary.  The error
- * of a fetch names the file's path in the storage.  After a rename, or for a
- * hard link, that path may be outside a restricted caller's scope. */
-const struct err *fetcher_error_for(const struct rpc_call *call, int code,
-				    const struct err *err, struct err *room);

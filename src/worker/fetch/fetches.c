@@ -72,11 +72,6 @@ struct fetch *fetch_find(const struct file *f, uint64_t at)
 	return NULL;
 }
 
-void fetch_get(struct fetch *fetch)
-{
-	fetch->refs++;
-}
-
 void fetch_put(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
@@ -92,6 +87,27 @@ void fetch_put(struct fetch *fetch)
 	free(fetch->tried.path);
 	free(fetch->tried.missed);
 	free(fetch);
+}
+
+bool fetch_send_begin(struct fetch *fetch)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+	const size_t more = fetch->senders ? 0 : buffer_cost(fetch->len);
+
+	if (fetcher->fetches.sending + more > fetcher->budget->max_held / 4)
+		return false;
+	fetcher->fetches.sending += more;
+	fetch->senders++;
+	fetch_get(fetch);
+	return true;
+}
+
+void fetch_send_end(struct fetch *fetch)
+{
+	if (--fetch->senders == 0)
+		fetch->file->fetcher->fetches.sending -=
+			buffer_cost(fetch->len);
+	fetch_put(fetch);
 }
 
 void fetch_promote(struct fetch *fetch)
@@ -111,29 +127,6 @@ void fetch_wait(struct fetch *fetch, struct fetch_wait *wait, uint64_t until)
 	if (!wait->ahead && !wait->background && !wait->unawaited)
 		fetch_promote(fetch);
 	list_push_back(&fetch->waiting, &wait->link);
-}
-
-bool fetch_is_read(const struct fetch *fetch)
-{
-	const struct list *l;
-
-	for (l = fetch->waiting.next; l != &fetch->waiting; l = l->next)
-		if (!list_entry(l, struct fetch_wait, link)->ahead)
-			return true;
-	return false;
-}
-
-bool fetch_is_background(const struct fetch *fetch)
-{
-	const struct fetch_wait *wait;
-	const struct list *l;
-
-	for (l = fetch->waiting.next; l != &fetch->waiting; l = l->next) {
-		wait = list_entry(l, struct fetch_wait, link);
-		if (!wait->ahead && !wait->background)
-			return false;
-	}
-	return fetch->background;
 }
 
 /* Wakes the waiters whose bytes have arrived, or with `all` every waiter. */
@@ -234,7 +227,7 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 	fetch->state = FETCH_KEPT;
 	fetch->outcome = outcome;
 	fetch->kept_until_ms = loop_now_ms(fetcher->loop) + KEEP_MS;
-	streams_note_outcome(fetch, false);
+	fetcher->fetches.hooks->settled(fetch, false);
 	list_remove(&fetch->queue);
 	list_push_back(&all->kept, &fetch->queue);
 	all->kept_bytes += fetch->len;
@@ -251,7 +244,7 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 static bool is_here(const struct file *f, uint64_t at, bool or_held)
 {
 	return fetch_find(f, at) ||
-	       (or_held && streams_find_fetch(f->fetcher, f->id, at)) ||
+	       (or_held && fetch_find_held(f->fetcher, f->id, at)) ||
 	       store_present(f->fetcher->store, f->id, at, 1) > 0;
 }
 
@@ -266,7 +259,7 @@ static void choose_range(const struct file *f, uint64_t at, uint64_t end,
 	const bool small = f->length <= least(FETCH_UNIT, max_len) && !exact;
 	/* A load fetches again what is only in the memory of a stream. */
 	const bool skips_held =
-		!small && !streams_find_fetch(f->fetcher, f->id, at);
+		!small && !fetch_find_held(f->fetcher, f->id, at);
 	uint64_t block = f->fetcher->env->block_size, start = 0, stop;
 
 	*from = at / STORE_PAGE * STORE_PAGE;
@@ -415,16 +408,6 @@ void fetch_missing(struct file *f, uint64_t at, uint64_t end,
 	}
 }
 
-struct block_id fetch_block(const struct fetch *fetch)
-{
-	uint64_t size = fetch->file->fetcher->env->block_size;
-
-	return (struct block_id){
-		.file = fetch->file->id,
-		.index = size ? (uint32_t)(fetch->offset / size) : 0,
-	};
-}
-
 /* The file may have got another mount since the fetch was queued. */
 static struct storage_window *fetch_window(const struct fetch *fetch)
 {
@@ -473,7 +456,7 @@ static void on_retry(struct timer *t)
 
 	fetcher->fetches.short_of_memory = false;
 	while (begin_admitted(fetcher)) {
-		fetch_memory_reclaim(fetcher);
+		fetcher->fetches.hooks->reclaim(fetcher);
 		if (!fetch_memory_admits(fetcher)) {
 			retry_queued(fetcher, RETRY_MS);
 			return;
@@ -515,7 +498,7 @@ static void fetch_land(struct fetch *fetch)
 				   loop_clock_us(fetcher->loop));
 	shares_done(&fetcher->fetches.shares, &fetch->share);
 	begin_queued(fetcher);
-	streams_note_room(fetcher);
+	fetcher->fetches.hooks->landed(fetcher);
 }
 
 void fetch_failed(struct fetch *fetch, int code, const struct err *err)
@@ -664,7 +647,7 @@ void fetch_arrived(struct fetch *fetch)
 	accounting_note_arrival(fetch);
 	if (fetch->preload)
 		metric_add(METRIC_preloaded_bytes, fetch->len);
-	streams_note_arrival(fetch);
+	fetcher->fetches.hooks->arrived(fetch);
 	metric_observe_us(METRIC_fill_us,
 			  (loop_now_ms(fetcher->loop) - fetch->started_ms) *
 				  1000);
@@ -683,12 +666,6 @@ static bool fetch_was_refused(const struct fetch *fetch)
 {
 	return fetch->outcome == OUTCOME_NOT_ADMITTED ||
 	       fetch->outcome == OUTCOME_NO_SPACE;
-}
-
-bool fetch_is_overdue(const struct fetch *fetch)
-{
-	return fetch->kept_until_ms &&
-	       loop_now_ms(fetch->file->fetcher->loop) >= fetch->kept_until_ms;
 }
 
 void fetch_offer_again(struct fetch *fetch)
@@ -788,7 +765,7 @@ static void on_filled(struct store_req *req, ssize_t result)
 		store_drop(fetcher->store, f->id);
 	else
 		history_note_file(f, OUTCOME_CACHED, 0);
-	streams_note_outcome(fetch, true);
+	fetcher->fetches.hooks->settled(fetch, true);
 	fetcher->o.cached(fetcher->o.owner, fetch_block(fetch),
 			  fetch->is_stand_in_copy);
 	fetch_end(fetch, 0, NULL);
@@ -810,10 +787,11 @@ void fetches_forget_never_cached(struct fetcher *fetcher)
 	}
 }
 
-void fetches_open(struct fetcher *fetcher)
+void fetches_open(struct fetcher *fetcher, const struct fetch_hooks *hooks)
 {
 	const struct fetch_limits *o = &fetcher->budget->limits;
 
+	fetcher->fetches.hooks = hooks;
 	shares_open(&fetcher->fetches.shares, o->max_fetching);
 	fetcher->fetches.shares.party_max = fetch_party_max;
 	fetcher->fetches.max_kept = o->max_kept;

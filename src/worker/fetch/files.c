@@ -18,7 +18,6 @@
 
 #include "base/mem.h"
 #include "worker/fetch/fetcher.h"
-#include "worker/fetch/origins.h"
 
 /* Files that nobody uses but are still known. */
 #define MAX_IDLE 65536
@@ -54,6 +53,16 @@ struct store_rules file_rules(const struct rules *policy)
 		.group = policy->quota ? policy->quota_dir : 0,
 		.quota = policy->quota,
 	};
+}
+
+struct evict_place file_place(uint32_t mount, schema_bytes path)
+{
+	char *full = mem_printf("%u/%.*s", mount, (int)path.len,
+				path.len ? (const char *)path.ptr : "");
+	const struct evict_place place = evict_place_of(full);
+
+	free(full);
+	return place;
 }
 
 struct file *file_get(struct fetcher *fetcher, uint64_t id)
@@ -134,7 +143,7 @@ static void learn_place(struct file *f, const struct file_info *info)
 	f->moves += f->has_info && !lies_as_said(f, info);
 	free(f->path);
 	f->path = mem_strn(info->path.ptr, info->path.len);
-	f->place = origin_place(info->mount, info->path);
+	f->place = file_place(info->mount, info->path);
 	f->version.len = (uint8_t)info->version.len;
 	if (info->version.len)
 		memcpy(f->version.bytes, info->version.ptr, info->version.len);
@@ -521,7 +530,6 @@ void files_note_policy_change(struct fetcher *fetcher)
 {
 	fetcher->files.rule_changes++;
 	info_cache_invalidate_all(&fetcher->infos);
-	fetches_forget_never_cached(fetcher);
 }
 
 bool file_is_known(const struct fetcher *fetcher, uint64_t id)

@@ -118,6 +118,9 @@ struct file_table {
 void files_init(struct fetcher *fetcher);
 /* Converts a path policy into the part that the store needs. */
 struct store_rules file_rules(const struct rules *policy);
+/* Returns the file's directory, as the eviction policy knows it.  `path` is
+ * relative to the mount's storage. */
+struct evict_place file_place(uint32_t mount, schema_bytes path);
 /* Returns the file's entry, creating it if necessary.  It stays valid until
  * file_put(). */
 struct file *file_get(struct fetcher *fetcher, uint64_t id);

@@ -14,16 +14,6 @@ struct waiting_use {
 	uint64_t offset, len;
 };
 
-struct evict_place origin_place(uint32_t mount, schema_bytes path)
-{
-	char *full = mem_printf("%u/%.*s", mount, (int)path.len,
-				path.len ? (const char *)path.ptr : "");
-	const struct evict_place place = evict_place_of(full);
-
-	free(full);
-	return place;
-}
-
 static void on_info(struct file_wait *wait, int code,
 		    const struct err *err ATTR_UNUSED)
 {

@@ -7,13 +7,10 @@
  */
 #pragma once
 
-#include "store/store.h"
-#include "wire/messages.h"
+#include <stdint.h>
 
 struct fetcher;
 
-/* `path` is relative to the mount's storage. */
-struct evict_place origin_place(uint32_t mount, schema_bytes path);
 /* Calls store_note_use() once the file's info is known.  Does nothing if that
  * cannot be looked up. */
 void origin_note_use(struct fetcher *fetcher, uint64_t id, uint64_t offset,

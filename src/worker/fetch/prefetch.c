@@ -78,7 +78,7 @@ static void prefetch_call_fail(struct prefetch_call *a, int code,
 
 	if (err && err->msg[0])
 		rpc_fail_err(a->call, code,
-			     fetcher_error_for(a->call, code, err, &room));
+			     fetch_error_for(a->call, code, err, &room));
 	else
 		rpc_fail(a->call, code, "prefetch: %s", err_text(code));
 	prefetch_call_end(a);

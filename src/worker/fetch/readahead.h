@@ -7,24 +7,8 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
-
-#include "base/list.h"
-#include "base/map.h"
-#include "core/policy/access_pattern.h"
-#include "core/policy/placement.h"
-
-struct file;
-struct fetcher;
-
-/* The access patterns of the large files that were read last. */
-struct readahead {
-	struct map patterns; /* by file id */
-	struct list by_age;  /* the same, least recently read first */
-	struct map families; /* by a hash of directory and suffix */
-};
+#include "worker/fetch/readahead_parts.h"
+#include "worker/fetch/readahead_patterns.h"
 
 /* What read-ahead knows about one read.  Zero it. */
 struct readahead_read {
@@ -34,19 +18,10 @@ struct readahead_read {
 	bool followed;               /* The advice has been acted on. */
 };
 
-void readahead_init(struct fetcher *fetcher);
-/* Frees all patterns. */
-void readahead_forget(struct fetcher *fetcher);
-void readahead_close(struct fetcher *fetcher);
-
 /* Classifies a read, unless that has been done.  Does nothing if `f` is NULL or
  * has no info yet. */
 void readahead_classify(struct file *f, struct readahead_read *read,
 			uint64_t offset, size_t len, struct read_intent intent);
-/* Returns the first offset from `at` on that is neither cached, in flight nor
- * in memory.  The result is at least `end` if there is none before it. */
-uint64_t readahead_first_missing(const struct file *f, uint64_t at,
-				 uint64_t end);
 /* Fetches what a classified read lacks from `at` on.  The last request includes
  * the first bytes of read-ahead.  `instead_of` is as in read_request. */
 void readahead_fetch(struct file *f, const struct readahead_read *read,
@@ -58,20 +33,3 @@ void readahead_continue(struct file *f, struct readahead_read *read,
 /* A stream on another worker is about to reach our block at `offset`: starts
  * fetching `window` bytes there. */
 void readahead_expect(struct file *f, uint64_t offset, uint64_t window);
-
-/* The rest is for streams.c and sweep.c. */
-
-/* Reports that bytes fetched for a run were discarded unread. */
-void readahead_note_loss(const struct file *f, uint64_t run);
-/* Returns where the files that are read like `f` keep the lead for their next
- * stream, or NULL if `f` has no pattern. */
-uint64_t *readahead_family_lead(const struct file *f);
-/* A part is a range that crosses no boundary of a FETCH_UNIT or a block. */
-uint64_t readahead_part_size(const struct file *f);
-uint64_t readahead_part_end(const struct file *f, uint64_t at);
-struct block_id readahead_block(const struct file *f, uint64_t at);
-/* Returns the total number of bytes that read-ahead may have in flight. */
-uint64_t readahead_budget(const struct fetcher *fetcher);
-/* Returns whether another fetch would start at once.  A queued read-ahead would
- * delay the fetches that readers need. */
-bool readahead_may_start(const struct file *f);

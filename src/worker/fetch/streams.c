@@ -194,13 +194,6 @@ static bool is_cached(const struct fetch *fetch)
 			     fetch->offset, 1) > 0;
 }
 
-/* An unsettled range may be outdated without a new version, so it must not be
- * served for long, even to a busy reader. */
-static bool is_expired(const struct fetch *fetch)
-{
-	return fetch->unsettled && fetch_is_overdue(fetch);
-}
-
 /* Returns whether the buffer has the only copy of bytes that are yet to be
  * read. */
 static bool is_awaited(const struct fetch *fetch)
@@ -231,24 +224,6 @@ static void stream_release_passed(struct readahead_stream *s, uint64_t offset)
 	}
 }
 
-struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
-				 uint64_t at)
-{
-	const struct file *f =
-		fetcher->streams.held_bytes ? file_find(fetcher, file) : NULL;
-	struct fetch *fetch;
-
-	if (!f)
-		return NULL;
-	for (struct list *l = f->held.next; l != &f->held; l = l->next) {
-		fetch = list_entry(l, struct fetch, held);
-		if (fetch->complete && at >= fetch->offset && at < fetch->end &&
-		    !is_expired(fetch))
-			return fetch;
-	}
-	return NULL;
-}
-
 /* ---- starting and ending ---- */
 
 static void stream_end(struct readahead_stream *s)
@@ -273,7 +248,7 @@ static uint64_t stream_idle_ms(const struct readahead_stream *s)
 
 static uint64_t hold_ms(const struct fetch *fetch)
 {
-	if (is_expired(fetch))
+	if (fetch_is_expired(fetch))
 		return 0;
 	if (is_awaited(fetch) && !fetch->unsettled)
 		return HOLD_UNREAD_MS;
@@ -487,6 +462,13 @@ void streams_note_outcome(const struct fetch *fetch, bool cached)
 		stream_end(list_entry(l, struct readahead_stream, of_file));
 }
 
+void streams_init(struct fetcher *fetcher)
+{
+	list_init(&fetcher->streams.all);
+	list_init(&fetcher->streams.blocked);
+	list_init(&fetcher->streams.resume.link);
+}
+
 void streams_stop(struct fetcher *fetcher)
 {
 	struct list *l;
@@ -583,7 +565,7 @@ static bool stream_fetch_next(struct readahead_stream *s, uint64_t reach)
 		return true;
 	}
 	if (!fetch)
-		fetch = streams_find_fetch(fetcher, f->id, at);
+		fetch = fetch_find_held(fetcher, f->id, at);
 	if (!fetch) {
 		/* While the lead lasts, wait until a larger request is due. */
 		if ((reach < part_end && !is_last && s->lead > reach / 4) ||

@@ -35,6 +35,7 @@ struct streams {
 	uint64_t returns, pause_ms;
 };
 
+void streams_init(struct fetcher *fetcher);
 /* Returns the number of bytes that may be held ahead of a run. */
 uint64_t streams_share(const struct file *f, uint64_t run);
 /* Starts, advances or ends the stream of a read's run.  The same read may be
@@ -46,10 +47,6 @@ bool streams_are_near(const struct file *f, uint64_t offset);
 /* Starts a stream whose reader has not arrived yet. */
 void streams_expect(struct file *f, const struct access_advice *advice,
 		    uint64_t window);
-/* Returns a complete fetch that covers `at` and is held by a stream, or
- * NULL. */
-struct fetch *streams_find_fetch(const struct fetcher *fetcher, uint64_t file,
-				 uint64_t at);
 /* Records the duration of a fetch that has just completed. */
 void streams_note_arrival(const struct fetch *fetch);
 /* A fetch has ended, so blocked streams may continue.  Starts no fetch before

@@ -667,8 +667,8 @@ static void reader_step(struct read_call *r)
 			reader_answer(r, r->buf.at);
 			return;
 		}
-		held = streams_find_fetch(r->reads->fetcher, r->id,
-					  r->offset + r->done);
+		held = fetch_find_held(r->reads->fetcher, r->id,
+				       r->offset + r->done);
 		if (held)
 			more = read_held(r, held);
 		else if (r->method != BY_REFETCH &&
@@ -818,7 +818,7 @@ static void reader_fail(struct read_call *r, int code, const struct err *err)
 
 	if (err && err->msg[0])
 		rpc_fail_err(r->call, code,
-			     fetcher_error_for(r->call, code, err, &room));
+			     fetch_error_for(r->call, code, err, &room));
 	else
 		rpc_fail(r->call, code, "read: %s", err_text(code));
 	reader_end(r);

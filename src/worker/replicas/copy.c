@@ -276,7 +276,7 @@ void local_replicas_redirect(struct replicas *replicas,
 
 	/* Read-ahead continues only while its reader takes what it fetched. */
 	if (!len || req->asker ||
-	    streams_find_fetch(replicas->fetcher, req->id, req->offset))
+	    fetch_find_held(replicas->fetcher, req->id, req->offset))
 		return;
 	req->id = store_replica_id(req->id);
 	req->len = (uint32_t)len;

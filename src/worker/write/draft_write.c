@@ -480,8 +480,7 @@ static void on_base(struct draft_base *base, int code, const struct err *err)
 	size_t at, len;
 
 	if (code) {
-		change_end(c, code,
-			   fetcher_error_for(c->call, code, err, &room));
+		change_end(c, code, fetch_error_for(c->call, code, err, &room));
 		return;
 	}
 	if (!c->preparing) {

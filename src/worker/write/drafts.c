@@ -19,7 +19,6 @@
 #include "base/mem.h"
 #include "runtime/loop/timeout.h"
 #include "runtime/report/metrics.h"
-#include "worker/fetch/origins.h"
 #include "worker/write/draft.h"
 #include "worker/write/retention.h"
 
@@ -468,7 +467,7 @@ void drafts_drop(struct drafts *drafts, uint64_t draft, uint64_t mark,
 		   st.length == as->length) {
 		d->as.mark = mark;
 		d->as.mount = as->mount;
-		d->as.place = origin_place(as->mount, as->path);
+		d->as.place = file_place(as->mount, as->path);
 		d->as.rules = file_rules(&as->rules);
 		d->as.file = d->as.rules.never ? 0 : as->id;
 	}
