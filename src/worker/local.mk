@@ -27,6 +27,7 @@ libworker_a_SOURCES += %D%/common/storage_watch.c %D%/common/storage_watch.h
 libworker_a_SOURCES += %D%/fetch/accounting.c %D%/fetch/accounting.h
 libworker_a_SOURCES += %D%/fetch/announcer.c %D%/fetch/announcer.h
 libworker_a_SOURCES += %D%/fetch/broadcast_fetch.c %D%/fetch/broadcast_fetch.h
+libworker_a_SOURCES += %D%/fetch/caching.c %D%/fetch/caching.h
 libworker_a_SOURCES += %D%/fetch/draft_reader.c %D%/fetch/draft_reader.h
 libworker_a_SOURCES += %D%/fetch/duplicates.c %D%/fetch/duplicates.h
 libworker_a_SOURCES += %D%/fetch/fetch.c %D%/fetch/fetch.h

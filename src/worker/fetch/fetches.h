@@ -37,7 +37,7 @@ struct fetches {
 	uint64_t disk_ms;
 	uint64_t sending;   /* bytes held by replies being sent */
 	struct timer retry; /* runs while fetches wait for memory */
-	struct map outages; /* struct home_outage, by worker */
+	struct map outages; /* by worker; see caching.c */
 	bool short_of_memory;
 	bool stopped; /* New fetches are cancelled at once. */
 };
