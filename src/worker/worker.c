@@ -14,7 +14,6 @@
 #include "runtime/memory/memory.h"
 #include "runtime/network/address.h"
 #include "store/drafts/drafts.h"
-#include "worker/fetch/sources.h"
 #include "worker/state.h"
 #include "worker/write/spill_note.h"
 
@@ -59,7 +58,7 @@ static void on_new_leader(void *owner)
 
 static void on_peer_unreachable(void *owner, uint32_t peer)
 {
-	sources_peer_unreachable(&((struct worker *)owner)->fetcher, peer);
+	fetches_peer_unreachable(&((struct worker *)owner)->fetcher, peer);
 }
 
 static void on_session_lost(void *role, struct rpc_session *s)

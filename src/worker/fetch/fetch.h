@@ -11,28 +11,26 @@
 #include "store/store.h"
 #include "wire/messages.h"
 #include "worker/common/fair_queue.h"
-#include "worker/common/mounts.h"
-#include "worker/common/storage_watch.h"
-#include "worker/fetch/broadcast_fetch.h"
 #include "worker/fetch/files.h"
 #include "worker/fetch/history.h"
-#include "worker/fetch/peer_pools.h"
+#include "worker/fetch/sources/broadcast.h"
+#include "worker/fetch/sources/duplicates.h"
+#include "worker/fetch/sources/own_store.h"
+#include "worker/fetch/sources/peer.h"
+#include "worker/fetch/sources/peer_pools.h"
+#include "worker/fetch/sources/pool.h"
+#include "worker/fetch/sources/storage.h"
 
-#define FETCH_UNIT   (UINT64_C(4) << 20) /* maximum size of a fetch */
-#define PEERS_ASKED  3                   /* maximum peers tried per fetch */
-#define FORMER_HOMES 5                   /* further ones: see former_homes.h */
+#define FETCH_UNIT (UINT64_C(4) << 20) /* maximum size of a fetch */
 
+/* Only fetches.c sets the state.  It has the table of transitions. */
 enum fetch_state {
-	FETCH_QUEUED,     /* see quota_throttle.h and common/fair_queue.h */
-	FETCH_LOCATING,   /* choosing the next source */
-	FETCH_FROM_PEER,  /* reading from another worker */
-	FETCH_LIMITED,    /* waiting for the mount's limit on reads */
-	FETCH_FROM_UFS,   /* reading from the storage, using `mount` */
-	FETCH_FROM_RELAY, /* the same through another worker */
-	FETCH_FROM_DRAFT, /* reading a draft, or from this worker's store */
-	FETCH_ARRIVED,    /* complete, and being written to the store */
-	FETCH_KEPT,       /* complete, but only in memory: see `outcome` */
-	FETCH_ENDED,      /* over; references to it may remain */
+	FETCH_QUEUED,   /* see quota_throttle.h and common/fair_queue.h */
+	FETCH_LOCATING, /* asking the master, or choosing the next source */
+	FETCH_READING,  /* The source `reading` has the fetch. */
+	FETCH_ARRIVED,  /* complete, and being written to the store */
+	FETCH_KEPT,     /* complete, but only in memory: see `outcome` */
+	FETCH_ENDED,    /* over; references to it may remain */
 };
 
 /* One range in flight. */
@@ -59,7 +57,7 @@ struct fetch {
 	 * sent. */
 	size_t kept;
 	size_t kept_tail; /* bytes at the end that the pool has supplied */
-	enum read_source source;
+	enum read_source source; /* as it is reported to readers */
 	bool needs_storage;  /* The source is the storage, or waits for it. */
 	struct list waiting; /* struct fetch_wait */
 
@@ -89,48 +87,31 @@ struct fetch {
 	bool preload;    /* An automatic preload did, as `background` work. */
 	_Atomic bool awaited; /* A program has waited for it. */
 
-	/* See pool_source.h, and ufs_identity_needs_read(). */
-	struct pool_source *pool;
-	struct pool_key key;
-	bool key_needs_read;
+	struct pool_key key; /* set if the range may enter the pool */
 	/* Another job had a part in it, so its duration says nothing about the
 	 * storage. */
 	bool is_untimed;
-
-	/* The peers that were tried. */
-	uint32_t asked[PEERS_ASKED + FORMER_HOMES];
-	unsigned n_asked;
-	uint32_t asking;         /* the peer, in FETCH_FROM_PEER */
-	unsigned duplicate_step; /* the position of duplicates_next() */
-	struct peer_pools_search search;
-	enum broadcast_state broadcast;
 	uint32_t instead_of; /* an unreachable home, not to be tried */
 
-	/* The location that was tried last, copied because the file's metadata
-	 * may change meanwhile, and why the bytes were not there.  See
-	 * sources.c. */
-	struct {
-		char *path;
-		struct ufs_version version;
-		uint64_t server_time;
-		unsigned moves;  /* file->moves at that time */
-		unsigned misses; /* locations that failed */
-		bool at_next;    /* `path` is the file's next_path */
-		bool staged;
-		struct err *missed;
-	} tried;
+	/* What the sources share: see sources/source.h. */
+	const struct source *reading; /* NULL unless in FETCH_READING */
+	const struct source_reports *report;
+	struct source_call call;
+	struct tried_location tried;
 
-	/* One member for each thing that a fetch can wait for. */
-	struct share_wait share;
+	/* The state of each source.  A draft needs none between its reads. */
+	struct own_store_search own_store;
+	struct broadcast_source broadcast;
+	struct peer_search peers;
+	struct duplicate_search duplicates;
+	struct pool_search pool;
+	struct peer_pools_search peer_pools;
+	struct storage_source storage;
+
+	/* What fetches.c waits for. */
+	struct share_wait share;      /* in FETCH_QUEUED */
 	struct storage_flight flight; /* unless the fetch is `relayed` */
-	struct file_wait holders;
-	struct rpc_pending peer;
-	struct mount_wait mount_wait;
-	struct limited_read limited;
-	bool admitted; /* by the limit, for the next read of the storage */
-	struct open_mount *mount;
-	struct ufs_req ufs;
-	struct storage_use storage;
+	struct file_wait lookup;      /* in FETCH_LOCATING */
 	struct store_req fill;
 	struct timer forget; /* expiry, in FETCH_KEPT */
 	/* Ends a delay, or retries a write to a full store. */
@@ -150,7 +131,8 @@ struct fetch_wait {
 	void (*done)(struct fetch_wait *wait, int code, const struct err *err);
 };
 
-/* Returns how many bytes the storage has to supply. */
+/* Returns the size of the gap: the bytes from `kept` on that the current source
+ * has to supply. */
 static inline size_t fetch_gap(const struct fetch *fetch)
 {
 	return fetch->len - fetch->kept - fetch->kept_tail;

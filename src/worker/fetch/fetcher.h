@@ -2,22 +2,30 @@
  * The fetch module brings byte ranges of files into this worker's cache, from
  * other workers or from the storage, on demand or ahead of readers.
  *
- *	files.h            metadata of the files being fetched
- *	info_cache.h       the same, prefetched for many files at once
- *	fetches.h          ranges in flight, shared by all their readers
- *	memory.h           admission against the memory budget
- *	sources.h          choice of a peer, a draft or the storage
- *	broadcast_fetch.h  receiving in a chain broadcast
- *	duplicates.h       cached files of other mounts with the same bytes
- *	pool_source.h      cached files of other jobs
- *	peer_pools.h       files that other jobs have cached on other nodes
- *	draft_reader.h     reading bytes that are not persisted yet
+ * Each group of files calls only the groups below it.  Fetches and sources
+ * report upwards through struct fetch_hooks and struct source_reports.
+ *
  *	readahead.h        read-ahead, with streams.h and sweep.h
  *	prefetch.h         read-ahead that a client requests
+ *	reclaim.h          freeing memory for a fetch
+ *
+ *	fetches.h          the state machine of a fetch; start reading here
+ *
  *	quota_throttle.h   rate limit for data sets over their quota
+ *	memory.h           admission against the memory budget
+ *	sources.h          the ordered table of sources
+ *	relocate.h         bytes that are not where the master said
+ *	caching.h          whether a range is written to the store
+ *	accounting.h       hits, misses and fetches of each mount
+ *
+ *	sources/           peers, drafts, duplicates, pools and the storage
+ *
+ *	fetch.h            a range in flight, shared by all its readers
+ *	draft_reader.h     reading bytes that are not persisted yet
  *	in_use.h           old versions that clients still have open
  *	history.h          why opens were hits or misses
- *	accounting.h       hits, misses and fetches of each mount
+ *	files.h            metadata of the files being fetched
+ *	info_cache.h       the same, prefetched for many files at once
  *
  * Runs on the worker's loop.
  */
@@ -34,10 +42,10 @@
 #include "worker/fetch/in_use.h"
 #include "worker/fetch/info_cache.h"
 #include "worker/fetch/memory.h"
-#include "worker/fetch/pool_source.h"
 #include "worker/fetch/prefetch.h"
 #include "worker/fetch/quota_throttle.h"
 #include "worker/fetch/readahead.h"
+#include "worker/fetch/sources/pool.h"
 #include "worker/fetch/streams.h"
 
 struct fetcher_options {

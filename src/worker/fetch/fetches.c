@@ -2,17 +2,20 @@
  * Runs fetches: transfers of byte ranges to this worker.  One fetch serves all
  * readers of its range, and the store is written from the same buffer.
  *
- * A reader that finds a byte neither cached nor in flight starts a fetch.  The
- * fetch waits for its share of the bytes in flight (common/fair_queue.h) and
- * for memory (memory.h), and then reads from a source (sources.c).  Each waiter
- * is woken as soon as its bytes have arrived.  The complete range is written to
- * the store, which ends the fetch.  Cancelling a wait does not cancel the
- * fetch.
+ *	QUEUED -> LOCATING <-> READING -> ARRIVED <-> KEPT       any -> ENDED
  *
- * Failures: an error of the sources goes to all waiters.  A range that the
- * store rejects, or that must not be cached, is kept in memory for some
- * seconds.  Otherwise a reader of small pieces would fetch it again for each
- * piece.
+ * A reader that finds a byte neither cached nor in flight starts a fetch.  The
+ * fetch is QUEUED until it has its share of the bytes in flight
+ * (common/fair_queue.h) and memory (memory.h).  While LOCATING, it asks the
+ * master if necessary, and chooses a source (sources.h).  It is READING until
+ * that source reports a result.  Each waiter is woken as soon as its bytes have
+ * arrived.  The ARRIVED range is written to the store, which ends the fetch.
+ * Cancelling a wait does not cancel the fetch.
+ *
+ * Failures: after a miss the fetch is LOCATING again.  An error goes to all
+ * waiters.  A range that the store rejects, or that must not be cached
+ * (caching.h), is KEPT in memory for some seconds.  Otherwise a reader of small
+ * pieces would fetch it again for each piece.
  */
 
 #include <assert.h>
@@ -22,10 +25,12 @@
 #include "base/amount.h"
 #include "base/backoff.h"
 #include "base/mem.h"
+#include "base/transition.h"
 #include "runtime/memory/buffer.h"
 #include "runtime/report/metrics.h"
 #include "worker/fetch/caching.h"
 #include "worker/fetch/fetcher.h"
+#include "worker/fetch/relocate.h"
 #include "worker/fetch/sources.h"
 
 #define KEEP_MS 10000
@@ -38,7 +43,31 @@
 
 static void begin_queued(struct fetcher *fetcher);
 static void retry_queued(struct fetcher *fetcher, uint64_t delay_ms);
+static void fetch_locate(struct fetch *fetch);
+static void fetch_arrived(struct fetch *fetch);
 static void on_filled(struct store_req *req, ssize_t result);
+
+static const unsigned fetch_transitions[] = {
+	[FETCH_QUEUED] = TO(FETCH_LOCATING) | TO(FETCH_ENDED),
+	[FETCH_LOCATING] = TO(FETCH_READING) | TO(FETCH_ENDED),
+	[FETCH_READING] =
+		TO(FETCH_LOCATING) | TO(FETCH_ARRIVED) | TO(FETCH_ENDED),
+	[FETCH_ARRIVED] = TO(FETCH_KEPT) | TO(FETCH_ENDED),
+	[FETCH_KEPT] = TO(FETCH_ARRIVED) | TO(FETCH_ENDED),
+	/* A range that only a stream holds is offered to the store again. */
+	[FETCH_ENDED] = TO(FETCH_ARRIVED),
+};
+
+static void fetch_set_state(struct fetch *fetch, enum fetch_state to)
+{
+	ASSERT_TRANSITION(fetch_transitions, fetch->state, to);
+	assert(!fetch->call.in_flight);
+	assert(fetch->kept <= fetch->got && fetch->got <= fetch->len);
+	assert(to == FETCH_ENDED ||
+	       fetch->complete == (to == FETCH_ARRIVED || to == FETCH_KEPT));
+	fetch->state = to;
+	fetch->reading = NULL;
+}
 
 /* These bracket the time in which a fetch is neither kept nor ended. */
 static void fetches_hold(struct fetcher *fetcher)
@@ -82,7 +111,7 @@ void fetch_put(struct fetch *fetch)
 		fetcher->budget->held -= buffer_cost(fetch->len);
 	buffer_put(fetch->buf, fetch->len);
 	file_put(fetch->file);
-	free(fetch->tried.path);
+	free(fetch->storage.path);
 	free(fetch->tried.missed);
 	free(fetch);
 }
@@ -154,13 +183,12 @@ static void fetch_wake(struct fetch *fetch, bool all, int code,
 
 /* ---- ending a fetch ---- */
 
-/* Ends a fetch without keeping its range in memory. */
-static void fetch_end(struct fetch *fetch, int code, const struct err *err)
+/* Releases a fetch that has just entered FETCH_ENDED, and wakes its waiters. */
+static void fetch_finish(struct fetch *fetch, int code, const struct err *err)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 
 	pool_source_end(fetch);
-	fetch->state = FETCH_ENDED;
 	list_remove(&fetch->queue);
 	list_remove(&fetch->link);
 	fetch_wake(fetch, true, code, err);
@@ -168,13 +196,21 @@ static void fetch_end(struct fetch *fetch, int code, const struct err *err)
 	fetches_release(fetcher);
 }
 
+/* Ends a fetch without keeping its range in memory. */
+static void fetch_end(struct fetch *fetch, int code, const struct err *err)
+{
+	fetch_set_state(fetch, FETCH_ENDED);
+	fetch_finish(fetch, code, err);
+}
+
 void fetch_forget(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 
+	assert(fetch->state == FETCH_KEPT);
 	fetcher->fetches.kept_bytes -= fetch->len;
 	loop_timer_stop(&fetch->forget);
-	fetch->state = FETCH_ENDED;
+	fetch_set_state(fetch, FETCH_ENDED);
 	list_remove(&fetch->queue);
 	list_remove(&fetch->link);
 	fetch_put(fetch);
@@ -222,7 +258,7 @@ static void fetch_keep(struct fetch *fetch, enum outcome outcome)
 	}
 	fetch_get(fetch);
 	pool_source_end(fetch);
-	fetch->state = FETCH_KEPT;
+	fetch_set_state(fetch, FETCH_KEPT);
 	fetch->outcome = outcome;
 	fetch->kept_until_ms = loop_now_ms(fetcher->loop) + KEEP_MS;
 	fetcher->fetches.hooks->settled(fetch, false);
@@ -343,6 +379,7 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 
 	choose_range(f, at, end, exact, &fetch->offset, &fetch->end);
 	assert(at >= fetch->offset && at < fetch->end);
+	fetch->state = FETCH_QUEUED;
 	fetch->file = f;
 	list_init(&fetch->again.link);
 	f->users++;
@@ -355,10 +392,8 @@ static struct fetch *fetch_new(struct file *f, uint64_t at, uint64_t end,
 	fetch->cancelled = fetcher->fetches.stopped;
 	list_init(&fetch->waiting);
 	list_init(&fetch->queue);
-	list_init(&fetch->holders.link);
 	list_push_back(&f->fetches, &fetch->link);
 	fetches_hold(fetcher);
-	fetch->state = FETCH_QUEUED;
 	delay_ms = scans_delay_ms(fetcher, &f->rules, fetch->len);
 	if (delay_ms && !fetch->cancelled) {
 		list_push_back(&fetcher->fetches.delayed, &fetch->queue);
@@ -429,7 +464,7 @@ static bool begin_admitted(struct fetcher *fetcher)
 		if (!share)
 			break;
 		fetch = container_of(share, struct fetch, share);
-		fetch->state = FETCH_LOCATING;
+		fetch_set_state(fetch, FETCH_LOCATING);
 		fetch->buf = buffer_get(fetch->len);
 		fetcher->budget->held += buffer_cost(fetch->len);
 		list_push_back(&fetcher->fetches.active, &fetch->queue);
@@ -440,7 +475,7 @@ static bool begin_admitted(struct fetcher *fetcher)
 			storage_window_begin(fetch_window(fetch),
 					     &fetch->flight, fetch->len,
 					     loop_clock_us(fetcher->loop));
-		source_start(fetch);
+		fetch_locate(fetch);
 	}
 	return false;
 }
@@ -476,14 +511,6 @@ static void begin_queued(struct fetcher *fetcher)
 		retry_queued(fetcher, 0);
 }
 
-/* ---- results from the source ---- */
-
-void fetch_progress(struct fetch *fetch, size_t got)
-{
-	fetch->got = got;
-	fetch_wake(fetch, false, 0, NULL);
-}
-
 /* The fetch is no longer in flight, so others may start. */
 static void fetch_land(struct fetch *fetch)
 {
@@ -499,12 +526,114 @@ static void fetch_land(struct fetch *fetch)
 	fetcher->fetches.hooks->landed(fetcher);
 }
 
-void fetch_failed(struct fetch *fetch, int code, const struct err *err)
+static void fetch_failed(struct fetch *fetch, int code, const struct err *err)
 {
-	fetch->state = FETCH_ENDED;
+	fetch_set_state(fetch, FETCH_ENDED);
 	fetch_land(fetch);
-	fetch_end(fetch, code, err);
+	fetch_finish(fetch, code, err);
 }
+
+/* ---- locating and reading ---- */
+
+static void fetch_read(struct fetch *fetch, const struct source *source)
+{
+	assert(fetch->got == fetch->kept);
+	fetch_set_state(fetch, FETCH_READING);
+	fetch->reading = source;
+	source->start(fetch);
+}
+
+static void fetch_progress(struct fetch *fetch, size_t got)
+{
+	assert(fetch->state == FETCH_READING);
+	fetch->got = got;
+	fetch_wake(fetch, false, 0, NULL);
+}
+
+static void on_info_refreshed(struct file_wait *wait, int code,
+			      const struct err *err)
+{
+	struct fetch *fetch = container_of(wait, struct fetch, lookup);
+	const struct relocation r = relocate(fetch, code, err);
+
+	if (r.source)
+		fetch_read(fetch, r.source);
+	else
+		fetch_failed(fetch, r.code, &r.err);
+}
+
+static void fetch_missed(struct fetch *fetch, const struct err *err)
+{
+	const struct source *missed = fetch->reading;
+
+	assert(missed);
+	fetch_set_state(fetch, FETCH_LOCATING);
+	if (!err) {
+		fetch->kept = fetch->got;
+		fetch_read(fetch, sources_next(fetch, missed));
+		return;
+	}
+	free(fetch->tried.missed);
+	fetch->tried.missed = mem_copy(err, sizeof(*err));
+	fetch->tried.misses++;
+	fetch->lookup.done = on_info_refreshed;
+	file_refresh_info(fetch->file, &fetch->lookup);
+}
+
+static const struct source_reports fetch_reports = {
+	.progress = fetch_progress,
+	.arrived = fetch_arrived,
+	.missed = fetch_missed,
+	.failed = fetch_failed,
+	.release = fetch_put,
+};
+
+/* If the lookup has failed, the holders already known are used. */
+static void on_holders(struct file_wait *wait, int code ATTR_UNUSED,
+		       const struct err *err ATTR_UNUSED)
+{
+	struct fetch *fetch = container_of(wait, struct fetch, lookup);
+
+	fetch_read(fetch, sources_next(fetch, NULL));
+}
+
+static void fetch_locate(struct fetch *fetch)
+{
+	fetch->report = &fetch_reports;
+	fetch->lookup.done = on_holders;
+	if (file_await_holders(fetch->file, fetch_is_background(fetch),
+			       &fetch->lookup))
+		on_holders(&fetch->lookup, 0, NULL);
+}
+
+/* Makes the fetch fail soon, unless it completes first. */
+static void fetch_cancel(struct fetch *fetch)
+{
+	fetch->cancelled = true;
+	if (fetch->reading && fetch->reading->cancel)
+		fetch->reading->cancel(fetch);
+}
+
+bool fetch_waits_for_peer(const struct fetch *fetch)
+{
+	if (fetch->state == FETCH_QUEUED)
+		return fetch->relayed;
+	return fetch->call.in_flight && fetch->reading != &source_storage;
+}
+
+void fetches_peer_unreachable(struct fetcher *fetcher, uint32_t peer)
+{
+	struct list *active = &fetcher->fetches.active;
+	struct fetch *fetch;
+
+	for (struct list *l = active->next; l != active; l = l->next) {
+		fetch = list_entry(l, struct fetch, queue);
+		if (fetch->call.worker == peer)
+			source_call_cancel(fetch);
+	}
+}
+
+/* ---- writing to the store ---- */
 
 /* Whether a program has read a range that the store was offered only as a
  * preload, for which it evicts nothing that is in use. */
@@ -524,14 +653,15 @@ static void fetch_fill(struct fetch *fetch)
 	store_fill(fetcher->store, &fetch->fill, on_filled);
 }
 
-void fetch_arrived(struct fetch *fetch)
+static void fetch_arrived(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
 	enum outcome outcome;
 
-	fetch->state = FETCH_ARRIVED;
+	assert(fetch->state == FETCH_READING);
 	fetch->got = fetch->len;
 	fetch->complete = true;
+	fetch_set_state(fetch, FETCH_ARRIVED);
 	accounting_note_arrival(fetch);
 	if (fetch->preload)
 		metric_add(METRIC_preloaded_bytes, fetch->len);
@@ -574,7 +704,7 @@ void fetch_offer_again(struct fetch *fetch)
 	}
 	list_push_back(&fetcher->fetches.active, &fetch->queue);
 	fetches_hold(fetcher);
-	fetch->state = FETCH_ARRIVED;
+	fetch_set_state(fetch, FETCH_ARRIVED);
 	fetch->kept_until_ms = 0;
 	fetch->was_offered_again = true;
 	fetch_fill(fetch);
@@ -721,6 +851,6 @@ void fetches_stop(struct fetcher *fetcher)
 			  &err);
 	for (l = all->active.next; l != &all->active; l = next) {
 		next = l->next;
-		source_cancel(list_entry(l, struct fetch, queue));
+		fetch_cancel(list_entry(l, struct fetch, queue));
 	}
 }

@@ -85,12 +85,12 @@ void fetch_offer_again(struct fetch *fetch);
 /* Discards a fetch in FETCH_KEPT.  The next read fetches the range again. */
 void fetch_forget(struct fetch *fetch);
 
-/* Called by the source when the first `got` bytes have arrived, when all have,
- * and on failure. */
-void fetch_progress(struct fetch *fetch, size_t got);
-void fetch_arrived(struct fetch *fetch);
-void fetch_failed(struct fetch *fetch, int code, const struct err *err);
+/* Returns whether the fetch is asking for a peer's cached bytes, or is queued
+ * and will ask the block's home. */
+bool fetch_waits_for_peer(const struct fetch *fetch);
 
+/* The peer is unreachable: moves its fetches to other sources. */
+void fetches_peer_unreachable(struct fetcher *fetcher, uint32_t peer);
 /* Discards the ranges that a "never cache" policy has kept out of the store, so
  * that they can be cached when they are read again. */
 void fetches_forget_never_cached(struct fetcher *fetcher);

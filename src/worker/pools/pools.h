@@ -5,7 +5,7 @@
  * The *members* are the live workers that have a pool.  They divide the keys
  * into equal ranges, and the *owner* of a range keeps a directory of the
  * members that hold its blocks.  So a miss asks one owner and then a holder
- * (fetch/peer_pools.h), and a directory is as large as an average pool,
+ * (fetch/sources/peer_pools.h), and a directory is as large as an average pool,
  * whatever the job's size.
  *
  * The directory affects only speed: a holder is asked by the whole key, and

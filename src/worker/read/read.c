@@ -28,7 +28,7 @@
 #include "base/mem.h"
 #include "runtime/report/metrics.h"
 #include "store/cache/sharing.h"
-#include "worker/fetch/duplicates.h"
+#include "worker/fetch/sources/duplicates.h"
 #include "worker/read/offer.h"
 #include "worker/read/reads.h"
 
@@ -611,8 +611,7 @@ static bool read_missing(struct read_call *r)
 	fetch = fetch_find(f, r->offset + r->done);
 	/* Two workers that ask each other would deadlock. */
 	if (fetch && r->kind == READ_IF_PRESENT &&
-	    (fetch->state == FETCH_FROM_PEER ||
-	     (fetch->state == FETCH_QUEUED && fetch->relayed))) {
+	    fetch_waits_for_peer(fetch)) {
 		reader_fail(r, -ENOENT, NULL);
 		return false;
 	}

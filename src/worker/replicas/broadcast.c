@@ -21,7 +21,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "worker/fetch/broadcast_fetch.h"
+#include "worker/fetch/sources/broadcast.h"
 #include "worker/replicas/replicas.h"
 
 #define SLOTS       1024  /* a power of two */

@@ -8,7 +8,7 @@
  * (broadcast_recommend_workers()).  That worker asks the home worker for each
  * range, and is redirected to the worker that received the range last
  * (broadcast_join_chain()).  The latter forwards the bytes as they arrive
- * (fetch/broadcast_fetch.h).  So each host receives a range once and sends it
+ * (fetch/sources/broadcast.h).  So each host receives a range once and sends it
  * once, and the last host finishes little later than a single reader would.
  *
  * Runs on the worker's loop.

@@ -8,7 +8,7 @@
 #include <string.h>
 
 #include "base/mem.h"
-#include "worker/fetch/broadcast_fetch.h"
+#include "worker/fetch/sources/broadcast.h"
 #include "worker/replicas/replicas.h"
 
 struct describe_call {

@@ -1,5 +1,5 @@
 /*
- * Implements pool_source.h.
+ * Implements pool.h.
  *
  * A fetch claims its range (store/pool/claims.h), and then reads the pool.  The
  * storage is asked only for the part between the pages that were found.  If
@@ -13,7 +13,7 @@
  *   has ended.  Its buffer leaves the memory budget, or no fetch could start.
  */
 
-#include "worker/fetch/pool_source.h"
+#include "worker/fetch/sources/pool.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -26,7 +26,6 @@
 #include "runtime/report/metrics.h"
 #include "store/cache/sharing.h"
 #include "worker/fetch/fetcher.h"
-#include "worker/fetch/sources.h"
 
 /* A disk has stalled if it ends no read for this long. */
 #define STALL_MS timeout_scaled(1000)
@@ -58,6 +57,7 @@ struct pool_source {
 	struct fetcher *fetcher;
 	struct fetch *fetch;
 	enum pool_step step;
+	struct mount_wait mount_wait;
 	struct claim claim;
 	struct store_pool_read read;
 	struct timer timer;
@@ -105,46 +105,49 @@ static bool pool_source_lacks_mount(const struct file *f)
 	       storage_watch_relay(mounts, f->mount);
 }
 
-void pool_source_start(struct fetch *fetch)
+static bool pool_source_applies(struct fetch *fetch)
+{
+	assert(!fetch->pool.source && !fetch->kept_tail);
+	return fetch->file->fetcher->pool.is_open && !fetch->cancelled &&
+	       !pool_source_lacks_mount(fetch->file);
+}
+
+static void pool_source_start(struct fetch *fetch)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
-	struct pool_source *s;
+	struct pool_source *s = mem_alloc(sizeof(*s));
 
-	assert(!fetch->pool && !fetch->kept_tail);
-	if (!fetcher->pool.is_open || fetch->cancelled ||
-	    pool_source_lacks_mount(fetch->file)) {
-		source_use_storage(fetch);
-		return;
-	}
-	fetch->pool = s = mem_alloc(sizeof(*s));
+	fetch->pool.source = s;
 	*s = (struct pool_source){ fetcher, fetch, .may_wait = true };
 	list_init(&s->timer.link);
-	fetch->mount_wait.done = pool_source_on_mount;
-	mount_get(fetcher->mounts, &fetch->mount_wait, fetch->file->mount);
+	s->mount_wait.done = pool_source_on_mount;
+	mount_get(fetcher->mounts, &s->mount_wait, fetch->file->mount);
 }
 
 static void pool_source_on_mount(struct mount_wait *wait, struct open_mount *m,
 				 int code, const struct err *err)
 {
-	struct fetch *fetch = container_of(wait, struct fetch, mount_wait);
-	struct pool_source *s = fetch->pool;
+	struct pool_source *s =
+		container_of(wait, struct pool_source, mount_wait);
+	struct fetch *fetch = s->fetch;
 	const struct file *f = fetch->file;
 
 	if (m && m->id == f->mount && pool_source_is_stored(f)) {
 		fetch->key = mount_pool_key(m, f->path, &f->version, f->length);
-		fetch->key_needs_read = ufs_identity_needs_read(&m->identity);
+		fetch->pool.key_needs_read =
+			ufs_identity_needs_read(&m->identity);
 	}
 	if (m)
 		mount_put(m);
 	s->claim.range = (struct pool_range){ fetch->key, f->length,
 					      fetch->offset, fetch->len };
 	if (!m && code != -ENODEV)
-		fetch_failed(fetch, code, err);
+		fetch->report->failed(fetch, code, err);
 	else if (pool_key_is_set(fetch->key) && !fetch->kept &&
 		 !s->fetcher->pool.abandoned)
 		pool_source_claim(s);
 	else
-		source_use_storage(fetch);
+		fetch->report->missed(fetch, NULL);
 }
 
 /* Nobody should wait for a range that is unlikely to be cached. */
@@ -193,13 +196,13 @@ static void pool_source_on_stall(struct timer *t)
 	}
 	assert(!fetch->got); /* No reader uses the buffer. */
 	claim_release(&fetcher->pool.claims, &s->claim);
-	fetch->pool = NULL;
+	fetch->pool.source = NULL;
 	s->step = POOL_ABANDONED;
 	fetcher->pool.abandoned++;
 	env_hold(fetcher->env);
 	fetch->buf = buffer_get(fetch->len);
 	fetch->is_untimed = true;
-	source_use_storage(fetch);
+	fetch->report->missed(fetch, NULL);
 }
 
 static void pool_source_free_abandoned(struct pool_source *s)
@@ -221,7 +224,7 @@ static void pool_source_hit(struct pool_source *s)
 	/* After a wait for the storage, clients must go on fetching ahead. */
 	fetch->source = fetch->needs_storage ? SOURCE_UFS : SOURCE_LOCAL;
 	fetch->kept_tail = fetch->len;
-	fetch_arrived(fetch);
+	fetch->report->arrived(fetch);
 }
 
 /* Parallel waits count once. */
@@ -310,8 +313,8 @@ static void pool_source_missed(struct pool_source *s)
 	fetch->kept_tail = found.tail;
 	fetch->source = SOURCE_UFS;
 	if (found.head)
-		fetch_progress(fetch, found.head);
-	peer_pools_start(fetch);
+		fetch->report->progress(fetch, found.head);
+	fetch->report->missed(fetch, NULL);
 }
 
 static void pool_source_renew(struct timer *t)
@@ -332,19 +335,31 @@ static void pool_source_renew(struct timer *t)
 		claim_release(&fetcher->pool.claims, &s->claim);
 }
 
+/* A wait for a claim checks `fetch->cancelled` at each poll. */
+const struct source source_pool = {
+	.applies = pool_source_applies,
+	.start = pool_source_start,
+	.is_tried_once = true,
+};
+
+bool pool_source_has_missed(const struct fetch *fetch)
+{
+	return fetch->pool.source && fetch->pool.source->step == POOL_MISSED;
+}
+
 /* A relay does not report a weak version. */
 struct pool_key pool_source_key(const struct fetch *fetch)
 {
 	const bool is_doubtful =
-		fetch->unsettled || fetch->ufs.stat.weak ||
-		(fetch->storage.relay && fetch->key_needs_read);
+		fetch->unsettled || fetch->storage.ufs.stat.weak ||
+		(fetch->storage.use.relay && fetch->pool.key_needs_read);
 
 	return is_doubtful ? (struct pool_key){ 0 } : fetch->key;
 }
 
 void pool_source_end(struct fetch *fetch)
 {
-	struct pool_source *s = fetch->pool;
+	struct pool_source *s = fetch->pool.source;
 
 	if (!s)
 		return;
@@ -354,5 +369,5 @@ void pool_source_end(struct fetch *fetch)
 	claim_release(&s->fetcher->pool.claims, &s->claim);
 	loop_timer_stop(&s->timer);
 	free(s);
-	fetch->pool = NULL;
+	fetch->pool.source = NULL;
 }

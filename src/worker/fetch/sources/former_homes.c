@@ -6,7 +6,7 @@
  * former home that is in service has a lower id than all workers before it.
  */
 
-#include "worker/fetch/former_homes.h"
+#include "worker/fetch/sources/former_homes.h"
 
 #define ORDER 16 /* the limit of placement_order() */
 

@@ -9,7 +9,7 @@
  * slow lookups have a budget.  An owner goes on listing after we have given up.
  */
 
-#include "worker/fetch/peer_pools.h"
+#include "worker/fetch/sources/peer_pools.h"
 
 #include <assert.h>
 #include <errno.h>
@@ -19,7 +19,6 @@
 #include "runtime/loop/timeout.h"
 #include "runtime/report/metrics.h"
 #include "worker/fetch/fetcher.h"
-#include "worker/fetch/sources.h"
 
 /* It is longer than an owner waits for listings. */
 #define CALL_MS timeout_scaled(5000)
@@ -51,8 +50,7 @@ static struct pool_holders *peer_pools_recent(struct pools *pools, uint32_t tag)
 	return &pools->recent[tag % ARRAY_SIZE(pools->recent)];
 }
 
-/* Sets up fetch->peer, so that sources.c can cancel the call.  Returns NULL if
- * the worker is not to be asked. */
+/* Sets up the call.  Returns NULL if the worker is not to be asked. */
 static struct rpc_client *peer_pools_prepare(struct fetch *fetch,
 					     uint32_t worker)
 {
@@ -61,9 +59,8 @@ static struct rpc_client *peer_pools_prepare(struct fetch *fetch,
 
 	if (!peer || fetch->cancelled || worker == fetch->instead_of)
 		return NULL;
-	fetch->state = FETCH_FROM_PEER;
-	fetch->asking = worker;
-	fetch->peer = (struct rpc_pending){
+	source_call_begin(fetch, worker);
+	fetch->call.pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(pools->env->loop) + CALL_MS,
 	};
 	return peer_rpc(peer);
@@ -82,7 +79,12 @@ static void peer_pools_note_wait(struct pools *pools, uint64_t sent_ms)
 	pools->waited_ms = now_ms;
 }
 
-void peer_pools_start(struct fetch *fetch)
+static bool peer_pools_apply(struct fetch *fetch)
+{
+	return pool_source_has_missed(fetch);
+}
+
+static void peer_pools_start(struct fetch *fetch)
 {
 	struct pools *pools = peer_pools_of(fetch);
 	const struct pool_find_request req = {
@@ -95,19 +97,20 @@ void peer_pools_start(struct fetch *fetch)
 	struct rpc_client *owner = NULL;
 
 	assert(pool_key_is_set(fetch->key) && fetch->got == fetch->kept);
-	fetch->search = (struct peer_pools_search){ .holders.tag = req.tag };
+	fetch->peer_pools =
+		(struct peer_pools_search){ .holders.tag = req.tag };
 	if (recent->tag == req.tag && now_ms < recent->until_ms)
-		fetch->search.holders = *recent;
+		fetch->peer_pools.holders = *recent;
 	else if (pools->n_used_peers)
 		owner = peer_pools_prepare(fetch,
 					   pools_owner(pools, req.prefix));
 	if (owner && pools->forgotten_ms > now_ms + WAIT_PART * WAIT_MS) {
-		fetch->search.is_brief = true;
-		fetch->peer.deadline_ms = now_ms + BRIEF_MS;
+		fetch->peer_pools.is_brief = true;
+		fetch->call.pending.deadline_ms = now_ms + BRIEF_MS;
 	}
 	if (owner)
-		rpc_call(owner, RPC_WORKER_METHOD(pool_find), &fetch->peer,
-			 &req, peer_pools_on_found);
+		rpc_call(owner, RPC_WORKER_METHOD(pool_find),
+			 &fetch->call.pending, &req, peer_pools_on_found);
 	else
 		peer_pools_read_next(fetch);
 }
@@ -115,20 +118,19 @@ void peer_pools_start(struct fetch *fetch)
 static void peer_pools_on_found(struct rpc_pending *p, int code,
 				const void *reply)
 {
-	struct fetch *fetch = container_of(p, struct fetch, peer);
-	struct pool_holders *h = &fetch->search.holders;
+	struct fetch *fetch = source_call_end(p);
+	struct pool_holders *h = &fetch->peer_pools.holders;
 	struct pools *pools = peer_pools_of(fetch);
 	const struct pool_find_reply *r = reply;
 
-	fetch->state = FETCH_LOCATING;
 	fetch->is_untimed |=
 		loop_now_ms(pools->env->loop) > p->sent_ms + PROMPT_MS;
-	if (!fetch->search.is_brief)
+	if (!fetch->peer_pools.is_brief)
 		peer_pools_note_wait(pools, p->sent_ms);
 	if (code) {
-		if (code != -ETIMEDOUT || !fetch->search.is_brief)
-			pools_note_failure(pools, fetch->asking, p, code);
-		source_use_storage(fetch);
+		if (code != -ETIMEDOUT || !fetch->peer_pools.is_brief)
+			pools_note_failure(pools, fetch->call.worker, p, code);
+		fetch->report->missed(fetch, NULL);
 		return;
 	}
 	for (size_t i = 0; i < least(r->workers.n, POOL_HOLDERS); i++)
@@ -142,7 +144,7 @@ static void peer_pools_on_found(struct rpc_pending *p, int code,
 
 static void peer_pools_read_next(struct fetch *fetch)
 {
-	struct peer_pools_search *s = &fetch->search;
+	struct peer_pools_search *s = &fetch->peer_pools;
 	const struct pool_read_request req = {
 		.key_high = fetch->key.high,
 		.key_low = fetch->key.low,
@@ -158,14 +160,15 @@ static void peer_pools_read_next(struct fetch *fetch)
 		holder = peer_pools_prepare(fetch,
 					    s->holders.workers[s->next++]);
 	if (!holder) {
-		source_use_storage(fetch);
+		fetch->report->missed(fetch, NULL);
 		return;
 	}
-	fetch->peer.data = fetch->buf + fetch->kept;
-	fetch->peer.data_len = req.len;
-	fetch->peer.lane = (uint32_t)(req.key_low + req.offset / FETCH_UNIT);
-	rpc_call(holder, RPC_WORKER_METHOD(pool_read), &fetch->peer, &req,
-		 peer_pools_on_read);
+	fetch->call.pending.data = fetch->buf + fetch->kept;
+	fetch->call.pending.data_len = req.len;
+	fetch->call.pending.lane =
+		(uint32_t)(req.key_low + req.offset / FETCH_UNIT);
+	rpc_call(holder, RPC_WORKER_METHOD(pool_read), &fetch->call.pending,
+		 &req, peer_pools_on_read);
 }
 
 /* Narrows the gap by the bytes that have arrived at its start. */
@@ -177,19 +180,18 @@ static void peer_pools_take_ends(struct fetch *fetch, size_t head, size_t tail)
 	fetch->kept += head;
 	fetch->kept_tail += tail;
 	if (head)
-		fetch_progress(fetch, fetch->kept);
+		fetch->report->progress(fetch, fetch->kept);
 }
 
 static void peer_pools_on_read(struct rpc_pending *p, int code,
 			       const void *reply)
 {
-	struct fetch *fetch = container_of(p, struct fetch, peer);
+	struct fetch *fetch = source_call_end(p);
 	const struct pool_read_reply *r = reply;
 
-	fetch->state = FETCH_LOCATING;
 	fetch->is_untimed |= code || p->data_got;
 	if (code || r->tail > p->data_got) {
-		pools_note_failure(peer_pools_of(fetch), fetch->asking, p,
+		pools_note_failure(peer_pools_of(fetch), fetch->call.worker, p,
 				   code);
 		peer_pools_read_next(fetch);
 		return;
@@ -197,12 +199,19 @@ static void peer_pools_on_read(struct rpc_pending *p, int code,
 	metric_add(METRIC_pool_read_bytes, p->data_got);
 	fetch->source = SOURCE_PEER;
 	if (p->data_got == fetch_gap(fetch)) {
-		fetch_arrived(fetch);
+		fetch->report->arrived(fetch);
 		return;
 	}
 	peer_pools_take_ends(fetch, p->data_got - r->tail, r->tail);
 	peer_pools_read_next(fetch);
 }
+
+const struct source source_peer_pools = {
+	.applies = peer_pools_apply,
+	.start = peer_pools_start,
+	.cancel = source_call_cancel,
+	.is_tried_once = true,
+};
 
 void peer_pools_take_key(struct fetch *fetch, const struct read_reply *reply)
 {

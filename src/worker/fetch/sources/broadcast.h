@@ -11,10 +11,8 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
-
-struct fetch;
+#include "worker/common/mounts.h"
+#include "worker/fetch/sources/source.h"
 
 /* Smaller files are sent to each host directly. */
 #define BROADCAST_MIN_BYTES (UINT64_C(8) << 20)
@@ -27,6 +25,9 @@ enum broadcast_state {
 	BROADCAST_OVER,      /* using the ordinary sources */
 };
 
-/* Returns whether the fetch joins a broadcast.  If the broadcast fails later,
- * source_continue() is called. */
-bool broadcast_fetch_start(struct fetch *fetch);
+struct broadcast_source {
+	enum broadcast_state state;
+	struct mount_wait mount_wait;
+};
+
+extern const struct source source_broadcast;

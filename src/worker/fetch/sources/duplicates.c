@@ -7,7 +7,7 @@
  * also works in the other direction.
  */
 
-#include "worker/fetch/duplicates.h"
+#include "worker/fetch/sources/duplicates.h"
 
 #include "worker/fetch/fetcher.h"
 
@@ -34,7 +34,8 @@ static struct duplicate_place duplicates_place(const struct fetch *fetch,
 	return place;
 }
 
-bool duplicates_next(struct fetch *fetch, struct duplicate_place *out)
+/* Gets the next place for a fetch to try.  Returns false if there is none. */
+static bool duplicates_next(struct fetch *fetch, struct duplicate_place *out)
 {
 	const struct file *f = fetch->file;
 	struct duplicate_place earlier;
@@ -43,18 +44,53 @@ bool duplicates_next(struct fetch *fetch, struct duplicate_place *out)
 	/* In another cluster, the same ids would be other files. */
 	if (f->dropped || !f->fetcher->env->id)
 		return false;
-	while (!is_new && fetch->duplicate_step < f->n_duplicates * N_PLACES) {
-		*out = duplicates_place(fetch, fetch->duplicate_step);
+	while (!is_new && fetch->duplicates.step < f->n_duplicates * N_PLACES) {
+		*out = duplicates_place(fetch, fetch->duplicates.step);
 		is_new = out->worker != 0;
-		for (unsigned i = 0; is_new && i < fetch->duplicate_step; i++) {
+		for (unsigned i = 0; is_new && i < fetch->duplicates.step;
+		     i++) {
 			earlier = duplicates_place(fetch, i);
 			is_new = earlier.id != out->id ||
 				 earlier.worker != out->worker;
 		}
-		fetch->duplicate_step++;
+		fetch->duplicates.step++;
 	}
 	return is_new;
 }
+
+static bool duplicates_apply(struct fetch *fetch)
+{
+	struct fetcher *fetcher = fetch->file->fetcher;
+	struct duplicate_place *at = &fetch->duplicates.place;
+
+	while (!fetch->cancelled && duplicates_next(fetch, at)) {
+		if (at->worker == fetcher->env->id) {
+			duplicates_note_request(fetcher, at->id,
+						fetch->file->id);
+			if (own_store_has(fetch, at->id))
+				return true;
+		} else if (peer_source_reachable(fetcher, fetch, at->worker)) {
+			return true;
+		}
+	}
+	return false;
+}
+
+static void duplicates_start(struct fetch *fetch)
+{
+	const struct duplicate_place *at = &fetch->duplicates.place;
+
+	if (at->worker == fetch->file->fetcher->env->id)
+		own_store_read(fetch, at->id);
+	else
+		peer_source_read(fetch, at->worker, at->id);
+}
+
+const struct source source_duplicates = {
+	.applies = duplicates_apply,
+	.start = duplicates_start,
+	.cancel = source_call_cancel,
+};
 
 static bool duplicates_have(const struct duplicate *at, size_t n, uint64_t id)
 {

@@ -7,10 +7,8 @@
  */
 #pragma once
 
-#include <stdbool.h>
-#include <stdint.h>
+#include "worker/fetch/sources/source.h"
 
-struct fetch;
 struct fetcher;
 
 /* A place where the bytes may be cached. */
@@ -19,8 +17,12 @@ struct duplicate_place {
 	uint32_t worker; /* may be this one */
 };
 
-/* Gets the next place for a fetch to try.  Returns false if there is none. */
-bool duplicates_next(struct fetch *fetch, struct duplicate_place *out);
+struct duplicate_search {
+	unsigned step;                /* places considered so far */
+	struct duplicate_place place; /* the last of them */
+};
+
+extern const struct source source_duplicates;
 
 /* A fetch of the file `other` has asked this worker for the bytes of `id`, so
  * `other` is about to be cached.  If our info of `id` does not name it, the

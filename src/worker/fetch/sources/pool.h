@@ -7,8 +7,8 @@
 #pragma once
 
 #include "store/pool/claims.h"
+#include "worker/fetch/sources/source.h"
 
-struct fetch;
 struct fetcher;
 
 struct pool_sources {
@@ -23,12 +23,20 @@ struct pool_sources {
 	uint64_t wasted_ms, forgotten_ms;
 };
 
+struct pool_search {
+	/* Outlasts a miss, to hold the claim until pool_source_end(). */
+	struct pool_source *source;
+	bool key_needs_read; /* see ufs_identity_needs_read() */
+};
+
+/* Sets `fetch->key` if the range may be shared. */
+extern const struct source source_pool;
+
 void pool_sources_open(struct fetcher *fetcher);
 void pool_sources_close(struct fetcher *fetcher);
 
-/* Ends with fetch_arrived() or source_use_storage(), perhaps at once.  Sets
- * `fetch->key` if the range may be shared. */
-void pool_source_start(struct fetch *fetch);
+/* Returns whether the pool was read, and lacks the gap. */
+bool pool_source_has_missed(const struct fetch *fetch);
 /* Returns the key under which to cache the arrived range, or zeros. */
 struct pool_key pool_source_key(const struct fetch *fetch);
 /* The range is cached, or will not be: other jobs stop waiting for it. */

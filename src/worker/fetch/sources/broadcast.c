@@ -4,15 +4,15 @@
  * and then the usual sources.
  */
 
-#include "worker/fetch/broadcast_fetch.h"
+#include "worker/fetch/sources/broadcast.h"
 
+#include <assert.h>
 #include <errno.h>
 
 #include "base/hub_options.h"
 #include "runtime/loop/timeout.h"
 #include "ufs/driver.h"
 #include "worker/fetch/fetcher.h"
-#include "worker/fetch/sources.h"
 
 /* Bytes per request.  It is small because each hop of the chain adds the
  * transfer time of one part. */
@@ -24,13 +24,30 @@
 
 static void on_part(struct rpc_pending *p, int code, const void *reply);
 
+static uint32_t home_of(const struct fetch *fetch)
+{
+	return peer_set_home(&fetch->file->fetcher->cluster->set,
+			     fetch_block(fetch));
+}
+
+/* Returns NULL if the worker is not to be asked. */
+static struct peer *available_peer(const struct fetch *fetch, uint32_t worker)
+{
+	struct peer *peer =
+		peer_set_get_live(&fetch->file->fetcher->cluster->set, worker);
+
+	if (!peer || peer->away || !peer_has_address(peer) || fetch->cancelled)
+		return NULL;
+	return peer;
+}
+
 /* Requests the next part of the range.  Returns false if the worker is
  * unavailable. */
 static bool request_part(struct fetch *fetch, uint32_t worker,
 			 enum broadcast_state state)
 {
 	struct fetcher *fetcher = fetch->file->fetcher;
-	struct peer *peer = peer_set_get_live(&fetcher->cluster->set, worker);
+	struct peer *peer = available_peer(fetch, worker);
 	const size_t left = fetch->len - fetch->got;
 	const struct read_request req = {
 		.id = fetch->file->id,
@@ -43,43 +60,45 @@ static bool request_part(struct fetch *fetch, uint32_t worker,
 		.sent = state != BROADCAST_LOCATING,
 	};
 
-	if (!peer || peer->away || !peer_has_address(peer) || fetch->cancelled)
+	if (!peer)
 		return false;
-	fetch->broadcast = state;
-	fetch->asking = worker;
-	fetch->state = FETCH_FROM_PEER;
+	fetch->broadcast.state = state;
+	source_call_begin(fetch, worker);
 	fetch->source = SOURCE_PEER;
-	fetch->peer = (struct rpc_pending){
+	fetch->call.pending = (struct rpc_pending){
 		.deadline_ms = loop_now_ms(fetcher->loop) +
 			       (state == BROADCAST_FROM_PEER ? PEER_TIMEOUT_MS
 							     : HOME_TIMEOUT_MS),
 		.data = fetch->buf + fetch->got,
 		.data_len = req.len,
 	};
-	rpc_call(peer_rpc(peer), RPC_WORKER_METHOD(read), &fetch->peer, &req,
-		 on_part);
+	rpc_call(peer_rpc(peer), RPC_WORKER_METHOD(read), &fetch->call.pending,
+		 &req, on_part);
 	return true;
 }
 
-bool broadcast_fetch_start(struct fetch *fetch)
+static bool broadcast_source_applies(struct fetch *fetch)
 {
-	struct fetcher *fetcher = fetch->file->fetcher;
-	const uint32_t home =
-		peer_set_home(&fetcher->cluster->set, fetch_block(fetch));
+	const uint32_t self = fetch->file->fetcher->env->id;
+	const uint32_t home = home_of(fetch);
 
-	if (fetch->broadcast != BROADCAST_NOT_TRIED || fetch->is_home ||
-	    fetch->instead_of || !fetcher->env->id ||
-	    home == fetcher->env->id ||
-	    fetch->file->length < BROADCAST_MIN_BYTES)
-		return false;
-	return request_part(fetch, home, BROADCAST_LOCATING);
+	return fetch->broadcast.state == BROADCAST_NOT_TRIED &&
+	       !fetch->is_home && !fetch->instead_of && self && home != self &&
+	       fetch->file->length >= BROADCAST_MIN_BYTES &&
+	       available_peer(fetch, home);
+}
+
+static void broadcast_source_start(struct fetch *fetch)
+{
+	request_part(fetch, home_of(fetch), BROADCAST_LOCATING);
+	assert(fetch->call.in_flight);
 }
 
 static void leave_chain(struct fetch *fetch)
 {
-	fetch->broadcast = BROADCAST_OVER;
+	fetch->broadcast.state = BROADCAST_OVER;
 	fetch->key = (struct pool_key){ 0 };
-	source_continue(fetch);
+	fetch->report->missed(fetch, NULL);
 }
 
 /* The home is silent.  If it may be waiting out a rate limit, stay with it, or
@@ -87,7 +106,8 @@ static void leave_chain(struct fetch *fetch)
 static void on_mount(struct mount_wait *wait, struct open_mount *m,
 		     int code ATTR_UNUSED, const struct err *err ATTR_UNUSED)
 {
-	struct fetch *fetch = container_of(wait, struct fetch, mount_wait);
+	struct fetch *fetch =
+		container_of(wait, struct fetch, broadcast.mount_wait);
 	const bool may_be_held = m && m->ufs->ops == &ufs_hub &&
 				 loop_now_ms(fetch->file->fetcher->loop) <
 					 fetch->started_ms + HUB_MAX_HELD_MS;
@@ -95,20 +115,18 @@ static void on_mount(struct mount_wait *wait, struct open_mount *m,
 	if (m)
 		mount_put(m);
 	if (!may_be_held ||
-	    !request_part(fetch, fetch->asking, BROADCAST_FROM_HOME))
+	    !request_part(fetch, fetch->call.worker, BROADCAST_FROM_HOME))
 		leave_chain(fetch);
 }
 
 static void on_part(struct rpc_pending *p, int code, const void *reply)
 {
-	struct fetch *fetch = container_of(p, struct fetch, peer);
+	struct fetch *fetch = source_call_end(p);
 	const struct fetcher *fetcher = fetch->file->fetcher;
-	const enum broadcast_state state = fetch->broadcast;
+	const enum broadcast_state state = fetch->broadcast.state;
 	const struct read_reply *r = reply;
-	const uint32_t home =
-		peer_set_home(&fetcher->cluster->set, fetch_block(fetch));
+	const uint32_t home = home_of(fetch);
 
-	fetch->state = FETCH_LOCATING;
 	fetch->unsettled |= !code && r->unsettled;
 	fetch->needs_storage |= !code && r->source == SOURCE_UFS;
 	if (!code && p->data_got == p->data_len) {
@@ -116,11 +134,11 @@ static void on_part(struct rpc_pending *p, int code, const void *reply)
 		if (!fetch->got || pool_key_is_set(fetch->key))
 			peer_pools_take_key(fetch, r);
 		if (fetch->got + p->data_got == fetch->len) {
-			fetch_arrived(fetch);
+			fetch->report->arrived(fetch);
 			return;
 		}
-		fetch_progress(fetch, fetch->got + p->data_got);
-		if (request_part(fetch, fetch->asking,
+		fetch->report->progress(fetch, fetch->got + p->data_got);
+		if (request_part(fetch, fetch->call.worker,
 				 state == BROADCAST_LOCATING
 					 ? BROADCAST_FROM_HOME
 					 : state))
@@ -134,11 +152,17 @@ static void on_part(struct rpc_pending *p, int code, const void *reply)
 		   request_part(fetch, home, BROADCAST_FROM_HOME)) {
 		return;
 	} else if (code == -ETIMEDOUT && !p->answered &&
-		   fetch->asking == home && !fetch->file->staged.draft) {
-		fetch->mount_wait.done = on_mount;
-		mount_get(fetcher->mounts, &fetch->mount_wait,
+		   fetch->call.worker == home && !fetch->file->staged.draft) {
+		fetch->broadcast.mount_wait.done = on_mount;
+		mount_get(fetcher->mounts, &fetch->broadcast.mount_wait,
 			  fetch->file->mount);
 		return;
 	}
 	leave_chain(fetch);
 }
+
+const struct source source_broadcast = {
+	.applies = broadcast_source_applies,
+	.start = broadcast_source_start,
+	.cancel = source_call_cancel,
+};

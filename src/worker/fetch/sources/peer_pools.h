@@ -6,9 +6,8 @@
  */
 #pragma once
 
+#include "worker/fetch/sources/source.h"
 #include "worker/pools/pools.h"
-
-struct fetch;
 
 struct peer_pools_search {
 	struct pool_holders holders;
@@ -16,9 +15,8 @@ struct peer_pools_search {
 	bool is_brief; /* The budget for slow lookups is used up. */
 };
 
-/* Fills the gap of a fetch that has a key.  Ends with fetch_arrived() or
- * source_use_storage(), perhaps at once. */
-void peer_pools_start(struct fetch *fetch);
+extern const struct source source_peer_pools;
+
 /* The range has come from another worker's copy of the same file.  If that is
  * in a pool, ours enters this node's pool under the same key. */
 void peer_pools_take_key(struct fetch *fetch, const struct read_reply *reply);

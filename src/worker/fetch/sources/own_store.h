@@ -1,0 +1,22 @@
+/*
+ * Reads a range from this worker's own store.  As a source, it is tried once
+ * after the file has moved, because a local draft may have become the cached
+ * file meanwhile.
+ *
+ * Runs on the worker's loop.
+ */
+#pragma once
+
+#include "worker/fetch/sources/source.h"
+
+struct own_store_search {
+	bool is_due; /* The file has moved since the store was last checked. */
+};
+
+extern const struct source source_own_store;
+
+/* Returns whether the gap is cached under `id`: the file's, or a duplicate's.
+ */
+bool own_store_has(const struct fetch *fetch, uint64_t id);
+/* Reads it from there, and reports the result. */
+void own_store_read(struct fetch *fetch, uint64_t id);
