@@ -16,6 +16,7 @@
 #include "launch/fuse_mount.h"
 #include "launch/node.h"
 #include "launch/open_writes.h"
+#include "runtime/system/clock.h"
 #include "runtime/system/proc.h"
 #include "runtime/system/syscalls.h"
 
@@ -29,8 +30,9 @@
 #define USES        "/proc/[0-9]*/{cw[d],fd/*}"
 #define ALL_USES    "/proc/[0-9]*/{cw[d],fd/*,map_files/*}"
 
-/* A file browser, or a process that is exiting, uses a folder for a moment. */
-enum { BUSY_TRIES = 10, BUSY_PAUSE_US = 50000 };
+/* A file browser, or a process that is exiting, uses a folder for a moment.
+ * A try can take long if the fuse process is frozen. */
+enum { BUSY_TRIES = 10, BUSY_PAUSE_US = 50000, BUSY_MAX_MS = 10000 };
 
 char *folder_state_dir_of(const struct mountpoint *m)
 {
@@ -211,11 +213,12 @@ static int folder_try_unmount(const struct folder *f, struct err *err)
 
 int folder_unmount(const struct folder *f, struct err *err)
 {
+	const uint64_t end_ms = clock_now_ms() + BUSY_MAX_MS;
 	unsigned tries = 0;
 	int rv;
 
 	while ((rv = folder_try_unmount(f, err)) == -EBUSY &&
-	       ++tries < BUSY_TRIES)
+	       ++tries < BUSY_TRIES && clock_now_ms() < end_ms)
 		usleep(BUSY_PAUSE_US);
 	if (rv == -EBUSY && folder_is_mounted(f) &&
 	    folder_clear(f->path, err) == 0)
