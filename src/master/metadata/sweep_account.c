@@ -27,7 +27,7 @@ static bool contains(const struct namespace *ns, uint64_t top, uint64_t dir)
 }
 
 bool sweep_account_add(struct sweep_account *a, const struct namespace *ns,
-		       uint64_t dir)
+		       uint64_t dir, bool lists_recursively)
 {
 	uint64_t top = a->top;
 	struct inode_view v;
@@ -43,8 +43,14 @@ bool sweep_account_add(struct sweep_account *a, const struct namespace *ns,
 	a->uses++;
 	for (int i = 0; i < NAMES_PER_USE && !a->has_all_names &&
 			a->names < a->uses * LISTING_PAGE;
-	     i++, a->names++)
-		a->has_all_names = !subtree_next(&a->walk, ns, &v);
+	     i++) {
+		if (!subtree_next(&a->walk, ns, &v))
+			a->has_all_names = true;
+		else if (v.complete_ms && !lists_recursively)
+			a->names += LISTING_PAGE;
+		else
+			a->names++;
+	}
 	return a->has_all_names && a->uses >= USES_MIN;
 }
 

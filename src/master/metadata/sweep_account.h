@@ -6,6 +6,9 @@
  * names.  A tree is *paid for* when its uses add up to all its known names.  So
  * a sweep takes about as many requests as were already spent.  The namespace
  * has no size for a tree, so each use counts some more of its names.
+ *
+ * Without recursive listings, each listed directory takes a request of its own,
+ * and so counts as a whole page.
  */
 #pragma once
 
@@ -23,6 +26,6 @@ struct sweep_account {
 
 /* Notes the use of a stale directory.  Returns whether `top` is paid for. */
 bool sweep_account_add(struct sweep_account *a, const struct namespace *ns,
-		       uint64_t dir);
+		       uint64_t dir, bool lists_recursively);
 /* Frees its memory, and leaves it as new. */
 void sweep_account_clear(struct sweep_account *a);

@@ -144,6 +144,15 @@ static void sweep_busy_parent(struct used_dirs *u, const struct inode_view *dir)
 		sweep(u, &v);
 }
 
+static bool lists_recursively(const struct used_dirs *u, uint32_t mount)
+{
+	const struct storage_bulk *b =
+		mounts_bulk(u->o.loader->o.mounts, tree(u), mount);
+
+	return b && b->recursive &&
+	       loop_now_ms(loop_of(u)) >= b->recursive_from_ms;
+}
+
 /* A job that waits for each directory has too few in use to make a tree busy.
  */
 static void sweep_if_paid(struct used_dirs *u, const struct inode_view *dir)
@@ -158,7 +167,8 @@ static void sweep_if_paid(struct used_dirs *u, const struct inode_view *dir)
 	if (now_ms(u) - s->used_ms > interval_of(u, dir->mount))
 		sweep_account_clear(&s->account);
 	s->used_ms = now_ms(u);
-	if (sweep_account_add(&s->account, tree(u), dir->id) &&
+	if (sweep_account_add(&s->account, tree(u), dir->id,
+			      lists_recursively(u, dir->mount)) &&
 	    !namespace_get(tree(u), s->account.top, &top) && sweep(u, &top)) {
 		s->paid = true;
 		sweep_account_clear(&s->account);

@@ -40,7 +40,7 @@ static void use(const char *path)
 	used[n_used++] = f.id;
 }
 
-static void mount_as_job(void)
+static void mount_as_job(bool recursive)
 {
 	const struct lease_holders holders = { is_leased, recall, NULL };
 	const struct mount_option o = { .key = str("acached.sync.interval"),
@@ -50,7 +50,8 @@ static void mount_as_job(void)
 	n_used = 0;
 	syncer_init(&t->syncer, &t->loader, &holders);
 	t->loader.o.mounts->env.is_job = true;
-	fake_ufs_set_recursive(f.bucket);
+	if (recursive)
+		fake_ufs_set_recursive(f.bucket);
 	assert_int_equal(mount_with("/data", URI, &o, 1), 0);
 	use("/data");
 }
@@ -67,7 +68,7 @@ static void use_tree(int n, int below)
 			fake_ufs_put(f.bucket, path, 1);
 		}
 	}
-	mount_as_job();
+	mount_as_job(true);
 	for (int i = 0; i < n; i++) {
 		for (int j = 0; j <= below; j++) {
 			snprintf(path, sizeof(path),
@@ -255,6 +256,28 @@ static void a_few_uses_do_not_pay_for_a_large_tree(void **state ATTR_UNUSED)
 	assert_int_equal(known_length("/data/299/f"), 1);
 }
 
+/* A file system, unlike an object store, lists each directory by itself. */
+static void a_few_uses_do_not_pay_for_many_listings(void **state ATTR_UNUSED)
+{
+	char path[32];
+	uint64_t lists;
+
+	for (int i = 0; i < 300; i++) {
+		snprintf(path, sizeof(path), "%02d/f", i);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+	mount_as_job(false);
+	for (int i = 0; i < 300; i++) {
+		snprintf(path, sizeof(path), "/data/%02d", i);
+		use(path);
+	}
+	lists = n_lists();
+	resume_with(10);
+	n_used = 0;
+	sim_run(f.loop, 60000);
+	assert_in_range(n_lists() - lists, 1, 30);
+}
+
 static void a_paid_sweep_is_not_repeated(void **state ATTR_UNUSED)
 {
 	use_tree(300, 0);
@@ -291,5 +314,6 @@ TEST_MAIN(TEST_WITH(idle_leases_cost_nothing),
 	  TEST_WITH(a_slowed_job_gets_a_sweep),
 	  TEST_WITH(a_walk_of_a_nested_tree_gets_a_sweep),
 	  TEST_WITH(a_few_uses_do_not_pay_for_a_large_tree),
+	  TEST_WITH(a_few_uses_do_not_pay_for_many_listings),
 	  TEST_WITH(a_paid_sweep_is_not_repeated),
 	  TEST_WITH(a_past_outage_does_not_outlast_a_pause))
