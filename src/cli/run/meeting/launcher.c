@@ -189,7 +189,8 @@ char *launcher_host_identity(void)
 
 	proc_boot_id(boot);
 	this_host_name(NULL, host);
-	return mem_printf("%s %s", host, boot);
+	/* Ranks compare this text, and earlier releases send the newline. */
+	return mem_printf("%s %s%s", host, boot, *boot ? "\n" : "");
 }
 
 /* The nodes then meet on another port, so that other jobs can have that of
