@@ -15,7 +15,6 @@
 #include "worker/fetch/history.h"
 #include "worker/fetch/sources/broadcast.h"
 #include "worker/fetch/sources/duplicates.h"
-#include "worker/fetch/sources/own_store.h"
 #include "worker/fetch/sources/peer.h"
 #include "worker/fetch/sources/peer_pools.h"
 #include "worker/fetch/sources/pool.h"
@@ -100,7 +99,7 @@ struct fetch {
 	struct tried_location tried;
 
 	/* The state of each source.  A draft needs none between its reads. */
-	struct own_store_search own_store;
+	bool own_store_is_due; /* The file has moved since the last check. */
 	struct broadcast_source broadcast;
 	struct peer_search peers;
 	struct duplicate_search duplicates;

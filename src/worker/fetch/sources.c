@@ -10,6 +10,7 @@
 
 #include "worker/fetch/fetch.h"
 #include "worker/fetch/sources/draft.h"
+#include "worker/fetch/sources/own_store.h"
 
 static const struct source *const sources[] = {
 	&source_own_store,    /* only after the file has moved */
@@ -43,7 +44,7 @@ const struct source *sources_restart(struct fetch *fetch)
 	pool_source_end(fetch);
 	fetch->key = (struct pool_key){ 0 };
 	fetch->kept_tail = 0;
-	fetch->own_store.is_due = true;
+	fetch->own_store_is_due = true;
 	fetch->peers.n_asked = 0;
 	fetch->duplicates.step = 0;
 	return sources_next(fetch, NULL);

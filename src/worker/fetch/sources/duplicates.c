@@ -10,6 +10,7 @@
 #include "worker/fetch/sources/duplicates.h"
 
 #include "worker/fetch/fetcher.h"
+#include "worker/fetch/sources/own_store.h"
 
 /* Where each duplicate is sought, in order.  Its home may have cached it since
  * the master named the holders. */

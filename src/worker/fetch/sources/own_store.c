@@ -23,9 +23,9 @@ bool own_store_has(const struct fetch *fetch, uint64_t id)
 
 static bool own_store_applies(struct fetch *fetch)
 {
-	const bool is_due = fetch->own_store.is_due;
+	const bool is_due = fetch->own_store_is_due;
 
-	fetch->own_store.is_due = false;
+	fetch->own_store_is_due = false;
 	return is_due && own_store_has(fetch, fetch->file->id);
 }
 

@@ -9,10 +9,6 @@
 
 #include "worker/fetch/sources/source.h"
 
-struct own_store_search {
-	bool is_due; /* The file has moved since the store was last checked. */
-};
-
 extern const struct source source_own_store;
 
 /* Returns whether the gap is cached under `id`: the file's, or a duplicate's.

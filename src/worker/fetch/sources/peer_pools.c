@@ -79,11 +79,6 @@ static void peer_pools_note_wait(struct pools *pools, uint64_t sent_ms)
 	pools->waited_ms = now_ms;
 }
 
-static bool peer_pools_apply(struct fetch *fetch)
-{
-	return pool_source_has_missed(fetch);
-}
-
 static void peer_pools_start(struct fetch *fetch)
 {
 	struct pools *pools = peer_pools_of(fetch);
@@ -96,7 +91,7 @@ static void peer_pools_start(struct fetch *fetch)
 	const uint64_t now_ms = loop_now_ms(pools->env->loop);
 	struct rpc_client *owner = NULL;
 
-	assert(pool_key_is_set(fetch->key) && fetch->got == fetch->kept);
+	assert(pool_key_is_set(fetch->key));
 	fetch->peer_pools =
 		(struct peer_pools_search){ .holders.tag = req.tag };
 	if (recent->tag == req.tag && now_ms < recent->until_ms)
@@ -207,7 +202,7 @@ static void peer_pools_on_read(struct rpc_pending *p, int code,
 }
 
 const struct source source_peer_pools = {
-	.applies = peer_pools_apply,
+	.applies = pool_source_has_missed,
 	.start = peer_pools_start,
 	.cancel = source_call_cancel,
 	.is_tried_once = true,

@@ -342,7 +342,7 @@ const struct source source_pool = {
 	.is_tried_once = true,
 };
 
-bool pool_source_has_missed(const struct fetch *fetch)
+bool pool_source_has_missed(struct fetch *fetch)
 {
 	return fetch->pool.source && fetch->pool.source->step == POOL_MISSED;
 }

@@ -36,7 +36,7 @@ void pool_sources_open(struct fetcher *fetcher);
 void pool_sources_close(struct fetcher *fetcher);
 
 /* Returns whether the pool was read, and lacks the gap. */
-bool pool_source_has_missed(const struct fetch *fetch);
+bool pool_source_has_missed(struct fetch *fetch);
 /* Returns the key under which to cache the arrived range, or zeros. */
 struct pool_key pool_source_key(const struct fetch *fetch);
 /* The range is cached, or will not be: other jobs stop waiting for it. */

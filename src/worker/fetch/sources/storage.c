@@ -290,9 +290,8 @@ static void on_relayed(struct rpc_pending *p, int code, const void *reply)
 		 code == -ENODEV)
 		code = -EHOSTUNREACH;
 	fetch->storage.ufs.err = p->err;
-	storage_source_done(fetch,
-			    storage_source_verify(
-				    fetch, code ? code : (ssize_t)p->data_got));
+	code = storage_source_verify(fetch, code ? code : (ssize_t)p->data_got);
+	storage_source_done(fetch, code);
 }
 
 /* Readers retry after this error, with a new fetch. */
