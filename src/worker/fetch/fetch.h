@@ -26,7 +26,7 @@
 enum fetch_state {
 	FETCH_QUEUED,   /* see quota_throttle.h and common/fair_queue.h */
 	FETCH_LOCATING, /* asking the master, or choosing the next source */
-	FETCH_READING,  /* The source `reading` has the fetch. */
+	FETCH_READING,  /* waiting for the source in `reading` */
 	FETCH_ARRIVED,  /* complete, and being written to the store */
 	FETCH_KEPT,     /* complete, but only in memory: see `outcome` */
 	FETCH_ENDED,    /* over; references to it may remain */
@@ -130,8 +130,8 @@ struct fetch_wait {
 	void (*done)(struct fetch_wait *wait, int code, const struct err *err);
 };
 
-/* Returns the size of the gap: the bytes from `kept` on that the current source
- * has to supply. */
+/* Returns the size of the gap: the bytes between `kept` and `kept_tail`, which
+ * the current source has to supply. */
 static inline size_t fetch_gap(const struct fetch *fetch)
 {
 	return fetch->len - fetch->kept - fetch->kept_tail;

@@ -526,6 +526,8 @@ static void fetch_land(struct fetch *fetch)
 	fetcher->fetches.hooks->landed(fetcher);
 }
 
+/* The state changes first, because landing runs other fetches, which must not
+ * cancel or wait for this one's source. */
 static void fetch_failed(struct fetch *fetch, int code, const struct err *err)
 {
 	fetch_set_state(fetch, FETCH_ENDED);
@@ -562,6 +564,8 @@ static void on_info_refreshed(struct file_wait *wait, int code,
 		fetch_failed(fetch, r.code, &r.err);
 }
 
+/* Without `err`, a cache lacks the bytes, and the next source is tried.  With
+ * it, the file may have moved, so the master is asked first. */
 static void fetch_missed(struct fetch *fetch, const struct err *err)
 {
 	const struct source *missed = fetch->reading;
@@ -618,6 +622,7 @@ bool fetch_waits_for_peer(const struct fetch *fetch)
 {
 	if (fetch->state == FETCH_QUEUED)
 		return fetch->relayed;
+	/* A relay reads the storage, so it waits for none of our fetches. */
 	return fetch->call.in_flight && fetch->reading != &source_storage;
 }
 

@@ -60,8 +60,8 @@ struct file {
 		uint32_t lacks;
 	} holders[FILE_HOLDERS];
 	unsigned n_holders;
-	uint32_t former_homes_lack; /* like `lacks`; see sources/former_homes.h
-				     */
+	/* Like `lacks`: see sources/former_homes.h. */
+	uint32_t former_homes_lack;
 	uint64_t epoch;
 	bool was_home; /* This worker is known to have been its home then. */
 	bool lacks_duplicate; /* see duplicates_note_request() */

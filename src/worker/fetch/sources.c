@@ -1,7 +1,8 @@
 /*
  * The table of sources.  A fetch reads from the first one that applies.  After
  * a miss the search starts at the top again, and each source skips the places
- * that it has tried.
+ * that it has tried.  But after a pool it only goes on: a pool may supply the
+ * end of the range, and the sources above it cannot fill a gap in the middle.
  */
 
 #include "worker/fetch/sources.h"

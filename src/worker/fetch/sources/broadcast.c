@@ -91,7 +91,7 @@ static bool broadcast_source_applies(struct fetch *fetch)
 static void broadcast_source_start(struct fetch *fetch)
 {
 	request_part(fetch, home_of(fetch), BROADCAST_LOCATING);
-	assert(fetch->call.in_flight);
+	assert(fetch->call.in_flight); /* The home is available. */
 }
 
 static void leave_chain(struct fetch *fetch)

@@ -11,8 +11,7 @@
 
 extern const struct source source_own_store;
 
-/* Returns whether the gap is cached under `id`: the file's, or a duplicate's.
- */
+/* Returns whether the gap is cached under the file's or a duplicate's `id`. */
 bool own_store_has(const struct fetch *fetch, uint64_t id);
 /* Reads it from there, and reports the result. */
 void own_store_read(struct fetch *fetch, uint64_t id);

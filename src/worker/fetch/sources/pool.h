@@ -16,8 +16,8 @@ struct pool_sources {
 	struct claims claims;
 	unsigned abandoned; /* reads that the disk has yet to end */
 	uint64_t read_ms;   /* when a read last ended */
-	bool is_full; /* The store has refused the last range for lack of space.
-		       */
+	/* The store has refused the last range for lack of space. */
+	bool is_full;
 	/* When the last wait that brought nothing ended, and when all such
 	 * waits are forgotten. */
 	uint64_t wasted_ms, forgotten_ms;

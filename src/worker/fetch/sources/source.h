@@ -27,7 +27,7 @@ struct source {
 	 * NULL if the source has no request that can be cancelled. */
 	void (*cancel)(struct fetch *fetch);
 	/* After its miss, the search continues with the next source instead of
-	 * the first. */
+	 * the first, until the file moves. */
 	bool is_tried_once;
 };
 

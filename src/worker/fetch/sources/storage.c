@@ -203,7 +203,7 @@ static void on_ufs_progress(struct ufs_req *req, size_t n)
 {
 	struct fetch *fetch = container_of(req, struct fetch, storage.ufs);
 
-	if (fetch->state == FETCH_ENDED)
+	if (fetch->state == FETCH_ENDED) /* by on_rerouted() */
 		return;
 	storage_use_progress(&fetch->storage.use);
 	fetch->unsettled |= req->stat.unsettled;
