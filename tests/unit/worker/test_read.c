@@ -292,6 +292,27 @@ static void keys_that_are_refused_are_not_asked_for_ever(
 	assert_int_equal(f.mounts_asked, asked + 1);
 }
 
+/* A second response might differ from the bytes that are being sent. */
+static void new_keys_do_not_overwrite_delivered_bytes(void **state ATTR_UNUSED)
+{
+	struct reading r;
+	unsigned reads, asked;
+
+	read_slowly(&r);
+	reads = slow.reads;
+	asked = f.mounts_asked;
+	slow.req->progress(slow.req, 4 * KIB);
+	slow.req->done(slow.req, -EACCES);
+	run(100);
+	if (slow.reads > reads) /* so that the worker can stop */
+		slow.req->done(slow.req, -EIO);
+	run(100);
+	read_end(&r);
+	assert_int_equal(slow.reads, reads);
+	assert_int_equal(f.mounts_asked, asked + 1);
+	assert_int_equal(r.code, -ESHUTDOWN); /* The client retries. */
+}
+
 /* The master is asked again in the same millisecond, for a reason that is not
  * this mount's. */
 static void keys_that_were_just_asked_for_are_not_awaited(
@@ -492,6 +513,7 @@ TEST_MAIN(TEST_WITH(a_small_file_is_fetched_once_and_whole),
 	  TEST_WITH(keys_that_were_changed_are_fetched),
 	  TEST_WITH(all_who_are_refused_wait_for_the_new_keys),
 	  TEST_WITH(keys_that_are_refused_are_not_asked_for_ever),
+	  TEST_WITH(new_keys_do_not_overwrite_delivered_bytes),
 	  TEST_WITH(keys_that_were_just_asked_for_are_not_awaited),
 	  TEST_WITH(what_is_lent_can_be_dropped_meanwhile),
 	  TEST_WITH(damage_is_not_lent),

@@ -243,6 +243,31 @@ static int storage_source_verify(struct fetch *fetch, ssize_t n)
 	return 0;
 }
 
+/* Readers retry after this error, with a new fetch. */
+static void storage_source_give_up(struct fetch *fetch)
+{
+	struct err err;
+
+	err_set(&err, -ESHUTDOWN, "%s: the worker cannot reach the storage",
+		fetch->file->path);
+	fetch->report->failed(fetch, err.code, &err);
+}
+
+/* Bytes that readers may be sending must not be overwritten. */
+static void on_refreshed(struct mount_wait *wait, struct open_mount *m,
+			 int code, const struct err *err)
+{
+	struct fetch *fetch =
+		container_of(wait, struct fetch, storage.mount_wait);
+
+	if (!m || fetch->got == fetch->kept) {
+		on_mount(wait, m, code, err);
+		return;
+	}
+	mount_put(m);
+	storage_source_give_up(fetch);
+}
+
 static void on_ufs(struct ufs_req *req, ssize_t n)
 {
 	struct fetch *fetch = container_of(req, struct fetch, storage.ufs);
@@ -261,10 +286,11 @@ static void on_ufs(struct ufs_req *req, ssize_t n)
 		return;
 	}
 	code = storage_source_verify(fetch, n);
-	/* If access was denied, on_mount() runs again with the master's current
+	/* If access was denied, the read is repeated with the master's current
 	 * credentials, unless that was just tried. */
 	if ((code == -EACCES || code == -EPERM) && !fetch->cancelled) {
 		storage_use_end(&s->use, -ECANCELED);
+		s->mount_wait.done = on_refreshed;
 		again = mount_refresh(fetcher->mounts, &s->mount_wait, mount);
 	}
 	mount_put(mount);
@@ -292,16 +318,6 @@ static void on_relayed(struct rpc_pending *p, int code, const void *reply)
 	fetch->storage.ufs.err = p->err;
 	code = storage_source_verify(fetch, code ? code : (ssize_t)p->data_got);
 	storage_source_done(fetch, code);
-}
-
-/* Readers retry after this error, with a new fetch. */
-static void storage_source_give_up(struct fetch *fetch)
-{
-	struct err err;
-
-	err_set(&err, -ESHUTDOWN, "%s: the worker cannot reach the storage",
-		fetch->file->path);
-	fetch->report->failed(fetch, err.code, &err);
 }
 
 /* A system call that hangs cannot be cancelled, and keeps the buffer. */
