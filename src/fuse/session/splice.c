@@ -5,7 +5,8 @@
  * for 1 MiB of pages, so the longest READ leaves none for its header.  A slot
  * that comes from a socket can hold several pages.  So the last bytes of such a
  * reply are copied through a socket.  A short read of the first bytes would
- * narrow the kernel's read-ahead.
+ * narrow the kernel's read-ahead.  With pages of 16 or 64 KiB, that saves too
+ * few slots, so the caller must copy the longest replies.
  */
 #include "fuse/session/splice.h"
 
@@ -22,6 +23,7 @@ enum {
 	IDLE_PIPES = 4,
 	SPLICE_MIN = 64 << 10, /* A shorter reply is cheaper to copy. */
 	COPIED_BYTES = 32 << 10,
+	COPIED_SLOTS = 2, /* A splice moves at most a page per free slot. */
 };
 
 static struct channel {
@@ -69,16 +71,24 @@ static bool channel_append(const struct channel *c, int fd, loff_t *at,
 	return true;
 }
 
+/* Whether a pipe has slots for the header, the reply's first `len` bytes, and
+ * `more`. */
+static bool splice_fits(const struct splice_reply *r, size_t len, size_t more)
+{
+	const size_t page = (size_t)getpagesize();
+
+	return page + r->offset % page + len + more * page <= PIPE_BYTES;
+}
+
 static bool channel_fill(const struct channel *c, const struct splice_reply *r,
 			 const struct fuse_out_header *head)
 {
-	const size_t page = (size_t)getpagesize();
 	loff_t at = (loff_t)r->offset;
 	char last[COPIED_BYTES];
 
 	if (write(c->pipe[1], head, sizeof(*head)) != sizeof(*head))
 		return false;
-	if (page + r->offset % page + r->len <= PIPE_BYTES)
+	if (splice_fits(r, r->len, 0))
 		return channel_append(c, r->fd, &at, r->len);
 	return channel_append(c, r->fd, &at, r->len - sizeof(last)) &&
 	       pread(r->fd, last, sizeof(last), at) == sizeof(last) &&
@@ -104,7 +114,9 @@ static bool channel_reply(struct channel *c, const struct splice_reply *r)
 
 bool splice_reply(const struct splice_reply *r)
 {
-	if (!r->unique || r->len < SPLICE_MIN)
+	if (!r->unique || r->len < SPLICE_MIN ||
+	    !(splice_fits(r, r->len, 0) ||
+	      splice_fits(r, r->len - COPIED_BYTES, COPIED_SLOTS)))
 		return false;
 	for (struct channel *c = channels; c < channels + PIPES; c++)
 		if (!atomic_exchange(&c->taken, true)) {

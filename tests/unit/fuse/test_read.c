@@ -4,6 +4,7 @@
 #include <fcntl.h>
 #include <pthread.h>
 #include <signal.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/mman.h>
@@ -95,6 +96,35 @@ static void a_failed_splice_spoils_no_later_reply(void **state ATTR_UNUSED)
 	}
 	close(good);
 	close(bad);
+}
+
+/* The inode of a descriptor of the fuse process, or 0 if that is no pipe. */
+static ino_t pipe_inode(unsigned fd)
+{
+	char path[64];
+	struct stat st;
+
+	snprintf(path, sizeof(path), "/proc/%d/fd/%u", m.child, fd);
+	return !stat(path, &st) && S_ISFIFO(st.st_mode) ? st.st_ino : 0;
+}
+
+/* With large pages, the longest replies fit into no pipe.  An attempt would
+ * fill the pipe in vain, and then close it. */
+static void a_long_reply_spoils_no_pipe(void **state ATTR_UNUSED)
+{
+	ino_t pipes[128];
+	int fd;
+
+	if (!m.dir)
+		skip();
+	fd = open(mounted_path(&m, "granted"), O_RDONLY | O_DIRECT);
+	check_range(fd, FAKE_GRANTED, 0, 512 << 10, 512 << 10);
+	for (unsigned i = 0; i < ARRAY_SIZE(pipes); i++)
+		pipes[i] = pipe_inode(i);
+	check_range(fd, FAKE_GRANTED, 0, 1 << 20, 1 << 20);
+	for (unsigned i = 0; i < ARRAY_SIZE(pipes); i++)
+		assert_true(!pipes[i] || pipe_inode(i) == pipes[i]);
+	close(fd);
 }
 
 /* Requests as long as the kernel makes them, and unaligned ones. */
@@ -329,6 +359,7 @@ TEST_MAIN(TEST_WITH(ranges_are_read),
 	  TEST_WITH(a_granted_file_is_read_from_its_descriptor),
 	  TEST_WITH(a_grant_that_cannot_be_read_is_gone_round),
 	  TEST_WITH(a_failed_splice_spoils_no_later_reply),
+	  TEST_WITH(a_long_reply_spoils_no_pipe),
 	  TEST_WITH(direct_reads_are_as_long_as_asked_for),
 	  TEST_WITH(a_file_can_be_mapped),
 	  TEST_WITH(a_second_read_costs_no_request),
