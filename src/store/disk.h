@@ -485,6 +485,9 @@ static inline uint64_t dir_limit_locked(const struct dir *d)
 	return d->capacity - d->withheld;
 }
 
+/* The space that `bytes` of a file take.  In memory they take whole pages. */
+uint64_t dir_round_up(const struct dir *d, uint64_t bytes);
+
 /* Kept free for the index to grow. */
 #define DIR_SLACK (8 * DISK_UNIT)
 

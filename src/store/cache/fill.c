@@ -43,11 +43,9 @@ static struct space room_for_locked(const struct fill *f, const struct dir *d)
 {
 	const struct store_req *req = f->req;
 	const bool is_new = f->is_new;
-	const uint64_t unit =
-		d->in_memory ? (uint64_t)getpagesize() : DISK_UNIT;
 	uint64_t bytes = leaves_holes(f, d) ? f->data_bytes : req->len;
 
-	bytes = (bytes + unit - 1) / unit * unit;
+	bytes = dir_round_up(d, bytes);
 	if (bytes && leaves_holes(f, d))
 		bytes += DISK_UNIT; /* for the extents between the holes */
 	if (bytes || is_new)

@@ -353,7 +353,7 @@ int sharing_fill(struct entry *e, struct shared_fill *f)
 
 uint64_t sharing_charge_locked(const struct entry *e, uint64_t on_disk)
 {
-	const uint64_t own = roundup(entry_present_bytes(e), DISK_UNIT) +
+	const uint64_t own = dir_round_up(e->dir, entry_present_bytes(e)) +
 			     INODE_SHARE + entry_extents_share(e->size);
 
 	return pool_key_is_set(e->key) && !entry_complete(e) ? MIN(own, on_disk)

@@ -243,18 +243,22 @@ void dir_start_chore(struct chore *c, task_work_fn work)
 			on_chore_done);
 }
 
-static uint64_t whole_units(uint64_t bytes)
+uint64_t dir_round_up(const struct dir *d, uint64_t bytes)
 {
-	return (bytes + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT;
+	const uint64_t unit =
+		d->in_memory ? (uint64_t)getpagesize() : DISK_UNIT;
+
+	return (bytes + unit - 1) / unit * unit;
 }
 
 uint64_t dir_used_locked(const struct dir *d)
 {
 	/* The directory itself and its lock take a unit each. */
 	return d->entry_bytes + d->draft_bytes +
-	       whole_units(d->index_bytes + d->pending.len) +
-	       whole_units(d->index_rewrite) + whole_units(d->recency.bytes) +
-	       (d->n_subdirs + 2) * DISK_UNIT;
+	       dir_round_up(d, d->index_bytes + d->pending.len) +
+	       dir_round_up(d, d->index_rewrite) +
+	       dir_round_up(d, d->recency.bytes) +
+	       (d->n_subdirs + 1) * DISK_UNIT + dir_round_up(d, 1);
 }
 
 /* A full disk can still be read, and so can one that is read-only. */

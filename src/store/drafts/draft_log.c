@@ -95,19 +95,18 @@ uint32_t record_sum(const struct draft_record *r, uint64_t at)
 
 /* ---- space accounting ---- */
 
-static uint64_t file_bytes(uint64_t len)
+static uint64_t file_bytes(const struct log_files *f, uint64_t len)
 {
-	return len ? (len + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT + INODE_SHARE
-		   : 0;
+	return len ? dir_round_up(f->folder->dir, len) + INODE_SHARE : 0;
 }
 
 /* Includes the two records that may follow a sync (RECORD_SYNCED and
  * RECORD_CLOSES), because those are appended without reserving space. */
-static uint64_t disk_bytes(struct log_ends end)
+static uint64_t disk_bytes(const struct log_files *f, struct log_ends end)
 {
-	return file_bytes(end.data) + file_bytes(end.linked) +
-	       file_bytes(end.log ? end.log + 2 * sizeof(struct record_head)
-				  : 0);
+	return file_bytes(f, end.data) + file_bytes(f, end.linked) +
+	       file_bytes(f, end.log ? end.log + 2 * sizeof(struct record_head)
+				     : 0);
 }
 
 static void charge_locked(struct log_files *f, uint64_t bytes)
@@ -124,7 +123,7 @@ void draft_log_charge(struct log_files *f)
 	struct store *s = f->folder->dir->store;
 
 	mutex_lock(&s->mutex);
-	charge_locked(f, disk_bytes(f->end));
+	charge_locked(f, disk_bytes(f, f->end));
 	mutex_unlock(&s->mutex);
 }
 
@@ -154,7 +153,7 @@ static int overdraw_space(struct log_files *f, uint64_t bytes, bool *never_fits)
 static int reserve_space(struct log_files *f, struct log_ends end,
 			 bool evicts_pins, bool *never_fits)
 {
-	const uint64_t bytes = disk_bytes(end), before = f->charged;
+	const uint64_t bytes = disk_bytes(f, end), before = f->charged;
 	struct dir *d = f->folder->dir;
 	struct buffer recalls = { 0 };
 	struct list gone;
@@ -706,7 +705,7 @@ int draft_log_append(struct log_files *f, struct draft_record *r,
 		draft_log_release(f);
 	else if (!f->end.data) /* A failed append may have removed it. */
 		held_file_release(&f->held_data);
-	if (f->charged != disk_bytes(f->end))
+	if (f->charged != disk_bytes(f, f->end))
 		draft_log_charge(f);
 	if (rv)
 		free_space_note_error(f->folder->dir, rv);

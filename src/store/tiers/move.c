@@ -24,8 +24,7 @@ bool move_may_locked(const struct entry *e)
 
 uint64_t move_space_needed(const struct entry *e, const struct dir *to)
 {
-	const uint64_t dense =
-		(e->size + DISK_UNIT - 1) / DISK_UNIT * DISK_UNIT + INODE_SHARE;
+	const uint64_t dense = dir_round_up(to, e->size) + INODE_SHARE;
 
 	return (to->in_memory || dense < e->used ? dense : e->used) + DISK_UNIT;
 }
