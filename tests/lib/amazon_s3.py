@@ -170,6 +170,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
 
 
 class Server(socketserver.ThreadingTCPServer):
+    allow_reuse_address = True
     daemon_threads = True
     request_queue_size = 1024
 
@@ -181,7 +182,8 @@ class AmazonS3:
       raise ConnectionError to drop the request.
     * changed(key) runs with the lock, after each change of an object."""
 
-    def __init__(self, name="bucket", fault_rate=0, seed=0, host="127.0.0.1"):
+    def __init__(self, name="bucket", fault_rate=0, seed=0, host="127.0.0.1",
+                 port=0):
         self.clock_error = 0  # seconds
         self.name, self.fault_rate = name, fault_rate
         self.random = random.Random(seed)
@@ -192,7 +194,7 @@ class AmazonS3:
         self.before = lambda request: None
         self.changed = lambda key: None
         self.numbers = itertools.count(1)
-        self.server = Server((host, 0), Handler)
+        self.server = Server((host, port), Handler)
         self.server.s3 = self
         self.port = self.server.server_address[1]
         self.endpoint = "http://%s:%d" % (host, self.port)

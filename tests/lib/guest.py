@@ -24,16 +24,19 @@ from runner import source_files
 
 INSTALLED = pathlib.Path("/opt/acached-servers")
 
-# `unpacked` has the kernel and busybox; `root` has the programs.
-Machine = collections.namedtuple("Machine", "unpacked root qemu console")
+# `kernel` has boot/ and any modules, `unpacked` busybox, `root` the programs.
+Machine = collections.namedtuple("Machine", "kernel unpacked root qemu console")
+AMD64_ROOT = INSTALLED / "guest_amd64/root"
+ARM64_ROOT = INSTALLED / "guest_arm64/root"
 # Lance needs AVX2.
-LINUX_5_10 = Machine(INSTALLED / "guest_amd64/root", pathlib.Path("/"),
+LINUX_5_10 = Machine(AMD64_ROOT, AMD64_ROOT, pathlib.Path("/"),
                      ["qemu-system-x86_64", "-cpu", "Haswell"], "ttyS0")
 # The Neoverse N1 is one of the few models that have pages of 16 KiB.
-ARM64_16K = Machine(INSTALLED / "guest_arm64/root",
-                    INSTALLED / "guest_arm64/root",
+ARM64_16K = Machine(ARM64_ROOT, ARM64_ROOT, ARM64_ROOT,
                     ["qemu-system-aarch64", "-machine", "virt", "-cpu",
                      "neoverse-n1"], "ttyAMA0")
+# This kernel has no modules, and only what contrib/guest-64k.config lists.
+ARM64_64K = ARM64_16K._replace(kernel=INSTALLED / "guest_arm64_64k/root")
 
 MODULES = ("virtio_pci virtio_blk virtio_rng 9pnet_virtio 9p crc32c_generic "
            "ext4 fuse loop overlay veth bridge sch_tbf").split()
@@ -42,7 +45,7 @@ SOURCE, BUILD, SCRATCH = "/run/source", "/run/build", "/run/scratch"
 INIT = """#!/busybox sh
 /busybox mkdir -p /bin /root
 /busybox --install -s /bin
-for module in /modules/*; do insmod $module; done
+for module in $(ls /modules); do insmod /modules/$module; done
 share() {{
     mkdir -p $2
     mount -t 9p -o ro,trans=virtio,cache=loose,msize=524288 $1 $2
@@ -103,16 +106,17 @@ def missing(machine):
         return "not root: the guest could not read its root directory"
     if machine.root == pathlib.Path("/") and os.uname().machine != "x86_64":
         return "the guest runs this host's programs, and needs x86_64"
-    if not (shutil.which(machine.qemu[0]) and
-            (machine.unpacked.parent / "versions").exists()):
-        return "no %s (contrib/install-deps --guests)" % machine.unpacked
+    for part in machine.unpacked, machine.kernel:
+        if not (shutil.which(machine.qemu[0]) and
+                (part.parent / "versions").exists()):
+            return "no %s (contrib/install-deps --guests)" % part
     return None
 
 
 def build_for_arm64(directory, *targets):
     """Cross-compiles with warnings as errors.  It configures a copy of the
     tree, because a tree that is configured itself allows no other build."""
-    root = ARM64_16K.root
+    root = ARM64_ROOT
     for name in source_files():
         (directory / name).parent.mkdir(parents=True, exist_ok=True)
         shutil.copy(os.path.join(TOP, name), directory / name)
@@ -143,7 +147,7 @@ class Guest:
         self.modules = [*MODULES, *more_modules]
         self.dir = pathlib.Path(directory)
         self.build = build
-        self.kernel, = machine.unpacked.glob("boot/vmlinuz-*")
+        self.kernel, = machine.kernel.glob("boot/vmlinuz-*")
         self.release = self.kernel.name.removeprefix("vmlinuz-")
         self.disk = self.dir / "disk"  # It is kept from one run to the next.
         subprocess.run(["mkfs.ext4", "-qF", "-b", "4096", "-E",
@@ -152,12 +156,14 @@ class Guest:
 
     def copy_modules(self, to):
         """Numbers the files in the order in which they can be loaded."""
+        to.mkdir(parents=True)
+        if not (self.machine.kernel / "lib/modules").exists():
+            return
         steps = subprocess.check_output(
-            ["modprobe", "--dirname", self.machine.unpacked, "--set-version",
+            ["modprobe", "--dirname", self.machine.kernel, "--set-version",
              self.release, "--config=/dev/null", "--show-depends", "--all",
              *self.modules], text=True)
         paths = dict.fromkeys(re.findall(r"^insmod (\S+)", steps, re.M))
-        to.mkdir(parents=True)
         for i, path in enumerate(paths):
             if "crc32c-intel" in path:  # The generic one always loads.
                 continue

@@ -43,7 +43,7 @@ class UserHosts:
         shutil.copy(cluster.program, self.top / "bin/acached")
         self.env = cluster.env(
             HOME=str(self.home), XDG_STATE_HOME="", LC_ALL="C",
-            PATH=f"{self.top}/bin:/usr/bin:/usr/sbin",
+            PATH=f"{self.top}/bin:/usr/bin:/usr/sbin:/bin",
             ACACHED_WORKER_CAPACITY="50M")
 
     def init_of(self, host):

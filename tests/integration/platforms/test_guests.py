@@ -1,4 +1,4 @@
-"""acached on Linux 5.10, and on arm64 with pages of 16 KiB, in qemu."""
+"""acached on Linux 5.10, and on arm64 with pages of 16 and 64 KiB, in qemu."""
 
 import os
 import re
@@ -14,10 +14,13 @@ HOURS = 3600
 pytestmark = [pytest.mark.long, pytest.mark.timeout(4 * HOURS)]
 
 UNIT_TESTS = ["tests/unit/runtime/test_buffer", "tests/unit/master/test_arena",
-              "tests/unit/runtime/test_page_cache"]
+              "tests/unit/runtime/test_page_cache",
+              "tests/unit/store/test_memory_dir", "tests/unit/fuse/test_read"]
+ARM64 = {"16k": (guest.ARM64_16K, 16), "64k": (guest.ARM64_64K, 64)}
 
 # The journal records the storage's path, so it must be the guest's here too.
 ON_THE_DISK = """
+ip link set lo up
 mount -t tmpfs run /run
 mkdir "$1"
 mount -o loop "$0" "$1"
@@ -80,9 +83,44 @@ def arm64_build(tmp_path_factory):
     return directory
 
 
-@pytest.fixture
-def arm64(arm64_build, workdir):
-    return guest.Guest(guest.ARM64_16K, workdir, arm64_build)
+class Arm64(guest.Guest):
+    def __init__(self, name, directory, build):
+        machine, self.page_kib = ARM64[name]
+        require(machine)
+        super().__init__(machine, directory, build)
+
+    def run(self, script, seconds=HOURS):
+        output = super().run(
+            "/run/busybox grep -m1 KernelPageSize /proc/self/smaps\n" + script,
+            seconds)
+        assert re.search(r"KernelPageSize: +%d kB" % self.page_kib, output)
+        return output
+
+    def carry(self, name, steps):
+        """Runs a script's `steps` in the guest.  The step before them and the
+        one after them run on this host, with the guest's disk."""
+        script = ["tests/lib/" + name, guest.SCRATCH + "/carried"]
+
+        def step_here(step):
+            subprocess.run(
+                ["unshare", "--mount", "--net", "sh", "-ec", ON_THE_DISK,
+                 self.disk, guest.SCRATCH, sys.executable, *script, str(step)],
+                cwd=TOP, check=True)
+
+        step_here(steps[0] - 1)
+        self.run("\n".join("/usr/bin/python3 %s %s %d" % (*script, step)
+                           for step in steps))
+        step_here(steps[-1] + 1)
+
+
+@pytest.fixture(params=ARM64)
+def arm64(request, arm64_build, workdir):
+    return Arm64(request.param, workdir, arm64_build)
+
+
+def test_arm64_unit_tests(arm64):
+    output = arm64.run("\n".join(guest.BUILD + "/" + t for t in UNIT_TESTS))
+    assert "SKIPPED" not in output
 
 
 def test_arm64_reads_and_writes(arm64):
@@ -91,16 +129,8 @@ def test_arm64_reads_and_writes(arm64):
 
 
 def test_state_moves_between_page_sizes_and_processors(arm64, program):
-    script, top = "tests/lib/carried_state.py", guest.SCRATCH + "/cluster"
+    arm64.carry("carried_state.py", [1])
 
-    def step_here(step):
-        subprocess.run(["unshare", "--mount", "sh", "-ec", ON_THE_DISK,
-                        arm64.disk, guest.SCRATCH, sys.executable, script, top,
-                        str(step)], cwd=TOP, check=True)
 
-    step_here(0)
-    output = arm64.run("\n".join(
-        ["/usr/bin/python3 %s %s 1" % (script, top),
-         *("%s/%s" % (guest.BUILD, test) for test in UNIT_TESTS)]))
-    assert "step 1 done with pages of 16384 bytes" in output
-    step_here(2)
+def test_jobs_share_a_pool_across_page_sizes_and_processors(arm64, program):
+    arm64.carry("carried_pool.py", [1, 2])
