@@ -244,12 +244,11 @@ static int storage_source_verify(struct fetch *fetch, ssize_t n)
 }
 
 /* Readers retry after this error, with a new fetch. */
-static void storage_source_give_up(struct fetch *fetch)
+static void storage_source_give_up(struct fetch *fetch, const char *cause)
 {
 	struct err err;
 
-	err_set(&err, -ESHUTDOWN, "%s: the worker cannot reach the storage",
-		fetch->file->path);
+	err_set(&err, -ESHUTDOWN, "%s: %s", fetch->file->path, cause);
 	fetch->report->failed(fetch, err.code, &err);
 }
 
@@ -265,7 +264,8 @@ static void on_refreshed(struct mount_wait *wait, struct open_mount *m,
 		return;
 	}
 	mount_put(m);
-	storage_source_give_up(fetch);
+	storage_source_give_up(fetch,
+			       "the storage refused the worker's credentials");
 }
 
 static void on_ufs(struct ufs_req *req, ssize_t n)
@@ -334,7 +334,8 @@ static void on_rerouted(struct storage_use *use)
 	if (s->mount->local) {
 		fetch_get(fetch);
 		env_hold(fetch->file->fetcher->env);
-		storage_source_give_up(fetch);
+		storage_source_give_up(fetch,
+				       "the worker cannot reach the storage");
 	}
 }
 
@@ -369,7 +370,8 @@ static void on_storage_checked(struct storage_use *use)
 	    fetch->tried.misses++ < SOURCE_MISSES_MAX)
 		storage_source_read(fetch);
 	else if (again)
-		storage_source_give_up(fetch);
+		storage_source_give_up(fetch,
+				       "the worker cannot reach the storage");
 	else if (may_have_moved(err.code))
 		fetch->report->missed(fetch, &err);
 	else
