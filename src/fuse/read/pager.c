@@ -36,6 +36,7 @@ enum {
 	 * mean MADV_RANDOM, and longer ones need no help. */
 	FAULT_MIN = 16 << 10,
 	FAULT_MAX = 256 << 10,
+	CALL_MIN = FAULT_MAX / 2, /* the kernel's default window */
 	UNIT_IS_READ = UNIT / 4 * 3,
 
 	BATCH_MIN = 2, /* units */
@@ -127,10 +128,13 @@ static int pager_helper_main(void *arg)
 	if (fd < 0 || !b->is_admitted)
 		return 0;
 	/* A kernel may cut each call to the descriptor's window, which this
-	 * doubles.  If it does not, three calls in four find nothing to do. */
+	 * doubles, but not below CALL_MIN.  The second call fills the gap that
+	 * a narrow window leaves.  Calls for present pages do nothing. */
 	(void)posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL);
-	for (uint64_t at = b->from; at < b->to; at += FAULT_MAX)
+	for (uint64_t at = b->from; at < b->to; at += 2 * CALL_MIN) {
 		(void)readahead(fd, (off_t)at, UNIT - at % UNIT);
+		(void)readahead(fd, (off_t)at + CALL_MIN, CALL_MIN);
+	}
 	return 0;
 }
 

@@ -28,7 +28,7 @@ class Model(contextlib.ExitStack):
         self.body = os.urandom(SIZE)
 
     def open(self, name: str = NAME, cached: bool = False,
-             writable: bool = False) -> None:
+             writable: bool = False, window_kb: int = 120) -> None:
         self.bucket.put(name, self.body)
         self.cluster.start("--set", "fuse.passthrough=off",
                            "--set", "fuse.http=127.0.0.1:0",
@@ -41,7 +41,8 @@ class Model(contextlib.ExitStack):
         # acached does not raise a window that an administrator has chosen.
         with contextlib.suppress(OSError):
             pathlib.Path("/sys/class/bdi/0:%d/read_ahead_kb" % os.minor(
-                os.stat(self.cluster.at("s3")).st_dev)).write_text("120")
+                os.stat(self.cluster.at("s3")).st_dev)).write_text(
+                    str(window_kb))
         self.file = self.enter_context(
             pathlib.Path(self.cluster.at("s3", name)).open("rb"))
         self.map = self.enter_context(
@@ -82,6 +83,14 @@ def test_pages_arrive_ahead_of_a_load(model: Model, case: str,
                      fuse_counters.requests(model.cluster)["open"] > opens)
     assert model.bucket.proxy.counts()["bytes"]["get"] == SIZE
     assert model.counted_opens() == counted
+
+
+@pytest.mark.full
+@pytest.mark.parametrize("window_kb", [32, 64, 100, 124])
+def test_a_narrow_window_leaves_no_gaps(model: Model, window_kb: int) -> None:
+    model.open(cached=True, window_kb=window_kb)
+    model.read(0, 16 * MIB + MIB // 2)
+    model.wait_for_pages(18 * MIB)
 
 
 @pytest.mark.parametrize("case", ["slices", "MADV_RANDOM", "no weights"])
