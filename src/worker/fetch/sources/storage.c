@@ -264,8 +264,7 @@ static void on_refreshed(struct mount_wait *wait, struct open_mount *m,
 		return;
 	}
 	mount_put(m);
-	storage_source_give_up(fetch,
-			       "the storage refused the worker's credentials");
+	storage_source_give_up(fetch, "the storage denied access");
 }
 
 static void on_ufs(struct ufs_req *req, ssize_t n)
@@ -371,7 +370,7 @@ static void on_storage_checked(struct storage_use *use)
 		storage_source_read(fetch);
 	else if (again)
 		storage_source_give_up(fetch,
-				       "the worker cannot reach the storage");
+				       "the route to the storage has changed");
 	else if (may_have_moved(err.code))
 		fetch->report->missed(fetch, &err);
 	else
