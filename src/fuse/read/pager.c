@@ -128,8 +128,9 @@ static int pager_helper_main(void *arg)
 	if (fd < 0 || !b->is_admitted)
 		return 0;
 	/* A kernel may cut each call to the descriptor's window, which this
-	 * doubles, but not below CALL_MIN.  The second call fills the gap that
-	 * a narrow window leaves.  Calls for present pages do nothing. */
+	 * doubles.  Since Linux 5.10, it leaves at least CALL_MIN.  The second
+	 * call fills the gap that a narrow window leaves.  Calls for present
+	 * pages do nothing. */
 	(void)posix_fadvise(fd, 0, 0, POSIX_FADV_SEQUENTIAL);
 	for (uint64_t at = b->from; at < b->to; at += 2 * CALL_MIN) {
 		(void)readahead(fd, (off_t)at, UNIT - at % UNIT);

@@ -39,10 +39,10 @@ class Model(contextlib.ExitStack):
         if cached:
             self.cluster.fs("load", "/s3")
         # acached does not raise a window that an administrator has chosen.
+        device = os.minor(os.stat(self.cluster.at("s3")).st_dev)
+        self.window = pathlib.Path(f"/sys/class/bdi/0:{device}/read_ahead_kb")
         with contextlib.suppress(OSError):
-            pathlib.Path("/sys/class/bdi/0:%d/read_ahead_kb" % os.minor(
-                os.stat(self.cluster.at("s3")).st_dev)).write_text(
-                    str(window_kb))
+            self.window.write_text(str(window_kb))
         self.file = self.enter_context(
             pathlib.Path(self.cluster.at("s3", name)).open("rb"))
         self.map = self.enter_context(
@@ -89,6 +89,8 @@ def test_pages_arrive_ahead_of_a_load(model: Model, case: str,
 @pytest.mark.parametrize("window_kb", [32, 64, 100, 124])
 def test_a_narrow_window_leaves_no_gaps(model: Model, window_kb: int) -> None:
     model.open(cached=True, window_kb=window_kb)
+    if not os.access(model.window, os.W_OK):
+        pytest.skip("needs root")
     model.read(0, 16 * MIB + MIB // 2)
     model.wait_for_pages(18 * MIB)
 
