@@ -339,13 +339,22 @@ bool raft_disk_can_start(const struct raft_disk *d)
 	return code != -ENOSPC && code != -EDQUOT;
 }
 
+enum { ROOM_WAITS = 40, ROOM_WAIT_US = 50000 };
+
 /* What libraft would try for ever and say nothing: a segment is made before the
  * first entry, and snapshots by O_TMPFILE. */
 static int check_room(const char *dir, struct err *err)
 {
 	bool opened;
-	const int code = raft_disk_try_allocate(dir, SEGMENT_BYTES, &opened);
+	int code;
 
+	/* The probe of another start holds the free space for a moment. */
+	for (unsigned waits = 0;; waits++) {
+		code = raft_disk_try_allocate(dir, SEGMENT_BYTES, &opened);
+		if ((code != -ENOSPC && code != -EDQUOT) || waits == ROOM_WAITS)
+			break;
+		usleep(ROOM_WAIT_US);
+	}
 	if (!opened && (code == -EOPNOTSUPP || code == -EISDIR))
 		log_warn("file system does not support O_TMPFILE",
 			 "dir=%s effect=\"%s\"", dir,

@@ -4,10 +4,12 @@ and statvfs() does not show it."""
 import contextlib
 import fcntl
 import os
+import signal
 import subprocess
 import threading
 
 import pytest
+from test_run_killed import send
 from test_run_pool import MIB
 from test_run_space import DAY, READ, SmallNode, node
 
@@ -63,6 +65,29 @@ def test_jobs_start_together_on_a_full_quota(btrfs: SmallNode) -> None:
     for task in tasks:
         assert task.stdout.readline(), task.communicate()
     btrfs.release(*tasks)
+
+
+@pytest.mark.parametrize("name", ["a", "tiny"], ids=["old slot", "new slot"])
+def test_the_quota_fills_up_during_a_start(btrfs: SmallNode, name: str) -> None:
+    """The start has found room, and waits for the account's directory."""
+    def has_claimed() -> bool:
+        files = [f"/proc/{pid}/fdinfo/*" for pid in acached.marked(task.mark)]
+        return subprocess.run(f"cat /dev/null {' '.join(files)} | "
+                              f"grep -q 'OFDLCK.*:{os.fstat(root).st_ino} '",
+                              shell=True, check=False,
+                              capture_output=True).returncode == 0
+
+    btrfs.put("a", 150 * MIB / btrfs.size)
+    btrfs.read("a")
+    root = os.open(btrfs.root, os.O_RDONLY)
+    fcntl.flock(root, fcntl.LOCK_EX)
+    task = btrfs.launch(f"--ufs s3://bucket/{name} data --read-only", READ)
+    acached.wait_for("the claim", has_claimed)
+    send(acached.marked(task.mark), signal.SIGSTOP)
+    set_quota(btrfs, 0)
+    os.close(root)
+    send(acached.marked(task.mark), signal.SIGCONT)
+    btrfs.finish(task, last=False)
 
 
 def test_leftovers_are_persisted_on_a_full_quota(btrfs: SmallNode) -> None:

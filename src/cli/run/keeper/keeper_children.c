@@ -8,6 +8,7 @@
 
 #include "base/mem.h"
 #include "cli/run/keeper/keeper.h"
+#include "cli/run/space/headroom.h"
 #include "cli/text.h"
 #include "launch/fuse_mount.h"
 #include "launch/private_mount.h"
@@ -119,6 +120,19 @@ void keeper_relay(struct keeper *k)
 		child_relay(k, &k->roles[i]);
 }
 
+enum { HEADROOM_MS = 3000 };
+
+/* A journal waits for space, and other starts may have taken that since this
+ * one has made room.  No worker uses the slot's cached files yet. */
+static void keeper_keep_headroom(const struct keeper *k, uint64_t *checked_ms)
+{
+	if (k->roles[KEEPER_WORKER].pid ||
+	    clock_now_ms() < *checked_ms + HEADROOM_MS)
+		return;
+	headroom_for_roles(k->plan->state_dir, true);
+	*checked_ms = clock_now_ms();
+}
+
 /* Returns 1 when the child has printed something, and 0 when it has exited. */
 static int child_start(struct keeper *k, struct keeper_child *c,
 		       const char *name, const struct run_words *argv,
@@ -130,6 +144,7 @@ static int child_start(struct keeper *k, struct keeper_child *c,
 			     .fds = { fd },
 			     .n_fds = 1,
 			     .err_fd = keeper_open_log(k, name) };
+	uint64_t checked_ms = clock_now_ms();
 	char text[512];
 	int out[2], rv = 0;
 	pid_t pid;
@@ -151,6 +166,8 @@ static int child_start(struct keeper *k, struct keeper_child *c,
 		c->pid = pid;
 	while (!rv && !tasks_poll(&k->tasks, out[0], RELAY_MS)) {
 		child_relay(k, c);
+		if (c == &k->roles[KEEPER_MASTER])
+			keeper_keep_headroom(k, &checked_ms);
 		rv = keeper_check_wanted(k);
 	}
 	if (!rv)

@@ -19,6 +19,7 @@
 #include "cli/run/settings.h"
 #include "cli/run/slots/remapped.h"
 #include "cli/run/slots/state_slots.h"
+#include "cli/run/space/headroom.h"
 #include "launch/run_hints.h"
 #include "runtime/memory/memory.h"
 #include "runtime/system/io.h"
@@ -31,7 +32,7 @@
 /* Tells a node that another machine has its name. */
 #define NAMESAKE "namesake"
 
-enum { BACKOFF_MAX_US = 100000 };
+enum { BACKOFF_MAX_US = 100000, REWRITES_MAX = 16 };
 
 struct meeting {
 	struct meeting_options o;
@@ -40,6 +41,7 @@ struct meeting {
 	struct slots slots;
 	struct meeting_plan plan;
 	unsigned n_sets;
+	unsigned rewrites; /* for lack of space */
 	unsigned master_node;
 	uint64_t cluster, run;
 	uint64_t shared_run; /* the slot's last, if it wrote on several nodes */
@@ -258,6 +260,29 @@ static void meeting_back_off(struct meeting *m)
 		usleep(pause_us % BACKOFF_MAX_US);
 }
 
+/* Takes the result of a write to this node's cache directory.  Other jobs may
+ * have filled that since this one has made room.  The slot's own files are
+ * idle until its roles start. */
+static bool meeting_may_rewrite(struct meeting *m, int rv)
+{
+	if (!headroom_is_full(rv) || m->rewrites++ >= REWRITES_MAX)
+		return false;
+	/* The write needs less than a start, so it gets one more try. */
+	if (!headroom_regain(m->slots.root, m->began ? NULL : m->slots.own.dir))
+		m->rewrites = REWRITES_MAX;
+	return true;
+}
+
+static int meeting_acquire_slot(struct meeting *m, struct err *err)
+{
+	int rv;
+
+	do
+		rv = slots_acquire(&m->slots, m->cluster, err);
+	while (meeting_may_rewrite(m, rv));
+	return rv;
+}
+
 /* Ends with this node's slot taken, on all nodes or on none. */
 static int meeting_elect(struct meeting *m, struct err *err)
 {
@@ -284,7 +309,7 @@ static int meeting_elect(struct meeting *m, struct err *err)
 			"node has --scratch, all need the same --scratch and "
 			"--read-only");
 	else
-		rv = slots_acquire(&m->slots, m->cluster, &own);
+		rv = meeting_acquire_slot(m, &own);
 	return meeting_clean_slots(m, rv ? own.msg : NULL, err);
 }
 
@@ -342,16 +367,21 @@ static int meeting_check_history(struct meeting *m, struct err *err)
 	int rv;
 
 	m->plan.is_master = m->o.launcher->node == m->master_node;
-	if (m->plan.is_master && slots_add_run(&m->slots, m->run, &own))
-		round.failure = own.msg;
+	do
+		rv = m->plan.is_master ? slots_add_run(&m->slots, m->run, &own)
+				       : 0;
+	while (meeting_may_rewrite(m, rv));
+	round.failure = rv ? own.msg : NULL;
 	if (!m->plan.is_master && m->slots.own.offer.run)
 		snprintf(last, sizeof(last), "%" PRIu64,
 			 m->slots.own.offer.run);
 	rv = room_round(m->room, &round, err);
 	if (rv)
 		return rv;
-	if (*round.answer)
-		rv = slots_renew(&m->slots, &own);
+	if (*round.answer) {
+		slots_discard(&m->slots);
+		rv = meeting_acquire_slot(m, &own);
+	}
 	return meeting_sync(m, rv ? own.msg : NULL, err);
 }
 
@@ -436,6 +466,7 @@ static int meeting_prepare_master(struct meeting *m, char text[LINK_TEXT_MAX],
 	if (rv)
 		return rv;
 	link_key_format(key, key_text);
+	free(m->master);
 	m->master = mem_printf("unix:%s/master/sock", m->plan.state_dir);
 	m->plan.interrupted_ms = m->resumes ? m->slots.own.offer.ended_ms : 0;
 	snprintf(text, LINK_TEXT_MAX, "%s %d %" PRIu64 " %s", key_text,
@@ -455,6 +486,7 @@ static int meeting_prepare_worker(struct meeting *m, const char *text,
 	if (sscanf(text, "%64s %d %" SCNu64 " %255s", key, &master.port,
 		   &m->plan.interrupted_ms, master.host) < 3)
 		return meeting_malformed(err);
+	free(m->master);
 	m->master = address_format(&master);
 	rv = io_replace_file(m->plan.state_dir, "cluster.key", key,
 			     strlen(key));
@@ -531,13 +563,17 @@ static int meeting_introduce_master(struct meeting *m, struct err *err)
 			m->plan.is_master ? m->o.launcher->ports.master : 0,
 			&m->bound, &own);
 	if (rv >= 0 && m->plan.is_master)
-		rv = meeting_prepare_master(m, text, &own);
+		do
+			rv = meeting_prepare_master(m, text, &own);
+		while (meeting_may_rewrite(m, rv));
 	round.failure = rv < 0 ? own.msg : NULL;
 	rv = room_round(m->room, &round, err);
 	if (rv)
 		return rv;
 	if (!m->plan.is_master)
-		rv = meeting_prepare_worker(m, round.answer, &own);
+		do
+			rv = meeting_prepare_worker(m, round.answer, &own);
+		while (meeting_may_rewrite(m, rv));
 	return meeting_name_host(m, rv ? own.msg : NULL, err);
 }
 
@@ -707,7 +743,9 @@ int meeting_begin_writes(struct meeting *m, struct err *err)
 		snprintf(needs, sizeof(needs), "the journal on %s",
 			 room_hub_host(m->room));
 	meeting_note_needs(m, needs);
-	rv = meeting_record_run(m, &own);
+	do
+		rv = meeting_record_run(m, &own);
+	while (meeting_may_rewrite(m, rv));
 	/* No sooner: until the reset, the slot may have unpersisted drafts of
 	 * an older release, and until it is recorded, that release may use it.
 	 */

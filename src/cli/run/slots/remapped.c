@@ -21,10 +21,10 @@ static bool remapped_is_us(void)
 	return id_map_account() != geteuid();
 }
 
-void remapped_mark(const struct slot *slot)
+int remapped_mark(const struct slot *slot)
 {
-	if (remapped_is_us())
-		slot_write_text(slot, MARKER, "\n");
+	return remapped_is_us() ? io_replace_file(slot->dir, MARKER, "\n", 1)
+				: 0;
 }
 
 bool remapped_fits(const struct slot *slot)

@@ -11,8 +11,8 @@
 
 #include "cli/run/slots/slot.h"
 
-/* Call it for each new slot. */
-void remapped_mark(const struct slot *slot);
+/* Call it for each new slot.  Returns 0 or -errno. */
+int remapped_mark(const struct slot *slot);
 /* Whether a job of this process may reuse the slot. */
 bool remapped_fits(const struct slot *slot);
 /* Call it before the roles start.  `resumes`: they are to persist leftovers. */

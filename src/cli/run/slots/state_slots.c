@@ -472,6 +472,13 @@ void slots_withdraw(struct slots *s)
 		slot_unlock(&s->offered[--s->n_offered]);
 }
 
+static int slots_check_write(const struct slots *s, int rv, struct err *err)
+{
+	return rv ? err_set(err, rv, "%s: %s; choose another --cache-dir",
+			    s->own.dir, err_text(rv))
+		  : 0;
+}
+
 /* Until it is locked, another process may take the new slot for a damaged one.
  */
 static int slots_create(struct slots *s, struct err *err)
@@ -486,14 +493,15 @@ static int slots_create(struct slots *s, struct err *err)
 		if (mkdtemp(dir) && slot_lock(&s->own, dir))
 			rv = 0;
 		else
-			err_set(err, rv,
+			rv = err_set(
+				err, errno ? -errno : -EIO,
 				"cannot create and lock %s: %m; run `acached "
 				"cache clean`, or choose another --cache-dir",
 				dir);
 		free(dir);
 	}
-	if (!rv)
-		remapped_mark(&s->own);
+	if (!rv && (rv = slots_check_write(s, remapped_mark(&s->own), err)))
+		slots_discard(s);
 	s->own.version = SLOT_VERSION;
 	close(lock);
 	return rv;
@@ -524,19 +532,6 @@ void slots_discard(struct slots *s)
 {
 	slot_remove(&s->own);
 	slot_unlock(&s->own);
-}
-
-int slots_renew(struct slots *s, struct err *err)
-{
-	slots_discard(s);
-	return slots_acquire(s, s->own.offer.cluster, err);
-}
-
-static int slots_check_write(const struct slots *s, int rv, struct err *err)
-{
-	return rv ? err_set(err, rv, "%s: %s; choose another --cache-dir",
-			    s->own.dir, err_text(rv))
-		  : 0;
 }
 
 int slots_save(struct slots *s, struct err *err)

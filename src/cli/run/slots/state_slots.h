@@ -48,8 +48,6 @@ int slots_acquire(struct slots *s, uint64_t cluster,
 		  struct err *err) MUST_CHECK;
 /* Removes `own`, except for any unpersisted writes. */
 void slots_discard(struct slots *s);
-/* Replaces `own` with a new slot of the same cluster. */
-int slots_renew(struct slots *s, struct err *err) MUST_CHECK;
 /* Adds a run to the history of the journal in `own`, which it loads. */
 int slots_add_run(struct slots *s, uint64_t run, struct err *err) MUST_CHECK;
 /* Whether that history has the run.  Only then do its caches fit the journal.

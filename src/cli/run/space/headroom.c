@@ -32,9 +32,9 @@ enum {
 
 enum shortage { LACKS_NOTHING, LACKS_FILES, LACKS_BYTES };
 
-static bool headroom_is_full(int code)
+bool headroom_is_full(int code)
 {
-	return code == ENOSPC || code == EDQUOT;
+	return code == -ENOSPC || code == -EDQUOT;
 }
 
 /* The files have no names, so a killed process leaves nothing.  A file system
@@ -49,13 +49,13 @@ static enum shortage headroom_probe(const char *root, struct amount wanted)
 	       (fds[n] = open(root, O_TMPFILE | O_WRONLY | O_CLOEXEC, 0600)) >=
 		       0)
 		n++;
-	if (n < wanted.files && headroom_is_full(errno))
+	if (n < wanted.files && headroom_is_full(-errno))
 		lacks = LACKS_FILES;
 	for (size_t i = 0; i < n && wanted.bytes && !lacks; i++) {
 		const uint64_t len = MIN(wanted.bytes, rlimits_file_size());
 
 		if (fallocate(fds[i], 0, 0, (off_t)len) < 0 &&
-		    headroom_is_full(errno))
+		    headroom_is_full(-errno))
 			lacks = LACKS_BYTES;
 		wanted.bytes -= len;
 	}
@@ -177,23 +177,26 @@ static struct flock headroom_ask_byte(short type)
 	};
 }
 
-static void headroom_await(struct headroom *h)
+static bool headroom_await(struct headroom *h)
 {
 	const struct flock ask = headroom_ask_byte(F_RDLCK);
 	uint64_t least = UINT64_MAX, end_ms = 0;
 
 	h->lock_end_ms = clock_now_ms() + LOCK_WAIT_MS;
-	while (!headroom_take_idle(h) && headroom_others_have_files(h)) {
+	while (!headroom_take_idle(h)) {
+		if (!headroom_others_have_files(h))
+			return false;
 		if (h->survey.cached.bytes + SLOT_BYTES < least) {
 			least = h->survey.cached.bytes;
 			end_ms = clock_now_ms() + ASK_MS;
 			h->lock_end_ms = clock_now_ms() + LOCK_WAIT_MS;
 		}
 		if (clock_now_ms() >= end_ms)
-			return;
+			return false;
 		fcntl(h->root, F_OFD_SETLK, &ask);
 		usleep(ASK_STEP_US);
 	}
+	return true;
 }
 
 bool headroom_is_asked(int root)
@@ -203,7 +206,7 @@ bool headroom_is_asked(int root)
 	return !fcntl(root, F_OFD_GETLK, &lock) && lock.l_type != F_UNLCK;
 }
 
-static void headroom_make(const char *root, const char *own,
+static bool headroom_make(const char *root, const char *own,
 			  struct amount wanted)
 {
 	struct headroom h = {
@@ -212,13 +215,14 @@ static void headroom_make(const char *root, const char *own,
 		.wanted = wanted,
 		.root = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC),
 	};
+	bool has_room;
 
 	if (h.root < 0)
-		return;
-	if (headroom_check_all(&h))
-		headroom_await(&h);
+		return false;
+	has_room = !headroom_check_all(&h) || headroom_await(&h);
 	survey_close(&h.survey);
 	close(h.root);
+	return has_room;
 }
 
 void headroom_for_slot(const char *cache_dir)
@@ -231,6 +235,12 @@ void headroom_for_slot(const char *cache_dir)
 		headroom_make(root, NULL,
 			      (struct amount){ SLOT_BYTES, SLOT_FILES });
 	free(root);
+}
+
+bool headroom_regain(const char *root, const char *slot)
+{
+	return headroom_make(root, slot,
+			     (struct amount){ SLOT_BYTES, SLOT_FILES });
 }
 
 void headroom_for_roles(const char *slot, bool has_journal)

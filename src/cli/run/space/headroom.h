@@ -16,8 +16,15 @@
 /* For the files that a run creates until it has a slot.  `cache_dir` may be
  * NULL. */
 void headroom_for_slot(const char *cache_dir);
+/* Whether the error means that the disk or the quota is full. */
+bool headroom_is_full(int code);
+/* Repeats headroom_for_slot() after such an error, since nothing reserves the
+ * space.  `slot` is NULL, or as for headroom_for_roles().  Returns whether
+ * there is room now. */
+bool headroom_regain(const char *root, const char *slot);
 /* For the roles, and for those of other jobs that are starting.  The caller has
- * locked the slot, and none of its roles runs, so its cached files are idle. */
+ * locked the slot, and its worker does not run, so its cached files are idle.
+ */
 void headroom_for_roles(const char *slot, bool has_journal);
 /* Whether a start asks for space.  `root` is the account's directory. */
 bool headroom_is_asked(int root);

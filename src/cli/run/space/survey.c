@@ -221,7 +221,6 @@ static struct surveyed_slot survey_slot(const struct slot_entry *e)
 		slot.runs = !fcntl(fd, F_OFD_GETLK, &lock) &&
 			    lock.l_type != F_UNLCK;
 		slot.is_starting = slot.runs && !slot.ledger.report.capacity &&
-				   !slot_has(&record, "master/sock") &&
 				   !slot_has(&record, "worker/sock");
 		if (fstat(fd, &st) == 0)
 			slot.reported_s = (uint64_t)st.st_mtime;

@@ -33,7 +33,7 @@ struct surveyed_slot {
 	uint64_t reported_s; /* the last change of the ledger, or else the last
 				use */
 	bool runs, has_files, is_marked;
-	bool is_starting; /* It runs, but none of its roles does yet. */
+	bool is_starting; /* It runs, but its worker does not yet. */
 	bool is_held;     /* The caller sets it if it has the lock, and no role
 			     runs. */
 	struct slot_use use;
