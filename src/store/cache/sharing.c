@@ -154,12 +154,27 @@ static int sharing_add(struct entry *e, int fd)
 
 /* ---- filling ---- */
 
-/* Links the pool's file, and returns 0; or returns -errno. */
+struct stat sharing_find(const struct store_req *req)
+{
+	const int pool = req->store->pool;
+	struct stat st;
+
+	if (pool >= 0 && pool_key_is_set(req->key) &&
+	    pool_stat(pool, req->key, &st))
+		return st;
+	return (struct stat){ 0 };
+}
+
+/* Links the pool's file, and returns 0; or returns -errno.  The new mtime tells
+ * collectors and later jobs that this job has used the file. */
 static int sharing_adopt(struct entry *e)
 {
+	const struct timespec now[2] = { { .tv_nsec = UTIME_OMIT },
+					 { .tv_nsec = UTIME_NOW } };
 	struct dir *d = e->dir;
 	bool has_subdir;
 	char path[40];
+	int rv;
 
 	mutex_lock(&d->store->mutex);
 	has_subdir = d->has_subdir[e->node.id % N_SUBDIRS];
@@ -167,7 +182,10 @@ static int sharing_adopt(struct entry *e)
 	if (!has_subdir)
 		(void)entry_make_subdir(e);
 	entry_path(e, path);
-	return pool_adopt(d->store->pool, e->key, d->fd, path);
+	rv = pool_adopt(d->store->pool, e->key, d->fd, path);
+	if (!rv)
+		(void)utimensat(d->fd, path, now, AT_SYMLINK_NOFOLLOW);
+	return rv;
 }
 
 static int sharing_write(int fd, const struct shared_fill *f, bool sparse)

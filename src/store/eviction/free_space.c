@@ -112,6 +112,7 @@ void free_space_open_ledger(struct dir *d)
 	last = ledger_read(d->ledger.fd).report;
 	d->ledger.filled = last.filled;
 	d->ledger.saved = last.saved;
+	d->ledger.refused = last.refused;
 }
 
 /* Boyer and Moore's vote finds the mount that has the majority of the bytes. */
@@ -128,6 +129,38 @@ void free_space_count_fill_locked(struct dir *d, const struct store_req *req)
 		d->ledger.top_mount = req->mount;
 		d->ledger.top_lead = req->len - d->ledger.top_lead;
 	}
+}
+
+static uint64_t free_space_refused_locked(const struct dir *d)
+{
+	return d->store->totals.refused_bytes[STORE_REFUSED_IN_USE];
+}
+
+bool free_space_refuses_locked(const struct dir *d)
+{
+	return successor_refuses(&d->ledger.successor,
+				 free_space_refused_locked(d));
+}
+
+/* Only a reader's misses count, because preloads and loads fetch in bursts. */
+bool free_space_spares_idle_locked(struct dir *d, const struct store_req *req,
+				   const struct stat *pooled)
+{
+	struct successor *s = &d->ledger.successor;
+
+	if (!pool_key_is_set(req->key) || req->purpose == STORE_FOR_WRITE)
+		return false;
+	if (pooled->st_nlink) {
+		successor_note_find(s, (uint64_t)pooled->st_blocks * 512,
+				    (uint64_t)pooled->st_mtim.tv_sec * 1000 +
+					    (uint64_t)pooled->st_mtim.tv_nsec /
+						    1000000);
+		return false;
+	}
+	if (req->purpose != STORE_FOR_READ || req->load)
+		return false;
+	successor_note_miss(s, req->len, req->file_size, d->capacity);
+	return free_space_refuses_locked(d);
 }
 
 void free_space_mark_save(const struct dir *d, int fd)
@@ -160,6 +193,10 @@ static void free_space_report(struct dir *d)
 		.saved = d->ledger.saved,
 		.top_mount = d->ledger.top_mount,
 		.top_lead = d->ledger.top_lead,
+		.refused = MAX(d->ledger.refused, free_space_refused_locked(d)),
+		.finding_ms = successor_is_finding(&d->ledger.successor)
+				      ? d->ledger.successor.predecessor_ms
+				      : 0,
 		.given = d->percent == DEFAULT_PERCENT ? 0 : d->capacity,
 	};
 	mutex_unlock(&d->store->mutex);
@@ -195,7 +232,8 @@ static uint64_t free_space_limit(const struct dir *d, uint64_t keep,
 
 uint64_t free_space_measure(struct dir *d)
 {
-	const struct ledger_advice advice = ledger_read(d->ledger.fd).advice;
+	const struct ledger ledger = ledger_read(d->ledger.fd);
+	const struct ledger_advice advice = ledger.advice;
 	uint64_t limit, later, keep, used, available;
 	struct statvfs st;
 	bool warn;
@@ -207,6 +245,8 @@ uint64_t free_space_measure(struct dir *d)
 	mutex_lock(&d->store->mutex);
 	used = dir_used_locked(d);
 	d->ledger.spare_files = advice.spare_files;
+	successor_advise(&d->ledger.successor, ledger.request.predecessor_ms,
+			 ledger.request.allowance);
 	d->ledger.is_urgent = available < keep / 4 * 3;
 	d->disk_bytes = used + available + advice.spare_bytes;
 	d->disk_full = d->disk_bytes < FULL_BYTES;

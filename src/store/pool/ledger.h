@@ -53,6 +53,12 @@ struct ledger {
 		/* The mount that this job has read most from, and by how many
 		 * bytes at least it leads the others. */
 		uint64_t top_mount, top_lead;
+		/* The most bytes that a job in this slot has read without
+		 * finding room for them. */
+		uint64_t refused;
+		/* Equals request.predecessor_ms while the job finds its files.
+		 */
+		uint64_t finding_ms;
 	} report;
 	/* From the collector too.  Older releases leave it as it is. */
 	struct ledger_request {
@@ -61,6 +67,8 @@ struct ledger {
 		uint64_t data_set, lead;
 		uint64_t largest; /* of all the account's requests */
 		uint64_t inputs;  /* the data set of other jobs, or 0 */
+		uint64_t predecessor_ms,
+			allowance; /* see core/policy/successor.h */
 	} request;
 };
 

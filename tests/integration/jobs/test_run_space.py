@@ -153,6 +153,49 @@ def test_the_least_recently_used_go_first(node: SmallNode,
     assert .08 < node.read("b") < .14
 
 
+# With an output, a job cannot use the journal of the one before it.
+OTHER_JOB = "--ufs s3://bucket/out out"
+SLOWLY = ("cd data; for f in $(ls | shuf); do "
+          'echo "$f  $f" | md5sum -c --quiet; sleep .02; done')
+
+
+@pytest.mark.parametrize("size, newer", [
+    (.7, 0), pytest.param(.4, .25, marks=full)])
+def test_a_job_keeps_the_idle_files_that_it_is_about_to_read(
+        node: SmallNode, size: float, newer: float) -> None:
+    node.put("a", size)
+    node.put("b", newer)
+    node.read("a")
+    if newer:
+        node.read("b")
+    node.plant(MIB, DAY)
+    lacking = size + newer - node.cached()
+    fetched = node.read("a", OTHER_JOB, SLOWLY)
+    assert fetched < lacking + .08
+    assert node.cached() <= .51
+
+
+@full
+def test_an_unrelated_older_slot_goes_first(node: SmallNode) -> None:
+    """The files of `a` were cached before those of `b`, but used later."""
+    node.put("a", .22)
+    node.put("b", .25)
+    for name in "aba":
+        node.read(name)
+    node.put("a", .15)
+    assert node.read("a", OTHER_JOB, SLOWLY) < .16
+
+
+@full
+def test_a_new_data_set_displaces_one_that_did_not_fit(node: SmallNode) -> None:
+    node.put("all/a", .7)
+    node.put("all/b", .4)
+    node.read("all", script=READ.replace("data", "data/a"))
+    for expected in .4, 0:
+        fetched = node.read("all", OTHER_JOB, READ.replace("data", "data/b"))
+        assert fetched == pytest.approx(expected, abs=.01)
+
+
 @pytest.mark.parametrize("is_old", [False, pytest.param(True, marks=full)])
 def test_a_trimmed_slot_is_not_damaged(node: SmallNode, is_old: bool) -> None:
     old, why = released.program(released.RELEASE_0_7) if is_old else (None, "")

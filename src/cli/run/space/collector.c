@@ -48,6 +48,7 @@ enum {
 	HUGE_PART = 16384, /* of the limit, for a file that surveys remember */
 	GROWTH_PART = 128, /* of the limit, after which new ones may exist */
 	SLACK_PART = 64, /* of the limit, by which running jobs may exceed it */
+	ROOM_PART = 16,  /* of the limit; with less room, the account is full */
 	QUOTA_PART = 16, /* of the cache, which goes after a quota error */
 	RENEW_S = 3600,
 	EXPIRY_PERIOD_S = 24 * 3600,
@@ -80,7 +81,10 @@ struct collector {
 	struct amount grown;   /* at most, since the last survey */
 	uint64_t unsearched;   /* the same in bytes, since `unseen` was 1 */
 	double unseen;
-	bool is_exhausted;     /* Space was needed, and nothing was idle. */
+	bool is_exhausted;    /* Space was needed, and nothing was idle. */
+	bool has_only_spared; /* or only files that a job is about to read */
+	uint64_t
+		refused; /* the most, by a job whose files this one has found */
 	uint64_t quota_errors; /* that have been answered */
 	/* Running smaller jobs are to drop `owed` bytes, so no other file goes
 	 * for those.  `held` is the least that they have had, since `owed_ms`.
@@ -306,6 +310,34 @@ static void collector_find_spare(struct collector *c)
 	a->spare_files = others.files;
 }
 
+/* The predecessor is the idle slot that has most of the files that this job has
+ * found.  A miss that one job refuses would be fetched by each of several. */
+static void collector_advise_successor(struct collector *c)
+{
+	struct ledger_request *r = &c->ledger.request;
+	const struct survey *s = &c->survey;
+	struct amount soon = s->cached;
+	uint64_t adopted = 0;
+	unsigned jobs = 0;
+
+	for (size_t i = 0; i < s->n_slots; i++) {
+		const struct surveyed_slot *slot = &s->slots[i];
+
+		jobs += slot->runs;
+		if (slot->runs || !slot->adopted)
+			continue;
+		c->refused = MAX(c->refused, slot->ledger.report.refused);
+		if (slot->adopted > adopted) {
+			adopted = slot->adopted;
+			r->predecessor_ms = slot->used_ms;
+		}
+	}
+	soon.bytes += collector_share_part(c, ROOM_PART);
+	soon.files += soon.files / ROOM_PART;
+	c->has_only_spared &= amount_any(collector_excess(c, soon));
+	r->allowance = c->has_only_spared && jobs == 1 ? c->refused : 0;
+}
+
 /* Each job sheds its part of the excess, but may keep an equal share.  Jobs
  * that link the same files need no ceiling while those fit.  A job does not
  * count the pages that earlier jobs have put into its partly cached files, so
@@ -418,6 +450,20 @@ static bool collector_take_marked_saves(struct collector *c)
 	return false;
 }
 
+/* Like reclaim_step(), but the files that a running job is finding go last. */
+static bool collector_reclaim(struct collector *c, struct amount *need)
+{
+	const struct survey *s = &c->survey;
+	uint64_t spared_ms = 0;
+
+	for (size_t i = 0; i < s->n_slots; i++)
+		if (s->slots[i].runs)
+			spared_ms = MAX(spared_ms,
+					s->slots[i].ledger.report.finding_ms);
+	c->has_only_spared = spared_ms && !reclaim_others(s, spared_ms, need);
+	return (spared_ms && !c->has_only_spared) || reclaim_step(s, need);
+}
+
 static void collector_collect(struct collector *c)
 {
 	struct amount need;
@@ -438,13 +484,14 @@ static void collector_collect(struct collector *c)
 		need = collector_excess(c, c->survey.cached);
 		need.bytes = MAX(need.bytes, quota);
 		c->is_exhausted =
-			amount_any(need) && !reclaim_step(&c->survey, &need);
+			amount_any(need) && !collector_reclaim(c, &need);
 		quota = MIN(quota, need.bytes);
 		collector_find_spare(c);
 		if (c->is_exhausted)
 			c->ledger.advice.spare_bytes =
 				c->ledger.advice.spare_files = 0;
 		collector_find_ceiling(c);
+		collector_advise_successor(c);
 		collector_publish(c);
 		collector_empty_trash(c);
 	} while (amount_any(need) && !c->is_exhausted && collector_may_work(c));
@@ -557,6 +604,8 @@ static void collector_open_ledger(struct collector *c)
 	c->ledger.advice.ceiling = c->ledger.report.is_limited = 0;
 	c->ledger.report.capacity = c->ledger.report.quota_errors = 0;
 	c->ledger.report.draft_bytes = c->ledger.report.top_lead = 0;
+	c->ledger.report.finding_ms = 0;
+	c->ledger.request.predecessor_ms = c->ledger.request.allowance = 0;
 	ledger_report(c->ledger_fd, &c->ledger.report);
 }
 
@@ -580,6 +629,7 @@ static struct collector *collector_create(const char *slot, bool has_journal,
 					  const struct collector_options *o)
 {
 	struct collector *c = mem_alloc(sizeof(*c));
+	struct timespec now;
 
 	c->o = *o;
 	c->is_recovery = is_recovery;
@@ -588,6 +638,9 @@ static struct collector *collector_create(const char *slot, bool has_journal,
 	c->root_fd = open(c->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	c->ledger_fd = -1;
 	c->survey.root = c->root;
+	clock_gettime(CLOCK_REALTIME, &now);
+	c->survey.since_ms =
+		(uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 	collector_measure(c);
 	/* This records the request of the slot's last job. */
 	survey_take(&c->survey, 0);
