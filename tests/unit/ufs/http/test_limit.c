@@ -28,6 +28,7 @@ static struct fixture {
 	unsigned slots, far_ms, refuses;
 	struct latency work;
 	double overtaking; /* the share that is answered at once */
+	double ms_each;    /* of delay for each request in flight */
 	unsigned short dice[3];
 	bool down;
 	uint64_t *free_at; /* of each slot */
@@ -94,7 +95,8 @@ static uint64_t draw_work_ms(void)
 /* When a request that is sent now has its answer. */
 static uint64_t serve(void)
 {
-	uint64_t start = loop_now_ms(f.loop) + f.far_ms / 2;
+	uint64_t start = loop_now_ms(f.loop) + f.far_ms / 2 +
+			 (uint64_t)(f.ms_each * f.in_flight);
 	unsigned i, best = 0;
 
 	if (between(0, 1) < f.overtaking)
@@ -254,6 +256,18 @@ static void a_storage_that_gets_slow_for_good_is_learnt(
 	assert_true(f.limit.now > 300);
 }
 
+/* With the old latency as the usual one, the limit stays just above the floor.
+ */
+static void a_latency_that_rises_under_load_is_learnt(void **state ATTR_UNUSED)
+{
+	f.ms_each = 0.5;
+	storage(MAX_SLOTS, 20, 0);
+	run(10000);
+	storage(MAX_SLOTS, 100, 0);
+	run(330000);
+	assert_in_range(f.limit.now, 150, 400);
+}
+
 static void bounds_may_be_equal(void **state ATTR_UNUSED)
 {
 	struct limit l;
@@ -390,7 +404,7 @@ static void a_queue_is_found_despite_a_spread(void **state ATTR_UNUSED)
 
 static bool backs_off_with_overtaking(double mean_ms)
 {
-	f.overtaking = log_between(0.005, 0.08);
+	f.overtaking = log_between(0.01, 0.5);
 	return backs_off(mean_ms);
 }
 
@@ -407,6 +421,7 @@ TEST_MAIN(TEST_WITH(a_storage_far_away_gets_all_there_may_be),
 	  TEST_WITH(what_was_sent_before_lowers_it_once),
 	  TEST_WITH(what_does_not_wait_needs_no_more),
 	  TEST_WITH(a_storage_that_gets_slow_for_good_is_learnt),
+	  TEST_WITH(a_latency_that_rises_under_load_is_learnt),
 	  TEST_WITH(bounds_may_be_equal), TEST(a_spread_is_no_queue),
 	  TEST(a_spread_is_no_queue_in_bursts),
 	  TEST(a_queue_is_found_despite_a_spread),
