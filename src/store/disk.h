@@ -258,7 +258,6 @@ struct dir {
 		bool has_journal; /* likewise */
 		uint64_t spare_files, quota_errors, filled, saved;
 		uint64_t top_mount, top_lead;
-		uint64_t refused; /* by an earlier job in this slot */
 		struct successor successor;
 		uint64_t traffic; /* with saves, at the last measurement */
 		uint64_t
@@ -463,10 +462,11 @@ void free_space_follow_drop(struct dir *d, uint64_t bytes);
 /* Takes a new backing file with saved bytes. */
 void free_space_mark_save(const struct dir *d, int fd);
 void free_space_count_fill_locked(struct dir *d, const struct store_req *req);
-/* Whether the job's misses would displace files that it is about to read. */
-bool free_space_refuses_locked(const struct dir *d);
-/* For the fill of a file that has no entry; `pooled` is from sharing_find().
- * Returns whether to leave the file uncached (successor.h). */
+/* Describes the pool's file for the next function.  `st_nlink` is 0 if there is
+ * none, or if the fill has an entry or the job no predecessor. */
+struct stat free_space_find_pooled(const struct store_req *req);
+/* For the fill of a file that has no entry.  Returns whether to leave the file
+ * uncached (successor.h). */
 bool free_space_spares_idle_locked(struct dir *d, const struct store_req *req,
 				   const struct stat *pooled);
 /* Updates disk_bytes, disk_full and withheld.  Returns the bytes that can be
@@ -652,8 +652,6 @@ struct shared_fill {
 
 void sharing_open(struct store *s, const char *path);
 void sharing_close(struct store *s);
-/* Describes the pool's file for a fill.  `st_nlink` is 0 if it has none. */
-struct stat sharing_find(const struct store_req *req);
 /* Writes a range of a job's backing file.  -EAGAIN: another job is writing it.
  * -EBADMSG: the file has other bytes, so the entry must be replaced. */
 int sharing_fill(struct entry *e, struct shared_fill *f);

@@ -1,35 +1,40 @@
 /* Implements successor.h. */
 #include "core/policy/successor.h"
 
+#include <assert.h>
+
 #include "base/amount.h"
 
-enum {
-	FIND_WEIGHT = 6, /* A successor finds one byte in seven, or more. */
-	/* A run of misses ends the succession once it has this part of the
-	 * cache, and so many files. */
-	RUN_PART = 32,
-	RUN_FILES = 6,
-};
+/* A successor finds one byte in so many, or more. */
+enum { FIND_WEIGHT = 6 };
 
-void successor_advise(struct successor *s, uint64_t predecessor_ms,
-		      uint64_t allowance)
+void successor_advise(struct successor *s, uint64_t predecessor_ms)
 {
 	if (predecessor_ms != s->predecessor_ms)
-		s->credit = 0;
-	s->predecessor_ms = predecessor_ms;
-	s->allowance = allowance;
+		*s = (struct successor){ .predecessor_ms = predecessor_ms };
 }
 
-void successor_note_find(struct successor *s, uint64_t bytes, uint64_t used_ms)
+void successor_note_find(struct successor *s, uint64_t bytes, uint64_t used_ms,
+			 uint64_t capacity)
 {
-	if (used_ms <= s->predecessor_ms)
-		s->credit += FIND_WEIGHT * bytes;
+	if (!s->predecessor_ms || used_ms > s->predecessor_ms || !s->has_missed)
+		return;
+	s->has_missed = false;
+	s->credit = least(s->credit + FIND_WEIGHT * bytes,
+			  capacity / SUCCESSOR_RUN_PART);
 }
 
-void successor_note_miss(struct successor *s, uint64_t bytes,
-			 uint64_t file_size, uint64_t capacity)
+bool successor_note_miss(struct successor *s, uint64_t bytes, uint64_t rest)
 {
-	const uint64_t run = most(capacity / RUN_PART, RUN_FILES * file_size);
+	const bool refuses = rest <= s->credit;
 
-	s->credit = excess(least(s->credit, run), bytes);
+	assert(bytes <= rest);
+	s->has_missed = true;
+	s->credit = refuses ? s->credit - bytes : 0;
+	return refuses;
+}
+
+void successor_note_prefetch(struct successor *s)
+{
+	s->has_missed = true;
 }

@@ -31,7 +31,7 @@ struct fill {
 	struct quota_group *group; /* NULL: it has no quota */
 	uint32_t *sums;            /* a page each */
 	uint64_t on_disk;          /* of the whole file, when written */
-	struct stat pooled;        /* see sharing_find() */
+	struct stat pooled;        /* see free_space_find_pooled() */
 };
 
 /* A hole in memory would be filled, uncounted, when a program maps it. */
@@ -276,7 +276,7 @@ static int begin(struct fill *f)
 		free_space_follow_fills(&s->dirs[i]);
 		space_check_inodes(&s->dirs[i]);
 	}
-	f->pooled = sharing_find(f->req);
+	f->pooled = free_space_find_pooled(f->req);
 	list_init(&gone);
 	mutex_lock(&s->mutex);
 	rv = begin_locked(s, f, &gone, &ask);

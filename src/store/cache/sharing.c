@@ -154,19 +154,8 @@ static int sharing_add(struct entry *e, int fd)
 
 /* ---- filling ---- */
 
-struct stat sharing_find(const struct store_req *req)
-{
-	const int pool = req->store->pool;
-	struct stat st;
-
-	if (pool >= 0 && pool_key_is_set(req->key) &&
-	    pool_stat(pool, req->key, &st))
-		return st;
-	return (struct stat){ 0 };
-}
-
 /* Links the pool's file, and returns 0; or returns -errno.  The new mtime tells
- * collectors and later jobs that this job has used the file. */
+ * later jobs that this job has used the file. */
 static int sharing_adopt(struct entry *e)
 {
 	const struct timespec now[2] = { { .tv_nsec = UTIME_OMIT },

@@ -1,5 +1,6 @@
 /* Plays sequences of jobs on a model of the pool, with the rule of successor.h
- * and with plain LRU.  Each file has one byte, and each job a new slot. */
+ * and with plain LRU.  Each job has a new slot.  Sizes are in pages, which are
+ * fetched, cached and evicted one by one. */
 #include "lib/test.h"
 
 #include <stdio.h>
@@ -8,20 +9,37 @@
 
 #include "core/policy/successor.h"
 
-enum { LIMIT = 300, FILES = 20 * LIMIT, JOBS = 12 };
+enum {
+	LIMIT = 320,
+	RUN = LIMIT / SUCCESSOR_RUN_PART,
+	JOBS = 12,
+	/* The first pages of the model, the data sets and the checkpoints. */
+	MODEL = 0,
+	A = LIMIT,
+	B = 7 * LIMIT,
+	C = 13 * LIMIT,
+	SAVES = 19 * LIMIT,
+	PAGES = SAVES + JOBS * LIMIT / 2,
+};
 
-/* It reads the first `shared` files, and then epochs of its own. */
+struct set {
+	unsigned first, pages, file_size;
+};
+
+/* It reads the model, then shuffled epochs of the data, and then saves. */
 struct job {
-	unsigned first, files, epochs, shared;
+	struct set model, data;
+	unsigned epochs, saves;
 };
 
 struct pool {
 	bool is_plain;
-	unsigned used[FILES]; /* the last job to link the file; 0: not cached */
-	unsigned of_job[JOBS + 1], refused[JOBS + 1], found[JOBS + 1];
-	unsigned cached, job;
+	unsigned used[PAGES]; /* the last job to link the page; 0: not cached */
+	unsigned of_job[JOBS + 1];
+	bool has_overflowed[JOBS + 1];
+	unsigned cached, job, fetched, refused;
+	unsigned spared; /* pages that the rule has refused, of all jobs */
 	struct successor successor;
-	unsigned short dice[3];
 };
 
 static unsigned below(unsigned short dice[3], unsigned n)
@@ -29,138 +47,161 @@ static unsigned below(unsigned short dice[3], unsigned n)
 	return (unsigned)nrand48(dice) % n;
 }
 
-/* Returns the first ended job but `spared` that still has files, or 0. */
-static unsigned next_idle(const struct pool *p, unsigned spared)
+/* Returns the first ended job that still has files, or 0. */
+static unsigned next_idle(const struct pool *p)
 {
 	for (unsigned job = 1; job < p->job; job++)
-		if (p->of_job[job] && job != spared)
+		if (p->of_job[job])
 			return job;
 	return 0;
 }
 
-/* Returns the ended job of which this one has found most files, or 0. */
-static unsigned predecessor(const struct pool *p)
+static void set_use(struct pool *p, unsigned page, unsigned job)
 {
-	unsigned best = 0;
-
-	for (unsigned job = 1; job < p->job; job++)
-		if (p->found[job] > p->found[best])
-			best = job;
-	return best;
-}
-
-static void set_use(struct pool *p, unsigned file, unsigned job)
-{
-	p->cached += !p->used[file];
+	p->cached += !p->used[page];
 	p->cached -= !job;
-	p->of_job[p->used[file]]--;
+	p->of_job[p->used[page]]--;
 	p->of_job[job]++;
-	p->used[file] = job;
+	p->used[page] = job;
 }
 
-static void evict_one_of(struct pool *p, unsigned job)
+/* Returns whether there was room. */
+static bool add_page(struct pool *p, unsigned page)
 {
-	unsigned file;
+	const unsigned next = next_idle(p);
+	unsigned victim = 0;
 
-	do
-		file = below(p->dice, FILES);
-	while (p->used[file] != job);
-	set_use(p, file, 0);
-}
-
-/* Returns whether the file is fetched. */
-static bool read_file(struct pool *p, unsigned file)
-{
-	const unsigned before = predecessor(p);
-	const unsigned next = next_idle(p, 0), other = next_idle(p, before);
-	const bool is_full = p->cached == LIMIT;
-	struct successor *s = &p->successor;
-
-	successor_advise(s, before, is_full && !other ? p->refused[before] : 0);
-	if (p->used[file]) {
-		p->found[p->used[file]]++;
-		if (!p->is_plain)
-			successor_note_find(s, 1, p->used[file]);
-		set_use(p, file, p->job);
-		return false;
+	if (p->cached == LIMIT) {
+		if (!next)
+			return false;
+		while (p->used[victim] != next)
+			victim++;
+		set_use(p, victim, 0);
 	}
-	successor_note_miss(s, 1, 1, LIMIT);
-	if ((is_full && !next) || successor_refuses(s, p->refused[p->job])) {
-		p->refused[p->job]++;
-		return true;
-	}
-	if (is_full)
-		evict_one_of(p,
-			     successor_is_finding(s) && other ? other : next);
-	set_use(p, file, p->job);
+	set_use(p, page, p->job);
 	return true;
 }
 
-/* Returns the fetched files. */
-static unsigned run(struct pool *p, struct job j)
+static void read_file(struct pool *p, unsigned first, unsigned size)
 {
-	unsigned order[FILES], fetched = 0;
+	const unsigned next = next_idle(p);
+	const bool is_full = p->cached + LIMIT / 16 > LIMIT;
+	struct successor *s = &p->successor;
+	unsigned pooled = 0, used = 0;
 
-	assert_true(++p->job <= JOBS && j.first + j.files <= FILES);
-	p->successor = (struct successor){ 0 };
-	memset(p->found, 0, sizeof(p->found));
-	for (unsigned i = 0; i < j.shared; i++)
-		fetched += read_file(p, i);
-	while (j.epochs--) {
-		for (unsigned i = 0; i < j.files; i++) {
-			const unsigned k = below(p->dice, i + 1);
-
-			order[i] = k < i ? order[k] : 0;
-			order[k] = j.first + i;
+	if (!p->is_plain)
+		successor_advise(s,
+				 is_full && p->has_overflowed[next] ? next : 0);
+	for (unsigned page = first; page < first + size; page++)
+		if (p->used[page]) {
+			pooled++;
+			used = p->used[page];
+			set_use(p, page, p->job);
 		}
-		for (unsigned i = 0; i < j.files; i++)
-			fetched += read_file(p, order[i]);
+	if (pooled)
+		successor_note_find(s, pooled, used, LIMIT);
+	for (unsigned i = 0; i < size; i++) {
+		if (p->used[first + i])
+			continue;
+		p->fetched++;
+		if (!pooled && successor_note_miss(s, 1, size - i)) {
+			p->spared++;
+			p->refused++;
+		} else if (add_page(p, first + i)) {
+			pooled++;
+		} else {
+			p->refused++;
+		}
 	}
-	return fetched;
 }
 
-static struct job epoch(unsigned first, unsigned files)
+/* The order does not depend on the rule. */
+static void read_set(struct pool *p, struct set set, unsigned epoch)
 {
-	return (struct job){ first, files, 1, 0 };
+	unsigned short dice[3] = { 7, (unsigned short)p->job,
+				   (unsigned short)(set.pages + epoch) };
+	const unsigned files = set.pages ? set.pages / set.file_size : 0;
+	unsigned order[PAGES];
+
+	for (unsigned i = 0; i < files; i++) {
+		const unsigned k = below(dice, i + 1);
+
+		order[i] = k < i ? order[k] : 0;
+		order[k] = set.first + i * set.file_size;
+	}
+	for (unsigned i = 0; i < files; i++)
+		read_file(p, order[i], set.file_size);
+}
+
+/* Returns the fetched pages. */
+static unsigned run(struct pool *p, struct job j)
+{
+	assert_true(p->job < JOBS && j.saves <= LIMIT / 2);
+	p->job++;
+	p->successor = (struct successor){ 0 };
+	p->fetched = p->refused = 0;
+	read_set(p, j.model, 0);
+	while (j.epochs--)
+		read_set(p, j.data, j.epochs);
+	for (unsigned i = 0; i < j.saves; i++)
+		add_page(p, SAVES + (p->job - 1) * LIMIT / 2 + i);
+	p->has_overflowed[p->job] = p->of_job[p->job] + p->refused > LIMIT;
+	return p->fetched;
+}
+
+static struct job epoch(unsigned first, unsigned pages)
+{
+	return (struct job){ .data = { first, pages, 1 }, .epochs = 1 };
 }
 
 static void a_job_fetches_what_the_pool_lacks(void **state ATTR_UNUSED)
 {
 	for (unsigned files = LIMIT * 5 / 4; files <= LIMIT * 5 / 2;
-	     files += 75) {
+	     files += LIMIT / 4) {
 		struct pool p = { 0 }, plain = { .is_plain = true };
 
-		run(&p, epoch(0, files));
-		run(&plain, epoch(0, files));
+		run(&p, epoch(A, files));
+		run(&plain, epoch(A, files));
 		for (int i = 0; i < 4; i++) {
-			assert_in_range(run(&p, epoch(0, files)), files - LIMIT,
+			assert_in_range(run(&p, epoch(A, files)), files - LIMIT,
 					files - LIMIT + files / 12);
-			assert_true(run(&plain, epoch(0, files)) >
+			assert_true(run(&plain, epoch(A, files)) >
 				    files - LIMIT + files / 6);
 		}
 	}
 }
 
-static void newer_idle_files_go_before_those_that_are_found(
-	void **state ATTR_UNUSED)
-{
-	struct pool p = { 0 };
-
-	run(&p, epoch(0, 240));
-	run(&p, epoch(1000, 140));
-	assert_in_range(run(&p, epoch(0, 240)), 80, 88);
-	assert_int_equal(run(&p, epoch(0, 240)), 0);
-}
-
+/* Whatever the sizes of the model, of the files, and of the saves. */
 static void a_new_data_set_displaces_an_idle_one(void **state ATTR_UNUSED)
 {
-	for (unsigned shared = 0; shared <= 60; shared += 30) {
-		const struct job new = { 1000, 240, 1, shared };
+	for (unsigned i = 0; i < 4 * 7 * 7 * 2; i++) {
+		struct job job = {
+			.model = { MODEL, i % 4 * 32, 1U << i / 4 % 7 },
+			.data = { A, 2 * LIMIT, 1U << i / 28 % 7 },
+			.epochs = 1,
+			.saves = i / 196 * 24,
+		};
 		struct pool p = { 0 };
 
-		run(&p, (struct job){ 100, 2 * LIMIT, 1, shared });
-		run(&p, new);
-		assert_in_range(run(&p, new), 0, shared ? LIMIT / 32 : 0);
+		run(&p, job);
+		job.data.first = B;
+		job.data.pages = 192;
+		run(&p, job);
+		assert_int_equal(run(&p, job), 0);
+	}
+}
+
+static void refusals_end_soon_after_the_last_find(void **state ATTR_UNUSED)
+{
+	for (unsigned size = 1; size <= 4 * RUN; size++) {
+		struct pool p = { 0 };
+
+		run(&p, epoch(A, 2 * LIMIT));
+		run(&p, epoch(A, LIMIT / 2));
+		assert_true(p.spared > 0);
+		p.spared = 0;
+		read_set(&p, (struct set){ B, LIMIT / 2, size }, 0);
+		assert_true(p.spared <= RUN && p.spared % size == 0);
 	}
 }
 
@@ -168,7 +209,7 @@ static void a_moving_window_is_cached_at_once(void **state ATTR_UNUSED)
 {
 	struct pool p = { 0 };
 
-	for (unsigned first = 0; first < 600; first += 100) {
+	for (unsigned first = A; first < A + 600; first += 100) {
 		run(&p, epoch(first, LIMIT));
 		assert_int_equal(run(&p, epoch(first, LIMIT)), 0);
 	}
@@ -178,32 +219,42 @@ static void files_that_a_successor_leaves_unread_go(void **state ATTR_UNUSED)
 {
 	struct pool p = { 0 };
 
-	run(&p, epoch(0, 2 * LIMIT));
-	run(&p, epoch(0, LIMIT));
-	run(&p, epoch(0, LIMIT));
-	assert_int_equal(run(&p, epoch(0, LIMIT)), 0);
+	run(&p, epoch(A, 2 * LIMIT));
+	run(&p, epoch(A, LIMIT));
+	run(&p, epoch(A, LIMIT));
+	assert_int_equal(run(&p, epoch(A, LIMIT)), 0);
+}
+
+static unsigned file_size(unsigned short dice[3])
+{
+	return below(dice, 2) ? 1 : 1U << below(dice, 7);
 }
 
 /* Jobs on up to three data sets, which may move, and be read in part. */
 static void generate(unsigned short dice[3], struct job jobs[JOBS])
 {
-	const unsigned n = 1 + below(dice, 3), shared = 30 * below(dice, 2);
-	struct job sets[3];
+	const unsigned n = 1 + below(dice, 3), firsts[] = { A, B, C };
+	struct set model = { MODEL, 32 * below(dice, 3), 0 }, sets[3];
 
-	for (unsigned i = 0; i < n; i++)
-		sets[i] = (struct job){ 100 + i * 6 * LIMIT,
-					LIMIT / 4 + below(dice, 2 * LIMIT), 1,
-					shared };
-	for (unsigned i = 0; i < JOBS; i++) {
-		struct job *set = &sets[below(dice, n)];
+	model.file_size = file_size(dice);
+	for (unsigned i = 0; i < n; i++) {
+		sets[i].first = firsts[i];
+		sets[i].pages = LIMIT / 4 + below(dice, 2 * LIMIT);
+		sets[i].file_size = file_size(dice);
+	}
+	for (struct job *j = jobs; j < jobs + JOBS; j++) {
+		struct set *set = &sets[below(dice, n)];
 
 		if (!below(dice, 4))
-			set->first += below(dice, LIMIT / 3);
-		jobs[i] = *set;
+			set->first += below(dice, LIMIT / 3) / set->file_size *
+				      set->file_size;
+		*j = (struct job){ model, *set, 1, 0 };
 		if (!below(dice, 4))
-			jobs[i].files = 1 + below(dice, set->files);
+			j->data.pages = 1 + below(dice, set->pages);
 		if (!below(dice, 3))
-			jobs[i].epochs += below(dice, 3);
+			j->epochs = below(dice, 4);
+		if (!below(dice, 3))
+			j->saves = below(dice, LIMIT / 2);
 	}
 }
 
@@ -224,6 +275,9 @@ static void generated_jobs_fetch_less_than_with_lru(void **state ATTR_UNUSED)
 		for (unsigned i = 0; i < JOBS; i++) {
 			ours += run(&p, jobs[i]);
 			theirs += run(&plain, jobs[i]);
+			/* Without an overflow, the rule changes nothing. */
+			if (!memchr(plain.has_overflowed, true, i + 1))
+				assert_int_equal(p.fetched, plain.fetched);
 		}
 		sum += ours / theirs;
 		worse += ours > 1.05 * theirs;
@@ -231,12 +285,12 @@ static void generated_jobs_fetch_less_than_with_lru(void **state ATTR_UNUSED)
 	}
 	printf("# fetched / LRU: mean %.3f, worst %.3f; %u of %u above 1.05\n",
 	       sum / n, worst, worse, n);
-	assert_true(sum / n < 0.95 && worst < 1.1);
+	assert_true(sum / n < 0.98 && worst < 1.1);
 }
 
 TEST_MAIN(TEST(a_job_fetches_what_the_pool_lacks),
-	  TEST(newer_idle_files_go_before_those_that_are_found),
 	  TEST(a_new_data_set_displaces_an_idle_one),
+	  TEST(refusals_end_soon_after_the_last_find),
 	  TEST(a_moving_window_is_cached_at_once),
 	  TEST(files_that_a_successor_leaves_unread_go),
 	  TEST(generated_jobs_fetch_less_than_with_lru))

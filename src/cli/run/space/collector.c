@@ -81,10 +81,7 @@ struct collector {
 	struct amount grown;   /* at most, since the last survey */
 	uint64_t unsearched;   /* the same in bytes, since `unseen` was 1 */
 	double unseen;
-	bool is_exhausted;    /* Space was needed, and nothing was idle. */
-	bool has_only_spared; /* or only files that a job is about to read */
-	uint64_t
-		refused; /* the most, by a job whose files this one has found */
+	bool is_exhausted;     /* Space was needed, and nothing was idle. */
 	uint64_t quota_errors; /* that have been answered */
 	/* Running smaller jobs are to drop `owed` bytes, so no other file goes
 	 * for those.  `held` is the least that they have had, since `owed_ms`.
@@ -310,32 +307,27 @@ static void collector_find_spare(struct collector *c)
 	a->spare_files = others.files;
 }
 
-/* The predecessor is the idle slot that has most of the files that this job has
- * found.  A miss that one job refuses would be fetched by each of several. */
-static void collector_advise_successor(struct collector *c)
+/* Returns the time of this job's predecessor (successor.h), or 0.  A job that
+ * is not alone has none, since each would fetch the misses that it refuses. */
+static uint64_t collector_predecessor_ms(const struct collector *c)
 {
-	struct ledger_request *r = &c->ledger.request;
 	const struct survey *s = &c->survey;
-	struct amount soon = s->cached;
-	uint64_t adopted = 0;
+	const struct surveyed_slot *oldest = NULL;
+	const struct amount soon = {
+		s->cached.bytes + collector_share_part(c, ROOM_PART),
+		s->cached.files + s->cached.files / ROOM_PART,
+	};
 	unsigned jobs = 0;
 
 	for (size_t i = 0; i < s->n_slots; i++) {
-		const struct surveyed_slot *slot = &s->slots[i];
-
-		jobs += slot->runs;
-		if (slot->runs || !slot->adopted)
-			continue;
-		c->refused = MAX(c->refused, slot->ledger.report.refused);
-		if (slot->adopted > adopted) {
-			adopted = slot->adopted;
-			r->predecessor_ms = slot->used_ms;
-		}
+		jobs += s->slots[i].runs;
+		if (!s->slots[i].runs && s->slots[i].has_files)
+			oldest = &s->slots[i];
 	}
-	soon.bytes += collector_share_part(c, ROOM_PART);
-	soon.files += soon.files / ROOM_PART;
-	c->has_only_spared &= amount_any(collector_excess(c, soon));
-	r->allowance = c->has_only_spared && jobs == 1 ? c->refused : 0;
+	if (jobs != 1 || !oldest || !ledger_has_overflowed(&oldest->ledger) ||
+	    (s->n_loose && s->loose[0].used_ms < oldest->used_ms))
+		return 0;
+	return amount_any(collector_excess(c, soon)) ? oldest->used_ms : 0;
 }
 
 /* Each job sheds its part of the excess, but may keep an equal share.  Jobs
@@ -450,20 +442,6 @@ static bool collector_take_marked_saves(struct collector *c)
 	return false;
 }
 
-/* Like reclaim_step(), but the files that a running job is finding go last. */
-static bool collector_reclaim(struct collector *c, struct amount *need)
-{
-	const struct survey *s = &c->survey;
-	uint64_t spared_ms = 0;
-
-	for (size_t i = 0; i < s->n_slots; i++)
-		if (s->slots[i].runs)
-			spared_ms = MAX(spared_ms,
-					s->slots[i].ledger.report.finding_ms);
-	c->has_only_spared = spared_ms && !reclaim_others(s, spared_ms, need);
-	return (spared_ms && !c->has_only_spared) || reclaim_step(s, need);
-}
-
 static void collector_collect(struct collector *c)
 {
 	struct amount need;
@@ -484,14 +462,13 @@ static void collector_collect(struct collector *c)
 		need = collector_excess(c, c->survey.cached);
 		need.bytes = MAX(need.bytes, quota);
 		c->is_exhausted =
-			amount_any(need) && !collector_reclaim(c, &need);
+			amount_any(need) && !reclaim_step(&c->survey, &need);
 		quota = MIN(quota, need.bytes);
 		collector_find_spare(c);
 		if (c->is_exhausted)
 			c->ledger.advice.spare_bytes =
 				c->ledger.advice.spare_files = 0;
 		collector_find_ceiling(c);
-		collector_advise_successor(c);
 		collector_publish(c);
 		collector_empty_trash(c);
 	} while (amount_any(need) && !c->is_exhausted && collector_may_work(c));
@@ -580,6 +557,7 @@ static void *collector_main(void *arg)
 		if (collector_may_work(c) && collector_is_due(c))
 			collector_collect(c);
 		collector_yield(c);
+		c->ledger.request.predecessor_ms = collector_predecessor_ms(c);
 		collector_publish(c);
 		poll(&stop, 1, TICK_MS);
 	}
@@ -604,8 +582,7 @@ static void collector_open_ledger(struct collector *c)
 	c->ledger.advice.ceiling = c->ledger.report.is_limited = 0;
 	c->ledger.report.capacity = c->ledger.report.quota_errors = 0;
 	c->ledger.report.draft_bytes = c->ledger.report.top_lead = 0;
-	c->ledger.report.finding_ms = 0;
-	c->ledger.request.predecessor_ms = c->ledger.request.allowance = 0;
+	c->ledger.request.predecessor_ms = 0;
 	ledger_report(c->ledger_fd, &c->ledger.report);
 }
 
@@ -629,7 +606,6 @@ static struct collector *collector_create(const char *slot, bool has_journal,
 					  const struct collector_options *o)
 {
 	struct collector *c = mem_alloc(sizeof(*c));
-	struct timespec now;
 
 	c->o = *o;
 	c->is_recovery = is_recovery;
@@ -638,9 +614,6 @@ static struct collector *collector_create(const char *slot, bool has_journal,
 	c->root_fd = open(c->root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
 	c->ledger_fd = -1;
 	c->survey.root = c->root;
-	clock_gettime(CLOCK_REALTIME, &now);
-	c->survey.since_ms =
-		(uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
 	collector_measure(c);
 	/* This records the request of the slot's last job. */
 	survey_take(&c->survey, 0);

@@ -70,10 +70,9 @@ void reclaim_older(const char *root, unsigned subdir, uint64_t before_ms)
 
 enum choice { ANY_FILES, MARKED_SAVES };
 
-/* Returns whether it has removed a file that was last used by `by_ms`. */
+/* Returns whether it has removed a file that was last used by that time. */
 static bool reclaim_loose(const struct survey *s, enum choice choice,
-			  uint64_t by_ms, uint64_t spared_ms,
-			  struct amount *need)
+			  uint64_t by_ms, struct amount *need)
 {
 	const int pool = reclaim_open_pool(s->root);
 	const size_t most = s->pool_seen < 1 ? SAMPLE_MOST : s->n_loose;
@@ -88,8 +87,7 @@ static bool reclaim_loose(const struct survey *s, enum choice choice,
 
 		if (f->used_ms > by_ms || !amount_any(*need))
 			break;
-		if ((choice == MARKED_SAVES && !f->goes_first) ||
-		    f->used_ms == spared_ms)
+		if (choice == MARKED_SAVES && !f->goes_first)
 			continue;
 		if (!need->files && need->bytes < f->bytes)
 			cut = unshared_cut(pool, path, need->bytes);
@@ -191,20 +189,17 @@ static bool reclaim_slot(const struct surveyed_slot *idle, enum choice choice,
 	return has_shrunk;
 }
 
-bool reclaim_others(const struct survey *s, uint64_t spared_ms,
-		    struct amount *need)
+bool reclaim_step(const struct survey *s, struct amount *need)
 {
 	for (size_t i = s->n_slots; i-- > 0;) {
 		const struct surveyed_slot *slot = &s->slots[i];
 		bool has_removed;
 
-		if ((slot->runs && !slot->is_held) ||
-		    slot->used_ms == spared_ms)
+		if (slot->runs && !slot->is_held)
 			continue;
 		if ((slot->is_marked || slot->is_held) && !slot->has_files)
 			continue;
-		has_removed = reclaim_loose(s, ANY_FILES, slot->used_ms,
-					    spared_ms, need);
+		has_removed = reclaim_loose(s, ANY_FILES, slot->used_ms, need);
 		/* Samples find few loose files among many linked ones. */
 		if (has_removed && (s->pool_seen >= 1 || !amount_any(*need) ||
 				    s->n_loose >= SAMPLE_MOST))
@@ -212,19 +207,14 @@ bool reclaim_others(const struct survey *s, uint64_t spared_ms,
 		if (reclaim_slot(slot, ANY_FILES, need) || has_removed)
 			return true;
 	}
-	return reclaim_loose(s, ANY_FILES, UINT64_MAX, spared_ms, need);
-}
-
-bool reclaim_step(const struct survey *s, struct amount *need)
-{
-	return reclaim_others(s, UINT64_MAX, need);
+	return reclaim_loose(s, ANY_FILES, UINT64_MAX, need);
 }
 
 /* A slot gives up whole subdirectories.  Their other files become loose, and
  * keep their place in the order. */
 bool reclaim_marked_saves(const struct survey *s, struct amount *need)
 {
-	if (reclaim_loose(s, MARKED_SAVES, UINT64_MAX, UINT64_MAX, need))
+	if (reclaim_loose(s, MARKED_SAVES, UINT64_MAX, need))
 		return true;
 	for (size_t i = s->n_slots; s->first_bytes && i-- > 0;) {
 		const struct surveyed_slot *slot = &s->slots[i];

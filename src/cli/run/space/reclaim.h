@@ -16,9 +16,6 @@
 /* Takes a bounded step towards freeing *need, and subtracts what it has freed
  * or put into the trash.  Returns false if it has found nothing idle. */
 bool reclaim_step(const struct survey *s, struct amount *need);
-/* The same without the files that were last used at `spared_ms`. */
-bool reclaim_others(const struct survey *s, uint64_t spared_ms,
-		    struct amount *need);
 /* The same for only the checkpoints with LEDGER_GOES_FIRST. */
 bool reclaim_marked_saves(const struct survey *s, struct amount *need);
 /* Removes the loose files of one of the pool's subdirectories that were last

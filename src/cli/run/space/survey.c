@@ -29,8 +29,8 @@ struct walk {
 	struct survey *s;
 	const char *top; /* below the root */
 	bool is_pool;
-	size_t effort;                             /* that is left */
-	uint64_t listed, examined, adopted, total; /* `total` is an estimate */
+	size_t effort; /* that is left */
+	uint64_t listed, examined;
 	struct sample small, huge, files;
 };
 
@@ -96,8 +96,6 @@ static void walk_file(struct walk *w, int dir, const char *subdir,
 		return;
 	if (!w->is_pool && st.st_nlink > 1) {
 		w->effort -= MIN(w->effort, LINK_EFFORT);
-		if (slot_mtime_ms(&st) >= s->since_ms)
-			w->adopted += survey_bytes(&st);
 		return;
 	}
 	if (map_get(&s->huge, st.st_ino))
@@ -145,7 +143,6 @@ static double walk_tree(struct walk *w, int root, struct amount *sum)
 	if (n && w->listed)
 		seen = (double)(visited * w->examined) /
 		       (double)(n * w->listed);
-	w->total = visited ? w->listed * n / visited : 0;
 	sum->bytes +=
 		sample_total(&w->small, seen) + sample_total(&w->huge, seen);
 	sum->files += sample_total(&w->files, seen);
@@ -287,7 +284,6 @@ void survey_take(struct survey *s, size_t effort)
 		w = (struct walk){ s, top, .effort = effort };
 		walk_tree(&w, root, &slot->alone);
 		slot->has_files = w.listed > 0;
-		slot->adopted = w.adopted / MAX(w.examined, 1) * w.total;
 		s->cached.bytes += slot->alone.bytes;
 		s->cached.files += slot->alone.files;
 		free(top);

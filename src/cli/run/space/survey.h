@@ -38,15 +38,13 @@ struct surveyed_slot {
 			     runs. */
 	struct slot_use use;
 	struct amount alone; /* the cached files without another name */
-	uint64_t adopted; /* bytes that others have linked since `since_ms` */
 	struct ledger ledger;
 };
 
-/* Set the first three fields, and zero the rest. */
+/* Set the first two fields, and zero the rest. */
 struct survey {
 	const char *root;
 	uint64_t huge_bytes; /* 0: remember no files */
-	uint64_t since_ms;   /* see `adopted` */
 	struct map huge;     /* inode -> path below the root */
 
 	/* The results of the last survey. */
