@@ -92,6 +92,7 @@ libcore_a_SOURCES += %D%/policy/storage_window.c %D%/policy/storage_window.h
 libcore_a_SOURCES += %D%/policy/lru_stack.c %D%/policy/lru_stack.h
 libcore_a_SOURCES += %D%/policy/passes.c %D%/policy/passes.h
 libcore_a_SOURCES += %D%/policy/local_pages.c %D%/policy/local_pages.h
+libcore_a_SOURCES += %D%/policy/model_loads.c %D%/policy/model_loads.h
 libcore_a_SOURCES += %D%/policy/page_bypass.c %D%/policy/page_bypass.h
 libcore_a_SOURCES += %D%/policy/placement.c %D%/policy/placement.h
 libcore_a_SOURCES += %D%/policy/placement_scan.c %D%/policy/placement_scan.h
