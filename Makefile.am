@@ -43,6 +43,7 @@ AM_TESTS_ENVIRONMENT = CMOCKA_MESSAGE_OUTPUT=TAP CC='$(CC)' NM='$(NM)' \
 #              [PROFILE=1] [STORAGES=NAME,...] [WORKLOADS=NAME,...]
 #              [NODES=N,...] [FILES=N] [MASTERS=N] [EVENTS=NAME,...]
 #              [ROWS=NAME,...] [SEEDS=N-N,...] [AGAINST=PROGRAM,...]
+#              [HEURISTICS=1] [RESUME=1]
 # bench-readme measures the tables of doc/development/benchmarks.md,
 # doc/operators/sizing.md and README.md, and writes them there.
 .PHONY: bench bench-readme doc
@@ -53,6 +54,7 @@ run_bench = /usr/bin/python3 $(top_srcdir)/tests/bench/run \
 	$${NODES:+--nodes=$$NODES} $${FILES:+--files=$$FILES} \
 	$${MASTERS:+--masters=$$MASTERS} $${EVENTS:+--events=$$EVENTS} \
 	$${SEEDS:+--seeds=$$SEEDS} $${AGAINST:+"--against=$$AGAINST"} \
+	$${HEURISTICS:+--heuristics} $${RESUME:+--resume} \
 	$${ROUNDS:+--rounds=$$ROUNDS} $${SYSTEMS:+"--systems=$$SYSTEMS"}
 bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 	tests/bench/relay$(EXEEXT) tests/bench/load$(EXEEXT) \
@@ -60,7 +62,7 @@ bench_needs = acached$(EXEEXT) tests/bench/reader$(EXEEXT) \
 	tests/bench/bare_tls$(EXEEXT) tests/bench/reconnect$(EXEEXT) \
 	tests/bench/emulator/emulator$(EXEEXT) \
 	tests/bench/s3/endpoint$(EXEEXT) tests/bench/traces/simulate$(EXEEXT) \
-	libacached.so.$(PACKAGE_VERSION)
+	tests/lib/acached_heuristics$(EXEEXT) libacached.so.$(PACKAGE_VERSION)
 # distcheck builds without cmocka, and so shows that the benchmarks need none.
 check-local: $(bench_needs)
 bench: $(bench_needs)

@@ -17,11 +17,13 @@
 
 #include <inttypes.h>
 #include <stdatomic.h>
+#include <sys/stat.h>
 
 #include "base/list.h"
 #include "base/map.h"
 #include "base/rate_limiter.h"
 #include "core/policy/evictor.h"
+#include "core/policy/successor.h"
 #include "core/policy/tiers.h"
 #include "store/cache/replicas.h"
 #include "store/store.h"
@@ -256,6 +258,7 @@ struct dir {
 		bool has_journal; /* likewise */
 		uint64_t spare_files, quota_errors, filled, saved;
 		uint64_t top_mount, top_lead;
+		struct successor successor;
 		uint64_t traffic; /* with saves, at the last measurement */
 		uint64_t
 			unfreed; /* evicted bytes that other slots still link */
@@ -349,7 +352,6 @@ struct store {
 };
 
 struct sparse_range;
-struct stat;
 struct statvfs;
 
 struct page_run {
@@ -460,6 +462,13 @@ void free_space_follow_drop(struct dir *d, uint64_t bytes);
 /* Takes a new backing file with saved bytes. */
 void free_space_mark_save(const struct dir *d, int fd);
 void free_space_count_fill_locked(struct dir *d, const struct store_req *req);
+/* Describes the pool's file for the next function.  `st_nlink` is 0 if there is
+ * none, or if the fill has an entry or the job no predecessor. */
+struct stat free_space_find_pooled(const struct store_req *req);
+/* For the fill of a file that has no entry.  Returns whether to leave the file
+ * uncached (successor.h). */
+bool free_space_spares_idle_locked(struct dir *d, const struct store_req *req,
+				   const struct stat *pooled);
 /* Updates disk_bytes, disk_full and withheld.  Returns the bytes that can be
  * cached once idle files have gone. */
 uint64_t free_space_measure(struct dir *d);

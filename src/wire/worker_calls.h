@@ -453,6 +453,10 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
  *
  * With `awaited_len` the call fetches nothing.  It reports that a program now
  * waits for the bytes of an `unawaited` read.
+ *
+ * A client sets `expected_len` if a program will probably read those bytes, in
+ * any order.  The worker fetches them if it has room to spare, and the reply
+ * does not wait for that.  Workers before 0.9.0 ignore it.
  */
 #define FETCH_AHEAD_REQUEST(F) \
 	F(u64, id)             \
@@ -462,7 +466,9 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	F(u64, window)         \
 	F(u64_array, tickets)  \
 	F(u64, awaited_at)     \
-	F(u32, awaited_len)
+	F(u32, awaited_len)    \
+	F(u64, expected_at)    \
+	F(u64, expected_len)
 #define FETCH_AHEAD_REPLY(F) \
 	F(bool, cached)      \
 	F(bool, fetched)

@@ -3,12 +3,20 @@
 Each binary runs each job once.  While a cost looks worse than another binary's,
 both run the job again, for up to --rounds runs.  A cost that is still worse
 then is a missed target.  A failed job or a wrong byte fails the benchmark.
+
+A cold job is also compared with an ideal (lib/compare_ideal.py).  With
+--heuristics, a job also runs without each heuristic that acts in it
+(tests/lib/heuristics.c).  The heuristic wins if a cost is then worse.
 """
 
+import hashlib
+import json
 import os
+import pathlib
 import shutil
 import statistics
 
+import compare_ideal
 from compare_jobs import FLOORS, RATIO, describe, draw, worse
 from compare_runs import Runs
 from measure import target
@@ -19,7 +27,8 @@ TITLE = "Drawn jobs beside other releases"
 KEYS = ("case", "system")
 ROUNDS = 4
 NOTE = "Each job changes that behaviour as its `storage` says."
-OURS = "acached"
+OURS, WITHOUT = "acached", "without: "
+HEURISTICS = ("sweep", "pager", "direct-io", "neighbours", "preload")
 
 
 def other_programs(world):
@@ -32,23 +41,84 @@ def other_programs(world):
             for name, path in found.items()}
 
 
+def heuristics_program(world):
+    path = os.path.join(world.tools, os.pardir, "lib", "acached_heuristics")
+    if not os.path.exists(path):
+        raise Problem("no such program: %s; run make bench HEURISTICS=1" % path)
+    return os.path.abspath(path)
+
+
+def is_suspect(costs, name):
+    return worse(costs[OURS], costs[name]) or \
+        name.startswith(WITHOUT) and worse(costs[name], costs[OURS])
+
+
 def measure(world, runs, case, job, programs):
-    """The costs of each run, for each binary that has completed one."""
+    """Takes the path and the variables of each binary.  Returns the costs of
+    each run, for each binary that has completed one."""
     costs = {name: [] for name in programs}
     names = list(programs)
     for turn in range(world.rounds):
         for name in reversed(names) if turn % 2 else names:
             try:
-                costs[name].append(runs.costs(programs[name], job))
+                costs[name].append(runs.costs(job, *programs[name]))
             except Problem as e:
                 if name == OURS:
                     raise
                 world.say("%s, %s failed: %s" % (case, name, e))
                 world.skipped["%s, %s" % (case, name)] = "failed: %s" % e
-        better = [name for name in names
-                  if costs[name] and worse(costs[OURS], costs[name])]
-        names = better and [OURS, *better]
+        suspects = [n for n in names if costs[n] and is_suspect(costs, n)]
+        names = suspects and [OURS, *suspects]
     return {name: of for name, of in costs.items() if of}
+
+
+def measure_seed(world, runs, case, job, paths):
+    programs = {name: (path, {}) for name, path in paths.items()}
+    with runs.data_of(job):
+        if world.sizes.heuristics:
+            path = heuristics_program(world)
+            programs.update({WITHOUT + name: (path, {"WITHOUT_HEURISTIC": name})
+                             for name in runs.used_heuristics(job, path)})
+        return {"costs": measure(world, runs, case, job, programs),
+                "ideal": compare_ideal.is_cold(job) and
+                compare_ideal.measure_ideal(world, job),
+                "skipped": {k: why for k, why in world.skipped.items()
+                            if k.startswith(case + ",")}}
+
+
+class Saved:
+    """The measurements of each finished seed, for --resume."""
+
+    def __init__(self, world, paths):
+        self.dir = pathlib.Path(world.out, "compare-seeds")
+        self.dir.mkdir(exist_ok=True)
+        self.resumes = world.sizes.resume
+        self.setup = [world.size, world.rounds, world.sizes.heuristics, {
+            name: hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest()
+            for name, path in paths.items()}]
+
+    def load(self, seed, job):
+        path = self.dir / ("%d.json" % seed)
+        if not self.resumes or not path.exists():
+            return None
+        key, found = json.loads(path.read_text())
+        return found if key == [self.setup, describe(job)] else None
+
+    def save(self, seed, job, found):
+        new = self.dir / "new"
+        new.write_text(json.dumps([[self.setup, describe(job)], found]))
+        new.replace(self.dir / ("%d.json" % seed))
+
+
+def rows_of(case, job, found):
+    for name, runs in found["costs"].items():
+        row = {"case": case, "system": name, "runs": len(runs),
+               **{cost: statistics.median(run[cost] for run in runs)
+                  for cost in (*FLOORS, "listing s", "first epoch s")},
+               "job": describe(job) if name == OURS else ""}
+        if found["ideal"]:
+            row["× ideal"] = row["first epoch s"] / found["ideal"]["seconds"]
+        yield row
 
 
 def misses(world, case, costs):
@@ -71,21 +141,38 @@ def typical(rows, name):
                          case="%d jobs" % len(ratios))
 
 
+def wins(cases, heuristic):
+    """Takes the costs of each case.  Returns a target."""
+    name = WITHOUT + heuristic
+    acted = {case: costs for case, costs in cases.items() if name in costs}
+    won = ["%s (%s)" % (case, ", ".join(lower)) for case, costs in acted.items()
+           if (lower := worse(costs[name], costs[OURS]))]
+    return {**target("jobs that %s wins" % heuristic, len(won), 1,
+                     case="%d jobs in which it acts" % len(acted)), "wins": won}
+
+
 def bench(world):
     others = other_programs(world)
-    runs, rows, targets = Runs(world), [], []
+    paths = {OURS: world.program, **others}
+    runs, saved = Runs(world), Saved(world, paths)
+    rows, targets, cold, cases = [], [], [], {}
     for seed in world.sizes.seeds:
         job, case = draw(seed, world.sizes.drawn_scale), "seed %d" % seed
         world.say("%s: %s" % (case, describe(job)))
-        with world.part(case), runs.data_of(job):
-            costs = measure(world, runs, case, job,
-                            {OURS: world.program, **others})
-            targets += misses(world, case, costs)
-            rows += [{"case": case, "system": name, "runs": len(of),
-                      **{cost: statistics.median(run[cost] for run in of)
-                         for cost in FLOORS},
-                      "job": describe(job) if name == OURS else ""}
-                     for name, of in costs.items()]
+        with world.part(case):
+            if not (found := saved.load(seed, job)):
+                found = measure_seed(world, runs, case, job, paths)
+                saved.save(seed, job, found)
+            world.skipped.update(found["skipped"])
+            cases[case] = found["costs"]
+            targets += misses(world, case, found["costs"])
+            rows += (own := list(rows_of(case, job, found)))
+            if found["ideal"]:
+                cold.append((job, found["ideal"], own))
     if rows and (failed := others.keys() - {r["system"] for r in rows}):
         raise Problem("%s has failed every job" % min(failed))
-    return rows, targets + [t for name in others for t in typical(rows, name)]
+    targets += [t for name in others for t in typical(rows, name)]
+    targets += compare_ideal.worst(cold)
+    if world.sizes.heuristics:
+        targets += [wins(cases, name) for name in HEURISTICS]
+    return rows, targets

@@ -28,6 +28,9 @@ struct model {
 	uint64_t link; /* bytes per second of all bodies in both directions */
 	uint64_t discards; /* Uploads are not kept, and read back as zeros. */
 	uint64_t most_in_flight; /* Further requests get 503 SlowDown. */
+	uint64_t sigma_ppm;      /* of a log-normal factor of the latency */
+	uint64_t other_ppm;      /* This share of the responses has */
+	uint64_t other_us;       /* this latency instead. */
 };
 
 struct control {

@@ -62,9 +62,10 @@ struct dir_state {
 	uint64_t group;  /* the last member of that group */
 	unsigned group_dirs, group_hits; /* if this is such a member */
 	unsigned entries_below;
-	uint64_t first_child; /* through which an entry has passed */
-	bool branches;        /* Another child has had an entry too. */
-	bool is_data_set;     /* Its tree is worth listing in groups. */
+	unsigned streak;     /* the last ones, with none in a sibling between */
+	uint64_t last_child; /* through which an entry has passed */
+	bool branches;       /* Another child has had an entry too. */
+	bool is_data_set;    /* Its tree is worth listing in groups. */
 };
 
 static unsigned clamp(int64_t n, unsigned least, unsigned most)
@@ -241,6 +242,11 @@ unsigned listing_policy_lookup(struct listing_policy *p, uint64_t dir,
 	return d->lookups * GAIN;
 }
 
+bool listing_policy_has_lookups(const struct listing_policy *p, uint64_t dir)
+{
+	return dir_peek(p, dir)->lookups_listed;
+}
+
 struct listing_cursor *listing_policy_next(struct listing_policy *p,
 					   uint64_t now_ms)
 {
@@ -352,6 +358,7 @@ void listing_policy_waited(struct listing_policy *p,
 
 enum {
 	MIN_ENTRIES = 32,
+	MIN_STREAK = 2,
 	ENTRY_GAIN = LISTING_PAGE / 4,
 	MAX_ENTRY_CREDIT = 32 * LISTING_PAGE,
 	/* Listing this many keys takes about as long as an entry.  It is also
@@ -365,43 +372,57 @@ static void entries_earn(struct listing_policy *p, unsigned credit)
 		p->entry_credit += credit;
 }
 
-static struct dir_state *entries_count(struct listing_policy *p, uint64_t dir,
-				       uint64_t child, uint64_t now_ms)
+static void entries_count(struct listing_policy *p,
+			  const struct listing_path *path, uint64_t now_ms)
 {
-	struct dir_state *a = dir_touch(p, dir, now_ms);
+	const uint64_t *dirs = path->dirs;
 
-	if (!a->entries_below++)
-		a->first_child = child;
-	a->branches |= a->first_child != child;
-	return a;
+	for (unsigned i = 1; i < path->n; i++) {
+		struct dir_state *a = dir_touch(p, dirs[i], now_ms);
+
+		if (i + 1 < path->n &&
+		    dir_peek(p, dirs[i + 1])->last_child != dirs[i])
+			a->streak = 0;
+		a->streak++;
+		a->entries_below++;
+		a->branches |= a->last_child && a->last_child != dirs[i - 1];
+		a->last_child = dirs[i - 1];
+	}
+}
+
+/* Whether consecutive entries have earned the credit for the whole tree, while
+ * three quarters of its `leaves` remain.  Random paths rarely stay in one small
+ * tree. */
+static bool streak_pays(const struct dir_state *a, uint64_t leaves,
+			unsigned leaf_keys)
+{
+	return leaf_keys && a->streak >= MIN_STREAK &&
+	       (uint64_t)a->streak * ENTRY_GAIN >= leaves * leaf_keys &&
+	       (uint64_t)4 * a->entries_below <= leaves;
 }
 
 /*
  * A tree is a data set if the program uses most of each child that it enters,
  * or if its entries have already cost as much as listing all of it would.  So
- * a few paths into a large, deep tree list nothing.  Sizes are estimated from
- * this path alone.  The group is at the highest level whose children fit into
- * a page.
+ * a few paths into a large, deep tree list nothing.  Before MIN_ENTRIES, only a
+ * streak makes a data set.  Sizes are estimated from this path alone.
+ *
+ * Returns the level for a group: the highest whose children fit into a page.
  */
-unsigned listing_policy_enter(struct listing_policy *p,
-			      const struct listing_entry *e, uint64_t now_ms)
+static unsigned entries_find_data_set(struct listing_policy *p,
+				      const struct listing_entry *e,
+				      uint64_t now_ms)
 {
-	const uint64_t *dirs = e->path.dirs;
 	const uint64_t keys = e->keys ? e->keys : ENTRY_KEYS;
-	struct dir_state *a = dir_touch(p, dirs[0], now_ms);
 	uint64_t leaves = 1, entries = 1; /* in the child on the path */
 	unsigned level = 0, chosen = 0;
 	bool is_sized = true;
 
-	if (a->entered)
-		return 0;
-	a->entered = true;
-	entries_earn(p, ENTRY_GAIN);
 	for (unsigned i = 1; i < e->path.n; i++) {
 		const bool is_dense = 2 * entries >= leaves;
 		const uint64_t child_keys = leaves * keys;
+		struct dir_state *a = dir_touch(p, e->path.dirs[i], now_ms);
 
-		a = entries_count(p, dirs[i], dirs[i - 1], now_ms);
 		entries = a->entries_below;
 		/* A parent with only this small directory would have been
 		 * listed whole, so it has an unknown number of others. */
@@ -413,6 +434,9 @@ unsigned listing_policy_enter(struct listing_policy *p,
 		if (is_sized && entries >= MIN_ENTRIES &&
 		    (is_dense || entries * ENTRY_KEYS >= leaves * keys))
 			a->is_data_set = true;
+		if (is_sized && entries < MIN_ENTRIES &&
+		    streak_pays(a, leaves, e->keys))
+			a->is_data_set = true;
 		if (a->is_data_set && is_sized && e->keys && !a->child_keys &&
 		    child_keys < LISTING_PAGE)
 			a->child_keys = (unsigned)child_keys;
@@ -423,7 +447,43 @@ unsigned listing_policy_enter(struct listing_policy *p,
 		if (a->is_data_set)
 			chosen = level;
 	}
-	return p->entry_credit >= LISTING_PAGE ? chosen : 0;
+	return chosen;
+}
+
+unsigned listing_policy_enter(struct listing_policy *p,
+			      const struct listing_entry *e, uint64_t now_ms)
+{
+	struct dir_state *d = dir_touch(p, e->path.dirs[0], now_ms);
+	unsigned level;
+
+	if (d->entered && !e->keys)
+		return 0;
+	if (!d->entered) {
+		d->entered = true;
+		entries_earn(p, ENTRY_GAIN);
+		entries_count(p, &e->path, now_ms);
+	}
+	level = entries_find_data_set(p, e, now_ms);
+	return p->entry_credit > 0 ? level : 0;
+}
+
+bool listing_policy_awaits_hit(const struct listing_policy *p, uint64_t dir)
+{
+	return dir_peek(p, dir)->reward;
+}
+
+/* Without this, the groups of streaks would hide from the ancestors how much of
+ * their trees is used, and each small subtree would need a streak. */
+void listing_policy_spared(struct listing_policy *p, struct listing_entry e,
+			   uint64_t now_ms)
+{
+	const struct dir_state *parent = dir_peek(p, e.path.dirs[1]);
+
+	if (!parent->entries_below || parent->entries_below >= MIN_ENTRIES)
+		return;
+	e.keys = parent->child_keys;
+	entries_count(p, &e.path, now_ms);
+	entries_find_data_set(p, &e, now_ms);
 }
 
 void listing_policy_charge_entries(struct listing_policy *p, unsigned pages)

@@ -11,9 +11,10 @@
  * earns in proportion to its cost, and only once it is used.
  *
  * A program that lists nothing *enters* the directories of its files, one round
- * trip at a time.  After some tens of them in one tree, each further one has a
- * group of its neighbours listed.  Those groups have their own credit: a page
- * for every few directories that were entered.
+ * trip at a time.  After some tens of them in one tree, or a short *streak* in
+ * a small tree, each further one has a group of its neighbours listed.  Those
+ * groups have their own credit: a page for every few directories that were
+ * entered.
  *
  * How.  An object store lists the subtrees of a *group* of siblings with one
  * recursive listing.  The size of a group follows the size of the subtrees seen
@@ -77,6 +78,9 @@ bool listing_policy_awaits_use(const struct listing_policy *p, uint64_t dir);
 unsigned listing_policy_lookup(struct listing_policy *p, uint64_t dir,
 			       uint64_t now_ms);
 
+/* Whether those lookups have been worth a listing. */
+bool listing_policy_has_lookups(const struct listing_policy *p, uint64_t dir);
+
 /* A position among the children that are listed ahead. */
 struct listing_cursor {
 	uint64_t dir;
@@ -122,8 +126,8 @@ struct listing_entry {
 	uint32_t children[LISTING_DEPTH];
 };
 
-/* Notes an entry.  Returns the position in its path of the ancestor whose
- * children are worth a group, or 0. */
+/* Notes an entry, or the keys of an earlier one.  Returns the position in its
+ * path of the ancestor whose children are worth a group, or 0. */
 unsigned listing_policy_enter(struct listing_policy *p,
 			      const struct listing_entry *e, uint64_t now_ms);
 /* Such a group has requested this many more pages. */
@@ -132,6 +136,11 @@ void listing_policy_charge_entries(struct listing_policy *p, unsigned pages);
  * for the group. */
 void listing_policy_delivered(struct listing_policy *p, uint64_t dir,
 			      uint32_t names, uint64_t last, uint64_t now_ms);
+/* Whether such a directory has had no hit yet. */
+bool listing_policy_awaits_hit(const struct listing_policy *p, uint64_t dir);
+/* Its first hit has spared the program this entry, whose keys are ignored. */
+void listing_policy_spared(struct listing_policy *p, struct listing_entry e,
+			   uint64_t now_ms);
 /* A program has found a name in `dir` without the storage.  If that makes the
  * next group worthwhile, returns the last member of this one; else 0. */
 uint64_t listing_policy_hit(struct listing_policy *p, uint64_t dir);

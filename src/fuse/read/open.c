@@ -10,6 +10,7 @@
 #include "fuse/common/squash_rules.h"
 #include "fuse/read/direct_io.h"
 #include "fuse/read/kernel_window.h"
+#include "fuse/read/models.h"
 #include "fuse/read/pager.h"
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
@@ -60,8 +61,10 @@ static void open_reply(fuse_req_t req, fuse_ino_t node,
 	o.mode.direct |= direct;
 	view_set_streamed(reads->view, node,
 			  direct && o.attr.length > SMALL_FILE_MAX);
-	if (kernel_window_choose(reads->kernel_window, &o.attr))
+	if (kernel_window_choose(reads->kernel_window, &o.attr)) {
 		pager_watch(reads->pager, node, o.attr.length);
+		models_note_open(reads->models, req, &o.attr);
+	}
 	audit_opens_add(reads->audit, req, view_id(reads->view, node),
 			fi->flags);
 	passthrough_reply_open(&reads->passthrough, req, &o);

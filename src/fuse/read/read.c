@@ -21,6 +21,7 @@
 #include "client/read/granted.h"
 #include "fuse/read/direct_io.h"
 #include "fuse/read/kernel_window.h"
+#include "fuse/read/models.h"
 #include "fuse/read/pager.h"
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
@@ -72,6 +73,7 @@ void fs_reads_init(struct fs_reads *reads, uint64_t stream_memory)
 	reads->direct_io = direct_io_new(reads->view);
 	reads->kernel_window = kernel_window_new(reads->view);
 	reads->pager = pager_new(reads->view, reads->direct_io);
+	reads->models = models_new(reads);
 }
 
 static void reading_free(struct reading *rd)
@@ -496,6 +498,7 @@ static void read_note_large(struct reading *rd, const struct fuse_file_info *fi)
 {
 	struct fs_reads *reads = rd->reads;
 	const struct read_run run = read_run_extend(rd);
+	uint64_t batch_end = 0;
 
 	rd->direct = fi->lock_owner || (fi->flags & O_DIRECT);
 	rd->unique = session_read_unique(rd->req);
@@ -505,13 +508,16 @@ static void read_note_large(struct reading *rd, const struct fuse_file_info *fi)
 	    open_files_how(&reads->view->open, fi->fh) == OPEN_DIRECT)
 		direct_io_forbid(reads->direct_io, rd->id);
 	if (!rd->direct)
-		pager_note_read(
+		batch_end = pager_note_read(
 			reads->pager,
 			&(struct pager_read){ .req = rd->req,
 					      .node = rd->node,
 					      .offset = rd->offset,
 					      .len = rd->len,
 					      .is_granted = rd->grant });
+	/* The READs of a batch will come from another process. */
+	models_note_read(reads->models, rd->req, rd->id, rd->offset,
+			 most(rd->offset + rd->len, batch_end));
 	rd->drop = direct_io_note_large_read(
 		reads->direct_io, rd->req, rd->grant,
 		(struct local_read){ .offset = rd->offset,

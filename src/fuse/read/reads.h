@@ -34,6 +34,7 @@ struct fs_reads {
 	struct direct_io *direct_io;
 	struct kernel_window *kernel_window;
 	struct pager *pager;
+	struct models *models;
 	struct list probing_opens; /* in the order of their probes */
 	/* Sequential reads of large files, by a hash of `id` and `end`. */
 	struct read_run {

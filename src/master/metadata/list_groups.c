@@ -28,6 +28,8 @@ enum {
 	MAX_DELIVERING = 256,
 	NAMES_PER_TURN = 1000,
 	FAILURE_PAUSE_MS = 60000,
+	/* After a group has run for so long, no lookup waits for it. */
+	LOOKUP_PATIENCE_MS = 5000,
 };
 
 struct group {
@@ -63,6 +65,7 @@ struct delivery {
 /* A lookup or listing that waits for a group. */
 struct intercepted {
 	struct loader_wait wait, *caller;
+	struct timer patience;
 	struct loader *l;
 	uint64_t dir;
 	size_t len;
@@ -643,6 +646,7 @@ static void on_group_ended(struct loader_wait *wait, int code ATTR_UNUSED,
 	const int rv = known_answer(q);
 	struct err err = *none;
 
+	loop_timer_stop(&q->patience);
 	w->found = wait->found;
 	if (rv == -ENOENT)
 		err_set(&err, rv, "%s", err_text(rv));
@@ -655,11 +659,25 @@ static void on_group_ended(struct loader_wait *wait, int code ATTR_UNUSED,
 	free(q);
 }
 
-/* Whether its keys can no longer show that a name is missing. */
+static void on_patience_over(struct timer *t)
+{
+	struct intercepted *q = container_of(t, struct intercepted, patience);
+
+	list_remove(&q->wait.link);
+	on_group_ended(&q->wait, 0, &(struct err){ 0 });
+}
+
+static uint64_t group_age_ms(const struct group *g)
+{
+	return loop_now_ms(g->l->o.loop) - g->asked_ms;
+}
+
+/* Whether it has stalled, or its keys can no longer show that a name is
+ * missing. */
 static bool is_too_old(const struct group *g)
 {
-	return loop_now_ms(g->l->o.loop) - g->asked_ms >
-	       g->l->o.negative_ttl_ms;
+	return group_age_ms(g) >= LOOKUP_PATIENCE_MS ||
+	       group_age_ms(g) > g->l->o.negative_ttl_ms;
 }
 
 bool list_groups_intercept(struct loader *l, uint64_t dir, const void *name,
@@ -680,8 +698,13 @@ bool list_groups_intercept(struct loader *l, uint64_t dir, const void *name,
 	q->l = l;
 	q->dir = dir;
 	q->len = len;
-	if (len)
+	list_init(&q->patience.link);
+	if (len) {
 		memcpy(q->name, name, len);
+		loop_timer_start(l->o.loop, &q->patience,
+				 LOOKUP_PATIENCE_MS - group_age_ms(g),
+				 on_patience_over);
+	}
 	list_push_back(&g->waiters, &q->wait.link);
 	return true;
 }

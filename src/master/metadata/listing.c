@@ -56,6 +56,8 @@ struct listing {
 	bool complete;   /* the last record is on its way */
 	uint64_t asked;  /* the page's place among all requests */
 	uint64_t begun;  /* that of the first page */
+	/* Until then, it answers the lookups of names that it lacks. */
+	uint64_t decides_until_ms;
 
 	/* Names that were asked for by themselves, by hash: after the page was,
 	 * so that the page says nothing of them; and before, with the answer on
@@ -185,6 +187,9 @@ static void listing_end(struct listing *g)
 		map_close(&g->seen[i]);
 	if (!g->delivered && !g->names_only)
 		speculation_note_listed(g->l, g->dir, g->code, g->found.pages);
+	if (!g->code && !g->skipped &&
+	    loop_now_ms(g->l->o.loop) < g->decides_until_ms)
+		loader_learned_all(g->l, g->dir);
 	loader_tell(&g->waiters, g->code, &g->err, &g->found);
 	list_groups_supersede(g->l, g->dir);
 	list_again(g);
@@ -656,14 +661,6 @@ void listing_stop_all(struct loader *l)
 	}
 }
 
-void loader_found_add(struct loader_found *to, const struct loader_found *f)
-{
-	to->pages += f->pages;
-	to->new += f->new;
-	to->changed += f->changed;
-	to->gone += f->gone;
-}
-
 /* ---- the beginning ---- */
 
 static struct listing *listing_new(struct loader *l, uint64_t dir)
@@ -721,6 +718,10 @@ static void listing_start(struct listing *g, unsigned pages)
 	g->continues = token != NULL;
 	if (!g->known && !token)
 		begin_sweep(g);
+	/* Only an object store has no names that its listings omit. */
+	if (!g->known && !token && storage_has_keys(s))
+		g->decides_until_ms =
+			loop_now_ms(l->o.loop) + l->o.negative_ttl_ms;
 	l->n_lists++;
 	g->asking = true;
 	storage_get(s);

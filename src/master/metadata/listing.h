@@ -10,8 +10,8 @@
  * A name that was asked for by itself after the page was is newer than the
  * page, which says nothing of it then.  One whose answer is on its way when the
  * page comes, or when the listing begins, may be older, and is asked for again,
- * unless the page has what nobody knew and answers it; a listing waits for a
- * name that it has overtaken again and again.  For loader.c; master's loop.
+ * unless nobody knew it and the listing answers it; a listing waits for a name
+ * that it has overtaken again and again.  For loader.c; master's loop.
  */
 #pragma once
 
@@ -81,6 +81,9 @@ bool loader_remounted(const struct loader *l, uint64_t dir, uint32_t mount);
 void loader_doubt(struct loader *l, uint64_t dir);
 /* Names of it have become known: who waits for one of them is told. */
 void loader_learned(struct loader *l, uint64_t dir);
+/* All its names are known, as of less than the negative TTL ago.  The lookups
+ * that wait for other names fail, as later ones would. */
+void loader_learned_all(struct loader *l, uint64_t dir);
 /* Whether a name of it has been asked for so often that no page may come before
  * its answer.  Then listing_go_on() is called after it. */
 bool loader_is_late(struct loader *l, uint64_t dir);

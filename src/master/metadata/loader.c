@@ -44,6 +44,7 @@ struct stat_op {
 	 * listing that has it answers who waits. */
 	bool unknown;
 	bool is_patient; /* as its first waiter */
+	bool is_exact;   /* An older listing must not report it as missing. */
 	bool told; /* a page has answered; the storage's answer is dropped */
 	/* A page has come since the storage was asked, and may be newer than
 	 * its answer: it is asked again. */
@@ -145,6 +146,14 @@ void loader_close(struct loader *l)
 static struct namespace *tree(const struct loader *l)
 {
 	return journal_namespace(l->o.journal);
+}
+
+void loader_found_add(struct loader_found *to, const struct loader_found *f)
+{
+	to->pages += f->pages;
+	to->new += f->new;
+	to->changed += f->changed;
+	to->gone += f->gone;
 }
 
 void loader_tell(struct list *waiters, int code, const struct err *err,
@@ -528,27 +537,58 @@ void loader_doubt(struct loader *l, uint64_t dir)
 	}
 }
 
-void loader_learned(struct loader *l, uint64_t dir)
+static bool stat_is_known(const struct stat_op *s)
 {
-	const struct err none = { 0 };
-	struct map_slot *slot;
 	struct inode_view v;
-	struct list known;
+
+	return !namespace_child(tree(s->l), s->dir, s->name, s->len, &v);
+}
+
+/* Whether a lookup that began now would fail without asking the storage. */
+static bool stat_is_missing(const struct stat_op *s)
+{
+	struct inode_view dir;
+
+	return !s->is_exact && !stat_is_known(s) &&
+	       !namespace_get(tree(s->l), s->dir, &dir) && dir.complete_ms &&
+	       loader_note_used(s->l, &dir) &&
+	       loader_absent(s->l, &dir, s->name, s->len);
+}
+
+/* Ends the wait for those unknown names in `dir` that a listing has decided. */
+static void stats_answer(struct loader *l, uint64_t dir, int code,
+			 bool (*is_decided)(const struct stat_op *s))
+{
+	struct err err = { 0 };
+	struct map_slot *slot;
+	struct list decided;
 	struct stat_op *s;
 	struct list *link;
 	size_t at = 0;
 
-	list_init(&known);
+	list_init(&decided);
 	while ((slot = map_next(&l->stats, &at))) {
 		s = slot->value;
 		if (s->dir != dir || !s->unknown || s->journalled || s->told ||
-		    namespace_child(tree(l), dir, s->name, s->len, &v))
+		    !is_decided(s))
 			continue;
 		s->told = true;
 		while ((link = list_pop_front(&s->waiters)))
-			list_push_back(&known, link);
+			list_push_back(&decided, link);
 	}
-	loader_tell(&known, 0, &none, &(struct loader_found){ 0 });
+	if (code)
+		err_set(&err, code, "%s", err_text(code));
+	loader_tell(&decided, code, &err, &(struct loader_found){ 0 });
+}
+
+void loader_learned(struct loader *l, uint64_t dir)
+{
+	stats_answer(l, dir, 0, stat_is_known);
+}
+
+void loader_learned_all(struct loader *l, uint64_t dir)
+{
+	stats_answer(l, dir, -ENOENT, stat_is_missing);
 }
 
 bool loader_is_late(struct loader *l, uint64_t dir)
@@ -672,6 +712,7 @@ bool loader_stat_object(struct loader *l, uint64_t dir, schema_bytes name,
 	struct stat_op *s = map_get(&l->stats, hash);
 
 	if (s) {
+		s->is_exact = true;
 		loader_stat(l, dir, name.ptr, name.len, false, w, w->done);
 		return false;
 	}

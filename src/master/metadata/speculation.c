@@ -221,12 +221,27 @@ void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by)
 	list_ahead(l);
 }
 
+/* The number of entries, or 0 unless they are a few files. */
+static unsigned count_files(const struct loader *l, uint64_t dir)
+{
+	const uint32_t n = namespace_count_children(tree(l), dir);
+	struct inode_view v = { 0 };
+
+	if (n >= LISTING_LARGE_DIR)
+		return 0;
+	while (!namespace_next(tree(l), dir, v.id, &v))
+		if (S_ISDIR(v.mode))
+			return 0;
+	return n;
+}
+
 void speculation_note_listed(struct loader *l, uint64_t dir, int code,
 			     uint64_t pages)
 {
 	const bool ours = map_remove(&l->speculation.direct, dir) != NULL;
 	const uint64_t now_ms = loop_now_ms(l->o.loop);
 	struct listing_path path;
+	unsigned files;
 	uint64_t most;
 
 	if (l->stopped || !find_path(l, dir, &path))
@@ -247,6 +262,9 @@ void speculation_note_listed(struct loader *l, uint64_t dir, int code,
 				      now_ms);
 	if (ours)
 		list_ahead(l);
+	else if (!code && listing_policy_has_lookups(&l->policy, dir) &&
+		 (files = count_files(l, dir)))
+		speculation_note_entry(l, dir, files);
 }
 
 /* ---- programs that list nothing ---- */
@@ -314,6 +332,17 @@ static bool neighbours_find_unlisted(const struct loader *l,
 	return false;
 }
 
+static bool find_entry(struct loader *l, uint64_t dir, struct listing_entry *e)
+{
+	if (!find_path(l, dir, &e->path))
+		return false;
+	for (unsigned i = 1; i < e->path.n; i++)
+		if (list_groups_know_children(l, e->path.dirs[i]))
+			e->children[i] = namespace_count_children(
+				tree(l), e->path.dirs[i]);
+	return true;
+}
+
 void speculation_note_entry(struct loader *l, uint64_t dir, unsigned keys)
 {
 	struct listing_entry e = { .keys = keys };
@@ -321,13 +350,9 @@ void speculation_note_entry(struct loader *l, uint64_t dir, unsigned keys)
 	unsigned level;
 
 	if (!may_speculate(l) || speculation_is_walked(l, dir) ||
-	    namespace_get(tree(l), dir, &v) || v.complete_ms ||
-	    !find_path(l, dir, &e.path))
+	    namespace_get(tree(l), dir, &v) || (v.complete_ms && !keys) ||
+	    !find_entry(l, dir, &e))
 		return;
-	for (unsigned i = 1; i < e.path.n; i++)
-		if (list_groups_know_children(l, e.path.dirs[i]))
-			e.children[i] = namespace_count_children(
-				tree(l), e.path.dirs[i]);
 	level = listing_policy_enter(&l->policy, &e, loop_now_ms(l->o.loop));
 	if (!level || list_groups_are_probing(l, e.path.dirs[level]) ||
 	    namespace_get(tree(l), e.path.dirs[level - 1], &v))
@@ -336,14 +361,24 @@ void speculation_note_entry(struct loader *l, uint64_t dir, unsigned keys)
 		neighbours_list(l, &v);
 }
 
-void speculation_note_hit(struct loader *l, uint64_t dir)
+static void neighbours_note_hit(struct loader *l, uint64_t dir)
 {
-	const uint64_t last = listing_policy_hit(&l->policy, dir);
+	struct listing_entry e = { 0 };
 	struct inode_view v;
+	uint64_t last;
 
+	if (find_entry(l, dir, &e))
+		listing_policy_spared(&l->policy, e, loop_now_ms(l->o.loop));
+	last = listing_policy_hit(&l->policy, dir);
 	if (last && may_speculate(l) && !namespace_get(tree(l), last, &v) &&
 	    neighbours_find_unlisted(l, &v))
 		neighbours_list(l, &v);
+}
+
+void speculation_note_hit(struct loader *l, uint64_t dir)
+{
+	if (listing_policy_awaits_hit(&l->policy, dir))
+		neighbours_note_hit(l, dir);
 	if (listing_policy_awaits_use(&l->policy, dir))
 		speculation_note_use(l, dir, USED_BY_LOOKUP);
 }

@@ -28,8 +28,8 @@ bool speculation_is_walked(const struct loader *l, uint64_t dir);
 /* A program lists the directory, or looks up an unknown name in it.  This may
  * start a listing of `dir` itself, which the program's request then joins. */
 void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by);
-/* A path has ended in an unlisted directory.  `keys` is the size of its
- * subtree if that is being delivered, or else 0. */
+/* A path has ended in a directory that was unlisted.  `keys` is the size of its
+ * subtree if that is known by now, or else 0. */
 void speculation_note_entry(struct loader *l, uint64_t dir, unsigned keys);
 /* A program has looked up a known name in the directory. */
 void speculation_note_hit(struct loader *l, uint64_t dir);

@@ -31,6 +31,7 @@ struct fill {
 	struct quota_group *group; /* NULL: it has no quota */
 	uint32_t *sums;            /* a page each */
 	uint64_t on_disk;          /* of the whole file, when written */
+	struct stat pooled;        /* see free_space_find_pooled() */
 };
 
 /* A hole in memory would be filled, uncounted, when a program maps it. */
@@ -201,6 +202,19 @@ static void report_fill_locked(const struct fill *f, uint64_t now_ms)
 		rules_read_locked(f->entry, &fill);
 }
 
+/* A job that shares its files has only one directory. */
+static int find_new_room_locked(struct store *s, struct fill *f,
+				const struct evict_need *n, struct list *gone,
+				struct buffer *ask)
+{
+	if (free_space_spares_idle_locked(s->dirs, f->req, &f->pooled) &&
+	    !f->pinned) {
+		f->dir = s->dirs;
+		return ERR_NOT_ADMITTED;
+	}
+	return find_room_locked(s, f, n, gone, ask);
+}
+
 /* The room is charged at once, but may be used only when `gone` has gone.  1 if
  * there is nothing to do. */
 static int begin_locked(struct store *s, struct fill *f, struct list *gone,
@@ -233,7 +247,7 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 		return ERR_NOT_ADMITTED;
 	f->is_new = !e;
 	rv = e ? try_dir_locked(f, e->dir, &n, gone, ask)
-	       : find_room_locked(s, f, &n, gone, ask);
+	       : find_new_room_locked(s, f, &n, gone, ask);
 	if (rv) {
 		note_refusal_locked(s, f, rv);
 		return rv;
@@ -262,6 +276,7 @@ static int begin(struct fill *f)
 		free_space_follow_fills(&s->dirs[i]);
 		space_check_inodes(&s->dirs[i]);
 	}
+	f->pooled = free_space_find_pooled(f->req);
 	list_init(&gone);
 	mutex_lock(&s->mutex);
 	rv = begin_locked(s, f, &gone, &ask);

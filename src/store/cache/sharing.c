@@ -154,12 +154,16 @@ static int sharing_add(struct entry *e, int fd)
 
 /* ---- filling ---- */
 
-/* Links the pool's file, and returns 0; or returns -errno. */
+/* Links the pool's file, and returns 0; or returns -errno.  The new mtime tells
+ * later jobs that this job has used the file. */
 static int sharing_adopt(struct entry *e)
 {
+	const struct timespec now[2] = { { .tv_nsec = UTIME_OMIT },
+					 { .tv_nsec = UTIME_NOW } };
 	struct dir *d = e->dir;
 	bool has_subdir;
 	char path[40];
+	int rv;
 
 	mutex_lock(&d->store->mutex);
 	has_subdir = d->has_subdir[e->node.id % N_SUBDIRS];
@@ -167,7 +171,10 @@ static int sharing_adopt(struct entry *e)
 	if (!has_subdir)
 		(void)entry_make_subdir(e);
 	entry_path(e, path);
-	return pool_adopt(d->store->pool, e->key, d->fd, path);
+	rv = pool_adopt(d->store->pool, e->key, d->fd, path);
+	if (!rv)
+		(void)utimensat(d->fd, path, now, AT_SYMLINK_NOFOLLOW);
+	return rv;
 }
 
 static int sharing_write(int fd, const struct shared_fill *f, bool sparse)

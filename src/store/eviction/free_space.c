@@ -35,6 +35,7 @@
 #include "store/disk.h"
 #include "store/drafts/drafts.h"
 #include "store/pool/ledger.h"
+#include "store/pool/pool.h"
 
 #define LOG_MODULE "store"
 #include "runtime/report/log.h"
@@ -130,6 +131,51 @@ void free_space_count_fill_locked(struct dir *d, const struct store_req *req)
 	}
 }
 
+struct stat free_space_find_pooled(const struct store_req *req)
+{
+	struct store *s = req->store;
+	struct stat st;
+	bool counts;
+
+	if (s->pool < 0 || !pool_key_is_set(req->key))
+		return (struct stat){ 0 };
+	mutex_lock(&s->mutex);
+	counts = s->dirs->ledger.successor.predecessor_ms &&
+		 !map_get(&s->files, req->file);
+	mutex_unlock(&s->mutex);
+	return counts && pool_stat(s->pool, req->key, &st) ? st
+							   : (struct stat){ 0 };
+}
+
+bool free_space_spares_idle_locked(struct dir *d, const struct store_req *req,
+				   const struct stat *pooled)
+{
+	struct successor *s = &d->ledger.successor;
+	const uint64_t used_ms = (uint64_t)pooled->st_mtim.tv_sec * 1000 +
+				 (uint64_t)pooled->st_mtim.tv_nsec / 1000000;
+
+	if (!pool_key_is_set(req->key) || req->purpose == STORE_FOR_WRITE)
+		return false;
+	if (pooled->st_nlink)
+		successor_note_find(s, (uint64_t)pooled->st_blocks * 512,
+				    used_ms, d->capacity);
+	else if (req->purpose != STORE_FOR_READ || req->load)
+		successor_note_prefetch(s);
+	else
+		return successor_note_miss(s, req->len,
+					   req->file_size - req->offset);
+	return false;
+}
+
+/* A successor also refuses files while its own cache has room. */
+static bool free_space_has_overflowed_locked(const struct dir *d)
+{
+	const uint64_t refused =
+		d->store->totals.refused_bytes[STORE_REFUSED_IN_USE];
+
+	return refused && dir_used_locked(d) + refused > dir_limit_locked(d);
+}
+
 void free_space_mark_save(const struct dir *d, int fd)
 {
 	const struct ledger l = ledger_read(d->ledger.fd);
@@ -160,6 +206,9 @@ static void free_space_report(struct dir *d)
 		.saved = d->ledger.saved,
 		.top_mount = d->ledger.top_mount,
 		.top_lead = d->ledger.top_lead,
+		.overflowed = free_space_has_overflowed_locked(d)
+				      ? d->entry_bytes
+				      : 0,
 		.given = d->percent == DEFAULT_PERCENT ? 0 : d->capacity,
 	};
 	mutex_unlock(&d->store->mutex);
@@ -195,7 +244,8 @@ static uint64_t free_space_limit(const struct dir *d, uint64_t keep,
 
 uint64_t free_space_measure(struct dir *d)
 {
-	const struct ledger_advice advice = ledger_read(d->ledger.fd).advice;
+	const struct ledger ledger = ledger_read(d->ledger.fd);
+	const struct ledger_advice advice = ledger.advice;
 	uint64_t limit, later, keep, used, available;
 	struct statvfs st;
 	bool warn;
@@ -207,6 +257,7 @@ uint64_t free_space_measure(struct dir *d)
 	mutex_lock(&d->store->mutex);
 	used = dir_used_locked(d);
 	d->ledger.spare_files = advice.spare_files;
+	successor_advise(&d->ledger.successor, ledger.request.predecessor_ms);
 	d->ledger.is_urgent = available < keep / 4 * 3;
 	d->disk_bytes = used + available + advice.spare_bytes;
 	d->disk_full = d->disk_bytes < FULL_BYTES;

@@ -124,7 +124,8 @@ uint64_t store_preload_room(struct store *s, const struct store_rules *rules)
 		return 0;
 	mutex_lock(&s->mutex);
 	for (struct dir *d = s->dirs; d < s->dirs + s->n_dirs; d++) {
-		if (d->service != IN_SERVICE)
+		if (d->service != IN_SERVICE ||
+		    successor_is_refusing(&d->ledger.successor))
 			continue;
 		space = space_of_locked(d);
 		idle = space_idle_locked(d) + d->first_to_go_bytes +

@@ -271,14 +271,19 @@ int pool_add(int pool, struct pool_key key, int dir, const char *path)
 	return rv;
 }
 
-bool pool_names(int pool, struct pool_key key, const struct stat *st)
+bool pool_stat(int pool, struct pool_key key, struct stat *st)
 {
 	char name[POOL_PATH];
-	struct stat named;
 
 	pool_key_path(key, "", name);
-	return st->st_nlink > 1 &&
-	       fstatat(pool, name, &named, AT_SYMLINK_NOFOLLOW) == 0 &&
+	return fstatat(pool, name, st, AT_SYMLINK_NOFOLLOW) == 0;
+}
+
+bool pool_names(int pool, struct pool_key key, const struct stat *st)
+{
+	struct stat named;
+
+	return st->st_nlink > 1 && pool_stat(pool, key, &named) &&
 	       named.st_ino == st->st_ino && named.st_dev == st->st_dev;
 }
 

@@ -59,6 +59,8 @@ struct pool_found pool_read(int pool, const struct pool_range *r,
 int pool_adopt(int pool, struct pool_key key, int dir, const char *path);
 /* Makes `path` the key's file.  Returns 0 or -errno, such as -EEXIST. */
 int pool_add(int pool, struct pool_key key, int dir, const char *path);
+/* Describes the key's file.  Returns whether there is one. */
+bool pool_stat(int pool, struct pool_key key, struct stat *st);
 /* Whether the key's file is a further link of the one that `st` describes. */
 bool pool_names(int pool, struct pool_key key, const struct stat *st);
 /* Removes the key's name and checksums.  Other links keep the bytes. */

@@ -31,9 +31,10 @@ struct prefetch_call {
 	struct rpc_call *call;
 	uint64_t id, len, epoch;
 	uint64_t stream_at, window; /* from the request */
-	struct list link;           /* in prefetch.waiting or prefetch.begun */
-	struct file *file;          /* NULL until the call starts */
-	bool fetching;              /* counted in prefetch.fetching */
+	uint64_t expected_at, expected_len;
+	struct list link;  /* in prefetch.waiting or prefetch.begun */
+	struct file *file; /* NULL until the call starts */
+	bool fetching;     /* counted in prefetch.fetching */
 	uint64_t at;       /* All bytes before this offset have arrived. */
 	bool uncached;     /* Some of them are not in the store. */
 	bool fetched_some; /* Some bytes had to be fetched. */
@@ -148,6 +149,8 @@ static void prefetch_call_fetch(struct prefetch_call *a)
 
 	if (a->window)
 		readahead_expect(a->file, a->stream_at, a->window);
+	if (a->expected_len)
+		sweep_expect(a->file, a->expected_at, a->expected_len);
 	if (a->len > f->length) {
 		a->fetcher->prefetch.bytes -= a->len - f->length;
 		a->len = f->length;
@@ -257,6 +260,8 @@ void serve_fetch_ahead(struct fetcher *fetcher, struct rpc_call *call,
 	a->epoch = req->epoch;
 	a->stream_at = req->stream_at;
 	a->window = req->window;
+	a->expected_at = req->expected_at;
+	a->expected_len = req->expected_len;
 	list_init(&a->info.link);
 	list_init(&a->set.link);
 	list_init(&a->fetched.link);

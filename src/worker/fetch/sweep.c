@@ -31,6 +31,7 @@ struct sweep {
 	uint64_t at;
 	uint64_t left; /* bytes still to examine */
 	unsigned busy; /* lanes */
+	bool is_guess; /* It covers an expected range, and does not wrap. */
 	uint64_t read_ms,
 		unread; /* the last read, and the bytes requested since */
 };
@@ -72,9 +73,18 @@ static struct fetch *sweep_next(struct sweep *s)
 		s->left -= n < s->left ? n : s->left;
 		/* Whatever is missing after a full pass was evicted, and would
 		 * be again. */
-		f->sweep.refused |= !s->left;
+		f->sweep.refused |= !s->left && !s->is_guess;
 	}
 	return started;
+}
+
+/* The fetches that are under way need space too. */
+static bool has_spare_space(const struct file *f)
+{
+	const struct fetches *all = &f->fetcher->fetches;
+
+	return store_preload_room(f->fetcher->store, &f->rules) >=
+	       all->shares.bytes + all->filling + 2 * FETCH_UNIT;
 }
 
 /* While the store refuses ranges, further lanes would only be wasted. */
@@ -85,10 +95,11 @@ static bool sweep_may_widen(const struct sweep *s, unsigned lanes)
 
 	if (s->unread >= UNREAD_MAX ||
 	    s->busy * FETCH_UNIT >= budget - least(READERS_BYTES, budget / 2) ||
-	    !readahead_may_start(f))
+	    !readahead_may_start(f) || (s->is_guess && !has_spare_space(f)))
 		return false;
-	return s->busy < lanes || (!f->fetcher->streams.refusing &&
-				   storage_window_has_room(fetches_window(f)));
+	return s->busy < (s->is_guess ? 1 : lanes) ||
+	       (!f->fetcher->streams.refusing &&
+		storage_window_has_room(fetches_window(f)));
 }
 
 /* Starts fetches up to the storage's window, or else up to `lanes`.  Ends the
@@ -167,14 +178,23 @@ static void fetch_near_reader(struct file *f, uint64_t offset, bool backward)
 	}
 }
 
-static void sweep_start(struct file *f, uint64_t offset)
+static struct sweep *sweep_new(struct file *f)
 {
 	struct sweep *s = mem_alloc(sizeof(*s));
 
 	s->file = file_get(f->fetcher, f->id);
+	f->sweep.running = s;
+	return s;
+}
+
+/* Takes over the lanes of a guess. */
+static void sweep_start(struct file *f, uint64_t offset)
+{
+	struct sweep *s = f->sweep.running ? f->sweep.running : sweep_new(f);
+
+	s->is_guess = false;
 	s->at = offset / STORE_PAGE * STORE_PAGE;
 	s->left = f->length;
-	f->sweep.running = s;
 	sweep_step(s, LANES_FIRST);
 }
 
@@ -191,9 +211,27 @@ bool sweep_follow(struct file *f, uint64_t offset, bool backward)
 {
 	if (!env_is_home(f->fetcher->env, readahead_block(f, offset), 0))
 		return false;
-	if (f->sweep.running)
+	if (f->sweep.running && !f->sweep.running->is_guess)
 		fetch_near_reader(f, offset, backward);
 	else if (!f->sweep.refused && may_fit(f))
 		sweep_start(f, offset);
-	return f->sweep.running != NULL;
+	return f->sweep.running && !f->sweep.running->is_guess;
+}
+
+void sweep_expect(struct file *f, uint64_t offset, uint64_t len)
+{
+	struct sweep *s = f->sweep.running;
+
+	if (offset >= f->length || (s && !s->is_guess))
+		return;
+	sweep_note_read(f);
+	if (!s)
+		s = sweep_new(f);
+	if (!s->left)
+		s->at = offset / STORE_PAGE * STORE_PAGE;
+	s->is_guess = true;
+	/* Hosts that load the same model are at different offsets. */
+	s->left = most(s->left,
+		       excess(offset + least(len, f->length - offset), s->at));
+	sweep_step(s, LANES_MIN);
 }

@@ -7,6 +7,10 @@
  * is not cached.  It covers the file once, and repeats only after a pause in
  * the reads.
  *
+ * A sweep may instead cover only a range that a client expects to be read. That
+ * is a guess, so it takes only free or idle space in the cache, and only one of
+ * its fetches does not wait for the storage's window.
+ *
  * Runs on the worker's loop.
  */
 #pragma once
@@ -29,3 +33,6 @@ bool sweep_note_read(struct file *f);
 /* Starts a sweep if possible, and has it fetch first what the reader at
  * `offset` needs next.  Returns whether a sweep is running. */
 bool sweep_follow(struct file *f, uint64_t offset, bool backward);
+/* Starts or extends a sweep for an expected range, which counts as a read.  `f`
+ * has its info. */
+void sweep_expect(struct file *f, uint64_t offset, uint64_t len);

@@ -13,13 +13,21 @@ import types
 from s3_model import REAL, Model
 
 KIB, MIB = 1 << 10, 1 << 20
-STORAGES = {
+EVEN = {
     "near": Model(latency_ms=(1, 3)),
     "usual": REAL,
     "far": REAL.but(latency_ms=(140, 160), mb_per_s=(15, 25)),
     "stalling": REAL.but(tail_every=100, tail_s=2),
     "throttling": REAL.but(most_in_flight=48),
     "narrow": REAL.but(link_mbit=500)}
+UNEVEN = {
+    "log-normal": REAL.but(latency_ms=(100, 100), sigma=0.5),
+    "rarely-slow": REAL.but(other_share=0.01, other_ms=1000),
+    "two-peaked": REAL.but(latency_ms=(140, 160), other_share=0.1, other_ms=10)}
+STORAGES = {**EVEN, **UNEVEN}
+# From this seed on, half of the storages are uneven.  ChangeLog names lower
+# seeds, so those keep their jobs.
+FIRST_UNEVEN = 1000
 SHAPES = {
     "flat": lambda n: "",
     "classes": lambda n: "class%02d/" % (n % 20),
@@ -52,7 +60,7 @@ CHOICES = {
     "saving": ("nothing",) * 4 + tuple(SAVES),
     # An earlier run has read the files of a warm cache.  A small cache is cold.
     "cache": ("cold", "cold", "small", "warm", "on-disk"),
-    "storage": tuple(STORAGES),
+    "storage": tuple(EVEN),
     "memory_mb": (512, 2048, 16384),
     "kernel": ("new", "new", "old")}
 READING_S, MOST_FILES, MOST_NAMES, MOST_BYTES = 3, 1500, 6000, 256 * MIB
@@ -96,6 +104,8 @@ def draw(seed, scale=1):
     rng = random.Random(seed)
     job = types.SimpleNamespace(**{name: rng.choice(values)
                                    for name, values in CHOICES.items()})
+    if seed >= FIRST_UNEVEN and rng.random() < 0.5:
+        job.storage = rng.choice(tuple(UNEVEN))
     if job.access == "--s3" and job.saving in ("renamed", "log"):
         job.saving = "nothing"
     if job.access == "mmap":  # A page fault would hold up all Python threads.

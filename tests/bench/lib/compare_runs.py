@@ -96,11 +96,11 @@ class Runs:
             subprocess.run(["umount", "--lazy", mountpoint], check=False)
         group.remove()
 
-    def run(self, program, job, **changes):
+    def run(self, job, program, variables, **changes):
         (self.top / "job.json").write_text(json.dumps({**vars(job), **changes}))
         env = {**rgw.clean_env(), **(OLD_KERNEL if job.kernel == "old" else {}),
                "HOME": str(self.top), "AWS_REGION": "us-east-1",
-               "AWS_ENDPOINT_URL": self.world.relay.endpoint}
+               "AWS_ENDPOINT_URL": self.world.relay.endpoint, **variables}
         out, log = self.top / "output", self.top / "errors"
         argv = self.command(program, job)
         meter = Meter(MemoryGroup(job.memory_mb * MIB))
@@ -136,22 +136,32 @@ class Runs:
                     drawn.contents(name, job.saves[name])):
                 raise Problem("the bucket has wrong bytes in " + name)
 
-    def costs(self, program, job):
+    def costs(self, job, program, variables):
         """Raises Problem if the job fails, or if a byte is wrong."""
         self.top.mkdir()
         self.account.give(self.top)
         try:
             if job.cache in ("warm", "on-disk"):
                 with self.world.relay.behaving(s3_model.INSTANT):
-                    self.run(program, job, reading="all", piece=MIB, readers=4,
-                             epochs=1, saves={}, removes=[])
+                    self.run(job, program, {}, reading="all", piece=MIB,
+                             readers=4, epochs=1, saves={}, removes=[])
             if job.cache == "on-disk":
                 drop_pages_below(self.top / "cache")
             with self.world.relay.behaving(STORAGES[job.storage]):
-                found = self.run(program, job)
+                found = self.run(job, program, variables)
             self.check_saves(job)
             return found
         finally:
             remove(self.top)
             for name in list(self.bucket.names("out/")):
                 self.bucket.remove(name)
+
+    def used_heuristics(self, job, program):
+        """Takes acached_heuristics.  Returns the names of those that act."""
+        used = self.world.path("used", "")
+        self.account.give(used)
+        try:
+            self.costs(job, program, {"USED_HEURISTICS": used})
+            return sorted(os.listdir(used))
+        finally:
+            remove(used)

@@ -6,7 +6,7 @@ region.  They were not measured there."""
 import dataclasses
 import struct
 
-LAYOUT = struct.Struct("=9Q")
+LAYOUT = struct.Struct("=12Q")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -21,6 +21,9 @@ class Model:
     link_mbit: float = 0  # shared by all connections; 0 is unlimited
     discards: bool = False  # whether the bodies of uploads are thrown away
     most_in_flight: int = 0  # Further requests are throttled; 0 is unlimited.
+    sigma: float = 0  # The latency is multiplied by a log-normal factor.
+    other_share: float = 0  # of the responses have the latency `other_ms`
+    other_ms: float = 0
     slow: int = 1  # the factor of slow motion
 
     def but(self, **changes):
@@ -36,7 +39,8 @@ class Model:
             self.tail_every, self.tail_s * 1e6 * self.slow,
             least * 1e6 / self.slow, (most - least) * 1e6 / self.slow,
             self.link_mbit * 125000 / self.slow, self.discards,
-            self.most_in_flight)))
+            self.most_in_flight, self.sigma * 1e6, self.other_share * 1e6,
+            self.other_ms * 1000 * self.slow)))
 
     def __str__(self):
         if self == INSTANT:

@@ -79,8 +79,9 @@ SIZES = {name: {n: of[i] for n, of in {
     # hosts that read one file at the same moment
     "broadcast_hosts": (16, 16, 3), "broadcast_mb": (32, 16, 1),
     # for `compare`: its jobs, a factor for their data, and the other binaries
-    "seeds": (range(1, 151), range(1, 21), range(1, 4)),
+    "seeds": (range(1001, 1151), range(1001, 1021), range(1, 4)),
     "drawn_scale": (1, 1, 1 / 16), "against": ((), (), ()),
+    "heuristics": (False, False, False), "resume": (False, False, False),
     # deaths of a master that leads
     "deaths": (50, 20, 2),
     # the clusters of `scale`, and the one of `scale_check`
@@ -306,6 +307,7 @@ class World:
         self.started = time.monotonic()
         self.skipped = {}  # system: why
         self.failures = []  # the names of the parts that have failed
+        self.out = None  # the directory of the results
         self.profiles = None  # a directory, if there shall be some
         self.made = {}
         self.services = {}  # name: an object to close() at the end of the run

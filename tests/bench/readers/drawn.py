@@ -4,7 +4,8 @@
 
 It reads ./data and saves to ./out, or uses the same prefixes of the bucket
 through $AWS_ENDPOINT_URL_S3.  It compares every byte that it reads, and prints
-its longest call of each kind and its system time as JSON.
+JSON: its longest call of each kind, its system time, and the time until the end
+of its listing and of its first epoch.
 """
 
 import concurrent.futures
@@ -211,18 +212,23 @@ def main(path):
         job = types.SimpleNamespace(**json.load(f))
     files = Bucket(os.environ["AWS_ENDPOINT_URL_S3"]) \
         if job.access == "--s3" else Folder
+    began = time.monotonic()
     if job.finding == "listing" and \
             sorted(files.names()) != sorted([*job.reads, *job.others]):
         raise ValueError("wrong names in the listing")
+    ends = [time.monotonic() - began]
     if job.reading == "indexed":  # It finds the records by reading everything.
         job.reading = "all"
         read_epoch(job, files, -1)
+        ends.append(time.monotonic() - began)
         leave_memory(job.reads)
         job.reading = "records"
     for epoch in range(job.epochs):
         read_epoch(job, files, epoch)
+        ends.append(time.monotonic() - began)
     save_all(job, files)
     print(json.dumps({"system": os.times().system,
+                      "listing s": ends[0], "first epoch s": ends[1],
                       **{"longest %s s" % k: max(waits[k]) for k in waits}}))
 
 

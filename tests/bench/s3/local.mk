@@ -13,4 +13,4 @@ EXTRA_PROGRAMS += %D%/endpoint
 %C%_endpoint_SOURCES += %D%/pace.h
 %C%_endpoint_SOURCES += %D%/request.c
 %C%_endpoint_CFLAGS = $(AM_CFLAGS) $(CRYPTO_CFLAGS) $(ISAL_CFLAGS)
-%C%_endpoint_LDADD = $(CRYPTO_LIBS) $(ISAL_LIBS)
+%C%_endpoint_LDADD = $(CRYPTO_LIBS) $(ISAL_LIBS) -lm

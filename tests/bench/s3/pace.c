@@ -1,6 +1,7 @@
 #include "pace.h"
 
 #include <assert.h>
+#include <math.h>
 
 #include "objects.h"
 
@@ -12,6 +13,7 @@ enum {
 	/* A late connection may catch up by this many steps.  So the server's
 	 * own delays cost nothing, and a client that pauses saves up little. */
 	CATCH_UP = 4,
+	MILLION = 1000000,
 };
 
 static struct pace **heap; /* a binary heap, ordered by due_ns */
@@ -23,6 +25,27 @@ static uint64_t random_up_to(uint64_t most)
 	static uint64_t state;
 
 	return bench_mix(state++) % (most + 1);
+}
+
+/* Above 0, and at most 1. */
+static double random_share(void)
+{
+	return (double)(random_up_to(MILLION - 1) + 1) / MILLION;
+}
+
+static uint64_t random_latency_us(uint64_t least_us, const struct model *m)
+{
+	const uint64_t us = least_us + random_up_to(m->latency_spread_us);
+	double normal;
+
+	if (m->other_ppm && random_up_to(MILLION - 1) < m->other_ppm)
+		return m->other_us;
+	if (!m->sigma_ppm)
+		return us;
+	normal = sqrt(-2 * log(random_share())); /* Box and Muller's method */
+	normal *= cos(M_PI * random_share());
+	return (uint64_t)((double)us *
+			  exp(normal * (double)m->sigma_ppm / MILLION));
 }
 
 static void pace_push(struct pace *p)
@@ -78,7 +101,7 @@ bool pace_latency(struct pace *p, const struct control *c, size_t listed)
 {
 	static uint64_t responses;
 	const struct model m = c->model;
-	uint64_t us = c->latency_us + random_up_to(m.latency_spread_us) +
+	uint64_t us = random_latency_us(c->latency_us, &m) +
 		      listed * m.listed_name_us;
 
 	if (m.tail_every && ++responses % m.tail_every == 0)

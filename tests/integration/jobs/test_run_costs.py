@@ -112,6 +112,37 @@ def samples_large():
     return opening(objects, firsts(objects))
 
 
+def sparse_chunks():
+    return ["array/c/%d/%d/%d" % chunk
+            for chunk in itertools.product(range(32), range(16), range(2))]
+
+
+def sparse_objects():
+    return files(["array/meta", *(key for key in sparse_chunks()
+                                  if int(key.split("/")[3]) % 4 == 0)])
+
+
+def sparse_array():
+    return Job(sparse_objects(), """
+import concurrent.futures
+def read(key):
+    try:
+        return open("data/" + key).read()
+    except FileNotFoundError:
+        return ""
+with concurrent.futures.ThreadPoolExecutor(10) as pool:
+    assert "".join(pool.map(read, keys)) == "x" * 257000""",
+               ["array/meta", "array/.a", "array/.b", *sparse_chunks()])
+
+
+def array_update():
+    return Job(sparse_objects(), """
+for key in keys:
+    os.makedirs(os.path.dirname("data/" + key), exist_ok=True)
+    with open("data/" + key, "w") as f:
+        f.write("y" * 1000)""", sparse_chunks()[::16], WRITABLE, 257)
+
+
 def samples_few():
     objects = cases(20000)
     return opening(objects, some(objects, 60))

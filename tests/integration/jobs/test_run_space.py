@@ -153,6 +153,72 @@ def test_the_least_recently_used_go_first(node: SmallNode,
     assert .08 < node.read("b") < .14
 
 
+# With an output, a job cannot use the journal of the one before it.
+OTHER_JOB = "--ufs s3://bucket/out out"
+
+
+def slowly(folder: str = ".", pause: float = .02) -> str:
+    return (f"(cd data/{folder}; for f in $(ls | shuf); do "
+            f'echo "$f  $f" | md5sum -c --quiet; sleep {pause}; done); ')
+
+
+@pytest.mark.parametrize("size, newer", [
+    (.7, 0), pytest.param(.7, .1, marks=full)])
+def test_a_job_keeps_the_idle_files_that_it_is_about_to_read(
+        node: SmallNode, size: float, newer: float) -> None:
+    node.put("a", size)
+    node.put("b", newer)
+    node.read("a")
+    if newer:
+        node.read("b")
+    node.plant(MIB, DAY)
+    lacking = size + newer - node.cached()
+    for job in range(2):
+        fetched = node.read("a", f"--ufs s3://bucket/out{job} out", slowly())
+        assert fetched < lacking + .08
+    assert node.cached() <= .51
+
+
+@full
+def test_an_unrelated_older_slot_goes_first(node: SmallNode) -> None:
+    """The files of `a` were cached before those of `b`, but used later."""
+    node.put("a", .22)
+    node.put("b", .25)
+    for name in "aba":
+        node.read(name)
+    node.put("a", .15)
+    assert node.read("a", OTHER_JOB, slowly()) < .16
+
+
+@pytest.mark.parametrize("each", [
+    56 * MIB, pytest.param(2 * MIB, marks=full)])
+def test_a_new_data_set_displaces_one_that_did_not_fit(node: SmallNode,
+                                                       each: int) -> None:
+    """All jobs begin with the same model."""
+    node.put("all/model", .12)
+    node.put("all/a", .7)
+    node.put("all/b", .3, each)
+    node.read("all", script=slowly("model", 0) + slowly("a", 0))
+    for job, expected in enumerate([.3, 0]):
+        fetched = node.read("all", f"--ufs s3://bucket/out{job} out",
+                            slowly("model", .05) + slowly("b", .02))
+        assert fetched == pytest.approx(expected, abs=.015 if expected else 0)
+
+
+@full
+def test_a_found_model_does_not_keep_older_files(node: SmallNode) -> None:
+    """The saves displace `dead`, which was read with the model."""
+    node.put("old/model", .08)
+    node.put("old/dead", .2)
+    node.put("newer", .21)
+    node.read("old", script=slowly("model", 0) + slowly("dead", 0))
+    node.read("newer")
+    node.read("old", OTHER_JOB, slowly("model", .15) +
+              "for i in $(seq 6); do head -c 16M /dev/urandom >out/$i; "
+              "sleep 1; done")
+    assert node.read("newer") == 0
+
+
 @pytest.mark.parametrize("is_old", [False, pytest.param(True, marks=full)])
 def test_a_trimmed_slot_is_not_damaged(node: SmallNode, is_old: bool) -> None:
     old, why = released.program(released.RELEASE_0_7) if is_old else (None, "")

@@ -21,6 +21,13 @@ def test_the_jobs_have_every_choice_and_repeat_by_their_seeds():
     assert drawn[6] == jobs.draw(7) != drawn[7]
 
 
+def test_only_high_seeds_have_uneven_storages():
+    assert {jobs.draw(n).storage for n in range(1001, 1061)} == \
+        jobs.STORAGES.keys()
+    job = jobs.draw(123)  # ChangeLog describes it.
+    assert (job.shape, job.readers, job.storage) == ("samples", 128, "far")
+
+
 @pytest.mark.parametrize("ours, theirs, is_worse", [
     ([150, 160, 170], [100, 100, 100], True),
     ([149, 149, 900], [100, 100, 100], False),
@@ -44,7 +51,7 @@ def compare(workdir, tmp_path):
     os.chmod(workdir, 0o755)
     program = shutil.copy(acached.binary(), workdir)
 
-    def run(script, **wanted):
+    def run(script, *options, **wanted):
         wanted["storage"] = "near"
         seed = next(n for n in range(10000)
                     if vars(jobs.draw(n, 0.001)).items() >= wanted.items())
@@ -55,7 +62,7 @@ def compare(workdir, tmp_path):
         return run_tiny("compare", tmp_path, "--seeds", str(seed), "--rounds=2",
                         "--program", str(wrapper), "--against", program,
                         "--tools", os.path.dirname(acached.binary()) +
-                        "/tests/bench")
+                        "/tests/bench", *options)
     return run
 
 
@@ -67,6 +74,29 @@ def test_a_binary_that_loses_its_cache_is_reported(compare, access):
                              for t in result["targets"]
                              if t["result"] == "MISS" and t["measured"] > 100]
     assert [row["runs"] for row in result["rows"]] == [2, 2]
+
+
+def test_a_slow_first_epoch_is_reported_and_kept(compare, tmp_path):
+    """Each of the job's opens waits for two seconds."""
+    script = ("for a; do case $a in */drawn.py) p=$a;; esac; done; "
+              "sed 's/^        files.read(/        time.sleep(2)\\n&/' "
+              "$p >s.py\n"
+              'for a; do shift; [ "$a" = "$p" ] && a=s.py; set -- "$@" "$a"; '
+              'done; run "$@"')
+    wanted = dict(cache="cold", reading="all", sizes="medium", epochs=1)
+    result = compare(script, **wanted)
+    worst, = [t for t in result["targets"] if "ideal" in t["target"]]
+    assert worst["result"] == "MISS" and worst["lost s"] > 1
+    assert compare(script, "--resume", **wanted)["rows"] == result["rows"]
+
+
+def test_a_heuristic_that_acts_is_turned_off(compare):
+    result = compare('run "$@"', "--heuristics", "--size=quick", "--rounds=1",
+                     access="read", cache="cold", shape="samples",
+                     finding="manifest", sizes="tiny", percent=100)
+    requests = {row["system"]: row["requests"] for row in result["rows"]}
+    assert requests["without: neighbours"] > requests["acached"] + 100
+    assert "without: sweep" not in requests
 
 
 DAMAGE = """/usr/bin/python3 -c '

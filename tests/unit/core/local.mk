@@ -75,8 +75,12 @@ check_PROGRAMS += %D%/test_rules
 %C%_test_rules_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 check_PROGRAMS += %D%/test_page_bypass
 %C%_test_page_bypass_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_successor
+%C%_test_successor_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_local_pages
 %C%_test_local_pages_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_model_loads
+%C%_test_model_loads_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 
 check_PROGRAMS += %D%/test_access_pattern
 %C%_test_access_pattern_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)

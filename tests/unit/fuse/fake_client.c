@@ -13,6 +13,7 @@
 #include "client/calls/certify.h"
 #include "client/names/shared_names.h"
 #include "client/operations.h"
+#include "client/read/expect.h"
 #include "client/read/granted.h"
 
 struct client {
@@ -525,6 +526,11 @@ void client_fetch_ahead(struct client *c, struct client_ahead *ahead,
 }
 
 void client_ahead_cancel(struct client_ahead *ahead ATTR_UNUSED)
+{
+}
+
+void client_expect_reads(struct client *c ATTR_UNUSED, uint64_t id ATTR_UNUSED,
+			 uint64_t from ATTR_UNUSED, uint64_t to ATTR_UNUSED)
 {
 }
 

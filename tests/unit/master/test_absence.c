@@ -6,6 +6,7 @@
 
 #include "core/policy/listing_policy.h"
 #include "master/state/state.h"
+#include "master/state/term.h"
 
 enum { TTL_MS = 5000, CROWD = 50 };
 
@@ -213,7 +214,144 @@ static void only_object_stores_are_checked(void **state ATTR_UNUSED)
 	assert_int_equal(requests(), 10);
 }
 
-TEST_MAIN(TEST_WITH(misses_share_one_listing),
+/* ---- lookups that wait while their directory is first listed ---- */
+
+enum { SLOW_STAT_MS = 3 * TTL_MS };
+
+struct waiting_lookup {
+	struct rpc_pending call;
+	int code; /* 1 until it has ended */
+};
+
+static void on_waited(struct rpc_pending *p, int code,
+		      const void *reply ATTR_UNUSED)
+{
+	container_of(p, struct waiting_lookup, call)->code = code;
+}
+
+static void look_up(struct waiting_lookup *w, const char *path, bool refresh)
+{
+	*w = (struct waiting_lookup){ .code = 1 };
+	rpc_call(f.client, RPC_MASTER_METHOD(stat), &w->call,
+		 &(struct stat_request){ .path = bytes(path),
+					 .refresh = refresh },
+		 on_waited);
+	sim_run(f.loop, 10);
+}
+
+/* Two lookups start a listing of /m/a, which lacks the name "new". */
+static void start_first_listing(struct waiting_lookup w[2], unsigned list_ms)
+{
+	put_many(50);
+	assert_int_equal(mount("/m"), 0);
+	assert_int_equal(stat_path("/m/none", false), -ENOENT);
+	assert_int_equal(stat_path("/m/a", false), 0);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = list_ms,
+						.stat_back_ms = SLOW_STAT_MS });
+	look_up(&w[0], "/m/a/no0", false);
+	look_up(&w[1], "/m/a/no1", false);
+	fake_ufs_put(f.bucket, "a/new", 1);
+}
+
+static void a_first_listing_answers_waiting_misses(void **state ATTR_UNUSED)
+{
+	struct waiting_lookup w[2], refresh;
+
+	fake_ufs_set_recursive(f.bucket);
+	start_first_listing(w, 100);
+	look_up(&refresh, "/m/a/new", true);
+	sim_run(f.loop, 200);
+	assert_int_equal(w[0].code, -ENOENT);
+	assert_int_equal(w[1].code, -ENOENT);
+	sim_run(f.loop, 3 * SLOW_STAT_MS);
+	assert_int_equal(refresh.code, 0);
+}
+
+static void check_new_name_is_found(unsigned list_ms)
+{
+	struct waiting_lookup w[3];
+
+	start_first_listing(w, list_ms);
+	sim_run(f.loop, list_ms - 50);
+	look_up(&w[2], "/m/a/new", false);
+	sim_run(f.loop, 3 * SLOW_STAT_MS);
+	assert_int_equal(w[2].code, 0);
+}
+
+static void a_stalled_listing_answers_no_miss(void **state ATTR_UNUSED)
+{
+	fake_ufs_set_recursive(f.bucket);
+	check_new_name_is_found(TTL_MS + 100);
+}
+
+/* It may have names that no listing shows, such as .snapshot. */
+static void a_listing_of_a_file_system_answers_no_miss(void **state ATTR_UNUSED)
+{
+	check_new_name_is_found(100);
+}
+
+static void a_listing_answers_no_miss_after_an_event(void **state ATTR_UNUSED)
+{
+	struct waiting_lookup w[3];
+
+	fake_ufs_set_recursive(f.bucket);
+	start_first_listing(w, 100);
+	loader_discard(&f.master.master->term->loader, f.id, bytes("new"));
+	look_up(&w[2], "/m/a/new", false);
+	sim_run(f.loop, 3 * SLOW_STAT_MS);
+	assert_int_equal(w[2].code, 0);
+}
+
+static void a_refused_listing_answers_no_miss(void **state ATTR_UNUSED)
+{
+	struct waiting_lookup w[2];
+
+	fake_ufs_set_recursive(f.bucket);
+	put_many(50);
+	assert_int_equal(mount("/m"), 0);
+	assert_int_equal(stat_path("/m/a/000", false), 0);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .stat_back_ms = 500 });
+	fake_ufs_fail(f.bucket, 0, 1, -EACCES);
+	look_up(&w[0], "/m/a/001", false);
+	look_up(&w[1], "/m/a/002", false);
+	sim_run(f.loop, 2000);
+	assert_int_equal(fake_ufs_numbers(f.bucket)->failed, 1);
+	assert_int_equal(w[0].code, 0);
+	assert_int_equal(w[1].code, 0);
+}
+
+static void on_object(struct loader_wait *w ATTR_UNUSED, int code,
+		      const struct err *err ATTR_UNUSED)
+{
+	f.code = code;
+}
+
+/* The S3 gateway promises the storage's current state. */
+static void a_listing_answers_no_check_of_an_object(void **state ATTR_UNUSED)
+{
+	struct loader_wait check = { .done = on_object };
+	struct ufs_object object = { 0 };
+	struct waiting_lookup w[3];
+
+	fake_ufs_set_recursive(f.bucket);
+	start_first_listing(w, 100);
+	look_up(&w[2], "/m/a/new", false);
+	f.code = 1;
+	assert_false(loader_stat_object(&f.master.master->term->loader, f.id,
+					bytes("new"), &object, &check));
+	sim_run(f.loop, 3 * SLOW_STAT_MS);
+	assert_int_equal(f.code, 0);
+}
+
+TEST_MAIN(TEST_WITH(a_first_listing_answers_waiting_misses),
+	  TEST_WITH(a_stalled_listing_answers_no_miss),
+	  TEST_WITH(a_listing_of_a_file_system_answers_no_miss),
+	  TEST_WITH(a_listing_answers_no_miss_after_an_event),
+	  TEST_WITH(a_refused_listing_answers_no_miss),
+	  TEST_WITH(a_listing_answers_no_check_of_an_object),
+	  TEST_WITH(misses_share_one_listing),
 	  TEST_WITH(a_check_changes_no_known_entry),
 	  TEST_WITH(a_new_name_is_seen_within_the_negative_ttl),
 	  TEST_WITH(small_directories_are_checked_as_a_tree),

@@ -310,6 +310,70 @@ static void a_stalled_group_does_not_hide_a_new_name(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data/003/new", false), 0);
 }
 
+/* Opens both files in two of 20 directories.  The group that this starts is
+ * answered after `group_ms`. */
+static void start_streak(unsigned group_ms)
+{
+	fake_ufs_set_recursive(f.bucket);
+	put_dirs(20, "x");
+	put_dirs(20, "y");
+	assert_int_equal(mount("/data"), 0);
+	assert_int_equal(stat_path(path_of(0, "/x"), false), 0);
+	assert_int_equal(stat_path(path_of(0, "/y"), false), 0);
+	assert_int_equal(stat_path(path_of(1, "/x"), false), 0);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = 300 });
+	assert_int_equal(stat_path(path_of(1, "/y"), false), 0);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = group_ms });
+	sim_run(f.loop, 400);
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
+}
+
+static void a_streak_hides_a_new_name_only_for_the_ttl(void **state ATTR_UNUSED)
+{
+	uint64_t requests;
+
+	start_streak(0);
+	requests = n_lists() + n_stats();
+	fake_ufs_put(f.bucket, "019/new", 1);
+	assert_int_equal(stat_path(path_of(19, "/x"), false), 0);
+	assert_int_equal(n_lists() + n_stats(), requests);
+	sim_run(f.loop, 5000);
+	assert_int_equal(stat_path(path_of(19, "/new"), false), 0);
+}
+
+/* The first directories have said nothing about the size of the others. */
+static void a_misleading_streak_wastes_little(void **state ATTR_UNUSED)
+{
+	uint64_t lists;
+	char path[64];
+
+	for (unsigned i = 0; i < 18 * 2000; i++) {
+		snprintf(path, sizeof(path), "%03u/%04u", 2 + i / 2000,
+			 i % 2000);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+	start_streak(1000);
+	lists = n_lists();
+	for (int i = 2; i < 20; i++)
+		assert_int_equal(stat_path(path_of(i, "/x"), false), 0);
+	sim_run(f.loop, 10000);
+	/* Each lookup has a sample. */
+	assert_in_range(n_lists() - lists, 18, 18 + 3);
+}
+
+static void a_lookup_leaves_a_stalled_group(void **state ATTR_UNUSED)
+{
+	uint64_t began_ms;
+
+	start_streak(20000);
+	began_ms = loop_now_ms(f.loop);
+	assert_int_equal(stat_path(path_of(9, "/x"), false), 0);
+	assert_in_range(loop_now_ms(f.loop) - began_ms, 4000, 5500);
+	sim_run(f.loop, 20000);
+}
+
 /* The root has more pages than the lookups earn. */
 static void use_wide_directory(void)
 {
@@ -435,6 +499,9 @@ static void a_write_during_a_lookup_discards_its_sample(
 
 TEST_MAIN(TEST_WITH(a_write_during_a_lookup_discards_its_sample),
 	  TEST_WITH(a_stalled_group_does_not_hide_a_new_name),
+	  TEST_WITH(a_streak_hides_a_new_name_only_for_the_ttl),
+	  TEST_WITH(a_misleading_streak_wastes_little),
+	  TEST_WITH(a_lookup_leaves_a_stalled_group),
 	  TEST_WITH(one_request_finds_a_tree_in_a_wide_directory),
 	  TEST_WITH(an_expected_tree_may_be_something_else),
 	  TEST_WITH(an_event_during_a_lookup_is_applied),

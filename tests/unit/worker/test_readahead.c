@@ -416,6 +416,125 @@ static void a_sweep_does_not_run_far_beyond_its_reader(void **state ATTR_UNUSED)
 	assert_in_range(numbers()->bytes, 500 * MIB, 700 * MIB);
 }
 
+/* Lets a second pass. */
+static void expect_at(unsigned node, uint64_t id, uint64_t at, uint64_t len)
+{
+	const struct fetch_ahead_request req = { .id = id,
+						 .epoch = f.epoch,
+						 .expected_at = at,
+						 .expected_len = len };
+	struct fetch_ahead_reply reply;
+
+	assert_int_equal(call_worker(node, RPC_WORKER_METHOD(fetch_ahead), &req,
+				     &reply, sizeof(reply)),
+			 0);
+}
+
+static void expected_bytes_are_fetched_once_and_in_parallel(
+	void **state ATTR_UNUSED)
+{
+	restart_with(300 * MIB, 50);
+	put_file(1, 200 * MIB + 5);
+	assert_int_equal(read_some(1, 30 * MIB, MIB), MIB);
+	expect_at(0, 1, 8 * MIB, 100 * MIB);
+	assert_int_equal(numbers()->bytes, 100 * MIB);
+	assert_true(numbers()->most_reading >= 8);
+	expect_at(0, 1, 100 * MIB, UINT64_MAX);
+	expect_at(0, 1, UINT64_MAX, UINT64_MAX);
+	assert_int_equal(numbers()->bytes, 192 * MIB + 5);
+}
+
+static void expected_bytes_evict_nothing_in_use(void **state ATTR_UNUSED)
+{
+	f.evictor = "lru";
+	restart_with(64 * MIB, 20);
+	put_file(1, 30 * MIB);
+	put_file(2, 100 * MIB);
+	put_file(3, 20 * MIB);
+	f.files[3].rules.never = true;
+	read_in_order(1, 0, 30 * MIB);
+	expect_at(0, 3, 0, 20 * MIB);
+	expect_at(0, 2, 0, 100 * MIB);
+	assert_int_equal(in_store(1), 30 * MIB);
+	assert_in_range(in_store(2), 4 * MIB, 34 * MIB);
+	assert_int_equal(numbers()->bytes, 30 * MIB + in_store(2));
+}
+
+static void a_failure_ends_the_expected_fetches(void **state ATTR_UNUSED)
+{
+	restart_with(300 * MIB, 20);
+	put_file(1, 200 * MIB);
+	fake_ufs_fail(f.ufs, 0, 1, -EIO);
+	expect_at(0, 1, 0, 100 * MIB);
+	expect_at(0, 1, 100 * MIB, 50 * MIB);
+	assert_in_range(numbers()->bytes, 0, 16 * MIB);
+	assert_int_equal(read_some(1, 0, MIB), MIB);
+}
+
+static void expected_bytes_wait_for_the_window_and_expire(
+	void **state ATTR_UNUSED)
+{
+	restart_with(300 * MIB, 0);
+	put_file(1, 200 * MIB);
+	put_file(2, 200 * MIB);
+	fake_ufs_hold(f.ufs, true);
+	expect_at(0, 1, 0, 200 * MIB);
+	expect_at(0, 2, 0, 200 * MIB);
+	assert_int_equal(numbers()->reading, 4 + 1);
+	run(2000);
+	fake_ufs_hold(f.ufs, false);
+	run(1000);
+	assert_int_equal(numbers()->bytes, (16 + 4) * MIB);
+}
+
+static void expected_ranges_of_several_hosts_are_merged(
+	void **state ATTR_UNUSED)
+{
+	restart_with(300 * MIB, 0);
+	put_file(1, 200 * MIB);
+	fake_ufs_hold(f.ufs, true);
+	expect_at(0, 1, 0, 40 * MIB);
+	expect_at(0, 1, 40 * MIB, 20 * MIB);
+	expect_at(0, 1, 0, 20 * MIB);
+	fake_ufs_hold(f.ufs, false);
+	run(1000);
+	assert_int_equal(in_store(1), 60 * MIB);
+	assert_int_equal(numbers()->bytes, 60 * MIB);
+}
+
+static void a_reader_widens_an_expected_range_to_the_file(
+	void **state ATTR_UNUSED)
+{
+	restart_with(300 * MIB, 20);
+	strcpy(f.ending, ".safetensors");
+	put_file(1, 200 * MIB);
+	expect_at(0, 1, 0, 40 * MIB);
+	fake_ufs_hold(f.ufs, true);
+	expect_at(0, 1, 40 * MIB, 40 * MIB);
+	for (uint64_t i = 0; i < 6; i++)
+		assert_int_equal(read_some(1, i % 2 * 20 * MIB + i * MIB, MIB),
+				 MIB);
+	fake_ufs_hold(f.ufs, false);
+	run(1000);
+	assert_int_equal(in_store(1), 200 * MIB);
+	assert_int_equal(numbers()->bytes, 200 * MIB);
+}
+
+static void only_its_home_fetches_an_expected_block(void **state ATTR_UNUSED)
+{
+	const uint64_t block = 8 * MIB;
+
+	f.block_size = block;
+	restart_with(300 * MIB, 0);
+	node_start(1);
+	run(3000);
+	put_file(2, 9 * block);
+	expect_at(0, 2, 0, 8 * block);
+	assert_in_range(numbers()->bytes, block, 7 * block);
+	expect_at(1, 2, 0, 8 * block);
+	assert_int_equal(numbers()->bytes, 8 * block);
+}
+
 static void one_tensor_is_read_ahead_at_once_and_alone(void **state ATTR_UNUSED)
 {
 	restart_with(300 * MIB, 0);
@@ -670,6 +789,13 @@ TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
 	  TEST_WITH(the_first_tensor_of_the_next_shard_fetches_little),
 	  TEST_WITH(only_one_abandoned_stream_is_trusted),
 	  TEST_WITH(a_sweep_does_not_run_far_beyond_its_reader),
+	  TEST_WITH(expected_bytes_are_fetched_once_and_in_parallel),
+	  TEST_WITH(expected_bytes_evict_nothing_in_use),
+	  TEST_WITH(a_failure_ends_the_expected_fetches),
+	  TEST_WITH(expected_bytes_wait_for_the_window_and_expire),
+	  TEST_WITH(expected_ranges_of_several_hosts_are_merged),
+	  TEST_WITH(a_reader_widens_an_expected_range_to_the_file),
+	  TEST_WITH(only_its_home_fetches_an_expected_block),
 	  TEST_WITH(the_window_of_a_slow_reader_stays_small),
 	  TEST_WITH(streams_of_one_file_survive_reads_out_of_order),
 	  TEST_WITH(the_home_of_the_next_block_fetches_ahead_too),

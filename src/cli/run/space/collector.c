@@ -48,6 +48,7 @@ enum {
 	HUGE_PART = 16384, /* of the limit, for a file that surveys remember */
 	GROWTH_PART = 128, /* of the limit, after which new ones may exist */
 	SLACK_PART = 64, /* of the limit, by which running jobs may exceed it */
+	ROOM_PART = 16,  /* of the limit; with less room, the account is full */
 	QUOTA_PART = 16, /* of the cache, which goes after a quota error */
 	RENEW_S = 3600,
 	EXPIRY_PERIOD_S = 24 * 3600,
@@ -306,6 +307,29 @@ static void collector_find_spare(struct collector *c)
 	a->spare_files = others.files;
 }
 
+/* Returns the time of this job's predecessor (successor.h), or 0.  A job that
+ * is not alone has none, since each would fetch the misses that it refuses. */
+static uint64_t collector_predecessor_ms(const struct collector *c)
+{
+	const struct survey *s = &c->survey;
+	const struct surveyed_slot *oldest = NULL;
+	const struct amount soon = {
+		s->cached.bytes + collector_share_part(c, ROOM_PART),
+		s->cached.files + s->cached.files / ROOM_PART,
+	};
+	unsigned jobs = 0;
+
+	for (size_t i = 0; i < s->n_slots; i++) {
+		jobs += s->slots[i].runs;
+		if (!s->slots[i].runs && s->slots[i].has_files)
+			oldest = &s->slots[i];
+	}
+	if (jobs != 1 || !oldest || !ledger_has_overflowed(&oldest->ledger) ||
+	    (s->n_loose && s->loose[0].used_ms < oldest->used_ms))
+		return 0;
+	return amount_any(collector_excess(c, soon)) ? oldest->used_ms : 0;
+}
+
 /* Each job sheds its part of the excess, but may keep an equal share.  Jobs
  * that link the same files need no ceiling while those fit.  A job does not
  * count the pages that earlier jobs have put into its partly cached files, so
@@ -533,6 +557,7 @@ static void *collector_main(void *arg)
 		if (collector_may_work(c) && collector_is_due(c))
 			collector_collect(c);
 		collector_yield(c);
+		c->ledger.request.predecessor_ms = collector_predecessor_ms(c);
 		collector_publish(c);
 		poll(&stop, 1, TICK_MS);
 	}
@@ -557,6 +582,7 @@ static void collector_open_ledger(struct collector *c)
 	c->ledger.advice.ceiling = c->ledger.report.is_limited = 0;
 	c->ledger.report.capacity = c->ledger.report.quota_errors = 0;
 	c->ledger.report.draft_bytes = c->ledger.report.top_lead = 0;
+	c->ledger.request.predecessor_ms = 0;
 	ledger_report(c->ledger_fd, &c->ledger.report);
 }
 

@@ -6,7 +6,8 @@
  *    (limit.h).  It is lower if worker.min-free of the bytes or inodes would
  *    not stay free.
  * 2. Idle files go when the limit is exceeded (reclaim.h), or when they expire.
- *    They also make room for the drafts of running jobs.
+ *    They also make room for the drafts of running jobs.  A job does not
+ *    displace those that it is about to read (core/policy/successor.h).
  * 3. Running jobs shrink last.  While anything is idle, the worker counts it as
  *    free space (store/pool/ledger.h).  After that it keeps worker.min-free by
  *    itself, and the jobs divide the limit.
