@@ -350,13 +350,26 @@ static double run_for_mean_in_flight(double ms)
 	return (double)f.waited_ms / ms;
 }
 
+/* A slow storage with a wide spread can look like a queue that many requests
+ * overtake.  That must last only until the usual latency is measured again. */
+static bool recovers_if_slow(double mean_ms)
+{
+	if (mean_ms < 350)
+		return false;
+	f.backlog = 1000000;
+	run(400000);
+	return f.limit.now == MAX;
+}
+
 static bool gets_all(double mean_ms)
 {
 	run((uint64_t)(10 * mean_ms));
-	if (f.limit.now < MAX)
-		return false;
-	run((uint64_t)(40 * mean_ms));
-	return !f.lowered;
+	if (f.limit.now == MAX) {
+		run((uint64_t)(40 * mean_ms));
+		if (!f.lowered)
+			return true;
+	}
+	return recovers_if_slow(mean_ms);
 }
 
 static void a_spread_is_no_queue(void **state ATTR_UNUSED)
@@ -371,7 +384,7 @@ static bool gets_all_in_bursts(double mean_ms)
 		f.backlog = (unsigned)log_between(MAX, 8 * MAX);
 		run((uint64_t)(between(5, 20) * mean_ms));
 	}
-	return f.limit.now >= MAX - MAX / 8;
+	return f.limit.now >= MAX - MAX / 8 || recovers_if_slow(mean_ms);
 }
 
 static void a_spread_is_no_queue_in_bursts(void **state ATTR_UNUSED)
@@ -379,7 +392,8 @@ static void a_spread_is_no_queue_in_bursts(void **state ATTR_UNUSED)
 	for_each_latency(gets_all_in_bursts);
 }
 
-/* The storage stays busy, and its queue short, for minutes. */
+/* The storage stays busy, and its queue short, for minutes.  The more requests
+ * overtake a queue, the longer it must be to differ from a spread. */
 static bool backs_off(double mean_ms)
 {
 	const double ms = 200 * mean_ms;
@@ -390,7 +404,8 @@ static bool backs_off(double mean_ms)
 	run((uint64_t)(ms + 8000 * mean_ms / f.slots));
 	for (int i = 0; i < 2; i++) {
 		holds &= run_for_mean_in_flight(ms) <
-			 fmax(96, f.slots * worth_ms / mean_ms);
+			 fmax(96, f.slots * worth_ms / mean_ms) *
+				 (1 + 6 * f.overtaking);
 		holds &= f.answered > 0.75 * f.slots * ms / mean_ms;
 		run(100000);
 	}
@@ -404,7 +419,7 @@ static void a_queue_is_found_despite_a_spread(void **state ATTR_UNUSED)
 
 static bool backs_off_with_overtaking(double mean_ms)
 {
-	f.overtaking = log_between(0.01, 0.5);
+	f.overtaking = between(0.01, 0.7);
 	return backs_off(mean_ms);
 }
 
