@@ -8,6 +8,7 @@
 #include <string.h>
 
 #include "base/amount.h"
+#include "base/crc32c.h"
 #include "base/mem.h"
 
 #define MIB (UINT64_C(1) << 20)
@@ -70,6 +71,14 @@ bool access_is_named_like_weights(const char *name)
 	return false;
 }
 
+uint32_t access_hash_directory(uint32_t hash, const char *path, size_t len)
+{
+	for (size_t i = 0; i < len; i++)
+		if (path[i] < '0' || path[i] > '9')
+			hash = crc32c(hash, path + i, 1);
+	return hash;
+}
+
 void access_pattern_init(struct access_pattern *p,
 			 struct access_history *history, const char *name,
 			 uint64_t length, uint64_t block_size)
@@ -107,6 +116,13 @@ static uint64_t run_lag(const struct access_run *r, uint64_t offset,
 	if (offset < r->start || offset + len > r->end)
 		return 0;
 	return r->backward ? offset - r->start : r->end - offset - len;
+}
+
+/* memcpy() touches the end of its source first.  That page fault starts a run
+ * of its own, which belongs to the run that reaches it. */
+static bool run_may_be_fault(const struct access_run *r)
+{
+	return r->reads == 1 && run_span(r) <= 2 * HEADER_MAX;
 }
 
 static bool run_adjoins(const struct access_run *r, uint64_t offset,
@@ -147,7 +163,8 @@ static uint64_t run_match(const struct access_pattern *p,
 	if (r->reads > 2 && (r->backward ? after : before))
 		return 0;
 	if (run_adjoins(r, offset, len))
-		return UINT64_MAX - (p->reads - r->read_at);
+		return UINT64_MAX - (p->reads - r->read_at) -
+		       (before && run_may_be_fault(r) ? 2 : 0);
 	/* A read within the run is another reader's, unless it fills a gap. */
 	if (!before && !after &&
 	    (len > r->skipped || run_lag(r, offset, len) > GAP_MAX))
@@ -241,6 +258,30 @@ static void run_add(const struct access_pattern *p, struct access_run *r,
 	r->start = least(r->start, offset);
 	r->end = most(r->end, offset + len);
 	r->read_at = p->reads;
+}
+
+/* Joins a page fault that the run has reached.  Returns the run, which may have
+ * moved. */
+static struct access_run *run_join_fault(struct access_pattern *p,
+					 struct access_run *r)
+{
+	struct access_history *h = p->history;
+
+	if (r->backward || r->reads < 2)
+		return r;
+	for (struct access_run *next = p->runs; next < p->runs + p->n_runs;
+	     next++) {
+		if (next->start != r->end || next->id < r->id ||
+		    !run_may_be_fault(next))
+			continue;
+		r->end = next->end;
+		if (h->runs - next->id < ACCESS_SAMPLES)
+			h->samples[next->id % ACCESS_SAMPLES] =
+				(struct access_sample){ 0 };
+		*next = p->runs[--p->n_runs];
+		return r == p->runs + p->n_runs ? next : r;
+	}
+	return r;
 }
 
 static enum access_kind run_kind(const struct access_run *r)
@@ -473,6 +514,7 @@ struct access_advice access_pattern_note_read(struct access_pattern *p,
 	p->history->reads++;
 	r = run_choose(p, offset, len);
 	run_add(p, r, offset, len);
+	r = run_join_fault(p, r);
 	r->speculative = intent.speculative;
 	/* A client has seen only a small part of the run if hosts take turns,
 	 * or if the program opens the file for each record. */

@@ -19,6 +19,7 @@
 #pragma once
 
 #include <stdbool.h>
+#include <stddef.h>
 #include <stdint.h>
 
 #include "core/policy/read_intent.h"
@@ -76,6 +77,11 @@ struct access_advice {
 
 /* For a history in a hash table: forgets its runs if it had another key. */
 void access_history_set_key(struct access_history *h, uint64_t key);
+
+/* Continues a hash with a directory's path, or a part of it.  Directories that
+ * differ only in digits get the same hash, since a program reads partitions and
+ * numbered samples alike. */
+uint32_t access_hash_directory(uint32_t hash, const char *path, size_t len);
 
 bool access_is_named_like_weights(const char *name);
 

@@ -236,15 +236,16 @@ static bool is_stream_near(const struct stream_read *r)
 	return client_home_is_near(rd->reads->env->client, r->id, r->offset);
 }
 
-static char *copy_stream_name(struct stream_read *r, uint64_t *dir)
+static char *copy_stream_name(struct stream_read *r, uint64_t *at)
 {
 	const struct reading *rd = container_of(r, struct reading, ahead);
 	const struct fs_view *view = rd->reads->view;
 	struct snapshot_entry entry;
 
-	if (!view->snapshot || !snapshot_get(view->snapshot, rd->node, &entry))
-		return names_copy_name(&view->names, r->id, dir);
-	*dir = entry.parent;
+	if (!view->snapshot ||
+	    !snapshot_get(view->snapshot, *at ? *at : rd->node, &entry))
+		return names_copy_name(&view->names, *at ? *at : r->id, at);
+	*at = entry.parent;
 	return mem_str(entry.name);
 }
 

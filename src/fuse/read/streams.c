@@ -39,6 +39,7 @@ enum {
 	GAIN = 4,
 	UNCACHED_SHARE = 8, /* The window is at most this part of such a run. */
 	STREAMS_MAX = 2048,
+	DEPTH_MAX = 16,     /* of the names that are hashed */
 	IDLE_MS = 10000,    /* frees a chunk */
 	FORGET_MS = 120000, /* frees a stream, which remembers such losses */
 	SWEEP_MS = 1000,
@@ -54,8 +55,8 @@ struct read_streams {
 	struct map by_id;
 	struct list streams, chunks; /* least recently used first */
 	struct timer sweep;          /* runs while there are streams */
-	/* Large files count as alike if they have the same directory and
-	 * suffix, and small ones if they have a similar size. */
+	/* Large files count as alike by their directory and suffix, and small
+	 * ones by their size. */
 	struct access_history by_name[251], by_size[32];
 };
 
@@ -553,6 +554,20 @@ static void streams_on_sweep(struct timer *t)
 		loop_timer_start(all->loop, t, SWEEP_MS, streams_on_sweep);
 }
 
+/* Hashes the path of a directory, as far as its names are known. */
+static uint64_t stream_hash_directory(struct stream_read *r, uint64_t dir)
+{
+	uint32_t hash = 0;
+	char *name;
+
+	for (unsigned i = 0;
+	     i < DEPTH_MAX && dir && (name = r->copy_name(r, &dir)); i++) {
+		hash = access_hash_directory(hash, name, strlen(name) + 1);
+		free(name);
+	}
+	return hash + dir;
+}
+
 static void stream_init_pattern(struct read_stream *s, struct stream_read *r)
 {
 	struct read_streams *all = s->all;
@@ -562,9 +577,9 @@ static void stream_init_pattern(struct read_stream *s, struct stream_read *r)
 	char *name = r->length > ACCESS_UNIT ? r->copy_name(r, &key) : NULL;
 	const char *suffix = name ? strrchr(name, '.') : NULL;
 
-	if (suffix)
-		key += crc32c(0, suffix, strlen(suffix));
 	if (name) {
+		key = stream_hash_directory(r, key) +
+		      (suffix ? crc32c(0, suffix, strlen(suffix)) : 0);
 		history = &all->by_name[key % ARRAY_SIZE(all->by_name)];
 		access_history_set_key(history, key);
 	}

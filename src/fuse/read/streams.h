@@ -62,8 +62,9 @@ struct stream_read {
 	uint64_t excess; /* from kernel_window_excess() */
 	/* Returns whether the home of the range is on this host. */
 	bool (*is_near)(const struct stream_read *r);
-	/* Like names_copy_name(), for this file. */
-	char *(*copy_name)(struct stream_read *r, uint64_t *dir);
+	/* Like names_copy_name(), for the directory `*at`, or for this file if
+	 * that is 0.  It moves `*at` to the parent. */
+	char *(*copy_name)(struct stream_read *r, uint64_t *at);
 	void (*done)(struct stream_read *r, enum stream_result result);
 
 	struct read_prediction prediction; /* to send with a declined read */

@@ -125,12 +125,12 @@ static void check_on_read_late(struct timer *t)
 		      STREAM_DECLINED);
 }
 
-static char *check_copy_name(struct stream_read *r, uint64_t *dir)
+static char *check_copy_name(struct stream_read *r, uint64_t *at)
 {
 	const struct version_check *c =
 		container_of(r, struct version_check, head);
 
-	return names_copy_name(&c->reads->view->names, r->id, dir);
+	return names_copy_name(&c->reads->view->names, *at ? *at : r->id, at);
 }
 
 bool version_check_begin(struct version_check *c)

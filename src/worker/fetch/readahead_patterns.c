@@ -9,8 +9,8 @@
 
 #define PATTERNS_MAX 1024
 
-/* The files of one directory that have the same suffix.  A program usually
- * reads them alike. */
+/* Files with the same suffix, whose directories differ at most in digits.  A
+ * program usually reads them alike. */
 struct file_family {
 	uint64_t key;
 	unsigned files;
@@ -30,7 +30,8 @@ static struct file_family *family_get(const struct file *f)
 	struct map *families = &f->fetcher->readahead.families;
 	const char *slash = strrchr(f->path, '/');
 	const char *name = slash ? slash : f->path, *dot = strrchr(name, '.');
-	const uint32_t dir = crc32c(0, f->path, (size_t)(name - f->path));
+	const uint32_t dir =
+		access_hash_directory(0, f->path, (size_t)(name - f->path));
 	const uint64_t key = (uint64_t)f->mount << 32 |
 			     (dot ? crc32c(dir, dot, strlen(dot)) : dir);
 	struct file_family *family = map_get(families, key);

@@ -451,12 +451,35 @@ static void stream_finish(struct readahead_stream *s)
 		continue;
 }
 
+/* A stream's reader may have left, or be slow.  If memory is short, that reader
+ * gets the range from the store, and the memory serves further fetches. */
+static void streams_release_cached(const struct fetch *fetch)
+{
+	const struct list *streams = &fetch->file->streams;
+	struct readahead_stream *s;
+	struct stream_hold *h;
+
+	for (struct list *l = streams->next; l != streams; l = l->next) {
+		s = list_entry(l, struct readahead_stream, of_file);
+		for (struct list *at = s->holds.next; at != &s->holds;
+		     at = at->next) {
+			h = list_entry(at, struct stream_hold, link);
+			if (h->fetch == fetch) {
+				stream_release(s, h);
+				break;
+			}
+		}
+	}
+}
+
 void streams_note_outcome(const struct fetch *fetch, bool cached)
 {
 	struct file *f = fetch->file;
 	struct list *l;
 
 	f->fetcher->streams.refusing = !cached;
+	if (cached && free_memory(f->fetcher) < f->fetcher->streams.held_bytes)
+		streams_release_cached(fetch);
 	while (cached && fetch->len == f->length &&
 	       (l = list_pop_front(&f->streams)))
 		stream_end(list_entry(l, struct readahead_stream, of_file));

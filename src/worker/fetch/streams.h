@@ -5,7 +5,8 @@
  * refuses it and the reader is slow.
  *
  * A stream may hold half of the read-ahead memory that the others leave, so
- * busy streams end up with equal shares.
+ * busy streams end up with equal shares.  While more than half of that memory
+ * is in use, a range is held only until the store has it.
  *
  * Runs on the worker's loop.
  */

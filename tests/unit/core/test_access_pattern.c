@@ -4,6 +4,7 @@
 
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "core/policy/access_pattern.h"
 
 #define KIB UINT64_C(1024)
@@ -142,6 +143,36 @@ static void shards_are_streamed_while_their_siblings_are(
 	assert_int_equal(record(0, 1).ahead, 3 * MIB);
 }
 
+/* Like memcpy() from a mapping, which touches the last page of each piece
+ * before the second.  Returns the greatest read-ahead. */
+static uint64_t copy_pieces(uint64_t piece, uint64_t page, uint64_t to)
+{
+	uint64_t ahead = 0;
+
+	for (uint64_t at = 0; at < to; at += piece) {
+		ahead = most(ahead, note(at, page).ahead);
+		ahead = most(ahead, note(at + piece - page, page).ahead);
+		for (uint64_t i = page; i < piece - page; i += page)
+			ahead = most(ahead, note(at + i, page).ahead);
+	}
+	return ahead;
+}
+
+static void copies_from_a_mapping_are_a_stream(void **state ATTR_UNUSED)
+{
+	for (uint64_t page = 64 * KIB; page <= 256 * KIB; page *= 2)
+		for (uint64_t piece = 3 * page; piece <= 2 * MIB; piece += page)
+			for (uint64_t mib = 16; mib <= 1024; mib *= 8) {
+				history = (struct access_history){ 0 };
+				open_next("first", mib * MIB);
+				assert_true(copy_pieces(piece, page, 3 * MIB) >=
+					    8 * MIB);
+				open_next("second", 50 * MIB);
+				assert_int_equal(note(0, page).ahead,
+						 50 * MIB - page);
+			}
+}
+
 static void footers_and_near_records_keep_the_prediction(
 	void **state ATTR_UNUSED)
 {
@@ -209,6 +240,7 @@ static void advice_stays_within_the_file(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(interleaved_readers_each_get_their_kind),
 	  TEST_WITH(incomplete_records_are_no_precedent),
 	  TEST_WITH(reordered_reads_form_one_run),
+	  TEST_WITH(copies_from_a_mapping_are_a_stream),
 	  TEST_WITH(wide_gaps_are_not_fetched),
 	  TEST_WITH(dense_random_reads_stay_random),
 	  TEST_WITH(record_lengths_are_learned_and_unlearned),

@@ -27,6 +27,7 @@ static struct fixture {
 	int error; /* while failing; 0: EIO */
 	uint64_t bytes, furthest;
 	uint64_t dir;
+	const char *dir_name;      /* NULL: It has left the name cache. */
 	struct read_intent intent; /* of the latest chunk */
 } f;
 
@@ -93,10 +94,16 @@ static void on_done(struct stream_read *r, enum stream_result result)
 	stream_read_end(r);
 }
 
-static char *copy_name(struct stream_read *r ATTR_UNUSED, uint64_t *dir)
+static char *copy_name(struct stream_read *r ATTR_UNUSED, uint64_t *at)
 {
-	*dir = f.dir;
-	return mem_str(f.weights ? "m.safetensors" : "shard.tar");
+	if (!*at) {
+		*at = f.dir;
+		return mem_str(f.weights ? "m.safetensors" : "shard.tar");
+	}
+	if (!f.dir_name)
+		return NULL;
+	*at = 0;
+	return mem_str(f.dir_name);
 }
 
 static bool is_near(const struct stream_read *r ATTR_UNUSED)
@@ -297,6 +304,22 @@ static void the_next_shard_is_read_ahead_at_once(void **state ATTR_UNUSED)
 	assert_int_equal(f.furthest, 0);
 }
 
+static void numbered_directories_are_read_alike(void **state ATTR_UNUSED)
+{
+	f.dir = 1;
+	f.dir_name = "day=9";
+	read_range(1, 0, f.length, PAGE);
+	f.furthest = 0;
+	f.dir = 2;
+	f.dir_name = "val";
+	read_range(2, 0, PAGE, PAGE);
+	assert_int_equal(f.furthest, 0);
+	f.dir = 3;
+	f.dir_name = "day=10";
+	read_range(3, 0, PAGE, PAGE);
+	assert_true(f.furthest >= 2 * MIB);
+}
+
 static void random_reads_get_none(void **state ATTR_UNUSED)
 {
 	unsigned seed = 1;
@@ -425,6 +448,7 @@ TEST_MAIN(TEST_WITH(a_stream_gets_12_mib_per_round_trip),
 	  TEST_WITH(a_near_worker_gets_only_the_prediction),
 	  TEST_WITH(the_header_of_a_near_record_starts_no_chunks),
 	  TEST_WITH(random_reads_get_none),
+	  TEST_WITH(numbered_directories_are_read_alike),
 	  TEST_WITH(a_reader_waits_for_one_timeout_only),
 	  TEST_WITH(failed_and_unsettled_chunks_serve_nobody),
 	  TEST_WITH(closed_and_idle_files_lose_their_chunks),

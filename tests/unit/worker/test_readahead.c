@@ -291,6 +291,23 @@ static void a_file_starts_wide_after_one_was_read_through(
 	assert_in_range(read_head(4, size), 4, 4 + 32);
 }
 
+static void numbered_directories_are_read_alike(void **state ATTR_UNUSED)
+{
+	static const char *const paths[] = { "day=9/a", "val/a", "day=10/a" };
+	const uint64_t size = 16 * MIB;
+
+	for (uint64_t id = 1; id <= ARRAY_SIZE(paths); id++) {
+		f.files[id].path = paths[id - 1];
+		f.files[id].size = size;
+		f.files[id].content = fake_ufs_put(f.ufs, paths[id - 1], size);
+	}
+	read_in_order(1, 0, size);
+	read_in_order(2, 0, MIB);
+	assert_in_range(in_store(2), MIB, 4 * MIB);
+	read_in_order(3, 0, MIB);
+	assert_int_equal(in_store(3), size);
+}
+
 static void the_first_tensor_of_the_next_shard_fetches_little(
 	void **state ATTR_UNUSED)
 {
@@ -702,6 +719,24 @@ static void abandoned_streams_yield_their_memory(void **state ATTR_UNUSED)
 	assert_in_range(numbers()->bytes - before, 24 * MIB, 30 * MIB);
 }
 
+/* The readers of the first files have left too recently to count as gone. */
+static void cached_ranges_yield_their_memory_at_once(void **state ATTR_UNUSED)
+{
+	uint64_t before;
+
+	f.memory = 96 * MIB;
+	restart_with(256 * MIB, 5);
+	for (uint64_t id = 1; id <= 8; id++) {
+		put_file(id, 60 * MIB);
+		read_fast(id, 4 * MIB);
+		run(20);
+	}
+	before = numbers()->reads;
+	put_file(9, 40 * MIB);
+	read_in_order(9, 0, 40 * MIB);
+	assert_in_range(numbers()->reads - before, 10, 12);
+}
+
 /* None of the later files is long enough to show that its reader is fast. */
 static void abandoned_streams_yield_to_short_runs(void **state ATTR_UNUSED)
 {
@@ -775,6 +810,8 @@ TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
 	  TEST_WITH(a_hundred_streams_share_the_least_memory),
 	  TEST_WITH(abandoned_streams_yield_their_memory),
 	  TEST_WITH(abandoned_streams_yield_to_short_runs),
+	  TEST_WITH(cached_ranges_yield_their_memory_at_once),
+	  TEST_WITH(numbered_directories_are_read_alike),
 	  TEST_WITH(a_fast_reader_spares_slow_ones),
 	  TEST_WITH(held_bytes_are_cached_once_there_is_room),
 	  TEST_WITH(what_is_read_in_order_is_fetched_ahead),
