@@ -19,6 +19,9 @@ enum {
 	UNREAD_SHARE = 5,
 	SKIPPED_SHARE = 64, /* of a shard that counts as read through */
 	REQUEST_PARTS = 4,  /* the least, unless they end a shard */
+	/* Each shard has a fetch that does not wait for the storage's window.
+	 */
+	SHARDS_AHEAD = 2,
 	DIGITS_MAX = 9,
 };
 
@@ -27,6 +30,10 @@ struct model_load {
 	struct list link;
 	uint64_t process, read_ms;
 	struct map shards; /* by id */
+	/* The latest shard that was read through, and whether the one before
+	 * that was its predecessor. */
+	struct model_shard *finished;
+	bool is_in_order;
 	uint64_t used, unread;
 	uint64_t memory; /* bytes */
 };
@@ -35,8 +42,6 @@ struct model_shard {
 	uint64_t id, dir;
 	char *name;
 	struct model_shard *next; /* NULL until it is needed and found */
-	/* The previous shard, once that has been read through. */
-	const struct model_shard *after;
 	uint64_t units, used;
 	uint64_t requested; /* All units before this one were requested. */
 	uint64_t unread;    /* of those */
@@ -225,17 +230,15 @@ static bool shard_request(struct model_loads *all, struct model_load *load,
 	return to == end;
 }
 
-/* Requests the rest of `s`, and the shards that follow it. */
-static void load_look_ahead(struct model_loads *all, struct model_load *load,
-			    struct model_shard *s)
+/* Requests the shards that follow the finished one. */
+static void load_look_ahead(struct model_loads *all, struct model_load *load)
 {
+	struct model_shard *s = load->finished;
 	uint64_t ahead = 0, allowed;
 
-	for (; s && ahead < MODEL_AHEAD_MAX / UNIT;
-	     s = shard_next(all, load, s)) {
+	for (int i = 0; i < SHARDS_AHEAD && (s = shard_next(all, load, s));
+	     i++) {
 		assert(load->unread <= load->used / UNREAD_SHARE);
-		if (shard_is_read_through(s))
-			continue;
 		allowed = least(
 			load->used / UNREAD_SHARE - load->unread,
 			excess(MODEL_AHEAD_MAX / UNIT, ahead + s->unread));
@@ -250,6 +253,7 @@ void model_loads_note_read(struct model_loads *all, struct model_reader reader,
 {
 	struct model_load *load;
 	struct model_shard *s;
+	bool was_finished;
 	uint64_t used;
 
 	loads_trim(all, reader.now_ms, MODEL_MEMORY_MAX);
@@ -258,14 +262,18 @@ void model_loads_note_read(struct model_loads *all, struct model_reader reader,
 	if (!s)
 		return;
 	used = s->used;
+	was_finished = shard_is_read_through(s);
 	shard_add_read(load, s, units_before(from), units_before(to));
 	if (s->used == used)
 		return;
 	load_touch(all, load, reader.now_ms);
-	if (shard_is_read_through(s) && shard_next(all, load, s))
-		s->next->after = s;
-	if (s->after && (s->after->after || shard_is_read_through(s)))
-		load_look_ahead(all, load, s);
+	if (!was_finished && shard_is_read_through(s)) {
+		load->is_in_order = load->finished &&
+				    shard_next(all, load, load->finished) == s;
+		load->finished = s;
+	}
+	if (load->is_in_order)
+		load_look_ahead(all, load);
 }
 
 void model_loads_note_open(struct model_loads *all, struct model_reader reader,

@@ -5,10 +5,10 @@
  * differ in a number.  A program reads the tensors of a shard in no useful
  * order, so the first tensors of each shard would wait for the storage in turn.
  *
- * Once a process has read two consecutive shards through, the following ones
- * are requested from their start.  The requested bytes that it has not read
- * never exceed a fifth of those that it has read.  That leaves room for the
- * kernel's read-ahead, which counts as read here, within a quarter.
+ * While the last two shards that a process has read through are consecutive,
+ * the next two are requested from their start.  The requested bytes that it has
+ * not read never exceed a fifth of those that it has read.  That leaves room
+ * for the kernel's read-ahead, which counts as read here, within a quarter.
  *
  * Processes that read a shard at the same time share the page cache, so each
  * is seen to read only a part.  They look like ranks that read slices, and get

@@ -1,6 +1,7 @@
 """Which jobs get the next shard of a model fetched ahead of them."""
 
 import collections
+import concurrent.futures
 import pathlib
 import random
 import subprocess
@@ -101,9 +102,11 @@ def test_two_shards_start_the_third(model: Model, case: str,
     assert model.fetched() == [SIZE] * 4
 
 
-def test_a_whole_load_fetches_each_byte_once(model: Model) -> None:
+@pytest.mark.parametrize("ranks", [1, 8])
+def test_a_whole_load_fetches_each_byte_once(model: Model, ranks: int) -> None:
     model.start(workers=2)
-    model.read(1, 2, 3, 4)
+    with concurrent.futures.ThreadPoolExecutor(ranks) as pool:
+        list(pool.map(lambda _: model.read(1, 2, 3, 4), range(ranks)))
     assert model.fetched() == [SIZE] * 4
 
 

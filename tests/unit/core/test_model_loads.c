@@ -195,15 +195,39 @@ static void generated_disorder_wastes_little(void **state ATTR_UNUSED)
 	assert_true(requested > 0);
 }
 
-static void the_first_shard_may_be_finished_last(void **state ATTR_UNUSED)
+/* Samples may be named like weights.  Their neighbours belong to other ranks.
+ */
+static void a_shuffle_requests_only_after_a_coincidence(
+	void **state ATTR_UNUSED)
 {
-	read_range(JOB, 1, 0, 400);
+	for (unsigned seed = 0; seed < 200; seed++) {
+		int shard = -1;
+
+		srand(seed);
+		model("sample%d.pt", 16, 32);
+		for (int i = 0; i < 16; i++) {
+			const int next = 1 + rand() % 16;
+
+			if (next == shard + 1 || m.mib[next][0].is_read)
+				continue;
+			shard = next;
+			load(JOB, shard);
+		}
+		assert_int_equal(m.requested, 0);
+	}
+}
+
+static void requests_end_with_the_order(void **state ATTR_UNUSED)
+{
+	model(USUAL, 16, 64);
+	load(JOB, 1);
 	load(JOB, 2);
-	read_range(JOB, 3, 0, 1);
+	load(JOB, 9);
+	m.requested = 0;
+	load(JOB, 12);
 	assert_int_equal(m.requested, 0);
-	read_range(JOB, 1, 400, 112);
-	read_range(JOB, 3, 1, 1);
-	assert_true(m.mib[3][100].is_requested);
+	load(JOB, 13);
+	assert_true(m.mib[14][0].is_requested);
 }
 
 static void shards_out_of_order_request_nothing(void **state ATTR_UNUSED)
@@ -253,7 +277,7 @@ static void a_shard_stays_incomplete_until_its_first_read(
 	for (int shard = 1; shard <= 12; shard++)
 		load(JOB, shard);
 	assert_true(m.mib[13][59].is_requested && m.mib[14][0].is_requested);
-	assert_false(m.mib[13][63].is_requested);
+	assert_false(m.mib[13][63].is_requested || m.mib[15][0].is_requested);
 	read_range(JOB, 13, 0, 4);
 	assert_true(m.mib[13][63].is_requested);
 }
@@ -307,7 +331,8 @@ static void a_file_with_two_names_makes_no_circle(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_WITH(requests_begin_after_two_shards),
 	  TEST_WITH(generated_loads_are_requested_ahead),
 	  TEST_WITH(generated_disorder_wastes_little),
-	  TEST_WITH(the_first_shard_may_be_finished_last),
+	  TEST_WITH(a_shuffle_requests_only_after_a_coincidence),
+	  TEST_WITH(requests_end_with_the_order),
 	  TEST_WITH(shards_out_of_order_request_nothing),
 	  TEST_WITH(headers_and_repeated_slices_request_nothing),
 	  TEST_WITH(each_process_needs_two_shards_of_its_own),
