@@ -17,7 +17,6 @@
 
 #include <inttypes.h>
 #include <stdatomic.h>
-#include <sys/stat.h>
 
 #include "base/list.h"
 #include "base/map.h"
@@ -352,6 +351,7 @@ struct store {
 };
 
 struct sparse_range;
+struct stat;
 struct statvfs;
 
 struct page_run {
@@ -462,13 +462,9 @@ void free_space_follow_drop(struct dir *d, uint64_t bytes);
 /* Takes a new backing file with saved bytes. */
 void free_space_mark_save(const struct dir *d, int fd);
 void free_space_count_fill_locked(struct dir *d, const struct store_req *req);
-/* Describes the pool's file for the next function.  `st_nlink` is 0 if there is
- * none, or if the fill has an entry or the job no predecessor. */
-struct stat free_space_find_pooled(const struct store_req *req);
-/* For the fill of a file that has no entry.  Returns whether to leave the file
- * uncached (successor.h). */
-bool free_space_spares_idle_locked(struct dir *d, const struct store_req *req,
-				   const struct stat *pooled);
+/* Call it once for each fill.  Returns whether to leave a file that has no
+ * entry uncached, so that it displaces no idle files (successor.h). */
+bool free_space_spares_idle(const struct store_req *req);
 /* Updates disk_bytes, disk_full and withheld.  Returns the bytes that can be
  * cached once idle files have gone. */
 uint64_t free_space_measure(struct dir *d);

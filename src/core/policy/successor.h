@@ -7,6 +7,10 @@
  * keeps finding those files between its misses reads the same data set, so it
  * leaves the misses uncached, as the predecessor did.
  *
+ * It refuses at most as many bytes as the predecessor had no room for.  Further
+ * misses are new data, a further epoch, or files that later jobs have
+ * displaced.  All of those may fit, and be read again.
+ *
  * The order of removal never changes.  A run of misses ends the refusals, and
  * finds without a miss between them, as of a shared model, do not add up.  So a
  * new data set displaces an idle one.
@@ -26,11 +30,14 @@
 
 struct successor {
 	uint64_t predecessor_ms; /* when that job has ended, or 0 */
-	uint64_t credit;         /* the missed bytes that it may still refuse */
+	uint64_t overflow;       /* the bytes that it had no room for */
+	uint64_t refused;        /* by this job, in all */
+	uint64_t credit;         /* what it may refuse without another find */
 	bool has_missed;         /* since the last find */
 };
 
-void successor_advise(struct successor *s, uint64_t predecessor_ms);
+void successor_advise(struct successor *s, uint64_t predecessor_ms,
+		      uint64_t overflow);
 /* The job has found a file of another job, with that last use. */
 void successor_note_find(struct successor *s, uint64_t bytes, uint64_t used_ms,
 			 uint64_t capacity);

@@ -31,7 +31,7 @@ struct fill {
 	struct quota_group *group; /* NULL: it has no quota */
 	uint32_t *sums;            /* a page each */
 	uint64_t on_disk;          /* of the whole file, when written */
-	struct stat pooled;        /* see free_space_find_pooled() */
+	bool spares_idle;          /* see free_space_spares_idle() */
 };
 
 /* A hole in memory would be filled, uncounted, when a program maps it. */
@@ -177,11 +177,14 @@ static void note_refusal_locked(struct store *s, const struct fill *f, int code)
 {
 	struct store_req *req = f->req;
 
-	if (!f->dir)
+	if (f->spares_idle)
+		req->refusal = STORE_REFUSED_IN_USE;
+	else if (!f->dir)
 		return;
-	req->refusal = f->group && rules_over_locked(s, f->group, f->room.bytes)
-			       ? STORE_REFUSED_QUOTA
-			       : space_refusal_locked(f->dir);
+	else if (f->group && rules_over_locked(s, f->group, f->room.bytes))
+		req->refusal = STORE_REFUSED_QUOTA;
+	else
+		req->refusal = space_refusal_locked(f->dir);
 	if (code != -EAGAIN && req->purpose == STORE_FOR_READ &&
 	    !req->spare_space_only && !store_is_replica(req->file))
 		s->totals.refused_bytes[req->refusal] += req->len;
@@ -200,19 +203,6 @@ static void report_fill_locked(const struct fill *f, uint64_t now_ms)
 
 	if (f->entry->purpose != STORE_FOR_WRITE)
 		rules_read_locked(f->entry, &fill);
-}
-
-/* A job that shares its files has only one directory. */
-static int find_new_room_locked(struct store *s, struct fill *f,
-				const struct evict_need *n, struct list *gone,
-				struct buffer *ask)
-{
-	if (free_space_spares_idle_locked(s->dirs, f->req, &f->pooled) &&
-	    !f->pinned) {
-		f->dir = s->dirs;
-		return ERR_NOT_ADMITTED;
-	}
-	return find_room_locked(s, f, n, gone, ask);
 }
 
 /* The room is charged at once, but may be used only when `gone` has gone.  1 if
@@ -246,8 +236,12 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 	if (f->never)
 		return ERR_NOT_ADMITTED;
 	f->is_new = !e;
-	rv = e ? try_dir_locked(f, e->dir, &n, gone, ask)
-	       : find_new_room_locked(s, f, &n, gone, ask);
+	if (e)
+		rv = try_dir_locked(f, e->dir, &n, gone, ask);
+	else if (f->spares_idle)
+		rv = ERR_NOT_ADMITTED;
+	else
+		rv = find_room_locked(s, f, &n, gone, ask);
 	if (rv) {
 		note_refusal_locked(s, f, rv);
 		return rv;
@@ -276,7 +270,7 @@ static int begin(struct fill *f)
 		free_space_follow_fills(&s->dirs[i]);
 		space_check_inodes(&s->dirs[i]);
 	}
-	f->pooled = free_space_find_pooled(f->req);
+	f->spares_idle = free_space_spares_idle(f->req);
 	list_init(&gone);
 	mutex_lock(&s->mutex);
 	rv = begin_locked(s, f, &gone, &ask);

@@ -29,6 +29,7 @@
 #include <sys/statvfs.h>
 #include <unistd.h>
 
+#include "base/amount.h"
 #include "base/size.h"
 #include "runtime/system/rlimits.h"
 #include "store/dirs/file_io.h"
@@ -131,49 +132,45 @@ void free_space_count_fill_locked(struct dir *d, const struct store_req *req)
 	}
 }
 
-struct stat free_space_find_pooled(const struct store_req *req)
+/* A job that shares its files has only one directory. */
+bool free_space_spares_idle(const struct store_req *req)
 {
 	struct store *s = req->store;
+	struct successor *successor = &s->dirs->ledger.successor;
+	bool counts, is_pooled, spares = false;
 	struct stat st;
-	bool counts;
 
-	if (s->pool < 0 || !pool_key_is_set(req->key))
-		return (struct stat){ 0 };
-	mutex_lock(&s->mutex);
-	counts = s->dirs->ledger.successor.predecessor_ms &&
-		 !map_get(&s->files, req->file);
-	mutex_unlock(&s->mutex);
-	return counts && pool_stat(s->pool, req->key, &st) ? st
-							   : (struct stat){ 0 };
-}
-
-bool free_space_spares_idle_locked(struct dir *d, const struct store_req *req,
-				   const struct stat *pooled)
-{
-	struct successor *s = &d->ledger.successor;
-	const uint64_t used_ms = (uint64_t)pooled->st_mtim.tv_sec * 1000 +
-				 (uint64_t)pooled->st_mtim.tv_nsec / 1000000;
-
-	if (!pool_key_is_set(req->key) || req->purpose == STORE_FOR_WRITE)
+	if (s->pool < 0 || !pool_key_is_set(req->key) ||
+	    req->purpose == STORE_FOR_WRITE || req->rules.pinned ||
+	    req->rules.never)
 		return false;
-	if (pooled->st_nlink)
-		successor_note_find(s, (uint64_t)pooled->st_blocks * 512,
-				    used_ms, d->capacity);
+	mutex_lock(&s->mutex);
+	counts = successor->predecessor_ms && !map_get(&s->files, req->file);
+	mutex_unlock(&s->mutex);
+	if (!counts)
+		return false;
+	is_pooled = pool_stat(s->pool, req->key, &st);
+	mutex_lock(&s->mutex);
+	if (is_pooled)
+		successor_note_find(successor, (uint64_t)st.st_blocks * 512,
+				    (uint64_t)st.st_mtim.tv_sec * 1000 +
+					    (uint64_t)st.st_mtim.tv_nsec /
+						    1000000,
+				    s->dirs->capacity);
 	else if (req->purpose != STORE_FOR_READ || req->load)
-		successor_note_prefetch(s);
+		successor_note_prefetch(successor);
 	else
-		return successor_note_miss(s, req->len,
-					   req->file_size - req->offset);
-	return false;
+		spares = successor_note_miss(successor, req->len,
+					     req->file_size - req->offset);
+	mutex_unlock(&s->mutex);
+	return spares;
 }
 
 /* A successor also refuses files while its own cache has room. */
-static bool free_space_has_overflowed_locked(const struct dir *d)
+static uint64_t free_space_overflow_locked(const struct dir *d)
 {
-	const uint64_t refused =
-		d->store->totals.refused_bytes[STORE_REFUSED_IN_USE];
-
-	return refused && dir_used_locked(d) + refused > dir_limit_locked(d);
+	return excess(d->store->totals.refused_bytes[STORE_REFUSED_IN_USE],
+		      excess(dir_limit_locked(d), dir_used_locked(d)));
 }
 
 void free_space_mark_save(const struct dir *d, int fd)
@@ -206,9 +203,7 @@ static void free_space_report(struct dir *d)
 		.saved = d->ledger.saved,
 		.top_mount = d->ledger.top_mount,
 		.top_lead = d->ledger.top_lead,
-		.overflowed = free_space_has_overflowed_locked(d)
-				      ? d->entry_bytes
-				      : 0,
+		.overflow = free_space_overflow_locked(d),
 		.given = d->percent == DEFAULT_PERCENT ? 0 : d->capacity,
 	};
 	mutex_unlock(&d->store->mutex);
@@ -257,7 +252,8 @@ uint64_t free_space_measure(struct dir *d)
 	mutex_lock(&d->store->mutex);
 	used = dir_used_locked(d);
 	d->ledger.spare_files = advice.spare_files;
-	successor_advise(&d->ledger.successor, ledger.request.predecessor_ms);
+	successor_advise(&d->ledger.successor, ledger.request.predecessor_ms,
+			 ledger.request.predecessor_overflow);
 	d->ledger.is_urgent = available < keep / 4 * 3;
 	d->disk_bytes = used + available + advice.spare_bytes;
 	d->disk_full = d->disk_bytes < FULL_BYTES;

@@ -40,11 +40,6 @@ bool ledger_is_smaller(const struct ledger *l)
 	       l->report.given < l->request.largest;
 }
 
-bool ledger_has_overflowed(const struct ledger *l)
-{
-	return l->report.overflowed && l->report.overflowed == l->report.bytes;
-}
-
 uint64_t ledger_limit(uint64_t keep, uint64_t room)
 {
 	const uint64_t least = room / LEDGER_LEAST_PART;

@@ -4,7 +4,7 @@
  *
  * Each of them writes only its own part, without locks or syncs.  A lost write
  * changes only how much is cached.  Release 0.8.0 uses the same file, so new
- * fields go behind the ones that it knows, which end with `draft_bytes`.
+ * fields go behind the ones that it knows, which end with `is_limited`.
  */
 #pragma once
 
@@ -53,9 +53,9 @@ struct ledger {
 		/* The mount that this job has read most from, and by how many
 		 * bytes at least it leads the others. */
 		uint64_t top_mount, top_lead;
-		/* Equals `bytes` if the job has read more than its cache holds,
-		 * unless an older release has reported since. */
-		uint64_t overflowed;
+		/* The bytes that the job has read and had no room for.  An
+		 * older release leaves those of the job before it. */
+		uint64_t overflow;
 	} report;
 	/* From the collector too.  Older releases leave it as it is. */
 	struct ledger_request {
@@ -65,7 +65,7 @@ struct ledger {
 		uint64_t largest; /* of all the account's requests */
 		uint64_t inputs;  /* the data set of other jobs, or 0 */
 		/* See core/policy/successor.h. */
-		uint64_t predecessor_ms;
+		uint64_t predecessor_ms, predecessor_overflow;
 	} request;
 };
 
@@ -77,8 +77,6 @@ void ledger_report(int fd, const struct ledger_report *report);
 /* Whether the job has asked for less than another one of the account.  It then
  * marks its checkpoints with LEDGER_GOES_FIRST. */
 bool ledger_is_smaller(const struct ledger *l);
-/* Whether the slot's last job has read more than its cache holds. */
-bool ledger_has_overflowed(const struct ledger *l);
 
 /* Returns the most that a cache may take if `room` is its own or free, and
  * `keep` is to stay free.  In bytes or in inodes. */

@@ -162,21 +162,49 @@ def slowly(folder: str = ".", pause: float = .02) -> str:
             f'echo "$f  $f" | md5sum -c --quiet; sleep {pause}; done); ')
 
 
-@pytest.mark.parametrize("size, newer", [
-    (.7, 0), pytest.param(.7, .1, marks=full)])
+@pytest.mark.parametrize("newer", [0, pytest.param(.1, marks=full)])
 def test_a_job_keeps_the_idle_files_that_it_is_about_to_read(
-        node: SmallNode, size: float, newer: float) -> None:
-    node.put("a", size)
+        node: SmallNode, newer: float) -> None:
+    """It does cache as much as `b` has displaced, at the expense of `a`."""
+    node.put("a", .7)
     node.put("b", newer)
     node.read("a")
     if newer:
         node.read("b")
     node.plant(MIB, DAY)
-    lacking = size + newer - node.cached()
+    lacking = .7 + newer - node.cached()
     for job in range(2):
         fetched = node.read("a", f"--ufs s3://bucket/out{job} out", slowly())
-        assert fetched < lacking + .08
+        assert fetched < lacking + newer + .08
     assert node.cached() <= .51
+
+
+@full
+def test_a_moved_window_is_cached(node: SmallNode) -> None:
+    """The first job lacks little room, so the second refuses little."""
+    node.put("all/a", .2)
+    node.put("all/b", .32)
+    node.put("all/c", .14)
+    node.read("all", script=slowly("a", 0) + slowly("b", 0))
+    mixed = ("(cd data; for f in $(ls -d b/* c/* | shuf); do "
+             'echo "${f#*/}  $f" | md5sum -c --quiet; sleep .02; done); ')
+    node.read("all", OTHER_JOB, mixed)
+    assert node.read("all", OTHER_JOB, mixed) < .06
+
+
+@full
+def test_releases_take_turns_on_a_full_disk(node: SmallNode) -> None:
+    """Each release reads the ledgers that the other one has left."""
+    old, why = released.program(released.PREVIOUS)
+    if not old:
+        pytest.skip(why)
+    node.put("a", .7)
+    node.put("b", .3)
+    for job, program in enumerate([None, old, None]):
+        node.read("a", f"--ufs s3://bucket/out{job} out", slowly(), program)
+        assert node.cached() <= .51
+    node.read("b", program=old)
+    assert node.read("b", OTHER_JOB) == 0
 
 
 @full

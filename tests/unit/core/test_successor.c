@@ -7,6 +7,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#include "base/amount.h"
 #include "core/policy/successor.h"
 
 enum {
@@ -36,7 +37,7 @@ struct pool {
 	bool is_plain;
 	unsigned used[PAGES]; /* the last job to link the page; 0: not cached */
 	unsigned of_job[JOBS + 1];
-	bool has_overflowed[JOBS + 1];
+	unsigned overflow[JOBS + 1];
 	unsigned cached, job, fetched, refused;
 	unsigned spared; /* pages that the rule has refused, of all jobs */
 	struct successor successor;
@@ -90,8 +91,8 @@ static void read_file(struct pool *p, unsigned first, unsigned size)
 	unsigned pooled = 0, used = 0;
 
 	if (!p->is_plain)
-		successor_advise(s,
-				 is_full && p->has_overflowed[next] ? next : 0);
+		successor_advise(s, is_full && p->overflow[next] ? next : 0,
+				 p->overflow[next]);
 	for (unsigned page = first; page < first + size; page++)
 		if (p->used[page]) {
 			pooled++;
@@ -145,7 +146,8 @@ static unsigned run(struct pool *p, struct job j)
 		read_set(p, j.data, j.epochs);
 	for (unsigned i = 0; i < j.saves; i++)
 		add_page(p, SAVES + (p->job - 1) * LIMIT / 2 + i);
-	p->has_overflowed[p->job] = p->of_job[p->job] + p->refused > LIMIT;
+	p->overflow[p->job] =
+		(unsigned)excess(p->of_job[p->job] + p->refused, LIMIT);
 	return p->fetched;
 }
 
@@ -169,6 +171,23 @@ static void a_job_fetches_what_the_pool_lacks(void **state ATTR_UNUSED)
 				    files - LIMIT + files / 6);
 		}
 	}
+}
+
+/* Refusing those misses too would help a job with one epoch, but one with two
+ * would fetch them twice.  The first epoch does not tell them apart. */
+static void files_that_newer_data_displaced_are_cached(void **state ATTR_UNUSED)
+{
+	struct pool p = { 0 }, plain = { .is_plain = true };
+	const struct job first = epoch(A, LIMIT + 1);
+	const struct job newer = epoch(B, LIMIT / 2);
+	struct job twice = first;
+
+	twice.epochs = 2;
+	run(&p, first);
+	run(&p, newer);
+	run(&plain, first);
+	run(&plain, newer);
+	assert_true(run(&p, twice) <= run(&plain, twice) + RUN);
 }
 
 /* Whatever the sizes of the model, of the files, and of the saves. */
@@ -212,6 +231,21 @@ static void a_moving_window_is_cached_at_once(void **state ATTR_UNUSED)
 	for (unsigned first = A; first < A + 600; first += 100) {
 		run(&p, epoch(first, LIMIT));
 		assert_int_equal(run(&p, epoch(first, LIMIT)), 0);
+	}
+}
+
+/* The window is a little larger than the cache, so each job has overflowed. */
+static void new_data_is_refused_only_up_to_the_overflow(
+	void **state ATTR_UNUSED)
+{
+	for (unsigned over = 1; over <= 2 * RUN; over++) {
+		struct job moved = epoch(A + LIMIT / 3, LIMIT + over);
+		struct pool p = { 0 };
+
+		run(&p, epoch(A, LIMIT + over));
+		moved.epochs = 3;
+		run(&p, moved);
+		assert_in_range(p.spared, 1, over);
 	}
 }
 
@@ -270,14 +304,17 @@ static void generated_jobs_fetch_less_than_with_lru(void **state ATTR_UNUSED)
 		struct pool p = { 0 }, plain = { .is_plain = true };
 		double ours = 0, theirs = 0;
 		struct job jobs[JOBS];
+		uint64_t largest = 0; /* of the overflows so far */
 
 		generate(dice, jobs);
 		for (unsigned i = 0; i < JOBS; i++) {
 			ours += run(&p, jobs[i]);
 			theirs += run(&plain, jobs[i]);
 			/* Without an overflow, the rule changes nothing. */
-			if (!memchr(plain.has_overflowed, true, i + 1))
+			if (!largest)
 				assert_int_equal(p.fetched, plain.fetched);
+			assert_true(p.successor.refused <= largest);
+			largest = most(largest, p.overflow[p.job]);
 		}
 		sum += ours / theirs;
 		worse += ours > 1.05 * theirs;
@@ -289,8 +326,10 @@ static void generated_jobs_fetch_less_than_with_lru(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST(a_job_fetches_what_the_pool_lacks),
+	  TEST(files_that_newer_data_displaced_are_cached),
 	  TEST(a_new_data_set_displaces_an_idle_one),
 	  TEST(refusals_end_soon_after_the_last_find),
 	  TEST(a_moving_window_is_cached_at_once),
+	  TEST(new_data_is_refused_only_up_to_the_overflow),
 	  TEST(files_that_a_successor_leaves_unread_go),
 	  TEST(generated_jobs_fetch_less_than_with_lru))

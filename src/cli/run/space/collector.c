@@ -307,9 +307,10 @@ static void collector_find_spare(struct collector *c)
 	a->spare_files = others.files;
 }
 
-/* Returns the time of this job's predecessor (successor.h), or 0.  A job that
- * is not alone has none, since each would fetch the misses that it refuses. */
-static uint64_t collector_predecessor_ms(const struct collector *c)
+/* Returns this job's predecessor (successor.h), or NULL.  A job that is not
+ * alone has none, since each would fetch the misses that it refuses. */
+static const struct surveyed_slot *collector_predecessor(
+	const struct collector *c)
 {
 	const struct survey *s = &c->survey;
 	const struct surveyed_slot *oldest = NULL;
@@ -324,10 +325,19 @@ static uint64_t collector_predecessor_ms(const struct collector *c)
 		if (!s->slots[i].runs && s->slots[i].has_files)
 			oldest = &s->slots[i];
 	}
-	if (jobs != 1 || !oldest || !ledger_has_overflowed(&oldest->ledger) ||
+	if (jobs != 1 || !oldest || !oldest->ledger.report.overflow ||
 	    (s->n_loose && s->loose[0].used_ms < oldest->used_ms))
-		return 0;
-	return amount_any(collector_excess(c, soon)) ? oldest->used_ms : 0;
+		return NULL;
+	return amount_any(collector_excess(c, soon)) ? oldest : NULL;
+}
+
+static void collector_find_predecessor(struct collector *c)
+{
+	const struct surveyed_slot *p = collector_predecessor(c);
+	struct ledger_request *r = &c->ledger.request;
+
+	r->predecessor_ms = p ? p->used_ms : 0;
+	r->predecessor_overflow = p ? p->ledger.report.overflow : 0;
 }
 
 /* Each job sheds its part of the excess, but may keep an equal share.  Jobs
@@ -557,7 +567,7 @@ static void *collector_main(void *arg)
 		if (collector_may_work(c) && collector_is_due(c))
 			collector_collect(c);
 		collector_yield(c);
-		c->ledger.request.predecessor_ms = collector_predecessor_ms(c);
+		collector_find_predecessor(c);
 		collector_publish(c);
 		poll(&stop, 1, TICK_MS);
 	}
