@@ -58,6 +58,8 @@ struct dir_state {
 
 	/* programs that list nothing */
 	bool entered;
+	bool has_small_subdirs; /* until its tree has been tried */
+	bool has_missed;
 	unsigned reward; /* for the first hit, if a group has delivered it */
 	uint64_t group;  /* the last member of that group */
 	unsigned group_dirs, group_hits; /* if this is such a member */
@@ -484,6 +486,33 @@ void listing_policy_spared(struct listing_policy *p, struct listing_entry e,
 	e.keys = parent->child_keys;
 	entries_count(p, &e.path, now_ms);
 	entries_find_data_set(p, &e, now_ms);
+}
+
+void listing_policy_set_small_subdirs(struct listing_policy *p, uint64_t dir,
+				      uint64_t now_ms)
+{
+	dir_touch(p, dir, now_ms)->has_small_subdirs = true;
+}
+
+void listing_policy_missed(struct listing_policy *p, uint64_t dir)
+{
+	struct dir_state *d = map_get(&p->dirs, dir);
+
+	if (d)
+		d->has_missed = true;
+}
+
+/* The size of the tree is a guess, so the first page may be wasted.  Nothing is
+ * tried again until entries or hits have paid for that. */
+bool listing_policy_take_tree(struct listing_policy *p, uint64_t dir)
+{
+	struct dir_state *d = map_get(&p->dirs, dir);
+
+	if (!d || !d->has_small_subdirs || !d->has_missed ||
+	    !d->lookups_listed || p->entry_credit < 0)
+		return false;
+	d->has_small_subdirs = false;
+	return true;
 }
 
 void listing_policy_charge_entries(struct listing_policy *p, unsigned pages)

@@ -14,7 +14,9 @@
  * trip at a time.  After some tens of them in one tree, or a short *streak* in
  * a small tree, each further one has a group of its neighbours listed.  Those
  * groups have their own credit: a page for every few directories that were
- * entered.
+ * entered.  A program that also misses names computes its paths, and each of
+ * its misses would cost a round trip.  If it has had a directory listed whose
+ * first subdirectories are small, that credit pays for one page of the tree.
  *
  * How.  An object store lists the subtrees of a *group* of siblings with one
  * recursive listing.  The size of a group follows the size of the subtrees seen
@@ -130,6 +132,13 @@ struct listing_entry {
  * path of the ancestor whose children are worth a group, or 0. */
 unsigned listing_policy_enter(struct listing_policy *p,
 			      const struct listing_entry *e, uint64_t now_ms);
+/* The first few keys below `dir` lie in more than one subdirectory. */
+void listing_policy_set_small_subdirs(struct listing_policy *p, uint64_t dir,
+				      uint64_t now_ms);
+/* A lookup in `dir` has asked the storage, and found nothing. */
+void listing_policy_missed(struct listing_policy *p, uint64_t dir);
+/* Whether both have made its whole tree worth a group.  True only once. */
+bool listing_policy_take_tree(struct listing_policy *p, uint64_t dir);
 /* Such a group has requested this many more pages. */
 void listing_policy_charge_entries(struct listing_policy *p, unsigned pages);
 /* It has delivered a directory with this many names.  Its `last` member stands

@@ -179,6 +179,9 @@ void dir_sample_end(struct dir_sample *sample, uint64_t id)
 	if (id)
 		sampling_note_files(s, id);
 	keys = id && s->keys.n && !s->few.req.more ? (unsigned)s->keys.n : 0;
+	if (id && !keys && key_tree_has_subdirs(&s->keys))
+		listing_policy_set_small_subdirs(&s->l->policy, id,
+						 loop_now_ms(s->l->o.loop));
 	list_groups_fill(s->group, keys ? id : 0, &s->keys);
 	if (keys)
 		speculation_note_entry(s->l, id, keys);

@@ -140,6 +140,22 @@ static schema_bytes key_directory(schema_bytes key)
 	return key;
 }
 
+bool key_tree_has_subdirs(const struct key_tree *t)
+{
+	schema_bytes first = { "", 0 };
+
+	for (size_t i = 0; i < t->n; i++) {
+		const schema_bytes dir = key_directory(t->keys[i].name);
+
+		if (!dir.len || dir.len == t->keys[i].name.len)
+			continue;
+		if (first.len && compare_bytes(first, dir))
+			return true;
+		first = dir;
+	}
+	return false;
+}
+
 /* Whether a direct listing shows each component of the key. */
 static bool key_is_regular(const struct found *key)
 {

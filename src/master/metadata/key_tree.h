@@ -28,6 +28,9 @@ void key_tree_close(struct key_tree *t);
  * keys, they are the first ones. */
 uint64_t key_tree_time(const struct key_tree *t, bool all);
 
+/* Whether the keys lie in more than one subdirectory. */
+bool key_tree_has_subdirs(const struct key_tree *t);
+
 /* Lists the directory `prefix`, which is empty or ends in a slash, from a
  * complete listing.  The page is the caller's, and points into the tree.
  * Returns false if the directory has no keys, or needs a direct listing. */

@@ -29,7 +29,7 @@ enum {
 	NAMES_PER_TURN = 1000,
 	FAILURE_PAUSE_MS = 60000,
 	/* After a group has run for so long, no lookup waits for it. */
-	LOOKUP_PATIENCE_MS = 5000,
+	LOOKUP_PATIENCE_MS = 2000,
 };
 
 struct group {

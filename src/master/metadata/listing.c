@@ -56,7 +56,7 @@ struct listing {
 	bool complete;   /* the last record is on its way */
 	uint64_t asked;  /* the page's place among all requests */
 	uint64_t begun;  /* that of the first page */
-	/* Until then, it answers the lookups of names that it lacks. */
+	/* Until then, it confirms the misses of waiting lookups. */
 	uint64_t decides_until_ms;
 
 	/* Names that were asked for by themselves, by hash: after the page was,
@@ -187,12 +187,12 @@ static void listing_end(struct listing *g)
 		map_close(&g->seen[i]);
 	if (!g->delivered && !g->names_only)
 		speculation_note_listed(g->l, g->dir, g->code, g->found.pages);
-	if (!g->code && !g->skipped &&
-	    loop_now_ms(g->l->o.loop) < g->decides_until_ms)
-		loader_learned_all(g->l, g->dir);
 	loader_tell(&g->waiters, g->code, &g->err, &g->found);
 	list_groups_supersede(g->l, g->dir);
 	list_again(g);
+	if (!g->code && !g->skipped &&
+	    loop_now_ms(g->l->o.loop) < g->decides_until_ms)
+		loader_learned_all(g->l, g->dir);
 	free(g);
 }
 
@@ -716,12 +716,11 @@ static void listing_start(struct listing *g, unsigned pages)
 	token = listing_resume_begin(&g->resume, g->known, &g->found,
 				     &g->skipped);
 	g->continues = token != NULL;
-	if (!g->known && !token)
+	if (!g->known && !token) {
 		begin_sweep(g);
-	/* Only an object store has no names that its listings omit. */
-	if (!g->known && !token && storage_has_keys(s))
 		g->decides_until_ms =
 			loop_now_ms(l->o.loop) + l->o.negative_ttl_ms;
+	}
 	l->n_lists++;
 	g->asking = true;
 	storage_get(s);

@@ -81,8 +81,8 @@ bool loader_remounted(const struct loader *l, uint64_t dir, uint32_t mount);
 void loader_doubt(struct loader *l, uint64_t dir);
 /* Names of it have become known: who waits for one of them is told. */
 void loader_learned(struct loader *l, uint64_t dir);
-/* All its names are known, as of less than the negative TTL ago.  The lookups
- * that wait for other names fail, as later ones would. */
+/* All its names are known, as of less than the negative TTL ago.  A lookup that
+ * waits for another name fails as soon as its own key is found missing. */
 void loader_learned_all(struct loader *l, uint64_t dir);
 /* Whether a name of it has been asked for so often that no page may come before
  * its answer.  Then listing_go_on() is called after it. */

@@ -44,7 +44,10 @@ struct stat_op {
 	 * listing that has it answers who waits. */
 	bool unknown;
 	bool is_patient; /* as its first waiter */
-	bool is_exact;   /* An older listing must not report it as missing. */
+	/* With both, the name is missing without further requests.  A listing
+	 * alone would not do, since it may be older than the key or omit it. */
+	bool lacks_key, is_unlisted;
+	bool is_exact; /* That shortcut is not allowed. */
 	bool told; /* a page has answered; the storage's answer is dropped */
 	/* A page has come since the storage was asked, and may be newer than
 	 * its answer: it is asked again. */
@@ -408,6 +411,7 @@ static void stat_absent(struct stat_op *s)
 	struct inode_view v;
 
 	listing_note(l, s->dir, s->hash, s->asked, false);
+	listing_policy_missed(&l->policy, s->dir);
 	negative_add(&l->negative, s->dir, s->name, s->len,
 		     loop_now_ms(l->o.loop));
 	if (namespace_child(tree(l), s->dir, s->name, s->len, &v)) {
@@ -420,6 +424,16 @@ static void stat_absent(struct stat_op *s)
 }
 
 static void stat_ask(struct stat_op *s);
+static void stats_answer_missing(struct loader *l, uint64_t dir);
+
+static void stat_on_missing_key(struct name_search *q)
+{
+	struct stat_op *s = container_of(q, struct stat_op, search);
+
+	s->lacks_key = true;
+	if (s->is_unlisted && !s->told)
+		stats_answer_missing(s->l, s->dir);
+}
 
 /* A listing has begun or a page has come since it was asked for, and nothing
  * that is older may come after it. */
@@ -443,6 +457,9 @@ static void on_stat(struct storage_req *req)
 				     !absent && S_ISREG(req->page.at[0].mode) &&
 					     req->page.at[0].length,
 				     loop_now_ms(s->l->o.loop));
+	s->lacks_key = false;
+	if (absent)
+		stat_on_missing_key(&s->search);
 	if (s->told) {
 		stat_end(s, 0);
 	} else if (s->l->stopped) {
@@ -511,7 +528,7 @@ static void stat_ask(struct stat_op *s)
 					 (schema_bytes){ s->name, s->len }));
 	if (stat_may_be_directory(s))
 		name_search_start(&s->search, l, s->dir, s->name, storage, full,
-				  on_stat);
+				  stat_on_missing_key, on_stat);
 	else
 		storage_stat_object(storage, &s->search.req, full, s->object,
 				    on_stat);
@@ -544,12 +561,13 @@ static bool stat_is_known(const struct stat_op *s)
 	return !namespace_child(tree(s->l), s->dir, s->name, s->len, &v);
 }
 
-/* Whether a lookup that began now would fail without asking the storage. */
+/* A lookup that began now must fail too, without asking the storage. */
 static bool stat_is_missing(const struct stat_op *s)
 {
 	struct inode_view dir;
 
-	return !s->is_exact && !stat_is_known(s) &&
+	return s->lacks_key && s->is_unlisted && !s->is_exact &&
+	       !s->l->stopped && !stat_is_known(s) &&
 	       !namespace_get(tree(s->l), s->dir, &dir) && dir.complete_ms &&
 	       loader_note_used(s->l, &dir) &&
 	       loader_absent(s->l, &dir, s->name, s->len);
@@ -573,6 +591,8 @@ static void stats_answer(struct loader *l, uint64_t dir, int code,
 		    !is_decided(s))
 			continue;
 		s->told = true;
+		if (code)
+			listing_policy_missed(&l->policy, dir);
 		while ((link = list_pop_front(&s->waiters)))
 			list_push_back(&decided, link);
 	}
@@ -586,9 +606,23 @@ void loader_learned(struct loader *l, uint64_t dir)
 	stats_answer(l, dir, 0, stat_is_known);
 }
 
-void loader_learned_all(struct loader *l, uint64_t dir)
+static void stats_answer_missing(struct loader *l, uint64_t dir)
 {
 	stats_answer(l, dir, -ENOENT, stat_is_missing);
+	speculation_list_tree(l, dir);
+}
+
+void loader_learned_all(struct loader *l, uint64_t dir)
+{
+	struct map_slot *slot;
+	struct stat_op *s;
+	size_t at = 0;
+
+	while ((slot = map_next(&l->stats, &at))) {
+		s = slot->value;
+		s->is_unlisted |= s->dir == dir;
+	}
+	stats_answer_missing(l, dir);
 }
 
 bool loader_is_late(struct loader *l, uint64_t dir)
@@ -731,7 +765,7 @@ void loader_discard(struct loader *l, uint64_t dir, schema_bytes name)
 	struct inode_view v;
 
 	if (s)
-		s->doubtful = true;
+		s->doubtful = s->is_exact = true;
 	negative_remove(&l->negative, hash);
 	if (!namespace_get(tree(l), dir, &v) && !map_get(&l->unlisted, v.mount))
 		absence_forget(&l->absence);

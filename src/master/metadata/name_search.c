@@ -82,6 +82,8 @@ static void search_on_key(struct storage_req *key)
 {
 	struct name_search *q = container_of(key, struct name_search, req);
 
+	if (key->code == -ENOENT)
+		q->missing_key(q);
 	q->awaits_sample =
 		key->code ? key->code == -ENOENT : !key->page.at[0].length;
 	if (!q->awaits_sample) {
@@ -94,8 +96,11 @@ static void search_on_key(struct storage_req *key)
 
 void name_search_start(struct name_search *q, struct loader *l, uint64_t dir,
 		       const char *name, struct storage *storage,
-		       const char *path, void (*done)(struct storage_req *req))
+		       const char *path,
+		       void (*missing_key)(struct name_search *q),
+		       void (*done)(struct storage_req *req))
 {
+	q->missing_key = missing_key;
 	q->done = done;
 	q->awaits_sample = false;
 	/* Only a whole stat tells a link object from a file. */

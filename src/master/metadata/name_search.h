@@ -16,10 +16,14 @@ struct name_search {
 
 	/* private */
 	bool awaits_sample; /* The request for the key has been answered. */
+	void (*missing_key)(struct name_search *q);
 	void (*done)(struct storage_req *req);
 };
 
-/* Searches for `name` in `dir`, which is at `path` in `storage`. */
+/* Searches for `name` in `dir`, which is at `path` in `storage`.  May call
+ * `missing_key` first, when only a directory or a link can have the name. */
 void name_search_start(struct name_search *q, struct loader *l, uint64_t dir,
 		       const char *name, struct storage *storage,
-		       const char *path, void (*done)(struct storage_req *req));
+		       const char *path,
+		       void (*missing_key)(struct name_search *q),
+		       void (*done)(struct storage_req *req));

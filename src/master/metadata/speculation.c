@@ -361,6 +361,17 @@ void speculation_note_entry(struct loader *l, uint64_t dir, unsigned keys)
 		neighbours_list(l, &v);
 }
 
+void speculation_list_tree(struct loader *l, uint64_t dir)
+{
+	struct listing_path path;
+	struct inode_view v;
+
+	if (may_speculate(l) && !speculation_is_walked(l, dir) &&
+	    listing_policy_take_tree(&l->policy, dir) &&
+	    find_path(l, dir, &path) && !namespace_get(tree(l), dir, &v))
+		neighbours_list(l, &v);
+}
+
 static void neighbours_note_hit(struct loader *l, uint64_t dir)
 {
 	struct listing_entry e = { 0 };

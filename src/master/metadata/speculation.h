@@ -31,6 +31,8 @@ void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by);
 /* A path has ended in a directory that was unlisted.  `keys` is the size of its
  * subtree if that is known by now, or else 0. */
 void speculation_note_entry(struct loader *l, uint64_t dir, unsigned keys);
+/* The directory has been listed.  Lists its tree if misses suggest that. */
+void speculation_list_tree(struct loader *l, uint64_t dir);
 /* A program has looked up a known name in the directory. */
 void speculation_note_hit(struct loader *l, uint64_t dir);
 /* Call when any direct listing ends, whether or not it was started here. */

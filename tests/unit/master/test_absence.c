@@ -216,7 +216,7 @@ static void only_object_stores_are_checked(void **state ATTR_UNUSED)
 
 /* ---- lookups that wait while their directory is first listed ---- */
 
-enum { SLOW_STAT_MS = 3 * TTL_MS };
+enum { SLOW_MS = 3 * TTL_MS };
 
 struct waiting_lookup {
 	struct rpc_pending call;
@@ -239,67 +239,86 @@ static void look_up(struct waiting_lookup *w, const char *path, bool refresh)
 	sim_run(f.loop, 10);
 }
 
-/* Two lookups start a listing of /m/a, which lacks the name "new". */
+/* For the requests that are sent from now on. */
+static void set_delays(unsigned list_ms, unsigned stat_ms)
+{
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = list_ms,
+						.stat_back_ms = stat_ms });
+}
+
+/* Two lookups start a listing of /m/a.  The first has found no key "x.new" by
+ * then, and waits for a slow sample. */
 static void start_first_listing(struct waiting_lookup w[2], unsigned list_ms)
 {
+	fake_ufs_set_recursive(f.bucket);
 	put_many(50);
 	assert_int_equal(mount("/m"), 0);
 	assert_int_equal(stat_path("/m/none", false), -ENOENT);
 	assert_int_equal(stat_path("/m/a", false), 0);
-	fake_ufs_set(f.bucket,
-		     &(struct fake_ufs_faults){ .list_back_ms = list_ms,
-						.stat_back_ms = SLOW_STAT_MS });
-	look_up(&w[0], "/m/a/no0", false);
-	look_up(&w[1], "/m/a/no1", false);
-	fake_ufs_put(f.bucket, "a/new", 1);
+	set_delays(SLOW_MS, 0);
+	look_up(&w[0], "/m/a/x.new", false);
+	set_delays(list_ms, 0);
+	look_up(&w[1], "/m/a/y.new", false);
 }
 
 static void a_first_listing_answers_waiting_misses(void **state ATTR_UNUSED)
 {
-	struct waiting_lookup w[2], refresh;
+	struct waiting_lookup w[3], refresh;
 
-	fake_ufs_set_recursive(f.bucket);
 	start_first_listing(w, 100);
-	look_up(&refresh, "/m/a/new", true);
+	set_delays(SLOW_MS, 300);
+	look_up(&w[2], "/m/a/z.new", false);
+	fake_ufs_put(f.bucket, "a/x.new", 1);
+	look_up(&refresh, "/m/a/x.new", true);
 	sim_run(f.loop, 200);
 	assert_int_equal(w[0].code, -ENOENT);
 	assert_int_equal(w[1].code, -ENOENT);
-	sim_run(f.loop, 3 * SLOW_STAT_MS);
+	assert_int_equal(w[2].code, 1);
+	sim_run(f.loop, 200);
+	assert_int_equal(w[2].code, -ENOENT);
+	sim_run(f.loop, 3 * SLOW_MS);
 	assert_int_equal(refresh.code, 0);
 }
 
-static void check_new_name_is_found(unsigned list_ms)
+static void a_listing_hides_no_key_from_a_waiting_lookup(
+	void **state ATTR_UNUSED)
 {
 	struct waiting_lookup w[3];
 
-	start_first_listing(w, list_ms);
-	sim_run(f.loop, list_ms - 50);
-	look_up(&w[2], "/m/a/new", false);
-	sim_run(f.loop, 3 * SLOW_STAT_MS);
+	start_first_listing(w, 100);
+	fake_ufs_put(f.bucket, "a/z.new", 1);
+	set_delays(0, 1000);
+	look_up(&w[2], "/m/a/z.new", false);
+	sim_run(f.loop, 3 * SLOW_MS);
 	assert_int_equal(w[2].code, 0);
 }
 
 static void a_stalled_listing_answers_no_miss(void **state ATTR_UNUSED)
 {
-	fake_ufs_set_recursive(f.bucket);
-	check_new_name_is_found(TTL_MS + 100);
+	struct waiting_lookup w[3];
+
+	start_first_listing(w, TTL_MS + 100);
+	sim_run(f.loop, TTL_MS);
+	set_delays(1000, 200);
+	look_up(&w[2], "/m/a/z.new", false);
+	fake_ufs_put(f.bucket, "a/z.new", 1);
+	sim_run(f.loop, 3 * SLOW_MS);
+	assert_int_equal(w[2].code, 0); /* It was asked for again. */
 }
 
-/* It may have names that no listing shows, such as .snapshot. */
-static void a_listing_of_a_file_system_answers_no_miss(void **state ATTR_UNUSED)
-{
-	check_new_name_is_found(100);
-}
-
+/* The event comes after the listing, and before an older answer for the key. */
 static void a_listing_answers_no_miss_after_an_event(void **state ATTR_UNUSED)
 {
 	struct waiting_lookup w[3];
 
-	fake_ufs_set_recursive(f.bucket);
 	start_first_listing(w, 100);
-	loader_discard(&f.master.master->term->loader, f.id, bytes("new"));
-	look_up(&w[2], "/m/a/new", false);
-	sim_run(f.loop, 3 * SLOW_STAT_MS);
+	set_delays(0, 300);
+	look_up(&w[2], "/m/a/z.new", false);
+	sim_run(f.loop, 200);
+	fake_ufs_put(f.bucket, "a/z.new", 1);
+	loader_discard(&f.master.master->term->loader, f.id, bytes("z.new"));
+	sim_run(f.loop, 3 * SLOW_MS);
 	assert_int_equal(w[2].code, 0);
 }
 
@@ -311,8 +330,7 @@ static void a_refused_listing_answers_no_miss(void **state ATTR_UNUSED)
 	put_many(50);
 	assert_int_equal(mount("/m"), 0);
 	assert_int_equal(stat_path("/m/a/000", false), 0);
-	fake_ufs_set(f.bucket,
-		     &(struct fake_ufs_faults){ .stat_back_ms = 500 });
+	set_delays(0, 500);
 	fake_ufs_fail(f.bucket, 0, 1, -EACCES);
 	look_up(&w[0], "/m/a/001", false);
 	look_up(&w[1], "/m/a/002", false);
@@ -333,21 +351,20 @@ static void a_listing_answers_no_check_of_an_object(void **state ATTR_UNUSED)
 {
 	struct loader_wait check = { .done = on_object };
 	struct ufs_object object = { 0 };
-	struct waiting_lookup w[3];
+	struct waiting_lookup w[2];
 
-	fake_ufs_set_recursive(f.bucket);
 	start_first_listing(w, 100);
-	look_up(&w[2], "/m/a/new", false);
+	fake_ufs_put(f.bucket, "a/x.new", 1);
 	f.code = 1;
 	assert_false(loader_stat_object(&f.master.master->term->loader, f.id,
-					bytes("new"), &object, &check));
-	sim_run(f.loop, 3 * SLOW_STAT_MS);
+					bytes("x.new"), &object, &check));
+	sim_run(f.loop, 3 * SLOW_MS);
 	assert_int_equal(f.code, 0);
 }
 
 TEST_MAIN(TEST_WITH(a_first_listing_answers_waiting_misses),
 	  TEST_WITH(a_stalled_listing_answers_no_miss),
-	  TEST_WITH(a_listing_of_a_file_system_answers_no_miss),
+	  TEST_WITH(a_listing_hides_no_key_from_a_waiting_lookup),
 	  TEST_WITH(a_listing_answers_no_miss_after_an_event),
 	  TEST_WITH(a_refused_listing_answers_no_miss),
 	  TEST_WITH(a_listing_answers_no_check_of_an_object),

@@ -28,43 +28,51 @@ struct array {
 	/* Unless all chunks are read in order: */
 	unsigned window[DIMENSIONS]; /* the corner that is read */
 	unsigned picks;              /* scattered chunks that are read */
+	unsigned others;             /* such arrays that are read afterwards */
+	bool is_open; /* The readers do not look for its metadata first. */
 };
 
-#define NESTED "z/c/#/#/#"
-#define DEEP   "z/c/#/#/#/#"
-#define ROWS   "z/c/#/#"
-#define FLAT   "z/#.#.#"
-#define STORES "z/#/c/#/#"
+#define NESTED "c/#/#/#"
+#define DEEP   "c/#/#/#/#"
+#define ROWS   "c/#/#"
+#define FLAT   "#.#.#"
 
 /* clang-format off */
 static const struct array arrays[] = {
 	{ "sparse", NESTED, { 32, 16, 2 }, 4, 10, .most = { 8, 17 } },
-	{ "sparse, one reader", NESTED, { 32, 16, 2 }, 4, 1, .most = { 13, 19 } },
-	{ "sparse, many readers", NESTED, { 32, 16, 2 }, 4, 32, .most = { 9, 17 } },
-	{ "sparse and long", NESTED, { 300, 16, 2 }, 4, 10, .most = { 23, 55 } },
-	{ "sparse and deep", DEEP, { 8, 16, 8, 2 }, 4, 10, .most = { 14, 30 } },
-	{ "sparse rows", ROWS, { 64, 128 }, 4, 10, .most = { 24, 249 } },
-	{ "sparse and flat", FLAT, { 32, 16, 2 }, 4, 10, .most = { 5, 23 } },
-	{ "very sparse", NESTED, { 32, 64, 1 }, 64, 10, .most = { 9, 17 } },
-	{ "dense", NESTED, { 32, 16, 2 }, 1, 10, .most = { 17, 106 } },
-	{ "dense, one reader", NESTED, { 32, 16, 2 }, 1, 1, .most = { 20, 43 } },
-	{ "dense and long", NESTED, { 200, 16, 2 }, 1, 1, .most = { 56, 109 } },
-	{ "dense and wide", NESTED, { 40, 100, 2 }, 1, 1, .most = { 25, 88 } },
-	{ "dense and deep", DEEP, { 8, 8, 8, 4 }, 1, 1, .most = { 33, 68 } },
-	{ "dense cube", NESTED, { 10, 10, 10 }, 1, 10, .most = { 16, 30 } },
-	{ "dense rows", ROWS, { 32, 32 }, 1, 10, .most = { 21, 157 } },
-	{ "many small arrays", STORES, { 200, 16, 2 }, 1, 1, .most = { 1186, 2264 } },
-	{ "a window of a large array", NESTED, { 100, 100, 2 }, 2, 10, .most = { 13, 61 },
+	{ "sparse, one reader", NESTED, { 32, 16, 2 }, 4, 1, .most = { 10, 21 } },
+	{ "sparse, many readers", NESTED, { 32, 16, 2 }, 4, 32, .most = { 7, 17 } },
+	{ "sparse and open", NESTED, { 32, 16, 2 }, 4, 10, .most = { 8, 16 },
+	  .is_open = true },
+	{ "sparse and long", NESTED, { 300, 16, 2 }, 4, 10, .most = { 29, 63 } },
+	{ "sparse and deep", DEEP, { 8, 16, 8, 2 }, 4, 10, .most = { 8, 17 } },
+	{ "sparse rows", ROWS, { 64, 128 }, 4, 10, .most = { 28, 221 } },
+	{ "sparse and flat", FLAT, { 32, 16, 2 }, 4, 10, .most = { 7, 15 } },
+	{ "very sparse", NESTED, { 32, 64, 1 }, 64, 10, .most = { 8, 17 } },
+	{ "dense", NESTED, { 32, 16, 2 }, 1, 10, .most = { 23, 138 } },
+	{ "dense, one reader", NESTED, { 32, 16, 2 }, 1, 1, .most = { 23, 57 } },
+	{ "dense and long", NESTED, { 200, 16, 2 }, 1, 1, .most = { 59, 121 } },
+	{ "dense and wide", NESTED, { 40, 100, 2 }, 1, 1, .most = { 30, 101 } },
+	{ "dense and deep", DEEP, { 8, 8, 8, 4 }, 1, 1, .most = { 35, 77 } },
+	{ "dense cube", NESTED, { 10, 10, 10 }, 1, 10, .most = { 22, 44 } },
+	{ "dense rows", ROWS, { 32, 32 }, 1, 10, .most = { 26, 167 } },
+	{ "many small arrays", ROWS, { 16, 2 }, 1, 1, .most = { 84, 419 },
+	  .others = 199 },
+	{ "many small open arrays", ROWS, { 16, 2 }, 1, 1, .most = { 1168, 2214 },
+	  .others = 199, .is_open = true },
+	{ "corners of many large arrays", NESTED, { 50, 16, 2 }, 1, 4, .most = { 159, 437 },
+	  .window = { 1, 2, 2 }, .others = 19 },
+	{ "a window of a large array", NESTED, { 100, 100, 2 }, 2, 10, .most = { 15, 71 },
 	  .window = { 4, 4, 2 } },
-	{ "a column of a large array", NESTED, { 100, 100, 2 }, 1, 10, .most = { 23, 150 },
+	{ "a column of a large array", NESTED, { 100, 100, 2 }, 1, 10, .most = { 27, 160 },
 	  .window = { 40, 1, 2 } },
-	{ "a window of large rows", ROWS, { 200, 50 }, 1, 10, .most = { 9, 41 },
+	{ "a window of large rows", ROWS, { 200, 50 }, 1, 10, .most = { 12, 50 },
 	  .window = { 4, 4 } },
-	{ "a window of a large flat array", FLAT, { 100, 100, 2 }, 2, 10, .most = { 7, 63 },
+	{ "a window of a large flat array", FLAT, { 100, 100, 2 }, 2, 10, .most = { 10, 55 },
 	  .window = { 4, 4, 2 } },
-	{ "a few chunks of a large array", NESTED, { 100, 100, 2 }, 1, 1, .most = { 55, 77 },
+	{ "a few chunks of a large array", NESTED, { 100, 100, 2 }, 1, 1, .most = { 53, 86 },
 	  .picks = 20 },
-	{ "a few chunks of a small array", NESTED, { 32, 16, 2 }, 4, 1, .most = { 8, 17 },
+	{ "a few chunks of a small array", NESTED, { 32, 16, 2 }, 4, 1, .most = { 6, 17 },
 	  .picks = 3 },
 };
 /* clang-format on */
@@ -79,8 +87,13 @@ struct array_reader {
 
 static struct {
 	const struct array *array;
+	unsigned index; /* among the arrays */
+	bool is_opening;
 	unsigned next, files, running;
 } job;
+
+/* Only the first exists. */
+static const char *const metadata[] = { "zarr.json", ".zarray", ".zattrs" };
 
 static unsigned chunks_in(const unsigned shape[DIMENSIONS])
 {
@@ -97,7 +110,7 @@ static bool chunk_key(char out[PATH_BYTES], const unsigned shape[DIMENSIONS],
 {
 	unsigned at[DIMENSIONS] = { 0 };
 	const unsigned *next = at;
-	size_t len = 0;
+	size_t len = (size_t)sprintf(out, "z/%u/", job.index);
 
 	for (unsigned d = DIMENSIONS; d--;)
 		if (shape[d]) {
@@ -111,6 +124,13 @@ static bool chunk_key(char out[PATH_BYTES], const unsigned shape[DIMENSIONS],
 			out[len++] = *c;
 	out[len] = '\0';
 	return at[1] % job.array->step == 0;
+}
+
+/* Returns whether the file is stored. */
+static bool metadata_key(char out[PATH_BYTES], unsigned i)
+{
+	sprintf(out, "z/%u/%s", job.index, metadata[i]);
+	return i == 0;
 }
 
 static void reader_open_next(struct array_reader *r);
@@ -174,13 +194,18 @@ static void reader_open_next(struct array_reader *r)
 	const struct array *a = job.array;
 	const unsigned *shape = a->window[0] ? a->window : a->shape;
 	const unsigned n = chunks_in(shape);
+	const unsigned chunks = a->picks ? a->picks : n;
 
-	if (job.next == (a->picks ? a->picks : n)) {
+	if (job.next == (job.is_opening ? ARRAY_SIZE(metadata) : chunks)) {
 		job.running--;
 		return;
 	}
-	r->is_stored = chunk_key(r->path, shape,
-				 job.next++ * (a->picks ? PRIME : 1) % n);
+	if (job.is_opening)
+		r->is_stored = metadata_key(r->path, job.next++);
+	else
+		r->is_stored =
+			chunk_key(r->path, shape,
+				  job.next++ * (a->picks ? PRIME : 1) % n);
 	r->at = 0;
 	reader_go_on(r, &(struct attr){ .id = f.id });
 }
@@ -201,19 +226,41 @@ static void upgrade(void)
 	assert_int_equal(await(), 0);
 }
 
+static void put_array(void)
+{
+	const struct array *a = job.array;
+	char path[PATH_BYTES];
+
+	metadata_key(path, 0);
+	fake_ufs_put(f.bucket, path, 1);
+	for (unsigned i = 0; i < chunks_in(a->shape); i++)
+		if (chunk_key(path, a->shape, i))
+			fake_ufs_put(f.bucket, path, 1);
+}
+
+static void run_readers(unsigned n, bool is_opening)
+{
+	struct array_reader readers[MAX_READERS] = { 0 };
+
+	job.is_opening = is_opening;
+	job.next = 0;
+	job.running = n;
+	for (unsigned i = 0; i < n; i++)
+		reader_open_next(&readers[i]);
+	while (job.running)
+		sim_run(f.loop, 5);
+}
+
 static void read_array(void **state)
 {
 	const struct array *a = *state;
-	struct array_reader readers[MAX_READERS] = { 0 };
 	uint64_t began_ms, trips, requests;
-	char path[PATH_BYTES];
 
 	memset(&job, 0, sizeof(job));
 	job.array = a;
 	fake_ufs_set_recursive(f.bucket);
-	for (unsigned i = 0; i < chunks_in(a->shape); i++)
-		if (chunk_key(path, a->shape, i))
-			fake_ufs_put(f.bucket, path, 1);
+	for (job.index = 0; job.index <= a->others; job.index++)
+		put_array();
 	upgrade();
 	assert_int_equal(mount("/data"), 0);
 	/* The first answer shows that the storage can list recursively. */
@@ -223,10 +270,11 @@ static void read_array(void **state)
 	fake_ufs_set(f.bucket,
 		     &(struct fake_ufs_faults){ .min_ms = 30, .max_ms = 100 });
 	began_ms = loop_now_ms(f.loop);
-	for (; job.running < a->readers; job.running++)
-		reader_open_next(&readers[job.running]);
-	while (job.running)
-		sim_run(f.loop, 5);
+	for (job.index = 0; job.index <= a->others; job.index++) {
+		if (!a->is_open)
+			run_readers(ARRAY_SIZE(metadata), true);
+		run_readers(a->readers, false);
+	}
 	trips = (loop_now_ms(f.loop) - began_ms) / TRIP_MS -
 		job.files / a->readers;
 	sim_run(f.loop, 10000);

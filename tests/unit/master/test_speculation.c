@@ -370,8 +370,77 @@ static void a_lookup_leaves_a_stalled_group(void **state ATTR_UNUSED)
 	start_streak(20000);
 	began_ms = loop_now_ms(f.loop);
 	assert_int_equal(stat_path(path_of(9, "/x"), false), 0);
-	assert_in_range(loop_now_ms(f.loop) - began_ms, 4000, 5500);
+	assert_in_range(loop_now_ms(f.loop) - began_ms, 1000, 2500);
 	sim_run(f.loop, 20000);
+}
+
+/* Two trees, each with `n` small directories. */
+static void mount_trees(unsigned n)
+{
+	char path[64];
+
+	for (unsigned i = 0; i < 2 * n; i++) {
+		snprintf(path, sizeof(path), "%03u/t/c/%04u/x", i / n, i % n);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+	fake_ufs_set_recursive(f.bucket);
+	assert_int_equal(mount("/data"), 0);
+	assert_int_equal(stat_path("/data/none", false), -ENOENT);
+}
+
+/* Misses two names, and returns while the page of the tree is on its way. */
+static void start_tree(int dir)
+{
+	assert_int_equal(stat_path(path_of(dir, "/t/no.a"), false), -ENOENT);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = 500 });
+	assert_int_equal(stat_path(path_of(dir, "/t/no.b"), false), -ENOENT);
+	sim_run(f.loop, 50);
+	fake_ufs_set(f.bucket, &(struct fake_ufs_faults){ 0 });
+}
+
+static void misses_have_a_small_tree_listed(void **state ATTR_UNUSED)
+{
+	uint64_t requests;
+
+	mount_trees(100);
+	start_tree(0);
+	sim_run(f.loop, 1000);
+	requests = n_lists() + n_stats();
+	assert_int_equal(stat_path("/data/000/t/c/0077/x", false), 0);
+	assert_int_equal(stat_path("/data/000/t/c/0078/y", false), -ENOENT);
+	assert_int_equal(n_lists() + n_stats(), requests);
+}
+
+static void the_page_of_a_tree_neither_delays_nor_hides(
+	void **state ATTR_UNUSED)
+{
+	uint64_t began_ms;
+
+	mount_trees(100);
+	start_tree(0);
+	fake_ufs_put(f.bucket, "000/t/c/new/x", 1);
+	began_ms = loop_now_ms(f.loop);
+	assert_int_equal(stat_path("/data/000/t/c/new/x", false), 0);
+	assert_in_range(loop_now_ms(f.loop) - began_ms, 0, 100);
+	sim_run(f.loop, 1000);
+	assert_int_equal(stat_path("/data/000/t/c/new/x", false), 0);
+}
+
+static void a_large_tree_wastes_one_page(void **state ATTR_UNUSED)
+{
+	uint64_t lists[2];
+
+	mount_trees(3000);
+	for (int i = 0; i < 2; i++) {
+		const uint64_t before = n_lists();
+
+		start_tree(i);
+		sim_run(f.loop, 1000);
+		lists[i] = n_lists() - before;
+	}
+	/* The second is not tried, because the first has not paid. */
+	assert_int_equal(lists[0], lists[1] + 1);
 }
 
 /* The root has more pages than the lookups earn. */
@@ -502,6 +571,9 @@ TEST_MAIN(TEST_WITH(a_write_during_a_lookup_discards_its_sample),
 	  TEST_WITH(a_streak_hides_a_new_name_only_for_the_ttl),
 	  TEST_WITH(a_misleading_streak_wastes_little),
 	  TEST_WITH(a_lookup_leaves_a_stalled_group),
+	  TEST_WITH(misses_have_a_small_tree_listed),
+	  TEST_WITH(the_page_of_a_tree_neither_delays_nor_hides),
+	  TEST_WITH(a_large_tree_wastes_one_page),
 	  TEST_WITH(one_request_finds_a_tree_in_a_wide_directory),
 	  TEST_WITH(an_expected_tree_may_be_something_else),
 	  TEST_WITH(an_event_during_a_lookup_is_applied),
