@@ -21,6 +21,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/rate_limiter.h"
+#include "core/policy/distinct.h"
 #include "core/policy/evictor.h"
 #include "core/policy/successor.h"
 #include "core/policy/tiers.h"
@@ -258,6 +259,7 @@ struct dir {
 		uint64_t spare_files, quota_errors, filled, saved;
 		uint64_t top_mount, top_lead;
 		struct successor successor;
+		struct distinct refused; /* and not cached since */
 		uint64_t traffic; /* with saves, at the last measurement */
 		uint64_t
 			unfreed; /* evicted bytes that other slots still link */

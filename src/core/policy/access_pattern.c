@@ -31,6 +31,9 @@
 /* A run of this length is no longer taken for a header or a small record. */
 #define STREAM_MIN (2 * MIB)
 
+/* A copy reaches the page fault at its end within this many reads. */
+#define FAULT_READS 64
+
 #define PRECEDENTS 6 /* runs whose median predicts a length */
 #define ENDLESS    ((uint64_t)INT64_MAX)
 
@@ -272,6 +275,7 @@ static struct access_run *run_join_fault(struct access_pattern *p,
 	for (struct access_run *next = p->runs; next < p->runs + p->n_runs;
 	     next++) {
 		if (next->start != r->end || next->id < r->id ||
+		    p->reads - next->read_at > FAULT_READS ||
 		    !run_may_be_fault(next))
 			continue;
 		r->end = next->end;

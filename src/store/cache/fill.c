@@ -185,9 +185,13 @@ static void note_refusal_locked(struct store *s, const struct fill *f, int code)
 		req->refusal = STORE_REFUSED_QUOTA;
 	else
 		req->refusal = space_refusal_locked(f->dir);
-	if (code != -EAGAIN && req->purpose == STORE_FOR_READ &&
-	    !req->spare_space_only && !store_is_replica(req->file))
-		s->totals.refused_bytes[req->refusal] += req->len;
+	if (code == -EAGAIN || req->purpose != STORE_FOR_READ ||
+	    req->spare_space_only || store_is_replica(req->file))
+		return;
+	s->totals.refused_bytes[req->refusal] += req->len;
+	if (s->pool >= 0 && req->refusal == STORE_REFUSED_IN_USE)
+		distinct_set(&s->dirs->ledger.refused, req->file, req->offset,
+			     req->len, true);
 }
 
 static void report_fill_locked(const struct fill *f, uint64_t now_ms)
@@ -246,6 +250,9 @@ static int begin_locked(struct store *s, struct fill *f, struct list *gone,
 		note_refusal_locked(s, f, rv);
 		return rv;
 	}
+	if (s->pool >= 0)
+		distinct_set(&s->dirs->ledger.refused, f->req->file,
+			     f->req->offset, f->req->len, false);
 	if (e)
 		f->entry = e;
 	else

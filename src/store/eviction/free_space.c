@@ -169,7 +169,7 @@ bool free_space_spares_idle(const struct store_req *req)
 /* A successor also refuses files while its own cache has room. */
 static uint64_t free_space_overflow_locked(const struct dir *d)
 {
-	return excess(d->store->totals.refused_bytes[STORE_REFUSED_IN_USE],
+	return excess(distinct_bytes(&d->ledger.refused),
 		      excess(dir_limit_locked(d), dir_used_locked(d)));
 }
 

@@ -452,13 +452,20 @@ static void stream_finish(struct readahead_stream *s)
 }
 
 /* A stream's reader may have left, or be slow.  If memory is short, that reader
- * gets the range from the store, and the memory serves further fetches. */
+ * gets the range from the store, and the memory serves further fetches.  In a
+ * cache without spare room, those could evict the range before it is read. */
 static void streams_release_cached(const struct fetch *fetch)
 {
-	const struct list *streams = &fetch->file->streams;
+	const struct file *f = fetch->file;
+	const struct list *streams = &f->streams;
 	struct readahead_stream *s;
 	struct stream_hold *h;
 
+	if (!fetch->streams ||
+	    free_memory(f->fetcher) >= f->fetcher->streams.held_bytes ||
+	    store_preload_room(f->fetcher->store, &f->rules) <
+		    f->fetcher->budget->max_held)
+		return;
 	for (struct list *l = streams->next; l != streams; l = l->next) {
 		s = list_entry(l, struct readahead_stream, of_file);
 		for (struct list *at = s->holds.next; at != &s->holds;
@@ -478,7 +485,7 @@ void streams_note_outcome(const struct fetch *fetch, bool cached)
 	struct list *l;
 
 	f->fetcher->streams.refusing = !cached;
-	if (cached && free_memory(f->fetcher) < f->fetcher->streams.held_bytes)
+	if (cached)
 		streams_release_cached(fetch);
 	while (cached && fetch->len == f->length &&
 	       (l = list_pop_front(&f->streams)))

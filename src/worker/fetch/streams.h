@@ -6,7 +6,8 @@
  *
  * A stream may hold half of the read-ahead memory that the others leave, so
  * busy streams end up with equal shares.  While more than half of that memory
- * is in use, a range is held only until the store has it.
+ * is in use, and the cache has spare room, a range is held only until it is
+ * cached.
  *
  * Runs on the worker's loop.
  */

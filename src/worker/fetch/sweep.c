@@ -224,7 +224,8 @@ void sweep_expect(struct file *f, uint64_t offset, uint64_t len)
 
 	if (offset >= f->length || (s && !s->is_guess))
 		return;
-	sweep_note_read(f);
+	if (sweep_note_read(f))
+		access_pattern_note_pause(readahead_pattern(f));
 	if (!s)
 		s = sweep_new(f);
 	if (!s->left)

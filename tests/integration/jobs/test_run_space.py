@@ -180,12 +180,16 @@ def test_a_job_keeps_the_idle_files_that_it_is_about_to_read(
 
 
 @full
-def test_a_moved_window_is_cached(node: SmallNode) -> None:
+@pytest.mark.parametrize("epochs", [1, 10])
+def test_a_moved_window_is_cached(node: SmallNode, epochs: int) -> None:
     """The first job lacks little room, so the second refuses little."""
     node.put("all/a", .2)
     node.put("all/b", .32)
     node.put("all/c", .14)
-    node.read("all", script=slowly("a", 0) + slowly("b", 0))
+    epoch = ("(cd data; for f in $(ls -d a/* b/* | shuf); do "
+             "dd if=$f iflag=direct bs=2M of=/dev/null status=none; done); ")
+    node.sh("--ufs s3://bucket/all data --read-only --set=memory.limit=128M",
+            epoch * epochs, [node.program])
     mixed = ("(cd data; for f in $(ls -d b/* c/* | shuf); do "
              'echo "${f#*/}  $f" | md5sum -c --quiet; sleep .02; done); ')
     node.read("all", OTHER_JOB, mixed)

@@ -173,6 +173,16 @@ static void copies_from_a_mapping_are_a_stream(void **state ATTR_UNUSED)
 			}
 }
 
+static void an_old_random_read_is_no_page_fault(void **state ATTR_UNUSED)
+{
+	const uint64_t page = 128 * KIB, run = note(0, page).run;
+
+	note(100 * MIB, page);
+	for (uint64_t at = page; at < 100 * MIB; at += page)
+		note(at, page);
+	assert_int_equal(note(100 * MIB, page).run, run);
+}
+
 static void footers_and_near_records_keep_the_prediction(
 	void **state ATTR_UNUSED)
 {
@@ -241,6 +251,7 @@ TEST_MAIN(TEST_WITH(interleaved_readers_each_get_their_kind),
 	  TEST_WITH(incomplete_records_are_no_precedent),
 	  TEST_WITH(reordered_reads_form_one_run),
 	  TEST_WITH(copies_from_a_mapping_are_a_stream),
+	  TEST_WITH(an_old_random_read_is_no_page_fault),
 	  TEST_WITH(wide_gaps_are_not_fetched),
 	  TEST_WITH(dense_random_reads_stay_random),
 	  TEST_WITH(record_lengths_are_learned_and_unlearned),

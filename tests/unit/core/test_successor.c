@@ -36,6 +36,7 @@ struct job {
 struct pool {
 	bool is_plain;
 	unsigned used[PAGES]; /* the last job to link the page; 0: not cached */
+	unsigned refused_by[PAGES]; /* the last job to refuse the page */
 	unsigned of_job[JOBS + 1];
 	unsigned overflow[JOBS + 1];
 	unsigned cached, job, fetched, refused;
@@ -83,6 +84,13 @@ static bool add_page(struct pool *p, unsigned page)
 	return true;
 }
 
+/* A page counts once, as in distinct.h. */
+static void refuse(struct pool *p, unsigned page)
+{
+	p->refused += p->refused_by[page] != p->job;
+	p->refused_by[page] = p->job;
+}
+
 static void read_file(struct pool *p, unsigned first, unsigned size)
 {
 	const unsigned next = next_idle(p);
@@ -107,11 +115,11 @@ static void read_file(struct pool *p, unsigned first, unsigned size)
 		p->fetched++;
 		if (!pooled && successor_note_miss(s, 1, size - i)) {
 			p->spared++;
-			p->refused++;
+			refuse(p, first + i);
 		} else if (add_page(p, first + i)) {
 			pooled++;
 		} else {
-			p->refused++;
+			refuse(p, first + i);
 		}
 	}
 }
@@ -286,7 +294,7 @@ static void generate(unsigned short dice[3], struct job jobs[JOBS])
 		if (!below(dice, 4))
 			j->data.pages = 1 + below(dice, set->pages);
 		if (!below(dice, 3))
-			j->epochs = below(dice, 4);
+			j->epochs = below(dice, below(dice, 2) ? 4 : 12);
 		if (!below(dice, 3))
 			j->saves = below(dice, LIMIT / 2);
 	}

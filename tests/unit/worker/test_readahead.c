@@ -737,6 +737,22 @@ static void cached_ranges_yield_their_memory_at_once(void **state ATTR_UNUSED)
 	assert_in_range(numbers()->reads - before, 10, 12);
 }
 
+/* Holding every range until it is read fetches 2.8 times the bytes here. */
+static void read_ahead_does_not_evict_itself(void **state ATTR_UNUSED)
+{
+	const uint64_t readers = 32, size = 32 * MIB;
+
+	f.evictor = "lru";
+	f.memory = 128 * MIB;
+	restart_with(256 * MIB, 5);
+	for (uint64_t id = 1; id <= readers; id++)
+		put_file(id, size);
+	for (uint64_t at = 0; at < size; at += MIB)
+		for (uint64_t id = 1; id <= readers; id++)
+			assert_int_equal(read_some(id, at, MIB), MIB);
+	assert_in_range(numbers()->bytes * 100 / (readers * size), 100, 300);
+}
+
 /* None of the later files is long enough to show that its reader is fast. */
 static void abandoned_streams_yield_to_short_runs(void **state ATTR_UNUSED)
 {
@@ -811,6 +827,7 @@ TEST_MAIN(TEST_WITH(gaps_and_backward_reads_take_few_requests),
 	  TEST_WITH(abandoned_streams_yield_their_memory),
 	  TEST_WITH(abandoned_streams_yield_to_short_runs),
 	  TEST_WITH(cached_ranges_yield_their_memory_at_once),
+	  TEST_WITH(read_ahead_does_not_evict_itself),
 	  TEST_WITH(numbered_directories_are_read_alike),
 	  TEST_WITH(a_fast_reader_spares_slow_ones),
 	  TEST_WITH(held_bytes_are_cached_once_there_is_room),

@@ -264,8 +264,18 @@ static void a_latency_that_rises_under_load_is_learnt(void **state ATTR_UNUSED)
 	storage(MAX_SLOTS, 20, 0);
 	run(10000);
 	storage(MAX_SLOTS, 100, 0);
-	run(330000);
+	run(80000);
 	assert_in_range(f.limit.now, 150, 400);
+}
+
+static void a_minimum_above_the_floor_is_left_again(void **state ATTR_UNUSED)
+{
+	limit_init(&f.limit, 64, 64, MAX);
+	storage(MAX_SLOTS, 20, 0);
+	run(5000);
+	storage(MAX_SLOTS, 150, 0);
+	run(80000);
+	assert_int_equal(f.limit.now, MAX);
 }
 
 static void bounds_may_be_equal(void **state ATTR_UNUSED)
@@ -357,7 +367,7 @@ static bool recovers_if_slow(double mean_ms)
 	if (mean_ms < 350)
 		return false;
 	f.backlog = 1000000;
-	run(400000);
+	run(200000);
 	return f.limit.now == MAX;
 }
 
@@ -405,7 +415,7 @@ static bool backs_off(double mean_ms)
 	for (int i = 0; i < 2; i++) {
 		holds &= run_for_mean_in_flight(ms) <
 			 fmax(96, f.slots * worth_ms / mean_ms) *
-				 (1 + 6 * f.overtaking);
+				 (1 + 2 * f.overtaking) / (1 - f.overtaking);
 		holds &= f.answered > 0.75 * f.slots * ms / mean_ms;
 		run(100000);
 	}
@@ -437,6 +447,7 @@ TEST_MAIN(TEST_WITH(a_storage_far_away_gets_all_there_may_be),
 	  TEST_WITH(what_does_not_wait_needs_no_more),
 	  TEST_WITH(a_storage_that_gets_slow_for_good_is_learnt),
 	  TEST_WITH(a_latency_that_rises_under_load_is_learnt),
+	  TEST_WITH(a_minimum_above_the_floor_is_left_again),
 	  TEST_WITH(bounds_may_be_equal), TEST(a_spread_is_no_queue),
 	  TEST(a_spread_is_no_queue_in_bursts),
 	  TEST(a_queue_is_found_despite_a_spread),
