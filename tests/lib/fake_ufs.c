@@ -253,7 +253,8 @@ int fake_ufs_stat(const struct fake_ufs *f, const char *path,
 
 static ssize_t run_stat(struct call *c)
 {
-	if (fake_ufs_stat(c->h->f, c->req->path, &c->req->stat))
+	if (fake_ufs_stat(c->h->f, c->req->path, &c->req->stat) ||
+	    (c->req->key_only && S_ISDIR(c->req->stat.mode)))
 		return err_set(&c->req->err, -ENOENT, "%s: no such object",
 			       c->req->path);
 	return 0;

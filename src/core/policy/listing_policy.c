@@ -474,8 +474,9 @@ bool listing_policy_awaits_hit(const struct listing_policy *p, uint64_t dir)
 	return dir_peek(p, dir)->reward;
 }
 
-/* Without this, the groups of streaks would hide from the ancestors how much of
- * their trees is used, and each small subtree would need a streak. */
+/* Counts an entry that a group has made needless.  The ancestors then still see
+ * how much of their trees is used, so not every small subtree needs a streak.
+ */
 void listing_policy_spared(struct listing_policy *p, struct listing_entry e,
 			   uint64_t now_ms)
 {

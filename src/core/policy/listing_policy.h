@@ -137,7 +137,8 @@ void listing_policy_set_small_subdirs(struct listing_policy *p, uint64_t dir,
 				      uint64_t now_ms);
 /* A lookup in `dir` has asked the storage, and found nothing. */
 void listing_policy_missed(struct listing_policy *p, uint64_t dir);
-/* Whether both have made its whole tree worth a group.  True only once. */
+/* Whether the tree is worth a group: both have happened, lookups have had `dir`
+ * listed, and there is credit.  True only once. */
 bool listing_policy_take_tree(struct listing_policy *p, uint64_t dir);
 /* Such a group has requested this many more pages. */
 void listing_policy_charge_entries(struct listing_policy *p, unsigned pages);

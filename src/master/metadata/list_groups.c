@@ -12,6 +12,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/persist/persist_ops.h"
@@ -28,8 +29,10 @@ enum {
 	MAX_DELIVERING = 256,
 	NAMES_PER_TURN = 1000,
 	FAILURE_PAUSE_MS = 60000,
-	/* After a group has run for so long, no lookup waits for it. */
-	LOOKUP_PATIENCE_MS = 2000,
+	/* A group has stalled after this time, and after that of this many
+	 * lookups.  No lookup waits for it then. */
+	STALL_MS = 2000,
+	STALL_LOOKUPS = 3,
 };
 
 struct group {
@@ -672,11 +675,18 @@ static uint64_t group_age_ms(const struct group *g)
 	return loop_now_ms(g->l->o.loop) - g->asked_ms;
 }
 
+/* Returns 0 for a group that has stalled. */
+static uint64_t group_ms_until_stalled(const struct group *g)
+{
+	return excess(most(STALL_MS, STALL_LOOKUPS * g->l->lookup_ms),
+		      group_age_ms(g));
+}
+
 /* Whether it has stalled, or its keys can no longer show that a name is
  * missing. */
 static bool is_too_old(const struct group *g)
 {
-	return group_age_ms(g) >= LOOKUP_PATIENCE_MS ||
+	return !group_ms_until_stalled(g) ||
 	       group_age_ms(g) > g->l->o.negative_ttl_ms;
 }
 
@@ -702,8 +712,7 @@ bool list_groups_intercept(struct loader *l, uint64_t dir, const void *name,
 	if (len) {
 		memcpy(q->name, name, len);
 		loop_timer_start(l->o.loop, &q->patience,
-				 LOOKUP_PATIENCE_MS - group_age_ms(g),
-				 on_patience_over);
+				 group_ms_until_stalled(g), on_patience_over);
 	}
 	list_push_back(&g->waiters, &q->wait.link);
 	return true;

@@ -45,7 +45,9 @@ struct stat_op {
 	bool unknown;
 	bool is_patient; /* as its first waiter */
 	/* With both, the name is missing without further requests.  A listing
-	 * alone would not do, since it may be older than the key or omit it. */
+	 * alone could be older than a file, or omit it.  A directory or link
+	 * that is newer than the listing may stay hidden for the negative TTL.
+	 */
 	bool lacks_key, is_unlisted;
 	bool is_exact; /* That shortcut is not allowed. */
 	bool told; /* a page has answered; the storage's answer is dropped */
@@ -424,15 +426,46 @@ static void stat_absent(struct stat_op *s)
 }
 
 static void stat_ask(struct stat_op *s);
-static void stats_answer_missing(struct loader *l, uint64_t dir);
+static bool stat_is_missing(const struct stat_op *s);
+
+/* Moves the waiters to `decided`.  The storage's answer will be dropped. */
+static void stat_decide(struct stat_op *s, int code, struct list *decided)
+{
+	struct list *link;
+
+	s->told = true;
+	if (code)
+		listing_policy_missed(&s->l->policy, s->dir);
+	while ((link = list_pop_front(&s->waiters)))
+		list_push_back(decided, link);
+}
+
+static bool stat_is_undecided(const struct stat_op *s)
+{
+	return s->unknown && !s->journalled && !s->told;
+}
+
+static void stats_tell(struct list *decided, int code)
+{
+	struct err err = { 0 };
+
+	if (code)
+		err_set(&err, code, "%s", err_text(code));
+	loader_tell(decided, code, &err, &(struct loader_found){ 0 });
+}
 
 static void stat_on_missing_key(struct name_search *q)
 {
 	struct stat_op *s = container_of(q, struct stat_op, search);
+	struct list decided;
 
 	s->lacks_key = true;
-	if (s->is_unlisted && !s->told)
-		stats_answer_missing(s->l, s->dir);
+	if (!stat_is_undecided(s) || !stat_is_missing(s))
+		return;
+	list_init(&decided);
+	stat_decide(s, -ENOENT, &decided);
+	stats_tell(&decided, -ENOENT);
+	speculation_list_tree(s->l, s->dir);
 }
 
 /* A listing has begun or a page has come since it was asked for, and nothing
@@ -452,6 +485,7 @@ static void on_stat(struct storage_req *req)
 	bool absent = req->code == -ENOENT || req->code == -ENOTDIR;
 
 	outage_note(s->l, s->mount, req);
+	s->l->lookup_ms = loop_now_ms(s->l->o.loop) - s->asked_ms;
 	if (!s->object && (absent || !req->code))
 		listing_policy_found(&s->l->policy, s->dir, s->name, s->len,
 				     !absent && S_ISREG(req->page.at[0].mode) &&
@@ -577,39 +611,23 @@ static bool stat_is_missing(const struct stat_op *s)
 static void stats_answer(struct loader *l, uint64_t dir, int code,
 			 bool (*is_decided)(const struct stat_op *s))
 {
-	struct err err = { 0 };
 	struct map_slot *slot;
 	struct list decided;
 	struct stat_op *s;
-	struct list *link;
 	size_t at = 0;
 
 	list_init(&decided);
 	while ((slot = map_next(&l->stats, &at))) {
 		s = slot->value;
-		if (s->dir != dir || !s->unknown || s->journalled || s->told ||
-		    !is_decided(s))
-			continue;
-		s->told = true;
-		if (code)
-			listing_policy_missed(&l->policy, dir);
-		while ((link = list_pop_front(&s->waiters)))
-			list_push_back(&decided, link);
+		if (s->dir == dir && stat_is_undecided(s) && is_decided(s))
+			stat_decide(s, code, &decided);
 	}
-	if (code)
-		err_set(&err, code, "%s", err_text(code));
-	loader_tell(&decided, code, &err, &(struct loader_found){ 0 });
+	stats_tell(&decided, code);
 }
 
 void loader_learned(struct loader *l, uint64_t dir)
 {
 	stats_answer(l, dir, 0, stat_is_known);
-}
-
-static void stats_answer_missing(struct loader *l, uint64_t dir)
-{
-	stats_answer(l, dir, -ENOENT, stat_is_missing);
-	speculation_list_tree(l, dir);
 }
 
 void loader_learned_all(struct loader *l, uint64_t dir)
@@ -622,7 +640,8 @@ void loader_learned_all(struct loader *l, uint64_t dir)
 		s = slot->value;
 		s->is_unlisted |= s->dir == dir;
 	}
-	stats_answer_missing(l, dir);
+	stats_answer(l, dir, -ENOENT, stat_is_missing);
+	speculation_list_tree(l, dir);
 }
 
 bool loader_is_late(struct loader *l, uint64_t dir)

@@ -82,7 +82,8 @@ static void search_on_key(struct storage_req *key)
 {
 	struct name_search *q = container_of(key, struct name_search, req);
 
-	if (key->code == -ENOENT)
+	if (key->code == -ENOENT &&
+	    (!q->sample->answer || q->sample->answer->code))
 		q->missing_key(q);
 	q->awaits_sample =
 		key->code ? key->code == -ENOENT : !key->page.at[0].length;

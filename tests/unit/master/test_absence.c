@@ -294,6 +294,20 @@ static void a_listing_hides_no_key_from_a_waiting_lookup(
 	assert_int_equal(w[2].code, 0);
 }
 
+/* The sample finds it at once, and its key is missed after the listing. */
+static void a_listing_hides_no_directory_that_was_found(
+	void **state ATTR_UNUSED)
+{
+	struct waiting_lookup w[3];
+
+	start_first_listing(w, 100);
+	fake_ufs_put(f.bucket, "a/z.new/file", 1);
+	set_delays(0, 300);
+	look_up(&w[2], "/m/a/z.new", false);
+	sim_run(f.loop, 3 * SLOW_MS);
+	assert_int_equal(w[2].code, 0);
+}
+
 static void a_stalled_listing_answers_no_miss(void **state ATTR_UNUSED)
 {
 	struct waiting_lookup w[3];
@@ -333,8 +347,10 @@ static void a_refused_listing_answers_no_miss(void **state ATTR_UNUSED)
 	set_delays(0, 500);
 	fake_ufs_fail(f.bucket, 0, 1, -EACCES);
 	look_up(&w[0], "/m/a/001", false);
-	look_up(&w[1], "/m/a/002", false);
-	sim_run(f.loop, 2000);
+	fake_ufs_put(f.bucket, "a/z.dir/file", 1);
+	set_delays(1000, 0);
+	look_up(&w[1], "/m/a/z.dir", false);
+	sim_run(f.loop, 5000);
 	assert_int_equal(fake_ufs_numbers(f.bucket)->failed, 1);
 	assert_int_equal(w[0].code, 0);
 	assert_int_equal(w[1].code, 0);
@@ -363,6 +379,7 @@ static void a_listing_answers_no_check_of_an_object(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(a_first_listing_answers_waiting_misses),
+	  TEST_WITH(a_listing_hides_no_directory_that_was_found),
 	  TEST_WITH(a_stalled_listing_answers_no_miss),
 	  TEST_WITH(a_listing_hides_no_key_from_a_waiting_lookup),
 	  TEST_WITH(a_listing_answers_no_miss_after_an_event),

@@ -374,6 +374,20 @@ static void a_lookup_leaves_a_stalled_group(void **state ATTR_UNUSED)
 	sim_run(f.loop, 20000);
 }
 
+/* A lookup takes 1.5 s, so a group of 4 s has not stalled. */
+static void a_lookup_waits_for_a_slow_storage(void **state ATTR_UNUSED)
+{
+	uint64_t requests;
+
+	start_streak(4000);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .stat_back_ms = 1500 });
+	assert_int_equal(stat_path(path_of(0, "/x"), true), 0);
+	requests = n_lists() + n_stats();
+	assert_int_equal(stat_path(path_of(9, "/x"), false), 0);
+	assert_int_equal(n_lists() + n_stats(), requests);
+}
+
 /* Two trees, each with `n` small directories. */
 static void mount_trees(unsigned n)
 {
@@ -571,6 +585,7 @@ TEST_MAIN(TEST_WITH(a_write_during_a_lookup_discards_its_sample),
 	  TEST_WITH(a_streak_hides_a_new_name_only_for_the_ttl),
 	  TEST_WITH(a_misleading_streak_wastes_little),
 	  TEST_WITH(a_lookup_leaves_a_stalled_group),
+	  TEST_WITH(a_lookup_waits_for_a_slow_storage),
 	  TEST_WITH(misses_have_a_small_tree_listed),
 	  TEST_WITH(the_page_of_a_tree_neither_delays_nor_hides),
 	  TEST_WITH(a_large_tree_wastes_one_page),
