@@ -316,7 +316,8 @@ void access_history_set_key(struct access_history *h, uint64_t key)
 }
 
 /* A stream from the start counts as endless.  Files differ in length, and the
- * caller may not see the reads of a file once it is cached. */
+ * caller may not see the reads of a file once it is cached.  In weights, a run
+ * below half of the file or block may be only the first tensors. */
 static void history_record(const struct access_pattern *p,
 			   const struct access_run *r)
 {
@@ -331,7 +332,9 @@ static void history_record(const struct access_pattern *p,
 		return;
 	if (r->backward)
 		rest = 0;
-	else if (run_streams_from_start(r))
+	else if (run_streams_from_start(r) &&
+		 (!p->is_weights ||
+		  run_span(r) >= least(p->length, p->block_size) / 2))
 		rest = ENDLESS;
 	*s = (struct access_sample){
 		.rest = rest,

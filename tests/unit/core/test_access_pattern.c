@@ -224,6 +224,18 @@ static void each_shard_needs_several_tensors(void **state ATTR_UNUSED)
 	}
 }
 
+static void a_first_tensor_predicts_only_its_length(void **state ATTR_UNUSED)
+{
+	for (uint64_t mib = 4; mib <= 96; mib++) {
+		history = (struct access_history){ 0 };
+		open_next("1.safetensors", 96 * MIB);
+		record(0, mib);
+		open_next("2.safetensors", GIB);
+		assert_int_equal(note(0, MIB).ahead,
+				 (mib < 48 ? mib * MIB : GIB) - MIB);
+	}
+}
+
 static void advice_stays_within_the_file(void **state ATTR_UNUSED)
 {
 	uint64_t length, at = 0, len;
@@ -252,6 +264,7 @@ TEST_MAIN(TEST_WITH(interleaved_readers_each_get_their_kind),
 	  TEST_WITH(reordered_reads_form_one_run),
 	  TEST_WITH(copies_from_a_mapping_are_a_stream),
 	  TEST_WITH(an_old_random_read_is_no_page_fault),
+	  TEST_WITH(a_first_tensor_predicts_only_its_length),
 	  TEST_WITH(wide_gaps_are_not_fetched),
 	  TEST_WITH(dense_random_reads_stay_random),
 	  TEST_WITH(record_lengths_are_learned_and_unlearned),
