@@ -68,6 +68,7 @@ struct dir_state {
 	uint64_t last_child; /* through which an entry has passed */
 	bool branches;       /* Another child has had an entry too. */
 	bool is_data_set;    /* Its tree is worth listing in groups. */
+	bool is_proven;      /* by MIN_ENTRIES, and not only by a streak */
 };
 
 static unsigned clamp(int64_t n, unsigned least, unsigned most)
@@ -435,7 +436,7 @@ static unsigned entries_find_data_set(struct listing_policy *p,
 			continue;
 		if (is_sized && entries >= MIN_ENTRIES &&
 		    (is_dense || entries * ENTRY_KEYS >= leaves * keys))
-			a->is_data_set = true;
+			a->is_data_set = a->is_proven = true;
 		if (is_sized && entries < MIN_ENTRIES &&
 		    streak_pays(a, leaves, e->keys))
 			a->is_data_set = true;
@@ -519,6 +520,15 @@ bool listing_policy_take_tree(struct listing_policy *p, uint64_t dir)
 void listing_policy_charge_entries(struct listing_policy *p, unsigned pages)
 {
 	p->entry_credit -= (int64_t)pages * LISTING_PAGE;
+}
+
+bool listing_policy_is_proven(const struct listing_policy *p,
+			      const struct listing_path *path)
+{
+	for (unsigned i = 0; i < path->n; i++)
+		if (dir_peek(p, path->dirs[i])->is_proven)
+			return true;
+	return false;
 }
 
 /* A hit has saved at least one request, and earns no more than that. */

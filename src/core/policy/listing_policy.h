@@ -146,7 +146,11 @@ void listing_policy_charge_entries(struct listing_policy *p, unsigned pages);
  * for the group. */
 void listing_policy_delivered(struct listing_policy *p, uint64_t dir,
 			      uint32_t names, uint64_t last, uint64_t now_ms);
-/* Whether such a directory has had no hit yet. */
+/* Whether tens of entries have shown that the path lies in a data set.  If not,
+ * the directories that a group delivers there are only guesses. */
+bool listing_policy_is_proven(const struct listing_policy *p,
+			      const struct listing_path *path);
+/* Whether a delivered directory has had no hit yet. */
 bool listing_policy_awaits_hit(const struct listing_policy *p, uint64_t dir);
 /* Its first hit has spared the program this entry, whose keys are ignored. */
 void listing_policy_spared(struct listing_policy *p, struct listing_entry e,

@@ -24,6 +24,9 @@ enum {
 	RETRY_MS = 5000,    /* between probes of an unreachable storage */
 	ASKED_MAX = 65536,  /* names in each map */
 	EXPIRED_BITS = 1 << 24,
+	/* After this many were used without a pause, guesses do not expire. */
+	GUESSES_ENOUGH = 32,
+	GUESS_PAUSE_MS = 60000,
 };
 
 struct mount_freshness {
@@ -31,6 +34,7 @@ struct mount_freshness {
 	bool replaceable;
 	bool unreachable;  /* the storage has failed or timed out */
 	uint64_t tried_ms; /* time of the last request, to space out probes */
+	uint64_t guesses_used, guess_used_ms;
 };
 
 /* A revalidation request.  It may continue after its waiter has timed out. */
@@ -58,6 +62,8 @@ void freshness_init(struct freshness *f)
 	map_init(&f->renewed);
 	map_init(&f->asked[0]);
 	map_init(&f->asked[1]);
+	map_init(&f->guesses[0]);
+	map_init(&f->guesses[1]);
 }
 
 void freshness_close(struct freshness *f)
@@ -72,6 +78,8 @@ void freshness_close(struct freshness *f)
 	map_close(&f->renewed);
 	map_close(&f->asked[0]);
 	map_close(&f->asked[1]);
+	map_close(&f->guesses[0]);
+	map_close(&f->guesses[1]);
 }
 
 void freshness_forget(struct freshness *f, uint32_t mount)
@@ -135,21 +143,25 @@ static void note_renewed(struct freshness *f, uint64_t hash)
 	map_put(&f->renewed, hash, f);
 }
 
+static void put_bounded(struct map maps[2], uint64_t key, void *value)
+{
+	if (maps[0].used >= ASKED_MAX) {
+		map_close(&maps[1]);
+		maps[1] = maps[0];
+		map_init(&maps[0]);
+	}
+	map_put(&maps[0], key, value);
+}
+
 void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
 		    uint64_t asked_ms)
 {
 	const uint64_t interval_ms = freshness_interval(l, mount);
-	struct map *asked = l->fresh.asked;
 
 	note_renewed(&l->fresh, hash);
 	if (!interval_ms || interval_ms == SYNC_NEVER)
 		return;
-	if (asked[0].used >= ASKED_MAX) {
-		map_close(&asked[1]);
-		asked[1] = asked[0];
-		map_init(&asked[0]);
-	}
-	map_put(&asked[0], hash, (void *)(uintptr_t)(asked_ms + 1));
+	put_bounded(l->fresh.asked, hash, (void *)(uintptr_t)(asked_ms + 1));
 }
 
 /* ---- age ---- */
@@ -209,6 +221,42 @@ static bool may_query(const struct loader *l, const struct mount_freshness *m)
 	       loop_now_ms(l->o.loop) - m->tried_ms >= RETRY_MS;
 }
 
+void freshness_note_guess(struct loader *l, uint64_t dir)
+{
+	put_bounded(l->fresh.guesses, dir, l);
+}
+
+static void confirm_guess(struct loader *l, struct mount_freshness *m,
+			  uint64_t dir)
+{
+	const bool was_young = map_remove(&l->fresh.guesses[0], dir);
+
+	if (!map_remove(&l->fresh.guesses[1], dir) && !was_young)
+		return;
+	m->guesses_used++;
+	m->guess_used_ms = loop_now_ms(l->o.loop);
+}
+
+/* Call it when a program uses the directory. */
+static bool is_old_guess(struct loader *l, uint64_t dir)
+{
+	struct mount_freshness *m;
+	struct inode_view v;
+
+	if ((!map_get(&l->fresh.guesses[0], dir) &&
+	     !map_get(&l->fresh.guesses[1], dir)) ||
+	    namespace_get(tree(l), dir, &v))
+		return false;
+	m = freshness_of(l, v.mount);
+	if (loop_now_ms(l->o.loop) - m->guess_used_ms >= GUESS_PAUSE_MS)
+		m->guesses_used = 0;
+	if (m->guesses_used < GUESSES_ENOUGH && v.complete_ms &&
+	    !was_listed(l, &v, l->o.negative_ttl_ms))
+		return true;
+	confirm_guess(l, m, dir);
+	return false;
+}
+
 bool freshness_is_stale(struct loader *l, const struct inode_view *v)
 {
 	const struct mount_freshness *m;
@@ -217,7 +265,7 @@ bool freshness_is_stale(struct loader *l, const struct inode_view *v)
 	if (!v->mount || v->is_mount_point)
 		return false;
 	m = freshness_of(l, v->mount);
-	if (freshness_is_expired(l, v))
+	if (freshness_is_expired(l, v) || is_old_guess(l, v->parent))
 		return may_query(l, m);
 	if (m->interval_ms == SYNC_NEVER || !may_query(l, m))
 		return false;
@@ -234,6 +282,8 @@ bool freshness_listing_is_stale(struct loader *l, const struct inode_view *dir)
 	if (!dir->mount)
 		return false;
 	m = freshness_of(l, dir->mount);
+	if (is_old_guess(l, dir->id))
+		return may_query(l, m);
 	return m->interval_ms != SYNC_NEVER && may_query(l, m) &&
 	       !was_listed(l, dir, m->interval_ms);
 }
@@ -294,6 +344,7 @@ static void on_revalidated(struct loader_wait *wait, int code,
 		container_of(wait, struct revalidation_request, wait);
 
 	loop_timer_stop(&a->timeout);
+	confirm_guess(a->l, freshness_of(a->l, a->mount), a->dir);
 	if (loader_is_away(code))
 		mark_unreachable(a->l, a->mount, err->msg);
 	else
@@ -412,11 +463,17 @@ void freshness_revalidate(struct loader *l, const struct inode_view *v,
 			  struct revalidation *w,
 			  void (*done)(struct revalidation *w))
 {
-	struct revalidation_request *a = request_new(
-		l, v->mount,
-		freshness_is_expired(l, v) ? EXPIRED_MS : timeout_of(l), w,
-		done);
+	const bool is_expired = freshness_is_expired(l, v);
+	struct revalidation_request *a;
+	struct inode_view dir;
 
+	if (!is_expired && is_old_guess(l, v->parent) &&
+	    !namespace_get(tree(l), v->parent, &dir)) {
+		freshness_revalidate_listing(l, &dir, w, done);
+		return;
+	}
+	a = request_new(l, v->mount, is_expired ? EXPIRED_MS : timeout_of(l), w,
+			done);
 	a->id = v->id;
 	request_begin(a, v, v->parent);
 }

@@ -6,7 +6,14 @@
  * name.  If both are too old, the storage is queried before the client gets its
  * reply.  A storage that does not reply within two seconds, or ten in a job,
  * counts as unreachable.  Until it replies again, stale metadata is served and
- * the storage is probed periodically.  Runs on the master's loop.
+ * the storage is probed periodically.
+ *
+ * A directory that was listed on little evidence is a *guess* until its first
+ * use.  It must not decide what a program sees minutes later, so it is fresh
+ * for only the negative TTL.  That ends once programs use tens of guesses in a
+ * mount.
+ *
+ * Runs on the master's loop.
  */
 #pragma once
 
@@ -21,6 +28,7 @@ struct freshness {
 	/* The times of recent single-name lookups, by hash.  When the first map
 	 * is full, it replaces the second. */
 	struct map asked[2];
+	struct map guesses[2]; /* by id, and bounded likewise */
 	/* A bit for each of these hashes that was ever expired, or NULL.  It
 	 * counts unless the hash is in `renewed`, which is emptied when it is
 	 * full.  So neither a shared bit nor the bound hides an expiry. */
@@ -43,6 +51,8 @@ bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount);
  * hash. */
 void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
 		    uint64_t asked_ms);
+
+void freshness_note_guess(struct loader *l, uint64_t dir);
 
 /* Makes the directory stale until its next lookup, whatever the sync interval.
  * After many calls, a few other directories need another lookup too. */

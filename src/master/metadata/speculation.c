@@ -27,6 +27,7 @@ struct speculative_group {
 	struct loader *l;
 	enum listing_reach reach;
 	unsigned cost; /* that was charged for each directory */
+	bool is_guess; /* see listing_policy_is_proven() */
 };
 
 static void list_ahead(struct loader *l);
@@ -288,6 +289,8 @@ static void neighbours_on_delivered(struct group_request *r, uint64_t dir)
 	listing_policy_delivered(
 		&l->policy, dir, namespace_count_children(tree(l), dir),
 		r->dirs[r->n_dirs - 1], loop_now_ms(l->o.loop));
+	if (container_of(r, struct speculative_group, req)->is_guess)
+		freshness_note_guess(l, dir);
 }
 
 static void neighbours_on_done(struct group_request *r,
@@ -304,8 +307,11 @@ static void neighbours_on_done(struct group_request *r,
 static void neighbours_list(struct loader *l, const struct inode_view *dir)
 {
 	struct speculative_group *g = mem_alloc(sizeof(*g));
+	struct listing_path path;
 
 	g->l = l;
+	g->is_guess = !find_path(l, dir->id, &path) ||
+		      !listing_policy_is_proven(&l->policy, &path);
 	g->req = (struct group_request){ .aim = GROUP_PAGES_LOOKUP,
 					 .siblings = SIBLINGS_ALL,
 					 .keeps_complete = true,

@@ -343,6 +343,30 @@ static void a_streak_hides_a_new_name_only_for_the_ttl(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path(path_of(19, "/new"), false), 0);
 }
 
+/* The program has never touched those directories. */
+static void an_old_guess_is_listed_again_at_its_first_use(
+	void **state ATTR_UNUSED)
+{
+	uint64_t requests;
+
+	start_streak(0);
+	fake_ufs_remove(f.bucket, "018/x");
+	fake_ufs_remove(f.bucket, "018/y");
+	fake_ufs_put(f.bucket, "018/z", 1);
+	fake_ufs_put(f.bucket, "019/new", 1);
+	assert_int_equal(stat_path(path_of(17, "/x"), false), 0);
+	sim_run(f.loop, 6000);
+	requests = n_lists() + n_stats();
+	assert_int_equal(stat_path(path_of(18, "/x"), false), -ENOENT);
+	assert_int_equal(list(path_of(19, "")), 0);
+	assert_int_equal(f.n, 3);
+	sim_run(f.loop, 6000);
+	assert_int_equal(stat_path(path_of(17, "/y"), false), 0);
+	assert_int_equal(stat_path(path_of(18, "/z"), false), 0);
+	assert_int_equal(list(path_of(19, "")), 0);
+	assert_int_equal(n_lists() + n_stats(), requests + 2);
+}
+
 /* The first directories have said nothing about the size of the others. */
 static void a_misleading_streak_wastes_little(void **state ATTR_UNUSED)
 {
@@ -424,6 +448,22 @@ static void misses_have_a_small_tree_listed(void **state ATTR_UNUSED)
 	assert_int_equal(stat_path("/data/000/t/c/0077/x", false), 0);
 	assert_int_equal(stat_path("/data/000/t/c/0078/y", false), -ENOENT);
 	assert_int_equal(n_lists() + n_stats(), requests);
+}
+
+static void many_uses_confirm_a_guessed_tree(void **state ATTR_UNUSED)
+{
+	uint64_t requests;
+	char path[64];
+
+	mount_trees(100);
+	start_tree(0);
+	sim_run(f.loop, 10000);
+	requests = n_lists() + n_stats();
+	for (unsigned i = 0; i < 100; i++) {
+		snprintf(path, sizeof(path), "/data/000/t/c/%04u/x", i);
+		assert_int_equal(stat_path(path, false), 0);
+	}
+	assert_int_equal(n_lists() + n_stats(), requests + 32);
 }
 
 static void the_page_of_a_tree_neither_delays_nor_hides(
@@ -586,6 +626,8 @@ TEST_MAIN(TEST_WITH(a_write_during_a_lookup_discards_its_sample),
 	  TEST_WITH(a_misleading_streak_wastes_little),
 	  TEST_WITH(a_lookup_leaves_a_stalled_group),
 	  TEST_WITH(a_lookup_waits_for_a_slow_storage),
+	  TEST_WITH(an_old_guess_is_listed_again_at_its_first_use),
+	  TEST_WITH(many_uses_confirm_a_guessed_tree),
 	  TEST_WITH(misses_have_a_small_tree_listed),
 	  TEST_WITH(the_page_of_a_tree_neither_delays_nor_hides),
 	  TEST_WITH(a_large_tree_wastes_one_page),
