@@ -344,11 +344,12 @@ static void on_revalidated(struct loader_wait *wait, int code,
 		container_of(wait, struct revalidation_request, wait);
 
 	loop_timer_stop(&a->timeout);
-	confirm_guess(a->l, freshness_of(a->l, a->mount), a->dir);
-	if (loader_is_away(code))
+	if (loader_is_away(code)) {
 		mark_unreachable(a->l, a->mount, err->msg);
-	else
+	} else {
 		freshness_of(a->l, a->mount)->unreachable = false;
+		confirm_guess(a->l, freshness_of(a->l, a->mount), a->dir);
+	}
 	notify_waiter(a);
 	free(a);
 }
@@ -450,9 +451,9 @@ static void request_begin(struct revalidation_request *a,
 
 	a->wait.done = on_group_ended;
 	if (l->o.mounts->env.is_job && freshness_interval(l, a->mount) &&
-	    !freshness_is_expired(l, v) && list_groups_cover(l, dir) &&
-	    !namespace_get(tree(l), dir, &d) && d.complete_ms &&
-	    list_groups_await(l, &d, &a->wait))
+	    !freshness_is_expired(l, v) && !is_old_guess(l, dir) &&
+	    list_groups_cover(l, dir) && !namespace_get(tree(l), dir, &d) &&
+	    d.complete_ms && list_groups_await(l, &d, &a->wait))
 		loop_timer_start(l->o.loop, &a->patience, TIMEOUT_MS,
 				 on_patience_over);
 	else

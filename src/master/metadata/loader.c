@@ -485,7 +485,8 @@ static void on_stat(struct storage_req *req)
 	bool absent = req->code == -ENOENT || req->code == -ENOTDIR;
 
 	outage_note(s->l, s->mount, req);
-	s->l->lookup_ms = loop_now_ms(s->l->o.loop) - s->asked_ms;
+	if (absent || !req->code)
+		s->l->lookup_ms = loop_now_ms(s->l->o.loop) - s->asked_ms;
 	if (!s->object && (absent || !req->code))
 		listing_policy_found(&s->l->policy, s->dir, s->name, s->len,
 				     !absent && S_ISREG(req->page.at[0].mode) &&

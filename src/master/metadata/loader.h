@@ -69,7 +69,7 @@ struct loader {
 	struct last_use use;
 	uint64_t n_lists, n_stats; /* asked of under-storage */
 	uint64_t n_asked;          /* requests, to know their order */
-	uint64_t lookup_ms;        /* the duration of the latest lookup there */
+	uint64_t lookup_ms;        /* of the latest lookup that it answered */
 	bool stopped;
 };
 

@@ -81,6 +81,8 @@ static bool add_page(struct pool *p, unsigned page)
 		set_use(p, victim, 0);
 	}
 	set_use(p, page, p->job);
+	p->refused -= p->refused_by[page] == p->job;
+	p->refused_by[page] = 0;
 	return true;
 }
 

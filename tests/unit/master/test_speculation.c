@@ -367,6 +367,19 @@ static void an_old_guess_is_listed_again_at_its_first_use(
 	assert_int_equal(n_lists() + n_stats(), requests + 2);
 }
 
+static void an_outage_confirms_no_guess(void **state ATTR_UNUSED)
+{
+	start_streak(0);
+	fake_ufs_remove(f.bucket, "018/x");
+	sim_run(f.loop, 6000);
+	fake_ufs_fail(f.bucket, 0, 1, -ETIMEDOUT);
+	assert_int_equal(stat_path(path_of(18, "/x"), false), 0);
+	sim_run(f.loop, 6000);
+	stat_path(path_of(18, "/x"), false); /* It starts a probe. */
+	sim_run(f.loop, 100);
+	assert_int_equal(stat_path(path_of(18, "/x"), false), -ENOENT);
+}
+
 /* The first directories have said nothing about the size of the others. */
 static void a_misleading_streak_wastes_little(void **state ATTR_UNUSED)
 {
@@ -628,6 +641,7 @@ TEST_MAIN(TEST_WITH(a_write_during_a_lookup_discards_its_sample),
 	  TEST_WITH(a_lookup_waits_for_a_slow_storage),
 	  TEST_WITH(an_old_guess_is_listed_again_at_its_first_use),
 	  TEST_WITH(many_uses_confirm_a_guessed_tree),
+	  TEST_WITH(an_outage_confirms_no_guess),
 	  TEST_WITH(misses_have_a_small_tree_listed),
 	  TEST_WITH(the_page_of_a_tree_neither_delays_nor_hides),
 	  TEST_WITH(a_large_tree_wastes_one_page),

@@ -278,6 +278,14 @@ static void a_minimum_above_the_floor_is_left_again(void **state ATTR_UNUSED)
 	assert_int_equal(f.limit.now, MAX);
 }
 
+static void measuring_again_costs_little(void **state ATTR_UNUSED)
+{
+	storage(200, 1000, 0);
+	run(100000);
+	run(600000);
+	assert_true(f.answered > 600 * 200 * 90 / 100);
+}
+
 static void bounds_may_be_equal(void **state ATTR_UNUSED)
 {
 	struct limit l;
@@ -448,6 +456,7 @@ TEST_MAIN(TEST_WITH(a_storage_far_away_gets_all_there_may_be),
 	  TEST_WITH(a_storage_that_gets_slow_for_good_is_learnt),
 	  TEST_WITH(a_latency_that_rises_under_load_is_learnt),
 	  TEST_WITH(a_minimum_above_the_floor_is_left_again),
+	  TEST_WITH(measuring_again_costs_little),
 	  TEST_WITH(bounds_may_be_equal), TEST(a_spread_is_no_queue),
 	  TEST(a_spread_is_no_queue_in_bursts),
 	  TEST(a_queue_is_found_despite_a_spread),
