@@ -49,8 +49,23 @@ def read_like_c(top, names):
     return size
 
 
+def allow_long_reads(cluster):
+    """Linux 6.18 cuts every READ for the page cache to the mountpoint's
+    read-ahead window, however long the program's read is.  Linux 7.3 does not.
+    acached leaves an administrator's window alone."""
+    if kernels.RUNNING < (7, 3):
+        device = os.stat(cluster.mountpoint).st_dev
+        path = "/sys/class/bdi/%d:%d/read_ahead_kb" % (os.major(device),
+                                                       os.minor(device))
+        if not os.access(path, os.W_OK):
+            pytest.skip("cannot write to " + path)
+        with open(path, "w") as f:
+            f.write("2048")
+
+
 def test_up_calls_a_file_costs(cluster, local):
     top, names = local("--set", "fuse.attr-ttl=60s")
+    allow_long_reads(cluster)
     size = sum(os.path.getsize(os.path.join(top, n)) for n in names)
     filled = [n for n in names if os.path.getsize(os.path.join(top, n))]
     cluster.fs("ls", "-R", "/")  # The first listing invalidates the root.
@@ -183,6 +198,7 @@ def test_large_files_are_read_in_large_pieces(cluster, workdir, tree):
     settle(top)
     cluster.start("--ufs", "file://" + top, "--set", "fuse.http=127.0.0.1:0",
                   "--set", "fuse.passthrough=off")
+    allow_long_reads(cluster)
     path = cluster.at("large")
 
     def read_uncached():
