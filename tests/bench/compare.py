@@ -4,11 +4,15 @@ Each binary runs each job once.  While a cost looks worse than another binary's,
 both run the job again, for up to --rounds runs.  A cost that is still worse
 then is a missed target.  A failed job or a wrong byte fails the benchmark.
 
+Some seeds also draw a sequence of jobs on one cache, which is compared as a
+whole (lib/compare_sequences.py).
+
 A cold job is also compared with an ideal (lib/compare_ideal.py).  With
 --heuristics, a job also runs without each heuristic that acts in it
 (tests/lib/heuristics.c).  The heuristic wins if a cost is then worse.
 """
 
+import functools
 import hashlib
 import json
 import os
@@ -17,6 +21,7 @@ import shutil
 import statistics
 
 import compare_ideal
+import compare_sequences
 from compare_jobs import FLOORS, RATIO, describe, draw, worse
 from compare_runs import Runs
 from measure import target
@@ -53,15 +58,15 @@ def is_suspect(costs, name):
         name.startswith(WITHOUT) and worse(costs[name], costs[OURS])
 
 
-def measure(world, runs, case, job, programs):
-    """Takes the path and the variables of each binary.  Returns the costs of
-    each run, for each binary that has completed one."""
+def measure(world, case, run, programs):
+    """Calls run() with the path and the variables of each binary.  Returns the
+    costs of each run, for each binary that has completed one."""
     costs = {name: [] for name in programs}
     names = list(programs)
     for turn in range(world.rounds):
         for name in reversed(names) if turn % 2 else names:
             try:
-                costs[name].append(runs.costs(job, *programs[name]))
+                costs[name].append(run(*programs[name]))
             except Problem as e:
                 if name == OURS:
                     raise
@@ -72,22 +77,40 @@ def measure(world, runs, case, job, programs):
     return {name: of for name, of in costs.items() if of}
 
 
-def measure_seed(world, runs, case, job, paths):
-    programs = {name: (path, {}) for name, path in paths.items()}
+def measure_job(world, runs, case, job, programs):
     with runs.data_of(job):
         if world.sizes.heuristics:
             path = heuristics_program(world)
-            programs.update({WITHOUT + name: (path, {"WITHOUT_HEURISTIC": name})
-                             for name in runs.used_heuristics(job, path)})
-        return {"costs": measure(world, runs, case, job, programs),
+            programs = programs | {
+                WITHOUT + name: (path, {"WITHOUT_HEURISTIC": name})
+                for name in runs.used_heuristics(job, path)}
+        run = functools.partial(runs.costs, job)
+        return {"costs": measure(world, case, run, programs),
                 "ideal": compare_ideal.is_cold(job) and
-                compare_ideal.measure_ideal(world, job),
-                "skipped": {k: why for k, why in world.skipped.items()
-                            if k.startswith(case + ",")}}
+                compare_ideal.measure_ideal(world, job)}
+
+
+def measure_sequence(world, runs, case, sequence, programs):
+    with runs.data_of(*sequence.jobs):
+        run = functools.partial(runs.sequence_costs, sequence)
+        return {"costs": measure(world, case, run, programs), "ideal": None}
+
+
+def drawn_cases(world):
+    """Yields each case's name, what was drawn, its description, and the
+    function that measures it."""
+    scale = world.sizes.drawn_scale
+    for seed in world.sizes.seeds:
+        job = draw(seed, scale)
+        yield "seed %d" % seed, job, describe(job), measure_job
+        if seed % compare_sequences.EVERY == 0:
+            sequence = compare_sequences.draw(seed, scale)
+            yield ("sequence %d" % seed, sequence,
+                   compare_sequences.describe(sequence), measure_sequence)
 
 
 class Saved:
-    """The measurements of each finished seed, for --resume."""
+    """The measurements of each finished case, for --resume."""
 
     def __init__(self, world, paths):
         self.dir = pathlib.Path(world.out, "compare-seeds")
@@ -97,25 +120,28 @@ class Saved:
             name: hashlib.sha256(pathlib.Path(path).read_bytes()).hexdigest()
             for name, path in paths.items()}]
 
-    def load(self, seed, job):
-        path = self.dir / ("%d.json" % seed)
-        if not self.resumes or not path.exists():
+    def path(self, case):
+        return self.dir / (case.replace(" ", "-") + ".json")
+
+    def load(self, case, description):
+        if not self.resumes or not self.path(case).exists():
             return None
-        key, found = json.loads(path.read_text())
-        return found if key == [self.setup, describe(job)] else None
+        key, found = json.loads(self.path(case).read_text())
+        return found if key == [self.setup, description] else None
 
-    def save(self, seed, job, found):
+    def save(self, case, description, found):
         new = self.dir / "new"
-        new.write_text(json.dumps([[self.setup, describe(job)], found]))
-        new.replace(self.dir / ("%d.json" % seed))
+        new.write_text(json.dumps([[self.setup, description], found]))
+        new.replace(self.path(case))
 
 
-def rows_of(case, job, found):
+def rows_of(case, description, found):
     for name, runs in found["costs"].items():
         row = {"case": case, "system": name, "runs": len(runs),
                **{cost: statistics.median(run[cost] for run in runs)
-                  for cost in (*FLOORS, "listing s", "first epoch s")},
-               "job": describe(job) if name == OURS else ""}
+                  for cost in (*FLOORS, "listing s", "first epoch s")
+                  if cost in runs[0]},
+               "job": description if name == OURS else ""}
         if found["ideal"]:
             row["× ideal"] = row["first epoch s"] / found["ideal"]["seconds"]
         yield row
@@ -131,14 +157,14 @@ def misses(world, case, costs):
 
 
 def typical(rows, name):
-    """Yields the median of each cost's ratio, over all jobs."""
+    """Yields the median of each cost's ratio, over all cases."""
     ours = {r["case"]: r for r in rows if r["system"] == OURS}
     for cost in FLOORS:
         if ratios := [ours[r["case"]][cost] / r[cost] for r in rows
-                      if r["system"] == name and r[cost]]:
+                      if r["system"] == name and r.get(cost)]:
             yield target("%s: median ratio (%s)" % (cost, name),
                          statistics.median(ratios), RATIO, at_most=True,
-                         case="%d jobs" % len(ratios))
+                         case="%d cases" % len(ratios))
 
 
 def wins(cases, heuristic):
@@ -156,17 +182,19 @@ def bench(world):
     paths = {OURS: world.program, **others}
     runs, saved = Runs(world), Saved(world, paths)
     rows, targets, cold, cases = [], [], [], {}
-    for seed in world.sizes.seeds:
-        job, case = draw(seed, world.sizes.drawn_scale), "seed %d" % seed
-        world.say("%s: %s" % (case, describe(job)))
+    programs = {name: (path, {}) for name, path in paths.items()}
+    for case, job, description, measure_case in drawn_cases(world):
+        world.say("%s: %s" % (case, description))
         with world.part(case):
-            if not (found := saved.load(seed, job)):
-                found = measure_seed(world, runs, case, job, paths)
-                saved.save(seed, job, found)
+            if not (found := saved.load(case, description)):
+                found = measure_case(world, runs, case, job, programs)
+                found["skipped"] = {k: why for k, why in world.skipped.items()
+                                    if k.startswith(case + ",")}
+                saved.save(case, description, found)
             world.skipped.update(found["skipped"])
             cases[case] = found["costs"]
             targets += misses(world, case, found["costs"])
-            rows += (own := list(rows_of(case, job, found)))
+            rows += (own := list(rows_of(case, description, found)))
             if found["ideal"]:
                 cold.append((job, found["ideal"], own))
     if rows and (failed := others.keys() - {r["system"] for r in rows}):

@@ -36,17 +36,17 @@ class Account:
         subprocess.run(["sh", "-ec", SET_UP, directory], check=True)
 
     @staticmethod
-    def give(*paths):
+    def give(*paths, uid=UID):
         for path in filter(os.path.exists, paths):
-            os.chown(path, UID, UID)
+            os.chown(path, uid, uid)
 
-    def argv(self, argv):
+    def argv(self, argv, uid=UID):
         """Runs a copy of the program, which may be in root's home."""
         program, *arguments = argv
         if program not in self.copies:
             to = os.path.join(self.dir, str(len(self.copies)))
             os.mkdir(to)
             self.copies[program] = shutil.copy(program, to + "/acached")
-        return ["setpriv", "--reuid=%d" % UID, "--regid=%d" % UID,
+        return ["setpriv", "--reuid=%d" % uid, "--regid=%d" % uid,
                 "--clear-groups", "--pdeathsig=KILL", self.copies[program],
                 *arguments]

@@ -25,8 +25,8 @@ UNEVEN = {
     "rarely-slow": REAL.but(other_share=0.01, other_ms=1000),
     "two-peaked": REAL.but(latency_ms=(140, 160), other_share=0.1, other_ms=10)}
 STORAGES = {**EVEN, **UNEVEN}
-# From this seed on, half of the storages are uneven.  ChangeLog names lower
-# seeds, so those keep their jobs.
+# From this seed on, half of the storages are uneven.  Commit messages name
+# lower seeds, so those keep their jobs.
 FIRST_UNEVEN = 1000
 SHAPES = {
     "flat": lambda n: "",
@@ -69,7 +69,9 @@ RATIO = 1.5
 # A smaller difference is noise, or matters to nobody.
 FLOORS = {"requests": 10, "MiB fetched": 4, "CPU s": 0.1, "peak MiB": 16,
           "longest lookup s": 0.1, "longest open s": 0.1, "longest read s": 0.1,
-          "longest save s": 0.1, "seconds": 0.5}
+          "longest save s": 0.1, "seconds": 0.5,
+          # Only sequences of jobs have these.
+          "MiB left": 16, "MiB fetched again": 4}
 
 
 def draw_files(job, rng, scale):
@@ -110,6 +112,8 @@ def draw(seed, scale=1):
         job.saving = "nothing"
     if job.access == "mmap":  # A page fault would hold up all Python threads.
         job.readers = 1
+    job.data, job.out, job.account = "data", "out", 0
+    job.cache_size = "160MB" if job.cache == "small" else "4GB"
     draw_files(job, rng, scale)
     count, most = SAVES[job.saving]
     job.saves = {"out/step%d/%d.out" % (n % 3, n):
@@ -130,9 +134,9 @@ def worse(ours, theirs):
     """Takes the costs of each run of two binaries.  Returns both medians of
     each cost that is RATIO times as high, if the runs' ranges are apart."""
     found = {}
-    for cost, floor in FLOORS.items():
+    for cost in filter(FLOORS.get, ours[0]):
         a, b = ([run[cost] for run in runs] for runs in (ours, theirs))
         medians = statistics.median(a), statistics.median(b)
-        if medians[0] >= RATIO * medians[1] and min(a) > max(b) + floor:
+        if medians[0] >= RATIO * medians[1] and min(a) > max(b) + FLOORS[cost]:
             found[cost] = medians
     return found

@@ -1,4 +1,4 @@
-"""Runs a drawn job with one binary, and measures its costs.
+"""Runs a drawn job or sequence with one binary, and measures its costs.
 
 `acached run` has an ordinary account and a memory cgroup.  The memory is that
 group's anonymous and shared memory, less that of the job's own program.  The
@@ -16,15 +16,17 @@ import sys
 import time
 
 import acached
+import compare_sequences
 import rgw
 import s3_model
-from account import Account
+from account import UID, Account
 from cgroup import MemoryGroup
 from compare_jobs import MIB, STORAGES
 from readers import drawn
 from world import Problem, drop_pages_below, remove
 
 LIMIT_S, SAMPLE_S = 120, 0.025
+UIDS = UID, 1  # The second account is daemon.
 OLD_KERNEL = {"ACACHED_TEST_NO_DIRECT_MMAP": "1", "ACACHED_TEST_NO_RESEND": "1"}
 
 
@@ -55,6 +57,28 @@ class Meter:
         self.peak = max(self.peak, min(before, self.anonymous_bytes()) - own)
 
 
+@contextlib.contextmanager
+def small_disk(path):
+    """Mounts a new file system that all accounts may use.  Yields a function
+    that returns the MiB which its files take."""
+    def taken_mib():
+        subprocess.run(["sync", "--file-system", path], check=True)
+        return (empty - shutil.disk_usage(path).free) / MIB
+
+    path.mkdir()
+    image = path.with_suffix(".image")
+    subprocess.run(["mkfs.ext4", "-q", "-m0", "-b4096", "-i16384", image,
+                    "%dM" % compare_sequences.DISK_MIB], check=True,
+                   stdout=subprocess.DEVNULL)
+    subprocess.run(["mount", "-o", "loop", image, path], check=True)
+    try:
+        path.chmod(0o1777)
+        empty = shutil.disk_usage(path).free
+        yield taken_mib
+    finally:
+        subprocess.run(["umount", "--lazy", path], check=True)
+
+
 class Runs:
     def __init__(self, world):
         self.world = world
@@ -64,12 +88,14 @@ class Runs:
         self.top = pathlib.Path(world.path("job"))
 
     @contextlib.contextmanager
-    def data_of(self, job):
+    def data_of(self, *jobs):
         self.world.server.request("PUT", drawn.BUCKET)
-        for name, size in job.reads.items():
-            self.bucket.save(name, drawn.contents(name, size), size)
-        for name, size in job.others.items():
-            self.bucket.request("PUT", "%s?generate=%d" % (name, size)).read()
+        for job in {job.data: job for job in jobs}.values():
+            for name, size in job.reads.items():
+                self.bucket.save(name, drawn.contents(name, size), size)
+            for name, size in job.others.items():
+                self.bucket.request("PUT",
+                                    "%s?generate=%d" % (name, size)).read()
         try:
             yield
         finally:
@@ -77,23 +103,27 @@ class Runs:
 
     def command(self, program, job):
         if job.access == "--s3":
-            storages = ["--s3"]
+            options = ["--s3"]
         else:
-            storages = ["--ufs", "s3://%s/data" % drawn.BUCKET, "data", "-o",
-                        "ro"]
+            options = ["--ufs", "s3://%s/%s" % (drawn.BUCKET, job.data),
+                       job.data, "-o", "ro"]
             if job.saves:
-                storages += ["--ufs", "s3://%s/out" % drawn.BUCKET, "out"]
+                options += ["--ufs", "s3://%s/%s" % (drawn.BUCKET, job.out),
+                            job.out]
+        if job.cache_size:
+            options += ["--cache-size", job.cache_size]
         return self.account.argv([
             program, "run", "-q", "--cache-dir", str(self.top / "cache"),
-            "--cache-size", "160MB" if job.cache == "small" else "4GB",
-            *storages, "--", sys.executable, "-S", self.script, "job.json"])
+            *options, "--", sys.executable, "-S", self.script, "job.json"],
+            UIDS[job.account])
 
     def clean_up(self, group):
         for pid in group.pids():
             with contextlib.suppress(ProcessLookupError):
                 os.kill(pid, signal.SIGKILL)
         for mountpoint, *_ in acached.mounts_below(str(self.top)):
-            subprocess.run(["umount", "--lazy", mountpoint], check=False)
+            if mountpoint != str(self.top / "cache"):
+                subprocess.run(["umount", "--lazy", mountpoint], check=False)
         group.remove()
 
     def run(self, job, program, variables, **changes):
@@ -127,20 +157,33 @@ class Runs:
                 "CPU s": sum(meter.cpu.values()) + own.pop("system"),
                 "peak MiB": meter.peak / MIB, **own, "seconds": seconds}
 
-    def check_saves(self, job):
-        stored = {n for n in self.bucket.names("out/") if not n.endswith("/")}
-        if stored != job.saves.keys() - job.removes:
+    def check_saves(self, *jobs):
+        wanted = {}
+        for job in jobs:
+            wanted = {name: size for name, size in (wanted | job.saves).items()
+                      if name not in job.removes}
+        stored = {n for n in self.bucket.names("out") if not n.endswith("/")}
+        if stored != wanted.keys():
             raise Problem("the bucket has the wrong saves: %s" % sorted(stored))
-        for name in stored:
+        for name, size in wanted.items():
             if self.bucket.request("GET", name).read() != b"".join(
-                    drawn.contents(name, job.saves[name])):
+                    drawn.contents(name, size)):
                 raise Problem("the bucket has wrong bytes in " + name)
+
+    @contextlib.contextmanager
+    def fresh_node(self):
+        self.top.mkdir()
+        try:
+            yield
+        finally:
+            remove(self.top)
+            for name in list(self.bucket.names("out")):
+                self.bucket.remove(name)
 
     def costs(self, job, program, variables):
         """Raises Problem if the job fails, or if a byte is wrong."""
-        self.top.mkdir()
-        self.account.give(self.top)
-        try:
+        with self.fresh_node():
+            self.account.give(self.top)
             if job.cache in ("warm", "on-disk"):
                 with self.world.relay.behaving(s3_model.INSTANT):
                     self.run(job, program, {}, reading="all", piece=MIB,
@@ -151,10 +194,21 @@ class Runs:
                 found = self.run(job, program, variables)
             self.check_saves(job)
             return found
-        finally:
-            remove(self.top)
-            for name in list(self.bucket.names("out/")):
-                self.bucket.remove(name)
+
+    def sequence_costs(self, sequence, program, variables):
+        """Raises Problem if a job fails, or if a byte is wrong."""
+        costs = []
+        with self.fresh_node(), small_disk(self.top / "cache") as taken_mib:
+            for done, job in enumerate(sequence.jobs, 1):
+                folders = self.top / job.data, self.top / job.out
+                for folder in folders:
+                    folder.mkdir(parents=True, exist_ok=True)
+                self.account.give(self.top, *folders, uid=UIDS[job.account])
+                with self.world.relay.behaving(STORAGES[job.storage]):
+                    found = self.run(job, program, variables)
+                costs.append({**found, "MiB left": taken_mib()})
+                self.check_saves(*sequence.jobs[:done])
+        return compare_sequences.total(sequence, costs)
 
     def used_heuristics(self, job, program):
         """Takes acached_heuristics.  Returns the names of those that act."""

@@ -2,10 +2,10 @@
 
     drawn.py JOB.json
 
-It reads ./data and saves to ./out, or uses the same prefixes of the bucket
-through $AWS_ENDPOINT_URL_S3.  It compares every byte that it reads, and prints
-JSON: its longest call of each kind, its system time, and the time until the end
-of its listing and of its first epoch.
+It reads from one folder and saves to another, or uses the same prefixes of the
+bucket through $AWS_ENDPOINT_URL_S3.  It compares every byte that it reads, and
+prints JSON: its longest call of each kind, its system time, and the time until
+the end of its listing and of its first epoch.
 """
 
 import concurrent.futures
@@ -89,8 +89,8 @@ class Folder:
     remove = staticmethod(os.remove)
 
     @staticmethod
-    def names():
-        walk = os.walk("data")
+    def names(prefix):
+        walk = os.walk(prefix)
         while step := timed("lookup", next, walk, None):
             yield from (step[0] + "/" + name for name in step[2])
 
@@ -142,8 +142,8 @@ class Bucket(threading.local):
     def remove(self, name):
         self.request("DELETE", name).read()
 
-    def names(self, prefix="data/"):
-        query = {"list-type": 2, "prefix": prefix}
+    def names(self, prefix):
+        query = {"list-type": 2, "prefix": prefix + "/"}
         while True:
             page = timed("lookup", self.request, "GET",
                          "?" + urllib.parse.urlencode(query)).read().decode()
@@ -214,7 +214,7 @@ def main(path):
         if job.access == "--s3" else Folder
     began = time.monotonic()
     if job.finding == "listing" and \
-            sorted(files.names()) != sorted([*job.reads, *job.others]):
+            sorted(files.names(job.data)) != sorted([*job.reads, *job.others]):
         raise ValueError("wrong names in the listing")
     ends = [time.monotonic() - began]
     if job.reading == "indexed":  # It finds the records by reading everything.

@@ -9,9 +9,11 @@ import pytest
 
 import acached
 import cgroup
+import released
 from bench_runs import bench_module, run_tiny
 
 jobs = bench_module("compare_jobs")
+sequences = bench_module("compare_sequences")
 
 
 def test_the_jobs_have_every_choice_and_repeat_by_their_seeds():
@@ -24,8 +26,19 @@ def test_the_jobs_have_every_choice_and_repeat_by_their_seeds():
 def test_only_high_seeds_have_uneven_storages():
     assert {jobs.draw(n).storage for n in range(1001, 1061)} == \
         jobs.STORAGES.keys()
-    job = jobs.draw(123)  # ChangeLog describes it.
+    job = jobs.draw(123)  # Commit messages describe it.
     assert (job.shape, job.readers, job.storage) == ("samples", 128, "far")
+
+
+def test_the_sequences_of_a_release_have_every_choice():
+    drawn = [sequences.draw(seed) for seed in range(1001, 1151)
+             if seed % sequences.EVERY == 0]
+    for name, values in sequences.CHOICES.items():
+        assert {getattr(sequence, name) for sequence in drawn} == set(values)
+    for name, values in sequences.JOB_CHOICES.items():
+        assert {getattr(job, name) for sequence in drawn
+                for job in sequence.jobs} == set(values)
+    assert drawn[0] == sequences.draw(1005) != drawn[1]
 
 
 @pytest.mark.parametrize("ours, theirs, is_worse", [
@@ -42,8 +55,8 @@ def test_a_cost_is_worse_only_beyond_noise(ours, theirs, is_worse):
 
 
 @pytest.fixture
-def compare(workdir, tmp_path):
-    """Compares acached with a wrapper that runs a shell script first."""
+def compare_seed(workdir, tmp_path):
+    """Compares a wrapper that runs a shell script with acached itself."""
     try:
         cgroup.MemoryGroup(1 << 30).remove()
     except cgroup.Unavailable as e:
@@ -51,10 +64,7 @@ def compare(workdir, tmp_path):
     os.chmod(workdir, 0o755)
     program = shutil.copy(acached.binary(), workdir)
 
-    def run(script, *options, **wanted):
-        wanted["storage"] = "near"
-        seed = next(n for n in range(10000)
-                    if vars(jobs.draw(n, 0.001)).items() >= wanted.items())
+    def run(seed, script, *options):
         wrapper = tmp_path / "wrapper"
         wrapper.write_text('#!/bin/sh\nrun() { %s "$@"; }\n%s\n' % (program,
                                                                    script))
@@ -64,6 +74,54 @@ def compare(workdir, tmp_path):
                         "--tools", os.path.dirname(acached.binary()) +
                         "/tests/bench", *options)
     return run
+
+
+@pytest.fixture
+def compare(compare_seed):
+    """Compares a single job that has the wanted properties."""
+    def run(script, *options, **wanted):
+        wanted["storage"] = "near"
+        seed = next(n for n in range(10000) if n % sequences.EVERY and
+                    vars(jobs.draw(n, 0.001)).items() >= wanted.items())
+        return compare_seed(seed, script, *options)
+    return run
+
+
+def seed_of_sequence(scale, **wanted):
+    """The first seed whose sequence has those properties."""
+    wanted["storage"] = "near"
+    return next(n for n in range(0, 10000, sequences.EVERY)
+                if jobs.draw(n, 0.001).storage == "near" and
+                vars(sequences.draw(n, scale)).items() >= wanted.items())
+
+
+def missed_in_sequence(result):
+    return {t["target"].partition(":")[0] for t in result["targets"]
+            if t["result"] == "MISS" and "sequence" in t["row"]["case"]}
+
+
+@pytest.mark.parametrize("script, missed", [
+    ('run "$@"', set()),
+    ('run "$@" && fallocate -l 50M cache/$$', {"MiB left"}),
+    ('rm -rf cache/acached-$(id -u); run "$@"', {"MiB fetched again"})],
+    ids=["same", "space", "cold"])
+def test_a_sequence_shows_what_jobs_leave_behind(compare_seed, script, missed):
+    seed = seed_of_sequence(1 / 16, accounts=2, data_sets=1, sizes="medium")
+    result = compare_seed(seed, script)
+    assert missed_in_sequence(result) & {"MiB left",
+                                         "MiB fetched again"} == missed
+
+
+def test_a_sequence_shows_that_release_0_8_exceeds_its_cache_size(compare_seed):
+    programs = []
+    for release in (released.PREVIOUS, released.RELEASE_0_7):
+        program, why = released.program(release)
+        if not program:
+            pytest.skip(why)
+        programs.append(program)
+    result = compare_seed(1135, "", "--size=quick", "--rounds=1",
+                          "--program", programs[0], "--against", programs[1])
+    assert "MiB left" in missed_in_sequence(result)
 
 
 @pytest.mark.parametrize("access", ["read", "mmap", "--s3"])
