@@ -382,6 +382,8 @@ int raft_disk_open(struct raft_disk **out, struct loop *l, const char *dir,
 
 	if (!rv)
 		rv = raft_files_check(dir, &begun, err);
+	if (!rv)
+		raft_files_release_space(dir, SEGMENT_BYTES / 2);
 	d->member.empty = !begun;
 	d->member.joins = access(joins, F_OK) == 0;
 	free(joins);
@@ -438,6 +440,7 @@ const struct raft_member *raft_disk_member(const struct raft_disk *d)
 void raft_disk_close(struct raft_disk *d)
 {
 	raft_uv_close(&d->io);
+	raft_files_release_space(d->dir, SEGMENT_BYTES / 2);
 	free(d->dir);
 	free(d);
 }

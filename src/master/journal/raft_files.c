@@ -6,10 +6,12 @@
 #include <fcntl.h>
 #include <inttypes.h>
 #include <isa-l/crc.h>
+#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/crc32c.h"
@@ -564,6 +566,50 @@ int raft_files_check(const char *dir, bool *begun, struct err *err)
 	free(l.closed);
 	free(l.open);
 	return rv;
+}
+
+/* Releasing unused space. */
+
+#define COPY_NAME "copy.part"
+#define IS_A_COPY S_ISVTX /* Linux ignores this bit on a regular file. */
+
+/* The directory needs no sync, because both files have the same bytes. */
+static void replace_by_copy(const struct listing *l, const char *name,
+			    mode_t mode)
+{
+	struct bytes b;
+	struct err err;
+
+	if (read_file(l, name, &b, &err))
+		return;
+	if (io_make_file(l->fd, COPY_NAME, b.at, b.len) ||
+	    fchmodat(l->fd, COPY_NAME, mode | IS_A_COPY, 0) < 0 ||
+	    renameat(l->fd, COPY_NAME, l->fd, name) < 0)
+		unlinkat(l->fd, COPY_NAME, 0);
+	free(b.at);
+}
+
+void raft_files_release_space(const char *dir, size_t below_bytes)
+{
+	struct listing l = { .dir = dir };
+	struct statfs fs;
+	struct stat st;
+	struct err err;
+
+	l.fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+	if (l.fd < 0)
+		return;
+	if (fstatfs(l.fd, &fs) == 0 && fs.f_type == BTRFS_SUPER_MAGIC &&
+	    list_files(&l, &err) == 0)
+		for (size_t i = 0; i < l.n_closed; i++)
+			if (fstatat(l.fd, l.closed[i], &st, 0) == 0 &&
+			    !(st.st_mode & IS_A_COPY) &&
+			    (size_t)st.st_size < below_bytes)
+				replace_by_copy(&l, l.closed[i],
+						st.st_mode & ACCESSPERMS);
+	close(l.fd);
+	free(l.closed);
+	free(l.open);
 }
 
 /* Reading. */

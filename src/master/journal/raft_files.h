@@ -33,6 +33,15 @@
 int raft_files_check(const char *dir, bool *begun, struct err *err) MUST_CHECK;
 
 /*
+ * libraft allocates a whole segment, and truncates it on closing.  Btrfs frees
+ * no part of an extent that is still in use, so there each start of a master
+ * would keep a whole segment's space.  This replaces closed segments that are
+ * shorter than `below_bytes` by copies, once.  After an error, a segment stays
+ * as it is.  libraft must not have the directory open.
+ */
+void raft_files_release_space(const char *dir, size_t below_bytes);
+
+/*
  * Calls with each command of the log that lies in `dir`, oldest first, until
  * `fn` returns false.  Any thread, while raft writes: what is not whole yet is
  * the end.

@@ -23,12 +23,16 @@ def shell(node: SmallNode, script: str) -> None:
     subprocess.run(["sh", "-ec", script], cwd=node.dir, check=True)
 
 
-def set_quota(node: SmallNode, free_mib: int) -> None:
-    """With 0, not even a directory can be created."""
+def charged_bytes(node: SmallNode) -> int:
     shown = subprocess.run("sync -f .; btrfs qgroup show --raw -f .",
                            shell=True, cwd=node.cache, check=True,
                            capture_output=True)
-    used = int(shown.stdout.splitlines()[-1].split()[1])
+    return int(shown.stdout.splitlines()[-1].split()[1])
+
+
+def set_quota(node: SmallNode, free_mib: int) -> None:
+    """With 0, not even a directory can be created."""
+    used = charged_bytes(node)
     shell(node, f"btrfs qgroup limit {used + free_mib * MIB} cache")
     if not free_mib:
         with pytest.raises(OSError, match="quota"):
@@ -53,6 +57,18 @@ def test_a_job_starts_on_a_full_quota(btrfs: SmallNode, name: str,
     btrfs.sh(f"--ufs s3://bucket/{name} data --read-only", "ls data")
     assert btrfs.cached_bytes() > 40 * MIB
     btrfs.sh(f"--ufs s3://bucket/{name} data --read-only", READ)
+
+
+def test_ended_jobs_keep_no_space_for_their_journals(btrfs: SmallNode) -> None:
+    """Each job allocates a segment of 16 MiB, and writes a few blocks of it."""
+    btrfs.put("a", 2 * MIB / btrfs.size, 4096)
+    for kills in 0, 2:
+        for _ in range(kills):
+            btrfs.kill(btrfs.hold("a", "--read-only"))
+        btrfs.read("a")
+        assert charged_bytes(btrfs) < 8 * MIB
+    segments = btrfs.root.glob("*/master/raft/0*")
+    assert sum(path.stat().st_size > 8192 for path in segments) == 4
 
 
 def test_jobs_start_together_on_a_full_quota(btrfs: SmallNode) -> None:
