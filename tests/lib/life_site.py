@@ -146,8 +146,9 @@ class Storage:
         self.s3.delete_object(Bucket=self.name, Key=key)
 
     def keys(self, prefix):
-        found = self.s3.list_objects_v2(Bucket=self.name, Prefix=prefix)
-        return {o["Key"] for o in found.get("Contents", ())}
+        pages = self.s3.get_paginator("list_objects_v2").paginate(
+            Bucket=self.name, Prefix=prefix)
+        return {o["Key"] for page in pages for o in page.get("Contents", ())}
 
 
 class Site:
