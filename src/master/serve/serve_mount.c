@@ -163,7 +163,8 @@ static void prepare_root(struct mount_op *op)
 		return;
 	if (!op->reply.updated && op->known)
 		known_dirs_end(tree(op->term), v.root, op->known);
-	loader_prepare_outage(&op->term->loader, v.root);
+	if (term_may_list_unasked(op->term))
+		loader_prepare_outage(&op->term->loader, v.root);
 }
 
 /* The mount stands, whatever has become of the record. */

@@ -78,11 +78,14 @@ static void renamed(struct term *t, const struct namespace_result *res)
 	}
 }
 
-/* Leftovers are compared with the job's listings, which a sync would replace.
- */
+bool term_may_list_unasked(const struct term *t)
+{
+	return !t->o.leftovers || !leftovers_are_inherited(t->o.leftovers);
+}
+
 static void update_syncer(struct term *t)
 {
-	if (!t->o.leftovers || !leftovers_are_inherited(t->o.leftovers))
+	if (term_may_list_unasked(t))
 		syncer_update(&t->syncer);
 }
 

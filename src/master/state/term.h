@@ -120,6 +120,10 @@ struct term *term_begin(const struct term_options *o);
 void term_answer(struct term *t, struct rpc_call *call, const void *req,
 		 rpc_handler handler);
 
+/* False while the leftovers of an earlier run are persisted.  They are compared
+ * with the names and versions that it knew, which a listing would replace. */
+bool term_may_list_unasked(const struct term *t);
+
 /* Call for each record that is applied while the term serves or drains. */
 void term_applied(struct term *t, const struct journal_record *record,
 		  const struct namespace_result *res);

@@ -278,7 +278,6 @@ def test_a_sync_does_not_replace_the_jobs_listing(job, s3):
     assert s3.files() == before | {".ID/3.kept/model": b"3\n"}
 
 
-@full
 def test_a_pointer_counts_without_a_listing(job, s3):
     s3.stuck = ""
     job.run("true")
