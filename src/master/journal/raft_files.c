@@ -570,30 +570,55 @@ int raft_files_check(const char *dir, bool *begun, struct err *err)
 
 /* Releasing unused space. */
 
-#define COPY_NAME "copy.part"
-#define IS_A_COPY S_ISVTX /* Linux ignores this bit on a regular file. */
+#define IS_A_COPY  S_ISVTX /* Linux ignores this bit on a regular file. */
+#define COPIES_MAX 16      /* for each call, as each delays a start or stop */
 
-/* The directory needs no sync, because both files have the same bytes. */
-static void replace_by_copy(const struct listing *l, const char *name,
+/*
+ * libraft removes files named tmp-* when it starts.  Each copy has its own
+ * name, because older versions of Btrfs can lose a renamed file in a power cut
+ * if its old name is used again.
+ */
+static bool replace_by_copy(const struct listing *l, const char *name,
 			    mode_t mode)
 {
+	char copy[sizeof("tmp-") + NAME_LEN];
 	struct bytes b;
 	struct err err;
+	size_t at, len;
+	bool is_done;
 
 	if (read_file(l, name, &b, &err))
-		return;
-	if (io_make_file(l->fd, COPY_NAME, b.at, b.len) ||
-	    fchmodat(l->fd, COPY_NAME, mode | IS_A_COPY, 0) < 0 ||
-	    renameat(l->fd, COPY_NAME, l->fd, name) < 0)
-		unlinkat(l->fd, COPY_NAME, 0);
+		return false;
+	snprintf(copy, sizeof(copy), "tmp-%s", name);
+	is_done = walk_batches(&b, &at, &len) && at == b.len &&
+		  io_make_file(l->fd, copy, b.at, b.len) == 0 &&
+		  fchmodat(l->fd, copy, mode | IS_A_COPY, 0) == 0 &&
+		  renameat(l->fd, copy, l->fd, name) == 0 && fsync(l->fd) == 0;
+	if (!is_done)
+		unlinkat(l->fd, copy, 0);
 	free(b.at);
+	return is_done;
+}
+
+static void replace_short_segments(const struct listing *l, size_t below_bytes)
+{
+	unsigned copies = 0;
+	struct stat st;
+
+	for (size_t i = 0; i < l->n_closed && copies < COPIES_MAX; i++) {
+		if (fstatat(l->fd, l->closed[i], &st, 0) < 0 ||
+		    st.st_mode & IS_A_COPY || (size_t)st.st_size >= below_bytes)
+			continue;
+		if (!replace_by_copy(l, l->closed[i], st.st_mode & ACCESSPERMS))
+			return;
+		copies++;
+	}
 }
 
 void raft_files_release_space(const char *dir, size_t below_bytes)
 {
 	struct listing l = { .dir = dir };
 	struct statfs fs;
-	struct stat st;
 	struct err err;
 
 	l.fd = open(dir, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
@@ -601,12 +626,7 @@ void raft_files_release_space(const char *dir, size_t below_bytes)
 		return;
 	if (fstatfs(l.fd, &fs) == 0 && fs.f_type == BTRFS_SUPER_MAGIC &&
 	    list_files(&l, &err) == 0)
-		for (size_t i = 0; i < l.n_closed; i++)
-			if (fstatat(l.fd, l.closed[i], &st, 0) == 0 &&
-			    !(st.st_mode & IS_A_COPY) &&
-			    (size_t)st.st_size < below_bytes)
-				replace_by_copy(&l, l.closed[i],
-						st.st_mode & ACCESSPERMS);
+		replace_short_segments(&l, below_bytes);
 	close(l.fd);
 	free(l.closed);
 	free(l.open);

@@ -35,9 +35,9 @@ int raft_files_check(const char *dir, bool *begun, struct err *err) MUST_CHECK;
 /*
  * libraft allocates a whole segment, and truncates it on closing.  Btrfs frees
  * no part of an extent that is still in use, so there each start of a master
- * would keep a whole segment's space.  This replaces closed segments that are
- * shorter than `below_bytes` by copies, once.  After an error, a segment stays
- * as it is.  libraft must not have the directory open.
+ * would keep a whole segment's space.  This replaces a few closed segments that
+ * are shorter than `below_bytes` by copies, each once.  It stops at an error,
+ * and that segment stays as it is.  libraft must not have the directory open.
  */
 void raft_files_release_space(const char *dir, size_t below_bytes);
 
