@@ -6,6 +6,7 @@ import glob
 import json
 import os
 import random
+import re
 import shutil
 import subprocess
 import sys
@@ -37,6 +38,9 @@ VOLATILE = {"ResponseMetadata", "LastModified", "VersionId", "UploadId", "Name",
             "NextContinuationToken", "DeleteMarkerVersionId"}
 VOLATILE_HEADERS = {"last-modified", "x-amz-version-id", "location",
                     "x-amz-copy-source-version-id"}
+# For an encrypted object whose key ends in a slash, MinIO's HeadObject gives
+# the ETag in its encrypted form, which differs between any two uploads.
+ENCRYPTED_ETAG = re.compile(r'"2000[0-9a-f]{92}"')
 # These describe the request or the connection.
 TRANSIENT = ("date", "connection", "transfer-encoding", "x-amz-request-id",
              "x-amz-id-2", "x-ratelimit-")
@@ -62,6 +66,8 @@ def without(value, names: set[str]):
                 if k not in names}
     if isinstance(value, list):
         return [without(v, names) for v in value]
+    if isinstance(value, str) and ENCRYPTED_ETAG.fullmatch(value):
+        return "encrypted"
     return value
 
 
@@ -93,6 +99,9 @@ class Program:
             own = self.storage.get_object(Bucket=self.bucket, **arguments)
             assert s3_writes.etag(own["Body"].read()) == got["Body"]
             assert lasting(own["ResponseMetadata"]["HTTPHeaders"]) == headers
+        elif ENCRYPTED_ETAG.fullmatch(headers.get("etag", "")):
+            own = self.storage.head_object(Bucket=self.bucket, **arguments)
+            assert own["ETag"] == headers.pop("etag")
         elif name != "head_object":
             headers.pop("content-length", None)  # of a volatile document
         self.results.append((
