@@ -197,8 +197,10 @@ def bench(world):
             rows += (own := list(rows_of(case, description, found)))
             if found["ideal"]:
                 cold.append((job, found["ideal"], own))
-    if rows and (failed := others.keys() - {r["system"] for r in rows}):
-        raise Problem("%s has failed every job" % min(failed))
+    for kind in "seed", "sequence":
+        ran = {r["system"] for r in rows if r["case"].startswith(kind)}
+        if ran and (failed := others.keys() - ran):
+            raise Problem("%s has failed every %s" % (min(failed), kind))
     targets += [t for name in others for t in typical(rows, name)]
     targets += compare_ideal.worst(cold)
     if world.sizes.heuristics:

@@ -28,7 +28,8 @@ import acached
 import rgw
 
 STATES = os.path.join(acached.TOP, "tests", "state")
-PREVIOUS = "d5188cf6"  # the commit of release 0.8.0
+RELEASE_0_8 = "d5188cf6"  # Its jobs exceed their --cache-size.
+PREVIOUS = RELEASE_0_8
 RELEASE_0_7 = "465326dc"  # the last release without the pool
 RELEASE_0_6 = "5f0e67af"  # the last release with format 9
 NEWEST_FORMAT = 11

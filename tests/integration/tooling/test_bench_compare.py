@@ -114,7 +114,7 @@ def test_a_sequence_shows_what_jobs_leave_behind(compare_seed, script, missed):
 
 def test_a_sequence_shows_that_release_0_8_exceeds_its_cache_size(compare_seed):
     programs = []
-    for release in (released.PREVIOUS, released.RELEASE_0_7):
+    for release in (released.RELEASE_0_8, released.RELEASE_0_7):
         program, why = released.program(release)
         if not program:
             pytest.skip(why)

@@ -144,6 +144,7 @@ class Site:
         self.masters, self.clients = nodes[:3], nodes[3:]
         self.seed, self.rng = seed, random.Random(seed)
         self.jobs, self.persists, self.loads = [], [], 0
+        self.fetched_again = 0
         self.pool = concurrent.futures.ThreadPoolExecutor(8)
         self.begun = time.monotonic()
 
@@ -177,6 +178,7 @@ class Site:
                       "--option=s3.path-style=true",
                       "--option=s3.endpoint=" + self.storage.proxy.endpoint)
         first.run("fs", "load", "/data/warm")
+        self.storage.proxy.reset()
         self.storage.proxy.inject(LATENCY)
         self.jobs = [Job(node, self.seed, self.clients)
                      for node in self.clients]
@@ -199,6 +201,8 @@ class Site:
                         for name, count in counts.items()])
 
         before = [job.counts() for job in self.jobs]
+        self.masters[0].run("fs", "load", "/data/warm")
+        self.fetched_again += self.gets("data/warm")
         self.storage.proxy.reset()
         self.masters[0].run("fs", "free", "/data/cold")
         acached.wait_for("the jobs advance", have_advanced, 60)
@@ -208,10 +212,21 @@ class Site:
             node.assert_runs_installed_binary()
 
     def leader(self, asked):
-        name, = (m["address"].partition(":")[0] for m in
-                 asked.ask("admin", "quorum")["masters"]
-                 if m["role"] == "leader")
+        name, = acached.wait_for("a master leads", lambda: [
+            m["address"].partition(":")[0]
+            for m in asked.ask("admin", "quorum")["masters"]
+            if m["role"] == "leader"])
         return next(node for node in self.masters if node.name == name)
+
+    def make_leader(self, node, asked):
+        """A busy leader of 0.8.0 can lose its leadership at any time."""
+        def leads():
+            if self.leader(asked) is node:
+                return True
+            asked.run("admin", "quorum", "transfer", node.name)
+            return False
+
+        acached.wait_for("%r leads" % node, leads)
 
     def wait_for_doctor(self, node):
         def finds_no_problem():
@@ -265,13 +280,13 @@ class Site:
         directory = "data/load-%d" % self.loads
         keys = ["%s/shard-%d" % (directory, i) for i in range(LOADED_FILES)]
         self.upload(keys)
-        other.run("admin", "quorum", "transfer", victim.name)
+        self.make_leader(victim, other)
         proxy.inject({"fault": "stall", "key": "/%s/" % directory,
                       "after": rng.randrange(LOADED_FILES)}, LATENCY)
         load = Load(client, directory)
         acached.wait_for("the load is held up",
                          lambda: proxy.held() or not load.is_running())
-        assert self.leader(other) is victim
+        self.make_leader(victim, other)
         self.start_uploads()
         assert load.is_running(), load.finish()
         victim.kill_tree()
@@ -331,6 +346,9 @@ class Site:
         self.wait_for_doctor(first)
         assert self.storage.keys("out/") == set(expected)
         assert not self.wrong_objects(expected)
+        # A reader may turn to another worker while the first one restarts.
+        self.say("cached files that were fetched again:", self.fetched_again)
+        assert self.fetched_again < len(rolling_job.WARM)
 
 
 @pytest.fixture
