@@ -101,6 +101,7 @@ def test_a_cache_that_others_have_crowded_out_is_a_fault(cluster, bucket,
 
     site = Site(cluster, bucket, workdir, 32, MIB)
     for others, expected in (58, []), (88, ["cache_dir_failed"]), (0, []):
+        cluster.wait_idle()  # The last files may still be entering the cache.
         cluster.fs("free", "/s3")
         acached.wait_for("the cache is empty", lambda: site.cached() < 5)
         site.others_use(others)
