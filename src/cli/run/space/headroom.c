@@ -1,12 +1,14 @@
 /* Implements headroom.h. */
 #include "cli/run/space/headroom.h"
 
+#include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/file.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 #include <sys/statvfs.h>
 #include <unistd.h>
 
@@ -18,7 +20,8 @@
 #include "runtime/system/clock.h"
 #include "runtime/system/rlimits.h"
 
-#define SLOT_BYTES (UINT64_C(2) << 20)
+#define SLOT_BYTES    (UINT64_C(2) << 20)
+#define SEGMENT_BYTES (LEDGER_JOURNAL_BYTES / 3)
 
 enum {
 	SLOT_FILES = 16,
@@ -243,13 +246,33 @@ bool headroom_regain(const char *root, const char *slot)
 			     (struct amount){ SLOT_BYTES, SLOT_FILES });
 }
 
+/* A killed master leaves its open segments, and the next one frees them before
+ * it allocates its own.  It first checks that there is room for one more. */
+static uint64_t headroom_journal_bytes(const char *slot)
+{
+	char *path = mem_printf("%s/master/raft", slot);
+	DIR *d = opendir(path);
+	const struct dirent *e;
+	uint64_t held = 0;
+	struct stat st;
+
+	while (d && (e = readdir(d)))
+		if (strncmp(e->d_name, "open-", strlen("open-")) == 0 &&
+		    fstatat(dirfd(d), e->d_name, &st, 0) == 0)
+			held += (uint64_t)st.st_blocks * S_BLKSIZE;
+	if (d)
+		closedir(d);
+	free(path);
+	return LEDGER_JOURNAL_BYTES -
+	       MIN(held, LEDGER_JOURNAL_BYTES - SEGMENT_BYTES);
+}
+
 void headroom_for_roles(const char *slot, bool has_journal)
 {
 	char *root = mem_strn(slot, (size_t)(strrchr(slot, '/') - slot));
+	const uint64_t journal = has_journal ? headroom_journal_bytes(slot) : 0;
 
 	headroom_make(root, slot,
-		      (struct amount){
-			      SLOT_BYTES + has_journal * LEDGER_JOURNAL_BYTES,
-			      ROLE_FILES });
+		      (struct amount){ SLOT_BYTES + journal, ROLE_FILES });
 	free(root);
 }
