@@ -1,4 +1,9 @@
-/* Implements warning.h. */
+/*
+ * Implements warning.h.
+ *
+ * The file is mapped only for reading.  A file system with copy-on-write needs
+ * new space for each change, so a write to the mapping could cause SIGBUS.
+ */
 #include "launch/warning.h"
 
 #include <errno.h>
@@ -8,6 +13,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/file.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
 #include <time.h>
@@ -38,11 +44,15 @@ struct warning_file {
 };
 
 struct warning {
-	struct warning_file *file;
+	const struct warning_file *file;
+	int fd;
 	uint64_t next_look_us;
+	/* These count even if the file cannot be written. */
+	uint64_t until_us;
+	bool has_taken[WARNING_EVENTS];
 };
 
-/* The zeros are written, so that a full disk cannot cause SIGBUS later. */
+/* The zeros are written, so that most file systems need no space later. */
 int warning_create(const char *dir, struct err *err)
 {
 	static const char zeros[sizeof(struct warning_file)];
@@ -72,34 +82,55 @@ struct warning *warning_open(const char *dir)
 	if (fd < 0)
 		return NULL;
 	if (!fstat(fd, &st) && st.st_size == sizeof(struct warning_file))
-		file = mmap(NULL, sizeof(struct warning_file),
-			    PROT_READ | PROT_WRITE, MAP_SHARED, fd, 0);
-	close(fd);
-	if (file == MAP_FAILED)
+		file = mmap(NULL, sizeof(struct warning_file), PROT_READ,
+			    MAP_SHARED, fd, 0);
+	if (file == MAP_FAILED) {
+		close(fd);
 		return NULL;
+	}
 	w = mem_alloc(sizeof(*w));
 	w->file = file;
+	w->fd = fd;
 	return w;
+}
+
+/* `field` is in w->file.  Returns 0 or -errno. */
+static int warning_store(const struct warning *w, const void *field,
+			 const void *value, size_t len)
+{
+	const off_t offset = (const char *)field - (const char *)w->file;
+
+	return pwrite(w->fd, value, len, offset) < 0 ? -errno : 0;
 }
 
 void warning_join(struct warning *w)
 {
-	const unsigned index = atomic_fetch_add(&w->file->n_tasks, 1);
+	const pid_t self = getpid();
+	unsigned n;
 
-	if (index < TASKS_MAX)
-		atomic_store(&w->file->tasks[index], getpid());
+	flock(w->fd, LOCK_EX);
+	n = atomic_load(&w->file->n_tasks);
+	if (n < TASKS_MAX &&
+	    warning_store(w, &w->file->tasks[n++], &self, sizeof(self)) == 0)
+		warning_store(w, &w->file->n_tasks, &n, sizeof(n));
+	flock(w->fd, LOCK_UN);
 }
 
-void warning_begin(struct warning *w)
+int warning_begin(struct warning *w)
 {
-	atomic_store(&w->file->until_us,
-		     clock_now_us() + WARNING_MINUTES * UINT64_C(60000000));
-	warning_note_event(w, WARNING_BEGUN);
+	int rv;
+
+	w->until_us = clock_now_us() + WARNING_MINUTES * UINT64_C(60000000);
+	rv = warning_store(w, &w->file->until_us, &w->until_us,
+			   sizeof(w->until_us));
+	if (!rv)
+		warning_note_event(w, WARNING_BEGUN);
+	return rv;
 }
 
 void warning_limit_patience(struct warning *w, uint64_t ms)
 {
-	atomic_store(&w->file->patience_ms, ms);
+	warning_store(w, &w->file->patience_ms, &ms, sizeof(ms));
 }
 
 uint64_t warning_patience_ms(const struct warning *w)
@@ -110,10 +141,16 @@ uint64_t warning_patience_ms(const struct warning *w)
 static bool event_advance(struct warning *w, enum warning_event event,
 			  unsigned from)
 {
-	return atomic_compare_exchange_strong(&w->file->events[event], &from,
-					      from + 1);
+	const unsigned to = from + 1;
+
+	if (atomic_load(&w->file->events[event]) != from)
+		return false;
+	warning_store(w, &w->file->events[event], &to, sizeof(to));
+	return true;
 }
 
+/* A mountpoint must not wait for the lock.  At worst, an event is reported
+ * twice. */
 void warning_note_event(struct warning *w, enum warning_event event)
 {
 	event_advance(w, event, EVENT_NONE);
@@ -121,7 +158,18 @@ void warning_note_event(struct warning *w, enum warning_event event)
 
 bool warning_take_event(struct warning *w, enum warning_event event)
 {
-	return event_advance(w, event, EVENT_HAPPENED);
+	if (w->has_taken[event] ||
+	    atomic_load(&w->file->events[event]) != EVENT_HAPPENED)
+		return false;
+	flock(w->fd, LOCK_EX);
+	w->has_taken[event] = event_advance(w, event, EVENT_HAPPENED);
+	flock(w->fd, LOCK_UN);
+	return w->has_taken[event];
+}
+
+static bool warning_covers(const struct warning *w, uint64_t now_us)
+{
+	return now_us < w->until_us || now_us < atomic_load(&w->file->until_us);
 }
 
 static bool task_has_pending_signal(pid_t task)
@@ -139,12 +187,11 @@ bool warning_is_active(struct warning *w)
 	const unsigned n = joined < TASKS_MAX ? joined : TASKS_MAX;
 	const uint64_t now_us = clock_now_us();
 
-	if (n && now_us >= w->next_look_us &&
-	    now_us >= atomic_load(&w->file->until_us)) {
+	if (n && now_us >= w->next_look_us && !warning_covers(w, now_us)) {
 		w->next_look_us = now_us + (uint64_t)(n - 1) * LOOK_VALID_US;
 		for (unsigned i = 0; i < n; i++)
 			if (task_has_pending_signal(w->file->tasks[i]))
 				warning_begin(w);
 	}
-	return now_us < atomic_load(&w->file->until_us);
+	return warning_covers(w, now_us);
 }

@@ -44,8 +44,9 @@ struct warning *warning_open(const char *dir);
 
 /* From now on, a signal that is pending for this process counts. */
 void warning_join(struct warning *w);
-/* Starts the period, or starts it again. */
-void warning_begin(struct warning *w);
+/* Starts the period, or starts it again.  Returns -errno if other processes
+ * cannot be told, as on a full disk with copy-on-write. */
+int warning_begin(struct warning *w);
 /* No change waits longer than `ms` without progress; 0 sets no limit. */
 void warning_limit_patience(struct warning *w, uint64_t ms);
 /* Whether the event has happened, and it is the caller's turn to report it. */

@@ -71,6 +71,28 @@ def test_ended_jobs_keep_no_space_for_their_journals(btrfs: SmallNode) -> None:
     assert sum(path.stat().st_size > 8192 for path in segments) == 4
 
 
+def test_a_killed_job_leaves_its_journals_space_to_the_next(
+        btrfs: SmallNode) -> None:
+    btrfs.put("a", 80 * MIB / btrfs.size)
+    btrfs.kill(btrfs.hold("a", "--read-only"))
+    set_quota(btrfs, 24)
+    assert btrfs.read("a") == 0
+
+
+@pytest.mark.parametrize("script", ["true", "kill -USR1 $PPID; sleep 1"],
+                         ids=["end", "warning signal"])
+def test_a_job_outlasts_a_quota_that_fills_up(btrfs: SmallNode,
+                                              script: str) -> None:
+    """Btrfs needs new space even to overwrite a file."""
+    task = btrfs.launch("--ufs s3://bucket/out out",
+                        f"trap '' USR1; echo; read line; {script}")
+    assert task.stdout.readline(), task.communicate()
+    set_quota(btrfs, 0)
+    errors = task.communicate("\n")[1]
+    assert task.returncode == 0, errors
+    assert ("cannot record the warning signal" in errors) == ("USR1" in script)
+
+
 def test_jobs_start_together_on_a_full_quota(btrfs: SmallNode) -> None:
     """The first job inherits all idle files."""
     btrfs.put("a", 300 * MIB / btrfs.size, 4 * MIB)

@@ -11,7 +11,7 @@ void task_warning_start(struct task_warning *t, const char *state_dir)
 	if (t->shared)
 		warning_join(t->shared);
 	if (t->shared && t->received)
-		warning_begin(t->shared);
+		t->failure = warning_begin(t->shared);
 }
 
 void task_warning_on_signal(struct task_warning *t, int number)
@@ -20,7 +20,7 @@ void task_warning_on_signal(struct task_warning *t, int number)
 		return;
 	t->received = true;
 	if (t->shared)
-		warning_begin(t->shared);
+		t->failure = warning_begin(t->shared);
 }
 
 void task_warning_check(struct task_warning *t, struct cli *cli)
@@ -32,6 +32,13 @@ void task_warning_check(struct task_warning *t, struct cli *cli)
 	sigpending(&pending);
 	if (sigismember(&pending, SIGUSR1) || sigismember(&pending, SIGUSR2))
 		warning_begin(t->shared);
+	if (t->failure)
+		cli_warn(cli,
+			 "cannot record the warning signal in the cache "
+			 "directory: %s; saves may return before they are "
+			 "stored, so run `acached fs persist` after the last",
+			 err_text(t->failure));
+	t->failure = 0;
 	if (warning_take_event(t->shared, WARNING_BEGUN))
 		cli_warn(cli,
 			 "the job has got a warning signal, so for %d minutes "

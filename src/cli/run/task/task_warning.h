@@ -7,6 +7,7 @@
 struct task_warning {
 	struct warning *shared; /* NULL before the start, or if read-only */
 	bool received;          /* a signal, at any time */
+	int failure; /* of recording it, as -errno; not yet reported */
 };
 
 /* Call it before the command starts, if the job has a writable mountpoint. */
