@@ -27,7 +27,7 @@ static void reset_on_applied(struct journal_req *journal,
 {
 	struct reset_op *op = container_of(journal, struct reset_op, journal);
 
-	if (!op->term->loader.stopped)
+	if (!op->term->loader.stopped && term_may_list_unasked(op->term))
 		syncer_update(&op->term->syncer);
 	if (res->code)
 		rpc_fail(op->call, res->code, "cannot reset the namespace: %s",

@@ -99,7 +99,7 @@ void worker_wait_begin(struct term *t)
 	if (w->registering)
 		awake_timer_start(&w->timeout, t->workers.o.clock, TIMEOUT_MS,
 				  on_timeout);
-	else
+	else if (term_may_list_unasked(t))
 		jobs_resume(&t->jobs);
 }
 
@@ -107,7 +107,7 @@ void worker_wait_end(struct term *t)
 {
 	loop_timer_stop(&t->worker_wait.timeout.timer);
 	end_registration(t);
-	if (t->state == TERM_SERVES)
+	if (t->state == TERM_SERVES && term_may_list_unasked(t))
 		jobs_resume(&t->jobs);
 	resume_calls(t, &t->worker_wait.commands);
 }

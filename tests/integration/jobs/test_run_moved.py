@@ -287,6 +287,24 @@ def test_a_pointer_counts_without_a_listing(job, s3):
     assert s3.files() == before
 
 
+def test_interrupted_jobs_do_not_replace_the_listing(job, s3):
+    def hold_listings(q):
+        if (q.operation == "list" and q.query["max-keys"] != "1" and
+                s3.get("hold") is not None):
+            is_held.set()
+            s3.killed.wait()
+
+    is_held = threading.Event()
+    s3.stuck, s3.before = "model", hold_listings
+    interrupt(job, s3, "ls -R >&2; touch hold; $0 fs persist hold >&2; "
+              "rm -r 2; for i in $(seq 20); do $0 fs loadMetadata . >&2 & "
+              "done; sleep 3")
+    assert is_held.is_set()
+    before = change(s3, "+best")
+    job.run("true")
+    assert s3.files() == before
+
+
 @pytest.mark.parametrize("changes, kept", cases(
     ("-2/model", ".ID/2.kept/state"), ("+2/model", "2/.ID/state.kept")))
 def test_a_kept_file_does_not_bring_its_directory_back(job, s3, changes, kept):
