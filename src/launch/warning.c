@@ -189,7 +189,7 @@ bool warning_is_active(struct warning *w)
 
 	if (n && now_us >= w->next_look_us && !warning_covers(w, now_us)) {
 		w->next_look_us = now_us + (uint64_t)(n - 1) * LOOK_VALID_US;
-		for (unsigned i = 0; i < n; i++)
+		for (unsigned i = 0; i < n && now_us >= w->until_us; i++)
 			if (task_has_pending_signal(w->file->tasks[i]))
 				warning_begin(w);
 	}

@@ -74,6 +74,7 @@ def test_ended_jobs_keep_no_space_for_their_journals(btrfs: SmallNode) -> None:
 def test_a_killed_job_leaves_its_journals_space_to_the_next(
         btrfs: SmallNode) -> None:
     btrfs.put("a", 80 * MIB / btrfs.size)
+    btrfs.read("a")  # A kill could precede the caching of the last file.
     btrfs.kill(btrfs.hold("a", "--read-only"))
     set_quota(btrfs, 24)
     assert btrfs.read("a") == 0

@@ -332,7 +332,7 @@ static void holder_hurry_writes(struct holder *h)
 {
 	run_task_note_terminated(h->task_lock_fd);
 	if (h->warning.shared) {
-		warning_begin(h->warning.shared);
+		h->warning.failure = warning_begin(h->warning.shared);
 		warning_take_event(h->warning.shared, WARNING_BEGUN);
 	}
 }

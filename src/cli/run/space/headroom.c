@@ -246,8 +246,8 @@ bool headroom_regain(const char *root, const char *slot)
 			     (struct amount){ SLOT_BYTES, SLOT_FILES });
 }
 
-/* A killed master leaves its open segments, and the next one frees them before
- * it allocates its own.  It first checks that there is room for one more. */
+/* A killed master leaves its open segments.  The next one frees all but the one
+ * with data before it allocates its own. */
 static uint64_t headroom_journal_bytes(const char *slot)
 {
 	char *path = mem_printf("%s/master/raft", slot);
@@ -264,7 +264,7 @@ static uint64_t headroom_journal_bytes(const char *slot)
 		closedir(d);
 	free(path);
 	return LEDGER_JOURNAL_BYTES -
-	       MIN(held, LEDGER_JOURNAL_BYTES - SEGMENT_BYTES);
+	       amount_less(MIN(held, LEDGER_JOURNAL_BYTES), SEGMENT_BYTES);
 }
 
 void headroom_for_roles(const char *slot, bool has_journal)

@@ -36,7 +36,8 @@ void task_warning_check(struct task_warning *t, struct cli *cli)
 		cli_warn(cli,
 			 "cannot record the warning signal in the cache "
 			 "directory: %s; saves may return before they are "
-			 "stored, so run `acached fs persist` after the last",
+			 "stored, so run `acached fs persist FOLDER` after "
+			 "saving",
 			 err_text(t->failure));
 	t->failure = 0;
 	if (warning_take_event(t->shared, WARNING_BEGUN))
