@@ -62,11 +62,12 @@ def kill(job, task, s3):
     s3.killed.set()
 
 
-def interrupt(job, s3, script):
+def interrupt(job, s3, script, is_ready=lambda: True):
     for key in "1/model", "2/model", "best":
         s3.put(key, b"old\n")
     task = job.start("cd data; %s; echo saved; read line" % script)
     assert task.stdout.readline() == "saved\n", task.stderr.read()
+    acached.wait_for("the moment to kill", is_ready)
     kill(job, task, s3)
 
 
@@ -294,12 +295,15 @@ def test_interrupted_jobs_do_not_replace_the_listing(job, s3):
             is_held.set()
             s3.killed.wait()
 
+    def all_jobs_wait():
+        log, = job.dir.glob("cache/*/*/log/master.log")
+        return is_held.is_set() and log.read_text().count("job started") == 20
+
     is_held = threading.Event()
     s3.stuck, s3.before = "model", hold_listings
     interrupt(job, s3, "ls -R >&2; touch hold; $0 fs persist hold >&2; "
               "rm -r 2; for i in $(seq 20); do $0 fs loadMetadata . >&2 & "
-              "done; sleep 3")
-    assert is_held.is_set()
+              "done", all_jobs_wait)
     before = change(s3, "+best")
     job.run("true")
     assert s3.files() == before

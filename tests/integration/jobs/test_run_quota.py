@@ -80,18 +80,22 @@ def test_a_killed_job_leaves_its_journals_space_to_the_next(
     assert btrfs.read("a") == 0
 
 
-@pytest.mark.parametrize("script", ["true", "kill -USR1 $PPID; sleep 1"],
+@pytest.mark.parametrize("is_warned", [False, True],
                          ids=["end", "warning signal"])
 def test_a_job_outlasts_a_quota_that_fills_up(btrfs: SmallNode,
-                                              script: str) -> None:
+                                              is_warned: bool) -> None:
     """Btrfs needs new space even to overwrite a file."""
     task = btrfs.launch("--ufs s3://bucket/out out",
-                        f"trap '' USR1; echo; read line; {script}")
+                        "trap '' USR1; echo; read line")
     assert task.stdout.readline(), task.communicate()
     set_quota(btrfs, 0)
+    if is_warned:
+        task.send_signal(signal.SIGUSR1)
+        assert any("cannot record the warning signal" in line
+                   for line in task.stderr)
     errors = task.communicate("\n")[1]
     assert task.returncode == 0, errors
-    assert ("cannot record the warning signal" in errors) == ("USR1" in script)
+    assert "warning signal" not in errors
 
 
 def test_jobs_start_together_on_a_full_quota(btrfs: SmallNode) -> None:
