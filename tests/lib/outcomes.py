@@ -9,9 +9,13 @@ outcome to a file, and tests/run ends a pytest that has missed a deadline.
 import contextlib
 import itertools
 import json
+import os
 import pathlib
+import signal
 import subprocess
 import time
+
+from process import tied
 
 # How long a test may take to clean up after its timeout.
 GRACE_S = 120
@@ -66,7 +70,12 @@ class Writer:
 
 
 class Watched:
-    """A pytest process that was started with --outcomes=`path`."""
+    """A pytest process that was started with --outcomes=`path`.
+
+    It gets its own process group, because that of tests/run is orphaned without
+    a terminal.  If a test had stopped a member of that group, the end of a job
+    of release 0.8.0 would make the kernel send SIGHUP and SIGCONT to all.
+    """
 
     def __init__(self, argv, path, grace_s=GRACE_S, **options):
         self.file = open(path, "w+")
@@ -76,8 +85,8 @@ class Watched:
         self.deadline = time.monotonic() + SESSION_S
         self.failures = []  # pytest itself prints these only at its end.
         self.has_hung = self.has_failed = False
-        self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL,
-                                        **options)
+        self.process = subprocess.Popen(tied(argv), stdin=subprocess.DEVNULL,
+                                        process_group=0, **options)
 
     def has_ended(self):
         return self.file.closed
@@ -108,6 +117,11 @@ class Watched:
         self.file.close()
         return found
 
+    def interrupt(self):
+        """Ctrl-C does not reach its process group."""
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(self.process.pid, signal.SIGINT)
+
     def end(self):
         """apart.py passes this on as SIGKILL to all processes of the tests."""
         self.has_hung = True
@@ -124,11 +138,18 @@ def watch(start, lanes):
     With 0 lanes, one process has all tests, and is not replaced."""
     numbers = itertools.count()
     running = [start(next(numbers)) for _ in range(lanes or 1)]
-    while running:
-        time.sleep(0.2)
-        for lane in list(running):
-            yield from lane.poll()
-            if lane.has_ended():
-                running.remove(lane)
-            if lanes and lane.has_hung and lane.test:
-                running.append(start(next(numbers)))
+    try:
+        while running:
+            time.sleep(0.2)
+            for lane in list(running):
+                yield from lane.poll()
+                if lane.has_ended():
+                    running.remove(lane)
+                if lanes and lane.has_hung and lane.test:
+                    running.append(start(next(numbers)))
+    finally:
+        for lane in running:
+            lane.interrupt()
+        for lane in running:  # They die with this process.
+            with contextlib.suppress(subprocess.TimeoutExpired):
+                lane.process.wait(lane.grace_s)

@@ -33,7 +33,7 @@ HANGS = {
         assert False"""}
 
 
-def run(top, **modules):
+def watch(top, **modules):
     def start(number):
         path = str(top / ("%d.outcomes" % number))
         return outcomes.Watched(
@@ -44,7 +44,11 @@ def run(top, **modules):
     (top / "taken").mkdir()
     for name, text in {"conftest": CONFTEST, **modules}.items():
         (top / (name + ".py")).write_text(textwrap.dedent(text))
-    return list(outcomes.watch(start, lanes=1))
+    return outcomes.watch(start, lanes=1)
+
+
+def run(top, **modules):
+    return list(watch(top, **modules))
 
 
 @pytest.mark.parametrize("hang", HANGS)
@@ -77,3 +81,31 @@ def test_a_pytest_that_exits_in_a_test_fails(tmp_path, status):
     found = run(tmp_path,
                 test_a="import os\ndef test_it(): os._exit(%d)" % status)
     assert [verdict for verdict, _, _ in found] == ["FAIL"]
+
+
+def test_a_lane_has_its_own_process_group_in_this_session(tmp_path):
+    found = run(tmp_path, test_a=f"""
+    import os
+    def test_it():
+        assert (os.getpgrp(), os.getsid(0)) == (os.getpid(), {os.getsid(0)})
+    """)
+    assert [verdict for verdict, _, _ in found] == ["PASS"]
+
+
+def test_an_interruption_reaches_the_lanes(tmp_path):
+    found = watch(tmp_path, test_a="""
+    import pathlib, signal, time
+    def test_first(): pass
+    def test_second():
+        signal.signal(signal.SIGINT, signal.default_int_handler)
+        try:
+            pathlib.Path("waits").touch()
+            time.sleep(600)
+        except KeyboardInterrupt:
+            pathlib.Path("interrupted").touch()
+    """)
+    next(found)
+    acached.wait_for("the second test", (tmp_path / "waits").exists)
+    with pytest.raises(KeyboardInterrupt):
+        found.throw(KeyboardInterrupt)
+    acached.wait_for("the interruption", (tmp_path / "interrupted").exists)
