@@ -119,7 +119,7 @@ def test_a_sequence_shows_that_release_0_8_exceeds_its_cache_size(compare_seed):
         if not program:
             pytest.skip(why)
         programs.append(program)
-    result = compare_seed(1135, "", "--size=quick", "--rounds=1",
+    result = compare_seed(325, "", "--size=quick", "--rounds=1",
                           "--program", programs[0], "--against", programs[1])
     assert "MiB left" in missed_in_sequence(result)
 
