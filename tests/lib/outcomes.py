@@ -11,7 +11,6 @@ import itertools
 import json
 import os
 import pathlib
-import signal
 import subprocess
 import time
 
@@ -70,12 +69,7 @@ class Writer:
 
 
 class Watched:
-    """A pytest process that was started with --outcomes=`path`.
-
-    It gets its own process group, because that of tests/run is orphaned without
-    a terminal.  If a test had stopped a member of that group, the end of a job
-    of release 0.8.0 would make the kernel send SIGHUP and SIGCONT to all.
-    """
+    """A pytest process that was started with --outcomes=`path`."""
 
     def __init__(self, argv, path, grace_s=GRACE_S, **options):
         self.file = open(path, "w+")
@@ -85,8 +79,13 @@ class Watched:
         self.deadline = time.monotonic() + SESSION_S
         self.failures = []  # pytest itself prints these only at its end.
         self.has_hung = self.has_failed = False
-        self.process = subprocess.Popen(tied(argv), stdin=subprocess.DEVNULL,
-                                        process_group=0, **options)
+        # Without a shell's job control, our process group is orphaned.  If a
+        # test had stopped a member, the end of a job of release 0.8.0 would
+        # then make the kernel send SIGHUP and SIGCONT to the whole group.
+        if not os.isatty(0) or os.getpgrp() == os.getsid(0):
+            argv, options["process_group"] = tied(argv), 0
+        self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL,
+                                        **options)
 
     def has_ended(self):
         return self.file.closed
@@ -117,11 +116,6 @@ class Watched:
         self.file.close()
         return found
 
-    def interrupt(self):
-        """Ctrl-C does not reach its process group."""
-        with contextlib.suppress(ProcessLookupError):
-            os.killpg(self.process.pid, signal.SIGINT)
-
     def end(self):
         """apart.py passes this on as SIGKILL to all processes of the tests."""
         self.has_hung = True
@@ -138,18 +132,11 @@ def watch(start, lanes):
     With 0 lanes, one process has all tests, and is not replaced."""
     numbers = itertools.count()
     running = [start(next(numbers)) for _ in range(lanes or 1)]
-    try:
-        while running:
-            time.sleep(0.2)
-            for lane in list(running):
-                yield from lane.poll()
-                if lane.has_ended():
-                    running.remove(lane)
-                if lanes and lane.has_hung and lane.test:
-                    running.append(start(next(numbers)))
-    finally:
-        for lane in running:
-            lane.interrupt()
-        for lane in running:  # They die with this process.
-            with contextlib.suppress(subprocess.TimeoutExpired):
-                lane.process.wait(lane.grace_s)
+    while running:
+        time.sleep(0.2)
+        for lane in list(running):
+            yield from lane.poll()
+            if lane.has_ended():
+                running.remove(lane)
+            if lanes and lane.has_hung and lane.test:
+                running.append(start(next(numbers)))

@@ -13,6 +13,8 @@ import subprocess
 import sys
 import tempfile
 
+from process import tied
+
 SOURCE = os.path.join(os.path.dirname(os.path.abspath(__file__)), "stalls.c")
 
 
@@ -25,7 +27,7 @@ def main(argv):
                         SOURCE], check=True)
         os.chmod(library.name, 0o755)  # Some roles run as other users.
         status = subprocess.call(
-            argv, env=dict(os.environ, LD_PRELOAD=library.name))
+            tied(argv), env=dict(os.environ, LD_PRELOAD=library.name))
     return status if status >= 0 else 128 - status
 
 

@@ -295,15 +295,15 @@ def test_interrupted_jobs_do_not_replace_the_listing(job, s3):
             is_held.set()
             s3.killed.wait()
 
-    def all_jobs_wait():
+    def all_jobs_run():
         log, = job.dir.glob("cache/*/*/log/master.log")
-        return is_held.is_set() and log.read_text().count("job started") == 20
+        return is_held.is_set() and log.read_text().count("job started") >= 20
 
     is_held = threading.Event()
     s3.stuck, s3.before = "model", hold_listings
     interrupt(job, s3, "ls -R >&2; touch hold; $0 fs persist hold >&2; "
               "rm -r 2; for i in $(seq 20); do $0 fs loadMetadata . >&2 & "
-              "done", all_jobs_wait)
+              "done", all_jobs_run)
     before = change(s3, "+best")
     job.run("true")
     assert s3.files() == before

@@ -33,7 +33,7 @@ HANGS = {
         assert False"""}
 
 
-def watch(top, **modules):
+def run(top, **modules):
     def start(number):
         path = str(top / ("%d.outcomes" % number))
         return outcomes.Watched(
@@ -44,11 +44,7 @@ def watch(top, **modules):
     (top / "taken").mkdir()
     for name, text in {"conftest": CONFTEST, **modules}.items():
         (top / (name + ".py")).write_text(textwrap.dedent(text))
-    return outcomes.watch(start, lanes=1)
-
-
-def run(top, **modules):
-    return list(watch(top, **modules))
+    return list(outcomes.watch(start, lanes=1))
 
 
 @pytest.mark.parametrize("hang", HANGS)
@@ -83,29 +79,15 @@ def test_a_pytest_that_exits_in_a_test_fails(tmp_path, status):
     assert [verdict for verdict, _, _ in found] == ["FAIL"]
 
 
-def test_a_lane_has_its_own_process_group_in_this_session(tmp_path):
+def test_without_a_terminal_a_lane_has_its_own_process_group(tmp_path):
+    """It must still end when a signal kills the group of tests/run."""
     found = run(tmp_path, test_a=f"""
-    import os
-    def test_it():
+    import ctypes, os, signal
+    def test_group():
         assert (os.getpgrp(), os.getsid(0)) == (os.getpid(), {os.getsid(0)})
+    def test_parent_death_signal():
+        PR_GET_PDEATHSIG, number = 2, ctypes.c_int()
+        ctypes.CDLL(None).prctl(PR_GET_PDEATHSIG, ctypes.byref(number))
+        assert number.value == signal.SIGKILL
     """)
-    assert [verdict for verdict, _, _ in found] == ["PASS"]
-
-
-def test_an_interruption_reaches_the_lanes(tmp_path):
-    found = watch(tmp_path, test_a="""
-    import pathlib, signal, time
-    def test_first(): pass
-    def test_second():
-        signal.signal(signal.SIGINT, signal.default_int_handler)
-        try:
-            pathlib.Path("waits").touch()
-            time.sleep(600)
-        except KeyboardInterrupt:
-            pathlib.Path("interrupted").touch()
-    """)
-    next(found)
-    acached.wait_for("the second test", (tmp_path / "waits").exists)
-    with pytest.raises(KeyboardInterrupt):
-        found.throw(KeyboardInterrupt)
-    acached.wait_for("the interruption", (tmp_path / "interrupted").exists)
+    assert [verdict for verdict, _, _ in found] == ["PASS", "PASS"]
