@@ -79,10 +79,11 @@ class Watched:
         self.deadline = time.monotonic() + SESSION_S
         self.failures = []  # pytest itself prints these only at its end.
         self.has_hung = self.has_failed = False
-        # Without a shell's job control, our process group is orphaned.  If a
-        # test had stopped a member, the end of a job of release 0.8.0 would
-        # then make the kernel send SIGHUP and SIGCONT to the whole group.
-        if not os.isatty(0) or os.getpgrp() == os.getsid(0):
+        # Without a terminal, our process group is orphaned.  If a test had
+        # stopped a member, the end of a job of release 0.8.0 would then make
+        # the kernel send SIGHUP and SIGCONT to the whole group.  With one, the
+        # lanes stay in the group, so that Ctrl-C reaches them.
+        if not os.isatty(0):
             argv, options["process_group"] = tied(argv), 0
         self.process = subprocess.Popen(argv, stdin=subprocess.DEVNULL,
                                         **options)

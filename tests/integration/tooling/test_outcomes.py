@@ -91,3 +91,13 @@ def test_without_a_terminal_a_lane_has_its_own_process_group(tmp_path):
         assert number.value == signal.SIGKILL
     """)
     assert [verdict for verdict, _, _ in found] == ["PASS", "PASS"]
+
+
+def test_with_a_terminal_a_lane_stays_in_the_process_group(tmp_path,
+                                                           monkeypatch):
+    monkeypatch.setattr(os, "isatty", lambda fd: True)
+    found = run(tmp_path, test_a=f"""
+    import os
+    def test_group(): assert os.getpgrp() == {os.getpgrp()}
+    """)
+    assert [verdict for verdict, _, _ in found] == ["PASS"]
