@@ -79,8 +79,10 @@ def test_a_pytest_that_exits_in_a_test_fails(tmp_path, status):
     assert [verdict for verdict, _, _ in found] == ["FAIL"]
 
 
-def test_without_a_terminal_a_lane_has_its_own_process_group(tmp_path):
+def test_without_a_terminal_a_lane_has_its_own_process_group(tmp_path,
+                                                             monkeypatch):
     """It must still end when a signal kills the group of tests/run."""
+    monkeypatch.setattr(os, "isatty", lambda fd: False)
     found = run(tmp_path, test_a=f"""
     import ctypes, os, signal
     def test_group():
