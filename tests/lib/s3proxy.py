@@ -188,6 +188,9 @@ class S3Proxy:
         return self.counts()["requests"].get("get", 0)
 
     def held(self):
+        """The number of stalled requests that have arrived with their whole
+        body.  After release(), they reach the server even if their client has
+        been stopped."""
         return self.counts()["held"]
 
     def reset(self):

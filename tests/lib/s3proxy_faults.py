@@ -127,6 +127,10 @@ class Body:
             self.over = True
             self.client.cut(hard=self.rule.fault == "reset-body")
 
+    def has_arrived(self):
+        """The server has answered the request."""
+        return True
+
     def release(self):
         kept, self.kept = self.kept, None
         self.at = 1 << 62

@@ -44,7 +44,7 @@ class State:
         self.storage = storage
         self.redirect = None  # (the server's data b":PORT/", the proxy's)
         self.rules = []
-        self.held = set()  # Client or Body, each with a release()
+        self.held = set()  # Client or Body: has_arrived() and release()
         self.reset()
 
     def reset(self):
@@ -79,7 +79,8 @@ class State:
     def counts(self):
         return {"requests": self.requests, "bytes": self.bytes,
                 "status": self.status, "injected": self.injected,
-                "objects": len(self.keys), "held": len(self.held),
+                "objects": len(self.keys),
+                "held": sum(h.has_arrived() for h in self.held),
                 "copies": self.copies, "sources": self.sources}
 
 
@@ -303,6 +304,10 @@ class Client(asyncio.Protocol):
             self.rule = rule
             return False
         return True
+
+    def has_arrived(self):
+        """Whether the client has sent all of the stalled request."""
+        return len(self.buffer) >= self.body_left
 
     def release(self):
         head, self.kept = self.kept, None

@@ -1,5 +1,6 @@
 """The test library does what the other tests take for granted."""
 
+import contextlib
 import os
 import shutil
 import signal
@@ -127,6 +128,42 @@ def test_what_is_held_goes_on_when_released(bucket, fault):
     t.join(10)
     assert got == [body]
     assert bucket.proxy.held() == 0
+
+
+@contextlib.contextmanager
+def stalled_put(bucket, length, first):
+    """A connection that has sent the head of a PUT, and `first` of its body."""
+    url = bucket.s3.generate_presigned_url(
+        "put_object", Params={"Bucket": bucket.name, "Key": "k"})
+    host = bucket.server.endpoint.replace("http://", "")
+    bucket.proxy.inject({"fault": "stall", "kind": "put"})
+    with socket.create_connection(("127.0.0.1", bucket.proxy.port), 60) as s:
+        s.sendall(("PUT %s HTTP/1.1\r\nHost: %s\r\nContent-Length: %d\r\n\r\n" %
+                   (url.split(host, 1)[1], host, length)).encode() + first)
+        acached.wait_for("the head", lambda: bucket.proxy.log("put"))
+        yield s
+
+
+@pytest.mark.parametrize("length, cut", [
+    (0, 0), (1, 0), (1, 1), (100, 99), (3 << 20, 0), (3 << 20, (3 << 20) - 1)])
+def test_an_upload_counts_as_held_once_it_has_all_arrived(bucket, length, cut):
+    """Tests stop the sender of a held upload, and expect that it lands."""
+    body = os.urandom(length)
+    with stalled_put(bucket, length, body[:cut]) as s:
+        assert bucket.proxy.held() == (cut == length)
+        s.sendall(body[cut:])
+        acached.wait_for("the upload is held", bucket.proxy.held)
+        bucket.proxy.release()
+        assert s.makefile("rb").readline().startswith(b"HTTP/1.1 200")
+    stored = bucket.s3.get_object(Bucket=bucket.name, Key="k")
+    assert stored["Body"].read() == body
+
+
+def test_an_upload_that_is_still_arriving_is_released_too(bucket):
+    with stalled_put(bucket, 2, b"1") as s:
+        bucket.proxy.release()
+        s.sendall(b"2")
+        assert s.makefile("rb").readline().startswith(b"HTTP/1.1 200")
 
 
 def test_free_ports_are_none_that_the_kernel_chooses():
