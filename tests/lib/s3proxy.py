@@ -190,7 +190,7 @@ class S3Proxy:
     def held(self):
         """The number of stalled requests that have arrived with their whole
         body.  After release(), they reach the server even if their client has
-        been stopped."""
+        been stopped.  A stalled request gets no "100 Continue"."""
         return self.counts()["held"]
 
     def reset(self):

@@ -162,15 +162,25 @@ def test_our_own_changes_are_no_conflict(clusters, bucket):
     m.expect({"b": b"123"})
 
 
+def land_held_uploads(proxy, count):
+    """Their worker is stopped, so it neither reads a reply nor retries."""
+    def statuses():
+        return [entry[3] for entry in proxy.log("put")[-count:]]
+
+    assert proxy.release() == count
+    wait_for("the storage's replies", lambda: all(statuses()))
+    assert statuses() == [200] * count
+
+
 def test_an_upload_whose_reply_was_lost_is_no_conflict(clusters, bucket):
     m = SharedBucket(clusters(), "async_through", bucket)
+    worker = m.cluster.child("worker")
     bucket.proxy.inject({"fault": "stall", "kind": "put", "count": 1})
     put(m.at("log"), b"1", "xb")
     wait_for("the upload is held", bucket.proxy.held, 30)
-    worker = m.cluster.child("worker")
     os.kill(worker, signal.SIGSTOP)
-    bucket.proxy.release()
-    wait_for("it has landed", lambda: m.stored() == {"log": b"1"})
+    land_held_uploads(bucket.proxy, 1)
+    assert m.stored() == {"log": b"1"}
     os.kill(worker, signal.SIGKILL)
     put(m.at("log"), b"2", "ab")
     m.expect({"log": b"12"})
@@ -194,8 +204,8 @@ def test_an_abandoned_upload_is_distinguished_from_an_external_one(
         put(os.path.join(top, name), b"1", "xb")
     wait_for("both uploads are held", lambda: bucket.proxy.held() == 2, 30)
     first.signal(signal.SIGSTOP)
-    bucket.proxy.release()
-    wait_for("they have landed", lambda: len(m.stored()) == 2)
+    land_held_uploads(bucket.proxy, 2)
+    assert m.stored() == {"a/landed": b"1", "b/taken": b"1"}
     bucket.put("b/taken", b"T")  # the same length as ours
     first.kill()
     cluster.worker_node("second")
