@@ -1,7 +1,9 @@
-"""Helpers that reduce the CPU cost of test processes, and that kill child
-processes when their parent exits."""
+"""Helpers that reduce the CPU cost of test processes, that signal them, and
+that kill child processes when their parent exits."""
 
+import contextlib
 import ctypes
+import os
 import shutil
 import signal
 
@@ -16,6 +18,15 @@ def keep_freed_memory():
     libc = ctypes.CDLL(None)
     libc.mallopt(M_MMAP_THRESHOLD, 32 << 20)
     libc.mallopt(M_TRIM_THRESHOLD, 128 << 20)
+
+
+def send(pids, number):
+    """Signals the processes that still exist: the end of one may end the next.
+    Returns whether `pids` is empty."""
+    for pid in pids:
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, number)
+    return not pids
 
 
 def die_with_parent():

@@ -10,6 +10,7 @@ import pytest
 
 import acached
 import data
+from process import send
 
 
 def test_an_old_mountpoint_reads_no_file_of_a_recreated_cluster(
@@ -25,8 +26,8 @@ def test_an_old_mountpoint_reads_no_file_of_a_recreated_cluster(
     files = [open(cluster.at("d", n), "rb", 0) for n in names]
 
     for s in cluster.started[:2]:  # master and worker
-        for pid in acached.descendants(s.process.pid) + [s.process.pid]:
-            os.kill(pid, signal.SIGKILL)
+        send([*acached.descendants(s.process.pid), s.process.pid],
+             signal.SIGKILL)
         s.process.wait(10)
     del cluster.started[:2]
     for role in ("master", "worker"):

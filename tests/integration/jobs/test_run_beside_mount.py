@@ -1,7 +1,6 @@
 """A run first has the account's mounts persist their changes
 (doc/guides/mount.md)."""
 
-import os
 import shutil
 import signal
 
@@ -11,6 +10,7 @@ import acached
 import released
 import test_run_mount
 import test_run_nodes
+from process import send
 from s3proxy import S3Proxy
 from test_run_mount import HELD, stored
 from user_hosts import UserHosts, finish
@@ -60,11 +60,6 @@ def await_waiting(job):
 
 def save(path):
     return f"test ! -e {path}/last; mkdir -p {path}; printf new >{path}/last"
-
-
-def send(pids, number):
-    for pid in pids:
-        os.kill(pid, number)
 
 
 @pytest.mark.parametrize("mounted, below, words, folder", [

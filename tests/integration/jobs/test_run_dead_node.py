@@ -11,7 +11,7 @@ import pytest
 
 import acached
 import test_run_nodes
-from test_run_killed import send
+from process import send
 from test_run_nodes import FILES, PAUSE, REFUSE_WRITES, kill
 
 site = test_run_nodes.site

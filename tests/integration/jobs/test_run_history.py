@@ -14,6 +14,7 @@ from test_run import Job, stored
 
 import acached
 import released
+from process import send
 from s3proxy import S3Proxy
 
 DENY = {"fault": "status", "kind": "put", "status": 403, "code": "AccessDenied"}
@@ -373,8 +374,7 @@ def test_no_process_of_a_killed_job_outlives_the_mountpoint(job, victim):
                    and acached.parent_of(pid) == keeper]
     pids = {"task": task.pid, "guard": guard, "keeper": keeper,
             "mountpoint": mountpoint}
-    for name in victim.split():
-        os.kill(pids[name], signal.SIGKILL)
+    send([pids[name] for name in victim.split()], signal.SIGKILL)
     task.communicate(timeout=120)
     assert task.returncode
     job.await_end()

@@ -25,6 +25,7 @@ import acached
 import clients
 import resumable_job
 from amazon_s3 import AmazonS3
+from process import send
 from rgw import clean_env
 
 KILLS = ("process", "all", "all", "node", "Ctrl-C", "Ctrl-C twice")
@@ -76,13 +77,6 @@ def seeds(in_ci):
     return [int(s) for s in chosen if s] or [
         pytest.param(s, marks=pytest.mark.long if s > in_ci else ())
         for s in range(1, 101)]
-
-
-def send(pids, number):
-    for pid in pids:
-        with contextlib.suppress(ProcessLookupError):
-            os.kill(pid, number)
-    return not pids
 
 
 def has_exited(pid):

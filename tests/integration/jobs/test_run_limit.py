@@ -10,11 +10,11 @@ import sys
 
 import pytest
 from test_run_pool import MIB
-from test_run_killed import send
 from test_run_space import DAY, READ, SmallNode, node
 
 import acached
 import released
+from process import send
 
 __all__ = ["node"]
 full = pytest.mark.full

@@ -15,10 +15,10 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 import pytest
-from test_run_killed import send
 from test_run_pool import KIB, MIB, CountingS3, Node, data_set, epoch, storage
 
 import acached
+from process import send
 
 full = pytest.mark.full
 SMALL = [1, 4097, 128 * KIB + 1] + [20 * KIB] * 77

@@ -15,10 +15,11 @@ import time
 import pytest
 from amazon_s3 import AmazonS3, Reply, S3Error
 from test_run import Job
-from test_run_killed import kill_marked, send
+from test_run_killed import kill_marked
 
 import acached
 import released
+from process import send
 
 full = pytest.mark.full
 KIB, MIB = 1 << 10, 1 << 20

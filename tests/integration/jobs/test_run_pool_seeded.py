@@ -18,10 +18,10 @@ import pool_job
 import pytest
 import test_run_pool
 from pool_job import content
-from test_run_killed import send
 from test_run_pool import KIB, MIB
 
 import acached
+from process import send
 
 pytestmark = [pytest.mark.root, pytest.mark.timeout(600)]
 node = test_run_pool.node

@@ -9,11 +9,11 @@ import subprocess
 import threading
 
 import pytest
-from test_run_killed import send
 from test_run_pool import MIB
 from test_run_space import DAY, READ, SmallNode, node
 
 import acached
+from process import send
 
 __all__ = ["node"]
 full = pytest.mark.full

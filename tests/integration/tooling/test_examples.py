@@ -17,7 +17,7 @@ EXAMPLES = os.path.join(acached.TOP, "examples")
 sys.path.insert(0, EXAMPLES)
 
 import mainjob  # noqa: E402
-from process import die_with_parent  # noqa: E402
+from process import die_with_parent, send  # noqa: E402
 
 RUN = """
 import sys
@@ -41,8 +41,7 @@ def small(workdir, program, monkeypatch):
     yield top, os.path.join(workdir, "job")
     mark = "quickstart:" + os.path.join(workdir, "job")
     acached.clear_mounts(workdir)
-    for pid in acached.marked(mark):
-        os.kill(pid, signal.SIGKILL)
+    send(acached.marked(mark), signal.SIGKILL)
 
 
 def start(top, path, *more):
