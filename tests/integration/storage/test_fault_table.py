@@ -41,8 +41,11 @@ class Stage:
 
     def mount(self, row):
         # Each connection that another row has kept would cost one more reset,
-        # and names that other rows look up have directories listed.
-        own = row.kind != "get" or row.injected["fault"] == "reset"
+        # and names that other rows look up have directories listed.  If the
+        # mount serves another row's request meanwhile, a 429 or 503 does not
+        # count as an attempt, and the backoff starts over.
+        own = row.kind != "get" or row.injected["fault"] == "reset" or \
+            row.injected.get("status") in (429, 503)
         name = row.dir.replace("/", "-") if own else \
             "with-" + "-".join(row.options)
         top = self.cluster.at(name)
