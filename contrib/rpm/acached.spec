@@ -10,7 +10,7 @@
 %{!?python3_sitelib:%global python3_sitelib %{_prefix}/lib/python3/dist-packages}
 
 Name:           acached
-Version:        0.9.0
+Version:        0.10.0
 Release:        1%{?dist}
 Summary:        Distributed cache between training jobs and their storage
 License:        Apache-2.0
@@ -137,6 +137,9 @@ fi
 %{python3_sitelib}/acached-%{version}.dist-info
 
 %changelog
+* Tue Jan 05 2027 acached maintainers - 0.10.0-1
+- Release 0.10.0.
+
 * Sun Jan 03 2027 acached maintainers - 0.9.0-1
 - Release 0.9.0.
 

@@ -56,6 +56,11 @@ static const char *const features_0_9[] = {
 	NULL,
 };
 
+static const char *const features_0_10[] = {
+	"protecting other programs' objects from delayed changes",
+	NULL,
+};
+
 static const struct format_step steps[] = {
 	{ .format = FORMAT_0_3,
 	  .record = JOURNAL_upgrade,
@@ -82,6 +87,10 @@ static const struct format_step steps[] = {
 	  .record = JOURNAL_finalize_0_9,
 	  .old_release = "0.8.0",
 	  .features = features_0_9 },
+	{ .format = FORMAT_0_10,
+	  .record = JOURNAL_finalize_0_10,
+	  .old_release = "0.9.0",
+	  .features = features_0_10 },
 };
 
 const struct format_step *format_last_step(uint32_t format)
@@ -124,8 +133,10 @@ struct journal_record format_step_record(const struct format_step *step,
 		r.finalize_0_6.reason = reason;
 	else if (r.type == JOURNAL_finalize_0_7)
 		r.finalize_0_7.reason = reason;
-	else
+	else if (r.type == JOURNAL_finalize_0_9)
 		r.finalize_0_9.reason = reason;
+	else
+		r.finalize_0_10.reason = reason;
 	return r;
 }
 
@@ -161,6 +172,8 @@ schema_str format_reason(const struct journal_record *r)
 {
 	const char *implied = format_implied_reason(r);
 
+	if (r->type == JOURNAL_finalize_0_10)
+		return r->finalize_0_10.reason;
 	if (r->type == JOURNAL_finalize_0_9)
 		return r->finalize_0_9.reason;
 	if (r->type == JOURNAL_finalize_0_7)

@@ -20,7 +20,8 @@ enum {
 	FORMAT_0_6 = 9,
 	FORMAT_0_7 = 10,
 	FORMAT_0_9 = 11,
-	FORMAT_NEWEST = FORMAT_0_9,
+	FORMAT_0_10 = 12,
+	FORMAT_NEWEST = FORMAT_0_10,
 };
 
 struct format_step {

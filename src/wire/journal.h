@@ -389,7 +389,8 @@ SCHEMA_ARRAY(persist_note)
 	R(50, reset, RESET_RECORD)               \
 	R(51, finalize_0_6, FINALIZE_RECORD)     \
 	R(52, finalize_0_7, FINALIZE_RECORD)     \
-	R(53, finalize_0_9, FINALIZE_RECORD)
+	R(53, finalize_0_9, FINALIZE_RECORD)     \
+	R(54, finalize_0_10, FINALIZE_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

@@ -313,6 +313,7 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_finalize_0_6:
 	case JOURNAL_finalize_0_7:
 	case JOURNAL_finalize_0_9:
+	case JOURNAL_finalize_0_10:
 		return 0;
 	case JOURNAL_recover:
 		return recover_apply(ns, &r->recover, res);

@@ -40,7 +40,7 @@ enum {
 	OLD_INDEX_CLEAN = 3,
 };
 
-_Static_assert(FORMAT_NEWEST == FORMAT_0_9 && SLOT_VERSION == 4,
+_Static_assert(FORMAT_NEWEST == FORMAT_0_10 && SLOT_VERSION == 5,
 	       "a new format needs a new SLOT_VERSION");
 
 uint64_t slot_mtime_ms(const struct stat *st)

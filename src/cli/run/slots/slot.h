@@ -44,6 +44,7 @@ enum slot_version {
 	SLOT_VERSION_0_4 = 1, /* Only the slot's name tells its storage. */
 	SLOT_VERSION_0_5,     /* also of 0.6.0 and 0.7.0 */
 	SLOT_VERSION_0_8,     /* the first that shares files with the pool */
+	SLOT_VERSION_0_9,
 	SLOT_VERSION,
 };
 
