@@ -143,6 +143,7 @@ enum {
 #define CALL_ACCESS_carry_out_if     BY_ADMIN_ONLY
 #define CALL_ACCESS_carry_out_links  BY_ADMIN_ONLY
 #define CALL_ACCESS_carry_out_staged BY_ADMIN_ONLY
+#define CALL_ACCESS_carry_out_seen   BY_ADMIN_ONLY
 #define CALL_ACCESS_drafts_spare     BY_ADMIN_ONLY
 #define CALL_ACCESS_drafts_lacking   BY_ADMIN_ONLY
 #define CALL_ACCESS_readers          BY_ADMIN_ONLY

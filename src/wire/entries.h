@@ -37,6 +37,10 @@
  * writable storage if its value is "true".  Needs FORMAT_0_5. */
 #define LINKS_OPTION "acached.links-and-dirs"
 
+/* The mount option that lets delayed changes destroy objects that acached has
+ * not seen, if its value is "true" (core/namespace/conditions/seen.h). */
+#define LAST_WINS_OPTION "acached.last-upload-wins"
+
 /* The mount options that limit the cluster's reads.  They need FORMAT_0_6. */
 #define READ_BANDWIDTH_OPTION "acached.read-bandwidth"
 #define READ_RATE_OPTION      "acached.reads-per-second"

@@ -145,6 +145,10 @@ static bool uses_conditions(const struct journal_record *r)
 /* `cache_only` and `force` make no difference until a mount takes writes. */
 enum journal_type journal_record_needs(const struct journal_record *r)
 {
+	for (size_t i = 0; r->type == JOURNAL_persist && i < r->persist.ends.n;
+	     i++)
+		if (r->persist.ends.at[i].result == PERSIST_OP_VANISHED)
+			return JOURNAL_finalize_0_10;
 	if (r->type == JOURNAL_mount &&
 	    (options_set_modes(&r->mount.options) ||
 	     options_allow_scratch(&r->mount.options)))

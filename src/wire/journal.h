@@ -342,6 +342,12 @@ SCHEMA_ARRAY(persist_note)
 	F(u64, applied)   \
 	F(u32_array, actions) F(u64_array, ids) F(bytes_array, paths)
 
+/* A check has found `version` in the storage, at the name that the file `ino`
+ * is to replace (core/namespace/conditions/seen.h).  An empty version means
+ * that the name is free.  It applies only if acached still expects `was` there.
+ */
+#define SEEN_RECORD(F) F(u64, ino) F(bytes, was) F(bytes, version)
+
 /* As in RESET_REQUEST. */
 #define RESET_RECORD(F) F(u32, step)
 
@@ -390,7 +396,8 @@ SCHEMA_ARRAY(persist_note)
 	R(51, finalize_0_6, FINALIZE_RECORD)     \
 	R(52, finalize_0_7, FINALIZE_RECORD)     \
 	R(53, finalize_0_9, FINALIZE_RECORD)     \
-	R(54, finalize_0_10, FINALIZE_RECORD)
+	R(54, finalize_0_10, FINALIZE_RECORD)    \
+	R(55, seen, SEEN_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

@@ -27,6 +27,9 @@ enum persist_op_result {
 	/* The storage will never accept the operation, or a part of it
 	 * (core/namespace/persist/refusals.h).  Needs FORMAT_0_4. */
 	PERSIST_OP_REFUSED,
+	/* A move has found neither its source nor its own copy, so nothing was
+	 * changed.  Needs FORMAT_0_10. */
+	PERSIST_OP_VANISHED,
 };
 
 /*
@@ -75,14 +78,23 @@ enum persist_op_requirement {
  * proceed.  `unsure` means that one of our own operations may have given the
  * expected content an unknown version.  If the storage preserves the
  * modification times that we set, a file with this `length` and `mtime_ns` then
- * satisfies the condition.
+ * satisfies the condition.  Otherwise an object that was written with `tag`
+ * does, unless that is 0.
+ *
+ * `implied` means that no caller has asked for the condition.  It only protects
+ * objects that acached has not seen (core/namespace/conditions/seen.h).  So it
+ * also holds if nothing would be lost: the target is missing, or has the
+ * expected content or the new one.  It is waived if the storage cannot check
+ * it.
  */
 #define PERSIST_OP_CONDITION(F) \
 	F(u32, kind)            \
 	F(bytes, version)       \
 	F(bool, unsure)         \
 	F(u64, length)          \
-	F(u64, mtime_ns)
+	F(u64, mtime_ns)        \
+	F(bool, implied)        \
+	F(u64, tag)
 
 /*
  * Persists the pending changes at and below an entry without the usual delay.
@@ -136,6 +148,9 @@ enum unstored_reason {
 	 * of a directory, this stands for several files below the path. */
 	UNSTORED_DROPPED,
 	UNSTORED_WAITING, /* none of these; only on request */
+	/* Its removal was dropped, because another writer had changed it or the
+	 * removal had waited for a file with a conflict. */
+	UNSTORED_NOT_REMOVED,
 };
 
 /* Lists the entries at and below `ino` that are missing from the storage for an
@@ -262,6 +277,10 @@ enum stage_mode {
  * - `copies_first`: a move makes all its copies even if its deletes fail.  The
  *   reply has `copied` if only deletes remain.
  * - `acls`: none, or the access ACL and the default ACL for ufs_write.acls.
+ * - `other_conditions`: none, or a condition for each of `others`.  They
+ * require the call carry_out_seen, which workers before 0.10.0 refuse.  The
+ * reply's `kept` lists the files that stay because their conditions have
+ * failed: 0 for `path`, and 1 for the first of `others`.
  *
  * A put can be split into two calls with the same path, tag and attributes.
  * Both require the call carry_out_staged, which workers before 0.5.0 refuse:
@@ -311,7 +330,8 @@ enum stage_mode {
 	F(bool, contested)                 \
 	F(bytes_array, spared)             \
 	F(bool, copies_first)              \
-	F(bytes_array, acls)
+	F(bytes_array, acls)               \
+	F(persist_op_condition_array, other_conditions)
 #define CARRY_OUT_REPLY(F)     \
 	F(persist_op_end, end) \
 	F(u32, trouble)        \
@@ -319,7 +339,8 @@ enum stage_mode {
 	F(bool, unsure)        \
 	F(bool, staged)        \
 	F(bytes, receipt)      \
-	F(bool, copied)
+	F(bool, copied)        \
+	F(u32_array, kept)
 
 /* What a recovery does about a path. */
 enum recovered_kind {
@@ -356,9 +377,10 @@ enum recovered_kind {
 	C(68, unstored, UNSTORED_REQUEST, UNSTORED_REPLY)             \
 	C(160, recover, RECOVER_REQUEST, RECOVER_REPLY)
 
-/* Call numbers 28 to 31 are reserved for this table. */
-#define PERSIST_WORKER_CALLS(C)                                    \
-	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)       \
-	C(29, carry_out_if, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)    \
-	C(30, carry_out_links, CARRY_OUT_REQUEST, CARRY_OUT_REPLY) \
-	C(31, carry_out_staged, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)
+/* Call numbers 28 to 31, and 233. */
+#define PERSIST_WORKER_CALLS(C)                                     \
+	C(28, carry_out, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)        \
+	C(29, carry_out_if, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)     \
+	C(30, carry_out_links, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)  \
+	C(31, carry_out_staged, CARRY_OUT_REQUEST, CARRY_OUT_REPLY) \
+	C(233, carry_out_seen, CARRY_OUT_REQUEST, CARRY_OUT_REPLY)

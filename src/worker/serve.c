@@ -414,6 +414,7 @@ static const rpc_handler unguarded_handlers[] = {
 	[WORKER_CALL_carry_out_if] = forward_carry_out, /* the same tables */
 	[WORKER_CALL_carry_out_links] = forward_carry_out,
 	[WORKER_CALL_carry_out_staged] = forward_carry_out,
+	[WORKER_CALL_carry_out_seen] = forward_carry_out,
 	[WORKER_CALL_stale] = forward_stale,
 	[WORKER_CALL_drafts_spare] = forward_drafts_spare,
 	[WORKER_CALL_drafts_lacking] = forward_drafts_lacking,

@@ -319,6 +319,7 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return recover_apply(ns, &r->recover, res);
 	case JOURNAL_reset:
 		return reset_apply(ns, &r->reset);
+	case JOURNAL_seen:
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:

@@ -26,7 +26,7 @@ ADMINISTRATION = set("""
     mount unmount update_mount set_user users create_token revoke tls_policy
     backup checkpoint journal_dump raft join remove_member hand_over upgrade
     decommission log_lines settings carry_out carry_out_if drop load
-    carry_out_links carry_out_staged load_files preload_files
+    carry_out_links carry_out_staged carry_out_seen load_files preload_files
     keys master_keys subjects""".split())
 WORKERS_WORK = set("register_worker heartbeat holds permit copy".split())
 CHANGES = set("""
