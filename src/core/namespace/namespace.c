@@ -13,6 +13,7 @@
 #include "base/too_new.h"
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/changes/reset.h"
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/persist/dropped.h"
@@ -320,6 +321,7 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_reset:
 		return reset_apply(ns, &r->reset);
 	case JOURNAL_seen:
+		return seen_apply(ns, &r->seen);
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:

@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 
 #include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/conditions/seen.h"
 #include "core/namespace/links/links.h"
 #include "master/persist/refusals.h"
 #include "master/persist/step_graph.h"
@@ -393,5 +394,9 @@ void op_start(struct scheduled_op *s)
 	if (!req.give_up && !req.stage &&
 	    (is_held(s, &v) || !is_admitted(s, &v, &req.condition)))
 		return;
+	if (!req.condition.kind && s->kind != PERSIST_OP_DELETE &&
+	    persist_ops_seen(persister_tree(p), &v, &req.condition) &&
+	    s->hold.overtakes && req.condition.kind == REQUIRES_ABSENT)
+		req.condition = (struct persist_op_condition){ 0 };
 	op_send(s, &v, k, req);
 }

@@ -45,7 +45,7 @@ void persister_log_conflicts(struct persister *p)
 				 "to this path, and the other version keeps "
 				 "the original name\"",
 				 path);
-		} else if (c) {
+		} else if (c && c->outcome != CONFLICT_NOT_REMOVED) {
 			log_info("conflict with another writer of the storage",
 				 "mount=%" PRIu32 " ino=%" PRIu64
 				 " effect=\"our writer gets an error\"",

@@ -21,6 +21,7 @@
 #include "base/backoff.h"
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/conditions/seen.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
 #include "runtime/report/metrics.h"
@@ -451,8 +452,9 @@ void op_resume(struct scheduled_op *s)
 	s->has_end = false;
 	waits_wake(s);
 	if (persist_ops_get(persister_tree(s->p), s->number, &v) &&
-	    persist_ops_condition(persister_tree(s->p), &v, &condition,
-				  &tag_op))
+	    (persist_ops_condition(persister_tree(s->p), &v, &condition,
+				   &tag_op) ||
+	     persist_ops_seen(persister_tree(s->p), &v, &condition)))
 		op_failed(s, EEXIST,
 			  "another writer has changed a file in the storage, "
 			  "and no conflict name is available for our "

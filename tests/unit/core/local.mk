@@ -105,6 +105,10 @@ check_PROGRAMS += %D%/test_links_model
 	%D%/storage_model.c %D%/storage_model.h
 %C%_test_links_model_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_links_model_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
+check_PROGRAMS += %D%/test_seen
+%C%_test_seen_SOURCES = %D%/test_seen.c %D%/storage_model.c %D%/storage_model.h
+%C%_test_seen_LDADD = libtest.a $(CORE_LIBS) $(CMOCKA_LIBS)
+%C%_test_seen_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)
 check_PROGRAMS += %D%/test_writing_model
 %C%_test_writing_model_SOURCES = %D%/test_writing_model.c \
 	%D%/storage_model.c %D%/storage_model.h

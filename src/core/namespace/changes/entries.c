@@ -15,6 +15,7 @@
 #include "base/time_ns.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/links/links.h"
@@ -129,6 +130,7 @@ static uint32_t make_entry(struct namespace *ns, const struct target *t,
 	slot = tree_add(ns, t->dir, t->name, &c);
 	rename_log_note_creation(ns, slot);
 	own_new(ns, slot, r);
+	seen_created(ns, slot, r->unchecked);
 	if (r->unchecked)
 		unchecked_created(ns, slot);
 	if (!mode_is_link(mode))

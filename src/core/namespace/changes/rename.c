@@ -22,6 +22,7 @@
 #include "base/path.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/server_times.h"
@@ -237,6 +238,7 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	const bool shadows = to->slot && own_has(ns, to->slot, OWN_SHADOWS);
 	struct new_condition condition;
 	struct storage_path was, is;
+	struct seen_rename seen;
 	uint64_t made;
 	bool taken;
 	int rv = to->slot ? may_replace(ns, slot, to->slot) : 0;
@@ -259,6 +261,7 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	if (placed)
 		get_storage_path(ns, slot, &was);
 	condition_of_rename(ns, r, slot, to->slot, &condition);
+	seen = seen_rename_begin(ns, slot, to->slot, r->unchecked || r->undo);
 	taken = to->slot && remove_replaced(ns, slot, to->slot);
 	if (!taken && condition.kind == REQUIRES_VERSION) {
 		/* That version moves to another name of its file first. */
@@ -271,6 +274,7 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 	made = persist_ops_totals(ns).made;
 	move_entry(ns, slot, to->dir, to->name);
 	note_renamed(ns, slot);
+	seen_rename_arrive(ns, slot, &seen);
 	if (shadows)
 		own_of(ns, slot)->flags |= OWN_SHADOWS;
 	if (namespace_has_format(ns, FORMAT_0_4) && is_dir(ns, slot) &&
@@ -285,6 +289,7 @@ static int rename_over(struct namespace *ns, const struct rename_record *r,
 		get_storage_path(ns, slot, &is);
 		mirror_rename(ns, slot, &was, &is);
 	}
+	seen_rename_end(ns, slot, &seen);
 	condition_after_rename(ns, slot, &condition, made);
 	if (taken)
 		own_of(ns, slot)->flags &= ~(uint32_t)OWN_NOT_STORED;
@@ -330,11 +335,16 @@ static int exchange(struct namespace *ns, const struct target *a,
 {
 	const schema_bytes aside = { "/", 1 }; /* no entry has this name */
 	struct storage_path at_a, at_b, swap;
+	struct seen_rename seen_a, seen_b;
 	struct name_copy of_a, of_b;
 	int rv = may_exchange(ns, a, b);
 
 	if (rv)
 		return rv;
+	seen_attach(ns, a->slot);
+	seen_attach(ns, b->slot);
+	seen_a = seen_rename_begin(ns, a->slot, b->slot, false);
+	seen_b = seen_rename_begin(ns, b->slot, a->slot, false);
 	copy_name(&of_a, a->name);
 	copy_name(&of_b, b->name);
 	move_entry(ns, a->slot, a->dir, aside);
@@ -348,16 +358,23 @@ static int exchange(struct namespace *ns, const struct target *a,
 	get_storage_path(ns, a->slot, &at_b);
 	swap = at_a;
 	if (may_be_stored(ns, a->slot) && may_be_stored(ns, b->slot)) {
+		struct seen_rename via = seen_rename_via(ns, a->slot, &seen_a);
+
 		/* This move is ordered after any put in progress. */
 		conditions_drop(ns, a->slot);
 		swap_path(ns, &at_a, of_a.name.len, &swap);
 		persist_op_move(ns, a->slot, path_bytes(&at_a),
 				path_bytes(&swap));
+		seen_rename_end(ns, a->slot, &via);
 	}
+	seen_rename_arrive(ns, b->slot, &seen_b);
 	if (may_be_stored(ns, b->slot))
 		mirror_rename(ns, b->slot, &at_b, &at_a);
+	seen_rename_end(ns, b->slot, &seen_b);
+	seen_rename_arrive(ns, a->slot, &seen_a);
 	if (may_be_stored(ns, a->slot))
 		mirror_rename(ns, a->slot, &swap, &at_b);
+	seen_rename_end(ns, a->slot, &seen_a);
 	conditions_drop(ns, a->slot);
 	conditions_drop(ns, b->slot);
 	return 0;

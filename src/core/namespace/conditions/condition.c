@@ -10,6 +10,7 @@
 #include <string.h>
 
 #include "core/namespace/conditions/condition_list.h"
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_table.h"
 
@@ -72,6 +73,7 @@ void condition_before_commit(struct namespace *ns, uint32_t slot,
 
 	if (!takes_conditions(ns, slot))
 		return;
+	seen_attach(ns, slot);
 	l = backlog_mark_dirty(ns, slot, 0);
 	own_of(ns, slot)->flags &= ~(uint32_t)OWN_CONFLICT;
 	if (!r->base)

@@ -6,7 +6,7 @@
  *
  * An exclusive create requires that the name is absent.  An append or in-place
  * edit requires the version that it was based on.  A plain overwrite or rename
- * has no condition, and drops the file's existing ones.
+ * drops the file's existing conditions, and has only an implied one (seen.h).
  *
  * A file's conditions form a short list in its struct dirty_state: one for the
  * persist operation in progress, and one for the next put.  The leader reads a
@@ -198,6 +198,17 @@ void condition_follow(struct namespace *ns, uint32_t slot, schema_bytes was,
  * conflict name. */
 void conflict_resolve(struct namespace *ns, struct persist_op *s,
 		      const struct persist_op_end *end);
+/* The same for the failed implied condition of a file that still has the name.
+ * The operation stays pending if no conflict name is available. */
+void conflict_set_aside(struct namespace *ns, struct persist_op *s,
+			uint32_t slot, const struct persist_op_end *end);
+/* Ends a delete without effect, and logs that. */
+void conflict_drop_removal(struct namespace *ns, struct persist_op *s);
+/* Returns `path` plus a suffix that is unique to this operation and cluster.
+ * The name is truncated if necessary.  The result is empty if the suffix does
+ * not fit. */
+schema_bytes conflict_path(const struct namespace *ns, uint64_t op,
+			   schema_bytes path, char buf[CONFLICT_PATH]);
 /* Called when the move `s` has not found the file's spilled upload.  The writer
  * gets an error, and all names of the file are reloaded from the storage. */
 void conflict_lose_spill(struct namespace *ns, const struct persist_op *s,

@@ -20,6 +20,7 @@
 #include "core/namespace/changes/file_access.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_table.h"
 #include "wire/mount_modes.h"
@@ -52,8 +53,9 @@ size_t conflicts_size(const struct namespace *ns)
 	return log_of(ns) ? arena_round(sizeof(struct conflict_log)) : 0;
 }
 
-static void log_add(struct namespace *ns, const struct persist_op *s,
-		    enum conflict_outcome outcome, bool name_taken)
+static struct conflict *log_add(struct namespace *ns,
+				const struct persist_op *s,
+				enum conflict_outcome outcome, bool name_taken)
 {
 	struct conflict *c;
 
@@ -65,6 +67,7 @@ static void log_add(struct namespace *ns, const struct persist_op *s,
 	c->mount = s->mount;
 	c->outcome = (uint8_t)outcome;
 	c->name_taken = name_taken;
+	return c;
 }
 
 uint64_t conflicts_count(const struct namespace *ns)
@@ -111,11 +114,8 @@ static size_t dir_length(schema_bytes path)
 	return len;
 }
 
-/* Returns `path` plus a suffix that is unique to this operation and cluster.
- * The name is truncated if necessary.  The result is empty if the suffix does
- * not fit. */
-static schema_bytes conflict_path(const struct namespace *ns, uint64_t op,
-				  schema_bytes path, char buf[CONFLICT_PATH])
+schema_bytes conflict_path(const struct namespace *ns, uint64_t op,
+			   schema_bytes path, char buf[CONFLICT_PATH])
 {
 	const unsigned char *bytes = path.ptr, *uuid = ns->image->uuid;
 	const size_t dir = dir_length(path);
@@ -149,6 +149,7 @@ schema_bytes persist_ops_conflict_path(const struct namespace *ns,
 
 	if (op->kind != PERSIST_OP_MOVE ||
 	    (!persist_ops_condition(ns, op, &unused, &tag_op) &&
+	     !persist_ops_seen(ns, op, &unused) &&
 	     !(s && persist_op_moves_spill(s))))
 		return (schema_bytes){ buf, 0 };
 	return conflict_path(ns, op->number, op->to, buf);
@@ -215,6 +216,7 @@ static void release_put(struct namespace *ns, uint32_t slot)
 	l->claimed = 0;
 	l->op = 0;
 	own_of(ns, slot)->flags |= OWN_NOT_STORED;
+	seen_forget(ns, own_of(ns, slot)->ino);
 	backlog_requeue(ns, slot);
 }
 
@@ -393,32 +395,26 @@ bool conflict_rename(struct namespace *ns, struct persist_op *s, uint32_t slot)
 	return true;
 }
 
-void conflict_resolve(struct namespace *ns, struct persist_op *s,
-		      const struct persist_op_end *end)
+/* Does nothing if no name is available for our file. */
+static void resolve_file(struct namespace *ns, struct persist_op *s,
+			 uint32_t slot, const struct condition *c,
+			 const struct persist_op_end *end)
 {
-	const struct condition *c;
+	const struct dirty_state *l = dirty_of(ns, slot);
+	const uint32_t dir = inode_at(ns, slot)->parent;
 	struct conflict_name taken;
-	uint32_t slot, dir;
 	struct file_access access;
 	struct resolution e;
 	bool awaited, passes;
 
-	if (inode_lookup_ino(ns, s->ino, &slot)) {
-		redirect_replaced(ns, s);
-		return;
-	}
-	if (!(c = condition_find(ns, slot, s->number)) ||
-	    (!c->of_move && dirty_of(ns, slot)->op != s->number) ||
-	    !tree_has_space(ns, CONFLICT_SPACE, 2) ||
-	    !choose_resolution(ns, s, slot, c, &e))
+	if (!choose_resolution(ns, s, slot, c, &e))
 		return;
 	awaited = c->outcome != CONFLICT_SET_ASIDE ||
-		  write_type_waits(dirty_of(ns, slot)->type);
+		  (l && write_type_waits(l->type));
 	/* An exclusive creation that fails has never had the name. */
 	passes = (c->kind != REQUIRES_ABSENT ||
 		  c->outcome == CONFLICT_SET_ASIDE) &&
 		 file_access_get(ns, slot, &access);
-	dir = inode_at(ns, slot)->parent;
 	name_set(&taken, inode_name(ns, slot));
 	log_add(ns, s, e.outcome, c->kind == REQUIRES_ABSENT);
 	if (s->kind == PERSIST_OP_PUT)
@@ -439,4 +435,37 @@ void conflict_resolve(struct namespace *ns, struct persist_op *s,
 		persist_op_end(ns, s);
 	add_foreign_file(ns, dir, taken.text, end, passes ? &access : NULL);
 	dir_written(ns, dir);
+}
+
+void conflict_resolve(struct namespace *ns, struct persist_op *s,
+		      const struct persist_op_end *end)
+{
+	const struct condition *c;
+	uint32_t slot;
+
+	if (inode_lookup_ino(ns, s->ino, &slot))
+		redirect_replaced(ns, s);
+	else if ((c = condition_find(ns, slot, s->number)) &&
+		 (c->of_move || dirty_of(ns, slot)->op == s->number) &&
+		 tree_has_space(ns, CONFLICT_SPACE, 2))
+		resolve_file(ns, s, slot, c, end);
+}
+
+void conflict_set_aside(struct namespace *ns, struct persist_op *s,
+			uint32_t slot, const struct persist_op_end *end)
+{
+	resolve_file(ns, s, slot, &aside, end);
+}
+
+void conflict_drop_removal(struct namespace *ns, struct persist_op *s)
+{
+	const uint32_t dir =
+		storage_path_reveal(ns, s->mount, persist_op_path(s));
+	const struct own *o = dir ? own_of(ns, dir) : NULL;
+
+	log_add(ns, s, CONFLICT_NOT_REMOVED, false)->ino =
+		o     ? o->ino
+		: dir ? inode_id(ns, dir)
+		      : 0;
+	persist_op_end(ns, s);
 }

@@ -12,6 +12,7 @@
 
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/links/links.h"
 #include "core/namespace/server_times.h"
@@ -105,6 +106,7 @@ int link_apply(struct namespace *ns, const struct link_record *r,
 	slot = tree_add(ns, to.dir, to.name, &c);
 	rename_log_note_creation(ns, slot);
 	secondary_init(ns, slot, primary, (enum write_type)r->type);
+	seen_created(ns, slot, false);
 	link_table_join(ns, primary, slot);
 	res->id = inode_id(ns, slot);
 	return 0;

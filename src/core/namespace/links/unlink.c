@@ -15,6 +15,7 @@
 
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/server_times.h"
 #include "core/namespace/tree/index.h"
@@ -131,6 +132,7 @@ static void swap_dirty_state(struct namespace *ns, uint32_t primary,
 	if (!p->attrs.mount)
 		return; /* outside mounts, there is only the draft */
 	swap_ops(ns, primary, heir);
+	seen_swap(ns, primary, heir);
 	p->flags ^= differ;
 	h->flags ^= differ;
 	SWAP(uint32_t, p->dirty, h->dirty);
@@ -175,13 +177,16 @@ static void move_to_heir(struct namespace *ns, uint32_t primary, uint32_t heir)
 	const bool moved_over = link_awaits_move(ns, heir);
 	const uint64_t made = persist_ops_totals(ns).made;
 	struct new_condition condition;
+	struct seen_rename seen = seen_rename_begin(ns, primary, heir, false);
 	struct storage_path was;
 	const bool fits = storage_path_of(ns, primary, &was);
 
 	assert(fits);
 	condition_of_heir(ns, heir, &condition);
 	hand_over(ns, primary, heir, false);
+	seen_rename_arrive(ns, primary, &seen);
 	rename_in_storage(ns, primary, &was);
+	seen_rename_end(ns, primary, &seen);
 	condition_after_rename(ns, primary, &condition, made);
 	if (!moved_over)
 		condition_adopt_put(ns, primary, heir);

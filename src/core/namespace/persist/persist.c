@@ -15,6 +15,7 @@
 #include <errno.h>
 
 #include "core/namespace/conditions/condition.h"
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/refusals.h"
 #include "core/namespace/server_times.h"
@@ -192,9 +193,23 @@ static bool has_lost_spill(const struct namespace *ns,
 	       inode_id(ns, slot) == s->id;
 }
 
+/* Returns false if the operation is to end as abandoned instead. */
+static bool resolve_conflict(struct namespace *ns, struct persist_op *s,
+			     const struct persist_op_end *end)
+{
+	const enum seen_verdict verdict = seen_resolve(ns, s, end);
+
+	if (verdict == SEEN_NOT_IMPLIED)
+		conflict_resolve(ns, s, end);
+	return verdict != SEEN_ABANDON;
+}
+
 static void end_one(struct namespace *ns, struct persist_op *s,
 		    const struct persist_op_end *end)
 {
+	const struct persist_op_end abandoned = {
+		.step = end->step, .result = PERSIST_OP_ABANDONED
+	};
 	uint32_t slot;
 	const bool exists = inode_lookup_ino(ns, s->ino, &slot) == 0;
 	const struct dirty_state *l;
@@ -207,6 +222,7 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 		persist_op_end(ns, s);
 		return;
 	}
+	seen_op_ended(ns, s, end);
 	if (!exists)
 		condition_replaced_op_ended(ns, s, end);
 	if (condition_end_cleanup(ns, s, end)) {
@@ -216,8 +232,11 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 		persist_op_end(ns, s);
 		return;
 	} else if (end->result == PERSIST_OP_CONFLICT) {
-		conflict_resolve(ns, s, end);
-		return;
+		if (resolve_conflict(ns, s, end))
+			return;
+		end = &abandoned;
+		if (exists)
+			condition_op_ended(ns, slot, s, end);
 	} else if (exists) {
 		condition_op_ended(ns, slot, s, end);
 	}
@@ -364,6 +383,9 @@ int moved_apply(struct namespace *ns, const struct moved_record *r)
 	if (!s || s->kind != PERSIST_OP_MOVE)
 		return -ENOENT;
 	for (size_t i = 0; i < r->paths.n; i++) {
+		if (tree_has_space(ns, END_SPACE, 0))
+			seen_moved(ns, s, r->paths.at[i], r->were.at[i],
+				   r->versions.at[i]);
 		slot = entry_moved_by(ns, s, r->paths.at[i]);
 		if (slot && tree_has_space(ns, END_SPACE, 0))
 			condition_follow(ns, slot, r->were.at[i],

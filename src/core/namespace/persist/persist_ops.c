@@ -11,6 +11,7 @@
 #include <string.h>
 
 #include "core/namespace/conditions/condition.h"
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 
@@ -152,6 +153,7 @@ static void claim_one(struct namespace *ns, uint32_t slot, schema_bytes to)
 							: PERSIST_OP_ATTRS,
 				   to)
 			->number;
+	seen_op_created(ns, slot, persist_op_find(ns, l->op));
 	notes_copy(ns, note_of_entry(own_of(ns, slot)->dirty),
 		   note_of_op(l->op));
 	l->claimed = l->needs;
@@ -195,7 +197,8 @@ void persist_op_move(struct namespace *ns, uint32_t slot, schema_bytes from,
 		     schema_bytes to)
 {
 	claim_above(ns, slot);
-	op_create(ns, slot, PERSIST_OP_MOVE, from, to);
+	seen_op_created(ns, slot,
+			op_create(ns, slot, PERSIST_OP_MOVE, from, to));
 }
 
 /* An operation that had claimed the entry continues, but its end no longer
@@ -220,7 +223,7 @@ void persist_op_delete_source(struct namespace *ns, uint32_t slot,
 void persist_op_delete(struct namespace *ns, uint32_t slot,
 		       enum persist_op_kind kind)
 {
-	op_create_in_place(ns, slot, kind, no_path);
+	seen_op_created(ns, slot, op_create_in_place(ns, slot, kind, no_path));
 }
 
 /* A link whose put is in progress may yet turn out to be journal-only. */
@@ -245,8 +248,9 @@ void persist_op_delete_version(struct namespace *ns, uint32_t slot)
 
 	assert(fits);
 	c.target = c.version;
-	op_create_from(ns, slot, PERSIST_OP_DELETE, path_bytes(&path), no_path,
-		       c);
+	seen_op_created(ns, slot,
+			op_create_from(ns, slot, PERSIST_OP_DELETE,
+				       path_bytes(&path), no_path, c));
 }
 
 void persist_op_set_aside(struct namespace *ns, uint32_t slot,
@@ -268,6 +272,7 @@ void persist_op_end(struct namespace *ns, struct persist_op *s)
 	chain_append(ns, &w->unsettled, ref, LINKS);
 	s->end_order = ++w->ended;
 	notes_drop(ns, note_of_op(s->number));
+	seen_op_release(ns, s);
 	if (s->kind != PERSIST_OP_MOVE)
 		return;
 	chain_remove(ns, &w->moves, ref, MOVES);
@@ -294,24 +299,41 @@ static void chain_take_place(struct namespace *ns, struct chain *c,
 	*(behind ? &behind->before : &c->last) = ref;
 }
 
-void persist_op_redirect(struct namespace *ns, struct persist_op *s,
-			 schema_bytes to)
+/* Replaces the operation by a copy with other paths, whose ref it returns.  The
+ * caller updates the path nodes, and frees `old`. */
+static uint32_t op_replace(struct namespace *ns, struct persist_op *s,
+			   schema_bytes path, schema_bytes to, uint32_t *old)
 {
-	const uint32_t ref =
-		arena_alloc(&ns->arena, sizeof(*s) + s->path_len + to.len);
-	uint32_t *at = op_bucket(ns, s->number), old;
+	const uint32_t ref = arena_alloc(
+		&ns->arena, sizeof(*s) + path.len + to.len + s->target_len);
+	uint32_t *at = op_bucket(ns, s->number);
 	struct persist_op *n = op_at(ns, ref);
 
-	assert(s->kind == PERSIST_OP_MOVE && !s->target_len);
-	memcpy(n, s, offsetof(struct persist_op, bytes) + s->path_len);
-	memcpy(n->bytes + n->path_len, to.ptr, to.len);
+	memcpy(n, s, offsetof(struct persist_op, bytes));
+	memcpy(n->bytes, path.ptr, path.len);
+	memcpy(n->bytes + path.len, to.ptr, to.len);
+	memcpy(n->bytes + path.len + to.len, s->bytes + s->path_len + s->to_len,
+	       s->target_len);
+	n->path_len = (uint16_t)path.len;
 	n->to_len = (uint16_t)to.len;
 	while (op_at(ns, *at) != s)
 		at = &op_at(ns, *at)->next;
-	old = *at;
+	*old = *at;
 	*at = ref;
 	chain_take_place(ns, &writing_of(ns)->waiting, ref, LINKS);
-	chain_take_place(ns, &writing_of(ns)->moves, ref, MOVES);
+	if (s->kind == PERSIST_OP_MOVE)
+		chain_take_place(ns, &writing_of(ns)->moves, ref, MOVES);
+	return ref;
+}
+
+void persist_op_redirect(struct namespace *ns, struct persist_op *s,
+			 schema_bytes to)
+{
+	uint32_t old;
+	const uint32_t ref = op_replace(ns, s, persist_op_path(s), to, &old);
+	struct persist_op *n = op_at(ns, ref);
+
+	assert(s->kind == PERSIST_OP_MOVE && !s->target_len);
 	n->to_node = node_get(ns, n->mount, to);
 	node_of(ns, n->to_node)->covers++;
 	node_of(ns, n->to_node)->move_in = ref;
@@ -319,6 +341,26 @@ void persist_op_redirect(struct namespace *ns, struct persist_op *s,
 	if (node_of(ns, s->to_node)->move_in == old)
 		node_of(ns, s->to_node)->move_in = 0;
 	node_put(ns, s->to_node);
+	arena_free(&ns->arena, old, persist_op_size(s));
+	seen_op_redirected(ns, n, to);
+}
+
+void persist_op_repath(struct namespace *ns, struct persist_op *s,
+		       schema_bytes path)
+{
+	uint32_t old;
+	const uint32_t ref = op_replace(ns, s, path, persist_op_to(s), &old);
+	struct persist_op *n = op_at(ns, ref);
+	const bool moves = s->kind == PERSIST_OP_MOVE;
+
+	n->node = node_get(ns, n->mount, persist_op_path(n));
+	node_of(ns, n->node)->covers += persist_op_covers(s);
+	node_of(ns, s->node)->covers -= persist_op_covers(s);
+	node_of(ns, n->node)->moves_out += moves;
+	node_of(ns, s->node)->moves_out -= moves;
+	if (moves && node_of(ns, s->to_node)->move_in == old)
+		node_of(ns, s->to_node)->move_in = ref;
+	node_put(ns, s->node);
 	arena_free(&ns->arena, old, persist_op_size(s));
 }
 

@@ -45,8 +45,8 @@ static schema_bytes pop_name(schema_bytes *path)
 	return (schema_bytes){ bytes + at, end - at };
 }
 
-/* The directories above the path may have been removed too. */
-static void reveal_path(struct namespace *ns, uint32_t mount, schema_bytes path)
+uint32_t storage_path_reveal(struct namespace *ns, uint32_t mount,
+			     schema_bytes path)
 {
 	while (path.len) {
 		const schema_bytes name = pop_name(&path);
@@ -54,9 +54,10 @@ static void reveal_path(struct namespace *ns, uint32_t mount, schema_bytes path)
 
 		if (dir && is_dir(ns, dir)) {
 			reveal_name(ns, dir, name);
-			return;
+			return dir;
 		}
 	}
+	return 0;
 }
 
 static bool path_fits(const struct namespace *ns, uint32_t slot, uint32_t dir,
@@ -355,9 +356,9 @@ static int undo_op(struct namespace *ns, const struct recover_record *r,
 	if (s->kind == PERSIST_OP_DELETE && s->staged.mark == DELETES_NOTHING)
 		restore_link(ns, s);
 	persist_op_unhide(ns, s);
-	reveal_path(ns, s->mount, persist_op_path(s));
+	storage_path_reveal(ns, s->mount, persist_op_path(s));
 	if (moves)
-		reveal_path(ns, s->mount, persist_op_to(s));
+		storage_path_reveal(ns, s->mount, persist_op_to(s));
 	return 0;
 }
 

@@ -190,6 +190,7 @@ struct upgraded {
 	uint32_t refusals;     /* refusals.c; 0: there was none */
 	uint32_t dropped;      /* dropped.c; 0: there was none */
 	uint32_t notes;        /* notes.c; 0: there was none */
+	uint32_t seen;         /* seen_table.c; 0: there was no expectation */
 };
 
 /* The root of all write-back state. */
@@ -507,6 +508,9 @@ void persist_op_end(struct namespace *ns, struct persist_op *s);
 /* For an ended operation that has had no effect: the storage is trusted about
  * its paths at once, and not only when it is settled. */
 void persist_op_unhide(struct namespace *ns, struct persist_op *s);
+/* Changes the `path` of an operation that has had no effect yet.  Frees `s`. */
+void persist_op_repath(struct namespace *ns, struct persist_op *s,
+		       schema_bytes path);
 /* Changes the target of a move that has had no effect yet.  Frees `s`. */
 void persist_op_redirect(struct namespace *ns, struct persist_op *s,
 			 schema_bytes to);
@@ -519,6 +523,12 @@ int settle_apply(struct namespace *ns, const struct settle_record *r);
 void stored_below(struct namespace *ns, uint32_t slot);
 int persist_apply(struct namespace *ns, const struct persist_record *r);
 int moved_apply(struct namespace *ns, const struct moved_record *r);
+
+/* recover.c: lets the storage's object at this path appear, although the
+ * directories above it may have been removed too.  Returns the nearest one that
+ * exists, or 0. */
+uint32_t storage_path_reveal(struct namespace *ns, uint32_t mount,
+			     schema_bytes path);
 
 /* refusals.c */
 

@@ -3,6 +3,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/persist/written.h"
 #include "core/namespace/server_times.h"
 #include "core/namespace/tree/known_dirs.h"
@@ -207,6 +208,7 @@ static void attrs_drop(struct namespace *ns, uint32_t slot)
 
 	if (o) {
 		backlog_drop(ns, o);
+		seen_forget(ns, o->ino);
 		arena_free(&ns->arena, o->attrs.xattrs, xattrs_size(ns, o));
 		arena_free(&ns->arena, i->attrs, own_size(o->attrs.mode));
 	} else {

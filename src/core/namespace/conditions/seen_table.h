@@ -1,0 +1,70 @@
+/*
+ * Stores the expectations of seen.h, and the links by which files, operations
+ * and paths refer to them.  An expectation is freed with its last link.
+ * Private to core/namespace/conditions.
+ */
+
+#pragma once
+
+#include "core/namespace/conditions/condition.h"
+
+/* Stored in checkpoints, so its layout must not change. */
+struct expectation {
+	uint64_t holder;  /* the ino of the file that has the name, or 0 */
+	uint64_t path;    /* a hash of the name's path when it was last left */
+	uint64_t decided; /* the last operation that has changed the name */
+	/* With `unsure`: the operation that may have given the object an
+	 * unknown version, or 0. */
+	uint64_t doubted;
+	struct fingerprint print; /* of the expected object */
+	uint32_t links;
+	uint32_t writers; /* pending puts and moves to the name */
+	uint32_t version; /* the ref of its bytes */
+	uint8_t version_len;
+	uint8_t kind; /* REQUIRES_NOTHING: what the name has is not known */
+	bool unsure;  /* as in struct persist_op_condition */
+};
+
+enum seen_key {
+	SEEN_FILE,   /* by a file's ino: its name */
+	SEEN_TARGET, /* by an operation's number: the name that it changes */
+	SEEN_SOURCE, /* by a move's number: the name that it frees */
+	/* By a path node: the name that a pending move or delete frees.  There
+	 * are several if different directories have had that path. */
+	SEEN_VACATED,
+};
+
+/* Returns the ref of a new expectation, which the caller must link. */
+uint32_t expectation_new(struct namespace *ns, uint8_t kind);
+
+static inline struct expectation *expectation_at(const struct namespace *ns,
+						 uint32_t ref)
+{
+	return ref ? at_ref(ns, ref) : NULL;
+}
+
+schema_bytes expectation_version(const struct namespace *ns,
+				 const struct expectation *e);
+bool expectation_is(const struct namespace *ns, const struct expectation *e,
+		    schema_bytes version);
+/* Expects this version for certain.  `kind` applies if it is empty. */
+void expectation_set(struct namespace *ns, struct expectation *e, uint8_t kind,
+		     schema_bytes version);
+/* A link that the table does not have, for the duration of one record. */
+void expectation_hold(struct namespace *ns, uint32_t ref);
+void expectation_release(struct namespace *ns, uint32_t ref);
+
+/* Returns the ref of the latest linked expectation, or 0. */
+uint32_t seen_find(const struct namespace *ns, enum seen_key by, uint64_t key);
+/* Replaces a link, or removes it if `ref` is 0.  Not for SEEN_VACATED. */
+void seen_link(struct namespace *ns, enum seen_key by, uint64_t key,
+	       uint32_t ref);
+/* These add and remove the SEEN_VACATED link for the operation's path. */
+void seen_vacate(struct namespace *ns, const struct persist_op *s,
+		 uint32_t ref);
+void seen_unvacate(struct namespace *ns, const struct persist_op *s);
+/* Returns the operation of the node's latest link, or 0. */
+uint64_t seen_vacated_by(const struct namespace *ns, uint32_t node);
+/* Makes each linked expectation of `was` expect `version` instead. */
+void seen_follow(struct namespace *ns, enum seen_key by, uint64_t key,
+		 schema_bytes was, schema_bytes version);
