@@ -87,6 +87,7 @@ int disk_journal_start(struct disk_journal *j)
 	struct journal_options o = {
 		.wall_ms = wall_ms,
 		.block_size = 1 << 28,
+		.newest_format = !old_format,
 		.ready = on_ready,
 		.applied = on_applied,
 		.broken = on_broken,

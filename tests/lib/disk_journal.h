@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/err.h"
+#include "lib/old_format.h"
 #include "master/journal/arena.h"
 #include "master/journal/journal.h"
 #include "master/journal/raft_disk.h"

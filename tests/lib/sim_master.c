@@ -75,6 +75,7 @@ void sim_master_start(struct sim_master *s)
 		.host = "host",
 		.forget_workers_ms = s->forget_workers_ms,
 		.negative_ttl_ms = NEGATIVE_MS,
+		.newest_format = !old_format,
 		.owner = s,
 		.wall_ms = wall_ms,
 		.ready = on_ready,

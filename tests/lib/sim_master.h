@@ -6,6 +6,7 @@
  */
 #pragma once
 
+#include "lib/old_format.h"
 #include "lib/sim_net.h"
 #include "lib/sim_raft.h"
 #include "master/journal/arena.h"

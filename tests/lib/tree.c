@@ -15,6 +15,16 @@ void tree_open(struct tree *t, size_t size)
 			MAP_PRIVATE | MAP_ANONYMOUS | MAP_NORESERVE, -1, 0);
 	assert_ptr_not_equal(t->arena, MAP_FAILED);
 	t->ns = namespace_create(t->arena, size);
+	if (!old_format)
+		tree_finalize(t, FORMAT_NEWEST);
+}
+
+void tree_finalize(struct tree *t, uint32_t format)
+{
+	struct journal_record r = format_step_record(format_last_step(format),
+						     (schema_str){ "test", 4 });
+
+	tree_apply(t, &r, 0);
 }
 
 void tree_close(struct tree *t)
@@ -134,6 +144,21 @@ void tree_forget(struct tree *t, const char *dir, const char *name, int want)
 	r.forget.names.at = &b;
 	r.forget.names.n = 1;
 	tree_apply(t, &r, want);
+}
+
+size_t tree_reclaim(struct tree *t)
+{
+	struct journal_record r = { .type = JOURNAL_reclaim };
+	struct namespace_totals totals;
+	size_t stale = t->res.n_stale;
+
+	r.reclaim.inodes = 1000;
+	for (namespace_totals(t->ns, &totals); totals.to_reclaim;
+	     namespace_totals(t->ns, &totals)) {
+		tree_apply(t, &r, 0);
+		stale += t->res.n_stale;
+	}
+	return stale;
 }
 
 uint64_t tree_id(const struct tree *t, const char *path)

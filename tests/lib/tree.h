@@ -8,6 +8,8 @@
 #pragma once
 
 #include "core/namespace/namespace.h"
+#include "lib/old_format.h"
+#include "wire/format.h"
 
 #define TREE_ARENA (UINT64_C(256) << 20)
 
@@ -21,6 +23,8 @@ struct tree {
 
 void tree_open(struct tree *t, size_t size);
 void tree_close(struct tree *t);
+/* Raises the format, for a test that has begun with `old_format`. */
+void tree_finalize(struct tree *t, uint32_t format);
 
 /* Writes an image and opens it in another place, as a restart does. */
 void tree_reopen(struct tree *t, size_t size);
@@ -38,6 +42,10 @@ void tree_unmount(struct tree *t, const char *path, int want);
 void tree_learn_list(struct tree *t, const char *dir, bool first, bool last,
 		     int want, const char *const *found);
 void tree_forget(struct tree *t, const char *dir, const char *name, int want);
+
+/* Frees the rest of what the last command has removed.  Returns how many ids
+ * have become stale, with those of that command. */
+size_t tree_reclaim(struct tree *t);
 
 /* The id of a path; 0 if there is none. */
 uint64_t tree_id(const struct tree *t, const char *path);

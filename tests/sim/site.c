@@ -94,8 +94,6 @@ void site_start(struct site *s, uint64_t seed)
 	sim_master_start(&s->master);
 	for (unsigned i = 0; i < s->n_hosts; i++)
 		site_add_host(s, &s->hosts[i]);
-	if (s->finalized && host_call(s->hosts, client_upgrade(true), NULL, 0))
-		fail("not finalized");
 	if (host_call(s->hosts, client_mount(&mount), NULL, 0))
 		fail("not mounted");
 }

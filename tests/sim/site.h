@@ -68,7 +68,6 @@ extern uint64_t contested_ms;
 struct site {
 	/* Set by the caller. */
 	unsigned n_hosts, replicas;
-	bool finalized;
 	bool recovers;   /* The mount recovers from losses automatically. */
 	bool one_writer; /* All hosts count as one, as under `acached run`. */
 	struct fake_ufs_observer observer;

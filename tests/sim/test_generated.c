@@ -437,7 +437,6 @@ static void programs_run(uint64_t seed)
 		.n_hosts = min_hosts +
 			   (unsigned)random_below(HOSTS_MAX + 1 - min_hosts),
 		.replicas = min_hosts,
-		.finalized = true,
 		.one_writer = seed / SCENARIOS % 2,
 		.recovers = c->scenario == LOSS,
 		.observer = { c, upload_ms, on_changed },

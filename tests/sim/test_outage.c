@@ -328,7 +328,6 @@ static void outage_run(uint64_t seed)
 		struct site s = {
 			.n_hosts = 1,
 			.replicas = 1,
-			.finalized = true,
 			.capacity = CAPACITY,
 			.leader_wait_ms = WAIT_MS,
 			.has_directories = seed % 2,

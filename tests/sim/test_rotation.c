@@ -224,8 +224,6 @@ static void run_losses(struct rotation *sim)
 static void run_replicated(struct rotation *sim)
 {
 	run_losses(sim);
-	if (host_call(sim->site.hosts, client_upgrade(true), NULL, 0))
-		fail("not finalized");
 	sim->outage_end_ms = loop_now_ms(sim->site.near) + 10 * DETECTION_MS;
 	save_all(sim, 2 + random_below(3));
 	for (unsigned losses = 0; losses < 5; losses++) {
@@ -270,8 +268,6 @@ static void rotation_run(uint64_t seed)
 	sim->site = (struct site){
 		.n_hosts = N_WORKERS,
 		.replicas = s->replicas,
-		/* Only lost files need the newest format. */
-		.finalized = s->run == run_losses || seed % 4,
 		.recovers = s->recovers,
 		.observer = { sim, upload_ms, on_changed },
 	};

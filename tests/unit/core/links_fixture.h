@@ -213,6 +213,16 @@ static inline void check_condition(const struct persist_op_view *s)
 			    strndupa(c.version.ptr, c.version.len));
 }
 
+/* Like the leader, prefers the linked file to a hard link's own draft. */
+static inline bool wants_source(const struct persist_op_view *s)
+{
+	struct inode_view link;
+
+	return persist_op_needs_source(s) ||
+	       (s->staged.draft && !namespace_get(t.ns, s->id, &link) &&
+		link.id != link.file_id);
+}
+
 /* Returns false if the operation must be abandoned. */
 static inline bool execute_op(struct persist_op_view s)
 {
@@ -222,12 +232,13 @@ static inline bool execute_op(struct persist_op_view s)
 
 	if (s.kind == PERSIST_OP_ATTRS && namespace_get_ino(t.ns, s.ino, &v))
 		return false;
-	if (persist_op_needs_source(&s)) {
-		if (persist_op_source(t.ns, &s, &source, &strings))
-			return false;
+	if (wants_source(&s) &&
+	    !persist_op_source(t.ns, &s, &source, &strings)) {
 		s.staged.draft = content_at(&source, &strings);
 		m.copies += source.path.len > 0;
 		m.uploads += source.path.len == 0;
+	} else if (persist_op_needs_source(&s)) {
+		return false;
 	} else {
 		m.uploads += s.kind == PERSIST_OP_PUT && S_ISREG(s.mode);
 	}

@@ -232,4 +232,4 @@ static void older_records_give_the_same_image(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST(no_record_damages_the_tree),
 	  TEST(no_record_persists_a_scratch_entry),
-	  TEST(older_records_give_the_same_image))
+	  TEST_OLD_WITH(older_records_give_the_same_image, NULL, NULL))

@@ -297,7 +297,6 @@ static void start(unsigned seed, bool keeps_theirs)
 	m.random = seed;
 	m.keeps_theirs = keeps_theirs;
 	tree_open(&t, TREE_ARENA);
-	assert_int_equal(APPLY(upgrade, 0), 0);
 	assert_int_equal(APPLY(mount, .path = { "/m", 2 }, .uri = { "x://", 4 },
 			       .options = { &writable, 1 }),
 			 0);

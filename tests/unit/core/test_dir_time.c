@@ -178,24 +178,6 @@ static void mounting_updates_the_time_of_the_parent(void **state ATTR_UNUSED)
 	assert_int_equal(time_ms("/"), 40000);
 }
 
-static void finalize_to(uint32_t newest)
-{
-	const struct format_step *step;
-	struct journal_record r;
-	uint32_t format = 0;
-
-	for (; format < newest && (step = format_next_step(format));
-	     format = step->format) {
-		r = format_step_record(step, (schema_str){ "test", 4 });
-		tree_apply(&t, &r, 0);
-	}
-}
-
-static void finalize(void)
-{
-	finalize_to(FORMAT_NEWEST);
-}
-
 static uint32_t pending(const char *path)
 {
 	return dir_time_pending(t.ns, (uint32_t)tree_id(&t, path));
@@ -208,7 +190,7 @@ static void a_time_is_inherited_only_after_finalizing(void **state ATTR_UNUSED)
 	list("/m/d/e", files, 3);
 	assert_int_equal(pending("/m/d"), 0);
 	assert_int_equal(time_ms("/m/d"), 5000);
-	finalize();
+	tree_finalize(&t, FORMAT_NEWEST);
 	assert_int_equal(pending("/m/d"), ATTR_TIME_NESTED);
 	learn("/m/d", false, false, NULL, 0);
 	assert_int_equal(pending("/m/d"), 0);
@@ -217,7 +199,6 @@ static void a_time_is_inherited_only_after_finalizing(void **state ATTR_UNUSED)
 
 static void the_first_subdirectory_passes_its_time_up(void **state ATTR_UNUSED)
 {
-	finalize();
 	tree_learn(&t, "/m/d", true, true, 0, "e/", "f/");
 	tree_learn(&t, "/m/d/e", true, true, 0, "g/");
 	list("/m/d/f", files, 1);
@@ -233,7 +214,6 @@ static void a_new_file_gives_its_own_time(void **state ATTR_UNUSED)
 {
 	const struct what later = { "z", "1", 4500 * MS, 0 };
 
-	finalize();
 	list("/m/d", files, 3);
 	t.now_ms = 9000;
 	learn("/m/d", false, false, &later, 1);
@@ -256,13 +236,12 @@ static uint64_t time_of_many_files_ms(void)
 
 static void only_the_first_entries_count(void **state ATTR_UNUSED)
 {
-	finalize();
 	assert_int_equal(time_of_many_files_ms(), 10);
 }
 
 static void format_9_counts_a_page_of_entries(void **state ATTR_UNUSED)
 {
-	finalize_to(FORMAT_0_6);
+	tree_finalize(&t, FORMAT_0_6);
 	assert_int_equal(time_of_many_files_ms(), 900);
 }
 
@@ -275,7 +254,6 @@ static void files_count_up_to_the_first_subdirectory(void **state ATTR_UNUSED)
 		{ "a0", "1", 3000 * MS, 0 },
 	};
 
-	finalize();
 	list("/m/d", mixed, 3);
 	assert_int_equal(pending("/m/d"), 0);
 	assert_int_equal(time_ms("/m/d"), 2000);
@@ -292,7 +270,6 @@ static void sample(const char *dir, uint64_t ms)
 
 static void a_sample_gives_the_time_and_passes_it_up(void **state ATTR_UNUSED)
 {
-	finalize();
 	tree_learn(&t, "/m/d", true, true, 0, "e/", "e-1/");
 	sample("/m/d/e", 2000);
 	assert_int_equal(pending("/m/d/e"), 0);
@@ -305,7 +282,6 @@ static void a_sample_gives_the_time_and_passes_it_up(void **state ATTR_UNUSED)
 
 static void a_listing_corrects_the_time_of_one_key(void **state ATTR_UNUSED)
 {
-	finalize();
 	sample("/m/d", 3000);
 	list("/m/d", files, 3);
 	assert_int_equal(time_ms("/m/d"), 4000);
@@ -319,7 +295,6 @@ static void a_reported_write_changes_the_time(void **state ATTR_UNUSED)
 	const schema_bytes name = { "z", 1 };
 	struct journal_record r = { .type = JOURNAL_forget };
 
-	finalize();
 	list("/m/d", files, 3);
 	t.now_ms = 9000;
 	r.forget = (struct forget_record){ .dir = tree_id(&t, "/m/d"),
@@ -367,13 +342,13 @@ TEST_MAIN(TEST_WITH(the_time_starts_as_when_it_was_first_seen),
 	  TEST_WITH(a_file_system_reports_the_time_itself),
 	  TEST_WITH(times_before_1970_are_older),
 	  TEST_WITH(mounting_updates_the_time_of_the_parent),
-	  TEST_WITH(a_time_is_inherited_only_after_finalizing),
+	  TEST_OLD(a_time_is_inherited_only_after_finalizing),
 	  TEST_WITH(the_first_subdirectory_passes_its_time_up),
 	  TEST_WITH(a_new_file_gives_its_own_time),
 	  TEST_WITH(only_the_first_entries_count),
-	  TEST_WITH(format_9_counts_a_page_of_entries),
+	  TEST_OLD(format_9_counts_a_page_of_entries),
 	  TEST_WITH(files_count_up_to_the_first_subdirectory),
 	  TEST_WITH(a_sample_gives_the_time_and_passes_it_up),
 	  TEST_WITH(a_listing_corrects_the_time_of_one_key),
 	  TEST_WITH(a_reported_write_changes_the_time),
-	  TEST_WITH(an_image_without_times_gets_defaults))
+	  TEST_OLD(an_image_without_times_gets_defaults))

@@ -135,7 +135,6 @@ static void names_of_all_lengths_share_their_space(void **state ATTR_UNUSED)
 
 static void reset(void)
 {
-	APPLY(0, finalize_0_6, { "test", 4 });
 	APPLY(0, reset, RESET_ENTRIES);
 	namespace_check(t.ns);
 }
@@ -216,7 +215,6 @@ static void one_name_can_become_uncompared(void **state ATTR_UNUSED)
 	const struct inode_view f = get("/m/f");
 	struct inode_view v;
 
-	APPLY(0, finalize_0_6, { "test", 4 });
 	write_file("/m/dirty", 1);
 	uncompared_mark(t.ns, (uint32_t)f.parent, bytes("dirty"));
 	uncompared_mark(t.ns, (uint32_t)f.parent, bytes("f"));

@@ -129,6 +129,8 @@ static void policies_have_a_version_only_after_the_upgrade(
 	}
 }
 
-TEST_MAIN(cmocka_unit_test(policies_have_a_version_only_after_the_upgrade),
-	  cmocka_unit_test(a_remount_does_not_finalize_an_upgrade),
-	  cmocka_unit_test(a_delete_is_conditional_only_after_the_upgrade))
+TEST_MAIN(TEST_OLD_WITH(policies_have_a_version_only_after_the_upgrade, NULL,
+			NULL),
+	  TEST_OLD_WITH(a_remount_does_not_finalize_an_upgrade, NULL, NULL),
+	  TEST_OLD_WITH(a_delete_is_conditional_only_after_the_upgrade, NULL,
+			NULL))

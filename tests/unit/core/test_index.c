@@ -162,7 +162,7 @@ static void removing_all_leaves_nothing(void **state ATTR_UNUSED)
 	for (i = 0; i < NAMES; i++)
 		add(i);
 	tree_unmount(&f.t, "/d", 0);
-	assert_int_equal(f.t.res.n_stale, NAMES + 1);
+	assert_int_equal(tree_reclaim(&f.t), NAMES + 1);
 	assert_string_equal(tree_names(&f.t, "/"), "");
 	namespace_check(f.t.ns);
 }
@@ -196,7 +196,7 @@ static void directories_of_many_go_with_all_below(void **state ATTR_UNUSED)
 	}
 	namespace_check(f.t.ns);
 	tree_learn(&f.t, "/d", true, true, 0, "other");
-	assert_int_equal(f.t.res.n_stale, 120000);
+	assert_int_equal(tree_reclaim(&f.t), 120000);
 	assert_string_equal(tree_names(&f.t, "/d"), "other ");
 	namespace_check(f.t.ns);
 }

@@ -204,13 +204,8 @@ static void run(unsigned seed)
 
 	tree_close(&t);
 	begin(seed, seed % 2);
-	if (seed % 8 == 1) { /* The names of a file lie in different zones. */
-		namespace_apply(
-			t.ns,
-			&(struct journal_record){ .type = JOURNAL_upgrade },
-			&t.res);
+	if (seed % 8 == 1) /* The names of a file lie in different zones. */
 		skip_slots(t.ns, 32 * ZONE_SLOTS - 5);
-	}
 	for (unsigned i = 0; i < ACTIONS; i++) {
 		act(seed / 2 % 3 * 10);
 		check_tree();

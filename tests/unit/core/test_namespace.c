@@ -62,7 +62,7 @@ static void the_cluster_is_named_once(void **state ATTR_UNUSED)
 	namespace_totals(t.ns, &totals);
 	assert_memory_equal(totals.uuid, "0123456789abcdef", 16);
 	assert_int_equal(totals.block_size, 1 << 20);
-	assert_int_equal(totals.applied, 3);
+	assert_int_equal(totals.applied, 4);
 }
 
 static void a_mount_makes_its_path(void **state ATTR_UNUSED)
@@ -422,7 +422,7 @@ static void a_retry_is_applied_once(void **state ATTR_UNUSED)
 	t.client = 10; /* somebody else's second */
 	tree_mount(&t, "/m", "s3://y", 0);
 	namespace_totals(t.ns, &totals);
-	assert_int_equal(totals.applied, 7);
+	assert_int_equal(totals.applied, 8);
 	assert_int_equal(totals.mounts, 1);
 }
 
@@ -497,7 +497,7 @@ static void a_full_arena_refuses_until_it_is_larger(void **state ATTR_UNUSED)
 	assert_true(page > 10);
 	namespace_check(t.ns);
 	tree_unmount(&t, "/m", 0);
-	assert_int_equal(t.res.n_stale, (page - 1) * 1000);
+	assert_int_equal(tree_reclaim(&t), (page - 1) * 1000);
 	assert_string_equal(tree_names(&t, "/"), "");
 	namespace_check(t.ns);
 	tree_reopen(&t, 40 << 20);
@@ -617,10 +617,10 @@ TEST_MAIN(TEST_WITH(a_new_tree_is_a_root), TEST_WITH(the_cluster_is_named_once),
 	  TEST_WITH(records_about_what_is_no_more_are_refused),
 	  TEST_WITH(a_path_is_followed_as_far_as_it_goes),
 	  TEST_WITH(paths_come_back), TEST_WITH(a_retry_is_applied_once),
-	  TEST_WITH(the_last_clients_and_results_are_known),
+	  TEST_OLD(the_last_clients_and_results_are_known),
 	  TEST_WITH(ids_are_never_given_twice),
 	  TEST_WITH(a_full_arena_refuses_until_it_is_larger),
 	  TEST_WITH(no_more_files_are_learned_than_have_slots),
 	  TEST_WITH(damaged_images_are_refused),
-	  TEST_WITH(an_image_of_the_format_before_is_read),
+	  TEST_OLD(an_image_of_the_format_before_is_read),
 	  TEST_WITH(a_file_takes_less_than_100_bytes))

@@ -229,5 +229,5 @@ static void no_command_on_a_million_files_takes_long(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(a_large_directory_is_gone_at_once),
 	  TEST_WITH(files_of_a_root_that_is_unmounted_are_gone),
-	  TEST_WITH(all_is_freed_at_once_before_the_first_slice),
+	  TEST_OLD(all_is_freed_at_once_before_the_first_slice),
 	  TEST_WITH(no_command_on_a_million_files_takes_long))

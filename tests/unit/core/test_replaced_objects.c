@@ -20,14 +20,6 @@ static schema_str text(const char *s)
 	return (schema_str){ s, strlen(s) };
 }
 
-static void finalize_to(uint32_t format)
-{
-	struct journal_record r =
-		format_step_record(format_last_step(format), text("test"));
-
-	tree_apply(&t, &r, 0);
-}
-
 static void remount(const char *key, const char *value, uint32_t umask)
 {
 	const struct mount_option o[] = {
@@ -104,7 +96,6 @@ static const char *play(unsigned history)
 {
 	const char *path = "/m/g";
 
-	finalize_to(FORMAT_0_9);
 	remount("s3.metadata", history & IN_METADATA ? "s3fs" : "none", 0);
 	if (history & BY_CREATING)
 		write_file(path, 1);
@@ -162,7 +153,6 @@ static const schema_bytes private_acl = { denies, sizeof(denies) };
 
 static void prepare_private_file(void)
 {
-	finalize_to(FORMAT_0_9);
 	make_private("/m/f");
 	set_xattr("/m/f", ACL_ACCESS_NAME, private_acl, 0, 0);
 	persist_all();
@@ -303,7 +293,6 @@ static void a_reset_ends_them(void **state ATTR_UNUSED)
 
 static void a_failed_exclusive_creation_passes_nothing(void **state ATTR_UNUSED)
 {
-	finalize_to(FORMAT_0_9);
 	APPLY(0, create, .at = at("/m/lock"), .mode = S_IFREG | 0666, .uid = 7,
 	      .writing = true, .exclusive = true);
 	commit_as("/m/lock", 1, WRITE_THROUGH, 0);
@@ -349,7 +338,7 @@ static void stored_permissions_outlive_a_mark(void **state ATTR_UNUSED)
 
 static void older_formats_apply_the_record_as_ever(void **state ATTR_UNUSED)
 {
-	finalize_to(FORMAT_0_7);
+	tree_finalize(&t, FORMAT_0_7);
 	make_private("/m/f");
 	persist_all();
 	learn(object("f", "2"));
@@ -360,7 +349,6 @@ static void the_permissions_of_a_storage_win(void **state ATTR_UNUSED)
 {
 	struct found f = object("f", "2");
 
-	finalize_to(FORMAT_0_9);
 	make_private("/m/f");
 	persist_all();
 	f.no_owner = false;
@@ -370,7 +358,6 @@ static void the_permissions_of_a_storage_win(void **state ATTR_UNUSED)
 
 static void a_link_does_not_open_a_file_to_all(void **state ATTR_UNUSED)
 {
-	finalize_to(FORMAT_0_9);
 	create("/m/l", S_IFLNK | 0777, 0);
 	persist_with(0);
 	learn(object("l", "2"));
@@ -381,7 +368,6 @@ static void a_link_does_not_open_a_file_to_all(void **state ATTR_UNUSED)
 static void a_rename_that_finds_another_object_clears_set_id(
 	void **state ATTR_UNUSED)
 {
-	finalize_to(FORMAT_0_9);
 	make_private("/m/f");
 	persist_all();
 	move("/m/f", "/m/g", 0);
@@ -395,7 +381,6 @@ static void other_entries_follow_the_mount(void **state ATTR_UNUSED)
 {
 	struct found file = object("f", "2"), dir = object("d", "");
 
-	finalize_to(FORMAT_0_9);
 	dir.mode = S_IFDIR | 0755;
 	dir.mtime_ns = 0;
 	learn(dir);
@@ -460,7 +445,7 @@ TEST_MAIN(TEST_WITH(permissions_outlive_the_object),
 	  TEST_WITH(stored_permissions_win_after_a_mark),
 	  TEST_WITH(stored_permissions_outlive_a_mark),
 	  TEST_WITH(other_changes_set_no_permissions),
-	  TEST_WITH(older_formats_apply_the_record_as_ever),
+	  TEST_OLD(older_formats_apply_the_record_as_ever),
 	  TEST_WITH(the_permissions_of_a_storage_win),
 	  TEST_WITH(a_link_does_not_open_a_file_to_all),
 	  TEST_WITH(a_rename_that_finds_another_object_clears_set_id),

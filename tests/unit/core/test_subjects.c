@@ -250,7 +250,7 @@ static void random_records_keep_it_consistent(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST_WITH(scoped_tokens_need_tls),
+TEST_MAIN(TEST_OLD(scoped_tokens_need_tls),
 	  TEST_WITH(an_identity_has_the_rights_of_its_token),
 	  TEST_WITH(a_worker_belongs_to_its_last_identity),
 	  TEST_WITH(a_token_is_revoked_with_its_identities),

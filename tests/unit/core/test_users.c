@@ -205,7 +205,7 @@ static void no_order_of_records_damages_the_tree(void **state ATTR_UNUSED)
 	}
 }
 
-TEST_MAIN(TEST_WITH(only_a_user_makes_it_the_new_format),
+TEST_MAIN(TEST_OLD(only_a_user_makes_it_the_new_format),
 	  TEST_WITH(names_and_access_keys_are_unique),
 	  TEST_WITH(there_is_a_limit_of_users),
 	  TEST_WITH(a_token_lasts_until_it_expires),

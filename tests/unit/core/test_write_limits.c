@@ -47,7 +47,6 @@ static void a_linked_file_beyond_the_longest_path_is_not_removed(
 {
 	char path[5000] = "/m/d", *end = path + 4, name[300];
 
-	APPLY(0, upgrade, 0);
 	sprintf(name, "%0250d/", 0);
 	for (unsigned i = 0; i < 16; i++) {
 		tree_learn(&t, path, true, true, 0, name);
@@ -73,7 +72,7 @@ static void the_renames_of_one_mount_leave_some_for_another(
 	for (unsigned i = 0; i < MOVES_MAX; i++)
 		move(i % 2 ? "/m/g" : "/m/f", i % 2 ? "/m/f" : "/m/g", 0);
 	move("/n/f", "/n/g", -EAGAIN); /* as release 0.2.0 applies it */
-	APPLY(0, upgrade, 0);
+	tree_finalize(&t, FORMAT_NEWEST);
 	move("/n/f", "/n/g", 0);
 	move("/m/f", "/m/g", -EAGAIN);
 }
@@ -206,7 +205,7 @@ static void a_large_backlog_slows_nothing_down(void **state ATTR_UNUSED)
 
 TEST_MAIN(TEST_WITH(limits_have_their_errors),
 	  TEST_WITH(a_linked_file_beyond_the_longest_path_is_not_removed),
-	  TEST_WITH(the_renames_of_one_mount_leave_some_for_another),
+	  TEST_OLD(the_renames_of_one_mount_leave_some_for_another),
 	  TEST_WITH(a_quota_limits_unpersisted_bytes),
 	  TEST_WITH(a_whole_window_of_retries_changes_nothing),
 	  TEST_WITH(the_retries_of_thousands_of_clients_change_nothing),

@@ -9,11 +9,6 @@
 #define FILES_PER_DIR 1000
 #define TWO_BILLION   (UINT32_C(1) << 31)
 
-static void upgrade(void)
-{
-	tree_apply(&t, &(struct journal_record){ .type = JOURNAL_upgrade }, 0);
-}
-
 static int setup_large(void **state ATTR_UNUSED)
 {
 	tree_open(&t, LARGE_ARENA);
@@ -71,7 +66,6 @@ static void files_in_every_zone_survive_a_restart(void **state ATTR_UNUSED)
 {
 	static const unsigned zones[] = { 1, 2, 4, 5, 32, 62 };
 
-	upgrade();
 	for (unsigned i = 0; i < ARRAY_SIZE(zones); i++) {
 		skip_slots(t.ns, zones[i] * ZONE_SLOTS - FILES_PER_DIR / 2);
 		add_directory(i);
@@ -88,7 +82,6 @@ static void a_high_slot_takes_no_more_memory(void **state ATTR_UNUSED)
 	const void *image;
 	size_t before;
 
-	upgrade();
 	skip_slots(t.ns, TWO_BILLION);
 	add_directory(0);
 	before = namespace_image(t.ns, &image);
@@ -108,7 +101,6 @@ static void the_image_grows_beyond_32_gib(void **state ATTR_UNUSED)
 	tree_close(&t);
 	tree_open(&t, 200 * GIB);
 	mount_at("/m", true, 0);
-	upgrade();
 	skip_slots(t.ns, TWO_BILLION - ZONE_SLOTS);
 	add_directory(0);
 	t.ns->image->zones.n_extents += 160 * GIB / ARENA_EXTENT;
@@ -139,7 +131,7 @@ static void a_full_namespace_of_0_2_0_grows_after_the_upgrade(
 	tree_learn(&t, "/m", false, false, -ENOSPC, "one-more");
 	assert_int_equal(t.ns->image->zones.n_extents, 0);
 	tree_reopen(&t, LARGE_ARENA);
-	upgrade();
+	tree_finalize(&t, FORMAT_NEWEST);
 	for (unsigned dir = 4; dir < 12; dir++)
 		add_directory(dir);
 	tree_reopen(&t, LARGE_ARENA);
@@ -155,7 +147,6 @@ static void the_last_slot_and_a_full_zone_refuse_new_files(
 	struct arena_state *zone;
 	uint64_t used;
 
-	upgrade();
 	skip_slots(t.ns, TWO_BILLION);
 	add_directory(0);
 	zone = &arena_zone(&t.ns->arena, slot_zone(t.ns, TWO_BILLION))->state;
@@ -175,7 +166,7 @@ static void a_file_moves_on_to_a_slot_in_another_zone(void **state ATTR_UNUSED)
 	tree_learn(&t, "/m", true, true, 0, "f=v1");
 	ino = get("/m/f").ino;
 	commit_as("/m/f", 1, WRITE_ASYNC_THROUGH, 0);
-	upgrade();
+	tree_finalize(&t, FORMAT_NEWEST);
 	skip_slots(t.ns, TWO_BILLION);
 	inode_at(t.ns, slot_of("/m/f"))->generation = UINT32_MAX;
 	commit_as("/m/f", 2, WRITE_ASYNC_THROUGH, 0);
@@ -201,7 +192,6 @@ static void damaged_zones_are_refused(void **state ATTR_UNUSED)
 	struct image *im = t.ns->image;
 	struct arena_zone *zone;
 
-	upgrade();
 	skip_slots(t.ns, ZONE_SLOTS);
 	add_directory(0);
 	zone = arena_zone(&t.ns->arena, 1);
@@ -222,7 +212,9 @@ static void damaged_zones_are_refused(void **state ATTR_UNUSED)
 TEST_MAIN(TEST_LARGE(files_in_every_zone_survive_a_restart),
 	  TEST_LARGE(a_high_slot_takes_no_more_memory),
 	  TEST_LARGE(the_image_grows_beyond_32_gib),
-	  TEST_LARGE(a_full_namespace_of_0_2_0_grows_after_the_upgrade),
+	  TEST_OLD_WITH(a_full_namespace_of_0_2_0_grows_after_the_upgrade,
+			setup_large, teardown_large),
 	  TEST_LARGE(the_last_slot_and_a_full_zone_refuse_new_files),
-	  TEST_LARGE(a_file_moves_on_to_a_slot_in_another_zone),
+	  TEST_OLD_WITH(a_file_moves_on_to_a_slot_in_another_zone, setup_large,
+			teardown_large),
 	  TEST_LARGE(damaged_zones_are_refused))

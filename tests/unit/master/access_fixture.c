@@ -45,7 +45,7 @@ static void give_ticket_keys(void)
 	f.master.master->identity.credential = credential;
 }
 
-int access_setup_unfinalized(void **state)
+int access_setup_unmounted(void **state)
 {
 	setup(state);
 	zone = msgpack_zone_new(4096);
@@ -64,7 +64,7 @@ int access_setup(void **state)
 		{ .key = str("acached.sync.interval"), .value = str("1h") },
 	};
 
-	access_setup_unfinalized(state);
+	access_setup_unmounted(state);
 	assert_ok(CALL(admin, mount, ORIGIN_NEXT, .path = str("/m"),
 		       .uri = str(URI), .uid = 7, .gid = 8, .umask = 022,
 		       .options = { options, ARRAY_SIZE(options) }));

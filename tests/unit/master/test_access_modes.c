@@ -364,7 +364,6 @@ static void recovery_needs_to_write_each_directory(void **state ATTR_UNUSED)
 
 	write_file(make("/m/d/f", S_IFREG | 0644, ALICE));
 	make("/m/team", S_IFDIR | 0755, ALICE);
-	assert_ok(CALL(admin, upgrade, .format = FORMAT_0_4));
 	sim_run(f.loop, 130000); /* its worker never registers */
 	assert_int_equal(CALL(bob, recover, bytes("/m"), true, 1), -EACCES);
 	assert_int_equal(CALL(team, recover, bytes("/m"), true, 1), -EACCES);
@@ -375,20 +374,19 @@ static void recovery_needs_to_write_each_directory(void **state ATTR_UNUSED)
 	assert_false(id_of("/m/d/f"));
 }
 
-TEST_MAIN(
-	TEST_ACCESS(recovery_needs_to_write_each_directory),
-	TEST_ACCESS(search_and_read_are_needed),
-	TEST_ACCESS(a_directory_that_is_not_loaded_yet_is_checked),
-	TEST_ACCESS(modes_above_the_scope_do_not_count),
-	TEST_ACCESS(acls_count), TEST_ACCESS(new_entries_belong_to_the_caller),
-	TEST_ACCESS(only_owners_change_attributes),
-	TEST_ACCESS(names_need_write_and_obey_the_sticky_bit),
-	TEST_ACCESS(a_queued_rename_cannot_redirect_a_change),
-	TEST_ACCESS(a_walk_has_its_owners_permissions),
-	cmocka_unit_test_setup_teardown(an_account_does_not_finalize_an_upgrade,
-					access_setup_unfinalized,
-					access_teardown),
-	TEST_ACCESS(no_program_runs_with_a_foreign_group),
-	TEST_ACCESS(a_token_makes_no_set_id_program),
-	TEST_ACCESS(a_removed_file_keeps_its_mode),
-	TEST_ACCESS(a_user_has_its_present_account))
+TEST_MAIN(TEST_ACCESS(recovery_needs_to_write_each_directory),
+	  TEST_ACCESS(search_and_read_are_needed),
+	  TEST_ACCESS(a_directory_that_is_not_loaded_yet_is_checked),
+	  TEST_ACCESS(modes_above_the_scope_do_not_count),
+	  TEST_ACCESS(acls_count),
+	  TEST_ACCESS(new_entries_belong_to_the_caller),
+	  TEST_ACCESS(only_owners_change_attributes),
+	  TEST_ACCESS(names_need_write_and_obey_the_sticky_bit),
+	  TEST_ACCESS(a_queued_rename_cannot_redirect_a_change),
+	  TEST_ACCESS(a_walk_has_its_owners_permissions),
+	  TEST_OLD_WITH(an_account_does_not_finalize_an_upgrade,
+			access_setup_unmounted, access_teardown),
+	  TEST_ACCESS(no_program_runs_with_a_foreign_group),
+	  TEST_ACCESS(a_token_makes_no_set_id_program),
+	  TEST_ACCESS(a_removed_file_keeps_its_mode),
+	  TEST_ACCESS(a_user_has_its_present_account))

@@ -101,7 +101,6 @@ static void only_the_owner_adds_to_a_list(void **state ATTR_UNUSED)
 	uint64_t job;
 
 	add_teams();
-	assert_ok(CALL(admin, upgrade, .finalize = true));
 	assert_ok(CALL(admin, submit_list, ORIGIN_NEXT, str("load"),
 		       bytes("list"), .list = { 1, 1 }));
 	assert_int_equal(
@@ -151,7 +150,6 @@ static void hidden_paths_keep_iterations_short(void **state ATTR_UNUSED)
 			bytes(i % GROUP ? "/m/secret" : "/m/a/own")));
 	add_teams();
 	assert_string_equal(list_as(team, "/m/a"), "own sub");
-	assert_ok(CALL(admin, upgrade, .finalize = true));
 	assert_ok(CALL(team, submit_list, ORIGIN_NEXT, str("load"),
 		       bytes("list"), .list = { 2, GROUPS * GROUP + 1 }));
 	watch.jobs = &f.master.master->term->jobs;
@@ -530,7 +528,6 @@ static void a_read_only_path_gives_no_write_ticket(void **state ATTR_UNUSED)
 	const uint64_t file = make("/m/f", S_IFREG | 0666, 0);
 
 	make("/m/out", S_IFDIR | 0777, 0);
-	assert_ok(CALL(admin, upgrade, .format = FORMAT_0_4));
 	assert_ok(CALL(admin, tls_policy, ORIGIN_NEXT, TLS_REQUIRE, true));
 	assert_ok(CALL(admin, create_token,
 		       .subject = { .role = PRINCIPAL_CLIENT,

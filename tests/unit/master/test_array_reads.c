@@ -210,22 +210,6 @@ static void reader_open_next(struct array_reader *r)
 	reader_go_on(r, &(struct attr){ .id = f.id });
 }
 
-static void on_upgraded(struct rpc_pending *p, int code,
-			const void *reply ATTR_UNUSED)
-{
-	end(p, code);
-}
-
-/* Older formats take no times from samples. */
-static void upgrade(void)
-{
-	begin();
-	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
-		 &(struct upgrade_request){ .format = FORMAT_NEWEST },
-		 on_upgraded);
-	assert_int_equal(await(), 0);
-}
-
 static void put_array(void)
 {
 	const struct array *a = job.array;
@@ -261,7 +245,6 @@ static void read_array(void **state)
 	fake_ufs_set_recursive(f.bucket);
 	for (job.index = 0; job.index <= a->others; job.index++)
 		put_array();
-	upgrade();
 	assert_int_equal(mount("/data"), 0);
 	/* The first answer shows that the storage can list recursively. */
 	assert_int_equal(stat_path("/data/none", false), -ENOENT);

@@ -361,8 +361,6 @@ static bool is_forgotten(uint32_t worker)
 static void a_worker_is_forgotten_once_no_file_needs_it(
 	void **state ATTR_UNUSED)
 {
-	const struct upgrade_request finalize = { .format = FORMAT_0_4 };
-
 	begin_forgetting();
 	write_file("/data/a", SIZE, ON(1), WRITE_MUST_CACHE);
 	write_file("/data/b", SIZE, ON(2) | ON(3), WRITE_MUST_CACHE);
@@ -371,8 +369,6 @@ static void a_worker_is_forgotten_once_no_file_needs_it(
 	run(FORGET_MS);
 	assert_false(is_forgotten(2));
 	assert_within(LOST_MS, is_forgotten(2));
-	assert_int_equal(ask(0, RPC_MASTER_METHOD(upgrade), &finalize, NULL, 0),
-			 0);
 	run(1000);
 	restart_master();
 	assert_true(is_forgotten(2));
@@ -447,11 +443,7 @@ static void a_repair_leaves_a_hung_target(void **state ATTR_UNUSED)
 static void a_removed_file_that_a_marker_needs_is_repaired(
 	void **state ATTR_UNUSED)
 {
-	const struct upgrade_request finalize = { .format = FORMAT_0_4 };
-
 	cluster_begin(DURABLE_AUTO, 32 * MIB);
-	assert_int_equal(ask(0, RPC_MASTER_METHOD(upgrade), &finalize, NULL, 0),
-			 0);
 	struct written w = draft_file("/data/shard", 2 * MIB, ON(1) | ON(2));
 	struct written marker = draft_file("/data/done", 1, ALL);
 

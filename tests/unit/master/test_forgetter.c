@@ -66,12 +66,10 @@ static void restart(uint64_t limit)
 	sim_run(f.loop, 2000);
 }
 
-static void start_limited(bool finalized)
+static void start_limited(void)
 {
 	restart(LIMIT);
 	assert_int_equal(mount("/m"), 0);
-	if (finalized)
-		assert_int_equal(CALL(upgrade, .finalize = true), 0);
 }
 
 /* 0 if the path is not known. */
@@ -106,7 +104,7 @@ static void the_least_recently_used_go_first(void **state ATTR_UNUSED)
 	int dir = 0;
 
 	put_tree(DIRS, FILES);
-	start_limited(true);
+	start_limited();
 	while (memory_limit_used(&term()->loader.memory) < LIMIT / 100 * 76) {
 		assert_int_equal(walk(dir, dir + 1), 0);
 		sim_run(f.loop, 1000);
@@ -133,7 +131,7 @@ static void recursive_listings_obey_the_limit(void **state ATTR_UNUSED)
 
 	fake_ufs_set_recursive(f.bucket);
 	put_tree(N, SMALL);
-	start_limited(true);
+	start_limited();
 	assert_int_equal(list("/m"), 0);
 	for (int dir = 0; dir < N; dir++) {
 		assert_int_equal(list(dir_path(dir)), 0);
@@ -151,7 +149,7 @@ static void entries_in_use_stay(void **state ATTR_UNUSED)
 	uint64_t cached, open, dataset, seen;
 
 	put_tree(DIRS, FILES);
-	start_limited(true);
+	start_limited();
 	assert_int_equal(walk(0, 4), 0);
 	cached = id_of("/m/00000/0007" END);
 	open = id_of("/m/00001/0007" END);
@@ -179,7 +177,7 @@ static void a_listing_goes_on_after_its_entries_were_forgotten(
 				    .after_name = bytes("0009" END) };
 
 	put_tree(DIRS, FILES);
-	start_limited(true);
+	start_limited();
 	assert_int_equal(list_after("/m/00000", 0, 10, false), 0);
 	req.after = f.id;
 	assert_int_equal(walk(1, DIRS), 0);
@@ -276,7 +274,7 @@ static void directories_go_if_no_client_has_their_ids(void **state ATTR_UNUSED)
 			 i % FILES);
 		fake_ufs_put(f.bucket, path, 1);
 	}
-	start_limited(true);
+	start_limited();
 	assert_int_equal(walk(0, 2), 0);
 	assert_int_equal(CALL(list, .id = id_of(dir_path(EARLY)),
 			      .transient_dirs = true),
@@ -306,7 +304,7 @@ static void directories_go_from_the_root_of_a_bucket(void **state ATTR_UNUSED)
 {
 	put_tree(3, 1);
 	fake_ufs_set_distant(f.bucket);
-	start_limited(true);
+	start_limited();
 	term()->loader.memory.target = 0;
 	assert_int_equal(list("/m"), 0);
 	sim_run(f.loop, 2 * NEEDED_WARM_UP_MS);
@@ -376,7 +374,7 @@ static void forget_all_that_may_go(void)
 static void start_mountpoint(uint64_t session)
 {
 	put_tree(VISITED, 1);
-	start_limited(true);
+	start_limited();
 	rpc_client_close(f.client);
 	f.me.role = RPC_FUSE;
 	f.client = rpc_client_new(f.loop, SIM_MASTER_TCP, &f.me);
@@ -559,7 +557,6 @@ static void restart_without_a_worker(int known_dirs)
 {
 	put_tree(DIRS, FILES);
 	assert_int_equal(mount("/m"), 0);
-	assert_int_equal(CALL(upgrade, .finalize = true), 0);
 	add_worker("the absent one..");
 	add_worker("the present one.");
 	for (int dir = 0; dir < known_dirs; dir++)
@@ -632,7 +629,7 @@ static void the_report_of_an_absent_worker_counts(void **state ATTR_UNUSED)
 static void nothing_goes_below_a_running_job(void **state ATTR_UNUSED)
 {
 	put_tree(DIRS, FILES);
-	start_limited(true);
+	start_limited();
 	assert_int_equal(walk(0, 2), 0);
 	submit(&(struct journal_record){ .type = JOURNAL_job,
 					 .job = { .kind = str("load"),
@@ -646,7 +643,7 @@ static void nothing_goes_below_a_running_job(void **state ATTR_UNUSED)
 static void forgetting_does_not_finalize_an_upgrade(void **state ATTR_UNUSED)
 {
 	put_tree(DIRS, FILES);
-	start_limited(false);
+	start_limited();
 	assert_int_equal(walk(0, DIRS), -ENOSPC);
 	assert_non_null(strstr(f.text, "admin upgrade finalize"));
 	sim_run(f.loop, 20000);
@@ -661,7 +658,7 @@ static void the_default_limit_waits_for_the_upgrade(void **state ATTR_UNUSED)
 {
 	put_tree(DIRS, FILES);
 	f.master.memory_ceiling = 4 * LIMIT;
-	start_limited(false);
+	start_limited();
 	for (int dir = 0; dir < DIRS; dir++)
 		assert_int_equal(list(dir_path(dir)), 0);
 	assert_true(memory_limit_used(&term()->loader.memory) > LIMIT);
@@ -700,7 +697,7 @@ static void finalizing_does_not_lower_the_limit(void **state ATTR_UNUSED)
 {
 	put_tree(DIRS, FILES);
 	f.master.memory_ceiling = 4 * LIMIT;
-	start_limited(false);
+	start_limited();
 	for (int dir = 0; dir < DIRS; dir++)
 		assert_int_equal(list(dir_path(dir)), 0);
 	assert_true(memory_limit_used(&term()->loader.memory) > LIMIT);
@@ -714,9 +711,8 @@ static void finalizing_does_not_lower_the_limit(void **state ATTR_UNUSED)
 static void a_new_cluster_has_the_lower_limit(void **state ATTR_UNUSED)
 {
 	put_tree(DIRS, FILES);
-	assert_int_equal(CALL(upgrade, .finalize = true), 0);
 	f.master.memory_ceiling = 4 * LIMIT;
-	start_limited(true);
+	start_limited();
 	keep_all_of_the_mount();
 	assert_int_equal(walk(0, DIRS), -ENOSPC);
 	assert_non_null(strstr(f.text, "raise master.memory-limit"));
@@ -727,7 +723,6 @@ static void a_new_cluster_has_the_lower_limit(void **state ATTR_UNUSED)
 static void start_for_job(uint64_t limit)
 {
 	put_tree(2 * DIRS, FILES);
-	assert_int_equal(CALL(upgrade, .finalize = true), 0);
 	f.master.memory_ceiling = 2 * limit;
 	job_memory_export(0, 1);
 	restart(limit);
@@ -800,9 +795,9 @@ TEST_MAIN(TEST_WITH(the_least_recently_used_go_first),
 	  TEST_WITH(an_absent_worker_is_given_up_after_an_hour),
 	  TEST_WITH(the_report_of_an_absent_worker_counts),
 	  TEST_WITH(nothing_goes_below_a_running_job),
-	  TEST_WITH(forgetting_does_not_finalize_an_upgrade),
-	  TEST_WITH(the_default_limit_waits_for_the_upgrade),
-	  TEST_WITH(finalizing_does_not_lower_the_limit),
+	  TEST_OLD(forgetting_does_not_finalize_an_upgrade),
+	  TEST_OLD(the_default_limit_waits_for_the_upgrade),
+	  TEST_OLD(finalizing_does_not_lower_the_limit),
 	  TEST_WITH(a_new_cluster_has_the_lower_limit),
 	  TEST_WITH(a_jobs_budget_bounds_forgettable_names),
 	  TEST_WITH(needed_names_exceed_a_jobs_budget),

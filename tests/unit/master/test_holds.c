@@ -268,12 +268,6 @@ static void changes_are_held_until_a_replacement(void **state ATTR_UNUSED)
 
 static void removing_a_lost_file_releases_nothing(void **state ATTR_UNUSED)
 {
-	const struct upgrade_request finalize = { .format = FORMAT_0_4 };
-
-	begin();
-	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending, &finalize,
-		 on_reply);
-	assert_int_equal(await(), 0);
 	lose_second_checkpoint();
 	take_away("run/2/a", REMOVE_FILE);
 	run(2 * LONG_MS);

@@ -77,7 +77,6 @@ static void finalize(void)
 static void start_list(void)
 {
 	worker_register(0);
-	finalize();
 	assert_int_equal(submit_list(PARTS, FILES), 0);
 	assert_int_equal(add_part(0, PART_PATHS), 0);
 }
@@ -253,7 +252,6 @@ static void lists_are_refused_before_they_are_sent(void **state ATTR_UNUSED)
 	const uint32_t most = PATH_LIST_COST_MAX / PATH_LIST_PART_ROOM;
 
 	worker_register(0);
-	finalize();
 	set_memory_limit(4 * PATH_LIST_COST_MAX);
 	assert_int_equal(submit_list(most, most), -E2BIG);
 	assert_int_equal(submit_list(2, 1), -EINVAL);
@@ -270,7 +268,6 @@ static void a_retry_at_the_limit_finds_its_job(void **state ATTR_UNUSED)
 	uint64_t first;
 
 	worker_register(0);
-	finalize();
 	set_memory_limit(4 * PATH_LIST_COST_MAX);
 	assert_int_equal(submit_list(parts, parts), 0);
 	first = job;
@@ -282,7 +279,6 @@ static void a_retry_at_the_limit_finds_its_job(void **state ATTR_UNUSED)
 static void lists_stay_within_the_memory_limit(void **state ATTR_UNUSED)
 {
 	worker_register(0);
-	finalize();
 	set_memory_limit(memory_limit_used(memory()) +
 			 64 * PATH_LIST_PART_ROOM);
 	assert_int_equal(submit_list(64, 64), -ENOSPC);
@@ -328,7 +324,6 @@ static void the_cluster_key_gets_all_slots(void **state ATTR_UNUSED)
 static void the_leader_counts_a_clients_jobs(void **state ATTR_UNUSED)
 {
 	worker_register(0);
-	finalize();
 	for (unsigned i = 0; i < NAMESPACE_JOBS_MAX / 2; i++)
 		assert_int_equal(submit_list(1, 1), 0);
 	assert_int_equal(submit_list(1, 1), -EBUSY);
@@ -345,7 +340,7 @@ TEST_MAIN(cmocka_unit_test(paths_survive_their_encoding),
 	  TEST_WITH(a_busy_job_does_not_give_up_its_list),
 	  TEST_WITH(a_changed_file_of_a_list_is_loaded),
 	  TEST_WITH(a_removed_file_of_a_list_fails),
-	  TEST_WITH(a_list_never_finalizes_an_upgrade),
+	  TEST_OLD(a_list_never_finalizes_an_upgrade),
 	  TEST_WITH(a_retry_at_the_limit_finds_its_job),
 	  TEST_WITH(lists_stay_within_the_memory_limit),
 	  TEST_WITH(lists_are_refused_before_they_are_sent),

@@ -4,11 +4,13 @@
 #include <stdlib.h>
 
 #include "base/mem.h"
+#include "lib/old_format.h"
 #include "lib/sim.h"
 #include "lib/sim_raft.h"
 #include "master/journal/arena.h"
 #include "master/journal/entry.h"
 #include "master/journal/journal.h"
+#include "wire/format.h"
 
 #define ARENA ((size_t)64 << 20)
 
@@ -58,6 +60,7 @@ static void start(void)
 		.wall_ms = wall_ms,
 		.uuid = "the cluster's id",
 		.block_size = 1 << 28,
+		.newest_format = !old_format,
 		.ready = on_ready,
 		.applied = on_applied,
 		.broken = on_broken,
@@ -617,6 +620,8 @@ static void recent_entries_can_be_read_again(void **state ATTR_UNUSED)
 	buf = journal_recent(f.journal, 0, &index, &len);
 	assert_non_null(buf);
 	assert_int_equal(entry_open(&reader, buf, len, NULL), 0);
+	assert_int_equal(entry_next(&reader, &record, zone, NULL), 1);
+	assert_int_equal(record.type, format_last_step(FORMAT_NEWEST)->record);
 	assert_int_equal(entry_next(&reader, &record, zone, NULL), 1);
 	assert_int_equal(record.type, JOURNAL_cluster);
 	buf = journal_recent(f.journal, index, &index, &len);

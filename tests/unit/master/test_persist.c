@@ -454,7 +454,7 @@ static void a_rename_to_an_unsupported_name_is_refused(void **state ATTR_UNUSED)
 	assert_int_equal(try_move("bad.tmp", "a", true), -EILSEQ);
 
 	move("bad.tmp", "bad");
-	assert_int_equal(persist_once("bad", false, 0).trouble, EILSEQ);
+	assert_int_equal(try_persist("bad", false), ERR_REFUSED);
 	move("bad", "good");
 	take_away("bad-dir", REMOVE_DIRECTORY);
 	persist("");

@@ -152,7 +152,7 @@ static void check_tree(uint64_t call)
 	for (i = 1; i <= MOUNTS; i++)
 		if (f.acknowledged[i] && f.acknowledged[i] <= call)
 			assert_true(disk_journal_has(&f.j, i));
-	if (n > 1) /* else a cluster has only just begun, or begins anew */
+	if (n > 2) /* else a cluster has only just begun, or begins anew */
 		assert_int_equal(
 			namespace_digest(journal_namespace(f.j.journal)),
 			f.digests[n]);

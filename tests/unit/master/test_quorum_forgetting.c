@@ -41,8 +41,6 @@ static uint32_t list_by(unsigned i, const char *path)
 
 static void the_trees_stay_identical(void **state ATTR_UNUSED)
 {
-	struct journal_record upgrade = { .type = JOURNAL_upgrade };
-	struct command finalize = { 0 };
 	char path[256];
 	unsigned i;
 
@@ -59,7 +57,6 @@ static void the_trees_stay_identical(void **state ATTR_UNUSED)
 		sim_run(f.loop, ELECT_MS);
 	}
 	i = wait_for_leader();
-	journal_submit(master(i)->journal, &upgrade, &finalize.req, on_done);
 	assert_int_equal(mount_at("/m"), 0);
 	list_by(i, "/m");
 	for (int term = 0; term < MASTERS; term++) {

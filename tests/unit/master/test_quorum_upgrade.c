@@ -22,6 +22,7 @@ enum {
 	RECORDS_0_5_0 = JOURNAL_reset,
 	RECORDS_0_6_0 = JOURNAL_finalize_0_6,
 	RECORDS_0_8_0 = JOURNAL_finalize_0_7,
+	RECORDS_0_9_0 = JOURNAL_finalize_0_9,
 };
 
 static raft_id old_member;   /* 0: none */
@@ -254,6 +255,7 @@ static void a_master_that_cannot_read_the_format_gets_no_vote(
 	assert_no_vote(FORMAT_0_6, RECORDS_0_5_0);
 	assert_no_vote(FORMAT_0_7, RECORDS_0_6_0);
 	assert_no_vote(FORMAT_0_9, RECORDS_0_8_0);
+	assert_no_vote(FORMAT_0_10, RECORDS_0_9_0);
 }
 
 static void a_new_feature_is_refused_until_finalizing(void **state ATTR_UNUSED)
@@ -304,14 +306,18 @@ static void an_older_or_silent_master_prevents_finalizing(
 	assert_int_equal(finalize_to(FORMAT_0_7), 0);
 	assert_int_equal(finalize_to(FORMAT_0_9), -EOPNOTSUPP);
 	assert_format(FORMAT_0_7);
-	old_member = 0;
+	old_records = RECORDS_0_9_0;
 	assert_int_equal(finalize_to(FORMAT_0_9), 0);
+	assert_int_equal(finalize_to(FORMAT_0_10), -EOPNOTSUPP);
 	assert_format(FORMAT_0_9);
+	old_member = 0;
+	assert_int_equal(finalize_to(FORMAT_0_10), 0);
+	assert_format(FORMAT_0_10);
 }
 
-TEST_MAIN(TEST_WITH(a_command_that_a_master_does_not_know_is_refused),
-	  TEST_WITH(a_new_feature_is_refused_until_finalizing),
-	  TEST_WITH(an_older_or_silent_master_prevents_finalizing),
-	  TEST_WITH(the_format_stays_while_a_master_is_older),
-	  TEST_WITH(a_master_that_cannot_read_the_format_gets_no_vote),
-	  TEST_WITH(users_need_support_by_all_masters))
+TEST_MAIN(TEST_OLD(a_command_that_a_master_does_not_know_is_refused),
+	  TEST_OLD(a_new_feature_is_refused_until_finalizing),
+	  TEST_OLD(an_older_or_silent_master_prevents_finalizing),
+	  TEST_OLD(the_format_stays_while_a_master_is_older),
+	  TEST_OLD(a_master_that_cannot_read_the_format_gets_no_vote),
+	  TEST_OLD(users_need_support_by_all_masters))

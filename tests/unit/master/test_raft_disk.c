@@ -82,6 +82,7 @@ static void start(void)
 	struct journal_options o = {
 		.wall_ms = wall_ms,
 		.block_size = 1 << 28,
+		.newest_format = true,
 		.ready = on_ready,
 		.broken = on_broken,
 		.checkpoint_bytes = f.checkpoint_bytes,

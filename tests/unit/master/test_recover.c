@@ -19,7 +19,6 @@
 /* A new leader waits this long for a worker of which it knows nothing. */
 #define UNHEARD_MS 120000
 
-static uint32_t least_format = FORMAT_0_4;
 static uint64_t counts[RECOVERED_KINDS];
 static char last_listed[64]; /* the path of the reply's last change */
 
@@ -99,8 +98,7 @@ static const char *names(const char *dir)
 
 		if (!suffix)
 			continue;
-		assert_int_equal(suffix == found[i],
-				 least_format >= FORMAT_0_7);
+		assert_int_equal(suffix == found[i], !old_format);
 		snprintf(path, sizeof(path), "%s/%.100s", dir, found[i]);
 		memcpy(suffix, "~", 2);
 		if (suffix != found[i])
@@ -141,6 +139,7 @@ static void make_dir(const char *path)
 	create(path, S_IFDIR | 0755, false);
 }
 
+/* Raises an old format to the first one that has a feature. */
 static void finalize(uint32_t format)
 {
 	begin();
@@ -151,7 +150,7 @@ static void finalize(uint32_t format)
 
 static void first_checkpoint(void)
 {
-	finalize(least_format);
+	finalize(FORMAT_0_4);
 	make_dir("s1");
 	write_file("s1/a", 1, SHARD, FIRST);
 	write_file("s1/b", 2, SHARD, SECOND);
@@ -259,7 +258,8 @@ static void a_replaced_directory_returns(void **state ATTR_UNUSED)
 	take_away("old", REMOVE_ALL);
 	run(GONE_MS);
 	recover("/m");
-	assert_first_checkpoint(".new~ latest s1 ");
+	assert_first_checkpoint(".s1~ latest s1 ");
+	assert_stored(stored_as("s1.kept/b"), 5, SHARD);
 }
 
 static void a_marker_that_moves_back_is_set_aside(void **state ATTR_UNUSED)
@@ -601,8 +601,10 @@ static void a_mount_recovers_by_itself(void **state ATTR_UNUSED)
 	first_checkpoint();
 	second_checkpoint();
 	run(GONE_MS + FENCED_MS);
-	assert_first_checkpoint(".latest~ .s2~ latest s1 ");
 	assert_int_equal(metric_value(METRIC_recovered_files), before + 1);
+	assert_string_equal(names("/m"), ".latest~ .s2~ latest s1 ");
+	recover("/m"); /* acknowledges the loss */
+	assert_first_checkpoint(".latest~ .s2~ latest s1 ");
 }
 
 static void the_option_may_give_a_delay(void **state ATTR_UNUSED)
@@ -614,6 +616,8 @@ static void the_option_may_give_a_delay(void **state ATTR_UNUSED)
 	run(GONE_MS + 25000);
 	assert_true(is_gone("latest"));
 	run(10000);
+	assert_int_equal(length_of("/m/latest"), 1);
+	recover("/m"); /* acknowledges the loss */
 	assert_first_checkpoint("latest s1 ");
 }
 
@@ -887,8 +891,8 @@ static void any_leader_recovers_alike(void **state)
 	}
 }
 
-/* This format keeps entries in a directory. */
-static void the_newest_format_recovers_alike(void **state)
+/* These formats keep entries beside their names, and not in a directory. */
+static void old_formats_recover_alike(void **state)
 {
 	static const CMUnitTestFunction tests[] = {
 		a_rotation_is_undone,
@@ -898,7 +902,6 @@ static void the_newest_format_recovers_alike(void **state)
 		a_refused_file_is_kept,
 	};
 
-	least_format = FORMAT_NEWEST;
 	for (size_t i = 0; i < 2 * ARRAY_SIZE(tests); i++) {
 		print_message("# variant %zu\n", i);
 		(i % 2 ? setup_directories : setup_flat)(state);
@@ -908,7 +911,6 @@ static void the_newest_format_recovers_alike(void **state)
 	a_rewritten_file_is_set_aside_once(state);
 	any_held_changes_are_undone(state);
 	any_leader_recovers_alike(state);
-	least_format = FORMAT_0_4;
 }
 
 TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
@@ -940,4 +942,4 @@ TEST_MAIN(FLAT(a_rotation_is_undone), DIRS(a_rotation_is_undone),
 	  FLAT(many_losses_are_summarized_and_acknowledged),
 	  cmocka_unit_test(any_held_changes_are_undone),
 	  cmocka_unit_test(any_leader_recovers_alike),
-	  cmocka_unit_test(the_newest_format_recovers_alike))
+	  TEST_OLD_WITH(old_formats_recover_alike, NULL, NULL))

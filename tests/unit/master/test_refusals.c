@@ -26,7 +26,7 @@ static void on_finalized(struct rpc_pending *p, int code,
 
 static void finalize(void)
 {
-	const struct upgrade_request req = { .format = FORMAT_0_4 };
+	const struct upgrade_request req = { .format = FORMAT_NEWEST };
 
 	begin();
 	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending, &req,
@@ -47,19 +47,13 @@ static void set_faults(void)
 	fake_ufs_set(f.bucket, &faults);
 }
 
-static void store_unfinalized(void)
+static void store_run(void)
 {
 	create("run", S_IFDIR | 0755, false);
 	write_file("run/a", 1, SIZE, FIRST);
 	write_file("run/cold", 2, SIZE, FIRST);
 	persist("");
 	set_faults();
-}
-
-static void store_run(void)
-{
-	store_unfinalized();
-	finalize();
 }
 
 /* Counts the files that listings show, and asserts that each is stored. */
@@ -101,7 +95,6 @@ static void assert_settles(void)
 static void a_refused_upload_is_kept_and_reported(void **state ATTR_UNUSED)
 {
 	set_faults();
-	finalize();
 	write_file("locked", 1, SIZE, BOTH);
 	assert_int_equal(try_persist("locked", false), ERR_REFUSED);
 	master_again();
@@ -126,7 +119,6 @@ static void other_errors_are_never_final(void **state ATTR_UNUSED)
 	static const int codes[] = { -EACCES, -EPERM,  -EDQUOT, -ENOSPC,
 				     -EROFS,  -EINVAL, -EIO };
 
-	finalize();
 	for (size_t i = 0; i < ARRAY_SIZE(codes); i++) {
 		write_file("a", i + 1, SIZE, FIRST);
 		fake_ufs_fail(f.bucket, 0, 8, codes[i]);
@@ -154,16 +146,33 @@ static void the_rest_of_a_directory_is_moved(void **state ATTR_UNUSED)
 	store_run();
 	move("run", "old");
 	create("run", S_IFDIR | 0755, false);
-	write_file("run/a", 3, SIZE, FIRST);
+	write_file("run/c", 3, SIZE, FIRST);
 	write_file("old/b", 4, SIZE, FIRST);
 	move("old", "older");
 	assert_int_equal(try_persist("", false), ERR_REFUSED);
 	master_again();
 	assert_settles();
-	assert_string_equal(bucket_paths(), "older/a older/b run/a run/cold ");
+	assert_string_equal(bucket_paths(), "older/a older/b run/c run/cold ");
 	assert_stored("older/b", 4, SIZE);
 	assert_int_equal(bucket()->copies, 4);
 	assert_non_null(strstr(warnings(), "refused to rename /m/run: "));
+}
+
+/* The move leaves run/a for the put to replace, so it is a leftover too. */
+static void a_refused_move_keeps_the_source_that_it_has_spared(
+	void **state ATTR_UNUSED)
+{
+	store_run();
+	move("run", "old");
+	create("run", S_IFDIR | 0755, false);
+	write_file("run/a", 3, SIZE, FIRST);
+	write_file("old/b", 4, SIZE, FIRST);
+	move("old", "older");
+	assert_int_equal(try_persist("", false), ERR_REFUSED);
+	assert_settles();
+	assert_stored("older/a", 1, SIZE);
+	assert_stored("run/a", 1, SIZE);
+	assert_non_null(strstr(bucket_paths(), "run/a.conflict-"));
 }
 
 static void queued_removals_spare_a_leftover(void **state ATTR_UNUSED)
@@ -339,7 +348,7 @@ static void no_queued_change_destroys_a_leftover(void **state)
 
 	for (unsigned i = 0, seed; i < 250; i += 10) {
 		setup_flat(state);
-		store_unfinalized();
+		store_run();
 		assert_settles();
 		move("run", "old");
 		seed = i;
@@ -359,6 +368,7 @@ TEST_MAIN(FLAT(a_refused_upload_is_kept_and_reported),
 	  FLAT(other_errors_are_never_final),
 	  FLAT(a_refused_upload_keeps_the_version_at_its_old_name),
 	  FLAT(the_rest_of_a_directory_is_moved),
+	  FLAT(a_refused_move_keeps_the_source_that_it_has_spared),
 	  FLAT(queued_removals_spare_a_leftover),
 	  DIRS(queued_removals_spare_a_leftover),
 	  FLAT(a_new_file_does_not_replace_a_leftover),
@@ -370,4 +380,4 @@ TEST_MAIN(FLAT(a_refused_upload_is_kept_and_reported),
 	  FLAT(a_link_to_a_refused_name_is_undone),
 	  FLAT(later_changes_stay_behind_a_refused_upload),
 	  FLAT(only_locked_files_survive_a_removal),
-	  cmocka_unit_test(no_queued_change_destroys_a_leftover))
+	  TEST_OLD_WITH(no_queued_change_destroys_a_leftover, NULL, NULL))

@@ -212,7 +212,7 @@ static void large_tokens_are_listed_in_pages(void **state ATTR_UNUSED)
 	assert_int_equal(n, 300);
 }
 
-TEST_MAIN(TEST_WITH(refusals_keep_the_rollback),
+TEST_MAIN(TEST_OLD(refusals_keep_the_rollback),
 	  TEST_WITH(a_retry_gets_the_same_token),
 	  TEST_WITH(a_revocation_wakes_pollers_and_a_join_does_not),
 	  TEST_WITH(a_poll_ends_with_the_master),

@@ -28,12 +28,6 @@ bool __wrap_persist_ops_get(const struct namespace *ns, uint64_t number,
 	return __real_persist_ops_get(ns, number, out);
 }
 
-static void on_reply(struct rpc_pending *p, int code,
-		     const void *reply ATTR_UNUSED)
-{
-	end(p, code);
-}
-
 static uint64_t upload_ms(void *owner ATTR_UNUSED, const char *path,
 			  uint64_t size ATTR_UNUSED)
 {
@@ -66,11 +60,6 @@ static void start_variant(void **state, unsigned variant)
 		setup_flat(state);
 	}
 	always = NULL;
-	begin();
-	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
-		 &(struct upgrade_request){ .format = FORMAT_NEWEST },
-		 on_reply);
-	assert_int_equal(await(), 0);
 	create("a", S_IFDIR | 0755, false);
 	create("b", S_IFDIR | 0755, false);
 	write_file("a/old", 1, 10, SECOND);

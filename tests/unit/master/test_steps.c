@@ -20,12 +20,6 @@ enum { HEAVY = LARGE + 1 };
 /* The bucket must have one of these names after each of its changes. */
 static const char *const *either;
 
-static void on_reply(struct rpc_pending *p, int code,
-		     const void *reply ATTR_UNUSED)
-{
-	end(p, code);
-}
-
 static uint64_t upload_ms(void *owner ATTR_UNUSED, const char *path,
 			  uint64_t size)
 {
@@ -43,11 +37,6 @@ static void on_changed(void *owner ATTR_UNUSED, const char *path ATTR_UNUSED)
 static void start(void)
 {
 	either = NULL;
-	begin();
-	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
-		 &(struct upgrade_request){ .format = FORMAT_NEWEST },
-		 on_reply);
-	assert_int_equal(await(), 0);
 	assert_int_equal(list("/m"), 0);
 	fake_ufs_observe(f.bucket, (struct fake_ufs_observer){ NULL, upload_ms,
 							       on_changed });
