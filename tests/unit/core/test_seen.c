@@ -24,6 +24,10 @@ static struct {
 	/* The contents that the second writer has stored, and must stay. */
 	bool unseen[ACTIONS];
 	unsigned foreign;
+	/* By each content of the program: whether the second writer has
+	 * overwritten it, and the file whose last version it is. */
+	bool overwritten[ACTIONS + 1];
+	uint64_t ino_of[ACTIONS + 1];
 	bool has_rival;
 } m;
 
@@ -170,6 +174,26 @@ static void check_unseen_objects(void)
 			fail_msg("seed %u has destroyed object %u", m.seed, i);
 }
 
+/* Each remaining file of the program is stored under its name, which may be a
+ * conflict name. */
+static void check_own_files(void)
+{
+	char path[MODEL_PATH];
+	const struct object *o;
+	struct inode_view v;
+
+	for (uint64_t i = 1; i <= m.drafts; i++) {
+		if (m.overwritten[i] ||
+		    namespace_get_ino(t.ns, m.ino_of[i], &v))
+			continue;
+		assert_true(namespace_ufs_path(t.ns, v.id, path, sizeof(path)) >
+			    0);
+		o = objects_find(&storage, path);
+		if (!o || o->content != i)
+			fail_msg("seed %u has not stored %s", m.seed, path);
+	}
+}
+
 /* ---- the programs ---- */
 
 static const char *any_name(char buf[MODEL_PATH])
@@ -183,7 +207,10 @@ static void do_write(void)
 	char path[MODEL_PATH];
 
 	(void)TRY(create, .at = at(any_name(path)), .mode = S_IFREG | 0644);
-	m.drafts++;
+	for (uint64_t i = 1; i <= m.drafts; i++)
+		if (m.ino_of[i] == get(path).file_ino)
+			m.ino_of[i] = 0;
+	m.ino_of[++m.drafts] = get(path).file_ino;
 	APPLY(0, commit, .ino = get(path).file_ino,
 	      .staged = { m.drafts, 1, { workers, 1 } },
 	      .length = length_of(m.drafts));
@@ -243,6 +270,8 @@ static void do_rival(void)
 		return;
 	if (o && o->content >= FOREIGN)
 		m.unseen[o->content - FOREIGN] = false;
+	else if (o)
+		m.overwritten[o->content] = true;
 	m.unseen[m.foreign] = true;
 	storage_put(&storage, path, S_IFREG, FOREIGN + m.foreign++);
 }
@@ -293,7 +322,10 @@ static void run(unsigned seed, bool has_rival)
 		claim_all();
 		check_unseen_objects();
 	}
-	assert_true(has_rival || !conflicts_count(t.ns));
+	if (has_rival)
+		check_own_files();
+	else
+		assert_int_equal(conflicts_count(t.ns), 0);
 }
 
 static void run_seeds(bool has_rival)
