@@ -363,6 +363,19 @@ static struct mount_group mount_group_of(const struct role_env *env)
 	return g;
 }
 
+/* The group of -o mount_group is always admitted. */
+static struct fs_closed closed_of(const struct role_env *env)
+{
+	const struct mount_group group = mount_group_of(env);
+	struct fs_closed c = { 0 };
+
+	if (env->options)
+		c.mode = fuse_mount_closed(env->options, &c.gid);
+	if (group.is_set)
+		c = (struct fs_closed){ (c.mode | c.mode >> 3) & 7, group.gid };
+	return c;
+}
+
 /* The memory file is empty until a process has served the mountpoint: till then
  * a snapshot is that of an earlier one. */
 static void open_snapshot(struct server *s)
@@ -556,7 +569,7 @@ static struct fs_settings settings_of(const struct role_env *env)
 		.root_squash = has_option(env, "root_squash"),
 		.acl = has_option(env, "acl"),
 		.defers_umask = defers_umask(env),
-		.owner_only = has_option(env, "owner_only"),
+		.closed = closed_of(env),
 		.mount_group = mount_group_of(env),
 		.write_type = (enum write_type)env->write_type,
 		.commit_interval_ms = env->config->fuse_commit_interval,

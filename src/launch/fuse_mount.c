@@ -14,6 +14,7 @@
 #include <sys/socket.h>
 #include <sys/stat.h>
 #include <sys/wait.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
 #include "base/mem.h"
@@ -21,6 +22,7 @@
 #include "launch/process.h"
 #include "launch/spawn.h"
 #include "runtime/loop/timeout.h"
+#include "runtime/system/id_map.h"
 #include "runtime/system/kernel.h"
 #include "runtime/system/mountinfo.h"
 #include "runtime/system/mountpoint.h"
@@ -33,6 +35,8 @@
 
 #define WRITE_TYPE_WORD "write_type="
 #define GROUP_WORD      "mount_group="
+
+#define CLOSED_VARIABLE "_ACACHED_CLOSED" /* see fuse_mount_closed() */
 
 static const struct word {
 	const char *name;
@@ -52,7 +56,8 @@ static const struct word {
 	{ .name = "root_squash", .role = true },
 	{ .name = "acl", .role = true },
 	{ .name = "aligned_direct", .role = true },
-	{ .name = "owner_only", .role = true }, /* from `acached run` */
+	{ .name = "owner_only", .role = true },  /* from `acached run` */
+	{ .name = "like_folder", .role = true }, /* from root's */
 	{ .name = "ro", .read_only = true },
 	{ .name = "allow_other", .allow_other = true },
 	{ .name = "noexec", .flag = MS_NOEXEC },
@@ -382,6 +387,58 @@ static const char *fuse_mount_max_read(const struct fuse_mount *m)
 					       : MOUNTPOINT_MAX_READ;
 }
 
+/* Returns the permissions that our umask or the covered folder withholds from
+ * the group *gid and from others. */
+static uint32_t fuse_mount_examine_folder(const struct fuse_mount *m,
+					  uint32_t *gid)
+{
+	const mode_t mask = umask(0);
+	struct statx st;
+	uint32_t closed;
+
+	umask(mask);
+	/* With an ACL, the mode does not tell whom the folder admits. */
+	if (statx(AT_FDCWD, m->point, AT_STATX_DONT_SYNC,
+		  STATX_MODE | STATX_GID, &st) < 0 ||
+	    (!fuse_mount_exists(m) &&
+	     getxattr(m->point, "system.posix_acl_access", NULL, 0) > 0))
+		return 077;
+	/* Files do not get the umask.  So search needs read permission. */
+	closed = (mask | (mask & 044) >> 2 | ~(uint32_t)st.stx_mode) & 077;
+	closed |= (closed & 011) * 7;
+	*gid = st.stx_gid;
+	return id_map_has_group(*gid) ? closed
+				      : ((closed | closed >> 3) & 7) * 011;
+}
+
+/* Tells the role about the folder, which the mount is about to hide. */
+static void fuse_mount_note_folder(const struct fuse_mount *m)
+{
+	uint32_t gid = 0, closed;
+	char text[32];
+
+	if (!m->words || !strstr(m->words, "like_folder"))
+		return;
+	closed = fuse_mount_examine_folder(m, &gid);
+	snprintf(text, sizeof(text), "%o %u", closed, gid);
+	setenv(CLOSED_VARIABLE, text, 1);
+}
+
+uint32_t fuse_mount_closed(const char *role_words, uint32_t *gid)
+{
+	const char *text = getenv(CLOSED_VARIABLE);
+	uint32_t closed;
+	char *end;
+
+	if (!strstr(role_words, "like_folder"))
+		return strstr(role_words, "owner_only") ? 077 : 0;
+	if (!text)
+		return 077;
+	closed = (uint32_t)strtoul(text, &end, 8);
+	*gid = (uint32_t)strtoul(end, NULL, 10);
+	return closed;
+}
+
 int fuse_mount_attach_directly(struct fuse_mount *m, struct err *err)
 {
 	const unsigned long flags = MS_NOSUID | MS_NODEV | m->flags |
@@ -389,6 +446,7 @@ int fuse_mount_attach_directly(struct fuse_mount *m, struct err *err)
 	char *options;
 	int rv = 0;
 
+	fuse_mount_note_folder(m);
 	m->fd = open("/dev/fuse", O_RDWR | O_CLOEXEC | O_NONBLOCK);
 	if (m->fd < 0)
 		return err_set(err, -errno,

@@ -32,6 +32,10 @@ int fuse_mount_options(struct fuse_mount *m, const char *options,
 /* Finds the last mount_group=GID in m->words. */
 bool fuse_mount_group(const char *role_words, uint32_t *gid);
 
+/* Returns the permissions that the root of a job's mountpoint withholds from
+ * the group *gid and from others.  Sets *gid at least if the two differ. */
+uint32_t fuse_mount_closed(const char *role_words, uint32_t *gid);
+
 /* By -o writable alone: `rw` and `defaults`, which mount(8) adds by itself,
  * mean nothing.  `ro` outweighs it, as in `mount -r` of a line of fstab. */
 bool fuse_mount_is_writable(const struct fuse_mount *m);

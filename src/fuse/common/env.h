@@ -26,7 +26,10 @@ struct fs_settings {
 	bool async_close; /* commits are deferred (write/deferred.h) */
 	bool root_squash; /* root acts as nobody */
 	bool acl;         /* the kernel checks ACLs */
-	bool owner_only;  /* the root admits only its owner */
+	/* Permissions that the root withholds from a group and from others. */
+	struct fs_closed {
+		uint32_t mode, gid;
+	} closed;
 	/* The master applies the umask, unless there is a default ACL. */
 	bool defers_umask;
 	struct mount_group mount_group;

@@ -158,6 +158,20 @@ static void view_show_as_own(struct stat *st)
 	st->st_mode |= S_IWUSR;
 }
 
+/* Every path passes the root, so its mode decides who may use the mountpoint.
+ * If it must show another group, no account gains rights by that. */
+static void view_close_root(const struct fs_closed *closed, struct stat *st)
+{
+	if (closed->mode >> 3 != (closed->mode & 7) &&
+	    st->st_gid != closed->gid) {
+		const mode_t common = st->st_mode & st->st_mode >> 3 & 7;
+
+		st->st_mode &= ~(mode_t)077 | common * 011;
+		st->st_gid = closed->gid;
+	}
+	st->st_mode &= ~closed->mode;
+}
+
 void view_fill_stat(const struct fs_view *view, const struct attr *a,
 		    struct stat *st)
 {
@@ -178,8 +192,8 @@ void view_fill_stat(const struct fs_view *view, const struct attr *a,
 	private_mount_show(&st->st_uid, &st->st_gid, &st->st_mode);
 	if ((a->flags & ATTR_SCRATCH_MOUNT) && !(a->flags & ATTR_WRITABLE))
 		view_show_as_own(st);
-	if (view->env->o.owner_only && a->id == view->root)
-		st->st_mode &= ~(mode_t)(S_IRWXG | S_IRWXO);
+	if (a->id == view->root)
+		view_close_root(&view->env->o.closed, st);
 	st->st_atim = st->st_mtim = timespec_of(a->mtime_ns);
 	st->st_ctim = timespec_of(a->ctime_ns ? a->ctime_ns : a->mtime_ns);
 	if (S_ISLNK(a->mode))

@@ -309,6 +309,50 @@ def test_the_group_does_not_gain_the_mask(site: UserHosts, root: bool) -> None:
     finish(job)
 
 
+def readers_of_a_bucket(site: UserHosts, bucket: Any, setup: str, options: str,
+                        root: bool) -> list[int]:
+    """Which of COLLEAGUE, who is in PROJECT, and STRANGER read through a job."""
+    bucket.put("data/f", b"secret\n")
+    site.sh("""echo user_allow_other >../fuse.conf
+        mount --bind ../fuse.conf /etc/fuse.conf""", root=True)
+    given = " ".join(acached.s3_options(bucket.proxy.endpoint))
+    job = site.spawn(f"""{setup}
+        acached run --quiet --cache-dir {site.top if root else "~"}/cache \
+            --cache-size 500M --ufs {bucket.uri}/data {given} {options} m \
+            -- cat m/f -""", root=root)
+    assert job.stdout.readline() == "secret\n"
+    readers = [uid for uid, group in ((COLLEAGUE, PROJECT), (STRANGER, FOREIGN))
+               if site.sh(f"""setpriv --reuid={uid} --regid={group} \
+                   --clear-groups cat m/f 2>/dev/null || :""", root=True)]
+    finish(job)
+    return readers
+
+
+@pytest.mark.parametrize("options, readers", [
+    ("", []), ("-o allow_other", [COLLEAGUE, STRANGER])])
+def test_a_users_bucket_is_private(site: UserHosts, bucket: Any, options: str,
+                                   readers: list[int]) -> None:
+    assert readers_of_a_bucket(site, bucket, "umask 022", options,
+                               False) == readers
+
+
+@pytest.mark.parametrize("umask, mode, options, readers", [
+    ("022", "755", "", [COLLEAGUE, STRANGER]),
+    ("077", "755", "", []),
+    ("066", "755", "", []),
+    ("022", "700", "", []),
+    ("022", "750", "", [COLLEAGUE]),
+    ("022", "705", "", [STRANGER]),
+    ("077", "700", "-o allow_other", [COLLEAGUE, STRANGER]),
+    ("077", "700", f"-o mount_group={FOREIGN}", [STRANGER]),
+    ("077", "700", f"--option uid={STRANGER}", [STRANGER])])
+def test_root_admits_as_its_umask_and_folder_do(
+        site: UserHosts, bucket: Any, umask: str, mode: str, options: str,
+        readers: list[int]) -> None:
+    setup = f"chown 0:{PROJECT} m; chmod {mode} m; umask {umask}"
+    assert readers_of_a_bucket(site, bucket, setup, options, True) == readers
+
+
 def build_outage(site: UserHosts) -> None:
     subprocess.run(["cc", "-shared", "-fPIC", f'-DHOME="{site.home}"', "-xc",
                     "-", "-o", site.home / "outage.so"],

@@ -194,17 +194,20 @@ static int child_wait(struct keeper *k, struct keeper_child *c,
 	return status ? k->cli.err.code : 0;
 }
 
-/* The kernel sees neither a directory's ACLs nor its ancestors.  So other
- * accounts could use the mountpoint to act with this user's rights. */
-static bool keeper_shuts_others_out(const struct keeper *k, unsigned storage)
+/* Returns the word of -o that limits who may enter the mountpoint.  Whoever
+ * enters it uses the storage with this account's rights and credentials. */
+static const char *keeper_admission(const struct keeper *k, unsigned storage)
 {
 	const struct run_storage *s = &k->o->storages[storage];
 
-	return strncmp(s->ufs, "file://", strlen("file://")) == 0 &&
-	       geteuid() != 0 && !strstr(s->mount_options, ",allow_other,") &&
-	       !strstr(s->mount_options, ",mount_group=") &&
-	       !settings_has_option(&k->settings.ufs_options[storage], "uid") &&
-	       fuse_mount_admits_others();
+	if (strstr(s->mount_options, ",allow_other,"))
+		return "";
+	if (geteuid() == 0)
+		return "like_folder";
+	if (strstr(s->mount_options, ",mount_group=") ||
+	    settings_has_option(&k->settings.ufs_options[storage], "uid"))
+		return "";
+	return fuse_mount_admits_others() ? "owner_only" : "";
 }
 
 int keeper_start_role(struct keeper *k, unsigned role)
@@ -229,9 +232,7 @@ int keeper_start_role(struct keeper *k, unsigned role)
 			&k->o->storages[role - KEEPER_FUSE];
 
 		run_words_add(&argv, "-o%s%s", s->mount_options,
-			      keeper_shuts_others_out(k, role - KEEPER_FUSE)
-				      ? "owner_only"
-				      : "");
+			      keeper_admission(k, role - KEEPER_FUSE));
 		run_words_add(&argv, "%s", s->mountpoint);
 		run_words_add(&argv, "%s", s->path);
 	}
