@@ -30,8 +30,9 @@ struct http_connection {
 	uint64_t since_ms;                /* when it joined that list */
 	int fd;                           /* the socket that MHD uses */
 	struct http_tunnel *tunnel;       /* NULL for plain HTTP */
-	bool served;                 /* It has sent at least one request. */
-	bool has_our_account;        /* see peer_account.h */
+	bool served;      /* It has sent at least one request. */
+	bool has_account; /* see peer_account.h */
+	uid_t account;
 	char host[INET6_ADDRSTRLEN]; /* "" until http_peer() fills it in */
 };
 

@@ -13,7 +13,37 @@
 #include "http/internal.h"
 #include "runtime/system/proc.h"
 
-static int peer_find_socket(const struct inet_diag_sockid *id,
+union peer_address {
+	struct sockaddr any;
+	struct sockaddr_in v4;
+	struct sockaddr_in6 v6;
+};
+
+/* Describes the client's end of the connection. */
+static struct inet_diag_sockid peer_socket_id(const union peer_address *ours,
+					      const union peer_address *theirs)
+{
+	struct inet_diag_sockid id = {
+		.idiag_cookie = { INET_DIAG_NOCOOKIE, INET_DIAG_NOCOOKIE },
+	};
+
+	if (ours->any.sa_family == AF_INET) {
+		id.idiag_sport = theirs->v4.sin_port;
+		id.idiag_dport = ours->v4.sin_port;
+		id.idiag_src[0] = theirs->v4.sin_addr.s_addr;
+		id.idiag_dst[0] = ours->v4.sin_addr.s_addr;
+	} else {
+		id.idiag_sport = theirs->v6.sin6_port;
+		id.idiag_dport = ours->v6.sin6_port;
+		id.idiag_if = theirs->v6.sin6_scope_id;
+		memcpy(id.idiag_src, &theirs->v6.sin6_addr,
+		       sizeof(id.idiag_src));
+		memcpy(id.idiag_dst, &ours->v6.sin6_addr, sizeof(id.idiag_dst));
+	}
+	return id;
+}
+
+static int peer_find_socket(uint8_t family, struct inet_diag_sockid id,
 			    struct inet_diag_msg *found)
 {
 	const struct {
@@ -23,10 +53,10 @@ static int peer_find_socket(const struct inet_diag_sockid *id,
 		{ .nlmsg_len = sizeof(request),
 		  .nlmsg_type = SOCK_DIAG_BY_FAMILY,
 		  .nlmsg_flags = NLM_F_REQUEST },
-		{ .sdiag_family = AF_INET,
+		{ .sdiag_family = family,
 		  .sdiag_protocol = IPPROTO_TCP,
 		  .idiag_states = ~0u,
-		  .id = *id },
+		  .id = id },
 	};
 	struct {
 		struct nlmsghdr head;
@@ -60,46 +90,40 @@ static bool peer_uid_is_ambiguous(uid_t uid)
 	return !strstr(map, " 4294967295");
 }
 
-static int peer_check_socket(int fd)
+static int peer_account_of(int fd, uid_t *uid)
 {
-	struct sockaddr_in ours = { 0 }, theirs = { 0 };
+	union peer_address ours = { 0 }, theirs = { 0 };
 	struct inet_diag_msg found = { 0 };
 	socklen_t len = sizeof(ours);
 	int rv;
 
-	if (getsockname(fd, (struct sockaddr *)&ours, &len) ||
-	    ours.sin_family != AF_INET ||
-	    getpeername(fd, (struct sockaddr *)&theirs, &len))
+	if (getsockname(fd, &ours.any, &len) ||
+	    (ours.any.sa_family != AF_INET && ours.any.sa_family != AF_INET6) ||
+	    getpeername(fd, &theirs.any, &len))
 		return -EACCES;
-	rv = peer_find_socket(
-		&(struct inet_diag_sockid){
-			.idiag_sport = theirs.sin_port,
-			.idiag_dport = ours.sin_port,
-			.idiag_src = { theirs.sin_addr.s_addr },
-			.idiag_dst = { ours.sin_addr.s_addr },
-			.idiag_cookie = { INET_DIAG_NOCOOKIE,
-					  INET_DIAG_NOCOOKIE },
-		},
-		&found);
+	rv = peer_find_socket((uint8_t)ours.any.sa_family,
+			      peer_socket_id(&ours, &theirs), &found);
 	if (rv)
 		return rv;
 	/* A closed socket is reported with uid 0.  After a reset, its port may
 	 * belong to a new connection, so ours must still be alive. */
 	if (found.idiag_state != TCP_ESTABLISHED || !found.idiag_inode ||
-	    found.idiag_uid != geteuid() ||
 	    peer_uid_is_ambiguous(found.idiag_uid) ||
-	    getpeername(fd, (struct sockaddr *)&theirs, &len))
+	    getpeername(fd, &theirs.any, &len))
 		return -EACCES;
+	*uid = found.idiag_uid;
 	return 0;
 }
 
-int http_check_peer_account(const struct http_exchange *ex)
+int http_peer_account(const struct http_exchange *ex, uid_t *uid)
 {
 	struct http_connection *c = http_connection(ex->conn);
-	const int rv = c->has_our_account
+	const int rv = c->has_account
 			       ? 0
-			       : peer_check_socket(http_tcp_socket(ex->conn));
+			       : peer_account_of(http_tcp_socket(ex->conn),
+						 &c->account);
 
-	c->has_our_account = !rv;
+	c->has_account = !rv;
+	*uid = c->account;
 	return rv;
 }

@@ -1,8 +1,11 @@
-/* Finds out whether an HTTP client on this host runs under our own account. */
+/* Finds the account of an HTTP client on this host. */
 #pragma once
+
+#include <sys/types.h>
 
 #include "http/http.h"
 
-/* Returns 0 if so, -EACCES if not, or another code if the kernel does not tell.
- * Only for IPv4, and only in the handler, before it returns. */
-int http_check_peer_account(const struct http_exchange *ex) MUST_CHECK;
+/* Returns 0 and the owner of the client's socket, or -EACCES if that has no
+ * certain owner.  Another code means that the kernel does not show the socket,
+ * as for a client on another host.  Only in the handler, before it returns. */
+int http_peer_account(const struct http_exchange *ex, uid_t *uid) MUST_CHECK;

@@ -14,6 +14,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <strings.h>
+#include <unistd.h>
 
 #include "api/job/job.h"
 #include "api/request/users.h"
@@ -115,10 +116,11 @@ void job_s3_on_tls(void)
 static int job_check_client(struct job_request *j, struct http_exchange *ex)
 {
 	const char *host = api_request_header(&j->s3.base, "Host");
-	const int rv = http_check_peer_account(ex);
+	uid_t uid;
+	const int rv = http_peer_account(ex, &uid);
 	char name[16];
 
-	if (rv == -EACCES)
+	if (rv == -EACCES || (!rv && uid != geteuid()))
 		return s3_refuse(&j->s3, S3_AccessDenied,
 				 "this gateway serves only the account that "
 				 "has started `acached run --s3`");

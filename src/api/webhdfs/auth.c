@@ -2,10 +2,13 @@
  * Authenticates WebHDFS requests.
  *
  * The first of these credentials that a request has is used: a delegation token
- * (auth_delegation.c), the Authorization header, user.name (in simple mode
- * only), or the hadoop.auth cookie.  If it is invalid, no other is tried.  A
- * client that used neither a token nor the cookie receives the cookie.  The
- * `doas` parameter may then switch to another user.
+ * (auth_delegation.c), the Authorization header, user.name, or the
+ * hadoop.auth cookie.  If it is invalid, no other is tried.  A client that used
+ * neither a token nor the cookie receives the cookie.  The `doas` parameter may
+ * then switch to another user.
+ *
+ * In simple mode, user.name counts without proof.  In local mode, the owner of
+ * the client's socket is the proof.  The other modes ignore it.
  *
  * Any web page can make a browser send user.name, and the browser adds its
  * stored name and secret, Kerberos ticket or cookie.  A cross-site request is
@@ -30,6 +33,7 @@
 #include "api/webhdfs/auth_state.h"
 #include "codec/base64.h"
 #include "codec/url.h"
+#include "http/peer_account.h"
 #include "runtime/system/clock.h"
 
 #define LOG_MODULE "api"
@@ -39,7 +43,7 @@
 
 /* Indexed by enum auth_mode.  A cookie records its login method by these names
  * too. */
-static const char *const modes[] = { "simple", "secret", "kerberos" };
+static const char *const modes[] = { "simple", "local", "secret", "kerberos" };
 
 /* ---- completing the authentication ---- */
 
@@ -148,7 +152,7 @@ static bool cookie_is_signed(struct api_request *req, const struct user *u,
 	const char *expected;
 
 	for (unsigned how = a->auth->mode == AUTH_SIMPLE ? AUTH_SIMPLE
-							 : AUTH_SECRET;
+							 : AUTH_LOCAL;
 	     how < ARRAY_SIZE(modes); how++) {
 		expected = cookie_for(req, u, how, expires_ms, key);
 		a->by_name = how == AUTH_SIMPLE;
@@ -223,16 +227,37 @@ static bool is_foreign_name(struct api_request *req, const char *host)
 	return strcasecmp(name, ours) != 0;
 }
 
+#define NAME_REFUSED                                                          \
+	"user.name=%s alone counts only from that user's own account on the " \
+	"gateway's host, but %s; authenticate with the user's secret or a "   \
+	"delegation token, or set api.webhdfs-auth"
+
+/* Root and the gateway's account can read the cluster's keys anyway. */
+static int check_account(struct api_request *req, const struct user *u)
+{
+	const uid_t uid = attempt_of(req)->account;
+
+	if (uid == u->uid || uid == 0 || uid == geteuid())
+		return 0;
+	return err_set(&req->err, -EACCES, NAME_REFUSED, u->name,
+		       api_request_printf(req, "the client has uid %u", uid));
+}
+
 static void on_named(struct api_request *req, int code, const struct user *u)
 {
-	logged_in(req, code, u, AUTH_SIMPLE);
+	const enum auth_mode mode = attempt_of(req)->auth->mode;
+
+	if (!code && mode == AUTH_LOCAL)
+		code = check_account(req, u);
+	logged_in(req, code, code ? NULL : u, mode);
 }
 
 static void by_name(struct api_request *req)
 {
+	const struct auth_attempt *a = attempt_of(req);
 	const char *host = api_request_header(req, "Host");
 
-	if (attempt_of(req)->auth->on_loopback && host &&
+	if ((a->auth->on_loopback || a->has_account) && host &&
 	    is_foreign_name(req, host))
 		auth_complete(req,
 			      err_set(&req->err, -EACCES,
@@ -289,11 +314,16 @@ static int require_credentials(struct api_request *req, enum auth_mode mode)
 {
 	static const char *const wanted[] = {
 		"user.name=NAME",
+		("user.name=NAME on the gateway's host, a user name and secret "
+		 "(HTTP Basic), or a delegation token"),
 		"a user name and secret (HTTP Basic), or a delegation token",
 		("Kerberos, a user name and secret (HTTP Basic), or a "
 		 "delegation token"),
 	};
 
+	if (mode == AUTH_LOCAL && req->claimed)
+		return err_set(&req->err, -EACCES, NAME_REFUSED, req->claimed,
+			       "sock_diag(7) shows no such client there");
 	return err_set(&req->err, -ENOKEY, "Authentication required: %s",
 		       wanted[mode]);
 }
@@ -323,7 +353,7 @@ static void auth_begin(struct api_request *req, int code)
 	else if (mode == AUTH_KERBEROS && a->negotiate)
 		workpool_submit(req->api->pool, req->api->loop, &a->task,
 				negotiate, on_negotiated);
-	else if (mode == AUTH_SIMPLE && req->claimed)
+	else if ((mode == AUTH_SIMPLE || a->has_account) && req->claimed)
 		by_name(req);
 	else if ((cookie = cookie_of(req)) && strncmp(cookie, "u=", 2) == 0)
 		by_cookie(req, cookie);
@@ -344,13 +374,16 @@ bool auth_retry_with_fresh_users(struct api_request *req)
 }
 
 void webhdfs_authenticate(struct webhdfs_auth *auth, struct api_request *req,
-			  api_request_fn done)
+			  const struct http_exchange *ex, api_request_fn done)
 {
 	struct auth_attempt *a = api_request_own(req, mem_alloc(sizeof(*a)));
 
 	a->auth = auth;
 	a->request = req;
 	a->done = done;
+	a->has_account = auth->mode == AUTH_LOCAL &&
+			 webhdfs_text(req, "user.name") &&
+			 !http_peer_account(ex, &a->account);
 	webhdfs_of(req)->identity = a;
 	/* A token lasts for days, so reload the users first to avoid signing it
 	 * with revoked keys. */

@@ -1,5 +1,5 @@
 /*
- * Authenticates WebHDFS requests by an unverified user name, a name and secret,
+ * Authenticates WebHDFS requests by a user name alone, a name and secret,
  * Kerberos, or a delegation token.  api.webhdfs-auth selects the accepted
  * methods.
  *
@@ -8,8 +8,9 @@
  *   -ENOKEY        the request has no credentials
  *   -EKEYREJECTED  the credentials are wrong
  *   -EKEYEXPIRED   a token is invalid, cancelled or expired
- *   -EACCES        the user does not exist or may not impersonate another, or
- *                  the request may come from another site's web page
+ *   -EACCES        the user does not exist or may not impersonate another, the
+ *                  client's account may not use that name alone, or the request
+ *                  may come from another site's web page
  *   ERR_THROTTLED  too many wrong secrets came from the client's address
  *
  * For the first two, WWW-Authenticate has been added to the response.
@@ -29,9 +30,10 @@ struct webhdfs_auth *webhdfs_auth_share(const struct webhdfs_auth *first,
 					struct api *api);
 
 /* Authenticates the request, and sets req->claimed and req->user.  With `doas`,
- * req->user is the impersonated user.  May add response headers. */
+ * req->user is the impersonated user.  May add response headers.  Call it in
+ * the handler of `ex`. */
 void webhdfs_authenticate(struct webhdfs_auth *auth, struct api_request *req,
-			  api_request_fn done);
+			  const struct http_exchange *ex, api_request_fn done);
 
 /*
  * Returns an encoded "delegation=..." parameter for the Location of a redirect.

@@ -15,7 +15,7 @@
 /* Lifetime of a cookie or a redirect token. */
 #define LOGIN_MS (10 * 3600 * 1000)
 
-enum auth_mode { AUTH_SIMPLE, AUTH_SECRET, AUTH_KERBEROS };
+enum auth_mode { AUTH_SIMPLE, AUTH_LOCAL, AUTH_SECRET, AUTH_KERBEROS };
 
 /* Each loop has its own. */
 struct webhdfs_auth {
@@ -47,6 +47,9 @@ struct auth_attempt {
 	const struct user *authenticated;
 	/* By an unverified name, or a cookie issued for one. */
 	bool by_name;
+	/* In local mode: the client's account on this host, if it has one. */
+	bool has_account;
+	uid_t account;
 
 	bool by_token;
 	/* The token that authenticates the request. */

@@ -247,7 +247,7 @@ static void gateway_serve(void *state, struct http_exchange *ex)
 	if (!w->op)
 		return;
 	req->operation = w->op->name;
-	webhdfs_authenticate(gateway->auth, req, on_authenticated);
+	webhdfs_authenticate(gateway->auth, req, ex, on_authenticated);
 }
 
 static void *gateway_open(struct api *api, const struct http *server,

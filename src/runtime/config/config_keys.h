@@ -258,12 +258,13 @@
 	  "Whether the WebHDFS gateway redirects clients to the workers' "     \
 	  "hosts for file data. Set it to off if the gateway is behind a "     \
 	  "proxy.")                                                            \
-	K("api.webhdfs-auth", choice, api_webhdfs_auth, "simple",              \
-	  "simple, secret, kerberos",                                          \
+	K("api.webhdfs-auth", choice, api_webhdfs_auth, "local",               \
+	  "local, simple, secret, kerberos",                                   \
 	  "How WebHDFS clients authenticate. Every mode accepts a user "       \
 	  "name with its secret key, or a delegation token. secret accepts "   \
-	  "nothing else, kerberos adds SPNEGO, and simple adds a user name "   \
-	  "without any proof.")                                                \
+	  "nothing else, and kerberos adds SPNEGO. local adds a user name "    \
+	  "alone from that user's account on the gateway's host, from root "   \
+	  "and from the gateway's account. simple adds it from anyone.")       \
 	K("api.webhdfs-keytab", path, api_webhdfs_keytab, "",                  \
 	  "an absolute path",                                                  \
 	  "Kerberos keytab with the keys of the principal HTTP/HOST. Used "    \

@@ -118,12 +118,14 @@ def test_redirects_keep_the_scheme_and_match_the_certificate(cluster, ca):
         own = ca.issue("master", "IP:" + hosts.gateway)
         master = cluster.master_node(
             "--set", "api.webhdfs=%s:0" % hosts.gateway,
+            "--set", "api.webhdfs-auth=simple",
             *certificates.settings(own), listen=hosts.gateway + ":0")
         names = ("IP:" + hosts.all[0].address,
                  "DNS:%s.example.com" % hosts.all[1].name,
                  "DNS:balancer.example.com", None)
         gateways = [cluster.worker_node(
             h.name, "--set", "api.webhdfs=%s:0" % h.address,
+            "--set", "api.webhdfs-auth=simple",
             *(certificates.settings(ca.issue(h.name, name)) if name else ()),
             host=h).ready["api.webhdfs"]
             for h, name in zip(hosts.all, names, strict=True)]

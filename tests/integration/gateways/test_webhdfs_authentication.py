@@ -47,7 +47,8 @@ def two(program):
     try:
         os.makedirs(c.storage)
         os.chmod(c.storage, 0o777)
-        master = c.master_node("--set", "api.webhdfs=0")
+        master = c.master_node("--set", "api.webhdfs=0",
+                               "--set", "api.webhdfs-auth=simple")
         worker = c.worker_node("w", "--set", "api.webhdfs=0",
                                "--set", "api.webhdfs-auth=secret")
         c.wait_workers(1)
@@ -72,6 +73,45 @@ def test_a_bare_name_counts_in_simple_mode_only(two):
         answer = ask(address, "LISTSTATUS")
         assert answer.status == 401
         assert answer.fields["WWW-Authenticate"].startswith("Basic ")
+
+
+def user_seen_by(uid, address, name):
+    """Like user_of(), but with a socket of the account `uid`."""
+    os.seteuid(uid)
+    try:
+        return user_of(address, **named(name))
+    finally:
+        os.seteuid(0)
+
+
+@pytest.mark.parametrize("listen, host", [
+    ("127.0.0.1", "127.0.0.1"), ("[::1]", "[::1]"),
+    ("0.0.0.0", "[::ffff:127.0.0.1]")])
+def test_by_default_a_name_counts_from_its_own_account(clusters, listen, host):
+    if os.geteuid():
+        pytest.skip("needs root")
+    c = clusters()
+    master = c.master_node("--set", f"api.webhdfs={listen}:0")
+    c.add_user("ada", "--uid", "4401")
+    c.add_user("boss", "--uid", "0")
+    address = host + ":" + master.ready["api.webhdfs"].rpartition(":")[2]
+    assert user_seen_by(0, address, "ada") == "ada"
+    assert user_seen_by(4401, address, "ada") == "ada"
+    assert user_seen_by(4402, address, "ada") == DENIED
+    assert user_seen_by(4401, address, "boss") == DENIED
+    assert user_of(address, {"Host": "a.example"}, **named("ada")) == DENIED
+
+
+def test_by_default_a_login_without_proof_does_not_count(two):
+    worker = two.cluster.worker_node("local", "--set", "api.webhdfs=0")
+    local = worker.ready["api.webhdfs"]
+    cookie = cookie_of(ask(two.simple, "LISTSTATUS", **named("bob")))
+    assert user_of(local, cookie) == UNKNOWN
+    token = token_of(two.simple, None, **named("bob"))
+    assert user_of(local, delegation=token) == INVALID
+    cookie = cookie_of(ask(local, "LISTSTATUS", **named("bob")))
+    assert user_of(local, cookie) == user_of(two.secret, cookie) == "bob"
+    worker.kill()
 
 
 def test_an_unknown_user_gets_the_fix_and_works_once_added(two):
