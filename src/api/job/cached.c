@@ -70,15 +70,11 @@ static bool cached_is_piece(const struct api_request *req, uint64_t length)
 	       !s3_number(range + strlen(start), &last) || last < length;
 }
 
-/*
- * An eviction or another reader can end an old version at any time, so a reader
- * of pieces must not begin with one.  But a piece may also continue a whole
- * read that had no check.  Then a check would itself change the version.
- */
+/* An eviction or another reader can end an old version at any time, so a reader
+ * of pieces must not begin with one. */
 static bool cached_needs_check(struct job_request *j, uint64_t length)
 {
-	return !j->shared->immutable && cached_is_piece(&j->s3.base, length) &&
-	       !job_known_was_read_unchecked(j);
+	return !j->shared->immutable && cached_is_piece(&j->s3.base, length);
 }
 
 static uint64_t cached_max_age_ms(struct job_request *j, uint64_t length)
@@ -196,10 +192,6 @@ void job_cached_send(struct job_request *j,
 		job_forward(j);
 		return;
 	}
-	if (object->age_ms > OBJECT_PARTIAL_AGE_MS && !match &&
-	    !cached_is_piece(req, j->read.length))
-		job_known_note_whole(j, j->read.asked_ms ? j->read.asked_ms
-							 : job_clock_ms(j));
 	download_start(req, &(struct download_options){
 				    .attr = &object->attr,
 				    .offset = j->read.offset,

@@ -128,10 +128,6 @@ void job_known_put(struct job_request *j,
 /* The response to this forwarded request has shown the same version. */
 void job_known_confirm(struct job_request *j, const char *path,
 		       const struct find_object_reply *reply);
-/* A read of the whole object at the request's path has begun at `began_ms`. */
-void job_known_note_whole(struct job_request *j, uint64_t began_ms);
-/* Whether one has begun over OBJECT_PARTIAL_AGE_MS after the last check. */
-bool job_known_was_read_unchecked(struct job_request *j);
 void job_known_drop(struct job_request *j, const char *path);
 /* `out` gets the current age, and is valid as long as the request. */
 bool job_known_get(struct job_request *j, const char *path,

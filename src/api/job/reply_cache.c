@@ -4,7 +4,6 @@
  *
  * All loops share the cache under one lock, and get copies.
  */
-#include <sys/param.h>
 #include <sys/stat.h>
 
 #include "api/files/files_state.h"
@@ -19,11 +18,9 @@ struct job_known {
 	struct record_cache records;
 };
 
-/* The path, the version and the headers follow `names`.  A record without
- * names has no lease, and keeps only the times. */
+/* The path, the version and the headers follow `names`. */
 struct known_record {
 	uint64_t length, asked_ms, age_ms;
-	uint64_t whole_ms; /* see job_known_note_whole(); or 0 */
 	uint32_t n_names, version_len, headers_len;
 	struct known_lease {
 		uint64_t id;
@@ -62,31 +59,30 @@ void job_known_put(struct job_request *j, const struct find_object_reply *reply)
 	const char *path = j->s3.base.path;
 	const schema_bytes version = reply->attr.version;
 	const size_t len = strlen(path);
-	const size_t base = sizeof(struct known_record) + len + 1 + version.len;
-	const size_t size = base + reply->dirs.n * sizeof(struct known_lease) +
-			    reply->headers.len;
-	const size_t n = reply->leased && size <= RECORD_BYTES_MAX * 3 / 4
-				 ? reply->dirs.n
-				 : 0;
+	const size_t n = reply->dirs.n;
+	const size_t size = sizeof(struct known_record) +
+			    n * sizeof(struct known_lease) + len + 1 +
+			    version.len + reply->headers.len;
 	struct job_known *k = j->shared->known;
 	struct attr entry = reply->attr;
 	struct known_record *r;
-	uint64_t whole_ms;
 	char *to;
 
+	if (!reply->leased || !n || size > RECORD_BYTES_MAX * 3 / 4) {
+		job_known_drop(j, path);
+		return;
+	}
 	mutex_lock(&k->lock);
 	r = known_find(k, path);
-	whole_ms = r ? r->whole_ms : 0;
 	if (r)
 		record_cache_unlink(&k->records, r, 0);
-	r = record_cache_add(&k->records, n ? size : base, false);
-	r->whole_ms = whole_ms;
+	r = record_cache_add(&k->records, size, false);
 	r->length = reply->attr.length;
 	r->asked_ms = j->read.asked_ms;
 	r->age_ms = reply->age_ms;
 	r->n_names = (uint32_t)n;
 	r->version_len = (uint32_t)version.len;
-	r->headers_len = n ? (uint32_t)reply->headers.len : 0;
+	r->headers_len = (uint32_t)reply->headers.len;
 	for (size_t i = 0; i < n; i++) {
 		r->names[i].id = entry.id;
 		r->names[i].stamp =
@@ -111,8 +107,6 @@ bool job_known_get(struct job_request *j, const char *path,
 
 	mutex_lock(&k->lock);
 	r = known_find(k, path);
-	if (r && !r->n_names)
-		r = NULL;
 	for (size_t i = 0; r && i < r->n_names; i++)
 		if (!files_stamp_is_valid(req->api->files, r->names[i].id,
 					  r->names[i].stamp))
@@ -142,39 +136,12 @@ void job_known_confirm(struct job_request *j, const char *path,
 
 	mutex_lock(&k->lock);
 	r = known_find(k, path);
-	if (r && r->n_names && r->names[0].id == reply->attr.id &&
+	if (r && r->names[0].id == reply->attr.id &&
 	    r->asked_ms < j->forwarded_ms) {
 		r->asked_ms = j->forwarded_ms;
 		r->age_ms = 0;
 	}
 	mutex_unlock(&k->lock);
-}
-
-void job_known_note_whole(struct job_request *j, uint64_t began_ms)
-{
-	struct job_known *k = j->shared->known;
-	struct known_record *r;
-
-	mutex_lock(&k->lock);
-	r = known_find(k, j->s3.base.path);
-	if (r)
-		r->whole_ms = MAX(r->whole_ms, began_ms);
-	mutex_unlock(&k->lock);
-}
-
-bool job_known_was_read_unchecked(struct job_request *j)
-{
-	struct job_known *k = j->shared->known;
-	const struct known_record *r;
-	bool unchecked;
-
-	mutex_lock(&k->lock);
-	r = known_find(k, j->s3.base.path);
-	unchecked =
-		r && r->whole_ms &&
-		r->whole_ms + r->age_ms > r->asked_ms + OBJECT_PARTIAL_AGE_MS;
-	mutex_unlock(&k->lock);
-	return unchecked;
 }
 
 void job_known_drop(struct job_request *j, const char *path)

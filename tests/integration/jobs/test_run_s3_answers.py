@@ -116,8 +116,8 @@ def test_no_reader_of_ranges_begins_with_an_old_version(s3, start):
 
 
 @pytest.mark.parametrize("options", [(), VIEW])
-def test_ranges_continue_the_version_of_a_whole_read(s3, start, options):
-    """A reader may drop a response after the file's header, and seek."""
+def test_a_range_is_checked_after_a_whole_read(s3, start, options):
+    """Only the whole read may be as old as --s3-max-age."""
     firsts = {"d/a": {}, "d/b": {"Range": "bytes=0-8388607"},
               "d/" * 40 + "too-deep-for-a-lease": {}}
     with start(*options) as job:
@@ -127,22 +127,9 @@ def test_ranges_continue_the_version_of_a_whole_read(s3, start, options):
             s3.put(key, b"nnn")
         outlast(1)
         for key, first in firsts.items():
-            got = job.read("bucket", key, **first)
-            for part in "bytes=-1", "bytes=1-":
-                got += job.read("bucket", key, Range=part)
-            assert len(set(got)) == 1, key
-
-
-def test_a_check_ends_the_effect_of_a_whole_read(s3, start):
-    s3.put("k", b"old")
-    with start() as job:
-        job.read("bucket", "k")
-        outlast(1)
-        job.read("bucket", "k")
-        job.ask("HEAD", "/bucket/k")
-        s3.put("k", b"new")
-        outlast(1)
-        assert job.read("bucket", "k", Range="bytes=1-") == b"ew"
+            job.read("bucket", key, **first)
+            assert job.read("bucket", key, Range="bytes=0-0") == b"n", key
+            assert job.read("bucket", key, Range="bytes=1-") == b"nn", key
 
 
 def test_whole_and_conditional_reads_need_no_check(s3, start):
