@@ -92,12 +92,13 @@ static void on_keys(struct s3_keys_wait *w, int code, const struct err *err)
 
 /* ---- the answer ---- */
 
+/* MinIO is not safe: in its gateway and FS modes, all files that were not
+ * uploaded through it have one ETag. */
 uint32_t s3_listed_time(const struct s3 *s3, const struct s3_answer *a,
 			int64_t modified_s)
 {
 	const enum s3_choice trust = s3->config.trust_etags;
-	const bool is_safe = s3->safe_etags || a->server == S3_SERVER_CEPH ||
-			     a->server == S3_SERVER_MINIO;
+	const bool is_safe = s3->safe_etags || a->server == S3_SERVER_CEPH;
 
 	if (trust == S3_YES || (trust == S3_BY_SERVER && is_safe))
 		return SERVER_TIME_UNUSED;

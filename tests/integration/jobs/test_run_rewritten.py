@@ -71,7 +71,7 @@ def test_one_second_is_no_change_but_two_of_them_are(node):
 
 
 @pytest.mark.parametrize("headers, options", [
-    ({"Server": "MinIO"}, ""), ({}, "--option s3.trust-etags=true"),
+    ({"Server": "MinIO"}, "--option s3.trust-etags=true"),
     ({"x-amz-request-id": "tx00000c0ffee0123456789-006b3a1f00-10-zone"}, "")])
 def test_a_safe_server_gets_no_miss(node, headers, options):
     add_headers(node.s3, headers)
@@ -80,6 +80,15 @@ def test_a_safe_server_gets_no_miss(node, headers, options):
         assert read(node, prefix, options) == "old"
         rewrite(node.s3, "d/f", b"old", 60)
     assert node.s3.fetched() == 3
+
+
+@pytest.mark.parametrize("options", ["", "--option s3.dialect=minio"])
+def test_minio_may_show_a_file_system(node, options):
+    add_headers(node.s3, {"Server": "MinIO", "x-amz-id-2": "5a" * 32})
+    node.s3.put("d/f", b"old")
+    assert read(node, "d", options) == "old"
+    rewrite(node.s3, "d/f", b"new", 60)
+    assert read(node, "d", options) == "new"
 
 
 def test_only_the_listings_of_rclone_count(node):
