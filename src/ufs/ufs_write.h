@@ -117,7 +117,11 @@ struct ufs_write {
 	uint64_t tag;
 	/* Optional, for a put or a new directory that replaces a rename: the
 	 * path whose owner, group, permissions and ACL it gets.  If those
-	 * cannot be set, the copy grants less than the original. */
+	 * cannot be set, the copy grants less than the original.
+	 *
+	 * An object gets its encryption key, type and metadata instead.  There
+	 * it may also be `path` itself, for the put, stage and publish of an
+	 * edited file (ufs/http/http_original.h). */
 	const char *original;
 	/* For a put, publish or new directory, if `given`: these replace the
 	 * inherited ACLs.  `access` is set before the group and the mode, so
@@ -269,15 +273,16 @@ struct ufs_write_ops {
 	 * which have `copy` instead. */
 	ufs_write_fn rename;
 	/* Copies a file of any size on the server.  Returns -ENOENT if the
-	 * source is missing.  After ERR_CHANGED, `to` may be a copy of a newer
-	 * version of `path`. */
+	 * source is missing, and -EXDEV if the caller has to read and put it
+	 * instead.  After ERR_CHANGED, `to` may be a copy of a newer version of
+	 * `path`. */
 	ufs_write_fn copy;
 	/* Removes files and links, or directories (or their markers) if
 	 * stat.mode is a directory.  A missing path is not an error, and
 	 * neither is a directory that remains because it is not empty. */
 	ufs_write_fn remove;
-	/* Returns whether a listing has shown that a directory stays in its
-	 * parent after its last key is gone, until it is removed like a marker.
+	/* Returns whether a directory may stay in its parent after its last key
+	 * is gone, until it is removed like a marker.  Valid after a listing.
 	 * May be NULL.  Sends no request. */
 	bool (*keeps_empty_dirs)(struct ufs *u);
 	/* Works like `cancel` in struct ufs_ops. */

@@ -55,6 +55,7 @@ CI_MODULES = (
     "storage/test_connection_limit.py",
     "storage/test_gcs_mock.py",
     "storage/test_hedging.py",
+    "storage/test_kept_metadata.py",
     "storage/test_key_ranges.py",
     "storage/test_pushback.py",
     "storage/test_s3_checksums.py",

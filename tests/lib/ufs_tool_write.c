@@ -91,6 +91,8 @@ static void take(struct tool_write *t, char *value)
 		abort();
 	} else if (!strcmp(key, "to")) {
 		t->w.to = value;
+	} else if (!strcmp(key, "original")) {
+		t->w.original = value;
 	} else if (!strcmp(key, "stage_dir")) {
 		t->w.stage_dir = value;
 	} else if (!strcmp(key, "receipt")) {

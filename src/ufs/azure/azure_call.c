@@ -35,8 +35,7 @@ static void on_field(struct http_req *r, const char *name, const char *value)
 {
 	struct azure_op *op = container_of(r, struct azure_op, http.call.req);
 
-	if (op->on_metadata && r->answer.status == 200 &&
-	    strncasecmp(name, METADATA, strlen(METADATA)) == 0)
+	if (op->on_metadata && r->answer.status == 200)
 		op->on_metadata(op, name, value);
 	if (strcasecmp(name, "x-ms-error-code") == 0)
 		snprintf(op->reason, sizeof(op->reason), "%.*s",

@@ -32,7 +32,7 @@ struct azure_op {
 	 * it is the mount's prefix followed by the request's path. */
 	struct text key;
 	struct http_step *step; /* the write request to send, or NULL */
-	/* Optional; called for each metadata header of a 200 response. */
+	/* Optional; called for each header of a 200 response. */
 	void (*on_metadata)(struct azure_op *op, const char *name,
 			    const char *value);
 

@@ -12,6 +12,44 @@
 
 #include "base/mem.h"
 #include "ufs/azure/azure_error.h"
+#include "ufs/http/http_original.h"
+
+#define METADATA "x-ms-meta-"
+
+/* The header of each property in a response and in a request. */
+static const struct {
+	const char *shown, *set;
+} properties[AZURE_PROPERTIES] = {
+	{ "x-ms-encryption-scope", "x-ms-encryption-scope" },
+	{ "Cache-Control", "x-ms-blob-cache-control" },
+	{ "Content-Disposition", "x-ms-blob-content-disposition" },
+	{ "Content-Encoding", "x-ms-blob-content-encoding" },
+	{ "Content-Language", "x-ms-blob-content-language" },
+	{ "Content-Type", "x-ms-blob-content-type" },
+};
+
+static void step_add_property(struct http_step *s, size_t i)
+{
+	const char *value = azure_write_of(s)->properties[i];
+
+	if (value)
+		http_step_add(s, properties[i].set, "%s", value);
+}
+
+void azure_step_add_scope(struct http_step *s)
+{
+	step_add_property(s, 0);
+}
+
+void azure_step_add_original(struct http_step *s)
+{
+	const struct azure_write *x = azure_write_of(s);
+
+	for (size_t i = 0; i < AZURE_PROPERTIES; i++)
+		step_add_property(s, i);
+	for (size_t i = 0; i < x->n_kept; i++)
+		http_step_add(s, x->kept[i].name, "%s", x->kept[i].value);
+}
 
 static void step_digest(struct http_step *s)
 {
@@ -42,6 +80,7 @@ static void on_metadata(struct azure_op *op, const char *name,
 {
 	struct azure_step *s = azure_step_of(op->step);
 	struct azure_write *x = azure_write_of(op->step);
+	const struct ufs_write *w = x->http.w;
 	size_t i;
 
 	if (strcasecmp(name, AZURE_TAG_HEADER) == 0) {
@@ -50,10 +89,17 @@ static void on_metadata(struct azure_op *op, const char *name,
 	}
 	if (!s->saves_metadata || !value[0])
 		return;
+	for (i = 0; w->original && i < AZURE_PROPERTIES; i++)
+		if (!x->properties[i] && !strcasecmp(name, properties[i].shown))
+			x->properties[i] = mem_str(value);
+	if (strncasecmp(name, METADATA, strlen(METADATA)) != 0 ||
+	    http_original_drops(w, name + strlen(METADATA)))
+		return;
 	for (i = 0; i < x->n_kept; i++)
 		if (strcasecmp(x->kept[i].name, name) == 0)
 			return; /* saved from an interrupted response */
-	if (x->n_kept == AZURE_MAX_METADATA)
+	if (x->n_kept ==
+	    AZURE_MAX_METADATA - (w->original ? AZURE_PROPERTIES : 0U))
 		x->kept_overflow = true;
 	else
 		x->kept[x->n_kept++] =
@@ -93,6 +139,8 @@ static void write_close(struct http_write *http)
 {
 	struct azure_write *x = container_of(http, struct azure_write, http);
 
+	for (size_t i = 0; i < AZURE_PROPERTIES; i++)
+		free(x->properties[i]);
 	while (x->n_kept--) {
 		free(x->kept[x->n_kept].name);
 		free(x->kept[x->n_kept].value);

@@ -13,6 +13,7 @@
 enum {
 	AZURE_MAX_METADATA =
 		HTTP_STEP_MAX_FIELDS - 5, /* The driver needs 5 headers. */
+	AZURE_PROPERTIES = 6,
 };
 
 struct azure_write {
@@ -25,6 +26,8 @@ struct azure_write {
 	struct http_field kept[AZURE_MAX_METADATA];
 	size_t n_kept;
 	bool kept_overflow;
+	/* The encryption scope, type and so on of a put's original, or NULL. */
+	char *properties[AZURE_PROPERTIES];
 };
 
 struct azure_step {
@@ -51,6 +54,11 @@ static inline struct azure_op *azure_step_op(struct http_step *s)
 {
 	return azure_step_of(s)->op;
 }
+
+/* These restate a put's original.  Each block needs the encryption scope, and
+ * the request that publishes the blob needs everything. */
+void azure_step_add_scope(struct http_step *s);
+void azure_step_add_original(struct http_step *s);
 
 /* Starts a write operation.  http_write_end() frees it. */
 struct azure_write *azure_write_new(struct ufs *u, struct ufs_write *w,

@@ -24,6 +24,7 @@
 #include "base/mem.h"
 #include "ufs/azure/azure_error.h"
 #include "ufs/azure/azure_step.h"
+#include "ufs/http/http_original.h"
 #include "ufs/ufs_driver.h"
 
 enum {
@@ -136,7 +137,6 @@ static void step_publishes(struct http_step *s)
 	const struct azure_write *x = azure_write_of(s);
 	const struct ufs_condition *c = &x->http.w->condition;
 	char tag[HTTP_TAG_TEXT];
-	size_t i;
 
 	http_step_publishes(s);
 	if (c->kind == UFS_IF_ABSENT)
@@ -144,13 +144,14 @@ static void step_publishes(struct http_step *s)
 	else if (c->kind == UFS_IF_VERSION)
 		http_step_add(s, "If-Match", "\"%.*s\"", (int)c->version.len,
 			      c->version.bytes);
-	/* If the headers cannot hold both, omit the tag, not user metadata. */
-	if (!http_write_is_tagged(&x->http) || x->kept_overflow)
+	/* If the headers cannot hold both, a copy omits the tag, not user
+	 * metadata. */
+	if (!x->http.w->original &&
+	    (!http_write_is_tagged(&x->http) || x->kept_overflow))
 		return;
 	http_publish_tag(x->http.w, tag);
 	http_step_add(s, AZURE_TAG_HEADER, "%s", tag);
-	for (i = 0; i < x->n_kept; i++)
-		http_step_add(s, x->kept[i].name, "%s", x->kept[i].value);
+	azure_step_add_original(s);
 }
 
 /* A resent Put Block List may find its blocks gone, which gives status 400. */
@@ -292,6 +293,7 @@ static void send_block(struct ufs_part *part)
 	text_encode(&s->query, id.at, id.len, false);
 	text_add(&s->query, "&comp=block");
 	text_close(&id);
+	azure_step_add_scope(s);
 	http_step_start(s, on_block_sent);
 }
 
@@ -312,17 +314,12 @@ static void send_whole(struct ufs_part *part)
 	publish_by(x, send_blob);
 }
 
-static void begin_put(struct azure_write *x)
+static void send_file(struct azure_write *x)
 {
 	struct ufs_write *w = x->http.w;
 	struct ufs_parts *parts = &x->http.parts;
 	const bool whole = w->stat.size <= BLOCK_BYTES && !x->http.stages;
-	const int rv = check_path(&x->azure->ufs, w->path, &w->err);
 
-	if (rv) {
-		http_write_end_soon(&x->http, rv);
-		return;
-	}
 	parts->size = w->stat.size;
 	parts->part_size = ufs_part_size(w->stat.size, BLOCK_BYTES, MAX_BLOCKS);
 	parts->grows = true;
@@ -332,6 +329,32 @@ static void begin_put(struct azure_write *x)
 		publish_by(&x->http, send_block_list);
 	else
 		ufs_parts_start(parts);
+}
+
+static void on_original_seen(struct http_step *s, int code)
+{
+	if (!http_original_seen(s->write, code))
+		return;
+	if (azure_write_of(s)->kept_overflow)
+		http_original_warn_of_loss(s->write);
+	send_file(azure_write_of(s));
+}
+
+static void begin_put(struct azure_write *x)
+{
+	struct ufs_write *w = x->http.w;
+	const int rv = check_path(&x->azure->ufs, w->path, &w->err);
+	struct azure_step *s;
+
+	if (rv) {
+		http_write_end_soon(&x->http, rv);
+	} else if (w->original) {
+		s = http_step_new(&x->http, "HEAD", w->original);
+		s->saves_metadata = true;
+		http_step_start(&s->http, on_original_seen);
+	} else {
+		send_file(x);
+	}
 }
 
 static void azure_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)

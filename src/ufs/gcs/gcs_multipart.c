@@ -27,6 +27,7 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "ufs/gcs/gcs_original.h"
 #include "ufs/gcs/gcs_xml.h"
 #include "ufs/ufs_temporary.h"
 
@@ -96,7 +97,8 @@ bool gcs_multipart_suits(const struct gcs_write *x)
 	const struct ufs_write *w = x->http.w;
 
 	return w->condition.kind == UFS_ALWAYS && w->stat.size > PART_BYTES &&
-	       multipart_is_allowed(x) && !multipart_is_paused(x->gcs);
+	       multipart_is_allowed(x) && !multipart_is_paused(x->gcs) &&
+	       gcs_original_fits_headers(x);
 }
 
 /* Whether the step has failed in a way that the JSON API might not. */
@@ -527,6 +529,7 @@ static void multipart_initiate(struct gcs_write *x, http_step_fn then)
 	text_add(&s->query, "uploads");
 	http_publish_tag(x->http.w, tag);
 	http_step_add(s, "x-goog-meta-" GCS_TAG_KEY, "%s", tag);
+	gcs_original_add_headers(s);
 	http_step_needs_cleanup(s);
 	http_step_start(s, then);
 }

@@ -271,6 +271,8 @@ static void write_close(struct http_write *http)
 	free(x->key);
 	free(x->session);
 	free(x->resource);
+	free(x->kms_key);
+	json_decref(x->original);
 	text_close(&x->tail);
 }
 

@@ -5,6 +5,8 @@
  */
 #pragma once
 
+#include <jansson.h>
+
 #include "ufs/gcs/gcs_op.h"
 #include "ufs/http/http_write.h"
 
@@ -43,6 +45,8 @@ struct gcs_write {
 	uint32_t crc;       /* of the chunks so far */
 	const char *target; /* the object's path below the mount */
 	char *resource;     /* JSON metadata that includes the tag, or NULL */
+	json_t *original;   /* see gcs_original.h; or NULL */
+	char *kms_key;      /* the original's, or NULL */
 	struct gcs_multipart multipart;
 
 	/* for a staged session */

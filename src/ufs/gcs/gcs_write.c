@@ -29,12 +29,9 @@
 #include "codec/url.h"
 #include "ufs/gcs/gcs_json.h"
 #include "ufs/gcs/gcs_multipart.h"
+#include "ufs/gcs/gcs_original.h"
+#include "ufs/http/http_original.h"
 #include "ufs/ufs_driver.h"
-
-/* A rewrite that sets any of these members has to repeat all of them. */
-#define KEPT_MEMBERS                                                       \
-	"cacheControl,contentDisposition,contentEncoding,contentLanguage," \
-	"contentType,customTime,metadata,storageClass"
 
 enum {
 	WHOLE_BYTES = 8 << 20,
@@ -148,9 +145,11 @@ static void publish_by(struct gcs_write *x, void (*send)(struct http_write *x))
 	http_publish_start(&x->http);
 }
 
-/* Adds the write's tag to `object`, stores it in `resource`, and frees it. */
-static void set_resource(struct gcs_write *x, json_t *object)
+/* Sets `resource` to the original's metadata and the write's tag. */
+static void set_resource(struct gcs_write *x)
 {
+	json_t *object =
+		x->original ? json_deep_copy(x->original) : json_object();
 	char tag[HTTP_TAG_TEXT];
 
 	http_publish_tag(x->http.w, tag);
@@ -167,7 +166,7 @@ static void add_condition(struct http_step *s)
 	const struct gcs_write *x = gcs_write_of(s);
 	const struct ufs_condition *c = &x->http.w->condition;
 
-	if (http_write_is_tagged(&x->http))
+	if (http_write_is_tagged(&x->http) || x->original)
 		text_add(&s->body, x->resource);
 	if (c->kind == UFS_ALWAYS)
 		return;
@@ -364,11 +363,17 @@ static void on_session_begun(struct http_step *s, int code)
 static void begin_session(struct http_write *x)
 {
 	struct http_step *s = http_step_new(x, "POST", x->w->path);
+	const char *type =
+		gcs_json_text(gcs_write_of(s)->original, "contentType");
 
 	address_upload(s, "resumable");
+	gcs_original_add_key(s, "kmsKeyName");
 	add_condition(s);
 	http_step_add(s, "Content-Type", "application/json");
-	http_step_add(s, "X-Upload-Content-Type", "application/octet-stream");
+	http_step_add(s, "X-Upload-Content-Type", "%s",
+		      type && !strpbrk(type, "\r\n")
+			      ? type
+			      : "application/octet-stream");
 	if (x->w->stat.size != UFS_SIZE_OPEN)
 		http_step_add(s, "X-Upload-Content-Length", "%" PRIu64,
 			      x->w->stat.size);
@@ -379,7 +384,7 @@ static void upload_by_session(struct http_write *http)
 {
 	struct gcs_write *x = container_of(http, struct gcs_write, http);
 
-	set_resource(x, json_object());
+	set_resource(x);
 	if (http->stages) {
 		begin_session(http);
 		return;
@@ -398,13 +403,23 @@ static void begin_upload(struct gcs_write *x)
 	}
 }
 
+static void on_original_seen(struct http_step *s, int code)
+{
+	if (!code)
+		code = gcs_original_take(gcs_write_of(s), s->answer.at);
+	if (http_original_seen(s->write, code))
+		begin_upload(gcs_write_of(s));
+}
+
 static void gcs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct gcs_write *x = gcs_write_new(u, w, done);
 
 	if (!set_key(x, w->path, ""))
 		return;
-	if (w->condition.kind == UFS_ALWAYS && w->stat.size <= WHOLE_BYTES)
+	if (w->original)
+		describe(x, w->original, GCS_KEPT_MEMBERS, on_original_seen);
+	else if (w->condition.kind == UFS_ALWAYS && w->stat.size <= WHOLE_BYTES)
 		send_chunks(x, w->stat.size);
 	else
 		begin_upload(x);
@@ -417,7 +432,10 @@ static void gcs_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (!set_key(x, w->path, ""))
 		return;
 	x->http.stages = true;
-	begin_upload(x);
+	if (w->original)
+		describe(x, w->original, GCS_KEPT_MEMBERS, on_original_seen);
+	else
+		begin_upload(x);
 }
 
 /* The storage enforces only the condition with which the session began. */
@@ -538,6 +556,7 @@ static void send_rewrite(struct gcs_write *x, const char *token)
 	text_add(&s->query, "?ifSourceGenerationMatch=");
 	text_encode(&s->query, w->stat.version.bytes, w->stat.version.len,
 		    false);
+	gcs_original_add_key(s, "destinationKmsKeyName");
 	add_condition(s);
 	/* Without a limit, one call could exceed the request timeout. */
 	s->upload.copies = w->stat.size;
@@ -562,17 +581,13 @@ static void begin_rewrite(struct http_write *http)
 
 static void on_source_seen(struct http_step *s, int code)
 {
-	json_t *object = code ? NULL : json_loads(s->answer.at, 0, NULL);
-
-	if (!code && !json_is_object(object))
-		code = err_set(&s->write->w->err, -EIO,
-			       "the response has no valid object metadata");
+	if (!code)
+		code = gcs_original_take(gcs_write_of(s), s->answer.at);
 	if (code) {
-		json_decref(object);
 		http_write_end(s->write, code);
 		return;
 	}
-	set_resource(gcs_write_of(s), object);
+	set_resource(gcs_write_of(s));
 	publish_by(gcs_write_of(s), begin_rewrite);
 }
 
@@ -587,7 +602,7 @@ static void gcs_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	else if (!ufs_write_is_tagged(w))
 		send_rewrite(x, NULL);
 	else
-		describe(x, w->path, KEPT_MEMBERS, on_source_seen);
+		describe(x, w->path, GCS_KEPT_MEMBERS, on_source_seen);
 }
 
 /* ---- remove ---- */

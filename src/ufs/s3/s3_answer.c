@@ -40,28 +40,41 @@ bool s3_answer_is_transient(const char *name)
 	       fnmatch(pattern, name, FNM_EXTMATCH | FNM_CASEFOLD) == 0;
 }
 
-/* Ceph 16 sends no Server header, but its request IDs are "txNUMBER-TIME-ZONE".
- * rclone has a fixed CORS header. */
+#define HEX8  "[0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f][0-9a-f]"
+#define HEX32 HEX8 HEX8 HEX8 HEX8
+
+/* Ceph's request IDs are "txNUMBER-TIME-ZONE", and MinIO's host ID is a
+ * SHA-256. rclone has a fixed CORS header.  SeaweedFS marks only its objects.
+ */
 static void take_server(struct s3_answer *a, const char *name,
 			const char *value)
 {
 	static const struct {
-		const char *name, *pattern;
+		const char *name, *pattern; /* A final hyphen marks a prefix. */
 		enum s3_server server;
 	} signs[] = {
 		{ "Server", "*MinIO*", S3_SERVER_MINIO },
 		{ "Server", "SeaweedFS*", S3_SERVER_SEAWEEDFS },
 		{ "Server", "Ceph Object Gateway*", S3_SERVER_CEPH },
+		{ "x-minio-", "*", S3_SERVER_MINIO },
+		{ "x-amz-id-2", HEX32 HEX32, S3_SERVER_MINIO },
+		{ "Seaweed-", "*", S3_SERVER_SEAWEEDFS },
 		{ "x-rgw-object-type", "*", S3_SERVER_CEPH },
 		{ "x-amz-request-id", "tx00000*-*-*", S3_SERVER_CEPH },
 		{ "Access-Control-Allow-Headers",
 		  "*x-amz-meta-from, x-amz-meta-private*", S3_SERVER_RCLONE },
 	};
 
-	for (size_t i = 0; !a->server && i < ARRAY_SIZE(signs); i++)
-		if (strcasecmp(name, signs[i].name) == 0 &&
-		    fnmatch(signs[i].pattern, value, FNM_CASEFOLD) == 0)
+	for (size_t i = 0; !a->server_is_proven && i < ARRAY_SIZE(signs); i++) {
+		const size_t len = strlen(signs[i].name);
+		const bool is_prefix = signs[i].name[len - 1] == '-';
+
+		if (strncasecmp(name, signs[i].name, len + !is_prefix) == 0 &&
+		    fnmatch(signs[i].pattern, value, FNM_CASEFOLD) == 0) {
 			a->server = signs[i].server;
+			a->server_is_proven = strcasecmp(name, "Server") != 0;
+		}
+	}
 }
 
 bool s3_answer_hides_range(const struct http_answer *http)

@@ -24,6 +24,9 @@ enum s3_server {
 /* Strings are "" if the header was absent. */
 struct s3_answer {
 	enum s3_server server;
+	/* A header other than Server has shown it.  Proxies replace that one.
+	 */
+	bool server_is_proven;
 	char bucket_region[32];
 	/* Checksums of the object, in base64; "" if too long. */
 	char crc32c[16], crc32[16], crc64nvme[16];

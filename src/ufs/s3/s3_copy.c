@@ -10,7 +10,9 @@
  * instead.
  *
  * Ceph 16 refuses to copy an encrypted object in one request, so it gets parts
- * then.
+ * then.  SeaweedFS 4.18 garbles such parts, and reports success.  So unless the
+ * server is known to copy them correctly, the caller streams the object through
+ * a put.  That put reads its original's metadata and tags here too.
  */
 #include <errno.h>
 #include <inttypes.h>
@@ -23,6 +25,7 @@
 
 #include "base/mem.h"
 #include "base/time_ns.h"
+#include "ufs/http/http_original.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
 
@@ -95,7 +98,39 @@ int s3_copy_check_source(struct http_step *s, int code)
 	return code;
 }
 
+/* Ends a copy that the server cannot make.  Attributes are not worth an upload.
+ */
+static void copy_decline(struct s3_write *x)
+{
+	s3_cleanup_and_end(
+		x, err_set(&x->http.w->err, x->new_attrs ? -EOPNOTSUPP : -EXDEV,
+			   "the server cannot copy this object correctly"));
+}
+
+static bool copy_is_safe_in_parts(const struct s3_write *x)
+{
+	const struct s3_config *c = &x->s3->config;
+
+	if (x->server == S3_SERVER_RCLONE) /* It has no UploadPartCopy. */
+		return false;
+	return s3_config_is_amazon(c) ||
+	       (x->server_is_proven && (x->server == S3_SERVER_CEPH ||
+					x->server == S3_SERVER_MINIO)) ||
+	       (!c->encryption &&
+		!s3_kept_value(x, "x-amz-server-side-encryption"));
+}
+
 /* ---- in one request ---- */
+
+/* If the source is unchanged, the server has refused its own ETag. */
+static void on_refusal_checked(struct http_step *s, int code)
+{
+	code = s3_copy_check_source(s, code);
+	if (code)
+		s3_cleanup_and_end(s3_write_of(s->write), code);
+	else
+		copy_decline(s3_write_of(s->write));
+}
 
 static void on_source_checked(struct http_step *s, int code)
 {
@@ -112,6 +147,12 @@ static void on_copy_ended(struct http_write *http, int code)
 
 	if (!code && x->rejected && !x->tags.len)
 		x->s3->no_part_copies = true;
+	if (code == ERR_CHANGED && !s3_config_is_amazon(&x->s3->config)) {
+		http->w->err = (struct err){ 0 };
+		http_step_start(http_step_new(http, "HEAD", http->w->path),
+				on_refusal_checked);
+		return;
+	}
 	if (code || x->new_attrs || s3_config_is_amazon(&x->s3->config) ||
 	    ufs_version_equal(&http->w->version, &x->source))
 		s3_cleanup_and_end(x, code);
@@ -181,8 +222,7 @@ static bool copy_needs_parts(const struct s3_write *x)
 	return x->source_size > x->s3->config.copy_cutoff;
 }
 
-/* Other servers than Amazon get no parts that they do not need: SeaweedFS 4.18
- * garbles those of an encrypted object, and reports success.  Ceph and MinIO
+/* Other servers than Amazon get no parts that they do not need.  Ceph and MinIO
  * gain nothing from more parts in flight. */
 static bool copy_may_be_wide(const struct s3_write *x)
 {
@@ -200,8 +240,9 @@ static bool copy_may_be_wide(const struct s3_write *x)
 static bool copy_gains_by_parts(const struct s3_write *x)
 {
 	return x->source_size >= 2 * MIN_PART_BYTES && !x->new_attrs &&
-	       copy_may_be_wide(x) && !x->s3->no_part_copies &&
-	       !x->kept_incomplete && !x->kept_inexact;
+	       copy_may_be_wide(x) && copy_is_safe_in_parts(x) &&
+	       !x->s3->no_part_copies && !x->kept_incomplete &&
+	       !x->kept_inexact;
 }
 
 unsigned s3_copy_width(const struct s3_write *x)
@@ -217,6 +258,10 @@ static void copy_in_parts(struct s3_write *x)
 {
 	uint64_t len = MIN(x->s3->config.copy_cutoff, MAX_PART_BYTES);
 
+	if (!copy_is_safe_in_parts(x)) {
+		copy_decline(x);
+		return;
+	}
 	if (x->shares_width)
 		len = MIN(len, ufs_part_size(x->source_size, MIN_PART_BYTES,
 					     COPY_WIDTH));
@@ -278,6 +323,7 @@ static void on_tags_read(struct http_step *s, int code)
 	struct s3_write *x = s3_write_of(s->write);
 	const int status = s3_step_of(s)->call.http.req.answer.status;
 	const bool known = copy_parse_tags(s, code);
+	const bool is_put = !x->source.len;
 	struct s3 *s3 = x->s3;
 
 	if (code == -EACCES && !s3->logged_tags) {
@@ -288,13 +334,15 @@ static void on_tags_read(struct http_step *s, int code)
 	}
 	/* After an outage, the caller's retry can still keep the tags. */
 	if (code == -ECANCELED ||
-	    (code && x->has_tags && copy_needs_parts(x) &&
+	    (code && x->has_tags && (is_put || copy_needs_parts(x)) &&
 	     (!status || http_status_is_transient(status)))) {
 		http_write_end(&x->http, code);
 		return;
 	}
 	x->http.w->err = (struct err){ 0 };
-	if (copy_needs_parts(x)) {
+	if (is_put) {
+		s3_upload(x);
+	} else if (copy_needs_parts(x)) {
 		x->fallback = x->tags.len ? copy_without_tags : NULL;
 		copy_in_parts(x);
 	} else if (known && (!x->tags.len || s3->config.amazon)) {
@@ -309,9 +357,9 @@ static void on_tags_read(struct http_step *s, int code)
 
 /* The HEAD does not prove that there are no tags: it counts them only on some
  * servers, and only for credentials that may read them. */
-static void copy_read_tags(struct s3_write *x)
+static void copy_read_tags(struct s3_write *x, const char *path)
 {
-	struct s3_step *s = http_step_new(&x->http, "GET", x->http.w->path);
+	struct s3_step *s = http_step_new(&x->http, "GET", path);
 
 	text_add(&s->http.query, "tagging=");
 	s->max_answer = MAX_TAGS_BYTES;
@@ -319,6 +367,37 @@ static void copy_read_tags(struct s3_write *x)
 }
 
 /* ---- the source ---- */
+
+static bool is_user_metadata(const char *name)
+{
+	return strncasecmp(name, S3_METADATA, strlen(S3_METADATA)) == 0;
+}
+
+/* Drops one entry of the user metadata.  The encryption and the type matter
+ * more. */
+static void keep_make_room(struct s3_write *x)
+{
+	for (size_t i = x->n_kept; i--;) {
+		if (!is_user_metadata(x->kept[i].name))
+			continue;
+		free(x->kept[i].name);
+		free(x->kept[i].value);
+		x->kept[i] = x->kept[--x->n_kept];
+		return;
+	}
+}
+
+/* Some servers store "aws-chunked", which describes only a request's body. */
+static bool is_worth_keeping(const struct s3_write *x, const char *name,
+			     const char *value)
+{
+	if (is_user_metadata(name) &&
+	    http_original_drops(x->http.w, name + strlen(S3_METADATA)))
+		return false;
+	return s3_is_metadata(name) &&
+	       (strcasecmp(name, "Content-Encoding") != 0 ||
+		strcmp(value, "aws-chunked") != 0);
+}
 
 static void keep_field(struct s3_call *call, const char *name,
 		       const char *value)
@@ -328,17 +407,19 @@ static void keep_field(struct s3_call *call, const char *name,
 
 	if (call->http.req.answer.status != 200)
 		return;
-	x->server = call->answer.server;
 	x->kept_inexact |= strcasecmp(name, "x-amz-missing-meta") == 0;
 	x->has_tags |= strcasecmp(name, "x-amz-tagging-count") == 0 &&
 		       strcmp(value, "0") != 0;
-	if (!s3_is_metadata(name))
+	if (!is_worth_keeping(x, name, value))
 		return;
-	if (!value[0] || s3_kept_value(x, name))
+	if (!value[0] || s3_kept_value(x, name)) {
 		x->kept_inexact = true;
-	else if (x->n_kept == MAX_KEPT)
-		x->kept_incomplete = true;
-	else
+		return;
+	}
+	x->kept_incomplete |= x->n_kept == MAX_KEPT;
+	if (x->n_kept == MAX_KEPT && !is_user_metadata(name))
+		keep_make_room(x);
+	if (x->n_kept < MAX_KEPT)
 		x->kept[x->n_kept++] =
 			(struct http_field){ mem_str(name), mem_str(value) };
 }
@@ -380,6 +461,8 @@ static void on_source_seen(struct http_step *s, int code)
 		http_write_end(&x->http, code);
 		return;
 	}
+	x->server = s3_step_of(s)->call.answer.server;
+	x->server_is_proven = s3_step_of(s)->call.answer.server_is_proven;
 	x->source = st.version;
 	x->source_size = st.size;
 	x->source_mtime_s = head->req.answer.mtime_s;
@@ -390,21 +473,46 @@ static void on_source_seen(struct http_step *s, int code)
 	x->shares_width = copy_gains_by_parts(x);
 	x->s3->wide_copies += x->shares_width;
 	/* Ceph 16 cannot read the tags that a multipart upload has stored. */
-	if (copy_needs_parts(x) && x->server == S3_SERVER_CEPH)
+	if (copy_needs_parts(x) &&
+	    (x->server == S3_SERVER_CEPH || !copy_is_safe_in_parts(x)))
 		copy_in_parts(x);
 	else if (x->shares_width || copy_needs_parts(x))
-		copy_read_tags(x);
+		copy_read_tags(x, w->path);
 	else
 		copy_whole(x);
 }
 
-static void head_source(struct s3_write *x)
+static void head_source(struct s3_write *x, const char *path, http_step_fn then)
 {
-	struct s3_step *s = http_step_new(&x->http, "HEAD", x->http.w->path);
+	struct s3_step *s = http_step_new(&x->http, "HEAD", path);
 
 	x->kept = mem_array(MAX_KEPT, sizeof(*x->kept));
 	s->on_field = keep_field;
-	http_step_start(&s->http, on_source_seen);
+	http_step_start(&s->http, then);
+}
+
+static void on_original_seen(struct http_step *s, int code)
+{
+	const struct http_answer *a = &s3_step_of(s)->call.http.req.answer;
+	struct s3_write *x = s3_write_of(s->write);
+
+	if (!http_original_seen(&x->http, code))
+		return;
+	if (x->kept_incomplete)
+		http_original_warn_of_loss(&x->http);
+	if (http_original_is_edited(x->http.w)) {
+		s3_upload(x);
+		return;
+	}
+	if (a->mtime_s > 0)
+		keep_time(x, (uint64_t)a->mtime_s * TIME_NS_S);
+	x->source_size = x->http.w->stat.size;
+	copy_read_tags(x, x->http.w->original);
+}
+
+void s3_read_original(struct s3_write *x)
+{
+	head_source(x, x->http.w->original, on_original_seen);
 }
 
 void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
@@ -422,7 +530,7 @@ void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (rv)
 		http_write_end_soon(&x->http, rv);
 	else
-		head_source(x);
+		head_source(x, w->path, on_source_seen);
 }
 
 void s3_set_attrs(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
@@ -438,5 +546,5 @@ void s3_set_attrs(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	else if (s3_check_path(&x->s3->ufs, w->path, &w->err))
 		http_write_end_soon(&x->http, -ENOENT);
 	else
-		head_source(x);
+		head_source(x, w->path, on_source_seen);
 }

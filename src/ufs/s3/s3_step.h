@@ -38,7 +38,7 @@ struct s3_write {
 	bool falls_back; /* as soon as no part is in flight */
 	bool rejected;   /* The cause of the fallback was not transient. */
 
-	/* for a copy */
+	/* for a copy, and partly for a put with an original */
 	struct ufs_version source;
 	bool new_attrs;
 	struct http_field *kept; /* the source's metadata */
@@ -49,6 +49,7 @@ struct s3_write {
 	uint64_t source_size;
 	int64_t source_mtime_s; /* its Last-Modified, or 0 or less */
 	enum s3_server server;
+	bool server_is_proven;
 	struct text tags;    /* the source's, as in x-amz-tagging */
 	bool has_tags;       /* The HEAD has counted some. */
 	bool parts_optional; /* The fallback is a single request. */
@@ -135,6 +136,8 @@ void s3_add_metadata(struct s3_write *x, struct http_step *s);
 /* Runs a multipart upload, in parts of `usual` bytes if those are few enough,
  * and completes the write. */
 void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual);
+/* Uploads the file of a put or stage, and completes the write. */
+void s3_upload(struct s3_write *x);
 /* Restores the upload from w->receipt, or returns false if that is invalid. */
 bool s3_read_receipt(struct s3_write *x);
 
@@ -142,6 +145,8 @@ bool s3_read_receipt(struct s3_write *x);
 
 void s3_copy(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
 void s3_set_attrs(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
+/* Reads the metadata of a put's original, and continues with s3_upload(). */
+void s3_read_original(struct s3_write *x);
 /* Adds the headers that name the source and its version. */
 void s3_copy_add_source(const struct s3_write *x, struct http_step *s);
 /* Checks a HEAD of the source.  Returns ERR_CHANGED if its version differs. */

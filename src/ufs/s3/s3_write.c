@@ -33,6 +33,7 @@
 
 #include "base/mem.h"
 #include "runtime/secrets/crypto.h"
+#include "ufs/http/http_original.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
 #include "ufs/ufs_driver.h"
@@ -89,16 +90,27 @@ static void add_kept(const struct s3_write *x, struct http_step *s,
 		http_step_add(s, name, "%s", value);
 }
 
-/* Adds the ACL, the storage class and the encryption.  A copy keeps its
- * source's KMS key, unless the mount names one. */
-void s3_add_storage_fields(const struct s3_write *x, struct http_step *s)
+/* Whether the new object gets its source's encryption rather than the mount's.
+ * Amazon reports AES256 for every object without a KMS key, and a bucket's
+ * default or policy may have changed since. */
+static bool keeps_encryption(const struct s3_write *x)
 {
+	const struct s3_config *c = &x->s3->config;
 	const char *kind = s3_kept_value(x, ENCRYPTION);
 
+	if (!kind || c->kms_key)
+		return false;
+	return strncmp(kind, "aws:kms", 7) == 0 ||
+	       (!c->encryption && !s3_config_is_amazon(c));
+}
+
+/* Adds the ACL, the storage class and the encryption. */
+void s3_add_storage_fields(const struct s3_write *x, struct http_step *s)
+{
 	if (x->s3->config.acl)
 		http_step_add(s, "x-amz-acl", "%s", x->s3->config.acl);
 	add_kept(x, s, STORAGE_CLASS);
-	if (!kind || strncmp(kind, "aws:kms", 7) || x->s3->config.kms_key) {
+	if (!keeps_encryption(x)) {
 		s3_step_add_encryption(s);
 		return;
 	}
@@ -631,10 +643,22 @@ static void on_begun(struct http_step *s, int code)
 		ufs_parts_start(&x->http.parts);
 }
 
+static void upload_without_tags(struct s3_write *x)
+{
+	text_clear(&x->tags);
+	s3_begin_upload(x, x->http.w->stat.size, PART_BYTES);
+}
+
+static void upload_in_parts(struct s3_write *x)
+{
+	x->fallback = x->tags.len ? upload_without_tags : NULL;
+	s3_begin_upload(x, x->http.w->stat.size, PART_BYTES);
+}
+
 static void upload_with_md5(struct s3_write *x)
 {
 	assert(x->rejected);
-	s3_begin_upload(x, x->http.w->stat.size, PART_BYTES);
+	upload_in_parts(x);
 }
 
 void s3_begin_upload(struct s3_write *x, uint64_t size, uint64_t usual)
@@ -700,30 +724,40 @@ static void send_whole(struct ufs_part *part)
 	s3_publish_start(x, S3_BY_PUT, send_put);
 }
 
+void s3_upload(struct s3_write *x)
+{
+	const struct ufs_write *w = x->http.w;
+	struct ufs_parts *parts = &x->http.parts;
+
+	if (w->stat.size > PART_BYTES || x->http.stages || x->tags.len) {
+		x->tagged = true;
+		x->streams = w->stat.size == UFS_SIZE_OPEN;
+		upload_in_parts(x);
+		return;
+	}
+	parts->size = w->stat.size;
+	parts->part_size = PART_BYTES;
+	parts->send = send_whole;
+	parts->ended = http_write_on_parts_ended;
+	ufs_parts_start(parts);
+}
+
 static void begin_put(struct s3_write *x)
 {
 	struct ufs_write *w = x->http.w;
-	struct ufs_parts *parts = &x->http.parts;
 	int rv = s3_check_path(&x->s3->ufs, w->path, &w->err);
 
-	x->new_attrs = true;
+	x->new_attrs = !w->original || http_original_is_edited(w);
 	if (!rv && w->stat.size > MAX_OBJECT && w->stat.size != UFS_SIZE_OPEN)
 		rv = err_set(
 			&w->err, -EFBIG,
 			"the file exceeds the maximum object size of 5 TiB");
-	if (rv) {
+	if (rv)
 		http_write_end_soon(&x->http, rv);
-	} else if (w->stat.size > PART_BYTES || x->http.stages) {
-		x->tagged = true;
-		x->streams = w->stat.size == UFS_SIZE_OPEN;
-		s3_begin_upload(x, w->stat.size, PART_BYTES);
-	} else {
-		parts->size = w->stat.size;
-		parts->part_size = PART_BYTES;
-		parts->send = send_whole;
-		parts->ended = http_write_on_parts_ended;
-		ufs_parts_start(parts);
-	}
+	else if (w->original)
+		s3_read_original(x);
+	else
+		s3_upload(x);
 }
 
 static void s3_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)

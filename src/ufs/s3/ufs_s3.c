@@ -342,6 +342,17 @@ static void start_list(struct op *op, unsigned max_keys, bool deep,
 	start_bucket_get(op, q->at, done);
 }
 
+/* SeaweedFS has real directories, and behind a proxy its listings look like any
+ * other server's. */
+static bool has_only_keys(const struct s3_call *call)
+{
+	const struct s3_config *c = &call->s3->config;
+
+	return s3_config_is_amazon(c) || c->dialect->domain ||
+	       (call->answer.server_is_proven &&
+		call->answer.server != S3_SERVER_SEAWEEDFS);
+}
+
 static ssize_t take_page(struct op *op)
 {
 	const struct keys_listing *l = take_listing(op);
@@ -349,8 +360,7 @@ static ssize_t take_page(struct op *op)
 
 	if (!l)
 		return -EIO;
-	if (op->call.answer.server == S3_SERVER_SEAWEEDFS)
-		op->call.s3->keeps_empty_dirs = true;
+	op->call.s3->keeps_empty_dirs = !has_only_keys(&op->call);
 	for (size_t i = 0; i < l->n_objects; i++)
 		l->objects[i].server_time = s3_listed_time(
 			op->call.s3, &op->call.answer, l->objects[i].mtime_s);

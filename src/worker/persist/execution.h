@@ -105,6 +105,11 @@ void execute_hard_link(struct storage_call *parent, storage_call_fn done);
 /* Copies the source of a file rename that has failed with -EXDEV to its target,
  * and sets the results of the rename.  The source remains. */
 void execute_rename_copy(struct storage_call *parent, storage_call_fn done);
+/* Replaces storage_call_write() for a prepared `copy`.  If the server cannot
+ * make it, this worker reads and uploads the object. */
+void execute_copy(struct storage_call *parent, storage_call_fn done);
+/* Starts the waiting copies that may run now, and ends the cancelled ones. */
+void rename_copy_admit(struct executor *executor);
 
 /* Sets exec->phase, stage_dir and receipt from the request. */
 void staging_init(struct execution *exec);

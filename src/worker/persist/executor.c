@@ -252,6 +252,7 @@ static void execution_cancel(struct execution *exec, const char *why)
 		else
 			exec->ufs->ops->cancel(exec->ufs, &op->query);
 	}
+	rename_copy_admit(exec->executor);
 }
 
 /* ---- memory ---- */
@@ -742,6 +743,7 @@ void executor_init(struct executor *executor, struct worker_env *env,
 	if (o->state_dir)
 		run_hints_read(o->state_dir, &executor->hints);
 	list_init(&executor->executions);
+	list_init(&executor->waiting_streams);
 	list_init(&executor->renewal.link);
 	list_init(&executor->expiry.link);
 	shares_open(&executor->memory, executor->budget->max_held / 2);

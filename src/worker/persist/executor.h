@@ -37,6 +37,10 @@ struct executor {
 	struct list executions;
 	struct shares memory; /* of uploads, without their extra parts */
 	struct shares extra_parts;
+	/* The copies of objects that pass through this worker (rename_copy.c).
+	 */
+	unsigned streams;
+	struct list waiting_streams;
 	bool refuses; /* New operations fail at once. */
 
 	/* The fencing lease: its number, and its expiry on loop_clock_us(). */

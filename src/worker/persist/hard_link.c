@@ -111,9 +111,11 @@ static void link_put_end(struct storage_call *op, int code)
 	done(parent, code);
 }
 
-static void link_upload(struct link_put *p)
+/* `original` is the path of an object that the server cannot copy, or NULL. */
+static void link_upload(struct link_put *p, const char *original)
 {
 	p->op.write = p->parent->write;
+	p->op.write.original = original;
 	p->op.write.pull = source_pull;
 	p->op.write.gate = NULL; /* The pulls need memory of their own. */
 	storage_call_write(&p->op, p->op.exec->ufs->ops->write->put,
@@ -129,13 +131,16 @@ static void on_link_copied(struct storage_call *op, int code)
 
 	if (code == ERR_REFUSED)
 		container_of(op, struct link_put, op)->refusal = *op->err;
-	if (!code || code == ERR_CONFLICT || code == -ECANCELED ||
-	    op->write.unsure ||
-	    (!source_is_gone &&
-	     persist_error_is_transient((uint32_t)err_errno(code))))
+	if (code == -EXDEV && !op->write.unsure)
+		link_upload(container_of(op, struct link_put, op),
+			    op->write.path);
+	else if (!code || code == ERR_CONFLICT || code == -ECANCELED ||
+		 op->write.unsure ||
+		 (!source_is_gone &&
+		  persist_error_is_transient((uint32_t)err_errno(code))))
 		link_put_end(op, code);
 	else
-		link_upload(container_of(op, struct link_put, op));
+		link_upload(container_of(op, struct link_put, op), NULL);
 }
 
 void execute_hard_link(struct storage_call *parent, storage_call_fn done)
@@ -150,7 +155,7 @@ void execute_hard_link(struct storage_call *parent, storage_call_fn done)
 	p->done = done;
 	if (!copy || !source->path.len ||
 	    source->version.len > sizeof(version->bytes)) {
-		link_upload(p);
+		link_upload(p, NULL);
 		return;
 	}
 	p->source_path = mem_strn(source->path.ptr, source->path.len);

@@ -361,6 +361,17 @@ static void publish_staged(struct storage_call *op)
 				  op->exec->path));
 }
 
+/* Whether the put stores an append or a change in place in an object store.
+ * Such a put requires the version that was edited. */
+static bool put_is_edit(const struct storage_call *op)
+{
+	const struct carry_out_request *req = op->exec->req;
+
+	return write_ops(op)->copy && S_ISREG(req->mode) && !req->source.id &&
+	       req->condition.kind == REQUIRES_VERSION &&
+	       !req->condition.implied;
+}
+
 static void put_entry(struct storage_call *op)
 {
 	const uint32_t mode = op->exec->req->mode;
@@ -369,6 +380,8 @@ static void put_entry(struct storage_call *op)
 	operation_enter(op, OPERATION_WRITING);
 	op->write.pull = pull_bytes;
 	op->write.gate = &execution_part_gate;
+	if (put_is_edit(op))
+		op->write.original = op->write.path;
 	if (op->exec->phase == PUT_STAGE)
 		storage_call_write(op, write_ops(op)->stage, on_staged);
 	else if (op->exec->phase == PUT_PUBLISH)
@@ -460,7 +473,8 @@ static void copy_source(struct storage_call *op)
 {
 	op->write.stat.size = operation_of(op)->source.size;
 	op->write.stat.version = operation_of(op)->source.version;
-	operation_write(op, OPERATION_WRITING, write_ops(op)->copy, on_copied);
+	operation_enter(op, OPERATION_WRITING);
+	execute_copy(op, on_copied);
 }
 
 static void on_spill_renamed(struct storage_call *op, int code)

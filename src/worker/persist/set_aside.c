@@ -133,7 +133,7 @@ static void move_file(struct set_aside *a)
 	if (ops->rename)
 		storage_call_write(&a->op, ops->rename, on_pair_done);
 	else
-		storage_call_write(&a->op, ops->copy, on_copied);
+		execute_copy(&a->op, on_copied);
 }
 
 static void on_discarded(struct storage_call *op, int code)

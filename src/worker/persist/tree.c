@@ -459,8 +459,10 @@ static void copy_file(struct tree_request *r)
 	const struct ufs_write_ops *ops = write_ops(r->tree);
 
 	prepare_copy(r);
-	storage_call_write(&r->op, ops->rename ? ops->rename : ops->copy,
-			   ops->rename ? on_renamed : on_copied);
+	if (ops->rename)
+		storage_call_write(&r->op, ops->rename, on_renamed);
+	else
+		execute_copy(&r->op, on_copied);
 }
 
 static void on_discarded(struct storage_call *op, int code)

@@ -17,13 +17,14 @@ from amazon_s3 import AmazonS3, Reply, Request, S3Error, document, xml
 from fileio import MIB, noise
 from storages.s3 import Minio
 from ufs_read import ERR_CHANGED
-from ufs_write import WriteDriver, Written
+from ufs_write import ATTRS, WriteDriver, Written
 
 DATA = noise(MIB + 1, 1) * 64  # three parts
 KEPT = {"content-type": "a/b", "cache-control": "no-cache", "x-amz-meta-a": "b",
         "x-amz-storage-class": "STANDARD_IA",
         "x-amz-server-side-encryption": "aws:kms",
         "x-amz-server-side-encryption-aws-kms-key-id": "arn:key"}
+MINIO = {"x-amz-id-2": "5a" * 32}
 
 
 def tagging(**tags: str) -> Reply:
@@ -37,7 +38,7 @@ def s3() -> Iterator[AmazonS3]:
     with AmazonS3() as server:
         server.tags = tagging()
         server.serve_unknown = lambda q: server.tags
-        server.put("a", DATA, KEPT)
+        server.put("a", DATA, KEPT | MINIO)
         yield server
 
 
@@ -104,24 +105,38 @@ def test_amazon_gets_parts(s3, workdir, host, options, parts) -> None:
     def before(q: Request) -> None:
         q.bucket, q.key = "bucket", q.key.partition("/bucket/")[2]
     s3.before = before
+    s3.put("a", DATA, KEPT)
     copy(s3, driver_for("http://%s.amazonaws.com" % host, workdir).but({
         "s3.proxy": s3.endpoint, "s3.no-proxy": "127.0.0.1",
         "s3.path-style": "true", **options}))
     assert count(s3, "copy_part") == parts
 
 
-def pose_as(s3: AmazonS3, server: str) -> None:
-    def answer(q: Request, plain=s3.answer) -> Reply:
-        reply = plain(q)
-        return reply._replace(headers=reply.headers | {"Server": server})
-    s3.answer = answer
+@pytest.mark.parametrize("headers, code", [
+    (MINIO, 0), ({"x-rgw-object-type": "Normal"}, 0), ({}, -errno.EXDEV),
+    ({"Server": "MinIO"}, -errno.EXDEV),
+    ({"Server": "MinIO", "Seaweed-X-Amz-Owner": "a"}, -errno.EXDEV)])
+def test_only_known_servers_copy_encrypted_parts(s3, driver, headers,
+                                                 code) -> None:
+    s3.put("a", DATA, KEPT | headers)
+    small_cutoff = driver.but({"s3.copy-cutoff": "32M"})
+    assert small_cutoff.do("copy", "a", to="b", **source(s3)).code == code
+    copy(s3, driver)
+    assert bool(count(s3, "begin")) == (not code)
 
 
-@pytest.mark.parametrize("server, parts", [("Ceph Object Gateway", 1),
-                                           ("SeaweedFS", 0)])
-def test_only_ceph_gets_parts_if_it_cannot_copy(s3, workdir, server,
+def test_attributes_do_not_garble_an_encrypted_object(s3, driver) -> None:
+    s3.put("a", DATA, KEPT)
+    driver = driver.but({"s3.copy-cutoff": "32M", "s3.metadata": "s3fs"})
+    assert driver.do("set_attrs", "a", **ATTRS).code == -errno.EOPNOTSUPP
+    assert not count(s3, "begin")
+
+
+@pytest.mark.parametrize("headers, parts", [
+    ({"x-rgw-object-type": "Normal"}, 1), ({"Server": "SeaweedFS"}, 0)])
+def test_only_ceph_gets_parts_if_it_cannot_copy(s3, workdir, headers,
                                                 parts) -> None:
-    pose_as(s3, server)
+    s3.put("a", DATA, KEPT | headers)
     s3.before = refuse(lambda q: q.operation == "copy", 501, "NotImplemented")
     written = driver_for(s3.endpoint, workdir).do("copy", "a", to="b",
                                                   **source(s3))
@@ -139,7 +154,7 @@ def test_seaweedfs_copies_an_encrypted_upload_by_its_time(s3, workdir,
         assert "GMT" in q.headers["x-amz-copy-source-if-unmodified-since"]
         return s3.put("a", b"other") if is_replaced else s3.objects["a"]
 
-    pose_as(s3, "SeaweedFS 30GB 4.18")
+    s3.put("a", DATA, KEPT | {"Server": "nginx", "Seaweed-X-Amz-Owner": "a"})
     s3.change("a", s3.objects["a"]._replace(etag='"%s-3"' % ("1" * 32)))
     s3.source_of = source_of
     written = driver_for(s3.endpoint, workdir).do("copy", "a", to="b",

@@ -491,7 +491,7 @@ static void a_copy_keeps_class_and_key(void **state ATTR_UNUSED)
 	assert_non_null(strstr(http_fake_head(f.server), CLASS_AND_KEY));
 	assert_false(was_sent("REPLACE"));
 
-	describe(6 * MIB, "7", CLASS_AND_KEY);
+	describe(6 * MIB, "7", "x-minio-deployment-id: 1\r\n" CLASS_AND_KEY);
 	answer(200, "", NO_TAGS);
 	answer(403, "", ERROR("QuotaExceeded"));
 	assert_int_equal(run(f.ops->copy), -EDQUOT);
