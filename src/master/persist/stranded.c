@@ -10,8 +10,11 @@
  *
  * Files that are committed after the loss is known never wait for it.  Later
  * removals do, and so does a hard link to a file whose rename is held. Removing
- * the lost file releases them only if the job has saved again; otherwise it
- * leaves a *tombstone*.
+ * the lost file leaves a *tombstone*, which goes on holding them.
+ *
+ * A file of a similar size suggests that the job has *saved again*, but it may
+ * be a late shard of the same save.  So that guess never releases a removal
+ * that a loss holds.  It does release those that only a refusal holds.
  */
 
 #include <assert.h>
@@ -299,12 +302,37 @@ static bool was_saved_before(const struct step_mark *m,
 	return m->saved_at && m->saved_at < c->at;
 }
 
+/* Whether the move needs a name that a removal behind a lost file would free.
+ * Removals in the moved directory are undone instead (step_order.c). */
+static bool move_forces_removal(const struct step_change *c)
+{
+	struct pointer_list found = { 0 };
+	struct persist_op_view move, v;
+	bool forces = false;
+
+	if (!op_view(c->op, &move))
+		return false;
+	c->step->all->visits++;
+	op_collect_blockers(c->op, &found);
+	for (size_t i = 0; i < found.n && !forces; i++) {
+		const struct scheduled_op *op = found.at[i];
+
+		forces = op_is_stranded(op) &&
+			 op->hold.change->kind == KIND_REMOVAL &&
+			 op->hold.change->step->has_lost_data &&
+			 op_view(op, &v) && !is_at_or_below(v.path, move.path);
+		op_collect_blockers(op, &found);
+	}
+	free(found.at);
+	return forces;
+}
+
 /*
  * For a change from after the loss was known.  Nothing tells a new save from
  * the rest of the one that has lost a file, so removals are held for as long as
  * that file exists.  So is the move of its directory.  Other directories move
  * once the job seems to have saved again, or its new saves could never get
- * their final names.
+ * their final names, unless that would carry out a held removal.
  */
 static bool holds_later(const struct step *stranded,
 			const struct step_change *c)
@@ -322,7 +350,8 @@ static bool holds_later(const struct step *stranded,
 		return false;
 	moved = mark_of_dir(stranded, c->ino);
 	m = m ? m : moved;
-	return (moved && moved->lost_since) || (m && !was_saved_before(m, c));
+	return (moved && moved->lost_since) ||
+	       (m && (!was_saved_before(m, c) || move_forces_removal(c)));
 }
 
 /* A recovery sets an incomplete directory aside, so for the markers above it,
@@ -572,7 +601,7 @@ static void stranded_free_tombstones(struct step *s)
 					    struct step_change, link));
 }
 
-/* The job's rotation has replaced the lost files, or it has removed the tree
+/* The job's rotation has replaced the refused files, or it has removed the tree
  * that contained the whole step. */
 void stranded_removed(struct steps *all, uint64_t dir, uint64_t id)
 {
@@ -595,7 +624,8 @@ void stranded_removed(struct steps *all, uint64_t dir, uint64_t id)
 			change_refresh(file);
 		else if (gone->lost_since)
 			stranded_refresh_lost(s);
-		if ((above && above->saved_at && (file || gone->lost_since)) ||
+		if ((above && above->saved_at && !s->has_lost_data &&
+		     (file || gone->lost_since)) ||
 		    (gone && gone->placed == s->placed))
 			stranded_free_tombstones(s);
 	}

@@ -302,7 +302,7 @@ static void later_files_wait_for_nothing_held(void **state ATTR_UNUSED)
 	assert_false(bucket_has("run/bad/_SUCCESS"));
 }
 
-static void the_next_rotation_replaces_a_lost_file(void **state ATTR_UNUSED)
+static void the_next_rotation_releases_no_removal(void **state ATTR_UNUSED)
 {
 	lose_second_checkpoint();
 	make_dir("run/3");
@@ -312,8 +312,52 @@ static void the_next_rotation_replaces_a_lost_file(void **state ATTR_UNUSED)
 	take_away("run/2", REMOVE_ALL);
 	run(LONG_MS);
 	assert_first_checkpoint();
+	persist("run/latest");
+	assert_stored("run/3/a", 2, 1000);
+	run(LONG_MS);
+	assert_first_checkpoint();
+
+	write_file("run/4", 4, 1000, SECOND);
+	take_away("run/3", REMOVE_ALL);
+	run(LONG_MS);
+	assert_false(bucket_has("run/3/a"));
+	assert_first_checkpoint();
+}
+
+static void a_late_shard_releases_no_removal(void **state ATTR_UNUSED)
+{
+	write_file("1-a", 1, 1000, SECOND);
 	persist("");
-	assert_false(bucket_has("run/1/a"));
+	write_file("2-a", 2, 1000, FIRST);
+	worker_crash(0);
+	run(LONG_MS);
+	write_file("2-b", 2, 1000, SECOND);
+	take_away("1-a", REMOVE_FILE);
+	run(LONG_MS);
+	take_away("2-a", REMOVE_FILE);
+	run(2 * LONG_MS);
+	assert_string_equal(bucket_paths(), "1-a 2-b ");
+}
+
+static void a_late_rename_forces_no_removal(void **state ATTR_UNUSED)
+{
+	make_dir("b");
+	make_dir("new-a");
+	make_dir("new-b");
+	write_file("b/shard", 1, 1000, SECOND);
+	persist("");
+	write_file("new-a/shard", 2, 1000, FIRST);
+	worker_crash(0);
+	run(LONG_MS);
+	write_file("new-b/shard", 2, 1000, SECOND);
+	persist("new-b");
+	take_away("b", REMOVE_ALL);
+	move("new-b", "b");
+	run(LONG_MS);
+	assert_stored("b/shard", 1, 1000);
+	worker_up(0);
+	persist("");
+	assert_stored("b/shard", 2, 1000);
 }
 
 static void a_wait_passes_over_skipped_checkpoints(void **state ATTR_UNUSED)
@@ -392,7 +436,9 @@ TEST_MAIN(FLAT(pointers_and_removals_wait_in_their_tree),
 	  FLAT(a_rename_does_not_overtake_a_failed_upload),
 	  FLAT(a_returned_file_behind_a_held_rename_is_stored),
 	  DIRS(later_files_wait_for_nothing_held),
-	  FLAT(the_next_rotation_replaces_a_lost_file),
+	  FLAT(the_next_rotation_releases_no_removal),
+	  FLAT(a_late_shard_releases_no_removal),
+	  FLAT(a_late_rename_forces_no_removal),
 	  FLAT(a_wait_passes_over_skipped_checkpoints),
 	  FLAT(a_marker_waits_for_a_lost_successor),
 	  FLAT(markers_wait_for_a_lost_file_of_a_series),

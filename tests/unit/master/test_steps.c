@@ -638,10 +638,10 @@ static void rotate_past_a_loss(const char *first, const char *second,
 	write_file(numbered(second, 3), 3, 1000, SECOND);
 	take_away(numbered(first, 2), REMOVE_FILE);
 	take_away(numbered(second, 2), REMOVE_FILE);
-	persist("");
+	run(LONG_MS);
 	for (unsigned i = 1; i <= 3; i++) {
-		assert_int_equal(bucket_has(numbered(first, i)), i == 3);
-		assert_int_equal(bucket_has(numbered(second, i)), i == 3);
+		assert_int_equal(bucket_has(numbered(first, i)), i != 2);
+		assert_int_equal(bucket_has(numbered(second, i)), i != 2);
 	}
 }
 
