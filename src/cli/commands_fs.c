@@ -556,7 +556,9 @@ const struct cli_command cli_fs_commands[] = {
 	  "acached(1). In addition, uid=, gid= and umask= (octal) set the "
 	  "owner, group and permissions that files appear to have. If the "
 	  "storage has no modes, acached.file-mode= and acached.dir-mode= "
-	  "replace the defaults 644 and 755. "
+	  "replace the defaults 644 and 755. With "
+	  "acached.last-upload-wins=true, delayed overwrites and removals "
+	  "also destroy objects that other programs have written meanwhile. "
 	  "Credentials are encrypted when they are sent and stored, and are "
 	  "shown as ******.",
 	  NULL, mount_flags, 0, 2, cmd_mount },

@@ -191,7 +191,7 @@ static int on_unstored(void *arg, const void *reply)
 	const struct unstored_reply *r = reply;
 	struct unstored_report *n = arg;
 	schema_bytes cause;
-	size_t i;
+	size_t i, kept = 0;
 
 	for (i = 0; i < r->paths.n && i < r->modes.n && i < r->reasons.n; i++) {
 		if (r->reasons.at[i] == UNSTORED_CONFLICT) {
@@ -203,6 +203,16 @@ static int on_unstored(void *arg, const void *reply)
 			continue;
 		}
 		cause = i < r->causes.n ? r->causes.at[i] : (schema_bytes){ 0 };
+		if (r->reasons.at[i] == UNSTORED_NOT_REMOVED) {
+			cli_warn(n->cli,
+				 "%s was not removed from the storage%s%s; "
+				 "check it, and remove it again",
+				 TEXT_SHOWN(r->paths.at[i]),
+				 cause.len ? ", because " : "",
+				 cause.len ? TEXT_SHOWN(cause) : "");
+			kept++;
+			continue;
+		}
 		cli_warn(n->cli, "%s %s: %s%s%s", TEXT_SHOWN(r->paths.at[i]),
 			 r->reasons.at[i] == UNSTORED_STAYED
 				 ? "was left behind"
@@ -219,7 +229,7 @@ static int on_unstored(void *arg, const void *reply)
 			 "%" PRIu64 " more entries are not persisted; "
 			 "`acached fs ls -R` shows the state of each",
 			 r->more);
-	n->out->entries = r->paths.n + r->more;
+	n->out->entries = r->paths.n - kept + r->more;
 	n->out->unlisted = r->more;
 	n->out->waiting = r->waiting;
 	return 0;

@@ -358,7 +358,8 @@ static int create_on_unstored(void *arg, const void *reply)
 		else if (r->reasons.at[i] == UNSTORED_UNCOMMITTED)
 			create_leave_out(c, path,
 					 "its writer has not closed it");
-		else if (r->reasons.at[i] != UNSTORED_CONFLICT)
+		else if (r->reasons.at[i] != UNSTORED_CONFLICT &&
+			 r->reasons.at[i] != UNSTORED_NOT_REMOVED)
 			create_leave_out(c, path, NOT_STORED);
 		free(path);
 	}

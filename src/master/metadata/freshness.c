@@ -153,14 +153,9 @@ static void put_bounded(struct map maps[2], uint64_t key, void *value)
 	map_put(&maps[0], key, value);
 }
 
-void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
-		    uint64_t asked_ms)
+void freshness_note(struct loader *l, uint64_t hash, uint64_t asked_ms)
 {
-	const uint64_t interval_ms = freshness_interval(l, mount);
-
 	note_renewed(&l->fresh, hash);
-	if (!interval_ms || interval_ms == SYNC_NEVER)
-		return;
 	put_bounded(l->fresh.asked, hash, (void *)(uintptr_t)(asked_ms + 1));
 }
 
@@ -193,17 +188,24 @@ bool freshness_is_expired(const struct loader *l, const struct inode_view *v)
 
 /* Uses the wall clock, as the journal does.  If the clock was set back,
  * everything counts as stale. */
-static bool was_listed(const struct loader *l, const struct inode_view *dir,
-		       uint64_t interval_ms)
+static uint64_t listing_age_ms(const struct loader *l,
+			       const struct inode_view *dir)
 {
 	const uint64_t now_ms = l->o.wall_ms(l->o.owner);
 
-	return dir->complete_ms && now_ms >= dir->complete_ms &&
-	       now_ms - dir->complete_ms < interval_ms;
+	return dir->complete_ms && now_ms >= dir->complete_ms
+		       ? now_ms - dir->complete_ms
+		       : UINT64_MAX;
 }
 
-static bool was_looked_up(const struct loader *l, const struct inode_view *v,
-			  uint64_t interval_ms)
+static bool was_listed(const struct loader *l, const struct inode_view *dir,
+		       uint64_t interval_ms)
+{
+	return listing_age_ms(l, dir) < interval_ms;
+}
+
+static uint64_t lookup_age_ms(const struct loader *l,
+			      const struct inode_view *v)
 {
 	const uint64_t hash = hash_of(v);
 	const struct map *asked = l->fresh.asked;
@@ -211,7 +213,18 @@ static bool was_looked_up(const struct loader *l, const struct inode_view *v,
 
 	if (!at)
 		at = (uintptr_t)map_get(&asked[1], hash);
-	return at && loop_now_ms(l->o.loop) - (at - 1) < interval_ms;
+	return at ? loop_now_ms(l->o.loop) - (at - 1) : UINT64_MAX;
+}
+
+uint64_t freshness_age_ms(const struct loader *l, const struct inode_view *v)
+{
+	const uint64_t age_ms = lookup_age_ms(l, v);
+	struct inode_view dir;
+
+	return !namespace_get(tree(l), v->parent, &dir) &&
+			       was_listed(l, &dir, age_ms)
+		       ? listing_age_ms(l, &dir)
+		       : age_ms;
 }
 
 /* An unreachable storage is only probed every RETRY_MS. */
@@ -272,7 +285,7 @@ bool freshness_is_stale(struct loader *l, const struct inode_view *v)
 	return !m->interval_ms ||
 	       (namespace_get(tree(l), v->parent, &dir) == 0 &&
 		!was_listed(l, &dir, m->interval_ms) &&
-		!was_looked_up(l, v, m->interval_ms));
+		lookup_age_ms(l, v) >= m->interval_ms);
 }
 
 bool freshness_listing_is_stale(struct loader *l, const struct inode_view *dir)

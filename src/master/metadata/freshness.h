@@ -49,8 +49,7 @@ bool freshness_is_replaceable(const struct loader *l, uint32_t mount);
 bool freshness_mount_is_replaceable(const struct namespace *ns, uint32_t mount);
 /* Records that a lookup sent at `asked_ms` has refreshed the name with this
  * hash. */
-void freshness_note(struct loader *l, uint32_t mount, uint64_t hash,
-		    uint64_t asked_ms);
+void freshness_note(struct loader *l, uint64_t hash, uint64_t asked_ms);
 
 void freshness_note_guess(struct loader *l, uint64_t dir);
 
@@ -59,6 +58,9 @@ void freshness_note_guess(struct loader *l, uint64_t dir);
 void freshness_expire(struct loader *l, const struct inode_view *v);
 bool freshness_is_expired(const struct loader *l, const struct inode_view *v);
 
+/* Returns the time since a lookup, or a complete listing of its directory, last
+ * covered the name.  UINT64_MAX: that is not known. */
+uint64_t freshness_age_ms(const struct loader *l, const struct inode_view *v);
 /* Whether the attributes of `v`, or the listing of `dir`, must be revalidated
  * before they are served. */
 bool freshness_is_stale(struct loader *l, const struct inode_view *v);

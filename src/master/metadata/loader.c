@@ -294,7 +294,7 @@ static void stat_end(struct stat_op *s, int code)
 	else if (!s->told)
 		code = stat_verdict(s, code);
 	if (!code && !s->told)
-		freshness_note(l, s->mount, s->hash, s->asked_ms);
+		freshness_note(l, s->hash, s->asked_ms);
 	if (code && !s->err.code)
 		err_set(&s->err, code, "%s", err_text(code));
 	s->found.pages = s->asks;

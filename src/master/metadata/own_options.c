@@ -114,6 +114,13 @@ static bool read_bandwidth(const schema_str *value, uint64_t *out)
 	return !rv && *out >= BANDWIDTH_MIN;
 }
 
+/* Returns NULL, or what the value should have been. */
+static const char *read_bool(const schema_str *value, bool *out)
+{
+	*out = str_equals(value, "true");
+	return *out || str_equals(value, "false") ? NULL : "true or false";
+}
+
 static int read_option(const struct mount_option *o, struct own_options *out,
 		       struct err *err)
 {
@@ -134,9 +141,7 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 	} else if (mount_modes_has_key(&o->key)) {
 		expected = mount_modes_read(&MOUNT_MODES_DEFAULT, o);
 	} else if (str_equals(&o->key, PRELOAD)) {
-		out->preload = str_equals(&o->value, "true");
-		if (!out->preload && !str_equals(&o->value, "false"))
-			expected = "true or false";
+		expected = read_bool(&o->value, &out->preload);
 	} else if (str_equals(&o->key, RECOVER)) {
 		if (str_equals(&o->value, "manual"))
 			out->recover_ms = RECOVER_MANUAL;
@@ -156,17 +161,13 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 		if (!out->one_writer && !str_equals(&o->value, "many"))
 			expected = "one or many";
 	} else if (str_equals(&o->key, WRITABLE_OPTION)) {
-		out->writable = str_equals(&o->value, "true");
-		if (!out->writable && !str_equals(&o->value, "false"))
-			expected = "true or false";
+		expected = read_bool(&o->value, &out->writable);
 	} else if (str_equals(&o->key, SCRATCH_OPTION)) {
-		out->has_scratch = str_equals(&o->value, "true");
-		if (!out->has_scratch && !str_equals(&o->value, "false"))
-			expected = "true or false";
+		expected = read_bool(&o->value, &out->has_scratch);
 	} else if (str_equals(&o->key, LINKS_OPTION)) {
-		out->stores_links = str_equals(&o->value, "true");
-		if (!out->stores_links && !str_equals(&o->value, "false"))
-			expected = "true or false";
+		expected = read_bool(&o->value, &out->stores_links);
+	} else if (str_equals(&o->key, LAST_WINS_OPTION)) {
+		expected = read_bool(&o->value, &out->last_upload_wins);
 	} else if (str_equals(&o->key, WRITE_TYPE_OPTION)) {
 		out->write_type = write_type_named(o->value.ptr, o->value.len);
 		if (!out->write_type)
@@ -177,7 +178,7 @@ static int read_option(const struct mount_option *o, struct own_options *out,
 			err, -EINVAL,
 			"unknown option %.*s: the valid options are " INTERVAL
 			", " REQUESTS ", " DIR_MODE_OPTION ", " FILE_MODE_OPTION
-			", " LINKS_OPTION ", " PRELOAD
+			", " LAST_WINS_OPTION ", " LINKS_OPTION ", " PRELOAD
 			", " READ_BANDWIDTH_OPTION ", " READ_RATE_OPTION
 			", " RECOVER ", " ROOT_OPTION ", " STEP_WAIT
 			", " WRITERS_OPTION ", " WRITABLE_OPTION

@@ -38,6 +38,7 @@ struct own_options {
 	bool preload;               /* acached.preload; the default is true */
 	bool one_writer;            /* WRITERS_OPTION */
 	bool stores_links;          /* LINKS_OPTION */
+	bool last_upload_wins;      /* LAST_WINS_OPTION */
 	bool has_scratch;           /* SCRATCH_OPTION */
 	bool writable;              /* WRITABLE_OPTION */
 	enum write_type write_type; /* WRITE_TYPE_OPTION; or inherited */

@@ -15,6 +15,7 @@
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/conditions/seen.h"
 #include "core/namespace/links/links.h"
+#include "master/persist/recheck.h"
 #include "master/persist/refusals.h"
 #include "master/persist/step_graph.h"
 #include "wire/persist_errors.h"
@@ -28,6 +29,7 @@ enum {
 	AWAITED_HELD_MS = 5,
 	BRIEF_HOLD_MS = 2000,
 	ADMIT_MS = 25, /* poll interval for persister_options.admit */
+	RECHECK_MS = 10,
 
 	DELETES_MS = 50, /* time to collect deletes for one call */
 	DELETES_BYTES = 256 << 10,
@@ -140,8 +142,9 @@ static bool is_admitted(struct scheduled_op *s, const struct persist_op_view *v,
 	return !rv;
 }
 
-/* Whether the operation must wait for an ACL or to learn if it is guarded, or
- * must leave its batch because it is.  If so, schedules it again. */
+/* Whether the operation must wait for an ACL, for its condition or to learn if
+ * it is guarded, or must leave its batch because it is.  If so, schedules it
+ * again. */
 static bool awaits_guard(struct scheduled_op *s,
 			 const struct persist_op_view *v)
 {
@@ -149,6 +152,10 @@ static bool awaits_guard(struct scheduled_op *s,
 
 	if (!s->hold.stage && stored_acls_retry(s->p->o.loader, v, &err)) {
 		op_failed(s, EAGAIN, err.msg, 0);
+		return true;
+	}
+	if (recheck_is_pending(s, v)) {
+		op_schedule(s, RECHECK_MS);
 		return true;
 	}
 	if (refusals_delay(persister_tree(s->p), v) ||

@@ -14,7 +14,7 @@
 #include "runtime/report/metrics.h"
 
 #define LOG_MODULE "master"
-#include "runtime/report/log.h"
+#include "runtime/report/log_job.h"
 
 /* Whether the file still has its conflict name.  If so, sets `path` unless that
  * is NULL. */
@@ -40,12 +40,18 @@ void persister_log_conflicts(struct persister *p)
 		c = conflicts_get(ns, p->conflicts_logged++);
 		if (is_set_aside(ns, c, path)) {
 			metric_add(METRIC_persist_conflicts, 1);
-			log_warn("conflict with another writer of the storage",
-				 "path=\"%s\" effect=\"our version was renamed "
-				 "to this path, and the other version keeps "
-				 "the original name\"",
-				 path);
-		} else if (c && c->outcome != CONFLICT_NOT_REMOVED) {
+			/* A writer that waits gets an error instead. */
+			log_job_notice(
+				LOG_LEVEL_WARN,
+				conflicts_error(ns, c->ino)
+					? NULL
+					: LOG_JOB_NOTICE_CONFLICT,
+				"conflict with another writer of the storage",
+				"path=\"%s\" effect=\"our version was renamed "
+				"to this path, and the other version keeps "
+				"the original name\"",
+				path);
+		} else if (c) {
 			log_info("conflict with another writer of the storage",
 				 "mount=%" PRIu32 " ino=%" PRIu64
 				 " effect=\"our writer gets an error\"",

@@ -388,5 +388,7 @@ unsigned persister_warnings(struct persister *p, char **out, unsigned max)
 		n++;
 	if (n < max && (out[n] = persister_conflict_warning(p)))
 		n++;
+	if (n < max && (out[n] = not_removed_warning(p)))
+		n++;
 	return n;
 }

@@ -19,6 +19,7 @@
 
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
+#include "master/persist/recheck.h"
 #include "master/persist/recovery.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
@@ -56,6 +57,7 @@ static void on_round(struct journal_req *req,
 	struct persist_round *r = container_of(req, struct persist_round, req);
 	struct persister *p = r->p;
 	bool refused = p->stopped || res->code || claims_were_ignored(r);
+	bool is_back = false; /* a name whose removal was dropped */
 	struct scheduled_op *s;
 	struct persist_op_view v;
 	struct list *link;
@@ -66,10 +68,12 @@ static void on_round(struct journal_req *req,
 		assert(s->state == PERSIST_ENDED && s->has_end);
 		if (!p->stopped &&
 		    !persist_ops_get(persister_tree(p), s->number, &v)) {
+			is_back |= s->end.result == PERSIST_OP_CONFLICT &&
+				   !op_is_claimed(s);
 			op_forget(s);
 			continue;
 		}
-		if (!p->stopped && !res->code &&
+		if (!p->stopped && !res->code && !s->hold.is_dropped &&
 		    (s->end.result == PERSIST_OP_CONFLICT ||
 		     is_redirected(s))) {
 			op_resume(s);
@@ -78,6 +82,8 @@ static void on_round(struct journal_req *req,
 		list_push_back(&p->ended, link);
 		refused = true;
 	}
+	if (is_back)
+		loader_forget_absent(p->o.loader);
 	if (refused)
 		p->next_round_ms = persister_now_ms(p) + REFUSED_MS;
 	p->health.refusal = !refused ? 0 : res->code ? res->code : -ENOSPC;
@@ -202,6 +208,8 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	list_init(&p->waits);
 	list_init(&p->active_waits);
 	list_init(&p->searches);
+	list_init(&p->not_removed);
+	rechecks_init(p);
 	recoveries_init(p);
 	list_init(&p->ended);
 	list_init(&p->alarm.link);
@@ -251,6 +259,8 @@ void persister_applied(struct persister *p, const struct journal_record *r,
 		forget_unmounted(p);
 	if (r->type == JOURNAL_mount)
 		configure_storages(p);
+	if (r->type == JOURNAL_learn)
+		recheck_note_listed(p, &r->learn);
 	persister_log_conflicts(p);
 	persister_log_refusals(p);
 	steps_applied(p, r, res);
@@ -288,6 +298,7 @@ void persister_stop(struct persister *p)
 	waits_stop(p);
 	flushes_stop(p);
 	unstored_stop(p);
+	rechecks_stop(p);
 	recoveries_stop(p);
 	calls_cancel_all(p);
 	probes_cancel_all(p);
@@ -297,7 +308,7 @@ void persister_stop(struct persister *p)
 bool persister_idle(const struct persister *p)
 {
 	return !p->work_posted && !p->round && !p->settle.journalling &&
-	       !p->calls && !p->step_records &&
+	       !p->calls && !p->step_records && rechecks_idle(p) &&
 	       list_empty(&p->recoveries.queue);
 }
 
@@ -307,4 +318,6 @@ void persister_close(struct persister *p)
 	queues_close(p);
 	calls_close(p);
 	probes_close(p);
+	rechecks_close(p);
+	not_removed_close(p);
 }

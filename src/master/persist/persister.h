@@ -12,6 +12,7 @@
  * - claims.c decides when an entry that is in no step is claimed.
  * - order.h decides which operations may start.
  * - queues.c decides which of those starts next, and attempts.c starts it.
+ * - recheck.h finds out which version an overwrite replaces.
  * - call_limits.c limits the calls of each storage, and to each worker.
  * - calls.c chooses the worker, and manages its fencing lease.
  * - waits.c serves clients that wait for changes to be persisted.
@@ -19,6 +20,7 @@
  * - probes.c checks that the workers which it leaves data to are running.
  * - health.c reports stalls and their causes.
  * - refusals.c reports the changes that the storage has refused.
+ * - not_removed.c reports the removals that conflicts have cancelled.
  * - recovery.c gives up lost files, and undoes the changes held behind them.
  * - unstored.c finds entries that will never reach the storage.
  *
@@ -94,6 +96,7 @@ struct persister {
 	uint64_t last_op;  /* the last operation taken from the namespace */
 	struct order order;
 	struct steps *steps;
+	struct rechecks *rechecks;
 	unsigned step_records; /* journal records of the steps, in flight */
 	struct list storages;  /* struct persist_storage */
 	struct map executors;  /* struct op_executor, by worker */
@@ -165,6 +168,8 @@ struct persister {
 	struct list searches;      /* struct unstored_search */
 	uint64_t conflicts_logged; /* of conflicts_count() */
 	uint64_t refusals_logged;  /* of refusals_count() */
+	struct list not_removed;   /* struct not_removed */
+	unsigned n_not_removed;
 	struct task work;
 	bool work_posted;
 	struct timer alarm;

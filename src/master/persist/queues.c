@@ -22,6 +22,7 @@
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/conditions/seen.h"
+#include "master/persist/recheck.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
 #include "runtime/report/metrics.h"
@@ -229,6 +230,7 @@ void queues_add_new(struct persister *p, bool inherited)
 					  S_ISREG(v.mode) && v.target.len,
 			.journal_only = v.journal_only,
 			.since = inherited ? 0 : totals.applied,
+			.made_ms = inherited ? 0 : persister_now_ms(p),
 		};
 		list_init(&s->link);
 		list_init(&s->pause.link);
@@ -344,6 +346,21 @@ static void op_note_success(const struct scheduled_op *s)
 	st->failing_since_ms = st->failures_in_a_row = 0;
 }
 
+/* Acts on the result before the journal has it. */
+static void op_note_result(struct scheduled_op *s)
+{
+	uint64_t clear_ms = 0;
+
+	if (s->kind == PERSIST_OP_DELETE || s->kind == PERSIST_OP_DELETE_TREE)
+		not_removed_note(s);
+	else if (s->end.result == PERSIST_OP_DONE)
+		recheck_note_stored(s);
+	else if (s->end.result == PERSIST_OP_CONFLICT)
+		clear_ms = steps_op_conflicts(s);
+	if (s->clear_ms < clear_ms)
+		s->clear_ms = clear_ms;
+}
+
 void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
 	      uint64_t clear_ms)
 {
@@ -364,6 +381,8 @@ void op_ended(struct scheduled_op *s, const struct persist_op_end *end,
 	s->end.was = bytes_copy(end->was);
 	s->end.why = bytes_copy(end->why);
 	s->clear_ms = clear_ms;
+	if (!s->p->stopped)
+		op_note_result(s);
 	op_schedule(s, 0);
 }
 

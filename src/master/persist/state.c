@@ -2,6 +2,8 @@
 
 #include "master/persist/state.h"
 
+#include <stdio.h>
+
 #include "base/mem.h"
 
 struct namespace *persister_tree(const struct persister *p)
@@ -27,6 +29,22 @@ bool persister_has_work(const struct persister *p)
 
 	return p->ops.used ||
 	       backlog_next(persister_tree(p), BACKLOG_QUEUED, 0, &first);
+}
+
+ssize_t persister_op_path(const struct persister *p,
+			  const struct persist_op_view *v,
+			  char path[2 * PERSIST_PATH])
+{
+	const struct namespace *ns = persister_tree(p);
+	struct mount_view m;
+	ssize_t len = namespace_mount(ns, v->mount, &m);
+
+	if (!len && m.root != NAMESPACE_ROOT)
+		len = namespace_path(ns, m.root, path, PERSIST_PATH);
+	if (len < 0)
+		return len;
+	return len + snprintf(path + len, PERSIST_PATH, "/%.*s",
+			      (int)v->path.len, (const char *)v->path.ptr);
 }
 
 void number_add(struct number_list *l, uint64_t number)

@@ -111,6 +111,7 @@ struct op_hold {
 			   */
 	bool is_parent;   /* a directory whose files a step is publishing */
 	bool is_needless; /* a delete that is to be skipped */
+	bool is_dropped;  /* a delete that has waited for a conflicting file */
 	/* A put that has overtaken the delete of its path, and that delete once
 	 * it has ended. */
 	bool overtakes, is_overtaken;
@@ -143,6 +144,8 @@ struct scheduled_op {
 	enum persist_op_kind kind;
 	uint32_t mode;
 	uint64_t since; /* namespace_totals.applied at its creation */
+	uint64_t
+		made_ms; /* the time of that; 0 if it is from an earlier term */
 	struct order_entry order;
 	struct op_hold hold;
 
@@ -177,6 +180,7 @@ struct scheduled_op {
 	uint64_t advancing_ms;
 	uint64_t moved; /* files that a directory move has copied */
 
+	unsigned rechecks; /* of the files in a directory that it is to move */
 	unsigned failures;
 	uint32_t error; /* errno of the last failure; `why` is its message */
 	char *why;
@@ -202,6 +206,11 @@ struct namespace *persister_tree(const struct persister *p);
 uint64_t persister_now_ms(const struct persister *p);
 uint64_t persister_wall_ms(const struct persister *p);
 void number_add(struct number_list *l, uint64_t number);
+/* Gets the operation's path in the namespace.  Returns its length, or an
+ * error. */
+ssize_t persister_op_path(const struct persister *p,
+			  const struct persist_op_view *v,
+			  char path[2 * PERSIST_PATH]);
 /* Schedule a run of the persister: in the next loop iteration, or at
  * `at_ms`. */
 void persister_wake(struct persister *p);
@@ -391,6 +400,20 @@ char *persister_conflict_warning(const struct persister *p);
 void persister_each_conflict(
 	const struct persister *p, const struct inode_view *top,
 	void (*each)(void *owner, const struct inode_view *v), void *owner);
+
+/* not_removed.c */
+
+/* Call when a delete has got its result. */
+void not_removed_note(const struct scheduled_op *s);
+/* Calls `each` for the recently dropped removals at and below `top`, which is
+ * empty for the root. */
+void not_removed_each(const struct persister *p, const char *top,
+		      void (*each)(void *owner, const char *path,
+				   const char *cause),
+		      void *owner);
+/* Returns a warning about the latest one, or NULL.  The caller frees it. */
+char *not_removed_warning(const struct persister *p);
+void not_removed_close(struct persister *p);
 
 /* waits.c */
 

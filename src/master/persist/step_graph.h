@@ -130,6 +130,8 @@ struct step {
 	bool is_staged;    /* No put of it has been declined: step_stage.c. */
 	bool must_stage;   /* It has yet to start its staged uploads. */
 	uint64_t noted_by; /* the batch that has the last of its notes */
+	/* The newest operation when one of its files last met a conflict. */
+	uint64_t dropped_up_to;
 
 	/* While it is stranded: when the loss became known. */
 	uint64_t lost_at, lost_ms;

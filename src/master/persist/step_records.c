@@ -3,6 +3,7 @@
 
 #include "core/namespace/links/links.h"
 #include "master/metadata/precheck.h"
+#include "master/persist/recheck.h"
 #include "master/persist/step_changes.h"
 #include "master/persist/stranded.h"
 
@@ -76,8 +77,13 @@ static bool record_replaces(const struct journal_record *r,
 }
 
 static void entry_applied(struct steps *all, struct inode_view v,
-			  const struct journal_record *r, bool replaces)
+			  const struct journal_record *r,
+			  const struct namespace_result *res, bool replaces)
 {
+	/* An append requires the version that it extends. */
+	const bool may_overwrite =
+		replaces || !res->ended || !res->ended->length;
+	const bool was_dirty = res->ended && res->ended->staged.draft;
 	struct inode_view dir;
 
 	if (!v.mount || v.is_mount_point)
@@ -91,10 +97,12 @@ static void entry_applied(struct steps *all, struct inode_view v,
 			change_note(change_unclaimed(all, v.ino));
 		return;
 	}
-	do
+	do {
 		steps_entry_changed(all, v.ino, r, replaces);
-	while (r->type == JOURNAL_commit &&
-	       !namespace_next_link(steps_tree(all), v.id, &v));
+		if (may_overwrite)
+			recheck_entry(all->p, &v, was_dirty);
+	} while (r->type == JOURNAL_commit &&
+		 !namespace_next_link(steps_tree(all), v.id, &v));
 }
 
 static void record_applied(struct steps *all, const struct journal_record *r,
@@ -109,7 +117,7 @@ static void record_applied(struct steps *all, const struct journal_record *r,
 		entry_removed(all, res->id, v.id);
 	} else if (r->type == JOURNAL_link) {
 		if (!precheck_follow(ns, &r->link.to, &v, NULL))
-			entry_applied(all, v, r, false);
+			entry_applied(all, v, r, res, false);
 	} else if (r->type == JOURNAL_rename) {
 		if ((r->rename.into ||
 		     precheck_follow(ns, &r->rename.to, &v, NULL)) &&
@@ -117,12 +125,12 @@ static void record_applied(struct steps *all, const struct journal_record *r,
 			return;
 		if (res->ended)
 			entry_removed(all, res->ended->id, v.parent);
-		entry_applied(all, v, r, record_replaces(r, res));
+		entry_applied(all, v, r, res, record_replaces(r, res));
 		if (r->rename.exchange &&
 		    !precheck_follow(ns, &r->rename.from, &v, NULL))
-			entry_applied(all, v, r, true);
+			entry_applied(all, v, r, res, true);
 	} else if (!namespace_get(ns, res->id, &v)) {
-		entry_applied(all, v, r, record_replaces(r, res));
+		entry_applied(all, v, r, res, record_replaces(r, res));
 	}
 	if (S_ISREG(v.mode) && res->ended && res->ended->version.len &&
 	    (c = change_unclaimed(all, v.ino)))

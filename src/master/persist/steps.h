@@ -15,6 +15,7 @@
  * - step_graph.h decides which steps merge, and which follow each other.
  * - step_cut.h decides when a step is cut.
  * - step_order.h orders and stages the operations within a step.
+ * - step_conflict.c drops the removals that wait for a conflicting file.
  * - stranded.h holds the changes that depend on a lost or refused file.
  * - steps.c takes a step through its states, and step_waits.c hurries it.
  *
@@ -43,6 +44,9 @@ void steps_remove_op(struct scheduled_op *op);
 void steps_before_inherited(struct persister *p, uint64_t number);
 void steps_end_inherited(struct persister *p);
 void steps_op_staged(struct scheduled_op *op);
+/* Call when a put or move has met a conflict.  Returns the time before which
+ * its result must not be queued for the journal. */
+uint64_t steps_op_conflicts(const struct scheduled_op *op);
 /* Call just before the result of a put is queued for the journal. */
 void steps_end_overtaken(const struct scheduled_op *put);
 /* For a move or the delete of a tree, lists fewer than PERSIST_BATCH files that

@@ -27,7 +27,7 @@ struct unstored_search {
 	struct timer timer;
 	struct subtree walk;
 	bool only_waiting;
-	uint64_t found, waiting;
+	uint64_t top, found, waiting;
 	size_t n, bytes;
 	schema_bytes paths[UNSTORED_MAX], causes[UNSTORED_MAX];
 	uint32_t modes[UNSTORED_MAX], reasons[UNSTORED_MAX];
@@ -119,6 +119,25 @@ static void search_add_conflict(void *search, const struct inode_view *v)
 	search_add(search, v, UNSTORED_CONFLICT);
 }
 
+/* These are only warnings, so they get only the space that is left. */
+static void search_add_not_removed(void *search, const char *path,
+				   const char *cause)
+{
+	struct unstored_search *s = search;
+
+	if (s->n < UNSTORED_MAX && s->bytes < PATHS_BYTES && search_count(s))
+		search_list(s, path, 0, UNSTORED_NOT_REMOVED, cause);
+}
+
+static void search_add_removals(struct unstored_search *s)
+{
+	char top[PERSIST_PATH] = "";
+
+	if (s->top == NAMESPACE_ROOT ||
+	    namespace_path(persister_tree(s->p), s->top, top, sizeof(top)) > 0)
+		not_removed_each(s->p, top, search_add_not_removed, s);
+}
+
 static void search_visit(struct unstored_search *s, const struct inode_view *v)
 {
 	const struct namespace *ns = persister_tree(s->p);
@@ -160,6 +179,8 @@ static void on_search_slice(struct timer *t)
 		loop_timer_start(s->p->o.loop, &s->timer, 1, on_search_slice);
 		return;
 	}
+	if (!s->only_waiting)
+		search_add_removals(s);
 	rpc_reply(s->call, &(struct unstored_reply){
 				   .paths = { s->paths, s->n },
 				   .modes = { s->modes, s->n },
@@ -187,6 +208,7 @@ void persister_unstored(struct persister *p, struct rpc_call *call,
 	s = mem_alloc(sizeof(*s));
 	s->p = p;
 	s->call = call;
+	s->top = v.id;
 	s->only_waiting = req->only_waiting;
 	list_init(&s->timer.link);
 	list_push_back(&p->searches, &s->link);

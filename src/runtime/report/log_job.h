@@ -13,6 +13,8 @@
 #define LOG_JOB_NOTICE       "job_notice"
 #define LOG_JOB_NOTICE_ATTRS "attrs"
 #define LOG_JOB_NOTICE_LINK  "link"
+/* The key `path` has the conflict name of a file. */
+#define LOG_JOB_NOTICE_CONFLICT "conflict"
 
 /* Warnings that several events share. */
 #define LOG_JOB_NOT_STORED   "a write has not reached the storage"

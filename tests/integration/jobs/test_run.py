@@ -219,6 +219,37 @@ def test_a_conflict_fails_only_the_run_that_has_it(job):
     assert job.run("cat data/f data/f.conflict-*") == "theirs\nold\nours\n"
 
 
+# The other program writes after the job, and before the upload.
+HELD = "-o", "write_type=must_cache"
+
+
+def test_an_overwrite_destroys_no_later_file(job):
+    (job.source / "f").write_text("old\n")
+    script = "echo ours >data/f; echo theirs, later >source/f"
+    job.run(script, *HELD, status=125)
+    assert "but as /f.conflict-" in job.errors
+    assert (job.source / "f").read_text() == "theirs, later\n"
+    job.run(script, *HELD, "--option", "acached.last-upload-wins=true")
+    assert (job.source / "f").read_text() == "ours\n"
+
+
+@full
+def test_a_conflict_fails_a_run_that_has_removed_the_file(job):
+    job.run("echo ours >data/f; echo theirs >source/f; $0 fs persist data; "
+            "rm data/f.conflict-*", *HELD, status=125)
+    assert "but as /f.conflict-" in job.errors
+    assert os.listdir(job.source) == ["f"]
+
+
+def test_a_dropped_removal_is_only_a_warning(job):
+    (job.source / "f").write_text("old\n")
+    job.run("cat data/f; echo theirs, later >source/f; rm data/f")
+    assert "/f was not removed from the storage" in job.errors
+    assert (job.source / "f").read_text() == "theirs, later\n"
+    job.run("rm data/f")
+    assert "not removed" not in job.errors and not os.listdir(job.source)
+
+
 @full
 def test_links_and_empty_directories_are_there_next_time(job, bucket):
     job.use(bucket)

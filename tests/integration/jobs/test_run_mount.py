@@ -97,6 +97,16 @@ def stored(bucket, key):
     return bucket.s3.get_object(Bucket=bucket.name, Key=key)["Body"].read()
 
 
+@full
+def test_unmount_fails_after_a_conflict(desk):
+    desk.mount(*HELD)
+    (desk.data / "out").write_text("ours")
+    (desk.source / "out").write_text("theirs")
+    assert "but as /out.conflict-" in desk.unmount(status=125)
+    assert (desk.source / "out").read_text() == "theirs"
+    desk.await_end()
+
+
 def test_a_mount_persists_and_shares_the_cache_of_runs(desk, bucket):
     desk.use(bucket)
     said = desk.mount(*HELD)

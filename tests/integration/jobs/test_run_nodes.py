@@ -267,6 +267,17 @@ def test_all_nodes_report_the_failure_of_one(site):
         assert "node 1 (node2)" in out and "Not a directory" in out
 
 
+def test_all_nodes_report_a_conflict(site):
+    tasks = site.pause([0, 1], "echo ours >data/out$RANK; " + PAUSE,
+                       "-o", "write_type=must_cache")
+    site.put("out1", b"theirs")
+    for task in tasks:
+        task.resume()
+    for task in tasks:
+        assert "but as /out1.conflict-" in task.finish(125)
+    assert site.stored()["out1"] == b"theirs"
+
+
 def test_the_master_crashes(site):
     tasks = site.pause([0, 1], PAUSE + "; cp data/f00 data/copy$RANK")
     master, = [pid for pid in acached.marked(tasks[0].mark)

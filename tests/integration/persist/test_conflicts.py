@@ -4,6 +4,7 @@ acached writes the same name."""
 import ctypes
 import os
 import signal
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -75,6 +76,37 @@ def test_a_writer_that_waits_gets_the_error(clusters, write_type):
     assert get(m.at("lock")) == b"theirs"
     put(m.at("log"), b" again", "ab")
     m.expect({"log": b"theirs again", "lock": b"theirs"})
+
+
+def test_the_old_checkpoint_stays_if_the_new_one_has_a_conflict(clusters,
+                                                                bucket):
+    m = SharedBucket(clusters(), "async_through", bucket)
+    put(m.at("step-1"), b"1")
+    m.cluster.fs("persist", "/m")
+    bucket.proxy.inject({"fault": "status", "kind": "put"})
+    put(m.at("step-2"), b"2")
+    os.unlink(m.at("step-1"))
+    bucket.put("step-2", b"theirs")
+    bucket.proxy.clear()
+    warning = "/m/step-1 was not removed from the storage"
+    assert warning in m.cluster.fs("persist", "/m").stderr
+    assert warning in str(m.cluster.admin_json("report", check=False))
+    assert '"removal dropped" path=/m/step-1 ' in m.cluster.log_text()
+    kept = {"step-1": b"1", "step-2.conflict-ID": b"2"}
+    m.expect({**kept, "step-2": b"theirs"})
+    put(m.at("step-3"), b"3")
+    os.unlink(m.at("step-2"))
+    m.expect({**kept, "step-3": b"3"})
+
+
+def test_a_change_long_before_an_overwrite_is_no_conflict(clusters, bucket):
+    bucket.put("f", b"first")
+    m = SharedBucket(clusters(), "async_through", bucket)
+    assert get(m.at("f")) == b"first"
+    bucket.put("f", b"theirs")
+    time.sleep(5.5)  # The age of the cached version is the input.
+    put(m.at("f"), b"ours")
+    m.expect({"f": b"ours"})
 
 
 def append_to_replaced_log(m, fd):

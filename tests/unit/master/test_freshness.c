@@ -135,6 +135,7 @@ static void an_invalid_option_gets_a_clear_message(void **state ATTR_UNUSED)
 			    "options are acached.sync.interval, "
 			    "acached.background-requests, "
 			    "acached.dir-mode, acached.file-mode, "
+			    "acached.last-upload-wins, "
 			    "acached.links-and-dirs, acached.preload, "
 			    "acached.read-bandwidth, "
 			    "acached.reads-per-second, "
@@ -240,7 +241,7 @@ static struct inode_view directory_in(uint64_t parent)
 
 static void note_lookup(struct loader *l, uint64_t parent)
 {
-	freshness_note(l, 0, negative_hash(parent, "d", 1), 0);
+	freshness_note(l, negative_hash(parent, "d", 1), 0);
 }
 
 /* Every second directory is looked up again after its expiry. */

@@ -385,6 +385,8 @@ static void keeper_serve(struct keeper *k, uint64_t begin_ms)
 	snprintf(m.master, sizeof(m.master), "%s", k->plan->master);
 	snprintf(m.host_name, sizeof(m.host_name), "%s", keeper_host_name(k));
 	disk_watch_start(&k->disk_watch, k->plan->state_dir, k->o->s3);
+	keeper_relay(k);
+	*k->conflict = '\0'; /* Those of leftovers are not the job's. */
 	tasks_announce(t, &m);
 	while (tasks_remain(t) ||
 	       (t->arrived < t->expected && clock_now_ms() < end_ms)) {

@@ -53,6 +53,7 @@ struct keeper {
 	uint32_t format;
 	bool is_warm[RUN_STORAGES_MAX]; /* An earlier run has mounted it. */
 	bool has_lost_links;
+	char conflict[512]; /* the first conflict name of the job, or "" */
 	struct scratch_summary scratch;
 	struct run_words adopted; /* the paths whose leftovers are applied */
 };
@@ -159,6 +160,8 @@ int keeper_await_stored(struct keeper *k, const char *path, uint64_t stall_ms);
 /* Has all writes persisted at once if a mount has got SIGTERM.  Call it
  * regularly; it blocks for about a second at most. */
 void keeper_hurry_writes(struct keeper *k);
+/* Remembers the conflict that a line of the master's log may report. */
+void keeper_find_conflict(struct keeper *k, const char *line);
 /* Fails unless the storages have all files below `path` afterwards.  Gives up
  * after errors and no progress for `stall_ms`, unless that is 0. */
 int keeper_persist(struct keeper *k, const char *path, uint64_t stall_ms);

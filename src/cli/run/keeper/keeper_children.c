@@ -84,6 +84,8 @@ static void keeper_relay_log_line(struct keeper *k,
 	if (text)
 		cli_warn(&k->cli, "%s", TEXT_PATH(text));
 	free(text);
+	if (c == &k->roles[KEEPER_MASTER])
+		keeper_find_conflict(k, line);
 	for (unsigned i = 0; i < k->o->n_storages; i++)
 		if (c == &k->roles[KEEPER_FUSE + i])
 			keeper_find_notice(k, i, line);

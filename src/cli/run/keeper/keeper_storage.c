@@ -1,6 +1,7 @@
 /* Brings the storages in line with a job's cluster. */
 #include <errno.h>
 #include <inttypes.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
 #include <sys/stat.h>
@@ -11,6 +12,7 @@
 #include "cli/text.h"
 #include "launch/run_hints.h"
 #include "launch/supervisor.h"
+#include "runtime/report/log_job.h"
 #include "runtime/system/clock.h"
 #include "wire/leftovers.h"
 
@@ -219,6 +221,20 @@ void keeper_name_unpersisted(struct keeper *k, const char *path, int code)
 	k->cli.err = why;
 }
 
+void keeper_find_conflict(struct keeper *k, const char *line)
+{
+	char *notice = log_watch_field(line, LOG_JOB_NOTICE), *path = NULL;
+
+	if (notice && !strcmp(notice, LOG_JOB_NOTICE_CONFLICT) && !*k->conflict)
+		path = log_watch_field(line, "path");
+	if (path)
+		snprintf(k->conflict, sizeof(k->conflict), "%s", path);
+	free(path);
+	free(notice);
+}
+
+/* A job's rotation may have removed its conflict file unnoticed.  The user of a
+ * mount is told to do that, so there only the remaining files count. */
 int keeper_check_losses(struct keeper *k)
 {
 	struct unstored_list l = { .reason = UNSTORED_CONFLICT };
@@ -230,6 +246,13 @@ int keeper_check_losses(struct keeper *k)
 			     "as %s",
 			     l.paths.at[0]);
 	run_words_close(&l.paths);
+	if (!rv)
+		keeper_relay(k);
+	if (!rv && *k->conflict && !k->o->is_mount)
+		rv = err_set(&k->cli.err, -ESTALE,
+			     "a file was not persisted under its own name, but "
+			     "as %s",
+			     k->conflict);
 	if (!rv && k->has_lost_links)
 		rv = err_set(&k->cli.err, -EOPNOTSUPP,
 			     "all files are persisted, but the storage cannot "

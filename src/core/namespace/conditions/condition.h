@@ -202,7 +202,7 @@ void conflict_resolve(struct namespace *ns, struct persist_op *s,
  * The operation stays pending if no conflict name is available. */
 void conflict_set_aside(struct namespace *ns, struct persist_op *s,
 			uint32_t slot, const struct persist_op_end *end);
-/* Ends a delete without effect, and logs that. */
+/* Ends a delete without effect. */
 void conflict_drop_removal(struct namespace *ns, struct persist_op *s);
 /* Returns `path` plus a suffix that is unique to this operation and cluster.
  * The name is truncated if necessary.  The result is empty if the suffix does

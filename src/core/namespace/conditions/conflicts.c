@@ -53,9 +53,8 @@ size_t conflicts_size(const struct namespace *ns)
 	return log_of(ns) ? arena_round(sizeof(struct conflict_log)) : 0;
 }
 
-static struct conflict *log_add(struct namespace *ns,
-				const struct persist_op *s,
-				enum conflict_outcome outcome, bool name_taken)
+static void log_add(struct namespace *ns, const struct persist_op *s,
+		    enum conflict_outcome outcome, bool name_taken)
 {
 	struct conflict *c;
 
@@ -67,7 +66,6 @@ static struct conflict *log_add(struct namespace *ns,
 	c->mount = s->mount;
 	c->outcome = (uint8_t)outcome;
 	c->name_taken = name_taken;
-	return c;
 }
 
 uint64_t conflicts_count(const struct namespace *ns)
@@ -457,15 +455,9 @@ void conflict_set_aside(struct namespace *ns, struct persist_op *s,
 	resolve_file(ns, s, slot, &aside, end);
 }
 
+/* The leader reports it.  In the log, many would displace the files. */
 void conflict_drop_removal(struct namespace *ns, struct persist_op *s)
 {
-	const uint32_t dir =
-		storage_path_reveal(ns, s->mount, persist_op_path(s));
-	const struct own *o = dir ? own_of(ns, dir) : NULL;
-
-	log_add(ns, s, CONFLICT_NOT_REMOVED, false)->ino =
-		o     ? o->ino
-		: dir ? inode_id(ns, dir)
-		      : 0;
+	storage_path_reveal(ns, s->mount, persist_op_path(s));
 	persist_op_end(ns, s);
 }

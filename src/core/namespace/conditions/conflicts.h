@@ -23,8 +23,6 @@ enum conflict_outcome {
 	CONFLICT_DROP,
 	/* The rename is undone, and its caller gets an error. */
 	CONFLICT_UNDO,
-	/* Its removal is dropped.  The log has the nearest directory's ino. */
-	CONFLICT_NOT_REMOVED,
 };
 
 /* Gets the current condition of a persist operation, or returns false if it has
