@@ -41,6 +41,7 @@ struct listing {
 	uint32_t mount; /* whose storage is asked */
 	unsigned journalled; /* records on their way into the journal */
 	unsigned pages;      /* that it may take yet */
+	size_t free_names;   /* that it may take before `pages` count */
 	struct loader_found found;
 	size_t skipped;  /* names that cannot be shown */
 	size_t at;       /* entries of the page that are done */
@@ -150,9 +151,10 @@ static void list_again(struct listing *g)
 /* After a failure that may pass, the next write starts another listing. */
 static enum known_state listing_known_state(const struct listing *g)
 {
-	if (g->code && g->found.pages)
-		return KNOWN_GIVEN_UP;
-	return g->code == -EACCES && !outage_is_expiry(g->l, g->mount)
+	const bool is_denied =
+		g->code == -EACCES && !outage_is_expiry(g->l, g->mount);
+
+	return is_denied || g->code == -ECANCELED || g->code == -ENOSPC
 		       ? KNOWN_GIVEN_UP
 		       : KNOWN_UNTRIED;
 }
@@ -310,7 +312,7 @@ static void learn_some(struct listing *g)
 			p->at[from + n++] = p->at[g->at];
 		g->at++;
 	}
-	g->paged = g->at < p->n || g->names_only;
+	g->paged = g->at < p->n || (g->names_only && !g->req.more);
 	g->listed = !g->paged && !g->req.more;
 	r.learn.dir = g->dir;
 	r.learn.found.at = p->at + from;
@@ -342,7 +344,9 @@ static void take_page(struct listing *g)
 	g->continues = false;
 	g->at = 0;
 	g->found.pages++;
-	if (g->pages && g->pages != UINT_MAX)
+	if (g->free_names > g->req.page.n)
+		g->free_names -= g->req.page.n ? g->req.page.n : 1;
+	else if (g->pages && g->pages != UINT_MAX)
 		g->pages--;
 	if (!g->pages && g->req.more && !g->pauses)
 		listing_give_up(g);
@@ -764,21 +768,12 @@ static struct listing *listing_join(struct loader *l, uint64_t dir)
 	return g;
 }
 
-void loader_prepare_outage(struct loader *l, uint64_t dir)
+void listing_begin_names(struct loader *l, uint64_t dir, size_t names)
 {
-	struct namespace *ns = journal_namespace(l->o.journal);
-	struct inode_view v;
-	struct listing *g;
+	struct listing *g = listing_new(l, dir);
 
-	if (namespace_get(ns, dir, &v) || v.complete_ms || !v.mount ||
-	    !(v.flags & ATTR_WRITABLE) || map_get(&l->listings, dir) ||
-	    list_groups_cover(l, dir) || outage_is_active(l, v.mount) ||
-	    outage_is_expiry(l, v.mount) || !listing_has_spare_memory(l) ||
-	    !listing_may_begin_ahead(l, v.mount) ||
-	    persist_ops_hide_dir(ns, dir) || !known_dirs_begin(ns, dir))
-		return;
-	g = listing_new(l, dir);
 	g->names_only = true;
+	g->free_names = names;
 	listing_start(g, 1);
 }
 
@@ -855,6 +850,9 @@ static void listing_await(struct loader *l, uint64_t dir, bool fresh, bool bulk,
 
 	if (hidden_intercept(l, dir, NULL, 0, w))
 		return;
+	/* Its first pages may be much older than this call. */
+	if (g && g->names_only && g->asked != g->begun)
+		listing_restart(l, dir);
 	if (g)
 		listing_wake(g);
 	if (g && (fresh || g->code)) {

@@ -32,8 +32,12 @@ bool listing_overtakes(const struct loader *l, uint64_t dir, schema_bytes name,
  * under way may take that many more. */
 void listing_begin(struct loader *l, uint64_t dir, unsigned pages);
 
-/* The same with a waiter, which gets -ECANCELED if the directory has more
- * pages.  The caller has set w->done. */
+/* Lists a directory of at most `names` entries, which then is known but not
+ * complete.  Requires known_dirs_begin(), and that no listing is under way. */
+void listing_begin_names(struct loader *l, uint64_t dir, size_t names);
+
+/* Like listing_begin() with a waiter, which gets -ECANCELED if the directory
+ * has more pages.  The caller has set w->done. */
 void listing_await_pages(struct loader *l, uint64_t dir, unsigned pages,
 			 struct loader_wait *w);
 

@@ -161,10 +161,10 @@ bool loader_note_used(struct loader *l, const struct inode_view *v) MUST_CHECK;
  * again. */
 void loader_note_written(struct loader *l, uint64_t dir);
 
-/* Lists at most one page of a writable directory in the background, and only
- * once, so that writers can tell its free names during an outage.  The
- * directory does not become complete, so a program's first listing of it is
- * still current. */
+/* Lists a writable directory in the background, and only once, so that writers
+ * can tell its free names during an outage.  It takes up to 100,000 names of a
+ * mount's root, and one page of another directory.  The directory does not
+ * become complete, so a program's first listing of it is still current. */
 void loader_prepare_outage(struct loader *l, uint64_t dir);
 
 /* Names have left the namespace that their storage has: it may have lacked them

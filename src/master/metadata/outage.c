@@ -12,6 +12,8 @@
 #include "base/mem.h"
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/format.h"
+#include "core/namespace/persist/persist_ops.h"
+#include "core/namespace/tree/known_dirs.h"
 #include "master/metadata/listing.h"
 #include "master/metadata/write_plan.h"
 #include "wire/persist_errors.h"
@@ -27,8 +29,9 @@ enum {
 	PROBE_EVERY_MS = 1000,
 	/* An outage expires if no request has confirmed it for this long. */
 	CONFIRMED_MS = 30000,
-	FAILING_MS = 60000, /* see outage_cause() */
-	CHECK_MS = 3000,    /* see outages_check() */
+	FAILING_MS = 60000,  /* see outage_cause() */
+	CHECK_MS = 3000,     /* see outages_check() */
+	ROOT_NAMES = 100000, /* see loader_prepare_outage() */
 };
 
 struct mount_health {
@@ -306,6 +309,21 @@ bool outage_allows_writing(struct loader *l, const struct inode_view *dir,
 	if (type == WRITE_INHERITED)
 		type = write_type_of(ns, dir);
 	return type == WRITE_ASYNC_THROUGH || type == WRITE_MUST_CACHE;
+}
+
+void loader_prepare_outage(struct loader *l, uint64_t dir)
+{
+	struct namespace *ns = journal_namespace(l->o.journal);
+	struct inode_view v;
+
+	if (namespace_get(ns, dir, &v) || v.complete_ms || !v.mount ||
+	    !(v.flags & ATTR_WRITABLE) || map_get(&l->listings, dir) ||
+	    list_groups_cover(l, dir) || outage_is_active(l, v.mount) ||
+	    outage_is_expiry(l, v.mount) || !listing_has_spare_memory(l) ||
+	    !listing_may_begin_ahead(l, v.mount) ||
+	    persist_ops_hide_dir(ns, dir) || !known_dirs_begin(ns, dir))
+		return;
+	listing_begin_names(l, dir, v.is_mount_point ? ROOT_NAMES : 0);
 }
 
 static void outage_confirm(struct outage_request *q, const char *why)

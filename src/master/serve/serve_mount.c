@@ -51,7 +51,7 @@ struct mount_op {
 	bool empty;               /* the storage has nothing there */
 	struct storage_page root; /* These names go into the new mount. */
 	enum known_state
-		known;     /* of the root with them; untried without a page */
+		known;     /* of the root with them; untried if it has others */
 	unsigned learning; /* So many records of them are on their way. */
 	struct mount_reply reply;
 };
@@ -475,8 +475,8 @@ static void on_probed(struct storage_req *probe)
 				      "storage: omit --writable");
 	if (probe->distant) {
 		op->root = probe->page;
-		if (op->req->check && wants_writing(op->req))
-			op->known = probe->more ? KNOWN_GIVEN_UP : KNOWN_LISTED;
+		if (op->req->check && wants_writing(op->req) && !probe->more)
+			op->known = KNOWN_LISTED;
 		probe->page = (struct storage_page){ 0 };
 	}
 	storage_req_close(probe);

@@ -363,15 +363,18 @@ def test_a_faulty_issuer_is_no_outage(program, top, s3, kind, fault):
             raise S3Error(400, "ExpiredToken")
         if kind != "token":
             return serve_s3(q)
-        if q.key.endswith("/o"):
-            page = {} if state else {"prefixes": [n + "/" for n in names[1:]],
-                                     "nextPageToken": "more"}
-            return Reply(200, json.dumps(
-                page | {"kind": "storage#objects"}).encode())
-        return Reply(200, b'{"name": "last.pt", "size": "3", "generation": '
-                     b'"1", "updated": "2020-01-01T00:00:00Z"}')
+        last = {"name": "d/last.pt", "size": "3", "generation": "1",
+                "updated": "2020-01-01T00:00:00Z"}
+        if not q.key.endswith("/o"):
+            return Reply(200, json.dumps(last).encode())
+        page = {"items": [last]} if "pageToken" in q.query else {
+            "": {"prefixes": ["d/"]},
+            "d/": {"items": [last | {"name": n} for n in names[1:]],
+                   "nextPageToken": "more"}}.get(q.query.get("prefix", ""), {})
+        return Reply(200, json.dumps(
+            page | {"kind": "storage#objects"}).encode())
 
-    names = ["%04d" % i for i in range(1001)]  # too many to be known
+    names = ["d/%04d" % i for i in range(1001)]  # too many to be known
     for name in names:
         s3.put(name, b"old")
     serve_s3, s3.serve, state = s3.serve, serve, None
@@ -381,12 +384,12 @@ def test_a_faulty_issuer_is_no_outage(program, top, s3, kind, fault):
                  [option.format(s3.endpoint) for option in options]) as job:
         end = iam.when(2)
         acached.wait_for("the end of the keys", lambda: iam.when(0) > end)
-        s3.put("last.pt", b"old")
+        s3.put("d/last.pt", b"old")
         state = fault
-        result = job.do("os.stat('last.pt')")
+        result = job.do("os.stat('d/last.pt')")
         if fault == "down":
             assert result == "EACCES"
-            assert job.do("f = open('f', 'x'); os.unlink('f'); f.close()") == (
+            assert job.do("with open('d/f', 'x'): os.unlink('d/f')") == (
                 "EACCES" if untraceable.is_wrapper(program) else "ok")
         elif kind == "refused-keys":
             assert result in ("ok", "EACCES")

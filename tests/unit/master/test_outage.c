@@ -11,6 +11,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "core/namespace/tree/known_dirs.h"
 #include "master/state/state.h"
 
 enum { TIMEOUT_MS = 3000 };
@@ -349,6 +350,70 @@ static void a_written_directory_gets_one_page_once(void **state ATTR_UNUSED)
 	bucket_up();
 }
 
+/* Starts the listing of a root with these names, of which none is known. */
+static uint64_t begin_large_root(unsigned names)
+{
+	struct loader *l = &f.master.master->term->loader;
+	const uint64_t root = id_of("");
+	char name[16];
+
+	for (unsigned i = 0; i < names; i++) {
+		snprintf(name, sizeof(name), "%06u", i);
+		fake_ufs_put(f.bucket, name, 10);
+	}
+	known_dirs_drop(journal_namespace(l->o.journal), (uint32_t)root);
+	set_bucket(100, 0);
+	loader_prepare_outage(l, root);
+	return root;
+}
+
+static void a_large_root_is_known_after_its_last_page(void **state ATTR_UNUSED)
+{
+	const uint64_t root = begin_large_root(5500);
+
+	run(250);
+	bucket_down();
+	run(SOON_MS);
+	assert_false(seems_missing(root));
+	assert_int_equal(look_up(root, "005499", true, WRITE_INHERITED), 0);
+	assert_true(looked_up.unchecked);
+	set_bucket(0, 0);
+	assert_int_equal(look_up(root, "free", false, WRITE_INHERITED),
+			 -ENOENT);
+	prepare_outage(root);
+	bucket_down();
+	assert_true(seems_missing(root));
+	assert_int_equal(look_up(root, "005499", true, WRITE_INHERITED), 0);
+	assert_int_equal(looked_up.attr.length, 10);
+	bucket_up();
+}
+
+static void a_root_with_too_many_names_stays_unknown(void **state ATTR_UNUSED)
+{
+	const uint64_t root = begin_large_root(102000);
+	const uint64_t before = bucket()->lists;
+
+	run(30000);
+	assert_in_range(bucket()->lists - before, 99, 100);
+	assert_int_equal(prepare_outage(root), 0);
+	bucket_down();
+	assert_false(seems_missing(root));
+	bucket_up();
+}
+
+static void a_program_gets_no_old_pages_of_a_large_root(
+	void **state ATTR_UNUSED)
+{
+	const uint64_t root = begin_large_root(5500);
+
+	run(250);
+	fake_ufs_put(f.bucket, "0", 10);
+	assert_int_equal(list("/m"), 0);
+	bucket_down();
+	assert_int_equal(look_up(root, "0", true, WRITE_INHERITED), 0);
+	bucket_up();
+}
+
 static void an_event_adds_a_name_to_a_known_directory(void **state ATTR_UNUSED)
 {
 	const schema_bytes name = bytes("late");
@@ -401,6 +466,9 @@ static void a_storage_that_is_known_to_be_slow_is_not_down(
 }
 
 TEST_MAIN(FLAT(an_event_adds_a_name_to_a_known_directory),
+	  FLAT(a_large_root_is_known_after_its_last_page),
+	  FLAT(a_root_with_too_many_names_stays_unknown),
+	  FLAT(a_program_gets_no_old_pages_of_a_large_root),
 	  FLAT(a_written_directory_gets_one_page_once),
 	  DIRS(a_written_directory_gets_one_page_once),
 	  FLAT(a_directory_is_known_if_its_name_was_known_to_be_free),

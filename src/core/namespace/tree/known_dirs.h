@@ -6,7 +6,7 @@
  * reached, the leader reports their other names as missing (outage.h in
  * master/metadata).  A directory becomes known in two ways:
  *
- * - One page of a listing in the background has had all its names.
+ * - A listing in the background has had all its names.
  * - It was created or renamed without a check (changes/unchecked.c), but in a
  *   complete or known directory that lacked its name.
  *
@@ -21,7 +21,7 @@
 
 enum known_state {
 	KNOWN_UNTRIED,
-	KNOWN_LISTING,  /* Its page is on the way. */
+	KNOWN_LISTING,  /* Its pages are on the way. */
 	KNOWN_GIVEN_UP, /* It is too large, or may not be listed. */
 	KNOWN_LISTED,
 	/* Known, even after the unchecked changes in it are settled. */
