@@ -36,6 +36,7 @@ libmaster_a_SOURCES += %D%/jobs/copy.c %D%/jobs/copy.h
 libmaster_a_SOURCES += %D%/jobs/admission.c %D%/jobs/admission.h
 libmaster_a_SOURCES += %D%/jobs/copy_draft.c %D%/jobs/copy_draft.h
 libmaster_a_SOURCES += %D%/jobs/copy_entry.c
+libmaster_a_SOURCES += %D%/jobs/copy_mark.c %D%/jobs/copy_mark.h
 libmaster_a_SOURCES += %D%/jobs/job_checkpoint.c %D%/jobs/job_checkpoint.h
 libmaster_a_SOURCES += %D%/jobs/job_file.c %D%/jobs/job_file.h
 libmaster_a_SOURCES += %D%/jobs/job_walk.c %D%/jobs/job_walk.h

@@ -11,7 +11,8 @@
  *
  * Phases 3 and 4 go through a list of the copied entries, which the next leader
  * does not have.  So a job that continues from a checkpoint walks the source
- * once more after phase 2, and *recalls* each copy by its attributes.
+ * once more after phase 2, and *recalls* each copy by its attributes.  A move
+ * also requires the ID of the source (copy_mark.h).
  *
  * Failures: a failed entry is counted, and the job continues.  The job waits
  * for an unreachable storage until it is cancelled.
@@ -267,6 +268,19 @@ static void remove_source(struct copy_job *c, const struct copied *k)
 	change(c, &r, k->source);
 }
 
+/* It must follow the removal of the source, since a new leader needs it until
+ * then. */
+static void remove_mark(struct copy_job *c, const struct copied *k)
+{
+	struct journal_record r = { .type = JOURNAL_set_xattr };
+	char value[COPY_MARK_BYTES];
+
+	r.set_xattr.at.dir = k->ino;
+	r.set_xattr.xattr = copy_mark_for(k->source, value);
+	r.set_xattr.how = XATTR_REMOVE;
+	change(c, &r, 0);
+}
+
 static void on_poll(struct timer *t)
 {
 	job_schedule(&container_of(t, struct copy_job, poll)->job);
@@ -295,6 +309,7 @@ static int settle(struct copy_job *c, const struct copied *k)
 	else
 		report_source_kept(c, k->source, -ESTALE,
 				   "its copy is missing or not persisted");
+	remove_mark(c, k);
 	return 1;
 }
 

@@ -2,6 +2,7 @@
  * that copies one entry (copy_entry.c). */
 #pragma once
 
+#include "master/jobs/copy_mark.h"
 #include "master/jobs/job_file.h"
 #include "master/jobs/job_walk.h"
 

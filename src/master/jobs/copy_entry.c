@@ -4,9 +4,10 @@
  *
  * The destination is looked up first, also in its storage.  A directory is
  * created in place.  Any other entry is created under a temporary name, gets
- * its extended attributes, then its data (copy_draft.h) or only its mtime, and
- * is renamed.  The temporary name is deterministic, so a new leader resumes the
- * same entry.  It skips copies that are already complete.
+ * its extended attributes, a move's mark (copy_mark.h), then its data
+ * (copy_draft.h) or only its mtime, and is renamed.  The temporary name is
+ * deterministic, so a new leader resumes the same entry.  It skips copies that
+ * are already complete.
  *
  * Failures: the temporary entry is removed, and the copy is retried from the
  * start (job_file.h) unless the error is permanent.
@@ -275,6 +276,28 @@ static void fill(struct copy_entry *e, const struct inode_view *source)
 	submit(e, &r, on_filled);
 }
 
+/* The source's own attributes may leave no room for the mark.  Only a new
+ * leader would miss it, and then keep the source. */
+static void on_marked(struct journal_req *req,
+		      const struct namespace_result *res)
+{
+	struct copy_entry *e = entry_of(req);
+	struct inode_view source;
+
+	if (may_continue(e, res->code == -ENOSPC ? 0 : res->code, &source))
+		fill(e, &source);
+}
+
+/* A copy does not inherit the mark of another move. */
+static bool source_next_xattr(struct copy_entry *e, uint64_t source,
+			      struct xattr *out)
+{
+	while (namespace_next_xattr(tree(e), source, &e->next_xattr, out))
+		if (!copy_mark_is(out))
+			return true;
+	return false;
+}
+
 /* Called after the entry was created, and after each extended attribute was
  * set. */
 static void copy_next_xattr(struct journal_req *req,
@@ -282,18 +305,22 @@ static void copy_next_xattr(struct journal_req *req,
 {
 	struct copy_entry *e = entry_of(req);
 	struct journal_record r = { .type = JOURNAL_set_xattr };
+	char value[COPY_MARK_BYTES];
 	struct inode_view source;
 
 	if (!may_continue(e, res->code, &source))
 		return;
 	r.set_xattr.at.dir = e->ino;
-	if (namespace_next_xattr(tree(e), source.id, &e->next_xattr,
-				 &r.set_xattr.xattr))
+	if (source_next_xattr(e, source.id, &r.set_xattr.xattr)) {
 		submit(e, &r, copy_next_xattr);
-	else if (S_ISDIR(e->mode))
+	} else if (S_ISDIR(e->mode)) {
 		entry_done(e);
-	else
+	} else if (job_of(e)->move) {
+		r.set_xattr.xattr = copy_mark_for(source.file_id, value);
+		submit(e, &r, on_marked);
+	} else {
 		fill(e, &source);
+	}
 }
 
 static void on_created(struct journal_req *req,
@@ -349,11 +376,16 @@ static uint32_t copy_mode_in(const struct copy_job *c, uint64_t dir,
 	return mode;
 }
 
-/* Whether `existing` is a copy of the source that an earlier leader made. */
+/* Whether `existing` is a copy of the source that an earlier leader made.
+ * The attributes show that neither has changed since. */
 static bool is_copy(const struct copy_job *c, const struct inode_view *source,
 		    const struct inode_view *existing)
 {
+	const struct namespace *ns = journal_namespace(c->job.jobs->o.journal);
+
 	return c->job.resumed &&
+	       (!c->move ||
+		copy_mark_matches(ns, existing->id, source->file_id)) &&
 	       (existing->mode == source->mode ||
 		existing->mode ==
 			copy_mode_in(c, existing->parent, source->mode)) &&

@@ -23,6 +23,7 @@
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/security/access_change.h"
+#include "master/jobs/copy_mark.h"
 #include "master/metadata/precheck.h"
 #include "master/metadata/stored_acls_mode.h"
 #include "master/metadata/write_plan.h"
@@ -770,6 +771,8 @@ void serve_xattrs(void *role, struct rpc_call *call, const void *request)
 		return;
 	}
 	while (namespace_next_xattr(tree(t), v.id, &place, &one)) {
+		if (copy_mark_is(&one))
+			continue;
 		if (n % 64 == 0)
 			all = mem_resize(all, n + 64, sizeof(*all));
 		all[n++] = one;

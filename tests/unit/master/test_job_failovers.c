@@ -361,6 +361,49 @@ static void a_move_keeps_a_file_that_has_changed(void **state ATTR_UNUSED)
 	assert_false(exists(TREE, "t/f00001"));
 }
 
+static void rename_entry(const char *from, const char *to)
+{
+	const struct rename_request req = { .origin = { 9, ++f.sequence },
+					    .from = { 1, bytes(from) },
+					    .to = { 1, bytes(to) } };
+
+	begin(&f.pending);
+	rpc_call(f.client, RPC_MASTER_METHOD(rename), &f.pending, &req, on_any);
+	assert_int_equal(await(), 0);
+}
+
+static bool has_xattrs(const char *path)
+{
+	const uint64_t id = stat_path(path, false);
+	uint32_t place = 0;
+	struct xattr x;
+
+	return namespace_next_xattr(tree(), id, &place, &x);
+}
+
+/* The files of the two directories differ only in their IDs. */
+static void a_move_keeps_the_twin_of_a_copied_file(void **state ATTR_UNUSED)
+{
+	uint64_t job;
+
+	prepare(&(struct scenario){ MOVE_JOB, FLAT, 1000, 0, 40, true, false });
+	finish(submit_copy(COPY_JOB, TREE, "/twin"), false);
+	finish(submit_copy(COPY_JOB, TREE, "/from"), false);
+	job = submit_copy(MOVE_JOB, "/from", "/to");
+	while (!exists("/to", "t/f00000"))
+		assert_false(run_until(job, now_ms() + 1));
+	restart_master();
+	rename_entry("/from", "/aside");
+	rename_entry("/twin", "/from");
+	worker_register(0);
+	assert_true(run_until(job, now_ms() + 20 * TERM_MS));
+	look_at(job);
+	assert_true(exists("/from", "t/f00000"));
+	assert_non_null(strstr(f.error, "already exists"));
+	finish(submit_copy(MOVE_JOB, "/from", "/last"), false);
+	assert_false(has_xattrs("/last/f00000"));
+}
+
 /* The default ACL gives the copies another mode than their sources have. */
 static void a_move_into_a_shared_directory_is_continued(
 	void **state ATTR_UNUSED)
@@ -562,6 +605,7 @@ TEST_MAIN(TEST_WITH(a_flat_tree_is_listed), TEST_WITH(a_wide_tree_is_listed),
 	  TEST_WITH(no_rename_hides_a_file),
 	  TEST_WITH(a_list_of_paths_is_continued),
 	  TEST_WITH(a_move_keeps_a_file_that_has_changed),
+	  TEST_WITH(a_move_keeps_the_twin_of_a_copied_file),
 	  TEST_WITH(a_move_into_a_shared_directory_is_continued),
 	  TEST_WITH(another_listing_voids_the_note),
 	  TEST_WITH(a_refused_token_starts_the_listing_anew),
