@@ -14,7 +14,7 @@ const struct ufs_ops *ufs_driver_for(const char *uri);
  * it. */
 bool ufs_local_may_be_image(const char *uri);
 
-enum { UFS_ROOT_RECORD_BYTES = 128 };
+enum { UFS_ROOT_RECORD_BYTES = 8192 };
 
 /* Writes the text that later instances of this file:// storage should get as
  * ufs_env.root_record, which may be empty.  Any thread; does not block. */

@@ -26,11 +26,15 @@ static struct namespace *tree(const struct term *t)
 	return journal_namespace(t->o.journal);
 }
 
-/* The last field, with its colon, is a record of the first image alone. */
+/* The last field, with its colon, is a record of the first image alone.  The
+ * mounts below the root follow it, after a comma. */
 static schema_str mount_root_image_only(schema_str record)
 {
 	const char *last = memrchr(record.ptr, ':', record.len);
+	const char *nested = memchr(record.ptr, ',', record.len);
 
+	if (nested)
+		record.len = (size_t)(nested - record.ptr);
 	if (last) {
 		record.len -= (size_t)(last - record.ptr);
 		record.ptr = last;

@@ -106,7 +106,7 @@ static int enter(struct ufs_write *w, int dir, const char *name, bool make)
 int local_place_open(const struct local *l, struct ufs_write *w,
 		     const char *path, bool make, struct local_place *at)
 {
-	const char *slash;
+	const char *const whole = path, *slash;
 	char *name;
 	int dir = local_root_open(l->guard, l->own, &w->err), next;
 
@@ -118,6 +118,14 @@ int local_place_open(const struct local *l, struct ufs_write *w,
 		name = mem_strn(path, (size_t)(slash - path));
 		next = enter(w, dir, name, make);
 		free(name);
+		if ((next >= 0 || next == -ENOENT) &&
+		    local_root_check_below(l->guard, whole,
+					   (size_t)(slash - whole), dir, next,
+					   &w->err)) {
+			if (next >= 0)
+				close(next);
+			next = -ENODEV;
+		}
 		close(dir);
 		if (next < 0)
 			return next == -ENOTDIR && !make ? -ENOENT : next;

@@ -14,20 +14,20 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/sysmacros.h>
-#include <sys/vfs.h>
 #include <unistd.h>
 
 #include "base/crc32c.h"
-#include "base/crc64nvme.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "runtime/system/mountinfo.h"
 #include "ufs/local/local_image.h"
+#include "ufs/local/local_nested.h"
+#include "ufs/local/mount_volume.h"
 
 /* The depth of a root that nothing can unmount, such as one on "/". */
 #define UNMOUNTABLE UINT64_C(0xffff)
 
-#define ROOT_FIX "--option acached.root=current"
+enum { OWN_RECORD_BYTES = 128 }; /* without the nested mounts */
 
 struct root_view {
 	uint64_t depth; /* below its mount point, which has 0 */
@@ -48,6 +48,7 @@ struct local_root {
 	bool is_fixed;
 	struct mount_watch watch;
 	struct local_images images;
+	struct local_nested nested;
 
 	struct mutex mutex;
 	/* protected by mutex */
@@ -81,16 +82,18 @@ static bool root_parse_record(struct local_root *r, const char *text)
 void local_root_record(struct local_root *r, char out[UFS_ROOT_RECORD_BYTES])
 {
 	const struct root_view *v = &r->record;
+	char nested[UFS_ROOT_RECORD_BYTES - OWN_RECORD_BYTES];
 
 	out[0] = '\0';
+	local_nested_record(&r->nested, nested, sizeof(nested));
 	mutex_lock(&r->mutex);
-	if (r->is_known &&
-	    (r->is_recorded || v->depth != UNMOUNTABLE || r->first_image))
+	if (r->is_known && (r->is_recorded || v->depth != UNMOUNTABLE ||
+			    r->first_image || *nested))
 		snprintf(out, UFS_ROOT_RECORD_BYTES,
 			 "%" PRIx64 ":%" PRIx64 ":%" PRIx64 ":%" PRIx64
-			 ":%" PRIx64 ":%" PRIx64,
+			 ":%" PRIx64 ":%" PRIx64 "%s",
 			 v->depth, v->stack, v->inode, v->place, v->volume,
-			 r->first_image);
+			 r->first_image, nested);
 	mutex_unlock(&r->mutex);
 }
 
@@ -106,6 +109,8 @@ struct local_root *local_root_new(const char *path, const struct ufs_env *env)
 	r->last = r->record;
 	mount_watch_init(&r->watch);
 	local_images_init(&r->images, &r->watch, r->is_fixed);
+	local_nested_init(&r->nested,
+			  r->is_known && r->is_fixed ? env->root_record : NULL);
 	mutex_init(&r->mutex);
 	return r;
 }
@@ -113,6 +118,7 @@ struct local_root *local_root_new(const char *path, const struct ufs_env *env)
 void local_root_free(struct local_root *r)
 {
 	mutex_close(&r->mutex);
+	local_nested_close(&r->nested);
 	local_images_close(&r->images);
 	mount_watch_close(&r->watch);
 	free(r->path);
@@ -120,50 +126,6 @@ void local_root_free(struct local_root *r)
 }
 
 /* ---- describing a root ---- */
-
-/* Continues `sum` with a slash and each name of `path`. */
-static uint64_t root_hash_path(uint64_t sum, const char *path)
-{
-	while (*(path += strspn(path, "/"))) {
-		const size_t len = strcspn(path, "/");
-
-		sum = crc64nvme(crc64nvme(sum, "/", 1), path, len);
-		path += len;
-	}
-	return sum;
-}
-
-/* Hashes only what stays when the same file system is mounted again.  A server
- * may then have another address, and a disk another name.  The f_fsid of other
- * types is 0, or is made from the device number.  An export counts with the
- * root's whole path in it, whichever of its directories is mounted. */
-static uint64_t root_volume(int fd, const struct mountinfo_entry *m,
-			    const char *below)
-{
-	/* Recorded hashes have the options in place of an empty source. */
-	const char *source = *m->source ? m->source : m->fs_options;
-	const char *colon = strrchr(source, ':');
-	const char *export = colon ? colon + 1 : source;
-	const bool is_nfs = strncmp(m->type, "nfs", 3) == 0;
-	const uint64_t sum =
-		crc64nvme(0, m->type, is_nfs ? 3 : strlen(m->type));
-	struct statfs fs;
-	struct statx x;
-
-	if ((strncmp(m->type, "ext", 3) == 0 || strcmp(m->type, "btrfs") == 0 ||
-	     strcmp(m->type, "tmpfs") == 0) &&
-	    fstatfs(fd, &fs) == 0)
-		return crc64nvme(0, &fs.f_fsid, sizeof(fs.f_fsid));
-	if (strcmp(m->type, "xfs") == 0 &&
-	    statx(fd, "", AT_EMPTY_PATH, STATX_BTIME, &x) == 0 &&
-	    (x.stx_mask & STATX_BTIME))
-		return crc64nvme(sum, &x.stx_btime, sizeof(x.stx_btime));
-	if (strncmp(export, "/dev/", strlen("/dev/")) == 0)
-		return sum;
-	return root_hash_path(
-		root_hash_path(root_hash_path(sum, export), m->root),
-		below ? below : "");
-}
 
 static uint64_t root_depth(const struct mountinfo_entry *m, const char *below)
 {
@@ -203,7 +165,7 @@ static int root_describe(const struct local_root *r, int fd,
 		v->depth = root_depth(m, below);
 		mountinfo_each (other, &t)
 			v->stack += strcmp(other->point, m->point) == 0;
-		v->volume = root_volume(fd, m, below);
+		v->volume = mount_volume(fd, m, below);
 	} else if (stat(real, &named) < 0 || named.st_dev != own.st_dev ||
 		   named.st_ino != own.st_ino) {
 		/* Otherwise it is only outside this process's chroot. */
@@ -302,6 +264,20 @@ static int root_get_key(struct local_root *r, int fd, struct root_key *key)
 	return 0;
 }
 
+/* Only for an accepted root: another one has other mounts below it. */
+static void root_learn_nested(struct local_root *r, int fd)
+{
+	char real[PATH_MAX];
+	struct mountinfo t;
+
+	if (!realpath(r->path, real))
+		return;
+	mountinfo_read(&t, MOUNTINFO_OWN);
+	local_nested_learn(&r->nested, &t, (uint64_t)mountinfo_id_of_fd(fd),
+			   real);
+	mountinfo_close(&t);
+}
+
 static int root_check(struct local_root *r, int fd, struct err *err)
 {
 	struct root_key key = { 0 };
@@ -326,6 +302,8 @@ static int root_check(struct local_root *r, int fd, struct err *err)
 	if (!rv)
 		r->accepted = key;
 	mutex_unlock(&r->mutex);
+	if (!rv)
+		root_learn_nested(r, fd);
 	return rv;
 }
 
@@ -360,6 +338,12 @@ int local_root_open(struct local_root *r, struct own_dirs *own, struct err *err)
 		return fd;
 	close(fd);
 	return root_failed(r, rv, err);
+}
+
+int local_root_check_below(struct local_root *r, const char *path, size_t len,
+			   int parent, int fd, struct err *err)
+{
+	return local_nested_check(&r->nested, path, len, parent, fd, err);
 }
 
 /* ---- versions ---- */

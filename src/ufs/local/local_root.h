@@ -9,7 +9,7 @@
  * a text that the leader keeps in the journal.  The record protects processes
  * that start while the file system is away.
  *
- * Any thread; only local_root_open() and the calls for versions block.
+ * Any thread; all but the first two calls and local_root_record() block.
  */
 #pragma once
 
@@ -28,6 +28,10 @@ void local_root_free(struct local_root *r);
  * that the root has never been seen. */
 int local_root_open(struct local_root *r, struct own_dirs *own,
 		    struct err *err) MUST_CHECK;
+
+/* As local_nested_check(), for each directory on the path of a write. */
+int local_root_check_below(struct local_root *r, const char *path, size_t len,
+			   int parent, int fd, struct err *err) MUST_CHECK;
 
 /* As ufs_local_root_record(). */
 void local_root_record(struct local_root *r, char out[UFS_ROOT_RECORD_BYTES]);

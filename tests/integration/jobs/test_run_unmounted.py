@@ -360,3 +360,48 @@ def test_the_last_release_updates_a_recorded_mount(cluster, export):
     assert_is_down(cluster, GONE, "/m")
     shown = cluster.fs("mount").stdout
     assert shown.count("acached.") == 2 and "step-wait=7m" in shown
+
+
+@pytest.mark.parametrize("other", [False, True], ids=["unmounted", "replaced"])
+def test_saves_wait_for_a_nested_file_system(cluster, workdir, other):
+    """After the restart, only the journal knows the mount point."""
+    top = Path(workdir, "top")
+    top.mkdir()
+    export = Export(top, ("mount", "--bind"))
+    try:
+        cluster.start("-o", "writable")
+        cluster.fs("mount", "--writable", "/m", f"file://{top}")
+        stop_and_unmount(cluster, export)
+        if other:
+            sh("mount", "-t", "tmpfs", "other", export.at)
+        cluster.start("-o", "writable")
+        Path(cluster.at("m/source/new")).write_text("new")
+        await_refusal(cluster, REPLACED if other else "source is not mounted")
+        assert not os.listdir(export.at)
+        if other:
+            export.unmount()
+        export.mount()
+        cluster.fs("persist", "/m")
+        assert export.stored() == ["new"]
+        export.unmount()
+        cluster.fs("updateMount", "/m", "--option", "acached.root=current")
+        Path(cluster.at("m/source/plain")).write_text("plain")
+        cluster.fs("persist", "/m")
+        assert os.listdir(export.at) == ["plain"]
+    finally:
+        while acached.is_mounted(str(export.at)):
+            sh("umount", "-l", export.at)
+
+
+def test_a_hidden_mount_point_holds_no_save(job, export):
+    (export.server / "d").mkdir()
+    export.unmount()
+    (export.at / "d").mkdir()
+    sh("mount", "-t", "tmpfs", "hidden", export.at / "d")
+    export.mount()
+    try:
+        job.run("echo >data/d/f")
+        assert os.listdir(export.server / "d") == ["f"]
+    finally:
+        export.unmount()
+        sh("umount", export.at / "d")
