@@ -519,7 +519,7 @@ const struct cli_command cli_admin_commands[] = {
 	  "status (the default) shows whether a rollback is still possible. "
 	  "finalize switches to the new format, and cannot be undone. It "
 	  "fails unless all masters run this release. Nothing else ends the "
-	  "option to roll back to 0.8.0. admin doctor names the features that "
+	  "option to roll back to 0.9.0. admin doctor names the features that "
 	  "wait for the new format.",
 	  NULL, cli_no_flags, 0, 1, cmd_upgrade },
 	{ "admin", "user", "[list|add|set|rotate|remove] [NAME]",

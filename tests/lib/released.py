@@ -28,13 +28,14 @@ import acached
 import rgw
 
 STATES = os.path.join(acached.TOP, "tests", "state")
+RELEASE_0_9 = "a4345bb1"  # the last release with format 11
+PREVIOUS = RELEASE_0_9
 RELEASE_0_8 = "d5188cf6"  # Its jobs exceed their --cache-size.
-PREVIOUS = RELEASE_0_8
 RELEASE_0_7 = "465326dc"  # the last release without the pool
 RELEASE_0_6 = "5f0e67af"  # the last release with format 9
-NEWEST_FORMAT = 11
-FINALIZED = "format 11: finalized; masters of 0.8.0 cannot read it\n"
-FINALIZED_IN_LOG = "to=0.8.0 format=11"
+NEWEST_FORMAT = 12
+FINALIZED = "format 12: finalized; masters of 0.9.0 cannot read it\n"
+FINALIZED_IN_LOG = "to=0.9.0 format=12"
 # contrib/install-deps builds releases here.  CI has only PREVIOUS and
 # RELEASE_0_6, so a test that runs another needs the marker `full`.
 INSTALLED = sorted(pathlib.Path("/opt/acached-servers").glob("*release*"))
@@ -258,7 +259,8 @@ def main(usage, keep_state, suffix=""):
             ["tar", "-C", top / "kept", *XATTRS, "-cSJf",
              os.path.join(STATES, sys.argv[2] + suffix + ".tar.xz"),
              "--owner=0", "--group=0", "--sort=name", "--exclude=sock",
-             "--exclude=handover", "stopped", "killed"], check=True)
+             "--exclude=handover", "--exclude=writes", "stopped", "killed"],
+            check=True)
 
 
 if __name__ == "__main__":

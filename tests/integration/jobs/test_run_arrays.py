@@ -163,6 +163,7 @@ def release(commit):
 
 @pytest.mark.parametrize("commit", [
     released.PREVIOUS, released.RELEASE_0_6,
+    pytest.param(released.RELEASE_0_8, marks=full),
     pytest.param(released.RELEASE_0_7, marks=full)])
 def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, commit):
     before = interrupt(job, s3, SAVE)
@@ -177,7 +178,7 @@ def test_an_older_release_runs_cold_and_keeps_leftovers(job, s3, commit):
 
 @full
 @pytest.mark.parametrize("commit", [released.RELEASE_0_6, released.RELEASE_0_7,
-                                    released.PREVIOUS])
+                                    released.RELEASE_0_8, released.PREVIOUS])
 def test_an_older_release_keeps_the_use_of_its_leftovers(job, s3, commit):
     current, job.program = job.program, release(commit)
     interrupt(job, s3, SAVE + LOG, LOGS)

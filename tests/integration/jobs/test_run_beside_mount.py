@@ -97,8 +97,9 @@ def test_a_parent_of_the_storage_is_no_directory_now(desk, bucket, change):
     assert stored(bucket, "a/ckpt/sub/last") == b"new"
 
 
+@pytest.mark.full
 def test_a_mount_of_release_0_8_0(desk, bucket):
-    old, why = released.program("d5188cf6")
+    old, why = released.program(released.RELEASE_0_8)
     if not old:
         pytest.skip(why)
     bucket.put("ckpt/last", b"old")

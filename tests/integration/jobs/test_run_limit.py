@@ -128,7 +128,8 @@ def test_cleaning_forgets_the_requests(node: SmallNode) -> None:
 
 
 @pytest.mark.parametrize("release", [
-    released.PREVIOUS, pytest.param(released.RELEASE_0_7, marks=full)])
+    released.PREVIOUS, pytest.param(released.RELEASE_0_8, marks=full),
+    pytest.param(released.RELEASE_0_7, marks=full)])
 def test_the_request_of_an_older_release_counts(node: SmallNode,
                                                 release: str) -> None:
     old = old_program(release)
@@ -143,7 +144,7 @@ def test_the_request_of_an_older_release_counts(node: SmallNode,
 
 @pytest.mark.parametrize("earlier", [
     "this", pytest.param(None, marks=full),
-    pytest.param(released.PREVIOUS, marks=full)])
+    pytest.param(released.RELEASE_0_8, marks=full)])
 def test_the_default_is_half_of_what_others_leave(node: SmallNode,
                                                   earlier: str | None) -> None:
     """An earlier job's default was half of the empty disk."""

@@ -88,11 +88,12 @@ def test_it_has_the_cache_of_its_account(site):
         f"acached-{UID}", f"acached-{OTHER}"]
 
 
-@pytest.mark.parametrize("release", ["previous_release", "release_0_6"])
+@pytest.mark.parametrize("release", [
+    pytest.param("release_0_8", marks=pytest.mark.full), "release_0_6"])
 def test_leftovers_in_acached_0_are_persisted_first(site, release):
     program = f"/opt/acached-servers/{release}/acached"
     if not os.path.exists(program):
-        pytest.skip("needs contrib/install-deps --ci-test")
+        pytest.skip("needs contrib/install-deps --test")
     shutil.copy(program, site.top / "bin/previous")
     leave_writes(site, REMAP, "previous")
     assert not os.listdir(site.home / "own")

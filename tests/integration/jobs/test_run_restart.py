@@ -137,10 +137,11 @@ def test_leftovers_for_a_directory(job, s3, is_changed):
     assert job.run("cat data/*/*") == ("1\n3\n" if is_changed else "2\n2\n")
 
 
-@full
 @pytest.mark.parametrize("is_changed", [False, True])
-@pytest.mark.parametrize("commit", [released.PREVIOUS, released.RELEASE_0_7,
-                                    released.RELEASE_0_6, "e00690f1"])
+@pytest.mark.parametrize("commit", [
+    released.PREVIOUS, *(pytest.param(commit, marks=full) for commit in (
+        released.RELEASE_0_8, released.RELEASE_0_7, released.RELEASE_0_6,
+        "e00690f1"))])
 def test_leftovers_of_a_release(job, s3, commit, is_changed):
     old, why = released.program(commit)
     if not old:

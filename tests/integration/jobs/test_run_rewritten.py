@@ -150,9 +150,10 @@ def test_a_change_of_name_or_time_hides_no_change(node):
     assert node.sh(WRITABLE, "cd data; cat x y/f c") == "new" * 3
 
 
+@full
 @pytest.mark.parametrize("prefixes", [["d"], ["", ""]], ids=["slot", "pool"])
-def test_the_cache_of_the_last_release_gets_times(node, prefixes):
-    old, why = released.program(released.PREVIOUS)
+def test_the_cache_of_release_0_8_gets_times(node, prefixes):
+    old, why = released.program(released.RELEASE_0_8)
     if not old:
         pytest.skip(why)
     node.s3.put("d/f", b"old")

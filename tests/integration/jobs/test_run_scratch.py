@@ -150,7 +150,7 @@ def test_no_later_run_takes_them_for_leftovers(job, next_run):
         (job.dir / "other").mkdir()
         job.storage = ["--ufs", "other"]
     elif next_run == "0.8.0":
-        job.program, reason = released.program(released.PREVIOUS)
+        job.program, reason = released.program(released.RELEASE_0_8)
         if not job.program:
             pytest.skip(reason)
     out = job.run("test ! -e data/n; $0 cache --cache-dir cache", *options)
@@ -166,7 +166,7 @@ def test_no_later_run_takes_them_for_leftovers(job, next_run):
 def test_an_older_release_may_give_any_id_to_a_draft(job):
     """Only the journal knows of its writes, so the job starts in their slot."""
     program = job.program
-    job.program, reason = released.program(released.PREVIOUS)
+    job.program, reason = released.program(released.RELEASE_0_8)
     if not job.program:
         pytest.skip(reason)
     (job.dir / "results").mkdir()

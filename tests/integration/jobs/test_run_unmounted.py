@@ -182,8 +182,9 @@ def test_an_administrator_accepts_the_change(cluster, export):
     assert (export.at / "f").read_text() == "data"
 
 
-def test_a_mount_of_the_last_release_gets_its_record(cluster, export):
-    old, why = released.program(released.PREVIOUS)
+@pytest.mark.full
+def test_a_mount_of_release_0_8_gets_its_record(cluster, export):
+    old, why = released.program(released.RELEASE_0_8)
     if not old:
         pytest.skip(why)
     (export.server / "f").write_text("old")
@@ -338,8 +339,9 @@ def test_a_link_moves_to_a_plain_directory(cluster, export):
     assert_is_down(cluster, "meant to be a plain directory", "/w")
 
 
-def test_the_last_release_updates_a_recorded_mount(cluster, export):
-    old, why = released.program(released.PREVIOUS)
+@pytest.mark.full
+def test_release_0_8_updates_a_recorded_mount(cluster, export):
+    old, why = released.program(released.RELEASE_0_8)
     if not old:
         pytest.skip(why)
     new, cluster.program = cluster.program, old

@@ -99,6 +99,7 @@ def test_the_node_of_a_master_is_replaced_with_host_network(node, bucket):
 
 @pytest.mark.parametrize("commit, reuse", [
     (released.PREVIOUS, "--reuse-values"),
+    (released.RELEASE_0_8, "--reuse-values"),
     (released.RELEASE_0_7, "--reuse-values"),
     (released.RELEASE_0_6, "--reuse-values"),
     ("e00690f1", "--reuse-values"),

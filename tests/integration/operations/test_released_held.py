@@ -19,7 +19,7 @@ import released_run
 from released import stored
 
 FORMATS = {"b4a727e6": 7, "e00690f1": 8, "5f0e67af": 9, "465326dc": 10,
-           "d5188cf6": 10}
+           "d5188cf6": 10, "a4345bb1": 11}
 
 pytestmark = [pytest.mark.parametrize("how", ["stopped", "killed"]),
               pytest.mark.parametrize("release", FORMATS)]

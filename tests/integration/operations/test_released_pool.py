@@ -11,14 +11,16 @@ import released
 import released_pool as kept
 import released_run
 
+pytestmark = pytest.mark.parametrize("release", ["d5188cf6", "a4345bb1"])
+
 
 def contents(sizes):
     return {name: released.content(name, size) for name, size in sizes.items()}
 
 
-def unpack(cluster, how):
+def unpack(cluster, release, how):
     top = pathlib.Path(cluster.dir, "kept")
-    released.unpack("d5188cf6" + kept.SUFFIX, top)
+    released.unpack(release + kept.SUFFIX, top)
     for path in top.rglob("*"):
         path.touch()  # Idle files expire.
     return top / how
@@ -26,9 +28,9 @@ def unpack(cluster, how):
 
 @pytest.mark.root
 @pytest.mark.parametrize("how", ["stopped", "killed"])
-def test_a_released_pool_serves_a_new_job(cluster, rgw, how):
+def test_a_released_pool_serves_a_new_job(cluster, rgw, release, how):
     """No job of the release had this prefix, so its own cache is empty."""
-    cache = unpack(cluster, how)
+    cache = unpack(cluster, release, how)
     kept.fill_bucket(rgw, kept.SAVED)
     want = contents(kept.DATA_SET | kept.SAVED)
     del want["run/step-1"]  # Its removal took it out of the pool.
@@ -47,8 +49,9 @@ def test_a_released_pool_serves_a_new_job(cluster, rgw, how):
 
 @pytest.mark.root
 @pytest.mark.parametrize("how", ["stopped", "killed"])
-def test_the_leftovers_beside_a_released_pool_are_persisted(cluster, rgw, how):
-    cache = unpack(cluster, how)
+def test_the_leftovers_beside_a_released_pool_are_persisted(
+        cluster, rgw, release, how):
+    cache = unpack(cluster, release, how)
     s3 = kept.fill_bucket(rgw, kept.SAVED)
     want = contents(kept.SAVED | kept.LEFT_OVER)
     del want["run/step-1"]

@@ -14,7 +14,7 @@ import released_quorum as kept
 from released import NEWEST_FORMAT, assert_same
 
 FORMATS = {"080668f": 5, "8b01c33d": 6, "b4a727e6": 7, "e00690f1": 8,
-           "5f0e67af": 9, "465326dc": 10, "d5188cf6": 10}
+           "5f0e67af": 9, "465326dc": 10, "d5188cf6": 10, "a4345bb1": 11}
 
 pytestmark = pytest.mark.parametrize("release", FORMATS)
 

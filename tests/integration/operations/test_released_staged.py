@@ -21,7 +21,8 @@ import s3proxy
     pytest.param("465326dc", "stopped", False, marks=pytest.mark.full),
     ("465326dc", "killed", False),
     pytest.param("d5188cf6", "stopped", False, marks=pytest.mark.full),
-    ("d5188cf6", "killed", False)])
+    ("d5188cf6", "killed", False),
+    ("a4345bb1", "stopped", True), ("a4345bb1", "killed", False)])
 def test_a_released_step_is_published_in_order(cluster, rgw, release, how,
                                                finalize):
     released.install_state(cluster, release + kept.SUFFIX, how)

@@ -136,8 +136,9 @@ def test_a_full_cache_gets_no_guess(model: Model) -> None:
     assert model.fetched()[2:] == [0, 0]
 
 
+@pytest.mark.full
 def test_an_older_worker_ignores_the_request(model: Model) -> None:
-    program, why = released.program(released.PREVIOUS)
+    program, why = released.program(released.RELEASE_0_8)
     if not program:
         pytest.skip(why)
     model.start(program=program)

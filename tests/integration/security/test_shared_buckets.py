@@ -244,7 +244,7 @@ def test_a_storage_with_modes_keeps_them(cluster, top):
 
 
 def test_the_mode_options_wait_for_finalizing(cluster, bucket):
-    released.install_state(cluster, released.PREVIOUS)
+    released.install_state(cluster, released.RELEASE_0_8)
     cluster.start(mountpoint=False)
     for option in MODES:
         assert "upgrade finalize" in mount(cluster, bucket, "/m", option,

@@ -92,7 +92,7 @@ def test_the_first_writable_mount_finalizes_with_a_trace(cluster):
 @pytest.mark.parametrize("release, before, rollback_to", [
     ("8b01c33d", 6, "0.3.0"), ("b4a727e6", 7, "0.4.0"),
     ("e00690f1", 8, "0.5.0"), ("5f0e67af", 9, "0.6.0"),
-    (released.PREVIOUS, 10, "0.8.0")])
+    (released.RELEASE_0_8, 10, "0.8.0"), (released.PREVIOUS, 11, "0.9.0")])
 def test_one_command_reaches_the_newest_format(cluster, release, before,
                                                rollback_to):
     released.install_state(cluster, release)

@@ -1,4 +1,4 @@
-"""Upgrades from the real binaries of the last five releases, and rollbacks to
+"""Upgrades from the real binaries of the last six releases, and rollbacks to
 them.  Every change must keep these tests passing."""
 
 import collections
@@ -20,8 +20,10 @@ from rgw import free_ports
 # `refusal` is what its master says of the newest format.
 Release = collections.namedtuple("Release",
                                  "version commit format before refusal")
-PREVIOUS = Release("0.8.0", released.PREVIOUS, 10, "0.6.0",
-                   "a newer release than acached 0.8.0")
+PREVIOUS = Release("0.9.0", released.PREVIOUS, 11, "0.8.0",
+                   "a newer release than acached 0.9.0")
+RELEASE_0_8 = Release("0.8.0", released.RELEASE_0_8, 10, "0.6.0",
+                      "a newer release than acached 0.8.0")
 RELEASE_0_7 = Release("0.7.0", released.RELEASE_0_7, 10, "0.6.0",
                       "a newer release than acached 0.7.0")
 RELEASE_0_6 = Release("0.6.0", released.RELEASE_0_6, 9, "0.5.0",
@@ -40,9 +42,10 @@ def for_releases(*releases):
         for r in releases])
 
 
-all_releases = for_releases(PREVIOUS, RELEASE_0_7, RELEASE_0_6, RELEASE_0_5,
-                            RELEASE_0_4)
-older_formats = for_releases(PREVIOUS, RELEASE_0_6, RELEASE_0_5, RELEASE_0_4)
+all_releases = for_releases(PREVIOUS, RELEASE_0_8, RELEASE_0_7, RELEASE_0_6,
+                            RELEASE_0_5, RELEASE_0_4)
+older_formats = for_releases(PREVIOUS, RELEASE_0_8, RELEASE_0_6, RELEASE_0_5,
+                             RELEASE_0_4)
 
 
 @pytest.fixture
@@ -83,6 +86,8 @@ def test_open_files_survive_a_handover_and_back(
 @pytest.mark.parametrize("release, direction", [
     (PREVIOUS, "upgrade"), (PREVIOUS, "rollback"), (PREVIOUS, "finalize"),
     *(pytest.param(*row, marks=pytest.mark.full) for row in (
+        (RELEASE_0_8, "upgrade"), (RELEASE_0_8, "rollback"),
+        (RELEASE_0_8, "finalize"),
         (RELEASE_0_7, "upgrade"), (RELEASE_0_7, "rollback"),
         (RELEASE_0_6, "upgrade"), (RELEASE_0_6, "rollback"),
         (RELEASE_0_6, "finalize"),
@@ -124,7 +129,8 @@ def test_a_release_takes_over_a_mountpoint_of_this_one(
     assert committed(cluster, "log") == b"kept"
 
 
-@for_releases(PREVIOUS)
+@pytest.mark.full
+@for_releases(RELEASE_0_8)
 def test_a_replaced_object_is_learned_alike_until_finalizing(
         cluster, installed, old, bucket):
     """After a rollback, the old master replays the same records."""

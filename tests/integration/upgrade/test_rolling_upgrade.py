@@ -219,7 +219,7 @@ class Site:
         return next(node for node in self.masters if node.name == name)
 
     def make_leader(self, node, asked):
-        """A busy leader of 0.8.0 can lose its leadership at any time."""
+        """A busy leader can lose its leadership."""
         def leads():
             if self.leader(asked) is node:
                 return True
