@@ -164,6 +164,7 @@ libmaster_a_SOURCES += %D%/persist/order.c %D%/persist/order.h
 libmaster_a_SOURCES += %D%/persist/persister.c %D%/persist/persister.h
 libmaster_a_SOURCES += %D%/persist/probes.c
 libmaster_a_SOURCES += %D%/persist/queues.c
+libmaster_a_SOURCES += %D%/persist/edits.c %D%/persist/edits.h
 libmaster_a_SOURCES += %D%/persist/recheck.c %D%/persist/recheck.h
 libmaster_a_SOURCES += %D%/persist/state.c %D%/persist/state.h
 libmaster_a_SOURCES += %D%/persist/call_limits.c

@@ -119,10 +119,12 @@ struct ufs_write {
 	 * path whose owner, group, permissions and ACL it gets.  If those
 	 * cannot be set, the copy grants less than the original.
 	 *
-	 * An object gets its encryption key, type and metadata instead.  There
-	 * it may also be `path` itself, for the put, stage and publish of an
-	 * edited file (ufs/http/http_original.h). */
+	 * An object gets its encryption key, type and metadata instead
+	 * (ufs/http/http_original.h). */
 	const char *original;
+	/* For a put, stage and publish in an object store: the file is an edit
+	 * of `original`, which may be `path` itself, and may be missing. */
+	bool edits;
 	/* For a put, publish or new directory, if `given`: these replace the
 	 * inherited ACLs.  `access` is set before the group and the mode, so
 	 * its mask must admit only the owner.  Only a file's `access` may be an

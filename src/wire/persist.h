@@ -262,10 +262,10 @@ enum stage_mode {
  *   cleanup.
  * - `urgent`: a client is waiting for the operation.
  * - `source`, unless its id is 0: the put is for a hard link, and takes its
- *   data from this file version instead of a draft
- *   (core/namespace/links/links.h).
- * A move or a retried attribute change has only `source.version`: the file's
- * version in the storage before the first attempt, if it is known.
+ *   data from this file version (core/namespace/links/links.h).  Else a move or
+ *   a retried attribute change has `source.version`: the stored version before
+ *   the first attempt, if it is known.  The put of an edit has `source.path`:
+ *   the object whose encryption key, type and metadata it keeps.
  * - `condition`: requires the call carry_out_if, so that an older worker
  *   rejects the request instead of ignoring the condition.
  * - `links`: the mount has LINKS_OPTION.  Requires the call carry_out_links in

@@ -91,8 +91,9 @@ static void take(struct tool_write *t, char *value)
 		abort();
 	} else if (!strcmp(key, "to")) {
 		t->w.to = value;
-	} else if (!strcmp(key, "original")) {
+	} else if (!strcmp(key, "edits")) {
 		t->w.original = value;
+		t->w.edits = true;
 	} else if (!strcmp(key, "stage_dir")) {
 		t->w.stage_dir = value;
 	} else if (!strcmp(key, "receipt")) {

@@ -15,6 +15,7 @@
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/conditions/seen.h"
 #include "core/namespace/links/links.h"
+#include "master/persist/edits.h"
 #include "master/persist/recheck.h"
 #include "master/persist/refusals.h"
 #include "master/persist/step_graph.h"
@@ -374,6 +375,8 @@ void op_start(struct scheduled_op *s)
 	else if (req.again || v.kind == PERSIST_OP_MOVE)
 		req.source.version =
 			op_known_version(persister_tree(p), &v, &source);
+	if (!req.source.id)
+		req.source.path = edits_find_original(s, &v);
 	if (req.give_up && !s->tried && !s->hold.stage_tried) {
 		op_ended(s, &abandoned, 0);
 		return;

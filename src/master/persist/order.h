@@ -47,6 +47,13 @@ void order_add(struct order *o, struct order_entry *e, uint32_t mount,
 void order_remove(struct order *o, struct order_entry *e, order_fn freed,
 		  void *owner);
 
+/* Whether `a` was added before `b`. */
+static inline bool order_is_before(const struct order_entry *a,
+				   const struct order_entry *b)
+{
+	return a->number < b->number;
+}
+
 /* Whether a later entry waits for `e`, which must be unblocked. */
 bool order_blocks_others(const struct order_entry *e);
 /* Calls `each` for the earlier entries that `e` waits for, possibly twice for

@@ -50,7 +50,7 @@ int gcs_original_take(struct gcs_write *x, const char *answer)
 	x->original = object;
 	x->kms_key = original_key(object);
 	json_object_del(object, "kmsKeyName");
-	if (http_original_is_edited(x->http.w))
+	if (x->http.w->edits)
 		json_object_del(object, "customTime");
 	metadata = json_object_get(object, "metadata");
 	json_object_foreach_safe(metadata, next, name, value)

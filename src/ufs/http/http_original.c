@@ -22,7 +22,7 @@ bool http_original_drops(const struct ufs_write *w, const char *name)
 		"@(s3cmd|mc)-attrs", /* They contain both. */
 	};
 
-	if (!http_original_is_edited(w))
+	if (!w->edits)
 		return false;
 	for (size_t i = 0; i < ARRAY_SIZE(outdated); i++)
 		if (fnmatch(outdated[i], name, FNM_EXTMATCH | FNM_CASEFOLD) ==
@@ -37,8 +37,7 @@ bool http_original_seen(struct http_write *x, int code)
 	static _Atomic uint64_t quiet_until_ms;
 	const uint64_t now_ms = loop_now_ms(x->ufs->env.loop);
 
-	if (code && (!http_original_is_edited(x->w) ||
-		     (code != -ENOENT && code != -EACCES))) {
+	if (code && (!x->w->edits || (code != -ENOENT && code != -EACCES))) {
 		http_write_end(x, code);
 		return false;
 	}

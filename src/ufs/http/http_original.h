@@ -5,15 +5,7 @@
  */
 #pragma once
 
-#include <string.h>
-
 #include "ufs/http/http_write.h"
-
-/* Whether the put changes its original, rather than copies it. */
-static inline bool http_original_is_edited(const struct ufs_write *w)
-{
-	return w->original && strcmp(w->original, w->path) == 0;
-}
 
 /* Whether the write drops the user metadata `name`, which has no prefix.  An
  * edit outdates checksums and times. */

@@ -500,7 +500,7 @@ static void on_original_seen(struct http_step *s, int code)
 		return;
 	if (x->kept_incomplete)
 		http_original_warn_of_loss(&x->http);
-	if (http_original_is_edited(x->http.w)) {
+	if (x->http.w->edits) {
 		s3_upload(x);
 		return;
 	}

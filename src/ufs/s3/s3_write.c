@@ -33,7 +33,6 @@
 
 #include "base/mem.h"
 #include "runtime/secrets/crypto.h"
-#include "ufs/http/http_original.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
 #include "ufs/ufs_driver.h"
@@ -747,7 +746,7 @@ static void begin_put(struct s3_write *x)
 	struct ufs_write *w = x->http.w;
 	int rv = s3_check_path(&x->s3->ufs, w->path, &w->err);
 
-	x->new_attrs = !w->original || http_original_is_edited(w);
+	x->new_attrs = !w->original || w->edits;
 	if (!rv && w->stat.size > MAX_OBJECT && w->stat.size != UFS_SIZE_OPEN)
 		rv = err_set(
 			&w->err, -EFBIG,

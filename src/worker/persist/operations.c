@@ -69,6 +69,7 @@ struct operation {
 	struct storage_call op;
 	enum operation_state state;
 	char *target;
+	char *edited; /* the object that a put has changed, or NULL */
 	char **paths; /* the paths being deleted */
 	size_t n_paths;
 	struct ufs_stat source; /* the source of a move, as stat returned it */
@@ -93,6 +94,7 @@ static void operation_free(struct operation *s)
 		free(s->paths[--s->n_paths]);
 	free(s->paths);
 	free(s->target);
+	free(s->edited);
 	ufs_req_close(&s->op.query);
 	free(s);
 }
@@ -361,17 +363,6 @@ static void publish_staged(struct storage_call *op)
 				  op->exec->path));
 }
 
-/* Whether the put stores an append or a change in place in an object store.
- * Such a put requires the version that was edited. */
-static bool put_is_edit(const struct storage_call *op)
-{
-	const struct carry_out_request *req = op->exec->req;
-
-	return write_ops(op)->copy && S_ISREG(req->mode) && !req->source.id &&
-	       req->condition.kind == REQUIRES_VERSION &&
-	       !req->condition.implied;
-}
-
 static void put_entry(struct storage_call *op)
 {
 	const uint32_t mode = op->exec->req->mode;
@@ -380,8 +371,8 @@ static void put_entry(struct storage_call *op)
 	operation_enter(op, OPERATION_WRITING);
 	op->write.pull = pull_bytes;
 	op->write.gate = &execution_part_gate;
-	if (put_is_edit(op))
-		op->write.original = op->write.path;
+	op->write.original = operation_of(op)->edited;
+	op->write.edits = op->write.original != NULL;
 	if (op->exec->phase == PUT_STAGE)
 		storage_call_write(op, write_ops(op)->stage, on_staged);
 	else if (op->exec->phase == PUT_PUBLISH)
@@ -782,6 +773,10 @@ void execute_operation(struct execution *exec)
 	s->op.exec = exec;
 	if (req->target.len)
 		s->target = mem_strn(req->target.ptr, req->target.len);
+	if (req->source.path.len && !req->source.id &&
+	    exec->ufs->ops->write->copy)
+		s->edited =
+			mem_strn(req->source.path.ptr, req->source.path.len);
 	if (!(req->give_up && writes) &&
 	    !(req->again && !S_ISDIR(req->mode) && (copies || writes))) {
 		operation_begin(&s->op);

@@ -3,6 +3,8 @@
 import base64
 import json
 import os
+import subprocess
+import threading
 from collections.abc import Iterator
 
 import pytest
@@ -11,6 +13,8 @@ from test_pushback import count, mount
 from test_s3_checksums import driver_for, refuse
 from test_s3_copies import tagging
 
+import s3_gateway
+from acached import wait_for
 from amazon_s3 import AmazonS3, Reply, Request
 from azure_fakes import DATE, Fake, refusal
 from fileio import MIB, noise
@@ -81,9 +85,52 @@ def test_an_edit_keeps_them_and_an_overwrite_does_not(cluster, s3) -> None:
     assert SSE not in headers(s3, "replaced")
 
 
+@pytest.mark.parametrize("steps, name", [
+    ("echo more >>f; mv f g", "g"), ("mv f g; echo more >>g", "g"),
+    ("echo more >>f; mv f g; mv g h", "h"),
+    ("echo more >>f; mv f g; echo more >>g", "g"),
+    ("echo more >>f; mv f g; echo new >f", "g")])
+def test_an_edit_keeps_them_across_renames(cluster, s3, steps, name) -> None:
+    """The storage is slower than all the steps."""
+    done = threading.Event()
+    s3.put("f", b"old", KEPT)
+    top = mount(cluster, s3)
+    s3.before = lambda q: q.method in ("GET", "HEAD") or done.wait(60)
+    subprocess.run(["sh", "-ec", steps], cwd=top, check=True)
+    done.set()
+    cluster.fs("persist", "/d")
+    assert s3.get(name).startswith(b"oldmore") and headers(s3, name) == KEPT
+    assert "f" not in s3.keys() or SSE not in headers(s3, "f")
+
+
+def test_an_edit_keeps_them_under_a_conflict_name(cluster, s3) -> None:
+    def before(q: Request) -> None:
+        if q.operation == "put" and s3.get("f") == b"old":
+            s3.put("f", b"theirs", KEPT)
+    s3.put("f", b"old", KEPT)
+    s3.before = before
+    edit(mount(cluster, s3) / "f", 3)
+    cluster.fs("persist", "/d", check=False)
+    key, = wait_for("the conflict", lambda: s3.keys("f.conflict-"))
+    assert s3.get(key) == b"oldmore" and headers(s3, key) == KEPT
+
+
+def test_a_conditional_replacement_is_no_edit(cluster, s3) -> None:
+    s3.put("f", b"old", KEPT)
+    gateway = s3_gateway.Gateway(cluster)
+    cluster.mount_s3("/other", s3.name, s3.endpoint, "--writable")
+    etag = gateway.s3.head_object(Bucket="other", Key="f")["ETag"]
+    gateway.s3.meta.events.register(
+        "before-sign.s3.PutObject",
+        lambda request, **_: request.headers.add_header("If-Match", etag))
+    gateway.s3.put_object(Bucket="other", Key="f", Body=b"new")
+    cluster.fs("persist", "/other")
+    assert s3.get("f") == b"new" and SSE not in headers(s3, "f")
+
+
 def put_edit(s3, workdir, **options: str):
     made = driver_for(s3.endpoint, workdir).but(options)
-    return made.do("put", "f", file=made.file_of(b"new"), original="f")
+    return made.do("put", "f", file=made.file_of(b"new"), edits="f")
 
 
 @pytest.mark.parametrize("status, code, is_stored", [
@@ -125,7 +172,7 @@ def test_google(server, driver, size, value, kind) -> None:  # noqa: F811
     server.put("f", b"old", {"source": value, "md5": "1", "acached-tag": "1"})
     server.hooks["describe"] = describe
     server.hooks[kind] = lambda r: seen.append(r) or server.serve(r)
-    driver.put("f", DATA[:size], original="f")
+    driver.put("f", DATA[:size], edits="f")
     assert server.objects["f"].metadata == {"source": value,
                                             "acached-tag": "%016x" % 7}
     r, = seen
@@ -161,7 +208,7 @@ def test_azure(workdir, size) -> None:
         WriteDriver(Mount("abfs://c@account.dfs.core.windows.net", {
             "azure.endpoint": azure.url,
             "azure.key": base64.b64encode(b"test-only").decode()}),
-            workdir).put("f", DATA[:size], original="f")
+            workdir).put("f", DATA[:size], edits="f")
     assert [azure.writes[-1][name] for name in (
         "x-ms-blob-content-type", "x-ms-meta-source", "x-ms-meta-mtime")] == [
             "text/csv", "clinic", None]

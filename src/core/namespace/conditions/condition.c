@@ -84,6 +84,11 @@ void condition_before_commit(struct namespace *ns, uint32_t slot,
 		edit.kind = REQUIRES_LAST_PUT;
 	if (edit.kind != REQUIRES_NOTHING)
 		condition_add(ns, l, &edit);
+	if (edit.kind != REQUIRES_NOTHING &&
+	    namespace_has_format(ns, FORMAT_0_10))
+		own_of(ns, slot)->flags |= OWN_EDITED;
+	else if (!r->base)
+		own_of(ns, slot)->flags &= ~(uint32_t)OWN_EDITED;
 	if (write_type_waits(r->type))
 		return;
 	/* The data is acknowledged now, so it must survive a conflict. */

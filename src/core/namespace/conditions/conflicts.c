@@ -137,6 +137,33 @@ schema_bytes conflict_path(const struct namespace *ns, uint64_t op,
 	return (schema_bytes){ buf, len + n };
 }
 
+/* A renamed file has its old path in `to`.  One that has got a conflict name
+ * requires no version there, and takes after the object that has displaced it.
+ */
+schema_bytes persist_ops_edited_path(const struct namespace *ns,
+				     const struct persist_op_view *op)
+{
+	const size_t dir = dir_length(op->path);
+	const char *path = op->path.ptr, *infix;
+	struct persist_op_condition c;
+	uint64_t tag_op;
+	uint32_t slot;
+
+	if (op->kind != PERSIST_OP_PUT ||
+	    inode_lookup_ino(ns, op->ino, &slot) ||
+	    !own_has(ns, slot, OWN_EDITED))
+		return (schema_bytes){ "", 0 };
+	if (op->to.len)
+		return op->to;
+	infix = memmem(path + dir, op->path.len - dir, CONFLICT_INFIX,
+		       strlen(CONFLICT_INFIX));
+	if (!infix || infix == path + dir ||
+	    (persist_ops_condition(ns, op, &c, &tag_op) &&
+	     c.kind == REQUIRES_VERSION && !c.implied))
+		return op->path;
+	return (schema_bytes){ path, (size_t)(infix - path) };
+}
+
 schema_bytes persist_ops_conflict_path(const struct namespace *ns,
 				       const struct persist_op_view *op,
 				       char buf[CONFLICT_PATH])

@@ -42,6 +42,11 @@ schema_bytes persist_ops_conflict_path(const struct namespace *ns,
 				       const struct persist_op_view *op,
 				       char buf[CONFLICT_PATH]);
 
+/* For the put of an append or a change in place, returns the path of the object
+ * that was edited.  It is empty for any other operation. */
+schema_bytes persist_ops_edited_path(const struct namespace *ns,
+				     const struct persist_op_view *op);
+
 struct conflict {
 	uint64_t ino;
 	uint32_t mount;

@@ -65,6 +65,9 @@ enum own_flags {
 	/* The owner and mode are still those that were found, even if an
 	 * operation has set OWN_OWNER.  Never set before FORMAT_0_9. */
 	OWN_ACCESS_FOUND = 1024,
+	/* The file's content is an edit of a stored object, whose encryption
+	 * and metadata its put keeps.  Never set before FORMAT_0_10. */
+	OWN_EDITED = 1 << 12,
 	/* As ATTR_CTIME_IS_MTIME.  `ctime_ns` is still the master's time, by
 	 * which write-back is ordered. */
 	OWN_CTIME_IS_MTIME = 1 << 13,
