@@ -31,8 +31,10 @@ static inline bool ufs_write_may_publish(struct ufs_write *w)
 static inline int ufs_write_check(struct ufs_write *w,
 				  const struct ufs_version *found)
 {
-	const struct ufs_condition *c = &w->condition;
+	struct ufs_condition *c = &w->condition;
 
+	if (c->lenient && c->kind == UFS_IF_VERSION && !found)
+		c->kind = UFS_IF_ABSENT;
 	if (c->kind == UFS_ALWAYS || (c->kind == UFS_IF_ABSENT && !found) ||
 	    (c->kind == UFS_IF_VERSION && found &&
 	     ufs_version_equal(found, &c->version)))

@@ -63,6 +63,13 @@ struct ufs_pull {
  * created the target, a put or copy succeeds and returns that version.  A tag
  * must therefore never be reused for different content.  A repeated rename
  * finds no source and fails with -ENOENT.
+ *
+ * A `lenient` condition only protects another writer's file, and must not slow
+ * down or stop the write.  The driver changes its kind to UFS_IF_ABSENT if the
+ * target is missing, and to UFS_ALWAYS if the storage cannot check it.  If the
+ * data would have to be sent again for that, the driver may return ERR_CONFLICT
+ * instead.  The check may precede the last request if an atomic one would cost
+ * the upload its parallel parts.
  */
 struct ufs_condition {
 	enum ufs_condition_kind {
@@ -71,6 +78,7 @@ struct ufs_condition {
 		UFS_IF_VERSION, /* a missing target is a conflict too */
 	} kind;
 	struct ufs_version version; /* for UFS_IF_VERSION */
+	bool lenient;
 };
 
 /* A POSIX or NFSv4 ACL as Linux shows it, or none if `len` is 0. */
@@ -210,10 +218,24 @@ static inline uint32_t ufs_mode_without_group(uint32_t mode)
 	return (mode & ~UINT32_C(077)) | both << 3 | both;
 }
 
+/* Whether a lenient condition was dropped, because the storage cannot check it.
+ */
+static inline bool ufs_condition_is_waived(const struct ufs_condition *c)
+{
+	return c->lenient && c->kind == UFS_ALWAYS;
+}
+
+/* Whether there is a condition that must hold exactly as it is given. */
+static inline bool ufs_condition_is_strict(const struct ufs_condition *c)
+{
+	return !c->lenient && c->kind != UFS_ALWAYS;
+}
+
 /* Whether an object store keeps the tag in the new object's metadata. */
 static inline bool ufs_write_is_tagged(const struct ufs_write *w)
 {
-	return w->tagged || w->condition.kind != UFS_ALWAYS;
+	return w->tagged || w->condition.lenient ||
+	       w->condition.kind != UFS_ALWAYS;
 }
 
 typedef void (*ufs_write_fn)(struct ufs *u, struct ufs_write *w,
@@ -235,8 +257,8 @@ struct ufs_write_ops {
 	 * creates no directory.  The size must be known, and not 0.  Returns
 	 * -EOPNOTSUPP if this file needs an ordinary put.
 	 *
-	 * The condition need not hold yet, but should be the one that `publish`
-	 * will get, because GCS cannot change it later.
+	 * The condition need not hold yet.  Unless it is lenient, it should be
+	 * the one that `publish` will get, because GCS cannot change it later.
 	 */
 	ufs_write_fn stage;
 	/* For smaller files, staging costs notably more than a put. */

@@ -179,6 +179,14 @@ class GoogleBucket(http.server.ThreadingHTTPServer):
     def media(self, r: Request) -> Reply:
         return self.put(r.key, r.body)
 
+    def multipart(self, r: Request) -> Reply:
+        boundary = b"\r\n--" + r.headers.get_boundary("").encode()
+        text, body = [part.partition(b"\r\n\r\n")[2] for part in
+                      (b"\r\n" + r.body).split(boundary)[1:3]]
+        about = json.loads(text)
+        assert "crc32c=" + about["crc32c"] == crc32c_field(body)
+        return self.put(r.key, body, about["metadata"])
+
     def resumable(self, r: Request) -> Reply:
         name = str(next(self.numbers))
         self.sessions[name] = Upload(

@@ -10,8 +10,10 @@
  */
 
 #include <errno.h>
+#include <stdlib.h>
 #include <sys/stat.h>
 
+#include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/conditions/seen.h"
 #include "core/namespace/links/links.h"
@@ -172,9 +174,11 @@ static bool awaits_guard(struct scheduled_op *s,
 }
 
 /* Moves further deletes from their queue into the batch, and stores their paths
- * in `others`.  Returns their number. */
+ * in `others` and their implied conditions in `conditions`.  Returns their
+ * number. */
 static size_t collect_deletes(struct persister *p, struct persist_storage *st,
-			      struct list *ops, schema_bytes *others)
+			      struct list *ops, schema_bytes *others,
+			      struct persist_op_condition *conditions)
 {
 	size_t n = 0, bytes = 0;
 	struct scheduled_op *s;
@@ -192,8 +196,10 @@ static size_t collect_deletes(struct persister *p, struct persist_storage *st,
 		    !is_admitted(s, &v, &(struct persist_op_condition){ 0 }))
 			continue;
 		list_push_back(ops, link);
+		if (!persist_ops_seen(persister_tree(p), &v, &conditions[n]))
+			conditions[n] = (struct persist_op_condition){ 0 };
+		bytes += v.path.len + conditions[n].version.len;
 		others[n++] = v.path;
-		bytes += v.path.len;
 	}
 	if (list_empty(&st->queues[QUEUE_DELETES]))
 		st->next_deletes_ms = persister_now_ms(p) + DELETES_MS;
@@ -311,6 +317,31 @@ static void op_await_worker(struct scheduled_op *s)
 			  0);
 }
 
+/* A batch without any condition suits every worker.  One that has refused the
+ * conditions of a batch gets one file at a time. */
+static void op_send_deletes(struct scheduled_op *s, struct known_worker *k,
+			    struct list *ops, struct carry_out_request *req)
+{
+	struct persist_op_condition *conditions =
+		mem_array(PERSIST_BATCH, sizeof(*conditions));
+	schema_bytes others[PERSIST_BATCH];
+
+	if (calls_checks_batches(s->p, k) &&
+	    (req->condition.implied || !req->condition.kind))
+		req->others = (schema_bytes_array){
+			others, collect_deletes(s->p, s->storage, ops, others,
+						conditions)
+		};
+	for (size_t i = 0; i < req->others.n; i++)
+		if (conditions[i].kind)
+			req->other_conditions =
+				(schema_persist_op_condition_array){
+					conditions, req->others.n
+				};
+	calls_begin(s->p, k, ops, req);
+	free(conditions);
+}
+
 static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 		    struct known_worker *k, struct carry_out_request req)
 {
@@ -321,11 +352,11 @@ static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 	req.acls = stored_acls_for_put(s->p->o.loader, v, &acls);
 	list_init(&ops);
 	list_push_back(&ops, &s->link);
-	if (op_is_batchable(s))
-		req.others = (schema_bytes_array){
-			others, collect_deletes(s->p, s->storage, &ops, others)
-		};
-	else if (s->kind == PERSIST_OP_DELETE_TREE)
+	if (op_is_batchable(s)) {
+		op_send_deletes(s, k, &ops, &req);
+		return;
+	}
+	if (s->kind == PERSIST_OP_DELETE_TREE)
 		req.others =
 			(schema_bytes_array){ others,
 					      steps_list_spared(s, v, others) };
@@ -334,6 +365,20 @@ static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 			(schema_bytes_array){ others,
 					      steps_list_spared(s, v, others) };
 	calls_begin(s->p, k, &ops, &req);
+}
+
+/* Sets the implied condition, if there is one.  A put that overtakes a removal
+ * finds the name in use. */
+static void imply_condition(struct scheduled_op *s,
+			    const struct persist_op_view *v,
+			    struct persist_op_condition *c)
+{
+	if (!persist_ops_seen(persister_tree(s->p), v, c))
+		return;
+	if (s->hold.overtakes && c->kind == REQUIRES_ABSENT)
+		*c = (struct persist_op_condition){ 0 };
+	else if (s->target_has_vanished)
+		c->kind = REQUIRES_ABSENT;
 }
 
 void op_start(struct scheduled_op *s)
@@ -347,6 +392,7 @@ void op_start(struct scheduled_op *s)
 	struct file_strings source;
 	struct known_worker *k;
 	struct persist_op_view v;
+	struct staged draft;
 
 	if (!persist_ops_get(persister_tree(p), s->number, &v)) {
 		op_forget(s);
@@ -383,6 +429,7 @@ void op_start(struct scheduled_op *s)
 	}
 	if (req.give_up)
 		req.stage = STAGE_NONE;
+	draft = v.staged;
 	if (req.receipt.len)
 		v.staged = any;
 	if (!req.give_up && claims_is_lost(p, &v.staged)) {
@@ -404,9 +451,10 @@ void op_start(struct scheduled_op *s)
 	if (!req.give_up && !req.stage &&
 	    (is_held(s, &v) || !is_admitted(s, &v, &req.condition)))
 		return;
-	if (!req.condition.kind && s->kind != PERSIST_OP_DELETE &&
-	    persist_ops_seen(persister_tree(p), &v, &req.condition) &&
-	    s->hold.overtakes && req.condition.kind == REQUIRES_ABSENT)
-		req.condition = (struct persist_op_condition){ 0 };
+	if (!req.condition.kind)
+		imply_condition(s, &v, &req.condition);
+	/* After a failed condition the worker compares the bytes. */
+	if (req.condition.implied && req.receipt.len && !req.give_up)
+		req.staged = draft;
 	op_send(s, &v, k, req);
 }

@@ -11,6 +11,10 @@
  * call is never renewed.  Its operations pause until the last renewal has
  * expired and all requests sent under it have taken effect (wire/persist.h).
  * No pause is needed if the worker never received the token.
+ *
+ * A worker before 0.10.0 treats the implied condition of a put or move as an
+ * explicit one, which destroys nothing either.  It refuses carry_out_seen, and
+ * then gets single deletes with the explicit conditions that it knows.
  */
 
 #include <assert.h>
@@ -42,6 +46,9 @@ struct op_executor {
 	 * worker has not received the token. */
 	uint64_t clear_ms;
 	uint64_t avoid_until_ms;
+	/* The process that has refused carry_out_seen, by its `life`. */
+	bool was_old;
+	uint64_t old_life;
 	struct list calls;
 	unsigned n_calls;
 };
@@ -58,6 +65,8 @@ struct persist_call {
 	bool abandons, stages, publishes;
 	/* A file hides a link of its name, so any worker can upload one. */
 	bool needs_links;
+	bool is_implied;  /* The first operation has an implied condition. */
+	bool checks_seen; /* It is a carry_out_seen. */
 };
 
 /* Lease times use the real clock instead of the loop's cached time, because the
@@ -152,6 +161,13 @@ void calls_avoid(struct persister *p, uint32_t worker)
 	executor_of(p, worker)->avoid_until_ms = persister_now_ms(p) + AVOID_MS;
 }
 
+bool calls_checks_batches(struct persister *p, const struct known_worker *k)
+{
+	const struct op_executor *c = executor_of(p, k->id);
+
+	return !c->was_old || c->old_life != k->life;
+}
+
 /* ---- calls ---- */
 
 /* The worker cannot use the new token before it has renewed its lease. */
@@ -235,7 +251,7 @@ static void record_result(struct scheduled_op *s, struct persist_op_end end,
 		end.mode = v.mode;
 		end.length = v.length;
 	}
-	if (s->copy && end.result == PERSIST_OP_DONE && !end.version.len) {
+	if (s->copy && end.result == PERSIST_OP_DONE && !end.was.len) {
 		end.was = (schema_bytes){ s->copy->was, s->copy->was_len };
 		end.version = (schema_bytes){ s->copy->version,
 					      s->copy->version_len };
@@ -256,19 +272,99 @@ static void record_refusal(struct scheduled_op *s, const struct err *err,
 	op_ended(s, &end, clear_ms);
 }
 
+/* Whether the `index`th delete of the call has left its file, because that was
+ * another writer's.  `next` is the position in the reply's list. */
+static bool delete_is_kept(const struct persist_call *call,
+			   const struct carry_out_reply *r, uint32_t index,
+			   size_t *next)
+{
+	if (!call->checks_seen)
+		return call->is_implied &&
+		       (r->trouble ? r->trouble == EEXIST &&
+					     r->end.result == PERSIST_OP_REFUSED
+				   : r->end.result == PERSIST_OP_ABANDONED);
+	if (r->trouble || *next == r->kept.n || r->kept.at[*next] != index)
+		return false;
+	++*next;
+	return true;
+}
+
+/* Applies a reply that reports no failure. */
+static void op_take_reply(struct scheduled_op *s,
+			  const struct persist_call *call,
+			  const struct carry_out_reply *r, uint64_t clear_ms)
+{
+	const bool conflicts = r->end.result == PERSIST_OP_CONFLICT;
+
+	if (conflicts && s->condition_is_admitted) {
+		op_set_receipt(s, (schema_bytes){ 0 });
+		op_failed(s, EAGAIN,
+			  "another writer has just changed the object",
+			  clear_ms);
+	} else if (conflicts && call->is_implied && !r->end.mode) {
+		op_set_receipt(s, (schema_bytes){ 0 });
+		s->target_has_vanished = true;
+		s->clear_ms = clear_ms;
+		op_schedule(s, 0);
+	} else if (r->staged) {
+		op_staged(s, r->receipt);
+	} else {
+		record_result(s, r->end, clear_ms);
+	}
+}
+
+static void call_end(struct persist_call *call)
+{
+	struct persister *p = call->p;
+
+	list_remove(&call->link);
+	call->executor->n_calls--;
+	slots_release(&call->storage->slots, call->executor->id);
+	p->calls--;
+	free(call);
+	persister_wake(p);
+}
+
+/* The worker does not know carry_out_seen, and has done nothing. */
+static void call_requeue(struct persist_call *call)
+{
+	struct op_executor *c = call->executor;
+	struct list *link;
+
+	c->was_old = true;
+	c->old_life = workers_get(call->p->o.workers, c->id)->life;
+	calls_avoid(call->p, c->id);
+	while ((link = list_pop_front(&call->ops))) {
+		struct scheduled_op *s =
+			list_entry(link, struct scheduled_op, link);
+
+		s->call = NULL;
+		op_schedule(s, 0);
+	}
+	call_end(call);
+}
+
 static void on_executed(struct rpc_pending *pending, int code,
 			const void *reply)
 {
 	struct persist_call *call =
 		container_of(pending, struct persist_call, pending);
 	static const struct carry_out_reply unstaged = { .staged = true };
+	static const struct persist_op_end kept = {
+		.result = PERSIST_OP_CONFLICT
+	};
 	const struct carry_out_reply *r = reply;
 	struct persister *p = call->p;
 	uint64_t clear_ms = call->clear_ms;
 	struct err err = { 0 };
 	struct scheduled_op *s;
 	struct list *link;
+	size_t next_kept = 0;
 
+	if (code == -EOPNOTSUPP && pending->answered && call->checks_seen) {
+		call_requeue(call);
+		return;
+	}
 	if (code == -EOPNOTSUPP && pending->answered && call->stages) {
 		r = &unstaged;
 		code = 0;
@@ -293,40 +389,61 @@ static void on_executed(struct rpc_pending *pending, int code,
 		calls_avoid(p, call->executor->id);
 	else if (!call->stages || r->receipt.len)
 		metric_add(METRIC_persisted_bytes, call->bytes);
-	while ((link = list_pop_front(&call->ops))) {
+	for (uint32_t i = 0; (link = list_pop_front(&call->ops)); i++) {
 		s = list_entry(link, struct scheduled_op, link);
 		assert(s->state == PERSIST_RUNNING && s->call == call);
 		s->call = NULL;
-		if (!code && r->trouble &&
-		    r->end.result == PERSIST_OP_REFUSED &&
-		    refusals_may_end(persister_tree(p), s->number)) {
+		if (!code && s->kind == PERSIST_OP_DELETE &&
+		    delete_is_kept(call, r, i, &next_kept)) {
+			op_ended(s, &kept, clear_ms);
+		} else if (!code && r->trouble &&
+			   r->end.result == PERSIST_OP_REFUSED &&
+			   refusals_may_end(persister_tree(p), s->number)) {
 			record_refusal(s, &err, clear_ms);
 		} else if (call->publishes && err.code == -ESTALE) {
 			op_set_receipt(s, (schema_bytes){ 0 });
 			op_failed(s, EAGAIN, err.msg, clear_ms);
-		} else if (!err.code && s->condition_is_admitted &&
-			   r->end.result == PERSIST_OP_CONFLICT) {
-			op_set_receipt(s, (schema_bytes){ 0 });
-			op_failed(s, EAGAIN,
-				  "another writer has just changed the object",
-				  clear_ms);
-		} else if (!err.code && r->staged) {
-			op_staged(s, r->receipt);
 		} else if (err.code) {
 			if (!code && r->copied && !p->stopped)
 				steps_op_copied(s);
 			note_failed_move(s, code ? NULL : &r->end, clear_ms);
 			op_failed(s, (uint32_t)-err.code, err.msg, clear_ms);
 		} else {
-			record_result(s, r->end, clear_ms);
+			op_take_reply(s, call, r, clear_ms);
 		}
 	}
-	list_remove(&call->link);
-	call->executor->n_calls--;
-	slots_release(&call->storage->slots, call->executor->id);
-	p->calls--;
-	free(call);
-	persister_wake(p);
+	call_end(call);
+}
+
+static const struct rpc_method *call_method(const struct persist_call *call,
+					    const struct carry_out_request *req)
+{
+	if (call->checks_seen)
+		return RPC_WORKER_METHOD(carry_out_seen);
+	if (call->stages || call->publishes)
+		return RPC_WORKER_METHOD(carry_out_staged);
+	if (call->needs_links)
+		return RPC_WORKER_METHOD(carry_out_links);
+	return req->condition.kind ? RPC_WORKER_METHOD(carry_out_if)
+				   : RPC_WORKER_METHOD(carry_out);
+}
+
+/* A worker before 0.10.0 gets a delete with the nearest explicit condition. */
+static void call_choose_check(struct persist_call *call,
+			      const struct known_worker *k,
+			      struct carry_out_request *req)
+{
+	call->is_implied = req->condition.implied;
+	if (req->kind != PERSIST_OP_DELETE)
+		return;
+	if (calls_checks_batches(call->p, k)) {
+		call->checks_seen = call->is_implied || req->other_conditions.n;
+		return;
+	}
+	assert(!req->others.n);
+	req->condition.implied = false;
+	if (call->is_implied && req->condition.kind == REQUIRES_ABSENT)
+		req->condition.kind = REQUIRES_NO_LOSS;
 }
 
 void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
@@ -349,7 +466,8 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 		.pending.fd = -1,
 		.token = c->token,
 		.clear_ms = c->clear_ms,
-		.bytes = req->staged.draft ? req->length : 0,
+		.bytes = req->staged.draft && !req->receipt.len ? req->length
+								: 0,
 		.abandons = req->give_up,
 		.stages = req->stage != STAGE_NONE,
 		.publishes = req->receipt.len && !req->give_up,
@@ -375,13 +493,9 @@ void calls_begin(struct persister *p, struct known_worker *k, struct list *ops,
 	namespace_totals(persister_tree(p), &totals);
 	req->permit = c->token;
 	req->tag = tag_of_op(totals.uuid, req->tag);
-	rpc_call(peer_rpc(&k->peer),
-		 call->stages || call->publishes
-			 ? RPC_WORKER_METHOD(carry_out_staged)
-		 : call->needs_links   ? RPC_WORKER_METHOD(carry_out_links)
-		 : req->condition.kind ? RPC_WORKER_METHOD(carry_out_if)
-				       : RPC_WORKER_METHOD(carry_out),
-		 &call->pending, req, on_executed);
+	call_choose_check(call, k, req);
+	rpc_call(peer_rpc(&k->peer), call_method(call, req), &call->pending,
+		 req, on_executed);
 }
 
 void calls_cancel_all(struct persister *p)

@@ -159,6 +159,8 @@ struct scheduled_op {
 	bool checks_version;        /* a conditional delete */
 	bool journal_only;          /* as in struct persist_op_view */
 	bool condition_is_admitted; /* the attempt's, by options.admit */
+	/* A worker before 0.10.0 has taken that for a conflict. */
+	bool target_has_vanished;
 	bool awaited; /* a `persist` call waits, or has waited, for it */
 	bool urgent;  /* and that call waits for little else */
 	/* All operations that block it are awaited too. */
@@ -311,6 +313,8 @@ struct scheduled_op *slots_unpark(struct persist_slots *s);
 struct known_worker *calls_choose(struct persister *p,
 				  const struct staged *staged, uint32_t mount);
 /* Makes calls_choose() prefer other workers for a while. */
+/* Whether the worker may be able to check the conditions of a batch. */
+bool calls_checks_batches(struct persister *p, const struct known_worker *k);
 void calls_avoid(struct persister *p, uint32_t worker);
 /* Sends `req` to the worker, and takes over the list of the operations that it
  * describes.  Sets the request's fencing token, and turns the operation number

@@ -96,9 +96,9 @@ bool gcs_multipart_suits(const struct gcs_write *x)
 {
 	const struct ufs_write *w = x->http.w;
 
-	return w->condition.kind == UFS_ALWAYS && w->stat.size > PART_BYTES &&
-	       multipart_is_allowed(x) && !multipart_is_paused(x->gcs) &&
-	       gcs_original_fits_headers(x);
+	return !ufs_condition_is_strict(&w->condition) &&
+	       w->stat.size > PART_BYTES && multipart_is_allowed(x) &&
+	       !multipart_is_paused(x->gcs) && gcs_original_fits_headers(x);
 }
 
 /* Whether the step has failed in a way that the JSON API might not. */
@@ -358,6 +358,17 @@ bool gcs_multipart_read_receipt(struct gcs_write *x)
 
 /* ---- the completion ---- */
 
+/* A completion with a condition is repeated only after another check. */
+static bool completion_is_repeated(struct http_step *s, int code)
+{
+	const struct http_publish *p = &s->write->publish;
+	const int status = multipart_status(s);
+
+	return code == -EIO && http_publish_is_checked_before(s->write) &&
+	       (!status || status == 200 || http_status_is_transient(status)) &&
+	       (p->throttled.resend || p->attempt + 1 < HTTP_PUBLISH_ATTEMPTS);
+}
+
 static void on_upload_completed(struct http_step *s, int code)
 {
 	struct ufs_write *w = s->write->w;
@@ -368,6 +379,10 @@ static void on_upload_completed(struct http_step *s, int code)
 		w->version = gcs_step_of(s)->generation;
 	else if (!code)
 		code = err_set(&w->err, -EIO, "the response has no generation");
+	if (completion_is_repeated(s, code)) {
+		http_publish_sent(s->write, code, false);
+		return;
+	}
 	/* Staged parts are worth another attempt after a server error. */
 	if (!multipart_is_refused(s, code) ||
 	    (w->receipt && http_status_is_transient(multipart_status(s)))) {
@@ -384,7 +399,7 @@ static struct http_step *multipart_completion(struct gcs_write *x)
 	struct http_step *s = multipart_step(x, "POST", GCS_XML_COMPLETE);
 	const struct gcs_multipart *m = &x->multipart;
 
-	assert(x->http.w->condition.kind == UFS_ALWAYS);
+	assert(!ufs_condition_is_strict(&x->http.w->condition));
 	text_addf(&s->query, "uploadId=%s", m->id.at);
 	http_step_add(s, "Content-Type", "application/xml");
 	text_add(&s->body, "<CompleteMultipartUpload>");
@@ -407,12 +422,15 @@ static void multipart_complete(struct http_write *http)
 	http_step_start(s, on_upload_completed);
 }
 
-/* A write that has gained a condition since it was staged needs a session. */
+/* A completion takes no condition, so a lenient one is checked before it.  A
+ * write that has gained a strict one since it was staged needs a session. */
 void gcs_multipart_publish(struct gcs_write *x)
 {
 	x->http.publish.send = multipart_complete;
 	x->http.publish.ended = multipart_end;
-	if (x->http.w->condition.kind == UFS_ALWAYS)
+	x->http.publish.omitted = true;
+	x->http.publish.once = false;
+	if (!ufs_condition_is_strict(&x->http.w->condition))
 		http_publish_start(&x->http);
 	else
 		http_publish_gone(&x->http);

@@ -3,13 +3,13 @@
  * API.
  *
  * A small file is uploaded in one request, and a larger one in parallel parts
- * (gcs_multipart.h).  If the write has a condition or the server refuses parts,
- * the file is sent as sequential chunks of a resumable upload session.  The
- * last request creates the object; it carries the CRC32C of the whole file,
- * which the server verifies first.  Even a small conditional upload uses a
- * session, because it must store the write's tag (ufs_write.h) in the object's
- * metadata. A copy repeats the rewrite request until the server reports that it
- * is done.
+ * (gcs_multipart.h).  If the write has a strict condition or the server refuses
+ * parts, the file is sent as sequential chunks of a resumable upload session.
+ * The last request creates the object; it carries the CRC32C of the whole file,
+ * which the server verifies first.  A small conditional upload must store the
+ * write's tag (ufs_write.h) in the object's metadata.  It uses a session, or
+ * one request with two MIME parts if the condition is lenient.  A copy repeats
+ * the rewrite request until the server reports that it is done.
  *
  * A staged session lacks only its last chunk.  All other chunks must be
  * multiples of 256 KiB, so the receipt holds up to that much of the file.
@@ -18,12 +18,15 @@
  * already has.  A failed upload cancels its session.  The session of a crashed
  * process cannot be found again; it is invisible, and expires after a week.
  */
+#include <endian.h>
 #include <errno.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/crc32c.h"
 #include "base/mem.h"
 #include "codec/base64.h"
 #include "codec/url.h"
@@ -141,15 +144,14 @@ static void publish_by(struct gcs_write *x, void (*send)(struct http_write *x))
 {
 	x->http.publish.send = send;
 	x->http.publish.inspect = inspect_target;
-	x->http.publish.enforced = x->gcs->config.google;
+	x->http.publish.enforced =
+		x->gcs->config.google && !x->http.publish.omitted;
 	http_publish_start(&x->http);
 }
 
-/* Sets `resource` to the original's metadata and the write's tag. */
-static void set_resource(struct gcs_write *x)
+/* Adds the write's tag to `object`, stores it in `resource`, and frees it. */
+static void set_resource_to(struct gcs_write *x, json_t *object)
 {
-	json_t *object =
-		x->original ? json_deep_copy(x->original) : json_object();
 	char tag[HTTP_TAG_TEXT];
 
 	http_publish_tag(x->http.w, tag);
@@ -161,10 +163,27 @@ static void set_resource(struct gcs_write *x)
 	json_decref(object);
 }
 
+/* Sets `resource` to the original's metadata and the write's tag. */
+static void set_resource(struct gcs_write *x)
+{
+	set_resource_to(x, x->original ? json_deep_copy(x->original)
+				       : json_object());
+}
+
+/* A session cannot change its condition, so a staged one gets no lenient one.
+ */
+static const struct ufs_condition *condition_to_send(const struct gcs_write *x)
+{
+	static const struct ufs_condition none;
+	const struct ufs_condition *c = &x->http.w->condition;
+
+	return c->lenient && (x->http.stages || x->http.w->receipt) ? &none : c;
+}
+
 static void add_condition(struct http_step *s)
 {
 	const struct gcs_write *x = gcs_write_of(s);
-	const struct ufs_condition *c = &x->http.w->condition;
+	const struct ufs_condition *c = condition_to_send(x);
 
 	if (http_write_is_tagged(&x->http) || x->original)
 		text_add(&s->body, x->resource);
@@ -189,7 +208,7 @@ static char *condition_text(const struct ufs_condition *c)
 /* Its lines are the session, its condition, the CRC so far, and the tail. */
 static void write_receipt(struct gcs_write *x)
 {
-	char *condition = condition_text(&x->http.w->condition);
+	char *condition = condition_text(condition_to_send(x));
 	struct text t = { 0 };
 
 	text_addf(&t, "%s\n%s\n%" PRIx32 "\n", x->session, condition, x->crc);
@@ -207,7 +226,7 @@ static bool read_receipt(struct gcs_write *x)
 
 	if (!rest || strncmp(session, "/upload/", strlen("/upload/")) != 0)
 		return false;
-	wanted = condition_text(&x->http.w->condition);
+	wanted = condition_text(condition_to_send(x));
 	x->same_condition = strcmp(condition, wanted) == 0;
 	free(wanted);
 	x->crc = (uint32_t)strtoul(crc, NULL, 16);
@@ -411,6 +430,71 @@ static void on_original_seen(struct http_step *s, int code)
 		begin_upload(gcs_write_of(s));
 }
 
+static void on_related_sent(struct http_step *s, int code)
+{
+	if (!code)
+		code = take_version(gcs_write_of(s), s->answer.at,
+				    s->write->w->stat.size);
+	upload_sent(s->write, code);
+}
+
+/* Sends the metadata and the content as the parts of one body. */
+static void send_related(struct http_write *http)
+{
+	const struct ufs_pull *bytes = &http->publish.part->bytes;
+	struct http_step *s = http_step_new(http, "POST", http->w->path);
+	uint64_t number = http->w->tag;
+	char boundary[32];
+
+	do
+		snprintf(boundary, sizeof(boundary), "part%016" PRIx64,
+			 number++);
+	while (bytes->len &&
+	       memmem(bytes->buf, bytes->len, boundary, strlen(boundary)));
+	address_upload(s, "multipart");
+	http_step_add(s, "Content-Type", "multipart/related; boundary=%s",
+		      boundary);
+	text_addf(&s->body, "--%s\r\nContent-Type: application/json\r\n\r\n",
+		  boundary);
+	add_condition(s);
+	text_addf(&s->body,
+		  "\r\n--%s\r\nContent-Type: application/octet-stream\r\n\r\n",
+		  boundary);
+	if (bytes->len)
+		text_addn(&s->body, bytes->buf, bytes->len);
+	text_addf(&s->body, "\r\n--%s--\r\n", boundary);
+	http_step_publishes(s);
+	http_step_start(s, on_related_sent);
+}
+
+/* The server verifies the CRC32C that the metadata states. */
+static void publish_related(struct ufs_part *part)
+{
+	struct gcs_write *x =
+		container_of(part->parts, struct gcs_write, http.parts);
+	const uint32_t crc =
+		htobe32(crc32c(0, part->bytes.buf, part->bytes.len));
+	struct text text = { 0 };
+
+	base64_add(&text, &crc, sizeof(crc), false);
+	set_resource_to(x, json_pack("{ssss}", "crc32c", text.at, "contentType",
+				     "application/octet-stream"));
+	text_close(&text);
+	x->http.publish.part = part;
+	publish_by(x, send_related);
+}
+
+static void upload_with_metadata(struct gcs_write *x)
+{
+	struct ufs_parts *parts = &x->http.parts;
+
+	parts->size = x->http.w->stat.size;
+	parts->part_size = WHOLE_BYTES;
+	parts->send = publish_related;
+	parts->ended = http_write_on_parts_ended;
+	ufs_parts_start(parts);
+}
+
 static void gcs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 {
 	struct gcs_write *x = gcs_write_new(u, w, done);
@@ -419,10 +503,13 @@ static void gcs_put(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 		return;
 	if (w->original)
 		describe(x, w->original, GCS_KEPT_MEMBERS, on_original_seen);
-	else if (w->condition.kind == UFS_ALWAYS && w->stat.size <= WHOLE_BYTES)
-		send_chunks(x, w->stat.size);
-	else
+	else if (w->stat.size > WHOLE_BYTES ||
+		 ufs_condition_is_strict(&w->condition))
 		begin_upload(x);
+	else if (w->condition.lenient)
+		upload_with_metadata(x);
+	else
+		send_chunks(x, w->stat.size);
 }
 
 static void gcs_stage(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
@@ -443,7 +530,8 @@ static void send_tail(struct http_write *http)
 {
 	struct gcs_write *x = container_of(http, struct gcs_write, http);
 
-	if (!x->same_condition && http->w->condition.kind != UFS_ALWAYS) {
+	if (!x->same_condition &&
+	    ufs_condition_is_strict(&http->w->condition)) {
 		http_publish_gone(http);
 		return;
 	}
@@ -464,6 +552,7 @@ static void gcs_publish(struct ufs *u, struct ufs_write *w, ufs_written_fn done)
 	if (!set_key(x, w->path, ""))
 		return;
 	x->http.publish.once = true;
+	x->http.publish.omitted = w->condition.lenient;
 	x->http.publish.ended = http_write_end;
 	x->http.publish.inspect = inspect_target;
 	if (gcs_multipart_read_receipt(x))

@@ -43,6 +43,7 @@ void http_publish_start(struct http_write *x)
 
 void http_publish_sent(struct http_write *x, int code, bool refused)
 {
+	x->publish.refusals += refused && !x->publish.omitted;
 	refused |= code == -EIO && !x->publish.once &&
 		   http_publish_is_checked_before(x);
 	if (!code || code == -ECANCELED || !refused ||
@@ -76,13 +77,48 @@ static bool is_own_attempt(const struct ufs_write *w, const struct ufs_stat *st,
 	return tag && strcmp(tag, ours) == 0 && st->size == w->stat.size;
 }
 
+static bool publish_may_send(const struct http_publish *p)
+{
+	return p->attempt < (p->once ? 1 : HTTP_PUBLISH_ATTEMPTS);
+}
+
+/* Continues a write with a lenient condition whose target cannot be inspected.
+ * A version is tried twice, since S3 servers differ in how they quote it.  The
+ * last attempt finds out whether the target has vanished. */
+static void publish_blindly(struct http_write *x)
+{
+	struct http_publish *p = &x->publish;
+	struct ufs_condition *c = &x->w->condition;
+
+	if (p->omitted)
+		c->kind = UFS_ALWAYS;
+	if (p->gone) {
+		publish_end(x, ufs_write_stale(x->w));
+	} else if (c->kind != UFS_ALWAYS && p->refusals &&
+		   (c->kind == UFS_IF_ABSENT || !publish_may_send(p))) {
+		publish_end(x, err_set(&x->w->err, ERR_CONFLICT,
+				       "another writer has changed it in the "
+				       "storage"));
+	} else if (publish_may_send(p)) {
+		if (c->kind == UFS_IF_VERSION && p->refusals > 1)
+			c->kind = UFS_IF_ABSENT;
+		p->send(x);
+	} else {
+		x->w->err = p->refusal;
+		publish_end(x, p->refusal.code);
+	}
+}
+
 void http_publish_seen(struct http_write *x, int code,
 		       const struct ufs_stat *st, const char *tag)
 {
 	struct http_publish *p = &x->publish;
 	struct ufs_write *w = x->w;
+	const enum ufs_condition_kind sent = w->condition.kind;
 
-	if (code && code != -ENOENT) {
+	if (code == -EACCES && p->send && w->condition.lenient) {
+		publish_blindly(x);
+	} else if (code && code != -ENOENT) {
 		publish_end(x, code);
 	} else if (!code && is_own_attempt(w, st, tag)) {
 		w->version = st->version;
@@ -93,8 +129,12 @@ void http_publish_seen(struct http_write *x, int code,
 		publish_end(x, ERR_CONFLICT);
 	} else if (p->gone) {
 		publish_end(x, ufs_write_stale(w));
-	} else if (p->attempt < (p->once ? 1 : HTTP_PUBLISH_ATTEMPTS)) {
+	} else if (publish_may_send(p)) {
 		p->send(x);
+	} else if (w->condition.kind != sent) {
+		publish_end(x, err_set(&w->err, ERR_CONFLICT,
+				       "another writer has removed it in the "
+				       "storage"));
 	} else {
 		w->err = p->refusal;
 		publish_end(x, p->refusal.code);

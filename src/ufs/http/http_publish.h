@@ -8,6 +8,9 @@
  * ignore the precondition, the target is also inspected just before each
  * attempt.
  *
+ * If the inspection is denied, a lenient condition relies on the server alone.
+ * It is waived if the request cannot carry it.
+ *
  * An unconditional write is sent once, without any inspection.
  */
 #pragma once
@@ -32,12 +35,14 @@ struct http_publish {
 	struct ufs_part *part;
 	bool enforced; /* The server is known to honour the condition. */
 	bool once;     /* send() cannot be repeated. */
+	bool omitted;  /* send() cannot pass the condition to the server. */
 
 	unsigned attempt;
 
 	/* private */
 	bool gone;          /* http_publish_gone() was called */
 	struct err refusal; /* error of the last attempt */
+	unsigned refusals;  /* attempts that the condition may have failed */
 	struct http_refusals throttled;
 };
 

@@ -241,11 +241,11 @@ static void on_replaced_link_dropped(struct link_write *x, int code ATTR_UNUSED)
 	write_end(x, 0);
 }
 
-/* A conditional write destroys nothing that it does not name. */
+/* A write with a strict condition destroys nothing that it does not name. */
 static void on_file_written(struct link_write *x, int code)
 {
 	if (code || x->cancelled || x->w->vacant ||
-	    x->w->condition.kind != UFS_ALWAYS)
+	    ufs_condition_is_strict(&x->w->condition))
 		write_end(x, code);
 	else
 		drop_link(x, x->name, on_replaced_link_dropped);
@@ -302,9 +302,11 @@ static int link_may_replace(struct link_write *x)
 {
 	struct ufs_write *w = x->w;
 
-	if (w->condition.kind != UFS_ALWAYS)
+	if (ufs_condition_is_strict(&w->condition))
 		return err_set(&w->err, ERR_CONFLICT,
 			       "another writer has created it in the storage");
+	if (ufs_write_check(w, &x->query.stat.version))
+		return ERR_CONFLICT;
 	if (S_ISDIR(x->query.stat.mode))
 		return err_set(&w->err, ERR_REFUSED,
 			       "%s is a directory in the storage: give the "
@@ -329,9 +331,10 @@ static void on_real_sought(struct link_write *x, int code)
 		.to = x->from ? x->to : NULL,
 		.stat = w->stat,
 		.tag = w->tag,
-		.condition = w->condition,
 		.pull = link_pull,
 	};
+	if (ufs_condition_is_strict(&w->condition))
+		x->step.condition = w->condition;
 	x->step.stat.mode = S_IFREG | 0644;
 	x->step.stat.target = NULL;
 	if (!x->from)

@@ -179,6 +179,9 @@ static int check_target(struct ufs_write *w, const struct local_place *to)
 				       : local_failed(w, "open");
 	rv = local_stat_fd(w, fd, &st);
 	close(fd);
+	if (!rv && w->condition.lenient &&
+	    local_same_content(&w->condition.version, &st.version))
+		w->condition.version = st.version;
 	return rv ? rv : ufs_write_check(w, &st.version);
 }
 

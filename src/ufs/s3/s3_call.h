@@ -45,6 +45,8 @@ struct s3 {
 	bool in_ranges;
 	bool no_batches;                   /* It does not know DeleteObjects. */
 	bool no_conditions[S3_PUBLISHERS]; /* It refuses them as unknown. */
+	/* A request has succeeded only without If-None-Match, or If-Match. */
+	bool rejects_if_absent[S3_PUBLISHERS], rejects_if_match[S3_PUBLISHERS];
 	/* It refuses versionId, so reads first ask for the current object. */
 	bool no_version_reads;
 	bool bare_etags;     /* If-Match of a write must have no quotes. */

@@ -402,10 +402,16 @@ static void on_completed(struct http_step *s, int code)
 {
 	struct s3_write *x = s3_write_of(s->write);
 	const bool staged = x->http.w->receipt != NULL;
-	const bool conditional = x->http.w->condition.kind != UFS_ALWAYS;
+	const struct ufs_condition *c = &x->http.w->condition;
+	const bool conditional = c->kind != UFS_ALWAYS &&
+				 !(c->lenient && x->http.publish.omitted);
 	char *etag = code ? NULL : s3_step_text(s, "ETag");
 	const bool rejects_crc = completion_rejects_crc(s, code);
 
+	if (s3_condition_is_suspect(s, code)) {
+		s3_publish_sent(s, code == -EACCES ? code : -EIO);
+		return;
+	}
 	if (rejects_crc && !s->upload.unsure &&
 	    !s3_step_refused(s, "InvalidPart"))
 		s3_crc_disable(x->s3);
@@ -427,6 +433,8 @@ static void on_completed(struct http_step *s, int code)
 		free(x->upload_id);
 		x->upload_id = NULL;
 		code = s3_take_version(x, etag);
+		if (x->suspect)
+			*x->suspect = true;
 		if (code || conditional || x->streams)
 			s3_publish_sent(s, code);
 		else

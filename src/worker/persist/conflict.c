@@ -7,9 +7,14 @@
  * storage drivers themselves recognize an earlier attempt at the same operation
  * (ufs/ufs_write.h).  A file that cannot be proven to be ours counts as a
  * conflict, because that preserves both versions.
+ *
+ * An implied condition (wire/persist.h) must not disturb a job that has the
+ * storage to itself.  It is adjusted if nothing would be lost, and waived if
+ * the storage does not show whether the file is our own.
  */
 
 #include <errno.h>
+#include <inttypes.h>
 #include <string.h>
 #include <sys/stat.h>
 
@@ -17,10 +22,41 @@
 #include "core/namespace/persist/persist_ops.h"
 #include "worker/persist/execution.h"
 
-bool execution_condition_is_valid(const struct persist_op_condition *c)
+#define LOG_MODULE "worker"
+#include "runtime/report/log_job.h"
+
+static bool condition_is_valid(const struct persist_op_condition *c)
 {
-	return c->kind <= REQUIRES_NO_LOSS &&
+	return c->kind <= (c->implied ? REQUIRES_VERSION : REQUIRES_NO_LOSS) &&
 	       c->version.len <= sizeof(((struct ufs_version *)0)->bytes);
+}
+
+/* Only implied conditions can be checked for a batch. */
+static bool condition_suits_batch(const struct persist_op_condition *c)
+{
+	return condition_is_valid(c) && (c->implied || !c->kind);
+}
+
+bool execution_conditions_are_valid(const struct carry_out_request *req)
+{
+	if (!req->other_conditions.n)
+		return condition_is_valid(&req->condition);
+	for (size_t i = 0; i < req->other_conditions.n; i++)
+		if (!condition_suits_batch(&req->other_conditions.at[i]))
+			return false;
+	return req->kind == PERSIST_OP_DELETE &&
+	       req->other_conditions.n == req->others.n &&
+	       condition_suits_batch(&req->condition);
+}
+
+struct ufs_version execution_condition_version(
+	const struct persist_op_condition *c)
+{
+	struct ufs_version version = { .len = (uint8_t)c->version.len };
+
+	if (version.len)
+		memcpy(version.bytes, c->version.ptr, version.len);
+	return version;
 }
 
 void execution_set_condition(struct execution *exec)
@@ -32,11 +68,23 @@ void execution_set_condition(struct execution *exec)
 		exec->guarded || wanted->kind == REQUIRES_ABSENT ? UFS_IF_ABSENT
 		: wanted->kind == REQUIRES_VERSION ? UFS_IF_VERSION
 						   : UFS_ALWAYS;
-	exec->condition.version.len = (uint8_t)wanted->version.len;
-	if (wanted->version.len)
-		memcpy(exec->condition.version.bytes, wanted->version.ptr,
-		       wanted->version.len);
+	exec->condition.version = execution_condition_version(wanted);
+	exec->condition.lenient = wanted->implied && wanted->kind;
 	exec->condition_unsure = wanted->unsure;
+}
+
+void execution_warn_unchecked(const struct execution *exec)
+{
+	if (exec->mount->warned_unchecked)
+		return;
+	exec->mount->warned_unchecked = true;
+	log_job_warn("changes of other programs may be overwritten",
+		     "conflicts cannot be detected",
+		     "mount=%" PRIu32
+		     " error=\"the storage does not show whether an object has "
+		     "changed: give these credentials the right to read "
+		     "objects\"",
+		     exec->req->mount);
 }
 
 int execution_refuse_loss(struct execution *exec, const char *path,
@@ -71,6 +119,16 @@ bool execution_is_own_file(const struct execution *exec,
 	       is_time_of_put(found->mtime_ns, mtime_ns);
 }
 
+void execution_set_conflict(struct execution *exec,
+			    const struct ufs_stat *found)
+{
+	exec->result = PERSIST_OP_CONFLICT;
+	if (found) {
+		exec->theirs = *found;
+		exec->version = found->version;
+	}
+}
+
 enum conflict_verdict execution_check_conflict(struct execution *exec,
 					       const struct ufs_stat *found)
 {
@@ -85,15 +143,52 @@ enum conflict_verdict execution_check_conflict(struct execution *exec,
 	if (is_file && exec->condition_unsure &&
 	    execution_is_own_file(exec, found, exec->req->condition.length,
 				  exec->req->condition.mtime_ns)) {
-		exec->condition = (struct ufs_condition){ UFS_IF_VERSION,
-							  found->version };
+		exec->condition.kind = UFS_IF_VERSION;
+		exec->condition.version = found->version;
 		exec->condition_unsure = false;
-		return CONFLICT_OWN_VERSION;
+		return CONFLICT_RESOLVED;
 	}
-	exec->result = PERSIST_OP_CONFLICT;
-	if (found) {
-		exec->theirs = *found;
-		exec->version = found->version;
-	}
+	execution_set_conflict(exec, found);
 	return CONFLICT_REAL;
+}
+
+/* Whether an earlier attempt, or an earlier operation, may have written a
+ * target that we may not read. */
+static bool target_may_be_ours(const struct execution *exec,
+			       const struct target *t, uint64_t size)
+{
+	if (t->state == TARGET_UNCHECKED && t->wanted->unsure)
+		return true;
+	return t->is_unreadable && (exec->req->again || exec->unsure) &&
+	       (!t->found.mode || t->found.size == size);
+}
+
+enum conflict_verdict execution_check_target(struct execution *exec,
+					     const struct target *t,
+					     uint64_t size)
+{
+	struct ufs_condition *c = &exec->condition;
+
+	if (t->state == TARGET_MISSING) {
+		if (c->kind == UFS_IF_ABSENT)
+			return CONFLICT_GONE;
+		c->kind = UFS_IF_ABSENT;
+	} else if (t->state == TARGET_SEEN) {
+		if (c->kind == UFS_IF_VERSION &&
+		    ufs_version_equal(&c->version, &t->found.version))
+			return CONFLICT_GONE;
+		c->kind = UFS_IF_VERSION;
+		c->version = t->found.version;
+	} else if (target_may_be_ours(exec, t, size)) {
+		c->kind = UFS_ALWAYS;
+	} else if (S_ISREG(t->found.mode) && t->found.size == size &&
+		   !t->is_unreadable) {
+		return CONFLICT_SAME_SIZE;
+	} else {
+		execution_set_conflict(exec, &t->found);
+		if (!t->found.mode) /* Something is there, of whatever type. */
+			exec->theirs.mode = S_IFMT;
+		return CONFLICT_REAL;
+	}
+	return CONFLICT_RESOLVED;
 }

@@ -53,6 +53,9 @@ struct execution {
 	char *new_receipt; /* or NULL */
 	/* The conflicting file: see struct persist_op_end. */
 	struct ufs_stat theirs;
+	bool is_redundant; /* The storage already had the put's bytes. */
+	uint32_t *kept;    /* as in struct carry_out_reply */
+	size_t n_kept;
 
 	/* private to executor.c */
 	struct rpc_call *call;
@@ -73,6 +76,7 @@ struct storage_call {
 	struct execution *exec;
 	struct ufs_write write;
 	struct ufs_req query;  /* for stat and list */
+	struct ufs *ufs;       /* for `query`, unless it is NULL */
 	const struct err *err; /* the error of the last request, if it failed */
 
 	/* private */
@@ -111,6 +115,54 @@ void execute_copy(struct storage_call *parent, storage_call_fn done);
 /* Starts the waiting copies that may run now, and ends the cancelled ones. */
 void rename_copy_admit(struct executor *executor);
 
+/* Returns the tag for the move's copy of `source`. */
+uint64_t own_copy_tag(const struct execution *exec,
+		      const struct ufs_stat *source);
+/* Sets exec->version, and `was` if that is known, if an earlier attempt of the
+ * move has created its target. */
+void own_copy_seek(struct storage_call *parent, storage_call_fn done);
+/*
+ * An earlier attempt may have moved the file or changed its attributes without
+ * the leader learning the new version.  If that explains the version `found`,
+ * sets `was` to the leader's, so that readers of the file can continue.
+ *
+ * Call this only if the file already has the operation's name or mode.
+ * Otherwise the new version is another writer's, who has restored the mtime.
+ */
+bool own_copy_explains(struct execution *exec, const struct ufs_version *found);
+
+enum target_state {
+	/* The storage has denied the check, or there is no condition. */
+	TARGET_UNCHECKED,
+	TARGET_MISSING,
+	TARGET_SEEN, /* It has the expected content, in the version `found`. */
+	TARGET_FOREIGN,
+};
+
+/* A path with an implied condition. */
+struct target {
+	const char *path;
+	const struct persist_op_condition *wanted;
+
+	/* Results. */
+	enum target_state state;
+	struct ufs_stat found;
+	bool is_unreadable; /* `found` comes from a listing, or has no mode. */
+};
+
+/* Sets the results of the targets.  `done` runs in a later loop iteration, and
+ * finds any error in parent->err. */
+void targets_check(struct storage_call *parent, struct target *targets,
+		   size_t n, storage_call_fn done);
+
+/* Compares the operation's target `theirs` with the move's `source`, or with
+ * the put's data if that is NULL.  They must have the same size.  `done` gets 0
+ * if they are equal, ERR_CONFLICT if not, or another error.  For empty files it
+ * runs before this returns. */
+void same_bytes_check(struct storage_call *parent,
+		      const struct ufs_stat *source,
+		      const struct ufs_stat *theirs, storage_call_fn done);
+
 /* Sets exec->phase, stage_dir and receipt from the request. */
 void staging_init(struct execution *exec);
 /* Whether a request to stage gets the empty receipt at once. */
@@ -124,7 +176,11 @@ void staging_end(struct execution *exec, int code, const struct err *err);
 /* Refuses a guarded operation because `path` exists.  Returns the code. */
 int execution_refuse_loss(struct execution *exec, const char *path,
 			  struct err *err);
-bool execution_condition_is_valid(const struct persist_op_condition *c);
+bool execution_conditions_are_valid(const struct carry_out_request *req);
+struct ufs_version execution_condition_version(
+	const struct persist_op_condition *c);
+/* Warns, once for each mount, that an implied condition has been waived. */
+void execution_warn_unchecked(const struct execution *exec);
 /* Sets exec->condition from the request. */
 void execution_set_condition(struct execution *exec);
 /* Returns the path that the condition applies to. */
@@ -140,18 +196,27 @@ bool execution_is_own_file(const struct execution *exec,
 enum conflict_verdict {
 	CONFLICT_REAL, /* The operation's result has been set. */
 	CONFLICT_GONE, /* The condition holds again. */
-	/* The file is ours, in a version that was unknown.  The condition now
-	 * requires that version. */
-	CONFLICT_OWN_VERSION,
+	/* Nothing would be lost.  For example, the file is ours, in a version
+	 * that was unknown.  The condition now admits what is there. */
+	CONFLICT_RESOLVED,
+	CONFLICT_SAME_SIZE, /* The bytes decide. */
 };
 
 /* Call it when the storage has rejected the condition.  `found` is the file now
  * at the target path, or NULL. */
 enum conflict_verdict execution_check_conflict(struct execution *exec,
 					       const struct ufs_stat *found);
+/* The same for an implied condition.  `size` is that of our file. */
+enum conflict_verdict execution_check_target(struct execution *exec,
+					     const struct target *t,
+					     uint64_t size);
+/* Sets the result PERSIST_OP_CONFLICT.  `found` may be NULL. */
+void execution_set_conflict(struct execution *exec,
+			    const struct ufs_stat *found);
 
 /* Each of these calls execution_end() in a later loop iteration. */
 void execute_operation(struct execution *exec);
+void execute_removal(struct execution *exec);
 void execute_tree(struct execution *exec);
 void execute_set_aside(struct execution *exec);
 /* Replies and frees the execution.  No storage request may be in flight.  `err`

@@ -91,6 +91,8 @@ static void on_written(struct ufs_write *write, int code)
 		container_of(write, struct storage_call, write);
 
 	op->exec->unsure |= write->unsure;
+	if (!code && ufs_condition_is_waived(&write->condition))
+		execution_warn_unchecked(op->exec);
 	op_end(op, code, &write->err);
 }
 
@@ -121,6 +123,11 @@ static void on_invalid_path(struct task *t)
 	op_end(op, -ENOENT, &op->query.err);
 }
 
+static struct ufs *op_query_storage(const struct storage_call *op)
+{
+	return op->ufs ? op->ufs : op->exec->ufs;
+}
+
 /* A path that is invalid for the storage counts as missing.  A request for it
  * might fail forever. */
 void storage_call_query(struct storage_call *op,
@@ -128,11 +135,12 @@ void storage_call_query(struct storage_call *op,
 				   ufs_done_fn done),
 			storage_call_fn done)
 {
-	struct ufs *ufs = op->exec->ufs;
+	struct ufs *ufs = op_query_storage(op);
 
 	if (!op_begin(op, false, done))
 		return;
-	if (ufs->ops->write->check_path(ufs, op->query.path, NULL)) {
+	if (op->query.path[0] &&
+	    ufs->ops->write->check_path(ufs, op->query.path, NULL)) {
 		list_remove(&op->link);
 		loop_post(op->exec->executor->loop, &op->task, on_invalid_path);
 		return;
@@ -172,6 +180,7 @@ static void reply_end(struct execution *exec, int code, const struct err *err)
 		.copied = exec->copied,
 		.staged = !code && exec->phase == PUT_STAGE,
 		.receipt = { receipt, strlen(receipt) },
+		.kept = { exec->kept, exec->n_kept },
 	};
 	struct err message;
 
@@ -210,6 +219,7 @@ void execution_end(struct execution *exec, int code, const struct err *err)
 	free(exec->stage_dir);
 	free(exec->receipt);
 	free(exec->new_receipt);
+	free(exec->kept);
 	free(exec);
 	if (list_empty(&executor->executions)) {
 		loop_timer_stop(&executor->renewal);
@@ -250,7 +260,8 @@ static void execution_cancel(struct execution *exec, const char *why)
 		if (op->writes)
 			exec->ufs->ops->write->cancel(exec->ufs, &op->write);
 		else
-			exec->ufs->ops->cancel(exec->ufs, &op->query);
+			op_query_storage(op)->ops->cancel(op_query_storage(op),
+							  &op->query);
 	}
 	rename_copy_admit(exec->executor);
 }
@@ -696,8 +707,7 @@ void serve_carry_out(struct executor *executor, struct rpc_call *call,
 			 "only a master may send persist operations");
 		return;
 	}
-	if (!is_valid_operation(req) ||
-	    !execution_condition_is_valid(&req->condition)) {
+	if (!is_valid_operation(req) || !execution_conditions_are_valid(req)) {
 		rpc_fail(call, -EINVAL,
 			 "the persist operation is invalid, or this worker "
 			 "does not support it");

@@ -6,6 +6,10 @@
  *	executor.c    the call, its fencing lease and its memory
  *	operations.c  the storage requests for each kind of operation
  *	conflict.c    preconditions, and conflicts with other writers
+ *	targets.c     whether paths still have what acached has seen
+ *	same_bytes.c  comparing a conflicting file with ours
+ *	removal.c     deleting the files that nobody else has changed
+ *	own_copy.c    recognizing the result of an earlier attempt at a move
  *	hard_link.c   uploading or copying a hard link
  *	tree.c        renaming or deleting a directory file by file
  *	set_aside.c   renaming objects that would be silently overwritten

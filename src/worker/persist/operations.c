@@ -10,8 +10,8 @@
  * In a storage without rename, a move stats the file, copies exactly the
  * version that the stat returned, and then deletes the file.  That version is
  * reported as `was`, from which the leader learns whether the copy has our
- * bytes or another writer's.  A copy of the version that the leader knows gets
- * the operation's tag.  A retry that finds no source can then report the same.
+ * bytes or another writer's.  A retry that finds no source seeks its own copy
+ * (own_copy.c).  So a move that reports no version has found neither.
  *
  * A spilled file (write/spill.h) was uploaded while it was written, and exists
  * only as that object.  Its writer gets an error unless the move to the final
@@ -28,7 +28,6 @@
 #include "base/mem.h"
 #include "base/transition.h"
 #include "core/namespace/persist/persist_ops.h"
-#include "core/namespace/persist/tags.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
 #include "worker/persist/execution.h"
@@ -50,8 +49,8 @@ enum operation_state {
 	 TO(OPERATION_REMOVING))
 #define TO_CONFLICT TO(OPERATION_CHECKING_CONFLICT)
 
-/* No change follows a removal, or the search for an earlier attempt's result.
- * Only a conflict with our own version makes the operation begin again. */
+/* No change follows a removal.
+ * Only a resolved conflict makes the operation begin again. */
 static const unsigned operation_transitions[] = {
 	[OPERATION_NEW] = TO_BEGIN | TO(OPERATION_DISCARDING),
 	[OPERATION_DISCARDING] =
@@ -61,7 +60,8 @@ static const unsigned operation_transitions[] = {
 	[OPERATION_WRITING] =
 		TO(OPERATION_WRITING) | TO(OPERATION_REMOVING) | TO_CONFLICT,
 	[OPERATION_REMOVING] = TO_CONFLICT,
-	[OPERATION_RECOGNIZING] = TO(OPERATION_RECOGNIZING) | TO_CONFLICT,
+	[OPERATION_RECOGNIZING] =
+		TO(OPERATION_RECOGNIZING) | TO(OPERATION_WRITING) | TO_CONFLICT,
 	[OPERATION_CHECKING_CONFLICT] = TO_BEGIN | TO_CONFLICT,
 };
 
@@ -76,6 +76,7 @@ struct operation {
 	struct err unread;      /* why the draft could not be read */
 	/* The version in which a retried attribute change found its mode. */
 	struct ufs_version with_mode;
+	struct target in_the_way; /* after an implied condition has failed */
 };
 
 static struct operation *operation_of(struct storage_call *op)
@@ -101,6 +102,7 @@ static void operation_free(struct operation *s)
 
 static void operation_begin(struct storage_call *op);
 static void on_conflicting(struct storage_call *op, int code);
+static void check_target(struct storage_call *op);
 
 static void operation_enter(struct storage_call *op, enum operation_state to)
 {
@@ -133,7 +135,11 @@ static void operation_end(struct storage_call *op, int code)
 		op->err = &op->write.err;
 	} else if (code == ERR_CONFLICT &&
 		   op->exec->condition.kind != UFS_ALWAYS) {
-		stat_target(op, OPERATION_CHECKING_CONFLICT, on_conflicting);
+		if (op->exec->condition.lenient)
+			check_target(op);
+		else
+			stat_target(op, OPERATION_CHECKING_CONFLICT,
+				    on_conflicting);
 		return;
 	}
 	staging_end(op->exec, code, s->unread.code ? &s->unread : op->err);
@@ -174,39 +180,6 @@ static void operation_prepare(struct storage_call *op)
 	}
 }
 
-/* Gets the version that the leader knows the file to have had before this move
- * or attribute change, or returns false. */
-static bool known_version(const struct storage_call *op,
-			  struct ufs_version *out)
-{
-	const schema_bytes given = op->exec->req->source.version;
-
-	if (op->exec->req->source.id || !given.len ||
-	    given.len > sizeof(out->bytes))
-		return false;
-	*out = (struct ufs_version){ .len = (uint8_t)given.len };
-	memcpy(out->bytes, given.ptr, given.len);
-	return true;
-}
-
-/* An earlier attempt may have moved the file or changed its attributes without
- * the leader learning the new version.  If that explains the version `found`,
- * sets `was` to the leader's, so that readers of the file can continue.
- *
- * Call this only if the file already has the operation's name or mode.
- * Otherwise the new version is another writer's, who has restored the mtime. */
-static bool recognize_earlier_attempt(struct storage_call *op,
-				      const struct ufs_version *found)
-{
-	struct ufs_version known;
-
-	if (!known_version(op, &known) || !write_ops(op)->same_content ||
-	    !write_ops(op)->same_content(&known, found))
-		return false;
-	op->exec->was = known;
-	return true;
-}
-
 static void take_answer(struct storage_call *op)
 {
 	op->exec->version = op->write.version;
@@ -215,7 +188,7 @@ static void take_answer(struct storage_call *op)
 	if (op->exec->req->kind == PERSIST_OP_PUT)
 		op->exec->server_time = op->write.server_time;
 	if (ufs_version_equal(&op->write.was, &operation_of(op)->with_mode))
-		(void)recognize_earlier_attempt(op, &op->write.was);
+		(void)own_copy_explains(op->exec, &op->write.was);
 }
 
 /* ---- deleting ---- */
@@ -499,9 +472,10 @@ static void on_spill_target(struct storage_call *op, int code)
 	else if (S_ISLNK(op->query.stat.mode))
 		op->write.tagged = true;
 	else
-		op->write.condition =
-			(struct ufs_condition){ UFS_IF_VERSION,
-						op->query.stat.version };
+		op->write.condition = (struct ufs_condition){
+			.kind = UFS_IF_VERSION,
+			.version = op->query.stat.version
+		};
 	copy_source(op);
 }
 
@@ -550,104 +524,166 @@ static void on_spill_source(struct storage_call *op, int code)
 		copy_source(op);
 }
 
-/* Whether the tag of a copy proves that its source was the leader's version.  A
- * conditional copy stores the tag whatever its source was. */
-static bool tag_proves_source(struct storage_call *op)
+/* The source may be a file or link that this entry has replaced. */
+static void prepare_move(struct storage_call *op)
 {
-	return write_ops(op)->recognize &&
-	       op->exec->condition.kind == UFS_ALWAYS;
+	operation_prepare(op);
+	op->write.stat.mode = (op->write.stat.mode & ~(uint32_t)S_IFMT) |
+			      (operation_of(op)->source.mode & S_IFMT);
 }
 
-static bool is_source_known(struct storage_call *op)
+static void copy_file(struct storage_call *op)
 {
-	struct ufs_version known;
-
-	return known_version(op, &known) &&
-	       ufs_version_equal(&known, &operation_of(op)->source.version);
+	prepare_move(op);
+	op->write.tagged = true;
+	op->write.tag = own_copy_tag(op->exec, &operation_of(op)->source);
+	copy_source(op);
 }
 
-static void on_copy_recognized(struct storage_call *op, int code)
+/* A copy of an earlier version of the source is replaced.  The driver might
+ * take it for the result of this attempt. */
+static void on_outdated_copy_sought(struct storage_call *op, int code)
 {
-	if (!code && op->write.version.len && known_version(op, &op->exec->was))
-		op->exec->version = op->write.version;
-	operation_end(op, code);
-}
+	struct execution *exec = op->exec;
 
-static void on_moved_sought(struct storage_call *op, int code)
-{
-	if (!code && tag_proves_source(op)) {
-		operation_prepare(op);
-		op->write.path = op->exec->to;
-		operation_write(op, OPERATION_RECOGNIZING,
-				write_ops(op)->recognize, on_copy_recognized);
+	if (code && code != -EACCES) {
+		operation_end(op, code);
 		return;
 	}
-	if (!code && recognize_earlier_attempt(op, &op->query.stat.version))
-		op->exec->version = op->query.stat.version;
-	operation_end(op, mount_path_is_missing(code) ? 0 : code);
+	if (exec->version.len)
+		exec->condition = (struct ufs_condition){ 0 };
+	exec->version.len = exec->was.len = 0;
+	copy_file(op);
+}
+
+static void seek_own_copy(struct storage_call *op, storage_call_fn done)
+{
+	operation_enter(op, OPERATION_RECOGNIZING);
+	own_copy_seek(op, done);
 }
 
 static void on_source(struct storage_call *op, int code)
 {
+	const struct carry_out_request *req = op->exec->req;
 	const struct ufs_stat *found = &op->query.stat;
-	const bool is_dir = S_ISDIR(op->exec->req->mode);
+	const bool is_dir = S_ISDIR(req->mode);
 
-	if (mount_path_is_missing(code) && op->exec->req->again &&
-	    op->exec->req->source.version.len &&
-	    (write_ops(op)->same_content || tag_proves_source(op))) {
-		stat_target(op, OPERATION_RECOGNIZING, on_moved_sought);
+	if (code && !mount_path_is_missing(code)) {
+		operation_end(op, code);
 		return;
 	}
 	if (code || S_ISDIR(found->mode) != is_dir) {
-		operation_end(op, mount_path_is_missing(code) ? 0 : code);
+		if (req->again && S_ISREG(req->mode))
+			seek_own_copy(op, operation_end);
+		else
+			operation_end(op, 0);
 		return;
 	}
-	operation_prepare(op);
-	op->exec->moved_dir = *found;
-	/* The source may be a file or link that this entry has replaced. */
-	op->write.stat.mode = (op->write.stat.mode & ~(uint32_t)S_IFMT) |
-			      (found->mode & S_IFMT);
-	if (is_dir) /* A rename never replaces a directory that has files. */
-		op->write.condition.kind = UFS_ALWAYS;
+	op->exec->moved_dir = operation_of(op)->source = *found;
 	if (write_ops(op)->rename) {
+		prepare_move(op);
+		if (is_dir) /* It never replaces a directory that has files. */
+			op->write.condition = (struct ufs_condition){ 0 };
 		operation_write(op, OPERATION_WRITING, write_ops(op)->rename,
 				on_renamed);
 	} else if (is_dir) {
 		continue_file_by_file(op);
+	} else if (req->again && op->exec->condition.lenient &&
+		   own_copy_tag(op->exec, found) != req->tag) {
+		seek_own_copy(op, on_outdated_copy_sought);
 	} else {
-		operation_of(op)->source = *found;
-		op->write.tagged = is_source_known(op);
-		/* `acached run` tags every copy, but this tag must prove
-		 * nothing. */
-		if (!op->write.tagged && tag_proves_source(op) &&
-		    op->exec->executor->hints.workers)
-			op->write.tag =
-				tag_of_copy(op->write.tag, op->exec->path);
-		copy_source(op);
+		copy_file(op);
 	}
 }
 
 /* ---- conflicts ---- */
 
-static void on_conflicting(struct storage_call *op, int code)
+/* Returns the file that a move brings to its target, or NULL for a put. */
+static const struct ufs_stat *moved_file(struct storage_call *op)
 {
-	if (code && !mount_path_is_missing(code)) {
-		operation_end(op, code);
+	return op->exec->req->kind == PERSIST_OP_MOVE
+		       ? &operation_of(op)->source
+		       : NULL;
+}
+
+static void on_compared(struct storage_call *op, int code)
+{
+	const struct ufs_stat *theirs = &operation_of(op)->in_the_way.found;
+
+	if (code == ERR_CONFLICT)
+		execution_set_conflict(op->exec, theirs);
+	if (code) {
+		operation_end(op, code == ERR_CONFLICT ? 0 : code);
 		return;
 	}
-	switch (execution_check_conflict(op->exec,
-					 code ? NULL : &op->query.stat)) {
+	op->exec->is_redundant = true;
+	op->write = (struct ufs_write){ .version = theirs->version,
+					.server_time = theirs->server_time };
+	if (moved_file(op))
+		on_copied(op, 0);
+	else
+		on_put(op, 0);
+}
+
+static void follow_verdict(struct storage_call *op,
+			   enum conflict_verdict verdict)
+{
+	switch (verdict) {
 	case CONFLICT_REAL:
 		operation_end(op, 0);
 		break;
 	case CONFLICT_GONE:
 		op->err = &op->write.err;
-		operation_end(op, -EAGAIN);
+		operation_end(op, err_set(&op->write.err, -EAGAIN,
+					  "%s: another writer has just changed "
+					  "it in the storage",
+					  execution_target(op->exec)));
 		break;
-	case CONFLICT_OWN_VERSION:
+	case CONFLICT_RESOLVED:
 		operation_begin(op);
 		break;
+	case CONFLICT_SAME_SIZE:
+		same_bytes_check(op, moved_file(op),
+				 &operation_of(op)->in_the_way.found,
+				 on_compared);
+		break;
 	}
+}
+
+static void on_conflicting(struct storage_call *op, int code)
+{
+	if (code && !mount_path_is_missing(code))
+		operation_end(op, code);
+	else
+		follow_verdict(
+			op, execution_check_conflict(
+				    op->exec, code ? NULL : &op->query.stat));
+}
+
+static void on_target_checked(struct storage_call *op, int code)
+{
+	const struct ufs_stat *source = moved_file(op);
+	const uint64_t size = !source                 ? op->exec->req->length
+			      : S_ISREG(source->mode) ? source->size
+						      : UINT64_MAX;
+
+	if (code)
+		operation_end(op, code);
+	else
+		follow_verdict(
+			op,
+			execution_check_target(
+				op->exec, &operation_of(op)->in_the_way, size));
+}
+
+static void check_target(struct storage_call *op)
+{
+	struct target *t = &operation_of(op)->in_the_way;
+
+	operation_enter(op, OPERATION_CHECKING_CONFLICT);
+	t->path = execution_target(op->exec);
+	t->wanted = &op->exec->req->condition;
+	targets_check(op, t, 1, on_target_checked);
 }
 
 /* `ours` is the version that the put has created if it took effect, or NULL. */
@@ -768,8 +804,14 @@ void execute_operation(struct execution *exec)
 	const bool writes =
 		(req->kind == PERSIST_OP_PUT && exec->phase != PUT_PUBLISH) ||
 		req->kind == PERSIST_OP_ATTRS;
-	struct operation *s = mem_alloc(sizeof(*s));
+	struct operation *s;
 
+	if (req->kind == PERSIST_OP_DELETE &&
+	    (exec->condition.lenient || req->other_conditions.n)) {
+		execute_removal(exec);
+		return;
+	}
+	s = mem_alloc(sizeof(*s));
 	s->op.exec = exec;
 	if (req->target.len)
 		s->target = mem_strn(req->target.ptr, req->target.len);

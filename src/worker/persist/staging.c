@@ -104,7 +104,8 @@ static void on_staging_aborted(struct storage_call *op, int code)
 void staging_end(struct execution *exec, int code, const struct err *err)
 {
 	const bool is_futile = exec->result != PERSIST_OP_DONE ||
-			       code == -ESTALE || ufs_error_is_final(code);
+			       exec->is_redundant || code == -ESTALE ||
+			       ufs_error_is_final(code);
 	struct staging_abort *a;
 
 	if (exec->phase != PUT_PUBLISH || !is_futile) {

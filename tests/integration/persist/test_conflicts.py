@@ -49,16 +49,16 @@ def test_a_late_conflict_keeps_both_versions_and_is_reported(clusters):
     write_around_theirs(m, "new-log", os.O_CREAT | os.O_APPEND)
     m.expect({"appended": b"theirs", "appended.conflict-ID": b"first ours",
               "edited": b"theirs", "edited.conflict-ID": b"ourst ",
-              "overwritten": b"ours",
+              "overwritten": b"theirs", "overwritten.conflict-ID": b"ours",
               "exclusive": b"theirs", "exclusive.conflict-ID": b"ours",
               "new-log": b"theirs", "new-log.conflict-ID": b"ours"})
 
     def warnings():
         return " ".join(m.cluster.admin_json("report", check=False)["warnings"])
 
-    assert "4 files were in conflict" in warnings()
+    assert "5 files were in conflict" in warnings()
     assert "/m/appended.conflict-" in m.cluster.log_text()
-    assert m.cluster.fs("persist", "/m").stderr.count("of a conflict") == 4
+    assert m.cluster.fs("persist", "/m").stderr.count("of a conflict") == 5
     assert "edited.conflict-" in m.cluster.fs("persist", "/m/edited").stderr
     for name in os.listdir(m.at()):
         if ".conflict-" in name:
@@ -274,7 +274,8 @@ def test_a_rename_or_link_that_does_not_wait_becomes_a_conflict_file(
     assert not m.race("v2", link_and_unlink, m.at("b"), m.at("v2"))
     assert not m.race("v3", os.rename, m.at("c"), m.at("v3"))
     m.expect({"v1": b"theirs", "v1.conflict-ID": b"a",
-              "v2": b"theirs", "v2.conflict-ID": b"b", "v3": b"c"})
+              "v2": b"theirs", "v2.conflict-ID": b"b",
+              "v3": b"theirs", "v3.conflict-ID": b"c"})
 
 
 def test_removing_our_lock_file_leaves_theirs(clusters, bucket):
@@ -288,6 +289,35 @@ def test_removing_our_lock_file_leaves_theirs(clusters, bucket):
     m.expect({"lock": b"theirs"})
 
 
+@pytest.mark.timeout(900)  # It may build the release.
+def test_a_worker_of_0_9_destroys_nothing_and_keeps_writing(clusters):
+    release, why = released.program(released.RELEASE_0_9)
+    if not release:
+        pytest.skip(why)
+    c = clusters()
+    os.makedirs(c.storage)
+    removed = ["removed-%d" % i for i in range(5)]
+    for name in ("vanished", *removed):
+        put(os.path.join(c.storage, name), b"first")
+    c.master_node()
+    c.fs("mount", "--writable", "/m", "file://" + c.storage)
+    ours, c.program = c.program, release
+    c.worker_node("old")
+    c.program = ours
+    top = c.fuse_node("fuse", "-o", "writable").at("m")
+    assert len(files_in(top)) == 6
+    put(c.storage + "/removed-3", b"theirs")
+    os.unlink(c.storage + "/vanished")
+    for name in removed:
+        os.unlink(os.path.join(top, name))
+    c.fs("persist", "/m")
+    put(top + "/vanished", b"ours")
+    put(top + "/new", b"ours")
+    c.fs("persist", "/m")
+    assert files_in(c.storage) == {"removed-3": b"theirs", "vanished": b"ours",
+                                   "new": b"ours"}
+
+
 @pytest.mark.long  # It builds the release.
 @pytest.mark.timeout(900)
 def test_a_worker_without_conditional_writes_is_given_none(clusters):
@@ -297,7 +327,8 @@ def test_a_worker_without_conditional_writes_is_given_none(clusters):
     c = clusters()
     os.makedirs(c.storage)
     c.master_node()
-    c.fs("mount", "--writable", "/m", "file://" + c.storage)
+    c.fs("mount", "--writable", "--option", "acached.last-upload-wins=true",
+         "/m", "file://" + c.storage)
     ours, c.program = c.program, release
     c.worker_node("old")
     c.program = ours

@@ -571,7 +571,8 @@ static void a_lost_answer_is_no_conflict(void **state ATTR_UNUSED)
 static void a_completion_may_meet_another_writer(void **state ATTR_UNUSED)
 {
 	open_s3(NULL, NULL);
-	f.w.condition = (struct ufs_condition){ UFS_IF_VERSION, { 1, "1" } };
+	f.w.condition = (struct ufs_condition){ .kind = UFS_IF_VERSION,
+						.version = { 1, "1" } };
 	answer_two_parts();
 	describe(3, "1", "");
 	answer(200, "", ERROR("PreconditionFailed"));
@@ -629,7 +630,8 @@ static void hdfs_sends_a_checked_rename_once(void **state ATTR_UNUSED)
 	answer(200, "", STATUS("3"));
 	answer(200, "", "");
 	assert_int_equal(run(f.ops->rename), 0);
-	f.w.condition = (struct ufs_condition){ UFS_IF_VERSION, f.w.version };
+	f.w.condition = (struct ufs_condition){ .kind = UFS_IF_VERSION,
+						.version = f.w.version };
 	answer(200, "", STATUS("3"));
 	answer(200, "", STATUS("3"));
 	answer(503, "", ""); /* Throttling repeats the check first. */
@@ -652,7 +654,8 @@ static void hdfs_recognizes_a_rename_behind_a_503(void **state ATTR_UNUSED)
 	answer(200, "", STATUS("3"));
 	answer(200, "", "");
 	assert_int_equal(run(f.ops->rename), 0);
-	f.w.condition = (struct ufs_condition){ UFS_IF_VERSION, f.w.version };
+	f.w.condition = (struct ufs_condition){ .kind = UFS_IF_VERSION,
+						.version = f.w.version };
 	answer(200, "", STATUS("4"));
 	answer(200, "", STATUS("3"));
 	answer(503, "", "");
@@ -664,7 +667,8 @@ static void hdfs_recognizes_a_rename_behind_a_503(void **state ATTR_UNUSED)
 static void google_refuses_the_last_chunk(void **state ATTR_UNUSED)
 {
 	open_gcs();
-	f.w.condition = (struct ufs_condition){ UFS_IF_VERSION, { 2, "77" } };
+	f.w.condition = (struct ufs_condition){ .kind = UFS_IF_VERSION,
+						.version = { 2, "77" } };
 	answer(200, "", OBJECT("k", "1"));
 	answer(200, "Location: http://127.0.0.1:1/upload/it?upload_id=1\r\n",
 	       "");
