@@ -350,16 +350,29 @@ def test_the_launcher_gives_the_place(site: Site, name: str,
     assert "further ranks" not in finish(launch(site, name, options), 2)
 
 
-@pytest.mark.parametrize("name, options, warnings", [
-    ("open-mpi", "", 1), ("workers", "", 1), ("kubeflow", "", 2),
-    ("kubeflow", "--size 1", 0), ("kubeflow", "--read-only", 0),
-    ("kubeflow", "--meet auto --size 1", 0), ("lightning", "", 2)])
-def test_separate_clusters_cause_one_warning_in_each_log(
-        site: Site, name: str, options: str, warnings: int) -> None:
-    out = "".join(task.finish() for task in launch(site, name, options))
-    assert out.count("a cluster of 1 node") == 2
+@pytest.mark.parametrize("name", ["open-mpi", "workers", "kubeflow"])
+def test_each_rank_refuses_a_cluster_of_its_own(site: Site, name: str) -> None:
     host = "auto" if "MASTER_ADDR" in LAUNCHERS[name] else "FIRST_HOST"
-    assert out.count("give --meet " + host) == warnings
+    for task in launch(site, name, ""):
+        out = task.finish(2)
+        assert "give --meet " + host in out and "give --size 1" in out
+        assert "a cluster of 1 node" not in out
+
+
+@pytest.mark.parametrize("options", [
+    "--size 1", "--read-only", "--scratch", "--meet auto --size 1"])
+def test_independent_ranks_get_their_own_clusters(site: Site,
+                                                  options: str) -> None:
+    out = "".join(task.finish() for task in launch(site, "kubeflow", options))
+    assert out.count("a cluster of 1 node") == 2 and "further ranks" not in out
+
+
+def test_a_guess_of_further_ranks_only_warns(site: Site) -> None:
+    """The WORLD_SIZE of node 0 may count its own processes."""
+    second, first = launch(site, "lightning", "")
+    assert "shows further ranks" in second.finish(2)
+    out = first.finish()
+    assert "suggests further ranks" in out and "a cluster of 1 node" in out
 
 
 @pytest.mark.parametrize("options, variables, message", [

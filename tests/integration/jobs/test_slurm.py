@@ -305,7 +305,7 @@ def test_commands_in_an_interactive_shell(slurm, shell):
         setsid --wait ./report detached </dev/null
         srun --overlap --overcommit -N 2 -n 3 ./report step
         sh -c 'srun --overlap -N 2 ./report script'
-        {RUN} srun --overlap -N 1 -n 1 true""")
+        {RUN} srun --overlap -N 1 -n 1 true || true""")
     out = slurm.sh(f"./typist {shell} bash --norc")
     assert [clusters(out, name) for name in (
         "alone", "detached", "step", "script")] == [[1], [1], [3], [2]], out

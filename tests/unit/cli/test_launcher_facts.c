@@ -23,13 +23,14 @@
 	"SLURM_STEP_ID=0 SLURM_STEP_NUM_NODES=2 SLURM_PROCID=0 " \
 	"SLURM_STEP_NUM_TASKS=2 "
 
-/* `line` has variables, and then a command.  `want` is "RANK/SIZE HOST JOB". */
-static void assert_facts(const char *line, const char *want)
+/* `line` has variables, and then a command.  Without `tasks`, this finds the
+ * innermost launcher. */
+static enum ranks_outside find(struct launcher_facts *f, const char *line,
+			       unsigned tasks)
 {
 	char *copy = mem_str(line), *rest = copy, *word, *command[16] = { 0 };
-	struct launcher_facts f;
-	char got[1024];
 	char *variables[16] = { 0 }, **saved = environ;
+	enum ranks_outside outside = OUTSIDE_NONE;
 	unsigned n = 0, n_variables = 0;
 
 	environ = variables;
@@ -38,9 +39,22 @@ static void assert_facts(const char *line, const char *want)
 			variables[n_variables++] = word;
 		else
 			command[n++] = word;
-	facts_find(&f, command);
+	if (tasks)
+		outside = facts_find_outside(f, command, tasks);
+	else
+		facts_find(f, command);
 	environ = saved;
 	free(copy);
+	return outside;
+}
+
+/* `want` is "RANK/SIZE HOST JOB". */
+static void assert_facts(const char *line, const char *want)
+{
+	struct launcher_facts f;
+	char got[1024];
+
+	find(&f, line, 0);
 	snprintf(got, sizeof(got), "%s/%s %s %s", f.rank, f.size, f.host,
 		 f.job);
 	assert_string_equal(got, want);
@@ -133,7 +147,7 @@ static void lightning_has_variables_and_a_command(void **state ATTR_UNUSED)
 static bool has_ranks(const char *script)
 {
 	char *command[] = { mem_str(script), NULL };
-	const bool has = launcher_command_in_script(command);
+	const bool has = launcher_command_guess(command);
 
 	free(*command);
 	return has;
@@ -151,10 +165,83 @@ static void scripts_show_further_nodes(void **state ATTR_UNUSED)
 	assert_true(has_ranks("fabric run --num-nodes=2 t"));
 	assert_true(has_ranks("export NODE_RANK=$1 WORLD_SIZE=4\npython t"));
 	assert_false(has_ranks("NODE_RANK=0 WORLD_SIZE=1 python t"));
+	assert_true(has_ranks("deepspeed --num_nodes 2 t"));
+	assert_false(has_ranks("deepspeed --num_nodes 1 t"));
+}
+
+static void only_known_launchers_show_ranks_outside(void **state ATTR_UNUSED)
+{
+	static const struct {
+		const char *line;
+		unsigned tasks;
+		enum ranks_outside want;
+	} rows[] = {
+		{ "t", 1, OUTSIDE_NONE },
+		{ OPEN_MPI "t", 1, OUTSIDE_SHOWN },
+		{ OPEN_MPI "t", 4, OUTSIDE_NONE },
+		{ SLURM OPEN_MPI "t", 2, OUTSIDE_SHOWN },
+		{ SLURM "RANK=0 WORLD_SIZE=16 t", 2, OUTSIDE_NONE },
+		{ SLURM "torchrun --nnodes 2 t", 2, OUTSIDE_NONE },
+		{ SLURM "torchrun --nnodes 3 t", 2, OUTSIDE_SHOWN },
+		{ "PMI_RANK=0 PMI_SIZE=2 t", 1, OUTSIDE_SHOWN },
+		{ "PMI_RANK=0 PMI_SIZE=1 torchrun --nnodes 2 t", 1,
+		  OUTSIDE_SHOWN },
+		{ SKYPILOT "PMI_RANK=0 PMI_SIZE=1 t", 1, OUTSIDE_SHOWN },
+		{ KUBEFLOW "t", 1, OUTSIDE_SHOWN },
+		{ "PET_NNODES=1 RANK=0 WORLD_SIZE=8 t", 1, OUTSIDE_NONE },
+		{ "RANK=0 WORLD_SIZE=2 t", 1, OUTSIDE_SHOWN },
+		{ "RANK=0 WORLD_SIZE=1 t", 1, OUTSIDE_NONE },
+		{ "torchrun --nnodes 1:4 t", 1, OUTSIDE_SHOWN },
+		{ "torchrun --nnodes 1:1 --nproc-per-node 8 t", 1,
+		  OUTSIDE_NONE },
+		{ "accelerate launch --num_machines 2 t", 1, OUTSIDE_SHOWN },
+		{ "fabric run --num-nodes 2 t", 1, OUTSIDE_SHOWN },
+		{ "NODE_RANK=0 t", 1, OUTSIDE_NONE },
+		{ "NODE_RANK=1 t", 1, OUTSIDE_SHOWN },
+		{ "NODE_RANK=0 WORLD_SIZE=8 t", 1, OUTSIDE_GUESSED },
+		{ "NODE_RANK=1 WORLD_SIZE=8 t", 1, OUTSIDE_SHOWN },
+		{ "NODE_RANK=0 LOCAL_RANK=0 WORLD_SIZE=8 t", 1, OUTSIDE_SHOWN },
+		{ "NODE_RANK=0 t --trainer.num_nodes=2", 1, OUTSIDE_SHOWN },
+		{ "deepspeed --no_ssh --num_nodes 2 t", 1, OUTSIDE_GUESSED },
+		{ "tune run --nnodes=1:4 t", 1, OUTSIDE_GUESSED },
+		{ "tune run --nnodes 1 t", 1, OUTSIDE_NONE },
+		{ "t trainer.num_nodes=2", 1, OUTSIDE_GUESSED },
+		{ "/bin/srun t", 1, OUTSIDE_SHOWN },
+		{ "SLURM_JOB_NUM_NODES=1 SLURM_NODEID=0 srun t", 1,
+		  OUTSIDE_NONE },
+		{ "mpirun --mca a b -n 2 -H a:1,b:1 t", 1, OUTSIDE_SHOWN },
+		{ "mpiexec.hydra -hosts a,b t", 1, OUTSIDE_SHOWN },
+		{ "mpirun -H a,a t", 1, OUTSIDE_NONE },
+		{ "mpirun -n 2 t --hosts a,b", 1, OUTSIDE_NONE },
+	};
+	struct launcher_facts f;
+
+	for (size_t i = 0; i < ARRAY_SIZE(rows); i++)
+		if (find(&f, rows[i].line, rows[i].tasks) != rows[i].want)
+			fail_msg("%s", rows[i].line);
+}
+
+static void a_file_of_hosts_shows_ranks_outside(void **state ATTR_UNUSED)
+{
+	const int fd = memfd_create("hosts", MFD_CLOEXEC);
+	char mpirun[64], unknown[64];
+	struct launcher_facts f;
+
+	snprintf(mpirun, sizeof(mpirun), "mpirun -f /proc/self/fd/%d t", fd);
+	snprintf(unknown, sizeof(unknown), "t --hostfile=/proc/self/fd/%d", fd);
+	dprintf(fd, "a slots=8\n# b slots=8\n\na\n");
+	assert_int_equal(find(&f, mpirun, 1), OUTSIDE_NONE);
+	assert_int_equal(find(&f, unknown, 1), OUTSIDE_NONE);
+	dprintf(fd, "b slots=8\n");
+	assert_int_equal(find(&f, mpirun, 1), OUTSIDE_SHOWN);
+	assert_int_equal(find(&f, unknown, 1), OUTSIDE_GUESSED);
+	close(fd);
 }
 
 TEST_MAIN(TEST(each_launcher_is_understood),
 	  TEST(the_innermost_launcher_counts),
 	  TEST(accelerate_has_options_and_a_file),
 	  TEST(lightning_has_variables_and_a_command),
-	  TEST(torchrun_has_many_spellings), TEST(scripts_show_further_nodes))
+	  TEST(torchrun_has_many_spellings), TEST(scripts_show_further_nodes),
+	  TEST(only_known_launchers_show_ranks_outside),
+	  TEST(a_file_of_hosts_shows_ranks_outside))

@@ -16,7 +16,6 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
-#include "cli/run/meeting/launcher_command.h"
 #include "cli/run/meeting/launcher_facts.h"
 #include "cli/run/meeting/meeting_room.h"
 #include "cli/run/meeting/slurm.h"
@@ -144,6 +143,10 @@ static int launcher_from_slurm(struct launcher *l, struct err *err)
 			       "SLURM_STEP_TASKS_PER_NODE do not describe a "
 			       "step: give --rank, --size and --job");
 	l->is_step = true;
+	l->tasks = 0;
+	for (unsigned i = 0; i < l->nodes; i++)
+		l->tasks += launcher_tasks_of(
+			launcher_variable("SLURM_STEP_TASKS_PER_NODE"), i);
 	if (l->nodes == 1 && l->local_tasks == 1)
 		return 0;
 	l->hosts = getenv("SLURM_STEP_NODELIST");
@@ -252,6 +255,7 @@ static int launcher_from_options(struct launcher *l,
 		return err_set(err, -EINVAL,
 			       "--rank must be a number from 0 to %u",
 			       ranks.job.nodes - 1);
+	l->tasks = ranks.job.nodes;
 	if (ranks.job.nodes == 1)
 		return 0;
 	if (!o->job || !*o->job)
@@ -367,6 +371,7 @@ int launcher_detect(struct launcher *out, const struct launcher_options *o,
 {
 	*out = (struct launcher){
 		.nodes = 1,
+		.tasks = 1,
 		.local_tasks = 1,
 		.meeting_dir = o->meeting_dir,
 		.timeout_ms = o->timeout_ms,
@@ -387,50 +392,54 @@ int launcher_detect(struct launcher *out, const struct launcher_options *o,
 	return slurm_in_step() ? launcher_from_slurm(out, err) : 0;
 }
 
-static bool facts_show_others(const struct launcher_facts *f)
+/* ---- ranks outside the cluster ---- */
+
+static void launcher_advise(const struct launcher *l,
+			    const struct launcher_facts *f, char *out,
+			    size_t size)
 {
-	if (!*f->size)
-		return strtol(f->rank, NULL, 10) > 0;
-	return strtol(f->size, NULL, 10) > 1 || strchr(f->size, ':');
+	const char *flags = !*f->size || f->size_advice
+				    ? "--meet FIRST_HOST --size NODES"
+			    : *f->host ? "--meet auto"
+				       : "--meet FIRST_HOST";
+
+	if (f->starts_remotely)
+		snprintf(out, size,
+			 "Put %s first, as in `%s acached run`, with --meet "
+			 "FIRST_HOST if the tasks do not find each other",
+			 f->name, f->name);
+	else if (l->tasks > 1)
+		snprintf(out, size,
+			 "To form one cluster, start `acached run` on each "
+			 "node with --meet FIRST_HOST --size TASKS");
+	else
+		snprintf(out, size,
+			 "To form one cluster, give %s; with a shared home "
+			 "directory, --launcher auto also works",
+			 flags);
 }
 
-/* mpirun merges the output of all ranks.  Elsewhere, each node has a log. */
-static bool launcher_is_first_in_log(const struct launcher_facts *f)
-{
-	const char *rank =
-		f->is_mpi ? f->rank : launcher_variable("LOCAL_RANK");
-
-	return strtol(rank, NULL, 10) <= 0;
-}
-
-void launcher_warn_if_apart(const struct launcher *l,
-			    const struct launcher_options *o)
+int launcher_check_ranks(const struct launcher *l,
+			 const struct launcher_options *o, struct err *err)
 {
 	struct launcher_facts f;
-	const char *flags;
-	char *text;
+	enum ranks_outside outside;
+	char advice[160];
 
-	if (o->size || l->nodes > 1 || l->local_tasks > 1)
-		return;
-	facts_find(&f, o->command);
-	if (f.name && !f.is_slurm && facts_show_others(&f)) {
-		if (!launcher_is_first_in_log(&f))
-			return;
-		flags = !*f.size  ? "--meet FIRST_HOST --size NODES"
-			: *f.host ? "--meet auto"
-				  : "--meet FIRST_HOST";
-	} else if ((f.name = launcher_command_in_script(o->command))) {
-		flags = "--meet FIRST_HOST --size NODES";
-	} else {
-		return;
-	}
-	text = mem_printf(
-		"%s shows further ranks, but this task has a cluster of its "
-		"own, so a checkpoint that several ranks write may be stored "
-		"incomplete. To form one cluster, give %s; with a shared home "
-		"directory, --launcher auto or --rank, --size and --job also "
-		"work. If the tasks are independent, give --size 1",
-		f.name, flags);
-	o->warn(o->owner, text);
-	free(text);
+	if (o->size)
+		return 0;
+	outside = facts_find_outside(&f, o->command, l->tasks);
+	if (outside == OUTSIDE_NONE)
+		return 0;
+	launcher_advise(l, &f, advice, sizeof(advice));
+	err_set(err, -EINVAL,
+		"%s %s further ranks outside this cluster, so a checkpoint "
+		"that several ranks write could be stored incomplete. %s. If "
+		"the tasks are independent, or only one writes, give --size 1",
+		f.name, outside == OUTSIDE_SHOWN ? "shows" : "suggests",
+		advice);
+	if (outside == OUTSIDE_SHOWN)
+		return -EINVAL;
+	o->warn(o->owner, err->msg);
+	return 0;
 }

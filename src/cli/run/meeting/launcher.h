@@ -33,6 +33,7 @@ struct launcher_options {
 struct launcher {
 	char job[96]; /* the same in all tasks; usable as a file name */
 	unsigned node, nodes;
+	unsigned tasks;       /* on all nodes */
 	unsigned local_tasks; /* on this node, including this one */
 	bool is_step;         /* Slurm has started the tasks. */
 	const char *hosts;    /* Slurm's list of the nodes, or NULL */
@@ -49,9 +50,11 @@ struct launcher {
 int launcher_detect(struct launcher *out, const struct launcher_options *o,
 		    struct err *err) MUST_CHECK;
 
-/* Warns if the job seems to have further tasks that are not in this cluster. */
-void launcher_warn_if_apart(const struct launcher *l,
-			    const struct launcher_options *o);
+/* Returns -EINVAL if a known launcher shows ranks outside this cluster, and
+ * warns if it can only guess that.  With --size, the user has decided. */
+int launcher_check_ranks(const struct launcher *l,
+			 const struct launcher_options *o,
+			 struct err *err) MUST_CHECK;
 
 /* Returns "" if the variable is not set. */
 const char *launcher_variable(const char *name);

@@ -13,6 +13,12 @@
 
 enum { SCRIPT_MAX = 65536 };
 
+#define NODE_COUNT \
+	"@(--|*.)@(nnodes|@(n|num|number?of)[-_]@(nodes|machines|hosts))"
+#define NODE_COUNT_PHRASE "a count of nodes in the command"
+#define HOST_LIST         "@(-H|?(-)-host?(s|list))"
+#define HOST_FILE         "?(-)-@(host|machine)file"
+
 /* The first rows are those of enum launcher_program.  All but `phrase` and
  * `verb` are patterns. */
 static const struct program {
@@ -36,8 +42,11 @@ static const struct program {
 	  "?(no?)tpu?cluster|downcast?bf16))",
 	  "--num[-_]machines" },
 	{ "a Lightning command", "?(*/)fabric", "run", "", "--num[-_]nodes" },
+	{ "an mpirun command", "?(*/)@(mpirun|mpiexec|orterun)?(.*)", "", "",
+	  HOST_FILE },
 	{ "a command with NODE_RANK", "NODE_RANK", "", "",
 	  "@(WORLD_SIZE|*num[-_]nodes)" },
+	{ NODE_COUNT_PHRASE, "*", "", "", NODE_COUNT },
 };
 
 static bool command_matches(const char *pattern, const char *word)
@@ -172,7 +181,76 @@ const char *launcher_command_option(struct launcher_command *c,
 	return found && *found ? found : fallback;
 }
 
-/* ---- scripts ---- */
+/* ---- hosts ---- */
+
+/* Takes entries such as "a:8" or "a slots=8".  Modifies the text. */
+static bool hosts_are_several(char *text, const char *separators)
+{
+	const char *first = NULL;
+	char *host;
+
+	while ((host = strsep(&text, separators))) {
+		host += strspn(host, " \t");
+		host[strcspn(host, ": \t\r#")] = '\0';
+		if (*host && first && strcmp(host, first) != 0)
+			return true;
+		if (*host)
+			first = host;
+	}
+	return false;
+}
+
+static bool hosts_in_file_are_several(const char *path)
+{
+	char *text = mem_alloc(SCRIPT_MAX);
+	bool several;
+
+	launcher_read(path, text, SCRIPT_MAX);
+	several = hosts_are_several(text, "\n");
+	free(text);
+	return several;
+}
+
+/* Returns the value in "NAME=VALUE" or "NAME VALUE", or NULL. */
+static const char *command_value(char *const *args, const char *pattern)
+{
+	const size_t len = strcspn(*args, "=");
+	char name[64];
+
+	snprintf(name, sizeof(name), "%.*s", (int)len, *args);
+	if (!command_matches(pattern, name))
+		return NULL;
+	return (*args)[len] ? *args + len + 1 : args[1];
+}
+
+/* mpirun's options end at the program.  None takes more than two values. */
+bool launcher_command_names_hosts(char *const *args)
+{
+	char *hosts = mem_str("");
+	bool several = false;
+	unsigned values = 0;
+
+	for (; args && *args && !several; args++) {
+		const char *list = command_value(args, HOST_LIST);
+		const char *file = command_value(args, "@(-f|" HOST_FILE ")");
+		char *earlier = hosts;
+
+		if (**args == '-')
+			values = strchr(*args, '=')                       ? 0
+				 : command_matches("-*@(mca|env)", *args) ? 2
+									  : 1;
+		else if (!values--)
+			break;
+		several = file && hosts_in_file_are_several(file);
+		hosts = mem_printf("%s,%s", earlier, list ? list : "");
+		free(earlier);
+	}
+	several = several || hosts_are_several(hosts, ",");
+	free(hosts);
+	return several;
+}
+
+/* ---- guesses ---- */
 
 /* A variable counts as several nodes unless its value or default is 1. */
 static bool script_is_several(const char *value, const char *script)
@@ -228,7 +306,7 @@ static const char *script_launcher(const char *script)
 
 /* Python files are not searched, since many describe their usage in a string.
  */
-const char *launcher_command_in_script(char *const *command)
+static const char *command_guess_from_scripts(char *const *command)
 {
 	char *text = mem_alloc(SCRIPT_MAX);
 	const char *found = NULL;
@@ -245,5 +323,22 @@ const char *launcher_command_in_script(char *const *command)
 			found = script_launcher(text);
 	}
 	free(text);
+	return found;
+}
+
+const char *launcher_command_guess(char *const *command)
+{
+	const char *found = command_guess_from_scripts(command);
+
+	for (; command && *command && !found; command++) {
+		const char *count = command_value(command, NODE_COUNT);
+		const char *file = command_value(command, HOST_FILE);
+
+		if (count && (strtol(count, NULL, 10) > 1 ||
+			      command_matches("[01]:!(1)", count)))
+			found = NODE_COUNT_PHRASE;
+		else if (file && hosts_in_file_are_several(file))
+			found = "a file of hosts in the command";
+	}
 	return found;
 }

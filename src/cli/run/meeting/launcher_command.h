@@ -7,6 +7,7 @@ enum launcher_program {
 	PROGRAM_TORCHRUN,
 	PROGRAM_ACCELERATE, /* accelerate launch */
 	PROGRAM_FABRIC,     /* fabric run, of Lightning */
+	PROGRAM_MPIRUN,
 };
 
 #define LAUNCHER_VALUE_SIZE 256
@@ -27,7 +28,12 @@ struct launcher_command launcher_command_find(enum launcher_program program,
 const char *launcher_command_option(struct launcher_command *c,
 				    const char *name, const char *fallback);
 
-/* If a shell command or script in `command` seems to start a job of several
- * nodes, returns a phrase such as "a torchrun command".  Otherwise returns
- * NULL.  This is a guess, for a warning. */
-const char *launcher_command_in_script(char *const *command);
+/* Whether mpirun's arguments name several hosts, in a list or in a file.
+ * `args` may be NULL. */
+bool launcher_command_names_hosts(char *const *args);
+
+/* If the arguments of an unknown program, a shell command or a script in
+ * `command` seem to start a job of several nodes, returns a phrase such as
+ * "a torchrun command".  Otherwise returns NULL.  This is a guess, for a
+ * warning. */
+const char *launcher_command_guess(char *const *command);

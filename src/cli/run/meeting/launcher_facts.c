@@ -38,6 +38,16 @@ static bool facts_of_pytorch(struct launcher_facts *f, const char *name)
 	return true;
 }
 
+static bool facts_of_torchrun_worker(struct launcher_facts *f)
+{
+	return getenv("TORCHELASTIC_RUN_ID") && facts_of_pytorch(f, "torchrun");
+}
+
+static bool facts_of_environment(struct launcher_facts *f)
+{
+	return facts_of_pytorch(f, "the environment (RANK, WORLD_SIZE)");
+}
+
 /* Before Open MPI 5, a job's ID has only 16 random bits. */
 static bool facts_of_open_mpi(struct launcher_facts *f)
 {
@@ -242,14 +252,12 @@ static bool facts_of_any(struct launcher_facts *f, char *const *command)
 		strcmp(launcher_variable("SLURM_STEP_TASKS_PER_NODE"), "1") ==
 		0;
 
-	if (getenv("TORCHELASTIC_RUN_ID") && facts_of_pytorch(f, "torchrun"))
-		return true;
-	f->is_mpi = facts_of_open_mpi(f) || facts_of_mpich(f);
-	return f->is_mpi || (!is_single && facts_of_slurm(f)) ||
+	return facts_of_torchrun_worker(f) || facts_of_open_mpi(f) ||
+	       facts_of_mpich(f) || (!is_single && facts_of_slurm(f)) ||
 	       facts_of_skypilot(f) || facts_of_torchrun_node(f, &torchrun) ||
-	       facts_of_pytorch(f, "the environment (RANK, WORLD_SIZE)") ||
-	       facts_of_accelerate(f, command) || facts_of_fabric(f, command) ||
-	       facts_of_lightning(f, command) || facts_of_slurm(f);
+	       facts_of_environment(f) || facts_of_accelerate(f, command) ||
+	       facts_of_fabric(f, command) || facts_of_lightning(f, command) ||
+	       facts_of_slurm(f);
 }
 
 /* Each of these programs defaults to one node. */
@@ -274,4 +282,89 @@ void facts_find(struct launcher_facts *f, char *const *command)
 		FACT(f->rank, "%s", launcher_variable("JOB_COMPLETION_INDEX"));
 	if (!*f->host)
 		FACT(f->host, "%s", launcher_variable("MASTER_ADDR"));
+}
+
+/* ---- ranks outside the cluster ---- */
+
+/* Whether the job in *f has more than `tasks`, or may grow beyond that.  If
+ * not, this clears *f for the next launcher. */
+static bool facts_exceed(struct launcher_facts *f, unsigned tasks)
+{
+	const char *max = strchr(f->size, ':');
+
+	if (*f->size ? strtol(max ? max + 1 : f->size, NULL, 10) > tasks
+		     : strtol(f->rank, NULL, 10) >= tasks)
+		return true;
+	*f = (struct launcher_facts){ 0 };
+	return false;
+}
+
+/* Each rank or node of these launchers needs a task. */
+static bool facts_of_larger_job(struct launcher_facts *f, char *const *command,
+				unsigned tasks)
+{
+	struct launcher_command torchrun =
+		launcher_command_find(PROGRAM_TORCHRUN, command);
+
+	return (facts_of_torchrun_worker(f) && facts_exceed(f, tasks)) ||
+	       (facts_of_open_mpi(f) && facts_exceed(f, tasks)) ||
+	       (facts_of_mpich(f) && facts_exceed(f, tasks)) ||
+	       (facts_of_skypilot(f) && facts_exceed(f, tasks)) ||
+	       (facts_of_torchrun_node(f, &torchrun) &&
+		facts_exceed(f, tasks)) ||
+	       (facts_of_accelerate(f, command) && facts_exceed(f, tasks)) ||
+	       (facts_of_fabric(f, command) && facts_exceed(f, tasks));
+}
+
+/* WORLD_SIZE may count the processes that one task will start, so torchrun's
+ * count of nodes outranks it. */
+static enum ranks_outside facts_of_larger_world(struct launcher_facts *f,
+						char *const *command)
+{
+	struct launcher_command torchrun =
+		launcher_command_find(PROGRAM_TORCHRUN, command);
+
+	if (launcher_command_option(&torchrun, "nnodes", NULL))
+		return OUTSIDE_NONE;
+	if (facts_of_environment(f) && facts_exceed(f, 1))
+		return OUTSIDE_SHOWN;
+	if (!facts_of_lightning(f, command) || !facts_exceed(f, 1))
+		return OUTSIDE_NONE;
+	return f->size_advice && strtol(f->rank, NULL, 10) <= 0
+		       ? OUTSIDE_GUESSED
+		       : OUTSIDE_SHOWN;
+}
+
+static bool facts_of_remote_start(struct launcher_facts *f,
+				  char *const *command)
+{
+	if (command && *command && !strcmp(basename(*command), "srun") &&
+	    !slurm_is_only_node())
+		f->name = "srun";
+	else if (launcher_command_names_hosts(
+			 launcher_command_find(PROGRAM_MPIRUN, command).args))
+		f->name = "mpirun";
+	f->starts_remotely = f->name;
+	return f->name;
+}
+
+enum ranks_outside facts_find_outside(struct launcher_facts *f,
+				      char *const *command, unsigned tasks)
+{
+	enum ranks_outside found;
+
+	*f = (struct launcher_facts){ 0 };
+	if (facts_of_larger_job(f, command, tasks))
+		found = OUTSIDE_SHOWN;
+	else if (tasks > 1)
+		return OUTSIDE_NONE;
+	else if (facts_of_remote_start(f, command))
+		return OUTSIDE_SHOWN;
+	else
+		found = facts_of_larger_world(f, command);
+	if (!*f->host)
+		FACT(f->host, "%s", launcher_variable("MASTER_ADDR"));
+	if (found == OUTSIDE_NONE)
+		f->name = launcher_command_guess(command);
+	return found == OUTSIDE_NONE && f->name ? OUTSIDE_GUESSED : found;
 }

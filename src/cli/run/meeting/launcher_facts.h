@@ -6,7 +6,9 @@
 /* The texts are not validated.  Each is empty if the launcher lacks it. */
 struct launcher_facts {
 	const char *name; /* for messages; NULL if there is no launcher */
-	bool is_mpi, is_slurm;
+	bool is_slurm;
+	/* It is the job's command, and starts ranks on other hosts. */
+	bool starts_remotely;
 	char rank[32];
 	char size[32]; /* MIN:MAX for an elastic job */
 	char job[512]; /* unique among the jobs that have this `host` */
@@ -23,3 +25,14 @@ struct launcher_facts {
 /* Launchers can be nested, so this takes the innermost one.  `command` may be
  * NULL. */
 void facts_find(struct launcher_facts *f, char *const *command);
+
+enum ranks_outside {
+	OUTSIDE_NONE,
+	OUTSIDE_GUESSED,
+	OUTSIDE_SHOWN, /* by the variables or options of a known launcher */
+};
+
+/* Looks for a launcher, at any level of nesting, whose job does not fit into a
+ * cluster of so many `tasks`.  If there is one, *f describes it. */
+enum ranks_outside facts_find_outside(struct launcher_facts *f,
+				      char *const *command, unsigned tasks);

@@ -105,6 +105,11 @@ unsigned slurm_job_nodes(void)
 	return nodes > 0 ? (unsigned)nodes : 0;
 }
 
+bool slurm_is_only_node(void)
+{
+	return getenv("SLURM_NODEID") && slurm_job_nodes() == 1;
+}
+
 /* ---- launchers within the command ---- */
 
 /* The scripts to search, each once. */
@@ -192,13 +197,11 @@ const char *slurm_find_launcher(char *const *command)
 					      NULL };
 	static const char *const outside[] = { "srun", "sbatch", "salloc",
 					       NULL };
-	const bool is_on_node = getenv("SLURM_NODEID");
 	char *srun;
 
 	if (slurm_job_nodes())
-		return is_on_node && slurm_job_nodes() == 1
-			       ? NULL
-			       : slurm_search(command, in_job);
+		return slurm_is_only_node() ? NULL
+					    : slurm_search(command, in_job);
 	srun = slurm_which("srun");
 	if (!srun)
 		return NULL;

@@ -16,6 +16,8 @@ void slurm_step_name(char *name, size_t size);
 
 /* The number of nodes of the job, or 0 outside Slurm. */
 unsigned slurm_job_nodes(void);
+/* Whether this process runs on the only node of a job. */
+bool slurm_is_only_node(void);
 
 /* Returns the name of a program such as srun that the command, or a script that
  * it names, may use to start processes on other nodes.  Otherwise NULL.  This

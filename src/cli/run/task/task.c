@@ -317,8 +317,6 @@ static void task_warn_of_launcher(struct run_task *t, const struct launcher *l)
 				   ? slurm_find_launcher(t->o.command)
 				   : NULL;
 
-	if (t->o.writable)
-		launcher_warn_if_apart(l, &t->o.launcher);
 	if (name && t->o.s3)
 		cli_warn(&t->cli,
 			 "only this node gets the S3 gateway, but the command "
@@ -412,6 +410,8 @@ int run_main(int argc, char **argv)
 	t.o.launcher.owner = &t;
 	t.o.launcher.warn = task_warn;
 	rv = launcher_detect(&launcher, &t.o.launcher, err);
+	if (!rv && t.o.writable)
+		rv = launcher_check_ranks(&launcher, &t.o.launcher, err);
 	if (rv == -EINVAL)
 		return cli_misuse(&t.cli, "%s", err->msg);
 	if (!rv)
