@@ -128,6 +128,9 @@ static const struct cli_flag snapshot_verify_flags[] = {
 
 static const struct cli_flag persist_flags[] = {
 	{ 's', "strict", NULL, "fail if anything is left unpersisted" },
+	{ 'u', "unclosed", NULL,
+	  "if PATH is a file whose writer has died without closing it, persist "
+	  "it as it is" },
 	{ 't', "timeout", "TIME",
 	  "fail after TIME, such as 90s, 30m, 12h or a number of milliseconds "
 	  "(default: no limit)" },
@@ -578,12 +581,17 @@ const struct cli_command cli_fs_commands[] = {
 	  "the background if you interrupt the command or it times out. For a "
 	  "folder of `acached mount`, it times out after the mount's "
 	  "--persist-timeout without progress, unless you give --timeout.\n"
-	  "Some entries cannot be persisted: those that the storage cannot "
-	  "hold (such as symbolic links in S3 without the mount option "
-	  "acached.links-and-dirs), files outside all mounts, new files that "
-	  "their writer has not closed, and lost files that automatic recovery "
-	  "has dropped in the last hour. The command lists them "
-	  "in warnings and prints \"persisted only in part\", but still exits "
+	  "The command fails for data that can never be stored: files outside "
+	  "all mounts, files in a folder with --scratch, and lost files that "
+	  "automatic recovery has dropped in the last hour.\n"
+	  "It first commits the logs that are open on this host: files under "
+	  "16 MiB that are new or appended to, and files that are written with "
+	  "O_APPEND. It fails if PATH is any other open file. It cannot see "
+	  "the uncommitted writes of other hosts to existing files.\n"
+	  "Other open files below PATH cause a warning, and so do entries that "
+	  "the storage cannot hold, such as symbolic links in S3 without the "
+	  "mount option acached.links-and-dirs. The command then prints "
+	  "\"persisted only in part\", but still exits "
 	  "with 0 unless you give --strict. Before you delete a worker's data, "
 	  "use `acached stop --persist`.\n"
 	  "The command tries each refused upload once more. It fails if the "
@@ -625,8 +633,8 @@ const struct cli_command cli_fs_commands[] = {
 	  "kept as .recovered-ID/NAME.kept.\n"
 	  "No stored file is deleted. A lost file that was given up does not "
 	  "come back with its worker. The mount option acached.recover=auto "
-	  "recovers without this command. After such a recovery, `fs persist "
-	  "--strict` fails for the directories above the lost files. That ends "
+	  "recovers without this command. After such a recovery, `fs persist` "
+	  "fails for the directories above the lost files. That ends "
 	  "after an hour, when the files are written again, or when you run "
 	  "this command to acknowledge the loss.",
 	  NULL, recover_flags, 1, 1, cmd_recover },

@@ -10,7 +10,6 @@
 #include "base/mem.h"
 #include "cli/mountpoint_probe.h"
 #include "cli/text.h"
-#include "runtime/system/mountpoint.h"
 #include "wire/deferred_status.h"
 
 #define POLL_US         5000
@@ -25,7 +24,7 @@ struct deferred_wait {
 	struct deferred_status status;
 };
 
-static bool is_within(const char *path, size_t len, const char *dir)
+bool deferred_wait_covers(const char *dir, const char *path, size_t len)
 {
 	const size_t n = strlen(dir);
 
@@ -34,30 +33,42 @@ static bool is_within(const char *path, size_t len, const char *dir)
 }
 
 /* Mountpoints of other clusters are not touched, since they may hang. */
-static bool deferred_wait_concerns(const struct deferred_wait *w,
+static bool deferred_wait_concerns(const struct cli *cli, const char *path,
 				   const struct mountpoint *m)
 {
-	const struct cli *cli = w->cli;
-
-	return m->async_close && !m->read_only &&
+	return !m->read_only &&
 	       (m == cli->first_point || m == cli->second_point ||
 		strcmp(m->masters, cli->cluster) == 0) &&
-	       (mountpoint_shows(m, w->path) ||
-		is_within(m->path, strlen(m->path), w->path));
+	       (mountpoint_shows(m, path) ||
+		deferred_wait_covers(path, m->path, strlen(m->path)));
 }
 
 /* Whether an earlier entry of the table is another mount of the same one. */
-static bool deferred_wait_has_seen(const struct deferred_wait *w,
+static bool deferred_wait_has_seen(const struct cli *cli, const char *path,
 				   const struct mountpoint *m)
 {
 	const struct mountpoint *other;
 	size_t at = 0;
 
-	while ((other = mountpoints_next(w->cli->mountpoints, &at)) != m)
+	while ((other = mountpoints_next(cli->mountpoints, &at)) != m)
 		if (other->device == m->device &&
-		    deferred_wait_concerns(w, other))
+		    deferred_wait_concerns(cli, path, other))
 			return true;
 	return false;
+}
+
+const struct mountpoint *deferred_wait_next_point(struct cli *cli,
+						  const char *path, size_t *at)
+{
+	const struct mountpoint *m;
+
+	if (!cli->mountpoints)
+		cli->mountpoints = mountpoints_read(NULL);
+	while ((m = mountpoints_next(cli->mountpoints, at)))
+		if (deferred_wait_concerns(cli, path, m) &&
+		    !deferred_wait_has_seen(cli, path, m))
+			break;
+	return m;
 }
 
 static int deferred_wait_on_paths(void *arg, const void *reply)
@@ -74,7 +85,8 @@ static int deferred_wait_on_paths(void *arg, const void *reply)
 				 "hour has lost its writes, because it was "
 				 "changed in its storage meanwhile",
 				 TEXT_PATH(w->at->point));
-		if (!is_within(paths->at[i].ptr, paths->at[i].len, w->path))
+		if (!deferred_wait_covers(w->path, paths->at[i].ptr,
+					  paths->at[i].len))
 			continue;
 		w->failed++;
 		cli_warn(w->cli,
@@ -180,11 +192,8 @@ int deferred_wait(struct cli *cli, const char *path, uint64_t end_ms,
 	w->cli = cli;
 	w->path = path;
 	w->end_ms = end_ms;
-	if (!cli->mountpoints)
-		cli->mountpoints = mountpoints_read(NULL);
-	while (!rv && (w->at = mountpoints_next(cli->mountpoints, &at)))
-		if (deferred_wait_concerns(w, w->at) &&
-		    !deferred_wait_has_seen(w, w->at))
+	while (!rv && (w->at = deferred_wait_next_point(cli, path, &at)))
+		if (w->at->async_close)
 			rv = deferred_wait_at(w);
 	*failed += w->failed;
 	free(w);

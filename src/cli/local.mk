@@ -10,6 +10,7 @@ libcli_a_SOURCES += %D%/help.c
 libcli_a_SOURCES += %D%/jobs.c %D%/jobs.h
 libcli_a_SOURCES += %D%/list.c %D%/list.h
 libcli_a_SOURCES += %D%/mountpoint_probe.c %D%/mountpoint_probe.h
+libcli_a_SOURCES += %D%/open_logs.c %D%/open_logs.h
 libcli_a_SOURCES += %D%/node_cluster.c %D%/node_cluster.h
 libcli_a_SOURCES += %D%/own_mounts.c %D%/own_mounts.h
 libcli_a_SOURCES += %D%/path_arguments.c %D%/path_arguments.h

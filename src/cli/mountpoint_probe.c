@@ -25,7 +25,7 @@ static int mountpoint_probe_statfs(const char *point)
 }
 
 /* It uses a child, because only a fatal signal ends the wait. */
-int mountpoint_probe(const char *point)
+int mountpoint_probe_with(const char *point, int (*request)(const char *point))
 {
 	const struct timespec step = { .tv_nsec = STEP_MS * 1000000L };
 	const pid_t child = fork();
@@ -37,7 +37,7 @@ int mountpoint_probe(const char *point)
 		/* If it cannot be killed, it must not hold our pipes open. */
 		close(STDOUT_FILENO);
 		close(STDERR_FILENO);
-		_exit(mountpoint_probe_statfs(point));
+		_exit(request(point));
 	}
 	for (unsigned waited_ms = 0; waited_ms < ANSWER_MS;
 	     waited_ms += STEP_MS) {
@@ -47,4 +47,9 @@ int mountpoint_probe(const char *point)
 	}
 	kill(child, SIGKILL);
 	return -ETIMEDOUT;
+}
+
+int mountpoint_probe(const char *point)
+{
+	return mountpoint_probe_with(point, mountpoint_probe_statfs);
 }

@@ -12,3 +12,6 @@
  * Other codes are possible.
  */
 int mountpoint_probe(const char *point);
+/* The same with another request, which runs in a child process and returns 0 or
+ * an errno. */
+int mountpoint_probe_with(const char *point, int (*request)(const char *point));

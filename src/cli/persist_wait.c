@@ -161,8 +161,8 @@ static const char *reason_text(uint32_t reason, uint32_t mode)
 	case UNSTORED_NO_MOUNT:
 		return "it is outside all mounts; move it into a mount";
 	case UNSTORED_UNCOMMITTED:
-		return "its writer has not closed or synced it; run persist on "
-		       "the file itself to persist its current contents";
+		return "its writer has not closed or synced it; if the writer "
+		       "has died, run `acached fs persist --unclosed` on it";
 	case UNSTORED_REFUSED:
 		return "the storage refuses it, so it stays in the cache";
 	case UNSTORED_STAYED:
@@ -186,6 +186,29 @@ static const char *reason_text(uint32_t reason, uint32_t mode)
 	}
 }
 
+static bool reason_loses_data(uint32_t reason, uint32_t mode)
+{
+	return reason == UNSTORED_DROPPED ||
+	       (S_ISREG(mode) &&
+		(reason == UNSTORED_NO_MOUNT || reason == UNSTORED_REFUSED));
+}
+
+/* One entry without a mode stands for all scratch entries. */
+static bool reply_has_scratch(const struct unstored_reply *r)
+{
+	return r->reasons.n && r->modes.n &&
+	       r->reasons.at[0] == UNSTORED_KIND && !r->modes.at[0];
+}
+
+/* The entries that a reply does not list include files outside all mounts, or
+ * files that a recovery has dropped and that belong to other users. */
+static bool reply_may_hide_data(const struct unstored_report *n,
+				const struct unstored_reply *r)
+{
+	return r->more &&
+	       (r->paths.n < UNSTORED_MAX || (!n->in_mount && n->files));
+}
+
 static int on_unstored(void *arg, const void *reply)
 {
 	const struct unstored_reply *r = reply;
@@ -193,7 +216,12 @@ static int on_unstored(void *arg, const void *reply)
 	schema_bytes cause;
 	size_t i, kept = 0;
 
-	for (i = 0; i < r->paths.n && i < r->modes.n && i < r->reasons.n; i++) {
+	n->out->has_scratch_entries = reply_has_scratch(r);
+	n->out->lacks_data = reply_may_hide_data(n, r);
+	for (i = n->out->has_scratch_entries;
+	     i < r->paths.n && i < r->modes.n && i < r->reasons.n; i++) {
+		n->out->lacks_data |=
+			reason_loses_data(r->reasons.at[i], r->modes.at[i]);
 		if (r->reasons.at[i] == UNSTORED_CONFLICT) {
 			cli_warn(n->cli,
 				 "%s was renamed because of a conflict with "
@@ -229,7 +257,8 @@ static int on_unstored(void *arg, const void *reply)
 			 "%" PRIu64 " more entries are not persisted; "
 			 "`acached fs ls -R` shows the state of each",
 			 r->more);
-	n->out->entries = r->paths.n - kept + r->more;
+	n->out->entries =
+		r->paths.n - kept - n->out->has_scratch_entries + r->more;
 	n->out->unlisted = r->more;
 	n->out->waiting = r->waiting;
 	return 0;

@@ -34,6 +34,8 @@ struct unstored {
 	uint64_t unlisted;    /* of those: beyond the report, so of any kind */
 	uint64_t waiting;     /* changed during the wait */
 	bool has_scratch;     /* the path is on a mount with --scratch */
+	bool has_scratch_entries; /* which are not counted or reported */
+	bool lacks_data; /* `entries` include a file that can never be stored */
 };
 
 /* Prints a warning for each entry that cannot be persisted, and fills *out.

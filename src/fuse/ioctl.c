@@ -17,9 +17,11 @@
 #include "fuse/programs/certifier.h"
 #include "fuse/view/request.h"
 #include "fuse/write/deferred.h"
+#include "fuse/write/open_writes.h"
 #include "wire/file_cached.h"
 #include "wire/local_certificate.h"
 #include "wire/local_reads.h"
+#include "wire/open_writes.h"
 #include "wire/prefetch_list.h"
 
 /* The result collected so far; stored in the request's `text`. */
@@ -140,6 +142,26 @@ static void ioctl_reply_version(fuse_req_t req, fuse_ino_t node)
 	fuse_reply_ioctl(req, 0, &out, sizeof(out));
 }
 
+/* Returns false unless `cmd` is one of those that only directories take. */
+static bool ioctl_serve_dir(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
+			    const void *in, size_t in_size)
+{
+	if (cmd == (unsigned)LOCAL_CERTIFICATE_IOCTL)
+		certifier_serve(fs_from(modules_of(req))->certifier, req, ino,
+				in, in_size);
+	else if (cmd == (unsigned)LOCAL_HOST_IOCTL)
+		ioctl_reply_host(req);
+	else if (cmd == (unsigned)DEFERRED_STATUS_IOCTL)
+		deferred_reply_status(req);
+	else if (cmd == (unsigned)OPEN_WRITES_IOCTL)
+		open_writes_reply_list(req, in, in_size);
+	else if (cmd == (unsigned)OPEN_WRITE_COMMIT_IOCTL)
+		open_writes_reply_commit(req, in, in_size);
+	else
+		return false;
+	return true;
+}
+
 void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 	      void *arg ATTR_UNUSED, struct fuse_file_info *fi ATTR_UNUSED,
 	      unsigned flags, const void *in, size_t in_size, size_t out_size)
@@ -151,15 +173,10 @@ void fs_ioctl(fuse_req_t req, fuse_ino_t ino, unsigned cmd,
 		NULL,
 	};
 
-	if (cmd == (unsigned)LOCAL_CERTIFICATE_IOCTL && flags & FUSE_IOCTL_DIR)
-		certifier_serve(fs_from(modules_of(req))->certifier, req, ino,
-				in, in_size);
-	else if (cmd == (unsigned)LOCAL_HOST_IOCTL && flags & FUSE_IOCTL_DIR)
-		ioctl_reply_host(req);
-	else if (cmd == (unsigned)DEFERRED_STATUS_IOCTL &&
-		 flags & FUSE_IOCTL_DIR)
-		deferred_reply_status(req);
-	else if (cmd == (unsigned)PREFETCH_STATUS_IOCTL)
+	if (flags & FUSE_IOCTL_DIR &&
+	    ioctl_serve_dir(req, ino, cmd, in, in_size))
+		return;
+	if (cmd == (unsigned)PREFETCH_STATUS_IOCTL)
 		prefetch_ioctl(reads_of(req)->prefetch, req, cmd, in, in_size);
 	else if (cmd == (unsigned)LOCAL_VERSION_IOCTL &&
 		 !(flags & FUSE_IOCTL_DIR))

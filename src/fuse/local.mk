@@ -76,6 +76,7 @@ libfuse_a_SOURCES += %D%/write/deferred.c %D%/write/deferred.h
 libfuse_a_SOURCES += %D%/write/late_errors.c %D%/write/late_errors.h
 libfuse_a_SOURCES += %D%/write/lock.c %D%/write/lock.h
 libfuse_a_SOURCES += %D%/write/mappings.c %D%/write/mappings.h
+libfuse_a_SOURCES += %D%/write/open_writes.c %D%/write/open_writes.h
 libfuse_a_SOURCES += %D%/write/own_copy.c %D%/write/own_copy.h
 libfuse_a_SOURCES += %D%/write/revalidate.c %D%/write/revalidate.h
 libfuse_a_SOURCES += %D%/write/setattr.c

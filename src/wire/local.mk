@@ -8,6 +8,7 @@ libwire_a_SOURCES += %D%/journal.c %D%/journal.h
 libwire_a_SOURCES += %D%/leases.h
 libwire_a_SOURCES += %D%/local_certificate.h
 libwire_a_SOURCES += %D%/local_reads.h
+libwire_a_SOURCES += %D%/open_writes.h
 libwire_a_SOURCES += %D%/deferred_status.h
 libwire_a_SOURCES += %D%/leftovers.h
 libwire_a_SOURCES += %D%/messages.c %D%/messages.h

@@ -87,6 +87,19 @@ bool writer_only_appends(const struct writer *w);
  * `upgraded` is the write plan's field of that name. */
 bool writer_may_commit_in_background(const struct writer *w, bool upgraded);
 
+struct writer_progress {
+	/* Edits are numbered in ascending order, also across writer_resume().
+	 */
+	uint64_t last_edit, committed_edit;
+	/* It has edits, and write-back would store a background commit. */
+	bool is_log;
+	/* Write-back stores its last commit only after the next explicit one.
+	 */
+	bool is_held;
+};
+
+struct writer_progress writer_progress(const struct writer *w);
+
 /* Whether the next commit is expected to succeed without the storage: the write
  * type does not wait for it, and no error is pending. */
 bool writer_may_defer_commit(const struct writer *w);

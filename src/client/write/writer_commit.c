@@ -472,3 +472,17 @@ bool writer_may_commit_in_background(const struct writer *w, bool upgraded)
 	return s->length < WRITER_LARGE ||
 	       (upgraded && (is_log(s) || !may_spill));
 }
+
+struct writer_progress writer_progress(const struct writer *w)
+{
+	const struct writer_state *s = &w->draft.s;
+
+	return (struct writer_progress){
+		.last_edit = s->last,
+		.committed_edit = s->committed,
+		.is_log = writer_may_commit_in_background(w, true) &&
+			  !draft_is_spilled(&w->draft) &&
+			  !(flags_of_commit(s, false, true) & COMMIT_HELD),
+		.is_held = s->last_commit == LAST_HELD,
+	};
+}

@@ -101,6 +101,17 @@ struct node *nodes_of_version(const struct nodes *t, uint64_t version)
 	return map_get(&t->by_version, version);
 }
 
+uint64_t *nodes_ids(const struct nodes *t, size_t *n)
+{
+	uint64_t *ids = mem_array(t->by_id.used + 1, sizeof(*ids));
+	const struct map_slot *slot;
+	size_t at = 0;
+
+	for (*n = 0; (slot = map_next(&t->by_id, &at)); ++*n)
+		ids[*n] = slot->key;
+	return ids;
+}
+
 static void put_last(struct nodes *t, struct node *n)
 {
 	list_remove(&n->link);

@@ -47,6 +47,9 @@ void nodes_close(struct nodes *t);
 struct node *nodes_get(const struct nodes *t, uint64_t id);
 struct node *nodes_of_file(const struct nodes *t, uint64_t ino);
 struct node *nodes_of_version(const struct nodes *t, uint64_t version);
+/* Returns a copy of all node ids, which the caller frees.  Iterating over the
+ * table while nodes are updated could skip a node or visit it twice. */
+uint64_t *nodes_ids(const struct nodes *t, size_t *n);
 
 /* Adds the unbound node `id`, which represents the version `a`.  If `id` is 0,
  * the node gets an id that no version has.  NULL: all entries are in use. */

@@ -323,6 +323,11 @@ struct writer *write_handle_writer(const struct write_handle *p)
 	return p->writer;
 }
 
+struct writeback *write_handle_writeback(const struct write_handle *p)
+{
+	return p->writeback;
+}
+
 bool write_handle_set_time(struct fs_writes *writes, struct node *n,
 			   uint64_t mtime_ns)
 {
@@ -803,20 +808,6 @@ static void resume(struct fs_writes *writes, struct node *n)
 	nodes_save(&writes->view->nodes, n);
 }
 
-/* Returns a copy of all node ids.  Iterating over the table while nodes are
- * updated could skip a node or visit it twice. */
-static uint64_t *all_nodes(const struct fs_writes *writes, size_t *n)
-{
-	uint64_t *ids =
-		mem_array(writes->view->nodes.by_id.used + 1, sizeof(*ids));
-	const struct map_slot *slot;
-	size_t at = 0;
-
-	for (*n = 0; (slot = map_next(&writes->view->nodes.by_id, &at)); ++*n)
-		ids[*n] = slot->key;
-	return ids;
-}
-
 int write_handles_init(struct fs_writes *writes)
 {
 	struct node *n;
@@ -837,7 +828,7 @@ int write_handles_init(struct fs_writes *writes)
 		rv = deferred_init(writes);
 	if (rv)
 		return rv;
-	ids = all_nodes(writes, &count);
+	ids = nodes_ids(&writes->view->nodes, &count);
 	for (i = 0; i < count; i++) {
 		n = nodes_get(&writes->view->nodes, ids[i]);
 		if (n->s.memory)
@@ -859,7 +850,7 @@ static void close_all(struct task *t)
 		container_of(t, struct write_handles, last);
 	struct fs_writes *writes = write_handles->writes;
 	size_t count, i;
-	uint64_t *ids = all_nodes(writes, &count);
+	uint64_t *ids = nodes_ids(&writes->view->nodes, &count);
 	struct write_handle *p;
 
 	for (i = 0; i < count; i++) {
@@ -885,7 +876,7 @@ void write_handles_finish(struct fs_writes *writes, bool unmounted,
 			  void (*done)(void *writes))
 {
 	size_t count, i;
-	uint64_t *ids = all_nodes(writes, &count);
+	uint64_t *ids = nodes_ids(&writes->view->nodes, &count);
 
 	writes->write_handles->writes = writes;
 	writes->write_handles->unmounted = unmounted;

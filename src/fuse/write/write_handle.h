@@ -104,8 +104,9 @@ void write_handle_expedite(struct write_handle *p);
  * weight is an upper bound of the bytes in its buffer. */
 bool write_handle_may_defer(const struct write_handle *p);
 uint64_t write_handle_weight(const struct write_handle *p);
-/* Only for writer_hold_commits() and writer_hurry(). */
+/* Only for queries, writer_hold_commits() and writer_hurry(). */
 struct writer *write_handle_writer(const struct write_handle *p);
+struct writeback *write_handle_writeback(const struct write_handle *p);
 
 /* Sets the mtime locally if the next commit can carry it; a later write still
  * overrides it.  False: the caller must send the time to the master. */

@@ -140,12 +140,18 @@ void writeback_schedule(struct writeback *w)
 			 writeback_on_interval);
 }
 
-void writeback_hurry(struct writeback *w)
+void writeback_begin(struct writeback *w)
 {
-	if (w->state != WRITEBACK_WAITING)
+	if (w->state != WRITEBACK_CLEAN && w->state != WRITEBACK_WAITING)
 		return;
 	loop_timer_stop(&w->timer);
 	writeback_on_interval(&w->timer);
+}
+
+void writeback_hurry(struct writeback *w)
+{
+	if (w->state == WRITEBACK_WAITING)
+		writeback_begin(w);
 }
 
 void writeback_edit_begins(struct writeback *w)

@@ -27,3 +27,5 @@ void writeback_reset(struct writeback *w);
  * the second cuts that interval short. */
 void writeback_schedule(struct writeback *w);
 void writeback_hurry(struct writeback *w);
+/* Makes a commit due now, even if the mountpoint has no interval. */
+void writeback_begin(struct writeback *w);

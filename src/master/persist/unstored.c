@@ -12,6 +12,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/changes/scratch.h"
 #include "core/namespace/persist/dropped.h"
 #include "core/namespace/security/access.h"
 #include "core/namespace/tree/subtree.h"
@@ -138,6 +139,17 @@ static void search_add_removals(struct unstored_search *s)
 		not_removed_each(s->p, top, search_add_not_removed, s);
 }
 
+/* One UNSTORED_KIND without a mode stands for all scratch entries. */
+static void search_add_scratch(struct unstored_search *s, struct inode_view top)
+{
+	const struct namespace *ns = persister_tree(s->p);
+
+	top.mode = 0;
+	if (backlog_below(ns, top.ino).entries !=
+	    backlog_without_scratch(ns, top.ino).entries)
+		search_add(s, &top, UNSTORED_KIND);
+}
+
 static void search_visit(struct unstored_search *s, const struct inode_view *v)
 {
 	const struct namespace *ns = persister_tree(s->p);
@@ -212,8 +224,10 @@ void persister_unstored(struct persister *p, struct rpc_call *call,
 	s->only_waiting = req->only_waiting;
 	list_init(&s->timer.link);
 	list_push_back(&p->searches, &s->link);
-	if (req->dropped)
+	if (req->dropped) {
+		search_add_scratch(s, v);
 		search_add_dropped(s, v.id);
+	}
 	persister_each_conflict(p, &v, search_add_conflict, s);
 	if (!s->only_waiting)
 		search_add_leftovers(s, v.ino);

@@ -111,7 +111,9 @@ def test_a_job_without_a_pointer_resumes_from_the_newest_directory(
         assert torch("newest", download(spot.bucket, tmp_path / "1")) == "step1"
         cluster.admin("removeWorker", "--all-lost")
         spot.wait("the recovery", lambda: os.path.exists(run + "/step1") and
-                  not cluster.fs("persist", "/", check=False).returncode)
+                  "recovery has dropped" in cluster.fs(
+                      "persist", "/", check=False).stderr)
+        cluster.fs("recover", "--force", "/run")  # acknowledges the loss
         assert torch("newest", run) == "step1"
 
         torch("save", 2, run, run)

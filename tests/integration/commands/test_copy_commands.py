@@ -217,7 +217,8 @@ def test_copy_errors_are_reported_in_one_message(site):
     assert "only in the cache" in site.fs("copyFromLocal", g, "/g").stderr
     site.refused("/g cannot be persisted because it is outside all mounts",
                  "persist", "/g")
-    assert "1 file of 3B only in the cache" in site.fs("persist", "/").stderr
+    p = site.fs("persist", "/", check=False)
+    assert p.returncode == 1 and "1 file of 3B only in the cache" in p.stderr
 
 
 def test_the_write_type_decides_when_a_file_is_persisted(site):

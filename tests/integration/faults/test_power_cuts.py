@@ -134,7 +134,8 @@ class Host:
         for name, w in self.writers.items():
             # A new file that was never closed is persisted only by name.
             for empty in [n for n, data in w.files.items() if not data]:
-                self.cluster.fs("persist", "/%s/%s" % (name, empty))
+                self.cluster.fs("persist", "--unclosed",
+                                "/%s/%s" % (name, empty))
             stored = files_below(os.path.join(self.cluster.storage, name))
             assert not differences(stored, w.files), name
         self.cluster.fs("free", "/")

@@ -109,7 +109,8 @@ def test_own_files_come_and_go_and_stored_ones_stay(job):
     assert job.run("""cd data; ls; mkdir empty/x; echo 1 >empty/x/a
         mv empty/x d; rmdir d/x 2>/dev/null || cat d/x/a d/f
         head -c 3000 /dev/zero >d/index; ln d/index second; flock d/lock true
-        $0 fs persist --strict /; $0 fs persist /d/index 2>&1 | grep -q scratch
+        $0 fs persist / 2>&1 | grep -q 'cannot be persisted.*--scratch'
+        $0 fs persist /d/index 2>&1 | grep -q scratch
         ! $0 fs updateMount / --writable 2>/dev/null""",
                    "--scratch", "-o", "write_type=cache_through").startswith(
         "d\nempty\nlink\n1\nstored\n")
@@ -199,7 +200,7 @@ def test_beside_a_writable_storage(job, is_killed):
                    *job.storage]
     task = pause(job, f"""head -c {MB} /dev/urandom >data/x; echo 1 >data/moved
         mv data/moved out; echo 2 >out/saved; ! ln data/x out/x 2>/dev/null
-        $0 fs persist /data; $0 fs stat --json / >stat
+        ! $0 fs persist /data 2>/dev/null; $0 fs stat --json / >stat
         (exec >data/open 2>&1 </dev/null; sleep 20 &)""", "--scratch")
     assert json.loads((job.dir / "stat").read_text())["unpersisted_bytes"] == 4
     if is_killed:
@@ -376,13 +377,15 @@ def test_commands_do_not_take_them_for_pending_writes(desk):
         return row["pending"]
 
     desk.mount("--scratch")
+    assert "nothing to persist" in ask("fs", "persist", "data")
     (desk.data / "dir").mkdir()
     (desk.data / "dir/own").write_text("own")
     with open(desk.data / "open", "w"):
         assert is_pending() is False
     assert "with --scratch" in ask("fs", "cp", "data/in", "data/copy")
     assert "a scratch file" in ask("fs", "explain", "data/dir/own")
-    assert "nothing to persist" in ask("fs", "persist", "data")
+    assert "cannot be persisted" in test_run_mount.finish(
+        desk.start("acached", "fs", "persist", "data"), status=1)
     desk.unmount()
     desk.mount()
     with open(desk.data / "open", "w"):

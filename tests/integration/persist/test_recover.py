@@ -106,7 +106,7 @@ def test_a_job_that_outlives_a_loss_learns_of_it(cluster, workdir):
     assert fs("recover", "--dry-run", **ann).stdout == \
         "dropped  /data/out/again: the earlier loss is acknowledged\n"
     cluster.fs("persist", "--strict", "/data/other")
-    cluster.fs("persist", "/data/out")
+    assert fs("persist").returncode == fs("persist", **ann).returncode == 1
 
     (top / "out/again").write_bytes(b"new")
     assert (reported(), reported(**ann)) == (["task/part"], [])

@@ -264,9 +264,13 @@ def replace_host(cluster: Cluster, host: SpotHost) -> SpotHost:
         w["live"] for w in cluster.workers().values()), PATIENCE_S, 1)
     host = SpotHost(cluster, "second")
     cluster.admin("removeWorker", "--all-lost")
-    wait_for("the recovery", lambda: not cluster.fs(
-        "persist", "/", check=False, seconds=PATIENCE_S).returncode,
-        PATIENCE_S, 1)
+
+    def is_recovered() -> bool:
+        p = cluster.fs("persist", "/", check=False, seconds=PATIENCE_S)
+        return not p.returncode or "recovery has dropped" in p.stderr
+
+    wait_for("the recovery", is_recovered, PATIENCE_S, 1)
+    cluster.fs("recover", "--force", "/")  # acknowledges the dropped files
     # That call may have begun before the recovery kept entries aside.
     cluster.fs("persist", "/")
     return host

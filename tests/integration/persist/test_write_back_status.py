@@ -51,14 +51,14 @@ def test_fs_persist_names_every_unpersisted_entry(cluster, bucket):
     cluster.fs("setWriteType", "/m/d", "must_cache")
     with open(cluster.at("m/d/open"), "wb"):
         p = cluster.run("fs", "persist", "--state", cluster.state, "/",
-                        close_fds=False)
+                        close_fds=False, check=False)
         keys = [o["Key"] for o in bucket.s3.list_objects_v2(
             Bucket=bucket.name)["Contents"]]
     for name in "/nowhere", "/m/d/link", "/m/d/pipe":
         assert name + " is not persisted: " in p.stderr
     assert "d/closed" in keys and "closed is not" not in p.stderr
     assert ("d/open" in keys) != ("/m/d/open is not persisted" in p.stderr)
-    assert p.stdout == "/ is persisted only in part\n"
+    assert p.returncode == 1 and "/ is persisted only in part" in p.stderr
     assert cluster.fs_json("persist", "/m")[0]["unpersisted_entries"] == 2
 
 

@@ -326,7 +326,7 @@ def test_fs_persist_waits_for_deferred_commits(two):
     assert get(two.stored("f")) == get(two.stored("g")) == DATA
 
 
-def test_fs_persist_asks_no_mountpoint_without_the_option(two):
+def test_fs_persist_sends_no_statfs_without_the_option(two):
     def probes():
         return sum(v for k, v in two.nodes[1].metrics("fuse").items()
                    if "statfs" in k)

@@ -5,6 +5,7 @@ import fcntl
 import os
 import signal
 import subprocess
+import sys
 import tempfile
 import time
 
@@ -98,6 +99,55 @@ def test_replaced_edited_and_locked_files_wait_for_their_program(two, opened):
     assert [get(two.b(x)) for x in names] == [b"old"] * 4
     fcntl.flock(locked, fcntl.LOCK_UN)
     assert get(two.b("locked")) == b"older"
+
+
+def test_persist_stores_open_logs(two, opened):
+    """Mountpoint b would wait 20 s for its own commits."""
+    put(two.b("old"), b"old\n")
+    want = {"new": b"", "old": b"old\n", "large": b""}
+    fds = {name: opened(two.b(name), NEW if name == "new" else APPEND)
+           for name in want}
+    for path, size in (two.b(), 17 * MIB + 1), (two.b("new"), 1):
+        for name, fd in fds.items():
+            data = noise(size) if name == "large" else b"line\n"
+            assert os.write(fd, data) == len(data)
+            want[name] += data
+        assert two.cluster.fs("persist", "--strict", path).stdout.endswith(
+            " is persisted\n")
+        for name in want if path == two.b() else ["new"]:
+            assert stored(two, name) == want[name]
+
+
+WRITERS = {
+    "replaced": "f = open(path, 'wb', 0); f.write(b'new')",
+    "edited": "f = open(path, 'r+b', 0); f.write(b'new')",
+    "locked": "f = open(path, 'ab', 0); fcntl.flock(f, 2); f.write(b'new')",
+    "mapped": "f = open(path, 'r+b'); m = mmap.mmap(f.fileno(), 3); m[0] = 1",
+    "large": "f = open(path, 'wb', 0); f.write(bytes(17 << 20))",
+    "empty": "f = open(path, 'wb', 0)"}
+
+
+@pytest.mark.parametrize("kind", WRITERS)
+def test_persist_reports_other_open_files(two, kind):
+    old = None if kind in ("large", "empty") else b"old"
+    if old:
+        put(two.b("f"), old)
+    os.mkdir(two.b("beside"))
+    two.persist()
+    script = (f"import fcntl, mmap, sys; path = sys.argv[1]; {WRITERS[kind]}; "
+              "print(flush=True); sys.stdin.read()")
+    with subprocess.Popen([sys.executable, "-c", script, two.b("f")],
+                          stdin=subprocess.PIPE,
+                          stdout=subprocess.PIPE) as writer:
+        assert writer.stdout.readline()
+        p = two.cluster.fs("persist", two.b())
+        assert "only in part" in p.stdout
+        assert two.path("f") + " is not persisted" in p.stderr
+        for words in ["--strict", two.b()], [two.b("f")]:
+            p = two.cluster.fs("persist", *words, check=False)
+            assert p.returncode == 1 and not p.stdout
+        two.cluster.fs("persist", "--strict", two.b("beside"))
+        assert stored(two, "f") == old
 
 
 def test_half_a_checkpoint_does_not_reach_the_storage(two):

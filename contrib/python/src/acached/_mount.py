@@ -63,10 +63,12 @@ def _is_served(folder: str) -> bool:
 class Mount:
     """The result of mount().  You can use it as the path of the folder."""
 
-    def __init__(self, path: pathlib.Path, is_new: bool, quiet: bool) -> None:
+    def __init__(self, path: pathlib.Path, is_new: bool, quiet: bool,
+                 scratch: bool = False) -> None:
         self.path = path
         self._is_new = is_new
         self._quiet = quiet
+        self._scratch = scratch
         self._has_ended = False
 
     def unmount(self) -> None:
@@ -91,7 +93,7 @@ class Mount:
             raise
 
     def _persist(self, *flags: str) -> None:
-        if not os.statvfs(self.path).f_flag & os.ST_RDONLY:
+        if not (self._scratch or os.statvfs(self.path).f_flag & os.ST_RDONLY):
             _run(["fs", "persist", *flags, str(self.path)])
 
     def __fspath__(self) -> str:
@@ -150,7 +152,8 @@ def mount(storage: Path, folder: Path, *, read_only: bool = False,
     is_new = not _is_served(point)
     _run(["mount", *arguments, *flags, "--", _expand(storage), point],
          "\n".join(lines))
-    return Mount(pathlib.Path(point).resolve(), is_new, quiet)
+    return Mount(pathlib.Path(point).resolve(), is_new, quiet,
+                 scratch or "--scratch" in flags)
 
 
 def unmount(folder: Path, *, quiet: bool = False) -> None:
