@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libbase.a
 libbase_a_SOURCES =
+libbase_a_SOURCES += %D%/acl_limits.c %D%/acl_limits.h
 libbase_a_SOURCES += %D%/amount.h
 libbase_a_SOURCES += %D%/backoff.h
 libbase_a_SOURCES += %D%/cluster_id.h

@@ -82,6 +82,7 @@ libufs_a_SOURCES += %D%/hub/ufs_hub.c %D%/hub/hub.h
 libufs_a_SOURCES += %D%/local/beneath.c %D%/local/beneath.h
 libufs_a_SOURCES += %D%/local/local.h
 libufs_a_SOURCES += %D%/local/local_access.c %D%/local/local_access.h
+libufs_a_SOURCES += %D%/local/local_limits.c %D%/local/local_limits.h
 libufs_a_SOURCES += %D%/local/local_attrs.c
 libufs_a_SOURCES += %D%/local/local_change.c %D%/local/local_change.h
 libufs_a_SOURCES += %D%/local/local_image.c %D%/local/local_image.h

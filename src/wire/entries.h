@@ -107,7 +107,7 @@ enum attr_flags {
 	ATTR_UNCHECKED = 128,
 	/* Its last change was a commit with COMMIT_CTIME_IS_MTIME. */
 	ATTR_CTIME_IS_MTIME = 256,
-	/* Bit 9 is ATTR_REPLACEABLE of version_check.h. */
+	/* Bit 9 is in version_check.h; 3 to 6 and 15 to 17 in acl_flags.h. */
 	/* The time of a directory is provisional, until the directory itself or
 	 * its first subdirectory has been listed (tree/dir_time.c). */
 	ATTR_TIME_UNLISTED = 1 << 10,
@@ -306,8 +306,8 @@ enum attr_given {
 
 /* Removes an entry.  `what` is an enum remove_what.  With `cache_only` the
  * storage is left unchanged, so the entry reappears with the next lookup or
- * listing.  Unless `only` is 0, the call fails with ERR_CHANGED if the current
- * version has another id. */
+ * listing; REMOVE_ALL may fail with -ENOTEMPTY then.  Unless `only` is 0, the
+ * call fails with ERR_CHANGED if the current version has another id. */
 #define REMOVE_REQUEST(F)   \
 	F(origin, origin)   \
 	F(path_at, at)      \

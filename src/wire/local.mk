@@ -1,5 +1,6 @@
 noinst_LIBRARIES += libwire.a
 libwire_a_SOURCES =
+libwire_a_SOURCES += %D%/acl_flags.h
 libwire_a_SOURCES += %D%/compressed.c %D%/compressed.h
 libwire_a_SOURCES += %D%/file_cached.h
 libwire_a_SOURCES += %D%/frame.c %D%/frame.h

@@ -16,6 +16,7 @@
 #include "base/mem.h"
 #include "cli/copy/side.h"
 #include "cli/list.h"
+#include "wire/acl_flags.h"
 
 static int describe(void *arg, const struct dirent *e)
 {
@@ -28,7 +29,7 @@ static int describe(void *arg, const struct dirent *e)
 		.id = a->id,
 		.length = a->length,
 		.mtime_ns = a->mtime_ns,
-		.mode = a->mode,
+		.mode = mode_without_acl(a->mode, a->flags),
 		.uid = a->uid,
 		.gid = a->gid,
 		.has_xattrs = a->flags & ATTR_HAS_XATTRS,

@@ -12,8 +12,10 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
+#include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/acl_limits.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "base/time_ns.h"
@@ -24,12 +26,29 @@ static int failed(struct cli *cli, int code, const char *path)
 	return err_set(&cli->err, code, "%s: %s", path, err_text(code));
 }
 
-static void describe(const struct stat *st, struct copy_item *out)
+/* The copy gets no ACL, so it must not get the mask as its group's rights. */
+static uint32_t mode_of_copy(const char *path, uint32_t mode)
+{
+	unsigned char acl[4096];
+	const ssize_t len = S_ISLNK(mode)
+				    ? 0
+				    : getxattr(path, "system.posix_acl_access",
+					       acl, sizeof(acl));
+
+	if (len > 0)
+		mode |= acl_limits_of_posix(acl, (size_t)len);
+	else if (len < 0 && errno == ERANGE)
+		mode |= ACL_DENIED;
+	return acl_limited_mode(mode);
+}
+
+static void describe(const char *path, const struct stat *st,
+		     struct copy_item *out)
 {
 	out->length = (uint64_t)st->st_size;
 	out->mtime_ns = (uint64_t)st->st_mtim.tv_sec * TIME_NS_S +
 			(uint64_t)st->st_mtim.tv_nsec;
-	out->mode = st->st_mode;
+	out->mode = mode_of_copy(path, st->st_mode);
 	out->uid = st->st_uid;
 	out->gid = st->st_gid;
 }
@@ -40,7 +59,7 @@ static int local_stat(struct cli *cli, const char *path, struct copy_item *out)
 
 	if (stat(path, &st) < 0)
 		return failed(cli, -errno, path);
-	describe(&st, out);
+	describe(path, &st, out);
 	return 0;
 }
 
@@ -57,7 +76,7 @@ static int take_entry(struct copy *c, struct copy_root *root, const FTSENT *e)
 		return -ELOOP;
 	if (e->fts_info == FTS_DP || e->fts_level == FTS_ROOTLEVEL)
 		return 0;
-	describe(e->fts_statp, &item);
+	describe(e->fts_path, e->fts_statp, &item);
 	if (S_ISLNK(item.mode)) {
 		n = readlink(e->fts_path, target, sizeof(target));
 		if (n < 0)
@@ -217,7 +236,7 @@ static ssize_t open_work(struct task *t)
 		return -errno;
 	if (!S_ISREG(st.st_mode))
 		return -ESTALE;
-	describe(&st, f->item);
+	describe(f->from, &st, f->item);
 	return !st.st_size && pread(f->from_fd, &byte, 1, 0) > 0 ? -EOVERFLOW
 								 : 0;
 }

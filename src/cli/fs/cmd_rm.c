@@ -93,19 +93,33 @@ static int may_remove(struct rm_command *r)
 		       : 0;
 }
 
-/* The master removes no whole tree for a caller whose modes it checks, so that
- * is done entry by entry. */
+/* Unlike remove_at_once(), this accepts that subdirectories have stayed. */
+static int uncache_emptied(const struct rm_command *r, const char *path)
+{
+	struct client_operation op = client_remove_cached(cli_at(path));
+
+	op.request.remove.what = REMOVE_DIRECTORY;
+	return cli_call(r->cli, op, NULL, NULL);
+}
+
+/* The master removes no whole tree for a caller whose modes it checks, and
+ * drops none from the cache that may have permissions of its own.  That is done
+ * entry by entry. */
 static int remove_path(const struct rm_command *r, const char *path)
 {
 	struct rm_command inner = { .cli = r->cli,
 				    .recursive = true,
+				    .cache_only = r->cache_only,
 				    .path = path };
 	int rv = remove_at_once(r, path);
 
 	if (rv != -ENOTEMPTY)
 		return rv;
 	rv = remove_content(&inner);
-	return rv ? rv : remove_at_once(r, path);
+	if (!rv)
+		rv = remove_at_once(r, path);
+	return rv == -ENOTEMPTY && r->cache_only ? uncache_emptied(r, path)
+						 : rv;
 }
 
 /* Empties r->path.  Other mounts below it, and entries that the caller may not

@@ -9,6 +9,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
+#include "base/acl_limits.h"
 #include "base/path.h"
 #include "base/too_new.h"
 #include "core/namespace/changes/forget_ids.h"
@@ -21,6 +22,7 @@
 #include "core/namespace/security/expected.h"
 #include "core/namespace/tree/departed.h"
 #include "core/namespace/tree/index.h"
+#include "wire/acl_flags.h"
 
 #define BYTE_ORDER_MARK 0x01020304U
 #define LEAST_ARENA     (16U << 20)
@@ -434,6 +436,23 @@ static void view_own(const struct namespace *ns, uint32_t slot,
 		view_links(ns, slot, out);
 }
 
+/* With an ACL in the namespace, the mode shows its mask, as in Linux. */
+static void view_acl(const struct namespace *ns, uint32_t mode,
+		     struct inode_view *out)
+{
+	schema_bytes acl = { 0 };
+
+	if (mode & (mode_is_dir(mode) ? ACL_PASSES_ON : ACL_EXISTS))
+		out->flags |= ATTR_STORED_ACL;
+	if (out->flags & ATTR_HAS_XATTRS)
+		acl = namespace_access_acl(ns, out->id);
+	if (!acl.len)
+		return;
+	out->mode = mode & ~ACL_LIMITS;
+	mode |= acl_limits_of_posix(acl.ptr, acl.len);
+	out->flags |= flags_of_excess(mode & ~acl_limited_mode(mode));
+}
+
 static void view(const struct namespace *ns, uint32_t slot,
 		 struct inode_view *out)
 {
@@ -444,7 +463,7 @@ static void view(const struct namespace *ns, uint32_t slot,
 
 	out->id = (uint64_t)i->generation << 32 | slot;
 	out->parent = inode_id(ns, i->parent);
-	out->mode = a->mode;
+	out->mode = acl_limited_mode(a->mode);
 	out->uid = a->uid;
 	out->gid = a->gid;
 	out->length = dir ? 0 : i->length;
@@ -467,6 +486,7 @@ static void view(const struct namespace *ns, uint32_t slot,
 	out->staged = (struct staged){ 0 };
 	if (!a->refs)
 		view_own(ns, slot, out);
+	view_acl(ns, a->mode, out);
 	if (dir)
 		out->flags |= dir_time_pending(ns, slot);
 }

@@ -1,6 +1,9 @@
 /* Implements env.h. */
 #include "fuse/common/env.h"
 
+#include "wire/acl_flags.h"
+#include "wire/messages.h"
+
 void fs_negotiate(void *session, struct fuse_conn_info *conn)
 {
 	const struct fs_modules *modules = session_owner_of(session);
@@ -26,4 +29,11 @@ void fs_negotiate(void *session, struct fuse_conn_info *conn)
 	/* Read-ahead of an under-storage that is stuck counts against it. */
 	conn->max_background = 1024;
 	conn->congestion_threshold = 768;
+}
+
+uint32_t fs_shown_mode(const struct fs_settings *o, const struct attr *a)
+{
+	return mount_group_shown_mode(
+		&o->mount_group,
+		o->acl ? a->mode : mode_without_acl(a->mode, a->flags));
 }

@@ -14,6 +14,8 @@
 /* The longest read that is copied to the kernel on the loop, in bytes. */
 enum { FS_HOT = 256 << 10 };
 
+struct attr;
+
 struct fs_settings {
 	const char *path;       /* of the namespace, shown as the root */
 	const char *mountpoint; /* NULL: it has no control file */
@@ -56,6 +58,9 @@ static inline const struct fs_env *env_of(fuse_req_t req)
 {
 	return modules_of(req)->env;
 }
+
+/* The mode by which the kernel is to judge the entry. */
+uint32_t fs_shown_mode(const struct fs_settings *o, const struct attr *a);
 
 /* The handler for INIT, which selects the features of FUSE. */
 void fs_negotiate(void *session, struct fuse_conn_info *conn);

@@ -167,8 +167,8 @@ static void race_decide(struct request *r, const struct attr *a,
 	struct caller caller;
 	enum verdict verdict;
 
-	dir.mode = mount_group_shown_mode(&r->env->o.mount_group, dir.mode);
-	file.mode = mount_group_shown_mode(&r->env->o.mount_group, file.mode);
+	dir.mode = fs_shown_mode(&r->env->o, &dir);
+	file.mode = fs_shown_mode(&r->env->o, &file);
 	private_mount_show(&dir.uid, &dir.gid, &dir.mode);
 	private_mount_show(&file.uid, &file.gid, &file.mode);
 	race_identify(r, &caller);

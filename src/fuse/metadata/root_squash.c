@@ -22,6 +22,7 @@
 #include "fuse/view/name_cache.h"
 #include "launch/private_mount.h"
 #include "runtime/system/id_map.h"
+#include "wire/acl_flags.h"
 
 struct squash_check_state {
 	struct fs_view *view;
@@ -87,6 +88,8 @@ static void on_xattrs(struct cluster_call *call, int code, const void *reply)
 static void take_attr(struct squash_check_state *c, const struct attr *a)
 {
 	c->attr = *a;
+	if (!c->view->env->o.acl)
+		c->attr.mode = mode_without_acl(a->mode, a->flags);
 	if (c->view->env->o.acl && (a->flags & ATTR_HAS_XATTRS))
 		client_run(c->view->env->client, &c->call, client_xattrs(a->id),
 			   on_xattrs);

@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "fuse/session/memory_file.h"
+#include "wire/acl_flags.h"
 
 /* The lower half of an id that no inode of the master has. */
 #define NO_SLOT UINT64_C(0xffffffff)
@@ -170,13 +171,17 @@ void node_set_attrs(struct node *n, unsigned given, uint32_t mode, uint32_t uid,
 }
 
 /* A deferred change has set the node's ctime already. */
-static void take_attrs(struct node *n, const struct attr *a)
+static void take_attrs(const struct nodes *t, struct node *n,
+		       const struct attr *a)
 {
 	struct node_state *s = &n->s;
 	const uint64_t ctime_ns = a->ctime_ns ? a->ctime_ns : a->mtime_ns;
 
 	s->mode = (a->mode & ~07777U) | (s->mode & 07777);
-	node_set_attrs(n, ~n->deferred_attrs, a->mode, a->uid, a->gid);
+	node_set_attrs(n, ~n->deferred_attrs,
+		       t->has_acls ? a->mode
+				   : mode_without_acl(a->mode, a->flags),
+		       a->uid, a->gid);
 	s->other_names = (uint16_t)a->other_names;
 	if (a->id != s->version)
 		return;
@@ -202,7 +207,7 @@ struct node *nodes_add(struct nodes *t, uint64_t id, const struct attr *a)
 		.version_length = a->length,
 	};
 	node_decode_flags(n); /* resets the states of a reused entry */
-	take_attrs(n, a);
+	take_attrs(t, n, a);
 	index_node(t, n);
 	nodes_save(t, n);
 	if (n->place == t->table->end)
@@ -233,7 +238,7 @@ void nodes_adopt(struct nodes *t, struct node *n, const struct attr *a)
 	nodes_move(t, n, a->id, a->length);
 	node_pages_event(n, PAGES_CONTENT_REPLACED);
 	node_set_content(n, NODE_CLEAN);
-	take_attrs(n, a);
+	take_attrs(t, n, a);
 }
 
 /* Later versions of a file have higher ids, so a late reply is ignored. */
@@ -241,7 +246,7 @@ void nodes_update(struct nodes *t, struct node *n, const struct attr *a)
 {
 	if (a->id < n->s.version || node_is_removed(n))
 		return;
-	take_attrs(n, a);
+	take_attrs(t, n, a);
 	nodes_save(t, n);
 }
 

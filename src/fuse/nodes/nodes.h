@@ -33,6 +33,9 @@ struct nodes {
 	struct map by_id;
 	struct map by_ino, by_version; /* bound nodes only */
 	struct list all;               /* least recently used first */
+	/* The kernel checks ACLs, so a mode may hold a mask.  The owner sets it
+	 * after nodes_init(). */
+	bool has_acls;
 };
 
 /* Loads the nodes that the previous process left in the memory file `memory`.

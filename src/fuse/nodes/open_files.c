@@ -11,6 +11,7 @@
 
 #include "base/mem.h"
 #include "fuse/session/memory_file.h"
+#include "wire/acl_flags.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/report/log.h"
@@ -238,7 +239,7 @@ uint64_t open_files_add(struct open_files *o, const struct attr *a,
 	e->id = a->id;
 	e->length = a->length;
 	e->mtime_ns = a->mtime_ns;
-	e->mode = a->mode;
+	e->mode = mode_without_acl(a->mode, a->flags);
 	e->uid = a->uid;
 	e->gid = a->gid;
 	e->how = 0;

@@ -25,6 +25,7 @@
 #include <xxhash.h>
 
 #include "base/mem.h"
+#include "wire/acl_flags.h"
 
 enum {
 	MAGIC = 0x61637331, /* "acs1": the layout of the file */
@@ -194,7 +195,7 @@ static void set_attr(struct snapshot_record *r, const struct attr *a)
 {
 	r->length = a->length;
 	r->mtime_ns = a->mtime_ns;
-	r->mode = a->mode;
+	r->mode = mode_without_acl(a->mode, a->flags);
 	r->uid = a->uid;
 	r->gid = a->gid;
 	atomic_signal_fence(memory_order_seq_cst);

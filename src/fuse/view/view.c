@@ -177,8 +177,7 @@ void view_fill_stat(const struct fs_view *view, const struct attr *a,
 {
 	*st = (struct stat){
 		.st_ino = attr_ino(a),
-		.st_mode = mount_group_shown_mode(&view->env->o.mount_group,
-						  a->mode),
+		.st_mode = fs_shown_mode(&view->env->o, a),
 		.st_nlink =
 			1 + a->other_names, /* subdirectories do not count */
 		.st_uid = a->uid,
@@ -386,6 +385,7 @@ int view_load_nodes(struct fs_view *view, struct err *err)
 		return err_set(err, rv,
 			       "cannot map the mountpoint's memory file: %s",
 			       err_text(rv));
+	view->nodes.has_acls = view->env->o.acl;
 	view->open.reads = view_version_read;
 	return 0;
 }

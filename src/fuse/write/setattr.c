@@ -26,6 +26,7 @@
 #include "fuse/write/write_handle.h"
 #include "launch/private_mount.h"
 #include "runtime/system/clock.h"
+#include "wire/acl_flags.h"
 
 #define LOG_MODULE "fuse"
 #include "runtime/report/log_job.h"
@@ -127,10 +128,12 @@ static void setattr_reply(struct request *r, const struct attr *a,
 }
 
 /* Omits attributes that do not change, as tar(1) sets them on every file.  The
- * pending commit updates ctime anyway. */
+ * pending commit updates ctime anyway.  An equal mode may still change the mask
+ * of the storage's ACL. */
 static void leave_out_same(struct client_set_attr *set, const struct attr *a)
 {
-	if (((set->mode ^ a->mode) & 07777) == 0)
+	if (((set->mode ^ a->mode) & 07777) == 0 &&
+	    !(a->flags & ATTR_STORED_ACL))
 		set->given &= ~(unsigned)GIVEN_MODE;
 	if (set->uid == a->uid)
 		set->given &= ~(unsigned)GIVEN_UID;
@@ -221,7 +224,7 @@ static bool setattr_defer(struct request *r, struct client_set_attr *set)
 	    writes->env->o.mount_group.is_set || !k || !n ||
 	    !node_is_dirty(n) || (set->given & GIVEN_TIME) ||
 	    setattr_restricts(set, &k->attr) ||
-	    (writes->env->o.acl && (k->attr.flags & ATTR_HAS_XATTRS)) ||
+	    (k->attr.flags & (ATTR_HAS_XATTRS | ATTR_STORED_ACL)) ||
 	    ((k->attr.mode | (set->given & GIVEN_MODE ? set->mode : 0)) &
 	     (S_ISUID | S_ISGID)))
 		return false;

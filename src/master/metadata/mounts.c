@@ -6,6 +6,7 @@
 
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
+#include "core/namespace/format.h"
 #include "master/metadata/own_options.h"
 
 void mounts_init(struct mounts *m, const struct storage_env *env,
@@ -171,8 +172,8 @@ int mounts_open(struct mounts *m, const struct namespace *ns,
 	return rv;
 }
 
-int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
-		   struct storage **out, struct err *err)
+static int mounts_add(struct mounts *m, const struct namespace *ns, uint32_t id,
+		      struct storage **out, struct err *err)
 {
 	struct mount_option *options;
 	struct storage_look look;
@@ -180,9 +181,6 @@ int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
 	uint32_t i;
 	int rv;
 
-	*out = map_get(&m->by_id, id);
-	if (*out)
-		return 0;
 	rv = namespace_mount(ns, id, &v);
 	if (rv)
 		return err_set(err, rv, "the mount no longer exists");
@@ -201,6 +199,20 @@ int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
 			    storage_is_writable(*out));
 	map_put(&m->by_id, id, *out);
 	return 0;
+}
+
+int mounts_storage(struct mounts *m, const struct namespace *ns, uint32_t id,
+		   struct storage **out, struct err *err)
+{
+	int rv = 0;
+
+	*out = map_get(&m->by_id, id);
+	if (!*out)
+		rv = mounts_add(m, ns, id, out, err);
+	if (!rv)
+		storage_keep_limits(*out,
+				    namespace_has_format(ns, FORMAT_0_10));
+	return rv;
 }
 
 const struct storage_bulk *mounts_bulk(struct mounts *m,

@@ -17,6 +17,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/temp_name.h"
 #include "master/metadata/write_plan.h"
@@ -205,6 +206,10 @@ static bool load_for_remove(struct precheck *g, const struct remove_record *r)
 	if (r->what == REMOVE_ALL && !r->cache_only && v.id &&
 	    (v.flags & ATTR_UNCHECKED))
 		return load_entries(g, &v, true);
+	/* A stored directory can leave the cache without being empty. */
+	if (r->cache_only && v.persistence == PERSISTED &&
+	    namespace_has_format(tree(g), FORMAT_0_10))
+		return false;
 	return r->what == REMOVE_DIRECTORY && load_entries(g, &v, false);
 }
 

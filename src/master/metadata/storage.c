@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#include "base/acl_limits.h"
 #include "base/amount.h"
 #include "base/mem.h"
 #include "base/snapshot_mount.h"
@@ -33,8 +34,7 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 	unsigned i;
 
 	s->has_keys = driver && driver->lists_recursively;
-	s->has_acls = env->is_job && driver && driver->write &&
-		      driver->write->read_acl;
+	s->has_acls = driver && driver->write && driver->write->read_acl;
 	s->env = *env;
 	s->look = *look;
 	s->modes = modes;
@@ -55,6 +55,11 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 void storage_show_links(struct storage *s)
 {
 	s->has_link_objects = ufs_links_needed(s->uri);
+}
+
+void storage_keep_limits(struct storage *s, bool keeps)
+{
+	s->keeps_limits = keeps;
 }
 
 bool storage_has_link_objects(const struct storage *s)
@@ -191,7 +196,8 @@ static struct found found_of(const struct storage *s, const struct ufs_stat *st)
 		       : type == S_IFLNK ? 0777
 					 : s->modes.file;
 	return (struct found){
-		.mode = type | (bits & ~s->look.umask),
+		.mode = type | (bits & ~s->look.umask) |
+			(st->mode & ACL_LIMITS),
 		.uid = st->uid == UINT32_MAX ? s->look.uid : st->uid,
 		.gid = st->gid == UINT32_MAX ? s->look.gid : st->gid,
 		.length = st->size,
@@ -263,6 +269,8 @@ static void fill_page(struct storage_req *r, const struct ufs_entry *entries,
 		f->name = keep(&to, entries[i].name, strlen(entries[i].name));
 		f->version = keep(&to, st->version.bytes, st->version.len);
 		f->target = keep(&to, st->target, target_len(st));
+		if (r->scans || !r->keeps_limits)
+			f->mode = acl_limited_mode(f->mode);
 		if (r->stem && !st->mode)
 			f->mode = 0;
 		if (r->scans)
@@ -517,7 +525,9 @@ void storage_begin(struct storage *s, struct storage_req *r, const char *path,
 	r->done = done;
 	r->path = mem_str(path);
 	r->ufs.path = r->path;
-	if (s->has_acls)
+	r->ufs.acl_limits = s->has_acls;
+	r->keeps_limits = s->keeps_limits;
+	if (s->has_acls && s->env.is_job)
 		r->ufs.own_rights = R_OK | X_OK | (s->is_writable ? W_OK : 0);
 	if (s->is_writable && !r->is_patient)
 		r->ufs.attempts = UFS_ATTEMPTS_USUAL;

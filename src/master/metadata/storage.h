@@ -40,6 +40,9 @@ struct storage *storage_new(const struct storage_env *env, const char *uri,
 /* Shows link objects as links, if the storage has none of its own
  * (ufs/ufs_links.h).  Call it before the first request. */
 void storage_show_links(struct storage *s);
+/* Whether found modes keep the limits of ACLs (base/acl_limits.h), which needs
+ * FORMAT_0_10.  Otherwise the limits are applied to them. */
+void storage_keep_limits(struct storage *s, bool keeps);
 bool storage_has_link_objects(const struct storage *s);
 /* Lookups and listings then do not wait for the mount's retry time, because
  * writers have their own way through an outage (outage.h). */
@@ -104,7 +107,7 @@ struct storage_req {
 	bool recursive; /* the storage can list recursively */
 	struct storage *storage;
 	char *path, *to, *stem;
-	bool both_ways, scans;
+	bool both_ways, scans, keeps_limits;
 	struct ufs_req ufs;
 	struct task task;
 };

@@ -15,16 +15,16 @@
 #include <assert.h>
 #include <stdlib.h>
 #include <sys/stat.h>
-#include <unistd.h>
 
+#include "base/acl_limits.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "master/metadata/precheck.h"
 #include "master/metadata/stored_acls_mode.h"
-#include "runtime/system/id_map.h"
 #include "ufs/ufs_temporary.h"
 #include "ufs/ufs_write.h"
+#include "wire/acl_flags.h"
 
 #define LOG_MODULE "master"
 #include "runtime/report/log_job.h"
@@ -113,13 +113,17 @@ static struct stored_acl *stored_acls_add(struct loader *l, uint64_t ino)
 	return e;
 }
 
+static bool serves_job(const struct loader *l)
+{
+	return l->o.mounts->env.is_job;
+}
+
 /* Returns NULL unless the mount's ACLs are followed. */
 static struct storage *stored_acls_storage(struct loader *l, uint32_t mount)
 {
 	struct storage *s;
 
-	if (!l->o.mounts->env.is_job || !mount ||
-	    mounts_storage(l->o.mounts, tree(l), mount, &s, NULL))
+	if (!mount || mounts_storage(l->o.mounts, tree(l), mount, &s, NULL))
 		return NULL;
 	return storage_has_acls(s) && storage_is_writable(s) ? s : NULL;
 }
@@ -258,6 +262,21 @@ static void acl_load_on_applied(struct journal_req *req,
 	acl_load_end(container_of(req, struct acl_load, journal), res->code);
 }
 
+static uint32_t acl_checksum(schema_bytes acl)
+{
+	return acl.len ? crc32c(0, acl.ptr, acl.len) | 1 : 0;
+}
+
+/* In a standing cluster, a default ACL that was set through acached stays. */
+static bool acl_load_is_overridden(const struct acl_load *load)
+{
+	const struct loader *l = load->loader;
+	const schema_bytes own = xattr_named(l, load->ino, ACL_DEFAULT_NAME);
+
+	return !serves_job(l) && own.len &&
+	       acl_checksum(own) != load->entry->checksum;
+}
+
 static void acl_load_on_read(struct storage_req *req)
 {
 	struct acl_load *load = container_of(req, struct acl_load, req);
@@ -274,9 +293,9 @@ static void acl_load_on_read(struct storage_req *req)
 	load->has_answer = !req->code || req->code == -EACCES ||
 			   req->code == -EPERM ||
 			   (req->code == -ENOENT && !load->is_moving);
-	if (req->acl.len)
-		load->checksum = crc32c(0, req->acl.ptr, req->acl.len) | 1;
+	load->checksum = acl_checksum(req->acl);
 	if (req->code || load->loader->stopped ||
+	    acl_load_is_overridden(load) ||
 	    (load->checksum == load->entry->checksum &&
 	     !load->entry->is_unread))
 		acl_load_end(load, req->code);
@@ -331,7 +350,11 @@ static bool stored_acls_missed(const struct loader *l,
 /* Starts a load, unless the namespace has a recent ACL of the entry. */
 static void stored_acls_want(struct loader *l, const struct inode_view *v)
 {
-	struct storage *s = stored_acls_storage(l, v->mount);
+	/* A mount point does not show the attributes of the storage's root. */
+	const bool may_have_one = serves_job(l) || v->is_mount_point ||
+				  (v->flags & ATTR_STORED_ACL);
+	struct storage *s =
+		may_have_one ? stored_acls_storage(l, v->mount) : NULL;
 	struct stored_acl *e = map_get(&l->acls.entries, v->file_ino);
 	const uint64_t now_ms = loop_now_ms(l->o.loop);
 	struct backlog_view b;
@@ -383,7 +406,7 @@ bool stored_acls_load(struct loader *l, const struct journal_record *r,
 {
 	struct inode_view v;
 
-	if (!l->o.mounts->env.is_job || l->stopped)
+	if (l->stopped)
 		return false;
 	if (r->type == JOURNAL_create &&
 	    precheck_follow(tree(l), &r->create.at, &v, NULL) == -ENOENT)
@@ -406,7 +429,7 @@ void stored_acls_limit_mode(struct loader *l, struct create_record *r)
 {
 	struct inode_view dir;
 	struct stored_acl *e;
-	schema_bytes name, acl;
+	schema_bytes name;
 
 	if (!l->acls.entries.used || S_ISLNK(r->mode) ||
 	    precheck_follow(tree(l), &r->at, &dir, &name) != -ENOENT)
@@ -425,10 +448,6 @@ void stored_acls_limit_mode(struct loader *l, struct create_record *r)
 		e->has_missed = l->acls.has_missed = true;
 		r->mode &= ~(uint32_t)(S_IRWXG | S_IRWXO);
 	}
-	/* Root's mountpoint admits all accounts, and judges by the mode. */
-	acl = acl_named(l, dir.id, ACL_DEFAULT_NAME);
-	if (acl.len && geteuid() == 0 && !id_map_is_single())
-		r->mode &= ~(r->umask & 077) | acl_safe_mode(acl.ptr, acl.len);
 }
 
 /* ---- persisting ---- */
@@ -554,6 +573,10 @@ schema_bytes_array stored_acls_for_put(struct loader *l,
 		return (schema_bytes_array){ buf->both, ARRAY_SIZE(buf->both) };
 	}
 	access = acl_named(l, v.id, ACL_ACCESS_NAME);
+	/* An ACL that was set in a standing cluster stays in the journal. */
+	if (!serves_job(l) &&
+	    (access.len || !acl_named(l, v.id, STORED_ACCESS_NAME).len))
+		return inherit;
 	if (!access.len)
 		access = acl_named(l, v.id, STORED_ACCESS_NAME);
 	/* The file had no ACL, and that of its directory may be unknown. */
@@ -569,8 +592,22 @@ schema_bytes_array stored_acls_for_put(struct loader *l,
 	inherited = acl_inherited(l, op, &v);
 	buf->both[0] = acl_private_copy(access, buf->access);
 	buf->both[1] = acl_named(l, v.id, ACL_DEFAULT_NAME);
-	if (acl_equal(buf->both[0], acl_private_copy(inherited, copy)) &&
+	if (serves_job(l) &&
+	    acl_equal(buf->both[0], acl_private_copy(inherited, copy)) &&
 	    (!S_ISDIR(v.mode) || acl_equal(buf->both[1], inherited)))
 		return inherit;
 	return (schema_bytes_array){ buf->both, ARRAY_SIZE(buf->both) };
+}
+
+uint32_t stored_acls_mode(struct loader *l, const struct persist_op_view *op)
+{
+	const schema_bytes acl = namespace_access_acl(tree(l), op->ino);
+	uint32_t mode = op->mode;
+
+	if (acl.len)
+		mode = (mode & ~ACL_LIMITS) |
+		       acl_limits_of_posix(acl.ptr, acl.len);
+	return !(mode & ACL_LIMITS) || stored_acls_storage(l, op->mount)
+		       ? mode
+		       : acl_limited_mode(mode);
 }

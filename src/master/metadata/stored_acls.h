@@ -1,12 +1,15 @@
 /*
- * Gives the results of `acached run` the POSIX ACLs that they would get if the
- * job wrote to its file:// storage directly.
+ * Gives written entries the POSIX ACLs that they would get if they were written
+ * to their file:// storage directly.
  *
  * A directory's default ACL is copied into the namespace before the first entry
  * is created in it, so the namespace computes each new mode and ACL.  A file's
  * ACL is copied before the file is overwritten or linked.  An upload usually
  * inherits the right ACL in the storage, and otherwise carries it along.  A
  * file's NFSv4 ACL is not interpreted, so its upload always carries it.
+ *
+ * A standing cluster loads only the ACLs that a listing has shown to exist, and
+ * that of a mount's root.  It carries only the ACL of an overwritten file.
  *
  * Runs on the master's loop.
  */
@@ -45,6 +48,10 @@ int stored_acls_retry(struct loader *l, const struct persist_op_view *op,
 		      struct err *err);
 /* Whether the operation must wait for such a load. */
 bool stored_acls_delay(struct loader *l, const struct persist_op_view *op);
+
+/* Returns carry_out_request.mode.  It has the limits of the entry's ACL if the
+ * storage has ACLs, and is otherwise limited (base/acl_limits.h). */
+uint32_t stored_acls_mode(struct loader *l, const struct persist_op_view *op);
 
 struct put_acls {
 	schema_bytes both[2];

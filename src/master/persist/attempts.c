@@ -231,7 +231,7 @@ static struct carry_out_request request_for(const struct scheduled_op *s,
 					v->kind == PERSIST_OP_SET_ASIDE
 				? v->to.len
 				: 0 },
-		.mode = v->mode,
+		.mode = stored_acls_mode(s->p->o.loader, v),
 		.uid = v->uid,
 		.gid = v->gid,
 		.length = v->length,

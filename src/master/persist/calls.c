@@ -24,6 +24,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/acl_limits.h"
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
 #include "core/namespace/format.h"
@@ -248,7 +249,7 @@ static void record_result(struct scheduled_op *s, struct persist_op_end end,
 	    namespace_has_format(ns, FORMAT_0_3) &&
 	    persist_ops_get(ns, s->number, &v) &&
 	    !persist_ops_condition(ns, &v, &condition, &tag_op)) {
-		end.mode = v.mode;
+		end.mode = acl_limited_mode(v.mode);
 		end.length = v.length;
 	}
 	if (s->copy && end.result == PERSIST_OP_DONE && !end.was.len) {

@@ -6,6 +6,7 @@
 #include "core/namespace/changes/spill.h"
 #include "master/leftovers/leftovers.h"
 #include "master/serve/serve.h"
+#include "wire/acl_flags.h"
 
 void serve_spill_place(void *role, struct rpc_call *call, const void *request)
 {
@@ -32,7 +33,7 @@ void serve_spill_place(void *role, struct rpc_call *call, const void *request)
 				.mount = file.mount,
 				.dir = dir.ino,
 				.path = { path, (size_t)rv },
-				.mode = file.mode,
+				.mode = mode_without_acl(file.mode, file.flags),
 				.uid = file.uid,
 				.gid = file.gid,
 			});

@@ -18,7 +18,9 @@ struct local {
 	_Atomic uint64_t lookups_until_ns[251];
 	_Atomic size_t round_size; /* of listings beside lookups; 0 at first */
 	_Atomic dev_t known_dev;   /* the last device whose type was checked */
-	char *root;                /* without a trailing slash */
+	/* The last devices whose file systems lack that kind of ACL. */
+	_Atomic dev_t dev_without_posix_acls, dev_without_nfs4_acls;
+	char *root; /* without a trailing slash */
 	struct own_dirs *own;
 	struct local_root *guard;
 };

@@ -6,6 +6,7 @@
 #include <sys/sysmacros.h>
 #include <unistd.h>
 
+#include "base/acl_limits.h"
 #include "base/mem.h"
 #include "runtime/system/id_map.h"
 
@@ -54,7 +55,7 @@ static unsigned local_doubtful_rights(const struct stat *sb, unsigned shown)
 }
 
 void local_show_own_rights(const struct ufs_req *req, const char *name,
-			   struct stat *sb)
+			   uint32_t limits, struct stat *sb)
 {
 	const struct local *l = req->driver;
 	unsigned shown, asked, rights;
@@ -66,7 +67,8 @@ void local_show_own_rights(const struct ufs_req *req, const char *name,
 	    id_map_gives_power(sb->st_uid, sb->st_gid))
 		return;
 	is_member = sb->st_gid == getegid() || group_member(sb->st_gid);
-	shown = sb->st_mode >> (is_member ? 3 : 0) & 7;
+	shown = acl_limited_mode(sb->st_mode | limits) >> (is_member ? 3 : 0) &
+		7;
 	asked = local_doubtful_rights(sb, shown) & req->own_rights;
 	path = mem_printf("%s/%s%s%s", l->root, req->path, *name ? "/" : "",
 			  name);

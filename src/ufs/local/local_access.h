@@ -10,6 +10,7 @@
 #include "ufs/local/local.h"
 
 /* Adjusts the owner and mode in `sb`, which describes `name` in req->path, or
- * req->path itself if `name` is empty.  May block. */
+ * req->path itself if `name` is empty.  `limits` are those of its ACL.  May
+ * block. */
 void local_show_own_rights(const struct ufs_req *req, const char *name,
-			   struct stat *sb);
+			   uint32_t limits, struct stat *sb);

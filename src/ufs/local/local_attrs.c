@@ -15,9 +15,11 @@
 #include <sys/xattr.h>
 #include <unistd.h>
 
+#include "base/acl_limits.h"
 #include "base/mem.h"
 #include "runtime/system/id_map.h"
 #include "ufs/local/local_change.h"
+#include "ufs/local/local_limits.h"
 
 #define ACCESS_ACL  "system.posix_acl_access"
 #define DEFAULT_ACL "system.posix_acl_default"
@@ -145,6 +147,7 @@ static int local_set_permissions(struct ufs_write *w, int fd)
 		if (!is_nfs4 || !local_nfs4_acl_is_mode(w->acls.access))
 			mode &= ~(uint32_t)(S_IRWXG | S_IRWXO);
 	}
+	mode = local_mode_within_limits(fd, mode | (st->mode & ACL_LIMITS));
 	/* Some NFS servers discard an ACL at any chmod. */
 	if ((local_chmod_drops_setgid(w) || is_nfs4 || w->original) &&
 	    fstat(fd, &sb) == 0 && (sb.st_mode & 07777) == mode)

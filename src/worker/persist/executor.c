@@ -20,6 +20,7 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "base/acl_limits.h"
 #include "base/mem.h"
 #include "base/path.h"
 #include "core/namespace/persist/persist_ops.h"
@@ -146,6 +147,7 @@ void storage_call_query(struct storage_call *op,
 		return;
 	}
 	op->query.attempts = UFS_ATTEMPTS_USUAL; /* The leader retries. */
+	op->query.acl_limits = true;
 	fn(ufs, &op->query, on_queried);
 }
 
@@ -169,7 +171,7 @@ static void reply_end(struct execution *exec, int code, const struct err *err)
 			.version = { exec->version.bytes, exec->version.len },
 			.was = { exec->was.bytes, exec->was.len },
 			.has_attrs = exec->has_attrs,
-			.mode = exec->theirs.mode,
+			.mode = acl_limited_mode(exec->theirs.mode),
 			.uid = exec->theirs.uid,
 			.gid = exec->theirs.gid,
 			.length = exec->theirs.size,

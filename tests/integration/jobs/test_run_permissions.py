@@ -64,7 +64,8 @@ for n, d in enumerate(places):
     if sys.argv[1] != "namespace":
         save(f"{d}/chgrp")
         os.chown(f"{d}/chgrp", -1, os.getgid())
-    subprocess.run(["cp", "-p", f"{d}/22-file", f"{d}/copy"], check=True)
+    # The mountpoint shows no mask, so the copy could be narrower.
+    subprocess.run(["cp", "-p", f"{d}/22-private", f"{d}/copy"], check=True)
     for kind in "acl", "bare", "theirs":
         save(f"{d}/{kind}-overwritten")
         save(f"{d}/{kind}-appended", flags=os.O_APPEND)
@@ -311,7 +312,7 @@ def test_the_group_does_not_gain_the_mask(site: UserHosts, root: bool) -> None:
 
 def readers_of_a_bucket(site: UserHosts, bucket: Any, setup: str, options: str,
                         root: bool) -> list[int]:
-    """Which of COLLEAGUE, who is in PROJECT, and STRANGER read through a job."""
+    """Who can read through a job: COLLEAGUE of PROJECT, or STRANGER."""
     bucket.put("data/f", b"secret\n")
     site.sh("""echo user_allow_other >../fuse.conf
         mount --bind ../fuse.conf /etc/fuse.conf""", root=True)

@@ -244,6 +244,11 @@ static void lose_to_a_keep(void)
 	recover_file(RECOVER_KEEP_FILE);
 }
 
+static void lose_to_an_uncaching(void)
+{
+	APPLY(0, remove, at("/m/f"), REMOVE_FILE, true);
+}
+
 #define LOSS_TEST(name, lose)                      \
 	static void name(void **state ATTR_UNUSED) \
 	{                                          \
@@ -260,6 +265,19 @@ LOSS_TEST(permissions_outlive_a_conflict, lose_to_a_conflict)
 LOSS_TEST(permissions_outlive_a_refusal, lose_to_a_refusal)
 LOSS_TEST(permissions_outlive_a_dropped_file, lose_to_a_drop)
 LOSS_TEST(permissions_outlive_a_kept_file, lose_to_a_keep)
+LOSS_TEST(permissions_outlive_an_uncaching, lose_to_an_uncaching)
+
+/* The ACL is lost, so nobody may have what it has denied to one user. */
+static void a_refused_removal_opens_no_file(void **state ATTR_UNUSED)
+{
+	prepare_private_file();
+	remove_entry("/m/f", REMOVE_FILE, 0);
+	end_first_with((struct persist_op_end){ .result = PERSIST_OP_REFUSED,
+						.trouble = EACCES });
+	settle();
+	learn(object("f", "1"));
+	assert_access("/m/f", 7, 8, 0600);
+}
 
 static void a_listing_without_the_object_ends_them(void **state ATTR_UNUSED)
 {
@@ -437,6 +455,8 @@ TEST_MAIN(TEST_WITH(permissions_outlive_the_object),
 	  TEST_WITH(permissions_outlive_a_refusal),
 	  TEST_WITH(permissions_outlive_a_dropped_file),
 	  TEST_WITH(permissions_outlive_a_kept_file),
+	  TEST_WITH(permissions_outlive_an_uncaching),
+	  TEST_WITH(a_refused_removal_opens_no_file),
 	  TEST_WITH(a_listing_without_the_object_ends_them),
 	  TEST_WITH(another_entry_of_the_name_ends_them),
 	  TEST_WITH(a_reset_ends_them),

@@ -13,6 +13,7 @@
 
 #include "base/path.h"
 #include "base/time_ns.h"
+#include "core/namespace/changes/file_access.h"
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
@@ -20,6 +21,7 @@
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/links/links.h"
 #include "core/namespace/server_times.h"
+#include "core/namespace/tree/uncompared.h"
 
 #define MODE_SETGID 02000U
 
@@ -189,6 +191,34 @@ int create_apply(struct namespace *ns, const struct create_record *r,
 
 /* ---- remove ---- */
 
+/* Whether permissions at or below the directory may exist only in the journal,
+ * so that a removal from the cache alone must spare them. */
+static bool may_hold_access(const struct namespace *ns,
+			    const struct remove_record *r, uint32_t slot)
+{
+	if (!r->cache_only || !namespace_has_format(ns, FORMAT_0_10) ||
+	    !is_dir(ns, slot) || !may_be_stored(ns, slot) ||
+	    !own_of(ns, slot) || own_has(ns, slot, OWN_JOURNAL_ONLY))
+		return false;
+	return dir_of(ns, slot)->n_children || uncompared_count(ns, slot) ||
+	       own_of(ns, slot)->attrs.xattrs || file_access_is_set(ns, slot);
+}
+
+/* The directory stays, and is listed again.  A walk of its tree could take too
+ * long, so the caller must remove its entries first. */
+static int spare_directory(struct namespace *ns, const struct remove_record *r,
+			   const struct target *t, struct namespace_result *res)
+{
+	if (r->what == REMOVE_FILE)
+		return -EISDIR;
+	if (r->what == REMOVE_ALL && dir_of(ns, t->slot)->n_children)
+		return -ENOTEMPTY;
+	res->id = inode_id(ns, t->slot);
+	dir_invalidate(ns, t->slot, (schema_bytes){ "", 0 });
+	dir_invalidate(ns, t->dir, t->name);
+	return 0;
+}
+
 static int may_remove(const struct namespace *ns, const struct remove_record *r,
 		      uint32_t slot)
 {
@@ -237,12 +267,17 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 	bool stays;
 	int rv = target_find(ns, &r->at, &t);
 
+	if (!rv && !may_leave(ns, t.slot) && !r->only &&
+	    may_hold_access(ns, r, t.slot))
+		return spare_directory(ns, r, &t, res);
 	if (!rv)
 		rv = may_remove(ns, r, t.slot);
+	if (!rv && r->cache_only)
+		rv = file_access_uncache(ns, &t.slot);
+	else if (!rv)
+		t.slot = links_unlink(ns, t.slot);
 	if (rv)
 		return rv;
-	t.slot = r->cache_only ? links_split(ns, t.slot)
-			       : links_unlink(ns, t.slot);
 	res->id = inode_id(ns, t.slot);
 	note_ended(ns, t.slot);
 	stays = r->cache_only && may_be_stored(ns, t.slot);
@@ -317,7 +352,7 @@ int set_attr_apply(struct namespace *ns, const struct set_attr_record *r,
 	c.gid = r->given & GIVEN_GID ? r->gid : c.gid;
 	c.mtime_ns = r->given & GIVEN_TIME ? r->mtime_ns : c.mtime_ns;
 	if ((r->given & GIVEN_MODE) && !mode_is_link(c.mode))
-		c.mode = (c.mode & MODE_TYPE) | (r->mode & MODE_BITS);
+		c.mode = (c.mode & ~MODE_BITS) | (r->mode & MODE_BITS);
 	if (r->given & GIVEN_TIME)
 		server_times_keep(ns, t.slot);
 	if (ns->image->writing)

@@ -2,10 +2,13 @@
 
 #include "core/namespace/changes/file_access.h"
 
+#include <errno.h>
 #include <string.h>
 
 #include "core/namespace/format.h"
+#include "core/namespace/links/link_ops.h"
 #include "core/namespace/tree/uncompared.h"
+#include "wire/mount_modes.h"
 
 #define MODE_SET_IDS 06000U
 
@@ -66,20 +69,89 @@ void file_access_set(struct namespace *ns, uint32_t slot,
 				      (schema_bytes){ a->acl, a->acl_len });
 }
 
+/* Returns an uncompared file with these permissions.  `c` is its content. */
+static uint32_t file_access_hold(struct namespace *ns, uint32_t dir,
+				 schema_bytes name, struct content c,
+				 const struct file_access *access)
+{
+	uint32_t slot;
+
+	c.mode = MODE_FILE;
+	c.mount = attrs_of(ns, inode_at(ns, dir))->mount;
+	slot = inode_new(ns, dir, name, &c);
+	uncompared_add_new(ns, slot);
+	file_access_set(ns, slot, access);
+	return slot;
+}
+
+static bool file_access_passes(const struct namespace *ns, uint32_t slot,
+			       struct file_access *out)
+{
+	return mode_is_file(mode_of(ns, slot)) &&
+	       may_be_stored(ns, inode_at(ns, slot)->parent) &&
+	       file_access_get(ns, slot, out);
+}
+
 void file_access_leave(struct namespace *ns, uint32_t slot)
 {
-	const uint32_t dir = inode_at(ns, slot)->parent;
-	const struct content c = {
-		.mode = MODE_FILE,
-		.mount = attrs_of(ns, inode_at(ns, slot))->mount,
-	};
 	struct file_access access;
 
-	if (!mode_is_file(mode_of(ns, slot)) || !may_be_stored(ns, dir) ||
-	    !file_access_get(ns, slot, &access) ||
-	    !tree_has_space(ns, LEAVE_SPACE, 1))
+	if (file_access_passes(ns, slot, &access) &&
+	    tree_has_space(ns, LEAVE_SPACE, 1))
+		file_access_hold(ns, inode_at(ns, slot)->parent,
+				 inode_name(ns, slot), (struct content){ 0 },
+				 &access);
+}
+
+/* With the version, the permissions also override those that the storage has
+ * for it, if they did so before. */
+int file_access_uncache(struct namespace *ns, uint32_t *slot)
+{
+	const bool overrides = own_has(ns, *slot, OWN_OWNER | OWN_LINKED);
+	struct file_access access;
+	const bool passes = namespace_has_format(ns, FORMAT_0_10) &&
+			    may_be_stored(ns, *slot) &&
+			    file_access_passes(ns, *slot, &access);
+	char version[VERSION_MAX];
+	uint32_t held;
+
+	if (passes && !tree_has_space(ns, LEAVE_SPACE, 1))
+		return -ENOSPC;
+	*slot = links_split(ns, *slot);
+	if (!passes)
+		return 0;
+	held = file_access_hold(ns, inode_at(ns, *slot)->parent,
+				inode_name(ns, *slot),
+				inode_content(ns, *slot, version), &access);
+	if (!overrides)
+		own_of(ns, held)->flags &= ~(uint32_t)OWN_OWNER;
+	return 0;
+}
+
+uint32_t file_access_default_mode(const struct namespace *ns,
+				  const struct mount *m)
+{
+	struct mount_option o;
+	const bool is_set = mount_find_option(ns, m, FILE_MODE_OPTION, &o);
+
+	return mount_modes_of(&(schema_mount_option_array){ &o, is_set }).file;
+}
+
+void file_access_restore(struct namespace *ns, uint32_t dir, schema_bytes name,
+			 const struct persist_op *s)
+{
+	const struct mount *m = mount_of(ns, dir);
+	const struct file_access access = { .mode = s->mode & ~MODE_SET_IDS,
+					    .uid = s->uid,
+					    .gid = s->gid };
+
+	if (!namespace_has_format(ns, FORMAT_0_10) || !mode_is_file(s->mode) ||
+	    !may_be_stored(ns, dir) || tree_child(ns, dir, name.ptr, name.len))
 		return;
-	slot = inode_new(ns, dir, inode_name(ns, slot), &c);
-	uncompared_add_new(ns, slot);
-	file_access_set(ns, slot, &access);
+	if (s->uid == m->uid && s->gid == m->gid &&
+	    s->mode ==
+		    (MODE_FILE | (file_access_default_mode(ns, m) & ~m->umask)))
+		return;
+	if (tree_has_space(ns, LEAVE_SPACE, 1))
+		file_access_hold(ns, dir, name, (struct content){ 0 }, &access);
 }

@@ -19,6 +19,10 @@ struct file_access {
 	unsigned char acl[ACL_BYTES_MAX];
 };
 
+/* The mode of an object that has none, before the mount's umask. */
+uint32_t file_access_default_mode(const struct namespace *ns,
+				  const struct mount *m);
+
 /* Whether the entry's owner, group, mode or ACL were set through acached. */
 bool file_access_is_set(const struct namespace *ns, uint32_t slot);
 /* Returns false if the file has nothing to pass on.  Omits the set-ID bits:
@@ -30,3 +34,12 @@ void file_access_set(struct namespace *ns, uint32_t slot,
 /* Call this before an entry loses its name to whatever the storage has there.
  * It may move the struct dir of the parent. */
 void file_access_leave(struct namespace *ns, uint32_t slot);
+/* Prepares the removal of an entry from the cache alone: calls links_split(),
+ * and from FORMAT_0_10 on leaves a stored file's permissions.  Returns -ENOSPC
+ * before any change. */
+int file_access_uncache(struct namespace *ns, uint32_t *slot) MUST_CHECK;
+/* The operation `s` has not taken its file from this name.  Leaves the
+ * permissions that the file had, with the limits of its ACL in place of that.
+ * The caller must make `dir` incomplete. */
+void file_access_restore(struct namespace *ns, uint32_t dir, schema_bytes name,
+			 const struct persist_op *s);

@@ -11,6 +11,7 @@
 #include <errno.h>
 #include <string.h>
 
+#include "base/acl_limits.h"
 #include "base/path.h"
 #include "base/time_ns.h"
 #include "core/namespace/changes/file_access.h"
@@ -49,6 +50,20 @@ static bool has_no_owner(const struct namespace *ns, const struct found *f)
 	return f->no_owner && namespace_has_format(ns, FORMAT_0_9);
 }
 
+/* Whether the found mode is that of the entry, as it is stored without the ACL
+ * that only the journal has. */
+static bool is_stored_without_acl(const struct namespace *ns, uint32_t slot,
+				  uint32_t found)
+{
+	const schema_bytes acl = namespace_access_acl(ns, inode_id(ns, slot));
+	const uint32_t mode = (mode_of(ns, slot) & ~ACL_LIMITS) |
+			      acl_limits_of_posix(acl.ptr, acl.len);
+
+	return acl.len && namespace_has_format(ns, FORMAT_0_10) &&
+	       (found & ~ACL_LIMITS) ==
+		       (acl_limited_mode(mode) & ~mount_of(ns, slot)->umask);
+}
+
 /* What was found, with the owner, mode and time that only the journal has.  A
  * mode that a storage has stored has lost the umask of the mount. */
 static struct content with_own(const struct namespace *ns, uint32_t slot,
@@ -67,8 +82,9 @@ static struct content with_own(const struct namespace *ns, uint32_t slot,
 			    : own_has(ns, slot, OWN_OWNER | OWN_LINKED);
 	if (overrides ||
 	    (!has_no_owner(ns, f) &&
-	     c.mode == (o->attrs.mode & ~mount_of(ns, slot)->umask)))
-		c.mode = o->attrs.mode;
+	     (c.mode == (o->attrs.mode & ~mount_of(ns, slot)->umask) ||
+	      is_stored_without_acl(ns, slot, c.mode))))
+		c.mode = o->attrs.mode | (c.mode & ACL_LIMITS);
 	if (overrides) {
 		c.uid = o->attrs.uid;
 		c.gid = o->attrs.gid;

@@ -23,7 +23,6 @@
 #include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_table.h"
-#include "wire/mount_modes.h"
 
 #define SUFFIX_MAX 40
 
@@ -245,15 +244,6 @@ static void release_put(struct namespace *ns, uint32_t slot)
 	backlog_requeue(ns, slot);
 }
 
-static uint32_t default_file_mode(const struct namespace *ns,
-				  const struct mount *m)
-{
-	struct mount_option o;
-	const bool is_set = mount_find_option(ns, m, FILE_MODE_OPTION, &o);
-
-	return mount_modes_of(&(schema_mount_option_array){ &o, is_set }).file;
-}
-
 /* Adds the other writer's file immediately, so that a caller that got -EEXIST
  * can find it.  Other file types are left to the next listing.  `access` has
  * the permissions of the file that it replaces, or is NULL. */
@@ -267,7 +257,7 @@ static void add_foreign_file(struct namespace *ns, uint32_t dir,
 	const uint32_t bits = end->mode & MODE_BITS;
 	const struct content c = {
 		.mode = MODE_FILE |
-			((anonymous && !bits ? default_file_mode(ns, m)
+			((anonymous && !bits ? file_access_default_mode(ns, m)
 					     : bits) &
 			 ~m->umask),
 		.uid = anonymous ? m->uid : end->uid,

@@ -14,6 +14,7 @@
 
 #include <errno.h>
 
+#include "core/namespace/changes/file_access.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
@@ -167,9 +168,11 @@ static void claim_ended(struct namespace *ns, uint32_t slot,
 }
 
 /* Invalidates the parent of `path`, so that an object that was not moved or
- * deleted is discovered again. */
-static void invalidate_parent_of(struct namespace *ns, uint32_t mount,
-				 schema_bytes path)
+ * deleted is discovered again.  With `restores`, it gets the permissions that
+ * the file of `s` had. */
+static void invalidate_parent_of(struct namespace *ns,
+				 const struct persist_op *s, schema_bytes path,
+				 bool restores)
 {
 	const char *bytes = path.ptr;
 	size_t at = path.len;
@@ -177,10 +180,13 @@ static void invalidate_parent_of(struct namespace *ns, uint32_t mount,
 
 	while (at > 0 && bytes[at - 1] != '/')
 		at--;
-	dir = entry_at(ns, mount, (schema_bytes){ bytes, at });
-	if (dir && is_dir(ns, dir))
-		dir_invalidate(ns, dir,
-			       (schema_bytes){ bytes + at, path.len - at });
+	dir = entry_at(ns, s->mount, (schema_bytes){ bytes, at });
+	if (!dir || !is_dir(ns, dir))
+		return;
+	path = (schema_bytes){ bytes + at, path.len - at };
+	if (restores)
+		file_access_restore(ns, dir, path, s);
+	dir_invalidate(ns, dir, path);
 }
 
 /* A worker that has not found the upload reports no version. */
@@ -227,7 +233,7 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 		condition_replaced_op_ended(ns, s, end);
 	if (condition_end_cleanup(ns, s, end)) {
 		if (end->mode)
-			invalidate_parent_of(ns, s->mount, persist_op_path(s));
+			invalidate_parent_of(ns, s, persist_op_path(s), false);
 	} else if (exists && condition_end_adopted(ns, slot, s, end)) {
 		persist_op_end(ns, s);
 		return;
@@ -245,9 +251,12 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 		if (l && l->op == s->number)
 			claim_ended(ns, slot, end);
 	} else if (end->result == PERSIST_OP_ABANDONED) {
-		invalidate_parent_of(ns, s->mount, persist_op_path(s));
+		invalidate_parent_of(ns, s, persist_op_path(s),
+				     persist_op_covers(s) &&
+					     !persist_op_moves_spill(s) &&
+					     !end->version.len);
 		if (s->kind == PERSIST_OP_MOVE)
-			invalidate_parent_of(ns, s->mount, persist_op_to(s));
+			invalidate_parent_of(ns, s, persist_op_to(s), false);
 	} else if (s->kind == PERSIST_OP_MOVE && exists &&
 		   !is_unpersisted(ns, slot) && inode_id(ns, slot) == s->id) {
 		if (persist_op_moves_spill(s))

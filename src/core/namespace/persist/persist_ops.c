@@ -10,6 +10,7 @@
 
 #include <string.h>
 
+#include "base/acl_limits.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/format.h"
@@ -78,6 +79,17 @@ static void op_link(struct namespace *ns, uint32_t ref)
 	node_of(ns, s->to_node)->move_in = ref;
 }
 
+/* An operation may outlive its entry, so it keeps the limits of the ACL. */
+static uint32_t op_mode_of(const struct namespace *ns, uint32_t slot,
+			   uint32_t mode)
+{
+	const schema_bytes acl = namespace_access_acl(ns, inode_id(ns, slot));
+
+	if (!acl.len || !namespace_has_format(ns, FORMAT_0_10))
+		return mode;
+	return (mode & ~ACL_LIMITS) | acl_limits_of_posix(acl.ptr, acl.len);
+}
+
 static struct persist_op *op_create_from(struct namespace *ns, uint32_t slot,
 					 enum persist_op_kind kind,
 					 schema_bytes path, schema_bytes to,
@@ -96,7 +108,7 @@ static struct persist_op *op_create_from(struct namespace *ns, uint32_t slot,
 	s->mount = mount_of(ns, slot)->id;
 	s->id = inode_id(ns, slot);
 	s->ino = o ? o->ino : s->id;
-	s->mode = c.mode;
+	s->mode = op_mode_of(ns, slot, c.mode);
 	s->uid = c.uid;
 	s->gid = c.gid;
 	s->length = c.length;
