@@ -65,6 +65,7 @@ libfuse_a_SOURCES += %D%/session/session.c %D%/session/session.h
 libfuse_a_SOURCES += %D%/session/splice.c %D%/session/splice.h
 libfuse_a_SOURCES += %D%/session/wait.c %D%/session/wait.h
 libfuse_a_SOURCES += %D%/view/moved_dirs.c %D%/view/moved_dirs.h
+libfuse_a_SOURCES += %D%/view/moved_files.c %D%/view/moved_files.h
 libfuse_a_SOURCES += %D%/view/name_cache.c %D%/view/name_cache.h
 libfuse_a_SOURCES += %D%/view/request.c %D%/view/request.h
 libfuse_a_SOURCES += %D%/view/snapshot.c %D%/view/snapshot.h

@@ -9,6 +9,7 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/coherence/tail.h"
 #include "fuse/view/moved_dirs.h"
+#include "fuse/view/moved_files.h"
 #include "runtime/system/clock.h"
 
 /* A descriptor with passthrough can never see what is written later.  A file
@@ -147,12 +148,32 @@ static bool may_cache_name(struct coherence *coherence, uint64_t dir,
 	       (S_ISDIR(a->mode) || !leases_dir_is_contended(leases, dir));
 }
 
-void coherence_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
-		     struct lease_stamp stamp, struct fuse_entry_param *e)
+/* Returns the entry of the node that `name` leads to, or NULL if it has none.
+ * Readers of a node that the file leaves go on following appends. */
+static struct node *name_node(struct coherence *coherence, uint64_t dir,
+			      const char *name, const struct attr *a,
+			      bool *is_only_name)
+{
+	struct node *n = S_ISREG(a->mode) ? resolve_node(coherence, a) : NULL;
+	const fuse_ino_t before = n ? n->s.id : a->id;
+	struct node *bound;
+
+	*is_only_name = moved_files_note(coherence->view, dir, name, a);
+	bound = nodes_of_file(&coherence->view->nodes, attr_ino(a));
+	if (!S_ISREG(a->mode) || !bound || bound->s.id == before)
+		return n;
+	tail_watch(coherence, before);
+	return bound;
+}
+
+void coherence_entry(fuse_req_t req, uint64_t dir, const char *name,
+		     const struct attr *a, struct lease_stamp stamp,
+		     struct fuse_entry_param *e)
 {
 	struct coherence *coherence = coherence_of(req);
-	struct node *n = S_ISREG(a->mode) ? resolve_node(coherence, a) : NULL;
-	const bool lent = may_cache_name(coherence, dir, a);
+	bool is_only_name;
+	struct node *n = name_node(coherence, dir, name, a, &is_only_name);
+	const bool lent = is_only_name && may_cache_name(coherence, dir, a);
 	uint64_t ms = 0;
 
 	coherence->root_is_new = false;

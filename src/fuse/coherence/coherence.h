@@ -42,8 +42,9 @@ void coherence_start(struct coherence *coherence);
 bool coherence_note_change(struct coherence *coherence, uint64_t id);
 
 /* The entry of `dir` for the kernel, with as long a TTL as its lease allows. */
-void coherence_entry(fuse_req_t req, uint64_t dir, const struct attr *a,
-		     struct lease_stamp stamp, struct fuse_entry_param *e);
+void coherence_entry(fuse_req_t req, uint64_t dir, const char *name,
+		     const struct attr *a, struct lease_stamp stamp,
+		     struct fuse_entry_param *e);
 /* Before the coherence_entry() of a thread's last attempt to open the file for
  * writing (estale_retry.h).  Binds a node without passthrough to the file, and
  * keeps it so. */

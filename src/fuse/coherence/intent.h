@@ -9,7 +9,7 @@
  *   that cannot be checked, but a reader is better off with EIO.
  * - The kernel retries a stat after ESTALE from GETATTR, but not an fstat.
  * - A last attempt to open a file for writing needs a node without passthrough,
- *   and a rename needs one without a dentry (view/moved_dirs.h).
+ *   and a rename needs one without a dentry (view/moved_dirs.h, moved_files.h).
  */
 #pragma once
 

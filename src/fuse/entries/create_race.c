@@ -142,8 +142,8 @@ static void race_open(struct request *r, const struct attr *a)
 	struct create_race *c = r->more;
 	struct fuse_entry_param e;
 
-	coherence_entry(r->req, request_id(r), a, (struct lease_stamp){ 0 },
-			&e);
+	coherence_entry(r->req, request_id(r), r->text, a,
+			(struct lease_stamp){ 0 }, &e);
 	c->node = e.ino;
 	retry_note_lookup(&r->modules->coherence->retries, thread_of(r),
 			  r->node, e.ino, (schema_bytes){ 0 });

@@ -17,6 +17,7 @@
 #include "fuse/entries/create_race.h"
 #include "fuse/entries/entries.h"
 #include "fuse/view/moved_dirs.h"
+#include "fuse/view/moved_files.h"
 #include "fuse/view/name_cache.h"
 #include "fuse/write/deferred.h"
 #include "fuse/write/mappings.h"
@@ -160,7 +161,7 @@ static void entry_reply(struct request *r, const struct attr *a)
 {
 	struct fuse_entry_param e;
 
-	coherence_entry(r->req, request_id(r), a, r->stamp, &e);
+	coherence_entry(r->req, request_id(r), r->text, a, r->stamp, &e);
 	moved_dirs_note(r->view, r->node, r->text, a);
 	fuse_reply_entry(r->req, &e);
 }
@@ -260,7 +261,7 @@ static void create_answer(struct request *r, const void *reply)
 		return;
 	}
 	nodes_bind(nodes, n, true);
-	coherence_entry(r->req, request_id(r), &p->attr, r->stamp, &e);
+	coherence_entry(r->req, request_id(r), r->text, &p->attr, r->stamp, &e);
 	write_reply_open(r, n, &e);
 	write_handle_settle(n);
 }
@@ -410,6 +411,7 @@ static void note_renamed(struct request *r, uint64_t dir, const char *name,
 {
 	struct known_name k;
 
+	moved_files_rename(r->view, id, dir, name);
 	if (name_cache_attrs(r->view, id, &k))
 		name_cache_set(r->view, dir, name, &k.attr, r->stamp);
 	else
@@ -534,11 +536,14 @@ static void rename_answer(struct request *r, const void *reply)
 
 	m->another = renamed_another(r, from, p->id) ||
 		     renamed_unseen(r, &p->applied);
-	for (i = 0; i < p->applied.changes.n && m->how == CLIENT_RENAME_OVER;
-	     i++) {
+	for (i = 0; i < p->applied.changes.n; i++) {
 		c = &p->applied.changes.at[i];
-		if (c->gone && c->id != p->id)
+		if (!c->gone || c->id == p->id)
+			continue;
+		if (m->how == CLIENT_RENAME_OVER)
 			note_removed(r->modules->writes, c->id);
+		else if (m->how == CLIENT_RENAME_EXCHANGE)
+			moved_files_rename(r->view, c->id, from, r->text);
 	}
 	if (m->how == CLIENT_RENAME_EXCHANGE)
 		name_cache_invalidate(r->view, from, r->text);

@@ -27,7 +27,7 @@ static void link_confirmed(struct request *r, int code)
 		fs_reply_error(r->req, r->node, "link", code, &r->call.err);
 		return;
 	}
-	coherence_entry(r->req, request_id(r), r->more, r->stamp, &e);
+	coherence_entry(r->req, request_id(r), r->text, r->more, r->stamp, &e);
 	fuse_reply_entry(r->req, &e);
 }
 

@@ -212,7 +212,7 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 	if (with_attr && !moved_dirs_is_elsewhere(o->r->view, o->r->node, a) &&
 	    (!o->r->env->o.writable ||
 	     leases_is_valid(o->r->view->leases, a->id, o->stamp))) {
-		coherence_entry(o->r->req, o->dir, a, o->stamp, &e);
+		coherence_entry(o->r->req, o->dir, name, a, o->stamp, &e);
 	} else {
 		e.attr.st_ino = attr_ino(a);
 		e.attr.st_mode = a->mode;

@@ -10,6 +10,7 @@
 #include "fuse/metadata/metadata.h"
 #include "fuse/metadata/outside_links.h"
 #include "fuse/view/moved_dirs.h"
+#include "fuse/view/moved_files.h"
 #include "fuse/view/name_cache.h"
 
 enum {
@@ -49,7 +50,8 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 	if (k->attr.id) {
 		if (!S_ISDIR(k->attr.mode))
 			fs_dirs_note_lookup(req);
-		coherence_entry(req, view_id(meta->view, parent), &k->attr,
+		coherence_entry(req, view_id(meta->view, parent), name,
+				&k->attr,
 				moved_dirs_is_stand_in(meta->view, parent)
 					? (struct lease_stamp){ 0 }
 					: k->stamp,
@@ -94,19 +96,30 @@ static void lookup_dropped(struct request *r, const void *reply ATTR_UNUSED)
 	lookup_ask(r);
 }
 
+/* Whether the kernel may have the node of `a` under another name. */
+static bool needs_stand_in(const struct fs_view *view, fuse_ino_t parent,
+			   const char *name, const struct attr *a)
+{
+	return moved_dirs_has_other_name(view, parent, name, a) ||
+	       moved_files_needs_stand_in(view, view_id(view, parent), name, a);
+}
+
+static bool lookup_reply_stand_in(struct request *r, const struct attr *a)
+{
+	struct fuse_entry_param e;
+
+	if (!moved_dirs_stand_in(r->view, r->node, r->text, a, &e))
+		return false;
+	fuse_reply_entry(r->req, &e);
+	return true;
+}
+
 /* The lookup has found a directory that the kernel has under another parent. */
-static void lookup_moved(struct request *r, const struct attr *a,
-			 enum intent intent)
+static void lookup_moved(struct request *r, const struct attr *a)
 {
 	static const struct request_ops next = { "lookup", NULL, lookup_dropped,
 						 NULL };
-	struct fuse_entry_param e;
 
-	if (intent == INTENT_RENAMING &&
-	    moved_dirs_stand_in(r->view, r->node, r->text, a, &e)) {
-		fuse_reply_entry(r->req, &e);
-		return;
-	}
 	r->ops = &next;
 	r->wait.steadfast = true;
 	moved_dirs_drop(r->view, a->id, fuse_req_ctx(r->req)->pid,
@@ -146,7 +159,7 @@ static void lookup_answer(struct request *r, const void *reply)
 {
 	const struct lookup_reply *p = reply;
 	const uint64_t parent = request_id(r);
-	const bool moved = moved_dirs_is_elsewhere(r->view, r->node, &p->attr);
+	const bool moved = needs_stand_in(r->view, r->node, r->text, &p->attr);
 	const enum intent intent = moved ? intent_of(fuse_req_ctx(r->req)->pid)
 					 : retry_intent(r->req, &p->attr);
 	struct known_name k;
@@ -159,12 +172,16 @@ static void lookup_answer(struct request *r, const void *reply)
 		lookup_ask(r);
 		return;
 	}
-	if (moved) {
-		lookup_moved(r, &p->attr, intent);
+	if (moved && intent == INTENT_RENAMING &&
+	    lookup_reply_stand_in(r, &p->attr))
+		return;
+	if (moved_dirs_is_elsewhere(r->view, r->node, &p->attr)) {
+		lookup_moved(r, &p->attr);
 		return;
 	}
 	k = name_cache_put_lookup(r->view, parent, r->text, p);
-	reply_lookup(r->req, r->node, r->text, &k, intent);
+	reply_lookup(r->req, r->node, r->text, &k,
+		     moved ? retry_intent(r->req, &p->attr) : intent);
 	if (!shared_names_answered(&r->call))
 		name_prefetch_note_lookup(r->view->name_prefetch, parent, p);
 }
@@ -202,7 +219,7 @@ void fs_lookup(fuse_req_t req, fuse_ino_t parent, const char *name)
 	if (strlen(name) > NAME_LEN)
 		fuse_reply_err(req, ENAMETOOLONG);
 	else if (k && !needs_target(req, k) && intent != INTENT_RUNNING &&
-		 !moved_dirs_is_elsewhere(view_of(req), parent, &k->attr))
+		 !needs_stand_in(view_of(req), parent, name, &k->attr))
 		reply_lookup(req, parent, name, k, intent);
 	else
 		request_start(request_new(req, &lookup_ops, parent, name));

@@ -128,15 +128,29 @@ void moved_dirs_rename(struct fs_view *view, fuse_ino_t from, const char *name,
 		dentry_name(m, target, from, name);
 }
 
+static const struct dentry *dentry_of(const struct fs_view *view,
+				      const struct attr *a)
+{
+	return view->moved_dirs && S_ISDIR(a->mode)
+		       ? map_get(&view->moved_dirs->by_id, a->id)
+		       : NULL;
+}
+
 bool moved_dirs_is_elsewhere(const struct fs_view *view, fuse_ino_t parent,
 			     const struct attr *a)
 {
-	const struct dentry *d =
-		view->moved_dirs && S_ISDIR(a->mode)
-			? map_get(&view->moved_dirs->by_id, a->id)
-			: NULL;
+	const struct dentry *d = dentry_of(view, a);
 
 	return d && d->parent != parent;
+}
+
+bool moved_dirs_has_other_name(const struct fs_view *view, fuse_ino_t parent,
+			       const char *name, const struct attr *a)
+{
+	const struct dentry *d = dentry_of(view, a);
+
+	return d &&
+	       (d->parent != parent || (d->name && strcmp(d->name, name) != 0));
 }
 
 static void drop_add_waiter(struct dentry_drop *drop, fs_done_fn done,
@@ -267,7 +281,8 @@ bool moved_dirs_stand_in(struct fs_view *view, fuse_ino_t parent,
 
 	if (!n)
 		return false;
-	dentry_unname(view->moved_dirs, parent, name);
+	if (view->moved_dirs)
+		dentry_unname(view->moved_dirs, parent, name);
 	*e = (struct fuse_entry_param){ .ino = n->s.id };
 	view_fill_stat(view, a, &e->attr);
 	return true;

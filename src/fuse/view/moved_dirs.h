@@ -37,8 +37,13 @@ void moved_dirs_rename(struct fs_view *view, fuse_ino_t from, const char *name,
 /* Whether `a` is a directory that the kernel may have under another parent. */
 bool moved_dirs_is_elsewhere(const struct fs_view *view, fuse_ino_t parent,
 			     const struct attr *a);
-/* Drops the dentry and the record of such a directory, for a lookup by
- * `thread`.  Calls `done` with 0 within a second, possibly at once. */
+/* The same, or under another name in this parent.  A rename needs a stand-in
+ * then too, for the reason in moved_files.h. */
+bool moved_dirs_has_other_name(const struct fs_view *view, fuse_ino_t parent,
+			       const char *name, const struct attr *a);
+/* Drops the dentry and the record of a directory that is elsewhere, for a
+ * lookup by `thread`.  Calls `done` with 0 within a second, possibly at once.
+ */
 void moved_dirs_drop(struct fs_view *view, uint64_t id, pid_t thread,
 		     fs_done_fn done, void *arg);
 

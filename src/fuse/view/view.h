@@ -40,7 +40,8 @@ struct fs_view {
 	struct map dirs;    /* struct open_dir, by handle */
 	struct nodes nodes; /* empty with a snapshot */
 
-	struct moved_dirs *moved_dirs; /* NULL until it is needed */
+	struct moved_dirs *moved_dirs;   /* NULL until it is needed */
+	struct moved_files *moved_files; /* likewise */
 	struct written_dirs written;
 
 	/* The files whose last open was a direct stream, by id. */

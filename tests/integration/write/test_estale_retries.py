@@ -49,6 +49,41 @@ def replace(path, data):
     os.replace(path + ".new", path)
 
 
+@pytest.mark.parametrize("caller, kind", [
+    *itertools.product(["visible", "hidden"], ["file", "read", "listed"]),
+    ("visible", "written"), ("visible", "link"), ("visible", "directory")])
+@pytest.mark.parametrize("new", ["todo/task.mine", "running/task"])
+def test_only_one_host_renames_a_file(dirs, caller, kind, new):
+    """The loser's kernel still has the old name when it looks up the new."""
+    a, b = dirs["a"], dirs[caller]
+    task = "/todo/task"
+    for name in "/todo", "/running":
+        os.mkdir(b + name)
+    if kind == "link":
+        os.symlink("target", b + task)
+    elif kind == "directory":
+        os.mkdir(b + task)
+    else:
+        put(b + task, b"1")  # The kernel would not cache a new name of a's.
+    with contextlib.ExitStack() as stack:
+        os.lstat(b + task)
+        if kind in ("read", "written"):
+            f = stack.enter_context(
+                open(b + task, "rb" if kind == "read" else "r+b", buffering=0))
+        os.rename(a + task, f"{a}/{new}")
+        if kind == "listed":
+            os.listdir(os.path.dirname(f"{b}/{new}"))
+        with pytest.raises(FileNotFoundError):
+            os.rename(b + task, f"{b}/{new}")
+        if kind in ("read", "written"):
+            assert f.read() == b"1"
+            with open(f"{b}/{new}", "ab") as log:
+                log.write(b"2")
+            acached.wait_for("the append", lambda: f.read() == b"2", 60)
+    os.rename(f"{b}/{new}", b + "/done")
+    assert os.lstat(b + "/done").st_ino == os.lstat(a + "/done").st_ino
+
+
 @pytest.mark.parametrize("caller", ["visible", "hidden"])
 @pytest.mark.parametrize("looked_up", ["before", "after"])
 def test_an_append_after_a_retry_goes_to_the_file_that_has_the_name(
