@@ -168,6 +168,9 @@ static const char *reason_text(uint32_t reason, uint32_t mode)
 	case UNSTORED_STAYED:
 		return "the storage refused to rename or remove it, or a part "
 		       "of it";
+	case UNSTORED_VANISHED:
+		return "another program removed its source before the rename "
+		       "was persisted; write it again";
 	case UNSTORED_DROPPED:
 		return S_ISDIR(mode)
 			       ? "automatic recovery has dropped lost files "
@@ -188,7 +191,7 @@ static const char *reason_text(uint32_t reason, uint32_t mode)
 
 static bool reason_loses_data(uint32_t reason, uint32_t mode)
 {
-	return reason == UNSTORED_DROPPED ||
+	return reason == UNSTORED_DROPPED || reason == UNSTORED_VANISHED ||
 	       (S_ISREG(mode) &&
 		(reason == UNSTORED_NO_MOUNT || reason == UNSTORED_REFUSED));
 }

@@ -186,6 +186,9 @@ libmaster_a_SOURCES += %D%/persist/loss.c %D%/persist/loss.h
 libmaster_a_SOURCES += %D%/persist/recovery.c %D%/persist/recovery.h
 libmaster_a_SOURCES += %D%/persist/recovery_plan.c %D%/persist/recovery_plan.h
 libmaster_a_SOURCES += %D%/persist/waits.c
+libmaster_a_SOURCES += %D%/persist/trees.c %D%/persist/trees.h
+libmaster_a_SOURCES += %D%/persist/tree_listing.c
+libmaster_a_SOURCES += %D%/persist/vanished.c
 
 libmaster_a_SOURCES += %D%/policy/expiry.c %D%/policy/expiry.h
 libmaster_a_SOURCES += %D%/policy/pin_space.c %D%/policy/pin_space.h

@@ -230,13 +230,33 @@ SCHEMA_ARRAY(persist_note)
 
 /* The persist operation `step`, which moves a directory, has copied the files
  * `paths` below it.  Their versions have changed from `were` to `versions`.
- * `server_times` are those of the sources, or empty. */
-#define MOVED_RECORD(F)          \
+ * `server_times` are those of the sources, or empty.
+ *
+ * The other fields need FORMAT_0_10.  The targets of the files `collided` were
+ * taken, so they have the conflict names `asides`.  The operation, which may be
+ * a recursive removal too, has spared the versions `inherited` for the puts
+ * `heirs`.  `followers` is empty, or has for each of `paths` the next operation
+ * on that copy, or 0. */
+#define MOVED_RECORD(F)            \
+	F(u64, step)               \
+	F(bytes_array, paths)      \
+	F(bytes_array, were)       \
+	F(bytes_array, versions)   \
+	F(u64_array, server_times) \
+	F(bytes_array, collided)   \
+	F(bytes_array, asides)     \
+	F(u64_array, heirs)        \
+	F(bytes_array, inherited)  \
+	F(u64_array, followers)
+
+/* The listing for the recursive removal `step` has found these files in its
+ * subdirectory `dir` (core/namespace/conditions/seen_trees.h). */
+#define LISTED_RECORD(F)         \
 	F(u64, step)             \
-	F(bytes_array, paths)    \
-	F(bytes_array, were)     \
+	F(bytes, dir)            \
+	F(bytes_array, files)    \
 	F(bytes_array, versions) \
-	F(u64_array, server_times)
+	F(bool, last)
 
 /* Frees the first `ended` finished persist operations.  No storage request that
  * was sent before they finished is still in flight. */
@@ -397,7 +417,8 @@ SCHEMA_ARRAY(persist_note)
 	R(52, finalize_0_7, FINALIZE_RECORD)     \
 	R(53, finalize_0_9, FINALIZE_RECORD)     \
 	R(54, finalize_0_10, FINALIZE_RECORD)    \
-	R(55, seen, SEEN_RECORD)
+	R(55, seen, SEEN_RECORD)                 \
+	R(56, listed, LISTED_RECORD)
 
 #define RECORD_DECLARE(number, name, FIELDS) \
 	SCHEMA_STRUCT(name##_record, FIELDS)

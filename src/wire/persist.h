@@ -28,7 +28,8 @@ enum persist_op_result {
 	 * (core/namespace/persist/refusals.h).  Needs FORMAT_0_4. */
 	PERSIST_OP_REFUSED,
 	/* A move has found neither its source nor its own copy, so nothing was
-	 * changed.  Needs FORMAT_0_10. */
+	 * changed.  For a directory, that applies at least to the file whose
+	 * target is in `why`.  Needs FORMAT_0_10. */
 	PERSIST_OP_VANISHED,
 };
 
@@ -43,25 +44,28 @@ enum persist_op_result {
  *   REQUIRES_NO_LOSS has failed.
  * - `server_time`: that of a put's object or of a move's source, if a response
  *   has shown it (base/server_time.h).
+ * - `heir`: the put for which a move has spared its source, or 0.  The leader
+ *   sets it.  That put then requires the version `was`.
  *
  * After a conflict, or an abandoned conditional put, `version` and the fields
  * from `mode` on describe the object that has the name in the storage, like
  * struct ufs_stat.  `mode` is 0 if there is no such object.
  */
-#define PERSIST_OP_END(F)  \
-	F(u64, step)       \
-	F(u32, result)     \
-	F(bytes, version)  \
-	F(bytes, was)      \
-	F(bool, has_attrs) \
-	F(u32, mode)       \
-	F(u32, uid)        \
-	F(u32, gid)        \
-	F(u64, length)     \
-	F(u64, mtime_ns)   \
-	F(u32, trouble)    \
-	F(bytes, why)      \
-	F(u64, server_time)
+#define PERSIST_OP_END(F)   \
+	F(u64, step)        \
+	F(u32, result)      \
+	F(bytes, version)   \
+	F(bytes, was)       \
+	F(bool, has_attrs)  \
+	F(u32, mode)        \
+	F(u32, uid)         \
+	F(u32, gid)         \
+	F(u64, length)      \
+	F(u64, mtime_ns)    \
+	F(u32, trouble)     \
+	F(bytes, why)       \
+	F(u64, server_time) \
+	F(u64, heir)
 
 /* Values of persist_op_condition.kind. */
 enum persist_op_requirement {
@@ -151,6 +155,8 @@ enum unstored_reason {
 	/* Its removal was dropped, because another writer had changed it or the
 	 * removal had waited for a file with a conflict. */
 	UNSTORED_NOT_REMOVED,
+	/* Another program removed its source before its rename was stored. */
+	UNSTORED_VANISHED,
 };
 
 /* Lists the entries at and below `ino` that are missing from the storage for an
@@ -228,16 +234,24 @@ enum unstored_reason {
 
 /* A worker that moves a directory reports the files that it has copied (see
  * MOVED_RECORD), and deletes their sources after the reply.  Fails with -ESTALE
- * if the operation is not assigned to this worker. */
-#define MOVED_REQUEST(F)         \
-	F(u32, worker)           \
-	F(u64, permit)           \
-	F(u64, step)             \
-	F(bytes_array, paths)    \
-	F(bytes_array, were)     \
-	F(bytes_array, versions) \
-	F(u64_array, server_times)
-#define MOVED_REPLY(F) F(bool, taken)
+ * if the operation is not assigned to this worker.
+ *
+ * A move or PERSIST_OP_DELETE_TREE with an implied condition first reports the
+ * files that it has found.  Only that request has `lengths`.  The worker leaves
+ * the `unknown` files, which are given by their positions in ascending order.
+ */
+#define MOVED_REQUEST(F)           \
+	F(u32, worker)             \
+	F(u64, permit)             \
+	F(u64, step)               \
+	F(bytes_array, paths)      \
+	F(bytes_array, were)       \
+	F(bytes_array, versions)   \
+	F(u64_array, server_times) \
+	F(bytes_array, collided)   \
+	F(bytes_array, asides)     \
+	F(u64_array, lengths)
+#define MOVED_REPLY(F) F(bool, taken) F(u32_array, unknown)
 
 /* Values of carry_out_request.stage. */
 enum stage_mode {

@@ -15,6 +15,7 @@
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/changes/reset.h"
 #include "core/namespace/conditions/seen_changes.h"
+#include "core/namespace/conditions/seen_trees.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/persist/dropped.h"
@@ -259,6 +260,26 @@ static int apply_activity(struct namespace *ns, const struct journal_record *r,
 	}
 }
 
+/* The records in which the leader advances write-back. */
+static int apply_write_back(struct namespace *ns,
+			    const struct journal_record *r)
+{
+	switch (r->type) {
+	case JOURNAL_persist:
+		return persist_apply(ns, &r->persist);
+	case JOURNAL_moved:
+		return moved_apply(ns, &r->moved);
+	case JOURNAL_settle:
+		return settle_apply(ns, &r->settle);
+	case JOURNAL_listed:
+		return listed_apply(ns, &r->listed);
+	case JOURNAL_seen:
+		return seen_apply(ns, &r->seen);
+	default:
+		return -EINVAL;
+	}
+}
+
 static int apply(struct namespace *ns, const struct journal_record *r,
 		 struct namespace_result *res)
 {
@@ -292,11 +313,11 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 	case JOURNAL_restage:
 		return restage_apply(ns, &r->restage, res);
 	case JOURNAL_persist:
-		return persist_apply(ns, &r->persist);
 	case JOURNAL_moved:
-		return moved_apply(ns, &r->moved);
 	case JOURNAL_settle:
-		return settle_apply(ns, &r->settle);
+	case JOURNAL_listed:
+	case JOURNAL_seen:
+		return apply_write_back(ns, r);
 	case JOURNAL_link:
 		return link_apply(ns, &r->link, res);
 	case JOURNAL_forget_ids:
@@ -322,8 +343,6 @@ static int apply(struct namespace *ns, const struct journal_record *r,
 		return recover_apply(ns, &r->recover, res);
 	case JOURNAL_reset:
 		return reset_apply(ns, &r->reset);
-	case JOURNAL_seen:
-		return seen_apply(ns, &r->seen);
 	case JOURNAL_compare:
 		break;
 	case JOURNAL_create:
@@ -764,7 +783,8 @@ void namespace_totals(const struct namespace *ns, struct namespace_totals *out)
 	out->applied = im->applied;
 	out->change = CHANGE_FROM + im->applied - im->last_job - im->last_end;
 	out->workers = im->last_worker;
-	out->to_reclaim = im->cut != 0 || !im->sliced;
+	out->to_reclaim =
+		im->cut != 0 || !im->sliced || seen_trees_have_garbage(ns);
 	out->format = im->version;
 	out->written = im->writing != 0;
 }

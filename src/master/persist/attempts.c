@@ -21,6 +21,7 @@
 #include "master/persist/recheck.h"
 #include "master/persist/refusals.h"
 #include "master/persist/step_graph.h"
+#include "master/persist/trees.h"
 #include "wire/persist_errors.h"
 
 enum {
@@ -364,20 +365,19 @@ static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 		req.spared =
 			(schema_bytes_array){ others,
 					      steps_list_spared(s, v, others) };
+	s->hold.spares |= req.spared.n || req.others.n;
 	calls_begin(s->p, k, &ops, &req);
 }
 
-/* Sets the implied condition, if there is one.  A put that overtakes a removal
- * finds the name in use. */
+/* Sets the implied condition, if there is one. */
 static void imply_condition(struct scheduled_op *s,
 			    const struct persist_op_view *v,
 			    struct persist_op_condition *c)
 {
-	if (!persist_ops_seen(persister_tree(s->p), v, c))
-		return;
-	if (s->hold.overtakes && c->kind == REQUIRES_ABSENT)
-		*c = (struct persist_op_condition){ 0 };
-	else if (s->target_has_vanished)
+	if (S_ISDIR(v->mode))
+		trees_set_condition(s, c);
+	else if (persist_ops_seen(persister_tree(s->p), v, c) &&
+		 s->target_has_vanished)
 		c->kind = REQUIRES_ABSENT;
 }
 
@@ -399,7 +399,7 @@ void op_start(struct scheduled_op *s)
 		return;
 	}
 	if ((s->undoing && is_held(s, &v)) || awaits_guard(s, &v) ||
-	    awaits_key(s))
+	    awaits_key(s) || tree_listing_delays(s))
 		return;
 	if (v.journal_only) {
 		op_ended(s,

@@ -31,6 +31,7 @@
 #include "core/namespace/persist/tags.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
+#include "master/persist/trees.h"
 #include "runtime/report/metrics.h"
 
 enum {
@@ -257,7 +258,10 @@ static void record_result(struct scheduled_op *s, struct persist_op_end end,
 		end.version = (schema_bytes){ s->copy->version,
 					      s->copy->version_len };
 	}
-	op_ended(s, &end, clear_ms);
+	if (s->kind == PERSIST_OP_MOVE)
+		vanished_end_move(s, &end, clear_ms);
+	else
+		op_ended(s, &end, clear_ms);
 }
 
 static void record_refusal(struct scheduled_op *s, const struct err *err,
@@ -429,11 +433,17 @@ static const struct rpc_method *call_method(const struct persist_call *call,
 				   : RPC_WORKER_METHOD(carry_out);
 }
 
-/* A worker before 0.10.0 gets a delete with the nearest explicit condition. */
+/* A worker before 0.10.0 gets a delete with the nearest explicit condition.  It
+ * ignores the condition of a directory. */
 static void call_choose_check(struct persist_call *call,
 			      const struct known_worker *k,
 			      struct carry_out_request *req)
 {
+	if (S_ISDIR(req->mode)) {
+		call->checks_seen = req->condition.implied &&
+				    calls_checks_batches(call->p, k);
+		return;
+	}
 	call->is_implied = req->condition.implied;
 	if (req->kind != PERSIST_OP_DELETE)
 		return;
@@ -602,15 +612,13 @@ uint64_t *persister_renew_lease(struct persister *p,
 	return unwanted;
 }
 
-bool persister_moved(struct persister *p, const struct moved_request *req)
+struct scheduled_op *calls_find_op(const struct persister *p,
+				   const struct moved_request *req)
 {
 	struct scheduled_op *s = map_get(&p->ops, req->step);
 
-	if (!s || !s->call || s->call->executor->id != req->worker ||
-	    s->call->token != req->permit)
-		return false;
-	s->moved += req->paths.n;
-	op_note_advance(s);
-	health_progress(s);
-	return true;
+	return s && s->call && s->call->executor->id == req->worker &&
+			       s->call->token == req->permit
+		       ? s
+		       : NULL;
 }

@@ -23,6 +23,7 @@
 #include "master/persist/recovery.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
+#include "master/persist/trees.h"
 
 enum {
 	REFUSED_MS = 500, /* delay after a rejected or useless round */
@@ -194,6 +195,7 @@ static void on_work(struct task *t)
 	waits_update(p);
 	flushes_update(p);
 	steps_update(p);
+	tree_listings_update(p);
 	queues_run(p);
 	journal_round(p);
 	settle_ops(p);
@@ -210,6 +212,7 @@ void persister_init(struct persister *p, const struct persister_options *o)
 	list_init(&p->searches);
 	list_init(&p->not_removed);
 	rechecks_init(p);
+	list_init(&p->waiting_listings);
 	recoveries_init(p);
 	list_init(&p->ended);
 	list_init(&p->alarm.link);
@@ -299,6 +302,7 @@ void persister_stop(struct persister *p)
 	flushes_stop(p);
 	unstored_stop(p);
 	rechecks_stop(p);
+	tree_listings_stop(p);
 	recoveries_stop(p);
 	calls_cancel_all(p);
 	probes_cancel_all(p);
@@ -309,7 +313,7 @@ bool persister_idle(const struct persister *p)
 {
 	return !p->work_posted && !p->round && !p->settle.journalling &&
 	       !p->calls && !p->step_records && rechecks_idle(p) &&
-	       list_empty(&p->recoveries.queue);
+	       !p->tree_tasks && list_empty(&p->recoveries.queue);
 }
 
 void persister_close(struct persister *p)

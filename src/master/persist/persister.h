@@ -165,6 +165,10 @@ struct persister {
 		bool holds_steps;   /* One is undoing stranded steps. */
 	} recoveries;
 
+	/* Listings and checks for operations on directories (trees.h). */
+	struct list waiting_listings;
+	unsigned tree_tasks;
+
 	struct list searches;      /* struct unstored_search */
 	uint64_t conflicts_logged; /* of conflicts_count() */
 	uint64_t refusals_logged;  /* of refusals_count() */
@@ -208,9 +212,9 @@ void persister_before_rename(struct persister *p,
 uint64_t *persister_renew_lease(struct persister *p,
 				const struct permit_request *req,
 				struct permit_reply *reply);
-/* Counts the files that a directory move has copied.  Returns false if the
- * reporting worker is not the one that executes the operation. */
-bool persister_moved(struct persister *p, const struct moved_request *req);
+/* Serves the call `moved`. */
+void persister_moved(struct persister *p, struct rpc_call *call,
+		     const struct moved_request *req);
 
 /* Stores up to `max` messages about failures and stalls, and returns their
  * number.  The caller frees each. */

@@ -25,6 +25,7 @@
 #include "master/persist/recheck.h"
 #include "master/persist/refusals.h"
 #include "master/persist/steps.h"
+#include "master/persist/trees.h"
 #include "runtime/report/metrics.h"
 #include "wire/persist_errors.h"
 
@@ -255,6 +256,9 @@ void queues_add_new(struct persister *p, bool inherited)
 			s->clear_ms = loop_clock_us(p->o.loop) / 1000 +
 				      FENCING_LEASE_MS + LANDING_MS;
 		}
+		tree_listing_add(s);
+		if (!inherited)
+			vanished_note_source(s);
 		steps_add_op(s, &v, inherited);
 		op_unblock(s);
 	}
@@ -498,6 +502,7 @@ static void op_free(struct scheduled_op *s, order_fn freed)
 	free((void *)(uintptr_t)s->end.was.ptr);
 	free((void *)(uintptr_t)s->end.why.ptr);
 	free(s->copy);
+	free(s->listing_error);
 	free(s);
 }
 

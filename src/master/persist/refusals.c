@@ -3,7 +3,8 @@
  * the cluster report, and to clients that wait for them.
  *
  * A refused upload is reported while its entry is held.  A refused rename or
- * removal leaves no work behind, and is reported for a fixed time.
+ * removal leaves no work behind, and is reported for a fixed time.  So is a
+ * rename that another program has spoilt, but a job learns of that at its end.
  */
 
 #include "master/persist/refusals.h"
@@ -63,7 +64,9 @@ static bool refusal_locate(const struct persister *p, struct refusal_walk *w)
 	if (r->kind == PERSIST_OP_PUT)
 		return entry_is_refused(ns, r->ino) &&
 		       entry_path(ns, r->ino, w->path) >= 0;
-	if (persister_wall_ms(p) > r->time_ms + REPORTED_MS ||
+	if ((persister_wall_ms(p) > r->time_ms + REPORTED_MS &&
+	     (r->kind < REFUSAL_VANISHED ||
+	      !p->o.loader->o.mounts->env.is_job)) ||
 	    namespace_mount(ns, r->mount, &m))
 		return false;
 	len = entry_path(ns, m.root, w->path);
@@ -93,6 +96,15 @@ bool refusal_walk_next(const struct persister *p, uint64_t top,
 	return false;
 }
 
+static const char *spoilt_move_effect(const struct refusal *r)
+{
+	return r->kind == REFUSAL_VANISHED
+		       ? "another program removed its source before the rename "
+			 "was persisted, so it is not in the storage"
+		       : "another program had taken its name in a renamed "
+			 "directory, so it is stored under this one";
+}
+
 void persister_log_refusals(struct persister *p)
 {
 	const struct namespace *ns = persister_tree(p);
@@ -101,7 +113,13 @@ void persister_log_refusals(struct persister *p)
 	while (p->refusals_logged < refusals_count(ns)) {
 		metric_add(METRIC_persist_refusals, 1);
 		r = refusals_get(ns, p->refusals_logged++);
-		if (!r)
+		if (r && r->kind >= REFUSAL_VANISHED)
+			log_job_warn(LOG_JOB_NOT_STORED,
+				     "a rename was not persisted",
+				     "mount=%" PRIu32
+				     " path=\"%s\" error=\"%s\"",
+				     r->mount, r->path, spoilt_move_effect(r));
+		if (!r || r->kind >= REFUSAL_VANISHED)
 			continue;
 		log_job_warn(
 			LOG_JOB_NOT_STORED, "the storage refuses a change",
@@ -120,9 +138,18 @@ char *persister_refusal_warning(const struct persister *p)
 
 	if (!refusal_walk_next(p, NAMESPACE_ROOT, &w))
 		return NULL;
+	if (w.at->kind >= REFUSAL_VANISHED)
+		return mem_printf("%s: %s", w.path, spoilt_move_effect(w.at));
 	return mem_printf("the storage refused to %s %s: %s (`acached fs "
 			  "persist` lists all refused changes)",
 			  refusal_verb(w.at), w.path, refusal_why(w.at));
+}
+
+/* Whether a wait since then has failed.  A spoilt rename does not fail it,
+ * because the call `unstored` explains that better. */
+static bool is_refused_after(const struct refusal *r, uint64_t since)
+{
+	return r->kind < REFUSAL_VANISHED && r->applied > since;
 }
 
 /* The message names no path, which the caller may not be allowed to see. */
@@ -130,9 +157,9 @@ int persister_wait_refusal(const struct persist_wait *w, struct err *err)
 {
 	const struct namespace *ns = persister_tree(w->p);
 	const struct refusal *r = refusals_find(ns, w->ino);
-	bool refused =
-		w->met_refusal || entry_is_refused(ns, w->ino) ||
-		(r && r->kind != PERSIST_OP_PUT && r->applied > w->since);
+	bool refused = w->met_refusal || entry_is_refused(ns, w->ino) ||
+		       (r && r->kind != PERSIST_OP_PUT &&
+			is_refused_after(r, w->since));
 	struct refusal_walk walk;
 	struct inode_view v;
 	int code = ERR_REFUSED;
@@ -141,7 +168,7 @@ int persister_wait_refusal(const struct persist_wait *w, struct err *err)
 	if (!namespace_get_ino(ns, w->ino, &v) && S_ISDIR(v.mode))
 		while (!refused && refusal_walk_next(w->p, w->ino, &walk))
 			refused = walk.at->kind == PERSIST_OP_PUT ||
-				  walk.at->applied > w->since;
+				  is_refused_after(walk.at, w->since);
 	if (!refused)
 		return 0;
 	if (w->by_writer)

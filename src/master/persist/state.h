@@ -115,6 +115,8 @@ struct op_hold {
 	/* A put that has overtaken the delete of its path, and that delete once
 	 * it has ended. */
 	bool overtakes, is_overtaken;
+	bool spares;        /* An attempt has left objects for later puts. */
+	uint64_t spared_by; /* the operation that has done so for this put */
 
 	uint64_t retirement; /* the journal-only delete of the link that it puts
 			      */
@@ -180,7 +182,10 @@ struct scheduled_op {
 	/* The running attempt, or the load for which it is held, counts as
 	 * advancing until this time. */
 	uint64_t advancing_ms;
-	uint64_t moved; /* files that a directory move has copied */
+	uint64_t moved;  /* files that a directory move has copied */
+	bool had_source; /* The storage had that directory at the call. */
+	bool is_listing; /* for a recursive removal: tree_listing.c */
+	struct err *listing_error; /* of the last listing, or NULL */
 
 	unsigned rechecks; /* of the files in a directory that it is to move */
 	unsigned failures;

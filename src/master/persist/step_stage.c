@@ -9,7 +9,7 @@
  *
  * A move or recursive removal of the put's own step is no contest if it
  * *spares* the key: it omits that delete, because the put will replace the
- * object.
+ * object.  The put is that object's *heir*, and then requires its version.
  *
  * Staging costs requests, so a file is normally staged only if it needs several
  * parts anyway.  A smaller file is staged if its loss could mix two saves: it
@@ -21,6 +21,7 @@
 #include "core/namespace/format.h"
 #include "master/persist/step_changes.h"
 #include "master/persist/step_order.h"
+#include "master/persist/trees.h"
 
 enum {
 	STAGED_MIN_BYTES = 1 << 20, /* No storage needs parts for less. */
@@ -122,6 +123,7 @@ static void sparing_add(void *owner, struct order_entry *e)
 		return;
 	}
 	op->hold.overtakes = true;
+	op->hold.spared_by = s->remover->number;
 	s->paths[s->n++] = t.view.path;
 	s->bytes += t.view.path.len;
 }
@@ -133,6 +135,33 @@ size_t steps_list_spared(const struct scheduled_op *remover,
 
 	order_each(&remover->p->order, v->mount, v->path, sparing_add, &s);
 	return s.n;
+}
+
+struct heir_search {
+	uint64_t remover, put;
+	size_t path_len;
+};
+
+static void heir_check(void *owner, struct order_entry *e)
+{
+	const struct scheduled_op *op = op_of_order(e);
+	struct heir_search *search = owner;
+	struct persist_op_view v;
+
+	if (op->hold.spared_by == search->remover &&
+	    (!search->put || op->number < search->put) && op_view(op, &v) &&
+	    v.path.len == search->path_len)
+		search->put = op->number;
+}
+
+uint64_t steps_heir(const struct scheduled_op *remover, schema_bytes path)
+{
+	struct heir_search search = { remover->number, 0, path.len };
+
+	if (remover->hold.spares)
+		order_each(&remover->p->order, remover->storage->mount, path,
+			   heir_check, &search);
+	return search.put;
 }
 
 static bool shorten_to_stable(void *owner, struct order_entry *e)

@@ -79,13 +79,21 @@ static void search_add(struct unstored_search *s, const struct inode_view *v,
 				    : "");
 }
 
+static enum unstored_reason leftover_reason(const struct refusal *r)
+{
+	if (r->kind == REFUSAL_VANISHED)
+		return UNSTORED_VANISHED;
+	return r->kind == REFUSAL_COLLIDED ? UNSTORED_CONFLICT
+					   : UNSTORED_STAYED;
+}
+
 static void search_add_leftovers(struct unstored_search *s, uint64_t top)
 {
 	struct refusal_walk w = { 0 };
 
 	while (refusal_walk_next(s->p, top, &w))
 		if (w.at->kind != PERSIST_OP_PUT && search_count(s))
-			search_list(s, w.path, 0, UNSTORED_STAYED,
+			search_list(s, w.path, 0, leftover_reason(w.at),
 				    refusal_why(w.at));
 }
 

@@ -233,45 +233,10 @@ void serve_flush_worker(void *role, struct rpc_call *call, const void *request)
 	persister_flush(&t->persister, call, req);
 }
 
-struct moved_op {
-	struct rpc_call *call;
-	struct journal_req journal;
-};
-
-static void on_moved(struct journal_req *journal,
-		     const struct namespace_result *res)
-{
-	struct moved_op *op = container_of(journal, struct moved_op, journal);
-	const struct moved_reply reply = { .taken = true };
-
-	if (res->code)
-		rpc_fail(op->call, res->code,
-			 "cannot journal the copied objects: %s",
-			 err_text(res->code));
-	else
-		rpc_reply(op->call, &reply);
-	free(op);
-}
-
 void serve_moved(void *role, struct rpc_call *call, const void *request)
 {
-	const struct moved_request *req = request;
-	struct journal_record r = {
-		.type = JOURNAL_moved,
-		.moved = { req->step, req->paths, req->were, req->versions,
-			   req->server_times },
-	};
 	struct term *t = role;
-	struct moved_op *op;
 
-	if (!is_worker(call))
-		return;
-	if (!persister_moved(&t->persister, req)) {
-		rpc_fail(call, -ESTALE, "the persist operation was reassigned");
-		return;
-	}
-	op = mem_alloc(sizeof(*op));
-	op->call = call;
-	moving_note_copies(&t->loader, &r.moved);
-	journal_submit(t->o.journal, &r, &op->journal, on_moved);
+	if (is_worker(call))
+		persister_moved(&t->persister, call, request);
 }

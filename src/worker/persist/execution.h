@@ -163,6 +163,14 @@ void same_bytes_check(struct storage_call *parent,
 		      const struct ufs_stat *source,
 		      const struct ufs_stat *theirs, storage_call_fn done);
 
+/* For the prepared copy or rename of one file of a directory, whose target is
+ * taken.  If that has the same bytes, `done` gets 0 and the results of a copy.
+ * It gets ERR_CONFLICT if not, -ENOENT if it is gone, or another error. */
+void same_copy_check(struct storage_call *parent, storage_call_fn done);
+/* Returns the conflict name for `path`, which the caller frees.  It is the same
+ * in each attempt. */
+char *execution_conflict_path(const struct execution *exec, const char *path);
+
 /* Sets exec->phase, stage_dir and receipt from the request. */
 void staging_init(struct execution *exec);
 /* Whether a request to stage gets the empty receipt at once. */

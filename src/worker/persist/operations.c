@@ -573,6 +573,8 @@ static void on_source(struct storage_call *op, int code)
 		return;
 	}
 	if (code || S_ISDIR(found->mode) != is_dir) {
+		if (is_dir && op->exec->condition.lenient)
+			op->exec->result = PERSIST_OP_VANISHED;
 		if (req->again && S_ISREG(req->mode))
 			seek_own_copy(op, operation_end);
 		else

@@ -10,6 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/param.h>
+#include <sys/stat.h>
 
 #include "base/mem.h"
 #include "core/namespace/persist/persist_ops.h"
@@ -23,6 +24,7 @@ struct comparison {
 	struct storage_call *parent;
 	storage_call_fn done;
 	const struct ufs_stat *theirs, *source;
+	const char *their_path, *source_path;
 	struct draft_base base; /* for a put */
 	struct err unread;      /* the result of its last read */
 	char *our_bytes, *their_bytes;
@@ -90,8 +92,8 @@ static void on_ours_read(struct storage_call *op, int code)
 	if (code)
 		comparison_end(c, code);
 	else
-		comparison_read(c, execution_target(op->exec), c->theirs,
-				c->their_bytes, on_theirs_read);
+		comparison_read(c, c->their_path, c->theirs, c->their_bytes,
+				on_theirs_read);
 }
 
 static void on_base_due(struct task *t)
@@ -121,7 +123,7 @@ static void comparison_continue(struct comparison *c)
 	if (!c->len) {
 		comparison_end(c, 0);
 	} else if (c->source) {
-		comparison_read(c, c->op.exec->path, c->source, c->our_bytes,
+		comparison_read(c, c->source_path, c->source, c->our_bytes,
 				on_ours_read);
 	} else {
 		c->base.offset = c->offset;
@@ -131,9 +133,10 @@ static void comparison_continue(struct comparison *c)
 	}
 }
 
-void same_bytes_check(struct storage_call *parent,
-		      const struct ufs_stat *source,
-		      const struct ufs_stat *theirs, storage_call_fn done)
+static struct comparison *comparison_new(struct storage_call *parent,
+					 const struct ufs_stat *source,
+					 const struct ufs_stat *theirs,
+					 storage_call_fn done)
 {
 	const struct carry_out_request *req = parent->exec->req;
 	const size_t len = (size_t)MIN(theirs->size, RANGE_BYTES);
@@ -154,5 +157,72 @@ void same_bytes_check(struct storage_call *parent,
 		.done = on_base_read,
 	};
 	draft_base_open(&c->base);
+	return c;
+}
+
+void same_bytes_check(struct storage_call *parent,
+		      const struct ufs_stat *source,
+		      const struct ufs_stat *theirs, storage_call_fn done)
+{
+	struct comparison *c = comparison_new(parent, source, theirs, done);
+
+	c->source_path = parent->exec->path;
+	c->their_path = execution_target(parent->exec);
 	comparison_continue(c);
+}
+
+/* ---- one file of a moved directory ---- */
+
+struct copy_check {
+	struct storage_call op;
+	struct storage_call *parent;
+	storage_call_fn done;
+};
+
+static void copy_check_end(struct storage_call *op, int code)
+{
+	struct copy_check *check = container_of(op, struct copy_check, op);
+	struct storage_call *parent = check->parent;
+	const storage_call_fn done = check->done;
+
+	parent->write.version = op->query.stat.version;
+	parent->write.was = parent->write.stat.version;
+	parent->write.err = *op->err;
+	parent->err = &parent->write.err;
+	ufs_req_close(&op->query);
+	free(check);
+	done(parent, code);
+}
+
+static void on_copy_target(struct storage_call *op, int code)
+{
+	const struct ufs_write *copy =
+		&container_of(op, struct copy_check, op)->parent->write;
+	const struct ufs_stat *theirs = &op->query.stat;
+	struct comparison *c;
+
+	if (code && code != -EACCES) {
+		copy_check_end(op, code);
+	} else if (code || !S_ISREG(theirs->mode) ||
+		   !S_ISREG(copy->stat.mode) ||
+		   theirs->size != copy->stat.size) {
+		copy_check_end(op, ERR_CONFLICT);
+	} else {
+		c = comparison_new(op, &copy->stat, theirs, copy_check_end);
+		c->source_path = copy->path;
+		c->their_path = copy->to;
+		comparison_continue(c);
+	}
+}
+
+void same_copy_check(struct storage_call *parent, storage_call_fn done)
+{
+	struct copy_check *check = mem_alloc(sizeof(*check));
+
+	check->parent = parent;
+	check->done = done;
+	check->op.exec = parent->exec;
+	check->op.query.path = parent->write.to;
+	storage_call_query(&check->op, parent->exec->ufs->ops->stat,
+			   on_copy_target);
 }

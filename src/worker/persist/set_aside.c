@@ -103,8 +103,9 @@ static void on_copied(struct storage_call *op, int code)
 }
 
 /* A long name is truncated at a UTF-8 character boundary to fit the suffix. */
-static char *conflict_path(const char *path, uint64_t tag)
+char *execution_conflict_path(const struct execution *exec, const char *path)
 {
+	uint64_t tag = exec->req->tag;
 	const char *slash = strrchr(path, '/');
 	const char *name = slash ? slash + 1 : path;
 	size_t len = strnlen(name, STEM_MAX);
@@ -151,7 +152,7 @@ static void aside_file(struct set_aside *a)
 	const struct ufs_write_ops *ops = exec->ufs->ops->write;
 
 	free(a->new_path);
-	a->new_path = conflict_path(first_pair(a)->target, exec->req->tag);
+	a->new_path = execution_conflict_path(exec, first_pair(a)->target);
 	if (!exec->req->again || ops->rename) {
 		move_file(a);
 		return;

@@ -6,7 +6,8 @@
  * files.  For a move these are copied in parallel, and the leader journals the
  * versions of the copies.  Only then are the copied originals deleted, in one
  * request.  So an interrupted attempt leaves each file in at least one place,
- * and the retry continues with the rest.
+ * and the retry continues with the rest.  After a failed copy, the files that
+ * were copied before it are still reported and deleted.
  *
  * A marker must not appear at the target before its data.  The order of the
  * commits is no longer known, so files are copied in waves by size and name.
@@ -16,6 +17,11 @@
  * the directories are deleted, deepest first.  A move recreates the empty ones
  * at the target.
  *
+ * With an implied condition (core/namespace/conditions/seen_trees.h), the
+ * worker asks the leader which files of each page it knows, and leaves the
+ * others.  A move requires free names, and gives a file whose name is taken a
+ * conflict name.  It leaves a source that has changed since it was copied.
+ *
  * A file that the storage refuses to copy or delete stays where it is.  The
  * others are processed, and then the operation is refused.
  */
@@ -24,89 +30,24 @@
 #include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
-#define XXH_INLINE_ALL
-#include <xxhash.h>
 
-#include "base/map.h"
 #include "base/mem.h"
 #include "core/namespace/persist/persist_ops.h"
 #include "core/namespace/persist/tags.h"
 #include "ufs/ufs_temporary.h"
 #include "wire/persist_errors.h"
-#include "worker/persist/execution.h"
+#include "worker/persist/tree.h"
 
 enum {
 	LISTS = 8,   /* list requests in flight */
 	COPIES = 32, /* copy requests in flight */
 	STREAMS = 4, /* the same, if the data passes through this worker */
-	PAGE = 1000, /* paths per request, and per journal record */
 	PAGE_BYTES = 256 << 10,
 	SMALL_BYTES = 1 << 20,
 	PASSES = 4, /* Then the operation fails, and is retried. */
 	/* Copying a smaller file leaves no parts behind if the process dies. */
 	PARTS_BYTES = 5 << 20,
 };
-
-/* The waves of a move.  Later ones are more likely to contain markers. */
-enum { WAVE_LARGE, WAVE_NUMBERED, WAVE_SMALL, WAVE_HIDDEN, WAVES };
-
-/* A file or directory found by a listing. */
-struct found_entry {
-	struct list link;
-	struct ufs_stat stat;
-	char *from, *to;
-	unsigned depth, wave;
-	char *token; /* continues the listing of a directory, or NULL */
-	bool has_entries;
-	bool copied;
-	bool renamed; /* so the original is gone */
-	struct ufs_version was, version;
-};
-
-enum tree_phase {
-	TREE_LISTS,
-	TREE_COPIES,
-	TREE_REPORTS,
-	TREE_REMOVES,
-	TREE_REMOVES_SINGLY, /* after the storage has refused a batch */
-	TREE_MAKES_DIRS,
-	TREE_REMOVES_DIRS,
-};
-
-struct tree_operation {
-	struct execution *exec;
-	bool moves;
-	enum tree_phase phase;
-	unsigned passes;
-	bool found_files, has_missed; /* in this pass; the latter by a copy */
-
-	struct list unlisted;     /* directories still to list */
-	struct list dirs;         /* listed directories, by ascending depth */
-	struct list files[WAVES]; /* files that are not in a page yet */
-	size_t n_files[WAVES];
-	struct found_entry *page[PAGE];
-	const char *paths[PAGE];
-	size_t n_page, begun;
-
-	unsigned requests; /* in flight */
-	struct cluster_call report;
-	struct err err;       /* the first failure */
-	struct err unremoved; /* of a move that goes on with its copies */
-	struct map spared;    /* by hash: the files that a move only copies */
-	/* The first refusal.  For ERR_CONFLICT, the message is a path. */
-	struct err refusal;
-	/* By hash of a path: this tree if the entry stays, `exec` if only a
-	 * file there does. */
-	struct map refused;
-};
-
-struct tree_request {
-	struct storage_call op;
-	struct tree_operation *tree;
-	struct found_entry *entry;
-};
-
-static void tree_advance(struct tree_operation *t);
 
 static const struct ufs_write_ops *write_ops(const struct tree_operation *t)
 {
@@ -115,7 +56,7 @@ static const struct ufs_write_ops *write_ops(const struct tree_operation *t)
 
 /* ---- entries and requests ---- */
 
-static void entry_free(struct found_entry *e)
+void tree_entry_free(struct found_entry *e)
 {
 	free(e->from);
 	free(e->to);
@@ -135,18 +76,18 @@ static void entries_free(struct list *entries)
 	struct found_entry *e;
 
 	while ((e = entry_pop(entries)))
-		entry_free(e);
+		tree_entry_free(e);
 }
 
 static void page_free(struct tree_operation *t)
 {
 	while (t->n_page)
-		entry_free(t->page[--t->n_page]);
+		tree_entry_free(t->page[--t->n_page]);
 	t->begun = 0;
 }
 
-static struct tree_request *request_new(struct tree_operation *t,
-					struct found_entry *e)
+struct tree_request *tree_request_new(struct tree_operation *t,
+				      struct found_entry *e)
 {
 	struct tree_request *r = mem_alloc(sizeof(*r));
 
@@ -157,16 +98,11 @@ static struct tree_request *request_new(struct tree_operation *t,
 	return r;
 }
 
-static void tree_fail(struct tree_operation *t, int code, const struct err *err)
+void tree_fail(struct tree_operation *t, int code, const struct err *err)
 {
 	if (code && !t->err.code)
 		err_set(&t->err, code, "%s",
 			err->code ? err->msg : err_text(code));
-}
-
-static uint64_t path_hash(const char *path)
-{
-	return XXH3_64bits(path, strlen(path));
 }
 
 static void tree_refuse(struct tree_operation *t, const struct found_entry *e,
@@ -181,7 +117,7 @@ static void tree_refuse(struct tree_operation *t, const struct found_entry *e,
 		err_set(&t->refusal, code, "%s stays: %s", e->from, err->msg);
 }
 
-static void request_end(struct storage_call *op, int code)
+void tree_request_end(struct storage_call *op, int code)
 {
 	struct tree_request *r = container_of(op, struct tree_request, op);
 	struct tree_operation *t = r->tree;
@@ -196,7 +132,10 @@ static void request_end(struct storage_call *op, int code)
 		   t->exec->req->copies_first) {
 		err_set(&t->unremoved, code, "%s",
 			op->err->code ? op->err->msg : err_text(code));
-	} else {
+	} else if (t->phase == TREE_COPIES && code && !t->uncopied.code) {
+		err_set(&t->uncopied, code, "%s",
+			op->err->code ? op->err->msg : err_text(code));
+	} else if (t->phase != TREE_COPIES) {
 		tree_fail(t, code, op->err);
 	}
 	ufs_req_close(&op->query);
@@ -243,13 +182,13 @@ static void take_entry(struct tree_operation *t, struct found_entry *dir,
 		return;
 	}
 	if (map_get(&t->refused, path_hash(e->from))) {
-		entry_free(e);
+		tree_entry_free(e);
 		return;
 	}
 	e->wave = t->moves ? wave_of(found) : 0;
 	list_push_back(&t->files[e->wave], &e->link);
 	t->n_files[e->wave]++;
-	t->found_files = true;
+	t->found_files |= !t->checks;
 }
 
 /* Directories are listed roughly in order of depth, so search from the end. */
@@ -281,8 +220,8 @@ static void on_root_sought(struct storage_call *op, int code)
 	if (!code && S_ISREG(op->query.stat.mode) && !op->query.stat.size)
 		keep_dir(r->tree, r->entry);
 	else
-		entry_free(r->entry);
-	request_end(op, 0);
+		tree_entry_free(r->entry);
+	tree_request_end(op, 0);
 }
 
 static bool tree_keeps_empty_dirs(const struct tree_operation *t)
@@ -301,7 +240,7 @@ static void on_listed(struct storage_call *op, int code)
 	    tree_keeps_empty_dirs(r->tree)) {
 		dir->has_entries = true; /* It is not made at the target. */
 		keep_dir(r->tree, dir);
-		request_end(op, 0);
+		tree_request_end(op, 0);
 		return;
 	}
 	if (code == -ENOENT && !dir->depth && r->tree->passes > 1 &&
@@ -314,7 +253,7 @@ static void on_listed(struct storage_call *op, int code)
 		if (!is_spill_of_another(op, op->query.entries[i].name))
 			take_entry(r->tree, dir, &op->query.entries[i]);
 	if (code) {
-		entry_free(dir);
+		tree_entry_free(dir);
 	} else if (op->query.more) {
 		dir->token = op->query.token;
 		op->query.token = NULL;
@@ -322,7 +261,7 @@ static void on_listed(struct storage_call *op, int code)
 	} else {
 		keep_dir(r->tree, dir);
 	}
-	request_end(op, mount_path_is_missing(code) ? 0 : code);
+	tree_request_end(op, mount_path_is_missing(code) ? 0 : code);
 }
 
 static void list_dir(struct tree_request *r)
@@ -348,8 +287,8 @@ static void on_dir_copied(struct storage_call *op, int code)
 		tree_refuse(r->tree, r->entry, code, op->err);
 		code = 0;
 	}
-	entry_free(r->entry);
-	request_end(op, code);
+	tree_entry_free(r->entry);
+	tree_request_end(op, code);
 }
 
 /* A directory must have its permissions before files arrive in it. */
@@ -368,7 +307,7 @@ static void list_some(struct tree_operation *t)
 
 	while (t->requests < LISTS && wave_with(t, PAGE) == WAVES &&
 	       (dir = entry_pop(&t->unlisted))) {
-		r = request_new(t, dir);
+		r = tree_request_new(t, dir);
 		if (t->exec->streams && !dir->token)
 			copy_dir(r);
 		else
@@ -422,14 +361,16 @@ static void prepare_copy(struct tree_request *r)
 		.path = e->from,
 		.to = e->to,
 		.stat = e->stat,
-		.condition.kind =
-			r->op.exec->guarded ? UFS_IF_ABSENT : UFS_ALWAYS,
+		.condition = e->collided ? (struct ufs_condition){ 0 }
+					 : r->op.exec->condition,
 		.tag = tag_of_copy(r->op.exec->req->tag, e->from),
 	};
 }
 
+static void copy_file(struct tree_request *r);
+
 /* A file that has changed since it was listed is found by the next pass. */
-static void on_copied(struct storage_call *op, int code)
+static void copy_end(struct storage_call *op, int code)
 {
 	struct tree_request *r = container_of(op, struct tree_request, op);
 	struct found_entry *e = r->entry;
@@ -441,7 +382,35 @@ static void on_copied(struct storage_call *op, int code)
 		map_put(&r->tree->refused, path_hash(e->from), r->tree);
 	e->version = op->write.version;
 	e->was = write_ops(r->tree)->rename ? op->write.was : e->stat.version;
-	request_end(op, code == ERR_CHANGED || code == -ENOENT ? 0 : code);
+	tree_request_end(op, code == ERR_CHANGED || code == -ENOENT ? 0 : code);
+}
+
+/* The target was taken.  If it has the same bytes, it counts as the copy. */
+static void on_collision_checked(struct storage_call *op, int code)
+{
+	struct tree_request *r = container_of(op, struct tree_request, op);
+	struct found_entry *e = r->entry;
+	char *taken = e->to;
+
+	if (code != ERR_CONFLICT) {
+		copy_end(op, code);
+		return;
+	}
+	e->to = execution_conflict_path(op->exec, taken);
+	e->collided = true;
+	free(taken);
+	copy_file(r);
+}
+
+static void on_copied(struct storage_call *op, int code)
+{
+	const struct tree_request *r =
+		container_of(op, struct tree_request, op);
+
+	if (code == ERR_CONFLICT && r->tree->checks && !r->entry->collided)
+		same_copy_check(op, on_collision_checked);
+	else
+		copy_end(op, code);
 }
 
 static void on_renamed(struct storage_call *op, int code)
@@ -454,11 +423,35 @@ static void on_renamed(struct storage_call *op, int code)
 		on_copied(op, code);
 }
 
+/* The driver would take an earlier attempt's copy for the result of this one,
+ * although the source may have changed since.  So that copy is replaced. */
+static void on_copy_sought(struct storage_call *op, int code)
+{
+	struct tree_request *r = container_of(op, struct tree_request, op);
+	const bool is_ours = !code && op->write.version.len;
+
+	if (code && persist_error_is_transient((uint32_t)err_errno(code))) {
+		tree_request_end(op, code);
+		return;
+	}
+	prepare_copy(r);
+	op->write.tagged = true;
+	if (is_ours)
+		op->write.condition = (struct ufs_condition){ 0 };
+	execute_copy(op, on_copied);
+}
+
 static void copy_file(struct tree_request *r)
 {
 	const struct ufs_write_ops *ops = write_ops(r->tree);
 
 	prepare_copy(r);
+	if (r->tree->checks && r->op.exec->req->again && !ops->rename &&
+	    ops->recognize && !r->entry->collided) {
+		r->op.write.path = r->entry->to;
+		storage_call_write(&r->op, ops->recognize, on_copy_sought);
+		return;
+	}
 	if (ops->rename)
 		storage_call_write(&r->op, ops->rename, on_renamed);
 	else
@@ -468,7 +461,7 @@ static void copy_file(struct tree_request *r)
 static void on_discarded(struct storage_call *op, int code)
 {
 	if (code && persist_error_is_transient((uint32_t)err_errno(code)))
-		request_end(op, code);
+		tree_request_end(op, code);
 	else
 		copy_file(container_of(op, struct tree_request, op));
 }
@@ -478,11 +471,11 @@ static void copy_some(struct tree_operation *t)
 	struct tree_request *r;
 
 	while (t->requests < (t->exec->streams ? STREAMS : COPIES) &&
-	       t->begun < t->n_page) {
+	       t->begun < t->n_page && !t->uncopied.code) {
 		if (t->requests && t->begun &&
 		    t->page[t->begun]->wave != t->page[t->begun - 1]->wave)
 			return;
-		r = request_new(t, t->page[t->begun++]);
+		r = tree_request_new(t, t->page[t->begun++]);
 		if (!t->exec->req->again || write_ops(t)->rename ||
 		    r->entry->stat.size < PARTS_BYTES) {
 			copy_file(r);
@@ -494,78 +487,25 @@ static void copy_some(struct tree_operation *t)
 	}
 }
 
-static void on_reported(struct cluster_call *call, int code,
-			const void *reply ATTR_UNUSED)
-{
-	struct tree_operation *t =
-		container_of(call, struct tree_operation, report);
-
-	t->exec->reporting = NULL;
-	t->requests--;
-	tree_fail(t, code, &call->err);
-	tree_advance(t);
-}
-
-static void report_copies(struct tree_operation *t)
-{
-	const struct cluster_call_options how = { .target = CLUSTER_MASTER };
-	schema_bytes *paths = mem_array((size_t)3 * PAGE, sizeof(*paths));
-	schema_bytes *were = paths + PAGE, *versions = were + PAGE;
-	uint64_t times[PAGE];
-	struct execution *exec = t->exec;
-	const size_t above = strlen(exec->path) + 1;
-	const struct found_entry *e;
-	size_t i, n = 0;
-
-	for (i = 0; i < t->n_page; i++) {
-		e = t->page[i];
-		if (!e->copied)
-			continue;
-		paths[n] = (schema_bytes){ e->from + above,
-					   strlen(e->from) - above };
-		times[n] = e->stat.server_time;
-		were[n] = (schema_bytes){ e->was.bytes, e->was.len };
-		versions[n++] =
-			(schema_bytes){ e->version.bytes, e->version.len };
-	}
-	const struct moved_request req = {
-		.worker = exec->executor->env->id,
-		.permit = exec->req->permit,
-		.step = exec->req->step,
-		.paths = { paths, n },
-		.were = { were, n },
-		.versions = { versions, n },
-		.server_times = { times, n },
-	};
-	t->requests++;
-	exec->reporting = &t->report;
-	cluster_send(exec->executor->cluster, &t->report, &how,
-		     RPC_MASTER_METHOD(moved), &req, on_reported);
-	free(paths);
-}
+/* ---- deleting ---- */
 
 /* Removes the entries of the page from `first` on, and before `end`. */
 static void remove_range(struct tree_operation *t, uint32_t type, size_t first,
 			 size_t end)
 {
-	const bool all = !t->moves || S_ISDIR(type);
-	const struct found_entry *e;
 	struct tree_request *r;
 	size_t i, n = 0;
 
-	for (i = first; i < end; i++) {
-		e = t->page[i];
-		if ((all || (e->copied && !e->renamed)) &&
-		    map_get(&t->refused, path_hash(e->from)) != t)
-			t->paths[first + n++] = e->from;
-	}
+	for (i = first; i < end; i++)
+		if (tree_deletes(t, t->page[i]))
+			t->paths[first + n++] = t->page[i]->from;
 	if (!n)
 		return;
-	r = request_new(t, end - first == 1 ? t->page[first] : NULL);
+	r = tree_request_new(t, end - first == 1 ? t->page[first] : NULL);
 	r->op.write = (struct ufs_write){ .paths = t->paths + first,
 					  .n_paths = n,
 					  .stat.mode = type };
-	storage_call_write(&r->op, write_ops(t)->remove, request_end);
+	storage_call_write(&r->op, write_ops(t)->remove, tree_request_end);
 }
 
 static void remove_some(struct tree_operation *t)
@@ -593,7 +533,7 @@ static void page_of_dirs(struct tree_operation *t)
 
 static void on_dir_made(struct storage_call *op, int code)
 {
-	request_end(op, code == -EOPNOTSUPP ? 0 : code);
+	tree_request_end(op, code == -EOPNOTSUPP ? 0 : code);
 }
 
 static void make_some(struct tree_operation *t)
@@ -605,7 +545,7 @@ static void make_some(struct tree_operation *t)
 		dir = t->page[t->begun++];
 		if (dir->has_entries || t->exec->streams)
 			continue;
-		r = request_new(t, dir);
+		r = tree_request_new(t, dir);
 		r->op.write =
 			(struct ufs_write){ .path = dir->to,
 					    .stat = dir->stat,
@@ -620,7 +560,9 @@ static void after_listing(struct tree_operation *t)
 {
 	if (wave_with(t, 1) < WAVES) {
 		page_of_files(t);
-		t->phase = t->moves ? TREE_COPIES : TREE_REPORTS;
+		t->phase = TREE_ASKS;
+		if (t->checks)
+			tree_report_page(t);
 	} else if (t->unremoved.code) {
 		t->exec->copied = !t->has_missed;
 		t->err = t->unremoved;
@@ -644,14 +586,24 @@ static bool next_phase(struct tree_operation *t)
 	case TREE_LISTS:
 		after_listing(t);
 		break;
+	case TREE_ASKS:
+		t->phase = !t->n_page ? TREE_LISTS
+			   : t->moves ? TREE_COPIES
+				      : TREE_CHECKS;
+		break;
 	case TREE_COPIES:
 		t->phase = TREE_REPORTS;
-		report_copies(t);
+		tree_report_page(t);
 		break;
 	case TREE_REPORTS:
-		t->exec->copied = t->moves && !t->has_missed &&
+		t->exec->copied = !t->has_missed && !t->uncopied.code &&
 				  list_empty(&t->unlisted) &&
 				  wave_with(t, 1) == WAVES;
+		t->phase = TREE_CHECKS;
+		if (t->checks)
+			tree_check_sources(t);
+		break;
+	case TREE_CHECKS:
 		t->phase = TREE_REMOVES;
 		remove_range(t, S_IFREG, 0, t->n_page);
 		break;
@@ -659,6 +611,7 @@ static bool next_phase(struct tree_operation *t)
 	case TREE_REMOVES_SINGLY:
 		t->phase = TREE_LISTS;
 		page_free(t);
+		tree_fail(t, t->uncopied.code, &t->uncopied);
 		break;
 	case TREE_MAKES_DIRS:
 		t->phase = TREE_REMOVES_DIRS;
@@ -681,6 +634,8 @@ static void tree_end(struct tree_operation *t)
 	if (!t->err.code && t->refusal.code == ERR_CONFLICT)
 		execution_refuse_loss(t->exec, t->refusal.msg, &t->err);
 	tree_fail(t, t->refusal.code, &t->refusal);
+	if (!t->err.code && t->moves && t->checks && !t->has_reported)
+		t->exec->result = PERSIST_OP_VANISHED;
 	map_close(&t->refused);
 	map_close(&t->spared);
 	for (unsigned i = 0; i < WAVES; i++)
@@ -689,7 +644,7 @@ static void tree_end(struct tree_operation *t)
 	free(t);
 }
 
-static void tree_advance(struct tree_operation *t)
+void tree_advance(struct tree_operation *t)
 {
 	while (!t->err.code) {
 		if (t->phase == TREE_LISTS)
@@ -718,12 +673,13 @@ void execute_tree(struct execution *exec)
 	exec->ufs = exec->mount->ufs;
 	t->exec = exec;
 	t->moves = exec->req->kind == PERSIST_OP_MOVE;
+	t->checks = exec->condition.lenient;
 	list_init(&t->unlisted);
 	list_init(&t->dirs);
 	for (unsigned i = 0; i < WAVES; i++)
 		list_init(&t->files[i]);
 	for (size_t i = 0; i < spared->n; i++)
-		map_put(t->moves ? &t->spared : &t->refused,
+		map_put(t->moves || t->checks ? &t->spared : &t->refused,
 			XXH3_64bits(spared->at[i].ptr, spared->at[i].len),
 			exec);
 	begin_pass(t);

@@ -233,6 +233,20 @@ void keeper_find_conflict(struct keeper *k, const char *line)
 	free(notice);
 }
 
+static int keeper_check_renames(struct keeper *k)
+{
+	struct unstored_list l = { .reason = UNSTORED_VANISHED };
+	int rv = keeper_list_unstored(k, "/", &l);
+
+	if (!rv && l.paths.n)
+		rv = err_set(&k->cli.err, -ESTALE,
+			     "%s is not persisted, because another program "
+			     "removed the source of its rename",
+			     l.paths.at[0]);
+	run_words_close(&l.paths);
+	return rv;
+}
+
 /* A job's rotation may have removed its conflict file unnoticed.  The user of a
  * mount is told to do that, so there only the remaining files count. */
 int keeper_check_losses(struct keeper *k)
@@ -246,6 +260,8 @@ int keeper_check_losses(struct keeper *k)
 			     "as %s",
 			     l.paths.at[0]);
 	run_words_close(&l.paths);
+	if (!rv)
+		rv = keeper_check_renames(k);
 	if (!rv)
 		keeper_relay(k);
 	if (!rv && *k->conflict && !k->o->is_mount)

@@ -17,6 +17,7 @@
 #include "core/namespace/changes/target.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
+#include "core/namespace/conditions/seen_trees.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/links/links.h"
@@ -299,6 +300,9 @@ int remove_apply(struct namespace *ns, const struct remove_record *r,
 		condition_leave_name(ns, condition_exclusive_put(ns, t.slot));
 	if (own_has(ns, t.slot, OWN_ASSUMED))
 		unchecked_removed(ns, t.slot);
+	if (!stays && may_be_stored(ns, t.slot) && is_dir(ns, t.slot) &&
+	    r->what != REMOVE_DIRECTORY)
+		seen_tree_remove(ns, t.slot);
 	tree_remove(ns, t.slot);
 	dir_written(ns, t.dir);
 	if (stays)

@@ -152,6 +152,7 @@ static int reset_entries(struct namespace *ns)
 	}
 	jobs_forget_ended(ns);
 	dropped_clear(ns);
+	refusals_reset(ns);
 	for (uint32_t ref = ns->image->mounts; ref; ref = m->next) {
 		m = at_ref(ns, ref);
 		if (links_split(ns, m->root) != m->root)

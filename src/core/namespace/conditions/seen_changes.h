@@ -59,10 +59,17 @@ int seen_apply(struct namespace *ns, const struct seen_record *r);
 /* Called with the result of an operation, before it is released. */
 void seen_op_ended(struct namespace *ns, const struct persist_op *s,
 		   const struct persist_op_end *end);
-/* The directory move `s` has turned the version `was` of the file at the
- * relative path `below` into `version`. */
-void seen_moved(struct namespace *ns, const struct persist_op *s,
-		schema_bytes below, schema_bytes was, schema_bytes version);
+
+/* A directory's move has turned the version `was` of the file at the relative
+ * path `below` into `version`. */
+struct copied_file {
+	const struct persist_op *move;
+	schema_bytes below, was, version;
+};
+
+/* `follower` is the next operation on the copy, or 0. */
+void seen_moved(struct namespace *ns, const struct copied_file *file,
+		uint64_t follower);
 
 /* ---- seen_conflicts.c ---- */
 

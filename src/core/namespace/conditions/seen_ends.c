@@ -124,28 +124,32 @@ static const struct persist_op *next_dir_move(const struct namespace *ns,
 }
 
 /* The name may have been freed at each of the paths that later moves give it,
- * or a file may have it at the last one. */
-void seen_moved(struct namespace *ns, const struct persist_op *s,
-		schema_bytes below, schema_bytes was, schema_bytes version)
+ * or a file may have it at the last one.  The `follower` may belong to a file
+ * that no longer has any of these paths. */
+void seen_moved(struct namespace *ns, const struct copied_file *file,
+		uint64_t follower)
 {
+	const struct persist_op *s = file->move;
 	const uint32_t mount = s->mount;
 	struct storage_path p = { .len = 0 };
 	uint32_t node, slot;
 	size_t top = 0;
 
 	if (!writing_of(ns)->upgraded.seen ||
-	    !storage_path_replace_top(&p, 0, below) ||
+	    !storage_path_replace_top(&p, 0, file->below) ||
 	    !storage_path_replace_top(&p, 0, (schema_bytes){ "/", 1 }))
 		return;
+	if (follower && !seen_follow(ns, SEEN_SOURCE, follower, file))
+		seen_follow(ns, SEEN_TARGET, follower, file);
 	while (s) {
 		if (!storage_path_replace_top(&p, top, persist_op_to(s)))
 			return;
 		node = persist_ops_above_path(ns, mount, path_bytes(&p)).node;
-		seen_follow(ns, SEEN_VACATED, node, was, version);
+		seen_follow(ns, SEEN_VACATED, node, file);
 		s = next_dir_move(ns, s, path_bytes(&p));
 		top = s ? s->path_len : 0;
 	}
 	slot = entry_at(ns, mount, path_bytes(&p));
 	if (slot && own_of(ns, slot))
-		seen_follow(ns, SEEN_FILE, own_of(ns, slot)->ino, was, version);
+		seen_follow(ns, SEEN_FILE, own_of(ns, slot)->ino, file);
 }

@@ -6,6 +6,7 @@
 
 #include "base/map.h"
 #include "core/namespace/conditions/seen_changes.h"
+#include "core/namespace/conditions/seen_trees.h"
 #include "core/namespace/format.h"
 
 #define SEEN_BUCKETS 65536
@@ -214,16 +215,22 @@ uint64_t seen_vacated_by(const struct namespace *ns, uint32_t node)
 	return at ? seen_entry_at(ns, *at)->op : 0;
 }
 
-void seen_follow(struct namespace *ns, enum seen_key by, uint64_t key,
-		 schema_bytes was, schema_bytes version)
+/* A repeated attempt may have replaced a copy that is expected already. */
+bool seen_follow(struct namespace *ns, enum seen_key by, uint64_t key,
+		 const struct copied_file *file)
 {
 	struct expectation *e;
+	bool found = false;
 
 	FOR_EACH_PLACE (at, ns, by, key) {
 		e = expectation_at(ns, seen_entry_at(ns, *at)->expectation);
-		if (expectation_is(ns, e, was))
-			expectation_set(ns, e, REQUIRES_NOTHING, version);
+		if (!expectation_is(ns, e, file->was) &&
+		    !seen_tree_has_copy(ns, file, expectation_version(ns, e)))
+			continue;
+		expectation_set(ns, e, REQUIRES_NOTHING, file->version);
+		found = true;
 	}
+	return found;
 }
 
 /* Counts each expectation at its first link. */

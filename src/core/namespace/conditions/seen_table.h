@@ -65,6 +65,10 @@ void seen_vacate(struct namespace *ns, const struct persist_op *s,
 void seen_unvacate(struct namespace *ns, const struct persist_op *s);
 /* Returns the operation of the node's latest link, or 0. */
 uint64_t seen_vacated_by(const struct namespace *ns, uint32_t node);
-/* Makes each linked expectation of `was` expect `version` instead. */
-void seen_follow(struct namespace *ns, enum seen_key by, uint64_t key,
-		 schema_bytes was, schema_bytes version);
+
+struct copied_file;
+
+/* Makes each linked expectation of the file's source expect its copy instead.
+ * Returns whether there was one. */
+bool seen_follow(struct namespace *ns, enum seen_key by, uint64_t key,
+		 const struct copied_file *file);

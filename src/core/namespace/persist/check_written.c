@@ -7,6 +7,7 @@
 
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
+#include "core/namespace/conditions/seen_trees.h"
 #include "core/namespace/persist/dropped.h"
 #include "core/namespace/tree/index.h"
 
@@ -206,6 +207,6 @@ uint64_t check_written(const struct namespace *ns,
 		   0, "the count of persist operations is wrong");
 	check_nodes(&f);
 	f.bytes += conflicts_size(ns) + refusals_size(ns) + dropped_size(ns) +
-		   notes_size(ns) + seen_size(ns);
+		   notes_size(ns) + seen_size(ns) + seen_trees_size(ns);
 	return f.bytes + arena_round(sizeof(*w));
 }

@@ -17,6 +17,7 @@
 #include "core/namespace/changes/file_access.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
+#include "core/namespace/conditions/seen_trees.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/refusals.h"
 #include "core/namespace/server_times.h"
@@ -229,6 +230,7 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 		return;
 	}
 	seen_op_ended(ns, s, end);
+	seen_inherit(ns, end->heir, end->was);
 	if (!exists)
 		condition_replaced_op_ended(ns, s, end);
 	if (condition_end_cleanup(ns, s, end)) {
@@ -293,7 +295,13 @@ static void end_or_refuse(struct namespace *ns, struct persist_op *s,
 	};
 	const bool refused = end->result == PERSIST_OP_REFUSED;
 	const uint32_t slot = refused ? entry_of_put(ns, s) : 0;
+	const struct persist_op_end done = { .step = end->step };
 
+	if (end->result == PERSIST_OP_VANISHED && !refusals_miss_source(ns, s))
+		end = &done;
+	if (end->result == PERSIST_OP_VANISHED &&
+	    !tree_has_space(ns, REFUSAL_SPACE, 0))
+		return;
 	if (refused && (!tree_has_space(ns, REFUSAL_SPACE, 0) ||
 			refusals_keep_spill(ns, s, end)))
 		return;
@@ -331,7 +339,7 @@ static bool persist_ok(const struct persist_record *r)
 		return false;
 	for (size_t i = 0; i < r->ends.n; i++) {
 		end = &r->ends.at[i];
-		if (end->result > PERSIST_OP_REFUSED ||
+		if (end->result > PERSIST_OP_VANISHED ||
 		    end->why.len > REFUSAL_WHY_MAX ||
 		    end->version.len > VERSION_MAX)
 			return false;
@@ -379,22 +387,60 @@ int persist_apply(struct namespace *ns, const struct persist_record *r)
 	return full && !any ? -ENOSPC : 0;
 }
 
+static struct copied_file copied_file_at(const struct persist_op *s,
+					 const struct moved_record *r, size_t i)
+{
+	return (struct copied_file){ s, r->paths.at[i], r->were.at[i],
+				     r->versions.at[i] };
+}
+
+/* Applies the fields that exist from FORMAT_0_10 on.  It comes last, because an
+ * heir must expect the version of the source, and not follow it to its copy. */
+static void apply_moved_conditions(struct namespace *ns,
+				   const struct persist_op *s,
+				   const struct moved_record *r)
+{
+	if (!namespace_has_format(ns, FORMAT_0_10))
+		return;
+	for (size_t i = 0; i < r->heirs.n; i++)
+		seen_inherit(ns, r->heirs.at[i], r->inherited.at[i]);
+	if (s->kind != PERSIST_OP_MOVE)
+		return;
+	for (size_t i = 0; i < r->paths.n; i++) {
+		const struct copied_file file = copied_file_at(s, r, i);
+
+		seen_tree_moved(ns, &file, file.below);
+	}
+	for (size_t i = 0; i < r->collided.n; i++) {
+		const struct copied_file file = { .move = s,
+						  .below = r->collided.at[i] };
+
+		seen_tree_moved(ns, &file, r->asides.at[i]);
+		refusals_collided(ns, s, r->collided.at[i], r->asides.at[i]);
+	}
+}
+
 int moved_apply(struct namespace *ns, const struct moved_record *r)
 {
 	const struct persist_op *s = persist_op_find(ns, r->step);
 	uint32_t slot;
 
-	if (r->were.n != r->paths.n || r->versions.n != r->paths.n)
+	if (r->were.n != r->paths.n || r->versions.n != r->paths.n ||
+	    r->asides.n != r->collided.n || r->inherited.n != r->heirs.n)
 		return -EINVAL;
 	for (size_t i = 0; i < r->paths.n; i++)
 		if (r->versions.at[i].len > VERSION_MAX)
 			return -EINVAL;
-	if (!s || s->kind != PERSIST_OP_MOVE)
+	if (!s || (s->kind != PERSIST_OP_MOVE && (r->paths.n || !r->heirs.n)))
 		return -ENOENT;
+	if (r->collided.n && !tree_has_space(ns, REFUSAL_SPACE, 0))
+		return -ENOSPC;
 	for (size_t i = 0; i < r->paths.n; i++) {
+		const struct copied_file file = copied_file_at(s, r, i);
+
 		if (tree_has_space(ns, END_SPACE, 0))
-			seen_moved(ns, s, r->paths.at[i], r->were.at[i],
-				   r->versions.at[i]);
+			seen_moved(ns, &file,
+				   i < r->followers.n ? r->followers.at[i] : 0);
 		slot = entry_moved_by(ns, s, r->paths.at[i]);
 		if (slot && tree_has_space(ns, END_SPACE, 0))
 			condition_follow(ns, slot, r->were.at[i],
@@ -413,5 +459,6 @@ int moved_apply(struct namespace *ns, const struct moved_record *r)
 			i < r->server_times.n ? r->server_times.at[i] : 0);
 		follow_version(ns, slot, r->were.at[i], r->versions.at[i]);
 	}
+	apply_moved_conditions(ns, s, r);
 	return 0;
 }

@@ -13,6 +13,7 @@
 #include "base/acl_limits.h"
 #include "core/namespace/conditions/condition.h"
 #include "core/namespace/conditions/seen_changes.h"
+#include "core/namespace/conditions/seen_trees.h"
 #include "core/namespace/format.h"
 #include "core/namespace/links/link_ops.h"
 
@@ -208,9 +209,12 @@ void persist_op_claim(struct namespace *ns, uint32_t slot)
 void persist_op_move(struct namespace *ns, uint32_t slot, schema_bytes from,
 		     schema_bytes to)
 {
+	const struct persist_op *s;
+
 	claim_above(ns, slot);
-	seen_op_created(ns, slot,
-			op_create(ns, slot, PERSIST_OP_MOVE, from, to));
+	s = op_create(ns, slot, PERSIST_OP_MOVE, from, to);
+	seen_op_created(ns, slot, s);
+	seen_tree_move(ns, s);
 }
 
 /* An operation that had claimed the entry continues, but its end no longer
@@ -276,6 +280,7 @@ void persist_op_end(struct namespace *ns, struct persist_op *s)
 	struct writing *w = writing_of(ns);
 	uint32_t *at = op_bucket(ns, s->number), ref;
 
+	seen_tree_op_ended(ns, s);
 	while (op_at(ns, *at) != s)
 		at = &op_at(ns, *at)->next;
 	ref = *at;

@@ -157,6 +157,11 @@ static inline bool is_at_or_below(schema_bytes path, schema_bytes top)
 		((const char *)path.ptr)[top.len] == '/');
 }
 
+static inline bool is_same_path(schema_bytes a, schema_bytes b)
+{
+	return a.len == b.len && is_at_or_below(a, b);
+}
+
 /* Whether the directory was created here, and its put has not ended. */
 bool persist_ops_dir_is_new(const struct namespace *ns, uint64_t dir);
 /* Whether renaming the entry would create an operation. */

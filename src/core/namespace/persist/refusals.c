@@ -78,13 +78,21 @@ static void log_drop(struct namespace *ns, uint32_t *ref)
 }
 
 /* Whether `s` is another put of the same entry, or has tried to move or delete
- * the leftovers again. */
+ * the leftovers again.  A vanished file must be written again, or removed. */
 static bool op_supersedes(const struct persist_op *s, const struct refusal *r)
 {
 	const schema_bytes path = { r->path, r->path_len };
 
 	if (r->kind == PERSIST_OP_PUT)
 		return s->kind == PERSIST_OP_PUT && r->ino == s->ino;
+	if (r->kind == REFUSAL_VANISHED && s->kind != PERSIST_OP_DELETE_TREE)
+		return r->mount == s->mount && s->kind != PERSIST_OP_ATTRS &&
+		       is_same_path(path, s->kind == PERSIST_OP_MOVE
+						  ? persist_op_to(s)
+						  : persist_op_path(s));
+	if (r->kind == REFUSAL_COLLIDED && s->kind == PERSIST_OP_MOVE &&
+	    mode_is_dir(s->mode))
+		return false; /* The file keeps its conflict name. */
 	return r->mount == s->mount && persist_op_covers(s) && !s->guarded &&
 	       !s->carries && is_at_or_below(path, persist_op_path(s));
 }
@@ -98,8 +106,9 @@ static void log_supersede(struct namespace *ns, const struct persist_op *s)
 			log_drop(ns, &log->ring[i]);
 }
 
-static void log_add(struct namespace *ns, const struct persist_op *s,
-		    const struct persist_op_end *end)
+static void log_add_as(struct namespace *ns, const struct persist_op *s,
+		       const struct persist_op_end *end, uint8_t kind,
+		       schema_bytes path)
 {
 	struct refusal_log *log = log_of(ns);
 	uint32_t *ref = &log->ring[log->count++ % REFUSALS_KEPT];
@@ -108,19 +117,38 @@ static void log_add(struct namespace *ns, const struct persist_op *s,
 	assert(end->why.len <= REFUSAL_WHY_MAX);
 	log_drop(ns, ref);
 	*ref = arena_alloc(&ns->arena,
-			   sizeof(*r) + s->path_len + end->why.len + 2);
+			   sizeof(*r) + path.len + end->why.len + 2);
 	r = at_ref(ns, *ref);
 	r->ino = s->ino;
 	r->applied = ns->image->applied;
 	r->time_ms = ns->now_ms;
 	r->mount = s->mount;
 	r->trouble = end->trouble;
-	r->path_len = s->path_len;
+	r->path_len = (uint16_t)path.len;
 	r->why_len = (uint16_t)end->why.len;
-	r->kind = s->kind;
-	memcpy(r->path, s->bytes, s->path_len);
+	r->kind = kind;
+	memcpy(r->path, path.ptr, path.len);
 	if (end->why.len)
 		memcpy(r->path + r->path_len + 1, end->why.ptr, end->why.len);
+}
+
+static void log_add(struct namespace *ns, const struct persist_op *s,
+		    const struct persist_op_end *end)
+{
+	log_add_as(ns, s, end, s->kind, persist_op_path(s));
+}
+
+void refusals_reset(struct namespace *ns)
+{
+	struct refusal_log *log = log_of(ns);
+
+	for (size_t i = 0; log && i < REFUSALS_KEPT; i++) {
+		const struct refusal *r =
+			log->ring[i] ? at_ref(ns, log->ring[i]) : NULL;
+
+		if (r && r->kind >= REFUSAL_VANISHED)
+			log_drop(ns, &log->ring[i]);
+	}
 }
 
 uint64_t refusals_count(const struct namespace *ns)
@@ -472,11 +500,10 @@ static bool is_only_source(const struct namespace *ns, uint32_t slot)
 }
 
 /* Forgets the new names of the objects that were not moved. */
-static void move_refused(struct namespace *ns, const struct persist_op *s)
+static void forget_unmoved(struct namespace *ns, const struct persist_op *s)
 {
 	const uint32_t slot = relist_moved(ns, s);
 
-	log_of(ns)->doubted = writing_of(ns)->made;
 	if (slot && !is_dir(ns, slot) && !is_unpersisted(ns, slot) &&
 	    inode_id(ns, slot) == s->id) {
 		if (is_only_source(ns, slot))
@@ -484,6 +511,76 @@ static void move_refused(struct namespace *ns, const struct persist_op *s)
 				forget_name(ns, link_next(ns, slot));
 		forget_name(ns, slot);
 	}
+}
+
+static void move_refused(struct namespace *ns, const struct persist_op *s)
+{
+	log_of(ns)->doubted = writing_of(ns)->made;
+	forget_unmoved(ns, s);
+}
+
+/* Nothing is lost if the file has since been removed or written anew. */
+bool refusals_miss_source(const struct namespace *ns,
+			  const struct persist_op *s)
+{
+	uint32_t slot;
+
+	return s->kind == PERSIST_OP_MOVE && !persist_op_moves_spill(s) &&
+	       !inode_lookup_ino(ns, s->ino, &slot) &&
+	       (is_dir(ns, slot) ||
+		(inode_id(ns, slot) == s->id && !is_unpersisted(ns, slot)));
+}
+
+/* After a refused move the object is still at that one's source, which is
+ * reported. */
+static void move_vanished(struct namespace *ns, const struct persist_op *s,
+			  const struct persist_op_end *end)
+{
+	const struct persist_op_end cause = { .trouble = ENOENT };
+	struct storage_path now;
+	uint32_t slot;
+
+	if (s->number > log_of(ns)->doubted &&
+	    !inode_lookup_ino(ns, s->ino, &slot) &&
+	    storage_path_of(ns, slot, &now))
+		log_add_as(ns, s, &cause, REFUSAL_VANISHED,
+			   end->why.len ? end->why : path_bytes(&now));
+	forget_unmoved(ns, s);
+}
+
+static bool path_below_target(const struct persist_op *s, schema_bytes below,
+			      struct storage_path *out)
+{
+	out->len = 0;
+	return below.len && storage_path_replace_top(out, 0, below) &&
+	       storage_path_replace_top(out, 0, (schema_bytes){ "/", 1 }) &&
+	       storage_path_replace_top(out, 0, persist_op_to(s));
+}
+
+/* A listing then shows both files. */
+void refusals_collided(struct namespace *ns, const struct persist_op *s,
+		       schema_bytes below, schema_bytes aside)
+{
+	const struct persist_op_end cause = { .trouble = EEXIST };
+	struct storage_path path;
+	const char *slash;
+	uint32_t dir;
+
+	if (!tree_has_space(ns, REFUSAL_SPACE, 0) ||
+	    !path_below_target(s, aside, &path))
+		return;
+	log_create(ns);
+	log_add_as(ns, s, &cause, REFUSAL_COLLIDED, path_bytes(&path));
+	if (!path_below_target(s, below, &path))
+		return;
+	slash = memrchr(path.bytes, '/', path.len);
+	dir = entry_after_moves(
+		ns, s,
+		(schema_bytes){ path.bytes, (size_t)(slash - path.bytes) });
+	if (!dir || !is_dir(ns, dir))
+		return;
+	inode_own(ns, dir)->flags |= OWN_MERGED;
+	relist_dir(ns, dir);
 }
 
 void refusals_op_ended(struct namespace *ns, struct persist_op *s,
@@ -499,7 +596,7 @@ void refusals_op_ended(struct namespace *ns, struct persist_op *s,
 	const uint32_t ref = writing_of(ns)->unsettled.last;
 
 	assert(at_ref(ns, ref) == s);
-	if (refused)
+	if (refused || end->result == PERSIST_OP_VANISHED)
 		log_create(ns);
 	if (!log_of(ns))
 		return;
@@ -511,6 +608,8 @@ void refusals_op_ended(struct namespace *ns, struct persist_op *s,
 		put_refused(ns, s, slot, end);
 	else if (refused && s->kind == PERSIST_OP_MOVE)
 		move_refused(ns, s);
+	else if (end->result == PERSIST_OP_VANISHED)
+		move_vanished(ns, s, end);
 	else if (s->kind == PERSIST_OP_MOVE && !end->version.len &&
 		 s->number <= log_of(ns)->doubted)
 		relist_moved(ns, s);

@@ -11,7 +11,8 @@
  * are refused where they would replace or delete an object.  A new file whose
  * name a leftover has is persisted under a conflict name (conflicts.h).
  *
- * A log keeps the causes of the latest refusals.
+ * A log keeps the causes of the latest refusals.  It also has the moves that
+ * another program has kept from taking effect as they were asked for.
  */
 #pragma once
 
@@ -20,13 +21,22 @@
 #define REFUSALS_KEPT   256
 #define REFUSAL_WHY_MAX 512
 
+/* Further values of refusal.kind.  Both need FORMAT_0_10. */
+enum {
+	/* The source of a move had vanished.  The path is its target. */
+	REFUSAL_VANISHED = 64,
+	/* A directory's move found a name taken.  The path is the conflict name
+	 * of our file. */
+	REFUSAL_COLLIDED,
+};
+
 /* Stored in checkpoints, so its layout must not change. */
 struct refusal {
 	uint64_t ino;
 	uint64_t applied, time_ms; /* of the record that ended the operation */
 	uint32_t mount, trouble;
 	uint16_t path_len, why_len;
-	uint8_t kind; /* enum persist_op_kind */
+	uint8_t kind; /* enum persist_op_kind, or one of the above */
 	char path[];  /* in the storage; the cause follows after a NUL */
 };
 

@@ -210,6 +210,7 @@ struct writing {
 	/* `made` and the count of applied records at the last restore of a
 	 * backup, or 0.  No record reads or changes them. */
 	uint64_t restored_made, restored_applied;
+	uint32_t inventories; /* seen_trees.c; 0: there was none */
 };
 
 _Static_assert(sizeof(struct writing) <= 384 << 10,
@@ -543,6 +544,15 @@ uint32_t storage_path_reveal(struct namespace *ns, uint32_t mount,
  * name, and otherwise 0. */
 void refusals_op_ended(struct namespace *ns, struct persist_op *s,
 		       uint32_t slot, const struct persist_op_end *end);
+/* Whether it matters that this move has found no source. */
+bool refusals_miss_source(const struct namespace *ns,
+			  const struct persist_op *s);
+/* The directory move `s` has given the file `below` the conflict name `aside`.
+ */
+void refusals_collided(struct namespace *ns, const struct persist_op *s,
+		       schema_bytes below, schema_bytes aside);
+/* Forgets the REFUSAL_VANISHED and REFUSAL_COLLIDED of an earlier job. */
+void refusals_reset(struct namespace *ns);
 /* Called before an operation with `leaves` is freed. */
 void refusals_settle(struct namespace *ns, uint32_t ref);
 /* Called before an entry loses its name. */
