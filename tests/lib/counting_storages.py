@@ -120,7 +120,8 @@ class CountingServer:
 
 class CountingGoogle(CountingServer, GoogleBucket):
     KINDS = {"listing": "LIST", "describe": "HEAD", "download": "GET",
-             "media": "PUT", "rewrite": "PUT", "delete": "DELETE"}
+             "media": "PUT", "multipart": "PUT", "rewrite": "PUT",
+             "delete": "DELETE"}
 
     def __init__(self, top):
         super().__init__()
@@ -139,6 +140,11 @@ class CountingGoogle(CountingServer, GoogleBucket):
                                                             old.generation):
             return json_error(412, "Precondition Failed")
         return super().serve(r)
+
+    def multipart(self, r):
+        reply = super().multipart(r)
+        self.costs["bytes"] += len(self.objects[r.key].body)
+        return reply
 
     def listing(self, r):
         page, token = page_of(

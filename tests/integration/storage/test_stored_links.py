@@ -399,7 +399,8 @@ def test_requests_are_few_and_markers_only_for_empty_directories(site):
     site.persist()
     counts = site.requests()
     # A slow machine may persist the two new directories while they are empty.
-    assert 102 <= counts.pop("put") <= 104 and sum(counts.values()) <= 8
+    assert 102 <= counts.pop("put") <= 104
+    assert sum(counts.values()) <= 100 + 8  # Each upload checks its target.
 
     view = site.view(OPTION)
     assert (view / "d/full").is_dir()
