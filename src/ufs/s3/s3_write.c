@@ -32,6 +32,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "base/server_time.h"
 #include "runtime/secrets/crypto.h"
 #include "ufs/s3/s3_attrs.h"
 #include "ufs/s3/s3_step.h"
@@ -327,6 +328,29 @@ static void on_completion_verified(struct http_step *s, int code)
 	s3_cleanup_and_end(x, code);
 }
 
+/* An ordinary save needs its server time (base/server_time.h) at once.  Without
+ * it, later jobs would miss a change that keeps the ETag. */
+static bool completion_needs_time(struct http_step *s)
+{
+	const struct ufs_write *w = s->write->w;
+
+	return w->condition.lenient && !s3_write_of(s->write)->source.len &&
+	       s3_call_time(&s3_step_of(s)->call) != SERVER_TIME_UNUSED;
+}
+
+/* The condition has proven the completion, so a failure costs only the time. */
+static void on_completion_dated(struct http_step *s, int code)
+{
+	const struct s3_call *head = &s3_step_of(s)->call;
+	struct ufs_write *w = s->write->w;
+	struct ufs_version found;
+
+	if (!code && !http_version(&found, head->http.req.answer.etag) &&
+	    ufs_version_equal(&found, &w->version))
+		w->server_time = s3_call_time(head);
+	http_publish_sent(s->write, 0, false);
+}
+
 /* Follows a completion whose result is unknown. */
 static void on_completion_checked(struct http_step *s, int code)
 {
@@ -435,7 +459,9 @@ static void on_completed(struct http_step *s, int code)
 		code = s3_take_version(x, etag);
 		if (x->suspect)
 			*x->suspect = true;
-		if (code || conditional || x->streams)
+		if (!code && conditional && completion_needs_time(s))
+			s3_head_target(x, on_completion_dated);
+		else if (code || conditional || x->streams)
 			s3_publish_sent(s, code);
 		else
 			s3_head_target(x, on_completion_verified);
