@@ -73,11 +73,12 @@ struct checker {
 	bool has_begun; /* The first round is stored. */
 
 	struct file_set stored;
-	bool is_whole;           /* The storage has all files of some state. */
-	bool has_removed;        /* It has lost a version since it last was. */
-	bool is_disordered;      /* and has gained one after that */
-	uint64_t moves;          /* its renames and copies until it last was */
-	struct file_set touched; /* by writes since it was last at rest */
+	bool is_whole;            /* The storage has all files of some state. */
+	bool has_removed;         /* It has lost a version since it last was. */
+	bool is_disordered;       /* and has gained one after that */
+	uint64_t moves;           /* its renames and copies until it last was */
+	uint64_t copies, removes; /* when a new copy was last noticed */
+	struct file_set touched;  /* by writes since it was last at rest */
 	const struct state_file *early;
 	uint64_t changed_ms, outdated_ms, lost_ms;
 	uint64_t excused_ms; /* Faults or copies explain any delay up to this
@@ -171,13 +172,17 @@ static void check_order(struct checker *c, const struct file_set *stored)
 	c->is_disordered |= gains && c->has_removed;
 	c->has_removed |= has_lost_name(c, stored) &&
 			  states_has_other_version(s, &c->stored, stored);
+	if (n->copies != c->copies)
+		c->removes = n->removes;
+	c->copies = n->copies;
 	if (!c->is_whole)
 		return;
 	if (c->is_disordered && n->renames + n->copies == c->moves &&
 	    !c->program.has_removed_tree)
 		violation(c, "order", "data has arrived after a removal", "");
 	c->has_removed = c->is_disordered = false;
-	if (!n->writing)
+	/* A rename by copying has yet to delete its sources. */
+	if (!n->writing && (!n->copies || n->removes != c->removes))
 		c->moves = n->renames + n->copies;
 }
 
