@@ -135,7 +135,7 @@ void seen_moved(struct namespace *ns, const struct copied_file *file,
 	uint32_t node, slot;
 	size_t top = 0;
 
-	if (!writing_of(ns)->upgraded.seen ||
+	if (!writing_of(ns)->seen ||
 	    !storage_path_replace_top(&p, 0, file->below) ||
 	    !storage_path_replace_top(&p, 0, (schema_bytes){ "/", 1 }))
 		return;

@@ -89,10 +89,9 @@ static struct seen_entry *seen_entry_at(const struct namespace *ns,
 
 static uint32_t *seen_table(const struct namespace *ns)
 {
-	if (!namespace_has_format(ns, FORMAT_0_10) ||
-	    !writing_of(ns)->upgraded.seen)
+	if (!namespace_has_format(ns, FORMAT_0_10) || !writing_of(ns)->seen)
 		return NULL;
-	return at_ref(ns, writing_of(ns)->upgraded.seen);
+	return at_ref(ns, writing_of(ns)->seen);
 }
 
 static uint32_t *seen_bucket(const struct namespace *ns, enum seen_key by,
@@ -129,8 +128,7 @@ static void seen_insert(struct namespace *ns, enum seen_key by, uint64_t key,
 
 	assert(namespace_has_format(ns, FORMAT_0_10));
 	if (!seen_table(ns))
-		writing_of(ns)->upgraded.seen =
-			arena_alloc(&ns->arena, TABLE_BYTES);
+		writing_of(ns)->seen = arena_alloc(&ns->arena, TABLE_BYTES);
 	ref = arena_alloc(&ns->arena, sizeof(*e));
 	e = seen_entry_at(ns, ref);
 	e->key = key;

@@ -182,7 +182,8 @@ struct path_node {
 #define NODE_BUCKETS 65536
 
 /* The refs of structures that exist only from FORMAT_0_3 on (format.h).  In
- * older images these bytes are zero, as padding after struct writing. */
+ * older images these bytes are zero, as padding after struct writing.  Other
+ * fields follow it, so new refs go to the end of that struct. */
 struct upgraded {
 	uint32_t conflicts;  /* conflicts.c; 0: there was none */
 	uint32_t link_table; /* link_table.c; 0: no file has several names */
@@ -193,7 +194,6 @@ struct upgraded {
 	uint32_t refusals;     /* refusals.c; 0: there was none */
 	uint32_t dropped;      /* dropped.c; 0: there was none */
 	uint32_t notes;        /* notes.c; 0: there was none */
-	uint32_t seen;         /* seen_table.c; 0: there was no expectation */
 };
 
 /* The root of all write-back state. */
@@ -211,8 +211,13 @@ struct writing {
 	 * backup, or 0.  No record reads or changes them. */
 	uint64_t restored_made, restored_applied;
 	uint32_t inventories; /* seen_trees.c; 0: there was none */
+	uint32_t seen;        /* seen_table.c; 0: there was none */
 };
 
+_Static_assert(offsetof(struct writing, restored_made) ==
+		       offsetof(struct writing, upgraded) +
+			       9 * sizeof(uint32_t),
+	       "restored_made must keep the offset that it has in 0.9.0");
 _Static_assert(sizeof(struct writing) <= 384 << 10,
 	       "struct writing must keep the size class that it has in 0.2.0");
 
