@@ -10,7 +10,9 @@
  * missing makes the move end with PERSIST_OP_VANISHED.
  *
  * A directory that was never listed has no known files.  It counts as a whole,
- * if the storage had it at the call.
+ * if the storage had it at the call.  That needs a target, so it does not apply
+ * if the worker reports a `mode`: it has found an empty directory that the
+ * storage cannot create.
  */
 
 #include <errno.h>
@@ -214,6 +216,7 @@ static void end_dir_move(struct scheduled_op *s,
 	struct inode_view dir;
 	struct move_check *c;
 
+	done.mode = 0;
 	if (found_none)
 		done.result = PERSIST_OP_DONE;
 	if (done.result != PERSIST_OP_DONE || inv.state == INVENTORY_NONE ||
@@ -225,7 +228,7 @@ static void end_dir_move(struct scheduled_op *s,
 	}
 	c->clear_ms = clear_ms;
 	subtree_start(&c->walk, dir.id);
-	if (!inv.has_moved && s->had_source)
+	if (!inv.has_moved && s->had_source && !end->mode)
 		check_stat(c, v.to, check_on_target);
 	else
 		loop_post(c->p->o.loop, &c->slice, check_walk);

@@ -531,8 +531,11 @@ static void page_of_dirs(struct tree_operation *t)
 	}
 }
 
+/* The leader must not take a directory that cannot be stored for a lost one. */
 static void on_dir_made(struct storage_call *op, int code)
 {
+	if (code == -EOPNOTSUPP && op->exec->condition.lenient)
+		op->exec->theirs.mode = S_IFDIR;
 	tree_request_end(op, code == -EOPNOTSUPP ? 0 : code);
 }
 

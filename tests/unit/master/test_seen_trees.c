@@ -371,6 +371,19 @@ static void an_unlisted_directory_can_vanish_too(void **state ATTR_UNUSED)
 	vanish("d", all, "/m/e");
 }
 
+/* This storage takes no markers, so nothing arrives at the target. */
+static void an_empty_directory_has_not_vanished(void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "d/sub/", 0);
+	assert_int_equal(list("/m"), 0);
+	workers_down();
+	move("d", "e");
+	run(500);
+	workers_up();
+	persist("");
+	assert_undisturbed();
+}
+
 #define BOTH_KINDS(name) FLAT(name), DIRS(name)
 
 TEST_MAIN(BOTH_KINDS(a_removal_leaves_later_objects),
@@ -390,4 +403,5 @@ TEST_MAIN(BOTH_KINDS(a_removal_leaves_later_objects),
 	  BOTH_KINDS(a_vanished_file_is_reported),
 	  FLAT(a_vanished_part_is_reported),
 	  BOTH_KINDS(a_vanished_directory_is_reported),
-	  FLAT(an_unlisted_directory_can_vanish_too))
+	  FLAT(an_unlisted_directory_can_vanish_too),
+	  FLAT(an_empty_directory_has_not_vanished))
