@@ -357,6 +357,9 @@ static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 		op_send_deletes(s, k, &ops, &req);
 		return;
 	}
+	s->hold.spares_unseen =
+		s->kind == PERSIST_OP_DELETE_TREE &&
+		!(req.condition.implied && calls_checks_batches(s->p, k));
 	if (s->kind == PERSIST_OP_DELETE_TREE)
 		req.others =
 			(schema_bytes_array){ others,
@@ -369,14 +372,16 @@ static void op_send(struct scheduled_op *s, const struct persist_op_view *v,
 	calls_begin(s->p, k, &ops, &req);
 }
 
-/* Sets the implied condition, if there is one. */
+/* Sets the implied condition, if there is one.  An exclusive put that overtakes
+ * a removal has lost its explicit condition, and gets this one instead. */
 static void imply_condition(struct scheduled_op *s,
 			    const struct persist_op_view *v,
 			    struct persist_op_condition *c)
 {
 	if (S_ISDIR(v->mode))
 		trees_set_condition(s, c);
-	else if (persist_ops_seen(persister_tree(s->p), v, c) &&
+	else if (!s->hold.overtakes_unseen &&
+		 persist_ops_expected(persister_tree(s->p), v, c) &&
 		 s->target_has_vanished)
 		c->kind = REQUIRES_ABSENT;
 }

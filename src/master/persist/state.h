@@ -117,6 +117,9 @@ struct op_hold {
 	bool overtakes, is_overtaken;
 	bool spares;        /* An attempt has left objects for later puts. */
 	uint64_t spared_by; /* the operation that has done so for this put */
+	/* The same for a removal without an implied condition.  Nothing tells
+	 * the put which version it will find. */
+	bool spares_unseen, overtakes_unseen;
 
 	uint64_t retirement; /* the journal-only delete of the link that it puts
 			      */

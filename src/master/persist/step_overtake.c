@@ -14,6 +14,7 @@
 #include <stdlib.h>
 
 #include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/conditions/seen.h"
 #include "master/persist/step_order.h"
 
 static bool path_equals(schema_bytes a, schema_bytes b)
@@ -105,7 +106,11 @@ static bool deferral_mark_put(void *owner, struct order_entry *e)
 	    !op_view(put, &v) || !is_at_or_below(v.path, d->view.path))
 		return put->hold.deferral != DEFERRAL_POSSIBLE ||
 		       !op_removes_again(put, d);
-	put->hold.overtakes |= v.path.len == d->view.path.len;
+	if (v.path.len == d->view.path.len) {
+		put->hold.overtakes = true;
+		put->hold.overtakes_unseen |= !seen_has_op(
+			persister_tree(put->p), d->removal->number);
+	}
 	if (c && c->kind == KIND_FILE)
 		c->destroys = c->step->destroys = true;
 	if (put->hold.overtakes && (dir = node_of_dir(put->p->steps, v.id)))

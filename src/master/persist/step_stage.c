@@ -123,6 +123,7 @@ static void sparing_add(void *owner, struct order_entry *e)
 		return;
 	}
 	op->hold.overtakes = true;
+	op->hold.overtakes_unseen |= s->remover->hold.spares_unseen;
 	op->hold.spared_by = s->remover->number;
 	s->paths[s->n++] = t.view.path;
 	s->bytes += t.view.path.len;

@@ -10,6 +10,8 @@
 #include <string.h>
 #include <sys/stat.h>
 
+#include "wire/format.h"
+
 enum { OLD_MS = 6000, SLOW_MS = 10000, LONG_MS = 40000, THEIRS = 77 };
 
 static void theirs(const char *path)
@@ -118,6 +120,64 @@ static void a_late_answer_is_ignored(void **state)
 	theirs("d/f");
 	persist("");
 	assert_true(is_theirs("d/f") && has_conflict());
+}
+
+/* The put of the new file overtakes the removal of the old one. */
+static void create_again_exclusively(void)
+{
+	write_file("d/other", 1, 10, BOTH); /* It holds the removal. */
+	take_away("d/f", REMOVE_FILE);
+	create_exclusively("d/f");
+	write_file("d/f", 2, 20, BOTH);
+}
+
+static void an_exclusive_create_after_a_removal_is_an_overwrite(void **state)
+{
+	start_variant(state, 0);
+	store_old_files();
+	create_again_exclusively();
+	persist("");
+	assert_stored("d/f", 2, 20);
+	assert_false(has_conflict());
+	create_again_exclusively();
+	run(100);
+	theirs("d/f");
+	persist("");
+	assert_true(is_theirs("d/f") && has_conflict());
+}
+
+static void on_finalized(struct rpc_pending *p, int code,
+			 const void *reply ATTR_UNUSED)
+{
+	end(p, code);
+}
+
+static void finalize(uint32_t format)
+{
+	begin();
+	rpc_call(f.client, RPC_MASTER_METHOD(upgrade), &f.pending,
+		 &(struct upgrade_request){ .format = format }, on_finalized);
+	assert_int_equal(await(), 0);
+}
+
+static void a_removal_from_before_the_upgrade_is_no_conflict(void **state)
+{
+	enum { LARGE = 2 << 20 };
+
+	for (unsigned tree = 0; tree < 2; tree++) {
+		start_variant(state, tree);
+		finalize(FORMAT_0_9);
+		store_old_files();
+		write_file("other", 1, 10, BOTH); /* It holds the removal. */
+		take_away(tree ? "d" : "d/f", REMOVE_ALL);
+		if (tree)
+			create("d", S_IFDIR | 0755, false);
+		write_file("d/f", 2, LARGE, BOTH);
+		finalize(FORMAT_0_10);
+		persist("");
+		assert_stored("d/f", 2, LARGE);
+		assert_false(has_conflict());
+	}
 }
 
 /* Returns the requests that were made before the upload could begin. */
@@ -298,6 +358,9 @@ static void the_removals_of_other_writers_proceed(void **state)
 TEST_MAIN(FLAT(an_old_change_is_no_conflict),
 	  FLAT(a_change_after_the_check_survives),
 	  FLAT(a_late_answer_is_ignored), FLAT(only_an_old_version_is_checked),
+	  FLAT(an_exclusive_create_after_a_removal_is_an_overwrite),
+	  TEST_OLD_WITH(a_removal_from_before_the_upgrade_is_no_conflict,
+			setup_flat, teardown_workers),
 	  FLAT(a_removal_gets_no_check),
 	  FLAT(checks_of_a_silent_storage_are_bounded),
 	  FLAT(the_previous_checkpoint_stays),

@@ -153,6 +153,7 @@ static void note_vacated(struct namespace *ns, const struct persist_op *s,
 			 uint32_t ref)
 {
 	expectation_at(ns, ref)->path = XXH3_64bits(s->bytes, s->path_len);
+	expectation_at(ns, ref)->vacated = s->number;
 	seen_vacate(ns, s, ref);
 }
 
@@ -301,20 +302,22 @@ bool seen_applies(const struct namespace *ns, uint32_t mount)
 		 schema_str_same(&o.value, &(schema_str){ "true", 4 }));
 }
 
-bool persist_ops_seen(const struct namespace *ns,
-		      const struct persist_op_view *op,
-		      struct persist_op_condition *out)
+bool seen_has_op(const struct namespace *ns, uint64_t op)
+{
+	return seen_find(ns, SEEN_TARGET, op) != 0;
+}
+
+bool persist_ops_expected(const struct namespace *ns,
+			  const struct persist_op_view *op,
+			  struct persist_op_condition *out)
 {
 	const struct expectation *e =
 		expectation_at(ns, seen_find(ns, SEEN_TARGET, op->number));
-	struct persist_op_condition asked;
-	uint64_t tag_op;
 
 	if (!e || e->kind == REQUIRES_NOTHING || !mode_is_file(op->mode) ||
 	    op->kind == PERSIST_OP_ATTRS || op->guarded ||
 	    (op->kind != PERSIST_OP_DELETE && write_type_waits(op->type)) ||
-	    !seen_applies(ns, op->mount) ||
-	    persist_ops_condition(ns, op, &asked, &tag_op))
+	    !seen_applies(ns, op->mount))
 		return false;
 	*out = (struct persist_op_condition){
 		.kind = e->kind,
@@ -326,6 +329,17 @@ bool persist_ops_seen(const struct namespace *ns,
 		.tag = e->doubted ? tag_of_op(ns->image->uuid, e->doubted) : 0,
 	};
 	return true;
+}
+
+bool persist_ops_seen(const struct namespace *ns,
+		      const struct persist_op_view *op,
+		      struct persist_op_condition *out)
+{
+	struct persist_op_condition asked;
+	uint64_t tag_op;
+
+	return !persist_ops_condition(ns, op, &asked, &tag_op) &&
+	       persist_ops_expected(ns, op, out);
 }
 
 /* Returns the expectation that a check of the file may correct, or NULL. */

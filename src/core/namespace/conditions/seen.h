@@ -31,6 +31,13 @@ bool seen_applies(const struct namespace *ns, uint32_t mount);
 bool persist_ops_seen(const struct namespace *ns,
 		      const struct persist_op_view *op,
 		      struct persist_op_condition *out);
+/* The same for an operation that runs without its explicit condition. */
+bool persist_ops_expected(const struct namespace *ns,
+			  const struct persist_op_view *op,
+			  struct persist_op_condition *out);
+/* Whether the operation shares the expectation of its name.  One from before
+ * FORMAT_0_10 does not, so later operations know nothing about its object. */
+bool seen_has_op(const struct namespace *ns, uint64_t op);
 
 /* Gets the version that the file is to replace.  Returns false if there is
  * none, or if our own put or move is still to bring that object to the name.  A

@@ -21,6 +21,10 @@ static struct persist_op *next_to_vacate(const struct namespace *ns,
 {
 	struct persist_op *later;
 
+	/* Usually there is none, and each conflict would walk the whole list.
+	 */
+	if (expectation_at(ns, name)->vacated < s->number)
+		return NULL;
 	for (uint32_t ref = s->links.behind; ref; ref = later->links.behind) {
 		later = at_ref(ns, ref);
 		if (seen_find(ns, SEEN_SOURCE, later->number) == name)

@@ -13,6 +13,7 @@ struct expectation {
 	uint64_t holder;  /* the ino of the file that has the name, or 0 */
 	uint64_t path;    /* a hash of the name's path when it was last left */
 	uint64_t decided; /* the last operation that has changed the name */
+	uint64_t vacated; /* the last move or delete created to free the name */
 	/* With `unsure`: the operation that may have given the object an
 	 * unknown version, or 0. */
 	uint64_t doubted;
