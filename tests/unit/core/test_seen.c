@@ -452,4 +452,4 @@ TEST_MAIN(SEEN_TEST(a_lone_writer_meets_each_condition),
 	  SEEN_TEST(a_check_corrects_only_what_it_has_compared),
 	  SEEN_TEST(awaited_and_unchecked_changes_have_none),
 	  SEEN_TEST(the_option_lets_the_last_upload_win),
-	  SEEN_TEST(an_older_format_has_none))
+	  TEST_OLD_WITH(an_older_format_has_none, setup_seen, teardown))
