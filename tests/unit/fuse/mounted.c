@@ -19,6 +19,7 @@
 #include "fuse/fs.h"
 #include "fuse/session/receivers.h"
 #include "fuse/write/deferred.h"
+#include "fuse/write/open_writes.h"
 #include "fuse/write/own_copy.h"
 #include "fuse/write/writable.h"
 #include "lib/tempdir.h"
@@ -54,6 +55,18 @@ void deferred_wait_file(struct fs_writes *writes ATTR_UNUSED,
 }
 
 void deferred_reply_status(fuse_req_t req)
+{
+	fuse_reply_err(req, ENOTTY);
+}
+
+void open_writes_reply_list(fuse_req_t req, const void *in ATTR_UNUSED,
+			    size_t size ATTR_UNUSED)
+{
+	fuse_reply_err(req, ENOTTY);
+}
+
+void open_writes_reply_commit(fuse_req_t req, const void *in ATTR_UNUSED,
+			      size_t size ATTR_UNUSED)
 {
 	fuse_reply_err(req, ENOTTY);
 }
