@@ -119,3 +119,24 @@ def test_permissions_outlive_a_removal_from_the_cache(cluster, stored, bucket):
         assert sorted(os.listdir(top)) == ["a", "added", "old"]
         assert readers(top + "/a/f") == readers(top + "/a/private/f") == [OWNER]
         assert os.stat(top + "/a/f").st_size == len("replaced")
+
+
+def test_permissions_outlive_a_dropped_removal(cluster, bucket):
+    cluster.start_writable()
+    cluster.fs("mount", "--writable", "/b", bucket.uri,
+               *acached.s3_options(bucket.proxy.endpoint))
+    top = cluster.at("b", "top")
+    os.makedirs(top + "/private")
+    make_file(top + "/private/f")
+    os.chmod(top + "/private", 0o700)
+    was = os.stat(top + "/private/f").st_mode
+    cluster.fs("persist", "/b")
+    bucket.put("top/private/f", b"another program's")
+    os.unlink(top + "/private/f")
+    os.rmdir(top + "/private")
+    os.rmdir(top)
+    cluster.fs("persist", "/b")
+    acached.wait_for("the file is back",
+                     lambda: os.path.exists(top + "/private/f"))
+    assert os.stat(top + "/private").st_mode & 0o777 == 0o700
+    assert os.stat(top + "/private/f").st_mode == was

@@ -279,6 +279,77 @@ static void a_refused_removal_opens_no_file(void **state ATTR_UNUSED)
 	assert_access("/m/f", 7, 8, 0600);
 }
 
+static void a_dropped_removal_opens_no_file(void **state ATTR_UNUSED)
+{
+	prepare_private_file();
+	remove_entry("/m/f", REMOVE_FILE, 0);
+	end_first_with_conflict();
+	settle();
+	learn(object("f", "2"));
+	assert_access("/m/f", 7, 8, 0600);
+}
+
+static void learn_below(const char *dir, const char *name, uint32_t mode)
+{
+	struct found f = object(name, S_ISDIR(mode) ? "" : "1");
+
+	f.mode = mode;
+	APPLY(0, learn, .dir = get(dir).id, .found = { &f, 1 });
+	assert_false(namespace_is_news(t.ns, get(dir).id, &f));
+	namespace_check(t.ns);
+}
+
+static void learn_tree(void)
+{
+	learn_below("/m", "top", S_IFDIR | 0755);
+	learn_below("/m/top", "sub", S_IFDIR | 0755);
+	learn_below("/m/top/sub", "f", S_IFREG | 0644);
+	APPLY(0, learn, .dir = get("/m/top").id, .whole = true);
+	APPLY(0, learn, .dir = get("/m/top/sub").id, .whole = true);
+}
+
+static void a_directory_comes_back_closed(void **state)
+{
+	for (unsigned renames = 0; renames < 2; renames++) {
+		learn_tree();
+		make_private("/m/top");
+		persist_all();
+		if (renames)
+			move("/m/top", "/m/new", 0);
+		else
+			remove_entry("/m/top", REMOVE_ALL, 0);
+		end_first_with((struct persist_op_end){
+			.result = PERSIST_OP_REFUSED, .trouble = EACCES });
+		tree_learn(&t, "/m", true, true, 0, "top/");
+		settle();
+		learn_below("/m", "top", S_IFDIR | 0755);
+		assert_access("/m/top", 7, 8, 06750);
+		teardown(state);
+		setup(state);
+	}
+}
+
+/* The removals of its directories succeed, but leave them. */
+static void a_file_of_a_removed_tree_comes_back_closed(void **state ATTR_UNUSED)
+{
+	learn_tree();
+	make_private("/m/top/sub");
+	make_private("/m/top/sub/f");
+	persist_all();
+	remove_entry("/m/top/sub/f", REMOVE_FILE, 0);
+	remove_entry("/m/top/sub", REMOVE_DIRECTORY, 0);
+	remove_entry("/m/top", REMOVE_DIRECTORY, 0);
+	end_first_with_conflict();
+	persist_all();
+	tree_reopen(&t, TREE_ARENA);
+	learn_below("/m", "top", S_IFDIR | 0755);
+	learn_below("/m/top", "sub", S_IFDIR | 0755);
+	learn_below("/m/top/sub", "f", S_IFREG | 0644);
+	assert_access("/m/top", MOUNT_ID, MOUNT_ID, 0755);
+	assert_access("/m/top/sub", 7, 8, 06750);
+	assert_access("/m/top/sub/f", 7, 8, 0750);
+}
+
 static void a_listing_without_the_object_ends_them(void **state ATTR_UNUSED)
 {
 	prepare_private_file();
@@ -457,6 +528,9 @@ TEST_MAIN(TEST_WITH(permissions_outlive_the_object),
 	  TEST_WITH(permissions_outlive_a_kept_file),
 	  TEST_WITH(permissions_outlive_an_uncaching),
 	  TEST_WITH(a_refused_removal_opens_no_file),
+	  TEST_WITH(a_dropped_removal_opens_no_file),
+	  TEST_WITH(a_directory_comes_back_closed),
+	  TEST_WITH(a_file_of_a_removed_tree_comes_back_closed),
 	  TEST_WITH(a_listing_without_the_object_ends_them),
 	  TEST_WITH(another_entry_of_the_name_ends_them),
 	  TEST_WITH(a_reset_ends_them),

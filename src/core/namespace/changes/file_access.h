@@ -7,6 +7,9 @@
  * name becomes unknown first, an uncompared entry (tree/uncompared.h) holds the
  * permissions until the object is found, another entry takes the name, or a
  * listing shows that there is no such object.
+ *
+ * From FORMAT_0_10 on, the name of such an entry may be a path that leads
+ * through unknown directories.  With a final slash, it stands for a directory.
  */
 #pragma once
 
@@ -38,8 +41,12 @@ void file_access_leave(struct namespace *ns, uint32_t slot);
  * and from FORMAT_0_10 on leaves a stored file's permissions.  Returns -ENOSPC
  * before any change. */
 int file_access_uncache(struct namespace *ns, uint32_t *slot) MUST_CHECK;
-/* The operation `s` has not taken its file from this name.  Leaves the
- * permissions that the file had, with the limits of its ACL in place of that.
- * The caller must make `dir` incomplete. */
-void file_access_restore(struct namespace *ns, uint32_t dir, schema_bytes name,
-			 const struct persist_op *s);
+/* The operation `s` has not taken its entry from its path.  Leaves the
+ * permissions that the entry had, with the limits of its ACL in place of that.
+ */
+void file_access_restore(struct namespace *ns, const struct persist_op *s);
+/* The same if `s` has removed a directory in which something may have stayed.
+ */
+void file_access_dir_left(struct namespace *ns, const struct persist_op *s);
+/* Gives a directory that was just found what was left for it and below it. */
+void file_access_dir_found(struct namespace *ns, uint32_t dir, bool no_owner);

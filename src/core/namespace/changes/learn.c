@@ -318,8 +318,10 @@ static bool learn_one(struct namespace *ns, uint32_t dir, uint32_t node,
 		} else if (!mode_is_dir(f->mode)) {
 			slot = learn_file(ns, slot, r, f, &c);
 		}
-		if (mode_is_dir(f->mode))
+		if (mode_is_dir(f->mode)) {
 			dir_time_found(ns, slot, f->mtime_ns);
+			file_access_dir_found(ns, slot, has_no_owner(ns, f));
+		}
 	}
 	saw(ns, dir_of(ns, dir), slot);
 	if ((dir_of(ns, dir)->flags & DIR_SWEEPING) && !mode_is_dir(f->mode))

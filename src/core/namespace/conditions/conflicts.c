@@ -475,6 +475,7 @@ void conflict_set_aside(struct namespace *ns, struct persist_op *s,
 /* The leader reports it.  In the log, many would displace the files. */
 void conflict_drop_removal(struct namespace *ns, struct persist_op *s)
 {
+	file_access_restore(ns, s);
 	storage_path_reveal(ns, s->mount, persist_op_path(s));
 	persist_op_end(ns, s);
 }

@@ -169,11 +169,9 @@ static void claim_ended(struct namespace *ns, uint32_t slot,
 }
 
 /* Invalidates the parent of `path`, so that an object that was not moved or
- * deleted is discovered again.  With `restores`, it gets the permissions that
- * the file of `s` had. */
+ * deleted is discovered again. */
 static void invalidate_parent_of(struct namespace *ns,
-				 const struct persist_op *s, schema_bytes path,
-				 bool restores)
+				 const struct persist_op *s, schema_bytes path)
 {
 	const char *bytes = path.ptr;
 	size_t at = path.len;
@@ -185,9 +183,19 @@ static void invalidate_parent_of(struct namespace *ns,
 	if (!dir || !is_dir(ns, dir))
 		return;
 	path = (schema_bytes){ bytes + at, path.len - at };
-	if (restores)
-		file_access_restore(ns, dir, path, s);
 	dir_invalidate(ns, dir, path);
+}
+
+/* A move or delete has left its object where it was. */
+static void show_unchanged(struct namespace *ns, const struct persist_op *s,
+			   const struct persist_op_end *end)
+{
+	if (persist_op_covers(s) && !persist_op_moves_spill(s) &&
+	    !end->version.len)
+		file_access_restore(ns, s);
+	invalidate_parent_of(ns, s, persist_op_path(s));
+	if (s->kind == PERSIST_OP_MOVE)
+		invalidate_parent_of(ns, s, persist_op_to(s));
 }
 
 /* A worker that has not found the upload reports no version. */
@@ -235,7 +243,7 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 		condition_replaced_op_ended(ns, s, end);
 	if (condition_end_cleanup(ns, s, end)) {
 		if (end->mode)
-			invalidate_parent_of(ns, s, persist_op_path(s), false);
+			invalidate_parent_of(ns, s, persist_op_path(s));
 	} else if (exists && condition_end_adopted(ns, slot, s, end)) {
 		persist_op_end(ns, s);
 		return;
@@ -253,12 +261,9 @@ static void end_one(struct namespace *ns, struct persist_op *s,
 		if (l && l->op == s->number)
 			claim_ended(ns, slot, end);
 	} else if (end->result == PERSIST_OP_ABANDONED) {
-		invalidate_parent_of(ns, s, persist_op_path(s),
-				     persist_op_covers(s) &&
-					     !persist_op_moves_spill(s) &&
-					     !end->version.len);
-		if (s->kind == PERSIST_OP_MOVE)
-			invalidate_parent_of(ns, s, persist_op_to(s), false);
+		show_unchanged(ns, s, end);
+	} else if (s->kind == PERSIST_OP_DELETE && mode_is_dir(s->mode)) {
+		file_access_dir_left(ns, s);
 	} else if (s->kind == PERSIST_OP_MOVE && exists &&
 		   !is_unpersisted(ns, slot) && inode_id(ns, slot) == s->id) {
 		if (persist_op_moves_spill(s))

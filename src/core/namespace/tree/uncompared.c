@@ -4,6 +4,7 @@
 
 #include <sys/param.h>
 
+#include "base/path.h"
 #include "core/namespace/changes/file_access.h"
 #include "core/namespace/links/link_ops.h"
 #include "core/namespace/tree/index.h"
@@ -98,10 +99,14 @@ static bool uncompared_await_settling(const struct namespace *ns, uint32_t dir)
 	uint32_t slot;
 
 	index_seek(ns, uncompared_of(dir_of(ns, dir)), "", 0, &p);
-	for (; node && (slot = index_at(ns, &p)); index_step(&p))
-		if (own_of(ns, slot) &&
-		    node_below(ns, node, inode_name(ns, slot)))
+	for (; node && (slot = index_at(ns, &p)); index_step(&p)) {
+		schema_bytes name = inode_name(ns, slot);
+		size_t at = 0;
+
+		name.ptr = path_component(name.ptr, name.len, &at, &name.len);
+		if (own_of(ns, slot) && node_below(ns, node, name))
 			return true;
+	}
 	return false;
 }
 
