@@ -223,6 +223,14 @@ static bool fact_holds(const struct namespace *ns, const struct inventory *inv,
 			    hash_fact(inv, path, fact, version));
 }
 
+/* Returns the last word on a path, whose directory has the verdict `above`. */
+static bool is_unlisted(const struct namespace *ns, const struct inventory *inv,
+			uint64_t path, bool above)
+{
+	return !fact_holds(ns, inv, path, FACT_LISTED, no_version) &&
+	       (above || fact_holds(ns, inv, path, FACT_UNLISTED, no_version));
+}
+
 /* An empty version stands for any. */
 static void version_add(struct namespace *ns, struct inventory *inv,
 			uint64_t path, schema_bytes version)
@@ -455,6 +463,20 @@ bool seen_tree_has_copy(const struct namespace *ns,
 	       fact_holds(ns, inv, hash_source(file), FACT_COPY, copy);
 }
 
+/* Whether the removal knows by itself what it may delete at `p`. */
+static bool removal_has_listed(const struct namespace *ns,
+			       const struct inventory *inv,
+			       const struct storage_path *p)
+{
+	size_t at = persist_op_find(ns, inv->op)->path_len;
+	uint64_t path = 0;
+	bool unlisted = is_unlisted(ns, inv, path, false);
+
+	while (hash_step(&path, path_bytes(p), &at))
+		unlisted = is_unlisted(ns, inv, path, unlisted);
+	return !unlisted && !inv->reclaiming && !inv->has_gaps;
+}
+
 void seen_tree_moved(struct namespace *ns, const struct copied_file *file,
 		     schema_bytes to)
 {
@@ -480,7 +502,8 @@ void seen_tree_moved(struct namespace *ns, const struct copied_file *file,
 		return;
 	inv = follow_object(ns, s, &p, &path);
 	if (inv && file->version.len &&
-	    (was_seen || version_is_known(ns, inv, path, file->was)))
+	    (version_is_known(ns, inv, path, file->was) ||
+	     (was_seen && !removal_has_listed(ns, inv, &p))))
 		version_add(ns, inv, path, file->version);
 }
 
@@ -497,14 +520,6 @@ void seen_inherit(struct namespace *ns, uint64_t put, schema_bytes version)
 }
 
 /* ---- the leader's listing ---- */
-
-/* Returns the last word on a path, whose directory has the verdict `above`. */
-static bool is_unlisted(const struct namespace *ns, const struct inventory *inv,
-			uint64_t path, bool above)
-{
-	return !fact_holds(ns, inv, path, FACT_LISTED, no_version) &&
-	       (above || fact_holds(ns, inv, path, FACT_UNLISTED, no_version));
-}
 
 int listed_apply(struct namespace *ns, const struct listed_record *r)
 {
