@@ -49,6 +49,7 @@ check_PROGRAMS += %D%/test_rotation
 # The same with generated programs, and the test of their checker.
 check_PROGRAMS += %D%/test_generated
 %C%_test_generated_SOURCES = %D%/test_generated.c %D%/program.c %D%/program.h \
+	%D%/second_writer.c %D%/second_writer.h \
 	%D%/states.c %D%/states.h $(site_sources)
 %C%_test_generated_LDFLAGS = $(AM_LDFLAGS) $(SITE_WRAP)
 %C%_test_generated_LDADD = $(SIM_LIBS)

@@ -1,7 +1,7 @@
 /*
- * Runs generated programs (program.h) while uploads are slow or fail, the
- * master restarts, and hosts vanish.  Unless data was lost, the storage must
- * end with exactly the program's files.
+ * Runs generated programs (program.h) while uploads are slow or fail, replies
+ * are lost, the master restarts, and hosts vanish.  Unless data was lost, the
+ * storage must end with exactly the program's files.
  *
  * It also checks after each change of the storage that the program could resume
  * from there (doc/reference/write-path.md).  In some seeds, another job in a
@@ -12,8 +12,12 @@
  * An upload to a key that the same step has changed cannot begin earlier, so it
  * prolongs that time.
  *
- * A seed fails if a staged upload is left, if a file stays LOST after a
- * recovery, or by one of the following checks.
+ * Each seed then runs another program beside a second writer of the storage.
+ * second_writer.c has the checks for that.
+ *
+ * Without a second writer, a seed fails if there is a conflict, if a staged
+ * upload is left, if a file stays LOST after a recovery, or by one of the
+ * following checks.
  *
  * `destroyed` fails if the storage lacks a file of every state, or goes back to
  * an older state.
@@ -44,8 +48,10 @@
 #include <string.h>
 
 #include "base/mem.h"
+#include "core/namespace/conditions/conflicts.h"
 #include "lib/sim.h"
 #include "sim/program.h"
+#include "sim/second_writer.h"
 #include "sim/seeds.h"
 
 #define LOG_MODULE "sim"
@@ -366,6 +372,8 @@ static void on_pause(void *owner, uint64_t ms)
 			await_fault(c);
 		if (random_once_in(2))
 			site_restart_master(&c->site);
+		else if (random_once_in(3))
+			fake_ufs_lose(c->site.storage, 1);
 		else
 			fake_ufs_fail(c->site.storage,
 				      (unsigned)random_below(3), 3, -EIO);
@@ -472,6 +480,8 @@ static void programs_run(uint64_t seed)
 	else
 		await_stored(c);
 	check_bytes(c);
+	if (conflicts_count(master_namespace(c->site.master.master)))
+		fail("a lone writer has a conflict");
 	if (has_neighbour && !is_stored(c, NEIGHBOUR "/old", 1))
 		fail("the other job has lost its file");
 	for (unsigned ms = 0; fake_ufs_numbers(c->site.storage)->staged;
@@ -485,21 +495,28 @@ static void programs_run(uint64_t seed)
 	free(c);
 }
 
+static void seed_run(uint64_t seed)
+{
+	programs_run(seed);
+	second_writer_run(seed);
+}
+
 /* These seeds have found faults that few others reach. */
 static bool rare_seeds_fail(void)
 {
-	static const uint64_t seeds[] = { 104,  562,  722,  979,  1719, 2289,
-					  5192, 5284, 6212, 6459, 9242, 9589 };
+	static const uint64_t seeds[] = { 41,   74,   104,  117,  562,
+					  722,  979,  1719, 2289, 5192,
+					  5284, 6212, 6459, 9242, 9589 };
 	uint64_t bad = 0;
 
 	for (size_t i = 0; i < ARRAY_SIZE(seeds); i++)
-		if (seeds_run(programs_run, seeds[i], 1, true, &bad, NULL))
+		if (seeds_run(seed_run, seeds[i], 1, true, &bad, NULL))
 			printf("# seed %" PRIu64 " failed\n", bad);
 	return bad;
 }
 
 int main(int argc, char **argv)
 {
-	return seeds_main(argc, argv, programs_run, 4) ||
+	return seeds_main(argc, argv, seed_run, 4) ||
 	       (argc == 1 && rare_seeds_fail());
 }

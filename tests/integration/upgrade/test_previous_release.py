@@ -154,6 +154,32 @@ def test_a_replaced_object_is_learned_alike_until_finalizing(
     assert mode_after_replacing(b"333") == "0600"
 
 
+@for_releases(PREVIOUS)
+def test_a_later_object_is_protected_once_finalized(
+        cluster, installed, old, bucket):
+    """After a rollback, the old master replays and persists the same change."""
+    def save_before_another_writer(name):
+        pathlib.Path(cluster.at("s3", name)).write_bytes(b"ours")
+        bucket.put(name, b"theirs")
+
+    def persisted():
+        cluster.fs("persist", "/s3")
+        return {key.partition("-")[0]: data for key, data in
+                released.stored(bucket.s3, bucket.name).items()}
+
+    cluster.start("-o", "writable,write_type=must_cache")
+    cluster.mount_s3("/s3", bucket.name, bucket.proxy.endpoint, "--writable")
+    hand_over(cluster, installed, cluster.program)
+    save_before_another_writer("a")
+    hand_over(cluster, installed, old)
+    assert persisted() == {"a": b"ours"}
+    cluster.admin("fsck")
+    hand_over(cluster, installed, cluster.program)
+    cluster.admin("upgrade finalize")
+    save_before_another_writer("b")
+    assert persisted() == {"a": b"ours", "b": b"theirs", "b.conflict": b"ours"}
+
+
 def test_the_help_names_the_release_to_roll_back_to(cluster):
     text = " ".join(cluster.run("admin", "upgrade", "--help").stdout.split())
     assert "roll back to %s." % PREVIOUS.version in text
