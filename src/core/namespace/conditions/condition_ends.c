@@ -8,6 +8,7 @@
  */
 
 #include "core/namespace/conditions/condition_list.h"
+#include "core/namespace/conditions/seen_table.h"
 
 /* ---- exclusive puts of files that have left their names ---- */
 
@@ -345,6 +346,8 @@ schema_bytes persist_ops_base_version(const struct namespace *ns,
 	const uint32_t slot = s ? entry_after_moves(ns, s, move->to) : 0;
 	const struct dirty_state *l = slot ? dirty_of(ns, slot) : NULL;
 	const struct condition *c = l ? condition_at(ns, l->conditions) : NULL;
+	const struct expectation *source =
+		expectation_at(ns, seen_find(ns, SEEN_SOURCE, move->number));
 
 	for (; c; c = condition_at(ns, c->next))
 		if (c->kind == REQUIRES_VERSION && c->op != move->number &&
@@ -352,7 +355,7 @@ schema_bytes persist_ops_base_version(const struct namespace *ns,
 		    c->print.length == move->length &&
 		    c->print.mtime_ns == move->mtime_ns)
 			return (schema_bytes){ c->bytes, c->version_len };
-	return (schema_bytes){ 0 };
+	return source ? expectation_version(ns, source) : (schema_bytes){ 0 };
 }
 
 bool persist_ops_condition(const struct namespace *ns,
