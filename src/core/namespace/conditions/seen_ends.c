@@ -82,6 +82,10 @@ static void move_ended(struct namespace *ns, struct expectation *to,
 		if (!end->was.len)
 			doubt(to, s);
 	}
+	/* The operation describes the file, which may be newer than its object.
+	 */
+	if (from && from->kind == REQUIRES_VERSION)
+		to->print = from->print;
 }
 
 void seen_op_ended(struct namespace *ns, const struct persist_op *s,

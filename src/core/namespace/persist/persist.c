@@ -179,7 +179,11 @@ static void invalidate_parent_of(struct namespace *ns,
 
 	while (at > 0 && bytes[at - 1] != '/')
 		at--;
-	dir = entry_at(ns, s->mount, (schema_bytes){ bytes, at });
+	/* Later moves of the directory take the object along. */
+	dir = at && namespace_has_format(ns, FORMAT_0_10)
+		      ? entry_after_moves(ns, s,
+					  (schema_bytes){ bytes, at - 1 })
+		      : entry_at(ns, s->mount, (schema_bytes){ bytes, at });
 	if (!dir || !is_dir(ns, dir))
 		return;
 	path = (schema_bytes){ bytes + at, path.len - at };
