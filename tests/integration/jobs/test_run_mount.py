@@ -575,6 +575,7 @@ def test_a_block_on_an_earlier_mount_fails_for_an_unpersisted_file(desk):
         import pytest, acached
         with pytest.raises(acached.MountError, match="persist"):
             with acached.mount("source", "data", cache_dir="cache") as data:
+                (data / "out").write_text("old")  # A new file is a log.
                 writer = open(data / "out", "wb", buffering=0)
                 writer.write(b"saved")
         """)
