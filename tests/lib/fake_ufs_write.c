@@ -324,6 +324,8 @@ static int run_make(struct fake_ufs *f, struct write *x)
 	if (!has_directories(f) || !S_ISLNK(w->stat.mode))
 		return -EOPNOTSUPP;
 	rv = prepare_path(f, w->path);
+	if (!rv)
+		rv = check_condition(f, w, w->path);
 	if (rv)
 		return rv;
 	f->targets = mem_resize(f->targets, f->n_targets + 1, sizeof(char *));

@@ -85,6 +85,8 @@ static bool has_version(const struct second_writer *w, uint64_t size,
 static bool is_accounted_for(const struct second_writer *w,
 			     const struct state_file *f)
 {
+	if (f->is_link && !w->site.has_directories)
+		return true; /* The storage cannot hold it. */
 	for (unsigned i = 0; i < w->n_objects; i++)
 		if (w->objects[i].replaced == f->size)
 			return true;
@@ -273,14 +275,6 @@ static void on_pause(void *owner, uint64_t ms)
 	sim_run(w->site.near, ms);
 }
 
-/* The name of a symbolic link has no implied condition (seen.h). */
-static void replace_symlinks(struct program *p)
-{
-	for (unsigned i = 0; i < p->n_statements; i++)
-		if (p->statements[i].verb == VERB_SYMLINK)
-			p->statements[i].verb = VERB_WRITE;
-}
-
 void second_writer_run(uint64_t seed)
 {
 	struct second_writer *w = mem_alloc(sizeof(*w));
@@ -298,7 +292,6 @@ void second_writer_run(uint64_t seed)
 	w->program.pause = on_pause;
 	w->program.owner = w;
 	program_generate(&w->program);
-	replace_symlinks(&w->program);
 	site_start(&w->site, seed);
 	for (uint64_t n = 1 + random_below(3); n; n--)
 		program_run_round(&w->program);

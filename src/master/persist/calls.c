@@ -27,6 +27,7 @@
 #include "base/acl_limits.h"
 #include "base/mem.h"
 #include "core/namespace/conditions/conflicts.h"
+#include "core/namespace/conditions/seen.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/tags.h"
 #include "master/persist/refusals.h"
@@ -434,7 +435,7 @@ static const struct rpc_method *call_method(const struct persist_call *call,
 }
 
 /* A worker before 0.10.0 gets a delete with the nearest explicit condition.  It
- * ignores the condition of a directory. */
+ * ignores the condition of a directory, and gets none that concerns a link. */
 static void call_choose_check(struct persist_call *call,
 			      const struct known_worker *k,
 			      struct carry_out_request *req)
@@ -443,6 +444,12 @@ static void call_choose_check(struct persist_call *call,
 		call->checks_seen = req->condition.implied &&
 				    calls_checks_batches(call->p, k);
 		return;
+	}
+	if (req->condition.implied &&
+	    (S_ISLNK(req->mode) || seen_expects_link(&req->condition))) {
+		call->checks_seen = calls_checks_batches(call->p, k);
+		if (!call->checks_seen)
+			req->condition = (struct persist_op_condition){ 0 };
 	}
 	call->is_implied = req->condition.implied;
 	if (req->kind != PERSIST_OP_DELETE)

@@ -305,13 +305,13 @@ static int link_may_replace(struct link_write *x)
 	if (ufs_condition_is_strict(&w->condition))
 		return err_set(&w->err, ERR_CONFLICT,
 			       "another writer has created it in the storage");
-	if (ufs_write_check(w, &x->query.stat.version))
-		return ERR_CONFLICT;
 	if (S_ISDIR(x->query.stat.mode))
 		return err_set(&w->err, ERR_REFUSED,
 			       "%s is a directory in the storage: give the "
 			       "symbolic link another name",
 			       x->name);
+	if (ufs_write_check(w, &x->query.stat.version))
+		return ERR_CONFLICT;
 	if (x->action == inner_ops(x)->rename)
 		return err_set(&w->err, -EXDEV, "%s must be copied", w->path);
 	x->replaces_file = true;

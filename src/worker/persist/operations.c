@@ -102,7 +102,7 @@ static void operation_free(struct operation *s)
 
 static void operation_begin(struct storage_call *op);
 static void on_conflicting(struct storage_call *op, int code);
-static void check_target(struct storage_call *op);
+static void on_target_checked(struct storage_call *op, int code);
 
 static void operation_enter(struct storage_call *op, enum operation_state to)
 {
@@ -125,6 +125,16 @@ static void stat_target(struct storage_call *op, enum operation_state state,
 	storage_call_query(op, op->exec->ufs->ops->stat, done);
 }
 
+static void check_target(struct storage_call *op, storage_call_fn done)
+{
+	struct target *t = &operation_of(op)->in_the_way;
+
+	operation_enter(op, OPERATION_CHECKING_CONFLICT);
+	t->path = execution_target(op->exec);
+	t->wanted = &op->exec->req->condition;
+	targets_check(op, t, 1, done);
+}
+
 static void operation_end(struct storage_call *op, int code)
 {
 	struct operation *s = operation_of(op);
@@ -136,7 +146,7 @@ static void operation_end(struct storage_call *op, int code)
 	} else if (code == ERR_CONFLICT &&
 		   op->exec->condition.kind != UFS_ALWAYS) {
 		if (op->exec->condition.lenient)
-			check_target(op);
+			check_target(op, on_target_checked);
 		else
 			stat_target(op, OPERATION_CHECKING_CONFLICT,
 				    on_conflicting);
@@ -294,6 +304,22 @@ static void on_put(struct storage_call *op, int code)
 	operation_end(op, code);
 }
 
+static void on_replaced_checked(struct storage_call *op, int code)
+{
+	const struct target *t = &operation_of(op)->in_the_way;
+
+	if (!code && t->state == TARGET_UNCHECKED)
+		execution_warn_unchecked(op->exec);
+	if (code || t->state == TARGET_MISSING || S_ISDIR(t->found.mode)) {
+		operation_end(op, code);
+	} else if (t->state == TARGET_FOREIGN) {
+		execution_set_conflict(op->exec, &t->found);
+		operation_end(op, 0);
+	} else {
+		remove_paths(op, S_IFREG);
+	}
+}
+
 /* If the storage cannot hold the entry and it is not a directory, deletes the
  * file that it may have replaced. */
 static void on_made(struct storage_call *op, int code)
@@ -305,6 +331,8 @@ static void on_made(struct storage_call *op, int code)
 	op->exec->result = PERSIST_OP_NOT_STORABLE;
 	if (S_ISDIR(op->exec->req->mode) || op->exec->guarded)
 		operation_end(op, 0);
+	else if (op->exec->condition.lenient)
+		check_target(op, on_replaced_checked);
 	else
 		remove_paths(op, S_IFREG);
 }
@@ -665,9 +693,12 @@ static void on_conflicting(struct storage_call *op, int code)
 static void on_target_checked(struct storage_call *op, int code)
 {
 	const struct ufs_stat *source = moved_file(op);
-	const uint64_t size = !source                 ? op->exec->req->length
-			      : S_ISREG(source->mode) ? source->size
-						      : UINT64_MAX;
+	const struct carry_out_request *req = op->exec->req;
+	/* A link has no bytes to compare. */
+	const uint64_t size = !S_ISREG(source ? source->mode : req->mode)
+				      ? UINT64_MAX
+			      : source ? source->size
+				       : req->length;
 
 	if (code)
 		operation_end(op, code);
@@ -676,16 +707,6 @@ static void on_target_checked(struct storage_call *op, int code)
 			op,
 			execution_check_target(
 				op->exec, &operation_of(op)->in_the_way, size));
-}
-
-static void check_target(struct storage_call *op)
-{
-	struct target *t = &operation_of(op)->in_the_way;
-
-	operation_enter(op, OPERATION_CHECKING_CONFLICT);
-	t->path = execution_target(op->exec);
-	t->wanted = &op->exec->req->condition;
-	targets_check(op, t, 1, on_target_checked);
 }
 
 /* `ours` is the version that the put has created if it took effect, or NULL. */

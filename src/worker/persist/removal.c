@@ -13,6 +13,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/conditions/seen.h"
 #include "worker/persist/execution.h"
 
 struct removal {
@@ -45,11 +46,13 @@ static void on_removed(struct storage_call *op, int code)
 }
 
 /* A missing file is deleted all the same if it was ours, because it may have
- * hidden a stored link.  A directory is no file, so nothing remains to do. */
+ * hidden a stored link, or be one.  A directory is no file, so nothing remains
+ * to do. */
 static bool target_is_doomed(const struct target *t)
 {
 	if (t->state == TARGET_MISSING)
-		return t->wanted->kind == REQUIRES_VERSION;
+		return t->wanted->kind == REQUIRES_VERSION ||
+		       seen_expects_link(t->wanted);
 	return t->state != TARGET_FOREIGN;
 }
 

@@ -17,6 +17,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/conditions/seen.h"
 #include "wire/persist_errors.h"
 #include "worker/persist/execution.h"
 
@@ -64,6 +65,15 @@ static void target_take_stat(struct target *t, const struct ufs_stat *found)
 	t->found.target = NULL;
 }
 
+/* A link that is being stored may find its own earlier attempt. */
+static bool target_may_be_link(const struct execution *exec,
+			       const struct target *t)
+{
+	return seen_expects_link(t->wanted) ||
+	       (S_ISLNK(exec->req->mode) &&
+		exec->req->kind != PERSIST_OP_DELETE);
+}
+
 /* Whether the stat alone shows that the file is the expected one. */
 static bool target_matches(const struct execution *exec, const struct target *t)
 {
@@ -71,6 +81,8 @@ static bool target_matches(const struct execution *exec, const struct target *t)
 	const struct persist_op_condition *c = t->wanted;
 	const struct ufs_version known = execution_condition_version(c);
 
+	if (S_ISLNK(t->found.mode) && target_may_be_link(exec, t))
+		return true;
 	if (c->kind == REQUIRES_VERSION && !S_ISDIR(t->found.mode) &&
 	    (ufs_version_equal(&known, &t->found.version) ||
 	     (ops->same_content &&

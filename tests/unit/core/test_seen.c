@@ -364,6 +364,8 @@ static const char *last_condition(void)
 	assert_true(persist_ops_get(t.ns, persist_ops_totals(t.ns).made, &op));
 	if (!persist_ops_seen(t.ns, &op, &c))
 		return "none";
+	if (seen_expects_link(&c))
+		return "link";
 	return c.kind == REQUIRES_ABSENT ? "absent" : text_of(c.version, text);
 }
 
@@ -375,6 +377,57 @@ static void a_new_file_inherits_a_pending_removal(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "1");
 	end_first(PERSIST_OP_DONE, "", "");
 	assert_string_equal(last_condition(), "absent");
+}
+
+static void a_link_expects_any_link_afterwards(void **state ATTR_UNUSED)
+{
+	remove_entry("/m/f", REMOVE_FILE, 0);
+	create("/m/f", S_IFLNK | 0777, 0);
+	assert_string_equal(last_condition(), "1");
+	end_first(PERSIST_OP_DONE, "", "");
+	end_first(PERSIST_OP_DONE, "5", "");
+	move("/m/f", "/m/g", 0);
+	assert_string_equal(last_condition(), "2");
+	remove_entry("/m/g", REMOVE_FILE, 0);
+	end_first(PERSIST_OP_DONE, "6", "5");
+	assert_string_equal(last_condition(), "link");
+	write_file("/m/g", 1);
+	assert_string_equal(last_condition(), "link");
+	end_first(PERSIST_OP_DONE, "", "");
+	assert_string_equal(last_condition(), "absent");
+}
+
+static void an_abandoned_link_may_have_arrived(void **state ATTR_UNUSED)
+{
+	struct persist_op_end end = { .result = PERSIST_OP_ABANDONED,
+				      .mode = S_IFLNK };
+
+	create("/m/l", S_IFLNK | 0777, 0);
+	claim_all();
+	end.step = persist_ops_totals(t.ns).made;
+	move("/m/f", "/m/l", 0);
+	APPLY(0, persist, .ends = { &end, 1 });
+	assert_string_equal(last_condition(), "link");
+}
+
+static void a_moved_link_gets_a_conflict_name(void **state ATTR_UNUSED)
+{
+	const struct object theirs = { .version = "9", .mode = S_IFREG };
+	struct persist_op_view op;
+	char path[MODEL_PATH];
+
+	create("/m/l", S_IFLNK | 0777, 0);
+	assert_string_equal(last_condition(), "absent");
+	end_first(PERSIST_OP_DONE, "5", "");
+	move("/m/l", "/m/n", 0);
+	assert_true(persist_ops_next(t.ns, 0, &op));
+	end_with_conflict(&op, &theirs);
+	assert_true(persist_ops_next(t.ns, 0, &op));
+	assert_non_null(strstr(text_of(op.to, path), "n" CONFLICT_INFIX));
+	assert_string_equal(text_of(op.target, path), "t");
+	/* The other file does not get the link's permissions. */
+	assert_int_equal(get("/m/n").mode & (S_IFMT | 0002), S_IFREG);
+	namespace_check(t.ns);
 }
 
 static void an_overtaken_delete_decides_nothing(void **state ATTR_UNUSED)
@@ -448,6 +501,9 @@ static void an_older_format_has_none(void **state ATTR_UNUSED)
 TEST_MAIN(SEEN_TEST(a_lone_writer_meets_each_condition),
 	  SEEN_TEST(no_unseen_object_is_destroyed),
 	  SEEN_TEST(a_new_file_inherits_a_pending_removal),
+	  SEEN_TEST(a_link_expects_any_link_afterwards),
+	  SEEN_TEST(an_abandoned_link_may_have_arrived),
+	  SEEN_TEST(a_moved_link_gets_a_conflict_name),
 	  SEEN_TEST(an_overtaken_delete_decides_nothing),
 	  SEEN_TEST(a_check_corrects_only_what_it_has_compared),
 	  SEEN_TEST(awaited_and_unchecked_changes_have_none),

@@ -8,6 +8,7 @@
 #include <sys/stat.h>
 
 #include "base/mem.h"
+#include "core/namespace/conditions/seen.h"
 #include "core/namespace/persist/persist_ops.h"
 
 enum { LENGTH = 100, CONTENT = 5000, DRAFT = 1000, BATCH = 40 };
@@ -254,6 +255,36 @@ static void a_changed_source_is_moved_as_it_is(void **state ATTR_UNUSED)
 }
 
 /* Deletes d/0 to d/39, of which 3 and 5 have changed, and 7 has vanished. */
+/* The file is as long as the link's target. */
+static void a_link_replaces_only_a_seen_file(void **state ATTR_UNUSED)
+{
+	fake_ufs_put(f.bucket, "a", 1);
+	req = (struct carry_out_request){ .tag = 9,
+					  .kind = PERSIST_OP_PUT,
+					  .mount = 1,
+					  .path = bytes("a"),
+					  .mode = S_IFLNK | 0777,
+					  .length = 1,
+					  .target = bytes("t"),
+					  .condition = free_name };
+	assert_int_equal(result(), PERSIST_OP_CONFLICT);
+	req.condition = as_it_is("a", seen);
+	assert_int_not_equal(result(), PERSIST_OP_CONFLICT);
+	assert_true(fake_ufs_stat(f.bucket, "a", seen + 1) ||
+		    S_ISLNK(seen[1].mode));
+	req.again = true; /* The reply was lost. */
+	assert_int_not_equal(result(), PERSIST_OP_CONFLICT);
+}
+
+static void only_an_expected_link_is_replaced(void **state ATTR_UNUSED)
+{
+	fake_ufs_link(f.bucket, "a", "t");
+	prepare_put(CONTENT, LENGTH);
+	assert_int_equal(result(), PERSIST_OP_CONFLICT);
+	req.condition.version = bytes(SEEN_ANY_LINK);
+	assert_int_equal(result(), PERSIST_OP_DONE);
+}
+
 static void delete_batch(void)
 {
 	static char names[BATCH][8];
@@ -328,5 +359,7 @@ TEST_MAIN(EACH(a_vanished_target_is_no_conflict),
 	  EACH(our_unknown_version_is_replaced),
 	  EACH(a_repeated_move_finds_its_own_copy),
 	  FLAT(a_changed_source_is_moved_as_it_is),
+	  EACH(a_link_replaces_only_a_seen_file),
+	  DIRS(only_an_expected_link_is_replaced),
 	  EACH(a_batch_keeps_changed_files), FLAT(a_listing_checks_a_batch),
 	  FLAT(a_long_listing_is_given_up))

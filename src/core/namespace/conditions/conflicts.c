@@ -429,7 +429,7 @@ static void resolve_file(struct namespace *ns, struct persist_op *s,
 	/* An exclusive creation that fails has never had the name. */
 	passes = (c->kind != REQUIRES_ABSENT ||
 		  c->outcome == CONFLICT_SET_ASIDE) &&
-		 file_access_get(ns, slot, &access);
+		 !mode_is_link(s->mode) && file_access_get(ns, slot, &access);
 	name_set(&taken, inode_name(ns, slot));
 	log_add(ns, s, e.outcome, c->kind == REQUIRES_ABSENT);
 	if (s->kind == PERSIST_OP_PUT)

@@ -8,6 +8,7 @@
  */
 
 #include <errno.h>
+#include <string.h>
 
 #include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/conditions/seen_table.h"
@@ -86,6 +87,7 @@ static uint32_t of_stored_file(struct namespace *ns, uint32_t slot)
 	char version[VERSION_MAX];
 	const struct content c = inode_content(ns, slot, version);
 
+	e->is_link = mode_is_link(c.mode) && !is_unpersisted(ns, slot);
 	if (!mode_is_file(c.mode) || is_unpersisted(ns, slot))
 		return ref;
 	expectation_set(ns, e, REQUIRES_NOTHING, c.version);
@@ -302,6 +304,16 @@ bool seen_applies(const struct namespace *ns, uint32_t mount)
 		 schema_str_same(&o.value, &(schema_str){ "true", 4 }));
 }
 
+static const schema_bytes any_link = { SEEN_ANY_LINK,
+				       sizeof(SEEN_ANY_LINK) - 1 };
+
+bool seen_expects_link(const struct persist_op_condition *c)
+{
+	return c->implied && c->kind == REQUIRES_ABSENT &&
+	       c->version.len == any_link.len &&
+	       !memcmp(c->version.ptr, any_link.ptr, any_link.len);
+}
+
 bool seen_has_op(const struct namespace *ns, uint64_t op)
 {
 	return seen_find(ns, SEEN_TARGET, op) != 0;
@@ -314,14 +326,15 @@ bool persist_ops_expected(const struct namespace *ns,
 	const struct expectation *e =
 		expectation_at(ns, seen_find(ns, SEEN_TARGET, op->number));
 
-	if (!e || e->kind == REQUIRES_NOTHING || !mode_is_file(op->mode) ||
+	if (!e || (e->kind == REQUIRES_NOTHING && !e->is_link) ||
+	    !(mode_is_file(op->mode) || mode_is_link(op->mode)) ||
 	    op->kind == PERSIST_OP_ATTRS || op->guarded ||
 	    (op->kind != PERSIST_OP_DELETE && write_type_waits(op->type)) ||
 	    !seen_applies(ns, op->mount))
 		return false;
 	*out = (struct persist_op_condition){
-		.kind = e->kind,
-		.version = expectation_version(ns, e),
+		.kind = e->is_link ? REQUIRES_ABSENT : e->kind,
+		.version = e->is_link ? any_link : expectation_version(ns, e),
 		.unsure = e->unsure,
 		.length = e->print.length,
 		.mtime_ns = e->print.mtime_ns,

@@ -31,6 +31,13 @@ static void decide(struct namespace *ns, struct expectation *e,
 	e->decided = s->number;
 }
 
+static void decide_link(struct namespace *ns, struct expectation *e,
+			const struct persist_op *s)
+{
+	decide(ns, e, s, REQUIRES_NOTHING, no_version);
+	e->is_link = true;
+}
+
 /* The operation may have left its object in an unknown version. */
 static void doubt(struct expectation *e, const struct persist_op *s)
 {
@@ -39,18 +46,33 @@ static void doubt(struct expectation *e, const struct persist_op *s)
 	e->print = fingerprint_of(s);
 }
 
+/* The put may have left its link.  No condition can allow both a link and a
+ * version. */
+static void doubt_link(struct namespace *ns, struct expectation *e,
+		       const struct persist_op *s)
+{
+	if (e->kind == REQUIRES_VERSION) {
+		decide(ns, e, s, REQUIRES_NOTHING, no_version);
+	} else if (e->kind == REQUIRES_ABSENT) {
+		e->kind = REQUIRES_NOTHING;
+		e->is_link = true;
+	}
+}
+
 static void put_ended(struct namespace *ns, struct expectation *e,
 		      const struct persist_op *s,
 		      const struct persist_op_end *end)
 {
-	if (end->result == PERSIST_OP_DONE || end->version.len)
+	if (end->result == PERSIST_OP_DONE && mode_is_link(s->mode))
+		decide_link(ns, e, s);
+	else if (end->result == PERSIST_OP_DONE || end->version.len)
 		decide(ns, e, s, REQUIRES_NOTHING, end->version);
 	else if (end->result == PERSIST_OP_NOT_STORABLE)
 		decide(ns, e, s, REQUIRES_ABSENT, no_version);
 	else if (condition_was_attempted(end) && mode_is_file(s->mode))
 		doubt(e, s);
 	else if (condition_was_attempted(end))
-		decide(ns, e, s, REQUIRES_NOTHING, no_version);
+		doubt_link(ns, e, s);
 }
 
 static void attrs_ended(struct namespace *ns, struct expectation *e,
@@ -73,9 +95,11 @@ static void move_ended(struct namespace *ns, struct expectation *to,
 		       const struct persist_op *s,
 		       const struct persist_op_end *end)
 {
-	if (!from || from->kind == REQUIRES_NOTHING ||
-	    (end->version.len &&
-	     (from->unsure || expectation_is(ns, from, end->was)))) {
+	if (from && from->is_link && !from->unsure && end->version.len) {
+		decide_link(ns, to, s);
+	} else if (!from || from->kind == REQUIRES_NOTHING ||
+		   (end->version.len &&
+		    (from->unsure || expectation_is(ns, from, end->was)))) {
 		decide(ns, to, s, REQUIRES_NOTHING, end->version);
 	} else if (end->version.len || from->kind == REQUIRES_VERSION) {
 		decide(ns, to, s, from->kind, expectation_version(ns, from));

@@ -58,7 +58,7 @@ void expectation_set(struct namespace *ns, struct expectation *e, uint8_t kind,
 	e->version = ref;
 	e->version_len = (uint8_t)version.len;
 	e->kind = ref ? REQUIRES_VERSION : kind;
-	e->unsure = false;
+	e->unsure = e->is_link = false;
 	e->doubted = 0;
 }
 

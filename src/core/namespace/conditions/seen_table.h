@@ -24,6 +24,7 @@ struct expectation {
 	uint8_t version_len;
 	uint8_t kind; /* REQUIRES_NOTHING: what the name has is not known */
 	bool unsure;  /* as in struct persist_op_condition */
+	bool is_link; /* With REQUIRES_NOTHING: it has a link, or nothing. */
 };
 
 enum seen_key {

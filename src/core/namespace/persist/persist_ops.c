@@ -350,7 +350,7 @@ void persist_op_redirect(struct namespace *ns, struct persist_op *s,
 	const uint32_t ref = op_replace(ns, s, persist_op_path(s), to, &old);
 	struct persist_op *n = op_at(ns, ref);
 
-	assert(s->kind == PERSIST_OP_MOVE && !s->target_len);
+	assert(s->kind == PERSIST_OP_MOVE);
 	n->to_node = node_get(ns, n->mount, to);
 	node_of(ns, n->to_node)->covers++;
 	node_of(ns, n->to_node)->move_in = ref;

@@ -1,0 +1,128 @@
+"""A job changes symbolic links while another program writes files of the same
+names (doc/reference/write-path.md)."""
+
+import os
+import pathlib
+
+import pytest
+import released
+from amazon_s3 import AmazonS3
+from rgw import free_ports
+from test_lone_writer import Job
+
+SUFFIX = ".rclonelink"
+THEIRS = "a file of theirs"
+ROTATION = """cd out; echo 1 >was-file; echo 1 >target; cd ..; sync_
+for i in 1 2 3; do
+    ln -sfn $i out/latest; ln -sfn 1$i out/latest; sync_
+done
+ln -sfn 4 out/was-file; ln -s 5 out/a; ln -s 6 out/b; ln -s 7 out/c
+ln -s 8 out/d; sync_
+move out/a out/target; rm out/b; echo 9 >out/tmp; move out/tmp out/c
+move out/d out/latest; sync_
+rm out/target; ln -s 10 out/target; ln -sfn 11 out/was-file"""
+
+
+class Directory:
+    keeps_links = True
+
+    def __init__(self, program, workdir):
+        self.top = pathlib.Path(workdir, "storage")
+        self.top.mkdir()
+        self.job = Job(program, workdir, {}, "--ufs", self.top.as_uri(), "out")
+
+    def put(self, name):
+        (self.top / name).unlink(missing_ok=True)
+        (self.top / name).write_text(THEIRS)
+
+    def entries(self):
+        return {p.name: "-> " + os.readlink(p) if p.is_symlink()
+                else p.read_text() for p in self.top.iterdir()
+                if not p.name.startswith(".")}
+
+
+class Bucket:
+    def __init__(self, program, workdir, s3, keeps_links):
+        self.s3, self.keeps_links = s3, keeps_links
+        self.job = Job(program, workdir, s3.environment(),
+                       "--ufs", "s3://bucket", "out", "--option",
+                       "acached.links-and-dirs=" + str(keeps_links).lower())
+
+    def put(self, name):
+        self.s3.put(name, THEIRS.encode())
+
+    def entries(self):
+        """A file hides the link of its name."""
+        found = {k: self.s3.get(k).decode() for k in self.s3.keys()}
+        return {k.removesuffix(SUFFIX): "-> " + v for k, v in found.items()
+                if k.endswith(SUFFIX)} | {
+                    k: v for k, v in found.items() if not k.endswith(SUFFIX)}
+
+
+@pytest.fixture(params=["file", "s3", "s3-links"])
+def site(request, program, workdir):
+    if request.param == "file":
+        yield Directory(program, workdir)
+        return
+    with AmazonS3() as s3:
+        yield Bucket(program, workdir, s3, request.param == "s3-links")
+
+
+def assert_stored(site, expected):
+    assert {k.partition(".conflict-")[0] + ".conflict" * (".conflict-" in k): v
+            for k, v in site.entries().items()} == {
+                k: v for k, v in expected.items()
+                if site.keeps_links or not v.startswith("-> ")}
+
+
+def test_a_lone_writer_rotates_links_without_a_conflict(site):
+    status, messages = site.job.run(ROTATION)
+    assert status == (0 if site.keeps_links else 125), messages
+    assert "conflict" not in messages, messages
+    assert "not removed" not in messages, messages
+    assert_stored(site, {"latest": "-> 8", "was-file": "-> 11", "c": "9\n",
+                         "target": "-> 10"})
+
+
+def test_changes_of_links_leave_later_files(site):
+    """The job lists the names first, and does not see them change."""
+    names = ["new", "latest", "was-file", "target", "removed", "replaced"]
+    status, messages = site.job.run(
+        """ls out >&2; echo 1 >out/was-file
+        for name in latest moved removed replaced; do ln -s 1 out/$name; done
+        sync_; theirs
+        ln -s 2 out/new; ln -s 3 out/tmp; move out/tmp out/latest
+        ln -s 4 out/tmp; move out/tmp out/was-file; move out/moved out/target
+        echo 5 >out/tmp; move out/tmp out/replaced; rm out/removed""",
+        lambda: [site.put(name) for name in names])
+    assert_stored(site, dict.fromkeys(names, THEIRS) | {
+        "new.conflict": "-> 2", "latest.conflict": "-> 3",
+        "was-file.conflict": "-> 4", "target.conflict": "-> 1",
+        "replaced.conflict": "5\n"})
+    assert status == 125 and "new.conflict-" in messages, messages
+
+
+def test_an_old_worker_gets_no_condition_for_links(cluster, workdir):
+    old, why = released.program(released.PREVIOUS)
+    if not old:
+        pytest.skip(why)
+    new, cluster.program = cluster.program, old
+    master = cluster.master_node(listen="127.0.0.1:%d" % free_ports(1)[0])
+    cluster.worker_node("old")
+    cluster.program = new
+    master.kill()
+    master.start("master", "--set", "master.listen=" + cluster.master)
+    cluster.admin("upgrade finalize")
+    site = Directory(new, workdir)
+    cluster.fs("mount", "--writable", "/m", site.top.as_uri())
+    cluster.wait_workers(1)
+    at = pathlib.Path(cluster.fuse_node("f", "-o", "writable").at("m"))
+    for name in "latest", "latest", "removed", "replaced":
+        (at / "tmp").symlink_to(name)
+        (at / "tmp").rename(at / name)
+        cluster.fs("persist", "/m")
+    (at / "removed").unlink()
+    (at / "tmp").write_text("file")
+    (at / "tmp").rename(at / "replaced")
+    cluster.fs("persist", "/m")
+    assert site.entries() == {"latest": "-> latest", "replaced": "file"}
