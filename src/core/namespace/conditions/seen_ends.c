@@ -95,11 +95,15 @@ static void move_ended(struct namespace *ns, struct expectation *to,
 		       const struct persist_op *s,
 		       const struct persist_op_end *end)
 {
+	/* A later put may be abandoned first, but cannot have run. */
+	const bool is_doubted =
+		from && from->unsure && from->doubted < s->number;
+
 	if (from && from->is_link && !from->unsure && end->version.len) {
 		decide_link(ns, to, s);
 	} else if (!from || from->kind == REQUIRES_NOTHING ||
 		   (end->version.len &&
-		    (from->unsure || expectation_is(ns, from, end->was)))) {
+		    (is_doubted || expectation_is(ns, from, end->was)))) {
 		decide(ns, to, s, REQUIRES_NOTHING, end->version);
 	} else if (end->version.len || from->kind == REQUIRES_VERSION) {
 		decide(ns, to, s, from->kind, expectation_version(ns, from));
