@@ -813,6 +813,11 @@ void http_call_retry(struct http_call *c)
 	if (c->throttled && http_call_take_refusal(c))
 		return;
 	if (http_call_is_exhausted(c)) {
+		/* Its owner repeats it, after checking its condition again. */
+		if (c->max_attempts == 1 && c->refusals != &c->own_refusals) {
+			metric_add(METRIC_ufs_retries, 1);
+			warn_retry(c, 0);
+		}
 		err_set(&c->err, c->err.code, "%s (%u attempts)", c->err.msg,
 			c->attempt);
 		http_call_end(c, c->err.code);
