@@ -233,7 +233,6 @@ def test_an_overwrite_destroys_no_later_file(job):
     assert (job.source / "f").read_text() == "ours\n"
 
 
-@full
 def test_a_conflict_fails_a_run_that_has_removed_the_file(job):
     job.run("echo ours >data/f; echo theirs >source/f; $0 fs persist data; "
             "rm data/f.conflict-*", *HELD, status=125)

@@ -257,7 +257,8 @@ def test_a_rename_mixes_no_contents(cluster, node, source_stays):
         if not source_stays:
             s3.delete("a")
         (top / "a").rename(top / "b")
-        cluster.fs("persist", "/d")
+        persisted = cluster.fs("persist", "/d", check=False)
+        assert persisted.returncode == (0 if source_stays else 1)
         with contextlib.suppress(*[] if source_stays else [OSError]):
             assert os.pread(f.fileno(), 1, size - 1) == b"a"
     if not source_stays:

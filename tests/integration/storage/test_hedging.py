@@ -48,7 +48,7 @@ def is_part(number):
 
 def test_reads_lookups_and_pages_are_hedged(cluster, s3):
     names = fill(s3, 2100)
-    top = mount(cluster, s3, *PATIENT)
+    top = mount(cluster, s3, *PATIENT, writable=False)
     for missing in False, True:
         name = "missing" if missing else names[-1]
         seen = hold_first(s3, lambda q, name=name: name in (

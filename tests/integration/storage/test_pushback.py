@@ -32,9 +32,11 @@ def cdn():
         yield server
 
 
-def mount(cluster, s3, *options, path=""):
+def mount(cluster, s3, *options, path="", writable=True):
+    """The root of a writable mount is listed in the background."""
     cluster.start("-o", "writable")
-    cluster.mount_s3("/d", s3.name, s3.endpoint + path, "--writable",
+    cluster.mount_s3("/d", s3.name, s3.endpoint + path,
+                     *["--writable"] * writable,
                      *(w for o in options for w in ("--option", o)))
     return pathlib.Path(cluster.at("d"))
 
@@ -180,9 +182,18 @@ def count_ranges(s3):
                for q in s3.requests)
 
 
+def await_root_listing(s3, names):
+    """Lets the background listing ask for its last page, and forgets it."""
+    token = names[-1001].encode().hex()
+    acached.wait_for("the root's last page", lambda: any(
+        q.query.get("continuation-token") == token for q in list(s3.requests)))
+    s3.requests.clear()
+
+
 def test_a_huge_directory_is_listed_in_ranges(cluster, s3):
     names = fill(s3, 25000)
     top = mount(cluster, s3, "acached.links-and-dirs=true")
+    await_root_listing(s3, names)
     assert os.listdir(top) == names
     assert count_ranges(s3) and count(s3, "list") <= 1 + 25 * 1.3
     s3.requests.clear()
@@ -204,7 +215,7 @@ def hold_page(s3, number):
 
 def test_a_page_that_was_fetched_ahead_undoes_no_newer_lookup(cluster, s3):
     names = fill(s3, 20000)
-    top = mount(cluster, s3, "s3.timeout=120")
+    top = mount(cluster, s3, "s3.timeout=120", writable=False)
     go = hold_page(s3, 7)
     with concurrent.futures.ThreadPoolExecutor() as pool:
         listing = pool.submit(cluster.fs, "loadMetadata", "/d")
@@ -221,8 +232,9 @@ def test_a_page_that_was_fetched_ahead_undoes_no_newer_lookup(cluster, s3):
 
 @pytest.mark.full
 def test_a_master_stops_with_an_abandoned_listing(cluster, s3):
-    fill(s3, 20000)
+    names = fill(s3, 20000)
     mount(cluster, s3, "s3.timeout=120")
+    await_root_listing(s3, names)
     go, ranges = hold_page(s3, 7), []
     hold, end = s3.before, threading.Event()
 

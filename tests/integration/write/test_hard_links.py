@@ -344,6 +344,12 @@ def test_s3_gets_one_object_per_name_through_copies(clusters, bucket):
     s3 = OverS3(clusters(), bucket)
     body = random.Random(1).randbytes(MIB)
     bucket.put("theirs", body)
+    # The first overwrite finds out how this server wants an ETag quoted.
+    for content in b"1", b"2":
+        put(s3.at("first"), content)
+        s3.persist()
+    os.unlink(s3.at("first"))
+    s3.persist()
     # must_cache defers all persisting, however slow this machine is.
     s3.cluster.fs("setWriteType", "/", "must_cache")
     with s3.costs(puts=1):
