@@ -430,6 +430,23 @@ static void a_moved_link_gets_a_conflict_name(void **state ATTR_UNUSED)
 	namespace_check(t.ns);
 }
 
+/* The abandoned exclusive put cancels the second delete, but not the first. */
+static void a_cancelled_delete_hides_no_earlier_one(void **state ATTR_UNUSED)
+{
+	struct persist_op_end put = { .result = PERSIST_OP_ABANDONED };
+
+	remove_entry("/m/f", REMOVE_FILE, 0);
+	APPLY(0, create, .at = at("/m/f"), .mode = S_IFREG | 0644,
+	      .exclusive = true);
+	claim_all();
+	put.step = persist_ops_totals(t.ns).made;
+	remove_entry("/m/f", REMOVE_FILE, 0);
+	APPLY(0, persist, .ends = { &put, 1 });
+	assert_string_equal(pending_ops(), "delete f; ");
+	write_file("/m/f", 1);
+	assert_string_equal(last_condition(), "1");
+}
+
 static void an_overtaken_delete_decides_nothing(void **state ATTR_UNUSED)
 {
 	struct persist_op_end put = { .version = bytes("2") };
@@ -504,6 +521,7 @@ TEST_MAIN(SEEN_TEST(a_lone_writer_meets_each_condition),
 	  SEEN_TEST(a_link_expects_any_link_afterwards),
 	  SEEN_TEST(an_abandoned_link_may_have_arrived),
 	  SEEN_TEST(a_moved_link_gets_a_conflict_name),
+	  SEEN_TEST(a_cancelled_delete_hides_no_earlier_one),
 	  SEEN_TEST(an_overtaken_delete_decides_nothing),
 	  SEEN_TEST(a_check_corrects_only_what_it_has_compared),
 	  SEEN_TEST(awaited_and_unchecked_changes_have_none),

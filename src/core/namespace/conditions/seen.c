@@ -283,9 +283,9 @@ void seen_op_release(struct namespace *ns, const struct persist_op *s)
 	expectation_hold(ns, source);
 	if (target)
 		expectation_at(ns, target)->writers -= op_writes(s);
+	seen_unvacate(ns, s);
 	seen_link(ns, SEEN_TARGET, s->number, 0);
 	seen_link(ns, SEEN_SOURCE, s->number, 0);
-	seen_unvacate(ns, s);
 	release_if_idle(ns, target);
 	release_if_idle(ns, source);
 }

@@ -18,7 +18,9 @@ struct seen_entry {
 	uint64_t op;   /* for SEEN_VACATED */
 	uint32_t next; /* in its bucket */
 	uint32_t expectation;
-	uint8_t by; /* enum seen_key */
+	uint32_t
+		others; /* for SEEN_VACATED: further operations that share it */
+	uint8_t by;     /* enum seen_key */
 };
 
 uint32_t expectation_new(struct namespace *ns, uint8_t kind)
@@ -185,24 +187,38 @@ void seen_link(struct namespace *ns, enum seen_key by, uint64_t key,
 	seen_insert(ns, by, key, ref, 0);
 }
 
+/* Returns the place of the link from the operation's path to `ref`, or NULL. */
+static uint32_t *vacated_place(const struct namespace *ns,
+			       const struct persist_op *s, uint32_t ref)
+{
+	FOR_EACH_PLACE (at, ns, SEEN_VACATED, s->node)
+		if (seen_entry_at(ns, *at)->expectation == ref)
+			return at;
+	return NULL;
+}
+
 void seen_vacate(struct namespace *ns, const struct persist_op *s, uint32_t ref)
 {
+	uint32_t *at = vacated_place(ns, s, ref);
+	const uint32_t others = at ? seen_entry_at(ns, *at)->others + 1 : 0;
+
 	expectation_hold(ns, ref);
-	FOR_EACH_PLACE (at, ns, SEEN_VACATED, s->node)
-		if (seen_entry_at(ns, *at)->expectation == ref) {
-			seen_remove(ns, at);
-			break;
-		}
+	if (at)
+		seen_remove(ns, at);
 	seen_insert(ns, SEEN_VACATED, s->node, ref, s->number);
+	seen_entry_at(ns, *vacated_place(ns, s, ref))->others = others;
 }
 
 void seen_unvacate(struct namespace *ns, const struct persist_op *s)
 {
-	FOR_EACH_PLACE (at, ns, SEEN_VACATED, s->node)
-		if (seen_entry_at(ns, *at)->op == s->number) {
-			seen_remove(ns, at);
-			break;
-		}
+	const enum seen_key by =
+		s->kind == PERSIST_OP_DELETE ? SEEN_TARGET : SEEN_SOURCE;
+	uint32_t *at = vacated_place(ns, s, seen_find(ns, by, s->number));
+
+	if (at && seen_entry_at(ns, *at)->others)
+		seen_entry_at(ns, *at)->others--;
+	else if (at)
+		seen_remove(ns, at);
 }
 
 uint64_t seen_vacated_by(const struct namespace *ns, uint32_t node)

@@ -61,7 +61,8 @@ uint32_t seen_find(const struct namespace *ns, enum seen_key by, uint64_t key);
 /* Replaces a link, or removes it if `ref` is 0.  Not for SEEN_VACATED. */
 void seen_link(struct namespace *ns, enum seen_key by, uint64_t key,
 	       uint32_t ref);
-/* These add and remove the SEEN_VACATED link for the operation's path. */
+/* These add and remove the operation's share of the SEEN_VACATED link for its
+ * path.  It must still have its other links. */
 void seen_vacate(struct namespace *ns, const struct persist_op *s,
 		 uint32_t ref);
 void seen_unvacate(struct namespace *ns, const struct persist_op *s);
