@@ -13,7 +13,7 @@ import acached
 from measure import in_turns, medians
 from network_cases import PROGRAMS
 from report import Figures
-from settle import settle
+from settle import settle, wait_until_idle
 from systems import RELEASES, Crt, available
 from world import MIB, remove
 
@@ -51,7 +51,7 @@ def with_crt(world, system, case, data):
            "bucket": data.bucket, "listing": data.list,
            "ca_file": world.server.authority.file}
     files = {"names": data.names, "size": data.size}
-    settle(world, system)
+    settle(world, system, data.bytes)
     if case == SAVE:
         steps = [call(world, "save", top=top, **files),
                  call(world, "crt", system.command, **how,
@@ -72,7 +72,7 @@ def with_acached(world, system, case, data):
         "--set=worker.loops=%d" % LOOPS, "--set=fuse.loops=%d" % LOOPS,
         "--option", "s3.ca-file=" + world.server.authority.file)
     os.listdir(system.top)
-    settle(world, system)
+    settle(world, system, data.bytes)
     cpu, threads = sum(system.cpu().values()), thread_seconds(system)
     if case == SAVE:
         job = call(world, "save", top=system.top, names=[system.mark],
@@ -83,7 +83,7 @@ def with_acached(world, system, case, data):
     else:
         job = call(world, "stream", tops=[system.top], names=data.names,
                    size=data.size)
-    settle(world, system)
+    wait_until_idle(world, system)
     threads = thread_seconds(system) - threads
     return job["seconds"], {
         "CPU us": sum(system.cpu().values()) - cpu + job["cpu"],

@@ -16,7 +16,7 @@ import slow_motion
 from measure import RAW, in_turns, medians, pick, ratio, target
 from report import Figures
 from s3_model import REAL
-from settle import settle
+from settle import USUAL_DATA_BYTES, settle
 from systems import (CLIENTS, RELEASE, RELEASES, Acached, Crt, Geesefs, JuiceFS,
                      Raw, available, released_name)
 
@@ -79,8 +79,9 @@ GROUPS = {
                              cases.BesideUpload, SLOW_LINK, OLD, 1.5, WAIT),
         "heads": Row("2 MiB of each of 20 files", cases.WasteOfHeads,
                      REAL.but(slow=4), OLD, 1.5, FETCHED),
+        # Ten times the tensors, which have 16 MiB each.
         "tensors": Row("6 of a model's 64 tensors", cases.WasteOfTensors,
-                       REAL.but(slow=10), OLD, 1.5, FETCHED),
+                       REAL.but(slow=10), None, 10 * 6 * 16, FETCHED),
         "first-head": Row("2 MiB of a job's first file", cases.WasteOfOneHead,
                           REAL.but(slow=4), None, 12, FETCHED)},
     "far": variants("far", "200 ms away", FAR),
@@ -113,7 +114,7 @@ def run_once(world, workload, system):
         if mounts:
             workload.start(system)
         if model.slow == 1:
-            settle(world, system)
+            settle(world, system, max(workload.data.bytes, USUAL_DATA_BYTES))
         began = time.monotonic()
         with slow_motion.Traffic(world.relay) as traffic:
             figure = (workload.mounted(system, traffic) if mounts else

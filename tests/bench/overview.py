@@ -1,7 +1,8 @@
 """Benchmarks the tasks that users choose a cache by, for the README.
 
 All run in real time, and every system has the same number of rounds.
-doc/development/benchmarks.md describes them."""
+doc/development/benchmarks.md describes them.  --rows selects tasks by their
+names in CASES."""
 
 import json
 import sys
@@ -17,7 +18,7 @@ from measure import in_turns, medians, rate, target
 from network_cases import PROGRAMS
 from readtree import files_of
 from report import LEAST_S, Figures
-from settle import settle
+from settle import touch_memory, wait_until_idle
 from world import MIB, DataSet, drop_pages_below
 
 TITLE = "The tasks of the README"
@@ -27,13 +28,27 @@ SYSTEMS = (systems.Native, *systems.RELEASES, systems.JuiceFS, systems.MountS3,
            systems.Geesefs)
 TENSORS = 32  # in each shard
 WRITERS = 8
+IN_ORDER_LIMIT_S = 10
+# name: its rows
+CASES = {"small-files": ("small files, first epoch",
+                         "small files, later epoch"),
+         "in-order": ("small files in order",),
+         "webdataset": ("shards, first epoch", "shards, later epoch"),
+         "sweep": ("a sweep of 8 jobs, a mountpoint each",),
+         "shared-sweep": ("a sweep of 8 jobs on one mountpoint",),
+         "model": ("loading a model",),
+         "parquet": ("reading Parquet",),
+         "save": ("saving a checkpoint until the job goes on",),
+         "store": ("saving a checkpoint until it is stored",),
+         "small-writes": ("writing small files",)}
+ORDER = [case for cases in CASES.values() for case in cases]
 
 
 class Task:
     """Each of `cases` is one call of seconds(), on the same cache."""
 
-    def __init__(self, world, *cases):
-        self.world, self.cases = world, cases
+    def __init__(self, world, name):
+        self.world, self.name, self.cases = world, name, CASES[name]
 
     def classes(self) -> list[type]:
         return systems.available(self.world, SYSTEMS)
@@ -45,7 +60,10 @@ class Task:
 
     def call(self, function, **arguments):
         return self.world.ask(sys.executable, "-B", PROGRAMS, function,
-                              json.dumps(arguments))["seconds"]
+                              json.dumps(arguments))
+
+    def data_bytes(self) -> int:
+        return self.data.bytes
 
     def start(self, system):
         system.start(self.data)
@@ -55,17 +73,18 @@ class Task:
         earlier one."""
         self.start(system)
         for i, case in enumerate(self.cases):
-            settle(self.world, system)
+            wait_until_idle(self.world, system)
             if i:
                 acached.forget_pages(system.top, self.data.names)
             for top in system.stores():
                 drop_pages_below(top)
+            touch_memory(self.world, self.data_bytes())
             yield self.row(system, case, self.seconds(system))
 
 
 class Epochs(Task):
-    def __init__(self, world, formats, workload, *cases):
-        super().__init__(world, *cases)
+    def __init__(self, world, name, formats, workload):
+        super().__init__(world, name)
         self.formats, self.workload = formats, workload
 
     def epoch(self, top, **more):
@@ -84,6 +103,28 @@ class Epochs(Task):
         return got["seconds"]
 
 
+class InOrder(Task):
+    """A system that waits for each file would take minutes over all rounds."""
+
+    def create(self) -> None:
+        sizes = self.world.sizes
+        self.data = self.world.data(
+            BUCKET, ["samples/%05d.bin" % i
+                     for i in range(sizes.latency_files // 4)],
+            lambda d: d.make(sizes.file_bytes))
+
+    def seconds(self, system: systems.System) -> float:
+        got = self.call("read_in_order", top=system.top, folder="samples",
+                        limit_s=IN_ORDER_LIMIT_S)
+        assert got["files"] == len(self.data.names), "the listing is wrong"
+        self.extrapolated_s = got["extrapolated s"]
+        return got["seconds"] + self.extrapolated_s
+
+    def row(self, system: systems.System, case: str, seconds: float) -> dict:
+        return {**super().row(system, case, seconds),
+                "extrapolated s": self.extrapolated_s}
+
+
 class Model(Task):
     def create(self):
         self.data = self.world.data(
@@ -92,7 +133,7 @@ class Model(Task):
 
     def seconds(self, system):
         return self.call("load_model", top=system.top, names=self.data.names,
-                         tensor=self.data.size // TENSORS)
+                         tensor=self.data.size // TENSORS)["seconds"]
 
 
 class SharedSweep(Task):
@@ -129,7 +170,7 @@ class Writing(Task):
     def start(self, system):
         system.start_writable()
 
-    def saved_bytes(self) -> int:
+    def data_bytes(self) -> int:
         return 2 * self.world.sizes.big_mb * MIB
 
     def save(self, system: systems.System, syncs: bool) -> tuple[float, float]:
@@ -137,7 +178,7 @@ class Writing(Task):
         server = self.world.relay
         with server.behaving(server.model.but(discards=True)):
             stalled = self.call("save", top=system.top, names=["last.pt"],
-                                size=self.saved_bytes(), syncs=syncs)
+                                size=self.data_bytes(), syncs=syncs)["seconds"]
             began = time.monotonic()
             system.write_back()
             return stalled, time.monotonic() - began
@@ -159,7 +200,7 @@ class Checkpoint(Writing):
         before = self.world.relay.uploaded()
         seconds = sum(self.save(system, syncs=True))
         assert not system.cold or self.world.relay.uploaded() >= \
-            before + self.saved_bytes(), "the checkpoint is not stored"
+            before + self.data_bytes(), "the checkpoint is not stored"
         return seconds
 
 
@@ -168,24 +209,26 @@ class SmallWrites(Writing):
         found = super().classes()
         return found + [systems.AsyncClose] * (systems.Acached in found)
 
+    def data_bytes(self) -> int:
+        return self.world.sizes.latency_files * self.world.sizes.file_bytes
+
     def seconds(self, system):
         sizes = self.world.sizes
         return self.call("write_files", top=system.top, threads=WRITERS,
-                         count=sizes.latency_files, size=sizes.file_bytes)
+                         count=sizes.latency_files,
+                         size=sizes.file_bytes)["seconds"]
 
 
 def tasks(world, formats):
-    return [Epochs(world, formats, "pictures", "small files, first epoch",
-                   "small files, later epoch"),
-            Epochs(world, formats, "WebDataset", "shards, first epoch",
-                   "shards, later epoch"),
-            Sweep(world, "a sweep of 8 jobs, a mountpoint each"),
-            SharedSweep(world, "a sweep of 8 jobs on one mountpoint"),
-            Model(world, "loading a model"),
-            Epochs(world, formats, "pyarrow", "reading Parquet"),
-            Stall(world, "saving a checkpoint until the job goes on"),
-            Checkpoint(world, "saving a checkpoint until it is stored"),
-            SmallWrites(world, "writing small files")]
+    found = [Epochs(world, "small-files", formats, "pictures"),
+             InOrder(world, "in-order"),
+             Epochs(world, "webdataset", formats, "WebDataset"),
+             Sweep(world, "sweep"), SharedSweep(world, "shared-sweep"),
+             Model(world, "model"),
+             Epochs(world, "parquet", formats, "pyarrow"),
+             Stall(world, "save"), Checkpoint(world, "store"),
+             SmallWrites(world, "small-writes")]
+    return [task for task in found if task.name in (world.sizes.rows or CASES)]
 
 
 def bench(world):

@@ -32,7 +32,12 @@ def lines(result):
 
 
 def seconds(row):
-    return "%.*f" % (1 + (row["seconds"] < 1), row["seconds"]) if row else "–"
+    """A time that is partly extrapolated is marked as approximate."""
+    if not row:
+        return "–"
+    if row.get("extrapolated s"):
+        return "about %.0f" % row["seconds"]
+    return "%.*f" % (1 + (row["seconds"] < 1), row["seconds"])
 
 
 def name_of(row):

@@ -149,9 +149,11 @@ def merged(earlier, result):
     if any(earlier[k] != result[k] for k in ("commit", "size", "rounds")):
         return result
     cases = {r["case"] for r in result["rows"]}
-    return {**result,
-            "rows": [r for r in earlier["rows"] if r["case"] not in cases] +
-            result["rows"],
+    rows = [r for r in earlier["rows"] if r["case"] not in cases] + \
+        result["rows"]
+    if order := result.get("order"):
+        rows.sort(key=lambda r: order.index(r["case"]))
+    return {**result, "rows": rows,
             "targets": [t for t in earlier["targets"]
                         if t["row"].get("case") not in {None, *cases}] +
             result["targets"],

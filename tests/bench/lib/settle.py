@@ -1,11 +1,15 @@
-"""Waits until earlier work no longer disturbs the next measurement."""
+"""Keeps earlier work from disturbing the next measurement."""
 
+import contextlib
+import mmap
 import os
 import time
 
 INTERVAL_S = 0.04
 PATIENCE_S = 3
 IDLE = 0.1  # the share of a core, or of the disk's time, that counts as idle
+BUFFER_BYTES = 512 << 20  # what a system and its reader may allocate
+USUAL_DATA_BYTES = 512 << 20
 
 # Columns of /sys/dev/block/*/stat (Documentation/block/stat.rst of Linux).
 IN_FLIGHT, BUSY_MS, FLUSHES = 8, 9, 15
@@ -33,7 +37,7 @@ def is_idle(world, system):
         now - then <= IDLE * INTERVAL_S for now, then in zip(busy_s(), before))
 
 
-def settle(world, system):
+def wait_until_idle(world, system):
     """Writes all dirty pages, and waits until the system and the disk are idle.
     The disk stays busy after a sync while it discards the blocks of deleted
     files.  A tiny run does not wait, since other tests run beside it."""
@@ -43,3 +47,27 @@ def settle(world, system):
     deadline = time.monotonic() + PATIENCE_S
     while not is_idle(world, system) and time.monotonic() < deadline:
         pass
+
+
+def touch_memory(world, data_bytes):
+    """Touches and frees the memory for a pass, which may have its data in the
+    page cache twice: for the mountpoint and for the cache's disk.
+
+    A virtual machine returns free pages to its host within seconds, and pays
+    several times as much for their next use.  A system's time would otherwise
+    depend on what ran before it.  Only free memory is taken, so no cached page
+    is evicted."""
+    if world.size == "tiny":
+        return
+    pages = min((2 * data_bytes + BUFFER_BYTES) // mmap.PAGESIZE,
+                os.sysconf("SC_AVPHYS_PAGES") // 2)
+    with mmap.mmap(-1, pages * mmap.PAGESIZE, mmap.MAP_PRIVATE) as memory:
+        with contextlib.suppress(OSError):  # Huge pages only save time.
+            memory.madvise(mmap.MADV_HUGEPAGE)
+        memory[::mmap.PAGESIZE] = bytes(pages)
+
+
+def settle(world, system, data_bytes=USUAL_DATA_BYTES):
+    """Prepares the machine for a pass that reads or writes `data_bytes`."""
+    wait_until_idle(world, system)
+    touch_memory(world, data_bytes)

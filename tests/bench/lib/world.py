@@ -44,7 +44,7 @@ SIZES = {name: {n: of[i] for n, of in {
     "latency_files": (2000, 1000, 40),
     # one big file
     "big_mb": (512, 256, 16), "random_reads": (2000, 2000, 100),
-    # for `datapath` and `network`: which rows; none means all
+    # for `datapath`, `network` and `overview`: which rows; none means all
     "rows": ((), (), ()),
     # for `datapath`: a host's memory, a data set
     "memory_mb": (512, 256, 256),

@@ -64,6 +64,21 @@ def stream(tops, names, size, threads=1):
     in_threads(threads, read, [(top, name) for top in tops for name in names])
 
 
+def read_in_order(top, folder, limit_s):
+    """Lists a folder, and reads its files by name.  After `limit_s` it stops,
+    and reports the time that the other files would take at the same rate."""
+    yield
+    names = sorted(os.listdir(os.path.join(top, folder)))
+    began = time.monotonic()
+    for done, name in enumerate(names, 1):
+        with open(os.path.join(top, folder, name), "rb") as f:
+            check(os.path.join(folder, name), 0, f.read())
+        if (seconds := time.monotonic() - began) >= limit_s:
+            break
+    yield {"files": len(names),
+           "extrapolated s": seconds / done * (len(names) - done)}
+
+
 def load_model(top, names, tensor, every=1):
     """Maps each shard, and touches the pages of its tensors.  A file has them
     in the order of their names, and a program asks for them by number."""
@@ -186,16 +201,16 @@ def thread_seconds():
 
 def main(function, arguments):
     """A function prepares itself up to its first `yield`, and is timed up to
-    its second one or its end."""
+    its second one or its end.  The second may have further fields to print."""
     steps = globals()[function](**json.loads(arguments))
     next(steps)
     threads = thread_seconds()
     began, cpu = time.monotonic(), time.process_time()
-    next(steps, None)
+    more = next(steps, None) or {}
     print(json.dumps({
         "seconds": time.monotonic() - began, "cpu": time.process_time() - cpu,
-        "busiest": max((thread_seconds() - threads).values(), default=0)}),
-        flush=True)
+        "busiest": max((thread_seconds() - threads).values(), default=0),
+        **more}), flush=True)
 
 
 if __name__ == "__main__":

@@ -166,12 +166,18 @@ def test_real_libraries_are_compared_with_direct_s3(tmp_path):
 def test_the_overview_has_each_task_under_an_ordinary_account(tmp_path):
     result = run_tiny("overview", tmp_path, "--published")
     for system in "acached", "native":
-        assert len(rows_of(result, system=system)) == 11
+        assert len(rows_of(result, system=system)) == 12
     ours = rows_of(result, system="acached")
     assert all(r["uid"] for r in ours)
     assert sum("checkpoint" in r["case"] for r in ours) == 2
     deferred, = rows_of(result, system="acached (async_close)")
     assert deferred["case"] == "writing small files"
+
+    again = run_tiny("overview", tmp_path, "--published", "--rows", "in-order")
+    assert [r["case"] for r in again["rows"] if r not in result["rows"]] == \
+        ["small files in order"] * 2
+    assert [r["case"] for r in rows_of(again, system="acached")] == \
+        [r["case"] for r in ours]
 
 
 def test_the_second_wave_of_a_sweep_fetches_nothing(tmp_path):

@@ -2,7 +2,9 @@
 
 import json
 import os
+import pathlib
 import re
+import runpy
 import types
 from xml.etree import ElementTree
 
@@ -70,6 +72,42 @@ def test_the_headline_judges_the_best_rival(rivals, cells):
     result = overview("later epoch", acached=(4, 4, 4.1), native=(1,), **rivals)
     assert bench_module("headline").table([result]).splitlines()[-1] == \
         "| later epoch | 4.0 | %s |" % cells
+
+
+def test_the_headline_marks_an_extrapolated_time():
+    result = overview("in order", acached=(1,), geesefs=(35.2,))
+    result["rows"][1]["extrapolated s"] = 25.1
+    headline = bench_module("headline")
+    assert "| 1.0 | about 35 (geesefs) |" in headline.table([result])
+    assert ">about 35 geesefs<" in headline.chart(result)
+
+
+def test_a_slow_reader_in_order_is_stopped_and_extrapolated(tmp_path):
+    transfers = runpy.run_path(bench_module("network_cases").PROGRAMS)
+    (tmp_path / "d").mkdir()
+    for name in "abc":
+        (tmp_path / "d" / name).write_text("wrong")
+
+    def read(limit_s, checked):
+        function = transfers["read_in_order"]
+        function.__globals__["check"] = lambda name, *_: checked.append(name)
+        return list(function(tmp_path, "d", limit_s))[-1]
+
+    whole, part = [], []
+    assert read(3600, whole) == {"files": 3, "extrapolated s": 0}
+    assert read(0, part)["extrapolated s"] > 0
+    assert (whole, part) == (["d/a", "d/b", "d/c"], ["d/a"])
+
+
+def test_the_memory_for_a_pass_is_touched_and_freed(monkeypatch):
+    settle = bench_module("settle")
+    monkeypatch.setattr(settle, "BUFFER_BYTES", 0)
+    pathlib.Path("/proc/self/clear_refs").write_text("5")  # resets the peak
+    settle.touch_memory(types.SimpleNamespace(size="full"), 32 << 20)
+    peak_kib, now_kib = map(int, re.findall(
+        r"Vm(?:HWM|RSS):\s*(\d+)",
+        pathlib.Path("/proc/self/status").read_text()))
+    assert peak_kib - now_kib > 48 << 10
 
 
 def test_a_published_cell_has_one_figure_and_no_unit():
@@ -146,6 +184,8 @@ def test_some_rows_are_added_to_those_of_the_same_commit():
     again = publish.merged(both, result("a", 3))
     assert [r["figure"] for r in again["rows"]] == [2, 3]
     assert len(again["targets"]) == 2
+    ordered = publish.merged(both, {**result("a", 3), "order": ["a", "b"]})
+    assert [r["figure"] for r in ordered["rows"]] == [3, 2]
     assert len(publish.merged(both, result("c", 4, "other"))["rows"]) == 1
 
 
