@@ -7,9 +7,10 @@
  * without quotes on a PUT; Swift and Aliyun answer NotImplemented.
  *
  * Some servers answer with status 400, and Amazon denies If-Match to those who
- * may not read the object.  After such a response a lenient condition is
- * checked only by a HEAD.  If the request then succeeds, the header was the
- * cause, and later requests omit it.
+ * may not read the object.  After such a response the condition is checked only
+ * by a HEAD.  If the request then succeeds, the header was probably the cause,
+ * and later lenient conditions omit it.  Any other condition always tries the
+ * header first, and fails if the HEAD does.
  */
 #include <errno.h>
 #include <stdio.h>
@@ -65,9 +66,8 @@ static void publish_choose_header(struct s3_write *x)
 {
 	struct http_publish *p = &x->http.publish;
 
-	p->omitted = x->s3->no_conditions[x->publisher] ||
-		     (x->http.w->condition.lenient &&
-		      (x->suspect || *publish_rejection(x)));
+	p->omitted = x->s3->no_conditions[x->publisher] || x->suspect ||
+		     (x->http.w->condition.lenient && *publish_rejection(x));
 	p->enforced = s3_config_is_amazon(&x->s3->config) && !p->omitted;
 }
 
@@ -123,8 +123,9 @@ bool s3_condition_is_suspect(struct http_step *s, int code)
 	const int status = s3_step_of(s)->call.http.req.answer.status;
 	const bool if_match = http_step_field(s, "If-Match") != NULL;
 
-	if (!s->write->w->condition.lenient || s->upload.unsure ||
-	    !(if_match || http_step_field(s, "If-None-Match")))
+	if (s->upload.unsure ||
+	    !(if_match || http_step_field(s, "If-None-Match")) ||
+	    (status != 400 && !s->write->w->condition.lenient))
 		return false;
 	if (status == 404)
 		return if_match && s3_step_refused(s, "NoSuchKey");

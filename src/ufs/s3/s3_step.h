@@ -18,8 +18,8 @@ struct s3_write {
 	struct s3 *s3;
 	const char *target; /* the path of the object being created */
 	enum s3_publisher publisher;
-	/* While the request is repeated without its lenient condition: the flag
-	 * in struct s3 that its success sets.  Otherwise NULL. */
+	/* While the request is repeated without its condition: the flag in
+	 * struct s3 that its success sets.  Otherwise NULL. */
 	bool *suspect;
 
 	/* for a multipart upload */
@@ -189,8 +189,8 @@ void s3_recognize(struct ufs *u, struct ufs_write *w, ufs_written_fn done);
  * condition. */
 void s3_step_publishes(struct http_step *s);
 void s3_publish_sent(struct http_step *s, int code);
-/* Whether the step may have failed only because of the header of a lenient
- * condition: the target has vanished, or the server rejects the header. */
+/* Whether the step may have failed only because of its condition's header: the
+ * server rejects that, or the target of a lenient condition has vanished. */
 bool s3_condition_is_suspect(struct http_step *s, int code);
 /* Adds the tag of a tagged write to the new object's metadata. */
 void s3_step_add_tag(struct http_step *s);

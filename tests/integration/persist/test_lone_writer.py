@@ -139,6 +139,35 @@ def test_a_head_replaces_a_rejected_header(job, s3, header):
     assert s3.get("raced") == b"theirs"
 
 
+def test_mv_is_stored_although_its_header_is_rejected(job, s3):
+    """mv and `set -C` require a free name."""
+    refuse(s3, header=(400, "InvalidArgument"))
+    before_first_write(s3, "raced", lambda: s3.put("raced", b"theirs"))
+    status, messages = job.run("""ls out >&2; mv out/old out/moved
+        echo 1 >out/tmp; mv out/tmp out/new; mv out/gone out/raced
+        head -c %d /dev/zero >out/tmp; mv out/tmp out/large; sync_
+        set -C; echo 2 >out/exclusive""" % LARGE)
+    assert status == 125 and WARNING not in messages, messages
+    assert stored(s3) == {
+        "moved": b"first", "new": b"1\n", "exclusive": b"2\n",
+        "large": bytes(LARGE), "raced": b"theirs", "raced.conflict": b"first"}
+
+
+def test_an_explicit_condition_always_tries_its_header(job, s3):
+    """A passing fault looks like a rejection of the header."""
+    faults = [S3Error(400, "InvalidArgument")]
+
+    def fail_once(q):
+        if q.operation == "put" and faults:
+            raise faults.pop()
+    s3.before = fail_once
+    status, messages = job.run(
+        "echo 1 >out/plain; sync_; set -C; echo 2 >out/exclusive")
+    assert status == 0 and not faults, messages
+    assert [q.is_conditional() for q in s3.requests
+            if (q.operation, q.key) == ("put", "exclusive")] == [True]
+
+
 def test_the_header_replaces_a_denied_head(job, s3):
     refuse(s3, head=True)
     before_first_write(s3, "raced", lambda: s3.put("raced", b"theirs"))
