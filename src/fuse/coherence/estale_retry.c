@@ -14,6 +14,7 @@ struct retry {
 	char *target;        /* of `found`, if that is a symbolic link */
 	uint64_t writes;     /* the ino that it opens for writing, or 0 */
 	uint64_t writes_until_ms;
+	bool has_missed; /* a name since then, which ends a path's lookups */
 };
 
 /* Thread 0 stands for many concurrent threads, so its last lookup is not
@@ -117,11 +118,25 @@ bool retry_refuse(struct retries *t, pid_t thread, uint64_t node)
 
 	if (!thread)
 		return retry_refuse_shared(t, r, node);
-	if (r && (node == r->refused || node == r->found || node == r->dir))
+	if (r && (node == r->refused || node == r->found || node == r->dir)) {
+		r->has_missed = false; /* Some callers refuse anyway. */
 		return false;
+	}
 	if (r)
 		retry_free(t, r);
 	retry_new(t, thread)->refused = node;
+	return true;
+}
+
+bool retry_refuse_lookup(struct retries *t, pid_t thread)
+{
+	struct retry *r = retry_find(t, thread);
+
+	if (!thread || (r && !r->has_missed))
+		return false;
+	if (r)
+		retry_free(t, r);
+	retry_new(t, thread);
 	return true;
 }
 
@@ -143,6 +158,7 @@ void retry_note_lookup(struct retries *t, pid_t thread, uint64_t dir,
 		return;
 	r->dir = dir;
 	r->found = node;
+	r->has_missed |= !node;
 	free(r->target);
 	r->target = target.ptr && target.len ? mem_strn(target.ptr, target.len)
 					     : NULL;

@@ -49,6 +49,9 @@ void retries_init(struct retries *t, struct loop *loop);
 /* Returns true if the thread's request for `node` may be answered with ESTALE,
  * and records that it is.  False: this is its last attempt. */
 bool retry_refuse(struct retries *t, pid_t thread, uint64_t node);
+/* The same for a LOOKUP that could succeed.  Returns false if the thread may be
+ * in any retry, as thread 0 always may. */
+bool retry_refuse_lookup(struct retries *t, pid_t thread);
 /* Whether the thread was refused, and its call may not have ended yet. */
 bool retry_is_running(struct retries *t, pid_t thread);
 /* The thread has looked up a name in `dir`.  `node` is 0 if it is missing, and

@@ -20,6 +20,7 @@
 #include "fuse/coherence/stale_node.h"
 #include "fuse/metadata/metadata.h"
 #include "fuse/view/moved_dirs.h"
+#include "fuse/view/moved_files.h"
 #include "fuse/view/name_cache.h"
 #include "runtime/memory/buffer.h"
 #include "runtime/secrets/secret.h"
@@ -208,8 +209,9 @@ static bool put(struct out *o, const char *name, const struct attr *a,
 	size_t n;
 
 	/* A name of an old page may have been renamed or removed here since.  A
-	 * moved directory is left to its lookup. */
+	 * moved entry is left to its lookup. */
 	if (with_attr && !moved_dirs_is_elsewhere(o->r->view, o->r->node, a) &&
+	    !moved_files_needs_retry(o->r->view, o->dir, name, a) &&
 	    (!o->r->env->o.writable ||
 	     leases_is_valid(o->r->view->leases, a->id, o->stamp))) {
 		coherence_entry(o->r->req, o->dir, name, a, o->stamp, &e);

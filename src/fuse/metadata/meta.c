@@ -36,6 +36,23 @@ static enum intent retry_intent(fuse_req_t req, const struct attr *a)
 		       : INTENT_OTHER;
 }
 
+/* Has the kernel repeat a call that may be a rename, and may have found the
+ * same node under its former name (moved_files.h). */
+static bool lookup_refuse(fuse_req_t req, fuse_ino_t parent, const char *name,
+			  const struct attr *a)
+{
+	struct fs_view *view = view_of(req);
+
+	if (!(moved_dirs_has_other_name(view, parent, name, a) ||
+	      moved_files_needs_retry(view, view_id(view, parent), name, a)) ||
+	    !retry_refuse_lookup(&coherence_of(req)->retries,
+				 fuse_req_ctx(req)->pid))
+		return false;
+	leases_invalidate(view->leases, a->id);
+	fuse_reply_err(req, ESTALE);
+	return true;
+}
+
 /* The kernel may not keep that a name is missing: nothing could tell it when
  * the name comes. */
 static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
@@ -44,6 +61,8 @@ static void reply_lookup(fuse_req_t req, fuse_ino_t parent, const char *name,
 	struct fuse_entry_param e = { 0 };
 	struct fs_metadata *meta = meta_of(req);
 
+	if (k->attr.id && lookup_refuse(req, parent, name, &k->attr))
+		return;
 	if (k->attr.id && intent == INTENT_WRITING)
 		coherence_reserve_node(meta->coherence, fuse_req_ctx(req)->pid,
 				       &k->attr);

@@ -22,6 +22,8 @@ struct given_name {
 	uint64_t key;             /* of the last name */
 	uint64_t until_ms;        /* The kernel may use that name until then, */
 	uint64_t others_until_ms; /* and any earlier name until then. */
+	uint64_t given_ms;
+	uint32_t other_names; /* of the file at that time */
 };
 
 struct moved_files {
@@ -51,8 +53,9 @@ static void given_free(struct moved_files *m, struct given_name *g)
 static bool given_has_other(const struct fs_view *view,
 			    const struct given_name *g, uint64_t key)
 {
-	return g && (g->key != key ||
-		     loop_now_ms(view->env->loop) < g->others_until_ms);
+	return g && !g->other_names &&
+	       (g->key != key ||
+		loop_now_ms(view->env->loop) < g->others_until_ms);
 }
 
 static void given_expire(struct moved_files *m, uint64_t now_ms)
@@ -68,7 +71,7 @@ static void given_expire(struct moved_files *m, uint64_t now_ms)
 }
 
 static struct given_name *given_record(struct fs_view *view, fuse_ino_t node,
-				       uint64_t key)
+				       uint64_t key, const struct attr *a)
 {
 	const uint64_t now_ms = loop_now_ms(view->env->loop);
 	struct given_name *g = given_find(view, node);
@@ -86,9 +89,13 @@ static struct given_name *given_record(struct fs_view *view, fuse_ino_t node,
 		*g = (struct given_name){ .node = node, .key = key };
 		map_put(&m->by_node, node, g);
 	}
-	if (g->key != key)
+	if (a->other_names || g->other_names)
+		g->others_until_ms = 0;
+	else if (g->key != key)
 		g->others_until_ms = MAX(g->until_ms, now_ms + RENAME_MS);
 	g->key = key;
+	g->given_ms = now_ms;
+	g->other_names = a->other_names;
 	g->until_ms = now_ms + MIN(view->env->o.ttl_ms, LEASE_MS) + RENAME_MS;
 	list_push_back(&m->all, &g->link);
 	given_expire(m, now_ms);
@@ -112,7 +119,7 @@ static bool file_keeps_node(const struct fs_view *view, const struct attr *a)
 {
 	const struct node *n = nodes_of_file(&view->nodes, attr_ino(a));
 
-	return !S_ISREG(a->mode) || (n && n->write_handle);
+	return !S_ISREG(a->mode) || a->other_names || (n && n->write_handle);
 }
 
 /* A late reply may have an older version than the bound node.  If the table of
@@ -141,15 +148,10 @@ bool moved_files_note(struct fs_view *view, uint64_t dir, const char *name,
 	if (!file_may_move(view, a))
 		return true;
 	g = given_find(view, file_node(view, a));
-	if (a->other_names) {
-		if (g)
-			given_free(view->moved_files, g);
-		return true;
-	}
 	key = name_key(dir, name);
 	if (given_has_other(view, g, key) && !file_keeps_node(view, a))
 		file_bind_new_node(view, a);
-	g = given_record(view, file_node(view, a), key);
+	g = given_record(view, file_node(view, a), key, a);
 	return !given_has_other(view, g, key);
 }
 
@@ -170,4 +172,20 @@ bool moved_files_needs_stand_in(const struct fs_view *view, uint64_t dir,
 	       file_keeps_node(view, a) &&
 	       given_has_other(view, given_find(view, file_node(view, a)),
 			       name_key(dir, name));
+}
+
+/* Programs use several names of a hard-linked file without any rename.  So for
+ * those, only a name counts that the kernel may still use. */
+bool moved_files_needs_retry(const struct fs_view *view, uint64_t dir,
+			     const char *name, const struct attr *a)
+{
+	const struct given_name *g =
+		file_may_move(view, a) && file_keeps_node(view, a)
+			? given_find(view, file_node(view, a))
+			: NULL;
+
+	return g && g->other_names == a->other_names &&
+	       (!a->other_names || loop_now_ms(view->env->loop) - g->given_ms <
+					   view->env->o.ttl_ms + RENAME_MS) &&
+	       g->key != name_key(dir, name);
 }

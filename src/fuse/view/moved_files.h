@@ -13,8 +13,12 @@
  *
  * A file with a write handle must keep its node, and only regular files can get
  * a new one.  For these, the kernel may not cache the new name, and a rename
- * that /proc shows gets a stand-in (moved_dirs.h).  Nothing is recorded for a
- * file with hard links, whose names must lead to one inode.
+ * that /proc shows gets a stand-in (moved_dirs.h).  Hard links get neither a
+ * new node nor a stand-in, because their names must lead to one inode.
+ *
+ * In all remaining cases, the first lookup of the new name gets ESTALE, unless
+ * that could reach the program.  The kernel then looks up all names of the call
+ * again, and a rename misses its source.
  *
  * The records end with the process.  Use it on the event loop's thread.
  */
@@ -34,3 +38,6 @@ void moved_files_rename(struct fs_view *view, uint64_t id, uint64_t dir,
 /* Whether the kernel may have `a` under another name, and it keeps its node. */
 bool moved_files_needs_stand_in(const struct fs_view *view, uint64_t dir,
 				const char *name, const struct attr *a);
+/* Whether it keeps its node, and the kernel last got it under another name. */
+bool moved_files_needs_retry(const struct fs_view *view, uint64_t dir,
+			     const char *name, const struct attr *a);

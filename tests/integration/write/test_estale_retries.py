@@ -17,6 +17,15 @@ TEAM = 4100
 numbers = itertools.count()
 
 
+class Untraced:
+    """A `host` that sees thread IDs but no system calls, as under Yama."""
+    address = "127.0.0.1"
+
+    @staticmethod
+    def argv(argv):
+        return ["env", "ACACHED_TEST_NO_PROC_SYSCALL=1", *argv]
+
+
 @pytest.fixture(scope="module")
 def shared(program):
     cluster = acached.Cluster(tempfile.mkdtemp(prefix="ac-"), program)
@@ -30,6 +39,7 @@ def shared(program):
                                    "fuse.attr-ttl=400ms"),
             "squash": cluster.fuse_node("squash", "-o", "writable,root_squash"),
             "visible": cluster.fuse_node("visible", *long_ttl),
+            "untraced": cluster.fuse_node("untraced", *long_ttl, host=Untraced),
             "hidden": cluster.fuse_node("hidden", *long_ttl,
                                         host=OwnPidNamespace)}
     finally:
@@ -51,7 +61,9 @@ def replace(path, data):
 
 @pytest.mark.parametrize("caller, kind", [
     *itertools.product(["visible", "hidden"], ["file", "read", "listed"]),
-    ("visible", "written"), ("visible", "link"), ("visible", "directory")])
+    *itertools.product(["visible", "untraced"], [
+        "written", "link", "listed link", "pipe", "hard link"]),
+    ("visible", "directory")])
 @pytest.mark.parametrize("new", ["todo/task.mine", "running/task"])
 def test_only_one_host_renames_a_file(dirs, caller, kind, new):
     """The loser's kernel still has the old name when it looks up the new."""
@@ -59,8 +71,13 @@ def test_only_one_host_renames_a_file(dirs, caller, kind, new):
     task = "/todo/task"
     for name in "/todo", "/running":
         os.mkdir(b + name)
-    if kind == "link":
+    if kind in ("link", "listed link"):
         os.symlink("target", b + task)
+    elif kind == "pipe":
+        os.mkfifo(b + task)
+    elif kind == "hard link":
+        put(b + "/source", b"1")
+        os.link(b + "/source", b + task)
     elif kind == "directory":
         os.mkdir(b + task)
     else:
@@ -71,7 +88,7 @@ def test_only_one_host_renames_a_file(dirs, caller, kind, new):
             f = stack.enter_context(
                 open(b + task, "rb" if kind == "read" else "r+b", buffering=0))
         os.rename(a + task, f"{a}/{new}")
-        if kind == "listed":
+        if kind.startswith("listed"):
             os.listdir(os.path.dirname(f"{b}/{new}"))
         with pytest.raises(FileNotFoundError):
             os.rename(b + task, f"{b}/{new}")
@@ -82,6 +99,40 @@ def test_only_one_host_renames_a_file(dirs, caller, kind, new):
             acached.wait_for("the append", lambda: f.read() == b"2", 60)
     os.rename(f"{b}/{new}", b + "/done")
     assert os.lstat(b + "/done").st_ino == os.lstat(a + "/done").st_ino
+
+
+def test_a_thread_loses_one_directory_after_another(dirs):
+    a, b = dirs["a"], dirs["untraced"]
+    tasks = ["/task-%d" % i for i in range(3)]
+    for task in tasks:
+        os.mkdir(b + task)
+    for task in tasks:
+        os.rename(a + task, a + task + ".running")
+    for task in tasks:
+        with pytest.raises(FileNotFoundError):
+            os.rename(b + task, b + task + ".running")
+
+
+@pytest.mark.parametrize("caller", ["untraced", "hidden"])
+def test_a_path_may_have_several_new_names(dirs, caller):
+    """The kernel retries an open only once."""
+    a, b = dirs["a"], dirs[caller]
+    os.makedirs(b + "/d/e")
+    put(b + "/d/f", b"data")
+    os.symlink("../f", b + "/d/e/link")
+    for path in "/d/e/link", "/d/e", "/d":
+        os.rename(a + path, a + path + "2")
+    assert get(b + "/d2/e2/link2") == b"data"
+
+
+def test_a_rename_onto_a_hard_link_does_nothing(dirs):
+    a, b = dirs["a"], dirs["untraced"]
+    put(b + "/one", b"data")
+    os.link(b + "/one", b + "/two")
+    os.rename(a + "/two", a + "/three")
+    os.rename(b + "/one", b + "/three")
+    assert os.path.samefile(b + "/one", b + "/three")
+    assert sorted(os.listdir(a)) == ["one", "three"]
 
 
 @pytest.mark.parametrize("caller", ["visible", "hidden"])
