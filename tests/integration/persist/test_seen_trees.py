@@ -1,6 +1,10 @@
 """A job removes and renames directories while another program changes the
 bucket (doc/reference/write-path.md)."""
 
+import os
+import shutil
+from pathlib import Path
+
 import pytest
 from amazon_s3 import AmazonS3
 from test_lone_writer import Job, stored
@@ -56,3 +60,32 @@ def test_a_vanished_source_fails_the_run(job, s3, source):
     assert status == 125 and "persist failed" in messages, messages
     assert "removed its source" in messages
     assert job.run(":")[0] == 0
+
+
+def test_a_native_rename_moves_a_changed_directory_as_it_is(program, workdir):
+    top = Path(workdir, "storage")
+    for name in "changed/one", "changed/two", "gone/one":
+        (top / name).parent.mkdir(parents=True, exist_ok=True)
+        (top / name).write_bytes(b"first")
+    job = Job(program, workdir, {}, "--ufs", top.as_uri(), "out")
+    script = "cat out/%s/* >/dev/null; theirs; move out/%s out/%s"
+    status, messages = job.run(script % ("changed", "changed", "e"),
+                               (top / "changed/two").unlink)
+    assert (status, os.listdir(top / "e")) == (0, ["one"]), messages
+    status, messages = job.run(script % ("gone", "gone", "f"),
+                               lambda: shutil.rmtree(top / "gone"))
+    assert status == 125 and "removed its source" in messages, messages
+
+
+def test_a_foreign_shard_keeps_the_previous_checkpoint(job, s3):
+    """Each name ends as on a local disk, and the old directory stays too."""
+    s3.put("latest", b"d\n")
+    before = stored(s3)
+    status, messages = job.run(
+        """cat out/latest >&2; mkdir out/e; echo 1 >out/e/one; echo 2 >out/e/two
+        echo e >out/latest; rm -r out/d; theirs""",
+        lambda: s3.put("e/two", b"theirs"))
+    assert status == 125 and "was not removed" in messages, messages
+    assert stored(s3) == before | {
+        "latest": b"e\n", "e/one": b"1\n", "e/two": b"theirs",
+        "e/two.conflict": b"2\n"}
