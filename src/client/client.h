@@ -218,6 +218,8 @@ struct client_ahead;
 typedef void (*client_ahead_fn)(struct client_ahead *ahead);
 struct client_ahead {
 	uint64_t id, len;
+	bool is_guess;   /* as in the call `fetch_ahead` */
+	bool has_failed; /* when done */
 	bool was_cached; /* when done: nothing had to be fetched */
 	bool is_cached;  /* when done: the bytes are in the worker's cache */
 

@@ -23,6 +23,7 @@ libclient_a_SOURCES += %D%/names/shared_dirs.c %D%/names/shared_dirs.h
 libclient_a_SOURCES += %D%/names/shared_names.c %D%/names/shared_names.h
 libclient_a_SOURCES += %D%/names/walk.c %D%/names/walk.h
 libclient_a_SOURCES += %D%/names/walk_check.c %D%/names/walk_check.h
+libclient_a_SOURCES += %D%/read/across.c %D%/read/across.h
 libclient_a_SOURCES += %D%/read/checksums.c %D%/read/checksums.h
 libclient_a_SOURCES += %D%/read/expect.c %D%/read/expect.h
 libclient_a_SOURCES += %D%/read/fetch_ahead.c

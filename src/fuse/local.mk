@@ -46,7 +46,6 @@ libfuse_a_SOURCES += %D%/read/audit_opens.c %D%/read/audit_opens.h
 libfuse_a_SOURCES += %D%/read/deferred_open.c %D%/read/deferred_open.h
 libfuse_a_SOURCES += %D%/read/direct_io.c %D%/read/direct_io.h
 libfuse_a_SOURCES += %D%/read/kernel_window.c %D%/read/kernel_window.h
-libfuse_a_SOURCES += %D%/read/models.c %D%/read/models.h
 libfuse_a_SOURCES += %D%/read/pager.c %D%/read/pager.h
 libfuse_a_SOURCES += %D%/read/open.c
 libfuse_a_SOURCES += %D%/read/passthrough.c %D%/read/passthrough.h

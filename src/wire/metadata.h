@@ -28,6 +28,13 @@
  * blocks of a fully cached file may be on different workers. */
 enum cached_share { CACHED_NOTHING, CACHED_PART, CACHED_ALL };
 
+/* A listing for read-ahead across files.  It leaves out mount points, and
+ * entries that are never cached.  `more` is set unless the directory is
+ * complete. Without further known names, it waits for a listing of the storage
+ * that is under way, and GUESS_EXPECTED starts a short one.  It fails with
+ * -ENODATA if that brings none, or if preloading is off. */
+enum list_guess { GUESS_NONE, GUESS_KNOWN, GUESS_EXPECTED };
+
 /* A file of another mount that has the same content, and a worker that caches
  * some of it, or 0.  A list repeats the id for further holders. */
 #define FILE_DUPLICATES 6
@@ -163,22 +170,25 @@ enum difference_kind {
  *   rename log.  Entries created after position `walk_began` are left out.  If
  *   `more` is set, continue after `rename_position`.
  * - `transient_dirs`: the caller accepts a reply with `transient_dirs`.
+ * - `guess`: an enum list_guess, sent with `known`.  Masters before 0.10.0
+ *   ignore it.
  */
-#define LIST_REQUEST(F)       \
-	F(u64, id)            \
-	F(bytes, path)        \
-	F(u64, after)         \
-	F(u32, limit)         \
-	F(bool, refresh)      \
-	F(bool, known)        \
-	F(bytes, after_name)  \
-	F(bool, with_rules)   \
-	F(u64, session)       \
-	F(bool, writer)       \
-	F(bool, refer)        \
-	F(u64, walk_began)    \
-	F(u64, renames_after) \
-	F(bool, transient_dirs)
+#define LIST_REQUEST(F)         \
+	F(u64, id)              \
+	F(bytes, path)          \
+	F(u64, after)           \
+	F(u32, limit)           \
+	F(bool, refresh)        \
+	F(bool, known)          \
+	F(bytes, after_name)    \
+	F(bool, with_rules)     \
+	F(u64, session)         \
+	F(bool, writer)         \
+	F(bool, refer)          \
+	F(u64, walk_began)      \
+	F(u64, renames_after)   \
+	F(bool, transient_dirs) \
+	F(u32, guess)
 /* `mtime_ns` is the directory's modification time, or 0 if not reported.
  * `partly_cached` has a value as in `stat` for each entry, but omits zeros at
  * its end.  `rename_position` is the current position of the rename log, or 0

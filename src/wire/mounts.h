@@ -16,8 +16,9 @@
 	F(str, value)   \
 	F(bytes, sealed)
 
-/* The last three fields are for workers.  Those of the root are as in struct
- * ufs_env.  `no_preload` means that the leader ignores the mount's reads. */
+/* The last four fields are for workers.  Those of the root are as in struct
+ * ufs_env.  `no_preload` means that the leader ignores the mount's reads.
+ * `background_requests` is that mount option, or 0 for no limit. */
 #define MOUNT_INFO(F)                  \
 	F(u32, id)                     \
 	F(str, path)                   \
@@ -28,7 +29,8 @@
 	F(mount_option_array, options) \
 	F(str, root_record)            \
 	F(bool, root_is_fixed)         \
-	F(bool, no_preload)
+	F(bool, no_preload)            \
+	F(u32, background_requests)
 
 /* What the whole cluster may read from a mount's storage per second; 0 means no
  * limit.  It counts toward the mount `budget`, which is itself, or the source

@@ -457,6 +457,10 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
  * A client sets `expected_len` if a program will probably read those bytes, in
  * any order.  The worker fetches them if it has room to spare, and the reply
  * does not wait for that.  Workers before 0.9.0 ignore it.
+ *
+ * `is_guess` means that no program has announced the file.  Such bytes take
+ * only free or idle cache space.  The worker refuses them and expected bytes
+ * with -EPERM if the mount's options leave no room for them.
  */
 #define FETCH_AHEAD_REQUEST(F) \
 	F(u64, id)             \
@@ -468,7 +472,8 @@ enum drop_cause { DROP_COMMAND, DROP_TTL, DROP_SURPLUS };
 	F(u64, awaited_at)     \
 	F(u32, awaited_len)    \
 	F(u64, expected_at)    \
-	F(u64, expected_len)
+	F(u64, expected_len)   \
+	F(bool, is_guess)
 #define FETCH_AHEAD_REPLY(F) \
 	F(bool, cached)      \
 	F(bool, fetched)

@@ -11,6 +11,7 @@ static void encode_fetch_ahead(struct cluster_call *call)
 		.id = a->id,
 		.len = a->len,
 		.epoch = call->epoch,
+		.is_guess = a->is_guess,
 	};
 
 	cluster_encode(call, &req);
@@ -22,6 +23,7 @@ static void on_fetch_ahead_reply(struct cluster_call *call, int code,
 	struct client_ahead *a = container_of(call, struct client_ahead, call);
 	const struct fetch_ahead_reply *r = reply;
 
+	a->has_failed = code != 0;
 	a->is_cached = !code && r->cached;
 	a->was_cached = a->is_cached && !r->fetched;
 	a->done(a);

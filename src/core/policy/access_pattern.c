@@ -66,8 +66,10 @@ bool access_is_named_like_weights(const char *name)
 	static const char *const suffixes[] = {
 		".safetensors", ".gguf", ".pt", ".pth", ".ckpt",
 	};
-	const char *suffix = strrchr(name, '.');
+	const char *suffix = strrchr(name, '.'), *slash = strrchr(name, '/');
 
+	if (suffix && strcmp(suffix, ".bin") == 0)
+		return strstr(slash ? slash : name, "pytorch_model") != NULL;
 	for (size_t i = 0; suffix && i < ARRAY_SIZE(suffixes); i++)
 		if (strcmp(suffix, suffixes[i]) == 0)
 			return true;

@@ -346,6 +346,11 @@ void prefetch_read(struct prefetch *p, uint64_t id, bool cached)
 		prefetch_opened(p, id);
 }
 
+bool prefetch_is_listed(const struct prefetch *p, uint64_t id)
+{
+	return map_get(&p->by_id, id) != NULL;
+}
+
 void prefetch_released(struct prefetch *p, uint64_t id)
 {
 	struct prefetch_file *a = map_get(&p->by_id, id);

@@ -61,6 +61,8 @@ void prefetch_read(struct prefetch *p, uint64_t id, bool cached);
  * the last byte of a file counts as closing it. */
 void prefetch_read_done(struct prefetch *p, uint64_t id, uint64_t end);
 
+/* Whether a list has the file, or had it until it was opened. */
+bool prefetch_is_listed(const struct prefetch *p, uint64_t id);
 /* Whether the file is being pulled or has been, and its open needs no call. */
 bool prefetch_has(const struct prefetch *p, uint64_t id);
 /* Returns true if a pull answers this READ, now or later.  It must end within

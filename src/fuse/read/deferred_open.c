@@ -27,6 +27,13 @@ static struct deferred_open_slot *slot_of(struct fs_reads *reads, uint64_t id)
 	return &reads->deferred_opens.slots[id % DEFERRED_OPEN_SLOTS];
 }
 
+/* A prefetch list knows better than a guess what comes next. */
+static void deferred_open_note_miss(struct fs_reads *reads, uint64_t id)
+{
+	if (!prefetch_is_listed(reads->prefetch, id))
+		across_note_miss(reads->across, id);
+}
+
 /* A file that qualifies for passthrough is never deferred: it needs its grant
  * at the open. */
 void deferred_open_count(struct fs_reads *reads, uint64_t id, bool cached)
@@ -44,6 +51,8 @@ void deferred_open_count(struct fs_reads *reads, uint64_t id, bool cached)
 		   1);
 	if (g)
 		client_grant_put(g);
+	if (!cached)
+		deferred_open_note_miss(reads, id);
 	if (reads->view->snapshot)
 		prefetch_read(reads->prefetch, id, cached);
 	else
@@ -51,10 +60,16 @@ void deferred_open_count(struct fs_reads *reads, uint64_t id, bool cached)
 			       cached && !passes && length <= SMALL_FILE_MAX);
 }
 
-void deferred_open_missed(struct fs_reads *reads, uint64_t id)
+static void deferred_open_set_cold(struct fs_reads *reads, uint64_t id)
 {
 	if (!reads->view->snapshot)
 		names_set_warm(&reads->view->names, id, false);
+}
+
+void deferred_open_missed(struct fs_reads *reads, uint64_t id)
+{
+	deferred_open_set_cold(reads, id);
+	deferred_open_note_miss(reads, id);
 }
 
 /* ---- opens that are deferred ---- */
@@ -176,7 +191,7 @@ static void deferred_open_expect_grant(struct fs_reads *reads, uint64_t id)
 
 	if (least && view_length(reads->view, id) >= least &&
 	    !client_is_far(reads->env->client, id))
-		deferred_open_missed(reads, id);
+		deferred_open_set_cold(reads, id);
 }
 
 void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
@@ -188,6 +203,9 @@ void deferred_open_read(fuse_req_t req, fuse_ino_t node, size_t size, off_t off,
 	struct first_read *f;
 	uint64_t length;
 
+	if (opens && reads->view->snapshot)
+		across_note_open(reads->across, id,
+				 (uint64_t)fuse_req_ctx(req)->pid);
 	if (opens)
 		view_keep_ticket(reads->view, id);
 	else if (!off)

@@ -132,11 +132,6 @@ static struct direct_process *direct_io_process(struct direct_io *d,
 	return p;
 }
 
-pid_t direct_io_process_id(struct direct_io *d, fuse_req_t req)
-{
-	return direct_io_process(d, req)->id;
-}
-
 static struct large_file *direct_io_large_file(struct direct_io *d, uint64_t id)
 {
 	struct large_file *f = &d->large[id % ARRAY_SIZE(d->large)];

@@ -40,8 +40,6 @@ void direct_io_forbid(struct direct_io *d, uint64_t id);
 /* Whether this process may fill as much page cache as the caller of `req`.
  * It is false for a moment after many new threads have appeared. */
 bool direct_io_has_memory_of(struct direct_io *d, fuse_req_t req);
-/* Returns the process of the thread that has sent `req`. */
-pid_t direct_io_process_id(struct direct_io *d, fuse_req_t req);
 
 /* Call after stream_read_begin(). */
 void direct_io_note_read(struct direct_io *d, const struct stream_read *r,

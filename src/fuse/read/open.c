@@ -10,7 +10,6 @@
 #include "fuse/common/squash_rules.h"
 #include "fuse/read/direct_io.h"
 #include "fuse/read/kernel_window.h"
-#include "fuse/read/models.h"
 #include "fuse/read/pager.h"
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
@@ -58,13 +57,12 @@ static void open_reply(fuse_req_t req, fuse_ino_t node,
 				fuse_req_ctx(req)->pid);
 	/* A disk refuses O_DIRECT reads that are not aligned, and we do not. */
 	o.mode.never |= o.o_direct && !reads->env->o.aligned_direct;
+	o.mode.never |= across_awaits_reads(reads->across, o.attr.id);
 	o.mode.direct |= direct;
 	view_set_streamed(reads->view, node,
 			  direct && o.attr.length > SMALL_FILE_MAX);
-	if (kernel_window_choose(reads->kernel_window, &o.attr)) {
+	if (kernel_window_choose(reads->kernel_window, &o.attr))
 		pager_watch(reads->pager, node, o.attr.length);
-		models_note_open(reads->models, req, &o.attr);
-	}
 	audit_opens_add(reads->audit, req, view_id(reads->view, node),
 			fi->flags);
 	passthrough_reply_open(&reads->passthrough, req, &o);
@@ -80,7 +78,9 @@ void fs_reply_open(fuse_req_t req, fuse_ino_t node,
 	struct attr a;
 
 	o.length = view_known_node(reads->view, node, &a) ? a.length : 0;
-	o.passes = passthrough_is_likely(&reads->passthrough, o.length);
+	o.passes =
+		passthrough_is_likely(&reads->passthrough, o.length) &&
+		!across_awaits_reads(reads->across, view_id(reads->view, node));
 	choice = direct_io_choose(reads->direct_io, &o);
 	if (choice != DIRECT_UNLESS_PAGED ||
 	    !session_probe_page(reads->env->device, node, o.sample)) {
@@ -307,6 +307,7 @@ void fs_open(fuse_req_t req, fuse_ino_t ino, struct fuse_file_info *fi)
 		return;
 	}
 	prefetch_opened(reads->prefetch, id);
+	across_note_open(reads->across, id, (uint64_t)fuse_req_ctx(req)->pid);
 	if (known && client_grant_open(reads->env->client, id)) {
 		metric_add(METRIC_opens_local, 1);
 		fs_reply_open(req, ino, fi, unique);

@@ -260,7 +260,7 @@ static uint64_t pager_units_ahead(const struct pager_file *f, uint64_t unit,
 	return ahead;
 }
 
-uint64_t pager_note_read(struct pager *p, const struct pager_read *r)
+void pager_note_read(struct pager *p, const struct pager_read *r)
 {
 	struct pager_file *f = map_get(&p->files, r->node);
 	const uint64_t unit = r->offset / UNIT;
@@ -269,17 +269,17 @@ uint64_t pager_note_read(struct pager *p, const struct pager_read *r)
 
 	if (!f || f->has_failed || unit >= f->n_units || r->len < FAULT_MIN ||
 	    r->len > FAULT_MAX)
-		return 0;
+		return;
 	pager_unit_add(f, unit, r->len);
 	ahead = pager_units_ahead(
 		f, unit, r->is_granted ? BATCH_MAX : BATCH_MAX_UNGRANTED);
 	while (b < p->batches + HELPERS && b->node)
 		b++;
 	if (ahead < BATCH_MIN || b == p->batches + HELPERS)
-		return 0;
+		return;
 	/* The pages are charged to our cgroup, which may be small. */
 	if (!direct_io_has_memory_of(p->direct_io, r->req))
-		return 0;
+		return;
 	for (uint64_t i = 0; i < ahead; i++)
 		pager_unit_add(f, unit + i, UNIT);
 	b->pager = p;
@@ -287,5 +287,4 @@ uint64_t pager_note_read(struct pager *p, const struct pager_read *r)
 	b->from = r->offset / FAULT_MAX * FAULT_MAX;
 	b->to = (unit + ahead) * UNIT;
 	pager_batch_start(b);
-	return (unit + ahead) * UNIT;
 }

@@ -32,9 +32,8 @@ struct pager_read {
 	bool is_granted;
 };
 
-/* Call for each READ of a large file that fills the page cache.  Returns
- * the end of the batch that it has started, or 0. */
-uint64_t pager_note_read(struct pager *p, const struct pager_read *r);
+/* Call for each READ of a large file that fills the page cache. */
+void pager_note_read(struct pager *p, const struct pager_read *r);
 
 bool pager_is_helper(const struct pager *p, fuse_req_t req, int flags);
 /* For a helper's OPEN.  Returns false if its path has led to another node, or

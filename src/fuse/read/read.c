@@ -21,7 +21,6 @@
 #include "client/read/granted.h"
 #include "fuse/read/direct_io.h"
 #include "fuse/read/kernel_window.h"
-#include "fuse/read/models.h"
 #include "fuse/read/pager.h"
 #include "fuse/read/reads.h"
 #include "fuse/read/streams.h"
@@ -58,6 +57,22 @@ struct reading {
 	struct stream_read ahead; /* also uses `wait` and `task` */
 };
 
+static char *reads_locate(void *owner, uint64_t id, struct attr *a,
+			  uint64_t *dir)
+{
+	const struct fs_view *view = owner;
+	struct snapshot_entry entry;
+
+	if (id == view->root || !view_known(view, id, a))
+		return NULL;
+	if (!view->snapshot)
+		return names_copy_name(&view->names, id, dir);
+	if (!snapshot_get(view->snapshot, id, &entry))
+		return NULL;
+	*dir = view_id(view, entry.parent);
+	return mem_str(entry.name);
+}
+
 void fs_reads_init(struct fs_reads *reads, uint64_t stream_memory)
 {
 	reads->passthrough = (struct passthrough){
@@ -73,7 +88,8 @@ void fs_reads_init(struct fs_reads *reads, uint64_t stream_memory)
 	reads->direct_io = direct_io_new(reads->view);
 	reads->kernel_window = kernel_window_new(reads->view);
 	reads->pager = pager_new(reads->view, reads->direct_io);
-	reads->models = models_new(reads);
+	reads->across = across_new(&(struct across_options){
+		reads->env->client, reads_locate, reads->view });
 }
 
 static void reading_free(struct reading *rd)
@@ -499,7 +515,6 @@ static void read_note_large(struct reading *rd, const struct fuse_file_info *fi)
 {
 	struct fs_reads *reads = rd->reads;
 	const struct read_run run = read_run_extend(rd);
-	uint64_t batch_end = 0;
 
 	rd->direct = fi->lock_owner || (fi->flags & O_DIRECT);
 	rd->unique = session_read_unique(rd->req);
@@ -509,16 +524,13 @@ static void read_note_large(struct reading *rd, const struct fuse_file_info *fi)
 	    open_files_how(&reads->view->open, fi->fh) == OPEN_DIRECT)
 		direct_io_forbid(reads->direct_io, rd->id);
 	if (!rd->direct)
-		batch_end = pager_note_read(
+		pager_note_read(
 			reads->pager,
 			&(struct pager_read){ .req = rd->req,
 					      .node = rd->node,
 					      .offset = rd->offset,
 					      .len = rd->len,
 					      .is_granted = rd->grant });
-	/* The READs of a batch will come from another process. */
-	models_note_read(reads->models, rd->req, rd->id, rd->offset,
-			 most(rd->offset + rd->len, batch_end));
 	rd->drop = direct_io_note_large_read(
 		reads->direct_io, rd->req, rd->grant,
 		(struct local_read){ .offset = rd->offset,
@@ -553,6 +565,7 @@ void fs_read(fuse_req_t req, fuse_ino_t ino, size_t size, off_t off,
 	if (size > length - offset)
 		size = (size_t)(length - offset);
 	metric_add(METRIC_fuse_read_bytes, size);
+	across_note_read(reads->across, id, size);
 	if (length <= SMALL_FILE_MAX)
 		direct_io_note_small_read(reads->direct_io,
 					  (struct client_file){ id, length },

@@ -8,6 +8,7 @@
  */
 #pragma once
 
+#include "client/read/across.h"
 #include "fuse/prefetch/prefetch.h"
 #include "fuse/read/audit_opens.h"
 #include "fuse/read/deferred_open.h"
@@ -34,7 +35,7 @@ struct fs_reads {
 	struct direct_io *direct_io;
 	struct kernel_window *kernel_window;
 	struct pager *pager;
-	struct models *models;
+	struct across *across;
 	struct list probing_opens; /* in the order of their probes */
 	/* Sequential reads of large files, by a hash of `id` and `end`. */
 	struct read_run {

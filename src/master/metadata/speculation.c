@@ -222,6 +222,24 @@ void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by)
 	list_ahead(l);
 }
 
+bool speculation_await_names(struct loader *l, const struct inode_view *dir,
+			     bool is_expected, struct loader_wait *w)
+{
+	const unsigned known = namespace_count_children(tree(l), dir->id);
+
+	if (list_groups_await(l, dir, w))
+		return true;
+	if (!map_get(&l->listings, dir->id) &&
+	    (!is_expected || !may_speculate(l) ||
+	     map_get(&l->unlisted, dir->mount) ||
+	     persist_ops_hide_dir(tree(l), dir->id) ||
+	     !listing_may_begin_ahead(l, dir->mount)))
+		return false;
+	listing_await_pages(l, dir->id,
+			    is_expected ? 2 + 2 * known / LISTING_PAGE : 1, w);
+	return true;
+}
+
 /* The number of entries, or 0 unless they are a few files. */
 static unsigned count_files(const struct loader *l, uint64_t dir)
 {

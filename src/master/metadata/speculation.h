@@ -9,6 +9,7 @@
 #include "core/policy/listing_policy.h"
 
 struct loader;
+struct loader_wait;
 
 struct speculation {
 	struct map direct; /* directories with a direct listing in flight */
@@ -33,6 +34,12 @@ void speculation_note_use(struct loader *l, uint64_t dir, enum listing_use by);
 void speculation_note_entry(struct loader *l, uint64_t dir, unsigned keys);
 /* The directory has been listed.  Lists its tree if misses suggest that. */
 void speculation_list_tree(struct loader *l, uint64_t dir);
+/* Read-ahead wants more names of an incomplete directory.  If a listing is
+ * under way, or if one `is_expected` and can start, this returns true and calls
+ * w->done at its end.  That listing at most doubles the known names, plus two
+ * pages. */
+bool speculation_await_names(struct loader *l, const struct inode_view *dir,
+			     bool is_expected, struct loader_wait *w);
 /* A program has looked up a known name in the directory. */
 void speculation_note_hit(struct loader *l, uint64_t dir);
 /* Call when any direct listing ends, whether or not it was started here. */

@@ -14,6 +14,7 @@
 #include "core/namespace/policy/rules.h"
 #include "core/namespace/tree/known_dirs.h"
 #include "core/namespace/tree/rename_log.h"
+#include "master/metadata/own_options.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
 #include "runtime/report/metrics.h"
@@ -25,6 +26,7 @@
 #define STAT_HOLDERS  1000
 
 #define RENAMES_PER_CALL 4096
+#define GUESS_WAITS      3
 
 /* No worker that has its only copies is there.  Those that have not come back
  * to a new leader yet are taken to be. */
@@ -561,6 +563,7 @@ struct list_op {
 	struct rpc_call *call;
 	const struct list_request *req;
 	uint64_t dir;
+	unsigned waits;    /* of a guess */
 	bool has_vanished; /* The storage had no directory at the path. */
 	struct resolve resolve;
 	struct loader_wait wait;
@@ -615,7 +618,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 	struct rules rules[LIST_MAX];
 	uint64_t partly_cached[LIST_MAX];
 	struct inode_view v;
-	size_t n = 0, bytes = 0;
+	size_t n = 0, bytes = 0, left_out = 0;
 	int rv = page_first(tree(t), dir->id, req->after, req->after_name, &v);
 
 	if ((req->id || req->session) && !reply.transient_dirs)
@@ -627,6 +630,13 @@ static void reply_list(struct term *t, struct rpc_call *call,
 		return;
 	}
 	while (!rv && n < page_limit(req->limit) && bytes <= REPLY_BYTES) {
+		if (req->guess && (v.is_mount_point || rules_of(t, &v).never)) {
+			rv = ++left_out < LIST_MAX
+				     ? namespace_next(tree(t), dir->id, v.id,
+						      &v)
+				     : -ENOENT;
+			continue;
+		}
 		bytes += fill_entry(t, &v, &entries[n], &spaces[n]);
 		partly_cached[n] = sum_cached_blocks(t, &v, &entries[n].cached);
 		if (partly_cached[n])
@@ -646,7 +656,7 @@ static void reply_list(struct term *t, struct rpc_call *call,
 	reply.partly_cached.at = partly_cached;
 	reply.rules.at = rules;
 	reply.rules.n = req->with_rules ? n : 0;
-	reply.more = rv != -ENOENT;
+	reply.more = rv != -ENOENT || (req->guess && !dir->complete_ms);
 	rpc_reply(call, &reply);
 }
 
@@ -766,6 +776,48 @@ static bool list_is_stale(struct term *t, const struct list_request *req,
 	       freshness_listing_is_stale(&t->loader, dir);
 }
 
+/* A group of listings may end without the directory, so a guess can wait more
+ * than once. */
+static void list_guess(struct loader_wait *w, int code,
+		       const struct err *err ATTR_UNUSED)
+{
+	struct list_op *op = container_of(w, struct list_op, wait);
+	struct term *t = op->term;
+	struct inode_view dir, next;
+	const bool exists = !namespace_get(tree(t), op->dir, &dir);
+
+	if (exists &&
+	    (dir.complete_ms ||
+	     !page_first(tree(t), dir.id, 0, op->req->after_name, &next)))
+		reply_list(t, op->call, op->req, &dir);
+	else if (exists && !code && op->waits++ < GUESS_WAITS &&
+		 speculation_await_names(&t->loader, &dir,
+					 op->req->guess == GUESS_EXPECTED, w))
+		return;
+	else
+		rpc_fail_err(op->call, -ENODATA, NULL);
+	free(op);
+}
+
+static void list_guess_begin(struct term *t, struct rpc_call *call,
+			     const struct list_request *req,
+			     const struct inode_view *dir)
+{
+	struct list_op *op;
+
+	if (!S_ISDIR(dir->mode) || !dir->mount ||
+	    !own_options_of(tree(t), dir->mount).preload) {
+		rpc_fail_err(call, -ENODATA, NULL);
+		return;
+	}
+	if (req->guess == GUESS_EXPECTED && !req->after_name.len)
+		speculation_note_use(&t->loader, dir->id, USED_BY_LISTING);
+	op = list_op(t, call, req);
+	op->dir = dir->id;
+	op->wait.done = list_guess;
+	list_guess(&op->wait, 0, NULL);
+}
+
 /* `op`, or NULL if there is none yet. */
 static void list_dir(struct term *t, struct rpc_call *call,
 		     const struct list_request *req, struct list_op *op,
@@ -845,6 +897,10 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 		return;
 	if (req->refresh)
 		sessions_hold_answer(&t->sessions, call);
+	if (rv == 0 && req->guess) {
+		list_guess_begin(t, call, req, &dir);
+		return;
+	}
 	if (rv == 0) {
 		list_dir(t, call, req, NULL, &dir);
 		return;

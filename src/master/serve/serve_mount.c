@@ -788,6 +788,7 @@ static void describe_mount(struct term *t, const struct mount_view *v,
 						source.id ? source.id : v->id),
 		.root_is_fixed = own.writable,
 		.no_preload = !own.preload,
+		.background_requests = own.background_requests,
 	};
 }
 

@@ -195,6 +195,9 @@
 	  "than waiting for further reads.")                                   \
 	M(COUNTER, preloaded_bytes, "acached_preloaded_bytes_total", "",       \
 	  "Bytes that automatic preloading has fetched.")                      \
+	M(COUNTER, guessed_files, "acached_guessed_files_total", "",           \
+	  "Files that were fetched because programs read the files before "    \
+	  "them.")                                                             \
 	M(COUNTER, evicted_unread_bytes, "acached_evicted_unread_bytes_total", \
 	  "",                                                                  \
 	  "Bytes of automatically preloaded files that were evicted before "   \

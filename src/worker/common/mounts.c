@@ -191,6 +191,14 @@ static void mount_retire(struct open_mount *m)
 		mount_free(m);
 }
 
+/* These change without opening the storage anew. */
+static void mount_set_options(struct open_mount *m,
+			      const struct mount_info *info)
+{
+	m->no_preload = info->no_preload;
+	m->background_requests = info->background_requests;
+}
+
 /* Opens a mount as the master has it now, unless it is that already.  Who uses
  * the one before goes on with it.  `refusals` gets, by its id, the sentence why
  * it cannot be opened. */
@@ -202,7 +210,7 @@ static void mount_learn(struct open_mounts *mounts,
 	struct err err = { 0 };
 
 	if (old)
-		old->no_preload = info->no_preload;
+		mount_set_options(old, info);
 	if (old && old->digest == d)
 		return;
 	m = mem_alloc(sizeof(*m));
@@ -218,7 +226,7 @@ static void mount_learn(struct open_mounts *mounts,
 	m->id = info->id;
 	m->ufs = ufs_spread_primary(m->spread);
 	m->digest = d;
-	m->no_preload = info->no_preload;
+	mount_set_options(m, info);
 	m->local = m->ufs->ops == &ufs_local ||
 		   (m->ufs->ops == &ufs_snapshot && is_directory(info));
 	map_put(&mounts->by_id, m->id, m);

@@ -25,7 +25,9 @@ struct open_mount {
 	 * of that call. */
 	uint64_t checked_ms, checked_call;
 	uint64_t root_inode, verified_until_ms; /* see mount_get_verified() */
-	bool no_preload;                        /* as in struct mount_info */
+	/* as in struct mount_info */
+	bool no_preload;
+	uint32_t background_requests;
 	bool local;            /* Its files are read by system calls. */
 	bool warned_unchecked; /* see execution_warn_unchecked() */
 	bool gone; /* unmounted, or replaced by a newer one with the same id */

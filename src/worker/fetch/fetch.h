@@ -83,7 +83,8 @@ struct fetch {
 
 	bool relayed;    /* The block's home was another worker at the start. */
 	bool background; /* A load job started the fetch. */
-	bool preload;    /* An automatic preload did, as `background` work. */
+	/* An automatic preload did, as `background` work, or a guess. */
+	bool preload;
 	_Atomic bool awaited; /* A program has waited for it. */
 
 	struct pool_key key; /* set if the range may enter the pool */

@@ -668,7 +668,7 @@ static void fetch_arrived(struct fetch *fetch)
 	fetch->complete = true;
 	fetch_set_state(fetch, FETCH_ARRIVED);
 	accounting_note_arrival(fetch);
-	if (fetch->preload)
+	if (fetch->preload && fetch->background)
 		metric_add(METRIC_preloaded_bytes, fetch->len);
 	fetcher->fetches.hooks->arrived(fetch);
 	metric_observe_us(METRIC_fill_us,

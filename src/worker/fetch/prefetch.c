@@ -8,6 +8,10 @@
  * memory, where other reads do not displace it (fetches.c).  The caller cancels
  * the call to release it, so a caller that disconnects leaks nothing.
  *
+ * Guesses and expected ranges first need their mount's options.  The guesses of
+ * each mount have their own FIFO, with its own limit on requests.  They
+ * follow the storage's window, and leave half of the bytes to other calls.
+ *
  * Failures: an error of the master or the storage goes only to the caller.  It
  * may ignore the error, since the actual read tries again.
  */
@@ -17,13 +21,16 @@
 #include <errno.h>
 #include <stdlib.h>
 
+#include "base/amount.h"
 #include "base/mem.h"
+#include "runtime/report/metrics.h"
 #include "worker/fetch/fetcher.h"
 
 /* A call prefetches at most this much.  Read-ahead fetches the rest. */
 #define MAX_CALL_BYTES (UINT64_C(16) << 20)
 
-enum { MAX_FETCHING = 128 }; /* calls */
+/* Calls with fetches in flight, in one lane. */
+enum { MAX_FETCHING = 128, GUESSES_MIN = 64, GUESSES_MAX = 256 };
 
 /* One `fetch_ahead` call. */
 struct prefetch_call {
@@ -32,15 +39,20 @@ struct prefetch_call {
 	uint64_t id, len, epoch;
 	uint64_t stream_at, window; /* from the request */
 	uint64_t expected_at, expected_len;
-	struct list link;  /* in prefetch.waiting or prefetch.begun */
-	struct file *file; /* NULL until the call starts */
-	bool fetching;     /* counted in prefetch.fetching */
+	bool is_guess;
+	struct list link; /* in prefetch.checking, its lane or prefetch.begun */
+	struct prefetch_lane *lane; /* NULL while it is being checked */
+	unsigned max_fetching;      /* in its lane, for it to start */
+	struct file *file;          /* NULL until it is checked or starts */
+	bool has_begun;             /* counted in prefetch.bytes */
+	bool fetching;              /* counted in lane->fetching */
 	uint64_t at;       /* All bytes before this offset have arrived. */
 	bool uncached;     /* Some of them are not in the store. */
 	bool fetched_some; /* Some bytes had to be fetched. */
 
 	/* One member for each thing that the call can wait for. */
 	struct file_wait info;
+	struct mount_wait mount;
 	struct peer_set_wait set;
 	struct fetch_wait fetched;
 };
@@ -49,8 +61,10 @@ static void begin_waiting(struct fetcher *fetcher);
 
 static void prefetch_call_fetched(struct prefetch_call *a)
 {
-	if (a->fetching)
+	if (a->fetching) {
+		a->lane->fetching--;
 		a->fetcher->prefetch.fetching--;
+	}
 	a->fetching = false;
 }
 
@@ -61,12 +75,15 @@ static void prefetch_call_end(struct prefetch_call *a)
 
 	list_remove(&a->link);
 	prefetch_call_fetched(a);
-	if (a->file) {
+	if (a->has_begun) {
 		fetcher->prefetch.bytes -= a->len;
 		a->file->ahead--;
 		fetches_trim(fetcher);
-		file_put(a->file);
 	}
+	if (a->file)
+		file_put(a->file);
+	if (a->lane)
+		a->lane->calls--;
 	free(a);
 	begin_waiting(fetcher);
 	env_release(fetcher->env);
@@ -142,6 +159,21 @@ static void prefetch_call_step(struct prefetch_call *a)
 	begin_waiting(a->fetcher);
 }
 
+static void prefetch_call_guess(struct prefetch_call *a)
+{
+	struct file *f = a->file;
+	const uint64_t at = readahead_first_missing(f, 0, a->len);
+
+	if (at < a->len)
+		metric_add(METRIC_guessed_files, 1);
+	for (uint64_t from = at; from < a->len;) {
+		struct fetch *fetch = fetch_start(f, from, a->len, 0);
+
+		fetch->preload = true;
+		from = readahead_first_missing(f, fetch->end, a->len);
+	}
+}
+
 /* Runs once the file's info and the set of workers are known. */
 static void prefetch_call_fetch(struct prefetch_call *a)
 {
@@ -157,6 +189,8 @@ static void prefetch_call_fetch(struct prefetch_call *a)
 	}
 	a->fetched_some =
 		store_present(a->fetcher->store, f->id, 0, a->len) < a->len;
+	if (a->is_guess)
+		prefetch_call_guess(a);
 	fetch_missing(a->file, 0, a->len, 0, false);
 	prefetch_call_step(a);
 }
@@ -189,40 +223,162 @@ static void prefetch_call_begin(struct prefetch_call *a)
 	list_push_back(&p->begun, &a->link);
 	p->bytes += a->len;
 	p->fetching++;
-	a->fetching = true;
-	a->file = file_get(a->fetcher, a->id);
+	a->lane->fetching++;
+	a->fetching = a->has_begun = true;
+	if (!a->file)
+		a->file = file_get(a->fetcher, a->id);
 	a->file->ahead++;
 	a->info.done = on_info;
 	if (file_await_info(a->file, &a->info))
 		on_info(&a->info, 0, NULL);
 }
 
-/* Starts waiting calls in FIFO order, within the limits. */
+static bool prefetch_call_may_begin(const struct prefetch_call *a)
+{
+	const struct prefetch_queue *p = &a->fetcher->prefetch;
+	const struct prefetch_lane *lane = a->lane;
+
+	if (lane->fetching >= a->max_fetching)
+		return false;
+	if (!a->is_guess)
+		return !p->bytes || p->bytes + a->len <= p->max_bytes;
+	return (!p->bytes || p->bytes + a->len <= p->max_bytes / 2) &&
+	       (lane->fetching *
+				most(a->len, STORAGE_WINDOW_MIN / GUESSES_MIN) <
+			STORAGE_WINDOW_MIN ||
+		storage_window_has_room(fetches_window(a->file)));
+}
+
+/* Returns whether it has started the lane's first call. */
+static bool lane_begin_next(const struct prefetch_lane *lane)
+{
+	struct prefetch_call *a =
+		list_entry(lane->waiting.next, struct prefetch_call, link);
+
+	if (list_empty(&lane->waiting) || !prefetch_call_may_begin(a))
+		return false;
+	prefetch_call_begin(a);
+	return true;
+}
+
+/* Starts waiting calls within the limits.  The lanes take turns. */
 static void begin_waiting(struct fetcher *fetcher)
 {
 	struct prefetch_queue *p = &fetcher->prefetch;
-	struct prefetch_call *a;
+	struct prefetch_lane *lane;
+	struct list turns, *l;
 
 	if (p->starting)
 		return;
 	p->starting = true;
-	while (!list_empty(&p->waiting) && p->fetching < MAX_FETCHING) {
-		a = list_entry(p->waiting.next, struct prefetch_call, link);
-		if (p->bytes && p->bytes + a->len > p->max_bytes)
-			break;
-		prefetch_call_begin(a);
+	list_take(&turns, &p->lanes);
+	while ((l = list_pop_front(&turns))) {
+		lane = list_entry(l, struct prefetch_lane, link);
+		if (!lane->calls)
+			free(lane);
+		else
+			list_push_back(
+				lane_begin_next(lane) ? &turns : &p->lanes, l);
 	}
 	p->starting = false;
 }
 
-static void on_cancel(void *owner)
+static void prefetch_call_queue(struct prefetch_call *a, uint32_t mount,
+				unsigned max_fetching)
 {
-	struct prefetch_call *a = owner;
+	struct list *lanes = &a->fetcher->prefetch.lanes;
 
+	for (struct list *l = lanes->next; l != lanes; l = l->next)
+		if (list_entry(l, struct prefetch_lane, link)->mount == mount)
+			a->lane = list_entry(l, struct prefetch_lane, link);
+	if (!a->lane) {
+		a->lane = mem_alloc(sizeof(*a->lane));
+		a->lane->mount = mount;
+		list_init(&a->lane->waiting);
+		list_push_front(lanes, &a->lane->link);
+	}
+	a->lane->calls++;
+	a->max_fetching = max_fetching;
+	list_remove(&a->link);
+	list_push_back(&a->lane->waiting, &a->link);
+	begin_waiting(a->fetcher);
+}
+
+/* ---- checking guesses ---- */
+
+/* Returns this worker's part of a limit for the whole cluster. */
+static unsigned share_of(const struct fetcher *fetcher, unsigned limit)
+{
+	const struct worker_set *live = &fetcher->cluster->set.live;
+
+	for (unsigned i = 0; i < live->n; i++)
+		if (live->workers[i].id == fetcher->env->id)
+			return limit / live->n + (i < limit % live->n);
+	return 0;
+}
+
+/* The requests for an expected range are not counted, so a limit forbids it. */
+static void on_mount(struct mount_wait *wait, struct open_mount *m, int code,
+		     const struct err *err)
+{
+	struct prefetch_call *a =
+		container_of(wait, struct prefetch_call, mount);
+	unsigned requests = GUESSES_MAX;
+
+	if (code) {
+		prefetch_call_fail(a, code, err);
+		return;
+	}
+	if (m->no_preload || (m->background_requests && !a->is_guess))
+		requests = 0;
+	else if (m->background_requests)
+		requests = (unsigned)least(
+			requests, share_of(a->fetcher, m->background_requests));
+	mount_put(m);
+	if (!requests)
+		prefetch_call_fail(a, -EPERM, NULL);
+	else if (a->is_guess)
+		prefetch_call_queue(a, a->file->mount, requests);
+	else
+		prefetch_call_queue(a, 0, MAX_FETCHING);
+}
+
+static void on_info_to_check(struct file_wait *wait, int code,
+			     const struct err *err)
+{
+	struct prefetch_call *a =
+		container_of(wait, struct prefetch_call, info);
+
+	a->mount.done = on_mount;
+	if (code)
+		prefetch_call_fail(a, code, err);
+	else
+		mount_get(a->fetcher->mounts, &a->mount, a->file->mount);
+}
+
+static void prefetch_call_check(struct prefetch_call *a)
+{
+	list_push_back(&a->fetcher->prefetch.checking, &a->link);
+	a->file = file_get(a->fetcher, a->id);
+	a->info.done = on_info_to_check;
+	if (file_await_info(a->file, &a->info))
+		on_info_to_check(&a->info, 0, NULL);
+}
+
+/* ---- the call ---- */
+
+static void prefetch_call_stop_waiting(struct prefetch_call *a)
+{
 	list_remove(&a->info.link);
+	list_remove(&a->mount.link);
 	list_remove(&a->set.link);
 	list_remove(&a->fetched.link);
-	prefetch_call_fail(a, -ECANCELED, NULL);
+}
+
+static void on_cancel(void *owner)
+{
+	prefetch_call_stop_waiting(owner);
+	prefetch_call_fail(owner, -ECANCELED, NULL);
 }
 
 static void prefetch_promote(struct file *f, uint64_t at, uint32_t len)
@@ -262,18 +418,24 @@ void serve_fetch_ahead(struct fetcher *fetcher, struct rpc_call *call,
 	a->window = req->window;
 	a->expected_at = req->expected_at;
 	a->expected_len = req->expected_len;
+	a->is_guess = req->is_guess;
+	list_init(&a->link);
 	list_init(&a->info.link);
+	list_init(&a->mount.link);
 	list_init(&a->set.link);
 	list_init(&a->fetched.link);
-	list_push_back(&fetcher->prefetch.waiting, &a->link);
 	env_hold(fetcher->env);
 	rpc_call_on_cancel(call, on_cancel, a);
-	begin_waiting(fetcher);
+	if (a->is_guess || a->expected_len)
+		prefetch_call_check(a);
+	else
+		prefetch_call_queue(a, 0, MAX_FETCHING);
 }
 
 void prefetch_open(struct fetcher *fetcher)
 {
-	list_init(&fetcher->prefetch.waiting);
+	list_init(&fetcher->prefetch.lanes);
+	list_init(&fetcher->prefetch.checking);
 	list_init(&fetcher->prefetch.begun);
 	fetcher->prefetch.max_bytes = fetcher->budget->limits.max_ahead;
 }
@@ -285,16 +447,23 @@ static void stop_all(struct list *calls)
 
 	while (!list_empty(calls)) {
 		a = list_entry(calls->next, struct prefetch_call, link);
-		list_remove(&a->info.link);
-		list_remove(&a->set.link);
-		list_remove(&a->fetched.link);
+		prefetch_call_stop_waiting(a);
 		prefetch_call_answer(a, false);
 	}
 }
 
 void prefetch_stop(struct fetcher *fetcher)
 {
-	fetcher->prefetch.starting = true; /* prevents further starts */
-	stop_all(&fetcher->prefetch.waiting);
-	stop_all(&fetcher->prefetch.begun);
+	struct prefetch_queue *p = &fetcher->prefetch;
+	struct prefetch_lane *lane;
+	struct list *l;
+
+	p->starting = true; /* prevents further starts */
+	stop_all(&p->checking);
+	stop_all(&p->begun);
+	while ((l = list_pop_front(&p->lanes))) {
+		lane = list_entry(l, struct prefetch_lane, link);
+		stop_all(&lane->waiting);
+		free(lane);
+	}
 }

@@ -15,13 +15,23 @@
 
 struct fetcher;
 
+/* Calls that start in FIFO order. */
+struct prefetch_lane {
+	struct list link; /* in prefetch_queue.lanes */
+	uint32_t mount;   /* whose guesses it has, or 0 for all other calls */
+	struct list waiting;
+	unsigned calls;    /* waiting or started */
+	unsigned fetching; /* started calls with fetches in flight */
+};
+
 struct prefetch_queue {
-	struct list waiting; /* calls that have not started */
-	struct list begun;   /* started calls, until their reply */
-	uint64_t bytes;      /* requested by the started calls */
-	uint64_t max_bytes;  /* limit on `bytes`; further calls wait */
-	unsigned fetching;   /* started calls with fetches in flight */
-	bool starting;       /* A caller up the stack is starting calls. */
+	struct list lanes;
+	struct list checking; /* guesses that have no lane yet */
+	struct list begun;    /* started calls, until their reply */
+	uint64_t bytes;       /* requested by the started calls */
+	uint64_t max_bytes;   /* limit on `bytes`; further calls wait */
+	unsigned fetching;    /* started calls with fetches in flight */
+	bool starting;        /* A caller up the stack is starting calls. */
 };
 
 void prefetch_open(struct fetcher *fetcher);

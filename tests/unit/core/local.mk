@@ -81,8 +81,8 @@ check_PROGRAMS += %D%/test_successor
 %C%_test_successor_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 check_PROGRAMS += %D%/test_local_pages
 %C%_test_local_pages_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
-check_PROGRAMS += %D%/test_model_loads
-%C%_test_model_loads_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
+check_PROGRAMS += %D%/test_tree_ahead
+%C%_test_tree_ahead_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 
 check_PROGRAMS += %D%/test_access_pattern
 %C%_test_access_pattern_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
