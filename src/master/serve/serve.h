@@ -175,6 +175,13 @@ struct attr attr_of(const struct term *t, const struct inode_view *v,
 struct attr stored_attr(const struct inode_view *v, bool replaceable,
 			char version[VERSION_MAX]);
 struct rules rules_of(const struct term *t, const struct inode_view *v);
+/* Answers a `list` call from the known entries of `dir`. */
+void reply_list(struct term *t, struct rpc_call *call,
+		const struct list_request *req, const struct inode_view *dir);
+/* Serves one that has a `guess`. */
+void serve_list_guess(struct term *t, struct rpc_call *call,
+		      const struct list_request *req,
+		      const struct inode_view *dir);
 /* The bytes of a file that are in blocks which a live worker has entirely. */
 uint64_t cached_bytes_of(const struct term *t, const struct inode_view *v);
 

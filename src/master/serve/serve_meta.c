@@ -14,7 +14,6 @@
 #include "core/namespace/policy/rules.h"
 #include "core/namespace/tree/known_dirs.h"
 #include "core/namespace/tree/rename_log.h"
-#include "master/metadata/own_options.h"
 #include "master/serve/serve.h"
 #include "master/serve/serve_page.h"
 #include "runtime/report/metrics.h"
@@ -26,7 +25,6 @@
 #define STAT_HOLDERS  1000
 
 #define RENAMES_PER_CALL 4096
-#define GUESS_WAITS      3
 
 /* No worker that has its only copies is there.  Those that have not come back
  * to a new leader yet are taken to be. */
@@ -563,7 +561,6 @@ struct list_op {
 	struct rpc_call *call;
 	const struct list_request *req;
 	uint64_t dir;
-	unsigned waits;    /* of a guess */
 	bool has_vanished; /* The storage had no directory at the path. */
 	struct resolve resolve;
 	struct loader_wait wait;
@@ -597,9 +594,8 @@ static enum lease_cover cover_of(const struct list_request *req)
 	return req->known ? COVER_ENTRIES : COVER_PAGES;
 }
 
-static void reply_list(struct term *t, struct rpc_call *call,
-		       const struct list_request *req,
-		       const struct inode_view *dir)
+void reply_list(struct term *t, struct rpc_call *call,
+		const struct list_request *req, const struct inode_view *dir)
 {
 	struct list_reply reply = {
 		.id = dir->id,
@@ -776,48 +772,6 @@ static bool list_is_stale(struct term *t, const struct list_request *req,
 	       freshness_listing_is_stale(&t->loader, dir);
 }
 
-/* A group of listings may end without the directory, so a guess can wait more
- * than once. */
-static void list_guess(struct loader_wait *w, int code,
-		       const struct err *err ATTR_UNUSED)
-{
-	struct list_op *op = container_of(w, struct list_op, wait);
-	struct term *t = op->term;
-	struct inode_view dir, next;
-	const bool exists = !namespace_get(tree(t), op->dir, &dir);
-
-	if (exists &&
-	    (dir.complete_ms ||
-	     !page_first(tree(t), dir.id, 0, op->req->after_name, &next)))
-		reply_list(t, op->call, op->req, &dir);
-	else if (exists && !code && op->waits++ < GUESS_WAITS &&
-		 speculation_await_names(&t->loader, &dir,
-					 op->req->guess == GUESS_EXPECTED, w))
-		return;
-	else
-		rpc_fail_err(op->call, -ENODATA, NULL);
-	free(op);
-}
-
-static void list_guess_begin(struct term *t, struct rpc_call *call,
-			     const struct list_request *req,
-			     const struct inode_view *dir)
-{
-	struct list_op *op;
-
-	if (!S_ISDIR(dir->mode) || !dir->mount ||
-	    !own_options_of(tree(t), dir->mount).preload) {
-		rpc_fail_err(call, -ENODATA, NULL);
-		return;
-	}
-	if (req->guess == GUESS_EXPECTED && !req->after_name.len)
-		speculation_note_use(&t->loader, dir->id, USED_BY_LISTING);
-	op = list_op(t, call, req);
-	op->dir = dir->id;
-	op->wait.done = list_guess;
-	list_guess(&op->wait, 0, NULL);
-}
-
 /* `op`, or NULL if there is none yet. */
 static void list_dir(struct term *t, struct rpc_call *call,
 		     const struct list_request *req, struct list_op *op,
@@ -898,7 +852,7 @@ void serve_list(void *role, struct rpc_call *call, const void *request)
 	if (req->refresh)
 		sessions_hold_answer(&t->sessions, call);
 	if (rv == 0 && req->guess) {
-		list_guess_begin(t, call, req, &dir);
+		serve_list_guess(t, call, req, &dir);
 		return;
 	}
 	if (rv == 0) {
