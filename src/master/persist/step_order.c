@@ -21,6 +21,7 @@
 
 #include "base/mem.h"
 #include "base/path.h"
+#include "core/namespace/conditions/seen.h"
 #include "master/persist/step_changes.h"
 #include "master/persist/step_order.h"
 
@@ -384,6 +385,8 @@ static bool undo_if_moved(struct scheduled_op *op,
 		 "was renamed\" effect=\"the stored files reappear\"",
 		 move.mount, op->number);
 	op_skip(op, PERSIST_OP_ABANDONED);
+	if (seen_has_op(persister_tree(op->p), op->number))
+		op->end.heir = by->number; /* See seen_delete_undone(). */
 	return true;
 }
 

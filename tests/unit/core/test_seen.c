@@ -461,6 +461,138 @@ static void an_overtaken_delete_decides_nothing(void **state ATTR_UNUSED)
 	assert_string_equal(last_condition(), "2");
 }
 
+/* Each attempt at the move copies the files again. */
+static void a_file_follows_a_repeated_copy(void **state ATTR_UNUSED)
+{
+	static const uint32_t workers[] = { 3 };
+	struct persist_op_condition c;
+	struct persist_op_view op;
+	char text[MODEL_PATH];
+	uint64_t tag;
+
+	tree_learn(&t, "/m", false, false, 0, "d/");
+	tree_learn(&t, "/m/d", true, true, 0, "a=3", "b=3");
+	move("/m/d", "/m/e", 0);
+	report_moved(1, "a", "3", "4");
+	report_moved(1, "b", "3", "4");
+	APPLY(0, commit, .ino = get("/m/e/b").ino, .base = get("/m/e/b").id,
+	      .staged = { 9, 1, { workers, 1 } }, .length = 2);
+	report_moved(1, "a", "3", "5");
+	report_moved(1, "b", "3", "5");
+	end_first(PERSIST_OP_DONE, "", "");
+	claim_all();
+	assert_true(persist_ops_next(t.ns, 0, &op));
+	assert_true(persist_ops_condition(t.ns, &op, &c, &tag));
+	assert_string_equal(text_of(c.version, text), "5");
+	commit_as("/m/e/a", 1, WRITE_ASYNC_THROUGH, 0);
+	assert_string_equal(last_condition(), "5");
+}
+
+/* The reply of the move is lost, so its retry cannot tell what it has moved. */
+static void an_abandoned_put_keeps_an_earlier_doubt(void **state ATTR_UNUSED)
+{
+	const struct persist_op_end put = { .step = 3,
+					    .result = PERSIST_OP_ABANDONED,
+					    .mode = S_IFREG };
+	struct persist_op_condition c;
+	struct persist_op_view op;
+
+	move("/m/f", "/m/g", 0);
+	remove_entry("/m/g", REMOVE_FILE, 0);
+	write_file("/m/g", 9);
+	claim_all();
+	end_first(PERSIST_OP_DONE, "5", "");
+	APPLY(0, persist, .ends = { &put, 1 });
+	assert_true(persist_ops_next(t.ns, 0, &op));
+	assert_true(persist_ops_seen(t.ns, &op, &c) && c.unsure);
+	assert_int_equal(c.length, 1);
+}
+
+static void a_vanished_source_leaves_the_target(void **state ATTR_UNUSED)
+{
+	move("/m/f", "/m/g", 0);
+	remove_entry("/m/g", REMOVE_FILE, 0);
+	end_first(PERSIST_OP_VANISHED, "", "");
+	assert_string_equal(last_condition(), "2");
+}
+
+/* The versions are inode, size, mtime and ctime.  Removing another hard link
+ * has changed the ctime before the time is set. */
+static void touch_after_a_change(const char *path, const char *was,
+				 bool overwrites_first)
+{
+	APPLY(0, set_attr, .at = at(path), .given = GIVEN_TIME, .mtime_ns = 7);
+	claim_all();
+	if (overwrites_first)
+		commit_as(path, 1, WRITE_ASYNC_THROUGH, 0);
+	end_first(PERSIST_OP_DONE, "1-1-7-7", was);
+	if (!overwrites_first)
+		commit_as(path, 1, WRITE_ASYNC_THROUGH, 0);
+}
+
+static void a_touch_ignores_an_earlier_ctime(void **state ATTR_UNUSED)
+{
+	const struct mount_option o = {
+		.key = { WRITABLE_OPTION, strlen(WRITABLE_OPTION) },
+		.value = { "true", 4 },
+	};
+
+	APPLY(0, mount, .path = { "/l", 2 }, .uri = { "file:///l", 9 },
+	      .options = { &o, 1 });
+	tree_learn(&t, "/l", true, true, 0, "a=1-1-5-5", "b=1-1-5-5",
+		   "c=1-1-5-5");
+	tree_learn(&t, "/m", false, false, 0, "h=1-1-5-5");
+	touch_after_a_change("/l/a", "1-1-5-6", true);
+	assert_string_equal(last_condition(), "1-1-7-7");
+	persist_all();
+	/* The cached bytes may be outdated, so no version has this ctime. */
+	touch_after_a_change("/l/b", "1-1-5-6", false);
+	assert_string_equal(last_condition(), "1-1-7-0");
+	persist_all();
+	touch_after_a_change("/l/c", "1-1-6-6", false);
+	assert_string_equal(last_condition(), "1-1-5-5");
+	persist_all();
+	touch_after_a_change("/m/h", "1-1-5-6", false);
+	assert_string_equal(last_condition(), "1-1-5-5");
+}
+
+enum { BEFORE_MOVE = 1, CLAIMED = 2, EXCLUSIVE = 4, MOVED_AGAIN = 8 };
+
+static void create_again(const char *path, unsigned how)
+{
+	APPLY(0, create, .at = at(path), .mode = S_IFREG | 0644,
+	      .exclusive = how & EXCLUSIVE);
+	commit_as(path, 1, WRITE_ASYNC_THROUGH, 0);
+}
+
+static void an_undone_removal_passes_on_its_version(void **state)
+{
+	const struct persist_op_end undone = { .step = 1,
+					       .result = PERSIST_OP_ABANDONED,
+					       .heir = 2 };
+
+	for (unsigned how = 0; how < 2 * MOVED_AGAIN; how++) {
+		teardown(state);
+		setup_seen(state);
+		tree_learn(&t, "/m", false, false, 0, "d/");
+		tree_learn(&t, "/m/d", true, true, 0, "f=3");
+		remove_entry("/m/d/f", REMOVE_FILE, 0);
+		if (how & BEFORE_MOVE)
+			create_again("/m/d/f", how);
+		move("/m/d", "/m/e", 0);
+		if (!(how & BEFORE_MOVE))
+			create_again("/m/e/f", how);
+		if (how & CLAIMED)
+			claim_all();
+		APPLY(0, persist, .ends = { &undone, 1 });
+		report_moved(2, "f", "3", "4");
+		end_first(PERSIST_OP_DONE, "", "");
+		if ((how & MOVED_AGAIN) && !(how & CLAIMED))
+			move("/m/e", "/m/h", 0);
+		assert_string_equal(last_condition(), "4");
+	}
+}
+
 static void a_check_corrects_only_what_it_has_compared(void **state ATTR_UNUSED)
 {
 	schema_bytes version;
@@ -523,6 +655,11 @@ TEST_MAIN(SEEN_TEST(a_lone_writer_meets_each_condition),
 	  SEEN_TEST(a_moved_link_gets_a_conflict_name),
 	  SEEN_TEST(a_cancelled_delete_hides_no_earlier_one),
 	  SEEN_TEST(an_overtaken_delete_decides_nothing),
+	  SEEN_TEST(a_file_follows_a_repeated_copy),
+	  SEEN_TEST(an_abandoned_put_keeps_an_earlier_doubt),
+	  SEEN_TEST(a_vanished_source_leaves_the_target),
+	  SEEN_TEST(a_touch_ignores_an_earlier_ctime),
+	  SEEN_TEST(an_undone_removal_passes_on_its_version),
 	  SEEN_TEST(a_check_corrects_only_what_it_has_compared),
 	  SEEN_TEST(awaited_and_unchecked_changes_have_none),
 	  SEEN_TEST(the_option_lets_the_last_upload_win),

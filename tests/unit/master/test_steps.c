@@ -677,10 +677,38 @@ static void a_directory_never_moves_without_a_file(void **state ATTR_UNUSED)
 	assert_string_equal(bucket_paths(), "last/a last/b other ");
 }
 
+/* The removal is undone, and the move brings the old file to the new name. */
+static void a_new_file_replaces_one_that_reappears(void **state)
+{
+	for (unsigned i = 0; i < 2 * 40; i++) {
+		print_message("# variant %u\n", i);
+		(i % 2 ? setup_flat : setup_directories)(state);
+		start();
+		make_dir("d");
+		write_file("d/f", 1, 1000, SECOND);
+		persist("");
+		write_file("lost", 2, 1000, FIRST);
+		worker_crash(0);
+		run(LONG_MS);
+		take_away("d/f", REMOVE_FILE);
+		run(LONG_MS);
+		write_file("saved", 3, 1000, SECOND);
+		move("d", "e");
+		run(i / 2 * 100);
+		write_file("e/f", 4, 2000, SECOND);
+		run(LONG_MS);
+		assert_string_equal(bucket_paths(),
+				    i % 2 ? "e/f saved " : "e/ e/f saved ");
+		assert_stored("e/f", 4, 2000);
+		teardown_workers(state);
+	}
+}
+
 TEST_MAIN(DIRS(many_files_are_published_in_few_trips),
 	  FLAT(outdated_saves_are_skipped),
 	  cmocka_unit_test(saves_with_pauses_are_stored),
 	  FLAT(a_move_that_may_have_overtaken_is_fenced),
+	  cmocka_unit_test(a_new_file_replaces_one_that_reappears),
 	  FLAT(a_rotation_delays_no_other_tree),
 	  FLAT(a_step_does_not_wait_for_itself),
 	  FLAT(a_removal_makes_no_way_for_a_skipped_file),

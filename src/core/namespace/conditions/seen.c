@@ -39,19 +39,18 @@ static void link_file(struct namespace *ns, uint32_t slot, uint32_t ref)
 static bool is_moved_after(const struct namespace *ns, uint32_t mount,
 			   schema_bytes path, uint64_t op)
 {
-	const char *slash = memrchr(path.ptr, '/', path.len);
-	const struct persist_op *s;
+	schema_bytes name = { &mount, sizeof(mount) };
+	uint32_t node = 0;
 
-	if (!slash)
-		return false;
-	path.len = (size_t)(slash - (const char *)path.ptr);
-	if (!persist_ops_above_path(ns, mount, path).moves_out)
-		return false;
-	for (uint32_t ref = writing_of(ns)->moves.last;
-	     ref && (s = at_ref(ns, ref))->number > op; ref = s->moves.before)
-		if (s->mount == mount &&
-		    is_at_or_below(path, persist_op_path(s)))
+	for (size_t at = 0;
+	     at < path.len && (node = node_below(ns, node, name));
+	     at += name.len) {
+		if (seen_op_at(ns, SEEN_MOVED_DIR, node) > op)
 			return true;
+		name.ptr = path_component(path.ptr, path.len, &at, &name.len);
+		if (!name.ptr)
+			break;
+	}
 	return false;
 }
 
@@ -71,10 +70,10 @@ static uint32_t of_free_name(const struct namespace *ns, uint32_t slot)
 	node = persist_ops_above_path(ns, mount, path_bytes(&path)).node;
 	vacated = seen_find(ns, SEEN_VACATED, node);
 	if (vacated && !is_moved_after(ns, mount, path_bytes(&path),
-				       seen_vacated_by(ns, node)))
+				       seen_op_at(ns, SEEN_VACATED, node)))
 		return vacated;
 	/* The file may have left that path with its directory. */
-	return e && (e->kind == REQUIRES_NOTHING ||
+	return e && (e->kind == REQUIRES_NOTHING || e->has_reappeared ||
 		     e->path == XXH3_64bits(path.bytes, path.len))
 		       ? own
 		       : 0;
@@ -117,6 +116,17 @@ static void release_if_idle(struct namespace *ns, uint32_t ref)
 	     !is_unpersisted(ns, slot)))
 		seen_link(ns, SEEN_FILE, e->holder, 0);
 	expectation_release(ns, ref);
+}
+
+schema_bytes seen_stored_version(const struct namespace *ns, uint32_t slot,
+				 char buf[VERSION_MAX])
+{
+	const struct expectation *e =
+		expectation_at(ns, linked_to_file(ns, slot));
+
+	return e && is_unpersisted(ns, slot)
+		       ? expectation_version(ns, e)
+		       : inode_content(ns, slot, buf).version;
 }
 
 /* ---- changes of files ---- */
@@ -244,6 +254,9 @@ void seen_op_created(struct namespace *ns, uint32_t slot,
 {
 	uint32_t ref;
 
+	if (s->kind == PERSIST_OP_MOVE && mode_is_dir(s->mode) &&
+	    namespace_has_format(ns, FORMAT_0_10))
+		seen_add_dir_move(ns, s);
 	if (!seen_covers(ns, slot))
 		return;
 	ref = of_name(ns, slot) ?: expectation_new(ns, REQUIRES_ABSENT);
@@ -274,6 +287,46 @@ void seen_op_redirected(struct namespace *ns, const struct persist_op *s,
 	release_if_idle(ns, old);
 }
 
+/* As when a put overtakes a delete, the implied condition takes the place of an
+ * exclusive one. */
+static void inherit_object(struct namespace *ns, uint32_t slot,
+			   const struct expectation *removed)
+{
+	struct expectation *e = expectation_at(ns, linked_to_file(ns, slot));
+	const struct dirty_state *l = dirty_of(ns, slot);
+
+	if (!e || (e == removed && !may_be_stored(ns, slot))) {
+		link_file(ns, slot, expectation_new(ns, REQUIRES_ABSENT));
+		e = expectation_at(ns, linked_to_file(ns, slot));
+	}
+	if (e->kind != REQUIRES_ABSENT || e->unsure)
+		return;
+	expectation_set(ns, e, removed->kind, expectation_version(ns, removed));
+	e->print = removed->print;
+	e->unsure = removed->unsure;
+	e->doubted = removed->doubted;
+	e->is_link = removed->is_link;
+	e->has_reappeared = true;
+	if (l && !write_type_waits(l->type) &&
+	    seen_applies(ns, mount_of(ns, slot)->id))
+		conditions_drop(ns, slot);
+}
+
+void seen_delete_undone(struct namespace *ns, const struct persist_op *s)
+{
+	const struct expectation *removed =
+		expectation_at(ns, seen_find(ns, SEEN_TARGET, s->number));
+	uint32_t slot;
+
+	if (!removed || (removed->kind != REQUIRES_VERSION &&
+			 !removed->is_link && !removed->unsure))
+		return;
+	slot = entry_after_moves(ns, s, persist_op_path(s));
+	if (slot && seen_covers(ns, slot) &&
+	    (linked_to_file(ns, slot) || !may_be_stored(ns, slot)))
+		inherit_object(ns, slot, removed);
+}
+
 void seen_op_release(struct namespace *ns, const struct persist_op *s)
 {
 	const uint32_t target = seen_find(ns, SEEN_TARGET, s->number),
@@ -284,6 +337,7 @@ void seen_op_release(struct namespace *ns, const struct persist_op *s)
 	if (target)
 		expectation_at(ns, target)->writers -= op_writes(s);
 	seen_unvacate(ns, s);
+	seen_remove_dir_move(ns, s);
 	seen_link(ns, SEEN_TARGET, s->number, 0);
 	seen_link(ns, SEEN_SOURCE, s->number, 0);
 	release_if_idle(ns, target);

@@ -11,6 +11,11 @@
 
 /* ---- seen.c ---- */
 
+/* Returns the version that the storage is known to have for the file.  It
+ * points into `buf` or the arena. */
+schema_bytes seen_stored_version(const struct namespace *ns, uint32_t slot,
+				 char buf[VERSION_MAX]);
+
 /* Called for a new file or link.  `unchecked`: the storage was unreachable. */
 void seen_created(struct namespace *ns, uint32_t slot, bool unchecked);
 /* Links the file to the expectation of its name, as before a commit replaces
@@ -49,6 +54,9 @@ void seen_op_created(struct namespace *ns, uint32_t slot,
  * it. */
 void seen_op_redirected(struct namespace *ns, const struct persist_op *s,
 			schema_bytes path);
+/* Called when a delete is undone for the move of its directory, which is then
+ * its `heir`.  A new file at the object's new path is to replace the object. */
+void seen_delete_undone(struct namespace *ns, const struct persist_op *s);
 /* Called when the operation stops being pending, with or without an effect. */
 void seen_op_release(struct namespace *ns, const struct persist_op *s);
 

@@ -3,6 +3,7 @@
 #include "core/namespace/conditions/condition_list.h"
 #include "core/namespace/conditions/seen_changes.h"
 #include "core/namespace/conditions/seen_table.h"
+#include "core/namespace/conditions/seen_trees.h"
 
 static const schema_bytes no_version = { "", 0 };
 
@@ -59,6 +60,8 @@ static void doubt_link(struct namespace *ns, struct expectation *e,
 	}
 }
 
+/* A worker that gives a put up reports our object unless it may not read it.
+ * So the doubt about that put does not displace an earlier one. */
 static void put_ended(struct namespace *ns, struct expectation *e,
 		      const struct persist_op *s,
 		      const struct persist_op_end *end)
@@ -69,10 +72,10 @@ static void put_ended(struct namespace *ns, struct expectation *e,
 		decide(ns, e, s, REQUIRES_NOTHING, end->version);
 	else if (end->result == PERSIST_OP_NOT_STORABLE)
 		decide(ns, e, s, REQUIRES_ABSENT, no_version);
-	else if (condition_was_attempted(end) && mode_is_file(s->mode))
-		doubt(e, s);
-	else if (condition_was_attempted(end))
+	else if (condition_was_attempted(end) && !mode_is_file(s->mode))
 		doubt_link(ns, e, s);
+	else if (condition_was_attempted(end) && !e->unsure)
+		doubt(e, s);
 }
 
 static void attrs_ended(struct namespace *ns, struct expectation *e,
@@ -81,11 +84,20 @@ static void attrs_ended(struct namespace *ns, struct expectation *e,
 {
 	if (e->kind != REQUIRES_VERSION)
 		return;
-	if (end->version.len && expectation_is(ns, e, end->was))
+	if (end->version.len && expectation_admits(ns, e, s->mount, end->was))
 		decide(ns, e, s, REQUIRES_NOTHING, end->version);
 	else if (condition_was_attempted(end) ||
 		 (end->version.len && !end->was.len))
 		doubt(e, s);
+}
+
+/* The move describes the file, which may be newer than its object.  But the
+ * expectation may describe a later put, which was abandoned first. */
+static struct fingerprint print_of_source(const struct expectation *from,
+					  const struct persist_op *move)
+{
+	return from->doubted > move->number ? fingerprint_of(move)
+					    : from->print;
 }
 
 /* A changed source is moved as it is.  The target then gets the expectation of
@@ -99,21 +111,56 @@ static void move_ended(struct namespace *ns, struct expectation *to,
 	const bool is_doubted =
 		from && from->unsure && from->doubted < s->number;
 
+	/* It has found no source.  A worker before 0.10.0 does not recognize
+	 * the result of an earlier attempt. */
+	if (from && from->kind == REQUIRES_VERSION && !end->version.len) {
+		if (!to->unsure) {
+			doubt(to, s);
+			to->print = print_of_source(from, s);
+		}
+		return;
+	}
 	if (from && from->is_link && !from->unsure && end->version.len) {
 		decide_link(ns, to, s);
 	} else if (!from || from->kind == REQUIRES_NOTHING ||
 		   (end->version.len &&
-		    (is_doubted || expectation_is(ns, from, end->was)))) {
+		    (is_doubted ||
+		     expectation_admits(ns, from, s->mount, end->was)))) {
 		decide(ns, to, s, REQUIRES_NOTHING, end->version);
-	} else if (end->version.len || from->kind == REQUIRES_VERSION) {
+	} else if (end->version.len) {
 		decide(ns, to, s, from->kind, expectation_version(ns, from));
 		if (!end->was.len)
 			doubt(to, s);
 	}
-	/* The operation describes the file, which may be newer than its object.
-	 */
 	if (from && from->kind == REQUIRES_VERSION)
-		to->print = from->print;
+		to->print = print_of_source(from, s);
+}
+
+static bool is_same_version(schema_bytes a, schema_bytes b)
+{
+	return a.len == b.len && !memcmp(a.ptr, b.ptr, a.len);
+}
+
+/* If the operation has found the persisted file with another ctime, the cached
+ * bytes may be outdated, so its version must differ from the storage's.  But
+ * later implied conditions need the mtime and inode that we have given it. */
+static void follow_but_for_ctime(struct namespace *ns,
+				 const struct persist_op *s,
+				 const struct persist_op_end *end)
+{
+	char known_buf[VERSION_MAX], buf[VERSION_MAX];
+	const schema_bytes version = seen_without_ctime(end->version, buf);
+	schema_bytes known;
+	uint32_t slot;
+
+	if (!version.len || inode_lookup_ino(ns, s->ino, &slot) ||
+	    inode_id(ns, slot) != s->id || is_unpersisted(ns, slot))
+		return;
+	known = inode_content(ns, slot, known_buf).version;
+	if (seen_same_but_ctime(ns, s->mount, known, end->was) &&
+	    !is_same_version(known, end->was) &&
+	    !is_same_version(known, end->version))
+		inode_set_version(ns, slot, version);
 }
 
 void seen_op_ended(struct namespace *ns, const struct persist_op *s,
@@ -133,8 +180,31 @@ void seen_op_ended(struct namespace *ns, const struct persist_op *s,
 		decide(ns, target, s, REQUIRES_ABSENT, no_version);
 	else if (target && done)
 		move_ended(ns, target, source, s, end);
+	else if (target && s->kind == PERSIST_OP_DELETE && end->heir)
+		seen_delete_undone(ns, s);
+	if (target && done && s->kind != PERSIST_OP_PUT)
+		follow_but_for_ctime(ns, s, end);
 	if (source && (done || end->result == PERSIST_OP_VANISHED))
 		decide(ns, source, s, REQUIRES_ABSENT, no_version);
+}
+
+/* Another attempt at the move has replaced the copy that the file knows by a
+ * copy of the same source. */
+static void follow_repeated_copy(struct namespace *ns,
+				 const struct copied_file *file)
+{
+	const uint32_t slot = entry_moved_by(ns, file->move, file->below);
+	char buf[VERSION_MAX];
+	schema_bytes known;
+
+	if (!slot || is_dir(ns, slot) || !file->version.len)
+		return;
+	known = seen_stored_version(ns, slot, buf);
+	if (!seen_tree_has_copy(ns, file, known))
+		return;
+	condition_follow(ns, slot, known, file->version);
+	if (!is_unpersisted(ns, slot))
+		inode_set_version(ns, slot, file->version);
 }
 
 /* Returns the next move of a directory above `path` after the move `s`. */
@@ -171,6 +241,7 @@ void seen_moved(struct namespace *ns, const struct copied_file *file,
 	    !storage_path_replace_top(&p, 0, file->below) ||
 	    !storage_path_replace_top(&p, 0, (schema_bytes){ "/", 1 }))
 		return;
+	follow_repeated_copy(ns, file);
 	if (follower && !seen_follow(ns, SEEN_SOURCE, follower, file))
 		seen_follow(ns, SEEN_TARGET, follower, file);
 	while (s) {

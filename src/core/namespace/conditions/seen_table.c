@@ -15,7 +15,7 @@
 /* Stored in checkpoints, so its layout must not change. */
 struct seen_entry {
 	uint64_t key;
-	uint64_t op;   /* for SEEN_VACATED */
+	uint64_t op;   /* if the key is a path node */
 	uint32_t next; /* in its bucket */
 	uint32_t expectation;
 	uint32_t
@@ -44,6 +44,45 @@ bool expectation_is(const struct namespace *ns, const struct expectation *e,
 {
 	return version.len && e->version_len == version.len &&
 	       memcmp(at_ref(ns, e->version), version.ptr, version.len) == 0;
+}
+
+/* Returns the length of the version up to and including its last dash. */
+static size_t length_before_ctime(schema_bytes version)
+{
+	const char *dash =
+		version.len ? memrchr(version.ptr, '-', version.len) : NULL;
+
+	return dash ? (size_t)(dash - (const char *)version.ptr) + 1 : 0;
+}
+
+bool seen_same_but_ctime(const struct namespace *ns, uint32_t mount,
+			 schema_bytes a, schema_bytes b)
+{
+	const size_t len = length_before_ctime(a);
+	struct mount_view m;
+
+	return len && len == length_before_ctime(b) &&
+	       !memcmp(a.ptr, b.ptr, len) && !namespace_mount(ns, mount, &m) &&
+	       m.uri.len > 5 && !memcmp(m.uri.ptr, "file:", 5);
+}
+
+schema_bytes seen_without_ctime(schema_bytes version, char buf[VERSION_MAX])
+{
+	const size_t len = length_before_ctime(version);
+
+	if (!len || len == version.len)
+		return (schema_bytes){ "", 0 };
+	memcpy(buf, version.ptr, len);
+	buf[len] = '0';
+	return (schema_bytes){ buf, len + 1 };
+}
+
+bool expectation_admits(const struct namespace *ns, const struct expectation *e,
+			uint32_t mount, schema_bytes version)
+{
+	return expectation_is(ns, e, version) ||
+	       seen_same_but_ctime(ns, mount, expectation_version(ns, e),
+				   version);
 }
 
 void expectation_set(struct namespace *ns, struct expectation *e, uint8_t kind,
@@ -173,7 +212,7 @@ void seen_link(struct namespace *ns, enum seen_key by, uint64_t key,
 {
 	struct expectation *to = expectation_at(ns, ref);
 
-	assert(by != SEEN_VACATED);
+	assert(by < SEEN_VACATED);
 	expectation_hold(ns, ref);
 	seen_unlink(ns, by, key);
 	if (!to)
@@ -221,12 +260,24 @@ void seen_unvacate(struct namespace *ns, const struct persist_op *s)
 		seen_remove(ns, at);
 }
 
-uint64_t seen_vacated_by(const struct namespace *ns, uint32_t node)
+uint64_t seen_op_at(const struct namespace *ns, enum seen_key by, uint32_t node)
 {
-	const uint32_t *at = seen_seek(ns, seen_bucket(ns, SEEN_VACATED, node),
-				       SEEN_VACATED, node);
+	const uint32_t *at = seen_seek(ns, seen_bucket(ns, by, node), by, node);
 
 	return at ? seen_entry_at(ns, *at)->op : 0;
+}
+
+void seen_add_dir_move(struct namespace *ns, const struct persist_op *s)
+{
+	seen_unlink(ns, SEEN_MOVED_DIR, s->node);
+	seen_insert(ns, SEEN_MOVED_DIR, s->node, 0, s->number);
+}
+
+/* Earlier moves from that path overlap this one, so they have ended. */
+void seen_remove_dir_move(struct namespace *ns, const struct persist_op *s)
+{
+	if (seen_op_at(ns, SEEN_MOVED_DIR, s->node) == s->number)
+		seen_unlink(ns, SEEN_MOVED_DIR, s->node);
 }
 
 /* A repeated attempt may have replaced a copy that is expected already. */
@@ -238,7 +289,7 @@ bool seen_follow(struct namespace *ns, enum seen_key by, uint64_t key,
 
 	FOR_EACH_PLACE (at, ns, by, key) {
 		e = expectation_at(ns, seen_entry_at(ns, *at)->expectation);
-		if (!expectation_is(ns, e, file->was) &&
+		if (!expectation_admits(ns, e, file->move->mount, file->was) &&
 		    !seen_tree_has_copy(ns, file, expectation_version(ns, e)))
 			continue;
 		expectation_set(ns, e, REQUIRES_NOTHING, file->version);
@@ -260,7 +311,7 @@ size_t seen_size(const struct namespace *ns)
 		     e; e = seen_entry_at(ns, e->next)) {
 			to = expectation_at(ns, e->expectation);
 			size += arena_round(sizeof(*e));
-			if (map_get(&counted, e->expectation))
+			if (!to || map_get(&counted, e->expectation))
 				continue;
 			map_put(&counted, e->expectation, to);
 			size += arena_round(sizeof(*to)) +

@@ -25,6 +25,8 @@ struct expectation {
 	uint8_t kind; /* REQUIRES_NOTHING: what the name has is not known */
 	bool unsure;  /* as in struct persist_op_condition */
 	bool is_link; /* With REQUIRES_NOTHING: it has a link, or nothing. */
+	/* The object's removal was undone, so it moves with its directory. */
+	bool has_reappeared;
 };
 
 enum seen_key {
@@ -34,6 +36,9 @@ enum seen_key {
 	/* By a path node: the name that a pending move or delete frees.  There
 	 * are several if different directories have had that path. */
 	SEEN_VACATED,
+	/* By a path node: the latest pending move of a directory from that
+	 * path.  It has no expectation. */
+	SEEN_MOVED_DIR,
 };
 
 /* Returns the ref of a new expectation, which the caller must link. */
@@ -49,6 +54,14 @@ schema_bytes expectation_version(const struct namespace *ns,
 				 const struct expectation *e);
 bool expectation_is(const struct namespace *ns, const struct expectation *e,
 		    schema_bytes version);
+/* The same, but ignores a ctime, as the check of an implied condition does. */
+bool expectation_admits(const struct namespace *ns, const struct expectation *e,
+			uint32_t mount, schema_bytes version);
+/* Whether the versions of a `file://` mount differ at most in their ctimes. */
+bool seen_same_but_ctime(const struct namespace *ns, uint32_t mount,
+			 schema_bytes a, schema_bytes b);
+/* Returns such a version with a ctime that no file has, or an empty one. */
+schema_bytes seen_without_ctime(schema_bytes version, char buf[VERSION_MAX]);
 /* Expects this version for certain.  `kind` applies if it is empty. */
 void expectation_set(struct namespace *ns, struct expectation *e, uint8_t kind,
 		     schema_bytes version);
@@ -58,7 +71,7 @@ void expectation_release(struct namespace *ns, uint32_t ref);
 
 /* Returns the ref of the latest linked expectation, or 0. */
 uint32_t seen_find(const struct namespace *ns, enum seen_key by, uint64_t key);
-/* Replaces a link, or removes it if `ref` is 0.  Not for SEEN_VACATED. */
+/* Replaces a link, or removes it if `ref` is 0.  Not for path nodes. */
 void seen_link(struct namespace *ns, enum seen_key by, uint64_t key,
 	       uint32_t ref);
 /* These add and remove the operation's share of the SEEN_VACATED link for its
@@ -66,8 +79,12 @@ void seen_link(struct namespace *ns, enum seen_key by, uint64_t key,
 void seen_vacate(struct namespace *ns, const struct persist_op *s,
 		 uint32_t ref);
 void seen_unvacate(struct namespace *ns, const struct persist_op *s);
+/* These add and remove the SEEN_MOVED_DIR link of a directory's move. */
+void seen_add_dir_move(struct namespace *ns, const struct persist_op *s);
+void seen_remove_dir_move(struct namespace *ns, const struct persist_op *s);
 /* Returns the operation of the node's latest link, or 0. */
-uint64_t seen_vacated_by(const struct namespace *ns, uint32_t node);
+uint64_t seen_op_at(const struct namespace *ns, enum seen_key by,
+		    uint32_t node);
 
 struct copied_file;
 
