@@ -60,6 +60,7 @@ void changes_inherit(struct steps *all);
 void change_note(struct step_change *c);
 /* The same, ahead of all results that are not submitted yet. */
 void change_note_at_once(const struct step_change *c);
+void step_note_removals_at_once(const struct step *s);
 void step_note(struct step *s);
 /* Whether a cut would be submitted in this loop iteration. */
 bool step_journal_is_free(const struct steps *all);

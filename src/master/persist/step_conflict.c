@@ -5,12 +5,15 @@
  * belongs to is incomplete, and must not take the place of the previous one.
  * The removals end before the conflict does, so the journal never has the
  * conflict without them.  Later removals have not waited, and proceed.
+ *
+ * If the file has left that name meanwhile, the conflict is none for the job.
+ * The step is then reopened, so that its removals wait for the later changes.
  */
 
 #include <stdlib.h>
 
 #include "core/namespace/conditions/seen.h"
-#include "master/persist/step_graph.h"
+#include "master/persist/step_changes.h"
 
 struct name_use {
 	const struct scheduled_op *removal;
@@ -89,6 +92,16 @@ static void collect_stranded(const struct step_change *file,
 			step_collect(m->step, steps);
 }
 
+/* The next leader must not complete the step either. */
+static void step_spoil(struct step *s)
+{
+	if (s->state == STEP_OPEN || s->is_spoilt)
+		return;
+	s->is_spoilt = true;
+	step_note_removals_at_once(s);
+	step_wake(s);
+}
+
 uint64_t steps_op_conflicts(const struct scheduled_op *op)
 {
 	const struct step_change *file = op->hold.change;
@@ -99,6 +112,10 @@ uint64_t steps_op_conflicts(const struct scheduled_op *op)
 	    file->step->dropped_up_to == op->p->last_op ||
 	    !seen_applies(persister_tree(op->p), op->storage->mount))
 		return 0;
+	if (seen_has_left(persister_tree(op->p), op->number)) {
+		step_spoil(file->step);
+		return 0;
+	}
 	/* A step may have thousands of conflicts, and one search serves all. */
 	file->step->dropped_up_to = op->p->last_op;
 	step_closure(file->step, &steps);

@@ -72,7 +72,8 @@ static struct persist_note note_of(const struct step_change *c)
 
 	if (note.unit && mark_of_dir(s, note.unit)->is_partial)
 		note.flags |= NOTE_PARTIAL;
-	if (s->state == STEP_PUBLISHING && s->is_atomic && c->op)
+	if (s->state == STEP_PUBLISHING && s->is_atomic && !s->is_spoilt &&
+	    c->op)
 		note.flags |= NOTE_PUBLISHING;
 	if (s->state == STEP_STRANDED)
 		note.flags |= NOTE_STRANDED |
@@ -156,6 +157,24 @@ void change_note_at_once(const struct step_change *c)
 		record_submit(c->step->all,
 			      (struct persist_record){ .notes = { &note, 1 } },
 			      false);
+}
+
+void step_note_removals_at_once(const struct step *s)
+{
+	struct persist_note *notes = mem_array(PERSIST_BATCH, sizeof(*notes));
+	struct persist_record r = { .notes.at = notes };
+
+	FOR_EACH_CHANGE (c, s, CHANGE_HELD) {
+		if (c->kind == KIND_REMOVAL)
+			notes[r.notes.n++] = note_of(c);
+		if (r.notes.n == PERSIST_BATCH) {
+			record_submit(s->all, r, false);
+			r.notes.n = 0;
+		}
+	}
+	if (r.notes.n)
+		record_submit(s->all, r, false);
+	free(notes);
 }
 
 static void claims_submit(struct steps *all, const struct number_list *inos,

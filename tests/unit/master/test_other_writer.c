@@ -340,6 +340,36 @@ static void a_removal_that_frees_a_name_proceeds(void **state)
 	assert_null(strstr(warnings(), "not removed"));
 }
 
+/* The job renames or removes the shard during its upload, so it gets no
+ * conflict name.  The removal then waits for the file that takes its place. */
+static void a_conflict_at_a_left_name_drops_no_removal(void **state)
+{
+	for (unsigned removes = 0; removes < 2; removes++) {
+		start_variant(state, removes);
+		save(1);
+		persist("");
+		fake_ufs_observe(f.bucket, (struct fake_ufs_observer){
+						   .upload_ms = upload_ms });
+		save(2);
+		theirs("2/shard");
+		take_away("1", REMOVE_ALL);
+		run(SLOW_MS / 2);
+		if (removes) {
+			take_away("2/shard", REMOVE_FILE);
+			write_file("2/shard2", 2, 1000, BOTH);
+		} else {
+			move("2/shard", "2/shard2");
+		}
+		for (unsigned ms = 0; ms < LONG_MS && bucket_has("1/shard");
+		     ms++)
+			run(1);
+		assert_stored("2/shard2", 2, 1000);
+		persist("");
+		assert_true(is_theirs("2/shard"));
+		assert_false(has_conflict() || bucket_has("1/shard"));
+	}
+}
+
 static void the_removals_of_other_writers_proceed(void **state)
 {
 	start_variant(state, 0);
@@ -366,4 +396,5 @@ TEST_MAIN(FLAT(an_old_change_is_no_conflict),
 	  FLAT(the_previous_checkpoint_stays),
 	  FLAT(no_failover_revives_a_removal),
 	  FLAT(a_removal_that_frees_a_name_proceeds),
+	  FLAT(a_conflict_at_a_left_name_drops_no_removal),
 	  FLAT(the_removals_of_other_writers_proceed))

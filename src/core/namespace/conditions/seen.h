@@ -48,6 +48,10 @@ bool persist_ops_expected(const struct namespace *ns,
  * FORMAT_0_10 does not, so later operations know nothing about its object. */
 bool seen_has_op(const struct namespace *ns, uint64_t op);
 
+/* Whether the job has moved the file of this put or move on, or has left the
+ * name without a file.  A conflict then gives no file a conflict name. */
+bool seen_has_left(const struct namespace *ns, uint64_t op);
+
 /* Gets the version that the file is to replace.  Returns false if there is
  * none, or if our own put or move is still to bring that object to the name.  A
  * `seen` record can then correct the version. */

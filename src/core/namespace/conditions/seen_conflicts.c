@@ -36,6 +36,16 @@ static struct persist_op *next_to_vacate(const struct namespace *ns,
 	return NULL;
 }
 
+bool seen_has_left(const struct namespace *ns, uint64_t op)
+{
+	const uint32_t name = seen_find(ns, SEEN_TARGET, op);
+	const struct persist_op *next =
+		name ? next_to_vacate(ns, persist_op_find(ns, op), name) : NULL;
+
+	return name && (!expectation_at(ns, name)->holder ||
+			(next && next->kind == PERSIST_OP_MOVE));
+}
+
 /* Redirects `s` to its conflict name, from where `next`, unless that is NULL,
  * takes the object.  Does nothing if a path would be too long. */
 static void take_detour(struct namespace *ns, struct persist_op *s,
