@@ -164,9 +164,14 @@ bool change_is_in_cut(const struct step_change *c)
 {
 	const struct step *s = c->step;
 	const struct step_mark *m = mark_of_dir(s, c->dir);
+	struct backlog_view b;
 
-	return c->kind != KIND_DIRECTORY || s->awaited || !m || m->files ||
-	       !m->is_unit ||
+	if (c->kind != KIND_DIRECTORY)
+		return true;
+	/* Until its abandoned put has ended, the journal ignores a claim. */
+	if (backlog_get(steps_tree(s->all), c->ino, &b) && b.op)
+		return false;
+	return s->awaited || !m || m->files || !m->is_unit ||
 	       (step_age_ms(s, m->last_ms) >= QUIET_MS &&
 		list_empty(&s->changes[CHANGE_WRITING]));
 }

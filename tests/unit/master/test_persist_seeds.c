@@ -2,7 +2,7 @@
  * A randomized test of write-back.  It changes a small tree while storage
  * requests fail or are slow, and while workers and the leader crash, hang or
  * are partitioned.  In the end, both the bucket and the namespace must have
- * exactly the files of a model.
+ * exactly the files of a model, and no change may have met a conflict.
  *
  * PERSIST_SEEDS=FROM,TO runs other seeds.
  */
@@ -153,6 +153,16 @@ static void change_something(void)
 	}
 }
 
+/* Changes stay held for good if the job removes a LOST file, and some that it
+ * makes beside one are undone.  test_steps.c and test_recover.c cover that. */
+static void await_lost_files(void)
+{
+	for (unsigned i = 0; strstr(warnings(), "until a worker"); i++) {
+		assert_true(i < 20);
+		run(SOON_MS);
+	}
+}
+
 static void break_something(void)
 {
 	const unsigned worker = draw(N_WORKERS);
@@ -177,6 +187,7 @@ static void break_something(void)
 		run(draw(25000));
 		sim_net_part(f.net, worker_loop(worker), f.master.loop, false);
 	}
+	await_lost_files();
 }
 
 /* ---- final checks ---- */
@@ -252,20 +263,13 @@ static void run_seed(void)
 	run(30000);
 	check_bucket();
 	check_namespace();
+	if (strstr(warnings(), "another writer"))
+		fail_msg("seed %u: %s", seed, f.text);
 }
 
-static void the_bucket_converges_to_the_namespace(void **state)
+static void run_seeds(void **state, unsigned first, unsigned last)
 {
-	const char *given = getenv("PERSIST_SEEDS");
-	unsigned last = 8;
-	char *comma;
-
-	seed = 1;
-	if (given) {
-		seed = (unsigned)strtoul(given, &comma, 10);
-		last = *comma ? (unsigned)strtoul(comma + 1, NULL, 10) : seed;
-	}
-	for (; seed <= last; seed++) {
+	for (seed = first; seed <= last; seed++) {
 		dice = seed;
 		n_model = 0;
 		(seed % 2 ? setup_flat : setup_directories)(state);
@@ -273,6 +277,23 @@ static void the_bucket_converges_to_the_namespace(void **state)
 		run_seed();
 		teardown_workers(state);
 	}
+}
+
+static void the_bucket_converges_to_the_namespace(void **state)
+{
+	/* These have found faults. */
+	static const unsigned more[] = { 27, 37, 125, 404, 506, 556 };
+	const char *given = getenv("PERSIST_SEEDS");
+	unsigned first = 1, last = 8;
+	char *comma;
+
+	if (given) {
+		first = (unsigned)strtoul(given, &comma, 10);
+		last = *comma ? (unsigned)strtoul(comma + 1, NULL, 10) : first;
+	}
+	run_seeds(state, first, last);
+	for (size_t i = 0; !given && i < ARRAY_SIZE(more); i++)
+		run_seeds(state, more[i], more[i]);
 }
 
 TEST_MAIN(TEST(the_bucket_converges_to_the_namespace))
