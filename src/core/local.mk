@@ -95,6 +95,7 @@ libcore_a_SOURCES += %D%/policy/evictor_retain.c
 libcore_a_SOURCES += %D%/policy/ghosts.c %D%/policy/ghosts.h
 libcore_a_SOURCES += %D%/policy/latency.c %D%/policy/latency.h
 libcore_a_SOURCES += %D%/policy/listing_policy.c %D%/policy/listing_policy.h
+libcore_a_SOURCES += %D%/policy/miss_policy.c %D%/policy/miss_policy.h
 libcore_a_SOURCES += %D%/policy/storage_window.c %D%/policy/storage_window.h
 libcore_a_SOURCES += %D%/policy/lru_stack.c %D%/policy/lru_stack.h
 libcore_a_SOURCES += %D%/policy/passes.c %D%/policy/passes.h

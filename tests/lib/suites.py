@@ -46,6 +46,7 @@ BASIC_MODULES = (
 # modules, except for their failover tests, which cannot run side by side.
 CI_MODULES = (
     "jobs/test_run*.py",
+    "metadata/test_missing_names.py",
     "metadata/test_opening_by_path.py",
     "operations/test_released*.py",
     "persist/*",

@@ -78,7 +78,7 @@ static unsigned clamp(int64_t n, unsigned least, unsigned most)
 
 void listing_policy_init(struct listing_policy *p)
 {
-	p->credit = p->entry_credit = 0;
+	*p = (struct listing_policy){ 0 };
 	map_init(&p->dirs);
 	list_init(&p->by_age);
 	list_init(&p->queue);
@@ -646,15 +646,20 @@ void listing_policy_group_abandoned(struct listing_policy *p,
 			!last_is_large;
 }
 
-/* One of 64 bits, chosen by the part of the name from its last dot on. */
-static uint64_t suffix_bit(const char *name, size_t len)
+/* Less than 64, and chosen by the part of the name from its last dot on. */
+static unsigned suffix_hash(const char *name, size_t len)
 {
 	const char *dot = memrchr(name, '.', len);
 	unsigned hash = 0;
 
 	for (; dot && dot < name + len; dot++)
 		hash = (hash * 31 + (unsigned char)*dot) % 61 + 1;
-	return UINT64_C(1) << hash;
+	return hash;
+}
+
+static uint64_t suffix_bit(const char *name, size_t len)
+{
+	return UINT64_C(1) << suffix_hash(name, len);
 }
 
 bool listing_policy_expects_file(const struct listing_policy *p, uint64_t dir,
@@ -675,6 +680,26 @@ void listing_policy_found(struct listing_policy *p, uint64_t dir,
 		d->file_suffixes &= ~suffix_bit(name, len);
 }
 
+/* Names without a suffix have little in common, so their directory decides. */
+bool listing_policy_expects_miss(const struct listing_policy *p, uint64_t dir,
+				 const char *name, size_t len)
+{
+	const unsigned suffix = suffix_hash(name, len);
+
+	return p->miss_credit[suffix] &&
+	       (suffix || !listing_policy_expects_file(p, dir, name, len));
+}
+
+void listing_policy_looked_up(struct listing_policy *p, const char *name,
+			      size_t len, bool is_missing)
+{
+	enum { MISS_GAIN = 2, MAX_MISS_CREDIT = 4 };
+	uint8_t *credit = &p->miss_credit[suffix_hash(name, len)];
+
+	*credit = (uint8_t)clamp(*credit + (is_missing ? MISS_GAIN : -1), 0,
+				 MAX_MISS_CREDIT);
+}
+
 void listing_policy_set_direct(struct listing_policy *p, uint64_t dir,
 			       uint64_t now_ms)
 {
@@ -684,58 +709,4 @@ void listing_policy_set_direct(struct listing_policy *p, uint64_t dir,
 bool listing_policy_is_direct(const struct listing_policy *p, uint64_t dir)
 {
 	return dir_peek(p, dir)->direct;
-}
-
-/* ---- missing names ---- */
-
-enum {
-	CHECK_PAGE_MS = 20,         /* the least that a full page takes */
-	CHECK_ESTIMATE_MS = 600000, /* for which an estimate of pages holds */
-};
-
-/* Counts a miss, and returns the requests that a check is expected to save. */
-static unsigned miss_account_add(struct miss_account *a, uint64_t ttl_ms,
-				 uint64_t now_ms)
-{
-	if (now_ms - a->checked_ms >= CHECK_ESTIMATE_MS)
-		a->pages = 0;
-	if (!a->misses || now_ms - a->since_ms >= ttl_ms) {
-		a->since_ms = now_ms;
-		a->misses = 0;
-	}
-	a->misses++;
-	return a->misses > a->saved ? a->misses : a->saved;
-}
-
-/* The smallest tree that is worth a check goes before the directory. */
-struct miss_plan listing_policy_miss(const struct miss_level *levels, size_t n,
-				     uint64_t ttl_ms, uint64_t now_ms)
-{
-	struct miss_plan plan = { 0 };
-	unsigned pages = 1; /* no level is smaller than the one below it */
-
-	for (size_t i = 0; i < n; i++) {
-		struct miss_account *a = levels[i].account;
-		const unsigned worth = miss_account_add(a, ttl_ms, now_ms);
-		const unsigned known =
-			(levels[i].names + LISTING_PAGE - 1) / LISTING_PAGE;
-
-		if (pages < known)
-			pages = known;
-		if (pages < a->pages)
-			pages = a->pages;
-		if (!plan.level && worth >= (i ? 2 * pages : pages) &&
-		    pages <= ttl_ms / 2 / CHECK_PAGE_MS)
-			plan = (struct miss_plan){ i, 2 * pages };
-	}
-	return plan;
-}
-
-/* Each failure at least doubles the price of the next attempt. */
-void listing_policy_checked(struct miss_account *a, unsigned pages,
-			    bool complete, uint64_t now_ms)
-{
-	if (!complete)
-		pages = 2 * (pages > a->pages ? pages : a->pages);
-	*a = (struct miss_account){ .pages = pages, .checked_ms = now_ms };
 }

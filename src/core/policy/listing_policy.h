@@ -47,6 +47,9 @@ struct listing_policy {
 	struct list queue;    /* directories whose children are listed ahead */
 	int64_t credit;       /* LISTING_PAGE for each page */
 	int64_t entry_credit; /* the same, earned by entered directories */
+	/* By suffix: the lookups that may find their name before a miss is no
+	 * longer expected. */
+	uint8_t miss_credit[64];
 };
 
 void listing_policy_init(struct listing_policy *p);
@@ -201,49 +204,15 @@ bool listing_policy_expects_file(const struct listing_policy *p, uint64_t dir,
 void listing_policy_found(struct listing_policy *p, uint64_t dir,
 			  const char *name, size_t len, bool is_file,
 			  uint64_t now_ms);
+/* Whether an unknown name is probably missing, because many with its suffix
+ * were, in any directory.  Each miss pays for two wrong guesses. */
+bool listing_policy_expects_miss(const struct listing_policy *p, uint64_t dir,
+				 const char *name, size_t len);
+/* The storage has shown whether it has an unknown name. */
+void listing_policy_looked_up(struct listing_policy *p, const char *name,
+			      size_t len, bool is_missing);
 
 /* A directory that no group may cover. */
 void listing_policy_set_direct(struct listing_policy *p, uint64_t dir,
 			       uint64_t now_ms);
 bool listing_policy_is_direct(const struct listing_policy *p, uint64_t dir);
-
-/* ---- missing names ---- */
-
-/*
- * One listing can confirm all misses of a directory or a tree for the negative
- * TTL (master/metadata/absence.h).  The misses pay for such a *check*: a
- * directory is checked once it has had a miss for each of its pages within one
- * TTL, and a tree after two for each page.  The misses that the last check has
- * answered count too, so a job pays only once.  No check starts that would take
- * more than about half of the TTL.
- */
-
-/* Of one directory, or one tree.  It starts zeroed. */
-struct miss_account {
-	/* The caller counts the requests that the last check has saved. */
-	unsigned saved;
-
-	/* private */
-	unsigned misses; /* since `since_ms` */
-	unsigned pages;  /* estimated at `checked_ms` */
-	uint64_t since_ms, checked_ms;
-};
-
-struct miss_level {
-	struct miss_account *account;
-	uint32_t names; /* known in the directory itself */
-};
-
-struct miss_plan {
-	size_t level;   /* to check */
-	unsigned pages; /* at most; 0: look the name up instead */
-};
-
-/* Counts a miss that no check covers.  levels[0] is its directory, and the
- * others are the trees of its ancestors, the nearest first. */
-struct miss_plan listing_policy_miss(const struct miss_level *levels, size_t n,
-				     uint64_t ttl_ms, uint64_t now_ms);
-/* A check has ended after `pages`; unless it is `complete`, without a result.
- */
-void listing_policy_checked(struct miss_account *a, unsigned pages,
-			    bool complete, uint64_t now_ms);

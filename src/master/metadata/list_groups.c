@@ -269,7 +269,7 @@ static size_t group_deliver(struct group *g, uint64_t dir)
 				.dir = dir };
 	g->delivering++;
 	l->groups.delivering++;
-	listing_deliver(l, dir, &page, &d->wait);
+	listing_deliver(l, dir, &page, g->asked_ms, &d->wait);
 	return page.n;
 }
 

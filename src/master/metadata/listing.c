@@ -57,8 +57,8 @@ struct listing {
 	bool complete;   /* the last record is on its way */
 	uint64_t asked;  /* the page's place among all requests */
 	uint64_t begun;  /* that of the first page */
-	/* Until then, it confirms the misses of waiting lookups. */
-	uint64_t decides_until_ms;
+	uint64_t begun_ms;
+	bool is_inherited; /* An earlier leader has begun it. */
 
 	/* Names that were asked for by themselves, by hash: after the page was,
 	 * so that the page says nothing of them; and before, with the answer on
@@ -89,6 +89,12 @@ static void listing_step(struct listing *g);
 static struct namespace *tree(const struct listing *g)
 {
 	return journal_namespace(g->l->o.journal);
+}
+
+static uint64_t listing_age_ms(const struct listing *g)
+{
+	return g->is_inherited ? UINT64_MAX
+			       : loop_now_ms(g->l->o.loop) - g->begun_ms;
 }
 
 static struct map *seen_part(struct listing *g, uint64_t hash)
@@ -192,8 +198,8 @@ static void listing_end(struct listing *g)
 	loader_tell(&g->waiters, g->code, &g->err, &g->found);
 	list_groups_supersede(g->l, g->dir);
 	list_again(g);
-	if (!g->code && !g->skipped &&
-	    loop_now_ms(g->l->o.loop) < g->decides_until_ms)
+	if (!g->code && !g->skipped && !g->known && !g->delivered &&
+	    listing_age_ms(g) < g->l->o.negative_ttl_ms)
 		loader_learned_all(g->l, g->dir);
 	free(g);
 }
@@ -252,6 +258,8 @@ static void listing_submit(struct listing *g, struct journal_record *r)
 		n->bytes += ENTRY_BYTES + r->learn.found.at[i].name.len;
 	g->l->memory.arriving += n->bytes;
 	g->journalled++;
+	if (r->type == JOURNAL_learn && (r->learn.last || r->learn.whole))
+		loader_note_complete(g->l, g->dir, listing_age_ms(g));
 	journal_submit(g->l->o.journal, r, &n->req, on_applied);
 }
 
@@ -688,7 +696,7 @@ static struct listing *listing_new(struct loader *l, uint64_t dir)
 	return g;
 }
 
-static void listing_open(struct listing *g)
+static void listing_open(struct listing *g, uint64_t asked_ms)
 {
 	struct loader *l = g->l;
 	struct inode_view v;
@@ -700,6 +708,7 @@ static void listing_open(struct listing *g)
 		listing_keep_siblings(g);
 	}
 	g->begun = g->asked = ++l->n_asked;
+	g->begun_ms = asked_ms;
 }
 
 static void listing_start(struct listing *g, unsigned pages)
@@ -716,15 +725,12 @@ static void listing_start(struct listing *g, unsigned pages)
 		loop_post(l->o.loop, &g->task, on_task);
 		return;
 	}
-	listing_open(g);
+	listing_open(g, loop_now_ms(l->o.loop));
 	token = listing_resume_begin(&g->resume, g->known, &g->found,
 				     &g->skipped);
-	g->continues = token != NULL;
-	if (!g->known && !token) {
+	g->is_inherited = g->continues = token != NULL;
+	if (!g->known && !token)
 		begin_sweep(g);
-		g->decides_until_ms =
-			loop_now_ms(l->o.loop) + l->o.negative_ttl_ms;
-	}
 	l->n_lists++;
 	g->asking = true;
 	storage_get(s);
@@ -820,15 +826,10 @@ void listing_await_time(struct loader *l, uint64_t dir, struct loader_wait *w)
 		listing_wake(g);
 }
 
-bool listing_has_spare_memory(const struct loader *l)
-{
-	return !memory_limit_is_exhausted(&l->memory) &&
-	       memory_limit_admit_listing(&l->memory, NULL) == 0;
-}
-
 /* The sweep begins with the first record, so that record must not wait. */
 void listing_deliver(struct loader *l, uint64_t dir,
-		     const struct storage_page *page, struct loader_wait *w)
+		     const struct storage_page *page, uint64_t asked_ms,
+		     struct loader_wait *w)
 {
 	struct listing *g;
 
@@ -837,7 +838,7 @@ void listing_deliver(struct loader *l, uint64_t dir,
 	g->delivered = true;
 	g->req.page = *page;
 	list_push_back(&g->waiters, &w->link);
-	listing_open(g);
+	listing_open(g, asked_ms);
 	take_page(g);
 	learn_some(g);
 	listing_step(g);

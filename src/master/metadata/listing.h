@@ -53,7 +53,8 @@ bool listing_has_spare_memory(const struct loader *l);
  * spare memory, that no listing of the directory is under way, and that nothing
  * newer has been journalled for it.  The caller has set w->done. */
 void listing_deliver(struct loader *l, uint64_t dir,
-		     const struct storage_page *page, struct loader_wait *w);
+		     const struct storage_page *page, uint64_t asked_ms,
+		     struct loader_wait *w);
 
 /* How many pages have come of the listing of this directory that is under way;
  * 0: there is none. */
@@ -71,6 +72,12 @@ void listing_stop_all(struct loader *l);
 /* Call before entries of the directory are loaded.  Returns false if some of
  * its known entries are about to be forgotten. */
 bool loader_note_loading(struct loader *l, uint64_t dir);
+
+/* The record that makes the directory complete is about to be journalled, and
+ * the first page was requested `age_ms` ago. */
+void loader_note_complete(struct loader *l, uint64_t dir, uint64_t age_ms);
+/* Whether lookups of unknown names should lead to a listing of `dir`. */
+bool loader_needs_listing(const struct loader *l, const struct inode_view *dir);
 
 /* Where a directory lies; its path has room for LOADER_PATH. */
 #define LOADER_PATH 8192

@@ -9,16 +9,12 @@
 #include "core/namespace/changes/forget_ids.h"
 #include "core/namespace/format.h"
 #include "core/namespace/persist/persist_ops.h"
-#include "core/namespace/persist/refusals.h"
 #include "core/namespace/server_times.h"
 #include "core/namespace/tree/known_dirs.h"
 #include "master/metadata/name_search.h"
 
 enum { ASKS = 3 }; /* that pages may overtake */
 
-#define TRUSTED_MS                                                 \
-	60000 /* that a listing tells writers which names are free \
-	       */
 #define ASSUMED_MS 3600000 /* that a name is remembered as not asked for */
 #define UNTIMED_MS 600000  /* for loader.untimed and loader.too_large */
 
@@ -70,8 +66,10 @@ void loader_init(struct loader *l, const struct loader_options *o)
 	known_dirs_attach(journal_namespace(o->journal), &l->known_dirs);
 	negative_init(&l->negative, o->negative_ttl_ms);
 	negative_init(&l->written, o->negative_ttl_ms);
+	/* An entry is up to one TTL old when its directory gets complete. */
+	negative_init(&l->listed, 3 * o->negative_ttl_ms);
 	negative_init(&l->assumed, ASSUMED_MS);
-	negative_init(&l->unreached, TRUSTED_MS);
+	negative_init(&l->unreached, LOADER_TRUSTED_MS);
 	negative_init(&l->untimed, UNTIMED_MS);
 	negative_init(&l->too_large, UNTIMED_MS);
 	absence_init(&l->absence);
@@ -132,6 +130,7 @@ void loader_close(struct loader *l)
 	map_close(&l->known_dirs);
 	negative_close(&l->negative);
 	negative_close(&l->written);
+	negative_close(&l->listed);
 	negative_close(&l->assumed);
 	negative_close(&l->unreached);
 	negative_close(&l->untimed);
@@ -208,6 +207,12 @@ bool loader_note_loading(struct loader *l, uint64_t dir)
 	    namespace_next_uncompared(tree(l), dir, "", 0, &v))
 		last_use_set(&l->use, dir, USE_WAS_EMPTY);
 	return last_use_note(&l->use, dir);
+}
+
+bool listing_has_spare_memory(const struct loader *l)
+{
+	return !memory_limit_is_exhausted(&l->memory) &&
+	       memory_limit_admit_listing(&l->memory, NULL) == 0;
 }
 
 bool loader_remounted(const struct loader *l, uint64_t dir, uint32_t mount)
@@ -414,8 +419,7 @@ static void stat_absent(struct stat_op *s)
 
 	listing_note(l, s->dir, s->hash, s->asked, false);
 	listing_policy_missed(&l->policy, s->dir);
-	negative_add(&l->negative, s->dir, s->name, s->len,
-		     loop_now_ms(l->o.loop));
+	negative_add(&l->negative, s->dir, s->name, s->len, s->asked_ms);
 	if (namespace_child(tree(l), s->dir, s->name, s->len, &v)) {
 		stat_end(s, -ENOENT);
 		return;
@@ -478,6 +482,22 @@ static void stat_ask_again(struct stat_op *s)
 	stat_ask(s);
 }
 
+/* The answer decides how the next names are asked for. */
+static void stat_note_answer(const struct stat_op *s, bool absent)
+{
+	const struct found *f = s->search.req.page.at;
+	struct loader *l = s->l;
+	const uint64_t now_ms = loop_now_ms(l->o.loop);
+
+	l->lookup_ms = now_ms - s->asked_ms;
+	if (s->object)
+		return;
+	listing_policy_found(&l->policy, s->dir, s->name, s->len,
+			     !absent && S_ISREG(f->mode) && f->length, now_ms);
+	if (s->unknown)
+		listing_policy_looked_up(&l->policy, s->name, s->len, absent);
+}
+
 static void on_stat(struct storage_req *req)
 {
 	struct stat_op *s = container_of(req, struct stat_op, search.req);
@@ -486,12 +506,7 @@ static void on_stat(struct storage_req *req)
 
 	outage_note(s->l, s->mount, req);
 	if (absent || !req->code)
-		s->l->lookup_ms = loop_now_ms(s->l->o.loop) - s->asked_ms;
-	if (!s->object && (absent || !req->code))
-		listing_policy_found(&s->l->policy, s->dir, s->name, s->len,
-				     !absent && S_ISREG(req->page.at[0].mode) &&
-					     req->page.at[0].length,
-				     loop_now_ms(s->l->o.loop));
+		stat_note_answer(s, absent);
 	s->lacks_key = false;
 	if (absent)
 		stat_on_missing_key(&s->search);
@@ -522,21 +537,26 @@ static void on_stat_failed(struct task *t)
 	stat_end(s, s->code);
 }
 
-/* Other names cost a listing only if their own key is missing or empty.  Most
- * new names in a directory that is known in full are files. */
-static bool stat_may_be_directory(const struct stat_op *s)
+/* A file costs a listing only if its own key is missing or empty. */
+static enum name_guess stat_guess(const struct stat_op *s)
 {
+	const struct listing_policy *p = &s->l->policy;
 	struct inode_view v;
 
 	if (s->object)
-		return false;
+		return GUESS_FILE;
 	if (!s->unknown)
 		return !namespace_child(tree(s->l), s->dir, s->name, s->len,
 					&v) &&
-		       S_ISDIR(v.mode);
-	return !namespace_get(tree(s->l), s->dir, &v) && !v.complete_ms &&
-	       !listing_policy_expects_file(&s->l->policy, s->dir, s->name,
-					    s->len);
+				       S_ISDIR(v.mode)
+			       ? GUESS_DIRECTORY
+			       : GUESS_FILE;
+	if (listing_policy_expects_miss(p, s->dir, s->name, s->len))
+		return GUESS_MISSING;
+	if (listing_policy_expects_file(p, s->dir, s->name, s->len) ||
+	    namespace_get(tree(s->l), s->dir, &v))
+		return GUESS_FILE;
+	return v.complete_ms ? GUESS_MISSING : GUESS_DIRECTORY;
 }
 
 static void stat_ask(struct stat_op *s)
@@ -561,7 +581,8 @@ static void stat_ask(struct stat_op *s)
 		(s->is_patient ||
 		 namespace_is_uncompared(tree(l), s->dir,
 					 (schema_bytes){ s->name, s->len }));
-	if (stat_may_be_directory(s))
+	s->search.guess = stat_guess(s);
+	if (s->search.guess != GUESS_FILE)
 		name_search_start(&s->search, l, s->dir, s->name, storage, full,
 				  stat_on_missing_key, on_stat);
 	else
@@ -681,25 +702,6 @@ static struct stat_op *stat_op_new(struct loader *l, uint64_t hash,
 	return s;
 }
 
-/* Whether it is known in full, and recently enough for those who write there: a
- * name that they take for free is overwritten in the storage. */
-static bool is_trusted(const struct loader *l, const struct inode_view *dir)
-{
-	return dir->complete_ms &&
-	       (!flags_allow_names(dir->flags) ||
-		l->o.wall_ms(l->o.owner) < dir->complete_ms + TRUSTED_MS ||
-		negative_has(&l->unreached, dir->id, "", 0,
-			     loop_now_ms(l->o.loop)));
-}
-
-/* Only writers need a complete directory to be listed again. */
-static bool needs_listing(const struct loader *l, const struct inode_view *dir)
-{
-	return !dir->complete_ms ||
-	       (!is_trusted(l, dir) && negative_has(&l->written, dir->id, "", 0,
-						    loop_now_ms(l->o.loop)));
-}
-
 /* A directory in which one name after the other is asked for is listed; not for
  * one that is looked at again. */
 static void note_interest(struct loader *l, uint64_t dir, const void *name,
@@ -709,7 +711,7 @@ static void note_interest(struct loader *l, uint64_t dir, const void *name,
 	unsigned pages;
 
 	if (namespace_get(tree(l), dir, &v) || !v.mount ||
-	    !needs_listing(l, &v) ||
+	    !loader_needs_listing(l, &v) ||
 	    !namespace_child(tree(l), dir, name, len, &child))
 		return;
 	if (memory_limit_is_forgetting(&l->memory) &&
@@ -793,75 +795,7 @@ void loader_discard(struct loader *l, uint64_t dir, schema_bytes name)
 	listing_restart(l, dir);
 }
 
-/* The lookups of writers lead to a listing that they can trust for longer. */
-void loader_find(struct loader *l, const struct inode_view *dir,
-		 schema_bytes name, struct loader_wait *w,
-		 void (*done)(struct loader_wait *w, int code,
-			      const struct err *err))
-{
-	w->done = done;
-	if (needs_listing(l, dir) ||
-	    refusals_hide_name(tree(l), dir->id, name) ||
-	    !absence_await(l, dir, name, w))
-		loader_stat(l, dir->id, name.ptr, name.len, false, w, done);
-}
-
 bool loader_note_used(struct loader *l, const struct inode_view *v)
 {
 	return last_use_note(&l->use, S_ISDIR(v->mode) ? v->id : v->parent);
-}
-
-void loader_note_written(struct loader *l, uint64_t dir)
-{
-	negative_add(&l->written, dir, "", 0, loop_now_ms(l->o.loop));
-}
-
-void loader_forget_absent(struct loader *l)
-{
-	absence_forget(&l->absence);
-	negative_close(&l->negative);
-	negative_init(&l->negative, l->o.negative_ttl_ms);
-}
-
-/* Whether the name is taken to be one that somebody is about to make. */
-static bool assume_absent(struct loader *l, const struct inode_view *dir,
-			  const void *name, size_t len)
-{
-	const uint64_t now_ms = loop_now_ms(l->o.loop);
-
-	if (!is_trusted(l, dir) ||
-	    !negative_has(&l->written, dir->id, "", 0, now_ms) ||
-	    negative_has(&l->assumed, dir->id, name, len, now_ms) ||
-	    outage_is_expiry(l, dir->mount))
-		return false;
-	negative_add(&l->assumed, dir->id, name, len, now_ms);
-	negative_add(&l->negative, dir->id, name, len, now_ms);
-	return true;
-}
-
-bool loader_absent(struct loader *l, const struct inode_view *dir,
-		   const void *name, size_t len)
-{
-	uint64_t wall_ms = l->o.wall_ms(l->o.owner);
-
-	if (!dir->mount)
-		return true;
-	if (refusals_hide_name(tree(l), dir->id, (schema_bytes){ name, len }))
-		return false;
-	if (persist_ops_hide_dir(tree(l), dir->id))
-		return !persist_ops_dir_waits(tree(l), dir->id) ||
-		       negative_has(&l->negative, dir->id, name, len,
-				    loop_now_ms(l->o.loop));
-	if (persist_ops_hide_name(tree(l), dir->id,
-				  (schema_bytes){ name, len }))
-		return true;
-	if (freshness_interval(l, dir->mount) < l->o.negative_ttl_ms)
-		return false;
-	if (dir->complete_ms && wall_ms >= dir->complete_ms &&
-	    wall_ms - dir->complete_ms < l->o.negative_ttl_ms)
-		return true;
-	return negative_has(&l->negative, dir->id, name, len,
-			    loop_now_ms(l->o.loop)) ||
-	       absence_is_known(l, dir, (schema_bytes){ name, len }) ||
-	       assume_absent(l, dir, name, len);
 }

@@ -26,6 +26,8 @@
 #include "master/metadata/stored_acls.h"
 
 #define LOADER_BATCH 500 /* entries a record */
+/* For how long a listing tells writers which names are free. */
+#define LOADER_TRUSTED_MS 60000
 
 struct loader_options {
 	struct loop *loop;
@@ -43,9 +45,10 @@ struct loader {
 	struct map listings;  /* by directory */
 	struct map stats;     /* by hash of directory and name */
 	struct map settlings; /* by directory: settle_time.c */
-	unsigned samples;     /* under way: dir_sample.c */
+	unsigned samples;     /* under way, also in name_search.c */
 	struct map unlisted;  /* the mounts that are read only by key */
 	struct negative negative;
+	struct negative listed; /* directories, since their listings began */
 	struct absence absence;
 	/* Directories that got a name through us within the negative TTL, and
 	 * names that were taken to be absent from these without asking. */
@@ -170,6 +173,10 @@ void loader_prepare_outage(struct loader *l, uint64_t dir);
 /* Names have left the namespace that their storage has: it may have lacked them
  * when it was last asked, which was before they were written. */
 void loader_forget_absent(struct loader *l);
+
+/* For how much longer the listing of `dir` shows that a name is missing. */
+uint64_t loader_listing_left_ms(const struct loader *l,
+				const struct inode_view *dir);
 
 /* Whether a name that `dir` is not known to have need not be asked for. */
 bool loader_absent(struct loader *l, const struct inode_view *dir,

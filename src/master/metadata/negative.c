@@ -78,12 +78,29 @@ void negative_remove(struct negative *n, uint64_t hash)
 		drop(n, a);
 }
 
-bool negative_has(const struct negative *n, uint64_t dir, const void *name,
-		  size_t len, uint64_t now_ms)
+static const struct absent *negative_find(const struct negative *n,
+					  uint64_t dir, const void *name,
+					  size_t len, uint64_t now_ms)
 {
 	const struct absent *a =
 		map_get(&n->by_hash, negative_hash(dir, name, len));
 
-	return a && a->dir == dir && a->len == len &&
-	       memcmp(a->name, name, len) == 0 && !expired(n, a, now_ms);
+	if (!a || a->dir != dir || a->len != len ||
+	    memcmp(a->name, name, len) != 0 || expired(n, a, now_ms))
+		return NULL;
+	return a;
+}
+
+bool negative_has(const struct negative *n, uint64_t dir, const void *name,
+		  size_t len, uint64_t now_ms)
+{
+	return negative_find(n, dir, name, len, now_ms);
+}
+
+uint64_t negative_age_ms(const struct negative *n, uint64_t dir,
+			 const void *name, size_t len, uint64_t now_ms)
+{
+	const struct absent *a = negative_find(n, dir, name, len, now_ms);
+
+	return a ? now_ms - a->since_ms : 0;
 }

@@ -28,6 +28,9 @@ void negative_remove(struct negative *n, uint64_t hash);
 /* Whether it was added less than the TTL ago. */
 bool negative_has(const struct negative *n, uint64_t dir, const void *name,
 		  size_t len, uint64_t now_ms);
+/* The time since it was added, or 0 unless negative_has() it. */
+uint64_t negative_age_ms(const struct negative *n, uint64_t dir,
+			 const void *name, size_t len, uint64_t now_ms);
 
 /* The hash of a name in a directory, for those who keep such maps. */
 uint64_t negative_hash(uint64_t dir, const void *name, size_t len);

@@ -424,12 +424,18 @@ static void go_check_move(struct task *t)
 void storage_go_stat(struct task *t)
 {
 	struct storage_req *r = container_of(t, struct storage_req, task);
-	struct ufs *u;
 
-	if (!storage_open_driver(r))
-		return;
-	u = r->ufs.key_only ? r->storage->driver : r->storage->ufs;
-	u->ops->stat(u, &r->ufs, on_stat);
+	if (storage_open_driver(r))
+		r->storage->ufs->ops->stat(r->storage->ufs, &r->ufs, on_stat);
+}
+
+static void go_stat_real(struct task *t)
+{
+	struct storage_req *r = container_of(t, struct storage_req, task);
+
+	if (storage_open_driver(r))
+		r->storage->driver->ops->stat(r->storage->driver, &r->ufs,
+					      on_stat);
 }
 
 static void go_stat_link(struct task *t)
@@ -592,7 +598,14 @@ void storage_stat_key(struct storage *s, struct storage_req *r,
 {
 	storage_begin(s, r, path, done);
 	r->ufs.key_only = true;
-	loop_post(s->env.ufs_loop, &r->task, storage_go_stat);
+	loop_post(s->env.ufs_loop, &r->task, go_stat_real);
+}
+
+void storage_stat_real(struct storage *s, struct storage_req *r,
+		       const char *path, void (*done)(struct storage_req *r))
+{
+	storage_begin(s, r, path, done);
+	loop_post(s->env.ufs_loop, &r->task, go_stat_real);
 }
 
 void storage_stat_link(struct storage *s, struct storage_req *r,

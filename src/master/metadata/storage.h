@@ -68,6 +68,7 @@ struct storage_bulk {
 	uint64_t recursive_from_ms;
 	/* The same for samples (dir_sample.h), after a refusal. */
 	uint64_t sample_from_ms;
+	uint64_t checks_paced_ms; /* see struct miss_context */
 };
 
 /* Valid as long as the storage. */
@@ -139,6 +140,9 @@ void storage_stat_object(struct storage *s, struct storage_req *r,
  * an empty file may be the marker of a directory. */
 void storage_stat_key(struct storage *s, struct storage_req *r,
 		      const char *path, void (*done)(struct storage_req *r));
+/* Like storage_stat(), without a search for a link object. */
+void storage_stat_real(struct storage *s, struct storage_req *r,
+		       const char *path, void (*done)(struct storage_req *r));
 /* The search for a link object alone.  Requires storage_has_link_objects(). */
 void storage_stat_link(struct storage *s, struct storage_req *r,
 		       const char *path, void (*done)(struct storage_req *r));

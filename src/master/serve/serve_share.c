@@ -94,16 +94,13 @@ static struct dirent share_entry(struct term *t, struct share *sh,
  * snapshot never gets new names. */
 static uint64_t missing_ms(const struct term *t, const struct inode_view *dir)
 {
-	const struct loader *l = &t->loader;
-	const uint64_t age_ms = l->o.wall_ms(l->o.owner) - dir->complete_ms;
 	struct mount_origin origin;
 
 	if (mounts_origin(tree(t), dir->mount, &origin) && origin.snapshot)
 		return UINT64_MAX;
-	if (age_ms >= l->o.negative_ttl_ms ||
-	    persist_ops_hide_dir(tree(t), dir->id))
+	if (persist_ops_hide_dir(tree(t), dir->id))
 		return 0;
-	return l->o.negative_ttl_ms - age_ms;
+	return loader_listing_left_ms(&t->loader, dir);
 }
 
 static void reply_page(struct term *t, struct rpc_call *call,

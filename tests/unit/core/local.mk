@@ -90,6 +90,9 @@ check_PROGRAMS += %D%/test_access_pattern
 check_PROGRAMS += %D%/test_listing_policy
 %C%_test_listing_policy_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 
+check_PROGRAMS += %D%/test_miss_policy
+%C%_test_miss_policy_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
+
 check_PROGRAMS += %D%/test_latency
 %C%_test_latency_LDADD = $(CORE_LIBS) $(CMOCKA_LIBS)
 %C%_test_latency_CFLAGS = $(AM_CFLAGS) $(MSGPACK_CFLAGS)

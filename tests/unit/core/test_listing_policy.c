@@ -35,6 +35,17 @@ static void lookups_earn_ever_longer_listings(void **state ATTR_UNUSED)
 				 n == 2 || n == 16 || n == 128 ? 4 * n : 0);
 }
 
+static void a_miss_pays_for_two_wrong_guesses(void **state ATTR_UNUSED)
+{
+	listing_policy_looked_up(&p, "1.txt", 5, true);
+	assert_false(listing_policy_expects_miss(&p, 2, "2.jpg", 5));
+	for (unsigned found = 0; found < 4; found++) {
+		assert_int_equal(listing_policy_expects_miss(&p, 2, "2.txt", 5),
+				 found < 2);
+		listing_policy_looked_up(&p, "2.txt", 5, false);
+	}
+}
+
 static void old_state_is_forgotten(void **state ATTR_UNUSED)
 {
 	assert_int_equal(listing_policy_lookup(&p, 2, 0), 0);
@@ -83,6 +94,7 @@ static void groups_follow_the_size_of_subtrees(void **state ATTR_UNUSED)
 }
 
 TEST_MAIN(TEST_WITH(lookups_earn_ever_longer_listings),
+	  TEST_WITH(a_miss_pays_for_two_wrong_guesses),
 	  TEST_WITH(old_state_is_forgotten),
 	  TEST_WITH(a_directory_earns_once_and_by_its_cost),
 	  TEST_WITH(groups_follow_the_size_of_subtrees))

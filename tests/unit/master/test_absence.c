@@ -4,11 +4,11 @@
 #include <errno.h>
 #include <stdio.h>
 
-#include "core/policy/listing_policy.h"
 #include "master/state/state.h"
 #include "master/state/term.h"
 
 enum { TTL_MS = 5000, CROWD = 50 };
+enum { LOOKUP = 2 }; /* requests: for the key, and for a sample */
 
 static uint64_t counted;
 
@@ -144,7 +144,13 @@ static void small_directories_are_checked_as_a_tree(void **state ATTR_UNUSED)
 
 static void a_tree_that_is_too_large_is_given_up(void **state ATTR_UNUSED)
 {
-	prepare_bucket(5, 900);
+	char path[64];
+
+	for (int i = 0; i < 2000; i++) {
+		snprintf(path, sizeof(path), "c/unlisted/%d", i);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+	prepare_bucket(3, 100);
 	miss(100, 3, CROWD);
 	assert_int_equal(requests(), 3 + 2);
 	sim_run(f.loop, TTL_MS);
@@ -154,39 +160,154 @@ static void a_tree_that_is_too_large_is_given_up(void **state ATTR_UNUSED)
 
 static void misses_pay_for_a_large_directory(void **state ATTR_UNUSED)
 {
-	uint64_t lists;
-
 	prepare_bucket(1, 4500);
-	lists = n_lists();
 	for (int i = 0; i < 3; i++) {
 		miss(4, 1, 1);
 		sim_run(f.loop, TTL_MS);
 	}
-	assert_int_equal(n_lists(), lists);
-	requests();
+	assert_int_equal(requests(), 3 * 4 * LOOKUP);
 	miss(100, 1, 1);
-	assert_int_equal(requests(), 4 + 5);
+	assert_int_equal(requests(), 4 * LOOKUP + 5);
 	sim_run(f.loop, TTL_MS);
 	for (int i = 0; i < 20; i++)
 		miss(1, 1, 1);
 	assert_int_equal(requests(), 5);
 	sim_run(f.loop, TTL_MS); /* Polling one name has earned no check. */
 	miss(1, 1, 1);
-	assert_int_equal(requests(), 1);
+	assert_int_equal(requests(), LOOKUP);
 }
 
-static void no_check_starts_that_would_outlast_the_ttl(void **state ATTR_UNUSED)
+/* ---- loaders ---- */
+
+enum { TRIP_MS = 65 };
+
+static void set_latency(unsigned ms)
 {
-	struct miss_account accounts[2] = { 0 };
-	const struct miss_level levels[] = { { &accounts[0], 1000000 },
-					     { &accounts[1], 1 } };
-
-	for (int i = 0; i < 10000; i++)
-		assert_int_equal(
-			listing_policy_miss(levels, 2, TTL_MS, 1).pages, 0);
-	assert_int_not_equal(listing_policy_miss(levels, 1, 3600000, 1).pages,
-			     0);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .min_ms = ms, .max_ms = ms });
 }
+
+/* Asks for a new name, and returns whether it had to wait for the storage. */
+static bool probe(int dirs)
+{
+	static unsigned n;
+	const uint64_t began_ms = loop_now_ms(f.loop);
+	char path[64];
+
+	n++;
+	snprintf(path, sizeof(path), "/m/c/%u/%u.txt", n % dirs, n);
+	assert_int_equal(stat_path(path, false), -ENOENT);
+	return loop_now_ms(f.loop) - began_ms >= TRIP_MS;
+}
+
+/* Runs a serial loader, and returns the number of its waits. */
+static unsigned load(int dirs, unsigned work_ms, unsigned ms)
+{
+	const uint64_t end_ms = loop_now_ms(f.loop) + ms;
+	unsigned waits = 0;
+
+	while (loop_now_ms(f.loop) < end_ms) {
+		waits += probe(dirs);
+		sim_run(f.loop, work_ms);
+	}
+	return waits;
+}
+
+static void renew_while_misses_pay(int dirs)
+{
+	prepare_bucket(dirs, 12000 / dirs);
+	set_latency(TRIP_MS);
+	assert_in_range(load(dirs, 20, TTL_MS), 1, 15);
+	requests();
+	assert_int_equal(load(dirs, 20, 4 * TTL_MS), 0);
+	assert_in_range(requests(), 4 * 12, 7 * 12);
+
+	fake_ufs_put(f.bucket, "c/0/new", 1);
+	load(dirs, 20, TTL_MS);
+	assert_int_equal(stat_path("/m/c/0/new", false), 0);
+
+	sim_run(f.loop, TTL_MS);
+	requests();
+	sim_run(f.loop, 10 * TTL_MS);
+	assert_int_equal(requests(), 0);
+}
+
+static void a_directory_is_renewed_while_misses_pay(void **state ATTR_UNUSED)
+{
+	renew_while_misses_pay(1);
+}
+
+static void a_tree_is_renewed_while_misses_pay(void **state ATTR_UNUSED)
+{
+	renew_while_misses_pay(100);
+}
+
+static void a_failed_renewal_extends_nothing(void **state ATTR_UNUSED)
+{
+	prepare_bucket(1, 3);
+	probe(1);
+	fake_ufs_put(f.bucket, "c/0/new", 1);
+	fake_ufs_fail(f.bucket, 0, 1, -EACCES);
+	load(1, 20, TTL_MS - 200);
+	assert_int_equal(requests(), 2);
+	sim_run(f.loop, 200);
+	assert_int_equal(stat_path("/m/c/0/new", false), 0);
+}
+
+/* Its folders are no longer trusted after a minute. */
+static void a_writer_pays_for_a_check_of_its_tree(void **state ATTR_UNUSED)
+{
+	const struct mount_option writable = { .key = str(WRITABLE_OPTION),
+					       .value = str("true") };
+	char path[64];
+
+	fake_ufs_set_recursive(f.bucket);
+	for (int i = 0; i < 40; i++) {
+		snprintf(path, sizeof(path), "c/%d/0", i);
+		fake_ufs_put(f.bucket, path, 1);
+	}
+	assert_int_equal(mount_with("/m", URI, &writable, 1), 0);
+	for (int pass = 0; pass < 2; pass++) {
+		sim_run(f.loop, LOADER_TRUSTED_MS);
+		for (int i = 0; i < 40; i++) {
+			snprintf(path, sizeof(path), "/m/c/%d", i);
+			assert_int_equal(
+				pass ? stat_path(path, false) : list(path), 0);
+			loader_note_written(&f.master.master->term->loader,
+					    f.id);
+		}
+	}
+	requests();
+	miss(200, 40, 1);
+	assert_in_range(requests(), 1, 3);
+}
+
+/* ---- slow answers ---- */
+
+static void a_slow_listing_ages_from_its_first_page(void **state ATTR_UNUSED)
+{
+	prepare_bucket(1, 1);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .list_back_ms = TTL_MS / 2 });
+	assert_int_equal(list_after("/m/c/0", 0, 100, true), 0);
+	fake_ufs_put(f.bucket, "c/0/new", 1);
+	assert_int_equal(stat_path("/m/c/0/new", false), -ENOENT);
+	sim_run(f.loop, TTL_MS / 2);
+	assert_int_equal(stat_path("/m/c/0/new", false), 0);
+}
+
+static void a_slow_lookup_ages_from_its_request(void **state ATTR_UNUSED)
+{
+	prepare(1, 1);
+	fake_ufs_set(f.bucket,
+		     &(struct fake_ufs_faults){ .stat_back_ms = TTL_MS / 2 });
+	assert_int_equal(stat_path("/m/c/0/new", false), -ENOENT);
+	fake_ufs_put(f.bucket, "c/0/new", 1);
+	sim_run(f.loop, TTL_MS / 2);
+	assert_int_equal(stat_path("/m/c/0/new", false), 0);
+}
+
+/* ---- failures ---- */
 
 static void a_failed_check_proves_nothing(void **state ATTR_UNUSED)
 {
@@ -194,17 +315,7 @@ static void a_failed_check_proves_nothing(void **state ATTR_UNUSED)
 	fake_ufs_put(f.bucket, "c/0/new", 1);
 	fake_ufs_fail(f.bucket, 0, 1, -EACCES);
 	assert_int_equal(stat_path("/m/c/0/new", false), 0);
-	assert_int_equal(requests(), 2);
-}
-
-/* The master also stops while the check is running. */
-static void lookups_do_not_wait_for_a_stalled_check(void **state ATTR_UNUSED)
-{
-	prepare_bucket(1, 3);
-	fake_ufs_set(f.bucket,
-		     &(struct fake_ufs_faults){ .list_back_ms = TTL_MS + 100 });
-	miss(3, 1, 1);
-	assert_int_equal(requests(), 1 + 3);
+	assert_int_equal(requests(), 1 + LOOKUP);
 }
 
 static void only_object_stores_are_checked(void **state ATTR_UNUSED)
@@ -245,6 +356,21 @@ static void set_delays(unsigned list_ms, unsigned stat_ms)
 	fake_ufs_set(f.bucket,
 		     &(struct fake_ufs_faults){ .list_back_ms = list_ms,
 						.stat_back_ms = stat_ms });
+}
+
+/* The master also stops while the check is running. */
+static void lookups_do_not_wait_for_a_stalled_check(void **state ATTR_UNUSED)
+{
+	struct waiting_lookup first;
+
+	prepare_bucket(1, 3);
+	set_delays(TTL_MS + 100, 0);
+	look_up(&first, "/m/c/0/first", false);
+	set_delays(0, 0);
+	miss(2, 1, 1);
+	sim_run(f.loop, 10);
+	assert_int_equal(first.code, -ENOENT);
+	assert_int_equal(requests(), 1 + 3 * LOOKUP);
 }
 
 /* Two lookups start a listing of /m/a.  The first has found no key "x.new" by
@@ -391,7 +517,12 @@ TEST_MAIN(TEST_WITH(a_first_listing_answers_waiting_misses),
 	  TEST_WITH(small_directories_are_checked_as_a_tree),
 	  TEST_WITH(a_tree_that_is_too_large_is_given_up),
 	  TEST_WITH(misses_pay_for_a_large_directory),
-	  TEST_WITH(no_check_starts_that_would_outlast_the_ttl),
+	  TEST_WITH(a_directory_is_renewed_while_misses_pay),
+	  TEST_WITH(a_tree_is_renewed_while_misses_pay),
+	  TEST_WITH(a_failed_renewal_extends_nothing),
+	  TEST_WITH(a_writer_pays_for_a_check_of_its_tree),
+	  TEST_WITH(a_slow_listing_ages_from_its_first_page),
+	  TEST_WITH(a_slow_lookup_ages_from_its_request),
 	  TEST_WITH(a_failed_check_proves_nothing),
 	  TEST_WITH(lookups_do_not_wait_for_a_stalled_check),
 	  TEST_WITH(only_object_stores_are_checked))
