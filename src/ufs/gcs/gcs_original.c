@@ -36,6 +36,24 @@ static char *original_key(const json_t *object)
 	return name ? mem_str(name) : NULL;
 }
 
+/* Some servers ignore `fields`.  Their response also has the size and the
+ * checksums of the old content, which no upload may repeat. */
+static void original_drop_other_members(json_t *object)
+{
+	const char *name;
+	json_t *value;
+	void *next;
+
+	json_object_foreach_safe(object, next, name, value)
+	{
+		char *word = mem_printf(",%s,", name);
+
+		if (!strstr("," GCS_KEPT_MEMBERS ",", word))
+			json_object_del(object, name);
+		free(word);
+	}
+}
+
 int gcs_original_take(struct gcs_write *x, const char *answer)
 {
 	json_t *object = json_loads(answer, 0, NULL), *metadata, *value;
@@ -47,6 +65,7 @@ int gcs_original_take(struct gcs_write *x, const char *answer)
 		return err_set(&x->http.w->err, -EIO,
 			       "the response has no valid object metadata");
 	}
+	original_drop_other_members(object);
 	x->original = object;
 	x->kms_key = original_key(object);
 	json_object_del(object, "kmsKeyName");

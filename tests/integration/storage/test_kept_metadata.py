@@ -166,7 +166,7 @@ def test_google(server, driver, size, value, kind) -> None:  # noqa: F811
     def describe(r):
         return 200, {}, json.dumps(server.item("f") | {
             "kmsKeyName": GOOGLE_KEY + "/cryptoKeyVersions/3",
-            "contentType": "text/csv"}).encode()
+            "md5Hash": "old", "contentType": "text/csv"}).encode()
 
     seen = []
     server.put("f", b"old", {"source": value, "md5": "1", "acached-tag": "1"})
@@ -180,6 +180,8 @@ def test_google(server, driver, size, value, kind) -> None:  # noqa: F811
         (r.headers["x-goog-encryption-kms-key-name"], r.headers["Content-Type"])
         if kind == "begin" else
         (r.query["kmsKeyName"], json.loads(r.body)["contentType"]))
+    if kind == "resumable":  # describe() has ignored `fields`.
+        assert sorted(json.loads(r.body)) == ["contentType", "metadata"]
 
 
 class Container(Fake):
